@@ -6,7 +6,7 @@
  *	lockstate.c		grants and leases: what entries do, and undoing them
  *	lockqueue.c		the leader: certifying, the queue, deadlocks
  *	locktime.c		the leader: leases, hold times, delays
- *	lockimage.c		from tables, to another process; questions
+ *	lockstate_io.c		from tables, to another process; questions
  *	lockquota.c		how much there may be, in all and of one role
  *
  * Lifetime: keys and owners are counted (refs): by linked grants, by grants that

@@ -4,7 +4,7 @@
  *		The state of one core, and what its parts offer each other.
  *
  *		raft.c		life, ticks, dispatch of messages, changes of role
- *		output.c	raft_take_output and the queues behind it
+ *		ready.c	raft_take_output and the queues behind it
  *		election.c	pre-votes, votes, campaigns
  *		follower.c	appends, heartbeats and image offers from a leader
  *		leader.c	proposals, acknowledgements, commit, transfer, check-quorum
@@ -165,7 +165,7 @@ raft_active(const Raft *r)
 	return raft_confs_active(&r->confs);
 }
 
-/* ---------- output.c ---------- */
+/* ---------- ready.c ---------- */
 /* Fills in from, to, term (where 0), timestamp and instance. Takes over entries. */
 extern void raft_send(Raft *r, uint32_t to, RaftMsg *msg, bool after);
 extern void raft_emit_read(Raft *r, uint64_t id, bool ok, uint64_t index);

@@ -512,7 +512,7 @@ extern void sim_node_free(SimNode *node);
 extern int64_t sim_node_now(const SimNode *node);	/* by its own clock */
 extern void sim_entry_from_record(RaftEntry *entry, const RlogRecord *record);
 
-/* sim_drive.c: what the Raft worker does with the core's output */
+/* sim_ready.c: what the Raft worker does with the core's output */
 extern void sim_node_drain(SimNode *node);
 extern void sim_node_event(SimNode *node, SimEvent *event);
 extern void sim_batch_clear(SimBatch *batch);

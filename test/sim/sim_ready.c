@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * sim_drive.c
+ * sim_ready.c
  *		What the Raft worker does: inputs to the core, its output to log,
  *		network and database, one round of log I/O at a time.
  *

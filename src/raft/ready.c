@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * output.c
+ * ready.c
  *		raft_take_output, and the queues that it empties.
  *
  * Two sets of queues take turns: what was handed out stays as it is while the

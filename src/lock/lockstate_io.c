@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * lockimage.c
+ * lockstate_io.c
  *		Grants and leases from tables and from another process; questions; the
  *		check of invariants that the tests use.
  *
