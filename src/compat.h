@@ -283,6 +283,21 @@ compat_wait_event(const char *name, int number)
 #endif
 }
 
+/* From libpq/libpq.h, which cannot be included without the headers of Kerberos. */
+extern bool pq_check_connection(void);
+
+/* 16: the wait queue of a lock is a dclist (5764f611e1) */
+static inline void
+compat_lock_queue_move_head(LOCK *lock, PGPROC *waiter)
+{
+#if PG_VERSION_NUM >= 160000
+	dclist_move_head(&lock->waitProcs, &waiter->links);
+#else
+	SHMQueueDelete(&waiter->links);
+	SHMQueueInsertAfter(&lock->waitProcs.links, &waiter->links);
+#endif
+}
+
 /* 18: ExecutorRun without execute_once (3eea7a0c97) */
 #if PG_VERSION_NUM >= 180000
 #define COMPAT_EXECUTE_ONCE_PARAM

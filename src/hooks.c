@@ -36,6 +36,7 @@
 #include "utils/resowner.h"
 #include "utils/syscache.h"
 
+#include "apply/apply_ahead.h"
 #include "apply/apply_conflict.h"
 #include "apply/apply_internal.h"
 #include "capture/capture.h"
@@ -92,6 +93,7 @@ static const struct
 	{repair_shmem_size, repair_shmem_init},
 	{conflict_shmem_size, conflict_shmem_init},
 	{apply_shmem_size, apply_shmem_init},
+	{handover_shmem_size, handover_shmem_init},
 	{sequence_blocks_shmem_size, sequence_blocks_shmem_init},
 	{ddl_lock_shmem_size, ddl_lock_shmem_init},
 	{tablesync_shmem_size, tablesync_shmem_init},
@@ -543,6 +545,7 @@ pre_commit(void)
 	NodeAnswer	answer;
 
 	readonly_pre_commit();
+	ahead_pre_commit();
 	if (replication_is_applying())
 		return;
 	newtables_before_commit();
@@ -557,6 +560,7 @@ pre_commit(void)
 	token_before_propose();
 
 	nparts = commit_seal(parts);
+	ahead_before_proposal(parts, nparts);
 	/* other servers' parts: they can be committed now, whatever happens to this session */
 	two_phase_prepare();
 	commit_propose(parts, nparts, &answer);
@@ -687,6 +691,7 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 	member_owner_released(phase, is_commit, is_top_level);
 	if (phase != RESOURCE_RELEASE_AFTER_LOCKS || !is_top_level)
 		return;
+	handover_unregister();
 	/* may wait for a moment, which others who NOTIFY must not have to (capture/notify.c) */
 	lock_transaction_end();
 	write_locks_released(is_commit);

@@ -47,6 +47,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "apply/apply_ahead.h"
 #include "clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
@@ -195,6 +196,7 @@ typedef struct Batch
 	RaftTimestamp timestamp;			/* of the last one with an effect */
 	bool		has_effect;
 	bool		closed;			/* nothing more in this transaction */
+	bool		handed_over;	/* its one entry was committed by an ahead session */
 } Batch;
 
 /* quorum.debug_apply_fails */
@@ -295,12 +297,41 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	batch->has_effect = true;
 }
 
+/* Waits for the end of the entry's ahead session (apply_ahead.c). */
+static void
+hand_over_entry(const RlogRecord *entry, RaftXactId xact_id)
+{
+	bool		commit = failures == 0 && !repair_covers_any(entry->index);
+	RaftTimestamp timestamp;
+
+	memcpy(&timestamp, entry->stamp, sizeof(timestamp));
+	while (handover_decide(xact_id, commit, entry->index, (TimestampTz) timestamp.physical_us))
+		node_pause(ddl_lock_hand_over() ? 1 : PAUSE_LOOK_MS);
+}
+
 static void
 apply_entry(uint64 index, Batch *batch)
 {
 	RlogRecord	entry;
+	RaftXactId	xact_id;
 
 	read_entry(index, &entry);
+	memcpy(&xact_id, entry.token, sizeof(xact_id));
+	if (entry.type == RAFT_ENTRY_DATA && handover_find(xact_id, NULL) != HANDOVER_FREE)
+	{
+		batch->closed = true;
+		if (index != batch->first)
+			return;				/* in the next transaction */
+		hand_over_entry(&entry, xact_id);
+	}
+	/* also without a session now: our predecessor may have let one commit */
+	if (node_applied_index() >= index)
+	{
+		batch->closed = batch->handed_over = true;
+		ddl_lock_entry_applied(xact_id);
+		indexjob_look_again();
+		return;
+	}
 	if (batch->has_effect && entry.type == RAFT_ENTRY_DATA &&
 		ws_stands_alone(entry.data, entry.len))
 	{
@@ -353,7 +384,7 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 		ordercommit_arm(batch->last, (TimestampTz) batch->timestamp.physical_us);
 	CommitTransactionCommand();
 	ddl_lock_committed();
-	if (!batch->has_effect)
+	if (!batch->has_effect && !batch->handed_over)
 		node_commit_order_passed(batch->first, batch->last);
 }
 
@@ -457,6 +488,15 @@ apply_clean_up_after_error(void)
 	return edata;
 }
 
+static void
+count_batch(const Batch *batch)
+{
+	stats_add(STAT_APPLIED_ENTRIES, batch->entries);
+	stats_add(STAT_APPLIED_ROWS, batch->rows);
+	stats_add(STAT_APPLIED_BYTES, batch->bytes);
+	stats_add(STAT_APPLIED_STATEMENTS, batch->statements);
+}
+
 /* Entries from first on, as far as they are ours; or a pause after a failure. */
 static void
 apply_from(uint64 first)
@@ -488,10 +528,7 @@ apply_from(uint64 first)
 	{
 		node_apply_busy(0);
 		report_success();
-		stats_add(STAT_APPLIED_ENTRIES, batch.entries);
-		stats_add(STAT_APPLIED_ROWS, batch.rows);
-		stats_add(STAT_APPLIED_BYTES, batch.bytes);
-		stats_add(STAT_APPLIED_STATEMENTS, batch.statements);
+		count_batch(&batch);
 		stats_add(STAT_APPLY_COMMITS, 1);
 		stats_add(STAT_APPLY_BUSY_US, clock_monotonic_us() - begun_us);
 		return;
@@ -771,4 +808,29 @@ replication_apply_main(Datum arg)
 	repair_load();
 	tablesync_resume();
 	main_loop();
+}
+
+/* ---------- in an ahead session ---------- */
+
+static Batch undecided;
+
+void
+apply_undecided(RaftXactId xact_id, const void *data, Size len)
+{
+	RlogRecord	entry = {.index = PG_UINT64_MAX, .data = data, .len = len};
+
+	memcpy(entry.token, &xact_id, sizeof(xact_id));
+	undecided = (Batch) {.entries = 1, .bytes = len};
+	prepare_reading();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	apply_data(&entry, &undecided);
+	apply_rows_end();
+	PopActiveSnapshot();
+}
+
+void
+apply_undecided_commit(uint64 index, TimestampTz commit_time)
+{
+	count_batch(&undecided);
+	ordercommit_arm(index, commit_time);
 }

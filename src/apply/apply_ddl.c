@@ -44,6 +44,8 @@
 
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 
+bool		apply_in_user_statement = false;
+
 /* ---------- TRUNCATE ---------- */
 
 typedef struct TruncateList
@@ -339,6 +341,7 @@ apply_statement(WsRecord *rec)
 	}
 	set_for_statement("search_path", zero_terminated(rec->search_path));
 	set_time(transaction_time, statement_time);
+	apply_in_user_statement = !own;
 	PG_TRY();
 	{
 		if (session_user != GetSessionUserId())
@@ -358,6 +361,7 @@ apply_statement(WsRecord *rec)
 		set_time(saved_time, saved_statement_time);
 	}
 	PG_END_TRY();
+	apply_in_user_statement = false;
 	AtEOXact_GUC(true, nest_level);
 }
 

@@ -4,6 +4,7 @@
  *		What the files of the apply side share among themselves.
  *
  *	apply.c			the worker: start-up, the loop, errors, shutdown
+ *	apply_ahead.c	slow transactions, before they are decided
  *	apply_rows.c	row changes, stored as they are
  *	apply_map.c		relation cache, tuples from the log's form
  *	apply_find.c	the row that a record means
@@ -53,6 +54,10 @@ extern void apply_shmem_init(void);
 extern ErrorData *apply_clean_up_after_error(void);
 extern void apply_pause_ms(int64 duration_ms);
 
+/* For apply_ahead.c: a write set that has no entry yet, in the current transaction; its commit. */
+extern void apply_undecided(RaftXactId xact_id, const void *data, Size len);
+extern void apply_undecided_commit(uint64 index, TimestampTz commit_time);
+
 /* ---------- ordered_commit.c ---------- */
 
 /* At XACT_EVENT_COMMIT and XACT_EVENT_ABORT (hooks.c). */
@@ -85,6 +90,9 @@ extern void apply_rows_end(void);
 extern void apply_rows_forget(void);
 
 /* ---------- apply_ddl.c ---------- */
+
+/* While apply_statement() runs a statement of a user; stays set if that fails. */
+extern bool apply_in_user_statement;
 
 extern void apply_truncate(WsRecord *rec, uint64 index);
 extern void apply_statement(WsRecord *rec);

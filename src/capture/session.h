@@ -38,6 +38,7 @@ typedef enum QuorumRowLocks
 extern int	quorum_row_locks;
 extern int	quorum_mixed_transactions;
 extern int	quorum_replicate_ddl;
+extern int	quorum_apply_ahead_size_kb;
 extern int	quorum_max_transaction_size_kb;
 extern int	quorum_max_unsent_kb;
 extern bool quorum_merging;		/* changes of asynchronous tables are the log's, and not captured */

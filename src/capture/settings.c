@@ -19,6 +19,7 @@
 int			quorum_row_locks = QUORUM_ROW_LOCKS_CERTIFIED;
 int			quorum_mixed_transactions = QUORUM_MIXED_ERROR;
 int			quorum_replicate_ddl = QUORUM_DDL_ALL;
+int			quorum_apply_ahead_size_kb = 2 * 1024;
 int			quorum_max_transaction_size_kb = 128 * 1024;
 int			quorum_max_unsent_kb = 10 * 1024 * 1024;
 bool		quorum_merging = false;
@@ -91,6 +92,11 @@ session_define_settings(void)
 							"Less while a session of this server waits for the entry.",
 							&quorum_max_apply_delay_ms, 30000, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.apply_ahead_size",
+							"Size of a write set or altered table from which other members apply a transaction before it is decided.",
+							"Its COMMIT takes longer, and delays no other one. -1: never.",
+							&quorum_apply_ahead_size_kb, 2 * 1024, -1, MAX_KILOBYTES,
+							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_transaction_size",
 							"Largest write set of one transaction.",
 							NULL, &quorum_max_transaction_size_kb,

@@ -469,6 +469,7 @@ send(DdlPlan *plan)
 	ddlguard_forget_dropped_tables();
 	ddl_note_catalog(stmt);
 	ddlrows_fill(plan);
+	ddlrows_note_scans(plan);
 	if (IsA(stmt, CreateTableAsStmt) && ((CreateTableAsStmt *) stmt)->objtype == OBJECT_MATVIEW &&
 		!((CreateTableAsStmt *) stmt)->into->skipData)
 		send_refresh(((CreateTableAsStmt *) stmt)->into->rel, false);

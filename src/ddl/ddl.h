@@ -58,6 +58,7 @@ typedef struct DdlPlan
 	Oid			made;			/* the first relation that it created */
 	List	   *changed;		/* of ObjectAddress: created and altered */
 	bool		has_keys;
+	bool		calls_functions;	/* of users, or not immutable */
 
 	/* rows that it has computed (ddl_rows.c) */
 	bool		computes_rows;

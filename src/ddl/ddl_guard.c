@@ -25,6 +25,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_largeobject.h"
+#include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
 #include "commands/extension.h"
 #include "utils/fmgroids.h"
@@ -156,6 +157,9 @@ extension_dropped(Oid extension_id)
 void
 ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg)
 {
+	if (access == OAT_FUNCTION_EXECUTE && ddl_running != NULL &&
+		(object_id >= FirstNormalObjectId || func_volatile(object_id) != PROVOLATILE_IMMUTABLE))
+		ddl_running->calls_functions = true;
 	if (access != OAT_DROP && access != OAT_POST_ALTER && access != OAT_POST_CREATE)
 		return;
 	if (!node_is_loaded() || !IsTransactionState() || !session_in_quorum_database())

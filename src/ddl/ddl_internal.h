@@ -65,5 +65,6 @@ extern void ddlkeys_end(DdlPlan *plan);
 extern void ddlrows_before(DdlPlan *plan);
 extern void ddlrows_empty(DdlPlan *plan);
 extern void ddlrows_fill(DdlPlan *plan);
+extern void ddlrows_note_scans(const DdlPlan *plan);
 
 #endif							/* PGQ_DDL_INTERNAL_H */

@@ -57,6 +57,12 @@ extern void ddl_lock_begin(void);
 extern void ddl_lock_committed(void);
 extern void ddl_lock_aborted(void);
 
+/* Passes table locks on to ahead sessions that wait for them. True: call again in a moment. */
+extern bool ddl_lock_hand_over(void);
+
+/* In such a session: acquires the table locks of this transaction's DDL locks. False: it has none. */
+extern bool ddl_lock_take_over(RaftXactId owner);
+
 /* The process ends, perhaps outside a transaction: its locks must not outlive it. */
 extern void ddl_lock_exit(void);
 

@@ -14,6 +14,11 @@
  * by then no writer is left whose snapshot index is below the entry, and the session
  * waits for its own lock.
  *
+ * An ahead session of the lock's owner (apply/apply_ahead.c) needs the table itself. It
+ * queues for the same table locks; the apply worker moves it to the head of the queue and
+ * unlocks, so that no writer gets in between. A common lock group would be simpler, but
+ * would let the apply worker drop or rewrite a table that the session is writing.
+ *
  * An abort of the apply worker's transaction releases all its session locks; they are
  * acquired again at the start of the next one.
  *
@@ -32,6 +37,8 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "apply/apply_ahead.h"
+#include "compat.h"
 #include "session/node.h"
 #include "ddl/ddl_lock_internal.h"
 #include "capture/tables.h"
@@ -76,21 +83,26 @@ table_unlock(DdlLock *lock)
 	lock->locked = NIL;
 }
 
+/* Locks a table and its partitions for the transaction, and returns them. */
+static List *
+table_lock_tree(uint32 table_id)
+{
+	Oid			relid = tables_oid_of(table_id);
+
+	if (!OidIsValid(relid))
+		return NIL;
+	LockRelationOid(relid, TABLE_LOCK);
+	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
+		find_all_inheritors(relid, TABLE_LOCK, NULL) : list_make1_oid(relid);
+}
+
 static void
 table_lock(DdlLock *lock)
 {
-	Oid			relid = tables_oid_of(lock->table_id);
-	List	   *relids;
+	List	   *relids = table_lock_tree(lock->table_id);
 	ListCell   *lc;
 	MemoryContext old;
 
-	if (!OidIsValid(relid))
-		return;
-	LockRelationOid(relid, TABLE_LOCK);
-	if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE)
-		relids = find_all_inheritors(relid, TABLE_LOCK, NULL);
-	else
-		relids = list_make1_oid(relid);
 	if (!lock->remote)
 		return;
 	foreach(lc, relids)
@@ -102,6 +114,69 @@ table_lock(DdlLock *lock)
 		lock->locked = lappend_oid(lock->locked, lfirst_oid(lc));
 		MemoryContextSwitchTo(old);
 	}
+}
+
+/* ---------- ahead sessions ---------- */
+
+bool
+ddl_lock_take_over(RaftXactId owner)
+{
+	DdlLockTable tables[DDL_LOCKS_MAX];
+	bool		any = false;
+
+	SpinLockAcquire(&ddl_lock_shared->mutex);
+	memcpy(tables, ddl_lock_shared->tables, sizeof(tables));
+	SpinLockRelease(&ddl_lock_shared->mutex);
+	for (int i = 0; i < DDL_LOCKS_MAX; i++)
+		if (tables[i].table_id != 0 && raft_xact_id_equal(tables[i].owner, owner))
+			any |= table_lock_tree(tables[i].table_id) != NIL;
+	return any;
+}
+
+/* If the process waits for this relation, makes it the first waiter, as the deadlock detector may. */
+static bool
+promote_waiter(PGPROC *proc, Oid relid)
+{
+	LOCKTAG		tag;
+	LWLock	   *partition;
+	LOCK	   *awaited;
+	bool		waits;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	partition = LockHashPartitionLock(LockTagHashCode(&tag));
+	LWLockAcquire(partition, LW_EXCLUSIVE);
+	awaited = *(LOCK *volatile *) &proc->waitLock;
+	waits = awaited != NULL && memcmp(&awaited->tag, &tag, sizeof(tag)) == 0;
+	if (waits)
+		compat_lock_queue_move_head(awaited, proc);
+	LWLockRelease(partition);
+	return waits;
+}
+
+bool
+ddl_lock_hand_over(void)
+{
+	bool		wanted = false;
+
+	for (int i = 0; i < nlocks; i++)
+	{
+		PGPROC	   *proc = NULL;
+		ListCell   *lc;
+
+		if (handover_find(locks[i].owner, &proc) != HANDOVER_LOCKING)
+			continue;
+		wanted = true;
+		foreach(lc, locks[i].locked)
+		{
+			LockRelId	id = lock_id(lfirst_oid(lc));
+
+			if (!promote_waiter(proc, id.relId))
+				continue;
+			UnlockRelationIdForSession(&id, TABLE_LOCK);
+			locks[i].locked = foreach_delete_current(locks[i].locked, lc);
+		}
+	}
+	return wanted;
 }
 
 /* ---------- shared memory ---------- */
@@ -224,7 +299,7 @@ void
 ddl_lock_begin(void)
 {
 	for (int i = 0; i < nlocks; i++)
-		if (locks[i].remote && locks[i].locked == NIL)
+		if (locks[i].remote && locks[i].locked == NIL && handover_find(locks[i].owner, NULL) == HANDOVER_FREE)
 			table_lock(&locks[i]);
 }
 
@@ -351,5 +426,7 @@ ddl_lock_work(void)
 			break;				/* no quorum at the moment */
 		note_sent(&due, now_us);
 	}
+	if (ddl_lock_hand_over())
+		return 1;
 	return nlocks > 0 || any_owner() ? RETRY_MS : LONG_MAX;
 }

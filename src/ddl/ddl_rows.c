@@ -18,12 +18,16 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "rewrite/rewriteHandler.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "capture/capture.h"
+#include "capture/session.h"
 #include "capture/tables.h"
 #include "ddl/ddl_internal.h"
+#include "ddl/ddl_trial.h"
 #include "ddl/table_commands.h"
 #include "tablesync/add_table_rows.h"
 
@@ -143,4 +147,48 @@ ddlrows_fill(DdlPlan *plan)
 		if (tables_id_of_oid(lfirst_oid(lc)) == 0)
 			table_command_add_new(lfirst_oid(lc));
 	}
+}
+
+/* ---------- rows that the other members read for themselves ---------- */
+
+/* Of a table and its children, as far as this transaction has locked them against schema changes. */
+static uint64
+locked_blocks(Oid relid)
+{
+	uint64		blocks = 0;
+	ListCell   *lc;
+
+	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	{
+		Relation	rel = RelationIdGetRelation(lfirst_oid(lc));
+
+		if (rel == NULL)
+			continue;
+		if (rel->rd_rel->relkind == RELKIND_RELATION && CheckRelationLockedByMe(rel, ShareUpdateExclusiveLock, true))
+			blocks += RelationGetNumberOfBlocks(rel);
+		RelationClose(rel);
+	}
+	return blocks;
+}
+
+/*
+ * After a statement that may scan, rewrite or index its table (a new partition scans the
+ * default one). That is slow on a large table, and may fail on another member if
+ * it calls functions that depend on the session.
+ */
+void
+ddlrows_note_scans(const DdlPlan *plan)
+{
+	Node	   *stmt = plan->pstmt->utilityStmt;
+	uint64		blocks;
+
+	/* ADD and VALIDATE CONSTRAINT and SET NOT NULL scan all tables that use the domain */
+	if (IsA(stmt, AlterDomainStmt) && strchr("CVO", ((AlterDomainStmt *) stmt)->subtype) != NULL)
+		ddltrial_note_rows();
+	if (plan->relids == NIL ||
+		!(IsA(stmt, AlterTableStmt) || IsA(stmt, IndexStmt) || (IsA(stmt, CreateStmt) && ((CreateStmt *) stmt)->partbound)))
+		return;
+	blocks = locked_blocks(linitial_oid(plan->relids));
+	if (blocks > 0 && (plan->calls_functions || (int64) (blocks * (BLCKSZ / 1024)) >= quorum_apply_ahead_size_kb))
+		ddltrial_note_rows();
 }

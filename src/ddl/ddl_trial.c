@@ -81,6 +81,7 @@ PG_FUNCTION_INFO_V1(quorum_try_statements);
 /* ---------- origin ---------- */
 
 static bool has_statements = false; /* or had, in a savepoint that was rolled back */
+static bool needs_rows = false;
 
 void
 ddltrial_note_statement(void)
@@ -92,6 +93,19 @@ void
 ddltrial_forget(void)
 {
 	has_statements = false;
+	needs_rows = false;
+}
+
+void
+ddltrial_note_rows(void)
+{
+	needs_rows = true;
+}
+
+bool
+ddltrial_needs_rows(void)
+{
+	return needs_rows;
 }
 
 static WsRecord *
@@ -126,13 +140,10 @@ copy_statements(const NodePart *records, uint32 nrecords, StringInfo to)
 		elog(ERROR, "could not read the write set: %s", rd.error);
 }
 
-/* Says something about that server at this moment, and nothing about the statement. */
-static bool
-is_objection(const MemberAnswer *answer)
+bool
+ddltrial_is_objection(int sqlstate)
 {
-	if (answer->rows != NULL)
-		return false;
-	switch (ERRCODE_TO_CATEGORY(answer->sqlstate))
+	switch (ERRCODE_TO_CATEGORY(sqlstate))
 	{
 		case ERRCODE_CONNECTION_EXCEPTION:
 		case ERRCODE_INSUFFICIENT_RESOURCES:
@@ -140,7 +151,7 @@ is_objection(const MemberAnswer *answer)
 		case ERRCODE_TRANSACTION_ROLLBACK:
 			return false;
 		default:
-			return answer->sqlstate != ERRCODE_LOCK_NOT_AVAILABLE;
+			return sqlstate != ERRCODE_LOCK_NOT_AVAILABLE;
 	}
 }
 
@@ -155,6 +166,14 @@ report_objection(const MemberAnswer *answer)
 			 errdetail("Member \"%s\" cannot execute the statement.", answer->node_name),
 			 answer->hint ? errhint("%s", answer->hint) :
 			 errhint("Nothing was changed on any member.")));
+}
+
+void
+ddltrial_check_answers(const MemberAnswer *answers, int nanswers)
+{
+	for (int i = 0; i < nanswers; i++)
+		if (answers[i].rows == NULL && ddltrial_is_objection(answers[i].sqlstate))
+			report_objection(&answers[i]);
 }
 
 static void
@@ -173,9 +192,7 @@ try_elsewhere(const StringInfoData *records)
 	appendStringInfoString(&sql, "')");
 
 	answers = member_query_all_as("pg_quorum trial", NIL, sql.data, ANSWER_TIMEOUT_MS, &nanswers);
-	for (int i = 0; i < nanswers; i++)
-		if (is_objection(&answers[i]))
-			report_objection(&answers[i]);
+	ddltrial_check_answers(answers, nanswers);
 }
 
 void

@@ -13,6 +13,7 @@
 
 #include "nodes/plannodes.h"
 
+#include "lib/member_conn.h"
 #include "session/node.h"
 
 /* ---------- origin ---------- */
@@ -26,6 +27,17 @@ extern void ddltrial_note_statement(void);
  */
 extern void ddltrial_before_proposal(const NodePart *parts);
 extern void ddltrial_forget(void);
+
+/*
+ * One of its statements has read rows in a way that is slow or may fail on another
+ * member: the transaction is applied ahead (apply/apply_ahead.c).
+ */
+extern void ddltrial_note_rows(void);
+extern bool ddltrial_needs_rows(void);
+
+/* False if the error is about that server at this moment, and not about the statement. */
+extern bool ddltrial_is_objection(int sqlstate);
+extern void ddltrial_check_answers(const MemberAnswer *answers, int nanswers);
 
 /* Before a statement that each member runs by itself later: ERROR as above. */
 extern void ddltrial_before_job(const char *statement);

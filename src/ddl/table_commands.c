@@ -45,6 +45,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "ddl/ddl_trial.h"
 #include "session/node.h"
 #include "capture/capture.h"
 #include "ddl/async_tables.h"
@@ -552,6 +553,7 @@ add(Oid relid, AddedRows where)
 	if (copy)
 	{
 		tablecopy_finish(copy);
+		ddltrial_note_rows();
 		if (where == ROWS_HERE)
 			check_others(rel, definition);	/* that took a while */
 	}

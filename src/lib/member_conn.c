@@ -63,6 +63,13 @@ static bool exit_registered = false;
 /* Of a session's connection, which may be kept and never used again. */
 #define KEPT_OPTIONS SESSION_OPTIONS " -c idle_session_timeout=60000"
 
+/* Of member_start_all(): as in the apply worker, the server's own settings count. */
+#define STARTED_OPTIONS \
+	"-c statement_timeout=0 -c default_transaction_isolation=read\\ committed " \
+	"-c default_transaction_read_only=off -c client_min_messages=error -c log_parameter_max_length=0 " \
+	"-c quorum.read_consistency=eventual -c client_connection_check_interval=1000"
+#define STRAGGLER_US		INT64CONST(5000000)
+
 /* ---------- how a member is reached ---------- */
 
 static void
@@ -465,6 +472,9 @@ typedef struct Task
 	PGresult   *result;			/* the last one so far */
 	const char *password;		/* of that member; NULL: need not prove itself */
 	char		nonce[33];
+	const StringInfoData *param;	/* member_start_all(); else NULL */
+	bool		unsent;			/* libpq may still have some of it */
+	bool		notified;		/* DONE, but its query goes on */
 	MemberAnswer *answer;
 } Task;
 
@@ -487,15 +497,32 @@ task_not_connected(Task *task, const char *reason)
 }
 
 static void
-task_send(Task *task, const char *sql)
+task_receive_notice(void *arg, const PGresult *notice)
 {
+	const char *state = PQresultErrorField(notice, PG_DIAG_SQLSTATE);
+
+	if (state != NULL && strcmp(state, unpack_sql_state(ERRCODE_SQL_STATEMENT_NOT_YET_COMPLETE)) == 0)
+		((Task *) arg)->notified = true;
+}
+
+static void
+task_send(Task *task, const char *sql, const StringInfoData *param)
+{
+	PGconn	   *pg = task->c->pg;
+	const int	binary = 1;
+
 	task->step = TASK_DONE;
 	if (sql == NULL)
 		return;
-	if (PQsendQuery(task->c->pg, sql))
+	task->unsent = param != NULL;
+	if (param != NULL)
+		PQsetNoticeReceiver(pg, task_receive_notice, task);
+	if (param == NULL ? PQsendQuery(pg, sql) :
+		PQsetnonblocking(pg, 1) == 0 &&
+		PQsendQueryParams(pg, sql, 1, NULL, (const char *const *) &param->data, &param->len, &binary, 0))
 		task->step = TASK_RUNNING;
 	else
-		read_result(task->c->pg, NULL, task->answer);
+		read_result(pg, NULL, task->answer);
 }
 
 /* Who can compute this is a member: the password never went over the wire. */
@@ -507,7 +534,7 @@ task_challenge(Task *task)
 	if (!pg_strong_random(nonce, sizeof(nonce)))
 		ereport(ERROR, (errmsg("could not generate random bytes")));
 	hex_encode((const char *) nonce, sizeof(nonce), task->nonce);
-	task_send(task, psprintf("SELECT quorum._member_proof('%s')", task->nonce));
+	task_send(task, psprintf("SELECT quorum._member_proof('%s')", task->nonce), NULL);
 	if (task->step == TASK_RUNNING)
 		task->step = TASK_PROVING;
 }
@@ -521,7 +548,7 @@ task_check_proof(Task *task, const char *sql)
 	answer->rows = NULL;
 	if (rows != NULL && rows->n == 1 && rows->ncols == 1 && member_value(rows, 0, 0) != NULL &&
 		strcmp(member_value(rows, 0, 0), member_proof(task->password, task->nonce)) == 0)
-		task_send(task, sql);
+		task_send(task, sql, task->param);
 	else
 		task_not_connected(task, rows == NULL ? answer->message :
 						   "the server there does not prove that it is this member");
@@ -532,6 +559,7 @@ task_receive(Task *task)
 {
 	PGconn	   *pg = task->c->pg;
 
+	task->unsent = task->unsent && PQflush(pg) == 1;
 	(void) PQconsumeInput(pg);	/* if it broke, there is a result that says so */
 	while (!PQisBusy(pg))
 	{
@@ -551,6 +579,11 @@ task_receive(Task *task)
 			return;
 		}
 	}
+	if (task->notified)
+	{
+		task->answer->rows = palloc0_object(MemberRows);
+		task->step = TASK_DONE;
+	}
 }
 
 static void
@@ -569,9 +602,17 @@ task_advance(Task *task, const char *sql)
 	if (task->polling == PGRES_POLLING_OK && task->password != NULL)
 		task_challenge(task);
 	else if (task->polling == PGRES_POLLING_OK)
-		task_send(task, sql);
+		task_send(task, sql, task->param);
 	else if (task->polling == PGRES_POLLING_FAILED)
 		task_not_connected(task, without_newline(PQerrorMessage(task->c->pg)));
+}
+
+static uint32
+task_socket_events(const Task *task)
+{
+	if (task->step == TASK_CONNECTING)
+		return task->polling == PGRES_POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE;
+	return WL_SOCKET_READABLE | (task->unsent ? WL_SOCKET_WRITEABLE : 0);
 }
 
 /* Until one of them can go on, or the time is over, or the latch is set. */
@@ -586,10 +627,7 @@ tasks_wait(Task *tasks, int ntasks, const char *sql, long timeout_ms)
 	AddWaitEventToSet(set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
 	for (int i = 0; i < ntasks; i++)
 		if (tasks[i].step != TASK_DONE)
-			AddWaitEventToSet(set, tasks[i].step == TASK_CONNECTING &&
-							  tasks[i].polling != PGRES_POLLING_READING ?
-							  WL_SOCKET_WRITEABLE : WL_SOCKET_READABLE,
-							  PQsocket(tasks[i].c->pg), NULL, &tasks[i]);
+			AddWaitEventToSet(set, task_socket_events(&tasks[i]), PQsocket(tasks[i].c->pg), NULL, &tasks[i]);
 	n = WaitEventSetWait(set, timeout_ms, events, lengthof(events), PG_WAIT_EXTENSION);
 	FreeWaitEventSet(set);
 	for (int i = 0; i < n; i++)
@@ -622,10 +660,12 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 {
 	volatile bool enough = false;
 
-	int64		deadline_us = node_monotonic_us() + (int64) timeout_ms * 1000;
+	int64		begun_us = node_monotonic_us();
 
 	PG_TRY();
 	{
+		int64		deadline_us = begun_us + (int64) timeout_ms * 1000;
+
 		while (!tasks_done(tasks, ntasks))
 		{
 			int64		left_us = deadline_us - node_monotonic_us();
@@ -634,6 +674,9 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 			if (left_us <= 0 || enough)
 				break;
 			tasks_wait(tasks, ntasks, sql, (long) (left_us / 1000 + 1));
+			for (int i = 0; i < ntasks; i++)
+				if (tasks[i].notified)
+					deadline_us = Min(deadline_us, 2 * node_monotonic_us() - begun_us + STRAGGLER_US);
 		}
 	}
 	PG_FINALLY();
@@ -674,7 +717,7 @@ task_begin(Task *task, MemberAnswer *answer, const char *conninfo, const char *p
 	task->c = connection_reuse(conninfo, owner);
 	if (task->c != NULL)
 	{
-		task_send(task, sql);
+		task_send(task, sql, task->param);
 		return;
 	}
 	task->c = connection_start(conninfo, owner);
@@ -757,7 +800,7 @@ is_wanted(List *node_names, const char *name)
 
 static MemberAnswer *
 query_members(const char *application_name, NodeSqlAddress *members, int nmembers, List *node_names,
-			  const char *sql, int timeout_ms, Until *until, int *nanswers)
+			  const char *sql, const StringInfoData *param, int timeout_ms, Until *until, int *nanswers)
 {
 	int			n = 0;
 	MemberAnswer *answers = palloc0_array(MemberAnswer, Max(nmembers, 1));
@@ -771,11 +814,13 @@ query_members(const char *application_name, NodeSqlAddress *members, int nmember
 			continue;
 		strlcpy(answers[n].node_name, m->name, sizeof(answers[n].node_name));
 		tasks[n].answer = &answers[n];
+		tasks[n].param = param;
 		if (m->port == 0)
 			task_not_connected(&tasks[n], "it cannot be reached now");
 		else
 			task_begin(&tasks[n], &answers[n],
-					   psprintf("%s application_name='%s'", conninfo_with(m, KEPT_OPTIONS), application_name),
+					   psprintf("%s application_name='%s'",
+								conninfo_with(m, param ? STARTED_OPTIONS : KEPT_OPTIONS), application_name),
 					   m->password, sql, CurrentResourceOwner);
 		n++;
 	}
@@ -783,7 +828,7 @@ query_members(const char *application_name, NodeSqlAddress *members, int nmember
 		until->answers = answers;
 	member_run(tasks, n, sql, timeout_ms, until);
 	for (int i = 0; i < n; i++)
-		if (tasks[i].c != NULL)
+		if (tasks[i].c != NULL && param == NULL)
 			member_release(tasks[i].c->pg);
 	*nanswers = n;
 	return answers;
@@ -802,7 +847,17 @@ member_query_all_as(const char *application_name, List *node_names, const char *
 	int			nmembers;
 	NodeSqlAddress *members = node_sql_addresses(false, &nmembers);
 
-	return query_members(application_name, members, nmembers, node_names, sql, timeout_ms, NULL, nanswers);
+	return query_members(application_name, members, nmembers, node_names, sql, NULL, timeout_ms, NULL, nanswers);
+}
+
+MemberAnswer *
+member_start_all(const char *application_name, const char *sql, const StringInfoData *param,
+				 int timeout_ms, int *nanswers)
+{
+	int			nmembers;
+	NodeSqlAddress *members = node_sql_addresses(false, &nmembers);
+
+	return query_members(application_name, members, nmembers, NIL, sql, param, timeout_ms, NULL, nanswers);
 }
 
 MemberAnswer *
@@ -812,5 +867,5 @@ member_query_until(const char *sql, int timeout_ms, MemberEnough enough, void *a
 	NodeSqlAddress *members = node_sql_addresses(true, &nmembers);
 	Until		until = {.enough = enough, .arg = arg};
 
-	return query_members("pg_quorum", members, nmembers, NIL, sql, timeout_ms, &until, nanswers);
+	return query_members("pg_quorum", members, nmembers, NIL, sql, NULL, timeout_ms, &until, nanswers);
 }

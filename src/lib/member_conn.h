@@ -29,6 +29,7 @@
 
 #include "postgres.h"
 
+#include "lib/stringinfo.h"
 #include "libpq-fe.h"
 #include "nodes/pg_list.h"
 #include "utils/resowner.h"
@@ -85,6 +86,14 @@ extern MemberAnswer *member_query_all(List *node_names, const char *sql, int tim
 /* The same on connections that only queries of that name use: they may leave state behind. */
 extern MemberAnswer *member_query_all_as(const char *application_name, List *node_names,
 										 const char *sql, int timeout_ms, int *nanswers);
+
+/*
+ * Starts a query with one bytea parameter on all other members. An INFO with SQLSTATE 03000
+ * counts as a member's answer, and its query goes on. Slower members get twice the time of the
+ * fastest, and a few seconds. The connections are closed when the transaction ends.
+ */
+extern MemberAnswer *member_start_all(const char *application_name, const char *sql,
+									  const StringInfoData *param, int timeout_ms, int *nanswers);
 
 /* This server itself, for a transaction beside the current one. */
 extern PGconn *member_connect_self(void);

@@ -28,6 +28,7 @@
 #include "common/hashfn.h"
 #include "commands/sequence.h"
 #include "fmgr.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
@@ -36,6 +37,7 @@
 #include "utils/syscache.h"
 #include "utils/varlena.h"
 
+#include "apply/apply_ahead.h"
 #include "compat.h"
 #include "capture/keys_internal.h"
 #include "capture/writeset_build.h"
@@ -298,6 +300,13 @@ quorum_do_set_sequence(PG_FUNCTION_ARGS)
 	/* a trial is rolled back, which does not take back what it does to a sequence */
 	if (!OidIsValid(none.seq) || ddltrial_is_running())
 		PG_RETURN_VOID();
+	if (handover_is_registered())
+	{
+		/* an ahead session may be, too: new storage makes the change transactional */
+		LockRelationOid(none.seq, ShareRowExclusiveLock);
+		ResetSequence(none.seq);
+		CommandCounterIncrement();
+	}
 	set_here(none.seq, PG_GETARG_INT64(1), PG_GETARG_BOOL(2));
 	note_applied(&none);
 	PG_RETURN_VOID();

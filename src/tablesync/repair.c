@@ -198,6 +198,15 @@ repair_tidy(void)
 }
 
 bool
+repair_covers_any(uint64 index)
+{
+	for (int i = 0; i < nahead; i++)
+		if (index <= ahead[i].until)
+			return true;
+	return false;
+}
+
+bool
 repair_covers(uint32 table_id, uint64 index)
 {
 	for (int i = 0; i < nahead; i++)

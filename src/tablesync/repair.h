@@ -24,6 +24,7 @@ extern void repair_tidy(void);
  * of it in them?
  */
 extern bool repair_covers(uint32 table_id, uint64 index);
+extern bool repair_covers_any(uint64 index);
 
 /*
  * Outside a transaction, at an entry that cannot be applied: does a session ask

@@ -1,0 +1,212 @@
+/*-------------------------------------------------------------------------
+ *
+ * apply_ahead.c
+ *		Slow transactions are applied on the other members before they are proposed.
+ *
+ * Entries commit in log order. An entry that takes seconds to apply would delay
+ * every later commit of the member, however many workers apply side by side. So
+ * the work is done before the transaction has a place in the log: the origin sends
+ * its write set to an "ahead session" on each other member, and proposes when these
+ * have applied it, each in a transaction that stays open. When the apply worker
+ * reaches the entry it lets that session commit (apply_handover.c).
+ *
+ * The result is the one that the apply worker would have had. The session begins when
+ * its member has applied all that the origin had, and certification refuses the
+ * transaction if a conflicting entry lies between that point and its own. This is the
+ * argument that lets the origin commit its own transaction.
+ *
+ * An undecided transaction has no priority. The session waits for locks for a
+ * bounded time, and is aborted like any other if it blocks the apply worker. If it
+ * fails or never began, the apply worker applies the entry from the log.
+ *
+ * The session also runs schema statements on the real rows, which the trial
+ * (ddl/ddl_trial.c) does not. Their errors are objections in the same way.
+ *
+ * The origin closes the connection when its transaction ends. The session then takes
+ * a read index, and rolls back if the entry is not among those up to there.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "tcop/tcopprot.h"
+#include "utils/guc.h"
+#include "utils/timestamp.h"
+
+#include "apply/apply_ahead.h"
+#include "apply/apply_internal.h"
+#include "capture/session.h"
+#include "compat.h"
+#include "ddl/ddl_lock.h"
+#include "ddl/ddl_trial.h"
+#include "lib/member_conn.h"
+
+PG_FUNCTION_INFO_V1(quorum_apply_ahead);
+
+#define CATCH_UP_US		INT64CONST(2000000) /* until the member is where the origin was */
+#define READ_INDEX_US	INT64CONST(1000000)
+#define PATIENCE_MS		30000	/* of each side with the other, on top of the work */
+#define POLL_MS			20
+
+/* ---------- origin ---------- */
+
+void
+ahead_before_proposal(const NodePart *parts, int nparts)
+{
+	StringInfoData write_set;
+	RaftXactId	xact_id;
+	MemberAnswer *answers;
+	int			nanswers;
+	int64		took_ms;
+	Size		len = 0;
+
+	for (int i = 0; i < nparts; i++)
+		len += parts[i].len;
+	if (quorum_apply_ahead_size_kb < 0 ||
+		(len < (Size) quorum_apply_ahead_size_kb * 1024 && !ddltrial_needs_rows()) || node_is_alone())
+		return;
+
+	initStringInfo(&write_set);
+	for (int i = 0; i < nparts; i++)
+		appendBinaryStringInfo(&write_set, parts[i].data, (int) parts[i].len);
+	xact_id = commit_xact_id();
+	took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());
+	answers = member_start_all("pg_quorum apply ahead",
+							   psprintf("SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT ", $1)",
+										xact_id.node, xact_id.incarnation, xact_id.counter, node_snapshot_index()),
+							   &write_set, (int) Min(PATIENCE_MS + 3 * took_ms, INT_MAX), &nanswers);
+	pfree(write_set.data);
+	if (ddltrial_needs_rows())
+		ddltrial_check_answers(answers, nanswers);
+}
+
+/* ---------- the ahead session ---------- */
+
+static bool applied = false;	/* else it only holds the tables of DDL locks */
+static int64 begun_us;
+
+static _Noreturn void
+ahead_give_up(const char *reason)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_TRANSACTION_ROLLBACK),
+			 errmsg("transaction of another member is not applied ahead of the log: %s", reason),
+			 errdetail("If the cluster commits it, the apply worker applies it.")));
+}
+
+static void
+ahead_set_lock_timeout(int64 ms)
+{
+	SetConfigOption("lock_timeout", psprintf("%d", (int) Min(Max(ms, 1), INT_MAX)), PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+/*
+ * Throws objections. A row that cannot be applied is none: it is the result of a conflict,
+ * which certification reports, or of damage on this member.
+ */
+static void
+ahead_apply(RaftXactId xact_id, const bytea *write_set, bool holds_ddl_locks)
+{
+	MemoryContext context = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+
+	BeginInternalSubTransaction(NULL);
+	MemoryContextSwitchTo(context);
+	PG_TRY();
+	{
+		apply_undecided(xact_id, VARDATA_ANY(write_set), VARSIZE_ANY_EXHDR(write_set));
+		ReleaseCurrentSubTransaction();
+		applied = true;
+	}
+	PG_CATCH();
+	{
+		ErrorData  *edata;
+
+		MemoryContextSwitchTo(context);
+		edata = CopyErrorData();
+		FlushErrorState();
+		RollbackAndReleaseCurrentSubTransaction();
+		if (apply_in_user_statement && ddltrial_is_objection(edata->sqlerrcode))
+			ReThrowError(edata);
+		if (!holds_ddl_locks)
+			ahead_give_up(edata->message);
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+	CurrentResourceOwner = owner;
+}
+
+/* _apply_ahead(node, incarnation, counter, applied_index, write_set); the only statement of its session */
+Datum
+quorum_apply_ahead(PG_FUNCTION_ARGS)
+{
+	RaftXactId	xact_id = {.node = (uint32) PG_GETARG_INT64(0), .incarnation = (uint32) PG_GETARG_INT64(1),
+	.counter = (uint64) PG_GETARG_INT64(2)};
+	bool		holds_ddl_locks;
+
+	begun_us = node_monotonic_us();
+	if (MyProcPort == NULL || IsTransactionBlock() || replication_is_applying())
+		ahead_give_up("it needs a session of its own");
+	if (!node_is_member() || node_stopped_index() != 0 ||
+		!node_wait_applied((uint64) PG_GETARG_INT64(3), begun_us + CATCH_UP_US))
+		ahead_give_up("this member lags behind");
+	SetSessionAuthorization(BOOTSTRAP_SUPERUSERID, true);
+	replication_become_applier();
+	(void) GetTopTransactionId();	/* apply conflicts spare transactions without one */
+	handover_register(xact_id);
+
+	/*
+	 * A schema change waits for short queries. Otherwise a lock wait means a conflict: give
+	 * up before the deadlock detector can choose the other session.
+	 */
+	ahead_set_lock_timeout((int64) DeadlockTimeout * 2);
+	holds_ddl_locks = ddl_lock_take_over(xact_id);
+	handover_locked();
+	if (!holds_ddl_locks)
+		ahead_set_lock_timeout(DeadlockTimeout / 2);
+	ahead_apply(xact_id, PG_GETARG_BYTEA_PP(4), holds_ddl_locks);
+	PG_RETURN_VOID();
+}
+
+void
+ahead_pre_commit(void)
+{
+	int64		deadline_us;
+	uint64		last_chance = 0;	/* read index after the origin has disconnected */
+	uint64		index;
+	TimestampTz commit_time;
+	HandoverState state;
+
+	if (!handover_is_registered())
+		return;
+	/* the origin may wait as long again for slower members */
+	deadline_us = 2 * node_monotonic_us() - begun_us + PATIENCE_MS * INT64CONST(1000);
+	client_connection_check_interval = 0;
+	ereport(INFO,
+			(errcode(ERRCODE_SQL_STATEMENT_NOT_YET_COMPLETE),
+			 errmsg_internal("waiting for the entry")));
+
+	while ((state = handover_state(&index, &commit_time)) == HANDOVER_APPLYING)
+	{
+		if (conflict_is_doomed())
+			ahead_give_up("an earlier entry needs its locks");
+		if (node_monotonic_us() > deadline_us)
+			ahead_give_up("its entry has not arrived in time");
+		if (last_chance != 0 && node_applied_index() >= last_chance)
+			ahead_give_up("it has ended without an entry");
+		if (last_chance != 0 || pq_check_connection())
+			node_pause(POLL_MS);
+		else if (node_read_index(node_monotonic_us() + READ_INDEX_US, &index))
+			last_chance = index;
+	}
+	if (state != HANDOVER_COMMIT || !applied)
+		ahead_give_up("a table was locked, or is being repaired");
+	apply_undecided_commit(index, commit_time);
+
+	/* the origin does not wait for the answer: a broken pipe is expected */
+	log_min_messages = PANIC;
+}

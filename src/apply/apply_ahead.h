@@ -1,0 +1,57 @@
+/*-------------------------------------------------------------------------
+ *
+ * apply_ahead.h
+ *		Slow transactions are applied on the other members before they are
+ *		proposed. The design is in apply_ahead.c.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_APPLY_AHEAD_H
+#define PGQ_APPLY_AHEAD_H
+
+#include "postgres.h"
+
+#include "storage/proc.h"
+
+#include "session/node.h"
+
+/* ---------- apply_ahead.c, for hooks.c ---------- */
+
+/* At the origin, with the sealed write set. ERROR if a member objects to a statement. */
+extern void ahead_before_proposal(const NodePart *parts, int nparts);
+
+/* In an ahead session: waits for the entry's place in commit order, or throws. */
+extern void ahead_pre_commit(void);
+
+/* ---------- apply_handover.c ---------- */
+
+typedef enum HandoverState
+{
+	HANDOVER_FREE,
+	HANDOVER_LOCKING,			/* takes over the table locks of DDL locks */
+	HANDOVER_APPLYING,			/* applies the write set, or has done so */
+	HANDOVER_COMMIT,			/* the entry is next in commit order */
+	HANDOVER_CANCELED			/* the apply worker applies the entry itself */
+} HandoverState;
+
+extern Size handover_shmem_size(void);
+extern void handover_shmem_init(void);
+
+/* The ahead session. ERROR if there is no free slot. */
+extern void handover_register(RaftXactId xact_id);
+extern bool handover_is_registered(void);
+extern void handover_locked(void);
+
+/* index and commit_time are valid in HANDOVER_COMMIT. */
+extern HandoverState handover_state(uint64 *index, TimestampTz *commit_time);
+
+/* The transaction has ended and released its locks. */
+extern void handover_unregister(void);
+
+/* The apply worker: the state of this transaction's ahead session; proc may be NULL. */
+extern HandoverState handover_find(RaftXactId xact_id, PGPROC **proc);
+
+/* Lets that session commit, or cancels it. Idempotent; false once the session has ended. */
+extern bool handover_decide(RaftXactId xact_id, bool commit, uint64 index, TimestampTz commit_time);
+
+#endif							/* PGQ_APPLY_AHEAD_H */
