@@ -280,6 +280,38 @@ keys_seed(uint32 table_id, char space)
 	return keys_mix(hash_bytes_uint32_extended(table_id, 0x7067), (uint64) space);
 }
 
+static void
+fix_setting(const char *name, const char *value)
+{
+	(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+}
+
+int
+keys_fix_names(void)
+{
+	int			nest_level = NewGUCNestLevel();
+
+	fix_setting("search_path", SAFE_SEARCH_PATH);
+	fix_setting("quote_all_identifiers", "off");
+	return nest_level;
+}
+
+/* The same for constants, too. */
+static int
+fix_deparse_settings(void)
+{
+	int			nest_level = keys_fix_names();
+
+	fix_setting("bytea_output", "hex");
+	fix_setting("DateStyle", "ISO, YMD");
+	fix_setting("extra_float_digits", "3");
+	fix_setting("IntervalStyle", "postgres");
+	fix_setting("lc_monetary", "C");
+	fix_setting("standard_conforming_strings", "on");
+	fix_setting("TimeZone", "UTC");
+	return nest_level;
+}
+
 /*
  * An index's name in keys: not its OID, which differs from member to member,
  * nor its name, which may; but what it says.
@@ -288,6 +320,7 @@ static uint64
 index_seed(uint32 table_id, Relation index)
 {
 	uint64		seed = keys_seed(table_id, index->rd_index->indisexclusion ? 'X' : 'U');
+	int			nest_level = fix_deparse_settings();
 	char	   *columns = pg_get_indexdef_columns(RelationGetRelid(index), false);
 	bool		isnull;
 	Datum		predicate;
@@ -303,6 +336,7 @@ index_seed(uint32 table_id, Relation index)
 
 		seed = hash_text(TextDatumGetCString(condition), keys_mix(seed, 'P'));
 	}
+	AtEOXact_GUC(true, nest_level);
 	return seed;
 }
 
@@ -453,22 +487,20 @@ plan_replicated(RelPlan *plan, Relation rel)
 	MemoryContext old = MemoryContextSwitchTo(plan->context);
 	Oid			root_id = root_of(rel);
 	Relation	root = rel;
-	int			nest_level;
+	OwnerRights saved;
 
 	if (root_id != RelationGetRelid(rel))
 		root = relation_open(root_id, AccessShareLock);
 
-	/* what is deparsed must not depend on the session's search_path */
-	nest_level = NewGUCNestLevel();
-	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
+	/* reading the definition of an index calls the immutable functions in it */
+	owner_rights_begin(&saved, rel);
 	plan->table_key = keys_seed(plan->table_id, 'T');
 	plan->row_seed = keys_seed(plan->table_id, 'R');
 	plan->identity_seed = keys_seed(plan->table_id, 'I');
 	plan->is_leaf = root != rel;
 	plan_send_columns(plan, rel, root);
 	plan_indexes(plan, rel);
-	AtEOXact_GUC(true, nest_level);
+	owner_rights_end(&saved);
 
 	if (root != rel)
 		relation_close(root, AccessShareLock);

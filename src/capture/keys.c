@@ -33,6 +33,7 @@
 #include "common/hashfn.h"
 #include "executor/executor.h"
 #include "utils/datum.h"
+#include "utils/fmgroids.h"
 #include "utils/memutils.h"
 
 #include "session/node.h"
@@ -100,8 +101,11 @@ hash_value(KeyColumn *column, Datum value, uint64 seed)
 			break;
 		case HASH_TEXT:
 			{
+				int			nest_level = column->function.fn_oid == F_ENUM_OUT ? 0 : keys_fix_names();
 				char	   *text = OutputFunctionCall(&column->function, value);
 
+				if (nest_level != 0)
+					AtEOXact_GUC(true, nest_level);
 				hash = hash_bytes_extended((const unsigned char *) text, strlen(text), seed);
 				pfree(text);
 				break;
@@ -233,18 +237,20 @@ expressions_of(RelPlan *plan, UniqueKey *unique)
 static bool
 computed_values(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, Datum *values, bool *isnull)
 {
-	EState	   *estate = expressions_of(plan, unique);
-	ExprContext *econtext = GetPerTupleExprContext(estate);
+	EState	   *estate;
+	ExprContext *econtext;
 	OwnerRights saved;
 	Relation	rel = NULL;
 	bool		wanted;
 
-	econtext->ecxt_scantuple = slot;
 	if (unique->user_code)
 	{
 		rel = relation_open(plan->relid, NoLock);
 		owner_rights_begin(&saved, rel);
 	}
+	estate = expressions_of(plan, unique);
+	econtext = GetPerTupleExprContext(estate);
+	econtext->ecxt_scantuple = slot;
 	wanted = ExecQual(unique->info->ii_PredicateState, econtext);
 	if (wanted)
 		FormIndexDatum(unique->info, slot, estate, values, isnull);

@@ -17,4 +17,7 @@ extern uint64 keys_seed(uint32 table_id, char space);
 extern Oid	tables_catalog_oid_cached(void);
 extern bool tables_is_own_namespace(Oid namespace_id);
 
+/* Makes names of objects print alike in all sessions, until AtEOXact_GUC() with the result. */
+extern int	keys_fix_names(void);
+
 #endif							/* PGQ_KEYS_INTERNAL_H */
