@@ -28,7 +28,9 @@
 #include "replication/origin.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
+#include "storage/procarray.h"
 #include "storage/sinval.h"
+#include "storage/sinvaladt.h"
 #if PG_VERSION_NUM >= 180000
 #include "storage/waiteventset.h"
 #endif
@@ -285,6 +287,19 @@ compat_wait_event(const char *name, int number)
 
 /* From libpq/libpq.h, which cannot be included without the headers of Kerberos. */
 extern bool pq_check_connection(void);
+
+/* Neither autovacuum nor a background worker. 17: backend ids became process numbers (024c521117) */
+static inline bool
+compat_vxid_is_client(VirtualTransactionId vxid)
+{
+#if PG_VERSION_NUM >= 170000
+	PGPROC	   *proc = ProcNumberGetProc(vxid.procNumber);
+#else
+	PGPROC	   *proc = BackendIdGetProc(vxid.backendId);
+#endif
+
+	return proc != NULL && proc->procgloballist == &ProcGlobal->freeProcs;
+}
 
 /* 16: the wait queue of a lock is a dclist (5764f611e1) */
 static inline void

@@ -24,6 +24,9 @@
  * any of this: certification alone decides, DDL locks avoid refusals.
  * quorum.ddl_lock_timeout bounds how long a transaction excludes others.
  *
+ * Transactions of the same server are waited for first, through the lock manager: as on a
+ * single server they are not aborted, and lock_timeout and deadlock detection work.
+ *
  * Of two transactions that lock the same table the second must not make the first
  * one's statement conflict. A second exclusive key stands for the lock itself: its
  * snapshot index is the one at which the second transaction found the table unlocked.
@@ -38,13 +41,17 @@
 #include "postgres.h"
 
 #include "access/relation.h"
+#include "catalog/pg_inherits.h"
+#include "commands/tablecmds.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "storage/shmem.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
+#include "compat.h"
 #include "session/node.h"
 #include "session/wait_events.h"
 #include "ddl/ddl_lock_internal.h"
@@ -238,6 +245,7 @@ enter_owner(RaftXactId xact_id)
 	if (mine == NULL && free != NULL)
 	{
 		free->xact_id = xact_id;
+		GET_VXID_FROM_PGPROC(free->vxid, *MyProc);
 		free->ended = false;
 		free->deadline_us = now_us + lock_timeout_us();
 		free->renewed_us = now_us;
@@ -284,20 +292,25 @@ ddl_lock_transaction_end(bool in_log)
 
 /* ---------- acquiring ---------- */
 
+/* *holder is valid if that is a transaction of this server. */
 static bool
-is_locked(const List *ids, RaftXactId mine)
+is_locked(const List *ids, RaftXactId mine, VirtualTransactionId *holder)
 {
 	int64		now_us = node_monotonic_us();
 	bool		locked = false;
 
+	SetInvalidVirtualTransactionId(*holder);
 	SpinLockAcquire(&ddl_lock_shared->mutex);
 	for (int i = 0; i < DDL_LOCKS_MAX && !locked; i++)
 	{
 		const DdlLockTable *table = &ddl_lock_shared->tables[i];
+		const DdlLockOwner *owner;
 
 		locked = table->table_id != 0 && table->until_us > now_us &&
 			!raft_xact_id_equal(table->owner, mine) &&
 			list_member_int(ids, (int) table->table_id);
+		if (locked && (owner = find_owner(table->owner)) != NULL && !owner->ended)
+			*holder = owner->vxid;
 	}
 	SpinLockRelease(&ddl_lock_shared->mutex);
 	return locked;
@@ -313,23 +326,77 @@ report_busy(void)
 			 errhint("The transaction might succeed if retried.")));
 }
 
+/* Time spent waiting for a transaction of this server does not count. */
 static void
-wait_until_released(const List *ids, RaftXactId mine, int64 deadline_us)
+wait_until_released(const List *ids, RaftXactId mine, int64 *deadline_us)
 {
-	if (!is_locked(ids, mine))
-		return;
-	ConditionVariablePrepareToSleep(&ddl_lock_shared->released);
-	while (is_locked(ids, mine))
+	VirtualTransactionId holder;
+
+	while (is_locked(ids, mine, &holder))
 	{
-		if (node_monotonic_us() > deadline_us)
-		{
-			ConditionVariableCancelSleep();
+		int64		now_us = node_monotonic_us();
+
+		if (now_us > *deadline_us)
 			report_busy();
+		if (VirtualTransactionIdIsValid(holder))
+		{
+			(void) VirtualXactLock(holder, true);
+			*deadline_us += node_monotonic_us() - now_us;
 		}
-		(void) ConditionVariableTimedSleep(&ddl_lock_shared->released, LOCKED_POLL_MS,
-										   node_wait_event(QUORUM_WAIT_DDL_LOCK));
+		else
+			(void) ConditionVariableTimedSleep(&ddl_lock_shared->released, LOCKED_POLL_MS,
+											   node_wait_event(QUORUM_WAIT_DDL_LOCK));
 	}
 	ConditionVariableCancelSleep();
+}
+
+static LOCKMODE
+statement_lock_mode(Node *stmt)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_LockStmt:
+			return ((LockStmt *) stmt)->mode;
+		case T_AlterTableStmt:
+			return AlterTableGetLockLevel(((AlterTableStmt *) stmt)->cmds);
+		case T_IndexStmt:
+			return ShareLock;
+		case T_CreateStmt:
+		case T_CreateTrigStmt:
+			return ShareRowExclusiveLock;
+		default:
+			return AccessExclusiveLock;
+	}
+}
+
+/*
+ * Waits for the local transactions that the statement would wait for and the DDL lock would
+ * abort. Not by acquiring the table lock: the apply worker may need the table meanwhile.
+ * False: NOWAIT, and the statement is going to fail.
+ */
+static bool
+wait_for_local_writers(Node *stmt, const List *relids)
+{
+	LOCKMODE	mode = Min(statement_lock_mode(stmt), ExclusiveLock);
+	bool		wait = !IsA(stmt, LockStmt) || !((LockStmt *) stmt)->nowait;
+	List	   *tables = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE)
+			tables = list_concat(tables, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
+		else
+			tables = lappend_oid(tables, lfirst_oid(lc));
+	foreach(lc, tables)
+	{
+		LOCKTAG		tag;
+
+		SET_LOCKTAG_RELATION(tag, MyDatabaseId, lfirst_oid(lc));
+		for (VirtualTransactionId *v = GetLockConflicts(&tag, mode, NULL); VirtualTransactionIdIsValid(*v); v++)
+			if (compat_vxid_is_client(*v) && !VirtualXactLock(*v, wait))
+				return false;
+	}
+	return true;
 }
 
 static void
@@ -367,7 +434,7 @@ wait_applied(uint64 index, int64 deadline_us)
  * found unlocked: a lock acquired in between makes certification refuse this one.
  */
 static bool
-try_to_acquire(const List *ids, RaftXactId xact_id, int64 deadline_us)
+try_to_acquire(const List *ids, RaftXactId xact_id, int64 *deadline_us)
 {
 	uint64		snapshot_index = node_applied_index();
 	NodePart	part;
@@ -378,12 +445,12 @@ try_to_acquire(const List *ids, RaftXactId xact_id, int64 deadline_us)
 	(void) node_submit(node_next_xact_id(), &part, 1, conflict_is_doomed, &answer);
 	if (answer.verdict == NODE_REFUSED)
 	{
-		wait_applied(answer.conflict_index, deadline_us);
+		wait_applied(answer.conflict_index, *deadline_us);
 		return false;
 	}
 	CHECK_FOR_INTERRUPTS();
 	report_verdict(&answer);
-	wait_applied(answer.index, deadline_us);
+	wait_applied(answer.index, *deadline_us);
 	return true;
 }
 
@@ -403,15 +470,18 @@ ddl_lock_acquire(Node *stmt, List *relids)
 	List	   *ids;
 	ListCell   *lc;
 	int64		deadline_us;
+	VirtualTransactionId holder;
 	MemoryContext old;
 
 	if (quorum_ddl_lock_timeout_ms == 0 || !node_is_member() || node_is_alone())
 		return;
 	ids = tables_to_lock(relids);
-	if (ids == NIL || (stmt != NULL && !ddl_is_permitted(stmt, relids)))
+	if (ids == NIL || (stmt != NULL && !(ddl_is_permitted(stmt, relids) && wait_for_local_writers(stmt, relids))))
 		return;
 
 	xact_id = commit_xact_id();
+	if (stmt != NULL && IsA(stmt, LockStmt) && ((LockStmt *) stmt)->nowait && is_locked(ids, xact_id, &holder))
+		return;
 	if (!enter_owner(xact_id))
 		return;
 	deadline_us = node_monotonic_us() + lock_timeout_us();
@@ -424,6 +494,6 @@ ddl_lock_acquire(Node *stmt, List *relids)
 	foreach(lc, ids)
 		locked_ids = lappend_int(locked_ids, lfirst_int(lc));
 	MemoryContextSwitchTo(old);
-	while (!try_to_acquire(ids, xact_id, deadline_us))
+	while (!try_to_acquire(ids, xact_id, &deadline_us))
 		;
 }

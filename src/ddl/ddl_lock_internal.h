@@ -32,6 +32,7 @@ typedef enum DdlLockAction
 typedef struct DdlLockOwner
 {
 	RaftXactId	xact_id;			/* node 0: free */
+	VirtualTransactionId vxid;
 	bool		ended;			/* without an entry: its locks are to be released */
 	int64		deadline_us;	/* no renewal after it */
 	int64		renewed_us;

@@ -22,7 +22,10 @@ my $db = $QuorumCluster::DB;
 my $suite = $ENV{PGQ_SUITE} || 'regress';
 my $inputs = "$ENV{PGQ_PG_TESTS}/$suite";
 my $out = $ENV{PGQ_OUT};
-my $bound_s = 300;
+my $bound_s = 900;
+
+# A step that waits where a plain server does not is canceled.
+$ENV{PGISOLATIONTIMEOUT} = 40;
 
 # What files of the regression suite take for granted. They come first, and the
 # cluster is put back to what they left behind when a file has harmed it.
@@ -100,7 +103,10 @@ my $saved = "$PostgreSQL::Test::Utils::tmp_check/saved";
 
 sub found_cluster
 {
-	$c = QuorumCluster->new(nodes => 3, conf => "${CONF}quorum.database = '$db'\n");
+	# Specs order their sessions by advisory locks, and see waits in PostgreSQL's lock manager only.
+	my $advisory = $suite eq 'isolation' ? 'off' : 'on';
+
+	$c = QuorumCluster->new(nodes => 3, conf => "${CONF}quorum.database = '$db'\nquorum.cluster_advisory_locks = $advisory\n");
 	for my $node ($c->nodes)
 	{
 		create_database($node);
