@@ -131,6 +131,6 @@ newtables_before_commit(void)
 			note_left_out(rel);
 		relation_close(rel, NoLock);
 	}
-	schema_add_tables(due);
+	table_command_add_all(due);
 	PopActiveSnapshot();
 }

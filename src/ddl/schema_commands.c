@@ -238,47 +238,6 @@ check_schema(const char *name)
 	return schema;
 }
 
-/* Do its foreign keys point to what is replicated already, or to itself? */
-static bool
-may_be_added(Oid relid)
-{
-	Relation	rel = relation_open(relid, AccessShareLock);
-	bool		may = true;
-	ListCell   *lc;
-
-	foreach(lc, RelationGetFKeyList(rel))
-	{
-		ForeignKeyCacheInfo *key = lfirst(lc);
-
-		if (key->confrelid != relid && tables_id_of_oid(key->confrelid) == 0)
-			may = false;
-	}
-	relation_close(rel, AccessShareLock);
-	return may;
-}
-
-void
-schema_add_tables(List *relids)
-{
-	while (relids != NIL)
-	{
-		List	   *left = NIL;
-		ListCell   *lc;
-
-		foreach(lc, relids)
-		{
-			if (may_be_added(lfirst_oid(lc)))
-				table_command_add(lfirst_oid(lc));
-			else
-				left = lappend_oid(left, lfirst_oid(lc));
-		}
-		/* none was: let the first one say what is wrong with it */
-		if (list_length(left) == list_length(relids))
-			table_command_add(linitial_oid(left));
-		relids = left;
-	}
-}
-
 /*
  * add_schema(name) - every table of the schema, now and later, is replicated.
  */
@@ -292,7 +251,7 @@ quorum_add_schema(PG_FUNCTION_ARGS)
 	note_schema(name);
 	keys_add_catalog(true);
 	ddl_put_own_statement(psprintf("SELECT quorum._add_schema(%s)", quote_literal_cstr(name)));
-	schema_add_tables(tables_of(schema, "r.relid IS NULL"));
+	table_command_add_all(tables_of(schema, "r.relid IS NULL"));
 	PG_RETURN_VOID();
 }
 
@@ -384,7 +343,7 @@ quorum_add_database(PG_FUNCTION_ARGS)
 	foreach(lc, replicated_schemas())
 		if (schema_is_replicated(lfirst_oid(lc)))
 			tables = list_concat(tables, tables_of(lfirst_oid(lc), "r.relid IS NULL"));
-	schema_add_tables(tables);
+	table_command_add_all(tables);
 	warn_of_left_out();
 	PG_RETURN_VOID();
 }

@@ -24,9 +24,6 @@ extern bool schema_is_replicated_name(const RangeVar *name);
 /* The replicated tables that lie in it, roots of partitioned ones only. */
 extern List *schema_replicated_tables(Oid schema);
 
-/* In an order that their foreign keys allow. */
-extern void schema_add_tables(List *relids);
-
 /* After ALTER SCHEMA ... RENAME, DROP SCHEMA, here and on the others. */
 extern void schema_renamed(const char *from, const char *to);
 extern void schema_dropped(const char *name);

@@ -28,6 +28,7 @@
 #include "catalog/catalog.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
+#include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_type.h"
@@ -325,15 +326,17 @@ table_command_check_partitions(Oid relid)
 
 /* Rows that refer to, or stand in, what is not replicated. */
 static void
-check_foreign_keys(Relation rel)
+check_foreign_keys(Relation rel, const List *together)
 {
 	ListCell   *lc;
 
-	foreach(lc, RelationGetFKeyList(rel))
+	foreach(lc, (List *) copyObject(RelationGetFKeyList(rel)))
 	{
 		ForeignKeyCacheInfo *key = lfirst(lc);
+		Oid			root = llast_oid(lcons_oid(key->confrelid, get_rel_relispartition(key->confrelid) ?
+											   get_partition_ancestors(key->confrelid) : NIL));
 
-		if (key->confrelid == RelationGetRelid(rel) || tables_id_of_oid(key->confrelid) != 0)
+		if (root == RelationGetRelid(rel) || list_member_oid(together, root) || tables_id_of_oid(root) != 0)
 			continue;
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -530,7 +533,7 @@ typedef enum AddedRows
 } AddedRows;
 
 static void
-add(Oid relid, AddedRows where)
+add(Oid relid, AddedRows where, const List *together)
 {
 	Relation	rel;
 	uint32		table_id;
@@ -541,7 +544,7 @@ add(Oid relid, AddedRows where)
 	rel = relation_open(relid, ShareUpdateExclusiveLock);
 	check_kind(rel);
 	keys_check_table(relid);
-	check_foreign_keys(rel);
+	check_foreign_keys(rel, together);
 	table_command_check_partitions(relid);
 	mixed_replicated_change();
 	definition = table_command_definition(relid);
@@ -584,19 +587,28 @@ add(Oid relid, AddedRows where)
 void
 table_command_add(Oid relid)
 {
-	add(relid, ROWS_HERE);
+	add(relid, ROWS_HERE, NIL);
+}
+
+void
+table_command_add_all(const List *relids)
+{
+	const ListCell *lc;
+
+	foreach(lc, relids)
+		add(lfirst_oid(lc), ROWS_HERE, relids);
 }
 
 void
 table_command_add_same(Oid relid)
 {
-	add(relid, ROWS_EVERYWHERE);
+	add(relid, ROWS_EVERYWHERE, NIL);
 }
 
 void
 table_command_add_new(Oid relid)
 {
-	add(relid, ROWS_HERE_ONLY);
+	add(relid, ROWS_HERE_ONLY, NIL);
 }
 
 void
