@@ -22,6 +22,10 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		format('ALTER TABLE %s SET LOGGED', name)
 	FROM relation WHERE relkind = 'r' AND relpersistence = 'u'
 	UNION ALL
+	SELECT 'warning', 'index ' || name, 'is invalid on this server: queries do not use it, and it may lack rows',
+		format('REINDEX INDEX %s', name)
+	FROM relation r JOIN pg_index ON indexrelid = r.oid WHERE NOT indisvalid AND relkind = 'i'
+	UNION ALL
 	SELECT 'info', 'table ' || conrelid::regclass,
 		format('has exclusion constraint %I: its writers on different servers conflict with each other', conname), NULL
 	FROM pg_constraint JOIN replicable t ON t.oid = conrelid WHERE contype = 'x'

@@ -224,7 +224,9 @@ executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXEC
 	PG_TRY();
 	{
 		conflict_before_run();
-		if (prev_executor_run)
+		if (apply_skips_query(query->sourceText))
+			standard_ExecutorRun(query, NoMovementScanDirection, count COMPAT_EXECUTE_ONCE_ARG);
+		else if (prev_executor_run)
 			prev_executor_run(query, direction, count COMPAT_EXECUTE_ONCE_ARG);
 		else
 			standard_ExecutorRun(query, direction, count COMPAT_EXECUTE_ONCE_ARG);
@@ -550,8 +552,8 @@ pre_commit(void)
 		return;
 	newtables_before_commit();
 	sequences_before_commit();	/* those of new tables, too */
-	if (writeset_has_records() && mixed_has_ordinary_change())
-		ddlkeys_add_ordinary_tables();
+	if (writeset_has_records())
+		ddlkeys_add_locked_tables(mixed_has_ordinary_change());
 	notify_before_proposal();	/* last of what adds records */
 	if (!commit_has_to_propose(lock_fence_is_used()))
 		return;

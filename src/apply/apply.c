@@ -519,7 +519,8 @@ apply_from(uint64 first)
 		ErrorData  *edata = apply_clean_up_after_error();
 
 		node_apply_busy(0);
-		report_failure(node_applied_index() + 1, edata);
+		if (!apply_index_has_failed())
+			report_failure(node_applied_index() + 1, edata);
 		FreeErrorData(edata);
 		good = false;
 	}
@@ -533,7 +534,8 @@ apply_from(uint64 first)
 		stats_add(STAT_APPLY_BUSY_US, clock_monotonic_us() - begun_us);
 		return;
 	}
-	apply_pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 16), RETRY_LAST_MS));
+	if (failures > 0)
+		apply_pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 16), RETRY_LAST_MS));
 }
 
 /* ---------- what else there is to do ---------- */

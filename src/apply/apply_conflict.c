@@ -247,7 +247,8 @@ conflict_table(void)
 void
 conflict_note_table(const char *name)
 {
-	strlcpy(shared->table, name, sizeof(shared->table));
+	if (MyProcPid == node_apply_pid())
+		strlcpy(shared->table, name ? name : "", sizeof(shared->table));
 }
 
 void
@@ -256,13 +257,21 @@ conflict_report_doomed(void)
 	conflict_raise(conflict_winner(), conflict_table());
 }
 
+int
+conflict_errdetail(uint64 index, const char *table)
+{
+	if (table[0] == '\0')
+		return errdetail("It held a lock that the schema change in log entry " UINT64_FORMAT " needs here.", index);
+	return errdetail("It held a lock on table \"%s\" that log entry " UINT64_FORMAT " needs here.", table, index);
+}
+
 void
 conflict_raise(uint64 index, const char *table)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("%s", CONFLICT_MESSAGE),
-			 errdetail(CONFLICT_DETAIL, table, index),
+			 conflict_errdetail(index, table),
 			 errhint("%s", CONFLICT_HINT)));
 }
 

@@ -19,7 +19,6 @@ extern int	quorum_max_apply_delay_ms;
 #define CONFLICT_INVAL_RELID	((Oid) 1)
 
 #define CONFLICT_MESSAGE "transaction was aborted in favour of one that was ordered before it in the cluster"
-#define CONFLICT_DETAIL "It held a lock on table \"%s\" that log entry " UINT64_FORMAT " needs here."
 #define CONFLICT_HINT "The transaction might succeed if retried."
 
 /* A cancel or terminate that this process gets now was sent by us. */
@@ -33,7 +32,8 @@ extern uint64 conflict_winner(void);
 
 /* The table that the apply worker was busy with then. */
 extern const char *conflict_table(void);
-extern void conflict_note_table(const char *name);
+extern void conflict_note_table(const char *name);	/* before it locks; NULL: a schema statement */
+extern int	conflict_errdetail(uint64 index, const char *table);
 
 /*
  * Around each outermost statement. In between, a cancel in favour of the apply

@@ -160,7 +160,7 @@ rename_error(void *arg)
 		return;
 	errcode(ERRCODE_T_R_SERIALIZATION_FAILURE);
 	errmsg("%s", CONFLICT_MESSAGE);
-	errdetail(CONFLICT_DETAIL, table, index);
+	conflict_errdetail(index, table);
 	errhint("%s", CONFLICT_HINT);
 }
 

@@ -10,11 +10,14 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/parallel.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
+#include "catalog/indexing.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "commands/sequence.h"
 #include "commands/tablespace.h"
@@ -27,12 +30,15 @@
 #include "nodes/parsenodes.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 #include "utils/varlena.h"
 
+#include "apply/apply_conflict.h"
 #include "compat.h"
 #include "apply/apply_internal.h"
 #include "ddl/async_tables.h"
@@ -45,6 +51,9 @@
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 
 bool		apply_in_user_statement = false;
+
+/* The running statement is about replicated tables: the origin has checked the same rows. */
+static bool rows_are_checked = false;
 
 /* ---------- TRUNCATE ---------- */
 
@@ -62,6 +71,7 @@ add_relation(TruncateList *list, Oid relid, LOCKMODE lockmode)
 
 	if (list_member_oid(list->relids, relid))
 		return;
+	conflict_note_table(get_rel_name(relid));
 	rel = table_open(relid, lockmode);
 	if (RELATION_IS_OTHER_TEMP(rel))
 	{
@@ -232,23 +242,6 @@ run(const char *statement)
 	PopActiveSnapshot();
 }
 
-/* The same statement would succeed another time, or after a person's help. */
-static bool
-is_transient(int sqlstate)
-{
-	switch (ERRCODE_TO_CATEGORY(sqlstate))
-	{
-		case ERRCODE_TRANSACTION_ROLLBACK:
-		case ERRCODE_INSUFFICIENT_RESOURCES:
-		case ERRCODE_OPERATOR_INTERVENTION:
-		case ERRCODE_SYSTEM_ERROR:
-		case ERRCODE_INTERNAL_ERROR:
-			return true;
-		default:
-			return sqlstate == ERRCODE_LOCK_NOT_AVAILABLE;
-	}
-}
-
 /*
  * Nothing that is replicated depends on it: this server's ordinary tables may hold rows
  * that it does not suit.
@@ -272,7 +265,7 @@ run_if_possible(const char *statement)
 
 		MemoryContextSwitchTo(context);
 		edata = CopyErrorData();
-		if (is_transient(edata->sqlerrcode))
+		if (apply_error_is_transient(edata->sqlerrcode))
 			PG_RE_THROW();
 		FlushErrorState();
 		RollbackAndReleaseCurrentSubTransaction();
@@ -321,6 +314,7 @@ apply_statement(WsRecord *rec)
 	TimestampTz transaction_time = saved_time;
 	TimestampTz statement_time = saved_statement_time;
 
+	conflict_note_table(NULL);
 	if (!own && !ddltrial_is_running())
 		async_tables_settle_applying();
 	GetUserIdAndSecContext(&saved_user, &saved_context);
@@ -342,6 +336,7 @@ apply_statement(WsRecord *rec)
 	set_for_statement("search_path", zero_terminated(rec->search_path));
 	set_time(transaction_time, statement_time);
 	apply_in_user_statement = !own;
+	rows_are_checked = !own && !rec->may_fail;
 	PG_TRY();
 	{
 		if (session_user != GetSessionUserId())
@@ -355,6 +350,7 @@ apply_statement(WsRecord *rec)
 	}
 	PG_FINALLY();
 	{
+		rows_are_checked = false;
 		SetUserIdAndSecContext(saved_user, saved_context);
 		if (session_user != saved_session_user)
 			SetSessionAuthorization(saved_session_user, superuser_arg(saved_session_user));
@@ -384,11 +380,50 @@ adapt_constraint(Node *node)
 		return;
 	adapt_tablespace(&constraint->indexspace);
 	if ((constraint->contype == CONSTR_FOREIGN || constraint->contype == CONSTR_CHECK) &&
-		!constraint->skip_validation)
+		!constraint->skip_validation && rows_are_checked)
 	{
 		constraint->skip_validation = true;
 		constraint->initially_valid = true;
 	}
+}
+
+/* Before VALIDATE CONSTRAINT, which then finds nothing to do. */
+static void
+mark_validated(const RangeVar *table, const char *name)
+{
+	Oid			relid = RangeVarGetRelid(table, ShareUpdateExclusiveLock, false);
+	Relation	catalog = table_open(ConstraintRelationId, RowExclusiveLock);
+	ListCell   *lc;
+
+	foreach(lc, find_all_inheritors(relid, ShareUpdateExclusiveLock, NULL))
+	{
+		HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID,
+												ObjectIdGetDatum(get_relation_constraint_oid(lfirst_oid(lc), name, true)));
+		Form_pg_constraint form = HeapTupleIsValid(tuple) ? (Form_pg_constraint) GETSTRUCT(tuple) : NULL;
+
+		if (form == NULL || form->contype != CONSTRAINT_CHECK)
+			break;
+		form->convalidated = true;
+		CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+		CacheInvalidateRelcacheByRelid(lfirst_oid(lc));
+		if (form->connoinherit)
+			break;
+	}
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+}
+
+/*
+ * Is this the query by which PostgreSQL looks for rows that violate a foreign key
+ * (RI_Initial_Check)? VALIDATE, ATTACH, DETACH and ALTER COLUMN TYPE run it, and the rows
+ * that are referred to may follow in the same entry. There is no other hook for it.
+ */
+bool
+apply_skips_query(const char *text)
+{
+	static const char start[] = "SELECT fk.\"";
+
+	return rows_are_checked && text != NULL && strncmp(text, start, sizeof(start) - 1) == 0;
 }
 
 static void
@@ -406,6 +441,8 @@ adapt_alter(AlterTableStmt *stmt)
 		else if (command->subtype == AT_AddColumn)
 			foreach(constraint, ((ColumnDef *) command->def)->constraints)
 				adapt_constraint(lfirst(constraint));
+		else if (command->subtype == AT_ValidateConstraint && rows_are_checked)
+			mark_validated(stmt->relation, command->name);
 		else if (command->subtype == AT_SetTableSpace && !OidIsValid(get_tablespace_oid(command->name, true)))
 			stmt->cmds = foreach_delete_current(stmt->cmds, lc);
 	}

@@ -17,6 +17,9 @@
  *
  * Expressions and predicates are code of the table's owner, and run as such. They
  * were tried under the same conditions at the origin (keys.c).
+ * One that is IMMUTABLE in name only may still fail here, and a committed entry cannot
+ * be refused. The entry is then applied again with each evaluation for that index in a
+ * subtransaction: rows for which it fails stay out, and the index is marked invalid.
  *
  *-------------------------------------------------------------------------
  */
@@ -24,19 +27,26 @@
 
 #include "access/genam.h"
 #include "access/tableam.h"
+#include "access/xact.h"
 #include "catalog/index.h"
+#include "catalog/pg_am.h"
 #include "executor/executor.h"
 #include "storage/lmgr.h"
 #include "utils/datum.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "apply/apply_internal.h"
 #include "compat.h"
 #include "apply/apply_map.h"
 #include "lib/owner_rights.h"
 
-/* The row's values in index number i; false: the predicate leaves it out. */
+static Oid	evaluating = InvalidOid;	/* the index; stays set after an error */
+static List *failed_indexes = NIL;	/* in TopMemoryContext */
+
 static bool
-index_values(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isnull)
+index_evaluate(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isnull)
 {
 	IndexInfo  *info = rel->info->ri_IndexRelationInfo[i];
 	ExprContext *econtext = GetPerTupleExprContext(rel->estate);
@@ -54,6 +64,81 @@ index_values(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isn
 	if (rel->user_code[i])
 		owner_rights_end(&saved);
 	return wanted;
+}
+
+static void
+index_invalidate(ApplyRel *rel, Relation index, const ErrorData *cause)
+{
+	ereport(WARNING,
+			(errcode(cause->sqlerrcode),
+			 errmsg("index \"%s\" is marked invalid on this member: %s", RelationGetRelationName(index), cause->message),
+			 errdetail("Its expression fails here for a row that another member has committed."),
+			 errhint("Make its functions depend on their arguments only, then use REINDEX.")));
+	index_set_state_flags(RelationGetRelid(index), INDEX_DROP_CLEAR_VALID);
+	CacheInvalidateRelcache(rel->rel);
+	CommandCounterIncrement();
+}
+
+static bool
+index_evaluate_guarded(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isnull)
+{
+	Relation	index = rel->info->ri_IndexRelationDescs[i];
+	MemoryContext context = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	ErrorData  *volatile edata = NULL;
+	volatile bool wanted = false;
+
+	BeginInternalSubTransaction(NULL);
+	MemoryContextSwitchTo(context);
+	PG_TRY();
+	{
+		wanted = index_evaluate(rel, i, row, values, isnull);
+		ReleaseCurrentSubTransaction();
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		edata = CopyErrorData();
+		FlushErrorState();
+		RollbackAndReleaseCurrentSubTransaction();
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+	CurrentResourceOwner = owner;
+	if (edata != NULL && apply_error_is_transient(edata->sqlerrcode))
+		ReThrowError(edata);
+	if (edata != NULL && index->rd_index->indisvalid)
+		index_invalidate(rel, index, edata);
+	return wanted;
+}
+
+/* The row's values in index number i; false: the index leaves it out. */
+static bool
+index_values(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isnull)
+{
+	Oid			index = RelationGetRelid(rel->info->ri_IndexRelationDescs[i]);
+	bool		wanted;
+
+	if (failed_indexes != NIL && list_member_oid(failed_indexes, index))
+		return index_evaluate_guarded(rel, i, row, values, isnull);
+	evaluating = index;
+	wanted = index_evaluate(rel, i, row, values, isnull);
+	evaluating = InvalidOid;
+	return wanted;
+}
+
+bool
+apply_index_has_failed(void)
+{
+	MemoryContext old;
+
+	if (!OidIsValid(evaluating))
+		return false;
+	old = MemoryContextSwitchTo(TopMemoryContext);
+	failed_indexes = lappend_oid(failed_indexes, evaluating);
+	MemoryContextSwitchTo(old);
+	evaluating = InvalidOid;
+	return true;
 }
 
 /* An index may return more than it was asked for. */
@@ -234,13 +319,19 @@ apply_index_row(ApplyRel *rel, TupleTableSlot *row, TupleTableSlot *old, bool on
 		bool		isnull[INDEX_MAX_KEYS];
 		ScanKeyData keys[INDEX_MAX_KEYS];
 		bool		alone;
+		OwnerRights saved;
 
 		if (!info->ii_ReadyForInserts || (only_summarizing && !compat_index_is_summarizing(info)) ||
 			!index_values(rel, i, row, values, isnull))
 			continue;
+		/* GiST calls the subtype_diff function of a range type, which any user can define */
+		if (index->rd_rel->relam == GIST_AM_OID)
+			owner_rights_begin(&saved, rel->rel);
 		alone = index_insert(index, values, isnull, &row->tts_tid, rel->rel,
 							 unique ? UNIQUE_CHECK_PARTIAL : UNIQUE_CHECK_NO,
 							 old && is_unchanged(index, values, isnull, old), info);
+		if (index->rd_rel->relam == GIST_AM_OID)
+			owner_rights_end(&saved);
 		if (!(info->ii_ExclusionOps || (unique && !alone)) || !rival_keys(index, info, values, isnull, keys))
 			continue;
 		while (search_rivals(rel, i, keys, NULL))

@@ -53,6 +53,7 @@ extern void apply_shmem_init(void);
 /* The caller is in a PG_CATCH block; everything of the transaction is gone. */
 extern ErrorData *apply_clean_up_after_error(void);
 extern void apply_pause_ms(int64 duration_ms);
+extern bool apply_error_is_transient(int sqlstate);
 
 /* For apply_ahead.c: a write set that has no entry yet, in the current transaction; its commit. */
 extern void apply_undecided(RaftXactId xact_id, const void *data, Size len);
@@ -89,6 +90,9 @@ extern void apply_rows_entry_done(void);
 extern void apply_rows_end(void);
 extern void apply_rows_forget(void);
 
+/* apply_index.c, after an error: it came from an index expression, and will not come again. */
+extern bool apply_index_has_failed(void);
+
 /* ---------- apply_ddl.c ---------- */
 
 /* While apply_statement() runs a statement of a user; stays set if that fails. */
@@ -97,5 +101,6 @@ extern bool apply_in_user_statement;
 extern void apply_truncate(WsRecord *rec, uint64 index);
 extern void apply_statement(WsRecord *rec);
 extern PlannedStmt *apply_adapt_statement(PlannedStmt *pstmt);
+extern bool apply_skips_query(const char *text);
 
 #endif							/* PGQ_APPLY_INTERNAL_H */

@@ -157,6 +157,7 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 	foreach(lc, open_rels)
 		if (((ApplyRel *) lfirst(lc))->relid == relid)
 			return lfirst(lc);
+	conflict_note_table(get_rel_name(relid));
 	rel = open_table(relid);
 	root = relid == root_id ? rel : table_open(root_id, AccessShareLock);
 	if (map_context == NULL)
@@ -179,7 +180,6 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 	r->key_slot = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsVirtual);
 	r->found_slot = table_slot_create(rel, NULL);
 	open_rels = lcons(r, open_rels);
-	conflict_note_table(RelationGetRelationName(rel));
 	MemoryContextSwitchTo(old);
 	if (root != rel)
 		table_close(root, NoLock);
@@ -237,6 +237,7 @@ apply_map_relation(const WsRecord *rec)
 
 		recent = open_rel(relid, rec->table_id, relid);
 	}
+	conflict_note_table(RelationGetRelationName(recent->rel));
 	recent_leaf = rec->leaf;
 	return recent;
 }

@@ -28,6 +28,7 @@
 #include "access/relation.h"
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "catalog/catalog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "executor/spi.h"
@@ -65,13 +66,25 @@ DdlPlan    *ddl_running = NULL;
 
 /* ---------- what travels ---------- */
 
+/* CLUSTER ... USING marks the index, which is a change of the schema. */
+static bool
+marks_index(const ClusterStmt *stmt)
+{
+	Oid			relid = stmt->indexname ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
+	Oid			index = OidIsValid(relid) ? get_relname_relid(stmt->indexname, get_rel_namespace(relid)) : InvalidOid;
+
+	return quorum_replicate_ddl != QUORUM_DDL_OFF && get_rel_relkind(index) == RELKIND_INDEX &&
+		get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE && !IsCatalogRelationOid(relid) && !get_index_isclustered(index);
+}
+
 static bool
 is_maintenance(Node *stmt)
 {
 	switch (nodeTag(stmt))
 	{
-		case T_VacuumStmt:
 		case T_ClusterStmt:
+			return !marks_index((ClusterStmt *) stmt);
+		case T_VacuumStmt:
 		case T_ReindexStmt:
 		case T_RefreshMatViewStmt:
 			return true;
@@ -343,6 +356,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	plan->pstmt = pstmt;
 	plan->query = query;
 	plan->outer = ddl_running;
+	ddlkeys_note_utility();
 	if (IsA(stmt, DropStmt))
 		ddl_check_own_extension((DropStmt *) stmt);
 	if (is_maintenance(stmt))
@@ -435,6 +449,18 @@ send_refresh(const RangeVar *name, bool skip_data)
 															   skip_data ? " WITH NO DATA" : ""))));
 }
 
+/* One that becomes replicated when the transaction commits. */
+static bool
+names_new_table(const DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, plan->named)
+		if (newtables_will_be_replicated(lfirst_oid(lc)))
+			return true;
+	return false;
+}
+
 /* A statement that changed nothing (IF EXISTS, IF NOT EXISTS) has written nothing either. */
 static void
 send(DdlPlan *plan)
@@ -465,7 +491,7 @@ send(DdlPlan *plan)
 			keys_add_table_id((uint32) lfirst_int(id), lfirst_oid(relid));
 	}
 	ddlrows_empty(plan);
-	ddl_put_statement(text, !plan->replicated);
+	ddl_put_statement(text, !plan->replicated && !names_new_table(plan));
 	ddlguard_forget_dropped_tables();
 	ddl_note_catalog(stmt);
 	ddlrows_fill(plan);

@@ -100,8 +100,8 @@ extern _Noreturn void ddlguard_refuse_extension(void);
 /* Tables dropped by the statement that just ran leave quorum.replicated_table. */
 extern void ddlguard_forget_dropped_tables(void);
 
-/* ddl_keys.c, before the proposal: keys of ordinary tables that the transaction has written. */
-extern void ddlkeys_add_ordinary_tables(void);
+/* ddl_keys.c, before the proposal: keys for table locks that have none yet. */
+extern void ddlkeys_add_locked_tables(bool wrote_ordinary);
 
 /* ---------- new_tables.c ---------- */
 

@@ -17,6 +17,7 @@
 
 #include "access/relation.h"
 #include "access/transam.h"
+#include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
@@ -25,7 +26,9 @@
 #include "parser/parse_relation.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/syscache.h"
 
+#include "capture/tables.h"
 #include "compat.h"
 #include "ddl/ddl_internal.h"
 
@@ -56,13 +59,23 @@ depends_on_statement_only(Oid function)
 	return true;
 }
 
+/* Written in SQL or a procedural language: often declared IMMUTABLE just to be accepted. */
+static bool
+is_interpreted(Oid function)
+{
+	Oid			language = GetSysCacheOid1(PROCOID, Anum_pg_proc_prolang, ObjectIdGetDatum(function));
+
+	return function >= FirstNormalObjectId && language != ClanguageId && language != INTERNALlanguageId;
+}
+
+/* context: "strict" of ddl_expr_differs(). */
 static bool
 function_differs(Oid function, void *context)
 {
 	switch (func_volatile(function))
 	{
 		case PROVOLATILE_IMMUTABLE:
-			return false;
+			return *(bool *) context && is_interpreted(function);
 		case PROVOLATILE_STABLE:
 			return !depends_on_statement_only(function);
 		default:
@@ -83,9 +96,9 @@ expr_walker(Node *node, void *context)
 }
 
 bool
-ddl_expr_differs(Node *expr)
+ddl_expr_differs(Node *expr, bool strict)
 {
-	return expr_walker(expr, NULL);
+	return expr_walker(expr, &strict);
 }
 
 static bool
@@ -103,7 +116,7 @@ ddl_bound_differs(const PartitionBoundSpec *bound)
 
 	foreach(lc, list_concat(datums, bound->upperdatums))
 		if (has_function(lfirst(lc), NULL) &&
-			ddl_expr_differs(transformExpr(make_parsestate(NULL), copyObject(lfirst(lc)), EXPR_KIND_PARTITION_BOUND)))
+			ddl_expr_differs(transformExpr(make_parsestate(NULL), copyObject(lfirst(lc)), EXPR_KIND_PARTITION_BOUND), true))
 			return true;
 	return false;
 }
@@ -124,7 +137,7 @@ ddl_using_differs(Oid relid, Node *raw)
 	item = addRangeTableEntryForRelation(pstate, rel, AccessShareLock, NULL, false, true);
 	addNSItemToQuery(pstate, item, false, true, true);
 	expr = transformExpr(pstate, copyObject(raw), EXPR_KIND_ALTER_COL_TRANSFORM);
-	differs = ddl_expr_differs(expr);
+	differs = ddl_expr_differs(expr, !tables_is_asynchronous_oid(relid));
 	free_parsestate(pstate);
 	relation_close(rel, AccessShareLock);
 	return differs;

@@ -30,8 +30,11 @@ extern void ddl_search(DdlSearch *search, Node *stmt);
 
 /* ---------- ddl_exprs.c ---------- */
 
-/* May this expression have another value on another server, at the same time and with the same settings? */
-extern bool ddl_expr_differs(Node *expr);
+/*
+ * May this expression have another value on another server, at the same time and with the same
+ * settings? strict: do not trust IMMUTABLE of users; for callers that can afford to send the values.
+ */
+extern bool ddl_expr_differs(Node *expr, bool strict);
 
 /* The bound of a partition, as written. */
 extern bool ddl_bound_differs(const PartitionBoundSpec *bound);
@@ -56,8 +59,9 @@ extern char *ddl_text(const DdlPlan *plan);
 
 /* ---------- ddl_keys.c ---------- */
 
+extern void ddlkeys_note_utility(void);
 extern void ddlkeys_begin(DdlPlan *plan);
-extern void ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id);
+extern void ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 extern void ddlkeys_end(DdlPlan *plan);
 
 /* ---------- ddl_rows.c: before the statement; around its record ---------- */

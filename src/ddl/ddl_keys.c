@@ -31,6 +31,7 @@
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
+#include "catalog/namespace.h"
 #include "catalog/objectaccess.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_amop.h"
@@ -57,6 +58,8 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "capture/tables.h"
+#include "compat.h"
 #include "session/node.h"
 #include "capture/keys.h"
 #include "capture/keys_internal.h"
@@ -115,16 +118,16 @@ ddlkeys_begin(DdlPlan *plan)
 
 /* From the object access hook, while the statement runs. */
 void
-ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id)
+ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 {
 	ObjectAddress address;
 	MemoryContext old;
 
-	if (class_id == AttrDefaultRelationId || class_id == DbRoleSettingRelationId)
+	if ((class_id == AttrDefaultRelationId && access != OAT_POST_CREATE) || class_id == DbRoleSettingRelationId)
 		return;					/* no objects by themselves */
 	if (class_id == IndexRelationId || class_id == InheritsRelationId || class_id == ForeignTableRelationId)
 		class_id = RelationRelationId;
-	ObjectAddressSet(address, class_id, object_id);
+	ObjectAddressSubSet(address, class_id, object_id, class_id == AttrDefaultRelationId ? sub_id : 0);
 	plan->has_keys = true;
 	if (access != OAT_POST_CREATE)
 		add_object(&address, true, node_snapshot_index());
@@ -166,9 +169,39 @@ add_referenced(Oid class_id, Oid object_id, uint64 start_index)
 		add_object(&address, false, start_index);
 }
 
+static bool
+is_temporary(Oid class_id, Oid object_id)
+{
+	ObjectAddress address;
+
+	ObjectAddressSet(address, class_id, object_id);
+	return is_objectclass_supported(class_id) && get_object_catcache_oid(class_id) != -1 &&
+		isTempNamespace(get_object_namespace(&address));
+}
+
+/*
+ * No other session could run such a statement, not even this server's apply worker after a
+ * crash. The trial would show it, but only if another member answers.
+ */
+static void
+check_not_temporary(const FormData_pg_depend *dependency)
+{
+	ObjectAddress address;
+
+	ObjectAddressSet(address, dependency->refclassid, dependency->refobjid);
+	/* parts of a temporary child table depend on that table */
+	if ((address.classId == RelationRelationId && get_rel_relkind(address.objectId) != RELKIND_SEQUENCE) ||
+		!is_temporary(address.classId, address.objectId) || is_temporary(dependency->classid, dependency->objid))
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("a replicated table cannot depend on temporary %s", getObjectDescription(&address, false)),
+			 errhint("Create that object in a permanent schema.")));
+}
+
 /* Rows of pg_depend and pg_shdepend begin alike, but for the database. */
 static void
-add_dependencies(const ObjectAddress *object, uint64 start_index)
+add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicated)
 {
 	Relation	catalog = table_open(DependRelationId, AccessShareLock);
 	ScanKeyData key[3];
@@ -179,7 +212,13 @@ add_dependencies(const ObjectAddress *object, uint64 start_index)
 	ScanKeyInit(&key[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->objectId));
 	scan = systable_beginscan(catalog, DependDependerIndexId, true, NULL, 2, key);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		add_referenced(((Form_pg_depend) GETSTRUCT(tuple))->refclassid, ((Form_pg_depend) GETSTRUCT(tuple))->refobjid, start_index);
+	{
+		Form_pg_depend dependency = (Form_pg_depend) GETSTRUCT(tuple);
+
+		if (replicated)
+			check_not_temporary(dependency);
+		add_referenced(dependency->refclassid, dependency->refobjid, start_index);
+	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 
@@ -210,33 +249,58 @@ ddlkeys_end(DdlPlan *plan)
 	keys_add_catalog(!plan->has_keys && plan->named == NIL && plan->relids == NIL);
 	foreach(lc, plan->changed)
 	{
-		const ObjectAddress *object = lfirst(lc);
+		ObjectAddress *object = lfirst(lc);
 
-		add_object(object, true, node_snapshot_index());
-		add_dependencies(object, plan->start_index);
+		/* the hook names a default by its table and column */
+		if (object->classId == AttrDefaultRelationId)
+			object->objectId = GetAttrDefaultOid(object->objectId, object->objectSubId);
+		else
+			add_object(object, true, node_snapshot_index());
+		add_dependencies(object, plan->start_index, plan->replicated);
 	}
 	plan->changed = NIL;
 }
 
+/* ---------- no lock without a key ---------- */
+
+static LocalTransactionId ran_utility = InvalidLocalTransactionId;
+
+void
+ddlkeys_note_utility(void)
+{
+	ran_utility = compat_proc_lxid(MyProc);
+}
+
 /*
- * Before the proposal of a transaction that has written ordinary tables as well: schema
- * changes of theirs that come before it in the log could not be applied here while it waits.
+ * Before the proposal: keys for the table locks that would block an earlier entry while this
+ * transaction waits behind it. Those are locks of ordinary tables that it has written, and locks
+ * that a utility statement took in passing: DROP TABLE locks the tables that foreign keys refer to.
  */
 void
-ddlkeys_add_ordinary_tables(void)
+ddlkeys_add_locked_tables(bool wrote_ordinary)
 {
-	LockData   *all = GetLockStatusData();
+	LockData   *all;
 
+	if (!wrote_ordinary && ran_utility != compat_proc_lxid(MyProc))
+		return;
+	all = GetLockStatusData();
 	for (int i = 0; i < all->nelements; i++)
 	{
 		const LockInstanceData *lock = &all->locks[i];
+		Oid			relid = lock->locktag.locktag_field2;
 		ObjectAddress object;
+		RelKind		kind;
 
-		if (lock->pid != MyProcPid || (lock->holdMask & LOCKBIT_ON(RowExclusiveLock)) == 0 ||
-			lock->locktag.locktag_type != LOCKTAG_RELATION || lock->locktag.locktag_field1 != MyDatabaseId ||
-			keys_rel_kind(lock->locktag.locktag_field2) != REL_ORDINARY)
+		if (lock->pid != MyProcPid || lock->holdMask < LOCKBIT_ON(RowExclusiveLock) ||
+			lock->locktag.locktag_type != LOCKTAG_RELATION || lock->locktag.locktag_field1 != MyDatabaseId)
 			continue;
-		ObjectAddressSet(object, RelationRelationId, lock->locktag.locktag_field2);
-		add_object(&object, false, node_snapshot_index());
+		kind = keys_rel_kind(relid);
+		ObjectAddressSet(object, RelationRelationId, relid);
+		if (kind == REL_ORDINARY)
+			add_object(&object, false, node_snapshot_index());
+		else if (kind == REL_REPLICATED && lock->holdMask >= LOCKBIT_ON(ShareLock))
+			keys_add_table_id(tables_id_of_oid(relid), relid);
+		else if (kind == REL_REPLICATED && lock->holdMask >= LOCKBIT_ON(ShareUpdateExclusiveLock))
+			keys_add_table_light(tables_id_of_oid(relid), relid);
 	}
 }

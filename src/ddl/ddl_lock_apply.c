@@ -38,6 +38,7 @@
 #include "utils/memutils.h"
 
 #include "apply/apply_ahead.h"
+#include "apply/apply_conflict.h"
 #include "compat.h"
 #include "session/node.h"
 #include "ddl/ddl_lock_internal.h"
@@ -91,6 +92,7 @@ table_lock_tree(uint32 table_id)
 
 	if (!OidIsValid(relid))
 		return NIL;
+	conflict_note_table(get_rel_name(relid));
 	LockRelationOid(relid, TABLE_LOCK);
 	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
 		find_all_inheritors(relid, TABLE_LOCK, NULL) : list_make1_oid(relid);

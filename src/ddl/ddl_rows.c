@@ -55,12 +55,9 @@ static bool
 column_differs(Relation rel, AttrNumber attnum)
 {
 	Form_pg_attribute att = TupleDescAttr(RelationGetDescr(rel), attnum - 1);
-	Node	   *expression;
+	bool		strict = att->attgenerated && !tables_is_asynchronous(rel);
 
-	if (att->attgenerated)
-		return false;
-	expression = build_column_default(rel, attnum);
-	return att->attidentity != '\0' || (expression && ddl_expr_differs(expression));
+	return att->attidentity != '\0' || ddl_expr_differs(build_column_default(rel, attnum), strict);
 }
 
 static void
@@ -185,7 +182,7 @@ ddlrows_note_scans(const DdlPlan *plan)
 	/* ADD and VALIDATE CONSTRAINT and SET NOT NULL scan all tables that use the domain */
 	if (IsA(stmt, AlterDomainStmt) && strchr("CVO", ((AlterDomainStmt *) stmt)->subtype) != NULL)
 		ddltrial_note_rows();
-	if (plan->relids == NIL ||
+	if (plan->relids == NIL || plan->light ||
 		!(IsA(stmt, AlterTableStmt) || IsA(stmt, IndexStmt) || (IsA(stmt, CreateStmt) && ((CreateStmt *) stmt)->partbound)))
 		return;
 	blocks = locked_blocks(linitial_oid(plan->relids));

@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
@@ -20,6 +21,7 @@
 #include "catalog/pg_statistic_ext.h"
 #include "commands/defrem.h"
 #include "commands/sequence.h"
+#include "commands/tablecmds.h"
 #include "nodes/makefuncs.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -337,6 +339,26 @@ search_owner(DdlSearch *search, const AlterOwnerStmt *stmt)
 		search->plan->replicated = true;
 }
 
+/*
+ * Subcommands that PostgreSQL runs beside writers, and that do not change which rows are accepted.
+ * Not in a transaction block: a later statement could not acquire the DDL lock any more.
+ */
+static bool
+is_light_alter(const AlterTableStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->cmds)
+	{
+		AlterTableType type = lfirst_node(AlterTableCmd, lc)->subtype;
+
+		if (type != AT_ValidateConstraint && type != AT_SetStatistics && type != AT_SetOptions && type != AT_ResetOptions &&
+			type != AT_SetRelOptions && type != AT_ResetRelOptions && type != AT_ClusterOn && type != AT_DropCluster)
+			return false;
+	}
+	return !IsTransactionBlock() && AlterTableGetLockLevel(stmt->cmds) == ShareUpdateExclusiveLock;
+}
+
 /* What leaves rows and writers alone. */
 static bool
 is_light(Node *stmt)
@@ -349,6 +371,8 @@ is_light(Node *stmt)
 		case T_CreateStatsStmt:
 		case T_AlterStatsStmt:
 			return true;
+		case T_AlterTableStmt:
+			return is_light_alter((AlterTableStmt *) stmt);
 		case T_DropStmt:
 			return ((DropStmt *) stmt)->removeType == OBJECT_STATISTIC_EXT;
 		case T_RenameStmt:
@@ -381,6 +405,9 @@ ddl_search(DdlSearch *search, Node *stmt)
 			break;
 		case T_AlterStatsStmt:
 			look_at_statistics(search, ((AlterStatsStmt *) stmt)->defnames);
+			break;
+		case T_ClusterStmt:
+			look_at_name(search, ((ClusterStmt *) stmt)->relation);
 			break;
 		case T_IndexStmt:
 			look_at_name(search, ((IndexStmt *) stmt)->relation);

@@ -283,6 +283,12 @@ ddl_text(const DdlPlan *plan)
 			return ((IndexStmt *) stmt)->idxname == NULL && OidIsValid(plan->made) &&
 				get_rel_relkind(plan->made) == RELKIND_INDEX ?
 				pg_get_indexdef_string(plan->made) : as_written(plan);
+		case T_ClusterStmt:
+			/* the order of rows is each server's own */
+			return psprintf("ALTER TABLE %s CLUSTER ON %s",
+							quote_qualified_identifier(((ClusterStmt *) stmt)->relation->schemaname,
+													   ((ClusterStmt *) stmt)->relation->relname),
+							quote_identifier(((ClusterStmt *) stmt)->indexname));
 		case T_CreateExtensionStmt:
 			return text_of("quorum._extension_statement",
 						   get_extension_oid(((CreateExtensionStmt *) stmt)->extname, false));

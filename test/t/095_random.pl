@@ -23,6 +23,8 @@ my $c = QuorumCluster->new(nodes => 3);
 my $saved = "$PostgreSQL::Test::Utils::tmp_check/saved";
 my %count;
 
+# all transactions of one member are applied ahead of the log
+$c->node(2)->append_conf('postgresql.conf', 'quorum.apply_ahead_size = 0');
 $c->found;
 $c->node(1)->safe_psql($db, 'SELECT quorum.add_database()');
 $c->settle;

@@ -1,0 +1,142 @@
+# What a statement takes from its session (settings, temporary objects, rights) neither
+# stops other members nor makes them differ; and sessions of one member wait for each
+# other's table locks as on a single server.
+use strict;
+use warnings;
+
+use MemberDiff;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 2);
+my ($n1, $n2) = $c->nodes;
+
+$c->found;
+$n1->safe_psql($db, q(
+	SELECT quorum.add_schema('public');
+	CREATE FUNCTION scaled(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+		AS $$ BEGIN RETURN n * current_setting('app.scale')::int; END $$;
+	CREATE TABLE t (id int PRIMARY KEY, v int);
+	INSERT INTO t VALUES (1, 1), (2, 2)));
+my $diff = MemberDiff->new($c);
+
+sub replicates
+{
+	my ($what, $sql) = @_;
+	my ($state, undef, $err) = $c->try_sql($n1, "SET app.scale = 3; $sql", on_error_stop => 1);
+	my $stopped = $diff->standstill;
+
+	die "$what: $stopped->{detail}" if $stopped;
+	is(join("\n", $state ? $err : (), $diff->objects, $diff->rows), '', $what);
+}
+
+# --- constraints are not validated again ---
+
+replicates('VALIDATE of a check', q(CREATE TABLE heir () INHERITS (t); INSERT INTO heir VALUES (3, 3);
+	ALTER TABLE t ADD CONSTRAINT positive CHECK (scaled(v) > 0) NOT VALID; ALTER TABLE t VALIDATE CONSTRAINT positive));
+replicates('VALIDATE and a new type of a foreign key whose rows follow', q(DROP TABLE heir; ALTER TABLE t DROP CONSTRAINT positive;
+	BEGIN; CREATE TABLE kind (v int PRIMARY KEY); INSERT INTO kind VALUES (1), (2);
+	ALTER TABLE t ADD CONSTRAINT fk FOREIGN KEY (v) REFERENCES kind NOT VALID; ALTER TABLE t VALIDATE CONSTRAINT fk;
+	ALTER TABLE kind ALTER v TYPE bigint; COMMIT));
+replicates('computed keys that a foreign key refers to', q(ALTER TABLE kind ALTER v TYPE int USING v + 0 * random();
+	DROP TABLE kind CASCADE));
+replicates('new tables that refer to each other', q(BEGIN; CREATE TABLE hen (id int PRIMARY KEY, egg int);
+	CREATE TABLE egg (id int PRIMARY KEY, hen int REFERENCES hen); INSERT INTO hen VALUES (1, 1); INSERT INTO egg VALUES (1, 1);
+	ALTER TABLE hen ADD FOREIGN KEY (egg) REFERENCES egg; COMMIT));
+replicates('CLUSTER marks the index', 'CLUSTER t USING t_pkey');
+
+# --- functions that are IMMUTABLE in name only ---
+
+replicates('USING', 'ALTER TABLE t ALTER v TYPE int USING scaled(v)');
+replicates('a generated column', 'ALTER TABLE hen ADD g int GENERATED ALWAYS AS (scaled(id)) STORED');
+replicates('a partition key', q(CREATE TABLE parts (LIKE t) PARTITION BY LIST (scaled(id));
+	CREATE TABLE parts_rest PARTITION OF parts DEFAULT; INSERT INTO parts VALUES (9, 9)));
+$c->fails_with($n1, "SET app.scale = 3; $_", '42704', qr/Member "n2" cannot execute/, "fails at the origin: $_")
+  for 'CREATE INDEX ON t (scaled(v))', 'ALTER TABLE parts ATTACH PARTITION t FOR VALUES IN (3, 6)',
+  'CREATE TABLE parts_1 PARTITION OF parts FOR VALUES IN (1)';
+
+$n1->safe_psql($db, q(SET app.scale = 3; CREATE TABLE late (id int PRIMARY KEY); CREATE INDEX late_scaled ON late (scaled(id));
+	INSERT INTO late VALUES (1), (2); INSERT INTO late VALUES (3)));
+$c->comes_to_be($n2, 'SET app.scale = 3; SET enable_seqscan = off; SELECT count(*) FROM late WHERE scaled(id) > 0', 3,
+	'rows for which an index expression fails are stored and found');
+like($c->ask($n2, 'SELECT * FROM quorum.check_database()'), qr/late_scaled\|is invalid/, 'the index is reported');
+$n2->safe_psql($db, 'SET app.scale = 3; REINDEX INDEX late_scaled');
+
+# --- index code runs as the table's owner ---
+
+replicates('a range type of a user', q(CREATE ROLE app; GRANT CREATE ON SCHEMA public TO app; SET ROLE app;
+	CREATE FUNCTION as_app(a int, b int) RETURNS float8 IMMUTABLE LANGUAGE plpgsql
+		AS $$ BEGIN ASSERT current_user = 'app', 'called as ' || current_user; RETURN a - b; END $$;
+	CREATE TYPE span AS RANGE (subtype = int, subtype_diff = as_app);
+	CREATE TABLE spans (id int PRIMARY KEY, s span); CREATE INDEX ON spans USING gist (s);
+	INSERT INTO spans SELECT g, span(g, g + 1) FROM generate_series(1, 1000) g));
+replicates('a superuser locks the table', qq(CREATE UNIQUE INDEX ON spans ((id + as_app(2, 1)));
+\\c
+	BEGIN; LOCK TABLE spans; COMMIT; DROP TABLE spans));
+
+# --- temporary objects ---
+
+$c->fails_with($n1, "BEGIN; $_", '0A000', qr/cannot depend on temporary/, "refused without a trial: $_")
+  for 'CREATE DOMAIN pg_temp.d AS int; ALTER TABLE t ADD d pg_temp.d',
+  q(CREATE TEMP SEQUENCE s; ALTER TABLE t ALTER v SET DEFAULT nextval('s'));
+
+# --- keys do not depend on settings, and stand for locks that were taken in passing ---
+
+sub hold_apply
+{
+	my ($hold) = @_;
+
+	$n2->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $hold; SELECT pg_reload_conf()");
+	$c->wait_until('reloaded', sub { $c->ask($n2, 'SHOW quorum.debug_apply_hold') eq $hold });
+}
+
+replicates('unique keys', q(CREATE TABLE named (rel regclass PRIMARY KEY); CREATE TABLE dated (id int PRIMARY KEY, v int, at timestamptz);
+	CREATE UNIQUE INDEX ON dated (v) WHERE at > '2020-01-01 00:00+00'));
+hold_apply('on');
+$n1->safe_psql($db, q(SET timezone = 'UTC'; INSERT INTO named VALUES ('t'); INSERT INTO dated VALUES (1, 1, now())));
+like(($c->try_sql($n2, "SET quorum.commit_timeout = '20s'; $_"))[0], qr/40001|23505/, "conflicts: $_")
+  for q(SET search_path = ''; INSERT INTO public.named VALUES ('public.t')),
+  q(SET timezone = 'Asia/Tokyo'; INSERT INTO dated VALUES (2, 1, now())),
+  q(BEGIN; REINDEX TABLE named; INSERT INTO t VALUES (20, 20); COMMIT);
+hold_apply('off');
+$c->settle;
+
+# --- locks ---
+
+my ($one, $two, $remote) = map { $c->session($_) } $n1, $n1, $n2;
+
+sub start_waiting
+{
+	my ($session, $sql) = @_;
+
+	$session->{stderr} = '';
+	$session->query_until(qr/started/, "\\echo started\n$sql;\n");
+	$c->wait_until('it waits', sub { $c->ask($n1, q(SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND application_name ~ '029')) });
+}
+
+$one->query('BEGIN; INSERT INTO t VALUES (10, 10)');
+is(($c->try_sql($n1, 'BEGIN; LOCK TABLE t NOWAIT'))[0], '55P03', 'NOWAIT beside a local writer');
+start_waiting($two, 'ALTER TABLE t ADD CONSTRAINT c CHECK (v > 0) NOT VALID');
+is($c->state_of_error($one, 'COMMIT'), '', 'a schema change waits for a local writer');
+is($c->state_of_error($two, 'SELECT'), '', 'and follows it');
+$c->settle;
+
+$remote->query('BEGIN; INSERT INTO t VALUES (11, 11)');
+$n1->safe_psql($db, 'ALTER TABLE t VALIDATE CONSTRAINT c');
+is($c->state_of_error($remote, 'COMMIT'), '', 'VALIDATE does not disturb writers');
+$c->settle;
+
+$_->query('BEGIN; LOCK TABLE t IN ACCESS SHARE MODE') for $one, $two;
+$remote->query('BEGIN; INSERT INTO t VALUES (12, 12)');
+start_waiting($one, q(SET deadlock_timeout = '5min'; LOCK TABLE t));
+is($c->state_of_error($two, q(SET deadlock_timeout = '10ms'; LOCK TABLE t)), '40P01', 'a deadlock of LOCK TABLE');
+$c->settle;
+like($c->error_of($remote, 'COMMIT'), qr/lock on table "t"/, 'a writer of another member learns of the table');
+$_->quit for $one, $two, $remote;
+
+unlike(slurp_file($_->logfile), qr/could not apply entry|PANIC|TRAP:|leak|was terminated by signal (6|11)/, $_->name . ' never stopped')
+  for $c->nodes;
+
+done_testing();
