@@ -119,7 +119,9 @@ REVOKE ALL ON FUNCTION quorum._table_statement(oid) FROM PUBLIC;
 CREATE FUNCTION quorum._extension_statement(extension oid) RETURNS text
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	SELECT format('CREATE EXTENSION IF NOT EXISTS %I %s VERSION %L CASCADE', extname,
-		CASE WHEN extrelocatable THEN 'SCHEMA ' || quote_ident(nspname) END, extversion)
+		CASE WHEN extrelocatable OR NOT EXISTS (SELECT FROM pg_available_extension_versions v
+			WHERE v.name = extname AND v.version = extversion AND v.schema IS NOT NULL)
+		THEN 'SCHEMA ' || quote_ident(nspname) END, extversion)
 	FROM pg_extension e JOIN pg_namespace n ON n.oid = extnamespace WHERE e.oid = extension
 $$;
 REVOKE ALL ON FUNCTION quorum._extension_statement(oid) FROM PUBLIC;
