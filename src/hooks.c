@@ -290,20 +290,8 @@ check_target(const RangeVar *name)
 {
 	Oid			relid = RangeVarGetRelid(name, NoLock, true);
 
-	if (!OidIsValid(relid))
-		return;
-	switch (keys_rel_kind_locking(relid))
-	{
-		case REL_ORDINARY:
-			mixed_ordinary_change(relid);
-			break;
-		case REL_REPLICATED:
-			if (!node_is_member())
-				node_require_member();
-			break;
-		case REL_FREE:
-			break;
-	}
+	if (OidIsValid(relid))
+		mixed_check_target(relid, keys_rel_kind_locking(relid));
 }
 
 /* COPY of a table does not pass through ExecutorStart. */
@@ -505,8 +493,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	conflict_statement_begins();
 	PG_TRY();
 	{
-		u.pstmt = replace_calls_in_arguments(pstmt);
-		sequences_before_utility(stmt);
+		u.pstmt = sequences_before_utility(replace_calls_in_arguments(pstmt));
 		run_utility(&u);
 		sequences_after_utility(stmt);
 		conflict_statement_ends();
@@ -517,6 +504,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 		users_statements = users;
 		ddl_running = running;
 		read_utility_portal = portal;
+		sequences_utility_failed();
 		conflict_statement_fails();
 		PG_RE_THROW();
 	}

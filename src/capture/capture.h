@@ -54,7 +54,7 @@ extern void refused_often_begin(void);
 extern void refused_often_statement(const PlannedStmt *stmt);
 
 extern void mixed_replicated_change(void);
-extern void mixed_ordinary_change(Oid relid);
+extern void mixed_check_target(Oid relid, RelKind kind);
 extern void mixed_local_ddl(const char *what);
 extern void mixed_check_query(QueryDesc *query, int eflags);
 extern bool mixed_has_ordinary_change(void);

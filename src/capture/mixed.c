@@ -33,7 +33,9 @@
 #include "session/node.h"
 #include "capture/capture.h"
 #include "capture/session.h"
+#include "capture/keys_internal.h"
 #include "ddl/ddl.h"
+#include "ddl/schema_commands.h"
 
 static int	replicated_level = 0;	/* 0: none seen */
 static int	other_level = 0;
@@ -46,7 +48,7 @@ complain(void)
 {
 	if (quorum_mixed_transactions == QUORUM_MIXED_ALLOW || warned)
 		return;
-	warned = true;
+	warned = quorum_mixed_transactions == QUORUM_MIXED_WARN;
 	ereport(quorum_mixed_transactions == QUORUM_MIXED_WARN ? WARNING : ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("a transaction cannot change both replicated tables and %s", other_what),
@@ -75,8 +77,25 @@ mixed_replicated_change(void)
 		complain();
 }
 
-void
-mixed_ordinary_change(Oid relid)
+/* Where the whole database is replicated, a session's first write to a table that is not says so. */
+static void
+report_left_out(Oid relid)
+{
+	static HTAB *written = NULL;
+	HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(Oid)};
+	bool		found;
+
+	if (written == NULL)
+		written = hash_create("pg_quorum tables left out", 16, &ctl, HASH_ELEM | HASH_BLOBS);
+	(void) hash_search(written, &relid, HASH_ENTER, &found);
+	if (!found && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE &&
+		!tables_is_own_namespace(get_rel_namespace(relid)) && schema_is_whole_database())
+		ereport(NOTICE,
+				(errmsg("table \"%s\" is not replicated, so its rows change on this server only", get_rel_name(relid))));
+}
+
+static void
+ordinary_change(Oid relid)
 {
 	if (newtables_will_be_replicated(relid))
 	{
@@ -92,6 +111,29 @@ mixed_ordinary_change(Oid relid)
 	note(&other_level);
 	if (replicated_level != 0)
 		complain();
+	report_left_out(relid);
+}
+
+void
+mixed_check_target(Oid relid, RelKind kind)
+{
+	switch (kind)
+	{
+		case REL_ORDINARY:
+			/* what is merged before a schema change is in the log */
+			if (!quorum_merging)
+				ordinary_change(relid);
+			break;
+		case REL_REPLICATED:
+			/* fail now rather than with the first row */
+			if (!node_is_member())
+				node_require_member();
+			break;
+		case REL_FREE:
+			if (get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
+				report_left_out(relid);
+			break;
+	}
 }
 
 void
@@ -120,21 +162,7 @@ mixed_check_query(QueryDesc *query, int eflags)
 	{
 		Oid			relid = rt_fetch(lfirst_int(lc), stmt->rtable)->relid;
 
-		switch (keys_rel_kind(relid))
-		{
-			case REL_ORDINARY:
-				/* what is merged before a schema change is in the log */
-				if (!quorum_merging)
-					mixed_ordinary_change(relid);
-				break;
-			case REL_REPLICATED:
-				/* fail now rather than with the first row */
-				if (!node_is_member())
-					node_require_member();
-				break;
-			case REL_FREE:
-				break;
-		}
+		mixed_check_target(relid, keys_rel_kind(relid));
 	}
 }
 

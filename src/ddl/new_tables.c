@@ -23,6 +23,7 @@
 #include "access/relation.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "utils/fmgroids.h"
@@ -92,7 +93,7 @@ newtables_will_be_replicated(Oid relid)
 
 	if (rel)
 	{
-		due = is_due(rel);
+		due = rel->rd_rel->relispartition ? newtables_will_be_replicated(get_partition_parent(relid, true)) : is_due(rel);
 		relation_close(rel, NoLock);
 	}
 	return due;

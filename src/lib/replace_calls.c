@@ -185,6 +185,12 @@ replace_names(Node *node, void *context)
 	return raw_expression_tree_walker(node, replace_names, context);
 }
 
+void
+replace_calls_in_raw_expression(Node *node)
+{
+	(void) replace_names(node, NULL);
+}
+
 PlannedStmt *
 replace_calls_in_arguments(PlannedStmt *pstmt)
 {

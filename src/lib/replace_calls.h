@@ -28,6 +28,9 @@ extern Query *replace_calls(Query *parse);
 /* In any expression; changes it in place where it can. */
 extern Node *replace_calls_in_expression(Node *node);
 
+/* In an expression that has not been analyzed, by name; in place. */
+extern void replace_calls_in_raw_expression(Node *node);
+
 /* The statement itself, or a copy with calls replaced in arguments of CALL and EXECUTE. */
 extern PlannedStmt *replace_calls_in_arguments(PlannedStmt *pstmt);
 

@@ -124,6 +124,17 @@ sequence_blocks_next_count(Oid seq)
 	return (uint32) Min(count, MAX_COUNT);
 }
 
+bool
+sequence_blocks_added_since(Oid seq, int64 since_us)
+{
+	Bucket	   *bucket;
+	Place	   *place = lock_place(seq, &bucket);
+	bool		added = place != NULL && place->claimed_us >= since_us;
+
+	SpinLockRelease(&bucket->mutex);
+	return added;
+}
+
 void
 sequence_blocks_note_wait(int64 wait_us)
 {

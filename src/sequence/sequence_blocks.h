@@ -36,6 +36,9 @@ extern bool sequence_blocks_take(Oid seq, Oid storage, int64 *value, bool *nearl
 /* How many values the next claim should have, at the rate at which they are used. */
 extern uint32 sequence_blocks_next_count(Oid seq);
 
+/* Has a block arrived since that time of node_monotonic_us()? */
+extern bool sequence_blocks_added_since(Oid seq, int64 since_us);
+
 /* So long a session has waited for a claim. */
 extern void sequence_blocks_note_wait(int64 wait_us);
 

@@ -6,8 +6,9 @@
  * Calls of nextval() and its like become calls of ours when a query is planned
  * (lib/replace_calls.h). What is left:
  *	- defaults that COPY fills in: COPY is run from here, with expressions of ours;
- *	- ALTER TABLE ... ADD COLUMN for the rows that are there: right for sequences that the
- *	  transaction has created, as for serial; refused afterwards for others;
+ *	- ALTER TABLE for the rows that are there: calls in DEFAULT and USING are replaced in the
+ *	  statement. Not for ordinary tables, which each member fills by itself: there only
+ *	  sequences that the transaction has created are allowed, as for serial;
  *	- a few others (CHECK constraints, the client's fast path): refused.
  *
  *-------------------------------------------------------------------------
@@ -42,6 +43,8 @@
 
 #include "compat.h"
 #include "capture/session.h"
+#include "capture/tables.h"
+#include "ddl/ddl.h"
 #include "lib/internal_sql.h"
 #include "lib/replace_calls.h"
 #include "sequence/sequences.h"
@@ -53,14 +56,87 @@ static bool altering_table = false;
 static bool drawn_unseen = false;	/* by ALTER TABLE */
 static bool beginning_copy = false;	/* calls are prepared, and replaced before they are made */
 
-/* ---------- calls that nobody has replaced ---------- */
+/* ---------- before a statement ---------- */
+
+/* Replaces calls in a new column's default. Returns the subcommand that stores it as written, if needed. */
+static List *
+replace_in_default(ColumnDef *column)
+{
+	ListCell   *lc;
+
+	foreach(lc, column->constraints)
+	{
+		Constraint *constraint = lfirst_node(Constraint, lc);
+		AlterTableCmd *restore;
+
+		if (constraint->contype != CONSTR_DEFAULT)
+			continue;
+		restore = makeNode(AlterTableCmd);
+		restore->subtype = AT_ColumnDefault;
+		restore->name = column->colname;
+		restore->def = copyObject(constraint->raw_expr);
+		replace_calls_in_raw_expression(constraint->raw_expr);
+		if (!equal(restore->def, constraint->raw_expr))
+			return list_make1(restore);
+	}
+	return NIL;
+}
+
+/* The other members get the rows from this server, or do not have the table. */
+static bool
+is_filled_here_only(Oid relid)
+{
+	return tables_id_of_oid(relid) != 0 || newtables_will_be_replicated(relid) ||
+		isAnyTempNamespace(get_rel_namespace(relid));
+}
+
+static void
+replace_in_alter_table(AlterTableStmt *stmt)
+{
+	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+	List	   *restores = NIL;
+	ListCell   *lc;
+
+	if (!OidIsValid(relid) || !is_filled_here_only(relid))
+		return;
+	foreach(lc, stmt->cmds)
+	{
+		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
+		ColumnDef  *column = (ColumnDef *) cmd->def;
+
+		if (cmd->subtype == AT_AlterColumnType)
+			replace_calls_in_raw_expression(column->raw_default);
+		else if (cmd->subtype == AT_AddColumn && !(cmd->missing_ok && get_attnum(relid, column->colname) > 0))
+			restores = list_concat(restores, replace_in_default(column));
+	}
+	stmt->cmds = list_concat(restores, stmt->cmds);
+}
+
+PlannedStmt *
+sequences_before_utility(PlannedStmt *pstmt)
+{
+	Node	   *stmt = pstmt->utilityStmt;
+
+	if (IsA(stmt, TruncateStmt) || GetCommandLogLevel(stmt) == LOGSTMT_DDL)
+		sequence_await_claim_ahead();
+	if (!IsA(stmt, AlterTableStmt))
+		return pstmt;
+	altering_table = true;
+	if (sequences_session())
+	{
+		pstmt = copyObject(pstmt);
+		replace_in_alter_table(castNode(AlterTableStmt, pstmt->utilityStmt));
+	}
+	return pstmt;
+}
 
 void
-sequences_before_utility(Node *stmt)
+sequences_utility_failed(void)
 {
-	beginning_copy = false;		/* after an error */
-	altering_table = altering_table || IsA(stmt, AlterTableStmt);
+	altering_table = drawn_unseen = beginning_copy = false;
 }
+
+/* ---------- calls that were not replaced ---------- */
 
 void
 sequences_object_access(ObjectAccessType access, Oid object_id)
@@ -130,7 +206,7 @@ look_at_table(Oid relid, const AlterTableStmt *stmt)
 
 	foreach(lc, getOwnedSequences(relid))
 		look_at_sequence(lfirst_oid(lc), InvalidOid);
-	if (!drawn_unseen)
+	if (!drawn_unseen || is_filled_here_only(relid))
 		return;
 	foreach(lc, stmt->cmds)
 	{

@@ -20,16 +20,22 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/table.h"
 #include "access/tableam.h"
+#include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
 #include "catalog/pg_sequence.h"
 #include "common/hashfn.h"
 #include "commands/sequence.h"
 #include "fmgr.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -44,6 +50,7 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/internal_entry.h"
+#include "lib/internal_sql.h"
 #include "sequence/sequence_blocks.h"
 #include "sequence/sequences.h"
 #include "sequence/sequences_internal.h"
@@ -53,6 +60,7 @@ PG_FUNCTION_INFO_V1(quorum_do_claim_sequence);
 PG_FUNCTION_INFO_V1(quorum_do_set_sequence);
 
 #define BLOCKS_OF_RANGE	64		/* a block is at most this part of a sequence's values */
+#define AHEAD_WAIT_US	INT64CONST(2000000) /* a claim that has not arrived by then was refused */
 
 typedef struct Position
 {
@@ -62,6 +70,10 @@ typedef struct Position
 
 /* What the apply worker's transaction has done, for its commit; count 0: void. */
 static List *applied = NIL;
+
+/* This session's last claim ahead of time. */
+static Oid	ahead_seq = InvalidOid;
+static int64 ahead_sent_us;
 
 /* ---------- where a sequence stands ---------- */
 
@@ -78,6 +90,12 @@ read_position(Relation rel, Position *at)
 	at->is_called = DatumGetBool(slot_getattr(slot, SEQ_COL_CALLED, &isnull));
 	table_endscan(scan);
 	ExecDropSingleTupleTableSlot(slot);
+}
+
+static void
+set_here(Oid seq, int64 value, bool is_called)
+{
+	(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(seq), Int64GetDatum(value), BoolGetDatum(is_called));
 }
 
 static FormData_pg_sequence
@@ -132,6 +150,42 @@ name_of(Relation rel)
 	return quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)), RelationGetRelationName(rel));
 }
 
+/* A copy of an object's catalog row without this transaction's changes. NULL: it is new. */
+static HeapTuple
+committed_row(Oid catalog_id, Oid object)
+{
+	Relation	catalog = table_open(catalog_id, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	PushCopiedSnapshot(GetCatalogSnapshot(catalog_id));
+	GetActiveSnapshot()->curcid = FirstCommandId;
+	ScanKeyInit(&key, get_object_attnum_oid(catalog_id), BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(catalog, get_object_oid_index(catalog_id), true, GetActiveSnapshot(), 1, &key);
+	tuple = heap_copytuple(systable_getnext(scan));
+	systable_endscan(scan);
+	PopActiveSnapshot();
+	table_close(catalog, AccessShareLock);
+	return tuple;
+}
+
+/* Its name for the apply workers until this transaction, which may have renamed it or its schema, commits. */
+static char *
+committed_name_of(Relation rel)
+{
+	HeapTuple	tuple = committed_row(RelationRelationId, RelationGetRelid(rel));
+	Form_pg_class form;
+
+	if (tuple == NULL)
+		return name_of(rel);
+	form = (Form_pg_class) GETSTRUCT(tuple);
+	tuple = committed_row(NamespaceRelationId, form->relnamespace);
+	if (tuple == NULL)
+		elog(ERROR, "could not find schema %u", form->relnamespace);
+	return quote_qualified_identifier(NameStr(((Form_pg_namespace) GETSTRUCT(tuple))->nspname), NameStr(form->relname));
+}
+
 static uint64
 key_of(const char *name)
 {
@@ -156,7 +210,7 @@ claim(Relation rel, bool wait, uint64 *index)
 {
 	FormData_pg_sequence form = definition_of(RelationGetRelid(rel));
 	uint64		snapshot_index = node_applied_index();	/* before the relation is read */
-	char	   *name = name_of(rel);
+	char	   *name = committed_name_of(rel);
 	Position	at;
 	SequenceBlock block;
 	char	   *statement;
@@ -173,6 +227,8 @@ claim(Relation rel, bool wait, uint64 *index)
 						 block.first, block.increment, block.count);
 	if (wait)
 		return logentry_submit_certified(statement, key_of(name), snapshot_index, index);
+	ahead_seq = RelationGetRelid(rel);
+	ahead_sent_us = node_monotonic_us();
 	logentry_send_certified(statement, key_of(name), snapshot_index);
 	return false;
 }
@@ -199,17 +255,48 @@ sequence_claim_ahead(Relation rel)
 	(void) claim(rel, false, NULL);
 }
 
+void
+sequence_await_claim_ahead(void)
+{
+	while (OidIsValid(ahead_seq))
+	{
+		uint64		index = node_applied_index();	/* first: a block is added before its index */
+		int64		deadline_us = ahead_sent_us + AHEAD_WAIT_US;
+
+		if (sequence_blocks_added_since(ahead_seq, ahead_sent_us) || node_monotonic_us() >= deadline_us)
+			ahead_seq = InvalidOid;
+		else
+			(void) node_wait_applied(index + 1, deadline_us);
+	}
+}
+
 static char *
-set_statement(Relation rel, int64 value, bool is_called)
+set_statement(const char *name, int64 value, bool is_called)
 {
 	return psprintf("SELECT quorum._set_sequence(%s, " INT64_FORMAT ", %s)",
-					quote_literal_cstr(name_of(rel)), value, is_called ? "true" : "false");
+					quote_literal_cstr(name), value, is_called ? "true" : "false");
 }
 
 void
 sequence_set(Relation rel, int64 value, bool is_called)
 {
-	(void) node_wait_applied(logentry_submit_key(set_statement(rel, value, is_called), key_of(name_of(rel))), 0);
+	char	   *name = committed_name_of(rel);
+
+	(void) node_wait_applied(logentry_submit_key(set_statement(name, value, is_called), key_of(name)), 0);
+}
+
+void
+sequence_renew_storage(Relation rel)
+{
+	Position	at;
+	OwnSql		saved;
+
+	read_position(rel, &at);
+	ResetSequence(RelationGetRelid(rel));
+	CommandCounterIncrement();
+	ownsql_begin(&saved);		/* nextval() needs fewer privileges than setval() */
+	set_here(RelationGetRelid(rel), at.last_value, at.is_called);
+	ownsql_end(&saved);
 }
 
 /*
@@ -221,12 +308,13 @@ sequence_publish(Relation rel)
 {
 	Position	at;
 
-	writeset_add_key(key_of(name_of(rel)), true, node_applied_index(),
+	writeset_add_key(key_of(committed_name_of(rel)), true, node_applied_index(),
 					 writeset_origin(RelationGetRelid(rel), RelationRelationId, KEY_OBJECT));
 	read_position(rel, &at);
-	/* otherwise the statement that made it so has said it */
-	if (at.is_called || at.last_value != definition_of(RelationGetRelid(rel)).seqstart)
-		ddl_put_own_statement(set_statement(rel, at.last_value, at.is_called));
+	/* otherwise CREATE has said it */
+	if (rel->rd_createSubid == InvalidSubTransactionId || at.is_called ||
+		at.last_value != definition_of(RelationGetRelid(rel)).seqstart)
+		ddl_put_own_statement(set_statement(name_of(rel), at.last_value, at.is_called));
 }
 
 /* ---------- the apply worker ---------- */
@@ -253,12 +341,6 @@ sequence_of_entry(text *name, int64 value)
 		return InvalidOid;
 	form = definition_of(seq);
 	return value >= form.seqmin && value <= form.seqmax ? seq : InvalidOid;
-}
-
-static void
-set_here(Oid seq, int64 value, bool is_called)
-{
-	(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(seq), Int64GetDatum(value), BoolGetDatum(is_called));
 }
 
 static Oid

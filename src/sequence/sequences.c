@@ -11,7 +11,8 @@
  *
  * A sequence that the transaction has created or restarted has storage that nobody else sees
  * yet. PostgreSQL's own functions are right there, and the commit tells the others where
- * it stands.
+ * it stands. One that it has only locked (RENAME, OWNER TO, add_table) is given new storage
+ * when it would need an entry of the log, which the apply worker could not apply.
  *
  * Which calls come here: lib/replace_calls.h and sequence_calls.c.
  *
@@ -150,6 +151,13 @@ sequences_is_new(Relation rel)
 
 /* ---------- values ---------- */
 
+/* Does this transaction hold a lock that the apply worker's setval() would wait for? */
+static bool
+blocks_applier(Relation rel)
+{
+	return CheckRelationLockedByMe(rel, ShareLock, true);
+}
+
 /* One at a time claims; those who waited find what it was given. */
 static bool
 claim_and_take(Relation rel, int64 *value, bool *nearly_empty)
@@ -197,10 +205,20 @@ next_value(Oid seq, bool check_rights)
 	PreventCommandIfReadOnly("nextval()");
 	PreventCommandIfParallelMode("nextval()");
 	node_require_member();
-	while (!sequence_blocks_take(seq, rel->rd_rel->relfilenode, &value, &nearly_empty) &&
-		   !claim_and_take(rel, &value, &nearly_empty))
+	while (!sequence_blocks_take(seq, rel->rd_rel->relfilenode, &value, &nearly_empty))
+	{
+		if (blocks_applier(rel))
+		{
+			sequence_renew_storage(rel);
+			sequences_note(seq);
+			value = nextval_internal(seq, check_rights);
+			break;
+		}
+		if (claim_and_take(rel, &value, &nearly_empty))
+			break;
 		CHECK_FOR_INTERRUPTS();
-	if (nearly_empty)
+	}
+	if (nearly_empty && !blocks_applier(rel))
 		sequence_claim_ahead(rel);
 	relation_close(rel, NoLock);
 	return value;
@@ -252,8 +270,11 @@ set_value(Oid seq, int64 value, bool is_called)
 		PreventCommandIfReadOnly("setval()");
 		PreventCommandIfParallelMode("setval()");
 		node_require_member();
-		sequence_set(rel, value, is_called);
+		if (blocks_applier(rel))
+			sequence_renew_storage(rel);
 	}
+	if (good && !sequences_is_new(rel))
+		sequence_set(rel, value, is_called);
 	else
 	{
 		if (rel && sequences_is_new(rel))

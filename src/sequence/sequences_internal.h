@@ -41,6 +41,15 @@ extern void sequence_claim(Relation rel);
 /* The same in the background. */
 extern void sequence_claim_ahead(Relation rel);
 
+/*
+ * Waits until this session's last such claim is applied. It would otherwise conflict with
+ * the session's own next statement that locks the sequence.
+ */
+extern void sequence_await_claim_ahead(void);
+
+/* Makes it new (sequences_is_new) at the same position. The caller has locked out all other users. */
+extern void sequence_renew_storage(Relation rel);
+
 /* For all members, at once. */
 extern void sequence_set(Relation rel, int64 value, bool is_called);
 

@@ -85,7 +85,34 @@ is(value_of($one, q(BEGIN; CREATE TABLE made (id serial PRIMARY KEY, k int); INS
 $one->safe_psql($db, q(ALTER TABLE made ADD COLUMN n serial; SELECT setval('made_id_seq', 10, false)));
 $c->settle;
 is(value_of($two, q(INSERT INTO made (k) VALUES (1) RETURNING id, n)), '10|4', 'a column of a later day, on another member');
-$c->fails_with($one, q(ALTER TABLE made ADD COLUMN m int DEFAULT nextval('down')), '0A000', qr/HINT:.*UPDATE/s, 'a column filled from a sequence that others use');
+$c->settle;
+is(value_of($one, q(CREATE SEQUENCE fill; ALTER TABLE made ADD m int DEFAULT nextval('fill'), ADD o serial; ALTER TABLE made ALTER k TYPE bigint USING nextval('fill');
+	SELECT sum(m), sum(k) FROM made; SELECT column_default FROM information_schema.columns WHERE table_name = 'made' AND column_name = 'm')),
+	"10|26 nextval('fill'::regclass)", 'columns filled from a sequence that others use');
+$c->settle;
+is(value_of($two, q(SELECT sum(m), sum(k), nextval('fill') > 8 FROM made)), '10|26|t', 'their values are claimed');
+$c->fails_with($one, q(CREATE UNLOGGED TABLE own AS SELECT 1; ALTER TABLE own ADD m int DEFAULT nextval('fill')),
+	'0A000', qr/HINT:.*UPDATE/s, 'but not where each member has its own rows');
+
+# in the transaction that locks or renames it
+for my $case ([ 'ALTER SEQUENCE old.s RENAME TO t', 'old.t' ], [ 'ALTER SEQUENCE old.s OWNER TO pg_monitor', 'old.s' ],
+	[ 'ALTER SCHEMA old RENAME TO new', 'new.s' ])
+{
+	my ($change, $name) = @$case;
+
+	for my $call ([ "nextval('$name')", 2, 3 ], [ "setval('$name', 1, false)", 1, 1 ])
+	{
+		$c->settle;
+		is(value_of($one, qq(SET statement_timeout = '60s'; DROP SCHEMA IF EXISTS old, new CASCADE; CREATE SCHEMA old CREATE SEQUENCE s MAXVALUE 9;
+			SELECT nextval('old.s'); BEGIN; $change; SELECT $call->[0]; COMMIT)), "1 $call->[1]", "$change, then $call->[0]");
+		$c->settle;
+		is(value_of($two, "SELECT nextval('$name')"), $call->[2], 'another member goes on from there');
+	}
+}
+$c->settle;
+is(($c->try_sql($two, join '', map { qq(CREATE SEQUENCE z$_;
+	DO 'BEGIN PERFORM nextval(''z$_'') FROM generate_series(1, $_); ALTER SEQUENCE z$_ RESTART; END';) } 12 .. 15, 26 .. 30))[0],
+	'', 'a session does not conflict with its own claim of the next block');
 $c->fails_with($one, q(BEGIN READ ONLY; SELECT nextval('down')), '25006', qr/nextval\(\)/, 'in a read-only transaction');
 
 is(value_of($two, q(CREATE TABLE g (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, k int, d int GENERATED ALWAYS AS (k * 2) STORED);

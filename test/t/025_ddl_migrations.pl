@@ -117,6 +117,20 @@ migrate('temporary things stay here', q(CREATE TEMP TABLE tmp (id int PRIMARY KE
 migrate('odd settings', q(SET datestyle = 'SQL, DMY'; SET timezone = 'Asia/Kolkata'; SET intervalstyle = 'sql_standard'; SET bytea_output = 'escape'; SET extra_float_digits = -10; SET standard_conforming_strings = off; SET default_text_search_config = 'german';
 	CREATE TABLE odd (id int PRIMARY KEY, t timestamptz DEFAULT '02/03/2026 10:00', b bytea, f float8, v tsvector, s text DEFAULT 'a\\\\b'); INSERT INTO odd VALUES (1, DEFAULT, '\\\\001x', 1.0 / 3, 'x'); ALTER TABLE odd ALTER b TYPE text USING b::text, ALTER f TYPE text USING f::text, ADD w tsvector DEFAULT to_tsvector('Die Katzen');
 	ALTER TABLE odd ADD moment text DEFAULT now()::text));
+migrate('rows written to a partition of a new table', q(BEGIN; CREATE TABLE day (n int) PARTITION BY LIST (n);
+	CREATE TABLE day_1 PARTITION OF day FOR VALUES IN (1); INSERT INTO day_1 VALUES (1); COMMIT));
+SKIP:
+{
+	skip 'xml2 is not available', 3 unless $c->ask($c->node(1), q(SELECT 1 FROM pg_available_extensions WHERE name = 'xml2'));
+	migrate('an extension that is not relocatable, in a chosen schema', 'CREATE EXTENSION xml2 SCHEMA scratch');
+}
+
+my (undef, undef, $notices) = $c->try_sql($c->node(1), q(CREATE TABLE scratch.outside (n int); CREATE UNLOGGED TABLE volatile (n int);
+	CREATE TEMP TABLE private (n int);) . join '', map { "INSERT INTO $_ VALUES (1); DELETE FROM $_;" } qw(scratch.outside volatile private day));
+is(join(' ', $notices =~ /table "(\w+)" is not replicated/g), 'outside volatile', 'tables that are left out say so when they are written, once');
+$c->fails_with($c->node(1), q(BEGIN; INSERT INTO day VALUES (1);
+	DO 'BEGIN DELETE FROM scratch.outside; EXCEPTION WHEN feature_not_supported THEN END'; DELETE FROM scratch.outside),
+	'0A000', qr/cannot change both/, 'a mixed transaction is refused again after the first error was caught');
 is(($c->try_sql($c->node(1), 'SELECT lo_create(0)'))[0], '0A000', 'large objects are refused');
 is(($c->try_sql($c->node(1), q(CREATE UNLOGGED TABLE events_3 PARTITION OF events FOR VALUES FROM ('2026-03-01') TO ('2026-04-01'))))[0], '0A000', 'unlogged partitions are refused');
 is(($c->try_sql($c->node(1), 'CREATE TABLE hashed (s status) PARTITION BY HASH (s)'))[0], '0A000', 'partitions by the hash of an enum are refused');
