@@ -3,9 +3,7 @@
 # package and print the path of its pg_config; or, for tests, only unpack its own
 # regression and isolation suites, and print where they are.
 #
-# 15 comes from bookworm, 17 from trixie, 18 from sid. The mirror is the one
-# this machine uses already: deb-src lines are made from its own entries, in an
-# apt state of our own, so that the system's is left alone. Built once; asked
+# 15 comes from bookworm, 17 from trixie, 18 from sid. Built once; asked
 # again, it answers from the cache (lib.sh, cache_dir). Nothing is installed
 # into the system but bison and flex for 17 and later, whose tarballs come
 # without the generated parsers.
@@ -42,41 +40,11 @@ fi
 log=$cache/pg$major-$flavour.log
 say "building PostgreSQL $major ($flavour); log in $log"
 
-# The first Debian archive this machine knows, from either format of entry.
-mirror_of_this_machine()
-{
-	{
-		sed -n 's/^URIs:[[:space:]]*\([^ ]*\).*/\1/p' /etc/apt/sources.list.d/*.sources || true
-		sed -n 's/^deb[[:space:]]\+\(\[[^]]*\][[:space:]]*\)\?\([^ ]*\).*/\2/p' \
-			/etc/apt/sources.list /etc/apt/sources.list.d/*.list || true
-	} 2>/dev/null | sed -n '/security/d; \:/debian/*$:{p;q}'
-}
-
-private_apt()
-{
-	local state=$cache/apt/$suite
-
-	apt-get -o Dir::Etc::SourceList="$state/sources.list" \
-		-o Dir::Etc::SourceParts=/dev/null -o Dir::State="$state/state" \
-		-o Dir::State::status=/var/lib/dpkg/status -o Dir::Cache="$state/cache" \
-		-o APT::Sandbox::User="$(id -un)" -q "$@"
-}
-
 fetch()
 {
-	local mirror state=$cache/apt/$suite
-	local keys=/usr/share/keyrings/debian-archive-keyring.gpg
-
 	# a tarball that lies there already, perhaps put there by hand, will do
-	if ls "$src"/postgresql-"$major"_*.orig.tar.* >/dev/null 2>&1; then
-		return 0
-	fi
-	mirror=$(mirror_of_this_machine)
-	[ -n "$mirror" ] || die "no Debian archive in this machine's apt configuration"
-	mkdir -p "$state/state/lists/partial" "$state/cache/archives/partial"
-	echo "deb-src [signed-by=$keys] $mirror $suite main" >"$state/sources.list"
-	private_apt update
-	(cd "$src" && private_apt source --download-only "postgresql-$major")
+	ls "$src"/postgresql-"$major"_*.orig.tar.* >/dev/null 2>&1 ||
+		(cd "$src" && debian_source "$suite" --download-only "postgresql-$major")
 }
 
 build()
@@ -107,7 +75,7 @@ borrow_pgtap()
 }
 
 # in a shell of its own: -e counts for nothing inside a condition
-export -f fetch build borrow_pgtap private_apt mirror_of_this_machine die say
+export -f fetch build borrow_pgtap debian_source cache_dir mirror_of_this_machine die say
 export cache prefix src suite major flavour jobs
 
 if [ "$flavour" = tests ]; then

@@ -88,6 +88,40 @@ install_packages()
 	} >&2 || die "apt-get could not install: $*"
 }
 
+# Installs these packages, unless all of them are installed.
+need_packages()
+{
+	[ "$(dpkg-query -Wf '${db:Status-Status}\n' "$@" 2>/dev/null | grep -cx installed)" = $# ] || install_packages "$@"
+}
+
+# The first Debian archive this machine knows, from either format of entry.
+mirror_of_this_machine()
+{
+	{
+		sed -n 's/^URIs:[[:space:]]*\([^ ]*\).*/\1/p' /etc/apt/sources.list.d/*.sources || true
+		sed -n 's/^deb[[:space:]]\+\(\[[^]]*\][[:space:]]*\)\?\([^ ]*\).*/\2/p' \
+			/etc/apt/sources.list /etc/apt/sources.list.d/*.list || true
+	} 2>/dev/null | sed -n '/security/d; \:/debian/*$:{p;q}'
+}
+
+# debian_source SUITE ARGUMENT...: "apt-get source" into the current directory, from
+# this machine's mirror. A private apt state leaves the system's unchanged.
+debian_source()
+{
+	local suite=$1 state mirror apt
+
+	shift
+	state=$(cache_dir)/apt/$suite
+	mirror=$(mirror_of_this_machine)
+	[ -n "$mirror" ] || die "no Debian archive in this machine's apt configuration"
+	mkdir -p "$state/state/lists/partial" "$state/cache/archives/partial"
+	echo "deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >"$state/sources.list"
+	apt=(apt-get -q -o Dir::Etc::SourceList="$state/sources.list" -o Dir::Etc::SourceParts=/dev/null
+		-o Dir::State="$state/state" -o Dir::State::status=/var/lib/dpkg/status
+		-o Dir::Cache="$state/cache" -o APT::Sandbox::User="$(id -un)")
+	"${apt[@]}" update && "${apt[@]}" source "$@"
+}
+
 # Install what is missing, and touch nothing where all is there. Looks at the
 # things themselves, so that another packaging of them is as good.
 ensure_packages()
