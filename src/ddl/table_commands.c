@@ -41,6 +41,7 @@
 #include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/relcache.h"
 #include "utils/snapmgr.h"
@@ -163,6 +164,10 @@ execute_own(const char *sql)
 	OwnSql		saved;
 
 	ownsql_begin(&saved);
+	/* Keep the application's event triggers from firing; ownsql_end() restores the setting. */
+	if (!replication_is_applying())
+		(void) set_config_option("session_replication_role", "replica", PGC_SUSET, PGC_S_SESSION,
+								 GUC_ACTION_SAVE, true, 0, false);
 	ddl_depth++;
 	PG_TRY();
 	{
@@ -324,19 +329,19 @@ table_command_check_partitions(Oid relid)
 	ownsql_end(&saved);
 }
 
-/* Rows that refer to, or stand in, what is not replicated. */
+/* Foreign keys must reference replicated tables, or those that are being added. */
 static void
-check_foreign_keys(Relation rel, const List *together)
+check_foreign_keys(Relation rel, List *added)
 {
 	ListCell   *lc;
 
-	foreach(lc, (List *) copyObject(RelationGetFKeyList(rel)))
+	foreach(lc, copyObject(RelationGetFKeyList(rel)))
 	{
 		ForeignKeyCacheInfo *key = lfirst(lc);
-		Oid			root = llast_oid(lcons_oid(key->confrelid, get_rel_relispartition(key->confrelid) ?
-											   get_partition_ancestors(key->confrelid) : NIL));
+		List	   *ancestors = get_rel_relispartition(key->confrelid) ? get_partition_ancestors(key->confrelid) : NIL;
+		Oid			root = ancestors != NIL ? llast_oid(ancestors) : key->confrelid;
 
-		if (root == RelationGetRelid(rel) || list_member_oid(together, root) || tables_id_of_oid(root) != 0)
+		if (list_member_oid(added, root) || tables_id_of_oid(key->confrelid) != 0)
 			continue;
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -461,14 +466,16 @@ is_alone(void)
 
 /* A table that this transaction has made is not there yet on the others. */
 static void
-check_others(Relation rel, const char *definition)
+check_others(Relation rel)
 {
+	char	   *definition;
 	List	   *answers;
 	ListCell   *lc;
 	uint64		index;
 
 	if (rel->rd_createSubid != InvalidSubTransactionId || is_alone())
 		return;
+	definition = table_command_definition(RelationGetRelid(rel));
 	answers = cluster_query_ask(psprintf("SELECT quorum._table_state(%u, %s, %s)", node_id(),
 										 quote_literal_cstr(get_namespace_name(RelationGetNamespace(rel))),
 										 quote_literal_cstr(RelationGetRelationName(rel))),
@@ -532,24 +539,31 @@ typedef enum AddedRows
 	ROWS_EVERYWHERE				/* the same ones */
 } AddedRows;
 
+/* Keeps its lock, so the table's definition cannot change until add_checked_table(). */
 static void
-add(Oid relid, AddedRows where, const List *together)
+check_table_to_add(Oid relid, List *added, AddedRows where)
 {
-	Relation	rel;
+	Relation	rel = relation_open(relid, ShareUpdateExclusiveLock);
+
+	check_kind(rel);
+	keys_check_table(relid);
+	check_foreign_keys(rel, added);
+	table_command_check_partitions(relid);
+	mixed_replicated_change();
+	if (where == ROWS_HERE)
+		check_others(rel);
+	relation_close(rel, NoLock);
+}
+
+static void
+add_checked_table(Oid relid, AddedRows where)
+{
+	Relation	rel = relation_open(relid, NoLock);
+	char	   *definition = table_command_definition(relid);
 	uint32		table_id;
-	char	   *definition;
 	TableCopy  *copy = NULL;
 	StringInfoData statement;
 
-	rel = relation_open(relid, ShareUpdateExclusiveLock);
-	check_kind(rel);
-	keys_check_table(relid);
-	check_foreign_keys(rel, together);
-	table_command_check_partitions(relid);
-	mixed_replicated_change();
-	definition = table_command_definition(relid);
-	if (where == ROWS_HERE)
-		check_others(rel, definition);
 	if (where != ROWS_EVERYWHERE && tablecopy_is_due(rel))
 		copy = tablecopy_begin(rel);
 	LockRelationOid(relid, ShareRowExclusiveLock);
@@ -558,7 +572,7 @@ add(Oid relid, AddedRows where, const List *together)
 		tablecopy_finish(copy);
 		ddltrial_note_rows();
 		if (where == ROWS_HERE)
-			check_others(rel, definition);	/* that took a while */
+			check_others(rel);	/* that took a while */
 	}
 
 	table_id = next_table_id();
@@ -584,31 +598,43 @@ add(Oid relid, AddedRows where, const List *together)
 	relation_close(rel, NoLock);
 }
 
-void
-table_command_add(Oid relid)
+/*
+ * All tables are checked before any is copied. Their order does not matter,
+ * since foreign keys are not evaluated when rows are applied.
+ */
+static void
+add_tables(List *relids, AddedRows where)
 {
-	add(relid, ROWS_HERE, NIL);
+	ListCell   *lc;
+
+	foreach(lc, relids)
+		check_table_to_add(lfirst_oid(lc), relids, where);
+	foreach(lc, relids)
+		add_checked_table(lfirst_oid(lc), where);
 }
 
 void
-table_command_add_all(const List *relids)
+table_command_add_all(List *relids)
 {
-	const ListCell *lc;
+	add_tables(relids, ROWS_HERE);
+}
 
-	foreach(lc, relids)
-		add(lfirst_oid(lc), ROWS_HERE, relids);
+void
+table_command_add(Oid relid)
+{
+	add_tables(list_make1_oid(relid), ROWS_HERE);
 }
 
 void
 table_command_add_same(Oid relid)
 {
-	add(relid, ROWS_EVERYWHERE, NIL);
+	add_tables(list_make1_oid(relid), ROWS_EVERYWHERE);
 }
 
 void
 table_command_add_new(Oid relid)
 {
-	add(relid, ROWS_HERE_ONLY, NIL);
+	add_tables(list_make1_oid(relid), ROWS_HERE_ONLY);
 }
 
 void
@@ -690,7 +716,7 @@ check_empty(Relation rel)
 	if (replication_is_own_entry() || OidIsValid(getExtensionOfObject(RelationRelationId, RelationGetRelid(rel))))
 	{
 		ownsql_begin_as(&saved, rel->rd_rel->relowner);
-		ownsql_run(psprintf("DELETE FROM %s", qualified_name(rel)),
+		ownsql_run(psprintf("DELETE FROM %s %s", rel->rd_rel->relkind == RELKIND_RELATION ? "ONLY" : "", qualified_name(rel)),
 				   0, NULL, NULL, NULL, SPI_OK_DELETE);
 		ownsql_end(&saved);
 		CommandCounterIncrement();

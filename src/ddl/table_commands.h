@@ -20,8 +20,8 @@ extern char *table_command_definition(Oid relid);
  */
 extern void table_command_add(Oid relid);
 
-/* The same for tables whose foreign keys may refer to one another. */
-extern void table_command_add_all(const List *relids);
+/* The same for several tables, whose foreign keys may form cycles. */
+extern void table_command_add_all(List *relids);
 
 /* The same for who may decide that: quorum.add_table itself. */
 extern void table_command_add_table(Oid relid);

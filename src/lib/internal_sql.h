@@ -46,7 +46,7 @@ extern Oid	ownsql_owner_of(Oid relid);
  */
 extern Oid	ownsql_plans_as(Query *query);
 
-/* Is there a row that is visible now? Partitions included; without any code of users. */
+/* Is there a row that is visible now? Partitions count, inheritance children do not. Runs no user code. */
 extern bool ownsql_has_rows(Oid relid);
 
 /*
