@@ -88,7 +88,7 @@ WITH s AS MATERIALIZED (
 	FROM m WHERE reachable AND server_version IS NOT NULL
 	UNION ALL
 	SELECT 8, 'versions', NULL,
-		CASE WHEN count(DISTINCT version) > 1 THEN 'warning' ELSE 'ok' END,
+		CASE WHEN count(DISTINCT version) > 1 OR count(DISTINCT server_version / 10000) > 1 THEN 'warning' ELSE 'ok' END,
 		string_agg(DISTINCT 'pg_quorum ' || version, ', ') || '; ' ||
 			string_agg(DISTINCT 'PostgreSQL ' || coalesce((server_version / 10000)::text, 'not known'), ', '),
 		'Finish the upgrade: what is new can be used when all members have it.'

@@ -29,7 +29,8 @@
  * No objection: a lock that is not available, a timeout, a member that cannot be
  * reached, lags behind or lacks resources. None of that is about the statement, and a
  * majority decides schema changes as it decides rows. The member that was not asked
- * may find out when it applies the entry, and then stops there and says why.
+ * may find out when it applies the entry, and then stops there and says why. The
+ * exception is an older major version (require_oldest_major).
  *
  *-------------------------------------------------------------------------
  */
@@ -168,6 +169,31 @@ report_objection(const MemberAnswer *answer)
 			 errhint("Nothing was changed on any member.")));
 }
 
+/*
+ * A statement that an older PostgreSQL does not know would stop all its members for
+ * good. So at least one member of the oldest major version must have run the trial.
+ */
+static void
+require_oldest_major(const MemberAnswer *answers, int nanswers)
+{
+	int			oldest_tried = COMPAT_SERVER_VERSION / 10000;
+
+	for (int i = 0; i < nanswers; i++)
+		if (answers[i].rows != NULL)
+			oldest_tried = Min(oldest_tried, node_member_major(answers[i].node_name));
+	for (int i = 0; i < nanswers; i++)
+	{
+		int			major = node_member_major(answers[i].node_name);
+
+		if (major < oldest_tried)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("could not check that PostgreSQL %d can execute the statement", major),
+					 errdetail("Member \"%s\" runs that version and did not try it: %s", answers[i].node_name, answers[i].message),
+					 errhint("Retry when that member is available, run the statement there, or remove the member.")));
+	}
+}
+
 void
 ddltrial_check_answers(const MemberAnswer *answers, int nanswers)
 {
@@ -193,6 +219,7 @@ try_elsewhere(const StringInfoData *records)
 
 	answers = member_query_all_as("pg_quorum trial", NIL, sql.data, ANSWER_TIMEOUT_MS, &nanswers);
 	ddltrial_check_answers(answers, nanswers);
+	require_oldest_major(answers, nanswers);
 }
 
 void

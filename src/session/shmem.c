@@ -394,6 +394,20 @@ node_is_alone(void)
 	return alone;
 }
 
+int
+node_member_major(const char *name)
+{
+	const NodeStatus *status = &node_shared->status;
+	uint32		version = COMPAT_SERVER_VERSION;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < status->nmembers; i++)
+		if (strcmp(status->members[i].name, name) == 0 && status->members[i].report.server_version != 0)
+			version = status->members[i].report.server_version;
+	LWLockRelease(node_shared->status_lock);
+	return version / 10000;
+}
+
 uint64
 node_applied_index(void)
 {

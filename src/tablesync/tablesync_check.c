@@ -123,6 +123,20 @@ check_locale(const TablesyncSource *source)
 				 errhint("Create this server's database with the same locale.")));
 }
 
+/* pg_dump refuses a server of a newer major version. */
+static void
+check_version(const TablesyncSource *source)
+{
+	int			major = PQserverVersion(source->conn) / 10000;
+
+	if (major > COMPAT_SERVER_VERSION / 10000)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot copy the database from member \"%s\", which runs a newer PostgreSQL", source->sql.name),
+				 errdetail("This server runs PostgreSQL %d, the member PostgreSQL %d.", COMPAT_SERVER_VERSION / 10000, major),
+				 errhint("Upgrade this server, or join through a member that is not newer.")));
+}
+
 /* Those that types and operator classes of the tables come from. */
 static void
 check_extensions(const TablesyncSource *source)
@@ -161,6 +175,7 @@ tablesync_check(TablesyncSource *source)
 {
 	ListCell   *lc;
 
+	check_version(source);
 	check_locale(source);
 	check_extensions(source);
 	foreach(lc, source->relations)
