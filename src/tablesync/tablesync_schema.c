@@ -101,7 +101,7 @@ dump_command(const char *conninfo, const char *section, const char *snapshot, Li
 	append_argument(&command, psprintf("--section=%s", section));
 	if (snapshot)
 		append_argument(&command, psprintf("--snapshot=%s", snapshot));
-	appendStringInfoString(&command, " --no-password --no-tablespaces --no-publications --no-subscriptions"
+	appendStringInfoString(&command, " --no-password --no-tablespaces --no-subscriptions"
 						   " --exclude-schema=quorum --lock-wait-timeout=60000");
 	/* settings, owner and privileges of the database come before all else */
 	if (excluded == NIL && strcmp(section, "pre-data") == 0)
@@ -348,19 +348,13 @@ is_of_interest(Node *stmt)
 			/* a table's access method; all else is about the script's reading */
 			return strcmp(((VariableSetStmt *) stmt)->name, "default_table_access_method") == 0;
 		case T_SelectStmt:
-		case T_CreateEventTrigStmt:
-		case T_AlterEventTrigStmt:
-		case T_CreatePublicationStmt:
 		case T_CreateSubscriptionStmt:
 		case T_CreatedbStmt:
 			return false;
 		case T_CreateExtensionStmt:
 			return strcmp(((CreateExtensionStmt *) stmt)->extname, "pg_quorum") != 0;
 		case T_CommentStmt:
-			return ((CommentStmt *) stmt)->objtype != OBJECT_EVENT_TRIGGER &&
-				((CommentStmt *) stmt)->objtype != OBJECT_EXTENSION;
-		case T_AlterOwnerStmt:
-			return ((AlterOwnerStmt *) stmt)->objectType != OBJECT_EVENT_TRIGGER;
+			return ((CommentStmt *) stmt)->objtype != OBJECT_EXTENSION;
 		default:
 			return !is_servers_own_option(stmt);
 	}
@@ -376,7 +370,8 @@ statement_text(const char *script, const RawStmt *raw)
 
 	if (!IsA(raw->stmt, CreateFunctionStmt) || ((CreateFunctionStmt *) raw->stmt)->replace)
 		return text;
-	create = strstr(text, "\nCREATE ");
+	/* from PostgreSQL 18 on, the text does not include the comment that precedes it */
+	create = strstr(psprintf("\n%s", text), "\nCREATE ");
 	return create == NULL ? text :
 		psprintf("CREATE OR REPLACE %s", create + strlen("\nCREATE "));
 }
