@@ -116,6 +116,12 @@ status_leads(const NodeStatus *status)
 }
 
 static bool
+status_knows_applied_index(const NodeStatus *status)
+{
+	return pg_atomic_read_u32(&node_shared->apply_ready) != 0;
+}
+
+static bool
 status_is_voter(const NodeStatus *status)
 {
 	uint32		self = node_id();
@@ -321,6 +327,8 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be superuser to force a new cluster")));
 	require_quorum_database();
+	if (node_has_no_cluster())
+		wait_for_status(status_knows_applied_index, "the apply worker has started");
 	if (node_has_no_cluster() && node_applied_index() != 0)
 		return quorum_create_cluster(fcinfo);
 	if (!node_has_former_tables())
