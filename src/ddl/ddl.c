@@ -358,7 +358,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	plan->outer = ddl_running;
 	ddlkeys_note_utility();
 	if (IsA(stmt, DropStmt))
-		ddl_check_own_extension((DropStmt *) stmt);
+		leave_before_drop((DropStmt *) stmt);
 	if (is_maintenance(stmt))
 	{
 		plan->kind = DDL_MAINTENANCE;

@@ -95,7 +95,6 @@ extern bool ddl_forced;
 /* ddl_guard.c */
 extern void ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg);
 extern void ddlguard_forget(void);
-extern _Noreturn void ddlguard_refuse_extension(void);
 
 /* Tables dropped by the statement that just ran leave quorum.replicated_table. */
 extern void ddlguard_forget_dropped_tables(void);

@@ -214,16 +214,3 @@ ddl_check_statement(Node *stmt, bool replicated)
 			break;
 	}
 }
-
-/* ddl_guard.c would stop it too, after a long list of what depends on us. */
-void
-ddl_check_own_extension(const DropStmt *stmt)
-{
-	ListCell   *lc;
-
-	if (stmt->removeType != OBJECT_EXTENSION || !node_is_member())
-		return;
-	foreach(lc, stmt->objects)
-		if (strcmp(strVal(lfirst(lc)), "pg_quorum") == 0)
-			ddlguard_refuse_extension();
-}

@@ -27,7 +27,6 @@
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
-#include "commands/extension.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -137,24 +136,6 @@ trigger_dropped(Oid trigger_id)
 }
 
 void
-ddlguard_refuse_extension(void)
-{
-	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_IN_USE),
-			 errmsg("cannot drop extension pg_quorum while this server is a member of a cluster"),
-			 errhint("Call quorum.leave_cluster first.")));
-}
-
-static void
-extension_dropped(Oid extension_id)
-{
-	char	   *name = get_extension_name(extension_id);
-
-	if (name && strcmp(name, "pg_quorum") == 0 && node_is_member())
-		ddlguard_refuse_extension();
-}
-
-void
 ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg)
 {
 	if (access == OAT_FUNCTION_EXECUTE && ddl_running != NULL &&
@@ -178,7 +159,7 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 	if (access == OAT_DROP)
 	{
 		if (class_id == ExtensionRelationId)
-			extension_dropped(object_id);
+			leave_extension_dropped(object_id);
 		else if (!OidIsValid(tables_catalog_oid()))
 			return;
 		else if (class_id == RelationRelationId)

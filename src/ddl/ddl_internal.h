@@ -42,10 +42,15 @@ extern bool ddl_bound_differs(const PartitionBoundSpec *bound);
 /* The USING of ALTER COLUMN ... TYPE, before the statement runs. */
 extern bool ddl_using_differs(Oid relid, Node *raw);
 
+/* ---------- leave_cluster.c ---------- */
+
+/* DROP EXTENSION pg_quorum: before the statement, and after its dependency checks. */
+extern void leave_before_drop(const DropStmt *stmt);
+extern void leave_extension_dropped(Oid extension_id);
+
 /* ---------- ddl_check.c ---------- */
 
 extern void ddl_check_statement(Node *stmt, bool replicated);
-extern void ddl_check_own_extension(const DropStmt *stmt);
 
 /* A foreign key leads from an ordinary table to this replicated one. */
 extern void ddl_warn_of_edge(const char *target);

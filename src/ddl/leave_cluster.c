@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * leave_cluster.c
- *		quorum.leave_cluster().
+ *		quorum.leave_cluster() and DROP EXTENSION.
  *
  * Where others go on this is a change of the membership, and the tables here stay
  * read-only copies. The last member dissolves the cluster: its tables become ordinary
@@ -9,15 +9,24 @@
  * commit, tables are left that belong to no cluster and cannot be written; the same
  * call makes them ordinary ones.
  *
+ * DROP EXTENSION does the same on a removed member or a copy of a member. The apply
+ * worker drops the roles and the replication origin after the commit.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
+#include "access/heapam.h"
+#include "access/xact.h"
+#include "commands/extension.h"
 #include "executor/spi.h"
 #include "fmgr.h"
+#include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/snapmgr.h"
 
 #include "capture/tables.h"
+#include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
 #include "session/node.h"
@@ -40,17 +49,68 @@ release_tables(void)
 		ids[i] = (uint32) strtoul(ownsql_text(i, 1), NULL, 10);
 	for (uint64 i = 0; i < n; i++)
 		table_command_remove_here(ids[i]);
-	/* what only entries of the log have changed */
-	ownsql_run("SELECT 'DELETE FROM ' || rel::text FROM quorum._state_table", 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	{
-		SPITupleTable *tables = SPI_tuptable;
+	ownsql_end(&saved);
+}
 
-		n = SPI_processed;
-		for (uint64 i = 0; i < n; i++)
-			ownsql_run(SPI_getvalue(tables->vals[i], tables->tupdesc, 1), 0, NULL, NULL, NULL, SPI_OK_DELETE);
-	}
+/* Fires no triggers: a captured change could not be committed without the log. */
+static void
+delete_all_rows(Oid relid)
+{
+	Relation	rel = table_open(relid, ExclusiveLock);
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	TableScanDesc scan = table_beginscan(rel, snapshot, 0, NULL);
+	HeapTuple	tuple;
+
+	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
+		simple_heap_delete(rel, &tuple->t_self);
+	table_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	table_close(rel, NoLock);
+}
+
+/* Empty the extension's tables that log entries maintain. */
+static void
+clear_cluster_state(void)
+{
+	OwnSql		saved;
+
+	ownsql_begin(&saved);
+	ownsql_run("SELECT rel::oid::text FROM quorum._state_table", 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	for (uint64 i = 0; i < SPI_processed; i++)
+		delete_all_rows(atooid(ownsql_text(i, 1)));
+	CommandCounterIncrement();
 	ownsql_end(&saved);
 	tables_forget_caches();
+}
+
+static void
+refuse_drop_on_member(void)
+{
+	if (!node_has_no_cluster() && !node_has_former_tables())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("cannot drop extension pg_quorum while this server is a member of a cluster"),
+				 errhint("Call quorum.leave_cluster first.")));
+}
+
+void
+leave_before_drop(const DropStmt *stmt)
+{
+	if (stmt->removeType != OBJECT_EXTENSION || !list_member(stmt->objects, makeString("pg_quorum")))
+		return;
+	refuse_drop_on_member();
+	if (superuser())			/* other roles must not lock the tables */
+		release_tables();
+}
+
+void
+leave_extension_dropped(Oid extension_id)
+{
+	if (extension_id != get_extension_oid("pg_quorum", true))
+		return;
+	refuse_drop_on_member();
+	if (node_has_former_tables())
+		node_dissolve();
 }
 
 Datum
@@ -68,6 +128,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 	if (!has_left)
 		(void) node_wait_applied(node_known_commit_index(), 0);	/* the log is about to go */
 	release_tables();
+	clear_cluster_state();
 	if (!has_left)
 		node_dissolve();
 	PG_RETURN_VOID();

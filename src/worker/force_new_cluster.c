@@ -36,7 +36,6 @@
 #include "lib/small_file.h"
 #include "worker/worker.h"
 
-#define FORCED_FILE		"forced"
 #define FORCED_MAGIC	"PGQFORCE"
 #define CLUSTER_ID_LEN	16
 

@@ -26,7 +26,6 @@
 #include "lib/small_file.h"
 #include "worker/worker.h"
 
-#define INCARNATION_FILE		"boot"
 #define INCARNATION_MAGIC		"PGQSTART"
 #define INCARNATION_EPOCH_S	1577836800	/* 2020-01-01 */
 

@@ -225,13 +225,21 @@ join_found(Worker *w, int procno, RaftXactId xact_id)
 /* ---------- the end ---------- */
 
 /*
- * The only member leaves. Once the log has been renamed there is no cluster; what a
+ * The only member leaves, or a former member drops the extension.
+ * Once the log has been renamed there is no cluster; what a
  * crash leaves of the files then means nothing, and goes with the next log that is made.
  */
 void
 join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 {
-	if (w->state != WORKER_RUNNING || !worker_leads(w) || raft_conf(w->raft)->nmembers != 1)
+	static const char *const files[] = {INSTANCE_FILE, INSTANCE_NEW_FILE, INCARNATION_FILE, FORCED_FILE};
+
+	if (w->state == WORKER_HALTED)
+	{
+		if (!ready(w, procno, xact_id))
+			return;
+	}
+	else if (w->state != WORKER_RUNNING || !worker_leads(w) || raft_conf(w->raft)->nmembers != 1)
 	{
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "only a member that is alone in its cluster can dissolve it");
@@ -240,7 +248,9 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	worker_close(w);
 	if (access(NEW_LOG_DIRECTORY, F_OK) == 0)
 		(void) rmtree(NEW_LOG_DIRECTORY, true);
-	if (rename(NODE_LOG_DIRECTORY, NEW_LOG_DIRECTORY) != 0)
+	/* first, or after a crash it would apply to the next cluster's log */
+	(void) unlink(WORKER_REMOVED_FILE);
+	if (rename(NODE_LOG_DIRECTORY, NEW_LOG_DIRECTORY) != 0 && errno != ENOENT)
 	{
 		int			failed = errno;
 
@@ -254,8 +264,11 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	if (access(NODE_XACT_STATUS_DIRECTORY, F_OK) == 0)
 		(void) rmtree(NODE_XACT_STATUS_DIRECTORY, true);
 	credentials_remove();
-	(void) unlink(SMALL_FILE_DIRECTORY "/" INSTANCE_FILE);
-	(void) unlink(NODE_DIRECTORY "/member");
+	node_tablesync_mark_remove();
+	former_member_forget();
+	for (int i = 0; i < lengthof(files); i++)
+		(void) unlink(psprintf(SMALL_FILE_DIRECTORY "/%s", files[i]));
+	w->may_rejoin = false;
 	memset(w->cluster_id, 0, sizeof(w->cluster_id));
 	w->id = 0;
 	w->state = WORKER_ALONE;
@@ -263,7 +276,7 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	pg_atomic_write_u32(&node_shared->membership, NODE_NONE);
 	worker_set_detail(w, "");
 	w->status_us = 0;
-	ereport(LOG, (errmsg("this member was the last one, its cluster is dissolved")));
+	ereport(LOG, (errmsg("this server no longer belongs to a cluster, its log was removed")));
 	answer_request(w, procno, xact_id, 0, "%s", "");
 }
 

@@ -53,6 +53,8 @@
 #include "worker/entry_kind.h"
 
 #define WORKER_VERSION			"1.0"
+#define INCARNATION_FILE		"boot"
+#define FORCED_FILE				"forced"
 #define WORKER_REMOVED_FILE		NODE_DIRECTORY "/removed"
 #define WORKER_PENDING_BUCKETS	1024
 #define WORKER_PING_US			INT64CONST(1000000)
