@@ -1,5 +1,5 @@
 -- What stands in the way of replicating this database, or will surprise. One
--- result, so that nobody learns of it error by error.
+-- result, instead of one error per attempt. Column fix is SQL, or an SQL comment.
 
 CREATE FUNCTION quorum._check_tables() RETURNS TABLE (severity text, object text, problem text, fix text)
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -26,15 +26,29 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		format('REINDEX INDEX %s', name)
 	FROM relation r JOIN pg_index ON indexrelid = r.oid WHERE NOT indisvalid AND relkind = 'i'
 	UNION ALL
+	SELECT 'error', 'table ' || name, 'is partitioned by the hash of an enum, which differs from server to server',
+		'-- partition it by LIST, or by the hash of another column'
+	FROM relation r JOIN pg_partitioned_table p ON p.partrelid = r.oid
+	WHERE partstrat = 'h' AND EXISTS (SELECT FROM pg_opclass o WHERE o.oid = ANY (partclass) AND opcintype = 'anyenum'::regtype)
+	UNION ALL
 	SELECT 'info', 'table ' || conrelid::regclass,
 		format('has exclusion constraint %I: its writers on different servers conflict with each other', conname), NULL
 	FROM pg_constraint JOIN replicable t ON t.oid = conrelid WHERE contype = 'x'
 	UNION ALL
-	SELECT 'info', 'trigger ' || quote_ident(t.tgname) || ' on ' || r.name,
-		'does something outside the database: it runs on the server on which the row is written, and on no other', NULL
-	FROM pg_trigger t JOIN relation r ON r.oid = t.tgrelid JOIN pg_proc p ON p.oid = t.tgfoid JOIN pg_language l ON l.oid = p.prolang
-	WHERE NOT t.tgisinternal AND (NOT l.lanpltrusted AND l.lanname NOT IN ('c', 'internal')
-		OR p.prosrc ~* '\m(dblink|dblink_exec|pg_notify|notify|http_post|http_get|lo_export)\M|\mcopy\M.*\mprogram\M')
+	SELECT 'info', coalesce('trigger ' || quote_ident(t.tgname) || ' on ' || t.tgrelid::regclass, 'function ' || p.oid::regprocedure),
+		'may write outside the database: that happens on one server only, and again when a conflict (40001) is retried', NULL
+	FROM pg_proc p JOIN pg_language l ON l.oid = p.prolang LEFT JOIN pg_trigger t ON t.tgfoid = p.oid AND t.tgparentid = 0
+	WHERE l.lanname NOT IN ('c', 'internal') AND p.pronamespace <> 'pg_catalog'::regnamespace
+		AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_proc'::regclass AND d.objid = p.oid AND d.deptype = 'e')
+		AND (NOT l.lanpltrusted OR coalesce(pg_get_function_sqlbody(p.oid), p.prosrc)
+			~* '\m(dblink|dblink_exec|http_post|http_get|lo_export)\M|\mcopy\M[^;]*\mto\s+(program\M|'')')
+	UNION ALL
+	SELECT 'warning', 'trigger ' || quote_ident(t.tgname) || ' on ' || t.tgrelid::regclass,
+		format('mentions table %s, which is not replicated: a transaction cannot write both (quorum.mixed_transactions)', o.name),
+		format('SELECT quorum.add_table(%L)', o.name)
+	FROM pg_trigger t JOIN quorum.tables r ON r.rel = t.tgrelid JOIN pg_proc p ON p.oid = t.tgfoid
+	JOIN replicable o ON lower(o.relname) = ANY (regexp_split_to_array(lower(p.prosrc), '\W+'))
+	WHERE o.oid NOT IN (SELECT rel FROM quorum.tables)
 	UNION ALL
 	SELECT 'warning', 'trigger ' || quote_ident(t.tgname) || ' on ' || r.name,
 		'is enabled for replicas, but does not run where rows come from the log: what it does is in the log, too',
@@ -45,20 +59,40 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 'info', 'foreign table ' || name, 'is read from its source by each server for itself', NULL
 	FROM relation WHERE relkind = 'f'
 	UNION ALL
-	SELECT 'info', 'materialized view ' || name, 'is refreshed by each server for itself',
-		'REFRESH MATERIALIZED VIEW on each server'
+	SELECT 'info', 'materialized view ' || name, 'is refreshed in the background on the other servers, shortly after REFRESH returns', NULL
 	FROM relation WHERE relkind = 'm'
 	UNION ALL
-	SELECT 'error', count(*) || ' large objects', 'are not replicated', 'keep them in columns of type bytea (lo_get)'
+	SELECT 'info', 'sequences', 'give unique values, but from a block per server: there are gaps, and a later row may get a smaller value', NULL
+	FROM relation WHERE relkind = 'S' HAVING count(*) > 0
+	UNION ALL
+	SELECT 'warning', format('sequence %I.%I', schemaname, sequencename),
+		'has used more than half of its values, and gaps between the servers'' blocks use up more',
+		format('ALTER SEQUENCE %I.%I AS bigint NO MINVALUE NO MAXVALUE -- and widen the columns that store it', schemaname, sequencename)
+	FROM pg_sequences WHERE NOT cycle AND abs(last_value::numeric - start_value) >
+		abs(CASE WHEN increment_by > 0 THEN max_value ELSE min_value END - last_value::numeric)
+	UNION ALL
+	SELECT 'error', count(*) || ' large objects', 'are not replicated', '-- move them to columns of type bytea (lo_get, lo_unlink)'
 	FROM pg_largeobject_metadata HAVING count(*) > 0
 	UNION ALL
 	SELECT 'info', 'extension ' || string_agg(extname, ', ' ORDER BY extname),
-		'has to be installed on each server; CREATE EXTENSION is run by itself', 'install its package'
+		'has to be installed on each server; CREATE EXTENSION is run by itself', NULL
 	FROM pg_extension WHERE extname NOT IN ('plpgsql', 'pg_quorum') HAVING count(*) > 0
 	UNION ALL
-	SELECT 'info', 'event trigger ' || quote_ident(evtname), 'does not come along to servers that join', NULL FROM pg_event_trigger
+	SELECT 'info', 'publication ' || quote_ident(pubname), 'exists on every server, but its subscribers'' replication slots do not', NULL
+	FROM pg_publication
 	UNION ALL
-	SELECT 'info', 'publication ' || quote_ident(pubname), 'does not come along to servers that join', NULL FROM pg_publication
+	SELECT 'warning', 'subscription ' || quote_ident(subname), 'stays on this server, and stops when this server does', NULL
+	FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database()
+	UNION ALL
+	SELECT 'info', 'database ' || quote_ident(datname), 'is not replicated: only one database of a server is', NULL
+	FROM pg_database WHERE NOT datistemplate AND datname NOT IN ('postgres', current_database())
+	UNION ALL
+	SELECT 'info', 'roles', 'are copied to a joining server with their passwords, unless it has one of the same name; pg_hba.conf is not copied', NULL
+	FROM pg_roles WHERE rolcanlogin AND NOT rolsuper AND rolname <> 'quorum_member' HAVING count(*) > 0
+	UNION ALL
+	SELECT 'warning', 'role ' || member::regrole, 'can add a server to the cluster, and thereby gain a superuser''s access',
+		format('REVOKE quorum_admin FROM %s', member::regrole)
+	FROM pg_auth_members JOIN pg_roles r ON r.oid = member WHERE roleid = 'quorum_admin'::regrole AND NOT rolsuper
 $$;
 
 CREATE FUNCTION quorum._check_settings() RETURNS TABLE (severity text, object text, problem text, fix text)
@@ -67,28 +101,36 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		SELECT current_setting('quorum.address') ~ '^(127\.|localhost:|\[::1\])' AS is_loopback
 	)
 	SELECT 'error', 'quorum.database', format('is %L: this database does not take part', current_setting('quorum.database')),
-		format('ALTER SYSTEM SET quorum.database = %L, and restart', current_database())
+		format('ALTER SYSTEM SET quorum.database = %L -- and restart', current_database())
 	WHERE current_setting('quorum.database') <> current_database()
 	UNION ALL
 	SELECT 'warning', 'quorum.address', 'is a loopback address: only servers on this machine can join',
-		'ALTER SYSTEM SET quorum.address = ''HOST:7432'', and restart'
+		'ALTER SYSTEM SET quorum.address = ''HOST:7432'' -- and restart'
 	FROM address WHERE is_loopback
 	UNION ALL
 	SELECT 'error', 'listen_addresses', 'other machines do not reach this server, and cannot join through it',
-		'ALTER SYSTEM SET listen_addresses = ''*'', and restart'
+		'ALTER SYSTEM SET listen_addresses = ''*'' -- and restart'
 	FROM address WHERE NOT is_loopback AND NOT EXISTS (
 		SELECT FROM unnest(string_to_array(current_setting('listen_addresses'), ',')) a
 		WHERE trim(a) !~ '^(127\.|localhost$|::1$|$)')
 	UNION ALL
-	SELECT 'warning', 'quorum.ssl', 'is off: rows cross the network in clear', 'ALTER SYSTEM SET quorum.ssl = ''require'', on all members'
+	SELECT 'warning', 'quorum.ssl', 'is off: rows cross the network in clear', 'ALTER SYSTEM SET quorum.ssl = ''require'' -- on all members'
 	FROM address WHERE NOT is_loopback AND current_setting('quorum.ssl') = 'off'
 	UNION ALL
-	SELECT 'error', name, 'is 0: members keep their progress in a replication origin', format('ALTER SYSTEM SET %s = 10, and restart', name)
+	SELECT 'error', name, 'is 0: members keep their progress in a replication origin', format('ALTER SYSTEM SET %s = 10 -- and restart', name)
 	FROM pg_settings WHERE setting = '0' AND name = CASE
 		WHEN current_setting('server_version_num')::int >= 180000 THEN 'max_active_replication_origins' ELSE 'max_replication_slots' END
 	UNION ALL
+	SELECT 'warning', 'max_prepared_transactions', 'is set, but PREPARE TRANSACTION is refused after a write to a replicated table', NULL
+	WHERE current_setting('max_prepared_transactions') <> '0'
+	UNION ALL
+	SELECT 'warning', 'default_transaction_isolation', 'is serializable, which prevents write skew only among the sessions of one server',
+		'-- send those sessions to one member'
+	WHERE current_setting('default_transaction_isolation') = 'serializable'
+		OR EXISTS (SELECT FROM pg_db_role_setting WHERE 'default_transaction_isolation=serializable' = ANY (setconfig))
+	UNION ALL
 	SELECT 'warning', 'max_worker_processes', 'leaves little room for the four workers of pg_quorum, and those that copy tables',
-		'ALTER SYSTEM SET max_worker_processes = 16, and restart'
+		'ALTER SYSTEM SET max_worker_processes = 16 -- and restart'
 	WHERE current_setting('max_worker_processes')::int < 8
 $$;
 
@@ -101,7 +143,7 @@ BEGIN
 	-- superusers only, unless granted
 	IF has_function_privilege('pg_hba_file_rules()', 'EXECUTE') AND current_setting('quorum.address') !~ '^(127\.|localhost:|\[::1\])' THEN
 		RETURN QUERY SELECT 'error', 'pg_hba.conf', 'does not let other members in, who log in as quorum_member',
-			'add "host all quorum_member samenet scram-sha-256", then SELECT pg_reload_conf()'
+			'-- add "host all quorum_member samenet scram-sha-256", then SELECT pg_reload_conf()'
 		WHERE NOT EXISTS (SELECT FROM pg_hba_file_rules() r WHERE r.type LIKE 'host%' AND r.auth_method <> 'reject'
 			AND r.address !~ '^(127\.|::1|localhost|samehost)' AND r.user_name && '{all,quorum_member}'
 			AND r.database && ARRAY['all', current_database()::text]);
