@@ -6,9 +6,10 @@
 #	make cluster		three servers left running; make cluster-stop ends them
 #	make check-crash ROUNDS=100	random crash points under load
 #	make check-assert	the suites on a PostgreSQL 15 with assertions
-#	make check-majors	the suites on PostgreSQL 17 and 18
+#	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18
 #	make check-page		the status page in headless Chromium
-#	make check-upgrade	15, 17 and 18 in one cluster
+#	make check-upgrade	15 to 18 in one cluster, and pg_upgrade
+#	make check-company [MB=350]	a company's database from joining to DROP EXTENSION
 #	make check-postgres [SUITE=regress|isolation] [FILES=...]	PostgreSQL's own suites, all tables replicated
 #	make check-clients	clients that others wrote, on a plain server and on a cluster
 #	make check-random SECONDS=600 [SEED=n]	random schemas and transactions, all members compared
@@ -23,6 +24,7 @@
 
 OWN_SETUP = check demo cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
+OWN_SETUP += check-company
 .PHONY: $(OWN_SETUP)
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
@@ -47,18 +49,17 @@ check-assert:
 	@pg_config=$$(test/tools/build-postgres.sh 15 assert) && PG_CONFIG=$$pg_config test/check
 
 check-majors:
-	@for major in 17 18; do \
-		pg_config=$$(test/tools/build-postgres.sh $$major) && \
-		echo "PostgreSQL $$major" && \
-		PG_CONFIG=$$pg_config test/check || exit 1; \
-	done
+	@test/tools/majors.sh all $(FILES)
 
 check-page:
 	@command -v chromium >/dev/null || bash -c '. test/tools/lib.sh; install_packages chromium'
 	@PGQ_PAGE=1 test/tools/run.sh tap test/t/131_http.pl
 
 check-upgrade:
-	@test/tools/majors.sh
+	@test/tools/majors.sh upgrade
+
+check-company:
+	@COMPANY_MB=$(or $(MB),350) PG_TEST_TIMEOUT_DEFAULT=1800 test/tools/run.sh tap test/t/036_company.pl
 
 check-postgres:
 	@SUITE='$(SUITE)' test/postgres/run.sh $(FILES)

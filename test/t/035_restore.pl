@@ -1,5 +1,5 @@
 # What an administrator has after a disaster: a base backup rolled forward to a point in
-# time, a standby that was promoted, a data directory that went through pg_upgrade. Each
+# time, a standby that was promoted. (For pg_upgrade see 045_pg_upgrade.pl.) Each
 # comes back as a member, or as the beginning of a new cluster, without a file touched by hand.
 use strict;
 use warnings;
@@ -115,21 +115,6 @@ cmp_ok($restored->safe_psql($db, q(SELECT quorum.advisory_lock('l'))), '>', $tok
 $standby->promote;
 $c->wait_until('it says what it is', sub { status($standby, 'detail') =~ /data directory is that of member "n1", or a copy/ });
 is_forced($standby, 'a standby that was promoted');
-
-# --- a data directory that pg_upgrade has made: no log, and no replication origin ---
-
-$token = $standby->safe_psql($db, q(SELECT quorum.advisory_lock('m')));
-$rows = $standby->safe_psql($db, 'SELECT count(*) FROM t');
-$standby->stop;
-my $upgraded = $c->add_node(name => 'upgraded', conf => $c->{conf});
-chomp(my $bin = `pg_config --bindir`);
-command_ok([ 'pg_upgrade', '--no-sync', '-b', $bin, '-B', $bin, '-d', $standby->data_dir, '-D', $upgraded->data_dir,
-	'-s', $standby->host, '-p', $standby->port, '-P', $upgraded->port ], 'pg_upgrade');
-$c->restart($upgraded);
-$c->wait_until('it knows its tables', sub { status($upgraded, 'applied_index') > 0 });
-is_forced($upgraded, 'an upgraded server');
-is($upgraded->safe_psql($db, 'SELECT count(*), count(DISTINCT id) FROM t'), ($rows + 2) . '|' . ($rows + 2), 'with all that there was');
-cmp_ok($upgraded->safe_psql($db, q(SELECT quorum.advisory_lock('n'))), '>', $token, 'fencing tokens go on');
 
 for my $node ($c->nodes)
 {

@@ -1,15 +1,16 @@
-# A major upgrade without downtime: servers of PostgreSQL 17 and 18 join a running cluster of
-# 15s and replace its members one after the other, while everybody writes. Needs the other
-# majors, which make check-upgrade builds and names: PGQ_MAJORS="17=/path/bin 18=/path/bin".
+# A major upgrade without downtime: servers of newer majors join a running cluster and
+# replace its members one after the other, under load. test/tools/majors.sh stages the
+# other majors and names them: PGQ_MAJORS="17=/path/bin 18=/path/bin".
 use strict;
 use warnings;
 
+use Company;
 use File::Basename;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-plan skip_all => 'only one major version of PostgreSQL is installed; see make check-upgrade'
+plan skip_all => 'run by test/tools/majors.sh (make check-upgrade)'
   unless $ENV{PGQ_MAJORS};
 
 my $db = $QuorumCluster::DB;
@@ -17,6 +18,17 @@ my %path = map { my ($major, $bin) = split /=/; ($major => dirname($bin)) } spli
 my $c = QuorumCluster->new(nodes => 3);
 my @old = $c->nodes;
 my @tables = qw(load load_counter kinds person);
+
+# One transaction. It is retried if no member of the oldest major could try it in time.
+sub change_schema
+{
+	my ($node, $sql) = @_;
+	my @result;
+
+	$c->settle;
+	QuorumCluster::poll(sub { @result = $c->try_sql($node, "BEGIN; $sql; COMMIT"); $result[0] !~ /55000|40001/ });
+	return @result;
+}
 
 # Every member writes what the others have to store; DDL and sequences from each.
 sub everybody_writes
@@ -27,7 +39,7 @@ sub everybody_writes
 	{
 		my $name = $node->name . '_' . $when;
 
-		my ($state, undef, $err) = $c->try_sql($node, qq~
+		my ($state, undef, $err) = change_schema($node, qq~
 			INSERT INTO kinds (i, n, t, ts, d, iv, b, u, j, a, m, r, mr, bits, net, by, big)
 			VALUES (1, 1.50, '$name', '2026-12-17 12:00+01', '2026-12-17', '1 mon 2 days 03:04', true, gen_random_uuid(),
 				'{"k": [1, null]}', '{{1,2},{3,4}}', 'sad', '[1,5)', '{[1,3),[5,8)}', B'101', '10.0.0.0/8', '\\x00ff',
@@ -35,10 +47,10 @@ sub everybody_writes
 			INSERT INTO person (name) VALUES ('$name');
 			UPDATE person SET name = name || '!' WHERE name = '$name';
 			ALTER TABLE person ADD COLUMN "$name" int DEFAULT 7;
-			CREATE INDEX "i_$name" ON person ("$name")~, on_error_stop => 1);
+			CREATE INDEX "i_$name" ON person ("$name")~);
 		is($state, '', "$when: $name writes and changes the schema") or diag($err);
 	}
-	$c->settle;
+	Company::works_everywhere($c, $when);
 	$c->tables_equal(\@tables, "$when: all equal");
 }
 
@@ -54,6 +66,10 @@ sub add_major
 	return $node;
 }
 
+$c->restart($old[0]);
+Company::create($old[0], 1);
+$old[0]->safe_psql($db, 'ALTER EVENT TRIGGER audit DISABLE');
+$old[0]->stop;
 $c->found;
 $c->everywhere($QuorumCluster::LOAD_SCHEMA);
 $old[0]->safe_psql($db, q(
@@ -62,35 +78,60 @@ $old[0]->safe_psql($db, q(
 		ts timestamptz, d date, iv interval, b boolean, u uuid, j jsonb, a int[], m mood, r int4range, mr int4multirange,
 		bits bit(3), net cidr, by bytea, big text, twice int GENERATED ALWAYS AS (i * 2) STORED);
 	CREATE TABLE person (id serial PRIMARY KEY, name varchar(80) UNIQUE)));
-$c->add_tables(@tables);
-everybody_writes('before');
+$old[0]->safe_psql($db, 'SELECT quorum.add_database()');
+$old[0]->safe_psql($db, 'REFRESH MATERIALIZED VIEW sales.revenue; REFRESH MATERIALIZED VIEW sales.buyers');
+$c->comes_to_be($_, 'TABLE sales.buyers', 100, $_->name . ' has the database') for @old;
 
 my @new;
 push @new, add_major($_, "pg$_") for sort keys %path;
 everybody_writes('mixed');
-is($c->ask($_, 'SELECT count(*) FROM quorum.members WHERE reachable'), scalar($c->nodes), $_->name . ' reaches all') for $c->nodes;
+$c->comes_to_be($_, 'SELECT count(*) FROM quorum._reports()', scalar($c->nodes), $_->name . ' hears from all') for $c->nodes;
+$c->comes_to_be($old[0], q(SELECT state FROM quorum.health WHERE check_name = 'versions'), 'warning', 'quorum.health shows the unfinished upgrade');
+
+# certification compares hashes that different majors have computed
+$old[0]->safe_psql($db, 'INSERT INTO load_counter SELECT g, 0 FROM generate_series(0, 3) g');
+$c->settle;
+my $load = $c->start_load(clients => scalar $c->nodes);
+$c->wait_until('all majors update the same rows', sub { $c->acknowledged($load) > 100 });
+$c->stop_load($load);
+is($old[0]->safe_psql($db, 'SELECT sum(v) = (SELECT count(*) FROM load WHERE part = 1) FROM load_counter'), 't', 'no update is lost between majors');
 
 # what an older member could not follow is refused on the newer one, before it is decided
 my ($last) = (sort { $b <=> $a } keys %path);
-my ($state, undef, $err) = $c->try_sql($new[-1], $last >= 18 ?
+my ($state, undef, $err) = change_schema($new[-1], $last >= 18 ?
 	'CREATE TABLE newer (a int PRIMARY KEY, b int GENERATED ALWAYS AS (a * 2) VIRTUAL)' :
 	'CREATE TABLE newer (a int PRIMARY KEY, b text STORAGE external)');
 isnt($state, '', 'a statement that PostgreSQL 15 does not know is refused');
-like($err, qr/member "n\d" cannot execute/i, 'and says who cannot follow');
+like($err, qr/member "\w+" cannot execute/i, 'and says who cannot follow');
+
+my $older = $c->add_node(name => 'older');
+$c->restart($older);
+$c->fails_with($older, 'CREATE EXTENSION pg_quorum; ' . $c->join_sql($new[-1]), '0A000', qr/runs a newer PostgreSQL.*HINT/s,
+	'an old server cannot join through a new one');
+$older->stop;
+$c->remove_node($older);
 
 # --- all old members are replaced, while the new ones take writes ---
 
-my $load = $c->start_load(clients => 4, nodes => \@new);
+$load = $c->start_load(clients => 4, nodes => [@new]);
 $c->wait_until('the load runs', sub { $c->acknowledged($load) > 50 });
+push @new, add_major($last, 'another');
 for my $node (@old)
 {
+	if ($node == $old[-1])
+	{
+		$node->stop('fast');
+		$c->fails_with($new[0], 'CREATE TABLE unchecked (id int PRIMARY KEY)', '55000', qr/could not check that PostgreSQL \d+ can/,
+			'no schema change while the last old member cannot try it');
+		$c->restart($node);
+		$c->settle;
+	}
 	$node->safe_psql($db, 'SELECT quorum.leave_cluster()');
 	$node->stop('fast');
 	$c->remove_node($node);
 	my $done = $c->acknowledged($load);
 	$c->wait_until('the load goes on', sub { $c->acknowledged($load) > $done + 20 });
 }
-push @new, add_major($last, 'third');
 my $ops = $c->stop_load($load);
 is(scalar(grep { $_->{verdict} ne 'A' && $_->{state} !~ /^(?:40001|open)$/ } values %$ops), 0, 'no client saw any of it');
 everybody_writes('after');

@@ -75,8 +75,17 @@ copy_dir()
 # Sets bin. A stage is used again as it is, but for the extension.
 stage_server()
 {
+	local prefix
+
 	bin=$stage$("$pg_config" --bindir)
 	[ ! -x "$bin/postgres" ] || return 0
+	prefix=$(dirname "$("$pg_config" --bindir)")
+	if [ -e "$prefix/packages.txt" ]; then
+		# conda's binaries have their prefix patched in and cannot be moved (find-postgres.sh)
+		micromamba create -q -y -p "$stage$prefix" -f "$prefix/packages.txt" >&2
+		find "$prefix/share/extension" -name 'pgtap*' -exec cp -s -t "$stage$prefix/share/extension" {} +
+		return
+	fi
 	copy_dir --bindir -rL
 	copy_dir --pkglibdir -rs
 	copy_dir --sharedir -rs
