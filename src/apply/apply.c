@@ -578,18 +578,29 @@ put_right(void)
 	node_apply_busy(0);
 }
 
+static bool
+extension_exists(void)
+{
+	bool		exists;
+
+	StartTransactionCommand();
+	exists = OidIsValid(get_extension_oid("pg_quorum", true));
+	CommitTransactionCommand();
+	return exists;
+}
+
 /*
- * DROP EXTENSION, which a member refuses, leaves what an extension cannot own. The
- * next start of this process waits for another CREATE EXTENSION.
+ * DROP EXTENSION leaves the objects that an extension cannot own. They are dropped when
+ * this process starts, so also after a crash; the origin shows that it is still to do.
  */
 static void
-look_for_extension(void)
+clean_up_after_extension(void)
 {
 	static const char *const statements[] = {"DROP ROLE IF EXISTS quorum_member", "DROP ROLE IF EXISTS quorum_admin"};
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	if (!OidIsValid(get_extension_oid("pg_quorum", true)))
+	if (replorigin_by_name(REPLICATION_ORIGIN_NAME, true) != InvalidRepOriginId && node_has_no_cluster())
 	{
 		for (int i = 0; i < lengthof(statements); i++)
 		{
@@ -599,9 +610,7 @@ look_for_extension(void)
 				ereport(LOG, (errmsg("pg_quorum: a role stays behind: %s", edata->message)));
 		}
 		replorigin_drop_by_name(REPLICATION_ORIGIN_NAME, true, false);
-		PopActiveSnapshot();
-		CommitTransactionCommand();
-		proc_exit(1);
+		node_forget_progress();
 	}
 	PopActiveSnapshot();
 	CommitTransactionCommand();
@@ -649,8 +658,8 @@ main_loop(void)
 		{
 			publish_flushed();
 			repair_tidy();
-			if (!node_is_member() && !node_has_former_tables())
-				look_for_extension();
+			if (!node_is_member() && !node_has_former_tables() && !extension_exists())
+				proc_exit(1);	/* dropped: start again without cached state */
 			pgstat_report_stat(false);
 			next_flush_us = now_us + FLUSH_INTERVAL_MS * INT64CONST(1000);
 		}
@@ -695,22 +704,16 @@ wait_for_extension(void)
 {
 	bool		said = false;
 
-	for (;;)
+	while (!extension_exists())
 	{
-		bool		there;
-
-		StartTransactionCommand();
-		there = OidIsValid(get_extension_oid("pg_quorum", true));
-		CommitTransactionCommand();
-		if (there)
-			break;
 		if (!said)
 		{
 			char		reason[NODE_DETAIL_LEN];
 
 			snprintf(reason, sizeof(reason), "extension pg_quorum is missing in database \"%s\" (quorum.database)",
 					 quorum_database);
-			node_apply_detail(reason);
+			node_apply_not_ready(reason);
+			clean_up_after_extension();
 			if (node_is_member())
 				ereport(LOG,
 						(errmsg("pg_quorum: extension pg_quorum is missing in database \"%s\"",

@@ -250,7 +250,7 @@ scheduler_main(Datum arg)
 		Due			due = {.next_ms = -1};
 		int			sqlstate;
 
-		if (node_apply_is_ready())
+		if (node_is_member() && node_apply_is_ready())
 			merge_worker_iteration(index);
 
 		if (!node_is_leader() || !node_apply_is_ready())

@@ -112,7 +112,9 @@ $n1->safe_psql($db, 'SELECT quorum.leave_cluster()');
 leaves_nothing_behind($n1, 'the last member');
 
 $c->comes_to_be($n2, 'SELECT role FROM quorum.status', 'removed', 'the other one was removed');
-$n2->safe_psql($db, 'DROP EXTENSION pg_quorum; CREATE EXTENSION pg_quorum; SELECT quorum.create_cluster(); SELECT quorum.add_database()');
+$n2->safe_psql($db, 'DROP EXTENSION pg_quorum');
+$c->comes_to_be($n2, 'SELECT count(*) FROM pg_replication_origin', 0, 'and drops the extension');
+$n2->safe_psql($db, 'CREATE EXTENSION pg_quorum; SELECT quorum.create_cluster(); SELECT quorum.add_database()');
 Company::works_everywhere($c, 'with a new extension and cluster');
 
 done_testing();
