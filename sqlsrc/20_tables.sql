@@ -82,7 +82,7 @@ AS 'MODULE_PATHNAME', 'quorum_do_add_table_copied' LANGUAGE C VOLATILE STRICT PA
 CREATE FUNCTION quorum._remove_table(table_id integer) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_remove_table' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
-CREATE FUNCTION quorum._set_asynchronous(table_id integer, asynchronous boolean) RETURNS void
+CREATE FUNCTION quorum._set_asynchronous(table_id integer, asynchronous boolean, since text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_set_asynchronous' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 -- part of the log: partitions have no numbers of their own

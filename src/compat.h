@@ -13,6 +13,8 @@
 
 #include "postgres.h"
 
+#include "access/heapam.h"
+#include "access/parallel.h"
 #include "access/sysattr.h"
 #include "access/tableam.h"
 #include "access/xact.h"
@@ -20,6 +22,7 @@
 #include "catalog/pg_database.h"
 #include "catalog/pg_foreign_server.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_type.h"
 #include "commands/tablecmds.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
@@ -132,10 +135,12 @@ compat_create_wait_event_set(int nevents)
 #if PG_VERSION_NUM >= 160000
 #define compat_owns_relation(relid, role) object_ownercheck(RelationRelationId, relid, role)
 #define compat_owns_schema(schema, role) object_ownercheck(NamespaceRelationId, schema, role)
+#define compat_owns_type(type, role) object_ownercheck(TypeRelationId, type, role)
 #define compat_owns_database(database, role) object_ownercheck(DatabaseRelationId, database, role)
 #else
 #define compat_owns_relation(relid, role) pg_class_ownercheck(relid, role)
 #define compat_owns_schema(schema, role) pg_namespace_ownercheck(schema, role)
+#define compat_owns_type(type, role) pg_type_ownercheck(type, role)
 #define compat_owns_database(database, role) pg_database_ownercheck(database, role)
 #endif
 
@@ -168,9 +173,29 @@ compat_table_tuple_update(Relation rel, TupleTableSlot *old, TupleTableSlot *row
 
 #if PG_VERSION_NUM >= 160000
 #define compat_index_is_summarizing(info) ((info)->ii_Summarizing)
+#define compat_simple_heap_update(rel, tid, tuple) simple_heap_update(rel, tid, tuple, &(TU_UpdateIndexes) {TU_All})
+#define compat_insert_index_tuples(target, slot, estate, only_summarizing) \
+	ExecInsertIndexTuples(target, slot, estate, false, false, NULL, NIL, only_summarizing)
 #else
 #define compat_index_is_summarizing(info) false
+#define compat_simple_heap_update(rel, tid, tuple) simple_heap_update(rel, tid, tuple)
+#define compat_insert_index_tuples(target, slot, estate, only_summarizing) \
+	ExecInsertIndexTuples(target, slot, estate, false, false, NULL, NIL)
 #endif
+
+/*
+ * Sets what now(), CURRENT_DATE and 'today' mean. PostgreSQL lets parallel workers take
+ * over their leader's times, and asserts that it is one.
+ */
+static inline void
+compat_set_start_timestamps(TimestampTz transaction_time, TimestampTz statement_time)
+{
+	int			saved = ParallelWorkerNumber;
+
+	ParallelWorkerNumber = 0;
+	SetParallelStartTimestamps(transaction_time, statement_time);
+	ParallelWorkerNumber = saved;
+}
 
 /* 18: where to count instrumentation (0fbceae841) */
 #if PG_VERSION_NUM >= 180000

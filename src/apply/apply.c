@@ -54,6 +54,7 @@
 #include "lib/member_role.h"
 #include "session/node.h"
 #include "apply/apply_internal.h"
+#include "ddl/async_tables.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_lock.h"
 #include "capture/callbacks.h"
@@ -212,6 +213,17 @@ fail_for_test(uint32 table_id)
 				 errdetail("quorum.debug_apply_fails names it.")));
 }
 
+/* A user's statement must not see pending changes of asynchronous tables. */
+static void
+apply_schema_record(const WsReader *rd)
+{
+	List	   *async_ids = record->role.len > 0 ? async_tables_of_entry(rd) : NIL;
+
+	async_tables_rewind(async_ids);
+	apply_statement(record);
+	async_tables_replay(async_ids);
+}
+
 /* The caller checked the type. */
 static void
 apply_data(const RlogRecord *entry, Batch *batch)
@@ -258,9 +270,14 @@ apply_data(const RlogRecord *entry, Batch *batch)
 				break;
 			case 'X':
 				apply_rows_end();
-				apply_statement(record);
+				apply_schema_record(&rd);
 				batch->closed = true;
 				batch->statements++;
+				break;
+			case 'B':
+				apply_rows_end();
+				async_batch_apply(record, entry->index, xact_id.node, batch->timestamp);
+				batch->closed = true;
 				break;
 			case 'C':
 				tablecopy_keep_chunk(record);

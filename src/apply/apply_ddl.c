@@ -11,7 +11,6 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
-#include "access/parallel.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
@@ -41,7 +40,7 @@
 #include "apply/apply_conflict.h"
 #include "compat.h"
 #include "apply/apply_internal.h"
-#include "ddl/async_tables.h"
+#include "lib/subxact.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/internal_entry.h"
@@ -224,8 +223,9 @@ set_for_statement(const char *name, const char *value)
 }
 
 static void
-run(const char *statement)
+run(void *arg)
 {
+	const char *statement = arg;
 	int			result;
 
 	PushActiveSnapshot(GetTransactionSnapshot());
@@ -247,51 +247,16 @@ run(const char *statement)
  * that it does not suit.
  */
 static void
-run_if_possible(const char *statement)
+run_if_possible(char *statement)
 {
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
+	ErrorData  *edata = subxact_try(run, statement);
 
-	BeginInternalSubTransaction(NULL);
-	MemoryContextSwitchTo(context);
-	PG_TRY();
-	{
-		run(statement);
-		ReleaseCurrentSubTransaction();
-	}
-	PG_CATCH();
-	{
-		ErrorData  *edata;
-
-		MemoryContextSwitchTo(context);
-		edata = CopyErrorData();
-		if (apply_error_is_transient(edata->sqlerrcode))
-			PG_RE_THROW();
-		FlushErrorState();
-		RollbackAndReleaseCurrentSubTransaction();
+	if (edata != NULL)
 		ereport(WARNING,
 				(errcode(edata->sqlerrcode),
 				 errmsg("schema statement of another member was passed over: %s", edata->message),
 				 errdetail_internal("%s", statement),
 				 errhint("It concerns no replicated table. Run it here when its cause is gone, if it is wanted.")));
-	}
-	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
-}
-
-/*
- * now(), CURRENT_DATE and 'today' mean the same moment as at the origin. PostgreSQL lets
- * parallel workers take over their leader's times, and asserts that it is one.
- */
-static void
-set_time(TimestampTz transaction_time, TimestampTz statement_time)
-{
-	int			saved = ParallelWorkerNumber;
-
-	ParallelWorkerNumber = 0;
-	SetParallelStartTimestamps(transaction_time, statement_time);
-	ParallelWorkerNumber = saved;
 }
 
 /*
@@ -315,8 +280,6 @@ apply_statement(WsRecord *rec)
 	TimestampTz statement_time = saved_statement_time;
 
 	conflict_note_table(NULL);
-	if (!own && !ddltrial_is_running())
-		async_tables_settle_applying();
 	GetUserIdAndSecContext(&saved_user, &saved_context);
 	nest_level = NewGUCNestLevel();
 	for (uint32 i = 0; i < rec->nsettings; i++)
@@ -334,7 +297,7 @@ apply_statement(WsRecord *rec)
 			session_user = get_role_oid(value, false);
 	}
 	set_for_statement("search_path", zero_terminated(rec->search_path));
-	set_time(transaction_time, statement_time);
+	compat_set_start_timestamps(transaction_time, statement_time);
 	apply_in_user_statement = !own;
 	rows_are_checked = !own && !rec->may_fail;
 	PG_TRY();
@@ -354,7 +317,7 @@ apply_statement(WsRecord *rec)
 		SetUserIdAndSecContext(saved_user, saved_context);
 		if (session_user != saved_session_user)
 			SetSessionAuthorization(saved_session_user, superuser_arg(saved_session_user));
-		set_time(saved_time, saved_statement_time);
+		compat_set_start_timestamps(saved_time, saved_statement_time);
 	}
 	PG_END_TRY();
 	apply_in_user_statement = false;

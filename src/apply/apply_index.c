@@ -41,6 +41,7 @@
 #include "compat.h"
 #include "apply/apply_map.h"
 #include "lib/owner_rights.h"
+#include "lib/subxact.h"
 
 static Oid	evaluating = InvalidOid;	/* the index; stays set after an error */
 static List *failed_indexes = NIL;	/* in TopMemoryContext */
@@ -105,7 +106,7 @@ index_evaluate_guarded(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values,
 	PG_END_TRY();
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
-	if (edata != NULL && apply_error_is_transient(edata->sqlerrcode))
+	if (edata != NULL && error_is_transient(edata->sqlerrcode))
 		ReThrowError(edata);
 	if (edata != NULL && index->rd_index->indisvalid)
 		index_invalidate(rel, index, edata);

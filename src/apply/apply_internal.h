@@ -53,7 +53,6 @@ extern void apply_shmem_init(void);
 /* The caller is in a PG_CATCH block; everything of the transaction is gone. */
 extern ErrorData *apply_clean_up_after_error(void);
 extern void apply_pause_ms(int64 duration_ms);
-extern bool apply_error_is_transient(int sqlstate);
 
 /* For apply_ahead.c: a write set that has no entry yet, in the current transaction; its commit. */
 extern void apply_undecided(RaftXactId xact_id, const void *data, Size len);

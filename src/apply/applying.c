@@ -96,23 +96,6 @@ replication_entry_timestamp(void)
 	return entry_timestamp;
 }
 
-/* The same statement would succeed another time, or after a person's help. */
-bool
-apply_error_is_transient(int sqlstate)
-{
-	switch (ERRCODE_TO_CATEGORY(sqlstate))
-	{
-		case ERRCODE_TRANSACTION_ROLLBACK:
-		case ERRCODE_INSUFFICIENT_RESOURCES:
-		case ERRCODE_OPERATOR_INTERVENTION:
-		case ERRCODE_SYSTEM_ERROR:
-		case ERRCODE_INTERNAL_ERROR:
-			return true;
-		default:
-			return sqlstate == ERRCODE_LOCK_NOT_AVAILABLE;
-	}
-}
-
 /* ---------- shared memory ---------- */
 
 Size

@@ -1,173 +1,118 @@
 /*-------------------------------------------------------------------------
  *
  * async_capture.c
- *		Changes of asynchronous tables go into quorum.async_change, in the
- *		transaction that makes them.
+ *		Records changes of asynchronous tables, in the transaction that makes them.
  *
  * So savepoints, rollback and crashes need no code here. The merge worker
- * (src/multileader) sends what is committed to the other members, when it can. A row
- * is locked by whoever changes it, so its timestamps are in the order of its changes.
+ * (src/multileader) sends what is committed.
  *
- * What merging itself changes is not captured (quorum.merging).
+ * Invariant: the timestamps of a row's changes are in the order in which the
+ * changes were made. Between transactions the row lock ensures that. Within one,
+ * a nested statement can change a row before the outer statement's AFTER trigger
+ * for that row has fired; its changes are then given new timestamps.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
+#include "access/relation.h"
 #include "access/xact.h"
-#include "catalog/indexing.h"
-#include "catalog/namespace.h"
-#include "executor/tuptable.h"
-#include "utils/builtins.h"
-#include "utils/fmgrprotos.h"
-#include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/rel.h"
-#include "utils/xid8.h"
+#include "utils/snapmgr.h"
 
-#include "capture/row_image.h"
-#include "capture/session.h"
+#include "capture/async_change.h"
+#include "capture/capture.h"
 #include "capture/tables.h"
-#include "clock/clock_shmem.h"
-#include "clock/hlc_type.h"
 #include "session/node.h"
 
-#define CHECK_SIZE_EVERY	64	/* changes of a session */
+#define LATE_WAIT_MS	2000
 
-/* Columns of quorum.async_change (sqlsrc/76_async.sql). */
-enum
-{
-	CHANGE_STAMP,
-	CHANGE_NODE_ID,
-	CHANGE_XID,
-	CHANGE_TABLE_ID,
-	CHANGE_KEY_HASH,
-	CHANGE_KEY,
-	CHANGE_OLD,
-	CHANGE_NEW,
-	CHANGE_SEEN,
-	CHANGE_LOG_ROW,
-	CHANGE_HAS_LOG_ROW,
-	CHANGE_COLUMNS
-};
+/* The highest command of this transaction whose changes are recorded. */
+static CommandId highest_command;
+static FullTransactionId highest_command_xid;
 
-static Oid
-own_table(const char *name)
-{
-	return get_relname_relid(name, get_rel_namespace(tables_catalog_oid()));
-}
-
-/* The entry up to which batches are merged here. A change has seen what these did to its row, which it has locked. */
-static int64
-merged_index(void)
-{
-	Relation	progress = table_open(own_table("async_progress"), AccessShareLock);
-	SysScanDesc scan = systable_beginscan(progress, InvalidOid, false, NULL, 0, NULL);
-	HeapTuple	tuple = systable_getnext(scan);
-	bool		isnull = true;
-	int64		merged = HeapTupleIsValid(tuple) ?
-		DatumGetInt64(heap_getattr(tuple, 1, RelationGetDescr(progress), &isnull)) : 0;
-
-	systable_endscan(scan);
-	table_close(progress, AccessShareLock);
-	return isnull ? 0 : merged;
-}
-
-/* Its file shrinks again when what was sent is vacuumed away. */
+/* Changes of this row from command "later" on were made after this one. */
 static void
-check_unsent(Oid changes)
+record_change(RelPlan *plan, const char *key, const char **old_values, const char **new_values,
+			  CommandId command, CommandId later)
 {
-	static uint32 counter = 0;
+	int64		row_id = async_row_id(plan->table_id, key);
 
-	if (counter++ % CHECK_SIZE_EVERY != 0 ||
-		DatumGetInt64(DirectFunctionCall1(pg_table_size, ObjectIdGetDatum(changes))) / 1024 < quorum_max_unsent_kb)
-		return;
-	counter = 0;
-	ereport(ERROR,
-			(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
-			 errmsg("too many changes of asynchronous tables wait to be sent"),
-			 errdetail("This member has reached quorum.max_unsent."),
-			 errhint("quorum.async_status shows them; they are sent when a majority of the members is reachable.")));
+	if (!FullTransactionIdEquals(highest_command_xid, GetTopFullTransactionId()) || command > highest_command)
+	{
+		highest_command_xid = GetTopFullTransactionId();
+		highest_command = command;
+	}
+	async_change_record(row_id, command, plan->layout, key, old_values, new_values);
+	if (later <= highest_command)
+		async_changes_postpone(row_id, later);
 }
 
-static void
-put_change(const RelPlan *plan, Jsonb *key, Jsonb *old_image, Jsonb *new_image)
+/* The command of this transaction that has updated or deleted the tuple, if any. */
+static CommandId
+superseded_by(TupleTableSlot *slot)
 {
-	Relation	changes = table_open(own_table("async_change"), RowExclusiveLock);
-	Datum		values[CHANGE_COLUMNS] = {0};
-	bool		nulls[CHANGE_COLUMNS] = {false};
-	HeapTuple	tuple;
-	HlcTimestamp timestamp = clock_next();
+	HeapTupleHeader tuple = ExecFetchSlotHeapTuple(slot, false, NULL)->t_data;
 
-	check_unsent(RelationGetRelid(changes));
-	values[CHANGE_STAMP] = HlcPGetDatum(&timestamp);
-	values[CHANGE_NODE_ID] = Int64GetDatum(node_id());
-	values[CHANGE_XID] = FullTransactionIdGetDatum(GetTopFullTransactionId());
-	values[CHANGE_TABLE_ID] = Int32GetDatum((int32) plan->table_id);
-	values[CHANGE_KEY_HASH] = DirectFunctionCall1(jsonb_hash, JsonbPGetDatum(key));
-	values[CHANGE_KEY] = JsonbPGetDatum(key);
-	values[CHANGE_OLD] = old_image ? JsonbPGetDatum(old_image) : (Datum) 0;
-	nulls[CHANGE_OLD] = old_image == NULL;
-	values[CHANGE_NEW] = new_image ? JsonbPGetDatum(new_image) : (Datum) 0;
-	nulls[CHANGE_NEW] = new_image == NULL;
-	values[CHANGE_SEEN] = Int64GetDatum(merged_index());
-	nulls[CHANGE_LOG_ROW] = true;
-	tuple = heap_form_tuple(RelationGetDescr(changes), values, nulls);
-	CatalogTupleInsert(changes, tuple);
-	table_close(changes, RowExclusiveLock);
+	if ((tuple->t_infomask & HEAP_XMAX_INVALID) || HEAP_XMAX_IS_LOCKED_ONLY(tuple->t_infomask) ||
+		!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(tuple)))
+		return InvalidCommandId;
+	return HeapTupleHeaderGetCmax(tuple);
 }
 
-static Jsonb *
-image_of(Relation rel, TupleTableSlot *slot, const AttrNumber *attnums, int n)
+/* Called in the trigger's per-tuple memory context. */
+void
+async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command)
 {
-	slot_getallattrs(slot);
-	return row_image(rel, slot->tts_values, slot->tts_isnull, attnums, n);
+	const char **old_values = old_row ? row_image_values(plan->layout, old_row) : NULL;
+	const char **new_values = new_row ? row_image_values(plan->layout, new_row) : NULL;
+	const char *old_key = old_row ? row_image_key(plan->layout, old_values) : NULL;
+	const char *new_key = new_row ? row_image_key(plan->layout, new_values) : NULL;
+
+	if (!node_is_member())
+		node_require_member();
+
+	/* Rows are merged by their key: another key is another row. */
+	if (old_row && (new_row == NULL || strcmp(old_key, new_key) != 0))
+	{
+		record_change(plan, old_key, old_values, NULL, command, command + 1);
+		old_values = NULL;
+	}
+	if (new_row)
+		record_change(plan, new_key, old_values, new_values, command, superseded_by(new_row));
 }
 
 static bool
-is_same(Jsonb *a, Jsonb *b)
+has_unmerged_changes(uint32 table_id, Snapshot snapshot)
 {
-	return compareJsonbContainers(&a->root, &b->root) == 0;
+	return async_row_exists("async_change_row", ASYNC_FIRST_ROW_ID(table_id), ASYNC_LAST_ROW_ID(table_id), snapshot);
 }
 
+/*
+ * A table that has just become synchronous does not show this member's unsent
+ * changes until they have been through the log. An UPDATE or DELETE would miss
+ * rows that the application has written, so it has to be retried.
+ */
 void
-async_capture(RelPlan *plan, TriggerData *trigger)
+async_check_late_changes(Oid relid, Snapshot snapshot)
 {
-	TupleTableSlot *old_row = TRIGGER_FIRED_BY_INSERT(trigger->tg_event) ? NULL : trigger->tg_trigslot;
-	TupleTableSlot *new_row = TRIGGER_FIRED_BY_INSERT(trigger->tg_event) ? trigger->tg_trigslot :
-		TRIGGER_FIRED_BY_UPDATE(trigger->tg_event) ? trigger->tg_newslot : NULL;
-	MemoryContext context;
-	MemoryContext caller;
-	AttrNumber *key;
-	int			nkey;
-	Jsonb	   *old_image;
-	Jsonb	   *new_image;
-	Jsonb	   *old_key;
-	Jsonb	   *new_key;
+	Relation	rel = relation_open(relid, NoLock);
+	RelPlan    *plan = keys_plan(rel);
+	uint32		table_id = plan->table_id;
 
-	if (quorum_merging)
-		return;
-	if (!node_is_member())
-		node_require_member();
-	context = AllocSetContextCreate(CurrentMemoryContext, "change of an asynchronous table", ALLOCSET_DEFAULT_SIZES);
-	caller = MemoryContextSwitchTo(context);
-	nkey = row_image_key(trigger->tg_relation, &key);
-	Assert(nkey > 0);
-	old_image = old_row ? image_of(trigger->tg_relation, old_row, NULL, 0) : NULL;
-	new_image = new_row ? image_of(trigger->tg_relation, new_row, NULL, 0) : NULL;
-	old_key = old_row ? image_of(trigger->tg_relation, old_row, key, nkey) : NULL;
-	new_key = new_row ? image_of(trigger->tg_relation, new_row, key, nkey) : NULL;
-	if (old_key && new_key && !is_same(old_key, new_key))
+	if (!plan->no_late_changes && table_id < TABLES_FIRST_OWN_ID &&
+		(has_unmerged_changes(table_id, snapshot) || has_unmerged_changes(table_id, SnapshotSelf)))
 	{
-		/* members merge rows by their key: another key is another row */
-		put_change(plan, old_key, old_image, NULL);
-		put_change(plan, new_key, NULL, new_image);
+		for (int ms = 0; ms < LATE_WAIT_MS && has_unmerged_changes(table_id, SnapshotSelf); ms += ASYNC_POLL_MS)
+			node_pause(ASYNC_POLL_MS);
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access to table \"%s\", which has just become synchronous",
+						RelationGetRelationName(rel)),
+				 errdetail("Asynchronous changes of this member were not merged when the statement began."),
+				 errhint("The transaction might succeed if retried.")));
 	}
-	else if (old_image == NULL || new_image == NULL || !is_same(old_image, new_image))
-		put_change(plan, old_key ? old_key : new_key, old_image, new_image);
-	MemoryContextSwitchTo(caller);
-	MemoryContextDelete(context);
+	plan->no_late_changes = true;
+	relation_close(rel, NoLock);
 }

@@ -37,7 +37,6 @@
 #include "capture/keys.h"
 #include "capture/replication.h"
 #include "capture/row_encode.h"
-#include "capture/row_image.h"
 #include "capture/session.h"
 #include "capture/tables.h"
 
@@ -134,7 +133,12 @@ quorum_capture(PG_FUNCTION_ARGS)
 	node_require_loaded();
 	plan = keys_plan(trigger->tg_relation);
 	if (plan->asynchronous)
-		async_capture(plan, trigger);
+	{
+		TupleTableSlot *old_row = TRIGGER_FIRED_BY_INSERT(trigger->tg_event) ? NULL : trigger->tg_trigslot;
+		TupleTableSlot *new_row = old_row ? trigger->tg_newslot : trigger->tg_trigslot;
+
+		async_capture(plan, old_row, new_row, new_row ? command_of(new_row, false) : command_of(old_row, true));
+	}
 	if (plan->kind != REL_REPLICATED)
 		return PointerGetDatum(NULL);
 	capture_prepare(plan);

@@ -25,6 +25,10 @@
 extern void capture_prepare(RelPlan *plan);
 extern void capture_existing_rows(Relation rel);
 
+/* async_capture.c; the second one before a statement changes a synchronous table */
+extern void async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command);
+extern void async_check_late_changes(Oid relid, Snapshot snapshot);
+
 /* truncate.c: brackets a TRUNCATE statement */
 typedef struct TruncateScope TruncateScope;
 extern TruncateScope *truncate_begin(const TruncateStmt *stmt);

@@ -51,6 +51,7 @@
 #include "compat.h"
 #include "capture/keys.h"
 #include "capture/keys_internal.h"
+#include "capture/row_image.h"
 #include "capture/tables.h"
 #include "lib/owner_rights.h"
 
@@ -592,11 +593,19 @@ keys_plan(Relation rel)
 	made.table_id = tables_id_of(rel);
 	made.asynchronous = made.table_id != 0 && tables_is_asynchronous(rel);
 	made.kind = classify(rel, made.asynchronous ? 0 : made.table_id);
-	if (made.kind == REL_REPLICATED)
+	if (made.table_id != 0)
 	{
 		made.context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum relation",
 											 ALLOCSET_SMALL_SIZES);
-		plan_replicated(&made, rel);
+		if (made.asynchronous)
+		{
+			MemoryContext caller = MemoryContextSwitchTo(made.context);
+
+			made.layout = row_image_layout(rel);
+			MemoryContextSwitchTo(caller);
+		}
+		else
+			plan_replicated(&made, rel);
 		MemoryContextSetParent(made.context, CacheMemoryContext);
 	}
 	plan = enter(relid);
@@ -648,6 +657,13 @@ RelKind
 keys_rel_kind(Oid relid)
 {
 	return rel_kind(relid, NoLock);
+}
+
+bool
+keys_is_asynchronous(Oid relid)
+{
+	return rel_kind(relid, AccessShareLock) == REL_ORDINARY &&
+		((RelPlan *) hash_search(plans, &relid, HASH_FIND, NULL))->asynchronous;
 }
 
 RelKind

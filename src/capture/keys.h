@@ -76,9 +76,11 @@ typedef struct RelPlan
 	bool		valid;
 	RelKind		kind;
 	bool		asynchronous;	/* replicated, but REL_ORDINARY to sessions; table_id is set */
+	struct ImageLayout *layout; /* of an asynchronous table */
+	MemoryContext context;
 
 	/* the rest is for REL_REPLICATED only */
-	MemoryContext context;
+	bool		no_late_changes;	/* checked by async_check_late_changes() */
 	uint32		table_id;
 	bool		is_leaf;		/* a partition */
 	uint64		named_in;		/* writeset_stretch() in which it was named last */
@@ -117,6 +119,7 @@ extern RelPlan *keys_plan(Relation rel);
  */
 extern RelKind keys_rel_kind(Oid relid);
 extern RelKind keys_rel_kind_locking(Oid relid);
+extern bool keys_is_asynchronous(Oid relid);
 
 /*
  * For encoding rows of a table that is not replicated yet: as if it were, under

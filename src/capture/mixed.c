@@ -106,7 +106,7 @@ ordinary_change(Oid relid)
 	{
 		other_is_foreign = get_rel_relkind(relid) == RELKIND_FOREIGN_TABLE;
 		snprintf(other_what, sizeof(other_what), "%s table \"%s\"",
-				 other_is_foreign ? "foreign" : "ordinary", get_rel_name(relid));
+				 other_is_foreign ? "foreign" : keys_is_asynchronous(relid) ? "asynchronous" : "ordinary", get_rel_name(relid));
 	}
 	note(&other_level);
 	if (replicated_level != 0)
@@ -120,9 +120,7 @@ mixed_check_target(Oid relid, RelKind kind)
 	switch (kind)
 	{
 		case REL_ORDINARY:
-			/* what is merged before a schema change is in the log */
-			if (!quorum_merging)
-				ordinary_change(relid);
+			ordinary_change(relid);
 			break;
 		case REL_REPLICATED:
 			/* fail now rather than with the first row */
@@ -161,8 +159,11 @@ mixed_check_query(QueryDesc *query, int eflags)
 	foreach(lc, stmt->resultRelations)
 	{
 		Oid			relid = rt_fetch(lfirst_int(lc), stmt->rtable)->relid;
+		RelKind		kind = keys_rel_kind(relid);
 
-		mixed_check_target(relid, keys_rel_kind(relid));
+		mixed_check_target(relid, kind);
+		if (kind == REL_REPLICATED)
+			async_check_late_changes(relid, query->snapshot);
 	}
 }
 

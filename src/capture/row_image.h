@@ -1,12 +1,15 @@
 /*-------------------------------------------------------------------------
  *
  * row_image.h
- *		Rows of asynchronous tables as jsonb objects: the text of each column by
- *		its name, null for NULL.
+ *		Rows of asynchronous tables as text, column by column.
  *
- * Text, since it is compared between members and merged; by name, so that a change
- * can still be read after columns were added or dropped. Generated columns are left
- * out: each member computes them.
+ * A change may be merged long after it was made, under another schema and on
+ * another major version. So values travel as text, and columns by name.
+ *
+ *	image:	for each column its name, then 'n' for NULL or 't' and the text;
+ *			an empty name ends it. Names and texts are zero-terminated.
+ *			An image without columns means that there is no row.
+ *	key:	for each column of the primary key "LENGTH:TEXT", as one string
  *
  *-------------------------------------------------------------------------
  */
@@ -15,18 +18,46 @@
 
 #include "postgres.h"
 
-#include "commands/trigger.h"
-#include "utils/jsonb.h"
+#include "executor/tuptable.h"
+#include "fmgr.h"
+#include "lib/stringinfo.h"
+#include "utils/rel.h"
 
-#include "capture/keys.h"
+typedef struct ImageColumn
+{
+	char	   *name;
+	AttrNumber	attnum;
+	FmgrInfo	output;
+} ImageColumn;
 
-/* attnums: only these columns, NULL: all. */
-extern Jsonb *row_image(Relation rel, const Datum *values, const bool *nulls, const AttrNumber *attnums, int nattnums);
+/* The columns of a table that are neither dropped nor generated. */
+typedef struct ImageLayout
+{
+	uint32		schema;			/* hash of columns and constraints; equal on all members */
+	bool		needs_settings; /* text may depend on search_path or lc_monetary */
+	int			nkeys;
+	int			keys[INDEX_MAX_KEYS];	/* indexes into columns */
+	int			ncolumns;
+	ImageColumn columns[FLEXIBLE_ARRAY_MEMBER];
+} ImageLayout;
 
-/* The columns of the primary key, palloc'ed; 0: there is none. */
-extern int	row_image_key(Relation rel, AttrNumber **attnums);
+extern ImageLayout *row_image_layout(Relation rel);
 
-/* async_capture.c: a row of an asynchronous table was changed. */
-extern void async_capture(RelPlan *plan, TriggerData *trigger);
+/* The text of each column, whatever the session's settings are. */
+extern const char **row_image_values(ImageLayout *layout, TupleTableSlot *slot);
+
+/* Sets what that text is read back under, for the current GUC nest level. */
+extern void row_image_fix_settings(void);
+
+extern char *row_image_key(const ImageLayout *layout, const char **values);
+
+/* Returns the next value of a key, or NULL at its end. */
+extern char *row_image_next_key_value(const char **key);
+
+/* Leaves out what equals "unless"; either may be NULL. Returns the number of columns. */
+extern int	row_image_write(StringInfo to, const ImageLayout *layout, const char **values, const char **unless);
+
+/* Steps over one column, or over the end of the image and returns false. */
+extern bool row_image_next(const char **image, const char **name, const char **value);
 
 #endif							/* PGQ_ROW_IMAGE_H */

@@ -41,7 +41,6 @@ extern int	quorum_replicate_ddl;
 extern int	quorum_apply_ahead_size_kb;
 extern int	quorum_max_transaction_size_kb;
 extern int	quorum_max_unsent_kb;
-extern bool quorum_merging;		/* changes of asynchronous tables are the log's, and not captured */
 extern bool quorum_debug_apply_hold;
 extern char *quorum_debug_apply_fails;
 extern bool quorum_debug_fail_decided;

@@ -22,7 +22,7 @@ int			quorum_replicate_ddl = QUORUM_DDL_ALL;
 int			quorum_apply_ahead_size_kb = 2 * 1024;
 int			quorum_max_transaction_size_kb = 128 * 1024;
 int			quorum_max_unsent_kb = 10 * 1024 * 1024;
-bool		quorum_merging = false;
+static int	quorum_conflict_retention_s = 30 * SECS_PER_DAY;	/* read in SQL */
 bool		quorum_debug_apply_hold = false;
 char	   *quorum_debug_apply_fails = "";
 bool		quorum_debug_fail_decided = false;
@@ -107,13 +107,11 @@ session_define_settings(void)
 							"Past it writes to asynchronous tables fail.", &quorum_max_unsent_kb,
 							10 * 1024 * 1024, 64, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_KB, NULL, NULL, NULL);
-	/* set by the functions that merge, and taken back with them */
-	DefineCustomBoolVariable("quorum.merging",
-							 "Changes of asynchronous tables come from the log.",
-							 NULL, &quorum_merging, false,
-							 PGC_SUSET,
-							 GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
-							 NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.conflict_retention",
+							"How long conflicts of asynchronous tables are kept.",
+							"The leader's value counts.", &quorum_conflict_retention_s,
+							30 * SECS_PER_DAY, 1, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
 	DefineCustomBoolVariable("quorum.debug_apply_hold",
 							 "For tests: the apply worker of this server applies nothing.",
 							 NULL, &quorum_debug_apply_hold, false,

@@ -112,4 +112,10 @@ extern uint64 read_noted(ReadReached *reached);
 
 extern DestReceiver *read_explain_begin(DestReceiver *dest, List *options);
 
+/* read_level.c: ERROR 55000 */
+extern void read_report_late(ReadLevel level, const char *detail);
+
+/* read_async.c. Waits for the merges that a query on these relations needs. False: the snapshot lacks them. */
+extern bool read_reach_merged(const List *relids, ReadLevel level, Snapshot snapshot);
+
 #endif							/* PGQ_CONSISTENCY_READ_H */

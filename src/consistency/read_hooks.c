@@ -160,19 +160,22 @@ serve(QueryDesc *query, ReadLevel level)
 {
 	ReadReached reached;
 
-	if (IsolationUsesXactSnapshot())
-	{
-		serve_in_transaction(query->snapshot, level);
-		return;
-	}
 	if (!read_may_replace(query))
 	{
-		serve_fixed(query, level);
+		if (IsolationUsesXactSnapshot())
+			serve_in_transaction(query->snapshot, level);
+		else
+			serve_fixed(query, level);
+		/* a snapshot that has to stay is only held to the session's token */
+		if (!read_reach_merged(query->plannedstmt->relationOids, level == READ_STRONG ? READ_CAUSAL : level, query->snapshot))
+			read_report_too_old(level, token_required(1));
 		return;
 	}
 	read_reach(level, &reached);
 	reached.index = Max(reached.index, node_snapshot_index());
 	if (!read_snapshot_holds(query->snapshot, reached.index))
+		read_replace_snapshot(query);
+	if (!read_reach_merged(query->plannedstmt->relationOids, level, query->snapshot))
 		read_replace_snapshot(query);
 	remember(query->snapshot, &reached);
 	read_note(&reached);
@@ -236,6 +239,14 @@ is_monitoring(const RangeVar *name)
 	return OidIsValid(relid) && tables_is_own_namespace(get_rel_namespace(relid));
 }
 
+static void
+serve_copy_merged(const CopyStmt *stmt, ReadLevel level)
+{
+	if (!read_reach_merged(list_make1_oid(RangeVarGetRelid(stmt->relation, NoLock, true)), level, GetActiveSnapshot()) &&
+		!read_replace_utility_snapshot())
+		read_report_too_old(level, token_required(1));
+}
+
 /* COPY table TO: scans with the active snapshot, without the executor. */
 static void
 serve_copy(const CopyStmt *stmt)
@@ -249,6 +260,7 @@ serve_copy(const CopyStmt *stmt)
 	if (IsolationUsesXactSnapshot())
 	{
 		serve_in_transaction(GetActiveSnapshot(), level);
+		serve_copy_merged(stmt, level);
 		return;
 	}
 	read_reach(level, &reached);
@@ -256,6 +268,7 @@ serve_copy(const CopyStmt *stmt)
 	if (!read_snapshot_holds(GetActiveSnapshot(), reached.index) &&
 		!read_replace_utility_snapshot())
 		read_report_too_old(level, reached.index);
+	serve_copy_merged(stmt, level);
 	read_note(&reached);
 	if (level == READ_CAUSAL)
 		token_saw(node_snapshot_index());

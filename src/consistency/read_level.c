@@ -83,8 +83,8 @@ read_concerns_us(void)
 
 /* ---------- errors ---------- */
 
-static void
-report_late(ReadLevel level, const char *detail)
+void
+read_report_late(ReadLevel level, const char *detail)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -97,13 +97,13 @@ report_late(ReadLevel level, const char *detail)
 static void
 report_no_answer(ReadLevel level)
 {
-	report_late(level, "No leader confirmed in time that it has a majority behind it.");
+	read_report_late(level, "No leader confirmed in time that it has a majority behind it.");
 }
 
 static void
 report_not_applied(ReadLevel level, uint64 index)
 {
-	report_late(level, psprintf("The tables of this server are at entry " UINT64_FORMAT
+	read_report_late(level, psprintf("The tables of this server are at entry " UINT64_FORMAT
 								" of the log, entry " UINT64_FORMAT " is asked for.",
 								node_applied_index(), index));
 }
@@ -206,7 +206,7 @@ reach_bounded(int64 deadline_us, ReadReached *reached)
 		if (node_monotonic_us() - asked_us <= max_age_us || is_fresh(max_age_us, reached))
 			return;
 		if (deadline_us != 0 && node_monotonic_us() >= deadline_us)
-			report_late(reached->level, "What could be had in time was older than quorum.max_staleness.");
+			read_report_late(reached->level, "What could be had in time was older than quorum.max_staleness.");
 	}
 }
 

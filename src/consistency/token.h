@@ -33,6 +33,8 @@
 
 #include "postgres.h"
 
+#include "datatype/timestamp.h"
+
 #include "clock/hlc.h"
 #include "raft/raft.h"
 
@@ -88,5 +90,8 @@ extern void token_repeated(uint64 index);
 extern void token_saw(uint64 index);
 
 extern const char *token_current(void);
+
+/* ERROR if it is negative. */
+extern int64 token_timeout_us(const Interval *interval);
 
 #endif							/* PGQ_TOKEN_H */

@@ -28,6 +28,7 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
+#include "capture/async_change.h"
 #include "clock/clock_shmem.h"
 #include "compat.h"
 #include "consistency/read.h"
@@ -348,8 +349,8 @@ quorum_current_token(PG_FUNCTION_ARGS)
 	PG_RETURN_TEXT_P(cstring_to_text(show_token()));
 }
 
-static int64
-interval_us(const Interval *interval)
+int64
+token_timeout_us(const Interval *interval)
 {
 	double		us = (double) interval->time +
 		((double) interval->day + 30.0 * interval->month) * USECS_PER_DAY;
@@ -381,7 +382,7 @@ quorum_wait_for(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
 	if (!PG_ARGISNULL(1))
-		deadline_us = node_monotonic_us() + interval_us(PG_GETARG_INTERVAL_P(1));
+		deadline_us = node_monotonic_us() + token_timeout_us(PG_GETARG_INTERVAL_P(1));
 	else if (quorum_read_timeout_ms > 0)
 		deadline_us = node_monotonic_us() + (int64) quorum_read_timeout_ms * 1000;
 	if (!token_decode(text_to_cstring(PG_GETARG_TEXT_PP(0)), &token))
@@ -392,5 +393,5 @@ quorum_wait_for(PG_FUNCTION_ARGS)
 	fault = find_fault(&token, key);
 	if (fault != NULL)
 		report_bad_token(fault);
-	PG_RETURN_BOOL(node_wait_applied(token.index, deadline_us));
+	PG_RETURN_BOOL(node_wait_applied(token.index, deadline_us) && async_wait_merged(token.index, deadline_us));
 }

@@ -11,21 +11,32 @@
 #include "postgres.h"
 
 #include "nodes/pg_list.h"
-#include "utils/rel.h"
 
-/* ERROR if it has what an asynchronous table must not have. */
-extern void async_check_table(Relation rel);
+#include "entry/writeset.h"
 
-/* The same for one that may be none, after a schema change. */
+/* ERROR if it is an asynchronous table and has what such a table must not have. */
 extern void async_table_check(Oid relid);
 
 /*
- * Before a statement that changes the schema of some of these tables; DDL locks are
- * held. Does nothing unless some are asynchronous.
+ * Before a statement that changes these tables (stmt NULL: privileges were checked).
+ * Takes DDL locks and keys if it affects asynchronous tables, and returns their ids.
  */
-extern void async_tables_settle(const List *relids);
+extern List *async_tables_lock(Node *stmt, List *relids);
 
-/* The same in the apply worker. */
-extern void async_tables_settle_applying(void);
+/* The same list in the apply worker. */
+extern List *async_tables_of_entry(const WsReader *rd);
+
+/* Takes the merge lock and merges all batches that have been filed. */
+extern void async_tables_settle(void);
+
+/* Before and after the statement. The first one settles, too. */
+extern void async_tables_rewind(const List *table_ids);
+extern void async_tables_replay(const List *table_ids);
+
+/* After any schema statement: keeps track of renamed and dropped columns. */
+extern void async_tables_note_columns(Node *stmt);
+
+/* Applies a 'B' record. */
+extern void async_batch_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp);
 
 #endif							/* PGQ_ASYNC_TABLES_H */

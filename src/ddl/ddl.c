@@ -393,6 +393,10 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	ddl_check_statement(stmt, plan->replicated);
 	make_plain(plan);
 	stmt = plan->pstmt->utilityStmt;
+	if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->unique && plan->relids != NIL &&
+		tables_is_asynchronous_oid(linitial_oid(plan->relids)))
+		ddl_refuse("an asynchronous table cannot have a unique index besides its primary key",
+				   "Make the table synchronous first.");
 	if (indexjob_is(stmt))
 	{
 		if (IsA(stmt, IndexStmt))
@@ -414,8 +418,12 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 		leave_as_tables((AlterTableStmt *) stmt);
 	if (!plan->light)
 	{
+		plan->rewound = async_tables_lock(stmt, plan->relids);
 		ddl_lock_acquire(stmt, plan->relids);
-		async_tables_settle(plan->relids);
+		/* a statement of an event trigger finds them rewound already */
+		for (DdlPlan *outer = plan->outer; outer != NULL; outer = outer->outer)
+			plan->rewound = list_difference_int(plan->rewound, outer->rewound);
+		async_tables_rewind(plan->rewound);
 	}
 	if (IsA(stmt, DropStmt))
 		plan->dropped_temporary = find_temporary((DropStmt *) stmt);
@@ -512,6 +520,7 @@ ddl_done(DdlPlan *plan)
 		indexjob_after(plan->pstmt->utilityStmt, plan->job);
 	if (plan->kind == DDL_TRAVELS)
 		send(plan);
+	async_tables_replay(plan->rewound);
 	if (plan->refreshes)
 		send_refresh(((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->relation,
 					 ((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->skipData);
@@ -542,6 +551,7 @@ ddl_note_catalog(Node *stmt)
 {
 	ListCell   *lc;
 
+	async_tables_note_columns(stmt);
 	if (IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_SCHEMA)
 		schema_renamed(((RenameStmt *) stmt)->subname, ((RenameStmt *) stmt)->newname);
 	else if (IsA(stmt, DropStmt) && ((DropStmt *) stmt)->removeType == OBJECT_SCHEMA)

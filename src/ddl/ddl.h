@@ -45,6 +45,7 @@ typedef struct DdlPlan
 
 	List	   *relids;			/* replicated tables it names, locked */
 	List	   *table_ids;		/* their numbers, in the same order */
+	List	   *rewound;		/* ids of asynchronous tables (async_settle.c) */
 	List	   *named;			/* other permanent relations that it names */
 	bool		replicated;		/* is about replicated tables or schemas */
 	bool		light;			/* leaves rows and their writers alone */

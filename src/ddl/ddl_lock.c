@@ -316,6 +316,14 @@ is_locked(const List *ids, RaftXactId mine, VirtualTransactionId *holder)
 	return locked;
 }
 
+bool
+ddl_lock_is_held(const List *table_ids)
+{
+	VirtualTransactionId holder;
+
+	return is_locked(table_ids, (RaftXactId) {0}, &holder);
+}
+
 static void
 report_busy(void)
 {

@@ -35,6 +35,9 @@ extern void ddl_lock_shmem_init(void);
  */
 extern void ddl_lock_acquire(Node *stmt, List *relids);
 
+/* On any of these tables, as far as the log is applied here? */
+extern bool ddl_lock_is_held(const List *table_ids);
+
 /* This transaction has keys of the table that a DDL lock of its own would refuse. */
 extern void ddl_lock_forgo(uint32 table_id);
 

@@ -661,8 +661,9 @@ quorum_remove_table(PG_FUNCTION_ARGS)
 
 	check_here();
 	table_command_check_permission(relid);
+	if (async_tables_lock(NULL, list_make1_oid(relid)) != NIL)
+		async_tables_settle();
 	ddl_lock_acquire(NULL, list_make1_oid(relid));
-	async_tables_settle(list_make1_oid(relid));
 	rel = relation_open(relid, ShareRowExclusiveLock);
 	table_id = tables_is_own_namespace(RelationGetNamespace(rel)) ? 0 : tables_id_of(rel);
 	if (table_id == 0 || rel->rd_rel->relispartition)
@@ -798,7 +799,8 @@ Datum
 quorum_do_remove_table(PG_FUNCTION_ARGS)
 {
 	require_applying("_remove_table");
-	async_tables_settle_applying();
+	if (OidIsValid(tables_oid_of(PG_GETARG_INT32(0))) && tables_is_asynchronous_oid(tables_oid_of(PG_GETARG_INT32(0))))
+		async_tables_settle();
 	table_command_remove_here((uint32) PG_GETARG_INT32(0));
 	PG_RETURN_VOID();
 }

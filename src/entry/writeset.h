@@ -42,6 +42,8 @@
  *		'G' u8 action, transaction id of the owner (u32 node, u32 incarnation, u64 counter),
  *			varint n, n x varint table_id: a DDL lock (ddl_lock.c)
  *		'N' string channel, string payload: a notification
+ *		'B' u8 late, u64 number, u64 seen, varint length, bytes: a batch of changes of
+ *			asynchronous tables (multileader/async_entry.c)
  *		string: varint length, bytes
  *		tuple:	varint natts (live columns in attnum order), then for each
  *				'n' null | 'u' unchanged, not sent | 'b' varint len, bytes
@@ -135,7 +137,7 @@ typedef struct WsTuple
 
 typedef struct WsRecord
 {
-	char		type;			/* 'M', 'P', 'I', 'U', 'D', 'T', 'X', 'C', 'G', 'N' */
+	char		type;			/* 'M', 'P', 'I', 'U', 'D', 'T', 'X', 'C', 'G', 'N', 'B' */
 	uint32_t	table_id;
 	uint32_t	leaf;
 	uint32_t	command;		/* 'M'; 'U', 'D': see own */
@@ -169,6 +171,10 @@ typedef struct WsRecord
 	/* 'N' */
 	WsString	channel;
 	WsString	payload;
+	/* 'B', with its changes in chunk */
+	bool		batch_late;
+	uint64_t	batch_number;
+	uint64_t	batch_seen;
 } WsRecord;
 
 /* Header and key array checked as a whole; false with rd->error set. */

@@ -262,6 +262,24 @@ read_chunk(WsReader *rd, WsRecord *rec)
 }
 
 static bool
+read_batch(WsReader *rd, WsRecord *rec)
+{
+	const uint8_t *data;
+
+	if (!read_flag(rd, &rec->batch_late))
+		return false;
+	if (rd->len - rd->pos < 16)
+		return FAIL(rd, "write set ends inside a record");
+	rec->batch_number = get_u64(rd->data + rd->pos);
+	rec->batch_seen = get_u64(rd->data + rd->pos + 8);
+	rd->pos += 16;
+	if (!read_bytes(rd, &data, &rec->chunk.len))
+		return false;
+	rec->chunk.data = (const char *) data;
+	return true;
+}
+
+static bool
 read_row_place(WsReader *rd, WsRecord *rec)
 {
 	return read_varint(rd, &rec->table_id) && read_varint(rd, &rec->leaf);
@@ -375,6 +393,10 @@ ws_read_record(WsReader *rd, WsRecord *rec)
 			break;
 		case 'G':
 			if (!read_ddl_lock(rd, rec))
+				return false;
+			break;
+		case 'B':
+			if (!read_batch(rd, rec))
 				return false;
 			break;
 		case 'N':

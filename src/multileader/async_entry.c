@@ -1,112 +1,132 @@
 /*-------------------------------------------------------------------------
  *
  * async_entry.c
- *		Entries of the log that carry changes of asynchronous tables.
+ *		Puts batches into the log, and commands into batches.
  *
- * Such an entry is a statement that the apply worker of every member runs, this
- * one's too: it files the batch in quorum.async_batch and does no more. So no row lock
- * of an asynchronous table ever delays a synchronous commit.
+ * The apply worker of every member, this one's too, only files the batch in
+ * quorum.async_batch. So no row lock on an asynchronous table delays a
+ * synchronous commit.
  *
- * It has a share of the key of each table that it changes. A schema change takes that key
- * exclusive: so certification refuses a batch that was sent by a member that has not seen
- * the change yet, and a change whose session has not merged the batch yet. Either is repeated.
+ * The entry has the shared key of each table that it changes, and a schema change
+ * has the exclusive one. So certification refuses a batch whose sender has not
+ * applied the schema change, and a schema change whose session has not merged the
+ * batch. Batches wait while a DDL lock is held, so that the latter is rare.
+ *
+ * A late batch changes a table that has become synchronous. The apply worker
+ * merges it at its place in the log, and the entry also has the table's exclusive
+ * key: transactions that have not seen it are refused.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
-#include "catalog/pg_type.h"
+#include "access/xact.h"
 #include "fmgr.h"
-#include "funcapi.h"
 #include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 
 #include "apply/apply_conflict.h"
+#include "capture/async_change.h"
 #include "capture/keys_internal.h"
 #include "capture/replication.h"
+#include "capture/tables.h"
 #include "capture/writeset_put.h"
-#include "clock/hlc_type.h"
-#include "ddl/internal_entry.h"
+#include "compat.h"
+#include "ddl/ddl_lock.h"
 #include "entry/writeset.h"
 #include "session/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_submit);
-PG_FUNCTION_INFO_V1(quorum_async_entry);
+PG_FUNCTION_INFO_V1(quorum_async_put_command);
+
+/* A key whose snapshot index is so far ahead is never the cause of a refusal. */
+#define NEVER_REFUSED	((uint64) 1 << 30)
 
 static int
-compare_keys(const void *a, const void *b)
+compare_keys(const void *left, const void *right)
 {
-	uint64		left = *(const uint64 *) a;
-	uint64		right = *(const uint64 *) b;
+	const WsKey *a = left;
+	const WsKey *b = right;
 
-	return left < right ? -1 : left > right;
+	return a->key != b->key ? (a->key < b->key ? -1 : 1) : a->exclusive - b->exclusive;
 }
 
-static void
-put_payload(StringInfo to, const char *statement, ArrayType *table_ids)
+/* Writes the header and the keys. Returns whether the batch is late. */
+static bool
+put_batch_keys(StringInfo to, const List *table_ids, uint64 snapshot_index)
 {
-	const int32 *ids = (const int32 *) ARR_DATA_PTR(table_ids);
-	int			n = ArrayGetNItems(ARR_NDIM(table_ids), ARR_DIMS(table_ids));
-	uint64	   *keys = palloc_array(uint64, n + 1);
+	uint64		ahead = snapshot_index + NEVER_REFUSED;
+	WsKey	   *keys = palloc_array(WsKey, 2 * list_length(table_ids) + 1);
+	const ListCell *lc;
+	bool		late;
+	int			n = 0;
 
-	for (int i = 0; i < n; i++)
-		keys[i] = keys_seed((uint32) ids[i], 'T');
-	qsort(keys, n, sizeof(uint64), compare_keys);
-	initStringInfo(to);
-	ws_put_header(to, WS_FLAG_ALONE, n, node_applied_index());
+	AcceptInvalidationMessages();
+	foreach(lc, table_ids)
+	{
+		Oid			relid = tables_oid_of(lfirst_int(lc));
+
+		keys[n++] = (WsKey) {keys_seed(lfirst_int(lc), 'T'), snapshot_index, false};
+		if (OidIsValid(relid) && !tables_is_asynchronous_oid(relid))
+			keys[n++] = (WsKey) {keys_seed(lfirst_int(lc), 'T'), ahead, true};
+	}
+	late = n > list_length(table_ids);
+	if (late)					/* stands for the merge lock (ddl/async_settle.c) */
+		keys[n++] = (WsKey) {keys_seed(0, 'C'), ahead, false};
+	qsort(keys, n, sizeof(WsKey), compare_keys);
+	ws_put_header(to, 0, n, ahead);
 	for (int i = 0; i < n; i++)
 	{
-		ws_put_fixed(to, keys[i], 8);
-		ws_put_fixed(to, 0, 4); /* shared, at this snapshot index */
+		ws_put_fixed(to, keys[i].key, 8);
+		ws_put_fixed(to, (ahead - keys[i].snapshot_index) << 1 | keys[i].exclusive, 4);
 	}
-	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
+	return late;
 }
 
 /*
- * _async_submit(statement, table_ids) - the entry's index; it is not applied here yet.
- * ERROR when it is not in the log, or not known to be.
+ * _async_submit(batch, seen, table_ids, changes) - returns the entry's index, or NULL
+ * if the batch has to be submitted again.
  */
 Datum
 quorum_async_submit(PG_FUNCTION_ARGS)
 {
-	StringInfoData payload;
-	NodePart	part;
+	ArrayType  *ids = PG_GETARG_ARRAYTYPE_P(2);
+	bytea	   *changes = PG_GETARG_BYTEA_PP(3);
+	uint64		snapshot_index = node_applied_index();	/* before the tables are looked at */
+	StringInfo	head = makeStringInfo();
+	List	   *table_ids = NIL;
+	NodePart	parts[2];
 	NodeAnswer	answer;
+	bool		late;
 
-	node_require_member();
-	put_payload(&payload, text_to_cstring(PG_GETARG_TEXT_PP(0)), PG_GETARG_ARRAYTYPE_P(1));
-	part.data = payload.data;
-	part.len = payload.len;
-	(void) node_submit(node_next_xact_id(), &part, 1, conflict_is_doomed, &answer);
-	if (answer.verdict == NODE_COMMITTED)
+	for (int i = 0; i < ArrayGetNItems(ARR_NDIM(ids), ARR_DIMS(ids)); i++)
+		table_ids = lappend_int(table_ids, ((const int32 *) ARR_DATA_PTR(ids))[i]);
+	if (ddl_lock_is_held(table_ids))
+		PG_RETURN_NULL();
+
+	late = put_batch_keys(head, table_ids, snapshot_index);
+	appendStringInfoChar(head, 'B');
+	ws_put_fixed(head, late, 1);
+	ws_put_fixed(head, PG_GETARG_INT64(0), 8);
+	ws_put_fixed(head, PG_GETARG_INT64(1), 8);
+	ws_put_varint(head, VARSIZE_ANY_EXHDR(changes));
+	parts[0] = (NodePart) {head->data, head->len};
+	parts[1] = (NodePart) {VARDATA_ANY(changes), VARSIZE_ANY_EXHDR(changes)};
+	if (node_submit(node_next_xact_id(), parts, lengthof(parts), conflict_is_doomed, &answer) == NODE_COMMITTED)
 		PG_RETURN_INT64(answer.index);
-	CHECK_FOR_INTERRUPTS();
-	if (answer.verdict == NODE_REFUSED)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("the schema of an asynchronous table has changed meanwhile")));
-	if (answer.verdict == NODE_TOO_LARGE)
+	if (answer.verdict == NODE_TOO_LARGE || answer.verdict == NODE_NO_ROOM)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("a transaction on asynchronous tables is too large for one log entry")));
-	node_report_no_quorum(answer.message, "No leader took the changes in time.");
+				 errmsg("no room for a batch of %zu bytes of asynchronous changes", parts[1].len)));
+	PG_RETURN_NULL();
 }
 
-/* _async_entry() - of the entry that is being applied: its index, and its timestamp */
+/* _async_put_command(row_id, json) - it travels like a change of a row */
 Datum
-quorum_async_entry(PG_FUNCTION_ARGS)
+quorum_async_put_command(PG_FUNCTION_ARGS)
 {
-	RaftTimestamp timestamp = replication_entry_timestamp();
-	HlcTimestamp hlc = {timestamp.physical_us, timestamp.logical, timestamp.node};
-	Datum		values[2];
-	bool		nulls[2] = {false, false};
-	TupleDesc	desc;
-
-	logentry_require_applying("_async_entry");
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
-	values[0] = Int64GetDatum(logentry_current_index());
-	values[1] = HlcPGetDatum(&hlc);
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls)));
+	async_change_record(PG_GETARG_INT64(0), FirstCommandId, NULL, text_to_cstring(PG_GETARG_TEXT_PP(1)), NULL, NULL);
+	PG_RETURN_VOID();
 }

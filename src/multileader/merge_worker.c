@@ -1,56 +1,76 @@
 /*-------------------------------------------------------------------------
  *
  * merge_worker.c
- *		Sends and merges changes of asynchronous tables, one transaction at a time
- *		(quorum._async_work in sqlsrc/76_async.sql).
+ *		The background worker that merges and sends changes of asynchronous tables
+ *		and calls merge functions. Its steps are in sqlsrc/76_async.sql.
  *
- * There is no state besides its tables: a crash, or an error, costs one attempt.
+ * Each step is one transaction, and all state is in tables: an error or a crash
+ * costs one attempt.
  *
- * Where merging and a session wait for each other's rows, merging gives up: its
- * deadlock_timeout is the shorter one.
+ * In a deadlock with a session the merge must be the victim. Its deadlock_timeout
+ * is the shorter one, and its lock_timeout ends a wait before a session that closes
+ * the cycle later runs its own check. A batch locks many rows and could lose every
+ * time, so the attempt after a deadlock locks the tables instead.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "catalog/pg_type.h"
+#include "commands/vacuum.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
+#include "parser/parser.h"
 #include "pgstat.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
-#include "utils/wait_event.h"
+#include "utils/timeout.h"
 
+#include "capture/async_change.h"
+#include "capture/session.h"
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "multileader/merge_worker.h"
 #include "session/node.h"
 
-#define TIDY_MS			2000
-#define REST_FIRST_MS	10		/* without anything to do: twice as long each time */
-#define REST_LAST_MS	200
-#define RETRY_MS		500
+PG_FUNCTION_INFO_V1(quorum_async_run_as_owner);
+
+#define CLEANUP_US		INT64CONST(2000000)
+#define CATCH_UP_US		INT64CONST(200000)
+#define REST_MIN_MS		10
+#define REST_MAX_MS		100
+#define RETRY_MS		1000	/* after an unexpected error */
+#define FUNCTION_MS		10000	/* limit for one call of a merge function */
+#define STEPS_PER_ROUND 16		/* of one kind, so that the others are not starved */
+#define VACUUM_CHANGES	50000
 #define RESTART_S		1
+
+/* The result of a step that has failed, or returned NULL. */
+#define NO_RESULT		(-1)
+
+static int	step_sqlstate;		/* of the last step; 0 if it succeeded */
+static int64 unvacuumed = 0;	/* changes sent since quorum.async_change was vacuumed */
 
 /* ---------- in the scheduler ---------- */
 
 static bool
-has_tables(void)
+is_needed(void)
 {
-	return jobworker_finds("SELECT 1 FROM quorum.replicated_table WHERE asynchronous AND relid IS NOT NULL LIMIT 1");
+	return jobworker_finds("SELECT WHERE quorum._async_in_use()");
 }
 
 static JobWorker job_worker = {
 	.function = "merge_worker_main",
 	.name = "pg_quorum merge worker",
 	.restart_s = RESTART_S,
-	.is_waiting = has_tables,
+	.is_waiting = is_needed,
 };
 
 void
@@ -63,111 +83,232 @@ merge_worker_iteration(uint64 applied_index)
 	jobworker_iteration(&job_worker);
 }
 
-/* ---------- the worker ---------- */
+/* ---------- steps ---------- */
 
-static void
-rest(long ms)
+static int64
+run_query(const char *query, int64 argument)
 {
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, PG_WAIT_EXTENSION);
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-	if (ConfigReloadPending)
-	{
-		ConfigReloadPending = false;
-		ProcessConfigFile(PGC_SIGHUP);
-	}
-}
-
-/* How long to rest then; -1: there was nothing to do. */
-static int
-work(bool tidy)
-{
-	Oid			types[] = {BOOLOID};
-	Datum		values[] = {BoolGetDatum(tidy)};
+	Oid			type = INT8OID;
+	Datum		value = Int64GetDatum(argument);
 	OwnSql		saved;
-	int			result;
+	int64		result;
 
-	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	ownsql_begin(&saved);
-	ownsql_run("SELECT quorum._async_work($1)", 1, types, values, NULL, SPI_OK_SELECT);
-	result = atoi(ownsql_text(0, 1));
+	ownsql_run(query, 1, &type, &value, NULL, SPI_OK_SELECT);
+	result = ownsql_text(0, 1) ? strtoi64(ownsql_text(0, 1), NULL, 10) : NO_RESULT;
 	ownsql_end(&saved);
 	PopActiveSnapshot();
-	CommitTransactionCommand();
 	return result;
 }
 
-/* What a retry cures is not worth a line in the log. */
-static bool
-is_expected(int sqlstate)
+/*
+ * Autovacuum comes too rarely for a queue: scans step over dead entries, and
+ * quorum.max_unsent counts them. Truncation blocks writers briefly, so it is done
+ * only near that limit.
+ */
+static int64
+run_vacuum(const char *table, int64 dead_rows)
 {
-	return ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_TRANSACTION_ROLLBACK ||
-		sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || sqlstate == ERRCODE_QUERY_CANCELED;
+	bool		truncate = async_changes_size() > quorum_max_unsent_kb / 2;
+	List	   *parsed;
+
+	if (!truncate && dead_rows < VACUUM_CHANGES)
+		return dead_rows;
+	MemoryContextReset(PortalContext);
+	MemoryContextSwitchTo(PortalContext);	/* VACUUM has transactions of its own */
+	parsed = raw_parser(psprintf("VACUUM (SKIP_LOCKED, PARALLEL 0, INDEX_CLEANUP on, TRUNCATE %d) %s", truncate, table),
+						RAW_PARSE_DEFAULT);
+	ExecVacuum(make_parsestate(NULL), castNode(VacuumStmt, linitial_node(RawStmt, parsed)->stmt), true);
+	return truncate;			/* an old snapshot may have been in the way: check again */
 }
 
-static int
-try_to_work(bool tidy)
+static int64
+run_step(int64 (*step) (const char *text, int64 argument), const char *text, int64 argument)
 {
-	MemoryContext context = CurrentMemoryContext;
-	volatile int result = RETRY_MS;
+	volatile int64 result;
 
+	step_sqlstate = 0;
 	PG_TRY();
 	{
-		result = work(tidy);
+		SetCurrentStatementStartTimestamp();
+		StartTransactionCommand();
+		result = step(text, argument);
+		CommitTransactionCommand();
 	}
 	PG_CATCH();
 	{
+		int			category = ERRCODE_TO_CATEGORY(geterrcode());
+		bool		expected = category == ERRCODE_TRANSACTION_ROLLBACK || category == ERRCODE_OPERATOR_INTERVENTION ||
+			category == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
+
 		HOLD_INTERRUPTS();
-		if (!is_expected(geterrcode()))
+		step_sqlstate = geterrcode();
+		result = NO_RESULT;
+		if (!expected)
 			EmitErrorReport();
-		else
-			result = REST_LAST_MS;
-		MemoryContextSwitchTo(context);
+		AbortOutOfAnyTransaction();
+		MemoryContextSwitchTo(TopMemoryContext);
 		FlushErrorState();
-		AbortCurrentTransaction();
 		QueryCancelPending = false;
 		RESUME_INTERRUPTS();
+		if (!expected)
+			pg_usleep(RETRY_MS * 1000L);
 	}
 	PG_END_TRY();
-	MemoryContextSwitchTo(context);
 	return result;
+}
+
+/* Returns how many batches were merged. */
+static int
+merge_batches(void)
+{
+	static const char query[] = "SELECT quorum._async_merge_next(lock_tables => $1 = 1)::int";
+	int			merged;
+
+	for (merged = 0; merged < STEPS_PER_ROUND; merged++)
+	{
+		int64		result = run_step(run_query, query, false);
+
+		if (ERRCODE_TO_CATEGORY(step_sqlstate) == ERRCODE_TRANSACTION_ROLLBACK)
+			result = run_step(run_query, query, true);
+		if (result != 1)
+			break;
+	}
+	return merged;
+}
+
+/*
+ * The data directory may be a copy, or that of a former member, and its pending
+ * changes may be in the log already. So nothing is sent before the log is merged.
+ */
+static bool
+may_send(void)
+{
+	static uint32 checked_id = 0;
+	static uint64 read_index = 0;
+	uint32		id = node_id();
+
+	if (checked_id == id)
+		return true;
+	if (read_index == 0 && !node_read_index(node_monotonic_us() + CATCH_UP_US, &read_index))
+		read_index = 0;
+	else if (node_wait_applied(read_index, node_monotonic_us() + CATCH_UP_US) &&
+			 run_step(run_query, "SELECT quorum._async_adopt($1)::int", read_index) == 1)
+	{
+		checked_id = id;
+		read_index = 0;
+	}
+	return checked_id == id;
+}
+
+/* Returns the number of changes in the batch, and whether more are waiting. */
+static int64
+send_batch(bool *backlog)
+{
+	static int64 submitted_index = 0;
+	int64		count;
+
+	if (submitted_index > (int64) node_applied_index() && submitted_index <= (int64) node_known_commit_index())
+		return 0;
+	count = run_step(run_query, "SELECT quorum._async_prepare_batch($1)", node_id());
+	if (count <= 0)
+		return 0;
+
+	/* After a crash the same number must not be given to other changes. */
+	XLogFlush(XactLastCommitEnd);
+	submitted_index = run_step(run_query, "SELECT quorum._async_submit(batch, coalesce(seen, 0), table_ids, changes) "
+							   "FROM quorum.async_sending WHERE node_id = $1", node_id());
+	if (submitted_index == NO_RESULT)
+		return 0;
+	*backlog = run_step(run_query, "SELECT 1 FROM quorum.async_sending WHERE node_id = $1 AND seen IS NULL", node_id()) == 1;
+	(void) node_wait_applied(submitted_index, node_monotonic_us() + CATCH_UP_US);
+	unvacuumed += count;
+	return count;
+}
+
+/* One round of all steps. Returns how long to rest. */
+static long
+run_round(long last_rest_ms)
+{
+	bool		backlog = false;
+	int64		sent = may_send() ? send_batch(&backlog) : 0;
+	int			merged = merge_batches();
+	int			called = 0;
+
+	while (called < STEPS_PER_ROUND && run_step(run_query, "SELECT quorum._async_call_next($1)::int", node_id()) == 1)
+		called++;
+	if (backlog || merged == STEPS_PER_ROUND || called > 0)
+		return 0;
+
+	/* A batch has a fixed cost, so resting longer under load saves CPU time. */
+	return Min(sent > 0 ? REST_MIN_MS + sent : Max(2 * last_rest_ms, REST_MIN_MS), REST_MAX_MS);
 }
 
 void
 merge_worker_main(Datum arg)
 {
 	static const char *const settings[][2] = {
-		{"session_replication_role", "replica"},
 		{"deadlock_timeout", "10ms"},
-		{"synchronous_commit", "local"},	/* a batch is on disk before it is sent */
+		{"lock_timeout", "100ms"},
+		{"synchronous_commit", "off"},
 		{"quorum.commit_timeout", "3s"},
 		{"quorum.read_consistency", "eventual"},
 	};
-	int64		tidied_us = node_monotonic_us();
-	int			rest_ms = REST_FIRST_MS;
+	int64		cleaned_us = node_monotonic_us();
+	long		rest_ms = 0;
 
 	jobworker_begin();
 	for (int i = 0; i < lengthof(settings); i++)
 		SetConfigOption(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
-	while (has_tables())
+	PortalContext = AllocSetContextCreate(TopMemoryContext, "merge worker vacuum", ALLOCSET_DEFAULT_SIZES);
+	for (;;)
 	{
-		for (int i = 0; i < 1000; i++)
-		{
-			bool		tidy = node_monotonic_us() - tidied_us > TIDY_MS * 1000;
-			int			result = try_to_work(tidy);
+		/* A server that is joining has only some of its tables. */
+		bool		ready = node_is_member() && node_applied_index() > 0;
 
-			if (tidy)
-				tidied_us = node_monotonic_us();
-			rest_ms = result >= 0 ? REST_FIRST_MS : Min(rest_ms * 2, REST_LAST_MS);
-			if (result == 0)
-				CHECK_FOR_INTERRUPTS();
-			else
-			{
-				pgstat_report_stat(false);
-				rest(result > 0 ? result : rest_ms);
-			}
+		rest_ms = ready ? run_round(rest_ms) : REST_MAX_MS;
+		if (node_monotonic_us() - cleaned_us > CLEANUP_US)
+		{
+			if (!is_needed())
+				proc_exit(0);
+			if (ready)
+				(void) run_step(run_query, "SELECT quorum._async_cleanup($1)", node_id());
+			if (rest_ms > 0 && unvacuumed != 0)
+				unvacuumed = run_step(run_vacuum, "quorum.async_change", unvacuumed);
+			cleaned_us = node_monotonic_us();
+		}
+		pgstat_report_stat(false);
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+		node_pause(rest_ms);
+		if (ConfigReloadPending)
+		{
+			ConfigReloadPending = false;
+			ProcessConfigFile(PGC_SIGHUP);
 		}
 	}
-	proc_exit(0);
+}
+
+/* _async_run_as_owner(rel, statement) - for merge functions, with a time limit */
+Datum
+quorum_async_run_as_owner(PG_FUNCTION_ARGS)
+{
+	OwnSql		saved;
+
+	ownsql_begin_as(&saved, ownsql_owner_of(PG_GETARG_OID(0)));
+	enable_timeout_after(STATEMENT_TIMEOUT, FUNCTION_MS);
+	PG_TRY();
+	{
+		ownsql_execute(text_to_cstring(PG_GETARG_TEXT_PP(1)));
+	}
+	PG_FINALLY();
+	{
+		disable_timeout(STATEMENT_TIMEOUT, false);
+	}
+	PG_END_TRY();
+	AtEOXact_GUC(false, saved.nest_level);	/* takes back a SET in the function */
+	saved.nest_level = NewGUCNestLevel();
+	ownsql_end(&saved);
+	PG_RETURN_VOID();
 }

@@ -480,6 +480,33 @@ sub behind_the_back
 	});
 }
 
+# --- asynchronous tables ---
+
+# Everything that live members have written is merged on all of them.
+sub merged
+{
+	my ($self) = @_;
+
+	for my $left ('async_change WHERE row_id <> 0', 'async_batch')
+	{
+		for my $node ($self->alive)
+		{
+			$self->wait_until($node->name . " has nothing in $left", sub { $self->ask($node, "SELECT count(*) FROM quorum.$left") eq '0' });
+		}
+		$self->settle if $left =~ /change/;
+	}
+}
+
+# The member neither sends nor merges until the returned session quits.
+sub hold_changes
+{
+	my ($self, $node) = @_;
+	my $holder = $node->background_psql($DB);
+
+	$holder->query_safe('BEGIN; LOCK TABLE quorum.async_sending IN EXCLUSIVE MODE');
+	return $holder;
+}
+
 # --- processes ---
 
 # Pids that work in the data directory: the postmaster and all of its children.

@@ -9,19 +9,6 @@ my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3);
 my ($n1, $n2, $n3) = $c->nodes;
 
-# Everything written anywhere is merged everywhere.
-sub merged
-{
-	my $left = q(SELECT (SELECT count(*) FROM quorum.async_change) + (SELECT count(*) FROM quorum.async_batch));
-
-	# what is sent is filed by all once they have applied it
-	for (1 .. 2)
-	{
-		$c->settle;
-		$c->wait_until('everything is merged', sub { !grep { $c->ask($_, $left) ne '0' } $c->alive });
-	}
-}
-
 # Each member writes for itself, while two of them are stopped: no quorum anywhere, but one after the other.
 sub apart
 {
@@ -35,7 +22,7 @@ sub apart
 	}
 	$_->start for grep { !defined $_->{_pid} } $c->nodes;
 	$c->wait_for_leader;
-	merged();
+	$c->merged;
 }
 
 $c->found;
@@ -49,7 +36,7 @@ $n1->safe_psql($db, qq(SELECT quorum.set_merge('cart', '$_->[0]', '$_->[1]')))
 $c->settle;
 
 $_->safe_psql($db, 'UPDATE cart SET size = size + 1 WHERE id = 10 + (SELECT node_id FROM quorum.status); INSERT INTO cart VALUES (100 + (SELECT node_id FROM quorum.status))') for $c->nodes;
-merged();
+$c->merged;
 $c->tables_equal('cart', 'rows are merged');
 
 is($n2->safe_psql($db, 'SELECT count(*), sum(unsent) FROM quorum.async_status'), '3|0', 'nothing waits');
@@ -63,14 +50,15 @@ is($n3->safe_psql($db, 'SELECT name, views, (SELECT array_agg(t ORDER BY t) FROM
 	'each column by its method');
 is($n1->safe_psql($db, 'SELECT name, size FROM cart WHERE id = 3'), 'n1|77', 'column by column');
 is($n1->safe_psql($db, 'SELECT string_agg(name, $$,$$ ORDER BY id) FROM cart WHERE id IN (4, 5, 50)'), 'n2,n2', 'the later one wins');
-my $conflicts = q(SELECT string_agg(concat_ws('|', key->>'id', kind, coalesce(kept->>'name', 'deleted'), coalesce(lost->>'name', 'deleted'), base->>'name', kept_node, lost_node), E'\n' ORDER BY (key->>'id')::int) FROM quorum.conflicts WHERE NOT resolved);
+# Which of UPDATE and DELETE reaches the log first is open here; 105 has both orders.
+my $conflicts = q(SELECT string_agg(concat_ws('|', key->>'id', replace(kind, 'delete_origin_differs', 'update_deleted'), coalesce(kept->>'name', 'deleted'), coalesce(lost->>'name', 'deleted'), base->>'name', kept_node, lost_node), E'\n' ORDER BY (key->>'id')::int) FROM quorum.conflicts WHERE NOT resolved);
 is($n2->safe_psql($db, $conflicts), <<'END' =~ s/\n$//r, 'what lost is shown');
 2|update_origin_differs|n2|n1|first|n2|n1
 4|update_deleted|n2|deleted|first|n2|n1
 50|insert_exists|n2|n1|n2|n1
 END
 $n2->safe_psql($db, 'SELECT quorum.resolve_conflict(id) FROM quorum.conflicts WHERE key = $${"id": 4}$$');
-merged();
+$c->merged;
 is($n1->safe_psql($db, $conflicts) =~ tr/\n//, 1, 'and gone once it is resolved');
 is($n1->safe_psql($db, q(UPDATE cart SET name = 'sent' WHERE id = 7; SELECT quorum.wait_sent('30 s'))), 't', 'what was written is in the log');
 my $holder = $n1->background_psql($db);
@@ -80,15 +68,14 @@ is($n1->safe_psql($db, q(UPDATE cart SET name = 'n1' WHERE id IN (8, 9); SELECT 
 $n2->safe_psql($db, 'DELETE FROM cart WHERE id IN (8, 9)');
 $holder->query('COMMIT;');
 $holder->quit;
-merged();
+$c->merged;
 is($n3->safe_psql($db, 'SELECT count(*) FROM cart WHERE id IN (8, 9)'), 0, 'the later DELETE wins');
 $c->tables_equal('cart', 'on all members');
 $n1->safe_psql($db, 'SELECT quorum.resolve_conflict(id) FROM quorum.conflicts WHERE key->>$$id$$ IN ($$8$$, $$9$$)');
-merged();
+$c->merged;
 $c->fails_with($n1, 'TRUNCATE cart', '0A000', qr/Use DELETE/, 'TRUNCATE is refused');
 $c->fails_with($n1, 'CREATE TABLE sync (id int PRIMARY KEY); BEGIN; INSERT INTO sync VALUES (1); SELECT quorum.add_table($$sync$$); COMMIT; BEGIN; INSERT INTO sync VALUES (2); DELETE FROM cart', '0A000',
 	qr/cannot change both/, 'and so is a transaction that also writes a synchronous table');
-$c->fails_with($n1, "SELECT quorum.add_table('cart', asynchronous => false)", '0A000', undef, 'it stays asynchronous');
 $c->fails_with($n1, "SELECT quorum.set_merge('cart', 'size', 'counter')", '0A000', qr/constraint/, 'no counter with a CHECK');
 $c->fails_with($n1, 'CREATE TABLE bad (id serial PRIMARY KEY); SELECT quorum.add_table($$bad$$, asynchronous => true)', '0A000', qr/next_id/, 'no serial');
 is($n1->safe_psql($db, $conflicts), $n3->safe_psql($db, $conflicts), 'on all members');

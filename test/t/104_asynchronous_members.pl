@@ -26,17 +26,6 @@ $n1->safe_psql($db, q(
 	END $$));
 $c->settle;
 
-sub merged
-{
-	my $left = q(SELECT (SELECT count(*) FROM quorum.async_change) + (SELECT count(*) FROM quorum.async_batch));
-
-	for (1 .. 2)
-	{
-		$c->settle;
-		$c->wait_until('everything is merged', sub { !grep { $c->ask($_, $left) ne '0' } $c->alive });
-	}
-}
-
 my $ROUNDS = 400;
 my $expected = 0;
 sub begin_writers
@@ -63,13 +52,13 @@ sub end_writers
 # --- a member joins from one that has unsent changes ---
 
 my @writers = begin_writers($c->nodes);
-my $n4 = $c->add_node;
+my $n4 = $c->add_node(init => [ allows_streaming => 1 ]);
 $n4->start;
 $c->only_on($n4, 'CREATE EXTENSION pg_quorum');
 $c->join_node($n4);
 push @writers, begin_writers($n4);
 end_writers(@writers);
-merged();
+$c->merged;
 is($n1->safe_psql($db, 'SELECT sum(views) FROM page'), $expected, 'each increment counts once');
 $c->tables_equal('page', 'all members have the same rows, the new one too');
 
@@ -86,7 +75,7 @@ for my $sql ('ADD COLUMN note text DEFAULT $$new$$', 'ALTER last TYPE varchar(20
 	ok(QuorumCluster::poll(sub { ($c->try_sql($n2, "ALTER TABLE page $sql"))[0] eq '' }, 60), "ALTER TABLE ... $sql");
 }
 ok($_->finish, 'writers went on') for @runs;
-merged();
+$c->merged;
 # one that has to merge first what others have written, since it keeps the merge worker from it
 my $altering = $n2->background_psql($db);
 $altering->query_safe('BEGIN');
@@ -97,24 +86,63 @@ $c->wait_until('the change waits to be merged', sub { $c->ask($n2, 'SELECT count
 $altering->query_safe('ALTER TABLE page ADD COLUMN more int');
 $altering->query_safe('COMMIT');
 $altering->quit;
-merged();
+$c->merged;
 is($n1->safe_psql($db, 'SELECT sum(views), min(note) FROM page'), "$expected|new", 'each increment counts once');
 $c->tables_equal('page', 'all members have the same rows');
 $c->fails_with($n3, 'ALTER TABLE page ADD UNIQUE (id, note)', '0A000', qr/unique index/, 'a unique constraint is refused');
 
-# --- a synchronous table becomes asynchronous while it is written ---
+# --- a table changes its kind, there and back, while it is written ---
 
-$n1->safe_psql($db, q(CREATE TABLE hits (id int PRIMARY KEY, n quorum.counter); INSERT INTO hits VALUES (1, 0); SELECT quorum.add_table('hits')));
+$n1->safe_psql($db, q(CREATE TABLE hits (id int PRIMARY KEY, n quorum.counter); INSERT INTO hits VALUES (1, 0); SELECT quorum.add_table('hits');
+	CREATE TABLE done (); SELECT quorum.add_table('done')));
 $c->settle;
 my $hits = $n1->basedir . '/hits.sql';
-append_to_file($hits, 'UPDATE hits SET n = n + 1');
+append_to_file($hits, "SELECT 1 / (1 - count(*)) FROM done;\nUPDATE hits SET n = n + 1;\n\\sleep 5 ms\n");
+my @reports = ('') x 2;
 @runs = map {
-	IPC::Run::start([ 'pgbench', '-n', '-c', 1, '-t', 300, '--max-tries', 10000, '-f', $hits, $_->connstr($db) ], '>', \my $out, '2>', \my $err)
-} $n1, $n2;
-$c->wait_until('it is written', sub { $c->ask($n1, 'SELECT n > 20 FROM hits') eq 't' });
-ok(QuorumCluster::poll(sub { ($c->try_sql($n2, q(SELECT quorum.add_table('hits', asynchronous => true))))[0] eq '' }, 60), 'it becomes asynchronous');
-ok($_->finish, 'writers went on') for @runs;
-merged();
-is($n3->safe_psql($db, 'SELECT n FROM hits'), 600, 'each increment counts once');
+	IPC::Run::start([ 'pgbench', '-n', '-T', 600, '--max-tries', 0, '-f', $hits, $c->node($_ + 1)->connstr($db) ], '>', \$reports[$_], '2>', \my $err)
+} 0, 1;
+for my $asynchronous (qw(true false true false))
+{
+	my $before = $n3->safe_psql($db, 'SELECT n FROM hits');
+
+	$c->wait_until('it is written', sub { $c->ask($n3, "SELECT n > $before + 30 FROM hits") eq 't' });
+	ok(QuorumCluster::poll(sub { ($c->try_sql($n2, "SELECT quorum.add_table('hits', asynchronous => $asynchronous)"))[0] eq '' }),
+		"asynchronous => $asynchronous");
+}
+$n3->safe_psql($db, 'INSERT INTO done DEFAULT VALUES');		# ends the writers
+$_->finish for @runs;
+$c->merged;
+my @processed = map { /actually processed: (\d+)/ } @reports;
+is($n3->safe_psql($db, 'SELECT n FROM hits'), $processed[0] + $processed[1], 'each increment counts once');
 $c->tables_equal('hits', 'all members have the same rows');
+
+# --- copies of a member that has unsent changes ---
+
+sub start_copy
+{
+	my ($source, $backup, $name) = @_;
+	my $node = PostgreSQL::Test::Cluster->new($backup);
+
+	$node->init_from_backup($source, $backup);
+	chmod 0600, $node->data_dir . '/pg_quorum/secret';
+	$node->{_name} = $name;
+	$c->restart($c->adopt_node($node, PostgreSQL::Test::Cluster::get_free_port()));
+	$c->wait_until('it knows that it is a copy', sub { $c->ask($node, 'SELECT detail FROM quorum.status') =~ /or a copy/ });
+	return $node;
+}
+
+my $holder = $c->hold_changes($n4);
+$n4->safe_psql($db, 'UPDATE page SET views = views + 1000 WHERE id = 1');
+$n4->backup($_) for 'clone', 'restored';
+my $clone = start_copy($n4, 'clone', 'clone');
+$c->join_node($clone);
+$c->comes_to_be($clone, 'SELECT sum(views) FROM page', $expected, 'a clone does not inherit unsent changes');
+$c->kill9($n4);
+eval { $holder->quit };
+$c->remove_node($n4);
+start_copy($n4, 'restored', 'n4')->safe_psql($db, $c->join_sql($n1, replace => 1));
+$c->merged;
+is($n1->safe_psql($db, 'SELECT sum(views) FROM page'), $expected + 1000, 'a backup that replaces the member sends them, once');
+$c->tables_equal('page', 'all members have the same rows');
 done_testing();

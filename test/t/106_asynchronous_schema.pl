@@ -1,0 +1,85 @@
+# Changes of asynchronous tables that arrive after a schema change: no member stops, all
+# agree, and what no longer fits is shown.
+use strict;
+use warnings;
+
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 3)->found;
+my ($n1, $n2, $away) = $c->nodes;
+
+my $SYNC = q(SELECT quorum.add_table('@', asynchronous => false););
+
+# Each table begins with row (1, '1', 0); @ is its name.
+# name => [ written on a member that is then stopped, meanwhile, rows, conflicts ]
+my %cases = (
+	added => [ q(INSERT INTO @ VALUES (2, 'b', 0); UPDATE @ SET v = 'a' WHERE id = 1),
+		'ALTER TABLE @ ADD c int NOT NULL DEFAULT 7; UPDATE @ SET c = 8', '(1,a,0,8) (2,b,0,7)', '' ],
+	dropped => [ q(UPDATE @ SET v = 'a', n = 1), 'ALTER TABLE @ DROP v', '(1,1)', '' ],
+	renamed => [ q(UPDATE @ SET v = 'z', n = 1), q(SELECT quorum.set_merge('@', 'v', 'greatest');
+		ALTER TABLE @ RENAME id TO k; ALTER TABLE @ RENAME v TO w; ALTER TABLE @ RENAME w TO x; UPDATE @ SET x = 'y'), '(1,z,1)', '' ],
+	retyped => [ q(UPDATE @ SET v = '2'; INSERT INTO @ VALUES (2, 'two', 0)),
+		'ALTER TABLE @ ALTER v TYPE numeric(5,2) USING v::numeric, ALTER id TYPE bigint', '(1,2.00,0)', 'rejected two' ],
+	checked => [ q(INSERT INTO @ VALUES (2, NULL, 0), (3, 'bad', 0), (4, 'good', 0)),
+		q(ALTER TABLE @ ALTER v SET NOT NULL, ADD CHECK (v <> 'bad')), '(1,1,0) (4,good,0)', 'rejected,rejected bad' ],
+	indexed => [ q(INSERT INTO @ VALUES (2, 'two', 0)), 'CREATE INDEX ON @ ((v::int))', '(1,1,0)', 'rejected two' ],
+	rekeyed => [ q(INSERT INTO @ VALUES (2, '1', 0)), 'ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (v)', '(1,1,0)', 'rejected 1' ],
+	relabeled => [ q(UPDATE @ SET n = 1; INSERT INTO @ VALUES (2, '1', 0)), q(ALTER TYPE label RENAME VALUE '1' TO 'one'), '(1,one,1)', 'rejected 1' ],
+	synchronous => [ q(UPDATE @ SET v = 'late', n = 1; INSERT INTO @ VALUES (2, 'b', 0)), $SYNC . q(UPDATE @ SET v = 'new', n = n + 10),
+		'(1,new,11) (2,b,0)', 'update_origin_differs late' ],
+	and_back => [ q(UPDATE @ SET v = 'late', n = 1), $SYNC . q(UPDATE @ SET v = 'new'; SELECT quorum.add_table('@', asynchronous => true)),
+		'(1,new,1)', 'update_origin_differs late' ],
+	made_unique => [ q(INSERT INTO @ VALUES (2, '1', 0)), $SYNC . 'ALTER TABLE @ ADD UNIQUE (v)', '(1,1,0)', 'rejected 1' ],
+	recreated => [ 'UPDATE @ SET n = 1', q(DROP TABLE @; CREATE TABLE @ (id int PRIMARY KEY); SELECT quorum.add_table('@', asynchronous => true)), '', '' ],
+);
+
+sub for_all
+{
+	my ($code) = @_;
+
+	return join ";\n", map { $code->($cases{$_}) =~ s/@/$_/gr } sort keys %cases;
+}
+
+$n1->safe_psql($db, for_all(sub { q(CREATE TABLE @ (id int PRIMARY KEY, v text, n quorum.counter); INSERT INTO @ VALUES (1, '1', 0);
+	SELECT quorum.add_table('@', asynchronous => true)) }));
+$n1->safe_psql($db, q(ALTER TABLE indexed DROP n, ADD n int DEFAULT 0; CREATE TYPE label AS ENUM ('1'); ALTER TABLE relabeled DROP v, DROP n, ADD v label DEFAULT '1', ADD n int DEFAULT 0));
+$c->settle;
+
+my $holder = $c->hold_changes($away);
+$away->safe_psql($db, for_all(sub { $_[0][0] }));
+$c->kill9($away);
+eval { $holder->quit };
+$c->settle;
+$n1->safe_psql($db, for_all(sub { $_[0][1] }));
+$c->merged;
+is($n1->safe_psql($db, q(SELECT holds_back FROM quorum.async_status WHERE node_name = 'n3')), 't', 'timestamps are kept for a member that is away');
+$c->restart($away);
+$c->merged;
+
+for my $name (sort keys %cases)
+{
+	is($away->safe_psql($db, qq(SELECT (SELECT string_agg(t::text, ' ' ORDER BY t) FROM $name t),
+		(SELECT string_agg(concat_ws(' ', kind, lost->>'v'), ',' ORDER BY key) FROM quorum.conflicts WHERE table_name = '$name'))),
+		"$cases{$name}[2]|$cases{$name}[3]", $name);
+}
+$c->tables_equal([ sort(keys %cases), 'quorum.conflicts' ], 'rows and conflicts are the same on all members');
+
+$c->fails_with($n2, $_, '0A000', qr/HINT/, "refused: $_")
+  for 'CREATE UNIQUE INDEX CONCURRENTLY ON added (v)', 'ALTER TABLE added ADD CHECK (n >= 0)',
+  q(CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE); SELECT quorum.add_table('deferred', asynchronous => true));
+
+# --- a synchronous write must not miss a row that is still on its way ---
+
+$c->comes_to_be($n2, 'SELECT count(*) FROM quorum.async_row', 0, 'timestamps are removed when all members have seen them');
+$c->merged;
+$holder = $c->hold_changes($n2);
+$n2->safe_psql($db, 'INSERT INTO dropped VALUES (2, 0)');
+$n1->safe_psql($db, $SYNC =~ s/@/dropped/r);
+$c->settle;
+$c->fails_with($n2, 'DELETE FROM dropped WHERE id = 2', '40001', qr/just become synchronous/, 'it is to be retried');
+$holder->quit;
+$c->merged;
+is($n2->safe_psql($db, 'DELETE FROM dropped WHERE id = 2 RETURNING id'), 2, 'and then finds the row');
+done_testing();
