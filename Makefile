@@ -3,6 +3,7 @@
 #	make, make install, make installcheck	as for any PostgreSQL extension
 #	make check		all tests; no running server, nothing installed
 #	make demo		three servers, writes on each, the leader killed
+#	make demo-asynchronous	writes without a majority, and their merge
 #	make cluster		three servers left running; make cluster-stop ends them
 #	make check-crash ROUNDS=100	random crash points under load
 #	make check-assert	the suites on a PostgreSQL 15 with assertions
@@ -22,7 +23,7 @@
 # Only the targets of the first line need PGXS; the others do their own set-up,
 # packages included (CONTRIBUTING.md), and build in scratch directories.
 
-OWN_SETUP = check demo cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
+OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
 OWN_SETUP += check-company
 .PHONY: $(OWN_SETUP)
@@ -32,7 +33,7 @@ ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
 check:
 	@test/check
 
-demo cluster cluster-stop:
+demo demo-asynchronous cluster cluster-stop:
 	@test/tools/cluster.sh $@
 
 check-crash:
@@ -80,6 +81,7 @@ check-sim:
 		$(if $(SEEDS)$(SEED),CHECK_SEEDS=$(or $(SEEDS),1) CHECK_SECONDS=0) $(if $(STEPS),STEPS=$(STEPS))
 
 check-mutants:
+	@$(MAKE) -s -C test/merge mutants
 	@$(MAKE) -s -C test/raft mutants
 	@$(MAKE) -s -C test/sim mutants
 

@@ -274,7 +274,7 @@ sub leave_behind
 sub change_schema
 {
 	my ($self) = @_;
-	my $table = pick(grep { !/filler/ } @TABLES);
+	my $table = $self->{altered} // pick(grep { !/filler/ } @TABLES);
 	my $sql = pick(
 		"ALTER TABLE $table ADD COLUMN IF NOT EXISTS more int DEFAULT 7",
 		"ALTER TABLE $table DROP COLUMN IF EXISTS more",
@@ -286,7 +286,25 @@ sub change_schema
 	return sub { };
 }
 
+# A new server joins under load. The links do not reach it, and it leaves at the end of the run.
+sub join_member
+{
+	my ($self) = @_;
+	my $c = $self->{cluster};
+
+	return sub { } if !$self->{joined} || @{ $self->{joined} };
+	my $node = $c->add_node(name => 'joined' . ++$self->{joins});
+	$c->remove_node($node);
+	$node->start;
+	$node->safe_psql($DB, 'CREATE EXTENSION pg_quorum');
+	$self->mend;
+	$c->join_node($node, $c->wait_for_leader);
+	push @{ $self->{joined} }, $node;
+	return sub { };
+}
+
 my %FAULTS = (
+	join => sub { $_[0]->join_member },
 	image => sub { $_[0]->leave_behind },
 	schema => sub { $_[0]->change_schema },
 	kill => sub { $_[0]->kill_some(pick($_[0]{cluster}->nodes)) },
@@ -399,7 +417,7 @@ my %GROUPS = (
 	partitions => [qw(isolate isolate-leader halves one-way ring silence reset)],
 	clocks => [qw(clock clock-far)],
 );
-$GROUPS{all} = [ sort grep { !/^(?:clock-far|image)$/ } keys %FAULTS ];
+$GROUPS{all} = [ sort grep { !/^(?:clock-far|image|join)$/ } keys %FAULTS ];
 
 sub faults_named
 {
@@ -636,7 +654,7 @@ sub run
 
 # Workloads that are SQL scripts: clients on all nodes run theirs again and again, under
 # faults, and a query finds what must not be. begin: what it needs, once; client => SQL of
-# one round; ended: true when everything has come to rest; wrong: rows are defects.
+# one round; gather: collects the history; ended: true when everything has come to rest; wrong: rows are defects.
 my %SCRIPTS = (
 	saga => {
 		begin => sub {
@@ -687,6 +705,51 @@ my %SCRIPTS = (
 			WHERE near + far <> 0 OR far = 0),
 		tables => ['fault_near'],
 	},
+	# Each transaction notes what it did in an ordinary table of its member, so that the
+	# history is exactly what was committed there. Rows from 20 on are deleted at times.
+	merge => {
+		begin => sub {
+			$_[0]->node(1)->safe_psql($DB, q(
+				CREATE TABLE fault_cart (id int PRIMARY KEY, v uuid, n quorum.counter DEFAULT 0, tags quorum.tags DEFAULT '{}');
+				INSERT INTO fault_cart SELECT generate_series(0, 39);
+				SELECT quorum.add_table('fault_cart', asynchronous => true);
+				CREATE TABLE fault_written (id int, v uuid, replaced uuid);
+				CREATE TABLE fault_history (LIKE fault_written);
+				CREATE PROCEDURE fault_write(k int) LANGUAGE plpgsql AS $f$
+				DECLARE
+					old fault_cart := (SELECT c FROM fault_cart c WHERE id = k FOR UPDATE);
+					value uuid := CASE WHEN k < 20 OR random() < 0.8 THEN gen_random_uuid() END;
+				BEGIN
+					IF old.id IS NULL THEN INSERT INTO fault_cart VALUES (k, value);
+					ELSIF value IS NULL THEN DELETE FROM fault_cart WHERE id = k;
+					ELSE UPDATE fault_cart SET v = value, n = n + 1, tags = tags || left(value::text, 13) WHERE id = k;
+					END IF;
+					INSERT INTO fault_written VALUES (k, value, old.v);
+				END $f$));
+		},
+		client => qq(BEGIN; CALL fault_write((random() * 19)::int); CALL fault_write((20 + random() * 19)::int); COMMIT; SELECT pg_sleep(0.03);\n) x 5,
+		gather => sub {
+			my ($c) = @_;
+			my $rows = join '', map { "$_\n" } grep { length } map { $_->safe_psql($DB, 'COPY fault_written TO STDOUT') } $c->nodes;
+
+			$c->merged;
+			$c->node(1)->safe_psql($DB, "DELETE FROM fault_history; COPY fault_history FROM STDIN;\n$rows\\.");
+		},
+		ended => 'SELECT NOT EXISTS (SELECT FROM quorum.async_row)',
+		wrong => q(SELECT id, 'counter or set' FROM fault_cart c WHERE id < 20
+				AND (n <> cardinality(tags) OR n <> (SELECT count(*) FROM fault_history h WHERE h.id = c.id))
+			UNION ALL (
+				SELECT id, v::text FROM fault_history WHERE v IS NOT NULL
+					AND id NOT IN (SELECT (key->'id')::int FROM quorum.conflicts GROUP BY 1 HAVING count(*) >= 100)
+				EXCEPT SELECT id, v::text FROM fault_cart
+				EXCEPT SELECT id, replaced::text FROM fault_history
+				EXCEPT SELECT (key->'id')::int, lost->>'v' FROM quorum.conflicts)
+			UNION ALL SELECT 0, reason FROM quorum.conflicts WHERE kind = 'rejected'
+			UNION ALL SELECT 0, 'nothing was written' WHERE NOT EXISTS (TABLE fault_history)),
+		faults => [qw(crashes partitions pauses clocks image image join join join schema schema schema)],
+		altered => 'fault_cart',
+		tables => [qw(fault_cart quorum.conflicts)],
+	},
 );
 
 sub run_script
@@ -697,6 +760,8 @@ sub run_script
 	my $what = sprintf '%s under %s (seed %d)', $args{workload}, join(' ', @{ $args{faults} }), $args{seed};
 
 	return undef unless $workload;
+	local $self->{altered} = $workload->{altered};
+	local $self->{joined} = [];
 	srand($args{seed});
 	$workload->{begin}->($c) unless $workload->{begun}++;
 	$c->settle;
@@ -704,16 +769,26 @@ sub run_script
 	append_to_file("$file.running", '');
 	my @clients = map { IPC::Run::start([ 'sh', '-c', 'while [ -e "$2.running" ]; do psql -XqAt -d "$1" -f "$2" || sleep 0.1; done', 'sh',
 		$_->connstr($DB), $file ], '>', '/dev/null', '2>>', "$file.err") } ($c->nodes) x 2;
+	$args{faults} = $workload->{faults} if $workload->{faults} && "@{ $args{faults} }" eq 'all';
 	$self->torment(QuorumCluster::now() + $args{seconds}, $self->faults_named(@{ $args{faults} }));
 	$self->mend;
+	push @{ $c->{nodes} }, @{ $self->{joined} };
 	$c->wait_for_leader;
 	unlink "$file.running";
 	$_->finish for @clients;
 	$c->settle;
+	$workload->{gather}->($c) if $workload->{gather};
 	$c->comes_to_be($c->node(1), $workload->{ended}, 't', "$what: everything ends");
 	my $good = is($c->node(1)->safe_psql($DB, $workload->{wrong}), '', "$what: nothing wrong");
 	$c->settle;
-	return $c->tables_equal($workload->{tables}, "$what: all servers agree") && $good;
+	$good = $c->tables_equal($workload->{tables}, "$what: all servers agree") && $good;
+	for my $node (@{ $self->{joined} })
+	{
+		$node->safe_psql($DB, 'SELECT quorum.leave_cluster()');
+		$node->stop;
+		$c->remove_node($node);
+	}
+	return $good;
 }
 
 sub finish

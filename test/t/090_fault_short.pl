@@ -24,7 +24,7 @@ for my $i (1 .. $ENV{FAULT_RUNS} || 1)
 	for my $workload (@workloads)
 	{
 		my $good = $f->run_script(workload => $workload, faults => \@faults, seconds => $seconds, seed => $seed);
-		next if $good;
+		$seed++, next if $good;
 		last if defined $good;
 		$f->run(workload => $workload, faults => \@faults, seconds => $seconds, seed => $seed++, lie => $ENV{FAULT_LIE},
 			$ENV{FAULT_CLIENTS} ? (clients => $ENV{FAULT_CLIENTS}) : (),

@@ -1,5 +1,5 @@
 #!/bin/bash
-# cluster.sh cluster|cluster-stop|demo - three servers with pg_quorum on this
+# cluster.sh cluster|cluster-stop|demo|demo-asynchronous - three servers with pg_quorum on this
 # machine, on free ports of the loopback address, in a private directory.
 #
 # cluster leaves them running and says how to reach them; cluster-stop ends
@@ -244,16 +244,21 @@ gone()
 	! kill -0 "$1" 2>/dev/null
 }
 
-demo()
+begin_demo()
 {
-	local i k pid leader before rows watcher writers=()
-
 	work=$(new_work_dir demo)
 	trap demo_failed EXIT
 	trap 'exit 130' INT TERM
 	tell "building pg_quorum and three servers in $work"
 	prepare_servers
 	found_cluster
+}
+
+demo()
+{
+	local i k pid leader before rows watcher writers=()
+
+	begin_demo
 	replicated_table
 
 	for i in 1 2 3; do
@@ -317,6 +322,48 @@ demo()
 	tell "identical tables on all three, and every acknowledged write is there"
 }
 
+# --- demo-asynchronous ---
+
+show()
+{
+	tell "n$1=# $2"
+	sql "$1" -P format=aligned -P tuples_only=off -P footer=off -c "$2"
+}
+
+has_views()
+{
+	[ "$(ask "$1" -c 'SELECT views FROM cart')" = "$2" ]
+}
+
+demo_asynchronous()
+{
+	local i
+
+	begin_demo
+	show 1 "CREATE TABLE cart (id int PRIMARY KEY, address text, items quorum.tags, views quorum.counter)"
+	show 1 "SELECT quorum.add_table('cart', asynchronous => true)"
+	show 1 "INSERT INTO cart VALUES (1, 'Berlin', '{tea}', 0)"
+	for i in 2 3; do wait_for 30 "n$i has the row" has_views "$i" 0; done
+
+	for i in 2 3; do control "$i" -m fast stop; done
+	tell "n2 and n3 are stopped. n1 has no majority, and takes writes:"
+	show 1 "UPDATE cart SET address = 'Madrid', items = items || '{milk}', views = views + 1 RETURNING *"
+	control 1 -m fast stop
+	control 2 -w start
+	wait_for 30 "n2 answers" has_views 2 0
+	tell "now n2 runs alone, and has not seen that:"
+	show 2 "UPDATE cart SET address = 'Warsaw', items = '{coffee}', views = views + 10 RETURNING *"
+
+	for i in 1 3; do control "$i" -w start; done
+	tell "all three run again, and merge"
+	for i in 1 2 3; do
+		wait_for 60 "n$i has merged" has_views "$i" 11
+		show "$i" "TABLE cart"
+	done
+	tell "the views add up, both changes of the items count, and the address that lost is kept:"
+	show 3 "SELECT key, kind, base, kept, kept_node, lost, lost_node FROM quorum.conflicts"
+}
+
 # --- cluster ---
 
 cluster()
@@ -360,7 +407,8 @@ cluster_stop()
 
 case ${1:-} in
 	demo) demo ;;
+	demo-asynchronous) demo_asynchronous ;;
 	cluster) cluster ;;
 	cluster-stop) cluster_stop ;;
-	*) die "usage: cluster.sh demo|cluster|cluster-stop" ;;
+	*) die "usage: cluster.sh demo|demo-asynchronous|cluster|cluster-stop" ;;
 esac

@@ -256,7 +256,7 @@ case $layer in
 		run_tap "$@"
 		;;
 	unit)
-		[ $# -gt 0 ] || set -- $(cd "$repo/test" && ls -d clock entry fault fuzz layers lock log raft scenario transport 2>/dev/null)
+		[ $# -gt 0 ] || set -- $(cd "$repo/test" && ls -d clock entry fault fuzz layers lock log merge raft scenario transport 2>/dev/null)
 		run_make "$@"
 		;;
 	sim)
