@@ -2,7 +2,8 @@
 use strict;
 use warnings;
 
-use IO::Socket::INET;
+use lib '.';
+use Bench;
 use POSIX ();
 use Time::HiRes qw(usleep clock_gettime CLOCK_MONOTONIC);
 
@@ -16,46 +17,8 @@ my $TABLES = 4;
 
 sub now { return clock_gettime(CLOCK_MONOTONIC); }
 
-sub run
-{
-	system(join(' ', map { quotemeta } @_) . " >>$dir/log 2>&1") == 0
-	  or die "failed: @_\n" . `tail -n 20 $dir/log`;
-}
-
-sub sql
-{
-	my ($server, $sql) = @_;
-	my $out = `psql -X -q -A -t -v ON_ERROR_STOP=1 -h $dir -p $server->{port} -d postgres -c @{[quotemeta $sql]} 2>>$dir/log`;
-
-	die "failed on $server->{name}: $sql\n" . `tail -n 5 $dir/log` if $?;
-	chomp $out;
-	return $out;
-}
-
-sub free_port
-{
-	return IO::Socket::INET->new(Listen => 1, LocalAddr => '127.0.0.1')->sockport;
-}
-
-sub make_server
-{
-	my ($name, $text) = @_;
-	my $server = { name => $name, port => free_port(), raft => free_port(), data => "$dir/$name" };
-
-	run('initdb', '-A', 'trust', '-N', '-D', $server->{data}, '--no-locale', '--encoding=UTF8');
-	open my $conf, '>>', "$server->{data}/postgresql.conf" or die $!;
-	print $conf "port = $server->{port}\nlisten_addresses = ''\nunix_socket_directories = '$dir'\nunix_socket_permissions = 0700\n"
-	  . "max_connections = 60\nmax_worker_processes = 16\nshared_buffers = '128MB'\nmax_wal_size = '4GB'\n"
-	  . "shared_preload_libraries = 'pg_quorum'\nquorum.node_name = '$name'\n"
-	  . "quorum.address = '127.0.0.1:$server->{raft}'\nquorum.max_transaction_size = '1000MB'\n" . ($text // '');
-	close $conf;
-	run('pg_ctl', '-D', $server->{data}, '-l', "$server->{data}.log", '-w', 'start');
-	sql($server, 'CREATE EXTENSION pg_quorum');
-	return $server;
-}
-
 # pgbench on all members for so long, or until it is stopped; committed a second
-sub start_load
+sub start_writers
 {
 	my (@members) = @_;
 	my @pids;
@@ -111,20 +74,14 @@ sub peak_memory
 	return $peak / 1024;
 }
 
-my @members = map { make_server("n$_") } 1 .. 3;
-sql($members[0], 'SELECT quorum.create_cluster()');
+my @members = @{ make_quorum(3) };
 my $token = sql($members[0], 'SELECT quorum.join_token()');
-sql($_, "SELECT quorum.join_cluster('127.0.0.1:$members[0]{raft}', '$token')") for @members[ 1, 2 ];
-for my $m (@members)
-{
-	sql($m, "CREATE TABLE rows_$_ (id bigint PRIMARY KEY, a int, b text, c timestamptz)") for 1 .. $TABLES - 1;
-	sql($m, "CREATE INDEX ON rows_1 (a)");
-	sql($m, "CREATE TABLE rows_$TABLES (id bigint PRIMARY KEY, a int, b text, c timestamptz) PARTITION BY HASH (id)");
-	sql($m, "CREATE TABLE rows_${TABLES}_$_ PARTITION OF rows_$TABLES FOR VALUES WITH (MODULUS 4, REMAINDER $_)") for 0 .. 3;
-	sql($m, 'CREATE TABLE written (id bigserial PRIMARY KEY, a int, b text)');
-}
-sql($_, 'CREATE TABLE wide (id int PRIMARY KEY, body bytea); ALTER TABLE wide ALTER body SET STORAGE EXTERNAL') for $wide ? @members : ();
-sql($members[0], "SELECT quorum.add_table('$_')") for ($wide ? 'wide' : ()), 'written', map { "rows_$_" } 1 .. $TABLES;
+sql($members[0], map({ "CREATE TABLE rows_$_ (id bigint PRIMARY KEY, a int, b text, c timestamptz)" } 1 .. $TABLES - 1),
+	'CREATE INDEX ON rows_1 (a)',
+	"CREATE TABLE rows_$TABLES (id bigint PRIMARY KEY, a int, b text, c timestamptz) PARTITION BY HASH (id)",
+	map({ "CREATE TABLE rows_${TABLES}_$_ PARTITION OF rows_$TABLES FOR VALUES WITH (MODULUS 4, REMAINDER $_)" } 0 .. 3),
+	'CREATE TABLE written (id bigserial PRIMARY KEY, a int, b text)',
+	'CREATE TABLE wide (id int PRIMARY KEY, body bytea); ALTER TABLE wide ALTER body SET STORAGE EXTERNAL');
 my $per_table = int($megabytes / $TABLES * 1024 * 1024 / 200);
 for my $t (1 .. $TABLES)
 {
@@ -141,16 +98,15 @@ open my $script, '>', "$dir/write.sql" or die $!;
 print $script "INSERT INTO written (a, b) VALUES (1, 'x');\n\\set id random(1, $per_table)\nUPDATE rows_1 SET a = a + 1 WHERE id = :id;\n";
 close $script;
 
-my @load = start_load(@members);
+my @load = start_writers(@members);
 usleep(20_000) until sql($members[0], 'SELECT count(*) > 50 FROM written') eq 't';
 my ($alone) = throughput(sub { sleep $seconds }, @members);
 printf "%-10s %10s %12s %10s %14s %12s %10s %10s\n", 'workers', 'GB copied', 'join, s', 's per GB', 'writes/s', 'of before',
   'new, MB', 'givers, MB';
 printf "%-10s %10s %12s %10s %14.0f %11.0f%% %10s %10.0f\n", 'before', '', '', '', $alone, 100, '', peak_memory(@members);
-my $at = 3;
 for my $workers (@workers)
 {
-	my $new = make_server('n' . ++$at, "quorum.copy_workers = $workers\n");
+	my $new = quorum_server("quorum.copy_workers = $workers\n");
 	my $peak = 0;
 	my $givers = 0;
 	my $last = now();

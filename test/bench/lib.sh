@@ -25,7 +25,6 @@ bench_begin()
 	trap 'exit 130' INT TERM
 	mkdir "$work/stage"
 	bin=$("$repo/test/tools/stage.sh" "$work/stage")
-	cp "$repo/test/bench/$2" "$work/"
-	chmod a+r "$work/$2"
+	install -m 644 "$repo/test/bench/$2" "$repo/test/bench/Bench.pm" "$work/"
 	cd "$work"
 }

@@ -1,18 +1,21 @@
 #!/bin/bash
-# run.sh - pg_quorum against native synchronous replication, in one run.
-#
-# Three servers of each kind on this machine: a pg_quorum cluster, and one
-# primary with two standbys and synchronous_standby_names = 'ANY 1 (*)'. All
-# take the same pgbench load in turn, A B A B ..., so that a machine that slows
-# down slows both; what counts is the ratio. See bench.pl for what is measured.
-#	SECONDS_EACH	length of one measurement (4)
-#	ROUNDS		measurements of each kind, medians are reported (5)
-#	CLIENTS		client counts ("1 4 16")
-#	PARTS		which of "leader spread idle" (all)
+# run.sh - pg_quorum against the alternatives, side by side on this machine (bench.pl).
+#	BENCH=full	also Galera and scaling; writes the tables into doc/performance.md
+#	BENCH=tmpfs	data in /dev/shm: the protocol and CPU alone
+#	PARTS		some of "goals cost members async larger galera scaling reads"
+#	SECONDS_EACH	length of one measurement (2)
+#	ROUNDS		measurements of each side (3)
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
+case "${BENCH:-} ${PARTS:-}" in
+	tmpfs*) export PGQ_TMP=/dev/shm ;;&
+	'full ' | *galera*)
+		[ -x /usr/sbin/mariadbd ] && command -v sysbench >/dev/null ||
+			install_packages mariadb-server galera-4 sysbench rsync lsof ;;
+esac
 bench_begin bench bench.pl
-as_server env PATH="$bin:$PATH" SECONDS_EACH="${SECONDS_EACH:-4}" ROUNDS="${ROUNDS:-5}" \
-	CLIENTS="${CLIENTS:-1 4 16}" PARTS="${PARTS:-leader spread idle}" \
-	perl "$work/bench.pl" "$work"
+as_server env PATH="$bin:$PATH" perl bench.pl | tee results | grep --line-buffered -v '^<!--'
+[ "${BENCH:-}" != full ] ||
+	perl -0pi -e 'BEGIN { %new = `cat results` =~ /<!-- (\w+) -->(.*?)<!-- end -->/gs }
+		s{(<!-- (\w+) -->)(.*?)(<!-- end -->)}{$1 . ($new{$2} // $3) . $4}gse' "$repo/doc/performance.md"

@@ -1,0 +1,302 @@
+# Bench - clusters for the benchmarks, load on them, and what that costs.
+#
+# A cluster is a list of servers, the leader or primary first. Everything lies in
+# the current directory.
+package Bench;
+
+use strict;
+use warnings;
+
+use Cwd;
+use Exporter 'import';
+use IO::Socket::INET;
+use List::Util qw(sum0);
+use Time::HiRes qw(sleep time);
+
+our @EXPORT = qw(run sql poll median write_file quorum_server make_quorum make_native make_galera stop_cluster
+  catch_up start_load finish_loads load galera_load);
+
+my $dir = getcwd();
+$ENV{PGHOST} = $dir;
+my $servers = 0;
+my $loads = 0;
+
+sub run
+{
+	my $out = `@{[ map { quotemeta } @_ ]} 2>>log`;
+
+	die "failed: @_\n$out" . `tail -n 10 log` if $?;
+	return $out =~ s/\n$//r;
+}
+
+sub write_file
+{
+	my ($name, $text, $mode) = @_;
+
+	open my $out, $mode // '>', $name or die "$name: $!";
+	print $out $text;
+}
+
+sub read_file
+{
+	open my $in, '<', shift or return '';
+	local $/;
+	return <$in> // '';
+}
+
+sub sql
+{
+	my ($server, @sql) = @_;
+
+	return run(qw(psql -XqAt -v ON_ERROR_STOP=1 -d postgres -p), $server->{port}, map { ('-c', $_) } @sql);
+}
+
+sub poll
+{
+	my ($what, $code) = @_;
+	my $end = time + 300;
+
+	until ($code->())
+	{
+		die "gave up waiting until $what\n" if time > $end;
+		sleep 0.02;
+	}
+}
+
+sub median
+{
+	my @sorted = sort { $a <=> $b } @_;
+
+	return ($sorted[ $#sorted / 2 ] + $sorted[ @sorted / 2 ]) / 2;
+}
+
+# --- clusters ---
+
+sub new_server
+{
+	my @sockets = map { IO::Socket::INET->new(Listen => 1, LocalAddr => '127.0.0.1') } 1 .. 4;
+	my %server = (name => 'n' . ++$servers, data => "$dir/n$servers");
+
+	@server{qw(port raft sst ist)} = map { $_->sockport } @sockets;
+	return \%server;
+}
+
+sub start_postgres
+{
+	my ($server, $conf) = @_;
+
+	run(qw(initdb -A trust -N --no-locale --encoding=UTF8 -D template)) unless -e 'template';
+	run('cp', '-a', 'template', $server->{data}) unless -e $server->{data};
+	write_file("$server->{data}/postgresql.conf", qq(
+		port = $server->{port}
+		listen_addresses = ''
+		unix_socket_directories = '$dir'
+		unix_socket_permissions = 0700
+		max_worker_processes = 16
+		max_wal_size = 4GB
+		checkpoint_timeout = 1h
+		$conf
+		), '>>');
+	run('pg_ctl', '-D', $server->{data}, '-l', "$server->{data}.log", 'start');
+	return $server;
+}
+
+sub quorum_server
+{
+	my ($conf) = @_;
+	my $server = new_server();
+
+	start_postgres($server, "shared_preload_libraries = pg_quorum\nquorum.node_name = $server->{name}\n"
+		  . "quorum.address = '127.0.0.1:$server->{raft}'\nquorum.max_transaction_size = 1000MB\n" . ($conf // ''));
+	sql($server, 'CREATE EXTENSION pg_quorum');
+	$server->{position} = 'SELECT commit_index FROM quorum.status';
+	$server->{reached} = 'SELECT applied_index >= %s AND NOT EXISTS (TABLE quorum.async_batch) FROM quorum.status';
+	return $server;
+}
+
+# All tables of schema public are replicated.
+sub make_quorum
+{
+	my ($members, $conf) = @_;
+	my ($first, @others) = map { quorum_server($conf) } 1 .. $members;
+
+	sql($first, 'SELECT quorum.create_cluster()');
+	my $token = sql($first, 'SELECT quorum.join_token()');
+	sql($_, "SELECT quorum.join_cluster('127.0.0.1:$first->{raft}', '$token')") for @others;
+	sql($first, "SELECT quorum.add_schema('public')");
+	return [ $first, @others ];
+}
+
+# One primary and two standbys, of which any one acknowledges a commit.
+sub make_native
+{
+	my $primary = start_postgres(new_server(), "synchronous_standby_names = 'ANY 1 (*)'");
+	my @standbys = map { new_server() } 1 .. 2;
+
+	$primary->{position} = 'SELECT pg_current_wal_flush_lsn()';
+	for my $standby (@standbys)
+	{
+		run(qw(pg_basebackup -R -N -c fast -p), $primary->{port}, '-D', $standby->{data});
+		start_postgres($standby, '')->{reached} = "SELECT pg_last_wal_replay_lsn() >= '%s'";
+	}
+	poll('two standbys stream', sub { sql($primary, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'") == 2 });
+	return [ $primary, @standbys ];
+}
+
+sub mariadb
+{
+	my ($server, $sql) = @_;
+
+	return run(qw(mariadb --no-defaults -uroot -N -S), "$server->{data}.sock", '-e', $sql);
+}
+
+# Three MariaDB servers, each of which flushes its own commits.
+sub make_galera
+{
+	my ($schema) = @_;
+	my @cluster = map { new_server() } 1 .. 3;
+
+	for my $s (@cluster)
+	{
+		run(qw(mariadb-install-db --no-defaults --auth-root-authentication-method=normal), "--datadir=$s->{data}");
+		unless ($s->{pid} = fork)
+		{
+			open STDERR, '>', "$s->{data}.log";
+			exec qw(/usr/sbin/mariadbd --no-defaults --skip-networking --binlog-format=ROW --innodb-autoinc-lock-mode=2
+			  --wsrep-on=ON --wsrep-provider=/usr/lib/galera/libgalera_smm.so --wsrep-slave-threads=4 --wsrep-node-address=127.0.0.1),
+			  "--datadir=$s->{data}", "--socket=$s->{data}.sock", "--wsrep-node-name=$s->{name}",
+			  "--wsrep-sst-receive-address=127.0.0.1:$s->{sst}",
+			  "--wsrep-provider-options=gmcast.listen_addr=tcp://127.0.0.1:$s->{raft};ist.recv_addr=127.0.0.1:$s->{ist}",
+			  '--wsrep-cluster-address=gcomm://' . ($s == $cluster[0] ? '' : "127.0.0.1:$cluster[0]{raft}");
+		}
+		poll('Galera is synced', sub {
+			die "MariaDB has ended:\n" . `tail -n 40 $s->{data}.log` if waitpid($s->{pid}, 1) > 0;
+			return -S "$s->{data}.sock" && eval { mariadb($s, "SHOW STATUS LIKE 'wsrep_local_state_comment'") =~ /Synced/ };
+		});
+	}
+	mariadb($cluster[0], "CREATE DATABASE sbtest; USE sbtest; $schema");
+	return \@cluster;
+}
+
+sub stop_cluster
+{
+	for my $server (@{ $_[0] })
+	{
+		$server->{pid} ? kill('KILL', $server->{pid}) && waitpid($server->{pid}, 0) : run(qw(pg_ctl -m immediate stop -D), $server->{data});
+		run('rm', '-rf', $server->{data});
+	}
+}
+
+# Returns how many seconds the other servers take to have all that the first one has.
+sub catch_up
+{
+	my ($first, @others) = @{ $_[0] };
+	my $begun = time;
+	my $position = sql($first, $first->{position});
+
+	for my $server (@others)
+	{
+		poll('all servers have caught up', sub { sql($server, sprintf $server->{reached}, $position) eq 't' });
+	}
+	return time - $begun;
+}
+
+# --- load ---
+
+# Counters of each thread of the cluster: [ kind of process, CPU in us, context switches ].
+sub sample
+{
+	my %ours = map { $_->{data} => 1 } @{ $_[0] };
+	my %threads;
+
+	for my $process (grep { $ours{ readlink("$_/cwd") // '' } } glob '/proc/[0-9]*')
+	{
+		my $title = read_file("$process/cmdline");
+		my $kind = $title =~ /\[local\]/ ? 'sessions' : $title =~ /raft worker|walsender|walreceiver/ ? 'replication'
+		  : $title =~ /apply|startup/ ? 'apply' : $title =~ /merge worker/ ? 'merge' : 'other';
+
+		for my $thread (glob "$process/task/*")
+		{
+			my ($ns, undef, $switches) = split ' ', read_file("$thread/schedstat") or next;
+			$threads{$thread} = [ $kind, $ns / 1000, $switches ];
+		}
+	}
+	return { threads => \%threads, time => time, flushes => sum0(map { (split ' ', read_file($_))[15] // 0 } glob '/sys/block/*/stat') };
+}
+
+# script: SQL for pgbench, or the name of a built-in one.
+sub start_load
+{
+	my ($server, $script, $clients, $seconds, @options) = @_;
+	my $name = 'load' . ++$loads;
+
+	write_file("$name.sql", $script);
+	my $pid = open my $out, '-|', qw(pgbench -n -M prepared --max-tries=1000 -l --log-prefix), $name, '-p', $server->{port},
+	  '-c', $clients, '-T', $seconds, $script =~ / / ? ('-f', "$name.sql") : ('-b', $script), @options, 'postgres' or die $!;
+	return { out => $out, log => "$name.$pid", seconds => $seconds };
+}
+
+# Measures from when the clients have warmed up until shortly before they end. Returns
+# tps and p99 (ms); and cpu, switches (also by kind of process) and flushes per transaction.
+sub finish_loads
+{
+	my ($cluster, @loads) = @_;
+	my (@latencies, %result);
+
+	poll('pgbench runs', sub { -e $loads[-1]{log} });
+	sleep $loads[0]{seconds} * 0.2;
+	my $before = sample($cluster);
+	sleep $loads[0]{seconds} * 0.7;
+	my $after = sample($cluster);
+	for my $load (@loads)
+	{
+		my $report = join '', readline $load->{out};
+
+		close $load->{out} && $report !~ /failed transactions: [1-9]/ or die "pgbench failed: $report";
+		for (split /\n/, read_file($load->{log}))
+		{
+			my (undef, undef, $us, undef, $end_s, $end_us) = split ' ';
+			my $end = $end_s + $end_us / 1e6;
+
+			push @latencies, $us if $end >= $before->{time} && $end < $after->{time};
+		}
+		unlink $load->{log};
+	}
+	my $count = @latencies || 1;
+	while (my ($thread, $counters) = each %{ $after->{threads} })
+	{
+		my $earlier = $before->{threads}{$thread} // [ '', 0, 0 ];
+
+		$result{$_} += ($counters->[1] - $earlier->[1]) / $count for 'cpu', "cpu $counters->[0]";
+		$result{$_} += ($counters->[2] - $earlier->[2]) / $count for 'switches', "switches $counters->[0]";
+	}
+	return { %result, tps => @latencies / ($after->{time} - $before->{time}), flushes => ($after->{flushes} - $before->{flushes}) / $count,
+		p99 => ((sort { $a <=> $b } @latencies)[ 0.99 * $count ] // 0) / 1000 };
+}
+
+# All clients on the first server. Adds lag, in seconds.
+sub load
+{
+	my ($cluster, @args) = @_;
+
+	return { %{ finish_loads($cluster, start_load($cluster->[0], @args)) }, lag => catch_up($cluster) };
+}
+
+# The statement has one parameter, a random id.
+sub galera_load
+{
+	my ($cluster, $statement, $rows, $clients, $seconds) = @_;
+
+	write_file('load.lua', qq(
+		function thread_init()
+			connection = sysbench.sql.driver():connect()
+			statement = connection:prepare("$statement")
+			id = statement:bind_create(sysbench.sql.type.INT)
+			statement:bind_param(id)
+		end
+		function event() id:set(sysbench.rand.uniform(1, $rows)); statement:execute() end));
+	return run(qw(sysbench ./load.lua --db-driver=mysql --mysql-user=root), "--mysql-socket=$cluster->[0]{data}.sock",
+		"--threads=$clients", "--time=$seconds", 'run') =~ /transactions: +\d+ +\(([\d.]+)/ && { tps => $1 };
+}
+
+1;
