@@ -63,12 +63,10 @@ _PG_init(void)
 	node_fill_report = monitor_fill_report;
 	worker_register_kind(&transaction_entries);
 	worker_register_kind(&lock_entries);
-	xact_status_install();
 	lock_apply_install();
 	lock_rows_install();
 	node_register_workers();
-	clock_register_worker();
-	xactlog_register_worker();
+	maintenance_register_worker();
 	scheduler_register();
 	monitor_register_worker();
 }

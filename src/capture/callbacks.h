@@ -33,12 +33,6 @@ typedef struct EntryCallbacks
 	bool		(*hand_over_wanted) (void);
 } EntryCallbacks;
 
-/* What a table sync needs beside the tables (consistency/xactlog_transfer.c); conn: a PGconn. May throw. */
-typedef struct TablesyncCallbacks
-{
-	void		(*fetch) (void *conn);
-} TablesyncCallbacks;
-
 /*
  * Locks of rows in the whole cluster (lock/lock_rows.c), until the end of the transaction; at most
  * ROW_LOCKS_AT_ONCE a call. names: keys_row_name(). Whoever gets one sees what its former holder has
@@ -54,7 +48,6 @@ typedef struct RowLockCallbacks
 } RowLockCallbacks;
 
 extern EntryCallbacks entry_callbacks;
-extern TablesyncCallbacks tablesync_callbacks;
 extern RowLockCallbacks row_lock_callbacks;
 
 #endif							/* PGQ_CALLBACKS_H */

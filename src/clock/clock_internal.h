@@ -19,7 +19,7 @@
 #define CLOCK_PEER_SAMPLES	8
 
 /*
- * The persisted bound is set this far ahead, and renewed by the clock worker
+ * The persisted bound is set this far ahead, and renewed by the maintenance worker
  * when less than half of it is left. It is also what a tick may have to wait
  * for the wall clock after a crash.
  */
@@ -168,8 +168,6 @@ extern Size lamport_shmem_size(void);
 extern void lamport_shmem_init(void);
 extern void lamport_renew_ahead(void);
 
-/* ---------- clock_worker.c ---------- */
-
-extern PGDLLEXPORT void clock_worker_main(Datum arg);
+/* ---------- clock_maintain.c ---------- */
 
 #endif							/* PGQ_CLOCK_INTERNAL_H */

@@ -37,7 +37,7 @@ extern int	quorum_max_clock_offset_ms;
 extern void clock_define_settings(void);
 extern Size clock_shmem_size(void);
 extern void clock_shmem_init(void); /* AddinShmemInitLock held */
-extern void clock_register_worker(void);	/* preload only */
+extern long clock_maintain(void);	/* returns when to call again, in ms */
 
 /* True when the shared clock exists (loaded by shared_preload_libraries). */
 extern bool clock_is_loaded(void);
@@ -56,7 +56,7 @@ typedef enum ClockVerdict
 /*
  * The next stamp of this node. CLOCK_OK, or CLOCK_NOT_READY / CLOCK_BROKEN
  * and *stamp is zero. Does not wait, save for one small fsync when the clock
- * has run into its persisted bound (never while the clock worker keeps up).
+ * has run into its persisted bound (never while the maintenance worker keeps up).
  *
  * Does not look at the fence: whoever leads or stamps entries asks
  * clock_is_fenced() as well.

@@ -10,7 +10,7 @@
  * slewing (adjtime) moves both and does not. So two readings of the pair tell
  * a jump from time that merely passed while nobody looked. (The monotonic
  * clock stands still while a machine is suspended; waking up counts as a jump
- * forward, and for the clock it is one.) Looked at by the clock worker several
+ * forward, and for the clock it is one.) Looked at by the maintenance worker several
  * times a second, and by a tick that finds the wall clock behind the last stamp
  * or far ahead of it. watch_lock guards the last pair of readings and the
  * counters.

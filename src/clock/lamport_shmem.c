@@ -255,7 +255,7 @@ extend_limit(const char *name, int64 value)
 		report_unwritable();
 }
 
-/* The clock worker's part: write before a session has to. */
+/* The maintenance worker's part: write before a session has to. */
 void
 lamport_renew_ahead(void)
 {

@@ -29,7 +29,7 @@
  * one did, if that is within its snapshot.
  *
  * Rows go after quorum.xact_status_retention, by a replicated DELETE like any other
- * (xactlog_worker.c); so a key is free again from the same place in the log on
+ * (maintenance.c); so a key is free again from the same place in the log on
  * for all members.
  *
  * State is private to the process.

@@ -1,16 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * xact_status_sql.c
- *		quorum.xact_status(): what became of a transaction, by its id.
+ *		quorum.xact_status(): the status of a transaction, by its id.
  *
- * Recent ids the Raft workers know (xact_status.c). Older ones are in the
- * archive (xactlog_worker.c), whose files are read here, in the session:
+ * The Raft workers know recent ids (worker/xact_status.c). Older ones are looked up
+ * in the transaction status log (sqlsrc/55_xact_status.sql):
  *	- found: committed, whatever the state of the cluster;
- *	- denied for all entries up to one: the leader, which knows the entries from
- *	  some point on, can say "aborted" once the two meet, and makes it true;
- *	- neither (this member's archive does not reach back): other members' are asked;
- *	- nobody's reaches back, or the token is older than quorum.xact_status_retention:
- *	  unknown.
+ *	- absent from all entries up to some index: if the leader's map of ids begins no
+ *	  later, the leader decides that it is aborted;
+ *	- expired, or every member's status log has a gap: unknown.
  *
  *-------------------------------------------------------------------------
  */
@@ -18,19 +16,23 @@
 
 #include <limits.h>
 
-#include "fmgr.h"
+#include "funcapi.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
+#include "compat.h"
 #include "consistency/xact_status_sql.h"
+#include "lib/internal_sql.h"
+#include "lib/member_conn.h"
+#include "log/rlog.h"
 #include "session/node.h"
-#include "log/xactlog.h"
 
 #define PATIENCE_US		INT64CONST(30000000)
-#define STEP_US			INT64CONST(200000)
+#define LOOKUP_TIMEOUT_MS 10000
 
+PG_FUNCTION_INFO_V1(quorum_log_xact_ids);
 PG_FUNCTION_INFO_V1(quorum_xact_status);
 
 int			quorum_xact_status_retention_s = 7 * 24 * 3600;
@@ -45,66 +47,138 @@ xact_status_define_settings(void)
 							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
 }
 
-/*
- * What the archives cover is a little behind what the leader has forgotten: have
- * this member's brought up, and wait for that, or a moment for the others'.
- */
 static void
-wait_for_archive(uint64 index)
+put_xact_ids(ReturnSetInfo *result, RlogReader *reader, uint64 first, uint64 last)
 {
-	int64		until_us = node_monotonic_us() + STEP_US;
-
-	if (node_archived_index() <= index)
-		node_want_archived(Max(node_commit_index(), index + 1));
-	do
+	for (uint64 index = first; index <= last; index++)
 	{
-		node_pause(10L);
-	} while (node_archived_index() <= index && node_monotonic_us() < until_us);
+		char		error[RLOG_ERROR_LEN] = "";
+		RlogRecord	entry;
+		RlogStatus	status = rlog_reader_get(reader, index, last, &entry, error);
+		RaftXactId	xact_id = {0};
+		RaftTimestamp timestamp;
+		Datum		values[5];
+		bool		nulls[5] = {false};
+
+		if (status == RLOG_COMPACTED || status == RLOG_END)
+			return;
+		if (status == RLOG_DAMAGED)
+			node_log_suspect(index);
+		if (status != RLOG_OK)
+			ereport(ERROR,
+					(errcode(status == RLOG_DAMAGED ? ERRCODE_DATA_CORRUPTED : ERRCODE_IO_ERROR),
+					 errmsg("could not read entry " UINT64_FORMAT " of the log: %s", index, error)));
+		/* the id in a NOOP marks an abort */
+		if (entry.type == RAFT_ENTRY_DATA)
+			memcpy(&xact_id, entry.token, sizeof(xact_id));
+		memcpy(&timestamp, entry.stamp, sizeof(timestamp));
+		values[0] = Int64GetDatum(index);
+		values[1] = Int64GetDatum(xact_id.node);
+		values[2] = Int64GetDatum(xact_id.incarnation);
+		values[3] = Int64GetDatum(xact_id.counter);
+		values[4] = TimestampTzGetDatum(timestamp.physical_us);
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		CHECK_FOR_INTERRUPTS();
+	}
 }
 
-/* COMMITTED, EVIDENCE with *absent_upto, or UNKNOWN. */
-static NodeXactStatus
-ask_archives(RaftXactId xact_id, uint64 *absent_upto)
+/*
+ * _log_xact_ids(first_index, last_index) - one row for each entry
+ */
+Datum
+quorum_log_xact_ids(PG_FUNCTION_ARGS)
 {
-	char	   *dir = node_xact_status_dir();
-	uint64		not_enough = *absent_upto;
-	XactLogResult result = xactlog_lookup(rlog_env_posix(), dir,
-											(XactLogId) {xact_id.node, xact_id.incarnation, xact_id.counter}, absent_upto);
+	char		error[RLOG_ERROR_LEN] = "";
+	RlogReader *reader;
 
-	pfree(dir);
-	switch (result)
+	node_require_member();
+	InitMaterializedSRF(fcinfo, 0);
+	if (PG_GETARG_INT64(0) > PG_GETARG_INT64(1))
+		return (Datum) 0;
+	if (rlog_reader_open(rlog_env_posix(), node_log_dir(), &reader, error) != RLOG_OK)
+		ereport(ERROR,
+				(errcode(ERRCODE_IO_ERROR),
+				 errmsg("could not open the log for reading: %s", error)));
+	PG_TRY();
 	{
-		case XACTLOG_FOUND:
-			return NODE_XACT_STATUS_COMMITTED;
-		case XACTLOG_ABSENT:
-			return NODE_XACT_STATUS_EVIDENCE;
-		default:
-			*absent_upto = not_enough;
-			return node_ask_archives(xact_id, absent_upto);
+		put_xact_ids((ReturnSetInfo *) fcinfo->resultinfo, reader,
+					 Max((uint64) PG_GETARG_INT64(0), node_log_first_index()),
+					 Min((uint64) PG_GETARG_INT64(1), node_commit_index()));
 	}
+	PG_FINALLY();
+	{
+		rlog_reader_close(reader);
+	}
+	PG_END_TRY();
+	return (Datum) 0;
+}
+
+/* Where to look for an id, cheapest first. */
+typedef enum LookupScope
+{
+	LOOKUP_TABLE,
+	LOOKUP_TAIL,				/* and the entries that are not in the table yet */
+	LOOKUP_MEMBERS				/* both, on all other members */
+} LookupScope;
+
+/* True: committed. Otherwise *absent_upto is raised to what the status log can rule out. */
+static bool
+status_log_lookup(RaftXactId xact_id, LookupScope scope, uint64 *absent_upto)
+{
+	char	   *sql = psprintf("SELECT * FROM quorum._xact_status_lookup(%u, %u, " INT64_FORMAT ", " INT64_FORMAT ")",
+							   xact_id.node, xact_id.incarnation, (int64) xact_id.counter,
+							   scope == LOOKUP_TABLE ? 0 : PG_INT64_MAX);
+	bool		committed = false;
+
+	if (scope == LOOKUP_MEMBERS)
+	{
+		int			n;
+		MemberAnswer *answers = member_query_all(NIL, sql, LOOKUP_TIMEOUT_MS, &n);
+
+		for (int i = 0; i < n; i++)
+		{
+			if (answers[i].rows == NULL)
+				continue;
+			committed |= member_value(answers[i].rows, 0, 0)[0] == 't';
+			*absent_upto = Max(*absent_upto, strtou64(member_value(answers[i].rows, 0, 1), NULL, 10));
+		}
+	}
+	else
+	{
+		OwnSql		saved;
+
+		ownsql_begin(&saved);
+		ownsql_look(sql, 0, NULL, NULL);
+		committed = ownsql_text(0, 1)[0] == 't';
+		*absent_upto = Max(*absent_upto, strtou64(ownsql_text(0, 2), NULL, 10));
+		ownsql_end(&saved);
+	}
+	if (scope == LOOKUP_TAIL)
+		node_want_archived(node_applied_index());	/* spares the next caller the reading */
+	return committed;
 }
 
 static NodeXactStatus
 find_xact_status(RaftXactId xact_id, bool decide, bool may_abort, char *role)
 {
-	int64		deadline_us = node_monotonic_us() + PATIENCE_US;
-	NodeXactStatus xact_status = node_ask_xact_status(xact_id, false, 0, decide, may_abort, role);
+	NodeXactStatus status = node_ask_xact_status(xact_id, false, 0, decide, may_abort, role);
 	uint64		absent_upto = 0;
 
-	if (xact_status != NODE_XACT_STATUS_EVIDENCE && xact_status != NODE_XACT_STATUS_UNKNOWN)
-		return xact_status;
-	for (;;)
+	if (status != NODE_XACT_STATUS_EVIDENCE && status != NODE_XACT_STATUS_UNKNOWN)
+		return status;
+	for (LookupScope scope = LOOKUP_TABLE; scope <= LOOKUP_MEMBERS; scope++)
 	{
-		xact_status = ask_archives(xact_id, &absent_upto);
-		if (xact_status != NODE_XACT_STATUS_EVIDENCE)
-			return xact_status;
-		xact_status = node_ask_xact_status(xact_id, true, absent_upto, decide, may_abort, role);
-		if (xact_status != NODE_XACT_STATUS_EVIDENCE)
-			return xact_status;
-		if (node_monotonic_us() >= deadline_us)
-			return NODE_XACT_STATUS_UNKNOWN;
-		wait_for_archive(absent_upto);
+		uint64		known = absent_upto;
+
+		if (status_log_lookup(xact_id, scope, &absent_upto))
+			return NODE_XACT_STATUS_COMMITTED;
+		if (absent_upto == known)
+			continue;
+		status = node_ask_xact_status(xact_id, true, absent_upto, decide, may_abort, role);
+		if (status != NODE_XACT_STATUS_EVIDENCE)
+			return status;
 	}
+	return NODE_XACT_STATUS_UNKNOWN;
 }
 
 /* Only the role whose transaction it is, its members and quorum_admin may abort it. */

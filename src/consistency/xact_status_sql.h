@@ -20,10 +20,8 @@ extern void xact_status_define_settings(void);
 extern void xact_id_code(RaftXactId xact_id, char code[NODE_XACT_CODE_LEN]);
 extern bool xact_id_may_abort(RaftXactId xact_id, const char *code);
 
-extern void xact_status_install(void);
-extern void xactlog_register_worker(void);
-
-/* the keeper's entry point */
-extern PGDLLEXPORT void xactlog_worker_main(Datum arg);
+/* maintenance.c */
+extern void maintenance_register_worker(void);
+extern PGDLLEXPORT void maintenance_main(Datum arg);
 
 #endif							/* PGQ_OUTCOME_H */

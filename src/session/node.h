@@ -341,24 +341,20 @@ extern bool node_anyone_waits(void);
 /* ---------- outcomes of transactions (xact_status_wait.c, xact_status_sql.c) ---------- */
 
 /*
- * The log is kept until the transaction ids of its entries are in the archive: the keeper
- * (src/consistency/xactlog_worker.c) says how far it is, others what they want.
- * Lock-free. node_want_archived() wakes the keeper.
+ * The log is kept until the transaction ids of its entries are archived in the transaction
+ * status log. Lock-free. node_want_archived() wakes the maintenance worker.
  */
-extern char *node_xact_status_dir(void);
-extern char *node_xact_status_fetched_dir(void);	/* a copy of another member's, to be adopted */
 extern uint64 node_log_first_index(void);	/* 0: not known yet */
-extern bool node_instance(uint8 id[RAFT_INSTANCE_LEN]);	/* whose log it is; false: none */
 extern uint64 node_archived_index(void);
 extern void node_set_archived_index(uint64 index);
 extern void node_want_archived(uint64 index);
 extern uint64 node_archive_wanted(void);
-extern void node_xactlog_worker_ready(void);
+extern void node_maintenance_ready(void);
 extern bool node_apply_is_ready(void);
 
 /*
- * What the Raft workers know of a transaction id. absent_upto: the archive says that it is
- * in none of the entries up to there; looked: that archive was asked at all.
+ * What the Raft workers know of a transaction id. absent_upto: the status log says that it is
+ * in none of the entries up to there; looked: it was consulted.
  */
 typedef enum NodeXactStatus
 {
@@ -366,7 +362,7 @@ typedef enum NodeXactStatus
 	NODE_XACT_STATUS_COMMITTED,
 	NODE_XACT_STATUS_ABORTED,
 	NODE_XACT_STATUS_IN_PROGRESS,
-	NODE_XACT_STATUS_EVIDENCE		/* ask the archive first, or wait for more of it */
+	NODE_XACT_STATUS_EVIDENCE		/* the status log has to rule out more entries */
 } NodeXactStatus;
 
 /*
@@ -376,12 +372,6 @@ typedef enum NodeXactStatus
  */
 extern NodeXactStatus node_ask_xact_status(RaftXactId xact_id, bool looked, uint64 absent_upto,
 										   bool decide, bool may_abort, char *role);
-
-/*
- * The archives of other members: COMMITTED; EVIDENCE with *absent_upto; UNKNOWN.
- * *absent_upto says what was not enough so far.
- */
-extern NodeXactStatus node_ask_archives(RaftXactId xact_id, uint64 *absent_upto);
 
 /* ---------- the apply worker's side (commit_order.c) ---------- */
 

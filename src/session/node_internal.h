@@ -41,8 +41,6 @@
 #define NODE_DIRECTORY		"pg_quorum"
 #define NODE_LOG_DIRECTORY	"pg_quorum/log"
 #define NODE_TABLESYNC_FILE		"pg_quorum/image"
-#define NODE_XACT_STATUS_DIRECTORY	"pg_quorum/outcomes"
-#define NODE_XACT_STATUS_FETCHED	"pg_quorum/outcomes.fetched"
 #define NODE_INLINE_SIZE	2048
 #define NODE_DSA_INITIAL	(1024 * 1024)
 #define NODE_STACK_END		UINT32_MAX
@@ -136,7 +134,6 @@ typedef struct NodeMemberStatus
 typedef struct NodeStatus
 {
 	pg_uuid_t	cluster_id;
-	uint8		instance[RAFT_INSTANCE_LEN];	/* whose log this is; zero: none yet */
 	char		role[16];
 	uint32		leader_id;
 	char		leader[NODE_NAME_LEN];	/* empty: none known */
@@ -208,11 +205,11 @@ typedef struct NodeShared
 	uint64		tablesync_conf_index;	/* newest committed configuration, encoded */
 	uint32		tablesync_conf_len;
 	char		tablesync_conf[RLOG_MAX_CONF];
-	/* the archive of outcomes (xact_status_wait.c) */
+	/* the status log of outcomes (xact_status_wait.c) */
 	pg_atomic_uint64 log_first; /* Raft worker writes: the log begins there */
-	pg_atomic_uint64 archived_index;	/* keeper writes: transaction ids up to here are archived */
+	pg_atomic_uint64 archived_index;	/* maintenance worker writes: transaction ids up to here are archived */
 	pg_atomic_uint64 archive_wanted;	/* whoever wants more of that; only ever up */
-	pg_atomic_uint32 xactlog_proc;
+	pg_atomic_uint32 maintenance_proc;
 
 	/* workers' latches by procno + 1; 0 not running */
 	pg_atomic_uint32 raft_proc;
@@ -307,13 +304,12 @@ extern NodeVerdict node_request_held(NodeRequestKind kind, const void *data, Siz
 									 int64 deadline_us, bool *interrupted,
 									 NodeAnswer *answer);
 
-/* What NODE_REQ_XACT_STATUS carries; the answer's index goes with ABSENT. */
+/* What NODE_REQ_XACT_STATUS carries. */
 typedef struct NodeXactStatusRequest
 {
 	RaftXactId	xact_id;
-	uint64		absent_upto;	/* the archive says: in none of the entries up to here */
-	bool		looked;			/* the archive here was asked */
-	bool		archives;		/* ask the archives of other members, nothing else */
+	uint64		absent_upto;	/* the status log says: in none of the entries up to here */
+	bool		looked;			/* the status log here was asked */
 	bool		decide;			/* abort it, if its session has not proposed it yet */
 	bool		may_abort;		/* if its origin does not answer, too */
 } NodeXactStatusRequest;

@@ -96,7 +96,7 @@ node_shmem_init(void)
 	pg_atomic_init_u64(&node_shared->log_first, 0);
 	pg_atomic_init_u64(&node_shared->archived_index, 0);
 	pg_atomic_init_u64(&node_shared->archive_wanted, 0);
-	pg_atomic_init_u32(&node_shared->xactlog_proc, 0);
+	pg_atomic_init_u32(&node_shared->maintenance_proc, 0);
 	pg_atomic_init_u64(&node_shared->max_loop_us, 0);
 	pg_atomic_init_u64(&node_shared->raft_term, 0);
 	pg_atomic_init_u64(&node_shared->raft_commit, 0);

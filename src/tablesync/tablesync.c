@@ -44,12 +44,9 @@
 #include "clock/clock_shmem.h"
 #include "compat.h"
 #include "apply/apply_internal.h"
-#include "capture/callbacks.h"
 #include "tablesync/tablesync_internal.h"
 #include "tablesync/tablesync_stale.h"
 #include "capture/tables.h"
-
-TablesyncCallbacks tablesync_callbacks;
 
 #define SOURCE_WAIT_MS		100
 #define RETRY_FIRST_MS		200
@@ -307,10 +304,9 @@ load_fresh(TablesyncSource *source)
 	tablesync_end();
 
 	tablesync_show_phase(TABLESYNC_DATA);
-	tablesync_callbacks.fetch(source->conn);
 	tablesync_copy_all(source->conn, source->conninfo, source->snapshot);
 	tablesync_begin();
-	tablesync_load_state(source->conn);
+	tablesync_load_state(source);
 	tablesync_end();
 	member_disconnect(source->conn);
 	source->conn = NULL;

@@ -41,7 +41,6 @@
 #include "compat.h"
 #include "apply/apply_conflict.h"
 #include "ddl/table_commands.h"
-#include "capture/callbacks.h"
 #include "tablesync/tablesync_internal.h"
 #include "tablesync/tablesync_stale.h"
 #include "capture/tables.h"
@@ -356,7 +355,6 @@ tablesync_replace(TablesyncSource *source)
 	node_apply_busy(0);
 
 	tablesync_show_phase(TABLESYNC_DATA);
-	tablesync_callbacks.fetch(source->conn);
 	load_units(&plan, false);
 
 	/* from here on sessions that hold what is needed have to go (apply_conflict.c) */
@@ -369,7 +367,7 @@ tablesync_replace(TablesyncSource *source)
 	CommandCounterIncrement();
 	load_units(&plan, true);
 	(void) tablesync_execute("SELECT quorum._async_before_sync()");
-	tablesync_load_state(source->conn);
+	tablesync_load_state(source);
 	member_disconnect(source->conn);
 	source->conn = NULL;
 

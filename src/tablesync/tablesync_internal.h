@@ -193,6 +193,7 @@ struct TablesyncSource
 	List	   *units;			/* of TablesyncUnit, largest first */
 	List	   *excluded;		/* of char *, quoted */
 	MemberRows *sequences;		/* name, last_value, is_called */
+	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up to point */
 };
 
 extern void tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql);
@@ -212,7 +213,7 @@ extern void tablesync_guard_over(void);
 
 /* ---------- tablesync_state.c ---------- */
 
-extern void tablesync_load_state(PGconn *conn);
+extern void tablesync_load_state(const TablesyncSource *source);
 extern void tablesync_set_sequences(const TablesyncSource *source);
 
 /* ---------- tablesync_adopt.c ---------- */

@@ -219,6 +219,10 @@ describe_excluded(TablesyncSource *source)
 void
 tablesync_source_describe(TablesyncSource *source)
 {
+	/* first, before the source can truncate these entries */
+	source->status_tail = member_value(member_query(source->conn,
+													psprintf("SELECT ARRAY(SELECT quorum._xact_status_tail(" UINT64_FORMAT "))",
+															 source->point.index)), 0, 0);
 	describe_relations(source);
 	describe_units(source);
 	describe_excluded(source);

@@ -95,8 +95,9 @@ load_rows(PGconn *conn, const char *table, List *columns)
 
 /* Replaces what is here. In a transaction. */
 void
-tablesync_load_state(PGconn *conn)
+tablesync_load_state(const TablesyncSource *source)
 {
+	PGconn	   *conn = source->conn;
 	MemberRows  *tables = member_query(conn,
 									 "SELECT rel::text, relid_columns, columns FROM quorum._state_table ORDER BY 1");
 
@@ -113,6 +114,8 @@ tablesync_load_state(PGconn *conn)
 			load_rows(conn, table, columns);
 		CommandCounterIncrement();
 	}
+	(void) tablesync_execute(psprintf("INSERT INTO quorum.xact_status_log SELECT * FROM unnest(%s::quorum.xact_status_log[])",
+									  quote_literal_cstr(source->status_tail)));
 	tables_forget_caches();
 	CommandCounterIncrement();
 }

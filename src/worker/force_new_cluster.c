@@ -12,8 +12,7 @@
  *
  * On a copy, and on a server that was removed, the tables alone count: WAL has brought them
  * further than the log, or to the point in time that was asked for. The log then begins
- * behind the entry that they stand at (rlog_reset, before rlog_force). What is known of
- * transactions' statuses goes as well.
+ * behind the entry that they stand at (rlog_reset, before rlog_force).
  *
  * The new cluster id is what keeps the others out: a handshake between different
  * clusters is refused before anything else is said (handshake.c), in either
@@ -223,8 +222,6 @@ force_begin(Worker *w, int procno, RaftXactId xact_id)
 	}
 	former_member_forget();
 	(void) unlink(WORKER_REMOVED_FILE);
-	if (tables_count && access(NODE_XACT_STATUS_DIRECTORY, F_OK) == 0)
-		(void) rmtree(NODE_XACT_STATUS_DIRECTORY, true);
 	worker_open(w);
 	if (w->state == WORKER_RUNNING)
 		answer_request(w, procno, xact_id, 0, "%s", "");

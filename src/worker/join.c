@@ -114,10 +114,6 @@ make_log(const RlogIdentity *identity, const RaftConf *conf, uint64 behind, bool
 
 	if (access(NEW_LOG_DIRECTORY, F_OK) == 0 && !rmtree(NEW_LOG_DIRECTORY, true))
 		snprintf(reason, sizeof(reason), "could not remove directory \"%s\"", NEW_LOG_DIRECTORY);
-	else if ((access(NODE_XACT_STATUS_DIRECTORY, F_OK) == 0 && !rmtree(NODE_XACT_STATUS_DIRECTORY, true)) ||
-			 (access(NODE_XACT_STATUS_FETCHED, F_OK) == 0 && !rmtree(NODE_XACT_STATUS_FETCHED, true)))
-		/* outcomes of a log that is no more */
-		snprintf(reason, sizeof(reason), "could not remove directory \"%s\"", NODE_XACT_STATUS_DIRECTORY);
 	else if (rlog_create(rlog_env_posix(), NEW_LOG_DIRECTORY, &options, identity,
 						 reason) == RLOG_OK && save_first_conf(conf, behind, reason))
 	{
@@ -261,8 +257,6 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	}
 	fsync_fname(NODE_DIRECTORY, true);
 	(void) rmtree(NEW_LOG_DIRECTORY, true);
-	if (access(NODE_XACT_STATUS_DIRECTORY, F_OK) == 0)
-		(void) rmtree(NODE_XACT_STATUS_DIRECTORY, true);
 	credentials_remove();
 	node_tablesync_mark_remove();
 	former_member_forget();

@@ -188,7 +188,6 @@ status_publish(Worker *w)
 	w->status_us = w->now_us + STATUS_MIN_US;
 	LWLockAcquire(node_shared->status_lock, LW_EXCLUSIVE);
 	memcpy(&status->cluster_id, w->cluster_id, sizeof(status->cluster_id));
-	memcpy(status->instance, w->instance, sizeof(status->instance));
 	strlcpy(status->role, role_name(w), sizeof(status->role));
 	strlcpy(status->detail, w->detail, sizeof(status->detail));
 	status->leader_id = 0;

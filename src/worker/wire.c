@@ -97,8 +97,6 @@ static const MessageField ask_fields[] = {
 static const MessageField answer_fields[] = {
 	INT_FIELD(WireAnswer, id),
 	INT_FIELD(WireAnswer, xact_status),
-	INT_FIELD(WireAnswer, reserved),
-	INT_FIELD(WireAnswer, absent_upto),
 	TEXT_FIELD(WireAnswer, role),
 };
 

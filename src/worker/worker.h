@@ -172,8 +172,7 @@ typedef struct WireAdminReply
 typedef enum AskedAs
 {
 	ASKED_AS_ORIGIN = 1,
-	ASKED_AS_LEADER,
-	ASKED_AS_ARCHIVE
+	ASKED_AS_LEADER
 } AskedAs;
 
 typedef struct WireAsk
@@ -182,16 +181,14 @@ typedef struct WireAsk
 	RaftXactId	xact_id;
 	uint32		origin;			/* AskedAs */
 	uint32		decide;			/* ASKED_AS_ORIGIN: as in NodeXactStatusRequest */
-	uint64		absent_upto;	/* ASKED_AS_LEADER: what an archive says */
+	uint64		absent_upto;	/* ASKED_AS_LEADER: what the status log says */
 	uint64		may_abort;		/* ASKED_AS_LEADER: nobody can commit it, or who asks may forbid that */
 } WireAsk;
 
 typedef struct WireAnswer
 {
 	uint64		id;
-	uint32		xact_status;		/* Outcome */
-	uint32		reserved;
-	uint64		absent_upto;	/* XACT_STATUS_ABSENT */
+	uint32		xact_status;		/* XactStatus */
 	char		role[NAMEDATALEN];	/* XACT_STATUS_IN_PROGRESS: of node_ask_xact_status() */
 } WireAnswer;
 
@@ -344,7 +341,6 @@ typedef enum XactStatus
 	XACT_STATUS_IN_PROGRESS = NODE_XACT_STATUS_IN_PROGRESS,
 	XACT_STATUS_EVIDENCE = NODE_XACT_STATUS_EVIDENCE,
 	XACT_STATUS_NOT_HERE,			/* origin: not pending here; leader: ask another */
-	XACT_STATUS_ABSENT				/* archive: in none of the entries up to absent_upto */
 } XactStatus;
 
 /* A question about a transaction id, asked by a session here. */
@@ -355,11 +351,9 @@ typedef struct XactStatusOp
 	RaftXactId	slot_xact_id;
 	RaftXactId	xact_id;
 	bool		looked;			/* as in NodeXactStatusRequest */
-	bool		archives;
 	bool		decide;
 	bool		may_abort;
 	char		role[NAMEDATALEN];	/* for the answer */
-	int			next_peer;		/* archives: whom to ask */
 	uint64		absent_upto;
 	uint64		id;
 	bool		origin_done;	/* the transaction id's origin has said it is not pending */

@@ -15,12 +15,9 @@
  *	   and none appends the transaction id any more (propose.c).
  *
  * The map of transaction ids does not reach back to the beginning of history. What it does
- * not cover is in the archive of each member (log/xactlog.h), which is files,
- * read by the session that asks before it asks here: the worker never waits for a
- * disk. The session passes on up to which entry the archive denies the transaction id,
- * and the leader decides when that meets the beginning of its map. A session whose
- * member's archive does not go back far enough has other members asked for theirs
- * (ASKED_AS_ARCHIVE), who look on a thread of libuv's pool.
+ * not cover is in the transaction status log, which the session reads before it asks
+ * here: the worker never waits for a table. The session passes on up to which entry
+ * the id is absent, and the leader decides when that meets the beginning of its map.
  *
  * Markers are kept in this process's memory; a start reads them from the log. A
  * marker may leave both while its transaction id's transaction is still open, idle: that
@@ -34,13 +31,11 @@
 #include "miscadmin.h"
 
 #include "worker/worker.h"
-#include "log/xactlog.h"
 
 #define MARKER_BUCKETS	256
 #define PATIENCE_US		INT64CONST(30000000)
 #define ASK_AGAIN_US	INT64CONST(30000)
 #define ORIGIN_WAIT_US	INT64CONST(2000000)
-#define MAX_LOOKUPS		16
 #define MAX_MARKERS		100000	/* whoever asks has them made: past it the answer is unknown */
 
 typedef struct Marker
@@ -225,72 +220,6 @@ as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 
 /* ---------- asked by another member ---------- */
 
-typedef struct Lookup
-{
-	uv_work_t	work;
-	Worker	   *w;
-	uint32		from;
-	uint64		id;
-	XactLogId	token;
-	XactLogResult result;
-	uint64		upto;
-} Lookup;
-
-static int	nlookups = 0;
-
-/* On a thread of the pool: touches nothing but its own. */
-static void
-look(uv_work_t *work)
-{
-	Lookup	   *lookup = work->data;
-
-	lookup->result = xactlog_lookup(rlog_env_posix(), NODE_XACT_STATUS_DIRECTORY, lookup->token,
-									&lookup->upto);
-}
-
-static void
-looked(uv_work_t *work, int status)
-{
-	Lookup	   *lookup = work->data;
-	WireAnswer	answer;
-
-	nlookups--;
-	memset(&answer, 0, sizeof(answer));
-	answer.id = lookup->id;
-	answer.xact_status = XACT_STATUS_UNKNOWN;
-	if (status == 0 && lookup->result == XACTLOG_FOUND)
-		answer.xact_status = XACT_STATUS_COMMITTED;
-	else if (status == 0 && lookup->result == XACTLOG_ABSENT)
-	{
-		answer.xact_status = XACT_STATUS_ABSENT;
-		answer.absent_upto = lookup->upto;
-	}
-	if (lookup->w->raft != NULL)
-		(void) peer_send(lookup->w, lookup->from, WIRE_ANSWER, &answer, sizeof(answer));
-	free(lookup);
-}
-
-/* Too many at a time are not answered; who asked asks another member. */
-static void
-look_up(Worker *w, uint32 from, const WireAsk *ask)
-{
-	Lookup	   *lookup;
-
-	if (nlookups >= MAX_LOOKUPS || (lookup = calloc(1, sizeof(Lookup))) == NULL)
-		return;
-	if (ask->absent_upto != 0 && ask->absent_upto >= node_archived_index())
-		node_want_archived(node_commit_index());	/* for when it is asked again */
-	lookup->work.data = lookup;
-	lookup->w = w;
-	lookup->from = from;
-	lookup->id = ask->id;
-	lookup->token = (XactLogId) {ask->xact_id.node, ask->xact_id.incarnation, ask->xact_id.counter};
-	if (uv_queue_work(&w->loop, &lookup->work, look, looked) != 0)
-		free(lookup);
-	else
-		nlookups++;
-}
-
 void
 xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len)
 {
@@ -301,11 +230,6 @@ xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len)
 	if (len != sizeof(ask))
 		return;
 	memcpy(&ask, data, sizeof(ask));
-	if (ask.origin == ASKED_AS_ARCHIVE)
-	{
-		look_up(w, from, &ask);
-		return;
-	}
 	if (ask.origin == ASKED_AS_ORIGIN)
 	{
 		memset(&answer, 0, sizeof(answer));
@@ -334,15 +258,13 @@ xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len)
 
 /* The final answer to a session. */
 static void
-answer_session(Worker *w, int procno, RaftXactId slot_xact_id, XactStatus xact_status, uint64 absent_upto,
-			   const char *role)
+answer_session(Worker *w, int procno, RaftXactId slot_xact_id, XactStatus xact_status, const char *role)
 {
 	NodeAnswer	answer;
 
 	memset(&answer, 0, sizeof(answer));
 	answer.verdict = NODE_COMMITTED;
 	answer.index = xact_status;
-	answer.timestamp.physical_us = (int64) absent_upto;
 	strlcpy(answer.message, role, sizeof(answer.message));
 	node_answer_slot(procno, slot_xact_id, &answer, 0);
 }
@@ -351,7 +273,7 @@ static void
 finish(Worker *w, XactStatusOp *op, XactStatus xact_status)
 {
 	if (op->procno >= 0)
-		answer_session(w, op->procno, op->slot_xact_id, xact_status, op->absent_upto, op->role);
+		answer_session(w, op->procno, op->slot_xact_id, xact_status, op->role);
 	else
 	{
 		WireAnswer	answer;
@@ -374,7 +296,7 @@ xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXact
 	if (op == NULL || w->state != WORKER_RUNNING)
 	{
 		free(op);
-		answer_session(w, procno, slot_xact_id, XACT_STATUS_UNKNOWN, 0, "");
+		answer_session(w, procno, slot_xact_id, XACT_STATUS_UNKNOWN, "");
 		return;
 	}
 	/* ids are given out one after the other: nobody had that one yet */
@@ -386,7 +308,6 @@ xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXact
 		return;
 	}
 	op->looked = request->looked;
-	op->archives = request->archives;
 	op->decide = request->decide;
 	op->may_abort = request->may_abort;
 	op->absent_upto = request->absent_upto;
@@ -413,17 +334,6 @@ xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size len)
 
 		if (op->procno < 0 || op->id != answer.id || op->asked_member != from)
 			continue;
-		if (op->archives)
-		{
-			if (answer.xact_status != XACT_STATUS_COMMITTED && answer.xact_status != XACT_STATUS_ABSENT)
-				op->asked_member = 0;	/* the next one, in the next iteration */
-			else
-			{
-				op->absent_upto = answer.absent_upto;
-				finish(w, op, answer.xact_status);
-			}
-			return;
-		}
 		if (answer.xact_status == XACT_STATUS_NOT_HERE)
 		{
 			if (!op->origin_done)
@@ -462,24 +372,6 @@ ask(Worker *w, XactStatusOp *op, uint32 whom, AskedAs as)
 	}
 }
 
-/* One member after the other, until one knows. */
-static void
-step_archives(Worker *w, XactStatusOp *op)
-{
-	if (op->asked_member != 0 && w->now_us - op->asked_us <= ORIGIN_WAIT_US)
-		return;
-	op->asked_member = 0;
-	while (op->next_peer < w->npeers && op->asked_member == 0)
-	{
-		PeerInfo   *peer = &w->peers[op->next_peer++];
-
-		if (peer->up)
-			ask(w, op, peer->id, ASKED_AS_ARCHIVE);
-	}
-	if (op->asked_member == 0)
-		finish(w, op, XACT_STATUS_UNKNOWN);
-}
-
 static void
 step(Worker *w, XactStatusOp *op)
 {
@@ -495,11 +387,6 @@ step(Worker *w, XactStatusOp *op)
 	if (xact_status != 0)
 	{
 		finish(w, op, xact_status);
-		return;
-	}
-	if (op->archives)
-	{
-		step_archives(w, op);
 		return;
 	}
 	if (!op->looked && transaction_ids_floor() > 1)

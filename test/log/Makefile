@@ -19,8 +19,7 @@ sim := $(abspath $(here)../sim)
 
 WARN = -Wall -Wextra -Werror -Wmissing-prototypes -Wpointer-arith -Wvla -Wshadow \
 	-Wdeclaration-after-statement -Wformat-security
-BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -I$(src) -I$(here) -I$(sim) $(WARN) \
-	-DXACTLOG_MERGE_ENTRIES=60
+BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -I$(src) -I$(here) -I$(sim) $(WARN)
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
 lib := $(wildcard $(src)/log/*.c)

@@ -113,11 +113,11 @@ open_reader(DiskEnv *de)
 int
 main(int argc, char **argv)
 {
-	const Test *const all[] = {tests_basic, tests_crash, tests_damage, tests_tokens};
+	const Test *const all[] = {tests_basic, tests_crash, tests_damage};
 	int			passed = 0,
 				failed = 0;
 
-	for (int i = 0; i < 4; i++)
+	for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
 	{
 		for (const Test *test = all[i]; test->name != NULL; test++)
 		{
