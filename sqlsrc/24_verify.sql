@@ -1,17 +1,4 @@
--- Sameness: all members compared at one index, differences marked and repaired
-
--- What members answered to the last inquiries (src/tablesync/cluster_query.c).
--- Changed only by entries of the log.
-CREATE TABLE quorum.inquiry_answer (
-	request text,
-	node_id bigint,
-	log_index bigint NOT NULL,
-	state text NOT NULL,
-	answer text[] NOT NULL,
-	PRIMARY KEY (request, node_id)
-);
-CREATE INDEX ON quorum.inquiry_answer (log_index);
-REVOKE ALL ON quorum.inquiry_answer FROM PUBLIC;
+-- Consistency check: all members compared at one index, differences marked and repaired
 
 -- Tables of members that quorum.verify found to differ from the majority's.
 -- Changed only by entries of the log.
@@ -47,11 +34,15 @@ SELECT s.cluster_id, s.node_name, s.node_id, s.role, s.leader, s.term, s.commit_
 		FROM quorum.differences d WHERE d.node_id = s.node_id)) AS detail
 FROM quorum._status() s;
 
-CREATE FUNCTION quorum._inquire(request text, tables integer[], query text) RETURNS void
-AS 'MODULE_PATHNAME', 'quorum_do_inquire' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+-- The three steps of a cluster query (cluster_query.c)
+CREATE FUNCTION quorum._cluster_query_prepare(request bigint) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_cluster_query_prepare' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
-CREATE FUNCTION quorum._answer(request text, log_index bigint, node_id bigint, state text, answer text[]) RETURNS void
-AS 'MODULE_PATHNAME', 'quorum_do_answer' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+CREATE FUNCTION quorum._cluster_query_barrier(request bigint) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_cluster_query_barrier' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+
+CREATE FUNCTION quorum._cluster_query_run(request bigint, log_index bigint, tables integer[], query text) RETURNS SETOF text
+AS 'MODULE_PATHNAME', 'quorum_cluster_query_run' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 CREATE FUNCTION quorum._mark(log_index bigint, tables integer[], nodes bigint[],
 	different_tables integer[], different_nodes bigint[], different_names text[], ranges text[]) RETURNS void
@@ -97,17 +88,13 @@ CREATE TABLE quorum.resync_state (
 	log_index bigint NOT NULL,
 	ahead_until bigint NOT NULL,
 	good boolean NOT NULL,
-	outcome text NOT NULL
+	message text NOT NULL
 );
 REVOKE ALL ON quorum.resync_state FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum.resync_state');
 
 CREATE FUNCTION quorum._resync(table_id integer, target bigint, source bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_resync' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-
-CREATE FUNCTION quorum._resync_outcome(table_id integer) RETURNS text
-AS 'MODULE_PATHNAME', 'quorum_resync_outcome' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;
-REVOKE ALL ON FUNCTION quorum._resync_outcome(integer) FROM PUBLIC;
 
 CREATE FUNCTION quorum.resync_table(rel regclass, source text DEFAULT NULL, target text DEFAULT NULL) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_resync_table' LANGUAGE C VOLATILE PARALLEL UNSAFE;

@@ -349,7 +349,7 @@ apply_entry(uint64 index, Batch *batch)
 		indexjob_look_again();
 		return;
 	}
-	if (batch->has_effect && entry.type == RAFT_ENTRY_DATA &&
+	if (batch->entries > 0 && entry.type == RAFT_ENTRY_DATA &&
 		ws_stands_alone(entry.data, entry.len))
 	{
 		batch->closed = true;	/* in the next transaction */

@@ -391,8 +391,8 @@ check_not_referenced(Relation rel)
 /* ---------- the other members, asked before ---------- */
 
 /*
- * _table_state(asker, schema, name) - what a member says of its table, under an
- * inquiry: "missing", "rows", or "empty" and its definition. NULL where it was
+ * _table_state(asker, schema, name) - what a member says of its table, in a
+ * cluster query: "missing", "rows", or "empty" and its definition. NULL where it was
  * asked.
  */
 Datum
@@ -417,16 +417,16 @@ quorum_table_state(PG_FUNCTION_ARGS)
 }
 
 static void
-check_answer(Relation rel, const ClusterQueryAnswer *answer, const char *definition)
+check_answer(Relation rel, const MemberAnswer *answer, const char *definition)
 {
 	const char *name = RelationGetRelationName(rel);
-	const char *state = answer->nrows > 0 ? answer->rows[0] : NULL;
+	const char *state = answer->rows ? member_value(answer->rows, 0, 0) : NULL;
 
-	if (!answer->answered)
+	if (answer->rows == NULL)
 	{
 		ereport(WARNING,
 				(errmsg("member \"%s\" could not be asked about its table \"%s\": %s",
-						answer->node_name, name, answer->problem),
+						answer->node_name, name, answer->message),
 				 errhint("Without an empty table of the same definition it will stop applying there.")));
 		return;
 	}
@@ -469,19 +469,20 @@ static void
 check_others(Relation rel)
 {
 	char	   *definition;
-	List	   *answers;
-	ListCell   *lc;
+	MemberAnswer *answers;
+	int			nanswers;
 	uint64		index;
 
 	if (rel->rd_createSubid != InvalidSubTransactionId || is_alone())
 		return;
 	definition = table_command_definition(RelationGetRelid(rel));
-	answers = cluster_query_ask(psprintf("SELECT quorum._table_state(%u, %s, %s)", node_id(),
-										 quote_literal_cstr(get_namespace_name(RelationGetNamespace(rel))),
-										 quote_literal_cstr(RelationGetRelationName(rel))),
-								NIL, &index);
-	foreach(lc, answers)
-		check_answer(rel, lfirst(lc), definition);
+	answers = cluster_query(psprintf("SELECT quorum._table_state(%u, %s, %s)", node_id(),
+									 quote_literal_cstr(get_namespace_name(RelationGetNamespace(rel))),
+									 quote_literal_cstr(RelationGetRelationName(rel))),
+							NIL, &index, &nanswers);
+	for (int i = 0; i < nanswers; i++)
+		if (answers[i].node_id != node_id())
+			check_answer(rel, &answers[i], definition);
 }
 
 /* The edge of what is replicated: told once the table is in. */

@@ -191,15 +191,20 @@ ownsql_run(const char *sql, int nargs, Oid *types, Datum *values, const char *nu
 }
 
 void
-ownsql_look(const char *sql, int nargs, Oid *types, Datum *values)
+ownsql_read(const char *sql, int nargs, Oid *types, Datum *values)
 {
-	int			result;
+	int			result = execute(sql, nargs, types, values, NULL, true);
 
-	PushActiveSnapshot(GetLatestSnapshot());
-	result = execute(sql, nargs, types, values, NULL, true);
-	PopActiveSnapshot();
 	if (result != SPI_OK_SELECT)
 		elog(ERROR, "unexpected result %d of \"%s\"", result, sql);
+}
+
+void
+ownsql_look(const char *sql, int nargs, Oid *types, Datum *values)
+{
+	PushActiveSnapshot(GetLatestSnapshot());
+	ownsql_read(sql, nargs, types, values);
+	PopActiveSnapshot();
 }
 
 void

@@ -63,6 +63,9 @@ extern void ownsql_return(const OwnSql *saved);
 extern void ownsql_run(const char *sql, int nargs, Oid *types, Datum *values,
 					   const char *nulls, int expected);
 
+/* A query under the active snapshot. */
+extern void ownsql_read(const char *sql, int nargs, Oid *types, Datum *values);
+
 /* A query that sees what is committed now, whatever the isolation level. */
 extern void ownsql_look(const char *sql, int nargs, Oid *types, Datum *values);
 

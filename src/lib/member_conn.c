@@ -323,6 +323,14 @@ member_disconnect_all(void)
 }
 
 void
+member_disconnect_named(const char *application_name)
+{
+	for (int i = 0; i < MAX_CONNECTIONS; i++)
+		if (connections[i].pg != NULL && strstr(connections[i].conninfo, application_name) != NULL)
+			connection_close(&connections[i]);
+}
+
+void
 member_release(PGconn *conn)
 {
 	Connection *c = connection_of(conn);
@@ -813,6 +821,7 @@ query_members(const char *application_name, NodeSqlAddress *members, int nmember
 		if (!is_wanted(node_names, m->name))
 			continue;
 		strlcpy(answers[n].node_name, m->name, sizeof(answers[n].node_name));
+		answers[n].node_id = m->id;
 		tasks[n].answer = &answers[n];
 		tasks[n].param = param;
 		if (m->port == 0)
@@ -858,6 +867,16 @@ member_start_all(const char *application_name, const char *sql, const StringInfo
 	NodeSqlAddress *members = node_sql_addresses(false, &nmembers);
 
 	return query_members(application_name, members, nmembers, NIL, sql, param, timeout_ms, NULL, nanswers);
+}
+
+MemberAnswer *
+member_query_cluster(const char *application_name, List *node_names, const char *sql,
+					 int timeout_ms, int *nanswers)
+{
+	int			nmembers;
+	NodeSqlAddress *members = node_sql_addresses(true, &nmembers);
+
+	return query_members(application_name, members, nmembers, node_names, sql, timeout_ms, NULL, nanswers);
 }
 
 MemberAnswer *

@@ -53,6 +53,7 @@ member_value(const MemberRows *rows, int row, int column)
 /* What one of several members said. */
 typedef struct MemberAnswer
 {
+	uint32		node_id;
 	char		node_name[NODE_NAME_LEN];
 	MemberRows *rows;			/* NULL: an error, or not reached, as follows */
 	int			sqlstate;
@@ -86,6 +87,13 @@ extern MemberAnswer *member_query_all(List *node_names, const char *sql, int tim
 /* The same on connections that only queries of that name use: they may leave state behind. */
 extern MemberAnswer *member_query_all_as(const char *application_name, List *node_names,
 										 const char *sql, int timeout_ms, int *nanswers);
+
+/* The same with this member included. */
+extern MemberAnswer *member_query_cluster(const char *application_name, List *node_names,
+										  const char *sql, int timeout_ms, int *nanswers);
+
+/* Close the connections of that name, and so end what they have left behind. */
+extern void member_disconnect_named(const char *application_name);
 
 /*
  * Starts a query with one bytea parameter on all other members. An INFO with SQLSTATE 03000

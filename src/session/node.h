@@ -428,6 +428,7 @@ extern void node_sql_own_password(char password[NODE_SQL_PASSWORD_LEN]);
 /* How a member's SQL port is reached. */
 typedef struct NodeSqlAddress
 {
+	uint32		id;				/* set by node_sql_addresses() only */
 	char		name[NODE_NAME_LEN];	/* the member's */
 	char		host[NODE_ADDRESS_LEN]; /* a name, or the directory of a socket */
 	uint32		port;

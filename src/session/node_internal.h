@@ -205,10 +205,10 @@ typedef struct NodeShared
 	uint64		tablesync_conf_index;	/* newest committed configuration, encoded */
 	uint32		tablesync_conf_len;
 	char		tablesync_conf[RLOG_MAX_CONF];
-	/* the status log of outcomes (xact_status_wait.c) */
+	/* the transaction status log (xact_status_wait.c) */
 	pg_atomic_uint64 log_first; /* Raft worker writes: the log begins there */
 	pg_atomic_uint64 archived_index;	/* maintenance worker writes: transaction ids up to here are archived */
-	pg_atomic_uint64 archive_wanted;	/* whoever wants more of that; only ever up */
+	pg_atomic_uint64 archive_wanted;	/* any process that waits for more */
 	pg_atomic_uint32 maintenance_proc;
 
 	/* workers' latches by procno + 1; 0 not running */

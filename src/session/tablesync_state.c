@@ -216,6 +216,7 @@ node_sql_addresses(bool with_self, int *count)
 		if (m->id == node_id() && !with_self)
 			continue;
 		all[n] = m->sql;
+		all[n].id = m->id;
 		strlcpy(all[n].name, m->name, sizeof(all[n].name));
 		if (!m->reachable)
 			all[n].port = 0;

@@ -11,32 +11,20 @@
 
 #include "postgres.h"
 
-#include "nodes/pg_list.h"
-
-typedef struct ClusterQueryAnswer
-{
-	uint32		node_id;
-	char	   *node_name;
-	bool		answered;
-	char	   *problem;		/* why not, or what went wrong there; NULL: nothing */
-	int			nrows;
-	char	  **rows;
-} ClusterQueryAnswer;
+#include "lib/member_conn.h"
 
 /*
  * Each member runs the query, which returns rows of one text, as superuser, and
  * sees exactly what the entries below *index have made. The tables of those
  * numbers are locked there against being rewritten before anything above it is
- * applied (cluster_query_locked). Returns one ClusterQueryAnswer a member; a member that
+ * applied (cluster_query_locked). Returns one answer a member; a member that
  * cannot be reached, or does not get that far, does not keep the others waiting
  * for long.
  */
-extern List *cluster_query_ask(const char *query, List *table_ids, uint64 *index);
+extern MemberAnswer *cluster_query(const char *query, List *table_ids, uint64 *index, int *nanswers);
 
 /* In the query: did the lock on this table come about at once? And the entry. */
 extern bool cluster_query_locked(uint32 table_id);
 extern uint64 cluster_query_index(void);
-
-extern PGDLLEXPORT void cluster_query_worker_main(Datum arg);
 
 #endif							/* PGQ_CLUSTER_QUERY_H */

@@ -15,7 +15,7 @@
  *	- deletes what is not the same there, and inserts what is missing then; so
  *	  rows that are right stay untouched.
  * The other member goes on meanwhile, so its snapshot may stand at a later entry.
- * Then the table is ahead of the others here: quorum.repair_state remembers up to
+ * Then the table is ahead of the others here: quorum.resync_state remembers up to
  * where, and the apply worker leaves out the entries' changes of this table up to
  * there. It is all one transaction, with the entry's progress.
  *
@@ -28,8 +28,8 @@
  * (ResyncShared): the same is done at the point where it stands, in a transaction
  * of its own.
  *
- * How it went is asked afterwards, along with digests of all members, by an
- * inquiry. quorum.repair_state is this member's own and not part of the log.
+ * How it went is asked afterwards, along with digests of all members, by a
+ * cluster query. quorum.resync_state is this member's own and not part of the log.
  *
  *-------------------------------------------------------------------------
  */
@@ -68,14 +68,13 @@
 
 PG_FUNCTION_INFO_V1(quorum_resync_table);
 PG_FUNCTION_INFO_V1(quorum_do_resync);
-PG_FUNCTION_INFO_V1(quorum_resync_outcome);
 
 #define SOURCE_PATIENCE_US	INT64CONST(30000000)	/* until it is as far as we are */
 #define FIND_PATIENCE_US	INT64CONST(5000000)	/* until it can be reached */
 #define SOURCE_PAUSE_MS		50
 #define LOCK_TIMEOUT		"10s"	/* local sessions that hold rows */
 #define HERE_PATIENCE_US	INT64CONST(60000000)	/* until the apply worker takes a request */
-#define XACT_STATUS_LEN			512
+#define MESSAGE_LEN			512
 
 /* ---------- a request of a session here, where the log does not get to ---------- */
 
@@ -100,7 +99,7 @@ typedef struct ResyncShared
 	uint32		table_id;
 	uint32		source;
 	bool		stopped;
-	char		xact_status[XACT_STATUS_LEN];
+	char		message[MESSAGE_LEN];
 } ResyncShared;
 
 static ResyncShared *shared = NULL;
@@ -222,25 +221,25 @@ repair_is_ahead(uint32 table_id, uint64 index)
 	bool		found;
 
 	ownsql_begin(&saved);
-	ownsql_run(psprintf("SELECT 1 FROM quorum.resync_state WHERE table_id = %u AND ahead_until >= " UINT64_FORMAT,
-						table_id, index), 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	ownsql_read(psprintf("SELECT 1 FROM quorum.resync_state WHERE table_id = %u AND ahead_until >= " UINT64_FORMAT,
+						 table_id, index), 0, NULL, NULL);
 	found = SPI_processed > 0;
 	ownsql_end(&saved);
 	return found;
 }
 
 static void
-remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *xact_status)
+remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *message)
 {
 	OwnSql		saved;
 	Oid			types[] = {INT4OID, INT8OID, INT8OID, BOOLOID, TEXTOID};
 	Datum		values[] = {Int32GetDatum((int32) table_id), Int64GetDatum((int64) index),
-	Int64GetDatum((int64) until), BoolGetDatum(good), CStringGetTextDatum(xact_status)};
+	Int64GetDatum((int64) until), BoolGetDatum(good), CStringGetTextDatum(message)};
 
 	ownsql_begin(&saved);
 	/* a failed try leaves what an earlier one has done */
-	ownsql_run("INSERT INTO quorum.resync_state AS s (table_id, log_index, ahead_until, good, outcome) "
-			   "VALUES ($1, $2, $3, $4, $5) ON CONFLICT (table_id) DO UPDATE SET log_index = $2, good = $4, outcome = $5, "
+	ownsql_run("INSERT INTO quorum.resync_state AS s (table_id, log_index, ahead_until, good, message) "
+			   "VALUES ($1, $2, $3, $4, $5) ON CONFLICT (table_id) DO UPDATE SET log_index = $2, good = $4, message = $5, "
 			   "ahead_until = CASE WHEN $4 THEN $3 ELSE s.ahead_until END",
 			   lengthof(types), types, values, NULL, SPI_OK_INSERT);
 	CommandCounterIncrement();
@@ -368,11 +367,11 @@ repair(uint32 table_id, uint32 node, uint64 least, uint64 *until)
 }
 
 /*
- * The same, with what goes wrong undone and told in *outcome. `index`: the entry
+ * The same, with what goes wrong undone and described in message. `index`: the entry
  * behind which this stands. In a transaction.
  */
 static bool
-try_repair(uint32 table_id, uint32 node, uint64 index, char *xact_status)
+try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
@@ -383,7 +382,7 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *xact_status)
 	PG_TRY();
 	{
 		MemoryContextSwitchTo(context);
-		strlcpy(xact_status, repair(table_id, node, index, until), XACT_STATUS_LEN);
+		strlcpy(message, repair(table_id, node, index, until), MESSAGE_LEN);
 		ReleaseCurrentSubTransaction();
 		good = true;
 	}
@@ -399,7 +398,7 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *xact_status)
 		RollbackAndReleaseCurrentSubTransaction();
 		member_disconnect_all();
 		QueryCancelPending = false;
-		snprintf(xact_status, XACT_STATUS_LEN, "%s%s%s", edata->message, edata->detail ? ": " : "",
+		snprintf(message, MESSAGE_LEN, "%s%s%s", edata->message, edata->detail ? ": " : "",
 				 edata->detail ? edata->detail : "");
 		FreeErrorData(edata);
 	}
@@ -407,13 +406,13 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *xact_status)
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
 	/* a failed try leaves the table, and what is applied to it, as they are */
-	remember(table_id, index, good ? *until : 0, good, xact_status);
+	remember(table_id, index, good ? *until : 0, good, message);
 	ereport(LOG,
 			((good ?
 			 errmsg("pg_quorum: replicated table \"%s\" is made the same as the others': %s",
-					get_rel_name(tables_oid_of(table_id)), xact_status) :
+					get_rel_name(tables_oid_of(table_id)), message) :
 			 errmsg("pg_quorum: replicated table \"%s\" could not be made the same as the others': %s",
-					get_rel_name(tables_oid_of(table_id)), xact_status)),
+					get_rel_name(tables_oid_of(table_id)), message)),
 			 errhidecontext(true)));
 	return good;
 }
@@ -424,12 +423,12 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *xact_status)
 Datum
 quorum_do_resync(PG_FUNCTION_ARGS)
 {
-	char		xact_status[XACT_STATUS_LEN];
+	char		message[MESSAGE_LEN];
 
 	logentry_require_applying("_resync");
 	if ((uint32) PG_GETARG_INT64(1) == node_id())
 		(void) try_repair((uint32) PG_GETARG_INT32(0), (uint32) PG_GETARG_INT64(2),
-						  logentry_current_index() - 1, xact_status);
+						  logentry_current_index() - 1, message);
 	PG_RETURN_VOID();
 }
 
@@ -447,12 +446,12 @@ repair_wanted_here(void)
 }
 
 static void
-answer_here(uint64 request, const char *xact_status)
+answer_here(uint64 request, const char *message)
 {
 	SpinLockAcquire(&shared->mutex);
 	if (shared->state == HERE_WORKING && shared->request == request)
 	{
-		strlcpy(shared->xact_status, xact_status, sizeof(shared->xact_status));
+		strlcpy(shared->message, message, sizeof(shared->message));
 		shared->state = HERE_DONE;
 	}
 	SpinLockRelease(&shared->mutex);
@@ -464,7 +463,7 @@ repair_requested_here(void)
 	volatile uint32 table_id = 0;
 	volatile uint32 source = 0;
 	volatile uint64 request = 0;
-	char		xact_status[XACT_STATUS_LEN];
+	char		message[MESSAGE_LEN];
 	bool		good;
 
 	SpinLockAcquire(&shared->mutex);
@@ -482,10 +481,10 @@ repair_requested_here(void)
 	{
 		StartTransactionCommand();
 		PushActiveSnapshot(GetTransactionSnapshot());
-		good = try_repair(table_id, source, node_applied_index(), xact_status);
+		good = try_repair(table_id, source, node_applied_index(), message);
 		PopActiveSnapshot();
 		CommitTransactionCommand();
-		answer_here(request, good ? "" : xact_status);
+		answer_here(request, good ? "" : message);
 	}
 	PG_CATCH();
 	{
@@ -529,7 +528,7 @@ ask_here(uint32 table_id, uint32 source)
 
 /* True when it is answered; the state afterwards is another request's. */
 static bool
-look_here(uint64 request, HereState *state, char *xact_status)
+look_here(uint64 request, HereState *state, char *message)
 {
 	bool		done = false;
 
@@ -537,7 +536,7 @@ look_here(uint64 request, HereState *state, char *xact_status)
 	*state = shared->request == request ? shared->state : HERE_NONE;
 	if (*state == HERE_DONE)
 	{
-		memcpy(xact_status, shared->xact_status, XACT_STATUS_LEN);
+		memcpy(message, shared->message, MESSAGE_LEN);
 		shared->state = HERE_NONE;
 		done = true;
 	}
@@ -559,12 +558,12 @@ repair_here(uint32 table_id, uint32 source)
 {
 	uint64		request = ask_here(table_id, source);
 	int64		deadline_us = node_monotonic_us() + HERE_PATIENCE_US;
-	char		xact_status[XACT_STATUS_LEN];
+	char		message[MESSAGE_LEN];
 	HereState	state;
 
 	PG_TRY();
 	{
-		while (!look_here(request, &state, xact_status))
+		while (!look_here(request, &state, message))
 		{
 			if (state == HERE_NONE || (state == HERE_ASKED && node_monotonic_us() > deadline_us))
 				ereport(ERROR,
@@ -580,11 +579,11 @@ repair_here(uint32 table_id, uint32 source)
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
-	if (xact_status[0] != '\0')
+	if (message[0] != '\0')
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the table could not be repaired on this member"),
-				 errdetail("%s", xact_status)));
+				 errdetail("%s", message)));
 }
 
 /* ---------- resync_table ---------- */
@@ -785,32 +784,4 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 		verify_repaired(relid, put_in_log(table_id, target, source), target->node_id, target->name);
 	}
 	PG_RETURN_VOID();
-}
-
-/*
- * _resync_outcome(table_id) - what the last repair of the table came to here:
- * a word, and a text.
- */
-Datum
-quorum_resync_outcome(PG_FUNCTION_ARGS)
-{
-	OwnSql		saved;
-	text	   *result = NULL;
-	MemoryContext caller = CurrentMemoryContext;
-
-	ownsql_begin(&saved);
-	ownsql_run(psprintf("SELECT CASE WHEN good THEN 'good ' ELSE 'failed ' END || outcome "
-						"FROM quorum.resync_state WHERE table_id = %d", PG_GETARG_INT32(0)),
-			   0, NULL, NULL, NULL, SPI_OK_SELECT);
-	if (SPI_processed > 0)
-	{
-		MemoryContext old = MemoryContextSwitchTo(caller);
-
-		result = cstring_to_text(ownsql_text(0, 1));
-		MemoryContextSwitchTo(old);
-	}
-	ownsql_end(&saved);
-	if (result == NULL)
-		PG_RETURN_NULL();
-	PG_RETURN_TEXT_P(result);
 }

@@ -68,7 +68,7 @@ typedef struct Have
 	bool		skipped;		/* it has skipped entries: no say in what is right */
 	bool		differs;
 	List	   *different;		/* of ranges, by number */
-	char	   *xact_status;		/* of its last repair, if that was asked for */
+	char	   *repair_result;		/* of its last repair, if that was asked for */
 } Have;
 
 typedef struct Subject
@@ -297,7 +297,7 @@ describe_all(const Subject *subject, List *numbers)
 /* ---------- the question, as each member answers it ---------- */
 
 /*
- * _verify_table(table_id, bounds) - under the snapshot of an inquiry.
+ * _verify_table(table_id, bounds) - under the snapshot of a cluster query.
  */
 Datum
 quorum_verify_table(PG_FUNCTION_ARGS)
@@ -338,7 +338,7 @@ bounds_literal(const Subject *subject)
 }
 
 static char *
-make_query(List *subjects, bool xact_status, List **table_ids)
+make_query(List *subjects, bool repair_result, List **table_ids)
 {
 	StringInfoData sql;
 	ListCell   *lc;
@@ -355,8 +355,9 @@ make_query(List *subjects, bool xact_status, List **table_ids)
 		*table_ids = lappend_int(*table_ids, (int) subject->table_id);
 	}
 	appendStringInfoString(&sql, ") AS v (id, bounds)");
-	if (xact_status)
-		appendStringInfo(&sql, " UNION ALL SELECT 'resync ' || quorum._resync_outcome(%u)",
+	if (repair_result)
+		appendStringInfo(&sql, " UNION ALL SELECT 'resync ' || CASE WHEN good THEN 'good ' ELSE 'failed ' END || message "
+						 "FROM quorum.resync_state WHERE table_id = %u",
 						 ((Subject *) linitial(subjects))->table_id);
 	return sql.data;
 }
@@ -393,24 +394,25 @@ read_digests(Have *have, const Subject *subject, char *text)
 }
 
 static void
-take_answer(Subject *subject, const ClusterQueryAnswer *answer)
+take_answer(Subject *subject, MemberAnswer *answer)
 {
 	Have	   *have = palloc0_object(Have);
 	char	   *prefix = psprintf("%u ", subject->table_id);
 
 	have->node_name = answer->node_name;
 	have->node_id = answer->node_id;
-	have->problem = answer->answered ? "gave no answer for this table" : answer->problem;
-	for (int i = 0; i < answer->nrows; i++)
+	have->problem = answer->rows ? "gave no answer for this table" : answer->message;
+	for (int i = 0; answer->rows != NULL && i < answer->rows->n; i++)
 	{
+		char	   *row = member_value(answer->rows, i, 0);
 		char	   *rest;
 
-		if (answer->rows[i] && strncmp(answer->rows[i], "resync ", 7) == 0)
-			have->xact_status = answer->rows[i] + 7;
-		if (answer->rows[i] == NULL || strncmp(answer->rows[i], prefix, strlen(prefix)) != 0)
+		if (row && strncmp(row, "resync ", 7) == 0)
+			have->repair_result = row + 7;
+		if (row == NULL || strncmp(row, prefix, strlen(prefix)) != 0)
 			continue;
 		have->problem = NULL;
-		rest = pstrdup(answer->rows[i] + strlen(prefix));
+		rest = pstrdup(row + strlen(prefix));
 		if (strcmp(rest, "busy") == 0)
 		{
 			have->problem = "its definition was being changed";
@@ -480,7 +482,7 @@ look_for_skips(Subject *subject)
 }
 
 static void
-certify(Subject *subject)
+find_majority(Subject *subject)
 {
 	Have	   *right = NULL;
 	int			answered = 0;
@@ -500,7 +502,7 @@ certify(Subject *subject)
 	}
 	if (answered == 0 && forget_skips(subject))
 	{
-		certify(subject);
+		find_majority(subject);
 		return;
 	}
 	subject->split = right == NULL && answered > 0;
@@ -695,16 +697,16 @@ quorum_do_mark(PG_FUNCTION_ARGS)
 
 /* ---------- verify ---------- */
 
-/* One inquiry about all of these; the answers are in the subjects. */
+/* One cluster query about all of these; the answers are in the subjects. */
 static void
-ask_about(List *subjects, bool xact_status)
+ask_about(List *subjects, bool repair_result)
 {
 	List	   *table_ids;
-	char	   *query = make_query(subjects, xact_status, &table_ids);
+	char	   *query = make_query(subjects, repair_result, &table_ids);
 	uint64		index;
-	List	   *answers = cluster_query_ask(query, table_ids, &index);
+	int			nanswers;
+	MemberAnswer *answers = cluster_query(query, table_ids, &index, &nanswers);
 	ListCell   *lc;
-	ListCell   *lc2;
 
 	foreach(lc, subjects)
 	{
@@ -713,15 +715,15 @@ ask_about(List *subjects, bool xact_status)
 		subject->index = index;
 		subject->busy = false;
 		subject->have = NIL;
-		foreach(lc2, answers)
-			take_answer(subject, lfirst(lc2));
+		for (int i = 0; i < nanswers; i++)
+			take_answer(subject, &answers[i]);
 		look_for_skips(subject);
-		certify(subject);
+		find_majority(subject);
 	}
 }
 
 static void
-compare(List *subjects, bool xact_status)
+compare(List *subjects, bool repair_result)
 {
 	List	   *now = subjects;
 
@@ -731,7 +733,7 @@ compare(List *subjects, bool xact_status)
 		bool		busy = false;
 		ListCell   *lc;
 
-		ask_about(now, xact_status);
+		ask_about(now, repair_result);
 		foreach(lc, now)
 		{
 			Subject    *subject = lfirst(lc);
@@ -864,19 +866,19 @@ wait_for_member(uint32 node, const char *name, uint64 index)
 static void
 report_repair(const Have *have)
 {
-	bool		good = have->xact_status && strncmp(have->xact_status, "good ", 5) == 0;
+	bool		good = have->repair_result && strncmp(have->repair_result, "good ", 5) == 0;
 
 	if (!good)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the table could not be repaired on member \"%s\"", have->node_name),
 				 errdetail("%s", have->problem ? have->problem :
-						   have->xact_status && strchr(have->xact_status, ' ') ? strchr(have->xact_status, ' ') + 1 : "It gave no answer.")));
+						   have->repair_result && strchr(have->repair_result, ' ') ? strchr(have->repair_result, ' ') + 1 : "It gave no answer.")));
 	if (have->differs)
 		ereport(WARNING,
 				(errmsg("the table on member \"%s\" still differs from the majority's", have->node_name),
 				 errhint("See quorum.verify.")));
-	ereport(NOTICE, (errmsg("member \"%s\": %s", have->node_name, have->xact_status + 5)));
+	ereport(NOTICE, (errmsg("member \"%s\": %s", have->node_name, have->repair_result + 5)));
 }
 
 void

@@ -46,6 +46,11 @@ is(verify($c->node(1), 'empty'), "public.empty|n1|t|0||\npublic.empty|n2|t|0||\n
 is($c->node(1)->safe_psql($db, q(SELECT count(DISTINCT (digest)) FROM (SELECT digest FROM quorum.verify('t')
 	UNION ALL SELECT quorum.table_digest('t')) d)), '1', 'the digest is that of table_digest');
 
+# Answers travel over SQL connections: the log gets only the barrier. An election adds an entry.
+$c->wait_until('two checks in a row are one entry apart', sub {
+	my @index = map { $c->node(1)->safe_psql($db, q(SELECT max(log_index) FROM quorum.verify('empty'))) } 1, 2;
+	$index[1] == $index[0] + 1 });
+
 # --- under load: the same index everywhere, or the digests would differ ---
 
 $c->everywhere($QuorumCluster::LOAD_SCHEMA);
@@ -109,15 +114,14 @@ is($c->node(3)->safe_psql($db, 'SELECT detail IS NULL FROM quorum.status'), 't',
 # --- members that are not there ---
 
 $c->node(3)->stop('immediate');
-like(verify($c->node(1), 't'), qr/^public\.t\|n1\|f\|.*\|no majority.*\npublic\.t\|n2\|f\|.*\|no majority.*\npublic\.t\|n3\|\|\|\|cannot be reached$/,
+like(verify($c->node(1), 't'), qr/^public\.t\|n1\|f\|.*\|no majority.*\npublic\.t\|n2\|f\|.*\|no majority.*\npublic\.t\|n3\|\|\|\|could not connect.*cannot be reached now$/,
 	'one of three is down: no answer, and no majority for the others');
 $c->restart($c->node(3));
 
 # --- who may, and what ---
 
 $c->fails_with($c->node(1), q(SELECT * FROM quorum.verify('pg_class')), '55000', qr/not a replicated table/, 'a catalog');
-$c->fails_with($c->node(1), q(SELECT quorum._inquire('x', '{}', 'SELECT 1')), '42501', qr/part of the log/, 'parts of the log');
-$c->fails_with($c->node(1), q(SELECT quorum._answer('x', 1, 1, 'done', '{}')), '42501', qr/part of the log/, 'parts of the log');
+$c->fails_with($c->node(1), q(SELECT quorum._cluster_query_barrier(1)), '42501', qr/part of the log/, 'parts of the log');
 $c->fails_with($c->node(1), q(SELECT quorum._mark(1, '{}', '{}', '{}', '{}', '{}', '{}')), '42501', qr/part of the log/, 'parts of the log');
 $c->node(1)->safe_psql($db, 'CREATE ROLE somebody');
 $c->fails_with($c->node(1), q(SET ROLE somebody; SELECT * FROM quorum.verify('t')), '42501', undef, 'not for everybody');
