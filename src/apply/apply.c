@@ -130,10 +130,10 @@ help_has_come(void)
 void
 apply_pause_ms(int64 duration_ms)
 {
-	int64		end_us = clock_monotonic_us() + duration_ms * 1000;
+	int64		end_us = node_monotonic_us() + duration_ms * 1000;
 	int64		left_us;
 
-	while ((left_us = end_us - clock_monotonic_us()) > 0 && !help_has_come())
+	while ((left_us = end_us - node_monotonic_us()) > 0 && !help_has_come())
 		wait_ms(Min(left_us / 1000 + 1, PAUSE_LOOK_MS));
 }
 
@@ -446,7 +446,7 @@ static void
 report_failure(uint64 index, const ErrorData *edata)
 {
 	char		reason[NODE_DETAIL_LEN];
-	int64		now_us = clock_monotonic_us();
+	int64		now_us = node_monotonic_us();
 
 	failures++;
 	repair_note_stopped(true);
@@ -520,7 +520,7 @@ apply_from(uint64 first)
 {
 	/* after a failure one by one, to get at the one that fails */
 	uint64		last = failures ? first : node_apply_run_end(first, first + BATCH_ENTRIES - 1);
-	int64		begun_us = clock_monotonic_us();
+	int64		begun_us = node_monotonic_us();
 	volatile bool good = true;
 	Batch		batch;
 
@@ -548,7 +548,7 @@ apply_from(uint64 first)
 		report_success();
 		count_batch(&batch);
 		stats_add(STAT_APPLY_COMMITS, 1);
-		stats_add(STAT_APPLY_BUSY_US, clock_monotonic_us() - begun_us);
+		stats_add(STAT_APPLY_BUSY_US, node_monotonic_us() - begun_us);
 		return;
 	}
 	if (failures > 0)
@@ -636,7 +636,7 @@ clean_up_after_extension(void)
 static void
 main_loop(void)
 {
-	int64		next_flush_us = clock_monotonic_us() + FLUSH_INTERVAL_MS * INT64CONST(1000);
+	int64		next_flush_us = node_monotonic_us() + FLUSH_INTERVAL_MS * INT64CONST(1000);
 
 	for (;;)
 	{
@@ -670,7 +670,7 @@ main_loop(void)
 			pgstat_report_activity(STATE_IDLE, NULL);
 			wait_ms(wait);
 		}
-		now_us = clock_monotonic_us();
+		now_us = node_monotonic_us();
 		if (now_us >= next_flush_us)
 		{
 			publish_flushed();

@@ -225,7 +225,7 @@ conflict_cancelled_us(void)
 	if (conflict_is_doomed())
 		return true;
 	sent = pg_atomic_read_u64(&slot->signalled_us);
-	return sent != 0 && clock_monotonic_us() - (int64) sent < CANCEL_GRACE_US;
+	return sent != 0 && node_monotonic_us() - (int64) sent < CANCEL_GRACE_US;
 }
 
 uint64
@@ -477,7 +477,7 @@ conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us)
 	{
 		int		   *pids;
 		int			count = blockers_of(apply_pid, &pids);
-		int64		now_us = clock_monotonic_us();
+		int64		now_us = node_monotonic_us();
 
 		for (int i = 0; i < count; i++)
 			deal_with(pids[i], &wanted, index, busy_us, now_us);

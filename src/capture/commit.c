@@ -78,7 +78,7 @@ static uint32 warned_of_peers = 0;	/* node_peers_stopped() when the client heard
 static int64
 now_us(void)
 {
-	return clock_monotonic_us();
+	return node_monotonic_us();
 }
 
 RaftXactId

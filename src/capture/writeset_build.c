@@ -328,13 +328,8 @@ writeset_put_byte(uint8 value)
 void
 writeset_put_varint(uint64 value)
 {
-	reserve(10);
-	while (value >= 0x80)
-	{
-		buffer[buffer_len++] = (char) (value | 0x80);
-		value >>= 7;
-	}
-	buffer[buffer_len++] = (char) value;
+	reserve(BYTES_MAX_VARINT);
+	buffer_len = (char *) put_varint(buffer + buffer_len, value) - buffer;
 }
 
 void

@@ -9,23 +9,23 @@
 
 #include "entry/writeset.h"
 #include "capture/writeset_put.h"
+#include "lib/bytes.h"
 
 void
 ws_put_varint(StringInfo to, uint64 value)
 {
-	while (value >= 0x80)
-	{
-		appendStringInfoCharMacro(to, (char) (value | 0x80));
-		value >>= 7;
-	}
-	appendStringInfoCharMacro(to, (char) value);
+	uint8		bytes[BYTES_MAX_VARINT];
+
+	appendBinaryStringInfo(to, (char *) bytes, put_varint(bytes, value) - bytes);
 }
 
 void
 ws_put_fixed(StringInfo to, uint64 value, int bytes)
 {
-	for (int i = 0; i < bytes; i++)
-		appendStringInfoCharMacro(to, (char) (value >> (8 * i)));
+	char		out[sizeof(value)];
+
+	put_int(out, value, bytes);
+	appendBinaryStringInfo(to, out, bytes);
 }
 
 void

@@ -46,7 +46,7 @@ clock_in_use(void)
 	static int64 seen_at_us = 0;
 	uint64		word = pg_atomic_read_u64(&clock_shared->word);
 	uint64		id = pg_atomic_read_u64(&clock_shared->last_id);
-	int64		now_us = clock_monotonic_us();
+	int64		now_us = node_monotonic_us();
 
 	if (word != seen_word || id != seen_id || seen_at_us == 0)
 	{

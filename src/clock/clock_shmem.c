@@ -123,15 +123,6 @@ clock_checked_physical_us(HlcWord last)
 	return clock_physical_us();
 }
 
-int64
-clock_monotonic_us(void)
-{
-	struct timespec ts;
-
-	clock_gettime(CLOCK_MONOTONIC, &ts);
-	return (int64) ts.tv_sec * 1000000 + ts.tv_nsec / 1000;
-}
-
 /* ---------- start and end ---------- */
 
 Size
@@ -231,7 +222,7 @@ clock_shmem_init(void)
 		LWLockInitialize(&shared->persist_lock, tranche);
 		LWLockInitialize(&shared->watch_lock, tranche);
 		LWLockInitialize(&shared->peers_lock, tranche);
-		shared->start_mono_us = clock_monotonic_us();
+		shared->start_mono_us = node_monotonic_us();
 		recover_clock();
 		if (!IsUnderPostmaster)
 			on_shmem_exit(write_final_bound, (Datum) 0);
@@ -247,7 +238,7 @@ clock_persist_bound(HlcWord word, int64 left_us)
 {
 	ClockFile	file;
 	bool		done;
-	int64		now_us = clock_monotonic_us();
+	int64		now_us = node_monotonic_us();
 	int64		failed_us;
 	int64		front_us = hlc_word_physical_us(word);
 	int64		ahead_us = clock_physical_us() - front_us;
@@ -290,7 +281,7 @@ try_to_catch_up(void)
 	 * up for longer than a healthy one would.
 	 */
 	if (behind_us > max_offset_us() / 2 &&
-		clock_monotonic_us() - clock_shared->start_mono_us < limit_us)
+		node_monotonic_us() - clock_shared->start_mono_us < limit_us)
 		return CLOCK_NOT_READY;
 	pg_atomic_write_u32(&clock_shared->state, CLOCK_STATE_READY);
 	return CLOCK_OK;

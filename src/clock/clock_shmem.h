@@ -28,6 +28,7 @@
 #include "postgres.h"
 
 #include "clock/hlc.h"
+#include "lib/monotonic.h"
 
 /* quorum.max_clock_offset, milliseconds */
 extern int	quorum_max_clock_offset_ms;
@@ -88,7 +89,6 @@ extern ClockVerdict clock_observe(HlcTimestamp remote, uint32 from_node, HlcTime
  * clock into messages if peers are to estimate offsets well (clock_peer_sample).
  */
 extern int64 clock_wall_us(void);
-extern int64 clock_monotonic_us(void);
 
 /* ---------- membership (Raft worker) ---------- */
 

@@ -64,10 +64,10 @@ read_both_clocks(int64 *wall_us, int64 *mono_us)
 {
 	for (int attempt = 0; attempt < 5; attempt++)
 	{
-		int64		before_us = clock_monotonic_us();
+		int64		before_us = node_monotonic_us();
 
 		*wall_us = clock_wall_us();
-		*mono_us = clock_monotonic_us();
+		*mono_us = node_monotonic_us();
 		if (*mono_us - before_us < CLOCK_JUMP_US / 10)
 			return true;
 	}
@@ -201,7 +201,7 @@ clock_peer_sample(uint32 node_id, HlcTimestamp remote, int64 rtt_us)
 	{
 		add_sample(peer, sample);
 		peer->last_contact_us = wall_us;
-		peer->last_contact_mono_us = clock_monotonic_us();
+		peer->last_contact_mono_us = node_monotonic_us();
 	}
 	LWLockRelease(&clock_shared->peers_lock);
 	if (peer)
@@ -245,7 +245,7 @@ int64
 clock_offset_us(void)
 {
 	int64		offsets_us[CLOCK_MAX_PEERS + 1] = {0};	/* the first: our own */
-	int64		now_us = clock_monotonic_us();
+	int64		now_us = node_monotonic_us();
 	int			count = 1;
 
 	LWLockAcquire(&clock_shared->peers_lock, LW_SHARED);
@@ -273,7 +273,7 @@ certify_fence(void)
 {
 	ClockShared *shared = clock_shared;
 	int64		offsets_us[CLOCK_MAX_PEERS];
-	int64		now_us = clock_monotonic_us();
+	int64		now_us = node_monotonic_us();
 	int64		clock_ahead_us;
 	int			off = 0;
 	int			agree = 1;		/* with ourselves */

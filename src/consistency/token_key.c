@@ -28,6 +28,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "capture/writeset_put.h"
 #include "compat.h"
 #include "consistency/token.h"
 #include "session/node.h"
@@ -121,35 +122,12 @@ token_key_load(void)
 
 /* ---------- making it ---------- */
 
-static char *
-put_varint(char *to, uint64 value)
-{
-	while (value >= 0x80)
-	{
-		*to++ = (char) (value | 0x80);
-		value >>= 7;
-	}
-	*to++ = (char) value;
-	return to;
-}
-
-static char *
-put_string(char *to, const char *text)
-{
-	Size		len = strlen(text);
-
-	to = put_varint(to, len);
-	memcpy(to, text, len);
-	return to + len;
-}
-
 /* An entry of one statement and no keys, to be run by the applier (writeset.h). */
-static Size
-build_entry(char *to)
+static NodePart
+build_entry(StringInfo to)
 {
 	uint8		fresh[TOKEN_KEY_LEN];
 	char		statement[64 + 2 * TOKEN_KEY_LEN];
-	char	   *begin = to;
 	char	   *at;
 
 	if (!pg_strong_random(fresh, sizeof(fresh)))
@@ -161,36 +139,28 @@ build_entry(char *to)
 		at += sprintf(at, "%02x", fresh[i]);
 	strcpy(at, "')");
 
-	memset(to, 0, WS_HEADER_SIZE);
-	to[0] = WS_VERSION;
-	to[1] = WS_KIND_TRANSACTION;
-	to[8] = 1;					/* one record */
-	to += WS_HEADER_SIZE;
-	*to++ = 'X';
-	*to++ = 0;					/* must not fail */
-	to = put_string(to, "");	/* no user's: as superuser */
-	to = put_string(to, "pg_catalog, pg_temp");
-	to = put_varint(to, 0);
-	to = put_string(to, statement);
+	initStringInfo(to);
+	ws_put_header(to, 0, 0, 0);
+	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
 	explicit_bzero(fresh, sizeof(fresh));
 	explicit_bzero(statement, sizeof(statement));
-	return to - begin;
+	return (NodePart) {to->data, to->len};
 }
 
 const uint8 *
 token_key_make(void)
 {
-	char		entry[512];
-	NodePart	part = {entry, 0};
+	StringInfoData entry;
+	NodePart	part;
 	NodeAnswer	answer;
 	const uint8 *have = token_key_load();
 
 	if (have != NULL || !node_is_member() || !OidIsValid(find_table()))
 		return have;
-	part.len = build_entry(entry);
+	part = build_entry(&entry);
 	if (node_submit(node_next_xact_id(), &part, 1, conflict_is_doomed, &answer) == NODE_COMMITTED)
 		(void) node_wait_applied(answer.index, node_monotonic_us() + MAKE_PATIENCE_US);
-	explicit_bzero(entry, sizeof(entry));
+	explicit_bzero(entry.data, entry.len);
 	CHECK_FOR_INTERRUPTS();
 	AcceptInvalidationMessages();
 	return token_key_load();

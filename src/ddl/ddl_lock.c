@@ -51,6 +51,7 @@
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
+#include "capture/writeset_put.h"
 #include "compat.h"
 #include "session/node.h"
 #include "session/wait_events.h"
@@ -93,26 +94,6 @@ ddl_lock_shmem_init(void)
 
 /* ---------- payload ---------- */
 
-static char *
-put_le(char *to, uint64 value, int bytes)
-{
-	for (int i = 0; i < bytes; i++)
-		*to++ = (char) (value >> (8 * i));
-	return to;
-}
-
-static char *
-put_varint(char *to, uint32 value)
-{
-	while (value >= 0x80)
-	{
-		*to++ = (char) (value | 0x80);
-		value >>= 7;
-	}
-	*to++ = (char) value;
-	return to;
-}
-
 typedef struct LockKey
 {
 	uint64		key;
@@ -134,8 +115,7 @@ ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, 
 	int			ntables = list_length(table_ids);
 	int			nkeys = 2 * ntables;
 	LockKey    *keys = palloc_array(LockKey, nkeys + 1);
-	char	   *data = palloc(WS_HEADER_SIZE + nkeys * WS_KEY_SIZE + 64 + 5 * ntables);
-	char	   *to = data;
+	StringInfoData to;
 	const ListCell *lc;
 	int			n = 0;
 
@@ -148,28 +128,23 @@ ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, 
 	}
 	qsort(keys, nkeys, sizeof(LockKey), compare_keys);
 
-	*to++ = WS_VERSION;
-	*to++ = WS_KIND_TRANSACTION;
-	to = put_le(to, 0, 2);
-	to = put_le(to, nkeys, 4);
-	to = put_le(to, 1, 4);
-	to = put_le(to, 0, 4);
-	to = put_le(to, snapshot_index + ABOVE_ALL, 8);
+	initStringInfo(&to);
+	ws_put_header(&to, 0, nkeys, snapshot_index + ABOVE_ALL);
 	for (int i = 0; i < nkeys; i++)
 	{
-		to = put_le(to, keys[i].key, 8);
-		to = put_le(to, (uint64) keys[i].delta << 1 | 1, 4);
+		ws_put_fixed(&to, keys[i].key, 8);
+		ws_put_fixed(&to, (uint64) keys[i].delta << 1 | 1, 4);
 	}
-	*to++ = 'G';
-	*to++ = (char) action;
-	to = put_le(to, owner.node, 4);
-	to = put_le(to, owner.incarnation, 4);
-	to = put_le(to, owner.counter, 8);
-	to = put_varint(to, ntables);
+	appendStringInfoChar(&to, 'G');
+	appendStringInfoChar(&to, (char) action);
+	ws_put_fixed(&to, owner.node, 4);
+	ws_put_fixed(&to, owner.incarnation, 4);
+	ws_put_fixed(&to, owner.counter, 8);
+	ws_put_varint(&to, ntables);
 	foreach(lc, table_ids)
-		to = put_varint(to, (uint32) lfirst_int(lc));
+		ws_put_varint(&to, (uint32) lfirst_int(lc));
 	pfree(keys);
-	return (NodePart) {data, to - data};
+	return (NodePart) {to.data, to.len};
 }
 
 /* ---------- which tables ---------- */

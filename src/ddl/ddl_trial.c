@@ -70,6 +70,7 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
 #include "entry/writeset.h"
+#include "lib/bytes.h"
 #include "lib/member_conn.h"
 
 PG_FUNCTION_INFO_V1(quorum_try_statements);
@@ -227,7 +228,7 @@ ddltrial_before_proposal(const NodePart *parts)
 {
 	StringInfoData statements;
 	const uint8 *header = parts[0].data;
-	uint32		nrecords = header[8] | header[9] << 8 | header[10] << 16 | (uint32) header[11] << 24;
+	uint32		nrecords = get_u32(header + 8);
 
 	if (!has_statements || node_is_alone())
 		return;

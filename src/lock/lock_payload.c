@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/splitmix.h"
 #include "lock/lock_payload.h"
 #include "entry/writeset.h"
 
@@ -110,32 +111,11 @@ lk_bigint_value(const char key[8])
 	return (int64_t) value;
 }
 
-static uint64_t
-mix(uint64_t z)
-{
-	z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-	z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
-	return z ^ (z >> 31);
-}
-
 /* In the log for good: never to be changed. */
 static uint64_t
 hash_key(uint64_t seed, uint8_t key_type, const char *key, size_t len)
 {
-	uint64_t	h = mix(seed ^ ((uint64_t) key_type << 56 | len));
-
-	while (len > 0)
-	{
-		uint64_t	word = 0;
-		size_t		n = len < 8 ? len : 8;
-
-		for (size_t i = 0; i < n; i++)
-			word |= (uint64_t) (uint8_t) key[i] << (8 * i);
-		h = mix((h ^ word) + UINT64_C(0x9e3779b97f4a7c15));
-		key += n;
-		len -= n;
-	}
-	return mix(h);
+	return splitmix(splitmix_bytes(seed ^ (uint64_t) key_type << 56, key, len));
 }
 
 void
@@ -189,19 +169,18 @@ put(Writer *w, const void *data, size_t len)
 }
 
 static void
-put_int(Writer *w, uint64_t value, size_t bytes)
+add_int(Writer *w, uint64_t value, size_t bytes)
 {
 	uint8_t		out[8];
 
-	for (size_t i = 0; i < bytes; i++)
-		out[i] = (uint8_t) (value >> (8 * i));
+	put_int(out, value, (int) bytes);
 	put(w, out, bytes);
 }
 
 static void
 put_string(Writer *w, const char *data, size_t len)
 {
-	put_int(w, len, 2);
+	add_int(w, len, 2);
 	put(w, data, len);
 }
 
@@ -233,13 +212,13 @@ compare_u64(const void *a, const void *b)
 static void
 put_header(Writer *w, uint32_t nkeys)
 {
-	put_int(w, WS_VERSION, 1);
-	put_int(w, WS_KIND_LOCK, 1);
-	put_int(w, 0, 2);
-	put_int(w, nkeys, 4);
-	put_int(w, 1, 4);
-	put_int(w, 0, 4);
-	put_int(w, 0, 8);
+	add_int(w, WS_VERSION, 1);
+	add_int(w, WS_KIND_LOCK, 1);
+	add_int(w, 0, 2);
+	add_int(w, nkeys, 4);
+	add_int(w, 1, 4);
+	add_int(w, 0, 4);
+	add_int(w, 0, 8);
 }
 
 /* Header and fence keys. */
@@ -280,8 +259,8 @@ put_keys(Writer *w, const LkRecord *rec, const LkItem *items)
 	put_header(w, distinct);
 	for (uint32_t i = 0; i < distinct; i++)
 	{
-		put_int(w, keys[i], 8);
-		put_int(w, 1, 4);		/* base 0, exclusive */
+		add_int(w, keys[i], 8);
+		add_int(w, 1, 4);		/* base 0, exclusive */
 	}
 	free(keys);
 }
@@ -289,33 +268,33 @@ put_keys(Writer *w, const LkRecord *rec, const LkItem *items)
 static void
 put_owner(Writer *w, const LkOwner *owner)
 {
-	put_int(w, owner->kind, 1);
-	put_int(w, owner->node, 4);
-	put_int(w, owner->incarnation, 4);
-	put_int(w, owner->session, 8);
+	add_int(w, owner->kind, 1);
+	add_int(w, owner->node, 4);
+	add_int(w, owner->incarnation, 4);
+	add_int(w, owner->session, 8);
 	put(w, owner->lease, LK_UUID_LEN);
-	put_int(w, owner->pid, 4);
-	put_int(w, owner->role, 8);
-	put_int(w, 0, 1);
+	add_int(w, owner->pid, 4);
+	add_int(w, owner->role, 8);
+	add_int(w, 0, 1);
 }
 
 static void
 put_grant(Writer *w, const LkRecord *rec, const LkItem *items)
 {
 	put_owner(w, &rec->owner);
-	put_int(w, rec->flags, 1);
-	put_int(w, rec->deadlock_ms, 4);
-	put_int(w, rec->max_hold_ms, 4);
-	put_int(w, rec->delay_ms, 4);
-	put_int(w, rec->lease_ms, 4);
-	put_int(w, rec->wanted, 2);
-	put_int(w, rec->nitems, 2);
+	add_int(w, rec->flags, 1);
+	add_int(w, rec->deadlock_ms, 4);
+	add_int(w, rec->max_hold_ms, 4);
+	add_int(w, rec->delay_ms, 4);
+	add_int(w, rec->lease_ms, 4);
+	add_int(w, rec->wanted, 2);
+	add_int(w, rec->nitems, 2);
 	for (uint32_t i = 0; i < rec->nitems; i++)
 	{
 		if (!valid_mode(&items[i], rec->flags))
 			w->bad = true;
-		put_int(w, items[i].key_type, 1);
-		put_int(w, items[i].mode, 1);
+		add_int(w, items[i].key_type, 1);
+		add_int(w, items[i].mode, 1);
 		put_string(w, items[i].key, items[i].len);
 	}
 }
@@ -323,13 +302,13 @@ put_grant(Writer *w, const LkRecord *rec, const LkItem *items)
 static void
 put_releases(Writer *w, const LkRecord *rec, const LkItem *items)
 {
-	put_int(w, rec->reason, 1);
-	put_int(w, rec->nitems, 2);
+	add_int(w, rec->reason, 1);
+	add_int(w, rec->nitems, 2);
 	for (uint32_t i = 0; i < rec->nitems; i++)
 	{
-		put_int(w, items[i].key_type, 1);
-		put_int(w, items[i].whole, 1);
-		put_int(w, items[i].token, 8);
+		add_int(w, items[i].key_type, 1);
+		add_int(w, items[i].whole, 1);
+		add_int(w, items[i].token, 8);
 		put_string(w, items[i].key, items[i].len);
 	}
 }
@@ -337,11 +316,11 @@ put_releases(Writer *w, const LkRecord *rec, const LkItem *items)
 static void
 put_delays(Writer *w, const LkRecord *rec, const LkItem *delays)
 {
-	put_int(w, rec->ndelays, 2);
+	add_int(w, rec->ndelays, 2);
 	for (uint32_t i = 0; i < rec->ndelays; i++)
 	{
-		put_int(w, delays[i].key_type, 1);
-		put_int(w, delays[i].delay_ms, 4);
+		add_int(w, delays[i].key_type, 1);
+		add_int(w, delays[i].delay_ms, 4);
 		put_string(w, delays[i].key, delays[i].len);
 	}
 }
@@ -404,7 +383,7 @@ lk_write(void *buf, size_t size, const LkRecord *rec, const LkItem *items)
 	if (!in_bounds(rec, items))
 		return 0;
 	put_keys(&w, rec, items);
-	put_int(&w, rec->op, 1);
+	add_int(&w, rec->op, 1);
 	switch ((LkOp) rec->op)
 	{
 		case LK_OP_GRANT:
@@ -415,23 +394,23 @@ lk_write(void *buf, size_t size, const LkRecord *rec, const LkItem *items)
 			put_releases(&w, rec, items);
 			break;
 		case LK_OP_RELEASE_SESSION:
-			put_int(&w, rec->node, 4);
-			put_int(&w, rec->incarnation, 4);
-			put_int(&w, rec->session, 8);
-			put_int(&w, rec->last_xact_id, 8);
+			add_int(&w, rec->node, 4);
+			add_int(&w, rec->incarnation, 4);
+			add_int(&w, rec->session, 8);
+			add_int(&w, rec->last_xact_id, 8);
 			break;
 		case LK_OP_RELEASE_NODE:
 		case LK_OP_EXPIRE_NODE:
-			put_int(&w, rec->node, 4);
-			put_int(&w, rec->incarnation, 4);
+			add_int(&w, rec->node, 4);
+			add_int(&w, rec->incarnation, 4);
 			break;
 		case LK_OP_LEASE_OPEN:
 			put(&w, rec->lease, LK_UUID_LEN);
-			put_int(&w, rec->ttl_ms, 4);
-			put_int(&w, rec->node, 4);
-			put_int(&w, rec->incarnation, 4);
-			put_int(&w, rec->pid, 4);
-			put_int(&w, rec->opener, 8);
+			add_int(&w, rec->ttl_ms, 4);
+			add_int(&w, rec->node, 4);
+			add_int(&w, rec->incarnation, 4);
+			add_int(&w, rec->pid, 4);
+			add_int(&w, rec->opener, 8);
 			put_string(&w, rec->name, rec->name_len);
 			break;
 		case LK_OP_LEASE_CLOSE:
@@ -439,7 +418,7 @@ lk_write(void *buf, size_t size, const LkRecord *rec, const LkItem *items)
 			put(&w, rec->lease, LK_UUID_LEN);
 			break;
 		case LK_OP_BREAK:
-			put_int(&w, rec->broken.key_type, 1);
+			add_int(&w, rec->broken.key_type, 1);
 			put_string(&w, rec->broken.key, rec->broken.len);
 			put_string(&w, rec->role, rec->role_len);
 			put_string(&w, rec->text, rec->text_len);
@@ -455,45 +434,43 @@ lk_write(void *buf, size_t size, const LkRecord *rec, const LkItem *items)
 /* ---------- reading ---------- */
 
 static bool
-get_int(LkReader *rd, size_t bytes, uint64_t *value)
+read_int(LkReader *rd, size_t bytes, uint64_t *value)
 {
 	if (rd->len - rd->pos < bytes)
 		return FAIL(rd, "lock entry ends too early");
-	*value = 0;
-	for (size_t i = 0; i < bytes; i++)
-		*value |= (uint64_t) rd->data[rd->pos + i] << (8 * i);
+	*value = get_int(rd->data + rd->pos, (int) bytes);
 	rd->pos += bytes;
 	return true;
 }
 
 static bool
-get_u8(LkReader *rd, uint8_t *value)
+read_u8(LkReader *rd, uint8_t *value)
 {
 	uint64_t	v;
 
-	if (!get_int(rd, 1, &v))
+	if (!read_int(rd, 1, &v))
 		return false;
 	*value = (uint8_t) v;
 	return true;
 }
 
 static bool
-get_u16(LkReader *rd, uint16_t *value)
+read_u16(LkReader *rd, uint16_t *value)
 {
 	uint64_t	v;
 
-	if (!get_int(rd, 2, &v))
+	if (!read_int(rd, 2, &v))
 		return false;
 	*value = (uint16_t) v;
 	return true;
 }
 
 static bool
-get_u32(LkReader *rd, uint32_t *value)
+read_u32(LkReader *rd, uint32_t *value)
 {
 	uint64_t	v;
 
-	if (!get_int(rd, 4, &v))
+	if (!read_int(rd, 4, &v))
 		return false;
 	*value = (uint32_t) v;
 	return true;
@@ -504,7 +481,7 @@ get_flag(LkReader *rd, bool *value)
 {
 	uint8_t		v;
 
-	if (!get_u8(rd, &v))
+	if (!read_u8(rd, &v))
 		return false;
 	if (v > 1)
 		return FAIL(rd, "lock entry has a flag that is neither 0 nor 1");
@@ -525,7 +502,7 @@ get_bytes(LkReader *rd, void *out, size_t len)
 static bool
 get_string(LkReader *rd, const char **data, uint16_t *len, size_t max)
 {
-	if (!get_u16(rd, len))
+	if (!read_u16(rd, len))
 		return false;
 	if (*len > max)
 		return FAIL(rd, "lock entry has a string that is too long");
@@ -551,10 +528,10 @@ get_owner(LkReader *rd, LkOwner *owner)
 {
 	uint8_t		zero;
 
-	if (!get_u8(rd, &owner->kind) || !get_u32(rd, &owner->node) ||
-		!get_u32(rd, &owner->incarnation) || !get_int(rd, 8, &owner->session) ||
-		!get_bytes(rd, owner->lease, LK_UUID_LEN) || !get_u32(rd, &owner->pid) ||
-		!get_int(rd, 8, &owner->role) || !get_u8(rd, &zero))
+	if (!read_u8(rd, &owner->kind) || !read_u32(rd, &owner->node) ||
+		!read_u32(rd, &owner->incarnation) || !read_int(rd, 8, &owner->session) ||
+		!get_bytes(rd, owner->lease, LK_UUID_LEN) || !read_u32(rd, &owner->pid) ||
+		!read_int(rd, 8, &owner->role) || !read_u8(rd, &zero))
 		return false;
 	if ((owner->kind != LK_OWNER_SESSION && owner->kind != LK_OWNER_LEASE) || zero != 0)
 		return FAIL(rd, "lock entry has an owner of an unknown kind");
@@ -565,11 +542,11 @@ static bool
 get_item(LkReader *rd, LkItem *item)
 {
 	memset(item, 0, sizeof(*item));
-	if (!get_u8(rd, &item->key_type))
+	if (!read_u8(rd, &item->key_type))
 		return false;
 	if (rd->rec.op != LK_OP_GRANT)
-		return get_flag(rd, &item->whole) && get_int(rd, 8, &item->token) && get_key(rd, item);
-	if (!get_u8(rd, &item->mode) || !get_key(rd, item))
+		return get_flag(rd, &item->whole) && read_int(rd, 8, &item->token) && get_key(rd, item);
+	if (!read_u8(rd, &item->mode) || !get_key(rd, item))
 		return false;
 	if (!valid_mode(item, rd->rec.flags))
 		return FAIL(rd, "lock entry has a mode that cannot be");
@@ -580,7 +557,7 @@ static bool
 get_delay(LkReader *rd, LkItem *item)
 {
 	memset(item, 0, sizeof(*item));
-	return get_u8(rd, &item->key_type) && get_u32(rd, &item->delay_ms) && get_key(rd, item);
+	return read_u8(rd, &item->key_type) && read_u32(rd, &item->delay_ms) && get_key(rd, item);
 }
 
 static bool
@@ -588,9 +565,9 @@ get_grant(LkReader *rd)
 {
 	LkRecord   *rec = &rd->rec;
 
-	if (!get_owner(rd, &rec->owner) || !get_u8(rd, &rec->flags) ||
-		!get_u32(rd, &rec->deadlock_ms) || !get_u32(rd, &rec->max_hold_ms) ||
-		!get_u32(rd, &rec->delay_ms) || !get_u32(rd, &rec->lease_ms) || !get_u16(rd, &rec->wanted))
+	if (!get_owner(rd, &rec->owner) || !read_u8(rd, &rec->flags) ||
+		!read_u32(rd, &rec->deadlock_ms) || !read_u32(rd, &rec->max_hold_ms) ||
+		!read_u32(rd, &rec->delay_ms) || !read_u32(rd, &rec->lease_ms) || !read_u16(rd, &rec->wanted))
 		return false;
 	if ((rec->flags & ~LK_FLAGS) != 0)
 		return FAIL(rd, "lock entry has unknown flags");
@@ -602,7 +579,7 @@ get_grant(LkReader *rd)
 static bool
 get_release_reason(LkReader *rd)
 {
-	if (!get_u8(rd, &rd->rec.reason))
+	if (!read_u8(rd, &rd->rec.reason))
 		return false;
 	if (rd->rec.reason < LK_RELEASED || rd->rec.reason > LK_BROKEN)
 		return FAIL(rd, "lock entry has an unknown reason");
@@ -625,18 +602,18 @@ get_fixed_part(LkReader *rd)
 			return get_release_reason(rd);
 		case LK_OP_RELEASE_SESSION:
 			rec->reason = LK_SESSION_ENDED;
-			return get_u32(rd, &rec->node) && get_u32(rd, &rec->incarnation) &&
-				get_int(rd, 8, &rec->session) && get_int(rd, 8, &rec->last_xact_id);
+			return read_u32(rd, &rec->node) && read_u32(rd, &rec->incarnation) &&
+				read_int(rd, 8, &rec->session) && read_int(rd, 8, &rec->last_xact_id);
 		case LK_OP_RELEASE_NODE:
 			rec->reason = LK_NODE_RESTARTED;
-			return get_u32(rd, &rec->node) && get_u32(rd, &rec->incarnation);
+			return read_u32(rd, &rec->node) && read_u32(rd, &rec->incarnation);
 		case LK_OP_EXPIRE_NODE:
 			rec->reason = LK_NODE_EXPIRED;
-			return get_u32(rd, &rec->node) && get_u32(rd, &rec->incarnation);
+			return read_u32(rd, &rec->node) && read_u32(rd, &rec->incarnation);
 		case LK_OP_LEASE_OPEN:
-			if (!get_bytes(rd, rec->lease, LK_UUID_LEN) || !get_u32(rd, &rec->ttl_ms) ||
-				!get_u32(rd, &rec->node) || !get_u32(rd, &rec->incarnation) ||
-				!get_u32(rd, &rec->pid) || !get_int(rd, 8, &rec->opener) ||
+			if (!get_bytes(rd, rec->lease, LK_UUID_LEN) || !read_u32(rd, &rec->ttl_ms) ||
+				!read_u32(rd, &rec->node) || !read_u32(rd, &rec->incarnation) ||
+				!read_u32(rd, &rec->pid) || !read_int(rd, 8, &rec->opener) ||
 				!get_string(rd, &rec->name, &rec->name_len, LK_MAX_NAME_LEN - 1))
 				return false;
 			return rec->ttl_ms > 0 || FAIL(rd, "lock entry has a lease without time to live");
@@ -648,7 +625,7 @@ get_fixed_part(LkReader *rd)
 			return get_bytes(rd, rec->lease, LK_UUID_LEN);
 		case LK_OP_BREAK:
 			rec->reason = LK_BROKEN;
-			return get_u8(rd, &rec->broken.key_type) && get_key(rd, &rec->broken) &&
+			return read_u8(rd, &rec->broken.key_type) && get_key(rd, &rec->broken) &&
 				get_string(rd, &rec->role, &rec->role_len, LK_MAX_TEXT_LEN) &&
 				get_string(rd, &rec->text, &rec->text_len, LK_MAX_TEXT_LEN);
 	}
@@ -670,11 +647,11 @@ lk_read_open(LkReader *rd, const void *data, size_t len)
 	if (ws.kind != WS_KIND_LOCK || ws.nrecords != 1)
 		return FAIL(rd, "entry is no lock entry");
 	rd->pos = ws.pos;
-	if (!get_u8(rd, &rd->rec.op) || !get_fixed_part(rd))
+	if (!read_u8(rd, &rd->rec.op) || !get_fixed_part(rd))
 		return false;
 	if (has_items(rd->rec.op))
 	{
-		if (!get_u16(rd, &rd->rec.nitems))
+		if (!read_u16(rd, &rd->rec.nitems))
 			return false;
 		if (rd->rec.nitems == 0 || rd->rec.nitems > ((rd->rec.flags & LK_FREE) ? LK_MAX_FREE : LK_MAX_ITEMS))
 			return FAIL(rd, "lock entry has no keys, or too many");
@@ -685,7 +662,7 @@ lk_read_open(LkReader *rd, const void *data, size_t len)
 			return false;
 	if (has_delays(rd->rec.op))
 	{
-		if (!get_u16(rd, &rd->rec.ndelays))
+		if (!read_u16(rd, &rd->rec.ndelays))
 			return false;
 		if (rd->rec.ndelays > LK_MAX_ITEMS)
 			return FAIL(rd, "lock entry has too many delays");

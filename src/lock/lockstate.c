@@ -94,37 +94,10 @@ lk_free(LkState *ls)
 
 /* ---------- keys ---------- */
 
-static uint64_t
-mix(uint64_t z)
-{
-	z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-	z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
-	return z ^ (z >> 31);
-}
-
-static uint64_t
-hash_bytes(uint64_t h, const void *data, size_t len)
-{
-	const uint8_t *p = data;
-
-	h = mix(h ^ len);
-	while (len > 0)
-	{
-		uint64_t	word = 0;
-		size_t		n = len < 8 ? len : 8;
-
-		memcpy(&word, p, n);
-		h = mix((h ^ word) + UINT64_C(0x9e3779b97f4a7c15));
-		p += n;
-		len -= n;
-	}
-	return h;
-}
-
 LkKey *
 lks_find_key(const LkState *ls, uint8_t type, const char *key, size_t len)
 {
-	uint64_t	hash = hash_bytes(type, key, len);
+	uint64_t	hash = splitmix_bytes(type, key, len);
 	LkKey	   *k = ls->keys[hash & ls->key_mask];
 
 	while (k != NULL &&
@@ -169,7 +142,7 @@ lks_get_key(LkState *ls, uint8_t type, const char *key, size_t len)
 			return NULL;
 		if (ls->nkeys > ls->key_mask)
 			grow_keys(ls);
-		k->hash = hash_bytes(type, key, len);
+		k->hash = splitmix_bytes(type, key, len);
 		k->type = type;
 		k->len = (uint16_t) len;
 		memcpy(k->key, key, len);
@@ -210,8 +183,8 @@ static uint64_t
 owner_hash(const LkOwner *id)
 {
 	if (id->kind == LK_OWNER_LEASE)
-		return hash_bytes(1, id->lease, LK_UUID_LEN);
-	return mix(id->session ^ mix((uint64_t) id->node << 32 | id->incarnation));
+		return splitmix_bytes(1, id->lease, LK_UUID_LEN);
+	return splitmix(id->session ^ splitmix((uint64_t) id->node << 32 | id->incarnation));
 }
 
 LkOwnerRec *

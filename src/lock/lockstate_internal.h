@@ -18,6 +18,7 @@
 #ifndef PGQ_LOCKSTATE_INTERNAL_H
 #define PGQ_LOCKSTATE_INTERNAL_H
 
+#include "lib/splitmix.h"
 #include "lock/lockstate.h"
 
 /* A doubly linked ring; a list's head is one, too. Alone: linked to itself. */

@@ -54,11 +54,7 @@ set_config(Raft *r, const RaftConfig *config)
 uint64_t
 raft_random(Raft *r)
 {
-	uint64_t	z = (r->rng += 0x9e3779b97f4a7c15u);
-
-	z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9u;
-	z = (z ^ (z >> 27)) * 0x94d049bb133111ebu;
-	return z ^ (z >> 31);
+	return splitmix_next(&r->rng);
 }
 
 static void

@@ -20,6 +20,7 @@
 #ifndef PGQ_RAFT_INTERNAL_H
 #define PGQ_RAFT_INTERNAL_H
 
+#include "lib/splitmix.h"
 #include "raft/raft.h"
 #include "raft/conf.h"
 #include "raft/log.h"

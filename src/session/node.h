@@ -69,6 +69,7 @@
 #include "utils/timestamp.h"
 #include "utils/uuid.h"
 
+#include "lib/monotonic.h"
 #include "raft/raft.h"
 
 #define NODE_COMMIT_ORDER_RING		16384	/* entries published ahead of applied */
@@ -254,7 +255,6 @@ extern bool node_wait_applied(uint64 index, int64 deadline_us);
 
 /* Sleep so long, or until the latch is set. Ordinary interrupts (may throw). */
 extern void node_pause(long ms);
-extern int64 node_monotonic_us(void);
 
 /* ---------- linearizable reads (readindex.c) ---------- */
 

@@ -192,15 +192,6 @@ node_register_workers(void)
 	RegisterBackgroundWorker(&worker);
 }
 
-int64
-node_monotonic_us(void)
-{
-	struct timespec ts;
-
-	clock_gettime(CLOCK_MONOTONIC, &ts);
-	return (int64) ts.tv_sec * 1000000 + ts.tv_nsec / 1000;
-}
-
 void
 node_wake_proc(uint32 procno_plus_one)
 {

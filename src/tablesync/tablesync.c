@@ -352,7 +352,7 @@ load(const NodeSqlAddress *sql, uint64 least)
 
 	SpinLockAcquire(&tablesync_shared->mutex);
 	tablesync_shared->attempts++;
-	tablesync_shared->begun_us = clock_monotonic_us();
+	tablesync_shared->begun_us = node_monotonic_us();
 	strlcpy(tablesync_shared->source, sql->name, sizeof(tablesync_shared->source));
 	SpinLockRelease(&tablesync_shared->mutex);
 	tablesync_show_phase(TABLESYNC_CONNECT);

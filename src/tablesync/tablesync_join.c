@@ -110,7 +110,7 @@ tablesync_shmem_init(void)
 void
 tablesync_show_phase(TablesyncPhaseShown phase)
 {
-	int64		now_us = clock_monotonic_us();
+	int64		now_us = node_monotonic_us();
 
 	SpinLockAcquire(&tablesync_shared->mutex);
 	tablesync_shared->phase = phase;
@@ -180,7 +180,7 @@ tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes, uint64 *by
 static void
 get_progress(Progress *p)
 {
-	int64		now_us = clock_monotonic_us();
+	int64		now_us = node_monotonic_us();
 	int64		begun_us,
 				copy_begun_us,
 				copy_us;
@@ -343,7 +343,7 @@ tell(const Progress *p)
 static void
 wait_until_voter(void)
 {
-	int64		last_moved_us = clock_monotonic_us();
+	int64		last_moved_us = node_monotonic_us();
 	int64		last_told_us = last_moved_us;
 	uint64		last_sum = 0;
 	char		detail[NODE_DETAIL_LEN];
@@ -355,7 +355,7 @@ wait_until_voter(void)
 	{
 		Progress	p;
 		uint64		sum;
-		int64		now_us = clock_monotonic_us();
+		int64		now_us = node_monotonic_us();
 
 		get_progress(&p);
 		sum = p.bytes + p.rows + p.tables_done + p.phase + node_applied_index();

@@ -45,11 +45,7 @@ static Worker worker;
 uint64
 worker_entropy(Worker *w)
 {
-	uint64		z = (w->entropy += UINT64CONST(0x9e3779b97f4a7c15));
-
-	z = (z ^ (z >> 30)) * UINT64CONST(0xbf58476d1ce4e5b9);
-	z = (z ^ (z >> 27)) * UINT64CONST(0x94d049bb133111eb);
-	return z ^ (z >> 31);
+	return splitmix_next(&w->entropy);
 }
 
 /* Nobody is here any more: sessions must not take us for a leader. */

@@ -41,6 +41,7 @@
 #ifndef PGQ_NODE_WORKER_H
 #define PGQ_NODE_WORKER_H
 
+#include "lib/splitmix.h"
 #include "session/node_internal.h"
 
 #include <uv.h>

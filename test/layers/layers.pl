@@ -14,7 +14,7 @@ my %may_know = (
 	raft => [],
 	log => [],
 	entry => ['raft'],
-	clock => ['lib/small_file.h'],
+	clock => ['lib'],
 	transport => ['log/crc32c.h'],
 	lib => ['session'],
 	session => ['raft', 'log', 'lib'],
@@ -33,7 +33,7 @@ my %may_know = (
 );
 
 # Plain C that any of them may use.
-my %for_all = map { $_ => 1 } qw(lib/bytes.h);
+my %for_all = map { $_ => 1 } qw(lib/bytes.h lib/splitmix.h);
 
 # These run in the simulator, too.
 my %plain_c = map { $_ => 1 } qw(raft log entry);
