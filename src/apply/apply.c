@@ -557,6 +557,8 @@ apply_from(uint64 first)
 
 /* ---------- what else there is to do ---------- */
 
+static const TablesyncCallbacks tablesync_callbacks = {apply_clean_up_after_error, apply_pause_ms};
+
 /* See node_set_flushed_index(): the log below may go. */
 static void
 publish_flushed(void)
@@ -650,7 +652,7 @@ main_loop(void)
 		wait = Min(wait, FLUSH_INTERVAL_MS);
 		if (repair_wanted_here())
 			put_right();
-		if (tablesync_iteration())
+		if (tablesync_iteration(&tablesync_callbacks))
 		{
 			close_reader();		/* the log may be another one */
 			entry_callbacks.forget();	/* a table sync brings tables of its own */
@@ -830,7 +832,7 @@ replication_apply_main(Datum arg)
 	node_apply_ready(progress);
 	publish_flushed();
 	repair_load();
-	tablesync_resume();
+	tablesync_resume(&tablesync_callbacks);
 	main_loop();
 }
 

@@ -291,14 +291,3 @@ apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version,
 		return find_by_index(rel, &lookup, tuple, version, snapshot);
 	return find_by_scan(rel, tuple, snapshot);
 }
-
-void
-apply_find_end(ApplyRel *rel)
-{
-	if (rel->index_scan)
-		index_endscan(rel->index_scan);
-	if (rel->scan)
-		table_endscan(rel->scan);
-	rel->index_scan = NULL;
-	rel->scan = NULL;
-}

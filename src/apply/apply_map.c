@@ -518,3 +518,14 @@ apply_map_describe_key(ApplyRel *rel, const WsTuple *tuple)
 	}
 	return psprintf("(%s) = (%s)", names.data, values.data);
 }
+
+void
+apply_find_end(ApplyRel *rel)
+{
+	if (rel->index_scan)
+		index_endscan(rel->index_scan);
+	if (rel->scan)
+		table_endscan(rel->scan);
+	rel->index_scan = NULL;
+	rel->scan = NULL;
+}

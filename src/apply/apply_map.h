@@ -109,9 +109,6 @@ typedef struct ApplyVersion
 extern bool apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version,
 						   Snapshot snapshot);
 
-/* Before the snapshot goes away. */
-extern void apply_find_end(ApplyRel *rel);
-
 /* ---------- apply_index.c ---------- */
 
 /*
@@ -135,5 +132,9 @@ extern void apply_check_row(ApplyRel *rel, TupleTableSlot *row);
 #define apply_check_prepare(rel) ((void) 0)
 #define apply_check_row(rel, row) ((void) 0)
 #endif
+
+/* apply_map.c */
+/* Before the snapshot goes away. */
+extern void apply_find_end(ApplyRel *rel);
 
 #endif							/* PGQ_APPLY_MAP_H */

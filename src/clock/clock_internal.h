@@ -18,6 +18,14 @@
 #define CLOCK_MAX_PEERS		64
 #define CLOCK_PEER_SAMPLES	8
 
+#define CLOCK_FILE_NAME		"clock"
+#define CLOCK_FILE_MAGIC	"PGQCLOCK"
+
+typedef struct ClockFile
+{
+	int64		bound_us;
+} ClockFile;
+
 /*
  * The persisted bound is set this far ahead, and renewed by the maintenance worker
  * when less than half of it is left. It is also what a tick may have to wait
@@ -117,6 +125,7 @@ extern ClockShared *clock_shared;
 
 /* ---------- clock_shmem.c ---------- */
 
+extern int64 clock_max_offset_us(void);
 /* ERROR 55000 with a HINT unless the shared clock exists. */
 extern void clock_require_loaded(void);
 
@@ -129,12 +138,6 @@ extern bool clock_persist_bound(HlcWord word, int64 left_us);
 /* Wait for CLOCK_NOT_READY, throw for what is not CLOCK_OK (sessions only). */
 extern void clock_report(ClockVerdict verdict);
 extern void clock_wait_ready(void);
-
-/*
- * The time that ticks and refusals go by: the wall clock, corrected by what a
- * majority says of it while that majority has this server fenced.
- */
-extern int64 clock_physical_us(void);
 
 /*
  * The same for whoever is about to act by it, with last as the clock's word: a
@@ -169,5 +172,12 @@ extern void lamport_shmem_init(void);
 extern void lamport_renew_ahead(void);
 
 /* ---------- clock_maintain.c ---------- */
+
+/* clock_wall.c */
+/*
+ * The time that ticks and refusals go by: the wall clock, corrected by what a
+ * majority says of it while that majority has this server fenced.
+ */
+extern int64 clock_physical_us(void);
 
 #endif							/* PGQ_CLOCK_INTERNAL_H */

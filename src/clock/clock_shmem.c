@@ -54,20 +54,13 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
-#define CLOCK_FILE_NAME		"clock"
-#define CLOCK_FILE_MAGIC	"PGQCLOCK"
 #define CLOCK_RETRY_US		INT64CONST(1000000)
-
-typedef struct ClockFile
-{
-	int64		bound_us;
-} ClockFile;
 
 int			quorum_max_clock_offset_ms = 500;
 ClockShared *clock_shared = NULL;
 
-static int64
-max_offset_us(void)
+int64
+clock_max_offset_us(void)
 {
 	return (int64) quorum_max_clock_offset_ms * 1000;
 }
@@ -85,32 +78,6 @@ clock_define_settings(void)
 							NULL, NULL, NULL);
 }
 
-/*
- * A time beyond the year 2100 or so is nonsense that must not overflow a word;
- * leave room above for offsets, bounds and carries.
- */
-static int64
-within_word(int64 time_us)
-{
-	return Min(time_us, HLC_WORD_PHYSICAL_MAX_US - (INT64CONST(1) << 40));
-}
-
-int64
-clock_wall_us(void)
-{
-	return within_word(GetCurrentTimestamp());
-}
-
-int64
-clock_physical_us(void)
-{
-	int64		correction_us = (int64) pg_atomic_read_u64(&clock_shared->correction_us);
-
-	if (likely(correction_us == 0))
-		return clock_wall_us();
-	return within_word(Max(clock_wall_us() + correction_us, 0));
-}
-
 int64
 clock_checked_physical_us(HlcWord last)
 {
@@ -125,110 +92,10 @@ clock_checked_physical_us(HlcWord last)
 
 /* ---------- start and end ---------- */
 
-Size
-clock_shmem_size(void)
-{
-	return add_size(MAXALIGN(sizeof(ClockShared)), lamport_shmem_size());
-}
-
 bool
 clock_is_loaded(void)
 {
 	return clock_shared != NULL;
-}
-
-/*
- * A clean end: everybody else is gone, so write down exactly where the clock
- * stands and the next start has nothing to wait for.
- */
-static void
-write_final_bound(int code, Datum arg)
-{
-	int64		word_us = hlc_word_physical_us(pg_atomic_read_u64(&clock_shared->word));
-	int64		id_us = clock_id_time_us(pg_atomic_read_u64(&clock_shared->last_id));
-	ClockFile	file = {.bound_us = Max(word_us, id_us) + 1};
-
-	if (code == 0 && !IsUnderPostmaster &&
-		pg_atomic_read_u32(&clock_shared->state) == CLOCK_STATE_READY &&
-		pg_atomic_read_u64(&clock_shared->bound) > clock_shared->start_word)
-		(void) small_file_write(CLOCK_FILE_NAME, CLOCK_FILE_MAGIC, &file, sizeof(file));
-}
-
-/* Take up the clock where the file says the last server may have left it. */
-static void
-recover_clock(void)
-{
-	ClockFile	file = {0};
-	Size		len = 0;
-	int64		behind_us;
-
-	switch (small_file_read(CLOCK_FILE_NAME, CLOCK_FILE_MAGIC, &file, sizeof(file), &len))
-	{
-		case SMALL_FILE_ABSENT:
-			pg_atomic_write_u32(&clock_shared->state, CLOCK_STATE_READY);
-			return;
-		case SMALL_FILE_DAMAGED:
-			pg_atomic_write_u32(&clock_shared->state, CLOCK_STATE_BROKEN);
-			return;
-		case SMALL_FILE_OK:
-			break;
-	}
-	if (len != sizeof(file) || file.bound_us < 0 ||
-		file.bound_us > HLC_WORD_PHYSICAL_MAX_US)
-	{
-		ereport(LOG,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("file \"pg_quorum/clock\" cannot be used: no valid time in it")));
-		pg_atomic_write_u32(&clock_shared->state, CLOCK_STATE_BROKEN);
-		return;
-	}
-
-	clock_shared->start_word = hlc_word_at(file.bound_us);
-	pg_atomic_write_u64(&clock_shared->word, clock_shared->start_word);
-	pg_atomic_write_u64(&clock_shared->bound, clock_shared->start_word);
-	pg_atomic_write_u64(&clock_shared->last_id, clock_id_before(clock_shared->start_word));
-
-	behind_us = file.bound_us - clock_wall_us();
-	if (behind_us > CLOCK_BOUND_AHEAD_US + max_offset_us())
-	{
-		clock_count_jump(-behind_us);
-		pg_atomic_write_u32(&clock_shared->state, CLOCK_STATE_READY);
-	}
-	else
-		pg_atomic_write_u32(&clock_shared->state, CLOCK_STATE_CATCHING_UP);
-}
-
-void
-clock_shmem_init(void)
-{
-	bool		found;
-	ClockShared *shared = ShmemInitStruct("pg_quorum clock", sizeof(ClockShared), &found);
-
-	clock_shared = shared;
-	if (!found)
-	{
-		int			tranche = LWLockNewTrancheId();
-
-		memset(shared, 0, sizeof(ClockShared));
-		pg_atomic_init_u64(&shared->word, 0);
-		pg_atomic_init_u64(&shared->bound, 0);
-		pg_atomic_init_u32(&shared->node_id, 0);
-		pg_atomic_init_u32(&shared->state, CLOCK_STATE_CATCHING_UP);
-		pg_atomic_init_u64(&shared->last_id, 0);
-		pg_atomic_init_u64(&shared->refusals, 0);
-		pg_atomic_init_u32(&shared->fenced, 0);
-		pg_atomic_init_u64(&shared->persist_failed_mono_us, 0);
-		pg_atomic_init_u64(&shared->correction_us, 0);
-		LWLockInitialize(&shared->persist_lock, tranche);
-		LWLockInitialize(&shared->watch_lock, tranche);
-		LWLockInitialize(&shared->peers_lock, tranche);
-		shared->start_mono_us = node_monotonic_us();
-		recover_clock();
-		if (!IsUnderPostmaster)
-			on_shmem_exit(write_final_bound, (Datum) 0);
-	}
-	LWLockRegisterTranche(shared->persist_lock.tranche, "pg_quorum_clock");
-	lamport_shmem_init();
 }
 
 /* ---------- the persisted bound ---------- */
@@ -269,7 +136,7 @@ clock_persist_bound(HlcWord word, int64 left_us)
 static ClockVerdict
 try_to_catch_up(void)
 {
-	int64		limit_us = CLOCK_BOUND_AHEAD_US + max_offset_us();
+	int64		limit_us = CLOCK_BOUND_AHEAD_US + clock_max_offset_us();
 	int64		behind_us = hlc_word_physical_us(clock_shared->start_word) - clock_wall_us();
 
 	if (pg_atomic_read_u32(&clock_shared->state) == CLOCK_STATE_BROKEN)
@@ -280,7 +147,7 @@ try_to_catch_up(void)
 	 * wall clock that stands still or is set back meanwhile does not hold us
 	 * up for longer than a healthy one would.
 	 */
-	if (behind_us > max_offset_us() / 2 &&
+	if (behind_us > clock_max_offset_us() / 2 &&
 		node_monotonic_us() - clock_shared->start_mono_us < limit_us)
 		return CLOCK_NOT_READY;
 	pg_atomic_write_u32(&clock_shared->state, CLOCK_STATE_READY);
@@ -389,7 +256,7 @@ clock_observe(HlcTimestamp remote, uint32 from_node, HlcTimestamp *timestamp)
 	 * the wall clock was set back our own stamps come home, too.
 	 */
 	if (hlc_compare(remote, here) > 0 &&
-		!hlc_within_offset(remote, clock_checked_physical_us(word), max_offset_us()))
+		!hlc_within_offset(remote, clock_checked_physical_us(word), clock_max_offset_us()))
 	{
 		count_refusal(from_node);
 		return CLOCK_TOO_FAR_AHEAD;
@@ -453,4 +320,40 @@ clock_report(ClockVerdict verdict)
 							 "clock then starts at the time of day.")));
 			break;
 	}
+}
+
+/* No room left in front of the clock, and no way to make some. */
+static bool
+runs_into_bound(void)
+{
+	HlcWord		word;
+	int64		front_us;
+
+	if (likely(pg_atomic_read_u64(&clock_shared->persist_failed_mono_us) == 0))
+		return false;
+	word = pg_atomic_read_u64(&clock_shared->word);
+	front_us = Max(hlc_word_physical_us(word), clock_physical_us());
+	return front_us + CLOCK_BOUND_SHORT_US >
+		hlc_word_physical_us(pg_atomic_read_u64(&clock_shared->bound));
+}
+
+bool
+clock_is_fenced(char *why, Size why_size)
+{
+	ClockVerdict verdict = clock_usable();
+	const char *reason = NULL;
+
+	if (verdict == CLOCK_BROKEN)
+		reason = "the clock's persisted bound cannot be used";
+	else if (verdict == CLOCK_NOT_READY)
+		reason = "the clock has not caught up after a crash yet";
+	else if (runs_into_bound())
+		reason = "the clock's persisted bound cannot be written";
+	else if (pg_atomic_read_u32(&clock_shared->fenced) != 0)
+		reason = "the clock differs from a majority of the members by more than "
+			"quorum.max_clock_offset";
+
+	if (reason && why)
+		strlcpy(why, reason, why_size);
+	return reason != NULL;
 }

@@ -83,18 +83,6 @@ lamport_from_int4(PG_FUNCTION_ARGS)
 
 /* ---------- the rules ---------- */
 
-int64
-lamport_after(int64 own, int64 seen)
-{
-	int64		base = Max(own, seen);
-
-	if (base == PG_INT64_MAX)
-		ereport(ERROR,
-				(errcode(ERRCODE_NUMERIC_VALUE_OUT_OF_RANGE),
-				 errmsg("Lamport time out of range")));
-	return base + 1;
-}
-
 Datum
 lamport_tick_value(PG_FUNCTION_ARGS)
 {

@@ -470,3 +470,15 @@ lamport_counter_list(LamportCounter *counters)
 		LWLockRelease(&lamport_shared->table_lock);
 	return count;
 }
+
+int64
+lamport_after(int64 own, int64 seen)
+{
+	int64		base = Max(own, seen);
+
+	if (base == PG_INT64_MAX)
+		ereport(ERROR,
+				(errcode(ERRCODE_NUMERIC_VALUE_OUT_OF_RANGE),
+				 errmsg("Lamport time out of range")));
+	return base + 1;
+}

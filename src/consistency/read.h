@@ -65,6 +65,7 @@ extern void read_after_utility(Node *stmt, ProcessUtilityContext context);
 
 /* ---------- read_level.c ---------- */
 
+extern _Noreturn void read_report_too_old(ReadLevel level, uint64 index);
 extern const char *read_level_name(ReadLevel level);
 
 /* Do levels mean anything to this process, in this database, now? */
@@ -94,8 +95,6 @@ extern bool read_replace_utility_snapshot(void);
 
 /* The portal of an EXECUTE or DECLARE CURSOR that is running; NULL: none. */
 extern Portal read_utility_portal;
-
-extern _Noreturn void read_report_too_old(ReadLevel level, uint64 index);
 
 /* ---------- read_reads.c ---------- */
 

@@ -143,17 +143,3 @@ read_replace_utility_snapshot(void)
 	PushCopiedSnapshot(GetTransactionSnapshot());
 	return true;
 }
-
-void
-read_report_too_old(ReadLevel level, uint64 index)
-{
-	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("the snapshot is older than read consistency \"%s\" requires",
-					read_level_name(level)),
-			 errdetail("It was taken before entry " UINT64_FORMAT " of the log was applied here, and has to be kept.",
-					   index),
-			 IsolationUsesXactSnapshot() ?
-			 errhint("The transaction might succeed if retried. Set quorum.read_consistency before BEGIN, or before the transaction's first query.") :
-			 errhint("The statement might succeed if retried. A stable function uses the snapshot of the query that calls it: set quorum.read_consistency for that one.")));
-}

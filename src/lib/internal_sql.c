@@ -223,3 +223,22 @@ ownsql_text(uint64 row, int column)
 		return NULL;
 	return SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, column);
 }
+
+/* An error leaves user and settings to the end of the (sub)transaction. */
+char *
+tablesync_execute(const char *sql)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	OwnSql		saved;
+	char	   *value;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	ownsql_begin(&saved);
+	ownsql_execute(sql);
+	value = ownsql_text(0, 1);
+	if (value)
+		value = MemoryContextStrdup(caller, value);
+	ownsql_end(&saved);
+	PopActiveSnapshot();
+	return value;
+}

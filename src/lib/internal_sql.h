@@ -75,4 +75,10 @@ extern void ownsql_execute(const char *sql);
 /* A column of the last result, counted from 1, in SPI's memory; NULL if null or no row. */
 extern char *ownsql_text(uint64 row, int column);
 
+/*
+ * Local SQL in a transaction, as superuser and with nothing but pg_catalog in the
+ * search_path. The result's first value, or NULL.
+ */
+extern char *tablesync_execute(const char *sql);
+
 #endif							/* PGQ_OWNSQL_H */

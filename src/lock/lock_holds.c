@@ -15,6 +15,7 @@
 #include "postgres.h"
 
 #include "common/hashfn.h"
+#include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
@@ -35,6 +36,7 @@ typedef struct Hold
 {
 	HoldKey		key;
 	int64		count;
+	int			pid;			/* of the session */
 } Hold;
 
 typedef struct HoldsShared
@@ -82,16 +84,20 @@ make_key(uint8 type, const char *key, Size len, uint64 token)
 }
 
 static void
-drop_one(LocalLock *lock, void *arg)
-{
-	lock_holds_set(lock->name.type, lock->name.key, lock->name.len, lock->token, 0);
-}
-
-static void
 at_exit(int code, Datum arg)
 {
-	if (mine > 0)
-		lock_local_each(drop_one, NULL);
+	HASH_SEQ_STATUS scan;
+	Hold	   *hold;
+
+	if (mine == 0)
+		return;
+	LWLockAcquire(&shared->lock, LW_EXCLUSIVE);
+	hash_seq_init(&scan, holds);
+	while ((hold = hash_seq_search(&scan)) != NULL)
+		if (hold->pid == MyProcPid)
+			(void) hash_search(holds, &hold->key, HASH_REMOVE, NULL);
+	LWLockRelease(&shared->lock);
+	mine = 0;
 }
 
 /* One, or none, is what everybody takes for granted. */
@@ -120,7 +126,7 @@ lock_holds_set(uint8 type, const char *key, Size len, uint64 token, int64 count)
 
 		if (hold != NULL)
 		{
-			hold->count = count;
+			*hold = (Hold) {wanted, count, MyProcPid};
 			mine += !found;
 		}
 	}

@@ -82,13 +82,6 @@ grow_waiters(LkState *ls)
 	ls->waiter_mask = mask;
 }
 
-void
-lks_mark_dirty(LkState *ls, LkKey *key)
-{
-	if (link_alone(&key->dirty) && !link_alone(&key->waits))
-		link_before(&ls->dirty, &key->dirty);
-}
-
 static void
 mark_keys_dirty(LkState *ls, LkWaiter *w)
 {

@@ -246,12 +246,6 @@ struct LkState
 };
 
 /* lockstate.c */
-extern LkKey *lks_find_key(const LkState *ls, uint8_t type, const char *key, size_t len);
-extern LkKey *lks_get_key(LkState *ls, uint8_t type, const char *key, size_t len);
-extern void lks_key_unref(LkState *ls, LkKey *key);
-extern LkOwnerRec *lks_find_owner(const LkState *ls, const LkOwner *id);
-extern LkOwnerRec *lks_get_owner(LkState *ls, const LkOwner *id);
-extern void lks_owner_unref(LkState *ls, LkOwnerRec *owner);
 extern LkGrant *lks_find_grant(const LkKey *key, uint64_t token);
 extern LkGrant *lks_find_held(const LkOwnerRec *owner, const LkKey *key, uint8_t mode);
 extern void lks_fill(const LkGrant *g, LkGrantInfo *info);
@@ -267,16 +261,23 @@ extern bool lks_over_quota(const LkState *ls, uint64_t role, uint32_t more, LkRe
 extern void lks_forget_roles(LkState *ls);
 
 /* lockqueue.c */
-extern void lks_mark_dirty(LkState *ls, LkKey *key);
 extern LkWaiter *lks_find_waiter(const LkState *ls, RaftXactId xact_id);
 
-/* locktime.c */
+extern bool lks_is_free(const LkState *ls, const LkItem *item, const LkOwner *owner);
+
+/* locktable.c */
+extern void lks_due_at(LkState *ls, int64_t at_us);
 extern void lks_set_delay(LkState *ls, LkKey *key, uint32_t delay_ms, uint64_t index,
 						  int64_t now_us);
 extern void lks_end_delay(LkState *ls, LkKey *key);
 extern void lks_end_delays(LkState *ls, int64_t now_us);
-extern void lks_due_at(LkState *ls, int64_t at_us);
-
-extern bool lks_is_free(const LkState *ls, const LkItem *item, const LkOwner *owner);
+extern LkLease *lks_find_lease(const LkState *ls, const uint8_t *id);
+extern void lks_mark_dirty(LkState *ls, LkKey *key);
+extern LkKey *lks_find_key(const LkState *ls, uint8_t type, const char *key, size_t len);
+extern LkKey *lks_get_key(LkState *ls, uint8_t type, const char *key, size_t len);
+extern void lks_key_unref(LkState *ls, LkKey *key);
+extern LkOwnerRec *lks_find_owner(const LkState *ls, const LkOwner *id);
+extern LkOwnerRec *lks_get_owner(LkState *ls, const LkOwner *id);
+extern void lks_owner_unref(LkState *ls, LkOwnerRec *owner);
 
 #endif							/* PGQ_LOCKSTATE_INTERNAL_H */

@@ -224,19 +224,6 @@ lk_least_lease_ms(const LkState *ls, uint32_t node)
 	return least;
 }
 
-bool
-lk_holds_from_before(const LkState *ls, uint32_t node, uint32_t incarnation)
-{
-	for each_link(at, &ls->nodes)
-	{
-		const LkNode *n = container(LkNode, link, at);
-
-		if (n->node == node && n->incarnation < incarnation)
-			return true;
-	}
-	return false;
-}
-
 void
 lk_counts(const LkState *ls, LkCounts *counts)
 {

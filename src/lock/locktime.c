@@ -24,57 +24,7 @@
 #define SCAN_US			INT64_C(20000)
 #define HOLDS_AT_ONCE	64
 
-void
-lks_due_at(LkState *ls, int64_t at_us)
-{
-	if (at_us < ls->due_us)
-		ls->due_us = at_us;
-}
-
 /* ---------- lock delays ---------- */
-
-void
-lks_set_delay(LkState *ls, LkKey *key, uint32_t delay_ms, uint64_t index, int64_t now_us)
-{
-	int64_t		until_us = now_us + (int64_t) delay_ms * 1000;
-
-	if (delay_ms == 0)
-		return;
-	if (link_alone(&key->delayed))
-	{
-		key->refs++;
-		link_before(&ls->delayed, &key->delayed);
-		key->delayed_until_us = until_us;
-		key->delay_index = index;
-	}
-	else if (key->delayed_until_us < until_us)
-	{
-		key->delayed_until_us = until_us;
-		key->delay_index = index;
-	}
-}
-
-void
-lks_end_delay(LkState *ls, LkKey *key)
-{
-	if (link_alone(&key->delayed))
-		return;
-	link_remove(&key->delayed);
-	lks_mark_dirty(ls, key);
-	lks_key_unref(ls, key);
-}
-
-void
-lks_end_delays(LkState *ls, int64_t now_us)
-{
-	for each_link_safe(at, following, &ls->delayed)
-	{
-		LkKey	   *key = container(LkKey, delayed, at);
-
-		if (key->delayed_until_us <= now_us)
-			lks_end_delay(ls, key);
-	}
-}
 
 void
 lk_tick(LkState *ls, int64_t now_us)
@@ -139,23 +89,10 @@ lk_renew_node(LkState *ls, uint32_t node, uint32_t incarnation, uint32_t lease_m
 	}
 }
 
-static LkLease *
-find_lease(const LkState *ls, const uint8_t *id)
-{
-	LkOwner		owner;
-	LkOwnerRec *rec;
-
-	memset(&owner, 0, sizeof(owner));
-	owner.kind = LK_OWNER_LEASE;
-	memcpy(owner.lease, id, LK_UUID_LEN);
-	rec = lks_find_owner(ls, &owner);
-	return rec == NULL ? NULL : rec->lease;
-}
-
 bool
 lk_renew_lease(LkState *ls, const uint8_t *id, int64_t now_us, uint32_t *ttl_ms)
 {
-	LkLease    *lease = find_lease(ls, id);
+	LkLease    *lease = lks_find_lease(ls, id);
 
 	if (lease == NULL)
 		return false;
@@ -168,24 +105,13 @@ lk_renew_lease(LkState *ls, const uint8_t *id, int64_t now_us, uint32_t *ttl_ms)
 int64_t
 lk_lease_left_us(const LkState *ls, const uint8_t *id, int64_t now_us)
 {
-	LkLease    *lease = find_lease(ls, id);
+	LkLease    *lease = lks_find_lease(ls, id);
 	int64_t		left_us;
 
 	if (lease == NULL || !ls->leading)
 		return -1;
 	left_us = lease->renewed_us + (int64_t) lease->info.ttl_ms * 1000 - now_us;
 	return left_us > 0 ? left_us : 0;
-}
-
-bool
-lk_find_lease(const LkState *ls, const uint8_t *id, LkLeaseInfo *info)
-{
-	LkLease    *lease = find_lease(ls, id);
-
-	if (lease == NULL)
-		return false;
-	*info = lease->info;
-	return true;
 }
 
 /* ---------- entries that the leader makes ---------- */

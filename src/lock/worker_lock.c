@@ -45,26 +45,6 @@ typedef struct Backlog
 
 LockWorker	locks = {.backlog_first = 1};
 
-void
-lock_out_of_memory(void)
-{
-	ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory"),
-					errdetail("The lock state could not be kept.")));
-	pg_unreachable();
-}
-
-/* A token of this start of the server, as node_next_xact_id() gives out. */
-RaftXactId
-lock_fresh_xact_id(Worker *w)
-{
-	RaftXactId	xact_id = {0};
-
-	xact_id.node = w->id;
-	xact_id.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
-	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
-	return xact_id;
-}
-
 /* ---------- the backlog ---------- */
 
 static void
@@ -316,23 +296,6 @@ begin_state(Worker *w)
 }
 
 /* ---------- certifying ---------- */
-
-/* Append, after the leader's last touch on it. */
-ProposalVerdict
-lock_append_now(Worker *w, RaftXactId xact_id, const void *payload, Size len)
-{
-	size_t		final_len = len;
-	uint8_t    *final = lk_final_payload(locks.ls, payload, &final_len);
-	RaftBuf    *buf = final ? raft_buf_new(final, final_len) : raft_buf_new(payload, len);
-	ProposalVerdict verdict;
-
-	free(final);
-	if (buf == NULL)
-		return VERDICT_RETRY;
-	verdict = propose_append(w, xact_id, buf);
-	raft_buf_unref(buf);
-	return verdict;
-}
 
 static void
 explain(const LkVerdict *verdict, NodeAnswer *answer)

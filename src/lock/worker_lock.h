@@ -134,11 +134,9 @@ lock_is_request(const Pending *p)
 		(p->data->len == 0 || lk_op(p->data->data, p->data->len) == LK_OP_GRANT);
 }
 
-/* worker_lock.c */
+/* worker_lock_leader.c */
 extern RaftXactId lock_fresh_xact_id(Worker *w);
 extern ProposalVerdict lock_append_now(Worker *w, RaftXactId xact_id, const void *payload, Size len);
-
-/* worker_lock_leader.c */
 extern void lock_lead_reads(Worker *w, const RaftRead *reads, size_t n);
 extern void lock_lead_look(Worker *w);
 extern void lock_lead_run(Worker *w);
@@ -157,15 +155,10 @@ extern void lock_own_effect(Worker *w, const LkEffect *effect);
 extern void lock_own_live(Worker *w);
 extern void lock_own_begin(Worker *w);	/* before proposals are certified */
 extern void lock_own_end(Worker *w);	/* after */
-extern void lock_own_message(Worker *w, uint32 from, const WireLock *wire,
-							 const uint8 *rest, Size len);
-extern void lock_own_renewed(Worker *w, uint64 id, uint64 loss_index);
-extern void lock_own_lease_renewed(Worker *w, uint64 id, uint32 ttl_ms);
 extern int64 lock_own_deadline(const Worker *w);
 extern bool lock_own_interest(const Worker *w);
 
 /* worker_lock.c: FATAL; the worker is started again */
-extern _Noreturn void lock_out_of_memory(void);
 
 /*
  * worker_lock_queue.c: LockQueueHead and what follows it, as it goes to other members; and
@@ -174,5 +167,28 @@ extern _Noreturn void lock_out_of_memory(void);
 extern Size lock_queue_encode(const char *queue, uint8 *out);	/* out: twice the length */
 extern char *lock_queue_decode(const uint8 *data, Size len);
 extern void lock_queue_publish(Worker *w);
+
+/* worker_lock_queue.c */
+extern _Noreturn void lock_out_of_memory(void);
+
+/* A session renews a lease. */
+typedef struct LeaseRenewal
+{
+	dlist_node	link;
+	int			procno;
+	RaftXactId	slot_xact_id;
+	uint8		lease[LK_UUID_LEN];
+	uint64		id;				/* of the newest message; 0: none sent */
+	int64		sent_us;
+	int64		deadline_us;
+} LeaseRenewal;
+
+/* worker_lock_replies.c */
+extern void lock_own_publish_safe_time(void);
+extern void lock_own_renewed(Worker *w, uint64 id, uint64 loss_index);
+extern void lock_own_end_renewal(LeaseRenewal *r, NodeVerdict verdict, int64 left_us);
+extern void lock_own_lease_renewed(Worker *w, uint64 id, uint32 ttl_ms);
+extern void lock_own_message(Worker *w, uint32 from, const WireLock *wire,
+							 const uint8 *rest, Size len);
 
 #endif							/* PGQ_WORKER_LOCK_H */

@@ -481,3 +481,32 @@ lock_lead_deadline(const Worker *w)
 		deadline_us = Min(deadline_us, locks.confirm_us + CONFIRM_US);
 	return deadline_us;
 }
+
+/* A token of this start of the server, as node_next_xact_id() gives out. */
+RaftXactId
+lock_fresh_xact_id(Worker *w)
+{
+	RaftXactId	xact_id = {0};
+
+	xact_id.node = w->id;
+	xact_id.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
+	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
+	return xact_id;
+}
+
+/* Append, after the leader's last touch on it. */
+ProposalVerdict
+lock_append_now(Worker *w, RaftXactId xact_id, const void *payload, Size len)
+{
+	size_t		final_len = len;
+	uint8_t    *final = lk_final_payload(locks.ls, payload, &final_len);
+	RaftBuf    *buf = final ? raft_buf_new(final, final_len) : raft_buf_new(payload, len);
+	ProposalVerdict verdict;
+
+	free(final);
+	if (buf == NULL)
+		return VERDICT_RETRY;
+	verdict = propose_append(w, xact_id, buf);
+	raft_buf_unref(buf);
+	return verdict;
+}

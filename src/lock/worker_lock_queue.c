@@ -300,3 +300,11 @@ lock_queue_publish(Worker *w)
 		locks.publish_wanted = true;
 	free(rows.data);
 }
+
+void
+lock_out_of_memory(void)
+{
+	ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory"),
+					errdetail("The lock state could not be kept.")));
+	pg_unreachable();
+}

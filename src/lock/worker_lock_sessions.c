@@ -35,18 +35,6 @@
 #define LEASE_RETRY_US	INT64CONST(300000)
 #define LEASE_PATIENCE_US INT64CONST(60000000)
 
-/* A session renews a lease. */
-typedef struct LeaseRenewal
-{
-	dlist_node	link;
-	int			procno;
-	RaftXactId	slot_xact_id;
-	uint8		lease[LK_UUID_LEN];
-	uint64		id;				/* of the newest message; 0: none sent */
-	int64		sent_us;
-	int64		deadline_us;
-} LeaseRenewal;
-
 static bool redo_drops = false;
 
 /* ---------- proposals of our own ---------- */
@@ -598,35 +586,6 @@ renew(Worker *w)
 	(void) peer_send(w, leader, WIRE_LOCK, &wire, sizeof(wire));
 }
 
-/*
- * A word that counts: sessions look for their grants in the tables, and what was
- * lost before the renewal is not there any more.
- */
-static void
-publish_safe_time(void)
-{
-	if (locks.told_until_us == 0 || node_applied_index() < locks.told_index)
-		return;
-	pg_atomic_write_u64(&lock_shared->safe_until_us, (uint64) locks.told_until_us);
-	locks.told_until_us = 0;
-}
-
-/* Confirmed by a majority. */
-void
-lock_own_renewed(Worker *w, uint64 id, uint64 loss_index)
-{
-	int			at = (int) (id % lengthof(locks.renew_sent_us));
-
-	if (id == 0 || id > locks.renew_id || locks.renew_id - id >= lengthof(locks.renew_sent_us) ||
-		locks.renew_sent_us[at] < locks.confirmed_us)
-		return;
-	locks.confirmed_us = locks.renew_sent_us[at];
-	locks.renew_us = locks.confirmed_us + (int64) quorum_lease_timeout_ms * 250;
-	locks.told_until_us = locks.confirmed_us + (int64) locks.renew_lease_ms[at] * 1000;
-	locks.told_index = loss_index;
-	publish_safe_time();
-}
-
 /* ---------- leases of sessions ---------- */
 
 void
@@ -650,36 +609,6 @@ lock_own_renewal(Worker *w, int procno, RaftXactId slot_xact_id, const char *dat
 }
 
 static void
-end_renewal(LeaseRenewal *r, NodeVerdict verdict, int64 left_us)
-{
-	NodeAnswer	answer = {.verdict = verdict, .index = (uint64) left_us};
-
-	node_answer_slot(r->procno, r->slot_xact_id, &answer, 0);
-	dlist_delete(&r->link);
-	free(r);
-}
-
-void
-lock_own_lease_renewed(Worker *w, uint64 id, uint32 ttl_ms)
-{
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &locks.renewals)
-	{
-		LeaseRenewal *r = dlist_container(LeaseRenewal, link, iter.cur);
-
-		if (r->id != id)
-			continue;
-		if (ttl_ms == 0)
-			end_renewal(r, NODE_REFUSED, 0);
-		else
-			end_renewal(r, NODE_COMMITTED,
-						Max(r->sent_us + (int64) ttl_ms * 1000 - node_monotonic_us(), 0));
-		return;
-	}
-}
-
-static void
 send_renewals(Worker *w)
 {
 	dlist_mutable_iter iter;
@@ -691,7 +620,7 @@ send_renewals(Worker *w)
 
 		if (w->now_us >= r->deadline_us)
 		{
-			end_renewal(r, NODE_UNAVAILABLE, 0);
+			lock_own_end_renewal(r, NODE_UNAVAILABLE, 0);
 			continue;
 		}
 		if (leader == RAFT_NONE || (r->id != 0 && w->now_us - r->sent_us < LEASE_RETRY_US))
@@ -711,34 +640,6 @@ send_renewals(Worker *w)
 			(void) peer_send(w, leader, WIRE_LOCK, &wire, sizeof(wire));
 		}
 	}
-}
-
-/* ---------- what the leader says ---------- */
-
-void
-lock_own_message(Worker *w, uint32 from, const WireLock *wire, const uint8 *rest, Size len)
-{
-	char	   *copy;
-
-	switch ((WireLockKind) wire->kind)
-	{
-		case LOCK_RENEWED:
-			lock_own_renewed(w, wire->id, wire->term);
-			return;
-		case LOCK_LEASE_RENEWED:
-			lock_own_lease_renewed(w, wire->id, wire->lease_ms);
-			return;
-		case LOCK_QUEUE:
-			break;
-		default:
-			return;
-	}
-	if (from != raft_leader(w->raft) || (copy = lock_queue_decode(rest, len)) == NULL)
-		return;
-	free(locks.queue);
-	locks.queue = copy;
-	locks.queue_us = w->now_us;
-	locks.publish_wanted = true;
 }
 
 /* ---------- in each iteration ---------- */
@@ -803,7 +704,7 @@ lock_own_begin(Worker *w)
 void
 lock_own_end(Worker *w)
 {
-	publish_safe_time();
+	lock_own_publish_safe_time();
 	renew(w);
 	send_renewals(w);
 	lock_queue_publish(w);

@@ -64,14 +64,6 @@ rlog_new(const RlogEnv *env, const char *dir, const RlogOptions *options)
 	return log;
 }
 
-void
-segment_free(Segment *segment)
-{
-	RLOG_ASSERT(segment->fd < 0);
-	free(segment->offsets);
-	free(segment);
-}
-
 bool
 rlog_add_segment(Rlog *log, Segment *segment)
 {

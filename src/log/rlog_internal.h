@@ -172,13 +172,13 @@ extern bool rlog_note_record(Rlog *log, Segment *segment, uint64_t offset, uint6
 extern void rlog_forget_suffix(Rlog *log, uint64_t from);
 /* Write metadata as it is now. */
 extern bool rlog_queue_meta(Rlog *log, bool cuts);
-extern void segment_free(Segment *segment);
 /* Keep offsets of the newest segments only. */
 extern void rlog_unload(Rlog *log);
 extern bool array_grow(void *array, size_t *size, size_t need, size_t element);
 
 /* ---------- rlog_steps.c ---------- */
 
+extern void segment_free(Segment *segment);
 extern void steps_init(StepQueue *queue);
 extern void steps_push(StepQueue *queue, Step *step);
 extern Step *steps_tail(const StepQueue *queue);

@@ -74,3 +74,11 @@ steps_free(StepQueue *queue)
 	}
 	steps_init(queue);
 }
+
+void
+segment_free(Segment *segment)
+{
+	RLOG_ASSERT(segment->fd < 0);
+	free(segment->offsets);
+	free(segment);
+}

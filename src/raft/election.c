@@ -23,14 +23,6 @@
 #include "raft/raft_assert.h"
 #include "raft/raft_internal.h"
 
-void
-raft_reset_election_timer(Raft *r)
-{
-	int64_t		t = r->cfg.election_timeout_us;
-
-	r->election_deadline_us = r->now_us + t + (int64_t) (raft_random(r) % (uint64_t) t);
-}
-
 bool
 raft_leader_is_alive(const Raft *r)
 {

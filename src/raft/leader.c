@@ -15,54 +15,7 @@
 #include "raft/raft_assert.h"
 #include "raft/raft_internal.h"
 
-const Progress *
-raft_peer_const(const Raft *r, uint32_t id)
-{
-	for (uint32_t i = 0; i < r->npeers; i++)
-		if (r->peers[i].id == id)
-			return &r->peers[i];
-	return NULL;
-}
-
-Progress *
-raft_peer(Raft *r, uint32_t id)
-{
-	return (Progress *) raft_peer_const(r, id);
-}
-
-/* The newer of the clock's last word and what is in the log already. */
-static RaftTimestamp
-own_timestamp(const Raft *r)
-{
-	RaftTimestamp a = r->timestamp,
-				b = r->last_timestamp;
-
-	if (a.physical_us != b.physical_us)
-		return a.physical_us > b.physical_us ? a : b;
-	return a.logical >= b.logical ? a : b;
-}
-
 /* ---------- appending ---------- */
-
-/* Takes over the entry's payload when RAFT_OK. Index and term are filled in. */
-RaftStatus
-raft_leader_append(Raft *r, RaftEntry *e)
-{
-	RAFT_ASSERT(r->role == RAFT_LEADER);
-	if (r->log.last_index >= RAFT_LIMIT)
-		return RAFT_INVALID;
-	if (!raft_log_reserve(&r->log, 1))
-		return RAFT_NO_MEMORY;
-	e->index = r->log.last_index + 1;
-	e->term = r->hard.term;
-	raft_log_append(&r->log, e);
-	if (e->timestamp.physical_us > r->last_timestamp.physical_us ||
-		(e->timestamp.physical_us == r->last_timestamp.physical_us &&
-		 e->timestamp.logical > r->last_timestamp.logical))
-		r->last_timestamp = e->timestamp;
-	r->dirty = true;
-	return RAFT_OK;
-}
 
 RaftStatus
 raft_propose(Raft *r, uint8_t type, RaftTimestamp timestamp, RaftXactId xact_id,
@@ -127,21 +80,9 @@ raft_become_leader(Raft *r)
 	 * commit index is not known, before it is committed.
 	 */
 	noop.type = RAFT_ENTRY_NOOP;
-	noop.timestamp = own_timestamp(r);
+	noop.timestamp = raft_own_timestamp(r);
 	if (raft_leader_append(r, &noop) != RAFT_OK)
 		raft_become_follower(r, r->hard.term, RAFT_NONE);
-}
-
-/* Called while the role still is RAFT_LEADER. */
-void
-raft_leave_leader(Raft *r)
-{
-	RAFT_ASSERT(r->role == RAFT_LEADER);
-	raft_fail_reads(r);
-	r->npeers = 0;
-	r->uncommitted_bytes = 0;
-	r->transferee = RAFT_NONE;
-	r->dirty = false;
 }
 
 /* ---------- commit ---------- */
@@ -245,27 +186,6 @@ raft_recv_heartbeat_resp(Raft *r, const RaftMsg *m)
 
 /* ---------- time ---------- */
 
-static uint64_t
-contact_of(const void *arg, uint32_t id)
-{
-	const Raft *r = arg;
-	const Progress *p;
-
-	if (id == r->cfg.id)
-		return (uint64_t) r->now_us ^ ((uint64_t) 1 << 63);
-	p = raft_peer_const(r, id);
-	return p != NULL ? (uint64_t) p->last_contact_us ^ ((uint64_t) 1 << 63) : 0;
-}
-
-/* The latest time by which a quorum had been heard. */
-int64_t
-raft_quorum_contact(const Raft *r)
-{
-	uint64_t	v = raft_quorum_value(raft_active(r), contact_of, r);
-
-	return (int64_t) (v ^ ((uint64_t) 1 << 63));
-}
-
 /* A voter with the whole log, RAFT_NONE if there is none. */
 static uint32_t
 best_successor(const Raft *r)
@@ -319,28 +239,6 @@ raft_tick_leader(Raft *r)
 }
 
 /* ---------- transfer ---------- */
-
-void
-raft_abort_transfer(Raft *r)
-{
-	RaftEntry	noop = {0};
-	bool		sent = r->timeout_now_sent;
-
-	r->transferee = RAFT_NONE;
-	r->timeout_now_sent = false;
-	r->role_changed = true;
-
-	/*
-	 * A TIMEOUT_NOW that is still on its way acts only on the log it names. One
-	 * more entry, and it is void as soon as the target has that entry (P-41).
-	 */
-	if (sent && r->timeout_now_index == r->log.last_index)
-	{
-		noop.type = RAFT_ENTRY_NOOP;
-		noop.timestamp = own_timestamp(r);
-		(void) raft_leader_append(r, &noop);
-	}
-}
 
 RaftStatus
 raft_transfer(Raft *r, uint32_t to, int64_t now_us)

@@ -193,3 +193,35 @@ raft_retire(Raft *r)
 		raft_send_timeout_now(r, to);
 	raft_become_follower(r, r->hard.term, RAFT_NONE);
 }
+
+/*
+ * May this instance use this id? Asked of the committed configuration too: a
+ * member that is about to be removed still counts, and its id is not free for
+ * somebody without its disk (P-34).
+ */
+bool
+raft_is_instance_of(const Raft *r, uint32_t id, const uint8_t *instance)
+{
+	static const uint8_t none[RAFT_INSTANCE_LEN];
+	const RaftConf *confs[2] = {raft_active(r), r->confs.confs[0]};
+
+	for (int i = 0; i < 2; i++)
+	{
+		const RaftMember *m = raft_conf_find(confs[i], id);
+
+		if (m != NULL && memcmp(m->instance, none, RAFT_INSTANCE_LEN) != 0 &&
+			memcmp(m->instance, instance, RAFT_INSTANCE_LEN) != 0)
+			return false;
+	}
+	return true;
+}
+
+/* Another configuration is in force. */
+void
+raft_conf_activated(Raft *r)
+{
+	r->conf_changed = true;
+	r->foreign = !raft_is_instance_of(r, r->cfg.id, r->cfg.instance);
+	if (r->role == RAFT_LEADER)
+		raft_rebuild_peers(r);
+}

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * raft.c
- *		Life of a core, time, dispatch of messages, changes of role and term.
+ *		Life of a core, time, dispatch of messages.
  *
  * Terms are compared once, at the top of dispatch(), before anything looks at
  * the role. The vote is forgotten only where the term changes (P-03).
@@ -48,13 +48,6 @@ set_config(Raft *r, const RaftConfig *config)
 		r->cfg.max_apply_entries = 1;
 	if (r->cfg.lease_drift_us <= 0)
 		r->cfg.lease_drift_us = r->cfg.election_timeout_us / 10;
-}
-
-/* splitmix64; entropy comes in with ticks. */
-uint64_t
-raft_random(Raft *r)
-{
-	return splitmix_next(&r->rng);
 }
 
 static void
@@ -213,134 +206,6 @@ raft_set_config(Raft *r, const RaftConfig *config)
 		c.election_timeout_us != r->cfg.election_timeout_us)
 		r->lease_floor = r->round;
 	set_config(r, &c);
-	r->dirty = true;
-}
-
-/* ---------- role and term ---------- */
-
-void
-raft_set_leader(Raft *r, uint32_t leader)
-{
-	if (r->leader == leader)
-		return;
-	raft_fail_reads(r);
-	r->leader = leader;
-	r->role_changed = true;
-}
-
-void
-raft_become_follower(Raft *r, uint64_t term, uint32_t leader)
-{
-	RAFT_ASSERT(term >= r->hard.term);
-
-	if (r->role == RAFT_LEADER)
-		raft_leave_leader(r);
-	raft_set_leader(r, leader);
-	if (term != r->hard.term)
-	{
-		r->hard.term = term;
-		r->hard.vote = RAFT_NONE;
-		raft_log_drop_handouts(&r->log);
-		r->role_changed = true;
-		raft_reset_election_timer(r);
-	}
-	if (r->role != RAFT_FOLLOWER)
-	{
-		r->role = RAFT_FOLLOWER;
-		r->role_changed = true;
-		raft_reset_election_timer(r);
-	}
-}
-
-void
-raft_fence(Raft *r)
-{
-	if (r->fenced)
-		return;
-	raft_become_follower(r, r->hard.term, RAFT_NONE);
-	r->fenced = true;
-	r->role_changed = true;
-}
-
-bool
-raft_stalled(const Raft *r)
-{
-	int64_t		at;
-
-	return raft_log_oldest_handout(&r->log, &at) &&
-		r->now_us - at > r->cfg.election_timeout_us;
-}
-
-bool
-raft_other_voters(const Raft *r)
-{
-	const RaftConf *conf = raft_active(r);
-
-	for (uint32_t i = 0; i < conf->nmembers; i++)
-		if (conf->members[i].id != r->cfg.id &&
-			(conf->members[i].voter || conf->members[i].voter_outgoing))
-			return true;
-	return false;
-}
-
-/*
- * May this instance use this id? Asked of the committed configuration too: a
- * member that is about to be removed still counts, and its id is not free for
- * somebody without its disk (P-34).
- */
-static bool
-is_instance_of(const Raft *r, uint32_t id, const uint8_t *instance)
-{
-	static const uint8_t none[RAFT_INSTANCE_LEN];
-	const RaftConf *confs[2] = {raft_active(r), r->confs.confs[0]};
-
-	for (int i = 0; i < 2; i++)
-	{
-		const RaftMember *m = raft_conf_find(confs[i], id);
-
-		if (m != NULL && memcmp(m->instance, none, RAFT_INSTANCE_LEN) != 0 &&
-			memcmp(m->instance, instance, RAFT_INSTANCE_LEN) != 0)
-			return false;
-	}
-	return true;
-}
-
-/* Another configuration is in force. */
-void
-raft_conf_activated(Raft *r)
-{
-	r->conf_changed = true;
-	r->foreign = !is_instance_of(r, r->cfg.id, r->cfg.instance);
-	if (r->role == RAFT_LEADER)
-		raft_rebuild_peers(r);
-}
-
-void
-raft_set_commit(Raft *r, uint64_t commit)
-{
-	uint64_t	old = r->hard.commit;
-
-	RAFT_ASSERT(commit <= r->log.last_index);
-	if (commit <= old)
-		return;
-	r->hard.commit = commit;
-	raft_confs_commit(&r->confs, commit);
-
-	if (r->role != RAFT_LEADER)
-		return;
-
-	/* what this leadership proposed is in memory until committed */
-	for (uint64_t i = (old > r->term_start ? old : r->term_start) + 1; i <= commit; i++)
-	{
-		const RaftEntry *e = raft_log_get(&r->log, i);
-
-		RAFT_ASSERT(e != NULL);
-		if (e->type == RAFT_ENTRY_DATA && e->data != NULL)
-		{
-			RAFT_ASSERT(r->uncommitted_bytes >= e->data->len);
-			r->uncommitted_bytes -= e->data->len;
-		}
-	}
 	r->dirty = true;
 }
 
@@ -514,7 +379,7 @@ raft_recv(Raft *r, RaftMsg *msg, int64_t now_us)
 		status = RAFT_INVALID;
 	else if (r->fenced)
 		status = RAFT_FENCED;
-	else if (!is_instance_of(r, msg->from, msg->instance))
+	else if (!raft_is_instance_of(r, msg->from, msg->instance))
 		status = RAFT_WRONG_INSTANCE;
 	else if (r->foreign && (msg->type == RAFT_MSG_VOTE || msg->type == RAFT_MSG_PREVOTE ||
 							msg->type == RAFT_MSG_TIMEOUT_NOW))
@@ -627,108 +492,4 @@ raft_compacted(Raft *r, uint64_t first_index)
 	if (r->emitted + 1 < first_index)
 		r->emitted = first_index - 1;
 	r->dirty = true;
-}
-
-/* ---------- questions ---------- */
-
-RaftRole
-raft_role(const Raft *r)
-{
-	return r->role;
-}
-
-uint64_t
-raft_term(const Raft *r)
-{
-	return r->hard.term;
-}
-
-uint32_t
-raft_leader(const Raft *r)
-{
-	return r->leader;
-}
-
-uint64_t
-raft_commit_index(const Raft *r)
-{
-	return r->hard.commit;
-}
-
-uint64_t
-raft_last_index(const Raft *r)
-{
-	return r->log.last_index;
-}
-
-uint64_t
-raft_term_at(const Raft *r, uint64_t index)
-{
-	uint64_t	term;
-
-	return raft_log_term(&r->log, index, &term) ? term : 0;
-}
-
-const RaftConf *
-raft_conf(const Raft *r)
-{
-	return raft_active(r);
-}
-
-const RaftConf *
-raft_committed_conf(const Raft *r)
-{
-	return r->confs.confs[0];
-}
-
-bool
-raft_is_fenced(const Raft *r)
-{
-	return r->fenced;
-}
-
-bool
-raft_is_recovering(const Raft *r)
-{
-	return r->nonvoting_until != 0;
-}
-
-bool
-raft_is_promotable(const Raft *r)
-{
-	if (r->fenced || r->foreign || r->install || r->nonvoting_until != 0 || raft_stalled(r))
-		return false;
-
-	/*
-	 * A voter that an entry takes away is needed until that entry is committed:
-	 * it may be the only one that has it (Ongaro 4.2.2). It asks the quorum of
-	 * the new configuration, without counting itself.
-	 */
-	for (size_t i = 0; i < r->confs.n; i++)
-		if (raft_conf_is_voter(r->confs.confs[i], r->cfg.id))
-			return true;
-	return false;
-}
-
-bool
-raft_has_quorum(const Raft *r, int64_t now_us)
-{
-	/* alone: nobody to hear of, and no input that moves r->now_us on */
-	if (r->role == RAFT_LEADER)
-		return !raft_other_voters(r) ||
-			now_us - raft_quorum_contact(r) <= r->cfg.election_timeout_us;
-	return r->leader != RAFT_NONE &&
-		now_us - r->leader_contact_us <= 2 * r->cfg.election_timeout_us;
-}
-
-uint64_t
-raft_uncommitted_bytes(const Raft *r)
-{
-	return r->uncommitted_bytes;
-}
-
-uint32_t
-raft_transferee(const Raft *r)
-{
-	return r->transferee;
 }

@@ -3,16 +3,6 @@
  * raft_internal.h
  *		The state of one core, and what its parts offer each other.
  *
- *		raft.c		life, ticks, dispatch of messages, changes of role
- *		ready.c	raft_take_output and the queues behind it
- *		election.c	pre-votes, votes, campaigns
- *		follower.c	appends, heartbeats and image offers from a leader
- *		leader.c	proposals, acknowledgements, commit, transfer, check-quorum
- *		replicate.c	what is sent to which peer
- *		member.c	changes of membership
- *		readindex.c	linearizable reads, leases
- *		check.c		invariants
- *
  * One thread, no locks. Nothing here survives a crash.
  *
  *-------------------------------------------------------------------------
@@ -151,14 +141,6 @@ struct Raft
 };
 
 /* ---------- raft.c ---------- */
-extern uint64_t raft_random(Raft *r);
-extern void raft_become_follower(Raft *r, uint64_t term, uint32_t leader);
-extern void raft_set_leader(Raft *r, uint32_t leader);
-extern void raft_fence(Raft *r);
-extern bool raft_stalled(const Raft *r);	/* own writes are out for too long */
-extern bool raft_other_voters(const Raft *r);
-extern void raft_set_commit(Raft *r, uint64_t commit);
-extern void raft_conf_activated(Raft *r);
 
 static inline const RaftConf *
 raft_active(const Raft *r)
@@ -166,15 +148,7 @@ raft_active(const Raft *r)
 	return raft_confs_active(&r->confs);
 }
 
-/* ---------- ready.c ---------- */
-/* Fills in from, to, term (where 0), timestamp and instance. Takes over entries. */
-extern void raft_send(Raft *r, uint32_t to, RaftMsg *msg, bool after);
-extern void raft_emit_read(Raft *r, uint64_t id, bool ok, uint64_t index);
-extern RaftLoad *raft_emit_load(Raft *r);	/* NULL: no room */
-extern void raft_output_free(Raft *r);
-
 /* ---------- election.c ---------- */
-extern void raft_reset_election_timer(Raft *r);
 extern bool raft_leader_is_alive(const Raft *r);
 extern void raft_start_prevote(Raft *r);
 extern void raft_start_vote(Raft *r, bool transfer);
@@ -192,17 +166,11 @@ extern RaftStatus raft_recv_heartbeat(Raft *r, const RaftMsg *m);
 extern RaftStatus raft_recv_snapshot(Raft *r, const RaftMsg *m);
 
 /* ---------- leader.c ---------- */
-extern Progress *raft_peer(Raft *r, uint32_t id);
-extern const Progress *raft_peer_const(const Raft *r, uint32_t id);
 extern void raft_become_leader(Raft *r);
-extern void raft_leave_leader(Raft *r);
-extern RaftStatus raft_leader_append(Raft *r, RaftEntry *e);
 extern void raft_advance_commit(Raft *r);
 extern void raft_recv_append_resp(Raft *r, const RaftMsg *m);
 extern void raft_recv_heartbeat_resp(Raft *r, const RaftMsg *m);
 extern void raft_tick_leader(Raft *r);
-extern int64_t raft_quorum_contact(const Raft *r);
-extern void raft_abort_transfer(Raft *r);
 
 /* ---------- replicate.c ---------- */
 extern void raft_flush_peers(Raft *r);
@@ -212,6 +180,8 @@ extern void raft_broadcast_heartbeat(Raft *r);
 extern void raft_send_timeout_now(Raft *r, uint32_t to);
 
 /* ---------- member.c ---------- */
+extern bool raft_is_instance_of(const Raft *r, uint32_t id, const uint8_t *instance);
+extern void raft_conf_activated(Raft *r);
 extern void raft_rebuild_peers(Raft *r);
 extern void raft_conf_committed_here(Raft *r);	/* leader: leave joint, step down */
 extern void raft_retire(Raft *r);	/* leader that is no voter any more */
@@ -228,5 +198,31 @@ extern void raft_recv_read_index_resp(Raft *r, const RaftMsg *m);
 
 /* ---------- codec.c ---------- */
 extern bool raft_msg_valid(const RaftMsg *msg);
+
+/* state.c */
+extern const Progress *raft_peer_const(const Raft *r, uint32_t id);
+extern Progress *raft_peer(Raft *r, uint32_t id);
+extern RaftTimestamp raft_own_timestamp(const Raft *r);
+extern RaftStatus raft_leader_append(Raft *r, RaftEntry *e);
+extern int64_t raft_quorum_contact(const Raft *r);
+extern void raft_abort_transfer(Raft *r);
+extern uint64_t raft_random(Raft *r);
+extern bool raft_stalled(const Raft *r);	/* own writes are out for too long */
+extern bool raft_other_voters(const Raft *r);
+extern void raft_set_commit(Raft *r, uint64_t commit);
+
+/* outbox.c */
+/* Fills in from, to, term (where 0), timestamp and instance. Takes over entries. */
+extern void raft_send(Raft *r, uint32_t to, RaftMsg *msg, bool after);
+extern void raft_emit_read(Raft *r, uint64_t id, bool ok, uint64_t index);
+extern RaftLoad *raft_emit_load(Raft *r);	/* NULL: no room */
+extern void raft_output_free(Raft *r);
+
+/* step_down.c */
+extern void raft_set_leader(Raft *r, uint32_t leader);
+extern void raft_become_follower(Raft *r, uint64_t term, uint32_t leader);
+extern void raft_fence(Raft *r);
+extern void raft_leave_leader(Raft *r);
+extern void raft_reset_election_timer(Raft *r);
 
 #endif							/* PGQ_RAFT_INTERNAL_H */

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * ready.c
- *		raft_take_output, and the queues that it empties.
+ *		raft_take_output: flushes what is due and empties the outbox.
  *
  * Two sets of queues take turns: what was handed out stays as it is while the
  * next inputs fill the other one.
@@ -13,87 +13,6 @@
 
 #include "raft/raft_assert.h"
 #include "raft/raft_internal.h"
-
-static bool
-grow(void **array, size_t *cap, size_t n, size_t size)
-{
-	size_t		want = *cap > 0 ? *cap * 2 : 32;
-	void	   *bigger;
-
-	if (n < *cap)
-		return true;
-	bigger = realloc(*array, want * size);
-	if (bigger == NULL)
-		return false;
-	*array = bigger;
-	*cap = want;
-	return true;
-}
-
-void
-raft_send(Raft *r, uint32_t to, RaftMsg *msg, bool after)
-{
-	RaftOutSet *set = &r->sets[r->filling];
-	RaftMsgQueue *q = after ? &set->after : &set->now;
-
-	RAFT_ASSERT(to != RAFT_NONE && to != r->cfg.id);
-	/* lost, like any message may be */
-	if (!grow((void **) &q->msgs, &q->cap, q->n, sizeof(RaftMsg)))
-	{
-		raft_msg_free(msg);
-		return;
-	}
-	msg->from = r->cfg.id;
-	msg->to = to;
-	if (msg->term == 0)
-		msg->term = r->hard.term;
-	msg->timestamp = r->timestamp;
-	memcpy(msg->instance, r->cfg.instance, RAFT_INSTANCE_LEN);
-	q->msgs[q->n++] = *msg;
-}
-
-void
-raft_emit_read(Raft *r, uint64_t id, bool ok, uint64_t index)
-{
-	RaftReadQueue *q = &r->sets[r->filling].reads;
-
-	if (!grow((void **) &q->reads, &q->cap, q->n, sizeof(RaftRead)))
-		return;
-	q->reads[q->n].id = id;
-	q->reads[q->n].ok = ok;
-	q->reads[q->n].index = index;
-	q->n++;
-}
-
-RaftLoad *
-raft_emit_load(Raft *r)
-{
-	RaftOutSet *set = &r->sets[r->filling];
-
-	return set->nloads < RAFT_MAX_MEMBERS ? &set->loads[set->nloads++] : NULL;
-}
-
-static void
-free_queue(RaftMsgQueue *q)
-{
-	for (size_t i = 0; i < q->n; i++)
-		raft_msg_free(&q->msgs[i]);
-	free(q->msgs);
-}
-
-void
-raft_output_free(Raft *r)
-{
-	/* messages of the set that was handed out are the driver's */
-	r->sets[r->filling ^ 1].now.n = 0;
-	r->sets[r->filling ^ 1].after.n = 0;
-	for (int i = 0; i < 2; i++)
-	{
-		free_queue(&r->sets[i].now);
-		free_queue(&r->sets[i].after);
-		free(r->sets[i].reads.reads);
-	}
-}
 
 /* ---------- handing out ---------- */
 

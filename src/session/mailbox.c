@@ -161,27 +161,6 @@ node_answered(const NodeSlot *slot)
 	return state == SLOT_ANSWERED || state == SLOT_DECIDED;
 }
 
-/* Sleep until the latch is set; false: deadline_us (0: none) has passed. */
-bool
-node_sleep_until(int64 deadline_us, QuorumWait why)
-{
-	int			events = WL_LATCH_SET | WL_EXIT_ON_PM_DEATH;
-	long		timeout_ms = -1;
-
-	if (deadline_us != 0)
-	{
-		int64		left_us = deadline_us - node_monotonic_us();
-
-		if (left_us <= 0)
-			return false;
-		events |= WL_TIMEOUT;
-		timeout_ms = (long) Min((left_us + 999) / 1000, INT_MAX);
-	}
-	(void) WaitLatch(MyLatch, events, timeout_ms, node_wait_event(why));
-	ResetLatch(MyLatch);
-	return true;
-}
-
 /*
  * A server that joins has nothing to propose before its tables are there: nobody
  * could tell when that will be, so nobody waits for it. (A member that fell behind

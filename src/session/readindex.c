@@ -30,39 +30,6 @@
 
 NodeReads  *node_reads = NULL;
 
-Size
-node_reads_shmem_size(void)
-{
-	return add_size(offsetof(NodeReads, slots), mul_size(MaxBackends, sizeof(ReadSlot)));
-}
-
-void
-node_reads_shmem_init(void)
-{
-	bool		found;
-
-	node_reads = ShmemInitStruct("pg_quorum reads", node_reads_shmem_size(), &found);
-	if (found)
-		return;
-	pg_atomic_init_u64(&node_reads->asked, 0);
-	pg_atomic_init_u64(&node_reads->wake_at, 0);
-	pg_atomic_init_u64(&node_reads->begun, 0);
-	pg_atomic_init_u64(&node_reads->done_index, 0);
-	pg_atomic_init_u64(&node_reads->done_ticket, 0);
-	pg_atomic_init_u32(&node_reads->done_count, 0);
-	pg_atomic_init_u32(&node_reads->any_on_latch, 0);
-	pg_atomic_init_u64(&node_reads->fresh_index, 0);
-	pg_atomic_init_u64(&node_reads->fresh_us, 0);
-	pg_atomic_init_u64(&node_reads->lease_until_us, 0);
-	pg_atomic_init_u64(&node_reads->demand_us, 0);
-	pg_atomic_init_u64(&node_reads->demand_staleness_us, 0);
-	for (int i = 0; i < MaxBackends; i++)
-	{
-		pg_atomic_init_u64(&node_reads->slots[i].ticket, 0);
-		pg_atomic_init_u32(&node_reads->slots[i].on_latch, 0);
-	}
-}
-
 /* The lease, if this member leads and has one (readindex.h says why this is enough). */
 static bool
 lease_read(uint64 *index)

@@ -547,3 +547,74 @@ node_log_dir(void)
 {
 	return psprintf("%s/%s", DataDir, NODE_LOG_DIRECTORY);
 }
+
+/* Sleep until the latch is set; false: deadline_us (0: none) has passed. */
+bool
+node_sleep_until(int64 deadline_us, QuorumWait why)
+{
+	int			events = WL_LATCH_SET | WL_EXIT_ON_PM_DEATH;
+	long		timeout_ms = -1;
+
+	if (deadline_us != 0)
+	{
+		int64		left_us = deadline_us - node_monotonic_us();
+
+		if (left_us <= 0)
+			return false;
+		events |= WL_TIMEOUT;
+		timeout_ms = (long) Min((left_us + 999) / 1000, INT_MAX);
+	}
+	(void) WaitLatch(MyLatch, events, timeout_ms, node_wait_event(why));
+	ResetLatch(MyLatch);
+	return true;
+}
+
+void
+node_pause(long ms)
+{
+	(void) node_sleep_until(node_monotonic_us() + ms * INT64CONST(1000), QUORUM_WAIT_OTHER);
+	CHECK_FOR_INTERRUPTS();
+}
+
+Size
+node_reads_shmem_size(void)
+{
+	return add_size(offsetof(NodeReads, slots), mul_size(MaxBackends, sizeof(ReadSlot)));
+}
+
+void
+node_reads_shmem_init(void)
+{
+	bool		found;
+
+	node_reads = ShmemInitStruct("pg_quorum reads", node_reads_shmem_size(), &found);
+	if (found)
+		return;
+	pg_atomic_init_u64(&node_reads->asked, 0);
+	pg_atomic_init_u64(&node_reads->wake_at, 0);
+	pg_atomic_init_u64(&node_reads->begun, 0);
+	pg_atomic_init_u64(&node_reads->done_index, 0);
+	pg_atomic_init_u64(&node_reads->done_ticket, 0);
+	pg_atomic_init_u32(&node_reads->done_count, 0);
+	pg_atomic_init_u32(&node_reads->any_on_latch, 0);
+	pg_atomic_init_u64(&node_reads->fresh_index, 0);
+	pg_atomic_init_u64(&node_reads->fresh_us, 0);
+	pg_atomic_init_u64(&node_reads->lease_until_us, 0);
+	pg_atomic_init_u64(&node_reads->demand_us, 0);
+	pg_atomic_init_u64(&node_reads->demand_staleness_us, 0);
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		pg_atomic_init_u64(&node_reads->slots[i].ticket, 0);
+		pg_atomic_init_u32(&node_reads->slots[i].on_latch, 0);
+	}
+}
+
+bool
+node_tablesync_wanted(uint64 *least)
+{
+	if (node_shared == NULL || pg_atomic_read_u32(&node_shared->tablesync_wanted) == 0)
+		return false;
+	pg_read_barrier();
+	*least = pg_atomic_read_u64(&node_shared->tablesync_least);
+	return true;
+}

@@ -138,16 +138,6 @@ node_tablesync_is_marked(void)
 
 /* ---------- what is wanted, and who has it ---------- */
 
-bool
-node_tablesync_wanted(uint64 *least)
-{
-	if (node_shared == NULL || pg_atomic_read_u32(&node_shared->tablesync_wanted) == 0)
-		return false;
-	pg_read_barrier();
-	*least = pg_atomic_read_u64(&node_shared->tablesync_least);
-	return true;
-}
-
 /* May the tables that are here, if any, serve as the image? Only where a server joins. */
 bool
 node_tablesync_may_adopt(void)

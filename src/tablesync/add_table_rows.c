@@ -57,7 +57,6 @@
 #define RETRY_MS			100
 #define APPLY_LOOK_US		INT64CONST(500000)
 #define NOTICE_EVERY_US		INT64CONST(10000000)
-#define LOCK_CLASS			0x5154	/* of advisory locks; SQL knows 1 and 2 */
 
 struct TableCopy
 {
@@ -91,23 +90,6 @@ uint32
 tablecopy_chunks(const TableCopy *copy)
 {
 	return copy->chunks;
-}
-
-uint64
-tablecopy_key(const char *id)
-{
-	return hash_bytes_extended((const unsigned char *) id, (int) strlen(id), UINT64CONST(0x7067636f7079));
-}
-
-/* Until the end of the transaction, however it comes about. */
-bool
-tablecopy_lock(const char *id)
-{
-	uint64		key = tablecopy_key(id);
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, (uint32) (key >> 32), (uint32) key, LOCK_CLASS);
-	return LockAcquire(&tag, ExclusiveLock, false, true) != LOCKACQUIRE_NOT_AVAIL;
 }
 
 /* ---------- the table ---------- */

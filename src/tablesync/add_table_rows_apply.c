@@ -17,6 +17,7 @@
 
 #include "access/xact.h"
 #include "catalog/pg_type.h"
+#include "common/hashfn.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -312,4 +313,23 @@ tablecopy_end_main(Datum arg)
 		node_pause(LOOK_MS);
 	}
 	proc_exit(0);
+}
+
+#define LOCK_CLASS			0x5154	/* of advisory locks; SQL knows 1 and 2 */
+
+uint64
+tablecopy_key(const char *id)
+{
+	return hash_bytes_extended((const unsigned char *) id, (int) strlen(id), UINT64CONST(0x7067636f7079));
+}
+
+/* Until the end of the transaction, however it comes about. */
+bool
+tablecopy_lock(const char *id)
+{
+	uint64		key = tablecopy_key(id);
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, (uint32) (key >> 32), (uint32) key, LOCK_CLASS);
+	return LockAcquire(&tag, ExclusiveLock, false, true) != LOCKACQUIRE_NOT_AVAIL;
 }

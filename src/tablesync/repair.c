@@ -214,20 +214,6 @@ repair_covers(uint32 table_id, uint64 index)
 	return false;
 }
 
-bool
-repair_is_ahead(uint32 table_id, uint64 index)
-{
-	OwnSql		saved;
-	bool		found;
-
-	ownsql_begin(&saved);
-	ownsql_read(psprintf("SELECT 1 FROM quorum.resync_state WHERE table_id = %u AND ahead_until >= " UINT64_FORMAT,
-						 table_id, index), 0, NULL, NULL);
-	found = SPI_processed > 0;
-	ownsql_end(&saved);
-	return found;
-}
-
 static void
 remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *message)
 {

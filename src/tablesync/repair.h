@@ -36,9 +36,4 @@ extern void repair_requested_here(void);	/* may throw */
 /* stopped: this member cannot apply what comes next */
 extern void repair_note_stopped(bool stopped);
 
-/* ---------- under a cluster query's snapshot ---------- */
-
-/* Is this member's table ahead of entry `index`? */
-extern bool repair_is_ahead(uint32 table_id, uint64 index);
-
 #endif							/* PGQ_REPAIR_H */

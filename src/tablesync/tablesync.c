@@ -53,26 +53,7 @@
 #define RETRY_LAST_MS		10000
 #define DONE_RETRY_MS		100
 
-static MemoryContext tablesync_context = NULL;
 static int	failures = 0;		/* in a row */
-
-/* ---------- transactions ---------- */
-
-void
-tablesync_begin(void)
-{
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
-	MemoryContextSwitchTo(tablesync_context);
-}
-
-void
-tablesync_end(void)
-{
-	PopActiveSnapshot();
-	CommitTransactionCommand();
-	MemoryContextSwitchTo(tablesync_context);
-}
 
 /* ---------- the last transaction ---------- */
 
@@ -84,21 +65,6 @@ tell_raft_worker(const NodeTablesyncPoint *point)
 	node_tablesync_done(point);
 }
 
-void
-tablesync_commit(const NodeTablesyncPoint *point)
-{
-	RepOriginId origin = ordercommit_origin();
-
-	tables_forget_caches();
-	node_tablesync_loaded(point);
-	ordercommit_arm(point->index, GetCurrentTimestamp());
-	PopActiveSnapshot();
-	CommitTransactionCommand();
-	MemoryContextSwitchTo(tablesync_context);
-	(void) replorigin_get_progress(origin, true);
-	node_tablesync_done(point);
-}
-
 /*
  * After a start. The mark says that a table sync was loaded up to its last
  * transaction, and progress that this one was committed: only the Raft worker
@@ -106,7 +72,7 @@ tablesync_commit(const NodeTablesyncPoint *point)
  * another image.
  */
 void
-tablesync_resume(void)
+tablesync_resume(const TablesyncCallbacks *applier)
 {
 	NodeTablesyncPoint point;
 
@@ -130,13 +96,13 @@ tablesync_resume(void)
 		PG_CATCH();
 		{
 			/* it is not running yet */
-			FreeErrorData(apply_clean_up_after_error());
+			FreeErrorData(applier->clean_up_after_error());
 			good = false;
 		}
 		PG_END_TRY();
 		done = good;
 		if (!good)
-			apply_pause_ms(DONE_RETRY_MS);
+			applier->pause_ms(DONE_RETRY_MS);
 	}
 	free(point.conf);
 	tablesync_guard_over();
@@ -237,33 +203,6 @@ note_units(TablesyncSource *source)
 										  quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name),
 										  array_literal(unit->columns), unit->binary ? "true" : "false",
 										  unit->bytes, was_here(source, unit) ? "false" : "true"));
-	}
-}
-
-/* Each carries its number now, by its trigger and in quorum.replicated_table. */
-void
-tablesync_check_all_there(const TablesyncSource *source)
-{
-	ListCell   *lc;
-
-	foreach(lc, source->relations)
-	{
-		const TablesyncRelation *r = lfirst(lc);
-		Oid			relid;
-		Relation	rel;
-		uint32		id;
-
-		if (!r->is_root)
-			continue;
-		relid = get_relname_relid(r->name, get_namespace_oid(r->schema, false));
-		rel = relation_open(relid, AccessShareLock);
-		id = tables_id_of(rel);
-		relation_close(rel, NoLock);
-		if (id != r->table_id || tables_oid_of(r->table_id) != relid)
-			ereport(ERROR,
-					(errcode(ERRCODE_INTERNAL_ERROR),
-					 errmsg("table \"%s.%s\" did not become replicated table number %u",
-							r->schema, r->name, r->table_id)));
 	}
 }
 
@@ -411,7 +350,7 @@ report_failure(const ErrorData *edata)
 }
 
 bool
-tablesync_iteration(void)
+tablesync_iteration(const TablesyncCallbacks *applier)
 {
 	uint64		least;
 	NodeSqlAddress sql;
@@ -425,7 +364,7 @@ tablesync_iteration(void)
 	if (!choose_source(least, &sql))
 	{
 		node_apply_detail("no member that could give an image is reachable now");
-		apply_pause_ms(SOURCE_WAIT_MS);
+		applier->pause_ms(SOURCE_WAIT_MS);
 		return true;
 	}
 	pgstat_report_activity(STATE_RUNNING, "loading an image");
@@ -436,7 +375,7 @@ tablesync_iteration(void)
 	}
 	PG_CATCH();
 	{
-		ErrorData  *edata = apply_clean_up_after_error();
+		ErrorData  *edata = applier->clean_up_after_error();
 
 		node_apply_busy(0);
 		tablesync_copy_stop();
@@ -455,6 +394,6 @@ tablesync_iteration(void)
 		node_apply_detail(NULL);
 	}
 	else
-		apply_pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 10), RETRY_LAST_MS));
+		applier->pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 10), RETRY_LAST_MS));
 	return true;
 }

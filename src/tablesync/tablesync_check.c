@@ -26,25 +26,6 @@
 #include "capture/tables.h"
 #include "lib/internal_sql.h"
 
-/* An error leaves user and settings to the end of the (sub)transaction. */
-char *
-tablesync_execute(const char *sql)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	OwnSql		saved;
-	char	   *value;
-
-	PushActiveSnapshot(GetLatestSnapshot());
-	ownsql_begin(&saved);
-	ownsql_execute(sql);
-	value = ownsql_text(0, 1);
-	if (value)
-		value = MemoryContextStrdup(caller, value);
-	ownsql_end(&saved);
-	PopActiveSnapshot();
-	return value;
-}
-
 static Oid
 relation_here(const char *schema, const char *name)
 {

@@ -3,7 +3,7 @@
  * tablesync_internal.h
  *		What the files of the image share.
  *
- *	image.c			the apply worker's: a table sync is wanted, so get and load one
+ *	tablesync.c		the apply worker's: a table sync is wanted, so get and load one
  *	tablesync_source.c	SQL functions that the giving member runs
  *	tablesync_snapshot.c	which entry a snapshot stands at
  *	tablesync_schema.c	pg_dump's statements: read, certified, run
@@ -14,7 +14,9 @@
  *	tablesync_adopt.c	a server that joins with tables of the cluster
  *	tablesync_state.c	the extension's own tables, and sequences
  *	tablesync_check.c	what stands in the way, said before anything is done
- *	tablesync_join.c	quorum.join_cluster and quorum.join_progress
+ *	tablesync_join.c	quorum.join_cluster
+ *	tablesync_progress.c	shared memory, quorum.join_progress
+ *	tablesync_xact.c	local transactions
  *
  *-------------------------------------------------------------------------
  */
@@ -29,13 +31,14 @@
 #include "storage/s_lock.h"
 #include "utils/rel.h"
 
+#include "lib/internal_sql.h"
 #include "lib/member_conn.h"
 #include "session/node.h"
 
 #define TABLESYNC_CONNINFO_LEN	4096
 #define TABLESYNC_NAME_LEN		(2 * NAMEDATALEN + 8)
 
-/* ---------- shared memory (tablesync_join.c) ---------- */
+/* ---------- shared memory (tablesync_progress.c) ---------- */
 
 typedef enum TablesyncPhaseShown
 {
@@ -96,6 +99,26 @@ extern void tablesync_show_table(const char *schema, const char *name);
 
 /* For the member's report; an empty phase: no tables are being copied. Does not throw. */
 extern void tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes, uint64 *bytes_total);
+
+typedef struct TablesyncProgress
+{
+	TablesyncPhaseShown phase;
+	const char *phase_name;
+	char		source[NODE_NAME_LEN];
+	char		table[TABLESYNC_NAME_LEN];
+	uint64		entry;
+	uint32		attempts;
+	uint32		tables_done;
+	uint32		tables_total;
+	uint64		bytes;
+	uint64		bytes_total;
+	uint64		rows;
+	int64		elapsed_us;
+	uint64		rate;			/* bytes a second; 0 not known */
+	int64		remaining_us;	/* of the copying; -1 not known */
+} TablesyncProgress;
+
+extern void tablesync_get_progress(TablesyncProgress *p);
 
 /* How far it is, as a sentence; NULL: none has been begun. */
 extern char *tablesync_progress_text(void);
@@ -224,13 +247,24 @@ extern bool tablesync_adopt(TablesyncSource *source);
 
 extern void tablesync_replace(TablesyncSource *source);
 
-/* ---------- image.c ---------- */
+/* ---------- tablesync.c ---------- */
+
+/* What a table sync needs of the apply worker, in which it runs. */
+typedef struct TablesyncCallbacks
+{
+	ErrorData  *(*clean_up_after_error) (void); /* in a PG_CATCH block */
+	void		(*pause_ms) (int64 duration_ms);
+} TablesyncCallbacks;
 
 /* In the apply worker: load one if it is wanted; false: not wanted. Never throws but FATAL. */
-extern bool tablesync_iteration(void);
+extern bool tablesync_iteration(const TablesyncCallbacks *applier);
 
 /* At its start: a table sync that was loaded just before a crash. */
-extern void tablesync_resume(void);
+extern void tablesync_resume(const TablesyncCallbacks *applier);
+
+/* ---------- tablesync_xact.c ---------- */
+
+extern MemoryContext tablesync_context; /* reset after each attempt */
 
 /* A transaction of the apply worker's, with a snapshot, in the image's memory. */
 extern void tablesync_begin(void);
@@ -239,12 +273,6 @@ extern void tablesync_check_all_there(const TablesyncSource *source);
 
 /* The last transaction: its commit makes the tables stand at that entry. */
 extern void tablesync_commit(const NodeTablesyncPoint *point);
-
-/*
- * Local SQL in a transaction, as superuser and with nothing but pg_catalog in the
- * search_path. The result's first value, or NULL.
- */
-extern char *tablesync_execute(const char *sql);
 
 /* ---------- repair_rows.c ---------- */
 

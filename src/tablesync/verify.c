@@ -39,7 +39,6 @@
 #include "tablesync/cluster_query.h"
 #include "ddl/internal_entry.h"
 #include "lib/internal_sql.h"
-#include "tablesync/repair.h"
 #include "capture/session.h"
 #include "capture/tables.h"
 #include "tablesync/verify.h"
@@ -295,6 +294,21 @@ describe_all(const Subject *subject, List *numbers)
 }
 
 /* ---------- the question, as each member answers it ---------- */
+
+/* Has a repair brought this member's table beyond entry `index`? */
+static bool
+repair_is_ahead(uint32 table_id, uint64 index)
+{
+	OwnSql		saved;
+	bool		found;
+
+	ownsql_begin(&saved);
+	ownsql_read(psprintf("SELECT 1 FROM quorum.resync_state WHERE table_id = %u AND ahead_until >= " UINT64_FORMAT,
+						 table_id, index), 0, NULL, NULL);
+	found = SPI_processed > 0;
+	ownsql_end(&saved);
+	return found;
+}
 
 /*
  * _verify_table(table_id, bounds) - under the snapshot of a cluster query.

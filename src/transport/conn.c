@@ -143,9 +143,9 @@ tp_conn_drop(Conn *conn, const char *why)
 
 	tp_conn_close(conn);
 	if (peer != NULL)
-		tp_peer_conn_lost(peer, conn, was_up, why);
+		conn->tp->events.peer_lost(peer, conn, was_up, why);
 	else if (request != NULL)
-		tp_request_conn_lost(request, was_up, was_refused(conn) ? conn->hs.refusal :
+		conn->tp->events.request_lost(request, was_up, was_refused(conn) ? conn->hs.refusal :
 							 TP_REFUSED_INTERNAL, why);
 	else if (!was_up)
 		log_stranger(conn, why);
@@ -293,7 +293,7 @@ on_connect(void *owner, int status)
 		return;
 	}
 	(void) uv_tcp_nodelay(&conn->stream.tcp, 1);
-	tp_input_start(conn);
+	conn->tp->events.start(conn);
 }
 
 static Conn *
@@ -311,8 +311,8 @@ conn_new(Transport *tp, bool incoming)
 		return NULL;
 	}
 	conn->stream.on_connect = on_connect;
-	conn->stream.on_space = tp_input_space;
-	conn->stream.on_read = tp_input_read;
+	conn->stream.on_space = tp->events.space;
+	conn->stream.on_read = tp->events.read;
 	conn->stream.on_written = on_written;
 	conn->stream.on_closed = on_closed;
 	uv_timer_init(tp->loop, &conn->timer);
@@ -438,5 +438,5 @@ tp_conn_accept(Transport *tp, uv_stream_t *listener)
 
 	if (tp->pending >= tp->config.max_pending)
 		drop_oldest_pending(tp);
-	tp_input_start(conn);
+	conn->tp->events.start(conn);
 }

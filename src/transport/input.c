@@ -391,3 +391,10 @@ tp_input_space(void *owner, uv_buf_t *buf)
 					   (unsigned int) (conn->in_size - conn->in_end));
 }
 
+HsLocal
+tp_local(const Transport *tp)
+{
+	HsLocal		local = {&tp->self, tp->boot_id, tp->secret, tp->secret_len};
+
+	return local;
+}

@@ -129,6 +129,7 @@ extern void tp_conn_set_timer(Conn *conn, int timeout_ms);
 
 /* ---------- input (input.c) ---------- */
 
+extern HsLocal tp_local(const Transport *tp);
 extern void tp_input_start(Conn *conn);
 extern void tp_input_space(void *owner, uv_buf_t *buf);
 extern void tp_input_read(void *owner, ssize_t nread);
@@ -236,8 +237,19 @@ typedef struct TlsBudget
 	int			used;
 } TlsBudget;
 
+/* How a connection calls its users: input.c, peer.c and request.c. */
+typedef struct ConnEvents
+{
+	void		(*start) (Conn *conn);
+	void		(*space) (void *owner, uv_buf_t *buf);
+	void		(*read) (void *owner, ssize_t nread);
+	void		(*peer_lost) (Peer *peer, Conn *conn, bool was_up, const char *why);
+	void		(*request_lost) (Request *request, bool was_up, TpRefusal status, const char *why);
+} ConnEvents;
+
 struct Transport
 {
+	ConnEvents	events;
 	uv_loop_t  *loop;
 	TpConfig	config;
 	TpCallbacks callbacks;
@@ -271,13 +283,6 @@ struct Transport
 	int			refs;			/* handles and look-ups that libuv still holds */
 };
 
-extern void tp_ref(Transport *tp);
-extern void tp_unref(Transport *tp);
-extern HsLocal tp_local(const Transport *tp);
-
-/* The loop must not sleep before dirty connections have been looked at. */
-extern void tp_keep_awake(Transport *tp);
-
 static inline bool
 tp_in_cluster(const Transport *tp)
 {
@@ -296,5 +301,11 @@ tp_now_us(void)
 {
 	return (int64_t) (uv_hrtime() / 1000);
 }
+
+/* lifetime.c */
+/* The loop must not sleep before dirty connections have been looked at. */
+extern void tp_keep_awake(Transport *tp);
+extern void tp_ref(Transport *tp);
+extern void tp_unref(Transport *tp);
 
 #endif							/* PGQ_TP_INTERNAL_H */

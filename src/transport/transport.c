@@ -34,14 +34,6 @@ tp_config_default(TpConfig *config)
 	config->max_requests = 16;
 }
 
-HsLocal
-tp_local(const Transport *tp)
-{
-	HsLocal		local = {&tp->self, tp->boot_id, tp->secret, tp->secret_len};
-
-	return local;
-}
-
 uint8_t *
 tp_message_steal(TpMessage *msg)
 {
@@ -59,20 +51,6 @@ tp_message_steal(TpMessage *msg)
 }
 
 /* ---------- flushing ---------- */
-
-static void
-idle_cb(uv_idle_t *idle)
-{
-	/* Being active is all that it is for. */
-	(void) idle;
-}
-
-void
-tp_keep_awake(Transport *tp)
-{
-	if (!tp->closing)
-		uv_idle_start(&tp->idle, idle_cb);
-}
 
 static bool
 has_drained(const Conn *conn)
@@ -157,27 +135,6 @@ tp_flush(Transport *tp)
 
 /* ---------- life ---------- */
 
-void
-tp_ref(Transport *tp)
-{
-	tp->refs++;
-}
-
-void
-tp_unref(Transport *tp)
-{
-	TP_ASSERT(tp->refs > 0);
-	if (--tp->refs > 0)
-		return;
-
-	TP_ASSERT(tp->closing && tp->conns == NULL && tp->peers == NULL);
-	if (tp->closed != NULL)
-		tp->closed(tp->user);
-	OPENSSL_cleanse(tp->secret, sizeof(tp->secret));
-	tp_tls_drop(tp->tls);
-	free(tp);
-}
-
 static void
 handle_closed_cb(uv_handle_t *handle)
 {
@@ -196,6 +153,7 @@ tp_create(uv_loop_t *loop, const TpConfig *config, const TpCallbacks *callbacks,
 	TP_ASSERT(config->max_message_bytes <= UINT32_MAX);	/* a frame's field */
 	if (tp == NULL)
 		return NULL;
+	tp->events = (ConnEvents) {tp_input_start, tp_input_space, tp_input_read, tp_peer_conn_lost, tp_request_conn_lost};
 	tp->loop = loop;
 	tp->config = *config;
 	tp->callbacks = *callbacks;

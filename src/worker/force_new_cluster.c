@@ -35,14 +35,7 @@
 #include "lib/small_file.h"
 #include "worker/worker.h"
 
-#define FORCED_MAGIC	"PGQFORCE"
 #define CLUSTER_ID_LEN	16
-
-typedef struct ForcedFile
-{
-	uint8		cluster_id[CLUSTER_ID_LEN];
-	char		text[NODE_DETAIL_LEN];
-} ForcedFile;
 
 static void
 id_out(const uint8 *id, char *text)
@@ -227,33 +220,4 @@ force_begin(Worker *w, int procno, RaftXactId xact_id)
 		answer_request(w, procno, xact_id, 0, "%s", "");
 	else
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, "%s", w->detail);
-}
-
-/* At the start of a member: say what it is, while it is alone. */
-void
-force_show(Worker *w)
-{
-	ForcedFile	file;
-
-	w->forced_shown = false;
-	if (raft_conf(w->raft)->nmembers != 1 || w->standing[0] != '\0')
-		return;
-	if (!small_file_get(FORCED_FILE, FORCED_MAGIC, &file, sizeof(file)) ||
-		memcmp(file.cluster_id, w->cluster_id, sizeof(file.cluster_id)) != 0)
-		return;
-	file.text[sizeof(file.text) - 1] = '\0';
-	strlcpy(w->standing, file.text, sizeof(w->standing));
-	w->forced_shown = true;
-	worker_set_detail(w, "");
-}
-
-/* The configuration changed. */
-void
-force_review(Worker *w)
-{
-	if (!w->forced_shown || raft_conf(w->raft)->nmembers == 1)
-		return;
-	w->forced_shown = false;
-	w->standing[0] = '\0';
-	worker_set_detail(w, "");
 }

@@ -535,17 +535,6 @@ join_run(Worker *w)
 
 /* ---------- joining: the member that is asked ---------- */
 
-/* Who answers, and where its SQL port is. */
-void
-join_introduce(const Worker *w, WireJoinReply *reply)
-{
-	strlcpy(reply->name, quorum_node_name, sizeof(reply->name));
-	reply->sql_port = PostPortNumber;
-	memcpy(reply->sql_key, node_shared->sql_key, sizeof(reply->sql_key));
-	tablesync_socket_dir(reply->socket_dir, sizeof(reply->socket_dir));
-	memcpy(reply->cluster_id, w->cluster_id, sizeof(reply->cluster_id));
-}
-
 static bool
 is_taken(const Worker *w, const WireJoin *join)
 {

@@ -27,16 +27,6 @@
 #define INLINE_SHARE		4		/* of a heartbeat interval, average of the last rounds */
 #define INLINE_MAX_BYTES	(Size) (256 * 1024)
 
-void
-io_batch_clear(IoBatch *batch)
-{
-	for (size_t i = 0; i < batch->nmsgs; i++)
-		raft_msg_free(&batch->msgs[i]);
-	batch->nmsgs = 0;
-	batch->writes = batch->done_wanted = false;
-	batch->bytes = 0;
-}
-
 /* Keep messages until what is queued in the log now is durable. */
 void
 io_collect_messages(Worker *w, const RaftMsg *msgs, size_t n)
@@ -246,17 +236,4 @@ io_start(Worker *w)
 	if (!w->io_posted)
 		return finish(w);
 	return false;
-}
-
-/* Wait until no round is out. Its outcome does not matter to the core any more. */
-void
-io_wait(Worker *w)
-{
-	while (w->io_posted)
-		uv_run(&w->loop, UV_RUN_ONCE);
-	if (w->io != NULL)
-	{
-		(void) rlog_io_done(w->log, w->io);
-		w->io = NULL;
-	}
 }

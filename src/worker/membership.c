@@ -19,6 +19,7 @@
 
 #include "common/file_perm.h"
 #include "miscadmin.h"
+#include "postmaster/postmaster.h"
 #include "storage/fd.h"
 
 #include "worker/worker.h"
@@ -29,30 +30,6 @@
 #define PROMOTE_MAX_LAG		1000	/* entries not yet in the learner's tables */
 
 /* ---------- answers ---------- */
-
-static void
-answer_slot_va(int procno, RaftXactId xact_id, int sqlstate, const char *message)
-{
-	NodeAnswer	answer;
-
-	memset(&answer, 0, sizeof(answer));
-	answer.verdict = sqlstate == 0 ? NODE_COMMITTED : NODE_REFUSED;
-	strlcpy(answer.message, message, sizeof(answer.message));
-	node_answer_slot(procno, xact_id, &answer, sqlstate);
-}
-
-/* The final answer to a session's request. sqlstate 0: done. */
-void
-answer_request(Worker *w, int procno, RaftXactId xact_id, int sqlstate, const char *fmt,...)
-{
-	char		message[NODE_DETAIL_LEN];
-	va_list		args;
-
-	va_start(args, fmt);
-	vsnprintf(message, sizeof(message), fmt, args);
-	va_end(args);
-	answer_slot_va(procno, xact_id, sqlstate, message);
-}
 
 static void
 op_free(AdminOp *op)
@@ -751,20 +728,12 @@ admin_drop(Worker *w)
 	}
 }
 
-/* Committed: this member is none any more. For good, so remember it. */
+/* This member was removed: the requests for that have succeeded. */
 void
-admin_became_removed(Worker *w)
+admin_confirm_removal(Worker *w)
 {
 	dlist_mutable_iter iter;
-	int			fd = open(WORKER_REMOVED_FILE, O_CREAT | O_WRONLY, pg_file_create_mode);
 
-	if (fd < 0 || pg_fsync(fd) != 0)
-		ereport(LOG,
-				(errcode_for_file_access(),
-				 errmsg("could not write file \"%s\": %m", WORKER_REMOVED_FILE)));
-	if (fd >= 0)
-		close(fd);
-	fsync_fname(NODE_DIRECTORY, true);
 	dlist_foreach_modify(iter, &w->admin)
 	{
 		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
@@ -772,7 +741,15 @@ admin_became_removed(Worker *w)
 		if (op->kind == ADMIN_REMOVE && op->tried)
 			finish(w, op, 0, "%s", "");
 	}
-	tp_flush(w->tp);
-	worker_halt(w, "removed", 0, "this member was removed from its cluster");
-	w->may_rejoin = true;
+}
+
+/* Who answers, and where its SQL port is. */
+void
+join_introduce(const Worker *w, WireJoinReply *reply)
+{
+	strlcpy(reply->name, quorum_node_name, sizeof(reply->name));
+	reply->sql_port = PostPortNumber;
+	memcpy(reply->sql_key, node_shared->sql_key, sizeof(reply->sql_key));
+	tablesync_socket_dir(reply->socket_dir, sizeof(reply->socket_dir));
+	memcpy(reply->cluster_id, w->cluster_id, sizeof(reply->cluster_id));
 }

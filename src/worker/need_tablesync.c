@@ -72,17 +72,6 @@ tablesync_open(Worker *w)
 	return true;
 }
 
-void
-tablesync_close(Worker *w)
-{
-	w->needs_tablesync = false;
-	w->tablesync_marked = false;
-	if (w->tablesync_procno_set)
-		answer_request(w, w->tablesync_procno, w->tablesync_xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "this server takes no part in its cluster now");
-	w->tablesync_procno_set = false;
-}
-
 /* What the core says with each output. */
 void
 tablesync_offered(Worker *w, const RaftOutput *out)
@@ -309,69 +298,4 @@ tablesync_run(Worker *w)
 	w->status_dirty = true;
 	w->ping_us = 0;
 	answer_request(w, w->tablesync_procno, w->tablesync_xact_id, 0, "%s", "");
-}
-
-/* ---------- where this server's SQL port is ---------- */
-
-/*
- * Does the SQL port listen on loopback addresses? Then members on this machine
- * connect there: on a Unix socket, Debian's pg_hba.conf asks for a role that is
- * named like the operating system's user.
- */
-static bool
-listens_on_loopback(void)
-{
-	char	   *list = pstrdup(ListenAddresses ? ListenAddresses : "");
-	List	   *hosts = NIL;
-	ListCell   *lc;
-	bool		found = false;
-
-	if (SplitGUCList(list, ',', &hosts))
-		foreach(lc, hosts)
-			found |= strcmp(lfirst(lc), "*") == 0 || strcmp(lfirst(lc), "0.0.0.0") == 0 ||
-				node_is_loopback(lfirst(lc));
-	list_free(hosts);
-	pfree(list);
-	return found;
-}
-
-/* The first directory of unix_socket_directories; empty when that is not to be used. */
-void
-tablesync_socket_dir(char *dir, Size size)
-{
-	const char *list = Unix_socket_directories ? Unix_socket_directories : "";
-	char		first[MAXPGPATH];
-	Size		len;
-
-	dir[0] = '\0';
-	if (listens_on_loopback())
-		return;
-	while (*list == ' ' || *list == '"')
-		list++;
-	len = strcspn(list, ",\"");
-	while (len > 0 && list[len - 1] == ' ')
-		len--;
-	snprintf(first, sizeof(first), "%.*s", (int) Min(len, sizeof(first) - 1), list);
-	if (first[0] == '\0' || first[0] == '/' || first[0] == '@')
-		strlcpy(dir, first, size);
-	else
-		snprintf(dir, size, "%s/%s", DataDir, first);
-}
-
-/* How the member with that Raft address and these announcements is reached. */
-void
-tablesync_sql_address(const char *address, const char *socket_dir, uint32 port, const uint8 *key,
-					  NodeSqlAddress *sql)
-{
-	char		host[NODE_ADDRESS_LEN];
-	int			raft_port;
-
-	sql->port = port;
-	credentials_sql_password(key, sql->password);
-	if (!node_parse_address(address, host, sizeof(host), &raft_port))
-		sql->host[0] = '\0';
-	else if (node_is_loopback(host) && socket_dir[0] != '\0')
-		strlcpy(sql->host, socket_dir, sizeof(sql->host));
-	else
-		strlcpy(sql->host, host, sizeof(sql->host));
 }

@@ -1,21 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * peers.c
- *		The transport's callbacks, and the pings that members exchange.
- *
- * Nothing in a callback throws or waits: messages go into the core or into
- * queues that the running loop iteration looks at afterwards.
- *
- * Pings tell four things: that the sender lives (also when it is no leader),
- * how far its tables are, what its wall clock says (clock_peer_sample), and what
- * it knows of the receiver's past. The last is the guard against a data
- * directory that was restored from an old copy: entries that were committed, and
- * durable here, cannot be missing from this log. If a member says that we once
- * had more than our log holds, then we have forgotten what we acknowledged, and
- * neither vote nor campaign until it is back. So that this is known before a
- * vote is given, a member that has just started is on probation: until every
- * other voter has spoken and the apply worker has said how far the tables are
- * (check_applied), or for one election timeout.
+ *		The other members: what is known of them, and sending to them.
  *
  *-------------------------------------------------------------------------
  */
@@ -32,18 +18,7 @@
 #include "worker/worker.h"
 
 #define COPY_MAX_BYTES	(Size) 16384	/* larger messages are sent without a copy */
-#define KEEP_MIN_BYTES	(Size) (256 * 1024) /* larger ones are taken in without one */
-#define GONE_US			INT64CONST(20000000)
 #define STOPPED_YIELDS	5		/* election timeouts that a member that stands still lets pass */
-
-static bool
-is_zero(const uint8 *bytes, Size len)
-{
-	for (Size i = 0; i < len; i++)
-		if (bytes[i] != 0)
-			return false;
-	return true;
-}
 
 PeerInfo *
 peer_find(Worker *w, uint32 id)
@@ -85,53 +60,6 @@ worker_tick_us(const Worker *w)
 {
 	return w->stopped_index == 0 || worker_leads(w) ? w->deadline_us :
 		w->deadline_us + STOPPED_YIELDS * (int64) quorum_election_timeout_ms * 1000;
-}
-
-static void
-review_nonvoting(Worker *w)
-{
-	const RaftConf *conf = raft_conf(w->raft);
-	bool		all = pg_atomic_read_u32(&node_shared->apply_ready) != 0;
-
-	if (w->nonvoting_until != 0 && w->committed >= w->nonvoting_until && !w->recovering)
-	{
-		ereport(LOG, (errmsg("this member has again what it had forgotten, and votes")));
-		w->nonvoting_until = 0;
-		worker_set_detail(w, "");
-	}
-	if (w->nonvoting_until_us == 0)
-		return;
-	for (int i = 0; i < conf->nmembers && all; i++)
-	{
-		PeerInfo   *peer = peer_find(w, conf->members[i].id);
-
-		if (conf->members[i].voter && conf->members[i].id != w->id &&
-			(peer == NULL || !peer->heard))
-			all = false;
-	}
-	if (all || w->now_us >= w->nonvoting_until_us)
-		w->nonvoting_until_us = 0;
-}
-
-static void
-heard_of_own_past(Worker *w, uint64 known_index)
-{
-	uint64		last = rlog_last_index(w->log);
-	char		detail[NODE_DETAIL_LEN];
-
-	if (known_index <= last || known_index <= w->nonvoting_until)
-		return;
-	if (w->nonvoting_until == 0 && !w->recovering)
-	{
-		snprintf(detail, sizeof(detail),
-				 "this member has forgotten entries up to " UINT64_FORMAT " that it had acknowledged; it does not vote until it has them again",
-				 known_index);
-		ereport(LOG,
-				(errmsg("%s", detail),
-				 errhint("Has the data directory been restored from an old copy?")));
-		worker_set_detail(w, detail);
-	}
-	w->nonvoting_until = known_index;
 }
 
 /* ---------- sending ---------- */
@@ -234,465 +162,12 @@ peer_send_raft(Worker *w, RaftMsg *msg)
 		ereport(LOG, (errmsg("an entry of the log is too large to be sent to member %u", to)));
 }
 
-static void
-send_ping(Worker *w, PeerInfo *peer)
-{
-	WirePing	ping;
-
-	memset(&ping, 0, sizeof(ping));
-	ping.sent_us = node_monotonic_us();
-	ping.wall_us = clock_wall_us();
-	ping.applied_index = pg_atomic_read_u64(&node_shared->applied_index);
-	ping.committed_index = w->committed;
-	ping.last_index = rlog_durable_index(w->log);
-	ping.known_index = peer->known_index;
-	ping.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
-	ping.recovering = w->recovering ? 1 : 0;
-	strlcpy(ping.version, WORKER_VERSION, sizeof(ping.version));
-	ping.tablesync_index = pg_atomic_read_u64(&node_shared->tablesync_hold);
-	ping.sql_port = node_sql_role_ready() ? PostPortNumber : 0;
-	memcpy(ping.sql_key, node_shared->sql_key, sizeof(ping.sql_key));
-	tablesync_socket_dir(ping.socket_dir, sizeof(ping.socket_dir));
-	ping.stopped_index = w->stopped_index;
-	strlcpy(ping.stopped_reason, w->stopped_reason, sizeof(ping.stopped_reason));
-	ping.report = w->report;
-	(void) peer_send(w, peer->id, WIRE_PING, &ping, sizeof(ping));
-}
-
-/* To everybody, now and then. */
-void
-peer_ping(Worker *w)
-{
-	const RaftMember *self;
-
-	if (w->now_us < w->ping_us)
-		return;
-	status_report(w);
-	self = raft_conf_find(raft_conf(w->raft), w->id);
-	/* the leader waits for a learner's tables */
-	w->ping_us = w->now_us + (self == NULL || self->learner ? WORKER_PING_US / 10 : WORKER_PING_US);
-	for (int i = 0; i < w->npeers; i++)
-	{
-		PeerInfo   *peer = &w->peers[i];
-		RaftPeerStatus status;
-
-		/* the leader knows at first hand what a peer has acknowledged */
-		if (raft_peer_status(w->raft, peer->id, &status))
-			peer->known_index = Max(peer->known_index, Min(status.match, w->committed));
-		if (peer->up)
-			send_ping(w, peer);
-	}
-	w->status_dirty = true;		/* last_contact and the like */
-}
-
 bool
 peer_is_stopped(Worker *w, uint32 id)
 {
 	PeerInfo   *peer = peer_find(w, id);
 
 	return peer != NULL && peer->stopped_index != 0;
-}
-
-/* A peer stands still, or goes on: this server's log and sessions say so. */
-static void
-peer_report_stopped(Worker *w, const PeerInfo *peer)
-{
-	const RaftMember *m = raft_conf_find(raft_conf(w->raft), peer->id);
-
-	w->status_dirty = true;
-	if (m == NULL)
-		return;
-	if (peer->stopped_index != 0)
-		ereport(WARNING,
-				(errmsg("member \"%s\" cannot apply entry " UINT64_FORMAT " of the log and stands still there",
-						m->name, peer->stopped_index),
-				 errdetail("%s", peer->stopped_reason)));
-	else
-		ereport(LOG, (errmsg("member \"%s\" applies the log again", m->name)));
-}
-
-static void
-on_ping(Worker *w, uint32 from, const WirePing *message)
-{
-	PeerInfo   *peer = peer_find(w, from);
-	RaftPeerStatus status;
-	WirePing	ping = *message;
-	WirePong	pong;
-
-	if (peer == NULL)
-		return;
-	pong.sent_us = ping.sent_us;
-	pong.wall_us = clock_wall_us();
-	(void) peer_send(w, from, WIRE_PONG, &pong, sizeof(pong));
-
-	if (!peer->has_applied || peer->applied_index != ping.applied_index)
-		w->status_dirty = true;
-	peer->has_applied = true;
-	peer->applied_index = ping.applied_index;
-	peer->applied_us = w->now_us;
-	peer->report = ping.report;
-	peer->told_applied = ping.applied_index;
-	peer->incarnation = ping.incarnation;
-	peer->tablesync_index = ping.tablesync_index;
-	if (peer->sql_port != ping.sql_port || memcmp(peer->sql_key, ping.sql_key, NODE_SQL_KEY_LEN) != 0)
-		w->status_dirty = true;
-	peer->sql_port = ping.sql_port;
-	memcpy(peer->sql_key, ping.sql_key, NODE_SQL_KEY_LEN);
-	ping.socket_dir[sizeof(ping.socket_dir) - 1] = '\0';
-	strlcpy(peer->socket_dir, ping.socket_dir, sizeof(peer->socket_dir));
-	ping.stopped_reason[sizeof(ping.stopped_reason) - 1] = '\0';
-	strlcpy(peer->stopped_reason, ping.stopped_reason, sizeof(peer->stopped_reason));
-	if (peer->stopped_index != ping.stopped_index)
-	{
-		peer->stopped_index = ping.stopped_index;
-		peer_report_stopped(w, peer);
-	}
-	ping.version[sizeof(ping.version) - 1] = '\0';
-	strlcpy(peer->version, ping.version, sizeof(peer->version));
-
-	/* it said so itself; but what its log does not hold it does not have */
-	if (ping.committed_index <= ping.last_index)
-		peer->known_index = Max(peer->known_index, ping.committed_index);
-
-	/*
-	 * It has less than it acknowledged to us: an old copy. The core's progress
-	 * never goes back within a term (P-14), so another leader has to feed it.
-	 * Unless it knows by itself: then its core has told ours.
-	 */
-	if (worker_leads(w) && !ping.recovering && raft_peer_status(w->raft, from, &status) &&
-		ping.last_index < Min(status.match, w->committed) &&
-		raft_transferee(w->raft) == RAFT_NONE)
-	{
-		ereport(LOG,
-				(errmsg("member %u has forgotten entries that it had acknowledged; another member is to lead",
-						from)));
-		peer->known_index = Max(peer->known_index, Min(status.match, w->committed));
-		worker_hand_over(w, from);
-	}
-	if (!peer->heard)
-	{
-		peer->heard = true;
-		/* what we know of it, it should hear at once */
-		send_ping(w, peer);
-	}
-	heard_of_own_past(w, ping.known_index);
-	review_nonvoting(w);
-}
-
-static void
-on_pong(Worker *w, uint32 from, const WirePong *message)
-{
-	HlcTimestamp remote = {0};
-
-	remote.physical_us = message->wall_us;
-	remote.node = from;
-	clock_peer_sample(from, remote, node_monotonic_us() - message->sent_us);
-}
-
-/* ---------- callbacks ---------- */
-
-static void
-cb_log(void *user, TpLogLevel level, const char *text)
-{
-	ereport(level == TP_LOG_DEBUG ? DEBUG1 : LOG, (errmsg("%s", text)));
-}
-
-static uint64_t
-cb_entropy(void *user)
-{
-	return worker_entropy(user);
-}
-
-static TpRefusal
-cb_accept_peer(void *user, const TpIdentity *who, TpPurpose purpose, const char *address,
-			   char *detail)
-{
-	Worker	   *w = user;
-	const RaftMember *m;
-
-	if (purpose == TP_PURPOSE_JOIN)
-		return TP_ACCEPT;
-	if (w->raft == NULL)
-		return TP_REFUSED_NOT_READY;
-	m = raft_conf_find(raft_conf(w->raft), who->member_id);
-	if (m == NULL)
-		m = raft_conf_find(raft_committed_conf(w->raft), who->member_id);
-	if (m == NULL)
-	{
-		/* ids are never given out twice; above that, it is us who are behind */
-		if (who->member_id < raft_committed_conf(w->raft)->next_id)
-			return TP_REFUSED_REMOVED;
-		return TP_ACCEPT;
-	}
-	if (!is_zero(m->instance, sizeof(m->instance)) &&
-		memcmp(m->instance, who->instance_id, sizeof(m->instance)) != 0)
-	{
-		snprintf(detail, TP_TEXT_LEN, "member %u is another server", who->member_id);
-		return TP_REFUSED_INSTANCE;
-	}
-
-	/* a certificate is for a name: it does not stand for other members' ids */
-	if (strcmp(m->name, who->name) != 0)
-	{
-		snprintf(detail, TP_TEXT_LEN, "member %u has another name", who->member_id);
-		return TP_REFUSED_NAME;
-	}
-	return TP_ACCEPT;
-}
-
-static void
-cb_peer_up(void *user, uint32_t id)
-{
-	Worker	   *w = user;
-	PeerInfo   *peer = peer_find(w, id);
-
-	if (peer == NULL || w->raft == NULL)
-		return;
-	peer->up = true;
-	peer->says_removed = false;
-	applied_peer_changed(peer);
-	w->status_dirty = true;
-	raft_peer_up(w->raft, id, node_monotonic_us());
-	send_ping(w, peer);
-	if (raft_leader(w->raft) == id)
-		w->retry_us = 0;
-}
-
-static void
-cb_peer_down(void *user, uint32_t id, bool was_established, const char *why)
-{
-	Worker	   *w = user;
-	PeerInfo   *peer = peer_find(w, id);
-	TpPeerStats stats;
-
-	if (peer == NULL || w->raft == NULL)
-		return;
-	if (!tp_peer_stats(w->tp, id, &stats) || stats.state != TP_PEER_UP)
-		peer->up = false;
-	if (!was_established)
-		return;
-	applied_peer_changed(peer);
-	w->status_dirty = true;
-	if (raft_leader(w->raft) == id)
-		pending_requeue(w);		/* the verdict may have been on its way */
-	if (worker_leads(w) || (worker_may_campaign(w) && w->stopped_index == 0))
-		raft_peer_down(w->raft, id, node_monotonic_us());
-}
-
-static void
-cb_peer_refused(void *user, uint32_t id, TpRefusal why, const char *detail)
-{
-	Worker	   *w = user;
-	PeerInfo   *peer = peer_find(w, id);
-
-	if (peer != NULL && why == TP_REFUSED_REMOVED)
-		peer->says_removed = true;
-	if (peer != NULL && why == TP_REFUSED_CLUSTER && w->raft != NULL)
-	{
-		const RaftMember *m = raft_conf_find(raft_conf(w->raft), id);
-		char		text[NODE_DETAIL_LEN];
-
-		snprintf(text, sizeof(text),
-				 "member \"%s\" belongs to another cluster now (was quorum.force_new_cluster called there?) and has no part in this one",
-				 m != NULL ? m->name : "");
-		worker_set_detail(w, text);
-	}
-}
-
-static void
-cb_writable(void *user, uint32_t id)
-{
-	Worker	   *w = user;
-
-	if (w->raft != NULL)
-		raft_peer_paused(w->raft, id, false);
-}
-
-/*
- * A message that outlives its callback: large ones are taken over as they are.
- * NULL: too small to be worth it, or no memory.
- */
-static RaftBuf *
-keep_message(TpMessage *msg)
-{
-	uint8_t    *heap;
-	RaftBuf    *buf;
-
-	if (msg->heap == NULL || msg->len < KEEP_MIN_BYTES)
-		return NULL;
-	heap = tp_message_steal(msg);
-	buf = raft_buf_take(heap, msg->len);
-	if (buf == NULL)
-		msg->heap = heap;		/* given back */
-	return buf;
-}
-
-static bool
-decode_raft(TpMessage *tp_msg, RaftMsg *msg)
-{
-	RaftBuf    *buf = keep_message(tp_msg);
-	bool		ok;
-
-	if (buf == NULL)
-		return raft_msg_decode(tp_msg->data, tp_msg->len, msg);
-	ok = raft_msg_decode_buf(buf, msg);
-	raft_buf_unref(buf);
-	return ok;
-}
-
-static void
-on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
-{
-	RaftMsg		msg;
-
-	if (!decode_raft(tp_msg, &msg))
-	{
-		ereport(LOG, (errmsg("member %u sent a malformed message", from)));
-		return;
-	}
-
-	/*
-	 * The timestamp of a message is not below that of any entry in it. A sender whose
-	 * clock is out of bounds is not listened to.
-	 */
-	if (msg.from != from ||
-		clock_observe(to_hlc(msg.timestamp), from, NULL) == CLOCK_TOO_FAR_AHEAD ||
-		(msg.type == RAFT_MSG_TIMEOUT_NOW && !worker_may_campaign(w)) ||
-		((msg.type == RAFT_MSG_VOTE || msg.type == RAFT_MSG_PREVOTE) && worker_is_nonvoting(w)))
-	{
-		raft_msg_free(&msg);
-		return;
-	}
-
-	/*
-	 * The leader caps this by what we acknowledged to it. If it is not here we
-	 * have forgotten it; the core would fence itself for good, but what was
-	 * committed can be had again. A core that knows of the loss answers it so.
-	 */
-	if (msg.type == RAFT_MSG_HEARTBEAT && msg.commit > raft_last_index(w->raft) &&
-		!raft_is_recovering(w->raft))
-	{
-		heard_of_own_past(w, msg.commit);
-		raft_msg_free(&msg);
-		return;
-	}
-	(void) raft_recv(w->raft, &msg, node_monotonic_us());
-}
-
-static void
-on_forward(Worker *w, uint32 from, TpMessage *msg)
-{
-	WireForward forward;
-	const uint8 *payload = message_decode(wire_format(WIRE_FORWARD), msg->data, msg->len, &forward);
-	Size		head = payload - msg->data;
-	RaftBuf    *kept;
-
-	if (payload == NULL)
-		return;
-	kept = keep_message(msg);
-	remote_forward(w, from, &forward, msg->data + head, msg->len - head, kept);
-	raft_buf_unref(kept);
-}
-
-static void
-cb_message(void *user, uint32_t from, TpMessage *msg)
-{
-	Worker	   *w = user;
-	const MessageFormat *format = wire_format(msg->type);
-	union
-	{
-		uint64		alignment;
-		uint8		bytes[WIRE_MAX_FIELDS];
-	}			message;
-	const uint8 *rest;
-
-	if (w->raft == NULL)
-		return;
-	if (msg->type == WIRE_RAFT)
-	{
-		on_raft(w, from, msg);
-		return;
-	}
-	if (msg->type == WIRE_FORWARD)
-	{
-		on_forward(w, from, msg);
-		return;
-	}
-	if (format == NULL)
-		return;					/* of a newer version */
-	rest = message_decode(format, msg->data, msg->len, message.bytes);
-	if (rest == NULL)
-	{
-		ereport(LOG, (errmsg("a message of type %u from member %u cannot be understood", msg->type, from)));
-		return;
-	}
-	switch ((WireType) msg->type)
-	{
-		case WIRE_VERDICT:
-			propose_verdict(w, from, message.bytes, format->size);
-			break;
-		case WIRE_PING:
-			on_ping(w, from, (const WirePing *) message.bytes);
-			break;
-		case WIRE_PONG:
-			on_pong(w, from, (const WirePong *) message.bytes);
-			break;
-		case WIRE_ADMIN:
-			admin_message(w, from, message.bytes, format->size);
-			break;
-		case WIRE_ADMIN_REPLY:
-			admin_reply(w, from, message.bytes, format->size);
-			break;
-		case WIRE_ASK:
-			xact_status_ask(w, from, message.bytes, format->size);
-			break;
-		case WIRE_ANSWER:
-			xact_status_answer(w, from, message.bytes, format->size);
-			break;
-		case WIRE_APPLIED_ASK:
-			applied_ask(w, from, message.bytes, format->size);
-			break;
-		case WIRE_APPLIED:
-			applied_told(w, from, message.bytes, format->size);
-			break;
-		case WIRE_WITHDRAW:
-			remote_withdraw(w, from, message.bytes, format->size);
-			break;
-		default:
-			kinds_message(w, msg->type, from, message.bytes, rest, msg->data + msg->len - rest);
-			break;
-	}
-}
-
-static void
-cb_request(void *user, uint64_t request, const TpIdentity *who, TpMessage *msg)
-{
-	WireJoin	join;
-
-	if (msg->type == WIRE_JOIN && message_decode(wire_format(WIRE_JOIN), msg->data, msg->len, &join) != NULL)
-		join_request(user, request, who->name, &join);
-}
-
-bool
-peer_create_transport(Worker *w)
-{
-	TpConfig	config;
-	TpCallbacks callbacks = {
-		.log = cb_log,
-		.entropy = cb_entropy,
-		.accept_peer = cb_accept_peer,
-		.peer_up = cb_peer_up,
-		.peer_down = cb_peer_down,
-		.peer_refused = cb_peer_refused,
-		.message = cb_message,
-		.writable = cb_writable,
-		.request = cb_request,
-	};
-
-	tp_config_default(&config);
-	config.max_message_bytes = NODE_MAX_PAYLOAD + 64 * 1024;
-	w->tp = tp_create(&w->loop, &config, &callbacks, w);
-	return w->tp != NULL;
 }
 
 /* ---------- who the peers are ---------- */
@@ -749,27 +224,39 @@ peer_sync(Worker *w)
 	clock_set_peers(ids, nids);
 }
 
+/* Leadership to whoever is nearest to having everything, but not to this one. */
 void
-peer_maintain(Worker *w)
+worker_hand_over(Worker *w, uint32 except)
 {
-	const RaftMember *self = raft_conf_find(raft_conf(w->raft), w->id);
+	const RaftConf *conf = raft_conf(w->raft);
+	uint32		best = RAFT_NONE;
+	uint64		best_match = 0;
 
-	for (int i = 0; i < w->npeers; i++)
+	for (int i = 0; i < conf->nmembers; i++)
 	{
-		PeerInfo   *peer = &w->peers[i];
+		const RaftMember *m = &conf->members[i];
+		RaftPeerStatus peer;
 
-		if (peer->gone_us != 0 && w->now_us - peer->gone_us > GONE_US)
+		if (m->voter && m->id != w->id && m->id != except && !peer_is_stopped(w, m->id) && raft_peer_status(w->raft, m->id, &peer) &&
+			peer.recent_active && peer.replicating && peer.match >= best_match)
 		{
-			tp_peer_remove(w->tp, peer->id);
-			w->peers[i--] = w->peers[--w->npeers];
-			continue;
-		}
-		/* the others have it from their committed configuration */
-		if (peer->says_removed && self != NULL)
-		{
-			admin_became_removed(w);
-			return;
+			best = m->id;
+			best_match = peer.match;
 		}
 	}
-	review_nonvoting(w);
+	if (best != RAFT_NONE)
+		(void) raft_transfer(w->raft, best, w->now_us);
+}
+
+#define SEGMENTS_HELD		UINT64CONST(50331648)	/* a log cannot be held shorter: three segments */
+
+/* Is there more behind the peer's image than the log is to hold for it? */
+bool
+tablesync_outlasts_log(const Worker *w, const PeerInfo *peer)
+{
+	uint64		limit = (uint64) quorum_max_log_size_mb * 1024 * 1024;
+	uint64		from = peer->tablesync_index + 1;
+
+	return from > 1 && (from < rlog_first_index(w->log) ||
+						rlog_bytes_from(w->log, from) > Max(limit, SEGMENTS_HELD));
 }

@@ -38,31 +38,6 @@
 
 /* ---------- leadership ---------- */
 
-bool
-worker_leads(const Worker *w)
-{
-	return w->raft != NULL && raft_role(w->raft) == RAFT_LEADER;
-}
-
-/* ... and everything that may be committed is in this log (see above). */
-bool
-worker_leads_surely(const Worker *w)
-{
-	uint64		commit;
-
-	if (!worker_leads(w))
-		return false;
-	commit = raft_commit_index(w->raft);
-	return commit > 0 && raft_term_at(w->raft, commit) == raft_term(w->raft);
-}
-
-bool
-propose_may_append(const Worker *w)
-{
-	return worker_leads_surely(w) && raft_transferee(w->raft) == RAFT_NONE &&
-		!w->clock_fenced && w->health == RLOG_OK;
-}
-
 /* Can something be done with a new proposal now? */
 bool
 propose_may_take(const Worker *w)
@@ -84,237 +59,6 @@ propose_may_take(const Worker *w)
 
 /* ---------- the table of proposals ---------- */
 
-static inline uint32
-bucket_of(RaftXactId xact_id)
-{
-	return (uint32) xact_id.counter & (WORKER_PENDING_BUCKETS - 1);
-}
-
-Pending *
-pending_find(const Worker *w, RaftXactId xact_id)
-{
-	Pending    *p = w->buckets[bucket_of(xact_id)];
-
-	while (p != NULL && !raft_xact_id_equal(p->xact_id, xact_id))
-		p = p->chain;
-	return p;
-}
-
-/* Since when its session waits: a worker that is started again does not forget it. */
-static int64
-posted_at(const Worker *w, int procno, RaftXactId xact_id)
-{
-	int64		posted_us = w->now_us;
-	NodeSlot   *slot;
-
-	if (procno < 0)
-		return posted_us;
-	slot = &node_shared->slots[procno];
-	SpinLockAcquire(&slot->mutex);
-	if (raft_xact_id_equal(slot->xact_id, xact_id) && slot->posted_us < posted_us)
-		posted_us = slot->posted_us;
-	SpinLockRelease(&slot->mutex);
-	return posted_us;
-}
-
-void
-pending_tell(Worker *w, Pending *p, ProposalEvent event, uint64 index)
-{
-	if (p->kind->proposal != NULL)
-		p->kind->proposal(w, p, event, index);
-}
-
-/* Takes over the payload. */
-Pending *
-pending_add(Worker *w, int procno, RaftXactId xact_id, RaftBuf *data)
-{
-	Pending    *p = calloc(1, sizeof(Pending));
-	uint32		b = bucket_of(xact_id);
-
-	if (p == NULL)
-		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	p->procno = procno;
-	p->xact_id = xact_id;
-	p->data = data;
-	p->state = PENDING_QUEUED;
-	p->taken_us = posted_at(w, procno, xact_id);
-	p->kind = kind_of(data->data, data->len);
-	p->chain = w->buckets[b];
-	w->buckets[b] = p;
-	dlist_push_tail(&w->queued, &p->link);
-	w->npending++;
-	pending_tell(w, p, PROPOSAL_TAKEN, 0);
-	return p;
-}
-
-void
-pending_free(Worker *w, Pending *p)
-{
-	Pending   **at = &w->buckets[bucket_of(p->xact_id)];
-
-	while (*at != p)
-		at = &(*at)->chain;
-	*at = p->chain;
-	dlist_delete(&p->link);
-	pending_tell(w, p, PROPOSAL_FREED, 0);
-	raft_buf_unref(p->data);
-	free(p);
-	w->npending--;
-}
-
-/* For its session: the wait is one in a queue now, or is not any more. */
-static void
-set_parked(const Pending *p, bool parked)
-{
-	NodeSlot   *slot;
-
-	if (p->procno < 0)
-		return;
-	slot = &node_shared->slots[p->procno];
-	SpinLockAcquire(&slot->mutex);
-	if (slot->state == SLOT_TAKEN && raft_xact_id_equal(slot->xact_id, p->xact_id))
-		slot->parked = parked;
-	SpinLockRelease(&slot->mutex);
-	node_wake_proc((uint32) p->procno + 1);
-}
-
-static void
-set_state(Worker *w, Pending *p, PendingState state)
-{
-	dlist_delete(&p->link);
-	if ((p->state == PENDING_PARKED) != (state == PENDING_PARKED))
-		set_parked(p, state == PENDING_PARKED);
-	p->state = state;
-	switch (state)
-	{
-		case PENDING_QUEUED:
-			p->index = 0;
-			p->waits_for = 0;
-			dlist_push_tail(&w->queued, &p->link);
-			break;
-		case PENDING_SENT:
-			p->exposed = true;
-			dlist_push_tail(&w->sent, &p->link);
-			break;
-		case PENDING_PARKED:
-			dlist_push_tail(&w->parked, &p->link);
-			break;
-		case PENDING_APPENDED:
-			p->exposed = true;
-			dlist_push_tail(&w->appended, &p->link);
-			break;
-	}
-}
-
-/* An entry with this transaction id is in our log now. Entries come in log order. */
-void
-pending_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, uint64 result)
-{
-	Pending    *p = pending_find(w, xact_id);
-
-	if (p == NULL)
-		return;
-	set_state(w, p, PENDING_APPENDED);
-	p->index = index;
-	p->timestamp = timestamp;
-	p->result = result;
-
-	/*
-	 * Entries of locks change nothing that users keep. What was cut off since may
-	 * have counted: then it is waited for more than has to be.
-	 */
-	p->rows_index = Min(w->rows_index, index - 1);
-}
-
-void
-pending_truncated(Worker *w, uint64 from)
-{
-	while (!dlist_is_empty(&w->appended))
-	{
-		Pending    *p = dlist_tail_element(Pending, link, &w->appended);
-
-		if (p->index < from)
-			break;
-		set_state(w, p, PENDING_QUEUED);
-	}
-}
-
-/* Leader or term changed: what was sent is to be sent again. */
-void
-pending_requeue(Worker *w)
-{
-	while (!dlist_is_empty(&w->parked))
-	{
-		Pending    *p = dlist_tail_element(Pending, link, &w->parked);
-
-		set_state(w, p, PENDING_QUEUED);
-		dlist_delete(&p->link);
-		dlist_push_head(&w->queued, &p->link);
-	}
-	while (!dlist_is_empty(&w->sent))
-	{
-		Pending    *p = dlist_tail_element(Pending, link, &w->sent);
-
-		dlist_delete(&p->link);
-		p->state = PENDING_QUEUED;
-		p->waits_for = 0;
-		dlist_push_head(&w->queued, &p->link);
-	}
-}
-
-/* The log is being closed: its entries will be told again. */
-void
-pending_forget_log(Worker *w)
-{
-	pending_truncated(w, 0);
-	pending_requeue(w);
-}
-
-/* This member takes no part any more: what it pursued may be committed or not. */
-void
-pending_give_up(Worker *w, const char *why)
-{
-	NodeAnswer	answer;
-
-	memset(&answer, 0, sizeof(answer));
-	answer.verdict = NODE_UNKNOWN;
-	strlcpy(answer.message, why, sizeof(answer.message));
-	while (!dlist_is_empty(&w->queued))
-	{
-		Pending    *p = dlist_head_element(Pending, link, &w->queued);
-
-		if (p->procno >= 0)
-			node_answer_slot(p->procno, p->xact_id, &answer, 0);
-		pending_free(w, p);
-	}
-}
-
-/*
- * This member's tables jump to entry `index`. What it pursued may be in there,
- * and comes back with no log: nobody can commit it here.
- */
-void
-pending_jump(Worker *w, uint64 index)
-{
-	NodeAnswer	answer;
-
-	memset(&answer, 0, sizeof(answer));
-	answer.verdict = NODE_UNKNOWN;
-	strlcpy(answer.message, "this member's tables were replaced by an image meanwhile",
-			sizeof(answer.message));
-	while (!dlist_is_empty(&w->appended))
-	{
-		Pending    *p = dlist_head_element(Pending, link, &w->appended);
-
-		if (p->index > index)
-			break;
-		node_answer_slot(p->procno, p->xact_id, &answer, 0);
-		pending_free(w, p);
-	}
-	pending_requeue(w);
-	pending_give_up(w, answer.message);
-}
-
 /* Refused: final. Whoever waits in the slot hears of it. */
 static void
 answer_pending(Worker *w, Pending *p, const NodeAnswer *answer)
@@ -326,28 +70,6 @@ answer_pending(Worker *w, Pending *p, const NodeAnswer *answer)
 }
 
 /* ---------- the leader ---------- */
-
-/* Append what was certified. The reference to data stays the caller's. */
-ProposalVerdict
-propose_append(Worker *w, RaftXactId xact_id, RaftBuf *data)
-{
-	HlcTimestamp timestamp;
-	uint64_t	index;
-
-	if (!propose_may_append(w) || clock_now(&timestamp) != CLOCK_OK)
-		return VERDICT_RETRY;
-	if (raft_propose(w->raft, RAFT_ENTRY_DATA, from_hlc(timestamp), xact_id, data, &index) != RAFT_OK)
-		return VERDICT_RETRY;
-	raft_buf_ref(data);			/* the core took one */
-
-	/* the next proposal is certified against this one as well */
-	if (w->fed_from == 0)
-		w->fed_from = index;
-	w->fed_to = index;
-	ready_note_appended(w, index, xact_id, from_hlc(timestamp), RAFT_ENTRY_DATA,
-						data->data, data->len, data);
-	return VERDICT_APPENDED;
-}
 
 /* Have its kind certify and append it. The reference to data stays the caller's. */
 static ProposalVerdict
@@ -447,7 +169,7 @@ certify_own(Worker *w)
 			case VERDICT_WAITS:
 				break;
 			case VERDICT_PARKED:
-				set_state(w, p, PENDING_PARKED);
+				pending_set_state(w, p, PENDING_PARKED);
 				p->sent_us = w->now_us;
 				break;
 			case VERDICT_RETRY:
@@ -455,23 +177,6 @@ certify_own(Worker *w)
 				return;
 		}
 	}
-}
-
-static void
-remote_free(Worker *w, RemoteProposal *rp)
-{
-	dlist_delete(&rp->link);
-	w->remote_bytes -= rp->data->len;
-	w->nremote--;
-	raft_buf_unref(rp->data);
-	free(rp);
-}
-
-void
-remote_drop(Worker *w)
-{
-	while (!dlist_is_empty(&w->remote))
-		remote_free(w, dlist_head_element(RemoteProposal, link, &w->remote));
 }
 
 static void
@@ -717,7 +422,7 @@ forward_queued(Worker *w)
 			w->retry_us = w->now_us + RETRY_US;
 			return;
 		}
-		set_state(w, p, PENDING_SENT);
+		pending_set_state(w, p, PENDING_SENT);
 		p->sent_term = raft_term(w->raft);
 		p->sent_us = w->now_us;
 	}
@@ -740,7 +445,7 @@ propose_withdraw(Worker *w, Pending *p)
 			break;
 		case PENDING_SENT:
 		case PENDING_PARKED:
-			set_state(w, p, PENDING_QUEUED);
+			pending_set_state(w, p, PENDING_QUEUED);
 			w->retry_us = 0;
 			break;
 		case PENDING_APPENDED:
@@ -798,7 +503,7 @@ propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len)
 	if (v.verdict == WIRE_VERDICT_PARKED)
 	{
 		if (!p->withdrawn && p->state == PENDING_SENT)
-			set_state(w, p, PENDING_PARKED);
+			pending_set_state(w, p, PENDING_PARKED);
 		return;
 	}
 	if (v.verdict == WIRE_VERDICT_WITHDRAWN)
@@ -823,7 +528,7 @@ propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len)
 		return;
 	}
 	/* not taken */
-	set_state(w, p, PENDING_QUEUED);
+	pending_set_state(w, p, PENDING_QUEUED);
 	w->retry_us = w->now_us + RETRY_US;
 }
 
@@ -840,7 +545,7 @@ resend_stale(Worker *w)
 
 		if (w->now_us - p->sent_us < patience_us)
 			break;
-		set_state(w, p, PENDING_QUEUED);
+		pending_set_state(w, p, PENDING_QUEUED);
 	}
 }
 

@@ -15,7 +15,6 @@
 #define WATCH_US			INT64CONST(2000)
 #define WATCH_LONG_US		INT64CONST(10000)
 #define KEEP_BYTES			UINT64CONST(67108864)	/* of log, though nobody needs it */
-#define SEGMENTS_HELD		UINT64CONST(50331648)	/* a log cannot be held shorter: three segments */
 #define WATCH_SHORT_FOR_US	INT64CONST(100000)
 
 /*
@@ -135,17 +134,6 @@ watch_apply(Worker *w)
 	}
 	w->watch_us = w->now_us +
 		(w->now_us - w->lag_since_us < WATCH_SHORT_FOR_US ? WATCH_US : WATCH_LONG_US);
-}
-
-/* Is there more behind the peer's image than the log is to hold for it? */
-bool
-tablesync_outlasts_log(const Worker *w, const PeerInfo *peer)
-{
-	uint64		limit = (uint64) quorum_max_log_size_mb * 1024 * 1024;
-	uint64		from = peer->tablesync_index + 1;
-
-	return from > 1 && (from < rlog_first_index(w->log) ||
-						rlog_bytes_from(w->log, from) > Max(limit, SEGMENTS_HELD));
 }
 
 /*

@@ -18,30 +18,6 @@
 
 #define LOAD_MAX_ENTRIES	4096
 
-/* Entry `index` is in the log now. buf: data is in there; NULL: in nobody's. */
-void
-ready_note_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
-					uint8 type, const void *data, Size len, RaftBuf *buf)
-{
-	/* what we timestamp from now on comes after it, be it a no-op of the core's */
-	(void) clock_observe(to_hlc(timestamp), 0, NULL);
-	if (type == RAFT_ENTRY_DATA)
-	{
-		uint64		result = kinds_appended(w, index, xact_id, timestamp, data, len, buf);
-
-		if (xact_id.node == w->id)
-		{
-			if (xact_id.incarnation > pg_atomic_read_u32(&node_shared->incarnation))
-				pg_atomic_write_u32(&node_shared->incarnation, incarnation_raise(xact_id.incarnation));
-			pending_appended(w, index, xact_id, timestamp, result);
-		}
-		if (!kind_of(data, len)->changes_no_rows)
-			w->rows_index = Max(w->rows_index, index);
-	}
-	else if (type == RAFT_ENTRY_NOOP && xact_id.node != 0)
-		xact_status_note_marker(w, xact_id, index);
-}
-
 static void
 release_payload(void *arg)
 {
@@ -331,7 +307,7 @@ ready_process(Worker *w)
 		if (removed)
 		{
 			publish_commits(w);
-			admin_became_removed(w);
+			worker_halt_removed(w);
 			return;
 		}
 		if (io_start(w))

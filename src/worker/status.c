@@ -18,6 +18,7 @@
 #include "utils/timestamp.h"
 
 #include "compat.h"
+#include "lib/small_file.h"
 #include "worker/worker.h"
 
 /* The file systems that a member writes to; beside them, only tablespaces. */
@@ -217,4 +218,33 @@ status_publish(Worker *w)
 	LWLockRelease(node_shared->status_lock);
 	pg_atomic_write_u32(&node_shared->peers_stopped, stopped);
 	ConditionVariableBroadcast(&node_shared->status_cv);
+}
+
+/* At the start of a member: say what it is, while it is alone. */
+void
+force_show(Worker *w)
+{
+	ForcedFile	file;
+
+	w->forced_shown = false;
+	if (raft_conf(w->raft)->nmembers != 1 || w->standing[0] != '\0')
+		return;
+	if (!small_file_get(FORCED_FILE, FORCED_MAGIC, &file, sizeof(file)) ||
+		memcmp(file.cluster_id, w->cluster_id, sizeof(file.cluster_id)) != 0)
+		return;
+	file.text[sizeof(file.text) - 1] = '\0';
+	strlcpy(w->standing, file.text, sizeof(w->standing));
+	w->forced_shown = true;
+	worker_set_detail(w, "");
+}
+
+/* The configuration changed. */
+void
+force_review(Worker *w)
+{
+	if (!w->forced_shown || raft_conf(w->raft)->nmembers == 1)
+		return;
+	w->forced_shown = false;
+	w->standing[0] = '\0';
+	worker_set_detail(w, "");
 }

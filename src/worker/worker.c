@@ -42,12 +42,6 @@
 
 static Worker worker;
 
-uint64
-worker_entropy(Worker *w)
-{
-	return splitmix_next(&w->entropy);
-}
-
 /* Nobody is here any more: sessions must not take us for a leader. */
 static void
 on_exit_worker(int code, Datum arg)
@@ -121,30 +115,6 @@ reload(Worker *w)
 	ProcessConfigFile(PGC_SIGHUP);
 	worker_configure(w);
 	w->status_dirty = true;
-}
-
-/* Leadership to whoever is nearest to having everything, but not to this one. */
-void
-worker_hand_over(Worker *w, uint32 except)
-{
-	const RaftConf *conf = raft_conf(w->raft);
-	uint32		best = RAFT_NONE;
-	uint64		best_match = 0;
-
-	for (int i = 0; i < conf->nmembers; i++)
-	{
-		const RaftMember *m = &conf->members[i];
-		RaftPeerStatus peer;
-
-		if (m->voter && m->id != w->id && m->id != except && !peer_is_stopped(w, m->id) && raft_peer_status(w->raft, m->id, &peer) &&
-			peer.recent_active && peer.replicating && peer.match >= best_match)
-		{
-			best = m->id;
-			best_match = peer.match;
-		}
-	}
-	if (best != RAFT_NONE)
-		(void) raft_transfer(w->raft, best, w->now_us);
 }
 
 /* SIGTERM: hand over, if there is somebody to hand over to. */

@@ -10,31 +10,10 @@
  *		uv_run()			messages in: raft_recv, queues
  *		mailbox				proposals and requests of sessions
  *		proposals			certify, append; or forward to the leader
- *		drive()				core's output: send, write, publish commits
+ *		ready_process()		the core's ready: send, write, publish commits
  *		tp_flush()			everything said in this iteration leaves at once
  *
- * Files
- *		worker.c			start, loop, shutdown
- *		open.c		from the log on disk to a running core, and back
- *		ready.c		the core's output: log, messages, loads
- *		log_io.c			writing the log: inline or on the thread pool
- *		proposals_in.c	the other end of mailbox.c
- *		propose.c	proposals, here and forwarded; verdicts
- *		publish.c	commits to their owners; the log's old end
- *		need_tablesync.c		a member whose tables are replaced by a table sync
- *		log_recovery.c	a log that was damaged below what was acknowledged
- *		peers.c		the transport's callbacks, pings
- *		membership.c		changes of membership and leadership
- *		join.c		becoming a member: founding, joining
- *		force_new_cluster.c		going on alone
- *		former_member.c			a server that was a member, or a copy of one
- *		xact_status.c	what became of a transaction id
- *		applied.c	who has applied what, for those who wait for it
- *		entry_kind.c		what the kinds of log entries hang in (entry_kind.h)
- *		transactions.c		the first of them
- *		readindex.c		linearizable reads of sessions (their ids: below 2^63)
- *		status.c		quorum.status and quorum.members
- *		lag.c			how far behind a member is
+ * README.md lists the files.
  *
  *-------------------------------------------------------------------------
  */
@@ -55,8 +34,8 @@
 
 #define WORKER_VERSION			"1.0"
 #define INCARNATION_FILE		"boot"
-#define FORCED_FILE				"forced"
-#define WORKER_REMOVED_FILE		NODE_DIRECTORY "/removed"
+#define WORKER_REMOVED_NAME		"removed"
+#define WORKER_REMOVED_FILE		NODE_DIRECTORY "/" WORKER_REMOVED_NAME
 #define WORKER_PENDING_BUCKETS	1024
 #define WORKER_PING_US			INT64CONST(1000000)
 #define WORKER_FEED_ENTRIES		65536	/* read again at start */
@@ -592,14 +571,8 @@ from_hlc(HlcTimestamp timestamp)
 extern uint32 incarnation_start(void);
 extern uint32 incarnation_raise(uint32 seen);
 
-/* worker.c */
-extern uint64 worker_entropy(Worker *w);
-
 /* open.c */
 extern void worker_open(Worker *w);
-extern void worker_close(Worker *w);
-extern void worker_halt(Worker *w, const char *role, int64 retry_us, const char *fmt,...) pg_attribute_printf(4, 5);
-extern void worker_set_detail(Worker *w, const char *detail);
 extern void worker_set_identity(Worker *w);
 extern void worker_listen(Worker *w);
 extern void worker_configure(Worker *w);
@@ -616,14 +589,10 @@ extern void credentials_sql_password(const uint8 *key, char *password);
 
 /* ready.c */
 extern void ready_process(Worker *w);
-extern void ready_note_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
-								uint8 type, const void *data, Size len, RaftBuf *buf);
 
 /* log_io.c */
 extern void io_collect_messages(Worker *w, const RaftMsg *msgs, size_t n);
 extern bool io_start(Worker *w);
-extern void io_wait(Worker *w);
-extern void io_batch_clear(IoBatch *batch);
 
 /* proposals_in.c */
 extern void mailbox_init(Worker *w);
@@ -635,50 +604,28 @@ extern void mailbox_refuse_posted(Worker *w, const char *why);
 /* propose.c */
 extern void propose_run(Worker *w);
 extern bool propose_may_take(const Worker *w);
-extern Pending *pending_add(Worker *w, int procno, RaftXactId xact_id, RaftBuf *data);
-/* Its kind hears of it (entry_kind.h). */
-extern void pending_tell(Worker *w, Pending *p, ProposalEvent event, uint64 index);
-extern Pending *pending_find(const Worker *w, RaftXactId xact_id);
-extern void pending_free(Worker *w, Pending *p);
-extern void pending_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
-							 uint64 result);
-extern void pending_truncated(Worker *w, uint64 from);
-extern void pending_requeue(Worker *w);
-extern void pending_forget_log(Worker *w);
-extern void pending_jump(Worker *w, uint64 index);
-extern void pending_give_up(Worker *w, const char *why);
 extern void remote_forward(Worker *w, uint32 from, const WireForward *forward,
 						   const uint8 *data, Size len, RaftBuf *kept);
-extern void remote_drop(Worker *w);
 extern void propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len);
 extern bool propose_goes_on(const Worker *w);
-extern ProposalVerdict propose_append(Worker *w, RaftXactId xact_id, RaftBuf *data);
-extern bool propose_may_append(const Worker *w);
 extern void propose_withdraw(Worker *w, Pending *p);
 extern void propose_refuse(Worker *w, uint32 from, uint64 term, RaftXactId xact_id,
 						   const NodeAnswer *answer);
 extern void remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len);
-extern bool worker_leads(const Worker *w);
-extern bool worker_leads_surely(const Worker *w);
 
 /* publish.c */
 extern void publish_commits(Worker *w);
 extern bool check_applied(Worker *w);
 extern void watch_apply(Worker *w);
 extern void truncate_log(Worker *w);
-extern bool tablesync_outlasts_log(const Worker *w, const PeerInfo *peer);
 
 /* need_tablesync.c */
 extern bool tablesync_open(Worker *w);
-extern void tablesync_close(Worker *w);
 extern void tablesync_offered(Worker *w, const RaftOutput *out);
 extern void tablesync_review(Worker *w);
 extern void tablesync_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kind,
 							  const char *data, Size len);
 extern void tablesync_run(Worker *w);
-extern void tablesync_socket_dir(char *dir, Size size);
-extern void tablesync_sql_address(const char *address, const char *socket_dir, uint32 port,
-								  const uint8 *key, NodeSqlAddress *sql);
 
 /* log_recovery.c */
 extern RlogStatus log_recovery_open(Worker *w, const RlogOptions *options, const char *error);
@@ -694,22 +641,21 @@ extern Size wire_encode(uint8 type, const void *message, uint8 *out);
 extern void wire_check(void);
 
 /* peers.c */
-extern bool peer_create_transport(Worker *w);
+extern bool tablesync_outlasts_log(const Worker *w, const PeerInfo *peer);
+extern void worker_hand_over(Worker *w, uint32 except);
 extern void peer_sync(Worker *w);
 extern PeerInfo *peer_find(Worker *w, uint32 id);
 extern bool peer_is_up(Worker *w, uint32 id);
 /* data: the type's struct, and what goes behind its fields. */
 extern bool peer_send(Worker *w, uint32 id, WireType type, const void *data, Size len);
 extern void peer_send_raft(Worker *w, RaftMsg *msg);
-extern void peer_ping(Worker *w);
 extern bool worker_is_nonvoting(const Worker *w);
 extern bool worker_may_campaign(const Worker *w);
 extern int64 worker_tick_us(const Worker *w);
 extern bool peer_is_stopped(Worker *w, uint32 id);
-extern void peer_maintain(Worker *w);
-extern void worker_hand_over(Worker *w, uint32 except);
 
 /* membership.c */
+extern void join_introduce(const Worker *w, WireJoinReply *reply);
 extern void admin_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kind,
 						  const char *data, Size len);
 extern void admin_message(Worker *w, uint32 from, const uint8 *data, Size len);
@@ -718,8 +664,7 @@ extern void admin_add(Worker *w, uint64 request, const WireJoin *join);
 extern void admin_run(Worker *w);
 extern void admin_drop(Worker *w);
 extern void admin_announce_address(Worker *w);
-extern void admin_became_removed(Worker *w);
-extern void answer_request(Worker *w, int procno, RaftXactId xact_id, int sqlstate, const char *fmt,...) pg_attribute_printf(5, 6);
+extern void admin_confirm_removal(Worker *w);
 
 /* join.c */
 extern void join_found(Worker *w, int procno, RaftXactId xact_id);
@@ -727,7 +672,6 @@ extern void join_begin(Worker *w, int procno, RaftXactId xact_id, const char *da
 extern void join_probe(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len);
 extern void join_dissolve(Worker *w, int procno, RaftXactId xact_id);
 extern void join_run(Worker *w);
-extern void join_introduce(const Worker *w, WireJoinReply *reply);
 extern void join_request(Worker *w, uint64 request, const char *name, const WireJoin *join);
 
 /* former_member.c */
@@ -751,9 +695,16 @@ extern bool instance_get(const char *name, uint8 *instance, char *error);
 extern bool former_member_swap(void);
 
 /* force_new_cluster.c */
+#define FORCED_FILE		"forced"
+#define FORCED_MAGIC	"PGQFORCE"
+
+typedef struct ForcedFile
+{
+	uint8		cluster_id[16];
+	char		text[NODE_DETAIL_LEN];
+} ForcedFile;
+
 extern void force_begin(Worker *w, int procno, RaftXactId xact_id);
-extern void force_show(Worker *w);
-extern void force_review(Worker *w);
 
 /* xact_status.c */
 extern void xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id,
@@ -761,9 +712,6 @@ extern void xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id,
 extern void xact_status_run(Worker *w);
 extern void xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len);
 extern void xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size len);
-extern void xact_status_note_marker(Worker *w, RaftXactId xact_id, uint64 index);
-extern void xact_status_truncated(Worker *w, uint64 from);
-extern bool xact_status_is_aborted(const Worker *w, RaftXactId xact_id);
 
 /* applied.c */
 extern void applied_begin(Worker *w, int procno, RaftXactId slot_xact_id, const char *data, Size len);
@@ -788,8 +736,67 @@ extern void lag_note_appended(Worker *w, uint64 index, Size bytes);
 extern void lag_of(const Worker *w, uint64 applied, int64 at_us, uint64 *bytes, int64 *lag_us);
 
 /* status.c */
+extern void force_show(Worker *w);
+extern void force_review(Worker *w);
 extern void status_report(Worker *w);
 extern void status_progress(Worker *w);
 extern void status_publish(Worker *w);
+
+/* state.c */
+extern void answer_slot_va(int procno, RaftXactId xact_id, int sqlstate, const char *message)
+			pg_attribute_printf(4, 0);
+extern void answer_request(Worker *w, int procno, RaftXactId xact_id, int sqlstate, const char *fmt,...) pg_attribute_printf(5, 6);
+extern bool worker_leads(const Worker *w);
+extern bool worker_leads_surely(const Worker *w);
+extern void worker_set_detail(Worker *w, const char *detail);
+extern uint64 worker_entropy(Worker *w);
+
+/* receive.c */
+extern void peer_ping(Worker *w);
+extern bool peer_create_transport(Worker *w);
+extern void peer_maintain(Worker *w);
+
+/* close.c */
+extern void worker_halt_removed(Worker *w);
+extern void worker_halt(Worker *w, const char *role, int64 retry_us, const char *fmt,...) pg_attribute_printf(4, 5);
+extern void worker_close(Worker *w);
+extern void tablesync_close(Worker *w);
+extern void io_batch_clear(IoBatch *batch);
+extern void io_wait(Worker *w);
+
+/* sql_address.c */
+extern void tablesync_socket_dir(char *dir, Size size);
+extern void tablesync_sql_address(const char *address, const char *socket_dir, uint32 port,
+								  const uint8 *key, NodeSqlAddress *sql);
+
+/* pending.c */
+extern Pending *pending_find(const Worker *w, RaftXactId xact_id);
+/* Its kind hears of it (entry_kind.h). */
+extern void pending_tell(Worker *w, Pending *p, ProposalEvent event, uint64 index);
+extern Pending *pending_add(Worker *w, int procno, RaftXactId xact_id, RaftBuf *data);
+extern void pending_free(Worker *w, Pending *p);
+extern void pending_set_state(Worker *w, Pending *p, PendingState state);
+extern void pending_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
+							 uint64 result);
+extern void pending_truncated(Worker *w, uint64 from);
+extern void pending_requeue(Worker *w);
+extern void pending_forget_log(Worker *w);
+extern void pending_give_up(Worker *w, const char *why);
+extern void pending_jump(Worker *w, uint64 index);
+extern void remote_free(Worker *w, RemoteProposal *rp);
+extern void remote_drop(Worker *w);
+
+/* append.c */
+extern bool propose_may_append(const Worker *w);
+extern ProposalVerdict propose_append(Worker *w, RaftXactId xact_id, RaftBuf *data);
+extern void ready_note_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
+								uint8 type, const void *data, Size len, RaftBuf *buf);
+
+/* abort_markers.c */
+extern void xact_status_note_marker(Worker *w, RaftXactId xact_id, uint64 index);
+extern void xact_status_truncated(Worker *w, uint64 from);
+extern bool xact_status_is_aborted(const Worker *w, RaftXactId xact_id);
+extern uint64 abort_marker_index(RaftXactId xact_id);
+extern int	abort_marker_count(void);
 
 #endif							/* PGQ_NODE_WORKER_H */

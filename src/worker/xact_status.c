@@ -32,88 +32,10 @@
 
 #include "worker/worker.h"
 
-#define MARKER_BUCKETS	256
 #define PATIENCE_US		INT64CONST(30000000)
 #define ASK_AGAIN_US	INT64CONST(30000)
 #define ORIGIN_WAIT_US	INT64CONST(2000000)
 #define MAX_MARKERS		100000	/* whoever asks has them made: past it the answer is unknown */
-
-typedef struct Marker
-{
-	struct Marker *chain;
-	RaftXactId	xact_id;
-	uint64		index;
-} Marker;
-
-static Marker *markers[MARKER_BUCKETS];
-static int	nmarkers = 0;
-
-static Marker *
-find_marker(RaftXactId xact_id)
-{
-	Marker	   *m = markers[xact_id.counter % MARKER_BUCKETS];
-
-	while (m != NULL && !raft_xact_id_equal(m->xact_id, xact_id))
-		m = m->chain;
-	return m;
-}
-
-/* Those whose entries are in [from, upto). */
-static void
-drop_markers(uint64 from, uint64 upto)
-{
-	for (int i = 0; i < MARKER_BUCKETS && nmarkers > 0; i++)
-	{
-		Marker	  **at = &markers[i];
-
-		while (*at != NULL)
-		{
-			Marker	   *m = *at;
-
-			if (m->index >= from && m->index < upto)
-			{
-				*at = m->chain;
-				free(m);
-				nmarkers--;
-			}
-			else
-				at = &m->chain;
-		}
-	}
-}
-
-/* A marker's entry is in the log now. */
-void
-xact_status_note_marker(Worker *w, RaftXactId xact_id, uint64 index)
-{
-	Marker	   *m = find_marker(xact_id);
-
-	if (m != NULL)
-		return;					/* the first one counts */
-	if (nmarkers % 1024 == 1023)
-		drop_markers(0, node_log_first_index());
-	m = malloc(sizeof(Marker));
-	if (m == NULL)
-		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	m->xact_id = xact_id;
-	m->index = index;
-	m->chain = markers[xact_id.counter % MARKER_BUCKETS];
-	markers[xact_id.counter % MARKER_BUCKETS] = m;
-	nmarkers++;
-}
-
-/* Entries at and above from are not in the log any more. */
-void
-xact_status_truncated(Worker *w, uint64 from)
-{
-	drop_markers(from, PG_UINT64_MAX);
-}
-
-bool
-xact_status_is_aborted(const Worker *w, RaftXactId xact_id)
-{
-	return nmarkers > 0 && find_marker(xact_id) != NULL;
-}
 
 /* ---------- what can be said here ---------- */
 
@@ -122,12 +44,11 @@ static XactStatus
 from_log(Worker *w, RaftXactId xact_id)
 {
 	uint64		index = transaction_find(xact_id);
-	Marker	   *marker;
 
 	if (index != 0)
 		return index <= raft_commit_index(w->raft) ? XACT_STATUS_COMMITTED : XACT_STATUS_IN_PROGRESS;
-	marker = find_marker(xact_id);
-	if (marker != NULL && marker->index <= raft_commit_index(w->raft))
+	index = abort_marker_index(xact_id);
+	if (index != 0 && index <= raft_commit_index(w->raft))
 		return XACT_STATUS_ABORTED;
 	return 0;
 }
@@ -199,13 +120,13 @@ as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 	dlist_foreach(iter, &w->remote)
 		if (raft_xact_id_equal(dlist_container(RemoteProposal, link, iter.cur)->xact_id, xact_id))
 		return XACT_STATUS_IN_PROGRESS;
-	if (find_marker(xact_id) != NULL)
+	if (xact_status_is_aborted(w, xact_id))
 		return XACT_STATUS_NOT_HERE;	/* as soon as it is committed */
 	if (absent_upto + 1 < transaction_ids_floor())
 		return XACT_STATUS_EVIDENCE;
 	if (!may_abort)
 		return XACT_STATUS_IN_PROGRESS;
-	if (nmarkers >= MAX_MARKERS)
+	if (abort_marker_count() >= MAX_MARKERS)
 		return XACT_STATUS_UNKNOWN;
 	if (!w->clock_fenced && w->health == RLOG_OK && clock_now(&timestamp) == CLOCK_OK &&
 		raft_propose(w->raft, RAFT_ENTRY_NOOP, from_hlc(timestamp), xact_id, NULL, &index) == RAFT_OK)

@@ -22,7 +22,7 @@ WARN = -Wall -Wextra -Werror -Wmissing-prototypes -Wpointer-arith -Wvla -Wshadow
 BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -I$(src) -I$(here) $(WARN)
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
-lib := $(addprefix $(src)/lock/,lock_payload.c lockstate.c lockqueue.c locktime.c lockstate_io.c lockquota.c) \
+lib := $(addprefix $(src)/lock/,lock_payload.c locktable.c lockstate.c lockqueue.c locktime.c lockstate_io.c lockquota.c) \
 	$(src)/entry/writeset_read.c
 tests := $(here)main.c $(here)entries.c $(here)model.c $(wildcard $(here)test_*.c)
 headers := $(wildcard $(src)/lock/lockstate*.h) $(src)/lock/lock_payload.h $(wildcard $(here)*.h)

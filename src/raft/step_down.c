@@ -1,0 +1,73 @@
+/*-------------------------------------------------------------------------
+ *
+ * step_down.c
+ *		The transition to follower, from any role.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "raft/raft_assert.h"
+#include "raft/raft_internal.h"
+
+void
+raft_reset_election_timer(Raft *r)
+{
+	int64_t		t = r->cfg.election_timeout_us;
+
+	r->election_deadline_us = r->now_us + t + (int64_t) (raft_random(r) % (uint64_t) t);
+}
+
+/* Called while the role still is RAFT_LEADER. */
+void
+raft_leave_leader(Raft *r)
+{
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	raft_fail_reads(r);
+	r->npeers = 0;
+	r->uncommitted_bytes = 0;
+	r->transferee = RAFT_NONE;
+	r->dirty = false;
+}
+
+void
+raft_set_leader(Raft *r, uint32_t leader)
+{
+	if (r->leader == leader)
+		return;
+	raft_fail_reads(r);
+	r->leader = leader;
+	r->role_changed = true;
+}
+
+void
+raft_become_follower(Raft *r, uint64_t term, uint32_t leader)
+{
+	RAFT_ASSERT(term >= r->hard.term);
+
+	if (r->role == RAFT_LEADER)
+		raft_leave_leader(r);
+	raft_set_leader(r, leader);
+	if (term != r->hard.term)
+	{
+		r->hard.term = term;
+		r->hard.vote = RAFT_NONE;
+		raft_log_drop_handouts(&r->log);
+		r->role_changed = true;
+		raft_reset_election_timer(r);
+	}
+	if (r->role != RAFT_FOLLOWER)
+	{
+		r->role = RAFT_FOLLOWER;
+		r->role_changed = true;
+		raft_reset_election_timer(r);
+	}
+}
+
+void
+raft_fence(Raft *r)
+{
+	if (r->fenced)
+		return;
+	raft_become_follower(r, r->hard.term, RAFT_NONE);
+	r->fenced = true;
+	r->role_changed = true;
+}
