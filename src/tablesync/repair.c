@@ -69,7 +69,6 @@
 PG_FUNCTION_INFO_V1(quorum_resync_table);
 PG_FUNCTION_INFO_V1(quorum_do_resync);
 
-#define SOURCE_PATIENCE_US	INT64CONST(30000000)	/* until it is as far as we are */
 #define FIND_PATIENCE_US	INT64CONST(5000000)	/* until it can be reached */
 #define SOURCE_PAUSE_MS		50
 #define LOCK_TIMEOUT		"10s"	/* local sessions that hold rows */
@@ -235,12 +234,6 @@ remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *mes
 
 /* ---------- the repair ---------- */
 
-static void
-pause_for_source(void)
-{
-	node_pause(SOURCE_PAUSE_MS);
-}
-
 static bool
 is_reachable(uint32 node, NodeSqlAddress *sql)
 {
@@ -270,51 +263,27 @@ find_source(uint32 node, NodeSqlAddress *sql)
 			ereport(ERROR,
 					(errcode(ERRCODE_CONNECTION_FAILURE),
 					 errmsg("member %u, which is to give the rows, cannot be reached", node)));
-		pause_for_source();
+		node_pause(SOURCE_PAUSE_MS);
 	}
 }
 
-/* Until its snapshot has everything that was applied here. */
+/* ERROR unless the source defines the table as this member does. */
 static void
-begin_at_source(TablesyncSource *source, uint64 least)
+check_source_definition(TablesyncSource *source, uint32 table_id, const char *definition)
 {
-	int64		deadline_us = node_monotonic_us() + SOURCE_PATIENCE_US;
-
-	for (;;)
-	{
-		tablesync_source_begin(source);
-		if (source->point.index >= least)
-			return;
-		if (node_monotonic_us() > deadline_us)
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("member \"%s\" is at entry " UINT64_FORMAT " of the log, behind this one",
-							source->sql.name, source->point.index)));
-		(void) member_query(source->conn, "ROLLBACK");
-		pause_for_source();
-	}
-}
-
-/* The table's name there; ERROR unless it is defined as it is here. */
-static char *
-name_at_source(TablesyncSource *source, uint32 table_id, const char *definition)
-{
-	MemberRows  *rows = member_query(source->conn, psprintf(
-		"SELECT pg_catalog.quote_ident(n.nspname) || '.' || pg_catalog.quote_ident(c.relname), "
-		"quorum._table_definition(c.oid) FROM quorum.replicated_table r "
-		"JOIN pg_catalog.pg_class c ON c.oid = r.relid "
-		"JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE r.table_id = %u", table_id));
+	MemberRows *rows = member_query(source->conn,
+									psprintf("SELECT quorum._table_definition(c.oid) FROM quorum.replicated_table r "
+											 "JOIN pg_class c ON c.oid = r.relid WHERE r.table_id = %u", table_id));
 
 	if (rows->n != 1)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("member \"%s\" has no such table", source->sql.name)));
-	if (member_value(rows, 0, 1) == NULL || strcmp(member_value(rows, 0, 1), definition) != 0)
+	if (member_value(rows, 0, 0) == NULL || strcmp(member_value(rows, 0, 0), definition) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the table is defined differently on member \"%s\"", source->sql.name),
 				 errhint("A schema change may be on its way: try again.")));
-	return member_value(rows, 0, 0);
 }
 
 /*
@@ -327,7 +296,6 @@ repair(uint32 table_id, uint32 node, uint64 least, uint64 *until)
 	Oid			relid = tables_oid_of(table_id);
 	NodeSqlAddress sql;
 	TablesyncSource source;
-	char	   *remote_name;
 	uint64		deleted;
 	uint64		inserted;
 	OwnSql		saved;
@@ -339,12 +307,12 @@ repair(uint32 table_id, uint32 node, uint64 least, uint64 *until)
 	find_source(node, &sql);
 	tablesync_source_open(&source, &sql);
 	LockRelationOid(relid, RowExclusiveLock);
-	begin_at_source(&source, least);
-	remote_name = name_at_source(&source, table_id, table_command_definition(relid));
+	tablesync_source_begin(&source, least);
+	check_source_definition(&source, table_id, table_command_definition(relid));
 
 	ownsql_begin(&saved);
 	(void) set_config_option("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-	repair_rows(&source, relid, remote_name, &deleted, &inserted);
+	repair_rows(&source, table_id, &deleted, &inserted);
 	*until = source.point.index;
 	member_disconnect(source.conn);
 	ownsql_end(&saved);

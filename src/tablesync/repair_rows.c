@@ -39,23 +39,6 @@
 
 /* ---------- SQL ---------- */
 
-/* All that are stored, in the order of the table. */
-static List *
-stored_columns(Relation rel)
-{
-	TupleDesc	desc = RelationGetDescr(rel);
-	List	   *columns = NIL;
-
-	for (int i = 0; i < desc->natts; i++)
-	{
-		Form_pg_attribute att = TupleDescAttr(desc, i);
-
-		if (!att->attisdropped && (att->attgenerated == '\0' || att->attgenerated == 's'))
-			columns = lappend(columns, pstrdup(NameStr(att->attname)));
-	}
-	return columns;
-}
-
 static char *
 qualified_list(const char *alias, List *columns)
 {
@@ -92,9 +75,8 @@ same_key(Relation rel)
 }
 
 static void
-stage_rows(TablesyncSource *source, const char *name, const char *remote_name, List *columns)
+stage_rows(TablesyncSource *source, const char *name, const TablesyncUnit *unit)
 {
-	Relation	stage;
 	Oid			user;
 	int			context;
 
@@ -102,12 +84,10 @@ stage_rows(TablesyncSource *source, const char *name, const char *remote_name, L
 	GetUserIdAndSecContext(&user, &context);
 	SetUserIdAndSecContext(user, context & ~SECURITY_RESTRICTED_OPERATION);
 	ownsql_run(psprintf("CREATE TEMP TABLE " STAGE " AS SELECT %s FROM %s WITH NO DATA",
-						tablesync_column_list(columns), name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+						tablesync_column_list(unit->columns), name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	SetUserIdAndSecContext(user, context);
 	CommandCounterIncrement();
-	stage = table_openrv(makeRangeVar("pg_temp", STAGE, -1), RowExclusiveLock);
-	(void) tablesync_copy_rows(source->conn, tablesync_copy_command(remote_name, columns, false), stage, columns, false);
-	table_close(stage, NoLock);
+	tablesync_copy_rows(source->conn, unit, RangeVarGetRelid(makeRangeVar("pg_temp", STAGE, -1), NoLock, false));
 	CommandCounterIncrement();
 	ownsql_run("ANALYZE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 }
@@ -184,17 +164,17 @@ store_rows(Relation rel, List *columns, const char *query)
 /* ---------- a table ---------- */
 
 static void
-repair_relation(TablesyncSource *source, Oid relid, const char *remote_name, uint64 *deleted, uint64 *inserted)
+repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, uint64 *deleted, uint64 *inserted)
 {
 	Relation	rel = table_open(relid, RowExclusiveLock);
 	char	   *name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)),
 												  RelationGetRelationName(rel));
-	List	   *columns = stored_columns(rel);
+	List	   *columns = unit->columns;
 	char	   *key = same_key(rel);
 	Oid			owner = rel->rd_rel->relowner;
 	OwnSql		saved;
 
-	stage_rows(source, name, remote_name ? remote_name : name, columns);
+	stage_rows(source, name, unit);
 	/* planning a query on the table calls immutable functions of its indexes */
 	ownsql_run(psprintf("GRANT SELECT ON pg_temp." STAGE " TO %s", quote_identifier(GetUserNameFromId(owner, false))),
 			   0, NULL, NULL, NULL, SPI_OK_UTILITY);
@@ -214,20 +194,23 @@ repair_relation(TablesyncSource *source, Oid relid, const char *remote_name, uin
 }
 
 void
-repair_rows(TablesyncSource *source, Oid relid, const char *remote_name, uint64 *deleted, uint64 *inserted)
+repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *inserted)
 {
-	List	   *relids;
+	Oid			root = tables_oid_of(table_id);
+	List	   *tree = find_all_inheritors(root, RowExclusiveLock, NULL);
 	ListCell   *lc;
 
 	*deleted = *inserted = 0;
-	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
+	foreach(lc, tablesync_source_units(source, table_id))
 	{
-		repair_relation(source, relid, remote_name, deleted, inserted);
-		return;
+		const TablesyncUnit *unit = lfirst(lc);
+		Oid			relid = get_rel_relkind(root) != RELKIND_PARTITIONED_TABLE ? root :
+			get_relname_relid(unit->name, get_namespace_oid(unit->schema, false));
+
+		if (!list_member_oid(tree, relid))
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_TABLE),
+					 errmsg("partition \"%s.%s\" is missing on this member", unit->schema, unit->name)));
+		repair_relation(source, relid, unit, deleted, inserted);
 	}
-	/* partitions have the same names on all members */
-	relids = find_all_inheritors(relid, RowExclusiveLock, NULL);
-	foreach(lc, relids)
-		if (RELKIND_HAS_STORAGE(get_rel_relkind(lfirst_oid(lc))))
-			repair_relation(source, lfirst_oid(lc), NULL, deleted, inserted);
 }

@@ -257,12 +257,8 @@ load_fresh(TablesyncSource *source)
 	CommandCounterIncrement();
 	tablesync_note_replacing();		/* of older snapshots some see half of it */
 	tablesync_guard_tables(source, false);
-	tablesync_set_sequences(source);
-	tablesync_check_all_there(source);
-	(void) tablesync_execute("SELECT quorum._async_after_sync()");
 	(void) tablesync_execute("DELETE FROM quorum._image_table");
-	tablesync_commit(&source->point);
-	node_apply_busy(0);
+	tablesync_commit(source);
 }
 
 /* ---------- choosing, trying, failing ---------- */
@@ -306,12 +302,7 @@ load(const NodeSqlAddress *sql, uint64 least)
 		tablesync_show_phase(TABLESYNC_LOG);
 		return;
 	}
-	tablesync_source_begin(&source);
-	if (source.point.index < least)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("member \"%s\" is at entry " UINT64_FORMAT ", an image of entry " UINT64_FORMAT " or above is needed",
-						sql->name, source.point.index, least)));
+	tablesync_source_begin(&source, least);
 	tablesync_begin();
 	tablesync_source_describe(&source);
 	tablesync_end();

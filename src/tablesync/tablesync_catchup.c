@@ -195,15 +195,6 @@ make_plan(Replacement *plan, List **to_drop)
 
 /* ---------- tables that are as they were ---------- */
 
-static void
-copy_unit(const Replacement *plan, const TablesyncUnit *unit, Relation rel)
-{
-	(void) tablesync_copy_rows(plan->source->conn,
-							   tablesync_copy_command(quote_qualified_identifier(unit->schema, unit->name), unit->columns,
-													  unit->binary),
-							   rel, unit->columns, unit->binary);
-}
-
 /* Its rows into a new heap. */
 static void
 load_new_heap(Replacement *plan, const TablesyncUnit *unit)
@@ -217,9 +208,7 @@ load_new_heap(Replacement *plan, const TablesyncUnit *unit)
 								   rel->rd_rel->relpersistence, AccessShareLock);
 	table_close(rel, NoLock);
 	CommandCounterIncrement();
-	rel = table_open(swap->new_heap, AccessExclusiveLock);
-	copy_unit(plan, unit, rel);
-	table_close(rel, NoLock);
+	tablesync_copy_rows(plan->source->conn, unit, swap->new_heap);
 	plan->swaps = lappend(plan->swaps, swap);
 }
 
@@ -305,15 +294,6 @@ use_anew(const char *schema, const char *name, void *arg)
 	return r && list_member_int(plan->anew, (int) r->table_id) ? TABLESYNC_CREATE : TABLESYNC_LEAVE;
 }
 
-static void
-load_made_table(Replacement *plan, const TablesyncUnit *unit)
-{
-	Relation	rel = table_open(oid_of(unit->schema, unit->name), RowExclusiveLock);
-
-	copy_unit(plan, unit, rel);
-	table_close(rel, NoLock);
-}
-
 /* ---------- all of it ---------- */
 
 static void
@@ -329,7 +309,7 @@ load_units(Replacement *plan, bool anew)
 			continue;
 		tablesync_show_table(unit->schema, unit->name);
 		if (anew)
-			load_made_table(plan, unit);
+			tablesync_copy_rows(plan->source->conn, unit, oid_of(unit->schema, unit->name));
 		else
 			load_new_heap(plan, unit);
 		pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
@@ -375,9 +355,5 @@ tablesync_replace(TablesyncSource *source)
 	tablesync_run_statements(after, use_anew, &plan);
 	CommandCounterIncrement();
 	swap_heaps(&plan);
-	tablesync_set_sequences(source);
-	tablesync_check_all_there(source);
-	(void) tablesync_execute("SELECT quorum._async_after_sync()");
-	tablesync_commit(&source->point);
-	node_apply_busy(0);
+	tablesync_commit(source);
 }

@@ -83,14 +83,6 @@ tablesync_column_list(List *columns)
 	return text.data;
 }
 
-/* COPY of a table itself refuses generated columns. */
-char *
-tablesync_copy_command(const char *name, List *columns, bool binary)
-{
-	return psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT%s", tablesync_column_list(columns), name,
-					binary ? " (FORMAT binary)" : "");
-}
-
 /* ---------- one COPY ---------- */
 
 static PGconn *copy_conn = NULL;
@@ -179,10 +171,11 @@ copy_read_row(CopyFromState state, ApplyBulk *bulk)
 	return found;
 }
 
-uint64
-tablesync_copy_rows(PGconn *conn, const char *query, Relation rel, List *columns, bool binary)
+void
+tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 {
-	List	   *options = binary ?
+	Relation	rel = table_open(into, RowExclusiveLock);
+	List	   *options = unit->binary ?
 		list_make1(makeDefElem("format", (Node *) makeString("binary"), -1)) : NIL;
 	List	   *names = NIL;
 	CopyFromState state;
@@ -191,9 +184,13 @@ tablesync_copy_rows(PGconn *conn, const char *query, Relation rel, List *columns
 	ListCell   *lc;
 	uint64		rows;
 
-	foreach(lc, columns)
+	foreach(lc, unit->columns)
 		names = lappend(names, makeString(lfirst(lc)));
-	result = member_exec(conn, query);
+	/* COPY of the table itself refuses generated columns */
+	result = member_exec(conn, psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT%s",
+										tablesync_column_list(unit->columns),
+										quote_qualified_identifier(unit->schema, unit->name),
+										unit->binary ? " (FORMAT binary)" : ""));
 	if (PQresultStatus(result) != PGRES_COPY_OUT)
 		member_remote_error(conn, result, "could not copy rows");
 	PQclear(result);
@@ -222,62 +219,37 @@ tablesync_copy_rows(PGconn *conn, const char *query, Relation rel, List *columns
 		PQclear(result);
 	/* messages are rows, but for the ends of the binary form */
 	pg_atomic_fetch_add_u64(&tablesync_shared->rows, rows - copy_messages);
-	return rows;
+	table_close(rel, NoLock);
 }
 
 /* ---------- one table ---------- */
-
-typedef struct Claim
-{
-	int			unit;
-	Oid			relid;
-	char	   *schema;
-	char	   *table;
-	List	   *columns;
-	bool		binary;
-} Claim;
-
-/* In a transaction with a snapshot, between ownsql_begin() and ownsql_end(). False: none is left. */
-static bool
-claim_table(Claim *claim)
-{
-	ownsql_run("SELECT unit, relid::text, schema_name, table_name, columns::text, is_binary FROM quorum._image_table "
-			   "WHERE NOT done ORDER BY unit LIMIT 1 FOR UPDATE SKIP LOCKED", 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	if (SPI_processed == 0)
-		return false;
-	claim->unit = atoi(ownsql_text(0, 1));
-	claim->relid = (Oid) strtoul(ownsql_text(0, 2), NULL, 10);
-	claim->schema = ownsql_text(0, 3);
-	claim->table = ownsql_text(0, 4);
-	claim->columns = tablesync_text_array(ownsql_text(0, 5));
-	claim->binary = ownsql_text(0, 6)[0] == 't';
-	return true;
-}
 
 /* One table in one transaction. False: none is left. */
 static bool
 copy_one_table(PGconn *conn)
 {
-	Claim		claim;
 	OwnSql		saved;
-	Relation	rel;
-	char	   *name;
 	bool		found;
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	ownsql_begin(&saved);
-	found = claim_table(&claim);
+	ownsql_execute("UPDATE quorum._image_table SET done = true WHERE unit = (SELECT unit FROM quorum._image_table "
+				   "WHERE NOT done ORDER BY unit LIMIT 1 FOR UPDATE SKIP LOCKED) "
+				   "RETURNING relid, schema_name, table_name, columns, is_binary");
+	found = SPI_processed > 0;
 	if (found)
 	{
-		tablesync_show_table(claim.schema, claim.table);
-		pgstat_report_activity(STATE_RUNNING, psprintf("copying rows of %s.%s", claim.schema, claim.table));
-		rel = table_open(claim.relid, RowExclusiveLock);
-		name = quote_qualified_identifier(claim.schema, claim.table);
-		(void) tablesync_copy_rows(conn, tablesync_copy_command(name, claim.columns, claim.binary),
-								   rel, claim.columns, claim.binary);
-		table_close(rel, NoLock);
-		ownsql_execute(psprintf("UPDATE quorum._image_table SET done = true WHERE unit = %d", claim.unit));
+		TablesyncUnit unit = {
+			.schema = ownsql_text(0, 2),
+			.name = ownsql_text(0, 3),
+			.columns = tablesync_text_array(ownsql_text(0, 4)),
+			.binary = ownsql_text(0, 5)[0] == 't',
+		};
+
+		tablesync_show_table(unit.schema, unit.name);
+		pgstat_report_activity(STATE_RUNNING, psprintf("copying rows of %s.%s", unit.schema, unit.name));
+		tablesync_copy_rows(conn, &unit, atooid(ownsql_text(0, 1)));
 	}
 	ownsql_end(&saved);
 	PopActiveSnapshot();
@@ -459,17 +431,11 @@ tablesync_copy_stop(void)
 static int64
 count_undone(void)
 {
-	OwnSql		saved;
 	int64		n;
 
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
-	ownsql_begin(&saved);
-	ownsql_run("SELECT count(*) FROM quorum._image_table WHERE NOT done", 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	n = strtoll(ownsql_text(0, 1), NULL, 10);
-	ownsql_end(&saved);
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	tablesync_begin();
+	n = strtoi64(tablesync_execute("SELECT count(*) FROM quorum._image_table WHERE NOT done"), NULL, 10);
+	tablesync_end();
 	return n;
 }
 

@@ -125,12 +125,25 @@ extern char *tablesync_progress_text(void);
 
 /* ---------- tablesync_copy.c ---------- */
 
-/* Rows of `query` (COPY ... TO STDOUT) into these columns of rel; how many. */
-extern uint64 tablesync_copy_rows(PGconn *conn, const char *query, Relation rel, List *columns,
-								  bool binary);
+/* A table or partition that holds rows, as the source has it. */
+typedef struct TablesyncUnit
+{
+	uint32		table_id;
+	char	   *schema;
+	char	   *name;
+	List	   *columns;		/* of char *; the stored ones */
+	bool		binary;
+	uint64		bytes;
+} TablesyncUnit;
+
+/*
+ * The one way in which rows get from one member's table to another's: those that the
+ * connection's snapshot shows are added to relation `into`. Initial sync, catch-up and
+ * repair differ only in what that relation is (README.md).
+ */
+extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern List *tablesync_text_array(const char *literal);	/* of char * */
 extern char *tablesync_column_list(List *columns);
-extern char *tablesync_copy_command(const char *name, List *columns, bool binary);
 
 /* Rows of quorum._image_table, all of them; `holder` must stay alive meanwhile. */
 extern void tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot);
@@ -195,16 +208,6 @@ typedef struct TablesyncRelation
 	char	   *owner_table;	/* of a sequence, or NULL */
 } TablesyncRelation;
 
-typedef struct TablesyncUnit
-{
-	uint32		table_id;
-	char	   *schema;
-	char	   *name;
-	List	   *columns;		/* of char *; without generated ones */
-	bool		binary;
-	uint64		bytes;
-} TablesyncUnit;
-
 struct TablesyncSource
 {
 	NodeSqlAddress sql;
@@ -220,7 +223,12 @@ struct TablesyncSource
 };
 
 extern void tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql);
-extern void tablesync_source_begin(TablesyncSource *source);	/* a consistent image from here on */
+
+/* Take the snapshot that all further queries see, at entry `least` or later. */
+extern void tablesync_source_begin(TablesyncSource *source, uint64 least);
+
+/* table_id: of which replicated table; 0: of all. */
+extern List *tablesync_source_units(const TablesyncSource *source, uint32 table_id);
 extern void tablesync_source_describe(TablesyncSource *source);
 
 /* ---------- tablesync_check.c ---------- */
@@ -237,7 +245,6 @@ extern void tablesync_guard_over(void);
 /* ---------- tablesync_state.c ---------- */
 
 extern void tablesync_load_state(const TablesyncSource *source);
-extern void tablesync_set_sequences(const TablesyncSource *source);
 
 /* ---------- tablesync_adopt.c ---------- */
 
@@ -269,15 +276,13 @@ extern MemoryContext tablesync_context; /* reset after each attempt */
 /* A transaction of the apply worker's, with a snapshot, in the image's memory. */
 extern void tablesync_begin(void);
 extern void tablesync_end(void);
-extern void tablesync_check_all_there(const TablesyncSource *source);
 
 /* The last transaction: its commit makes the tables stand at that entry. */
-extern void tablesync_commit(const NodeTablesyncPoint *point);
+extern void tablesync_commit(const TablesyncSource *source);
 
 /* ---------- repair_rows.c ---------- */
 
 /* The table's rows become those that the source's snapshot shows; with SPI connected. */
-extern void repair_rows(TablesyncSource *source, Oid relid, const char *remote_name,
-						uint64 *deleted, uint64 *inserted);
+extern void repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *inserted);
 
 #endif							/* PGQ_TABLESYNC_INTERNAL_H */

@@ -28,7 +28,7 @@
 #include "tablesync/tablesync_internal.h"
 #include "capture/replication.h"
 
-#define BEGIN_ATTEMPTS	50		/* the membership may be changing just now */
+#define BEGIN_TIMEOUT_US (30 * USECS_PER_SEC)
 
 PG_FUNCTION_INFO_V1(quorum_tablesync_begin);
 
@@ -115,12 +115,13 @@ tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql)
 }
 
 void
-tablesync_source_begin(TablesyncSource *source)
+tablesync_source_begin(TablesyncSource *source, uint64 least)
 {
+	int64		deadline_us = node_monotonic_us() + BEGIN_TIMEOUT_US;
 	Size		len;
 
-	/* the member may be applying a change of the membership just now: once more */
-	for (int attempt = 0;; attempt++)
+	/* the source may lag, or be applying a change of the membership */
+	for (;;)
 	{
 		PGresult   *result;
 		const char *state;
@@ -139,12 +140,17 @@ tablesync_source_begin(TablesyncSource *source)
 			source->point.conf_len = (uint32) hex_decode(PQgetvalue(result, 0, 3), len,
 														 source->point.conf);
 			source->snapshot = pstrdup(PQgetvalue(result, 0, 4));
-			PQclear(result);
-			break;
 		}
-		if (state == NULL || strcmp(state, "40001") != 0 || attempt >= BEGIN_ATTEMPTS)
-			member_remote_error(source->conn, result, "the member that gives the image reports");
+		else if (state == NULL || strcmp(state, "40001") != 0 || node_monotonic_us() > deadline_us)
+			member_remote_error(source->conn, result, "the source of the table sync reports");
 		PQclear(result);
+		if (source->snapshot != NULL && source->point.index >= least)
+			return;
+		if (node_monotonic_us() > deadline_us)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("member \"%s\" is at entry " UINT64_FORMAT ", but entry " UINT64_FORMAT " or above is needed",
+							source->sql.name, source->point.index, least)));
 		(void) member_query(source->conn, "ROLLBACK");
 		pg_usleep(20000);
 		CHECK_FOR_INTERRUPTS();
@@ -178,12 +184,14 @@ describe_relations(TablesyncSource *source)
 	}
 }
 
-static void
-describe_units(TablesyncSource *source)
+List *
+tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 {
-	MemberRows  *rows = member_query(source->conn,
-								   "SELECT table_id, schema_name, table_name, columns, is_binary, bytes "
-								   "FROM quorum._image_unit ORDER BY bytes DESC, relid");
+	MemberRows *rows = member_query(source->conn,
+									psprintf("SELECT table_id, schema_name, table_name, columns, is_binary, bytes "
+											 "FROM quorum._image_unit WHERE %u IN (0, table_id) ORDER BY bytes DESC, relid",
+											 table_id));
+	List	   *units = NIL;
 
 	for (int i = 0; i < rows->n; i++)
 	{
@@ -195,8 +203,9 @@ describe_units(TablesyncSource *source)
 		u->columns = tablesync_text_array(member_value(rows, i, 3));
 		u->binary = member_value(rows, i, 4)[0] == 't';
 		u->bytes = to_uint64(member_value(rows, i, 5));
-		source->units = lappend(source->units, u);
+		units = lappend(units, u);
 	}
+	return units;
 }
 
 /* Relations that pg_dump need not look at, as patterns of its. */
@@ -224,7 +233,7 @@ tablesync_source_describe(TablesyncSource *source)
 													psprintf("SELECT ARRAY(SELECT quorum._xact_status_tail(" UINT64_FORMAT "))",
 															 source->point.index)), 0, 0);
 	describe_relations(source);
-	describe_units(source);
+	source->units = tablesync_source_units(source, 0);
 	describe_excluded(source);
 	source->sequences = member_query(source->conn, "SELECT * FROM quorum._sequence_positions()");
 }

@@ -2,7 +2,7 @@
  *
  * tablesync_state.c
  *		What a table sync has besides the rows of replicated tables: the extension's
- *		own tables that are part of the state, and sequences.
+ *		own tables that are part of the state.
  *
  * quorum._state_table lists those tables: all in schema quorum that are not listed
  * as a server's own. Columns of theirs that hold OIDs of relations are sent as
@@ -21,7 +21,6 @@
 
 #include "compat.h"
 #include "tablesync/tablesync_internal.h"
-#include "sequence/sequence_blocks.h"
 #include "capture/tables.h"
 
 static bool
@@ -81,25 +80,14 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 	}
 }
 
-static void
-load_rows(PGconn *conn, const char *table, List *columns)
-{
-	Oid			relid = DatumGetObjectId(strtoul(tablesync_execute(psprintf("SELECT %s::regclass::oid::text",
-																			quote_literal_cstr(table))), NULL, 10));
-	Relation	rel = table_open(relid, RowExclusiveLock);
-
-	(void) tablesync_copy_rows(conn, psprintf("COPY %s (%s) TO STDOUT", table, tablesync_column_list(columns)),
-							   rel, columns, false);
-	table_close(rel, NoLock);
-}
-
 /* Replaces what is here. In a transaction. */
 void
 tablesync_load_state(const TablesyncSource *source)
 {
 	PGconn	   *conn = source->conn;
 	MemberRows  *tables = member_query(conn,
-									 "SELECT rel::text, relid_columns, columns FROM quorum._state_table ORDER BY 1");
+									 "SELECT rel::text, relid_columns, columns, relname "
+									 "FROM quorum._state_table JOIN pg_class ON oid = rel ORDER BY 1");
 
 	for (int i = 0; i < tables->n; i++)
 	{
@@ -111,25 +99,15 @@ tablesync_load_state(const TablesyncSource *source)
 		if (relid_columns != NIL)
 			load_with_relations(conn, table, columns, relid_columns);
 		else
-			load_rows(conn, table, columns);
+		{
+			TablesyncUnit unit = {.schema = "quorum", .name = member_value(tables, i, 3), .columns = columns};
+
+			tablesync_copy_rows(conn, &unit, get_relname_relid(unit.name, get_namespace_oid(unit.schema, false)));
+		}
 		CommandCounterIncrement();
 	}
 	(void) tablesync_execute(psprintf("INSERT INTO quorum.xact_status_log SELECT * FROM unnest(%s::quorum.xact_status_log[])",
 									  quote_literal_cstr(source->status_tail)));
 	tables_forget_caches();
 	CommandCounterIncrement();
-}
-
-/* ---------- sequences ---------- */
-
-/* Where the source's stand; entries that come after the image move them on. */
-void
-tablesync_set_sequences(const TablesyncSource *source)
-{
-	for (int i = 0; i < source->sequences->n; i++)
-		(void) tablesync_execute(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
-										  member_value(source->sequences, i, 1),
-										  member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
-										  quote_literal_cstr(member_value(source->sequences, i, 0))));
-	sequence_blocks_drop(InvalidOid);	/* claimed before, elsewhere in the log */
 }

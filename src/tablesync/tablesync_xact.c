@@ -11,11 +11,13 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "replication/origin.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
 #include "apply/apply_internal.h"
 #include "capture/tables.h"
+#include "sequence/sequence_blocks.h"
 #include "tablesync/tablesync_internal.h"
 
 MemoryContext tablesync_context = NULL;
@@ -37,7 +39,7 @@ tablesync_end(void)
 }
 
 /* Each carries its number now, by its trigger and in quorum.replicated_table. */
-void
+static void
 tablesync_check_all_there(const TablesyncSource *source)
 {
 	ListCell   *lc;
@@ -63,11 +65,27 @@ tablesync_check_all_there(const TablesyncSource *source)
 	}
 }
 
-void
-tablesync_commit(const NodeTablesyncPoint *point)
+/* Where the source's stand; entries that come after the image move them on. */
+static void
+tablesync_set_sequences(const TablesyncSource *source)
 {
+	for (int i = 0; i < source->sequences->n; i++)
+		(void) tablesync_execute(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
+										  member_value(source->sequences, i, 1),
+										  member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
+										  quote_literal_cstr(member_value(source->sequences, i, 0))));
+	sequence_blocks_drop(InvalidOid);	/* claimed before, elsewhere in the log */
+}
+
+void
+tablesync_commit(const TablesyncSource *source)
+{
+	const NodeTablesyncPoint *point = &source->point;
 	RepOriginId origin = ordercommit_origin();
 
+	tablesync_set_sequences(source);
+	tablesync_check_all_there(source);
+	(void) tablesync_execute("SELECT quorum._async_after_sync()");
 	tables_forget_caches();
 	node_tablesync_loaded(point);
 	ordercommit_arm(point->index, GetCurrentTimestamp());
@@ -76,4 +94,5 @@ tablesync_commit(const NodeTablesyncPoint *point)
 	MemoryContextSwitchTo(tablesync_context);
 	(void) replorigin_get_progress(origin, true);
 	node_tablesync_done(point);
+	node_apply_busy(0);
 }
