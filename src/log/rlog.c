@@ -109,6 +109,8 @@ rlog_note_record(Rlog *log, Segment *segment, uint64_t offset, uint64_t end, uin
 void
 rlog_forget_suffix(Rlog *log, uint64_t from)
 {
+	RLOG_ASSERT(from > 0);
+
 	while (log->nruns > 0 && log->runs[log->nruns - 1].first_index >= from)
 		log->nruns--;
 	while (log->nwatched > 0 && log->watched[log->nwatched - 1] >= from)

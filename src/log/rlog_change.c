@@ -170,6 +170,9 @@ end_segment(Rlog *log, Segment *segment)
 	Step	   *step;
 	StepRecord *item;
 
+	RLOG_ASSERT(segment == last_segment(log));
+	RLOG_ASSERT(segment->end <= segment->size);
+
 	if (segment->size - segment->end < RECORD_HEADER_BYTES)
 		return true;
 	step = write_step(log, segment);
@@ -221,6 +224,8 @@ rlog_append(Rlog *log, const RlogRecord *record)
 	uint64_t	offset;
 	Step	   *step;
 
+	RLOG_ASSERT(log->durable_index <= log->last_index);
+
 	if (is_poisoned(log))
 		return RLOG_IO_ERROR;
 	if (record->index != log->last_index + 1 || record->term < log->last_term ||
@@ -261,6 +266,9 @@ drop_segments(Rlog *log, size_t from, size_t to)
 {
 	Step	   *step;
 
+	RLOG_ASSERT(from <= to);
+	RLOG_ASSERT(to <= log->nsegments);
+
 	if (from == to)
 		return true;
 	step = step_new(&log->queue, STEP_DROP);
@@ -288,6 +296,8 @@ load_offsets(Rlog *log, Segment *segment)
 	RlogStatus	status = RLOG_OK;
 	Scan		scan;
 	int			fd;
+
+	RLOG_ASSERT(segment->offsets == NULL);
 
 	segment_path(&log->files, segment->seq, path);
 	if (env->open(env->ctx, path, false, false, &fd) != 0)
@@ -379,6 +389,8 @@ rlog_truncate_prefix(Rlog *log, uint64_t index)
 	size_t		runs = 0;
 	size_t		watched = 0;
 	const Segment *first;
+
+	RLOG_ASSERT(log->meta.first_index <= log->last_index + 1);
 
 	if (is_poisoned(log))
 		return RLOG_IO_ERROR;

@@ -174,6 +174,9 @@ segment_create_file(RlogFiles *files, Segment *segment)
 	char		path[PATH_BYTES];
 	int			rc;
 
+	RLOG_ASSERT(segment->seq > 0);
+	RLOG_ASSERT(segment->size > SEGMENT_HEADER_BYTES);
+
 	segment_path(files, segment->seq, path);
 	if (segment->size == files->segment_bytes)
 	{

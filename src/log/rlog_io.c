@@ -30,6 +30,9 @@ writer_flush(Writer *w)
 	const RlogEnv *env = w->files->env;
 	int			rc = 0;
 
+	RLOG_ASSERT(w->fd >= 0);
+	RLOG_ASSERT(w->used <= WRITE_BUFFER_BYTES);
+
 	if (w->used > 0)
 		rc = env->pwrite(env->ctx, w->fd, w->files->buffer, w->used, w->at);
 	w->at += w->used;
@@ -77,6 +80,9 @@ write_segment_header(Writer *w, const Segment *segment)
 	};
 	uint8_t		bytes[SEGMENT_HEADER_BYTES];
 
+	RLOG_ASSERT(w->at == 0 && w->used == 0);
+	RLOG_ASSERT(segment->first_index > 0);
+
 	memcpy(header.instance_id, w->files->instance_id, 16);
 	segment_header_encode(&header, bytes);
 	return writer_put(w, bytes, sizeof(bytes));
@@ -101,6 +107,9 @@ write_record(Writer *w, const Step *step, const StepRecord *item)
 	uint8_t		bytes[RECORD_HEADER_BYTES];
 	int			rc;
 
+	RLOG_ASSERT(item->offset >= SEGMENT_HEADER_BYTES);
+	RLOG_ASSERT(item->offset + RECORD_HEADER_BYTES + record->len <= step->segment->size);
+
 	memcpy(header.stamp, record->stamp, 16);
 	memcpy(header.token, record->token, 16);
 	record_header_encode(&header, at, bytes);
@@ -117,6 +126,9 @@ run_write(RlogIo *io, Step *step)
 {
 	Writer		w = {.files = io->files, .at = step->start};
 	int			rc;
+
+	RLOG_ASSERT(step->kind == STEP_WRITE);
+	RLOG_ASSERT(step->end <= step->segment->size);
 
 	if (io->files->active != NULL && io->files->active != step->segment)
 		segment_close(io->files, io->files->active);
@@ -156,6 +168,8 @@ run_write(RlogIo *io, Step *step)
 static int
 run_drop(RlogIo *io, Step *step)
 {
+	RLOG_ASSERT(step->kind == STEP_DROP);
+
 	for (size_t i = 0; i < step->ndropped; i++)
 	{
 		Segment    *segment = step->dropped[i];

@@ -44,6 +44,8 @@ mark_write(RlogFiles *files, const RlogMark *mark)
 	uint8_t		bytes[MARK_BYTES];
 	int			rc;
 
+	RLOG_ASSERT(files->meta_fd >= 0);
+
 	mark_encode(mark, bytes);
 	rc = env->pwrite(env->ctx, files->meta_fd, bytes, sizeof(bytes), 0);
 	if (rc == 0)

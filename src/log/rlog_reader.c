@@ -177,6 +177,9 @@ find_segment(RlogReader *r, uint64_t index, uint64_t limit, char *error)
 static int
 walk_to(RlogReader *r, uint64_t index, RecordHeader *header)
 {
+	RLOG_ASSERT(r->is_open);
+	RLOG_ASSERT(r->next_index <= index);
+
 	for (;;)
 	{
 		int			rc;

@@ -47,6 +47,9 @@ step_new(StepQueue *queue, StepKind kind)
 void
 step_free(Step *step)
 {
+	RLOG_ASSERT(step->nrecords <= step->records_size);
+	RLOG_ASSERT(step->ndropped == 0 || step->kind == STEP_DROP);
+
 	for (size_t i = 0; i < step->nrecords; i++)
 	{
 		RlogRecord *record = &step->records[i].record;

@@ -54,6 +54,9 @@ ballot_of(const void *arg, uint32_t id)
 static void
 record_ballot(Raft *r, uint32_t id, bool granted)
 {
+	RAFT_ASSERT(r->role == RAFT_PRECANDIDATE || r->role == RAFT_CANDIDATE);
+	RAFT_ASSERT(raft_conf_is_voter(raft_active(r), id));
+
 	for (uint32_t i = 0; i < r->nballots; i++)
 		if (r->ballots[i].id == id)
 		{
@@ -73,6 +76,9 @@ record_ballot(Raft *r, uint32_t id, bool granted)
 static void
 count_ballots(Raft *r)
 {
+	RAFT_ASSERT(r->role == RAFT_PRECANDIDATE || r->role == RAFT_CANDIDATE);
+	RAFT_ASSERT(!r->fenced);
+
 	switch (raft_quorum_vote(raft_active(r), ballot_of, r))
 	{
 		case RAFT_VOTE_WON:
@@ -106,6 +112,9 @@ ask(Raft *r, uint32_t to)
 {
 	RaftMsg		m = {0};
 	bool		pre = r->role == RAFT_PRECANDIDATE;
+
+	RAFT_ASSERT(r->role == RAFT_PRECANDIDATE || r->role == RAFT_CANDIDATE);
+	RAFT_ASSERT(r->role != RAFT_CANDIDATE || r->hard.vote == r->cfg.id);
 
 	m.type = pre ? RAFT_MSG_PREVOTE : RAFT_MSG_VOTE;
 	m.term = pre ? r->hard.term + 1 : r->hard.term;
@@ -193,6 +202,9 @@ raft_own_vote_durable(Raft *r)
 void
 raft_tick_follower(Raft *r)
 {
+	RAFT_ASSERT(r->role != RAFT_LEADER);
+	RAFT_ASSERT(r->uncommitted_bytes == 0);
+
 	if (r->now_us < r->election_deadline_us)
 		return;
 	if (raft_is_promotable(r))
@@ -208,6 +220,9 @@ raft_tick_follower(Raft *r)
 void
 raft_recv_timeout_now(Raft *r, const RaftMsg *m)
 {
+	RAFT_ASSERT(m->type == RAFT_MSG_TIMEOUT_NOW);
+	RAFT_ASSERT(m->term == r->hard.term);
+
 	/*
 	 * Only from the leader of this term and only with exactly the log that it
 	 * meant: so a late one dies with the first entry behind it (P-41).
@@ -225,6 +240,8 @@ void
 raft_refuse_vote(Raft *r, const RaftMsg *m)
 {
 	RaftMsg		resp = {0};
+
+	RAFT_ASSERT(m->type == RAFT_MSG_PREVOTE || m->type == RAFT_MSG_VOTE);
 
 	resp.type = m->type == RAFT_MSG_PREVOTE ? RAFT_MSG_PREVOTE_RESP : RAFT_MSG_VOTE_RESP;
 	resp.reject = true;
@@ -258,6 +275,9 @@ void
 raft_recv_prevote(Raft *r, const RaftMsg *m)
 {
 	RaftMsg		resp = {0};
+
+	RAFT_ASSERT(m->type == RAFT_MSG_PREVOTE);
+	RAFT_ASSERT(!r->fenced);
 
 	/* nothing is promised by a pre-vote, so only the term and the log count */
 	if (r->nonvoting_until != 0 || (m->term <= r->hard.term &&
@@ -313,6 +333,9 @@ raft_recv_vote(Raft *r, const RaftMsg *m)
 void
 raft_recv_vote_resp(Raft *r, const RaftMsg *m)
 {
+	RAFT_ASSERT(m->type == RAFT_MSG_PREVOTE_RESP || m->type == RAFT_MSG_VOTE_RESP);
+	RAFT_ASSERT(!r->fenced);
+
 	if (m->type == RAFT_MSG_VOTE_RESP)
 	{
 		if (r->role != RAFT_CANDIDATE || m->term != r->hard.term)

@@ -21,6 +21,9 @@ acknowledge(Raft *r, uint32_t to, uint64_t index)
 {
 	RaftMsg		resp = {0};
 
+	RAFT_ASSERT(index <= r->log.last_index);
+	RAFT_ASSERT(!r->fenced);
+
 	resp.type = RAFT_MSG_APPEND_RESP;
 	resp.index = index;
 	raft_send(r, to, &resp, true);
@@ -30,6 +33,9 @@ static void
 refuse(Raft *r, const RaftMsg *m)
 {
 	RaftMsg		resp = {0};
+
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
+	RAFT_ASSERT(m->term == r->hard.term);
 
 	/*
 	 * Everything here with a term above the leader's cannot match, so the hint
@@ -100,6 +106,9 @@ take_entries(Raft *r, RaftMsg *m, uint32_t from)
 	size_t		nconfs;
 	RaftStatus	status = decode_confs(m, from, &confs, &nconfs);
 	bool		activated = false;
+
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
+	RAFT_ASSERT(from <= m->nentries);
 
 	if (status != RAFT_OK)
 		return status;
@@ -210,6 +219,9 @@ raft_recv_heartbeat(Raft *r, const RaftMsg *m)
 {
 	RaftMsg		resp = {0};
 
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
+	RAFT_ASSERT(m->term == r->hard.term);
+
 	/*
 	 * The leader caps it by what this member acknowledged in this term. Not
 	 * here means lost since, on a disk that said it was safe.
@@ -248,6 +260,9 @@ RaftStatus
 raft_recv_snapshot(Raft *r, const RaftMsg *m)
 {
 	uint64_t	term;
+
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
+	RAFT_ASSERT(m->term == r->hard.term);
 
 	if (m->index <= r->hard.commit)
 	{

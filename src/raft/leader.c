@@ -122,6 +122,9 @@ raft_recv_append_resp(Raft *r, const RaftMsg *m)
 {
 	Progress   *p = r->role == RAFT_LEADER ? raft_peer(r, m->from) : NULL;
 
+	RAFT_ASSERT(m->type == RAFT_MSG_APPEND_RESP);
+	RAFT_ASSERT(m->term == r->hard.term);
+
 	if (p == NULL)
 		return;
 	p->last_contact_us = r->now_us;
@@ -163,6 +166,9 @@ raft_recv_heartbeat_resp(Raft *r, const RaftMsg *m)
 {
 	Progress   *p = r->role == RAFT_LEADER ? raft_peer(r, m->from) : NULL;
 	uint64_t	round = m->context;
+
+	RAFT_ASSERT(m->type == RAFT_MSG_HEARTBEAT_RESP);
+	RAFT_ASSERT(m->term == r->hard.term);
 
 	if (p == NULL)
 		return;
@@ -208,6 +214,9 @@ hand_over(Raft *r)
 {
 	uint32_t	to = best_successor(r);
 
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(to != r->cfg.id);
+
 	if (to != RAFT_NONE)
 		raft_send_timeout_now(r, to);
 	raft_become_follower(r, r->hard.term, RAFT_NONE);
@@ -216,6 +225,10 @@ hand_over(Raft *r)
 void
 raft_tick_leader(Raft *r)
 {
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->leader == r->cfg.id);
+	RAFT_ASSERT(r->term_start > 0 && r->term_start <= r->log.last_index);
+
 	/*
 	 * Our own disk has hung for an election timeout: heartbeats from here would
 	 * keep the cluster from finding a better leader (P-35).

@@ -26,6 +26,8 @@ make_room(void *array, size_t size, size_t *head, size_t len, size_t *cap, size_
 	char	   *a = array;
 	size_t		want;
 
+	RAFT_ASSERT(*head + len <= *cap);
+
 	if (*head + len + n <= *cap)
 		return array;
 	if (len + n <= *cap / 2)
@@ -116,6 +118,9 @@ find_run(const RaftLog *log, uint64_t index)
 {
 	size_t		lo = 0,
 				hi = log->nruns;
+
+	RAFT_ASSERT(log->nruns > 0);
+	RAFT_ASSERT(index >= log->first_index && index <= log->last_index);
 
 	/* nearly all questions are about the newest run */
 	if (run_at(log, hi - 1)->first_index <= index)
@@ -323,6 +328,9 @@ raft_log_reset(RaftLog *log, uint64_t index, uint64_t term)
 void
 raft_log_evict(RaftLog *log, uint64_t bytes, uint64_t keep)
 {
+	RAFT_ASSERT(log->stable <= log->last_index);
+	RAFT_ASSERT(raft_log_cache_first(log) <= log->stable + 1);
+
 	if (keep > log->stable)
 		keep = log->stable;
 	while (log->cache_bytes > bytes && log->cache_len > 0 &&

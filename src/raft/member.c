@@ -165,6 +165,9 @@ raft_conf_committed_here(Raft *r)
 	RaftXactId	none = {0};
 	RaftConf	next;
 
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->hard.commit <= r->log.last_index);
+
 	if (r->hard.commit < r->term_start || raft_active(r)->index > r->hard.commit)
 		return;
 	if (!raft_active(r)->joint || raft_active(r)->explicit_leave)
@@ -220,6 +223,8 @@ raft_is_instance_of(const Raft *r, uint32_t id, const uint8_t *instance)
 void
 raft_conf_activated(Raft *r)
 {
+	RAFT_ASSERT(r->confs.n > 0);
+
 	r->conf_changed = true;
 	r->foreign = !raft_is_instance_of(r, r->cfg.id, r->cfg.instance);
 	if (r->role == RAFT_LEADER)

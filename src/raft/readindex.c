@@ -40,6 +40,9 @@
 static bool
 push_wait(Raft *r, const RaftReadWait *w)
 {
+	RAFT_ASSERT(r->waits.n <= r->waits.cap);
+	RAFT_ASSERT(w->round == 0);
+
 	if (r->waits.n == r->waits.cap)
 	{
 		size_t		cap = r->waits.cap > 0 ? r->waits.cap * 2 : 64;
@@ -116,6 +119,9 @@ raft_recv_read_index(Raft *r, const RaftMsg *m)
 {
 	RaftReadWait w = {0};
 	Pair		both = {r->cfg.id, m->from};
+
+	RAFT_ASSERT(m->type == RAFT_MSG_READ_INDEX);
+	RAFT_ASSERT(m->term == r->hard.term);
 
 	w.id = m->context;
 	w.from = m->from;
@@ -259,6 +265,9 @@ ask_quorum(Raft *r)
 {
 	Chosen		chosen;
 
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->hard.commit >= r->term_start);
+
 	if (!choose_quorum(r, &chosen))
 	{
 		raft_broadcast_heartbeat(r);
@@ -295,6 +304,8 @@ flush_leader_reads(Raft *r)
 {
 	size_t		first = 0;
 
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+
 	/* reads without a round are at the end of the queue */
 	if (r->waits.n == 0 || r->waits.waits[r->waits.n - 1].round != 0 ||
 		r->hard.commit < r->term_start)
@@ -330,6 +341,9 @@ forward_reads(Raft *r)
 	RaftMsg		m = {0};
 	bool		any = false;
 
+	RAFT_ASSERT(r->role != RAFT_LEADER);
+	RAFT_ASSERT(r->leader != r->cfg.id);
+
 	if (r->leader == RAFT_NONE)
 		return;
 	for (size_t i = r->waits.n; i > 0 && r->waits.waits[i - 1].round == 0; i--)
@@ -354,6 +368,9 @@ void
 raft_recv_read_index_resp(Raft *r, const RaftMsg *m)
 {
 	size_t		kept = 0;
+
+	RAFT_ASSERT(m->type == RAFT_MSG_READ_INDEX_RESP);
+	RAFT_ASSERT(m->term == r->hard.term);
 
 	if (r->role != RAFT_FOLLOWER || r->leader != m->from || m->context == 0)
 		return;

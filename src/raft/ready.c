@@ -77,6 +77,9 @@ hand_out_commits(Raft *r, RaftOutput *out)
 {
 	uint64_t	last = r->hard.commit < r->log.stable ? r->hard.commit : r->log.stable;
 
+	RAFT_ASSERT(r->emitted <= r->hard.commit);
+	RAFT_ASSERT(r->hard.commit <= r->log.last_index);
+
 	if ((r->confs.confs[0]->index > r->saved_conf || r->conf_unsaved) &&
 		r->confs.confs[0]->index <= last)
 	{
@@ -127,6 +130,10 @@ raft_take_output(Raft *r, RaftOutput *out)
 {
 	RaftOutSet *set;
 	bool		more;
+
+	RAFT_ASSERT(r->log.first_index - 1 <= r->log.stable);
+	RAFT_ASSERT(r->log.stable <= r->log.handed && r->log.handed <= r->log.last_index);
+	RAFT_ASSERT(raft_log_last_term(&r->log) <= r->hard.term);
 
 	memset(out, 0, sizeof(*out));
 	if (!raft_log_reserve_handout(&r->log))

@@ -108,6 +108,9 @@ offer_snapshot(Raft *r, Progress *p)
 	RaftMsg		m = {0};
 	RaftEntry  *e;
 
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(p->state == PROGRESS_SNAPSHOT);
+
 	if (p->snapshot_sent)
 		return;
 	e = calloc(1, sizeof(RaftEntry));
@@ -140,6 +143,9 @@ send_next(Raft *r, Progress *p)
 	const RaftEntry *e;
 	size_t		n;
 	uint64_t	bytes;
+
+	RAFT_ASSERT(p->match < p->next);
+	RAFT_ASSERT(p->next <= r->log.last_index + 1);
 
 	if (p->state == PROGRESS_SNAPSHOT)
 	{
@@ -182,6 +188,9 @@ send_next(Raft *r, Progress *p)
 static void
 flush_peer(Raft *r, Progress *p)
 {
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(p->id != r->cfg.id);
+
 	if (p->driver_paused)
 		return;
 	while (send_next(r, p))
@@ -269,6 +278,9 @@ raft_send_heartbeat(Raft *r, Progress *p)
 {
 	RaftMsg		m = {0};
 
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(p->match <= r->log.last_index);
+
 	m.type = RAFT_MSG_HEARTBEAT;
 	m.context = r->round;
 	/* never above what this peer has of us (P-12) */
@@ -285,6 +297,9 @@ void
 raft_broadcast_heartbeat(Raft *r)
 {
 	uint32_t	kept = 0;
+
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(!r->fenced);
 
 	raft_begin_round(r);
 	r->wide_round = r->round;
@@ -325,6 +340,9 @@ raft_send_timeout_now(Raft *r, uint32_t to)
 {
 	RaftMsg		m = {0};
 	Progress   *p = raft_peer(r, to);
+
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(to != RAFT_NONE && to != r->cfg.id);
 
 	m.type = RAFT_MSG_TIMEOUT_NOW;
 	m.index = r->log.last_index;

@@ -241,6 +241,8 @@ raft_abort_transfer(Raft *r)
 	RaftEntry	noop = {0};
 	bool		sent = r->timeout_now_sent;
 
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+
 	r->transferee = RAFT_NONE;
 	r->timeout_now_sent = false;
 	r->role_changed = true;

@@ -52,8 +52,8 @@ node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows
 	bool		answered = false;
 
 	/* owners are recorded before an entry is published, never after */
-	Assert(procno >= 0 && procno < MaxBackends);
-	Assert(index > pg_atomic_read_u64(&node_shared->commit_index));
+	NODE_ASSERT(procno >= 0 && procno < MaxBackends);
+	NODE_ASSERT(index > pg_atomic_read_u64(&node_shared->commit_index));
 
 	SpinLockAcquire(&slot->mutex);
 	if (slot->state == SLOT_TAKEN && raft_xact_id_equal(slot->xact_id, xact_id))
@@ -91,8 +91,8 @@ node_publish_commit(uint64 first, uint64 last)
 {
 	uint64		next;
 
-	Assert(first <= last);
-	Assert(last <= pg_atomic_read_u64(&node_shared->applied_index) + NODE_COMMIT_ORDER_RING);
+	NODE_ASSERT(first <= last);
+	NODE_ASSERT(last <= pg_atomic_read_u64(&node_shared->applied_index) + NODE_COMMIT_ORDER_RING);
 	Assert(pg_atomic_read_u64(&node_shared->commit_index) == first - 1);
 
 	pg_write_barrier();
@@ -110,6 +110,8 @@ node_answer_slot(int procno, RaftXactId xact_id, const NodeAnswer *answer, int s
 	NodeSlot   *slot = &node_shared->slots[procno];
 	bool		answered = false;
 
+	NODE_ASSERT(procno >= 0 && procno < MaxBackends);
+
 	SpinLockAcquire(&slot->mutex);
 	if (slot->state == SLOT_TAKEN && raft_xact_id_equal(slot->xact_id, xact_id))
 	{
@@ -124,6 +126,14 @@ node_answer_slot(int procno, RaftXactId xact_id, const NodeAnswer *answer, int s
 }
 
 /* ---------- the session's side ---------- */
+
+/* Each entry commits once. Only a table sync moves the applied index otherwise. */
+static inline bool
+is_unapplied(uint64 index)
+{
+	return pg_atomic_read_u64(&node_shared->applied_index) < index ||
+		pg_atomic_read_u32(&node_shared->tablesync_wanted) != 0;
+}
 
 /* What this process announced by node_commit_order_committing and has not finished. */
 static uint64 announced_index = 0;
@@ -141,8 +151,8 @@ node_commit_order_wait(uint64 index, bool (*doomed_check) (void))
 		node_monotonic_us() + (int64) quorum_commit_timeout_ms * 1000;
 
 	/* nobody else commits this entry here, so the applied index cannot pass it */
-	Assert(my_slot()->state == SLOT_DECIDED && my_slot()->answer.index == index);
-	Assert(pg_atomic_read_u64(&node_shared->applied_index) < index);
+	NODE_ASSERT(my_slot()->state == SLOT_DECIDED && my_slot()->answer.index == index);
+	Assert(is_unapplied(index));
 
 	for (;;)
 	{
@@ -180,6 +190,8 @@ record_commit(uint64 index, FullTransactionId xid)
 void
 node_commit_order_passed(uint64 first, uint64 last)
 {
+	NODE_ASSERT(first <= last && last - first < NODE_COMMIT_ORDER_RING);
+
 	/* so many at a time that the ring is not lapped: the applier's batches */
 	for (uint64 i = first; i <= last; i++)
 		record_commit(i, InvalidFullTransactionId);
@@ -261,7 +273,7 @@ node_start_index(void)
 void
 node_commit_order_committing(uint64 index, TransactionId xid)
 {
-	Assert(index > pg_atomic_read_u64(&node_shared->applied_index));
+	NODE_ASSERT(is_unapplied(index));
 	record_commit(index, GetTopFullTransactionIdIfAny());
 	pg_atomic_write_u32(&node_shared->committing_xid, xid);
 	pg_write_barrier();
@@ -276,7 +288,7 @@ node_commit_order_done(uint64 index)
 {
 	NodeSlot   *slot = my_slot();
 
-	Assert(pg_atomic_read_u64(&node_shared->applied_index) < index);
+	NODE_ASSERT(is_unapplied(index));
 	announced_index = 0;
 	pg_atomic_write_u64(&node_shared->applied_index, index);
 	pg_memory_barrier();
@@ -444,7 +456,7 @@ void
 node_set_flushed_index(uint64 index)
 {
 	/* the log below it may go, and what is not applied is nowhere else */
-	Assert(index <= pg_atomic_read_u64(&node_shared->applied_index));
+	NODE_ASSERT(index <= pg_atomic_read_u64(&node_shared->applied_index));
 	pg_atomic_write_u64(&node_shared->flushed_index, index);
 }
 

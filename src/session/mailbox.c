@@ -104,6 +104,7 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 		memcpy(dest, parts[i].data, parts[i].len);
 		dest += parts[i].len;
 	}
+	NODE_ASSERT(len > NODE_INLINE_SIZE || dest == slot->small + len);
 
 	SpinLockAcquire(&slot->mutex);
 	slot->kind = kind;

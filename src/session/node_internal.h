@@ -38,6 +38,16 @@
 #include "session/report.h"
 #include "session/wait_events.h"
 
+/*
+ * For cheap invariants of a hand-over between processes; on in production builds. A violation
+ * would apply an entry twice or never, and a restart rebuilds all shared state from the log.
+ */
+#define NODE_ASSERT(condition) \
+	do { \
+		if (unlikely(!(condition))) \
+			elog(PANIC, "pg_quorum: assertion \"%s\" failed in %s", #condition, __func__); \
+	} while (0)
+
 #define NODE_DIRECTORY		"pg_quorum"
 #define NODE_LOG_DIRECTORY	"pg_quorum/log"
 #define NODE_TABLESYNC_FILE		"pg_quorum/image"

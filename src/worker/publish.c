@@ -35,7 +35,7 @@ publish_commits(Worker *w)
 	if (w->committed <= published)
 		return;
 	applied = pg_atomic_read_u64(&node_shared->applied_index);
-	Assert(applied >= published || published - applied <= NODE_COMMIT_ORDER_RING);
+	NODE_ASSERT(applied >= published || published - applied <= NODE_COMMIT_ORDER_RING);
 	limit = Min(w->committed, applied + NODE_COMMIT_ORDER_RING);
 	w->ring_limited = limit < w->committed;
 	if (limit <= published)

@@ -86,6 +86,8 @@ append_entries(Worker *w, const RaftOutput *out)
 static bool
 write_log(Worker *w, const RaftOutput *out)
 {
+	NODE_ASSERT(out->truncate_from == 0 || out->truncate_from > w->committed);
+
 	/* ours to free, whatever happens */
 	if (out->nmsgs_after > 0)
 		io_collect_messages(w, out->msgs_after, out->nmsgs_after);
@@ -283,7 +285,7 @@ ready_process(Worker *w)
 			return;
 		if (out.commit_first != 0)
 		{
-			Assert(out.commit_first <= out.commit_last);
+			NODE_ASSERT(out.commit_first <= out.commit_last);
 			w->committed = out.commit_last;
 			kinds_committed(w);
 			again = out.next_deadline_us <= w->now_us;
