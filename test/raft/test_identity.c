@@ -309,6 +309,22 @@ P34_id_belongs_to_one_instance(void)
 	drain(1);
 }
 
+/* The removal may still be truncated, so the id is not free yet. */
+static void
+P34_instance_counts_until_removal_is_committed(void)
+{
+	RaftMsg		msg;
+
+	cluster(3);
+	elect(1);
+	change(1, IDS(1, 2), 0);
+	CHECK(raft_conf_find(raft_conf(core(1)), 3) == NULL);
+	CHECK(commit_of(1) < last_of(1));
+	msg = message(RAFT_MSG_HEARTBEAT_RESP, 3, 1, raft_term(core(1)));
+	msg.instance[0] ^= 0xff;
+	CHECK_EQ(inject(1, msg), RAFT_WRONG_INSTANCE);
+}
+
 /* ---------- P-35 ---------- */
 
 /* hashicorp#503, #666: the disk hangs, and the network is fine. */
@@ -469,6 +485,7 @@ const Test	tests_identity[] = {
 	TEST(P34_messages_of_another_instance_are_refused),
 	TEST(P34_comes_back_under_a_new_id),
 	TEST(P34_id_belongs_to_one_instance),
+	TEST(P34_instance_counts_until_removal_is_committed),
 	TEST(P35_leader_with_a_hung_disk_is_replaced),
 	TEST(P35_member_with_a_hung_disk_does_not_campaign),
 	TEST(P35_idle_leader_is_not_stalled),
