@@ -333,6 +333,65 @@ clean_end_keeps_the_mark(void)
 	disk_env_free(de);
 }
 
+/* Entries 1 to 4 of term 3 in one batch, then 3 and 4 are truncated. */
+static Rlog *
+build_truncated(DiskEnv *de)
+{
+	Rlog	   *log;
+
+	make_log(de);
+	log = open_log(de);
+	rlog_set_hard_state(log, 4, 2, 0, true);
+	for (uint64_t i = 1; i <= 4; i++)
+		append(log, i, 3, 400);
+	CHECK_EQ(round_of_io(log), RLOG_OK);
+	CHECK_EQ(rlog_truncate_suffix(log, 3), RLOG_OK);
+	CHECK_EQ(round_of_io(log), RLOG_OK);
+	return log;
+}
+
+/* With the mark gone, only the truncation point proves that entry 2 was durable. */
+static void
+P32_damage_below_a_truncation(void)
+{
+	DiskEnv    *de = disk_env_new(29);
+	Rlog	   *log = build_truncated(de);
+
+	rlog_close(log);
+	flip(de, "log/log-0000000000000001", 800, 1);
+	flip(de, "log/meta", 20, 1);
+	CHECK_EQ(try_open(de, &log), RLOG_DAMAGED);
+	if (log != NULL)
+		rlog_close(log);
+	disk_env_free(de);
+}
+
+/* The disk loses the write of the new entry 4; the truncated one is intact in its place. */
+static void
+lost_write_revives_no_truncated_entry(void)
+{
+	DiskEnv    *de = disk_env_new(30);
+	Rlog	   *log = build_truncated(de);
+	SimInode   *segment = file_named(de, "log/log-0000000000000001");
+	uint8_t		before[SEGMENT];
+	RlogReader *reader;
+	RlogRecord	rec;
+
+	append(log, 3, 4, 400);
+	CHECK_EQ(round_of_io(log), RLOG_OK);
+	memcpy(before, segment->current, SEGMENT);
+	append(log, 4, 4, 400);
+	CHECK_EQ(round_of_io(log), RLOG_OK);
+	memcpy(segment->current, before, SEGMENT);
+
+	reader = open_reader(de);
+	CHECK(rlog_reader_get(reader, 3, 4, &rec, last_error) == RLOG_OK && is_record(&rec, 3, 4, 400));
+	CHECK(rlog_reader_get(reader, 4, 4, &rec, last_error) != RLOG_OK);
+	rlog_reader_close(reader);
+	rlog_close(log);
+	disk_env_free(de);
+}
+
 const Test	tests_damage[] = {
 	TEST(P32_every_byte_of_the_segments),
 	TEST(P32_sectors_gone),
@@ -342,6 +401,8 @@ const Test	tests_damage[] = {
 	TEST(segment_file_missing),
 	TEST(segment_missing_and_no_mark),
 	TEST(P34_metadata_file_missing),
+	TEST(P32_damage_below_a_truncation),
+	TEST(lost_write_revives_no_truncated_entry),
 	TEST(clean_end_keeps_the_mark),
 	{NULL, NULL}
 };

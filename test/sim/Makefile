@@ -83,7 +83,7 @@ soak: $(BUILD)/gcc/sim
 	nice $(BUILD)/gcc/sim soak $$(echo "$(HOURS) * 3600 / 1" | bc) $(SEED)
 
 mutants: $(BUILD)/gcc/sim
-	$(here)mutants/run.sh $(BUILD)/mutants $(MUTANT_SEEDS)
+	$(here)mutants/run.sh $(BUILD)/mutants $(MUTANT_SEEDS) $(TESTS)
 
 clean:
 	rm -rf $(BUILD)

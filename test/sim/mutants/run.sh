@@ -4,6 +4,7 @@
 #
 # core.txt and log.txt hold the bugs:
 #	mutant NAME FILE [SEED]	FILE below src; first seed to try, 1
+#	mutant NAME FILE TEST	too rare for the simulator: this test of test/log must fail
 #	<<<<				the text to replace, which must occur exactly once
 #	====				what to put there
 #	>>>>
@@ -28,7 +29,7 @@ for my $file (@files)
 {
 	open(my $in, '<', $file) or die "$file: $!";
 	my $text = do { local $/; <$in> };
-	while ($text =~ /^mutant (\S+) (\S+)(?: (\d+))?\n<<<<\n(.*?)^====\n(.*?)^>>>>\n/gms)
+	while ($text =~ /^mutant (\S+) (\S+)(?: (\w+))?\n<<<<\n(.*?)^====\n(.*?)^>>>>\n/gms)
 	{
 		my ($name, $path, $first, $old, $new) = ($1, $2, $3 || 1, $4, $5);
 		open(my $f, '<', "$src/$path") or die "$src/$path: $!";
@@ -43,6 +44,19 @@ for my $file (@files)
 	}
 }
 PERL
+
+# hunt OBJECT SEED|TEST: succeeds if the mutant, linked in place of OBJECT, is caught
+hunt()
+{
+	if [[ $2 == [0-9]* ]]; then
+		gcc -o "$build/sim" $(ls "$objects"/*.o | grep -v "/$1\$") "$build/mutant.o" &&
+			nice "$build/sim" hunt "$seeds" "$2"
+	else
+		gcc -I"$src" -I"$sim" -o "$build/tests" "$sim"/../log/{test_*,disk_env}.c "$objects"/sim_{disk,rand}.o \
+			$(ls "$objects"/lib_*.o | grep -v "/$1\$") "$build/mutant.o" &&
+			"$build/tests" "$2" | grep -m 1 "^FAILED $2" || { echo "SURVIVED $2"; false; }
+	fi
+}
 
 caught=0
 missed=0
@@ -64,8 +78,7 @@ while read -r name path n first; do
 		missed=$((missed + 1))
 		continue
 	fi
-	gcc -o "$build/sim" $(ls "$objects"/*.o | grep -v "/$object\$") "$build/mutant.o" || exit 2
-	if result=$(nice "$build/sim" hunt "$seeds" "$first"); then
+	if result=$(hunt "$object" "$first"); then
 		caught=$((caught + 1))
 	else
 		missed=$((missed + 1))
