@@ -876,7 +876,7 @@ member_query_cluster(const char *application_name, List *node_names, const char 
 	int			nmembers;
 	NodeSqlAddress *members = node_sql_addresses(true, &nmembers);
 
-	return query_members(application_name, members, nmembers, node_names, sql, timeout_ms, NULL, nanswers);
+	return query_members(application_name, members, nmembers, node_names, sql, NULL, timeout_ms, NULL, nanswers);
 }
 
 MemberAnswer *
