@@ -21,7 +21,7 @@ AS 'MODULE_PATHNAME', 'quorum_capture' LANGUAGE C;
 CREATE FUNCTION quorum.capture_truncate() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_capture_truncate' LANGUAGE C;
 
--- The extension's own replicated tables have numbers of their own (src/capture/tables.c).
+-- The extension's own replicated tables have numbers of their own (src/tables/tables.c).
 -- Only this script calls it, and its last part drops it.
 CREATE FUNCTION quorum._replicate_own_table(rel regclass, number bigint) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN

@@ -59,7 +59,7 @@
 #include "session/node.h"
 #include "apply/apply_internal.h"
 #include "apply/apply_conflict.h"
-#include "capture/stats.h"
+#include "session/stats.h"
 
 #define DOOM_AGAIN_US		INT64CONST(20000)	/* between two wake-ups of one victim */
 #define DOOM_WAITING_US		INT64CONST(2000000)	/* before a decided session is doomed */

@@ -38,7 +38,7 @@
 #include "compat.h"
 #include "apply/apply_internal.h"
 #include "apply/apply_conflict.h"
-#include "capture/stats.h"
+#include "session/stats.h"
 
 static int	nesting = 0;
 

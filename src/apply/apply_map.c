@@ -35,7 +35,7 @@
 #include "compat.h"
 #include "apply/apply_map.h"
 #include "apply/apply_conflict.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "lib/internal_sql.h"
 #include "lib/owner_rights.h"
 

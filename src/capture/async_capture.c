@@ -23,7 +23,7 @@
 
 #include "capture/async_change.h"
 #include "capture/capture.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "session/node.h"
 
 #define LATE_WAIT_MS	2000

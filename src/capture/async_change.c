@@ -22,7 +22,7 @@
 
 #include "capture/async_change.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "clock/clock_shmem.h"
 #include "clock/hlc_type.h"
 #include "compat.h"

@@ -38,7 +38,7 @@
 #include "capture/replication.h"
 #include "capture/row_encode.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture);
 

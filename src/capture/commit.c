@@ -49,8 +49,8 @@
 #include "capture/keys.h"
 #include "capture/replication.h"
 #include "capture/session.h"
-#include "capture/stats.h"
-#include "capture/tables.h"
+#include "session/stats.h"
+#include "tables/tables.h"
 #include "capture/writeset_build.h"
 #include "ddl/ddl_trial.h"
 

@@ -52,7 +52,7 @@
 #include "capture/keys.h"
 #include "capture/keys_internal.h"
 #include "capture/row_image.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "lib/owner_rights.h"
 
 static HTAB *plans = NULL;

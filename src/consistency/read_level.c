@@ -30,7 +30,7 @@
 #include "session/node.h"
 #include "capture/replication.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 #define KNOWN_COMMITS_US INT64CONST(100000)
 

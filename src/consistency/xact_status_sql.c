@@ -25,7 +25,7 @@
 #include "compat.h"
 #include "consistency/xact_status_sql.h"
 #include "lib/internal_sql.h"
-#include "lib/member_conn.h"
+#include "session/member_conn.h"
 #include "log/rlog.h"
 #include "session/node.h"
 

@@ -33,12 +33,12 @@
 
 #include "capture/keys.h"
 #include "capture/keys_internal.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "compat.h"
 #include "ddl/async_tables.h"
 #include "ddl/ddl_lock.h"
 #include "lib/internal_sql.h"
-#include "lib/member_conn.h"
+#include "session/member_conn.h"
 
 #define FLUSH_QUERY		"SELECT quorum.wait_sent('2 s')"
 #define FLUSH_WAIT_MS	3000

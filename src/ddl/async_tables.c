@@ -23,11 +23,11 @@
 
 #include "capture/capture.h"
 #include "capture/keys.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "ddl/async_tables.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_lock.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
 #include "session/node.h"

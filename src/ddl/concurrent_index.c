@@ -66,10 +66,10 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/concurrent_index.h"
 #include "lib/background_job.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "lib/internal_sql.h"
 #include "capture/replication.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_do_index_job);
 

@@ -56,7 +56,7 @@
 #include "capture/keys_internal.h"
 #include "ddl/schema_commands.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_execute_ddl);
 

@@ -15,7 +15,7 @@
 #include "nodes/makefuncs.h"
 #include "utils/lsyscache.h"
 
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "ddl/ddl_internal.h"
 #include "session/node.h"
 

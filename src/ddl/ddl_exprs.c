@@ -28,7 +28,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "compat.h"
 #include "ddl/ddl_internal.h"
 

@@ -38,7 +38,7 @@
 #include "tablesync/tablesync_guard.h"
 #include "capture/session.h"
 #include "capture/keys.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 /* Numbers of dropped tables, in TopTransactionContext. */
 static List *dropped = NIL;

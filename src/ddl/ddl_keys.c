@@ -58,7 +58,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "compat.h"
 #include "session/node.h"
 #include "capture/keys.h"

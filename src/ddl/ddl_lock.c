@@ -59,7 +59,7 @@
 #include "capture/keys_internal.h"
 #include "capture/replication.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "entry/writeset.h"
 
 #define LOCKED_POLL_MS	100

@@ -14,7 +14,7 @@
  * by then no writer is left whose snapshot index is below the entry, and the session
  * waits for its own lock.
  *
- * An ahead session of the lock's owner (apply/apply_ahead.c) needs the table itself. It
+ * An ahead session of the lock's owner (applier/apply_ahead.c) needs the table itself. It
  * queues for the same table locks; the apply worker moves it to the head of the queue and
  * unlocks, so that no writer gets in between. A common lock group would be simpler, but
  * would let the apply worker drop or rewrite a table that the session is writing.
@@ -42,7 +42,7 @@
 #include "compat.h"
 #include "session/node.h"
 #include "ddl/ddl_lock_internal.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 #define TABLE_LOCK			ExclusiveLock
 #define SEND_PATIENCE_US	INT64CONST(50000)

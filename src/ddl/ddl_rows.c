@@ -25,7 +25,7 @@
 
 #include "capture/capture.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/table_commands.h"

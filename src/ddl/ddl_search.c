@@ -30,7 +30,7 @@
 #include "ddl/ddl_internal.h"
 #include "tablesync/tablesync_guard.h"
 #include "ddl/schema_commands.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 /* The table that an index, a sequence or a table itself belongs to. */
 static Oid

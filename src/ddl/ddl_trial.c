@@ -64,14 +64,14 @@
 
 #include "apply/apply_internal.h"
 #include "capture/replication.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "capture/writeset_put.h"
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
 #include "entry/writeset.h"
 #include "lib/bytes.h"
-#include "lib/member_conn.h"
+#include "session/member_conn.h"
 
 PG_FUNCTION_INFO_V1(quorum_try_statements);
 

@@ -13,7 +13,7 @@
 
 #include "nodes/plannodes.h"
 
-#include "lib/member_conn.h"
+#include "session/member_conn.h"
 #include "session/node.h"
 
 /* ---------- origin ---------- */
@@ -30,7 +30,7 @@ extern void ddltrial_forget(void);
 
 /*
  * One of its statements has read rows in a way that is slow or may fail on another
- * member: the transaction is applied ahead (apply/apply_ahead.c).
+ * member: the transaction is applied ahead (applier/apply_ahead.c).
  */
 extern void ddltrial_note_rows(void);
 extern bool ddltrial_needs_rows(void);

@@ -25,7 +25,7 @@
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
 
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"

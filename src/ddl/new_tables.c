@@ -34,7 +34,7 @@
 
 #include "capture/capture.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "ddl/ddl.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"

@@ -40,7 +40,7 @@
 #include "session/node.h"
 #include "capture/capture.h"
 #include "ddl/ddl.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "ddl/table_commands.h"
 #include "capture/keys.h"
 #include "capture/keys_internal.h"
@@ -48,7 +48,7 @@
 #include "capture/replication.h"
 #include "ddl/schema_commands.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_database);
 PG_FUNCTION_INFO_V1(quorum_do_add_database);

@@ -61,7 +61,7 @@
 #include "sequence/sequences.h"
 #include "capture/session.h"
 #include "tablesync/add_table_rows.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_table);
 PG_FUNCTION_INFO_V1(quorum_remove_table);

@@ -41,7 +41,7 @@ extern void ownsql_end(const OwnSql *saved);
 extern Oid	ownsql_owner_of(Oid relid);
 
 /*
- * Other members copy rows with queries of their own (lib/member_conn.c), and planning one
+ * Other members copy rows with queries of their own (session/member_conn.c), and planning one
  * calls the immutable functions of a table's indexes: with the owner's rights. 0: as it is.
  */
 extern Oid	ownsql_plans_as(Query *query);

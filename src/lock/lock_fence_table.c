@@ -45,7 +45,7 @@
 #include "lib/internal_sql.h"
 #include "lock/lock_sql.h"
 #include "capture/replication.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 #define ARG_MEMORY		0		/* cluster-wide number of the memory table */
 #define ARG_TOKEN		1		/* column */

@@ -31,7 +31,7 @@
 #include "utils/tuplestore.h"
 #include "utils/uuid.h"
 
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "lock/lock_sql.h"
 #include "lock/lock_tables.h"
 #include "session/node_internal.h"

@@ -12,7 +12,7 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
-#include "capture/stats.h"
+#include "session/stats.h"
 #include "monitor/monitor.h"
 #include "session/node_internal.h"
 #include "tablesync/tablesync_internal.h"

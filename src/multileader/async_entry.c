@@ -31,7 +31,7 @@
 #include "capture/async_change.h"
 #include "capture/keys_internal.h"
 #include "capture/replication.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "capture/writeset_put.h"
 #include "compat.h"
 #include "ddl/ddl_lock.h"

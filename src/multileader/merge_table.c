@@ -22,7 +22,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "clock/hlc_type.h"
 #include "compat.h"
 #include "lib/subxact.h"

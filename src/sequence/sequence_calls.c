@@ -43,7 +43,7 @@
 
 #include "compat.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "ddl/ddl.h"
 #include "lib/internal_sql.h"
 #include "lib/replace_calls.h"

@@ -49,7 +49,7 @@
 #include "capture/writeset_build.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "lib/internal_sql.h"
 #include "sequence/sequence_blocks.h"
 #include "sequence/sequences.h"

@@ -42,7 +42,7 @@
 #include "capture/keys_internal.h"
 #include "capture/replication.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "capture/writeset_build.h"
 #include "sequence/sequence_blocks.h"
 #include "sequence/sequences.h"

@@ -3,7 +3,7 @@
  * sql_role.c
  *		The password by which other members log in here, on its way from the Raft
  *		worker, which has the secret that it comes from (worker/credentials.c), to the
- *		apply worker, which can change a role (lib/member_role.c).
+ *		apply worker, which can change a role (session/member_role.c).
  *
  * In shared memory only. A start of the server makes another one.
  *

@@ -39,7 +39,7 @@
 #include "compat.h"
 #include "session/node.h"
 #include "capture/keys.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "lib/internal_sql.h"
 #include "capture/replication.h"
 #include "capture/row_encode.h"

@@ -32,7 +32,7 @@
 #include "session/node.h"
 #include "apply/apply_internal.h"
 #include "lib/background_job.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "lib/internal_sql.h"
 #include "capture/replication.h"
 #include "tablesync/add_table_rows.h"

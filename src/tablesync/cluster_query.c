@@ -33,9 +33,9 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "compat.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "lib/internal_sql.h"
 #include "session/node.h"
 #include "tablesync/cluster_query.h"

@@ -59,11 +59,11 @@
 #include "ddl/table_commands.h"
 #include "tablesync/tablesync_internal.h"
 #include "capture/keys_internal.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "lib/internal_sql.h"
 #include "tablesync/repair.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "tablesync/verify.h"
 
 PG_FUNCTION_INFO_V1(quorum_resync_table);

@@ -30,7 +30,7 @@
 #include "utils/snapmgr.h"
 
 #include "apply/apply_bulk.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "lib/internal_sql.h"
 #include "tablesync/tablesync_internal.h"
 

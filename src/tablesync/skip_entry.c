@@ -28,7 +28,7 @@
 #include "session/node.h"
 #include "capture/keys_internal.h"
 #include "capture/session.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "entry/writeset.h"
 #include "lib/internal_sql.h"
 #include "log/rlog.h"

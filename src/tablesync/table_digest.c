@@ -43,7 +43,7 @@
 #include "compat.h"
 #include "tablesync/table_digest.h"
 #include "tablesync/tablesync_guard.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "lib/internal_sql.h"
 
 PG_FUNCTION_INFO_V1(quorum_table_digest);

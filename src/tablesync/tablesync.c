@@ -46,7 +46,7 @@
 #include "apply/apply_internal.h"
 #include "tablesync/tablesync_internal.h"
 #include "tablesync/tablesync_stale.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 #define SOURCE_WAIT_MS		100
 #define RETRY_FIRST_MS		200

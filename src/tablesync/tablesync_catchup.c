@@ -43,7 +43,7 @@
 #include "ddl/table_commands.h"
 #include "tablesync/tablesync_internal.h"
 #include "tablesync/tablesync_stale.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 /* What happens to a replicated table. */
 typedef struct Replacement

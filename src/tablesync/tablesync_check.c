@@ -23,7 +23,7 @@
 #include "compat.h"
 #include "tablesync/tablesync_guard.h"
 #include "tablesync/tablesync_internal.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "lib/internal_sql.h"
 
 static Oid

@@ -32,7 +32,7 @@
 #include "utils/rel.h"
 
 #include "lib/internal_sql.h"
-#include "lib/member_conn.h"
+#include "session/member_conn.h"
 #include "session/node.h"
 
 #define TABLESYNC_CONNINFO_LEN	4096

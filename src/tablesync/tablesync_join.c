@@ -25,7 +25,7 @@
 #include "utils/timestamp.h"
 
 #include "clock/clock_shmem.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
 #include "tablesync/tablesync_internal.h"

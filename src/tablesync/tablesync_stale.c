@@ -33,7 +33,7 @@
 
 #include "tablesync/tablesync_internal.h"
 #include "tablesync/tablesync_stale.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 #define FORGET_AFTER_XIDS	(UINT64CONST(1) << 30)	/* no snapshot lives that long */
 

@@ -21,7 +21,7 @@
 
 #include "compat.h"
 #include "tablesync/tablesync_internal.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 static bool
 contains(List *names, const char *name)

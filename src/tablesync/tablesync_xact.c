@@ -16,7 +16,7 @@
 #include "utils/snapmgr.h"
 
 #include "apply/apply_internal.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "sequence/sequence_blocks.h"
 #include "tablesync/tablesync_internal.h"
 

@@ -37,10 +37,10 @@
 #include "session/node.h"
 #include "tablesync/table_digest.h"
 #include "tablesync/cluster_query.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "lib/internal_sql.h"
 #include "capture/session.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "tablesync/verify.h"
 
 PG_FUNCTION_INFO_V1(quorum_verify);

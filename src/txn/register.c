@@ -24,7 +24,7 @@
 #include "utils/jsonb.h"
 
 #include "lib/internal_sql.h"
-#include "lib/member_conn.h"
+#include "session/member_conn.h"
 #include "session/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_register_get);

@@ -13,7 +13,7 @@
  * made, temporary file, fsync, rename. A crash leaves the old or the new one, or one
  * without a log, which the next try to create or join replaces.
  *
- * SQL connections between members (lib/member_conn.c) log in as role quorum_member.
+ * SQL connections between members (session/member_conn.c) log in as role quorum_member.
  * Each server draws a random key when it starts, and tells it to authenticated
  * members with the port. The password is HMAC-SHA-256(secret, key). Without TLS
  * whoever listens on the network sees the key, and lacks the secret; with TLS and no

@@ -41,7 +41,7 @@ my %plain_c = map { $_ => 1 } qw(raft log entry);
 # SQL of the extension's own runs through lib/internal_sql.h. These run what others have written:
 my %runs_others_sql = map { $_ => 1 } (
 	'lib/internal_sql.c',
-	'ddl/ddl.c', 'apply/apply_ddl.c',		# statements of users, as those users
+	'ddl/ddl.c', 'ddl/apply_ddl.c',		# statements of users, as those users
 	'tablesync/tablesync_schema.c',			# another member's dump, which sets roles itself
 	'tablesync/repair_rows.c',				# cursors, between ownsql_become() and ownsql_return()
 	'lock/lock_fence_table.c',				# an expression of the table's owner, as who writes the row

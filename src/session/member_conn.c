@@ -29,8 +29,8 @@
 #include "utils/resowner.h"
 
 #include "compat.h"
-#include "lib/member_conn.h"
-#include "lib/member_role.h"
+#include "session/member_conn.h"
+#include "session/member_role.h"
 
 #define MAX_CONNECTIONS		(NODE_MAX_MEMBERS + 4)
 #define CONNECT_TIMEOUT_MS	10000

@@ -43,7 +43,7 @@
 #include "compat.h"
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
-#include "lib/member_conn.h"
+#include "session/member_conn.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
 

@@ -35,7 +35,7 @@
 #include "compat.h"
 #include "capture/capture.h"
 #include "capture/keys_internal.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 /* Columns of quorum.replicated_table (sqlsrc/20_tables.sql). */
 #define Anum_table_id	1

@@ -43,9 +43,9 @@
 #include "lib/subxact.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "tablesync/repair.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 

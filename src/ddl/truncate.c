@@ -28,7 +28,7 @@
 #include "ddl/ddl_lock.h"
 #include "capture/keys.h"
 #include "capture/replication.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "capture/writeset_build.h"
 #include "sequence/sequences.h"
 

@@ -32,7 +32,7 @@
 #include "compat.h"
 #include "apply/apply_conflict.h"
 #include "capture/keys_internal.h"
-#include "capture/tables.h"
+#include "tables/tables.h"
 #include "capture/writeset_build.h"
 
 /* The strongest mode in which this process holds the relation's lock. */

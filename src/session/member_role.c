@@ -29,7 +29,7 @@
 
 #include "executor/spi.h"
 #include "lib/internal_sql.h"
-#include "lib/member_role.h"
+#include "session/member_role.h"
 #include "session/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_member_proof);

@@ -15,7 +15,7 @@
 #include "utils/timestamp.h"
 
 #include "session/node.h"
-#include "capture/stats.h"
+#include "session/stats.h"
 
 PG_FUNCTION_INFO_V1(quorum_stat_replication);
 

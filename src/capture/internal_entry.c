@@ -14,7 +14,7 @@
 #include "miscadmin.h"
 
 #include "session/node.h"
-#include "ddl/internal_entry.h"
+#include "capture/internal_entry.h"
 #include "capture/replication.h"
 #include "entry/writeset.h"
 #include "capture/writeset_put.h"
