@@ -39,11 +39,14 @@
 #include "apply/apply_ahead.h"
 #include "apply/apply_conflict.h"
 #include "apply/apply_internal.h"
+#include "capture/callbacks.h"
 #include "capture/capture.h"
 #include "capture/keys.h"
 #include "capture/replication.h"
 #include "capture/row_window.h"
 #include "capture/session.h"
+#include "ddl/schema_commands.h"
+#include "ddl/table_commands.h"
 #include "session/stats.h"
 #include "tables/tables.h"
 #include "capture/writeset_build.h"
@@ -71,6 +74,7 @@
 #include "tablesync/tablesync_internal.h"
 #include "tablesync/tablesync_stale.h"
 #include "txn/txn.h"
+#include "worker/worker.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
@@ -81,14 +85,32 @@ static ExecutorRun_hook_type prev_executor_run = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
 static object_access_hook_type prev_object_access = NULL;
 
+const DdlCallbacks ddl_callbacks = {
+	.lock_tables = ddl_lock_acquire,
+	.before_proposal = ddltrial_before_proposal,
+	.will_be_replicated = newtables_will_be_replicated,
+	.is_whole_database = schema_is_whole_database,
+	.put_own_statement = ddl_put_own_statement,
+	.remove_table = table_command_remove_here,
+	.table_definition = table_command_definition,
+};
+
 /* ---------- shared memory ---------- */
+
+/* The files of the Raft worker decide the initial state. */
+static void
+node_startup(void)
+{
+	former_member_finish();
+	node_shmem_init(former_member_note_copy());
+}
 
 static const struct
 {
 	Size		(*size) (void);
 	void		(*init) (void);
 }			shared_parts[] = {
-	{node_shmem_size, node_shmem_init},
+	{node_shmem_size, node_startup},
 	{stats_shmem_size, stats_shmem_init},
 	{repair_shmem_size, repair_shmem_init},
 	{conflict_shmem_size, conflict_shmem_init},

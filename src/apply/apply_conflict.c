@@ -172,21 +172,16 @@ conflict_was_doomed(void)
 	return true;
 }
 
-/* While a decided transaction waits to commit. True: it must go all the same. */
-bool
-conflict_decided_must_go(void)
+Oid
+conflict_take_release_request(void)
 {
 	ConflictSlot *slot = my_slot();
 
-	if (slot == NULL)
-		return false;
-	if (is_mine(&slot->releases))
-	{
-		pg_atomic_write_u64(&slot->releases, 0);
-		pg_read_barrier();
-		release_read_locks((Oid) pg_atomic_read_u32(&slot->release_relid));
-	}
-	return is_mine(&slot->doomed);
+	if (slot == NULL || !is_mine(&slot->releases))
+		return InvalidOid;
+	pg_atomic_write_u64(&slot->releases, 0);
+	pg_read_barrier();
+	return (Oid) pg_atomic_read_u32(&slot->release_relid);
 }
 
 void

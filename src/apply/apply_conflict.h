@@ -42,7 +42,9 @@ extern int	conflict_errdetail(uint64 index, const char *table);
 extern void conflict_allow_cancel(void);
 extern void conflict_forbid_cancel(void);
 
-/* release_lock.c */
+/* The relation whose lock this decided transaction is asked to release, or InvalidOid. */
+extern Oid	conflict_take_release_request(void);
+
 extern void release_read_locks(Oid relid);
 
 /* How many statements of this session are running inside each other. */

@@ -22,6 +22,7 @@
 ApplyShared *apply_shared = NULL;
 
 static bool applying = false;
+static bool in_trial = false;
 static uint32 entry_node = 0;	/* where the entry that is being applied came from */
 static RaftTimestamp entry_timestamp;
 
@@ -67,14 +68,20 @@ void
 replication_begin_trial(void)
 {
 	Assert(!applying);
-	applying = true;
+	applying = in_trial = true;
 	fix_settings();
 }
 
 void
 replication_end_trial(void)
 {
-	applying = false;
+	applying = in_trial = false;
+}
+
+bool
+ddltrial_is_running(void)
+{
+	return in_trial;
 }
 
 bool

@@ -15,7 +15,10 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 #include "raft/raft.h"
+#include "session/node.h"
 
 /* Entries that are no write sets (lock/lock_apply.c), in the apply worker. */
 typedef struct EntryCallbacks
@@ -47,6 +50,19 @@ typedef struct RowLockCallbacks
 	int			(*take_free) (const char *const *names, int n, int wanted, bool shared, bool *taken);
 } RowLockCallbacks;
 
+/* What writes, sequences and table sync need of src/ddl; hooks.c names the functions. */
+typedef struct DdlCallbacks
+{
+	void		(*lock_tables) (Node *stmt, List *relids);
+	void		(*before_proposal) (const NodePart *parts);
+	bool		(*will_be_replicated) (Oid relid);
+	bool		(*is_whole_database) (void);
+	void		(*put_own_statement) (const char *text);
+	void		(*remove_table) (uint32 table_id);
+	char	   *(*table_definition) (Oid relid);
+} DdlCallbacks;
+
+extern const DdlCallbacks ddl_callbacks;
 extern EntryCallbacks entry_callbacks;
 extern RowLockCallbacks row_lock_callbacks;
 

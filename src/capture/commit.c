@@ -42,6 +42,7 @@
 #include "utils/ruleutils.h"
 #include "utils/timestamp.h"
 
+#include "capture/callbacks.h"
 #include "clock/clock_shmem.h"
 #include "session/node.h"
 #include "apply/apply_conflict.h"
@@ -262,7 +263,7 @@ commit_seal(NodePart *parts)
 {
 	int			nparts = writeset_seal(parts);
 
-	ddltrial_before_proposal(parts);
+	ddl_callbacks.before_proposal(parts);
 	return nparts;
 }
 

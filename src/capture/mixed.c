@@ -30,6 +30,7 @@
 #include "parser/parsetree.h"
 #include "utils/lsyscache.h"
 
+#include "capture/callbacks.h"
 #include "session/node.h"
 #include "capture/capture.h"
 #include "capture/session.h"
@@ -89,7 +90,7 @@ report_left_out(Oid relid)
 		written = hash_create("pg_quorum tables left out", 16, &ctl, HASH_ELEM | HASH_BLOBS);
 	(void) hash_search(written, &relid, HASH_ENTER, &found);
 	if (!found && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE &&
-		!tables_is_own_namespace(get_rel_namespace(relid)) && schema_is_whole_database())
+		!tables_is_own_namespace(get_rel_namespace(relid)) && ddl_callbacks.is_whole_database())
 		ereport(NOTICE,
 				(errmsg("table \"%s\" is not replicated, so its rows change on this server only", get_rel_name(relid))));
 }
@@ -97,7 +98,7 @@ report_left_out(Oid relid)
 static void
 ordinary_change(Oid relid)
 {
-	if (newtables_will_be_replicated(relid))
+	if (ddl_callbacks.will_be_replicated(relid))
 	{
 		mixed_replicated_change();
 		return;

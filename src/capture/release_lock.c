@@ -118,3 +118,13 @@ release_read_locks(Oid relid)
 			;
 	CurrentResourceOwner = saved;
 }
+
+bool
+conflict_decided_must_go(void)
+{
+	Oid			relid = conflict_take_release_request();
+
+	if (OidIsValid(relid))
+		release_read_locks(relid);
+	return conflict_is_doomed();
+}

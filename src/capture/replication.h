@@ -36,6 +36,7 @@ extern void replication_become_applier(void);
  */
 extern void replication_begin_trial(void);
 extern void replication_end_trial(void);
+extern bool ddltrial_is_running(void);
 
 /*
  * True in the apply worker while it applies an entry that a session of this very

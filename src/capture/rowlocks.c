@@ -33,6 +33,7 @@
 #include "parser/parsetree.h"
 #include "utils/memutils.h"
 
+#include "capture/callbacks.h"
 #include "session/node.h"
 #include "capture/capture.h"
 #include "ddl/ddl_lock.h"
@@ -280,7 +281,7 @@ rowlocks_take_ddl_locks(const LockStmt *stmt)
 		return;
 	foreach(lc, stmt->relations)
 		relids = lappend_oid(relids, RangeVarGetRelid(lfirst_node(RangeVar, lc), NoLock, true));
-	ddl_lock_acquire((Node *) stmt, relids);
+	ddl_callbacks.lock_tables((Node *) stmt, relids);
 }
 
 /* After LOCK TABLE has got its locks. */

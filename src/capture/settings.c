@@ -16,6 +16,8 @@
 #include "apply/apply_conflict.h"
 #include "capture/session.h"
 
+int			quorum_ddl_lock_timeout_ms = 60000;
+int			quorum_max_ddl_lock_timeout_ms = 600000;
 int			quorum_row_locks = QUORUM_ROW_LOCKS_CERTIFIED;
 int			quorum_mixed_transactions = QUORUM_MIXED_ERROR;
 int			quorum_replicate_ddl = QUORUM_DDL_ALL;

@@ -28,16 +28,6 @@ ddl_refuse(const char *message, const char *hint)
 			 errhint("%s", hint)));
 }
 
-void
-ddl_warn_of_edge(const char *target)
-{
-	ereport(WARNING,
-			(errmsg("foreign key from an ordinary table to replicated table \"%s\" holds for changes made on this server only",
-					target),
-			 errdetail("Rows that other servers delete or change are not checked against the ordinary table, and nothing cascades to it."),
-			 errhint("Add the ordinary table to the cluster with quorum.add_table.")));
-}
-
 static bool
 is_own_trigger(const char *name)
 {

@@ -65,9 +65,6 @@
 #define LOCKED_POLL_MS	100
 #define ABOVE_ALL		((uint64) 1 << 30)	/* entries that can come in between */
 
-int			quorum_ddl_lock_timeout_ms = 60000;
-int			quorum_max_ddl_lock_timeout_ms = 600000;
-
 DdlLockShared *ddl_lock_shared = NULL;
 
 /* Of the current transaction, in TopTransactionContext; locked, or written without a lock. */

@@ -252,14 +252,6 @@ ddltrial_before_job(const char *statement)
 
 /* ---------- the member that tries: what would read rows ---------- */
 
-static bool running = false;
-
-bool
-ddltrial_is_running(void)
-{
-	return running;
-}
-
 static void
 empty_relation(Relation rel)
 {
@@ -398,7 +390,7 @@ ddltrial_without_rows(PlannedStmt *pstmt, const char *query)
 {
 	Node	   *stmt = pstmt->utilityStmt;
 
-	Assert(running);
+	Assert(ddltrial_is_running());
 	switch (nodeTag(stmt))
 	{
 		case T_IndexStmt:
@@ -540,14 +532,12 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 	replication_begin_trial();
 	set_limits();
 	enable_timeout_after(STATEMENT_TIMEOUT, STATEMENT_TIMEOUT_MS);
-	running = true;
 	PG_TRY();
 	{
 		run_statements(statements);
 	}
 	PG_FINALLY();
 	{
-		running = false;
 		replication_end_trial();
 	}
 	PG_END_TRY();

@@ -48,7 +48,6 @@ extern void ddltrial_before_job(const char *statement);
  * For the utility hook, in a trial: the statement in a form that reads no rows.
  * NULL: it is done.
  */
-extern bool ddltrial_is_running(void);
 extern PlannedStmt *ddltrial_without_rows(PlannedStmt *pstmt, const char *query);
 
 #endif							/* PGQ_DDL_TRIAL_H */

@@ -805,3 +805,13 @@ quorum_do_remove_table(PG_FUNCTION_ARGS)
 	table_command_remove_here((uint32) PG_GETARG_INT32(0));
 	PG_RETURN_VOID();
 }
+
+void
+ddl_warn_of_edge(const char *target)
+{
+	ereport(WARNING,
+			(errmsg("foreign key from an ordinary table to replicated table \"%s\" holds for changes made on this server only",
+					target),
+			 errdetail("Rows that other servers delete or change are not checked against the ordinary table, and nothing cascades to it."),
+			 errhint("Add the ordinary table to the cluster with quorum.add_table.")));
+}

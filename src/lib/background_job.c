@@ -18,7 +18,6 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
-#include "session/node.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 
@@ -85,7 +84,7 @@ jobworker_begin(void)
 	pqsignal(SIGINT, StatementCancelHandler);
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
-	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
+	BackgroundWorkerInitializeConnection(GetConfigOption("quorum.database", false, false), NULL, 0);
 	SetConfigOption("search_path", "pg_catalog, pg_temp", PGC_SUSET, PGC_S_OVERRIDE);
 	SetConfigOption("statement_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
 	SetConfigOption("lock_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);

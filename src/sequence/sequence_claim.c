@@ -44,6 +44,7 @@
 #include "utils/varlena.h"
 
 #include "apply/apply_ahead.h"
+#include "capture/callbacks.h"
 #include "compat.h"
 #include "capture/keys_internal.h"
 #include "capture/writeset_build.h"
@@ -314,7 +315,7 @@ sequence_publish(Relation rel)
 	/* otherwise CREATE has said it */
 	if (rel->rd_createSubid == InvalidSubTransactionId || at.is_called ||
 		at.last_value != definition_of(RelationGetRelid(rel)).seqstart)
-		ddl_put_own_statement(set_statement(name_of(rel), at.last_value, at.is_called));
+		ddl_callbacks.put_own_statement(set_statement(name_of(rel), at.last_value, at.is_called));
 }
 
 /* ---------- the apply worker ---------- */

@@ -115,7 +115,7 @@ extern void node_define_settings(void);
 /* ---------- start-up (called by pg_quorum.c) ---------- */
 
 extern Size node_shmem_size(void);
-extern void node_shmem_init(void);
+extern void node_shmem_init(bool is_copy);	/* of another member's data directory */
 extern void node_register_workers(void);
 
 /* True when shared memory is there (loaded by shared_preload_libraries). */

@@ -278,10 +278,6 @@ extern bool node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncP
 extern bool node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point, char *error);
 extern void node_tablesync_mark_remove(void);
 
-/* former_member.c: what a crash has left undone */
-extern void former_member_finish(void);
-extern bool former_member_note_copy(void);
-
 /* shmem.c */
 extern dsa_area *node_dsa(void);
 extern void node_wake_proc(uint32 procno_plus_one);

@@ -44,10 +44,9 @@ node_shmem_size(void)
 }
 
 void
-node_shmem_init(void)
+node_shmem_init(bool is_copy)
 {
 	bool		found;
-	bool		is_copy;
 	LWLockPadded *locks;
 	dsa_area   *area;
 
@@ -61,14 +60,12 @@ node_shmem_init(void)
 	if (found)
 		return;
 
-	former_member_finish();
 	memset(node_shared, 0, offsetof(NodeShared, slots));
 	locks = GetNamedLWLockTranche(NODE_TRANCHE);
 	node_shared->status_lock = &locks[0].lock;
 	node_shared->wait_lock = &locks[2].lock;
 	pg_atomic_init_u64(&node_shared->wait_least, PG_UINT64_MAX);
 	node_shared->wait_head = NODE_STACK_END;
-	is_copy = former_member_note_copy();
 	pg_atomic_init_u32(&node_shared->membership,
 					   access(NODE_LOG_DIRECTORY, F_OK) != 0 ? NODE_NONE : is_copy ? NODE_FENCED : NODE_STARTING);
 	pg_atomic_init_u32(&node_shared->id, 0);

@@ -53,6 +53,7 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
+#include "capture/callbacks.h"
 #include "compat.h"
 #include "session/node.h"
 #include "apply/apply_internal.h"
@@ -308,7 +309,7 @@ repair(uint32 table_id, uint32 node, uint64 least, uint64 *until)
 	tablesync_source_open(&source, &sql);
 	LockRelationOid(relid, RowExclusiveLock);
 	tablesync_source_begin(&source, least);
-	check_source_definition(&source, table_id, table_command_definition(relid));
+	check_source_definition(&source, table_id, ddl_callbacks.table_definition(relid));
 
 	ownsql_begin(&saved);
 	(void) set_config_option("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);

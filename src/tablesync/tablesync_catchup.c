@@ -38,6 +38,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "capture/callbacks.h"
 #include "compat.h"
 #include "apply/apply_conflict.h"
 #include "ddl/table_commands.h"
@@ -154,7 +155,7 @@ release_former_tables(Replacement *plan, List **to_drop)
 		if (root_named(plan->source, get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)))
 			*to_drop = lappend_oid(*to_drop, relid);
 		else
-			table_command_remove_here(id);
+			ddl_callbacks.remove_table(id);
 	}
 }
 

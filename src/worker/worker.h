@@ -683,6 +683,8 @@ typedef struct FormerMember
 	uint32		is_copy;		/* a backup or a standby: the log does not go with the tables */
 } FormerMember;
 
+extern void former_member_finish(void); /* what a crash has left undone */
+extern bool former_member_note_copy(void);
 extern bool former_member_read(FormerMember *member);
 extern void former_member_write(const Worker *w);
 extern void former_member_forget(void);
