@@ -47,26 +47,16 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply_ahead.h"
-#include "clock/clock_shmem.h"
+#include "applier/applier.h"
+#include "apply/apply.h"
+#include "clock/clock.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
-#include "session/member_role.h"
-#include "session/node.h"
-#include "apply/apply_internal.h"
-#include "ddl/async_tables.h"
+#include "session/session.h"
 #include "ddl/ddl.h"
-#include "ddl/ddl_lock.h"
-#include "capture/callbacks.h"
 #include "capture/capture.h"
-#include "tablesync/repair.h"
-#include "tablesync/skip_entry.h"
-#include "tablesync/tablesync_internal.h"
-#include "ddl/concurrent_index.h"
-#include "capture/session.h"
-#include "session/stats.h"
+#include "tablesync/tablesync.h"
 #include "tables/tables.h"
-#include "tablesync/add_table_rows.h"
 #include "log/rlog.h"
 
 #define BATCH_ENTRIES		64
@@ -127,7 +117,7 @@ help_has_come(void)
 }
 
 /* For the whole time, however often the latch is set; unless there is something to be done about it. */
-void
+static void
 apply_pause_ms(int64 duration_ms)
 {
 	int64		end_us = node_monotonic_us() + duration_ms * 1000;
@@ -486,7 +476,7 @@ report_success(void)
  * After an error: everything of the transaction is gone when this returns.
  * The caller is in a PG_CATCH block.
  */
-ErrorData *
+static ErrorData *
 apply_clean_up_after_error(void)
 {
 	ErrorData  *edata;

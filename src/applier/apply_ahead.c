@@ -37,13 +37,12 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply_ahead.h"
-#include "apply/apply_internal.h"
-#include "capture/session.h"
+#include "applier/applier.h"
+#include "apply/apply.h"
+#include "capture/capture.h"
 #include "compat.h"
-#include "ddl/ddl_lock.h"
-#include "ddl/ddl_trial.h"
-#include "session/member_conn.h"
+#include "ddl/ddl.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
 

@@ -13,15 +13,7 @@
 
 #include "storage/proc.h"
 
-#include "session/node.h"
-
-/* ---------- apply_ahead.c, for hooks.c ---------- */
-
-/* At the origin, with the sealed write set. ERROR if a member objects to a statement. */
-extern void ahead_before_proposal(const NodePart *parts, int nparts);
-
-/* In an ahead session: waits for the entry's place in commit order, or throws. */
-extern void ahead_pre_commit(void);
+#include "session/session.h"
 
 /* ---------- apply_handover.c ---------- */
 

@@ -13,9 +13,9 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "apply/apply.h"
 #include "compat.h"
 #include "apply/apply_bulk.h"
-#include "apply/apply_internal.h"
 #include "apply/apply_map.h"
 
 /* COPY's own measures: rows that go into the table with one record of the WAL. */

@@ -19,6 +19,7 @@
 #include "utils/memutils.h"
 #include "utils/partcache.h"
 
+#include "apply/apply.h"
 #include "apply/apply_map.h"
 #include "lib/owner_rights.h"
 

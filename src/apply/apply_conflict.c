@@ -54,12 +54,11 @@
 #include "storage/sinval.h"
 #include "utils/memutils.h"
 
-#include "clock/clock_shmem.h"
+#include "apply/apply.h"
+#include "clock/clock.h"
 #include "compat.h"
-#include "session/node.h"
-#include "apply/apply_internal.h"
+#include "session/session.h"
 #include "apply/apply_conflict.h"
-#include "session/stats.h"
 
 #define DOOM_AGAIN_US		INT64CONST(20000)	/* between two wake-ups of one victim */
 #define DOOM_WAITING_US		INT64CONST(2000000)	/* before a decided session is doomed */

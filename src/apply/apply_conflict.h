@@ -45,8 +45,6 @@ extern void conflict_forbid_cancel(void);
 /* The relation whose lock this decided transaction is asked to release, or InvalidOid. */
 extern Oid	conflict_take_release_request(void);
 
-extern void release_read_locks(Oid relid);
-
 /* How many statements of this session are running inside each other. */
 extern int	conflict_statement_depth(void);
 

@@ -35,10 +35,10 @@
 #include "utils/elog.h"
 #include "utils/inval.h"
 
+#include "apply/apply.h"
 #include "compat.h"
-#include "apply/apply_internal.h"
 #include "apply/apply_conflict.h"
-#include "session/stats.h"
+#include "session/session.h"
 
 static int	nesting = 0;
 

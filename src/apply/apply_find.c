@@ -34,6 +34,7 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
+#include "apply/apply.h"
 #include "compat.h"
 #include "apply/apply_map.h"
 

@@ -17,6 +17,7 @@
 #include "storage/shmem.h"
 #include "storage/spin.h"
 
+#include "apply/apply.h"
 #include "apply/apply_ahead.h"
 
 #define HANDOVER_SLOTS 16

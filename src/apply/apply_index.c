@@ -37,7 +37,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "apply/apply_internal.h"
+#include "apply/apply.h"
 #include "compat.h"
 #include "apply/apply_map.h"
 #include "lib/owner_rights.h"

@@ -32,6 +32,7 @@
 #include "utils/memutils.h"
 #include "utils/typcache.h"
 
+#include "apply/apply.h"
 #include "compat.h"
 #include "apply/apply_map.h"
 #include "apply/apply_conflict.h"

@@ -20,7 +20,7 @@
 #include "nodes/execnodes.h"
 #include "utils/rel.h"
 
-#include "entry/writeset.h"
+#include "entry/entry.h"
 
 /* In the order of the log's columns: those of the root, for a partition. */
 typedef struct ApplyColumn

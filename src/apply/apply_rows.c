@@ -26,8 +26,8 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "apply/apply.h"
 #include "compat.h"
-#include "apply/apply_internal.h"
 #include "apply/apply_map.h"
 
 static MemoryContext row_context = NULL;	/* reset after each record */

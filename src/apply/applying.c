@@ -15,9 +15,8 @@
 #include "storage/shmem.h"
 #include "utils/guc.h"
 
-#include "apply/apply_internal.h"
-#include "capture/replication.h"
-#include "session/node.h"
+#include "apply/apply.h"
+#include "session/session.h"
 
 ApplyShared *apply_shared = NULL;
 

@@ -30,9 +30,9 @@
 #include "storage/ipc.h"
 #include "utils/memutils.h"
 
+#include "apply/apply.h"
 #include "compat.h"
-#include "session/node.h"
-#include "apply/apply_internal.h"
+#include "session/session.h"
 
 static uint64 armed_index = 0;
 static int	saved_synchronous_commit;

@@ -24,7 +24,7 @@
 #include "capture/async_change.h"
 #include "capture/capture.h"
 #include "tables/tables.h"
-#include "session/node.h"
+#include "session/session.h"
 
 #define LATE_WAIT_MS	2000
 

@@ -23,11 +23,10 @@
 #include "capture/async_change.h"
 #include "capture/session.h"
 #include "tables/tables.h"
-#include "clock/clock_shmem.h"
-#include "clock/hlc_type.h"
+#include "clock/clock.h"
 #include "compat.h"
 #include "lib/bytes.h"
-#include "session/node.h"
+#include "session/session.h"
 
 #define CHANGE_HEADER_SIZE	24
 #define CHECK_SIZE_BYTES	(32 * 1024) /* a session writes so much between two checks */

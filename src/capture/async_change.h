@@ -30,7 +30,7 @@
 #include "access/genam.h"
 
 #include "capture/row_image.h"
-#include "clock/hlc.h"
+#include "clock/clock.h"
 
 /* Columns of quorum.async_change (sqlsrc/76_async.sql). */
 enum

@@ -18,7 +18,7 @@
 #include "nodes/pg_list.h"
 
 #include "raft/raft.h"
-#include "session/node.h"
+#include "session/session.h"
 
 /* Entries that are no write sets (lock/lock_apply.c), in the apply worker. */
 typedef struct EntryCallbacks

@@ -32,10 +32,10 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "session/node.h"
+#include "apply/apply.h"
+#include "session/session.h"
 #include "capture/capture.h"
 #include "capture/keys.h"
-#include "capture/replication.h"
 #include "capture/row_encode.h"
 #include "capture/session.h"
 #include "tables/tables.h"

@@ -15,11 +15,16 @@
 #include "nodes/parsenodes.h"
 #include "utils/rel.h"
 
+#include "capture/async_change.h"
+#include "capture/callbacks.h"
+#include "capture/internal_entry.h"
 #include "capture/keys.h"
-#include "entry/writeset.h"
-
-#define CAPTURE_TRIGGER			"!pg_quorum_capture"
-#define CAPTURE_TRUNCATE_TRIGGER "!pg_quorum_truncate"
+#include "capture/row_encode.h"
+#include "capture/row_window.h"
+#include "capture/session.h"
+#include "capture/writeset_build.h"
+#include "capture/writeset_put.h"
+#include "entry/entry.h"
 
 /* capture.c */
 extern void capture_prepare(RelPlan *plan);
@@ -28,14 +33,6 @@ extern void capture_existing_rows(Relation rel);
 /* async_capture.c; the second one before a statement changes a synchronous table */
 extern void async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command);
 extern void async_check_late_changes(Oid relid, Snapshot snapshot);
-
-/* truncate.c: brackets a TRUNCATE statement */
-typedef struct TruncateScope TruncateScope;
-extern TruncateScope *truncate_begin(const TruncateStmt *stmt);
-extern void truncate_end(TruncateScope *scope);
-extern void truncate_subabort(int nest_level);
-extern void truncate_forget(void);
-extern void truncate_put(List *numbers, bool restart_identity);	/* the record by itself */
 
 /* rowlocks.c */
 extern void rowlocks_watch(QueryDesc *query);
@@ -65,5 +62,24 @@ extern bool mixed_has_ordinary_change(void);
 extern void mixed_reset(void);
 extern void mixed_subcommit(int nest_level);
 extern void mixed_subabort(int nest_level);
+
+/* ---------- release_lock.c ---------- */
+
+/*
+ * conflict_is_doomed() for a decided transaction that waits to commit, which must go only if it
+ * does not help to release what it has read (release_lock.c).
+ */
+extern bool conflict_decided_must_go(void);
+extern void release_read_locks(Oid relid);
+
+/* ---------- keyplan.c ---------- */
+
+extern uint64 keys_mix(uint64 a, uint64 b);
+extern uint64 keys_seed(uint32 table_id, char space);
+
+/* ---------- settings.c ---------- */
+
+extern int	quorum_ddl_lock_timeout_ms;
+extern int	quorum_max_ddl_lock_timeout_ms;
 
 #endif							/* PGQ_CAPTURE_H */

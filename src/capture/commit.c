@@ -42,18 +42,15 @@
 #include "utils/ruleutils.h"
 #include "utils/timestamp.h"
 
+#include "apply/apply.h"
 #include "capture/callbacks.h"
-#include "clock/clock_shmem.h"
-#include "session/node.h"
-#include "apply/apply_conflict.h"
+#include "clock/clock.h"
+#include "session/session.h"
 #include "capture/capture.h"
 #include "capture/keys.h"
-#include "capture/replication.h"
 #include "capture/session.h"
-#include "session/stats.h"
 #include "tables/tables.h"
 #include "capture/writeset_build.h"
-#include "ddl/ddl_trial.h"
 
 /* A refused transaction: for how long it waits for what it was refused for. */
 #define RETRY_WAIT_US	INT64CONST(500000)

@@ -13,10 +13,10 @@
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 
-#include "session/node.h"
+#include "apply/apply.h"
+#include "session/session.h"
 #include "capture/internal_entry.h"
-#include "capture/replication.h"
-#include "entry/writeset.h"
+#include "entry/entry.h"
 #include "capture/writeset_put.h"
 
 #define SEND_PATIENCE_US	INT64CONST(10000)

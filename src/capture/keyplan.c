@@ -48,6 +48,7 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "capture/capture.h"
 #include "compat.h"
 #include "capture/keys.h"
 #include "capture/keys_internal.h"

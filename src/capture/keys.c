@@ -36,7 +36,8 @@
 #include "utils/fmgroids.h"
 #include "utils/memutils.h"
 
-#include "session/node.h"
+#include "capture/capture.h"
+#include "session/session.h"
 #include "capture/keys.h"
 #include "capture/keys_internal.h"
 #include "capture/writeset_build.h"

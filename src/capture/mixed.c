@@ -31,12 +31,11 @@
 #include "utils/lsyscache.h"
 
 #include "capture/callbacks.h"
-#include "session/node.h"
+#include "session/session.h"
 #include "capture/capture.h"
 #include "capture/session.h"
 #include "capture/keys_internal.h"
-#include "ddl/ddl.h"
-#include "ddl/schema_commands.h"
+#include "tables/tables.h"
 
 static int	replicated_level = 0;	/* 0: none seen */
 static int	other_level = 0;

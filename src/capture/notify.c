@@ -37,11 +37,11 @@
 #include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
 
+#include "apply/apply.h"
 #include "capture/capture.h"
-#include "capture/replication.h"
 #include "capture/session.h"
 #include "capture/writeset_build.h"
-#include "session/node.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_pg_notify);
 

@@ -23,7 +23,7 @@
 #include "utils/guc_tables.h"
 
 #include "compat.h"
-#include "session/node.h"
+#include "session/session.h"
 #include "capture/session.h"
 
 typedef struct ShownSetting

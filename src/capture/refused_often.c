@@ -30,13 +30,12 @@
 #include "storage/lmgr.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply_conflict.h"
+#include "apply/apply.h"
 #include "capture/callbacks.h"
 #include "capture/capture.h"
 #include "capture/keys.h"
 #include "capture/session.h"
 #include "capture/writeset_build.h"
-#include "ddl/ddl_lock.h"
 
 #define OFTEN		9
 #define LARGE_WEIGHT 3

@@ -29,8 +29,9 @@
 #include "utils/rel.h"
 #include "utils/resowner.h"
 
+#include "apply/apply.h"
+#include "capture/capture.h"
 #include "compat.h"
-#include "apply/apply_conflict.h"
 #include "capture/keys_internal.h"
 #include "tables/tables.h"
 #include "capture/writeset_build.h"

@@ -24,7 +24,7 @@
 
 #include "capture/row_encode.h"
 #include "capture/writeset_build.h"
-#include "entry/writeset.h"
+#include "entry/entry.h"
 
 /* Bytes in the row from which on it pays to look whether they are the old ones. */
 #define WORTH_COMPARING 128

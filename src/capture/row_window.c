@@ -33,12 +33,12 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "apply/apply.h"
 #include "capture/callbacks.h"
 #include "capture/keys.h"
-#include "capture/replication.h"
 #include "capture/row_window.h"
 #include "capture/session.h"
-#include "session/node.h"
+#include "session/session.h"
 
 #define MAX_ROWS		ROW_LOCKS_AT_ONCE
 #define SKIP_AHEAD		32		/* candidates for the first free row */

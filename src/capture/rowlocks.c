@@ -34,9 +34,8 @@
 #include "utils/memutils.h"
 
 #include "capture/callbacks.h"
-#include "session/node.h"
+#include "session/session.h"
 #include "capture/capture.h"
-#include "ddl/ddl_lock.h"
 #include "capture/keys.h"
 #include "capture/row_window.h"
 

@@ -37,7 +37,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "session/node.h"
+#include "session/session.h"
 #include "capture/capture.h"
 #include "capture/keys.h"
 #include "capture/row_window.h"

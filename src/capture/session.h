@@ -6,13 +6,13 @@
  *
  *-------------------------------------------------------------------------
  */
-#ifndef PGQ_SESSION_H
-#define PGQ_SESSION_H
+#ifndef PGQ_CAPTURE_SESSION_H
+#define PGQ_CAPTURE_SESSION_H
 
 #include "postgres.h"
 
 #include "raft/raft.h"
-#include "session/node.h"
+#include "session/session.h"
 
 /* settings.c */
 typedef enum QuorumMixed
@@ -82,4 +82,4 @@ extern void commit_stands_for(RaftXactId xact_id);
 /* True in the database that quorum.database names (cached). */
 extern bool session_in_quorum_database(void);
 
-#endif							/* PGQ_SESSION_H */
+#endif							/* PGQ_CAPTURE_SESSION_H */

@@ -11,9 +11,9 @@
 #include "miscadmin.h"
 #include "utils/guc.h"
 
-#include "session/node.h"
-#include "ddl/ddl_lock.h"
-#include "apply/apply_conflict.h"
+#include "capture/capture.h"
+#include "session/session.h"
+#include "apply/apply.h"
 #include "capture/session.h"
 
 int			quorum_ddl_lock_timeout_ms = 60000;

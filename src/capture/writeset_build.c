@@ -36,7 +36,7 @@
 #include "utils/resowner.h"
 
 #include "capture/session.h"
-#include "entry/writeset.h"
+#include "entry/entry.h"
 #include "lib/bytes.h"
 #include "capture/writeset_build.h"
 

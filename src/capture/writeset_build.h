@@ -17,7 +17,7 @@
 
 #include "postgres.h"
 
-#include "session/node.h"
+#include "session/session.h"
 
 /* ---------- records ---------- */
 

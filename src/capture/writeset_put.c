@@ -7,7 +7,7 @@
  */
 #include "postgres.h"
 
-#include "entry/writeset.h"
+#include "entry/entry.h"
 #include "capture/writeset_put.h"
 #include "lib/bytes.h"
 

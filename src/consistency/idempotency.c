@@ -55,11 +55,8 @@
 #include "consistency/idempotency.h"
 #include "consistency/token.h"
 #include "consistency/write.h"
-#include "session/node.h"
+#include "session/session.h"
 #include "capture/capture.h"
-#include "capture/keys.h"
-#include "capture/session.h"
-#include "capture/writeset_build.h"
 #include "lib/internal_sql.h"
 
 #define MAX_KEY_BYTES	255

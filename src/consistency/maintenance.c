@@ -26,11 +26,11 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "clock/clock_shmem.h"
+#include "clock/clock.h"
 #include "consistency/xact_status_sql.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
-#include "session/node.h"
+#include "session/session.h"
 
 #define BATCH_ENTRIES	65536
 #define BATCH_KEYS		1000

@@ -16,13 +16,11 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "capture/async_change.h"
-#include "capture/keys.h"
-#include "clock/clock_shmem.h"
-#include "clock/hlc_type.h"
+#include "capture/capture.h"
+#include "clock/clock.h"
 #include "consistency/read.h"
 #include "consistency/token.h"
-#include "session/node.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_wait_sent);
 

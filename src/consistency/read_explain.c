@@ -21,7 +21,7 @@
 #include "utils/builtins.h"
 
 #include "consistency/read.h"
-#include "session/node.h"
+#include "session/session.h"
 
 typedef struct ExplainReceiver
 {

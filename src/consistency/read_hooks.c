@@ -39,9 +39,10 @@
 #include "compat.h"
 #include "consistency/read.h"
 #include "consistency/token.h"
-#include "session/node.h"
-#include "capture/keys_internal.h"
-#include "capture/replication.h"
+#include "session/session.h"
+#include "capture/capture.h"
+#include "tables/tables.h"
+#include "tablesync/tablesync.h"
 
 #define KNOWN_MAX	8
 

@@ -17,7 +17,7 @@
 #include "utils/timestamp.h"
 
 #include "consistency/read.h"
-#include "session/node.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_read_info);
 

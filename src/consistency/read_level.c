@@ -24,12 +24,12 @@
 #include "miscadmin.h"
 #include "utils/guc.h"
 
+#include "apply/apply.h"
 #include "compat.h"
 #include "consistency/read.h"
 #include "consistency/token.h"
-#include "session/node.h"
-#include "capture/replication.h"
-#include "capture/session.h"
+#include "session/session.h"
+#include "capture/capture.h"
 #include "tables/tables.h"
 
 #define KNOWN_COMMITS_US INT64CONST(100000)

@@ -25,7 +25,8 @@
 #include "utils/syscache.h"
 
 #include "consistency/read.h"
-#include "capture/keys_internal.h"
+#include "capture/capture.h"
+#include "tables/tables.h"
 
 static bool
 is_foreign_function(Oid function, void *context)

@@ -32,7 +32,7 @@
 #include "utils/snapmgr.h"
 
 #include "consistency/read.h"
-#include "session/node.h"
+#include "session/session.h"
 
 /* Longer ago than this a transaction is over for every snapshot there can be. */
 #define LONG_AGO	INT64CONST(1000000000)

@@ -35,7 +35,7 @@
 
 #include "datatype/timestamp.h"
 
-#include "clock/hlc.h"
+#include "clock/clock.h"
 #include "raft/raft.h"
 
 #define TOKEN_KEY_LEN		32

@@ -28,12 +28,12 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "capture/writeset_put.h"
+#include "apply/apply.h"
+#include "capture/capture.h"
 #include "compat.h"
 #include "consistency/token.h"
-#include "session/node.h"
-#include "capture/replication.h"
-#include "entry/writeset.h"
+#include "session/session.h"
+#include "entry/entry.h"
 #include "lib/internal_sql.h"
 
 #define KEY_TABLE		"token_key"

@@ -28,14 +28,13 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
-#include "capture/async_change.h"
-#include "clock/clock_shmem.h"
+#include "apply/apply.h"
+#include "capture/capture.h"
+#include "clock/clock.h"
 #include "compat.h"
 #include "consistency/read.h"
 #include "consistency/token.h"
-#include "session/node.h"
-#include "capture/replication.h"
-#include "capture/session.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_current_token);
 PG_FUNCTION_INFO_V1(quorum_wait_for);

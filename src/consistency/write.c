@@ -30,7 +30,7 @@
 #include "utils/resowner.h"
 
 #include "consistency/write.h"
-#include "session/node.h"
+#include "session/session.h"
 
 typedef enum WriteLevel
 {

@@ -31,7 +31,7 @@
 
 #include "consistency/token.h"
 #include "consistency/xact_status_sql.h"
-#include "session/node.h"
+#include "session/session.h"
 
 static void
 make_code(RaftXactId xact_id, const char *role, const uint8 *key, char code[NODE_XACT_CODE_LEN])

@@ -25,9 +25,8 @@
 #include "compat.h"
 #include "consistency/xact_status_sql.h"
 #include "lib/internal_sql.h"
-#include "session/member_conn.h"
+#include "session/session.h"
 #include "log/rlog.h"
-#include "session/node.h"
 
 #define PATIENCE_US		INT64CONST(30000000)
 #define LOOKUP_TIMEOUT_MS 10000

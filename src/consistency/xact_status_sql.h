@@ -10,7 +10,7 @@
 
 #include "postgres.h"
 
-#include "session/node.h"
+#include "session/session.h"
 
 extern int	quorum_xact_status_retention_s;
 

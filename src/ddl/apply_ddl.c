@@ -37,14 +37,13 @@
 #include "utils/syscache.h"
 #include "utils/varlena.h"
 
-#include "apply/apply_conflict.h"
+#include "apply/apply.h"
 #include "compat.h"
-#include "apply/apply_internal.h"
 #include "lib/subxact.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
-#include "capture/internal_entry.h"
-#include "tablesync/repair.h"
+#include "capture/capture.h"
+#include "tablesync/tablesync.h"
 #include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);

@@ -31,14 +31,13 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
-#include "capture/keys.h"
-#include "capture/keys_internal.h"
+#include "capture/capture.h"
 #include "tables/tables.h"
 #include "compat.h"
 #include "ddl/async_tables.h"
 #include "ddl/ddl_lock.h"
 #include "lib/internal_sql.h"
-#include "session/member_conn.h"
+#include "session/session.h"
 
 #define FLUSH_QUERY		"SELECT quorum.wait_sent('2 s')"
 #define FLUSH_WAIT_MS	3000

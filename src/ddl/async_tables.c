@@ -22,15 +22,13 @@
 #include "utils/rel.h"
 
 #include "capture/capture.h"
-#include "capture/keys.h"
 #include "tables/tables.h"
 #include "ddl/async_tables.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_lock.h"
-#include "capture/internal_entry.h"
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
-#include "session/node.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_table_kind);
 PG_FUNCTION_INFO_V1(quorum_do_set_asynchronous);

@@ -12,7 +12,7 @@
 
 #include "nodes/pg_list.h"
 
-#include "entry/writeset.h"
+#include "entry/entry.h"
 
 /* ERROR if it is an asynchronous table and has what such a table must not have. */
 extern void async_table_check(Oid relid);

@@ -62,13 +62,12 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
-#include "session/node.h"
+#include "session/session.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/concurrent_index.h"
 #include "lib/background_job.h"
-#include "capture/internal_entry.h"
+#include "capture/capture.h"
 #include "lib/internal_sql.h"
-#include "capture/replication.h"
 #include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_do_index_job);

@@ -44,7 +44,7 @@
 #include "utils/rel.h"
 
 #include "compat.h"
-#include "session/node.h"
+#include "session/session.h"
 #include "capture/capture.h"
 #include "ddl/async_tables.h"
 #include "ddl/ddl.h"
@@ -53,9 +53,7 @@
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/concurrent_index.h"
-#include "capture/keys_internal.h"
 #include "ddl/schema_commands.h"
-#include "capture/session.h"
 #include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_execute_ddl);

@@ -15,6 +15,13 @@
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 
+#include "ddl/async_tables.h"
+#include "ddl/concurrent_index.h"
+#include "ddl/ddl_lock.h"
+#include "ddl/ddl_trial.h"
+#include "ddl/schema_commands.h"
+#include "ddl/table_commands.h"
+
 /*
  * Append an 'X' record. The first: this text as the current role, under its settings; may_fail
  * where no replicated table is concerned: a member on which it fails goes on. The second: a
@@ -110,5 +117,24 @@ extern void newtables_note(Oid relid);
 extern bool newtables_will_be_replicated(Oid relid);
 extern void newtables_before_commit(void);	/* may throw */
 extern void newtables_forget(void);
+
+/* ---------- apply_ddl.c ---------- */
+
+/* While apply_statement() runs a statement of a user; stays set if that fails. */
+extern bool apply_in_user_statement;
+extern void apply_truncate(WsRecord *rec, uint64 index);
+extern void apply_statement(WsRecord *rec);
+extern PlannedStmt *apply_adapt_statement(PlannedStmt *pstmt);
+extern bool apply_skips_query(const char *text);
+
+/* ---------- truncate.c ---------- */
+
+/* Brackets a TRUNCATE statement */
+typedef struct TruncateScope TruncateScope;
+extern TruncateScope *truncate_begin(const TruncateStmt *stmt);
+extern void truncate_end(TruncateScope *scope);
+extern void truncate_subabort(int nest_level);
+extern void truncate_forget(void);
+extern void truncate_put(List *numbers, bool restart_identity);	/* the record by itself */
 
 #endif							/* PGQ_DDL_H */

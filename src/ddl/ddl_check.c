@@ -17,7 +17,7 @@
 
 #include "tables/tables.h"
 #include "ddl/ddl_internal.h"
-#include "session/node.h"
+#include "session/session.h"
 
 void
 ddl_refuse(const char *message, const char *hint)

@@ -31,13 +31,12 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "session/node.h"
+#include "session/session.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
-#include "tablesync/tablesync_guard.h"
-#include "capture/session.h"
-#include "capture/keys.h"
+#include "tablesync/tablesync.h"
+#include "capture/capture.h"
 #include "tables/tables.h"
 
 /* Numbers of dropped tables, in TopTransactionContext. */

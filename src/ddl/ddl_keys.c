@@ -58,12 +58,10 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "capture/capture.h"
 #include "tables/tables.h"
 #include "compat.h"
-#include "session/node.h"
-#include "capture/keys.h"
-#include "capture/keys_internal.h"
-#include "capture/writeset_build.h"
+#include "session/session.h"
 #include "ddl/ddl_internal.h"
 
 /*

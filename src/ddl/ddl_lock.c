@@ -51,16 +51,13 @@
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
-#include "capture/writeset_put.h"
+#include "apply/apply.h"
+#include "capture/capture.h"
 #include "compat.h"
-#include "session/node.h"
-#include "session/wait_events.h"
+#include "session/session.h"
 #include "ddl/ddl_lock_internal.h"
-#include "capture/keys_internal.h"
-#include "capture/replication.h"
-#include "capture/session.h"
 #include "tables/tables.h"
-#include "entry/writeset.h"
+#include "entry/entry.h"
 
 #define LOCKED_POLL_MS	100
 #define ABOVE_ALL		((uint64) 1 << 30)	/* entries that can come in between */

@@ -15,10 +15,7 @@
 #include "nodes/parsenodes.h"
 
 #include "raft/raft.h"
-#include "entry/writeset.h"
-
-extern int	quorum_ddl_lock_timeout_ms;
-extern int	quorum_max_ddl_lock_timeout_ms;
+#include "entry/entry.h"
 
 extern Size ddl_lock_shmem_size(void);
 extern void ddl_lock_shmem_init(void);

@@ -37,10 +37,9 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "apply/apply_ahead.h"
-#include "apply/apply_conflict.h"
+#include "apply/apply.h"
 #include "compat.h"
-#include "session/node.h"
+#include "session/session.h"
 #include "ddl/ddl_lock_internal.h"
 #include "tables/tables.h"
 

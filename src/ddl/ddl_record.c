@@ -20,10 +20,10 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
-#include "capture/writeset_build.h"
+#include "capture/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
-#include "entry/writeset.h"
+#include "entry/entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_statement_settings);
 

@@ -24,12 +24,12 @@
 #include "utils/rel.h"
 
 #include "capture/capture.h"
-#include "capture/session.h"
+#include "ddl/ddl.h"
 #include "tables/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/table_commands.h"
-#include "tablesync/add_table_rows.h"
+#include "tablesync/tablesync.h"
 
 void
 ddlrows_before(DdlPlan *plan)

@@ -28,7 +28,7 @@
 #include "utils/syscache.h"
 
 #include "ddl/ddl_internal.h"
-#include "tablesync/tablesync_guard.h"
+#include "tablesync/tablesync.h"
 #include "ddl/schema_commands.h"
 #include "tables/tables.h"
 

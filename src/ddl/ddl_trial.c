@@ -62,16 +62,15 @@
 #include "utils/resowner.h"
 #include "utils/timeout.h"
 
-#include "apply/apply_internal.h"
-#include "capture/replication.h"
+#include "apply/apply.h"
 #include "tables/tables.h"
-#include "capture/writeset_put.h"
+#include "capture/capture.h"
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
-#include "entry/writeset.h"
+#include "entry/entry.h"
 #include "lib/bytes.h"
-#include "session/member_conn.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_try_statements);
 

@@ -13,8 +13,7 @@
 
 #include "nodes/plannodes.h"
 
-#include "session/member_conn.h"
-#include "session/node.h"
+#include "session/session.h"
 
 /* ---------- origin ---------- */
 

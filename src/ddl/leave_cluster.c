@@ -29,7 +29,7 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
-#include "session/node.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_leave_cluster);
 

@@ -33,12 +33,11 @@
 #include "utils/snapmgr.h"
 
 #include "capture/capture.h"
-#include "capture/session.h"
 #include "tables/tables.h"
 #include "ddl/ddl.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
-#include "session/node.h"
+#include "session/session.h"
 
 static List *candidates = NIL;
 

@@ -36,18 +36,14 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "apply/apply.h"
 #include "compat.h"
-#include "session/node.h"
+#include "session/session.h"
 #include "capture/capture.h"
 #include "ddl/ddl.h"
-#include "capture/internal_entry.h"
 #include "ddl/table_commands.h"
-#include "capture/keys.h"
-#include "capture/keys_internal.h"
 #include "lib/internal_sql.h"
-#include "capture/replication.h"
 #include "ddl/schema_commands.h"
-#include "capture/session.h"
 #include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_database);

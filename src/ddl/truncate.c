@@ -22,15 +22,13 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "session/node.h"
+#include "apply/apply.h"
+#include "session/session.h"
 #include "capture/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_lock.h"
-#include "capture/keys.h"
-#include "capture/replication.h"
 #include "tables/tables.h"
-#include "capture/writeset_build.h"
-#include "sequence/sequences.h"
+#include "sequence/sequence.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture_truncate);
 

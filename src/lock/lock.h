@@ -57,7 +57,7 @@
 
 #include "lock/lock_payload.h"
 #include "lock/lockstate.h"
-#include "session/node.h"
+#include "session/session.h"
 
 /* ---------- settings and start-up (called by pg_quorum.c) ---------- */
 
@@ -235,5 +235,38 @@ extern int64 lock_lease_left_us(const uint8 *id);
  */
 extern bool lock_hand_over_wanted(void);
 extern void lock_hand_over(const LkState *ls, uint64 applied_index);
+
+/* ---------- lock_fence.c ---------- */
+
+/* Has the transaction checked a fence? Then it is proposed even if it has changed nothing. */
+extern bool lock_fence_is_used(void);
+
+/* Was it refused for a fence? Throws. */
+extern void lock_fence_check_refused(const NodeAnswer *answer);
+
+/* ---------- lock_session.c ---------- */
+
+extern void lock_after_utility(Node *stmt);
+extern void lock_pre_prepare(void);
+extern void lock_transaction_end(void);
+extern void lock_subcommit(int nest_level);
+extern void lock_subabort(int nest_level);
+
+/* ---------- lock_apply.c ---------- */
+
+extern void lock_apply_install(void);
+
+/* ---------- lock_rows.c ---------- */
+
+extern void lock_rows_install(void);
+
+/* ---------- lock_args.c ---------- */
+
+extern void lock_define_session_settings(void);
+
+/* ---------- lock_holds.c ---------- */
+
+extern Size lock_holds_shmem_size(void);
+extern void lock_holds_shmem_init(void);
 
 #endif							/* PGQ_LOCK_H */

@@ -44,8 +44,8 @@
 #include "lock/lock_election.h"
 #include "lock/lock_sql.h"
 #include "lock/lock_tables.h"
-#include "session/node.h"
-#include "capture/callbacks.h"
+#include "session/session.h"
+#include "capture/capture.h"
 
 #define MEMORY_ROWS		16384
 #define MEMORY_AGE_US	(USECS_PER_DAY)

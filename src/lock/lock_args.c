@@ -19,10 +19,11 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
+#include "apply/apply.h"
+#include "lock/lock.h"
 #include "lock/lock_sql.h"
 #include "lock/lock_tables.h"
-#include "capture/replication.h"
-#include "capture/session.h"
+#include "capture/capture.h"
 
 #define MAX_WAIT_DAYS	366
 

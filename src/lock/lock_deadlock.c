@@ -21,7 +21,7 @@
 
 #include "lib/internal_sql.h"
 #include "lock/lock_sql.h"
-#include "session/node.h"
+#include "session/session.h"
 
 void
 lock_check_deadlock(void)

@@ -28,11 +28,11 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
+#include "lock/lock.h"
 #include "lock/lock_sql.h"
 #include "lock/lock_tables.h"
-#include "session/node.h"
-#include "capture/callbacks.h"
-#include "capture/writeset_build.h"
+#include "session/session.h"
+#include "capture/capture.h"
 
 PG_FUNCTION_INFO_V1(quorum_check_fence_text);
 PG_FUNCTION_INFO_V1(quorum_check_fence_int8);

@@ -42,9 +42,9 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
+#include "apply/apply.h"
 #include "lib/internal_sql.h"
 #include "lock/lock_sql.h"
-#include "capture/replication.h"
 #include "tables/tables.h"
 
 #define ARG_MEMORY		0		/* cluster-wide number of the memory table */

@@ -21,6 +21,7 @@
 #include "storage/shmem.h"
 #include "utils/hsearch.h"
 
+#include "lock/lock.h"
 #include "lock/lock_sql.h"
 
 #define HOLDS_MAX	4096

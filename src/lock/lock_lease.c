@@ -22,7 +22,7 @@
 
 #include "lock/lock_sql.h"
 #include "lock/lock_tables.h"
-#include "session/node.h"
+#include "session/session.h"
 
 #define MIN_TTL_US			(100 * INT64CONST(1000))
 #define RENEW_TIMEOUT_US	(10 * USECS_PER_SEC)

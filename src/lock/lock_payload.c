@@ -14,7 +14,7 @@
 
 #include "lib/splitmix.h"
 #include "lock/lock_payload.h"
-#include "entry/writeset.h"
+#include "entry/entry.h"
 
 #define FAIL(rd, text) ((rd)->error = (text), false)
 

@@ -23,8 +23,8 @@
 #include "storage/lock.h"
 #include "utils/builtins.h"
 
-#include "capture/replication.h"
-#include "capture/session.h"
+#include "apply/apply.h"
+#include "capture/capture.h"
 #include "lock/lock_sql.h"
 
 #define HOW_TRY		0x1

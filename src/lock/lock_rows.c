@@ -11,7 +11,8 @@
  */
 #include "postgres.h"
 
-#include "capture/callbacks.h"
+#include "capture/capture.h"
+#include "lock/lock.h"
 #include "lock/lock_sql.h"
 
 static LockKey

@@ -42,11 +42,11 @@
 #include "tcop/utility.h"
 #include "utils/timeout.h"
 
+#include "lock/lock.h"
 #include "lock/lock_internal.h"
 #include "lock/lock_sql.h"
 #include "lock/lock_tables.h"
-#include "session/node.h"
-#include "capture/replication.h"
+#include "session/session.h"
 
 /* At the end of a transaction: for how long the next one of its releases is waited for. */
 #define RELEASE_WAIT_US		INT64CONST(1000000)

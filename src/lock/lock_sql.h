@@ -37,25 +37,6 @@
 
 #define ERRCODE_QUORUM_STALE_TOKEN MAKE_SQLSTATE('Q','0','0','0','1')
 
-/* ---------- hooks.c ---------- */
-
-/* Has the transaction checked a fence? Then it is proposed even if it has changed nothing. */
-extern bool lock_fence_is_used(void);
-
-/* Was it refused for a fence? Throws. */
-extern void lock_fence_check_refused(const NodeAnswer *answer);
-
-extern void lock_after_utility(Node *stmt);
-extern void lock_pre_prepare(void);
-extern void lock_transaction_end(void);
-extern void lock_subcommit(int nest_level);
-extern void lock_subabort(int nest_level);
-
-/* ---------- what the apply worker does for locks (capture/callbacks.h) ---------- */
-
-extern void lock_apply_install(void);
-extern void lock_rows_install(void);
-
 /* ---------- lock_args.c ---------- */
 
 /* A key that was given: the bytes are the caller's for the call. */
@@ -90,7 +71,6 @@ extern void lock_check_verdict(const NodeAnswer *answer, RaftXactId xact_id);
  */
 extern void lock_wait_effect(uint64 index);
 
-extern void lock_define_session_settings(void);
 extern int	quorum_lock_max_hold_ms;
 extern int	quorum_lock_delay_ms;
 extern int	quorum_max_lease_time_s;
@@ -156,8 +136,6 @@ extern bool lock_wait_for_token(uint64 token);
 
 /* ---------- lock_holds.c ---------- */
 
-extern Size lock_holds_shmem_size(void);
-extern void lock_holds_shmem_init(void);
 extern void lock_holds_set(uint8 type, const char *key, Size len, uint64 token, int64 count);
 extern int64 lock_holds_get(uint8 type, const char *key, Size len, uint64 token);
 

@@ -20,10 +20,10 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
+#include "apply/apply.h"
 #include "lock/lock_sql.h"
-#include "session/node.h"
-#include "capture/replication.h"
-#include "capture/writeset_put.h"
+#include "session/session.h"
+#include "capture/capture.h"
 
 PG_FUNCTION_INFO_V1(quorum_submit_statement);
 PG_FUNCTION_INFO_V1(quorum_in_log);

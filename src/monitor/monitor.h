@@ -10,7 +10,7 @@
 
 #include "postgres.h"
 
-#include "session/report.h"
+#include "session/session.h"
 
 /* report.c: for node_fill_report */
 extern void monitor_fill_report(NodeReport *report);

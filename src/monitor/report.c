@@ -12,10 +12,10 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
-#include "session/stats.h"
+#include "session/session.h"
 #include "monitor/monitor.h"
 #include "session/node_internal.h"
-#include "tablesync/tablesync_internal.h"
+#include "tablesync/tablesync.h"
 
 #define REPORT_COLUMNS	15
 

@@ -14,8 +14,7 @@
 #include "utils/builtins.h"
 
 #include "compat.h"
-#include "session/node.h"
-#include "session/wait_events.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_waits);
 PG_FUNCTION_INFO_V1(quorum_apply_pid);

@@ -27,16 +27,13 @@
 #include "utils/builtins.h"
 #include "utils/inval.h"
 
-#include "apply/apply_conflict.h"
-#include "capture/async_change.h"
-#include "capture/keys_internal.h"
-#include "capture/replication.h"
+#include "apply/apply.h"
+#include "capture/capture.h"
 #include "tables/tables.h"
-#include "capture/writeset_put.h"
 #include "compat.h"
-#include "ddl/ddl_lock.h"
-#include "entry/writeset.h"
-#include "session/node.h"
+#include "ddl/ddl.h"
+#include "entry/entry.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_submit);
 PG_FUNCTION_INFO_V1(quorum_async_put_command);

@@ -21,10 +21,10 @@
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
 
-#include "clock/hlc_type.h"
+#include "clock/clock.h"
 #include "compat.h"
 #include "multileader/merge_table.h"
-#include "session/node.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_merge_batch);
 PG_FUNCTION_INFO_V1(quorum_async_rewind);

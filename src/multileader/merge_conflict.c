@@ -19,7 +19,7 @@
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
-#include "clock/hlc_type.h"
+#include "clock/clock.h"
 #include "multileader/merge_table.h"
 
 /* More than the largest batch can cause (quorum._async_next_batch). */

@@ -23,7 +23,7 @@
 #include "utils/snapmgr.h"
 
 #include "tables/tables.h"
-#include "clock/hlc_type.h"
+#include "clock/clock.h"
 #include "compat.h"
 #include "lib/subxact.h"
 #include "multileader/merge_table.h"

@@ -13,7 +13,7 @@
 
 #include "nodes/execnodes.h"
 
-#include "capture/async_change.h"
+#include "capture/capture.h"
 #include "lib/internal_sql.h"
 #include "multileader/merge.h"
 

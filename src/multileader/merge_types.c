@@ -17,9 +17,10 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
-#include "capture/keys_internal.h"
+#include "capture/capture.h"
 #include "compat.h"
 #include "multileader/merge_table.h"
+#include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_method_fits);
 

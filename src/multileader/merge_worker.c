@@ -32,13 +32,12 @@
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
 
-#include "capture/async_change.h"
-#include "capture/session.h"
+#include "capture/capture.h"
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "multileader/merge_worker.h"
-#include "session/node.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_run_as_owner);
 

@@ -19,7 +19,7 @@
 #include "storage/spin.h"
 
 #include "sequence/sequence_blocks.h"
-#include "session/node.h"
+#include "session/session.h"
 
 #define BUCKETS			512
 #define PLACES			8		/* of a bucket; the one claimed longest ago makes room */

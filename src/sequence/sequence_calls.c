@@ -41,11 +41,9 @@
 #include "utils/lsyscache.h"
 #include "utils/rls.h"
 
-#include "capture/callbacks.h"
+#include "capture/capture.h"
 #include "compat.h"
-#include "capture/session.h"
 #include "tables/tables.h"
-#include "ddl/ddl.h"
 #include "lib/internal_sql.h"
 #include "lib/replace_calls.h"
 #include "sequence/sequences.h"

@@ -43,19 +43,14 @@
 #include "utils/syscache.h"
 #include "utils/varlena.h"
 
-#include "apply/apply_ahead.h"
-#include "capture/callbacks.h"
+#include "apply/apply.h"
+#include "capture/capture.h"
 #include "compat.h"
-#include "capture/keys_internal.h"
-#include "capture/writeset_build.h"
-#include "ddl/ddl.h"
-#include "ddl/ddl_trial.h"
-#include "capture/internal_entry.h"
 #include "lib/internal_sql.h"
 #include "sequence/sequence_blocks.h"
 #include "sequence/sequences.h"
 #include "sequence/sequences_internal.h"
-#include "session/node.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_do_claim_sequence);
 PG_FUNCTION_INFO_V1(quorum_do_set_sequence);

@@ -38,16 +38,14 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "apply/apply.h"
 #include "compat.h"
-#include "capture/keys_internal.h"
-#include "capture/replication.h"
-#include "capture/session.h"
+#include "capture/capture.h"
 #include "tables/tables.h"
-#include "capture/writeset_build.h"
 #include "sequence/sequence_blocks.h"
 #include "sequence/sequences.h"
 #include "sequence/sequences_internal.h"
-#include "session/node.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_nextval);
 PG_FUNCTION_INFO_V1(quorum_setval);

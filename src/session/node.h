@@ -525,7 +525,4 @@ extern void (*node_apply_watch) (int apply_pid, uint64 index, int64 busy_us);
 /* The code at the end of a transaction id's text, perhaps empty (consistency/xact_id_owner.c). */
 extern void (*node_xact_id_code) (RaftXactId xact_id, char code[NODE_XACT_CODE_LEN]);
 
-/* bgworker entry points; the apply worker's lives in src/apply */
-extern PGDLLEXPORT void node_raft_main(Datum arg);
-
 #endif							/* PGQ_NODE_H */

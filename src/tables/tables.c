@@ -33,8 +33,6 @@
 #include "utils/syscache.h"
 
 #include "compat.h"
-#include "capture/capture.h"
-#include "capture/keys_internal.h"
 #include "tables/tables.h"
 
 /* Columns of quorum.replicated_table (sqlsrc/20_tables.sql). */

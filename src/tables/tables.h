@@ -19,6 +19,9 @@
 
 #include "utils/rel.h"
 
+#define CAPTURE_TRIGGER			"!pg_quorum_capture"
+#define CAPTURE_TRUNCATE_TRIGGER "!pg_quorum_truncate"
+
 /*
  * The extension's own replicated tables: there from CREATE EXTENSION on, on
  * every member, under numbers from this one on, which quorum.add_table never
@@ -73,5 +76,11 @@ extern void tables_relation_invalidated(Oid relid);
 
 /* OID of quorum.replicated_table; InvalidOid without the extension. */
 extern Oid	tables_catalog_oid(void);
+
+/* ---------- tables.c ---------- */
+
+/* tables.c: no catalog access; InvalidOid when not looked up yet */
+extern Oid	tables_catalog_oid_cached(void);
+extern bool tables_is_own_namespace(Oid namespace_id);
 
 #endif							/* PGQ_TABLES_H */

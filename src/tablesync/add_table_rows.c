@@ -36,17 +36,12 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "apply/apply.h"
 #include "compat.h"
-#include "session/node.h"
-#include "capture/keys.h"
-#include "capture/internal_entry.h"
+#include "session/session.h"
+#include "capture/capture.h"
 #include "lib/internal_sql.h"
-#include "capture/replication.h"
-#include "capture/row_encode.h"
-#include "capture/session.h"
 #include "tablesync/add_table_rows.h"
-#include "capture/writeset_build.h"
-#include "capture/writeset_put.h"
 
 #define CHUNK_BYTES			(Size) (1024 * 1024)
 #define SMALL_PART			64	/* of quorum.max_transaction_size; compressed values grow */

@@ -47,7 +47,7 @@
 
 #include "utils/rel.h"
 
-#include "entry/writeset.h"
+#include "entry/entry.h"
 
 /* ---------- where quorum.add_table is called (add_table_rows.c) ---------- */
 

@@ -28,13 +28,12 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "apply/apply.h"
 #include "compat.h"
-#include "session/node.h"
-#include "apply/apply_internal.h"
+#include "session/session.h"
 #include "lib/background_job.h"
-#include "capture/internal_entry.h"
+#include "capture/capture.h"
 #include "lib/internal_sql.h"
-#include "capture/replication.h"
 #include "tablesync/add_table_rows.h"
 
 PG_FUNCTION_INFO_V1(quorum_do_copy_begin);

@@ -35,9 +35,9 @@
 
 #include "tables/tables.h"
 #include "compat.h"
-#include "capture/internal_entry.h"
+#include "capture/capture.h"
 #include "lib/internal_sql.h"
-#include "session/node.h"
+#include "session/session.h"
 #include "tablesync/cluster_query.h"
 
 PG_FUNCTION_INFO_V1(quorum_cluster_query_prepare);

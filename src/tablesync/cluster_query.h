@@ -11,7 +11,7 @@
 
 #include "postgres.h"
 
-#include "session/member_conn.h"
+#include "session/session.h"
 
 /*
  * Each member runs the query, which returns rows of one text, as superuser, and

@@ -29,7 +29,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "apply/apply_bulk.h"
+#include "apply/apply.h"
 #include "tables/tables.h"
 #include "lib/internal_sql.h"
 #include "tablesync/tablesync_internal.h"

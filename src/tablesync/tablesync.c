@@ -41,9 +41,9 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
-#include "clock/clock_shmem.h"
+#include "clock/clock.h"
 #include "compat.h"
-#include "apply/apply_internal.h"
+#include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 #include "tablesync/tablesync_stale.h"
 #include "tables/tables.h"

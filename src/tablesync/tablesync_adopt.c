@@ -16,7 +16,7 @@
 
 #include "fmgr.h"
 
-#include "session/node.h"
+#include "session/session.h"
 #include "tablesync/tablesync_internal.h"
 
 PG_FUNCTION_INFO_V1(quorum_tablesync_term);

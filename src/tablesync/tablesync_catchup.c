@@ -38,10 +38,10 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
-#include "capture/callbacks.h"
+#include "capture/capture.h"
 #include "compat.h"
-#include "apply/apply_conflict.h"
-#include "ddl/table_commands.h"
+#include "apply/apply.h"
+#include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 #include "tablesync/tablesync_stale.h"
 #include "tables/tables.h"

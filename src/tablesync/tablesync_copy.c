@@ -43,10 +43,10 @@
 #include "utils/snapmgr.h"
 #include "utils/wait_event.h"
 
+#include "apply/apply.h"
 #include "compat.h"
-#include "apply/apply_bulk.h"
-#include "apply/apply_internal.h"
 #include "lib/internal_sql.h"
+#include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 #include "lib/background_job.h"
 

@@ -37,10 +37,10 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "session/node.h"
+#include "apply/apply.h"
+#include "session/session.h"
 #include "tablesync/tablesync_guard.h"
 #include "tablesync/tablesync_internal.h"
-#include "capture/replication.h"
 
 #define GUARD_TRIGGER	"!pg_quorum_loading"
 

@@ -32,8 +32,8 @@
 #include "utils/rel.h"
 
 #include "lib/internal_sql.h"
-#include "session/member_conn.h"
-#include "session/node.h"
+#include "session/session.h"
+#include "tablesync/tablesync.h"
 
 #define TABLESYNC_CONNINFO_LEN	4096
 #define TABLESYNC_NAME_LEN		(2 * NAMEDATALEN + 8)
@@ -85,10 +85,6 @@ typedef struct TablesyncShared
 
 extern TablesyncShared *tablesync_shared;
 
-extern Size tablesync_shmem_size(void);
-extern void tablesync_shmem_init(void);
-extern void tablesync_define_settings(void);
-
 extern int	quorum_copy_workers;
 
 /* How quorum.status.detail begins while an attempt has failed. */
@@ -96,9 +92,6 @@ extern int	quorum_copy_workers;
 
 extern void tablesync_show_phase(TablesyncPhaseShown phase);
 extern void tablesync_show_table(const char *schema, const char *name);
-
-/* For the member's report; an empty phase: no tables are being copied. Does not throw. */
-extern void tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes, uint64 *bytes_total);
 
 typedef struct TablesyncProgress
 {
@@ -148,7 +141,6 @@ extern char *tablesync_column_list(List *columns);
 /* Rows of quorum._image_table, all of them; `holder` must stay alive meanwhile. */
 extern void tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot);
 extern void tablesync_copy_stop(void);
-extern void tablesync_copy_abandon(void);
 
 extern PGDLLEXPORT void tablesync_copy_main(Datum arg);
 
@@ -165,9 +157,6 @@ typedef struct TablesyncStatement
 
 /* The type that it makes; NULL: none. */
 extern TypeName *tablesync_made_type(const TablesyncStatement *statement);
-
-/* Run in a subtransaction; NULL: it went well. trial: undone in any case. */
-extern ErrorData *tablesync_run_statement(const char *text, bool trial);
 
 /*
  * section: "pre-data" or "post-data"; snapshot NULL: now. excluded: quoted names of
@@ -253,21 +242,6 @@ extern bool tablesync_adopt(TablesyncSource *source);
 /* ---------- tablesync_catchup.c ---------- */
 
 extern void tablesync_replace(TablesyncSource *source);
-
-/* ---------- tablesync.c ---------- */
-
-/* What a table sync needs of the apply worker, in which it runs. */
-typedef struct TablesyncCallbacks
-{
-	ErrorData  *(*clean_up_after_error) (void); /* in a PG_CATCH block */
-	void		(*pause_ms) (int64 duration_ms);
-} TablesyncCallbacks;
-
-/* In the apply worker: load one if it is wanted; false: not wanted. Never throws but FATAL. */
-extern bool tablesync_iteration(const TablesyncCallbacks *applier);
-
-/* At its start: a table sync that was loaded just before a crash. */
-extern void tablesync_resume(const TablesyncCallbacks *applier);
 
 /* ---------- tablesync_xact.c ---------- */
 

@@ -24,10 +24,11 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
-#include "clock/clock_shmem.h"
+#include "clock/clock.h"
 #include "tables/tables.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
+#include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 
 #define POLL_MS			20

@@ -12,6 +12,7 @@
 #include "utils/builtins.h"
 
 #include "compat.h"
+#include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 
 TablesyncShared *tablesync_shared = NULL;

@@ -41,6 +41,7 @@
 
 #include "compat.h"
 #include "session/node_internal.h"
+#include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 
 #define DUMP_ERROR_FILE		NODE_DIRECTORY "/dump.err"

@@ -23,8 +23,8 @@
 #include "fmgr.h"
 #include "utils/snapmgr.h"
 
-#include "session/node.h"
-#include "capture/replication.h"
+#include "session/session.h"
+#include "tablesync/tablesync.h"
 
 PG_FUNCTION_INFO_V1(quorum_snapshot_index);
 

@@ -25,8 +25,8 @@
 
 #include "compat.h"
 #include "session/node_internal.h"
+#include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
-#include "capture/replication.h"
 
 #define BEGIN_TIMEOUT_US (30 * USECS_PER_SEC)
 

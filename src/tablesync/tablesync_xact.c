@@ -15,9 +15,9 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
-#include "apply/apply_internal.h"
+#include "apply/apply.h"
 #include "tables/tables.h"
-#include "sequence/sequence_blocks.h"
+#include "sequence/sequence.h"
 #include "tablesync/tablesync_internal.h"
 
 MemoryContext tablesync_context = NULL;

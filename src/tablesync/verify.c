@@ -34,12 +34,11 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
-#include "session/node.h"
+#include "session/session.h"
 #include "tablesync/table_digest.h"
 #include "tablesync/cluster_query.h"
-#include "capture/internal_entry.h"
+#include "capture/capture.h"
 #include "lib/internal_sql.h"
-#include "capture/session.h"
 #include "tables/tables.h"
 #include "tablesync/verify.h"
 

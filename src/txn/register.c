@@ -24,8 +24,7 @@
 #include "utils/jsonb.h"
 
 #include "lib/internal_sql.h"
-#include "session/member_conn.h"
-#include "session/node.h"
+#include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_register_get);
 PG_FUNCTION_INFO_V1(quorum_register_set);

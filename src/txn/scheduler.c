@@ -44,8 +44,8 @@
 #include "catalog/pg_type.h"
 #include "utils/wait_event.h"
 
-#include "multileader/merge_worker.h"
-#include "session/node.h"
+#include "multileader/multileader.h"
+#include "session/session.h"
 #include "txn/txn.h"
 #include "lib/background_job.h"
 

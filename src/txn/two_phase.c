@@ -48,7 +48,7 @@
 
 #include "compat.h"
 #include "lib/internal_sql.h"
-#include "session/node.h"
+#include "session/session.h"
 #include "txn/txn.h"
 
 #define FINISH_TIMEOUT_MS	5000	/* of COMMIT PREPARED and ROLLBACK PREPARED */

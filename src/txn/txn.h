@@ -16,7 +16,7 @@
 
 #include "postgres.h"
 
-#include "session/node.h"
+#include "session/session.h"
 
 extern void scheduler_register(void);
 

@@ -30,9 +30,9 @@
 
 #include "postgres.h"
 
-#include "entry/writeset.h"
+#include "entry/entry.h"
 #include "raft/raft.h"
-#include "session/node.h"
+#include "session/session.h"
 
 typedef struct Worker Worker;
 typedef struct Pending Pending;

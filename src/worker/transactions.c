@@ -13,8 +13,7 @@
  */
 #include "postgres.h"
 
-#include "entry/certify.h"
-#include "entry/writeset.h"
+#include "entry/entry.h"
 #include "worker/worker.h"
 
 /*

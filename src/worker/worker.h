@@ -25,7 +25,7 @@
 
 #include <uv.h>
 
-#include "clock/clock_shmem.h"
+#include "clock/clock.h"
 #include "lib/ilist.h"
 #include "log/rlog.h"
 #include "lib/message.h"
@@ -800,5 +800,10 @@ extern void xact_status_truncated(Worker *w, uint64 from);
 extern bool xact_status_is_aborted(const Worker *w, RaftXactId xact_id);
 extern uint64 abort_marker_index(RaftXactId xact_id);
 extern int	abort_marker_count(void);
+
+/* ---------- worker.c ---------- */
+
+/* bgworker entry points; the apply worker's lives in src/apply */
+extern PGDLLEXPORT void node_raft_main(Datum arg);
 
 #endif							/* PGQ_NODE_WORKER_H */

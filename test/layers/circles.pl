@@ -1,17 +1,14 @@
 #!/usr/bin/perl
 #
-# circles.pl SRC [LIST] - which files call one another in a circle?
+# circles.pl SRC - which files call one another in a circle?
 #
 # An arrow goes from a file to each one whose functions it names. Files that reach
-# each other both ways cannot be understood, tested or changed one at a time. LIST has
-# those that are in a circle today; a file that is not in it must not get into one, and
-# one that has come out leaves the list. Without LIST: prints the circles.
+# each other both ways cannot be understood, tested or changed one at a time.
 #
 use strict;
 use warnings;
 
-my $src = shift or die "usage: circles.pl SRC [LIST]\n";
-my $list = shift;
+my $src = shift or die "usage: circles.pl SRC\n";
 my (%owner, %names, %arrows);
 
 # Without comments, strings and directives.
@@ -77,19 +74,14 @@ no warnings 'recursion';
 foreach my $file (sort keys %names) { visit($file) unless $number{$file}; }
 @circles = sort { @$b <=> @$a || $a->[0] cmp $b->[0] } @circles;
 
-if (!defined $list)
+foreach my $circle (@circles)
 {
-	printf "%d files: %s\n", scalar @$_, join ' ', @$_ for @circles;
-	exit 0;
+	print "these files call one another in a circle:\n";
+	foreach my $file (@$circle)
+	{
+		print "  $file calls $arrows{$file}{$_}() of $_\n" for grep { $arrows{$file}{$_} } @$circle;
+	}
 }
-
-open my $in, '<', $list or die "$list: $!\n";
-my %known = map { chomp; ($_ => 1) } grep { /^\w/ } <$in>;
-my %found = map { ($_ => 1) } map { @$_ } @circles;
-my @new = grep { !$known{$_} } sort keys %found;
-my @gone = grep { !$found{$_} } sort keys %known;
-
-print "these files call others that call them in turn:\n", map { "  $_\n" } @new if @new;
-print "these are in no circle any more, so take them out of $list:\n", map { "  $_\n" } @gone if @gone;
-printf "circles: %d passed, %d failed\n", scalar(keys %names) - @new, @new + @gone;
-exit(@new || @gone ? 1 : 0);
+my $failed = map { @$_ } @circles;
+printf "circles: %d passed, %d failed\n", keys(%names) - $failed, $failed;
+exit($failed ? 1 : 0);

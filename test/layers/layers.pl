@@ -9,31 +9,23 @@ use warnings;
 
 my $src = shift or die "usage: layers.pl SRC\n";
 
-# What a folder may include of others; a name with a slash is that one header.
-my %may_know = (
-	raft => [],
-	log => [],
-	entry => ['raft'],
-	clock => ['lib'],
-	transport => ['log/crc32c.h'],
-	lib => ['session'],
-	session => ['raft', 'log', 'lib'],
-	worker => ['raft', 'log', 'entry', 'transport', 'clock', 'lib', 'session'],
-	# these five still know one another (circles.txt); nothing above does
-	capture => ['raft', 'entry', 'clock', 'lib', 'session', 'apply', 'ddl', 'sequence'],
-	apply => ['log', 'entry', 'clock', 'lib', 'session', 'capture', 'ddl', 'tablesync'],
-	ddl => ['raft', 'entry', 'lib', 'session', 'capture', 'apply', 'sequence', 'tablesync'],
-	sequence => ['entry', 'lib', 'session', 'capture', 'apply', 'ddl'],
-	tablesync => ['log', 'entry', 'clock', 'lib', 'session', 'capture', 'apply', 'ddl', 'sequence'],
-	lock => ['raft', 'entry', 'lib', 'session', 'worker', 'capture'],
-	monitor => ['lib', 'session', 'capture', 'tablesync'],
-	txn => ['lib', 'session', 'multileader'],
-	multileader => ['entry', 'clock', 'lib', 'session', 'capture', 'apply', 'ddl'],
-	consistency => ['raft', 'log', 'entry', 'clock', 'lib', 'session', 'capture', 'tablesync'],
+# From the bottom up. A folder may include the public header of those before it.
+my @order = qw(lib raft log entry transport clock session worker tables apply
+  capture sequence tablesync ddl applier lock multileader consistency txn monitor);
+my %level = map { $order[$_] => $_ } 0 .. $#order;
+
+# FOLDER/FOLDER.h, and every header of lib, which is a collection of independent tools.
+my %public = map { $_ => 1 } 'log/rlog.h', map { "$_/$_.h" } @order;
+
+# Exceptions: the layout of shared memory for those that share it, and the checksum.
+my %friends = (
+	'session/node_internal.h' => [qw(worker lock monitor tablesync)],
+	'session/readindex.h' => ['worker'],
+	'log/crc32c.h' => ['transport'],
 );
 
-# Plain C that any of them may use.
-my %for_all = map { $_ => 1 } qw(lib/bytes.h lib/splitmix.h);
+# What plain C may use of lib.
+my %plain_lib = map { $_ => 1 } qw(lib/bytes.h lib/splitmix.h);
 
 # These run in the simulator, too.
 my %plain_c = map { $_ => 1 } qw(raft log entry);
@@ -55,7 +47,8 @@ foreach my $dir (glob "$src/*/")
 	my ($folder) = $dir =~ m{([^/]+)/$};
 	my @wrong;
 
-	push @wrong, "nothing says what src/$folder may know" unless $may_know{$folder};
+	die "src/$folder has no place in the order of $0\n" unless defined $level{$folder};
+	push @wrong, "it has no README.md" unless -e "${dir}README.md";
 	foreach my $file (glob "$dir*.[ch]")
 	{
 		open my $in, '<', $file or die "$file: $!\n";
@@ -72,8 +65,10 @@ foreach my $dir (glob "$src/*/")
 			  if $plain_c{$folder} && $name =~ m{^(postgres|uv|c)\.h$|^(uv|time)\.h$|^sys/time};
 			# PostgreSQL has a storage/ and a replication/ of its own
 			next unless defined $other && -e "$src/$name" && $other ne $folder;
-			push @wrong, "$file:$.: $name"
-			  unless $for_all{$name} || grep { $_ eq $other || $_ eq $name } @{ $may_know{$folder} // [] };
+			push @wrong, "$file:$.: $name is of a higher layer" if $level{$other} > $level{$folder};
+			push @wrong, "$file:$.: $name is not a public header"
+			  unless $public{$name} || $plain_lib{$name} || ($other eq 'lib' && !$plain_c{$folder})
+			  || grep { $_ eq $folder } @{ $friends{$name} // [] };
 		}
 		close $in;
 	}

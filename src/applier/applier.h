@@ -1,0 +1,32 @@
+/*-------------------------------------------------------------------------
+ *
+ * applier.h
+ *		The public header of src/applier: all that other folders may use. See README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_APPLIER_H
+#define PGQ_APPLIER_H
+
+#include "postgres.h"
+
+#include "session/session.h"
+
+/* ---------- apply_ahead.c ---------- */
+
+/* At the origin, with the sealed write set. ERROR if a member objects to a statement. */
+extern void ahead_before_proposal(const NodePart *parts, int nparts);
+
+/* In an ahead session: waits for the entry's place in commit order, or throws. */
+extern void ahead_pre_commit(void);
+
+/* ---------- apply.c ---------- */
+
+/* For apply_ahead.c: a write set that has no entry yet, in the current transaction; its commit. */
+extern void apply_undecided(RaftXactId xact_id, const void *data, Size len);
+extern void apply_undecided_commit(uint64 index, TimestampTz commit_time);
+
+/* the apply worker's entry point */
+extern PGDLLEXPORT void replication_apply_main(Datum arg);
+
+#endif							/* PGQ_APPLIER_H */

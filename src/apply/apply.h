@@ -1,0 +1,113 @@
+/*-------------------------------------------------------------------------
+ *
+ * apply.h
+ *		The public header of src/apply: all that other folders may use. See README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_APPLY_H
+#define PGQ_APPLY_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+#include "nodes/plannodes.h"
+#include "port/atomics.h"
+#include "utils/timestamp.h"
+
+#include "apply/apply_ahead.h"
+#include "apply/apply_bulk.h"
+#include "apply/apply_conflict.h"
+#include "entry/entry.h"
+
+/*
+ * Made zero at the server's start, crash restarts included. Written by the apply worker;
+ * atomic, no lock.
+ */
+typedef struct ApplyShared
+{
+	pg_atomic_uint32 announced; /* node_apply_ready() was called in this life */
+	pg_atomic_uint32 failed_starts; /* in a row; paces the next one */
+} ApplyShared;
+
+/* ---------- applying.c ---------- */
+
+extern ApplyShared *apply_shared;
+extern Size apply_shmem_size(void);
+extern void apply_shmem_init(void);
+
+/* True in the apply worker while it applies: capture does nothing. */
+extern bool replication_is_applying(void);
+
+/* This process fills tables with what is in the log already (copy workers). */
+extern void replication_become_applier(void);
+
+/*
+ * A session runs statements as the apply worker does, in a subtransaction that it
+ * rolls back (ddl/ddl_trial.c).
+ */
+extern void replication_begin_trial(void);
+extern void replication_end_trial(void);
+extern bool ddltrial_is_running(void);
+
+/*
+ * True in the apply worker while it applies an entry that a session of this very
+ * member proposed: the session failed after the decision, or a crash has taken
+ * its commit back.
+ */
+extern bool replication_is_own_entry(void);
+extern void replication_note_entry(uint32 node, RaftTimestamp timestamp);	/* the apply worker, before it applies an entry */
+extern RaftTimestamp replication_entry_timestamp(void);
+
+/* ---------- ordered_commit.c ---------- */
+
+/* At XACT_EVENT_COMMIT and XACT_EVENT_ABORT (hooks.c). */
+extern void ordercommit_committed(void);
+extern void ordercommit_aborted(void);
+
+/* The origin's id; InvalidRepOriginId when there is none. Needs a transaction. */
+extern RepOriginId ordercommit_origin(void);
+
+/*
+ * The local commit of log entry `index` in the current transaction (used by
+ * sessions in PRE_COMMIT and by the apply worker): origin setup with its guard,
+ * async commit, restored at COMMIT or ABORT.
+ * ordered_commit.c; its transaction callback calls node_commit_order_done/abandon.
+ */
+extern void ordercommit_arm(uint64 index, TimestampTz stamp);
+
+/* ---------- apply_conflict.c ---------- */
+
+extern Size conflict_shmem_size(void);
+extern void conflict_shmem_init(void);
+
+/* node_apply_watch */
+extern void conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us);
+
+/*
+ * Doom (apply_conflict.c): has the apply worker decided that this session's current
+ * transaction must go? Sessions poll it where they wait and in PRE_COMMIT.
+ */
+extern bool conflict_is_doomed(void);
+extern _Noreturn void conflict_report_doomed(void);	/* ereport 40001 */
+
+/* ---------- apply_rows.c ---------- */
+
+/*
+ * Bracket of one PostgreSQL transaction of the apply worker. Relations stay
+ * open in between; apply_rows_end() closes all of them (before a statement
+ * that may change them, and before the commit). An abort needs no call but
+ * apply_rows_forget().
+ */
+extern void apply_rows_record(WsRecord *rec);	/* 'M', 'P', 'I', 'U', 'D' */
+extern void apply_rows_entry(void);	/* what follows is another entry's */
+extern void apply_rows_entry_done(void);
+extern void apply_rows_end(void);
+extern void apply_rows_forget(void);
+
+/* ---------- apply_index.c ---------- */
+
+/* apply_index.c, after an error: it came from an index expression, and will not come again. */
+extern bool apply_index_has_failed(void);
+
+#endif							/* PGQ_APPLY_H */

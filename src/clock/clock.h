@@ -1,0 +1,17 @@
+/*-------------------------------------------------------------------------
+ *
+ * clock.h
+ *		The public header of src/clock: all that other folders may use. See README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_CLOCK_H
+#define PGQ_CLOCK_H
+
+#include "postgres.h"
+
+#include "clock/clock_shmem.h"
+#include "clock/hlc.h"
+#include "clock/hlc_type.h"
+
+#endif							/* PGQ_CLOCK_H */

@@ -1,0 +1,16 @@
+/*-------------------------------------------------------------------------
+ *
+ * sequence.h
+ *		The public header of src/sequence: all that other folders may use. See README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_SEQUENCE_H
+#define PGQ_SEQUENCE_H
+
+#include "postgres.h"
+
+#include "sequence/sequence_blocks.h"
+#include "sequence/sequences.h"
+
+#endif							/* PGQ_SEQUENCE_H */

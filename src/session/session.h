@@ -1,0 +1,20 @@
+/*-------------------------------------------------------------------------
+ *
+ * session.h
+ *		The public header of src/session: all that other folders may use. See README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_SESSION_H
+#define PGQ_SESSION_H
+
+#include "postgres.h"
+
+#include "session/member_conn.h"
+#include "session/member_role.h"
+#include "session/node.h"
+#include "session/report.h"
+#include "session/stats.h"
+#include "session/wait_events.h"
+
+#endif							/* PGQ_SESSION_H */

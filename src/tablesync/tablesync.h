@@ -1,0 +1,67 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync.h
+ *		The public header of src/tablesync: all that other folders may use. See README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_TABLESYNC_H
+#define PGQ_TABLESYNC_H
+
+#include "postgres.h"
+
+#include "utils/snapshot.h"
+
+#include "tablesync/add_table_rows.h"
+#include "tablesync/cluster_query.h"
+#include "tablesync/repair.h"
+#include "tablesync/skip_entry.h"
+#include "tablesync/tablesync_guard.h"
+#include "tablesync/tablesync_stale.h"
+
+/* What a table sync needs of the apply worker, in which it runs. */
+typedef struct TablesyncCallbacks
+{
+	ErrorData  *(*clean_up_after_error) (void); /* in a PG_CATCH block */
+	void		(*pause_ms) (int64 duration_ms);
+} TablesyncCallbacks;
+
+/* ---------- tablesync_snapshot.c ---------- */
+
+/*
+ * The entry at which this snapshot stands: it shows every entry up to there and
+ * none above (tablesync_snapshot.c). Any MVCC snapshot that was taken in this life of
+ * the server; ERROR 40001 for one so old that it cannot be told any more.
+ */
+extern uint64 replication_snapshot_index(Snapshot snapshot);
+
+/* ---------- tablesync_progress.c ---------- */
+
+extern Size tablesync_shmem_size(void);
+extern void tablesync_shmem_init(void);
+
+/* For the member's report; an empty phase: no tables are being copied. Does not throw. */
+extern void tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes, uint64 *bytes_total);
+
+/* ---------- tablesync_join.c ---------- */
+
+extern void tablesync_define_settings(void);
+
+/* ---------- tablesync_copy.c ---------- */
+
+extern void tablesync_copy_abandon(void);
+
+/* ---------- tablesync_schema.c ---------- */
+
+/* Run in a subtransaction; NULL: it went well. trial: undone in any case. */
+extern ErrorData *tablesync_run_statement(const char *text, bool trial);
+
+/* ---------- tablesync.c ---------- */
+
+/* In the apply worker: load one if it is wanted; false: not wanted. Never throws but FATAL. */
+extern bool tablesync_iteration(const TablesyncCallbacks *applier);
+
+/* At its start: a table sync that was loaded just before a crash. */
+extern void tablesync_resume(const TablesyncCallbacks *applier);
+
+#endif							/* PGQ_TABLESYNC_H */
