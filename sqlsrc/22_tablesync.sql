@@ -1,4 +1,4 @@
--- Images: the state of the replicated tables at one entry of the log, which a
+-- Table syncs: the state of the replicated tables at one entry of the log, which a
 -- server gets that joins, or that fell behind the others' logs
 
 CREATE FUNCTION quorum.join_cluster(address text, token text DEFAULT NULL, replace boolean DEFAULT false) RETURNS void
@@ -6,7 +6,7 @@ AS 'MODULE_PATHNAME', 'quorum_join_cluster' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum.join_cluster(text, text, boolean) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean) TO quorum_admin;
 
--- An image has all tables of this schema besides the replicated ones: they are
+-- A table sync has all tables of this schema besides the replicated ones: they are
 -- changed by entries of the log only. Save for those that are unlogged, and those
 -- named here, which are a server's own.
 CREATE TABLE quorum._local_table (rel regclass PRIMARY KEY);
@@ -25,9 +25,9 @@ WHERE c.relnamespace = 'quorum'::regnamespace AND c.relkind = 'r' AND c.relpersi
 GROUP BY c.oid;
 REVOKE ALL ON quorum._state_table FROM PUBLIC;
 
--- An image that is being loaded into a server that had none: what there is to
+-- A table sync that is being loaded into a server that had none: what there is to
 -- copy, and what of it is done. This server's own.
-CREATE TABLE quorum._image_table (
+CREATE TABLE quorum._tablesync_table (
 	unit integer PRIMARY KEY,
 	relid oid NOT NULL,
 	schema_name text NOT NULL,
@@ -38,8 +38,8 @@ CREATE TABLE quorum._image_table (
 	created boolean NOT NULL,	-- by us: goes away if it is begun again
 	done boolean NOT NULL DEFAULT false
 );
-REVOKE ALL ON quorum._image_table FROM PUBLIC;
-INSERT INTO quorum._local_table VALUES ('quorum._image_table');
+REVOKE ALL ON quorum._tablesync_table FROM PUBLIC;
+INSERT INTO quorum._local_table VALUES ('quorum._tablesync_table');
 
 CREATE FUNCTION quorum._loading() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_loading' LANGUAGE C;
@@ -51,16 +51,16 @@ REVOKE ALL ON FUNCTION quorum._snapshot_index() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum._snapshot_index() TO quorum_admin;
 
 -- The first statement of a REPEATABLE READ transaction of a member that gets an
--- image from here. Everything it reads afterwards is the state at `entry`.
-CREATE FUNCTION quorum._image_begin(
+-- table sync from here. Everything it reads afterwards is the state at `entry`.
+CREATE FUNCTION quorum._tablesync_begin(
 	OUT entry bigint, OUT term bigint, OUT conf_index bigint, OUT conf bytea,
 	OUT snapshot text, OUT cluster_id text)
 AS 'MODULE_PATHNAME', 'quorum_tablesync_begin' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-REVOKE ALL ON FUNCTION quorum._image_begin() FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION quorum._image_begin() TO quorum_admin;
+REVOKE ALL ON FUNCTION quorum._tablesync_begin() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum._tablesync_begin() TO quorum_admin;
 
 -- Replicated tables and what belongs to them: partitions, sequences.
-CREATE VIEW quorum._image_relation AS
+CREATE VIEW quorum._tablesync_relation AS
 WITH member AS (
 	SELECT r.table_id, r.relid AS root, r.relid FROM quorum.replicated_table r WHERE r.relid IS NOT NULL
 	UNION
@@ -88,7 +88,7 @@ JOIN pg_class s ON s.oid = d.refobjid AND s.relkind = 'S'
 JOIN pg_namespace n ON n.oid = s.relnamespace
 WHERE NOT EXISTS (SELECT FROM pg_depend o WHERE o.classid = 'pg_class'::regclass AND o.objid = s.oid
 	AND o.refclassid = 'pg_class'::regclass AND o.deptype IN ('a', 'i'));
-REVOKE ALL ON quorum._image_relation FROM PUBLIC;
+REVOKE ALL ON quorum._tablesync_relation FROM PUBLIC;
 
 -- Where the sequences stand that all members share.
 CREATE FUNCTION quorum._sequence_positions(OUT sequence text, OUT last_value bigint, OUT is_called boolean) RETURNS SETOF record
@@ -99,7 +99,7 @@ BEGIN
 		WHERE c.relkind = 'S' AND c.relpersistence = 'p' AND n.nspname <> 'quorum' AND NOT EXISTS (
 			SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid
 			AND d.refclassid = 'pg_class'::regclass AND d.deptype IN ('a', 'i')
-			AND d.refobjid NOT IN (SELECT relid FROM quorum._image_relation))
+			AND d.refobjid NOT IN (SELECT relid FROM quorum._tablesync_relation))
 	LOOP
 		EXECUTE 'SELECT last_value, is_called FROM ' || sequence INTO last_value, is_called;
 		RETURN NEXT;
@@ -124,19 +124,19 @@ LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 -- What is to be copied: tables and partitions that hold rows.
-CREATE VIEW quorum._image_unit AS
+CREATE VIEW quorum._tablesync_unit AS
 SELECT r.table_id, r.relid, r.schema_name, r.relation_name AS table_name,
 	coalesce(c.columns, '{}') AS columns,
 	coalesce(c.is_binary, true) AS is_binary,
 	pg_table_size(r.relid) AS bytes
-FROM quorum._image_relation r
+FROM quorum._tablesync_relation r
 LEFT JOIN LATERAL (
 	SELECT array_agg(attname ORDER BY attnum) FILTER (WHERE attgenerated IN ('', 's')) AS columns,
 		bool_and(quorum._travels_binary(atttypid)) AS is_binary
 	FROM pg_attribute WHERE attrelid = r.relid AND attnum > 0 AND NOT attisdropped
 ) c ON true
 WHERE r.relkind = 'r';
-REVOKE ALL ON quorum._image_unit FROM PUBLIC;
+REVOKE ALL ON quorum._tablesync_unit FROM PUBLIC;
 
 -- All that makes a table what it is, down to privileges: where two members agree
 -- only its rows need to be brought over.
@@ -197,7 +197,7 @@ $$;
 REVOKE ALL ON FUNCTION quorum._table_fingerprint(regclass) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum._table_fingerprint(regclass) TO quorum_admin;
 
--- How an image comes along that this server gets, or got last.
+-- How a table sync comes along that this server gets, or got last.
 CREATE FUNCTION quorum._join_progress(
 	OUT phase text, OUT source text, OUT entry bigint, OUT current_table text,
 	OUT tables_done integer, OUT tables_total integer,
@@ -214,7 +214,7 @@ FROM quorum._join_progress();
 GRANT SELECT ON quorum.join_progress TO PUBLIC;
 
 -- The term of an entry, for a server that joins with its tables standing there.
-CREATE FUNCTION quorum._image_term(entry bigint) RETURNS bigint
+CREATE FUNCTION quorum._tablesync_term(entry bigint) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_tablesync_term' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-REVOKE ALL ON FUNCTION quorum._image_term(bigint) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION quorum._image_term(bigint) TO quorum_admin;
+REVOKE ALL ON FUNCTION quorum._tablesync_term(bigint) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum._tablesync_term(bigint) TO quorum_admin;

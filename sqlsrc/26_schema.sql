@@ -62,7 +62,7 @@ CREATE FUNCTION quorum._remove_schema(name name) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_remove_schema' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 -- Indexes that this server has still to create or drop CONCURRENTLY. Each
--- server's own work, and in the image that it gives to others, who then have it to do
+-- server's own work, and in the table sync that it gives to others, who then have it to do
 -- as well; rows come by entries of the log and go when the job is done.
 CREATE TABLE quorum.index_job (
 	job_id bigint PRIMARY KEY,

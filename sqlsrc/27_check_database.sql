@@ -1,4 +1,4 @@
--- What stands in the way of replicating this database, or will surprise. One
+-- What prevents replicating this database, or will surprise. One
 -- result, instead of one error per attempt. Column fix is SQL, or an SQL comment.
 
 CREATE FUNCTION quorum._check_tables() RETURNS TABLE (severity text, object text, problem text, fix text)

@@ -2,7 +2,7 @@
 -- What each function does is said where it is defined, in src/clock.
 
 --
--- hlc: hybrid logical clock stamps
+-- hlc: hybrid logical clock timestamps
 --
 
 CREATE TYPE quorum.hlc;

@@ -338,7 +338,7 @@ AS 'MODULE_PATHNAME', 'quorum_lost_locks' LANGUAGE C VOLATILE STRICT PARALLEL UN
 
 CREATE FUNCTION quorum.fence_row() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_fence_row' LANGUAGE C;
--- whoever may put it on a table may use quorum.fence_table()
+-- a role that may put it on a table may use quorum.fence_table()
 REVOKE ALL ON FUNCTION quorum.fence_row() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.fence_row() TO quorum_admin;
 

@@ -19,7 +19,7 @@ AS 'MODULE_PATHNAME', 'quorum_election_notify' LANGUAGE C VOLATILE STRICT PARALL
 REVOKE ALL ON FUNCTION quorum._submit_statement(text) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._election_notify(text, bigint) FROM PUBLIC;
 
--- The channel on which changes of this election are told: LISTEN there.
+-- The channel on which changes of this election are reported: LISTEN there.
 CREATE FUNCTION quorum.election_channel(name text) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_election_channel' LANGUAGE C IMMUTABLE PARALLEL SAFE;
 
@@ -54,7 +54,7 @@ BEGIN
 END
 $$;
 
--- What could not be given back, nobody knows.
+-- What could not be given back, no session knows.
 CREATE FUNCTION quorum._election_give_back(name text, token bigint) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -96,7 +96,7 @@ AS 'MODULE_PATHNAME', 'quorum_election_release' LANGUAGE C VOLATILE PARALLEL UNS
 CREATE FUNCTION quorum.election_resign(name text, token bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_election_release' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
--- As check_fence: this transaction commits only if nobody was elected since.
+-- As check_fence: this transaction commits only if no candidate was elected since.
 CREATE FUNCTION quorum.election_check_fence(name text, token bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_check_fence_election' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 

@@ -5,7 +5,7 @@
 CREATE TABLE quorum.idempotency (
 	role name,		-- each has keys of its own
 	key text COLLATE "C",
-	token text NOT NULL,
+	xact_id text NOT NULL,
 	committed_at timestamptz NOT NULL,
 	PRIMARY KEY (role, key)
 );

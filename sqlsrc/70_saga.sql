@@ -7,7 +7,7 @@
 -- it. There is no lease and no engine state outside these two tables.
 --
 -- Both tables can be written by every role, for sagas of its own: what a saga calls
--- runs as its owner, so nothing is gained by writing them directly. Nobody may
+-- runs as its owner, so nothing is gained by writing them directly. No session may
 -- change which functions a saga calls; quorum_admin may steer every saga.
 
 CREATE TABLE quorum.saga (
@@ -168,7 +168,7 @@ $$;
 
 -- One step of a saga, in the caller's transaction. True: there is more to do at once.
 -- Steps that fail say so in the saga; only errors that a retry cures leave here. Only
--- the owner runs it: the owner's functions would have the rights of anybody else.
+-- the owner runs it: the owner's functions would have the rights of any other role.
 CREATE FUNCTION quorum._run_saga_step(saga text) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -228,7 +228,7 @@ BEGIN
 END
 $$;
 
--- The step that somebody outside has done, or failed to do.
+-- The step that an external worker has done, or failed to do.
 CREATE FUNCTION quorum._outside_step(saga text, step integer) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -15,7 +15,7 @@ CREATE FUNCTION quorum._query_server(server name, sql text) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_query_server' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._query_server(name, text) FROM PUBLIC;
 
--- Those that are asked: what they say can abort transactions, so not just anybody who may
+-- Those that are asked: what they say can abort transactions, so not just a client that may
 -- create a foreign server makes himself one of them.
 CREATE FUNCTION quorum._resolved_servers() RETURNS SETOF name
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$

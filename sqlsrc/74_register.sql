@@ -97,7 +97,7 @@ $$;
 --
 
 -- The same question to all voters; returns as soon as a majority of both sets has said
--- yes, or nobody can any more. The rows of those who said yes; granted: a majority did.
+-- yes, or no session can any more. The rows of those who said yes; granted: a majority did.
 CREATE FUNCTION quorum._ask_acceptors(question text, old_voters bigint[], new_voters bigint[],
 	OUT granted boolean, OUT states jsonb[])
 AS 'MODULE_PATHNAME', 'quorum_ask_acceptors' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;

@@ -53,7 +53,7 @@ WITH s AS MATERIALIZED (
 			WHEN lag_seconds > 0 THEN format('%s s behind, %s', round(lag_seconds::numeric, 1), pg_size_pretty(lag_bytes))
 			ELSE 'none' END,
 		CASE WHEN copy_phase IS NOT NULL THEN 'It catches up by itself; see quorum.join_progress there.'
-			ELSE 'Look there for load, a slow disk, and long transactions that lock replicated tables. Past quorum.max_log_size it gets its tables copied anew.' END
+			ELSE 'Look there for load, a slow disk, and long transactions that lock replicated tables. Past quorum.max_log_size it gets its tables copied again.' END
 	FROM m WHERE reachable AND lag_seconds IS NOT NULL
 	UNION ALL
 	SELECT 4, 'apply', node_name,

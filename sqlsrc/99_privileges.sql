@@ -1,6 +1,6 @@
 -- Nothing internal is callable. Functions in C and functions with other rights whose name
 -- begins with an underscore belong to the extension's superuser alone. Others are the parts
--- of a view that everybody may read, which PostgreSQL runs with the rights of the reader;
+-- of a view that every role may read, which PostgreSQL runs with the rights of the reader;
 -- and functions in SQL, which do nothing that their caller could not do without them.
 DO $$
 DECLARE

@@ -262,7 +262,7 @@ static int	users_statements = 0;
 
 /* The statement itself, at the read level that the session asks for. */
 static void
-execute(const Utility *u)
+hooks_execute(const Utility *u)
 {
 	Node	   *stmt = u->pstmt->utilityStmt;
 	Portal		portal = read_utility_portal;
@@ -302,7 +302,7 @@ run_copy(Utility *u)
 
 	if (stmt->relation == NULL)
 	{
-		execute(u);
+		hooks_execute(u);
 		return;
 	}
 	tablesync_guard_check_copy(stmt->relation);
@@ -312,11 +312,11 @@ run_copy(Utility *u)
 		if (idempotency_skips_target(stmt->relation))
 		{
 			u->pstmt = idempotency_copy_nothing(u->pstmt);
-			execute(u);
+			hooks_execute(u);
 			return;
 		}
 	}
-	execute(u);
+	hooks_execute(u);
 	tablesync_check_snapshot();
 }
 
@@ -333,7 +333,7 @@ run_truncate(const Utility *u)
 	if (idempotency_skips_truncate(stmt))
 		return;
 	scope = truncate_begin(stmt);
-	execute(u);
+	hooks_execute(u);
 	truncate_end(scope);
 }
 
@@ -354,7 +354,7 @@ run_schema_statement(Utility *u)
 		ddl_examine(u->pstmt, u->query, &plan);
 	if (plan.kind == DDL_NONE)
 	{
-		execute(u);
+		hooks_execute(u);
 		return;
 	}
 	if (plan.kind != DDL_MAINTENANCE && plan.kind != DDL_CONCURRENTLY &&
@@ -366,7 +366,7 @@ run_schema_statement(Utility *u)
 	if (plan.kind == DDL_TRAVELS)
 		ddl_running = &plan;
 	u->pstmt = plan.pstmt;
-	execute(u);
+	hooks_execute(u);
 	ddl_running = plan.outer;
 	ddl_depth -= known;
 	users_statements -= known;
@@ -378,7 +378,7 @@ static void
 run_repair_statement(Utility *u)
 {
 	ddl_depth++;
-	execute(u);
+	hooks_execute(u);
 	ddl_depth--;
 	ddlguard_forget_dropped_tables();
 }
@@ -399,12 +399,12 @@ run_applied_statement(Utility *u)
 	ddl_depth++;
 	if (ddl_depth == 1)			/* by the log itself, and not by an index worker */
 		u->pstmt = indexjob_settle(u->pstmt, u->query);
-	if (ddltrial_is_running())
+	if (replication_in_trial())
 		u->pstmt = ddltrial_without_rows(u->pstmt, u->query);
 	else if (ddl_depth == 1 && indexjob_defer(u->pstmt, u->query))
 		u->pstmt = NULL;
 	if (u->pstmt != NULL)
-		execute(u);
+		hooks_execute(u);
 	ddl_depth--;
 	ddlguard_forget_dropped_tables();
 	if (u->pstmt != NULL)
@@ -448,7 +448,7 @@ run_utility(Utility *u)
 
 	if (is_ignored(stmt) || !concerns_us())
 	{
-		execute(u);
+		hooks_execute(u);
 		if (begins_transaction(stmt))
 			refused_often_begin();
 	}
@@ -461,12 +461,12 @@ run_utility(Utility *u)
 	else if (IsA(stmt, LockStmt))
 	{
 		rowlocks_take_ddl_locks(castNode(LockStmt, stmt));
-		execute(u);
+		hooks_execute(u);
 		rowlocks_lock_table(castNode(LockStmt, stmt));
 		tablesync_check_snapshot();
 	}
 	else if (u->context == PROCESS_UTILITY_SUBCOMMAND)
-		execute(u);
+		hooks_execute(u);
 	else if (ddl_depth == 0 && node_stopped_index() != 0 && superuser())
 		run_repair_statement(u);
 	else
@@ -578,7 +578,7 @@ forget_transaction(void)
 }
 
 static void
-committed(void)
+hooks_committed(void)
 {
 	uint64		index;
 
@@ -595,13 +595,13 @@ committed(void)
 	idempotency_committed(index != 0);
 	forget_transaction();
 
-	/* last: it reports what this commit and its repetition have moved */
+	/* last: it reports what this commit and its duplicate have moved */
 	token_committed();
 	conflict_watch_errors();
 }
 
 static void
-aborted(void)
+hooks_aborted(void)
 {
 	/* first: the applier may wait for the entry that this session gives up */
 	ordercommit_aborted();
@@ -626,10 +626,10 @@ xact_event(XactEvent event, void *arg)
 			lock_pre_prepare();
 			break;
 		case XACT_EVENT_COMMIT:
-			committed();
+			hooks_committed();
 			break;
 		case XACT_EVENT_ABORT:
-			aborted();
+			hooks_aborted();
 			break;
 		case XACT_EVENT_PREPARE:
 			ddl_lock_transaction_end(false);

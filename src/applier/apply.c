@@ -109,7 +109,7 @@ wait_ms(long timeout_ms)
 	}
 }
 
-/* Has anybody done something about the entry that cannot be applied? */
+/* Has any process done something about the entry that cannot be applied? */
 static bool
 help_has_come(void)
 {
@@ -221,8 +221,8 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	WsReader	rd;
 	RaftXactId	xact_id;
 
-	memcpy(&xact_id, entry->token, sizeof(xact_id));
-	memcpy(&batch->timestamp, entry->stamp, sizeof(batch->timestamp));
+	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
+	memcpy(&batch->timestamp, entry->timestamp, sizeof(batch->timestamp));
 	replication_note_entry(xact_id.node, batch->timestamp);
 	if (entry->index == skipped_index)
 	{
@@ -311,7 +311,7 @@ hand_over_entry(const RlogRecord *entry, RaftXactId xact_id)
 	bool		commit = failures == 0 && !repair_covers_any(entry->index);
 	RaftTimestamp timestamp;
 
-	memcpy(&timestamp, entry->stamp, sizeof(timestamp));
+	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
 	while (handover_decide(xact_id, commit, entry->index, (TimestampTz) timestamp.physical_us))
 		node_pause(ddl_lock_hand_over() ? 1 : PAUSE_LOOK_MS);
 }
@@ -323,7 +323,7 @@ apply_entry(uint64 index, Batch *batch)
 	RaftXactId	xact_id;
 
 	read_entry(index, &entry);
-	memcpy(&xact_id, entry.token, sizeof(xact_id));
+	memcpy(&xact_id, entry.xact_id, sizeof(xact_id));
 	if (entry.type == RAFT_ENTRY_DATA && handover_find(xact_id, NULL) != HANDOVER_FREE)
 	{
 		batch->closed = true;
@@ -835,7 +835,7 @@ apply_undecided(RaftXactId xact_id, const void *data, Size len)
 {
 	RlogRecord	entry = {.index = PG_UINT64_MAX, .data = data, .len = len};
 
-	memcpy(entry.token, &xact_id, sizeof(xact_id));
+	memcpy(entry.xact_id, &xact_id, sizeof(xact_id));
 	undecided = (Batch) {.entries = 1, .bytes = len};
 	prepare_reading();
 	PushActiveSnapshot(GetTransactionSnapshot());

@@ -48,7 +48,7 @@ extern void replication_become_applier(void);
  */
 extern void replication_begin_trial(void);
 extern void replication_end_trial(void);
-extern bool ddltrial_is_running(void);
+extern bool replication_in_trial(void);
 
 /*
  * True in the apply worker while it applies an entry that a session of this very
@@ -74,7 +74,7 @@ extern RepOriginId ordercommit_origin(void);
  * async commit, restored at COMMIT or ABORT.
  * ordered_commit.c; its transaction callback calls node_commit_order_done/abandon.
  */
-extern void ordercommit_arm(uint64 index, TimestampTz stamp);
+extern void ordercommit_arm(uint64 index, TimestampTz timestamp);
 
 /* ---------- apply_conflict.c ---------- */
 

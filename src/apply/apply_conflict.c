@@ -1,9 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * apply_conflict.c
- *		Local sessions that stand in the apply worker's way must go.
+ *		Local sessions that block the apply worker must go.
  *
- * The apply worker waits for locks like everybody else. While it is busy with
+ * The apply worker waits for locks like every other process. While it is busy with
  * one entry for longer than a moment the Raft worker looks every 2 ms whom it
  * waits for (conflict_apply_watch) and dooms them: notes the victim's
  * transaction, then wakes it,
@@ -16,16 +16,16 @@
  *	- by an invalidation message of our own and a catch-up interrupt, when it is
  *	  idle in a transaction: it rolls back where it waits for its client, and
  *	  the next statement gets 40001 (apply_conflict_report.c);
- *	- by SIGTERM, when it is still in the way after DOOM_TERMINATE_US.
+ *	- by SIGTERM, when it is still blocking after DOOM_TERMINATE_US.
  *
  * Left alone: a session that waits for its verdict. Certification knows of the
  * entry that is being applied, so the verdict ends the wait. One that is decided
  * and waits for its place in commit order can hold nothing but locks of relations that
  * it has read or found nothing to change in: it releases them on request (release_lock.c).
- * Should it be in the way for long even so, it is doomed too, and its entry goes
+ * Should it be blocking for long even so, it is doomed too, and its entry goes
  * to the applier.
  * Neither holds while a table sync replaces the tables: verdicts come with the log,
- * which goes on only behind the image, and its locks are on whole tables. So then
+ * which goes on only behind the table sync, and its locks are on whole tables. So then
  * both have to go, with 40003 where the proposal is under way.
  *
  * Shared state: one ConflictSlot a process; atomics, no lock. in_statement is
@@ -71,7 +71,7 @@
 
 typedef struct ConflictSlot
 {
-	pg_atomic_uint64 doomed;	/* compat_proc_vxid(); 0: nobody */
+	pg_atomic_uint64 doomed;	/* compat_proc_vxid(); 0: no process */
 	pg_atomic_uint64 index;		/* in favour of this entry */
 	char		table[NAMEDATALEN]; /* that the apply worker was busy with; written before doomed */
 	pg_atomic_uint64 doomed_us;
@@ -86,7 +86,7 @@ typedef struct ConflictSlot
 
 typedef struct ConflictShared
 {
-	/* apply worker writes, anyone reads; a torn name harms nobody */
+	/* apply worker writes, anyone reads; a torn name is harmless */
 	char		table[NAMEDATALEN];
 	ConflictSlot slots[FLEXIBLE_ARRAY_MEMBER];	/* MaxBackends */
 } ConflictShared;
@@ -286,7 +286,7 @@ wake_idle(PGPROC *proc, int pid)
 
 /* Unless it is between two statements, where it looks by itself. */
 static void
-cancel(PGPROC *proc, int pid, ConflictSlot *slot, int64 doomed_for_us)
+conflict_cancel(PGPROC *proc, int pid, ConflictSlot *slot, int64 doomed_for_us)
 {
 	pg_atomic_write_u32(&slot->signalling, 1);
 	pg_memory_barrier();
@@ -298,7 +298,7 @@ cancel(PGPROC *proc, int pid, ConflictSlot *slot, int64 doomed_for_us)
 }
 
 static void
-doom(PGPROC *proc, int pid, uint64 index, int64 now_us)
+conflict_doom(PGPROC *proc, int pid, uint64 index, int64 now_us)
 {
 	ConflictSlot *slot = &shared->slots[compat_proc_procno(proc)];
 	uint64		vxid = compat_proc_vxid(proc);
@@ -327,7 +327,7 @@ doom(PGPROC *proc, int pid, uint64 index, int64 now_us)
 		(void) kill(pid, SIGTERM);
 		return;
 	}
-	cancel(proc, pid, slot, doomed_for_us);
+	conflict_cancel(proc, pid, slot, doomed_for_us);
 	wake_idle(proc, pid);
 	/* it may be waiting for its verdict or for its place in commit order */
 	SetLatch(&proc->procLatch);
@@ -403,7 +403,7 @@ deal_with(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int64 now
 				return;
 			break;
 	}
-	doom(proc, pid, index, now_us);
+	conflict_doom(proc, pid, index, now_us);
 }
 
 static bool
@@ -458,7 +458,7 @@ conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us)
 
 	/*
 	 * A racy peek: is it waiting for a lock at all? Should the lock become another
-	 * one, a session may release one that nobody waits for, which does no harm.
+	 * one, a session may release one that no process waits for, which does no harm.
 	 */
 	if (lock == NULL)
 		return;

@@ -15,7 +15,7 @@ extern int	quorum_max_apply_delay_ms;
 
 #include "nodes/nodes.h"
 
-/* No relation has this OID; it reaches everybody's callback, and means us. */
+/* No relation has this OID; it reaches every process's callback, and means us. */
 #define CONFLICT_INVAL_RELID	((Oid) 1)
 
 #define CONFLICT_MESSAGE "transaction was aborted in favour of one that was ordered before it in the cluster"

@@ -42,7 +42,7 @@
 
 static int	nesting = 0;
 
-/* rolled back while idle; the client has not been told yet */
+/* rolled back while idle; the client has not been notified yet */
 static bool rolled_back_idle = false;
 static uint64 rolled_back_for;
 static char rolled_back_table[NAMEDATALEN];
@@ -96,7 +96,7 @@ conflict_statement_fails(void)
 /* ---------- told after the fact ---------- */
 
 static bool
-commits(Node *stmt)
+statement_commits(Node *stmt)
 {
 	return IsA(stmt, TransactionStmt) &&
 		(castNode(TransactionStmt, stmt)->kind == TRANS_STMT_COMMIT ||
@@ -112,8 +112,8 @@ rolls_back(Node *stmt)
 void
 conflict_before_utility(Node *stmt)
 {
-	/* those are told when the transaction is over */
-	if (rolled_back_idle && !commits(stmt) && !rolls_back(stmt))
+	/* those are reported when the transaction is over */
+	if (rolled_back_idle && !statement_commits(stmt) && !rolls_back(stmt))
 		conflict_raise(rolled_back_for, rolled_back_table);
 }
 
@@ -124,7 +124,7 @@ conflict_after_utility(Node *stmt)
 		return;
 	rolled_back_idle = false;
 	/* the error ends what is left of the transaction */
-	if (commits(stmt))
+	if (statement_commits(stmt))
 		conflict_raise(rolled_back_for, rolled_back_table);
 }
 

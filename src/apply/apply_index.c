@@ -8,7 +8,7 @@
  * session that is about to insert the same value has to be seen. It will take the
  * applied index for the snapshot index of its key, and if that were this entry, it
  * would get through certification. So it is waited for, as a unique index does, and
- * has to give way (apply_conflict.c).
+ * is canceled (apply_conflict.c).
  *
  * When the entry is complete no value of a plain unique index can be there twice, for
  * it was not so at the origin. Where it is, this member has a row that the log knows
@@ -197,7 +197,7 @@ search_rivals(ApplyRel *rel, int i, ScanKey keys, Snapshot shown)
 	return true;
 }
 
-/* False: NULLs are in nobody's way. */
+/* False: NULLs never conflict. */
 static bool
 rival_keys(Relation index, IndexInfo *info, const Datum *values, const bool *isnull, ScanKey keys)
 {

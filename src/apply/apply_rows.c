@@ -125,7 +125,7 @@ find_row(ApplyRel *rel, const WsRecord *rec, const char *what)
 					 "quorum.resync_table makes it the same as the others' again.")));
 }
 
-/* Somebody who does not go by certification was faster: look again in a new transaction. */
+/* A client that does not go by certification was faster: look again in a new transaction. */
 static void
 check_result(ApplyRel *rel, TM_Result result)
 {

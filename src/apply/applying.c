@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * applying.c
- *		Does this process apply the log, and whose entry? What everybody may ask,
+ *		Does this process apply the log, and whose entry? What every process may ask,
  *		and what the apply worker shares with sessions (apply_internal.h).
  *
  * By itself, so that those who only ask do not depend on the worker, which calls
@@ -78,7 +78,7 @@ replication_end_trial(void)
 }
 
 bool
-ddltrial_is_running(void)
+replication_in_trial(void)
 {
 	return in_trial;
 }

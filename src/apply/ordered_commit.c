@@ -71,7 +71,7 @@ guard_callback(void *arg)
 }
 
 static void
-disarm(void)
+ordered_commit_disarm(void)
 {
 	synchronous_commit = saved_synchronous_commit;
 	replorigin_session_origin = InvalidRepOriginId;
@@ -97,7 +97,7 @@ ordercommit_committed(void)
 
 	if (index == 0)
 		return;
-	disarm();
+	ordered_commit_disarm();
 	RESUME_INTERRUPTS();
 	node_commit_order_done(index);
 }
@@ -107,12 +107,12 @@ ordercommit_aborted(void)
 {
 	/* the error has already ended the hold on interrupts */
 	if (armed_index != 0)
-		disarm();
+		ordered_commit_disarm();
 	node_commit_order_abandon();
 }
 
 void
-ordercommit_arm(uint64 index, TimestampTz stamp)
+ordercommit_arm(uint64 index, TimestampTz timestamp)
 {
 	RepOriginId origin = ordercommit_origin();
 	TransactionId xid;
@@ -144,7 +144,7 @@ ordercommit_arm(uint64 index, TimestampTz stamp)
 	guard.previous = error_context_stack;
 	error_context_stack = &guard;
 	replorigin_session_origin_lsn = index;
-	replorigin_session_origin_timestamp = stamp;
+	replorigin_session_origin_timestamp = timestamp;
 	replorigin_session_origin = origin;
 	node_commit_order_committing(index, xid);
 }

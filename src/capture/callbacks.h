@@ -38,7 +38,7 @@ typedef struct EntryCallbacks
 
 /*
  * Locks of rows in the whole cluster (lock/lock_rows.c), until the end of the transaction; at most
- * ROW_LOCKS_AT_ONCE a call. names: keys_row_name(). Whoever gets one sees what its former holder has
+ * ROW_LOCKS_AT_ONCE a call. names: keys_row_name(). The session that gets one sees what its former holder has
  * committed. take_all: all of them; false: one is taken, and nowait. take_free: the first `wanted` that are
  * free; returns how many were looked at, 1 at the least, and taken[] of these. May throw.
  */

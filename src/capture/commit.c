@@ -59,8 +59,8 @@ PG_FUNCTION_INFO_V1(quorum_current_xact_id);
 PG_FUNCTION_INFO_V1(quorum_current_xact_id_if_assigned);
 PG_FUNCTION_INFO_V1(quorum_last_xact_id);
 
-static RaftXactId current_token;
-static bool has_token = false;
+static RaftXactId current_xact_id;
+static bool has_xact_id = false;
 static bool id_given_out = false;	/* by current_xact_id() */
 static bool repeats = false;	/* last_xact_id is that of the transaction it repeats */
 static RaftXactId last_xact_id;
@@ -69,7 +69,7 @@ static HlcTimestamp decided_timestamp;
 static uint64 decided_index;
 static bool decided = false;
 static ErrorContextCallback in_doubt;
-static uint64 in_the_way = 0;	/* the entry that this transaction was refused for */
+static uint64 find_blocker = 0;	/* the entry that this transaction was refused for */
 static bool was_replicated = false; /* the transaction that commits now */
 static uint32 warned_of_peers = 0;	/* node_peers_stopped() when the client heard of it */
 
@@ -82,16 +82,16 @@ now_us(void)
 RaftXactId
 commit_xact_id(void)
 {
-	if (!has_token)
+	if (!has_xact_id)
 	{
-		current_token = node_next_xact_id();
-		has_token = true;
-		node_set_open(current_token.counter, "");
+		current_xact_id = node_next_xact_id();
+		has_xact_id = true;
+		node_set_open(current_xact_id.counter, "");
 	}
-	return current_token;
+	return current_xact_id;
 }
 
-/* The current transaction is a repetition of the one with this transaction id. */
+/* The current transaction is a duplicate of the one with this transaction id. */
 void
 commit_stands_for(RaftXactId xact_id)
 {
@@ -175,7 +175,7 @@ report_refused(const NodeAnswer *answer)
 	if (answer->conflict_key == 0)
 		stats_add(STAT_REFUSED_TOO_OLD, 1);
 	else
-		in_the_way = answer->conflict_index;
+		find_blocker = answer->conflict_index;
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("transaction conflicts with one that was ordered before it in the cluster"),
@@ -189,10 +189,10 @@ report_unknown(const char *detail)
 	stats_add(STAT_UNKNOWN, 1);
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-			 errmsg("outcome of the transaction is unknown"),
+			 errmsg("status of the transaction is unknown"),
 			 detail && detail[0] ? errdetail("%s", detail) : 0,
 			 errhint("Ask for it later with SELECT quorum.xact_status('%s').",
-					 node_xact_id_out(current_token))));
+					 node_xact_id_out(current_xact_id))));
 }
 
 void
@@ -346,13 +346,13 @@ error_in_doubt(void *arg)
 	errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
 	errdetail("%s", decided_detail);
 	errhint("Ask for it later with SELECT quorum.xact_status('%s').",
-			node_xact_id_out(current_token));
+			node_xact_id_out(current_xact_id));
 }
 
 /*
  * The entry stands: wait for its place in commit order, then arm the local commit with
  * it. The callback stays until XACT_EVENT_COMMIT; after an error the stack is reset by
- * whoever catches it.
+ * the session that catches it.
  */
 void
 commit_decided(const NodeAnswer *answer)
@@ -452,9 +452,9 @@ commit_committed(void)
 void
 commit_forget(void)
 {
-	if (has_token)
+	if (has_xact_id)
 		node_set_open(0, NULL);
-	has_token = false;
+	has_xact_id = false;
 	id_given_out = false;
 	repeats = false;
 	decided = false;
@@ -464,7 +464,7 @@ commit_forget(void)
 bool
 commit_has_lost(void)
 {
-	return conflict_was_doomed() || in_the_way != 0;
+	return conflict_was_doomed() || find_blocker != 0;
 }
 
 /* Once for each client and standstill: what it writes does not arrive there. */
@@ -482,26 +482,26 @@ warn_of_stopped_peers(void)
 
 /*
  * A client that is refused tries again at once, and is refused for the same reason
- * while this member has not applied what stood in the way. So it gets its answer a
+ * while this member has not applied the conflicting entry. So it gets its answer a
  * moment later, when nothing is locked any more that the entry may need. With
  * interrupts held.
  */
 void
 commit_locks_released(bool is_commit)
 {
-	uint64		index = in_the_way;
+	uint64		index = find_blocker;
 
 	if (was_replicated && is_commit && node_peers_stopped() != warned_of_peers)
 		warn_of_stopped_peers();
 	was_replicated = false;
 	if (index == 0)
 		return;
-	in_the_way = 0;
+	find_blocker = 0;
 	if (!is_commit && !ProcDiePending && !proc_exit_inprogress)
 		(void) node_wait_applied(index, node_monotonic_us() + RETRY_WAIT_US);
 }
 
-/* Text of the current transaction's id, which somebody may ask about from now on. */
+/* Text of the current transaction's id, which some session may ask about from now on. */
 static Datum
 give_out_id(void)
 {
@@ -531,7 +531,7 @@ Datum
 quorum_current_xact_id_if_assigned(PG_FUNCTION_ARGS)
 {
 	node_require_loaded();
-	if (!has_token && !repeats && !writeset_has_records())
+	if (!has_xact_id && !repeats && !writeset_has_records())
 		PG_RETURN_NULL();
 	PG_RETURN_DATUM(give_out_id());
 }

@@ -37,7 +37,7 @@ put_payload(StringInfo to, const char *statement, bool alone, uint64 key, uint64
 
 /* False: refused, and *index is that of the entry which was first. */
 static bool
-submit(const char *statement, bool alone, uint64 key, uint64 snapshot_index, uint64 *index)
+internal_entry_submit(const char *statement, bool alone, uint64 key, uint64 snapshot_index, uint64 *index)
 {
 	StringInfoData payload;
 	NodePart	part;
@@ -99,7 +99,7 @@ logentry_submit(const char *statement, bool alone)
 {
 	uint64		index;
 
-	(void) submit(statement, alone, 0, PG_INT64_MAX, &index);
+	(void) internal_entry_submit(statement, alone, 0, PG_INT64_MAX, &index);
 	return index;
 }
 
@@ -108,14 +108,14 @@ logentry_submit_key(const char *statement, uint64 key)
 {
 	uint64		index;
 
-	(void) submit(statement, true, key, PG_INT64_MAX, &index);
+	(void) internal_entry_submit(statement, true, key, PG_INT64_MAX, &index);
 	return index;
 }
 
 bool
 logentry_submit_certified(const char *statement, uint64 key, uint64 snapshot_index, uint64 *index)
 {
-	return submit(statement, false, key, snapshot_index, index);
+	return internal_entry_submit(statement, false, key, snapshot_index, index);
 }
 
 void

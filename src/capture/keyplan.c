@@ -511,7 +511,7 @@ plan_replicated(RelPlan *plan, Relation rel)
 }
 
 static RelKind
-classify(Relation rel, uint32 table_id)
+keyplan_classify(Relation rel, uint32 table_id)
 {
 	if (table_id != 0)
 		return REL_REPLICATED;
@@ -552,7 +552,7 @@ keys_relation_invalidated(Oid relid)
 }
 
 static RelPlan *
-enter(Oid relid)
+keyplan_enter(Oid relid)
 {
 	bool		found;
 	RelPlan    *plan;
@@ -593,7 +593,7 @@ keys_plan(Relation rel)
 	memset(&made, 0, sizeof(made));
 	made.table_id = tables_id_of(rel);
 	made.asynchronous = made.table_id != 0 && tables_is_asynchronous(rel);
-	made.kind = classify(rel, made.asynchronous ? 0 : made.table_id);
+	made.kind = keyplan_classify(rel, made.asynchronous ? 0 : made.table_id);
 	if (made.table_id != 0)
 	{
 		made.context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum relation",
@@ -609,7 +609,7 @@ keys_plan(Relation rel)
 			plan_replicated(&made, rel);
 		MemoryContextSetParent(made.context, CacheMemoryContext);
 	}
-	plan = enter(relid);
+	plan = keyplan_enter(relid);
 	made.relid = relid;
 	made.valid = true;
 	*plan = made;

@@ -3,21 +3,21 @@
  * keys.c
  *		The keys of a row (doc/architecture.md, Certification), added to the write set.
  *
- * Bases
+ * Snapshot indexes
  * -----
- *	A base is node_snapshot_index() at a moment when the row's lock is held and
+ *	A snapshot index is node_snapshot_index() at a moment when the row's lock is held and
  *	before anything was concluded from it. Our trigger sorts before PostgreSQL's
  *	foreign-key triggers: the applier inserts a child row without locking its
  *	parent, so a child that arrives while the parent is being deleted must be
  *	either above the snapshot index of the parent's identity key, or visible to the check
- *	that runs after it. (A later base would let an orphan through.)
+ *	that runs after it. (A later snapshot index would let an orphan through.)
  *
  *	An entry that takes the same row in a conflicting mode cannot be applied
  *	here while the lock is held, so any moment after the lock is as good as
  *	its own, and a session that waited for another one's commit has that
  *	commit in its snapshot index (node_snapshot_index waits for it to be counted).
  *
- *	REPEATABLE READ needs no lower base: what was applied after the snapshot
+ *	REPEATABLE READ needs no lower snapshot index: what was applied after the snapshot
  *	and before the lock makes PostgreSQL itself fail with 40001 when the row
  *	is locked or changed; what was not applied by then is above the snapshot index.
  *	Bounding the snapshot index by the snapshot would refuse what one server lets pass.
@@ -64,7 +64,7 @@ enter_transaction(RelPlan *plan)
 }
 
 static inline uint32
-origin(uint32 *known, Oid relid, Oid indexid, KeyKind kind)
+keys_origin(uint32 *known, Oid relid, Oid indexid, KeyKind kind)
 {
 	if (*known == 0)
 		*known = writeset_origin(relid, indexid, kind);
@@ -76,7 +76,7 @@ static void
 add_table_key(RelPlan *plan, bool exclusive, uint64 snapshot_index)
 {
 	writeset_add_key(plan->table_key, exclusive, snapshot_index,
-					 origin(&plan->table_origin, plan->relid, InvalidOid, KEY_TABLE));
+					 keys_origin(&plan->table_origin, plan->relid, InvalidOid, KEY_TABLE));
 }
 
 void
@@ -151,9 +151,9 @@ add_row_keys(RelPlan *plan, TupleTableSlot *slot, Use row, Use identity, uint64 
 	hash = identity_hash(plan, slot);
 	if (row != USE_NONE)
 		writeset_add_key(keys_mix(plan->row_seed, hash), row == USE_EXCLUSIVE, snapshot_index,
-						 origin(&plan->row_origin, plan->relid, plan->identity_index, KEY_ROW));
+						 keys_origin(&plan->row_origin, plan->relid, plan->identity_index, KEY_ROW));
 	writeset_add_key(keys_mix(plan->identity_seed, hash), identity == USE_EXCLUSIVE, snapshot_index,
-					 origin(&plan->identity_origin, plan->relid, plan->identity_index, KEY_IDENTITY));
+					 keys_origin(&plan->identity_origin, plan->relid, plan->identity_index, KEY_IDENTITY));
 }
 
 void
@@ -327,8 +327,8 @@ static void
 add_unique_key(RelPlan *plan, int i, uint64 hash, uint64 snapshot_index)
 {
 	writeset_add_key(hash, true, snapshot_index,
-					 origin(&plan->unique_origins[i], plan->relid,
-							plan->uniques[i].indexid, KEY_UNIQUE));
+					 keys_origin(&plan->unique_origins[i], plan->relid,
+								 plan->uniques[i].indexid, KEY_UNIQUE));
 }
 
 static void
@@ -387,7 +387,7 @@ void
 keys_add_insert(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
 {
 	enter_transaction(plan);
-	/* nothing can be in the way of a row that only unique indexes tell from others */
+	/* nothing can conflict with a row that only unique indexes tell from others */
 	if (plan->keyless)
 		add_table_key(plan, false, snapshot_index);
 	else

@@ -44,7 +44,7 @@ static bool other_is_foreign = false;
 static bool warned = false;
 
 static void
-complain(void)
+mixed_complain(void)
 {
 	if (quorum_mixed_transactions == QUORUM_MIXED_ALLOW || warned)
 		return;
@@ -61,7 +61,7 @@ complain(void)
 }
 
 static void
-note(int *level)
+mixed_note(int *level)
 {
 	int			now = GetCurrentTransactionNestLevel();
 
@@ -72,9 +72,9 @@ note(int *level)
 void
 mixed_replicated_change(void)
 {
-	note(&replicated_level);
+	mixed_note(&replicated_level);
 	if (other_level != 0)
-		complain();
+		mixed_complain();
 }
 
 /* Where the whole database is replicated, a session's first write to a table that is not says so. */
@@ -108,9 +108,9 @@ ordinary_change(Oid relid)
 		snprintf(other_what, sizeof(other_what), "%s table \"%s\"",
 				 other_is_foreign ? "foreign" : keys_is_asynchronous(relid) ? "asynchronous" : "ordinary", get_rel_name(relid));
 	}
-	note(&other_level);
+	mixed_note(&other_level);
 	if (replicated_level != 0)
-		complain();
+		mixed_complain();
 	report_left_out(relid);
 }
 
@@ -142,9 +142,9 @@ mixed_local_ddl(const char *what)
 		other_is_foreign = false;
 		snprintf(other_what, sizeof(other_what), "the schema of this server alone (%s)", what);
 	}
-	note(&other_level);
+	mixed_note(&other_level);
 	if (replicated_level != 0)
-		complain();
+		mixed_complain();
 }
 
 /* After ExecutorStart, which has locked the tables. */

@@ -19,7 +19,7 @@
  * must neither fail nor deadlock:
  *	- A full queue is an error there. Sessions are refused before the proposal when
  *	  the queue is nearly full; the apply worker leaves notifications out then.
- *	- Whoever holds the lock has passed its place in commit order already, or has
+ *	- The lock holder has passed its place in commit order already, or has
  *	  none (another database), and waits for no entry until it releases it: waits that
  *	  follow a commit come after the release of the locks (hooks.c).
  *

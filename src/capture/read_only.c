@@ -51,7 +51,7 @@ static ShownSetting shown[] = {
  * found its database has just ended then.
  */
 static const char *
-show(const ShownSetting *s)
+read_only_show(const ShownSetting *s)
 {
 	if (in_database && !node_takes_writes())
 		return "on";
@@ -70,19 +70,19 @@ readonly_pre_commit(void)
 static const char *
 show_transaction(void)
 {
-	return show(&shown[0]);
+	return read_only_show(&shown[0]);
 }
 
 static const char *
 show_default(void)
 {
-	return show(&shown[1]);
+	return read_only_show(&shown[1]);
 }
 
 static const char *
 show_standby(void)
 {
-	return show(&shown[2]);
+	return read_only_show(&shown[2]);
 }
 
 void

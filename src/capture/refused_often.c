@@ -9,7 +9,7 @@
  * transactions that were large or took long, or nine times with any (one that is aborted
  * in the middle of a statement has no keys yet to tell), its next one begins by taking
  * the DDL lock of the tables that the last one had changed (ddl_lock.h): writers on
- * other members wait, for at most quorum.ddl_lock_timeout, and nobody is ordered before it.
+ * other members wait, for at most quorum.ddl_lock_timeout, and no session is ordered before it.
  *
  * That has to be before it has a snapshot or locks: at BEGIN; or where a statement
  * is a transaction by itself, when it starts. There the lock that the planner took

@@ -72,7 +72,7 @@ typedef struct Watched
 static Watched *watched = NULL;
 
 static void
-unwatch(void *arg)
+rowlocks_unwatch(void *arg)
 {
 	for (Watched **at = &watched; *at; at = &(*at)->next)
 	{
@@ -205,7 +205,7 @@ watch_node(LockRowsState *node, LimitState *limit)
 	watch->window = make_window(node, watch->input, limit);
 	watch->noted = true;		/* nothing in the slots yet */
 	watch->next = watched;
-	watch->at_end.func = unwatch;
+	watch->at_end.func = rowlocks_unwatch;
 	watch->at_end.arg = watch;
 	MemoryContextRegisterResetCallback(context, &watch->at_end);
 	watched = watch;
@@ -217,7 +217,7 @@ watch_node(LockRowsState *node, LimitState *limit)
 }
 
 static bool
-wrap(PlanState *state, void *context)
+rowlocks_wrap(PlanState *state, void *context)
 {
 	if (state == NULL)
 		return false;
@@ -226,7 +226,7 @@ wrap(PlanState *state, void *context)
 		watch_node((LockRowsState *) outerPlanState(state), (LimitState *) state);
 	if (IsA(state, LockRowsState) && state->ExecProcNodeReal != lock_rows_and_note)
 		watch_node((LockRowsState *) state, NULL);
-	return planstate_tree_walker(state, wrap, context);
+	return planstate_tree_walker(state, rowlocks_wrap, context);
 }
 
 /* After ExecutorStart. */
@@ -244,7 +244,7 @@ rowlocks_watch(QueryDesc *query)
 		if (rte->rtekind == RTE_RELATION && RowMarkRequiresRowShareLock(mark->markType) &&
 			keys_rel_kind(rte->relid) == REL_REPLICATED)
 		{
-			(void) wrap(query->planstate, NULL);
+			(void) rowlocks_wrap(query->planstate, NULL);
 			return;
 		}
 	}

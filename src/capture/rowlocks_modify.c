@@ -63,7 +63,7 @@ typedef struct Modified
 static Modified *modified = NULL;
 
 static void
-unwatch(void *arg)
+rowlocks_modify_unwatch(void *arg)
 {
 	for (Modified **at = &modified; *at; at = &(*at)->next)
 	{
@@ -246,7 +246,7 @@ watch_node(ModifyTableState *node)
 		watch->expression->evalfunc = evaluate_and_note;
 	}
 	watch->next = modified;
-	watch->at_end.func = unwatch;
+	watch->at_end.func = rowlocks_modify_unwatch;
 	watch->at_end.arg = watch;
 	MemoryContextRegisterResetCallback(context, &watch->at_end);
 	modified = watch;

@@ -8,7 +8,7 @@
  * it lives in one memory context that is reset, not deleted, at the end of a
  * transaction: a small transaction allocates nothing from the system.
  *
- * Savepoints: whoever appends first makes sure that there is a mark for the
+ * Savepoints: the session that appends first makes sure that there is a mark for the
  * current nesting level, with the lengths of that moment; rolling back a level
  * cuts to its mark, releasing it hands the mark down. So sub-transactions that
  * write nothing replicated cost nothing.
@@ -19,7 +19,7 @@
  * changes; the seal sorts runs by it where they are out of order. Within one
  * command the order of capture is the order in which the rows were changed.
  *
- * A key that is used twice keeps its earliest base: nothing that conflicts
+ * A key that is used twice keeps its earliest snapshot index: nothing that conflicts
  * with the first use can have been applied here since, as the first use's lock
  * is still held. A shared and an exclusive use of one key are kept side by
  * side when the shared one is older: between the two, others may have shared
@@ -47,7 +47,7 @@
 #define ORIGIN_BITS		19
 #define MAX_ORIGINS		((1u << ORIGIN_BITS) - 1)
 
-/* base << 20 | origin << 1 | exclusive */
+/* snapshot index << 20 | origin << 1 | exclusive */
 typedef struct BuildKey
 {
 	uint64		key;
@@ -135,7 +135,7 @@ key_origin(const BuildKey *k)
 /* ---------- memory ---------- */
 
 static void
-activate(void)
+writeset_activate(void)
 {
 	if (context == NULL)
 		context = AllocSetContextCreate(TopMemoryContext, "pg_quorum write set",
@@ -147,7 +147,7 @@ activate(void)
 
 /* Room for one more element; arrays double, and may pass 1 GB. */
 static void *
-grow(void *array, uint32 *size, uint32 initial, Size element)
+writeset_grow(void *array, uint32 *size, uint32 initial, Size element)
 {
 	uint32		wanted = array ? *size * 2 : initial;
 
@@ -160,7 +160,7 @@ grow(void *array, uint32 *size, uint32 initial, Size element)
 }
 
 static void
-reserve(Size more)
+writeset_reserve(Size more)
 {
 	Size		wanted;
 
@@ -188,7 +188,7 @@ seek_file(uint64 offset)
 }
 
 static void
-spill(void)
+writeset_spill(void)
 {
 	if (file == NULL)
 	{
@@ -236,11 +236,11 @@ ensure_mark(void)
 	Mark	   *mark;
 
 	if (!active)
-		activate();
+		writeset_activate();
 	if (level <= 1 || (nmarks > 0 && marks[nmarks - 1].level >= level))
 		return;
 	if (nmarks == marks_size)
-		marks = grow(marks, (uint32 *) &marks_size, 8, sizeof(Mark));
+		marks = writeset_grow(marks, (uint32 *) &marks_size, 8, sizeof(Mark));
 	mark = &marks[nmarks++];
 	mark->level = level;
 	mark->bytes = spilled + buffer_len;
@@ -297,11 +297,11 @@ writeset_begin(CommandId cid)
 		return;
 	ensure_mark();
 	if (buffer_len > SPILL_BYTES)
-		spill();
+		writeset_spill();
 	if (nruns == 0 || runs[nruns - 1].cid != cid)
 	{
 		if (nruns == runs_size)
-			runs = grow(runs, &runs_size, 8, sizeof(Run));
+			runs = writeset_grow(runs, &runs_size, 8, sizeof(Run));
 		runs[nruns].cid = cid;
 		runs[nruns].start = spilled + buffer_len;
 		nruns++;
@@ -321,21 +321,21 @@ writeset_stretch(void)
 void
 writeset_put_byte(uint8 value)
 {
-	reserve(1);
+	writeset_reserve(1);
 	buffer[buffer_len++] = (char) value;
 }
 
 void
 writeset_put_varint(uint64 value)
 {
-	reserve(BYTES_MAX_VARINT);
+	writeset_reserve(BYTES_MAX_VARINT);
 	buffer_len = (char *) put_varint(buffer + buffer_len, value) - buffer;
 }
 
 void
 writeset_put_bytes(const void *data, Size len)
 {
-	reserve(len);
+	writeset_reserve(len);
 	memcpy(buffer + buffer_len, data, len);
 	buffer_len += len;
 }
@@ -434,7 +434,7 @@ writeset_origin(Oid relid, Oid indexid, KeyKind kind)
 	if (norigins >= MAX_ORIGINS)
 		return 0;
 	if (norigins == origins_size)
-		origins = grow(origins, &origins_size, 16, sizeof(Origin));
+		origins = writeset_grow(origins, &origins_size, 16, sizeof(Origin));
 	origins[norigins].relid = relid;
 	origins[norigins].indexid = indexid;
 	origins[norigins].kind = kind;
@@ -453,7 +453,7 @@ writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origi
 	if (at < nkeys && keys[at].key == key && (key_exclusive(&keys[at]) || !exclusive))
 		return;
 	if (nkeys == keys_size)
-		keys = grow(keys, &keys_size, 32, sizeof(BuildKey));
+		keys = writeset_grow(keys, &keys_size, 32, sizeof(BuildKey));
 	keys[nkeys].key = key;
 	keys[nkeys].packed = snapshot_index << (ORIGIN_BITS + 1) | (uint64) origin << 1 | (exclusive ? 1 : 0);
 	recent[place] = nkeys;
@@ -494,7 +494,7 @@ compare_keys(const void *a, const void *b)
 	return 0;
 }
 
-/* Sort; per key and mode only the earliest base, see the top of the file. */
+/* Sort; per key and mode only the earliest snapshot index, see the top of the file. */
 static void
 compact_keys(void)
 {
@@ -656,7 +656,7 @@ writeset_seal(NodePart *parts)
 	Size		len;
 
 	if (!active)
-		activate();				/* nothing but the transaction's id */
+		writeset_activate();				/* nothing but the transaction's id */
 	compact_keys();
 	seal_records(&data, &len);
 	parts[0].len = seal_head(&head);

@@ -36,15 +36,15 @@ typedef struct ClockFile
 /* With less than this left and no way to write, a member leads no longer. */
 #define CLOCK_BOUND_SHORT_US	INT64CONST(500000)
 
-/* A wall clock further ahead of the last stamp than this is looked at closely. */
+/* A wall clock further ahead of the last timestamp than this is looked at closely. */
 #define CLOCK_SUSPECT_US		INT64CONST(100000)
 
 /* A step of the wall clock against the monotonic one that counts as a jump. */
 #define CLOCK_JUMP_US			INT64CONST(10000)
 
 /*
- * A wall clock further ahead of the last stamp than this is not written down as
- * a bound before a stamp follows it: it may be one that has gone astray, and
+ * A wall clock further ahead of the last timestamp than this is not written down as
+ * a bound before a timestamp follows it: it may be one that has gone astray, and
  * after a crash the bound is where the clock goes on.
  */
 #define CLOCK_FOLLOW_WALL_US	INT64CONST(10000000)
@@ -140,9 +140,9 @@ extern void clock_report(ClockVerdict verdict);
 extern void clock_wait_ready(void);
 
 /*
- * The same for whoever is about to act by it, with last as the clock's word: a
+ * The same for the process that is about to act by it, with last as the clock's word: a
  * time that is not where it would be expected is looked at first, so that a
- * jump cannot get into a stamp before a majority that knows better has fenced
+ * jump cannot get into a timestamp before a majority that knows better has fenced
  * this server.
  */
 extern int64 clock_checked_physical_us(HlcWord last);
@@ -153,7 +153,7 @@ extern ClockVerdict clock_usable(void);
 /* ---------- clock_id.c ---------- */
 
 /*
- * The last id that a server whose stamps are all below word can have made;
+ * The last id that a server whose timestamps are all below word can have made;
  * and a time of which all such ids are older.
  */
 extern int64 clock_id_before(HlcWord word);

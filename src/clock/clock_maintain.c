@@ -20,7 +20,7 @@
 #define CLOCK_IDLE_US			INT64CONST(10000000)
 
 /*
- * Half of the way to the bound is left at least, for stamps and for ids. The
+ * Half of the way to the bound is left at least, for timestamps and for ids. The
  * clock will follow the wall clock with its next tick, so measure from there,
  * unless that is out of the way (CLOCK_FOLLOW_WALL_US): then the tick that does
  * follow it writes.
@@ -37,7 +37,7 @@ renew_ahead(void)
 		(void) clock_persist_bound(hlc_word_at(front_us), CLOCK_BOUND_AHEAD_US / 2);
 }
 
-/* Has anybody used the clock within the last CLOCK_IDLE_US? */
+/* Has any process used the clock within the last CLOCK_IDLE_US? */
 static bool
 clock_in_use(void)
 {

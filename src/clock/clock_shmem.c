@@ -4,24 +4,24 @@
  *		The hybrid logical clock of a server, in shared memory.
  *
  * Every process moves it by compare-and-swap on one 64-bit word (hlc.h), so a
- * stamp is unique, larger than all before it, and nobody ever waits for
- * anybody. There is no write per tick: a bound above the word is kept on disk,
- * and no stamp at or above the bound is handed out. After a crash the clock
- * goes on from the bound, which is above all stamps that can exist.
+ * timestamp is unique, larger than all before it, and no process ever waits for
+ * any process. There is no write per tick: a bound above the word is kept on disk,
+ * and no timestamp at or above the bound is handed out. After a crash the clock
+ * goes on from the bound, which is above all timestamps that can exist.
  *
  * Shared state (ClockShared)
  * --------------------------
- *	word			the last stamp handed out or seen. Anybody, by CAS; only grows.
+ *	word			the last timestamp handed out or seen. Any process, by CAS; only grows.
  *	bound			what was handed out is below it. Raised under persist_lock,
  *					after the file was made durable; lowered only by the
  *					postmaster at a clean end, when it is alone. What was only
- *					seen may be above it: after a crash the stamps that matter
+ *					seen may be above it: after a crash the timestamps that matter
  *					are seen again in the log.
  *	persist_failed_mono_us	under persist_lock; read without.
  *	node_id			Raft worker; atomic.
  *	state			start-up (BROKEN, CATCHING_UP), then CATCHING_UP -> READY
- *					once, by whoever notices; atomic.
- *	last_id			next_id()'s last result. Anybody, by CAS; only grows.
+ *					once, by the process that notices; atomic.
+ *	last_id			next_id()'s last result. Any process, by CAS; only grows.
  *	refusals		atomic counter.
  *	fenced, correction_us	clock_update_fence(), under peers_lock; read without.
  *	watch_*, jumps_*	under watch_lock (clock_watch.c).
@@ -29,12 +29,12 @@
  *
  * What a crash leaves behind
  * --------------------------
- * The file pg_quorum/clock with a bound that is above every stamp and id that
+ * The file pg_quorum/clock with a bound that is above every timestamp and id that
  * was handed out. Shared memory is never trusted after a crash of a backend
  * either: the word is rebuilt from the file.
  *
  * After a crash the bound is up to CLOCK_BOUND_AHEAD_US ahead of the wall
- * clock, and the other members would refuse stamps from there. So the clock
+ * clock, and the other members would refuse timestamps from there. So the clock
  * waits (CATCHING_UP) until the wall clock is near the bound. If the wall
  * clock is further behind than that can explain, it was set back while the
  * server was down: waiting would be no use, the clock goes on from the bound.
@@ -69,7 +69,7 @@ void
 clock_define_settings(void)
 {
 	DefineCustomIntVariable("quorum.max_clock_offset",
-							"A peer or a time stamp further ahead of this server's clock is refused.",
+							"A peer or a timestamp further ahead of this server's clock is refused.",
 							"A member whose clock is off by more from the majority's "
 							"does not lead.",
 							&quorum_max_clock_offset_ms,
@@ -165,10 +165,10 @@ clock_usable(void)
 
 /*
  * Move the clock past whatever it stands at, and past seen; the result is
- * nobody else's.
+ * no other process's.
  */
 static ClockVerdict
-advance(HlcWord seen, HlcTimestamp *timestamp)
+clock_advance(HlcWord seen, HlcTimestamp *timestamp)
 {
 	ClockVerdict verdict = clock_usable();
 	int64		now_us;
@@ -196,7 +196,7 @@ advance(HlcWord seen, HlcTimestamp *timestamp)
 ClockVerdict
 clock_now(HlcTimestamp *timestamp)
 {
-	return advance(0, timestamp);
+	return clock_advance(0, timestamp);
 }
 
 void
@@ -212,10 +212,10 @@ clock_message_timestamp(HlcTimestamp *timestamp)
 
 /*
  * Merge without an event of our own. Never waits for the disk: nothing is handed
- * out here, and whoever does next looks at the bound.
+ * out here, and the process that does next looks at the bound.
  */
 static ClockVerdict
-merge(HlcWord seen)
+clock_merge(HlcWord seen)
 {
 	HlcWord		last = pg_atomic_read_u64(&clock_shared->word);
 	ClockVerdict verdict = clock_usable();
@@ -253,7 +253,7 @@ clock_observe(HlcTimestamp remote, uint32 from_node, HlcTimestamp *timestamp)
 
 	/*
 	 * Where our own clock already stands nothing can be dragged along: after
-	 * the wall clock was set back our own stamps come home, too.
+	 * the wall clock was set back our own timestamps come home, too.
 	 */
 	if (hlc_compare(remote, here) > 0 &&
 		!hlc_within_offset(remote, clock_checked_physical_us(word), clock_max_offset_us()))
@@ -263,7 +263,7 @@ clock_observe(HlcTimestamp remote, uint32 from_node, HlcTimestamp *timestamp)
 	}
 
 	seen = hlc_word_from_timestamp(remote);
-	return timestamp != NULL ? advance(seen, timestamp) : merge(seen);
+	return timestamp != NULL ? clock_advance(seen, timestamp) : clock_merge(seen);
 }
 
 /* ---------- for sessions ---------- */
@@ -301,7 +301,7 @@ clock_report(ClockVerdict verdict)
 		case CLOCK_TOO_FAR_AHEAD:
 			ereport(ERROR,
 					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-					 errmsg("time stamp is too far ahead of this server's clock"),
+					 errmsg("timestamp is too far ahead of this server's clock"),
 					 errdetail("More than quorum.max_clock_offset (%d ms).",
 							   quorum_max_clock_offset_ms)));
 			break;

@@ -21,12 +21,12 @@ PG_FUNCTION_INFO_V1(quorum_clock_state);
 PG_FUNCTION_INFO_V1(quorum_clock_peers);
 
 /* of this session's last replicated commit; zero = none yet */
-static HlcTimestamp transaction_stamp;
+static HlcTimestamp transaction_hlc;
 
 void
 clock_set_transaction_timestamp(HlcTimestamp timestamp)
 {
-	transaction_stamp = timestamp;
+	transaction_hlc = timestamp;
 }
 
 HlcTimestamp
@@ -72,10 +72,10 @@ quorum_transaction_hlc(PG_FUNCTION_ARGS)
 {
 	HlcTimestamp   *timestamp;
 
-	if (hlc_is_zero(transaction_stamp))
+	if (hlc_is_zero(transaction_hlc))
 		PG_RETURN_NULL();
 	timestamp = palloc(sizeof(HlcTimestamp));
-	*timestamp = transaction_stamp;
+	*timestamp = transaction_hlc;
 	PG_RETURN_HLC_P(timestamp);
 }
 

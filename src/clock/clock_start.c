@@ -21,7 +21,7 @@ clock_shmem_size(void)
 }
 
 /*
- * A clean end: everybody else is gone, so write down exactly where the clock
+ * A clean end: every other process is gone, so write down exactly where the clock
  * stands and the next start has nothing to wait for.
  */
 static void

@@ -8,15 +8,15 @@
  * -----
  * A step of the wall clock changes its distance from the monotonic clock;
  * slewing (adjtime) moves both and does not. So two readings of the pair tell
- * a jump from time that merely passed while nobody looked. (The monotonic
+ * a jump from time that merely passed while no process looked. (The monotonic
  * clock stands still while a machine is suspended; waking up counts as a jump
  * forward, and for the clock it is one.) Looked at by the maintenance worker several
- * times a second, and by a tick that finds the wall clock behind the last stamp
+ * times a second, and by a tick that finds the wall clock behind the last timestamp
  * or far ahead of it. watch_lock guards the last pair of readings and the
  * counters.
  *
  * What is known of the peers' clocks is moved along with a jump, at once and
- * before any stamp is made by the new time. So a member that knows its peers
+ * before any timestamp is made by the new time. So a member that knows its peers
  * fences itself within the tick that would have followed the jump.
  *
  * Peers
@@ -39,7 +39,7 @@
  *
  * While fenced this server takes the time from that majority: the median of
  * what its peers say corrects the wall clock (clock_physical_us). So it can
- * follow the log, whose stamps it would otherwise have to refuse, its own stamps
+ * follow the log, whose timestamps it would otherwise have to refuse, its own timestamps
  * do not run away from the cluster's, and happens-before holds for its sessions
  * as well. It is not good enough to lead by.
  *
@@ -99,7 +99,7 @@ record_jump(int64 shift_us)
 	clock_shared->last_jump_at_us = clock_wall_us();
 }
 
-/* For start-up, when nobody else is there. */
+/* For start-up, when no other process is there. */
 void
 clock_count_jump(int64 shift_us)
 {
@@ -234,7 +234,7 @@ compare_int64(const void *a, const void *b)
 
 /* The smaller of the two in the middle, should their number be even. */
 static int64
-median(int64 *values, int count)
+clock_watch_median(int64 *values, int count)
 {
 	Assert(count > 0);
 	qsort(values, count, sizeof(int64), compare_int64);
@@ -257,7 +257,7 @@ clock_offset_us(void)
 			offsets_us[count++] = peer->best.offset_us;
 	}
 	LWLockRelease(&clock_shared->peers_lock);
-	return median(offsets_us, count);
+	return clock_watch_median(offsets_us, count);
 }
 
 typedef enum FenceChange
@@ -297,7 +297,7 @@ certify_fence(void)
 	if (off * 2 > members)
 	{
 		is = 1;
-		pg_atomic_write_u64(&shared->correction_us, (uint64) median(offsets_us, off));
+		pg_atomic_write_u64(&shared->correction_us, (uint64) clock_watch_median(offsets_us, off));
 	}
 	else if (agree * 2 > members)
 	{
@@ -315,7 +315,7 @@ log_fence(FenceChange change)
 		ereport(LOG,
 				(errmsg("this server's clock differs from a majority of the members by more than %d ms",
 						quorum_max_clock_offset_ms),
-				 errdetail("It neither leads nor stamps entries until the clock is right again."),
+				 errdetail("It neither leads nor timestamps entries until the clock is right again."),
 				 errhint("Check the time synchronisation of this server.")));
 	else if (change == FENCE_DOWN)
 		ereport(LOG,
@@ -355,7 +355,7 @@ move_fence(int64 shift_us)
 
 /* ---------- jumps, once they are seen ---------- */
 
-/* wait: also when somebody is looking right now, until the result is there. */
+/* wait: also when some process is looking right now, until the result is there. */
 void
 clock_check_wall(bool wait)
 {

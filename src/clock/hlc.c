@@ -15,7 +15,7 @@
 
 /*
  * Cheap enough to stay on in production: a clock that breaks its own order
- * must not go on handing out stamps.
+ * must not go on handing out timestamps.
  */
 #define hlc_assert(cond) \
 	do { \

@@ -10,7 +10,7 @@
  * Raft worker and by simulations.
  *
  * Physical time is in microseconds since 2000-01-01 00:00:00 UTC, PostgreSQL's
- * own epoch, so that a timestamptz and the physical part of a stamp are the
+ * own epoch, so that a timestamptz and the physical part of a timestamp are the
  * same number.
  *
  * Two forms
@@ -20,9 +20,9 @@
  *
  * HlcWord is one server's clock in 64 bits, so that a single compare-and-swap
  * moves it: physical in the upper 52 bits, logical in the lower 12. A counter
- * that is full carries into the microsecond by plain addition: the stamp stays
+ * that is full carries into the microsecond by plain addition: the timestamp stays
  * larger than all before it, and is 1 us further ahead of the wall clock. To
- * drift that way a server would have to hand out more than 4,096 stamps a
+ * drift that way a server would have to hand out more than 4,096 timestamps a
  * microsecond. 52 bits of microseconds last until the year 2142.
  *
  *-------------------------------------------------------------------------
@@ -34,8 +34,8 @@
 #include <stdint.h>
 
 /*
- * Same layout as the stamp in Raft's messages and entries (RaftTimestamp), and as
- * the SQL type quorum.hlc on disk. All zero means "no stamp".
+ * Same layout as the timestamp in Raft's messages and entries (RaftTimestamp), and as
+ * the SQL type quorum.hlc on disk. All zero means "no timestamp".
  */
 typedef struct HlcTimestamp
 {
@@ -58,7 +58,7 @@ extern int	hlc_compare(HlcTimestamp a, HlcTimestamp b);
 extern bool hlc_is_zero(HlcTimestamp timestamp);
 
 /*
- * Figure 5, "send or local event": the stamp after last, at wall_us on node.
+ * Figure 5, "send or local event": the timestamp after last, at wall_us on node.
  * A full 32-bit counter carries into the physical part.
  */
 extern HlcTimestamp hlc_local_event(HlcTimestamp last, int64_t wall_us, uint32_t node);
@@ -68,7 +68,7 @@ extern HlcTimestamp hlc_receive_event(HlcTimestamp last, HlcTimestamp remote,
 									  int64_t wall_us, uint32_t node);
 
 /*
- * May a stamp of the remote's be merged? Not if its physical part is more
+ * May a timestamp of the remote's be merged? Not if its physical part is more
  * than max_offset_us ahead of this node's wall clock: one broken clock would
  * otherwise drag every other one along with it.
  */
@@ -79,7 +79,7 @@ extern bool hlc_within_offset(HlcTimestamp remote, int64_t wall_us, int64_t max_
 /* First word at a physical time; times before the epoch give 0. */
 extern HlcWord hlc_word_at(int64_t physical_us);
 
-/* Smallest word that is not below the stamp. */
+/* Smallest word that is not below the timestamp. */
 extern HlcWord hlc_word_from_timestamp(HlcTimestamp timestamp);
 
 extern HlcTimestamp hlc_word_timestamp(HlcWord word, uint32_t node);

@@ -96,7 +96,7 @@ compare_full(Datum a, Datum b, SortSupport ssup)
  * cut off at the ends, and equal keys are decided by the full comparison.
  */
 static Datum
-abbreviate(Datum original, SortSupport ssup)
+hlc_ops_abbreviate(Datum original, SortSupport ssup)
 {
 	HlcTimestamp   *timestamp = DatumGetHlcP(original);
 	uint64		logical = Min(timestamp->logical, HLC_WORD_LOGICAL_MAX);
@@ -129,7 +129,7 @@ hlc_sortsupport(PG_FUNCTION_ARGS)
 	if (ssup->abbreviate)
 	{
 		ssup->comparator = ssup_datum_unsigned_cmp;
-		ssup->abbrev_converter = abbreviate;
+		ssup->abbrev_converter = hlc_ops_abbreviate;
 		ssup->abbrev_abort = never_abort;
 		ssup->abbrev_full_comparator = compare_full;
 	}
@@ -260,7 +260,7 @@ hlc_mi(PG_FUNCTION_ARGS)
 
 /*
  * Window frames: RANGE BETWEEN interval PRECEDING AND ... over an hlc column.
- * By physical time only: two stamps of one microsecond are zero apart.
+ * By physical time only: two timestamps of one microsecond are zero apart.
  */
 Datum
 hlc_in_range_interval(PG_FUNCTION_ARGS)

@@ -14,9 +14,9 @@
 #include "fmgr.h"
 
 #define DatumGetHlcP(datum)		((HlcTimestamp *) DatumGetPointer(datum))
-#define HlcPGetDatum(stamp)		PointerGetDatum(stamp)
+#define HlcPGetDatum(timestamp)		PointerGetDatum(timestamp)
 #define PG_GETARG_HLC_P(n)		DatumGetHlcP(PG_GETARG_DATUM(n))
-#define PG_RETURN_HLC_P(stamp)	return HlcPGetDatum(stamp)
+#define PG_RETURN_HLC_P(timestamp)	return HlcPGetDatum(timestamp)
 
 /*
  * Values of the type lie between the years 1 and 9999: the text form then has

@@ -5,7 +5,7 @@
  *
  * Lamport, "Time, Clocks, and the Ordering of Events in a Distributed System"
  * (1978): IR1, a process counts up between two events; IR2, on receipt of a
- * message it sets its clock past the message's stamp.
+ * message it sets its clock past the message's timestamp.
  *
  *-------------------------------------------------------------------------
  */
@@ -30,7 +30,7 @@ typedef struct LamportCounter
 extern int64 lamport_after(int64 own, int64 seen);
 
 /*
- * IR1 with seen = 0, IR2 with seen = the message's stamp, on a named counter
+ * IR1 with seen = 0, IR2 with seen = the message's timestamp, on a named counter
  * that is made if it is not there. Not transactional, durable. Throws, also when
  * another role made it of which the current one is no member.
  */

@@ -15,7 +15,7 @@
  * Shared state
  * ------------
  *	table (hash)	entries come and go under table_lock exclusive.
- *	entry.value		anybody, by CAS, with table_lock shared; only grows.
+ *	entry.value		any process, by CAS, with table_lock shared; only grows.
  *	entry.limit		under persist_lock, after the file is durable; atomic.
  *	broken			start-up only.
  *
@@ -107,7 +107,7 @@ recover_counters(void)
 	pfree(counters);
 }
 
-/* A clean end: everybody else is gone, leave the exact values. */
+/* A clean end: every other process is gone, leave the exact values. */
 static void
 write_final_values(int code, Datum arg)
 {
@@ -401,7 +401,7 @@ lamport_counter_move(const char *name, int64 seen)
 			case MOVE_OVERFLOW:
 				return lamport_after(PG_INT64_MAX, 0);	/* throws */
 			case MOVE_OF_OTHERS:
-				/* moved to its end a counter is of no use to anybody */
+				/* moved to its end a counter is of no use to any process */
 				owner = (Oid) value;
 				if (!has_privs_of_role(GetUserId(), owner))
 					ereport(ERROR,

@@ -192,7 +192,7 @@ vclock_hash_extended(PG_FUNCTION_ARGS)
 /* ---------- functions ---------- */
 
 static VClock *
-tick(const VClock *clock, const char *name, uint32 length)
+vclock_ops_tick(const VClock *clock, const char *name, uint32 length)
 {
 	VClockItem *items;
 	uint32		count = vclock_items(clock, &items);
@@ -222,8 +222,8 @@ vclock_tick(PG_FUNCTION_ARGS)
 {
 	text	   *node = PG_GETARG_TEXT_PP(1);
 
-	PG_RETURN_POINTER(tick(PG_GETARG_VCLOCK_P(0), VARDATA_ANY(node),
-						   VARSIZE_ANY_EXHDR(node)));
+	PG_RETURN_POINTER(vclock_ops_tick(PG_GETARG_VCLOCK_P(0), VARDATA_ANY(node),
+									  VARSIZE_ANY_EXHDR(node)));
 }
 
 /* A node id is a node name of digits. */
@@ -238,7 +238,7 @@ vclock_tick_id(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("node id out of range: %lld", (long long) id)));
 	snprintf(name, sizeof(name), INT64_FORMAT, id);
-	PG_RETURN_POINTER(tick(PG_GETARG_VCLOCK_P(0), name, strlen(name)));
+	PG_RETURN_POINTER(vclock_ops_tick(PG_GETARG_VCLOCK_P(0), name, strlen(name)));
 }
 
 /* The larger of both counters, node by node. Also the aggregate's transition. */

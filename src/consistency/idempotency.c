@@ -8,13 +8,13 @@
  * its row there before its first change of a replicated table: the claim. So
  * everything that keeps a primary key unique over the cluster keeps the key
  * unique:
- *	- The key is there already: whoever used it has committed, and its changes
+ *	- The key is there already: the session that used it has committed, and its changes
  *	  are visible here, since both are one entry of the log. This transaction is a
- *	  repetition: its changes are not made, its COMMIT proposes nothing.
+ *	  duplicate: its changes are not made, its COMMIT proposes nothing.
  *	- Another session of this server holds the claim: wait for how it ends.
  *	- A transaction of another member with the same key is ordered first: its
  *	  entry's first record is the claim, so the applier meets ours before it makes
- *	  any other change, and this session gives way with 40001 instead of running
+ *	  any other change, and this session is canceled with 40001 instead of running
  *	  into what the first one did (a duplicate key of its own tables, say). If this
  *	  one is proposed already, certification refuses it, with 40001 as well. The
  *	  retry finds the key.
@@ -23,7 +23,7 @@
  * is set later is refused at the next change. A savepoint that is rolled back
  * takes a claim along that was made in it, and the next change makes it again.
  *
- * A repetition runs no change of a permanent table: the plan's ModifyTable
+ * A duplicate runs no change of a permanent table: the plan's ModifyTable
  * nodes return no row, so that no trigger fires, no default is computed and no
  * row counted. Everything else in the transaction runs: it sees what the first
  * one did, if that is within its snapshot.
@@ -69,7 +69,7 @@ typedef enum Claim
 {
 	CLAIM_NONE,
 	CLAIM_MADE,					/* our row is in the table, uncommitted */
-	CLAIM_REPEATED				/* somebody else's is, committed */
+	CLAIM_REPEATED				/* another session's is, committed */
 } Claim;
 
 static Claim claim = CLAIM_NONE;
@@ -120,7 +120,7 @@ insert_row(Datum role, Datum key)
 	values[0] = role;
 	values[1] = key;
 	values[2] = CStringGetTextDatum(node_xact_id_out(commit_xact_id()));
-	ownsql_run("INSERT INTO quorum.idempotency (role, key, token, committed_at) "
+	ownsql_run("INSERT INTO quorum.idempotency (role, key, xact_id, committed_at) "
 			   "VALUES ($1, $2, $3, clock_timestamp()) ON CONFLICT (role, key) DO NOTHING",
 			   3, types, values, NULL, SPI_OK_INSERT);
 	return SPI_processed == 1;
@@ -132,25 +132,25 @@ find_row(Datum role, Datum key)
 {
 	Oid			types[] = {NAMEOID, TEXTOID};
 	Datum		values[] = {role, key};
-	char	   *token_text;
+	char	   *id_text;
 	char	   *when;
 	const char *code;
 	RaftXactId	xact_id;
 
-	ownsql_run("SELECT token, committed_at FROM quorum.idempotency WHERE role = $1 AND key = $2",
+	ownsql_run("SELECT xact_id, committed_at FROM quorum.idempotency WHERE role = $1 AND key = $2",
 			   2, types, values, NULL, SPI_OK_SELECT);
 	if (SPI_processed == 0)
 		return false;
-	token_text = ownsql_text(0, 1);
+	id_text = ownsql_text(0, 1);
 	when = ownsql_text(0, 2);
-	if (token_text != NULL && node_xact_id_in(token_text, &xact_id, &code))
+	if (id_text != NULL && node_xact_id_in(id_text, &xact_id, &code))
 		commit_stands_for(xact_id);
 
 	repeated_upto = node_snapshot_index();
 	ereport(NOTICE,
 			(errmsg("a transaction with idempotency key \"%s\" has committed before; this one has no effect",
 					quorum_idempotency_key),
-			 errdetail("Its transaction id is %s, it was made at %s.", token_text, when)));
+			 errdetail("Its transaction id is %s, it was made at %s.", id_text, when)));
 	return true;
 }
 
@@ -189,7 +189,7 @@ ensure_claim(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("quorum.idempotency_key must be set before the first change of a transaction"),
-				 errdetail("Changes that were made already could not be told from a repetition.")));
+				 errdetail("Changes that were made already could not be distinguished from a duplicate.")));
 	node_require_member();
 	claiming = true;
 	PG_TRY();
@@ -205,7 +205,7 @@ ensure_claim(void)
 
 /* A statement that changes a relation of this kind: true when it is not to. */
 static bool
-skips(RelKind kind)
+idempotency_skips(RelKind kind)
 {
 	if (kind == REL_REPLICATED)
 		ensure_claim();
@@ -224,7 +224,7 @@ idempotency_skips_query(QueryDesc *query, int eflags)
 	if (eflags & EXEC_FLAG_EXPLAIN_ONLY)
 		return false;
 	foreach(lc, stmt->resultRelations)
-		if (skips(keys_rel_kind_locking(rt_fetch(lfirst_int(lc), stmt->rtable)->relid)))
+		if (idempotency_skips(keys_rel_kind_locking(rt_fetch(lfirst_int(lc), stmt->rtable)->relid)))
 			skip = true;
 	return skip;
 }
@@ -269,7 +269,7 @@ idempotency_skips_target(const RangeVar *target)
 	if (!idempotency_is_asked())
 		return false;
 	relid = RangeVarGetRelid(target, NoLock, true);
-	return OidIsValid(relid) && skips(keys_rel_kind_locking(relid));
+	return OidIsValid(relid) && idempotency_skips(keys_rel_kind_locking(relid));
 }
 
 bool
@@ -287,7 +287,7 @@ idempotency_skips_truncate(const TruncateStmt *stmt)
 bool
 idempotency_skips_schema(bool replicated)
 {
-	return idempotency_is_asked() && skips(replicated ? REL_REPLICATED : REL_ORDINARY);
+	return idempotency_is_asked() && idempotency_skips(replicated ? REL_REPLICATED : REL_ORDINARY);
 }
 
 PlannedStmt *
@@ -342,7 +342,7 @@ idempotency_subabort(int nest_level)
 }
 
 /*
- * transaction_was_duplicate() - is the current transaction a repetition, or was
+ * transaction_was_duplicate() - is the current transaction a duplicate, or was
  * this session's last one that changed a replicated table, or would have?
  */
 Datum

@@ -20,7 +20,7 @@ extern void idempotency_define_settings(void);
 
 /* ---------- hooks.c ---------- */
 
-/* Cheap: is there a key, or is this transaction a repetition? */
+/* Cheap: is there a key, or is this transaction a duplicate? */
 extern bool idempotency_is_asked(void);
 
 /* May throw. True: the statement is to have no effect. */

@@ -91,7 +91,7 @@ add_members(const char *whole, const ReadReached *reached)
 }
 
 static bool
-receive(TupleTableSlot *slot, DestReceiver *dest)
+read_explain_receive(TupleTableSlot *slot, DestReceiver *dest)
 {
 	ExplainReceiver *self = (ExplainReceiver *) dest;
 	ReadReached reached;
@@ -115,7 +115,7 @@ receive(TupleTableSlot *slot, DestReceiver *dest)
 }
 
 static void
-startup(DestReceiver *dest, int operation, TupleDesc desc)
+read_explain_startup(DestReceiver *dest, int operation, TupleDesc desc)
 {
 	ExplainReceiver *self = (ExplainReceiver *) dest;
 
@@ -124,7 +124,7 @@ startup(DestReceiver *dest, int operation, TupleDesc desc)
 }
 
 static void
-shutdown(DestReceiver *dest)
+read_explain_shutdown(DestReceiver *dest)
 {
 	ExplainReceiver *self = (ExplainReceiver *) dest;
 	ReadReached reached;
@@ -140,7 +140,7 @@ shutdown(DestReceiver *dest)
 }
 
 static void
-destroy(DestReceiver *dest)
+read_explain_destroy(DestReceiver *dest)
 {
 }
 
@@ -165,10 +165,10 @@ read_explain_begin(DestReceiver *dest, List *options)
 	if (!summary)
 		return dest;
 	self = palloc0(sizeof(ExplainReceiver));
-	self->pub.receiveSlot = receive;
-	self->pub.rStartup = startup;
-	self->pub.rShutdown = shutdown;
-	self->pub.rDestroy = destroy;
+	self->pub.receiveSlot = read_explain_receive;
+	self->pub.rStartup = read_explain_startup;
+	self->pub.rShutdown = read_explain_shutdown;
+	self->pub.rDestroy = read_explain_destroy;
 	self->pub.mydest = dest->mydest;
 	self->to = dest;
 	self->text = text;

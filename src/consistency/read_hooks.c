@@ -15,7 +15,7 @@
  * The same holds for stable functions, which use the snapshot of the query that
  * calls them: what that query reached is remembered with it.
  *
- * Nobody waits in the planner's own executions for long: the snapshot there is
+ * No session waits in the planner's own executions for long: the snapshot there is
  * replaced as elsewhere. Checks of foreign keys are part of their statement.
  *
  * With eventual consistency all this is one comparison a query.
@@ -68,7 +68,7 @@ static uint32 transaction_lxid = 0; /* of which transaction that is; 0 none */
  * comes with an address that is known is the newer one, whatever its level.
  */
 static void
-forget(Snapshot snapshot)
+read_hooks_forget(Snapshot snapshot)
 {
 	for (int i = 0; i < nknown; i++)
 		if (known[i].snapshot == snapshot)
@@ -82,9 +82,9 @@ forget_all(void)
 }
 
 static void
-remember(Snapshot snapshot, const ReadReached *reached)
+read_hooks_remember(Snapshot snapshot, const ReadReached *reached)
 {
-	forget(snapshot);
+	read_hooks_forget(snapshot);
 	known[next_known].snapshot = snapshot;
 	known[next_known].reached = *reached;
 	next_known = (next_known + 1) % KNOWN_MAX;
@@ -152,12 +152,12 @@ serve_fixed(QueryDesc *query, ReadLevel level)
 	read_reach(level, &reached);
 	if (!read_snapshot_holds(query->snapshot, reached.index))
 		read_report_too_old(level, reached.index);
-	remember(query->snapshot, &reached);
+	read_hooks_remember(query->snapshot, &reached);
 	read_note(&reached);
 }
 
 static void
-serve(QueryDesc *query, ReadLevel level)
+read_hooks_serve(QueryDesc *query, ReadLevel level)
 {
 	ReadReached reached;
 
@@ -178,7 +178,7 @@ serve(QueryDesc *query, ReadLevel level)
 		read_replace_snapshot(query);
 	if (!read_reach_merged(query->plannedstmt->relationOids, level, query->snapshot))
 		read_replace_snapshot(query);
-	remember(query->snapshot, &reached);
+	read_hooks_remember(query->snapshot, &reached);
 	read_note(&reached);
 	if (level == READ_CAUSAL)
 		token_saw(node_snapshot_index());
@@ -187,15 +187,15 @@ serve(QueryDesc *query, ReadLevel level)
 void
 read_before_query(QueryDesc *query, int eflags)
 {
-	/* nobody else refers to it: it is not one that a running query has */
+	/* nothing else refers to it: it is not one that a running query has */
 	if (unlikely(nknown > 0) && query->snapshot != InvalidSnapshot &&
 		query->snapshot->regd_count <= 1)
-		forget(query->snapshot);
+		read_hooks_forget(query->snapshot);
 	if (unlikely(quorum_read_consistency != READ_EVENTUAL) &&
 		(eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
 		read_concerns_us() && !InNoForceRLSOperation() &&
 		query->snapshot != InvalidSnapshot && read_has_to_wait(query->plannedstmt))
-		serve(query, (ReadLevel) quorum_read_consistency);
+		read_hooks_serve(query, (ReadLevel) quorum_read_consistency);
 }
 
 /* ---------- utility commands ---------- */

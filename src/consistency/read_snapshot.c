@@ -9,12 +9,12 @@
  * away from under it:
  *
  *	- it is the active snapshot, and
- *	- the query's portal pushed it for this query, or nobody but the top of the
+ *	- the query's portal pushed it for this query, or nothing but the top of the
  *	  snapshot stack and this query refers to it. A query that is running around
  *	  this one (a stable function called by it) has its snapshot registered, and
  *	  the portal of a utility command remembers its own: neither is ever touched.
  *
- * Whoever pushed it pops what is on top, whatever that is by then (SPI, SQL
+ * The session that pushed it pops what is on top, whatever that is by then (SPI, SQL
  * functions, COPY, EXPLAIN, CREATE TABLE AS, portals).
  *
  * Where it must stay, it may still be young enough: it holds an entry when it
@@ -41,7 +41,7 @@
 Portal		read_utility_portal = NULL;
 
 static bool
-sees(Snapshot snapshot, FullTransactionId full)
+read_snapshot_sees(Snapshot snapshot, FullTransactionId full)
 {
 	uint64		next = U64FromFullTransactionId(ReadNextFullTransactionId());
 
@@ -66,7 +66,7 @@ read_snapshot_holds(Snapshot snapshot, uint64 index)
 		/* long ago: the oldest one that is remembered is younger */
 		for (uint64 i = applied - NODE_COMMIT_ORDER_RING + 1 + MARGIN; i <= applied; i++)
 			if (node_commit_covers(i, &first, &xid))
-				return sees(snapshot, xid);
+				return read_snapshot_sees(snapshot, xid);
 		return true;
 	}
 
@@ -76,13 +76,13 @@ read_snapshot_holds(Snapshot snapshot, uint64 index)
 		if (!node_commit_covers(i, &first, &xid))
 			continue;
 		if (first <= index)
-			return sees(snapshot, xid);
+			return read_snapshot_sees(snapshot, xid);
 		break;
 	}
 	/* it has no effect of its own: then the last one before that has */
 	for (uint64 i = index - 1; i > node_start_index() && applied - i < NODE_COMMIT_ORDER_RING; i--)
 		if (node_commit_covers(i, &first, &xid))
-			return sees(snapshot, xid);
+			return read_snapshot_sees(snapshot, xid);
 	return true;
 }
 

@@ -20,7 +20,7 @@ static const char digits[] =
 "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 static uint8 *
-put(uint8 *to, uint64 value, int bytes)
+token_put(uint8 *to, uint64 value, int bytes)
 {
 	for (int i = bytes - 1; i >= 0; i--)
 		*to++ = (uint8) (value >> (8 * i));
@@ -28,7 +28,7 @@ put(uint8 *to, uint64 value, int bytes)
 }
 
 static const uint8 *
-get(const uint8 *from, uint64 *value, int bytes)
+token_get(const uint8 *from, uint64 *value, int bytes)
 {
 	*value = 0;
 	for (int i = 0; i < bytes; i++)
@@ -41,10 +41,10 @@ signed_bytes(const CausalToken *token, uint8 *to)
 {
 	*to++ = TOKEN_VERSION;
 	memcpy(to, token->cluster, TOKEN_CLUSTER_LEN);
-	to = put(to + TOKEN_CLUSTER_LEN, token->index, 8);
-	to = put(to, (uint64) token->timestamp.physical_us, 8);
-	to = put(to, token->timestamp.logical, 4);
-	(void) put(to, token->timestamp.node, 4);
+	to = token_put(to + TOKEN_CLUSTER_LEN, token->index, 8);
+	to = token_put(to, (uint64) token->timestamp.physical_us, 8);
+	to = token_put(to, token->timestamp.logical, 4);
+	(void) token_put(to, token->timestamp.node, 4);
 }
 
 static void
@@ -116,12 +116,12 @@ token_decode(const char *text, CausalToken *token)
 	if (n != TOKEN_LEN || (bits & ((1u << nbits) - 1)) != 0 || *at++ != TOKEN_VERSION)
 		return false;
 	memcpy(token->cluster, at, TOKEN_CLUSTER_LEN);
-	at = get(at + TOKEN_CLUSTER_LEN, &token->index, 8);
-	at = get(at, &value, 8);
+	at = token_get(at + TOKEN_CLUSTER_LEN, &token->index, 8);
+	at = token_get(at, &value, 8);
 	token->timestamp.physical_us = (int64) value;
-	at = get(at, &value, 4);
+	at = token_get(at, &value, 4);
 	token->timestamp.logical = (uint32) value;
-	at = get(at, &value, 4);
+	at = token_get(at, &value, 4);
 	token->timestamp.node = (uint32) value;
 	memcpy(token->mac, at, TOKEN_MAC_LEN);
 	return true;

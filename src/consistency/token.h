@@ -4,14 +4,14 @@
  *		Causal tokens: "everything up to this entry of this cluster's log".
  *
  * A token is text for the client to carry about, and authenticated, so that
- * nobody can make a server wait for entries that there will never be. Binary
+ * no session can make a server wait for entries that there will never be. Binary
  * form, most significant byte first, 49 bytes; the text is their base64url
  * without padding:
  *
  *	u8	version		1
  *	8	cluster		first bytes of the cluster's id
  *	u64 index
- *	i64 physical, u32 logical, u32 node		clock stamp (HLC)
+ *	i64 physical, u32 logical, u32 node		clock timestamp (HLC)
  *	16	mac			HMAC-SHA256 of the above, cut, with the cluster's key
  *
  * The key: 32 random bytes in quorum.token_key, written by an entry of the log,

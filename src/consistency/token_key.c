@@ -3,7 +3,7 @@
  * token_key.c
  *		The key that authenticates causal tokens. See token.h.
  *
- * It is a row of quorum.token_key, which nobody but superusers may read, and
+ * It is a row of quorum.token_key, which only superusers may read, and
  * gets there by an entry of the log (quorum._set_token_key). Once it is there it
  * stays, so each process reads it once. The entry is one of the applier's on
  * every member, so a session can have it made in the middle of a transaction.

@@ -173,7 +173,7 @@ token_current(void)
 
 /* Assigning it is what makes the server tell the client. */
 static void
-report(void)
+token_session_report(void)
 {
 	const char *text = token_current();
 
@@ -204,7 +204,7 @@ token_saw(uint64 index)
 	seen_timestamp = timestamp;
 	(void) token_key_load();
 	if (IsTransactionBlock() && !IsInParallelMode())
-		report();
+		token_session_report();
 	else
 		report_due = true;
 }
@@ -251,7 +251,7 @@ void
 token_committed(void)
 {
 	if ((report_due || seen_committed != 0) && !IsParallelWorker() && !replication_is_applying())
-		report();
+		token_session_report();
 	seen_committed = 0;
 }
 

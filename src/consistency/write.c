@@ -8,7 +8,7 @@
  *	applied_all		and visible on all of them
  *
  * The wait comes after the commit and after all locks were released, so that it
- * holds up nobody else. PostgreSQL has no callback for that moment but the one of
+ * holds up no other session. PostgreSQL has no callback for that moment but the one of
  * resource owners, after the phase in which locks go. Interrupts are held there
  * and an error would be a PANIC or worse, since the transaction is over: a cancel,
  * a terminate or the end of quorum.applied_timeout end the wait with a WARNING,
@@ -80,11 +80,11 @@ write_level_committed(uint64 index)
 }
 
 static void
-warn(NodeApplied xact_status, const char *message)
+write_warn(NodeApplied result, const char *message)
 {
 	const char *whom = pending_all ? "every member" : "a majority of the members";
 
-	switch (xact_status)
+	switch (result)
 	{
 		case NODE_APPLIED:
 			break;
@@ -98,7 +98,7 @@ warn(NodeApplied xact_status, const char *message)
 		case NODE_APPLIED_INTERRUPTED:
 			if (ProcDiePending)
 			{
-				/* nobody will read it: the connection ends as soon as we are back */
+				/* no session will read it: the connection ends as soon as we are back */
 				ereport(WARNING,
 						(errcode(ERRCODE_ADMIN_SHUTDOWN),
 						 errmsg("canceling the wait for other members and terminating connection due to administrator command"),
@@ -126,16 +126,16 @@ write_locks_released(bool is_commit)
 {
 	uint64		index = pending_index;
 	char		message[NODE_DETAIL_LEN];
-	NodeApplied xact_status;
+	NodeApplied result;
 
 	if (index == 0)
 		return;
 	pending_index = 0;
 	if (!is_commit)
 		return;
-	xact_status = node_wait_applied_elsewhere(index, pending_all,
+	result = node_wait_applied_elsewhere(index, pending_all,
 											  pending_timeout_ms == 0 ? 0 :
 											  node_monotonic_us() + (int64) pending_timeout_ms * 1000,
 											  message);
-	warn(xact_status, message);
+	write_warn(result, message);
 }

@@ -69,8 +69,8 @@ put_xact_ids(ReturnSetInfo *result, RlogReader *reader, uint64 first, uint64 las
 					 errmsg("could not read entry " UINT64_FORMAT " of the log: %s", index, error)));
 		/* the id in a NOOP marks an abort */
 		if (entry.type == RAFT_ENTRY_DATA)
-			memcpy(&xact_id, entry.token, sizeof(xact_id));
-		memcpy(&timestamp, entry.stamp, sizeof(timestamp));
+			memcpy(&xact_id, entry.xact_id, sizeof(xact_id));
+		memcpy(&timestamp, entry.timestamp, sizeof(timestamp));
 		values[0] = Int64GetDatum(index);
 		values[1] = Int64GetDatum(xact_id.node);
 		values[2] = Int64GetDatum(xact_id.incarnation);

@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * xact_status_sql.h
- *		Outcomes of transactions, towards pg_quorum.c.
+ *		Statuses of transactions, towards pg_quorum.c.
  *
  *-------------------------------------------------------------------------
  */
-#ifndef PGQ_OUTCOME_H
-#define PGQ_OUTCOME_H
+#ifndef PGQ_XACT_STATUS_SQL_H
+#define PGQ_XACT_STATUS_SQL_H
 
 #include "postgres.h"
 
@@ -24,4 +24,4 @@ extern bool xact_id_may_abort(RaftXactId xact_id, const char *code);
 extern void maintenance_register_worker(void);
 extern PGDLLEXPORT void maintenance_main(Datum arg);
 
-#endif							/* PGQ_OUTCOME_H */
+#endif							/* PGQ_XACT_STATUS_SQL_H */

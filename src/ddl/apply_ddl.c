@@ -222,7 +222,7 @@ set_for_statement(const char *name, const char *value)
 }
 
 static void
-run(void *arg)
+apply_ddl_run(void *arg)
 {
 	const char *statement = arg;
 	int			result;
@@ -248,7 +248,7 @@ run(void *arg)
 static void
 run_if_possible(char *statement)
 {
-	ErrorData  *edata = subxact_try(run, statement);
+	ErrorData  *edata = subxact_try(apply_ddl_run, statement);
 
 	if (edata != NULL)
 		ereport(WARNING,
@@ -305,10 +305,10 @@ apply_statement(WsRecord *rec)
 			SetSessionAuthorization(session_user, superuser_arg(session_user));
 		SetUserIdAndSecContext(role, saved_context | SECURITY_LOCAL_USERID_CHANGE |
 							   (superuser_arg(role) ? 0 : SECURITY_RESTRICTED_OPERATION));
-		if (rec->may_fail && !ddltrial_is_running())
+		if (rec->may_fail && !replication_in_trial())
 			run_if_possible(statement);
 		else
-			run(statement);
+			apply_ddl_run(statement);
 	}
 	PG_FINALLY();
 	{

@@ -500,7 +500,7 @@ run_alone(const char *statement)
 
 /* SQL of our own, in a transaction. */
 static void
-change(const char *sql)
+indexjob_change(const char *sql)
 {
 	OwnSql		saved;
 
@@ -566,7 +566,7 @@ run_job(const Job *job)
 	if (is_invalid(job))
 		run_alone(drop);
 	run_alone(job->statement);
-	change(finish);
+	indexjob_change(finish);
 	ereport(LOG, (errmsg("pg_quorum: done: %s", job->statement)));
 }
 
@@ -607,12 +607,12 @@ try_job(const Job *job)
 				 is_obsolete(edata->sqlerrcode) ? errhint("What it was for has gone.") :
 				 errhint("It will be tried again; quorum.index_job lists what waits.")));
 		if (is_obsolete(edata->sqlerrcode))
-			change(psprintf("DELETE FROM quorum.index_job WHERE job_id = %s", job->id));
+			indexjob_change(psprintf("DELETE FROM quorum.index_job WHERE job_id = %s", job->id));
 		else
 		{
 			done = false;
-			change(psprintf("UPDATE quorum.index_job SET attempts = attempts + 1, last_error = %s WHERE job_id = %s",
-							quote_literal_cstr(edata->message), job->id));
+			indexjob_change(psprintf("UPDATE quorum.index_job SET attempts = attempts + 1, last_error = %s WHERE job_id = %s",
+									 quote_literal_cstr(edata->message), job->id));
 		}
 	}
 	PG_END_TRY();

@@ -13,7 +13,7 @@
  * empty table and get the rows as they are here (ddl_rows.c). Tables that become replicated
  * ones do so when the transaction commits (new_tables.c).
  *
- * What a statement does to replicated tables in passing (DROP ... CASCADE, DROP OWNED) is
+ * What a statement does to replicated tables indirectly (DROP ... CASCADE, DROP OWNED) is
  * seen by the object access hook (ddl_guard.c), which adds their keys.
  *
  * A statement that another one makes while it runs, in an event trigger for the most part,
@@ -329,7 +329,7 @@ find_temporary(const DropStmt *stmt)
 	return places;
 }
 
-static void send(DdlPlan *plan);
+static void ddl_send(DdlPlan *plan);
 
 /* What the statements around this one have changed comes before what it changes. */
 static void
@@ -339,7 +339,7 @@ send_outer(DdlPlan *outer)
 		return;
 	send_outer(outer->outer);
 	if (outer->kind == DDL_TRAVELS && XactLastRecEnd != outer->wal_end)
-		send(outer);
+		ddl_send(outer);
 }
 
 void
@@ -436,7 +436,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 
 /*
  * The other members fill a materialized view from their own tables, in a background
- * worker: that may take long, and what it computes is nobody's but the reader's.
+ * worker: that may take long, and what it computes is no session's but the reader's.
  */
 static void
 send_refresh(const RangeVar *name, bool skip_data)
@@ -469,7 +469,7 @@ names_new_table(const DdlPlan *plan)
 
 /* A statement that changed nothing (IF EXISTS, IF NOT EXISTS) has written nothing either. */
 static void
-send(DdlPlan *plan)
+ddl_send(DdlPlan *plan)
 {
 	Node	   *stmt = plan->pstmt->utilityStmt;
 	char	   *text;
@@ -517,7 +517,7 @@ ddl_done(DdlPlan *plan)
 	if (plan->kind == DDL_CONCURRENTLY)
 		indexjob_after(plan->pstmt->utilityStmt, plan->job);
 	if (plan->kind == DDL_TRAVELS)
-		send(plan);
+		ddl_send(plan);
 	async_tables_replay(plan->rewound);
 	if (plan->refreshes)
 		send_refresh(((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->relation,

@@ -43,7 +43,7 @@
 static List *dropped = NIL;
 
 static void
-refuse(Oid relid)
+ddl_guard_refuse(Oid relid)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -74,7 +74,7 @@ note_change(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 	newtables_note(object_id);
 }
 
-/* In passing, by a statement that travels: it excludes the table's writers all the same. */
+/* Indirectly, by a statement that travels: it excludes the table's writers all the same. */
 static void
 note_table(Oid table, uint32 table_id)
 {
@@ -97,7 +97,7 @@ relation_dropped(Oid relid, int column, int flags)
 	if (table_id == 0)
 		return;
 	if (ddl_depth == 0)
-		refuse(table);
+		ddl_guard_refuse(table);
 	note_table(table, table_id);
 	if (table == relid && column == 0 && tables_oid_of(table_id) == relid)
 	{
@@ -131,7 +131,7 @@ trigger_dropped(Oid trigger_id)
 	systable_endscan(scan);
 	table_close(triggers, AccessShareLock);
 	if (OidIsValid(relid) && tables_id_of_oid(relid) != 0)
-		refuse(relid);
+		ddl_guard_refuse(relid);
 }
 
 void
@@ -176,7 +176,7 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 		if (OidIsValid(table))
 			tablesync_guard_check_schema(table);
 		if (table_id != 0 && ddl_depth == 0)
-			refuse(table);
+			ddl_guard_refuse(table);
 		if (table_id != 0)
 			note_table(table, table_id);
 	}

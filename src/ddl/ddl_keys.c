@@ -65,7 +65,7 @@
 #include "ddl/ddl_internal.h"
 
 /*
- * The same on all members; NULL: not there. What is named by its types is not told apart by
+ * The same on all members; NULL: not there. What is named by its types is not distinguished by
  * them: while an extension is dropped, they may have gone before it.
  */
 static char *
@@ -144,7 +144,7 @@ is_locked(Oid relid)
 	Relation	rel;
 	bool		locked;
 
-	/* to open it at all; whoever keeps us from that has the stronger lock */
+	/* to open it at all; the session that keeps us from that has the stronger lock */
 	if (!ConditionalLockRelationOid(relid, AccessShareLock))
 		return false;
 	rel = try_relation_open(relid, NoLock);
@@ -272,7 +272,7 @@ ddlkeys_note_utility(void)
 /*
  * Before the proposal: keys for the table locks that would block an earlier entry while this
  * transaction waits behind it. Those are locks of ordinary tables that it has written, and locks
- * that a utility statement took in passing: DROP TABLE locks the tables that foreign keys refer to.
+ * that a utility statement took indirectly: DROP TABLE locks the tables that foreign keys refer to.
  */
 void
 ddlkeys_add_locked_tables(bool wrote_ordinary)

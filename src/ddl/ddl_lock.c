@@ -181,7 +181,7 @@ tables_to_lock(List *relids)
 
 /* ---------- the owner's slot ---------- */
 
-/* A superuser's bound on what everybody may set. */
+/* A superuser's bound on what every role may set. */
 static int64
 lock_timeout_us(void)
 {

@@ -24,7 +24,7 @@ extern void ddl_lock_shmem_init(void);
 
 /*
  * Before a statement that takes the exclusive keys of these tables, and before it
- * takes locks: nobody else writes them until this transaction ends. Ordinary tables
+ * takes locks: no other session writes them until this transaction ends. Ordinary tables
  * among them are left out, and so are those that the transaction has written or
  * locked already. Nothing is locked where the current role may not run the
  * statement, which then fails by itself (stmt NULL: privileges were checked). May

@@ -195,7 +195,7 @@ end_own(void)
 }
 
 static void
-publish(void)
+ddl_lock_apply_publish(void)
 {
 	end_own();
 	SpinLockAcquire(&ddl_lock_shared->mutex);
@@ -238,7 +238,7 @@ is_own(RaftXactId owner)
 }
 
 static DdlLock *
-find(uint32 table_id)
+ddl_lock_apply_find(uint32 table_id)
 {
 	for (int i = 0; i < nlocks; i++)
 		if (locks[i].table_id == table_id)
@@ -249,7 +249,7 @@ find(uint32 table_id)
 static void
 apply_acquire(uint32 table_id, RaftXactId owner)
 {
-	DdlLock    *lock = find(table_id);
+	DdlLock    *lock = ddl_lock_apply_find(table_id);
 
 	if (lock != NULL)
 		table_unlock(lock);		/* of a transaction that has ended elsewhere */
@@ -285,7 +285,7 @@ ddl_lock_apply_record(const WsRecord *rec)
 			ddl_lock_entry_applied(rec->ddl_lock_owner);
 			break;
 	}
-	publish();
+	ddl_lock_apply_publish();
 }
 
 void
@@ -317,7 +317,7 @@ ddl_lock_committed(void)
 		ended = true;
 	}
 	if (ended)
-		publish();
+		ddl_lock_apply_publish();
 }
 
 void
@@ -353,7 +353,7 @@ release_expired(int64 now_us)
 		ended = true;
 	}
 	if (ended)
-		publish();
+		ddl_lock_apply_publish();
 }
 
 /* One owner for whom an entry is due; false: none. */

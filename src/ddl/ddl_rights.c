@@ -7,7 +7,7 @@
  * PostgreSQL has looked at the statement. So the privileges on the tables that it
  * locks are checked first, as the statement is going to check them. Where they are
  * missing nothing is locked, and the statement fails with PostgreSQL's own error.
- * Whoever is permitted here could lock the same table with LOCK TABLE or by the
+ * A role that is permitted here could lock the same table with LOCK TABLE or by the
  * statement itself on one server.
  *
  *-------------------------------------------------------------------------

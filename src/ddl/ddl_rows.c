@@ -104,7 +104,7 @@ ddlrows_empty(DdlPlan *plan)
 	if (OidIsValid(relid) && tables_id_of_oid(relid) != 0)
 		look_at_columns(plan, stmt, relid);
 	if (plan->computes_rows && tables_is_asynchronous_oid(relid))
-		ddl_refuse("the rows of an asynchronous table cannot be computed anew by a schema change",
+		ddl_refuse("the rows of an asynchronous table cannot be computed again by a schema change",
 				   "Add the column without a default, and fill it with an UPDATE.");
 	if (plan->computes_rows)
 	{

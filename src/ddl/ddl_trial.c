@@ -389,7 +389,7 @@ ddltrial_without_rows(PlannedStmt *pstmt, const char *query)
 {
 	Node	   *stmt = pstmt->utilityStmt;
 
-	Assert(ddltrial_is_running());
+	Assert(replication_in_trial());
 	switch (nodeTag(stmt))
 	{
 		case T_IndexStmt:

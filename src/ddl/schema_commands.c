@@ -77,7 +77,7 @@ is_known(const char *name)
 }
 
 static void
-change(const char *sql, const char *a, const char *b, int expected)
+schema_commands_change(const char *sql, const char *a, const char *b, int expected)
 {
 	OwnSql		saved;
 	Oid			types[] = {TEXTOID, TEXTOID};
@@ -94,22 +94,22 @@ change(const char *sql, const char *a, const char *b, int expected)
 static void
 note_schema(const char *name)
 {
-	change("INSERT INTO quorum.replicated_schema (schema_name) VALUES ($1) ON CONFLICT DO NOTHING",
-		   name, NULL, SPI_OK_INSERT);
+	schema_commands_change("INSERT INTO quorum.replicated_schema (schema_name) VALUES ($1) ON CONFLICT DO NOTHING",
+						   name, NULL, SPI_OK_INSERT);
 }
 
 void
 schema_renamed(const char *from, const char *to)
 {
-	change("UPDATE quorum.replicated_schema SET schema_name = $2 WHERE schema_name = $1",
-		   from, to, SPI_OK_UPDATE);
+	schema_commands_change("UPDATE quorum.replicated_schema SET schema_name = $2 WHERE schema_name = $1",
+						   from, to, SPI_OK_UPDATE);
 }
 
 void
 schema_dropped(const char *name)
 {
-	change("DELETE FROM quorum.replicated_schema WHERE schema_name = $1",
-		   name, NULL, SPI_OK_DELETE);
+	schema_commands_change("DELETE FROM quorum.replicated_schema WHERE schema_name = $1",
+						   name, NULL, SPI_OK_DELETE);
 }
 
 /* ---------- what others ask ---------- */

@@ -179,7 +179,7 @@ execute_own(const char *sql)
 }
 
 /*
- * ALTER TABLE and DROP TRIGGER insist that nobody in this session has the
+ * ALTER TABLE and DROP TRIGGER insist that nothing in this session has the
  * relation open: it is closed meanwhile, and opened again with its triggers.
  */
 static Relation
@@ -482,7 +482,7 @@ check_others(Relation rel)
 			check_answer(rel, &answers[i], definition);
 }
 
-/* The edge of what is replicated: told once the table is in. */
+/* The edge of what is replicated: reported once the table is in. */
 static void
 warn_of_references(Relation rel)
 {

@@ -15,7 +15,7 @@
 /* What all members must agree on, as text. */
 extern char *table_command_definition(Oid relid);
 /*
- * What quorum.add_table does, whoever calls: for tables of a replicated schema,
+ * What quorum.add_table does, no matter who calls: for tables of a replicated schema,
  * whose owner need not be allowed to change which tables are replicated.
  */
 extern void table_command_add(Oid relid);
@@ -32,7 +32,7 @@ extern void table_command_add_same(Oid relid);
 /* Of one that is known to be empty elsewhere. */
 extern void table_command_add_new(Oid relid);
 
-/* What quorum.remove_table does, whoever calls. */
+/* What quorum.remove_table does, no matter who calls. */
 extern void table_command_remove(Oid relid);
 
 /* ERROR unless the current role may change whether and how the table is replicated. */

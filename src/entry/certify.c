@@ -377,7 +377,7 @@ note_entry(CertMap *map, const WsReader *rd, uint64_t index)
 
 /* Part of the budget, and how much it is. */
 static uint32_t
-spend(CertMap *map, uint32_t wanted)
+certify_spend(CertMap *map, uint32_t wanted)
 {
 	uint32_t	granted = wanted < map->budget ? wanted : map->budget;
 
@@ -399,7 +399,7 @@ work_off_backlog(CertMap *map)
 			forget_all(map, item->index);
 			item->noted = item->rd.nkeys;
 		}
-		n = spend(map, item->rd.nkeys - item->noted);
+		n = certify_spend(map, item->rd.nkeys - item->noted);
 		note_keys(map, &item->rd, item->noted, item->noted + n, item->index);
 		item->noted += n;
 		if (item->noted < item->rd.nkeys)
@@ -435,7 +435,7 @@ cert_begin_iteration(CertMap *map, uint32_t keys)
 	return map->backlog != NULL;
 }
 
-/* The last use of this key that stands in its way, or 0. */
+/* The last use of this key that blocks it, or 0. */
 static inline uint64_t
 later_use(const Slot *slot, WsKey key)
 {
@@ -509,7 +509,7 @@ cert_check_some(CertMap *map, RaftXactId xact_id, const void *payload, size_t le
 	check->len = len;
 	check->xact_id = xact_id;
 	check->version = map->version;
-	upto = check->checked + spend(map, check->rd.nkeys - check->checked);
+	upto = check->checked + certify_spend(map, check->rd.nkeys - check->checked);
 	if (!check_keys(map, &check->rd, check->checked, upto, conflict))
 	{
 		check->payload = NULL;
@@ -587,7 +587,7 @@ remove_place(CertMap *map, uint32_t hole)
 }
 
 static void
-forget_token(CertMap *map, uint32_t ring_place)
+forget_xact_id(CertMap *map, uint32_t ring_place)
 {
 	uint32_t	place = xact_id_place(map, map->ring[ring_place].xact_id);
 
@@ -597,14 +597,14 @@ forget_token(CertMap *map, uint32_t ring_place)
 }
 
 static void
-note_token(CertMap *map, uint64_t index, RaftXactId xact_id)
+note_xact_id(CertMap *map, uint64_t index, RaftXactId xact_id)
 {
 	uint32_t	ring_place;
 	uint32_t	place;
 
 	if (map->ring_count == map->ring_size)
 	{
-		forget_token(map, map->ring_start);
+		forget_xact_id(map, map->ring_start);
 		map->xact_ids_floor = map->ring[map->ring_start].index + 1;
 		map->ring_start = (map->ring_start + 1) % map->ring_size;
 		map->ring_count--;
@@ -668,7 +668,7 @@ cert_appended(CertMap *map, uint64_t index, RaftXactId xact_id,
 		note_entry(map, &rd, index);
 	else
 		forget_all(map, index);
-	note_token(map, index, xact_id);
+	note_xact_id(map, index, xact_id);
 }
 
 void
@@ -682,10 +682,10 @@ cert_appended_some(CertMap *map, uint64_t index, RaftXactId xact_id, RaftBuf *pa
 		(item = malloc(sizeof(Backlog))) == NULL)
 	{
 		cert_appended(map, index, xact_id, payload->data, payload->len);
-		(void) spend(map, rd.nkeys);
+		(void) certify_spend(map, rd.nkeys);
 		return;
 	}
-	note_token(map, index, xact_id);
+	note_xact_id(map, index, xact_id);
 	if (rd.nkeys == 0)
 	{
 		free(item);
@@ -704,7 +704,7 @@ cert_appended_some(CertMap *map, uint64_t index, RaftXactId xact_id, RaftBuf *pa
 /*
  * What was cut off did not happen. When a key was last used before that is not
  * known any more; that it was before `from` is. To leave the higher index would
- * refuse everybody who uses the key until the log is that long again, which may
+ * refuse every transaction that uses the key until the log is that long again, which may
  * be never when all of them need it.
  */
 static void
@@ -750,7 +750,7 @@ cert_truncated(CertMap *map, uint64_t from)
 
 		if (map->ring[last].index < from)
 			break;
-		forget_token(map, last);
+		forget_xact_id(map, last);
 		map->ring_count--;
 	}
 }

@@ -14,14 +14,14 @@
  * a shared use with a later exclusive one; later = at an index above the snapshot index.
  * After a truncated suffix keys that were used in it count as used right before
  * it: that can only refuse a transaction that would have passed, and only for a
- * moment. Tokens are removed exactly.
+ * moment. Transaction ids are removed exactly.
  *
  * In pieces: a transaction of a million keys must not keep the worker from its
  * heartbeats. cert_begin_iteration() allows a number of keys, which are noted
  * (backlog first, in log order) and checked until it is used up.
  *
  *	- An entry whose keys are not all noted is in the backlog, and nothing that
- *	  has keys passes a check before the backlog is empty. Tokens are never late.
+ *	  has keys passes a check before the backlog is empty. Transaction ids are never late.
  *	- A check that was not finished goes on where it stopped only if nothing was
  *	  noted and nothing was cut off meanwhile; otherwise it begins again. So what
  *	  passes has been compared with the map as it is, all of it. The caller
@@ -42,7 +42,7 @@ typedef struct CertMap CertMap;
 
 typedef struct CertConflict
 {
-	uint64_t	key;			/* 0: base below the floor, or malformed */
+	uint64_t	key;			/* 0: snapshot index below the floor, or malformed */
 	uint64_t	index;			/* the later use */
 	const char *reason;			/* static text */
 } CertConflict;

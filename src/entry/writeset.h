@@ -14,11 +14,11 @@
  *		u32 nkeys
  *		u32 nrecords
  *		u32 reserved		0
- *		u64 max_snapshot_index		highest base of any key
+ *		u64 max_snapshot_index		highest snapshot index of any key
  *	keys, nkeys x 12 bytes, sorted by (key, mode), no duplicates
  *		u64 key
- *		u32 (max_snapshot_index - base) << 1 | exclusive; a difference that does not fit
- *			is stored as 0x7fffffff, which reads as base 0
+ *		u32 (max_snapshot_index - snapshot index) << 1 | exclusive; a difference that does not fit
+ *			is stored as 0x7fffffff, which reads as snapshot index 0
  *	records, nrecords times
  *		u8	type, then:
  *		'M' varint command: what follows was done by that command of the transaction

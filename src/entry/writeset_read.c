@@ -52,7 +52,7 @@ ws_read_open(WsReader *rd, const void *data, size_t len)
 		uint32_t	packed = get_u32(k + 8);
 
 		if (packed >> 1 != WS_MAX_DELTA && packed >> 1 > rd->max_snapshot_index)
-			return FAIL(rd, "write set has a key with a base below zero");
+			return FAIL(rd, "write set has a key with a snapshot index below zero");
 		if (i > 0)
 		{
 			uint64_t	previous = get_u64(k - WS_KEY_SIZE);

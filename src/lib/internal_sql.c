@@ -174,7 +174,7 @@ plan_of(const char *sql, int nargs, Oid *types)
 }
 
 static int
-execute(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls, bool read_only)
+internal_sql_execute(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls, bool read_only)
 {
 	if (nargs == 0)
 		return SPI_execute(sql, read_only, 0);
@@ -184,7 +184,7 @@ execute(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls
 void
 ownsql_run(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls, int expected)
 {
-	int			result = execute(sql, nargs, types, values, nulls, false);
+	int			result = internal_sql_execute(sql, nargs, types, values, nulls, false);
 
 	if (result != expected)
 		elog(ERROR, "unexpected result %d of \"%s\"", result, sql);
@@ -193,7 +193,7 @@ ownsql_run(const char *sql, int nargs, Oid *types, Datum *values, const char *nu
 void
 ownsql_read(const char *sql, int nargs, Oid *types, Datum *values)
 {
-	int			result = execute(sql, nargs, types, values, NULL, true);
+	int			result = internal_sql_execute(sql, nargs, types, values, NULL, true);
 
 	if (result != SPI_OK_SELECT)
 		elog(ERROR, "unexpected result %d of \"%s\"", result, sql);

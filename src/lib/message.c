@@ -23,7 +23,7 @@ static const uint8_t next_field[] = {'n', 'e', 'x', 't', 0xFF};
 
 /* A member of a struct, whatever its width. */
 static uint64_t
-load(const uint8_t *at, size_t size)
+message_load(const uint8_t *at, size_t size)
 {
 	uint16_t	v16;
 	uint32_t	v32;
@@ -47,7 +47,7 @@ load(const uint8_t *at, size_t size)
 }
 
 static void
-store(uint8_t *at, size_t size, uint64_t value)
+message_store(uint8_t *at, size_t size, uint64_t value)
 {
 	uint16_t	v16 = (uint16_t) value;
 	uint32_t	v32 = (uint32_t) value;
@@ -93,7 +93,7 @@ message_encode(const MessageFormat *format, const void *message, uint8_t *out)
 
 		if (field->kind == MESSAGE_INT)
 		{
-			p = put_int(p, load(at, len), (int) len);
+			p = put_int(p, message_load(at, len), (int) len);
 			continue;
 		}
 		if (field->kind == MESSAGE_TEXT)
@@ -144,7 +144,7 @@ message_decode(const MessageFormat *format, const uint8_t *data, size_t len, voi
 		else if ((size_t) (end - p) < size)
 			return NULL;
 		else if (field->kind == MESSAGE_INT)
-			store(at, size, get_int(p, (int) size));
+			message_store(at, size, get_int(p, (int) size));
 		else
 			memcpy(at, p, size);
 		p += size;

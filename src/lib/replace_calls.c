@@ -103,7 +103,7 @@ replace_in(Node *node, void *identity_found)
 	}
 	else if (IsA(node, OpExpr))
 	{
-		/* somebody's operator */
+		/* a user's operator */
 		set_opfuncid((OpExpr *) node);
 		ours = replace_calls_of(((OpExpr *) node)->opfuncid);
 		if (OidIsValid(ours))

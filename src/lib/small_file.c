@@ -15,7 +15,7 @@
  *
  * Written to NAME.tmp, fsynced, renamed over NAME, directory fsynced: after a
  * crash at any point NAME is the old or the new content. So a damaged file is
- * a fault of the disk or of somebody's hand, never a torn write. A failed
+ * a fault of the disk or of a user's hand, never a torn write. A failed
  * fsync is not retried on the same pages: the next attempt starts a new file.
  *
  * Callers see to it that only one process at a time writes a name.

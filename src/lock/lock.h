@@ -41,7 +41,7 @@
  *					Raft worker writes.
  *	queue			who waits, in the leader's words, and our own; under queue_lock,
  *					Raft worker writes.
- *	hand-over		image of grants and leases from the apply worker to a Raft worker
+ *	hand-over		dump of grants and leases from the apply worker to a Raft worker
  *					that has just started; under queue_lock.
  *	A crash takes all of it along: the next start has another incarnation number, which
  *	releases every lock of its sessions.
@@ -119,7 +119,7 @@ typedef struct LockAnswer
 	 */
 	uint64		token;
 	uint64		granted;		/* GRANTED, LK_FREE: which keys (lk_granted_keys); the token is index */
-	int64		stamp_us;		/* GRANTED: of the entry (as TimestampTz) */
+	int64		timestamp_us;		/* GRANTED: of the entry (as TimestampTz) */
 	uint32		conflict_node;	/* TAKEN: who holds it, 0: unknown */
 	RaftXactId	request;		/* that it was made under */
 	char		message[NODE_MESSAGE_LEN];
@@ -148,7 +148,7 @@ extern LockResult lock_request(LkRecord *rec, const LkItem *items, int64 wait_us
 extern bool lock_abandon(RaftXactId request);
 
 /*
- * Everything else that wants an answer: LK_OP_RELEASE (by token, of whoever it
+ * Everything else that wants an answer: LK_OP_RELEASE (by token, no matter whose it
  * is), LEASE_OPEN, LEASE_CLOSE, BREAK. Waits like a commit: a cancel counts only
  * while it was not taken (then the error is thrown), quorum.commit_timeout ends
  * in LOCK_NO_QUORUM or LOCK_UNKNOWN.
@@ -188,7 +188,7 @@ extern uint64 lock_drop_wait(dsa_pointer drop, int64 deadline_us, bool interrupt
  * How long this member's server lease is certainly good, in microseconds from
  * now, counted from when the last confirmed renewal was sent. 0 or below: it may
  * be lost, and locks of its sessions with it. It says nothing about what was lost
- * before: that is not in the tables any more by then. Nobody asks for renewals, and
+ * before: that is not in the tables any more by then. No session asks for renewals, and
  * this gets old, while no session of this member holds anything.
  */
 extern int64 lock_safe_us(void);

@@ -14,12 +14,12 @@
  * --------------
  *	A token is stale once a later grant of its key conflicts with it. So a grant
  *	deletes the rows of those it makes stale, and a token without a row is
- *	refused, whatever the reason. Rows nobody makes stale go after a day, or when
+ *	refused, whatever the reason. Rows no session makes stale go after a day, or when
  *	there are more than MEMORY_ROWS, oldest first; a little of that is done now
- *	and then, by stamps and numbers of the log, so that all members delete the
+ *	and then, by timestamps and numbers of the log, so that all members delete the
  *	same.
  *
- * Elections and their like are told to whoever LISTENs, with the entry.
+ * Elections and their like are reported to any session that LISTENs, with the entry.
  *
  * State: private to the apply worker. A crash loses it; the tables stand at the
  * applied index.
@@ -82,7 +82,7 @@ typedef struct Changes
 } Changes;
 
 static void
-collect(void *arg, const LkEffect *effect)
+lock_apply_collect(void *arg, const LkEffect *effect)
 {
 	Changes    *changes = arg;
 	Change	   *change;
@@ -251,7 +251,7 @@ forget_stale(const LkGrantInfo *grant, Datum key)
 }
 
 static void
-remember(const LkGrantInfo *grant, Datum key, uint64 index, RaftTimestamp timestamp)
+lock_apply_remember(const LkGrantInfo *grant, Datum key, uint64 index, RaftTimestamp timestamp)
 {
 	Datum		values[Natts_memory];
 	bool		nulls[Natts_memory] = {false};
@@ -482,7 +482,7 @@ load_grants(LkState *into)
 }
 
 static LkState *
-load(void)
+lock_apply_load(void)
 {
 	LkState    *loaded = lk_create();
 
@@ -509,7 +509,7 @@ grant_is_over(const Change *change, Datum key, const LkRecord *rec, uint64 index
 			  RaftTimestamp timestamp)
 {
 	delete_grant(&change->grant, key);
-	remember(&change->grant, key, index, timestamp);
+	lock_apply_remember(&change->grant, key, index, timestamp);
 	if (is_loss(change->reason))
 		insert_loss(&change->grant, key, change->reason, rec, index, n, timestamp);
 	if (change->grant.key_type == LK_KEY_ELECTION)
@@ -517,7 +517,7 @@ grant_is_over(const Change *change, Datum key, const LkRecord *rec, uint64 index
 }
 
 static void
-perform(const Changes *changes, const LkRecord *rec, uint64 index, RaftTimestamp timestamp)
+lock_apply_perform(const Changes *changes, const LkRecord *rec, uint64 index, RaftTimestamp timestamp)
 {
 	int			over = 0;
 	int			lost = 0;
@@ -574,7 +574,7 @@ apply_entry(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const voi
 				 errmsg("lock entry " UINT64_FORMAT " of the log cannot be read: %s", index, rd.error),
 				 errhint("It may have been written by a newer version of pg_quorum: upgrade this member.")));
 	if (state == NULL)
-		state = load();
+		state = lock_apply_load();
 	if (memory_rows < 0)
 		memory_rows = count_rows(LOCK_MEMORY);
 	if (loss_rows < 0)
@@ -583,11 +583,11 @@ apply_entry(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const voi
 	in_machine = true;
 	lk_commit(state, node_applied_index());
 	status = lk_append(state, index, xact_id, (int64) timestamp.physical_us, data, len, 0,
-					   collect, &changes);
+					   lock_apply_collect, &changes);
 	in_machine = false;
 	if (status == LK_NO_MEMORY)
 		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	perform(&changes, &rd.rec, index, timestamp);
+	lock_apply_perform(&changes, &rd.rec, index, timestamp);
 }
 
 static void
@@ -596,7 +596,7 @@ hand_over(uint64 applied_index)
 	if (state == NULL)
 	{
 		StartTransactionCommand();
-		state = load();
+		state = lock_apply_load();
 		CommitTransactionCommand();
 	}
 	lk_commit(state, applied_index);
@@ -604,7 +604,7 @@ hand_over(uint64 applied_index)
 }
 
 static void
-forget(void)
+lock_apply_forget(void)
 {
 	/* half way through an entry it cannot even be freed safely */
 	if (state != NULL && !in_machine)
@@ -621,7 +621,7 @@ lock_apply_install(void)
 	entry_callbacks = (EntryCallbacks) {
 		.is_theirs = lk_is_lock,
 		.apply = apply_entry,
-		.forget = forget,
+		.forget = lock_apply_forget,
 		.hand_over = hand_over,
 		.hand_over_wanted = lock_hand_over_wanted,
 	};

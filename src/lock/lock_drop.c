@@ -67,7 +67,7 @@ lock_drop_prepare(uint8 key_type, const char *key, Size len)
 }
 
 static void
-unref(dsa_pointer dp)
+lock_drop_unref(dsa_pointer dp)
 {
 	if (pg_atomic_sub_fetch_u32(&drop_at(dp)->refs, 1) == 0)
 		dsa_free(node_dsa(), dp);
@@ -91,7 +91,7 @@ lock_drop_finished(dsa_pointer dp)
 void
 lock_drop_cancel(dsa_pointer dp)
 {
-	unref(dp);
+	lock_drop_unref(dp);
 }
 
 void
@@ -150,11 +150,11 @@ lock_drop_wait(dsa_pointer dp, int64 deadline_us, bool interruptible)
 	}
 	PG_FINALLY();
 	{
-		unref(dp);
+		lock_drop_unref(dp);
 	}
 	PG_END_TRY();
 
-	/* the latch may have been set for something else that somebody waits for */
+	/* the latch may have been set for something else that some session waits for */
 	SetLatch(MyLatch);
 	return index;
 }

@@ -4,8 +4,8 @@
  *		What elections (sqlsrc/45_election.sql) need beyond SQL.
  *
  * An election is an exclusive lock of a key type of its own; its holder leads.
- * Each change is told with NOTIFY by the apply worker of each member, so that
- * any session anywhere can LISTEN for it; what is told is only that there is
+ * Each change is reported with NOTIFY by the apply worker of each member, so that
+ * any session anywhere can LISTEN for it; what is reported is only that there is
  * something new, the state itself is in quorum.locks.
  *
  *-------------------------------------------------------------------------

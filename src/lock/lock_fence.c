@@ -6,7 +6,7 @@
  *
  * At the call the tables are looked at: what they show decides at once. If the
  * token is good at applied index N, the keys of the lock's name go into the
- * transaction's write set, shared, with base N. A grant writes them exclusive,
+ * transaction's write set, shared, with snapshot index N. A grant writes them exclusive,
  * so certification refuses the transaction exactly if a conflicting grant was
  * ordered after N and before it: in log order, with no clock and no race. A
  * holder that slept through the end of its lease wakes up to that.
@@ -116,7 +116,7 @@ lock_fence_is_used(void)
 
 /* Numbers begin with 1. */
 static uint32
-remember(const char *key, uint64 token)
+lock_fence_remember(const char *key, uint64 token)
 {
 	MemoryContext context = writeset_context();
 	Fence	   *fence;
@@ -157,7 +157,7 @@ lock_fence_check_refused(const NodeAnswer *answer)
 static void
 add_keys(const LockKey *key, const char *shown, uint64 token, bool exclusive, uint64 snapshot_index)
 {
-	uint32		origin = writeset_origin((Oid) remember(shown, token), InvalidOid, KEY_FENCE);
+	uint32		origin = writeset_origin((Oid) lock_fence_remember(shown, token), InvalidOid, KEY_FENCE);
 	uint64		a;
 	uint64		b;
 
@@ -185,7 +185,7 @@ check_fence(FunctionCallInfo fcinfo, uint8 key_type)
 	/* a later grant to a session of this server is known at once, not at COMMIT only */
 	lock_settle();
 
-	/* the base first: the scans that follow see at least that much */
+	/* the snapshot index first: the scans that follow see at least that much */
 	snapshot_index = node_applied_index();
 	look_into(LOCK_GRANT, &key, token, &standing);
 	look_into(LOCK_MEMORY, &key, token, &standing);

@@ -18,9 +18,9 @@
  * and not in the apply worker: what is in the log was certified where it came
  * from.
  *
- * The expression is evaluated with the rights of whoever writes the row, as those of
+ * The expression is evaluated with the rights of the session that writes the row, as those of
  * indexes and CHECK constraints are. The memory table is read and written as its
- * owner, so that who may write the guarded table needs no rights on it. Anybody with
+ * owner, so that who may write the guarded table needs no rights on it. Any session with
  * the TRIGGER privilege chooses the trigger's arguments: so they lend no other rights
  * than these, and only to a memory table of the guarded table's own owner.
  *
@@ -128,7 +128,7 @@ plans_of(const Trigger *trigger, Relation rel, Oid memory)
 }
 
 static void
-prepare(FencePlans *p, Relation rel, Relation memory, const char *token_column)
+fence_trigger_prepare(FencePlans *p, Relation rel, Relation memory, const char *token_column)
 {
 	Oid			row_args[] = {p->row_type};
 	Oid			args[] = {TEXTOID, INT8OID};
@@ -149,7 +149,7 @@ prepare(FencePlans *p, Relation rel, Relation memory, const char *token_column)
 }
 
 static void
-execute(SPIPlanPtr plan, Datum *values)
+fence_trigger_execute(SPIPlanPtr plan, Datum *values)
 {
 	int			result = SPI_execute_plan(plan, values, NULL, false, 0);
 
@@ -170,7 +170,7 @@ found_token(int64 *token)
 }
 
 static void
-refuse(Relation rel, Datum resource, int64 token, int64 seen)
+fence_trigger_refuse(Relation rel, Datum resource, int64 token, int64 seen)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_QUORUM_STALE_TOKEN),
@@ -186,7 +186,7 @@ refuse(Relation rel, Datum resource, int64 token, int64 seen)
  * we commit.
  */
 static void
-pass(FencePlans *p, Relation rel, Datum resource, int64 token)
+fence_trigger_pass(FencePlans *p, Relation rel, Datum resource, int64 token)
 {
 	Datum		values[] = {resource, Int64GetDatum(token)};
 
@@ -194,25 +194,25 @@ pass(FencePlans *p, Relation rel, Datum resource, int64 token)
 	{
 		int64		seen;
 
-		execute(p->look, values);
+		fence_trigger_execute(p->look, values);
 		if (!found_token(&seen))
 		{
-			execute(p->insert, values);
+			fence_trigger_execute(p->insert, values);
 			if (SPI_processed > 0)
 				return;
 			/* in REPEATABLE READ its row stays invisible, and this fails with 40001 */
 			continue;
 		}
 		if (token < seen)
-			refuse(rel, resource, token, seen);
+			fence_trigger_refuse(rel, resource, token, seen);
 		if (token > seen)
 		{
-			execute(p->raise, values);
+			fence_trigger_execute(p->raise, values);
 			if (SPI_processed > 0)
 				return;
 			continue;
 		}
-		execute(p->share, values);
+		fence_trigger_execute(p->share, values);
 		if (found_token(&seen) && seen == token)
 			return;
 	}
@@ -250,13 +250,13 @@ row_value(TriggerData *data)
 }
 
 static void
-evaluate(FencePlans *p, TriggerData *data, Datum *resource, int64 *token)
+fence_trigger_evaluate(FencePlans *p, TriggerData *data, Datum *resource, int64 *token)
 {
 	Datum		row[] = {row_value(data)};
 	bool		no_resource;
 	bool		no_token;
 
-	execute(p->resource, row);
+	fence_trigger_execute(p->resource, row);
 	*resource = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &no_resource);
 	*token = DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2, &no_token));
 	if (no_resource || no_token)
@@ -311,10 +311,10 @@ quorum_fence_row(PG_FUNCTION_ARGS)
 
 	ownsql_begin_as(&writer, GetUserId());
 	p = plans_of(data->tg_trigger, rel, memory_oid);
-	prepare(p, rel, memory, data->tg_trigger->tgargs[ARG_TOKEN]);
-	evaluate(p, data, &resource, &token);
+	fence_trigger_prepare(p, rel, memory, data->tg_trigger->tgargs[ARG_TOKEN]);
+	fence_trigger_evaluate(p, data, &resource, &token);
 	ownsql_become(&owner, memory->rd_rel->relowner);
-	pass(p, rel, resource, token);
+	fence_trigger_pass(p, rel, resource, token);
 	ownsql_return(&owner);
 	ownsql_end(&writer);
 	relation_close(memory, AccessShareLock);

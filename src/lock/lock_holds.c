@@ -101,7 +101,7 @@ at_exit(int code, Datum arg)
 	mine = 0;
 }
 
-/* One, or none, is what everybody takes for granted. */
+/* One, or none, is what every session takes for granted. */
 void
 lock_holds_set(uint8 type, const char *key, Size len, uint64 token, int64 count)
 {

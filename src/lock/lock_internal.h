@@ -34,7 +34,7 @@ typedef struct LockSession
 /*
  * A release on its way (in node_dsa()). Posted: the Raft worker's, which keeps it
  * in the list at_work until its entry is committed; then done is set. The worker
- * frees nothing, since it must not wait for whoever is stopped while it holds a
+ * frees nothing, since it must not wait for the session that is stopped while it holds a
  * lock of the memory area: chunks whose last reference it drops go on the stack
  * of spent ones, which the next session that needs a chunk frees.
  */
@@ -94,8 +94,8 @@ typedef struct LockShared
 	pg_atomic_uint64 losses;	/* Raft worker: lock_losses() */
 
 	/*
-	 * The newest entry of a lock that a session of this server was told of; any of
-	 * them writes, only ever up. A crash: begins again with 0, nobody was told.
+	 * The newest entry of a lock that a session of this server was notified of; any of
+	 * them writes, only ever up. A crash: begins again with 0, no session was notified.
 	 */
 	pg_atomic_uint64 settles_at;
 

@@ -4,7 +4,7 @@
  *		Leases, which outlive connections, what is held under them, and the
  *		administrator's way to take a lock away.
  *
- * A lease is renewed by whoever knows its id, from any connection to any member.
+ * A lease is renewed by any session that knows its id, from any connection to any member.
  * What is held under it is known to the cluster alone: this session counts
  * nothing, and has nothing to release.
  *
@@ -247,7 +247,7 @@ lock_wait_for_token(uint64 token)
 
 typedef enum TokenOwner
 {
-	OWNER_NONE,					/* nobody holds this key by this token */
+	OWNER_NONE,					/* no session holds this key by this token */
 	OWNER_LEASE,
 	OWNER_LEASE_OF_OTHERS,		/* another role acquired it */
 	OWNER_SESSION
@@ -366,7 +366,7 @@ break_lock(FunctionCallInfo fcinfo, uint8 key_type)
 	{
 		ereport(WARNING,
 				(errcode(ERRCODE_WARNING),
-				 errmsg("nobody holds lock \"%s\"", lock_show_key(&key))));
+				 errmsg("no session holds lock \"%s\"", lock_show_key(&key))));
 		PG_RETURN_BOOL(false);
 	}
 	lock_check_result(&answer);
@@ -374,7 +374,7 @@ break_lock(FunctionCallInfo fcinfo, uint8 key_type)
 	PG_RETURN_BOOL(true);
 }
 
-/* break_lock(key, reason) - take it from whoever holds it; quorum.lock_history tells. */
+/* break_lock(key, reason) - take it from its holder; quorum.lock_history tells. */
 Datum
 quorum_break_lock_text(PG_FUNCTION_ARGS)
 {

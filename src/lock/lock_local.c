@@ -53,7 +53,7 @@ name_compare(const void *a, const void *b, Size keysize)
 }
 
 static void
-create(void)
+lock_local_create(void)
 {
 	HASHCTL		ctl;
 
@@ -93,7 +93,7 @@ lock_local_by_token(uint8 type, const char *key, Size len, uint64 token)
 void
 lock_local_make_room(int holds)
 {
-	create();
+	lock_local_create();
 	if (depth + holds > stack_size)
 	{
 		int			wanted = Max(stack_size * 2, depth + holds + 16);

@@ -156,7 +156,7 @@ typedef struct Writer
 } Writer;
 
 static void
-put(Writer *w, const void *data, size_t len)
+payload_put(Writer *w, const void *data, size_t len)
 {
 	if (w->bad || (size_t) (w->end - w->at) < len)
 	{
@@ -174,14 +174,14 @@ add_int(Writer *w, uint64_t value, size_t bytes)
 	uint8_t		out[8];
 
 	put_int(out, value, (int) bytes);
-	put(w, out, bytes);
+	payload_put(w, out, bytes);
 }
 
 static void
 put_string(Writer *w, const char *data, size_t len)
 {
 	add_int(w, len, 2);
-	put(w, data, len);
+	payload_put(w, data, len);
 }
 
 static bool
@@ -260,7 +260,7 @@ put_keys(Writer *w, const LkRecord *rec, const LkItem *items)
 	for (uint32_t i = 0; i < distinct; i++)
 	{
 		add_int(w, keys[i], 8);
-		add_int(w, 1, 4);		/* base 0, exclusive */
+		add_int(w, 1, 4);		/* snapshot index 0, exclusive */
 	}
 	free(keys);
 }
@@ -272,7 +272,7 @@ put_owner(Writer *w, const LkOwner *owner)
 	add_int(w, owner->node, 4);
 	add_int(w, owner->incarnation, 4);
 	add_int(w, owner->session, 8);
-	put(w, owner->lease, LK_UUID_LEN);
+	payload_put(w, owner->lease, LK_UUID_LEN);
 	add_int(w, owner->pid, 4);
 	add_int(w, owner->role, 8);
 	add_int(w, 0, 1);
@@ -405,7 +405,7 @@ lk_write(void *buf, size_t size, const LkRecord *rec, const LkItem *items)
 			add_int(&w, rec->incarnation, 4);
 			break;
 		case LK_OP_LEASE_OPEN:
-			put(&w, rec->lease, LK_UUID_LEN);
+			payload_put(&w, rec->lease, LK_UUID_LEN);
 			add_int(&w, rec->ttl_ms, 4);
 			add_int(&w, rec->node, 4);
 			add_int(&w, rec->incarnation, 4);
@@ -415,7 +415,7 @@ lk_write(void *buf, size_t size, const LkRecord *rec, const LkItem *items)
 			break;
 		case LK_OP_LEASE_CLOSE:
 		case LK_OP_LEASE_EXPIRE:
-			put(&w, rec->lease, LK_UUID_LEN);
+			payload_put(&w, rec->lease, LK_UUID_LEN);
 			break;
 		case LK_OP_BREAK:
 			add_int(&w, rec->broken.key_type, 1);

@@ -15,7 +15,7 @@
  *		u64 max_snapshot_index		0
  *	The keys are what check_fence() looks at in the certification map: a grant in
  *	mode exclusive writes keys A and B of its name, any other grant writes B only
- *	(lk_fence_keys); all of them exclusive, base 0. Entries that grant nothing
+ *	(lk_fence_keys); all of them exclusive, snapshot index 0. Entries that grant nothing
  *	have none. They are never certified.
  *
  *	one record:
@@ -45,14 +45,14 @@
  *		u64 role, u16 length, name
  *	'C' a lease is closed by its user: 16 bytes id
  *	'E' a lease ran out: 16 bytes id, delays
- *	'B' an administrator breaks a lock, whoever holds it:
+ *	'B' an administrator breaks a lock, no matter who holds it:
  *		u8 key_type, u16 length, key, u16 length, role, u16 length, reason, delays
  *	delays: u16 ndelays, each: u8 key_type, u32 delay_ms, u16 length, key
- *		The leader fills them in when it appends: locks that nobody gets for so
+ *		The leader fills them in when it appends: locks that no session gets for so
  *		long after the loss.
  *
  * N, X, H and E name only the leader's own entries: it refuses such a request
- * from anybody (but N, which a member asks for after a restart).
+ * from any session (but N, which a member asks for after a restart).
  *
  * Reading never trusts a length.
  *
@@ -198,7 +198,7 @@ typedef struct LkRecord
 	uint16_t	ndelays;		/* N X H E B */
 } LkRecord;
 
-/* Is this payload a lock entry? (Everybody dispatches on byte 1.) */
+/* Is this payload a lock entry? (Readers dispatch on byte 1.) */
 extern bool lk_is_lock(const void *data, size_t len);
 
 /* Which keys an entry with LK_FREE grants, a bit each, the first one lowest; 0: another entry. */
@@ -245,7 +245,7 @@ extern bool lk_read_delay(LkReader *rd, LkItem *item);
 /*
  * The keys of a lock's name in the certification map. A: the last exclusive
  * grant; B: the last grant of any kind. A guarded write uses, shared, with the
- * applied index at which it found the token valid as the base: A and B for the
+ * applied index at which it found the token valid as the snapshot index: A and B for the
  * token of an exclusive grant, A for any other.
  */
 extern void lk_fence_keys(uint8_t key_type, const char *key, size_t len,

@@ -8,7 +8,7 @@
  * PostgreSQL's own on this server. The second one keeps sessions apart for which
  * quorum.cluster_advisory_locks is off, and shows in pg_locks.
  *
- * To wait, a session asks for the cluster's lock first: the leader has to know of everybody
+ * To wait, a session asks for the cluster's lock first: the leader has to know of every session
  * who waits, or it would miss deadlocks. To try, it begins with PostgreSQL's: what
  * another session of this server holds costs no message.
  *
@@ -125,7 +125,7 @@ wait_for_lock(const AdvisoryLock *lock, bool session)
 }
 
 static Datum
-acquire(FunctionCallInfo fcinfo, int how)
+lock_pg_acquire(FunctionCallInfo fcinfo, int how)
 {
 	AdvisoryLock lock;
 	bool		session = (how & HOW_XACT) == 0;
@@ -138,7 +138,7 @@ acquire(FunctionCallInfo fcinfo, int how)
 }
 
 static Datum
-release(FunctionCallInfo fcinfo, int how)
+lock_pg_release(FunctionCallInfo fcinfo, int how)
 {
 	AdvisoryLock lock;
 	LockName	name;
@@ -159,16 +159,16 @@ release(FunctionCallInfo fcinfo, int how)
 		return call; \
 	}
 
-ADVISORY(advisory_lock, acquire(fcinfo, 0))
-ADVISORY(advisory_lock_shared, acquire(fcinfo, HOW_SHARED))
-ADVISORY(try_advisory_lock, acquire(fcinfo, HOW_TRY))
-ADVISORY(try_advisory_lock_shared, acquire(fcinfo, HOW_TRY | HOW_SHARED))
-ADVISORY(advisory_xact_lock, acquire(fcinfo, HOW_XACT))
-ADVISORY(advisory_xact_lock_shared, acquire(fcinfo, HOW_XACT | HOW_SHARED))
-ADVISORY(try_advisory_xact_lock, acquire(fcinfo, HOW_XACT | HOW_TRY))
-ADVISORY(try_advisory_xact_lock_shared, acquire(fcinfo, HOW_XACT | HOW_TRY | HOW_SHARED))
-ADVISORY(advisory_unlock, release(fcinfo, 0))
-ADVISORY(advisory_unlock_shared, release(fcinfo, HOW_SHARED))
+ADVISORY(advisory_lock, lock_pg_acquire(fcinfo, 0))
+ADVISORY(advisory_lock_shared, lock_pg_acquire(fcinfo, HOW_SHARED))
+ADVISORY(try_advisory_lock, lock_pg_acquire(fcinfo, HOW_TRY))
+ADVISORY(try_advisory_lock_shared, lock_pg_acquire(fcinfo, HOW_TRY | HOW_SHARED))
+ADVISORY(advisory_xact_lock, lock_pg_acquire(fcinfo, HOW_XACT))
+ADVISORY(advisory_xact_lock_shared, lock_pg_acquire(fcinfo, HOW_XACT | HOW_SHARED))
+ADVISORY(try_advisory_xact_lock, lock_pg_acquire(fcinfo, HOW_XACT | HOW_TRY))
+ADVISORY(try_advisory_xact_lock_shared, lock_pg_acquire(fcinfo, HOW_XACT | HOW_TRY | HOW_SHARED))
+ADVISORY(advisory_unlock, lock_pg_release(fcinfo, 0))
+ADVISORY(advisory_unlock_shared, lock_pg_release(fcinfo, HOW_SHARED))
 
 PG_FUNCTION_INFO_V1(quorum_pg_advisory_unlock_all);
 

@@ -4,8 +4,8 @@
  *		The session's side of lock requests: ask, wait, leave (lock.h).
  *
  * A request for a lock is a proposal in the mailbox slot whose entry is the apply
- * worker's. What differs from a commit is how it may end: whoever waits for a lock
- * may leave at any time, since a lock that nobody wants any more is released by
+ * worker's. What differs from a commit is how it may end: a session that waits for a lock
+ * may leave at any time, since a lock that no session wants any more is released by
  * the Raft worker. Leaving sets the request's counter into the session's list of
  * abandoned ones and frees the slot; the Raft worker sees to the rest.
  *
@@ -65,7 +65,7 @@ lock_abandon(RaftXactId request)
 
 /* Let go of the request; the Raft worker withdraws it, or releases what comes of it. */
 static void
-leave(void)
+lock_request_leave(void)
 {
 	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
 	bool		refused;
@@ -90,7 +90,7 @@ leave(void)
 static void
 at_exit(int code, Datum arg)
 {
-	leave();
+	lock_request_leave();
 	pg_atomic_write_u64(&my_session()->number, 0);
 	lock_call_attention();
 }
@@ -182,7 +182,7 @@ take_answer(const NodeAnswer *from, NodeVerdict verdict, LockAnswer *answer)
 			answer->index = from->index;
 			answer->rows_index = from->rows_index;
 			answer->token = from->conflict_index != 0 ? from->conflict_index : from->index;
-			answer->stamp_us = from->timestamp.physical_us;
+			answer->timestamp_us = from->timestamp.physical_us;
 			return answer->result = LOCK_GRANTED;
 		case NODE_REFUSED:
 			answer->conflict_node = from->conflict_node;
@@ -203,7 +203,7 @@ take_answer(const NodeAnswer *from, NodeVerdict verdict, LockAnswer *answer)
 }
 
 static char *
-build(const LkRecord *rec, const LkItem *items, Size *len)
+lock_request_build(const LkRecord *rec, const LkItem *items, Size *len)
 {
 	Size		bound = lk_write_bound(rec, items);
 	char	   *payload = palloc(bound);
@@ -318,7 +318,7 @@ lock_request(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answ
 	rec->flags = wait_us != 0 ? 0 : rec->wanted != 0 ? LK_TRY | LK_FREE : LK_TRY;
 	if (rec->deadlock_ms == 0)
 		rec->deadlock_ms = (uint32) DeadlockTimeout;
-	part.data = build(rec, items, &part.len);
+	part.data = lock_request_build(rec, items, &part.len);
 	xact_id = answer->request = node_next_xact_id();
 	begin_wait(&wait, slot, wait_us);
 
@@ -330,14 +330,14 @@ lock_request(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answ
 	}
 	PG_CATCH();
 	{
-		leave();
+		lock_request_leave();
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
 
 	if (result != 0)
 	{
-		leave();
+		lock_request_leave();
 		pfree((void *) part.data);
 		return answer->result = result;
 	}
@@ -366,7 +366,7 @@ lock_submit(const LkRecord *rec, const LkItem *items, LockAnswer *answer)
 	memset(&node_answer, 0, sizeof(node_answer));
 	if (!node_is_member())
 		return answer->result = LOCK_NOT_MEMBER;
-	part.data = build(rec, items, &part.len);
+	part.data = lock_request_build(rec, items, &part.len);
 	answer->request = node_next_xact_id();
 	verdict = node_submit(answer->request, &part, 1, NULL, &node_answer);
 	pfree((void *) part.data);

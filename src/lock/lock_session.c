@@ -11,7 +11,7 @@
  * The release is made ready before the request (LocalLock.drop), so that
  * giving a lock back never fails, not even in the middle of an abort. At the
  * end of a transaction it is posted once the commit is visible, and waited for
- * a moment, with no interrupts: whoever is told of the commit and asks for the
+ * a moment, with no interrupts: the session that is notified of the commit and asks for the
  * lock finds it free. It is not waited until it is applied here, which the
  * transaction's own locks might keep from happening.
  *
@@ -19,7 +19,7 @@
  * relies on one, it looks into the table. A grant that is not applied here yet is
  * not in the table; nor can its loss be, which comes later in the log.
  *
- * Whoever is given a lock sees all that its former holder wrote. For this the
+ * A session that is given a lock sees all that its former holder wrote. For this the
  * entries before the grant have to be applied, and of those only the ones that
  * change rows: not the grant, nor other sessions' locks. quorum.locks waits for
  * what was granted and released here before (lock_settle).
@@ -51,7 +51,7 @@
 /* At the end of a transaction: for how long the next one of its releases is waited for. */
 #define RELEASE_WAIT_US		INT64CONST(1000000)
 
-/* quorum.locks waits so long for what sessions of this server were told. */
+/* quorum.locks waits so long for what sessions of this server were notified. */
 #define SETTLE_US			INT64CONST(2000000)
 
 /*
@@ -164,7 +164,7 @@ forget_lost(LocalLock *lock)
 }
 
 /*
- * A lock that this session holds, as far as anybody knows here; NULL otherwise.
+ * A lock that this session holds, as far as any session knows here; NULL otherwise.
  * What it lost without noticing is forgotten, with a warning.
  */
 static LocalLock *
@@ -185,7 +185,7 @@ find_held(const LockName *name, const LockKey *key)
 }
 
 static void
-note(const LockName *name, const LockKey *key, uint64 token, LockScope scope)
+lock_session_note(const LockName *name, const LockKey *key, uint64 token, LockScope scope)
 {
 	LocalLock  *lock = lock_local_note(name, token, scope);
 	int64		count = lock->session_holds + lock->xact_holds;
@@ -230,7 +230,7 @@ typedef struct Wanted
 } Wanted;
 
 static void
-want(Wanted *wanted, const LockKey *key, int at, uint8 mode)
+lock_session_want(Wanted *wanted, const LockKey *key, int at, uint8 mode)
 {
 	LkItem	   *item = &wanted->items[wanted->count];
 	LockName	name = name_of(key, mode);
@@ -247,7 +247,7 @@ want(Wanted *wanted, const LockKey *key, int at, uint8 mode)
 }
 
 static void
-unwant(Wanted *wanted, const LockKey *keys, uint8 mode)
+lock_session_unwant(Wanted *wanted, const LockKey *keys, uint8 mode)
 {
 	for (int i = 0; i < wanted->count; i++)
 	{
@@ -286,7 +286,7 @@ note_granted(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope,
 
 		lock->drop = wanted->drops[i];
 		lock->index = answer->index;
-		note(&name, key, answer->token, scope);
+		lock_session_note(&name, key, answer->token, scope);
 	}
 }
 
@@ -343,12 +343,12 @@ keep_granted(Wanted *wanted, const LockKey *keys, uint8 mode, uint64 granted)
 		to->drops[place] = wanted->drops[i];
 	}
 	wanted->count = kept;
-	unwant(&rest, keys, mode);
+	lock_session_unwant(&rest, keys, mode);
 }
 
 /* at_most 0: all keys, or none. */
 static bool
-request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope, int64 wait_us, int at_most)
+lock_session_request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope, int64 wait_us, int at_most)
 {
 	LockAnswer	answer;
 	LkRecord	rec;
@@ -364,13 +364,13 @@ request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope, int64 
 	}
 	PG_CATCH();
 	{
-		unwant(wanted, keys, mode);
+		lock_session_unwant(wanted, keys, mode);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
 	if (answer.result != LOCK_GRANTED)
 	{
-		unwant(wanted, keys, mode);
+		lock_session_unwant(wanted, keys, mode);
 		return false;
 	}
 	if (at_most > 0)
@@ -403,16 +403,16 @@ lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope, int64 
 			if (find_held(&name, &keys[i]) != NULL)
 				check_safe(&keys[i]);
 			if (find_held(&name, &keys[i]) == NULL && !is_wanted(&wanted, keys, &keys[i]))
-				want(&wanted, &keys[i], i, mode);
+				lock_session_want(&wanted, &keys[i], i, mode);
 		}
 	}
 	PG_CATCH();
 	{
-		unwant(&wanted, keys, mode);
+		lock_session_unwant(&wanted, keys, mode);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
-	if (wanted.count > 0 && !request(&wanted, keys, mode, scope, wait_us, 0))
+	if (wanted.count > 0 && !lock_session_request(&wanted, keys, mode, scope, wait_us, 0))
 		return false;
 
 	for (int i = 0, next = 0; i < nkeys; i++)
@@ -426,7 +426,7 @@ lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope, int64 
 		else
 		{
 			lock_local_reserve(&name);
-			note(&name, &keys[i], lock->token, scope);
+			lock_session_note(&name, &keys[i], lock->token, scope);
 		}
 	}
 	return true;
@@ -438,11 +438,11 @@ want_each(Wanted *wanted, const LockKey *keys, int nkeys, uint8 mode)
 	PG_TRY();
 	{
 		for (int i = 0; i < nkeys; i++)
-			want(wanted, &keys[i], i, mode);
+			lock_session_want(wanted, &keys[i], i, mode);
 	}
 	PG_CATCH();
 	{
-		unwant(wanted, keys, mode);
+		lock_session_unwant(wanted, keys, mode);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
@@ -462,11 +462,11 @@ lock_acquire_free(const LockKey *keys, int nkeys, int at_most, uint8 mode, bool 
 	wanted.drops = palloc(nkeys * sizeof(dsa_pointer));
 	memset(taken, 0, nkeys * sizeof(bool));
 	want_each(&wanted, keys, nkeys, mode);
-	if (!request(&wanted, keys, mode, LOCK_SCOPE_XACT, 0, at_most))
+	if (!lock_session_request(&wanted, keys, mode, LOCK_SCOPE_XACT, 0, at_most))
 		return nkeys;
 	for (int i = 0; i < wanted.count; i++)
 		taken[wanted.at[i]] = true;
-	/* behind the last one nobody has looked */
+	/* behind the last one no session has looked */
 	return wanted.count == at_most ? wanted.at[wanted.count - 1] + 1 : nkeys;
 }
 
@@ -493,7 +493,7 @@ lock_settle(void)
 
 /* A hold less; the last one gives the lock back. Interrupts are served. */
 static void
-unhold(LocalLock *lock)
+lock_session_unhold(LocalLock *lock)
 {
 	dsa_pointer drop = lock->drop;
 	uint64		index;
@@ -528,7 +528,7 @@ lock_unlock(const LockKey *key, uint8 mode, uint64 token)
 				 errdetail("It was acquired for the transaction, and goes with it.") : 0));
 		return false;
 	}
-	unhold(lock);
+	lock_session_unhold(lock);
 	return true;
 }
 

@@ -23,7 +23,7 @@
 #define HOW_XACT	0x4
 
 static Datum
-acquire(FunctionCallInfo fcinfo, uint8 key_type, int how)
+lock_sql_acquire(FunctionCallInfo fcinfo, uint8 key_type, int how)
 {
 	int			lease_arg = (how & HOW_TRY) ? 2 : 1;
 	uint8		mode = (how & HOW_SHARED) ? LK_SHARED : LK_EXCLUSIVE;
@@ -53,11 +53,11 @@ acquire(FunctionCallInfo fcinfo, uint8 key_type, int how)
 	PG_FUNCTION_INFO_V1(quorum_ ## name ## _int8); \
 	Datum quorum_ ## name ## _text(PG_FUNCTION_ARGS) \
 	{ \
-		return acquire(fcinfo, LK_KEY_TEXT, how); \
+		return lock_sql_acquire(fcinfo, LK_KEY_TEXT, how); \
 	} \
 	Datum quorum_ ## name ## _int8(PG_FUNCTION_ARGS) \
 	{ \
-		return acquire(fcinfo, LK_KEY_BIGINT, how); \
+		return lock_sql_acquire(fcinfo, LK_KEY_BIGINT, how); \
 	}
 
 ACQUIRE(advisory_lock, 0)
@@ -139,7 +139,7 @@ quorum_advisory_lock_many(PG_FUNCTION_ARGS)
 /* ---------- releasing ---------- */
 
 static Datum
-unlock(FunctionCallInfo fcinfo, uint8 key_type, uint8 mode)
+lock_sql_unlock(FunctionCallInfo fcinfo, uint8 key_type, uint8 mode)
 {
 	LockKey		key;
 
@@ -171,10 +171,10 @@ unlock_token(FunctionCallInfo fcinfo, uint8 key_type)
 		return call; \
 	}
 
-UNLOCK(advisory_unlock_text, unlock(fcinfo, LK_KEY_TEXT, LK_EXCLUSIVE))
-UNLOCK(advisory_unlock_int8, unlock(fcinfo, LK_KEY_BIGINT, LK_EXCLUSIVE))
-UNLOCK(advisory_unlock_shared_text, unlock(fcinfo, LK_KEY_TEXT, LK_SHARED))
-UNLOCK(advisory_unlock_shared_int8, unlock(fcinfo, LK_KEY_BIGINT, LK_SHARED))
+UNLOCK(advisory_unlock_text, lock_sql_unlock(fcinfo, LK_KEY_TEXT, LK_EXCLUSIVE))
+UNLOCK(advisory_unlock_int8, lock_sql_unlock(fcinfo, LK_KEY_BIGINT, LK_EXCLUSIVE))
+UNLOCK(advisory_unlock_shared_text, lock_sql_unlock(fcinfo, LK_KEY_TEXT, LK_SHARED))
+UNLOCK(advisory_unlock_shared_int8, lock_sql_unlock(fcinfo, LK_KEY_BIGINT, LK_SHARED))
 UNLOCK(advisory_unlock_token_text, unlock_token(fcinfo, LK_KEY_TEXT))
 UNLOCK(advisory_unlock_token_int8, unlock_token(fcinfo, LK_KEY_BIGINT))
 

@@ -91,7 +91,7 @@ extern bool lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope s
 						 int64 wait_us, uint64 *tokens);
 
 /*
- * For the transaction, the first `wanted` keys that nobody holds, at once; none of them is held here, and there
+ * For the transaction, the first `wanted` keys that no session holds, at once; none of them is held here, and there
  * are LK_MAX_FREE at most. Returns how many were looked at; taken: of these, which it got.
  */
 extern int	lock_acquire_free(const LockKey *keys, int nkeys, int wanted, uint8 mode, bool *taken);
@@ -114,9 +114,9 @@ extern LockResult lock_ask(LkRecord *rec, const LkItem *items, int64 wait_us, Lo
 extern bool lock_is_held(const LocalLock *lock);
 
 /*
- * A session was told of a grant or release at that entry. lock_settle() waits, for
+ * A session was notified of a grant or release at that entry. lock_settle() waits, for
  * a moment, until the newest of them is applied here: after it the tables show what
- * any session of this server was told before.
+ * any session of this server was notified before.
  */
 extern void lock_settles_at(uint64 index);
 extern void lock_settle(void);

@@ -62,7 +62,7 @@ lock_memory_order_index(void)
 }
 
 static SysScanDesc
-scan(Relation rel, LockTable table, uint8 key_type, Datum key_text, bool by_token, uint64 token)
+lock_tables_scan(Relation rel, LockTable table, uint8 key_type, Datum key_text, bool by_token, uint64 token)
 {
 	ScanKeyData keys[3];
 
@@ -75,13 +75,13 @@ scan(Relation rel, LockTable table, uint8 key_type, Datum key_text, bool by_toke
 SysScanDesc
 lock_scan_key(Relation rel, LockTable table, uint8 key_type, Datum key_text)
 {
-	return scan(rel, table, key_type, key_text, false, 0);
+	return lock_tables_scan(rel, table, key_type, key_text, false, 0);
 }
 
 SysScanDesc
 lock_scan_token(Relation rel, LockTable table, uint8 key_type, Datum key_text, uint64 token)
 {
-	return scan(rel, table, key_type, key_text, true, token);
+	return lock_tables_scan(rel, table, key_type, key_text, true, token);
 }
 
 text *

@@ -6,10 +6,10 @@
  *
  * Grants come from this member's tables, at its applied index, so that reading
  * them costs no message; who waits is what the leader said last. Only what
- * sessions of this server were told of grants and releases is waited for, for a
+ * sessions of this server were notified of grants and releases is waited for, for a
  * moment.
  *
- * A lease's id, and the token of what it holds, let anybody release it: both are
+ * A lease's id, and the token of what it holds, let any session release it: both are
  * shown to superusers and members of quorum_admin only.
  *
  *-------------------------------------------------------------------------
@@ -93,7 +93,7 @@ shown_key(uint8 key_type, Datum key)
 /*
  * What is left of a lease: the leader's word, and where that has not come yet
  * (right after the lease was opened, or after an election) what is left of its
- * first time to live, before which nobody can end it. -1: neither is known.
+ * first time to live, before which no session can end it. -1: neither is known.
  */
 static int64
 lease_left_us(HeapTuple lease, TupleDesc desc)

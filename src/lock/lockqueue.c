@@ -12,7 +12,7 @@
  * to the first that has to wait and keeps all others waiting.
  *
  * Deadlocks. A request waits for
- *	- whoever holds what it conflicts with, if that owner waits itself;
+ *	- the session that holds what it conflicts with, if that owner waits itself;
  *	- the requests ahead of it in a line that it conflicts with: back to the
  *	  nearest that is not shared, which waits for everything further ahead.
  * The session that asks on behalf of a lease is stuck as long as the request
@@ -184,7 +184,7 @@ place_in_line(const LkState *ls, const LkKey *key, const LkOwner *owner, int64_t
 
 /* Is there a request before `place` in the line that has to be granted first? */
 static bool
-somebody_ahead(const LkKey *key, const Link *place, const LkOwner *owner, uint8_t mode)
+has_waiter_ahead(const LkKey *key, const Link *place, const LkOwner *owner, uint8_t mode)
 {
 	for (const Link *at = place->prev; at != &key->waits; at = at->prev)
 	{
@@ -216,7 +216,7 @@ is_grantable(const LkWaiter *w, int64_t now_us)
 
 		if (!lks_fits_holders(wait->key, owner, wait->mode) ||
 			blocked_by_delay(wait->key, now_us) ||
-			somebody_ahead(wait->key, &wait->by_key, owner, wait->mode))
+			has_waiter_ahead(wait->key, &wait->by_key, owner, wait->mode))
 			return false;
 	}
 	return true;
@@ -225,7 +225,7 @@ is_grantable(const LkWaiter *w, int64_t now_us)
 /* ---------- certifying ---------- */
 
 static LkDecision
-refuse(LkVerdict *verdict, LkRefusal refusal, uint64_t depends)
+lockqueue_refuse(LkVerdict *verdict, LkRefusal refusal, uint64_t depends)
 {
 	verdict->verdict = LK_DECIDED_REFUSE;
 	verdict->refusal = refusal;
@@ -242,10 +242,10 @@ is_old_start(const LkState *ls, uint32_t node, uint32_t incarnation)
 	return false;
 }
 
-/* What stands in the way at this key. False: nothing. */
+/* What blocks the request at this key. False: nothing. */
 static bool
-in_the_way(const LkState *ls, const LkItem *item, const LkOwner *owner, int64_t now_us,
-		   int64_t since_us, LkVerdict *verdict)
+find_blocker(const LkState *ls, const LkItem *item, const LkOwner *owner, int64_t now_us,
+			 int64_t since_us, LkVerdict *verdict)
 {
 	const LkKey *key = lks_find_key(ls, item->key_type, item->key, item->len);
 
@@ -267,7 +267,7 @@ in_the_way(const LkState *ls, const LkItem *item, const LkOwner *owner, int64_t 
 		return true;
 	}
 	return blocked_by_delay(key, now_us) ||
-		somebody_ahead(key, place_in_line(ls, key, owner, since_us), owner, item->mode);
+		has_waiter_ahead(key, place_in_line(ls, key, owner, since_us), owner, item->mode);
 }
 
 /* For LK_FREE; a delay counts until lk_tick() has ended it. */
@@ -276,7 +276,7 @@ lks_is_free(const LkState *ls, const LkItem *item, const LkOwner *owner)
 {
 	LkVerdict	ignored;
 
-	return !in_the_way(ls, item, owner, 0, INT64_MAX, &ignored);
+	return !find_blocker(ls, item, owner, 0, INT64_MAX, &ignored);
 }
 
 static void
@@ -287,7 +287,7 @@ certify_free(const LkState *ls, LkReader *rd, LkVerdict *verdict)
 	while (lk_read_item(rd, &item))
 		if (item.mode != 0 && lks_is_free(ls, &item, &rd->rec.owner))
 			return;
-	refuse(verdict, LK_REFUSED_TAKEN, 0);
+	lockqueue_refuse(verdict, LK_REFUSED_TAKEN, 0);
 }
 
 static void
@@ -299,17 +299,17 @@ certify_grant(const LkState *ls, LkReader *rd, uint32_t from, int64_t now_us, Lk
 
 	if (owner->node != from || (rd->rec.flags & LK_AGAIN))
 	{
-		refuse(verdict, LK_REFUSED_MALFORMED, 0);
+		lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
 		return;
 	}
 	if (lks_over_quota(ls, owner->role, (rd->rec.flags & LK_FREE) ? rd->rec.wanted : rd->rec.nitems, &refusal))
 	{
-		refuse(verdict, refusal, 0);
+		lockqueue_refuse(verdict, refusal, 0);
 		return;
 	}
 	if (is_old_start(ls, owner->node, owner->incarnation))
 	{
-		refuse(verdict, LK_REFUSED_OLD_START, 0);
+		lockqueue_refuse(verdict, LK_REFUSED_OLD_START, 0);
 		return;
 	}
 	if (owner->kind == LK_OWNER_LEASE)
@@ -318,7 +318,7 @@ certify_grant(const LkState *ls, LkReader *rd, uint32_t from, int64_t now_us, Lk
 
 		if (rec == NULL || rec->lease == NULL)
 		{
-			refuse(verdict, LK_REFUSED_NO_LEASE, ls->last_index);
+			lockqueue_refuse(verdict, LK_REFUSED_NO_LEASE, ls->last_index);
 			return;
 		}
 	}
@@ -330,11 +330,11 @@ certify_grant(const LkState *ls, LkReader *rd, uint32_t from, int64_t now_us, Lk
 	while (lk_read_item(rd, &item))
 	{
 		if (verdict->verdict == LK_DECIDED_APPEND &&
-			in_the_way(ls, &item, owner, now_us, now_us, verdict))
+			find_blocker(ls, &item, owner, now_us, now_us, verdict))
 		{
 			verdict->verdict = LK_DECIDED_WAIT;
 			if (rd->rec.flags & LK_TRY)
-				refuse(verdict, LK_REFUSED_TAKEN, verdict->depends);
+				lockqueue_refuse(verdict, LK_REFUSED_TAKEN, verdict->depends);
 		}
 	}
 }
@@ -351,7 +351,7 @@ certify_releases(const LkState *ls, LkReader *rd, LkVerdict *verdict)
 		if (key != NULL && lks_find_grant(key, item.token) != NULL)
 			return;
 	}
-	refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+	lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
 }
 
 static void
@@ -370,7 +370,7 @@ certify_session(const LkState *ls, const LkRecord *rec, LkVerdict *verdict)
 		for each_link(at, &owner->grants)
 			if (container(LkGrant, by_owner, at)->info.token <= rec->last_xact_id)
 				return;
-	refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+	lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
 }
 
 static bool
@@ -393,7 +393,7 @@ lk_certify(const LkState *ls, uint32_t from, const void *payload, size_t len,
 	verdict->verdict = LK_DECIDED_APPEND;
 	if (!lk_read_open(&rd, payload, len))
 	{
-		refuse(verdict, LK_REFUSED_MALFORMED, 0);
+		lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
 		return;
 	}
 	switch ((LkOp) rd.rec.op)
@@ -406,35 +406,35 @@ lk_certify(const LkState *ls, uint32_t from, const void *payload, size_t len,
 			break;
 		case LK_OP_RELEASE_SESSION:
 			if (rd.rec.node != from)
-				refuse(verdict, LK_REFUSED_MALFORMED, 0);
+				lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
 			else
 				certify_session(ls, &rd.rec, verdict);
 			break;
 		case LK_OP_RELEASE_NODE:
 			if (rd.rec.node != from)
-				refuse(verdict, LK_REFUSED_MALFORMED, 0);
+				lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
 			else if (!lk_holds_from_before(ls, rd.rec.node, rd.rec.incarnation))
-				refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+				lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
 			break;
 		case LK_OP_LEASE_OPEN:
 			if (lease_is_open(ls, rd.rec.lease))
-				refuse(verdict, LK_REFUSED_LEASE_EXISTS, ls->last_index);
+				lockqueue_refuse(verdict, LK_REFUSED_LEASE_EXISTS, ls->last_index);
 			else if (lks_over_quota(ls, rd.rec.opener, 1, &refusal))
-				refuse(verdict, refusal, 0);
+				lockqueue_refuse(verdict, refusal, 0);
 			break;
 		case LK_OP_LEASE_CLOSE:
 			if (!lease_is_open(ls, rd.rec.lease))
-				refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+				lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
 			break;
 		case LK_OP_BREAK:
 			key = lks_find_key(ls, rd.rec.broken.key_type, rd.rec.broken.key, rd.rec.broken.len);
 			if (key == NULL || link_alone(&key->holders))
-				refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+				lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
 			break;
 		case LK_OP_EXPIRE_NODE:
 		case LK_OP_EXPIRE_HOLD:
 		case LK_OP_LEASE_EXPIRE:
-			refuse(verdict, LK_REFUSED_MALFORMED, 0);
+			lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
 			break;
 	}
 }
@@ -579,7 +579,7 @@ first_grantable(LkKey *key, int64_t now_us)
 		if (wait->waiter->suspended || wait->mode == LK_SHARED)
 			continue;
 
-		/* behind this one everybody waits, but others of the same owner */
+		/* behind this one every session waits, but others of the same owner */
 		for each_link(o, &wait->waiter->owner->waiters)
 		{
 			LkWaiter   *other = container(LkWaiter, by_owner, o);

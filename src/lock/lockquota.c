@@ -5,7 +5,7 @@
  *
  * Every member's Raft worker keeps all of them in memory, and every member a row
  * for each. The leader refuses what would go beyond; entries of the log are taken
- * in as they are. Roles are told apart by a hash of their names: two that share one
+ * in as they are. Roles are distinguished by a hash of their names: two that share one
  * share a quota.
  *
  * Without memory for a counter its role is not counted: no request fails for that.

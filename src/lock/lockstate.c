@@ -313,7 +313,7 @@ lks_fits_holders(const LkKey *key, const LkOwner *owner, uint8_t mode)
 /* ---------- the journal ---------- */
 
 static bool
-note(LkState *ls, uint64_t index, UndoKind kind, LkGrant *grant, LkLease *lease, int32_t delta)
+lockstate_note(LkState *ls, uint64_t index, UndoKind kind, LkGrant *grant, LkLease *lease, int32_t delta)
 {
 	if (ls->undo_end == ls->undo_cap)
 	{
@@ -418,7 +418,7 @@ typedef struct Entry
 } Entry;
 
 static void
-tell(Entry *e, LkEffectKind kind, const LkGrant *g, const LkLeaseInfo *lease, LkReason reason)
+lockstate_tell(Entry *e, LkEffectKind kind, const LkGrant *g, const LkLeaseInfo *lease, LkReason reason)
 {
 	LkEffect	effect;
 	LkGrantInfo info;
@@ -441,9 +441,9 @@ tell(Entry *e, LkEffectKind kind, const LkGrant *g, const LkLeaseInfo *lease, Lk
 static void
 take_away(Entry *e, LkGrant *g, LkReason reason)
 {
-	tell(e, LK_GONE, g, NULL, reason);
+	lockstate_tell(e, LK_GONE, g, NULL, reason);
 	unlink_grant(e->ls, g);
-	if (!note(e->ls, e->index, UNDO_GONE, g, NULL, 0))
+	if (!lockstate_note(e->ls, e->index, UNDO_GONE, g, NULL, 0))
 		e->no_memory = true;
 }
 
@@ -463,9 +463,9 @@ static void
 change_count(Entry *e, LkGrant *g, int32_t delta)
 {
 	g->info.count += (uint32_t) delta;
-	if (!note(e->ls, e->index, UNDO_COUNTED, g, NULL, delta))
+	if (!lockstate_note(e->ls, e->index, UNDO_COUNTED, g, NULL, delta))
 		e->no_memory = true;
-	tell(e, LK_COUNTED, g, NULL, 0);
+	lockstate_tell(e, LK_COUNTED, g, NULL, 0);
 }
 
 static bool
@@ -492,7 +492,7 @@ grant_allowed(Entry *e, LkReader rd)
 }
 
 static void
-grant_one(Entry *e, const LkRecord *rec, const LkItem *item, RaftXactId request, int64_t stamp_us)
+grant_one(Entry *e, const LkRecord *rec, const LkItem *item, RaftXactId request, int64_t timestamp_us)
 {
 	LkState    *ls = e->ls;
 	LkKey	   *key = lks_find_key(ls, item->key_type, item->key, item->len);
@@ -524,19 +524,19 @@ grant_one(Entry *e, const LkRecord *rec, const LkItem *item, RaftXactId request,
 	info.delay_ms = rec->delay_ms;
 	info.lease_ms = rec->lease_ms;
 	info.count = 1;
-	info.acquired_us = stamp_us;
+	info.acquired_us = timestamp_us;
 	if (!lks_add_grant(ls, &info, e->now_us, &g) ||
-		!note(ls, e->index, UNDO_GRANTED, g, NULL, 0))
+		!lockstate_note(ls, e->index, UNDO_GRANTED, g, NULL, 0))
 	{
 		e->no_memory = true;
 		return;
 	}
 	lks_end_delay(ls, g->key);
-	tell(e, LK_GRANTED, g, NULL, 0);
+	lockstate_tell(e, LK_GRANTED, g, NULL, 0);
 }
 
 static void
-take_in_grant(Entry *e, LkReader *rd, RaftXactId request, int64_t stamp_us)
+take_in_grant(Entry *e, LkReader *rd, RaftXactId request, int64_t timestamp_us)
 {
 	LkItem		item;
 
@@ -544,7 +544,7 @@ take_in_grant(Entry *e, LkReader *rd, RaftXactId request, int64_t stamp_us)
 		return;
 	while (!e->no_memory && lk_read_item(rd, &item))
 		if (item.mode != 0)
-			grant_one(e, &rd->rec, &item, request, stamp_us);
+			grant_one(e, &rd->rec, &item, request, timestamp_us);
 }
 
 static void
@@ -609,7 +609,7 @@ take_from_node(Entry *e, uint32_t node, uint32_t incarnation, bool this_start, L
 }
 
 static void
-take_in_lease_open(Entry *e, const LkRecord *rec, int64_t stamp_us)
+take_in_lease_open(Entry *e, const LkRecord *rec, int64_t timestamp_us)
 {
 	LkLeaseInfo info;
 	LkLease    *lease;
@@ -630,15 +630,15 @@ take_in_lease_open(Entry *e, const LkRecord *rec, int64_t stamp_us)
 	info.incarnation = rec->incarnation;
 	info.pid = rec->pid;
 	info.role = rec->opener;
-	info.opened_us = stamp_us;
+	info.opened_us = timestamp_us;
 	memcpy(info.name, rec->name, rec->name_len);
 	if (!lks_add_lease(e->ls, &info, e->now_us, &lease) ||
-		!note(e->ls, e->index, UNDO_LEASE_OPENED, NULL, lease, 0))
+		!lockstate_note(e->ls, e->index, UNDO_LEASE_OPENED, NULL, lease, 0))
 	{
 		e->no_memory = true;
 		return;
 	}
-	tell(e, LK_LEASE_OPENED, NULL, &lease->info, 0);
+	lockstate_tell(e, LK_LEASE_OPENED, NULL, &lease->info, 0);
 }
 
 static void
@@ -656,9 +656,9 @@ take_in_lease_end(Entry *e, const LkRecord *rec)
 		return;
 	lease = owner->lease;
 	take_all_of(e, owner, UINT64_MAX, rec->reason);
-	tell(e, LK_LEASE_GONE, NULL, &lease->info, rec->reason);
+	lockstate_tell(e, LK_LEASE_GONE, NULL, &lease->info, rec->reason);
 	unlink_lease(e->ls, lease);
-	if (!note(e->ls, e->index, UNDO_LEASE_GONE, NULL, lease, 0))
+	if (!lockstate_note(e->ls, e->index, UNDO_LEASE_GONE, NULL, lease, 0))
 		e->no_memory = true;
 }
 
@@ -675,7 +675,7 @@ take_in_break(Entry *e, const LkRecord *rec)
 }
 
 LkStatus
-lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64_t stamp_us,
+lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64_t timestamp_us,
 		  const void *payload, size_t len, int64_t now_us, LkEffectFn effect, void *arg)
 {
 	Entry		e = {ls, index, now_us, effect, arg, false, false};
@@ -692,7 +692,7 @@ lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64_t stamp_us,
 	switch ((LkOp) rd.rec.op)
 	{
 		case LK_OP_GRANT:
-			take_in_grant(&e, &rd, xact_id, stamp_us);
+			take_in_grant(&e, &rd, xact_id, timestamp_us);
 			break;
 		case LK_OP_RELEASE:
 		case LK_OP_EXPIRE_HOLD:
@@ -716,7 +716,7 @@ lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64_t stamp_us,
 			take_from_node(&e, rd.rec.node, rd.rec.incarnation, true, rd.rec.reason);
 			break;
 		case LK_OP_LEASE_OPEN:
-			take_in_lease_open(&e, &rd.rec, stamp_us);
+			take_in_lease_open(&e, &rd.rec, timestamp_us);
 			break;
 		case LK_OP_LEASE_CLOSE:
 		case LK_OP_LEASE_EXPIRE:

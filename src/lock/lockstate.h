@@ -30,7 +30,7 @@
  *
  * Rules of granting
  * -----------------
- *	- exclusive excludes everybody but the same owner; shared goes with shared.
+ *	- exclusive excludes every session but the same owner; shared goes with shared.
  *	- FIFO for each key: a request waits behind every earlier one that it
  *	  conflicts with, be that one granted or not. So readers do not starve a
  *	  writer. A request of several keys has a place in the queue of each, and is
@@ -74,7 +74,7 @@ typedef struct LkGrantInfo
 	uint32_t	delay_ms;
 	uint32_t	lease_ms;
 	uint32_t	count;			/* 1 but for what a lease was granted several times */
-	int64_t		acquired_us;	/* stamp of the granting entry (physical_us) */
+	int64_t		acquired_us;	/* timestamp of the granting entry (physical_us) */
 } LkGrantInfo;
 
 typedef struct LkLeaseInfo
@@ -86,7 +86,7 @@ typedef struct LkLeaseInfo
 	uint32_t	incarnation;
 	uint32_t	pid;
 	uint64_t	role;			/* hash of its opener's name */
-	int64_t		opened_us;		/* stamp of the entry */
+	int64_t		opened_us;		/* timestamp of the entry */
 	char		name[LK_MAX_NAME_LEN];	/* empty: none */
 } LkLeaseInfo;
 
@@ -121,10 +121,10 @@ typedef enum LkStatus
 
 /*
  * Entry `index` is in the log (Raft worker) or applied (apply worker). Indexes
- * rise; only lock entries are given. stamp_us: physical_us of the entry's stamp.
+ * rise; only lock entries are given. timestamp_us: physical_us of the entry's timestamp.
  * effect may be NULL. The journal grows until lk_commit().
  */
-extern LkStatus lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64_t stamp_us,
+extern LkStatus lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64_t timestamp_us,
 						  const void *payload, size_t len, int64_t now_us,
 						  LkEffectFn effect, void *arg);
 
@@ -140,7 +140,7 @@ extern void lk_commit(LkState *ls, uint64_t index);
 extern bool lk_restore_lease(LkState *ls, const LkLeaseInfo *lease);	/* leases first */
 extern bool lk_restore_grant(LkState *ls, const LkGrantInfo *grant);
 
-/* malloc'ed image of grants and leases; NULL: no memory. */
+/* malloc'ed dump of grants and leases; NULL: no memory. */
 extern uint8_t *lk_dump(const LkState *ls, size_t *len);
 /* Into an empty state. False: no memory or malformed. */
 extern bool lk_load(LkState *ls, const void *handover, size_t len, int64_t now_us);
@@ -187,7 +187,7 @@ typedef enum LkDecision
 /* Why not. Goes to the session as NodeAnswer.conflict_key. */
 typedef enum LkRefusal
 {
-	LK_REFUSED_TAKEN = 1,		/* LK_TRY, and somebody holds it or is first in line */
+	LK_REFUSED_TAKEN = 1,		/* LK_TRY, and some session holds it or is first in line */
 	LK_REFUSED_NOT_HELD,		/* release or break of what is not held (any more) */
 	LK_REFUSED_NO_LEASE,		/* no lease with this id (any more) */
 	LK_REFUSED_LEASE_EXISTS,
@@ -203,7 +203,7 @@ typedef struct LkVerdict
 	LkDecision verdict;
 	LkRefusal	refusal;
 	uint64_t	depends;		/* the refusal is certain once this entry is committed; 0: now */
-	uint64_t	token;			/* TAKEN: of the grant in the way, 0: somebody is first in line */
+	uint64_t	token;			/* TAKEN: of the conflicting grant, 0: some session is first in line */
 	uint32_t	node;			/* TAKEN: of its owner */
 } LkVerdict;
 
@@ -257,7 +257,7 @@ extern void *lk_take_grantable(LkState *ls, int64_t now_us, RaftXactId *xact_id,
 /* Not refreshed since: out of the queue, one a call. NULL: none (left). */
 extern void *lk_take_stale(LkState *ls, int64_t before_us, RaftXactId *xact_id);
 
-/* Of a member that cannot be reached nothing is granted, and nobody waits for it. */
+/* Of a member that cannot be reached nothing is granted, and no session waits for it. */
 extern void lk_member_up(LkState *ls, uint32_t node, bool up);
 
 /*
@@ -270,7 +270,7 @@ extern void *lk_take_deadlocked(LkState *ls, int64_t now_us, LkNodeNameFn node_n
 								RaftXactId *xact_id, uint32_t *from,
 								char *message, size_t size);
 
-/* When to look again, INT64_MAX: nobody waits so. */
+/* When to look again, INT64_MAX: no session waits so. */
 extern int64_t lk_deadlock_check_us(const LkState *ls);
 
 typedef struct LkWaiterInfo
@@ -285,7 +285,7 @@ typedef struct LkWaiterInfo
 	int64_t		since_us;
 } LkWaiterInfo;
 
-/* A row for each key that somebody waits for. */
+/* A row for each key that some session waits for. */
 typedef void (*LkWaiterFn) (void *arg, const LkWaiterInfo *waiter);
 extern void lk_each_waiter(const LkState *ls, LkWaiterFn fn, void *arg);
 
@@ -300,7 +300,7 @@ extern void lk_lead(LkState *ls, int64_t now_us);
 /* Leadership has ended: the queue is dropped; `drop` gets each one's data. */
 extern void lk_follow(LkState *ls, void (*drop) (void *arg, void *data), void *arg);
 
-/* This process did not run for so long: nobody may have lost a lease by that. */
+/* This process did not run for so long: no session may have lost a lease by that. */
 extern void lk_shift(LkState *ls, int64_t gap_us);
 
 /* A member says that it lives; lease_ms: its quorum.lease_timeout. */

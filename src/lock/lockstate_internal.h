@@ -10,7 +10,7 @@
  *	lockquota.c		how much there may be, in all and of one role
  *
  * Lifetime: keys and owners are counted (refs): by linked grants, by grants that
- * only the journal knows any more, by waiters, by a delay, by a lease. Whoever
+ * only the journal knows any more, by waiters, by a delay, by a lease. The session that
  * drops the last one frees.
  *
  *-------------------------------------------------------------------------
@@ -72,8 +72,8 @@ typedef struct LkKey
 	uint32_t	refs;
 	Link		holders;		/* LkGrant.by_key */
 	Link		waits;			/* LkWait.by_key, first in line first */
-	Link		dirty;			/* in LkState.dirty: somebody may be granted now */
-	Link		waited;			/* in LkState.waited: somebody waits */
+	Link		dirty;			/* in LkState.dirty: some session may be granted now */
+	Link		waited;			/* in LkState.waited: some session waits */
 	Link		delayed;		/* in LkState.delayed */
 	int64_t		delayed_until_us;
 	uint64_t	delay_index;	/* of the entry */

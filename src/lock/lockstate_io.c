@@ -4,7 +4,7 @@
  *		Grants and leases from tables and from another process; questions; the
  *		check of invariants that the tests use.
  *
- * The image is read by a process of the same build on the same machine, but it
+ * The dump is read by a process of the same build on the same machine, but it
  * comes through shared memory: lengths are checked all the same.
  *
  *-------------------------------------------------------------------------
@@ -14,15 +14,15 @@
 
 #include "lock/lockstate_internal.h"
 
-#define IMAGE_MAGIC 0x4c6b4931u
+#define DUMP_MAGIC 0x4c6b4931u
 
-typedef struct ImageHead
+typedef struct DumpHead
 {
 	uint32_t	magic;
 	uint32_t	nleases;
 	uint32_t	ngrants;
 	uint32_t	unused;
-} ImageHead;
+} DumpHead;
 
 /* ---------- from tables ---------- */
 
@@ -49,8 +49,8 @@ lk_restore_grant(LkState *ls, const LkGrantInfo *grant)
 uint8_t *
 lk_dump(const LkState *ls, size_t *len)
 {
-	size_t		size = sizeof(ImageHead) + ls->nleases * sizeof(LkLeaseInfo);
-	ImageHead	head = {IMAGE_MAGIC, ls->nleases, ls->ngrants, 0};
+	size_t		size = sizeof(DumpHead) + ls->nleases * sizeof(LkLeaseInfo);
+	DumpHead	head = {DUMP_MAGIC, ls->nleases, ls->ngrants, 0};
 	uint8_t    *handover;
 	uint8_t    *at;
 
@@ -89,13 +89,13 @@ lk_load(LkState *ls, const void *handover, size_t len, int64_t now_us)
 {
 	const uint8_t *at = handover;
 	const uint8_t *end = at + len;
-	ImageHead	head;
+	DumpHead	head;
 
 	if (len < sizeof(head))
 		return false;
 	memcpy(&head, at, sizeof(head));
 	at += sizeof(head);
-	if (head.magic != IMAGE_MAGIC)
+	if (head.magic != DUMP_MAGIC)
 		return false;
 	for (uint32_t i = 0; i < head.nleases; i++)
 	{

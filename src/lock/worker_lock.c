@@ -126,8 +126,8 @@ take_in(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, co
 
 /* The token of the grant that the entry makes, or 0. */
 static uint64
-appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
-		 const void *data, Size len, RaftBuf *buf)
+lock_kind_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
+				   const void *data, Size len, RaftBuf *buf)
 {
 	uint64		token = 0;
 	uint64		granted;
@@ -144,7 +144,7 @@ appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 
 /* The state begins again. */
 static void
-closed(Worker *w)
+lock_kind_closed(Worker *w)
 {
 	lock_lead_drop(w);
 	lk_free(locks.ls);
@@ -154,18 +154,18 @@ closed(Worker *w)
 }
 
 static void
-restarted(Worker *w, uint64 first)
+lock_kind_restarted(Worker *w, uint64 first)
 {
-	closed(w);
+	lock_kind_closed(w);
 	drop_backlog();
 	locks.backlog_first = first;
 }
 
 static void
-truncated(Worker *w, uint64 from)
+lock_kind_truncated(Worker *w, uint64 from)
 {
 	if (!locks.live && locks.ls != NULL && from <= locks.next)
-		closed(w);
+		lock_kind_closed(w);
 	else if (locks.live)
 	{
 		lk_truncate(locks.ls, from, w->now_us);
@@ -186,7 +186,7 @@ truncated(Worker *w, uint64 from)
 }
 
 static void
-committed(Worker *w)
+lock_kind_committed(Worker *w)
 {
 	if (locks.live)
 		lk_commit(locks.ls, w->committed);
@@ -255,8 +255,8 @@ feed_from_log(Worker *w)
 			locks.ls = NULL;
 			return false;
 		}
-		memcpy(&xact_id, rec.token, sizeof(xact_id));
-		memcpy(&timestamp, rec.stamp, sizeof(timestamp));
+		memcpy(&xact_id, rec.xact_id, sizeof(xact_id));
+		memcpy(&timestamp, rec.timestamp, sizeof(timestamp));
 		if (rec.type == RAFT_ENTRY_DATA && lk_is_lock(rec.data, rec.len))
 			(void) take_in(w, locks.next, xact_id, timestamp, rec.data, rec.len);
 		locks.next++;
@@ -298,7 +298,7 @@ begin_state(Worker *w)
 /* ---------- certifying ---------- */
 
 static void
-explain(const LkVerdict *verdict, NodeAnswer *answer)
+lock_kind_explain(const LkVerdict *verdict, NodeAnswer *answer)
 {
 	answer->conflict_key = verdict->refusal;
 	answer->conflict_index = verdict->token;
@@ -318,8 +318,8 @@ explain(const LkVerdict *verdict, NodeAnswer *answer)
 }
 
 static ProposalVerdict
-certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int64 age_us,
-		uint64 *waits_for, NodeAnswer *answer)
+lock_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int64 age_us,
+				  uint64 *waits_for, NodeAnswer *answer)
 {
 	LkVerdict	verdict;
 
@@ -345,7 +345,7 @@ certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int64 age_us,
 		case LK_DECIDED_REFUSE:
 			break;
 	}
-	explain(&verdict, answer);
+	lock_kind_explain(&verdict, answer);
 
 	/* what it was refused for must not be undone; but it may be over by then */
 	if (*waits_for == 0)
@@ -358,7 +358,7 @@ certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int64 age_us,
 /* ---------- in each loop iteration ---------- */
 
 static void
-start(Worker *w)
+lock_kind_start(Worker *w)
 {
 	/* a table sync from before may lie there: better a new one */
 	pg_atomic_write_u32(&lock_shared->handover_there, 0);
@@ -366,7 +366,7 @@ start(Worker *w)
 }
 
 static void
-before(Worker *w)
+lock_kind_before(Worker *w)
 {
 	if (!locks.live && pg_atomic_read_u32(&node_shared->apply_ready) != 0)
 		begin_state(w);
@@ -391,7 +391,7 @@ give_memory_back(void)
 }
 
 static void
-after(Worker *w)
+lock_kind_after(Worker *w)
 {
 	lock_lead_run(w);
 	lock_own_end(w);
@@ -403,7 +403,7 @@ after(Worker *w)
 }
 
 static int64
-deadline(const Worker *w)
+lock_kind_deadline(const Worker *w)
 {
 	int64		deadline_us = INT64_MAX;
 
@@ -432,7 +432,7 @@ static const MessageField wire_fields[] = {
 static const MessageFormat wire_format_lock = MESSAGE_FORMAT(WireLock, wire_fields);
 
 static void
-message(Worker *w, uint32 from, const void *data, const uint8 *rest, Size len)
+lock_kind_message(Worker *w, uint32 from, const void *data, const uint8 *rest, Size len)
 {
 	const WireLock *wire = data;
 
@@ -453,21 +453,21 @@ message(Worker *w, uint32 from, const void *data, const uint8 *rest, Size len)
 const EntryKind lock_entries = {
 	.is_mine = lk_is_lock,
 	.changes_no_rows = true,
-	.certify = certify,
-	.appended = appended,
-	.restarted = restarted,
-	.truncated = truncated,
-	.committed = committed,
-	.closed = closed,
+	.certify = lock_kind_certify,
+	.appended = lock_kind_appended,
+	.restarted = lock_kind_restarted,
+	.truncated = lock_kind_truncated,
+	.committed = lock_kind_committed,
+	.closed = lock_kind_closed,
 	.proposal = lock_own_proposal,
 	.withdraw = lock_lead_withdraw,
-	.start = start,
-	.before = before,
-	.after = after,
-	.deadline = deadline,
+	.start = lock_kind_start,
+	.before = lock_kind_before,
+	.after = lock_kind_after,
+	.deadline = lock_kind_deadline,
 	.message_type = WIRE_LOCK,
 	.message_format = &wire_format_lock,
-	.message = message,
+	.message = lock_kind_message,
 	.request_kind = NODE_REQ_LEASE_RENEW,
 	.request = lock_own_renewal,
 	.reads = lock_lead_reads,

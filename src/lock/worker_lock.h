@@ -55,7 +55,7 @@ typedef struct WireLock
 typedef enum LockOwnKind
 {
 	LOCK_OWN_DROPS,				/* releases of sessions, many in one */
-	LOCK_OWN_ORPHAN,			/* a grant that nobody waited for any more */
+	LOCK_OWN_ORPHAN,			/* a grant that no session waited for any more */
 	LOCK_OWN_SESSION,			/* all of a session that is gone */
 	LOCK_OWN_NODE				/* all of former starts of the server */
 } LockOwnKind;

@@ -3,7 +3,7 @@
  * worker_lock_leader.c
  *		The lock service where this member leads: parked requests are granted,
  *		deadlocks broken, what runs out is ended, renewals are confirmed, the queue
- *		is told to all.
+ *		is reported to all.
  *
  * All of it only while the leadership is sure (worker_leads_surely): then
  * everything that may be committed is in this log, and so in the lock state.
@@ -146,7 +146,7 @@ break_deadlocks(Worker *w)
 /* ---------- what runs out ---------- */
 
 static void
-expire(Worker *w)
+lock_lead_expire(Worker *w)
 {
 	size_t		len;
 	uint8_t    *entry;
@@ -248,7 +248,7 @@ lock_lead_lease_renew(Worker *w, uint32 from, const uint8 *lease, uint64 id)
 }
 
 static void
-confirm(Worker *w)
+lock_lead_confirm(Worker *w)
 {
 	if (locks.confirm_id != 0)
 	{
@@ -328,7 +328,7 @@ lock_lead_message(Worker *w, uint32 from, const WireLock *wire)
 	}
 }
 
-/* ---------- what all are told ---------- */
+/* ---------- what all are notified ---------- */
 
 typedef struct Message
 {
@@ -389,9 +389,9 @@ add_waiter(void *arg, const LkWaiterInfo *waiter)
 	m->head.nrows++;
 }
 
-/* While somebody waits or a lease is open, and once after. */
+/* While some session waits or a lease is open, and once after. */
 static void
-broadcast(Worker *w)
+lock_lead_broadcast(Worker *w)
 {
 	LkCounts	counts;
 	WireLock	wire;
@@ -449,20 +449,20 @@ lock_lead_run(Worker *w)
 	if (!locks.leading)
 		return;
 
-	/* we did not run: renewals may lie unread, and nobody is to lose by that */
+	/* we did not run: renewals may lie unread, and no session is to lose by that */
 	if (w->late_us > LATE_US)
 		lk_shift(locks.ls, w->late_us);
 	for (int i = 0; i < w->npeers; i++)
 		lk_member_up(locks.ls, w->peers[i].id, w->peers[i].up);
 
-	/* before deadlocks: who is granted now waits for nobody */
+	/* before deadlocks: who is granted now waits for no session */
 	grant_parked(w);
 	drop_stale(w);
 	break_deadlocks(w);
-	expire(w);
+	lock_lead_expire(w);
 	grant_parked(w);			/* what has expired just now */
-	confirm(w);
-	broadcast(w);
+	lock_lead_confirm(w);
+	lock_lead_broadcast(w);
 }
 
 int64
@@ -482,7 +482,7 @@ lock_lead_deadline(const Worker *w)
 	return deadline_us;
 }
 
-/* A token of this start of the server, as node_next_xact_id() gives out. */
+/* A transaction id of this start of the server, as node_next_xact_id() gives out. */
 RaftXactId
 lock_fresh_xact_id(Worker *w)
 {

@@ -287,7 +287,7 @@ lock_queue_publish(Worker *w)
 	add_others(w, &rows);
 	memcpy(rows.data, &rows.head, sizeof(rows.head));
 
-	/* whoever reads may be stopped meanwhile: not for us to wait for */
+	/* a session that reads may be stopped meanwhile: not for us to wait for */
 	if (LWLockConditionalAcquire(lock_shared->lock, LW_EXCLUSIVE))
 	{
 		locks.published_any = rows.head.nrows > 0 || rows.head.nleases > 0;

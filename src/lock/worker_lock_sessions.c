@@ -15,7 +15,7 @@
  * Each leads to a proposal of this worker's own, which is pursued like any other
  * until it is in the log. If it is lost (the worker stops, or is started again), the
  * comparison brings it about again; the second release of a thing is refused. An
- * orphan's release has a token derived from its request's, so that it counts once
+ * orphan's release has a transaction id derived from its request's, so that it counts once
  * also where a lease holds the same grant several times.
  *
  *-------------------------------------------------------------------------
@@ -29,7 +29,7 @@
 #include "lock/worker_lock.h"
 
 #define DROPS_AT_ONCE	64
-#define ORPHAN_BIT		UINT64CONST(0x8000000000000000)	/* of a token's counter */
+#define ORPHAN_BIT		UINT64CONST(0x8000000000000000)	/* of a transaction id's counter */
 #define RENEW_RETRY_US	INT64CONST(100000)
 #define TOLD_RETRY_US	INT64CONST(5000)
 #define LEASE_RETRY_US	INT64CONST(300000)
@@ -227,7 +227,7 @@ propose_orphan(Worker *w, RaftXactId request, const LkItem *items, uint16 nitems
 	own->request = request;
 }
 
-/* Its entry is committed, and nobody waited for it: the grant is released. */
+/* Its entry is committed, and no session waited for it: the grant is released. */
 static void
 release_orphan(Worker *w, Pending *p, uint64 index)
 {
@@ -311,7 +311,7 @@ look_at_abandoned(Worker *w)
 
 /* Withdrawn for good, or known nowhere: nothing comes of it any more. */
 static void
-withdrawn(Worker *w, Pending *p)
+lock_own_withdrawn(Worker *w, Pending *p)
 {
 	if (locks.leading)
 	{
@@ -319,7 +319,7 @@ withdrawn(Worker *w, Pending *p)
 
 		raft_buf_unref(data);
 	}
-	/* a stub may stand for a grant that is older than the tokens in memory */
+	/* a stub may stand for a grant that is older than the transaction ids in memory */
 	if (p->data->len == 0)
 		locks.look_at_grants = true;
 	else
@@ -519,7 +519,7 @@ lock_own_proposal(Worker *w, Pending *p, ProposalEvent event, uint64 index)
 				own_decided(p->own, 0);
 			break;
 		case PROPOSAL_WITHDRAWN:
-			withdrawn(w, p);
+			lock_own_withdrawn(w, p);
 			break;
 		case PROPOSAL_FREED:
 			if (p->own != NULL)
@@ -553,7 +553,7 @@ lease_ms(const Worker *w)
 }
 
 static void
-renew(Worker *w)
+lock_own_renew(Worker *w)
 {
 	uint32		leader = raft_leader(w->raft);
 	int64		every_us = (int64) quorum_lease_timeout_ms * 250;
@@ -705,7 +705,7 @@ void
 lock_own_end(Worker *w)
 {
 	lock_own_publish_safe_time();
-	renew(w);
+	lock_own_renew(w);
 	send_renewals(w);
 	lock_queue_publish(w);
 }

@@ -95,8 +95,8 @@ typedef struct RlogRecord
 	uint64_t	index;
 	uint64_t	term;
 	uint8_t		type;
-	uint8_t		stamp[16];
-	uint8_t		token[16];
+	uint8_t		timestamp[16];
+	uint8_t		xact_id[16];
 	const void *data;
 	uint32_t	len;
 	/* called once when data is not needed any more (after the write); may be NULL */
@@ -144,9 +144,9 @@ extern RlogStatus rlog_open(const RlogEnv *env, const char *dir, const RlogOptio
 extern RlogStatus rlog_salvage(const RlogEnv *env, const char *dir, const RlogOptions *options,
 							   Rlog **log, uint64_t *damaged, char *notice, char *error);
 
-/* 0: trusted. Survives restarts until rlog_trust() is durable. */
+/* 0: trusted. Survives restarts until rlog_resume_voting() is durable. */
 extern uint64_t rlog_nonvoting_until(const Rlog *log);
-extern RlogStatus rlog_trust(Rlog *log);	/* queued, like the changes below */
+extern RlogStatus rlog_resume_voting(Rlog *log);	/* queued, like the changes below */
 
 extern void rlog_close(Rlog *log);	/* no RlogIo may be out */
 

@@ -128,7 +128,7 @@ rlog_force(Rlog *log, const uint8_t *cluster_id, const void *conf, size_t len)
 }
 
 RlogStatus
-rlog_trust(Rlog *log)
+rlog_resume_voting(Rlog *log)
 {
 	if (is_poisoned(log))
 		return RLOG_IO_ERROR;

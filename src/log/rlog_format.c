@@ -126,7 +126,7 @@
  *
  * Then the log is damaged. Otherwise the rest is torn and was never acknowledged.
  * Limit: damage to the last batch, when at the same time a power cut took the
- * mark, cannot be told from a torn write; nothing short of a second sync for
+ * mark, cannot be distinguished from a torn write; nothing short of a second sync for
  * each batch could. A majority has the entry in any case.
  *
  *-------------------------------------------------------------------------
@@ -207,8 +207,8 @@ record_header_encode(const RecordHeader *header, RlogPosition at, uint8_t *bytes
 	put_int(bytes + 20, header->batch_start, 4);
 	put_int(bytes + 24, header->index, 8);
 	put_int(bytes + 32, header->term, 8);
-	memcpy(bytes + 40, header->stamp, 16);
-	memcpy(bytes + 56, header->token, 16);
+	memcpy(bytes + 40, header->timestamp, 16);
+	memcpy(bytes + 56, header->xact_id, 16);
 	put_int(bytes, record_crc(at, bytes), 4);
 }
 
@@ -225,8 +225,8 @@ record_header_decode(const uint8_t *bytes, RlogPosition at, RecordHeader *header
 	header->batch_start = (uint32_t) get_int(bytes + 20, 4);
 	header->index = get_int(bytes + 24, 8);
 	header->term = get_int(bytes + 32, 8);
-	memcpy(header->stamp, bytes + 40, 16);
-	memcpy(header->token, bytes + 56, 16);
+	memcpy(header->timestamp, bytes + 40, 16);
+	memcpy(header->xact_id, bytes + 56, 16);
 	return header->kind <= RECORD_END;
 }
 

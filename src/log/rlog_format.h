@@ -64,8 +64,8 @@ typedef struct RecordHeader
 	uint32_t	batch_start;
 	uint64_t	index;
 	uint64_t	term;
-	uint8_t		stamp[16];
-	uint8_t		token[16];
+	uint8_t		timestamp[16];
+	uint8_t		xact_id[16];
 } RecordHeader;
 
 /* All that a metadata copy says but for the configuration. */

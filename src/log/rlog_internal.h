@@ -4,7 +4,7 @@
  *		What the files of src/log share.
  *
  * Two threads, one rule: RlogFiles and the steps of an RlogIo belong to
- * whoever has the RlogIo; the rest of an Rlog belongs to the loop. Of a
+ * the process that has the RlogIo; the rest of an Rlog belongs to the loop. Of a
  * Segment the loop has all but fd; at most one is open, RlogFiles.active.
  *
  *-------------------------------------------------------------------------

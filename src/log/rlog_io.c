@@ -110,8 +110,8 @@ write_record(Writer *w, const Step *step, const StepRecord *item)
 	RLOG_ASSERT(item->offset >= SEGMENT_HEADER_BYTES);
 	RLOG_ASSERT(item->offset + RECORD_HEADER_BYTES + record->len <= step->segment->size);
 
-	memcpy(header.stamp, record->stamp, 16);
-	memcpy(header.token, record->token, 16);
+	memcpy(header.timestamp, record->timestamp, 16);
+	memcpy(header.xact_id, record->xact_id, 16);
 	record_header_encode(&header, at, bytes);
 	rc = writer_put(w, bytes, sizeof(bytes));
 	if (rc == 0)
@@ -283,7 +283,7 @@ rlog_io_begin(Rlog *log)
 
 /* Put what was not done back in front of what was queued meanwhile. */
 static void
-requeue(Rlog *log, RlogIo *io)
+rlog_io_requeue(Rlog *log, RlogIo *io)
 {
 	if (io->todo.head == NULL)
 		return;
@@ -339,7 +339,7 @@ rlog_io_done(Rlog *log, RlogIo *io)
 		set_health(log, RLOG_NO_SPACE, io->error);
 	else if (!log->blocked && !log->spare_failed)
 		set_health(log, RLOG_OK, "");
-	requeue(log, io);
+	rlog_io_requeue(log, io);
 	steps_free(&io->done);
 	free(io);
 	return status;

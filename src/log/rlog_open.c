@@ -649,7 +649,7 @@ make_names_durable(Recovery *r)
 }
 
 static RlogStatus
-recover(Recovery *r, bool salvage, uint64_t *damaged, char *notice)
+rlog_open_recover(Recovery *r, bool salvage, uint64_t *damaged, char *notice)
 {
 	Rlog	   *log = r->log;
 	RlogStatus	status = open_meta(r);
@@ -716,7 +716,7 @@ open_log(const RlogEnv *env, const char *dir, const RlogOptions *options, bool s
 	r.log = rlog_new(env, dir, options);
 	if (r.log == NULL)
 		return RLOG_NO_MEMORY;
-	status = recover(&r, salvage, damaged, notice);
+	status = rlog_open_recover(&r, salvage, damaged, notice);
 	free(r.list.seqs);
 	if (status != RLOG_OK)
 	{

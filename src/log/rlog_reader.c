@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * rlog_reader.c
- *		Reading the log while somebody else, perhaps another process, writes it.
+ *		Reading the log while another thread or process writes it.
  *
  * Nothing is shared but the files, and no lock is taken. It works because of
  * what the caller promises (index <= limit, and limit is durable) and of what
@@ -32,7 +32,7 @@
 
 #define KEEP_PAYLOAD_BYTES	(4 * 1024 * 1024)
 #define FIND_ATTEMPTS 5			/* segments may be recycled under our eyes */
-#define TAIL_WINDOW_BYTES 8192	/* nobody wants more than the newest entries */
+#define TAIL_WINDOW_BYTES 8192	/* no process wants more than the newest entries */
 #define TAIL_ENTRIES 32
 
 struct RlogReader
@@ -285,8 +285,8 @@ rlog_reader_get(RlogReader *r, uint64_t index, uint64_t limit, RlogRecord *rec, 
 	rec->index = index;
 	rec->term = header.term;
 	rec->type = header.type;
-	memcpy(rec->stamp, header.stamp, 16);
-	memcpy(rec->token, header.token, 16);
+	memcpy(rec->timestamp, header.timestamp, 16);
+	memcpy(rec->xact_id, header.xact_id, 16);
 	rec->data = header.len > 0 ? r->payload : NULL;
 	rec->len = header.len;
 	r->at += record_bytes(header.len);

@@ -58,7 +58,7 @@ read_some(Scan *scan, uint64_t offset, uint8_t *to, size_t len)
 }
 
 static int
-fill(Scan *scan, uint64_t offset, size_t need)
+rlog_scan_fill(Scan *scan, uint64_t offset, size_t need)
 {
 	size_t		want = scan->window > need ? scan->window : need;
 
@@ -93,7 +93,7 @@ scan_bytes(Scan *scan, uint64_t offset, size_t len, const uint8_t **bytes)
 	if (offset < scan->buffer_start ||
 		offset + len > scan->buffer_start + scan->buffer_len)
 	{
-		int			rc = fill(scan, offset, len);
+		int			rc = rlog_scan_fill(scan, offset, len);
 
 		if (rc < 0)
 			return rc;

@@ -9,7 +9,7 @@
  * quorum._http(path), run as pg_monitor in a read-only transaction; what it waits for is
  * bounded, since other requests wait with it.
  *
- * Nobody is asked who he is, and nothing can be changed through it.
+ * There is no authentication, and nothing can be changed through it.
  *
  *-------------------------------------------------------------------------
  */

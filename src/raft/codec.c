@@ -178,7 +178,7 @@ decode_entries(RaftBuf *whole, const uint8_t *p, size_t len, RaftMsg *msg, uint3
 }
 
 static bool
-decode(RaftBuf *whole, const void *data, size_t len, RaftMsg *msg)
+codec_decode(RaftBuf *whole, const void *data, size_t len, RaftMsg *msg)
 {
 	const uint8_t *p = data;
 	uint32_t	n;
@@ -218,13 +218,13 @@ decode(RaftBuf *whole, const void *data, size_t len, RaftMsg *msg)
 bool
 raft_msg_decode(const void *data, size_t len, RaftMsg *msg)
 {
-	return decode(NULL, data, len, msg);
+	return codec_decode(NULL, data, len, msg);
 }
 
 bool
 raft_msg_decode_buf(RaftBuf *buf, RaftMsg *msg)
 {
-	return decode(buf, buf->data, buf->len, msg);
+	return codec_decode(buf, buf->data, buf->len, msg);
 }
 
 /*

@@ -13,7 +13,7 @@
  * Hurry: when a leader's process dies, all others lose their connection at about
  * the same time, and would split the vote. So for a moment pre-candidates that
  * campaign for that reason rank themselves: one refuses a lower-ranking pre-vote
- * (and asks that member in turn), and gives way to a higher-ranking one. Refusing
+ * (and asks that member in turn), and yields to a higher-ranking one. Refusing
  * is always safe; the moment is bounded, so it costs no liveness.
  *
  *-------------------------------------------------------------------------
@@ -108,7 +108,7 @@ count_ballots(Raft *r)
 }
 
 static void
-ask(Raft *r, uint32_t to)
+election_ask(Raft *r, uint32_t to)
 {
 	RaftMsg		m = {0};
 	bool		pre = r->role == RAFT_PRECANDIDATE;
@@ -134,7 +134,7 @@ ask_all(Raft *r)
 		const RaftMember *m = &conf->members[i];
 
 		if (m->id != r->cfg.id && (m->voter || m->voter_outgoing))
-			ask(r, m->id);
+			election_ask(r, m->id);
 	}
 }
 
@@ -212,7 +212,7 @@ raft_tick_follower(Raft *r)
 		raft_start_prevote(r);
 		return;
 	}
-	/* nobody leads here as far as this member knows */
+	/* no candidate leads here as far as this member knows */
 	raft_become_follower(r, r->hard.term, RAFT_NONE);
 	raft_reset_election_timer(r);
 }
@@ -260,7 +260,7 @@ up_to_date(const Raft *r, const RaftMsg *m)
 }
 
 static bool
-outranks(const Raft *r, const RaftMsg *m)
+election_outranks(const Raft *r, const RaftMsg *m)
 {
 	uint64_t	last_term = raft_log_last_term(&r->log);
 
@@ -286,15 +286,15 @@ raft_recv_prevote(Raft *r, const RaftMsg *m)
 	{
 		raft_refuse_vote(r, m);
 		if (r->role == RAFT_PRECANDIDATE && r->now_us < r->hurry_until_us)
-			ask(r, m->from);
+			election_ask(r, m->from);
 		return;
 	}
 	if (r->role == RAFT_PRECANDIDATE && r->now_us < r->hurry_until_us)
 	{
-		if (outranks(r, m))
+		if (election_outranks(r, m))
 		{
 			raft_refuse_vote(r, m);
-			ask(r, m->from);
+			election_ask(r, m->from);
 			return;
 		}
 		r->hurry_until_us = 0;

@@ -17,7 +17,7 @@
 #include "raft/raft_internal.h"
 
 static void
-acknowledge(Raft *r, uint32_t to, uint64_t index)
+follower_acknowledge(Raft *r, uint32_t to, uint64_t index)
 {
 	RaftMsg		resp = {0};
 
@@ -30,7 +30,7 @@ acknowledge(Raft *r, uint32_t to, uint64_t index)
 }
 
 static void
-refuse(Raft *r, const RaftMsg *m)
+follower_refuse(Raft *r, const RaftMsg *m)
 {
 	RaftMsg		resp = {0};
 
@@ -153,7 +153,7 @@ take_entries(Raft *r, RaftMsg *m, uint32_t from)
  * up to our commit index was elected by members that forgot something.
  */
 static bool
-contradicts(const Raft *r, const RaftMsg *m)
+follower_contradicts(const Raft *r, const RaftMsg *m)
 {
 	uint64_t	term;
 
@@ -175,7 +175,7 @@ raft_recv_append(Raft *r, RaftMsg *m)
 
 	RAFT_ASSERT(r->role == RAFT_FOLLOWER && r->leader == m->from);
 
-	if (contradicts(r, m))
+	if (follower_contradicts(r, m))
 	{
 		raft_fence(r);
 		return RAFT_FENCED;
@@ -183,12 +183,12 @@ raft_recv_append(Raft *r, RaftMsg *m)
 	if (m->index < r->hard.commit)
 	{
 		/* late; what is committed here is the leader's as well */
-		acknowledge(r, m->from, r->hard.commit);
+		follower_acknowledge(r, m->from, r->hard.commit);
 		return RAFT_OK;
 	}
 	if (!raft_log_matches(&r->log, m->index, m->log_term))
 	{
-		refuse(r, m);
+		follower_refuse(r, m);
 		return RAFT_OK;
 	}
 
@@ -205,11 +205,11 @@ raft_recv_append(Raft *r, RaftMsg *m)
 			return status;
 	}
 
-	/* the logs meet: no image is needed */
+	/* the logs meet: no snapshot is needed */
 	r->install = false;
 	raft_set_commit(r, m->commit < match ? m->commit : match);
 	if (m->context == 0 || m->nentries > 0)
-		acknowledge(r, m->from, match);
+		follower_acknowledge(r, m->from, match);
 	raft_log_evict(&r->log, r->cfg.cache_bytes, r->log.stable);
 	return RAFT_OK;
 }
@@ -271,14 +271,14 @@ raft_recv_snapshot(Raft *r, const RaftMsg *m)
 			raft_fence(r);
 			return RAFT_FENCED;
 		}
-		acknowledge(r, m->from, r->hard.commit);
+		follower_acknowledge(r, m->from, r->hard.commit);
 		return RAFT_OK;
 	}
 	if (raft_log_matches(&r->log, m->index, m->log_term))
 	{
 		/* compacted there, so committed; and it is here already */
 		raft_set_commit(r, m->index);
-		acknowledge(r, m->from, m->index);
+		follower_acknowledge(r, m->from, m->index);
 		return RAFT_OK;
 	}
 	r->install = true;
@@ -326,6 +326,6 @@ raft_installed(Raft *r, uint64_t index, uint64_t term, const RaftConf *conf, int
 	if (r->install && index >= r->install_index)
 		r->install = false;
 	if (r->leader != RAFT_NONE && r->role == RAFT_FOLLOWER)
-		acknowledge(r, r->leader, index);
+		follower_acknowledge(r, r->leader, index);
 	return RAFT_OK;
 }

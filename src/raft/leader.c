@@ -208,7 +208,7 @@ best_successor(const Raft *r)
 	return RAFT_NONE;
 }
 
-/* Give up leadership, to somebody who is ready for it where there is one. */
+/* Give up leadership, to a client that is ready for it where there is one. */
 static void
 hand_over(Raft *r)
 {
@@ -291,7 +291,7 @@ raft_transfer(Raft *r, uint32_t to, int64_t now_us)
 	return RAFT_OK;
 }
 
-/* ---------- images ---------- */
+/* ---------- snapshots ---------- */
 
 void
 raft_report_snapshot(Raft *r, uint32_t peer, bool ok, int64_t now_us)

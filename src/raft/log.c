@@ -161,7 +161,7 @@ raft_log_matches(const RaftLog *log, uint64_t index, uint64_t term)
 uint64_t
 raft_log_last_term(const RaftLog *log)
 {
-	/* P-26: an empty log behind a table sync has the image's term */
+	/* P-26: an empty log behind a table sync has the snapshot's term */
 	return log->nruns > 0 ? run_at(log, log->nruns - 1)->term : log->prev_term;
 }
 

@@ -19,7 +19,7 @@
 
 /*
  * A hand-out to the driver that is not known to be durable yet. `upto` is the
- * index told, unless the log was cut below it meanwhile: then what is left of
+ * index reported, unless the log was cut below it meanwhile: then what is left of
  * it. So a late acknowledgement never vouches for entries that took the place
  * of the written ones (P-17).
  */
@@ -38,7 +38,7 @@ typedef struct RaftLog
 	uint64_t	last_index;
 	uint64_t	handed;
 	uint64_t	stable;
-	uint64_t	truncate_from;	/* to be told to the driver; 0: nothing */
+	uint64_t	truncate_from;	/* to be reported to the driver; 0: nothing */
 
 	/* terms: run i covers [first_index, next run's first_index) */
 	RaftTermRun *runs;

@@ -178,7 +178,7 @@ raft_conf_committed_here(Raft *r)
 
 /*
  * A leader that the committed configuration does not have as a voter steps down
- * (Ongaro 4.2.2), after everybody was told the commit index, and hands over.
+ * (Ongaro 4.2.2), after every member was told the commit index, and hands over.
  */
 void
 raft_retire(Raft *r)
@@ -200,7 +200,7 @@ raft_retire(Raft *r)
 /*
  * May this instance use this id? Asked of the committed configuration too: a
  * member that is about to be removed still counts, and its id is not free for
- * somebody without its disk (P-34).
+ * some member without its disk (P-34).
  */
 bool
 raft_is_instance_of(const Raft *r, uint32_t id, const uint8_t *instance)

@@ -12,7 +12,7 @@
 #include "raft/raft_internal.h"
 
 static bool
-grow(void **array, size_t *cap, size_t n, size_t size)
+outbox_grow(void **array, size_t *cap, size_t n, size_t size)
 {
 	size_t		want = *cap > 0 ? *cap * 2 : 32;
 	void	   *bigger;
@@ -35,7 +35,7 @@ raft_send(Raft *r, uint32_t to, RaftMsg *msg, bool after)
 
 	RAFT_ASSERT(to != RAFT_NONE && to != r->cfg.id);
 	/* lost, like any message may be */
-	if (!grow((void **) &q->msgs, &q->cap, q->n, sizeof(RaftMsg)))
+	if (!outbox_grow((void **) &q->msgs, &q->cap, q->n, sizeof(RaftMsg)))
 	{
 		raft_msg_free(msg);
 		return;
@@ -54,7 +54,7 @@ raft_emit_read(Raft *r, uint64_t id, bool ok, uint64_t index)
 {
 	RaftReadQueue *q = &r->sets[r->filling].reads;
 
-	if (!grow((void **) &q->reads, &q->cap, q->n, sizeof(RaftRead)))
+	if (!outbox_grow((void **) &q->reads, &q->cap, q->n, sizeof(RaftRead)))
 		return;
 	q->reads[q->n].id = id;
 	q->reads[q->n].ok = ok;
@@ -79,7 +79,7 @@ free_queue(RaftMsgQueue *q)
 }
 
 void
-raft_output_free(Raft *r)
+raft_outbox_free(Raft *r)
 {
 	/* messages of the set that was handed out are the driver's */
 	r->sets[r->filling ^ 1].now.n = 0;

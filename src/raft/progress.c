@@ -135,7 +135,7 @@ progress_lost(Progress *p, uint64_t last)
 	if (p->match <= last)
 		return;
 	p->match = last;
-	p->told_commit = 0;
+	p->sent_commit = 0;
 	p->caught_up = false;
 	p->state = PROGRESS_REPLICATE;
 	progress_to_probe(p);

@@ -36,7 +36,7 @@ typedef struct Progress
 	ProgressState state;
 	uint64_t	match;
 	uint64_t	next;
-	uint64_t	told_commit;	/* newest commit index that the peer should know */
+	uint64_t	sent_commit;	/* newest commit index that the peer should know */
 	uint64_t	asked_round;	/* newest heartbeat round sent to it */
 	uint64_t	acked_round;	/* newest one it answered */
 	int64_t		silent_since_us;	/* asked_round > acked_round: since when it owes an answer */

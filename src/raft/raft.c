@@ -3,7 +3,7 @@
  * raft.c
  *		Life of a core, time, dispatch of messages.
  *
- * Terms are compared once, at the top of dispatch(), before anything looks at
+ * Terms are compared once, at the top of raft_dispatch(), before anything looks at
  * the role. The vote is forgotten only where the term changes (P-03).
  *
  *-------------------------------------------------------------------------
@@ -172,7 +172,7 @@ raft_create(const RaftConfig *config, const RaftDisk *disk, int64_t now_us,
 	if (r->cfg.lease_reads && raft_other_voters(r))
 		r->promise_until_us = now_us + r->cfg.election_timeout_us;
 
-	/* nobody to wait for */
+	/* no member to wait for */
 	if (raft_is_promotable(r) && !raft_other_voters(r))
 		r->election_deadline_us = now_us;
 	*raft = r;
@@ -184,7 +184,7 @@ raft_free(Raft *r)
 {
 	if (r == NULL)
 		return;
-	raft_output_free(r);
+	raft_outbox_free(r);
 	raft_log_free(&r->log);
 	raft_confs_free(&r->confs);
 	free(r->waits.waits);
@@ -321,7 +321,7 @@ from_leader(Raft *r, RaftMsg *m)
 }
 
 static RaftStatus
-dispatch(Raft *r, RaftMsg *m)
+raft_dispatch(Raft *r, RaftMsg *m)
 {
 	if (m->term > r->hard.term)
 	{
@@ -385,7 +385,7 @@ raft_recv(Raft *r, RaftMsg *msg, int64_t now_us)
 							msg->type == RAFT_MSG_TIMEOUT_NOW))
 		status = RAFT_WRONG_INSTANCE;
 	else
-		status = dispatch(r, msg);
+		status = raft_dispatch(r, msg);
 	raft_msg_free(msg);
 	return status;
 }

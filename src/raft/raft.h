@@ -5,12 +5,12 @@
  *
  * No I/O, no clock, no threads, no random numbers of its own, no PostgreSQL.
  * Time (monotonic microseconds) and entropy come in with the inputs; what is
- * to be persisted, sent and applied comes out in one RaftOutput.
+ * to be persisted, sent and applied comes out in one RaftReady.
  *
  * Life of a round
  * ---------------
  *	1. any number of inputs: raft_tick, raft_recv, raft_propose, ...
- *	2. raft_take_output(): the driver then
+ *	2. raft_take_ready(): the driver then
  *		a. truncates and appends out.entries to its log, writes hard state;
  *		b. sends out.msgs at once (the leader's appends overlap its own write);
  *		c. keeps out.msgs_after for when everything handed out so far is
@@ -18,7 +18,7 @@
  *		d. applies out.committed (all committed AND durable here).
  *	3. when the write of step a is durable: raft_append_done(), then (c).
  *
- * Who owns what: everything in RaftOutput belongs to the core and is valid
+ * Who owns what: everything in RaftReady belongs to the core and is valid
  * until the next call into it, except messages, which the driver owns
  * (raft_msg_free). Payloads are refcounted and never copied.
  *
@@ -241,7 +241,7 @@ typedef struct RaftDisk
 	/*
 	 * 0, or: entries up to here were acknowledged once, and the disk has lost
 	 * some (rlog_salvage). Until they are here again the member takes part
-	 * without voting or campaigning; RaftOutput.trusted says when that ends.
+	 * without voting or campaigning; RaftReady.trusted says when that ends.
 	 */
 	uint64_t	nonvoting_until;
 } RaftDisk;
@@ -286,7 +286,7 @@ typedef struct RaftRead
 	uint64_t	index;
 } RaftRead;
 
-typedef struct RaftOutput
+typedef struct RaftReady
 {
 	bool		hard_changed;
 	bool		must_sync;		/* term, vote or entries: must be durable before msgs_after */
@@ -313,7 +313,7 @@ typedef struct RaftOutput
 	bool		conf_committed; /* raft_committed_conf() is another one and durable: save it */
 
 	/*
-	 * Image needed: what follows in the leader's log is compacted. The driver
+	 * Snapshot needed: what follows in the leader's log is compacted. The driver
 	 * gets a table sync at install_index or above (asking install_from first), makes
 	 * it durable and calls raft_installed(). Set in every output until then.
 	 */
@@ -331,7 +331,7 @@ typedef struct RaftOutput
 	uint64_t	reset_index;
 	uint64_t	reset_term;
 	int64_t		next_deadline_us;
-} RaftOutput;
+} RaftReady;
 
 /* ---------- life ---------- */
 
@@ -395,10 +395,10 @@ extern void raft_compacted(Raft *r, uint64_t first_index);
  */
 extern RaftStatus raft_installed(Raft *r, uint64_t index, uint64_t term, const RaftConf *conf,
 								 int64_t now_us);
-/* Leader: the peer's driver says how getting the image went. */
+/* Leader: the peer's driver says how getting the snapshot went. */
 extern void raft_report_snapshot(Raft *r, uint32_t peer, bool ok, int64_t now_us);
 
-extern void raft_take_output(Raft *r, RaftOutput *out);
+extern void raft_take_ready(Raft *r, RaftReady *out);
 
 /* ---------- questions ---------- */
 
@@ -417,7 +417,7 @@ extern bool raft_is_promotable(const Raft *r);
 /* Leader with lease_reads: does its lease hold? To be asked again after a read that used it. */
 extern bool raft_lease_valid(const Raft *r, int64_t now_us);
 /*
- * Up to when it does, as far as is known now; 0: it does not, INT64_MAX: nobody
+ * Up to when it does, as far as is known now; 0: it does not, INT64_MAX: no member
  * else votes. What was said before is void as soon as a message leaves that came
  * out of the core later (an order to take over, a configuration): ask before
  * sending.

@@ -99,12 +99,12 @@ struct Raft
 		bool		granted;
 	}			ballots[RAFT_MAX_MEMBERS];
 
-	/* image wanted (follower) */
+	/* snapshot wanted (follower) */
 	bool		install;
 	uint32_t	install_from;
 	uint64_t	install_index;
 	uint64_t	install_term;
-	uint64_t	reset_index;	/* to be told to the driver */
+	uint64_t	reset_index;	/* to be reported to the driver */
 	uint64_t	reset_term;
 	bool		reset_unsynced; /* told, not known to be durable */
 
@@ -123,7 +123,7 @@ struct Raft
 	uint64_t	timeout_now_index;
 	bool		order_lost;		/* leases: one that may act went to a peer not followed any more */
 	uint64_t	round;			/* newest heartbeat round; never goes back */
-	uint64_t	wide_round;		/* newest one that went to everybody */
+	uint64_t	wide_round;		/* newest one that went to every member */
 	uint64_t	confirmed_round;
 	uint64_t	lease_floor;	/* rounds up to here give no lease */
 	int64_t		round_start_us[RAFT_ROUNDS];
@@ -192,7 +192,7 @@ extern void raft_rounds_acked(Raft *r);
 extern void raft_fail_reads(Raft *r);
 extern void raft_expire_reads(Raft *r);
 extern int64_t raft_reads_deadline(const Raft *r);
-extern int64_t raft_narrow_deadline(const Raft *r);	/* ask everybody then */
+extern int64_t raft_narrow_deadline(const Raft *r);	/* ask every member then */
 extern void raft_recv_read_index(Raft *r, const RaftMsg *m);
 extern void raft_recv_read_index_resp(Raft *r, const RaftMsg *m);
 
@@ -216,7 +216,7 @@ extern void raft_set_commit(Raft *r, uint64_t commit);
 extern void raft_send(Raft *r, uint32_t to, RaftMsg *msg, bool after);
 extern void raft_emit_read(Raft *r, uint64_t id, bool ok, uint64_t index);
 extern RaftLoad *raft_emit_load(Raft *r);	/* NULL: no room */
-extern void raft_output_free(Raft *r);
+extern void raft_outbox_free(Raft *r);
 
 /* step_down.c */
 extern void raft_set_leader(Raft *r, uint32_t leader);

@@ -11,7 +11,7 @@
  *
  * Such a round is narrow: it goes to as many voters as make a quorum with the
  * leader, those that answer fastest. When an answer is late, a round goes to
- * everybody, which confirms the narrow ones too; and whoever owes an answer for
+ * every member, which confirms the narrow ones too; and the member that owes an answer for
  * so long is not chosen until it has answered.
  *
  * Elsewhere reads are forwarded, in one message for all that came in. The message
@@ -24,7 +24,7 @@
  * leader changes or does not answer within an election timeout (P-40).
  *
  * Leases: a follower that answers round R, begun at time t by the leader's clock,
- * has promised to vote nobody else in for an election timeout that began after
+ * has promised to vote no other member in for an election timeout that began after
  * t. So with a quorum of such answers the leader may serve reads until t + T less
  * clock drift (P-42). A TIMEOUT_NOW breaks promises, so the lease is off from
  * then on until every target has an entry that makes it void (P-41).
@@ -68,7 +68,7 @@ drop_waits(Raft *r, size_t n)
 }
 
 static void
-finish(Raft *r, const RaftReadWait *w, bool ok, uint64_t index)
+readindex_finish(Raft *r, const RaftReadWait *w, bool ok, uint64_t index)
 {
 	RaftMsg		m = {0};
 
@@ -95,7 +95,7 @@ raft_read_index(Raft *r, uint64_t id, int64_t now_us)
 	w.from = r->cfg.id;
 	w.since_us = r->now_us;
 	if (r->fenced || r->leader == RAFT_NONE || !push_wait(r, &w))
-		finish(r, &w, false, 0);
+		readindex_finish(r, &w, false, 0);
 }
 
 /* ---------- leader ---------- */
@@ -128,9 +128,9 @@ raft_recv_read_index(Raft *r, const RaftMsg *m)
 	w.since_us = r->now_us;
 	if (r->role == RAFT_LEADER && r->hard.commit >= r->term_start &&
 		raft_quorum_vote(raft_active(r), is_of_pair, &both) == RAFT_VOTE_WON)
-		finish(r, &w, true, r->hard.commit);
+		readindex_finish(r, &w, true, r->hard.commit);
 	else if (r->role != RAFT_LEADER || !push_wait(r, &w))
-		finish(r, &w, false, 0);
+		readindex_finish(r, &w, false, 0);
 }
 
 static uint64_t
@@ -160,7 +160,7 @@ raft_rounds_acked(Raft *r)
 	while (n < r->waits.n && r->waits.waits[n].round != 0 &&
 		   r->waits.waits[n].round <= confirmed)
 	{
-		finish(r, &r->waits.waits[n], true, r->waits.waits[n].index);
+		readindex_finish(r, &r->waits.waits[n], true, r->waits.waits[n].index);
 		n++;
 	}
 	drop_waits(r, n);
@@ -197,7 +197,7 @@ raft_lease_valid(const Raft *r, int64_t now_us)
 	return now_us < until && r->now_us < until;
 }
 
-/* How long an answer may take before everybody is asked. */
+/* How long an answer may take before every member is asked. */
 static int64_t
 patience_us(const Raft *r, const Progress *p)
 {
@@ -279,7 +279,7 @@ ask_quorum(Raft *r)
 			raft_send_heartbeat(r, &r->peers[i]);
 }
 
-/* When a narrow round is late; INT64_MAX: nobody waits for one. */
+/* When a narrow round is late; INT64_MAX: no member waits for one. */
 int64_t
 raft_narrow_deadline(const Raft *r)
 {
@@ -316,7 +316,7 @@ flush_leader_reads(Raft *r)
 	if (raft_lease_valid(r, r->now_us))
 	{
 		for (size_t i = first; i < r->waits.n; i++)
-			finish(r, &r->waits.waits[i], true, r->hard.commit);
+			readindex_finish(r, &r->waits.waits[i], true, r->hard.commit);
 		r->waits.n = first;
 		return;
 	}
@@ -380,7 +380,7 @@ raft_recv_read_index_resp(Raft *r, const RaftMsg *m)
 
 		/* the index goes to the reader, never into our commit index (P-12) */
 		if (w->round == m->context)
-			finish(r, w, !m->reject, m->reject ? 0 : m->index);
+			readindex_finish(r, w, !m->reject, m->reject ? 0 : m->index);
 		else
 			r->waits.waits[kept++] = *w;
 	}
@@ -405,7 +405,7 @@ void
 raft_fail_reads(Raft *r)
 {
 	for (size_t i = 0; i < r->waits.n; i++)
-		finish(r, &r->waits.waits[i], false, 0);
+		readindex_finish(r, &r->waits.waits[i], false, 0);
 	r->waits.n = 0;
 }
 
@@ -417,7 +417,7 @@ raft_expire_reads(Raft *r)
 	while (n < r->waits.n &&
 		   r->now_us - r->waits.waits[n].since_us >= r->cfg.election_timeout_us)
 	{
-		finish(r, &r->waits.waits[n], false, 0);
+		readindex_finish(r, &r->waits.waits[n], false, 0);
 		n++;
 	}
 	drop_waits(r, n);

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * ready.c
- *		raft_take_output: flushes what is due and empties the outbox.
+ *		raft_take_ready: flushes what is due and empties the outbox.
  *
  * Two sets of queues take turns: what was handed out stays as it is while the
  * next inputs fill the other one.
@@ -17,7 +17,7 @@
 /* ---------- handing out ---------- */
 
 static uint64_t
-payload_bytes(const RaftOutput *out)
+payload_bytes(const RaftReady *out)
 {
 	uint64_t	bytes = 0;
 
@@ -28,7 +28,7 @@ payload_bytes(const RaftOutput *out)
 }
 
 static void
-hand_out_writes(Raft *r, RaftOutput *out)
+hand_out_writes(Raft *r, RaftReady *out)
 {
 	RaftLog    *log = &r->log;
 	bool		voted = r->hard.term != r->handed_hard.term ||
@@ -73,7 +73,7 @@ hand_out_writes(Raft *r, RaftOutput *out)
 
 /* Committed and durable here, and not while a table sync is to come. */
 static bool
-hand_out_commits(Raft *r, RaftOutput *out)
+hand_out_commits(Raft *r, RaftReady *out)
 {
 	uint64_t	last = r->hard.commit < r->log.stable ? r->hard.commit : r->log.stable;
 
@@ -126,7 +126,7 @@ next_deadline(const Raft *r)
 }
 
 void
-raft_take_output(Raft *r, RaftOutput *out)
+raft_take_ready(Raft *r, RaftReady *out)
 {
 	RaftOutSet *set;
 	bool		more;

@@ -3,7 +3,7 @@
  * replicate.c
  *		What the leader sends, to whom, and when.
  *
- * Nothing is sent while inputs come in; raft_take_output() calls
+ * Nothing is sent while inputs come in; raft_take_ready() calls
  * raft_flush_peers() once. So all proposals of one loop iteration
  * travel in one message a peer, and a new commit index travels with them.
  *
@@ -36,12 +36,12 @@ request_load(Raft *r, Progress *p)
 }
 
 static void
-note_commit_told(Raft *r, Progress *p, uint64_t upto)
+note_commit_sent(Raft *r, Progress *p, uint64_t upto)
 {
 	uint64_t	told = r->hard.commit < upto ? r->hard.commit : upto;
 
-	if (p->told_commit < told)
-		p->told_commit = told;
+	if (p->sent_commit < told)
+		p->sent_commit = told;
 }
 
 /*
@@ -79,14 +79,14 @@ send_append(Raft *r, Progress *p, const RaftEntry *entries, size_t n, uint64_t b
 	{
 		if (n > 0)
 			progress_sent(p, m.index + n, bytes);
-		note_commit_told(r, p, m.index + n);
+		note_commit_sent(r, p, m.index + n);
 	}
 	return true;
 }
 
 /* As many of entries[0..n) as one message takes; at least one. */
 static size_t
-fit(const Raft *r, const RaftEntry *entries, size_t n, uint64_t *bytes)
+replicate_fit(const Raft *r, const RaftEntry *entries, size_t n, uint64_t *bytes)
 {
 	size_t		i = 0;
 
@@ -181,7 +181,7 @@ send_next(Raft *r, Progress *p)
 			request_load(r, p);
 		return false;
 	}
-	n = fit(r, e, r->log.last_index - p->next + 1, &bytes);
+	n = replicate_fit(r, e, r->log.last_index - p->next + 1, &bytes);
 	return send_append(r, p, e, n, bytes, false);
 }
 
@@ -197,11 +197,11 @@ flush_peer(Raft *r, Progress *p)
 		;
 
 	/*
-	 * A new commit index is told at once: sessions wait for it. Nothing but it
+	 * A new commit index is reported at once: sessions wait for it. Nothing but it
 	 * to say, so nothing to answer.
 	 */
-	if (p->state == PROGRESS_REPLICATE && p->told_commit < r->hard.commit &&
-		p->told_commit < p->next - 1)
+	if (p->state == PROGRESS_REPLICATE && p->sent_commit < r->hard.commit &&
+		p->sent_commit < p->next - 1)
 		(void) send_append(r, p, NULL, 0, 0, true);
 }
 
@@ -240,7 +240,7 @@ raft_loaded(Raft *r, uint32_t peer, RaftEntry *entries, size_t n, int64_t now_us
 		if (good > 0 && !p->driver_paused && p->state == PROGRESS_REPLICATE &&
 			!progress_window_full(p, r->cfg.max_inflight_messages, r->cfg.max_inflight_bytes))
 		{
-			good = fit(r, entries, good, &bytes);
+			good = replicate_fit(r, entries, good, &bytes);
 			(void) send_append(r, p, entries, good, bytes, false);
 		}
 	}
@@ -253,7 +253,7 @@ raft_loaded(Raft *r, uint32_t peer, RaftEntry *entries, size_t n, int64_t now_us
 
 /* Removed members hear of it before they are left alone. True: enough. */
 static bool
-departed(Raft *r, Progress *p)
+replicate_departed(Raft *r, Progress *p)
 {
 	if (!p->departing)
 		return false;
@@ -290,7 +290,7 @@ raft_send_heartbeat(Raft *r, Progress *p)
 		p->silent_since_us = r->now_us;
 	p->asked_round = r->round;
 	raft_send(r, p->id, &m, false);
-	note_commit_told(r, p, p->match);
+	note_commit_sent(r, p, p->match);
 }
 
 void
@@ -309,7 +309,7 @@ raft_broadcast_heartbeat(Raft *r)
 	{
 		Progress   *p = &r->peers[kept];
 
-		if (departed(r, &r->peers[i]))
+		if (replicate_departed(r, &r->peers[i]))
 		{
 			r->order_lost |= raft_order_open(&r->peers[i]);
 			continue;

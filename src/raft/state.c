@@ -147,7 +147,7 @@ raft_is_promotable(const Raft *r)
 bool
 raft_has_quorum(const Raft *r, int64_t now_us)
 {
-	/* alone: nobody to hear of, and no input that moves r->now_us on */
+	/* alone: no member to hear of, and no input that moves r->now_us on */
 	if (r->role == RAFT_LEADER)
 		return !raft_other_voters(r) ||
 			now_us - raft_quorum_contact(r) <= r->cfg.election_timeout_us;

@@ -202,7 +202,7 @@ report_exhausted(Relation rel, const FormData_pg_sequence *form)
 
 /* False: refused, or not known; *index: the entry to wait for. */
 static bool
-claim(Relation rel, bool wait, uint64 *index)
+sequence_claim_one(Relation rel, bool wait, uint64 *index)
 {
 	FormData_pg_sequence form = definition_of(RelationGetRelid(rel));
 	uint64		snapshot_index = node_applied_index();	/* before the relation is read */
@@ -239,7 +239,7 @@ sequence_claim(Relation rel)
 	{
 		uint64		index = 0;
 
-		granted = claim(rel, true, &index);
+		granted = sequence_claim_one(rel, true, &index);
 		(void) node_wait_applied(index, 0);
 	} while (!granted);
 	sequence_blocks_note_wait(node_monotonic_us() - begun_us);
@@ -248,7 +248,7 @@ sequence_claim(Relation rel)
 void
 sequence_claim_ahead(Relation rel)
 {
-	(void) claim(rel, false, NULL);
+	(void) sequence_claim_one(rel, false, NULL);
 }
 
 void
@@ -376,7 +376,7 @@ quorum_do_set_sequence(PG_FUNCTION_ARGS)
 	logentry_require_applying("_set_sequence");
 	none.seq = sequence_of_entry(PG_GETARG_TEXT_PP(0), PG_GETARG_INT64(1));
 	/* a trial is rolled back, which does not take back what it does to a sequence */
-	if (!OidIsValid(none.seq) || ddltrial_is_running())
+	if (!OidIsValid(none.seq) || replication_in_trial())
 		PG_RETURN_VOID();
 	if (handover_is_registered())
 	{

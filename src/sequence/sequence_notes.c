@@ -32,7 +32,7 @@ sequences_note(Oid seq)
 	MemoryContextSwitchTo(old);
 }
 
-/* See sequences.h. The lock keeps out whoever draws values without the log, until then. */
+/* See sequences.h. The lock keeps out the session that draws values without the log, until then. */
 void
 sequences_note_table(Oid relid)
 {

@@ -9,7 +9,7 @@
  * to members (sequence_claim.c), sessions take them out of shared memory
  * (sequence_blocks.c), so that only every so many calls wait for the majority.
  *
- * A sequence that the transaction has created or restarted has storage that nobody else sees
+ * A sequence that the transaction has created or restarted has storage that no other session sees
  * yet. PostgreSQL's own functions are right there, and the commit tells the others where
  * it stands. One that it has only locked (RENAME, OWNER TO, add_table) is given new storage
  * when it would need an entry of the log, which the apply worker could not apply.
@@ -223,7 +223,7 @@ next_value(Oid seq, bool check_rights)
 }
 
 static void
-remember(Oid seq, int64 value)
+sequences_remember(Oid seq, int64 value)
 {
 	KnownSequence *s = known_sequence(seq);
 
@@ -241,7 +241,7 @@ quorum_nextval(PG_FUNCTION_ARGS)
 	Oid			seq = PG_GETARG_OID(0);
 	int64		value = next_value(seq, PG_GET_COLLATION() != C_COLLATION_OID);
 
-	remember(seq, value);
+	sequences_remember(seq, value);
 	last_used = seq;
 	PG_RETURN_INT64(value);
 }
@@ -293,7 +293,7 @@ quorum_setval(PG_FUNCTION_ARGS)
 
 	set_value(seq, value, is_called);
 	if (is_called)
-		remember(seq, value);
+		sequences_remember(seq, value);
 	PG_RETURN_INT64(value);
 }
 

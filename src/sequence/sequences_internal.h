@@ -21,7 +21,7 @@ extern bool sequences_session(void);
 /* Does this one give each value once in the cluster? Locked by the caller. */
 extern bool sequences_is_shared(Relation rel);
 
-/* Created or restarted by this transaction, so that nobody else can use it yet. */
+/* Created or restarted by this transaction, so that no other session can use it yet. */
 extern bool sequences_is_new(Relation rel);
 
 /* As PostgreSQL's own of DISCARD. */
@@ -56,7 +56,7 @@ extern void sequence_set(Relation rel, int64 value, bool is_called);
 /* In the write set of this transaction: the others go on where it stands. */
 extern void sequence_publish(Relation rel);
 
-/* The apply worker's transaction, before anybody learns that its entries are applied. */
+/* The apply worker's transaction, before any session learns that its entries are applied. */
 extern void sequence_claims_end(bool is_commit);
 
 #endif							/* PGQ_SEQUENCES_INTERNAL_H */

@@ -46,7 +46,7 @@ require_quorum_database(void)
 
 /* Post a request; an error answer becomes an error here. */
 static void
-request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer)
+cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer)
 {
 	int			sqlstate;
 
@@ -166,7 +166,7 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 	require_quorum_database();
 	if (node_has_no_cluster())
 		save_applied_index();
-	request(NODE_REQ_CREATE, NULL, 0, &answer);
+	cluster_request(NODE_REQ_CREATE, NULL, 0, &answer);
 	wait_for_status(status_leads, "the new cluster has a leader");
 	PG_RETURN_DATUM(cluster_id());
 }
@@ -203,7 +203,7 @@ join_request(NodeRequestKind kind, const char *address, const char *token, bool 
 	message[0] = replace ? 1 : 0;
 	memcpy(message + 1, address, address_len);
 	len = 1 + address_len + hex_decode(hex, strlen(hex), message + 1 + address_len);
-	request(kind, message, len, answer);
+	cluster_request(kind, message, len, answer);
 	explicit_bzero(message, len);
 	pfree(message);
 }
@@ -250,7 +250,7 @@ quorum_remove_member(PG_FUNCTION_ARGS)
 	NodeAnswer	answer;
 
 	node_require_member();
-	request(NODE_REQ_REMOVE, name, strlen(name), &answer);
+	cluster_request(NODE_REQ_REMOVE, name, strlen(name), &answer);
 	PG_RETURN_VOID();
 }
 
@@ -260,7 +260,7 @@ node_leave(void)
 {
 	NodeAnswer	answer;
 
-	request(NODE_REQ_REMOVE, quorum_node_name, strlen(quorum_node_name), &answer);
+	cluster_request(NODE_REQ_REMOVE, quorum_node_name, strlen(quorum_node_name), &answer);
 }
 
 void
@@ -268,7 +268,7 @@ node_dissolve(void)
 {
 	NodeAnswer	answer;
 
-	request(NODE_REQ_DISSOLVE, NULL, 0, &answer);
+	cluster_request(NODE_REQ_DISSOLVE, NULL, 0, &answer);
 }
 
 Datum
@@ -279,7 +279,7 @@ quorum_transfer_leadership(PG_FUNCTION_ARGS)
 	NodeAnswer	answer;
 
 	node_require_member();
-	request(NODE_REQ_TRANSFER, name, strlen(name), &answer);
+	cluster_request(NODE_REQ_TRANSFER, name, strlen(name), &answer);
 	PG_RETURN_VOID();
 }
 
@@ -338,7 +338,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 	}
 	old_id = cluster_id_text();
 	save_applied_index();
-	request(NODE_REQ_FORCE, NULL, 0, &answer);
+	cluster_request(NODE_REQ_FORCE, NULL, 0, &answer);
 	wait_for_status(status_leads, "this member leads");
 	new_id = cluster_id_text();
 	ereport(WARNING,

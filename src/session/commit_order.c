@@ -5,7 +5,7 @@
  *
  * The Raft worker records for each newly committed entry who commits it here
  * (a session that waits for it, or the apply worker) and then publishes the
- * commit index. Whoever has finished entry i wakes the owner of i + 1; the
+ * commit index. The process that has finished entry i wakes the owner of i + 1; the
  * publisher wakes the owner of applied + 1. Each side stores first and looks
  * second, with a full barrier between, so at least one of the two sees the
  * other and no wake-up is lost.
@@ -39,9 +39,9 @@ wake_owner(uint64 index)
 /* ---------- the Raft worker's side ---------- */
 
 /*
- * Entry `index` is committed and carries `transaction id`: is the session that posted
+ * Entry `index` is committed and carries xact_id: is the session that posted
  * it still waiting in its slot (there)? Then the session commits the entry, unless it is
- * the applier's anyway. detail: NodeAnswer.conflict_index, a lock's transaction id.
+ * the applier's anyway. detail: NodeAnswer.conflict_index, a lock's fencing token.
  */
 bool
 node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows_index, RaftTimestamp timestamp,
@@ -150,7 +150,7 @@ node_commit_order_wait(uint64 index, bool (*doomed_check) (void))
 	int64		deadline_us = quorum_commit_timeout_ms == 0 ? 0 :
 		node_monotonic_us() + (int64) quorum_commit_timeout_ms * 1000;
 
-	/* nobody else commits this entry here, so the applied index cannot pass it */
+	/* no other process commits this entry here, so the applied index cannot pass it */
 	NODE_ASSERT(my_slot()->state == SLOT_DECIDED && my_slot()->answer.index == index);
 	Assert(is_unapplied(index));
 
@@ -279,7 +279,7 @@ node_commit_order_committing(uint64 index, TransactionId xid)
 	pg_write_barrier();
 	announced_index = index;
 	pg_atomic_write_u64(&node_shared->committing_index, index);
-	/* nobody may see the commit before the announcement */
+	/* no process may see the commit before the announcement */
 	pg_memory_barrier();
 }
 

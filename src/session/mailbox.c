@@ -55,7 +55,7 @@ bytes_of_role(Oid role)
 }
 
 static bool
-exceeds(uint64 used, Size len, int limit_mb, const char *setting, char message[NODE_MESSAGE_LEN])
+mailbox_exceeds(uint64 used, Size len, int limit_mb, const char *setting, char message[NODE_MESSAGE_LEN])
 {
 	if (used == 0 || used + len <= (uint64) limit_mb * 1024 * 1024)
 		return false;
@@ -66,7 +66,7 @@ exceeds(uint64 used, Size len, int limit_mb, const char *setting, char message[N
 
 /*
  * Each session may have one write set of quorum.max_transaction_size on its way; all of
- * them together would not fit into memory, and one role's are not to keep out everybody
+ * them together would not fit into memory, and one role's are not to keep out every process
  * else's. A single one always passes. Sessions that look at the same moment may exceed
  * the limits by one write set each.
  */
@@ -75,11 +75,11 @@ has_room(Size len, char message[NODE_MESSAGE_LEN])
 {
 	uint64		used = pg_atomic_read_u64(&node_shared->payload_bytes);
 
-	if (len <= NODE_INLINE_SIZE || exceeds(used, len, quorum_max_write_sets_mb, "quorum.max_write_sets", message))
+	if (len <= NODE_INLINE_SIZE || mailbox_exceeds(used, len, quorum_max_write_sets_mb, "quorum.max_write_sets", message))
 		return len <= NODE_INLINE_SIZE;
-	return !exceeds(used, len, quorum_max_write_sets_per_role_mb, "quorum.max_write_sets_per_role", message) ||
-		!exceeds(bytes_of_role(GetSessionUserId()), len, quorum_max_write_sets_per_role_mb,
-				 "quorum.max_write_sets_per_role", message);
+	return !mailbox_exceeds(used, len, quorum_max_write_sets_per_role_mb, "quorum.max_write_sets_per_role", message) ||
+		!mailbox_exceeds(bytes_of_role(GetSessionUserId()), len, quorum_max_write_sets_per_role_mb,
+						 "quorum.max_write_sets_per_role", message);
 }
 
 void
@@ -163,9 +163,9 @@ node_answered(const NodeSlot *slot)
 }
 
 /*
- * A server that joins has nothing to propose before its tables are there: nobody
- * could tell when that will be, so nobody waits for it. (A member that fell behind
- * gets its image by itself, and its sessions wait.)
+ * A server that joins has nothing to propose before its tables are there: no process
+ * could tell when that will be, so no process waits for it. (A member that fell behind
+ * gets its table sync by itself, and its sessions wait.)
  */
 void
 node_require_joined(void)
@@ -180,8 +180,8 @@ node_require_joined(void)
 }
 
 static NodeVerdict
-propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool applier_owns,
-		bool (*doomed_check) (void), NodeAnswer *answer)
+mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool applier_owns,
+				bool (*doomed_check) (void), NodeAnswer *answer)
 {
 	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
 	Size		len = 0;
@@ -225,9 +225,9 @@ propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool applier_owns
 			in_doubt = true;
 		else if (taken_back == NODE_DOOMED && node_tablesync_wanted(&least))
 		{
-			/* the image waits for our locks, and the verdict for the image */
+			/* the table sync waits for our locks, and the verdict for the table sync */
 			in_doubt = true;
-			strlcpy(answer->message, "this member's tables are being replaced by an image",
+			strlcpy(answer->message, "this member's tables are being replaced by a table sync",
 					sizeof(answer->message));
 		}
 		else if (InterruptPending)
@@ -280,14 +280,14 @@ NodeVerdict
 node_propose(RaftXactId xact_id, const NodePart *parts, int nparts,
 			 bool (*doomed_check) (void), NodeAnswer *answer)
 {
-	return propose(xact_id, parts, nparts, false, doomed_check, answer);
+	return mailbox_propose(xact_id, parts, nparts, false, doomed_check, answer);
 }
 
 NodeVerdict
 node_submit(RaftXactId xact_id, const NodePart *parts, int nparts,
 			bool (*doomed_check) (void), NodeAnswer *answer)
 {
-	return propose(xact_id, parts, nparts, true, doomed_check, answer);
+	return mailbox_propose(xact_id, parts, nparts, true, doomed_check, answer);
 }
 
 bool

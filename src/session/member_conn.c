@@ -41,7 +41,7 @@ char	   *quorum_copy_conninfo = NULL;
 typedef struct Connection
 {
 	PGconn	   *pg;				/* NULL: this place is free */
-	ResourceOwner owner;		/* closes it; NULL: nobody does */
+	ResourceOwner owner;		/* closes it; NULL: no process does */
 	bool		released;		/* idle, for the next use; or about to be, with an unread answer */
 	char	   *conninfo;		/* in TopMemoryContext */
 } Connection;
@@ -124,11 +124,11 @@ conninfo_with(const NodeSqlAddress *sql, const char *options)
 	{
 		append_value(&text, "user", MEMBER_ROLE);
 		append_value(&text, "password", sql->password);
-		/* libpq 16: whoever sits on a member's port gets no password in clear */
+		/* libpq 16: a party that sits on a member's port gets no password in clear */
 		if (PQlibVersion() >= 160000)
 			append_value(&text, "require_auth", "!password,!md5");
 	}
-	append_value(&text, "application_name", "pg_quorum image");
+	append_value(&text, "application_name", "pg_quorum table sync");
 	append_value(&text, "client_encoding", GetDatabaseEncodingName());
 	append_value(&text, "options", options);
 	appendStringInfoString(&text, "keepalives='1' keepalives_idle='10' "
@@ -271,7 +271,7 @@ connection_start(const char *conninfo, ResourceOwner owner)
 	return c;
 }
 
-/* Read what nobody has waited for. True: it has not come yet. */
+/* Read what no process has waited for. True: it has not come yet. */
 static bool
 is_still_answering(Connection *c)
 {

@@ -5,7 +5,7 @@
  *
  * A superuser, since members do for each other what no lesser role may: they read
  * all tables, run schema statements as their authors, read the verifiers of
- * passwords. That gives nobody a new right: who has the cluster's secret can put
+ * passwords. That gives no role a new right: who has the cluster's secret can put
  * entries into the log. The password differs with each start of each server, is known
  * to processes of members only, and is stored as a SCRAM verifier.
  *

@@ -33,7 +33,7 @@
  *	NodeSlot					state and transaction id under its own spinlock.
  *	NodeShared.wait_*, NodeSlot.wait_*	who waits for an entry to be applied: a list
  *								under NodeShared.wait_lock. Sessions put themselves in
- *								and out; whoever raises applied_index wakes.
+ *								and out; the process that raises applied_index wakes.
  *	NodeShared.flushed_index	apply worker only; atomic. Highest entry whose local
  *								commit is flushed: the log below it may go.
  *	NodeShared.suspect_index	apply worker sets, Raft worker clears; atomic. An
@@ -137,7 +137,7 @@ extern void node_require_joined(void);
 /* quorum.address is no loopback one, and there is no TLS: rows cross the network in clear. */
 extern bool node_sends_clear_text(void);
 
-/* ---------- what everybody may ask, lock-free ---------- */
+/* ---------- what every process may ask, lock-free ---------- */
 
 extern uint64 node_applied_index(void);
 
@@ -169,7 +169,7 @@ extern uint64 node_known_commit_index(void);	/* may be ahead of node_commit_inde
 extern bool node_cluster_id(pg_uuid_t *id); /* false: none, or not known yet */
 
 /*
- * Base for a key of a row that the caller has locked already: every entry up
+ * Snapshot index for a key of a row that the caller has locked already: every entry up
  * to the result was visible before this call, and none above it is visible
  * now. (Waits for a commit that is visible but not yet counted, so that a
  * session that follows another on the same row is not refused.)
@@ -184,7 +184,7 @@ typedef enum NodeVerdict
 	NODE_REFUSED,				/* certification conflict, nothing in the log */
 	NODE_UNAVAILABLE,			/* no quorum, certainly never appended: 55000 */
 	NODE_WITHDRAWN,				/* cancelled before it was taken: 57014 */
-	NODE_UNKNOWN,				/* outcome unknown: 40003 */
+	NODE_UNKNOWN,				/* status unknown: 40003 */
 	NODE_TOO_LARGE,				/* 54000 */
 	NODE_NO_ROOM,				/* never posted, others' write sets take the memory: 53400 */
 	NODE_DOOMED,				/* withdrawn because doomed_check said so: 40001 */
@@ -198,7 +198,7 @@ typedef struct NodeAnswer
 	RaftTimestamp timestamp;			/* NODE_COMMITTED: the leader's HLC */
 	uint64		rows_index;		/* NODE_COMMITTED: rows as of index are those as of here */
 	/* NODE_REFUSED: */
-	uint64		conflict_key;	/* 0: base older than the map covers */
+	uint64		conflict_key;	/* 0: snapshot index older than the map covers */
 	uint64		conflict_index; /* the winner */
 	uint32		conflict_node;	/* where the winner came from, 0 unknown */
 	char		message[NODE_MESSAGE_LEN];	/* reason, for DETAIL; may be empty */
@@ -242,7 +242,7 @@ extern NodeVerdict node_submit(RaftXactId xact_id, const NodePart *parts, int np
 
 /*
  * Hand an entry over and do not wait for its fate; the applier owns it. False
- * when nobody takes it within patience_us: it will not be in the log. For a
+ * when no process takes it within patience_us: it will not be in the log. For a
  * process that has no proposal of its own under way; does not throw.
  */
 extern bool node_send_off(RaftXactId xact_id, const NodePart *parts, int nparts, int64 patience_us);
@@ -262,7 +262,7 @@ extern void node_pause(long ms);
  * The read index: everything that was acknowledged anywhere before this call is
  * in the entries up to there (wait for them: node_wait_applied). Shared with all
  * who ask at the same time; without a round trip on a leader with a lease.
- * False: deadline_us has passed (0: none), nobody could say. Ordinary interrupts.
+ * False: deadline_us has passed (0: none), no process could say. Ordinary interrupts.
  */
 extern bool node_read_index(int64 deadline_us, uint64 *index);
 
@@ -274,7 +274,7 @@ extern bool node_read_index(int64 deadline_us, uint64 *index);
 extern bool node_freshness(int64 *as_of_us, uint64 *index);
 extern bool node_freshness_is_now(uint64 *index);
 
-/* Somebody wants data no older than this: keep node_freshness() young for a while. */
+/* Some process wants data no older than this: keep node_freshness() young for a while. */
 extern void node_want_freshness(int64 staleness_us, int64 now_us);
 
 /*
@@ -338,7 +338,7 @@ extern NodeWaitState node_wait_state(int procno);
 /* Does a session wait for what the apply worker does: in COMMIT, or for a read level? Racy, too. */
 extern bool node_anyone_waits(void);
 
-/* ---------- outcomes of transactions (xact_status_wait.c, xact_status_sql.c) ---------- */
+/* ---------- statuses of transactions (xact_status_wait.c, xact_status_sql.c) ---------- */
 
 /*
  * The log is kept until the transaction ids of its entries are archived in the transaction
@@ -415,7 +415,7 @@ extern int	node_apply_pid(void);
 /* For the detector: the apply worker says what it is busy with, 0 = idle. */
 extern void node_apply_busy(uint64 index);
 
-/* ---------- images (image.c; the Raft worker's side: need_tablesync.c) ---------- */
+/* ---------- table syncs (tablesync_state.c; the Raft worker's side: need_tablesync.c) ---------- */
 
 /*
  * The role by which members log in here (sql_role.c). due: it needs this password;
@@ -466,8 +466,8 @@ extern bool node_tablesync_wanted(uint64 *least);
 extern NodeTablesyncSource *node_tablesync_sources(int *count);
 
 /*
- * A server that joins with tables of its own (former_member.c): may they serve as the
- * image? The term of an entry, of whose log it goes on behind; 0: not known. The
+ * A server that joins with tables of its own (former_member.c): may they replace a
+ * table sync? The term of an entry, of whose log it goes on behind; 0: not known. The
  * point of such a table sync has no configuration.
  */
 extern bool node_tablesync_may_adopt(void);
@@ -517,7 +517,7 @@ extern bool node_joined(char *detail);	/* NODE_DETAIL_LEN: what it says meanwhil
 
 /*
  * Called in the Raft worker every 2 ms while the apply worker has been busy with one
- * entry for longer than that: abort whoever blocks it. Must not throw or block. Set
+ * entry for longer than that: abort the process that blocks it. Must not throw or block. Set
  * while shared_preload_libraries are loaded.
  */
 extern void (*node_apply_watch) (int apply_pid, uint64 index, int64 busy_us);

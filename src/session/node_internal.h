@@ -50,7 +50,7 @@
 
 #define NODE_DIRECTORY		"pg_quorum"
 #define NODE_LOG_DIRECTORY	"pg_quorum/log"
-#define NODE_TABLESYNC_FILE		"pg_quorum/image"
+#define NODE_TABLESYNC_FILE		"pg_quorum/tablesync"
 #define NODE_INLINE_SIZE	2048
 #define NODE_DSA_INITIAL	(1024 * 1024)
 #define NODE_STACK_END		UINT32_MAX
@@ -189,7 +189,7 @@ typedef struct NodeShared
 
 	/*
 	 * Raft worker writes: some member wants to hear as soon as this much is
-	 * applied here; UINT64_MAX nobody does (applied.c)
+	 * applied here; UINT64_MAX no process does (applied.c)
 	 */
 	pg_atomic_uint64 applied_wanted;
 
@@ -203,8 +203,8 @@ typedef struct NodeShared
 	pg_atomic_uint32 peers_stopped; /* other members that stand still: a hash of who and where; 0 none */
 
 	/*
-	 * Images. tablesync_wanted and tablesync_least (the tables must be replaced by an
-	 * image, of an entry not below): Raft worker. tablesync_hold (the image that is
+	 * Table syncs. tablesync_wanted and tablesync_least (the tables must be replaced by a
+	 * table sync, of an entry not below): Raft worker. tablesync_hold (the table sync that is
 	 * being loaded stands at; 0 none; the others keep their log from there on):
 	 * apply worker. The rest: Raft worker, under status_lock.
 	 */
@@ -267,7 +267,7 @@ extern bool node_is_loopback(const char *host);
 extern void node_sql_role_want(const char *password);
 extern bool node_sql_role_ready(void);
 
-/* image.c: the mark that says that this server's tables wait for a table sync */
+/* tablesync_state.c: the mark that says that this server's tables wait for a table sync */
 typedef enum TablesyncPhase
 {
 	TABLESYNC_WANTED = 1,			/* one of point.index or above */

@@ -13,7 +13,7 @@
  * ---------------------------------------
  *	asked			sessions, atomically: the last ticket handed out.
  *	wake_at			worker: the ticket that is to wake it. While a batch is under way
- *					nobody has to; after one it gathers (readindex.c). It stores
+ *					no process has to; after one it gathers (readindex.c). It stores
  *					this before it looks at asked for the last time, a session draws
  *					its ticket before it looks at this: one of the two sees the other.
  *	begun			worker: number and last ticket of the newest batch, in one word
@@ -32,10 +32,10 @@
  *					storing done_ticket, and then looks at all slots.
  *	fresh_index, fresh_us	worker, in this order; both only grow: the state at
  *					fresh_index holds everything that was acknowledged anywhere
- *					before fresh_us by this server's monotonic clock. Whoever reads
+ *					before fresh_us by this server's monotonic clock. A session that reads
  *					fresh_us first gets a pair that is true.
  *	lease_until_us	worker: up to when a leader's lease holds, 0: no lease. See below.
- *	demand_us, demand_staleness_us	sessions: when somebody last asked for data of
+ *	demand_us, demand_staleness_us	sessions: when some process last asked for data of
  *					bounded age, and how much age it bears.
  *
  * A crash starts with all of it zero. The worker, started again, takes up the
@@ -43,12 +43,12 @@
  *
  * The lease without the worker
  * ----------------------------
- * While the lease holds nobody but this leader can commit. A session that reads
+ * While the lease holds no process but this leader can commit. A session that reads
  * the commit index and THEN finds that the lease still holds has all that was
  * acknowledged anywhere before: an acknowledgement by another member or to one
  * of our own sessions follows from a message or a word of the worker, and the
  * worker stores the commit index before either leaves. An order to take over
- * ends a lease early: the worker stores 0 before the order leaves, so whoever
+ * ends a lease early: the worker stores 0 before the order leaves, so the process that
  * sees the lease after reading the commit index has read it before any successor
  * could commit. A worker that is stopped changes nothing: the limit is a time on
  * the monotonic clock, and passes.

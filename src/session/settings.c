@@ -136,7 +136,7 @@ node_define_settings(void)
 							PGC_SIGHUP, GUC_UNIT_MS, check_heartbeat, NULL, NULL);
 	DefineCustomIntVariable("quorum.election_timeout",
 							"Time without a leader after which an election begins.",
-							"Drawn anew for each election from [T, 2T). "
+							"Drawn again for each election from [T, 2T). "
 							"At least three heartbeat intervals are used.",
 							&quorum_election_timeout_ms, 1000, 20, 600000,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);

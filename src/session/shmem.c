@@ -256,7 +256,7 @@ node_require_member(void)
 			ereport(ERROR,
 					(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 					 errmsg("this server was removed from its cluster"),
-					 errhint("To take part again it has to join anew, with quorum.join_cluster.")));
+					 errhint("To take part again it has to join again, with quorum.join_cluster.")));
 		case NODE_FENCED:
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -436,7 +436,7 @@ node_cluster_id(pg_uuid_t *id)
 
 /*
  * See node.h. A commit becomes visible (ProcArrayEndTransaction) a moment
- * before applied_index counts it (XACT_EVENT_COMMIT). Whoever locks a row in
+ * before applied_index counts it (XACT_EVENT_COMMIT). The process that locks a row in
  * that moment has seen the entry and must have it in its snapshot index.
  */
 uint64

@@ -4,7 +4,7 @@
  *		Counters behind quorum.stat_replication.
  *
  * One array of atomics in shared memory, since the server's start. Each
- * counter says who adds to it; nobody ever takes away, and a crash restarts
+ * counter says who adds to it; no process ever takes away, and a crash restarts
  * all of them at zero.
  *
  *-------------------------------------------------------------------------
@@ -20,7 +20,7 @@ typedef enum StatCounter
 	STAT_COMMITS,				/* committed here by their own session */
 	STAT_PROPOSED_BYTES,		/* payload of all proposals */
 	STAT_REFUSED,				/* certification conflicts */
-	STAT_REFUSED_TOO_OLD,		/* of these: base older than the map covers */
+	STAT_REFUSED_TOO_OLD,		/* of these: snapshot index older than the map covers */
 	STAT_UNKNOWN,				/* 40003 */
 	STAT_UNAVAILABLE,			/* 55000, certainly not appended */
 	STAT_WITHDRAWN,				/* cancelled before it was taken */
@@ -38,8 +38,8 @@ typedef enum StatCounter
 	STAT_APPLY_BUSY_US,
 	STAT_APPLY_COMMITS,			/* PostgreSQL transactions that carried them */
 
-	/* whoever runs apply_watch (apply_conflict.c) */
-	STAT_SESSIONS_DOOMED,		/* sessions told to go */
+	/* the process that runs apply_watch (apply_conflict.c) */
+	STAT_SESSIONS_DOOMED,		/* sessions canceled */
 
 	STAT_COUNTERS
 } StatCounter;

@@ -1,11 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_state.c
- *		Images, the side of sessions and of the apply worker; and the mark on
+ *		Table syncs, the side of sessions and of the apply worker; and the mark on
  *		disk that says that this server's tables wait for one.
  *
  * The mark
- *		pg_quorum/image		written by rename and fsync, so it is whole or not there:
+ *		pg_quorum/tablesync		written by rename and fsync, so it is whole or not there:
  *			offset	size
  *			0		4		magic "PQI1"
  *			4		4		phase (TablesyncPhase)
@@ -39,8 +39,8 @@
 #include "log/rlog.h"
 #include "session/node_internal.h"
 
-#define TABLESYNC_FILE			"image"
-#define TABLESYNC_MAGIC			"PGQIMAGE"
+#define TABLESYNC_FILE			"tablesync"
+#define TABLESYNC_MAGIC			"PGQTSYNC"
 #define TABLESYNC_REQUEST_MS	60000
 
 typedef struct TablesyncFile
@@ -138,7 +138,7 @@ node_tablesync_is_marked(void)
 
 /* ---------- what is wanted, and who has it ---------- */
 
-/* May the tables that are here, if any, serve as the image? Only where a server joins. */
+/* May the tables that are here, if any, be kept instead of copied? Only where a server joins. */
 bool
 node_tablesync_may_adopt(void)
 {
@@ -252,7 +252,7 @@ node_tablesync_position(uint64 index, NodeTablesyncPoint *point)
 	if (point->term == 0 || point->conf_index > index || point->conf_len == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("an image cannot be given at entry " UINT64_FORMAT, index),
+				 errmsg("cannot serve a table sync at entry " UINT64_FORMAT, index),
 				 errdetail(point->term == 0 ? "That entry is not in this member's log." :
 						   "The membership was changed after it."),
 				 errhint("Begin a new transaction.")));

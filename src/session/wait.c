@@ -4,8 +4,8 @@
  *		Sessions that wait for an entry to be applied here.
  *
  * A list of slots under wait_lock, and in wait_least a bound that is read
- * without it: no waiter wants less. So whoever raises applied_index looks at one
- * word while nobody waits. A waiter writes wait_least before it looks at
+ * without it: no waiter wants less. So the process that raises applied_index looks at one
+ * word while no process waits. A waiter writes wait_least before it looks at
  * applied_index for the last time, the other side the other way round, with a
  * barrier in between: one of the two sees the other.
  *
@@ -36,7 +36,7 @@ publish_least(void)
 }
 
 static void
-enter(uint64 index)
+wait_enter(uint64 index)
 {
 	uint32		procno = compat_my_procno();
 	NodeSlot   *slot = &node_shared->slots[procno];
@@ -56,7 +56,7 @@ enter(uint64 index)
 }
 
 static void
-leave(void)
+wait_leave(void)
 {
 	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
 
@@ -77,7 +77,7 @@ leave(void)
 static void
 at_exit(int code, Datum arg)
 {
-	leave();
+	wait_leave();
 }
 
 static bool
@@ -104,14 +104,14 @@ node_wait_applied(uint64 index, int64 deadline_us)
 		before_shmem_exit(at_exit, (Datum) 0);
 		exit_registered = true;
 	}
-	enter(index);
+	wait_enter(index);
 	PG_TRY();
 	{
 		applied = sleep_until_applied(index, deadline_us);
 	}
 	PG_FINALLY();
 	{
-		leave();
+		wait_leave();
 	}
 	PG_END_TRY();
 	return applied;

@@ -7,7 +7,7 @@
  * A chunk says what to insert, and by their keys what to delete first. Between two
  * snapshots a row that is visible to the older one only is deleted, one that the
  * newer one alone shows is inserted; an updated row is both. All deletions of a
- * round go before its insertions, so that no unique index stands in the way: that
+ * round go before its insertions, so that no unique index blocks it: that
  * is why the table is read twice where there are both.
  *
  * A chunk that may or may not be in the log is sent again: it has a number, and
@@ -364,7 +364,7 @@ send_changes(TableCopy *copy)
 /* ---------- the copy ---------- */
 
 static void
-announce(const TableCopy *copy, Relation rel)
+tablecopy_announce(const TableCopy *copy, Relation rel)
 {
 	TimestampTz now = GetCurrentTimestamp();
 	int64		epoch_us = now + (int64) (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
@@ -395,7 +395,7 @@ tablecopy_begin(Relation rel)
 	copy->next_notice_us = node_monotonic_us() + NOTICE_EVERY_US;
 	if (!tablecopy_lock(copy->id))
 		elog(ERROR, "somebody holds the lock of copy %s", copy->id);
-	announce(copy, rel);
+	tablecopy_announce(copy, rel);
 
 	copy->sent = RegisterSnapshot(GetLatestSnapshot());
 	(void) send_pass(copy, PASS_ALL, copy->sent, &others);
@@ -411,7 +411,7 @@ tablecopy_begin(Relation rel)
 	return copy;
 }
 
-/* The copy is still what we made it: nobody has ended it for us. */
+/* The copy is still what we made it: it was not ended for us. */
 static void
 check_chunks(const TableCopy *copy)
 {

@@ -200,7 +200,7 @@ tablecopy_load(const char *id, uint32 chunks, uint32 table_id)
 					(errcode(ERRCODE_DATA_CORRUPTED),
 					 errmsg("chunk %u of %u of the rows of a new replicated table is missing on this server", i, chunks),
 					 errdetail("Tables quorum.table_copy and quorum.table_copy_chunk were changed behind the cluster's back."),
-					 errhint("Let this server join the cluster anew.")));
+					 errhint("Let this server join the cluster again.")));
 		data = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2, &isnull);
 		load_chunk(DatumGetByteaPP(data), (uint32) strtoul(ownsql_text(0, 1), NULL, 10), table_id, rec);
 		ownsql_end(&saved);

@@ -6,7 +6,7 @@
  * An entry of the log says which member takes which table from whom
  * (quorum._resync). It carries the table's exclusive key, so no transaction that
  * has touched the table before it can come after it: none of this member's
- * sessions holds a lock on it and waits for its place in commit order. Everybody but
+ * sessions holds a lock on it and waits for its place in commit order. Every process but
  * the member concerned passes the entry by. There the apply worker, in the entry's own
  * transaction,
  *	- connects to the other member's SQL port, and begins a transaction there
@@ -90,7 +90,7 @@ typedef struct ResyncShared
 {
 	slock_t		mutex;
 	HereState	state;
-	uint64		request;		/* counts, so that nobody takes another's answer */
+	uint64		request;		/* counts, so that no process takes another's answer */
 	uint32		table_id;
 	uint32		source;
 	bool		stopped;
@@ -210,7 +210,7 @@ repair_covers(uint32 table_id, uint64 index)
 }
 
 static void
-remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *message)
+repair_remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *message)
 {
 	OwnSql		saved;
 	Oid			types[] = {INT4OID, INT8OID, INT8OID, BOOLOID, TEXTOID};
@@ -287,7 +287,7 @@ check_source_definition(TablesyncSource *source, uint32 table_id, const char *de
  * goes to *until. Returns what was done, for people.
  */
 static char *
-repair(uint32 table_id, uint32 node, uint64 least, uint64 *until)
+repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)
 {
 	Oid			relid = tables_oid_of(table_id);
 	NodeSqlAddress sql;
@@ -332,7 +332,7 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
 	PG_TRY();
 	{
 		MemoryContextSwitchTo(context);
-		strlcpy(message, repair(table_id, node, index, until), MESSAGE_LEN);
+		strlcpy(message, repair_table(table_id, node, index, until), MESSAGE_LEN);
 		ReleaseCurrentSubTransaction();
 		good = true;
 	}
@@ -356,7 +356,7 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
 	/* a failed try leaves the table, and what is applied to it, as they are */
-	remember(table_id, index, good ? *until : 0, good, message);
+	repair_remember(table_id, index, good ? *until : 0, good, message);
 	ereport(LOG,
 			((good ?
 			 errmsg("pg_quorum: replicated table \"%s\" is made the same as the others': %s",

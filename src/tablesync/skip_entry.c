@@ -9,7 +9,7 @@
  * outlives a crash, reaches members that are down, and works where every member
  * stands at the same entry and none would get to the later one.
  *
- * When the later entry is applied in its turn, all members mark the tables that the
+ * When the later entry is applied in log order, all members mark the tables that the
  * skipped one had changed as differing on those that had not applied it
  * (quorum.difference, with a reason). Such a member has no say in what quorum.verify
  * takes for right, and gives no rows for a repair, until the mark is gone.

@@ -9,9 +9,9 @@
  * transactions. Until the last one commits the server's progress is 0 and the
  * mark (session/tablesync_state.c) is there, so whatever was loaded counts for nothing: a
  * crash or an error makes it begin again, with another snapshot. What a former
- * attempt has made is in quorum._image_table, and goes away first.
+ * attempt has made is in quorum._tablesync_table, and goes away first.
  *
- * The last transaction sets the replication origin's progress to the image's
+ * The last transaction sets the replication origin's progress to the table sync's
  * entry, like any entry's commit. Then the Raft worker makes the log go on behind
  * it, and takes the mark away.
  *
@@ -68,8 +68,8 @@ tell_raft_worker(const NodeTablesyncPoint *point)
 /*
  * After a start. The mark says that a table sync was loaded up to its last
  * transaction, and progress that this one was committed: only the Raft worker
- * has not been told, or not finished. Otherwise the mark stays, and leads to
- * another image.
+ * has not been notified, or not finished. Otherwise the mark stays, and leads to
+ * another table sync.
  */
 void
 tablesync_resume(const TablesyncCallbacks *applier)
@@ -135,12 +135,12 @@ forget_former_attempt(void)
 
 	tablesync_begin();
 	created = tablesync_execute("SELECT string_agg(DISTINCT coalesce(p.root, c.oid::regclass)::text, ', ') "
-								"FROM quorum._image_table t JOIN pg_class c ON c.oid = t.relid "
+								"FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid "
 								"LEFT JOIN LATERAL (SELECT pg_partition_root(c.oid) AS root) p ON true WHERE t.created");
 	if (created)
 		(void) tablesync_execute(psprintf("DROP TABLE %s CASCADE", created));	/* views come again */
 	filled = tablesync_execute("SELECT string_agg(c.oid::regclass::text, ', ') "
-							   "FROM quorum._image_table t JOIN pg_class c ON c.oid = t.relid WHERE NOT t.created");
+							   "FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid WHERE NOT t.created");
 	if (filled)
 	{
 		ErrorData  *edata = tablesync_run_statement(psprintf("TRUNCATE %s", filled), false);
@@ -149,11 +149,11 @@ forget_former_attempt(void)
 			ReThrowError(edata);
 		if (edata)				/* a table of this server's own refers to one of them */
 			(void) tablesync_execute("DO $$ DECLARE t regclass; BEGIN "
-									 "FOR t IN SELECT relid FROM quorum._image_table WHERE NOT created LOOP "
+									 "FOR t IN SELECT relid FROM quorum._tablesync_table WHERE NOT created LOOP "
 									 "EXECUTE format('DELETE FROM %s', t); END LOOP; END $$");
 	}
 	tablesync_guard_drop_all();
-	(void) tablesync_execute("DELETE FROM quorum._image_table");
+	(void) tablesync_execute("DELETE FROM quorum._tablesync_table");
 	tablesync_end();
 }
 
@@ -196,7 +196,7 @@ note_units(TablesyncSource *source)
 	{
 		TablesyncUnit  *unit = lfirst(lc);
 
-		(void) tablesync_execute(psprintf("INSERT INTO quorum._image_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
+		(void) tablesync_execute(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
 										  UINT64_FORMAT ", %s)",
 										  foreach_current_index(lc),
 										  quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)),
@@ -257,7 +257,7 @@ load_fresh(TablesyncSource *source)
 	CommandCounterIncrement();
 	tablesync_note_replacing();		/* of older snapshots some see half of it */
 	tablesync_guard_tables(source, false);
-	(void) tablesync_execute("DELETE FROM quorum._image_table");
+	(void) tablesync_execute("DELETE FROM quorum._tablesync_table");
 	tablesync_commit(source);
 }
 
@@ -281,7 +281,7 @@ choose_source(uint64 least, NodeSqlAddress *sql)
 }
 
 static void
-load(const NodeSqlAddress *sql, uint64 least)
+tablesync_load(const NodeSqlAddress *sql, uint64 least)
 {
 	TablesyncSource source;
 
@@ -309,7 +309,7 @@ load(const NodeSqlAddress *sql, uint64 least)
 	show_totals(&source);
 	node_tablesync_begun(&source.point);
 	ereport(LOG,
-			(errmsg("pg_quorum: loading an image of entry " UINT64_FORMAT " from member \"%s\"",
+			(errmsg("pg_quorum: starting table sync at entry " UINT64_FORMAT " from member \"%s\"",
 					source.point.index, sql->name)));
 	if (node_applied_index() == 0)
 		load_fresh(&source);
@@ -334,7 +334,7 @@ report_failure(const ErrorData *edata)
 	strlcpy(last, reason, sizeof(last));
 	ereport(LOG,
 			(errcode(edata->sqlerrcode),
-			 errmsg("pg_quorum: could not load an image: %s", edata->message),
+			 errmsg("pg_quorum: table sync failed: %s", edata->message),
 			 edata->detail ? errdetail_internal("%s", edata->detail) : 0,
 			 edata->hint ? errhint("%s", edata->hint) : 0,
 			 edata->context ? errcontext("%s", edata->context) : 0));
@@ -350,19 +350,19 @@ tablesync_iteration(const TablesyncCallbacks *applier)
 	if (!node_tablesync_wanted(&least))
 		return false;
 	if (tablesync_context == NULL)
-		tablesync_context = AllocSetContextCreate(TopMemoryContext, "image", ALLOCSET_DEFAULT_SIZES);
+		tablesync_context = AllocSetContextCreate(TopMemoryContext, "tablesync", ALLOCSET_DEFAULT_SIZES);
 	MemoryContextSwitchTo(tablesync_context);
 	if (!choose_source(least, &sql))
 	{
-		node_apply_detail("no member that could give an image is reachable now");
+		node_apply_detail("no source for a table sync is reachable now");
 		applier->pause_ms(SOURCE_WAIT_MS);
 		return true;
 	}
-	pgstat_report_activity(STATE_RUNNING, "loading an image");
-	node_apply_detail(failures == 0 ? "an image is being loaded" : NULL);
+	pgstat_report_activity(STATE_RUNNING, "table sync");
+	node_apply_detail(failures == 0 ? "table sync is in progress" : NULL);
 	PG_TRY();
 	{
-		load(&sql, least);
+		tablesync_load(&sql, least);
 	}
 	PG_CATCH();
 	{

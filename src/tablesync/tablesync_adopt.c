@@ -2,7 +2,7 @@
  *
  * tablesync_adopt.c
  *		A server that joins with tables of the cluster: it was removed, or is a
- *		copy of a member (pg_basebackup). Its tables are the image.
+ *		copy of a member (pg_basebackup). It may need no copy.
  *
  * The replication origin's progress says which entry they stand at; that is part
  * of the data directory as the tables are. If some member's log still reaches
@@ -21,7 +21,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_tablesync_term);
 
-/* _image_term(entry) - of an entry that this member's log goes on behind, or NULL. */
+/* _tablesync_term(entry) - of an entry that this member's log goes on behind, or NULL. */
 Datum
 quorum_tablesync_term(PG_FUNCTION_ARGS)
 {
@@ -47,7 +47,7 @@ tablesync_adopt(TablesyncSource *source)
 	/* its log may begin further up, from a former attempt with a table sync */
 	if (point.index + 1 < node_log_first_index())
 		return false;
-	rows = member_query(source->conn, psprintf("SELECT quorum._image_term(" UINT64_FORMAT ")", point.index));
+	rows = member_query(source->conn, psprintf("SELECT quorum._tablesync_term(" UINT64_FORMAT ")", point.index));
 	if (rows->n != 1 || member_value(rows, 0, 0) == NULL)
 		return false;
 	point.term = strtoull(member_value(rows, 0, 0), NULL, 10);

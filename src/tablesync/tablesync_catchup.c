@@ -14,7 +14,7 @@
  *
  * Where schema changes were missed the table is dropped and made again from the
  * source's dump, and locked from then on. What depends on it here without
- * being replicated itself (a view, say) stands in the way, and the image waits
+ * being replicated itself (a view, say) blocks it, and the table sync waits
  * until it is gone: nothing is dropped that is not ours. Tables with foreign keys
  * to such a one are made again as well.
  *
@@ -50,7 +50,7 @@
 typedef struct Replacement
 {
 	const TablesyncSource *source;
-	List	   *anew;			/* numbers of tables to be made (again) */
+	List	   *recreate;			/* numbers of tables to be made (again) */
 	List	   *swaps;			/* of Swap */
 } Replacement;
 
@@ -96,7 +96,7 @@ is_same(const TablesyncRelation *root, Oid relid)
 	return fingerprint != NULL && strcmp(fingerprint, root->fingerprint) == 0;
 }
 
-/* Tables whose foreign keys stand in the way of dropping those in the list. */
+/* Tables whose foreign keys prevent dropping those in the list. */
 static void
 add_referencing(Replacement *plan)
 {
@@ -111,10 +111,10 @@ add_referencing(Replacement *plan)
 			Oid			relid;
 			ListCell   *target;
 
-			if (!root->is_root || list_member_int(plan->anew, (int) root->table_id))
+			if (!root->is_root || list_member_int(plan->recreate, (int) root->table_id))
 				continue;
 			relid = tables_oid_of(root->table_id);
-			foreach(target, plan->anew)
+			foreach(target, plan->recreate)
 			{
 				Oid			dropped = tables_oid_of((uint32) lfirst_int(target));
 
@@ -122,7 +122,7 @@ add_referencing(Replacement *plan)
 					tablesync_execute(psprintf("SELECT 1 FROM pg_constraint WHERE contype = 'f' "
 											   "AND conrelid = %u AND confrelid = %u LIMIT 1", relid, dropped)))
 				{
-					plan->anew = lappend_int(plan->anew, (int) root->table_id);
+					plan->recreate = lappend_int(plan->recreate, (int) root->table_id);
 					more = true;
 					break;
 				}
@@ -181,10 +181,10 @@ make_plan(Replacement *plan, List **to_drop)
 							root->schema, root->name),
 					 errhint("Rename or drop it here.")));
 		if (!is_same(root, relid))
-			plan->anew = lappend_int(plan->anew, (int) root->table_id);
+			plan->recreate = lappend_int(plan->recreate, (int) root->table_id);
 	}
 	add_referencing(plan);
-	foreach(lc, plan->anew)
+	foreach(lc, plan->recreate)
 	{
 		Oid			relid = tables_oid_of((uint32) lfirst_int(lc));
 
@@ -287,18 +287,18 @@ drop_unused_types(List *statements)
 }
 
 static TablesyncUse
-use_anew(const char *schema, const char *name, void *arg)
+use_recreated(const char *schema, const char *name, void *arg)
 {
 	const Replacement *plan = arg;
 	const TablesyncRelation *r = root_named(plan->source, schema, name);
 
-	return r && list_member_int(plan->anew, (int) r->table_id) ? TABLESYNC_CREATE : TABLESYNC_LEAVE;
+	return r && list_member_int(plan->recreate, (int) r->table_id) ? TABLESYNC_CREATE : TABLESYNC_LEAVE;
 }
 
 /* ---------- all of it ---------- */
 
 static void
-load_units(Replacement *plan, bool anew)
+load_units(Replacement *plan, bool recreate)
 {
 	ListCell   *lc;
 
@@ -306,10 +306,10 @@ load_units(Replacement *plan, bool anew)
 	{
 		const TablesyncUnit *unit = lfirst(lc);
 
-		if (list_member_int(plan->anew, (int) unit->table_id) != anew)
+		if (list_member_int(plan->recreate, (int) unit->table_id) != recreate)
 			continue;
 		tablesync_show_table(unit->schema, unit->name);
-		if (anew)
+		if (recreate)
 			tablesync_copy_rows(plan->source->conn, unit, oid_of(unit->schema, unit->name));
 		else
 			load_new_heap(plan, unit);
@@ -342,9 +342,9 @@ tablesync_replace(TablesyncSource *source)
 	node_apply_busy(source->point.index);
 	tablesync_note_replacing();
 	drop_tables(to_drop, false);
-	if (plan.anew != NIL)
+	if (plan.recreate != NIL)
 		drop_unused_types(before);
-	tablesync_run_statements(before, use_anew, &plan);
+	tablesync_run_statements(before, use_recreated, &plan);
 	CommandCounterIncrement();
 	load_units(&plan, true);
 	(void) tablesync_execute("SELECT quorum._async_before_sync()");
@@ -353,7 +353,7 @@ tablesync_replace(TablesyncSource *source)
 	source->conn = NULL;
 
 	tablesync_show_phase(TABLESYNC_INDEXES);
-	tablesync_run_statements(after, use_anew, &plan);
+	tablesync_run_statements(after, use_recreated, &plan);
 	CommandCounterIncrement();
 	swap_heaps(&plan);
 	tablesync_commit(source);

@@ -1,9 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_check.c
- *		What stands in the way of a table sync, said before anything is done.
+ *		What prevents a table sync, said before anything is done.
  *
- * Run by the session that wants to join, while its server is nobody's member
+ * Run by the session that wants to join, while its server belongs to no cluster
  * yet, and once more by the apply worker. Tables of the same name are used if
  * they are the same and empty, and are an error otherwise: rows are never merged
  * by luck.
@@ -49,7 +49,7 @@ check_table(const TablesyncRelation *r, Oid relid)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_TABLE),
 				 errmsg("table \"%s\" on this server is left from a cluster that it was a member of", name),
-				 errhint("Drop it here; its rows come with the image.")));
+				 errhint("Drop it here; its rows come with the table sync.")));
 	definition = tablesync_execute(psprintf("SELECT quorum._table_definition(%u)", relid));
 	if (definition == NULL || strcmp(definition, r->definition) != 0)
 		ereport(ERROR,
@@ -124,10 +124,10 @@ check_extensions(const TablesyncSource *source)
 {
 	MemberRows  *rows = member_query(source->conn,
 								   "SELECT DISTINCT e.extname FROM ("
-								   "SELECT 'pg_type'::regclass, coalesce(nullif(t.typelem, 0), t.oid) FROM quorum._image_relation r "
+								   "SELECT 'pg_type'::regclass, coalesce(nullif(t.typelem, 0), t.oid) FROM quorum._tablesync_relation r "
 								   "JOIN pg_attribute a ON a.attrelid = r.relid AND a.attnum > 0 AND NOT a.attisdropped "
 								   "JOIN pg_type t ON t.oid = a.atttypid "
-								   "UNION ALL SELECT 'pg_opclass'::regclass, unnest(i.indclass) FROM quorum._image_relation r "
+								   "UNION ALL SELECT 'pg_opclass'::regclass, unnest(i.indclass) FROM quorum._tablesync_relation r "
 								   "JOIN pg_index i ON i.indrelid = r.relid) used(class, id) "
 								   "JOIN pg_depend d ON d.classid = used.class AND d.objid = used.id AND d.deptype = 'e' "
 								   "JOIN pg_extension e ON d.refclassid = 'pg_extension'::regclass AND e.oid = d.refobjid "

@@ -3,11 +3,11 @@
  * tablesync_copy.c
  *		Rows of a table sync, table by table, in several workers.
  *
- * What there is to copy is in quorum._image_table, a row a table or partition.
- * Each copy worker takes one that nobody else has (FOR UPDATE SKIP LOCKED),
+ * What there is to copy is in quorum._tablesync_table, a row a table or partition.
+ * Each copy worker takes one that no other process has (FOR UPDATE SKIP LOCKED),
  * copies it and marks it done in the same transaction: so a table is loaded
- * whole or not at all, whoever fails. A worker whose connection breaks takes a
- * new one and goes on with the next table, as long as the giving member's
+ * whole or not at all, no matter who fails. A worker whose connection breaks takes a
+ * new one and goes on with the next table, as long as the source member's
  * exported snapshot is there; the apply worker watches over the connection that
  * holds it, and over the workers.
  *
@@ -16,7 +16,7 @@
  * index and no trigger yet.
  *
  * Workers share TablesyncShared (tablesync_internal.h). `attempt` is the apply worker's
- * number for the image it is loading: a worker of another one ends.
+ * number for the table sync it is loading: a worker of another one ends.
  *
  *-------------------------------------------------------------------------
  */
@@ -234,7 +234,7 @@ copy_one_table(PGconn *conn)
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	ownsql_begin(&saved);
-	ownsql_execute("UPDATE quorum._image_table SET done = true WHERE unit = (SELECT unit FROM quorum._image_table "
+	ownsql_execute("UPDATE quorum._tablesync_table SET done = true WHERE unit = (SELECT unit FROM quorum._tablesync_table "
 				   "WHERE NOT done ORDER BY unit LIMIT 1 FOR UPDATE SKIP LOCKED) "
 				   "RETURNING relid, schema_name, table_name, columns, is_binary");
 	found = SPI_processed > 0;
@@ -434,7 +434,7 @@ count_undone(void)
 	int64		n;
 
 	tablesync_begin();
-	n = strtoi64(tablesync_execute("SELECT count(*) FROM quorum._image_table WHERE NOT done"), NULL, 10);
+	n = strtoi64(tablesync_execute("SELECT count(*) FROM quorum._tablesync_table WHERE NOT done"), NULL, 10);
 	tablesync_end();
 	return n;
 }
@@ -483,7 +483,7 @@ tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot)
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 		if (!member_is_connected(holder))
-			member_remote_error(holder, NULL, "the member that gives the image has gone");
+			member_remote_error(holder, NULL, "the source member has gone");
 		raise_workers_error();
 	}
 	tablesync_copy_stop();

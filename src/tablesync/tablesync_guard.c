@@ -1,18 +1,18 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_guard.c
- *		Nobody takes half a table for a whole: while a server that joins is
+ *		No process takes half a table for a whole: while a server that joins is
  *		loading its tables, only the loading itself gets at them.
  *
  * Each of them carries a trigger of ours from the transaction that makes the
- * table, or finds it, to the one that completes the image. So the catalog says
+ * table, or finds it, to the one that completes the table sync. So the catalog says
  * whether a table is being loaded, and a crash, a restart, or the end of the
  * membership on the way changes nothing about that.
  *
  * The trigger refuses writes by itself. Reading is refused where a statement
  * starts: queries at any depth at ExecutorStart, COPY of a table and schema
- * statements as utility commands, what is dropped in passing by the object access
- * hook. Snapshots that were taken before the image was complete would still show
+ * statements as utility commands, what is dropped indirectly by the object access
+ * hook. Snapshots that were taken before the table sync was complete would still show
  * part of it afterwards: tablesync_stale.c has them fail.
  *
  * Shared state: TablesyncShared.guarded, atomic; 1 says that such tables may be here.
@@ -87,7 +87,7 @@ tablesync_guard_stands(Oid relid)
 /* ---------- errors ---------- */
 
 static _Noreturn void
-refuse(const char *table, const char *what)
+tablesync_guard_refuse(const char *table, const char *what)
 {
 	char	   *progress = tablesync_progress_text();
 
@@ -109,7 +109,7 @@ quorum_loading(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
 				 errmsg("quorum._loading() is the trigger of tables that are being loaded")));
 	if (!replication_is_applying())
-		refuse(RelationGetRelationName(((TriggerData *) fcinfo->context)->tg_relation), "written");
+		tablesync_guard_refuse(RelationGetRelationName(((TriggerData *) fcinfo->context)->tg_relation), "written");
 	return PointerGetDatum(NULL);
 }
 
@@ -128,7 +128,7 @@ tablesync_guard_check_query(const PlannedStmt *plan, int eflags)
 		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
 
 		if (rte->rtekind == RTE_RELATION && tablesync_guard_stands(rte->relid))
-			refuse(get_rel_name(rte->relid), "used");
+			tablesync_guard_refuse(get_rel_name(rte->relid), "used");
 	}
 }
 
@@ -142,18 +142,18 @@ tablesync_guard_check_copy(const RangeVar *name)
 	Oid			relid = may_be_any() ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
 
 	if (OidIsValid(relid) && tablesync_guard_stands(relid))
-		refuse(get_rel_name(relid), "used");
+		tablesync_guard_refuse(get_rel_name(relid), "used");
 }
 
 /*
  * Schema statements: the table is to become what it is in the cluster. Where the
- * server is a member no more nobody loads it, and it can be dropped.
+ * server is a member no more no process loads it, and it can be dropped.
  */
 void
 tablesync_guard_check_schema(Oid relid)
 {
 	if (may_be_any() && node_is_member() && !replication_is_applying() && tablesync_guard_stands(relid))
-		refuse(get_rel_name(relid), "changed");
+		tablesync_guard_refuse(get_rel_name(relid), "changed");
 }
 
 /* Before a function of ours that scans the table. */
@@ -161,7 +161,7 @@ void
 tablesync_guard_check_read(Oid relid)
 {
 	if (tablesync_guard_stands(relid))
-		refuse(get_rel_name(relid), "used");
+		tablesync_guard_refuse(get_rel_name(relid), "used");
 }
 
 /* ---------- the apply worker ---------- */

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_guard.h
- *		Tables that a server is loading because it joins, and everybody else's
+ *		Tables that a server is loading because it joins, and every other process's
  *		statements (tablesync_guard.c).
  *
  *-------------------------------------------------------------------------

@@ -1,19 +1,19 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_internal.h
- *		What the files of the image share.
+ *		What the files of the table sync share.
  *
  *	tablesync.c		the apply worker's: a table sync is wanted, so get and load one
- *	tablesync_source.c	SQL functions that the giving member runs
+ *	tablesync_source.c	SQL functions that the source member runs
  *	tablesync_snapshot.c	which entry a snapshot stands at
  *	tablesync_schema.c	pg_dump's statements: read, certified, run
  *	tablesync_copy.c	rows, table by table, in several workers
  *	tablesync_catchup.c	a member that has tables: all of them in one transaction
- *	tablesync_guard.c	tables that are being loaded, and everybody else's statements
+ *	tablesync_guard.c	tables that are being loaded, and every other process's statements
  *	tablesync_stale.c	snapshots from before that was over
  *	tablesync_adopt.c	a server that joins with tables of the cluster
  *	tablesync_state.c	the extension's own tables, and sequences
- *	tablesync_check.c	what stands in the way, said before anything is done
+ *	tablesync_check.c	obstacles, reported before anything is done
  *	tablesync_join.c	quorum.join_cluster
  *	tablesync_progress.c	shared memory, quorum.join_progress
  *	tablesync_xact.c	local transactions
@@ -88,7 +88,7 @@ extern TablesyncShared *tablesync_shared;
 extern int	quorum_copy_workers;
 
 /* How quorum.status.detail begins while an attempt has failed. */
-#define TABLESYNC_FAILED	"no image yet: "
+#define TABLESYNC_FAILED	"table sync failed: "
 
 extern void tablesync_show_phase(TablesyncPhaseShown phase);
 extern void tablesync_show_table(const char *schema, const char *name);
@@ -138,7 +138,7 @@ extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid int
 extern List *tablesync_text_array(const char *literal);	/* of char * */
 extern char *tablesync_column_list(List *columns);
 
-/* Rows of quorum._image_table, all of them; `holder` must stay alive meanwhile. */
+/* Rows of quorum._tablesync_table, all of them; `holder` must stay alive meanwhile. */
 extern void tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot);
 extern void tablesync_copy_stop(void);
 
@@ -222,7 +222,7 @@ extern void tablesync_source_describe(TablesyncSource *source);
 
 /* ---------- tablesync_check.c ---------- */
 
-/* ERROR when the source's tables cannot come into this server, which has no image. */
+/* ERROR when the source's tables cannot come into this server, which is joining. */
 extern void tablesync_check(TablesyncSource *source);
 
 /* ---------- tablesync_guard.c ---------- */
@@ -247,7 +247,7 @@ extern void tablesync_replace(TablesyncSource *source);
 
 extern MemoryContext tablesync_context; /* reset after each attempt */
 
-/* A transaction of the apply worker's, with a snapshot, in the image's memory. */
+/* A transaction of the apply worker's, with a snapshot, in the table sync's memory. */
 extern void tablesync_begin(void);
 extern void tablesync_end(void);
 

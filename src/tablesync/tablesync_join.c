@@ -2,11 +2,11 @@
  *
  * tablesync_join.c
  *		quorum.join_cluster, quorum.join_progress, and the settings and shared
- *		memory that go with images.
+ *		memory that go with table syncs.
  *
- * The calling session looks first, over an SQL connection, whether the image
+ * The calling session looks first, over an SQL connection, whether the table sync
  * could come in; only then the server becomes a learner. The apply worker loads
- * the image, the leader promotes the learner when it has caught up, and the
+ * the table sync, the leader promotes the learner when it has caught up, and the
  * session tells how it goes. It all goes on without the session.
  *
  *-------------------------------------------------------------------------
@@ -70,7 +70,7 @@ void
 tablesync_define_settings(void)
 {
 	DefineCustomStringVariable("quorum.copy_conninfo",
-							   "Connection parameters for the SQL port of the member that gives an image.",
+							   "Connection parameters for the SQL port of the source member.",
 							   "Added to, and going before, what members tell each other: "
 							   "user, passfile, sslmode, sslrootcert, host, port ...",
 							   &quorum_copy_conninfo, "",
@@ -84,7 +84,7 @@ tablesync_define_settings(void)
 /* ---------- joining ---------- */
 
 static pg_noinline void
-look(const NodeSqlAddress *sql)
+tablesync_join_look(const NodeSqlAddress *sql)
 {
 	TablesyncSource source;
 
@@ -95,9 +95,9 @@ look(const NodeSqlAddress *sql)
 }
 
 /*
- * Could the image come in? ERROR if not; nothing was done then. In a
+ * Would the table sync succeed? ERROR if not; nothing was done then. In a
  * subtransaction that ends here: locks on tables that are looked at would stand
- * in the way of who loads them, while we wait for that.
+ * blocking the table sync, while we wait for that.
  */
 static void
 look_before(const NodeSqlAddress *sql)
@@ -108,7 +108,7 @@ look_before(const NodeSqlAddress *sql)
 	BeginInternalSubTransaction(NULL);
 	PG_TRY();
 	{
-		look(sql);
+		tablesync_join_look(sql);
 	}
 	PG_CATCH();
 	{
@@ -123,7 +123,7 @@ look_before(const NodeSqlAddress *sql)
 }
 
 static void
-tell(const TablesyncProgress *p)
+tablesync_join_tell(const TablesyncProgress *p)
 {
 	switch (p->phase)
 	{
@@ -138,7 +138,7 @@ tell(const TablesyncProgress *p)
 			break;
 		case TABLESYNC_LOG:
 			ereport(NOTICE,
-					(errmsg("the image is here, applying the log from entry " UINT64_FORMAT ", now at " UINT64_FORMAT,
+					(errmsg("table sync is complete, applying the log from entry " UINT64_FORMAT ", now at " UINT64_FORMAT,
 							p->entry, node_applied_index())));
 			break;
 		default:
@@ -184,7 +184,7 @@ wait_until_voter(void)
 		last_sum = sum;
 		if (now_us - last_told_us >= NOTICE_US)
 		{
-			tell(&p);
+			tablesync_join_tell(&p);
 			last_told_us = now_us;
 		}
 		if (now_us - last_moved_us > PATIENCE_US)

@@ -32,7 +32,7 @@ tablesync_shmem_init(void)
 {
 	bool		found;
 
-	tablesync_shared = ShmemInitStruct("pg_quorum image", tablesync_shmem_size(), &found);
+	tablesync_shared = ShmemInitStruct("pg_quorum tablesync", tablesync_shmem_size(), &found);
 	if (found)
 		return;
 	memset(tablesync_shared, 0, sizeof(*tablesync_shared));
@@ -141,8 +141,8 @@ tablesync_progress_text(void)
 	if (p.phase == TABLESYNC_IDLE)
 		return NULL;
 	if (p.phase != TABLESYNC_DATA)
-		return psprintf("An image of member \"%s\" is loaded: phase %s.", p.source, p.phase_name);
-	return psprintf("An image of member \"%s\" is loaded: %u of %u tables, " UINT64_FORMAT " rows, "
+		return psprintf("Table sync from member \"%s\" is in progress: phase %s.", p.source, p.phase_name);
+	return psprintf("Table sync from member \"%s\" is in progress: %u of %u tables, " UINT64_FORMAT " rows, "
 					UINT64_FORMAT " of about " UINT64_FORMAT " MB.", p.source, p.tables_done, p.tables_total,
 					p.rows, p.bytes / (1024 * 1024), p.bytes_total / (1024 * 1024));
 }

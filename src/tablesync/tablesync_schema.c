@@ -4,7 +4,7 @@
  *		The schema of replicated tables, by pg_dump.
  *
  * pg_dump knows how to write down a schema, so it is left to it: this server's
- * own binary, run against the giving member under the image's snapshot. Its
+ * own binary, run against the source member under the table sync's snapshot. Its
  * script is split by the parser and run here statement by statement, each in a
  * subtransaction. What is not of a relation (types, functions, schemas,
  * extensions ...) may be there already, or fail where nothing here needs it: a
@@ -193,7 +193,7 @@ run_pg_dump(const char *command, const char *password)
 		ereport(ERROR,
 				(errcode(strstr(complaint, "onnection") != NULL ? ERRCODE_CONNECTION_FAILURE :
 						 ERRCODE_EXTERNAL_ROUTINE_EXCEPTION),
-				 errmsg("pg_dump could not read the schema of the member that gives the image"),
+				 errmsg("pg_dump could not read the schema of the source member"),
 				 errdetail_internal("%s", complaint[0] ? complaint : wait_result_to_str(status))));
 	}
 	(void) unlink(DUMP_ERROR_FILE);
@@ -475,7 +475,7 @@ is_there_already(int sqlstate)
 
 /* Of a table that is here: indexes and triggers, nothing that would change it. */
 static bool
-completes(Node *stmt)
+tablesync_schema_completes(Node *stmt)
 {
 	ListCell   *lc;
 
@@ -519,7 +519,7 @@ tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg)
 					   statement->target->relname, arg);
 		if (what == TABLESYNC_LEAVE || what == TABLESYNC_ALSO)
 			what = use_of_index(statement->target, use, arg, what);
-		if (what == TABLESYNC_LEAVE || (what == TABLESYNC_COMPLETE && !completes(statement->stmt)))
+		if (what == TABLESYNC_LEAVE || (what == TABLESYNC_COMPLETE && !tablesync_schema_completes(statement->stmt)))
 			continue;
 		edata = tablesync_run_statement(statement->text, false);
 		if (edata == NULL)

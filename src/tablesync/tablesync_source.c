@@ -3,11 +3,11 @@
  * tablesync_source.c
  *		The member that gives a table sync: what it runs, and what is asked of it.
  *
- * A REPEATABLE READ transaction whose first statement is quorum._image_begin()
+ * A REPEATABLE READ transaction whose first statement is quorum._tablesync_begin()
  * shows the tables at exactly one entry of the log. Its snapshot is exported, so
  * that other connections and pg_dump see the same. No lock is taken but what
- * reading takes; a schema change that the giving member applies meanwhile ends
- * the transaction, and the image is begun again.
+ * reading takes; a schema change that the source member applies meanwhile ends
+ * the transaction, and the table sync is begun again.
  *
  *-------------------------------------------------------------------------
  */
@@ -32,7 +32,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_tablesync_begin);
 
-/* ---------- in the giving member ---------- */
+/* ---------- in the source member ---------- */
 
 Datum
 quorum_tablesync_begin(PG_FUNCTION_ARGS)
@@ -50,7 +50,7 @@ quorum_tablesync_begin(PG_FUNCTION_ARGS)
 	if (!IsolationUsesXactSnapshot())
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_TRANSACTION_STATE),
-				 errmsg("an image needs a transaction with isolation level REPEATABLE READ")));
+				 errmsg("a table sync needs a transaction with isolation level REPEATABLE READ")));
 	node_tablesync_position(replication_snapshot_index(GetActiveSnapshot()), &point);
 	conf = palloc(VARHDRSZ + point.conf_len);
 	SET_VARSIZE(conf, VARHDRSZ + point.conf_len);
@@ -128,7 +128,7 @@ tablesync_source_begin(TablesyncSource *source, uint64 least)
 
 		(void) member_query(source->conn, "BEGIN ISOLATION LEVEL REPEATABLE READ");
 		result = member_exec(source->conn,
-								"SELECT entry, term, conf_index, encode(conf, 'hex'), snapshot FROM quorum._image_begin()");
+								"SELECT entry, term, conf_index, encode(conf, 'hex'), snapshot FROM quorum._tablesync_begin()");
 		state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 		if (PQresultStatus(result) == PGRES_TUPLES_OK)
 		{
@@ -165,7 +165,7 @@ describe_relations(TablesyncSource *source)
 								   "CASE WHEN r.relid = r.root THEN quorum._table_definition(r.relid) END, "
 								   "CASE WHEN r.relid = r.root THEN quorum._table_fingerprint(r.relid) END, "
 								   "o.relname "
-								   "FROM quorum._image_relation r LEFT JOIN pg_class o ON o.oid = r.owner_relid "
+								   "FROM quorum._tablesync_relation r LEFT JOIN pg_class o ON o.oid = r.owner_relid "
 								   "ORDER BY r.table_id, r.relid <> r.root, r.relid");
 
 	for (int i = 0; i < rows->n; i++)
@@ -189,7 +189,7 @@ tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 {
 	MemberRows *rows = member_query(source->conn,
 									psprintf("SELECT table_id, schema_name, table_name, columns, is_binary, bytes "
-											 "FROM quorum._image_unit WHERE %u IN (0, table_id) ORDER BY bytes DESC, relid",
+											 "FROM quorum._tablesync_unit WHERE %u IN (0, table_id) ORDER BY bytes DESC, relid",
 											 table_id));
 	List	   *units = NIL;
 
@@ -217,14 +217,14 @@ describe_excluded(TablesyncSource *source)
 								   "FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace "
 								   "WHERE c.relkind IN ('r', 'p', 'S', 'v', 'm', 'f') AND c.relpersistence <> 't' "
 								   "AND n.nspname !~ '^pg_' AND n.nspname NOT IN ('information_schema', 'quorum') "
-								   "AND NOT EXISTS (SELECT FROM quorum._image_relation r WHERE r.relid = c.oid) "
+								   "AND NOT EXISTS (SELECT FROM quorum._tablesync_relation r WHERE r.relid = c.oid) "
 								   "AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e')");
 
 	for (int i = 0; i < rows->n; i++)
 		source->excluded = lappend(source->excluded, member_value(rows, i, 0));
 }
 
-/* What it has; as of the image, if that was begun. */
+/* What it has; as of the table sync, if that was begun. */
 void
 tablesync_source_describe(TablesyncSource *source)
 {

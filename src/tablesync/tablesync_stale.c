@@ -4,14 +4,14 @@
  *		Snapshots from before the tables were replaced by a table sync.
  *
  * tablesync_catchup.c puts new heaps in the place of old ones, and their rows are the
- * image's transaction's. A snapshot that was taken before that committed sees
+ * table sync's transaction's. A snapshot that was taken before that committed sees
  * none of them: to it the table is empty, as with TRUNCATE or a rewriting ALTER
  * TABLE. A session can have one in REPEATABLE READ and above, in a function that
  * keeps its caller's snapshot, in COPY that waited for the table's lock. Such a
  * statement fails with 40001.
  *
  * A server that joins fills its tables in many transactions, table by table, of
- * which a snapshot may show some. tablesync_guard.c keeps everybody out until the
+ * which a snapshot may show some. tablesync_guard.c keeps every process out until the
  * last one, which is noted here in the same way: who has a snapshot from before it
  * fails, too.
  *
@@ -60,12 +60,12 @@ is_from_before(Snapshot snapshot)
 }
 
 static void
-report(void)
+tablesync_stale_report(void)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not read replicated tables with a snapshot of before they were replaced"),
-			 errdetail("This server's tables were loaded with an image of another member's meanwhile."),
+			 errdetail("This server's tables were replaced by a table sync meanwhile."),
 			 errhint("The transaction might succeed if retried.")));
 }
 
@@ -82,7 +82,7 @@ tablesync_check_query(const PlannedStmt *plan, Snapshot snapshot)
 		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
 
 		if (rte->rtekind == RTE_RELATION && tables_id_of_oid(rte->relid) != 0)
-			report();
+			tablesync_stale_report();
 	}
 }
 
@@ -94,5 +94,5 @@ tablesync_check_snapshot(void)
 		IsolationUsesXactSnapshot() && FirstSnapshotSet ? GetTransactionSnapshot() : NULL;
 
 	if (is_from_before(snapshot))
-		report();
+		tablesync_stale_report();
 }

@@ -24,7 +24,7 @@
 #include "tables/tables.h"
 
 static bool
-contains(List *names, const char *name)
+tablesync_state_contains(List *names, const char *name)
 {
 	ListCell   *lc;
 
@@ -49,7 +49,7 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 		const char *column = quote_identifier(lfirst(lc));
 
 		appendStringInfoString(&query, foreach_current_index(lc) > 0 ? ", " : "");
-		if (contains(relid_columns, lfirst(lc)))
+		if (tablesync_state_contains(relid_columns, lfirst(lc)))
 			appendStringInfo(&query, "(SELECT quote_ident(n.nspname) || '.' || quote_ident(c.relname) "
 							 "FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = t.%s)", column);
 		else
@@ -70,7 +70,7 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 			appendStringInfoString(&query, k > 0 ? ", " : "");
 			if (value == NULL)
 				appendStringInfoString(&query, "NULL");
-			else if (contains(relid_columns, lfirst(lc)))
+			else if (tablesync_state_contains(relid_columns, lfirst(lc)))
 				appendStringInfo(&query, "to_regclass(%s)::oid", quote_literal_cstr(value));
 			else
 				appendStringInfoString(&query, quote_literal_cstr(value));

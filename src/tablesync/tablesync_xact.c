@@ -65,7 +65,7 @@ tablesync_check_all_there(const TablesyncSource *source)
 	}
 }
 
-/* Where the source's stand; entries that come after the image move them on. */
+/* Where the source's stand; entries that come after the table sync move them on. */
 static void
 tablesync_set_sequences(const TablesyncSource *source)
 {

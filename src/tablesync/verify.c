@@ -170,7 +170,7 @@ find_subjects(Oid only)
 /* ---------- bounds ---------- */
 
 static List *
-sample(Subject *subject, const char *condition, int wanted)
+verify_sample(Subject *subject, const char *condition, int wanted)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *bounds = NIL;
@@ -444,13 +444,13 @@ take_answer(Subject *subject, MemberAnswer *answer)
 
 /* Do they say the same? */
 static bool
-agree(const Have *a, const Have *b)
+verify_agree(const Have *a, const Have *b)
 {
 	return a->missing == b->missing && (a->missing || same_digest(&a->total, &b->total));
 }
 
 static bool
-counts(const Have *have)
+verify_counts(const Have *have)
 {
 	return have->ranges != NULL || have->missing;
 }
@@ -458,7 +458,7 @@ counts(const Have *have)
 static bool
 has_say(const Have *have)
 {
-	return counts(have) && !have->skipped;
+	return verify_counts(have) && !have->skipped;
 }
 
 /* Where each member has skipped something, they are all as good. */
@@ -509,7 +509,7 @@ find_majority(Subject *subject)
 		int			n = 0;
 
 		foreach(lc2, subject->have)
-			n += has_say(lfirst(lc)) && has_say(lfirst(lc2)) && agree(lfirst(lc), lfirst(lc2));
+			n += has_say(lfirst(lc)) && has_say(lfirst(lc2)) && verify_agree(lfirst(lc), lfirst(lc2));
 		if (2 * n > answered)
 			right = lfirst(lc);
 	}
@@ -524,7 +524,7 @@ find_majority(Subject *subject)
 	{
 		Have	   *have = lfirst(lc);
 
-		have->differs = counts(have) && (right == NULL || !agree(have, right));
+		have->differs = verify_counts(have) && (right == NULL || !verify_agree(have, right));
 		for (int i = 0; have->differs && i <= subject->nbounds; i++)
 		{
 			uint64		rows = 0;
@@ -550,7 +550,7 @@ find_majority(Subject *subject)
 
 /* Finer bounds where members differ. False: there are none. */
 static bool
-refine(Subject *subject)
+verify_refine(Subject *subject)
 {
 	Bitmapset  *numbers = NULL;
 	List	   *bounds = NIL;
@@ -572,7 +572,7 @@ refine(Subject *subject)
 	{
 		if (number > 0)
 			bounds = lappend(bounds, subject->bounds[number - 1]);
-		bounds = list_concat(bounds, sample(subject, describe_ranges(subject, number, number), share));
+		bounds = list_concat(bounds, verify_sample(subject, describe_ranges(subject, number, number), share));
 		if (number < subject->nbounds)
 			bounds = lappend(bounds, subject->bounds[number]);
 	}
@@ -638,7 +638,7 @@ mark_table(const Subject *subject)
 		const Have *have = lfirst(lc);
 		const char *comma = l.n > 0 ? ", " : "";
 
-		if (!counts(have))
+		if (!verify_counts(have))
 			continue;
 		appendStringInfo(&asked, "%s%u", asked.len > 0 ? ", " : "", have->node_id);
 		if (!have->differs)
@@ -736,7 +736,7 @@ ask_about(List *subjects, bool repair_result)
 }
 
 static void
-compare(List *subjects, bool repair_result)
+verify_compare(List *subjects, bool repair_result)
 {
 	List	   *now = subjects;
 
@@ -753,7 +753,7 @@ compare(List *subjects, bool repair_result)
 
 			busy |= subject->busy;
 			if (subject->busy ? round < BUSY_ROUNDS :
-				subject->refine && round < ROUNDS && refine(subject))
+				subject->refine && round < ROUNDS && verify_refine(subject))
 				next = lappend(next, subject);
 		}
 		now = next;
@@ -780,7 +780,7 @@ put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
 	values[0] = CStringGetTextDatum(subject->name);
 	values[1] = CStringGetTextDatum(have->node_name);
 	values[2] = BoolGetDatum(!have->differs);
-	nulls[2] = !counts(have);
+	nulls[2] = !verify_counts(have);
 	values[3] = Int64GetDatum((int64) subject->index);
 	values[4] = Int64GetDatum((int64) have->total.rows);
 	values[5] = CStringGetTextDatum(digest_out(&have->total));
@@ -817,8 +817,8 @@ quorum_verify(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	subjects = find_subjects(only);
 	foreach(lc, subjects)
-		set_bounds(lfirst(lc), sample(lfirst(lc), NULL, RANGES));
-	compare(subjects, false);
+		set_bounds(lfirst(lc), verify_sample(lfirst(lc), NULL, RANGES));
+	verify_compare(subjects, false);
 	marked = has_marks();
 	foreach(lc, subjects)
 	{
@@ -902,8 +902,8 @@ verify_repaired(Oid relid, uint64 index, uint32 node, const char *name)
 	ListCell   *lc;
 
 	wait_for_member(node, name, index);
-	set_bounds(subject, sample(subject, NULL, RANGES));
-	compare(list_make1(subject), true);
+	set_bounds(subject, verify_sample(subject, NULL, RANGES));
+	verify_compare(list_make1(subject), true);
 	if (has_marks())
 		marked = mark_table(subject);
 	(void) node_wait_applied(marked, node_monotonic_us() + MARK_WAIT_US);

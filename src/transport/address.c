@@ -144,7 +144,7 @@ tp_address_format(const struct sockaddr_storage *addr, char *text)
 }
 
 static void
-collect(Addresses *addresses, const struct addrinfo *list, int port)
+address_collect(Addresses *addresses, const struct addrinfo *list, int port)
 {
 	memset(addresses, 0, sizeof(*addresses));
 	for (; list != NULL && addresses->n < TP_MAX_ADDRESSES; list = list->ai_next)
@@ -176,7 +176,7 @@ resolved_cb(uv_getaddrinfo_t *req, int status, struct addrinfo *list)
 
 	if (resolve->done != NULL)
 	{
-		collect(&addresses, status == 0 ? list : NULL, resolve->port);
+		address_collect(&addresses, status == 0 ? list : NULL, resolve->port);
 		if (status == 0 && addresses.n == 0)
 			status = UV_EAI_NODATA;
 		resolve->done(resolve->arg, status == 0 ? NULL : uv_strerror(status), &addresses);

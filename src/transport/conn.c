@@ -80,7 +80,7 @@ tp_conn_close(Conn *conn)
 	tp_stream_close(&conn->stream);
 	uv_close((uv_handle_t *) &conn->timer, timer_closed_cb);
 
-	/* The socket is closed: nobody reads the queued bytes any more. */
+	/* The socket is closed: no peer reads the queued bytes any more. */
 	if (conn->peer != NULL)
 		conn->peer->stats.messages_dropped += conn->out.messages;
 	tp_outq_clear(&conn->out);
@@ -120,7 +120,7 @@ log_stranger(Conn *conn, const char *why)
 		tp_log(tp, TP_LOG_WARNING, "connection from %s, which says it is member %u \"%s\": %s",
 			   host, conn->hs.remote.member_id, conn->hs.remote.name, why);
 	else
-		/* somebody who only looks whether the port is open is no news */
+		/* a client that only looks whether the port is open is no news */
 		tp_log(tp, conn->in_end > 0 || tp_stream_has_failed(&conn->stream) ? TP_LOG_WARNING : TP_LOG_DEBUG,
 			   "connection from %s: %s", host, why);
 }

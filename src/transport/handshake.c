@@ -37,7 +37,7 @@ typedef struct Intro
 	uint8_t		flags;
 	TpIdentity	who;
 	uint32_t	target;
-	uint64_t	boot_id;
+	uint64_t	incarnation_id;
 } Intro;
 
 const char *
@@ -128,7 +128,7 @@ out_frame(HsOutput *out, FrameKind kind, const uint8_t *payload, size_t len)
 }
 
 static HsResult
-refuse(Handshake *hs, TpRefusal why, const char *detail, HsOutput *out)
+handshake_refuse(Handshake *hs, TpRefusal why, const char *detail, HsOutput *out)
 {
 	uint8_t		payload[1 + TP_TEXT_LEN];
 	size_t		len;
@@ -146,7 +146,7 @@ refuse(Handshake *hs, TpRefusal why, const char *detail, HsOutput *out)
 }
 
 static HsResult
-malformed(Handshake *hs, const char *detail)
+handshake_malformed(Handshake *hs, const char *detail)
 {
 	hs->state = HS_FAILED;
 	hs->refusal = TP_REFUSED_PROTOCOL;
@@ -165,7 +165,7 @@ put_bytes(uint8_t *p, const void *src, size_t len)
 
 /* Our own HELLO or CHALLENGE, into out and into the transcript. */
 static void
-introduce(Handshake *hs, const HsLocal *local, FrameKind kind, HsOutput *out)
+handshake_introduce(Handshake *hs, const HsLocal *local, FrameKind kind, HsOutput *out)
 {
 	uint8_t		payload[HS_PAYLOAD_MAX];
 	uint8_t    *p = payload;
@@ -184,7 +184,7 @@ introduce(Handshake *hs, const HsLocal *local, FrameKind kind, HsOutput *out)
 	put_u32(p, local->self->member_id);
 	put_u32(p + 4, hello ? hs->target : hs->remote.member_id);
 	p = put_bytes(p + 8, local->self->instance_id, TP_ID_LEN);
-	put_u64(p, local->boot_id);
+	put_u64(p, local->incarnation_id);
 	p = put_bytes(p + 8, hs->nonce, HS_NONCE_LEN);
 	*p++ = (uint8_t) name_len;
 	p = put_bytes(p, local->self->name, name_len);
@@ -221,7 +221,7 @@ read_intro(Handshake *hs, const Frame *frame, Intro *intro)
 	p += 8;
 	memcpy(intro->who.instance_id, p, TP_ID_LEN);
 	p += TP_ID_LEN;
-	intro->boot_id = get_u64(p);
+	intro->incarnation_id = get_u64(p);
 	p += 8 + HS_NONCE_LEN;
 
 	/* A later version may have more behind the name. */
@@ -297,7 +297,7 @@ compute_mac(const Handshake *hs, const HsLocal *local, bool of_initiator, uint8_
 
 /* Our PROOF or ACCEPT. False: OpenSSL failed. */
 static bool
-prove(const Handshake *hs, const HsLocal *local, HsOutput *out)
+handshake_prove(const Handshake *hs, const HsLocal *local, HsOutput *out)
 {
 	uint8_t		mac[HS_MAC_LEN];
 	size_t		len = 0;
@@ -343,28 +343,28 @@ on_hello(Handshake *hs, const HsLocal *local, const Frame *frame, HsOutput *out)
 	if (!read_intro(hs, frame, &intro))
 	{
 		out->len = 0;
-		return malformed(hs, "malformed HELLO");
+		return handshake_malformed(hs, "malformed HELLO");
 	}
 	hs->remote = intro.who;
-	hs->remote_boot_id = intro.boot_id;
+	hs->remote_incarnation_id = intro.incarnation_id;
 	why = check_intro(hs, local, &intro);
 	if (why != TP_ACCEPT)
-		return refuse(hs, why, "", out);
+		return handshake_refuse(hs, why, "", out);
 
 	hs->purpose = (TpPurpose) intro.purpose;
 	hs->version = intro.version_max < HS_VERSION_MAX ? intro.version_max : HS_VERSION_MAX;
 	if (hs->purpose == TP_PURPOSE_PEER)
 	{
 		if (intro.who.member_id == 0)
-			return refuse(hs, TP_REFUSED_UNKNOWN_MEMBER, "", out);
+			return handshake_refuse(hs, TP_REFUSED_UNKNOWN_MEMBER, "", out);
 		if (intro.who.member_id == local->self->member_id)
-			return refuse(hs, TP_REFUSED_WRONG_MEMBER,
-						  "both sides say that they are the same member", out);
+			return handshake_refuse(hs, TP_REFUSED_WRONG_MEMBER,
+									"both sides say that they are the same member", out);
 		if (intro.target != local->self->member_id)
-			return refuse(hs, TP_REFUSED_WRONG_MEMBER, "", out);
+			return handshake_refuse(hs, TP_REFUSED_WRONG_MEMBER, "", out);
 	}
 
-	introduce(hs, local, FRAME_CHALLENGE, out);
+	handshake_introduce(hs, local, FRAME_CHALLENGE, out);
 	hs->state = HS_EXPECT_PROOF;
 	return HS_GO_ON;
 }
@@ -377,20 +377,20 @@ on_challenge(Handshake *hs, const HsLocal *local, const Frame *frame, HsOutput *
 
 	if (!read_intro(hs, frame, &intro) || intro.version_min != intro.version_max ||
 		intro.purpose != (uint8_t) hs->purpose)
-		return malformed(hs, "malformed CHALLENGE");
+		return handshake_malformed(hs, "malformed CHALLENGE");
 	hs->remote = intro.who;
-	hs->remote_boot_id = intro.boot_id;
+	hs->remote_incarnation_id = intro.incarnation_id;
 	hs->version = intro.version_max;
 	why = check_intro(hs, local, &intro);
 	if (why != TP_ACCEPT)
-		return refuse(hs, why, "", out);
+		return handshake_refuse(hs, why, "", out);
 	if (hs->target != 0 && intro.who.member_id != hs->target)
-		return refuse(hs, TP_REFUSED_WRONG_MEMBER, "", out);
+		return handshake_refuse(hs, TP_REFUSED_WRONG_MEMBER, "", out);
 	if (intro.target != local->self->member_id)
-		return malformed(hs, "CHALLENGE for another member");
+		return handshake_malformed(hs, "CHALLENGE for another member");
 
-	if (!prove(hs, local, out))
-		return refuse(hs, TP_REFUSED_INTERNAL, "", out);
+	if (!handshake_prove(hs, local, out))
+		return handshake_refuse(hs, TP_REFUSED_INTERNAL, "", out);
 	hs->state = HS_EXPECT_ACCEPT;
 	return HS_GO_ON;
 }
@@ -402,7 +402,7 @@ on_proof(Handshake *hs, const HsLocal *local, const Frame *frame, HsOutput *out)
 	TpRefusal	why = check_proof(hs, local, frame);
 
 	if (why != TP_ACCEPT)
-		return refuse(hs, why, "", out);
+		return handshake_refuse(hs, why, "", out);
 	hs->state = HS_PROVEN;
 	return HS_ASK;
 }
@@ -415,9 +415,9 @@ tp_hs_decide(Handshake *hs, const HsLocal *local, TpRefusal refusal, const char 
 
 	out->len = 0;
 	if (refusal != TP_ACCEPT)
-		return refuse(hs, refusal, detail, out);
-	if (!hs->initiator && !prove(hs, local, out))
-		return refuse(hs, TP_REFUSED_INTERNAL, "", out);
+		return handshake_refuse(hs, refusal, detail, out);
+	if (!hs->initiator && !handshake_prove(hs, local, out))
+		return handshake_refuse(hs, TP_REFUSED_INTERNAL, "", out);
 	hs->state = HS_DONE;
 	return HS_ESTABLISHED;
 }
@@ -426,7 +426,7 @@ static HsResult
 on_refuse(Handshake *hs, const Frame *frame)
 {
 	if (frame->len < 1 || frame->payload[0] == TP_ACCEPT)
-		return malformed(hs, "malformed REFUSE");
+		return handshake_malformed(hs, "malformed REFUSE");
 	hs->state = HS_FAILED;
 	hs->refusal = (TpRefusal) frame->payload[0];
 	tp_hs_clean_text(hs->detail, sizeof(hs->detail), frame->payload + 1, frame->len - 1);
@@ -449,7 +449,7 @@ tp_hs_init(Handshake *hs, const HsLocal *local, bool initiator, bool guarded,
 	if (initiator)
 	{
 		out_preamble(out);
-		introduce(hs, local, FRAME_HELLO, out);
+		handshake_introduce(hs, local, FRAME_HELLO, out);
 		hs->state = HS_EXPECT_CHALLENGE;
 	}
 	return true;
@@ -471,5 +471,5 @@ tp_hs_input(Handshake *hs, const HsLocal *local, const Frame *frame, HsOutput *o
 	if ((hs->state == HS_EXPECT_PROOF && frame->kind == FRAME_PROOF) ||
 		(hs->state == HS_EXPECT_ACCEPT && frame->kind == FRAME_ACCEPT))
 		return on_proof(hs, local, frame, out);
-	return malformed(hs, "unexpected frame in the handshake");
+	return handshake_malformed(hs, "unexpected frame in the handshake");
 }

@@ -17,7 +17,7 @@
  * hold versions, cluster id, both member ids, instance ids, names, purpose and
  * both nonces, so that a proof is good for this one conversation, in this one
  * direction: replayed, reflected or spliced into another one it fails.
- * The initiator proves first: whoever connects to the port gets nothing to
+ * The initiator proves first: a party that connects to the port gets nothing to
  * guess the secret from. Without a secret both macs are empty, and both sides
  * insist that the other is on a loopback address, or that TLS is in between.
  *
@@ -50,7 +50,7 @@
 typedef struct HsLocal
 {
 	const TpIdentity *self;
-	uint64_t	boot_id;
+	uint64_t	incarnation_id;
 	const uint8_t *secret;
 	size_t		secret_len;		/* 0: none */
 } HsLocal;
@@ -89,12 +89,12 @@ typedef struct Handshake
 	bool		initiator;
 	bool		guarded;		/* a loopback address, or by TLS */
 	TpPurpose	purpose;
-	uint32_t	target;			/* initiator: whom we expect, 0 anybody */
+	uint32_t	target;			/* initiator: whom we expect, 0 any peer */
 	uint8_t		nonce[HS_NONCE_LEN];
 
 	/* known from HELLO or CHALLENGE on; to be believed from HS_PROVEN on */
 	TpIdentity	remote;
-	uint64_t	remote_boot_id;
+	uint64_t	remote_incarnation_id;
 	uint16_t	version;
 
 	/* lengths and payloads of HELLO and CHALLENGE */

@@ -86,10 +86,10 @@ is_host_of(const Conn *conn, const char *address)
 }
 
 /*
- * Whoever has a certificate that the CA has signed gets this far. It has to be for
+ * A party that has a certificate that the CA has signed gets this far. It has to be for
  * the node name that is claimed, which accept_peer holds against the member of that
  * id, or for the address at which the cluster knows that member. Who asks a member to
- * be taken in also takes a certificate for the host that it was told. Where a
+ * be taken in also takes a certificate for the host that it was notified. Where a
  * connection comes from counts for nothing: else a certificate would stand for every
  * member that its host claims to be.
  */
@@ -394,7 +394,7 @@ tp_input_space(void *owner, uv_buf_t *buf)
 HsLocal
 tp_local(const Transport *tp)
 {
-	HsLocal		local = {&tp->self, tp->boot_id, tp->secret, tp->secret_len};
+	HsLocal		local = {&tp->self, tp->incarnation_id, tp->secret, tp->secret_len};
 
 	return local;
 }

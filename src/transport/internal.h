@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * internal.h
- *		What the files of the transport share. Nobody outside includes this.
+ *		What the files of the transport share. No other folder includes this.
  *
  *		transport.c		life, identity, flushing
  *		listen.c		the listener and incoming connections
@@ -16,7 +16,7 @@
  *
  * Ownership: the Transport owns peers, requests, connections. A connection
  * belongs to at most one of peer->out, peer->in, a request, or serves a request;
- * when it drops it is detached from its owner first, the owner is told second,
+ * when it drops it is detached from its owner first, the owner is notified second,
  * and its memory goes in libuv's close callback. So a Conn pointer is good until
  * the end of the loop iteration even when a callback of the caller closed it:
  * code that has called one looks at conn->state before going on.
@@ -107,7 +107,7 @@ extern Conn *tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr,
 						  TpPurpose purpose, uint32_t target, const char **error);
 extern void tp_conn_accept(Transport *tp, uv_stream_t *listener);
 
-/* Close without telling anybody. */
+/* Close without telling any peer. */
 extern void tp_conn_close(Conn *conn);
 
 /* Close, log, and tell the owner. Only from inside uv_run. */
@@ -119,7 +119,7 @@ extern void tp_conn_malformed(Conn *conn, const char *what);
 /* The same, as soon as the loop runs. */
 extern void tp_conn_break(Conn *conn, const char *why);
 
-/* Hand frames to the stream; calls nobody but releases. */
+/* Hand frames to the stream; calls nothing but releases. */
 extern void tp_conn_flush(Conn *conn);
 extern void tp_conn_mark_dirty(Conn *conn);
 
@@ -153,8 +153,8 @@ struct Peer
 	bool		down_reported;	/* since a connection last came up */
 	bool		blocked_in;
 	bool		blocked_out;
-	uint64_t	boot_id;		/* of its run that last connected to us ... */
-	uint64_t	former_boot_id; /* ... and of the one before */
+	uint64_t	incarnation_id;		/* of its run that last connected to us ... */
+	uint64_t	former_incarnation_id; /* ... and of the one before */
 	TpPeerStats stats;			/* counters and last_error only */
 };
 
@@ -255,7 +255,7 @@ struct Transport
 	TpCallbacks callbacks;
 	void	   *user;
 	TpIdentity	self;
-	uint64_t	boot_id;
+	uint64_t	incarnation_id;
 	uint8_t		secret[TP_SECRET_MAX_BYTES];
 	size_t		secret_len;
 	TpTls	   *tls;			/* NULL: plain connections */

@@ -3,7 +3,7 @@
  * listen.c
  *		The listening socket.
  *
- * Without a secret or TLS nobody but processes of this machine may reach the port, so
+ * Without a secret or TLS no peer but processes of this machine may reach the port, so
  * a non-loopback address is not even bound.
  *
  *-------------------------------------------------------------------------

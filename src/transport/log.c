@@ -3,7 +3,7 @@
  * log.c
  *		Lines for the caller's log, rate limited.
  *
- * Whoever can reach the port can make us want to log. So the same complaint is
+ * Any client that can reach the port can make us want to log. So the same complaint is
  * not repeated within LOG_REPEAT_US, and all complaints together are held to a
  * token bucket. What was held back is counted and said with a later line.
  * Changes of state of a member have a bucket of their own: no crowd of strangers

@@ -150,7 +150,7 @@ peer_resolved(void *arg, const char *error, const Addresses *addresses)
 }
 
 static void
-dial(Peer *peer)
+peer_dial(Peer *peer)
 {
 	Transport  *tp = peer->tp;
 	char		host[TP_ADDRESS_LEN];
@@ -177,7 +177,7 @@ dial(Peer *peer)
 static void
 timer_cb(uv_timer_t *timer)
 {
-	dial(timer->data);
+	peer_dial(timer->data);
 }
 
 void
@@ -193,19 +193,19 @@ tp_peer_dial_soon(Peer *peer, int delay_ms)
 
 /*
  * A run of the peer that was replaced by another one is over, and cannot connect
- * again, unless both are there: somebody has started a copy.
+ * again, unless both are there: an administrator has started a copy.
  */
 static void
-notice_copies(Peer *peer, uint64_t boot_id)
+notice_copies(Peer *peer, uint64_t incarnation_id)
 {
-	if (boot_id == peer->boot_id)
+	if (incarnation_id == peer->incarnation_id)
 		return;
-	if (boot_id == peer->former_boot_id)
+	if (incarnation_id == peer->former_incarnation_id)
 		tp_log(peer->tp, TP_LOG_WARNING,
 			   "two servers are running as member %u: has its data directory been copied?",
 			   peer->id);
-	peer->former_boot_id = peer->boot_id;
-	peer->boot_id = boot_id;
+	peer->former_incarnation_id = peer->incarnation_id;
+	peer->incarnation_id = incarnation_id;
 }
 
 static void
@@ -213,7 +213,7 @@ incoming_up(Peer *peer, Conn *conn)
 {
 	Conn	   *old = peer->in;
 
-	notice_copies(peer, conn->hs.remote_boot_id);
+	notice_copies(peer, conn->hs.remote_incarnation_id);
 	peer->in = conn;
 	if (old != NULL)
 		tp_conn_close(old);
@@ -222,7 +222,7 @@ incoming_up(Peer *peer, Conn *conn)
 	 * A newer run of the peer has introduced itself, so our connection leads
 	 * to one that is gone, even if its machine could not tell us.
 	 */
-	if (peer->state == TP_PEER_UP && peer->out->hs.remote_boot_id != conn->hs.remote_boot_id)
+	if (peer->state == TP_PEER_UP && peer->out->hs.remote_incarnation_id != conn->hs.remote_incarnation_id)
 	{
 		peer->backoff_ms = peer->tp->config.backoff_min_ms;
 		tp_conn_drop(peer->out, "the member was restarted");
@@ -278,7 +278,7 @@ tp_peer_conn_lost(Peer *peer, Conn *conn, bool was_up, const char *why)
 	if (conn == peer->in)
 	{
 		bool		stale = peer->state == TP_PEER_UP &&
-			peer->out->hs.remote_boot_id != conn->hs.remote_boot_id;
+			peer->out->hs.remote_incarnation_id != conn->hs.remote_incarnation_id;
 
 		peer->in = NULL;
 		set_error(peer, why);

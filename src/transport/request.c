@@ -74,7 +74,7 @@ tp_request_free(Request *request)
 }
 
 static void
-finish(Request *request, TpRefusal status, const char *error, TpMessage *msg)
+request_finish(Request *request, TpRefusal status, const char *error, TpMessage *msg)
 {
 	TpRequestDone done = request->done;
 	void	   *arg = request->arg;
@@ -116,7 +116,7 @@ try_next_address(Request *request, TpRefusal status, const char *why)
 		}
 		status = TP_REFUSED_INTERNAL;
 	}
-	finish(request, status, why, NULL);
+	request_finish(request, status, why, NULL);
 }
 
 static void
@@ -127,7 +127,7 @@ request_resolved(void *arg, const char *error, const Addresses *addresses)
 	request->resolve = NULL;
 	if (error != NULL)
 	{
-		finish(request, TP_REFUSED_INTERNAL, error, NULL);
+		request_finish(request, TP_REFUSED_INTERNAL, error, NULL);
 		return;
 	}
 	request->addresses = *addresses;
@@ -148,13 +148,13 @@ start_cb(uv_timer_t *timer)
 	request->resolve = tp_resolve(request->tp, request->host, request->port,
 								  request_resolved, request, &error);
 	if (request->resolve == NULL)
-		finish(request, TP_REFUSED_INTERNAL, error, NULL);
+		request_finish(request, TP_REFUSED_INTERNAL, error, NULL);
 }
 
 static void
 timeout_cb(uv_timer_t *timer)
 {
-	finish(timer->data, TP_REFUSED_INTERNAL, "no answer in time", NULL);
+	request_finish(timer->data, TP_REFUSED_INTERNAL, "no answer in time", NULL);
 }
 
 bool
@@ -217,13 +217,13 @@ tp_request_conn_lost(Request *request, bool was_up, TpRefusal status, const char
 	request->conn = NULL;
 
 	/*
-	 * Who reached nobody tries the next address; who was refused is told so. A
+	 * Who reached no other member tries the next address; who was refused is told so. A
 	 * request that may have arrived is never sent a second time.
 	 */
 	if (!was_up && status == TP_REFUSED_INTERNAL)
 		try_next_address(request, status, why);
 	else
-		finish(request, status, why, NULL);
+		request_finish(request, status, why, NULL);
 }
 
 void
@@ -232,7 +232,7 @@ tp_request_message(Conn *conn, TpMessage *msg)
 	Request    *request = conn->request;
 
 	TP_ASSERT(request != NULL && request->conn == conn);
-	finish(request, TP_ACCEPT, "", msg);
+	request_finish(request, TP_ACCEPT, "", msg);
 }
 
 /* ---------- being asked ---------- */

@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * stream.h
- *		A stream of bytes to somebody: TCP over libuv, plain or with TLS.
+ *		A stream of bytes to some peer: TCP over libuv, plain or with TLS.
  *
  * The connection layer knows bytes only through this header. With TLS
  * (stream_tls.c) on_connect comes after its handshake, what is read has been
  * decrypted, and what is written is encrypted at once: the owner's bytes are free
- * then, only that it is told later where the socket did not take them all.
+ * then, only that it is reported later where the socket did not take them all.
  *
  *-------------------------------------------------------------------------
  */
@@ -65,7 +65,7 @@ extern void tp_stream_close(TpStream *stream);
 /* Has TLS found fault with the other side? */
 extern bool tp_stream_has_failed(const TpStream *stream);
 
-/* A status that the owner was told, for people. */
+/* A status that the owner was notified, for people. */
 extern const char *tp_stream_error(const TpStream *stream, int status);
 
 /* ---------- stream_tls.c, for stream.c ---------- */

@@ -154,7 +154,7 @@ tp_stream_tls_write(TpStream *stream, const uv_buf_t *bufs, int nbufs)
 
 /* The owner learns of it where it waits for something. */
 static void
-fail(TpStream *stream, bool connecting, int status)
+stream_tls_fail(TpStream *stream, bool connecting, int status)
 {
 	if (connecting)
 		stream->on_connect(stream->owner, status);
@@ -164,7 +164,7 @@ fail(TpStream *stream, bool connecting, int status)
 
 /* Give the owner what there is. It may close the stream at any call. */
 static void
-deliver(TpStream *stream)
+stream_tls_deliver(TpStream *stream)
 {
 	while (stream->reading && !stream->closing)
 	{
@@ -204,7 +204,7 @@ is_connecting(const TpStream *stream)
 
 /* Bytes have come, or we are to begin. */
 static void
-turn(TpStream *stream)
+stream_tls_turn(TpStream *stream)
 {
 	int			status;
 
@@ -218,14 +218,14 @@ turn(TpStream *stream)
 			return;
 		if (result != TLS_DONE || status < 0)
 		{
-			fail(stream, connecting, result == TLS_EOF ? UV_EOF :
-				 result == TLS_FAILED ? UV_EPROTO : status);
+			stream_tls_fail(stream, connecting, result == TLS_EOF ? UV_EOF :
+							result == TLS_FAILED ? UV_EPROTO : status);
 			return;
 		}
 		if (connecting)
 			stream->on_connect(stream->owner, 0);
 	}
-	deliver(stream);
+	stream_tls_deliver(stream);
 	if (!stream->closing && (status = send_pending(stream)) < 0)
 		stream->on_read(stream->owner, status);
 }
@@ -250,9 +250,9 @@ read_cb(uv_stream_t *handle, ssize_t nread, const uv_buf_t *buf)
 	if (nread > 0 && !tp_tls_put(stream->tls, stream->received, (size_t) nread))
 		nread = UV_ENOMEM;
 	if (nread < 0)
-		fail(stream, is_connecting(stream), (int) nread);
+		stream_tls_fail(stream, is_connecting(stream), (int) nread);
 	else
-		turn(stream);
+		stream_tls_turn(stream);
 }
 
 /* The initiator: on_connect comes later. 0, or a libuv error. */
@@ -279,7 +279,7 @@ tp_stream_tls_read(TpStream *stream)
 	stream->reading = true;
 	if (tp_tls_is_open(stream->tls))
 	{
-		deliver(stream);
+		stream_tls_deliver(stream);
 		return 0;
 	}
 	return uv_read_start((uv_stream_t *) &stream->tcp, alloc_cb, read_cb);

@@ -41,7 +41,7 @@ struct TpTlsSession
 
 /* The first of OpenSSL's complaints; its queue is empty afterwards. */
 static const char *
-why(void)
+tls_why(void)
 {
 	unsigned long code = ERR_peek_error();
 	const char *text;
@@ -58,7 +58,7 @@ why(void)
 }
 
 /*
- * PostgreSQL's rule for its own key: the server's user and nobody else, or root
+ * PostgreSQL's rule for its own key: the server's user alone, or root
  * and its group.
  */
 static bool
@@ -106,15 +106,15 @@ fill_context(SSL_CTX *ctx, const char *cert, const char *key, const char *ca, ch
 	(void) SSL_CTX_set_num_tickets(ctx, 0);
 
 	if (SSL_CTX_use_certificate_chain_file(ctx, cert) != 1)
-		snprintf(error, TP_TEXT_LEN, "could not load certificate file \"%.120s\": %s", cert, why());
+		snprintf(error, TP_TEXT_LEN, "could not load certificate file \"%.120s\": %s", cert, tls_why());
 	else if (!check_key_file(key, error))
 		return false;
 	else if (SSL_CTX_use_PrivateKey_file(ctx, key, SSL_FILETYPE_PEM) != 1)
-		snprintf(error, TP_TEXT_LEN, "could not load key file \"%.120s\": %s", key, why());
+		snprintf(error, TP_TEXT_LEN, "could not load key file \"%.120s\": %s", key, tls_why());
 	else if (SSL_CTX_check_private_key(ctx) != 1)
-		snprintf(error, TP_TEXT_LEN, "key file \"%.120s\" does not fit the certificate: %s", key, why());
+		snprintf(error, TP_TEXT_LEN, "key file \"%.120s\" does not fit the certificate: %s", key, tls_why());
 	else if (SSL_CTX_load_verify_locations(ctx, ca, NULL) != 1)
-		snprintf(error, TP_TEXT_LEN, "could not load CA file \"%.120s\": %s", ca, why());
+		snprintf(error, TP_TEXT_LEN, "could not load CA file \"%.120s\": %s", ca, tls_why());
 	else
 	{
 		/*
@@ -254,7 +254,7 @@ describe_failure(TpTlsSession *session)
 {
 	unsigned long code = ERR_peek_error();
 	long		verify = SSL_get_verify_result(session->ssl);
-	const char *text = why();
+	const char *text = tls_why();
 
 	if (verify != X509_V_OK)
 		snprintf(session->error, sizeof(session->error),

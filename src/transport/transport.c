@@ -158,8 +158,8 @@ tp_create(uv_loop_t *loop, const TpConfig *config, const TpCallbacks *callbacks,
 	tp->config = *config;
 	tp->callbacks = *callbacks;
 	tp->user = user;
-	tp->boot_id = callbacks->entropy(user);
-	(void) RAND_bytes((unsigned char *) &tp->boot_id, sizeof(tp->boot_id));
+	tp->incarnation_id = callbacks->entropy(user);
+	(void) RAND_bytes((unsigned char *) &tp->incarnation_id, sizeof(tp->incarnation_id));
 
 	/* These three cannot fail. */
 	uv_prepare_init(loop, &tp->prepare);

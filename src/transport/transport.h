@@ -61,7 +61,7 @@ typedef struct Transport Transport;
 
 /* ---------- words ---------- */
 
-/* Who somebody is. Without a cluster: cluster_id all zero, member_id 0. */
+/* Who some peer is. Without a cluster: cluster_id all zero, member_id 0. */
 typedef struct TpIdentity
 {
 	uint8_t		cluster_id[TP_ID_LEN];

@@ -147,7 +147,7 @@ typedef struct Operated
  * operation by their numbers in fcinfo; -1: null.
  */
 static Operated
-operate(FunctionCallInfo fcinfo, bool change, int expected, int new_value, int op)
+register_operate(FunctionCallInfo fcinfo, bool change, int expected, int new_value, int op)
 {
 	static Oid	types[] = {TEXTOID, INT8OID, JSONBOID, TEXTOID, BOOLOID, NAMEOID};
 	int			from[] = {0, expected, new_value, op};
@@ -193,7 +193,7 @@ make_row(FunctionCallInfo fcinfo, Datum *values, bool *nulls)
 Datum
 quorum_register_get(PG_FUNCTION_ARGS)
 {
-	Operated	result = operate(fcinfo, false, -1, -1, -1);
+	Operated	result = register_operate(fcinfo, false, -1, -1, -1);
 
 	PG_RETURN_DATUM(make_row(fcinfo, result.values + 1, result.nulls + 1));
 }
@@ -202,7 +202,7 @@ quorum_register_get(PG_FUNCTION_ARGS)
 Datum
 quorum_register_set(PG_FUNCTION_ARGS)
 {
-	PG_RETURN_DATUM(operate(fcinfo, true, -1, 1, -1).values[2]);
+	PG_RETURN_DATUM(register_operate(fcinfo, true, -1, 1, -1).values[2]);
 }
 
 /* register_cas(name, expected_version, new_value, op); no version: 0 */
@@ -216,6 +216,6 @@ quorum_register_cas(PG_FUNCTION_ARGS)
 		fcinfo->args[1].value = Int64GetDatum(0);
 		fcinfo->args[1].isnull = false;
 	}
-	result = operate(fcinfo, true, 1, 2, 3);
+	result = register_operate(fcinfo, true, 1, 2, 3);
 	PG_RETURN_DATUM(make_row(fcinfo, result.values, result.nulls));
 }

@@ -107,7 +107,7 @@ wait_ms(long timeout_ms)
  * memory. False after an error, which is in the server's log then: *sqlstate.
  */
 static bool
-run(const char *sql, int nargs, Oid *types, Datum *values, void (*result) (void *arg), void *arg, int *sqlstate)
+scheduler_run(const char *sql, int nargs, Oid *types, Datum *values, void (*result) (void *arg), void *arg, int *sqlstate)
 {
 	MemoryContext old = CurrentMemoryContext;
 	volatile bool good = true;
@@ -261,7 +261,7 @@ scheduler_main(Datum arg)
 		}
 		if (index != seen_index || (next_us != 0 && now_us >= next_us))
 		{
-			if (!run("SELECT * FROM quorum._due_jobs()", 0, NULL, NULL, start_workers, &due, &sqlstate) || due.more)
+			if (!scheduler_run("SELECT * FROM quorum._due_jobs()", 0, NULL, NULL, start_workers, &due, &sqlstate) || due.more)
 				due.next_ms = RETRY_MS;
 			seen_index = index;
 			next_us = due.next_ms < 0 ? 0 : now_us + due.next_ms * 1000;
@@ -309,7 +309,7 @@ run_step(char *saga)
 	Datum		values[] = {CStringGetTextDatum(saga), (Datum) 0};
 	int			sqlstate;
 
-	if (run("SELECT quorum._run_saga_step($1)", 1, types, values, NULL, NULL, &sqlstate))
+	if (scheduler_run("SELECT quorum._run_saga_step($1)", 1, types, values, NULL, NULL, &sqlstate))
 		return;
 	if (sqlstate == ERRCODE_T_R_SERIALIZATION_FAILURE || sqlstate == ERRCODE_T_R_DEADLOCK_DETECTED)
 		return;
@@ -317,7 +317,7 @@ run_step(char *saga)
 	if (sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || sqlstate == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
 		return;					/* the cluster's fault, not the step's */
 	values[1] = CStringGetTextDatum(psprintf("canceled, or COMMIT failed: SQLSTATE %s", unpack_sql_state(sqlstate)));
-	(void) run("SELECT quorum._saga_failed($1, $2)", 2, types, values, NULL, NULL, &sqlstate);
+	(void) scheduler_run("SELECT quorum._saga_failed($1, $2)", 2, types, values, NULL, NULL, &sqlstate);
 }
 
 void
@@ -331,7 +331,7 @@ scheduler_job_main(Datum arg)
 		bool		more = true;
 		int			sqlstate;
 
-		while (more && run("SELECT quorum._housekeeping()", 0, NULL, NULL, keep_flag, &more, &sqlstate))
+		while (more && scheduler_run("SELECT quorum._housekeeping()", 0, NULL, NULL, keep_flag, &more, &sqlstate))
 			CHECK_FOR_INTERRUPTS();
 		proc_exit(0);
 	}
@@ -340,7 +340,7 @@ scheduler_job_main(Datum arg)
 		char	   *saga = NULL;
 		int			sqlstate;
 
-		if (!run("SELECT quorum._due_saga()", 0, NULL, NULL, keep_name, &saga, &sqlstate))
+		if (!scheduler_run("SELECT quorum._due_saga()", 0, NULL, NULL, keep_name, &saga, &sqlstate))
 			break;
 		if (saga == NULL)
 		{

@@ -11,7 +11,7 @@
  *	- the entry is committed: COMMIT PREPARED, by this session if it lives, or else
  *	  by the resolver of whichever member leads (quorum.resolve_prepared_xacts);
  *	- it was refused: ROLLBACK PREPARED, the same way;
- *	- nobody knows yet: quorum.xact_status(id, decide => true) settles it for ever,
+ *	- no process knows yet: quorum.xact_status(id, decide => true) settles it for ever,
  *	  since a transaction that has not reached the log by then is refused later.
  *
  * So a remote transaction that is prepared waits for the cluster's majority, and
@@ -122,7 +122,7 @@ add_options(const char **keywords, const char **values, int *n, List *options)
 
 /*
  * As dblink has it: the server's own identity (peer, a .pgpass of the postgres
- * user) is no proof for anybody but a superuser.
+ * user) is no proof for any role but a superuser.
  */
 static void
 require_password(Oid userid, bool used, const char *server)
@@ -202,7 +202,7 @@ report_result(const char *server, PGconn *conn, PGresult *result)
 }
 
 static PGresult *
-run(const char *server, PGconn *conn, const char *sql)
+two_phase_run(const char *server, PGconn *conn, const char *sql)
 {
 	PGresult   *result = libpqsrv_exec(conn, sql, PG_WAIT_EXTENSION);
 	ExecStatusType status = PQresultStatus(result);
@@ -213,7 +213,7 @@ run(const char *server, PGconn *conn, const char *sql)
 }
 
 /*
- * The same where nothing may throw and nobody can cancel: the end of a
+ * The same where nothing may throw and no process can cancel: the end of a
  * transaction. False: not known to be done.
  */
 static bool
@@ -262,7 +262,7 @@ begin_on(const char *server_name)
 	p->conn = connect_to(server_name, GetUserId(), GetUserId());
 	participants = lappend(participants, p);
 	MemoryContextSwitchTo(old);
-	result = run(p->server, p->conn, "SHOW max_prepared_transactions");
+	result = two_phase_run(p->server, p->conn, "SHOW max_prepared_transactions");
 	if (strcmp(PQgetvalue(result, 0, 0), "0") == 0)
 	{
 		PQclear(result);
@@ -273,8 +273,8 @@ begin_on(const char *server_name)
 				 errhint("Set it to the number of connections there, and restart that server.")));
 	}
 	PQclear(result);
-	PQclear(run(p->server, p->conn, IsolationUsesXactSnapshot() ?
-				"START TRANSACTION ISOLATION LEVEL REPEATABLE READ" : "START TRANSACTION"));
+	PQclear(two_phase_run(p->server, p->conn, IsolationUsesXactSnapshot() ?
+						  "START TRANSACTION ISOLATION LEVEL REPEATABLE READ" : "START TRANSACTION"));
 	p->level = 1;
 	return p;
 }
@@ -299,7 +299,7 @@ static void
 follow_savepoints(Participant *p)
 {
 	for (; p->level < GetCurrentTransactionNestLevel(); p->level++)
-		PQclear(run(p->server, p->conn, psprintf("SAVEPOINT s%d", p->level + 1)));
+		PQclear(two_phase_run(p->server, p->conn, psprintf("SAVEPOINT s%d", p->level + 1)));
 }
 
 /* Of the whole transaction: its log entry is the decision, so it gets one now. */
@@ -330,7 +330,7 @@ quorum_execute_on(PG_FUNCTION_ARGS)
 	if (gid == NULL)
 		assign_gid();
 	follow_savepoints(p);
-	result = run(p->server, p->conn, sql);
+	result = two_phase_run(p->server, p->conn, sql);
 	rows = PQcmdTuples(result)[0] ? strtoll(PQcmdTuples(result), NULL, 10) : PQntuples(result);
 	PQclear(result);
 	if (PQtransactionStatus(p->conn) != PQTRANS_INTRANS)
@@ -361,7 +361,7 @@ two_phase_prepare(void)
 		bool		prepared;
 
 		p->gid = mine;			/* from here on it may exist there */
-		result = run(p->server, p->conn, psprintf("PREPARE TRANSACTION '%s'", mine));
+		result = two_phase_run(p->server, p->conn, psprintf("PREPARE TRANSACTION '%s'", mine));
 		/* a transaction that has failed there is rolled back, without an error */
 		prepared = strcmp(PQcmdStatus(result), "PREPARE TRANSACTION") == 0;
 		PQclear(result);
@@ -451,7 +451,7 @@ quorum_query_server(PG_FUNCTION_ARGS)
 
 	PG_TRY();
 	{
-		PGresult   *result = run(server, conn, sql);
+		PGresult   *result = two_phase_run(server, conn, sql);
 
 		if (PQntuples(result) > 0 && !PQgetisnull(result, 0, 0))
 			answer = cstring_to_text(PQgetvalue(result, 0, 0));

@@ -9,7 +9,7 @@
 
 #include "worker/worker.h"
 
-/* Entry `index` is in the log now. buf: data is in there; NULL: in nobody's. */
+/* Entry `index` is in the log now. buf: data is in there; NULL: in no session's. */
 void
 ready_note_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 					uint8 type, const void *data, Size len, RaftBuf *buf)

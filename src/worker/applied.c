@@ -9,11 +9,11 @@
  * too slow. A peer keeps one wish for each member, "tell me of progress from
  * index a on, and no more once you are at b", and so concurrent commits share
  * messages and waits: while one is waited for, later ones only raise b. The
- * peer looks at its applied_index in each iteration of its loop, and whoever applies
+ * peer looks at its applied_index in each iteration of its loop, and the session that applies
  * an entry there wakes the loop once that entry is wanted
  * (NodeShared.applied_wanted). The Raft worker stores that first and reads
  * applied_index afterwards, the other side the other way round, both with a
- * barrier between: no wake-up is lost, and while nobody waits the price is one
+ * barrier between: no wake-up is lost, and while no session waits the price is one
  * read.
  *
  * Who is waited for: the voting members of the newest configuration, so that a
@@ -48,12 +48,12 @@ applied_ask(Worker *w, uint32 from, const uint8 *data, Size len)
 	w->napplied_wants++;
 	peer->wants_from = ask.from;
 	peer->wants_upto = ask.upto;
-	peer->wants_told = 0;
+	peer->wants_reported = 0;
 }
 
 /* Tell who wants to know; what is wanted next. */
 static uint64
-tell(Worker *w, uint64 applied)
+applied_tell(Worker *w, uint64 applied)
 {
 	uint64		next = PG_UINT64_MAX;
 
@@ -64,13 +64,13 @@ tell(Worker *w, uint64 applied)
 
 		if (peer->wants_upto == 0)
 			continue;
-		if (applied >= peer->wants_from && applied > peer->wants_told)
+		if (applied >= peer->wants_from && applied > peer->wants_reported)
 		{
 			WireApplied wire;
 
 			wire.index = applied;
 			(void) peer_send(w, peer->id, WIRE_APPLIED, &wire, sizeof(wire));
-			peer->wants_told = applied;
+			peer->wants_reported = applied;
 		}
 		if (applied >= peer->wants_upto)
 		{
@@ -78,13 +78,13 @@ tell(Worker *w, uint64 applied)
 			continue;
 		}
 		w->napplied_wants++;
-		next = Min(next, Max(peer->wants_from, peer->wants_told + 1));
+		next = Min(next, Max(peer->wants_from, peer->wants_reported + 1));
 	}
 	return next;
 }
 
 static void
-serve(Worker *w)
+applied_serve(Worker *w)
 {
 	uint64		applied;
 	uint64		next;
@@ -92,7 +92,7 @@ serve(Worker *w)
 	do
 	{
 		applied = pg_atomic_read_u64(&node_shared->applied_index);
-		next = tell(w, applied);
+		next = applied_tell(w, applied);
 		pg_atomic_write_u64(&node_shared->applied_wanted, next);
 		pg_memory_barrier();
 	} while (pg_atomic_read_u64(&node_shared->applied_index) >= next);
@@ -104,12 +104,12 @@ serve(Worker *w)
 void
 applied_peer_changed(PeerInfo *peer)
 {
-	peer->told_applied = 0;
+	peer->reported_applied = 0;
 	peer->asked_upto = 0;
 }
 
 void
-applied_told(Worker *w, uint32 from, const uint8 *data, Size len)
+applied_reported(Worker *w, uint32 from, const uint8 *data, Size len)
 {
 	PeerInfo   *peer = peer_find(w, from);
 	WireApplied wire;
@@ -120,7 +120,7 @@ applied_told(Worker *w, uint32 from, const uint8 *data, Size len)
 	peer->has_applied = true;
 	peer->applied_index = wire.index;
 	peer->applied_us = w->now_us;
-	peer->told_applied = wire.index;
+	peer->reported_applied = wire.index;
 }
 
 static bool
@@ -131,7 +131,7 @@ has_applied(Worker *w, const RaftMember *m, uint64 index)
 	if (m->id == w->id)
 		return true;			/* the session comes from its own commit */
 	peer = peer_find(w, m->id);
-	return peer != NULL && peer->told_applied >= index;
+	return peer != NULL && peer->reported_applied >= index;
 }
 
 static bool
@@ -175,7 +175,7 @@ name_missing(Worker *w, uint64 index, char *names)
 }
 
 static void
-answer(int procno, RaftXactId xact_id, NodeApplied xact_status, const char *message)
+applied_answer(int procno, RaftXactId xact_id, NodeApplied xact_status, const char *message)
 {
 	NodeAnswer	reply;
 
@@ -187,9 +187,9 @@ answer(int procno, RaftXactId xact_id, NodeApplied xact_status, const char *mess
 }
 
 static void
-finish(AppliedOp *op, NodeApplied xact_status, const char *message)
+applied_finish(AppliedOp *op, NodeApplied xact_status, const char *message)
 {
-	answer(op->procno, op->slot_xact_id, xact_status, message);
+	applied_answer(op->procno, op->slot_xact_id, xact_status, message);
 	dlist_delete(&op->link);
 	free(op);
 }
@@ -198,7 +198,7 @@ void
 applied_drop(Worker *w, const char *why)
 {
 	while (!dlist_is_empty(&w->applied))
-		finish(dlist_head_element(AppliedOp, link, &w->applied), NODE_APPLIED_HALTED, why);
+		applied_finish(dlist_head_element(AppliedOp, link, &w->applied), NODE_APPLIED_HALTED, why);
 	w->napplied_wants = 0;		/* the peers go, too */
 	pg_atomic_write_u64(&node_shared->applied_wanted, PG_UINT64_MAX);
 }
@@ -211,9 +211,9 @@ applied_begin(Worker *w, int procno, RaftXactId slot_xact_id, const char *data, 
 	if (op == NULL || len != sizeof(op->request) || w->state != WORKER_RUNNING)
 	{
 		free(op);
-		answer(procno, slot_xact_id, NODE_APPLIED_HALTED,
-			   w->state == WORKER_RUNNING ? "out of memory" :
-			   "this server takes no part in its cluster any more");
+		applied_answer(procno, slot_xact_id, NODE_APPLIED_HALTED,
+					   w->state == WORKER_RUNNING ? "out of memory" :
+					   "this server takes no part in its cluster any more");
 		return;
 	}
 	op->procno = procno;
@@ -222,7 +222,7 @@ applied_begin(Worker *w, int procno, RaftXactId slot_xact_id, const char *data, 
 	dlist_push_tail(&w->applied, &op->link);
 }
 
-/* Ask every peer that somebody waits for. */
+/* Ask every peer that some session waits for. */
 static void
 ask_peers(Worker *w, bool again)
 {
@@ -240,7 +240,7 @@ ask_peers(Worker *w, bool again)
 		{
 			uint64		index = dlist_container(AppliedOp, link, iter.cur)->request.index;
 
-			if (index > peer->told_applied)
+			if (index > peer->reported_applied)
 			{
 				ask.from = Min(ask.from, index);
 				ask.upto = Max(ask.upto, index);
@@ -261,7 +261,7 @@ applied_run(Worker *w)
 	bool		again;
 
 	if (w->napplied_wants > 0)
-		serve(w);
+		applied_serve(w);
 	if (dlist_is_empty(&w->applied))
 		return;
 
@@ -271,11 +271,11 @@ applied_run(Worker *w)
 		char		names[NODE_DETAIL_LEN];
 
 		if (is_reached(w, &op->request))
-			finish(op, NODE_APPLIED, "");
+			applied_finish(op, NODE_APPLIED, "");
 		else if (op->request.deadline_us != 0 && w->now_us >= op->request.deadline_us)
 		{
 			name_missing(w, op->request.index, names);
-			finish(op, NODE_APPLIED_LATE, names);
+			applied_finish(op, NODE_APPLIED_LATE, names);
 		}
 		else if (op->request.deadline_us != 0)
 			first_deadline_us = Min(first_deadline_us, op->request.deadline_us);

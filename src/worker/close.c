@@ -20,7 +20,7 @@ io_batch_clear(IoBatch *batch)
 	batch->bytes = 0;
 }
 
-/* Wait until no round is out. Its outcome does not matter to the core any more. */
+/* Wait until no round is out. Its result does not matter to the core any more. */
 void
 io_wait(Worker *w)
 {
@@ -131,5 +131,5 @@ worker_halt_removed(Worker *w)
 	admin_confirm_removal(w);
 	tp_flush(w->tp);
 	worker_halt(w, "removed", 0, "this member was removed from its cluster");
-	w->may_rejoin = true;
+	w->may_join_again = true;
 }

@@ -16,7 +16,7 @@
  * SQL connections between members (session/member_conn.c) log in as role quorum_member.
  * Each server draws a random key when it starts, and tells it to authenticated
  * members with the port. The password is HMAC-SHA-256(secret, key). Without TLS
- * whoever listens on the network sees the key, and lacks the secret; with TLS and no
+ * a party that listens on the network sees the key, and lacks the secret; with TLS and no
  * secret the key is as good as the password, and encrypted. A password that a
  * stranger gets out of a client, by sitting on the port of a server that is down, is
  * worth nothing once that server is back.

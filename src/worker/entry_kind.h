@@ -61,7 +61,7 @@ typedef struct EntryKind
 	/* Is this payload one of ours? NULL: every one that no other kind claims. */
 	bool		(*is_mine) (const void *payload, Size len);
 
-	/* Whoever waits for the rows that were changed before an entry need not wait for ours. */
+	/* A session that waits for the rows that were changed before an entry need not wait for ours. */
 	bool		changes_no_rows;
 
 	/*

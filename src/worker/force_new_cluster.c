@@ -148,7 +148,7 @@ may_force(Worker *w, int procno, RaftXactId xact_id, uint64 *last, bool *tables_
 
 	*tables_count = w->state != WORKER_RUNNING || applied > rlog_last_index(w->log);
 	*last = *tables_count ? applied : rlog_last_index(w->log);
-	if (w->state != WORKER_RUNNING && !w->may_rejoin)
+	if (w->state != WORKER_RUNNING && !w->may_join_again)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server takes no part in a cluster%s%s", w->detail[0] ? ": " : "", w->detail);
 	else if (w->state != WORKER_RUNNING && (!ready || applied < pg_atomic_read_u64(&node_shared->commit_index)))

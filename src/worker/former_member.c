@@ -7,18 +7,18 @@
  *		pg_quorum/member		whose data directory this is (FormerMember), so that a
  *								copy is known even where the copied log is torn. Written
  *								by a member that runs, and by the postmaster of a copy
- *		pg_quorum/instance.new	the new identity; written once, durable before anybody
- *								is told of it, so that a server that asks again after
+ *		pg_quorum/instance.new	the new identity; written once, durable before any session
+ *								is notified of it, so that a server that asks again after
  *								a crash is recognised as the one that was added
  *		pg_quorum/log.new		the new log, complete before the next step
  *		pg_quorum/log.old		renamed from log. From its presence on it is decided,
- *								and what follows can be done again by anybody who
+ *								and what follows can be done again by a client that
  *								finds it (former_member_finish):
  *									log.new -> log, removed goes, instance.new ->
  *									instance, log.old goes
  *
  * former_member_finish() runs in the Raft worker, and in the postmaster when shared
- * memory is made: before anybody looks whether there is a log.
+ * memory is made: before any session looks whether there is a log.
  *
  *-------------------------------------------------------------------------
  */
@@ -44,7 +44,7 @@
 #define OLD_LOG_DIRECTORY	NODE_DIRECTORY "/log.old"
 
 static bool
-there(const char *path)
+former_member_there(const char *path)
 {
 	return access(path, F_OK) == 0;
 }
@@ -74,7 +74,7 @@ former_member_note_copy(void)
 	if (!former_member_read(&member))
 		return false;
 	for (int i = 0; i < lengthof(signs) && !member.is_copy; i++)
-		if (there(signs[i]))
+		if (former_member_there(signs[i]))
 		{
 			member.is_copy = true;
 			if (!small_file_write(MEMBER_FILE, MEMBER_MAGIC, &member, sizeof(member)))
@@ -126,9 +126,9 @@ instance_get(const char *name, uint8 *instance, char *error)
 void
 former_member_finish(void)
 {
-	if (!there(OLD_LOG_DIRECTORY))
+	if (!former_member_there(OLD_LOG_DIRECTORY))
 		return;
-	if (!there(NODE_LOG_DIRECTORY) && rename(NEW_LOG_DIRECTORY, NODE_LOG_DIRECTORY) != 0)
+	if (!former_member_there(NODE_LOG_DIRECTORY) && rename(NEW_LOG_DIRECTORY, NODE_LOG_DIRECTORY) != 0)
 	{
 		ereport(LOG,
 				(errcode_for_file_access(),
@@ -140,7 +140,7 @@ former_member_finish(void)
 				(errcode_for_file_access(),
 				 errmsg("could not remove file \"%s\": %m", WORKER_REMOVED_FILE)));
 	former_member_forget();
-	if (there(NEW_INSTANCE_PATH) && rename(NEW_INSTANCE_PATH, INSTANCE_PATH) != 0)
+	if (former_member_there(NEW_INSTANCE_PATH) && rename(NEW_INSTANCE_PATH, INSTANCE_PATH) != 0)
 		ereport(LOG,
 				(errcode_for_file_access(),
 				 errmsg("could not rename \"%s\" to \"%s\": %m", NEW_INSTANCE_PATH, INSTANCE_PATH)));
@@ -157,5 +157,5 @@ former_member_swap(void)
 		return false;
 	fsync_fname(NODE_DIRECTORY, true);
 	former_member_finish();
-	return there(NODE_LOG_DIRECTORY);
+	return former_member_there(NODE_LOG_DIRECTORY);
 }

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * incarnation.c
- *		Numbers the starts of this server, so that transaction transaction ids are never
+ *		Numbers the starts of this server, so that transaction ids are never
  *		given out twice.
  *
  * A start's number is above that of every start before it, and not below the
@@ -58,7 +58,7 @@ uint32
 incarnation_raise(uint32 seen)
 {
 	ereport(LOG,
-			(errmsg("this member has given out tokens that it does not remember"),
+			(errmsg("this member has given out transaction ids that it does not remember"),
 			 errdetail("The log has one of start %u; starts are counted on from there.", seen)));
 	write_count(seen + 1);
 	return seen + 1;

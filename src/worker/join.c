@@ -11,7 +11,7 @@
  *
  * Files, and what a crash leaves
  *		pg_quorum/instance	16 bytes, written once, before anything else
- *		pg_quorum/image		the mark (image.c): this server's tables are not what the
+ *		pg_quorum/tablesync		the mark (tablesync_state.c): this server's tables are not what the
  *							log begins with. Alone it means nothing, and is written
  *							again by the next try
  *		pg_quorum/log.new	a log being made; removed when seen at the next try
@@ -46,7 +46,7 @@ typedef struct JoinOp
 	RaftXactId	xact_id;
 	bool		replace;
 	bool		probe;			/* only to know who is there */
-	bool		anew;			/* was a member, or is a copy of one: its cluster */
+	bool		was_member;			/* was a member, or is a copy of one: its cluster */
 	uint8		former_cluster[16];
 	char		asked[NODE_ADDRESS_LEN];	/* the user's */
 	char		address[NODE_ADDRESS_LEN];	/* where to ask now */
@@ -107,7 +107,7 @@ save_first_conf(const RaftConf *conf, uint64 behind, char *error)
 
 /* Make the log of a new member: complete, or not there. */
 static bool
-make_log(const RlogIdentity *identity, const RaftConf *conf, uint64 behind, bool anew, char *error)
+make_log(const RlogIdentity *identity, const RaftConf *conf, uint64 behind, bool was_member, char *error)
 {
 	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
 	char		reason[RLOG_ERROR_LEN] = "";
@@ -117,7 +117,7 @@ make_log(const RlogIdentity *identity, const RaftConf *conf, uint64 behind, bool
 	else if (rlog_create(rlog_env_posix(), NEW_LOG_DIRECTORY, &options, identity,
 						 reason) == RLOG_OK && save_first_conf(conf, behind, reason))
 	{
-		if (anew ? former_member_swap() : rename(NEW_LOG_DIRECTORY, NODE_LOG_DIRECTORY) == 0)
+		if (was_member ? former_member_swap() : rename(NEW_LOG_DIRECTORY, NODE_LOG_DIRECTORY) == 0)
 		{
 			fsync_fname(NODE_DIRECTORY, true);
 			return true;
@@ -133,14 +133,14 @@ make_log(const RlogIdentity *identity, const RaftConf *conf, uint64 behind, bool
 
 /* May this server become a member now? If not, the session has its answer. */
 static bool
-ready(Worker *w, int procno, RaftXactId xact_id)
+join_ready(Worker *w, int procno, RaftXactId xact_id)
 {
 	char		error[NODE_DETAIL_LEN];
 
 	if (w->state == WORKER_RUNNING)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server is a member of a cluster already");
-	else if (w->state == WORKER_HALTED && !w->may_rejoin)
+	else if (w->state == WORKER_HALTED && !w->may_join_again)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server is, or was, a member of a cluster: %s", w->detail);
 	else if (w->join != NULL)
@@ -181,7 +181,7 @@ join_found(Worker *w, int procno, RaftXactId xact_id)
 					   "this server is, or was, a member of a cluster: %s", w->detail);
 		return;
 	}
-	if (!ready(w, procno, xact_id))
+	if (!join_ready(w, procno, xact_id))
 		return;
 	if (!credentials_create(w, error))
 	{
@@ -232,7 +232,7 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 
 	if (w->state == WORKER_HALTED)
 	{
-		if (!ready(w, procno, xact_id))
+		if (!join_ready(w, procno, xact_id))
 			return;
 	}
 	else if (w->state != WORKER_RUNNING || !worker_leads(w) || raft_conf(w->raft)->nmembers != 1)
@@ -262,7 +262,7 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	former_member_forget();
 	for (int i = 0; i < lengthof(files); i++)
 		(void) unlink(psprintf(SMALL_FILE_DIRECTORY "/%s", files[i]));
-	w->may_rejoin = false;
+	w->may_join_again = false;
 	memset(w->cluster_id, 0, sizeof(w->cluster_id));
 	w->id = 0;
 	w->state = WORKER_ALONE;
@@ -279,7 +279,7 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 static void
 join_end(Worker *w)
 {
-	bool		anew = w->join->anew;
+	bool		was_member = w->join->was_member;
 
 	free(w->join->reply);
 	explicit_bzero(w->join->secret, sizeof(w->join->secret));
@@ -287,13 +287,13 @@ join_end(Worker *w)
 	w->join = NULL;
 
 	/* came to nothing: what it was it is again */
-	if (anew && w->state == WORKER_HALTED)
+	if (was_member && w->state == WORKER_HALTED)
 		worker_open(w);
 }
 
 /* data: a byte (replace), the address with its zero byte, a secret or nothing. */
 static void
-begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len, bool probe)
+join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len, bool probe)
 {
 	JoinOp	   *op;
 	Size		address_len = len > 1 ? strnlen(data + 1, len - 1) : 0;
@@ -305,7 +305,7 @@ begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len, boo
 					   "this server has replicated tables of a former cluster: they can only begin a new one, with quorum.force_new_cluster");
 		return;
 	}
-	if (!ready(w, procno, xact_id))
+	if (!join_ready(w, procno, xact_id))
 		return;
 	op = calloc(1, sizeof(JoinOp));
 	if (op == NULL || address_len == 0 || address_len >= sizeof(op->asked) ||
@@ -330,7 +330,7 @@ begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len, boo
 	memcpy(op->asked, data + 1, address_len);
 	strlcpy(op->address, op->asked, sizeof(op->address));
 	op->deadline_us = w->now_us + PATIENCE_US;
-	op->anew = w->state == WORKER_HALTED;
+	op->was_member = w->state == WORKER_HALTED;
 	memcpy(op->former_cluster, w->cluster_id, sizeof(op->former_cluster));
 	w->join = op;
 	w->id = 0;
@@ -341,14 +341,14 @@ begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len, boo
 void
 join_begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len)
 {
-	begin(w, procno, xact_id, data, len, false);
+	join_begin_one(w, procno, xact_id, data, len, false);
 }
 
 /* Only ask who is there, and whether the name is free: nothing changes. */
 void
 join_probe(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len)
 {
-	begin(w, procno, xact_id, data, len, true);
+	join_begin_one(w, procno, xact_id, data, len, true);
 }
 
 static void
@@ -373,7 +373,7 @@ answer_came(void *arg, TpRefusal status, const char *error, TpMessage *msg)
 }
 
 static void
-ask(Worker *w, JoinOp *op)
+join_ask(Worker *w, JoinOp *op)
 {
 	WireJoin	join;
 	uint8		fields[WIRE_MAX_FIELDS];
@@ -430,7 +430,7 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 		conf.index = 0;
 		if (!credentials_keep(op->secret, op->secret_len, error) ||
 			!node_tablesync_mark_write(TABLESYNC_WANTED, &wanted, error) ||
-			!make_log(&identity, &conf, 0, op->anew, error))
+			!make_log(&identity, &conf, 0, op->was_member, error))
 			answer_request(w, op->procno, op->xact_id, ERRCODE_IO_ERROR, "%s", error);
 		else
 			begin_membership(w, op->procno, op->xact_id);
@@ -439,7 +439,7 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 }
 
 static void
-probed(Worker *w, JoinOp *op, const WireJoinReply *reply)
+join_probed(Worker *w, JoinOp *op, const WireJoinReply *reply)
 {
 	NodeSqlAddress sql;
 
@@ -454,7 +454,7 @@ probed(Worker *w, JoinOp *op, const WireJoinReply *reply)
 }
 
 static bool
-is_distrust(TpRefusal why)
+is_authentication_failure(TpRefusal why)
 {
 	return why == TP_REFUSED_SECRET || why == TP_REFUSED_SECRET_MISSING ||
 		why == TP_REFUSED_CERTIFICATE;
@@ -474,7 +474,7 @@ look_at_answer(Worker *w, JoinOp *op)
 	}
 	if (op->status != TP_ACCEPT)
 	{
-		answer_request(w, op->procno, op->xact_id, is_distrust(op->status) ?
+		answer_request(w, op->procno, op->xact_id, is_authentication_failure(op->status) ?
 					   ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION : ERRCODE_CONNECTION_FAILURE,
 					   "could not join the cluster at \"%s\": %s", op->address,
 					   op->error[0] ? op->error : tp_refusal_text(op->status));
@@ -489,7 +489,7 @@ look_at_answer(Worker *w, JoinOp *op)
 		join_end(w);
 		return;
 	}
-	if (reply.sqlstate == 0 && op->anew &&
+	if (reply.sqlstate == 0 && op->was_member &&
 		memcmp(reply.cluster_id, op->former_cluster, sizeof(reply.cluster_id)) != 0)
 	{
 		answer_request(w, op->procno, op->xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -498,7 +498,7 @@ look_at_answer(Worker *w, JoinOp *op)
 		join_end(w);
 	}
 	else if (reply.sqlstate == 0 && op->probe)
-		probed(w, op, &reply);
+		join_probed(w, op, &reply);
 	else if (reply.sqlstate == 0)
 		became_member(w, op, &reply);
 	else if (reply.sqlstate < 0)
@@ -530,7 +530,7 @@ join_run(Worker *w)
 		return;
 	}
 	if (w->now_us >= op->again_us)
-		ask(w, op);
+		join_ask(w, op);
 }
 
 /* ---------- joining: the member that is asked ---------- */

@@ -6,7 +6,7 @@
  * One round of log I/O is out at a time; what is appended meanwhile goes into
  * the next one. A batch holds the messages that may leave only when everything
  * handed out so far is durable (votes, acknowledgements), and the point up to
- * which the core is told then.
+ * which the core is notified then.
  *
  * Inline or on the thread pool: a write that takes some hundred microseconds
  * costs less than two process switches, and nothing useful could be done
@@ -99,7 +99,7 @@ note_health(Worker *w, RlogStatus status)
 
 /* The round in w->io ran. False: the log is unusable, w is halted. */
 static bool
-finish(Worker *w)
+log_io_finish(Worker *w)
 {
 	int64		took_us = node_monotonic_us() - w->io_since_us;
 	RlogStatus	status = rlog_io_done(w->log, w->io);
@@ -199,7 +199,7 @@ io_start(Worker *w)
 	{
 		if (w->io_posted)
 			return false;
-		return finish(w);		/* back from the pool */
+		return log_io_finish(w);		/* back from the pool */
 	}
 	if (!w->batch.writes && w->batch.nmsgs == 0 && !w->batch.done_wanted)
 		return false;
@@ -230,10 +230,10 @@ io_start(Worker *w)
 	{
 		tp_flush(w->tp);		/* the others can work meanwhile */
 		rlog_io_run(w->io);
-		return finish(w);
+		return log_io_finish(w);
 	}
 	post_to_pool(w);
 	if (!w->io_posted)
-		return finish(w);
+		return log_io_finish(w);
 	return false;
 }

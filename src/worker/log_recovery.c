@@ -17,7 +17,7 @@
  * member's acknowledgement, whatever the log still knows of them.
  *
  * Worker.recovering is the Raft worker's own. It is set when a log is opened
- * that is not trusted, and cleared together with rlog_trust(). A crash leaves
+ * that is not trusted, and cleared together with rlog_resume_voting(). A crash leaves
  * it to the metadata.
  *
  *-------------------------------------------------------------------------
@@ -55,7 +55,7 @@ log_recovery_open(Worker *w, const RlogOptions *options, const char *error)
 	w->log = NULL;
 	if (status == RLOG_DAMAGED)
 		worker_halt(w, "fenced", 0,
-					"the log's metadata is gone, and with it this member's votes (%.90s): join anew with an empty data directory, by quorum.join_cluster(address, true)",
+					"the log's metadata is gone, and with it this member's votes (%.90s): join again with an empty data directory, by quorum.join_cluster(address, true)",
 					reason);
 	else
 		worker_halt(w, "stopped", 2 * INT64CONST(1000000), "the log cannot be opened: %s", reason);
@@ -122,7 +122,7 @@ log_recovery_look(Worker *w)
 	if (durable < pg_atomic_read_u64(&node_shared->applied_index) ||
 		w->committed < w->nonvoting_until)
 		return;
-	if (rlog_trust(w->log) != RLOG_OK)
+	if (rlog_resume_voting(w->log) != RLOG_OK)
 		return;					/* the next round of I/O says why */
 	w->batch.writes = true;
 	w->recovering = false;

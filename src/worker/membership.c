@@ -86,10 +86,10 @@ reply_to_joiner(Worker *w, AdminOp *op, int sqlstate, const char *message)
 }
 
 /* The op has come to its end. */
-static void finish(Worker *w, AdminOp *op, int sqlstate, const char *fmt,...) pg_attribute_printf(4, 5);
+static void admin_finish(Worker *w, AdminOp *op, int sqlstate, const char *fmt,...) pg_attribute_printf(4, 5);
 
 static void
-finish(Worker *w, AdminOp *op, int sqlstate, const char *fmt,...)
+admin_finish(Worker *w, AdminOp *op, int sqlstate, const char *fmt,...)
 {
 	char		message[NODE_DETAIL_LEN];
 	va_list		args;
@@ -263,7 +263,7 @@ propose_conf(Worker *w, AdminOp *op, const RaftConf *target)
 		op->tried = true;
 	}
 	else if (status == RAFT_INVALID && op != NULL)
-		finish(w, op, ERRCODE_INTERNAL_ERROR, "the change of membership is not possible");
+		admin_finish(w, op, ERRCODE_INTERNAL_ERROR, "the change of membership is not possible");
 	return status;
 }
 
@@ -281,7 +281,7 @@ change_under_way(Worker *w, AdminOp *op)
 		return false;
 	}
 	if (committed->index >= op->conf_index && !committed->joint)
-		finish(w, op, 0, "%s", "");
+		admin_finish(w, op, 0, "%s", "");
 	return true;
 }
 
@@ -296,15 +296,15 @@ lead_remove(Worker *w, AdminOp *op)
 	if (m == NULL)
 	{
 		if (op->tried && raft_conf(w->raft)->index <= raft_commit_index(w->raft))
-			finish(w, op, 0, "%s", "");
+			admin_finish(w, op, 0, "%s", "");
 		else if (!op->tried)
-			finish(w, op, ERRCODE_UNDEFINED_OBJECT, "there is no member named \"%s\"", op->name);
+			admin_finish(w, op, ERRCODE_UNDEFINED_OBJECT, "there is no member named \"%s\"", op->name);
 		return;
 	}
 	if (m->voter && count_voters(&target) == 1)
 	{
-		finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-			   "the last voting member cannot be removed");
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					 "the last voting member cannot be removed");
 		return;
 	}
 	drop_member(&target, m->id);
@@ -324,28 +324,28 @@ lead_add(Worker *w, AdminOp *op)
 	{
 		/* asked again, the first answer got lost */
 		if (raft_conf(w->raft)->index <= raft_commit_index(w->raft))
-			finish(w, op, 0, "%s", "");
+			admin_finish(w, op, 0, "%s", "");
 		return;
 	}
 	if (m != NULL && !op->replace)
 	{
-		finish(w, op, ERRCODE_DUPLICATE_OBJECT,
-			   JOIN_NAME_IS_TAKEN, op->name);
+		admin_finish(w, op, ERRCODE_DUPLICATE_OBJECT,
+					 JOIN_NAME_IS_TAKEN, op->name);
 		return;
 	}
 	if (m != NULL && (m->id == w->id || (m->voter && count_voters(&target) == 1)))
 	{
-		finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-			   m->id == w->id ? "member \"%s\" cannot be replaced now: it leads the cluster" :
-			   "member \"%s\" cannot be replaced: it is the last voting member", op->name);
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					 m->id == w->id ? "member \"%s\" cannot be replaced now: it leads the cluster" :
+					 "member \"%s\" cannot be replaced: it is the last voting member", op->name);
 		return;
 	}
 	if (m != NULL)
 		drop_member(&target, m->id);
 	if (target.nmembers >= NODE_MAX_MEMBERS)
 	{
-		finish(w, op, ERRCODE_PROGRAM_LIMIT_EXCEEDED,
-			   "the cluster has %d members, which is the limit", NODE_MAX_MEMBERS);
+		admin_finish(w, op, ERRCODE_PROGRAM_LIMIT_EXCEEDED,
+					 "the cluster has %d members, which is the limit", NODE_MAX_MEMBERS);
 		return;
 	}
 
@@ -370,7 +370,7 @@ lead_address(Worker *w, AdminOp *op)
 		return;
 	if (m == NULL || strcmp(m->address, op->address) == 0)
 	{
-		finish(w, op, 0, "%s", "");
+		admin_finish(w, op, 0, "%s", "");
 		return;
 	}
 	strlcpy(m->address, op->address, sizeof(m->address));
@@ -387,8 +387,8 @@ lead_transfer(Worker *w, AdminOp *op)
 	if (op->target != 0)
 	{
 		if (raft_transferee(w->raft) != op->target)
-			finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-				   "the member did not take over leadership in time");
+			admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						 "the member did not take over leadership in time");
 		return;
 	}
 	if (op->name[0] != '\0')
@@ -396,12 +396,12 @@ lead_transfer(Worker *w, AdminOp *op)
 		m = by_name(conf, op->name);
 		if (m == NULL)
 		{
-			finish(w, op, ERRCODE_UNDEFINED_OBJECT, "there is no member named \"%s\"", op->name);
+			admin_finish(w, op, ERRCODE_UNDEFINED_OBJECT, "there is no member named \"%s\"", op->name);
 			return;
 		}
 		if (m->id == w->id)
 		{
-			finish(w, op, 0, "%s", "");
+			admin_finish(w, op, 0, "%s", "");
 			return;
 		}
 	}
@@ -420,9 +420,9 @@ lead_transfer(Worker *w, AdminOp *op)
 		}
 	if (m == NULL || !m->voter)
 	{
-		finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-			   m == NULL ? "there is no other voting member that could lead" :
-			   "a learner cannot lead");
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					 m == NULL ? "there is no other voting member that could lead" :
+					 "a learner cannot lead");
 		return;
 	}
 	if (raft_transferee(w->raft) != RAFT_NONE)
@@ -433,8 +433,8 @@ lead_transfer(Worker *w, AdminOp *op)
 			op->target = m->id;
 			break;
 		default:
-			finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-				   "leadership cannot be handed over now");
+			admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						 "leadership cannot be handed over now");
 			break;
 	}
 }
@@ -494,11 +494,11 @@ others_go_on(Worker *w, const RaftConf *target)
 
 /*
  * A voter that loads a table sync acknowledges nothing until it has it, so the log
- * behind the image has to be kept here; and if more is written in that time than
- * quorum.max_log_size the image is of no use, and so would be the next. A learner
- * takes the log from the moment on at which its image begins (need_tablesync.c). So
+ * behind the table sync has to be kept here; and if more is written in that time than
+ * quorum.max_log_size the table sync is of no use, and so would be the next. A learner
+ * takes the log from the moment on at which its table sync begins (need_tablesync.c). So
  * that member goes on as a learner, which is promoted when it has caught up.
- * It could not be counted on before either: nobody else has to be up for that.
+ * It could not be counted on before either: no other member has to be up for that.
  */
 static void
 demote_outlasted(Worker *w)
@@ -521,7 +521,7 @@ demote_outlasted(Worker *w)
 		if (!others_go_on(w, &target) || propose_conf(w, NULL, &target) != RAFT_OK)
 			continue;
 		ereport(LOG,
-				(errmsg("member \"%s\" goes on as a learner: more is written than quorum.max_log_size holds while it loads an image",
+				(errmsg("member \"%s\" goes on as a learner: more is written than quorum.max_log_size holds during its table sync",
 						m->name),
 				 errdetail("It votes again when it has caught up.")));
 		return;
@@ -549,7 +549,7 @@ admin_reply(Worker *w, uint32 from, const uint8 *data, Size len)
 		if (reply.sqlstate == ADMIN_TRY_AGAIN)
 			op->asked_term = 0;
 		else
-			finish(w, op, reply.sqlstate, "%s", reply.message);
+			admin_finish(w, op, reply.sqlstate, "%s", reply.message);
 		return;
 	}
 }
@@ -567,7 +567,7 @@ ask_leader(Worker *w, AdminOp *op)
 
 		if (op->target != leader && (op->name[0] == '\0' || (m && strcmp(m->name, op->name) == 0)))
 		{
-			finish(w, op, 0, "%s", "");
+			admin_finish(w, op, 0, "%s", "");
 			return;
 		}
 	}
@@ -587,12 +587,12 @@ ask_leader(Worker *w, AdminOp *op)
 }
 
 static void
-step(Worker *w, AdminOp *op)
+admin_step(Worker *w, AdminOp *op)
 {
 	if (w->now_us >= op->deadline_us)
 	{
-		finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-			   "the cluster did not answer in time (is there a leader and a majority?)");
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					 "the cluster did not answer in time (is there a leader and a majority?)");
 		return;
 	}
 	if (worker_leads(w))
@@ -602,7 +602,7 @@ step(Worker *w, AdminOp *op)
 			/* it was for another leader to do; now it is for us */
 			if (op->kind == ADMIN_TRANSFER && op->name[0] == '\0')
 			{
-				finish(w, op, 0, "%s", "");	/* done: we are the one */
+				admin_finish(w, op, 0, "%s", "");	/* done: we are the one */
 				return;
 			}
 			op->asked_term = 0;
@@ -630,21 +630,21 @@ step(Worker *w, AdminOp *op)
 		return;
 	}
 
-	/* a transfer that was under way here has made somebody leader */
+	/* a transfer that was under way here has made some member leader */
 	if (op->kind == ADMIN_TRANSFER && op->asked_term == 0 && op->target != 0)
 	{
 		if (raft_leader(w->raft) == RAFT_NONE)
 			return;
 		if (raft_leader(w->raft) == op->target)
-			finish(w, op, 0, "%s", "");
+			admin_finish(w, op, 0, "%s", "");
 		else
-			finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-				   "another member took over leadership");
+			admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						 "another member took over leadership");
 		return;
 	}
 	if (op->origin == ADMIN_FROM_MEMBER || op->origin == ADMIN_FROM_REQUEST)
 	{
-		finish(w, op, ADMIN_TRY_AGAIN, "%s", "");
+		admin_finish(w, op, ADMIN_TRY_AGAIN, "%s", "");
 		return;
 	}
 	ask_leader(w, op);
@@ -652,7 +652,7 @@ step(Worker *w, AdminOp *op)
 
 /*
  * The address in the settings is another one than the cluster knows. The leader
- * cannot reach us to say that it leads: so whoever may be it is told, until the
+ * cannot reach us to say that it leads: so every possible leader is notified, until the
  * configuration has it.
  */
 void
@@ -694,7 +694,7 @@ admin_run(Worker *w)
 	dlist_mutable_iter iter;
 
 	dlist_foreach_modify(iter, &w->admin)
-		step(w, dlist_container(AdminOp, link, iter.cur));
+		admin_step(w, dlist_container(AdminOp, link, iter.cur));
 	if (worker_leads_surely(w) && raft_transferee(w->raft) == RAFT_NONE)
 	{
 		promote_learners(w);
@@ -702,7 +702,7 @@ admin_run(Worker *w)
 	}
 }
 
-/* This member stops running: nobody is to wait for it. */
+/* This member stops running: no member is to wait for it. */
 void
 admin_drop(Worker *w)
 {
@@ -739,7 +739,7 @@ admin_confirm_removal(Worker *w)
 		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
 
 		if (op->kind == ADMIN_REMOVE && op->tried)
-			finish(w, op, 0, "%s", "");
+			admin_finish(w, op, 0, "%s", "");
 	}
 }
 

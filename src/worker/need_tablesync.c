@@ -1,27 +1,27 @@
 /*-------------------------------------------------------------------------
  *
  * need_tablesync.c
- *		Images, as far as the Raft worker has to do with them: when one is
+ *		Table syncs, as far as the Raft worker has to do with them: when one is
  *		needed, and how the log goes on behind it.
  *
  * The apply worker loads it (tablesync/tablesync.c). It is needed
- *	- by a server that has just joined: the mark on disk (image.c) says so;
+ *	- by a server that has just joined: the mark on disk (tablesync_state.c) says so;
  *	- where the leader's log does not reach back to this member's (out.install);
  *	- where this member's own log does not reach back to its tables.
  * Meanwhile no commit is published here and no proposal taken: the tables do
- * not move. When the image is in the tables, durably, the core is told
+ * not move. When the table sync is durable, the core is notified
  * (raft_installed) and, if the log does not hold that entry, the log begins again
  * behind it. Publishing goes on once that is durable, and the mark goes away
  * then: whatever happens before is taken up again by the next start.
  *
- * A learner's log may begin behind the image as soon as it is known which entry
- * the image will be of, before its rows are there: it counts for no majority.
+ * A learner's log may begin behind the table sync as soon as it is known which entry
+ * the table sync will be of, before its rows are there: it counts for no majority.
  * Then the leader need not keep its log for as long as the copy takes. A voter
  * must not: what it acknowledged would rest on tables that it does not have. Where
  * the leader's log cannot wait for a voter, the leader makes it a learner
  * (membership.c).
  *
- * Worker.image_* are the Raft worker's own; NodeShared.tablesync_wanted and
+ * Worker.tablesync_* are the Raft worker's own; NodeShared.tablesync_wanted and
  * tablesync_least tell the apply worker.
  *
  *-------------------------------------------------------------------------
@@ -74,7 +74,7 @@ tablesync_open(Worker *w)
 
 /* What the core says with each output. */
 void
-tablesync_offered(Worker *w, const RaftOutput *out)
+tablesync_offered(Worker *w, const RaftReady *out)
 {
 	uint64		offered = out->install ? out->install_index : 0;
 
@@ -100,11 +100,11 @@ tablesync_review(Worker *w)
 	{
 		if (behind)
 			snprintf(detail, sizeof(detail),
-					 "this member needs a fresh image: its tables are at entry " UINT64_FORMAT
+					 "this member needs a table sync: its tables are at entry " UINT64_FORMAT
 					 ", its log begins with " UINT64_FORMAT, applied, first);
 		else
 			snprintf(detail, sizeof(detail),
-					 "this member needs a fresh image: the others' logs begin behind entry " UINT64_FORMAT,
+					 "this member needs a table sync: the others' logs begin behind entry " UINT64_FORMAT,
 					 w->tablesync_offered);
 		ereport(LOG, (errmsg("%s", detail)));
 		worker_set_detail(w, detail);
@@ -121,7 +121,7 @@ tablesync_review(Worker *w)
 
 /* Source: the term of an entry, and the newest committed configuration. */
 static void
-position(Worker *w, int procno, RaftXactId xact_id, uint64 index)
+tablesync_position(Worker *w, int procno, RaftXactId xact_id, uint64 index)
 {
 	RaftBuf    *conf;
 	NodeAnswer	answer;
@@ -129,7 +129,7 @@ position(Worker *w, int procno, RaftXactId xact_id, uint64 index)
 	if (w->state != WORKER_RUNNING || w->needs_tablesync)
 	{
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "this member cannot give an image now%s%s",
+					   "this member cannot serve a table sync now%s%s",
 					   w->detail[0] ? ": " : "", w->detail);
 		return;
 	}
@@ -154,7 +154,7 @@ position(Worker *w, int procno, RaftXactId xact_id, uint64 index)
 
 /* The log is to begin behind that entry, unless it holds it. */
 static RaftStatus
-install(Worker *w, uint64 index, uint64 term, const RaftConf *conf)
+tablesync_install(Worker *w, uint64 index, uint64 term, const RaftConf *conf)
 {
 	if (index <= raft_commit_index(w->raft))
 		return index + 1 >= rlog_first_index(w->log) ? RAFT_OK : RAFT_INVALID;
@@ -162,7 +162,7 @@ install(Worker *w, uint64 index, uint64 term, const RaftConf *conf)
 }
 
 /*
- * The log may begin behind this image before its rows are here. The image's
+ * The log may begin behind this table sync before its rows are here. The table sync's
  * configuration is a committed one: where it has this member as a learner nothing
  * rests on what this member acknowledged when it was a voter, for a majority of the
  * others has all of that. From then on the mark says that the tables come.
@@ -187,7 +187,7 @@ begin_log_early(Worker *w, uint64 index, uint64 term, const RaftConf *conf)
 		w->tablesync_least = index;
 		tablesync_review(w);
 	}
-	(void) install(w, index, term, conf);
+	(void) tablesync_install(w, index, term, conf);
 }
 
 static bool
@@ -211,7 +211,7 @@ tablesync_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kin
 	if (kind == NODE_REQ_TABLESYNC_AT)
 	{
 		memcpy(&index, data, sizeof(index));
-		position(w, procno, xact_id, index);
+		tablesync_position(w, procno, xact_id, index);
 		return;
 	}
 	if (w->state != WORKER_RUNNING)
@@ -228,14 +228,14 @@ tablesync_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kin
 	else if (!raft_conf_decode(data + 3 * sizeof(uint64), len - 3 * sizeof(uint64), &conf))
 	{
 		answer_request(w, procno, xact_id, ERRCODE_DATA_CORRUPTED,
-					   "the configuration that came with the image cannot be read");
+					   "the configuration that came with the table sync cannot be read");
 		return;
 	}
 	conf.index = conf_index;
 	if (kind == NODE_REQ_TABLESYNC_BEGUN && !w->needs_tablesync)
 	{
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "no image is needed any more");
+					   "no table sync is needed any more");
 		return;
 	}
 	if (kind == NODE_REQ_TABLESYNC_BEGUN)
@@ -246,10 +246,10 @@ tablesync_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kin
 		answer_request(w, procno, xact_id, 0, "%s", "");
 		return;
 	}
-	if (install(w, index, term, &conf) != RAFT_OK)
+	if (tablesync_install(w, index, term, &conf) != RAFT_OK)
 	{
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "the image at entry " UINT64_FORMAT " does not go with this member's log", index);
+					   "the table sync at entry " UINT64_FORMAT " does not go with this member's log", index);
 		return;
 	}
 
@@ -261,14 +261,14 @@ tablesync_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kin
 	w->tablesync_driven = false;
 }
 
-/* Called with every iteration, after the core's output was dealt with. */
+/* Called with every iteration, after the core's ready was dealt with. */
 void
 tablesync_run(Worker *w)
 {
 	if (!w->tablesync_procno_set)
 		return;
 
-	/* what raft_installed() led to goes out with the next output, and is written */
+	/* what raft_installed() led to goes out with the next ready, and is written */
 	if (!w->tablesync_driven)
 	{
 		w->tablesync_driven = true;
@@ -290,7 +290,7 @@ tablesync_run(Worker *w)
 	w->tablesync_least = 0;
 	w->tablesync_procno_set = false;
 	ereport(LOG,
-			(errmsg("this member has an image of entry " UINT64_FORMAT " and goes on from there",
+			(errmsg("this member has completed table sync at entry " UINT64_FORMAT " and goes on from there",
 					w->tablesync_index)));
 	tablesync_review(w);
 	worker_set_detail(w, "");

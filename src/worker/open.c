@@ -7,7 +7,7 @@
  *		WORKER_ALONE	there is no log: no cluster here yet
  *		WORKER_RUNNING
  *		WORKER_HALTED	a member that takes no part; quorum.status says why
- * A setting that is in the way (name, address without a secret, ...) halts, and
+ * A setting that does not fit (name, address without a secret, ...) halts, and
  * a reload of the configuration tries again.
  *
  * What is read again at start: the newest WORKER_FEED_ENTRIES entries, for the
@@ -68,7 +68,7 @@ worker_configure(Worker *w)
 /* ---------- listening ---------- */
 
 static void
-listened(void *user, TpListenStatus status, const char *error)
+open_listened(void *user, TpListenStatus status, const char *error)
 {
 	Worker	   *w = user;
 
@@ -102,7 +102,7 @@ void
 worker_listen(Worker *w)
 {
 	w->listen_retry_us = w->now_us + 10 * LISTEN_RETRY_US;
-	tp_listen(w->tp, quorum_address, listened);
+	tp_listen(w->tp, quorum_address, open_listened);
 }
 
 /* ---------- what is on disk ---------- */
@@ -170,8 +170,8 @@ feed_tail(Worker *w)
 						i, error);
 			return false;
 		}
-		memcpy(&xact_id, rec.token, sizeof(xact_id));
-		memcpy(&timestamp, rec.stamp, sizeof(timestamp));
+		memcpy(&xact_id, rec.xact_id, sizeof(xact_id));
+		memcpy(&timestamp, rec.timestamp, sizeof(timestamp));
 		ready_note_appended(w, i, xact_id, timestamp, rec.type, rec.data, rec.len, NULL);
 		if ((i & 1023) == 0)
 			CHECK_FOR_INTERRUPTS();
@@ -313,7 +313,7 @@ is_copy(Worker *w)
 	worker_halt(w, "stopped", 0,
 				"this data directory is that of member \"%s\", or a copy of it, and quorum.node_name is \"%s\": quorum.join_cluster makes it a new member, quorum.force_new_cluster the first one of a new cluster",
 				member.name, quorum_node_name);
-	w->may_rejoin = true;
+	w->may_join_again = true;
 	return true;
 }
 
@@ -345,7 +345,7 @@ worker_open(Worker *w)
 	Assert(w->raft == NULL && w->log == NULL);
 	w->state = WORKER_HALTED;
 	w->retry_open_us = 0;
-	w->may_rejoin = false;
+	w->may_join_again = false;
 	if (w->log_failed)
 		return;					/* a failed sync cannot be trusted until a restart */
 	if (is_copy(w) || !open_log(w))
@@ -358,7 +358,7 @@ worker_open(Worker *w)
 	if (file_exists(WORKER_REMOVED_FILE))
 	{
 		worker_halt(w, "removed", 0, "this member was removed from its cluster");
-		w->may_rejoin = true;
+		w->may_join_again = true;
 		return;
 	}
 	if (!credentials_load(w, error))
@@ -403,7 +403,7 @@ worker_open(Worker *w)
 	status_progress(w);
 	pg_atomic_write_u32(&node_shared->membership, NODE_MEMBER);
 
-	/* alone: there is nobody to wait for */
+	/* alone: there is no session to wait for */
 	if (w->nonvoting_until_us == 0)
 		raft_campaign(w->raft, w->now_us);
 	w->status_dirty = true;

@@ -37,7 +37,7 @@ peer_is_up(Worker *w, uint32 id)
 	return peer != NULL && peer->up;
 }
 
-/* ---------- probation ---------- */
+/* ---------- non-voting until recovered ---------- */
 
 bool
 worker_is_nonvoting(const Worker *w)
@@ -209,7 +209,7 @@ peer_sync(Worker *w)
 
 	/*
 	 * Who left is told so for a while by the core. A joining member whose log
-	 * does not reach yet to its own addition keeps those it was told of.
+	 * does not reach yet to its own addition keeps those it was notified of.
 	 */
 	for (int i = 0; i < w->npeers; i++)
 	{
@@ -224,7 +224,7 @@ peer_sync(Worker *w)
 	clock_set_peers(ids, nids);
 }
 
-/* Leadership to whoever is nearest to having everything, but not to this one. */
+/* Leadership to the member that is nearest to having everything, but not to this one. */
 void
 worker_hand_over(Worker *w, uint32 except)
 {
@@ -250,7 +250,7 @@ worker_hand_over(Worker *w, uint32 except)
 
 #define SEGMENTS_HELD		UINT64CONST(50331648)	/* a log cannot be held shorter: three segments */
 
-/* Is there more behind the peer's image than the log is to hold for it? */
+/* Is there more behind the peer's table sync than the log is to hold for it? */
 bool
 tablesync_outlasts_log(const Worker *w, const PeerInfo *peer)
 {

@@ -187,7 +187,7 @@ pending_requeue(Worker *w)
 	}
 }
 
-/* The log is being closed: its entries will be told again. */
+/* The log is being closed: its entries will be reported again. */
 void
 pending_forget_log(Worker *w)
 {
@@ -216,7 +216,7 @@ pending_give_up(Worker *w, const char *why)
 
 /*
  * This member's tables jump to entry `index`. What it pursued may be in there,
- * and comes back with no log: nobody can commit it here.
+ * and comes back with no log: no session can commit it here.
  */
 void
 pending_jump(Worker *w, uint64 index)
@@ -225,7 +225,7 @@ pending_jump(Worker *w, uint64 index)
 
 	memset(&answer, 0, sizeof(answer));
 	answer.verdict = NODE_UNKNOWN;
-	strlcpy(answer.message, "this member's tables were replaced by an image meanwhile",
+	strlcpy(answer.message, "this member's tables were replaced by a table sync meanwhile",
 			sizeof(answer.message));
 	while (!dlist_is_empty(&w->appended))
 	{

@@ -39,7 +39,7 @@ remember_posted(Worker *w, int procno)
  * or no memory (then it stays posted).
  */
 static RaftBuf *
-take(int procno, NodeRequestKind *kind, RaftXactId *xact_id, bool again, bool *gone)
+mailbox_take(int procno, NodeRequestKind *kind, RaftXactId *xact_id, bool again, bool *gone)
 {
 	NodeSlot   *slot = &node_shared->slots[procno];
 	RaftBuf    *buf = NULL;
@@ -156,7 +156,7 @@ take_request(Worker *w, int procno)
 	NodeRequestKind kind;
 	RaftXactId	xact_id;
 	bool		gone;
-	RaftBuf    *buf = take(procno, &kind, &xact_id, false, &gone);
+	RaftBuf    *buf = mailbox_take(procno, &kind, &xact_id, false, &gone);
 
 	if (buf == NULL)
 	{
@@ -228,7 +228,7 @@ mailbox_init(Worker *w)
 
 		if (state != SLOT_TAKEN && state != SLOT_TAKING)
 			continue;
-		buf = take(procno, &kind, &xact_id, true, &gone);
+		buf = mailbox_take(procno, &kind, &xact_id, true, &gone);
 		if (gone)
 			continue;
 		if (buf != NULL && kind == NODE_REQ_PROPOSE)
@@ -313,7 +313,7 @@ mailbox_take_posted(Worker *w)
 
 		/* a slot may have been withdrawn and posted again, with a request */
 		if (node_shared->slots[procno].kind == NODE_REQ_PROPOSE)
-			buf = take(procno, &kind, &xact_id, false, &gone);
+			buf = mailbox_take(procno, &kind, &xact_id, false, &gone);
 		else
 		{
 			w->is_posted[procno] = false;
@@ -333,7 +333,7 @@ mailbox_take_posted(Worker *w)
 }
 
 /*
- * This member takes no part, and will not soon: nobody is to wait for it. What
+ * This member takes no part, and will not soon: no session is to wait for it. What
  * was not taken was certainly never appended.
  */
 void
@@ -357,7 +357,7 @@ mailbox_refuse_posted(Worker *w, const char *why)
 			take_request(w, procno);
 			continue;
 		}
-		buf = take(procno, &kind, &xact_id, false, &gone);
+		buf = mailbox_take(procno, &kind, &xact_id, false, &gone);
 		if (buf == NULL)
 		{
 			if (!gone)

@@ -8,7 +8,7 @@
  * -----------------------------------
  *	- A leader certifies a proposal only after an entry of its own term is
  *	  committed. What is not in its log then can never be committed by being in
- *	  somebody else's, so "refused" stands for ever.
+ *	  another session's, so "refused" stands for ever.
  *	- A forwarded proposal carries the leader's term, is good for that leadership
  *	  only, and so is the verdict on it. A member sends a proposal on to the next
  *	  leader only after it has seen its term, and from then on does not listen to
@@ -59,7 +59,7 @@ propose_may_take(const Worker *w)
 
 /* ---------- the table of proposals ---------- */
 
-/* Refused: final. Whoever waits in the slot hears of it. */
+/* Refused: final. A session that waits in the slot hears of it. */
 static void
 answer_pending(Worker *w, Pending *p, const NodeAnswer *answer)
 {
@@ -73,8 +73,8 @@ answer_pending(Worker *w, Pending *p, const NodeAnswer *answer)
 
 /* Have its kind certify and append it. The reference to data stays the caller's. */
 static ProposalVerdict
-certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int64 age_us,
-		uint64 *waits_for, NodeAnswer *answer)
+propose_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int64 age_us,
+				uint64 *waits_for, NodeAnswer *answer)
 {
 	if (transaction_find(xact_id) != 0)
 		return VERDICT_APPENDED;
@@ -140,8 +140,8 @@ certify_own(Worker *w)
 			pending_free(w, p);
 			continue;
 		}
-		verdict = certify(w, w->id, p->xact_id, p->data, w->now_us - p->taken_us,
-						  &p->waits_for, &answer);
+		verdict = propose_certify(w, w->id, p->xact_id, p->data, w->now_us - p->taken_us,
+								  &p->waits_for, &answer);
 		if (note_verdict(w, p->xact_id, verdict))
 			return;
 		switch (verdict)
@@ -220,7 +220,7 @@ propose_refuse(Worker *w, uint32 from, uint64 term, RaftXactId xact_id, const No
 		answer_pending(w, p, answer);
 }
 
-/* "Not taken, send it again": to somebody who may have become leader, too. */
+/* "Not taken, send it again": to a client that may have become leader, too. */
 static void
 send_back(Worker *w, uint32 to, uint64 term, RaftXactId xact_id)
 {
@@ -232,7 +232,7 @@ send_back(Worker *w, uint32 to, uint64 term, RaftXactId xact_id)
 }
 
 /*
- * A member has forwarded a proposal to us. Judged later in this iteration.
+ * A member has forwarded a proposal to us. Certified later in this iteration.
  * kept: data lies in there; NULL: it has to be copied.
  */
 void
@@ -304,7 +304,7 @@ certify_remote(Worker *w)
 			remote_free(w, rp);
 			continue;
 		}
-		verdict = certify(w, rp->from, rp->xact_id, rp->data, rp->age_us, &rp->waits_for, &answer);
+		verdict = propose_certify(w, rp->from, rp->xact_id, rp->data, rp->age_us, &rp->waits_for, &answer);
 		if (note_verdict(w, rp->xact_id, verdict))
 			return;
 		switch (verdict)
@@ -348,7 +348,7 @@ certify_all(Worker *w)
 	}
 }
 
-/* ---------- everybody else ---------- */
+/* ---------- every other session ---------- */
 
 /* One that is sent without a copy. */
 typedef struct Forwarded
@@ -366,9 +366,9 @@ release_forwarded(void *arg)
 	free(large);
 }
 
-/* To the leader; one that nobody wants any more is withdrawn instead. */
+/* To the leader; one that no session wants any more is withdrawn instead. */
 static bool
-forward(Worker *w, Pending *p, uint32 leader)
+propose_forward(Worker *w, Pending *p, uint32 leader)
 {
 	TpPart		parts[2];
 	uint8		fields[FORWARD_FIELDS];
@@ -417,7 +417,7 @@ forward_queued(Worker *w)
 	{
 		Pending    *p = dlist_head_element(Pending, link, &w->queued);
 
-		if (!forward(w, p, leader))
+		if (!propose_forward(w, p, leader))
 		{
 			w->retry_us = w->now_us + RETRY_US;
 			return;
@@ -561,7 +561,7 @@ refresh_parked(Worker *w)
 	{
 		Pending    *p = dlist_head_element(Pending, link, &w->parked);
 
-		if (w->now_us - p->sent_us < PARKED_REFRESH_US || !forward(w, p, leader))
+		if (w->now_us - p->sent_us < PARKED_REFRESH_US || !propose_forward(w, p, leader))
 			return;
 		p->sent_us = w->now_us;
 		dlist_delete(&p->link);

@@ -14,7 +14,7 @@
 
 #define WATCH_US			INT64CONST(2000)
 #define WATCH_LONG_US		INT64CONST(10000)
-#define KEEP_BYTES			UINT64CONST(67108864)	/* of log, though nobody needs it */
+#define KEEP_BYTES			UINT64CONST(67108864)	/* of log, though no session needs it */
 #define WATCH_SHORT_FOR_US	INT64CONST(100000)
 
 /*
@@ -94,7 +94,7 @@ check_applied(Worker *w)
 					"entries up to " UINT64_FORMAT " were applied here, but the log ends with "
 					UINT64_FORMAT ": log and data directory do not belong together",
 					applied, (uint64) rlog_last_index(w->log));
-		w->may_rejoin = true;
+		w->may_join_again = true;
 	}
 	else
 		tablesync_review(w);
@@ -141,7 +141,7 @@ watch_apply(Worker *w)
  * such one. Not for ever: its log is as bounded as the log altogether.
  */
 static uint64
-needed_behind_images(const Worker *w)
+needed_for_tablesync(const Worker *w)
 {
 	uint64		keep = PG_UINT64_MAX;
 
@@ -173,7 +173,7 @@ truncate_log(Worker *w)
 	keep = Min(keep, rlog_tail_index(w->log, spare));
 	keep = Min(keep, w->committed + 1);
 	keep = Min(keep, pg_atomic_read_u64(&node_shared->commit_index) + 1);
-	keep = Min(keep, needed_behind_images(w));
+	keep = Min(keep, needed_for_tablesync(w));
 	if (!large)
 	{
 		const RaftConf *conf = raft_conf(w->raft);

@@ -2,7 +2,7 @@
  *
  * readindex.c
  *		Linearizable reads for this server's sessions (readindex.h): one round for all
- *		that came in, and data of bounded age kept fresh while somebody wants it.
+ *		that came in, and data of bounded age kept fresh while some session wants it.
  *
  * One batch is under way at a time: what comes in meanwhile shares the next one.
  * That is what makes many readers cheap. Readers that ask again and again would
@@ -76,7 +76,7 @@ set_wake_at(uint64 ticket)
 	}
 }
 
-/* Is there anybody left who has not given up? */
+/* Is there any session left who has not given up? */
 static bool
 somebody_waits(void)
 {
@@ -94,7 +94,7 @@ batch_bit(uint64 id)
 	return (uint32) 1 << (id % READ_BATCHES);
 }
 
-/* The batch under way came to nothing: whoever still waits is in the next one. */
+/* The batch under way came to nothing: the session that still waits is in the next one. */
 static void
 ask_again(Worker *w)
 {
@@ -110,7 +110,7 @@ patience_us(void)
 	return (int64) Max(quorum_election_timeout_ms, 3 * quorum_heartbeat_interval_ms) * 2000;
 }
 
-/* When data of bounded age are to be refreshed next; 0: nobody wants any. */
+/* When data of bounded age are to be refreshed next; 0: no session wants any. */
 static int64
 refresh_due(Worker *w)
 {

@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * ready.c
- *		Carries out what the core says (RaftOutput): messages at once, the log,
+ *		Carries out what the core says (RaftReady): messages at once, the log,
  *		messages that wait for the log, loads for peers that lag, commits.
  *
- * Entries are told to their kinds (EntryKind.appended) in log order, before
+ * Entries are reported to their kinds (EntryKind.appended) in log order, before
  * the next proposal is certified: the leader's own when they are proposed
  * (fed_from..fed_to), all others here.
  *
@@ -40,7 +40,7 @@ log_refused(Worker *w, RlogStatus status, const char *what)
 }
 
 static bool
-append_entries(Worker *w, const RaftOutput *out)
+append_entries(Worker *w, const RaftReady *out)
 {
 	for (size_t i = 0; i < out->nentries; i++)
 	{
@@ -51,10 +51,10 @@ append_entries(Worker *w, const RaftOutput *out)
 		rec.index = e->index;
 		rec.term = e->term;
 		rec.type = e->type;
-		StaticAssertStmt(sizeof(rec.stamp) == sizeof(e->timestamp) &&
-						 sizeof(rec.token) == sizeof(e->xact_id), "log record fields");
-		memcpy(rec.stamp, &e->timestamp, sizeof(rec.stamp));
-		memcpy(rec.token, &e->xact_id, sizeof(rec.token));
+		StaticAssertStmt(sizeof(rec.timestamp) == sizeof(e->timestamp) &&
+						 sizeof(rec.xact_id) == sizeof(e->xact_id), "log record fields");
+		memcpy(rec.timestamp, &e->timestamp, sizeof(rec.timestamp));
+		memcpy(rec.xact_id, &e->xact_id, sizeof(rec.xact_id));
 		if (e->data != NULL)
 		{
 			rec.data = e->data->data;
@@ -84,7 +84,7 @@ append_entries(Worker *w, const RaftOutput *out)
 }
 
 static bool
-write_log(Worker *w, const RaftOutput *out)
+write_log(Worker *w, const RaftReady *out)
 {
 	NODE_ASSERT(out->truncate_from == 0 || out->truncate_from > w->committed);
 
@@ -103,7 +103,7 @@ write_log(Worker *w, const RaftOutput *out)
 		pending_truncated(w, 1);
 		xact_status_truncated(w, 1);
 		if (log_refused(w, rlog_reset(w->log, out->reset_index, out->reset_term),
-						"the log cannot be begun anew"))
+						"the log cannot be begun again"))
 			return false;
 		rlog_reader_forget(w->reader);
 		w->batch.writes = true;
@@ -150,7 +150,7 @@ write_log(Worker *w, const RaftOutput *out)
  * member can lead meanwhile.
  */
 static bool
-load(Worker *w, const RaftLoad *wanted)
+ready_load(Worker *w, const RaftLoad *wanted)
 {
 	static RaftEntry entries[LOAD_MAX_ENTRIES];
 	uint64		durable = rlog_durable_index(w->log);
@@ -185,8 +185,8 @@ load(Worker *w, const RaftLoad *wanted)
 		e->index = rec.index;
 		e->term = rec.term;
 		e->type = rec.type;
-		memcpy(&e->timestamp, rec.stamp, sizeof(e->timestamp));
-		memcpy(&e->xact_id, rec.token, sizeof(e->xact_id));
+		memcpy(&e->timestamp, rec.timestamp, sizeof(e->timestamp));
+		memcpy(&e->xact_id, rec.xact_id, sizeof(e->xact_id));
 		if (rec.len > 0 || rec.type != RAFT_ENTRY_NOOP)
 		{
 			e->data = raft_buf_new(rec.data, rec.len);
@@ -263,13 +263,13 @@ ready_process(Worker *w)
 
 	while (again && w->raft != NULL)
 	{
-		RaftOutput	out;
+		RaftReady	out;
 		HlcTimestamp timestamp;
 		bool		removed = false;
 
 		clock_message_timestamp(&timestamp);
 		raft_set_timestamp(w->raft, from_hlc(timestamp));
-		raft_take_output(w->raft, &out);
+		raft_take_ready(w->raft, &out);
 		w->deadline_us = out.next_deadline_us;
 		again = false;
 
@@ -302,7 +302,7 @@ ready_process(Worker *w)
 		{
 			RaftLoad	wanted = out.loads[i];
 
-			if (!load(w, &wanted))
+			if (!ready_load(w, &wanted))
 				return;
 			again = true;
 		}
@@ -314,7 +314,7 @@ ready_process(Worker *w)
 		}
 		if (io_start(w))
 			again = true;
-		/* whoever came while these were asked for: their round begins at once */
+		/* the session that came while these were asked for: their round begins at once */
 		if (out.nreads > 0 && read_run(w))
 			again = true;
 	}

@@ -13,7 +13,7 @@
  * durable here, cannot be missing from this log. If a member says that we once
  * had more than our log holds, then we have forgotten what we acknowledged, and
  * neither vote nor campaign until it is back. So that this is known before a
- * vote is given, a member that has just started is on probation: until every
+ * vote is given, a member that has just started is non-voting: until every
  * other voter has spoken and the apply worker has said how far the tables are
  * (check_applied), or for one election timeout.
  *
@@ -109,7 +109,7 @@ send_ping(Worker *w, PeerInfo *peer)
 	(void) peer_send(w, peer->id, WIRE_PING, &ping, sizeof(ping));
 }
 
-/* To everybody, now and then. */
+/* To every member, now and then. */
 void
 peer_ping(Worker *w)
 {
@@ -173,7 +173,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 	peer->applied_index = ping.applied_index;
 	peer->applied_us = w->now_us;
 	peer->report = ping.report;
-	peer->told_applied = ping.applied_index;
+	peer->reported_applied = ping.applied_index;
 	peer->incarnation = ping.incarnation;
 	peer->tablesync_index = ping.tablesync_index;
 	if (peer->sql_port != ping.sql_port || memcmp(peer->sql_key, ping.sql_key, NODE_SQL_KEY_LEN) != 0)
@@ -493,7 +493,7 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 			applied_ask(w, from, message.bytes, format->size);
 			break;
 		case WIRE_APPLIED:
-			applied_told(w, from, message.bytes, format->size);
+			applied_reported(w, from, message.bytes, format->size);
 			break;
 		case WIRE_WITHDRAW:
 			remote_withdraw(w, from, message.bytes, format->size);

@@ -32,7 +32,7 @@
 static CertMap *map = NULL;
 
 static void
-start(Worker *w)
+transaction_kind_start(Worker *w)
 {
 	map = cert_create(MAX_KEYS, MAX_XACT_IDS);
 	if (map == NULL)
@@ -43,14 +43,14 @@ start(Worker *w)
 }
 
 static bool
-begin(Worker *w)
+transaction_kind_begin(Worker *w)
 {
 	return cert_begin_iteration(map, ITERATION_KEYS);
 }
 
 static ProposalVerdict
-certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *payload, int64 age_us,
-		uint64 *waits_for, NodeAnswer *answer)
+transaction_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *payload, int64 age_us,
+						 uint64 *waits_for, NodeAnswer *answer)
 {
 	CertConflict conflict;
 
@@ -81,8 +81,8 @@ certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *payload, int64 age_
 }
 
 static uint64
-appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
-		 const void *payload, Size len, RaftBuf *buf)
+transaction_kind_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
+						  const void *payload, Size len, RaftBuf *buf)
 {
 	if (buf != NULL)
 		cert_appended_some(map, index, xact_id, buf);
@@ -92,14 +92,14 @@ appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 }
 
 static void
-restarted(Worker *w, uint64 first)
+transaction_kind_restarted(Worker *w, uint64 first)
 {
 	cert_truncated(map, 1);
 	cert_set_floor(map, first);
 }
 
 static void
-truncated(Worker *w, uint64 from)
+transaction_kind_truncated(Worker *w, uint64 from)
 {
 	cert_truncated(map, from);
 }
@@ -137,10 +137,10 @@ transaction_ids_floor(void)
 }
 
 const EntryKind transaction_entries = {
-	.certify = certify,
-	.appended = appended,
-	.restarted = restarted,
-	.truncated = truncated,
-	.start = start,
-	.begin = begin,
+	.certify = transaction_kind_certify,
+	.appended = transaction_kind_appended,
+	.restarted = transaction_kind_restarted,
+	.truncated = transaction_kind_truncated,
+	.start = transaction_kind_start,
+	.begin = transaction_kind_begin,
 };

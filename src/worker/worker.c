@@ -42,7 +42,7 @@
 
 static Worker worker;
 
-/* Nobody is here any more: sessions must not take us for a leader. */
+/* No member is here any more: sessions must not take us for a leader. */
 static void
 on_exit_worker(int code, Datum arg)
 {
@@ -69,7 +69,7 @@ core_is_broken(const char *file, int line, const char *expr)
 }
 
 static void
-start(Worker *w)
+worker_start(Worker *w)
 {
 	memset(w, 0, sizeof(*w));
 	if (!pg_strong_random(&w->entropy, sizeof(w->entropy)))
@@ -110,14 +110,14 @@ start(Worker *w)
 }
 
 static void
-reload(Worker *w)
+worker_reload(Worker *w)
 {
 	ProcessConfigFile(PGC_SIGHUP);
 	worker_configure(w);
 	w->status_dirty = true;
 }
 
-/* SIGTERM: hand over, if there is somebody to hand over to. */
+/* SIGTERM: hand over, if there is some member to hand over to. */
 static void
 begin_to_leave(Worker *w)
 {
@@ -178,7 +178,7 @@ look_at_apply(Worker *w)
 
 /* Not in every iteration, but now and then. */
 static void
-maintain(Worker *w)
+worker_maintain(Worker *w)
 {
 	if (w->now_us < w->maintain_us)
 		return;
@@ -230,7 +230,7 @@ maintain(Worker *w)
 			worker_hand_over(w, RAFT_NONE);
 		}
 
-		/* nobody else could take them either */
+		/* no other member could take them either */
 		if (worker_leads(w) && w->health == RLOG_NO_SPACE && w->nposted > 0 &&
 			raft_conf(w->raft)->nmembers == 1)
 			mailbox_refuse_posted(w, w->detail);
@@ -247,7 +247,7 @@ maintain(Worker *w)
  * this costs nothing.
  */
 static void
-collect(Worker *w)
+worker_collect(Worker *w)
 {
 	int			at_work;
 
@@ -264,16 +264,16 @@ collect(Worker *w)
 
 /* Everything that one wake-up leads to. */
 static void
-iterate(Worker *w)
+worker_iterate(Worker *w)
 {
 	w->now_us = node_monotonic_us();
 	w->late_us = w->awake_us != 0 ? w->now_us - w->awake_us : 0;
 	w->unfinished = kinds_begin(w);
 	mailbox_copy_some(w);
-	collect(w);
+	worker_collect(w);
 	if (w->state == WORKER_RUNNING)
 	{
-		/* before anybody is told what came in just now */
+		/* before any member is told what came in just now */
 		read_publish_lease(w);
 		if (w->now_us >= worker_tick_us(w) && (worker_leads(w) || worker_may_campaign(w)))
 			raft_tick(w->raft, w->now_us, worker_entropy(w));
@@ -313,7 +313,7 @@ iterate(Worker *w)
 		watch_apply(w);
 	}
 	read_wake();
-	maintain(w);
+	worker_maintain(w);
 	if (w->status_dirty && w->now_us >= w->status_us)
 		status_publish(w);
 }
@@ -387,7 +387,7 @@ node_raft_main(Datum arg)
 	BackgroundWorkerInitializeConnection(NULL, NULL, 0);
 	before_shmem_exit(on_exit_worker, (Datum) 0);
 
-	start(w);
+	worker_start(w);
 	set = compat_create_wait_event_set(3);
 	AddWaitEventToSet(set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);
 	AddWaitEventToSet(set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
@@ -405,7 +405,7 @@ node_raft_main(Datum arg)
 		if (ConfigReloadPending)
 		{
 			ConfigReloadPending = false;
-			reload(w);
+			worker_reload(w);
 		}
 		if (ShutdownRequestPending && !w->leaving)
 			begin_to_leave(w);
@@ -413,7 +413,7 @@ node_raft_main(Datum arg)
 		w->now_us = begun_us = node_monotonic_us();
 		running = w->state == WORKER_RUNNING;
 		uv_run(&w->loop, UV_RUN_NOWAIT);
-		iterate(w);
+		worker_iterate(w);
 		if (running && w->state == WORKER_RUNNING)
 			note_iteration(node_monotonic_us() - begun_us);
 		if (w->leaving && may_leave(w))
@@ -427,6 +427,6 @@ node_raft_main(Datum arg)
 	worker_close(w);
 	ereport(DEBUG1, (errmsg_internal("pg_quorum raft worker ends")));
 
-	/* not 0: whoever is terminated alone is to be started again */
+	/* not 0: the member that is terminated alone is to be started again */
 	proc_exit(1);
 }

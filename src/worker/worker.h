@@ -162,7 +162,7 @@ typedef struct WireAsk
 	uint32		origin;			/* AskedAs */
 	uint32		decide;			/* ASKED_AS_ORIGIN: as in NodeXactStatusRequest */
 	uint64		absent_upto;	/* ASKED_AS_LEADER: what the status log says */
-	uint64		may_abort;		/* ASKED_AS_LEADER: nobody can commit it, or who asks may forbid that */
+	uint64		may_abort;		/* ASKED_AS_LEADER: no session can commit it, or who asks may forbid that */
 } WireAsk;
 
 typedef struct WireAnswer
@@ -373,11 +373,11 @@ typedef struct PeerInfo
 	int64		gone_us;		/* not in the configuration any more, since */
 
 	/* who waits for whose tables (applied.c) */
-	uint64		told_applied;	/* by the peer, over this connection */
+	uint64		reported_applied;	/* by the peer, over this connection */
 	uint64		asked_upto;		/* by us, over this connection; 0 nothing */
 	uint64		wants_from;		/* the peer of us */
 	uint64		wants_upto;		/* 0: nothing */
-	uint64		wants_told;		/* what we told it last */
+	uint64		wants_reported;		/* what we told it last */
 	char		version[32];
 	int64		applied_us;		/* when it said applied_index */
 	NodeReport	report;
@@ -441,7 +441,7 @@ struct Worker
 
 	WorkerState state;
 	const char *halted_role;
-	bool		may_rejoin;	/* HALTED: removed, or a copy of another member */
+	bool		may_join_again;	/* HALTED: removed, or a copy of another member */
 	int64		retry_open_us;	/* HALTED: open again then; 0 never */
 	bool		leaving;		/* shutting down */
 	int64		leave_deadline_us;
@@ -513,7 +513,7 @@ struct Worker
 	bool		reading;		/* another member's proposal is read over several iterations */
 	bool		unfinished;		/* EntryKind.begin left something */
 	LargeTake	taking;
-	uint64		fed_from;		/* entries told to their kinds already, not yet output */
+	uint64		fed_from;		/* entries reported to their kinds already, not yet output */
 	uint64		fed_to;
 	uint64		rows_index;		/* no entry of the log above it changes rows of tables */
 	bool		ring_limited;
@@ -621,7 +621,7 @@ extern void truncate_log(Worker *w);
 
 /* need_tablesync.c */
 extern bool tablesync_open(Worker *w);
-extern void tablesync_offered(Worker *w, const RaftOutput *out);
+extern void tablesync_offered(Worker *w, const RaftReady *out);
 extern void tablesync_review(Worker *w);
 extern void tablesync_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kind,
 							  const char *data, Size len);
@@ -721,7 +721,7 @@ extern void applied_run(Worker *w);
 extern void applied_drop(Worker *w, const char *why);
 extern void applied_peer_changed(PeerInfo *peer);
 extern void applied_ask(Worker *w, uint32 from, const uint8 *data, Size len);
-extern void applied_told(Worker *w, uint32 from, const uint8 *data, Size len);
+extern void applied_reported(Worker *w, uint32 from, const uint8 *data, Size len);
 
 /* readindex.c */
 extern void read_init(Worker *w);

@@ -22,7 +22,7 @@
  * Markers are kept in this process's memory; a start reads them from the log. A
  * marker may leave both while its transaction id's transaction is still open, idle: that
  * one can then not commit any more, since it has locked something before its transaction id
- * was known to anybody, and snapshot indexes below the beginning of the log are refused.
+ * was known to any session, and snapshot indexes below the beginning of the log are refused.
  *
  *-------------------------------------------------------------------------
  */
@@ -35,7 +35,7 @@
 #define PATIENCE_US		INT64CONST(30000000)
 #define ASK_AGAIN_US	INT64CONST(30000)
 #define ORIGIN_WAIT_US	INT64CONST(2000000)
-#define MAX_MARKERS		100000	/* whoever asks has them made: past it the answer is unknown */
+#define MAX_MARKERS		100000	/* any session that asks has them made: past it the answer is unknown */
 
 /* ---------- what can be said here ---------- */
 
@@ -191,7 +191,7 @@ answer_session(Worker *w, int procno, RaftXactId slot_xact_id, XactStatus xact_s
 }
 
 static void
-finish(Worker *w, XactStatusOp *op, XactStatus xact_status)
+xact_status_finish(Worker *w, XactStatusOp *op, XactStatus xact_status)
 {
 	if (op->procno >= 0)
 		answer_session(w, op->procno, op->slot_xact_id, xact_status, op->role);
@@ -220,12 +220,12 @@ xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXact
 		answer_session(w, procno, slot_xact_id, XACT_STATUS_UNKNOWN, "");
 		return;
 	}
-	/* ids are given out one after the other: nobody had that one yet */
+	/* ids are given out one after the other: no session had that one yet */
 	if (xact_id.node >= raft_committed_conf(w->raft)->next_id)
 	{
 		free(op);
 		answer_request(w, procno, slot_xact_id, ERRCODE_INVALID_PARAMETER_VALUE,
-					   "no member of this cluster has given out such a transaction token");
+					   "no member of this cluster has given out such a transaction id");
 		return;
 	}
 	op->looked = request->looked;
@@ -268,14 +268,14 @@ xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size len)
 		else
 		{
 			strlcpy(op->role, answer.role, sizeof(op->role));
-			finish(w, op, answer.xact_status);
+			xact_status_finish(w, op, answer.xact_status);
 		}
 		return;
 	}
 }
 
 static void
-ask(Worker *w, XactStatusOp *op, uint32 whom, AskedAs as)
+xact_status_ask_one(Worker *w, XactStatusOp *op, uint32 whom, AskedAs as)
 {
 	WireAsk		wire;
 
@@ -294,30 +294,30 @@ ask(Worker *w, XactStatusOp *op, uint32 whom, AskedAs as)
 }
 
 static void
-step(Worker *w, XactStatusOp *op)
+xact_status_step(Worker *w, XactStatusOp *op)
 {
 	XactStatus		xact_status;
 	uint32		leader;
 
 	if (op->procno < 0)
 	{
-		finish(w, op, as_leader(w, op->xact_id, op->absent_upto, op->may_abort));
+		xact_status_finish(w, op, as_leader(w, op->xact_id, op->absent_upto, op->may_abort));
 		return;
 	}
 	xact_status = from_log(w, op->xact_id);
 	if (xact_status != 0)
 	{
-		finish(w, op, xact_status);
+		xact_status_finish(w, op, xact_status);
 		return;
 	}
 	if (!op->looked && transaction_ids_floor() > 1)
 	{
-		finish(w, op, XACT_STATUS_EVIDENCE);
+		xact_status_finish(w, op, XACT_STATUS_EVIDENCE);
 		return;
 	}
 	if (w->now_us >= op->deadline_us)
 	{
-		finish(w, op, XACT_STATUS_UNKNOWN);
+		xact_status_finish(w, op, XACT_STATUS_UNKNOWN);
 		return;
 	}
 	if (!op->origin_done)
@@ -327,7 +327,7 @@ step(Worker *w, XactStatusOp *op)
 			xact_status = as_origin(w, op->xact_id, op->decide, op->role);
 			if (xact_status != XACT_STATUS_NOT_HERE)
 			{
-				finish(w, op, xact_status);
+				xact_status_finish(w, op, xact_status);
 				return;
 			}
 			op->origin_done = true;
@@ -342,7 +342,7 @@ step(Worker *w, XactStatusOp *op)
 		}
 		else if (op->asked_us == 0)
 		{
-			ask(w, op, op->xact_id.node, ASKED_AS_ORIGIN);
+			xact_status_ask_one(w, op, op->xact_id.node, ASKED_AS_ORIGIN);
 			return;
 		}
 		else
@@ -355,13 +355,13 @@ step(Worker *w, XactStatusOp *op)
 	{
 		xact_status = as_leader(w, op->xact_id, op->absent_upto, op->may_abort);
 		if (xact_status != XACT_STATUS_NOT_HERE)
-			finish(w, op, xact_status);
+			xact_status_finish(w, op, xact_status);
 		return;
 	}
 	leader = raft_leader(w->raft);
 	if (leader != RAFT_NONE && peer_is_up(w, leader) &&
 		w->now_us - op->asked_us > (op->asked_member != 0 ? ORIGIN_WAIT_US : ASK_AGAIN_US))
-		ask(w, op, leader, ASKED_AS_LEADER);
+		xact_status_ask_one(w, op, leader, ASKED_AS_LEADER);
 }
 
 void
@@ -370,5 +370,5 @@ xact_status_run(Worker *w)
 	dlist_mutable_iter iter;
 
 	dlist_foreach_modify(iter, &w->xact_status)
-		step(w, dlist_container(XactStatusOp, link, iter.cur));
+		xact_status_step(w, dlist_container(XactStatusOp, link, iter.cur));
 }

@@ -93,7 +93,7 @@ check_damaged(DiskEnv *de, const char *file, size_t offset)
 	CHECK_EQ(rlog_last_index(log), last);
 	for (uint64_t i = last + 1; i <= LAST; i++)
 		append(log, i, 3, (uint32_t) (i * 37 % 400));
-	CHECK_EQ(rlog_trust(log), RLOG_OK);
+	CHECK_EQ(rlog_resume_voting(log), RLOG_OK);
 	CHECK_EQ(round_of_io(log), RLOG_OK);
 	rlog_close(log);
 	log = open_log(de);

@@ -63,8 +63,8 @@ append(Rlog *log, uint64_t index, uint64_t term, uint32_t len)
 	RlogStatus	status;
 
 	fill_payload(data, index, term, len);
-	memset(rec.stamp, (int) index, 16);
-	memset(rec.token, (int) term, 16);
+	memset(rec.timestamp, (int) index, 16);
+	memset(rec.xact_id, (int) term, 16);
 	rec.data = data;
 	rec.release = free_payload;
 	rec.release_arg = data;
@@ -92,7 +92,7 @@ is_record(const RlogRecord *rec, uint64_t index, uint64_t term, uint32_t len)
 	bool		same;
 
 	if (rec->index != index || rec->term != term || rec->len != len || rec->type != 2 ||
-		rec->stamp[5] != (uint8_t) index || rec->token[5] != (uint8_t) term)
+		rec->timestamp[5] != (uint8_t) index || rec->xact_id[5] != (uint8_t) term)
 		return false;
 	want = malloc(len + 1);
 	fill_payload(want, index, term, len);

@@ -250,7 +250,7 @@ sub set_clocks
 	return sub { $c->no_fault($node, 'clock') };
 }
 
-# While a member is away the log moves on further than it is kept: it gets an image.
+# While a member is away the log moves on further than it is kept: it gets a table sync.
 sub leave_behind
 {
 	my ($self) = @_;
@@ -305,7 +305,7 @@ sub join_member
 
 my %FAULTS = (
 	join => sub { $_[0]->join_member },
-	image => sub { $_[0]->leave_behind },
+	tablesync => sub { $_[0]->leave_behind },
 	schema => sub { $_[0]->change_schema },
 	kill => sub { $_[0]->kill_some(pick($_[0]{cluster}->nodes)) },
 	'kill-leader' => sub { $_[0]->kill_some($_[0]->leader_or_any) },
@@ -417,7 +417,7 @@ my %GROUPS = (
 	partitions => [qw(isolate isolate-leader halves one-way ring silence reset)],
 	clocks => [qw(clock clock-far)],
 );
-$GROUPS{all} = [ sort grep { !/^(?:clock-far|image|join)$/ } keys %FAULTS ];
+$GROUPS{all} = [ sort grep { !/^(?:clock-far|tablesync|join)$/ } keys %FAULTS ];
 
 sub faults_named
 {
@@ -589,12 +589,12 @@ sub run
 
 	srand($seed);
 	$self->{events} = [];
-	# a later run numbers its keys anew
+	# a later run numbers its keys again
 	$c->node(1)->safe_psql($DB, join ';', map { "DELETE FROM $_" } grep { !/bank|pair/ } @TABLES);
 	$c->everywhere('DELETE FROM quorum.register');
 	$c->settle;
 	# a server that is killed may show for a while what it showed before
-	my $forgets = grep { /kill|crash|eio|image/ } @faults;
+	my $forgets = grep { /kill|crash|eio|tablesync/ } @faults;
 	$client{pid} = open2($client{out}, $client{in}, "$self->{tools}/client", '-w', $workload, '-o', $file,
 		$forgets ? () : '-a', $args{lie} ? '-e' : (),
 		'-c', $args{clients} // 2 * (my @n = $c->nodes), '-s', $seed,
@@ -746,7 +746,7 @@ my %SCRIPTS = (
 				EXCEPT SELECT (key->'id')::int, lost->>'v' FROM quorum.conflicts)
 			UNION ALL SELECT 0, reason FROM quorum.conflicts WHERE kind = 'rejected'
 			UNION ALL SELECT 0, 'nothing was written' WHERE NOT EXISTS (TABLE fault_history)),
-		faults => [qw(crashes partitions pauses clocks image image join join join schema schema schema)],
+		faults => [qw(crashes partitions pauses clocks tablesync tablesync join join join schema schema schema)],
 		altered => 'fault_cart',
 		tables => [qw(fault_cart quorum.conflicts)],
 	},

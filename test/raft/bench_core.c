@@ -7,8 +7,8 @@
  *		bench_core [PAYLOAD BYTES] [SECONDS EACH]
  *
  * One thread runs all three cores. A batch is what comes in between two calls
- * of raft_take_output, as in one turn of the event loop. Also: what an idle
- * leader does in a minute, and the price of raft_take_output with nothing to do.
+ * of raft_take_ready, as in one turn of the event loop. Also: what an idle
+ * leader does in a minute, and the price of raft_take_ready with nothing to do.
  *
  *-------------------------------------------------------------------------
  */
@@ -63,11 +63,11 @@ enqueue(const RaftMsg *msgs, size_t n)
 static void
 drain(int id)
 {
-	RaftOutput	out;
+	RaftReady	out;
 
 	for (;;)
 	{
-		raft_take_output(cores[id], &out);
+		raft_take_ready(cores[id], &out);
 		enqueue(out.msgs, out.nmsgs);
 		enqueue(out.msgs_after, out.nmsgs_after);
 		if (id == 1 && out.commit_first != 0)
@@ -188,7 +188,7 @@ main(int argc, char **argv)
 	size_t		bytes = argc > 1 ? (size_t) atoi(argv[1]) : 200;
 	double		limit = argc > 2 ? atof(argv[2]) : 1.0;
 	double		begin;
-	RaftOutput	out;
+	RaftReady	out;
 	int			calls = 5000000;
 
 	start();
@@ -203,8 +203,8 @@ main(int argc, char **argv)
 
 	begin = seconds();
 	for (int i = 0; i < calls; i++)
-		raft_take_output(cores[1], &out);
-	printf("raft_take_output with nothing to do: %.0f ns\n", (seconds() - begin) / calls * 1e9);
+		raft_take_ready(cores[1], &out);
+	printf("raft_take_ready with nothing to do: %.0f ns\n", (seconds() - begin) / calls * 1e9);
 
 	for (int id = 1; id <= NODES; id++)
 		raft_free(cores[id]);

@@ -149,12 +149,12 @@ make_durable(Driver *d, int count)
 static void
 take(Driver *d)
 {
-	RaftOutput	out;
+	RaftReady	out;
 
 	if (d->nwrites == MAX_WRITES)
 		make_durable(d, MAX_WRITES);
 	failed = false;
-	CORE(raft_take_output(d->r, &out));
+	CORE(raft_take_ready(d->r, &out));
 	if (out.reset_index != 0)
 	{
 		d->written = out.reset_index;

@@ -84,9 +84,9 @@ fuzz_core(uint32_t voters)
 static inline void
 fuzz_take(Raft *r)
 {
-	RaftOutput	out;
+	RaftReady	out;
 
-	raft_take_output(r, &out);
+	raft_take_ready(r, &out);
 	for (size_t i = 0; i < out.nmsgs; i++)
 		raft_msg_free(&out.msgs[i]);
 	for (size_t i = 0; i < out.nmsgs_after; i++)

@@ -483,7 +483,7 @@ finish_write(Node *n)
 }
 
 static void
-take_writes(Node *n, const RaftOutput *out)
+take_writes(Node *n, const RaftReady *out)
 {
 	Write	   *w = calloc(1, sizeof(Write));
 	Write	  **tail = &n->writes;
@@ -501,7 +501,7 @@ take_writes(Node *n, const RaftOutput *out)
 	w->append_index = out->append_index;
 	if (out->reset_index != 0)
 	{
-		trace("  %u log starts anew behind %llu", n->id, (unsigned long long) out->reset_index);
+		trace("  %u log starts again behind %llu", n->id, (unsigned long long) out->reset_index);
 		log_reset(&n->log, out->reset_index, out->reset_term);
 	}
 	if (out->truncate_from != 0)
@@ -550,7 +550,7 @@ take_writes(Node *n, const RaftOutput *out)
 }
 
 static void
-take_reads(Node *n, const RaftOutput *out)
+take_reads(Node *n, const RaftReady *out)
 {
 	for (size_t i = 0; i < out->nreads; i++)
 	{
@@ -572,10 +572,10 @@ take_reads(Node *n, const RaftOutput *out)
 static bool
 take_output(Node *n)
 {
-	RaftOutput	out;
+	RaftReady	out;
 	bool		busy;
 
-	raft_take_output(n->raft, &out);
+	raft_take_ready(n->raft, &out);
 	n->outputs++;
 	busy = out.hard_changed || out.must_sync || out.nmsgs > 0 || out.nmsgs_after > 0 ||
 		out.nentries > 0 || out.truncate_from != 0 || out.commit_first != 0 ||

@@ -351,7 +351,7 @@ P23_commits_are_handed_out_in_pages(void)
 static void
 P23_next_page_is_announced(void)
 {
-	RaftOutput	out;
+	RaftReady	out;
 	int			pages = 0;
 
 	base_config.max_apply_entries = 2;
@@ -378,7 +378,7 @@ P23_next_page_is_announced(void)
 		for (uint64_t at = 0; at < disk.hard.commit; pages++)
 		{
 			CHECK(pages < 20);
-			raft_take_output(r, &out);
+			raft_take_ready(r, &out);
 			CHECK_EQ(out.commit_first, at + 1);
 			CHECK(out.commit_last <= at + 2);
 			at = out.commit_last;

@@ -40,8 +40,8 @@ sim_entry_from_record(RaftEntry *entry, const RlogRecord *record)
 	entry->index = record->index;
 	entry->term = record->term;
 	entry->type = record->type;
-	memcpy(&entry->timestamp, record->stamp, sizeof(entry->timestamp));
-	memcpy(&entry->xact_id, record->token, sizeof(entry->xact_id));
+	memcpy(&entry->timestamp, record->timestamp, sizeof(entry->timestamp));
+	memcpy(&entry->xact_id, record->xact_id, sizeof(entry->xact_id));
 	if (record->len > 0 || record->type != RAFT_ENTRY_NOOP)
 		entry->data = raft_buf_new(record->data, record->len);
 }

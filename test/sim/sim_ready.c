@@ -4,7 +4,7 @@
  *		What the Raft worker does: inputs to the core, its output to log,
  *		network and database, one round of log I/O at a time.
  *
- * It follows src/worker/ready.c and worker_io.c in the order of effects:
+ * It follows src/worker/ready.c and log_io.c in the order of effects:
  * messages at once, then reset, truncation, entries and hard state to the log,
  * what must wait into the batch. Every message and every change of a file is a
  * point where the process may die.
@@ -226,10 +226,10 @@ append_entry(SimNode *node, const RaftEntry *e)
 	RlogRecord	rec = {.index = e->index, .term = e->term, .type = e->type};
 	RlogStatus	status;
 
-	_Static_assert(sizeof(rec.stamp) == sizeof(e->timestamp), "stamp");
-	_Static_assert(sizeof(rec.token) == sizeof(e->xact_id), "token");
-	memcpy(rec.stamp, &e->timestamp, sizeof(rec.stamp));
-	memcpy(rec.token, &e->xact_id, sizeof(rec.token));
+	_Static_assert(sizeof(rec.timestamp) == sizeof(e->timestamp), "stamp");
+	_Static_assert(sizeof(rec.xact_id) == sizeof(e->xact_id), "token");
+	memcpy(rec.timestamp, &e->timestamp, sizeof(rec.timestamp));
+	memcpy(rec.xact_id, &e->xact_id, sizeof(rec.xact_id));
 	if (e->data != NULL)
 	{
 		rec.data = e->data->data;
@@ -267,7 +267,7 @@ save_conf(SimNode *node)
 }
 
 static void
-write_log(SimNode *node, const RaftOutput *out)
+write_log(SimNode *node, const RaftReady *out)
 {
 	SimWorld   *world = node->world;
 	SimChange	change = {0};
@@ -330,7 +330,7 @@ write_log(SimNode *node, const RaftOutput *out)
 				  "distrust: n%u trusts itself with %lu of %lu", node->id,
 				  (unsigned long) sim_shadow_last(&node->durable),
 				  (unsigned long) rlog_nonvoting_until(node->log));
-		SIM_CHECK(world, rlog_trust(node->log) == RLOG_OK, "trust-status: n%u: rlog_trust",
+		SIM_CHECK(world, rlog_resume_voting(node->log) == RLOG_OK, "trust-status: n%u: rlog_resume_voting",
 				  node->id);
 		node->next.wanted = node->next.writes = true;
 		node->recovering = false;
@@ -370,11 +370,11 @@ static bool
 take(SimNode *node)
 {
 	SimWorld   *world = node->world;
-	RaftOutput	out;
+	RaftReady	out;
 	bool		more;
 
 	raft_set_timestamp(node->raft, sim_next_stamp(world));
-	raft_take_output(node->raft, &out);
+	raft_take_ready(node->raft, &out);
 	sim_oracle_stepped(world, node);
 	more = out.hard_changed || out.nentries > 0 || out.nmsgs > 0 || out.nmsgs_after > 0 ||
 		out.commit_first != 0 || out.nloads > 0 || out.nreads > 0 || out.append_pending ||

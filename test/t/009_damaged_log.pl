@@ -219,7 +219,7 @@ $c->restart($behind);
 ok($c->log_matches($victim, qr/the log of this member is damaged at entry $wanted->{index}\n/),
 	'damage in a leader that runs: its log names the entry');
 all_there('damage in a leader that runs');
-$c->wait_until('the one that was behind needs no image', sub {
+$c->wait_until('the one that was behind needs no table sync', sub {
 	$c->ask($behind, 'SELECT detail IS NULL FROM quorum.status') eq 't' });
 votes_again($victim, 'damage in a leader that runs');
 
@@ -294,8 +294,8 @@ $lost->stop('fast');
 overwrite(log_dir($lost) . '/meta', 0, "\xa5" x -s log_dir($lost) . '/meta');
 $c->restart($lost);
 $c->wait_until('it is fenced', sub { role($lost) eq 'fenced' });
-like(detail($lost), qr/metadata is gone.*join anew.*quorum\.join_cluster/, 'metadata gone: status says what to do');
-ok($c->log_matches($lost, qr/metadata is gone.*join anew/), 'metadata gone: so does its log');
+like(detail($lost), qr/metadata is gone.*join again.*quorum\.join_cluster/, 'metadata gone: status says what to do');
+ok($c->log_matches($lost, qr/metadata is gone.*join again/), 'metadata gone: so does its log');
 is($lost->safe_psql($db, "SELECT count(*) FROM t WHERE id BETWEEN 1 AND $n"), $n, 'metadata gone: its tables can be read');
 isnt(($c->try_sql($lost, 'INSERT INTO t VALUES (-2)'))[0], '', 'metadata gone: it takes no writes');
 write_rows($_, 5, 'metadata gone: the others go on') for @others;

@@ -99,13 +99,13 @@ $c->wait_until('it knows', sub { status($three, 'role') eq 'removed' });
 $one->safe_psql($db, "INSERT INTO t (v) SELECT string_agg(md5((g * 1000 + k)::text), '') FROM generate_series(1, 40) g,
 	generate_series(1, 6250) k GROUP BY g") for 1 .. 8;
 $c->settle($one, $two);
-$c->wait_until('the logs are cut', sub { $one->safe_psql($db, sprintf 'SELECT quorum._image_term(%d) IS NULL',
-	status($three, 'applied_index')) eq 't' && $two->safe_psql($db, sprintf 'SELECT quorum._image_term(%d) IS NULL',
+$c->wait_until('the logs are cut', sub { $one->safe_psql($db, sprintf 'SELECT quorum._tablesync_term(%d) IS NULL',
+	status($three, 'applied_index')) eq 't' && $two->safe_psql($db, sprintf 'SELECT quorum._tablesync_term(%d) IS NULL',
 	status($three, 'applied_index')) eq 't' });
 $c->join_node($three);
 is(write_t($three, 'long away'), '', 'one that was away for long');
 $c->settle;
-$c->tables_equal(\@tables, 'equal with a fresh image');
+$c->tables_equal(\@tables, 'equal with a table sync');
 $one->safe_psql($db, 'DELETE FROM t WHERE length(v) > 1000');
 
 # --- a copy, made while everybody writes ---

@@ -214,7 +214,7 @@ $c->settle;
 is($c->node(1)->safe_psql($db, 'SELECT count(*) FROM pay WHERE id > 4000'), 72, 'each row is there');
 is($c->node(1)->safe_psql($db, 'SELECT v FROM account'), 11 + 25 + 36, 'and each sum was added once');
 
-# All servers start anew: the keys are remembered
+# All servers start again: the keys are remembered
 $c->kill9($c->nodes);
 $c->restart($c->nodes);
 $c->wait_for_leader;

@@ -130,7 +130,7 @@ my $bare = $c->node(3);
 hide_status_log($bare);
 is(wrong($bare, $ids), 0, 'a member that has no status log of its own asks another');
 
-# One that joins now gets the history with its image, whoever gives that
+# One that joins now gets the history with its table sync, from any source
 restore_status_log($bare);
 my $new = $c->add_node;
 $c->restart($new);

@@ -96,7 +96,7 @@ while ($last - $begun < 5)
 is(anywhere(q(SELECT quorum.try_advisory_lock('renewed') IS NULL)), 't', 'renewed, it lives beyond its time');
 cmp_ok(time_until_free('renewed', $last), '>=', 4, 'and its time from then on');
 
-# --- a new leader begins anew ---
+# --- a new leader begins again ---
 
 $lease = anywhere(q(SELECT quorum.lease_open('3 s')));
 $token = anywhere("SELECT quorum.advisory_lock('moved', '$lease')");

@@ -1,5 +1,5 @@
 # What sessions leave behind is given back, whatever happens to the workers: they
-# are ended and started anew, leaders change, sessions are cancelled and killed.
+# are ended and started again, leaders change, sessions are cancelled and killed.
 use strict;
 use warnings;
 

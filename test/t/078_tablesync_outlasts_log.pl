@@ -1,4 +1,4 @@
-# A member that fell behind loads an image, and meanwhile more is written than the
+# A member that fell behind loads a table sync, and meanwhile more is written than the
 # others may keep of their logs: their disks stay bounded, and it comes to an end.
 use strict;
 use warnings;
@@ -44,7 +44,7 @@ $c->add_tables(qw(filler kept));
 $one->safe_psql($db, q(INSERT INTO kept SELECT i, 'v' FROM generate_series(1, 1000) i));
 $c->settle;
 
-# Its first two images wait, with their entry fixed, for as long as we say.
+# Its first two table syncs wait, with their entry fixed, for as long as we say.
 $late->safe_psql($db, q(
 	ALTER FUNCTION quorum._table_fingerprint(regclass) RENAME TO _table_fingerprint_now;
 	CREATE TABLE hold (attempt int);
@@ -71,9 +71,9 @@ sub loads
 
 sub role_of_late { return $c->ask($one, q(SELECT role FROM quorum.members WHERE node_name = 'n3')); }
 
-# --- a voter: the log behind its image is not kept for ever ---
+# --- a voter: the log behind its table sync is not kept for ever ---
 
-$c->wait_until('it loads an image', sub { loads(1) });
+$c->wait_until('it loads a table sync', sub { loads(1) });
 is(role_of_late(), 'follower', 'as a voter');
 $c->wait_until('with more written than the log holds it goes on as a learner',
 	sub { write_round(); return role_of_late() eq 'learner'; });
@@ -84,7 +84,7 @@ is($c->ask($one, 'SELECT has_quorum FROM quorum.status'), 't', 'the others go on
 # --- a learner: it takes the log that comes while it loads ---
 
 $late->safe_psql($db, 'DELETE FROM hold WHERE attempt = 1');
-$c->wait_until('that image was of no use, it loads another', sub { loads(2) });
+$c->wait_until('that table sync was of no use, it loads another', sub { loads(2) });
 write_round() for 1 .. 14;
 bounded();
 is($c->ask($late, 'SELECT count(*) FROM kept'), '1000', 'its tables can be read as they were');
@@ -95,7 +95,7 @@ $c->restart($late);
 $c->wait_until('it loads again', sub { loads(1) || loads(2) || role_of_late() eq 'follower' });
 $late->safe_psql($db, 'DELETE FROM hold');
 $c->wait_until('it has caught up and votes', sub { role_of_late() eq 'follower' });
-is($c->ask($late, 'SELECT attempts FROM quorum.join_progress'), '1', 'with the first image of this life of the server');
+is($c->ask($late, 'SELECT attempts FROM quorum.join_progress'), '1', 'with the first table sync of this life of the server');
 $c->settle;
 $c->tables_equal([qw(filler kept)], 'all tables are equal');
 $late->safe_psql($db, q(INSERT INTO kept VALUES (0, 'x')));

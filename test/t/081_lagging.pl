@@ -1,5 +1,5 @@
 # A member that was away for longer than the others keep their log gets a fresh
-# image by itself: whatever it missed, and whoever dies meanwhile.
+# table sync by itself: whatever it missed, and whoever dies meanwhile.
 use strict;
 use warnings;
 
@@ -57,11 +57,11 @@ sub leave_behind
 	}
 }
 
-sub images_of
+sub table_syncs_of
 {
 	my ($node) = @_;
 
-	return scalar(() = slurp_file($node->logfile) =~ /this member has an image of entry/g);
+	return scalar(() = slurp_file($node->logfile) =~ /this member has completed table sync at entry/g);
 }
 
 $c->found;
@@ -84,7 +84,7 @@ $late->safe_psql($db, 'SET quorum.replicate_ddl = off; CREATE VIEW over_orders A
 
 # --- away for too long, same schema ---
 
-# what it has written into an asynchronous table and not sent yet outlasts the image
+# what it has written into an asynchronous table and not sent yet outlasts the table sync
 $one->safe_psql($db, q(CREATE TABLE tally (id int PRIMARY KEY, n quorum.counter); INSERT INTO tally VALUES (1, 0);
 	SELECT quorum.add_table('tally', asynchronous => true)));
 $c->settle;
@@ -103,7 +103,7 @@ $c->restart($late);
 # the old state or the new one, never half
 my $seen;
 $c->wait_until('it can be read', sub { $seen = $c->ask($late, q(SELECT count(*) || ' ' || count(*) FILTER (WHERE note = 'changed') FROM orders)) });
-$c->wait_until('an image comes by itself', sub { images_of($late) == 2 });
+$c->wait_until('a table sync comes by itself', sub { table_syncs_of($late) == 2 });
 like($seen, qr/^500 (?:0|166)$/, 'what is read meanwhile is the old state or the new one');
 $c->stop_load($load);
 $c->settle;
@@ -137,10 +137,10 @@ $c->restart($late);
 $c->wait_until('the view is named', sub {
 	$c->ask($late, 'SELECT detail FROM quorum.status') =~ /cannot be made again here.*over_orders depends on/s });
 is($c->ask($late, q(SELECT count(*) FROM over_orders WHERE note = 'here')), '20', 'it is there, with the old rows');
-# the image is tried again and again, and takes the view's lock then
+# the table sync is tried again and again, and takes the view's lock then
 $c->wait_until('the view is dropped', sub {
 	($c->try_sql($late, 'SET quorum.replicate_ddl = off; DROP VIEW IF EXISTS over_orders'))[0] eq '' });
-$c->wait_until('with the view gone the image comes', sub { images_of($late) == 3 });
+$c->wait_until('with the view gone the table sync comes', sub { table_syncs_of($late) == 3 });
 $c->settle;
 $c->tables_equal(\@tables, 'all tables are equal after schema changes');
 for my $table (@tables)
@@ -154,28 +154,28 @@ $late->safe_psql($db, q(INSERT INTO later (c) VALUES ('{red}'), (NULL)));
 $c->settle;
 $c->tables_equal(\@tables, 'equal after writes there');
 
-# --- killed again and again while it loads; then the giving member dies ---
+# --- killed again and again while it loads; then the source member dies ---
 
 leave_behind($late, 60, $one, $two);
 $one->safe_psql($db, q(UPDATE orders SET note = 'once more'));
-my $before = images_of($late);
+my $before = table_syncs_of($late);
 for my $round (1 .. 3)
 {
 	$c->restart($late);
 	$c->wait_until("it is loading, round $round", sub {
-		images_of($late) > $before ||
+		table_syncs_of($late) > $before ||
 		$c->ask($late, 'SELECT phase, source FROM quorum.join_progress') =~ /^data/ });
 	$c->kill9($late);
 }
 $c->restart($late);
 $c->wait_until('it is loading', sub {
-	images_of($late) > $before || $c->ask($late, 'SELECT phase FROM quorum.join_progress') eq 'data' });
+	table_syncs_of($late) > $before || $c->ask($late, 'SELECT phase FROM quorum.join_progress') eq 'data' });
 my $source = $c->ask($late, 'SELECT source FROM quorum.join_progress');
 my ($giver) = grep { $_->name eq $source } $one, $two;
 $giver //= $two;
 $c->kill9($giver);
 $c->restart($giver);
-$c->wait_until('the image comes all the same', sub { images_of($late) > $before });
+$c->wait_until('the table sync comes all the same', sub { table_syncs_of($late) > $before });
 $c->settle;
 $c->tables_equal(\@tables, 'all tables are equal after the crashes');
 $c->comes_to_be($late, 'SELECT detail IS NULL FROM quorum.status', 't', 'nothing is left to be said');

@@ -100,10 +100,10 @@ $c->wait_until('it joins by itself', sub { has_joined($new) });
 $c->stop_load($load);
 $c->settle;
 $c->tables_equal(\@tables, 'all tables are equal');
-$c->comes_to_be($new, 'SELECT count(*) FROM quorum._image_table', '0', 'nothing is left of the attempts');
+$c->comes_to_be($new, 'SELECT count(*) FROM quorum._tablesync_table', '0', 'nothing is left of the attempts');
 $c->comes_to_be($new, q(SELECT count(*) FROM pg_trigger WHERE tgname LIKE '%loading%'), '0', 'nor of the guard');
 
-# --- connections break, and the giving member dies ---
+# --- connections break, and the source member dies ---
 
 my $other = $c->add_node(conf => "quorum.copy_workers = 1\n");
 $c->restart($other);
@@ -115,12 +115,12 @@ $c->wait_until('a copy connection is cut', sub {
 	for my $node ($one, $two, $new)
 	{
 		$cut += $c->ask($node, q(SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
-			WHERE application_name = 'pg_quorum image' AND query LIKE 'COPY public.%')) || 0;
+			WHERE application_name = 'pg_quorum table sync' AND query LIKE 'COPY public.%')) || 0;
 	}
 	return $cut > 0;
 });
 $c->wait_until('it joins', sub { has_joined($other) });
-is($c->ask($other, 'SELECT attempts FROM quorum.join_progress'), '1', 'the image was not begun again for it') if $cut;
+is($c->ask($other, 'SELECT attempts FROM quorum.join_progress'), '1', 'the table sync was not begun again for it') if $cut;
 eval { $session->quit };
 $c->settle;
 $c->tables_equal(\@tables, 'all tables are equal again');

@@ -1,5 +1,5 @@
-# A member that fell behind gets its image although sessions there wait for
-# verdicts that only the image can bring, and hold locks on the tables meanwhile.
+# A member that fell behind gets its table sync although sessions there wait for
+# verdicts that only the table sync can bring, and hold locks on the tables meanwhile.
 use strict;
 use warnings;
 
@@ -25,7 +25,7 @@ sub waiting
 # its first row since the start waits for the cluster before COMMIT, not in it
 $away->safe_psql($db, "INSERT INTO fault_list VALUES (100, '{1}')");
 $f->links_where('refuse', sub { $_[0] == $away || $_[1] == $away });
-# and a transaction whose snapshot is older than the image
+# and a transaction whose snapshot is older than the table sync
 my $old = $away->background_psql($db, on_error_stop => 0);
 $old->query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM pg_class LIMIT 1;');
 my $copying = $away->background_psql($db, on_error_stop => 0);
@@ -48,11 +48,11 @@ my $healed = QuorumCluster::now();
 $f->mend;
 $c->settle;
 diag(sprintf 'all equal %.1f s after the member was back', QuorumCluster::now() - $healed);
-ok($c->log_matches($away, qr/has an image of entry.*has an image of entry/s), 'it was an image that it needed');
+ok($c->log_matches($away, qr/has completed table sync at entry.*has completed table sync at entry/s), 'it was a table sync that it needed');
 for my $waiter (@waiters)
 {
 	$waiter->query_until(qr/over/, "\n");
-	like($waiter->{stderr}, qr/^$|outcome of the transaction is unknown|could not serialize|conflicts with one|aborted in favour/,
+	like($waiter->{stderr}, qr/^$|status of the transaction is unknown|could not serialize|conflicts with one|aborted in favour/,
 		'a session that waited has an answer that is true');
 	$waiter->quit;
 }

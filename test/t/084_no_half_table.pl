@@ -47,8 +47,8 @@ $new->safe_psql($db, q(
 		WHILE EXISTS (SELECT FROM public.hold WHERE name = NEW.table_name) LOOP PERFORM pg_sleep(0.02); END LOOP;
 		RETURN NEW;
 	END $$;
-	CREATE TRIGGER hold BEFORE UPDATE ON quorum._image_table FOR EACH ROW EXECUTE FUNCTION hold();
-	ALTER TABLE quorum._image_table ENABLE ALWAYS TRIGGER hold;
+	CREATE TRIGGER hold BEFORE UPDATE ON quorum._tablesync_table FOR EACH ROW EXECUTE FUNCTION hold();
+	ALTER TABLE quorum._tablesync_table ENABLE ALWAYS TRIGGER hold;
 	INSERT INTO hold VALUES ('held');
 ));
 # a transaction from before that has read the empty table, and goes on
@@ -66,7 +66,7 @@ sub start_joining
 # all tables but one are done
 sub is_held
 {
-	my $done = $c->ask($new, q(SELECT string_agg(table_name, ' ') FROM quorum._image_table WHERE NOT done));
+	my $done = $c->ask($new, q(SELECT string_agg(table_name, ' ') FROM quorum._tablesync_table WHERE NOT done));
 
 	return $done eq 'held';
 }
@@ -123,11 +123,11 @@ for my $what (sort keys %refused)
 	$c->fails_with($new, $refused{$what}, '55000', $loading, $what);
 }
 my ($state, undef, $err) = $c->try_sql($new, 'SELECT count(*) FROM big');
-like($err, qr/DETAIL:\s+An image of member "n1" is loaded: \d+ of 5 tables, \d+ rows, \d+ of about \d+ MB/, 'how far it is');
+like($err, qr/DETAIL:\s+Table sync from member "n1" is in progress: \d+ of 5 tables, \d+ rows, \d+ of about \d+ MB/, 'how far it is');
 my $dumped = run_log([ 'pg_dump', '-h', $new->host, '-p', $new->port, '-f', $new->basedir . '/dump', $db ]);
 ok(!$dumped, 'pg_dump takes no half table either');
 
-# --- what would have to wait for the image ---
+# --- what would have to wait for the table sync ---
 
 my %waits = (
 	'a lock' => q(SELECT quorum.advisory_lock('key')),

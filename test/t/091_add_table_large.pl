@@ -254,7 +254,7 @@ $c->remove_node($three);
 is_clean('the caller is removed');
 add('gone', $one, 'with the rows that another one has: none');
 
-# --- a member that joins in the middle has the chunks with its image ---
+# --- a member that joins in the middle has the chunks with its table sync ---
 
 $c->everywhere('CREATE TABLE joined (id int PRIMARY KEY, v text, u serial UNIQUE)');
 $one->safe_psql($db, q(INSERT INTO joined SELECT g, md5(g::text) || repeat('x', 50) FROM generate_series(1, 6000) g));

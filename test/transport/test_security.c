@@ -130,7 +130,7 @@ side_init(Side *side, uint32_t id, const char *secret, bool initiator, uint32_t 
 	memset(side->self.instance_id, (int) id, TP_ID_LEN);
 	snprintf(side->self.name, sizeof(side->self.name), "side%u", id);
 	side->local.self = &side->self;
-	side->local.boot_id = id;
+	side->local.incarnation_id = id;
 	side->local.secret = (const uint8_t *) secret;
 	side->local.secret_len = secret != NULL ? strlen(secret) : 0;
 	CHECK(tp_hs_init(&side->hs, &side->local, initiator, true, TP_PURPOSE_PEER, target,
