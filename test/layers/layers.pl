@@ -17,11 +17,12 @@ my %level = map { $order[$_] => $_ } 0 .. $#order;
 # FOLDER/FOLDER.h, and every header of lib, which is a collection of independent tools.
 my %public = map { $_ => 1 } 'log/rlog.h', map { "$_/$_.h" } @order;
 
-# Exceptions: the layout of shared memory for those that share it, and the checksum.
+# Exceptions: the layout of shared memory for those that share it, and two pieces of plain C.
 my %friends = (
 	'session/node_internal.h' => [qw(worker lock monitor tablesync)],
 	'session/readindex.h' => ['worker'],
 	'log/crc32c.h' => ['transport'],
+	'clock/hlc.h' => ['multileader'],
 );
 
 # What plain C may use of lib.
