@@ -194,6 +194,12 @@ roll_back_idle(void)
 	pgstat_report_activity(STATE_IDLEINTRANSACTION_ABORTED, NULL);
 }
 
+/*
+ * Rolling back in an invalidation callback is deliberate. A backend that waits for its client
+ * ignores a cancel, and ProcessClientReadInterrupt() calls no other hook of an extension. The
+ * alternative is hot standby's: to terminate the session, which pools and pgbench do not survive.
+ * The conditions ensure that no statement is on the stack.
+ */
 void
 conflict_relation_invalidated(Oid relid)
 {

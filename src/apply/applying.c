@@ -2,7 +2,7 @@
  *
  * applying.c
  *		Does this process apply the log, and whose entry? What every process may ask,
- *		and what the apply worker shares with sessions (apply_internal.h).
+ *		and what the apply worker shares with sessions (apply.h).
  *
  * By itself, so that those who only ask do not depend on the worker, which calls
  * all of them.

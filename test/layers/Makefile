@@ -1,6 +1,7 @@
 # Arrows between folders and files of src, and their layout.
 #
 #	make check
+#	make report	lines, comments and assertions of each folder
 
 here := $(dir $(abspath $(lastword $(MAKEFILE_LIST))))
 
@@ -8,7 +9,11 @@ check:
 	@perl $(here)layers.pl $(here)../../src
 	@perl $(here)circles.pl $(here)../../src
 	@perl $(here)layout.pl $(here)../../src
+	@perl $(here)words.pl $(here)../..
+
+report:
+	@perl $(here)report.pl $(here)../../src
 
 check-asan clean:
 
-.PHONY: check check-asan clean
+.PHONY: check report check-asan clean

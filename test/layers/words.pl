@@ -1,0 +1,24 @@
+#!/usr/bin/perl
+#
+# words.pl ROOT - no word that doc/glossary.md has retired, in code or documentation.
+#
+use strict;
+use warnings;
+
+chdir(shift // '') or die "usage: words.pl ROOT\n";
+open my $glossary, '<', 'doc/glossary.md' or die "doc/glossary.md: $!\n";
+my $retired = join '|', map { /`([\w ]+)`/g } map { /\|([^|]*)\|$/ } <$glossary>;
+my @files = grep { !/glossary/ } glob 'README.md doc/*.md sqlsrc/*.sql src/*.[ch] src/*/*.{c,h,md}';
+my $failed = 0;
+
+foreach my $file (@files)
+{
+	open my $in, '<', $file or die "$file: $!\n";
+	my $text = do { local $/; <$in> };
+
+	next unless "$file $text" =~ /(?<![a-z])($retired)s?(?![a-z])/i;
+	print "  $file: \"$1\"; see doc/glossary.md\n";
+	$failed++;
+}
+printf "words: %d passed, %d failed\n", @files - $failed, $failed;
+exit($failed ? 1 : 0);
