@@ -365,12 +365,14 @@ run_schema_statement(Utility *u)
 	users_statements += known;
 	if (plan.kind == DDL_TRAVELS)
 		ddl_running = &plan;
-	u->pstmt = plan.pstmt;
+	if (!IsA(u->pstmt->utilityStmt, ExplainStmt))
+		u->pstmt = plan.pstmt;
 	hooks_execute(u);
 	ddl_running = plan.outer;
 	ddl_depth -= known;
 	users_statements -= known;
 	ddl_done(&plan);
+	writeset_contents.nested_statements |= plan.sent && u->context != PROCESS_UTILITY_TOPLEVEL;
 }
 
 /* A superuser repairs a member that cannot apply the log: for this server alone. */
@@ -395,6 +397,10 @@ begins_transaction(Node *stmt)
 static void
 run_applied_statement(Utility *u)
 {
+	Oid			user;
+	int			restrictions;
+
+	GetUserIdAndSecContext(&user, &restrictions);
 	u->pstmt = apply_adapt_statement(u->pstmt);
 	ddl_depth++;
 	if (ddl_depth == 1)			/* by the log itself, and not by an index worker */
@@ -403,8 +409,11 @@ run_applied_statement(Utility *u)
 		u->pstmt = ddltrial_without_rows(u->pstmt, u->query);
 	else if (ddl_depth == 1 && indexjob_defer(u->pstmt, u->query))
 		u->pstmt = NULL;
+	if (u->pstmt != NULL && ddl_depth == 1 && apply_in_user_statement && apply_needs_no_restrictions(u->pstmt->utilityStmt))
+		SetUserIdAndSecContext(user, 0);
 	if (u->pstmt != NULL)
 		hooks_execute(u);
+	SetUserIdAndSecContext(user, restrictions);
 	ddl_depth--;
 	ddlguard_forget_dropped_tables();
 	if (u->pstmt != NULL)
@@ -413,10 +422,12 @@ run_applied_statement(Utility *u)
 
 /* Often used, and never of interest to replication. */
 static bool
-is_ignored(const Node *stmt)
+is_ignored(Node *stmt)
 {
 	switch (nodeTag(stmt))
 	{
+		case T_ExplainStmt:
+			return GetCommandLogLevel(stmt) != LOGSTMT_DDL;
 		case T_TransactionStmt:
 		case T_VariableSetStmt:
 		case T_VariableShowStmt:
@@ -426,7 +437,6 @@ is_ignored(const Node *stmt)
 		case T_PrepareStmt:
 		case T_ExecuteStmt:
 		case T_DeallocateStmt:
-		case T_ExplainStmt:
 		case T_DoStmt:
 		case T_CallStmt:
 		case T_ListenStmt:
@@ -542,6 +552,8 @@ pre_commit(void)
 	sequences_before_commit();	/* those of new tables, too */
 	if (writeset_has_records())
 		ddlkeys_add_locked_tables(mixed_has_ordinary_change());
+	if (writeset_contents.object_names)
+		keys_add_names(false);
 	notify_before_proposal();	/* last of what adds records */
 	if (!commit_has_to_propose(lock_fence_is_used()))
 		return;
@@ -571,7 +583,6 @@ forget_transaction(void)
 	notify_forget();
 	truncate_forget();
 	ddlguard_forget();
-	ddltrial_forget();
 	newtables_forget();
 	idempotency_forget();
 	commit_forget();

@@ -489,6 +489,7 @@ apply_clean_up_after_error(void)
 	ddl_lock_aborted();
 	apply_rows_forget();
 	entry_callbacks.forget();
+	apply_in_user_statement = false;
 	ddl_depth = 0;
 	QueryCancelPending = false;
 	RESUME_INTERRUPTS();

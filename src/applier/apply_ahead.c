@@ -20,7 +20,8 @@
  * fails or never began, the apply worker applies the entry from the log.
  *
  * The session also runs schema statements on the real rows, which the trial
- * (ddl/ddl_trial.c) does not. Their errors are objections in the same way.
+ * (ddl/ddl_trial.c) does not. Their errors are objections in the same way. So are
+ * errors of rows whose values name objects, which a member may not have.
  *
  * The origin closes the connection when its transaction ends. The session then takes
  * a read index, and rolls back if the entry is not among those up to there.
@@ -63,10 +64,14 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	int64		took_ms;
 	Size		len = 0;
 
+	/* a statement that a trigger runs is ordered after the row that fired it, and may change its type */
+	bool		try_rows = writeset_contents.object_names || (writeset_contents.text_values && writeset_contents.nested_statements);
+	bool		is_trial = try_rows || writeset_contents.table_scans;
+
 	for (int i = 0; i < nparts; i++)
 		len += parts[i].len;
 	if (quorum_apply_ahead_size_kb < 0 ||
-		(len < (Size) quorum_apply_ahead_size_kb * 1024 && !ddltrial_needs_rows()) || node_is_alone())
+		(len < (Size) quorum_apply_ahead_size_kb * 1024 && !is_trial) || node_is_alone())
 		return;
 
 	initStringInfo(&write_set);
@@ -75,12 +80,23 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	xact_id = commit_xact_id();
 	took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());
 	answers = member_start_all("pg_quorum apply ahead",
-							   psprintf("SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT ", $1)",
-										xact_id.node, xact_id.incarnation, xact_id.counter, node_snapshot_index()),
+							   psprintf("SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT ", $1, %s)",
+										xact_id.node, xact_id.incarnation, xact_id.counter, node_snapshot_index(),
+										try_rows ? "true" : "false"),
 							   &write_set, (int) Min(PATIENCE_MS + 3 * took_ms, INT_MAX), &nanswers);
 	pfree(write_set.data);
-	if (ddltrial_needs_rows())
-		ddltrial_check_answers(answers, nanswers);
+	for (int i = 0; is_trial && i < nanswers; i++)
+	{
+		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate))
+			continue;
+		/* a missing or duplicate row: most likely a conflicting entry was first there */
+		if (try_rows && (answers[i].sqlstate == ERRCODE_DATA_CORRUPTED || answers[i].sqlstate == ERRCODE_UNIQUE_VIOLATION))
+		{
+			answers[i].sqlstate = ERRCODE_T_R_SERIALIZATION_FAILURE;
+			answers[i].hint = "The transaction might succeed if retried, unless the row's key names a dropped object.";
+		}
+		ddltrial_report_objection(&answers[i]);
+	}
 }
 
 /* ---------- the ahead session ---------- */
@@ -104,11 +120,11 @@ ahead_set_lock_timeout(int64 ms)
 }
 
 /*
- * Throws objections. A row that cannot be applied is none: it is the result of a conflict,
- * which certification reports, or of damage on this member.
+ * Throws objections. Without try_rows a row that cannot be applied is none: it is the result
+ * of a conflict, which certification reports, or of damage on this member.
  */
 static void
-ahead_apply(RaftXactId xact_id, const bytea *write_set, bool holds_ddl_locks)
+ahead_apply(RaftXactId xact_id, const bytea *write_set, bool try_rows, bool holds_ddl_locks)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
@@ -129,7 +145,7 @@ ahead_apply(RaftXactId xact_id, const bytea *write_set, bool holds_ddl_locks)
 		edata = CopyErrorData();
 		FlushErrorState();
 		RollbackAndReleaseCurrentSubTransaction();
-		if (apply_in_user_statement && ddltrial_is_objection(edata->sqlerrcode))
+		if ((try_rows || apply_in_user_statement) && ddltrial_is_objection(edata->sqlerrcode))
 			ReThrowError(edata);
 		if (!holds_ddl_locks)
 			ahead_give_up(edata->message);
@@ -139,7 +155,7 @@ ahead_apply(RaftXactId xact_id, const bytea *write_set, bool holds_ddl_locks)
 	CurrentResourceOwner = owner;
 }
 
-/* _apply_ahead(node, incarnation, counter, applied_index, write_set); the only statement of its session */
+/* _apply_ahead(node, incarnation, counter, applied_index, write_set, try_rows); the only statement of its session */
 Datum
 quorum_apply_ahead(PG_FUNCTION_ARGS)
 {
@@ -167,7 +183,7 @@ quorum_apply_ahead(PG_FUNCTION_ARGS)
 	handover_locked();
 	if (!holds_ddl_locks)
 		ahead_set_lock_timeout(DeadlockTimeout / 2);
-	ahead_apply(xact_id, PG_GETARG_BYTEA_PP(4), holds_ddl_locks);
+	ahead_apply(xact_id, PG_GETARG_BYTEA_PP(4), PG_GETARG_BOOL(5), holds_ddl_locks);
 	PG_RETURN_VOID();
 }
 

@@ -35,6 +35,7 @@
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "optimizer/optimizer.h"
+#include "parser/parse_coerce.h"
 #include "utils/builtins.h"
 #include "utils/catcache.h"
 #include "utils/fmgroids.h"
@@ -65,6 +66,7 @@ is_named_object(Oid type)
 {
 	switch (type)
 	{
+		case ACLITEMOID:
 		case REGPROCOID:
 		case REGPROCEDUREOID:
 		case REGOPEROID:
@@ -77,6 +79,35 @@ is_named_object(Oid type)
 		case REGCONFIGOID:
 		case REGDICTIONARYOID:
 			return true;
+		default:
+			return false;
+	}
+}
+
+bool
+keys_names_objects(Oid type)
+{
+	bool		found = false;
+	TupleDesc	desc;
+
+	check_stack_depth();
+	switch (get_typtype(type))
+	{
+		case TYPTYPE_BASE:
+			return is_named_object(type) || TypeCategory(type) == TYPCATEGORY_INTERNAL ?
+				type != CHAROID : keys_names_objects(get_element_type(type));
+		case TYPTYPE_DOMAIN:
+			return keys_names_objects(getBaseType(type));
+		case TYPTYPE_RANGE:
+			return keys_names_objects(get_range_subtype(type));
+		case TYPTYPE_MULTIRANGE:
+			return keys_names_objects(get_multirange_range(type));
+		case TYPTYPE_COMPOSITE:
+			desc = lookup_rowtype_tupdesc(type, -1);
+			for (int i = 0; i < desc->natts; i++)
+				found |= keys_names_objects(TupleDescAttr(desc, i)->atttypid);
+			ReleaseTupleDesc(desc);
+			return found;
 		default:
 			return false;
 	}
@@ -246,6 +277,7 @@ plan_send_columns(RelPlan *plan, Relation rel, Relation root)
 			getTypeOutputInfo(att->atttypid, &output, &varlena);
 			fmgr_info_cxt(output, &column->output, plan->context);
 			plan->text_columns = true;
+			column->names_objects = keys_names_objects(att->atttypid);
 			if (contents_method(att->atttypid) != HASH_EXTENDED ||
 				get_typtype(getBaseType(att->atttypid)) == TYPTYPE_COMPOSITE)
 				plan->named_objects = true;

@@ -435,6 +435,14 @@ keys_add_catalog(bool exclusive)
 					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
 }
 
+/* A change has a snapshot index in the future: it refuses others, and is never refused itself. */
+void
+keys_add_names(bool changes)
+{
+	writeset_add_key(keys_seed(0, 'N'), changes, node_snapshot_index() + (changes ? KEYS_ABOVE_ALL : 0),
+					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+}
+
 void
 keys_add_table_id(uint32 table_id, Oid relid)
 {

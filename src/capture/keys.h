@@ -65,6 +65,7 @@ typedef struct SendColumn
 	AttrNumber	attnum;			/* of the relation, in the root's order */
 	bool		binary;
 	bool		is_key;
+	bool		names_objects;	/* keys_names_objects() */
 	int16		typlen;
 	bool		typbyval;
 	FmgrInfo	output;			/* text form */
@@ -168,5 +169,17 @@ extern void keys_add_table_id(uint32 table_id, Oid relid);
 extern void keys_add_table_light(uint32 table_id, Oid relid);
 
 extern void keys_relation_invalidated(Oid relid);
+
+/*
+ * Do values of the type refer to objects of this server's catalogs (regclass, aclitem, pg_node_tree)?
+ * Another member may be unable to read their text form.
+ */
+extern bool keys_names_objects(Oid type);
+
+/* More entries than can lie between a snapshot index and its certification. */
+#define KEYS_ABOVE_ALL ((uint64) 1 << 30)
+
+/* A transaction with such values is refused if a name is dropped or changed between now and its entry. */
+extern void keys_add_names(bool changes);
 
 #endif							/* PGQ_KEYS_H */

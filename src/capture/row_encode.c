@@ -13,11 +13,13 @@
 #include "postgres.h"
 
 #include "access/detoast.h"
+#include "access/transam.h"
 #include "access/tupmacs.h"
 #include "access/xact.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/float.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -121,6 +123,10 @@ put_text(SendColumn *column, Datum value)
 {
 	char	   *text = OutputFunctionCall(&column->output, value);
 
+	/* all servers have the built-in text search configurations */
+	if (column->names_objects && (column->output.fn_oid != F_REGCONFIGOUT || DatumGetObjectId(value) >= FirstNormalObjectId))
+		writeset_contents.object_names = true;
+	writeset_contents.text_values = true;
 	writeset_put_byte('t');
 	writeset_put_string(text);
 	pfree(text);

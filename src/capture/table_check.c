@@ -67,7 +67,7 @@ void
 keys_check_table(Oid relid)
 {
 	List	   *relids = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
-		find_all_inheritors(relid, AccessShareLock, NULL) : list_make1_oid(relid);
+		find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid);
 	ListCell   *lc;
 
 	foreach(lc, relids)
@@ -80,6 +80,6 @@ keys_check_table(Oid relid)
 			check_partition_key(rel);
 		else if (keys_rel_kind(lfirst_oid(lc)) == REL_REPLICATED)
 			try_rows(rel);
-		table_close(rel, NoLock);
+		table_close(rel, AccessShareLock);
 	}
 }

@@ -77,6 +77,8 @@ typedef struct Mark
 	uint32		nruns;
 } Mark;
 
+WritesetContents writeset_contents;
+
 static MemoryContext context = NULL;
 static uint64 serial = 0;
 static bool active = false;
@@ -692,6 +694,7 @@ writeset_find_key(uint64 key, Oid *relid, Oid *indexid, KeyKind *kind)
 void
 writeset_reset(void)
 {
+	writeset_contents = (WritesetContents) {0};
 	if (!active)
 		return;
 	active = false;

@@ -69,6 +69,18 @@ extern MemoryContext writeset_context(void);
 
 /* ---------- the transaction ---------- */
 
+/* Set by those who write records; a rolled-back savepoint does not clear them. */
+typedef struct WritesetContents
+{
+	bool		statements;
+	bool		nested_statements;	/* issued while another statement was running */
+	bool		table_scans;	/* by statements: slow, or may fail on another member */
+	bool		text_values;
+	bool		object_names;	/* among those (keys_names_objects) */
+} WritesetContents;
+
+extern WritesetContents writeset_contents;
+
 extern bool writeset_has_records(void);
 extern bool writeset_has_keys(void);
 extern uint32 writeset_key_count(void); /* some may be there twice */

@@ -442,3 +442,21 @@ apply_adapt_statement(PlannedStmt *pstmt)
 	}
 	return pstmt;
 }
+
+/*
+ * PostgreSQL refuses to store "SET role" for a function, role or database under the restrictions
+ * of apply_statement(). True if the statement may do that, and is safe without them.
+ */
+bool
+apply_needs_no_restrictions(Node *stmt)
+{
+	ListCell   *lc;
+
+	if (!IsA(stmt, CreateFunctionStmt))
+		return IsA(stmt, AlterFunctionStmt) || IsA(stmt, AlterRoleSetStmt) || IsA(stmt, AlterDatabaseSetStmt);
+	/* the analysis of an expression can run constraints of domains */
+	foreach(lc, ((CreateFunctionStmt *) stmt)->parameters)
+		if (lfirst_node(FunctionParameter, lc)->defexpr != NULL)
+			return superuser();
+	return ((CreateFunctionStmt *) stmt)->sql_body == NULL || superuser();
+}

@@ -30,6 +30,7 @@
 #include "access/xlog.h"
 #include "catalog/catalog.h"
 #include "catalog/namespace.h"
+#include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "executor/spi.h"
 #include "fmgr.h"
@@ -97,6 +98,14 @@ is_this_database(const char *name)
 	return strcmp(name, quorum_database) == 0;
 }
 
+/* name: looked at for databases only. */
+static bool
+is_local_object(ObjectType type, Node *name)
+{
+	return type == OBJECT_TABLESPACE || type == OBJECT_SUBSCRIPTION ||
+		(type == OBJECT_DATABASE && (name == NULL || !is_this_database(strVal(name))));
+}
+
 /* What is one server's own: other databases, tablespaces, its configuration and subscriptions. */
 static bool
 stays_here(Node *stmt)
@@ -110,19 +119,21 @@ stays_here(Node *stmt)
 		case T_AlterRoleSetStmt:
 			return ((AlterRoleSetStmt *) stmt)->database && !is_this_database(((AlterRoleSetStmt *) stmt)->database);
 		case T_RenameStmt:
-			return ((RenameStmt *) stmt)->renameType == OBJECT_DATABASE ||
-				((RenameStmt *) stmt)->renameType == OBJECT_TABLESPACE;
+			return is_local_object(((RenameStmt *) stmt)->renameType, NULL);
 		case T_AlterOwnerStmt:
-			return ((AlterOwnerStmt *) stmt)->objectType == OBJECT_TABLESPACE ||
-				((AlterOwnerStmt *) stmt)->objectType == OBJECT_SUBSCRIPTION;
+			return is_local_object(((AlterOwnerStmt *) stmt)->objectType, ((AlterOwnerStmt *) stmt)->object);
 		case T_GrantStmt:
-			return ((GrantStmt *) stmt)->objtype == OBJECT_TABLESPACE;
+			return is_local_object(((GrantStmt *) stmt)->objtype, NULL) &&
+				(((GrantStmt *) stmt)->objtype != OBJECT_DATABASE ||
+				 !list_member(((GrantStmt *) stmt)->objects, makeString(quorum_database)));
 		case T_CommentStmt:
-			return ((CommentStmt *) stmt)->objtype == OBJECT_TABLESPACE ||
-				((CommentStmt *) stmt)->objtype == OBJECT_SUBSCRIPTION;
+			return is_local_object(((CommentStmt *) stmt)->objtype, ((CommentStmt *) stmt)->object);
+		case T_SecLabelStmt:
+			return is_local_object(((SecLabelStmt *) stmt)->objtype, ((SecLabelStmt *) stmt)->object);
 		case T_AlterExtensionStmt:
 			/* members are upgraded one by one */
 			return strcmp(((AlterExtensionStmt *) stmt)->extname, "pg_quorum") == 0;
+		case T_AlterDatabaseRefreshCollStmt:
 		case T_CreatedbStmt:
 		case T_DropdbStmt:
 		case T_CreateTableSpaceStmt:
@@ -150,7 +161,26 @@ is_ordinary(Oid relid)
 		(get_rel_relkind(relid) == RELKIND_RELATION || get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE);
 }
 
-/* An ordinary table that the statement makes one of a replicated schema, or the child of a replicated table. */
+/* The new table that has to become replicated now, since it gets a replicated partition. */
+static Oid
+root_that_joins(const RangeVar *parent, const RangeVar *partition)
+{
+	Oid			root = RangeVarGetRelid(parent, NoLock, true);
+	Oid			relid = RangeVarGetRelid(partition, NoLock, true);
+
+	if (get_rel_relkind(root) != RELKIND_PARTITIONED_TABLE || !OidIsValid(relid) || get_rel_relispartition(relid) ||
+		tables_id_of_oid(root) != 0 || tables_id_of_oid(relid) == 0)
+		return InvalidOid;
+	while (get_rel_relispartition(root))
+		root = get_partition_parent(root, true);
+	if (!newtables_will_be_replicated(root))
+		ddl_refuse(psprintf("replicated table \"%s\" cannot be a partition of \"%s\", which is not replicated",
+							partition->relname, parent->relname),
+				   "Add the partitioned table with quorum.add_table first.");
+	return root;
+}
+
+/* A table that the statement makes one of a replicated schema, or the child or root of a replicated table. */
 static Oid
 table_that_joins(Node *stmt)
 {
@@ -170,6 +200,8 @@ table_that_joins(Node *stmt)
 			AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 			Oid			parent;
 
+			if (command->subtype == AT_AttachPartition)
+				return root_that_joins(((AlterTableStmt *) stmt)->relation, ((PartitionCmd *) command->def)->name);
 			if (command->subtype != AT_AddInherit)
 				continue;
 			parent = RangeVarGetRelid((RangeVar *) command->def, NoLock, true);
@@ -197,7 +229,9 @@ leave_as_tables(const AlterTableStmt *stmt)
 		if (command->subtype == AT_AttachPartition && IsA(command->def, PartitionCmd))
 		{
 			relid = RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, true);
-			if (is_ordinary(relid) || (OidIsValid(relid) && newtables_will_be_replicated(relid)))
+			if (is_ordinary(relid) && table_command_rows_are_equal(relid))
+				table_command_add_replacing(relid);
+			else if (is_ordinary(relid) || (OidIsValid(relid) && newtables_will_be_replicated(relid)))
 				table_command_add(relid);
 		}
 		else if (command->subtype == AT_SetUnLogged)
@@ -213,7 +247,7 @@ leave_as_tables(const AlterTableStmt *stmt)
 
 /* After: detached partitions and tables that are logged again may belong to a replicated schema. */
 static void
-come_as_tables(const AlterTableStmt *stmt)
+come_as_tables(const AlterTableStmt *stmt, bool replicated)
 {
 	ListCell   *lc;
 
@@ -222,18 +256,20 @@ come_as_tables(const AlterTableStmt *stmt)
 		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 		Oid			relid = InvalidOid;
 
-		if (command->subtype == AT_DetachPartition && IsA(command->def, PartitionCmd))
+		if (replicated && command->subtype == AT_DetachPartition && IsA(command->def, PartitionCmd))
 		{
 			relid = RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, true);
 			if (OidIsValid(relid) && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE &&
 				schema_is_replicated(get_rel_namespace(relid)))
 				table_command_add_same(relid);
 		}
-		else if (command->subtype == AT_SetLogged || command->subtype == AT_AddInherit)
+		else if (command->subtype == AT_SetLogged || (replicated && command->subtype == AT_AddInherit))
 		{
 			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
 			if (OidIsValid(relid))
 				newtables_note(relid);
+			if (command->subtype == AT_SetLogged && newtables_will_be_replicated(relid) && !get_rel_relispartition(relid))
+				table_command_add_replacing(relid);
 		}
 	}
 }
@@ -352,6 +388,18 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 
 	memset(plan, 0, sizeof(*plan));
 	plan->pstmt = pstmt;
+	if (IsA(stmt, ExplainStmt))
+	{
+		/* EXPLAIN ANALYZE CREATE TABLE AS creates the table */
+		plan->pstmt = copyObject(pstmt);
+		stmt = castNode(Query, ((ExplainStmt *) plan->pstmt->utilityStmt)->query)->utilityStmt;
+		plan->pstmt->utilityStmt = stmt;
+		if (IsA(stmt, ExecuteStmt) && node_is_member())
+			ddl_refuse("EXPLAIN ANALYZE of a prepared SELECT INTO cannot be replicated",
+					   "Use EXPLAIN ANALYZE CREATE TABLE ... AS EXECUTE.");
+		if (!IsA(stmt, CreateTableAsStmt))
+			return;
+	}
 	plan->query = query;
 	plan->outer = ddl_running;
 	ddlkeys_note_utility();
@@ -507,8 +555,8 @@ ddl_send(DdlPlan *plan)
 		send_refresh(((CreateTableAsStmt *) stmt)->into->rel, false);
 	if (plan->replicated && OidIsValid(plan->made))
 		table_command_check_partitions(plan->made);
-	if (IsA(stmt, AlterTableStmt) && plan->replicated)
-		come_as_tables((AlterTableStmt *) stmt);
+	if (IsA(stmt, AlterTableStmt))
+		come_as_tables((AlterTableStmt *) stmt, plan->replicated);
 }
 
 void

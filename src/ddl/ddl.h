@@ -66,6 +66,7 @@ typedef struct DdlPlan
 	Oid			made;			/* the first relation that it created */
 	List	   *changed;		/* of ObjectAddress: created and altered */
 	bool		has_keys;
+	bool		had_permanent;	/* among what it has altered or dropped */
 	bool		calls_functions;	/* of users, or not immutable */
 
 	/* rows that it has computed (ddl_rows.c) */
@@ -126,6 +127,7 @@ extern void apply_truncate(WsRecord *rec, uint64 index);
 extern void apply_statement(WsRecord *rec);
 extern PlannedStmt *apply_adapt_statement(PlannedStmt *pstmt);
 extern bool apply_skips_query(const char *text);
+extern bool apply_needs_no_restrictions(Node *stmt);
 
 /* ---------- truncate.c ---------- */
 

@@ -28,6 +28,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "capture/capture.h"
 #include "tables/tables.h"
 #include "compat.h"
 #include "ddl/ddl_internal.h"
@@ -89,6 +90,11 @@ expr_walker(Node *node, void *context)
 	if (node == NULL)
 		return false;
 	if (IsA(node, NextValueExpr))
+		return true;
+	/* system columns and OIDs are each server's own */
+	if (IsA(node, Var) && ((Var *) node)->varattno < 0)
+		return true;
+	if ((IsA(node, Var) || IsA(node, Const)) && keys_names_objects(exprType(node)) && exprType(node) != REGCONFIGOID)
 		return true;
 	if (check_functions_in_node(node, function_differs, context))
 		return true;

@@ -67,6 +67,7 @@ extern char *ddl_text(const DdlPlan *plan);
 extern void ddlkeys_note_utility(void);
 extern void ddlkeys_begin(DdlPlan *plan);
 extern void ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
+extern bool ddlkeys_only_temporary(const DdlPlan *plan);
 extern void ddlkeys_end(DdlPlan *plan);
 
 /* ---------- ddl_rows.c: before the statement; around its record ---------- */

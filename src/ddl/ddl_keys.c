@@ -44,6 +44,7 @@
 #include "catalog/pg_foreign_table.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_namespace.h"
 #include "catalog/pg_opclass.h"
 #include "catalog/pg_operator.h"
 #include "catalog/pg_opfamily.h"
@@ -108,6 +109,67 @@ add_object(const ObjectAddress *object, bool exclusive, uint64 snapshot_index)
 	pfree(identity);
 }
 
+static SysScanDesc
+scan_dependencies(Relation catalog, const ObjectAddress *object, ScanKey key)
+{
+	ScanKeyInit(&key[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->classId));
+	ScanKeyInit(&key[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->objectId));
+	return systable_beginscan(catalog, DependDependerIndexId, true, NULL, 2, key);
+}
+
+static bool
+depends_on_temp_schema(Oid class_id, Oid object_id, ObjectAddresses *seen)
+{
+	ObjectAddress object;
+	Relation	catalog;
+	ScanKeyData key[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		found = false;
+
+	ObjectAddressSet(object, class_id, object_id);
+	if (class_id == NamespaceRelationId)
+		return isTempOrTempToastNamespace(object_id);
+	if (class_id == RelationRelationId)
+		return isTempOrTempToastNamespace(get_rel_namespace(object_id));
+	if (object_address_present(&object, seen))
+		return false;
+	add_exact_object_address(&object, seen);
+	check_stack_depth();
+	catalog = table_open(DependRelationId, AccessShareLock);
+	scan = scan_dependencies(catalog, &object, key);
+	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
+		found = depends_on_temp_schema(((Form_pg_depend) GETSTRUCT(tuple))->refclassid,
+									   ((Form_pg_depend) GETSTRUCT(tuple))->refobjid, seen);
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return found;
+}
+
+/* Will it be dropped when this session ends? A function that returns a temporary table's rows is. */
+static bool
+is_temporary(Oid class_id, Oid object_id)
+{
+	Oid			schema;
+	Oid			toast_schema;
+
+	GetTempNamespaceState(&schema, &toast_schema);
+	return OidIsValid(schema) && depends_on_temp_schema(class_id, object_id, new_object_addresses());
+}
+
+bool
+ddlkeys_only_temporary(const DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	if (!plan->has_keys || plan->replicated || plan->named != NIL || plan->had_permanent)
+		return false;
+	foreach(lc, plan->changed)
+		if (!is_temporary(((ObjectAddress *) lfirst(lc))->classId, ((ObjectAddress *) lfirst(lc))->objectId))
+			return false;
+	return true;
+}
+
 void
 ddlkeys_begin(DdlPlan *plan)
 {
@@ -127,8 +189,11 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 		class_id = RelationRelationId;
 	ObjectAddressSubSet(address, class_id, object_id, class_id == AttrDefaultRelationId ? sub_id : 0);
 	plan->has_keys = true;
-	if (access != OAT_POST_CREATE)
+	if (access != OAT_POST_CREATE && !is_temporary(class_id, object_id))
+	{
 		add_object(&address, true, node_snapshot_index());
+		plan->had_permanent = true;
+	}
 	if (access == OAT_DROP)
 		return;
 	old = MemoryContextSwitchTo(TopTransactionContext);
@@ -167,16 +232,6 @@ add_referenced(Oid class_id, Oid object_id, uint64 start_index)
 		add_object(&address, false, start_index);
 }
 
-static bool
-is_temporary(Oid class_id, Oid object_id)
-{
-	ObjectAddress address;
-
-	ObjectAddressSet(address, class_id, object_id);
-	return is_objectclass_supported(class_id) && get_object_catcache_oid(class_id) != -1 &&
-		isTempNamespace(get_object_namespace(&address));
-}
-
 /*
  * No other session could run such a statement, not even this server's apply worker after a
  * crash. The trial would show it, but only if another member answers.
@@ -189,7 +244,8 @@ check_not_temporary(const FormData_pg_depend *dependency)
 	ObjectAddressSet(address, dependency->refclassid, dependency->refobjid);
 	/* parts of a temporary child table depend on that table */
 	if ((address.classId == RelationRelationId && get_rel_relkind(address.objectId) != RELKIND_SEQUENCE) ||
-		!is_temporary(address.classId, address.objectId) || is_temporary(dependency->classid, dependency->objid))
+		address.classId == NamespaceRelationId || dependency->deptype != DEPENDENCY_NORMAL ||
+		!is_temporary(address.classId, address.objectId))
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -206,9 +262,7 @@ add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicate
 	SysScanDesc scan;
 	HeapTuple	tuple;
 
-	ScanKeyInit(&key[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->classId));
-	ScanKeyInit(&key[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->objectId));
-	scan = systable_beginscan(catalog, DependDependerIndexId, true, NULL, 2, key);
+	scan = scan_dependencies(catalog, object, key);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		Form_pg_depend dependency = (Form_pg_depend) GETSTRUCT(tuple);
@@ -244,6 +298,8 @@ ddlkeys_end(DdlPlan *plan)
 		ObjectAddressSet(object, RelationRelationId, lfirst_oid(lc));
 		add_object(&object, true, node_snapshot_index());
 	}
+	if (plan->had_permanent)
+		keys_add_names(true);
 	keys_add_catalog(!plan->has_keys && plan->named == NIL && plan->relids == NIL);
 	foreach(lc, plan->changed)
 	{

@@ -60,7 +60,6 @@
 #include "entry/entry.h"
 
 #define LOCKED_POLL_MS	100
-#define ABOVE_ALL		((uint64) 1 << 30)	/* entries that can come in between */
 
 DdlLockShared *ddl_lock_shared = NULL;
 
@@ -118,12 +117,12 @@ ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, 
 		keys[n].key = keys_seed((uint32) lfirst_int(lc), 'T');
 		keys[n++].delta = 0;
 		keys[n].key = keys_seed((uint32) lfirst_int(lc), 'G');
-		keys[n++].delta = ABOVE_ALL;
+		keys[n++].delta = KEYS_ABOVE_ALL;
 	}
 	qsort(keys, nkeys, sizeof(LockKey), compare_keys);
 
 	initStringInfo(&to);
-	ws_put_header(&to, 0, nkeys, snapshot_index + ABOVE_ALL);
+	ws_put_header(&to, 0, nkeys, snapshot_index + KEYS_ABOVE_ALL);
 	for (int i = 0; i < nkeys; i++)
 	{
 		ws_put_fixed(&to, keys[i].key, 8);

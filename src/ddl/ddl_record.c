@@ -22,7 +22,6 @@
 
 #include "capture/capture.h"
 #include "ddl/ddl.h"
-#include "ddl/ddl_trial.h"
 #include "entry/entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_statement_settings);
@@ -86,7 +85,7 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 	}
 	writeset_put_string(text);
 	writeset_end();
-	ddltrial_note_statement();
+	writeset_contents.statements = true;
 }
 
 void

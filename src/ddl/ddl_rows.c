@@ -22,12 +22,12 @@
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/syscache.h"
 
 #include "capture/capture.h"
 #include "ddl/ddl.h"
 #include "tables/tables.h"
 #include "ddl/ddl_internal.h"
-#include "ddl/ddl_trial.h"
 #include "ddl/table_commands.h"
 #include "tablesync/tablesync.h"
 
@@ -45,7 +45,8 @@ ddlrows_before(DdlPlan *plan)
 		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
 		if (command->subtype == AT_AlterColumnType &&
-			ddl_using_differs(relid, ((ColumnDef *) command->def)->raw_default))
+			(keys_names_objects(get_atttype(relid, get_attnum(relid, command->name))) ||
+			 ddl_using_differs(relid, ((ColumnDef *) command->def)->raw_default)))
 			plan->computes_rows = true;
 	}
 }
@@ -55,15 +56,14 @@ static bool
 column_differs(Relation rel, AttrNumber attnum)
 {
 	Form_pg_attribute att = TupleDescAttr(RelationGetDescr(rel), attnum - 1);
-	bool		strict = att->attgenerated && !tables_is_asynchronous(rel);
 
-	return att->attidentity != '\0' || ddl_expr_differs(build_column_default(rel, attnum), strict);
+	return att->attidentity != '\0' || ddl_expr_differs(build_column_default(rel, attnum), !tables_is_asynchronous(rel));
 }
 
 static void
 look_at_columns(DdlPlan *plan, const AlterTableStmt *stmt, Oid relid)
 {
-	Relation	rel = relation_open(relid, NoLock);
+	Relation	rel = relation_open(relid, AccessShareLock);
 	ListCell   *lc;
 
 	foreach(lc, stmt->cmds)
@@ -77,7 +77,7 @@ look_at_columns(DdlPlan *plan, const AlterTableStmt *stmt, Oid relid)
 		if (attnum > 0 && column_differs(rel, attnum))
 			plan->computes_rows = true;
 	}
-	relation_close(rel, NoLock);
+	relation_close(rel, AccessShareLock);
 }
 
 /* More than one entry should have: the table is added again, and its rows go ahead in chunks. */
@@ -97,21 +97,27 @@ ddlrows_empty(DdlPlan *plan)
 {
 	const AlterTableStmt *stmt = (AlterTableStmt *) plan->pstmt->utilityStmt;
 	Oid			relid;
+	List	   *tables = NIL;
+	ListCell   *lc;
 
-	if (!IsA(stmt, AlterTableStmt) || plan->relids == NIL || stmt->objtype != OBJECT_TABLE)
+	if (!IsA(stmt, AlterTableStmt) || plan->relids == NIL || (stmt->objtype != OBJECT_TABLE && stmt->objtype != OBJECT_TYPE))
 		return;
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
-	if (OidIsValid(relid) && tables_id_of_oid(relid) != 0)
-		look_at_columns(plan, stmt, relid);
+	if (!OidIsValid(relid))
+		return;
+	look_at_columns(plan, stmt, relid);
 	if (plan->computes_rows && tables_is_asynchronous_oid(relid))
 		ddl_refuse("the rows of an asynchronous table cannot be computed again by a schema change",
 				   "Add the column without a default, and fill it with an UPDATE.");
 	if (plan->computes_rows)
 	{
 		List	   *numbers = NIL;
-		ListCell   *lc;
 
-		foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+		/* ALTER TYPE ... CASCADE changes typed tables */
+		foreach(lc, plan->relids)
+			if (GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(lfirst_oid(lc))) == get_rel_type_id(relid))
+				tables = list_concat(tables, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
+		foreach(lc, list_concat(tables, find_all_inheritors(relid, NoLock, NULL)))
 		{
 			uint32		number = tables_id_of_oid(lfirst_oid(lc));
 
@@ -121,7 +127,8 @@ ddlrows_empty(DdlPlan *plan)
 				plan->computed = lappend_oid(plan->computed, tables_oid_of(number));
 			}
 		}
-		truncate_put(numbers, false);
+		if (numbers != NIL)
+			truncate_put(numbers, false);
 		foreach(lc, plan->computed)
 			if (is_large(lfirst_oid(lc)))
 				table_command_remove(lfirst_oid(lc));
@@ -181,11 +188,11 @@ ddlrows_note_scans(const DdlPlan *plan)
 
 	/* ADD and VALIDATE CONSTRAINT and SET NOT NULL scan all tables that use the domain */
 	if (IsA(stmt, AlterDomainStmt) && strchr("CVO", ((AlterDomainStmt *) stmt)->subtype) != NULL)
-		ddltrial_note_rows();
+		writeset_contents.table_scans = true;
 	if (plan->relids == NIL || plan->light ||
 		!(IsA(stmt, AlterTableStmt) || IsA(stmt, IndexStmt) || (IsA(stmt, CreateStmt) && ((CreateStmt *) stmt)->partbound)))
 		return;
 	blocks = locked_blocks(linitial_oid(plan->relids));
 	if (blocks > 0 && (plan->calls_functions || (int64) (blocks * (BLCKSZ / 1024)) >= quorum_apply_ahead_size_kb))
-		ddltrial_note_rows();
+		writeset_contents.table_scans = true;
 }

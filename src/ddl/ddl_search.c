@@ -12,18 +12,26 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_statistic_ext.h"
+#include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "commands/sequence.h"
 #include "commands/tablecmds.h"
+#include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "parser/parse_type.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -166,14 +174,81 @@ look_at_foreign_keys(DdlSearch *search, List *constraints)
 	}
 }
 
+/* A table that the statement changes without naming it. */
+static void
+look_at_if_replicated(DdlSearch *search, Oid relid)
+{
+	char		kind = get_rel_relkind(relid);
+
+	if ((kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE) && !get_rel_relispartition(relid) &&
+		!list_member_oid(search->plan->relids, relid) && tables_id_of_oid(relid) != 0)
+		look_at(search, relid);
+}
+
+/*
+ * The tables that store values of this type, also within other types. Values travel as text:
+ * a row that was written under the old definition must not follow the statement in the log.
+ */
+static void
+look_at_type_users(DdlSearch *search, Oid type)
+{
+	Relation	catalog;
+	ScanKeyData key[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	if (!OidIsValid(type))
+		return;
+	check_stack_depth();
+	catalog = table_open(DependRelationId, AccessShareLock);
+	ScanKeyInit(&key[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(TypeRelationId));
+	ScanKeyInit(&key[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(type));
+	scan = systable_beginscan(catalog, DependReferenceIndexId, true, NULL, 2, key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_depend user = (Form_pg_depend) GETSTRUCT(tuple);
+
+		if (user->classid == TypeRelationId && (get_typtype(user->objid) != TYPTYPE_DOMAIN ||
+												GetSysCacheOid1(TYPEOID, Anum_pg_type_typbasetype, ObjectIdGetDatum(user->objid)) == type))
+			look_at_type_users(search, user->objid);
+		else if (user->classid == RelationRelationId && user->deptype == DEPENDENCY_NORMAL && user->objsubid > 0)
+			look_at_type_users(search, get_rel_type_id(user->objid));
+		if (user->classid == RelationRelationId)
+			look_at_if_replicated(search, user->objid);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+}
+
+static void
+look_at_type_name(DdlSearch *search, List *name)
+{
+	look_at_type_users(search, LookupTypeNameOid(NULL, makeTypeNameFromNameList(name), true));
+}
+
+/* Children of the table, and tables that store its row type. */
+static void
+look_at_dependents(DdlSearch *search, const AlterTableStmt *stmt)
+{
+	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+	ListCell   *lc;
+
+	if (!OidIsValid(relid) || AlterTableGetLockLevel(stmt->cmds) != AccessExclusiveLock)
+		return;
+	if (stmt->relation->inh && get_rel_relkind(relid) == RELKIND_RELATION)
+		foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+			look_at_if_replicated(search, lfirst_oid(lc));
+	look_at_type_users(search, get_rel_type_id(relid));
+}
+
 static void
 search_alter(DdlSearch *search, const AlterTableStmt *stmt)
 {
 	ListCell   *lc;
 
-	if (stmt->objtype == OBJECT_TYPE)
-		return;
-	look_at_name(search, stmt->relation);
+	if (stmt->objtype != OBJECT_TYPE)
+		look_at_name(search, stmt->relation);
+	look_at_dependents(search, stmt);
 	if (search->plan->relids == NIL)
 		search = NULL;
 	foreach(lc, stmt->cmds)
@@ -405,6 +480,14 @@ ddl_search(DdlSearch *search, Node *stmt)
 			break;
 		case T_AlterStatsStmt:
 			look_at_statistics(search, ((AlterStatsStmt *) stmt)->defnames);
+			break;
+		case T_AlterEnumStmt:
+			if (((AlterEnumStmt *) stmt)->oldVal != NULL)
+				look_at_type_name(search, ((AlterEnumStmt *) stmt)->typeName);
+			break;
+		case T_AlterDomainStmt:
+			if (strchr("CO", ((AlterDomainStmt *) stmt)->subtype) != NULL)	/* new constraints */
+				look_at_type_name(search, ((AlterDomainStmt *) stmt)->typeName);
 			break;
 		case T_ClusterStmt:
 			look_at_name(search, ((ClusterStmt *) stmt)->relation);

@@ -17,6 +17,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "executor/spi.h"
@@ -25,6 +26,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/ruleutils.h"
 #include "utils/syscache.h"
@@ -144,6 +146,51 @@ with_verifier(const DdlPlan *plan, const char *role, List *options)
 	return as_written(plan);
 }
 
+/* ---------- SET ... FROM CURRENT ---------- */
+
+/* The clause is the first one from this offset on. search_path travels with the statement. */
+static char *
+with_current_value(char *text, int offset, const VariableSetStmt *set)
+{
+	core_yy_extra_type extra;
+	core_yyscan_t scanner;
+	core_YYSTYPE value;
+	YYLTYPE		at = 0;
+	int			from = ScanKeywordTokens[ScanKeywordLookup("from", &ScanKeywords)];
+	int			token;
+	char	   *head;
+
+	if (set->kind != VAR_SET_CURRENT || (GetConfigOptionFlags(set->name, true) & GUC_LIST_QUOTE) != 0)
+		return text;
+	scanner = scanner_init(text + offset, &extra, &ScanKeywords, ScanKeywordTokens);
+	do
+		token = core_yylex(&value, &at, scanner);
+	while (token != 0 && token != from);
+	head = pnstrdup(text, offset + at);
+	if (core_yylex(&value, &at, scanner) == 0)
+		elog(ERROR, "could not find FROM CURRENT in the statement");
+	scanner_finish(scanner);
+	return psprintf("%sTO %s%s", head, quote_literal_cstr(GetConfigOptionByName(set->name, NULL, false)),
+					text + offset + at + strlen("current"));
+}
+
+static char *
+with_current_values(const DdlPlan *plan, List *options)
+{
+	char	   *text = as_written(plan);
+
+	/* backwards, so that locations stay valid */
+	for (int i = list_length(options) - 1; i >= 0; i--)
+	{
+		DefElem    *option = list_nth_node(DefElem, options, i);
+
+		if (strcmp(option->defname, "set") == 0)
+			text = with_current_value(text, option->location - Max(plan->pstmt->stmt_location, 0),
+									  castNode(VariableSetStmt, option->arg));
+	}
+	return text;
+}
+
 /* ---------- partition bounds ---------- */
 
 /* Behind the parentheses of IN (...) or FROM (...) TO (...). */
@@ -213,17 +260,6 @@ with_bound_of_attached(const DdlPlan *plan, const AlterTableStmt *stmt)
 
 /* ---------- tables and indexes ---------- */
 
-/* An object other than a relation is temporary when its name says so. */
-static bool
-is_in_pg_temp(Node *object)
-{
-	List	   *name = IsA(object, ObjectWithArgs) ? ((ObjectWithArgs *) object)->objname :
-		IsA(object, TypeName) ? ((TypeName *) object)->names :
-		IsA(object, List) ? (List *) object : NIL;
-
-	return list_length(name) > 1 && IsA(linitial(name), String) && strcmp(strVal(linitial(name)), "pg_temp") == 0;
-}
-
 /* DROP of several relations, some of them temporary: the others. */
 static char *
 without_temporary(const DdlPlan *plan, const DropStmt *stmt)
@@ -250,8 +286,13 @@ without_temporary(const DdlPlan *plan, const DropStmt *stmt)
 static void
 check_parts_valid(const IndexStmt *stmt, Oid index)
 {
-	if (OidIsValid(index) && stmt->relation->inh && get_rel_relkind(index) == RELKIND_PARTITIONED_INDEX &&
-		!get_index_isvalid(index))
+	bool		valid = true;
+	ListCell   *lc;
+
+	if (OidIsValid(index) && stmt->relation->inh && get_rel_relkind(index) == RELKIND_PARTITIONED_INDEX)
+		foreach(lc, find_all_inheritors(index, NoLock, NULL))
+			valid &= get_rel_relkind(lfirst_oid(lc)) != RELKIND_INDEX || get_index_isvalid(lfirst_oid(lc));
+	if (!valid)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("a partition has an invalid index that would become part of \"%s\"", get_rel_name(index)),
@@ -263,6 +304,8 @@ ddl_text(const DdlPlan *plan)
 {
 	Node	   *stmt = plan->pstmt->utilityStmt;
 
+	if (ddlkeys_only_temporary(plan))
+		return NULL;
 	/* a view of a temporary table is one, too; ALTER TABLE makes indexes of temporary children again */
 	if (!IsA(stmt, AlterTableStmt) && OidIsValid(plan->made) && SearchSysCacheExists1(RELOID, ObjectIdGetDatum(plan->made)) &&
 		get_rel_persistence(plan->made) == RELPERSISTENCE_TEMP)
@@ -298,15 +341,15 @@ ddl_text(const DdlPlan *plan)
 			return with_verifier(plan, get_rolespec_name(((AlterRoleStmt *) stmt)->role),
 								 ((AlterRoleStmt *) stmt)->options);
 		case T_DropStmt:
-			return is_in_pg_temp(linitial(((DropStmt *) stmt)->objects)) ? NULL : without_temporary(plan, (DropStmt *) stmt);
+			return without_temporary(plan, (DropStmt *) stmt);
 		case T_CreateFunctionStmt:
-			return is_in_pg_temp((Node *) ((CreateFunctionStmt *) stmt)->funcname) ? NULL : as_written(plan);
-		case T_DefineStmt:
-			return is_in_pg_temp((Node *) ((DefineStmt *) stmt)->defnames) ? NULL : as_written(plan);
-		case T_CreateEnumStmt:
-			return is_in_pg_temp((Node *) ((CreateEnumStmt *) stmt)->typeName) ? NULL : as_written(plan);
-		case T_CreateDomainStmt:
-			return is_in_pg_temp((Node *) ((CreateDomainStmt *) stmt)->domainname) ? NULL : as_written(plan);
+			return with_current_values(plan, ((CreateFunctionStmt *) stmt)->options);
+		case T_AlterFunctionStmt:
+			return with_current_values(plan, ((AlterFunctionStmt *) stmt)->actions);
+		case T_AlterRoleSetStmt:
+			return with_current_value(as_written(plan), 0, ((AlterRoleSetStmt *) stmt)->setstmt);
+		case T_AlterDatabaseSetStmt:
+			return with_current_value(as_written(plan), 0, ((AlterDatabaseSetStmt *) stmt)->setstmt);
 		case T_AlterTableMoveAllStmt:
 			/* which tablespace a table lies in is each server's own */
 			return NULL;

@@ -81,34 +81,6 @@ PG_FUNCTION_INFO_V1(quorum_try_statements);
 
 /* ---------- origin ---------- */
 
-static bool has_statements = false; /* or had, in a savepoint that was rolled back */
-static bool needs_rows = false;
-
-void
-ddltrial_note_statement(void)
-{
-	has_statements = true;
-}
-
-void
-ddltrial_forget(void)
-{
-	has_statements = false;
-	needs_rows = false;
-}
-
-void
-ddltrial_note_rows(void)
-{
-	needs_rows = true;
-}
-
-bool
-ddltrial_needs_rows(void)
-{
-	return needs_rows;
-}
-
 static WsRecord *
 make_record(void)
 {
@@ -156,8 +128,8 @@ ddltrial_is_objection(int sqlstate)
 	}
 }
 
-static void
-report_objection(const MemberAnswer *answer)
+void
+ddltrial_report_objection(const MemberAnswer *answer)
 {
 	ereport(ERROR,
 			(errcode(answer->sqlstate),
@@ -194,14 +166,6 @@ require_oldest_major(const MemberAnswer *answers, int nanswers)
 	}
 }
 
-void
-ddltrial_check_answers(const MemberAnswer *answers, int nanswers)
-{
-	for (int i = 0; i < nanswers; i++)
-		if (answers[i].rows == NULL && ddltrial_is_objection(answers[i].sqlstate))
-			report_objection(&answers[i]);
-}
-
 static void
 try_elsewhere(const StringInfoData *records)
 {
@@ -218,7 +182,15 @@ try_elsewhere(const StringInfoData *records)
 	appendStringInfoString(&sql, "')");
 
 	answers = member_query_all_as("pg_quorum trial", NIL, sql.data, ANSWER_TIMEOUT_MS, &nanswers);
-	ddltrial_check_answers(answers, nanswers);
+	for (int i = 0; i < nanswers; i++)
+	{
+		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate))
+			continue;
+		/* the transaction may have changed the offending rows: applying it ahead will show */
+		if (answers[i].sqlstate != ERRCODE_CHECK_VIOLATION && answers[i].sqlstate != ERRCODE_NOT_NULL_VIOLATION)
+			ddltrial_report_objection(&answers[i]);
+		writeset_contents.table_scans = true;
+	}
 	require_oldest_major(answers, nanswers);
 }
 
@@ -229,7 +201,7 @@ ddltrial_before_proposal(const NodePart *parts)
 	const uint8 *header = parts[0].data;
 	uint32		nrecords = get_u32(header + 8);
 
-	if (!has_statements || node_is_alone())
+	if (!writeset_contents.statements || node_is_alone())
 		return;
 	initStringInfo(&statements);
 	copy_statements(&parts[1], nrecords, &statements);

@@ -17,26 +17,15 @@
 
 /* ---------- origin ---------- */
 
-/* The current transaction has appended a statement to its write set. */
-extern void ddltrial_note_statement(void);
-
 /*
  * In PRE_COMMIT, with the sealed write set: ERROR with the first objection of a
  * member. Nothing to do where the transaction has no statements.
  */
 extern void ddltrial_before_proposal(const NodePart *parts);
-extern void ddltrial_forget(void);
-
-/*
- * One of its statements has read rows in a way that is slow or may fail on another
- * member: the transaction is applied ahead (applier/apply_ahead.c).
- */
-extern void ddltrial_note_rows(void);
-extern bool ddltrial_needs_rows(void);
 
 /* False if the error is about that server at this moment, and not about the statement. */
 extern bool ddltrial_is_objection(int sqlstate);
-extern void ddltrial_check_answers(const MemberAnswer *answers, int nanswers);
+extern void ddltrial_report_objection(const MemberAnswer *answer);
 
 /* Before a statement that each member runs by itself later: ERROR as above. */
 extern void ddltrial_before_job(const char *statement);

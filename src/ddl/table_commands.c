@@ -48,7 +48,6 @@
 
 #include "apply/apply.h"
 #include "compat.h"
-#include "ddl/ddl_trial.h"
 #include "session/session.h"
 #include "capture/capture.h"
 #include "ddl/async_tables.h"
@@ -66,6 +65,8 @@ PG_FUNCTION_INFO_V1(quorum_table_state);
 PG_FUNCTION_INFO_V1(quorum_do_add_table);
 PG_FUNCTION_INFO_V1(quorum_do_add_table_copied);
 PG_FUNCTION_INFO_V1(quorum_do_remove_table);
+
+#define CATCH_UP_US INT64CONST(5000000)
 
 /* ---------- SQL on our own catalog ---------- */
 
@@ -534,6 +535,7 @@ typedef enum AddedRows
 {
 	ROWS_HERE,					/* the others are asked whether they have none */
 	ROWS_HERE_ONLY,
+	ROWS_REPLACED,				/* the others empty their table first */
 	ROWS_EVERYWHERE				/* the same ones */
 } AddedRows;
 
@@ -568,7 +570,7 @@ add_checked_table(Oid relid, AddedRows where)
 	if (copy)
 	{
 		tablecopy_finish(copy);
-		ddltrial_note_rows();
+		writeset_contents.table_scans = true;
 		if (where == ROWS_HERE)
 			check_others(rel);	/* that took a while */
 	}
@@ -585,11 +587,13 @@ add_checked_table(Oid relid, AddedRows where)
 					 quote_literal_cstr(definition));
 	if (copy)
 		appendStringInfo(&statement, ", %s, %u", quote_literal_cstr(tablecopy_id(copy)), tablecopy_chunks(copy));
-	else if (where == ROWS_EVERYWHERE)
+	else if (where == ROWS_EVERYWHERE || where == ROWS_REPLACED)
 		appendStringInfoString(&statement, ", true");
 	appendStringInfoChar(&statement, ')');
 	keys_add_catalog(false);
 	keys_add_table_id(table_id, relid);
+	if (where == ROWS_REPLACED)
+		ddl_put_own_statement(psprintf("SELECT quorum._truncate_partition(%s, false)", quote_literal_cstr(qualified_name(rel))));
 	ddl_put_own_statement(statement.data);
 	if (!copy && where != ROWS_EVERYWHERE)
 		capture_existing_rows(rel);
@@ -633,6 +637,37 @@ void
 table_command_add_new(Oid relid)
 {
 	add_tables(list_make1_oid(relid), ROWS_HERE_ONLY);
+}
+
+void
+table_command_add_replacing(Oid relid)
+{
+	add_tables(list_make1_oid(relid), ROWS_REPLACED);
+}
+
+bool
+table_command_rows_are_equal(Oid relid)
+{
+	Relation	rel = relation_open(relid, AccessShareLock);
+	char	   *query = psprintf("SELECT quorum.table_digest(%s)", quote_literal_cstr(qualified_name(rel)));
+	bool		equal = rel->rd_createSubid == InvalidSubTransactionId && ownsql_has_rows(relid) && !node_is_alone();
+	char		lagging[NODE_DETAIL_LEN];
+	MemberAnswer *answers;
+	int			nanswers;
+	OwnSql		saved;
+
+	relation_close(rel, NoLock);
+	if (!equal)
+		return false;
+	/* not a cluster query, whose part on this member would wait for our own locks */
+	(void) node_wait_applied_elsewhere(node_applied_index(), true, node_monotonic_us() + CATCH_UP_US, lagging);
+	answers = member_query_all(NIL, query, quorum_max_ddl_lock_timeout_ms, &nanswers);
+	ownsql_begin(&saved);
+	ownsql_execute(query);
+	for (int i = 0; equal && i < nanswers; i++)
+		equal = answers[i].rows != NULL && strcmp(member_value(answers[i].rows, 0, 0), ownsql_text(0, 1)) == 0;
+	ownsql_end(&saved);
+	return equal;
 }
 
 void

@@ -32,6 +32,12 @@ extern void table_command_add_same(Oid relid);
 /* Of one that is known to be empty elsewhere. */
 extern void table_command_add_new(Oid relid);
 
+/* Of one whose rows on the other members are to be replaced by those here. */
+extern void table_command_add_replacing(Oid relid);
+
+/* Has this ordinary table rows, and the same ones on all members? A detached partition may. */
+extern bool table_command_rows_are_equal(Oid relid);
+
 /* What quorum.remove_table does, no matter who calls. */
 extern void table_command_remove(Oid relid);
 

@@ -276,7 +276,7 @@ needs_sequence(Relation rel, const CopyStmt *stmt)
 
 		if (column->attisdropped || column->attgenerated || list_member_int(given, i))
 			continue;
-		if ((column->attidentity || column->atthasdef) && finds_call(build_column_default(rel, i), NULL))
+		if (finds_call(build_column_default(rel, i), NULL))
 			return true;
 	}
 	return false;

@@ -85,7 +85,7 @@ sub standstill
 			my ($applied, $detail) = ($states[$i][1] // -1, $states[$i][2] // '');
 			next if $applied >= $commit && $detail eq '';
 			$found = { node => $nodes[$i]->name, detail => $detail || "applied $applied of $commit" };
-			next if $detail !~ /could not apply/;
+			next if $detail !~ /stopped at entry/;
 			return 1 if QuorumCluster::now() > ($since{"$i $applied"} //= QuorumCluster::now()) + 1;
 		}
 		return !$found;

@@ -14,6 +14,7 @@ my $c = QuorumCluster->new(nodes => 2);
 my ($n1, $n2) = $c->nodes;
 
 $c->found;
+$n2->safe_psql($db, 'CREATE TEMP TABLE shifts_oids ()');
 $n1->safe_psql($db, q(
 	SELECT quorum.add_schema('public');
 	CREATE FUNCTION scaled(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql
@@ -82,6 +83,41 @@ $c->fails_with($n1, "BEGIN; $_", '0A000', qr/cannot depend on temporary/, "refus
   for 'CREATE DOMAIN pg_temp.d AS int; ALTER TABLE t ADD d pg_temp.d',
   q(CREATE TEMP SEQUENCE s; ALTER TABLE t ALTER v SET DEFAULT nextval('s'));
 
+replicates('what depends on a temporary table stays here', q(CREATE TEMP TABLE mine (a int); CREATE DOMAIN of_mine AS mine[];
+	CREATE FUNCTION of_mine(mine) RETURNS int LANGUAGE sql AS 'SELECT 1'; DROP FUNCTION of_mine; DROP TABLE mine CASCADE));
+
+# --- what only this server or session knows ---
+
+replicates('a table for defaults, OIDs and system columns', q(CREATE TABLE own AS SELECT 't'::regclass AS r, 1 AS v;
+	CREATE FUNCTION port() RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT current_setting('port') $$));
+replicates($_, "ALTER TABLE own $_")
+  for 'ADD p text DEFAULT port()', q(ADD o oid DEFAULT 'own'::regclass), 'ALTER v TYPE text USING xmin',
+  q(ADD a aclitem; UPDATE own SET a = 'app=r/app', r = 'own'), 'ALTER r TYPE oid';
+replicates('tables that a statement changes without naming them', q(CREATE SCHEMA local; CREATE TABLE local.base (id int);
+	CREATE TABLE derived () INHERITS (local.base); INSERT INTO derived VALUES (1); ALTER TABLE local.base ADD r float8 DEFAULT random();
+	CREATE TYPE shape AS (a int); CREATE TABLE typed OF shape; INSERT INTO typed VALUES (1);
+	CREATE DOMAIN dice AS float8 DEFAULT random(); ALTER TYPE shape ADD ATTRIBUTE r dice CASCADE));
+replicates('stored settings', q(SET work_mem = '7MB'; ALTER ROLE app SET work_mem FROM CURRENT; ALTER ROLE app SET role = app;
+	CREATE FUNCTION f() RETURNS int LANGUAGE sql SET work_mem FROM CURRENT SET role = app SET app.scale FROM CURRENT AS 'SELECT 1'));
+replicates('another database', q(CREATE DATABASE other; GRANT CONNECT ON DATABASE other TO app; COMMENT ON DATABASE other IS 'x';
+	ALTER DATABASE other OWNER TO app; DROP DATABASE other));
+replicates('EXPLAIN ANALYZE', q(EXPLAIN ANALYZE CREATE TABLE explained AS SELECT random(), NULL::regclass AS r, NULL::regproc AS p));
+$c->fails_with($n1, $_->[0], $_->[1], qr/Member "n2"/, "a value that another member cannot read: $_->[1]")
+  for [ q(CREATE TEMP TABLE mine (); UPDATE explained SET r = 'mine'), '42P01' ],
+  [ q(UPDATE explained SET p = 'abs(int)'::regprocedure::oid), '42725' ];
+
+# --- tables that change sides with their rows ---
+
+replicates('a table becomes a partition of a new one', q(CREATE TABLE old AS SELECT 1 AS id; BEGIN;
+	CREATE TABLE split (id int) PARTITION BY LIST (id); ALTER TABLE split ATTACH PARTITION old DEFAULT; COMMIT; INSERT INTO split VALUES (2)));
+$c->fails_with($n1, 'CREATE TABLE local.root (LIKE t) PARTITION BY LIST (id); ALTER TABLE local.root ATTACH PARTITION t DEFAULT',
+	'0A000', qr/which is not replicated/, 'but not of an ordinary one');
+replicates('rows move out of the default partition', q(BEGIN; DELETE FROM split WHERE id = 1;
+	CREATE TABLE local.one PARTITION OF split FOR VALUES IN (1); INSERT INTO split VALUES (1); COMMIT));
+replicates('a partition is detached as an ordinary table and attached again',
+	'ALTER TABLE split DETACH PARTITION local.one; ALTER TABLE split ATTACH PARTITION local.one FOR VALUES IN (1)');
+replicates('a bulk load', 'ALTER TABLE own SET UNLOGGED; INSERT INTO own DEFAULT VALUES; ALTER TABLE own SET LOGGED');
+
 # --- keys do not depend on settings, and stand for locks that were taken in passing ---
 
 sub hold_apply
@@ -93,13 +129,16 @@ sub hold_apply
 }
 
 replicates('unique keys', q(CREATE TABLE named (rel regclass PRIMARY KEY); CREATE TABLE dated (id int PRIMARY KEY, v int, at timestamptz);
-	CREATE UNIQUE INDEX ON dated (v) WHERE at > '2020-01-01 00:00+00'));
+	CREATE UNIQUE INDEX ON dated (v) WHERE at > '2020-01-01 00:00+00';
+	CREATE TYPE mood AS ENUM ('sad'); CREATE TABLE moods (m mood[])));
 hold_apply('on');
-$n1->safe_psql($db, q(SET timezone = 'UTC'; INSERT INTO named VALUES ('t'); INSERT INTO dated VALUES (1, 1, now())));
-like(($c->try_sql($n2, "SET quorum.commit_timeout = '20s'; $_"))[0], qr/40001|23505/, "conflicts: $_")
+$n1->safe_psql($db, q(SET timezone = 'UTC'; SET quorum.apply_ahead_size = -1; INSERT INTO named VALUES ('t'); INSERT INTO dated VALUES (1, 1, now())));
+like(($c->try_sql($n2, "SET quorum.commit_timeout = '20s'; SET quorum.apply_ahead_size = -1; $_"))[0], qr/40001|23505/, "conflicts: $_")
   for q(SET search_path = ''; INSERT INTO public.named VALUES ('public.t')),
   q(SET timezone = 'Asia/Tokyo'; INSERT INTO dated VALUES (2, 1, now())),
   q(BEGIN; REINDEX TABLE named; INSERT INTO t VALUES (20, 20); COMMIT);
+$n1->safe_psql($db, q(ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'));
+like(($c->try_sql($n2, q(INSERT INTO moods VALUES ('{sad}'))))[0], qr/40001|22P02/, 'a row with a label that was renamed elsewhere');
 hold_apply('off');
 $c->settle;
 
