@@ -528,7 +528,7 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 	if (prev_object_access)
 		prev_object_access(access, class_id, object_id, sub_id, arg);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
-	sequences_object_access(access, object_id);
+	sequences_object_access(access, class_id, object_id);
 }
 
 /* ---------- transactions ---------- */

@@ -16,6 +16,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
@@ -69,7 +70,8 @@ look_at(DdlSearch *search, Oid relid)
 
 	if (!OidIsValid(relid))
 		return;
-	if (get_rel_persistence(relid) == RELPERSISTENCE_TEMP)
+	/* TOAST tables are named by OIDs, so statements on them stay here, too */
+	if (get_rel_persistence(relid) == RELPERSISTENCE_TEMP || IsToastNamespace(get_rel_namespace(relid)))
 		search->temporary++;
 	else
 		search->permanent++;
@@ -434,6 +436,13 @@ is_light_alter(const AlterTableStmt *stmt)
 	return !IsTransactionBlock() && AlterTableGetLockLevel(stmt->cmds) == ShareUpdateExclusiveLock;
 }
 
+/* SET NOT NULL, or a new constraint without NOT VALID. */
+static bool
+validates_rows(const AlterDomainStmt *stmt)
+{
+	return stmt->subtype == 'O' || (stmt->subtype == 'C' && !castNode(Constraint, stmt->def)->skip_validation);
+}
+
 /* What leaves rows and writers alone. */
 static bool
 is_light(Node *stmt)
@@ -486,7 +495,7 @@ ddl_search(DdlSearch *search, Node *stmt)
 				look_at_type_name(search, ((AlterEnumStmt *) stmt)->typeName);
 			break;
 		case T_AlterDomainStmt:
-			if (strchr("CO", ((AlterDomainStmt *) stmt)->subtype) != NULL)	/* new constraints */
+			if (validates_rows((AlterDomainStmt *) stmt))
 				look_at_type_name(search, ((AlterDomainStmt *) stmt)->typeName);
 			break;
 		case T_ClusterStmt:

@@ -44,6 +44,8 @@ typedef struct Bucket
 typedef struct SharedBlocks
 {
 	pg_atomic_uint64 wait_us;	/* for the last claim that was waited for */
+	pg_atomic_uint32 ahead_seq; /* the last claim ahead of time; a hint, any session writes */
+	pg_atomic_uint64 ahead_sent_us;
 	Bucket		buckets[BUCKETS];
 } SharedBlocks;
 
@@ -65,6 +67,8 @@ sequence_blocks_shmem_init(void)
 		return;
 	memset(shared, 0, sequence_blocks_shmem_size());
 	pg_atomic_init_u64(&shared->wait_us, 0);
+	pg_atomic_init_u32(&shared->ahead_seq, InvalidOid);
+	pg_atomic_init_u64(&shared->ahead_sent_us, 0);
 	for (int i = 0; i < BUCKETS; i++)
 		SpinLockInit(&shared->buckets[i].mutex);
 }
@@ -133,6 +137,20 @@ sequence_blocks_added_since(Oid seq, int64 since_us)
 
 	SpinLockRelease(&bucket->mutex);
 	return added;
+}
+
+void
+sequence_blocks_note_ahead(Oid seq)
+{
+	pg_atomic_write_u32(&shared->ahead_seq, seq);
+	pg_atomic_write_u64(&shared->ahead_sent_us, (uint64) node_monotonic_us());
+}
+
+Oid
+sequence_blocks_last_ahead(int64 *sent_us)
+{
+	*sent_us = (int64) pg_atomic_read_u64(&shared->ahead_sent_us);
+	return pg_atomic_read_u32(&shared->ahead_seq);
 }
 
 void

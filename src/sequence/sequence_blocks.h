@@ -39,6 +39,10 @@ extern uint32 sequence_blocks_next_count(Oid seq);
 /* Has a block arrived since that time of node_monotonic_us()? */
 extern bool sequence_blocks_added_since(Oid seq, int64 since_us);
 
+/* This server's last claim ahead of time; InvalidOid: none. */
+extern void sequence_blocks_note_ahead(Oid seq);
+extern Oid	sequence_blocks_last_ahead(int64 *sent_us);
+
 /* So long a session has waited for a claim. */
 extern void sequence_blocks_note_wait(int64 wait_us);
 

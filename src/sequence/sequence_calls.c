@@ -116,7 +116,7 @@ sequences_before_utility(PlannedStmt *pstmt)
 {
 	Node	   *stmt = pstmt->utilityStmt;
 
-	if (IsA(stmt, TruncateStmt) || GetCommandLogLevel(stmt) == LOGSTMT_DDL)
+	if ((IsA(stmt, TruncateStmt) || GetCommandLogLevel(stmt) == LOGSTMT_DDL) && sequences_session())
 		sequence_await_claim_ahead();
 	if (!IsA(stmt, AlterTableStmt))
 		return pstmt;
@@ -138,8 +138,16 @@ sequences_utility_failed(void)
 /* ---------- calls that were not replaced ---------- */
 
 void
-sequences_object_access(ObjectAccessType access, Oid object_id)
+sequences_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
+	if (access == OAT_DROP && class_id == RelationRelationId && get_rel_relkind(object_id) == RELKIND_SEQUENCE &&
+		get_rel_persistence(object_id) == RELPERSISTENCE_PERMANENT && sequences_session())
+	{
+		Relation	rel = relation_open(object_id, NoLock);
+
+		sequence_add_key(rel);
+		relation_close(rel, NoLock);
+	}
 	if (access != OAT_FUNCTION_EXECUTE)
 		return;
 	for (int i = 0; i < lengthof(functions); i++)

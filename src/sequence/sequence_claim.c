@@ -67,10 +67,6 @@ typedef struct Position
 /* What the apply worker's transaction has done, for its commit; count 0: void. */
 static List *applied = NIL;
 
-/* This session's last claim ahead of time. */
-static Oid	ahead_seq = InvalidOid;
-static int64 ahead_sent_us;
-
 /* ---------- where a sequence stands ---------- */
 
 static void
@@ -223,8 +219,7 @@ sequence_claim_one(Relation rel, bool wait, uint64 *index)
 						 block.first, block.increment, block.count);
 	if (wait)
 		return logentry_submit_certified(statement, key_of(name), snapshot_index, index);
-	ahead_seq = RelationGetRelid(rel);
-	ahead_sent_us = node_monotonic_us();
+	sequence_blocks_note_ahead(RelationGetRelid(rel));
 	logentry_send_certified(statement, key_of(name), snapshot_index);
 	return false;
 }
@@ -254,6 +249,9 @@ sequence_claim_ahead(Relation rel)
 void
 sequence_await_claim_ahead(void)
 {
+	int64		ahead_sent_us;
+	Oid			ahead_seq = sequence_blocks_last_ahead(&ahead_sent_us);
+
 	while (OidIsValid(ahead_seq))
 	{
 		uint64		index = node_applied_index();	/* first: a block is added before its index */
@@ -300,12 +298,18 @@ sequence_renew_storage(Relation rel)
  * the sequence up to the index that is applied now.
  */
 void
+sequence_add_key(Relation rel)
+{
+	writeset_add_key(key_of(committed_name_of(rel)), true, node_applied_index(),
+					 writeset_origin(RelationGetRelid(rel), RelationRelationId, KEY_OBJECT));
+}
+
+void
 sequence_publish(Relation rel)
 {
 	Position	at;
 
-	writeset_add_key(key_of(committed_name_of(rel)), true, node_applied_index(),
-					 writeset_origin(RelationGetRelid(rel), RelationRelationId, KEY_OBJECT));
+	sequence_add_key(rel);
 	read_position(rel, &at);
 	/* otherwise CREATE has said it */
 	if (rel->rd_createSubid == InvalidSubTransactionId || at.is_called ||

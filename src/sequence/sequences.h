@@ -23,7 +23,7 @@ extern void sequences_note_table(Oid relid);
 
 /* ---------- hooks.c: sequence_calls.c ---------- */
 
-extern void sequences_object_access(ObjectAccessType access, Oid object_id);
+extern void sequences_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
 
 extern PlannedStmt *sequences_before_utility(PlannedStmt *pstmt);	/* may return a changed copy */
 extern void sequences_utility_failed(void);

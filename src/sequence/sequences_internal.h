@@ -42,8 +42,8 @@ extern void sequence_claim(Relation rel);
 extern void sequence_claim_ahead(Relation rel);
 
 /*
- * Waits until this session's last such claim is applied. It would otherwise conflict with
- * the session's own next statement that locks the sequence.
+ * Waits until this server's last such claim is applied. It would otherwise conflict with
+ * the client's next statement that locks the sequence.
  */
 extern void sequence_await_claim_ahead(void);
 
@@ -52,6 +52,9 @@ extern void sequence_renew_storage(Relation rel);
 
 /* For all members, at once. */
 extern void sequence_set(Relation rel, int64 value, bool is_called);
+
+/* This transaction has locked it: it conflicts with claims that are not applied yet. */
+extern void sequence_add_key(Relation rel);
 
 /* In the write set of this transaction: the others go on where it stands. */
 extern void sequence_publish(Relation rel);

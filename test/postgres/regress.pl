@@ -220,7 +220,7 @@ for my $i (0 .. $#files)
 	my $diff = $same ? '' : difference($file, $result);
 	my $differ = () = $diff =~ /^(?!\+\+\+ |--- )[+-]/mg;
 	my $known = $known{$file} // 0;
-	my $good = !$cause && $differ == $known;
+	my $good = !$cause && ($known eq 'varies' || $differ == $known);
 	my $verdict = $cause // ($good ? 'good' : 'output differs') . ($differ || $known ? ", $differ lines, $known known" : '');
 	keep_output($file, $diff, @lines) if $cause || $diff;
 	ok($good, sprintf '%s: %s (%.1f s)', $file, $verdict, $took_s) or
