@@ -44,6 +44,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "apply/apply.h"
 #include "compat.h"
 #include "session/session.h"
 #include "capture/capture.h"
@@ -405,6 +406,9 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	ddlkeys_note_utility();
 	if (IsA(stmt, DropStmt))
 		leave_before_drop((DropStmt *) stmt);
+	/* VACUUM marks pages all-visible only if their commits are flushed, and ours are asynchronous */
+	if (IsA(stmt, VacuumStmt) && node_is_member())
+		(void) replorigin_get_progress(ordercommit_origin(), true);
 	if (is_maintenance(stmt))
 	{
 		plan->kind = DDL_MAINTENANCE;
