@@ -139,7 +139,8 @@ WHERE r.relkind = 'r';
 REVOKE ALL ON quorum._tablesync_unit FROM PUBLIC;
 
 -- All that makes a table what it is, down to privileges: where two members agree
--- only its rows need to be brought over.
+-- only its rows need to be brought over. It must not depend on the major version, so it
+-- omits the MAINTAIN privilege, NOT NULL as a named constraint, and what partitions inherit.
 CREATE FUNCTION quorum._table_fingerprint(rel regclass) RETURNS text
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	WITH part AS (
@@ -151,11 +152,11 @@ LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	SELECT quorum._table_definition(rel) || '; ' || md5(string_agg(item, E'\n' ORDER BY item COLLATE "C")) FROM (
 		SELECT concat_ws(' ', 'rel', c.oid::regclass, pg_get_userbyid(c.relowner), c.reloptions, c.relreplident,
 			c.relrowsecurity, c.relforcerowsecurity,
-			(SELECT string_agg(acl::text, ',' ORDER BY acl::text COLLATE "C") FROM unnest(c.relacl) acl),
+			(SELECT string_agg(regexp_replace(acl::text, 'm\*?/', '/'), ',' ORDER BY acl::text COLLATE "C") FROM unnest(c.relacl) acl),
 			obj_description(c.oid, 'pg_class')) AS item
 		FROM part JOIN pg_class c ON c.oid = part.relid
 		UNION ALL
-		SELECT concat_ws(' ', 'col', name, attname, attidentity, attstorage,
+		SELECT concat_ws(' ', 'col', name, attname, CASE attrelid WHEN rel THEN attidentity END, attstorage,
 			(SELECT string_agg(o, ',' ORDER BY o COLLATE "C") FROM unnest(attoptions) o WHERE o NOT LIKE 'pg\_attver=%'),
 			(SELECT string_agg(acl::text, ',' ORDER BY acl::text COLLATE "C") FROM unnest(attacl) acl),
 			col_description(attrelid, attnum),
@@ -166,7 +167,7 @@ LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 		FROM part JOIN pg_index ON indrelid = relid
 		UNION ALL
 		SELECT concat_ws(' ', 'constraint', relid::regclass, conname, pg_get_constraintdef(con.oid))
-		FROM part JOIN pg_constraint con ON conrelid = relid
+		FROM part JOIN pg_constraint con ON conrelid = relid AND contype <> 'n' AND conparentid = 0
 		UNION ALL
 		SELECT concat_ws(' ', 'trigger', pg_get_triggerdef(tg.oid), tgenabled)
 		FROM part JOIN pg_trigger tg ON tgrelid = relid WHERE NOT tgisinternal
@@ -185,7 +186,7 @@ LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 		FROM pg_type t WHERE t.typtype = 'e' AND t.oid IN (SELECT coalesce(nullif(e.typelem, 0), e.oid) FROM col JOIN pg_type e ON e.oid = col.atttypid)
 		UNION ALL
 		SELECT concat_ws(' ', 'domain', t.oid::regtype, format_type(t.typbasetype, t.typtypmod), t.typnotnull,
-			(SELECT string_agg(pg_get_constraintdef(oid), ',' ORDER BY conname) FROM pg_constraint WHERE contypid = t.oid))
+			(SELECT string_agg(pg_get_constraintdef(oid), ',' ORDER BY conname) FROM pg_constraint WHERE contypid = t.oid AND contype <> 'n'))
 		FROM pg_type t WHERE t.typtype = 'd' AND t.oid IN (SELECT coalesce(nullif(e.typelem, 0), e.oid) FROM col JOIN pg_type e ON e.oid = col.atttypid)
 		UNION ALL
 		SELECT concat_ws(' ', 'composite', t.oid::regtype,

@@ -88,6 +88,10 @@ everybody_writes('mixed');
 $c->comes_to_be($_, 'SELECT count(*) FROM quorum._reports()', scalar($c->nodes), $_->name . ' hears from all') for $c->nodes;
 $c->comes_to_be($old[0], q(SELECT state FROM quorum.health WHERE check_name = 'versions'), 'warning', 'quorum.health shows the unfinished upgrade');
 
+# or a member that fell behind would drop and recreate its tables
+my $definitions = 'SELECT rel::text, md5(quorum._table_fingerprint(rel)) FROM quorum.tables ORDER BY 1';
+is($_->safe_psql($db, $definitions), $old[0]->safe_psql($db, $definitions), $_->name . ' finds the table definitions equal') for @new;
+
 # certification compares hashes that different majors have computed
 $old[0]->safe_psql($db, 'INSERT INTO load_counter SELECT g, 0 FROM generate_series(0, 3) g');
 $c->settle;

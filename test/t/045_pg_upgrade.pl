@@ -25,6 +25,11 @@ $c->join_node($other);
 Company::works_everywhere($c, 'before');
 my $token = $old->safe_psql($db, q(SELECT quorum.advisory_lock('m')));
 my $orders = $c->digest($old, 'sales.orders');
+
+# Recent minor releases keep an option of their own on columns. pg_upgrade to a
+# release that predates it fails, with or without this extension.
+$old->safe_psql($db, q(UPDATE pg_attribute SET attoptions = NULL WHERE attoptions::text ~ 'pg_attver'))
+  unless slurp_file("$new_bin/postgres") =~ /pg_attver/;
 for my $node ($other, $old)
 {
 	$node->stop;
