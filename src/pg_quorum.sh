@@ -12,18 +12,21 @@ usage()
 	  status                    the members as a table; with -w again every second
 	  check                     quorum.health, or without a cluster quorum.check_database();
 	                            exit code 0 ok, 1 warning, 2 critical
-	  join MEMBER               makes this server a member of MEMBER's cluster
+	  join MEMBER               makes this server a member of MEMBER's cluster; creates the
+	                            database and the extension if they are missing
 	  clone MEMBER DIR          copies MEMBER's data directory into DIR, for a new member
 	                            (--name and --address: its own)
 	  switchover [NAME]         another member, or that one, leads
 	  backup DIR                a base backup of this server, checked
 	  upgrade                   after a new version was installed: restarts this server without
 	                            a leader being missed, and updates the extension
+	                            (--restart COMMAND: instead of pg_ctlcluster or pg_ctl)
 
 	MEMBER is a connection string: 'host=10.0.0.1 user=postgres dbname=shop'.
 
-	  -h HOST, -p PORT, -U USER, -d DATABASE    this server, as for psql; PGHOST ... count as well
-	  -o json                                   for status and check
+	  -h HOST, -p PORT, -U USER, -d DATABASE    this server, as for psql; PGHOST ... count as well.
+	                                            The default database is quorum.database
+	  -o json                                   members and checks as JSON
 	  -q                                        does not print what it runs
 	TEXT
 }
@@ -34,7 +37,7 @@ die()
 	exit 64
 }
 
-output=table quiet='' watch='' name='' address=''
+output=table quiet='' watch='' name='' address='' restart=''
 server=() database=() words=()
 while [ $# -gt 0 ]; do
 	case $1 in
@@ -43,6 +46,7 @@ while [ $# -gt 0 ]; do
 		-o) [ "${2:-}" = json ] || [ "${2:-}" = table ] || die "-o json or -o table"; output=$2; shift ;;
 		--name) name=${2:?}; shift ;;
 		--address) address=${2:?}; shift ;;
+		--restart) restart=${2:?}; shift ;;
 		-q) quiet=1 ;;
 		-w) watch=1 ;;
 		--help | -\?) usage; exit 0 ;;
@@ -84,6 +88,17 @@ ask()
 	quiet=1 sql plain "$@"
 }
 
+choose_database()
+{
+	local name
+
+	[ ${#database[@]} = 0 ] && [ -z "${PGDATABASE:-}" ] || return 0
+	# if this fails, the command that follows reports why
+	if name=$(ask 'SHOW quorum.database' -d postgres 2>/dev/null); then
+		database=(-d "$name")
+	fi
+}
+
 status()
 {
 	if [ "$output" = json ]; then
@@ -110,6 +125,22 @@ check()
 	return "$worst"
 }
 
+# Creates MEMBER's database here with the same encoding and locale, unless it exists.
+create_database()
+{
+	local statement
+
+	! ask 'SELECT' >/dev/null 2>&1 || return 0
+	statement=$(psql -X -q -A -t "$1" -c "
+		SELECT format('CREATE DATABASE %I TEMPLATE template0 ENCODING %L LC_COLLATE %L LC_CTYPE %L LOCALE_PROVIDER ',
+				datname, pg_encoding_to_char(encoding), datcollate, datctype)
+			|| format(CASE datlocprovider WHEN 'i' THEN 'icu ICU_LOCALE %L' WHEN 'b' THEN 'builtin BUILTIN_LOCALE %L' ELSE 'libc' END,
+				coalesce(j->>'datlocale', j->>'daticulocale'))
+			|| coalesce(' ICU_RULES ' || quote_literal(j->>'daticurules'), '')
+		FROM pg_database d, to_jsonb(d) j WHERE datname = current_database()")
+	sql plain "$statement" -d postgres
+}
+
 join()
 {
 	local member=${1:?usage: pg_quorum join MEMBER} token there
@@ -117,6 +148,7 @@ join()
 	there=$(psql -X -q -A -t "$member" -c "SELECT address FROM quorum.members WHERE node_name = current_setting('quorum.node_name')")
 	token=$(psql -X -q -A -t "$member" -c 'SELECT quorum.join_token()')
 	[ -n "$there" ] || die "there is no member at $member"
+	create_database "$member"
 	sql plain 'CREATE EXTENSION IF NOT EXISTS pg_quorum'
 	say "SELECT quorum.join_cluster('$there', quorum.join_token() of that member)"
 	# on standard input: the token is a secret
@@ -154,17 +186,34 @@ backup()
 	run pg_verifybackup "$dir"
 }
 
+restart_server()
+{
+	local dir log
+
+	if [ -n "$restart" ]; then
+		run sh -c "$restart"
+	elif [[ $(ask 'SHOW config_file') =~ ^/etc/postgresql/([0-9]+)/([^/]+)/ ]]; then
+		run pg_ctlcluster "${BASH_REMATCH[@]:1}" restart
+	else
+		dir=$(ask 'SHOW data_directory')
+		# keep writing to the same log file
+		log=$(readlink "/proc/$(head -n 1 "$dir/postmaster.pid")/fd/2") && [ -f "$log" ] || log=/dev/null
+		run pg_ctl -D "$dir" -w -m fast -l "$log" restart
+	fi
+}
+
 upgrade()
 {
-	local dir log end
+	local end safe
 
-	dir=$(ask 'SHOW data_directory')
-	# its log goes on where it is
-	log=$(readlink "/proc/$(head -n 1 "$dir/postmaster.pid")/fd/2") && [ -f "$log" ] || log=/dev/null
+	# with one or two voters no restart is without a pause
+	safe=$(ask "SELECT count(*) < 3 OR count(*) / 2 < count(*) FILTER (WHERE reachable AND node_name <> current_setting('quorum.node_name'))
+		FROM quorum.members WHERE is_voter")
+	[ "$safe" = t ] || die 'the cluster would lose its majority while this server restarts; see pg_quorum status'
 	if [ "$(ask "SELECT role = 'leader' AND (SELECT count(*) > 1 FROM quorum.members WHERE is_voter) FROM quorum.status")" = t ]; then
 		sql plain 'SELECT quorum.transfer_leadership()' >/dev/null
 	fi
-	run pg_ctl -D "$dir" -w -m fast -l "$log" restart >/dev/null
+	restart_server >/dev/null || die 'could not restart the server; --restart COMMAND says how to'
 	end=$((SECONDS + 300))
 	until [ "$(ask 'SELECT has_quorum AND applied_index >= commit_index FROM quorum.status' 2>/dev/null)" = t ]; do
 		[ "$SECONDS" -lt "$end" ] || die 'this server does not come back; see quorum.status'
@@ -178,6 +227,7 @@ upgrade()
 command=${words[0]:-}
 case $command in
 	status)
+		choose_database
 		[ -z "$watch" ] || quiet=1
 		while [ -n "$watch" ]; do
 			shown=$(status 2>&1) || true
@@ -186,7 +236,8 @@ case $command in
 		done
 		status
 		;;
-	check | join | clone | switchover | backup | upgrade) "$command" "${words[@]:1}" ;;
+	check | join | switchover | upgrade) choose_database; "$command" "${words[@]:1}" ;;
+	clone | backup) "$command" "${words[@]:1}" ;;
 	'') usage; exit 64 ;;
 	*) die "unknown command $command; see pg_quorum --help" ;;
 esac

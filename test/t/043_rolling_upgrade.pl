@@ -1,12 +1,11 @@
-# Members are upgraded one after the other: two builds in one cluster, of which one has
-# a field more in every message. Everything that members say to each other goes on
-# both ways, and back again.
+# A minor upgrade of the extension, one member at a time and under load, with pg_quorum
+# upgrade. Version 1.1 has an update script and one more field in every message. Every
+# kind of message is exchanged between both versions.
 use strict;
 use warnings;
 
 use FindBin;
 use lib "$FindBin::RealBin/../perl";
-use File::Basename;
 use QuorumCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -20,22 +19,33 @@ sub next_version
 	my $next = PostgreSQL::Test::Utils::tempdir_short();
 	my %dir = map { chomp(my $dir = `pg_config --$_`); ($_ => $dir) } qw(bindir pkglibdir sharedir);
 
-	system_or_bail('mkdir', '-p', map { "$next$_" } $dir{bindir}, $dir{pkglibdir}, dirname($dir{sharedir}));
+	system_or_bail('mkdir', '-p', map { "$next$_" } $dir{bindir}, $dir{pkglibdir}, $dir{sharedir});
 	system_or_bail('chmod', '-R', 'a+rX', $next);
-	system_or_bail('cp', "$dir{bindir}/postgres", "$dir{bindir}/pg_ctl", "$next$dir{bindir}/");
+	system_or_bail('cp', "$dir{bindir}/postgres", "$dir{bindir}/pg_ctl", "$dir{bindir}/pg_config", "$next$dir{bindir}/");
 	system_or_bail('cp', '-rs', "$dir{pkglibdir}/.", "$next$dir{pkglibdir}/");
-	system_or_bail('ln', '-s', $dir{sharedir}, "$next$dir{sharedir}");
+	system_or_bail('cp', '-rs', "$dir{sharedir}/.", "$next$dir{sharedir}/");
+	system_or_bail('sed', '-i', "/^default_version/s/1.0/1.1/", "$next$dir{sharedir}/extension/pg_quorum.control");
+	append_to_file("$next$dir{sharedir}/extension/pg_quorum--1.0--1.1.sql", q(
+		CREATE FUNCTION quorum.added() RETURNS text RETURN 'new';
+		CREATE OR REPLACE VIEW quorum.status AS SELECT *, quorum.added() FROM quorum._status();
+		CREATE INDEX ON quorum.replicated_table (table_name);
+		CREATE TABLE quorum.added_table (id int);
+		INSERT INTO quorum._local_table VALUES ('quorum.added_table');));
 	system_or_bail('cp', '--remove-destination', "$dir{pkglibdir}/next_format/pg_quorum.so", "$next$dir{pkglibdir}/");
 	return "$next$dir{bindir}";
 }
 
-my $old_path = $ENV{PATH};
-my $new_path = next_version() . ":$ENV{PATH}";
+my $next_bin = next_version();
+
+plan skip_all => "this build of PostgreSQL cannot be relocated (conda's)"
+  if `$next_bin/pg_config --pkglibdir` eq `pg_config --pkglibdir`;
+
 my $c = QuorumCluster->new(nodes => 3);
 
 $c->found;
 $c->everywhere('CREATE TABLE t (id text PRIMARY KEY, filler text)');
-$c->add_tables('t');
+$c->everywhere($QuorumCluster::LOAD_SCHEMA);
+$c->add_tables('t', 'load');
 
 # Every kind of message, between members of both versions.
 sub everything_works
@@ -85,21 +95,32 @@ sub everything_works
 	};
 }
 
-sub restart_as
+sub upgrade
 {
-	my ($node, $path) = @_;
+	my ($node, $versions) = @_;
+	my $name = $node->name;
+	my $load = $c->start_load(clients => 3, mode => 'insert');
 
-	$node->stop('fast');
-	$c->wait_for_leader($c->alive);
-	$ENV{PATH} = $path;
-	$node->start;
-	$ENV{PATH} = $old_path;
+	$c->wait_until('the load runs', sub { $c->acknowledged($load) > 20 });
+	$c->comes_to_be($node, 'SELECT bool_and(reachable) FROM quorum.members', 't', "$name reaches all members");
+	command_ok([ 'pg_quorum', '-d', $node->connstr($db), 'upgrade', '--restart',
+		"$next_bin/pg_ctl restart -p $next_bin/postgres -D " . $node->data_dir . ' -l ' . $node->logfile ], "$name is upgraded");
+	$node->_update_pid(1);
+	my $ops = $c->stop_load($load);
 	$c->settle;
+
+	is($c->ask($node, 'SELECT added FROM quorum.status'), 'new', "the update script ran on $name");
+	is(join(' ', map { $c->ask($_, q(SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum')) } $c->nodes),
+		$versions, 'and on no other member');
+	is(join(' ', map { $_->{state} } grep { $_->{node} != $node && $_->{verdict} ne 'A' && $_->{state} ne 'open' } values %$ops),
+		'', 'clients of the other members saw no error');
+	my %stored = map { $_ => 1 } split /\n/, $node->safe_psql($db, "SELECT client || ' ' || n FROM load WHERE run = $load->{run}");
+	is(scalar(grep { $ops->{$_}{verdict} eq 'A' && !$stored{$_} } keys %$ops), 0, 'no acknowledged write is lost');
 }
 
-restart_as($c->node(1), $new_path);
+upgrade($c->node(1), '1.1 1.0 1.0');
 everything_works('one of three is upgraded');
-restart_as($c->node(2), $new_path);
+upgrade($c->node(2), '1.1 1.1 1.0');
 everything_works('two of three are upgraded');
 
 # a server of the old version joins by way of a new one, and the other way round
@@ -109,6 +130,8 @@ $late->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 $c->join_node($late, $c->node(1));
 $c->settle;
 $c->tables_equal(['t'], 'a server of the old version has joined by way of a new one');
+upgrade($c->node(3), '1.1 1.1 1.1 1.0');
+$c->tables_equal(['load'], 'all members have the same rows');
 
 ok(!$c->node(3)->log_contains(qr/cannot be understood|malformed/), 'nothing was misunderstood');
 $_->stop('immediate') for $c->nodes;

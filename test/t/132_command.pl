@@ -6,8 +6,8 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 2, conf => "wal_level = replica\nmax_wal_senders = 4\n");
+my $db = $QuorumCluster::DB = 'shop';
+my $c = QuorumCluster->new(nodes => 2, conf => "wal_level = replica\nmax_wal_senders = 4\nquorum.database = shop\n");
 my ($n1, $n2) = $c->nodes;
 
 # (exit code, output, what it has run)
@@ -16,7 +16,8 @@ sub command
 	my ($node, @words) = @_;
 	my ($out, $err) = ('', '');
 
-	IPC::Run::run([ 'pg_quorum', '-h', $node->host, '-p', $node->port, '-d', $db, @words ], '<', \undef, '>', \$out, '2>', \$err);
+	delete local $ENV{PGDATABASE};
+	IPC::Run::run([ 'pg_quorum', '-h', $node->host, '-p', $node->port, @words ], '<', \undef, '>', \$out, '2>', \$err);
 	my $code = $? >> 8;
 	diag("pg_quorum @words: $code\n$out$err") if $ENV{VERBOSE};
 	return ($code, $out, $err);
@@ -28,14 +29,16 @@ is($code, 64, 'without a command it says how it is used');
 like($out, qr/switchover/, 'in full');
 
 $c->restart($n1, $n2);
-$c->everywhere('CREATE EXTENSION pg_quorum');
+$n1->safe_psql('postgres', q(CREATE DATABASE shop TEMPLATE template0 ENCODING LATIN1 LOCALE 'C'));
+$n1->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 ($code, $out, $err) = command($n1, 'check');
 like($err, qr/^\+ SELECT \* FROM quorum.check_database\(\)$/m, 'before there is a cluster the database is checked; it prints what it runs');
 $n1->safe_psql($db, 'CREATE TABLE t (id int PRIMARY KEY); SELECT quorum.create_cluster()');
 $c->wait_until('n1 leads', sub { $c->ask($n1, 'SELECT role FROM quorum.status') eq 'leader' });
 
 ($code, $out, $err) = command($n2, 'join', member($n1));
-is($code, 0, 'a server joins');
+is($code, 0, 'a server joins') or diag($err);
+is($n2->safe_psql($db, 'SHOW server_encoding'), 'LATIN1', 'the database was created like the original');
 like($out, qr/n2 +\| follower/, 'and is in the table of members');
 unlike($err, qr/pgq1-/, 'its token is not shown');
 $n1->safe_psql($db, q(SELECT quorum.add_table('t'); INSERT INTO t VALUES (1)));
@@ -68,9 +71,15 @@ my $dir = PostgreSQL::Test::Utils::tempdir_short() . '/backup';
 ($code, $out, $err) = command($n1, 'backup', $dir);
 is($code, 0, 'a backup is made and checked') or diag($err);
 ok(-e "$dir/backup_manifest", 'there it is');
+$c->comes_to_be($n2, 'SELECT count(*) FROM quorum.members WHERE reachable', 3, 'all members are up');
 ($code, $out, $err) = command($n2, 'upgrade');
 is($code, 0, 'the leader is upgraded') or diag($err);
 like($err, qr/transfer_leadership.*pg_ctl.*restart.*ALTER EXTENSION pg_quorum UPDATE/s, 'another one led meanwhile');
 $n2->_update_pid(1);
 $c->settle;
+
+$n3->stop;
+$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE reachable', 2, 'a member is down');
+like((command($n1, 'upgrade'))[2], qr/would lose its majority/, 'so another one is not restarted');
+is((command($n1, 'check'))[0], 2, 'and check is critical');
 done_testing();
