@@ -110,6 +110,16 @@ is_forced($restored, 'a backup that was rolled forward');
 is($restored->safe_psql($db, 'SELECT count(*), count(DISTINCT id) FROM t'), ($rows + 2) . '|' . ($rows + 2), 'with all that there was');
 cmp_ok($restored->safe_psql($db, q(SELECT quorum.advisory_lock('l'))), '>', $token, 'fencing tokens go on');
 
+$restored->backup('second');
+my $second = PostgreSQL::Test::Cluster->new('second');
+$second->init_from_backup($restored, 'second');
+chmod 0600, $second->data_dir . '/pg_quorum/secret';
+$c->restart($c->adopt_node($second, PostgreSQL::Test::Cluster::get_free_port()));
+$c->join_node($second, $restored);
+is(write_t($second, 'cloned'), '', 'the other servers join the restored one as clones');
+$c->settle($restored, $second);
+$c->tables_equal('t', 'with the same rows', $restored, $second);
+
 # --- a standby that was promoted ---
 
 $standby->promote;

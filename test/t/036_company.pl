@@ -30,6 +30,9 @@ Company::create($n1, $megabytes);
 note $n1->safe_psql($db, 'SELECT pg_size_pretty(pg_database_size(current_database()))');
 my $original = schema_of($n1);
 $c->everywhere('CREATE EXTENSION pg_quorum');
+is($n1->safe_psql($db, q(SELECT DISTINCT o.schema FROM pg_depend JOIN pg_extension e ON e.oid = refobjid AND deptype = 'e',
+	pg_identify_object(classid, objid, 0) o WHERE extname = 'pg_quorum' AND o.schema IS NOT NULL)),
+	'quorum', "the extension's objects are in its own schema");
 is($n1->safe_psql($db, q(SELECT object FROM quorum.check_database() WHERE severity <> 'info' AND object ~ ' ')),
 	"table audit.change\ntable sales.cart", 'check_database finds the table without a key and the unlogged one');
 $n1->safe_psql($db, 'SELECT quorum.create_cluster()');

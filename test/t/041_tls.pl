@@ -92,6 +92,8 @@ for my $i (1, 2)
 }
 $c->settle;
 write_on($c, $_, 'over TLS') for @nodes;
+$c->comes_to_be($nodes[0], q(SELECT count(*) FROM quorum.health WHERE check_name = 'certificates' AND state = 'critical'),
+	3, 'quorum.health reports certificates that expire in two days');
 # more than one record, and than one frame
 $nodes[1]->safe_psql($db, q(INSERT INTO t (what) SELECT string_agg(md5(i::text), '') FROM generate_series(1, 100000) i));
 $c->settle;

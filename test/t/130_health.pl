@@ -9,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.commit_timeout = 0\n");
+my $c = QuorumCluster->new(nodes => 3, faults => 1, conf => "quorum.commit_timeout = 0\n");
 my ($n1, $n2, $n3) = $c->nodes;
 
 $c->found;
@@ -80,6 +80,21 @@ for my $node ($c->nodes)
 $n3->safe_psql($db, q(ALTER SYSTEM RESET quorum.debug_apply_fails));
 $n3->reload;
 $c->comes_to_be($n1, $troubles, '', 'all is well again');
+
+# --- disk, clock and differences of one member, seen from another ---
+
+$c->fault($n2, disk_free => 7);
+$c->comes_to_be($n1, health_of('disk', $n2, 'state'), 'warning', 'a disk is filling up');
+$c->fault($n2, disk_free => 3);
+$c->comes_to_be($n1, health_of('disk', $n2, 'state'), 'critical', 'and nearly full');
+$c->fault($n3, clock => -2_000_000);
+$c->comes_to_be($n1, health_of('clock', $n3, 'state'), 'critical', 'a clock is off');
+$c->no_fault($n3, 'clock');
+$c->comes_to_be($n1, "SELECT ($troubles) IS NULL", 't', 'and right again');
+$c->behind_the_back($n3, 'INSERT INTO t VALUES (2, 2)');
+$n1->safe_psql($db, q(SELECT quorum.verify('t')));
+$c->comes_to_be($n2, health_of('differences', $n3, 'state'), 'critical', 'rows differ');
+$n3->safe_psql($db, q(SELECT quorum.resync_table('t')));
 
 # --- members that are away ---
 

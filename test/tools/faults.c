@@ -11,6 +11,7 @@
  *					indexes longer (paths with /base/ in them) fail with ENOSPC
  *		eio			if it exists, every write to and sync of such files fails with
  *					EIO
+ *		disk_free	percent of every file system that statvfs() reports as free
  *		clock		microseconds, decimal, signed, added to the wall clock
  * The monotonic clock is never touched. Processes look again all the time, so
  * that a change counts at once; nothing is kept between calls.
@@ -31,6 +32,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/time.h>
 #include <sys/types.h>
 #include <sys/uio.h>
@@ -105,7 +107,7 @@ length_of(const struct iovec *iov, int count)
 }
 
 static long long
-clock_offset_us(void)
+fault_value(const char *name)
 {
 	static int	(*real_open) (const char *, int,...) = NULL;
 	char		path[1024];
@@ -113,7 +115,7 @@ clock_offset_us(void)
 	int			saved = errno;
 	int			fd;
 
-	if (!fault_path(path, sizeof(path), "clock"))
+	if (!fault_path(path, sizeof(path), name))
 		return 0;
 	if (!real_open)
 		real_open = NEXT(int (*) (const char *, int,...), "open");
@@ -126,6 +128,23 @@ clock_offset_us(void)
 	}
 	errno = saved;
 	return atoll(text);
+}
+
+static long long
+clock_offset_us(void)
+{
+	return fault_value("clock");
+}
+
+int
+statvfs(const char *path, struct statvfs *fs)
+{
+	int			status = NEXT(int (*) (const char *, struct statvfs *), "statvfs") (path, fs);
+	long long	percent = fault_value("disk_free");
+
+	if (status == 0 && percent != 0)
+		fs->f_bavail = fs->f_blocks * percent / 100;
+	return status;
 }
 
 int

@@ -85,7 +85,7 @@ copy_tests()
 	local part
 
 	mkdir "$work/run"
-	for part in doc sql expected specs test; do
+	for part in contrib doc sql expected specs test; do
 		[ ! -d "$repo/$part" ] || cp -r "$repo/$part" "$work/run/"
 	done
 	chmod -R a+rX "$work/run"
