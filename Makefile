@@ -11,6 +11,8 @@
 #	make check-page		the status page in headless Chromium
 #	make check-upgrade	15 to 18 in one cluster, and pg_upgrade
 #	make check-company [MB=350]	a company's database from joining to DROP EXTENSION
+#	make check-monitoring	alert rules and board against Prometheus
+#	make check-deb, check-vpath, check-pgxn	build, install and use HEAD that way
 #	make check-postgres [SUITE=regress|isolation] [FILES=...]	PostgreSQL's own suites, all tables replicated
 #	make check-clients	clients that others wrote, on a plain server and on a cluster
 #	make check-random SECONDS=600 [SEED=n]	random schemas and transactions, all members compared
@@ -25,7 +27,7 @@
 
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-company
+OWN_SETUP += check-company check-monitoring check-deb check-vpath check-pgxn
 .PHONY: $(OWN_SETUP)
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
@@ -62,6 +64,13 @@ check-upgrade:
 check-company:
 	@COMPANY_MB=$(or $(MB),350) PG_TEST_TIMEOUT_DEFAULT=1800 test/tools/run.sh tap test/t/036_company.pl
 
+check-monitoring:
+	@command -v prometheus >/dev/null || bash -c '. test/tools/lib.sh; install_packages prometheus'
+	@test/tools/run.sh tap test/admin/prometheus.pl
+
+check-deb check-vpath check-pgxn:
+	@test/admin/package.sh $(@:check-%=%)
+
 check-postgres:
 	@SUITE='$(SUITE)' test/postgres/run.sh $(FILES)
 
@@ -89,7 +98,7 @@ bench:
 	@test/bench/run.sh
 
 dist:
-	git archive --format=zip --prefix=pg_quorum-1.0.0/ -o pg_quorum-1.0.0.zip HEAD
+	git archive --format=zip --prefix=pg_quorum-1.0.0/ -o $(or $(DIST_DIR),.)/pg_quorum-1.0.0.zip HEAD
 
 else
 
@@ -102,7 +111,7 @@ OBJS = $(patsubst %.c,%.o,$(call ours,src/*.c src/*/*.c))
 $(shell mkdir -p $(sort $(dir $(OBJS))))
 DATA = $(call ours,pg_quorum--*--*.sql)
 ifneq ($(wildcard $(here)README.md),)	# the tests build without
-DOCS = $(call ours,README.md CHANGELOG.md doc/*.md doc/*.png)
+DOCS = $(call ours,README.md CHANGELOG.md doc/*.md doc/*.png contrib/monitoring/*)
 endif
 DATA_built = pg_quorum--1.0.sql
 SCRIPTS_built = pg_quorum

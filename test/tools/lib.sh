@@ -146,6 +146,17 @@ ensure_packages()
 	[ ${#want[@]} = 0 ] || install_packages "${want[@]}"
 }
 
+# Install those of these Debian packages that are missing.
+require_packages()
+{
+	local package want=()
+
+	for package; do
+		[ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || want+=("$package")
+	done
+	[ ${#want[@]} = 0 ] || install_packages "${want[@]}"
+}
+
 # A new directory that the servers' user owns and everybody can enter. Short,
 # since the path of a socket has to fit into 107 bytes.
 new_work_dir()

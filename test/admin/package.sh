@@ -1,0 +1,85 @@
+#!/bin/bash
+# package.sh pgxn|vpath|deb - build and install the archive of HEAD (make dist) as
+# a user would, and run a cluster on the result.
+#
+#	pgxn	with the PGXN client, into a stage
+#	vpath	in a separate build directory, into a stage
+#	deb		as Debian packages, into the system and out again. Needs root.
+set -euo pipefail
+. "$(dirname "$0")/../tools/lib.sh"
+
+ensure_packages
+pg_config=$(find_pg_config)
+work=$(new_work_dir package)
+package=
+trap '[ -z "$package" ] || dpkg --purge "$package" >&2; rm -rf "$work"' EXIT
+trap 'exit 130' INT TERM
+
+quietly()
+{
+	"$@" >>"$work/log" 2>&1 || { tail -n 30 "$work/log" >&2; die "failed: $*"; }
+}
+
+# $1: the root directory of the installation
+check_installed()
+{
+	local file
+
+	for file in README.md installation.md status-page.png alerts.yml grafana.json; do
+		quietly ls "$1$("$pg_config" --docdir)/extension/pg_quorum/$file"*
+	done
+	! grep -e '-Werror ' "$work/log" || die "a user's build must not treat warnings as errors"
+}
+
+# Runs the command, which installs into $DESTDIR, for a stage without the extension.
+test_in_stage()
+{
+	export PGQ_STAGE=$work/stage
+	"$repo/test/tools/stage.sh" "$PGQ_STAGE" >/dev/null
+	find "$PGQ_STAGE" -not -type d -name 'pg_quorum*' -delete
+	DESTDIR=$PGQ_STAGE MAKEFLAGS=-j${JOBS:-2} quietly "$@"
+	check_installed "$PGQ_STAGE"
+	"$repo/test/tools/run.sh" tap test/t/132_command.pl
+}
+
+require_packages unzip
+quietly make -C "$repo" dist DIST_DIR="$work"
+unzip -q "$work"/*.zip -d "$work"
+cd "$work"/pg_quorum-*/
+source=$PWD
+
+case ${1:-} in
+	pgxn)
+		require_packages pgxnclient
+		quietly perl -MJSON::PP -0777 -ne '
+			my $meta = decode_json($_);
+			$meta->{$_} or die "META.json has no $_\n" for qw(name abstract version maintainer license provides meta-spec);
+			-f or die "$_ is not in the archive\n" for map { @$_{qw(file docfile)} } values %{ $meta->{provides} }' META.json
+		test_in_stage pgxn install --nosudo --pg_config "$pg_config" "$work"/*.zip
+		;;
+	vpath)
+		mkdir "$work/build"
+		files=$(find . | sort)
+		test_in_stage make -C "$work/build" -f "$source/Makefile" PG_CONFIG="$pg_config" install
+		[ "$(find . | sort)" = "$files" ] || die "the build wrote into the source tree"
+		;;
+	deb)
+		[ "$(id -u)" = 0 ] || die "installing a package needs root"
+		! dpkg -s postgresql-15-quorum >/dev/null 2>&1 || die "postgresql-15-quorum is installed; this test would remove it"
+		require_packages build-essential debhelper postgresql-server-dev-all iproute2 sudo
+		export PG_SUPPORTED_VERSIONS=installed
+		quietly pg_buildext updatecontrol
+		quietly dpkg-buildpackage -us -uc -b
+		package=postgresql-15-quorum
+		# container images tend to exclude documentation
+		quietly dpkg --path-include='/usr/share/doc/*' -i "$work/$package"_*.deb
+		check_installed ''
+		"$repo/test/admin/installation.sh"
+		quietly dpkg --purge "$package"
+		package=
+		[ ! -L /usr/bin/pg_quorum ] || die "the package left /usr/bin/pg_quorum behind"
+		;;
+	*)
+		die "usage: package.sh pgxn|vpath|deb"
+		;;
+esac
