@@ -211,7 +211,7 @@ upgrade()
 		FROM quorum.members WHERE is_voter")
 	[ "$safe" = t ] || die 'the cluster would lose its majority while this server restarts; see pg_quorum status'
 	if [ "$(ask "SELECT role = 'leader' AND (SELECT count(*) > 1 FROM quorum.members WHERE is_voter) FROM quorum.status")" = t ]; then
-		sql plain 'SELECT quorum.transfer_leadership()' >/dev/null
+		sql plain 'SELECT quorum.transfer_leadership()' >/dev/null || true	# the shutdown tries again
 	fi
 	restart_server >/dev/null || die 'could not restart the server; --restart COMMAND says how to'
 	end=$((SECONDS + 300))

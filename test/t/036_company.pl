@@ -47,7 +47,9 @@ $writer->quit;
 $c->only_on($n1, 'DROP TABLE sales.zone');
 
 $n1->safe_psql($db, 'SELECT quorum.add_database()');
-$n1->safe_psql($db, 'REFRESH MATERIALIZED VIEW sales.revenue; REFRESH MATERIALIZED VIEW sales.buyers');
+$n1->safe_psql($db, 'REFRESH MATERIALIZED VIEW sales.revenue');
+$c->wait_until('n2 has refreshed it', sub { $c->ask($n2, 'SELECT count(*) FROM sales.revenue') eq '100' });
+$n1->safe_psql($db, 'REFRESH MATERIALIZED VIEW sales.buyers');
 $c->comes_to_be($n2, 'TABLE sales.buyers', 100, 'a server that joined before add_database gets the rows');
 $c->join_node($n3);
 Company::works_everywhere($c, 'joined');
@@ -110,13 +112,13 @@ $c->fails_with($n3, 'DELETE FROM hr.review', '25006', undef, 'those attempts cha
 leaves_nothing_behind($n3, 'a removed member');
 
 $n1->safe_psql($db, q(SELECT quorum.remove_member('n2')));
+$c->comes_to_be($n2, 'SELECT role FROM quorum.status', 'removed', 'another one is removed');
 $c->comes_to_be($n1, 'SELECT role FROM quorum.members', 'leader', 'one member is left');
 $n1->safe_psql($db, 'SELECT quorum.leave_cluster()');
 leaves_nothing_behind($n1, 'the last member');
 
-$c->comes_to_be($n2, 'SELECT role FROM quorum.status', 'removed', 'the other one was removed');
 $n2->safe_psql($db, 'DROP EXTENSION pg_quorum');
-$c->comes_to_be($n2, 'SELECT count(*) FROM pg_replication_origin', 0, 'and drops the extension');
+$c->comes_to_be($n2, 'SELECT count(*) FROM pg_replication_origin', 0, 'the second removed member drops the extension');
 $n2->safe_psql($db, 'CREATE EXTENSION pg_quorum; SELECT quorum.create_cluster(); SELECT quorum.add_database()');
 Company::works_everywhere($c, 'with a new extension and cluster');
 

@@ -66,21 +66,18 @@ sub add_major
 	return $node;
 }
 
-$c->restart($old[0]);
+$c->restart(@old);
 Company::create($old[0], 1);
-$old[0]->safe_psql($db, 'ALTER EVENT TRIGGER audit DISABLE');
-$old[0]->stop;
-$c->found;
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
+$c->everywhere('CREATE EXTENSION pg_quorum');
+$old[0]->safe_psql($db, $QuorumCluster::LOAD_SCHEMA);
 $old[0]->safe_psql($db, q(
 	CREATE TYPE mood AS ENUM ('sad', 'ok');
 	CREATE TABLE kinds (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, i smallint, n numeric(10, 2), t text COLLATE "C",
 		ts timestamptz, d date, iv interval, b boolean, u uuid, j jsonb, a int[], m mood, r int4range, mr int4multirange,
 		bits bit(3), net cidr, by bytea, big text, twice int GENERATED ALWAYS AS (i * 2) STORED);
 	CREATE TABLE person (id serial PRIMARY KEY, name varchar(80) UNIQUE)));
-$old[0]->safe_psql($db, 'SELECT quorum.add_database()');
-$old[0]->safe_psql($db, 'REFRESH MATERIALIZED VIEW sales.revenue; REFRESH MATERIALIZED VIEW sales.buyers');
-$c->comes_to_be($_, 'TABLE sales.buyers', 100, $_->name . ' has the database') for @old;
+$old[0]->safe_psql($db, 'SELECT quorum.create_cluster(); SELECT quorum.add_database()');
+$c->join_node($_) for @old[ 1, 2 ];
 
 my @new;
 push @new, add_major($_, "pg$_") for sort keys %path;

@@ -31,7 +31,7 @@ test_major()
 	shift
 	export PGQ_STAGE=$stages/$major
 	case $mode in
-		short) layers=regress && export COPT=-O0 ;;
+		short) layers=regress && export COPT='-O0 -g0' ;;
 		all) layers='regress isolation pgtap' ;;
 	esac
 	if ! "$tools/stage.sh" "$PGQ_STAGE" >"$stages/$major.bin"; then
