@@ -14,7 +14,7 @@
 #	make check-monitoring	alert rules and board against Prometheus
 #	make check-deb, check-vpath, check-pgxn	build, install and use HEAD that way
 #	make check-postgres [SUITE=regress|isolation] [FILES=...]	PostgreSQL's own suites, all tables replicated
-#	make check-clients	clients that others wrote, on a plain server and on a cluster
+#	make check-clients [CLIENTS="django knex"]	third-party clients, on a plain server and on a cluster
 #	make check-random SECONDS=600 [SEED=n]	random schemas and transactions, all members compared
 #	make check-scenarios [FILES=...]	stories about the consensus core
 #	make check-sim [SEEDS=n] [STEPS=n] [SEED=n]	simulation of core and log
@@ -75,7 +75,7 @@ check-postgres:
 	@SUITE='$(SUITE)' test/postgres/run.sh $(FILES)
 
 check-clients:
-	@test/clients/run.sh
+	@test/clients/run.sh $(CLIENTS)
 
 check-random:
 	@RANDOM_SECONDS=$(or $(SECONDS),600) RANDOM_SHRINK=$(or $(SHRINK),120) $(if $(SEED),PGQ_SEED=$(SEED)) VERBOSE=1 \

@@ -1,83 +1,98 @@
-# Clients that others wrote do on a cluster what they do on a plain server. Each prints a line
-# "ok STEP" or "not ok STEP: why" for every step; the table at the end has both columns.
+# Each client of $CLIENTS (driver.sh) has the same result, test by test, on a plain server
+# and on a follower of a cluster whose whole database is replicated; and leaves the
+# members equal. The table at the end has both columns.
 use strict;
 use warnings;
 
-use Cwd;
 use FindBin;
+use MemberDiff;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $plain = PostgreSQL::Test::Cluster->new('plain');
-$plain->init;
-$plain->start;
-my $c = QuorumCluster->new(nodes => 3);
-$c->found;
-$c->node(1)->safe_psql('postgres', 'SELECT quorum.add_database()');
+my $db = $QuorumCluster::DB;
+my @init = (extra => [ '--encoding=UTF8', '--locale=C.UTF-8' ]);
+my $conf = "log_statement = none\ntimezone = 'UTC'\nmax_connections = 80\nshared_buffers = '64MB'\n";
 
-my $dump = PostgreSQL::Test::Utils::tempdir() . '/dump';
-# by name, or as a list of [step, command]
-my %client = (
-	'1 pgbench' => [
-		[ 'init', 'pgbench -i -s 1' ],
-		[ 'init with foreign keys', 'pgbench -i -s 1 -I dtgvpf' ],
-		[ 'init with partitions', 'pgbench -i -s 1 --partitions=3' ],
-		[ 'init on the server', 'pgbench -i -s 1 -I dtGvp' ],
-		[ 'tpcb', 'pgbench -n -c 2 -t 50 --max-tries=10' ],
-		[ 'prepared', 'pgbench -n -c 2 -t 50 -M prepared --max-tries=10 -b simple-update' ],
-	],
-	'2 pg_dump' => [
-		[ 'schema', q(psql -v ON_ERROR_STOP=1 -c "CREATE SCHEMA shop CREATE TABLE item (id serial PRIMARY KEY, name text UNIQUE) CREATE TABLE part (item int REFERENCES item, n int GENERATED ALWAYS AS IDENTITY); CREATE VIEW shop.names AS SELECT name FROM shop.item; CREATE SEQUENCE shop.free INCREMENT 50; SELECT nextval('shop.free'); INSERT INTO shop.item (name) SELECT g FROM generate_series(1, 100) g; INSERT INTO shop.part (item) SELECT id FROM shop.item") ],
-		[ 'custom', "pg_dump -Fc -n shop -f $dump.c" ],
-		[ 'script', "pg_dump -n shop -f $dump.sql" ],
-		[ 'pg_restore --clean', "pg_restore -e --clean --if-exists -d postgres $dump.c" ],
-		[ 'pg_restore -1', "psql -c 'DROP SCHEMA shop CASCADE' && pg_restore -1 -d postgres $dump.c" ],
-		[ 'pg_restore -j', "psql -c 'DROP SCHEMA shop CASCADE' && pg_restore -e -j 3 -d postgres $dump.c" ],
-		[ 'psql -f', "psql -c 'DROP SCHEMA shop CASCADE' && psql -v ON_ERROR_STOP=1 -f $dump.sql" ],
-		[ 'rows and ids', q(psql -At -c "INSERT INTO shop.item (name) VALUES ('x') RETURNING id" -c "SELECT count(*), max(n) FROM shop.part" -c "SELECT nextval('shop.free')" | tr '\n' ' ' | grep -x '101 INSERT 0 1 100|100 51 ') ],
-	],
-	'3 knex' => 'knex.js',
-	'4 pg-boss' => 'pg_boss.js',
-);
-
-# [steps that passed, steps, what failed]
+# Returns { passed => { name => 1 }, failed => { name => reason }, seconds }.
 sub run_client
 {
-	my ($node, $what) = @_;
-	my $out = '';
-	local %ENV = (%ENV, $node->_get_env, PGDATABASE => 'postgres',
-		CLIENT_URL => sprintf('postgres://%s@/postgres?host=%s&port=%d', scalar getpwuid($<), $node->host, $node->port));
+	my ($client, $side, @nodes) = @_;
+	my $log = "$PostgreSQL::Test::Utils::log_path/$client-$side.out";
+	my $dir = PostgreSQL::Test::Utils::tempdir();
+	my $start = time;
+	my (%passed, %failed, %seen);
+	local %ENV = ($nodes[0]->_get_env, HOME => $dir, PGDATABASE => $db, PGUSER => scalar getpwuid($<),
+		CLIENT_PORTS => join ' ', map { $_->port } @nodes);
 
-	if (ref $what)
+	is(system("cd $dir && timeout 1h $FindBin::Bin/driver.sh $client run_client >$log 2>&1"), 0, "$client, $side: runs to its end")
+	  or diag(join "\n", QuorumCluster::tail_of($log, 20));
+	for (split /\n/, slurp_file($log))
 	{
-		for my $step (@$what)
-		{
-			my $said = `($step->[1]) 2>&1`;
-			my ($error) = $said =~ /((?:ERROR|error): .*)/;
-			$out .= $? == 0 ? "ok $step->[0]\n" : "not ok $step->[0]: " . ($error // $said) . "\n";
-		}
+		my ($not, $name, $reason) = /^(not )?ok (.*?)(?: # (.*))?$/ or next;
+
+		$name .= " ($seen{$name})" if $seen{$name}++;
+		$not ? ($failed{$name} = $reason // '') : ($passed{$name} = 1);
 	}
-	else
-	{
-		$out = `timeout 120 node $FindBin::Bin/$what 2>&1`;
-	}
-	my @steps = $out =~ /^(?:not )?ok .*/mg;
-	return [ scalar(grep { !/^not/ } @steps), scalar(@steps), join("\n", grep { /^not/ } @steps) || (@steps ? '' : $out) ];
+	return { passed => \%passed, failed => \%failed, seconds => time - $start };
 }
 
-my @table;
-for my $name (sort keys %client)
+sub on_plain_server
 {
-	my $want = run_client($plain, $client{$name});
-	my $have = run_client($c->node(1), $client{$name});
+	my ($client) = @_;
+	my $node = PostgreSQL::Test::Cluster->new("$client-plain");
 
-	push @table, sprintf '%-12s %10s %10s', $name =~ s/^\d+ //r, "$want->[0]/$want->[1]", "$have->[0]/$have->[1]";
-	is("$have->[0]/$have->[1]", "$want->[0]/$want->[1]", $name) or diag($have->[2]);
-	diag("plain: $want->[2]") if $want->[2];
+	$node->init(@init);
+	$node->append_conf('postgresql.conf', $conf);
+	$node->start;
+	my $result = run_client($client, 'plain', ($node) x 3);
+	$node->stop('immediate');
+	return $result;
 }
-diag(join "\n", sprintf('%-12s %10s %10s', 'client', 'plain', 'cluster'), @table);
-$c->settle;
+
+sub on_cluster
+{
+	my ($client) = @_;
+	my $c = QuorumCluster->new(nodes => 0, prefix => "$client-", conf => $conf);
+
+	$c->add_node(init => \@init) for 1 .. 3;
+	$c->found;
+	$c->node(1)->safe_psql($db, 'SELECT quorum.add_database()');
+	$c->settle;
+	my $result = run_client($client, 'cluster', reverse $c->nodes);
+
+	my $diff = MemberDiff->new($c);
+	my @differences;
+	$c->settle;
+	# polled: indexes are built in the background
+	QuorumCluster::poll(sub { !(@differences = ($diff->rows, $diff->objects)) });
+	is(join("\n", @differences), '', "$client: the members are equal");
+	$_->stop('immediate') for $c->nodes;
+	return $result;
+}
+
+sub column
+{
+	my ($result) = @_;
+	my $passed = keys %{ $result->{passed} };
+
+	return sprintf '%d/%d %5d s', $passed, $passed + keys %{ $result->{failed} }, $result->{seconds};
+}
+
+my @table = ([qw(client plain cluster)]);
+for my $client (split ' ', $ENV{CLIENTS})
+{
+	my ($plain, $cluster) = (on_plain_server($client), on_cluster($client));
+	my @worse = (grep({ !exists $plain->{failed}{$_} } keys %{ $cluster->{failed} }),
+		grep { !$cluster->{passed}{$_} && !exists $cluster->{failed}{$_} } keys %{ $plain->{passed} });
+
+	cmp_ok(scalar keys %{ $plain->{passed} }, '>', 20 * keys %{ $plain->{failed} }, "$client works on a plain server");
+	diag("plain: $_: $plain->{failed}{$_}") for sort keys %{ $plain->{failed} };
+	is(scalar @worse, 0, "$client: no test fails on the cluster alone");
+	diag("cluster: $_: " . ($cluster->{failed}{$_} // 'not run')) for splice @worse, 0, 50;
+	push @table, [ $client, column($plain), column($cluster) ];
+}
+diag(sprintf '%-16s %20s %20s', @$_) for @table;
 
 done_testing();

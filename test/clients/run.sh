@@ -1,14 +1,27 @@
 #!/bin/bash
-# run.sh - clients that others wrote, against a plain server and against one member of a
-# cluster whose whole database takes part (clients.pl): how many steps pass on each.
-# Node's packages are installed with npm, once, outside the repository.
+# run.sh [CLIENT|failover|cost]... - third-party clients against a plain server and against
+# a cluster; all by default. See doc/testing-clients.md.
 set -euo pipefail
 . "$(dirname "$0")/../tools/lib.sh"
 
-modules=$(cache_dir)/clients
-command -v npm >/dev/null || die "npm is missing"
-mkdir -p "$modules"
-[ -d "$modules/node_modules/pg-boss" ] ||
-	(cd "$modules" && npm install --no-audit --no-fund --loglevel=error knex@3 pg@8 pg-boss@10 >&2)
-export NODE_PATH=$modules/node_modules VERBOSE=${VERBOSE-1}
-exec "$repo/test/tools/run.sh" tap test/clients/clients.pl
+cd "$repo/test/clients"
+all="$(dirname -- */client.sh | xargs) failover cost"
+files=()
+export CLIENTS= CLIENT_CACHE=$(cache_dir)/clients VERBOSE=${VERBOSE-1}
+for name in ${*:-$all}; do
+	case $name in
+		failover)
+			need_packages pgbouncer libpostgresql-jdbc-java
+			command -v javac >/dev/null || install_packages default-jdk-headless
+			;&
+		cost)
+			files+=("test/clients/$name.pl")
+			;;
+		*)
+			[ -e "$name/client.sh" ] || die "unknown client \"$name\"; there are: $all"
+			./driver.sh "$name" install_client >&2
+			CLIENTS+=" $name"
+			;;
+	esac
+done
+exec "$repo/test/tools/run.sh" tap "${files[@]}" ${CLIENTS:+test/clients/clients.pl}

@@ -1,6 +1,7 @@
-// knex.js - what an application with knex does: migrations, inserts that return ids, transactions.
+// What an application with knex does: migrations, inserts that return ids, transactions.
 const assert = require('assert');
-const knex = require('knex')({ client: 'pg', connection: process.env.CLIENT_URL, pool: { min: 0, max: 5 } });
+const { run, until, members } = require('../run_steps');
+const knex = require('knex')({ client: 'pg', connection: { port: process.env.PGPORT }, pool: { min: 0, max: 5 } });
 const migrations = {
 	getMigrations: async () => ['1', '2', '3'],
 	getMigrationName: (name) => name,
@@ -24,7 +25,7 @@ const migrations = {
 	})[name],
 };
 
-require('./steps')({
+run({
 	'migrate': () => knex.migrate.latest({ migrationSource: migrations }),
 	'roll back': () => knex.migrate.rollback({ migrationSource: migrations }, true),
 	'migrate again': () => knex.migrate.latest({ migrationSource: migrations }),
@@ -43,4 +44,25 @@ require('./steps')({
 	'unique violation': () => assert.rejects(knex('users').insert({ email: 'b' }), { code: '23505' }),
 	'side by side': async () => assert.equal(new Set((await Promise.all([...Array(20).keys()].map((n) => knex('users').insert({ email: `n${n}` }).returning('id')))).map((r) => r[0].id)).size, 20),
 	'truncate': async () => { await knex.raw('TRUNCATE users RESTART IDENTITY CASCADE'); assert.deepEqual(await knex('users').insert({ email: 'a' }).returning('id'), [{ id: 1 }]); },
-}, () => knex.destroy());
+	'primary key added and swapped': async () => {
+		await knex.schema.createTable('codes', (t) => { t.string('a').primary(); t.string('b'); });
+		await knex('codes').insert({ a: 'a', b: 'b' });
+		await knex.schema.alterTable('codes', (t) => { t.dropPrimary(); t.primary('b'); });
+		assert.equal(await knex('codes').update({ a: 'c' }), 1);
+	},
+	'materialized view': async () => {
+		await knex.schema.createMaterializedView('emails', (v) => v.as(knex('users').select('email')));
+		await knex.batchInsert('users', [...Array(99).keys()].map((email) => ({ email })), 10);
+		await knex.schema.refreshMaterializedView('emails');
+		assert.equal((await knex('emails')).length, 100);
+	},
+	'forUpdate on all members': async () => {
+		await knex('tags').update({ name: 0 });
+		await Promise.all(members.map(async (connection) => {
+			const k = require('knex')({ client: 'pg', connection });
+			for (let i = 0; i < 20; i++)
+				await k.transaction(async (t) => t('tags').update({ name: Number((await t('tags').forUpdate())[0].name) + 1 }));
+		}));
+		await until(async () => (await knex('tags'))[0].name === '60');
+	},
+});

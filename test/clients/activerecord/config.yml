@@ -1,0 +1,6 @@
+default_connection: postgresql
+connections:
+  postgresql:
+    arunit: { database: <%= ENV["PGDATABASE"] %>, min_messages: warning }
+    arunit_without_prepared_statements: { database: <%= ENV["PGDATABASE"] %>, min_messages: warning, prepared_statements: false }
+    arunit2: { database: other, min_messages: warning }

@@ -1,0 +1,15 @@
+# Django's own suite: the parts that depend most on the database.
+install_client()
+{
+	need_packages python3-psycopg2 python3-asgiref python3-sqlparse python3-tz
+	need_source python-django
+}
+
+run_client()
+{
+	# --keepdb: in the database that is replicated
+	PYTHONPATH=$cache/source:$here /usr/bin/python3 "$cache/source/tests/runtests.py" \
+		--settings=client_settings --keepdb --noinput --parallel=1 ${TESTS:-backends basic bulk_create \
+		constraints delete get_or_create indexes introspection many_to_many migrations.test_executor \
+		migrations.test_operations postgres_tests schema select_for_update transaction_hooks transactions update}
+}

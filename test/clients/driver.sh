@@ -1,0 +1,73 @@
+#!/bin/bash
+# driver.sh CLIENT install_client|run_client - calls that function of CLIENT/client.sh.
+#
+# install_client runs in $cache, outside the repository, and is idempotent.
+# run_client runs as the servers' user in an empty directory. libpq's variables name an
+# empty database; CLIENT_PORTS has the ports of all three members (of a plain server:
+# its port three times). It prints "ok NAME" or "not ok NAME # reason" for each test,
+# and fails only if it did not run to its end.
+set -euo pipefail
+. "$(dirname "$0")/../tools/lib.sh"
+
+here=$repo/test/clients/$1
+cache=$CLIENT_CACHE/$1
+export NODE_PATH=$cache/node_modules PYTHONDONTWRITEBYTECODE=1 LC_ALL=C.UTF-8
+
+# Unpacks a Debian source package as $cache/source.
+need_source()
+{
+	[ ! -d source ] || return 0
+	need_packages dpkg-dev
+	debian_source bookworm "$1"
+	mv "$1"-*/ source
+}
+
+# Unpacks Debian packages as $cache/PACKAGE, without installing them.
+need_files_of()
+{
+	local package
+
+	for package; do
+		[ -d "$package" ] || { apt-get -qq download "$package" && dpkg -x "$package"_*.deb "$package"; }
+	done
+}
+
+need_modules()
+{
+	[ "$(cat modules 2>/dev/null)" != "$*" ] || return 0
+	command -v npm >/dev/null || install_packages npm
+	npm install --prefix . --no-audit --no-fund --ignore-scripts --legacy-peer-deps --loglevel=error "$@"
+	echo "$*" >modules
+}
+
+# step NAME COMMAND...: one test, which passes if the command succeeds.
+step()
+{
+	local name=$1 output
+
+	shift
+	if output=$("$@" 2>&1); then
+		echo "ok $name"
+	else
+		echo "not ok $name # $(grep -m 1 -A 1 -i error <<<"$output" | tr '\n' ' ' || tail -n 1 <<<"$output")"
+	fi
+}
+
+sql()
+{
+	psql -XAtq -v ON_ERROR_STOP=1 "$@"
+}
+
+# returns EXPECTED QUERY
+returns()
+{
+	diff <(echo "$1") <(sql -c "$2")
+}
+
+. "$here/client.sh"
+if [ "$2" = install_client ]; then
+	umask 022
+	mkdir -p "$cache"
+	cd "$cache"
+fi
+"$2"

@@ -1,0 +1,10 @@
+# Sequelize. Its npm package has no tests, so the steps are ours.
+install_client()
+{
+	need_modules sequelize@6 pg@8
+}
+
+run_client()
+{
+	node "$here/steps.js"
+}
