@@ -12,7 +12,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		SELECT * FROM relation WHERE relkind IN ('r', 'p') AND NOT relispartition AND relpersistence = 'p'
 	)
 	SELECT 'warning', 'table ' || name,
-		'has no primary key: UPDATE and DELETE look for rows by all columns, and conflict with all other writers of the table',
+		'has no primary key: UPDATE and DELETE look for rows by all columns, on each member, which is slow without an index',
 		format('ALTER TABLE %s ADD COLUMN row_id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY', name)
 	FROM replicable t
 	WHERE NOT EXISTS (SELECT FROM pg_index i WHERE i.indrelid = t.oid AND i.indisvalid

@@ -147,9 +147,12 @@ name_conflict(const NodeAnswer *answer)
 			what = pstrdup("A lock");
 			break;
 		default:
-			what = psprintf("%s (%s) of table \"%s\"",
-							kind == KEY_UNIQUE ? "A value of" : "A row with key",
-							columns_of(indexid), name ? name : "?");
+			if (!OidIsValid(indexid))
+				what = psprintf("A row of table \"%s\"", name ? name : "?");
+			else
+				what = psprintf("%s (%s) of table \"%s\"",
+								kind == KEY_UNIQUE ? "A value of" : "A row with key",
+								columns_of(indexid), name ? name : "?");
 			break;
 	}
 	initStringInfo(&text);

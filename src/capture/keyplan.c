@@ -434,6 +434,7 @@ static void
 plan_identity(RelPlan *plan, Relation rel, Relation index)
 {
 	plan->identity_index = RelationGetRelid(index);
+	plan->has_primary_key = index->rd_index->indisprimary;
 	plan->nidentity = IndexRelationGetNumberOfKeyAttributes(index);
 	plan->identity = palloc0(sizeof(KeyColumn) * plan->nidentity);
 	for (int i = 0; i < plan->nidentity; i++)
@@ -445,6 +446,35 @@ plan_identity(RelPlan *plan, Relation rel, Relation index)
 			if (plan->send[c].attnum == plan->identity[i].attnum)
 				plan->send[c].is_key = true;
 	}
+}
+
+/*
+ * Rows that the apply worker cannot tell apart (apply_find.c) must have the same hash. Columns
+ * whose text form depends on settings are left out, which only makes the key coarser.
+ */
+static void
+plan_whole_row(RelPlan *plan, Relation rel)
+{
+	plan->keyless = true;
+	plan->identity = palloc0_array(KeyColumn, plan->natts + 1);
+	for (int i = 0; i < plan->natts; i++)
+	{
+		SendColumn *send = &plan->send[i];
+		KeyColumn  *column = &plan->identity[plan->nidentity];
+
+		send->is_key = true;
+		if (!send->binary && send->output.fn_oid != F_ENUM_OUT)
+			continue;
+		column->attnum = send->attnum;
+		column->method = send->binary ? HASH_IMAGE : HASH_TEXT;
+		column->function = send->output;
+		plan->nidentity++;
+	}
+
+	/* a foreign key's lock has to outlast updates of other columns, and this hash does not */
+	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
+		if (RI_FKey_trigger_type(rel->trigdesc->triggers[i].tgfoid) == RI_TRIGGER_PK)
+			plan->coarse = true;
 }
 
 static void
@@ -491,11 +521,7 @@ plan_indexes(RelPlan *plan, Relation rel)
 	}
 	list_free(indexes);
 	if (plan->nidentity == 0)
-	{
-		plan->keyless = plan->coarse = true;
-		for (int c = 0; c < plan->natts; c++)
-			plan->send[c].is_key = true;
-	}
+		plan_whole_row(plan, rel);
 	plan_key_attnums(plan, rel);
 }
 
@@ -529,6 +555,7 @@ plan_replicated(RelPlan *plan, Relation rel)
 	/* reading the definition of an index calls the immutable functions in it */
 	owner_rights_begin(&saved, rel);
 	plan->table_key = keys_seed(plan->table_id, 'T');
+	plan->lockers_key = keys_seed(plan->table_id, 'K');
 	plan->row_seed = keys_seed(plan->table_id, 'R');
 	plan->identity_seed = keys_seed(plan->table_id, 'I');
 	plan->is_leaf = root != rel;

@@ -3,6 +3,17 @@
  * keys.c
  *		The keys of a row (doc/architecture.md, Certification), added to the write set.
  *
+ * Keys of a table
+ * ---------------
+ *	They follow PostgreSQL's table locks, so that sessions of one member that
+ *	PostgreSQL lets run side by side do not conflict.
+ *
+ *	table key	shared by writers; exclusive for schema changes
+ *	lockers' key	shared by transactions that lock rows; exclusive for schema changes
+ *				that exclude them, which CREATE INDEX for example does not
+ *	member key	one for each member, shared by all of the above; a DDL lock takes
+ *				those of the other members exclusive (ddl/ddl_lock.c)
+ *
  * Snapshot indexes
  * -----
  *	A snapshot index is node_snapshot_index() at a moment when the row's lock is held and
@@ -32,11 +43,13 @@
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
 #include "executor/executor.h"
+#include "miscadmin.h"
 #include "utils/datum.h"
 #include "utils/fmgroids.h"
 #include "utils/memutils.h"
 
 #include "capture/capture.h"
+#include "compat.h"
 #include "session/session.h"
 #include "capture/keys.h"
 #include "capture/keys_internal.h"
@@ -71,19 +84,29 @@ keys_origin(uint32 *known, Oid relid, Oid indexid, KeyKind kind)
 	return *known;
 }
 
+uint64
+keys_of_member(uint64 table_key, uint32 member)
+{
+	return keys_mix(table_key, member);
+}
+
 /* Origins are numbered per write set; a savepoint does not take them back. */
 static void
-add_table_key(RelPlan *plan, bool exclusive, uint64 snapshot_index)
+add_table_key(RelPlan *plan, uint64 key, bool exclusive, uint64 snapshot_index)
 {
-	writeset_add_key(plan->table_key, exclusive, snapshot_index,
-					 keys_origin(&plan->table_origin, plan->relid, InvalidOid, KEY_TABLE));
+	uint32		of = keys_origin(&plan->table_origin, plan->relid, InvalidOid, KEY_TABLE);
+
+	writeset_add_key(key, exclusive, snapshot_index, of);
+	writeset_add_key(keys_of_member(plan->table_key, node_id()), false, snapshot_index, of);
 }
 
 void
 keys_add_table(RelPlan *plan, bool exclusive, uint64 snapshot_index)
 {
 	enter_transaction(plan);
-	add_table_key(plan, exclusive, snapshot_index);
+	add_table_key(plan, plan->table_key, exclusive, snapshot_index);
+	if (exclusive)
+		add_table_key(plan, plan->lockers_key, true, snapshot_index);
 }
 
 static uint64
@@ -111,13 +134,22 @@ hash_value(KeyColumn *column, Datum value, uint64 seed)
 				pfree(text);
 				break;
 			}
+		case HASH_IMAGE:
 		case HASH_NONE:
 			Assert(false);
 	}
 	return keys_mix(seed, hash);
 }
 
-/* Identity columns are NOT NULL. */
+static uint64
+hash_image(Datum value, Form_pg_attribute att)
+{
+	if (!att->attbyval)
+		return datum_image_hash(value, false, att->attlen);
+	/* the upper bits of a short value depend on whether it was computed or read */
+	return (uint64) value & (PG_UINT64_MAX >> (64 - 8 * att->attlen));
+}
+
 static uint64
 identity_hash(RelPlan *plan, TupleTableSlot *slot)
 {
@@ -127,8 +159,14 @@ identity_hash(RelPlan *plan, TupleTableSlot *slot)
 	{
 		bool		isnull;
 		Datum		value = slot_getattr(slot, plan->identity[i].attnum, &isnull);
+		Form_pg_attribute att = TupleDescAttr(slot->tts_tupleDescriptor, plan->identity[i].attnum - 1);
 
-		hash = isnull ? keys_mix(hash, 0) : hash_value(&plan->identity[i], value, hash);
+		if (isnull)
+			hash = keys_mix(hash, 0);
+		else if (plan->identity[i].method == HASH_IMAGE)
+			hash = keys_mix(hash, hash_image(value, att));
+		else
+			hash = hash_value(&plan->identity[i], value, hash);
 	}
 	return hash;
 }
@@ -141,11 +179,11 @@ typedef enum Use
 } Use;
 
 static void
-add_row_keys(RelPlan *plan, TupleTableSlot *slot, Use row, Use identity, uint64 snapshot_index)
+add_row_keys(RelPlan *plan, uint64 table_key, TupleTableSlot *slot, Use row, Use identity, uint64 snapshot_index)
 {
 	uint64		hash;
 
-	add_table_key(plan, plan->coarse && (row == USE_EXCLUSIVE || identity == USE_EXCLUSIVE), snapshot_index);
+	add_table_key(plan, table_key, plan->coarse && (row == USE_EXCLUSIVE || identity == USE_EXCLUSIVE), snapshot_index);
 	if (plan->coarse)
 		return;
 	hash = identity_hash(plan, slot);
@@ -159,20 +197,23 @@ add_row_keys(RelPlan *plan, TupleTableSlot *slot, Use row, Use identity, uint64 
 void
 keys_add_lock(RelPlan *plan, TupleTableSlot *slot, LockTupleMode mode, uint64 snapshot_index)
 {
+	/* any other identity can change without a lock that excludes this transaction */
+	uint64		table_key = plan->has_primary_key && !plan->coarse ? plan->lockers_key : plan->table_key;
+
 	enter_transaction(plan);
 	switch (mode)
 	{
 		case LockTupleKeyShare:
-			add_row_keys(plan, slot, USE_NONE, USE_SHARED, snapshot_index);
+			add_row_keys(plan, table_key, slot, USE_NONE, USE_SHARED, snapshot_index);
 			break;
 		case LockTupleShare:
-			add_row_keys(plan, slot, USE_SHARED, USE_SHARED, snapshot_index);
+			add_row_keys(plan, table_key, slot, USE_SHARED, USE_SHARED, snapshot_index);
 			break;
 		case LockTupleNoKeyExclusive:
-			add_row_keys(plan, slot, USE_EXCLUSIVE, USE_SHARED, snapshot_index);
+			add_row_keys(plan, table_key, slot, USE_EXCLUSIVE, USE_SHARED, snapshot_index);
 			break;
 		case LockTupleExclusive:
-			add_row_keys(plan, slot, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
+			add_row_keys(plan, table_key, slot, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
 			break;
 	}
 }
@@ -184,7 +225,7 @@ keys_row_name(RelPlan *plan, TupleTableSlot *row, char name[KEYS_ROW_NAME_LEN])
 	Datum		value = 0;
 	bool		isnull = true;
 
-	if (plan->coarse)
+	if (plan->coarse || plan->keyless)
 	{
 		snprintf(name, KEYS_ROW_NAME_LEN, "%u", plan->table_id);
 		return;
@@ -389,9 +430,9 @@ keys_add_insert(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
 	enter_transaction(plan);
 	/* nothing can conflict with a row that only unique indexes tell from others */
 	if (plan->keyless)
-		add_table_key(plan, false, snapshot_index);
+		add_table_key(plan, plan->table_key, false, snapshot_index);
 	else
-		add_row_keys(plan, row, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
+		add_row_keys(plan, plan->table_key, row, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
 	if (plan->nuniques > 0)
 		add_unique_keys(plan, NULL, row, snapshot_index);
 }
@@ -400,7 +441,7 @@ void
 keys_add_delete(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
 {
 	enter_transaction(plan);
-	add_row_keys(plan, row, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
+	add_row_keys(plan, plan->table_key, row, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
 	if (plan->nuniques > 0)
 		add_unique_keys(plan, row, NULL, snapshot_index);
 }
@@ -417,10 +458,10 @@ keys_add_update(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 		for (int i = 0; i < plan->nidentity && !identity_changed; i++)
 			identity_changed = !same_image(old_row, new_row, plan->identity[i].attnum);
 
-	add_row_keys(plan, old_row, USE_EXCLUSIVE,
+	add_row_keys(plan, plan->table_key, old_row, USE_EXCLUSIVE,
 				 key_changed ? USE_EXCLUSIVE : USE_SHARED, snapshot_index);
-	if (identity_changed)
-		add_row_keys(plan, new_row, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
+	if (identity_changed && !plan->keyless)
+		add_row_keys(plan, plan->table_key, new_row, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
 	if (plan->nuniques > 0)
 		add_unique_keys(plan, old_row, new_row, snapshot_index);
 	return identity_changed || plan->keyless;
@@ -443,19 +484,38 @@ keys_add_names(bool changes)
 					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
 }
 
+static void
+add_key_of_table(uint32 table_id, Oid relid, char space, bool exclusive)
+{
+	uint64		snapshot_index = node_snapshot_index();
+	uint32		of = writeset_origin(relid, InvalidOid, KEY_TABLE);
+
+	writeset_add_key(keys_seed(table_id, space), exclusive, snapshot_index, of);
+	writeset_add_key(keys_of_member(keys_seed(table_id, 'T'), node_id()), false, snapshot_index, of);
+}
+
 void
 keys_add_table_id(uint32 table_id, Oid relid)
 {
-	writeset_add_key(keys_seed(table_id, 'T'), true, node_snapshot_index(),
-					 writeset_origin(relid, InvalidOid, KEY_TABLE));
+	add_key_of_table(table_id, relid, 'T', true);
+	add_key_of_table(table_id, relid, 'K', true);
+}
+
+void
+keys_add_table_as_locked(uint32 table_id, Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	if (compat_lock_held_by_me(&tag, ExclusiveLock) || compat_lock_held_by_me(&tag, AccessExclusiveLock))
+		keys_add_table_id(table_id, relid);
+	else
+		add_key_of_table(table_id, relid, 'T', true);
 }
 
 void
 keys_add_table_light(uint32 table_id, Oid relid)
 {
-	uint64		snapshot_index = node_snapshot_index();
-	uint32		of = writeset_origin(relid, InvalidOid, KEY_TABLE);
-
-	writeset_add_key(keys_seed(table_id, 'T'), false, snapshot_index, of);
-	writeset_add_key(keys_seed(table_id, 'L'), true, snapshot_index, of);
+	add_key_of_table(table_id, relid, 'T', false);
+	add_key_of_table(table_id, relid, 'L', true);
 }

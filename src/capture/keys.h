@@ -32,7 +32,8 @@ typedef enum HashMethod
 	HASH_NONE,					/* not at all */
 	HASH_EXTENDED,				/* the type's 64-bit function */
 	HASH_PLAIN,					/* its 32-bit one */
-	HASH_TEXT					/* the text form: types whose value is an OID */
+	HASH_TEXT,					/* the text form: types whose value is an OID */
+	HASH_IMAGE					/* the bytes: columns of a table without a key */
 } HashMethod;
 
 typedef struct KeyColumn
@@ -90,10 +91,12 @@ typedef struct RelPlan
 	bool		text_columns;	/* some are sent in text form */
 	bool		named_objects;	/* some of these are names of catalog objects */
 	uint64		table_key;
+	uint64		lockers_key;
 	uint64		row_seed;
 	uint64		identity_seed;
 	bool		coarse;			/* identity cannot be hashed: exclusive table key */
-	bool		keyless;		/* no identity: rows are found by all columns; coarse, too */
+	bool		keyless;		/* no identity index: the whole row is the identity */
+	bool		has_primary_key;	/* as its identity */
 	Oid			identity_index;
 	int			nidentity;
 	KeyColumn  *identity;
@@ -164,6 +167,13 @@ extern void keys_add_catalog(bool exclusive);
 
 /* Exclusive table key by number, for what is being added or dropped. */
 extern void keys_add_table_id(uint32 table_id, Oid relid);
+
+/* The same, but it conflicts with row locks only if this transaction's lock of the table does. */
+extern void keys_add_table_as_locked(uint32 table_id, Oid relid);
+
+/* The key that all of a member's transactions on a table have, shared. */
+extern uint64 keys_of_member(uint64 table_key, uint32 member);
+#define KEYS_ANY_MEMBER	0		/* for entries that every DDL lock refuses, their own member's too */
 
 /* Of a statement that leaves rows alone: others of its kind stay out, writers do not. */
 extern void keys_add_table_light(uint32 table_id, Oid relid);

@@ -35,6 +35,7 @@
 #include "capture/keys_internal.h"
 #include "tables/tables.h"
 #include "capture/writeset_build.h"
+#include "session/session.h"
 
 /* The strongest mode in which this process holds the relation's lock. */
 static LOCKMODE
@@ -78,7 +79,7 @@ may_have_changed(Oid relid, LOCKMODE held)
 			if (table_id == 0)
 				changed = held > AccessShareLock;
 			else
-				changed = writeset_find_key(keys_seed(table_id, 'T'), &found, &found, &kind);
+				changed = writeset_find_key(keys_of_member(keys_seed(table_id, 'T'), node_id()), &found, &found, &kind);
 			break;
 		default:				/* without rows of its own */
 			break;

@@ -541,12 +541,9 @@ ddl_send(DdlPlan *plan)
 		keys_check_table(lfirst_oid(relid));
 		async_table_check(lfirst_oid(relid));
 		if (plan->light)
-		{
 			keys_add_table_light((uint32) lfirst_int(id), lfirst_oid(relid));
-			ddl_lock_forgo((uint32) lfirst_int(id));
-		}
 		else
-			keys_add_table_id((uint32) lfirst_int(id), lfirst_oid(relid));
+			keys_add_table_as_locked((uint32) lfirst_int(id), lfirst_oid(relid));
 	}
 	ddlrows_empty(plan);
 	ddl_put_statement(text, !plan->replicated && !names_new_table(plan));

@@ -353,7 +353,7 @@ ddlkeys_add_locked_tables(bool wrote_ordinary)
 		if (kind == REL_ORDINARY)
 			add_object(&object, false, node_snapshot_index());
 		else if (kind == REL_REPLICATED && lock->holdMask >= LOCKBIT_ON(ShareLock))
-			keys_add_table_id(tables_id_of_oid(relid), relid);
+			keys_add_table_as_locked(tables_id_of_oid(relid), relid);
 		else if (kind == REL_REPLICATED && lock->holdMask >= LOCKBIT_ON(ShareUpdateExclusiveLock))
 			keys_add_table_light(tables_id_of_oid(relid), relid);
 	}

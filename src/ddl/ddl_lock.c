@@ -7,11 +7,12 @@
  * refuses it if any row of the table was written on another server between its start
  * and its place in the log. Where other servers write without pause it would starve.
  * So before the statement takes its locks, the session acquires a DDL lock: an entry
- * of its own with the exclusive key of each table, which always passes certification.
+ * of its own with the other members' keys of each table (capture/keys.c), exclusive, which
+ * always passes certification.
  *
- *	- A transaction that wrote the table before it had applied this entry is refused
- *	  (40001), since the snapshot index of its key is lower. No other one is.
- *	- When the entry is applied on a server, the apply worker there takes a table lock
+ *	- A transaction of another server that wrote the table before this entry was applied there
+ *	  is refused (40001), since the snapshot index of its key is lower. No other one is.
+ *	- When it is applied on another server, the apply worker there takes a table lock
  *	  that excludes writers, and keeps it: they queue as they would for a schema change
  *	  of their own server (ddl_lock_apply.c). Readers are not affected.
  *	- The session waits until the entry is applied on its own server.
@@ -24,8 +25,8 @@
  * any of this: certification alone decides, DDL locks avoid refusals.
  * quorum.ddl_lock_timeout bounds how long a transaction excludes others.
  *
- * Transactions of the same server are waited for first, through the lock manager: as on a
- * single server they are not aborted, and lock_timeout and deadlock detection work.
+ * Transactions of the same server are left to the lock manager: as on a
+ * single server they are never aborted, and lock_timeout and deadlock detection work.
  *
  * Of two transactions that lock the same table the second must not make the first
  * one's statement conflict. A second exclusive key stands for the lock itself: its
@@ -41,6 +42,7 @@
 #include "postgres.h"
 
 #include "access/relation.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "commands/tablecmds.h"
 #include "miscadmin.h"
@@ -63,7 +65,7 @@
 
 DdlLockShared *ddl_lock_shared = NULL;
 
-/* Of the current transaction, in TopTransactionContext; locked, or written without a lock. */
+/* Of the current transaction, in TopTransactionContext. */
 static List *locked_ids = NIL;
 
 Size
@@ -106,7 +108,9 @@ NodePart
 ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, uint64 snapshot_index)
 {
 	int			ntables = list_length(table_ids);
-	int			nkeys = 2 * ntables;
+	uint32		members[1 + NODE_MAX_MEMBERS] = {KEYS_ANY_MEMBER};
+	int			nmembers = 1 + node_other_members(members + 1);
+	int			nkeys = (nmembers + 1) * ntables;
 	LockKey    *keys = palloc_array(LockKey, nkeys + 1);
 	StringInfoData to;
 	const ListCell *lc;
@@ -114,8 +118,8 @@ ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, 
 
 	foreach(lc, table_ids)
 	{
-		keys[n].key = keys_seed((uint32) lfirst_int(lc), 'T');
-		keys[n++].delta = 0;
+		for (int i = 0; i < nmembers; i++)
+			keys[n++] = (LockKey) {keys_of_member(keys_seed((uint32) lfirst_int(lc), 'T'), members[i]), 0};
 		keys[n].key = keys_seed((uint32) lfirst_int(lc), 'G');
 		keys[n++].delta = KEYS_ABOVE_ALL;
 	}
@@ -142,10 +146,7 @@ ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, 
 
 /* ---------- which tables ---------- */
 
-/*
- * The transaction has written or locked it before: the snapshot indexes of its own keys
- * are below that of a DDL lock, and the apply worker would wait for its table lock.
- */
+/* Has the transaction written or locked it? Then the holder of its DDL lock waits for us. */
 static bool
 is_used_already(Oid relid)
 {
@@ -171,8 +172,10 @@ tables_to_lock(List *relids)
 		uint32		id = tables_id_of_oid(lfirst_oid(lc));
 		Oid			root = id ? tables_oid_of(id) : InvalidOid;
 
-		if (OidIsValid(root) && !list_member_int(locked_ids, (int) id) &&
-			!is_used_already(root) && !is_used_already(lfirst_oid(lc)))
+		if (!OidIsValid(root) || list_member_int(locked_ids, (int) id))
+			continue;
+		if ((!is_used_already(root) && !is_used_already(lfirst_oid(lc))) ||
+			!ddl_lock_is_held(list_make1_int((int) id)))
 			ids = list_append_unique_int(ids, (int) id);
 	}
 	return ids;
@@ -346,8 +349,8 @@ statement_lock_mode(Node *stmt)
 }
 
 /*
- * Waits for the local transactions that the statement would wait for and the DDL lock would
- * abort. Not by acquiring the table lock: the apply worker may need the table meanwhile.
+ * Waits for the local transactions that the statement would wait for, before other members have to
+ * wait too. Not by acquiring the table lock: the apply worker may need the table meanwhile.
  * False: NOWAIT, and the statement is going to fail.
  */
 static bool
@@ -430,17 +433,8 @@ try_to_acquire(const List *ids, RaftXactId xact_id, int64 *deadline_us)
 	return true;
 }
 
-void
-ddl_lock_forgo(uint32 table_id)
-{
-	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-
-	locked_ids = list_append_unique_int(locked_ids, (int) table_id);
-	MemoryContextSwitchTo(old);
-}
-
-void
-ddl_lock_acquire(Node *stmt, List *relids)
+static void
+lock_other_members(Node *stmt, List *relids)
 {
 	RaftXactId	xact_id;
 	List	   *ids;
@@ -449,8 +443,6 @@ ddl_lock_acquire(Node *stmt, List *relids)
 	VirtualTransactionId holder;
 	MemoryContext old;
 
-	if (quorum_ddl_lock_timeout_ms == 0 || !node_is_member() || node_is_alone())
-		return;
 	ids = tables_to_lock(relids);
 	if (ids == NIL || (stmt != NULL && !(ddl_is_permitted(stmt, relids) && wait_for_local_writers(stmt, relids))))
 		return;
@@ -472,4 +464,63 @@ ddl_lock_acquire(Node *stmt, List *relids)
 	MemoryContextSwitchTo(old);
 	while (!try_to_acquire(ids, xact_id, &deadline_us))
 		;
+}
+
+/* Does PostgreSQL let writers of the table, or of its other partitions, run beside the statement? */
+static bool
+admits_writers(Node *stmt, Oid relid)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_LockStmt:
+			return false;
+		case T_AlterEnumStmt:
+		case T_AlterSeqStmt:
+		case T_AlterOwnerStmt:
+			return true;
+		case T_RenameStmt:
+			if (((RenameStmt *) stmt)->relation == NULL ||
+				RangeVarGetRelid(((RenameStmt *) stmt)->relation, NoLock, true) != relid)
+				return true;	/* of its schema, an index or a sequence */
+			break;
+		case T_DropStmt:
+			if (((DropStmt *) stmt)->removeType == OBJECT_TABLE)
+				return false;	/* locks a partition's parent */
+			break;
+		default:
+			break;
+	}
+	return get_rel_relispartition(relid) || statement_lock_mode(stmt) < ShareLock;
+}
+
+/* Such writers would conflict with the statement's exclusive key, so they wait instead. */
+static void
+lock_out_local_writers(Node *stmt, List *relids)
+{
+	ListCell   *lc;
+
+	foreach(lc, relids)
+	{
+		uint32		id = tables_id_of_oid(lfirst_oid(lc));
+		Oid			root = id ? tables_oid_of(id) : InvalidOid;
+
+		if (!OidIsValid(root) || !admits_writers(stmt, lfirst_oid(lc)) || tables_is_asynchronous_oid(root) ||
+			!ddl_is_permitted(stmt, relids))
+			continue;
+		LockRelationOid(root, ShareRowExclusiveLock);
+		if (get_rel_relkind(root) == RELKIND_PARTITIONED_TABLE)
+			(void) find_all_inheritors(root, ShareRowExclusiveLock, NULL);
+	}
+}
+
+void
+ddl_lock_acquire(Node *stmt, List *relids)
+{
+	if (quorum_ddl_lock_timeout_ms == 0 || !node_is_member())
+		return;
+	/* the apply workers would ignore more */
+	if (!node_is_alone() && list_length(locked_ids) < DDL_LOCKS_MAX)
+		lock_other_members(stmt, relids);
+	if (stmt != NULL)
+		lock_out_local_writers(stmt, relids);
 }

@@ -26,7 +26,8 @@ extern void ddl_lock_shmem_init(void);
  * Before a statement that takes the exclusive keys of these tables, and before it
  * takes locks: no other session writes them until this transaction ends. Ordinary tables
  * among them are left out, and so are those that the transaction has written or
- * locked already. Nothing is locked where the current role may not run the
+ * locked while another one holds their DDL lock.
+ * Nothing is locked where the current role may not run the
  * statement, which then fails by itself (stmt NULL: privileges were checked). May
  * wait, may throw.
  */
@@ -34,9 +35,6 @@ extern void ddl_lock_acquire(Node *stmt, List *relids);
 
 /* On any of these tables, as far as the log is applied here? */
 extern bool ddl_lock_is_held(const List *table_ids);
-
-/* This transaction has keys of the table that a DDL lock of its own would refuse. */
-extern void ddl_lock_forgo(uint32 table_id);
 
 /* The transaction is over; committed with an entry in the log, or otherwise. */
 extern void ddl_lock_transaction_end(bool in_log);

@@ -10,9 +10,8 @@
  * written the table and is not committed blocks it and is aborted (apply_conflict.c);
  * certification would refuse it anyway.
  *
- * On the server of the session itself the table lock ends with the entry's transaction:
- * by then no writer is left whose snapshot index is below the entry, and the session
- * waits for its own lock.
+ * On the server of the session itself the apply worker locks nothing: writers there are not
+ * refused, and the session waits for them.
  *
  * An ahead session of the lock's owner (applier/apply_ahead.c) needs the table itself. It
  * queues for the same table locks; the apply worker moves it to the head of the queue and
@@ -100,13 +99,12 @@ table_lock_tree(uint32 table_id)
 static void
 table_lock(DdlLock *lock)
 {
-	List	   *relids = table_lock_tree(lock->table_id);
 	ListCell   *lc;
 	MemoryContext old;
 
-	if (!lock->remote)
+	if (lock->owner.node == node_id())
 		return;
-	foreach(lc, relids)
+	foreach(lc, table_lock_tree(lock->table_id))
 	{
 		LockRelId	id = lock_id(lfirst_oid(lc));
 

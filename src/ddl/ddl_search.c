@@ -15,7 +15,6 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
-#include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
@@ -418,7 +417,6 @@ search_owner(DdlSearch *search, const AlterOwnerStmt *stmt)
 
 /*
  * Subcommands that PostgreSQL runs beside writers, and that do not change which rows are accepted.
- * Not in a transaction block: a later statement could not acquire the DDL lock any more.
  */
 static bool
 is_light_alter(const AlterTableStmt *stmt)
@@ -433,7 +431,7 @@ is_light_alter(const AlterTableStmt *stmt)
 			type != AT_SetRelOptions && type != AT_ResetRelOptions && type != AT_ClusterOn && type != AT_DropCluster)
 			return false;
 	}
-	return !IsTransactionBlock() && AlterTableGetLockLevel(stmt->cmds) == ShareUpdateExclusiveLock;
+	return AlterTableGetLockLevel(stmt->cmds) == ShareUpdateExclusiveLock;
 }
 
 /* SET NOT NULL, or a new constraint without NOT VALID. */

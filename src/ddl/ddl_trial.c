@@ -286,6 +286,7 @@ alter_without_rows(PlannedStmt *pstmt)
 {
 	AlterTableStmt *stmt = copyObject(castNode(AlterTableStmt, pstmt->utilityStmt));
 	LOCKMODE	lockmode = AlterTableGetLockLevel(stmt->cmds);
+	bool		reads_rows = lockmode > ShareRowExclusiveLock;
 	Oid			relid;
 	ListCell   *lc;
 
@@ -304,8 +305,10 @@ alter_without_rows(PlannedStmt *pstmt)
 			empty_for_attach(relid, (PartitionCmd *) command->def);
 		else if (command->subtype == AT_AlterColumnType)
 			empty_referring_tables(relid);
+		else if (command->subtype == AT_AddConstraint)
+			reads_rows = true;
 	}
-	if (lockmode >= ShareRowExclusiveLock)
+	if (reads_rows)
 		empty_table(relid);
 	pstmt = copyObject(pstmt);
 	pstmt->utilityStmt = (Node *) stmt;

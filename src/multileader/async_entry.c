@@ -55,21 +55,26 @@ static bool
 put_batch_keys(StringInfo to, const List *table_ids, uint64 snapshot_index)
 {
 	uint64		ahead = snapshot_index + NEVER_REFUSED;
-	WsKey	   *keys = palloc_array(WsKey, 2 * list_length(table_ids) + 1);
+	WsKey	   *keys = palloc_array(WsKey, 4 * list_length(table_ids) + 1);
 	const ListCell *lc;
-	bool		late;
+	bool		late = false;
 	int			n = 0;
 
 	AcceptInvalidationMessages();
 	foreach(lc, table_ids)
 	{
 		Oid			relid = tables_oid_of(lfirst_int(lc));
+		uint64		table_key = keys_seed(lfirst_int(lc), 'T');
 
-		keys[n++] = (WsKey) {keys_seed(lfirst_int(lc), 'T'), snapshot_index, false};
+		keys[n++] = (WsKey) {table_key, snapshot_index, false};
+		keys[n++] = (WsKey) {keys_of_member(table_key, KEYS_ANY_MEMBER), snapshot_index, false};
 		if (OidIsValid(relid) && !tables_is_asynchronous_oid(relid))
-			keys[n++] = (WsKey) {keys_seed(lfirst_int(lc), 'T'), ahead, true};
+		{
+			keys[n++] = (WsKey) {table_key, ahead, true};
+			keys[n++] = (WsKey) {keys_seed(lfirst_int(lc), 'K'), ahead, true};
+			late = true;
+		}
 	}
-	late = n > list_length(table_ids);
 	if (late)					/* stands for the merge lock (ddl/async_settle.c) */
 		keys[n++] = (WsKey) {keys_seed(0, 'C'), ahead, false};
 	qsort(keys, n, sizeof(WsKey), compare_keys);

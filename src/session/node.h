@@ -165,6 +165,7 @@ extern uint32 node_incarnation(void);	/* how often this server was started; 0 be
 extern bool node_is_leader(void);
 extern bool node_is_alone(void);	/* no other member is known */
 extern int	node_member_major(const char *name);	/* its PostgreSQL; ours if it never reported */
+extern int	node_other_members(uint32 ids[NODE_MAX_MEMBERS]);	/* returns their number */
 extern uint64 node_known_commit_index(void);	/* may be ahead of node_commit_index() */
 extern bool node_cluster_id(pg_uuid_t *id); /* false: none, or not known yet */
 

@@ -396,6 +396,19 @@ node_member_major(const char *name)
 	return version / 10000;
 }
 
+int
+node_other_members(uint32 ids[NODE_MAX_MEMBERS])
+{
+	int			n = 0;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < node_shared->status.nmembers; i++)
+		if (node_shared->status.members[i].id != node_id())
+			ids[n++] = node_shared->status.members[i].id;
+	LWLockRelease(node_shared->status_lock);
+	return n;
+}
+
 uint64
 node_applied_index(void)
 {

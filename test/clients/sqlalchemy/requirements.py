@@ -12,7 +12,7 @@ SUPPORTED = """
     foreign_key_constraint_name_reflection has_temp_table identity_columns identity_columns_alter
     identity_columns_standard implicit_default_schema index_ddl_if_exists index_reflects_included_columns
     indexes_with_expressions infinity_floats json_type reflect_tables_no_columns reflects_fk_options
-    reflects_pk_names savepoints supports_distinct_on table_ddl_if_exists temp_table_names temporary_views
+    reflects_pk_names savepoints supports_distinct_on table_ddl_if_exists
     time_timezone timestamp_microseconds tuple_in unicode_ddl update_from views window_functions
 """
 
