@@ -13,6 +13,7 @@
 #include "catalog/pg_class.h"
 #include "commands/extension.h"
 #include "nodes/makefuncs.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 
 #include "tables/tables.h"
@@ -61,7 +62,9 @@ ddl_is_about_own_trigger(Node *stmt)
 		const DropStmt *drop = castNode(DropStmt, stmt);
 		List	   *name = drop->removeType == OBJECT_TRIGGER ? linitial_node(List, drop->objects) : NIL;
 
-		return drop->missing_ok && list_length(drop->objects) == 1 && name != NIL && is_own_trigger(strVal(llast(name))) &&
+		/* PostgreSQL, too, recognizes a restore by check_function_bodies */
+		return (drop->missing_ok || !check_function_bodies) &&
+			list_length(drop->objects) == 1 && name != NIL && is_own_trigger(strVal(llast(name))) &&
 			is_replicated(makeRangeVarFromNameList(list_copy_head(name, list_length(name) - 1)));
 	}
 	return false;

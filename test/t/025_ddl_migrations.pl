@@ -160,6 +160,8 @@ $one->command_ok([ 'pg_dump', '-f', $dump, $one->connstr('shop') ], 'a database 
 my $errors = $c->node(2)->run_log([ 'psql', '-X', '-q', '-v', 'ON_ERROR_STOP=1', '-f', $dump, $c->node(2)->connstr($db) ]);
 ok($errors, 'psql -f restores it without an error');
 same_everywhere('the dump');
+$c->node(2)->command_ok([ 'pg_dump', '--clean', '-t', 'earlier', '-f', $dump, $db ], 'a replicated table is dumped');
+migrate('a dump with --clean, which drops our triggers', "\\i $dump");
 
 # --- pgbench ---
 
