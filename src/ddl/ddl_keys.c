@@ -14,8 +14,8 @@
  *	  A relation that the statement has locked against other schema changes is taken
  *	  exclusive: the log could not be applied here while that lock is held.
  *
- * Statements that change catalogs without telling the object access hook (GRANT,
- * COMMENT ...) exclude all others by the catalog's key, of which the rest have a share.
+ * Most statements that change catalogs without telling the object access hook (REVOKE,
+ * COMMENT ON TYPE ...) exclude all others by the catalog's key, of which the rest have a share.
  *
  * What relies on an object that PostgreSQL does not lock (a type, a function) must not
  * have missed that it was dropped meanwhile: such keys have the snapshot index of the
@@ -285,6 +285,44 @@ add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicate
 	table_close(catalog, AccessShareLock);
 }
 
+/*
+ * The objects of COMMENT and GRANT, which the hook does not report. Not of REVOKE:
+ * a concurrent statement may need the privilege without depending on the object.
+ */
+static void
+add_unreported_objects(DdlPlan *plan)
+{
+	Node	   *stmt = plan->pstmt->utilityStmt;
+	const GrantStmt *grant = IsA(stmt, GrantStmt) ? (GrantStmt *) stmt : NULL;
+	ObjectType	type;
+	List	   *names;
+	ListCell   *lc;
+
+	if (IsA(stmt, CommentStmt))
+	{
+		type = ((CommentStmt *) stmt)->objtype;
+		names = list_make1(((CommentStmt *) stmt)->object);
+	}
+	else if (grant != NULL && grant->is_grant && grant->targtype == ACL_TARGET_OBJECT)
+	{
+		type = grant->objtype;
+		names = grant->objects;
+	}
+	else
+		return;
+	if (type != OBJECT_SCHEMA && type != OBJECT_FUNCTION && type != OBJECT_PROCEDURE && type != OBJECT_ROUTINE)
+		return;
+	foreach(lc, names)
+	{
+		Relation	rel;
+		ObjectAddress object = get_object_address(type, lfirst(lc), &rel, AccessShareLock, false);
+
+		add_object(&object, true, plan->start_index);
+		add_dependencies(&object, plan->start_index, false);	/* the grantees among them */
+	}
+	plan->has_keys = true;
+}
+
 /* The statement is done, and its changes are visible. */
 void
 ddlkeys_end(DdlPlan *plan)
@@ -300,6 +338,8 @@ ddlkeys_end(DdlPlan *plan)
 	}
 	if (plan->had_permanent)
 		keys_add_names(true);
+	if (plan->relids == NIL)
+		add_unreported_objects(plan);
 	keys_add_catalog(!plan->has_keys && plan->named == NIL && plan->relids == NIL);
 	foreach(lc, plan->changed)
 	{

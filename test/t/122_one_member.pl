@@ -55,6 +55,13 @@ like(conflict('SET quorum.ddl_lock_timeout = 0; BEGIN; TRUNCATE account; INSERT 
 	qr/40001.*DETAIL:  Table "account"/s, 'a row lock conflicts with TRUNCATE');
 $c->settle;
 
+# --- tenants that are set up at the same time ---
+
+$sessions[$_]->query(qq(BEGIN; CREATE SCHEMA s$_; GRANT USAGE ON SCHEMA s$_ TO pg_monitor; COMMENT ON SCHEMA s$_ IS 'tenant';
+	CREATE FUNCTION s$_.f() RETURNS int RETURN 1; GRANT EXECUTE ON FUNCTION s$_.f TO pg_monitor; CREATE TABLE s$_.t (id serial))) for 0 .. 3;
+is(join('', map { $c->error_of($_, 'COMMIT') } @sessions), '', 'GRANT and COMMENT on different objects do not conflict');
+$c->settle;
+
 # --- migrations beside writers ---
 
 is($c->error_of($sessions[0], 'BEGIN; INSERT INTO event_0 VALUES (0); CREATE TABLE event_1 PARTITION OF event FOR VALUES IN (1); COMMIT'),
@@ -104,5 +111,6 @@ $c->wait_until('the writers have ended', sub { $c->ask($n2, q(SELECT count(*) FR
 	AND state <> 'idle' AND pid <> pg_backend_pid())) eq '0' });
 $c->settle;
 $c->tables_equal([qw(link account event)], 'the members are equal');
+$c->schemas_equal('and so are their schemas');
 
 done_testing();
