@@ -256,7 +256,7 @@ node_require_member(void)
 			ereport(ERROR,
 					(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 					 errmsg("this server was removed from its cluster"),
-					 errhint("To take part again it has to join again, with quorum.join_cluster.")));
+					 errhint("It can become a member again with quorum.join_cluster.")));
 		case NODE_FENCED:
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
