@@ -230,7 +230,7 @@ sub start_load
 	my ($server, $script, $clients, $seconds, @options) = @_;
 	my $name = 'load' . ++$loads;
 
-	write_file("$name.sql", $script);
+	write_file("$name.sql", "$script;\n");
 	my $pid = open my $out, '-|', qw(pgbench -n -M prepared --max-tries=1000 -l --log-prefix), $name, '-p', $server->{port},
 	  '-c', $clients, '-T', $seconds, $script =~ / / ? ('-f', "$name.sql") : ('-b', $script), @options, 'postgres' or die $!;
 	return { out => $out, log => "$name.$pid", seconds => $seconds };

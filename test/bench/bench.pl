@@ -38,7 +38,7 @@ sub with_tables
 }
 
 my ($quorum, $native);
-sub quorum { return $quorum //= with_tables(make_quorum(3)); }
+sub quorum { return $quorum //= with_tables(make_quorum(3, $ENV{CONF})); }
 sub native { return $native //= with_tables(make_native()); }
 
 # Runs the measurements in turn; returns the medians of each.

@@ -5,6 +5,7 @@
 #	PARTS		some of "goals cost members async larger galera scaling reads"
 #	SECONDS_EACH	length of one measurement (2)
 #	ROUNDS		measurements of each side (3)
+#	CONF		more settings for the members
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
