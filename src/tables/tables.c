@@ -360,3 +360,19 @@ tables_oid_of(uint32 table_id)
 	entry = hash_search(numbers, &table_id, HASH_FIND, NULL);
 	return entry ? entry->relid : InvalidOid;
 }
+
+uint32
+tables_registered_id(Oid relid)
+{
+	HASH_SEQ_STATUS all;
+	NumberEntry *entry;
+	uint32		table_id = 0;
+
+	if (numbers == NULL)
+		load_numbers();
+	hash_seq_init(&all, numbers);
+	while ((entry = hash_seq_search(&all)) != NULL)
+		if (entry->relid == relid)
+			table_id = entry->table_id;
+	return table_id;
+}

@@ -57,6 +57,9 @@ extern uint32 tables_id_of_oid(Oid relid);
  */
 extern Oid	tables_oid_of(uint32 table_id);
 
+/* The inverse, whatever triggers the relation has; 0: none. Takes linear time. */
+extern uint32 tables_registered_id(Oid relid);
+
 /*
  * The index whose columns are the row's identity, in keys and when rows are
  * looked up: the primary key, the index of REPLICA IDENTITY USING INDEX, or a

@@ -65,6 +65,7 @@ for my $name (sort keys %cases)
 		"$cases{$name}[2]|$cases{$name}[3]", $name);
 }
 $c->tables_equal([ sort(keys %cases), 'quorum.conflicts' ], 'rows and conflicts are the same on all members');
+is($_->safe_psql($db, 'SELECT count(relid) FROM quorum.replicated_table'), scalar keys %cases, 'a dropped table leaves no stale OID') for $n1, $away;
 
 $c->fails_with($n2, $_, '0A000', qr/HINT/, "refused: $_")
   for 'CREATE UNIQUE INDEX CONCURRENTLY ON added (v)', 'ALTER TABLE added ADD CHECK (n >= 0)',
