@@ -11,6 +11,7 @@
 #	PGQ_STAGE	use this stage, made before by stage.sh
 #	PGQ_KEEP=1	keep the work directory of a run that passed, too
 #	PGQ_RESULTS	append "LAYER PASSED FAILED" to this file
+#	TAP_JOBS	so many files of layer tap at a time
 #	VERBOSE=1	show the output of the runners as it comes
 # and those of stage.sh.
 set -euo pipefail
@@ -175,7 +176,7 @@ run_tap()
 		TESTLOGDIR="$work/run/test/state/tmp_check/log" PGQ_TEST_DIR="$work/run/test" \
 		PGQ_LOAD="$work/run/test/load" PGQ_FAULT_LIBRARY="$work/run/test/faults.so" \
 		PGQ_FAULT_TOOLS="$work/run/test/fault-tools" \
-		prove -v --timer -I "$pgxs_tests/perl" -I "$work/run/test/perl" \
+		prove -v --timer -j "${TAP_JOBS:-1}" -I "$pgxs_tests/perl" -I "$work/run/test/perl" \
 		$(for file; do case $file in *test/*) echo "${file##*test/}" ;; *) echo "t/${file##*/}" ;; esac; done)
 }
 
