@@ -733,7 +733,7 @@ my %SCRIPTS = (
 			my $rows = join '', map { "$_\n" } grep { length } map { $_->safe_psql($DB, 'COPY fault_written TO STDOUT') } $c->nodes;
 
 			$c->merged;
-			$c->node(1)->safe_psql($DB, "DELETE FROM fault_history; COPY fault_history FROM STDIN;\n$rows\\.");
+			$c->node(1)->safe_psql($DB, "DELETE FROM fault_history; COPY fault_history FROM STDIN;\n$rows\\.\n");
 		},
 		ended => 'SELECT NOT EXISTS (SELECT FROM quorum.async_row)',
 		wrong => q(SELECT id, 'counter or set' FROM fault_cart c WHERE id < 20
