@@ -65,7 +65,8 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	Size		len = 0;
 
 	/* a statement that a trigger runs is ordered after the row that fired it, and may change its type */
-	bool		try_rows = writeset_contents.object_names || (writeset_contents.text_values && writeset_contents.nested_statements);
+	bool		try_rows = writeset_contents.object_names || writeset_contents.long_keys ||
+		(writeset_contents.text_values && writeset_contents.nested_statements);
 	bool		is_trial = try_rows || writeset_contents.table_scans;
 
 	for (int i = 0; i < nparts; i++)

@@ -510,6 +510,9 @@ plan_indexes(RelPlan *plan, Relation rel)
 	{
 		Relation	index = index_open(lfirst_oid(lc), AccessShareLock);
 
+		for (int i = 0; index->rd_rel->relam == BTREE_AM_OID && i < index->rd_index->indnatts; i++)
+			for (int c = 0; c < plan->natts; c++)
+				plan->send[c].in_btree |= plan->send[c].attnum == index->rd_index->indkey.values[i];
 		if (lfirst_oid(lc) == identity)
 			plan_identity(plan, rel, index);
 		else if (index->rd_index->indisready &&

@@ -66,6 +66,7 @@ typedef struct SendColumn
 	AttrNumber	attnum;			/* of the relation, in the root's order */
 	bool		binary;
 	bool		is_key;
+	bool		in_btree;
 	bool		names_objects;	/* keys_names_objects() */
 	int16		typlen;
 	bool		typbyval;

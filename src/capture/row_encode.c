@@ -88,6 +88,8 @@ put_binary(const SendColumn *column, Datum value)
 	char		byval[sizeof(Datum)];
 
 	writeset_put_byte('b');
+	if (column->in_btree && column->typlen == -1 && toast_raw_datum_size(value) > BLCKSZ / 3)
+		writeset_contents.long_keys = true;
 	if (column->typbyval)
 	{
 		store_att_byval(byval, value, column->typlen);

@@ -440,6 +440,9 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 				   "Use quorum.execute_ddl, or set quorum.replicate_ddl to \"all\".");
 
 	node_require_member();
+	if (IsA(stmt, GrantStmt) && search.temporary > 0)
+		ddl_refuse(psprintf("%s on both temporary and permanent relations cannot be replicated", plan->tag),
+				   "Use a separate statement for the temporary ones.");
 	ddl_check_statement(stmt, plan->replicated);
 	make_plain(plan);
 	stmt = plan->pstmt->utilityStmt;

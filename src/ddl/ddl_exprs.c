@@ -21,9 +21,11 @@
 #include "catalog/pg_proc.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
+#include "parser/parse_coerce.h"
 #include "parser/parse_expr.h"
 #include "parser/parse_node.h"
 #include "parser/parse_relation.h"
+#include "parser/parse_type.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
@@ -94,7 +96,8 @@ expr_walker(Node *node, void *context)
 	/* system columns and OIDs are each server's own */
 	if (IsA(node, Var) && ((Var *) node)->varattno < 0)
 		return true;
-	if ((IsA(node, Var) || IsA(node, Const)) && keys_names_objects(exprType(node)) && exprType(node) != REGCONFIGOID)
+	if ((IsA(node, Var) || IsA(node, Const) || IsA(node, FuncExpr)) &&
+		keys_names_objects(exprType(node)) && exprType(node) != REGCONFIGOID)
 		return true;
 	if (check_functions_in_node(node, function_differs, context))
 		return true;
@@ -147,4 +150,16 @@ ddl_using_differs(Oid relid, Node *raw)
 	free_parsestate(pstate);
 	relation_close(rel, AccessShareLock);
 	return differs;
+}
+
+bool
+ddl_cast_differs(Oid from, const TypeName *to)
+{
+	Oid			target = LookupTypeNameOid(NULL, to, true);
+	Oid			function = InvalidOid;
+	bool		strict = true;
+
+	if (OidIsValid(from) && OidIsValid(target))
+		(void) find_coercion_pathway(target, from, COERCION_ASSIGNMENT, &function);
+	return keys_names_objects(from) || (OidIsValid(function) && function_differs(function, &strict));
 }

@@ -41,6 +41,7 @@ extern bool ddl_bound_differs(const PartitionBoundSpec *bound);
 
 /* The USING of ALTER COLUMN ... TYPE, before the statement runs. */
 extern bool ddl_using_differs(Oid relid, Node *raw);
+extern bool ddl_cast_differs(Oid from, const TypeName *to);
 
 /* ---------- leave_cluster.c ---------- */
 

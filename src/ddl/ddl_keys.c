@@ -162,7 +162,7 @@ ddlkeys_only_temporary(const DdlPlan *plan)
 {
 	ListCell   *lc;
 
-	if (!plan->has_keys || plan->replicated || plan->named != NIL || plan->had_permanent)
+	if (!plan->has_keys || plan->had_permanent || (!plan->light && (plan->replicated || plan->named != NIL)))
 		return false;
 	foreach(lc, plan->changed)
 		if (!is_temporary(((ObjectAddress *) lfirst(lc))->classId, ((ObjectAddress *) lfirst(lc))->objectId))

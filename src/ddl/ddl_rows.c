@@ -31,6 +31,26 @@
 #include "ddl/table_commands.h"
 #include "tablesync/tablesync.h"
 
+/* ADD COLUMN and SET DEFAULT in one statement: the catalog will not show what filled the column. */
+static bool
+first_default_differs(const AlterTableStmt *stmt, Oid relid, const char *name)
+{
+	ListCell   *lc;
+	ListCell   *each;
+
+	foreach(lc, stmt->cmds)
+	{
+		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+
+		if (command->subtype != AT_AddColumn || strcmp(((ColumnDef *) command->def)->colname, name) != 0)
+			continue;
+		foreach(each, ((ColumnDef *) command->def)->constraints)
+			if (lfirst_node(Constraint, each)->contype == CONSTR_DEFAULT)
+				return ddl_using_differs(relid, lfirst_node(Constraint, each)->raw_expr);
+	}
+	return false;
+}
+
 void
 ddlrows_before(DdlPlan *plan)
 {
@@ -44,8 +64,10 @@ ddlrows_before(DdlPlan *plan)
 	{
 		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
+		if (command->subtype == AT_ColumnDefault && first_default_differs(stmt, relid, command->name))
+			plan->computes_rows = true;
 		if (command->subtype == AT_AlterColumnType &&
-			(keys_names_objects(get_atttype(relid, get_attnum(relid, command->name))) ||
+			(ddl_cast_differs(get_atttype(relid, get_attnum(relid, command->name)), ((ColumnDef *) command->def)->typeName) ||
 			 ddl_using_differs(relid, ((ColumnDef *) command->def)->raw_default)))
 			plan->computes_rows = true;
 	}

@@ -92,11 +92,18 @@ replicates('a table for defaults, OIDs and system columns', q(CREATE TABLE own A
 	CREATE FUNCTION port() RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT current_setting('port') $$));
 replicates($_, "ALTER TABLE own $_")
   for 'ADD p text DEFAULT port()', q(ADD o oid DEFAULT 'own'::regclass), 'ALTER v TYPE text USING xmin',
-  q(ADD a aclitem; UPDATE own SET a = 'app=r/app', r = 'own'), 'ALTER r TYPE oid';
+  q(ADD a aclitem; UPDATE own SET a = 'app=r/app', r = 'own'), 'ALTER r TYPE oid',
+  'ADD f float8 DEFAULT random(), ALTER f SET DEFAULT 1';
 replicates('tables that a statement changes without naming them', q(CREATE SCHEMA local; CREATE TABLE local.base (id int);
 	CREATE TABLE derived () INHERITS (local.base); INSERT INTO derived VALUES (1); ALTER TABLE local.base ADD r float8 DEFAULT random();
 	CREATE TYPE shape AS (a int); CREATE TABLE typed OF shape; INSERT INTO typed VALUES (1);
 	CREATE DOMAIN dice AS float8 DEFAULT random(); ALTER TYPE shape ADD ATTRIBUTE r dice CASCADE));
+replicates('a volatile cast', q(CREATE FUNCTION to_point(float8) RETURNS point LANGUAGE sql AS 'SELECT point($1, random())';
+	CREATE CAST (float8 AS point) WITH FUNCTION to_point AS ASSIGNMENT; ALTER TABLE own ALTER f DROP DEFAULT, ALTER f TYPE point));
+$c->fails_with($n1, 'CREATE TEMP TABLE t (); GRANT SELECT ON t, own TO app', '0A000', qr/temporary/, 'a temporary table hides another one');
+$c->fails_with($n1, q(CREATE TABLE long (v text UNIQUE); SET default_toast_compression = lz4; INSERT INTO long VALUES (repeat('ab', 150000))),
+	'54000', qr/Member "n2"/, 'a key that fits only with the compression of the session')
+  if $c->ask($n1, q(SELECT 1 FROM pg_settings WHERE 'lz4' = ANY (enumvals)));
 replicates('stored settings', q(SET work_mem = '7MB'; ALTER ROLE app SET work_mem FROM CURRENT; ALTER ROLE app SET role = app;
 	CREATE FUNCTION f() RETURNS int LANGUAGE sql SET work_mem FROM CURRENT SET role = app SET app.scale FROM CURRENT AS 'SELECT 1'));
 replicates('another database', q(CREATE DATABASE other; GRANT CONNECT ON DATABASE other TO app; COMMENT ON DATABASE other IS 'x';
