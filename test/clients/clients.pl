@@ -1,5 +1,5 @@
 # Each client of $CLIENTS (driver.sh) has the same result, test by test, on a plain server
-# and on a follower of a cluster whose whole database is replicated; and leaves the
+# and on one member of a cluster whose whole database is replicated; and leaves the
 # members equal. The table at the end has both columns.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# The tables of doc/applications.md: what writing on all three members costs, and how
+# For doc/applications.md: what writing on all three members costs, and how
 # often a read on another member misses a write. SECONDS_EACH: 5 by default.
 use strict;
 use warnings;
@@ -16,7 +16,7 @@ my %workload = (
 	'one counter' => 'UPDATE t SET n = n + 1 WHERE id = 1',
 	'one job queue' => 'UPDATE t SET n = n + 1 WHERE id = (SELECT id FROM t ORDER BY n, id LIMIT 1 FOR UPDATE SKIP LOCKED)');
 
-append_to_file("$dir/$_", $workload{$_}) for keys %workload;
+append_to_file("$dir/$_", "$workload{$_};\n") for keys %workload;
 $c->node(1)->safe_psql($db, q(SELECT quorum.add_database(); CREATE TABLE seen (id serial PRIMARY KEY);
 	CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0); CREATE INDEX ON t (n, id); INSERT INTO t SELECT generate_series(1, 30000)));
 

@@ -17,7 +17,7 @@ export NODE_PATH=$cache/node_modules PYTHONDONTWRITEBYTECODE=1 LC_ALL=C.UTF-8
 need_source()
 {
 	[ ! -d source ] || return 0
-	need_packages dpkg-dev
+	require_packages dpkg-dev
 	debian_source bookworm "$1"
 	mv "$1"-*/ source
 }

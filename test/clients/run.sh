@@ -11,7 +11,7 @@ export CLIENTS= CLIENT_CACHE=$(cache_dir)/clients VERBOSE=${VERBOSE-1}
 for name in ${*:-$all}; do
 	case $name in
 		failover)
-			need_packages pgbouncer libpostgresql-jdbc-java
+			require_packages pgbouncer libpostgresql-jdbc-java
 			command -v javac >/dev/null || install_packages default-jdk-headless
 			;&
 		cost)

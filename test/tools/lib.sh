@@ -88,12 +88,6 @@ install_packages()
 	} >&2 || die "apt-get could not install: $*"
 }
 
-# Installs these packages, unless all of them are installed.
-need_packages()
-{
-	[ "$(dpkg-query -Wf '${db:Status-Status}\n' "$@" 2>/dev/null | grep -cx installed)" = $# ] || install_packages "$@"
-}
-
 # The first Debian archive this machine knows, from either format of entry.
 mirror_of_this_machine()
 {

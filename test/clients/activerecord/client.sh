@@ -1,7 +1,7 @@
 # ActiveRecord's own suite: the PostgreSQL adapter, migrations, transactions, locking, join tables.
 install_client()
 {
-	need_packages ruby-activerecord ruby-activejob ruby-pg ruby-bcrypt ruby-sqlite3
+	require_packages ruby-activerecord ruby-activejob ruby-pg ruby-bcrypt ruby-sqlite3
 	need_source rails
 }
 

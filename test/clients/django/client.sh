@@ -1,7 +1,7 @@
 # Django's own suite: the parts that depend most on the database.
 install_client()
 {
-	need_packages python3-psycopg2 python3-asgiref python3-sqlparse python3-tz
+	require_packages python3-psycopg2 python3-asgiref python3-sqlparse python3-tz
 	need_source python-django
 }
 

@@ -1,7 +1,7 @@
 # Laravel's schema builder. Its own database tests need a package that Debian lacks, so the migrations are ours.
 install_client()
 {
-	need_packages php-cli php-pgsql php-illuminate-database php-doctrine-dbal
+	require_packages php-cli php-pgsql php-illuminate-database php-doctrine-dbal
 }
 
 run_client()

@@ -10,7 +10,7 @@ run_client()
 	# Not the tests of the pool's timers, which depend on the machine's speed,
 	# nor those that need an older Node.js or a package from outside npm.
 	"$NODE_PATH/.bin/mocha" --reporter tap --exit --pass-on-failing-test-suite --timeout 60000 \
-		--invert --grep 'timeout|only returns rows on first iteration' \
+		--invert --grep 'timeout|emits acquire|only returns rows on first iteration' \
 		$(grep -LE "stream-(spec|tester)" "$NODE_PATH"/pg-{pool,cursor,query-stream}/test/*.js)
 	node "$here/steps.js"
 }

@@ -1,7 +1,7 @@
 # pg_partman: its nightly maintenance, each night on another member.
 install_client()
 {
-	need_packages postgresql-15-partman
+	require_packages postgresql-15-partman
 }
 
 # night N TABLE: 100 rows more, which adds a partition and retires one

@@ -1,7 +1,7 @@
 # The suites that SQLAlchemy and Alembic ship for testing a database.
 install_client()
 {
-	need_packages python3-psycopg2 python3-sqlalchemy python3-alembic python3-pytest
+	require_packages python3-psycopg2 python3-sqlalchemy python3-alembic python3-pytest
 }
 
 run_client()
