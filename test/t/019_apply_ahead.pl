@@ -75,7 +75,7 @@ for my $sql (rows_from(0), 'ALTER TABLE large ALTER n TYPE bigint', 'CREATE UNIQ
 
 	is(while_applying($sql, sub {
 		$xid = $c->ask($other, "SELECT backend_xid $AHEAD");
-		is(($c->try_sql($other, 'INSERT INTO small DEFAULT VALUES'))[0], '', "a commit beside: $sql");
+		is(($c->try_sql($other, 'INSERT INTO small DEFAULT VALUES; CREATE INDEX ON small (id)'))[0], '', "a commit beside: $sql");
 	}), '', 'which commits, too');
 	all_equal('afterwards');
 	is($c->ask($other, "SELECT pg_xact_status('$xid')"), 'committed', 'the work was not done again');
