@@ -314,7 +314,9 @@ ready_process(Worker *w)
 		}
 		if (io_start(w))
 			again = true;
-		/* the session that came while these were asked for: their round begins at once */
+		if (w->raft == NULL)
+			return;				/* the write failed, and the worker has halted */
+		/* reads that arrived during this round start the next one at once */
 		if (out.nreads > 0 && read_run(w))
 			again = true;
 	}
