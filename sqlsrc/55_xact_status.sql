@@ -39,6 +39,8 @@ CREATE FUNCTION quorum._log_xact_ids(first_index bigint, last_index bigint,
 	OUT log_index bigint, OUT node_id bigint, OUT incarnation bigint, OUT counter bigint, OUT appended timestamptz)
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_log_xact_ids' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;
+-- For a table sync as the role of quorum.copy_conninfo, which reads the same from the table.
+GRANT EXECUTE ON FUNCTION quorum._log_xact_ids(bigint, bigint) TO pg_read_all_data;
 
 CREATE FUNCTION quorum._xact_status_end() RETURNS bigint
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
