@@ -46,6 +46,7 @@
 #include "utils/memutils.h"
 #include "utils/relcache.h"
 #include "utils/ruleutils.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
@@ -551,11 +552,17 @@ plan_replicated(RelPlan *plan, Relation rel)
 	Oid			root_id = root_of(rel);
 	Relation	root = rel;
 	OwnerRights saved;
+	bool		needs_snapshot = !ActiveSnapshotSet();
 
 	if (root_id != RelationGetRelid(rel))
 		root = relation_open(root_id, AccessShareLock);
 
-	/* reading the definition of an index calls the immutable functions in it */
+	/*
+	 * Reading the definition of an index calls the immutable functions in it. They need a snapshot,
+	 * which COMMIT and LOCK TABLE lack; the latter must not take the transaction's.
+	 */
+	if (needs_snapshot)
+		PushCopiedSnapshot(GetCatalogSnapshot(RelationRelationId));
 	owner_rights_begin(&saved, rel);
 	plan->table_key = keys_seed(plan->table_id, 'T');
 	plan->lockers_key = keys_seed(plan->table_id, 'K');
@@ -565,6 +572,8 @@ plan_replicated(RelPlan *plan, Relation rel)
 	plan_send_columns(plan, rel, root);
 	plan_indexes(plan, rel);
 	owner_rights_end(&saved);
+	if (needs_snapshot)
+		PopActiveSnapshot();
 
 	if (root != rel)
 		relation_close(root, AccessShareLock);
