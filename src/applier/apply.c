@@ -559,6 +559,9 @@ publish_flushed(void)
 	if (node_applied_index() == flushed_index)
 		return;
 	progress = replorigin_get_progress(origin, true);
+	/* a committing session advances the origin before the applied index */
+	if (progress > node_applied_index())
+		return;
 	if (progress != flushed_index)
 	{
 		flushed_index = progress;
