@@ -19,7 +19,7 @@ esac
 tools=$repo/test/tools
 ensure_packages
 default=$("$(find_pg_config)" --version | grep -oE '[0-9]+' | head -n 1)
-stages=$(new_work_dir majors)
+stages=$(PGQ_TMP=/tmp new_work_dir majors)	# too large for a PGQ_TMP in memory
 trap 'rm -rf "$stages"' EXIT
 trap 'exit 130' INT TERM
 
