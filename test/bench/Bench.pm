@@ -10,7 +10,7 @@ use warnings;
 use Cwd;
 use Exporter 'import';
 use IO::Socket::INET;
-use List::Util qw(sum0);
+use List::Util qw(max sum0);
 use Time::HiRes qw(sleep time);
 
 our @EXPORT = qw(run sql poll median write_file quorum_server make_quorum make_native make_galera stop_cluster
@@ -212,7 +212,7 @@ sub sample
 	for my $process (grep { $ours{ readlink("$_/cwd") // '' } } glob '/proc/[0-9]*')
 	{
 		my $title = read_file("$process/cmdline");
-		my $kind = $title =~ /\[local\]/ ? 'sessions' : $title =~ /raft worker|walsender|walreceiver/ ? 'replication'
+		my $kind = $title =~ /raft worker|walsender|walreceiver/ ? 'replication' : $title =~ /\[local\]/ ? 'sessions'
 		  : $title =~ /apply|startup/ ? 'apply' : $title =~ /merge worker/ ? 'merge' : 'other';
 
 		for my $thread (glob "$process/task/*")
@@ -233,7 +233,7 @@ sub start_load
 	write_file("$name.sql", "$script;\n");
 	my $pid = open my $out, '-|', qw(pgbench -n -M prepared --max-tries=1000 -l --log-prefix), $name, '-p', $server->{port},
 	  '-c', $clients, '-T', $seconds, $script =~ / / ? ('-f', "$name.sql") : ('-b', $script), @options, 'postgres' or die $!;
-	return { out => $out, log => "$name.$pid", seconds => $seconds };
+	return { out => $out, log => "$name.$pid", ends => time + $seconds, server => $server, clients => $clients };
 }
 
 # Measures from when the clients have warmed up until shortly before they end. Returns
@@ -243,10 +243,13 @@ sub finish_loads
 	my ($cluster, @loads) = @_;
 	my (@latencies, %result);
 
-	poll('pgbench runs', sub { -e $loads[-1]{log} });
-	sleep $loads[0]{seconds} * 0.2;
+	poll('the clients are connected', sub {
+		die "pgbench has ended before all clients were connected\n" if time > $loads[0]{ends};
+		return sql($loads[-1]{server}, "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench'") >= $loads[-1]{clients};
+	});
+	sleep max(0, $loads[0]{ends} - time) * 0.2;
 	my $before = sample($cluster);
-	sleep $loads[0]{seconds} * 0.7;
+	sleep max(0, $loads[0]{ends} - time) * 0.9;
 	my $after = sample($cluster);
 	for my $load (@loads)
 	{
