@@ -95,6 +95,16 @@ typedef struct CompatResourceOwner
 #define compat_first_child(owner) (((const CompatResourceOwner *) (owner))->firstchild)
 #define compat_next_child(owner) (((const CompatResourceOwner *) (owner))->nextchild)
 
+/*
+ * Before 17, each asynchronous commit wakes the WAL writer while a full page is unflushed,
+ * although it then finds that no flush is due. This is the pointer that the commit uses.
+ */
+#if PG_VERSION_NUM < 170000
+#define compat_eager_walwriter_latch() (&ProcGlobal->walwriterLatch)
+#else
+#define compat_eager_walwriter_latch() ((Latch **) NULL)
+#endif
+
 /* 16: acquired_by argument (216a784829) */
 static inline void
 compat_replorigin_session_setup(RepOriginId node)

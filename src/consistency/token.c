@@ -50,11 +50,20 @@ signed_bytes(const CausalToken *token, uint8 *to)
 static void
 make_mac(const uint8 *bytes, const uint8 *key, uint8 *mac)
 {
+	/* Each commit makes a token, and setting up the key costs more than the MAC. */
+	static HMAC_CTX *context = NULL;
+	static uint8 context_key[TOKEN_KEY_LEN];
+	static bool has_key = false;
 	uint8		full[EVP_MAX_MD_SIZE];
-	unsigned int len = 0;
 
-	if (HMAC(EVP_sha256(), key, TOKEN_KEY_LEN, bytes, TOKEN_SIGNED_LEN, full, &len) == NULL ||
-		len < TOKEN_MAC_LEN)
+	if (context == NULL)
+		context = HMAC_CTX_new();
+	if (has_key && memcmp(key, context_key, TOKEN_KEY_LEN) == 0)
+		has_key = HMAC_Init_ex(context, NULL, 0, NULL, NULL);
+	else
+		has_key = context != NULL && HMAC_Init_ex(context, key, TOKEN_KEY_LEN, EVP_sha256(), NULL);
+	memcpy(context_key, key, TOKEN_KEY_LEN);
+	if (!has_key || !HMAC_Update(context, bytes, TOKEN_SIGNED_LEN) || !HMAC_Final(context, full, NULL))
 	{
 		/* as good as no token: nothing accepts it */
 		memset(mac, 0, TOKEN_MAC_LEN);

@@ -329,6 +329,11 @@ show_token(void)
 void
 token_define_settings(void)
 {
+	char		unused[TOKEN_TEXT_LEN + 1];
+
+	/* OpenSSL's first MAC takes milliseconds. Sessions inherit this one from the postmaster. */
+	token_encode(&(CausalToken) {0}, (uint8[TOKEN_KEY_LEN]) {0}, unused);
+
 	DefineCustomStringVariable("quorum.causal_token",
 							   "What this session has seen; set it elsewhere to see that there.",
 							   "Moves forward with each commit, and with reads under causal consistency.",
