@@ -179,6 +179,7 @@ executor_start(QueryDesc *query, int eflags)
 	const PlannedStmt *stmt = query->plannedstmt;
 	bool		no_effect;
 
+	node_note_client();
 	no_effect = stmt->resultRelations != NIL && idempotency_is_asked() && is_our_session() &&
 		idempotency_skips_query(query, eflags);
 	if (!replication_is_applying())

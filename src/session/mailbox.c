@@ -122,7 +122,11 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 
 	pg_memory_barrier();
 	push_on_stack(procno);
-	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
+
+	/* What does not wait for its place in commit order is due at once. */
+	pg_atomic_fetch_add_u64(&node_shared->gathered, kind == NODE_REQ_PROPOSE && !applier_owns ? 1 : PG_UINT32_MAX);
+	if (node_round_is_due())
+		node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
 }
 
 /* Take the post back, if the worker has not taken it. */

@@ -108,6 +108,7 @@ extern int	quorum_max_log_size_mb;
 extern int	quorum_max_write_sets_mb;
 extern int	quorum_max_write_sets_per_role_mb;
 extern int	quorum_commit_timeout_ms;
+extern int	quorum_idle_member_delay_ms;
 extern bool quorum_leader_lease;
 
 extern void node_define_settings(void);
@@ -162,6 +163,7 @@ extern uint32 node_peers_stopped(void);
 extern char *node_describe_stopped_peers(void); /* palloc'ed; names, entries and reasons */
 extern uint32 node_id(void);	/* 0 before there is a cluster */
 extern uint32 node_incarnation(void);	/* how often this server was started; 0 before that is known */
+extern void node_note_client(void); /* a statement begins: this member is not idle */
 extern bool node_is_leader(void);
 extern bool node_is_alone(void);	/* no other member is known */
 extern int	node_member_major(const char *name);	/* its PostgreSQL; ours if it never reported */

@@ -198,6 +198,9 @@ typedef struct NodeShared
 	pg_atomic_uint64 raft_term;
 	pg_atomic_uint64 raft_commit;	/* may be ahead of commit_index */
 	pg_atomic_uint64 raft_last;
+	pg_atomic_uint32 client_seen;	/* set by sessions, cleared by the Raft worker (pacing.c) */
+	pg_atomic_uint64 gathered;	/* proposals since the last round; likewise */
+	pg_atomic_uint64 gather_index;	/* Raft worker: the last entry while it gathers, else 0 */
 	pg_atomic_uint32 has_quorum;
 	pg_atomic_uint64 quorum_lost_us;	/* monotonic; 0: never had one */
 	pg_atomic_uint32 peers_stopped; /* other members that stand still: a hash of who and where; 0 none */
@@ -333,5 +336,15 @@ extern void node_publish_commit(uint64 first, uint64 last);
 extern bool node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows_index, RaftTimestamp timestamp,
 								   uint64 detail, bool *there);
 extern void node_answer_slot(int procno, RaftXactId xact_id, const NodeAnswer *answer, int sqlstate);
+
+/* Group commit (worker/pacing.c): do as many proposals wait as there are entries ahead of them? */
+static inline bool
+node_round_is_due(void)
+{
+	uint64		gathered = pg_atomic_read_u64(&node_shared->gathered);
+
+	return gathered > 0 &&
+		pg_atomic_read_u64(&node_shared->applied_index) + gathered >= pg_atomic_read_u64(&node_shared->gather_index);
+}
 
 #endif							/* PGQ_NODE_INTERNAL_H */

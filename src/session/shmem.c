@@ -98,6 +98,9 @@ node_shmem_init(bool is_copy)
 	pg_atomic_init_u64(&node_shared->raft_term, 0);
 	pg_atomic_init_u64(&node_shared->raft_commit, 0);
 	pg_atomic_init_u64(&node_shared->raft_last, 0);
+	pg_atomic_init_u32(&node_shared->client_seen, 0);
+	pg_atomic_init_u64(&node_shared->gathered, 0);
+	pg_atomic_init_u64(&node_shared->gather_index, 0);
 	pg_atomic_init_u32(&node_shared->has_quorum, 0);
 	pg_atomic_init_u64(&node_shared->quorum_lost_us, 0);
 	pg_atomic_init_u32(&node_shared->peers_stopped, 0);
@@ -361,6 +364,14 @@ uint32
 node_incarnation(void)
 {
 	return node_shared ? pg_atomic_read_u32(&node_shared->incarnation) : 0;
+}
+
+/* Read first, so that sessions rarely write the cache line. */
+void
+node_note_client(void)
+{
+	if (MyBackendType == B_BACKEND && pg_atomic_read_u32(&node_shared->client_seen) == 0)
+		pg_atomic_write_u32(&node_shared->client_seen, 1);
 }
 
 bool

@@ -157,7 +157,10 @@ peer_send_raft(Worker *w, RaftMsg *msg)
 			release_outgoing(out);
 	}
 	if (result == TP_SEND_FULL && append && w->raft != NULL)
+	{
+		peer_find(w, to)->full = true;
 		raft_peer_paused(w->raft, to, true);
+	}
 	else if (result == TP_SEND_TOO_LARGE)
 		ereport(LOG, (errmsg("an entry of the log is too large to be sent to member %u", to)));
 }

@@ -269,6 +269,7 @@ ready_process(Worker *w)
 
 		clock_message_timestamp(&timestamp);
 		raft_set_timestamp(w->raft, from_hlc(timestamp));
+		pacing_pause_peers(w);
 		raft_take_ready(w->raft, &out);
 		w->deadline_us = out.next_deadline_us;
 		again = false;

@@ -106,6 +106,7 @@ send_ping(Worker *w, PeerInfo *peer)
 	ping.stopped_index = w->stopped_index;
 	strlcpy(ping.stopped_reason, w->stopped_reason, sizeof(ping.stopped_reason));
 	ping.report = w->report;
+	ping.idle = w->pacing.reported_idle = w->pacing.idle;
 	(void) peer_send(w, peer->id, WIRE_PING, &ping, sizeof(ping));
 }
 
@@ -173,6 +174,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 	peer->applied_index = ping.applied_index;
 	peer->applied_us = w->now_us;
 	peer->report = ping.report;
+	peer->idle = ping.idle != 0;
 	peer->reported_applied = ping.applied_index;
 	peer->incarnation = ping.incarnation;
 	peer->tablesync_index = ping.tablesync_index;
@@ -289,6 +291,7 @@ cb_peer_up(void *user, uint32_t id)
 	if (peer == NULL || w->raft == NULL)
 		return;
 	peer->up = true;
+	peer->full = peer->held = false;
 	peer->says_removed = false;
 	applied_peer_changed(peer);
 	w->status_dirty = true;
@@ -343,7 +346,10 @@ static void
 cb_writable(void *user, uint32_t id)
 {
 	Worker	   *w = user;
+	PeerInfo   *peer = peer_find(w, id);
 
+	if (peer != NULL)
+		peer->full = peer->held = false;
 	if (w->raft != NULL)
 		raft_peer_paused(w->raft, id, false);
 }

@@ -65,6 +65,7 @@ static const MessageField ping_fields[] = {
 	TEXT_FIELD(WirePing, report.copy_phase),
 	TEXT_FIELD(WirePing, report.not_reached),
 	TEXT_FIELD(WirePing, report.detail),
+	INT_FIELD(WirePing, idle),
 };
 
 static const MessageField pong_fields[] = {

@@ -18,8 +18,6 @@
  */
 #include "postgres.h"
 
-#include <sched.h>
-
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
@@ -36,7 +34,6 @@
 #include "worker/worker.h"
 
 #define LEAVE_US		INT64CONST(400000)	/* for handing over at shutdown */
-#define GATHER_MIN		8		/* sessions at work */
 #define APPLY_PATIENCE_US	INT64CONST(5000000)
 #define IDLE_MAX_MS		1000
 
@@ -240,28 +237,6 @@ worker_maintain(Worker *w)
 		worker_open(w);
 }
 
-/*
- * Take in what sessions have posted. Where many are at work and few have posted
- * so far, the others run first, once: each proposal that still makes it into
- * this round saves a round of log writes on every member. With an idle processor
- * this costs nothing.
- */
-static void
-worker_collect(Worker *w)
-{
-	int			at_work;
-
-	mailbox_collect(w);
-	at_work = Max(w->npending + w->nposted, w->at_work - w->at_work / 16 - 1);
-	w->at_work = at_work;
-	if (w->nposted > 0 && at_work >= GATHER_MIN && 2 * w->nposted < at_work &&
-		worker_leads(w))
-	{
-		sched_yield();
-		mailbox_collect(w);
-	}
-}
-
 /* Everything that one wake-up leads to. */
 static void
 worker_iterate(Worker *w)
@@ -270,11 +245,13 @@ worker_iterate(Worker *w)
 	w->late_us = w->awake_us != 0 ? w->now_us - w->awake_us : 0;
 	w->unfinished = kinds_begin(w);
 	mailbox_copy_some(w);
-	worker_collect(w);
+	if (pacing_round_is_due(w))
+		mailbox_collect(w);
 	if (w->state == WORKER_RUNNING)
 	{
 		/* before any member is told what came in just now */
 		read_publish_lease(w);
+		pacing_begin(w);
 		if (w->now_us >= worker_tick_us(w) && (worker_leads(w) || worker_may_campaign(w)))
 			raft_tick(w->raft, w->now_us, worker_entropy(w));
 		propose_run(w);
@@ -306,7 +283,8 @@ worker_iterate(Worker *w)
 	if (w->state == WORKER_RUNNING)
 	{
 		tablesync_run(w);
-		publish_commits(w);
+		if (!w->pacing.holding || !w->pacing.idle)
+			publish_commits(w);
 		applied_run(w);
 		peer_ping(w);
 		tp_flush(w->tp);
@@ -364,6 +342,7 @@ sleep_ms(Worker *w)
 			!dlist_is_empty(&w->xact_status) || w->tablesync_procno_set)
 			wake_us = Min(wake_us, now_us + 50 * 1000);
 	}
+	wake_us = Min(wake_us, pacing_deadline(w));
 	uv_update_time(&w->loop);
 	uv_ms = uv_backend_timeout(&w->loop);
 	if (uv_ms >= 0)

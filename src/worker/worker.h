@@ -117,6 +117,7 @@ typedef struct WirePing
 	uint64		stopped_index;	/* the sender cannot apply this entry; 0 */
 	char		stopped_reason[NODE_REASON_LEN];
 	NodeReport	report;
+	uint32		idle;			/* the sender has no clients (pacing.c) */
 } WirePing;
 
 typedef struct WirePong
@@ -381,7 +382,27 @@ typedef struct PeerInfo
 	char		version[32];
 	int64		applied_us;		/* when it said applied_index */
 	NodeReport	report;
+
+	/* why entries are not sent to it at the moment */
+	bool		full;			/* the transport's queue is */
+	bool		idle;			/* this and the next two: see pacing.c */
+	bool		spare;
+	bool		held;
 } PeerInfo;
+
+/* pacing.c */
+typedef struct Pacing
+{
+	int64		client_us;		/* when a client was last seen */
+	bool		idle;
+	bool		reported_idle;	/* in the last pings */
+	int64		window_us;		/* when counting entries began, ... */
+	uint64		window_index;	/* ... and at which one */
+	bool		busy;			/* they came quickly in the last window */
+	bool		holding;		/* in this loop iteration */
+	int64		release_us;		/* while busy: when the next one does not hold */
+	int64		collected_us;	/* when the mailbox was last collected or empty */
+} Pacing;
 
 /* ---------- lag.c ---------- */
 
@@ -517,7 +538,6 @@ struct Worker
 	uint64		fed_to;
 	uint64		rows_index;		/* no entry of the log above it changes rows of tables */
 	bool		ring_limited;
-	int			at_work;		/* sessions in flight at a time, lately */
 	int64		watch_us;
 	int64		lag_since_us;
 	int64		apply_missing_us;	/* no apply worker since then */
@@ -534,6 +554,7 @@ struct Worker
 
 	PeerInfo	peers[NODE_MAX_MEMBERS];
 	int			npeers;
+	Pacing		pacing;
 	int64		ping_us;
 	int64		report_us;		/* the next one is due */
 	NodeReport	report;			/* this member's own */
@@ -805,5 +826,11 @@ extern int	abort_marker_count(void);
 
 /* bgworker entry points; the apply worker's lives in src/apply */
 extern PGDLLEXPORT void node_raft_main(Datum arg);
+
+/* pacing.c */
+extern bool pacing_round_is_due(Worker *w);
+extern int64 pacing_deadline(const Worker *w);
+extern void pacing_begin(Worker *w);
+extern void pacing_pause_peers(Worker *w);
 
 #endif							/* PGQ_NODE_WORKER_H */
