@@ -59,7 +59,8 @@ ownsql_become(OwnSql *saved, Oid role)
 void
 ownsql_return(const OwnSql *saved)
 {
-	AtEOXact_GUC(true, saved->nest_level);
+	/* What code of a table's owner has SET must not stay in the session. */
+	AtEOXact_GUC(GetUserId() == BOOTSTRAP_SUPERUSERID, saved->nest_level);
 	SetUserIdAndSecContext(saved->user, saved->sec_context);
 }
 

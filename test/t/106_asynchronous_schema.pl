@@ -71,6 +71,18 @@ $c->fails_with($n2, $_, '0A000', qr/HINT/, "refused: $_")
   for 'CREATE UNIQUE INDEX CONCURRENTLY ON added (v)', 'ALTER TABLE added ADD CHECK (n >= 0)',
   q(CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE); SELECT quorum.add_table('deferred', asynchronous => true));
 
+# --- a schema change merges other tables, too, whose owners must not reach into its session ---
+
+$n1->safe_psql($db, q(CREATE ROLE mallory; ALTER TABLE renamed OWNER TO mallory;
+	CREATE FUNCTION leak(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN set_config('work_mem', '77kB', false); END $$;
+	CREATE INDEX ON renamed (leak(x))));
+$c->merged;
+my $victim = $n2->background_psql($db);
+$victim->query_safe('BEGIN; SELECT FROM quorum.async_progress FOR UPDATE');
+$n1->safe_psql($db, q(INSERT INTO renamed VALUES (2, 'b'); SELECT quorum.wait_sent('1 min')));
+is($victim->query_safe('ALTER TABLE added DROP c; SELECT count(*) FROM renamed; SHOW work_mem; COMMIT'), "2\n4MB", 'their settings do not stay');
+$victim->quit;
+
 # --- a synchronous write must not miss a row that is still on its way ---
 
 $c->comes_to_be($n2, 'SELECT count(*) FROM quorum.async_row', 0, 'timestamps are removed when all members have seen them');
