@@ -115,7 +115,7 @@ $c->wait_until('a copy connection is cut', sub {
 	for my $node ($one, $two, $new)
 	{
 		$cut += $c->ask($node, q(SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
-			WHERE application_name = 'pg_quorum table sync' AND query LIKE 'COPY public.%')) || 0;
+			WHERE application_name = 'pg_quorum table sync' AND query LIKE 'COPY % FROM ONLY public.%')) || 0;
 	}
 	return $cut > 0;
 });

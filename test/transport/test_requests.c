@@ -86,7 +86,7 @@ test_ask(void)
 	CHECK(!tp_reply(a->tp, a->request_id, 43, "yes", 3));	/* once */
 	WAIT_FOR(answer.calls == 1);
 	CHECK(answer.len == 3);
-	answer = ask(joiner, node_address(a), "x", 1, 100);
+	answer = ask(joiner, node_address(a), "x", 1, 1000);
 	CHECK(answer.status == TP_REFUSED_INTERNAL &&
 		  strcmp(answer.error, "no answer in time") == 0);
 	CHECK(a->requests == 5);
