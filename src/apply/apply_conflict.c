@@ -63,7 +63,6 @@
 #define DOOM_AGAIN_US		INT64CONST(20000)	/* between two wake-ups of one victim */
 #define DOOM_WAITING_US		INT64CONST(2000000)	/* before a decided session is doomed */
 #define DOOM_VERDICT_US		INT64CONST(200000)	/* the same while a table sync waits */
-#define DOOM_VERDICT_US		INT64CONST(200000)	/* the same while a table sync waits */
 #define DOOM_PLANNING_US	INT64CONST(200000)	/* before one is interrupted between statements */
 #define DOOM_TERMINATE_US	INT64CONST(2000000)
 #define CANCEL_GRACE_US		INT64CONST(1000000) /* how late a SIGINT of ours may be */
@@ -432,7 +431,10 @@ blockers_of(int waiter_pid, int **pids)
 		const LockInstanceData *locks = &data->locks[waiter->first_lock];
 		LOCKMASK	conflicts = 0;
 
-		if (waiter->pid != waiter_pid)
+		if (waiter->pid != waiter_pid || waiter->num_locks == 0)
+			continue;
+		/* These are held for a moment, not until the end of a transaction. */
+		if (locks->locktag.locktag_type == LOCKTAG_RELATION_EXTEND || locks->locktag.locktag_type == LOCKTAG_PAGE)
 			continue;
 		for (int k = 0; k < waiter->num_locks; k++)
 			if (locks[k].pid == waiter_pid)
