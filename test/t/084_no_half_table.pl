@@ -63,9 +63,10 @@ sub start_joining
 	return $session;
 }
 
-# all tables but one are done
+# all tables but one are done, in this attempt and not in one before a restart
 sub is_held
 {
+	return 0 if $c->ask($new, 'SELECT phase FROM quorum.join_progress') ne 'data';
 	my $done = $c->ask($new, q(SELECT string_agg(table_name, ' ') FROM quorum._tablesync_table WHERE NOT done));
 
 	return $done eq 'held';
@@ -156,7 +157,6 @@ isnt($c->ask($new, 'EXPLAIN SELECT * FROM big'), '', 'a plan reads nothing');
 
 $c->kill9($new);
 eval { $session->quit };
-$new->append_conf('postgresql.conf', 'quorum.copy_workers = 1');
 $c->restart($new);
 my %seen;
 $c->wait_until('it loads again', sub {
