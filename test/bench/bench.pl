@@ -163,6 +163,8 @@ $parts{async} = sub {
 	my @tables = qw(own.cart own.plain);
 
 	sql($leader, 'CREATE SCHEMA own', map({ hot_table($_) } @tables), "SELECT quorum.add_table('own.cart', asynchronous => true)");
+	catch_up($quorum);
+	sql($_, (hot_table('own.plain'))[1]) for @$quorum[ 1, 2 ];
 	header('4 clients, UPDATE', 'asynchronous table', 'ordinary table', 'ratio', 'goal');
 	my @alone = compare(map { my $table = $_; sub { load(quorum(), update($table), 4, $seconds) } } @tables);
 	ratio('commits/s', 'tps', '>= 0.6', @alone);
@@ -171,16 +173,18 @@ $parts{async} = sub {
 	for my $rows (1, 10)
 	{
 		my @beside = compare(map {
-			my $script = "\\set id random(0, $ROWS / $rows - 1) * $rows\nUPDATE $_ SET v = v + 1 WHERE id > :id AND id <= :id + $rows";
+			my ($table, @servers) = @$_;
+			my $script = "\\set id random(0, $ROWS / $rows - 1) * $rows\nUPDATE $table SET v = v + 1 WHERE id > :id AND id <= :id + $rows";
 			sub {
-				my $background = start_load($leader, $script, 8, $seconds, '-R', 5000 / $rows);
+				my @background = map { start_load($_, $script, 8, $seconds, '-R', 5000 / $rows) } @servers;
 				my $result = load(quorum(), update('hot'), 4, $seconds);
 
-				return { %$result, rows => join('', readline $background->{out}) =~ /^tps = (\d+)/m && $1 * $rows };
+				return { %$result, rows => median(map { join('', readline $_->{out}) =~ /^tps = (\d+)/m && $1 * $rows } @background) };
 			}
-		} @tables);
+		} map({ [ $_, $leader ] } @tables), $rows > 1 ? [ 'own.plain', @$quorum ] : ());
 		ratio("synchronous commits/s beside 5,000 rows/s, $rows a transaction", 'tps', '>= 0.9', @beside);
 		ratio('... rows/s reached', 'rows', '', @beside);
+		ratio('... against ordinary writes of these rows on all three members', 'tps', '', @beside[ 0, 2 ]) if $rows > 1;
 	}
 	sql($leader, 'DROP SCHEMA own CASCADE');
 };
