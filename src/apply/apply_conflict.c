@@ -218,7 +218,10 @@ conflict_cancelled_us(void)
 	if (conflict_is_doomed())
 		return true;
 	sent = pg_atomic_read_u64(&slot->signalled_us);
-	return sent != 0 && node_monotonic_us() - (int64) sent < CANCEL_GRACE_US;
+
+	/* One from before this process started was meant for the slot's previous owner. */
+	return sent != 0 &&
+		node_monotonic_us() - (int64) sent < Min(CANCEL_GRACE_US, GetCurrentTimestamp() - MyStartTimestamp);
 }
 
 uint64
