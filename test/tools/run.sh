@@ -142,7 +142,7 @@ run_prove()
 {
 	local status=0
 
-	logged as_server env PATH="$bin:$PATH" LC_ALL=C "$@" || status=$?
+	logged as_server env PATH="$bin:$PATH" LC_ALL=C LANG=C.UTF-8 "$@" || status=$?
 	passed=$(count '^ok [0-9]')
 	failed=$(count '^not ok [0-9]')
 	[ "$status" = 0 ] || [ "$failed" -gt 0 ] || failed=1
