@@ -70,7 +70,7 @@ is($order[$_], $order[0], 'in the same order on member ' . ($_ + 1)) for 1, 2;
 
 # without a quorum a notification is this server's own
 $c->kill9($c->node($_)) for 2, 3;
-$c->wait_until('no quorum', sub { $c->ask($c->node(1), 'SELECT has_quorum FROM quorum.status') eq 'f' });
+$c->wait_until('no quorum, and no election is waited for', sub { $c->ask($c->node(1), 'SHOW transaction_read_only') eq 'on' });
 my ($state, $out, $err) = $c->try_sql($c->node(1), q(SELECT pg_notify('item', 'alone')));
 is($state, '', 'no quorum: NOTIFY does not fail') or diag($err);
 $heard{$listeners[0]} = '';
