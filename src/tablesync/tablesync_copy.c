@@ -312,6 +312,7 @@ copy_tables(uint32 attempt, const char *conninfo, const char *snapshot, const ch
 		edata = CopyErrorData();
 		FlushErrorState();
 		AbortCurrentTransaction();
+		apply_rows_forget();
 		copy_forget_row();
 		RESUME_INTERRUPTS();
 		good = !is_connection_error(edata->sqlerrcode) || ++*reconnects > RECONNECTS;
