@@ -184,7 +184,7 @@ $c->kill9($n1);
 $c->restart($n1);
 $c->settle;
 $c->tables_equal(\@tables, 'the origin, killed, has applied its own entries');
-is($c->ask($_, q(SELECT coalesce(detail, 'goes on') FROM quorum.status)), 'goes on', $_->name . ' has not stopped') for $c->nodes;
+$c->comes_to_be($_, q(SELECT coalesce(detail, 'goes on') FROM quorum.status), 'goes on', $_->name . ' has not stopped') for $c->nodes;
 unlike(slurp_file($_->logfile), qr/could not apply entry/, $_->name . ' had no trouble') for $c->nodes;
 
 done_testing();
