@@ -20,10 +20,13 @@ array_grow(void *array, size_t *size, size_t need, size_t element)
 	size_t		new_size = *size ? *size : 16;
 	void	   *p;
 
+	RLOG_ASSERT((*pointer == NULL) == (*size == 0));
+
 	if (need <= *size)
 		return true;
 	while (new_size < need)
 		new_size *= 2;
+	RLOG_ASSERT(new_size <= SIZE_MAX / element);
 	p = realloc(*pointer, new_size * element);
 	if (p == NULL)
 		return false;
@@ -61,12 +64,17 @@ rlog_new(const RlogEnv *env, const char *dir, const RlogOptions *options)
 		free(log);
 		return NULL;
 	}
+	RLOG_ASSERT(log->files.segment_bytes >= MIN_SEGMENT_BYTES);
 	return log;
 }
 
 bool
 rlog_add_segment(Rlog *log, Segment *segment)
 {
+	RLOG_ASSERT(log->nsegments <= log->segments_size);
+	RLOG_ASSERT(segment->count == 0);
+	RLOG_ASSERT(segment->offsets == NULL);
+
 	if (!array_grow(&log->segments, &log->segments_size, log->nsegments + 1, sizeof(Segment *)))
 		return false;
 	log->segments[log->nsegments++] = segment;
@@ -81,6 +89,13 @@ rlog_note_record(Rlog *log, Segment *segment, uint64_t offset, uint64_t end, uin
 
 	RLOG_ASSERT(index == log->last_index + 1);
 	RLOG_ASSERT(index == segment->first_index + segment->count);
+	RLOG_ASSERT(term >= log->last_term);
+	RLOG_ASSERT(segment == log->segments[log->nsegments - 1]);
+	RLOG_ASSERT(segment->count <= segment->offsets_size);
+	RLOG_ASSERT(offset == segment->end);
+	RLOG_ASSERT(offset + RECORD_HEADER_BYTES <= end);
+	RLOG_ASSERT(end <= segment->size);
+
 	if (!array_grow(&segment->offsets, &size, segment->count + 1, sizeof(uint32_t)))
 		return false;
 	segment->offsets_size = (uint32_t) size;
@@ -109,7 +124,8 @@ rlog_note_record(Rlog *log, Segment *segment, uint64_t offset, uint64_t end, uin
 void
 rlog_forget_suffix(Rlog *log, uint64_t from)
 {
-	RLOG_ASSERT(from > 0);
+	RLOG_ASSERT(from >= log->meta.first_index && from <= log->last_index);
+	RLOG_ASSERT(from > log->meta.commit);
 
 	while (log->nruns > 0 && log->runs[log->nruns - 1].first_index >= from)
 		log->nruns--;
@@ -117,6 +133,7 @@ rlog_forget_suffix(Rlog *log, uint64_t from)
 		log->nwatched--;
 	log->last_index = from - 1;
 	log->last_term = log->nruns > 0 ? log->runs[log->nruns - 1].term : log->meta.prev_term;
+	RLOG_ASSERT((log->nruns == 0) == (from == log->meta.first_index));
 }
 
 void
@@ -126,6 +143,8 @@ rlog_unload(Rlog *log)
 	{
 		Segment    *segment = log->segments[i];
 
+		RLOG_ASSERT(segment->seq < log->segments[i + 1]->seq);
+		RLOG_ASSERT(segment->first_index + segment->count == log->segments[i + 1]->first_index);
 		/* only what is on disk can be read from there again */
 		if (segment->first_index + segment->count > log->durable_index + 1)
 			break;
@@ -146,24 +165,32 @@ rlog_identity(const Rlog *log)
 uint64_t
 rlog_first_index(const Rlog *log)
 {
+	RLOG_ASSERT(log->meta.first_index > 0);
+
 	return log->meta.first_index;
 }
 
 uint64_t
 rlog_last_index(const Rlog *log)
 {
+	RLOG_ASSERT(log->last_index + 1 >= log->meta.first_index);
+
 	return log->last_index;
 }
 
 uint64_t
 rlog_durable_index(const Rlog *log)
 {
+	RLOG_ASSERT(log->durable_index <= log->last_index || log->health == RLOG_IO_ERROR);
+
 	return log->durable_index;
 }
 
 uint64_t
 rlog_prev_term(const Rlog *log)
 {
+	RLOG_ASSERT(log->meta.prev_term <= log->last_term);
+
 	return log->meta.prev_term;
 }
 
@@ -184,6 +211,7 @@ rlog_tail_index(const Rlog *log, uint64_t bytes)
 
 	for (size_t i = log->nsegments; i-- > 0;)
 	{
+		RLOG_ASSERT(log->segments[i]->end <= log->segments[i]->size);
 		found += log->segments[i]->end;
 		if (found >= bytes)
 			return log->segments[i]->first_index;
@@ -208,6 +236,8 @@ rlog_bytes_from(const Rlog *log, uint64_t index)
 size_t
 rlog_term_runs(const Rlog *log, const RlogTermRun **runs)
 {
+	RLOG_ASSERT(log->nruns == 0 || log->runs[0].first_index == log->meta.first_index);
+
 	*runs = log->runs;
 	return log->nruns;
 }
@@ -215,6 +245,9 @@ rlog_term_runs(const Rlog *log, const RlogTermRun **runs)
 size_t
 rlog_watched(const Rlog *log, const uint64_t **indexes)
 {
+	RLOG_ASSERT(log->nwatched == 0 || log->watched[0] >= log->meta.first_index);
+	RLOG_ASSERT(log->nwatched == 0 || log->watched[log->nwatched - 1] <= log->last_index);
+
 	*indexes = log->watched;
 	return log->nwatched;
 }
@@ -230,6 +263,8 @@ rlog_hard_state(const Rlog *log, uint64_t *term, uint32_t *vote, uint64_t *commi
 const void *
 rlog_conf(const Rlog *log, size_t *len, uint64_t *index)
 {
+	RLOG_ASSERT(log->meta.conf_len == 0 || log->conf != NULL);
+
 	*len = log->meta.conf_len;
 	*index = log->meta.conf_index;
 	return log->conf;

@@ -44,6 +44,9 @@ rlog_queue_meta(Rlog *log, bool cuts)
 	RlogMeta	meta;
 	uint8_t    *bytes;
 
+	RLOG_ASSERT(!is_poisoned(log));
+	RLOG_ASSERT(!cuts || log->meta.cut_index == log->last_index);
+
 	/* nothing in between: the newer one says all. Unless it was begun already */
 	if (step == NULL || step->kind != STEP_META || step->copies_done > 0)
 		step = step_new(&log->queue, STEP_META);
@@ -67,6 +70,9 @@ rlog_queue_meta(Rlog *log, bool cuts)
 		step->cuts = true;
 		log->pending_cuts++;
 	}
+	RLOG_ASSERT(step == steps_tail(&log->queue));
+	RLOG_ASSERT(step->copies_done == 0);
+	RLOG_ASSERT(!step->cuts || log->pending_cuts > 0);
 	return true;
 }
 
@@ -93,6 +99,8 @@ RlogStatus
 rlog_set_conf(Rlog *log, const void *conf, size_t len, uint64_t index)
 {
 	uint8_t    *copy;
+
+	RLOG_ASSERT(len == 0 || conf != NULL);
 
 	if (is_poisoned(log))
 		return RLOG_IO_ERROR;
@@ -124,6 +132,7 @@ rlog_force(Rlog *log, const uint8_t *cluster_id, const void *conf, size_t len)
 	log->meta.commit = log->last_index;
 	/* queues the metadata as a whole */
 	status = rlog_set_conf(log, conf, len, log->last_index);
+	RLOG_ASSERT(status != RLOG_OK || steps_tail(&log->queue)->kind == STEP_META);
 	return status == RLOG_NO_MEMORY ? out_of_memory(log) : status;
 }
 
@@ -146,6 +155,9 @@ write_step(Rlog *log, Segment *segment)
 {
 	Step	   *step = steps_tail(&log->queue);
 
+	RLOG_ASSERT(segment == last_segment(log));
+	RLOG_ASSERT(segment->first_index + segment->count == log->last_index + 1);
+
 	if (step == NULL || step->kind != STEP_WRITE || step->segment != segment)
 	{
 		step = step_new(&log->queue, STEP_WRITE);
@@ -158,7 +170,10 @@ write_step(Rlog *log, Segment *segment)
 		step->last_index = log->last_index;
 		step->durable_after = log->last_index;
 	}
-	RLOG_ASSERT(step->end == segment->end && step->generation == log->meta.generation);
+	RLOG_ASSERT(step->end == segment->end);
+	RLOG_ASSERT(step->generation == log->meta.generation);
+	RLOG_ASSERT(step->last_index == log->last_index);
+	RLOG_ASSERT(step->nrecords == 0 || step->records[step->nrecords - 1].kind == RECORD_ENTRY);
 	if (!array_grow(&step->records, &step->records_size, step->nrecords + 1, sizeof(StepRecord)))
 		return NULL;
 	return step;
@@ -193,6 +208,11 @@ begin_segment(Rlog *log, uint64_t need)
 	Segment    *segment = calloc(1, sizeof(Segment));
 	Step	   *step;
 
+	RLOG_ASSERT(need >= RECORD_HEADER_BYTES && need % 8 == 0);
+	/* recovery must not take the new segment for garbage */
+	RLOG_ASSERT(log->next_seq >= log->meta.first_seq && log->next_seq >= log->meta.cut_next_seq);
+	RLOG_ASSERT(log->nsegments == 0 || log->next_seq > last_segment(log)->seq);
+
 	if (segment == NULL)
 		return NULL;
 	segment->fd = -1;
@@ -213,6 +233,8 @@ begin_segment(Rlog *log, uint64_t need)
 	step->segment = segment;
 	step->durable_after = log->last_index;
 	rlog_unload(log);
+	RLOG_ASSERT(segment->end + need <= segment->size);
+	RLOG_ASSERT(segment->size <= UINT32_MAX);
 	return segment;
 }
 
@@ -225,6 +247,7 @@ rlog_append(Rlog *log, const RlogRecord *record)
 	Step	   *step;
 
 	RLOG_ASSERT(log->durable_index <= log->last_index);
+	RLOG_ASSERT(record->len == 0 || record->data != NULL);
 
 	if (is_poisoned(log))
 		return RLOG_IO_ERROR;
@@ -255,6 +278,9 @@ rlog_append(Rlog *log, const RlogRecord *record)
 	step->end = segment->end;
 	step->last_index = record->index;
 	step->durable_after = record->index;
+	RLOG_ASSERT(log->last_index == record->index);
+	RLOG_ASSERT(log->durable_index < record->index);
+	RLOG_ASSERT(log->runs[log->nruns - 1].term == record->term);
 	return RLOG_OK;
 }
 
@@ -268,6 +294,9 @@ drop_segments(Rlog *log, size_t from, size_t to)
 
 	RLOG_ASSERT(from <= to);
 	RLOG_ASSERT(to <= log->nsegments);
+	RLOG_ASSERT(from == 0 || to == log->nsegments);
+	RLOG_ASSERT(log->queue.head != NULL);
+	RLOG_ASSERT(steps_tail(&log->queue)->kind == STEP_META);
 
 	if (from == to)
 		return true;
@@ -283,6 +312,7 @@ drop_segments(Rlog *log, size_t from, size_t to)
 	memmove(log->segments + from, log->segments + to,
 			(log->nsegments - to) * sizeof(Segment *));
 	log->nsegments -= to - from;
+	RLOG_ASSERT(log->nsegments == 0 || log->segments[0]->first_index == log->meta.first_index);
 	return true;
 }
 
@@ -298,6 +328,7 @@ load_offsets(Rlog *log, Segment *segment)
 	int			fd;
 
 	RLOG_ASSERT(segment->offsets == NULL);
+	RLOG_ASSERT(segment->count > 0);
 
 	segment_path(&log->files, segment->seq, path);
 	if (env->open(env->ctx, path, false, false, &fd) != 0)
@@ -330,6 +361,9 @@ load_offsets(Rlog *log, Segment *segment)
 static bool
 next_generation(Rlog *log, RlogPosition cut)
 {
+	RLOG_ASSERT(cut.seq < log->next_seq);
+	RLOG_ASSERT(cut.seq == 0 ? cut.offset == 0 : cut.offset >= SEGMENT_HEADER_BYTES);
+
 	log->meta.generation++;
 	log->meta.cut = cut;
 	log->meta.cut_index = log->last_index;
@@ -338,6 +372,7 @@ next_generation(Rlog *log, RlogPosition cut)
 		log->durable_index = log->last_index;
 	if (log->pending_cuts == 0 || log->durable_cap > log->last_index)
 		log->durable_cap = log->last_index;
+	RLOG_ASSERT(log->durable_cap <= log->last_index);
 	return rlog_queue_meta(log, true);
 }
 
@@ -379,6 +414,10 @@ rlog_truncate_suffix(Rlog *log, uint64_t from)
 	if (!next_generation(log, (RlogPosition) {segment->seq, segment->end}) ||
 		!drop_segments(log, i + 1, log->nsegments))
 		return out_of_memory(log);
+	RLOG_ASSERT(segment == last_segment(log));
+	RLOG_ASSERT(log->last_index == from - 1);
+	RLOG_ASSERT(log->durable_index < from);
+	RLOG_ASSERT(log->pending_cuts > 0);
 	return RLOG_OK;
 }
 
@@ -421,6 +460,10 @@ rlog_truncate_prefix(Rlog *log, uint64_t index)
 		memmove(log->watched, log->watched + watched, log->nwatched * sizeof(uint64_t));
 	if (!rlog_queue_meta(log, false) || !drop_segments(log, 0, drop))
 		return out_of_memory(log);
+	RLOG_ASSERT(log->meta.first_index <= index);
+	RLOG_ASSERT(log->meta.first_index <= log->durable_index + 1);
+	RLOG_ASSERT(log->segments[0]->seq == log->meta.first_seq);
+	RLOG_ASSERT((log->nruns == 0) == (log->last_index < log->meta.first_index));
 	return RLOG_OK;
 }
 
@@ -429,6 +472,8 @@ rlog_reset(Rlog *log, uint64_t index, uint64_t term)
 {
 	if (is_poisoned(log))
 		return RLOG_IO_ERROR;
+	if (index >= RLOG_LIMIT - 1)
+		return RLOG_INVALID;
 	log->nruns = 0;
 	log->nwatched = 0;
 	log->last_index = index;
@@ -443,5 +488,7 @@ rlog_reset(Rlog *log, uint64_t index, uint64_t term)
 	log->durable_cap = 0;
 	if (!drop_segments(log, 0, log->nsegments))
 		return out_of_memory(log);
+	RLOG_ASSERT(log->nsegments == 0);
+	RLOG_ASSERT(log->pending_cuts > 0);
 	return RLOG_OK;
 }

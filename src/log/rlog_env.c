@@ -8,7 +8,7 @@
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
 #endif
-#include "log/rlog.h"
+#include "log/rlog_internal.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -27,6 +27,8 @@ posix_open(void *ctx, const char *path, bool create, bool writable, int *fd)
 {
 	int			flags = O_CLOEXEC | (writable ? O_RDWR : O_RDONLY);
 
+	RLOG_ASSERT(writable || !create);
+
 	(void) ctx;
 	if (create)
 		flags |= O_CREAT | O_TRUNC;
@@ -39,6 +41,8 @@ posix_open(void *ctx, const char *path, bool create, bool writable, int *fd)
 static int
 posix_close(void *ctx, int fd)
 {
+	RLOG_ASSERT(fd >= 0);
+
 	(void) ctx;
 	return close(fd) == 0 ? 0 : -errno;
 }
@@ -47,6 +51,8 @@ static int64_t
 posix_pread(void *ctx, int fd, void *buf, size_t len, uint64_t offset)
 {
 	size_t		done = 0;
+
+	RLOG_ASSERT(fd >= 0);
 
 	(void) ctx;
 	while (done < len)
@@ -61,6 +67,7 @@ posix_pread(void *ctx, int fd, void *buf, size_t len, uint64_t offset)
 			break;
 		done += (size_t) n;
 	}
+	RLOG_ASSERT(done <= len);
 	return (int64_t) done;
 }
 
@@ -68,6 +75,8 @@ static int
 posix_pwrite(void *ctx, int fd, const void *buf, size_t len, uint64_t offset)
 {
 	size_t		done = 0;
+
+	RLOG_ASSERT(fd >= 0);
 
 	(void) ctx;
 	while (done < len)
@@ -83,12 +92,15 @@ posix_pwrite(void *ctx, int fd, const void *buf, size_t len, uint64_t offset)
 			return -ENOSPC;
 		done += (size_t) n;
 	}
+	RLOG_ASSERT(done == len);
 	return 0;
 }
 
 static int
 posix_fdatasync(void *ctx, int fd)
 {
+	RLOG_ASSERT(fd >= 0);
+
 	(void) ctx;
 	/* an interrupted sync has promised nothing: no loop that hides a failure */
 	return fdatasync(fd) == 0 ? 0 : -errno;
@@ -113,6 +125,8 @@ posix_fsync_dir(void *ctx, const char *path)
 static int
 posix_rename(void *ctx, const char *from, const char *to)
 {
+	RLOG_ASSERT(strcmp(from, to) != 0);
+
 	(void) ctx;
 	return rename(from, to) == 0 ? 0 : -errno;
 }
@@ -142,6 +156,8 @@ posix_allocate(void *ctx, int fd, uint64_t size)
 	static const char zeros[ZERO_BYTES];
 	struct stat st;
 	uint64_t	at;
+
+	RLOG_ASSERT(fd >= 0);
 
 	if (fstat(fd, &st) != 0)
 		return -errno;

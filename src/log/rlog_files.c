@@ -31,12 +31,16 @@ fail(char *error, const char *format,...)
 void
 file_path(const RlogFiles *files, const char *name, char *path)
 {
+	RLOG_ASSERT(strlen(name) < PATH_BYTES - sizeof(files->dir));
+
 	snprintf(path, PATH_BYTES, "%s/%s", files->dir, name);
 }
 
 void
 segment_path(const RlogFiles *files, uint64_t seq, char *path)
 {
+	RLOG_ASSERT(seq > 0);
+
 	snprintf(path, PATH_BYTES, "%s/log-%016" PRIx64, files->dir, seq);
 }
 
@@ -49,12 +53,14 @@ segment_name_parse(const char *name, uint64_t *seq)
 		strspn(name + 4, "0123456789abcdef") != 16)
 		return false;
 	*seq = strtoull(name + 4, &end, 16);
-	return *end == '\0' && *seq != 0;
+	return *end == '\0' && *seq != 0 && *seq < RLOG_LIMIT;
 }
 
 bool
 is_no_space(int rc)
 {
+	RLOG_ASSERT(rc <= 0);
+
 	return rc == -ENOSPC || rc == -EDQUOT;
 }
 
@@ -71,6 +77,9 @@ segment_open(RlogFiles *files, Segment *segment)
 {
 	char		path[PATH_BYTES];
 
+	RLOG_ASSERT(files->active == NULL || files->active == segment);
+	RLOG_ASSERT((segment->fd >= 0) == (files->active == segment));
+
 	if (segment->fd >= 0)
 		return 0;
 	segment_path(files, segment->seq, path);
@@ -80,6 +89,8 @@ segment_open(RlogFiles *files, Segment *segment)
 void
 segment_close(RlogFiles *files, Segment *segment)
 {
+	RLOG_ASSERT((segment->fd >= 0) == (files->active == segment));
+
 	if (segment->fd >= 0)
 		files->env->close(files->env->ctx, segment->fd);
 	segment->fd = -1;
@@ -98,6 +109,9 @@ spare_work(RlogFiles *files, bool all)
 	char		temporary[PATH_BYTES];
 	char		path[PATH_BYTES];
 	int			rc;
+
+	RLOG_ASSERT(!files->spare_ready || files->spare_fd < 0);
+	RLOG_ASSERT(files->spare_done <= files->segment_bytes);
 
 	file_path(files, "spare.tmp", temporary);
 	file_path(files, "spare", path);
@@ -139,6 +153,7 @@ spare_work(RlogFiles *files, bool all)
 		if (!all)
 			break;
 	}
+	RLOG_ASSERT(files->spare_ready || (!all && files->spare_fd >= 0));
 	return 0;
 }
 
@@ -150,6 +165,8 @@ create_odd_file(RlogFiles *files, Segment *segment, const char *path)
 	char		temporary[PATH_BYTES];
 	int			fd;
 	int			rc;
+
+	RLOG_ASSERT(segment->size > files->segment_bytes);
 
 	file_path(files, "new.tmp", temporary);
 	rc = env->open(env->ctx, temporary, true, true, &fd);
@@ -176,6 +193,7 @@ segment_create_file(RlogFiles *files, Segment *segment)
 
 	RLOG_ASSERT(segment->seq > 0);
 	RLOG_ASSERT(segment->size > SEGMENT_HEADER_BYTES);
+	RLOG_ASSERT(segment->fd < 0);
 
 	segment_path(files, segment->seq, path);
 	if (segment->size == files->segment_bytes)
@@ -183,6 +201,7 @@ segment_create_file(RlogFiles *files, Segment *segment)
 		rc = spare_work(files, true);
 		if (rc != 0)
 			return rc;
+		RLOG_ASSERT(files->spare_ready);
 		file_path(files, "spare", spare);
 		rc = env->rename(env->ctx, spare, path);
 		if (rc == 0)
@@ -208,6 +227,8 @@ segment_drop_file(RlogFiles *files, uint64_t seq, uint64_t size)
 	char		spare[PATH_BYTES];
 	int			rc;
 
+	RLOG_ASSERT(files->active == NULL || files->active->seq != seq);
+
 	segment_path(files, seq, path);
 	if (files->spare_ready || size != files->segment_bytes)
 		rc = env->unlink(env->ctx, path);
@@ -227,5 +248,6 @@ segment_drop_file(RlogFiles *files, uint64_t seq, uint64_t size)
 		if (rc == 0)
 			files->spare_ready = true;
 	}
+	RLOG_ASSERT(!files->spare_ready || files->spare_fd < 0);
 	return rc == -ENOENT ? 0 : rc;
 }

@@ -143,6 +143,11 @@
 #define META_MAGIC		0x544D5150
 #define MARK_MAGIC		0x4B4D5150
 
+_Static_assert(SEGMENT_HEADER_BYTES % 8 == 0 && RECORD_HEADER_BYTES % 8 == 0, "records are aligned");
+_Static_assert(META_HEADER_BYTES + RLOG_MAX_CONF <= META_COPY_BYTES, "the copies do not overlap");
+_Static_assert(META_COPY_OFFSET(1) % META_SECTOR == 0, "the copies share no sector");
+_Static_assert(MARK_BYTES <= META_SECTOR, "the mark is written atomically");
+
 static uint32_t
 crc_of(const uint8_t *bytes, size_t len)
 {
@@ -154,6 +159,11 @@ crc_of(const uint8_t *bytes, size_t len)
 void
 segment_header_encode(const SegmentHeader *header, uint8_t *bytes)
 {
+	RLOG_ASSERT(header->version == RLOG_FORMAT_VERSION);
+	RLOG_ASSERT(header->seq > 0);
+	RLOG_ASSERT(header->first_index > 0);
+	RLOG_ASSERT(header->size >= SEGMENT_HEADER_BYTES);
+
 	put_int(bytes + 4, SEGMENT_MAGIC, 4);
 	put_int(bytes + 8, header->version, 4);
 	put_int(bytes + 12, header->generation, 4);
@@ -178,7 +188,7 @@ segment_header_decode(const uint8_t *bytes, SegmentHeader *header)
 	header->prev_term = get_int(bytes + 32, 8);
 	memcpy(header->instance_id, bytes + 40, 16);
 	header->size = get_int(bytes + 56, 8);
-	return true;
+	return header->size >= SEGMENT_HEADER_BYTES;
 }
 
 /* ---------- record header ---------- */
@@ -189,6 +199,9 @@ record_crc(RlogPosition at, const uint8_t *bytes)
 	uint8_t		place[16];
 	uint32_t	crc = pgq_crc32c_start();
 
+	RLOG_ASSERT(at.seq > 0);
+	RLOG_ASSERT(at.offset >= SEGMENT_HEADER_BYTES && at.offset % 8 == 0);
+
 	put_int(place, at.seq, 8);
 	put_int(place + 8, at.offset, 8);
 	crc = pgq_crc32c_add(crc, place, sizeof(place));
@@ -198,6 +211,11 @@ record_crc(RlogPosition at, const uint8_t *bytes)
 void
 record_header_encode(const RecordHeader *header, RlogPosition at, uint8_t *bytes)
 {
+	RLOG_ASSERT(header->kind == RECORD_ENTRY || (header->kind == RECORD_END && header->len == 0));
+	RLOG_ASSERT(header->len <= MAX_RECORD_BYTES);
+	RLOG_ASSERT(header->index > 0);
+	RLOG_ASSERT(header->batch_start <= at.offset);
+
 	put_int(bytes + 4, RECORD_MAGIC, 2);
 	bytes[6] = header->type;
 	bytes[7] = header->kind;
@@ -244,6 +262,8 @@ record_payload_crc(const void *data, uint32_t len)
 {
 	uint32_t	crc = pgq_crc32c_start();
 
+	RLOG_ASSERT(len == 0 || data != NULL);
+
 	if (len > 0)
 		crc = pgq_crc32c_add(crc, data, len);
 	return record_payload_crc_end(crc, len);
@@ -255,6 +275,11 @@ record_payload_crc(const void *data, uint32_t len)
 void
 meta_encode(const RlogMeta *meta, const void *conf, uint8_t *bytes)
 {
+	RLOG_ASSERT(meta->meta_seq > 0);
+	RLOG_ASSERT(meta->first_index > 0);
+	RLOG_ASSERT(meta->conf_len <= RLOG_MAX_CONF);
+	RLOG_ASSERT(meta->conf_len == 0 || conf != NULL);
+
 	put_int(bytes + 4, META_MAGIC, 4);
 	put_int(bytes + 8, RLOG_FORMAT_VERSION, 4);
 	put_int(bytes + 12, meta->conf_len, 4);
@@ -312,7 +337,8 @@ meta_decode(const uint8_t *bytes, size_t len, RlogMeta *meta)
 	meta->cut_index = get_int(bytes + 136, 8);
 	meta->generation = (uint32_t) get_int(bytes + 144, 4);
 	meta->nonvoting_until = get_int(bytes + 152, 8);
-	return true;
+	return meta->first_index > 0 && meta->first_index < RLOG_LIMIT && meta->meta_seq < RLOG_LIMIT &&
+		meta->first_seq < RLOG_LIMIT && meta->cut_next_seq < RLOG_LIMIT;
 }
 
 /* ---------- mark ---------- */
@@ -320,6 +346,10 @@ meta_decode(const uint8_t *bytes, size_t len, RlogMeta *meta)
 void
 mark_encode(const RlogMark *mark, uint8_t *bytes)
 {
+	RLOG_ASSERT(mark->commit <= mark->index);
+	RLOG_ASSERT(mark->position.seq > 0);
+	RLOG_ASSERT(mark->position.offset > SEGMENT_HEADER_BYTES);
+
 	put_int(bytes + 4, MARK_MAGIC, 4);
 	put_int(bytes + 8, mark->generation, 4);
 	put_int(bytes + 12, 0, 4);

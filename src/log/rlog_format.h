@@ -18,6 +18,9 @@
 #define META_HEADER_BYTES		160
 #define MARK_BYTES				48
 
+/* of indexes and sequence numbers read from disk: counting on cannot overflow */
+#define RLOG_LIMIT				(UINT64_C(1) << 63)
+
 /* where things lie in the metadata file */
 #define META_SECTOR				512
 #define META_COPY_BYTES			65536

@@ -18,7 +18,10 @@
 #include "log/rlog.h"
 #include "log/rlog_format.h"
 
-/* Cheap, and on in production: better no log than a wrong one. */
+/*
+ * Enabled in production: a broken log must not acknowledge anything. Never for
+ * bytes from disk that have not been validated.
+ */
 #define RLOG_ASSERT(condition) \
 	do { \
 		if (!(condition)) \

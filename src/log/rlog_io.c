@@ -46,6 +46,8 @@ writer_put(Writer *w, const void *data, size_t len)
 	const RlogEnv *env = w->files->env;
 	int			rc;
 
+	RLOG_ASSERT(len == 0 || data != NULL);
+
 	if (w->used + len > WRITE_BUFFER_BYTES)
 	{
 		rc = writer_flush(w);
@@ -64,6 +66,7 @@ writer_put(Writer *w, const void *data, size_t len)
 	if (len > 0)
 		memcpy(w->files->buffer + w->used, data, len);
 	w->used += len;
+	RLOG_ASSERT(w->used <= WRITE_BUFFER_BYTES);
 	return 0;
 }
 
@@ -80,7 +83,8 @@ write_segment_header(Writer *w, const Segment *segment)
 	};
 	uint8_t		bytes[SEGMENT_HEADER_BYTES];
 
-	RLOG_ASSERT(w->at == 0 && w->used == 0);
+	RLOG_ASSERT(w->at == 0);
+	RLOG_ASSERT(w->used == 0);
 	RLOG_ASSERT(segment->first_index > 0);
 
 	memcpy(header.instance_id, w->files->instance_id, 16);
@@ -109,6 +113,11 @@ write_record(Writer *w, const Step *step, const StepRecord *item)
 
 	RLOG_ASSERT(item->offset >= SEGMENT_HEADER_BYTES);
 	RLOG_ASSERT(item->offset + RECORD_HEADER_BYTES + record->len <= step->segment->size);
+	/* the loop chose the offset; the writer must have arrived there */
+	RLOG_ASSERT(w->at + w->used == item->offset);
+	RLOG_ASSERT(item->kind == RECORD_END ? item->offset == step->end : item->offset < step->end);
+	RLOG_ASSERT(record->index >= step->segment->first_index);
+	RLOG_ASSERT(record->term >= step->segment->prev_term);
 
 	memcpy(header.timestamp, record->timestamp, 16);
 	memcpy(header.xact_id, record->xact_id, 16);
@@ -118,6 +127,7 @@ write_record(Writer *w, const Step *step, const StepRecord *item)
 		rc = writer_put(w, record->data, record->len);
 	if (rc == 0)
 		rc = writer_put(w, zeros, (8 - record->len % 8) % 8);
+	RLOG_ASSERT(rc != 0 || w->at + w->used == item->offset + record_bytes(record->len));
 	return rc;
 }
 
@@ -129,6 +139,9 @@ run_write(RlogIo *io, Step *step)
 
 	RLOG_ASSERT(step->kind == STEP_WRITE);
 	RLOG_ASSERT(step->end <= step->segment->size);
+	RLOG_ASSERT(step->start >= SEGMENT_HEADER_BYTES && step->start <= step->end);
+	RLOG_ASSERT(step->nrecords > 0);
+	RLOG_ASSERT(step->records[0].offset == step->start);
 
 	if (io->files->active != NULL && io->files->active != step->segment)
 		segment_close(io->files, io->files->active);
@@ -148,6 +161,8 @@ run_write(RlogIo *io, Step *step)
 		rc = writer_flush(&w);
 	if (rc != 0)
 		return rc;
+	RLOG_ASSERT(w.used == 0);
+	RLOG_ASSERT(w.at == step->end || w.at == step->end + RECORD_HEADER_BYTES);
 	rc = file_sync(io->files, w.fd);
 	if (rc != 0)
 		return rc;
@@ -169,6 +184,7 @@ static int
 run_drop(RlogIo *io, Step *step)
 {
 	RLOG_ASSERT(step->kind == STEP_DROP);
+	RLOG_ASSERT(step->ndropped > 0);
 
 	for (size_t i = 0; i < step->ndropped; i++)
 	{
@@ -186,6 +202,9 @@ run_drop(RlogIo *io, Step *step)
 static int
 run_step(RlogIo *io, Step *step, const char **what)
 {
+	RLOG_ASSERT((step->segment != NULL) == (step->kind == STEP_WRITE || step->kind == STEP_ROTATE));
+	RLOG_ASSERT((step->bytes != NULL) == (step->kind == STEP_META));
+
 	switch (step->kind)
 	{
 		case STEP_WRITE:
@@ -207,6 +226,9 @@ run_step(RlogIo *io, Step *step, const char **what)
 static void
 set_error(RlogIo *io, int rc, const char *what)
 {
+	RLOG_ASSERT(rc < 0);
+	RLOG_ASSERT(io->status == RLOG_OK);
+
 	io->status = is_no_space(rc) ? RLOG_NO_SPACE : RLOG_IO_ERROR;
 	fail(io->error, "could not %s the log in \"%s\": %s", what, io->files->dir,
 		 rc == SYNC_HAD_NO_SPACE ? "no space left in a sync" : strerror(-rc));
@@ -217,6 +239,11 @@ rlog_io_run(RlogIo *io)
 {
 	const char *what = "";
 	int			rc;
+
+	/* a round runs once */
+	RLOG_ASSERT(io->status == RLOG_OK);
+	RLOG_ASSERT(io->done.head == NULL);
+	RLOG_ASSERT(io->todo.head != NULL || io->make_spare);
 
 	while (io->todo.head != NULL)
 	{
@@ -255,6 +282,9 @@ rlog_io_begin(Rlog *log)
 
 	if (log->io != NULL || log->health == RLOG_IO_ERROR)
 		return NULL;
+	RLOG_ASSERT(!log->blocked || log->queue.head != NULL);
+	RLOG_ASSERT(log->queue.head != NULL || log->pending_cuts == 0);
+	RLOG_ASSERT(log->queue.head != NULL || log->durable_index == log->last_index);
 	if (log->blocked || log->spare_failed)
 	{
 		attempt = ++log->begin_calls >= RLOG_RETRY_CALLS;
@@ -278,6 +308,7 @@ rlog_io_begin(Rlog *log)
 		steps_init(&io->todo);
 	steps_init(&log->queue);
 	log->io = io;
+	RLOG_ASSERT(io->todo.tail != &log->queue.head);
 	return io;
 }
 
@@ -285,13 +316,17 @@ rlog_io_begin(Rlog *log)
 static void
 rlog_io_requeue(Rlog *log, RlogIo *io)
 {
+	RLOG_ASSERT(log->io == NULL);
+
 	if (io->todo.head == NULL)
 		return;
+	RLOG_ASSERT(*io->todo.tail == NULL);
 	*io->todo.tail = log->queue.head;
 	if (log->queue.head == NULL)
 		log->queue.tail = io->todo.tail;
 	log->queue.head = io->todo.head;
 	steps_init(&io->todo);
+	RLOG_ASSERT(*log->queue.tail == NULL);
 }
 
 /*
@@ -301,6 +336,9 @@ rlog_io_requeue(Rlog *log, RlogIo *io)
 static void
 count_done(Rlog *log, const Step *step)
 {
+	RLOG_ASSERT(step->kind != STEP_META || step->copies_done == 2);
+	RLOG_ASSERT(step->kind != STEP_WRITE || step->durable_after == step->last_index);
+
 	if (step->kind == STEP_META && step->cuts)
 	{
 		RLOG_ASSERT(log->pending_cuts > 0);
@@ -309,11 +347,18 @@ count_done(Rlog *log, const Step *step)
 	log->durable_index = step->durable_after;
 	if (log->pending_cuts > 0 && log->durable_index > log->durable_cap)
 		log->durable_index = log->durable_cap;
+	RLOG_ASSERT(log->durable_index <= log->last_index || log->health == RLOG_IO_ERROR);
 }
 
 static void
 set_health(Rlog *log, RlogStatus health, const char *text)
 {
+	RLOG_ASSERT(health == RLOG_OK || health == RLOG_NO_SPACE || health == RLOG_IO_ERROR);
+	RLOG_ASSERT((health == RLOG_OK) == (text[0] == '\0'));
+
+	/* a change may have poisoned the log while the round was out */
+	if (log->health == RLOG_IO_ERROR)
+		return;
 	log->health = health;
 	snprintf(log->health_text, sizeof(log->health_text), "%s", text);
 }
@@ -324,6 +369,9 @@ rlog_io_done(Rlog *log, RlogIo *io)
 	RlogStatus	status = io->status;
 
 	RLOG_ASSERT(log->io == io);
+	RLOG_ASSERT(io->files == &log->files);
+	RLOG_ASSERT(status != RLOG_NO_SPACE || io->todo.head != NULL);
+
 	log->io = NULL;
 	for (const Step *step = io->done.head; step != NULL; step = step->next)
 		count_done(log, step);
@@ -342,6 +390,7 @@ rlog_io_done(Rlog *log, RlogIo *io)
 	rlog_io_requeue(log, io);
 	steps_free(&io->done);
 	free(io);
+	RLOG_ASSERT(status == RLOG_OK || log->health != RLOG_OK);
 	return status;
 }
 
@@ -354,6 +403,8 @@ rlog_io_busy(const Rlog *log)
 RlogStatus
 rlog_health(const Rlog *log, const char **text)
 {
+	RLOG_ASSERT((log->health == RLOG_OK) == (log->health_text[0] == '\0'));
+
 	if (text != NULL)
 		*text = log->health_text;
 	return log->health;

@@ -15,6 +15,8 @@ note_name(void *arg, const char *name)
 	SegmentList *list = arg;
 	uint64_t	seq;
 
+	RLOG_ASSERT(list->count <= list->size);
+
 	if (strcmp(name, "spare") == 0)
 		list->has_spare = true;
 	if (!segment_name_parse(name, &seq))
@@ -48,5 +50,6 @@ segment_list(const RlogFiles *files, SegmentList *list)
 	rc = files->env->list(files->env->ctx, files->dir, note_name, list);
 	if (rc == 0 && list->count > 1)
 		qsort(list->seqs, list->count, sizeof(uint64_t), compare_seqs);
+	RLOG_ASSERT(rc <= 0);
 	return rc;
 }

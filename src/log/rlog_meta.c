@@ -20,6 +20,10 @@ meta_write(RlogFiles *files, const uint8_t *bytes, size_t len, int *copies_done)
 	const RlogEnv *env = files->env;
 
 	RLOG_ASSERT(len >= META_HEADER_BYTES && len <= META_COPY_BYTES);
+	RLOG_ASSERT(files->meta_fd >= 0);
+	RLOG_ASSERT(files->first_copy == 0 || files->first_copy == 1);
+	RLOG_ASSERT(*copies_done == 0 || *copies_done == 1);
+
 	while (*copies_done < 2)
 	{
 		int			copy = *copies_done == 0 ? files->first_copy : 1 - files->first_copy;
@@ -45,6 +49,9 @@ mark_write(RlogFiles *files, const RlogMark *mark)
 	int			rc;
 
 	RLOG_ASSERT(files->meta_fd >= 0);
+	RLOG_ASSERT(files->active != NULL);
+	RLOG_ASSERT(files->active->seq == mark->position.seq);
+	RLOG_ASSERT(mark->position.offset <= files->active->size);
 
 	mark_encode(mark, bytes);
 	rc = env->pwrite(env->ctx, files->meta_fd, bytes, sizeof(bytes), 0);
@@ -57,6 +64,8 @@ static RlogStatus
 read_all(RlogFiles *files, uint8_t *bytes, size_t size, size_t *got, char *error)
 {
 	const RlogEnv *env = files->env;
+
+	RLOG_ASSERT(files->meta_fd >= 0);
 
 	memset(bytes, 0, size);
 	*got = 0;
@@ -87,6 +96,7 @@ read_all(RlogFiles *files, uint8_t *bytes, size_t size, size_t *got, char *error
 		at += (size_t) n;
 		*got = at;
 	}
+	RLOG_ASSERT(*got <= size);
 	return RLOG_OK;
 }
 
@@ -135,6 +145,7 @@ meta_read(RlogFiles *files, RlogMeta *meta, uint8_t **conf, RlogMark *mark, bool
 	}
 	else if (meta->conf_len > 0)
 	{
+		RLOG_ASSERT(best_at + META_HEADER_BYTES + meta->conf_len <= META_FILE_BYTES);
 		*conf = malloc(meta->conf_len);
 		if (*conf == NULL)
 			status = RLOG_NO_MEMORY;
@@ -143,5 +154,6 @@ meta_read(RlogFiles *files, RlogMeta *meta, uint8_t **conf, RlogMark *mark, bool
 	}
 	files->first_copy = seqs[0] <= seqs[1] ? 0 : 1;
 	free(bytes);
+	RLOG_ASSERT((*conf != NULL) == (status == RLOG_OK && meta->conf_len > 0));
 	return status;
 }

@@ -65,6 +65,9 @@ create_meta_file(RlogFiles *files, const RlogMeta *meta)
 	int			copies_done = 0;
 	int			rc;
 
+	RLOG_ASSERT(files->meta_fd < 0);
+	RLOG_ASSERT(meta->conf_len == 0);
+
 	file_path(files, "meta.tmp", temporary);
 	file_path(files, "meta", path);
 	meta_encode(meta, NULL, bytes);
@@ -82,6 +85,7 @@ create_meta_file(RlogFiles *files, const RlogMeta *meta)
 		rc = env->fsync_dir(env->ctx, files->dir);
 	if (rc == 0)
 		rc = sync_parent(files);
+	RLOG_ASSERT(rc != 0 || copies_done == 2);
 	return rc;
 }
 
@@ -131,6 +135,8 @@ rlog_create(const RlogEnv *env, const char *dir, const RlogOptions *options,
 static RlogStatus
 io_failed(Recovery *r, int rc, const char *what)
 {
+	RLOG_ASSERT(rc < 0);
+
 	fail(r->error, "could not %s the log in \"%s\": %s", what, r->log->files.dir,
 		 rc == SYNC_HAD_NO_SPACE ? strerror(ENOSPC) : strerror(-rc));
 	return RLOG_IO_ERROR;
@@ -151,6 +157,9 @@ remove_leftovers(Recovery *r)
 	char		path[PATH_BYTES];
 	size_t		kept = 0;
 	int			rc;
+
+	RLOG_ASSERT(files->meta_fd >= 0);
+	RLOG_ASSERT(r->log->nsegments == 0);
 
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 	{
@@ -181,6 +190,7 @@ remove_leftovers(Recovery *r)
 			return io_failed(r, rc, "remove a segment of");
 	}
 	r->list.count = kept;
+	RLOG_ASSERT(kept == 0 || r->list.seqs[kept - 1] < r->log->next_seq);
 	return RLOG_OK;
 }
 
@@ -194,6 +204,9 @@ look_at_spare(Recovery *r)
 	int64_t		size;
 	int			fd;
 	int			rc;
+
+	RLOG_ASSERT(!files->spare_ready);
+	RLOG_ASSERT(files->spare_fd < 0);
 
 	r->log->spare_wanted = true;
 	if (!r->list.has_spare)
@@ -223,6 +236,10 @@ is_next_record(Recovery *r, Scan *scan, uint64_t at, RecordHeader *header)
 	RlogPosition place = {scan->seq, at};
 	int			rc = scan_header(scan, at, header);
 
+	RLOG_ASSERT(r->end.seq == place.seq);
+	RLOG_ASSERT(r->end.offset == place.offset);
+	RLOG_ASSERT(at + RECORD_HEADER_BYTES <= scan->size);
+
 	if (rc != 1)
 		return rc;
 	if (header->generation > meta->generation ||
@@ -246,6 +263,9 @@ is_next_record(Recovery *r, Scan *scan, uint64_t at, RecordHeader *header)
 static int
 search_behind(Recovery *r, Scan *scan, uint64_t end)
 {
+	RLOG_ASSERT(end >= SEGMENT_HEADER_BYTES && end % 8 == 0);
+	RLOG_ASSERT(scan->seq >= r->end.seq);
+
 	for (uint64_t at = end; at + RECORD_HEADER_BYTES <= scan->size; at += 8)
 	{
 		RecordHeader header;
@@ -280,6 +300,11 @@ follow_records(Recovery *r, Segment *segment, Scan *scan, RlogStatus *status)
 	Rlog	   *log = r->log;
 	uint64_t	at = SEGMENT_HEADER_BYTES;
 
+	RLOG_ASSERT(scan->seq == segment->seq);
+	RLOG_ASSERT(scan->size == segment->size);
+	RLOG_ASSERT(segment->count == 0);
+	RLOG_ASSERT(segment->first_index == log->last_index + 1);
+
 	for (;;)
 	{
 		RecordHeader header;
@@ -287,6 +312,7 @@ follow_records(Recovery *r, Segment *segment, Scan *scan, RlogStatus *status)
 
 		r->end = (RlogPosition) {segment->seq, at};
 		segment->end = at;
+		RLOG_ASSERT(at <= segment->size);
 		if (segment->size - at < RECORD_HEADER_BYTES)
 			return LINK_GOES_ON;
 		rc = is_next_record(r, scan, at, &header);
@@ -332,6 +358,10 @@ follow_segment(Recovery *r, uint64_t seq, RlogStatus *status)
 	Link		link;
 	int			fd;
 	int			rc;
+
+	RLOG_ASSERT(seq >= r->end.seq);
+	RLOG_ASSERT(!is_garbage(&log->meta, seq));
+	RLOG_ASSERT(r->evidence == NULL);
 
 	segment_path(&log->files, seq, path);
 	rc = env->open(env->ctx, path, false, false, &fd);
@@ -392,6 +422,7 @@ follow_segment(Recovery *r, uint64_t seq, RlogStatus *status)
 	}
 	scan_free(&scan);
 	env->close(env->ctx, fd);
+	RLOG_ASSERT((link == LINK_FAILED) == (*status != RLOG_OK));
 	return link;
 }
 
@@ -402,6 +433,8 @@ certify_end(Recovery *r, bool more_segments)
 	const RlogMeta *meta = &r->log->meta;
 	uint64_t	next = r->log->last_index + 1;
 
+	RLOG_ASSERT(!r->has_mark || r->mark.generation == meta->generation);
+
 	if (position_before(r->end, meta->cut) && meta->cut.seq >= meta->first_seq)
 		r->evidence = "it was there when the metadata was written";
 	else if (r->has_mark && position_before(r->end, r->mark.position))
@@ -410,12 +443,15 @@ certify_end(Recovery *r, bool more_segments)
 		r->evidence = "there is a segment after it";
 	else if (meta->commit >= next || (r->has_mark && r->mark.commit >= next))
 		r->evidence = "it was committed";
+	RLOG_ASSERT(r->evidence != NULL || meta->commit <= r->log->last_index);
 }
 
 static void
 note_known_index(Recovery *r)
 {
 	const RlogMeta *meta = &r->log->meta;
+
+	RLOG_ASSERT(r->evidence != NULL);
 
 	if (meta->cut.seq >= meta->first_seq && meta->cut_index > r->known_index)
 		r->known_index = meta->cut_index;
@@ -437,6 +473,9 @@ look_into_lost_segment(Recovery *r, uint64_t seq)
 	int64_t		size;
 	Scan		scan;
 	int			fd;
+
+	RLOG_ASSERT(r->evidence != NULL);
+	RLOG_ASSERT(seq >= r->end.seq);
 
 	segment_path(&log->files, seq, path);
 	if (env->open(env->ctx, path, false, false, &fd) != 0)
@@ -467,6 +506,9 @@ follow_chain(Recovery *r)
 	Link		link = LINK_GOES_ON;
 	size_t		behind = 0;		/* first segment that is not part of the chain */
 
+	RLOG_ASSERT(r->log->nsegments == 0);
+	RLOG_ASSERT(r->log->last_index + 1 == r->log->meta.first_index);
+
 	r->end = (RlogPosition) {0, 0};
 	while (link == LINK_GOES_ON && behind < r->list.count)
 	{
@@ -477,6 +519,8 @@ follow_chain(Recovery *r)
 			behind++;
 	}
 
+	RLOG_ASSERT(r->log->nsegments == behind);
+	RLOG_ASSERT(r->end.seq == (behind > 0 ? r->list.seqs[behind - 1] : 0));
 	/* one last segment that nothing was written to proves nothing */
 	certify_end(r, behind + (link == LINK_EMPTY ? 1 : 0) < r->list.count);
 	if (r->evidence != NULL)
@@ -506,6 +550,8 @@ make_tail_durable(Recovery *r)
 	int			fd;
 	int			rc;
 
+	RLOG_ASSERT((r->end.seq == 0) == (r->log->nsegments == 0));
+
 	if (r->end.seq == 0)
 		return RLOG_OK;
 	if (r->log->meta.cut.seq == r->end.seq)
@@ -514,6 +560,7 @@ make_tail_durable(Recovery *r)
 		from = r->mark.position.offset;
 	if (from >= r->end.offset)
 		return RLOG_OK;
+	RLOG_ASSERT(r->end.offset == r->log->segments[r->log->nsegments - 1]->end);
 	segment_path(files, r->end.seq, path);
 	rc = env->open(env->ctx, path, false, true, &fd);
 	if (rc != 0)
@@ -543,11 +590,16 @@ write_meta(Recovery *r)
 	int			copies_done = 0;
 	int			rc;
 
+	/* bypasses the queue of steps */
+	RLOG_ASSERT(log->io == NULL);
+	RLOG_ASSERT(log->queue.head == NULL);
+
 	if (bytes == NULL)
 		return RLOG_NO_MEMORY;
 	meta_encode(&log->meta, log->conf, bytes);
 	rc = meta_write(&log->files, bytes, len, &copies_done);
 	free(bytes);
+	RLOG_ASSERT(rc != 0 || copies_done == 2);
 	return rc == 0 ? RLOG_OK : io_failed(r, rc, "write metadata of");
 }
 
@@ -556,6 +608,10 @@ write_cut(Recovery *r)
 {
 	Rlog	   *log = r->log;
 	RlogMeta   *meta = &log->meta;
+
+	RLOG_ASSERT(r->end.seq < log->next_seq);
+	/* acknowledged entries are cut only together with the right to vote */
+	RLOG_ASSERT(r->evidence == NULL || meta->nonvoting_until > log->last_index);
 
 	meta->meta_seq++;
 	meta->generation++;
@@ -575,12 +631,16 @@ remove_behind(Recovery *r)
 	const RlogEnv *env = files->env;
 	char		path[PATH_BYTES];
 
+	RLOG_ASSERT(r->log->meta.cut.seq == r->end.seq);
+	RLOG_ASSERT(r->log->meta.cut.offset == r->end.offset);
+
 	for (size_t i = 0; i < r->list.count; i++)
 	{
 		int			rc;
 
 		if (r->list.seqs[i] <= r->end.seq)
 			continue;
+		RLOG_ASSERT(is_garbage(&r->log->meta, r->list.seqs[i]));
 		segment_path(files, r->list.seqs[i], path);
 		rc = env->unlink(env->ctx, path);
 		if (rc != 0 && rc != -ENOENT)
@@ -600,6 +660,9 @@ open_meta(Recovery *r)
 	char		path[PATH_BYTES];
 	RlogStatus	status;
 	int			rc;
+
+	RLOG_ASSERT(files->meta_fd < 0);
+	RLOG_ASSERT(log->conf == NULL);
 
 	file_path(files, "meta", path);
 	rc = env->open(env->ctx, path, false, true, &files->meta_fd);
@@ -633,6 +696,7 @@ open_meta(Recovery *r)
 		log->next_seq = log->meta.first_seq;
 	if (log->next_seq == 0)
 		log->next_seq = 1;
+	RLOG_ASSERT(log->meta.first_index > 0);
 	return RLOG_OK;
 }
 
@@ -653,6 +717,8 @@ rlog_open_recover(Recovery *r, bool salvage, uint64_t *damaged, char *notice)
 {
 	Rlog	   *log = r->log;
 	RlogStatus	status = open_meta(r);
+
+	RLOG_ASSERT(*damaged == 0);
 
 	/* it may be in the system's cache only; nothing is removed before it is safe */
 	if (status == RLOG_OK)
@@ -698,6 +764,7 @@ rlog_open_recover(Recovery *r, bool salvage, uint64_t *damaged, char *notice)
 		status = write_cut(r);
 	if (status == RLOG_OK)
 		status = remove_behind(r);
+	RLOG_ASSERT((*damaged != 0) == (r->evidence != NULL));
 	return status;
 }
 
@@ -723,6 +790,10 @@ open_log(const RlogEnv *env, const char *dir, const RlogOptions *options, bool s
 		rlog_close(r.log);
 		return status;
 	}
+	RLOG_ASSERT(salvage || *damaged == 0);
+	RLOG_ASSERT(r.log->meta.commit <= r.log->last_index);
+	RLOG_ASSERT(r.log->meta.cut_index == r.log->last_index);
+	RLOG_ASSERT((r.log->nruns == 0) == (r.log->last_index < r.log->meta.first_index));
 	r.log->durable_index = r.log->last_index;
 	rlog_unload(r.log);
 	*log = r.log;

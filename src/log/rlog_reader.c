@@ -78,6 +78,8 @@ rlog_reader_open(const RlogEnv *env, const char *dir, RlogReader **reader, char 
 static void
 close_segment(RlogReader *r)
 {
+	RLOG_ASSERT(r->is_open == (r->scan.buffer != NULL));
+
 	if (!r->is_open)
 		return;
 	r->files.env->close(r->files.env->ctx, r->scan.fd);
@@ -112,6 +114,8 @@ try_segment(RlogReader *r, uint64_t seq, uint64_t index)
 	int			fd;
 	int			rc;
 
+	RLOG_ASSERT(!r->is_open);
+
 	segment_path(&r->files, seq, path);
 	rc = env->open(env->ctx, path, false, false, &fd);
 	if (rc != 0)
@@ -133,6 +137,7 @@ try_segment(RlogReader *r, uint64_t seq, uint64_t index)
 		return 1;
 	}
 	close_segment(r);
+	RLOG_ASSERT(rc <= 0);
 	return rc;
 }
 
@@ -141,6 +146,8 @@ static RlogStatus
 find_segment(RlogReader *r, uint64_t index, uint64_t limit, char *error)
 {
 	int			rc = 0;
+
+	RLOG_ASSERT(index > 0 && index <= limit);
 
 	close_segment(r);
 	for (int attempt = 0; attempt < FIND_ATTEMPTS; attempt++)
@@ -153,6 +160,8 @@ find_segment(RlogReader *r, uint64_t index, uint64_t limit, char *error)
 			rc = try_segment(r, r->list.seqs[i - 1], index);
 			if (rc == 1)
 			{
+				RLOG_ASSERT(r->is_open);
+				RLOG_ASSERT(r->next_index <= index);
 				r->fresh_limit = limit;
 				return RLOG_OK;
 			}
@@ -167,6 +176,7 @@ find_segment(RlogReader *r, uint64_t index, uint64_t limit, char *error)
 		fail(error, "could not read the log in \"%s\": %s", r->files.dir, strerror(-rc));
 		return RLOG_IO_ERROR;
 	}
+	RLOG_ASSERT(!r->is_open);
 	return RLOG_COMPACTED;
 }
 
@@ -179,11 +189,13 @@ walk_to(RlogReader *r, uint64_t index, RecordHeader *header)
 {
 	RLOG_ASSERT(r->is_open);
 	RLOG_ASSERT(r->next_index <= index);
+	RLOG_ASSERT(index <= r->fresh_limit);
 
 	for (;;)
 	{
 		int			rc;
 
+		RLOG_ASSERT(r->at <= r->scan.size);
 		if (r->scan.size - r->at < RECORD_HEADER_BYTES)
 			return 0;
 		rc = scan_header(&r->scan, r->at, header);
@@ -209,6 +221,11 @@ walk_to(RlogReader *r, uint64_t index, RecordHeader *header)
 static RlogStatus
 load_payload(RlogReader *r, const RecordHeader *header, int *found)
 {
+	RLOG_ASSERT(r->is_open);
+	RLOG_ASSERT(header->kind == RECORD_ENTRY);
+	RLOG_ASSERT(header->index == r->next_index);
+	RLOG_ASSERT((r->payload == NULL) == (r->payload_size == 0));
+
 	/* one huge entry is no reason to be huge for ever */
 	if (r->payload_size > KEEP_PAYLOAD_BYTES && header->len < r->payload_size / 4)
 	{
@@ -281,6 +298,8 @@ rlog_reader_get(RlogReader *r, uint64_t index, uint64_t limit, RlogRecord *rec, 
 			 index, r->files.dir);
 		return RLOG_DAMAGED;
 	}
+	RLOG_ASSERT(header.index == index);
+	RLOG_ASSERT(header.len <= r->payload_size);
 	memset(rec, 0, sizeof(*rec));
 	rec->index = index;
 	rec->term = header.term;
@@ -291,5 +310,6 @@ rlog_reader_get(RlogReader *r, uint64_t index, uint64_t limit, RlogRecord *rec, 
 	rec->len = header.len;
 	r->at += record_bytes(header.len);
 	r->next_index = index + 1;
+	RLOG_ASSERT(r->at <= r->scan.size);
 	return RLOG_OK;
 }

@@ -15,6 +15,9 @@
 bool
 scan_init(Scan *scan, const RlogEnv *env, int fd, uint64_t seq, uint64_t size)
 {
+	RLOG_ASSERT(fd >= 0);
+	RLOG_ASSERT(seq > 0);
+
 	memset(scan, 0, sizeof(*scan));
 	scan->env = env;
 	scan->fd = fd;
@@ -28,6 +31,8 @@ scan_init(Scan *scan, const RlogEnv *env, int fd, uint64_t seq, uint64_t size)
 void
 scan_free(Scan *scan)
 {
+	RLOG_ASSERT(scan->buffer != NULL);
+
 	free(scan->buffer);
 	scan->buffer = NULL;
 }
@@ -45,6 +50,8 @@ read_some(Scan *scan, uint64_t offset, uint8_t *to, size_t len)
 {
 	int64_t		n = scan->env->pread(scan->env->ctx, scan->fd, to, len, offset);
 
+	RLOG_ASSERT(n <= (int64_t) len);
+
 	if (n != -EIO)
 		return n;
 	if (len > META_SECTOR)
@@ -61,6 +68,10 @@ static int
 rlog_scan_fill(Scan *scan, uint64_t offset, size_t need)
 {
 	size_t		want = scan->window > need ? scan->window : need;
+
+	RLOG_ASSERT(want <= SCAN_BUFFER_BYTES);
+	RLOG_ASSERT(offset <= scan->size);
+	RLOG_ASSERT(need <= scan->size - offset);
 
 	if (want > scan->size - offset)
 		want = (size_t) (scan->size - offset);
@@ -80,12 +91,15 @@ rlog_scan_fill(Scan *scan, uint64_t offset, size_t need)
 			break;
 		scan->buffer_len += (size_t) n;
 	}
+	RLOG_ASSERT(scan->buffer_len <= want);
 	return 0;
 }
 
 int
 scan_bytes(Scan *scan, uint64_t offset, size_t len, const uint8_t **bytes)
 {
+	RLOG_ASSERT(scan->buffer != NULL);
+
 	*bytes = NULL;
 	RLOG_ASSERT(len <= SCAN_BUFFER_BYTES);
 	if (offset > scan->size || len > scan->size - offset)
@@ -101,6 +115,7 @@ scan_bytes(Scan *scan, uint64_t offset, size_t len, const uint8_t **bytes)
 			return 0;
 	}
 	*bytes = scan->buffer + (offset - scan->buffer_start);
+	RLOG_ASSERT(*bytes + len <= scan->buffer + scan->buffer_len);
 	return 0;
 }
 
@@ -110,6 +125,8 @@ scan_header(Scan *scan, uint64_t offset, RecordHeader *header)
 	const uint8_t *bytes;
 	RlogPosition at = {scan->seq, offset};
 	int			rc = scan_bytes(scan, offset, RECORD_HEADER_BYTES, &bytes);
+
+	RLOG_ASSERT(offset >= SEGMENT_HEADER_BYTES && offset % 8 == 0);
 
 	if (rc < 0)
 		return rc;
@@ -125,6 +142,10 @@ scan_payload(Scan *scan, uint64_t offset, const RecordHeader *header, uint8_t *c
 	uint64_t	at = offset + RECORD_HEADER_BYTES;
 	uint64_t	end = offset + record_bytes(header->len);
 	uint64_t	left = header->len;
+
+	/* scan_header() has accepted the length */
+	RLOG_ASSERT(end <= scan->size);
+	RLOG_ASSERT(header->kind == RECORD_ENTRY);
 
 	while (at < end)
 	{
@@ -152,5 +173,7 @@ scan_payload(Scan *scan, uint64_t offset, const RecordHeader *header, uint8_t *c
 		}
 		at += len;
 	}
+	RLOG_ASSERT(at == end);
+	RLOG_ASSERT(copy == NULL || left == 0);
 	return pgq_crc32c_finish(crc) == header->payload_crc;
 }

@@ -19,6 +19,9 @@ steps_init(StepQueue *queue)
 void
 steps_push(StepQueue *queue, Step *step)
 {
+	RLOG_ASSERT(*queue->tail == NULL);
+	RLOG_ASSERT(queue->tail != &step->next);
+
 	step->next = NULL;
 	*queue->tail = step;
 	queue->tail = &step->next;
@@ -27,6 +30,8 @@ steps_push(StepQueue *queue, Step *step)
 Step *
 steps_tail(const StepQueue *queue)
 {
+	RLOG_ASSERT((queue->head == NULL) == (queue->tail == &queue->head));
+
 	if (queue->head == NULL)
 		return NULL;
 	return (Step *) ((char *) queue->tail - offsetof(Step, next));
@@ -49,6 +54,7 @@ step_free(Step *step)
 {
 	RLOG_ASSERT(step->nrecords <= step->records_size);
 	RLOG_ASSERT(step->ndropped == 0 || step->kind == STEP_DROP);
+	RLOG_ASSERT(step->nrecords == 0 || step->kind == STEP_WRITE);
 
 	for (size_t i = 0; i < step->nrecords; i++)
 	{

@@ -49,6 +49,8 @@ raft_buf_take(void *heap, size_t len)
 {
 	RaftBuf    *buf = len <= UINT32_MAX ? raft_buf_new(NULL, 0) : NULL;
 
+	RAFT_ASSERT(heap != NULL || len == 0);
+
 	if (buf == NULL)
 		return NULL;
 	buf->len = (uint32_t) len;
@@ -62,7 +64,8 @@ raft_buf_part(RaftBuf *whole, size_t offset, size_t len)
 {
 	RaftBuf    *buf;
 
-	RAFT_ASSERT(offset <= whole->len && len <= whole->len - offset);
+	RAFT_ASSERT(offset <= whole->len);
+	RAFT_ASSERT(len <= whole->len - offset);
 	buf = raft_buf_new(NULL, 0);
 	if (buf == NULL)
 		return NULL;
@@ -91,6 +94,7 @@ raft_buf_unref(RaftBuf *buf)
 	RAFT_ASSERT(buf->refs > 0);
 	if (--buf->refs > 0)
 		return;
+	RAFT_ASSERT(buf->whole == NULL || buf->heap == NULL);
 	raft_buf_unref(buf->whole);
 	free(buf->heap);
 	free(buf);

@@ -77,6 +77,8 @@ raft_msg_encode(const RaftMsg *msg, RaftPartFn part, void *arg)
 	uint8_t    *head = calloc(1, len);
 	uint8_t    *p = head;
 
+	RAFT_ASSERT(msg->nentries == 0 || msg->entries != NULL);
+
 	if (head == NULL)
 		return NULL;
 	memcpy(p, msg_magic, 4);
@@ -138,6 +140,9 @@ decode_entry(const uint8_t *p, RaftEntry *e, uint32_t *len)
 static RaftBuf *
 decode_payload(RaftBuf *whole, const uint8_t *payload, uint32_t len)
 {
+	RAFT_ASSERT(len != NO_PAYLOAD);
+	RAFT_ASSERT(whole == NULL || payload >= whole->data + MSG_HEAD + ENTRY_HEAD);
+
 	if (whole != NULL && len > whole->len / 2)
 		return raft_buf_part(whole, (size_t) (payload - whole->data), len);
 	return raft_buf_new(payload, len);
@@ -148,6 +153,10 @@ decode_entries(RaftBuf *whole, const uint8_t *p, size_t len, RaftMsg *msg, uint3
 {
 	const uint8_t *payload;
 	size_t		left;
+
+	RAFT_ASSERT(n > 0);
+	RAFT_ASSERT(msg->entries == NULL);
+	RAFT_ASSERT(msg->nentries == 0);
 
 	if (n > len / ENTRY_HEAD)
 		return false;
@@ -183,6 +192,8 @@ codec_decode(RaftBuf *whole, const void *data, size_t len, RaftMsg *msg)
 	const uint8_t *p = data;
 	uint32_t	n;
 
+	RAFT_ASSERT(whole == NULL || (data == whole->data && len == whole->len));
+
 	memset(msg, 0, sizeof(*msg));
 	if (data == NULL || len < MSG_HEAD || memcmp(p, msg_magic, 4) != 0)
 		return false;
@@ -212,6 +223,7 @@ codec_decode(RaftBuf *whole, const void *data, size_t len, RaftMsg *msg)
 		raft_msg_free(msg);
 		return false;
 	}
+	RAFT_ASSERT(msg->nentries == n);
 	return true;
 }
 
@@ -224,6 +236,8 @@ raft_msg_decode(const void *data, size_t len, RaftMsg *msg)
 bool
 raft_msg_decode_buf(RaftBuf *buf, RaftMsg *msg)
 {
+	RAFT_ASSERT(buf->refs > 0);
+
 	return codec_decode(buf, buf->data, buf->len, msg);
 }
 

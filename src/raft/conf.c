@@ -38,6 +38,8 @@ static const uint8_t conf_magic[4] = {'P', 'Q', 'C', 1};
 const RaftMember *
 raft_conf_find(const RaftConf *conf, uint32_t id)
 {
+	RAFT_ASSERT(conf->nmembers <= RAFT_MAX_MEMBERS);
+
 	for (uint32_t i = 0; i < conf->nmembers; i++)
 		if (conf->members[i].id == id)
 			return &conf->members[i];
@@ -115,6 +117,8 @@ raft_conf_encode(const RaftConf *conf)
 		size_t		nlen = strlen(m->name);
 		size_t		alen = strlen(m->address);
 
+		RAFT_ASSERT(nlen < RAFT_NAME_LEN);
+		RAFT_ASSERT(alen < RAFT_ADDRESS_LEN);
 		put_u32(p, m->id);
 		put_u32(p + 4, 0);
 		p[8] = (uint8_t) ((m->voter ? 1 : 0) | (m->voter_outgoing ? 2 : 0) | (m->learner ? 4 : 0));
@@ -136,6 +140,8 @@ decode_member(const uint8_t **pos, const uint8_t *end, RaftMember *m)
 	size_t		nlen,
 				alen;
 
+	RAFT_ASSERT(p <= end);
+
 	if (end - p < CONF_MEMBER)
 		return false;
 	m->id = get_u32(p);
@@ -156,6 +162,9 @@ decode_member(const uint8_t **pos, const uint8_t *end, RaftMember *m)
 	memcpy(m->name, p, nlen);
 	memcpy(m->address, p + nlen, alen);
 	*pos = p + nlen + alen;
+	/* the caller has zeroed *m */
+	RAFT_ASSERT(m->name[nlen] == '\0');
+	RAFT_ASSERT(m->address[alen] == '\0');
 	return true;
 }
 
@@ -211,6 +220,10 @@ insert_outgoing(RaftConf *conf, const RaftMember *old)
 {
 	uint32_t	at = 0;
 
+	RAFT_ASSERT(conf->joint);
+	RAFT_ASSERT(old->voter);
+	RAFT_ASSERT(raft_conf_find(conf, old->id) == NULL);
+
 	if (conf->nmembers >= RAFT_MAX_MEMBERS)
 		return false;
 	while (at < conf->nmembers && conf->members[at].id < old->id)
@@ -230,6 +243,9 @@ raft_conf_change(const RaftConf *now, const RaftConf *target, RaftConf *next)
 {
 	size_t		changes = 0;
 	RaftStatus	status = check_target(target);
+
+	RAFT_ASSERT(next != now);
+	RAFT_ASSERT_SLOW(raft_conf_valid(now));
 
 	if (status != RAFT_OK)
 		return status;
@@ -295,6 +311,8 @@ raft_conf_leave(const RaftConf *joint, RaftConf *next)
 	uint32_t	n = 0;
 
 	RAFT_ASSERT(joint->joint);
+	RAFT_ASSERT(next != joint);
+
 	*next = *joint;
 	next->joint = false;
 	next->explicit_leave = false;
@@ -317,6 +335,8 @@ bool
 raft_confs_init(RaftConfStack *s, const RaftConf *committed)
 {
 	RaftConf   *copy = malloc(sizeof(RaftConf));
+
+	RAFT_ASSERT(raft_conf_valid(committed));
 
 	memset(s, 0, sizeof(*s));
 	if (copy == NULL || !raft_confs_reserve(s, 1))
@@ -344,6 +364,8 @@ raft_confs_reserve(RaftConfStack *s, size_t extra)
 	size_t		cap = s->cap > 0 ? s->cap : 8;
 	RaftConf  **bigger;
 
+	RAFT_ASSERT(s->n <= s->cap);
+
 	if (s->n + extra <= s->cap)
 		return true;
 	while (cap < s->n + extra)
@@ -353,6 +375,7 @@ raft_confs_reserve(RaftConfStack *s, size_t extra)
 		return false;
 	s->confs = bigger;
 	s->cap = cap;
+	RAFT_ASSERT(s->n + extra <= s->cap);
 	return true;
 }
 
@@ -361,6 +384,8 @@ raft_confs_push(RaftConfStack *s, RaftConf *conf)
 {
 	RAFT_ASSERT(s->n < s->cap);
 	RAFT_ASSERT(conf->index > s->confs[s->n - 1]->index);
+	RAFT_ASSERT(raft_conf_valid(conf));
+
 	s->confs[s->n++] = conf;
 }
 
@@ -368,6 +393,8 @@ bool
 raft_confs_truncate(RaftConfStack *s, uint64_t from)
 {
 	bool		popped = false;
+
+	RAFT_ASSERT(s->n > 0);
 
 	while (s->n > 1 && s->confs[s->n - 1]->index >= from)
 	{
@@ -382,6 +409,8 @@ raft_confs_commit(RaftConfStack *s, uint64_t commit)
 {
 	size_t		keep = 0;
 
+	RAFT_ASSERT(s->n > 0);
+
 	while (keep + 1 < s->n && s->confs[keep + 1]->index <= commit)
 		keep++;
 	if (keep == 0)
@@ -390,6 +419,8 @@ raft_confs_commit(RaftConfStack *s, uint64_t commit)
 		free(s->confs[i]);
 	memmove(s->confs, s->confs + keep, (s->n - keep) * sizeof(*s->confs));
 	s->n -= keep;
+	RAFT_ASSERT(s->confs[0]->index <= commit);
+	RAFT_ASSERT(s->n == 1 || s->confs[1]->index > commit);
 	return true;
 }
 
@@ -397,6 +428,9 @@ bool
 raft_confs_reset(RaftConfStack *s, const RaftConf *conf)
 {
 	RaftConf   *copy = malloc(sizeof(RaftConf));
+
+	RAFT_ASSERT(s->cap > 0);
+	RAFT_ASSERT(raft_conf_valid(conf));
 
 	if (copy == NULL)
 		return false;

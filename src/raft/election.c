@@ -26,6 +26,8 @@
 bool
 raft_leader_is_alive(const Raft *r)
 {
+	RAFT_ASSERT(r->leader_contact_us <= r->now_us);
+
 	if (r->now_us < r->promise_until_us)
 		return true;
 	if (r->leader == RAFT_NONE)
@@ -42,6 +44,9 @@ ballot_of(const void *arg, uint32_t id)
 {
 	const Raft *r = arg;
 
+	RAFT_ASSERT(r->role == RAFT_PRECANDIDATE || r->role == RAFT_CANDIDATE);
+	RAFT_ASSERT_SLOW(raft_conf_is_voter(raft_active(r), id));
+
 	if (id == r->cfg.id)
 		return r->role == RAFT_PRECANDIDATE || r->self_vote ? 1 : -1;
 	for (uint32_t i = 0; i < r->nballots; i++)
@@ -56,6 +61,7 @@ record_ballot(Raft *r, uint32_t id, bool granted)
 {
 	RAFT_ASSERT(r->role == RAFT_PRECANDIDATE || r->role == RAFT_CANDIDATE);
 	RAFT_ASSERT(raft_conf_is_voter(raft_active(r), id));
+	RAFT_ASSERT(id != r->cfg.id);
 
 	for (uint32_t i = 0; i < r->nballots; i++)
 		if (r->ballots[i].id == id)
@@ -78,6 +84,8 @@ count_ballots(Raft *r)
 {
 	RAFT_ASSERT(r->role == RAFT_PRECANDIDATE || r->role == RAFT_CANDIDATE);
 	RAFT_ASSERT(!r->fenced);
+	RAFT_ASSERT(r->leader == RAFT_NONE);
+	RAFT_ASSERT(r->nballots <= RAFT_MAX_MEMBERS);
 
 	switch (raft_quorum_vote(raft_active(r), ballot_of, r))
 	{
@@ -115,12 +123,15 @@ election_ask(Raft *r, uint32_t to)
 
 	RAFT_ASSERT(r->role == RAFT_PRECANDIDATE || r->role == RAFT_CANDIDATE);
 	RAFT_ASSERT(r->role != RAFT_CANDIDATE || r->hard.vote == r->cfg.id);
+	RAFT_ASSERT(r->nonvoting_until == 0);
 
 	m.type = pre ? RAFT_MSG_PREVOTE : RAFT_MSG_VOTE;
 	m.term = pre ? r->hard.term + 1 : r->hard.term;
 	m.index = r->log.last_index;
 	m.log_term = raft_log_last_term(&r->log);
 	m.transfer = !pre && r->transfer_campaign;
+	RAFT_ASSERT(m.log_term < m.term || !pre);
+	RAFT_ASSERT(m.term < RAFT_LIMIT);
 	raft_send(r, to, &m, !pre);
 }
 
@@ -128,6 +139,9 @@ static void
 ask_all(Raft *r)
 {
 	const RaftConf *conf = raft_active(r);
+
+	RAFT_ASSERT(r->nballots == 0);
+	RAFT_ASSERT(!r->self_vote);
 
 	for (uint32_t i = 0; i < conf->nmembers; i++)
 	{
@@ -146,9 +160,12 @@ reset_campaign_timer(Raft *r)
 {
 	uint64_t	quarter = (uint64_t) r->cfg.election_timeout_us / 4 + 1;
 
+	RAFT_ASSERT(r->role == RAFT_PRECANDIDATE || r->role == RAFT_CANDIDATE);
+
 	raft_reset_election_timer(r);
 	if (r->now_us < r->hurry_until_us)
 		r->election_deadline_us = r->hurry_until_us + (int64_t) (raft_random(r) % quarter);
+	RAFT_ASSERT(r->election_deadline_us > r->now_us);
 }
 
 void
@@ -178,7 +195,13 @@ raft_start_prevote(Raft *r)
 void
 raft_start_vote(Raft *r, bool transfer)
 {
-	RAFT_ASSERT(r->role != RAFT_LEADER && !r->fenced);
+	RAFT_ASSERT(r->role != RAFT_LEADER);
+	RAFT_ASSERT(!r->fenced);
+	RAFT_ASSERT(r->role == (transfer ? RAFT_FOLLOWER : RAFT_PRECANDIDATE));
+	RAFT_ASSERT(r->nonvoting_until == 0);
+	RAFT_ASSERT(!r->install);
+	RAFT_ASSERT(r->now_us >= r->promise_until_us);
+
 	if (r->hard.term >= RAFT_LIMIT - 1)
 		return;
 	raft_become_follower(r, r->hard.term + 1, RAFT_NONE);
@@ -189,12 +212,20 @@ raft_start_vote(Raft *r, bool transfer)
 	r->transfer_campaign = transfer;
 	reset_campaign_timer(r);
 	ask_all(r);
+	/* no earlier write may pass for that of this vote */
+	RAFT_ASSERT(r->log.nout == 0);
+	RAFT_ASSERT(r->hard.term > r->handed_hard.term);
 }
 
 void
 raft_own_vote_durable(Raft *r)
 {
-	RAFT_ASSERT(r->role == RAFT_CANDIDATE && r->hard.vote == r->cfg.id);
+	RAFT_ASSERT(r->role == RAFT_CANDIDATE);
+	RAFT_ASSERT(r->hard.vote == r->cfg.id);
+	RAFT_ASSERT(!r->self_vote);
+	RAFT_ASSERT(r->handed_hard.term == r->hard.term);
+	RAFT_ASSERT(r->handed_hard.vote == r->cfg.id);
+
 	r->self_vote = true;
 	count_ballots(r);
 }
@@ -204,6 +235,7 @@ raft_tick_follower(Raft *r)
 {
 	RAFT_ASSERT(r->role != RAFT_LEADER);
 	RAFT_ASSERT(r->uncommitted_bytes == 0);
+	RAFT_ASSERT(!r->fenced);
 
 	if (r->now_us < r->election_deadline_us)
 		return;
@@ -222,6 +254,8 @@ raft_recv_timeout_now(Raft *r, const RaftMsg *m)
 {
 	RAFT_ASSERT(m->type == RAFT_MSG_TIMEOUT_NOW);
 	RAFT_ASSERT(m->term == r->hard.term);
+	RAFT_ASSERT(!r->fenced);
+	RAFT_ASSERT(!r->foreign);
 
 	/*
 	 * Only from the leader of this term and only with exactly the log that it
@@ -242,6 +276,7 @@ raft_refuse_vote(Raft *r, const RaftMsg *m)
 	RaftMsg		resp = {0};
 
 	RAFT_ASSERT(m->type == RAFT_MSG_PREVOTE || m->type == RAFT_MSG_VOTE);
+	RAFT_ASSERT(m->type == RAFT_MSG_PREVOTE || m->term == r->hard.term);
 
 	resp.type = m->type == RAFT_MSG_PREVOTE ? RAFT_MSG_PREVOTE_RESP : RAFT_MSG_VOTE_RESP;
 	resp.reject = true;
@@ -255,6 +290,9 @@ up_to_date(const Raft *r, const RaftMsg *m)
 {
 	uint64_t	last_term = raft_log_last_term(&r->log);
 
+	RAFT_ASSERT(m->type == RAFT_MSG_PREVOTE || m->type == RAFT_MSG_VOTE);
+	RAFT_ASSERT(r->nonvoting_until == 0);
+
 	return m->log_term > last_term ||
 		(m->log_term == last_term && m->index >= r->log.last_index);
 }
@@ -263,6 +301,10 @@ static bool
 election_outranks(const Raft *r, const RaftMsg *m)
 {
 	uint64_t	last_term = raft_log_last_term(&r->log);
+
+	RAFT_ASSERT(r->role == RAFT_PRECANDIDATE);
+	RAFT_ASSERT(r->now_us < r->hurry_until_us);
+	RAFT_ASSERT(m->from != r->cfg.id);
 
 	if (last_term != m->log_term)
 		return last_term > m->log_term;
@@ -278,6 +320,8 @@ raft_recv_prevote(Raft *r, const RaftMsg *m)
 
 	RAFT_ASSERT(m->type == RAFT_MSG_PREVOTE);
 	RAFT_ASSERT(!r->fenced);
+	RAFT_ASSERT(!r->foreign);
+	RAFT_ASSERT(m->term >= r->hard.term);
 
 	/* nothing is promised by a pre-vote, so only the term and the log count */
 	if (r->nonvoting_until != 0 || (m->term <= r->hard.term &&
@@ -311,6 +355,9 @@ raft_recv_vote(Raft *r, const RaftMsg *m)
 	RaftMsg		resp = {0};
 
 	RAFT_ASSERT(m->term == r->hard.term);
+	RAFT_ASSERT(m->type == RAFT_MSG_VOTE);
+	RAFT_ASSERT(!r->fenced);
+	RAFT_ASSERT(!r->foreign);
 
 	/*
 	 * With acknowledged entries lost, the own log is no measure of what may be
@@ -322,12 +369,14 @@ raft_recv_vote(Raft *r, const RaftMsg *m)
 		raft_refuse_vote(r, m);
 		return;
 	}
+	RAFT_ASSERT(r->hard.vote == RAFT_NONE || r->hard.vote == m->from);
 	r->hard.vote = m->from;
 	if (r->role == RAFT_PRECANDIDATE)
 		raft_become_follower(r, r->hard.term, RAFT_NONE);
 	raft_reset_election_timer(r);
 	resp.type = RAFT_MSG_VOTE_RESP;
 	raft_send(r, m->from, &resp, true);
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
 }
 
 void

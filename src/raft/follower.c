@@ -23,6 +23,9 @@ follower_acknowledge(Raft *r, uint32_t to, uint64_t index)
 
 	RAFT_ASSERT(index <= r->log.last_index);
 	RAFT_ASSERT(!r->fenced);
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
+	RAFT_ASSERT(to == r->leader);
+	RAFT_ASSERT(index >= r->hard.commit);
 
 	resp.type = RAFT_MSG_APPEND_RESP;
 	resp.index = index;
@@ -36,6 +39,7 @@ follower_refuse(Raft *r, const RaftMsg *m)
 
 	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
 	RAFT_ASSERT(m->term == r->hard.term);
+	RAFT_ASSERT(!raft_log_matches(&r->log, m->index, m->log_term));
 
 	/*
 	 * Everything here with a term above the leader's cannot match, so the hint
@@ -47,6 +51,7 @@ follower_refuse(Raft *r, const RaftMsg *m)
 	resp.transfer = r->nonvoting_until != 0 && m->index > r->log.last_index;
 	resp.hint = raft_log_meet(&r->log, m->index, m->log_term, &resp.log_term);
 	raft_send(r, m->from, &resp, true);
+	RAFT_ASSERT(resp.hint <= m->index && resp.hint <= r->log.last_index);
 }
 
 /*
@@ -58,6 +63,9 @@ decode_confs(const RaftMsg *m, uint32_t from, RaftConf ***confs, size_t *nconfs)
 {
 	RaftStatus	status = RAFT_OK;
 	size_t		n = 0;
+
+	RAFT_ASSERT(m->type == RAFT_MSG_APPEND);
+	RAFT_ASSERT(from < m->nentries);
 
 	*confs = NULL;
 	*nconfs = 0;
@@ -95,6 +103,7 @@ decode_confs(const RaftMsg *m, uint32_t from, RaftConf ***confs, size_t *nconfs)
 		*confs = NULL;
 		*nconfs = 0;
 	}
+	RAFT_ASSERT(*nconfs == (status == RAFT_OK ? n : 0));
 	return status;
 }
 
@@ -108,7 +117,9 @@ take_entries(Raft *r, RaftMsg *m, uint32_t from)
 	bool		activated = false;
 
 	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
-	RAFT_ASSERT(from <= m->nentries);
+	RAFT_ASSERT(from < m->nentries);
+	RAFT_ASSERT(m->entries[from].index <= r->log.last_index + 1);
+	RAFT_ASSERT(!raft_log_matches(&r->log, m->entries[from].index, m->entries[from].term));
 
 	if (status != RAFT_OK)
 		return status;
@@ -145,6 +156,9 @@ take_entries(Raft *r, RaftMsg *m, uint32_t from)
 	free(confs);
 	if (activated)
 		raft_conf_activated(r);
+	RAFT_ASSERT(r->log.last_index == m->index + m->nentries);
+	RAFT_ASSERT(r->log.handed < m->entries[from].index);
+	RAFT_ASSERT(raft_log_last_term(&r->log) <= r->hard.term);
 	return RAFT_OK;
 }
 
@@ -156,6 +170,8 @@ static bool
 follower_contradicts(const Raft *r, const RaftMsg *m)
 {
 	uint64_t	term;
+
+	RAFT_ASSERT(m->type == RAFT_MSG_APPEND);
 
 	if (m->index > r->hard.commit)
 		return false;
@@ -173,7 +189,9 @@ raft_recv_append(Raft *r, RaftMsg *m)
 	uint64_t	match;
 	uint32_t	i = 0;
 
-	RAFT_ASSERT(r->role == RAFT_FOLLOWER && r->leader == m->from);
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
+	RAFT_ASSERT(r->leader == m->from);
+	RAFT_ASSERT(m->term == r->hard.term);
 
 	if (follower_contradicts(r, m))
 	{
@@ -211,6 +229,8 @@ raft_recv_append(Raft *r, RaftMsg *m)
 	if (m->context == 0 || m->nentries > 0)
 		follower_acknowledge(r, m->from, match);
 	raft_log_evict(&r->log, r->cfg.cache_bytes, r->log.stable);
+	RAFT_ASSERT(r->hard.commit <= match);
+	RAFT_ASSERT(match <= r->log.last_index);
 	return RAFT_OK;
 }
 
@@ -221,6 +241,8 @@ raft_recv_heartbeat(Raft *r, const RaftMsg *m)
 
 	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
 	RAFT_ASSERT(m->term == r->hard.term);
+	RAFT_ASSERT(m->type == RAFT_MSG_HEARTBEAT);
+	RAFT_ASSERT(m->from == r->leader);
 
 	/*
 	 * The leader caps it by what this member acknowledged in this term. Not
@@ -263,6 +285,8 @@ raft_recv_snapshot(Raft *r, const RaftMsg *m)
 
 	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
 	RAFT_ASSERT(m->term == r->hard.term);
+	RAFT_ASSERT(m->type == RAFT_MSG_SNAPSHOT);
+	RAFT_ASSERT(m->from == r->leader);
 
 	if (m->index <= r->hard.commit)
 	{
@@ -327,5 +351,9 @@ raft_installed(Raft *r, uint64_t index, uint64_t term, const RaftConf *conf, int
 		r->install = false;
 	if (r->leader != RAFT_NONE && r->role == RAFT_FOLLOWER)
 		follower_acknowledge(r, r->leader, index);
+	RAFT_ASSERT(raft_log_matches(&r->log, index, term));
+	RAFT_ASSERT(r->hard.commit == index);
+	RAFT_ASSERT(r->emitted == index);
+	RAFT_ASSERT(r->hard.term >= term);
 	return RAFT_OK;
 }

@@ -25,6 +25,8 @@ raft_propose(Raft *r, uint8_t type, RaftTimestamp timestamp, RaftXactId xact_id,
 	RaftStatus	status;
 	uint64_t	len = data != NULL ? data->len : 0;
 
+	RAFT_ASSERT(data == NULL || data->refs > 0);
+
 	if (r->fenced)
 		return RAFT_FENCED;
 	if (r->role != RAFT_LEADER)
@@ -50,6 +52,7 @@ raft_propose(Raft *r, uint8_t type, RaftTimestamp timestamp, RaftXactId xact_id,
 		r->uncommitted_bytes += len;
 	if (index != NULL)
 		*index = e.index;
+	RAFT_ASSERT(e.index > r->term_start && e.index > r->hard.commit);
 	return RAFT_OK;
 }
 
@@ -60,7 +63,14 @@ raft_become_leader(Raft *r)
 {
 	RaftEntry	noop = {0};
 
-	RAFT_ASSERT(r->role == RAFT_CANDIDATE && r->hard.vote == r->cfg.id);
+	RAFT_ASSERT(r->role == RAFT_CANDIDATE);
+	RAFT_ASSERT(r->hard.vote == r->cfg.id);
+	RAFT_ASSERT(raft_log_last_term(&r->log) <= r->hard.term);
+	RAFT_ASSERT(!r->fenced);
+	RAFT_ASSERT(!r->install);
+	RAFT_ASSERT(r->nonvoting_until == 0);
+	RAFT_ASSERT(r->waits.n == 0);
+
 	r->role = RAFT_LEADER;
 	r->leader = r->cfg.id;
 	r->leader_contact_us = r->now_us;
@@ -83,6 +93,7 @@ raft_become_leader(Raft *r)
 	noop.timestamp = raft_own_timestamp(r);
 	if (raft_leader_append(r, &noop) != RAFT_OK)
 		raft_become_follower(r, r->hard.term, RAFT_NONE);
+	RAFT_ASSERT(r->role != RAFT_LEADER || r->log.last_index == r->term_start);
 }
 
 /* ---------- commit ---------- */
@@ -93,9 +104,13 @@ match_of(const void *arg, uint32_t id)
 	const Raft *r = arg;
 	const Progress *p;
 
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT_SLOW(raft_conf_is_voter(raft_active(r), id));
+
 	if (id == r->cfg.id)
 		return r->log.stable;
 	p = raft_peer_const(r, id);
+	RAFT_ASSERT(p == NULL || p->match <= r->log.last_index);
 	return p != NULL ? p->match : 0;
 }
 
@@ -103,6 +118,8 @@ void
 raft_advance_commit(Raft *r)
 {
 	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->term_start > 0);
+
 	for (;;)
 	{
 		uint64_t	index = raft_quorum_value(raft_active(r), match_of, r);
@@ -115,6 +132,7 @@ raft_advance_commit(Raft *r)
 		/* may put another configuration into force: count again */
 		raft_conf_committed_here(r);
 	}
+	RAFT_ASSERT(r->role == RAFT_LEADER);
 }
 
 void
@@ -159,6 +177,8 @@ raft_recv_append_resp(Raft *r, const RaftMsg *m)
 	if (r->transferee == p->id && p->match == r->log.last_index)
 		raft_send_timeout_now(r, p->id);
 	r->dirty = true;
+	RAFT_ASSERT(p->match >= m->index);
+	RAFT_ASSERT(p->state != PROGRESS_PROBE);
 }
 
 void
@@ -188,6 +208,7 @@ raft_recv_heartbeat_resp(Raft *r, const RaftMsg *m)
 	p->snapshot_sent = false;
 	r->dirty = true;
 	raft_rounds_acked(r);
+	RAFT_ASSERT(p->acked_round <= r->round);
 }
 
 /* ---------- time ---------- */
@@ -196,6 +217,8 @@ raft_recv_heartbeat_resp(Raft *r, const RaftMsg *m)
 static uint32_t
 best_successor(const Raft *r)
 {
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+
 	for (uint32_t i = 0; i < r->npeers; i++)
 	{
 		const Progress *p = &r->peers[i];
@@ -216,6 +239,7 @@ hand_over(Raft *r)
 
 	RAFT_ASSERT(r->role == RAFT_LEADER);
 	RAFT_ASSERT(to != r->cfg.id);
+	RAFT_ASSERT(raft_other_voters(r));
 
 	if (to != RAFT_NONE)
 		raft_send_timeout_now(r, to);
@@ -228,6 +252,7 @@ raft_tick_leader(Raft *r)
 	RAFT_ASSERT(r->role == RAFT_LEADER);
 	RAFT_ASSERT(r->leader == r->cfg.id);
 	RAFT_ASSERT(r->term_start > 0 && r->term_start <= r->log.last_index);
+	RAFT_ASSERT(r->hard.vote == r->cfg.id);
 
 	/*
 	 * Our own disk has hung for an election timeout: heartbeats from here would
@@ -249,6 +274,8 @@ raft_tick_leader(Raft *r)
 	if (r->npeers > 0 &&
 		(r->now_us >= r->heartbeat_deadline_us || r->now_us >= raft_narrow_deadline(r)))
 		raft_broadcast_heartbeat(r);
+	RAFT_ASSERT(r->npeers == 0 || r->heartbeat_deadline_us > r->now_us);
+	RAFT_ASSERT(r->transferee == RAFT_NONE || r->transfer_deadline_us > r->now_us);
 }
 
 /* ---------- transfer ---------- */
@@ -281,6 +308,8 @@ raft_transfer(Raft *r, uint32_t to, int64_t now_us)
 	if (r->transferee != RAFT_NONE)
 		raft_abort_transfer(r);
 
+	RAFT_ASSERT(r->transferee == RAFT_NONE);
+	RAFT_ASSERT(!p->departing);
 	r->transferee = to;
 	r->transfer_deadline_us = r->now_us + r->cfg.election_timeout_us;
 	r->timeout_now_sent = false;
@@ -308,6 +337,7 @@ raft_report_snapshot(Raft *r, uint32_t peer, bool ok, int64_t now_us)
 	progress_to_probe(p);
 	p->probe_sent = !ok;		/* not before it shows a sign of life */
 	r->dirty = true;
+	RAFT_ASSERT(p->next <= r->log.last_index + 1);
 }
 
 /* ---------- questions ---------- */
@@ -332,6 +362,8 @@ raft_peer_status(const Raft *r, uint32_t peer, RaftPeerStatus *status)
 	memset(status, 0, sizeof(*status));
 	if (p == NULL)
 		return false;
+	RAFT_ASSERT(p->match < p->next);
+	RAFT_ASSERT(p->last_contact_us <= r->now_us);
 	status->match = p->match;
 	status->next = p->next;
 	status->last_contact_us = p->last_contact_us;

@@ -27,6 +27,7 @@ make_room(void *array, size_t size, size_t *head, size_t len, size_t *cap, size_
 	size_t		want;
 
 	RAFT_ASSERT(*head + len <= *cap);
+	RAFT_ASSERT((array == NULL) == (*cap == 0));
 
 	if (*head + len + n <= *cap)
 		return array;
@@ -47,12 +48,15 @@ make_room(void *array, size_t size, size_t *head, size_t len, size_t *cap, size_
 	free(array);
 	*head = 0;
 	*cap = want;
+	RAFT_ASSERT(len + n <= *cap);
 	return a;
 }
 
 static inline RaftTermRun *
 run_at(const RaftLog *log, size_t i)
 {
+	RAFT_ASSERT(log->runs_head + i < log->runs_cap);
+
 	return &log->runs[log->runs_head + i];
 }
 
@@ -61,6 +65,8 @@ raft_log_init(RaftLog *log, const RaftDisk *disk)
 {
 	uint64_t	index = disk->first_index;
 	uint64_t	term = disk->prev_term;
+
+	RAFT_ASSERT(disk->nruns == 0 || disk->runs != NULL);
 
 	memset(log, 0, sizeof(*log));
 	if (disk->first_index == 0 || disk->last_index + 1 < disk->first_index ||
@@ -96,12 +102,16 @@ raft_log_init(RaftLog *log, const RaftDisk *disk)
 	}
 	if (log->nruns == 0 && log->last_index >= log->first_index)
 		return RAFT_FENCED;
+	RAFT_ASSERT(log->nruns == 0 || run_at(log, 0)->first_index == log->first_index);
+	RAFT_ASSERT(raft_log_last_term(log) >= log->prev_term);
 	return RAFT_OK;
 }
 
 void
 raft_log_free(RaftLog *log)
 {
+	RAFT_ASSERT(log->cache_head + log->cache_len <= log->cache_cap);
+
 	for (size_t i = 0; i < log->cache_len; i++)
 		raft_buf_unref(log->cache[log->cache_head + i].data);
 	free(log->cache);
@@ -134,6 +144,8 @@ find_run(const RaftLog *log, uint64_t index)
 		else
 			hi = mid;
 	}
+	RAFT_ASSERT(run_at(log, lo)->first_index <= index);
+	RAFT_ASSERT(index < run_at(log, lo + 1)->first_index);
 	return lo;
 }
 
@@ -147,6 +159,8 @@ raft_log_term(const RaftLog *log, uint64_t index, uint64_t *term)
 		*term = log->prev_term;
 	else
 		*term = run_at(log, find_run(log, index))->term;
+	RAFT_ASSERT((*term == 0) == (index == 0));
+	RAFT_ASSERT(*term >= log->prev_term);
 	return true;
 }
 
@@ -161,6 +175,8 @@ raft_log_matches(const RaftLog *log, uint64_t index, uint64_t term)
 uint64_t
 raft_log_last_term(const RaftLog *log)
 {
+	RAFT_ASSERT((log->nruns == 0) == (log->last_index < log->first_index));
+
 	/* P-26: an empty log behind a table sync has the snapshot's term */
 	return log->nruns > 0 ? run_at(log, log->nruns - 1)->term : log->prev_term;
 }
@@ -193,6 +209,8 @@ raft_log_meet(const RaftLog *log, uint64_t index, uint64_t term, uint64_t *at)
 		index = run_at(log, lo)->first_index - 1;
 	if (!raft_log_term(log, index, at))
 		*at = 0;
+	RAFT_ASSERT(index + 1 >= log->first_index && index <= log->last_index);
+	RAFT_ASSERT(*at <= term || index + 1 == log->first_index);
 	return index;
 }
 
@@ -203,8 +221,11 @@ raft_log_get(const RaftLog *log, uint64_t index)
 {
 	uint64_t	first = raft_log_cache_first(log);
 
+	RAFT_ASSERT(first >= log->first_index);
+
 	if (index < first || index > log->last_index)
 		return NULL;
+	RAFT_ASSERT(log->cache[log->cache_head + (index - first)].index == index);
 	return &log->cache[log->cache_head + (index - first)];
 }
 
@@ -223,6 +244,8 @@ raft_log_reserve(RaftLog *log, size_t n)
 	if (p == NULL)
 		return false;
 	log->runs = p;
+	RAFT_ASSERT(log->cache_head + log->cache_len + n <= log->cache_cap);
+	RAFT_ASSERT(log->runs_head + log->nruns + n <= log->runs_cap);
 	return true;
 }
 
@@ -232,6 +255,8 @@ raft_log_append(RaftLog *log, const RaftEntry *e)
 	RAFT_ASSERT(e->index == log->last_index + 1);
 	RAFT_ASSERT(e->term >= raft_log_last_term(log) && e->term > 0);
 	RAFT_ASSERT(log->cache_head + log->cache_len < log->cache_cap);
+	RAFT_ASSERT(e->type >= RAFT_ENTRY_NOOP && e->type <= RAFT_ENTRY_CONF);
+	RAFT_ASSERT(e->data == NULL || e->data->refs > 0);
 
 	if (log->nruns == 0 || run_at(log, log->nruns - 1)->term != e->term)
 	{
@@ -254,6 +279,7 @@ raft_log_truncate(RaftLog *log, uint64_t from)
 	{
 		RaftEntry  *e = &log->cache[log->cache_head + --log->cache_len];
 
+		RAFT_ASSERT(e->index == log->last_index);
 		log->cache_bytes -= raft_entry_bytes(e);
 		raft_buf_unref(e->data);
 		log->last_index--;
@@ -277,6 +303,10 @@ raft_log_truncate(RaftLog *log, uint64_t from)
 		if (h->upto > from - 1)
 			h->upto = from - 1;
 	}
+	RAFT_ASSERT(log->stable <= log->handed);
+	RAFT_ASSERT(log->handed <= log->last_index);
+	RAFT_ASSERT((log->cache_len == 0) == (log->cache_bytes == 0));
+	RAFT_ASSERT(log->truncate_from <= log->handed + 1);
 }
 
 void
@@ -308,11 +338,17 @@ raft_log_compact(RaftLog *log, uint64_t first_index)
 		run_at(log, 0)->first_index = first_index;
 	log->first_index = first_index;
 	log->prev_term = term;
+	RAFT_ASSERT(raft_log_cache_first(log) >= first_index);
+	RAFT_ASSERT((log->cache_len == 0) == (log->cache_bytes == 0));
+	RAFT_ASSERT(log->nruns == 0 || run_at(log, 0)->first_index == first_index);
 }
 
 void
 raft_log_reset(RaftLog *log, uint64_t index, uint64_t term)
 {
+	RAFT_ASSERT(index > 0 && index <= RAFT_LIMIT);
+	RAFT_ASSERT(term > 0 && term <= RAFT_LIMIT);
+
 	for (size_t i = 0; i < log->cache_len; i++)
 		raft_buf_unref(log->cache[log->cache_head + i].data);
 	log->cache_len = log->cache_head = 0;
@@ -338,11 +374,13 @@ raft_log_evict(RaftLog *log, uint64_t bytes, uint64_t keep)
 	{
 		RaftEntry  *e = &log->cache[log->cache_head];
 
+		RAFT_ASSERT(e->index <= log->stable);
 		log->cache_bytes -= raft_entry_bytes(e);
 		raft_buf_unref(e->data);
 		log->cache_head++;
 		log->cache_len--;
 	}
+	RAFT_ASSERT((log->cache_len == 0) == (log->cache_bytes == 0));
 }
 
 /* ---------- hand-outs ---------- */
@@ -356,6 +394,7 @@ raft_log_reserve_handout(RaftLog *log)
 	if (p == NULL)
 		return false;
 	log->out = p;
+	RAFT_ASSERT(log->out_head + log->nout < log->out_cap);
 	return true;
 }
 
@@ -374,6 +413,8 @@ raft_log_push_handout(RaftLog *log, uint64_t term, int64_t now_us, uint64_t byte
 	if (log->nout > 0)
 	{
 		h = &log->out[log->out_head + log->nout - 1];
+		RAFT_ASSERT(h->term <= term);
+		RAFT_ASSERT(h->upto <= log->handed);
 		if (h->term == term && h->index == log->handed && h->upto == h->index)
 			return;
 		at_us = h->at_us > now_us ? h->at_us : now_us;
@@ -410,6 +451,7 @@ raft_log_durable(RaftLog *log, uint64_t term, uint64_t index, bool *again)
 		RaftHandout *h = &log->out[log->out_head + j];
 
 		RAFT_ASSERT(h->upto <= log->handed);
+		RAFT_ASSERT(h->upto <= h->index);
 		if (h->upto > log->stable)
 			log->stable = h->upto;
 	}
@@ -432,6 +474,8 @@ raft_log_durable(RaftLog *log, uint64_t term, uint64_t index, bool *again)
 		log->out_head++;
 		log->nout--;
 	}
+	RAFT_ASSERT(clamped || log->stable >= index);
+	RAFT_ASSERT(log->stable <= log->handed);
 	return true;
 }
 

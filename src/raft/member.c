@@ -25,6 +25,9 @@ raft_rebuild_peers(Raft *r)
 	uint32_t	ndeparting = 0;
 	uint32_t	free_ring = 0;
 
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->npeers <= RAFT_MAX_MEMBERS);
+
 	for (uint32_t i = 0; i < r->npeers; i++)
 	{
 		const RaftMember *m = raft_conf_find(conf, r->peers[i].id);
@@ -66,13 +69,16 @@ raft_rebuild_peers(Raft *r)
 			continue;
 		while (ring_taken[free_ring])
 			free_ring++;
-		RAFT_ASSERT(n < RAFT_MAX_MEMBERS && free_ring < RAFT_MAX_MEMBERS);
+		RAFT_ASSERT(n < RAFT_MAX_MEMBERS);
+		RAFT_ASSERT(free_ring < RAFT_MAX_MEMBERS);
 		ring_taken[free_ring] = true;
 		progress_init(&peers[n++], id, r->log.last_index + 1, r->now_us,
 					  r->rings + (size_t) free_ring * r->ring_cap, r->ring_cap);
 	}
 	memcpy(r->peers, peers, n * sizeof(Progress));
 	r->npeers = n;
+	RAFT_ASSERT(raft_peer(r, r->cfg.id) == NULL);
+	RAFT_ASSERT(n - ndeparting + (raft_conf_find(conf, r->cfg.id) != NULL) == conf->nmembers);
 	if (r->transferee != RAFT_NONE && !raft_conf_is_voter(conf, r->transferee))
 		raft_abort_transfer(r);
 	r->dirty = true;
@@ -86,6 +92,13 @@ append_conf(Raft *r, const RaftConf *conf, RaftTimestamp timestamp, RaftXactId x
 	RaftEntry	e = {0};
 	RaftConf   *copy = malloc(sizeof(RaftConf));
 	RaftStatus	status = RAFT_NO_MEMORY;
+
+	/* the safety rules of conf.h */
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->hard.commit >= r->term_start);
+	RAFT_ASSERT(r->confs.n == 1);
+	RAFT_ASSERT(raft_active(r)->index <= r->hard.commit);
+	RAFT_ASSERT(!(conf->joint && raft_active(r)->joint));
 
 	if (copy != NULL)
 	{
@@ -109,6 +122,7 @@ append_conf(Raft *r, const RaftConf *conf, RaftTimestamp timestamp, RaftXactId x
 	raft_conf_activated(r);
 	if (index != NULL)
 		*index = e.index;
+	RAFT_ASSERT(raft_active(r)->index == e.index);
 	return RAFT_OK;
 }
 
@@ -124,6 +138,7 @@ may_change(const Raft *r)
 		return RAFT_TRANSFERRING;
 	if (r->hard.commit < r->term_start || raft_active(r)->index > r->hard.commit)
 		return RAFT_BUSY;
+	RAFT_ASSERT(raft_active(r) == raft_committed_conf(r));
 	return RAFT_OK;
 }
 
@@ -138,6 +153,8 @@ raft_propose_conf(Raft *r, const RaftConf *target, RaftTimestamp timestamp, Raft
 		status = raft_conf_change(raft_active(r), target, &next);
 	if (status != RAFT_OK)
 		return status;
+	RAFT_ASSERT(!raft_active(r)->joint);
+	RAFT_ASSERT(next.nmembers > 0);
 	return append_conf(r, &next, timestamp, xact_id, index);
 }
 
@@ -188,6 +205,7 @@ raft_retire(Raft *r)
 	if (r->role != RAFT_LEADER || raft_active(r)->index > r->hard.commit ||
 		raft_conf_is_voter(raft_active(r), r->cfg.id))
 		return;
+	RAFT_ASSERT(raft_active(r) == raft_committed_conf(r));
 	for (uint32_t i = 0; i < r->npeers; i++)
 		if (r->peers[i].match == r->log.last_index &&
 			raft_conf_is_voter(raft_active(r), r->peers[i].id))
@@ -195,6 +213,7 @@ raft_retire(Raft *r)
 	if (to != RAFT_NONE)
 		raft_send_timeout_now(r, to);
 	raft_become_follower(r, r->hard.term, RAFT_NONE);
+	RAFT_ASSERT(!raft_is_promotable(r));
 }
 
 /*
@@ -207,6 +226,8 @@ raft_is_instance_of(const Raft *r, uint32_t id, const uint8_t *instance)
 {
 	static const uint8_t none[RAFT_INSTANCE_LEN];
 	const RaftConf *confs[2] = {raft_active(r), r->confs.confs[0]};
+
+	RAFT_ASSERT(id != RAFT_NONE);
 
 	for (int i = 0; i < 2; i++)
 	{
@@ -224,6 +245,8 @@ void
 raft_conf_activated(Raft *r)
 {
 	RAFT_ASSERT(r->confs.n > 0);
+	RAFT_ASSERT(r->confs.n == 1 || raft_active(r)->index <= r->log.last_index);
+	RAFT_ASSERT(r->confs.n == 1 || raft_active(r)->index > r->hard.commit);
 
 	r->conf_changed = true;
 	r->foreign = !raft_is_instance_of(r, r->cfg.id, r->cfg.instance);

@@ -14,7 +14,10 @@ void
 progress_init(Progress *p, uint32_t id, uint64_t next, int64_t now_us,
 			  RaftInflight *ring, uint32_t cap)
 {
-	RAFT_ASSERT(next > 0 && cap > 0);
+	RAFT_ASSERT(next > 0);
+	RAFT_ASSERT(cap > 0);
+	RAFT_ASSERT(id != RAFT_NONE);
+
 	memset(p, 0, sizeof(*p));
 	p->id = id;
 	p->next = next;
@@ -26,6 +29,8 @@ progress_init(Progress *p, uint32_t id, uint64_t next, int64_t now_us,
 static void
 window_reset(Progress *p)
 {
+	RAFT_ASSERT(p->match < p->next);
+
 	p->head = 0;
 	p->count = 0;
 	p->inflight_bytes = 0;
@@ -34,6 +39,10 @@ window_reset(Progress *p)
 static void
 window_free_to(Progress *p, uint64_t index)
 {
+	RAFT_ASSERT(p->head < p->cap);
+	RAFT_ASSERT(p->count <= p->cap);
+	RAFT_ASSERT(index <= p->match);
+
 	while (p->count > 0 && p->ring[p->head].last <= index)
 	{
 		RAFT_ASSERT(p->inflight_bytes >= p->ring[p->head].bytes);
@@ -48,6 +57,8 @@ void
 progress_to_probe(Progress *p)
 {
 	uint64_t	next = p->match + 1;
+
+	RAFT_ASSERT(p->state == PROGRESS_REPLICATE || p->count == 0);
 
 	/* what refusals taught so far stays good */
 	if (p->state == PROGRESS_PROBE)
@@ -69,6 +80,9 @@ progress_to_probe(Progress *p)
 void
 progress_to_replicate(Progress *p)
 {
+	RAFT_ASSERT(p->state != PROGRESS_REPLICATE);
+	RAFT_ASSERT(p->count == 0);
+
 	p->state = PROGRESS_REPLICATE;
 	p->probe_sent = false;
 	p->next = p->match + 1;
@@ -79,6 +93,9 @@ progress_to_replicate(Progress *p)
 void
 progress_to_snapshot(Progress *p, uint64_t index)
 {
+	RAFT_ASSERT(p->state != PROGRESS_SNAPSHOT);
+	RAFT_ASSERT(index > p->match);
+
 	p->state = PROGRESS_SNAPSHOT;
 	p->snapshot_index = index;
 	p->snapshot_sent = false;
@@ -98,12 +115,15 @@ progress_acked(Progress *p, uint64_t index)
 		p->next = index + 1;
 	window_free_to(p, index);
 	RAFT_ASSERT(p->match < p->next);
+	RAFT_ASSERT(p->count == 0 || p->ring[p->head].last > p->match);
 	return news;
 }
 
 bool
 progress_rejected(Progress *p, uint64_t rejected, uint64_t meet)
 {
+	RAFT_ASSERT(p->match < p->next);
+
 	/*
 	 * Refusals never move match (P-14): neither up, whatever they hint at, nor
 	 * down.
@@ -126,6 +146,8 @@ progress_rejected(Progress *p, uint64_t rejected, uint64_t meet)
 	p->next = (meet > p->match ? meet : p->match) + 1;
 	p->probe_sent = false;
 	RAFT_ASSERT(p->match < p->next);
+	RAFT_ASSERT(p->state == PROGRESS_PROBE);
+	RAFT_ASSERT(p->count == 0);
 	return true;
 }
 
@@ -140,11 +162,17 @@ progress_lost(Progress *p, uint64_t last)
 	p->state = PROGRESS_REPLICATE;
 	progress_to_probe(p);
 	RAFT_ASSERT(p->next == last + 1);
+	RAFT_ASSERT(p->state == PROGRESS_PROBE);
+	RAFT_ASSERT(p->count == 0);
 }
 
 bool
 progress_window_full(const Progress *p, uint32_t max_messages, uint64_t max_bytes)
 {
+	/* an empty window is never full */
+	RAFT_ASSERT(max_messages > 0);
+	RAFT_ASSERT(p->cap > 0);
+
 	return p->count >= p->cap || p->count >= max_messages ||
 		(p->count > 0 && p->inflight_bytes >= max_bytes);
 }
@@ -154,8 +182,11 @@ progress_sent(Progress *p, uint64_t last, uint64_t bytes)
 {
 	RaftInflight *slot;
 
-	RAFT_ASSERT(p->state == PROGRESS_REPLICATE && p->count < p->cap);
+	RAFT_ASSERT(p->state == PROGRESS_REPLICATE);
+	RAFT_ASSERT(p->count < p->cap);
 	RAFT_ASSERT(last >= p->next);
+	RAFT_ASSERT(p->count == 0 || p->ring[(p->head + p->count - 1) % p->cap].last == p->next - 1);
+
 	slot = &p->ring[(p->head + p->count) % p->cap];
 	slot->last = last;
 	slot->bytes = bytes;
@@ -174,11 +205,16 @@ progress_answered(Progress *p, int64_t rtt_us)
 		p->rtt_us += (rtt_us - p->rtt_us) / 8;
 	if (p->rtt_us == 0)
 		p->rtt_us = 1;
+	RAFT_ASSERT(p->rtt_us > 0);
 }
 
 void
 progress_round(Progress *p, uint64_t last_index, int64_t now_us, int64_t limit_us)
 {
+	RAFT_ASSERT(p->match <= last_index);
+	RAFT_ASSERT(p->round_goal <= last_index);
+	RAFT_ASSERT(p->round_goal == 0 || p->round_start_us <= now_us);
+
 	if (p->round_goal == 0)
 	{
 		p->round_goal = last_index;

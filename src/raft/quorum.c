@@ -24,6 +24,8 @@ raft_majority_value(uint64_t *v, size_t n)
 			v[j] = v[j - 1];
 		v[j] = x;
 	}
+	RAFT_ASSERT(v[0] >= v[n / 2]);
+	RAFT_ASSERT(v[n / 2] >= v[n - 1]);
 	return v[n / 2];
 }
 
@@ -37,6 +39,7 @@ raft_majority_vote(size_t n, size_t yes, size_t no)
 		return RAFT_VOTE_WON;
 	if (no > n - need)
 		return RAFT_VOTE_LOST;
+	RAFT_ASSERT(yes + no < n);
 	return RAFT_VOTE_PENDING;
 }
 
@@ -45,6 +48,9 @@ half_value(const RaftConf *conf, bool outgoing, RaftValueFn value, const void *a
 {
 	uint64_t	v[RAFT_MAX_MEMBERS];
 	size_t		n = 0;
+
+	RAFT_ASSERT(conf->nmembers <= RAFT_MAX_MEMBERS);
+	RAFT_ASSERT(!outgoing || conf->joint);
 
 	for (uint32_t i = 0; i < conf->nmembers; i++)
 	{
@@ -78,6 +84,8 @@ half_vote(const RaftConf *conf, bool outgoing, RaftBallotFn ballot, const void *
 				yes = 0,
 				no = 0;
 
+	RAFT_ASSERT(!outgoing || conf->joint);
+
 	for (uint32_t i = 0; i < conf->nmembers; i++)
 	{
 		const RaftMember *m = &conf->members[i];
@@ -86,6 +94,7 @@ half_vote(const RaftConf *conf, bool outgoing, RaftBallotFn ballot, const void *
 		{
 			int			b = ballot(arg, m->id);
 
+			RAFT_ASSERT(b >= -1 && b <= 1);
 			n++;
 			yes += b == 1;
 			no += b == 0;

@@ -33,6 +33,9 @@ raft_config_default(RaftConfig *config)
 static void
 set_config(Raft *r, const RaftConfig *config)
 {
+	RAFT_ASSERT(config->id != RAFT_NONE);
+	RAFT_ASSERT(r->cfg.id == RAFT_NONE || r->cfg.id == config->id);
+
 	r->cfg = *config;
 	if (r->cfg.heartbeat_interval_us < 1)
 		r->cfg.heartbeat_interval_us = 1;
@@ -48,6 +51,7 @@ set_config(Raft *r, const RaftConfig *config)
 		r->cfg.max_apply_entries = 1;
 	if (r->cfg.lease_drift_us <= 0)
 		r->cfg.lease_drift_us = r->cfg.election_timeout_us / 10;
+	RAFT_ASSERT(r->cfg.election_timeout_us > r->cfg.heartbeat_interval_us);
 }
 
 static void
@@ -66,6 +70,8 @@ load_disk(Raft *r, const RaftDisk *disk)
 	RaftStatus	status = raft_log_init(&r->log, disk);
 	uint64_t	last = 0;
 	uint64_t	applied = disk->applied;
+
+	RAFT_ASSERT(disk->nconfs == 0 || disk->confs != NULL);
 
 	if (status != RAFT_OK)
 		return status;
@@ -132,6 +138,11 @@ load_disk(Raft *r, const RaftDisk *disk)
 	r->nonvoting_until = disk->nonvoting_until;
 	r->saved_conf = disk->conf.index;
 	raft_confs_commit(&r->confs, r->hard.commit);
+	RAFT_ASSERT(r->log.first_index - 1 <= r->emitted);
+	RAFT_ASSERT(r->emitted <= r->hard.commit);
+	RAFT_ASSERT(r->hard.commit <= r->log.stable);
+	RAFT_ASSERT(raft_log_last_term(&r->log) <= r->hard.term);
+	RAFT_ASSERT(r->hard.term > disk->hard.term || r->hard.vote == disk->hard.vote);
 	return RAFT_OK;
 }
 
@@ -175,6 +186,9 @@ raft_create(const RaftConfig *config, const RaftDisk *disk, int64_t now_us,
 	/* no member to wait for */
 	if (raft_is_promotable(r) && !raft_other_voters(r))
 		r->election_deadline_us = now_us;
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
+	RAFT_ASSERT(r->leader == RAFT_NONE);
+	RAFT_ASSERT(r->ring_cap > 0);
 	*raft = r;
 	return RAFT_OK;
 }
@@ -214,6 +228,8 @@ raft_set_config(Raft *r, const RaftConfig *config)
 void
 raft_tick(Raft *r, int64_t now_us, uint64_t entropy)
 {
+	RAFT_ASSERT(!r->fenced || r->role == RAFT_FOLLOWER);
+
 	set_now(r, now_us);
 	r->rng ^= entropy;
 	if (r->fenced)
@@ -223,6 +239,7 @@ raft_tick(Raft *r, int64_t now_us, uint64_t entropy)
 		raft_tick_leader(r);
 	else
 		raft_tick_follower(r);
+	RAFT_ASSERT(raft_reads_deadline(r) > r->now_us);
 }
 
 void
@@ -236,6 +253,8 @@ static void
 answer_stale(Raft *r, const RaftMsg *m)
 {
 	RaftMsg		resp = {0};
+
+	RAFT_ASSERT(m->term < r->hard.term);
 
 	switch (m->type)
 	{
@@ -265,6 +284,8 @@ answer_stale(Raft *r, const RaftMsg *m)
 static bool
 enter_term(Raft *r, const RaftMsg *m)
 {
+	RAFT_ASSERT(m->term > r->hard.term);
+
 	switch (m->type)
 	{
 		case RAFT_MSG_PREVOTE:
@@ -293,6 +314,8 @@ enter_term(Raft *r, const RaftMsg *m)
 			raft_become_follower(r, m->term, RAFT_NONE);
 			break;
 	}
+	/* only pre-votes leave the term as it is */
+	RAFT_ASSERT(m->term == r->hard.term || m->type <= RAFT_MSG_PREVOTE_RESP);
 	return true;
 }
 
@@ -300,6 +323,8 @@ enter_term(Raft *r, const RaftMsg *m)
 static RaftStatus
 from_leader(Raft *r, RaftMsg *m)
 {
+	RAFT_ASSERT(m->term == r->hard.term);
+
 	if (r->role == RAFT_LEADER || (r->leader != RAFT_NONE && r->leader != m->from))
 		return RAFT_INVALID;	/* two leaders in one term: not ours to follow */
 	if (r->role != RAFT_FOLLOWER)
@@ -308,6 +333,8 @@ from_leader(Raft *r, RaftMsg *m)
 	r->leader_contact_us = r->now_us;
 	r->hurry_until_us = 0;
 	raft_reset_election_timer(r);
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
+	RAFT_ASSERT(r->leader == m->from);
 
 	switch (m->type)
 	{
@@ -323,6 +350,11 @@ from_leader(Raft *r, RaftMsg *m)
 static RaftStatus
 raft_dispatch(Raft *r, RaftMsg *m)
 {
+	RAFT_ASSERT(!r->fenced);
+	RAFT_ASSERT(m->to == r->cfg.id);
+	RAFT_ASSERT(m->from != r->cfg.id);
+	RAFT_ASSERT_SLOW(raft_msg_valid(m));
+
 	if (m->term > r->hard.term)
 	{
 		if (!enter_term(r, m))
@@ -387,6 +419,9 @@ raft_recv(Raft *r, RaftMsg *msg, int64_t now_us)
 	else
 		status = raft_dispatch(r, msg);
 	raft_msg_free(msg);
+	RAFT_ASSERT(status != RAFT_FENCED || r->fenced);
+	RAFT_ASSERT(r->hard.commit <= r->log.last_index);
+	RAFT_ASSERT((r->role == RAFT_LEADER) == (r->leader == r->cfg.id));
 	return status;
 }
 
@@ -403,6 +438,7 @@ raft_append_done(Raft *r, uint64_t term, uint64_t index, int64_t now_us)
 	 */
 	if (term != r->hard.term || !raft_log_durable(&r->log, term, index, &again))
 		return;
+	RAFT_ASSERT(r->handed_hard.term == term);
 	r->append_again |= again;
 	r->reset_unsynced = r->reset_unsynced && r->reset_index != 0;
 	if (r->fenced)
@@ -445,6 +481,7 @@ raft_peer_down(Raft *r, uint32_t peer, int64_t now_us)
 	 * The leader's process is gone, most likely. Ask the others at once; those
 	 * that still hear it refuse. A promised lease is kept all the same.
 	 */
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
 	if (raft_is_promotable(r) && r->now_us >= r->promise_until_us)
 	{
 		r->hurry_until_us = r->now_us + r->cfg.election_timeout_us / 4;
@@ -452,6 +489,7 @@ raft_peer_down(Raft *r, uint32_t peer, int64_t now_us)
 	}
 	else
 		raft_set_leader(r, RAFT_NONE);
+	RAFT_ASSERT(r->leader != peer || r->hard.term >= RAFT_LIMIT - 1);
 }
 
 void
@@ -469,6 +507,7 @@ raft_peer_up(Raft *r, uint32_t peer, int64_t now_us)
 	p->snapshot_sent = false;
 	p->driver_paused = false;
 	r->dirty = true;
+	RAFT_ASSERT(p->count == 0);
 }
 
 void
@@ -492,4 +531,7 @@ raft_compacted(Raft *r, uint64_t first_index)
 	if (r->emitted + 1 < first_index)
 		r->emitted = first_index - 1;
 	r->dirty = true;
+	RAFT_ASSERT(r->log.first_index >= first_index);
+	RAFT_ASSERT(r->log.first_index - 1 <= r->emitted);
+	RAFT_ASSERT(r->emitted <= r->hard.commit);
 }

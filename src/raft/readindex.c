@@ -42,6 +42,9 @@ push_wait(Raft *r, const RaftReadWait *w)
 {
 	RAFT_ASSERT(r->waits.n <= r->waits.cap);
 	RAFT_ASSERT(w->round == 0);
+	RAFT_ASSERT(r->leader != RAFT_NONE);
+	RAFT_ASSERT(r->role == RAFT_LEADER || w->from == r->cfg.id);
+	RAFT_ASSERT(r->waits.n == 0 || r->waits.waits[r->waits.n - 1].since_us <= w->since_us);
 
 	if (r->waits.n == r->waits.cap)
 	{
@@ -71,6 +74,11 @@ static void
 readindex_finish(Raft *r, const RaftReadWait *w, bool ok, uint64_t index)
 {
 	RaftMsg		m = {0};
+
+	RAFT_ASSERT(w->from != RAFT_NONE);
+	RAFT_ASSERT(!ok || w->from == r->cfg.id || r->role == RAFT_LEADER);
+	/* a leader's read index is a committed entry of its own term (P-37) */
+	RAFT_ASSERT(!ok || r->role != RAFT_LEADER || (index >= r->term_start && index <= r->hard.commit));
 
 	if (w->from == r->cfg.id)
 	{
@@ -111,6 +119,8 @@ is_of_pair(const void *arg, uint32_t id)
 {
 	const Pair *pair = arg;
 
+	RAFT_ASSERT(pair->one != pair->other);
+
 	return id == pair->one || id == pair->other;
 }
 
@@ -139,9 +149,12 @@ round_of(const void *arg, uint32_t id)
 	const Raft *r = arg;
 	const Progress *p;
 
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+
 	if (id == r->cfg.id)
 		return r->round;
 	p = raft_peer_const(r, id);
+	RAFT_ASSERT(p == NULL || p->acked_round <= r->round);
 	return p != NULL ? p->acked_round : 0;
 }
 
@@ -153,6 +166,8 @@ raft_rounds_acked(Raft *r)
 	size_t		n = 0;
 
 	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->confirmed_round <= r->round);
+
 	if (confirmed > r->round)
 		confirmed = r->round;
 	if (confirmed > r->confirmed_round)
@@ -164,6 +179,7 @@ raft_rounds_acked(Raft *r)
 		n++;
 	}
 	drop_waits(r, n);
+	RAFT_ASSERT(r->waits.n == 0 || r->waits.waits[0].round <= r->round);
 }
 
 int64_t
@@ -171,6 +187,8 @@ raft_lease_until(const Raft *r)
 {
 	uint64_t	round;
 	int64_t		until;
+
+	RAFT_ASSERT(r->lease_floor <= r->round);
 
 	if (!r->cfg.lease_reads || r->role != RAFT_LEADER || r->hard.commit < r->term_start)
 		return 0;
@@ -186,6 +204,8 @@ raft_lease_until(const Raft *r)
 		return 0;
 	until = r->round_start_us[round % RAFT_ROUNDS] + r->cfg.election_timeout_us -
 		r->cfg.lease_drift_us;
+	/* the lease ends no later than the followers' promises (P-42) */
+	RAFT_ASSERT(until <= r->now_us + r->cfg.election_timeout_us);
 	return until > 0 ? until : 0;
 }
 
@@ -201,6 +221,8 @@ raft_lease_valid(const Raft *r, int64_t now_us)
 static int64_t
 patience_us(const Raft *r, const Progress *p)
 {
+	RAFT_ASSERT(p->rtt_us >= 0);
+
 	return r->cfg.heartbeat_interval_us / 8 + 2 * p->rtt_us;
 }
 
@@ -208,6 +230,8 @@ patience_us(const Raft *r, const Progress *p)
 static bool
 is_prompt(const Raft *r, const Progress *p)
 {
+	RAFT_ASSERT(p->asked_round <= r->round);
+
 	return p->state == PROGRESS_REPLICATE && !p->departing && p->acked_round != 0 &&
 		(p->acked_round >= p->asked_round ||
 		 r->now_us - p->silent_since_us < patience_us(r, p));
@@ -225,6 +249,8 @@ is_chosen(const void *arg, uint32_t id)
 	const Chosen *chosen = arg;
 	const Raft *r = chosen->r;
 
+	RAFT_ASSERT(r->npeers <= 8 * sizeof(chosen->peers));
+
 	for (uint32_t i = 0; i < r->npeers; i++)
 		if (r->peers[i].id == id)
 			return (chosen->peers >> i) & 1;
@@ -236,6 +262,8 @@ static bool
 choose_quorum(const Raft *r, Chosen *chosen)
 {
 	const RaftConf *conf = raft_active(r);
+
+	RAFT_ASSERT(r->role == RAFT_LEADER);
 
 	chosen->r = r;
 	chosen->peers = 0;
@@ -267,6 +295,7 @@ ask_quorum(Raft *r)
 
 	RAFT_ASSERT(r->role == RAFT_LEADER);
 	RAFT_ASSERT(r->hard.commit >= r->term_start);
+	RAFT_ASSERT(r->waits.n > 0);
 
 	if (!choose_quorum(r, &chosen))
 	{
@@ -277,6 +306,7 @@ ask_quorum(Raft *r)
 	for (uint32_t i = 0; i < r->npeers; i++)
 		if ((chosen.peers >> i) & 1)
 			raft_send_heartbeat(r, &r->peers[i]);
+	RAFT_ASSERT(r->round > r->wide_round && r->round > r->confirmed_round);
 }
 
 /* When a narrow round is late; INT64_MAX: no member waits for one. */
@@ -286,6 +316,8 @@ raft_narrow_deadline(const Raft *r)
 	int64_t		slowest_us = 0;
 
 	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->wide_round <= r->round);
+
 	if (r->waits.n == 0 || r->waits.waits[0].round <= r->wide_round)
 		return INT64_MAX;
 	for (uint32_t i = 0; i < r->npeers; i++)
@@ -327,6 +359,9 @@ flush_leader_reads(Raft *r)
 	ask_quorum(r);
 	for (size_t i = first; i < r->waits.n; i++)
 	{
+		RAFT_ASSERT(r->waits.waits[i].round == 0);
+		/* the round began after the read arrived (P-39) */
+		RAFT_ASSERT(r->waits.waits[i].since_us <= r->round_start_us[r->round % RAFT_ROUNDS]);
 		r->waits.waits[i].round = r->round;
 		r->waits.waits[i].index = r->hard.commit;
 	}
@@ -354,6 +389,7 @@ forward_reads(Raft *r)
 			if (r->forward_seq == 0)
 				r->forward_seq = 1;
 		}
+		RAFT_ASSERT(r->waits.waits[i - 1].from == r->cfg.id);
 		any = true;
 		r->waits.waits[i - 1].round = r->forward_seq;
 	}
@@ -362,6 +398,7 @@ forward_reads(Raft *r)
 	m.type = RAFT_MSG_READ_INDEX;
 	m.context = r->forward_seq;
 	raft_send(r, r->leader, &m, false);
+	RAFT_ASSERT(m.context != 0);
 }
 
 void
@@ -394,6 +431,8 @@ raft_flush_reads(Raft *r)
 {
 	if (r->waits.n == 0)
 		return;
+	RAFT_ASSERT(r->leader != RAFT_NONE);
+	RAFT_ASSERT(r->role == RAFT_LEADER || r->role == RAFT_FOLLOWER);
 	if (r->role == RAFT_LEADER)
 		flush_leader_reads(r);
 	else
@@ -404,6 +443,8 @@ raft_flush_reads(Raft *r)
 void
 raft_fail_reads(Raft *r)
 {
+	RAFT_ASSERT(r->waits.n == 0 || r->leader != RAFT_NONE);
+
 	for (size_t i = 0; i < r->waits.n; i++)
 		readindex_finish(r, &r->waits.waits[i], false, 0);
 	r->waits.n = 0;
@@ -426,6 +467,8 @@ raft_expire_reads(Raft *r)
 int64_t
 raft_reads_deadline(const Raft *r)
 {
+	RAFT_ASSERT(r->waits.n == 0 || r->waits.waits[0].since_us <= r->now_us);
+
 	return r->waits.n == 0 ? INT64_MAX :
 		r->waits.waits[0].since_us + r->cfg.election_timeout_us;
 }

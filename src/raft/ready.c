@@ -21,6 +21,8 @@ payload_bytes(const RaftReady *out)
 {
 	uint64_t	bytes = 0;
 
+	RAFT_ASSERT((out->entries == NULL) == (out->nentries == 0));
+
 	for (size_t i = 0; i < out->nentries; i++)
 		if (out->entries[i].data != NULL)
 			bytes += out->entries[i].data->len;
@@ -34,6 +36,11 @@ hand_out_writes(Raft *r, RaftReady *out)
 	bool		voted = r->hard.term != r->handed_hard.term ||
 		r->hard.vote != r->handed_hard.vote;
 	uint64_t	durable = r->reset_unsynced ? 0 : log->stable;
+
+	/* term and commit index are monotonic; a vote is final within its term */
+	RAFT_ASSERT(r->hard.term >= r->handed_hard.term);
+	RAFT_ASSERT(r->hard.commit >= r->handed_hard.commit);
+	RAFT_ASSERT(!voted || r->hard.term > r->handed_hard.term || r->handed_hard.vote == RAFT_NONE);
 
 	/*
 	 * The commit index is written only as far as the entries are durable: so
@@ -52,10 +59,15 @@ hand_out_writes(Raft *r, RaftReady *out)
 		out->entries = raft_log_get(log, log->handed + 1);
 		out->nentries = log->last_index - log->handed;
 		RAFT_ASSERT(out->entries != NULL);
+		RAFT_ASSERT(out->entries[out->nentries - 1].index == log->last_index);
 	}
 	out->must_sync = voted || out->nentries > 0 || out->truncate_from != 0 ||
 		out->reset_index != 0;
 
+	RAFT_ASSERT(out->hard.commit <= r->hard.commit);
+	RAFT_ASSERT(out->truncate_from == 0 || out->truncate_from > r->handed_hard.commit);
+	RAFT_ASSERT(out->truncate_from == 0 || out->truncate_from == log->handed + 1);
+	RAFT_ASSERT((out->reset_index == 0) == (out->reset_term == 0));
 	log->truncate_from = 0;
 	log->handed = log->last_index;
 	r->reset_index = r->reset_term = 0;
@@ -69,6 +81,7 @@ hand_out_writes(Raft *r, RaftReady *out)
 		out->append_index = log->handed;
 		r->append_again = false;
 	}
+	RAFT_ASSERT(!out->must_sync || log->nout > 0);
 }
 
 /* Committed and durable here, and not while a table sync is to come. */
@@ -99,6 +112,9 @@ hand_out_commits(Raft *r, RaftReady *out)
 		last = r->emitted + r->cfg.max_apply_entries;
 	out->commit_last = last;
 	r->emitted = last;
+	RAFT_ASSERT(out->commit_first >= r->log.first_index);
+	RAFT_ASSERT(out->commit_first <= out->commit_last);
+	RAFT_ASSERT(out->commit_last <= r->hard.commit && out->commit_last <= r->log.stable);
 	return r->hard.commit > last && r->log.stable > last;
 }
 
@@ -107,6 +123,8 @@ next_deadline(const Raft *r)
 {
 	int64_t		deadline = raft_reads_deadline(r);
 	int64_t		at;
+
+	RAFT_ASSERT(!r->fenced || r->waits.n == 0);
 
 	if (r->fenced)
 		return INT64_MAX;
@@ -132,8 +150,10 @@ raft_take_ready(Raft *r, RaftReady *out)
 	bool		more;
 
 	RAFT_ASSERT(r->log.first_index - 1 <= r->log.stable);
-	RAFT_ASSERT(r->log.stable <= r->log.handed && r->log.handed <= r->log.last_index);
+	RAFT_ASSERT(r->log.stable <= r->log.handed);
+	RAFT_ASSERT(r->log.handed <= r->log.last_index);
 	RAFT_ASSERT(raft_log_last_term(&r->log) <= r->hard.term);
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER || (!r->fenced && !r->install && r->nonvoting_until == 0));
 
 	memset(out, 0, sizeof(*out));
 	if (!raft_log_reserve_handout(&r->log))
@@ -177,4 +197,9 @@ raft_take_ready(Raft *r, RaftReady *out)
 	out->conf_changed = r->conf_changed;
 	r->role_changed = r->conf_changed = false;
 	out->next_deadline_us = more ? r->now_us : next_deadline(r);
+	RAFT_ASSERT(r->log.handed == r->log.last_index);
+	RAFT_ASSERT(out->hard.term == r->hard.term);
+	RAFT_ASSERT(out->hard.vote == r->hard.vote);
+	RAFT_ASSERT(!out->must_sync || out->append_pending);
+	RAFT_ASSERT(!out->install || (out->commit_first == 0 && out->install_from != RAFT_NONE));
 }

@@ -21,12 +21,16 @@ request_load(Raft *r, Progress *p)
 	RaftLoad   *load;
 	uint64_t	last = raft_log_cache_first(&r->log) - 1;
 
+	RAFT_ASSERT(p->state == PROGRESS_REPLICATE);
+	RAFT_ASSERT(p->next >= r->log.first_index);
+
 	if (p->load_pending)
 		return;
 	load = raft_emit_load(r);
 	if (load == NULL)
 		return;
-	RAFT_ASSERT(last <= r->log.stable && p->next <= last);
+	RAFT_ASSERT(last <= r->log.stable);
+	RAFT_ASSERT(p->next <= last);
 	load->peer = p->id;
 	load->first_index = p->next;
 	load->last_index = last;
@@ -40,6 +44,9 @@ note_commit_sent(Raft *r, Progress *p, uint64_t upto)
 {
 	uint64_t	told = r->hard.commit < upto ? r->hard.commit : upto;
 
+	RAFT_ASSERT(upto < p->next);
+	RAFT_ASSERT(p->sent_commit <= r->hard.commit);
+
 	if (p->sent_commit < told)
 		p->sent_commit = told;
 }
@@ -51,6 +58,13 @@ static bool
 send_append(Raft *r, Progress *p, const RaftEntry *entries, size_t n, uint64_t bytes, bool quiet)
 {
 	RaftMsg		m = {0};
+
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(p->state == PROGRESS_REPLICATE || (p->state == PROGRESS_PROBE && !p->probe_sent));
+	RAFT_ASSERT(p->next - 1 + n <= r->log.last_index);
+	RAFT_ASSERT(n <= RAFT_MAX_ENTRIES);
+	RAFT_ASSERT(bytes >= n * RAFT_ENTRY_OVERHEAD);
+	RAFT_ASSERT(!quiet || n == 0);
 
 	m.type = RAFT_MSG_APPEND;
 	m.index = p->next - 1;
@@ -66,6 +80,7 @@ send_append(Raft *r, Progress *p, const RaftEntry *entries, size_t n, uint64_t b
 		for (size_t i = 0; i < n; i++)
 		{
 			RAFT_ASSERT_SLOW(entries[i].index == p->next + i);
+			RAFT_ASSERT_SLOW(raft_log_matches(&r->log, entries[i].index, entries[i].term));
 			m.entries[i] = entries[i];
 			raft_buf_ref(entries[i].data);
 		}
@@ -90,6 +105,8 @@ replicate_fit(const Raft *r, const RaftEntry *entries, size_t n, uint64_t *bytes
 {
 	size_t		i = 0;
 
+	RAFT_ASSERT(n > 0);
+
 	*bytes = 0;
 	for (; i < n && i < RAFT_MAX_ENTRIES; i++)
 	{
@@ -99,6 +116,7 @@ replicate_fit(const Raft *r, const RaftEntry *entries, size_t n, uint64_t *bytes
 			break;
 		*bytes += b;
 	}
+	RAFT_ASSERT(i == 1 || (i > 1 && *bytes <= r->cfg.max_message_bytes));
 	return i;
 }
 
@@ -110,6 +128,9 @@ offer_snapshot(Raft *r, Progress *p)
 
 	RAFT_ASSERT(r->role == RAFT_LEADER);
 	RAFT_ASSERT(p->state == PROGRESS_SNAPSHOT);
+	RAFT_ASSERT(r->log.first_index > 1);
+	RAFT_ASSERT(r->log.prev_term > 0);
+	RAFT_ASSERT(r->log.first_index - 1 <= r->hard.commit);
 
 	if (p->snapshot_sent)
 		return;
@@ -146,6 +167,7 @@ send_next(Raft *r, Progress *p)
 
 	RAFT_ASSERT(p->match < p->next);
 	RAFT_ASSERT(p->next <= r->log.last_index + 1);
+	RAFT_ASSERT(!p->driver_paused);
 
 	if (p->state == PROGRESS_SNAPSHOT)
 	{
@@ -203,12 +225,15 @@ flush_peer(Raft *r, Progress *p)
 	if (p->state == PROGRESS_REPLICATE && p->sent_commit < r->hard.commit &&
 		p->sent_commit < p->next - 1)
 		(void) send_append(r, p, NULL, 0, 0, true);
+	RAFT_ASSERT(p->state == PROGRESS_REPLICATE || p->count == 0);
 }
 
 void
 raft_flush_peers(Raft *r)
 {
 	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(raft_log_last_term(&r->log) == r->hard.term);
+
 	if (!r->dirty)
 		return;
 	r->dirty = false;
@@ -222,6 +247,8 @@ raft_loaded(Raft *r, uint32_t peer, RaftEntry *entries, size_t n, int64_t now_us
 	Progress   *p = r->role == RAFT_LEADER ? raft_peer(r, peer) : NULL;
 	size_t		good = 0;
 	uint64_t	bytes;
+
+	RAFT_ASSERT(n == 0 || entries != NULL);
 
 	if (now_us > r->now_us)
 		r->now_us = now_us;
@@ -255,6 +282,8 @@ raft_loaded(Raft *r, uint32_t peer, RaftEntry *entries, size_t n, int64_t now_us
 static bool
 replicate_departed(Raft *r, Progress *p)
 {
+	RAFT_ASSERT(p->departing == (raft_conf_find(raft_active(r), p->id) == NULL));
+
 	if (!p->departing)
 		return false;
 	if (r->now_us >= p->departing_until_us)
@@ -269,6 +298,8 @@ void
 raft_begin_round(Raft *r)
 {
 	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->round == 0 || r->round_start_us[r->round % RAFT_ROUNDS] <= r->now_us);
+
 	r->round++;
 	r->round_start_us[r->round % RAFT_ROUNDS] = r->now_us;
 }
@@ -280,6 +311,8 @@ raft_send_heartbeat(Raft *r, Progress *p)
 
 	RAFT_ASSERT(r->role == RAFT_LEADER);
 	RAFT_ASSERT(p->match <= r->log.last_index);
+	RAFT_ASSERT(p->asked_round < r->round);
+	RAFT_ASSERT(r->round_start_us[r->round % RAFT_ROUNDS] == r->now_us);
 
 	m.type = RAFT_MSG_HEARTBEAT;
 	m.context = r->round;
@@ -343,13 +376,16 @@ raft_send_timeout_now(Raft *r, uint32_t to)
 
 	RAFT_ASSERT(r->role == RAFT_LEADER);
 	RAFT_ASSERT(to != RAFT_NONE && to != r->cfg.id);
+	RAFT_ASSERT(p != NULL);
+	RAFT_ASSERT(p->match == r->log.last_index);
 
 	m.type = RAFT_MSG_TIMEOUT_NOW;
 	m.index = r->log.last_index;
 	m.log_term = raft_log_last_term(&r->log);
 	r->timeout_now_sent = true;
 	r->timeout_now_index = m.index;
-	if (p != NULL)
-		p->order_index = m.index;
+	p->order_index = m.index;
 	raft_send(r, to, &m, false);
+	/* this suspends the lease (P-41) */
+	RAFT_ASSERT(raft_order_open(p));
 }

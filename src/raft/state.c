@@ -42,10 +42,13 @@ raft_set_commit(Raft *r, uint64_t commit)
 	uint64_t	old = r->hard.commit;
 
 	RAFT_ASSERT(commit <= r->log.last_index);
+	RAFT_ASSERT(!r->fenced);
+
 	if (commit <= old)
 		return;
 	r->hard.commit = commit;
 	raft_confs_commit(&r->confs, commit);
+	RAFT_ASSERT(r->confs.n == 1 || r->confs.confs[1]->index > commit);
 
 	if (r->role != RAFT_LEADER)
 		return;
@@ -56,6 +59,7 @@ raft_set_commit(Raft *r, uint64_t commit)
 		const RaftEntry *e = raft_log_get(&r->log, i);
 
 		RAFT_ASSERT(e != NULL);
+		RAFT_ASSERT(e->term == r->hard.term);
 		if (e->type == RAFT_ENTRY_DATA && e->data != NULL)
 		{
 			RAFT_ASSERT(r->uncommitted_bytes >= e->data->len);
@@ -63,29 +67,39 @@ raft_set_commit(Raft *r, uint64_t commit)
 		}
 	}
 	r->dirty = true;
+	RAFT_ASSERT(commit < r->log.last_index || r->uncommitted_bytes == 0);
 }
 
 RaftRole
 raft_role(const Raft *r)
 {
+	RAFT_ASSERT((r->role == RAFT_LEADER) == (r->leader == r->cfg.id));
+
 	return r->role;
 }
 
 uint64_t
 raft_term(const Raft *r)
 {
+	RAFT_ASSERT(r->hard.term >= r->handed_hard.term);
+
 	return r->hard.term;
 }
 
 uint32_t
 raft_leader(const Raft *r)
 {
+	RAFT_ASSERT(r->leader == RAFT_NONE || r->role == RAFT_FOLLOWER || r->role == RAFT_LEADER);
+
 	return r->leader;
 }
 
 uint64_t
 raft_commit_index(const Raft *r)
 {
+	RAFT_ASSERT(r->emitted <= r->hard.commit);
+	RAFT_ASSERT(r->hard.commit <= r->log.last_index);
+
 	return r->hard.commit;
 }
 
@@ -112,18 +126,24 @@ raft_conf(const Raft *r)
 const RaftConf *
 raft_committed_conf(const Raft *r)
 {
+	RAFT_ASSERT(r->confs.n > 0);
+
 	return r->confs.confs[0];
 }
 
 bool
 raft_is_fenced(const Raft *r)
 {
+	RAFT_ASSERT(!r->fenced || r->leader == RAFT_NONE);
+
 	return r->fenced;
 }
 
 bool
 raft_is_recovering(const Raft *r)
 {
+	RAFT_ASSERT(r->nonvoting_until == 0 || r->role == RAFT_FOLLOWER);
+
 	return r->nonvoting_until != 0;
 }
 
@@ -158,18 +178,25 @@ raft_has_quorum(const Raft *r, int64_t now_us)
 uint64_t
 raft_uncommitted_bytes(const Raft *r)
 {
+	RAFT_ASSERT(r->uncommitted_bytes == 0 || r->role == RAFT_LEADER);
+
 	return r->uncommitted_bytes;
 }
 
 uint32_t
 raft_transferee(const Raft *r)
 {
+	RAFT_ASSERT(r->transferee == RAFT_NONE || r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->transferee != r->cfg.id);
+
 	return r->transferee;
 }
 
 const Progress *
 raft_peer_const(const Raft *r, uint32_t id)
 {
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+
 	for (uint32_t i = 0; i < r->npeers; i++)
 		if (r->peers[i].id == id)
 			return &r->peers[i];
@@ -199,6 +226,10 @@ RaftStatus
 raft_leader_append(Raft *r, RaftEntry *e)
 {
 	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->hard.vote == r->cfg.id);
+	RAFT_ASSERT(e->index == 0);
+	RAFT_ASSERT(e->term == 0);
+
 	if (r->log.last_index >= RAFT_LIMIT)
 		return RAFT_INVALID;
 	if (!raft_log_reserve(&r->log, 1))
@@ -211,6 +242,7 @@ raft_leader_append(Raft *r, RaftEntry *e)
 		 e->timestamp.logical > r->last_timestamp.logical))
 		r->last_timestamp = e->timestamp;
 	r->dirty = true;
+	RAFT_ASSERT(e->index > r->term_start || (e->index == r->term_start && e->type == RAFT_ENTRY_NOOP));
 	return RAFT_OK;
 }
 
@@ -223,6 +255,7 @@ contact_of(const void *arg, uint32_t id)
 	if (id == r->cfg.id)
 		return (uint64_t) r->now_us ^ ((uint64_t) 1 << 63);
 	p = raft_peer_const(r, id);
+	RAFT_ASSERT(p == NULL || p->last_contact_us <= r->now_us);
 	return p != NULL ? (uint64_t) p->last_contact_us ^ ((uint64_t) 1 << 63) : 0;
 }
 
@@ -231,6 +264,8 @@ int64_t
 raft_quorum_contact(const Raft *r)
 {
 	uint64_t	v = raft_quorum_value(raft_active(r), contact_of, r);
+
+	RAFT_ASSERT(r->role == RAFT_LEADER);
 
 	return (int64_t) (v ^ ((uint64_t) 1 << 63));
 }
@@ -242,6 +277,8 @@ raft_abort_transfer(Raft *r)
 	bool		sent = r->timeout_now_sent;
 
 	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->transferee != RAFT_NONE);
+	RAFT_ASSERT(!sent || r->timeout_now_index <= r->log.last_index);
 
 	r->transferee = RAFT_NONE;
 	r->timeout_now_sent = false;

@@ -13,6 +13,8 @@ raft_reset_election_timer(Raft *r)
 {
 	int64_t		t = r->cfg.election_timeout_us;
 
+	RAFT_ASSERT(t > 0);
+
 	r->election_deadline_us = r->now_us + t + (int64_t) (raft_random(r) % (uint64_t) t);
 }
 
@@ -21,6 +23,8 @@ void
 raft_leave_leader(Raft *r)
 {
 	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->leader == r->cfg.id);
+
 	raft_fail_reads(r);
 	r->npeers = 0;
 	r->uncommitted_bytes = 0;
@@ -31,6 +35,9 @@ raft_leave_leader(Raft *r)
 void
 raft_set_leader(Raft *r, uint32_t leader)
 {
+	RAFT_ASSERT(leader != r->cfg.id);
+	RAFT_ASSERT(leader == RAFT_NONE || !r->fenced);
+
 	if (r->leader == leader)
 		return;
 	raft_fail_reads(r);
@@ -42,6 +49,9 @@ void
 raft_become_follower(Raft *r, uint64_t term, uint32_t leader)
 {
 	RAFT_ASSERT(term >= r->hard.term);
+	RAFT_ASSERT(term <= RAFT_LIMIT);
+	/* at most one leader in a term */
+	RAFT_ASSERT(term > r->hard.term || leader == RAFT_NONE || r->leader == RAFT_NONE);
 
 	if (r->role == RAFT_LEADER)
 		raft_leave_leader(r);
@@ -60,6 +70,9 @@ raft_become_follower(Raft *r, uint64_t term, uint32_t leader)
 		r->role_changed = true;
 		raft_reset_election_timer(r);
 	}
+	RAFT_ASSERT(r->npeers == 0);
+	RAFT_ASSERT(r->transferee == RAFT_NONE);
+	RAFT_ASSERT(r->uncommitted_bytes == 0);
 }
 
 void
@@ -70,4 +83,6 @@ raft_fence(Raft *r)
 	raft_become_follower(r, r->hard.term, RAFT_NONE);
 	r->fenced = true;
 	r->role_changed = true;
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
+	RAFT_ASSERT(r->waits.n == 0);
 }

@@ -8,6 +8,7 @@
  *-------------------------------------------------------------------------
  */
 #include "harness.h"
+#include "log/rlog_format.h"
 
 #define LAST 40
 
@@ -392,7 +393,49 @@ lost_write_revives_no_truncated_entry(void)
 	disk_env_free(de);
 }
 
+/* A truncation fails while a round is out. The round's success must not clear the error. */
+static void
+poisoned_while_a_round_is_out(void)
+{
+	DiskEnv    *de = disk_env_new(31);
+	Rlog	   *log = build_truncated(de);
+	RlogIo	   *io;
+
+	for (uint64_t i = 3; i < 40; i++)
+	{
+		append(log, i, 4, 400);
+		CHECK_EQ(round_of_io(log), RLOG_OK);
+	}
+	append(log, 40, 4, 400);
+	io = rlog_io_begin(log);
+	flip(de, "log/log-0000000000000001", SEGMENT_HEADER_BYTES, 1);
+	CHECK_EQ(rlog_truncate_suffix(log, 2), RLOG_IO_ERROR);
+	rlog_io_run(io);
+	(void) rlog_io_done(log, io);
+	CHECK_EQ(rlog_health(log, NULL), RLOG_IO_ERROR);
+	rlog_close(log);
+	disk_env_free(de);
+}
+
+/* A correct checksum does not make an impossible number valid. */
+static void
+numbers_that_would_overflow(void)
+{
+	RlogMeta	meta = {.meta_seq = 1, .first_index = UINT64_MAX};
+	uint8_t		bytes[META_HEADER_BYTES];
+	DiskEnv    *de = disk_env_new(32);
+	Rlog	   *log = build_truncated(de);
+
+	meta_encode(&meta, NULL, bytes);
+	CHECK(!meta_decode(bytes, sizeof(bytes), &meta));
+	CHECK_EQ(rlog_reset(log, UINT64_MAX, 4), RLOG_INVALID);
+	rlog_close(log);
+	disk_env_free(de);
+}
+
 const Test	tests_damage[] = {
+	TEST(poisoned_while_a_round_is_out),
+	TEST(numbers_that_would_overflow),
 	TEST(P32_every_byte_of_the_segments),
 	TEST(P32_sectors_gone),
 	TEST(misdirected_write),

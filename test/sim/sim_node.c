@@ -544,7 +544,6 @@ sim_node_stop(SimNode *node, bool power_cut)
 	node->raft = NULL;
 	if (node->io != NULL)
 	{
-		rlog_io_run(node->io);
 		(void) rlog_io_done(node->log, node->io);
 		node->io = NULL;
 	}
