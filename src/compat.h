@@ -134,7 +134,7 @@ compat_create_wait_event_set(int nevents)
 #define compat_build_attrmap_by_name(in, out) build_attrmap_by_name(in, out)
 #endif
 
-/* 18: a deferrable primary key is reported as well when asked for (7d6e703f3c) */
+/* 18: a deferrable primary key is reported as well on request (7d6e703f3c) */
 #if PG_VERSION_NUM >= 180000
 #define compat_primary_key_index(rel) RelationGetPrimaryKeyIndex(rel, false)
 #else

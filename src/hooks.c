@@ -594,7 +594,7 @@ hooks_committed(void)
 {
 	uint64		index;
 
-	/* before who waits for the entries learns that they are applied */
+	/* before waiters learn that the entries are applied */
 	sequences_transaction_end(true);
 
 	/* then: the owner of the next entry waits for it */
@@ -694,7 +694,7 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 	if (phase != RESOURCE_RELEASE_AFTER_LOCKS || !is_top_level)
 		return;
 	handover_unregister();
-	/* may wait for a moment, which others who NOTIFY must not have to (capture/notify.c) */
+	/* may wait for a moment, and must not block other sessions' NOTIFY (capture/notify.c) */
 	lock_transaction_end();
 	write_locks_released(is_commit);
 	commit_locks_released(is_commit);

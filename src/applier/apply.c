@@ -352,7 +352,7 @@ apply_entry(uint64 index, Batch *batch)
 		case RAFT_ENTRY_NOOP:
 			break;
 		case RAFT_ENTRY_CONF:
-			tablecopy_look_again(); /* who was removed ends nothing any more */
+			tablecopy_look_again(); /* a removed member finishes nothing */
 			break;
 		case RAFT_ENTRY_DATA:
 			apply_data(&entry, batch);
@@ -569,7 +569,7 @@ publish_flushed(void)
 	}
 }
 
-/* A session asks for a table to be put right, so that we can go on. */
+/* Serve a session's request to repair a table, so that applying can resume. */
 static void
 put_right(void)
 {
@@ -741,10 +741,11 @@ wait_for_extension(void)
 }
 
 /*
- * Without a log there is no cluster. Replicated tables that are there all the same came
- * through pg_upgrade, which keeps neither log nor replication origin. The next log has to
- * begin above every index of the former one, for those are fencing tokens: the time says
- * one, as long as a cluster has fewer than ENTRIES_PER_S entries in a second, on average.
+ * Without a log there is no cluster. Replicated tables that exist nevertheless
+ * came through pg_upgrade, which keeps neither log nor replication origin. The
+ * next log has to begin above every index of the former one, for those are
+ * fencing tokens: the time says one, as long as a cluster has fewer than
+ * ENTRIES_PER_S entries in a second, on average.
  */
 static uint64
 progress_without_log(uint64 progress)
@@ -819,7 +820,7 @@ replication_apply_main(Datum arg)
 	pgstat_report_activity(STATE_IDLE, NULL);
 	wait_for_extension();
 	progress = find_progress();
-	/* a second start in one life of the server: memory knows better */
+	/* the worker was restarted, the server was not: shared memory is more recent */
 	if (pg_atomic_exchange_u32(&apply_shared->announced, 1) != 0)
 		progress = node_applied_index();
 	entry_callbacks.hand_over(progress);

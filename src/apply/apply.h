@@ -26,7 +26,7 @@
  */
 typedef struct ApplyShared
 {
-	pg_atomic_uint32 announced; /* node_apply_ready() was called in this life */
+	pg_atomic_uint32 announced; /* node_apply_ready() was called since server start */
 	pg_atomic_uint32 failed_starts; /* in a row; paces the next one */
 } ApplyShared;
 

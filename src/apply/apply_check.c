@@ -3,7 +3,7 @@
  * apply_check.c
  *		In test builds: the constraints that are not evaluated for the log's rows hold.
  *
- * Only those that must come to the same on every member: validated, immutable, and
+ * Only those that must give the same result on every member: validated, immutable, and
  * without functions of users, who may call anything immutable.
  *
  *-------------------------------------------------------------------------

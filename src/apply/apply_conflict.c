@@ -4,8 +4,8 @@
  *		Local sessions that block the apply worker must go.
  *
  * The apply worker waits for locks like every other process. While it is busy with
- * one entry for longer than a moment the Raft worker looks every 2 ms whom it
- * waits for (conflict_apply_watch) and dooms them: notes the victim's
+ * one entry for longer than a moment the Raft worker checks every 2 ms which
+ * sessions block it (conflict_apply_watch) and dooms them: notes the victim's
  * transaction, then wakes it,
  *
  *	- by SIGINT, when it is executing a statement or waiting for a lock. Its error,
@@ -25,8 +25,8 @@
  * Should it be blocking for long even so, it is doomed too, and its entry goes
  * to the applier.
  * Neither holds while a table sync replaces the tables: verdicts come with the log,
- * which goes on only behind the table sync, and its locks are on whole tables. So then
- * both have to go, with 40003 where the proposal is under way.
+ * which continues only behind the table sync, and its locks are on whole tables. So then
+ * both have to go, with 40003 where the proposal is in progress.
  *
  * Shared state: one ConflictSlot a process; atomics, no lock. in_statement is
  * written by the process, the rest by the Raft worker. A mark names the victim's
@@ -70,7 +70,7 @@
 
 typedef struct ConflictSlot
 {
-	pg_atomic_uint64 doomed;	/* compat_proc_vxid(); 0: no process */
+	pg_atomic_uint64 doomed;	/* compat_proc_vxid(); 0: none */
 	pg_atomic_uint64 index;		/* in favour of this entry */
 	char		table[NAMEDATALEN]; /* that the apply worker was busy with; written before doomed */
 	pg_atomic_uint64 doomed_us;
@@ -418,8 +418,9 @@ is_ahead_of(const BlockedProcsData *data, const BlockedProcData *waiter, int pid
 }
 
 /*
- * Whom this one process waits for. pg_blocking_pids() adds those for whom other members
- * of its lock group wait, and these are trials of schema statements, which have no priority.
+ * The blockers of this process alone. pg_blocking_pids() adds the blockers of
+ * other members of its lock group, and these are trials of schema statements,
+ * which have no priority.
  */
 static int
 blockers_of(int waiter_pid, int **pids)

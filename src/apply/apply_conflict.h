@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * apply_conflict.h
- *		Between apply_conflict.c (who dooms whom) and apply_conflict_report.c (what the doomed
- *		session says), and the apply worker.
+ *		Between apply_conflict.c (choice of the victim) and apply_conflict_report.c (the victim's
+ *		error), and the apply worker.
  *
  *-------------------------------------------------------------------------
  */
@@ -15,7 +15,7 @@ extern int	quorum_max_apply_delay_ms;
 
 #include "nodes/nodes.h"
 
-/* No relation has this OID; it reaches every process's callback, and means us. */
+/* No relation has this OID; it reaches every process's callback, and only ours reacts to it. */
 #define CONFLICT_INVAL_RELID	((Oid) 1)
 
 #define CONFLICT_MESSAGE "transaction was aborted in favour of one that was ordered before it in the cluster"

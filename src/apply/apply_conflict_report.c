@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * apply_conflict_report.c
- *		What a session that was doomed (apply_conflict.c) tells its client.
+ *		The error that a doomed session (apply_conflict.c) reports to its client.
  *
  * Executing: the SIGINT raises 57014, which exception blocks do not catch with
  * WHEN OTHERS. Where the statement ends, outside of all of them, it becomes
@@ -93,7 +93,7 @@ conflict_statement_fails(void)
 	}
 }
 
-/* ---------- told after the fact ---------- */
+/* ---------- deferred report ---------- */
 
 static bool
 statement_commits(Node *stmt)

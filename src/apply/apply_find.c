@@ -241,7 +241,7 @@ find_by_index(ApplyRel *rel, const Lookup *lookup, const WsTuple *tuple,
 
 /*
  * Rows that one statement changes lie behind each other mostly, here as at the
- * origin: the scan goes on where the last row was found, and starts again once.
+ * origin: the scan continues where the last row was found, and starts again once.
  */
 static bool
 next_by_scan(ApplyRel *rel, Snapshot snapshot)

@@ -3,7 +3,7 @@
  * apply_index.c
  *		Index entries of rows that the log brings.
  *
- * Whether a value may be there is not asked: certification has shown it, and within
+ * Uniqueness is not checked: certification has proved it, and within
  * one entry two rows may share a value for a moment (apply_find.c). But a local
  * session that is about to insert the same value has to be seen. It will take the
  * applied index for the snapshot index of its key, and if that were this entry, it
@@ -142,7 +142,7 @@ apply_index_has_failed(void)
 	return true;
 }
 
-/* An index may return more than it was asked for. */
+/* An index scan may return false positives. */
 static bool
 is_rival(ApplyRel *rel, int i, TupleTableSlot *row, const ScanKeyData *keys, int nkeys)
 {

@@ -50,7 +50,7 @@ typedef struct Leaf
 
 static MemoryContext map_context = NULL;	/* child of TopTransactionContext */
 static List *open_rels = NIL;
-static ApplyRel *recent = NULL;		/* the last one asked for */
+static ApplyRel *recent = NULL;		/* the most recent lookup */
 static uint32 recent_leaf = 0;
 static HTAB *leaves = NULL;		/* of the entry; child of TopMemoryContext */
 

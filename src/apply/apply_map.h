@@ -53,7 +53,7 @@ typedef struct ApplyRel
 	TupleTableSlot *key_slot;	/* virtual */
 	TupleTableSlot *found_slot; /* of the table's kind */
 	IndexScanDesc index_scan;	/* apply_find.c's */
-	TableScanDesc scan;			/* without a suitable index; goes on where it was */
+	TableScanDesc scan;			/* without a suitable index; continues where it was */
 } ApplyRel;
 
 /* The relation that the record names; ERROR when it is not here. */

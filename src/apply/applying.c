@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * applying.c
- *		Does this process apply the log, and whose entry? What every process may ask,
+ *		Does this process apply the log, and whose entry? Queries for any process,
  *		and what the apply worker shares with sessions (apply.h).
  *
- * By itself, so that those who only ask do not depend on the worker, which calls
+ * A separate file, so that its callers do not depend on the worker, which calls
  * all of them.
  *
  *-------------------------------------------------------------------------

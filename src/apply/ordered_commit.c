@@ -12,7 +12,7 @@
  * as the last act before the commit record, and reset before the next entry may commit.
  *
  * The guard: from PostgreSQL 16 on an abort with an origin set advances the
- * origin, and the entry would be lost for ever. An error context callback runs
+ * origin, and the entry would be lost forever. An error context callback runs
  * before the abort does and takes the origin back. It must not do so for a
  * message that is no error, or the commit would go without its index.
  *
@@ -47,7 +47,7 @@ ordercommit_origin(void)
 }
 
 /*
- * Runs inside errfinish(), for messages of all levels. The code tells errors
+ * Runs inside errfinish(), for messages of all levels. The code distinguishes errors
  * from most others; where a mere message carries an error's code, its level is
  * looked up, with the origin already taken back in case that fails.
  */

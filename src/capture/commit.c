@@ -17,10 +17,11 @@
  * worker captures nothing. Any other process that changed replicated tables
  * proposes, a background worker of another extension included.
  *
- * State is private to the process. The id of the current transaction is drawn at the
- * proposal, or by quorum.current_xact_id(). One that was given out is decided through
- * the log even if the transaction has changed nothing: who holds the id is promised a
- * status, and "aborted" would be wrong for a transaction whose COMMIT succeeded.
+ * State is private to the process. The id of the current transaction is drawn at
+ * the proposal, or by quorum.current_xact_id(). One that was given out is decided
+ * through the log even if the transaction has changed nothing: the holder of the
+ * id is promised a status, and "aborted" would be wrong for a transaction whose
+ * COMMIT succeeded.
  *
  *-------------------------------------------------------------------------
  */
@@ -504,7 +505,7 @@ commit_locks_released(bool is_commit)
 		(void) node_wait_applied(index, node_monotonic_us() + RETRY_WAIT_US);
 }
 
-/* Text of the current transaction's id, which some session may ask about from now on. */
+/* Text of the current transaction's id, which other sessions may query from now on. */
 static Datum
 give_out_id(void)
 {

@@ -428,7 +428,7 @@ void
 keys_add_insert(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
 {
 	enter_transaction(plan);
-	/* nothing can conflict with a row that only unique indexes tell from others */
+	/* nothing can conflict with a row that only unique indexes distinguish from others */
 	if (plan->keyless)
 		add_table_key(plan, plan->table_key, false, snapshot_index);
 	else

@@ -11,7 +11,7 @@
  * NOTIFY is seen as a statement, pg_notify() since its calls are replaced when they are
  * planned (lib/replace_calls.h). Records are written right before the proposal: only
  * then is it known whether there is anything else to propose. A transaction that
- * does nothing but NOTIFY must not fail for want of a quorum, where nothing else of
+ * does nothing but NOTIFY must not fail for lack of a quorum, where nothing else of
  * this server would: it is delivered here alone then, with a WARNING.
  *
  * PostgreSQL puts notifications into its queue after XACT_EVENT_PRE_COMMIT, when the entry is

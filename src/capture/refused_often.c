@@ -3,13 +3,14 @@
  * refused_often.c
  *		Large transactions get through against small ones.
  *
- * A transaction that changes many rows takes long, and small ones of other members
- * that change one of them meanwhile are ordered first: it is refused, or aborted in
- * their favour, and so is each retry. Once a session has lost three times in a row with
- * transactions that were large or took long, or nine times with any (one that is aborted
- * in the middle of a statement has no keys yet to tell), its next one begins by taking
- * the DDL lock of the tables that the last one had changed (ddl_lock.h): writers on
- * other members wait, for at most quorum.ddl_lock_timeout, and no session is ordered before it.
+ * A transaction that changes many rows takes long, and small ones of other
+ * members that change one of them meanwhile are ordered first: it is refused, or
+ * aborted in their favour, and so is each retry. Once a session has lost three
+ * times in a row with transactions that were large or took long, or nine times
+ * with any (one that is aborted in the middle of a statement has no keys to
+ * measure yet), its next one begins by taking the DDL lock of the tables that the
+ * last one had changed (ddl_lock.h): writers on other members wait, for at most
+ * quorum.ddl_lock_timeout, and no transaction is ordered before it.
  *
  * That has to be before it has a snapshot or locks: at BEGIN; or where a statement
  * is a transaction by itself, when it starts. There the lock that the planner took

@@ -10,10 +10,10 @@
  * meanwhile is passed over; nothing is left for certification to refuse.
  *
  * Each request is an entry of the log, so candidates are read ahead and locked
- * together: as many as the query can still return (LIMIT, the count of a FETCH), MAX_ROWS
- * at most. With SKIP LOCKED more are read, and the leader grants the first ones that are
- * free. Those behind them are asked for again when the query wants more: a candidate that is
- * locked and then does not qualify is not returned.
+ * together: as many as the query can still return (LIMIT, the count of a FETCH),
+ * MAX_ROWS at most. With SKIP LOCKED more are read, and the leader grants the
+ * first ones that are free. The following ones are requested when the query wants
+ * more: a candidate that is locked and then does not qualify is not returned.
  *
  * A node that is executed again (a subquery for each outer row) must not return what was read
  * before. PostgreSQL has no hook for that, but it counts the loops of a node that has an

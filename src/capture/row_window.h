@@ -37,7 +37,7 @@ extern TupleTableSlot *row_window_next(RowWindow *window);
 
 extern void row_window_add(RowWindow *window, Relation rel, ItemPointer tid, bool shared, LockWaitPolicy policy);
 
-/* What ExecutorRun was asked for, 0: all; hooks.c keeps it while queries nest. */
+/* ExecutorRun's row count, 0: all; hooks.c keeps it while queries nest. */
 extern uint64 row_window_fetch_count;
 
 #endif							/* PGQ_ROW_WINDOW_H */

@@ -12,7 +12,7 @@
  *
  * A row that does not qualify any more once it is locked stays locked, and is
  * not returned. To see those as well the node's input is wrapped too: when the
- * next candidate is asked for, the slots still hold the one before. SKIP LOCKED
+ * next candidate is fetched, the slots still hold the one before. SKIP LOCKED
  * leaves rows in the slots that it did not get, so it is left out there.
  *
  * A transaction that only locks proposes nothing (commit.c).

@@ -10,7 +10,7 @@
  * UPDATE ... WHERE did not choose. No AFTER trigger fires for it, so its keys come
  * from here.
  *
- * The input of the ModifyTable node is wrapped. When the next row is asked for and
+ * The input of the ModifyTable node is wrapped. When the next row is fetched and
  * the count of processed rows has not gone up, the one before was left alone: its
  * newest version is looked up, and has keys if this transaction has locked it. For
  * rows that are changed that costs one comparison. (Nodes below a WITH clause do

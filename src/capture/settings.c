@@ -50,8 +50,8 @@ static const struct config_enum_entry ddl_values[] = {
 };
 
 /*
- * Only for who can be told. Values from files and roles may be read before the bound
- * is, and are cut to it where they are used.
+ * Only where a message can be reported. Values from files and roles may be read
+ * before the bound is, and are cut to it where they are used.
  */
 static bool
 check_ddl_lock_timeout(int *value, void **extra, GucSource source)

@@ -451,7 +451,7 @@ writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origi
 
 	ensure_mark();
 	at = recent[place];
-	/* the place may tell of a key that a rolled-back savepoint took along */
+	/* the slot may refer to a key that was rolled back with a savepoint */
 	if (at < nkeys && keys[at].key == key && (key_exclusive(&keys[at]) || !exclusive))
 		return;
 	if (nkeys == keys_size)

@@ -69,7 +69,7 @@ extern MemoryContext writeset_context(void);
 
 /* ---------- the transaction ---------- */
 
-/* Set by those who write records; a rolled-back savepoint does not clear them. */
+/* Set by the writers of records; a rolled-back savepoint does not clear them. */
 typedef struct WritesetContents
 {
 	bool		statements;

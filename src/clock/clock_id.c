@@ -103,7 +103,7 @@ clock_next_id(int64 *id)
 	word = pg_atomic_read_u64(&clock_shared->word);
 	last = pg_atomic_read_u64(&clock_shared->last_id);
 
-	/* the last id tells as well as the last timestamp where the time ought to be */
+	/* the last id shows, like the last timestamp, where the time ought to be */
 	now_us = clock_checked_physical_us(Max(word, hlc_word_at(clock_id_time_us(last))));
 	now_us = Max(now_us, hlc_word_physical_us(word));
 	do

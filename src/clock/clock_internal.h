@@ -45,7 +45,7 @@ typedef struct ClockFile
 /*
  * A wall clock further ahead of the last timestamp than this is not written down as
  * a bound before a timestamp follows it: it may be one that has gone astray, and
- * after a crash the bound is where the clock goes on.
+ * after a crash the bound is where the clock continues.
  */
 #define CLOCK_FOLLOW_WALL_US	INT64CONST(10000000)
 
@@ -130,7 +130,7 @@ extern int64 clock_max_offset_us(void);
 extern void clock_require_loaded(void);
 
 /*
- * See to it that word may be handed out and the bound is more than left_us
+ * Ensure that word may be handed out and the bound is more than left_us
  * ahead of it. False: could not write.
  */
 extern bool clock_persist_bound(HlcWord word, int64 left_us);
@@ -140,10 +140,9 @@ extern void clock_report(ClockVerdict verdict);
 extern void clock_wait_ready(void);
 
 /*
- * The same for the process that is about to act by it, with last as the clock's word: a
- * time that is not where it would be expected is looked at first, so that a
- * jump cannot get into a timestamp before a majority that knows better has fenced
- * this server.
+ * The same for a caller that is about to use the value, with last as the clock's
+ * word: an unexpected time is checked first, so that a jump cannot get into a
+ * timestamp before the majority has fenced this server.
  */
 extern int64 clock_checked_physical_us(HlcWord last);
 

@@ -4,10 +4,10 @@
  *		The hybrid logical clock of a server, in shared memory.
  *
  * Every process moves it by compare-and-swap on one 64-bit word (hlc.h), so a
- * timestamp is unique, larger than all before it, and no process ever waits for
- * any process. There is no write per tick: a bound above the word is kept on disk,
+ * timestamp is unique, larger than all before it, and ticks are
+ * lock-free. There is no write per tick: a bound above the word is kept on disk,
  * and no timestamp at or above the bound is handed out. After a crash the clock
- * goes on from the bound, which is above all timestamps that can exist.
+ * continues from the bound, which is above all timestamps that can exist.
  *
  * Shared state (ClockShared)
  * --------------------------
@@ -37,7 +37,7 @@
  * clock, and the other members would refuse timestamps from there. So the clock
  * waits (CATCHING_UP) until the wall clock is near the bound. If the wall
  * clock is further behind than that can explain, it was set back while the
- * server was down: waiting would be no use, the clock goes on from the bound.
+ * server was down: waiting would be no use, the clock continues from the bound.
  *
  *-------------------------------------------------------------------------
  */

@@ -77,10 +77,10 @@ extern HlcTimestamp clock_next(void);
 extern void clock_message_timestamp(HlcTimestamp *timestamp);
 
 /*
- * Merge a timestamp that came from elsewhere; without a timestamp asked for, no wait for
- * the disk. With timestamp != NULL also tick: the
- * receive event's own timestamp, as hlc_observe() returns it. from_node != 0
- * counts a refusal against that peer.
+ * Merge a timestamp that came from elsewhere; waits for the disk only if a
+ * timestamp is requested. With timestamp != NULL also tick: the receive event's
+ * own timestamp, as hlc_observe() returns it. from_node != 0 counts a refusal
+ * against that peer.
  */
 extern ClockVerdict clock_observe(HlcTimestamp remote, uint32 from_node, HlcTimestamp *timestamp);
 

@@ -7,10 +7,10 @@
  * Jumps
  * -----
  * A step of the wall clock changes its distance from the monotonic clock;
- * slewing (adjtime) moves both and does not. So two readings of the pair tell
- * a jump from time that merely passed while no process looked. (The monotonic
+ * slewing (adjtime) moves both and does not. So two readings of the pair distinguish
+ * a jump from time that merely passed between checks. (The monotonic
  * clock stands still while a machine is suspended; waking up counts as a jump
- * forward, and for the clock it is one.) Looked at by the maintenance worker several
+ * forward, and for the clock it is one.) Checked by the maintenance worker several
  * times a second, and by a tick that finds the wall clock behind the last timestamp
  * or far ahead of it. watch_lock guards the last pair of readings and the
  * counters.
@@ -355,7 +355,7 @@ move_fence(int64 shift_us)
 
 /* ---------- jumps, once they are seen ---------- */
 
-/* wait: also when some process is looking right now, until the result is there. */
+/* wait: if another process is checking, wait for its result. */
 void
 clock_check_wall(bool wait)
 {

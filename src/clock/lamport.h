@@ -22,7 +22,7 @@ typedef struct LamportCounter
 {
 	char		name[LAMPORT_NAME_LEN];
 	int64		value;
-	Oid			owner;			/* who made it, and may move it */
+	Oid			owner;			/* its creator, who may advance it */
 	uint32		reserved;
 } LamportCounter;
 

@@ -74,7 +74,7 @@ extern uint32 vclock_items(const VClock *clock, VClockItem **items);
 extern VClock *vclock_build(const VClockItem *items, uint32 count);
 
 /*
- * Sort items and build. With a duplicate name NULL, and *duplicate tells it.
+ * Sort items and build. Returns NULL and sets *duplicate if a name occurs twice.
  */
 extern VClock *vclock_from_items(VClockItem *items, uint32 count,
 								 const VClockItem **duplicate);

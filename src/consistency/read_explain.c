@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * read_explain.c
- *		EXPLAIN ANALYZE tells the read level, the entry of the log that the data
- *		stand at, and how long the statement waited for that.
+ *		EXPLAIN ANALYZE shows the read level, the log index of the
+ *		data, and how long the statement waited for that.
  *
  * No hook lets an extension add to a plan's output in all forms of EXPLAIN (that
  * of EXECUTE, above all). So its lines are passed through a receiver of our own:

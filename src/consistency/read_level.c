@@ -5,10 +5,10 @@
  *
  *	strong				the read index (session/readindex.h), then its being applied here
  *	causal, read_your_writes	the session's token (token.h) being applied here
- *	bounded_staleness	a read index that was asked for no longer ago than
+ *	bounded_staleness	a read index that was requested no longer ago than
  *						quorum.max_staleness, by this server's monotonic clock from
- *						the moment of asking; so neither clocks nor messages that were
- *						under way for long can make data look younger than they are
+ *						the time of the request; so neither clocks nor delayed
+ *						messages can make data look younger than they are
  *	eventual			nothing
  *
  * The wait is an ordinary one: it can be cancelled, and ends when the apply
@@ -145,7 +145,7 @@ reach_token(int64 deadline_us, ReadReached *reached)
 }
 
 /*
- * Applied here, and asked for no longer ago than that? The newest answer may not
+ * Applied here, and requested no longer ago than that? The newest answer may not
  * be applied yet, so the last one that was is remembered.
  */
 static bool

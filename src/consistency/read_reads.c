@@ -82,7 +82,7 @@ may_read_by_function(const PlannedStmt *stmt)
 	return !IsA(plan, ProjectSet);
 }
 
-/* pg_stat_activity and its kind, and who locks what. */
+/* pg_stat_activity, similar views, and those that show locks. */
 static bool
 is_system_monitor(Oid relid)
 {

@@ -52,7 +52,7 @@ static char *quorum_causal_token = NULL;
 
 static uint64 required = 0;
 static uint64 seen = 0;
-static uint64 seen_committed = 0;	/* by the transaction under way, decided in the log */
+static uint64 seen_committed = 0;	/* by the transaction in progress, decided in the log */
 static HlcTimestamp seen_timestamp;
 static bool report_due = false;
 static bool reporting = false;
@@ -171,7 +171,7 @@ token_current(void)
 	return shown;
 }
 
-/* Assigning it is what makes the server tell the client. */
+/* Assigning it is what makes the server report it to the client. */
 static void
 token_session_report(void)
 {

@@ -10,7 +10,7 @@
  *
  *		node-incarnation-counter-code		code: 16 hexadecimal digits
  *
- * The code says nothing of the role to who does not ask about that very one, so ids may be shown
+ * The code can confirm a given role but does not reveal it, so ids may be shown
  * to others. Without it (the cluster had no key yet) an id asks, and decides nothing.
  *
  *-------------------------------------------------------------------------

@@ -198,7 +198,7 @@ check_may_decide(const char *id, const char *role)
 }
 
 /*
- * The final answer: an open transaction is aborted, one whose COMMIT is under way is
+ * The final answer: an open transaction is aborted, one whose COMMIT is in progress is
  * waited for, as long as it takes a cluster in trouble to find a leader.
  */
 static NodeXactStatus

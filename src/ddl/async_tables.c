@@ -166,7 +166,7 @@ quorum_set_merge_function(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* resolve_conflict(id) - for who may correct the row */
+/* resolve_conflict(id) - for roles that may correct the row */
 Datum
 quorum_resolve_conflict(PG_FUNCTION_ARGS)
 {

@@ -26,9 +26,10 @@
  * rename what the job's text refers to. Before the apply worker runs that statement it
  * finishes those jobs itself, in the same transaction (indexjob_settle).
  *
- * One worker a server, started by the apply worker when there is a job, gone
- * when there is none. It holds a session lock on quorum.index_job, which keeps a second one
- * waiting, and tells the apply worker whom to cancel. The table is this server's own.
+ * One worker a server, started by the apply worker when there is a job, gone when
+ * there is none. It holds a session lock on quorum.index_job, which keeps a
+ * second one waiting, and tells the apply worker which process to cancel. The
+ * table is this server's own.
  *
  *-------------------------------------------------------------------------
  */

@@ -293,8 +293,9 @@ is_unique_index(const DropStmt *stmt)
 }
 
 /*
- * All members have to enforce a unique index, and to route rows to a partition, from the
- * same place in the log on. So these are done as without the word, here and there.
+ * All members have to enforce a unique index, and to route rows to a partition,
+ * from the same place in the log on. So these run without that keyword, on every
+ * member.
  */
 static bool
 drop_concurrently(Node *stmt)

@@ -24,7 +24,7 @@
 
 /*
  * Append an 'X' record. The first: this text as the current role, under its settings; may_fail
- * where no replicated table is concerned: a member on which it fails goes on. The second: a
+ * where no replicated table is concerned: a member on which it fails continues. The second: a
  * call of our own, as superuser.
  */
 extern void ddl_put_statement(const char *text, bool may_fail);

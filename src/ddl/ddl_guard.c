@@ -74,7 +74,7 @@ note_change(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 	newtables_note(object_id);
 }
 
-/* Indirectly, by a statement that travels: it excludes the table's writers all the same. */
+/* Indirectly, by a replicated statement: it still excludes the table's writers. */
 static void
 note_table(Oid table, uint32 table_id)
 {

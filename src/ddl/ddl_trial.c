@@ -28,8 +28,8 @@
  *
  * No objection: a lock that is not available, a timeout, a member that cannot be
  * reached, lags behind or lacks resources. None of that is about the statement, and a
- * majority decides schema changes as it decides rows. The member that was not asked
- * may find out when it applies the entry, and then stops there and says why. The
+ * majority decides schema changes as it decides rows. A member that missed the trial
+ * may fail when it applies the entry; it then stops there and reports the reason. The
  * exception is an older major version (require_oldest_major).
  *
  *-------------------------------------------------------------------------

@@ -8,14 +8,14 @@
  * quorum.replicated_table are never deleted, so no number comes back.
  *
  * The rows that a small table has here follow the statement in the same entry as
- * inserts; those of a larger one have gone ahead of it (add_table_rows.h). The other
- * members insist on an empty table of the same definition:
- * they are asked before (cluster_query.h), and what does not fit is an error here. Only
- * a member that cannot be asked, or changes its table just then, may find out
- * when it applies the entry; it then stops there and says why, and never merges.
+ * inserts; those of a larger one have gone ahead of it (add_table_rows.h). The
+ * other members require an empty table of the same definition: they are checked
+ * beforehand (cluster_query.h), and a mismatch is an error here. Only a member
+ * that is unreachable, or changes its table concurrently, may fail when it
+ * applies the entry; it then stops there and reports the reason, and never merges.
  *
- * The catalog is written as the bootstrap superuser; who may call is checked
- * before.
+ * The catalog is written as the bootstrap superuser; the caller's privileges are
+ * checked first.
  *
  *-------------------------------------------------------------------------
  */
@@ -71,9 +71,9 @@ PG_FUNCTION_INFO_V1(quorum_do_remove_table);
 /* ---------- SQL on our own catalog ---------- */
 
 /*
- * Drawn at random: members that make tables at the same time need not take turns. Should
- * two draw the same number, the table's exclusive key refuses one of them. Three bytes at most
- * in each row's record, for some ten thousand tables.
+ * Drawn at random: members that create tables concurrently need not coordinate.
+ * Should two draw the same number, the table's exclusive key refuses one of them.
+ * Three bytes at most in each row's record, for some ten thousand tables.
  */
 static uint32
 next_table_id(void)
@@ -386,12 +386,12 @@ check_not_referenced(Relation rel)
 	ownsql_end(&saved);
 }
 
-/* ---------- the other members, asked before ---------- */
+/* ---------- checking the other members ---------- */
 
 /*
  * _table_state(asker, schema, name) - what a member says of its table, in a
- * cluster query: "missing", "rows", or "empty" and its definition. NULL where it was
- * asked.
+ * cluster query: "missing", "rows", or "empty" and its definition. NULL if the member
+ * answered.
  */
 Datum
 quorum_table_state(PG_FUNCTION_ARGS)
@@ -533,7 +533,7 @@ quorum_add_table(PG_FUNCTION_ARGS)
 
 typedef enum AddedRows
 {
-	ROWS_HERE,					/* the others are asked whether they have none */
+	ROWS_HERE,					/* check that the other members have none */
 	ROWS_HERE_ONLY,
 	ROWS_REPLACED,				/* the others empty their table first */
 	ROWS_EVERYWHERE				/* the same ones */

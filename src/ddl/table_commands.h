@@ -15,15 +15,16 @@
 /* What all members must agree on, as text. */
 extern char *table_command_definition(Oid relid);
 /*
- * What quorum.add_table does, no matter who calls: for tables of a replicated schema,
- * whose owner need not be allowed to change which tables are replicated.
+ * What quorum.add_table does, without a privilege check: for tables of a
+ * replicated schema, whose owner need not be allowed to change which tables are
+ * replicated.
  */
 extern void table_command_add(Oid relid);
 
 /* The same for several tables, whose foreign keys may form cycles. */
 extern void table_command_add_all(List *relids);
 
-/* The same for who may decide that: quorum.add_table itself. */
+/* The same for privileged callers: quorum.add_table itself. */
 extern void table_command_add_table(Oid relid);
 
 /* Of a table whose rows are the same on all members already: it was part of a replicated one. */
@@ -38,7 +39,7 @@ extern void table_command_add_replacing(Oid relid);
 /* Has this ordinary table rows, and the same ones on all members? A detached partition may. */
 extern bool table_command_rows_are_equal(Oid relid);
 
-/* What quorum.remove_table does, no matter who calls. */
+/* What quorum.remove_table does, without a privilege check. */
 extern void table_command_remove(Oid relid);
 
 /* ERROR unless the current role may change whether and how the table is replicated. */

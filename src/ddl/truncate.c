@@ -179,7 +179,7 @@ truncate_end(TruncateScope *scope)
 	current_scope = scope->outer;
 }
 
-/* A statement goes on whose trigger has caught the error. */
+/* A statement continues whose trigger has caught the error. */
 void
 truncate_subabort(int nest_level)
 {

@@ -68,7 +68,7 @@ typedef struct Backlog
 	uint32_t	noted;			/* keys */
 } Backlog;
 
-/* A check that goes on in the next iteration. */
+/* A check that continues in the next iteration. */
 typedef struct Check
 {
 	const void *payload;		/* NULL: none */
@@ -117,7 +117,7 @@ power_of_two(uint32_t n)
 	return p;
 }
 
-/* ---------- life ---------- */
+/* ---------- lifecycle ---------- */
 
 CertMap *
 cert_create(uint32_t max_keys, uint32_t max_xact_ids)

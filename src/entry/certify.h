@@ -22,10 +22,10 @@
  *
  *	- An entry whose keys are not all noted is in the backlog, and nothing that
  *	  has keys passes a check before the backlog is empty. Transaction ids are never late.
- *	- A check that was not finished goes on where it stopped only if nothing was
+ *	- A check that was not finished continues where it stopped only if nothing was
  *	  noted and nothing was cut off meanwhile; otherwise it begins again. So what
  *	  passes has been compared with the map as it is, all of it. The caller
- *	  appends nothing with keys while a check is under way, or it takes longer.
+ *	  appends nothing with keys while a check is in progress, or it takes longer.
  *
  *-------------------------------------------------------------------------
  */
@@ -62,7 +62,7 @@ extern bool cert_begin_iteration(CertMap *map, uint32_t keys);
 
 /*
  * May this payload be appended? Malformed or of an unknown kind: no. One check
- * at a time goes on over several iterations; the payload of a transaction id stays
+ * at a time continues over several iterations; the payload of a transaction id stays
  * where it is meanwhile, or the check begins again.
  */
 extern CertVerdict cert_check_some(CertMap *map, RaftXactId xact_id, const void *payload,

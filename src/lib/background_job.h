@@ -39,7 +39,7 @@ extern void jobworker_iteration(JobWorker *job);
 /* For is_waiting: does this query have a row? */
 extern bool jobworker_finds(const char *query);
 
-/* In the worker: signals, the database, settings that no process is to change for it. */
+/* In the worker: signals, the database, and settings that must not be overridden. */
 extern void jobworker_begin(void);
 
 #endif							/* PGQ_JOBWORKER_H */

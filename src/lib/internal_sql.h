@@ -8,7 +8,7 @@
  *	- with search_path = pg_catalog, pg_temp. Without pg_temp at its end the
  *	  temporary schema would be searched first, and the caller's temporary tables,
  *	  views and domains would take the place of catalog ones;
- *	- as a security-restricted operation: code of users that is reached all the same
+ *	- as a security-restricted operation: user code that still runs
  *	  (a trigger, a function of an index) cannot leave anything behind in the
  *	  session that runs later with the session's own rights.
  *
@@ -16,8 +16,8 @@
  * too: the planner evaluates immutable functions of the table's indexes. As for
  * the queries of foreign keys, FORCE ROW LEVEL SECURITY does not count then.
  *
- * Who may call is checked before. After an error the abort of the (sub)transaction
- * restores everything.
+ * The caller's privileges must have been checked. After an error the abort of the
+ * (sub)transaction restores everything.
  *
  *-------------------------------------------------------------------------
  */

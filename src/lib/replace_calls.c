@@ -57,8 +57,8 @@ static const Oid replaced[] = {
 };
 
 /*
- * See replace_calls.h. Who calls need not have rights on the schema; and it must be a
- * function of ours, which only superusers can make.
+ * See replace_calls.h. The caller needs no privileges on the schema; and it must be a
+ * function of ours, which only superusers can create.
  */
 Oid
 replace_calls_of(Oid function)

@@ -21,14 +21,14 @@
  *
  * Giving up. A session that does not want to wait any more (a cancel, a timeout,
  * the end of its wait) just leaves: lock_request() returns or throws at once. The
- * Raft worker withdraws the request; if it was granted all the same, it releases
+ * Raft worker withdraws the request; if it was granted nevertheless, it releases
  * it (reason "given up"). So "not acquired" is always the truth.
  *
- * The end of sessions. Locks belong to (node, incarnation, session). A session that
- * is registered but gone has its locks released by the Raft worker, which compares
- * what the log says with who is registered; a former start of the server, too. So
- * nothing has to be remembered, and nothing is lost by a crash in between. Not
- * needed for that: a call at the end of the session.
+ * The end of sessions. Locks belong to (node, incarnation, session). A session
+ * that is registered but gone has its locks released by the Raft worker, which
+ * compares what the log says with the registered sessions; the same goes for an
+ * earlier incarnation. So nothing has to be remembered, and nothing is lost by a
+ * crash in between. Not needed for that: a call at the end of the session.
  *
  * Shared memory (lock_shmem.c)
  * ----------------------------
@@ -39,7 +39,7 @@
  *					Raft worker alone keeps: what it works at, for its successor.
  *	safe time		until when this member's server lease is certainly good; atomic,
  *					Raft worker writes.
- *	queue			who waits, in the leader's words, and our own; under queue_lock,
+ *	queue			waiters as reported by the leader, and local ones; under queue_lock,
  *					Raft worker writes.
  *	hand-over		dump of grants and leases from the apply worker to a Raft worker
  *					that has just started; under queue_lock.
@@ -120,7 +120,7 @@ typedef struct LockAnswer
 	uint64		token;
 	uint64		granted;		/* GRANTED, LK_FREE: which keys (lk_granted_keys); the token is index */
 	int64		timestamp_us;		/* GRANTED: of the entry (as TimestampTz) */
-	uint32		conflict_node;	/* TAKEN: who holds it, 0: unknown */
+	uint32		conflict_node;	/* TAKEN: the holder, 0: unknown */
 	RaftXactId	request;		/* that it was made under */
 	char		message[NODE_MESSAGE_LEN];
 } LockAnswer;
@@ -174,7 +174,7 @@ extern LockResult lock_renew_lease(const uint8 *id, int64 timeout_us, int64 *lef
  * committed, at most to deadline_us (node_monotonic_us(); 0: no bound) and not
  * at all while there is no quorum. Returns the entry's index, or 0 when it
  * is not known to be in the log yet (it will be). interruptible: ordinary
- * interrupts are served, and may throw (the release goes on). Otherwise none
+ * interrupts are served, and may throw (the release continues). Otherwise none
  * are: for the end of a transaction.
  */
 extern dsa_pointer lock_drop_prepare(uint8 key_type, const char *key, Size len);
@@ -182,7 +182,7 @@ extern void lock_drop_cancel(dsa_pointer drop);
 extern void lock_drop_post(dsa_pointer drop, uint64 token, bool want_wait);
 extern uint64 lock_drop_wait(dsa_pointer drop, int64 deadline_us, bool interruptible);
 
-/* ---------- what can be asked without waiting ---------- */
+/* ---------- non-blocking queries ---------- */
 
 /*
  * How long this member's server lease is certainly good, in microseconds from
@@ -216,7 +216,7 @@ typedef struct LockWaitRow
 	const char *key;			/* not zero-terminated */
 } LockWaitRow;
 
-/* Who waits, as far as is known here; palloc'ed. */
+/* The waiters known to this member; palloc'ed. */
 extern LockWaitRow *lock_wait_rows(int *nrows);
 
 /* What is left of a lease's time, in the leader's words (at most a second old); -1: not known. */

@@ -3,7 +3,7 @@
  * lock_args.c
  *		Arguments of the lock functions, their errors, and their settings.
  *
- * A bad argument is refused before anything is asked of the cluster: 22004 for
+ * A bad argument is refused before any request is sent to the cluster: 22004 for
  * NULL, 22023 otherwise.
  *
  *-------------------------------------------------------------------------

@@ -154,7 +154,7 @@ lock_drop_wait(dsa_pointer dp, int64 deadline_us, bool interruptible)
 	}
 	PG_END_TRY();
 
-	/* the latch may have been set for something else that some session waits for */
+	/* the latch may have been set for another reason */
 	SetLatch(MyLatch);
 	return index;
 }

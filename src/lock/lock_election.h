@@ -11,8 +11,8 @@
 #include "postgres.h"
 
 /*
- * Tell who LISTENs on the election's channel that it has a leader, with this
- * token, or (0) has none any more. Inside a transaction.
+ * Notify listeners on the election's channel that it has a leader, with this
+ * token, or (0) has lost it. Inside a transaction.
  */
 extern void election_notify(Datum name, uint64 token);
 

@@ -12,8 +12,8 @@
  * holder that slept through the end of its lease wakes up to that.
  *
  * A transaction that has checked a fence and changed no replicated table is
- * proposed all the same (commit.c), so that its COMMIT, too, answers the
- * question; what it changed in this server's own tables is then guarded as
+ * still proposed (commit.c), so that its COMMIT, too, validates
+ * the token; what it changed in this server's own tables is then guarded as
  * well.
  *
  * State: the fences of the current transaction, in the write set's memory.

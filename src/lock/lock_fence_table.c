@@ -18,11 +18,12 @@
  * and not in the apply worker: what is in the log was certified where it came
  * from.
  *
- * The expression is evaluated with the rights of the session that writes the row, as those of
- * indexes and CHECK constraints are. The memory table is read and written as its
- * owner, so that who may write the guarded table needs no rights on it. Any session with
- * the TRIGGER privilege chooses the trigger's arguments: so they lend no other rights
- * than these, and only to a memory table of the guarded table's own owner.
+ * The expression is evaluated with the rights of the session that writes the row,
+ * as those of indexes and CHECK constraints are. The memory table is read and
+ * written as its owner, so that a writer of the guarded table needs no privileges
+ * on it. Any session with the TRIGGER privilege chooses the trigger's arguments:
+ * so they lend no other rights than these, and only to a memory table of the
+ * guarded table's own owner.
  *
  * Plans are kept per trigger, private to the process; a relcache invalidation
  * of either table is dealt with by the plans themselves.

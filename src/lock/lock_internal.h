@@ -4,7 +4,7 @@
  *		Shared memory of the lock service: sessions (lock_request.c, lock_drop.c),
  *		the Raft worker (node/worker_lock*.c) and the apply worker (lock_shmem.c).
  *
- * Who writes what, and under which lock, is said with each field. A crash takes
+ * Each field's comment names its writer and its lock. A crash takes
  * all of it along (lock.h).
  *
  *-------------------------------------------------------------------------
@@ -84,7 +84,7 @@ typedef struct LockQueueHead
 typedef struct LockShared
 {
 	pg_atomic_uint64 session_counter;
-	pg_atomic_uint32 attention; /* sessions set, Raft worker clears: see who has left */
+	pg_atomic_uint32 attention; /* sessions set, Raft worker clears: check for ended sessions */
 	pg_atomic_uint32 abandoned;	/* how many counters there are in all places, about */
 	pg_atomic_uint64 drops;		/* stack of LockDrop; sessions push, Raft worker pops all */
 	pg_atomic_uint64 spent;		/* the same, the other way round: to be freed */

@@ -374,7 +374,7 @@ break_lock(FunctionCallInfo fcinfo, uint8 key_type)
 	PG_RETURN_BOOL(true);
 }
 
-/* break_lock(key, reason) - take it from its holder; quorum.lock_history tells. */
+/* break_lock(key, reason) - take it from its holder; quorum.lock_history records it. */
 Datum
 quorum_break_lock_text(PG_FUNCTION_ARGS)
 {

@@ -3,9 +3,8 @@
  * lock_payload.c
  *		Writing and reading lock entries. Layout: lock_payload.h.
  *
- * Plain C, no postgres.h. The reader goes over the whole payload once, when it is
- * opened, so that those who walk through the items afterwards meet no surprise
- * half-way.
+ * Plain C, no postgres.h. The reader validates the whole payload once, when it is
+ * opened, so that iterating over the items cannot fail half-way.
  *
  *-------------------------------------------------------------------------
  */
@@ -111,7 +110,7 @@ lk_bigint_value(const char key[8])
 	return (int64_t) value;
 }
 
-/* In the log for good: never to be changed. */
+/* Stored in the log: must never change. */
 static uint64_t
 hash_key(uint64_t seed, uint8_t key_type, const char *key, size_t len)
 {

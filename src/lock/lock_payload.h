@@ -122,8 +122,8 @@ extern const char *lk_key_type_name(uint8_t key_type);	/* "text", "bigint", ... 
 extern const char *lk_mode_name(uint8_t mode);	/* "exclusive", "shared" */
 
 /*
- * Who holds a grant. A session is (node, incarnation, session); for a lease only the
- * id counts, and the other fields say who asked.
+ * The holder of a grant. A session is (node, incarnation, session); for a lease
+ * only the id counts, and the other fields identify the requester.
  */
 typedef enum LkOwnerKind
 {
@@ -139,7 +139,7 @@ typedef struct LkOwner
 	uint64_t	session;		/* lock_session_register() */
 	uint8_t		lease[LK_UUID_LEN]; /* zero for a session */
 	uint32_t	pid;			/* for views */
-	uint64_t	role;			/* hash of the name of the role that asked, for quotas */
+	uint64_t	role;			/* hash of the name of the requesting role, for quotas */
 } LkOwner;
 
 extern bool lk_owner_equal(const LkOwner *a, const LkOwner *b);
@@ -175,7 +175,7 @@ typedef struct LkRecord
 	uint16_t	wanted;			/* LK_FREE */
 	/* R, H */
 	uint8_t		reason;			/* LkReason; lk_read_open() sets it for all releases */
-	/* S N X; O: who opened it */
+	/* S N X; O: the opener */
 	uint32_t	node;
 	uint32_t	incarnation;
 	uint64_t	session;

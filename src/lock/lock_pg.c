@@ -8,9 +8,9 @@
  * PostgreSQL's own on this server. The second one keeps sessions apart for which
  * quorum.cluster_advisory_locks is off, and shows in pg_locks.
  *
- * To wait, a session asks for the cluster's lock first: the leader has to know of every session
- * who waits, or it would miss deadlocks. To try, it begins with PostgreSQL's: what
- * another session of this server holds costs no message.
+ * To wait, a session asks for the cluster's lock first: the leader has to know of
+ * every waiter, or it would miss deadlocks. To try, it begins with PostgreSQL's:
+ * what another session of this server holds costs no message.
  *
  * Releases follow what the session holds, whatever the setting says by then.
  *

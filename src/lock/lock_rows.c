@@ -3,9 +3,9 @@
  * lock_rows.c
  *		Rows as locks of the cluster (quorum.row_locks, capture/row_window.c).
  *
- * They are the transaction's. What it holds already is not asked for again, and not
- * looked up either: should it have been lost with the server's lease, certification
- * still keeps two transactions from changing one row.
+ * They are the transaction's. A lock that it already holds is not requested
+ * again, and not looked up either: should it have been lost with the server's
+ * lease, certification still keeps two transactions from changing one row.
  *
  *-------------------------------------------------------------------------
  */

@@ -64,7 +64,7 @@
 #define NO_QUORUM_MS		10000
 
 /*
- * So far may this server's tables be behind a grant that a session goes on with:
+ * So far may this server's tables be behind a grant that a session continues with:
  * locks are handed out no faster than their entries are applied, and a commit does
  * not have to wait for thousands of those.
  */

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * lock_shmem.c
- *		The lock service's setting and shared memory; what can be asked without
- *		waiting; the hand-over from the apply worker to the Raft worker.
+ *		The lock service's setting and shared memory; non-blocking
+ *		queries; the hand-over from the apply worker to the Raft worker.
  *
  *-------------------------------------------------------------------------
  */
@@ -97,7 +97,7 @@ lock_call_attention(void)
 	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
 }
 
-/* ---------- questions ---------- */
+/* ---------- queries ---------- */
 
 int64
 lock_safe_us(void)
@@ -193,7 +193,7 @@ lock_wait_rows(int *nrows)
 		memcpy(&row, at, sizeof(row));
 		at += sizeof(row) + row.len;
 
-		/* the queue is a moment old; of our own sessions it is known who waits no more */
+		/* the queue is slightly stale; for local sessions we know which have stopped waiting */
 		if (row.node == node_id() && !is_among(row.request, waiting, nwaiting))
 			continue;
 		out->node = row.node;

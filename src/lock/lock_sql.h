@@ -129,8 +129,8 @@ extern bool lock_release_token(const LockKey *key, uint64 token);
 
 /*
  * A token may be ahead of what is applied here: wait for it, if it can be a
- * token at all. False: it is ahead of the whole cluster. An error where that cannot
- * be asked: a server that is behind must not call a good token bad.
+ * token at all. False: it is ahead of the whole cluster. Raises an error if that is
+ * not possible: a server that is behind must not reject a valid token.
  */
 extern bool lock_wait_for_token(uint64 token);
 

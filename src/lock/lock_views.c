@@ -5,7 +5,7 @@
  *		rely on.
  *
  * Grants come from this member's tables, at its applied index, so that reading
- * them costs no message; who waits is what the leader said last. Only what
+ * them costs no message; waiters come from the leader's last report. Only what
  * sessions of this server were notified of grants and releases is waited for, for a
  * moment.
  *
@@ -91,9 +91,9 @@ shown_key(uint8 key_type, Datum key)
 }
 
 /*
- * What is left of a lease: the leader's word, and where that has not come yet
+ * Remaining time of a lease: the leader's report, and where that has not come yet
  * (right after the lease was opened, or after an election) what is left of its
- * first time to live, before which no session can end it. -1: neither is known.
+ * first time to live, before which it cannot expire. -1: neither is known.
  */
 static int64
 lease_left_us(HeapTuple lease, TupleDesc desc)

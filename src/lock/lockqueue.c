@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * lockqueue.c
- *		The leader's part of the lock state: may a request be granted, who waits
- *		behind whom, and who waits in a circle.
+ *		The leader's part of the lock state: grant decisions, wait
+ *		queues and deadlock detection.
  *
  * Each key has its line of waits; a request has a wait in the line of each key
  * that it wants. A request may be granted when, at each of its keys, it fits to
@@ -125,7 +125,7 @@ remove_waiter(LkState *ls, LkWaiter *w)
 	return data;
 }
 
-/* ---------- who is ahead of whom ---------- */
+/* ---------- queue order ---------- */
 
 /* Would these two exclude each other? */
 static inline bool
@@ -817,7 +817,7 @@ describe_cycle(LkWaiter *start, LkNodeNameFn node_name, void *arg, char *message
 	size_t		n = 0;
 	size_t		used = 0;
 
-	/* parents lead backwards: from the start to who waits for it, and so on */
+	/* parents lead backwards: from the start to its waiter, and so on */
 	for (LkWaiter *w = start->parent;; w = w->parent)
 	{
 		if (n < PATH_SHOWN)

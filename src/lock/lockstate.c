@@ -5,7 +5,7 @@
  *		that is undone (lockstate.h).
  *
  * What an entry does depends on grants and leases alone, never on the queue, on
- * time, or on who leads: it is the same on every member. Everything it changes
+ * time, or on which member leads: it is the same on every member. Everything it changes
  * is written into the journal. A grant or lease that is gone lives on there, for
  * as long as it may have to come back.
  *
@@ -19,7 +19,7 @@
 
 #define MIN_BUCKETS 64
 
-/* ---------- life ---------- */
+/* ---------- lifecycle ---------- */
 
 LkState *
 lk_create(void)

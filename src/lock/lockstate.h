@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * lockstate.h
- *		The lock state machine: who holds what, and on the leader who waits for
- *		what. Plain C, no postgres.h, no clock, no random numbers: time comes in
+ *		The lock state machine: grants and, on the leader, waiting
+ *		requests. Plain C, no postgres.h, no clock, no random numbers: time comes in
  *		as monotonic microseconds of the calling process.
  *
  * Two kinds of state in here
@@ -68,7 +68,7 @@ typedef struct LkGrantInfo
 	uint8_t		mode;			/* LkMode */
 	uint16_t	len;
 	const char *key;			/* not zero-terminated */
-	LkOwner		owner;			/* node, incarnation, pid of who asked, for a lease too */
+	LkOwner		owner;			/* node, incarnation, pid of the requester, for a lease too */
 	RaftXactId	request;		/* token of the granting entry */
 	uint32_t	max_hold_ms;
 	uint32_t	delay_ms;
@@ -82,7 +82,7 @@ typedef struct LkLeaseInfo
 	uint8_t		id[LK_UUID_LEN];
 	uint64_t	index;			/* of the entry that opened it */
 	uint32_t	ttl_ms;
-	uint32_t	node;			/* who opened it */
+	uint32_t	node;			/* the opener */
 	uint32_t	incarnation;
 	uint32_t	pid;
 	uint64_t	role;			/* hash of its opener's name */
@@ -131,7 +131,7 @@ extern LkStatus lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64
 /* Entries at and above `from` are not in the log (not applied) after all. */
 extern void lk_truncate(LkState *ls, uint64_t from, int64_t now_us);
 
-/* Entries up to `index` stay for ever. */
+/* Entries up to `index` are committed. */
 extern void lk_commit(LkState *ls, uint64_t index);
 
 /* ---------- from tables, and from one process to another ---------- */
@@ -187,7 +187,7 @@ typedef enum LkDecision
 /* Why not. Goes to the session as NodeAnswer.conflict_key. */
 typedef enum LkRefusal
 {
-	LK_REFUSED_TAKEN = 1,		/* LK_TRY, and some session holds it or is first in line */
+	LK_REFUSED_TAKEN = 1,		/* LK_TRY, and another owner holds it or is first in line */
 	LK_REFUSED_NOT_HELD,		/* release or break of what is not held (any more) */
 	LK_REFUSED_NO_LEASE,		/* no lease with this id (any more) */
 	LK_REFUSED_LEASE_EXISTS,
@@ -203,7 +203,7 @@ typedef struct LkVerdict
 	LkDecision verdict;
 	LkRefusal	refusal;
 	uint64_t	depends;		/* the refusal is certain once this entry is committed; 0: now */
-	uint64_t	token;			/* TAKEN: of the conflicting grant, 0: some session is first in line */
+	uint64_t	token;			/* TAKEN: of the conflicting grant, 0: another request is first in line */
 	uint32_t	node;			/* TAKEN: of its owner */
 } LkVerdict;
 
@@ -225,17 +225,17 @@ extern void lk_certify(const LkState *ls, uint32_t from, const void *payload, si
 
 /*
  * The payload as it is to be appended now: with lock delays filled in, without
- * fence keys where a lease gets nothing new, of LK_FREE what can be granted. *len: of the payload, and of the
- * result, which is malloc'ed. NULL: as it is (or no memory, which costs a delay
- * or a fencing token's life, but no safety).
+ * fence keys where a lease gets nothing new, of LK_FREE what can be granted.
+ * *len: of the payload, and of the result, which is malloc'ed. NULL: as it is (or
+ * no memory, which costs a delay or a fencing token's validity, but no safety).
  */
 extern uint8_t *lk_final_payload(const LkState *ls, const void *payload, size_t *len);
 
-/* ---------- the leader: who waits ---------- */
+/* ---------- the leader: wait queues ---------- */
 
 /*
- * Put a request into the queue; age_us: how long it waits already (it was asked
- * for before another leader). data is the caller's and comes back with the
+ * Put a request into the queue; age_us: how long it has waited (it was first
+ * sent to an earlier leader). data is the caller's and comes back with the
  * request. False: no memory.
  */
 extern bool lk_wait(LkState *ls, uint32_t from, RaftXactId xact_id, const void *payload, size_t len,
@@ -285,7 +285,7 @@ typedef struct LkWaiterInfo
 	int64_t		since_us;
 } LkWaiterInfo;
 
-/* A row for each key that some session waits for. */
+/* A row for each key that has waiters. */
 typedef void (*LkWaiterFn) (void *arg, const LkWaiterInfo *waiter);
 extern void lk_each_waiter(const LkState *ls, LkWaiterFn fn, void *arg);
 

@@ -72,8 +72,8 @@ typedef struct LkKey
 	uint32_t	refs;
 	Link		holders;		/* LkGrant.by_key */
 	Link		waits;			/* LkWait.by_key, first in line first */
-	Link		dirty;			/* in LkState.dirty: some session may be granted now */
-	Link		waited;			/* in LkState.waited: some session waits */
+	Link		dirty;			/* in LkState.dirty: a request may be grantable now */
+	Link		waited;			/* in LkState.waited: has waiters */
 	Link		delayed;		/* in LkState.delayed */
 	int64_t		delayed_until_us;
 	uint64_t	delay_index;	/* of the entry */
@@ -134,7 +134,7 @@ typedef struct LkGrant
 	Link		timed;			/* in LkState.timed: has a maximum hold time */
 	LkKey	   *key;
 	LkOwnerRec *owner;
-	LkGrantInfo info;			/* key, owner filled in when asked for */
+	LkGrantInfo info;			/* key, owner filled in on demand */
 	int64_t		seen_us;		/* when it was appended here, or we began to lead */
 } LkGrant;
 
@@ -155,7 +155,7 @@ typedef struct LkWaiter
 	LkOwner		asked_by;		/* as in the request */
 	LkOwnerRec *owner;
 	Link		by_owner;
-	LkOwnerRec *session;		/* of a request for a lease: who waits */
+	LkOwnerRec *session;		/* of a request for a lease: the waiting session */
 	Link		by_session;
 	int64_t		since_us;
 	int64_t		refreshed_us;

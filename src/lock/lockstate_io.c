@@ -5,7 +5,7 @@
  *		check of invariants that the tests use.
  *
  * The dump is read by a process of the same build on the same machine, but it
- * comes through shared memory: lengths are checked all the same.
+ * comes through shared memory: lengths are still checked.
  *
  *-------------------------------------------------------------------------
  */
@@ -126,7 +126,7 @@ lk_load(LkState *ls, const void *handover, size_t len, int64_t now_us)
 	return at == end;
 }
 
-/* ---------- questions ---------- */
+/* ---------- queries ---------- */
 
 void
 lk_each_grant(const LkState *ls, LkGrantFn fn, void *arg)

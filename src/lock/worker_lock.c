@@ -2,7 +2,7 @@
  *
  * worker_lock.c
  *		The lock state in the Raft worker: built from the log as entries are
- *		appended, asked before a lock entry is.
+ *		appended, consulted before a lock entry is.
  *
  * Where it begins
  * ---------------
@@ -373,7 +373,7 @@ lock_kind_before(Worker *w)
 	lock_own_begin(w);
 }
 
-/* What many locks have used is kept by malloc() until it is told otherwise. */
+/* malloc() keeps the memory of many locks unless it is trimmed. */
 static void
 give_memory_back(void)
 {

@@ -6,7 +6,7 @@
  *	worker_lock.c		the lock state: from the log, certified by, and its start
  *	worker_lock_leader.c	the leader: queue, deadlocks, expiry, renewals, broadcast
  *	worker_lock_sessions.c	a member: what its sessions have left behind, renewals
- *	worker_lock_queue.c	who waits, for quorum.locks
+ *	worker_lock_queue.c	waiters, for quorum.locks
  *
  * Messages: WIRE_LOCK, a WireLock and what its kind says.
  *
@@ -16,10 +16,10 @@
  * that is cut off, and does not know yet, would confirm leases that the next one
  * ends.)
  *
- * What was lost before the renewal came in is not had back by it: a server that was
- * cut off for longer than its lease may hear that it is renewed before it hears
+ * A renewal does not restore locks that were lost before it: a server that was
+ * cut off for longer than its lease may learn that it is renewed before it learns
  * which of its locks are gone. So the answer says up to where the log has to be
- * applied before the word counts.
+ * applied before the renewal takes effect.
  *
  *-------------------------------------------------------------------------
  */
@@ -91,8 +91,8 @@ typedef struct LockWorker
 	int64		stale_us;
 	uint64		loss_index;		/* of the last entry that took a lock from a living owner, or above */
 	dlist_head	confirm_next;	/* LockConfirm: to be confirmed by the next round */
-	dlist_head	confirm_now;	/* by the one under way */
-	uint64		confirm_id;		/* 0: none under way */
+	dlist_head	confirm_now;	/* by the one in progress */
+	uint64		confirm_id;		/* 0: none in progress */
 	uint64		confirm_last;
 	int64		confirm_us;
 
@@ -106,7 +106,7 @@ typedef struct LockWorker
 	int64		renew_sent_us[8];	/* by id */
 	uint32		renew_lease_ms[8];
 	int64		confirmed_us;	/* when the newest confirmed renewal was sent */
-	int64		told_until_us;	/* the leader's word, good once loss_index is applied here; 0: none */
+	int64		told_until_us;	/* the leader's confirmation, valid once loss_index is applied here; 0: none */
 	uint64		told_index;
 	dlist_head	renewals;		/* LeaseRenewal: of sessions */
 	uint64		renewal_id;

@@ -197,7 +197,7 @@ want_confirmation(Worker *w, uint32 to, uint64 id, bool server, uint32 ttl_ms)
 	LockConfirm *c = malloc(sizeof(LockConfirm));
 
 	if (c == NULL)
-		return;					/* it is asked again */
+		return;					/* the request is retried */
 	c->to = to;
 	c->id = id;
 	c->server = server;
@@ -282,7 +282,7 @@ lock_lead_reads(Worker *w, const RaftRead *reads, size_t n)
 
 			dlist_delete(&c->link);
 			if (!reads[i].ok)
-				;				/* it is asked again */
+				;				/* the request is retried */
 			else if (!c->server)
 				tell_lease(w, c->to, c->id, c->ttl_ms);
 			else if (c->to == w->id)
@@ -389,7 +389,7 @@ add_waiter(void *arg, const LkWaiterInfo *waiter)
 	m->head.nrows++;
 }
 
-/* While some session waits or a lease is open, and once after. */
+/* While a request waits or a lease is open, and once after. */
 static void
 lock_lead_broadcast(Worker *w)
 {
@@ -455,7 +455,7 @@ lock_lead_run(Worker *w)
 	for (int i = 0; i < w->npeers; i++)
 		lk_member_up(locks.ls, w->peers[i].id, w->peers[i].up);
 
-	/* before deadlocks: who is granted now waits for no session */
+	/* before deadlocks: a request granted now is in no cycle */
 	grant_parked(w);
 	drop_stale(w);
 	break_deadlocks(w);

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * worker_lock_queue.c
- *		Who waits for locks, for quorum.locks: this member's own requests and what
- *		the leader has said of the others', put into shared memory (lock.h).
+ *		Lock waiters, for quorum.locks: this member's own requests and the
+ *		leader's report of the others', put into shared memory (lock.h).
  *
  *-------------------------------------------------------------------------
  */
@@ -182,7 +182,7 @@ add_leases(Worker *w, Rows *rows)
 	}
 }
 
-/* ... and of who waits on other members. */
+/* ... and of the waiters on other members. */
 static void
 add_others(Worker *w, Rows *rows)
 {

@@ -12,8 +12,8 @@
 #include "lock/worker_lock.h"
 
 /*
- * A word that counts: sessions look for their grants in the tables, and what was
- * lost before the renewal is not there any more.
+ * The confirmation takes effect: sessions look for their grants in the tables,
+ * and what was lost before the renewal is gone.
  */
 void
 lock_own_publish_safe_time(void)

@@ -5,8 +5,8 @@
  *		withdrawn or released, their server lease is renewed, the queue is shown.
  *
  * Nothing here is a list of things to do that could be lost. What is to be
- * released follows from what the log says is held, compared with who is
- * there (lock_internal.h):
+ * released follows from what the log says is held, compared with the existing
+ * sessions (lock_internal.h):
  *	- a session of this start that is in no place of the session table is gone;
  *	- a start before this one is gone;
  *	- a grant whose request is on its session's list of abandoned ones, or whose
@@ -309,7 +309,7 @@ look_at_abandoned(Worker *w)
 	free(find.items);
 }
 
-/* Withdrawn for good, or known nowhere: nothing comes of it any more. */
+/* Definitely withdrawn, or unknown everywhere: it cannot be granted. */
 static void
 lock_own_withdrawn(Worker *w, Pending *p)
 {
@@ -539,8 +539,8 @@ lock_own_interest(const Worker *w)
 }
 
 /*
- * What this member counts on is the least of what the leader may go by: it knows
- * what the grants say, and the longest that was ever asked for.
+ * This member relies on the shortest time that the leader may use: it knows
+ * what the grants say, and the longest that was ever requested.
  */
 static uint32
 lease_ms(const Worker *w)

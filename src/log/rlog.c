@@ -154,7 +154,7 @@ rlog_unload(Rlog *log)
 	}
 }
 
-/* ---------- questions ---------- */
+/* ---------- queries ---------- */
 
 const RlogIdentity *
 rlog_identity(const Rlog *log)

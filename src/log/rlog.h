@@ -26,7 +26,7 @@
  * rlog_health() says RLOG_NO_SPACE while appends still fit into what is there.
  * When a round cannot be written at all, rlog_io_done() returns RLOG_NO_SPACE:
  * what was not written stays queued, in order, and the log is not poisoned (a
- * write that was refused for want of space has lost nothing, unlike a sync).
+ * write that was refused for lack of space has lost nothing, unlike a sync).
  * rlog_io_begin() then makes a new attempt with every RLOG_RETRY_CALLS-th call
  * only, so that a loop which calls it all the time does not spin; call it from
  * a timer too. Health is RLOG_OK again once the spare is there.
@@ -181,7 +181,7 @@ extern RlogStatus rlog_set_hard_state(Rlog *log, uint64_t term, uint32_t vote,
 									  uint64_t commit, bool sync);
 extern RlogStatus rlog_set_conf(Rlog *log, const void *conf, size_t len, uint64_t index);
 /*
- * The member goes on without the others, under another cluster id: conf is the
+ * The member continues without the others, under another cluster id: conf is the
  * configuration as of the last entry, all entries count as committed, and as
  * trusted. One write of the metadata: a crash leaves all of it or nothing.
  */
@@ -217,8 +217,8 @@ extern void rlog_reader_close(RlogReader *reader);
 
 /*
  * A suffix was truncated, or everything reset: what the reader remembers of
- * places may be wrong. Needed by who reads entries that may yet be truncated;
- * not by who reads committed ones only.
+ * places may be wrong. Needed after reading entries that may yet be truncated,
+ * not after reading only committed ones.
  */
 extern void rlog_reader_forget(RlogReader *reader);
 

@@ -5,7 +5,7 @@
  *		in memory at once and queued as steps for the disk.
  *
  * A place in a segment is decided here, on the loop, so that what is appended
- * while a round is out needs no word from the pool thread.
+ * while a round is out needs nothing from the pool thread.
  *
  *-------------------------------------------------------------------------
  */

@@ -4,8 +4,8 @@
  *		Files of the log: names, the spare segment, making and dropping
  *		segments. Runs on the pool thread, or on the loop while no round is out.
  *
- * Every function can be called again after it failed for want of space and
- * goes on where it was.
+ * Every function can be called again after it failed for lack of space and
+ * continues where it was.
  *
  *-------------------------------------------------------------------------
  */

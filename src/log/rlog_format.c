@@ -12,10 +12,10 @@
  *
  * Segment
  * -------
- * Sequence numbers grow for ever and are never used twice, file contents are
+ * Sequence numbers are monotonic and are never used twice, file contents are
  * (a segment that is done with is renamed to spare). So a segment may hold old
  * records anywhere; that they carry another sequence number in their checksum
- * is what tells them from new ones. Records begin at offset 64, each at a
+ * is what distinguishes them from new ones. Records begin at offset 64, each at a
  * multiple of 8.
  *
  *	offset size
@@ -36,7 +36,7 @@
  *				it was not written is no record
  *		4	2	0x5152 "RQ"
  *		6	1	type, the caller's
- *		7	1	0: an entry; 1: end of the segment, the log goes on in the next
+ *		7	1	0: an entry; 1: end of the segment, the log continues in the next
  *				(index: of the next record; no payload). Absent when less than
  *				72 bytes were left
  *		8	4	length of the payload

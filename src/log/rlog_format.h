@@ -54,7 +54,7 @@ typedef struct SegmentHeader
 typedef enum RecordKind
 {
 	RECORD_ENTRY = 0,
-	RECORD_END = 1				/* the log goes on in the next segment */
+	RECORD_END = 1				/* the log continues in the next segment */
 } RecordKind;
 
 typedef struct RecordHeader

@@ -4,7 +4,7 @@
  *		What the files of src/log share.
  *
  * Two threads, one rule: RlogFiles and the steps of an RlogIo belong to
- * the process that has the RlogIo; the rest of an Rlog belongs to the loop. Of a
+ * the thread that has the RlogIo; the rest of an Rlog belongs to the loop. Of a
  * Segment the loop has all but fd; at most one is open, RlogFiles.active.
  *
  *-------------------------------------------------------------------------
@@ -128,7 +128,7 @@ struct RlogIo
 	StepQueue	done;
 	uint64_t	commit;
 	bool		make_spare;
-	bool		spare_failed;	/* for want of space */
+	bool		spare_failed;	/* for lack of space */
 	RlogStatus	status;
 	char		error[RLOG_ERROR_LEN];
 };

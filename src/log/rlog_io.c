@@ -268,7 +268,7 @@ rlog_io_run(RlogIo *io)
 	{
 		set_error(io, rc, "make a spare segment of");
 		if (io->spare_failed)
-			io->status = RLOG_OK;	/* what was asked for is done */
+			io->status = RLOG_OK;	/* the queued steps have succeeded */
 	}
 }
 

@@ -40,7 +40,7 @@ meta_write(RlogFiles *files, const uint8_t *bytes, size_t len, int *copies_done)
 	return 0;
 }
 
-/* Not synced: it tells what is true already, and need not be there. */
+/* Not synced: it records only what is already durable, and may be lost. */
 int
 mark_write(RlogFiles *files, const RlogMark *mark)
 {

@@ -9,7 +9,7 @@
  *
  *	- A durable record is never written over while it is part of the log.
  *	- Steps that were queued before a record was are done when it is durable. So
- *	  when the record at limit can be asked for, files of segments that were cut
+ *	  when the record at limit can be requested, files of segments that were cut
  *	  off before are out of the directory, and among the segments there the one
  *	  with the highest number whose first index is not above the wanted one has it.
  *	- A file keeps its bytes only as long as it has its name; then it may be
@@ -32,7 +32,7 @@
 
 #define KEEP_PAYLOAD_BYTES	(4 * 1024 * 1024)
 #define FIND_ATTEMPTS 5			/* segments may be recycled under our eyes */
-#define TAIL_WINDOW_BYTES 8192	/* no process wants more than the newest entries */
+#define TAIL_WINDOW_BYTES 8192	/* read-ahead near the end of the log */
 #define TAIL_ENTRIES 32
 
 struct RlogReader
@@ -226,7 +226,7 @@ load_payload(RlogReader *r, const RecordHeader *header, int *found)
 	RLOG_ASSERT(header->index == r->next_index);
 	RLOG_ASSERT((r->payload == NULL) == (r->payload_size == 0));
 
-	/* one huge entry is no reason to be huge for ever */
+	/* release the buffer of one huge entry */
 	if (r->payload_size > KEEP_PAYLOAD_BYTES && header->len < r->payload_size / 4)
 	{
 		free(r->payload);
@@ -259,7 +259,7 @@ rlog_reader_get(RlogReader *r, uint64_t index, uint64_t limit, RlogRecord *rec, 
 		return RLOG_END;
 	for (int attempt = 0; attempt < FIND_ATTEMPTS; attempt++)
 	{
-		/* the first attempt goes on where the last call ended, if it can */
+		/* the first attempt continues where the last call ended, if it can */
 		if (attempt > 0 || !r->is_open || r->next_index > index)
 		{
 			status = find_segment(r, index, limit, error);

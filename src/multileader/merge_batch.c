@@ -280,7 +280,7 @@ replay_row(RowPass *pass, RowChanges *row)
 	merge_pending(pass, row, &state);
 	pass->shown = state.values;
 
-	/* If only this row cannot be stored, the table goes on showing the log row. */
+	/* If only this row cannot be stored, the table continues showing the log row. */
 	if (pass->nrows == 1)
 		(void) merge_try(write_shown_row, pass);
 	else

@@ -119,7 +119,7 @@ run_vacuum(const char *table, int64 dead_rows)
 	parsed = raw_parser(psprintf("VACUUM (SKIP_LOCKED, PARALLEL 0, INDEX_CLEANUP on, TRUNCATE %d) %s", truncate, table),
 						RAW_PARSE_DEFAULT);
 	ExecVacuum(make_parsestate(NULL), castNode(VacuumStmt, linitial_node(RawStmt, parsed)->stmt), true);
-	return truncate;			/* an old snapshot may have been in the way: check again */
+	return truncate;			/* an old snapshot may have prevented it: check again */
 }
 
 static int64

@@ -265,7 +265,7 @@ raft_conf_change(const RaftConf *now, const RaftConf *target, RaftConf *next)
 		m->voter_outgoing = false;
 		if (m->id >= next->next_id)
 			next->next_id = m->id + 1;
-		/* an id belongs to one instance for ever (P-34) */
+		/* an id belongs to one instance forever (P-34) */
 		if (old != NULL && memcmp(old->instance, m->instance, RAFT_INSTANCE_LEN) != 0)
 		{
 			static const uint8_t none[RAFT_INSTANCE_LEN];

@@ -3,12 +3,13 @@
  * election.c
  *		Pre-votes, votes and campaigns.
  *
- * A member that hears no leader first asks whether it could win (pre-vote,
- * Ongaro 9.6); only then it raises its term. Members that hear a leader refuse.
+ * A member that has no contact with a leader first asks whether it could win
+ * (pre-vote, Ongaro 9.6); only then does it raise its term. Members in contact
+ * with a leader refuse.
  *
  * Vote requests, unlike in most implementations, leave only when the new term
  * and the own vote are durable: a candidate that crashes and comes back with a
- * shorter log must never be able to collect the answers to what it asked before.
+ * shorter log must never be able to collect the answers to its earlier requests.
  *
  * Hurry: when a leader's process dies, all others lose their connection at about
  * the same time, and would split the vote. So for a moment pre-candidates that
@@ -66,7 +67,7 @@ record_ballot(Raft *r, uint32_t id, bool granted)
 	for (uint32_t i = 0; i < r->nballots; i++)
 		if (r->ballots[i].id == id)
 		{
-			/* a pre-vote may be asked for again */
+			/* a pre-vote may be requested again */
 			if (r->role == RAFT_PRECANDIDATE && granted)
 				r->ballots[i].granted = true;
 			return;
@@ -99,7 +100,7 @@ count_ballots(Raft *r)
 
 			/*
 			 * Same term: the vote stays (P-03). So does the timer, and in a
-			 * hurry the campaign: who refused may just not have noticed yet.
+			 * hurry the campaign: a member that refused may just not have noticed yet.
 			 */
 			if (r->role == RAFT_PRECANDIDATE && r->now_us < r->hurry_until_us)
 				break;

@@ -203,7 +203,7 @@ raft_recv_heartbeat_resp(Raft *r, const RaftMsg *m)
 			progress_answered(p, r->now_us - r->round_start_us[round % RAFT_ROUNDS]);
 	}
 
-	/* a sign of life: what got lost may be tried again (P-20, P-21) */
+	/* the peer is alive: retry what may have been lost (P-20, P-21) */
 	p->probe_sent = false;
 	p->snapshot_sent = false;
 	r->dirty = true;
@@ -304,7 +304,7 @@ raft_transfer(Raft *r, uint32_t to, int64_t now_us)
 	if (!m->voter)
 		return RAFT_INVALID;
 	if (r->transferee == to)
-		return RAFT_OK;			/* under way; its time does not start again */
+		return RAFT_OK;			/* in progress; its time does not start again */
 	if (r->transferee != RAFT_NONE)
 		raft_abort_transfer(r);
 
@@ -335,12 +335,12 @@ raft_report_snapshot(Raft *r, uint32_t peer, bool ok, int64_t now_us)
 	if (!ok)
 		p->snapshot_index = 0;
 	progress_to_probe(p);
-	p->probe_sent = !ok;		/* not before it shows a sign of life */
+	p->probe_sent = !ok;		/* not before it responds again */
 	r->dirty = true;
 	RAFT_ASSERT(p->next <= r->log.last_index + 1);
 }
 
-/* ---------- questions ---------- */
+/* ---------- queries ---------- */
 
 bool
 raft_caught_up(const Raft *r, uint32_t peer)

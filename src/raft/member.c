@@ -12,8 +12,9 @@
 #include "raft/raft_internal.h"
 
 /*
- * Bring the peers into line with the configuration in force. Who stays keeps
- * what is known of it; who goes is told so for a while.
+ * Bring the peers into line with the configuration in force. Remaining peers keep
+ * their progress; removed ones are replicated to for a while, to learn of their
+ * removal.
  */
 void
 raft_rebuild_peers(Raft *r)
@@ -126,7 +127,7 @@ append_conf(Raft *r, const RaftConf *conf, RaftTimestamp timestamp, RaftXactId x
 	return RAFT_OK;
 }
 
-/* P-06: own term committed, and no change under way. */
+/* P-06: own term committed, and no change in progress. */
 static RaftStatus
 may_change(const Raft *r)
 {
@@ -195,7 +196,7 @@ raft_conf_committed_here(Raft *r)
 
 /*
  * A leader that the committed configuration does not have as a voter steps down
- * (Ongaro 4.2.2), after every member was told the commit index, and hands over.
+ * (Ongaro 4.2.2), after every member was sent the commit index, and hands over.
  */
 void
 raft_retire(Raft *r)
@@ -217,9 +218,9 @@ raft_retire(Raft *r)
 }
 
 /*
- * May this instance use this id? Asked of the committed configuration too: a
+ * May this instance use this id? Checked against the committed configuration too: a
  * member that is about to be removed still counts, and its id is not free for
- * some member without its disk (P-34).
+ * a server without its disk (P-34).
  */
 bool
 raft_is_instance_of(const Raft *r, uint32_t id, const uint8_t *instance)

@@ -48,7 +48,7 @@ typedef struct Progress
 	bool		probe_sent;		/* PROBE: one is out */
 	bool		driver_paused;	/* its send queue is full */
 	uint64_t	nudge_match;	/* match at its last heartbeat answer */
-	bool		load_pending;	/* entries asked for from disk */
+	bool		load_pending;	/* entries requested from disk */
 	uint64_t	load_first;
 
 	/* SNAPSHOT: entries above this one are here again */

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * raft.c
- *		Life of a core, time, dispatch of messages.
+ *		Lifecycle of a core, time, dispatch of messages.
  *
  * Terms are compared once, at the top of raft_dispatch(), before anything looks at
  * the role. The vote is forgotten only where the term changes (P-03).
@@ -61,7 +61,7 @@ set_now(Raft *r, int64_t now_us)
 		r->now_us = now_us;
 }
 
-/* ---------- life ---------- */
+/* ---------- lifecycle ---------- */
 
 /* Configurations above the saved one, and what the disk says about commit. */
 static RaftStatus
@@ -109,7 +109,7 @@ load_disk(Raft *r, const RaftDisk *disk)
 	/*
 	 * What was saved as committed, applied or compacted was committed. A
 	 * configuration above the log's end came with a table sync whose reset of the
-	 * log was torn: it is in force all the same, and harmless, since a quorum
+	 * log was torn: it is still in force, and harmless, since a quorum
 	 * of it has a longer log than this member.
 	 */
 	r->hard = disk->hard;
@@ -176,7 +176,7 @@ raft_create(const RaftConfig *config, const RaftDisk *disk, int64_t now_us,
 	raft_reset_election_timer(r);
 
 	/*
-	 * An earlier life may have promised a leader its lease. Nothing on disk
+	 * An earlier incarnation may have promised a leader its lease. Nothing on disk
 	 * says so, hence where leases are in use it waits one out.
 	 */
 	r->promise_until_us = now_us;
@@ -211,11 +211,11 @@ raft_set_config(Raft *r, const RaftConfig *config)
 {
 	RaftConfig	c = *config;
 
-	/* who we are does not change, windows do not grow above their memory */
+	/* the identity does not change, windows do not grow beyond their memory */
 	c.id = r->cfg.id;
 	memcpy(c.instance, r->cfg.instance, RAFT_INSTANCE_LEN);
 
-	/* answers to earlier rounds promised what was asked for then */
+	/* answers to earlier rounds promised the old duration */
 	if (c.lease_reads != r->cfg.lease_reads ||
 		c.election_timeout_us != r->cfg.election_timeout_us)
 		r->lease_floor = r->round;
@@ -264,7 +264,7 @@ answer_stale(Raft *r, const RaftMsg *m)
 
 			/*
 			 * A leader that this member cannot follow any more because it is
-			 * ahead in terms: without an answer it would stay ahead for ever
+			 * ahead in terms: without an answer it would stay ahead forever
 			 * (P-11, etcd's TestFreeStuckCandidateWithCheckQuorum).
 			 */
 			resp.type = RAFT_MSG_APPEND_RESP;
@@ -468,7 +468,7 @@ raft_peer_down(Raft *r, uint32_t peer, int64_t now_us)
 		p = raft_peer(r, peer);
 		if (p != NULL && p->state == PROGRESS_REPLICATE)
 		{
-			/* what was in flight is lost; wait for a sign of life */
+			/* what was in flight is lost; wait for a response */
 			progress_to_probe(p);
 			p->probe_sent = true;
 		}
@@ -479,7 +479,7 @@ raft_peer_down(Raft *r, uint32_t peer, int64_t now_us)
 
 	/*
 	 * The leader's process is gone, most likely. Ask the others at once; those
-	 * that still hear it refuse. A promised lease is kept all the same.
+	 * that are still in contact with it refuse. A promised lease is still kept.
 	 */
 	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
 	if (raft_is_promotable(r) && r->now_us >= r->promise_until_us)

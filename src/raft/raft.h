@@ -7,7 +7,7 @@
  * Time (monotonic microseconds) and entropy come in with the inputs; what is
  * to be persisted, sent and applied comes out in one RaftReady.
  *
- * Life of a round
+ * Calling pattern
  * ---------------
  *	1. any number of inputs: raft_tick, raft_recv, raft_propose, ...
  *	2. raft_take_ready(): the driver then
@@ -18,7 +18,7 @@
  *		d. applies out.committed (all committed AND durable here).
  *	3. when the write of step a is durable: raft_append_done(), then (c).
  *
- * Who owns what: everything in RaftReady belongs to the core and is valid
+ * Ownership: everything in RaftReady belongs to the core and is valid
  * until the next call into it, except messages, which the driver owns
  * (raft_msg_free). Payloads are refcounted and never copied.
  *
@@ -42,7 +42,7 @@
 
 /* ---------- words ---------- */
 
-/* Identifies one proposal for ever. */
+/* Identifies one proposal; never reused. */
 typedef struct RaftXactId
 {
 	uint32_t	node;
@@ -333,7 +333,7 @@ typedef struct RaftReady
 	int64_t		next_deadline_us;
 } RaftReady;
 
-/* ---------- life ---------- */
+/* ---------- lifecycle ---------- */
 
 /* RAFT_FENCED: commit above the log's end and the like; *raft is NULL then. */
 extern RaftStatus raft_create(const RaftConfig *config, const RaftDisk *disk,
@@ -368,7 +368,7 @@ extern void raft_append_done(Raft *r, uint64_t term, uint64_t index, int64_t now
 extern RaftStatus raft_leave_joint(Raft *r, RaftTimestamp timestamp, RaftXactId xact_id, uint64_t *index);
 
 /*
- * Leader only. To itself: RAFT_OK, and a transfer under way is given up. Ends
+ * Leader only. To itself: RAFT_OK, and a transfer in progress is given up. Ends
  * with a new leader (role_changed), or after an election timeout with this one
  * (raft_transferee() is 0 again).
  */
@@ -381,7 +381,7 @@ extern void raft_peer_up(Raft *r, uint32_t peer, int64_t now_us);
 /* Queue to this peer is full, or drained: stop and go on sending entries. */
 extern void raft_peer_paused(Raft *r, uint32_t peer, bool paused);
 /*
- * Entries that a RaftLoad asked for; n = 0: they are gone (compacted). References
+ * Entries that a RaftLoad requested; n = 0: they are gone (compacted). References
  * to payloads are taken over, the array is not.
  */
 extern void raft_loaded(Raft *r, uint32_t peer, RaftEntry *entries, size_t n, int64_t now_us);
@@ -400,7 +400,7 @@ extern void raft_report_snapshot(Raft *r, uint32_t peer, bool ok, int64_t now_us
 
 extern void raft_take_ready(Raft *r, RaftReady *out);
 
-/* ---------- questions ---------- */
+/* ---------- queries ---------- */
 
 extern RaftRole raft_role(const Raft *r);
 extern uint64_t raft_term(const Raft *r);
@@ -414,11 +414,11 @@ extern bool raft_is_fenced(const Raft *r);
 extern bool raft_is_recovering(const Raft *r);	/* nonvoting_until is not reached yet */
 extern bool raft_has_quorum(const Raft *r, int64_t now_us);	/* leader: heard a majority lately; else: knows a leader */
 extern bool raft_is_promotable(const Raft *r);
-/* Leader with lease_reads: does its lease hold? To be asked again after a read that used it. */
+/* Leader with lease_reads: does its lease hold? Check again after a read that used it. */
 extern bool raft_lease_valid(const Raft *r, int64_t now_us);
 /*
- * Up to when it does, as far as is known now; 0: it does not, INT64_MAX: no member
- * else votes. What was said before is void as soon as a message leaves that came
+ * Up to when it does, as far as is known now; 0: it does not, INT64_MAX: there is
+ * no other voter. What was said before is void as soon as a message leaves that came
  * out of the core later (an order to take over, a configuration): ask before
  * sending.
  */

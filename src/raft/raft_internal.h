@@ -20,7 +20,7 @@
 #define RAFT_LIMIT			((uint64_t) 1 << 62)	/* of terms and indexes */
 #define RAFT_MAX_ENTRIES	(1u << 20)	/* in one message */
 #define RAFT_ROUNDS			64			/* heartbeat rounds whose start is remembered */
-#define RAFT_OPEN_ROUNDS	4			/* read rounds under way at a time */
+#define RAFT_OPEN_ROUNDS	4			/* read rounds in progress at a time */
 
 typedef struct RaftMsgQueue
 {
@@ -40,7 +40,7 @@ typedef struct RaftReadQueue
 typedef struct RaftReadWait
 {
 	uint64_t	id;				/* the driver's, or the asking member's context */
-	uint32_t	from;			/* who asked; the own id for the driver here */
+	uint32_t	from;			/* the requesting member; our id for the local driver */
 	uint64_t	round;			/* leader: 0 none yet; else: context sent, 0 not sent */
 	uint64_t	index;
 	int64_t		since_us;
@@ -87,7 +87,7 @@ struct Raft
 
 	/* elections */
 	int64_t		election_deadline_us;
-	int64_t		leader_contact_us;	/* last word of the leader of this term */
+	int64_t		leader_contact_us;	/* last message from the leader of this term */
 	int64_t		promise_until_us;	/* a leader's lease: no votes until then */
 	int64_t		hurry_until_us; /* campaign after a lost connection, see election.c */
 	bool		transfer_campaign;
@@ -106,7 +106,7 @@ struct Raft
 	uint64_t	install_term;
 	uint64_t	reset_index;	/* to be reported to the driver */
 	uint64_t	reset_term;
-	bool		reset_unsynced; /* told, not known to be durable */
+	bool		reset_unsynced; /* handed out, not known to be durable */
 
 	/* leader */
 	Progress	peers[RAFT_MAX_MEMBERS];
@@ -130,7 +130,7 @@ struct Raft
 
 	/* reads */
 	RaftWaitQueue waits;
-	uint64_t	forward_seq;	/* starts at random: contexts of an earlier life match nothing */
+	uint64_t	forward_seq;	/* starts at random: contexts of an earlier incarnation match nothing */
 
 	/* output */
 	RaftOutSet	sets[2];

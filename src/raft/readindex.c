@@ -20,7 +20,7 @@
  * sender are a quorum, as among three, no newer leader had been elected by
  * then: the leader's commit index is good, and no round is needed. Contexts of
  * forwarded reads count up from a random start, so that an answer to an earlier
- * life of this member matches nothing. Every read ends, with a failure when the
+ * incarnation of this member matches nothing. Every read ends, with a failure when the
  * leader changes or does not answer within an election timeout (P-40).
  *
  * Leases: a follower that answers round R, begun at time t by the leader's clock,

@@ -3,7 +3,7 @@
  * ready.c
  *		raft_take_ready: flushes what is due and empties the outbox.
  *
- * Two sets of queues take turns: what was handed out stays as it is while the
+ * Two sets of queues alternate: what was handed out stays as it is while the
  * next inputs fill the other one.
  *
  *-------------------------------------------------------------------------

@@ -196,7 +196,7 @@ send_next(Raft *r, Progress *p)
 	e = raft_log_get(&r->log, p->next);
 	if (e == NULL)
 	{
-		/* where the logs meet is asked before anything is read from disk */
+		/* find where the logs match before reading from disk */
 		if (p->state == PROGRESS_PROBE)
 			(void) send_append(r, p, NULL, 0, 0, false);
 		else
@@ -256,7 +256,7 @@ raft_loaded(Raft *r, uint32_t peer, RaftEntry *entries, size_t n, int64_t now_us
 	{
 		p->load_pending = false;
 
-		/* gone: raft_compacted() tells more; do not ask again in a loop */
+		/* gone: raft_compacted() will follow; do not ask again in a loop */
 		if (n > 0)
 			r->dirty = true;
 
@@ -278,7 +278,7 @@ raft_loaded(Raft *r, uint32_t peer, RaftEntry *entries, size_t n, int64_t now_us
 	}
 }
 
-/* Removed members hear of it before they are left alone. True: enough. */
+/* Removed members learn of their removal before they are dropped. True: enough. */
 static bool
 replicate_departed(Raft *r, Progress *p)
 {
@@ -293,7 +293,7 @@ replicate_departed(Raft *r, Progress *p)
 	return p->departing_grace > 3;
 }
 
-/* A new round of heartbeats; who gets it is up to the caller. */
+/* A new round of heartbeats; the caller chooses the recipients. */
 void
 raft_begin_round(Raft *r)
 {

@@ -167,7 +167,7 @@ raft_is_promotable(const Raft *r)
 bool
 raft_has_quorum(const Raft *r, int64_t now_us)
 {
-	/* alone: no member to hear of, and no input that moves r->now_us on */
+	/* alone: there are no peers, and no input that moves r->now_us on */
 	if (r->role == RAFT_LEADER)
 		return !raft_other_voters(r) ||
 			now_us - raft_quorum_contact(r) <= r->cfg.election_timeout_us;
@@ -209,7 +209,7 @@ raft_peer(Raft *r, uint32_t id)
 	return (Progress *) raft_peer_const(r, id);
 }
 
-/* The newer of the clock's last word and what is in the log already. */
+/* The newer of the clock's last reading and what is in the log already. */
 RaftTimestamp
 raft_own_timestamp(const Raft *r)
 {

@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * sequence_notes.c
- *		Sequences that the commit has to tell the other members of.
+ *		Sequences whose state the commit must replicate.
  *
- * By itself, so that those who note one do not depend on what is done about it
- * (sequences.c). Private to the process, in TopTransactionContext.
+ * A separate file, so that its callers do not depend on sequences.c. Private to
+ * the process, in TopTransactionContext.
  *
  *-------------------------------------------------------------------------
  */

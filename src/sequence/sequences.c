@@ -9,10 +9,11 @@
  * to members (sequence_claim.c), sessions take them out of shared memory
  * (sequence_blocks.c), so that only every so many calls wait for the majority.
  *
- * A sequence that the transaction has created or restarted has storage that no other session sees
- * yet. PostgreSQL's own functions are right there, and the commit tells the others where
- * it stands. One that it has only locked (RENAME, OWNER TO, add_table) is given new storage
- * when it would need an entry of the log, which the apply worker could not apply.
+ * A sequence that the transaction has created or restarted has storage that no
+ * other session sees yet. PostgreSQL's own functions are correct there, and the
+ * commit replicates its state. One that it has only locked (RENAME, OWNER TO,
+ * add_table) is given new storage when it would need an entry of the log, which
+ * the apply worker could not apply.
  *
  * Which calls come here: lib/replace_calls.h and sequence_calls.c.
  *
@@ -156,7 +157,7 @@ blocks_applier(Relation rel)
 	return CheckRelationLockedByMe(rel, ShareLock, true);
 }
 
-/* One at a time claims; those who waited find what it was given. */
+/* One session claims at a time; the waiters then use its block. */
 static bool
 claim_and_take(Relation rel, int64 *value, bool *nearly_empty)
 {

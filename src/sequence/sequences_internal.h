@@ -29,7 +29,7 @@ extern void sequences_discard(void);
 
 /* ---------- sequence_notes.c ---------- */
 
-/* This transaction's commit tells the others where it stands. */
+/* This transaction's commit replicates its state. */
 extern void sequences_note(Oid seq);
 extern List *sequences_take_noted(void);
 

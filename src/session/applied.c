@@ -4,8 +4,8 @@
  *		The session's side of waiting until others have applied its entry. The
  *		worker's: applied.c.
  *
- * Runs after the commit, with interrupts held: nothing here throws. A Raft
- * worker that is started again meanwhile is asked again. Should it not answer
+ * Runs after the commit, with interrupts held: nothing here throws. If the
+ * Raft worker restarts meanwhile, the request is repeated. Should it not answer
  * at all (it is busy, or gone), the session's own clock ends the wait.
  *
  *-------------------------------------------------------------------------

@@ -312,8 +312,8 @@ cluster_id_text(void)
 }
 
 /*
- * force_new_cluster() - the majority is lost for good, or this server is a copy of a
- * member: it goes on alone, as another cluster. Its id. After pg_upgrade there is no log
+ * force_new_cluster() - the majority is lost permanently, or this server is a copy of a
+ * member: it continues alone, as another cluster. Its id. After pg_upgrade there is no log
  * to go on with: the cluster is created around the tables (apply.c, progress_without_log).
  */
 Datum

@@ -1,9 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * commit_order.c
- *		Who may commit which entry on this server, and when: in log order.
+ *		Which process may commit which entry on this server, and when: in log order.
  *
- * The Raft worker records for each newly committed entry who commits it here
+ * The Raft worker records for each newly committed entry which process commits it here
  * (a session that waits for it, or the apply worker) and then publishes the
  * commit index. The process that has finished entry i wakes the owner of i + 1; the
  * publisher wakes the owner of applied + 1. Each side stores first and looks

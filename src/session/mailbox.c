@@ -65,9 +65,9 @@ mailbox_exceeds(uint64 used, Size len, int limit_mb, const char *setting, char m
 }
 
 /*
- * Each session may have one write set of quorum.max_transaction_size on its way; all of
- * them together would not fit into memory, and one role's are not to keep out every process
- * else's. A single one always passes. Sessions that look at the same moment may exceed
+ * Each session may have one write set of quorum.max_transaction_size in flight; all of
+ * them together would not fit into memory, and one role's must not starve the
+ * others'. A single one always passes. Sessions that look at the same moment may exceed
  * the limits by one write set each.
  */
 static bool
@@ -167,9 +167,9 @@ node_answered(const NodeSlot *slot)
 }
 
 /*
- * A server that joins has nothing to propose before its tables are there: no process
- * could tell when that will be, so no process waits for it. (A member that fell behind
- * gets its table sync by itself, and its sessions wait.)
+ * A server that joins has nothing to propose before its tables are there: that may
+ * take arbitrarily long, so sessions do not wait. (A member that fell behind
+ * gets its table sync automatically, and its sessions wait.)
  */
 void
 node_require_joined(void)
@@ -316,7 +316,7 @@ node_send_off(RaftXactId xact_id, const NodePart *parts, int nparts, int64 patie
 			break;
 		pg_usleep(200);			/* the worker sets no latch when it takes one */
 	}
-	/* taken: pursued all the same; not taken: withdrawn */
+	/* taken: still pursued; not taken: withdrawn */
 	if (state == SLOT_POSTED && !node_withdraw_post(slot))
 		state = SLOT_TAKEN;
 	node_commit_order_abandon();

@@ -11,7 +11,7 @@
  * current when a session opened it closes it when it is released: at the abort
  * itself, not when the client ends its failed transaction block, since the other
  * side may hold locks for us. Connections of table sync have no owner, because they
- * outlive transactions; who catches the error closes them.
+ * outlive transactions; the code that catches the error closes them.
  *
  * Private to the process.
  *
@@ -41,7 +41,7 @@ char	   *quorum_copy_conninfo = NULL;
 typedef struct Connection
 {
 	PGconn	   *pg;				/* NULL: this place is free */
-	ResourceOwner owner;		/* closes it; NULL: no process does */
+	ResourceOwner owner;		/* closes it; NULL: none */
 	bool		released;		/* idle, for the next use; or about to be, with an unread answer */
 	char	   *conninfo;		/* in TopMemoryContext */
 } Connection;
@@ -271,7 +271,7 @@ connection_start(const char *conninfo, ResourceOwner owner)
 	return c;
 }
 
-/* Read what no process has waited for. True: it has not come yet. */
+/* Consume pending results. True: it has not come yet. */
 static bool
 is_still_answering(Connection *c)
 {
@@ -482,7 +482,7 @@ typedef struct Task
 	char		nonce[33];
 	const StringInfoData *param;	/* member_start_all(); else NULL */
 	bool		unsent;			/* libpq may still have some of it */
-	bool		notified;		/* DONE, but its query goes on */
+	bool		notified;		/* DONE, but its query continues */
 	MemberAnswer *answer;
 } Task;
 
@@ -533,7 +533,7 @@ task_send(Task *task, const char *sql, const StringInfoData *param)
 		read_result(pg, NULL, task->answer);
 }
 
-/* Who can compute this is a member: the password never went over the wire. */
+/* Only a member can compute this: the password never went over the wire. */
 static void
 task_challenge(Task *task)
 {

@@ -15,7 +15,8 @@
  *		MemberAnswer *answers = member_query_all(NIL, "SELECT ...", 2000, &n);
  *
  * The other side runs it as a superuser with search_path pg_catalog, read
- * consistency eventual, and no timeouts. Who may cause the query is checked before.
+ * consistency eventual, and no timeouts. The caller's privileges must have been
+ * checked.
  *
  * All waits end by a cancel, a terminate or the postmaster's death. Results are
  * copied into the current memory context; nothing of libpq's has to be freed. A
@@ -97,7 +98,7 @@ extern void member_disconnect_named(const char *application_name);
 
 /*
  * Starts a query with one bytea parameter on all other members. An INFO with SQLSTATE 03000
- * counts as a member's answer, and its query goes on. Slower members get twice the time of the
+ * counts as a member's answer, and its query continues. Slower members get twice the time of the
  * fastest, and a few seconds. The connections are closed when the transaction ends.
  */
 extern MemberAnswer *member_start_all(const char *application_name, const char *sql,
@@ -131,7 +132,7 @@ extern char *member_conninfo_public(const char *conninfo, char **password);
 extern PGconn *member_connect_to(const char *conninfo, const char *node_name,
 								 const char *password);
 extern void member_disconnect_all(void);
-extern PGresult *member_exec(PGconn *conn, const char *sql);	/* for who looks at the result */
+extern PGresult *member_exec(PGconn *conn, const char *sql);	/* for the caller's use */
 extern bool member_is_connected(PGconn *conn);	/* an idle one: has the other side gone away? */
 
 /* hooks.c: closes what this owner has. */

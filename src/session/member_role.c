@@ -5,7 +5,7 @@
  *
  * A superuser, since members do for each other what no lesser role may: they read
  * all tables, run schema statements as their authors, read the verifiers of
- * passwords. That gives no role a new right: who has the cluster's secret can put
+ * passwords. That gives no role a new right: a holder of the cluster's secret can put
  * entries into the log. The password differs with each start of each server, is known
  * to processes of members only, and is stored as a SCRAM verifier.
  *
@@ -75,7 +75,7 @@ member_proof(const char *password, const char *nonce)
 	return proof;
 }
 
-/* _member_proof(nonce) - for who connects: a server that is no member cannot say this. */
+/* _member_proof(nonce) - proves to a client that this server is a member. */
 Datum
 quorum_member_proof(PG_FUNCTION_ARGS)
 {

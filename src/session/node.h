@@ -17,7 +17,7 @@
  *	NodeShared.commit_index		Raft worker only; atomic. Highest index that is
  *								committed AND durable in the local log AND whose
  *								owner has been recorded. What may be applied.
- *	NodeShared.applied_index	who is next in commit order; atomic. Raised only after
+ *	NodeShared.applied_index	the next committer; atomic. Raised only after
  *								the entry's transaction is visible here.
  *	NodeShared.owner[]			ring indexed by log index: which process commits
  *								that entry here (procno + 1), or 0 for the apply
@@ -26,12 +26,12 @@
  *								that gives its entry up. The ring is never lapped:
  *								commit_index <= applied_index + NODE_COMMIT_ORDER_RING.
  *	NodeShared.commits[]		ring indexed by log index: which transaction commits
- *								that entry here. Written by who is next in commit order,
+ *								that entry here. Written by the next committer,
  *								before the commit record; read without a lock, the
  *								index is the proof that the pair belongs together.
  *	NodeShared.start_index		apply worker, once: what was applied at the start.
  *	NodeSlot					state and transaction id under its own spinlock.
- *	NodeShared.wait_*, NodeSlot.wait_*	who waits for an entry to be applied: a list
+ *	NodeShared.wait_*, NodeSlot.wait_*	sessions waiting for an entry to be applied: a list
  *								under NodeShared.wait_lock. Sessions put themselves in
  *								and out; the process that raises applied_index wakes.
  *	NodeShared.flushed_index	apply worker only; atomic. Highest entry whose local
@@ -138,7 +138,7 @@ extern void node_require_joined(void);
 /* quorum.address is no loopback one, and there is no TLS: rows cross the network in clear. */
 extern bool node_sends_clear_text(void);
 
-/* ---------- what every process may ask, lock-free ---------- */
+/* ---------- lock-free queries ---------- */
 
 extern uint64 node_applied_index(void);
 
@@ -225,11 +225,11 @@ extern bool node_xact_id_in(const char *text, RaftXactId *xact_id, const char **
 /*
  * Post the payload (parts are concatenated) and wait for the verdict.
  * Interrupts: a cancel withdraws the proposal if it was not taken yet
- * (NODE_WITHDRAWN), else goes on waiting. quorum.commit_timeout, or a
+ * (NODE_WITHDRAWN), else continues waiting. quorum.commit_timeout, or a
  * terminate: NODE_UNAVAILABLE when it could be withdrawn, else NODE_UNKNOWN.
  * Never throws once the proposal is posted, except FATAL on postmaster death.
  * The caller turns the verdict into an error. doomed_check (may be NULL) is
- * asked whenever the latch is set: true withdraws if that is still possible.
+ * called whenever the latch is set: true withdraws if that is still possible.
  */
 extern NodeVerdict node_propose(RaftXactId xact_id, const NodePart *parts, int nparts,
 								bool (*doomed_check) (void), NodeAnswer *answer);
@@ -245,8 +245,8 @@ extern NodeVerdict node_submit(RaftXactId xact_id, const NodePart *parts, int np
 
 /*
  * Hand an entry over and do not wait for its fate; the applier owns it. False
- * when no process takes it within patience_us: it will not be in the log. For a
- * process that has no proposal of its own under way; does not throw.
+ * when the worker does not take it within patience_us: it will not be in the log. For a
+ * process that has no proposal of its own in flight; does not throw.
  */
 extern bool node_send_off(RaftXactId xact_id, const NodePart *parts, int nparts, int64 patience_us);
 
@@ -263,9 +263,9 @@ extern void node_pause(long ms);
 
 /*
  * The read index: everything that was acknowledged anywhere before this call is
- * in the entries up to there (wait for them: node_wait_applied). Shared with all
- * who ask at the same time; without a round trip on a leader with a lease.
- * False: deadline_us has passed (0: none), no process could say. Ordinary interrupts.
+ * in the entries up to there (wait for them: node_wait_applied). Shared by
+ * concurrent callers; without a round trip on a leader with a lease.
+ * False: deadline_us has passed (0: none), without an answer. Ordinary interrupts.
  */
 extern bool node_read_index(int64 deadline_us, uint64 *index);
 
@@ -277,7 +277,7 @@ extern bool node_read_index(int64 deadline_us, uint64 *index);
 extern bool node_freshness(int64 *as_of_us, uint64 *index);
 extern bool node_freshness_is_now(uint64 *index);
 
-/* Some process wants data no older than this: keep node_freshness() young for a while. */
+/* The caller wants data no older than this: keep node_freshness() recent for a while. */
 extern void node_want_freshness(int64 staleness_us, int64 now_us);
 
 /*
@@ -306,7 +306,7 @@ extern bool node_commit_order_wait(uint64 index, bool (*doomed_check) (void));
 
 /*
  * Bracket the commit record: node_commit_order_committing() as the last act of
- * PRE_COMMIT tells others which xid is about to become visible under which
+ * PRE_COMMIT announces which xid is about to become visible under which
  * index (for node_snapshot_index); node_commit_order_done() at XACT_EVENT_COMMIT.
  */
 extern void node_commit_order_committing(uint64 index, TransactionId xid);
@@ -314,11 +314,11 @@ extern void node_commit_order_done(uint64 index);
 extern void node_commit_order_passed(uint64 first, uint64 last);	/* without effect, so without a commit */
 
 /*
- * For who wants to know which entries a snapshot of this server holds
- * (replication_snapshot_index): the transaction that was last announced for
- * entry `index`; false: none, or one of so long ago that it is not known any
- * more. The highest entry that was announced or applied; and the one up to which
- * everything was there when this life of the server began.
+ * To determine which entries a snapshot of this server holds
+ * (replication_snapshot_index): the transaction that was last announced for entry
+ * `index`; false: none, or too old to be known. The highest entry that was
+ * announced or applied; and the one up to which everything was applied at server
+ * start.
  */
 extern bool node_commit_xid(uint64 index, FullTransactionId *xid);
 extern bool node_commit_is_empty(uint64 index);	/* known to have no effect */
@@ -380,7 +380,7 @@ extern NodeXactStatus node_ask_xact_status(RaftXactId xact_id, bool looked, uint
 
 /*
  * Called by the apply worker once, when it knows the origin's progress; from
- * then on the Raft worker starts (or goes on) and publishes commits.
+ * then on the Raft worker starts (or continues) and publishes commits.
  * node_apply_not_ready() takes it back with a reason shown in quorum.status
  * (extension missing, stopped on an error ...).
  */
@@ -388,7 +388,7 @@ extern void node_apply_ready(uint64 applied_index);
 extern void node_apply_not_ready(const char *reason);
 extern void node_apply_detail(const char *reason);	/* NULL clears */
 
-/* The apply worker cannot apply entry `index`, and why; 0, NULL: it goes on. */
+/* The apply worker cannot apply entry `index`, and why; 0, NULL: it continues. */
 extern void node_apply_stopped(uint64 index, const char *reason);
 
 /*
@@ -459,7 +459,7 @@ typedef struct NodeTablesyncPoint
 	char	   *conf;			/* raft_conf_encode() */
 } NodeTablesyncPoint;
 
-/* Is there the mark on disk that says so? For who makes shared memory. */
+/* Is there the mark on disk that says so? For shared memory initialization. */
 extern bool node_tablesync_is_marked(void);
 
 /* Must this server's tables be replaced by a table sync, of which entry at least? */
@@ -470,7 +470,7 @@ extern NodeTablesyncSource *node_tablesync_sources(int *count);
 
 /*
  * A server that joins with tables of its own (former_member.c): may they replace a
- * table sync? The term of an entry, of whose log it goes on behind; 0: not known. The
+ * table sync? The term of an entry, of whose log it continues behind; 0: not known. The
  * point of such a table sync has no configuration.
  */
 extern bool node_tablesync_may_adopt(void);
@@ -499,8 +499,8 @@ extern void node_tablesync_over(void);	/* given up, or done: nothing is being lo
 extern bool node_tablesync_was_loaded(NodeTablesyncPoint *point);
 
 /*
- * Session, before and while this server joins. probe: who is at that address.
- * join: returns when this server is a learner. joined: it votes.
+ * Session, before and while this server joins. probe: identifies the server at
+ * that address. join: returns when this server is a learner. joined: it votes.
  */
 extern void node_join_probe(const char *address, const char *token, bool replace,
 							NodeSqlAddress *sql);

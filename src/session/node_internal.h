@@ -9,8 +9,8 @@
  *	POSTED    -> FREE       session (withdraw), under mutex
  *	POSTED    -> TAKING     worker, under mutex: payload is being copied
  *	TAKING    -> TAKEN      worker, under mutex: the session may free the payload
- *	TAKEN     -> FREE       session gives up (orphan): the worker pursues the
- *							proposal all the same, its entry is the applier's
+ *	TAKEN     -> FREE       session gives up (orphan): the worker still pursues the
+ *							proposal, its entry is the applier's
  *	TAKEN     -> DECIDED    worker, under mutex: owner[index] is the session
  *	TAKEN     -> ANSWERED   worker, under mutex: refused, or a request's answer, or
  *							(applier_owns) committed: owner[index] is the applier
@@ -79,7 +79,7 @@ typedef enum NodeRequestKind
 	NODE_REQ_FORCE,
 	NODE_REQ_APPLIED,			/* NodeAppliedRequest */
 	NODE_REQ_DISSOLVE,			/* the only member leaves */
-	NODE_REQ_PROBE,				/* who is at that address? */
+	NODE_REQ_PROBE,				/* identify the server at that address */
 	NODE_REQ_TABLESYNC_AT,			/* source: term and configuration of an entry */
 	NODE_REQ_TABLESYNC_BEGUN,		/* receiver: a table sync of that entry is being loaded */
 	NODE_REQ_TABLESYNC_DONE,		/* receiver: it is in the tables, durably */
@@ -174,27 +174,27 @@ typedef struct NodeShared
 	pg_atomic_uint64 applied_index;
 	pg_atomic_uint64 flushed_index;	/* apply worker writes */
 	pg_atomic_uint64 suspect_index;	/* apply worker sets, Raft worker clears */
-	pg_atomic_uint64 committing_index;	/* by who is next in commit order; 0 none */
+	pg_atomic_uint64 committing_index;	/* written by the next committer; 0 none */
 	pg_atomic_uint32 committing_xid;
 	pg_atomic_uint32 owner[NODE_COMMIT_ORDER_RING];
 
-	/* which transaction committed an entry here (node_commit_xid): by who is next in commit order */
-	pg_atomic_uint64 start_index;	/* applied when this life of the server began */
+	/* which transaction committed an entry here (node_commit_xid): written by the next committer */
+	pg_atomic_uint64 start_index;	/* applied index at server start */
 	NodeCommit	commits[NODE_COMMIT_ORDER_RING];
 
-	/* who waits for entries to be applied (wait.c) */
+	/* sessions waiting for entries to be applied (wait.c) */
 	LWLock	   *wait_lock;
 	pg_atomic_uint64 wait_least;	/* no waiter below this; UINT64_MAX none at all */
 	uint32		wait_head;
 
 	/*
-	 * Raft worker writes: some member wants to hear as soon as this much is
-	 * applied here; UINT64_MAX no process does (applied.c)
+	 * Raft worker writes: notify a peer as soon as this much is
+	 * applied here; UINT64_MAX: none (applied.c)
 	 */
 	pg_atomic_uint64 applied_wanted;
 
 	/* the core's view, for quorum.status: Raft worker writes */
-	pg_atomic_uint64 max_loop_us;	/* of the worker's loop; a restarted one goes on with it */
+	pg_atomic_uint64 max_loop_us;	/* of the worker's loop; a restarted one continues with it */
 	pg_atomic_uint64 raft_term;
 	pg_atomic_uint64 raft_commit;	/* may be ahead of commit_index */
 	pg_atomic_uint64 raft_last;
@@ -203,7 +203,7 @@ typedef struct NodeShared
 	pg_atomic_uint64 gather_index;	/* Raft worker: the last entry while it gathers, else 0 */
 	pg_atomic_uint32 has_quorum;
 	pg_atomic_uint64 quorum_lost_us;	/* monotonic; 0: never had one */
-	pg_atomic_uint32 peers_stopped; /* other members that stand still: a hash of who and where; 0 none */
+	pg_atomic_uint32 peers_stopped; /* other members that have stopped applying: a hash of ids and indexes; 0 none */
 
 	/*
 	 * Table syncs. tablesync_wanted and tablesync_least (the tables must be replaced by a
@@ -318,7 +318,7 @@ typedef struct NodeXactStatusRequest
 {
 	RaftXactId	xact_id;
 	uint64		absent_upto;	/* the status log says: in none of the entries up to here */
-	bool		looked;			/* the status log here was asked */
+	bool		looked;			/* the local status log was searched */
 	bool		decide;			/* abort it, if its session has not proposed it yet */
 	bool		may_abort;		/* if its origin does not answer, too */
 } NodeXactStatusRequest;

@@ -54,7 +54,7 @@ lease_read(uint64 *index)
 /*
  * Most rounds are over in a fraction of a millisecond. For a moment a session
  * sleeps on a futex that the whole batch shares; being woken that way costs less
- * than half of what a latch does. Then it goes on on its latch, where interrupts
+ * than half of what a latch does. Then it continues on its latch, where interrupts
  * reach it.
  */
 
@@ -186,7 +186,7 @@ node_freshness_is_now(uint64 *index)
 
 /*
  * A hint for the worker, so races between sessions do not matter: the smallest
- * age that was asked for lately.
+ * age that was requested recently.
  */
 void
 node_want_freshness(int64 staleness_us, int64 now_us)

@@ -6,18 +6,19 @@
  *
  * A session that wants one draws a ticket and wakes the worker. The worker asks
  * the core for one read index for all tickets that are out (a batch); the answer
- * is good for every ticket up to the one that was the newest when it asked. So
- * concurrent readers share rounds, and one system call wakes all of a batch.
+ * is valid for every ticket up to the one that was the newest at the time of the
+ * request. So concurrent readers share rounds, and one system call wakes all of a
+ * batch.
  *
  * Shared state (NodeReads), who writes it
  * ---------------------------------------
  *	asked			sessions, atomically: the last ticket handed out.
- *	wake_at			worker: the ticket that is to wake it. While a batch is under way
- *					no process has to; after one it gathers (readindex.c). It stores
- *					this before it looks at asked for the last time, a session draws
- *					its ticket before it looks at this: one of the two sees the other.
+ *	wake_at			worker: the ticket that is to wake it. While a batch is in flight
+ *					no wakeup is needed; after one it gathers (readindex.c). It stores
+ *					this before it reads last_ticket for the last time, a session draws
+ *					its ticket before it reads this: one of the two sees the other.
  *	begun			worker: number and last ticket of the newest batch, in one word
- *					(read_begun_*). Stored after the look at asked that fixed that
+ *					(read_begun_*). Stored after the read of last_ticket that fixed that
  *					ticket, and before the batch can be answered. By it a session
  *					knows which batch answers it, and sleeps under the bit of that.
  *	done_index, done_ticket	worker, in this order; both only grow. All tickets up to
@@ -35,18 +36,18 @@
  *					before fresh_us by this server's monotonic clock. A session that reads
  *					fresh_us first gets a pair that is true.
  *	lease_until_us	worker: up to when a leader's lease holds, 0: no lease. See below.
- *	demand_us, demand_staleness_us	sessions: when some process last asked for data of
- *					bounded age, and how much age it bears.
+ *	demand_us, demand_staleness_us	sessions: when a session last requested data of
+ *					bounded age, and the age it tolerates.
  *
  * A crash starts with all of it zero. The worker, started again, takes up the
  * tickets that are not answered.
  *
  * The lease without the worker
  * ----------------------------
- * While the lease holds no process but this leader can commit. A session that reads
+ * While the lease holds only this leader can commit. A session that reads
  * the commit index and THEN finds that the lease still holds has all that was
  * acknowledged anywhere before: an acknowledgement by another member or to one
- * of our own sessions follows from a message or a word of the worker, and the
+ * of our own sessions follows from a message or a verdict of the worker, and the
  * worker stores the commit index before either leaves. An order to take over
  * ends a lease early: the worker stores 0 before the order leaves, so the process that
  * sees the lease after reading the commit index has read it before any successor

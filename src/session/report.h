@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * report.h
- *		What a member says of itself, once a second, to all others: so that
- *		quorum.health is the same on each, and waits for no process.
+ *		The status that a member sends, once a second, to all others: so that
+ *		quorum.health is the same on each, and never waits.
  *
  * The Raft worker has it filled, sends it with its ping (worker/wire.c: fields are only
  * ever added), and publishes it beside the member's status, under status_lock. From a

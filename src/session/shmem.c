@@ -155,7 +155,7 @@ node_shmem_init(bool is_copy)
 	dsa_detach(area);
 }
 
-/* Attach once a process, for its life. */
+/* Attach once per process, until it exits. */
 dsa_area *
 node_dsa(void)
 {

@@ -4,7 +4,7 @@
  *		Counters behind quorum.stat_replication.
  *
  * One array of atomics in shared memory, since the server's start. Each
- * counter says who adds to it; no process ever takes away, and a crash restarts
+ * counter names its writer; counters are monotonic, and a crash restarts
  * all of them at zero.
  *
  *-------------------------------------------------------------------------
@@ -28,7 +28,7 @@ typedef enum StatCounter
 	STAT_VERDICT_WAIT_US,		/* time between proposal and verdict */
 	STAT_ORDER_WAITS,			/* commits that had to wait for earlier entries */
 	STAT_ORDER_WAIT_US,
-	STAT_DEFECTS,				/* decided here, and aborted all the same */
+	STAT_DEFECTS,				/* decided here, but aborted */
 
 	/* apply worker */
 	STAT_APPLIED_ENTRIES,

@@ -129,14 +129,14 @@ node_tablesync_mark_remove(void)
 	fsync_fname(NODE_DIRECTORY, true);
 }
 
-/* Does this server wait for a table sync? As the disk says; for who makes shared memory. */
+/* Does this server wait for a table sync? As stored on disk; for shared memory initialization. */
 bool
 node_tablesync_is_marked(void)
 {
 	return access(NODE_TABLESYNC_FILE, F_OK) == 0;
 }
 
-/* ---------- what is wanted, and who has it ---------- */
+/* ---------- the required index and the sources ---------- */
 
 /* May the tables that are here, if any, be kept instead of copied? Only where a server joins. */
 bool
@@ -152,7 +152,7 @@ node_tablesync_adopted(void)
 	pg_atomic_write_u64(&node_shared->commit_index, pg_atomic_read_u64(&node_shared->applied_index));
 }
 
-/* Followers before the leader, who has enough to do; among them the furthest. */
+/* Followers before the leader, which is busier; among them the furthest. */
 static int
 compare_sources(const void *a, const void *b)
 {

@@ -64,7 +64,7 @@ quorum_status(PG_FUNCTION_ARGS)
 	last = Max(pg_atomic_read_u64(&node_shared->raft_last), commit);
 
 	initStringInfo(&detail);
-	/* the workers, who would say more, start after recovery */
+	/* the workers, which know the details, start after recovery */
 	if (RecoveryInProgress())
 		strlcpy(status->role, "standby", sizeof(status->role));
 	appendStringInfoString(&detail, status->detail);

@@ -4,8 +4,8 @@
  *		Sessions that wait for an entry to be applied here.
  *
  * A list of slots under wait_lock, and in wait_least a bound that is read
- * without it: no waiter wants less. So the process that raises applied_index looks at one
- * word while no process waits. A waiter writes wait_least before it looks at
+ * without it: no waiter wants less. So the process that raises applied_index reads just
+ * one word if there are no waiters. A waiter writes wait_least before it looks at
  * applied_index for the last time, the other side the other way round, with a
  * barrier in between: one of the two sees the other.
  *
@@ -118,8 +118,8 @@ node_wait_applied(uint64 index, int64 deadline_us)
 }
 
 /*
- * Runs after a commit, where nothing may fail. Wakes whom it concerns; they
- * leave by themselves.
+ * Runs after a commit, where nothing may fail. Wakes the waiters concerned;
+ * they unlink themselves.
  */
 void
 node_wake_waiters(uint64 applied)

@@ -70,7 +70,7 @@ node_apply_is_ready(void)
 	return pg_atomic_read_u32(&node_shared->apply_ready) != 0;
 }
 
-/* ---------- questions ---------- */
+/* ---------- queries ---------- */
 
 NodeXactStatus
 node_ask_xact_status(RaftXactId xact_id, bool looked, uint64 absent_upto, bool decide, bool may_abort, char *role)

@@ -5,7 +5,7 @@
  *
  * A table is replicated where it carries our capture trigger and
  * quorum.replicated_table knows it under the number that is the trigger's
- * argument: so the relation's own trigger descriptor tells, transactionally. A
+ * argument: so the relation's own trigger descriptor shows it, transactionally. A
  * trigger without that comes from a dump (pg_dump knows triggers, but not our
  * catalog): it does nothing, and the table is an ordinary one. The other way, a
  * number to this member's relation, goes through quorum.replicated_table alone.

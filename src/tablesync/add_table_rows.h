@@ -14,9 +14,9 @@
  *	  empty before. The member where it was called has the rows already;
  *	- the end (quorum._copy_forget), which deletes the chunks again.
  * So until that one entry the table is on all other members what it was: an
- * ordinary, empty one. No process ever sees a part of it. Chunks are made by the log
- * alone and are the same everywhere, so table syncs have them and nothing need be
- * known of who was there when.
+ * ordinary, empty one. A partial copy is never visible. Chunks are made by the log
+ * alone and are the same everywhere, so table syncs have them and the history of
+ * membership is irrelevant.
  *
  * Writers go on meanwhile. The caller holds a lock that keeps schema changes and
  * VACUUM out and sends what one snapshot shows; then what another, later snapshot

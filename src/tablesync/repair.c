@@ -3,18 +3,18 @@
  * repair.c
  *		quorum.resync_table: a member whose table differs gets it from another.
  *
- * An entry of the log says which member takes which table from whom
+ * An entry of the log says which member takes which table from which source
  * (quorum._resync). It carries the table's exclusive key, so no transaction that
  * has touched the table before it can come after it: none of this member's
- * sessions holds a lock on it and waits for its place in commit order. Every process but
- * the member concerned passes the entry by. There the apply worker, in the entry's own
+ * sessions holds a lock on it and waits for its place in commit order. All other
+ * members ignore the entry. There the apply worker, in the entry's own
  * transaction,
  *	- connects to the other member's SQL port, and begins a transaction there
  *	  whose snapshot stands at an entry no earlier than everything applied here;
  *	- copies the table's rows into a temporary table;
  *	- deletes what is not the same there, and inserts what is missing then; so
  *	  rows that are right stay untouched.
- * The other member goes on meanwhile, so its snapshot may stand at a later entry.
+ * The other member continues meanwhile, so its snapshot may stand at a later entry.
  * Then the table is ahead of the others here: quorum.resync_state remembers up to
  * where, and the apply worker leaves out the entries' changes of this table up to
  * there. It is all one transaction, with the entry's progress.
@@ -28,7 +28,7 @@
  * (ResyncShared): the same is done at the point where it stands, in a transaction
  * of its own.
  *
- * How it went is asked afterwards, along with digests of all members, by a
+ * The result is fetched afterwards, along with digests of all members, by a
  * cluster query. quorum.resync_state is this member's own and not part of the log.
  *
  *-------------------------------------------------------------------------
@@ -90,7 +90,7 @@ typedef struct ResyncShared
 {
 	slock_t		mutex;
 	HereState	state;
-	uint64		request;		/* counts, so that no process takes another's answer */
+	uint64		request;		/* a counter, so that a session cannot take another's answer */
 	uint32		table_id;
 	uint32		source;
 	bool		stopped;
@@ -594,9 +594,9 @@ party_named(List *parties, const char *name)
 }
 
 /*
- * Who is to give the rows: who is named, or one that is not marked and applies the
- * log, where some are and do not. Who stands still has no part of what the others
- * have acknowledged since, whatever the majority of the members has.
+ * The source: the named member, or one that is not marked and applies the log,
+ * where some are and do not. A member that has stopped applying lacks what the
+ * others have acknowledged since, whatever the majority of the members has.
  */
 static Party *
 choose_source(List *parties, const char *name, const char *target)
@@ -631,7 +631,7 @@ choose_source(List *parties, const char *name, const char *target)
 	return best;
 }
 
-/* Who is to be repaired: who is named, else those that are marked, else this one. */
+/* The targets: the named member, else those that are marked, else this one. */
 static List *
 choose_targets(List *parties, const char *name, const Party *source)
 {
@@ -718,7 +718,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 
 	if (is_stopped_here())
 	{
-		/* the log goes on elsewhere: what can be repaired from here is this member */
+		/* the log continues elsewhere: what can be repaired from here is this member */
 		if (list_length(targets) != 1 || strcmp(((Party *) linitial(targets))->name, quorum_node_name) != 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

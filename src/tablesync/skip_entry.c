@@ -94,7 +94,7 @@ orders_skip(const RlogRecord *entry, uint64 index)
 bool
 skip_is_ordered(uint64 index)
 {
-	/* of the entry that is asked about; searched up to here */
+	/* of the entry in question; searched up to here */
 	static uint64 about = 0;
 	static uint64 searched;
 	static bool ordered;

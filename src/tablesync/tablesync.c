@@ -263,7 +263,7 @@ load_fresh(TablesyncSource *source)
 
 /* ---------- choosing, trying, failing ---------- */
 
-/* The next one in turn whose tables are far enough. False: none now. */
+/* The next member, round-robin, that has applied enough. False: none now. */
 static bool
 choose_source(uint64 least, NodeSqlAddress *sql)
 {

@@ -30,8 +30,8 @@ typedef struct TablesyncCallbacks
 
 /*
  * The entry at which this snapshot stands: it shows every entry up to there and
- * none above (tablesync_snapshot.c). Any MVCC snapshot that was taken in this life of
- * the server; ERROR 40001 for one so old that it cannot be determined any more.
+ * none above (tablesync_snapshot.c). Any MVCC snapshot that was taken since server
+ * start; ERROR 40001 for one so old that it can no longer be determined.
  */
 extern uint64 replication_snapshot_index(Snapshot snapshot);
 

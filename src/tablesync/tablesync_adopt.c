@@ -7,7 +7,7 @@
  * The replication origin's progress says which entry they stand at; that is part
  * of the data directory as the tables are. If some member's log still reaches
  * back there, its own log begins behind that entry (of which only the term has to
- * be asked), and nothing is copied. If not, the tables are replaced as those of a
+ * be fetched), and nothing is copied. If not, the tables are replaced as those of a
  * member that fell behind.
  *
  *-------------------------------------------------------------------------
@@ -21,7 +21,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_tablesync_term);
 
-/* _tablesync_term(entry) - of an entry that this member's log goes on behind, or NULL. */
+/* _tablesync_term(entry) - of an entry that this member's log continues behind, or NULL. */
 Datum
 quorum_tablesync_term(PG_FUNCTION_ARGS)
 {

@@ -4,7 +4,7 @@
  *		A table sync for a member that has tables: it fell behind the others' logs.
  *
  * Its tables are old, but consistent, and are read meanwhile. So everything
- * happens in one transaction: who reads sees the old state until it commits, and
+ * happens in one transaction: a reader sees the old state until it commits, and
  * the new one from then on, never half of each.
  *
  * Where a table is defined here as it is at the source (quorum._table_fingerprint

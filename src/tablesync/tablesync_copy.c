@@ -6,8 +6,8 @@
  * What there is to copy is in quorum._tablesync_table, a row a table or partition.
  * Each copy worker takes one that no other process has (FOR UPDATE SKIP LOCKED),
  * copies it and marks it done in the same transaction: so a table is loaded
- * whole or not at all, no matter who fails. A worker whose connection breaks takes a
- * new one and goes on with the next table, as long as the source member's
+ * whole or not at all, whichever worker fails. A worker whose connection breaks takes a
+ * new one and continues with the next table, as long as the source member's
  * exported snapshot is there; the apply worker watches over the connection that
  * holds it, and over the workers.
  *

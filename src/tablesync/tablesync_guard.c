@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_guard.c
- *		No process takes half a table for a whole: while a server that joins is
- *		loading its tables, only the loading itself gets at them.
+ *		Hides incomplete tables: while a server that joins is
+ *		loading its tables, only table sync may access them.
  *
  * Each of them carries a trigger of ours from the transaction that makes the
  * table, or finds it, to the one that completes the table sync. So the catalog says
@@ -146,8 +146,8 @@ tablesync_guard_check_copy(const RangeVar *name)
 }
 
 /*
- * Schema statements: the table is to become what it is in the cluster. Where the
- * server is a member no more no process loads it, and it can be dropped.
+ * Schema statements: the table is to become what it is in the cluster. On a
+ * former member it will never be loaded, so it can be dropped.
  */
 void
 tablesync_guard_check_schema(Oid relid)
@@ -168,7 +168,7 @@ tablesync_guard_check_read(Oid relid)
 
 /*
  * Put it up, or take it down, in a transaction. Each changes the table under a
- * lock: who comes after that finds it as it is.
+ * lock: the next holder sees the result.
  */
 void
 tablesync_guard_tables(const TablesyncSource *source, bool on)

@@ -73,7 +73,7 @@ typedef struct TablesyncShared
 	pg_atomic_uint64 bytes;
 	pg_atomic_uint64 rows;
 	pg_atomic_uint32 guarded;	/* tablesync_guard.c */
-	pg_atomic_uint64 replaced_xid;	/* tablesync_stale.c; 0: none in this life of the server */
+	pg_atomic_uint64 replaced_xid;	/* tablesync_stale.c; 0: none since server start */
 
 	/* for copy workers, of this attempt only */
 	pg_atomic_uint32 attempt;	/* 0: stop */
@@ -181,7 +181,7 @@ typedef enum TablesyncUse
 typedef TablesyncUse (*TablesyncUseFn) (const char *schema, const char *name, void *arg);
 extern void tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg);
 
-/* ---------- tablesync_source.c: what the source has, asked over a connection ---------- */
+/* ---------- tablesync_source.c: queries to the source ---------- */
 
 typedef struct TablesyncRelation
 {

@@ -5,9 +5,9 @@
  *		memory that go with table syncs.
  *
  * The calling session looks first, over an SQL connection, whether the table sync
- * could come in; only then the server becomes a learner. The apply worker loads
+ * could come in; only then the server becomes a learner. The apply worker performs
  * the table sync, the leader promotes the learner when it has caught up, and the
- * session tells how it goes. It all goes on without the session.
+ * session reports progress. It all continues without the session.
  *
  *-------------------------------------------------------------------------
  */

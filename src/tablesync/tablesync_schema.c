@@ -548,7 +548,7 @@ tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg)
 
 /* ---------- roles ---------- */
 
-/* Whom the statement of pg_dumpall is about; NULL: a membership. */
+/* The role that the statement of pg_dumpall is about; NULL: a membership. */
 static const char *
 role_of(Node *stmt)
 {

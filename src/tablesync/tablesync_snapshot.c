@@ -9,9 +9,9 @@
  * transaction an entry was is announced before its commit record and remembered
  * for the last NODE_COMMIT_ORDER_RING entries (node_commit_xid).
  *
- * Nothing is locked and no process waits; the snapshot may have been taken at any
- * time before. Entries without effect (changes of leader or membership) that
- * follow belong to the same state, and the highest of those is reported: a table sync at
+ * This neither locks nor waits; the snapshot may have been taken at any time
+ * before. Entries without effect (changes of leader or membership) that follow
+ * belong to the same state, and the highest of those is reported: a table sync at
  * that one needs no configuration of the past. All but the last entry of a batch
  * have no transaction of their own, and need no look.
  *

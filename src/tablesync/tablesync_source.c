@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_source.c
- *		The member that gives a table sync: what it runs, and what is asked of it.
+ *		The source of a table sync: what it runs, and the queries sent to it.
  *
  * A REPEATABLE READ transaction whose first statement is quorum._tablesync_begin()
  * shows the tables at exactly one entry of the log. Its snapshot is exported, so

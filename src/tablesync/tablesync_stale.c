@@ -11,12 +11,12 @@
  * statement fails with 40001.
  *
  * A server that joins fills its tables in many transactions, table by table, of
- * which a snapshot may show some. tablesync_guard.c keeps every process out until the
- * last one, which is noted here in the same way: who has a snapshot from before it
+ * which a snapshot may show some. tablesync_guard.c keeps sessions out until the
+ * last one, which is noted here in the same way: a statement with an older snapshot
  * fails, too.
  *
- * The transaction is noted before its tables are locked for the exchange. Who
- * looks holds a lock on a table: so the exchange of that one is either over, and
+ * The transaction is noted before its tables are locked for the exchange. The
+ * caller holds a lock on a table: so the exchange of that one is either over, and
  * its transaction noted and ended, or it comes after the statement.
  *
  * Shared state: TablesyncShared.replaced_xid, atomic; the apply worker writes it. A

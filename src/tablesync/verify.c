@@ -7,7 +7,7 @@
  * (cluster_query.c), each table in RANGES key ranges whose bounds the asking member
  * draws from a sample of its own rows; any bounds would do, as long as they are
  * the same everywhere. What most members have is right. Where one differs, the
- * ranges in question are asked for again with finer bounds, as of a later entry,
+ * ranges in question are compared again with finer bounds, as of a later entry,
  * until they are small or do not get smaller.
  *
  * What was found is put into the log as well (quorum._mark), so that every
@@ -66,7 +66,7 @@ typedef struct Have
 	bool		skipped;		/* it has skipped entries: no say in what is right */
 	bool		differs;
 	List	   *different;		/* of ranges, by number */
-	char	   *repair_result;		/* of its last repair, if that was asked for */
+	char	   *repair_result;		/* of its last repair, if requested */
 } Have;
 
 typedef struct Subject
@@ -837,14 +837,14 @@ quorum_verify(PG_FUNCTION_ARGS)
 		if (differs || marked)
 			last = Max(last, mark_table(subject));
 	}
-	/* so that who asked sees the marks; they are in the log in any case */
+	/* so that the caller sees the marks; they are in the log in any case */
 	(void) node_wait_applied(last, node_monotonic_us() + MARK_WAIT_US);
 	return (Datum) 0;
 }
 
 /* ---------- after a repair ---------- */
 
-/* The rows may take their time; who cannot be reached for long does not. */
+/* Rows may take long to arrive, but an unreachable member times out. */
 static void
 wait_for_member(uint32 node, const char *name, uint64 index)
 {

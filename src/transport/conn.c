@@ -219,8 +219,8 @@ batch_written(Conn *conn)
 }
 
 /*
- * As much as the stream takes, but not for ever: where the other side reads as
- * fast as we write, a long message would keep the loop from all else.
+ * As much as the stream takes, but bounded: where the other side reads as
+ * fast as we write, a long message would starve the loop.
  */
 void
 tp_conn_flush(Conn *conn)

@@ -4,9 +4,9 @@
  *		The mutual introduction. Protocol and its reasons: handshake.h.
  *
  * Everything up to HS_PROVEN comes from a stranger. What is refused before that
- * (version, architecture, cluster, address that leads to the wrong member) tells
- * a stranger no more than that; what depends on the member table is asked of
- * the caller only afterwards.
+ * (version, architecture, cluster, address that leads to the wrong member)
+ * reveals to an unauthenticated peer no more than that; what depends on the
+ * member table is checked by the caller only afterwards.
  *
  *-------------------------------------------------------------------------
  */
@@ -260,7 +260,7 @@ check_intro(const Handshake *hs, const HsLocal *local, const Intro *intro)
 	if (intro->purpose != TP_PURPOSE_PEER && intro->purpose != TP_PURPOSE_JOIN)
 		return TP_REFUSED_PROTOCOL;
 
-	/* One who joins may have no cluster; only a member can be asked. */
+	/* A joining server may have no cluster; the server it contacts must be a member. */
 	if (!hs->initiator && id_is_zero(self->cluster_id))
 		return TP_REFUSED_NO_CLUSTER;
 	if (memcmp(intro->who.cluster_id, self->cluster_id, TP_ID_LEN) != 0 &&

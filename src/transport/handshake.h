@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * handshake.h
- *		Who is there: the mutual introduction at the start of a connection, as
+ *		Mutual authentication at the start of a connection, as
  *		a state machine without I/O.
  *
  *		initiator (I)						acceptor (A)
@@ -61,7 +61,7 @@ typedef enum HsState
 	HS_EXPECT_CHALLENGE,		/* initiator */
 	HS_EXPECT_PROOF,			/* acceptor */
 	HS_EXPECT_ACCEPT,			/* initiator */
-	HS_PROVEN,					/* the caller is asked: tp_hs_decide */
+	HS_PROVEN,					/* the caller decides: tp_hs_decide */
 	HS_DONE,
 	HS_FAILED
 } HsState;
@@ -89,7 +89,7 @@ typedef struct Handshake
 	bool		initiator;
 	bool		guarded;		/* a loopback address, or by TLS */
 	TpPurpose	purpose;
-	uint32_t	target;			/* initiator: whom we expect, 0 any peer */
+	uint32_t	target;			/* initiator: the expected member, 0: any */
 	uint8_t		nonce[HS_NONCE_LEN];
 
 	/* known from HELLO or CHALLENGE on; to be believed from HS_PROVEN on */

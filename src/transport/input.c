@@ -34,7 +34,7 @@ send_raw(Conn *conn)
 	if (conn->raw.len == 0)
 		return true;
 
-	/* Only a peer that does not wait its turn makes us write twice at once. */
+	/* Only a peer that sends out of order makes us write twice at once. */
 	if (conn->stream.writing)
 	{
 		tp_conn_malformed(conn, "handshake out of turn");
@@ -88,8 +88,8 @@ is_host_of(const Conn *conn, const char *address)
 /*
  * A party that has a certificate that the CA has signed gets this far. It has to be for
  * the node name that is claimed, which accept_peer holds against the member of that
- * id, or for the address at which the cluster knows that member. Who asks a member to
- * be taken in also takes a certificate for the host that it was notified. Where a
+ * id, or for the address at which the cluster knows that member. A joining server
+ * also accepts a certificate for the host that it was given. Where a
  * connection comes from counts for nothing: else a certificate would stand for every
  * member that its host claims to be.
  */
@@ -215,7 +215,7 @@ conn_data(Conn *conn, const Frame *frame)
 	if (frame->kind == FRAME_REFUSE && conn->incoming && frame->len >= 1 &&
 		frame->payload[0] != TP_ACCEPT)
 	{
-		/* The initiator has the last word on who we are. */
+		/* The initiator makes the final check of our identity. */
 		conn->hs.state = HS_FAILED;
 		conn->hs.refusal = (TpRefusal) frame->payload[0];
 		tp_hs_clean_text(conn->hs.detail, sizeof(conn->hs.detail), frame->payload + 1,

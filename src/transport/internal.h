@@ -3,9 +3,9 @@
  * internal.h
  *		What the files of the transport share. No other folder includes this.
  *
- *		transport.c		life, identity, flushing
+ *		transport.c		lifecycle, identity, flushing
  *		listen.c		the listener and incoming connections
- *		conn.c			one connection: its life, and batches out
+ *		conn.c			one connection: its lifecycle, and batches out
  *		input.c			one connection: handshake and frames in
  *		peer.c			the member table: dialling, back-off, statistics
  *		request.c		one-shot requests, both sides
@@ -85,7 +85,7 @@ struct Conn
 	/* at most one of these */
 	Peer	   *peer;
 	Request    *request;
-	uint64_t	serving;		/* request id at the asked side, 0 none yet */
+	uint64_t	serving;		/* request id at the responding side, 0 none yet */
 
 	Handshake	hs;
 	bool		preamble_seen;
@@ -110,7 +110,7 @@ extern void tp_conn_accept(Transport *tp, uv_stream_t *listener);
 /* Close without telling any peer. */
 extern void tp_conn_close(Conn *conn);
 
-/* Close, log, and tell the owner. Only from inside uv_run. */
+/* Close, log, and notify the owner. Only from inside uv_run. */
 extern void tp_conn_drop(Conn *conn, const char *why);
 
 /* The same, because of something that the protocol does not allow. */
@@ -261,7 +261,7 @@ struct Transport
 	TpTls	   *tls;			/* NULL: plain connections */
 
 	Conn	   *conns;
-	Conn	   *dirty;			/* to be flushed, dropped, or told writable */
+	Conn	   *dirty;			/* to be flushed, dropped, or reported writable */
 	Peer	   *peers;
 	Request    *requests;
 	uint64_t	next_serving;

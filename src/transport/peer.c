@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * peer.c
- *		The member table: who is dialled when, and what is known of each.
+ *		The member table: dialling and the state of each peer.
  *
  * The outgoing direction of a peer is in one of four states:
  *
@@ -98,7 +98,7 @@ dial_refused(Peer *peer, TpRefusal refusal, const char *detail, const char *why)
 }
 
 /*
- * Try the addresses of the peer's host in turn; why: what came of the last one.
+ * Try the addresses of the peer's host in turn; why: the last attempt's error.
  */
 static void
 dial_next_address(Peer *peer, const char *why)

@@ -4,10 +4,10 @@
  *		One message there, one back, over a connection of its own: how a server
  *		that is not a member yet asks one that is.
  *
- * The asking side drives: it dials the addresses of the host in turn, sends,
- * waits, closes. Its one timer covers all of it. The asked side keeps no more
+ * The requesting side drives: it dials the addresses of the host in turn, sends,
+ * waits, closes. Its one timer covers all of it. The responding side keeps no more
  * than the connection, found again by a number (not by a pointer, because the
- * asker may go while the caller works on the answer).
+ * requester may disconnect while the caller works on the answer).
  *
  *-------------------------------------------------------------------------
  */
@@ -217,8 +217,8 @@ tp_request_conn_lost(Request *request, bool was_up, TpRefusal status, const char
 	request->conn = NULL;
 
 	/*
-	 * Who reached no other member tries the next address; who was refused is told so. A
-	 * request that may have arrived is never sent a second time.
+	 * After a failure to connect, try the next address; a refusal is reported to
+	 * the caller. A request that may have arrived is never sent a second time.
 	 */
 	if (!was_up && status == TP_REFUSED_INTERNAL)
 		try_next_address(request, status, why);
@@ -235,7 +235,7 @@ tp_request_message(Conn *conn, TpMessage *msg)
 	request_finish(request, TP_ACCEPT, "", msg);
 }
 
-/* ---------- being asked ---------- */
+/* ---------- the responding side ---------- */
 
 static bool
 is_serving(const Conn *conn)

@@ -65,7 +65,7 @@ write_cb(uv_write_t *req, int status)
 
 	stream->writing = false;
 
-	/* Told even while closing: the owner's bytes are free from now on. */
+	/* Called even while closing: the owner's bytes are free from now on. */
 	stream->on_written(stream->owner, status);
 }
 
@@ -117,7 +117,7 @@ tp_stream_tune(TpStream *stream, int link_timeout_ms)
 
 	/*
 	 * None of these is vital, so failures are ignored. A peer whose machine
-	 * vanished is noticed by keepalive where nothing is under way, and by the
+	 * vanished is noticed by keepalive where nothing is in progress, and by the
 	 * user timeout where something is: otherwise a long partition would leave
 	 * the connection to TCP's own back-off, of many seconds, after it healed.
 	 */

@@ -26,13 +26,13 @@ typedef struct TpStream
 	uv_tcp_t	tcp;
 	uv_connect_t connecting;
 	uv_write_t	write;
-	bool		writing;		/* a write is under way: no other may start */
+	bool		writing;		/* a write is in progress: no other may start */
 	bool		closing;
 
 	/* with TLS: */
 	TpTlsSession *tls;			/* NULL: plain */
-	bool		reading;		/* the owner wants to be told what comes in */
-	bool		sending;		/* of encrypted bytes: a write is under way */
+	bool		reading;		/* the owner wants input */
+	bool		sending;		/* of encrypted bytes: a write is in progress */
 	uint8_t    *received;		/* encrypted bytes are read to here */
 	uint8_t    *unsent;			/* and written from here */
 
@@ -56,7 +56,7 @@ extern void tp_stream_tune(TpStream *stream, int link_timeout_ms);
 extern int	tp_stream_read(TpStream *stream);
 
 /*
- * Write all of the buffers. 0: done. 1: under way, the bytes (not the array)
+ * Write all of the buffers. 0: done. 1: in progress, the bytes (not the array)
  * must stay until on_written. Negative: a libuv error.
  */
 extern int	tp_stream_write(TpStream *stream, uv_buf_t *bufs, int nbufs);

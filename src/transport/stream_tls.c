@@ -5,9 +5,9 @@
  *
  * Encrypted bytes that the socket does not take at once are moved to a block of
  * their own (stream->unsent), since the session's buffer may have to grow while
- * libuv writes: reading can make TLS speak, too. While they are under way
- * (sending) nothing else is written; what gathers meanwhile goes next. The owner
- * is told on_written when nothing of its is left.
+ * libuv writes: reading can make TLS speak, too. While they are in progress
+ * (sending) nothing else is written; what gathers meanwhile goes next. on_written
+ * is called when all of the owner's data is written.
  *
  *-------------------------------------------------------------------------
  */
@@ -73,7 +73,7 @@ sent_cb(uv_write_t *req, int status)
 		stream->on_read(stream->owner, status);
 }
 
-/* 0: nothing is left. 1: under way. Negative: a libuv error. */
+/* 0: nothing is left. 1: in progress. Negative: a libuv error. */
 static int
 send_pending(TpStream *stream)
 {
@@ -188,7 +188,7 @@ stream_tls_deliver(TpStream *stream)
 				stream->on_read(stream->owner, UV_EOF);
 				return;
 			case TLS_FAILED:
-				(void) send_pending(stream);	/* tell the other side */
+				(void) send_pending(stream);	/* notify the other side */
 				stream->on_read(stream->owner, UV_EPROTO);
 				return;
 		}

@@ -248,7 +248,7 @@ tp_tls_sent(TpTlsSession *session)
 	(void) BIO_reset(session->out);
 }
 
-/* What to tell people of a handshake that failed. */
+/* The error message for a failed handshake. */
 static void
 describe_failure(TpTlsSession *session)
 {
@@ -338,7 +338,7 @@ tp_tls_error(const TpTlsSession *session)
 	return session->error;
 }
 
-/* ---------- who it is ---------- */
+/* ---------- peer identity ---------- */
 
 static bool
 common_name_is(X509 *cert, const char *name)

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * transport.c
- *		Life of a transport: creation, identity, secret and TLS, flushing, the end.
+ *		Lifecycle of a transport: creation, identity, secret and TLS, flushing, shutdown.
  *
  * tp->refs counts what libuv still holds of ours (handles, look-ups). It
  * reaches zero only after tp_close(), and then the memory goes.
@@ -61,9 +61,9 @@ has_drained(const Conn *conn)
 }
 
 /*
- * Look at the connections that are dirty now; those that callbacks make dirty
- * meanwhile wait for the next iteration, so that a caller who refills a queue
- * whenever it is told writable cannot keep the loop here.
+ * Process the connections that are dirty now; those that callbacks make dirty
+ * meanwhile wait for the next iteration, so that a caller that refills a queue
+ * whenever it becomes writable cannot keep the loop here.
  */
 static void
 tend_dirty(Transport *tp)
@@ -133,7 +133,7 @@ tp_flush(Transport *tp)
 		uv_idle_stop(&tp->idle);
 }
 
-/* ---------- life ---------- */
+/* ---------- lifecycle ---------- */
 
 static void
 handle_closed_cb(uv_handle_t *handle)

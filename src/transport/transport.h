@@ -61,7 +61,7 @@ typedef struct Transport Transport;
 
 /* ---------- words ---------- */
 
-/* Who some peer is. Without a cluster: cluster_id all zero, member_id 0. */
+/* The identity of a peer. Without a cluster: cluster_id all zero, member_id 0. */
 typedef struct TpIdentity
 {
 	uint8_t		cluster_id[TP_ID_LEN];
@@ -103,10 +103,10 @@ typedef enum TpRefusal
 	TP_REFUSED_SECRET = 10,		/* proof does not match: secrets differ */
 	TP_REFUSED_SECRET_MISSING = 11, /* one side has a secret, the other none */
 	TP_REFUSED_LOOPBACK = 12,	/* no secret, and not a loopback address */
-	TP_REFUSED_NO_CLUSTER = 13, /* the server asked is in no cluster */
+	TP_REFUSED_NO_CLUSTER = 13, /* the contacted server is in no cluster */
 	TP_REFUSED_PROTOCOL = 14,	/* malformed handshake */
 	TP_REFUSED_INTERNAL = 15,	/* out of memory or entropy */
-	TP_REFUSED_CERTIFICATE = 16 /* not the certificate of who it says it is */
+	TP_REFUSED_CERTIFICATE = 16 /* the certificate does not match the claimed identity */
 } TpRefusal;
 
 /* A sentence part for people: "the shared secrets differ". Never NULL. */
@@ -155,10 +155,10 @@ typedef struct TpCallbacks
 	uint64_t	(*entropy) (void *user);
 
 	/*
-	 * Asked on both sides once the other has proved itself (or, without a
-	 * secret, sits on loopback): may it be who it says it is? detail (of
-	 * TP_TEXT_LEN bytes, empty on entry) may be filled with what people should
-	 * read; it is sent to the other side too. address: where the connection
+	 * Called on both sides once the other has proved itself (or, without a
+	 * secret, sits on loopback): is its claimed identity acceptable? detail (of
+	 * TP_TEXT_LEN bytes, empty on entry) may be filled with a message for
+	 * the log; it is sent to the other side too. address: where the connection
 	 * comes from or goes to.
 	 */
 	TpRefusal	(*accept_peer) (void *user, const TpIdentity *who, TpPurpose purpose,
@@ -216,7 +216,7 @@ typedef struct TpConfig
 
 extern void tp_config_default(TpConfig *config);
 
-/* ---------- life ---------- */
+/* ---------- lifecycle ---------- */
 
 /* NULL: out of memory. callbacks and config are copied. Nothing listens yet. */
 extern Transport *tp_create(struct uv_loop_s *loop, const TpConfig *config,
@@ -230,7 +230,7 @@ extern Transport *tp_create(struct uv_loop_s *loop, const TpConfig *config,
 extern void tp_close(Transport *tp, void (*closed) (void *user));
 
 /*
- * Who we are. May be called again (after create or join; a new member id).
+ * This server's identity. May be called again (after create or join; a new member id).
  * Connections made under another identity are dropped.
  */
 extern void tp_set_identity(Transport *tp, const TpIdentity *self);
@@ -272,10 +272,10 @@ extern void tp_tls_drop(TpTls *tls);
 extern int64_t tp_tls_expires(const TpTls *tls);
 
 /*
- * From now on every connection uses TLS, and takes as a member only who shows a
- * certificate for its node name, its host or its address. NULL: none does.
- * Connections of the other kind are dropped; those that use TLS already go on.
- * The transport owns it.
+ * From now on every connection uses TLS, and accepts as a member only a peer that
+ * presents a certificate for its node name, its host or its address. NULL: none
+ * does. Connections of the other kind are dropped; those that use TLS already go
+ * on. The transport owns it.
  */
 extern void tp_set_tls(Transport *tp, TpTls *tls);
 

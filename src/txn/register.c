@@ -85,7 +85,7 @@ is_granted(const MemberAnswer *answers, int n, void *arg)
 	return true;
 }
 
-/* Of those who said yes. */
+/* Among the acceptors that agreed. */
 static Datum
 states_of(const MemberAnswer *answers, int n)
 {

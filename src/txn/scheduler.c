@@ -300,7 +300,7 @@ keep_name(void *arg)
 
 /*
  * An error that leaves the step comes from its COMMIT, or is one that a retry
- * cures. What is not, counts as a failed attempt, or it would be tried for ever.
+ * cures. What is not, counts as a failed attempt, or it would be tried forever.
  */
 static void
 run_step(char *saga)

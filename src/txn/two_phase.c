@@ -11,7 +11,7 @@
  *	- the entry is committed: COMMIT PREPARED, by this session if it lives, or else
  *	  by the resolver of whichever member leads (quorum.resolve_prepared_xacts);
  *	- it was refused: ROLLBACK PREPARED, the same way;
- *	- no process knows yet: quorum.xact_status(id, decide => true) settles it for ever,
+ *	- undecided: quorum.xact_status(id, decide => true) settles it permanently,
  *	  since a transaction that has not reached the log by then is refused later.
  *
  * So a remote transaction that is prepared waits for the cluster's majority, and
@@ -213,7 +213,7 @@ two_phase_run(const char *server, PGconn *conn, const char *sql)
 }
 
 /*
- * The same where nothing may throw and no process can cancel: the end of a
+ * The same where nothing may throw and cancellation is impossible: the end of a
  * transaction. False: not known to be done.
  */
 static bool

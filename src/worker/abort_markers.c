@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * abort_markers.c
- *		Transaction ids that the log has aborted for good (xact_status.c).
+ *		Transaction ids that the log has aborted permanently (xact_status.c).
  *
  * Private to the Raft worker; rebuilt from the log at its start.
  *

@@ -5,24 +5,24 @@
  *		that (quorum.write_consistency).
  *
  * The session has committed already, so this member counts. The others are
- * asked to say when they have applied it; pings, once a second, would be far
- * too slow. A peer keeps one wish for each member, "tell me of progress from
- * index a on, and no more once you are at b", and so concurrent commits share
- * messages and waits: while one is waited for, later ones only raise b. The
- * peer looks at its applied_index in each iteration of its loop, and the session that applies
- * an entry there wakes the loop once that entry is wanted
+ * requested to report when they have applied it; pings, once a second, would be
+ * far too slow. A peer keeps one subscription for each member, "report progress
+ * from index a on, until b", and so concurrent commits share messages and waits:
+ * while one is waited for, later ones only raise b. The peer looks at its
+ * applied_index in each iteration of its loop, and the session that applies an
+ * entry there wakes the loop once that entry is wanted
  * (NodeShared.applied_wanted). The Raft worker stores that first and reads
  * applied_index afterwards, the other side the other way round, both with a
- * barrier between: no wake-up is lost, and while no session waits the price is one
- * read.
+ * barrier between: no wake-up is lost, and while no session waits the price is
+ * one read.
  *
- * Who is waited for: the voting members of the newest configuration, so that a
- * member that is removed meanwhile does not count any more, and one that is still
+ * A commit waits for the voting members of the newest configuration, so that a
+ * member that is removed meanwhile no longer counts, and one that is still
  * being brought up (a learner) does not count yet.
  *
  * What a peer said holds for the connection over which it said it: a server
- * that crashed may have to apply its last entries once more. Messages are asked
- * for again now and then, since a full queue may drop one.
+ * that crashed may have to apply its last entries once more. Requests are
+ * repeated periodically, since a full queue may drop one.
  *
  *-------------------------------------------------------------------------
  */
@@ -32,7 +32,7 @@
 
 #define ASK_AGAIN_US	INT64CONST(500000)
 
-/* ---------- what others want to hear from us ---------- */
+/* ---------- subscriptions of other members ---------- */
 
 void
 applied_ask(Worker *w, uint32 from, const uint8 *data, Size len)
@@ -51,7 +51,7 @@ applied_ask(Worker *w, uint32 from, const uint8 *data, Size len)
 	peer->wants_reported = 0;
 }
 
-/* Tell who wants to know; what is wanted next. */
+/* Notify subscribers, and find the next index to report. */
 static uint64
 applied_tell(Worker *w, uint64 applied)
 {
@@ -98,7 +98,7 @@ applied_serve(Worker *w)
 	} while (pg_atomic_read_u64(&node_shared->applied_index) >= next);
 }
 
-/* ---------- what we want to hear ---------- */
+/* ---------- our subscriptions ---------- */
 
 /* The connection is new, or gone: what was said over it counts no more. */
 void
@@ -222,7 +222,7 @@ applied_begin(Worker *w, int procno, RaftXactId slot_xact_id, const char *data, 
 	dlist_push_tail(&w->applied, &op->link);
 }
 
-/* Ask every peer that some session waits for. */
+/* Ask every peer that a session waits for. */
 static void
 ask_peers(Worker *w, bool again)
 {

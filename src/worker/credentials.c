@@ -13,13 +13,13 @@
  * made, temporary file, fsync, rename. A crash leaves the old or the new one, or one
  * without a log, which the next try to create or join replaces.
  *
- * SQL connections between members (session/member_conn.c) log in as role quorum_member.
- * Each server draws a random key when it starts, and tells it to authenticated
- * members with the port. The password is HMAC-SHA-256(secret, key). Without TLS
- * a party that listens on the network sees the key, and lacks the secret; with TLS and no
- * secret the key is as good as the password, and encrypted. A password that a
- * stranger gets out of a client, by sitting on the port of a server that is down, is
- * worth nothing once that server is back.
+ * SQL connections between members (session/member_conn.c) log in as role
+ * quorum_member. Each server draws a random key when it starts, and sends it to
+ * authenticated members with the port. The password is HMAC-SHA-256(secret, key).
+ * Without TLS a party that listens on the network sees the key, and lacks the
+ * secret; with TLS and no secret the key is as good as the password, and
+ * encrypted. A password that a stranger gets out of a client, by sitting on the
+ * port of a server that is down, is worth nothing once that server is back.
  *
  *-------------------------------------------------------------------------
  */

@@ -18,7 +18,7 @@
  *	PROPOSAL_TAKEN		from its session, or made by the kind itself (procno -1)
  *	then one of
  *	PROPOSAL_COMMITTED	its entry is, and no session waits for it here
- *	PROPOSAL_REFUSED	by the leader, for good
+ *	PROPOSAL_REFUSED	by the leader, final
  *	PROPOSAL_WITHDRAWN	in no log, and never will be
  *	or none of them, where its session has the answer, or the worker gives it up;
  *	PROPOSAL_FREED		always the last
@@ -77,7 +77,7 @@ typedef struct EntryKind
 	 * The log, on every member, entries of all kinds in order. buf: payload is in
 	 * there; NULL: in memory that goes away. The result is for the session that
 	 * proposed it (node_commit_order_give). restarted: nothing of the log before is
-	 * left, and it goes on with entry first; truncated: entries from there on are gone;
+	 * left, and it continues with entry first; truncated: entries from there on are gone;
 	 * committed: w->committed has moved; closed: until the next restarted.
 	 */
 	uint64		(*appended) (Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,

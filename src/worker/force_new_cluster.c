@@ -1,18 +1,18 @@
 /*-------------------------------------------------------------------------
  *
  * force_new_cluster.c
- *		quorum.force_new_cluster(): the majority is lost for good, or this server is
- *		a copy of a member (a restored backup, a promoted standby). It goes on alone.
+ *		quorum.force_new_cluster(): the majority is lost permanently, or this server is
+ *		a copy of a member (a restored backup, a promoted standby). It continues alone.
  *
  * The log's metadata gets, in one write (rlog_force), a new cluster id and a
  * configuration as of the log's last entry whose only voter is this member. So
- * everything that this member's log holds counts as committed, also what it had
- * not been told to be: a client may have been told so. A crash leaves the old
+ * everything that this member's log holds counts as committed, even above its
+ * commit index: a client may have received an acknowledgement. A crash leaves the old
  * state, and the call can be made again, or the new one, and this member leads.
  *
- * On a copy, and on a server that was removed, the tables alone count: WAL has brought them
- * further than the log, or to the point in time that was asked for. The log then begins
- * behind the entry that they stand at (rlog_reset, before rlog_force).
+ * On a copy, and on a server that was removed, the tables alone count: WAL has
+ * brought them further than the log, or to the recovery target. The log then
+ * begins behind the entry that they stand at (rlog_reset, before rlog_force).
  *
  * The new cluster id is what keeps the others out: a handshake between different
  * clusters is refused before anything else is said (handshake.c), in either

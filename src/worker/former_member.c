@@ -61,9 +61,10 @@ former_member_read(FormerMember *member)
 }
 
 /*
- * Is this a backup, a standby, or a server that was rewound? Its log was copied at another
- * moment than its tables, and the original may have voted since. Asked by the postmaster
- * before recovery, which removes the signs; the answer stays in the file.
+ * Is this a backup, a standby, or a server that was rewound? Its log was copied
+ * at another moment than its tables, and the original may have voted since.
+ * Called by the postmaster before recovery, which removes the evidence; the
+ * answer stays in the file.
  */
 bool
 former_member_note_copy(void)

@@ -8,7 +8,7 @@
  * seconds since 2020: a data directory that is restored from an old copy has
  * forgotten some of its starts, but not that time has passed. Should the clock
  * have lied, the log may still show a transaction id of ours with a higher number; then
- * numbering goes on from there (incarnation_raise).
+ * numbering continues from there (incarnation_raise).
  *
  * File pg_quorum/incarnation, text: one number and its bitwise complement. Written
  * again (temporary file, fsync, rename, fsync of the directory) by the Raft

@@ -45,12 +45,12 @@ typedef struct JoinOp
 	int			procno;
 	RaftXactId	xact_id;
 	bool		replace;
-	bool		probe;			/* only to know who is there */
+	bool		probe;			/* only identify the server */
 	bool		was_member;			/* was a member, or is a copy of one: its cluster */
 	uint8		former_cluster[16];
 	char		asked[NODE_ADDRESS_LEN];	/* the user's */
 	char		address[NODE_ADDRESS_LEN];	/* where to ask now */
-	bool		waiting;		/* a request is under way */
+	bool		waiting;		/* a request is in progress */
 	int64		again_us;
 	int64		deadline_us;
 	uint8		secret[TP_SECRET_MAX_BYTES];	/* of the transaction id that came along */
@@ -344,7 +344,7 @@ join_begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len
 	join_begin_one(w, procno, xact_id, data, len, false);
 }
 
-/* Only ask who is there, and whether the name is free: nothing changes. */
+/* Only identify the server and check whether the name is free: nothing changes. */
 void
 join_probe(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len)
 {
@@ -533,7 +533,7 @@ join_run(Worker *w)
 		join_ask(w, op);
 }
 
-/* ---------- joining: the member that is asked ---------- */
+/* ---------- joining: the contacted member ---------- */
 
 static bool
 is_taken(const Worker *w, const WireJoin *join)
@@ -574,7 +574,7 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 	}
 	else if (join->probe != 0)
 	{
-		/* who joins logs in here next: later, if it could not yet */
+		/* the joining server logs in here next: later, if it could not yet */
 		reply.sqlstate = node_sql_role_ready() ? 0 : -1;
 		join_introduce(w, &reply);
 	}

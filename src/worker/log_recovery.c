@@ -7,7 +7,7 @@
  * fetched from the leader again (rlog_salvage, RaftDisk.nonvoting_until).
  * Until everything is back the member neither votes nor campaigns: the others
  * may count on entries that it does not hold any more. That it is not to be
- * trusted is in the log's metadata, so that a restart on the way goes on.
+ * trusted is in the log's metadata, so that a restart on the way continues.
  *
  * The tables may be ahead of such a log: their transactions are in this
  * server's own WAL. The core hands out those entries once more; publishing goes
@@ -98,7 +98,7 @@ log_recovery_reopen(Worker *w, uint64 index, const char *error)
 }
 
 /*
- * Is everything back? Asked with every iteration. The other way round: does the
+ * Is everything back? Called in every iteration. The other way round: does the
  * apply worker miss something? (What is on its way again it may well miss.)
  */
 void

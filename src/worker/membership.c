@@ -322,7 +322,7 @@ lead_add(Worker *w, AdminOp *op)
 	m = by_name(&target, op->name);
 	if (m != NULL && memcmp(m->instance, op->instance, RAFT_INSTANCE_LEN) == 0)
 	{
-		/* asked again, the first answer got lost */
+		/* a retry: the first reply was lost */
 		if (raft_conf(w->raft)->index <= raft_commit_index(w->raft))
 			admin_finish(w, op, 0, "%s", "");
 		return;
@@ -426,7 +426,7 @@ lead_transfer(Worker *w, AdminOp *op)
 		return;
 	}
 	if (raft_transferee(w->raft) != RAFT_NONE)
-		return;					/* another one is under way: after it */
+		return;					/* another one is in progress: after it */
 	switch (raft_transfer(w->raft, m->id, w->now_us))
 	{
 		case RAFT_OK:
@@ -497,7 +497,7 @@ others_go_on(Worker *w, const RaftConf *target)
  * behind the table sync has to be kept here; and if more is written in that time than
  * quorum.max_log_size the table sync is of no use, and so would be the next. A learner
  * takes the log from the moment on at which its table sync begins (need_tablesync.c). So
- * that member goes on as a learner, which is promoted when it has caught up.
+ * that member continues as a learner, which is promoted when it has caught up.
  * It could not be counted on before either: no other member has to be up for that.
  */
 static void
@@ -562,7 +562,7 @@ ask_leader(Worker *w, AdminOp *op)
 
 	if (op->kind == ADMIN_TRANSFER && op->tried && leader != RAFT_NONE)
 	{
-		/* the leader that was asked leads no more: is it as wanted? */
+		/* the leader has changed since the request: is it the desired one? */
 		const RaftMember *m = raft_conf_find(raft_conf(w->raft), leader);
 
 		if (op->target != leader && (op->name[0] == '\0' || (m && strcmp(m->name, op->name) == 0)))
@@ -630,7 +630,7 @@ admin_step(Worker *w, AdminOp *op)
 		return;
 	}
 
-	/* a transfer that was under way here has made some member leader */
+	/* a transfer that began here has made another member leader */
 	if (op->kind == ADMIN_TRANSFER && op->asked_term == 0 && op->target != 0)
 	{
 		if (raft_leader(w->raft) == RAFT_NONE)
@@ -743,7 +743,7 @@ admin_confirm_removal(Worker *w)
 	}
 }
 
-/* Who answers, and where its SQL port is. */
+/* The responding member and its SQL port. */
 void
 join_introduce(const Worker *w, WireJoinReply *reply)
 {

@@ -2,7 +2,7 @@
  *
  * need_tablesync.c
  *		Table syncs, as far as the Raft worker has to do with them: when one is
- *		needed, and how the log goes on behind it.
+ *		needed, and how the log continues behind it.
  *
  * The apply worker loads it (tablesync/tablesync.c). It is needed
  *	- by a server that has just joined: the mark on disk (tablesync_state.c) says so;
@@ -11,7 +11,7 @@
  * Meanwhile no commit is published here and no proposal taken: the tables do
  * not move. When the table sync is durable, the core is notified
  * (raft_installed) and, if the log does not hold that entry, the log begins again
- * behind it. Publishing goes on once that is durable, and the mark goes away
+ * behind it. Publishing continues once that is durable, and the mark goes away
  * then: whatever happens before is taken up again by the next start.
  *
  * A learner's log may begin behind the table sync as soon as it is known which entry
@@ -22,7 +22,7 @@
  * (membership.c).
  *
  * Worker.tablesync_* are the Raft worker's own; NodeShared.tablesync_wanted and
- * tablesync_least tell the apply worker.
+ * tablesync_least inform the apply worker.
  *
  *-------------------------------------------------------------------------
  */

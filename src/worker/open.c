@@ -145,7 +145,7 @@ load_confs(Worker *w, uint64 as_of, RaftConf **confs, size_t *nconfs)
 	return *confs != NULL;
 }
 
-/* Tell the kinds of entries, and the proposals in flight, what the log ends with. */
+/* Pass the tail of the log to the entry kinds and to the proposals in flight. */
 static bool
 feed_tail(Worker *w)
 {
@@ -369,7 +369,7 @@ worker_open(Worker *w)
 	if (!create_core(w) || !settings_fit(w) || !tablesync_open(w))
 		return;
 
-	/* counted once a start of the server: the transaction id counter goes on */
+	/* counted once a start of the server: the transaction id counter continues */
 	if (pg_atomic_read_u32(&node_shared->incarnation) == 0)
 		pg_atomic_write_u32(&node_shared->incarnation, incarnation_start());
 	if (!feed_tail(w))

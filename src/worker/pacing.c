@@ -14,7 +14,7 @@
  * come quickly, and for at most quorum.idle_member_delay,
  *
  *	- the leader holds entries back from idle members that the majority does not need,
- *	- it tells the other idle members of a new commit index only along with entries,
+ *	- it sends the other idle members a new commit index only along with entries,
  *	- an idle member holds committed entries back from its apply worker.
  *
  * All of this is indistinguishable from a slow network, so it cannot affect safety. If

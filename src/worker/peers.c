@@ -173,7 +173,7 @@ peer_is_stopped(Worker *w, uint32 id)
 	return peer != NULL && peer->stopped_index != 0;
 }
 
-/* ---------- who the peers are ---------- */
+/* ---------- the set of peers ---------- */
 
 static void
 keep_peer(Worker *w, const RaftMember *m)
@@ -211,8 +211,9 @@ peer_sync(Worker *w)
 				keep_peer(w, &confs[c]->members[i]);
 
 	/*
-	 * Who left is told so for a while by the core. A joining member whose log
-	 * does not reach yet to its own addition keeps those it was notified of.
+	 * The core keeps replicating to a removed member for a while. A joining
+	 * member whose log does not reach yet to its own addition keeps those it was
+	 * notified of.
 	 */
 	for (int i = 0; i < w->npeers; i++)
 	{

@@ -8,7 +8,7 @@
  * -----------------------------------
  *	- A leader certifies a proposal only after an entry of its own term is
  *	  committed. What is not in its log then can never be committed by being in
- *	  another session's, so "refused" stands for ever.
+ *	  another member's, so "refused" is final.
  *	- A forwarded proposal carries the leader's term, is good for that leadership
  *	  only, and so is the verdict on it. A member sends a proposal on to the next
  *	  leader only after it has seen its term, and from then on does not listen to
@@ -19,7 +19,7 @@
  *	  off it is again like one that was never sent.
  *
  * So a proposal in flight survives any number of leader changes, and its
- * session hears "committed" if and only if it is, or "refused".
+ * session gets "committed" if and only if it is, or "refused".
  *
  *-------------------------------------------------------------------------
  */
@@ -59,7 +59,7 @@ propose_may_take(const Worker *w)
 
 /* ---------- the table of proposals ---------- */
 
-/* Refused: final. A session that waits in the slot hears of it. */
+/* Refused: final. A session that waits in the slot is notified. */
 static void
 answer_pending(Worker *w, Pending *p, const NodeAnswer *answer)
 {
@@ -549,7 +549,7 @@ resend_stale(Worker *w)
 	}
 }
 
-/* The leader forgets a request that it does not hear of again. */
+/* The leader forgets a request that is not repeated. */
 static void
 refresh_parked(Worker *w)
 {

@@ -138,7 +138,7 @@ watch_apply(Worker *w)
 
 /*
  * The lowest entry that a member needs which is loading a table sync; UINT64_MAX: no
- * such one. Not for ever: its log is as bounded as the log altogether.
+ * such one. Not indefinitely: the size limit of the log still applies.
  */
 static uint64
 needed_for_tablesync(const Worker *w)

@@ -2,14 +2,14 @@
  *
  * readindex.c
  *		Linearizable reads for this server's sessions (readindex.h): one round for all
- *		that came in, and data of bounded age kept fresh while some session wants it.
+ *		that came in, and data of bounded age kept fresh while a session wants it.
  *
- * One batch is under way at a time: what comes in meanwhile shares the next one.
- * That is what makes many readers cheap. Readers that ask again and again would
- * settle into two groups that take turns, each waiting for the other's round; so
+ * One batch is in progress at a time: what comes in meanwhile shares the next one.
+ * That is what makes many readers cheap. Readers that read continuously would
+ * settle into two groups that alternate, each waiting for the other's round; so
  * after a batch the worker lets those that it has woken come back (gather), for a
- * millisecond at most, and who comes does not wake it one by one. A batch that
- * the core ends without an answer (leader gone, or changed) is asked again, as
+ * millisecond at most, and arrivals meanwhile do not wake it. A batch that
+ * the core ends without an answer (leader gone, or changed) is retried, as
  * the next one, until there is one or the sessions have given up.
  *
  * The core forgets no read, but is not ticked while this member must not
@@ -32,7 +32,7 @@
 
 static struct
 {
-	uint64		id;				/* of the batch under way; 0 none */
+	uint64		id;				/* of the batch in progress; 0 none */
 	uint64		last_id;
 	uint64		ticket;			/* the newest one that it answers */
 	int			batch;			/* so many tickets are in it */
@@ -76,7 +76,7 @@ set_wake_at(uint64 ticket)
 	}
 }
 
-/* Is there any session left who has not given up? */
+/* Is any session still waiting? */
 static bool
 somebody_waits(void)
 {
@@ -94,7 +94,7 @@ batch_bit(uint64 id)
 	return (uint32) 1 << (id % READ_BATCHES);
 }
 
-/* The batch under way came to nothing: the session that still waits is in the next one. */
+/* The batch in progress came to nothing: the session that still waits is in the next one. */
 static void
 ask_again(Worker *w)
 {
@@ -133,7 +133,7 @@ refresh_due(Worker *w)
 	return (int64) pg_atomic_read_u64(&node_reads->fresh_us) + every_us;
 }
 
-/* True: the core has been asked something. */
+/* True: a request was passed to the core. */
 bool
 read_run(Worker *w)
 {
@@ -189,15 +189,15 @@ read_answered(Worker *w, const RaftRead *answers, size_t n)
 		if ((uint64) reads.begun_us > pg_atomic_read_u64(&node_reads->fresh_us))
 			pg_atomic_write_u64(&node_reads->fresh_us, (uint64) reads.begun_us);
 		pg_atomic_write_u64(&node_reads->done_ticket, reads.ticket);
-		/* those of this batch, and who has come meanwhile */
+		/* those of this batch, and later arrivals */
 		reads.at_work = Max(reads.batch + (int) Min(pg_atomic_read_u64(&node_reads->asked) - reads.started, MaxBackends),
 							reads.at_work - reads.at_work / 8 - 1);
 	}
 }
 
 /*
- * Wake who has been answered; after what the iteration had to send has left, so that
- * the next round is under way while they run.
+ * Wake the answered sessions; after what the iteration had to send has left, so that
+ * the next round is in flight while they run.
  */
 void
 read_wake(void)
@@ -210,14 +210,14 @@ read_wake(void)
 	node_reads_wake(batches);
 }
 
-/* There is another leader: what failed for want of one is asked at once. */
+/* The leader has changed: retry immediately what failed without one. */
 void
 read_role_changed(Worker *w)
 {
 	reads.retry_us = 0;
 }
 
-/* The core is gone, with what it was asked. */
+/* The core is gone, with its pending reads. */
 void
 read_forget(Worker *w)
 {

@@ -200,7 +200,7 @@ ready_load(Worker *w, const RaftLoad *wanted)
 	return true;
 }
 
-/* Who leads is what one looks for first in a server's log. */
+/* Log every change of leader. */
 static void
 report_leader(Worker *w)
 {

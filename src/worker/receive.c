@@ -6,7 +6,7 @@
  * Nothing in a callback throws or waits: messages go into the core or into
  * queues that the running loop iteration looks at afterwards.
  *
- * Pings tell four things: that the sender lives (also when it is no leader),
+ * Pings convey four things: that the sender is alive (also when it is no leader),
  * how far its tables are, what its wall clock says (clock_peer_sample), and what
  * it knows of the receiver's past. The last is the guard against a data
  * directory that was restored from an old copy: entries that were committed, and
@@ -136,7 +136,7 @@ peer_ping(Worker *w)
 	w->status_dirty = true;		/* last_contact and the like */
 }
 
-/* A peer stands still, or goes on: this server's log and sessions say so. */
+/* A peer stands still, or continues: this server's log and sessions say so. */
 static void
 peer_report_stopped(Worker *w, const PeerInfo *peer)
 {
@@ -201,7 +201,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 	/*
 	 * It has less than it acknowledged to us: an old copy. The core's progress
 	 * never goes back within a term (P-14), so another leader has to feed it.
-	 * Unless it knows by itself: then its core has told ours.
+	 * Unless it has detected the loss itself: then its core has reported it to ours.
 	 */
 	if (worker_leads(w) && !ping.recovering && raft_peer_status(w->raft, from, &status) &&
 		ping.last_index < Min(status.match, w->committed) &&
@@ -216,7 +216,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 	if (!peer->heard)
 	{
 		peer->heard = true;
-		/* what we know of it, it should hear at once */
+		/* send it what we know of it immediately */
 		send_ping(w, peer);
 	}
 	heard_of_own_past(w, ping.known_index);
@@ -261,7 +261,7 @@ cb_accept_peer(void *user, const TpIdentity *who, TpPurpose purpose, const char 
 		m = raft_conf_find(raft_committed_conf(w->raft), who->member_id);
 	if (m == NULL)
 	{
-		/* ids are never given out twice; above that, it is us who are behind */
+		/* ids are never given out twice; above that, this member is behind */
 		if (who->member_id < raft_committed_conf(w->raft)->next_id)
 			return TP_REFUSED_REMOVED;
 		return TP_ACCEPT;
@@ -412,8 +412,8 @@ on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 
 	/*
 	 * The leader caps this by what we acknowledged to it. If it is not here we
-	 * have forgotten it; the core would fence itself for good, but what was
-	 * committed can be had again. A core that knows of the loss answers it so.
+	 * have forgotten it; the core would fence itself permanently, but what was
+	 * committed can be fetched again. A core that knows of the loss answers it so.
 	 */
 	if (msg.type == RAFT_MSG_HEARTBEAT && msg.commit > raft_last_index(w->raft) &&
 		!raft_is_recovering(w->raft))

@@ -6,7 +6,7 @@
  * libuv's loop sits inside PostgreSQL's wait: WaitEventSet on our latch, on
  * the descriptor of libuv's epoll set and on the postmaster's death, then
  * uv_run(UV_RUN_NOWAIT). A postmaster that dies takes us along at once
- * (WL_EXIT_ON_PM_DEATH), so no orphan goes on leading.
+ * (WL_EXIT_ON_PM_DEATH), so no orphan continues leading.
  *
  * Connected, but to no database: that is what lets the worker show in
  * pg_stat_activity. It never is in a transaction.
@@ -99,7 +99,7 @@ worker_start(Worker *w)
 	mailbox_init(w);
 	kinds_start(w);
 	wire_check();
-	applied_drop(w, "");		/* what a former worker was asked for */
+	applied_drop(w, "");		/* requests to a previous worker */
 	read_init(w);
 	w->status_dirty = true;
 	worker_open(w);
@@ -114,7 +114,7 @@ worker_reload(Worker *w)
 	w->status_dirty = true;
 }
 
-/* SIGTERM: hand over, if there is some member to hand over to. */
+/* SIGTERM: hand over, if there is a successor. */
 static void
 begin_to_leave(Worker *w)
 {
@@ -203,7 +203,7 @@ worker_maintain(Worker *w)
 	{
 		truncate_log(w);
 
-		/* the log tries again when it is asked to write: with nothing queued, too */
+		/* the log retries on each write call, even with nothing queued */
 		if (w->health == RLOG_NO_SPACE && w->io == NULL)
 			w->batch.writes = true;
 		admin_announce_address(w);
@@ -249,7 +249,7 @@ worker_iterate(Worker *w)
 		mailbox_collect(w);
 	if (w->state == WORKER_RUNNING)
 	{
-		/* before any member is told what came in just now */
+		/* before any message about this iteration's input leaves */
 		read_publish_lease(w);
 		pacing_begin(w);
 		if (w->now_us >= worker_tick_us(w) && (worker_leads(w) || worker_may_campaign(w)))

@@ -163,7 +163,7 @@ typedef struct WireAsk
 	uint32		origin;			/* AskedAs */
 	uint32		decide;			/* ASKED_AS_ORIGIN: as in NodeXactStatusRequest */
 	uint64		absent_upto;	/* ASKED_AS_LEADER: what the status log says */
-	uint64		may_abort;		/* ASKED_AS_LEADER: no session can commit it, or who asks may forbid that */
+	uint64		may_abort;		/* ASKED_AS_LEADER: no session can commit it, or the requester may forbid that */
 } WireAsk;
 
 typedef struct WireAnswer
@@ -188,7 +188,7 @@ typedef struct WireApplied
 typedef struct WireJoin
 {
 	uint32		version;		/* WIRE_JOIN_VERSION */
-	uint32		probe;			/* only say who you are */
+	uint32		probe;			/* only identify yourself */
 	uint32		replace;
 	uint8		instance[RAFT_INSTANCE_LEN];
 	char		name[NODE_NAME_LEN];
@@ -210,7 +210,7 @@ typedef struct WireJoinReply
 	char		address[NODE_ADDRESS_LEN];
 	char		message[NODE_DETAIL_LEN];
 	uint64		conf_index;		/* of the configuration that has the new member */
-	/* who answers: */
+	/* the responding member: */
 	char		name[NODE_NAME_LEN];
 	uint32		sql_port;
 	uint8		sql_key[NODE_SQL_KEY_LEN];
@@ -309,7 +309,7 @@ typedef struct AdminOp
 	uint64		asked_term;		/* forwarded to the leader of this term */
 	uint64		conf_index;		/* the change is this entry */
 	uint64		conf_term;
-	uint32		target;			/* of a transfer under way */
+	uint32		target;			/* of a transfer in progress */
 	bool		tried;
 	int64		deadline_us;
 } AdminOp;
@@ -324,7 +324,7 @@ typedef enum XactStatus
 	XACT_STATUS_NOT_HERE,			/* origin: not pending here; leader: ask another */
 } XactStatus;
 
-/* A question about a transaction id, asked by a session here. */
+/* A local session's query about a transaction id. */
 typedef struct XactStatusOp
 {
 	dlist_node	link;
@@ -361,7 +361,7 @@ typedef struct PeerInfo
 	bool		up;				/* tp_send works */
 	bool		has_applied;
 	uint64		applied_index;
-	uint64		known_index;	/* committed, and durable there: for ever */
+	uint64		known_index;	/* committed, and durable there: final */
 	uint64		tablesync_index;	/* it is loading a table sync of this entry; 0 no */
 	uint32		sql_port;
 	uint8		sql_key[NODE_SQL_KEY_LEN];
@@ -373,12 +373,12 @@ typedef struct PeerInfo
 	bool		says_removed;
 	int64		gone_us;		/* not in the configuration any more, since */
 
-	/* who waits for whose tables (applied.c) */
+	/* subscriptions to applied indexes (applied.c) */
 	uint64		reported_applied;	/* by the peer, over this connection */
 	uint64		asked_upto;		/* by us, over this connection; 0 nothing */
 	uint64		wants_from;		/* the peer of us */
 	uint64		wants_upto;		/* 0: nothing */
-	uint64		wants_reported;		/* what we told it last */
+	uint64		wants_reported;		/* what we last sent it */
 	char		version[32];
 	int64		applied_us;		/* when it said applied_index */
 	NodeReport	report;
@@ -794,7 +794,7 @@ extern void tablesync_sql_address(const char *address, const char *socket_dir, u
 
 /* pending.c */
 extern Pending *pending_find(const Worker *w, RaftXactId xact_id);
-/* Its kind hears of it (entry_kind.h). */
+/* Its kind is notified (entry_kind.h). */
 extern void pending_tell(Worker *w, Pending *p, ProposalEvent event, uint64 index);
 extern Pending *pending_add(Worker *w, int procno, RaftXactId xact_id, RaftBuf *data);
 extern void pending_free(Worker *w, Pending *p);

@@ -3,9 +3,9 @@
  * xact_status.c
  *		quorum.xact_status(): what became of a transaction, by its id.
  *
- * "committed" is read from the log. "aborted" has to be made true for ever: a
- * proposal that is nowhere to be seen may be on its way still. So
- *	1. the transaction id's origin is asked, if it can be reached: while it pursues the
+ * "committed" is read from the log. "aborted" has to be made final: a
+ * proposal that is in no log may still be in flight. So
+ *	1. the transaction id's origin is queried, if it can be reached: while it pursues the
  *	   proposal, or a session has the transaction open, the answer is "in progress".
  *	   Only the transaction's own role may have an open one aborted (decide), which
  *	   the session that asks has checked. An origin that does not answer may have it open,
@@ -104,7 +104,7 @@ as_origin(Worker *w, RaftXactId xact_id, bool decide, char *role)
 	return XACT_STATUS_NOT_HERE;
 }
 
-/* As the leader: the final word, or NOT_HERE: not yet. */
+/* As the leader: the final status, or NOT_HERE: not yet. */
 static XactStatus
 as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 {
@@ -139,7 +139,7 @@ as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 	return XACT_STATUS_NOT_HERE;
 }
 
-/* ---------- asked by another member ---------- */
+/* ---------- queries of other members ---------- */
 
 void
 xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len)
@@ -175,7 +175,7 @@ xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len)
 	dlist_push_tail(&w->xact_status, &op->link);
 }
 
-/* ---------- asked by a session ---------- */
+/* ---------- queries of sessions ---------- */
 
 /* The final answer to a session. */
 static void
