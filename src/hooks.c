@@ -180,7 +180,7 @@ executor_start(QueryDesc *query, int eflags)
 	bool		no_effect;
 
 	node_note_client();
-	no_effect = stmt->resultRelations != NIL && idempotency_is_asked() && is_our_session() &&
+	no_effect = stmt->resultRelations != NIL && idempotency_requested() && is_our_session() &&
 		idempotency_skips_query(query, eflags);
 	if (!replication_is_applying())
 		tablesync_guard_check_query(stmt, eflags);

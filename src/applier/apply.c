@@ -65,7 +65,7 @@
 #define WAIT_EXTENSION_MS	200
 #define RETRY_FIRST_MS		5
 #define RETRY_LAST_MS		5000
-#define PAUSE_LOOK_MS		100
+#define PAUSE_POLL_MS		100
 #define START_RETRY_LAST_MS 10000
 #define REPEAT_LOG_US		INT64CONST(60000000)
 #define INDEX_EPOCH_S		1577836800	/* 2020-01-01 */
@@ -111,7 +111,7 @@ wait_ms(long timeout_ms)
 
 /* Has any process done something about the entry that cannot be applied? */
 static bool
-help_has_come(void)
+stopped_entry_resolved(void)
 {
 	return repair_wanted_here() || (failures > 0 && skip_is_ordered(node_applied_index() + 1));
 }
@@ -123,8 +123,8 @@ apply_pause_ms(int64 duration_ms)
 	int64		end_us = node_monotonic_us() + duration_ms * 1000;
 	int64		left_us;
 
-	while ((left_us = end_us - node_monotonic_us()) > 0 && !help_has_come())
-		wait_ms(Min(left_us / 1000 + 1, PAUSE_LOOK_MS));
+	while ((left_us = end_us - node_monotonic_us()) > 0 && !stopped_entry_resolved())
+		wait_ms(Min(left_us / 1000 + 1, PAUSE_POLL_MS));
 }
 
 /* ---------- the log ---------- */
@@ -313,7 +313,7 @@ hand_over_entry(const RlogRecord *entry, RaftXactId xact_id)
 
 	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
 	while (handover_decide(xact_id, commit, entry->index, (TimestampTz) timestamp.physical_us))
-		node_pause(ddl_lock_hand_over() ? 1 : PAUSE_LOOK_MS);
+		node_pause(ddl_lock_hand_over() ? 1 : PAUSE_POLL_MS);
 }
 
 static void
@@ -336,7 +336,7 @@ apply_entry(uint64 index, Batch *batch)
 	{
 		batch->closed = batch->handed_over = true;
 		ddl_lock_entry_applied(xact_id);
-		indexjob_look_again();
+		indexjob_recheck();
 		return;
 	}
 	if (batch->entries > 0 && entry.type == RAFT_ENTRY_DATA &&
@@ -352,7 +352,7 @@ apply_entry(uint64 index, Batch *batch)
 		case RAFT_ENTRY_NOOP:
 			break;
 		case RAFT_ENTRY_CONF:
-			tablecopy_look_again(); /* a removed member finishes nothing */
+			tablecopy_recheck(); /* a removed member finishes nothing */
 			break;
 		case RAFT_ENTRY_DATA:
 			apply_data(&entry, batch);
@@ -396,7 +396,7 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 }
 
 static bool
-is_passing(int sqlstate)
+is_transient_error(int sqlstate)
 {
 	return sqlstate == ERRCODE_T_R_SERIALIZATION_FAILURE ||
 		sqlstate == ERRCODE_T_R_DEADLOCK_DETECTED ||
@@ -440,7 +440,7 @@ report_failure(uint64 index, const ErrorData *edata)
 
 	failures++;
 	repair_note_stopped(true);
-	if (failures == 1 && (is_passing(edata->sqlerrcode) || is_row_clash(edata->sqlerrcode)))
+	if (failures == 1 && (is_transient_error(edata->sqlerrcode) || is_row_clash(edata->sqlerrcode)))
 		return;
 	snprintf(reason, sizeof(reason), "stopped at entry " UINT64_FORMAT ": %s",
 			 index, failure_message(edata));
@@ -571,7 +571,7 @@ publish_flushed(void)
 
 /* Serve a session's request to repair a table, so that applying can resume. */
 static void
-put_right(void)
+serve_repair_request(void)
 {
 	node_apply_busy(node_applied_index() + 1);
 	PG_TRY();
@@ -645,13 +645,13 @@ main_loop(void)
 		wait = ddl_lock_work();
 		wait = Min(wait, FLUSH_INTERVAL_MS);
 		if (repair_wanted_here())
-			put_right();
+			serve_repair_request();
 		if (tablesync_iteration(&tablesync_callbacks))
 		{
 			close_reader();		/* the log may be another one */
 			entry_callbacks.forget();	/* a table sync brings tables of its own */
-			indexjob_look_again();
-			tablecopy_look_again();
+			indexjob_recheck();
+			tablecopy_recheck();
 			continue;
 		}
 		if (entry_callbacks.hand_over_wanted())

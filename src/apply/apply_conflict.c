@@ -374,7 +374,7 @@ is_spared(const PGPROC *proc, int64 busy_us)
 }
 
 static void
-deal_with(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int64 now_us)
+resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int64 now_us)
 {
 	PGPROC	   *proc;
 	uint64		least;
@@ -480,7 +480,7 @@ conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us)
 		int64		now_us = node_monotonic_us();
 
 		for (int i = 0; i < count; i++)
-			deal_with(pids[i], &wanted, index, busy_us, now_us);
+			resolve_blocker(pids[i], &wanted, index, busy_us, now_us);
 	}
 	PG_CATCH();
 	{

@@ -130,7 +130,7 @@ conflict_after_utility(Node *stmt)
 
 /* In a transaction that was replaced: what the former one had made is not there. */
 static bool
-misses_something(int code)
+is_missing_object_error(int code)
 {
 	return ERRCODE_TO_CATEGORY(code) == ERRCODE_TO_CATEGORY(ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION) ?
 		code != ERRCODE_SYNTAX_ERROR :
@@ -145,7 +145,7 @@ rename_error(void *arg)
 	uint64		index;
 	const char *table;
 
-	if (rolled_back_idle && misses_something(code))
+	if (rolled_back_idle && is_missing_object_error(code))
 	{
 		index = rolled_back_for;
 		table = rolled_back_table;

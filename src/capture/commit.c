@@ -94,7 +94,7 @@ commit_xact_id(void)
 
 /* The current transaction is a duplicate of the one with this transaction id. */
 void
-commit_stands_for(RaftXactId xact_id)
+commit_duplicate_of(RaftXactId xact_id)
 {
 	last_xact_id = xact_id;
 	has_last_xact_id = true;

@@ -64,7 +64,7 @@ struct RowWindow
 	double		loops;			/* of the input, when it was read last */
 	bool		ended;
 	int			at;				/* next to be returned */
-	int			asked;			/* those before are locked, or passed over */
+	int			tried;			/* those before are locked, or passed over */
 	int			count;
 	Candidate  *adding;			/* while rows_of runs */
 	Candidate	candidates[MAX_ROWS];
@@ -164,7 +164,7 @@ rows_wanted(const RowWindow *w)
 	return (int) Max(wanted, 1);
 }
 
-/* Locks the candidates from `asked` on, or a part of them. */
+/* Locks the candidates from `tried` on, or a part of them. */
 static void
 lock_candidates(RowWindow *w, int wanted)
 {
@@ -174,7 +174,7 @@ lock_candidates(RowWindow *w, int wanted)
 	int			n = 0;
 	int			done;
 
-	for (int i = w->asked; i < w->count; i++)
+	for (int i = w->tried; i < w->count; i++)
 	{
 		if (!w->candidates[i].has_row)
 			continue;
@@ -190,7 +190,7 @@ lock_candidates(RowWindow *w, int wanted)
 	}
 	else if (n > 0 && !row_lock_callbacks.take_all(names, n, w->shared, w->policy == LockWaitError))
 		refuse_nowait(NULL);
-	w->asked = done < n ? places[done] : w->count;
+	w->tried = done < n ? places[done] : w->count;
 }
 
 /* ---------- candidates ---------- */
@@ -225,7 +225,7 @@ read_ahead(RowWindow *w, int size)
 		memmove(w->candidates, w->candidates + w->at, left * sizeof(Candidate));
 		memcpy(w->candidates + left, kept, w->at * sizeof(Candidate));	/* for their slots */
 		w->count = left;
-		w->asked -= w->at;
+		w->tried -= w->at;
 		w->at = 0;
 	}
 	while (w->count < size && !w->ended)
@@ -253,14 +253,14 @@ row_window_next(RowWindow *w)
 	if (w->loops != w->input->instrument->nloops)
 	{
 		w->loops = w->input->instrument->nloops;
-		w->at = w->asked = w->count = 0;
+		w->at = w->tried = w->count = 0;
 		w->ended = false;
 	}
 	for (;;)
 	{
 		int			wanted;
 
-		while (w->at < w->asked)
+		while (w->at < w->tried)
 		{
 			Candidate  *c = &w->candidates[w->at++];
 

@@ -77,7 +77,7 @@ extern void readonly_pre_commit(void);
 extern RaftXactId commit_xact_id(void);
 
 /* It repeats the one with this transaction id, and has no effect. */
-extern void commit_stands_for(RaftXactId xact_id);
+extern void commit_duplicate_of(RaftXactId xact_id);
 
 /* True in the database that quorum.database names (cached). */
 extern bool session_in_quorum_database(void);

@@ -103,7 +103,7 @@ idempotency_define_settings(void)
 }
 
 bool
-idempotency_is_asked(void)
+idempotency_requested(void)
 {
 	return !claiming &&
 		(claim != CLAIM_NONE || (quorum_idempotency_key != NULL && quorum_idempotency_key[0] != '\0'));
@@ -144,7 +144,7 @@ find_row(Datum role, Datum key)
 	id_text = ownsql_text(0, 1);
 	when = ownsql_text(0, 2);
 	if (id_text != NULL && node_xact_id_in(id_text, &xact_id, &code))
-		commit_stands_for(xact_id);
+		commit_duplicate_of(xact_id);
 
 	repeated_upto = node_snapshot_index();
 	ereport(NOTICE,
@@ -266,7 +266,7 @@ idempotency_skips_target(const RangeVar *target)
 {
 	Oid			relid;
 
-	if (!idempotency_is_asked())
+	if (!idempotency_requested())
 		return false;
 	relid = RangeVarGetRelid(target, NoLock, true);
 	return OidIsValid(relid) && idempotency_skips(keys_rel_kind_locking(relid));
@@ -287,7 +287,7 @@ idempotency_skips_truncate(const TruncateStmt *stmt)
 bool
 idempotency_skips_schema(bool replicated)
 {
-	return idempotency_is_asked() && idempotency_skips(replicated ? REL_REPLICATED : REL_ORDINARY);
+	return idempotency_requested() && idempotency_skips(replicated ? REL_REPLICATED : REL_ORDINARY);
 }
 
 PlannedStmt *

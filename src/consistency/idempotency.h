@@ -21,7 +21,7 @@ extern void idempotency_define_settings(void);
 /* ---------- hooks.c ---------- */
 
 /* Cheap: is there a key, or is this transaction a duplicate? */
-extern bool idempotency_is_asked(void);
+extern bool idempotency_requested(void);
 
 /* May throw. True: the statement is to have no effect. */
 extern bool idempotency_skips_query(QueryDesc *query, int eflags);

@@ -194,16 +194,16 @@ reach_bounded(int64 deadline_us, ReadReached *reached)
 	 */
 	for (;;)
 	{
-		int64		asked_us = node_monotonic_us();
+		int64		request_us = node_monotonic_us();
 
 		if (!node_read_index(deadline_us, &reached->index))
 			report_no_answer(reached->level);
-		reached->as_of_us = asked_us;
+		reached->as_of_us = request_us;
 		if (!node_wait_applied(reached->index, deadline_us))
 			report_not_applied(reached->level, reached->index);
-		if (asked_us >= reached->begun_us && max_age_us == 0)
+		if (request_us >= reached->begun_us && max_age_us == 0)
 			return;
-		if (node_monotonic_us() - asked_us <= max_age_us || is_fresh(max_age_us, reached))
+		if (node_monotonic_us() - request_us <= max_age_us || is_fresh(max_age_us, reached))
 			return;
 		if (deadline_us != 0 && node_monotonic_us() >= deadline_us)
 			read_report_late(reached->level, "What could be had in time was older than quorum.max_staleness.");

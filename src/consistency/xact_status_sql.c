@@ -147,7 +147,7 @@ status_log_lookup(RaftXactId xact_id, LookupScope scope, uint64 *absent_upto)
 		OwnSql		saved;
 
 		ownsql_begin(&saved);
-		ownsql_look(sql, 0, NULL, NULL);
+		ownsql_read_latest(sql, 0, NULL, NULL);
 		committed = ownsql_text(0, 1)[0] == 't';
 		*absent_upto = Max(*absent_upto, strtou64(ownsql_text(0, 2), NULL, 10));
 		ownsql_end(&saved);

@@ -251,7 +251,7 @@ quorum_do_index_job(PG_FUNCTION_ARGS)
 }
 
 void
-indexjob_look_again(void)
+indexjob_recheck(void)
 {
 	job_worker.due = true;
 }

@@ -248,7 +248,7 @@ leave_as_tables(const AlterTableStmt *stmt)
 
 /* After: detached partitions and tables that are logged again may belong to a replicated schema. */
 static void
-come_as_tables(const AlterTableStmt *stmt, bool replicated)
+note_eligible_tables(const AlterTableStmt *stmt, bool replicated)
 {
 	ListCell   *lc;
 
@@ -561,7 +561,7 @@ ddl_send(DdlPlan *plan)
 	if (plan->replicated && OidIsValid(plan->made))
 		table_command_check_partitions(plan->made);
 	if (IsA(stmt, AlterTableStmt))
-		come_as_tables((AlterTableStmt *) stmt, plan->replicated);
+		note_eligible_tables((AlterTableStmt *) stmt, plan->replicated);
 }
 
 void

@@ -83,7 +83,7 @@ column_differs(Relation rel, AttrNumber attnum)
 }
 
 static void
-look_at_columns(DdlPlan *plan, const AlterTableStmt *stmt, Oid relid)
+inspect_columns(DdlPlan *plan, const AlterTableStmt *stmt, Oid relid)
 {
 	Relation	rel = relation_open(relid, AccessShareLock);
 	ListCell   *lc;
@@ -127,7 +127,7 @@ ddlrows_empty(DdlPlan *plan)
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
 	if (!OidIsValid(relid))
 		return;
-	look_at_columns(plan, stmt, relid);
+	inspect_columns(plan, stmt, relid);
 	if (plan->computes_rows && tables_is_asynchronous_oid(relid))
 		ddl_refuse("the rows of an asynchronous table cannot be computed again by a schema change",
 				   "Add the column without a default, and fill it with an UPDATE.");

@@ -62,7 +62,7 @@ table_of(Oid relid)
 }
 
 static void
-look_at(DdlSearch *search, Oid relid)
+inspect(DdlSearch *search, Oid relid)
 {
 	Oid			table;
 	uint32		table_id;
@@ -90,25 +90,25 @@ look_at(DdlSearch *search, Oid relid)
 }
 
 static void
-look_at_name(DdlSearch *search, const RangeVar *name)
+inspect_name(DdlSearch *search, const RangeVar *name)
 {
 	if (name)
-		look_at(search, RangeVarGetRelid(name, NoLock, true));
+		inspect(search, RangeVarGetRelid(name, NoLock, true));
 }
 
 static void
-look_at_names(DdlSearch *search, List *names)
+inspect_names(DdlSearch *search, List *names)
 {
 	ListCell   *lc;
 
 	foreach(lc, names)
 		if (IsA(lfirst(lc), RangeVar))
-			look_at_name(search, lfirst_node(RangeVar, lc));
+			inspect_name(search, lfirst_node(RangeVar, lc));
 }
 
 /* A qualified name as a list of strings, less its last `drop` parts. */
 static void
-look_at_list(DdlSearch *search, Node *object, int drop)
+inspect_list(DdlSearch *search, Node *object, int drop)
 {
 	List	   *names;
 
@@ -118,12 +118,12 @@ look_at_list(DdlSearch *search, Node *object, int drop)
 	if (list_length(names) <= drop)
 		return;
 	names = list_truncate(names, list_length(names) - drop);
-	look_at_name(search, makeRangeVarFromNameList(names));
+	inspect_name(search, makeRangeVarFromNameList(names));
 }
 
 /* Extended statistics belong to a table. */
 static void
-look_at_statistics(DdlSearch *search, List *name)
+inspect_statistics(DdlSearch *search, List *name)
 {
 	Oid			id = get_statistics_object_oid(name, true);
 	HeapTuple	tuple;
@@ -133,13 +133,13 @@ look_at_statistics(DdlSearch *search, List *name)
 	tuple = SearchSysCache1(STATEXTOID, ObjectIdGetDatum(id));
 	if (!HeapTupleIsValid(tuple))
 		return;
-	look_at(search, ((Form_pg_statistic_ext) GETSTRUCT(tuple))->stxrelid);
+	inspect(search, ((Form_pg_statistic_ext) GETSTRUCT(tuple))->stxrelid);
 	ReleaseSysCache(tuple);
 }
 
 /* Its replicated tables only: the statement is about the schema. */
 static bool
-look_at_schema(DdlSearch *search, const char *name)
+inspect_schema(DdlSearch *search, const char *name)
 {
 	Oid			schema = name ? get_namespace_oid(name, true) : InvalidOid;
 	List	   *tables;
@@ -149,13 +149,13 @@ look_at_schema(DdlSearch *search, const char *name)
 		return false;
 	tables = schema_replicated_tables(schema);
 	foreach(lc, tables)
-		look_at(search, lfirst_oid(lc));
+		inspect(search, lfirst_oid(lc));
 	return tables != NIL || schema_is_replicated(schema);
 }
 
 /* The tables that foreign keys of this statement will refer to; search NULL: it stays here. */
 static void
-look_at_foreign_keys(DdlSearch *search, List *constraints)
+inspect_foreign_keys(DdlSearch *search, List *constraints)
 {
 	ListCell   *lc;
 
@@ -171,19 +171,19 @@ look_at_foreign_keys(DdlSearch *search, List *constraints)
 		if (OidIsValid(target))
 			tablesync_guard_check_schema(target);
 		if (OidIsValid(target) && search && tables_id_of_oid(target) != 0)
-			look_at(search, target);
+			inspect(search, target);
 	}
 }
 
 /* A table that the statement changes without naming it. */
 static void
-look_at_if_replicated(DdlSearch *search, Oid relid)
+inspect_if_replicated(DdlSearch *search, Oid relid)
 {
 	char		kind = get_rel_relkind(relid);
 
 	if ((kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE) && !get_rel_relispartition(relid) &&
 		!list_member_oid(search->plan->relids, relid) && tables_id_of_oid(relid) != 0)
-		look_at(search, relid);
+		inspect(search, relid);
 }
 
 /*
@@ -191,7 +191,7 @@ look_at_if_replicated(DdlSearch *search, Oid relid)
  * a row that was written under the old definition must not follow the statement in the log.
  */
 static void
-look_at_type_users(DdlSearch *search, Oid type)
+inspect_type_users(DdlSearch *search, Oid type)
 {
 	Relation	catalog;
 	ScanKeyData key[2];
@@ -211,25 +211,25 @@ look_at_type_users(DdlSearch *search, Oid type)
 
 		if (user->classid == TypeRelationId && (get_typtype(user->objid) != TYPTYPE_DOMAIN ||
 												GetSysCacheOid1(TYPEOID, Anum_pg_type_typbasetype, ObjectIdGetDatum(user->objid)) == type))
-			look_at_type_users(search, user->objid);
+			inspect_type_users(search, user->objid);
 		else if (user->classid == RelationRelationId && user->deptype == DEPENDENCY_NORMAL && user->objsubid > 0)
-			look_at_type_users(search, get_rel_type_id(user->objid));
+			inspect_type_users(search, get_rel_type_id(user->objid));
 		if (user->classid == RelationRelationId)
-			look_at_if_replicated(search, user->objid);
+			inspect_if_replicated(search, user->objid);
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 }
 
 static void
-look_at_type_name(DdlSearch *search, List *name)
+inspect_type_name(DdlSearch *search, List *name)
 {
-	look_at_type_users(search, LookupTypeNameOid(NULL, makeTypeNameFromNameList(name), true));
+	inspect_type_users(search, LookupTypeNameOid(NULL, makeTypeNameFromNameList(name), true));
 }
 
 /* Children of the table, and tables that store its row type. */
 static void
-look_at_dependents(DdlSearch *search, const AlterTableStmt *stmt)
+inspect_dependents(DdlSearch *search, const AlterTableStmt *stmt)
 {
 	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
 	ListCell   *lc;
@@ -238,8 +238,8 @@ look_at_dependents(DdlSearch *search, const AlterTableStmt *stmt)
 		return;
 	if (stmt->relation->inh && get_rel_relkind(relid) == RELKIND_RELATION)
 		foreach(lc, find_all_inheritors(relid, NoLock, NULL))
-			look_at_if_replicated(search, lfirst_oid(lc));
-	look_at_type_users(search, get_rel_type_id(relid));
+			inspect_if_replicated(search, lfirst_oid(lc));
+	inspect_type_users(search, get_rel_type_id(relid));
 }
 
 static void
@@ -248,8 +248,8 @@ search_alter(DdlSearch *search, const AlterTableStmt *stmt)
 	ListCell   *lc;
 
 	if (stmt->objtype != OBJECT_TYPE)
-		look_at_name(search, stmt->relation);
-	look_at_dependents(search, stmt);
+		inspect_name(search, stmt->relation);
+	inspect_dependents(search, stmt);
 	if (search->plan->relids == NIL)
 		search = NULL;
 	foreach(lc, stmt->cmds)
@@ -257,9 +257,9 @@ search_alter(DdlSearch *search, const AlterTableStmt *stmt)
 		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
 		if (command->subtype == AT_AddConstraint)
-			look_at_foreign_keys(search, list_make1(command->def));
+			inspect_foreign_keys(search, list_make1(command->def));
 		else if (command->subtype == AT_AddColumn)
-			look_at_foreign_keys(search, ((ColumnDef *) command->def)->constraints);
+			inspect_foreign_keys(search, ((ColumnDef *) command->def)->constraints);
 	}
 }
 
@@ -287,18 +287,18 @@ search_create(DdlSearch *search, const CreateStmt *stmt)
 			search->plan->copies_temporary = true;
 	}
 	if (stmt->partbound)
-		look_at_names(search, stmt->inhRelations);
+		inspect_names(search, stmt->inhRelations);
 	else if (stmt->relation->relpersistence == RELPERSISTENCE_PERMANENT && schema_is_replicated_name(stmt->relation))
 		search->plan->replicated = true;
 	if (!search->plan->replicated && search->plan->relids == NIL)
 		search = NULL;
-	look_at_foreign_keys(search, stmt->constraints);
+	inspect_foreign_keys(search, stmt->constraints);
 	foreach(lc, stmt->tableElts)
 	{
 		if (IsA(lfirst(lc), ColumnDef))
-			look_at_foreign_keys(search, lfirst_node(ColumnDef, lc)->constraints);
+			inspect_foreign_keys(search, lfirst_node(ColumnDef, lc)->constraints);
 		else if (IsA(lfirst(lc), Constraint))
-			look_at_foreign_keys(search, list_make1(lfirst(lc)));
+			inspect_foreign_keys(search, list_make1(lfirst(lc)));
 	}
 }
 
@@ -321,14 +321,14 @@ search_rename(DdlSearch *search, const RenameStmt *stmt)
 		case OBJECT_ATTRIBUTE:
 			break;
 		case OBJECT_STATISTIC_EXT:
-			look_at_statistics(search, castNode(List, stmt->object));
+			inspect_statistics(search, castNode(List, stmt->object));
 			break;
 		case OBJECT_SCHEMA:
-			if (look_at_schema(search, stmt->subname))
+			if (inspect_schema(search, stmt->subname))
 				search->plan->replicated = true;
 			break;
 		default:
-			look_at_name(search, stmt->relation);
+			inspect_name(search, stmt->relation);
 			break;
 	}
 }
@@ -343,20 +343,20 @@ search_grant(DdlSearch *search, const GrantStmt *stmt)
 	if (stmt->targtype == ACL_TARGET_OBJECT && stmt->objtype != OBJECT_SCHEMA)
 	{
 		if (stmt->objtype == OBJECT_TABLE || stmt->objtype == OBJECT_SEQUENCE)
-			look_at_names(search, stmt->objects);
+			inspect_names(search, stmt->objects);
 		return;
 	}
 	if (stmt->objtype != OBJECT_SCHEMA && stmt->objtype != OBJECT_TABLE &&
 		stmt->objtype != OBJECT_SEQUENCE)
 		return;
 	foreach(lc, stmt->objects)
-		if (look_at_schema(search, strVal(lfirst(lc))))
+		if (inspect_schema(search, strVal(lfirst(lc))))
 			search->plan->replicated = true;
 }
 
 /* What DROP, COMMENT and SECURITY LABEL name. */
 static void
-look_at_object(DdlSearch *search, ObjectType type, Node *object)
+inspect_object(DdlSearch *search, ObjectType type, Node *object)
 {
 	switch (type)
 	{
@@ -366,20 +366,20 @@ look_at_object(DdlSearch *search, ObjectType type, Node *object)
 		case OBJECT_VIEW:
 		case OBJECT_MATVIEW:
 		case OBJECT_FOREIGN_TABLE:
-			look_at_list(search, object, 0);
+			inspect_list(search, object, 0);
 			break;
 		case OBJECT_COLUMN:
 		case OBJECT_TABCONSTRAINT:
 		case OBJECT_TRIGGER:
 		case OBJECT_RULE:
 		case OBJECT_POLICY:
-			look_at_list(search, object, 1);
+			inspect_list(search, object, 1);
 			break;
 		case OBJECT_STATISTIC_EXT:
-			look_at_statistics(search, castNode(List, object));
+			inspect_statistics(search, castNode(List, object));
 			break;
 		case OBJECT_SCHEMA:
-			if (look_at_schema(search, strVal(object)))
+			if (inspect_schema(search, strVal(object)))
 				search->plan->replicated = true;
 			break;
 		default:
@@ -393,25 +393,25 @@ search_drop(DdlSearch *search, const DropStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->objects)
-		look_at_object(search, stmt->removeType, lfirst(lc));
+		inspect_object(search, stmt->removeType, lfirst(lc));
 }
 
 static void
 search_moved(DdlSearch *search, const AlterObjectSchemaStmt *stmt)
 {
 	if (stmt->objectType == OBJECT_STATISTIC_EXT)
-		look_at_statistics(search, castNode(List, stmt->object));
+		inspect_statistics(search, castNode(List, stmt->object));
 	else
-		look_at_name(search, stmt->relation);
+		inspect_name(search, stmt->relation);
 }
 
 static void
 search_owner(DdlSearch *search, const AlterOwnerStmt *stmt)
 {
 	if (stmt->objectType == OBJECT_STATISTIC_EXT)
-		look_at_statistics(search, castNode(List, stmt->object));
+		inspect_statistics(search, castNode(List, stmt->object));
 	else if (stmt->objectType == OBJECT_SCHEMA &&
-			 look_at_schema(search, strVal(stmt->object)))
+			 inspect_schema(search, strVal(stmt->object)))
 		search->plan->replicated = true;
 }
 
@@ -483,54 +483,54 @@ ddl_search(DdlSearch *search, Node *stmt)
 			search_owner(search, (AlterOwnerStmt *) stmt);
 			break;
 		case T_AlterObjectDependsStmt:
-			look_at_name(search, ((AlterObjectDependsStmt *) stmt)->relation);
+			inspect_name(search, ((AlterObjectDependsStmt *) stmt)->relation);
 			break;
 		case T_AlterStatsStmt:
-			look_at_statistics(search, ((AlterStatsStmt *) stmt)->defnames);
+			inspect_statistics(search, ((AlterStatsStmt *) stmt)->defnames);
 			break;
 		case T_AlterEnumStmt:
 			if (((AlterEnumStmt *) stmt)->oldVal != NULL)
-				look_at_type_name(search, ((AlterEnumStmt *) stmt)->typeName);
+				inspect_type_name(search, ((AlterEnumStmt *) stmt)->typeName);
 			break;
 		case T_AlterDomainStmt:
 			if (validates_rows((AlterDomainStmt *) stmt))
-				look_at_type_name(search, ((AlterDomainStmt *) stmt)->typeName);
+				inspect_type_name(search, ((AlterDomainStmt *) stmt)->typeName);
 			break;
 		case T_ClusterStmt:
-			look_at_name(search, ((ClusterStmt *) stmt)->relation);
+			inspect_name(search, ((ClusterStmt *) stmt)->relation);
 			break;
 		case T_IndexStmt:
-			look_at_name(search, ((IndexStmt *) stmt)->relation);
+			inspect_name(search, ((IndexStmt *) stmt)->relation);
 			break;
 		case T_DropStmt:
 			search_drop(search, (DropStmt *) stmt);
 			break;
 		case T_CommentStmt:
-			look_at_object(search, ((CommentStmt *) stmt)->objtype, ((CommentStmt *) stmt)->object);
+			inspect_object(search, ((CommentStmt *) stmt)->objtype, ((CommentStmt *) stmt)->object);
 			break;
 		case T_SecLabelStmt:
-			look_at_object(search, ((SecLabelStmt *) stmt)->objtype, ((SecLabelStmt *) stmt)->object);
+			inspect_object(search, ((SecLabelStmt *) stmt)->objtype, ((SecLabelStmt *) stmt)->object);
 			break;
 		case T_GrantStmt:
 			search_grant(search, (GrantStmt *) stmt);
 			break;
 		case T_CreateTrigStmt:
-			look_at_name(search, ((CreateTrigStmt *) stmt)->relation);
+			inspect_name(search, ((CreateTrigStmt *) stmt)->relation);
 			break;
 		case T_CreatePolicyStmt:
-			look_at_name(search, ((CreatePolicyStmt *) stmt)->table);
+			inspect_name(search, ((CreatePolicyStmt *) stmt)->table);
 			break;
 		case T_AlterPolicyStmt:
-			look_at_name(search, ((AlterPolicyStmt *) stmt)->table);
+			inspect_name(search, ((AlterPolicyStmt *) stmt)->table);
 			break;
 		case T_RuleStmt:
-			look_at_name(search, ((RuleStmt *) stmt)->relation);
+			inspect_name(search, ((RuleStmt *) stmt)->relation);
 			break;
 		case T_CreateStatsStmt:
-			look_at_names(search, ((CreateStatsStmt *) stmt)->relations);
+			inspect_names(search, ((CreateStatsStmt *) stmt)->relations);
 			break;
 		case T_AlterSeqStmt:
-			look_at_name(search, ((AlterSeqStmt *) stmt)->sequence);
+			inspect_name(search, ((AlterSeqStmt *) stmt)->sequence);
 			break;
 		case T_CreateStmt:
 			search_create(search, (CreateStmt *) stmt);

@@ -456,7 +456,7 @@ is_alone(void)
 	bool		alone;
 
 	ownsql_begin(&saved);
-	ownsql_look("SELECT 1 FROM quorum._members()", 0, NULL, NULL);
+	ownsql_read_latest("SELECT 1 FROM quorum._members()", 0, NULL, NULL);
 	alone = SPI_processed <= 1;
 	ownsql_end(&saved);
 	return alone;
@@ -766,7 +766,7 @@ check_empty(Relation rel)
 
 /* copy: which one has the rows; NULL: they follow, or are there. */
 static void
-add_here(FunctionCallInfo fcinfo, const char *copy, uint32 chunks, bool rows_are_there)
+add_here(FunctionCallInfo fcinfo, const char *copy, uint32 chunks, bool table_has_rows)
 {
 	uint32		table_id = (uint32) PG_GETARG_INT32(0);
 	char	   *schema = text_to_cstring(PG_GETARG_TEXT_PP(1));
@@ -786,7 +786,7 @@ add_here(FunctionCallInfo fcinfo, const char *copy, uint32 chunks, bool rows_are
 	rel = relation_open(relid, ShareRowExclusiveLock);
 	check_kind(rel);
 	check_same_definition(rel, definition);
-	if (!rows_are_there)
+	if (!table_has_rows)
 		check_empty(rel);
 	rel = drop_leftover_triggers(rel);
 	register_table(table_id, rel);

@@ -201,7 +201,7 @@ ownsql_read(const char *sql, int nargs, Oid *types, Datum *values)
 }
 
 void
-ownsql_look(const char *sql, int nargs, Oid *types, Datum *values)
+ownsql_read_latest(const char *sql, int nargs, Oid *types, Datum *values)
 {
 	PushActiveSnapshot(GetLatestSnapshot());
 	ownsql_read(sql, nargs, types, values);

@@ -67,7 +67,7 @@ extern void ownsql_run(const char *sql, int nargs, Oid *types, Datum *values,
 extern void ownsql_read(const char *sql, int nargs, Oid *types, Datum *values);
 
 /* A query that sees what is committed now, whatever the isolation level. */
-extern void ownsql_look(const char *sql, int nargs, Oid *types, Datum *values);
+extern void ownsql_read_latest(const char *sql, int nargs, Oid *types, Datum *values);
 
 /* Any statement, whose text may vary. */
 extern void ownsql_execute(const char *sql);

@@ -32,7 +32,7 @@ lock_check_deadlock(void)
 	char	   *cycle;
 
 	ownsql_begin(&saved);
-	ownsql_look("SELECT quorum._deadlock($1, $2)", 2, types, values);
+	ownsql_read_latest("SELECT quorum._deadlock($1, $2)", 2, types, values);
 	cycle = ownsql_text(0, 1);
 	if (cycle != NULL)
 		ereport(ERROR,

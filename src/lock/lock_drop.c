@@ -19,7 +19,7 @@
 #include "compat.h"
 #include "lock/lock_internal.h"
 
-#define LOOK_US		INT64CONST(100000)	/* is there still a quorum? */
+#define POLL_US		INT64CONST(100000)	/* is there still a quorum? */
 
 static inline LockDrop *
 drop_at(dsa_pointer dp)
@@ -130,7 +130,7 @@ lock_drop_wait(dsa_pointer dp, int64 deadline_us, bool interruptible)
 	{
 		while (!wait_is_over(drop, deadline_us))
 		{
-			int64		left_us = LOOK_US;
+			int64		left_us = POLL_US;
 
 			if (ProcDiePending && !interruptible)
 				break;

@@ -60,7 +60,7 @@ typedef struct Standing
 } Standing;
 
 static void
-look_into(LockTable table, const LockKey *key, uint64 token, Standing *standing)
+scan_grants(LockTable table, const LockKey *key, uint64 token, Standing *standing)
 {
 	Relation	rel = lock_table_open(table, AccessShareLock);
 	TupleDesc	desc = RelationGetDescr(rel);
@@ -187,8 +187,8 @@ check_fence(FunctionCallInfo fcinfo, uint8 key_type)
 
 	/* the snapshot index first: the scans that follow see at least that much */
 	snapshot_index = node_applied_index();
-	look_into(LOCK_GRANT, &key, token, &standing);
-	look_into(LOCK_MEMORY, &key, token, &standing);
+	scan_grants(LOCK_GRANT, &key, token, &standing);
+	scan_grants(LOCK_MEMORY, &key, token, &standing);
 	if (!standing.found)
 	{
 		if (standing.newest > token)

@@ -111,7 +111,7 @@ typedef struct LockShared
 	dsa_pointer handover;
 	Size		handover_len;
 	uint64		handover_index;
-	pg_atomic_uint32 handover_there;	/* atomic: looked at without the lock */
+	pg_atomic_uint32 handover_ready;	/* atomic: looked at without the lock */
 	pg_atomic_uint32 handover_wanted;	/* Raft worker sets, apply worker clears */
 
 	LockSession sessions[FLEXIBLE_ARRAY_MEMBER];	/* MaxBackends of them */

@@ -245,7 +245,7 @@ begin_wait(Wait *wait, NodeSlot *slot, int64 wait_us)
 
 /* How the wait ends now; 0: not yet, *left_us at most. */
 static LockResult
-look_at_time(const Wait *wait, int64 *left_us)
+inspect_time(const Wait *wait, int64 *left_us)
 {
 	int64		waited_us = node_monotonic_us() - wait->begun_us;
 
@@ -276,7 +276,7 @@ wait_for_grant(Wait *wait)
 		int			events = WL_LATCH_SET | WL_EXIT_ON_PM_DEATH;
 		long		timeout_ms = -1;
 		int64		left_us;
-		LockResult	result = look_at_time(wait, &left_us);
+		LockResult	result = inspect_time(wait, &left_us);
 
 		if (result != 0 && !node_answered(wait->slot))
 			return result;

@@ -292,7 +292,7 @@ note_granted(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope,
 
 /* All that the former holder wrote is to be seen here. */
 static void
-see_rows(const LockAnswer *answer)
+await_rows(const LockAnswer *answer)
 {
 	uint64		index = answer->rows_index;
 
@@ -304,11 +304,11 @@ see_rows(const LockAnswer *answer)
 
 /* The same; else the lock is given back. */
 static void
-see_rows_or_release(Wanted *wanted, const LockKey *keys, uint8 mode, const LockAnswer *answer)
+await_rows_or_release(Wanted *wanted, const LockKey *keys, uint8 mode, const LockAnswer *answer)
 {
 	PG_TRY();
 	{
-		see_rows(answer);
+		await_rows(answer);
 	}
 	PG_CATCH();
 	{
@@ -376,7 +376,7 @@ lock_session_request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope 
 	if (at_most > 0)
 		keep_granted(wanted, keys, mode, answer.granted);
 	note_granted(wanted, keys, mode, scope, &answer);
-	see_rows_or_release(wanted, keys, mode, &answer);
+	await_rows_or_release(wanted, keys, mode, &answer);
 	return true;
 }
 

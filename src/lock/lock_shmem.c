@@ -79,7 +79,7 @@ lock_shmem_init(void)
 	pg_atomic_init_u64(&lock_shared->losses, 0);
 	pg_atomic_init_u64(&lock_shared->settles_at, 0);
 	lock_shared->handover = InvalidDsaPointer;
-	pg_atomic_init_u32(&lock_shared->handover_there, 0);
+	pg_atomic_init_u32(&lock_shared->handover_ready, 0);
 	pg_atomic_init_u32(&lock_shared->handover_wanted, 0);
 	for (int i = 0; i < MaxBackends; i++)
 	{
@@ -269,7 +269,7 @@ lock_hand_over(const LkState *ls, uint64 applied_index)
 	lock_shared->handover_len = len;
 	lock_shared->handover_index = applied_index;
 	pg_atomic_write_u32(&lock_shared->handover_wanted, 0);
-	pg_atomic_write_u32(&lock_shared->handover_there, 1);
+	pg_atomic_write_u32(&lock_shared->handover_ready, 1);
 	LWLockRelease(lock_shared->lock);
 	if (DsaPointerIsValid(old))
 		dsa_free(node_dsa(), old);

@@ -100,11 +100,11 @@ lease_left_us(HeapTuple lease, TupleDesc desc)
 {
 	bool		isnull;
 	Datum		id = heap_getattr(lease, Anum_lease_id, desc, &isnull);
-	int64		told_us = lock_lease_left_us(DatumGetUUIDP(id)->data);
+	int64		reported_us = lock_lease_left_us(DatumGetUUIDP(id)->data);
 	int64		first_us;
 
-	if (told_us >= 0)
-		return told_us;
+	if (reported_us >= 0)
+		return reported_us;
 	first_us = lock_row_int(lease, Anum_lease_opened, desc) +
 		lock_row_int(lease, Anum_lease_ttl, desc) * 1000 - GetCurrentTimestamp();
 	return first_us > 0 ? first_us : -1;
@@ -339,7 +339,7 @@ quorum_lock_history(PG_FUNCTION_ARGS)
 /* ---------- what this session may rely on ---------- */
 
 static void
-look_if_lost(LocalLock *lock, void *arg)
+check_if_lost(LocalLock *lock, void *arg)
 {
 	bool	   *lost = arg;
 
@@ -364,7 +364,7 @@ quorum_lock_safe_time(PG_FUNCTION_ARGS)
 	(void) lock_wait_safe(SAFE_WAIT_US);
 	safe_us = lock_safe_us();
 	/* after the time was read: what it does not cover is gone from the tables by then */
-	lock_local_each(look_if_lost, &lost);
+	lock_local_each(check_if_lost, &lost);
 	PG_RETURN_INTERVAL_P(lock_us_interval(lost ? 0 : Max(safe_us, 0)));
 }
 

@@ -109,7 +109,7 @@ remove_waiter(LkState *ls, LkWaiter *w)
 	lks_owner_unref(ls, w->owner);
 	mark_keys_dirty(ls, w);
 	ls->nwaits -= w->nwaits;
-	lks_use(ls, w->asked_by.role, -(int32_t) w->nwaits);
+	lks_use(ls, w->requester.role, -(int32_t) w->nwaits);
 	for (uint32_t i = 0; i < w->nwaits; i++)
 	{
 		link_remove(&w->waits[i].by_key);
@@ -479,7 +479,7 @@ lk_wait(LkState *ls, uint32_t from, RaftXactId xact_id, const void *payload, siz
 		return false;
 	w->xact_id = xact_id;
 	w->from = from;
-	w->asked_by = rd.rec.owner;
+	w->requester = rd.rec.owner;
 	w->data = data;
 	w->since_us = now_us - (age_us > 0 ? age_us : 0);
 	w->refreshed_us = now_us;
@@ -523,7 +523,7 @@ lk_wait(LkState *ls, uint32_t from, RaftXactId xact_id, const void *payload, siz
 	ls->waiter_table[b] = w;
 	ls->nwaiters++;
 	ls->nwaits += w->nwaits;
-	lks_use(ls, w->asked_by.role, (int32_t) w->nwaits);
+	lks_use(ls, w->requester.role, (int32_t) w->nwaits);
 	if (w->check_us < ls->check_us)
 		ls->check_us = w->check_us;
 
@@ -673,7 +673,7 @@ lk_each_waiter(const LkState *ls, LkWaiterFn fn, void *arg)
 
 			memset(&info, 0, sizeof(info));
 			info.request = wait->waiter->xact_id;
-			info.owner = wait->waiter->asked_by;
+			info.owner = wait->waiter->requester;
 			info.key_type = key->type;
 			info.mode = wait->mode;
 			info.len = key->len;
@@ -840,9 +840,9 @@ describe_cycle(LkWaiter *start, LkNodeNameFn node_name, void *arg, char *message
 			continue;
 		show_key(next->parent_wait->key, key, sizeof(key));
 		len = snprintf(line, sizeof(line), "%sprocess %u on %s waits for %s lock %s%s",
-					   used > 0 ? "; " : "", w->asked_by.pid, node_name(arg, w->asked_by.node),
+					   used > 0 ? "; " : "", w->requester.pid, node_name(arg, w->requester.node),
 					   lk_mode_name(next->parent_wait->mode), key,
-					   w->asked_by.kind == LK_OWNER_LEASE ? " for a lease" : "");
+					   w->requester.kind == LK_OWNER_LEASE ? " for a lease" : "");
 		if (len < 0 || used + (size_t) len + 5 > size)
 		{
 			if (used + 5 <= size)

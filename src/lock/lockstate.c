@@ -418,7 +418,7 @@ typedef struct Entry
 } Entry;
 
 static void
-lockstate_tell(Entry *e, LkEffectKind kind, const LkGrant *g, const LkLeaseInfo *lease, LkReason reason)
+lockstate_emit(Entry *e, LkEffectKind kind, const LkGrant *g, const LkLeaseInfo *lease, LkReason reason)
 {
 	LkEffect	effect;
 	LkGrantInfo info;
@@ -441,7 +441,7 @@ lockstate_tell(Entry *e, LkEffectKind kind, const LkGrant *g, const LkLeaseInfo 
 static void
 take_away(Entry *e, LkGrant *g, LkReason reason)
 {
-	lockstate_tell(e, LK_GONE, g, NULL, reason);
+	lockstate_emit(e, LK_GONE, g, NULL, reason);
 	unlink_grant(e->ls, g);
 	if (!lockstate_note(e->ls, e->index, UNDO_GONE, g, NULL, 0))
 		e->no_memory = true;
@@ -465,7 +465,7 @@ change_count(Entry *e, LkGrant *g, int32_t delta)
 	g->info.count += (uint32_t) delta;
 	if (!lockstate_note(e->ls, e->index, UNDO_COUNTED, g, NULL, delta))
 		e->no_memory = true;
-	lockstate_tell(e, LK_COUNTED, g, NULL, 0);
+	lockstate_emit(e, LK_COUNTED, g, NULL, 0);
 }
 
 static bool
@@ -532,7 +532,7 @@ grant_one(Entry *e, const LkRecord *rec, const LkItem *item, RaftXactId request,
 		return;
 	}
 	lks_end_delay(ls, g->key);
-	lockstate_tell(e, LK_GRANTED, g, NULL, 0);
+	lockstate_emit(e, LK_GRANTED, g, NULL, 0);
 }
 
 static void
@@ -638,7 +638,7 @@ take_in_lease_open(Entry *e, const LkRecord *rec, int64_t timestamp_us)
 		e->no_memory = true;
 		return;
 	}
-	lockstate_tell(e, LK_LEASE_OPENED, NULL, &lease->info, 0);
+	lockstate_emit(e, LK_LEASE_OPENED, NULL, &lease->info, 0);
 }
 
 static void
@@ -656,7 +656,7 @@ take_in_lease_end(Entry *e, const LkRecord *rec)
 		return;
 	lease = owner->lease;
 	take_all_of(e, owner, UINT64_MAX, rec->reason);
-	lockstate_tell(e, LK_LEASE_GONE, NULL, &lease->info, rec->reason);
+	lockstate_emit(e, LK_LEASE_GONE, NULL, &lease->info, rec->reason);
 	unlink_lease(e->ls, lease);
 	if (!lockstate_note(e->ls, e->index, UNDO_LEASE_GONE, NULL, lease, 0))
 		e->no_memory = true;

@@ -152,7 +152,7 @@ typedef struct LkWaiter
 	struct LkWaiter *chain;
 	RaftXactId	xact_id;
 	uint32_t	from;
-	LkOwner		asked_by;		/* as in the request */
+	LkOwner		requester;		/* as in the request */
 	LkOwnerRec *owner;
 	Link		by_owner;
 	LkOwnerRec *session;		/* of a request for a lease: the waiting session */

@@ -170,7 +170,7 @@ lock_kind_truncated(Worker *w, uint64 from)
 	{
 		lk_truncate(locks.ls, from, w->now_us);
 		locks.loss_index = Min(locks.loss_index, from - 1);
-		locks.look_at_sessions = true;
+		locks.inspect_sessions = true;
 	}
 	while (!dlist_is_empty(&locks.backlog))
 	{
@@ -213,7 +213,7 @@ take_handover(Worker *w)
 
 	if (!LWLockConditionalAcquire(lock_shared->lock, LW_EXCLUSIVE))
 		return;
-	pg_atomic_write_u32(&lock_shared->handover_there, 0);
+	pg_atomic_write_u32(&lock_shared->handover_ready, 0);
 	locks.ls = lk_create();
 	if (locks.ls == NULL)
 		lock_out_of_memory();
@@ -272,7 +272,7 @@ begin_state(Worker *w)
 
 	if (locks.ls == NULL)
 	{
-		if (pg_atomic_read_u32(&lock_shared->handover_there) != 0)
+		if (pg_atomic_read_u32(&lock_shared->handover_ready) != 0)
 			take_handover(w);
 		if (locks.ls == NULL)
 		{
@@ -323,7 +323,7 @@ lock_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int
 {
 	LkVerdict	verdict;
 
-	lock_lead_look(w);
+	lock_lead_check(w);
 	if (!locks.live || !locks.leading)
 		return VERDICT_WAITS;
 	if (lk_refresh(locks.ls, xact_id, w->now_us))
@@ -361,7 +361,7 @@ static void
 lock_kind_start(Worker *w)
 {
 	/* a table sync from before may lie there: better a new one */
-	pg_atomic_write_u32(&lock_shared->handover_there, 0);
+	pg_atomic_write_u32(&lock_shared->handover_ready, 0);
 	lock_own_start(w);
 }
 

@@ -98,16 +98,16 @@ typedef struct LockWorker
 
 	/* a member */
 	dlist_head	own;			/* LockOwn */
-	bool		look_at_sessions;
-	bool		look_at_grants;
+	bool		inspect_sessions;
+	bool		inspect_grants;
 	int			waiting;		/* lock requests of own sessions among the proposals */
 	uint64		renew_id;
 	int64		renew_us;		/* the next one is due */
 	int64		renew_sent_us[8];	/* by id */
 	uint32		renew_lease_ms[8];
 	int64		confirmed_us;	/* when the newest confirmed renewal was sent */
-	int64		told_until_us;	/* the leader's confirmation, valid once loss_index is applied here; 0: none */
-	uint64		told_index;
+	int64		confirmed_until_us;	/* the leader's confirmation, valid once loss_index is applied here; 0: none */
+	uint64		confirmed_index;
 	dlist_head	renewals;		/* LeaseRenewal: of sessions */
 	uint64		renewal_id;
 	char	   *queue;			/* the leader's words, malloc'ed */
@@ -138,7 +138,7 @@ lock_is_request(const Pending *p)
 extern RaftXactId lock_fresh_xact_id(Worker *w);
 extern ProposalVerdict lock_append_now(Worker *w, RaftXactId xact_id, const void *payload, Size len);
 extern void lock_lead_reads(Worker *w, const RaftRead *reads, size_t n);
-extern void lock_lead_look(Worker *w);
+extern void lock_lead_check(Worker *w);
 extern void lock_lead_run(Worker *w);
 extern void lock_lead_drop(Worker *w);
 extern void lock_lead_withdraw(Worker *w, RaftXactId xact_id);

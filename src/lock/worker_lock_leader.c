@@ -5,7 +5,7 @@
  *		deadlocks broken, what runs out is ended, renewals are confirmed, the queue
  *		is reported to all.
  *
- * All of it only while the leadership is sure (worker_leads_surely): then
+ * All of it only while the leadership is sure (worker_leader_ready): then
  * everything that may be committed is in this log, and so in the lock state.
  *
  *-------------------------------------------------------------------------
@@ -72,9 +72,9 @@ lock_lead_drop(Worker *w)
 
 /* Does this member lead now, and is it the same leadership as before? */
 void
-lock_lead_look(Worker *w)
+lock_lead_check(Worker *w)
 {
-	bool		leads = locks.live && worker_leads_surely(w);
+	bool		leads = locks.live && worker_leader_ready(w);
 
 	if (locks.leading && (!leads || locks.lead_term != raft_term(w->raft)))
 		lock_lead_drop(w);
@@ -209,7 +209,7 @@ want_confirmation(Worker *w, uint32 to, uint64 id, bool server, uint32 ttl_ms)
 void
 lock_lead_renew(Worker *w, uint32 from, uint32 incarnation, uint32 lease_ms, uint64 id)
 {
-	lock_lead_look(w);
+	lock_lead_check(w);
 	if (!locks.leading)
 		return;
 	lk_renew_node(locks.ls, from, incarnation, lease_ms, w->now_us);
@@ -217,7 +217,7 @@ lock_lead_renew(Worker *w, uint32 from, uint32 incarnation, uint32 lease_ms, uin
 }
 
 static void
-tell_lease(Worker *w, uint32 to, uint64 id, uint32 ttl_ms)
+send_lease(Worker *w, uint32 to, uint64 id, uint32 ttl_ms)
 {
 	WireLock	wire;
 
@@ -238,13 +238,13 @@ lock_lead_lease_renew(Worker *w, uint32 from, const uint8 *lease, uint64 id)
 {
 	uint32_t	ttl_ms;
 
-	lock_lead_look(w);
+	lock_lead_check(w);
 	if (!locks.leading)
 		return;
 	if (lk_renew_lease(locks.ls, lease, w->now_us, &ttl_ms))
 		want_confirmation(w, from, id, false, ttl_ms);
 	else
-		tell_lease(w, from, id, 0);
+		send_lease(w, from, id, 0);
 }
 
 static void
@@ -284,7 +284,7 @@ lock_lead_reads(Worker *w, const RaftRead *reads, size_t n)
 			if (!reads[i].ok)
 				;				/* the request is retried */
 			else if (!c->server)
-				tell_lease(w, c->to, c->id, c->ttl_ms);
+				send_lease(w, c->to, c->id, c->ttl_ms);
 			else if (c->to == w->id)
 				lock_own_renewed(w, c->id, c->loss_index);
 			else
@@ -307,7 +307,7 @@ lock_lead_reads(Worker *w, const RaftRead *reads, size_t n)
 void
 lock_lead_withdraw(Worker *w, RaftXactId xact_id)
 {
-	lock_lead_look(w);
+	lock_lead_check(w);
 	if (locks.leading)
 		raft_buf_unref(lk_withdraw(locks.ls, xact_id));
 }
@@ -445,7 +445,7 @@ lock_lead_broadcast(Worker *w)
 void
 lock_lead_run(Worker *w)
 {
-	lock_lead_look(w);
+	lock_lead_check(w);
 	if (!locks.leading)
 		return;
 

@@ -18,10 +18,10 @@
 void
 lock_own_publish_safe_time(void)
 {
-	if (locks.told_until_us == 0 || node_applied_index() < locks.told_index)
+	if (locks.confirmed_until_us == 0 || node_applied_index() < locks.confirmed_index)
 		return;
-	pg_atomic_write_u64(&lock_shared->safe_until_us, (uint64) locks.told_until_us);
-	locks.told_until_us = 0;
+	pg_atomic_write_u64(&lock_shared->safe_until_us, (uint64) locks.confirmed_until_us);
+	locks.confirmed_until_us = 0;
 }
 
 /* Confirmed by a majority. */
@@ -35,8 +35,8 @@ lock_own_renewed(Worker *w, uint64 id, uint64 loss_index)
 		return;
 	locks.confirmed_us = locks.renew_sent_us[at];
 	locks.renew_us = locks.confirmed_us + (int64) quorum_lease_timeout_ms * 250;
-	locks.told_until_us = locks.confirmed_us + (int64) locks.renew_lease_ms[at] * 1000;
-	locks.told_index = loss_index;
+	locks.confirmed_until_us = locks.confirmed_us + (int64) locks.renew_lease_ms[at] * 1000;
+	locks.confirmed_index = loss_index;
 	lock_own_publish_safe_time();
 }
 

@@ -31,7 +31,7 @@
 #define DROPS_AT_ONCE	64
 #define ORPHAN_BIT		UINT64CONST(0x8000000000000000)	/* of a transaction id's counter */
 #define RENEW_RETRY_US	INT64CONST(100000)
-#define TOLD_RETRY_US	INT64CONST(5000)
+#define CONFIRMED_RETRY_US	INT64CONST(5000)
 #define LEASE_RETRY_US	INT64CONST(300000)
 #define LEASE_PATIENCE_US INT64CONST(60000000)
 
@@ -234,7 +234,7 @@ release_orphan(Worker *w, Pending *p, uint64 index)
 	LkReader	rd;
 	LkItem	   *items;
 
-	locks.look_at_grants = true;	/* a stub of a former worker's: by the state */
+	locks.inspect_grants = true;	/* a stub of a former worker's: by the state */
 	if (!lk_read_open(&rd, p->data->data, p->data->len))
 		return;
 	items = malloc(sizeof(LkItem) * rd.rec.nitems);
@@ -282,7 +282,7 @@ find_by_request(void *arg, const LkGrantInfo *grant)
 
 /* Requests that were left and are not pursued (any more): granted, or nothing? */
 static void
-look_at_abandoned(Worker *w)
+inspect_abandoned(Worker *w)
 {
 	FindGrant	find = {0};
 
@@ -321,7 +321,7 @@ lock_own_withdrawn(Worker *w, Pending *p)
 	}
 	/* a stub may stand for a grant that is older than the transaction ids in memory */
 	if (p->data->len == 0)
-		locks.look_at_grants = true;
+		locks.inspect_grants = true;
 	else
 		clear_abandoned(p->xact_id.counter);
 }
@@ -349,7 +349,7 @@ withdraw_left(Worker *w, dlist_head *list)
 }
 
 static void
-look_who_left(Worker *w)
+find_ended_sessions(Worker *w)
 {
 	if (pg_atomic_read_u32(&lock_shared->attention) == 0)
 		return;
@@ -357,8 +357,8 @@ look_who_left(Worker *w)
 	withdraw_left(w, &w->parked);
 	withdraw_left(w, &w->sent);
 	withdraw_left(w, &w->queued);
-	locks.look_at_sessions = true;
-	locks.look_at_grants = true;
+	locks.inspect_sessions = true;
+	locks.inspect_grants = true;
 	locks.publish_wanted = true;
 }
 
@@ -431,7 +431,7 @@ look_for_gone_sessions(Worker *w)
 }
 
 static bool
-session_is_there(uint64 session)
+session_exists(uint64 session)
 {
 	for (int i = 0; i < MaxBackends; i++)
 		if (pg_atomic_read_u64(&lock_shared->sessions[i].number) == session)
@@ -451,10 +451,10 @@ lock_own_effect(Worker *w, const LkEffect *effect)
 	{
 		if (grant->owner.kind == LK_OWNER_SESSION &&
 			(grant->owner.incarnation != pg_atomic_read_u32(&node_shared->incarnation) ||
-			 !session_is_there(grant->owner.session)))
-			locks.look_at_sessions = true;
+			 !session_exists(grant->owner.session)))
+			locks.inspect_sessions = true;
 		if (is_abandoned(grant->request.counter))
-			locks.look_at_grants = true;
+			locks.inspect_grants = true;
 	}
 	else if (effect->kind == LK_GONE && lock_was_taken_away(effect->reason) &&
 			 grant->owner.kind == LK_OWNER_SESSION)
@@ -482,9 +482,9 @@ own_freed(LockOwn *own)
 		drop_at(own->drops[i])->in_flight = false;
 	redo_drops |= own->ndrops > 0;
 	if (own->kind == LOCK_OWN_ORPHAN)
-		locks.look_at_grants = true;
+		locks.inspect_grants = true;
 	else if (own->kind != LOCK_OWN_DROPS)
-		locks.look_at_sessions = true;
+		locks.inspect_sessions = true;
 	dlist_delete(&own->link);
 	free(own);
 }
@@ -678,26 +678,26 @@ lock_own_start(Worker *w)
 void
 lock_own_live(Worker *w)
 {
-	locks.look_at_sessions = true;
-	locks.look_at_grants = true;
+	locks.inspect_sessions = true;
+	locks.inspect_grants = true;
 }
 
 void
 lock_own_begin(Worker *w)
 {
-	look_who_left(w);
+	find_ended_sessions(w);
 	take_drops(w);
 	if (!locks.live)
 		return;
-	if (locks.look_at_sessions)
+	if (locks.inspect_sessions)
 	{
-		locks.look_at_sessions = false;
+		locks.inspect_sessions = false;
 		look_for_gone_sessions(w);
 	}
-	if (locks.look_at_grants)
+	if (locks.inspect_grants)
 	{
-		locks.look_at_grants = false;
-		look_at_abandoned(w);
+		locks.inspect_grants = false;
+		inspect_abandoned(w);
 	}
 }
 
@@ -719,11 +719,11 @@ lock_own_deadline(const Worker *w)
 		deadline_us = locks.renew_us;
 	if (locks.publish_wanted || locks.waiting > 0)
 		deadline_us = Min(deadline_us, locks.publish_us);
-	if (locks.told_until_us != 0)
-		deadline_us = Min(deadline_us, w->now_us + TOLD_RETRY_US);
+	if (locks.confirmed_until_us != 0)
+		deadline_us = Min(deadline_us, w->now_us + CONFIRMED_RETRY_US);
 	if (!dlist_is_empty(&locks.renewals))
 		deadline_us = Min(deadline_us, w->now_us + LEASE_RETRY_US);
-	if (locks.live && (locks.look_at_sessions || locks.look_at_grants))
+	if (locks.live && (locks.inspect_sessions || locks.inspect_grants))
 		deadline_us = w->now_us;
 	return deadline_us;
 }

@@ -196,7 +196,7 @@ remove_leftovers(Recovery *r)
 
 /* A spare of another size, after a change of settings, is no use. */
 static RlogStatus
-look_at_spare(Recovery *r)
+inspect_spare(Recovery *r)
 {
 	RlogFiles  *files = &r->log->files;
 	const RlogEnv *env = files->env;
@@ -288,7 +288,7 @@ search_behind(Recovery *r, Scan *scan, uint64_t end)
 
 typedef enum Link
 {
-	LINK_GOES_ON,				/* the segment is full: see the next one */
+	LINK_CONTINUES,				/* the segment is full: see the next one */
 	LINK_ENDS,					/* the chain ends in it */
 	LINK_EMPTY,					/* no valid header: nothing was written to it yet */
 	LINK_FAILED
@@ -314,7 +314,7 @@ follow_records(Recovery *r, Segment *segment, Scan *scan, RlogStatus *status)
 		segment->end = at;
 		RLOG_ASSERT(at <= segment->size);
 		if (segment->size - at < RECORD_HEADER_BYTES)
-			return LINK_GOES_ON;
+			return LINK_CONTINUES;
 		rc = is_next_record(r, scan, at, &header);
 		if (rc < 0)
 		{
@@ -325,7 +325,7 @@ follow_records(Recovery *r, Segment *segment, Scan *scan, RlogStatus *status)
 			break;
 		r->torn = false;
 		if (header.kind == RECORD_END)
-			return LINK_GOES_ON;
+			return LINK_CONTINUES;
 		if (!rlog_note_record(log, segment, at, at + record_bytes(header.len), header.index,
 							  header.term, header.type))
 		{
@@ -428,7 +428,7 @@ follow_segment(Recovery *r, uint64_t seq, RlogStatus *status)
 
 /* Rules 1, 2, 4 and 5; follow_records has seen to 3. */
 static void
-certify_end(Recovery *r, bool more_segments)
+classify_end(Recovery *r, bool more_segments)
 {
 	const RlogMeta *meta = &r->log->meta;
 	uint64_t	next = r->log->last_index + 1;
@@ -503,14 +503,14 @@ static RlogStatus
 follow_chain(Recovery *r)
 {
 	RlogStatus	status = RLOG_OK;
-	Link		link = LINK_GOES_ON;
+	Link		link = LINK_CONTINUES;
 	size_t		behind = 0;		/* first segment that is not part of the chain */
 
 	RLOG_ASSERT(r->log->nsegments == 0);
 	RLOG_ASSERT(r->log->last_index + 1 == r->log->meta.first_index);
 
 	r->end = (RlogPosition) {0, 0};
-	while (link == LINK_GOES_ON && behind < r->list.count)
+	while (link == LINK_CONTINUES && behind < r->list.count)
 	{
 		link = follow_segment(r, r->list.seqs[behind], &status);
 		if (link == LINK_FAILED)
@@ -522,7 +522,7 @@ follow_chain(Recovery *r)
 	RLOG_ASSERT(r->log->nsegments == behind);
 	RLOG_ASSERT(r->end.seq == (behind > 0 ? r->list.seqs[behind - 1] : 0));
 	/* one last segment that nothing was written to proves nothing */
-	certify_end(r, behind + (link == LINK_EMPTY ? 1 : 0) < r->list.count);
+	classify_end(r, behind + (link == LINK_EMPTY ? 1 : 0) < r->list.count);
 	if (r->evidence != NULL)
 	{
 		note_known_index(r);
@@ -728,7 +728,7 @@ rlog_open_recover(Recovery *r, bool salvage, uint64_t *damaged, char *notice)
 	if (status == RLOG_OK)
 		status = remove_leftovers(r);
 	if (status == RLOG_OK)
-		status = look_at_spare(r);
+		status = inspect_spare(r);
 	if (status == RLOG_OK)
 		status = follow_chain(r);
 	if (status != RLOG_OK)

@@ -37,9 +37,9 @@ typedef struct Progress
 	uint64_t	match;
 	uint64_t	next;
 	uint64_t	sent_commit;	/* newest commit index that the peer should know */
-	uint64_t	asked_round;	/* newest heartbeat round sent to it */
+	uint64_t	sent_round;	/* newest heartbeat round sent to it */
 	uint64_t	acked_round;	/* newest one it answered */
-	int64_t		silent_since_us;	/* asked_round > acked_round: since when it owes an answer */
+	int64_t		silent_since_us;	/* sent_round > acked_round: since when it owes an answer */
 	int64_t		rtt_us;			/* of rounds, smoothed; 0 before the first answer */
 	int64_t		last_contact_us;
 	uint64_t	round_goal;		/* last index when the catch-up round began */

@@ -241,7 +241,7 @@ typedef struct RaftDisk
 	/*
 	 * 0, or: entries up to here were acknowledged once, and the disk has lost
 	 * some (rlog_salvage). Until they are here again the member takes part
-	 * without voting or campaigning; RaftReady.trusted says when that ends.
+	 * without voting or campaigning; RaftReady.recovered says when that ends.
 	 */
 	uint64_t	nonvoting_until;
 } RaftDisk;
@@ -309,7 +309,7 @@ typedef struct RaftReady
 	size_t		nreads;
 	bool		role_changed;	/* role, leader or term */
 	bool		conf_changed;	/* raft_conf() is another one */
-	bool		trusted;		/* what RaftDisk.nonvoting_until missed is here and durable */
+	bool		recovered;		/* what RaftDisk.nonvoting_until missed is here and durable */
 	bool		conf_committed; /* raft_committed_conf() is another one and durable: save it */
 
 	/*

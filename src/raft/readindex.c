@@ -230,10 +230,10 @@ patience_us(const Raft *r, const Progress *p)
 static bool
 is_prompt(const Raft *r, const Progress *p)
 {
-	RAFT_ASSERT(p->asked_round <= r->round);
+	RAFT_ASSERT(p->sent_round <= r->round);
 
 	return p->state == PROGRESS_REPLICATE && !p->departing && p->acked_round != 0 &&
-		(p->acked_round >= p->asked_round ||
+		(p->acked_round >= p->sent_round ||
 		 r->now_us - p->silent_since_us < patience_us(r, p));
 }
 
@@ -324,7 +324,7 @@ raft_narrow_deadline(const Raft *r)
 	{
 		const Progress *p = &r->peers[i];
 
-		if (p->asked_round > p->acked_round && p->asked_round > r->wide_round &&
+		if (p->sent_round > p->acked_round && p->sent_round > r->wide_round &&
 			patience_us(r, p) > slowest_us)
 			slowest_us = patience_us(r, p);
 	}

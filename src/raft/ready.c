@@ -103,7 +103,7 @@ hand_out_commits(Raft *r, RaftReady *out)
 	if (r->nonvoting_until != 0 && r->log.stable >= r->nonvoting_until && !r->reset_unsynced)
 	{
 		r->nonvoting_until = 0;
-		out->trusted = true;
+		out->recovered = true;
 	}
 	if (r->install || last <= r->emitted)
 		return false;

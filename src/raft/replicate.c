@@ -42,13 +42,13 @@ request_load(Raft *r, Progress *p)
 static void
 note_commit_sent(Raft *r, Progress *p, uint64_t upto)
 {
-	uint64_t	told = r->hard.commit < upto ? r->hard.commit : upto;
+	uint64_t	commit = r->hard.commit < upto ? r->hard.commit : upto;
 
 	RAFT_ASSERT(upto < p->next);
 	RAFT_ASSERT(p->sent_commit <= r->hard.commit);
 
-	if (p->sent_commit < told)
-		p->sent_commit = told;
+	if (p->sent_commit < commit)
+		p->sent_commit = commit;
 }
 
 /*
@@ -311,7 +311,7 @@ raft_send_heartbeat(Raft *r, Progress *p)
 
 	RAFT_ASSERT(r->role == RAFT_LEADER);
 	RAFT_ASSERT(p->match <= r->log.last_index);
-	RAFT_ASSERT(p->asked_round < r->round);
+	RAFT_ASSERT(p->sent_round < r->round);
 	RAFT_ASSERT(r->round_start_us[r->round % RAFT_ROUNDS] == r->now_us);
 
 	m.type = RAFT_MSG_HEARTBEAT;
@@ -319,9 +319,9 @@ raft_send_heartbeat(Raft *r, Progress *p)
 	/* never above what this peer has of us (P-12) */
 	m.commit = p->match < r->hard.commit ? p->match : r->hard.commit;
 	m.hint = r->cfg.lease_reads ? (uint64_t) r->cfg.election_timeout_us : 0;
-	if (p->acked_round >= p->asked_round)
+	if (p->acked_round >= p->sent_round)
 		p->silent_since_us = r->now_us;
-	p->asked_round = r->round;
+	p->sent_round = r->round;
 	raft_send(r, p->id, &m, false);
 	note_commit_sent(r, p, p->match);
 }

@@ -171,7 +171,7 @@ sequences_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 /* ---------- ALTER TABLE, ALTER SEQUENCE, DISCARD ---------- */
 
 static void
-look_at_sequence(Oid seq, Oid table)
+inspect_sequence(Oid seq, Oid table)
 {
 	Relation	rel = try_relation_open(seq, AccessShareLock);
 
@@ -191,7 +191,7 @@ look_at_sequence(Oid seq, Oid table)
 
 /* Those that the default of a new column draws from. */
 static void
-look_at_column(Oid relid, const char *column)
+inspect_column(Oid relid, const char *column)
 {
 	OwnSql		saved;
 	Oid			types[] = {OIDOID, INT2OID};
@@ -202,17 +202,17 @@ look_at_column(Oid relid, const char *column)
 			   "AND p.objid = d.oid AND p.refclassid = 'pg_class'::regclass JOIN pg_class s ON s.oid = p.refobjid "
 			   "WHERE d.adrelid = $1 AND d.adnum = $2 AND s.relkind = 'S'", 2, types, values, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < SPI_processed; i++)
-		look_at_sequence((Oid) strtoul(ownsql_text(i, 1), NULL, 10), relid);
+		inspect_sequence((Oid) strtoul(ownsql_text(i, 1), NULL, 10), relid);
 	ownsql_end(&saved);
 }
 
 static void
-look_at_table(Oid relid, const AlterTableStmt *stmt)
+inspect_table(Oid relid, const AlterTableStmt *stmt)
 {
 	ListCell   *lc;
 
 	foreach(lc, getOwnedSequences(relid))
-		look_at_sequence(lfirst_oid(lc), InvalidOid);
+		inspect_sequence(lfirst_oid(lc), InvalidOid);
 	if (!drawn_unseen || is_filled_here_only(relid))
 		return;
 	foreach(lc, stmt->cmds)
@@ -220,7 +220,7 @@ look_at_table(Oid relid, const AlterTableStmt *stmt)
 		const AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
 
 		if (cmd->subtype == AT_AddColumn)
-			look_at_column(relid, castNode(ColumnDef, cmd->def)->colname);
+			inspect_column(relid, castNode(ColumnDef, cmd->def)->colname);
 	}
 }
 
@@ -241,9 +241,9 @@ sequences_after_utility(Node *stmt)
 	relid = RangeVarGetRelid(IsA(stmt, AlterSeqStmt) ? castNode(AlterSeqStmt, stmt)->sequence :
 							 castNode(AlterTableStmt, stmt)->relation, NoLock, true);
 	if (OidIsValid(relid) && IsA(stmt, AlterSeqStmt))
-		look_at_sequence(relid, InvalidOid);
+		inspect_sequence(relid, InvalidOid);
 	else if (OidIsValid(relid))
-		look_at_table(relid, castNode(AlterTableStmt, stmt));
+		inspect_table(relid, castNode(AlterTableStmt, stmt));
 	if (IsA(stmt, AlterTableStmt))
 		altering_table = drawn_unseen = false;
 }

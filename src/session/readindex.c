@@ -144,7 +144,7 @@ node_read_index(int64 deadline_us, uint64 *index)
 	if (lease_read(index))
 		return true;
 
-	ticket = pg_atomic_fetch_add_u64(&node_reads->asked, 1) + 1;
+	ticket = pg_atomic_fetch_add_u64(&node_reads->last_ticket, 1) + 1;
 	pg_atomic_write_u64(&slot->ticket, ticket);
 	pg_memory_barrier();
 	if (ticket >= pg_atomic_read_u64(&node_reads->wake_at))

@@ -12,7 +12,7 @@
  *
  * Shared state (NodeReads), who writes it
  * ---------------------------------------
- *	asked			sessions, atomically: the last ticket handed out.
+ *	last_ticket		sessions, atomically: the last ticket handed out.
  *	wake_at			worker: the ticket that is to wake it. While a batch is in flight
  *					no wakeup is needed; after one it gathers (readindex.c). It stores
  *					this before it reads last_ticket for the last time, a session draws
@@ -98,7 +98,7 @@ typedef struct ReadSlot
 typedef struct NodeReads
 {
 	/* sessions write this one all the time */
-	pg_atomic_uint64 asked;
+	pg_atomic_uint64 last_ticket;
 	char		pad[PG_CACHE_LINE_SIZE - 8];
 
 	pg_atomic_uint64 wake_at;

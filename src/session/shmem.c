@@ -611,7 +611,7 @@ node_reads_shmem_init(void)
 	node_reads = ShmemInitStruct("pg_quorum reads", node_reads_shmem_size(), &found);
 	if (found)
 		return;
-	pg_atomic_init_u64(&node_reads->asked, 0);
+	pg_atomic_init_u64(&node_reads->last_ticket, 0);
 	pg_atomic_init_u64(&node_reads->wake_at, 0);
 	pg_atomic_init_u64(&node_reads->begun, 0);
 	pg_atomic_init_u64(&node_reads->done_index, 0);

@@ -50,7 +50,7 @@
 #define MOST_ROUNDS			10
 #define QUORUM_PATIENCE_US	INT64CONST(60000000)
 #define RETRY_MS			100
-#define APPLY_LOOK_US		INT64CONST(500000)
+#define APPLY_POLL_US		INT64CONST(500000)
 #define NOTICE_EVERY_US		INT64CONST(10000000)
 
 struct TableCopy
@@ -207,7 +207,7 @@ submit_chunk(const TableCopy *copy, const NodePart *parts, int nparts)
 static void
 wait_applied(uint64 index)
 {
-	while (!node_wait_applied(index, node_monotonic_us() + APPLY_LOOK_US))
+	while (!node_wait_applied(index, node_monotonic_us() + APPLY_POLL_US))
 	{
 		CHECK_FOR_INTERRUPTS();
 		if (conflict_is_doomed())
@@ -421,8 +421,8 @@ check_chunks(const TableCopy *copy)
 	uint64		n;
 
 	ownsql_begin(&saved);
-	ownsql_look("SELECT count(*) FROM quorum.table_copy_chunk WHERE copy_id = $1 "
-				"AND EXISTS (SELECT FROM quorum.table_copy c WHERE c.copy_id = $1 AND phase = 'copying')", 1, types, values);
+	ownsql_read_latest("SELECT count(*) FROM quorum.table_copy_chunk WHERE copy_id = $1 "
+					   "AND EXISTS (SELECT FROM quorum.table_copy c WHERE c.copy_id = $1 AND phase = 'copying')", 1, types, values);
 	n = strtoull(ownsql_text(0, 1), NULL, 10);
 	ownsql_end(&saved);
 	if (n != copy->chunks)

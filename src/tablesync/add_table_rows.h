@@ -84,7 +84,7 @@ extern void tablecopy_note_added(const char *id);
 
 /* In the apply worker, between entries: start the worker that ends copies. */
 extern void tablecopy_work(void);
-extern void tablecopy_look_again(void);
+extern void tablecopy_recheck(void);
 
 extern PGDLLEXPORT void tablecopy_end_main(Datum arg);
 

@@ -40,7 +40,7 @@ PG_FUNCTION_INFO_V1(quorum_do_copy_begin);
 PG_FUNCTION_INFO_V1(quorum_do_copy_forget);
 
 #define FORGET_AT_ONCE	"128"	/* chunks */
-#define LOOK_MS			300
+#define POLL_MS			300
 #define RESTART_S		5
 
 /* Copies that this member has to end: its own, and those of members that are none any more. */
@@ -64,7 +64,7 @@ quorum_do_copy_begin(PG_FUNCTION_ARGS)
 	ownsql_run("INSERT INTO quorum.table_copy (copy_id, node_id, schema_name, table_name, bytes_total, started_at) "
 			   "VALUES ($1, $2, $3, $4, $5, $6)", lengthof(types), types, values, NULL, SPI_OK_INSERT);
 	ownsql_end(&saved);
-	tablecopy_look_again();
+	tablecopy_recheck();
 	PG_RETURN_VOID();
 }
 
@@ -227,7 +227,7 @@ static JobWorker job_worker = {
 };
 
 void
-tablecopy_look_again(void)
+tablecopy_recheck(void)
 {
 	job_worker.due = true;
 }
@@ -309,7 +309,7 @@ tablecopy_end_main(Datum arg)
 			any |= end_copy(lfirst(lc));
 		if (any)
 			continue;
-		node_pause(LOOK_MS);
+		node_pause(POLL_MS);
 	}
 	proc_exit(0);
 }

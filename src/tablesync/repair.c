@@ -76,7 +76,7 @@ PG_FUNCTION_INFO_V1(quorum_do_resync);
 typedef enum HereState
 {
 	HERE_NONE,
-	HERE_ASKED,					/* session */
+	HERE_REQUESTED,					/* session */
 	HERE_WORKING,				/* apply worker */
 	HERE_DONE					/* apply worker; the session makes NONE of it */
 } HereState;
@@ -390,7 +390,7 @@ repair_wanted_here(void)
 	bool		wanted;
 
 	SpinLockAcquire(&shared->mutex);
-	wanted = shared->stopped && shared->state == HERE_ASKED;
+	wanted = shared->stopped && shared->state == HERE_REQUESTED;
 	SpinLockRelease(&shared->mutex);
 	return wanted;
 }
@@ -417,7 +417,7 @@ repair_requested_here(void)
 	bool		good;
 
 	SpinLockAcquire(&shared->mutex);
-	if (shared->state == HERE_ASKED)
+	if (shared->state == HERE_REQUESTED)
 	{
 		shared->state = HERE_WORKING;
 		table_id = shared->table_id;
@@ -463,7 +463,7 @@ ask_here(uint32 table_id, uint32 source)
 	SpinLockAcquire(&shared->mutex);
 	if (shared->state == HERE_NONE || shared->state == HERE_DONE)
 	{
-		shared->state = HERE_ASKED;
+		shared->state = HERE_REQUESTED;
 		shared->table_id = table_id;
 		shared->source = source;
 		request = ++shared->request;
@@ -478,7 +478,7 @@ ask_here(uint32 table_id, uint32 source)
 
 /* True when it is answered; the state afterwards is another request's. */
 static bool
-look_here(uint64 request, HereState *state, char *message)
+poll_here(uint64 request, HereState *state, char *message)
 {
 	bool		done = false;
 
@@ -498,7 +498,7 @@ static void
 take_back(uint64 request)
 {
 	SpinLockAcquire(&shared->mutex);
-	if (shared->request == request && shared->state == HERE_ASKED)
+	if (shared->request == request && shared->state == HERE_REQUESTED)
 		shared->state = HERE_NONE;
 	SpinLockRelease(&shared->mutex);
 }
@@ -513,9 +513,9 @@ repair_here(uint32 table_id, uint32 source)
 
 	PG_TRY();
 	{
-		while (!look_here(request, &state, message))
+		while (!poll_here(request, &state, message))
 		{
-			if (state == HERE_NONE || (state == HERE_ASKED && node_monotonic_us() > deadline_us))
+			if (state == HERE_NONE || (state == HERE_REQUESTED && node_monotonic_us() > deadline_us))
 				ereport(ERROR,
 						(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						 errmsg("the apply worker did not take the request"),
@@ -556,10 +556,10 @@ find_parties(uint32 table_id)
 	OwnSql		saved;
 
 	ownsql_begin(&saved);
-	ownsql_look(psprintf("SELECT m.node_id, m.node_name, m.reachable, coalesce(m.applied_index, 0), d.node_id IS NOT NULL, "
-						 "m.stopped_index IS NOT NULL "
-						 "FROM quorum._members() m LEFT JOIN quorum.difference d ON d.node_id = m.node_id AND d.table_id = %u "
-						 "ORDER BY 4 DESC, 1", table_id), 0, NULL, NULL);
+	ownsql_read_latest(psprintf("SELECT m.node_id, m.node_name, m.reachable, coalesce(m.applied_index, 0), d.node_id IS NOT NULL, "
+								"m.stopped_index IS NOT NULL "
+								"FROM quorum._members() m LEFT JOIN quorum.difference d ON d.node_id = m.node_id AND d.table_id = %u "
+								"ORDER BY 4 DESC, 1", table_id), 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		MemoryContext old = MemoryContextSwitchTo(caller);

@@ -147,7 +147,7 @@ tables_of_statement(const WsReader *rd, List *ids)
 	MemoryContext caller = CurrentMemoryContext;
 
 	ownsql_begin(&saved);
-	ownsql_look("SELECT table_id FROM quorum.replicated_table", 0, NULL, NULL);
+	ownsql_read_latest("SELECT table_id FROM quorum.replicated_table", 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		uint32		table_id = (uint32) strtoul(ownsql_text(i, 1), NULL, 10);
@@ -246,9 +246,9 @@ members_without(uint64 index, bool everywhere, StringInfo ids, StringInfo names)
 	OwnSql		saved;
 
 	ownsql_begin(&saved);
-	ownsql_look(psprintf("SELECT node_id, quote_literal(node_name) FROM quorum._members() WHERE node_id = %u OR "
-						 "(%s AND coalesce(applied_index, 0) < " UINT64_FORMAT ")",
-						 node_id(), everywhere ? "true" : "false", index), 0, NULL, NULL);
+	ownsql_read_latest(psprintf("SELECT node_id, quote_literal(node_name) FROM quorum._members() WHERE node_id = %u OR "
+								"(%s AND coalesce(applied_index, 0) < " UINT64_FORMAT ")",
+								node_id(), everywhere ? "true" : "false", index), 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		appendStringInfo(ids, "%s%s", i > 0 ? ", " : "", ownsql_text(i, 1));

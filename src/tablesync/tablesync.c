@@ -58,7 +58,7 @@ static int	failures = 0;		/* in a row */
 /* ---------- the last transaction ---------- */
 
 static void
-tell_raft_worker(const NodeTablesyncPoint *point)
+notify_raft_worker(const NodeTablesyncPoint *point)
 {
 	/* the tables' commit first, then the log's change */
 	(void) replorigin_get_progress(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), true);
@@ -90,7 +90,7 @@ tablesync_resume(const TablesyncCallbacks *applier)
 		PG_TRY();
 		{
 			StartTransactionCommand();
-			tell_raft_worker(&point);
+			notify_raft_worker(&point);
 			CommitTransactionCommand();
 		}
 		PG_CATCH();

@@ -166,7 +166,7 @@ tablesync_check(TablesyncSource *source)
 		const TablesyncRelation *root = root_of(source, r);
 
 		r->here = OidIsValid(relid);
-		if (!r->here || tablesync_guard_stands(relid))
+		if (!r->here || tablesync_guard_active(relid))
 			continue;			/* what is left of a former attempt goes first */
 		if (r->is_root)
 			check_table(r, relid);

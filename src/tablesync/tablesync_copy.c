@@ -262,7 +262,7 @@ copy_one_table(PGconn *conn)
 /* ---------- a worker ---------- */
 
 static void
-see_snapshot(PGconn *conn, const char *snapshot)
+import_snapshot(PGconn *conn, const char *snapshot)
 {
 	(void) member_query(conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
 	(void) member_query(conn, psprintf("SET TRANSACTION SNAPSHOT %s", quote_literal_cstr(snapshot)));
@@ -299,7 +299,7 @@ copy_tables(uint32 attempt, const char *conninfo, const char *snapshot, const ch
 	PG_TRY();
 	{
 		conn = member_connect_to(conninfo, member, NULL);
-		see_snapshot(conn, snapshot);
+		import_snapshot(conn, snapshot);
 		while (pg_atomic_read_u32(&tablesync_shared->attempt) == attempt && copy_one_table(conn))
 			*reconnects = 0;
 	}

@@ -66,7 +66,7 @@ carries_guard(Relation rel)
 }
 
 bool
-tablesync_guard_stands(Oid relid)
+tablesync_guard_active(Oid relid)
 {
 	Relation	rel;
 	bool		stands;
@@ -127,7 +127,7 @@ tablesync_guard_check_query(const PlannedStmt *plan, int eflags)
 	{
 		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
 
-		if (rte->rtekind == RTE_RELATION && tablesync_guard_stands(rte->relid))
+		if (rte->rtekind == RTE_RELATION && tablesync_guard_active(rte->relid))
 			tablesync_guard_refuse(get_rel_name(rte->relid), "used");
 	}
 }
@@ -141,7 +141,7 @@ tablesync_guard_check_copy(const RangeVar *name)
 {
 	Oid			relid = may_be_any() ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
 
-	if (OidIsValid(relid) && tablesync_guard_stands(relid))
+	if (OidIsValid(relid) && tablesync_guard_active(relid))
 		tablesync_guard_refuse(get_rel_name(relid), "used");
 }
 
@@ -152,7 +152,7 @@ tablesync_guard_check_copy(const RangeVar *name)
 void
 tablesync_guard_check_schema(Oid relid)
 {
-	if (may_be_any() && node_is_member() && !replication_is_applying() && tablesync_guard_stands(relid))
+	if (may_be_any() && node_is_member() && !replication_is_applying() && tablesync_guard_active(relid))
 		tablesync_guard_refuse(get_rel_name(relid), "changed");
 }
 
@@ -160,7 +160,7 @@ tablesync_guard_check_schema(Oid relid)
 void
 tablesync_guard_check_read(Oid relid)
 {
-	if (tablesync_guard_stands(relid))
+	if (tablesync_guard_active(relid))
 		tablesync_guard_refuse(get_rel_name(relid), "used");
 }
 

@@ -13,7 +13,7 @@
 #include "nodes/primnodes.h"
 
 /* Is the table being loaded? */
-extern bool tablesync_guard_stands(Oid relid);
+extern bool tablesync_guard_active(Oid relid);
 
 /* 55000 if so: around ExecutorStart, before COPY, a schema statement, a scan of ours. */
 extern void tablesync_guard_check_query(const PlannedStmt *plan, int eflags);

@@ -84,7 +84,7 @@ tablesync_define_settings(void)
 /* ---------- joining ---------- */
 
 static pg_noinline void
-tablesync_join_look(const NodeSqlAddress *sql)
+tablesync_join_check(const NodeSqlAddress *sql)
 {
 	TablesyncSource source;
 
@@ -100,7 +100,7 @@ tablesync_join_look(const NodeSqlAddress *sql)
  * blocking the table sync, while we wait for that.
  */
 static void
-look_before(const NodeSqlAddress *sql)
+check_first(const NodeSqlAddress *sql)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
@@ -108,7 +108,7 @@ look_before(const NodeSqlAddress *sql)
 	BeginInternalSubTransaction(NULL);
 	PG_TRY();
 	{
-		tablesync_join_look(sql);
+		tablesync_join_check(sql);
 	}
 	PG_CATCH();
 	{
@@ -123,7 +123,7 @@ look_before(const NodeSqlAddress *sql)
 }
 
 static void
-tablesync_join_tell(const TablesyncProgress *p)
+tablesync_join_report(const TablesyncProgress *p)
 {
 	switch (p->phase)
 	{
@@ -151,12 +151,12 @@ static void
 wait_until_voter(void)
 {
 	int64		last_moved_us = node_monotonic_us();
-	int64		last_told_us = last_moved_us;
+	int64		last_report_us = last_moved_us;
 	uint64		last_sum = 0;
 	char		detail[NODE_DETAIL_LEN];
 	char		failure[NODE_DETAIL_LEN] = "";
 	int			same_failures = 0;
-	uint32		told_attempts = 0;
+	uint32		reported_attempts = 0;
 
 	while (!node_joined(detail))
 	{
@@ -166,9 +166,9 @@ wait_until_voter(void)
 
 		tablesync_get_progress(&p);
 		sum = p.bytes + p.rows + p.tables_done + p.phase + node_applied_index();
-		if (strncmp(detail, TABLESYNC_FAILED, strlen(TABLESYNC_FAILED)) == 0 && p.attempts != told_attempts)
+		if (strncmp(detail, TABLESYNC_FAILED, strlen(TABLESYNC_FAILED)) == 0 && p.attempts != reported_attempts)
 		{
-			told_attempts = p.attempts;
+			reported_attempts = p.attempts;
 			same_failures = strcmp(detail, failure) == 0 ? same_failures + 1 : 1;
 			strlcpy(failure, detail, sizeof(failure));
 			ereport(same_failures < MAX_SAME_FAILURES ? WARNING : ERROR,
@@ -182,10 +182,10 @@ wait_until_voter(void)
 		if (sum != last_sum || p.phase == TABLESYNC_INDEXES)
 			last_moved_us = now_us;
 		last_sum = sum;
-		if (now_us - last_told_us >= NOTICE_US)
+		if (now_us - last_report_us >= NOTICE_US)
 		{
-			tablesync_join_tell(&p);
-			last_told_us = now_us;
+			tablesync_join_report(&p);
+			last_report_us = now_us;
 		}
 		if (now_us - last_moved_us > PATIENCE_US)
 			ereport(ERROR,
@@ -225,7 +225,7 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 	}
 	node_join_probe(address, token, replace, &sql);
 	if (!node_has_former_tables())
-		look_before(&sql);
+		check_first(&sql);
 	node_join(address, token, replace);
 	wait_until_voter();
 	error_context_stack = hider.previous;

@@ -467,7 +467,7 @@ tablesync_run_statement(const char *text, bool trial)
 }
 
 static bool
-is_there_already(int sqlstate)
+already_exists(int sqlstate)
 {
 	return sqlstate == ERRCODE_DUPLICATE_OBJECT || sqlstate == ERRCODE_DUPLICATE_TABLE ||
 		sqlstate == ERRCODE_DUPLICATE_FUNCTION || sqlstate == ERRCODE_DUPLICATE_SCHEMA;
@@ -527,7 +527,7 @@ tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg)
 		if (statement->target == NULL || what != TABLESYNC_CREATE)
 		{
 			/* whatever needs it fails by itself */
-			if (!is_there_already(edata->sqlerrcode))
+			if (!already_exists(edata->sqlerrcode))
 				ereport(LOG,
 						(errcode(edata->sqlerrcode),
 						 errmsg("pg_quorum: a statement of the cluster's schema was passed over: %s", edata->message),

@@ -152,7 +152,7 @@ find_subjects(Oid only)
 	if (OidIsValid(only))
 		return list_make1(make_subject(verify_table_id(only), only));
 	ownsql_begin(&saved);
-	ownsql_look("SELECT table_id, rel::oid FROM quorum.tables WHERE NOT is_asynchronous ORDER BY 1", 0, NULL, NULL);
+	ownsql_read_latest("SELECT table_id, rel::oid FROM quorum.tables WHERE NOT is_asynchronous ORDER BY 1", 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		MemoryContext old = MemoryContextSwitchTo(caller);
@@ -189,16 +189,16 @@ verify_sample(Subject *subject, const char *condition, int wanted)
 		appendStringInfo(&sql, " WHERE %s", condition);
 	else
 	{
-		ownsql_look(psprintf("SELECT sum(greatest(reltuples, 0))::float8 FROM pg_class WHERE oid IN "
-							 "(SELECT relid FROM pg_partition_tree(%u) UNION SELECT %u)",
-							 subject->relid, subject->relid), 0, NULL, NULL);
+		ownsql_read_latest(psprintf("SELECT sum(greatest(reltuples, 0))::float8 FROM pg_class WHERE oid IN "
+									"(SELECT relid FROM pg_partition_tree(%u) UNION SELECT %u)",
+									subject->relid, subject->relid), 0, NULL, NULL);
 		if (atof(ownsql_text(0, 1)) > SAMPLE_ROWS)
 			appendStringInfo(&sql, " TABLESAMPLE SYSTEM (%f)",
 							 Max(100.0 * SAMPLE_ROWS / atof(ownsql_text(0, 1)), 0.001));
 	}
 	appendStringInfo(&sql, ") s WHERE \"pgq n\" %% ((\"pgq c\" + %d) / %d) = 0 ORDER BY \"pgq n\"",
 					 wanted - 1, wanted);
-	ownsql_look(sql.data, 0, NULL, NULL);
+	ownsql_read_latest(sql.data, 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		MemoryContext old = MemoryContextSwitchTo(caller);
@@ -483,8 +483,8 @@ look_for_skips(Subject *subject)
 	ListCell   *lc;
 
 	ownsql_begin(&saved);
-	ownsql_look(psprintf("SELECT node_id FROM quorum.difference WHERE table_id = %u AND skipped IS NOT NULL",
-						 subject->table_id), 0, NULL, NULL);
+	ownsql_read_latest(psprintf("SELECT node_id FROM quorum.difference WHERE table_id = %u AND skipped IS NOT NULL",
+								subject->table_id), 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		foreach(lc, subject->have)
@@ -614,7 +614,7 @@ has_marks(void)
 	bool		any;
 
 	ownsql_begin(&saved);
-	ownsql_look("SELECT 1 FROM quorum.difference LIMIT 1", 0, NULL, NULL);
+	ownsql_read_latest("SELECT 1 FROM quorum.difference LIMIT 1", 0, NULL, NULL);
 	any = SPI_processed > 0;
 	ownsql_end(&saved);
 	return any;
@@ -625,10 +625,10 @@ static uint64
 mark_table(const Subject *subject)
 {
 	Lists		l = {0};
-	StringInfoData asked;
+	StringInfoData targets;
 	ListCell   *lc;
 
-	initStringInfo(&asked);
+	initStringInfo(&targets);
 	initStringInfo(&l.tables);
 	initStringInfo(&l.nodes);
 	initStringInfo(&l.names);
@@ -640,7 +640,7 @@ mark_table(const Subject *subject)
 
 		if (!verify_counts(have))
 			continue;
-		appendStringInfo(&asked, "%s%u", asked.len > 0 ? ", " : "", have->node_id);
+		appendStringInfo(&targets, "%s%u", targets.len > 0 ? ", " : "", have->node_id);
 		if (!have->differs)
 			continue;
 		appendStringInfo(&l.tables, "%s%u", comma, subject->table_id);
@@ -650,16 +650,16 @@ mark_table(const Subject *subject)
 						 quote_literal_cstr(array_literal(describe_all(subject, have->different))));
 		l.n++;
 	}
-	if (asked.len == 0)
+	if (targets.len == 0)
 		return 0;
 	return logentry_submit(psprintf("SELECT quorum._mark(" UINT64_FORMAT ", ARRAY[%u], ARRAY[%s]::bigint[], "
 								   "ARRAY[%s]::int[], ARRAY[%s]::bigint[], ARRAY[%s]::text[], ARRAY[%s]::text[])",
-								   subject->index, subject->table_id, asked.data, l.tables.data,
+								   subject->index, subject->table_id, targets.data, l.tables.data,
 								   l.nodes.data, l.names.data, l.ranges.data), false);
 }
 
 static void
-tell_here(uint64 index, Datum tables)
+report_here(uint64 index, Datum tables)
 {
 	Oid			types[] = {INT4ARRAYOID, INT8OID, INT8OID};
 	Datum		values[] = {tables, Int64GetDatum(node_id()), Int64GetDatum((int64) index)};
@@ -703,7 +703,7 @@ quorum_do_mark(PG_FUNCTION_ARGS)
 			   "WHERE difference.log_index <= excluded.log_index",
 			   lengthof(types), types, values, NULL, SPI_OK_INSERT);
 	CommandCounterIncrement();
-	tell_here((uint64) PG_GETARG_INT64(0), values[1]);
+	report_here((uint64) PG_GETARG_INT64(0), values[1]);
 	ownsql_end(&saved);
 	PG_RETURN_VOID();
 }
@@ -857,8 +857,8 @@ wait_for_member(uint32 node, const char *name, uint64 index)
 		bool		there;
 
 		ownsql_begin(&saved);
-		ownsql_look(psprintf("SELECT reachable, applied_index >= " UINT64_FORMAT " FROM quorum._members() WHERE node_id = %u",
-							 index, node), 0, NULL, NULL);
+		ownsql_read_latest(psprintf("SELECT reachable, applied_index >= " UINT64_FORMAT " FROM quorum._members() WHERE node_id = %u",
+									index, node), 0, NULL, NULL);
 		reachable = SPI_processed > 0 && ownsql_text(0, 1)[0] == 't';
 		there = SPI_processed > 0 && ownsql_text(0, 2) && ownsql_text(0, 2)[0] == 't';
 		ownsql_end(&saved);

@@ -106,7 +106,7 @@ was_refused(const Conn *conn)
 }
 
 static void
-log_stranger(Conn *conn, const char *why)
+log_unknown_peer(Conn *conn, const char *why)
 {
 	Transport  *tp = conn->tp;
 	char		host[TP_ADDRESS_LEN];
@@ -148,7 +148,7 @@ tp_conn_drop(Conn *conn, const char *why)
 		conn->tp->events.request_lost(request, was_up, was_refused(conn) ? conn->hs.refusal :
 							 TP_REFUSED_INTERNAL, why);
 	else if (!was_up)
-		log_stranger(conn, why);
+		log_unknown_peer(conn, why);
 }
 
 void

@@ -204,7 +204,7 @@ is_connecting(const TpStream *stream)
 
 /* Bytes have come, or we are to begin. */
 static void
-stream_tls_turn(TpStream *stream)
+stream_tls_step(TpStream *stream)
 {
 	int			status;
 
@@ -252,7 +252,7 @@ read_cb(uv_stream_t *handle, ssize_t nread, const uv_buf_t *buf)
 	if (nread < 0)
 		stream_tls_fail(stream, is_connecting(stream), (int) nread);
 	else
-		stream_tls_turn(stream);
+		stream_tls_step(stream);
 }
 
 /* The initiator: on_connect comes later. 0, or a libuv error. */

@@ -66,7 +66,7 @@ has_drained(const Conn *conn)
  * whenever it becomes writable cannot keep the loop here.
  */
 static void
-tend_dirty(Transport *tp)
+process_dirty(Transport *tp)
 {
 	Conn	   *list = tp->dirty;
 
@@ -98,13 +98,13 @@ tend_dirty(Transport *tp)
 static void
 prepare_cb(uv_prepare_t *prepare)
 {
-	tend_dirty(prepare->data);
+	process_dirty(prepare->data);
 }
 
 static void
 check_cb(uv_check_t *check)
 {
-	tend_dirty(check->data);
+	process_dirty(check->data);
 }
 
 void

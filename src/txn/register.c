@@ -49,7 +49,7 @@ enum
 };
 
 static bool
-said_yes(const MemberAnswer *answer)
+acceptor_agreed(const MemberAnswer *answer)
 {
 	return answer->rows != NULL && answer->rows->n == 1 &&
 		strcmp(member_value(answer->rows, 0, COLUMN_OK), "t") == 0;
@@ -76,7 +76,7 @@ is_granted(const MemberAnswer *answers, int n, void *arg)
 		int			yes = 0;
 
 		for (int i = 0; i < n; i++)
-			if (said_yes(&answers[i]) &&
+			if (acceptor_agreed(&answers[i]) &&
 				is_in(voters->sets[s], strtoll(member_value(answers[i].rows, 0, COLUMN_NODE_ID), NULL, 10)))
 				yes++;
 		if (yes <= ArrayGetNItems(ARR_NDIM(voters->sets[s]), ARR_DIMS(voters->sets[s])) / 2)
@@ -93,7 +93,7 @@ states_of(const MemberAnswer *answers, int n)
 
 	for (int i = 0; i < n; i++)
 	{
-		char	   *state = said_yes(&answers[i]) ? member_value(answers[i].rows, 0, COLUMN_STATE) : NULL;
+		char	   *state = acceptor_agreed(&answers[i]) ? member_value(answers[i].rows, 0, COLUMN_STATE) : NULL;
 
 		if (state)
 			states = accumArrayResult(states, DirectFunctionCall1(jsonb_in, CStringGetDatum(state)),

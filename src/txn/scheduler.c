@@ -49,7 +49,7 @@
 #include "txn/txn.h"
 #include "lib/background_job.h"
 
-#define LOOK_MS			200		/* at the applied index, while this member leads */
+#define POLL_MS			200		/* at the applied index, while this member leads */
 #define IDLE_MS			2000	/* otherwise */
 #define RETRY_MS		1000	/* after an error, or without a free worker */
 #define ROLES_MAX		8		/* workers at a time; the rest has to wait */
@@ -266,7 +266,7 @@ scheduler_main(Datum arg)
 			seen_index = index;
 			next_us = due.next_ms < 0 ? 0 : now_us + due.next_ms * 1000;
 		}
-		wait_ms(LOOK_MS);
+		wait_ms(POLL_MS);
 	}
 }
 
@@ -344,7 +344,7 @@ scheduler_job_main(Datum arg)
 			break;
 		if (saga == NULL)
 		{
-			wait_ms(LOOK_MS / 4);
+			wait_ms(POLL_MS / 4);
 			continue;
 		}
 		run_step(saga);

@@ -36,7 +36,7 @@ ready_note_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp t
 bool
 propose_may_append(const Worker *w)
 {
-	return worker_leads_surely(w) && raft_transferee(w->raft) == RAFT_NONE &&
+	return worker_leader_ready(w) && raft_transferee(w->raft) == RAFT_NONE &&
 		!w->clock_fenced && w->health == RLOG_OK;
 }
 

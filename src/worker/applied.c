@@ -53,7 +53,7 @@ applied_ask(Worker *w, uint32 from, const uint8 *data, Size len)
 
 /* Notify subscribers, and find the next index to report. */
 static uint64
-applied_tell(Worker *w, uint64 applied)
+applied_send(Worker *w, uint64 applied)
 {
 	uint64		next = PG_UINT64_MAX;
 
@@ -92,7 +92,7 @@ applied_serve(Worker *w)
 	do
 	{
 		applied = pg_atomic_read_u64(&node_shared->applied_index);
-		next = applied_tell(w, applied);
+		next = applied_send(w, applied);
 		pg_atomic_write_u64(&node_shared->applied_wanted, next);
 		pg_memory_barrier();
 	} while (pg_atomic_read_u64(&node_shared->applied_index) >= next);
@@ -105,7 +105,7 @@ void
 applied_peer_changed(PeerInfo *peer)
 {
 	peer->reported_applied = 0;
-	peer->asked_upto = 0;
+	peer->request_upto = 0;
 }
 
 void
@@ -246,10 +246,10 @@ ask_peers(Worker *w, bool again)
 				ask.upto = Max(ask.upto, index);
 			}
 		}
-		if (ask.upto == 0 || (ask.upto <= peer->asked_upto && !again))
+		if (ask.upto == 0 || (ask.upto <= peer->request_upto && !again))
 			continue;
 		if (peer_send(w, peer->id, WIRE_APPLIED_ASK, &ask, sizeof(ask)))
-			peer->asked_upto = Max(peer->asked_upto, ask.upto);
+			peer->request_upto = Max(peer->request_upto, ask.upto);
 	}
 }
 

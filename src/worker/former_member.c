@@ -44,7 +44,7 @@
 #define OLD_LOG_DIRECTORY	NODE_DIRECTORY "/log.old"
 
 static bool
-former_member_there(const char *path)
+former_path_exists(const char *path)
 {
 	return access(path, F_OK) == 0;
 }
@@ -75,7 +75,7 @@ former_member_note_copy(void)
 	if (!former_member_read(&member))
 		return false;
 	for (int i = 0; i < lengthof(signs) && !member.is_copy; i++)
-		if (former_member_there(signs[i]))
+		if (former_path_exists(signs[i]))
 		{
 			member.is_copy = true;
 			if (!small_file_write(MEMBER_FILE, MEMBER_MAGIC, &member, sizeof(member)))
@@ -127,9 +127,9 @@ instance_get(const char *name, uint8 *instance, char *error)
 void
 former_member_finish(void)
 {
-	if (!former_member_there(OLD_LOG_DIRECTORY))
+	if (!former_path_exists(OLD_LOG_DIRECTORY))
 		return;
-	if (!former_member_there(NODE_LOG_DIRECTORY) && rename(NEW_LOG_DIRECTORY, NODE_LOG_DIRECTORY) != 0)
+	if (!former_path_exists(NODE_LOG_DIRECTORY) && rename(NEW_LOG_DIRECTORY, NODE_LOG_DIRECTORY) != 0)
 	{
 		ereport(LOG,
 				(errcode_for_file_access(),
@@ -141,7 +141,7 @@ former_member_finish(void)
 				(errcode_for_file_access(),
 				 errmsg("could not remove file \"%s\": %m", WORKER_REMOVED_FILE)));
 	former_member_forget();
-	if (former_member_there(NEW_INSTANCE_PATH) && rename(NEW_INSTANCE_PATH, INSTANCE_PATH) != 0)
+	if (former_path_exists(NEW_INSTANCE_PATH) && rename(NEW_INSTANCE_PATH, INSTANCE_PATH) != 0)
 		ereport(LOG,
 				(errcode_for_file_access(),
 				 errmsg("could not rename \"%s\" to \"%s\": %m", NEW_INSTANCE_PATH, INSTANCE_PATH)));
@@ -158,5 +158,5 @@ former_member_swap(void)
 		return false;
 	fsync_fname(NODE_DIRECTORY, true);
 	former_member_finish();
-	return former_member_there(NODE_LOG_DIRECTORY);
+	return former_path_exists(NODE_LOG_DIRECTORY);
 }

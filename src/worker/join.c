@@ -48,7 +48,7 @@ typedef struct JoinOp
 	bool		probe;			/* only identify the server */
 	bool		was_member;			/* was a member, or is a copy of one: its cluster */
 	uint8		former_cluster[16];
-	char		asked[NODE_ADDRESS_LEN];	/* the user's */
+	char		seed[NODE_ADDRESS_LEN];	/* the user's */
 	char		address[NODE_ADDRESS_LEN];	/* where to ask now */
 	bool		waiting;		/* a request is in progress */
 	int64		again_us;
@@ -308,7 +308,7 @@ join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size
 	if (!join_ready(w, procno, xact_id))
 		return;
 	op = calloc(1, sizeof(JoinOp));
-	if (op == NULL || address_len == 0 || address_len >= sizeof(op->asked) ||
+	if (op == NULL || address_len == 0 || address_len >= sizeof(op->seed) ||
 		address_len + 2 > len || len - address_len - 2 > sizeof(op->secret))
 	{
 		free(op);
@@ -327,8 +327,8 @@ join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size
 	op->xact_id = xact_id;
 	op->probe = probe;
 	op->replace = data[0] != 0;
-	memcpy(op->asked, data + 1, address_len);
-	strlcpy(op->address, op->asked, sizeof(op->address));
+	memcpy(op->seed, data + 1, address_len);
+	strlcpy(op->address, op->seed, sizeof(op->address));
 	op->deadline_us = w->now_us + PATIENCE_US;
 	op->was_member = w->state == WORKER_HALTED;
 	memcpy(op->former_cluster, w->cluster_id, sizeof(op->former_cluster));
@@ -352,7 +352,7 @@ join_probe(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len
 }
 
 static void
-answer_came(void *arg, TpRefusal status, const char *error, TpMessage *msg)
+on_join_reply(void *arg, TpRefusal status, const char *error, TpMessage *msg)
 {
 	Worker	   *w = arg;
 	JoinOp	   *op = w->join;
@@ -389,7 +389,7 @@ join_ask(Worker *w, JoinOp *op)
 	op->answered = false;
 	len = wire_encode(WIRE_JOIN, &join, fields);
 	op->waiting = tp_request(w->tp, op->address, WIRE_JOIN, fields, len,
-							 REQUEST_TIMEOUT_MS, answer_came, w);
+							 REQUEST_TIMEOUT_MS, on_join_reply, w);
 	if (!op->waiting)
 	{
 		op->answered = true;
@@ -461,15 +461,15 @@ is_authentication_failure(TpRefusal why)
 }
 
 static void
-look_at_answer(Worker *w, JoinOp *op)
+inspect_answer(Worker *w, JoinOp *op)
 {
 	WireJoinReply reply;
 
 	if (op->status == TP_REFUSED_NOT_READY ||
-		(op->status == TP_REFUSED_INTERNAL && strcmp(op->address, op->asked) != 0))
+		(op->status == TP_REFUSED_INTERNAL && strcmp(op->address, op->seed) != 0))
 	{
 		/* the leader that we were sent to may have changed */
-		try_again(w, op, op->asked);
+		try_again(w, op, op->seed);
 		return;
 	}
 	if (op->status != TP_ACCEPT)
@@ -502,7 +502,7 @@ look_at_answer(Worker *w, JoinOp *op)
 	else if (reply.sqlstate == 0)
 		became_member(w, op, &reply);
 	else if (reply.sqlstate < 0)
-		try_again(w, op, reply.address[0] ? reply.address : op->asked);
+		try_again(w, op, reply.address[0] ? reply.address : op->seed);
 	else
 	{
 		answer_request(w, op->procno, op->xact_id, reply.sqlstate, "%s", reply.message);
@@ -517,7 +517,7 @@ join_run(Worker *w)
 
 	if (op->answered)
 	{
-		look_at_answer(w, op);
+		inspect_answer(w, op);
 		return;
 	}
 	if (op->waiting)
@@ -525,7 +525,7 @@ join_run(Worker *w)
 	if (w->now_us >= op->deadline_us)
 	{
 		answer_request(w, op->procno, op->xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "the cluster at \"%s\" has no leader that could add a member", op->asked);
+					   "the cluster at \"%s\" has no leader that could add a member", op->seed);
 		join_end(w);
 		return;
 	}

@@ -13,7 +13,7 @@
  * server's own WAL. The core hands out those entries once more; publishing goes
  * on behind what was published or applied already (publish_commits), so nothing
  * is applied twice. Trust returns only when the log has reached the tables, too
- * (log_recovery_look), since entries that were applied here were committed with this
+ * (log_recovery_check), since entries that were applied here were committed with this
  * member's acknowledgement, whatever the log still knows of them.
  *
  * Worker.recovering is the Raft worker's own. It is set when a log is opened
@@ -102,7 +102,7 @@ log_recovery_reopen(Worker *w, uint64 index, const char *error)
  * apply worker miss something? (What is on its way again it may well miss.)
  */
 void
-log_recovery_look(Worker *w)
+log_recovery_check(Worker *w)
 {
 	uint64		durable = rlog_durable_index(w->log);
 	uint64		suspect = pg_atomic_read_u64(&node_shared->suspect_index);

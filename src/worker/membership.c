@@ -269,7 +269,7 @@ propose_conf(Worker *w, AdminOp *op, const RaftConf *target)
 
 /* Has the change been proposed, and what came of it? True: op is dealt with. */
 static bool
-change_under_way(Worker *w, AdminOp *op)
+change_in_progress(Worker *w, AdminOp *op)
 {
 	const RaftConf *committed = raft_committed_conf(w->raft);
 
@@ -291,7 +291,7 @@ lead_remove(Worker *w, AdminOp *op)
 	RaftConf	target = *raft_conf(w->raft);
 	const RaftMember *m = by_name(&target, op->name);
 
-	if (change_under_way(w, op))
+	if (change_in_progress(w, op))
 		return;
 	if (m == NULL)
 	{
@@ -317,7 +317,7 @@ lead_add(Worker *w, AdminOp *op)
 	RaftConf	target = *raft_conf(w->raft);
 	RaftMember *m;
 
-	if (change_under_way(w, op))
+	if (change_in_progress(w, op))
 		return;
 	m = by_name(&target, op->name);
 	if (m != NULL && memcmp(m->instance, op->instance, RAFT_INSTANCE_LEN) == 0)
@@ -366,7 +366,7 @@ lead_address(Worker *w, AdminOp *op)
 	RaftConf	target = *raft_conf(w->raft);
 	RaftMember *m = by_name(&target, op->name);
 
-	if (change_under_way(w, op))
+	if (change_in_progress(w, op))
 		return;
 	if (m == NULL || strcmp(m->address, op->address) == 0)
 	{
@@ -544,10 +544,10 @@ admin_reply(Worker *w, uint32 from, const uint8 *data, Size len)
 	{
 		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
 
-		if (op->id != reply.id || op->asked_term == 0)
+		if (op->id != reply.id || op->request_term == 0)
 			continue;
 		if (reply.sqlstate == ADMIN_TRY_AGAIN)
-			op->asked_term = 0;
+			op->request_term = 0;
 		else
 			admin_finish(w, op, reply.sqlstate, "%s", reply.message);
 		return;
@@ -571,7 +571,7 @@ ask_leader(Worker *w, AdminOp *op)
 			return;
 		}
 	}
-	if (leader == RAFT_NONE || op->asked_term == raft_term(w->raft) || !peer_is_up(w, leader))
+	if (leader == RAFT_NONE || op->request_term == raft_term(w->raft) || !peer_is_up(w, leader))
 		return;
 	memset(&wire, 0, sizeof(wire));
 	wire.id = op->id;
@@ -580,7 +580,7 @@ ask_leader(Worker *w, AdminOp *op)
 	strlcpy(wire.address, op->address, sizeof(wire.address));
 	if (peer_send(w, leader, WIRE_ADMIN, &wire, sizeof(wire)))
 	{
-		op->asked_term = raft_term(w->raft);
+		op->request_term = raft_term(w->raft);
 		op->target = leader;
 		op->tried = true;
 	}
@@ -597,7 +597,7 @@ admin_step(Worker *w, AdminOp *op)
 	}
 	if (worker_leads(w))
 	{
-		if (op->origin != ADMIN_FROM_MEMBER && op->asked_term != 0)
+		if (op->origin != ADMIN_FROM_MEMBER && op->request_term != 0)
 		{
 			/* it was for another leader to do; now it is for us */
 			if (op->kind == ADMIN_TRANSFER && op->name[0] == '\0')
@@ -605,10 +605,10 @@ admin_step(Worker *w, AdminOp *op)
 				admin_finish(w, op, 0, "%s", "");	/* done: we are the one */
 				return;
 			}
-			op->asked_term = 0;
+			op->request_term = 0;
 			op->target = 0;
 		}
-		if (!worker_leads_surely(w))
+		if (!worker_leader_ready(w))
 			return;
 		switch (op->kind)
 		{
@@ -631,7 +631,7 @@ admin_step(Worker *w, AdminOp *op)
 	}
 
 	/* a transfer that began here has made another member leader */
-	if (op->kind == ADMIN_TRANSFER && op->asked_term == 0 && op->target != 0)
+	if (op->kind == ADMIN_TRANSFER && op->request_term == 0 && op->target != 0)
 	{
 		if (raft_leader(w->raft) == RAFT_NONE)
 			return;
@@ -695,7 +695,7 @@ admin_run(Worker *w)
 
 	dlist_foreach_modify(iter, &w->admin)
 		admin_step(w, dlist_container(AdminOp, link, iter.cur));
-	if (worker_leads_surely(w) && raft_transferee(w->raft) == RAFT_NONE)
+	if (worker_leader_ready(w) && raft_transferee(w->raft) == RAFT_NONE)
 	{
 		promote_learners(w);
 		demote_outlasted(w);

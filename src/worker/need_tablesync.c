@@ -39,7 +39,7 @@
 /* ---------- is one needed? ---------- */
 
 static void
-tell_apply_worker(Worker *w, uint64 least)
+notify_apply_worker(Worker *w, uint64 least)
 {
 	bool		was = pg_atomic_read_u32(&node_shared->tablesync_wanted) != 0;
 
@@ -68,7 +68,7 @@ tablesync_open(Worker *w)
 	free(point.conf);
 	w->needs_tablesync = w->tablesync_marked;
 	w->tablesync_offered = 0;
-	tell_apply_worker(w, w->tablesync_least);
+	notify_apply_worker(w, w->tablesync_least);
 	return true;
 }
 
@@ -114,7 +114,7 @@ tablesync_review(Worker *w)
 	if (needed == w->needs_tablesync && !needed)
 		return;
 	w->needs_tablesync = needed;
-	tell_apply_worker(w, Max(Max(w->tablesync_least, w->tablesync_offered), first - 1));
+	notify_apply_worker(w, Max(Max(w->tablesync_least, w->tablesync_offered), first - 1));
 }
 
 /* ---------- requests ---------- */

@@ -43,7 +43,7 @@ posted_at(const Worker *w, int procno, RaftXactId xact_id)
 }
 
 void
-pending_tell(Worker *w, Pending *p, ProposalEvent event, uint64 index)
+pending_notify(Worker *w, Pending *p, ProposalEvent event, uint64 index)
 {
 	if (p->kind->proposal != NULL)
 		p->kind->proposal(w, p, event, index);
@@ -68,7 +68,7 @@ pending_add(Worker *w, int procno, RaftXactId xact_id, RaftBuf *data)
 	w->buckets[b] = p;
 	dlist_push_tail(&w->queued, &p->link);
 	w->npending++;
-	pending_tell(w, p, PROPOSAL_TAKEN, 0);
+	pending_notify(w, p, PROPOSAL_TAKEN, 0);
 	return p;
 }
 
@@ -81,7 +81,7 @@ pending_free(Worker *w, Pending *p)
 		at = &(*at)->chain;
 	*at = p->chain;
 	dlist_delete(&p->link);
-	pending_tell(w, p, PROPOSAL_FREED, 0);
+	pending_notify(w, p, PROPOSAL_FREED, 0);
 	raft_buf_unref(p->data);
 	free(p);
 	w->npending--;

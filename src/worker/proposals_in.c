@@ -178,10 +178,10 @@ take_request(Worker *w, int procno)
 			break;
 		case NODE_REQ_XACT_STATUS:
 			{
-				NodeXactStatusRequest asked;
+				NodeXactStatusRequest query;
 
-				memcpy(&asked, buf->data, sizeof(asked));
-				xact_status_begin(w, procno, xact_id, &asked);
+				memcpy(&query, buf->data, sizeof(query));
+				xact_status_begin(w, procno, xact_id, &query);
 				break;
 			}
 		case NODE_REQ_APPLIED:

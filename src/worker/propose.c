@@ -63,7 +63,7 @@ propose_may_take(const Worker *w)
 static void
 answer_pending(Worker *w, Pending *p, const NodeAnswer *answer)
 {
-	pending_tell(w, p, PROPOSAL_REFUSED, 0);
+	pending_notify(w, p, PROPOSAL_REFUSED, 0);
 	if (p->procno >= 0)
 		node_answer_slot(p->procno, p->xact_id, answer, 0);
 	pending_free(w, p);
@@ -136,7 +136,7 @@ certify_own(Worker *w)
 		if (p->withdrawn)
 		{
 			/* not in the log of a leader that is sure of it: nowhere */
-			pending_tell(w, p, PROPOSAL_WITHDRAWN, 0);
+			pending_notify(w, p, PROPOSAL_WITHDRAWN, 0);
 			pending_free(w, p);
 			continue;
 		}
@@ -467,7 +467,7 @@ remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len)
 	if (len < sizeof(wire))
 		return;
 	memcpy(&wire, data, sizeof(wire));
-	if (!worker_leads_surely(w) || wire.term != raft_term(w->raft))
+	if (!worker_leader_ready(w) || wire.term != raft_term(w->raft))
 	{
 		send_state(w, from, wire.term, wire.xact_id, NODE_UNAVAILABLE);
 		return;
@@ -510,7 +510,7 @@ propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len)
 	{
 		if (p->withdrawn)
 		{
-			pending_tell(w, p, PROPOSAL_WITHDRAWN, 0);
+			pending_notify(w, p, PROPOSAL_WITHDRAWN, 0);
 			pending_free(w, p);
 		}
 		return;
@@ -571,9 +571,9 @@ refresh_parked(Worker *w)
 
 /* Is one read or certified over several iterations, so that the next one should come at once? */
 bool
-propose_goes_on(const Worker *w)
+propose_has_work(const Worker *w)
 {
-	return (w->certifying.counter != 0 || w->reading) && w->state == WORKER_RUNNING && worker_leads_surely(w) &&
+	return (w->certifying.counter != 0 || w->reading) && w->state == WORKER_RUNNING && worker_leader_ready(w) &&
 		w->retry_us <= w->now_us;
 }
 
@@ -598,7 +598,7 @@ propose_run(Worker *w)
 	w->retry_us = 0;
 	if (worker_leads(w))
 	{
-		if (worker_leads_surely(w))
+		if (worker_leader_ready(w))
 			certify_all(w);
 		return;
 	}

@@ -51,7 +51,7 @@ publish_commits(Worker *w)
 		{
 			/* published by a former start of this worker, with its owner */
 			if (p->procno < 0 || p->withdrawn)
-				pending_tell(w, p, PROPOSAL_COMMITTED, p->index);
+				pending_notify(w, p, PROPOSAL_COMMITTED, p->index);
 			pending_free(w, p);
 			p = dlist_is_empty(&w->appended) ? NULL :
 				dlist_head_element(Pending, link, &w->appended);
@@ -64,7 +64,7 @@ publish_commits(Worker *w)
 				given = node_commit_order_give(p->procno, p->xact_id, i, p->rows_index, p->timestamp,
 											   p->result, &there);
 			if (!there)
-				pending_tell(w, p, PROPOSAL_COMMITTED, i);
+				pending_notify(w, p, PROPOSAL_COMMITTED, i);
 			pending_free(w, p);
 		}
 		if (!given)

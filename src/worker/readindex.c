@@ -78,7 +78,7 @@ set_wake_at(uint64 ticket)
 
 /* Is any session still waiting? */
 static bool
-somebody_waits(void)
+reads_have_waiters(void)
 {
 	uint64		done = pg_atomic_read_u64(&node_reads->done_ticket);
 
@@ -101,7 +101,7 @@ ask_again(Worker *w)
 	reads.unanswered |= batch_bit(reads.id);
 	reads.id = 0;
 	reads.started = pg_atomic_read_u64(&node_reads->done_ticket);
-	reads.retry_us = w->now_us + (somebody_waits() ? RETRY_US : RETRY_ALONE_US);
+	reads.retry_us = w->now_us + (reads_have_waiters() ? RETRY_US : RETRY_ALONE_US);
 }
 
 static int64
@@ -137,7 +137,7 @@ refresh_due(Worker *w)
 bool
 read_run(Worker *w)
 {
-	uint64		asked;
+	uint64		last_ticket;
 	bool		wanted;
 
 	if (reads.id != 0 && w->now_us - reads.begun_us > patience_us())
@@ -146,19 +146,19 @@ read_run(Worker *w)
 	if (reads.id != 0 || w->now_us < reads.retry_us)
 		return false;
 	set_wake_at(reads.started + gather_target(w));
-	asked = pg_atomic_read_u64(&node_reads->asked);
-	wanted = asked >= reads.started + gather_target(w);
+	last_ticket = pg_atomic_read_u64(&node_reads->last_ticket);
+	wanted = last_ticket >= reads.started + gather_target(w);
 	if (!wanted && (reads.refresh_us == 0 || w->now_us < reads.refresh_us))
 		return false;
 	set_wake_at(PG_UINT64_MAX);
 	/* the tickets are out; what is acknowledged from here on is not promised */
 	pg_memory_barrier();
 	reads.id = ++reads.last_id;
-	reads.ticket = asked;
-	reads.batch = (int) Min(asked - reads.started, MaxBackends);
-	reads.started = asked;
+	reads.ticket = last_ticket;
+	reads.batch = (int) Min(last_ticket - reads.started, MaxBackends);
+	reads.started = last_ticket;
 	reads.begun_us = node_monotonic_us();
-	pg_atomic_write_u64(&node_reads->begun, read_begun_make(reads.id, asked));
+	pg_atomic_write_u64(&node_reads->begun, read_begun_make(reads.id, last_ticket));
 	raft_read_index(w->raft, reads.id, w->now_us);
 	return true;
 }
@@ -190,7 +190,7 @@ read_answered(Worker *w, const RaftRead *answers, size_t n)
 			pg_atomic_write_u64(&node_reads->fresh_us, (uint64) reads.begun_us);
 		pg_atomic_write_u64(&node_reads->done_ticket, reads.ticket);
 		/* those of this batch, and later arrivals */
-		reads.at_work = Max(reads.batch + (int) Min(pg_atomic_read_u64(&node_reads->asked) - reads.started, MaxBackends),
+		reads.at_work = Max(reads.batch + (int) Min(pg_atomic_read_u64(&node_reads->last_ticket) - reads.started, MaxBackends),
 							reads.at_work - reads.at_work / 8 - 1);
 	}
 }
@@ -232,7 +232,7 @@ int64
 read_deadline(const Worker *w)
 {
 	int64		deadline_us = INT64_MAX;
-	uint64		asked;
+	uint64		last_ticket;
 
 	if (reads.id != 0)
 		return reads.begun_us + patience_us();
@@ -240,10 +240,10 @@ read_deadline(const Worker *w)
 		deadline_us = Max(reads.refresh_us, reads.retry_us);
 	/* read_run() has not seen this yet, or waits for more */
 	set_wake_at(reads.started + gather_target(w));
-	asked = pg_atomic_read_u64(&node_reads->asked);
-	if (asked >= reads.started + gather_target(w))
+	last_ticket = pg_atomic_read_u64(&node_reads->last_ticket);
+	if (last_ticket >= reads.started + gather_target(w))
 		deadline_us = Min(deadline_us, reads.retry_us);
-	else if (asked > reads.started)
+	else if (last_ticket > reads.started)
 		deadline_us = Min(deadline_us, Max(reads.retry_us, reads.answered_us + GATHER_US));
 	return deadline_us;
 }

@@ -329,7 +329,7 @@ ready_process(Worker *w)
 					"this member has forgotten entries that it had acknowledged (an old copy of the data directory?)");
 		return;
 	}
-	log_recovery_look(w);
+	log_recovery_check(w);
 	if (w->raft == NULL)
 		return;
 	if (w->conf_dirty)

@@ -64,7 +64,7 @@ review_nonvoting(Worker *w)
 }
 
 static void
-heard_of_own_past(Worker *w, uint64 known_index)
+check_own_history(Worker *w, uint64 known_index)
 {
 	uint64		last = rlog_last_index(w->log);
 	char		detail[NODE_DETAIL_LEN];
@@ -219,7 +219,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 		/* send it what we know of it immediately */
 		send_ping(w, peer);
 	}
-	heard_of_own_past(w, ping.known_index);
+	check_own_history(w, ping.known_index);
 	review_nonvoting(w);
 }
 
@@ -418,7 +418,7 @@ on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 	if (msg.type == RAFT_MSG_HEARTBEAT && msg.commit > raft_last_index(w->raft) &&
 		!raft_is_recovering(w->raft))
 	{
-		heard_of_own_past(w, msg.commit);
+		check_own_history(w, msg.commit);
 		raft_msg_free(&msg);
 		return;
 	}

@@ -35,7 +35,7 @@ worker_leads(const Worker *w)
 
 /* ... and everything that may be committed is in this log (see above). */
 bool
-worker_leads_surely(const Worker *w)
+worker_leader_ready(const Worker *w)
 {
 	uint64		commit;
 

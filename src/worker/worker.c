@@ -134,7 +134,7 @@ may_leave(const Worker *w)
 
 /* The clock's fence: neither lead nor timestamp entries (clock_shmem.h). */
 static void
-look_at_clock(Worker *w)
+inspect_clock(Worker *w)
 {
 	char		why[NODE_DETAIL_LEN];
 	bool		fenced = clock_is_fenced(why, sizeof(why));
@@ -156,7 +156,7 @@ look_at_clock(Worker *w)
 
 /* Does the apply worker stand still? Peers are to know at once. */
 static void
-look_at_apply(Worker *w)
+inspect_apply(Worker *w)
 {
 	uint64		index = pg_atomic_read_u64(&node_shared->stopped_index);
 
@@ -184,7 +184,7 @@ worker_maintain(Worker *w)
 		proc_exit(1);
 	if (catchupInterruptPending)
 		ProcessCatchupInterrupt();
-	look_at_clock(w);
+	inspect_clock(w);
 	if (w->state == WORKER_RUNNING)
 	{
 		uint32		quorum = raft_has_quorum(w->raft, w->now_us) ? 1 : 0;
@@ -197,7 +197,7 @@ worker_maintain(Worker *w)
 			w->status_dirty = true;
 		}
 		peer_maintain(w);
-		look_at_apply(w);
+		inspect_apply(w);
 	}
 	if (w->state == WORKER_RUNNING && check_applied(w))
 	{
@@ -312,7 +312,7 @@ sleep_ms(Worker *w)
 	int			uv_ms;
 
 	/* what is large is dealt with in pieces, one an iteration */
-	if (w->unfinished || w->taking.buf != NULL || propose_goes_on(w))
+	if (w->unfinished || w->taking.buf != NULL || propose_has_work(w))
 		return 0;
 	wake_us = Min(wake_us, w->maintain_us + (w->state == WORKER_RUNNING ? 0 : 800 * 1000));
 	if (w->status_dirty)

@@ -150,20 +150,20 @@ typedef struct WireAdminReply
 	char		message[NODE_DETAIL_LEN];
 } WireAdminReply;
 
-typedef enum AskedAs
+typedef enum QueryAs
 {
-	ASKED_AS_ORIGIN = 1,
-	ASKED_AS_LEADER
-} AskedAs;
+	QUERY_AS_ORIGIN = 1,
+	QUERY_AS_LEADER
+} QueryAs;
 
 typedef struct WireAsk
 {
 	uint64		id;
 	RaftXactId	xact_id;
-	uint32		origin;			/* AskedAs */
-	uint32		decide;			/* ASKED_AS_ORIGIN: as in NodeXactStatusRequest */
-	uint64		absent_upto;	/* ASKED_AS_LEADER: what the status log says */
-	uint64		may_abort;		/* ASKED_AS_LEADER: no session can commit it, or the requester may forbid that */
+	uint32		origin;			/* QueryAs */
+	uint32		decide;			/* QUERY_AS_ORIGIN: as in NodeXactStatusRequest */
+	uint64		absent_upto;	/* QUERY_AS_LEADER: what the status log says */
+	uint64		may_abort;		/* QUERY_AS_LEADER: no session can commit it, or the requester may forbid that */
 } WireAsk;
 
 typedef struct WireAnswer
@@ -306,7 +306,7 @@ typedef struct AdminOp
 	bool		replace;
 
 	uint64		id;				/* ours, for the reply to a forwarded one */
-	uint64		asked_term;		/* forwarded to the leader of this term */
+	uint64		request_term;		/* forwarded to the leader of this term */
 	uint64		conf_index;		/* the change is this entry */
 	uint64		conf_term;
 	uint32		target;			/* of a transfer in progress */
@@ -338,9 +338,9 @@ typedef struct XactStatusOp
 	uint64		absent_upto;
 	uint64		id;
 	bool		origin_done;	/* the transaction id's origin has said it is not pending */
-	uint32		asked_member;
-	uint64		asked_term;
-	int64		asked_us;
+	uint32		request_member;
+	uint64		request_term;
+	int64		request_us;
 	int64		deadline_us;
 } XactStatusOp;
 
@@ -375,7 +375,7 @@ typedef struct PeerInfo
 
 	/* subscriptions to applied indexes (applied.c) */
 	uint64		reported_applied;	/* by the peer, over this connection */
-	uint64		asked_upto;		/* by us, over this connection; 0 nothing */
+	uint64		request_upto;		/* by us, over this connection; 0 nothing */
 	uint64		wants_from;		/* the peer of us */
 	uint64		wants_upto;		/* 0: nothing */
 	uint64		wants_reported;		/* what we last sent it */
@@ -628,7 +628,7 @@ extern bool propose_may_take(const Worker *w);
 extern void remote_forward(Worker *w, uint32 from, const WireForward *forward,
 						   const uint8 *data, Size len, RaftBuf *kept);
 extern void propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len);
-extern bool propose_goes_on(const Worker *w);
+extern bool propose_has_work(const Worker *w);
 extern void propose_withdraw(Worker *w, Pending *p);
 extern void propose_refuse(Worker *w, uint32 from, uint64 term, RaftXactId xact_id,
 						   const NodeAnswer *answer);
@@ -651,7 +651,7 @@ extern void tablesync_run(Worker *w);
 /* log_recovery.c */
 extern RlogStatus log_recovery_open(Worker *w, const RlogOptions *options, const char *error);
 extern void log_recovery_begin(Worker *w);
-extern void log_recovery_look(Worker *w);
+extern void log_recovery_check(Worker *w);
 extern void log_recovery_reopen(Worker *w, uint64 index, const char *error);
 
 /* wire.c */
@@ -770,7 +770,7 @@ extern void answer_slot_va(int procno, RaftXactId xact_id, int sqlstate, const c
 			pg_attribute_printf(4, 0);
 extern void answer_request(Worker *w, int procno, RaftXactId xact_id, int sqlstate, const char *fmt,...) pg_attribute_printf(5, 6);
 extern bool worker_leads(const Worker *w);
-extern bool worker_leads_surely(const Worker *w);
+extern bool worker_leader_ready(const Worker *w);
 extern void worker_set_detail(Worker *w, const char *detail);
 extern uint64 worker_entropy(Worker *w);
 
@@ -795,7 +795,7 @@ extern void tablesync_sql_address(const char *address, const char *socket_dir, u
 /* pending.c */
 extern Pending *pending_find(const Worker *w, RaftXactId xact_id);
 /* Its kind is notified (entry_kind.h). */
-extern void pending_tell(Worker *w, Pending *p, ProposalEvent event, uint64 index);
+extern void pending_notify(Worker *w, Pending *p, ProposalEvent event, uint64 index);
 extern Pending *pending_add(Worker *w, int procno, RaftXactId xact_id, RaftBuf *data);
 extern void pending_free(Worker *w, Pending *p);
 extern void pending_set_state(Worker *w, Pending *p, PendingState state);

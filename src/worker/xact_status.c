@@ -113,7 +113,7 @@ as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 	uint64_t	index;
 	dlist_iter	iter;
 
-	if (!worker_leads_surely(w))
+	if (!worker_leader_ready(w))
 		return XACT_STATUS_NOT_HERE;
 	if (xact_status != 0)
 		return xact_status;
@@ -151,7 +151,7 @@ xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len)
 	if (len != sizeof(ask))
 		return;
 	memcpy(&ask, data, sizeof(ask));
-	if (ask.origin == ASKED_AS_ORIGIN)
+	if (ask.origin == QUERY_AS_ORIGIN)
 	{
 		memset(&answer, 0, sizeof(answer));
 		answer.id = ask.id;
@@ -167,7 +167,7 @@ xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len)
 	if (op == NULL)
 		return;
 	op->procno = -1;
-	op->asked_member = from;
+	op->request_member = from;
 	op->id = ask.id;
 	op->xact_id = ask.xact_id;
 	op->absent_upto = ask.absent_upto;
@@ -202,7 +202,7 @@ xact_status_finish(Worker *w, XactStatusOp *op, XactStatus xact_status)
 		memset(&answer, 0, sizeof(answer));
 		answer.id = op->id;
 		answer.xact_status = xact_status;
-		(void) peer_send(w, op->asked_member, WIRE_ANSWER, &answer, sizeof(answer));
+		(void) peer_send(w, op->request_member, WIRE_ANSWER, &answer, sizeof(answer));
 	}
 	dlist_delete(&op->link);
 	free(op);
@@ -253,7 +253,7 @@ xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size len)
 	{
 		XactStatusOp  *op = dlist_container(XactStatusOp, link, iter.cur);
 
-		if (op->procno < 0 || op->id != answer.id || op->asked_member != from)
+		if (op->procno < 0 || op->id != answer.id || op->request_member != from)
 			continue;
 		if (answer.xact_status == XACT_STATUS_NOT_HERE)
 		{
@@ -261,9 +261,9 @@ xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size len)
 			{
 				op->origin_done = true;
 				op->may_abort = true;
-				op->asked_us = 0;
+				op->request_us = 0;
 			}
-			op->asked_member = 0;
+			op->request_member = 0;
 		}
 		else
 		{
@@ -275,7 +275,7 @@ xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size len)
 }
 
 static void
-xact_status_ask_one(Worker *w, XactStatusOp *op, uint32 whom, AskedAs as)
+xact_status_ask_one(Worker *w, XactStatusOp *op, uint32 whom, QueryAs as)
 {
 	WireAsk		wire;
 
@@ -288,8 +288,8 @@ xact_status_ask_one(Worker *w, XactStatusOp *op, uint32 whom, AskedAs as)
 	wire.absent_upto = op->absent_upto;
 	if (peer_send(w, whom, WIRE_ASK, &wire, sizeof(wire)))
 	{
-		op->asked_member = whom;
-		op->asked_us = w->now_us;
+		op->request_member = whom;
+		op->request_us = w->now_us;
 	}
 }
 
@@ -334,21 +334,21 @@ xact_status_step(Worker *w, XactStatusOp *op)
 			op->may_abort = true;
 		}
 		else if (!peer_is_up(w, op->xact_id.node) ||
-				 (op->asked_us != 0 && w->now_us - op->asked_us > ORIGIN_WAIT_US))
+				 (op->request_us != 0 && w->now_us - op->request_us > ORIGIN_WAIT_US))
 		{
 			op->origin_done = true;
 			/* a server that was removed cannot have anything committed */
 			op->may_abort |= raft_conf_find(raft_committed_conf(w->raft), op->xact_id.node) == NULL;
 		}
-		else if (op->asked_us == 0)
+		else if (op->request_us == 0)
 		{
-			xact_status_ask_one(w, op, op->xact_id.node, ASKED_AS_ORIGIN);
+			xact_status_ask_one(w, op, op->xact_id.node, QUERY_AS_ORIGIN);
 			return;
 		}
 		else
 			return;
-		op->asked_us = 0;
-		op->asked_member = 0;
+		op->request_us = 0;
+		op->request_member = 0;
 	}
 
 	if (worker_leads(w))
@@ -360,8 +360,8 @@ xact_status_step(Worker *w, XactStatusOp *op)
 	}
 	leader = raft_leader(w->raft);
 	if (leader != RAFT_NONE && peer_is_up(w, leader) &&
-		w->now_us - op->asked_us > (op->asked_member != 0 ? ORIGIN_WAIT_US : ASK_AGAIN_US))
-		xact_status_ask_one(w, op, leader, ASKED_AS_LEADER);
+		w->now_us - op->request_us > (op->request_member != 0 ? ORIGIN_WAIT_US : ASK_AGAIN_US))
+		xact_status_ask_one(w, op, leader, QUERY_AS_LEADER);
 }
 
 void

@@ -585,7 +585,7 @@ take_output(Node *n)
 	n->install_from = out.install_from;
 	n->install_index = out.install_index;
 	n->install_term = out.install_term;
-	if (out.trusted)
+	if (out.recovered)
 	{
 		trace("  %u trusts its log again", n->id);
 		CHECK(n->nonvoting_until != 0 && log_last(&n->disk) >= n->nonvoting_until);

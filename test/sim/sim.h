@@ -395,7 +395,7 @@ typedef struct SimClient
 	RaftXactId	xact_id;
 	uint32_t	payload;
 	uint64_t	number;			/* of its operations so far */
-	int64_t		asked_us;		/* of the current attempt */
+	int64_t		request_us;		/* of the current attempt */
 	uint64_t	acknowledged;	/* operations */
 	uint64_t	wanted;			/* liveness phase: operations still to do */
 } SimClient;
@@ -407,7 +407,7 @@ typedef struct SimRead
 	int			machine;
 	uint64_t	incarnation;
 	uint64_t	floor;			/* acknowledged when it was asked */
-	int64_t		asked_us;
+	int64_t		request_us;
 } SimRead;
 
 /* ---------- figures for the report ---------- */

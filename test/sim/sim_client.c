@@ -117,7 +117,7 @@ attempt(SimWorld *world, int number)
 	uint32_t	leader;
 	uint64_t	index;
 
-	client->asked_us = world->now_us;
+	client->request_us = world->now_us;
 	if (node == NULL)
 		return;
 	index = find_token(&node->durable, node->published < sim_shadow_last(&node->durable) ?
@@ -188,7 +188,7 @@ start_read(SimWorld *world)
 		{
 			.used = true, .id = ++world->next_read, .machine = node->machine,
 				.incarnation = node->incarnation, .floor = world->oracle.acknowledged,
-				.asked_us = world->now_us,
+				.request_us = world->now_us,
 		};
 		raft_read_index(node->raft, read->id, sim_node_now(node));
 		sim_node_drain(node);
@@ -277,7 +277,7 @@ sim_client_event(SimWorld *world, const SimEvent *event)
 
 	if (client->busy)
 	{
-		if (world->now_us - client->asked_us > world->options.election_timeout_us)
+		if (world->now_us - client->request_us > world->options.election_timeout_us)
 			attempt(world, number);
 	}
 	else if (may_start && sim_chance(&world->rand, SIM_PPM * 3 / 5))

@@ -206,7 +206,7 @@ describe(SimWorld *world)
 			fprintf(stderr, "client %d: %s %lu/%lu, asked at %.6f, %lu to do\n", i,
 					client->busy ? "waits for" : "is done with",
 					(unsigned long) client->xact_id.node, (unsigned long) client->xact_id.counter,
-					(double) client->asked_us / SIM_SECOND, (unsigned long) client->wanted);
+					(double) client->request_us / SIM_SECOND, (unsigned long) client->wanted);
 	}
 	for (int i = 0; i < SIM_MAX_READS; i++)
 	{
@@ -215,7 +215,7 @@ describe(SimWorld *world)
 		if (read->used)
 			fprintf(stderr, "read %lu on machine %d of process %lu, asked at %.6f\n",
 					(unsigned long) read->id, read->machine, (unsigned long) read->incarnation,
-					(double) read->asked_us / SIM_SECOND);
+					(double) read->request_us / SIM_SECOND);
 	}
 }
 

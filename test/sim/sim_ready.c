@@ -323,7 +323,7 @@ write_log(SimNode *node, const RaftReady *out)
 	}
 	if (out->must_sync)
 		node->next.wanted = node->next.writes = true;
-	if (out->trusted)
+	if (out->recovered)
 	{
 		SIM_CHECK(world, node->recovering && sim_shadow_last(&node->durable) >=
 				  rlog_nonvoting_until(node->log),
@@ -378,7 +378,7 @@ take(SimNode *node)
 	sim_oracle_stepped(world, node);
 	more = out.hard_changed || out.nentries > 0 || out.nmsgs > 0 || out.nmsgs_after > 0 ||
 		out.commit_first != 0 || out.nloads > 0 || out.nreads > 0 || out.append_pending ||
-		out.truncate_from != 0 || out.reset_index != 0 || out.trusted;
+		out.truncate_from != 0 || out.reset_index != 0 || out.recovered;
 
 	for (size_t i = 0; i < out.nmsgs; i++)
 		send_one(node, &out.msgs[i]);
