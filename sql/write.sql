@@ -113,7 +113,7 @@ SELECT digest = quorum.table_digest('w') AS same FROM d;
 UPDATE w SET v = v + 1 WHERE id = 77;
 SELECT digest = quorum.table_digest('w') AS same FROM d;
 
-SELECT commits > 10 AS commits, conflicts, defects, outcome_unknown FROM quorum.stat_replication;
+SELECT commits > 10 AS commits, conflicts, defects, status_unknown FROM quorum.stat_replication;
 SELECT quorum.remove_table('w');
 SELECT entries() AS before \gset
 DELETE FROM w;

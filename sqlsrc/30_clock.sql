@@ -21,7 +21,7 @@ CREATE TYPE quorum.hlc (
 	RECEIVE = quorum.hlc_recv, SEND = quorum.hlc_send,
 	INTERNALLENGTH = 16, ALIGNMENT = double, STORAGE = plain
 );
-COMMENT ON TYPE quorum.hlc IS 'hybrid logical clock stamp: time/counter@node';
+COMMENT ON TYPE quorum.hlc IS 'hybrid logical clock timestamp: time/counter@node';
 
 CREATE FUNCTION quorum.hlc_eq(quorum.hlc, quorum.hlc) RETURNS boolean
 AS 'MODULE_PATHNAME' LANGUAGE C IMMUTABLE STRICT LEAKPROOF PARALLEL SAFE;
@@ -184,11 +184,11 @@ CREATE FUNCTION quorum.transaction_hlc() RETURNS quorum.hlc
 AS 'MODULE_PATHNAME', 'quorum_transaction_hlc' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
 COMMENT ON FUNCTION quorum.hlc_now() IS
-	'next stamp of this server: unique, after everything it has seen';
+	'next timestamp of this server: unique, after everything it has seen';
 COMMENT ON FUNCTION quorum.hlc_observe(quorum.hlc) IS
-	'move the clock past a stamp from elsewhere, and return the next one';
+	'move the clock past a timestamp from elsewhere, and return the next one';
 COMMENT ON FUNCTION quorum.transaction_hlc() IS
-	'stamp of this session''s last replicated commit';
+	'timestamp of this session''s last replicated commit';
 
 -- anyone may read the clock, not anyone may move it
 REVOKE ALL ON FUNCTION quorum.hlc_observe(quorum.hlc) FROM PUBLIC;

@@ -5,7 +5,7 @@
 -- members (src/lock/lock_apply.c).
 --
 
--- A row a grant that is held. token: index of the entry. node_id, boot and
+-- One row per held grant. token: index of the entry. node_id, incarnation and
 -- session name the owner; for a lease's they say who asked. Unsigned numbers
 -- of 64 bits are kept as the bigint of the same bits, times in milliseconds.
 CREATE TABLE quorum.lock_grant (
@@ -14,7 +14,7 @@ CREATE TABLE quorum.lock_grant (
 	token bigint NOT NULL,
 	mode smallint NOT NULL,
 	node_id bigint NOT NULL,
-	boot bigint NOT NULL,
+	incarnation bigint NOT NULL,
 	session bigint NOT NULL,
 	pid bigint NOT NULL,
 	lease uuid,
@@ -48,7 +48,7 @@ CREATE TABLE quorum.lock_lease (
 	index bigint NOT NULL,
 	ttl bigint NOT NULL,
 	node_id bigint NOT NULL,
-	boot bigint NOT NULL,
+	incarnation bigint NOT NULL,
 	pid bigint NOT NULL,
 	opened_at timestamptz NOT NULL,
 	name text COLLATE "C",

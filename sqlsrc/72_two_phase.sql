@@ -67,7 +67,7 @@ CREATE VIEW quorum.prepared_xacts AS SELECT * FROM quorum._prepared_xacts();
 GRANT SELECT ON quorum.prepared_xacts TO quorum_admin;
 
 -- Finishes what is prepared there as the log says; returns how many. Where the
--- transaction has not reached COMMIT, it is aborted for ever first. What is unknown
+-- transaction has not reached COMMIT, it is aborted forever first. What is unknown
 -- stays as it is, for a person.
 CREATE FUNCTION quorum.resolve_prepared_xacts(server name DEFAULT NULL, min_age interval DEFAULT '0') RETURNS integer
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$

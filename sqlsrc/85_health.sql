@@ -31,7 +31,7 @@ WITH s AS MATERIALIZED (
 			ELSE format('%s of %s voting members reached, %s', v.reached, v.voters, coalesce(s.leader || ' leads', 'no leader')) END AS detail,
 		CASE WHEN s.cluster_id IS NULL THEN 'Call quorum.create_cluster() or quorum.join_cluster().'
 			WHEN s.is_out THEN 'Use another member meanwhile; see the server log of this one.'
-			WHEN NOT s.has_quorum THEN 'Nothing can be committed. Start the other members, or mend the network; quorum.force_new_cluster() if they are lost for good.'
+			WHEN NOT s.has_quorum THEN 'Nothing can be committed. Start the other members, or repair the network; quorum.force_new_cluster() if they are lost permanently.'
 			WHEN s.leader IS NULL THEN 'An election should end within seconds.'
 			ELSE 'The next failure stops writes: bring the missing members back, or remove and replace them.' END AS hint
 	FROM s, v

@@ -109,7 +109,7 @@ wait_ms(long timeout_ms)
 	}
 }
 
-/* Has any process done something about the entry that cannot be applied? */
+/* Has the entry that cannot be applied been dealt with? */
 static bool
 stopped_entry_resolved(void)
 {
@@ -346,7 +346,7 @@ apply_entry(uint64 index, Batch *batch)
 		return;
 	}
 	if (entry.index != index)
-		elog(ERROR, "asked for entry " UINT64_FORMAT ", got " UINT64_FORMAT, index, entry.index);
+		elog(ERROR, "requested entry " UINT64_FORMAT ", got " UINT64_FORMAT, index, entry.index);
 	switch (entry.type)
 	{
 		case RAFT_ENTRY_NOOP:

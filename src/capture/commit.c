@@ -174,7 +174,7 @@ report_refused(const NodeAnswer *answer)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("transaction was aborted through quorum.xact_status before its COMMIT"),
 				 errdetail("%s", answer->message),
-				 errhint("Whoever did that may have repeated its work elsewhere: look before you retry.")));
+				 errhint("Its work may have been repeated elsewhere; check that before you retry.")));
 	stats_add(STAT_REFUSED, 1);
 	if (answer->conflict_key == 0)
 		stats_add(STAT_REFUSED_TOO_OLD, 1);
@@ -435,7 +435,7 @@ commit_pre_prepare(void)
 	if (id_given_out)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot PREPARE a transaction whose id was asked for"),
+				 errmsg("cannot PREPARE a transaction whose id was requested"),
 				 errdetail("quorum.execute_on, quorum.prepare_gid and quorum.current_xact_id do that. Its status would be \"aborted\"."),
 				 errhint("Use COMMIT.")));
 }

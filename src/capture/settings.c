@@ -72,7 +72,7 @@ session_define_settings(void)
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.row_locks",
 							 "Whom row locks keep waiting.",
-							 "certified: sessions of this server; the others' transactions conflict at COMMIT. cluster: everybody.",
+							 "certified: sessions of this server; the others' transactions conflict at COMMIT. cluster: sessions of all members.",
 							 &quorum_row_locks, QUORUM_ROW_LOCKS_CERTIFIED, row_locks_values,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.replicate_ddl",

@@ -104,7 +104,7 @@ static void
 report_not_applied(ReadLevel level, uint64 index)
 {
 	read_report_late(level, psprintf("The tables of this server are at entry " UINT64_FORMAT
-								" of the log, entry " UINT64_FORMAT " is asked for.",
+								" of the log, entry " UINT64_FORMAT " is required.",
 								node_applied_index(), index));
 }
 

@@ -142,8 +142,8 @@ ddltrial_report_objection(const MemberAnswer *answer)
 }
 
 /*
- * A statement that an older PostgreSQL does not know would stop all its members for
- * good. So at least one member of the oldest major version must have run the trial.
+ * A statement that an older PostgreSQL does not know would stop all its members
+ * permanently. So at least one member of the oldest major version must have run the trial.
  */
 static void
 require_oldest_major(const MemberAnswer *answers, int nanswers)

@@ -397,7 +397,7 @@ quorum_do_add_schema(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_UNDEFINED_SCHEMA),
 				 errmsg("schema \"%s\" does not exist on this server", name),
 				 errdetail("It became a replicated schema of the cluster."),
-				 errhint("Create it; applying goes on by itself.")));
+				 errhint("Create it; applying resumes automatically.")));
 	note_schema(name);
 	PG_RETURN_VOID();
 }

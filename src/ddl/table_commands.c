@@ -423,7 +423,7 @@ check_answer(Relation rel, const MemberAnswer *answer, const char *definition)
 	if (answer->rows == NULL)
 	{
 		ereport(WARNING,
-				(errmsg("member \"%s\" could not be asked about its table \"%s\": %s",
+				(errmsg("member \"%s\" could not be queried about its table \"%s\": %s",
 						answer->node_name, name, answer->message),
 				 errhint("Without an empty table of the same definition it will stop applying there.")));
 		return;
@@ -734,7 +734,7 @@ check_same_definition(Relation rel, const char *wanted)
 				 errmsg("table \"%s\" is defined differently on this server",
 						RelationGetRelationName(rel)),
 				 errdetail("Here: %s; in the cluster: %s.", have, wanted),
-				 errhint("Change the table on this server to that definition; applying goes on by itself.")));
+				 errhint("Change the table on this server to that definition; applying resumes automatically.")));
 }
 
 /*
@@ -761,7 +761,7 @@ check_empty(Relation rel)
 				 errmsg("table \"%s\" has rows on this server", RelationGetRelationName(rel)),
 				 errdetail("Its rows come from the member where quorum.add_table was called; "
 						   "rows of two members are never merged."),
-				 errhint("Empty the table on this server; applying goes on by itself.")));
+				 errhint("Empty the table on this server; applying resumes automatically.")));
 }
 
 /* copy: which one has the rows; NULL: they follow, or are there. */
@@ -782,7 +782,7 @@ add_here(FunctionCallInfo fcinfo, const char *copy, uint32 chunks, bool table_ha
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("table \"%s.%s\" does not exist on this server", schema, name),
 				 errdetail("It became a replicated table of the cluster: %s.", definition),
-				 errhint("Create it, empty, with that definition; applying goes on by itself.")));
+				 errhint("Create it, empty, with that definition; applying resumes automatically.")));
 	rel = relation_open(relid, ShareRowExclusiveLock);
 	check_kind(rel);
 	check_same_definition(rel, definition);

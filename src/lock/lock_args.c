@@ -45,14 +45,14 @@ lock_define_session_settings(void)
 							&quorum_lock_max_hold_ms, 0, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.lock_delay",
-							"For how long nobody gets a lock whose holder has lost it; 0: at once.",
+							"How long a lock stays unavailable after its holder has lost it; 0: no delay.",
 							"Counts for locks acquired from now on that are taken away from their "
 							"holder, not for those that are released.",
 							&quorum_lock_delay_ms, 0, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_lease_time",
 							"Longest time to live of a lease, and longest quorum.lock_delay that counts.",
-							"For so long a holder that is gone can keep everybody else from a lock.",
+							"This is how long a failed holder can block a lock.",
 							&quorum_max_lease_time_s, 24 * 3600, 1, 30 * 24 * 3600,
 							PGC_SUSET, GUC_UNIT_S, NULL, NULL, NULL);
 }
@@ -240,7 +240,7 @@ lock_check_result(const LockAnswer *answer)
 					(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 					 errmsg("too many locks and leases"),
 					 answer->message[0] ? errdetail("%s", answer->message) : 0,
-					 errhint("View quorum.lock_usage tells who has them.")));
+					 errhint("View quorum.lock_usage shows their holders.")));
 			break;
 		case LOCK_LEASE_EXISTS:
 			ereport(ERROR,

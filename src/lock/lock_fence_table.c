@@ -179,7 +179,7 @@ fence_trigger_refuse(Relation rel, Datum resource, int64 token, int64 seen)
 					TextDatumGetCString(resource), token, seen),
 			 errdetail("A row with the newer token was written to table \"%s\" before.",
 					   RelationGetRelationName(rel)),
-			 errhint("The lock was given to somebody else since: acquire it again.")));
+			 errhint("The lock was granted to another holder since: acquire it again.")));
 }
 
 /*

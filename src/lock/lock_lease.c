@@ -239,7 +239,7 @@ lock_wait_for_token(uint64 token)
 	if (!node_read_index(node_monotonic_us() + TOKEN_TIMEOUT_US, &known))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("whether token " UINT64_FORMAT " is good cannot be told now", token),
+				 errmsg("whether token " UINT64_FORMAT " is valid cannot be determined now", token),
 				 errdetail("This server has no contact with a majority of the cluster."),
 				 errhint("Retry when quorum.status shows has_quorum.")));
 	return token <= known && node_wait_applied(token, 0);

@@ -302,7 +302,7 @@ lk_check(const LkState *ls)
 			if (wrong != NULL)
 				return wrong;
 			if (key->refs == 0)
-				return "a key that nobody refers to";
+				return "an unreferenced key";
 			if (link_alone(&key->waits) != link_alone(&key->waited))
 				return "a key that is waited for and not listed so, or the other way round";
 			keys++;

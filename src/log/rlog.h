@@ -144,7 +144,7 @@ extern RlogStatus rlog_open(const RlogEnv *env, const char *dir, const RlogOptio
 extern RlogStatus rlog_salvage(const RlogEnv *env, const char *dir, const RlogOptions *options,
 							   Rlog **log, uint64_t *damaged, char *notice, char *error);
 
-/* 0: trusted. Survives restarts until rlog_resume_voting() is durable. */
+/* 0: voting. Survives restarts until rlog_resume_voting() is durable. */
 extern uint64_t rlog_nonvoting_until(const Rlog *log);
 extern RlogStatus rlog_resume_voting(Rlog *log);	/* queued, like the changes below */
 

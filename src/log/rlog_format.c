@@ -89,7 +89,7 @@
  *	  144	4		generation: records at or after the cut carry exactly this
  *				one; those before it, at most this one, never decreasing
  *	  148	4	0
- *	  152	8	not trusted until this index is acknowledged again; 0: trusted
+ *	  152	8	non-voting until this index is acknowledged again; 0: voting
  *	  160	n	configuration, opaque
  *
  * Mark (says only what is true, is never needed for what is not):

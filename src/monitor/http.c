@@ -70,7 +70,7 @@ monitor_define_settings(void)
 {
 	DefineCustomStringVariable("quorum.http_address",
 							   "Address (host:port) of health checks, metrics and the status page.",
-							   "Empty: none. Whoever reaches it may read them.",
+							   "Empty: none. Any client that can connect may read them.",
 							   &http_address, "",
 							   process_shared_preload_libraries_in_progress ? PGC_POSTMASTER : PGC_SUSET,
 							   0, http_check_address, NULL, NULL);

@@ -154,7 +154,7 @@ raft_check_invariants(const Raft *r)
 	if (r->role != RAFT_LEADER && r->uncommitted_bytes != 0)
 		return "only a leader has a quota in use";
 	if (r->role != RAFT_LEADER && r->leader == r->cfg.id)
-		return "who knows itself as the leader leads";
+		return "only a leader knows itself as the leader";
 	if (r->role == RAFT_LEADER)
 		return check_leader(r);
 	return NULL;

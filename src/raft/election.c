@@ -245,7 +245,7 @@ raft_tick_follower(Raft *r)
 		raft_start_prevote(r);
 		return;
 	}
-	/* no candidate leads here as far as this member knows */
+	/* there is no leader as far as this member knows */
 	raft_become_follower(r, r->hard.term, RAFT_NONE);
 	raft_reset_election_timer(r);
 }

@@ -231,7 +231,7 @@ best_successor(const Raft *r)
 	return RAFT_NONE;
 }
 
-/* Give up leadership, to a client that is ready for it where there is one. */
+/* Give up leadership, to a member that is ready for it where there is one. */
 static void
 hand_over(Raft *r)
 {

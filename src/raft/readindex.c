@@ -309,7 +309,7 @@ ask_quorum(Raft *r)
 	RAFT_ASSERT(r->round > r->wide_round && r->round > r->confirmed_round);
 }
 
-/* When a narrow round is late; INT64_MAX: no member waits for one. */
+/* When a narrow round is late; INT64_MAX: no read waits for one. */
 int64_t
 raft_narrow_deadline(const Raft *r)
 {

@@ -394,7 +394,7 @@ tablecopy_begin(Relation rel)
 	copy->relids = relations_with_rows(copy->relid, may_lose_old_versions() ? ShareRowExclusiveLock : ShareUpdateExclusiveLock);
 	copy->next_notice_us = node_monotonic_us() + NOTICE_EVERY_US;
 	if (!tablecopy_lock(copy->id))
-		elog(ERROR, "somebody holds the lock of copy %s", copy->id);
+		elog(ERROR, "another session holds the lock of copy %s", copy->id);
 	tablecopy_announce(copy, rel);
 
 	copy->sent = RegisterSnapshot(GetLatestSnapshot());

@@ -96,8 +96,8 @@ tablesync_join_check(const NodeSqlAddress *sql)
 
 /*
  * Would the table sync succeed? ERROR if not; nothing was done then. In a
- * subtransaction that ends here: locks on tables that are looked at would stand
- * blocking the table sync, while we wait for that.
+ * subtransaction that ends here: locks on tables that are inspected would
+ * block the table sync, while we wait for that.
  */
 static void
 check_first(const NodeSqlAddress *sql)
@@ -177,7 +177,7 @@ wait_until_voter(void)
 					 errmsg("the copy begins again: %s", detail + strlen(TABLESYNC_FAILED)) :
 					 errmsg("the copy fails again and again: %s", detail + strlen(TABLESYNC_FAILED)),
 					 same_failures < MAX_SAME_FAILURES ? 0 :
-					 errhint("It goes on in the background, and succeeds once that is put right; see quorum.status and quorum.join_progress.")));
+					 errhint("It continues in the background, and succeeds once that is corrected; see quorum.status and quorum.join_progress.")));
 		}
 		if (sum != last_sum || p.phase == TABLESYNC_INDEXES)
 			last_moved_us = now_us;

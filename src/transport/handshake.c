@@ -72,7 +72,7 @@ tp_refusal_text(TpRefusal why)
 		case TP_REFUSED_LOOPBACK:
 			return "a non-loopback address needs quorum.ssl or quorum.secret_file";
 		case TP_REFUSED_NO_CLUSTER:
-			return "the server asked is not part of a cluster";
+			return "the contacted server is not part of a cluster";
 		case TP_REFUSED_PROTOCOL:
 			return "malformed handshake";
 		case TP_REFUSED_INTERNAL:

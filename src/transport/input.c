@@ -37,7 +37,7 @@ send_raw(Conn *conn)
 	/* Only a peer that sends out of order makes us write twice at once. */
 	if (conn->stream.writing)
 	{
-		tp_conn_malformed(conn, "handshake out of turn");
+		tp_conn_malformed(conn, "handshake out of order");
 		return false;
 	}
 	status = tp_stream_write(&conn->stream, &buf, 1);

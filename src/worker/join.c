@@ -557,7 +557,7 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 	memset(&reply, 0, sizeof(reply));
 	reply.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
 	if (w->raft == NULL || w->leaving)
-		strlcpy(reply.message, "the server that was asked takes no part in a cluster now",
+		strlcpy(reply.message, "the contacted server takes no part in a cluster now",
 				sizeof(reply.message));
 	else if (join->version != WIRE_JOIN_VERSION)
 		strlcpy(reply.message, "the cluster runs another version of pg_quorum",

@@ -6,8 +6,8 @@
  * What is good before the first damaged record is kept, the rest is cut and
  * fetched from the leader again (rlog_salvage, RaftDisk.nonvoting_until).
  * Until everything is back the member neither votes nor campaigns: the others
- * may count on entries that it does not hold any more. That it is not to be
- * trusted is in the log's metadata, so that a restart on the way continues.
+ * may count on entries that it does not hold any more. This state is
+ * in the log's metadata, so that it survives a restart.
  *
  * The tables may be ahead of such a log: their transactions are in this
  * server's own WAL. The core hands out those entries once more; publishing goes
@@ -17,7 +17,7 @@
  * member's acknowledgement, whatever the log still knows of them.
  *
  * Worker.recovering is the Raft worker's own. It is set when a log is opened
- * that is not trusted, and cleared together with rlog_resume_voting(). A crash leaves
+ * that has lost entries, and cleared together with rlog_resume_voting(). A crash leaves
  * it to the metadata.
  *
  *-------------------------------------------------------------------------

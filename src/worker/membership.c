@@ -702,7 +702,7 @@ admin_run(Worker *w)
 	}
 }
 
-/* This member stops running: no member is to wait for it. */
+/* This member stops running: fail the requests that wait for it. */
 void
 admin_drop(Worker *w)
 {

@@ -39,7 +39,7 @@
 
 static Worker worker;
 
-/* No member is here any more: sessions must not take us for a leader. */
+/* The worker exits: sessions must not take us for a leader. */
 static void
 on_exit_worker(int code, Datum arg)
 {

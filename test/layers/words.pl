@@ -16,6 +16,7 @@ foreach my $file (@files)
 	open my $in, '<', $file or die "$file: $!\n";
 	my $text = do { local $/; <$in> };
 
+	$text =~ s/\s*\n[\s*]*/ /g;
 	next unless "$file $text" =~ /(?<![a-z])($retired)s?(?![a-z])/i;
 	print "  $file: \"$1\"; see doc/glossary.md\n";
 	$failed++;

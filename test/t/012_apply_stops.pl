@@ -45,7 +45,7 @@ sub goes_on
 $node->stop('fast');
 $c->only_on($c->node($_), 'CREATE TABLE elsewhere (id int PRIMARY KEY)') for 1, 2;
 $c->wait_for_leader($c->node(1), $c->node(2));
-like(($c->try_sql($c->node(1), q(SELECT quorum.add_table('elsewhere'))))[2], qr/WARNING.*"n3" could not be asked/,
+like(($c->try_sql($c->node(1), q(SELECT quorum.add_table('elsewhere'))))[2], qr/WARNING.*"n3" could not be queried/,
 	'a member that could not be asked is named');
 $c->restart($node);
 stops('a table that is missing', qr/elsewhere.* does not exist/);

@@ -76,7 +76,7 @@ cmp_ok($updates, '>', 0, 'and updates');
 note("$changes schema changes, $updates updates");
 $c->settle;
 $c->tables_equal([ 'r', 's', 't' ], 'all equal at the end');
-is($here->safe_psql($db, 'SELECT defects, outcome_unknown FROM quorum.stat_replication'), '0|0', 'no outcome was unknown');
+is($here->safe_psql($db, 'SELECT defects, status_unknown FROM quorum.stat_replication'), '0|0', 'no outcome was unknown');
 
 # --- what another server commits by itself does not go with what may be refused ---
 

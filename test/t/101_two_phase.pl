@@ -84,7 +84,7 @@ $two->safe_psql($db, 'SET quorum.replicate_ddl = off; CREATE TABLE taken (id int
 $c->fails_with($one, 'BEGIN; ' . transfer(10) . '; CREATE TABLE taken (id int PRIMARY KEY); COMMIT', '42P07', qr/taken/, 'refused by another member');
 is($crm->safe_psql('postgres', $prepared), '0', 'nothing was prepared for it');
 $c->fails_with($one, 'BEGIN; ' . transfer(10) . q(; PREPARE TRANSACTION 'x'), '0A000', undef, 'cannot itself be prepared');
-$c->fails_with($one, q(BEGIN; SELECT quorum.prepare_gid(); PREPARE TRANSACTION 'x'), '0A000', qr/id was asked for/, 'nor one whose id others have');
+$c->fails_with($one, q(BEGIN; SELECT quorum.prepare_gid(); PREPARE TRANSACTION 'x'), '0A000', qr/id was requested/, 'nor one whose id others have');
 is(amounts(), '980 1021', 'and nothing was changed');
 
 # two databases of one server in one transaction; what waits in one is not looked for in the other
