@@ -57,7 +57,6 @@
 #if PG_VERSION_NUM < 170000
 typedef int ProcNumber;
 
-#define INVALID_PROC_NUMBER (-1)
 #define compat_my_procno() (MyProc->pgprocno)
 #define compat_proc_procno(proc) ((proc)->pgprocno)
 #define compat_proc_lxid(proc) ((proc)->lxid)
@@ -320,8 +319,10 @@ compat_wait_event(const char *name, int number)
 #endif
 }
 
-/* From libpq/libpq.h, which cannot be included without the headers of Kerberos. */
-extern bool pq_check_connection(void);
+/* 17: returns the number of bytes */
+#if PG_VERSION_NUM >= 170000
+#define pq_buffer_has_data() (pq_buffer_remaining_data() > 0)
+#endif
 
 /* Neither autovacuum nor a background worker. 17: backend ids became process numbers (024c521117) */
 static inline bool

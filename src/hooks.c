@@ -39,6 +39,7 @@
 #include "applier/applier.h"
 #include "apply/apply.h"
 #include "capture/capture.h"
+#include "lib/client_socket.h"
 #include "session/session.h"
 #include "tables/tables.h"
 #include "clock/clock.h"
@@ -62,6 +63,7 @@ static ExecutorStart_hook_type prev_executor_start = NULL;
 static ExecutorRun_hook_type prev_executor_run = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
 static object_access_hook_type prev_object_access = NULL;
+static const PQcommMethods *prev_comm_methods = NULL;
 
 const DdlCallbacks ddl_callbacks = {
 	.lock_tables = ddl_lock_acquire,
@@ -701,6 +703,31 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 	two_phase_end();
 }
 
+/* ---------- messages to the client ---------- */
+
+/* The last message was ReadyForQuery in a transaction block, and is not flushed yet. */
+static bool becomes_idle_in_transaction = false;
+
+static int
+client_putmessage(char type, const char *data, size_t len)
+{
+	becomes_idle_in_transaction = type == 'Z' && data[0] != 'I';
+	return prev_comm_methods->putmessage(type, data, len);
+}
+
+static int
+client_flush(void)
+{
+	bool		idle = becomes_idle_in_transaction;
+	int			result;
+
+	becomes_idle_in_transaction = false;
+	result = prev_comm_methods->flush();
+	if (idle && result == 0)
+		conflict_wait_for_client();
+	return result;
+}
+
 /* ---------- invalidation ---------- */
 
 static void
@@ -711,7 +738,6 @@ relation_invalidated(Datum arg, Oid relid)
 	tables_relation_invalidated(relid);
 	sequences_relation_invalidated(relid);
 	token_key_relation_invalidated(relid);
-	conflict_relation_invalidated(relid);
 }
 
 static void
@@ -734,6 +760,12 @@ hooks_install_invalidation(void)
 void
 hooks_install(void)
 {
+	static PQcommMethods comm_methods;
+
+	comm_methods = *PqCommMethods;
+	comm_methods.putmessage = client_putmessage;
+	comm_methods.flush = client_flush;
+	INSTALL(PqCommMethods, prev_comm_methods, &comm_methods);
 	INSTALL(shmem_request_hook, prev_shmem_request, shmem_request);
 	INSTALL(shmem_startup_hook, prev_shmem_startup, shmem_startup);
 	INSTALL(planner_hook, prev_planner, plan_query);

@@ -43,6 +43,7 @@
 #include "capture/capture.h"
 #include "compat.h"
 #include "ddl/ddl.h"
+#include "lib/client_socket.h"
 #include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);

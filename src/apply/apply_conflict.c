@@ -13,9 +13,8 @@
  *	  that no exception block between takes it for something else. Between
  *	  statements there is no SIGINT: an error while COMMIT is being parsed would
  *	  leave the transaction open, and drivers take a COMMIT that failed for its end;
- *	- by an invalidation message of our own and a catch-up interrupt, when it is
- *	  idle in a transaction: it rolls back where it waits for its client, and
- *	  the next statement gets 40001 (apply_conflict_report.c);
+ *	- by its latch, when it is idle in a transaction: it rolls back where it waits
+ *	  for its client, and the next statement gets 40001 (apply_conflict_report.c);
  *	- by SIGTERM, when it is still blocking after DOOM_TERMINATE_US.
  *
  * Left alone: a session that waits for its verdict. Certification knows of the
@@ -49,9 +48,7 @@
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
-#include "storage/procsignal.h"
 #include "storage/shmem.h"
-#include "storage/sinval.h"
 #include "utils/memutils.h"
 
 #include "apply/apply.h"
@@ -273,19 +270,6 @@ conflict_raise(uint64 index, const char *table)
 
 /* ---------- the Raft worker's side ---------- */
 
-static void
-wake_idle(PGPROC *proc, int pid)
-{
-	SharedInvalidationMessage msg;
-
-	memset(&msg, 0, sizeof(msg));
-	msg.rc.id = SHAREDINVALRELCACHE_ID;
-	msg.rc.dbId = InvalidOid;
-	msg.rc.relId = CONFLICT_INVAL_RELID;
-	SendSharedInvalidMessages(&msg, 1);
-	(void) SendProcSignal(pid, PROCSIG_CATCHUP_INTERRUPT, INVALID_PROC_NUMBER);
-}
-
 /* Unless it is between two statements, where it looks by itself. */
 static void
 conflict_cancel(PGPROC *proc, int pid, ConflictSlot *slot, int64 doomed_for_us)
@@ -330,8 +314,7 @@ conflict_doom(PGPROC *proc, int pid, uint64 index, int64 now_us)
 		return;
 	}
 	conflict_cancel(proc, pid, slot, doomed_for_us);
-	wake_idle(proc, pid);
-	/* it may be waiting for its verdict or for its place in commit order */
+	/* it may be waiting for its client, its verdict or its place in commit order */
 	SetLatch(&proc->procLatch);
 }
 

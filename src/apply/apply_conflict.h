@@ -15,9 +15,6 @@ extern int	quorum_max_apply_delay_ms;
 
 #include "nodes/nodes.h"
 
-/* No relation has this OID; it reaches every process's callback, and only ours reacts to it. */
-#define CONFLICT_INVAL_RELID	((Oid) 1)
-
 #define CONFLICT_MESSAGE "transaction was aborted in favour of one that was ordered before it in the cluster"
 #define CONFLICT_HINT "The transaction might succeed if retried."
 
@@ -57,7 +54,7 @@ extern void conflict_before_utility(Node *stmt);
 extern void conflict_after_utility(Node *stmt);
 extern void conflict_before_run(void);	/* inside the statement; throws if it must not go on */
 extern void conflict_watch_errors(void);	/* outside of PG_TRY blocks */
-extern void conflict_relation_invalidated(Oid relid);
+extern void conflict_wait_for_client(void);	/* after ReadyForQuery, in a transaction block */
 
 extern _Noreturn void conflict_raise(uint64 index, const char *table);
 

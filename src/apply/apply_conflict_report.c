@@ -17,27 +17,27 @@
  * executed, and so is COMMIT. A failed transaction in its place would refuse
  * the Parse message of the extended protocol, an answer that drivers and poolers take for
  * a fault of the statement that they prepare. What the transaction had made is missing by then: an
- * error that says so before the statement is executed is renamed. That the session is
- * idle is known from its own status entry, hence needs track_activities;
- * without it apply_conflict.c ends the session.
+ * error that says so before the statement is executed is renamed.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/proc.h"
+#include "storage/sinval.h"
 #include "tcop/utility.h"
 #include "utils/backend_status.h"
 #include "utils/elog.h"
-#include "utils/inval.h"
 
 #include "apply/apply.h"
 #include "compat.h"
 #include "apply/apply_conflict.h"
+#include "lib/client_socket.h"
 #include "session/session.h"
 
 static int	nesting = 0;
@@ -194,19 +194,49 @@ roll_back_idle(void)
 	pgstat_report_activity(STATE_IDLEINTRANSACTION_ABORTED, NULL);
 }
 
+/* Could there be input that polling the socket does not show? GSSAPI's buffer cannot be inspected. */
+static bool
+client_input_may_be_buffered(void)
+{
+#ifdef USE_OPENSSL
+	if (MyProcPort->ssl_in_use && SSL_pending(MyProcPort->ssl) > 0)
+		return true;
+#endif
+	return pq_buffer_has_data() || (MyBEEntry->st_gss && MyBEEntry->st_gssstatus->gss_enc);
+}
+
 /*
- * Rolling back in an invalidation callback is deliberate. A backend that waits for its client
- * ignores a cancel, and ProcessClientReadInterrupt() calls no other hook of an extension. The
- * alternative is hot standby's: to terminate the session, which pools and pgbench do not survive.
- * The conditions ensure that no statement is on the stack.
+ * Waits in place of secure_read(), which calls no hook, and reads nothing. Only PostgresMain()
+ * and ReadyForQuery() are on the stack, so the transaction can be rolled back safely.
+ *
+ * Interrupts are served as in ProcessClientReadInterrupt(). A cancel stays pending, and the main
+ * loop discards it. Recovery conflicts of a standby need the main loop's own wait.
  */
 void
-conflict_relation_invalidated(Oid relid)
+conflict_wait_for_client(void)
 {
-	if (relid != CONFLICT_INVAL_RELID || MyBackendType != B_BACKEND ||
-		!conflict_is_doomed() || !IsTransactionBlock() ||
-		IsAbortedTransactionBlockState() ||
-		MyBEEntry == NULL || MyBEEntry->st_state != STATE_IDLEINTRANSACTION)
+	WaitEvent	event;
+
+	if (MyBackendType != B_BACKEND || RecoveryInProgress() || client_input_may_be_buffered())
 		return;
-	roll_back_idle();
+
+	/* The failed subtransaction may have had the lock. If not, the latch is set again. */
+	if (IsAbortedTransactionBlockState())
+		ResetLatch(MyLatch);
+	HOLD_CANCEL_INTERRUPTS();
+	for (;;)
+	{
+		CheckClientConnectionPending = false;
+		CHECK_FOR_INTERRUPTS();
+		if (catchupInterruptPending)
+			ProcessCatchupInterrupt();
+		ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, NULL);
+		(void) WaitEventSetWait(FeBeWaitSet, -1, &event, 1, WAIT_EVENT_CLIENT_READ);
+		if ((event.events & WL_LATCH_SET) == 0)
+			break;				/* input, end of file or postmaster death */
+		ResetLatch(MyLatch);
+		if (conflict_is_doomed())
+			roll_back_idle();
+	}
+	RESUME_CANCEL_INTERRUPTS();
 }
