@@ -84,10 +84,6 @@ static uint64 skipped_index = 0;
 
 static RlogReader *reader = NULL;
 
-/* arrays that a record is read into */
-static WsColumn *old_columns;
-static WsColumn *new_columns;
-static uint32_t *truncate_ids;
 static WsRecord *record;
 
 static char last_reason[NODE_DETAIL_LEN];
@@ -269,9 +265,6 @@ apply_data(const RlogRecord *entry, Batch *batch)
 				async_batch_apply(record, entry->index, xact_id.node, batch->timestamp);
 				batch->closed = true;
 				break;
-			case 'C':
-				tablecopy_keep_chunk(record);
-				break;
 			case 'G':
 				ddl_lock_apply_record(record);
 				batch->closed = true;
@@ -350,9 +343,7 @@ apply_entry(uint64 index, Batch *batch)
 	switch (entry.type)
 	{
 		case RAFT_ENTRY_NOOP:
-			break;
 		case RAFT_ENTRY_CONF:
-			tablecopy_recheck(); /* a removed member finishes nothing */
 			break;
 		case RAFT_ENTRY_DATA:
 			apply_data(&entry, batch);
@@ -651,13 +642,11 @@ main_loop(void)
 			close_reader();		/* the log may be another one */
 			entry_callbacks.forget();	/* a table sync brings tables of its own */
 			indexjob_recheck();
-			tablecopy_recheck();
 			continue;
 		}
 		if (entry_callbacks.hand_over_wanted())
 			entry_callbacks.hand_over(node_applied_index());
 		indexjob_work();
-		tablecopy_work();
 		if (!quorum_debug_apply_hold && node_apply_next(&first))
 			apply_from(first);
 		else
@@ -793,13 +782,7 @@ prepare_reading(void)
 {
 	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
 
-	old_columns = palloc_array(WsColumn, WS_MAX_COLUMNS);
-	new_columns = palloc_array(WsColumn, WS_MAX_COLUMNS);
-	truncate_ids = palloc_array(uint32_t, WS_MAX_TRUNCATE);
-	record = palloc0_object(WsRecord);
-	record->old_tuple.cols = old_columns;
-	record->new_tuple.cols = new_columns;
-	record->table_ids = truncate_ids;
+	record = apply_make_record();
 	MemoryContextSwitchTo(old);
 }
 

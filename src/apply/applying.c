@@ -121,3 +121,14 @@ apply_shmem_init(void)
 	pg_atomic_init_u32(&apply_shared->announced, 0);
 	pg_atomic_init_u32(&apply_shared->failed_starts, 0);
 }
+
+WsRecord *
+apply_make_record(void)
+{
+	WsRecord   *record = palloc0_object(WsRecord);
+
+	record->old_tuple.cols = palloc_array(WsColumn, WS_MAX_COLUMNS);
+	record->new_tuple.cols = palloc_array(WsColumn, WS_MAX_COLUMNS);
+	record->table_ids = palloc_array(uint32_t, WS_MAX_TRUNCATE);
+	return record;
+}

@@ -19,18 +19,12 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
-#include "access/table.h"
-#include "access/tableam.h"
 #include "access/xact.h"
-#include "catalog/pg_inherits.h"
-#include "catalog/pg_class.h"
 #include "commands/trigger.h"
 #include "executor/tuptable.h"
 #include "miscadmin.h"
 #include "replication/origin.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
-#include "utils/snapmgr.h"
 
 #include "apply/apply.h"
 #include "session/session.h"
@@ -165,57 +159,4 @@ quorum_capture(PG_FUNCTION_ARGS)
 						command_of(trigger->tg_trigslot, true));
 	}
 	return PointerGetDatum(NULL);
-}
-
-/*
- * A table that becomes replicated brings its rows along, as inserts of the
- * same entry. The caller holds a lock that keeps writers out, and the
- * exclusive key of the table stands for all rows.
- */
-static void
-capture_rows_of(Oid relid)
-{
-	Relation	rel = table_open(relid, AccessShareLock);
-
-	if (RELKIND_HAS_STORAGE(rel->rd_rel->relkind))
-	{
-		RelPlan    *plan = keys_plan(rel);
-		TupleTableSlot *slot = table_slot_create(rel, NULL);
-		TableScanDesc scan = table_beginscan(rel, GetActiveSnapshot(), 0, NULL);
-		MemoryContext per_row = AllocSetContextCreate(CurrentMemoryContext,
-													  "rows of a new replicated table",
-													  ALLOCSET_DEFAULT_SIZES);
-		CommandId	cid = GetCurrentCommandId(false);
-
-		while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
-		{
-			MemoryContext old = MemoryContextSwitchTo(per_row);
-
-			CHECK_FOR_INTERRUPTS();
-			keys_try_row(plan, slot);
-			rowcodec_insert(plan, slot, cid);
-			MemoryContextSwitchTo(old);
-			MemoryContextReset(per_row);
-		}
-		table_endscan(scan);
-		ExecDropSingleTupleTableSlot(slot);
-		MemoryContextDelete(per_row);
-	}
-	table_close(rel, NoLock);
-}
-
-void
-capture_existing_rows(Relation rel)
-{
-	List	   *relids;
-	ListCell   *lc;
-
-	PushActiveSnapshot(GetLatestSnapshot());
-	if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
-		relids = find_all_inheritors(RelationGetRelid(rel), AccessShareLock, NULL);
-	else
-		relids = list_make1_oid(RelationGetRelid(rel));
-	foreach(lc, relids)
-		capture_rows_of(lfirst_oid(lc));
-	PopActiveSnapshot();
 }

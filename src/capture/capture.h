@@ -28,7 +28,12 @@
 
 /* capture.c */
 extern void capture_prepare(RelPlan *plan);
+
+/* existing_rows.c */
 extern void capture_existing_rows(Relation rel);
+extern bool staged_rows_needed(Oid relid);	/* too large for capture_existing_rows()? */
+extern char *staged_rows_capture(Relation rel, int *chunks);
+extern void staged_rows_apply(Datum id, int chunks, uint32 table_id);
 
 /* async_capture.c; the second one before a statement changes a synchronous table */
 extern void async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command);

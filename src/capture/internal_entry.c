@@ -35,6 +35,30 @@ put_payload(StringInfo to, const char *statement, bool alone, uint64 key, uint64
 	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
 }
 
+void
+logentry_report_failure(const NodeAnswer *answer)
+{
+	switch (answer->verdict)
+	{
+		case NODE_DOOMED:
+			conflict_report_doomed();
+		case NODE_WITHDRAWN:
+			CHECK_FOR_INTERRUPTS();
+			ereport(ERROR,
+					(errcode(ERRCODE_QUERY_CANCELED),
+					 errmsg("canceling statement due to user request")));
+		case NODE_TOO_LARGE:
+			ereport(ERROR,
+					(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+					 errmsg("the request is too large for one log entry")));
+		case NODE_NOT_MEMBER:
+			node_require_member();
+			/* FALLTHROUGH */
+		default:
+			node_report_no_quorum(answer->message, "No leader took the request in time.");
+	}
+}
+
 /* False: refused, and *index is that of the entry which was first. */
 static bool
 internal_entry_submit(const char *statement, bool alone, uint64 key, uint64 snapshot_index, uint64 *index)
@@ -59,13 +83,6 @@ internal_entry_submit(const char *statement, bool alone, uint64 key, uint64 snap
 		case NODE_REFUSED:
 			*index = answer.conflict_index;
 			return false;
-		case NODE_DOOMED:
-			conflict_report_doomed();
-		case NODE_WITHDRAWN:
-			CHECK_FOR_INTERRUPTS();
-			ereport(ERROR,
-					(errcode(ERRCODE_QUERY_CANCELED),
-					 errmsg("canceling statement due to user request")));
 		case NODE_UNKNOWN:
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
@@ -73,15 +90,8 @@ internal_entry_submit(const char *statement, bool alone, uint64 key, uint64 snap
 					 answer.message[0] ? errdetail("%s", answer.message) : 0,
 					 errhint("Ask for it later with SELECT quorum.xact_status('%s').",
 							 node_xact_id_out(xact_id))));
-		case NODE_TOO_LARGE:
-			ereport(ERROR,
-					(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-					 errmsg("the request is too large for one log entry")));
-		case NODE_NOT_MEMBER:
-			node_require_member();
-			/* FALLTHROUGH */
 		default:
-			node_report_no_quorum(answer.message, "No leader took the statement in time.");
+			logentry_report_failure(&answer);
 	}
 }
 

@@ -11,6 +11,8 @@
 
 #include "postgres.h"
 
+#include "session/session.h"
+
 /*
  * Put one statement into the log. Each member's apply worker runs it, this one's
  * too, as superuser, at the entry's place; it must call a function that is
@@ -36,6 +38,9 @@ extern bool logentry_submit_certified(const char *statement, uint64 key, uint64 
 
 /* The same without waiting for the verdict. Does not throw. */
 extern void logentry_send_certified(const char *statement, uint64 key, uint64 snapshot_index);
+
+/* The error for an entry that node_submit() could not put into the log. */
+extern _Noreturn void logentry_report_failure(const NodeAnswer *answer);
 
 /* For the functions that such statements call: ERROR outside the apply worker. */
 extern void logentry_require_applying(const char *function);

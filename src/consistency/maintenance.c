@@ -4,8 +4,9 @@
  *		The maintenance worker: periodic work that has to wait for the disk.
  *
  * It renews the clocks' persisted bounds, appends to the transaction status log
- * (sqlsrc/55_xact_status.sql), and enforces quorum.xact_status_retention. A long
- * statement here cannot endanger the clocks: a tick that reaches its bound renews it.
+ * (sqlsrc/55_xact_status.sql), enforces quorum.xact_status_retention and deletes staged rows
+ * (capture/existing_rows.c).
+ * A long statement here cannot endanger the clocks: a tick that reaches its bound renews it.
  *
  * The Raft log is truncated only up to the archived index, which is published after
  * the WAL of a batch is flushed. All state is in tables, so a crash loses nothing.
@@ -151,6 +152,26 @@ maintenance_expire(void)
 								 before, BATCH_KEYS), &count) == NULL && count == BATCH_KEYS;
 }
 
+/* Runs no query while there are no staged rows and the log stands still. True: there may be more. */
+static bool
+maintenance_expire_staged_rows(int64 now_us)
+{
+	static uint64 empty_at_index = 0;
+	static int64 next_us = 0;
+	uint64		applied = node_applied_index();
+	uint64		count = 1;
+
+	if (applied == empty_at_index || now_us < next_us)
+		return false;
+	(void) maintenance_run("SELECT EXISTS (TABLE quorum.staged_rows)::int", &count);
+	if (count == 0)
+		empty_at_index = applied;
+	else if (maintenance_run(psprintf("SELECT quorum._expire_staged_rows(%u)", node_id()), &count) == NULL && count > 0)
+		return true;
+	next_us = now_us + MIN_EXPIRE_US;
+	return false;
+}
+
 void
 maintenance_main(Datum arg)
 {
@@ -180,7 +201,7 @@ maintenance_main(Datum arg)
 				maintenance_connect();
 			MemoryContextReset(context);
 			MemoryContextSwitchTo(context);
-			if (maintenance_archive(now_us))
+			if (maintenance_archive(now_us) || maintenance_expire_staged_rows(now_us))
 				sleep_ms = 0;
 			if (now_us >= expire_us && maintenance_expire())
 				sleep_ms = 0;

@@ -29,7 +29,6 @@
 #include "tables/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
-#include "tablesync/tablesync.h"
 
 /* ADD COLUMN and SET DEFAULT in one statement: the catalog will not show what filled the column. */
 static bool
@@ -102,17 +101,6 @@ inspect_columns(DdlPlan *plan, const AlterTableStmt *stmt, Oid relid)
 	relation_close(rel, AccessShareLock);
 }
 
-/* More than one entry should have: the table is added again, and its rows go ahead in chunks. */
-static bool
-is_large(Oid relid)
-{
-	Relation	rel = relation_open(relid, NoLock);
-	bool		large = tablecopy_is_due(rel);
-
-	relation_close(rel, NoLock);
-	return large;
-}
-
 /* After the statement, before its record. */
 void
 ddlrows_empty(DdlPlan *plan)
@@ -151,8 +139,9 @@ ddlrows_empty(DdlPlan *plan)
 		}
 		if (numbers != NIL)
 			truncate_put(numbers, false);
+		/* a large table is added again, with staged rows */
 		foreach(lc, plan->computed)
-			if (is_large(lfirst_oid(lc)))
+			if (staged_rows_needed(lfirst_oid(lc)))
 				table_command_remove(lfirst_oid(lc));
 	}
 }

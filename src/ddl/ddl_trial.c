@@ -81,24 +81,13 @@ PG_FUNCTION_INFO_V1(quorum_try_statements);
 
 /* ---------- origin ---------- */
 
-static WsRecord *
-make_record(void)
-{
-	WsRecord   *record = palloc0_object(WsRecord);
-
-	record->old_tuple.cols = palloc_array(WsColumn, WS_MAX_COLUMNS);
-	record->new_tuple.cols = palloc_array(WsColumn, WS_MAX_COLUMNS);
-	record->table_ids = palloc_array(uint32_t, WS_MAX_TRUNCATE);
-	return record;
-}
-
 /* The records of statements, as they are in the write set. */
 static void
 copy_statements(const NodePart *records, uint32 nrecords, StringInfo to)
 {
 	WsReader	rd = {.data = records->data, .len = records->len,
 	.kind = WS_KIND_TRANSACTION, .nrecords = nrecords};
-	WsRecord   *record = make_record();
+	WsRecord   *record = apply_make_record();
 
 	for (;;)
 	{
@@ -408,7 +397,7 @@ join_apply_worker(void)
 static bool
 is_passed_over(const WsRecord *record)
 {
-	static const char *const texts[] = {"SELECT quorum._setval(", "SELECT quorum._add_table_copied(",
+	static const char *const texts[] = {"SELECT quorum._setval(", "SELECT quorum._add_table_staged(",
 	"SELECT quorum._truncate_partition("};
 
 	for (int i = 0; i < lengthof(texts); i++)
@@ -447,7 +436,7 @@ run_statements(const bytea *statements)
 {
 	WsReader	rd = {.data = (const uint8_t *) VARDATA_ANY(statements), .len = VARSIZE_ANY_EXHDR(statements),
 	.kind = WS_KIND_TRANSACTION, .nrecords = PG_UINT32_MAX};
-	WsRecord   *record = make_record();
+	WsRecord   *record = apply_make_record();
 
 	while (rd.pos < rd.len && ws_read_record(&rd, record))
 	{

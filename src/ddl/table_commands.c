@@ -8,7 +8,7 @@
  * quorum.replicated_table are never deleted, so no number comes back.
  *
  * The rows that a small table has here follow the statement in the same entry as
- * inserts; those of a larger one have gone ahead of it (add_table_rows.h). The
+ * inserts; those of a larger one are staged (capture/existing_rows.c). The
  * other members require an empty table of the same definition: they are checked
  * beforehand (cluster_query.h), and a mismatch is an error here. Only a member
  * that is unreachable, or changes its table concurrently, may fail when it
@@ -63,7 +63,6 @@ PG_FUNCTION_INFO_V1(quorum_add_table);
 PG_FUNCTION_INFO_V1(quorum_remove_table);
 PG_FUNCTION_INFO_V1(quorum_table_state);
 PG_FUNCTION_INFO_V1(quorum_do_add_table);
-PG_FUNCTION_INFO_V1(quorum_do_add_table_copied);
 PG_FUNCTION_INFO_V1(quorum_do_remove_table);
 
 #define CATCH_UP_US INT64CONST(5000000)
@@ -561,19 +560,18 @@ add_checked_table(Oid relid, AddedRows where)
 	Relation	rel = relation_open(relid, NoLock);
 	char	   *definition = table_command_definition(relid);
 	uint32		table_id;
-	TableCopy  *copy = NULL;
+	char	   *staged = NULL;
+	int			chunks = 0;
 	StringInfoData statement;
 
-	if (where != ROWS_EVERYWHERE && tablecopy_is_due(rel))
-		copy = tablecopy_begin(rel);
-	LockRelationOid(relid, ShareRowExclusiveLock);
-	if (copy)
+	if (where != ROWS_EVERYWHERE && staged_rows_needed(relid))
 	{
-		tablecopy_finish(copy);
+		staged = staged_rows_capture(rel, &chunks);
 		writeset_contents.table_scans = true;
 		if (where == ROWS_HERE)
 			check_others(rel);	/* that took a while */
 	}
+	LockRelationOid(relid, ShareRowExclusiveLock);
 
 	table_id = next_table_id();
 	rel = table_command_make_triggers(table_id, drop_leftover_triggers(rel), false);
@@ -581,12 +579,12 @@ add_checked_table(Oid relid, AddedRows where)
 	sequences_note_table(relid);
 
 	initStringInfo(&statement);
-	appendStringInfo(&statement, "SELECT quorum.%s(%u, %s, %s, %s", copy ? "_add_table_copied" : "_add_table", table_id,
+	appendStringInfo(&statement, "SELECT quorum.%s(%u, %s, %s, %s", staged ? "_add_table_staged" : "_add_table", table_id,
 					 quote_literal_cstr(get_namespace_name(RelationGetNamespace(rel))),
 					 quote_literal_cstr(RelationGetRelationName(rel)),
 					 quote_literal_cstr(definition));
-	if (copy)
-		appendStringInfo(&statement, ", %s, %u", quote_literal_cstr(tablecopy_id(copy)), tablecopy_chunks(copy));
+	if (staged)
+		appendStringInfo(&statement, ", %s, %d", quote_literal_cstr(staged), chunks);
 	else if (where == ROWS_EVERYWHERE || where == ROWS_REPLACED)
 		appendStringInfoString(&statement, ", true");
 	appendStringInfoChar(&statement, ')');
@@ -595,7 +593,7 @@ add_checked_table(Oid relid, AddedRows where)
 	if (where == ROWS_REPLACED)
 		ddl_put_own_statement(psprintf("SELECT quorum._truncate_partition(%s, false)", quote_literal_cstr(qualified_name(rel))));
 	ddl_put_own_statement(statement.data);
-	if (!copy && where != ROWS_EVERYWHERE)
+	if (!staged && where != ROWS_EVERYWHERE)
 		capture_existing_rows(rel);
 	relation_close(rel, NoLock);
 }
@@ -764,9 +762,9 @@ check_empty(Relation rel)
 				 errhint("Empty the table on this server; applying resumes automatically.")));
 }
 
-/* copy: which one has the rows; NULL: they follow, or are there. */
-static void
-add_here(FunctionCallInfo fcinfo, const char *copy, uint32 chunks, bool table_has_rows)
+/* Both _add_table(..., rows_are_there) and _add_table_staged(..., staging_id, chunks). */
+Datum
+quorum_do_add_table(PG_FUNCTION_ARGS)
 {
 	uint32		table_id = (uint32) PG_GETARG_INT32(0);
 	char	   *schema = text_to_cstring(PG_GETARG_TEXT_PP(1));
@@ -774,6 +772,7 @@ add_here(FunctionCallInfo fcinfo, const char *copy, uint32 chunks, bool table_ha
 	char	   *definition = text_to_cstring(PG_GETARG_TEXT_PP(3));
 	Oid			namespace_id = get_namespace_oid(schema, true);
 	Oid			relid = OidIsValid(namespace_id) ? get_relname_relid(name, namespace_id) : InvalidOid;
+	bool		staged = PG_NARGS() == 6;
 	Relation	rel;
 
 	require_applying("_add_table");
@@ -786,31 +785,14 @@ add_here(FunctionCallInfo fcinfo, const char *copy, uint32 chunks, bool table_ha
 	rel = relation_open(relid, ShareRowExclusiveLock);
 	check_kind(rel);
 	check_same_definition(rel, definition);
-	if (!table_has_rows)
+	if (staged || !PG_GETARG_BOOL(4))
 		check_empty(rel);
 	rel = drop_leftover_triggers(rel);
 	register_table(table_id, rel);
-	if (copy)
-	{
-		tablecopy_load(copy, chunks, table_id);
-		tablecopy_note_added(copy);
-	}
+	if (staged)
+		staged_rows_apply(PG_GETARG_DATUM(4), PG_GETARG_INT32(5), table_id);
 	rel = table_command_make_triggers(table_id, rel, false);
 	relation_close(rel, NoLock);
-}
-
-Datum
-quorum_do_add_table(PG_FUNCTION_ARGS)
-{
-	add_here(fcinfo, NULL, 0, PG_GETARG_BOOL(4));
-	PG_RETURN_VOID();
-}
-
-/* _add_table_copied(table_id, schema, name, definition, copy_id, chunks) */
-Datum
-quorum_do_add_table_copied(PG_FUNCTION_ARGS)
-{
-	add_here(fcinfo, text_to_cstring(PG_GETARG_TEXT_PP(4)), (uint32) PG_GETARG_INT32(5), false);
 	PG_RETURN_VOID();
 }
 

@@ -37,8 +37,6 @@
  *			nsettings x (string name, string value), string statement
  *			an empty role is the apply worker's own: statements of ours only;
 			may_fail: passed over where it fails, since no replicated table needs it
- *		'C' string copy, varint number, varint rows, varint length, bytes: records
- *			'I' and 'D' of a table that is being added, with number 0 (add_table_rows.h)
  *		'G' u8 action, transaction id of the owner (u32 node, u32 incarnation, u64 counter),
  *			varint n, n x varint table_id: a DDL lock (ddl_lock.c)
  *		'N' string channel, string payload: a notification
@@ -137,7 +135,7 @@ typedef struct WsTuple
 
 typedef struct WsRecord
 {
-	char		type;			/* 'M', 'P', 'I', 'U', 'D', 'T', 'X', 'C', 'G', 'N', 'B' */
+	char		type;			/* 'M', 'P', 'I', 'U', 'D', 'T', 'X', 'G', 'N', 'B' */
 	uint32_t	table_id;
 	uint32_t	leaf;
 	uint32_t	command;		/* 'M'; 'U', 'D': see own */
@@ -160,18 +158,14 @@ typedef struct WsRecord
 	WsString	setting_names[WS_MAX_SETTINGS];
 	WsString	setting_values[WS_MAX_SETTINGS];
 	WsString	statement;
-	/* 'C' */
-	WsString	copy_id;
-	uint32_t	chunk_number;
-	uint32_t	chunk_rows;
-	WsString	chunk;			/* bytes of any value */
 	/* 'G' */
 	uint8_t		ddl_lock_action;
 	RaftXactId	ddl_lock_owner;
 	/* 'N' */
 	WsString	channel;
 	WsString	payload;
-	/* 'B', with its changes in chunk */
+	/* 'B' */
+	WsString	chunk;			/* its changes; bytes of any value */
 	bool		batch_late;
 	uint64_t	batch_number;
 	uint64_t	batch_seen;

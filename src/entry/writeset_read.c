@@ -250,18 +250,6 @@ read_statement(WsReader *rd, WsRecord *rec)
 }
 
 static bool
-read_chunk(WsReader *rd, WsRecord *rec)
-{
-	const uint8_t *data;
-
-	if (!read_string(rd, &rec->copy_id) || !read_varint(rd, &rec->chunk_number) ||
-		!read_varint(rd, &rec->chunk_rows) || !read_bytes(rd, &data, &rec->chunk.len))
-		return false;
-	rec->chunk.data = (const char *) data;
-	return true;
-}
-
-static bool
 read_batch(WsReader *rd, WsRecord *rec)
 {
 	const uint8_t *data;
@@ -385,10 +373,6 @@ ws_read_record(WsReader *rd, WsRecord *rec)
 			break;
 		case 'X':
 			if (!read_statement(rd, rec))
-				return false;
-			break;
-		case 'C':
-			if (!read_chunk(rd, rec))
 				return false;
 			break;
 		case 'G':

@@ -29,6 +29,7 @@
  * script (quorum._replicate_own_table).
  */
 #define TABLES_FIRST_OWN_ID		4000000001U
+#define TABLES_STAGED_ROWS_ID	(TABLES_FIRST_OWN_ID + 4)
 
 /* The table's number; that of its root for a partition. 0: not replicated. */
 extern uint32 tables_id_of(Relation rel);

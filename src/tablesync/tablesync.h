@@ -12,7 +12,6 @@
 
 #include "utils/snapshot.h"
 
-#include "tablesync/add_table_rows.h"
 #include "tablesync/cluster_query.h"
 #include "tablesync/repair.h"
 #include "tablesync/skip_entry.h"

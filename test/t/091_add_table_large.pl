@@ -40,7 +40,7 @@ sub is_clean
 	my ($what) = @_;
 
 	$c->wait_until("$what: the copies are gone", sub {
-		!grep { $c->ask($_, 'SELECT (SELECT count(*) FROM quorum.add_table_progress) + (SELECT count(*) FROM quorum.table_copy_chunk)') ne '0' } $c->nodes
+		!grep { $c->ask($_, 'SELECT (SELECT count(*) FROM quorum.add_table_progress) + (SELECT count(*) FROM quorum.staged_rows)') ne '0' } $c->nodes
 	});
 }
 
@@ -151,6 +151,17 @@ $_->quit for $holder, $adder;
 is_not_added('refused', 'rows elsewhere');
 is_clean('refused');
 $three->safe_psql($db, 'TRUNCATE refused');
+
+# --- the staged rows are deleted before the entry that needs them ---
+
+$adder = $one->background_psql($db, on_error_stop => 0);
+$adder->query("\\set VERBOSITY verbose\nBEGIN ISOLATION LEVEL REPEATABLE READ; SELECT quorum.add_table('refused')");
+unlike($adder->{stderr}, qr/ERROR/, 'rows are staged under REPEATABLE READ');
+$one->safe_psql($db, 'DELETE FROM quorum.staged_rows WHERE chunk = 1');
+$adder->query('COMMIT');
+like($adder->{stderr}, qr/40001/, 'the commit conflicts with their deletion');
+$adder->quit;
+is_not_added('refused', 'staged rows deleted');
 
 # --- cancelled, rolled back, terminated ---
 

@@ -1,0 +1,40 @@
+-- Row records that are too many for one entry (src/capture/existing_rows.c, which knows the columns).
+CREATE TABLE quorum.staged_rows (
+	staging_id text COLLATE "C",
+	chunk integer,
+	attempt integer,	-- a chunk whose status is unknown is sent again
+	node_id bigint NOT NULL,	-- of the origin
+	xid xid NOT NULL,	-- its local transaction
+	schema_name text NOT NULL,
+	table_name text NOT NULL,
+	bytes_total bigint NOT NULL,
+	started_at timestamptz NOT NULL,
+	record_count integer NOT NULL,
+	records bytea NOT NULL,
+	PRIMARY KEY (staging_id, chunk, attempt)
+);
+ALTER TABLE quorum.staged_rows ALTER records SET STORAGE EXTERNAL;
+SELECT quorum._replicate_own_table('quorum.staged_rows', 5);
+REVOKE ALL ON quorum.staged_rows FROM PUBLIC;
+
+-- For the maintenance worker: deletes some chunks of this member's ended transactions, and of
+-- former members. The order matters: staged_rows_protect() protects only the first chunk.
+CREATE FUNCTION quorum._expire_staged_rows(this_node bigint) RETURNS bigint
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	WITH expired AS (
+		DELETE FROM quorum.staged_rows WHERE (staging_id, chunk, attempt) IN (
+			SELECT staging_id, chunk, attempt FROM quorum.staged_rows
+			WHERE node_id = this_node AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_xid = xid)
+				OR node_id NOT IN (SELECT m.node_id FROM quorum._members() m)
+			ORDER BY 1, 2, 3 LIMIT 128)
+		RETURNING 1)
+	SELECT count(*) FROM expired
+$$;
+
+CREATE VIEW quorum.add_table_progress AS
+SELECT schema_name, table_name, coalesce(m.node_name, node_id::text) AS node_name,
+	CASE min(chunk) WHEN 1 THEN 'copying' ELSE 'ended' END AS phase,
+	sum(record_count) AS rows, sum(length(records)) AS bytes, bytes_total, started_at
+FROM quorum.staged_rows LEFT JOIN quorum._members() m USING (node_id)
+GROUP BY staging_id, 1, 2, 3, bytes_total, started_at;
+GRANT SELECT ON quorum.add_table_progress TO PUBLIC;
