@@ -44,6 +44,7 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "lib/client_socket.h"
+#include "lib/subxact.h"
 #include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
@@ -128,33 +129,25 @@ ahead_set_lock_timeout(int64 ms)
 static void
 ahead_apply(RaftXactId xact_id, const bytea *write_set, bool try_rows, bool holds_ddl_locks)
 {
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
+	Subxact		subxact;
 
-	BeginInternalSubTransaction(NULL);
-	MemoryContextSwitchTo(context);
+	subxact_begin(&subxact);
 	PG_TRY();
 	{
 		apply_undecided(xact_id, VARDATA_ANY(write_set), VARSIZE_ANY_EXHDR(write_set));
-		ReleaseCurrentSubTransaction();
+		subxact_end(&subxact, true);
 		applied = true;
 	}
 	PG_CATCH();
 	{
-		ErrorData  *edata;
+		ErrorData  *edata = subxact_catch(&subxact);
 
-		MemoryContextSwitchTo(context);
-		edata = CopyErrorData();
-		FlushErrorState();
-		RollbackAndReleaseCurrentSubTransaction();
 		if ((try_rows || apply_in_user_statement) && ddltrial_is_objection(edata->sqlerrcode))
 			ReThrowError(edata);
 		if (!holds_ddl_locks)
 			ahead_give_up(edata->message);
 	}
 	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
 }
 
 /* _apply_ahead(node, incarnation, counter, applied_index, write_set, try_rows); the only statement of its session */

@@ -84,28 +84,21 @@ static bool
 index_evaluate_guarded(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isnull)
 {
 	Relation	index = rel->info->ri_IndexRelationDescs[i];
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
+	Subxact		subxact;
 	ErrorData  *volatile edata = NULL;
 	volatile bool wanted = false;
 
-	BeginInternalSubTransaction(NULL);
-	MemoryContextSwitchTo(context);
+	subxact_begin(&subxact);
 	PG_TRY();
 	{
 		wanted = index_evaluate(rel, i, row, values, isnull);
-		ReleaseCurrentSubTransaction();
+		subxact_end(&subxact, true);
 	}
 	PG_CATCH();
 	{
-		MemoryContextSwitchTo(context);
-		edata = CopyErrorData();
-		FlushErrorState();
-		RollbackAndReleaseCurrentSubTransaction();
+		edata = subxact_catch(&subxact);
 	}
 	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
 	if (edata != NULL && error_is_transient(edata->sqlerrcode))
 		ReThrowError(edata);
 	if (edata != NULL && index->rd_index->indisvalid)

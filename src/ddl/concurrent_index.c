@@ -63,6 +63,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "lib/subxact.h"
 #include "session/session.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/concurrent_index.h"
@@ -426,8 +427,7 @@ bool
 indexjob_defer(PlannedStmt *pstmt, const char *query)
 {
 	IndexStmt  *stmt = (IndexStmt *) pstmt->utilityStmt;
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
+	Subxact		subxact;
 	Datum		values[3];
 	Oid			relid;
 	Oid			index;
@@ -439,19 +439,16 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 		return false;
 
 	/* in the catalogs for as long as it takes to say what it is */
-	BeginInternalSubTransaction(NULL);
+	subxact_begin(&subxact);
 	index = compat_define_index_unbuilt(relid, transformIndexStmt(relid, copyObject(stmt), query)).objectId;
 	CommandCounterIncrement();
-	MemoryContextSwitchTo(context);
 	if (OidIsValid(index))		/* else IF NOT EXISTS */
 	{
 		values[0] = CStringGetTextDatum(get_namespace_name(get_rel_namespace(index)));
 		values[1] = CStringGetTextDatum(get_rel_name(index));
 		values[2] = CStringGetTextDatum(creation_of(index));
 	}
-	RollbackAndReleaseCurrentSubTransaction();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
+	subxact_end(&subxact, false);
 	if (OidIsValid(index))
 		add_job(values);
 	return true;

@@ -63,6 +63,7 @@
 #include "utils/timeout.h"
 
 #include "apply/apply.h"
+#include "lib/subxact.h"
 #include "tables/tables.h"
 #include "capture/capture.h"
 #include "compat.h"
@@ -478,8 +479,7 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 {
 	uint64		index = (uint64) PG_GETARG_INT64(0);
 	bytea	   *statements = PG_GETARG_BYTEA_PP(1);
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
+	Subxact		subxact;
 
 	node_require_member();
 	join_apply_worker();
@@ -490,8 +490,7 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("this member has not applied the log in time")));
 
-	BeginInternalSubTransaction(NULL);
-	MemoryContextSwitchTo(context);
+	subxact_begin(&subxact);
 	replication_begin_trial();
 	set_limits();
 	enable_timeout_after(STATEMENT_TIMEOUT, STATEMENT_TIMEOUT_MS);
@@ -505,9 +504,7 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 	}
 	PG_END_TRY();
 	disable_timeout(STATEMENT_TIMEOUT, false);
-	RollbackAndReleaseCurrentSubTransaction();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
+	subxact_end(&subxact, false);
 	tables_forget_caches();
 	PG_RETURN_VOID();
 }

@@ -8,7 +8,6 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "utils/resowner.h"
 
 #include "lib/subxact.h"
 
@@ -28,30 +27,55 @@ error_is_transient(int sqlstate)
 	}
 }
 
+void
+subxact_begin(Subxact *subxact)
+{
+	subxact->context = CurrentMemoryContext;
+	subxact->owner = CurrentResourceOwner;
+	BeginInternalSubTransaction(NULL);
+	MemoryContextSwitchTo(subxact->context);
+}
+
+void
+subxact_end(const Subxact *subxact, bool commit)
+{
+	if (commit)
+		ReleaseCurrentSubTransaction();
+	else
+		RollbackAndReleaseCurrentSubTransaction();
+	MemoryContextSwitchTo(subxact->context);
+	CurrentResourceOwner = subxact->owner;
+}
+
+ErrorData *
+subxact_catch(const Subxact *subxact)
+{
+	ErrorData  *edata;
+
+	MemoryContextSwitchTo(subxact->context);
+	edata = CopyErrorData();
+	FlushErrorState();
+	subxact_end(subxact, false);
+	return edata;
+}
+
 ErrorData *
 subxact_try(void (*function) (void *arg), void *arg)
 {
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
+	Subxact		subxact;
 	ErrorData  *volatile edata = NULL;
 
-	BeginInternalSubTransaction(NULL);
-	MemoryContextSwitchTo(context);
+	subxact_begin(&subxact);
 	PG_TRY();
 	{
 		function(arg);
-		ReleaseCurrentSubTransaction();
+		subxact_end(&subxact, true);
 	}
 	PG_CATCH();
 	{
-		MemoryContextSwitchTo(context);
-		edata = CopyErrorData();
-		FlushErrorState();
-		RollbackAndReleaseCurrentSubTransaction();
+		edata = subxact_catch(&subxact);
 	}
 	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
 	if (edata != NULL && error_is_transient(edata->sqlerrcode))
 		ReThrowError(edata);
 	return edata;

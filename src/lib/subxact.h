@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * subxact.h
- *		Runs a function whose failure is survivable.
+ *		Internal subtransactions.
  *
  *-------------------------------------------------------------------------
  */
@@ -9,6 +9,21 @@
 #define PGQ_SUBXACT_H
 
 #include "postgres.h"
+
+#include "utils/resowner.h"
+
+typedef struct Subxact
+{
+	MemoryContext context;
+	ResourceOwner owner;
+} Subxact;
+
+/* The caller's memory context stays current throughout. */
+extern void subxact_begin(Subxact *subxact);
+extern void subxact_end(const Subxact *subxact, bool commit);
+
+/* In PG_CATCH: rolls back and returns the error. */
+extern ErrorData *subxact_catch(const Subxact *subxact);
 
 /* Could the same call succeed another time? */
 extern bool error_is_transient(int sqlstate);

@@ -55,6 +55,7 @@
 
 #include "capture/capture.h"
 #include "compat.h"
+#include "lib/subxact.h"
 #include "session/session.h"
 #include "tablesync/tablesync_internal.h"
 #include "lib/internal_sql.h"
@@ -323,17 +324,15 @@ repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)
 static bool
 try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
 {
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
+	Subxact		subxact;
 	volatile bool good = false;
 	uint64	   *until = palloc0_object(uint64);
 
-	BeginInternalSubTransaction(NULL);
+	subxact_begin(&subxact);
 	PG_TRY();
 	{
-		MemoryContextSwitchTo(context);
 		strlcpy(message, repair_table(table_id, node, index, until), MESSAGE_LEN);
-		ReleaseCurrentSubTransaction();
+		subxact_end(&subxact, true);
 		good = true;
 	}
 	PG_CATCH();
@@ -342,10 +341,7 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
 
 		if (ProcDiePending)
 			PG_RE_THROW();
-		MemoryContextSwitchTo(context);
-		edata = CopyErrorData();
-		FlushErrorState();
-		RollbackAndReleaseCurrentSubTransaction();
+		edata = subxact_catch(&subxact);
 		member_disconnect_all();
 		QueryCancelPending = false;
 		snprintf(message, MESSAGE_LEN, "%s%s%s", edata->message, edata->detail ? ": " : "",
@@ -353,8 +349,6 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
 		FreeErrorData(edata);
 	}
 	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
 	/* a failed try leaves the table, and what is applied to it, as they are */
 	repair_remember(table_id, index, good ? *until : 0, good, message);
 	ereport(LOG,

@@ -25,6 +25,7 @@
 #include "utils/timestamp.h"
 
 #include "clock/clock.h"
+#include "lib/subxact.h"
 #include "tables/tables.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
@@ -102,24 +103,19 @@ tablesync_join_check(const NodeSqlAddress *sql)
 static void
 check_first(const NodeSqlAddress *sql)
 {
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
+	Subxact		subxact;
 
-	BeginInternalSubTransaction(NULL);
+	subxact_begin(&subxact);
 	PG_TRY();
 	{
 		tablesync_join_check(sql);
 	}
-	PG_CATCH();
+	PG_FINALLY();
 	{
 		member_disconnect_all();
-		PG_RE_THROW();
 	}
 	PG_END_TRY();
-	member_disconnect_all();
-	RollbackAndReleaseCurrentSubTransaction();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
+	subxact_end(&subxact, false);
 }
 
 static void

@@ -40,6 +40,7 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
+#include "lib/subxact.h"
 #include "session/node_internal.h"
 #include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
@@ -432,12 +433,10 @@ tablesync_made_type(const TablesyncStatement *statement)
 ErrorData *
 tablesync_run_statement(const char *text, bool trial)
 {
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
+	Subxact		subxact;
 	ErrorData  *volatile edata = NULL;
 
-	BeginInternalSubTransaction(NULL);
-	MemoryContextSwitchTo(context);
+	subxact_begin(&subxact);
 	PG_TRY();
 	{
 		int			result;
@@ -448,21 +447,13 @@ tablesync_run_statement(const char *text, bool trial)
 		if (result < 0)
 			elog(ERROR, "could not run \"%s\": %s", text, SPI_result_code_string(result));
 		SPI_finish();
-		if (trial)
-			RollbackAndReleaseCurrentSubTransaction();
-		else
-			ReleaseCurrentSubTransaction();
+		subxact_end(&subxact, !trial);
 	}
 	PG_CATCH();
 	{
-		MemoryContextSwitchTo(context);
-		edata = CopyErrorData();
-		FlushErrorState();
-		RollbackAndReleaseCurrentSubTransaction();
+		edata = subxact_catch(&subxact);
 	}
 	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
 	return edata;
 }
 
