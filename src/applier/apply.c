@@ -51,6 +51,7 @@
 #include "apply/apply.h"
 #include "clock/clock.h"
 #include "compat.h"
+#include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "session/session.h"
 #include "ddl/ddl.h"
@@ -91,20 +92,6 @@ static int64 last_logged_us = 0;
 
 /* ---------- waiting ---------- */
 
-static void
-wait_ms(long timeout_ms)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-					 timeout_ms, PG_WAIT_EXTENSION);
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-	if (ConfigReloadPending)
-	{
-		ConfigReloadPending = false;
-		ProcessConfigFile(PGC_SIGHUP);
-	}
-}
-
 /* Has the entry that cannot be applied been dealt with? */
 static bool
 stopped_entry_resolved(void)
@@ -120,7 +107,7 @@ apply_pause_ms(int64 duration_ms)
 	int64		left_us;
 
 	while ((left_us = end_us - node_monotonic_us()) > 0 && !stopped_entry_resolved())
-		wait_ms(Min(left_us / 1000 + 1, PAUSE_POLL_MS));
+		jobworker_wait(Min(left_us / 1000 + 1, PAUSE_POLL_MS));
 }
 
 /* ---------- the log ---------- */
@@ -473,16 +460,12 @@ apply_clean_up_after_error(void)
 	ErrorData  *edata;
 
 	HOLD_INTERRUPTS();
-	MemoryContextSwitchTo(TopMemoryContext);
-	edata = CopyErrorData();
-	FlushErrorState();
-	AbortCurrentTransaction();
+	edata = jobworker_catch(TopMemoryContext);
 	ddl_lock_aborted();
 	apply_rows_forget();
 	entry_callbacks.forget();
 	apply_in_user_statement = false;
 	ddl_depth = 0;
-	QueryCancelPending = false;
 	RESUME_INTERRUPTS();
 	return edata;
 }
@@ -653,7 +636,7 @@ main_loop(void)
 		{
 			pgstat_report_stat(false);
 			pgstat_report_activity(STATE_IDLE, NULL);
-			wait_ms(wait);
+			jobworker_wait(wait);
 		}
 		now_us = node_monotonic_us();
 		if (now_us >= next_flush_us)
@@ -723,7 +706,7 @@ wait_for_extension(void)
 						 errhint("Create it there, or change quorum.database.")));
 			said = true;
 		}
-		wait_ms(WAIT_EXTENSION_MS);
+		jobworker_wait(WAIT_EXTENSION_MS);
 	}
 	if (said)
 		node_apply_detail(NULL);

@@ -71,26 +71,17 @@ maintenance_run(const char *sql, uint64 *result)
 	{
 		OwnSql		saved;
 
-		SetCurrentStatementStartTimestamp();
-		StartTransactionCommand();
-		PushActiveSnapshot(GetTransactionSnapshot());
+		jobworker_start_xact();
 		pgstat_report_activity(STATE_RUNNING, sql);
 		ownsql_begin(&saved);
 		ownsql_execute(sql);
 		*result = strtou64(ownsql_text(0, 1), NULL, 10);
 		ownsql_end(&saved);
-		PopActiveSnapshot();
-		CommitTransactionCommand();
+		jobworker_commit_xact();
 	}
 	PG_CATCH();
 	{
-		HOLD_INTERRUPTS();
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData()->message;
-		FlushErrorState();
-		AbortCurrentTransaction();
-		QueryCancelPending = false;
-		RESUME_INTERRUPTS();
+		error = jobworker_catch(context)->message;
 	}
 	PG_END_TRY();
 	MemoryContextSwitchTo(context);
@@ -189,12 +180,8 @@ maintenance_main(Datum arg)
 		int64		now_us = node_monotonic_us();
 		uint64		least;
 
-		if (ConfigReloadPending)
-		{
-			ConfigReloadPending = false;
-			ProcessConfigFile(PGC_SIGHUP);
+		if (jobworker_reload_config())
 			expire_us = 0;
-		}
 		if (node_is_member() && node_apply_is_ready() && !node_tablesync_wanted(&least))
 		{
 			if (!OidIsValid(MyDatabaseId))

@@ -205,7 +205,7 @@ indexjob_after(Node *stmt, IndexJob *job)
 static bool
 is_waiting(void)
 {
-	return jobworker_finds("SELECT 1 FROM quorum.index_job LIMIT 1");
+	return jobworker_execute("SELECT 1 FROM quorum.index_job LIMIT 1");
 }
 
 static JobWorker job_worker = {
@@ -483,9 +483,7 @@ run_alone(const char *statement)
 
 	debug_query_string = statement;
 	pgstat_report_activity(STATE_RUNNING, statement);
-	SetCurrentStatementStartTimestamp();
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	jobworker_start_xact();
 	MemoryContextSwitchTo(job_context);
 	ProcessUtility(pstmt, statement, false, PROCESS_UTILITY_TOPLEVEL, NULL, NULL,
 				   None_Receiver, NULL);
@@ -496,30 +494,13 @@ run_alone(const char *statement)
 	MemoryContextSwitchTo(old);
 }
 
-/* SQL of our own, in a transaction. */
-static void
-indexjob_change(const char *sql)
-{
-	OwnSql		saved;
-
-	SetCurrentStatementStartTimestamp();
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
-	ownsql_begin(&saved);
-	ownsql_execute(sql);
-	ownsql_end(&saved);
-	PopActiveSnapshot();
-	CommitTransactionCommand();
-}
-
 static bool
 next_job(Job *job)
 {
 	OwnSql		saved;
 	bool		found;
 
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	jobworker_start_xact();
 	ownsql_begin(&saved);
 	ownsql_run("SELECT job_id::text, schema_name, index_name, statement FROM quorum.index_job j "
 			   "WHERE NOT EXISTS (SELECT FROM quorum.index_job e WHERE e.job_id < j.job_id "
@@ -535,8 +516,7 @@ next_job(Job *job)
 		job->statement = MemoryContextStrdup(job_context, ownsql_text(0, 4));
 	}
 	ownsql_end(&saved);
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	jobworker_commit_xact();
 	return found;
 }
 
@@ -564,7 +544,7 @@ run_job(const Job *job)
 	if (is_invalid(job))
 		run_alone(drop);
 	run_alone(job->statement);
-	indexjob_change(finish);
+	(void) jobworker_execute(finish);
 	ereport(LOG, (errmsg("pg_quorum: done: %s", job->statement)));
 }
 
@@ -588,16 +568,9 @@ try_job(const Job *job)
 	}
 	PG_CATCH();
 	{
-		ErrorData  *edata;
+		ErrorData  *edata = jobworker_catch(job_context);
 
-		HOLD_INTERRUPTS();
-		MemoryContextSwitchTo(job_context);
-		edata = CopyErrorData();
-		FlushErrorState();
-		AbortOutOfAnyTransaction();
-		QueryCancelPending = false;
 		debug_query_string = NULL;
-		RESUME_INTERRUPTS();
 		ereport(LOG,
 				(errcode(edata->sqlerrcode),
 				 errmsg("pg_quorum: could not run \"%s\": %s", job->statement, edata->message),
@@ -605,12 +578,12 @@ try_job(const Job *job)
 				 is_obsolete(edata->sqlerrcode) ? errhint("What it was for has gone.") :
 				 errhint("It will be tried again; quorum.index_job lists what waits.")));
 		if (is_obsolete(edata->sqlerrcode))
-			indexjob_change(psprintf("DELETE FROM quorum.index_job WHERE job_id = %s", job->id));
+			(void) jobworker_execute(psprintf("DELETE FROM quorum.index_job WHERE job_id = %s", job->id));
 		else
 		{
 			done = false;
-			indexjob_change(psprintf("UPDATE quorum.index_job SET attempts = attempts + 1, last_error = %s WHERE job_id = %s",
-									 quote_literal_cstr(edata->message), job->id));
+			(void) jobworker_execute(psprintf("UPDATE quorum.index_job SET attempts = attempts + 1, last_error = %s WHERE job_id = %s",
+											  quote_literal_cstr(edata->message), job->id));
 		}
 	}
 	PG_END_TRY();

@@ -12,10 +12,12 @@
 #include "libpq/pqsignal.h"
 #include "miscadmin.h"
 #include "postmaster/interrupt.h"
+#include "storage/latch.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/wait_event.h"
 
 #include "compat.h"
 #include "lib/background_job.h"
@@ -34,21 +36,69 @@ jobworker_describe(BackgroundWorker *worker, const char *name, const char *funct
 	strlcpy(worker->bgw_type, name, BGW_MAXLEN);
 }
 
+void
+jobworker_start_xact(void)
+{
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+}
+
+void
+jobworker_commit_xact(void)
+{
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
+ErrorData *
+jobworker_catch(MemoryContext context)
+{
+	ErrorData  *edata;
+
+	HOLD_INTERRUPTS();
+	MemoryContextSwitchTo(context);
+	edata = CopyErrorData();
+	FlushErrorState();
+	AbortOutOfAnyTransaction();
+	MemoryContextSwitchTo(context);
+	QueryCancelPending = false;
+	RESUME_INTERRUPTS();
+	return edata;
+}
+
 bool
-jobworker_finds(const char *query)
+jobworker_execute(const char *sql)
 {
 	OwnSql		saved;
 	bool		found;
 
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	jobworker_start_xact();
 	ownsql_begin(&saved);
-	ownsql_run(query, 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	ownsql_execute(sql);
 	found = SPI_processed > 0;
 	ownsql_end(&saved);
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	jobworker_commit_xact();
 	return found;
+}
+
+bool
+jobworker_reload_config(void)
+{
+	if (!ConfigReloadPending)
+		return false;
+	ConfigReloadPending = false;
+	ProcessConfigFile(PGC_SIGHUP);
+	return true;
+}
+
+void
+jobworker_wait(long timeout_ms)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms, PG_WAIT_EXTENSION);
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+	(void) jobworker_reload_config();
 }
 
 void

@@ -36,8 +36,23 @@ extern void jobworker_describe(BackgroundWorker *worker, const char *name, const
 /* In the apply worker, once in each iteration of its loop, outside a transaction. */
 extern void jobworker_iteration(JobWorker *job);
 
-/* For is_waiting: does this query have a row? */
-extern bool jobworker_finds(const char *query);
+/* ---------- for all background workers ---------- */
+
+/* A transaction with an active snapshot. */
+extern void jobworker_start_xact(void);
+extern void jobworker_commit_xact(void);
+
+/* In PG_CATCH: aborts the transaction and returns the error, in that context, which becomes current. */
+extern ErrorData *jobworker_catch(MemoryContext context);
+
+/* Internal SQL in a transaction of its own. True if it returned or changed a row. */
+extern bool jobworker_execute(const char *sql);
+
+/* Reads the configuration if a SIGHUP is pending; true if so. */
+extern bool jobworker_reload_config(void);
+
+/* Waits for the latch, then serves interrupts and SIGHUP. */
+extern void jobworker_wait(long timeout_ms);
 
 /* In the worker: signals, the database, and settings that must not be overridden. */
 extern void jobworker_begin(void);

@@ -83,14 +83,8 @@ monitor_register_worker(void)
 
 	if (http_address == NULL || http_address[0] == '\0')
 		return;
-	memset(&worker, 0, sizeof(worker));
-	worker.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;
+	jobworker_describe(&worker, "pg_quorum http", "monitor_http_main", RESTART_S);
 	worker.bgw_start_time = BgWorkerStart_ConsistentState;	/* a standby says what it is */
-	worker.bgw_restart_time = RESTART_S;
-	strlcpy(worker.bgw_library_name, "pg_quorum", BGW_MAXLEN);
-	strlcpy(worker.bgw_function_name, "monitor_http_main", BGW_MAXLEN);
-	strlcpy(worker.bgw_name, "pg_quorum http", BGW_MAXLEN);
-	strlcpy(worker.bgw_type, "pg_quorum http", BGW_MAXLEN);
 	RegisterBackgroundWorker(&worker);
 }
 
@@ -186,15 +180,9 @@ http_ask_database(const char *path)
 	}
 	PG_CATCH();
 	{
-		HOLD_INTERRUPTS();
 		disable_timeout(STATEMENT_TIMEOUT, false);
-		MemoryContextSwitchTo(result);
 		EmitErrorReport();
-		FlushErrorState();
-		AbortCurrentTransaction();
-		QueryCancelPending = false;
-		RESUME_INTERRUPTS();
-		MemoryContextSwitchTo(result);
+		FreeErrorData(jobworker_catch(result));
 		answer = http_plain(MHD_HTTP_SERVICE_UNAVAILABLE, "the database cannot tell now; see its log");
 	}
 	PG_END_TRY();
@@ -318,11 +306,7 @@ http_serve(void)
 		(void) WaitEventSetWait(set, http_idle_ms(server), &event, 1, PG_WAIT_EXTENSION);
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
-		if (ConfigReloadPending)
-		{
-			ConfigReloadPending = false;
-			ProcessConfigFile(PGC_SIGHUP);
-		}
+		(void) jobworker_reload_config();
 		(void) http_lib.MHD_run(server);
 	}
 }

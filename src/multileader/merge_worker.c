@@ -62,7 +62,7 @@ static int64 unvacuumed = 0;	/* changes sent since quorum.async_change was vacuu
 static bool
 is_needed(void)
 {
-	return jobworker_finds("SELECT WHERE quorum._async_in_use()");
+	return jobworker_execute("SELECT WHERE quorum._async_in_use()");
 }
 
 static JobWorker job_worker = {
@@ -141,16 +141,11 @@ run_step(int64 (*step) (const char *text, int64 argument), const char *text, int
 		bool		expected = category == ERRCODE_TRANSACTION_ROLLBACK || category == ERRCODE_OPERATOR_INTERVENTION ||
 			category == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
 
-		HOLD_INTERRUPTS();
 		step_sqlstate = geterrcode();
 		result = NO_RESULT;
 		if (!expected)
 			EmitErrorReport();
-		AbortOutOfAnyTransaction();
-		MemoryContextSwitchTo(TopMemoryContext);
-		FlushErrorState();
-		QueryCancelPending = false;
-		RESUME_INTERRUPTS();
+		FreeErrorData(jobworker_catch(TopMemoryContext));
 		if (!expected)
 			pg_usleep(RETRY_MS * 1000L);
 	}
@@ -281,11 +276,7 @@ merge_worker_main(Datum arg)
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 		node_pause(rest_ms);
-		if (ConfigReloadPending)
-		{
-			ConfigReloadPending = false;
-			ProcessConfigFile(PGC_SIGHUP);
-		}
+		(void) jobworker_reload_config();
 	}
 }
 

@@ -28,6 +28,7 @@
 #include "utils/snapmgr.h"
 
 #include "executor/spi.h"
+#include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "session/member_role.h"
 #include "session/node.h"
@@ -44,8 +45,7 @@ member_role_work(void)
 
 	if (!node_sql_role_due(password, &version))
 		return;
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	jobworker_start_xact();
 	exists = OidIsValid(get_role_oid(MEMBER_ROLE, true));
 	ownsql_begin(&saved);
 	ownsql_run(psprintf("%s ROLE " MEMBER_ROLE " %s PASSWORD %s",
@@ -53,8 +53,7 @@ member_role_work(void)
 						quote_literal_cstr(encrypt_password(PASSWORD_TYPE_SCRAM_SHA_256, MEMBER_ROLE, password))),
 			   0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	ownsql_end(&saved);
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	jobworker_commit_xact();
 	explicit_bzero(password, sizeof(password));
 	node_sql_role_done(version);
 }

@@ -20,6 +20,7 @@
 #include "utils/memutils.h"
 
 #include "compat.h"
+#include "lib/background_job.h"
 #include "session/readindex.h"
 
 /* So many election timeouts without a quorum are no election any more. */
@@ -175,20 +176,10 @@ node_register_workers(void)
 {
 	BackgroundWorker worker;
 
-	memset(&worker, 0, sizeof(worker));
 	/* no database, but connected: that is what shows it in pg_stat_activity */
-	worker.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;
-	worker.bgw_start_time = BgWorkerStart_RecoveryFinished;
-	worker.bgw_restart_time = 1;
-	strlcpy(worker.bgw_library_name, "pg_quorum", BGW_MAXLEN);
-	strlcpy(worker.bgw_function_name, "node_raft_main", BGW_MAXLEN);
-	strlcpy(worker.bgw_name, "pg_quorum raft worker", BGW_MAXLEN);
-	strlcpy(worker.bgw_type, "pg_quorum raft worker", BGW_MAXLEN);
+	jobworker_describe(&worker, "pg_quorum raft worker", "node_raft_main", 1);
 	RegisterBackgroundWorker(&worker);
-
-	strlcpy(worker.bgw_function_name, "replication_apply_main", BGW_MAXLEN);
-	strlcpy(worker.bgw_name, "pg_quorum apply worker", BGW_MAXLEN);
-	strlcpy(worker.bgw_type, "pg_quorum apply worker", BGW_MAXLEN);
+	jobworker_describe(&worker, "pg_quorum apply worker", "replication_apply_main", 1);
 	RegisterBackgroundWorker(&worker);
 }
 

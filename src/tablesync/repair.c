@@ -55,6 +55,7 @@
 
 #include "capture/capture.h"
 #include "compat.h"
+#include "lib/background_job.h"
 #include "lib/subxact.h"
 #include "session/session.h"
 #include "tablesync/tablesync_internal.h"
@@ -164,31 +165,20 @@ read_ahead(void)
 void
 repair_load(void)
 {
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	jobworker_start_xact();
 	read_ahead();
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	jobworker_commit_xact();
 }
 
 /* What is passed must not be taken for something, should the server join another cluster. */
 void
 repair_tidy(void)
 {
-	OwnSql		saved;
-
 	for (int i = 0; i < nahead; i++)
 		if (ahead[i].until > node_applied_index())
 			return;
-	if (nahead == 0)
-		return;
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
-	ownsql_begin(&saved);
-	ownsql_run("UPDATE quorum.resync_state SET ahead_until = 0", 0, NULL, NULL, NULL, SPI_OK_UPDATE);
-	ownsql_end(&saved);
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	if (nahead > 0)
+		(void) jobworker_execute("UPDATE quorum.resync_state SET ahead_until = 0");
 	nahead = 0;
 }
 
@@ -423,11 +413,9 @@ repair_requested_here(void)
 		return;
 	PG_TRY();
 	{
-		StartTransactionCommand();
-		PushActiveSnapshot(GetTransactionSnapshot());
+		jobworker_start_xact();
 		good = try_repair(table_id, source, node_applied_index(), message);
-		PopActiveSnapshot();
-		CommitTransactionCommand();
+		jobworker_commit_xact();
 		answer_here(request, good ? "" : message);
 	}
 	PG_CATCH();

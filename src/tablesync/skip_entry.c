@@ -25,6 +25,7 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
+#include "apply/apply.h"
 #include "capture/capture.h"
 #include "session/session.h"
 #include "entry/entry.h"
@@ -50,10 +51,7 @@ record_buffer(void)
 	if (record == NULL)
 	{
 		old = MemoryContextSwitchTo(TopMemoryContext);
-		record = palloc0_object(WsRecord);
-		record->old_tuple.cols = palloc_array(WsColumn, WS_MAX_COLUMNS);
-		record->new_tuple.cols = palloc_array(WsColumn, WS_MAX_COLUMNS);
-		record->table_ids = palloc_array(uint32_t, WS_MAX_TRUNCATE);
+		record = apply_make_record();
 		MemoryContextSwitchTo(old);
 	}
 	return record;

@@ -231,8 +231,7 @@ copy_one_table(PGconn *conn)
 	OwnSql		saved;
 	bool		found;
 
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	jobworker_start_xact();
 	ownsql_begin(&saved);
 	ownsql_execute("UPDATE quorum._tablesync_table SET done = true WHERE unit = (SELECT unit FROM quorum._tablesync_table "
 				   "WHERE NOT done ORDER BY unit LIMIT 1 FOR UPDATE SKIP LOCKED) "
@@ -252,8 +251,7 @@ copy_one_table(PGconn *conn)
 		tablesync_copy_rows(conn, &unit, atooid(ownsql_text(0, 1)));
 	}
 	ownsql_end(&saved);
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	jobworker_commit_xact();
 	if (found)
 		pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
 	return found;
@@ -305,16 +303,10 @@ copy_tables(uint32 attempt, const char *conninfo, const char *snapshot, const ch
 	}
 	PG_CATCH();
 	{
-		ErrorData  *edata;
+		ErrorData  *edata = jobworker_catch(TopMemoryContext);
 
-		HOLD_INTERRUPTS();
-		MemoryContextSwitchTo(TopMemoryContext);
-		edata = CopyErrorData();
-		FlushErrorState();
-		AbortCurrentTransaction();
 		apply_rows_forget();
 		copy_forget_row();
-		RESUME_INTERRUPTS();
 		good = !is_connection_error(edata->sqlerrcode) || ++*reconnects > RECONNECTS;
 		if (good)
 			leave_error(edata);

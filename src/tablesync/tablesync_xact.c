@@ -16,6 +16,7 @@
 #include "utils/snapmgr.h"
 
 #include "apply/apply.h"
+#include "lib/background_job.h"
 #include "tables/tables.h"
 #include "sequence/sequence.h"
 #include "tablesync/tablesync_internal.h"
@@ -25,16 +26,14 @@ MemoryContext tablesync_context = NULL;
 void
 tablesync_begin(void)
 {
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	jobworker_start_xact();
 	MemoryContextSwitchTo(tablesync_context);
 }
 
 void
 tablesync_end(void)
 {
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	jobworker_commit_xact();
 	MemoryContextSwitchTo(tablesync_context);
 }
 
@@ -89,8 +88,7 @@ tablesync_commit(const TablesyncSource *source)
 	tables_forget_caches();
 	node_tablesync_loaded(point);
 	ordercommit_arm(point->index, GetCurrentTimestamp());
-	PopActiveSnapshot();
-	CommitTransactionCommand();
+	jobworker_commit_xact();
 	MemoryContextSwitchTo(tablesync_context);
 	(void) replorigin_get_progress(origin, true);
 	node_tablesync_done(point);

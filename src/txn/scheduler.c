@@ -88,20 +88,6 @@ begin_worker(const char *role)
 		SetConfigOption(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
 }
 
-static void
-wait_ms(long timeout_ms)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-					 timeout_ms, PG_WAIT_EXTENSION);
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-	if (ConfigReloadPending)
-	{
-		ConfigReloadPending = false;
-		ProcessConfigFile(PGC_SIGHUP);
-	}
-}
-
 /*
  * One query in a transaction of its own; the callback reads the result in SPI's
  * memory. False after an error, which is in the server's log then: *sqlstate.
@@ -114,28 +100,20 @@ scheduler_run(const char *sql, int nargs, Oid *types, Datum *values, void (*resu
 
 	PG_TRY();
 	{
-		SetCurrentStatementStartTimestamp();
-		StartTransactionCommand();
-		PushActiveSnapshot(GetTransactionSnapshot());
+		jobworker_start_xact();
 		SPI_connect();
 		pgstat_report_activity(STATE_RUNNING, sql);
 		SPI_execute_with_args(sql, nargs, types, values, NULL, false, 0);
 		if (result)
 			result(arg);
 		SPI_finish();
-		PopActiveSnapshot();
-		CommitTransactionCommand();
+		jobworker_commit_xact();
 	}
 	PG_CATCH();
 	{
-		HOLD_INTERRUPTS();
 		*sqlstate = geterrcode();
 		EmitErrorReport();
-		MemoryContextSwitchTo(old);
-		FlushErrorState();
-		AbortCurrentTransaction();
-		QueryCancelPending = false;
-		RESUME_INTERRUPTS();
+		FreeErrorData(jobworker_catch(old));
 		good = false;
 	}
 	PG_END_TRY();
@@ -187,14 +165,8 @@ start_worker(const char *role)
 		return false;
 	if (place->handle != NULL)
 		return true;			/* looks for more before it ends */
-	memset(&worker, 0, sizeof(worker));
-	worker.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;
-	worker.bgw_start_time = BgWorkerStart_RecoveryFinished;
-	worker.bgw_restart_time = BGW_NEVER_RESTART;
-	strlcpy(worker.bgw_library_name, "pg_quorum", BGW_MAXLEN);
-	strlcpy(worker.bgw_function_name, "scheduler_job_main", BGW_MAXLEN);
+	jobworker_describe(&worker, "pg_quorum jobs", "scheduler_job_main", BGW_NEVER_RESTART);
 	snprintf(worker.bgw_name, BGW_MAXLEN, "pg_quorum jobs of %s", role[0] ? role : "the cluster");
-	strlcpy(worker.bgw_type, "pg_quorum jobs", BGW_MAXLEN);
 	strlcpy(worker.bgw_extra, role, BGW_EXTRALEN);
 	namestrcpy(&place->role, role);
 	old = MemoryContextSwitchTo(TopMemoryContext);
@@ -256,7 +228,7 @@ scheduler_main(Datum arg)
 		if (!node_is_leader() || !node_apply_is_ready())
 		{
 			seen_index = 0;
-			wait_ms(IDLE_MS);
+			jobworker_wait(IDLE_MS);
 			continue;
 		}
 		if (index != seen_index || (next_us != 0 && now_us >= next_us))
@@ -266,7 +238,7 @@ scheduler_main(Datum arg)
 			seen_index = index;
 			next_us = due.next_ms < 0 ? 0 : now_us + due.next_ms * 1000;
 		}
-		wait_ms(POLL_MS);
+		jobworker_wait(POLL_MS);
 	}
 }
 
@@ -313,7 +285,7 @@ run_step(char *saga)
 		return;
 	if (sqlstate == ERRCODE_T_R_SERIALIZATION_FAILURE || sqlstate == ERRCODE_T_R_DEADLOCK_DETECTED)
 		return;
-	wait_ms(RETRY_MS);
+	jobworker_wait(RETRY_MS);
 	if (sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || sqlstate == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
 		return;					/* the cluster's fault, not the step's */
 	values[1] = CStringGetTextDatum(psprintf("canceled, or COMMIT failed: SQLSTATE %s", unpack_sql_state(sqlstate)));
@@ -344,7 +316,7 @@ scheduler_job_main(Datum arg)
 			break;
 		if (saga == NULL)
 		{
-			wait_ms(POLL_MS / 4);
+			jobworker_wait(POLL_MS / 4);
 			continue;
 		}
 		run_step(saga);
