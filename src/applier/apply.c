@@ -206,7 +206,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 
 	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
 	memcpy(&batch->timestamp, entry->timestamp, sizeof(batch->timestamp));
-	replication_note_entry(xact_id.node, batch->timestamp);
+	replication_note_entry(xact_id.node);
 	if (entry->index == skipped_index)
 	{
 		ddl_lock_entry_applied(xact_id);

@@ -56,8 +56,7 @@ extern bool replication_in_trial(void);
  * its commit back.
  */
 extern bool replication_is_own_entry(void);
-extern void replication_note_entry(uint32 node, RaftTimestamp timestamp);	/* the apply worker, before it applies an entry */
-extern RaftTimestamp replication_entry_timestamp(void);
+extern void replication_note_entry(uint32 node);	/* the apply worker, before it applies an entry */
 
 /* ---------- ordered_commit.c ---------- */
 

@@ -42,9 +42,6 @@ extern void conflict_forbid_cancel(void);
 /* The relation whose lock this decided transaction is asked to release, or InvalidOid. */
 extern Oid	conflict_take_release_request(void);
 
-/* How many statements of this session are running inside each other. */
-extern int	conflict_statement_depth(void);
-
 /* ---------- hooks.c ---------- */
 
 extern void conflict_statement_begins(void);

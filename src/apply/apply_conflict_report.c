@@ -47,12 +47,6 @@ static bool rolled_back_idle = false;
 static uint64 rolled_back_for;
 static char rolled_back_table[NAMEDATALEN];
 
-int
-conflict_statement_depth(void)
-{
-	return nesting;
-}
-
 /* ---------- executing ---------- */
 
 void

@@ -23,7 +23,6 @@ ApplyShared *apply_shared = NULL;
 static bool applying = false;
 static bool in_trial = false;
 static uint32 entry_node = 0;	/* where the entry that is being applied came from */
-static RaftTimestamp entry_timestamp;
 
 /* What must not depend on this server's configuration. */
 static void
@@ -90,16 +89,9 @@ replication_is_own_entry(void)
 }
 
 void
-replication_note_entry(uint32 node, RaftTimestamp timestamp)
+replication_note_entry(uint32 node)
 {
 	entry_node = node;
-	entry_timestamp = timestamp;
-}
-
-RaftTimestamp
-replication_entry_timestamp(void)
-{
-	return entry_timestamp;
 }
 
 /* ---------- shared memory ---------- */

@@ -88,25 +88,4 @@ put_varint(void *to, uint64_t value)
 	return p;
 }
 
-/* Moves *p behind it. False: it does not end before end, or is no 64 bits. */
-static inline bool
-get_varint(const uint8_t **p, const uint8_t *end, uint64_t *value)
-{
-	*value = 0;
-	for (int shift = 0; shift < 64; shift += 7)
-	{
-		uint8_t		byte;
-
-		if (*p == end)
-			return false;
-		byte = *(*p)++;
-		if (shift == 63 && byte > 1)
-			return false;
-		*value |= (uint64_t) (byte & 0x7F) << shift;
-		if (byte < 0x80)
-			return true;
-	}
-	return false;
-}
-
 #endif							/* PGQ_BYTES_H */

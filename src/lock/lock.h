@@ -81,9 +81,6 @@ extern const struct EntryKind lock_entries;
  */
 extern uint64 lock_session_register(void);
 
-/* The same without registering; 0: not registered, so it never held a lock. */
-extern uint64 lock_session_number(void);
-
 /*
  * Fill in what the payload needs of the current session: kind session, node, incarnation,
  * session, pid. (For a lease: set kind and lease after it.)
@@ -192,14 +189,6 @@ extern uint64 lock_drop_wait(dsa_pointer drop, int64 deadline_us, bool interrupt
  * this gets old, while no session of this member holds anything.
  */
 extern int64 lock_safe_us(void);
-
-/*
- * Goes up whenever sessions of this member have lost grants otherwise than by
- * their own release (expired, broken), and once such an entry is in the log
- * here. So as long as it stays the same, what was held is held still, as far as
- * is known here.
- */
-extern uint64 lock_losses(void);
 
 /* A row of the queue, for quorum.locks (granted = false). */
 typedef struct LockWaitRow

@@ -91,7 +91,6 @@ typedef struct LockShared
 	dsa_pointer at_work;		/* Raft worker alone */
 
 	pg_atomic_uint64 safe_until_us; /* Raft worker: node_monotonic_us(); 0 never */
-	pg_atomic_uint64 losses;	/* Raft worker: lock_losses() */
 
 	/*
 	 * The newest entry of a lock that a session of this server was notified of; any of

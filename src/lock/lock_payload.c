@@ -17,7 +17,6 @@
 
 #define FAIL(rd, text) ((rd)->error = (text), false)
 
-#define OWNER_BYTES		46
 #define ITEM_BYTES		16		/* fixed part of an item, at most */
 
 /* ---------- names ---------- */

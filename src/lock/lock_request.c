@@ -96,12 +96,6 @@ at_exit(int code, Datum arg)
 }
 
 uint64
-lock_session_number(void)
-{
-	return lock_shared && exit_registered ? pg_atomic_read_u64(&my_session()->number) : 0;
-}
-
-uint64
 lock_session_register(void)
 {
 	LockSession *session;

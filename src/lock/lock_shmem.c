@@ -76,7 +76,6 @@ lock_shmem_init(void)
 	pg_atomic_init_u64(&lock_shared->spent, InvalidDsaPointer);
 	lock_shared->at_work = InvalidDsaPointer;
 	pg_atomic_init_u64(&lock_shared->safe_until_us, 0);
-	pg_atomic_init_u64(&lock_shared->losses, 0);
 	pg_atomic_init_u64(&lock_shared->settles_at, 0);
 	lock_shared->handover = InvalidDsaPointer;
 	pg_atomic_init_u32(&lock_shared->handover_ready, 0);
@@ -105,12 +104,6 @@ lock_safe_us(void)
 	if (lock_shared == NULL)
 		return 0;
 	return (int64) pg_atomic_read_u64(&lock_shared->safe_until_us) - node_monotonic_us();
-}
-
-uint64
-lock_losses(void)
-{
-	return lock_shared ? pg_atomic_read_u64(&lock_shared->losses) : 0;
 }
 
 /* A copy of the queue, palloc'ed; NULL: there is none. */

@@ -152,10 +152,6 @@ extern void lk_each_grant(const LkState *ls, LkGrantFn fn, void *arg);
 extern void lk_each_lease(const LkState *ls, LkLeaseFn fn, void *arg);
 extern bool lk_find_grant(const LkState *ls, uint8_t key_type, const char *key, size_t len,
 						  uint64_t token, LkGrantInfo *grant);
-
-/* What this owner holds of this key in this mode; the newest. */
-extern bool lk_find_held(const LkState *ls, const LkOwner *owner, uint8_t key_type,
-						 const char *key, size_t len, uint8_t mode, LkGrantInfo *grant);
 extern bool lk_find_lease(const LkState *ls, const uint8_t *id, LkLeaseInfo *lease);
 
 typedef struct LkCounts

@@ -162,20 +162,6 @@ lk_find_grant(const LkState *ls, uint8_t key_type, const char *key, size_t len,
 	return true;
 }
 
-bool
-lk_find_held(const LkState *ls, const LkOwner *owner, uint8_t key_type,
-			 const char *key, size_t len, uint8_t mode, LkGrantInfo *grant)
-{
-	LkOwnerRec *rec = lks_find_owner(ls, owner);
-	LkKey	   *k = lks_find_key(ls, key_type, key, len);
-	LkGrant    *g = rec && k ? lks_find_held(rec, k, mode) : NULL;
-
-	if (g == NULL)
-		return false;
-	lks_fill(g, grant);
-	return true;
-}
-
 void
 lk_each_session(const LkState *ls, uint32_t node, LkSessionFn fn, void *arg)
 {

@@ -86,7 +86,6 @@ typedef struct LockWorker
 	uint64		lead_term;
 	int64		retry_us;
 	int64		broadcast_us;
-	uint64		broadcast_version;
 	bool		broadcast_any;	/* the last one was not empty */
 	int64		stale_us;
 	uint64		loss_index;		/* of the last entry that took a lock from a living owner, or above */

@@ -456,9 +456,6 @@ lock_own_effect(Worker *w, const LkEffect *effect)
 		if (is_abandoned(grant->request.counter))
 			locks.inspect_grants = true;
 	}
-	else if (effect->kind == LK_GONE && lock_was_taken_away(effect->reason) &&
-			 grant->owner.kind == LK_OWNER_SESSION)
-		pg_atomic_fetch_add_u64(&lock_shared->losses, 1);
 }
 
 /* ---------- own proposals end ---------- */

@@ -769,20 +769,6 @@ connect_to_address(const NodeSqlAddress *address)
 }
 
 PGconn *
-member_connect(const char *node_name)
-{
-	int			n;
-	NodeSqlAddress *all = node_sql_addresses(false, &n);
-
-	for (int i = 0; i < n; i++)
-		if (strcmp(all[i].name, node_name) == 0)
-			return connect_to_address(&all[i]);
-	ereport(ERROR,
-			(errcode(ERRCODE_UNDEFINED_OBJECT),
-			 errmsg("the cluster has no other member \"%s\"", node_name)));
-}
-
-PGconn *
 member_connect_self(void)
 {
 	int			n;

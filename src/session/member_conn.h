@@ -4,13 +4,7 @@
  *		SQL connections from one member of the cluster to others.
  *
  * For what a process of one member wants to know of, or have done by, another one.
- * A session writes
- *
- *		PGconn	   *conn = member_connect("madrid");
- *		MemberRows *rows = member_query(conn, "SELECT ...");
- *		member_release(conn);
- *
- * or, for an answer of each of them side by side,
+ * For an answer of each of them side by side:
  *
  *		MemberAnswer *answers = member_query_all(NIL, "SELECT ...", 2000, &n);
  *
@@ -65,13 +59,10 @@ typedef struct MemberAnswer
 
 /* ---------- one member ---------- */
 
-/* By quorum.node_name. ERROR (08006, or 42704: no such member) unless connected. */
-extern PGconn *member_connect(const char *node_name);
-
 /* One or more statements; the rows of the last. ERROR with the SQLSTATE of the other side. */
 extern MemberRows *member_query(PGconn *conn, const char *sql);
 
-/* Done with it: kept for the next member_connect() of this process, for a minute. */
+/* Done with it: kept for the next query of this process, for a minute. */
 extern void member_release(PGconn *conn);
 extern void member_disconnect(PGconn *conn);
 
