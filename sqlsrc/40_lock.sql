@@ -252,7 +252,7 @@ AS 'MODULE_PATHNAME', 'quorum_locks' LANGUAGE C VOLATILE STRICT PARALLEL RESTRIC
 -- While process pid of node waits for a lock: a deadlock that neither the leader nor PostgreSQL
 -- sees, and that this process has to end; NULL: none. PostgreSQL's own locks are those of this server.
 CREATE FUNCTION quorum._deadlock(node bigint, pid integer) RETURNS text
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH RECURSIVE
 	me(name) AS (SELECT $1 || '/' || $2),
 	lock AS MATERIALIZED (

@@ -18,6 +18,7 @@
 
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
+#include "utils/snapmgr.h"
 
 #include "lib/internal_sql.h"
 #include "lock/lock_sql.h"
@@ -32,7 +33,10 @@ lock_check_deadlock(void)
 	char	   *cycle;
 
 	ownsql_begin(&saved);
-	ownsql_read_latest("SELECT quorum._deadlock($1, $2)", 2, types, values);
+	/* Locks are read from memory. A new snapshot is not needed, and parallel mode allows none. */
+	PushActiveSnapshot(ActiveSnapshotSet() ? GetActiveSnapshot() : GetLatestSnapshot());
+	ownsql_read("SELECT quorum._deadlock($1, $2)", 2, types, values);
+	PopActiveSnapshot();
 	cycle = ownsql_text(0, 1);
 	if (cycle != NULL)
 		ereport(ERROR,

@@ -69,6 +69,20 @@ $other->query('ROLLBACK');
 is(answer_of($one), 'done', 'and the other one goes on');
 $_->query('SELECT pg_advisory_unlock_all()') for $one, $other;
 
+# PostgreSQL's functions are parallel restricted, so a wrapper may run in the leader of a parallel query.
+my $parallel = $c->session($c->node(1));
+$parallel->query(q(CREATE FUNCTION pg_temp.take(key int) RETURNS text LANGUAGE plpgsql PARALLEL RESTRICTED
+	AS 'BEGIN PERFORM pg_advisory_lock(key), pg_advisory_xact_lock(-key); RETURN pg_advisory_unlock(key); END';
+	SELECT set_config(name, 'on', false) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query')));
+is($parallel->query('SELECT pg_temp.take(2)'), 'true', 'locks are taken and released in parallel mode');
+$one->query('SELECT pg_advisory_lock(1)');
+$parallel->query('BEGIN; SELECT FROM item FOR UPDATE');
+send_to($one, 'SELECT FROM item FOR UPDATE');
+like($c->error_of($parallel, 'SELECT pg_temp.take(1)'), qr/40P01/, 'and the search for deadlocks works there');
+$parallel->quit;
+answer_of($one);
+$one->query('SELECT pg_advisory_unlock_all()');
+
 # --- quorum.row_locks = cluster ---
 
 $c->node(1)->safe_psql($db, q(CREATE TABLE job (id int PRIMARY KEY, state text NOT NULL DEFAULT 'new', done_by text, times int NOT NULL DEFAULT 0)));
