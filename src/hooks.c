@@ -127,8 +127,8 @@ shmem_startup(void)
 /* ---------- queries ---------- */
 
 /*
- * Is there anything for us in this process and database? In the database that
- * takes part, once the extension is there.
+ * Is there anything for us in this process and database? In the replicated
+ * database, once the extension exists.
  */
 static bool
 concerns_us(void)

@@ -106,7 +106,7 @@ extern void apply_rows_forget(void);
 
 /* ---------- apply_index.c ---------- */
 
-/* apply_index.c, after an error: it came from an index expression, and will not come again. */
+/* apply_index.c, after an error: it came from an index expression, and will not recur. */
 extern bool apply_index_has_failed(void);
 
 /* A record with the arrays that ws_read_record() needs (applying.c). */

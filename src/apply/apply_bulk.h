@@ -40,7 +40,7 @@ extern uint64 apply_bulk_end(ApplyBulk *bulk);
 
 /*
  * A relation of the same columns for COPY's parser: without defaults, generated
- * columns and domains, whose values come as they are.
+ * columns and domains, whose values are taken unchanged.
  */
 extern Relation apply_bulk_plain_relation(Relation rel);
 

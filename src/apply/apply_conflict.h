@@ -49,7 +49,7 @@ extern void conflict_statement_ends(void);
 extern void conflict_statement_fails(void);	/* in PG_CATCH; may throw another error */
 extern void conflict_before_utility(Node *stmt);
 extern void conflict_after_utility(Node *stmt);
-extern void conflict_before_run(void);	/* inside the statement; throws if it must not go on */
+extern void conflict_before_run(void);	/* inside the statement; throws if it must not continue */
 extern void conflict_watch_errors(void);	/* outside of PG_TRY blocks */
 extern void conflict_wait_for_client(void);	/* after ReadyForQuery, in a transaction block */
 

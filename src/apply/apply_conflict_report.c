@@ -122,7 +122,7 @@ conflict_after_utility(Node *stmt)
 		conflict_raise(rolled_back_for, rolled_back_table);
 }
 
-/* In a transaction that was replaced: what the former one had made is not there. */
+/* In a transaction that was replaced: the objects that the former one created are missing. */
 static bool
 is_missing_object_error(int code)
 {

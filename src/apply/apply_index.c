@@ -153,7 +153,7 @@ is_rival(ApplyRel *rel, int i, TupleTableSlot *row, const ScanKeyData *keys, int
 
 /*
  * Go through the rows that have these values. Wait for one transaction that is still
- * running and has such a row: true. Given a snapshot: are there two that it shows?
+ * running and has such a row: true. Given a snapshot: are two of them visible?
  */
 static bool
 search_rivals(ApplyRel *rel, int i, ScanKey keys, Snapshot shown)

@@ -93,7 +93,7 @@ extern char *apply_map_describe_key(ApplyRel *rel, const WsTuple *tuple);
 
 /* ---------- apply_find.c ---------- */
 
-/* Which version is meant, if more than one with these values is there. */
+/* Which version is meant, if more than one with these values exists. */
 typedef struct ApplyVersion
 {
 	CommandId	entry;			/* first command of this entry */
@@ -118,7 +118,7 @@ extern bool apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersi
 extern void apply_index_row(ApplyRel *rel, TupleTableSlot *row, TupleTableSlot *old,
 							bool only_summarizing);
 
-/* The entry is complete: ERROR if a value is there twice that must not be. */
+/* The entry is complete: ERROR if a unique value occurs twice. */
 extern void apply_index_entry_done(Snapshot snapshot);
 extern bool apply_index_has_doubts(void);
 extern void apply_index_forget(void);

@@ -15,7 +15,7 @@
  * transaction the worker stops at the entry and says so. It never skips.
  *
  * Waiting for a local session's lock happens inside the routines called here;
- * apply_conflict.c sees to it that the wait is short.
+ * apply_conflict.c ensures that the wait is short.
  *
  *-------------------------------------------------------------------------
  */
@@ -125,7 +125,7 @@ find_row(ApplyRel *rel, const WsRecord *rec, const char *what)
 					 "quorum.resync_table makes it the same as the others' again.")));
 }
 
-/* A client that does not go by certification was faster: look again in a new transaction. */
+/* A writer that bypasses certification was faster: retry in a new transaction. */
 static void
 check_result(ApplyRel *rel, TM_Result result)
 {

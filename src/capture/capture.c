@@ -121,7 +121,7 @@ quorum_capture(PG_FUNCTION_ARGS)
 	if (replication_is_applying())
 		return PointerGetDatum(NULL);
 
-	/* without shared memory nothing cached is notified of changes */
+	/* without shared memory caches are not invalidated */
 	if (!node_is_loaded() && tables_id_of(trigger->tg_relation) == 0)
 		return PointerGetDatum(NULL);
 	node_require_loaded();

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * internal_entry.c
- *		Statements of ours in the log. See internal_entry.h.
+ *		Internal statements in the log. See internal_entry.h.
  *
  * The payload is a write set that has one 'X' record with an empty role, and at most
  * one key. Where its snapshot index is above all that ever was, it is never refused.

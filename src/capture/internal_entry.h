@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * internal_entry.h
- *		Entries of the log that are statements of ours, outside of any
+ *		Entries of the log that are internal statements, outside of any
  *		transaction: what an administrator's call makes all members do.
  *
  *-------------------------------------------------------------------------

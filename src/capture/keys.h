@@ -137,7 +137,7 @@ extern void keys_add_table(RelPlan *plan, bool exclusive, uint64 snapshot_index)
 extern void keys_add_lock(RelPlan *plan, TupleTableSlot *slot, LockTupleMode mode, uint64 snapshot_index);
 
 /*
- * What the row is called as a lock: number of the table, and the key, or its hash. Rows of a
+ * The row's lock name: number of the table, and the key, or its hash. Rows of a
  * table without a key that can be hashed share one name.
  */
 #define KEYS_ROW_NAME_LEN 40

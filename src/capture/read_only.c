@@ -5,9 +5,9 @@
  *
  * libpq's target_session_attrs, other drivers and most poolers find a server that
  * takes writes by transaction_read_only, default_transaction_read_only and
- * in_hot_standby, which are sent when a connection begins or read with SHOW.
- * A member that stands still, was removed, or has no quorum shows "on" there, in
- * sessions that run already, too.
+ * in_hot_standby, which are sent when a connection begins or read with SHOW. A
+ * member that has stopped applying, was removed, or has no quorum shows "on"
+ * there, in existing sessions, too.
  *
  * Only what is shown is another value. What PostgreSQL forbids stays as it was:
  * tables that are not replicated are written as ever, and an administrator can

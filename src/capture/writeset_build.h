@@ -29,8 +29,8 @@ extern void writeset_put_string(const char *text);	/* varint length, bytes */
 extern void writeset_end(void);
 
 /*
- * Changes whenever what was written before may not stand before what is written
- * next, when the entry is read: what a record refers to has to be said again.
+ * Changes whenever what was written before may not precede what is written
+ * next, when the entry is read: what a record refers to has to be repeated.
  */
 extern uint64 writeset_stretch(void);
 

@@ -43,13 +43,13 @@ typedef struct ClockFile
 #define CLOCK_JUMP_US			INT64CONST(10000)
 
 /*
- * A wall clock further ahead of the last timestamp than this is not written down as
- * a bound before a timestamp follows it: it may be one that has gone astray, and
- * after a crash the bound is where the clock continues.
+ * A wall clock further ahead of the last timestamp than this is not persisted as
+ * a bound before a timestamp follows it: it may be wrong, and after a crash the
+ * bound is where the clock continues.
  */
 #define CLOCK_FOLLOW_WALL_US	INT64CONST(10000000)
 
-/* A peer that was not heard of for this long has no say about our clock. */
+/* A peer that has been silent for this long does not count in the clock check. */
 #define CLOCK_PEER_FRESH_US		INT64CONST(10000000)
 
 /* next_id(): 41 bits of milliseconds, 10 bits of node, 12 bits of counter */
@@ -63,7 +63,7 @@ typedef enum ClockState
 {
 	CLOCK_STATE_CATCHING_UP = 0,
 	CLOCK_STATE_READY,
-	CLOCK_STATE_BROKEN			/* the file is there but damaged */
+	CLOCK_STATE_BROKEN			/* the file exists but is damaged */
 } ClockState;
 
 typedef struct ClockSample
@@ -174,8 +174,8 @@ extern void lamport_renew_ahead(void);
 
 /* clock_wall.c */
 /*
- * The time that ticks and refusals go by: the wall clock, corrected by what a
- * majority says of it while that majority has this server fenced.
+ * The time that ticks and refusals use: the wall clock, corrected by the offset
+ * that a majority reports while that majority has this server fenced.
  */
 extern int64 clock_physical_us(void);
 

@@ -164,8 +164,8 @@ clock_usable(void)
 }
 
 /*
- * Move the clock past whatever it stands at, and past seen; the result is
- * no other process's.
+ * Move the clock past its current value, and past seen; the result is
+ * unique.
  */
 static ClockVerdict
 clock_advance(HlcWord seen, HlcTimestamp *timestamp)

@@ -102,8 +102,8 @@ extern void clock_set_node(uint32 node_id);
 extern void clock_set_peers(const uint32 *node_ids, int count);
 
 /*
- * An answer of node_id's, sent when its clock said remote.physical_us, came in
- * just now; rtt_us is the time since the request it answers left (monotonic
+ * A reply from node_id, sent when its clock read remote.physical_us, has just
+ * arrived; rtt_us is the time since the request it answers left (monotonic
  * clock). remote is best made from the peer's wall clock alone (its
  * clock_wall_us(), logical 0), since the hybrid part of a timestamp follows the
  * fastest member; a plain message timestamp does, but hides offsets behind that.

@@ -99,7 +99,7 @@ record_jump(int64 shift_us)
 	clock_shared->last_jump_at_us = clock_wall_us();
 }
 
-/* For start-up, when no other process is there. */
+/* For start-up, when no other process exists. */
 void
 clock_count_jump(int64 shift_us)
 {

@@ -31,7 +31,7 @@ extern int64 lamport_after(int64 own, int64 seen);
 
 /*
  * IR1 with seen = 0, IR2 with seen = the message's timestamp, on a named counter
- * that is made if it is not there. Not transactional, durable. Throws, also when
+ * that is created if necessary. Not transactional, durable. Throws, also when
  * another role made it of which the current one is no member.
  */
 extern int64 lamport_counter_move(const char *name, int64 seen);

@@ -236,7 +236,7 @@ report_unwritable(void)
 			 errdetail("The server log says why.")));
 }
 
-/* See to it that the counter may reach value. */
+/* Ensure that the counter may reach value. */
 static void
 extend_limit(const char *name, int64 value)
 {
@@ -401,7 +401,7 @@ lamport_counter_move(const char *name, int64 seen)
 			case MOVE_OVERFLOW:
 				return lamport_after(PG_INT64_MAX, 0);	/* throws */
 			case MOVE_OF_OTHERS:
-				/* moved to its end a counter is of no use to any process */
+				/* a counter at its maximum would be unusable */
 				owner = (Oid) value;
 				if (!has_privs_of_role(GetUserId(), owner))
 					ereport(ERROR,

@@ -3,7 +3,7 @@
  * vclock.h
  *		Vector clocks: a sparse map from node name to counter.
  *
- * Fidge (1988), Mattern (1989). A node that is not in the map stands at 0, and
+ * Fidge (1988), Mattern (1989). A node that is not in the map counts as 0, and
  * zeros are not kept, so equal clocks are equal byte by byte.
  *
  * Layout: varlena header, number of entries, the entries sorted by name

@@ -9,7 +9,7 @@
  * or the same. There is no < on purpose.
  *
  * For GROUP BY, DISTINCT and merge joins there is a total order with its own
- * operators *<, *<=, *>=, *>. It goes by the number of events known (the sum
+ * operators *<, *<=, *>=, *>. It sorts by the number of events known (the sum
  * of the counters) and then by content, so it is a linear extension of the
  * partial order: sorting puts causes before effects, but that a *< b says
  * nothing about a and b.
@@ -277,7 +277,7 @@ vclock_merge(PG_FUNCTION_ARGS)
 	PG_RETURN_POINTER(result);
 }
 
-/* A node that is not there stands at 0. */
+/* A missing node counts as 0. */
 Datum
 vclock_get(PG_FUNCTION_ARGS)
 {

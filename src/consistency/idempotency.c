@@ -8,7 +8,7 @@
  * its row there before its first change of a replicated table: the claim. So
  * everything that keeps a primary key unique over the cluster keeps the key
  * unique:
- *	- The key is there already: the session that used it has committed, and its changes
+ *	- The key already exists: the session that used it has committed, and its changes
  *	  are visible here, since both are one entry of the log. This transaction is a
  *	  duplicate: its changes are not made, its COMMIT proposes nothing.
  *	- Another session of this server holds the claim: wait for how it ends.

@@ -41,7 +41,7 @@ extern int	quorum_read_consistency;	/* ReadLevel */
 extern int	quorum_max_staleness_ms;
 extern int	quorum_read_timeout_ms;
 
-/* What a statement's data are good for. */
+/* The guarantee that a statement's data meet. */
 typedef struct ReadReached
 {
 	ReadLevel	level;

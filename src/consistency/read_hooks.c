@@ -114,7 +114,7 @@ note_transaction_seen(Snapshot snapshot)
 	noted_lxid = compat_proc_lxid(MyProc);
 }
 
-/* The transaction's snapshot is there, or this query has just had it taken. */
+/* The transaction's snapshot exists, or this query has just had it taken. */
 static void
 serve_in_transaction(Snapshot snapshot, ReadLevel level)
 {

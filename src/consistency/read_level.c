@@ -243,8 +243,8 @@ read_reach(ReadLevel level, ReadReached *reached)
 	reached->begun_us = node_monotonic_us();
 
 	/*
-	 * A cancel that the applier sent must leave as what it is. (An executor hook
-	 * sees to that, but no statement is running yet.)
+	 * A cancel that the applier sent must be reported as an apply conflict. (An
+	 * executor hook does that, but no statement is running yet.)
 	 */
 	PG_TRY();
 	{

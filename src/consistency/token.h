@@ -3,8 +3,8 @@
  * token.h
  *		Causal tokens: "everything up to this entry of this cluster's log".
  *
- * A token is text for the client to carry about, and authenticated, so that
- * no session can make a server wait for entries that there will never be. Binary
+ * A token is text for the client to pass on, and authenticated, so that
+ * a client cannot make a server wait for entries that will never exist. Binary
  * form, most significant byte first, 49 bytes; the text is their base64url
  * without padding:
  *

@@ -4,8 +4,8 @@
  *		The key that authenticates causal tokens. See token.h.
  *
  * It is a row of quorum.token_key, which only superusers may read, and
- * gets there by an entry of the log (quorum._set_token_key). Once it is there it
- * stays, so each process reads it once. The entry is one of the applier's on
+ * gets there by an entry of the log (quorum._set_token_key). It never
+ * changes, so each process reads it once. The entry is one of the applier's on
  * every member, so a session can have it made in the middle of a transaction.
  *
  *-------------------------------------------------------------------------
@@ -76,7 +76,7 @@ token_key_cached(void)
 
 /*
  * With a snapshot of its own: whatever the isolation level, the key counts from
- * the moment it is there.
+ * the moment it is committed.
  */
 static bool
 read_table(void)
@@ -180,7 +180,7 @@ quorum_set_token_key(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("quorum.%s is part of the log and cannot be called", "_set_token_key")));
 	ownsql_begin(&saved);
-	/* one that is there stays: members that made one at the same time agree */
+	/* keep an existing key: members that made one at the same time agree */
 	ownsql_run("INSERT INTO quorum.token_key (id, key) VALUES (1, decode($1, 'hex')) ON CONFLICT DO NOTHING",
 			   1, types, values, NULL, SPI_OK_INSERT);
 	ownsql_end(&saved);

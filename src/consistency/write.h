@@ -15,7 +15,7 @@ extern void write_define_settings(void);
 /* At XACT_EVENT_COMMIT: entry `index` is committed here and visible. */
 extern void write_level_committed(uint64 index);
 
-/* Then, when its locks are gone: waits for other members if the level says so. */
+/* Then, when its locks are released: waits for other members if the level requires it. */
 extern void write_locks_released(bool is_commit);
 
 #endif							/* PGQ_WRITE_H */

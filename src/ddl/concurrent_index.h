@@ -14,7 +14,7 @@
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 
-/* What there was before the statement ran; outlives transactions. */
+/* The state before the statement ran; outlives transactions. */
 typedef struct IndexJob
 {
 	Oid			table;

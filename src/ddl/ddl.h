@@ -30,7 +30,7 @@
 extern void ddl_put_statement(const char *text, bool may_fail);
 extern void ddl_put_own_statement(const char *text);
 
-/* What a utility statement is to the cluster (ddl.c). */
+/* Classification of a utility statement (ddl.c). */
 typedef enum DdlKind
 {
 	DDL_NONE,					/* no schema change, or of temporary things only */
@@ -75,7 +75,7 @@ typedef struct DdlPlan
 } DdlPlan;
 
 /*
- * A statement of a dump about triggers of ours, which the table has already, or gets by
+ * A statement of a dump about our triggers, which the table has already, or gets by
  * being replicated: there is nothing to do.
  */
 extern bool ddl_is_about_own_trigger(Node *stmt);
@@ -113,7 +113,7 @@ extern void ddlkeys_add_locked_tables(bool wrote_ordinary);
 
 /* ---------- new_tables.c ---------- */
 
-/* The commit looks whether this relation is, or has to become, a usable replicated table. */
+/* The commit checks whether this relation is, or has to become, a usable replicated table. */
 extern void newtables_note(Oid relid);
 extern bool newtables_will_be_replicated(Oid relid);
 extern void newtables_before_commit(void);	/* may throw */

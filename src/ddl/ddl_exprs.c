@@ -4,7 +4,7 @@
  *		Expressions in schema statements that each server would evaluate to
  *		something else.
  *
- * A statement may compute values for rows that are there (a default of a new
+ * A statement may compute values for existing rows (a default of a new
  * column, USING) or for the schema (a partition's bound). Immutable is fine. So are
  * stable functions of PostgreSQL itself that depend on settings and the time of the
  * transaction, as casts and operators of dates do: both travel with the statement. What

@@ -66,8 +66,9 @@
 #include "ddl/ddl_internal.h"
 
 /*
- * The same on all members; NULL: not there. What is named by its types is not distinguished by
- * them: while an extension is dropped, they may have gone before it.
+ * The same on all members; NULL: missing. What is named by its types is not
+ * distinguished by them: while an extension is dropped, they may have gone before
+ * it.
  */
 static char *
 identity_of(const ObjectAddress *object)

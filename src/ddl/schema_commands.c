@@ -7,7 +7,7 @@
  * quorum.replicated_database, written by statements of the log as
  * quorum.replicated_table is. What makes a table of such a schema a replicated one:
  *
- *	- those that are there: the call;
+ *	- existing ones: the call;
  *	- CREATE TABLE: travels, whatever quorum.replicate_ddl says but "off", and the
  *	  table is added when the transaction commits (new_tables.c);
  *	- ALTER TABLE ... SET SCHEMA into it: the table is added first, and is then

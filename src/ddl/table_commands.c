@@ -461,7 +461,7 @@ is_alone(void)
 	return alone;
 }
 
-/* A table that this transaction has made is not there yet on the others. */
+/* A table that this transaction has created does not exist yet on the others. */
 static void
 check_others(Relation rel)
 {

@@ -21,8 +21,8 @@
  * settled when its first key is noted, and no other entry's keys come between.
  * What a cut entry had noted is handled as that of any other one.
  *
- * Memory that cannot be had is handled in the same way, so that the worst that
- * ever comes of it is a refused transaction.
+ * Lack of memory is handled in the same way, so that the worst result is a
+ * refused transaction.
  *
  *-------------------------------------------------------------------------
  */

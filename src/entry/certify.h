@@ -53,7 +53,7 @@ extern void cert_free(CertMap *map);
 typedef enum CertVerdict
 {
 	CERT_PASSED,
-	CERT_REFUSED,				/* *conflict says why */
+	CERT_REFUSED,				/* *conflict has the reason */
 	CERT_UNFINISHED				/* ask again in the next iteration */
 } CertVerdict;
 

@@ -140,7 +140,7 @@ typedef struct WsRecord
 	uint32_t	leaf;
 	uint32_t	command;		/* 'M'; 'U', 'D': see own */
 	bool		own;			/* command made the old row */
-	bool		has_old;		/* old_tuple is there: which row it was */
+	bool		has_old;		/* old_tuple is present: which row it was */
 	WsTuple		old_tuple;
 	WsTuple		new_tuple;
 	/* 'P' */

@@ -1,13 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * background_job.h
- *		Background workers that come when there is something to do for them, and
- *		go when it is done.
+ *		Background workers that start when there is work, and
+ *		exit when it is done.
  *
- * What there is to do stands in a table. The apply worker looks there when
- * something was put in (due), and once after its start; it starts a worker and
- * looks again when that one has ended. So nothing is forgotten over a crash of
- * either, and a worker that can not be had now is had later.
+ * The work is queued in a table. The apply worker checks it after an insertion
+ * (due), and once after its start; it starts a worker and checks again when that
+ * one has ended. So nothing is forgotten over a crash of either, and a worker
+ * that can not be had now is had later.
  *
  * A JobWorker is private to the apply worker.
  *

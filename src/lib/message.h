@@ -3,7 +3,7 @@
  * message.h
  *		Structs as messages between versions of pg_quorum. Plain C.
  *
- * A table says which fields a struct has. Encoded:
+ * A table lists the fields of a struct. Encoded:
  *
  *		u16		length of the fields that follow
  *		...		the fields, in the table's order:
@@ -14,7 +14,7 @@
  *
  * Members are upgraded one after the other, so a table only ever grows at its end: a
  * field that an older sender does not know is zero at the receiver, and what a newer
- * one adds is passed over. A field that is not needed any more stays. A message whose
+ * one adds is passed over. An obsolete field stays. A message whose
  * meaning changes gets a type of its own.
  *
  * PGQ_NEXT_FORMAT builds a server that adds a field to every message, as the next

@@ -1,16 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * replace_calls.h
- *		Calls of some of PostgreSQL's functions become calls of ours.
+ *		Calls of some of PostgreSQL's functions become calls of our own.
  *
  * nextval(), pg_notify(), pg_advisory_lock() and others mean something for the whole cluster. When
  * a query is planned, calls of them are turned into calls of the function of the same name and
  * arguments in schema quorum, which begins or ends with a call of the original.
  *
- * So are the expressions that draw the value of an identity column, and calls in arguments of
- * CALL and EXECUTE, which PostgreSQL evaluates without asking the planner. It does the same with
- * defaults that COPY fills in (sequence_calls.c sees to those that draw from sequences), CHECK
- * constraints, and calls by the client's fast path, which are not replaced.
+ * So are the expressions that draw the value of an identity column, and calls in
+ * arguments of CALL and EXECUTE, which PostgreSQL evaluates without asking the
+ * planner. It does the same with defaults that COPY fills in (sequence_calls.c
+ * handles those that draw from sequences), CHECK constraints, and calls by the
+ * client's fast path, which are not replaced.
  *
  *-------------------------------------------------------------------------
  */
@@ -22,7 +23,7 @@
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 
-/* Before the query is planned, in the database that takes part. */
+/* Before the query is planned, in the replicated database. */
 extern Query *replace_calls(Query *parse);
 
 /* In any expression; changes it in place where it can. */

@@ -18,7 +18,7 @@
  * a fault of the disk or of a user's hand, never a torn write. A failed
  * fsync is not retried on the same pages: the next attempt starts a new file.
  *
- * Callers see to it that only one process at a time writes a name.
+ * Callers ensure that only one process at a time writes a name.
  *
  *-------------------------------------------------------------------------
  */

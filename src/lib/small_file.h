@@ -24,8 +24,8 @@ typedef enum SmallFileResult
 } SmallFileResult;
 
 /*
- * True when the new content is durable; else a LOG line and errno say why not. magic
- * NULL: a text that people read and write, without a header.
+ * True when the new content is durable; else a LOG line and errno give the
+ * reason. magic NULL: human-editable text, without a header.
  */
 extern bool small_file_write(const char *name, const char *magic, const void *payload, Size len);
 

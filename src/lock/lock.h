@@ -14,12 +14,12 @@
  *				the rows that were changed before it are here (node_wait_applied() of
  *				answer.rows_index), so that it sees what the former holder wrote. The
  *				grant's own entry need not be applied yet.
- *	release		a LockDrop, made ready before the request (so that it cannot fail
- *				later), posted when the lock is not held any more. The Raft worker
- *				sees to it that the release gets into the log, whatever happens to
+ *	release		a LockDrop, prepared before the request (so that it cannot fail
+ *				later), posted when the lock is no longer held. The Raft worker
+ *				ensures that the release gets into the log, whatever happens to
  *				the session; many at once become one entry.
  *
- * Giving up. A session that does not want to wait any more (a cancel, a timeout,
+ * Giving up. A session that stops waiting (a cancel, a timeout,
  * the end of its wait) just leaves: lock_request() returns or throws at once. The
  * Raft worker withdraws the request; if it was granted nevertheless, it releases
  * it (reason "given up"). So "not acquired" is always the truth.
@@ -96,7 +96,7 @@ typedef enum LockResult
 	LOCK_DEADLOCK,				/* 40P01; message names the cycle, for DETAIL */
 	LOCK_NOT_HELD,				/* release, break: nothing to do; nothing was done */
 	LOCK_NO_LEASE,				/* no lease with this id, or it is over */
-	LOCK_TOO_MANY,				/* 53400; the message says of what */
+	LOCK_TOO_MANY,				/* 53400; the message names the limit */
 	LOCK_LEASE_EXISTS,
 	LOCK_NO_QUORUM,				/* 55000, certainly not acquired */
 	LOCK_NOT_MEMBER,			/* no cluster here, or removed */
@@ -111,8 +111,8 @@ typedef struct LockAnswer
 	uint64		rows_index;		/* GRANTED: when this is applied, the former holder's rows are seen */
 
 	/*
-	 * GRANTED, a request: the fencing token. index, but where a lease got again
-	 * what it has. Of several keys: of the first (the others in the table).
+	 * GRANTED, a request: the fencing token. index, unless a lease has reacquired a
+	 * lock that it holds. Of several keys: of the first (the others in the table).
 	 */
 	uint64		token;
 	uint64		granted;		/* GRANTED, LK_FREE: which keys (lk_granted_keys); the token is index */
@@ -145,8 +145,8 @@ extern LockResult lock_request(LkRecord *rec, const LkItem *items, int64 wait_us
 extern bool lock_abandon(RaftXactId request);
 
 /*
- * Everything else that wants an answer: LK_OP_RELEASE (by token, no matter whose it
- * is), LEASE_OPEN, LEASE_CLOSE, BREAK. Waits like a commit: a cancel counts only
+ * Everything else that wants an answer: LK_OP_RELEASE (by token, of any
+ * owner), LEASE_OPEN, LEASE_CLOSE, BREAK. Waits like a commit: a cancel counts only
  * while it was not taken (then the error is thrown), quorum.commit_timeout ends
  * in LOCK_NO_QUORUM or LOCK_UNKNOWN.
  */
@@ -164,7 +164,7 @@ extern LockResult lock_renew_lease(const uint8 *id, int64 timeout_us, int64 *lef
 /*
  * The release of one key of one grant. prepare: may throw (memory); before the
  * request. post: never fails; gives the chunk to the Raft worker. cancel: the
- * grant never came to be (or is gone). Of the three the last two end the use of
+ * grant was never made (or is gone). Of the three the last two end the use of
  * the pointer, unless wait is wanted:
  *
  * post with want_wait, then exactly one lock_drop_wait(): until the release is
@@ -208,7 +208,7 @@ typedef struct LockWaitRow
 /* The waiters known to this member; palloc'ed. */
 extern LockWaitRow *lock_wait_rows(int *nrows);
 
-/* What is left of a lease's time, in the leader's words (at most a second old); -1: not known. */
+/* Remaining time of a lease, as reported by the leader (at most a second old); -1: not known. */
 extern int64 lock_lease_left_us(const uint8 *id);
 
 /* ---------- the apply worker's side ---------- */

@@ -21,7 +21,7 @@
  *
  * Elections and their like are reported to any session that LISTENs, with the entry.
  *
- * State: private to the apply worker. A crash loses it; the tables stand at the
+ * State: private to the apply worker. A crash loses it; the tables are at the
  * applied index.
  *
  *-------------------------------------------------------------------------

@@ -19,11 +19,11 @@
 #define LOCK_QUEUE_MAX	(256 * 1024)	/* bytes of the queue that are shown */
 
 /*
- * A place a PGPROC. number: set by its session at its first lock, zero again at
+ * One element per PGPROC. number: set by its session at its first lock, zero again at
  * its end; all of one session's locks carry it. abandoned: counters of requests
  * that the session has left before it knew what became of them; set by the
- * session where there is a zero, zeroed by the Raft worker when nothing can come
- * of them any more. It outlives a restart of the Raft worker.
+ * session where there is a zero, zeroed by the Raft worker when they can no
+ * longer be granted. It outlives a restart of the Raft worker.
  */
 typedef struct LockSession
 {
@@ -34,7 +34,7 @@ typedef struct LockSession
 /*
  * A release on its way (in node_dsa()). Posted: the Raft worker's, which keeps it
  * in the list at_work until its entry is committed; then done is set. The worker
- * frees nothing, since it must not wait for the session that is stopped while it holds a
+ * frees nothing, since it must not wait for a session that is stopped while it holds a
  * lock of the memory area: chunks whose last reference it drops go on the stack
  * of spent ones, which the next session that needs a chunk frees.
  */
@@ -118,7 +118,7 @@ typedef struct LockShared
 
 extern LockShared *lock_shared;
 
-/* The Raft worker is to look at what sessions have left behind. */
+/* The Raft worker must clean up what sessions have left behind. */
 extern void lock_call_attention(void);
 
 /* lock_drop.c */

@@ -9,7 +9,7 @@
  * advisory locks count.
  *
  * A grant that was taken away (its lease expired, or it was broken) stays here
- * until the session looks: lock_sql.c compares with the tables before it relies
+ * until the session checks: lock_sql.c compares with the tables before it relies
  * on what is here.
  *
  * Everything is private to the process. Nothing here throws except where memory

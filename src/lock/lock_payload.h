@@ -48,11 +48,11 @@
  *	'B' an administrator breaks a lock, no matter who holds it:
  *		u8 key_type, u16 length, key, u16 length, role, u16 length, reason, delays
  *	delays: u16 ndelays, each: u8 key_type, u32 delay_ms, u16 length, key
- *		The leader fills them in when it appends: locks that no session gets for so
- *		long after the loss.
+ *		The leader fills them in when it appends: locks that cannot be granted for
+ *		that long after the loss.
  *
  * N, X, H and E name only the leader's own entries: it refuses such a request
- * from any session (but N, which a member asks for after a restart).
+ * from any member (but N, which a member asks for after a restart).
  *
  * Reading never trusts a length.
  *
@@ -107,7 +107,7 @@ typedef enum LkOp
 typedef enum LkReason
 {
 	LK_RELEASED = 1,			/* unlocked */
-	LK_GIVEN_UP,				/* granted to a session that did not wait any more */
+	LK_GIVEN_UP,				/* granted to a session that had stopped waiting */
 	LK_SESSION_ENDED,
 	LK_NODE_RESTARTED,
 	LK_NODE_EXPIRED,

@@ -4,10 +4,10 @@
  *		The session's side of lock requests: ask, wait, leave (lock.h).
  *
  * A request for a lock is a proposal in the mailbox slot whose entry is the apply
- * worker's. What differs from a commit is how it may end: a session that waits for a lock
- * may leave at any time, since a lock that no session wants any more is released by
- * the Raft worker. Leaving sets the request's counter into the session's list of
- * abandoned ones and frees the slot; the Raft worker sees to the rest.
+ * worker's. What differs from a commit is how it may end: a session that waits
+ * for a lock may leave at any time, since an abandoned lock is released by the
+ * Raft worker. Leaving sets the request's counter into the session's list of
+ * abandoned ones and frees the slot; the Raft worker does the rest.
  *
  *-------------------------------------------------------------------------
  */
@@ -63,7 +63,7 @@ lock_abandon(RaftXactId request)
 	return set;
 }
 
-/* Let go of the request; the Raft worker withdraws it, or releases what comes of it. */
+/* Abandon the request; the Raft worker withdraws it, or releases its grant. */
 static void
 lock_request_leave(void)
 {

@@ -51,7 +51,7 @@
 /* At the end of a transaction: for how long the next one of its releases is waited for. */
 #define RELEASE_WAIT_US		INT64CONST(1000000)
 
-/* quorum.locks waits so long for what sessions of this server were notified. */
+/* quorum.locks waits this long for the entries reported to local sessions. */
 #define SETTLE_US			INT64CONST(2000000)
 
 /*
@@ -164,7 +164,7 @@ forget_lost(LocalLock *lock)
 }
 
 /*
- * A lock that this session holds, as far as any session knows here; NULL otherwise.
+ * A lock that this session holds, as far as this member knows; NULL otherwise.
  * What it lost without noticing is forgotten, with a warning.
  */
 static LocalLock *
@@ -466,7 +466,7 @@ lock_acquire_free(const LockKey *keys, int nkeys, int at_most, uint8 mode, bool 
 		return nkeys;
 	for (int i = 0; i < wanted.count; i++)
 		taken[wanted.at[i]] = true;
-	/* behind the last one no session has looked */
+	/* those after the last one were not examined */
 	return wanted.count == at_most ? wanted.at[wanted.count - 1] + 1 : nkeys;
 }
 

@@ -104,7 +104,7 @@ extern bool lock_unlock(const LockKey *key, uint8 mode, uint64 token);
 #define LOCKS_ALL			(~0u)
 extern void lock_unlock_all(uint32 key_types);
 
-/* Until this server's lease is certainly good, or for so long: false. */
+/* Waits until this server's lease is certainly valid; false on timeout. */
 extern bool lock_wait_safe(int64 patience_us);
 
 /* The answer to a request, with lock_timeout and a bound where there is no quorum. */
@@ -114,9 +114,9 @@ extern LockResult lock_ask(LkRecord *rec, const LkItem *items, int64 wait_us, Lo
 extern bool lock_is_held(const LocalLock *lock);
 
 /*
- * A session was notified of a grant or release at that entry. lock_settle() waits, for
- * a moment, until the newest of them is applied here: after it the tables show what
- * any session of this server was notified before.
+ * A session was notified of a grant or release at that entry. lock_settle()
+ * waits, for a moment, until the newest of them is applied here: after it the
+ * tables show everything reported to local sessions so far.
  */
 extern void lock_settles_at(uint64 index);
 extern void lock_settle(void);

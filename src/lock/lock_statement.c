@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * lock_statement.c
- *		A statement of ours as an entry of its own: run by the apply worker of
+ *		An internal statement as an entry of its own: run by the apply worker of
  *		every member, this one included, at one place in the log.
  *
- * Such entries carry no keys, so they never conflict, and what they do depends only
- * on the order in which they stand in the log. They are outside the caller's
- * transaction: what was submitted stands when that is rolled back.
+ * Such entries carry no keys, so they never conflict, and what they do depends
+ * only on their order in the log. They are outside the caller's transaction: what
+ * was submitted stands when that is rolled back.
  *
  * The statements call functions that refuse to run anywhere but in the apply
  * worker (quorum._in_log), and that must not fail there.
@@ -53,7 +53,7 @@ quorum_submit_statement(PG_FUNCTION_ARGS)
 	PG_RETURN_TEXT_P(cstring_to_text(node_xact_id_out(xact_id)));
 }
 
-/* _in_log() - is this the apply worker, running what stands in the log? */
+/* _in_log() - is this the apply worker, running a log entry? */
 Datum
 quorum_in_log(PG_FUNCTION_ARGS)
 {

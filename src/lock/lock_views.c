@@ -5,9 +5,9 @@
  *		rely on.
  *
  * Grants come from this member's tables, at its applied index, so that reading
- * them costs no message; waiters come from the leader's last report. Only what
- * sessions of this server were notified of grants and releases is waited for, for a
- * moment.
+ * them costs no message; waiters come from the leader's last report. They wait,
+ * briefly, only for the grants and releases already reported to local
+ * sessions.
  *
  * A lease's id, and the token of what it holds, let any session release it: both are
  * shown to superusers and members of quorum_admin only.

@@ -788,7 +788,7 @@ is_in_cycle(LkState *ls, LkWaiter *start)
 	}
 }
 
-/* A key as people write it; at most KEY_SHOWN bytes of it. */
+/* A key in text form; at most KEY_SHOWN bytes of it. */
 static void
 show_key(const LkKey *key, char *out, size_t size)
 {

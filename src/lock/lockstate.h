@@ -7,13 +7,13 @@
  *
  * Two kinds of state in here
  * --------------------------
- *	1. What the log says: grants and leases. A function of the lock entries alone,
+ *	1. Replicated state: grants and leases. A function of the lock entries alone,
  *	   the same on every member. lk_append() takes one entry after the other; with
  *	   a journal of what is not committed, so that lk_truncate() undoes exactly.
  *	   The index of the entry that grants is the fencing token; several keys of
  *	   one entry share it. An entry that has nothing to do (a release of what is
  *	   gone, a grant that the state forbids) has no effect, on any member.
- *	2. What only the leader has: the queue of requests that wait (never in the
+ *	2. Leader-only state: the queue of requests that wait (never in the
  *	   log), and when leases were renewed. Lost with the leadership: a new leader
  *	   gets the requests again from their members and starts every lease afresh.
  *	   When holds and lock delays began each member knows for itself: when it saw
@@ -35,7 +35,7 @@
  *	  conflicts with, be that one granted or not. So readers do not starve a
  *	  writer. A request of several keys has a place in the queue of each, and is
  *	  granted as a whole or not at all.
- *	- what an owner holds itself never stands in its own way. Holding shared and asking for exclusive is a second grant; its
+ *	- an owner's own grants never block it. Holding shared and asking for exclusive is a second grant; its
  *	  request goes ahead of those that wait for the first.
  *	- a session that is granted a key again gets another grant with another
  *	  token: counting re-entry is the session's own business. A lease that is
@@ -43,7 +43,7 @@
  *	  grant's count goes up.
  *
  * Memory: a key, an owner or a node is here as long as something refers to it.
- * Where memory cannot be had, functions say so and the state must not be used
+ * Out of memory, functions report failure and the state must not be used
  * any more (the Raft worker starts again).
  *
  *-------------------------------------------------------------------------
@@ -136,7 +136,7 @@ extern void lk_commit(LkState *ls, uint64_t index);
 
 /* ---------- from tables, and from one process to another ---------- */
 
-/* Into an empty state. False: no memory, or it is there already. */
+/* Into an empty state. False: no memory, or it already exists. */
 extern bool lk_restore_lease(LkState *ls, const LkLeaseInfo *lease);	/* leases first */
 extern bool lk_restore_grant(LkState *ls, const LkGrantInfo *grant);
 
@@ -253,11 +253,11 @@ extern void *lk_take_grantable(LkState *ls, int64_t now_us, RaftXactId *xact_id,
 /* Not refreshed since: out of the queue, one a call. NULL: none (left). */
 extern void *lk_take_stale(LkState *ls, int64_t before_us, RaftXactId *xact_id);
 
-/* Of a member that cannot be reached nothing is granted, and no session waits for it. */
+/* Requests of an unreachable member are not granted, and block no others. */
 extern void lk_member_up(LkState *ls, uint32_t node, bool up);
 
 /*
- * Look for cycles among those whose time to do so has come. A victim, the
+ * Look for cycles among the requests whose deadlock timeout has expired. A victim, the
  * youngest of its cycle, out of the queue: its data; message (size bytes) names
  * the cycle, nodes by node_name. NULL: none (left).
  */
@@ -266,7 +266,7 @@ extern void *lk_take_deadlocked(LkState *ls, int64_t now_us, LkNodeNameFn node_n
 								RaftXactId *xact_id, uint32_t *from,
 								char *message, size_t size);
 
-/* When to look again, INT64_MAX: no session waits so. */
+/* Time of the next check; INT64_MAX: none. */
 extern int64_t lk_deadlock_check_us(const LkState *ls);
 
 typedef struct LkWaiterInfo
@@ -296,17 +296,17 @@ extern void lk_lead(LkState *ls, int64_t now_us);
 /* Leadership has ended: the queue is dropped; `drop` gets each one's data. */
 extern void lk_follow(LkState *ls, void (*drop) (void *arg, void *data), void *arg);
 
-/* This process did not run for so long: no session may have lost a lease by that. */
+/* This process was stalled for this long; that must not make a lease expire. */
 extern void lk_shift(LkState *ls, int64_t gap_us);
 
-/* A member says that it lives; lease_ms: its quorum.lease_timeout. */
+/* A member renews its server lease; lease_ms: its quorum.lease_timeout. */
 extern void lk_renew_node(LkState *ls, uint32_t node, uint32_t incarnation, uint32_t lease_ms,
 						  int64_t now_us);
 
 /* False: there is no such lease. */
 extern bool lk_renew_lease(LkState *ls, const uint8_t *id, int64_t now_us, uint32_t *ttl_ms);
 
-/* What is left, for views; -1: not known here. */
+/* Remaining time, for views; -1: not known here. */
 extern int64_t lk_lease_left_us(const LkState *ls, const uint8_t *id, int64_t now_us);
 
 /*

@@ -95,7 +95,7 @@ typedef struct LkNode
 	Link		owners;			/* LkOwnerRec.by_node */
 } LkNode;
 
-/* What a role uses of its quota, while that is something. */
+/* A role's quota usage, while it is not zero. */
 typedef struct LkRole
 {
 	struct LkRole *chain;
@@ -220,7 +220,7 @@ struct LkState
 	uint32_t	quota;			/* 0: none */
 	uint32_t	role_quota;
 	uint64_t	last_index;		/* of a lock entry */
-	bool		broken;			/* memory ran out where nothing could be said */
+	bool		broken;			/* memory ran out where that could not be reported */
 
 	Undo	   *journal;		/* [start, end) in log order */
 	size_t		undo_start;

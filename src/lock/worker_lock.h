@@ -3,7 +3,7 @@
  * worker_lock.h
  *		The lock service in the Raft worker: what its files share.
  *
- *	worker_lock.c		the lock state: from the log, certified by, and its start
+ *	worker_lock.c		the lock state: replay, certification, startup
  *	worker_lock_leader.c	the leader: queue, deadlocks, expiry, renewals, broadcast
  *	worker_lock_sessions.c	a member: what its sessions have left behind, renewals
  *	worker_lock_queue.c	waiters, for quorum.locks
@@ -55,7 +55,7 @@ typedef struct WireLock
 typedef enum LockOwnKind
 {
 	LOCK_OWN_DROPS,				/* releases of sessions, many in one */
-	LOCK_OWN_ORPHAN,			/* a grant that no session waited for any more */
+	LOCK_OWN_ORPHAN,			/* an abandoned grant */
 	LOCK_OWN_SESSION,			/* all of a session that is gone */
 	LOCK_OWN_NODE				/* all of former starts of the server */
 } LockOwnKind;

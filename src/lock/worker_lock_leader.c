@@ -328,7 +328,7 @@ lock_lead_message(Worker *w, uint32 from, const WireLock *wire)
 	}
 }
 
-/* ---------- what all are notified ---------- */
+/* ---------- broadcasts ---------- */
 
 typedef struct Message
 {
@@ -449,7 +449,7 @@ lock_lead_run(Worker *w)
 	if (!locks.leading)
 		return;
 
-	/* we did not run: renewals may lie unread, and no session is to lose by that */
+	/* we did not run: renewals may lie unread, and no lease may expire because of it */
 	if (w->late_us > LATE_US)
 		lk_shift(locks.ls, w->late_us);
 	for (int i = 0; i < w->npeers; i++)

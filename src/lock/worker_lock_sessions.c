@@ -11,7 +11,7 @@
  *	- a start before this one is gone;
  *	- a grant whose request is on its session's list of abandoned ones, or whose
  *	  session did not wait any more when it was committed, is an orphan;
- *	- a drop is at work until its entry is committed.
+ *	- a drop is in progress until its entry is committed.
  * Each leads to a proposal of this worker's own, which is pursued like any other
  * until it is in the log. If it is lost (the worker stops, or is started again), the
  * comparison brings it about again; the second release of a thing is refused. An
@@ -474,7 +474,7 @@ own_decided(LockOwn *own, uint64 index)
 static void
 own_freed(LockOwn *own)
 {
-	/* not decided: it is to be had again */
+	/* not decided: it can be retried */
 	for (int i = 0; i < own->ndrops; i++)
 		drop_at(own->drops[i])->in_flight = false;
 	redo_drops |= own->ndrops > 0;

@@ -23,13 +23,13 @@
  * log until it is reopened.
  *
  * Full disk. One spare segment is kept ahead. When it cannot be made,
- * rlog_health() says RLOG_NO_SPACE while appends still fit into what is there.
+ * rlog_health() returns RLOG_NO_SPACE while appends still fit into the current segment.
  * When a round cannot be written at all, rlog_io_done() returns RLOG_NO_SPACE:
  * what was not written stays queued, in order, and the log is not poisoned (a
  * write that was refused for lack of space has lost nothing, unlike a sync).
  * rlog_io_begin() then makes a new attempt with every RLOG_RETRY_CALLS-th call
  * only, so that a loop which calls it all the time does not spin; call it from
- * a timer too. Health is RLOG_OK again once the spare is there.
+ * a timer too. Health is RLOG_OK again once the spare exists.
  *
  * The commit index is kept as a hint: at most the last index that was durable
  * when it was written, so after a crash it is never above rlog_last_index().

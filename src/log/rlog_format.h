@@ -71,7 +71,7 @@ typedef struct RecordHeader
 	uint8_t		xact_id[16];
 } RecordHeader;
 
-/* All that a metadata copy says but for the configuration. */
+/* The content of a metadata copy, except the configuration. */
 typedef struct RlogMeta
 {
 	uint64_t	meta_seq;

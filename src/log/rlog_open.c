@@ -538,7 +538,7 @@ follow_chain(Recovery *r)
  * What the process before us wrote after its last batch was synced may be in the
  * system's cache only, and a sync that failed may have left it there as clean:
  * it is written once more, the same bytes, and synced, before the metadata says
- * that it is there. What the mark or the cut speaks of is on disk.
+ * that it is there. What the mark or the cut covers is on disk.
  */
 static RlogStatus
 make_tail_durable(Recovery *r)
@@ -687,7 +687,7 @@ open_meta(Recovery *r)
 	if (status != RLOG_OK)
 		return status;
 	memcpy(files->instance_id, log->meta.identity.instance_id, 16);
-	/* a mark from before the last cut may speak of what was cut */
+	/* a mark from before the last cut may cover what was cut */
 	r->has_mark = r->has_mark && r->mark.generation == log->meta.generation;
 	log->last_index = log->meta.first_index - 1;
 	log->last_term = log->meta.prev_term;

@@ -30,7 +30,7 @@ extern HttpLibrary http_lib;
 #define HTTP_CAN_BE_BUILT 1
 #endif
 
-/* NULL: the library is there. Otherwise why not. */
+/* NULL: the library is available. Otherwise why not. */
 extern const char *http_library_load(void);
 
 #endif							/* PGQ_MICROHTTPD_H */

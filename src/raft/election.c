@@ -8,7 +8,7 @@
  * with a leader refuse.
  *
  * Vote requests, unlike in most implementations, leave only when the new term
- * and the own vote are durable: a candidate that crashes and comes back with a
+ * and its own vote are durable: a candidate that crashes and comes back with a
  * shorter log must never be able to collect the answers to its earlier requests.
  *
  * Hurry: when a leader's process dies, all others lose their connection at about
@@ -155,7 +155,7 @@ ask_all(Raft *r)
 
 /* ---------- campaigns ---------- */
 
-/* A campaign in a hurry that comes to nothing is tried again soon. */
+/* A campaign in a hurry that fails is retried soon. */
 static void
 reset_campaign_timer(Raft *r)
 {
@@ -178,7 +178,7 @@ raft_start_prevote(Raft *r)
 		return;
 	if (r->now_us < r->promise_until_us)
 	{
-		/* the own vote counts too, and is promised not to be given */
+		/* our own vote counts too, and is promised not to be given */
 		r->election_deadline_us = r->promise_until_us;
 		return;
 	}
@@ -361,7 +361,7 @@ raft_recv_vote(Raft *r, const RaftMsg *m)
 	RAFT_ASSERT(!r->foreign);
 
 	/*
-	 * With acknowledged entries lost, the own log is no measure of what may be
+	 * With acknowledged entries lost, our log is no measure of what may be
 	 * committed (P-32).
 	 */
 	if (r->nonvoting_until != 0 || (r->hard.vote != m->from && (r->hard.vote != RAFT_NONE || r->leader != RAFT_NONE)) ||

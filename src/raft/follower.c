@@ -3,8 +3,8 @@
  * follower.c
  *		What a leader sends: appends, heartbeats, offers of a table sync.
  *
- * Three rules whose breach is behind most of the lost data in other people's
- * trackers: the commit index never goes above what this very message matched
+ * Three rules whose breach is behind most of the lost data in other
+ * implementations: the commit index never goes above what this very message matched
  * (P-12); the log is cut only at the first conflicting entry (P-13); only what
  * this very message matched is acknowledged (P-15).
  *

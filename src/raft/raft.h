@@ -240,7 +240,7 @@ typedef struct RaftDisk
 
 	/*
 	 * 0, or: entries up to here were acknowledged once, and the disk has lost
-	 * some (rlog_salvage). Until they are here again the member takes part
+	 * some (rlog_salvage). Until they are here again the member replicates
 	 * without voting or campaigning; RaftReady.recovered says when that ends.
 	 */
 	uint64_t	nonvoting_until;
@@ -324,8 +324,8 @@ typedef struct RaftReady
 
 	/*
 	 * After raft_installed(), where the log had no such entry: drop the whole
-	 * log, before truncate_from and entries, and go on behind this one. 0: no.
-	 * conf_committed is set in the same output; that configuration must be
+	 * log, before truncate_from and entries, and continue after this one. 0: no.
+	 * conf_committed is set in the same ready; that configuration must be
 	 * durable no later than the reset.
 	 */
 	uint64_t	reset_index;
@@ -378,7 +378,7 @@ extern void raft_campaign(Raft *r, int64_t now_us);
 /* The connection to this peer dropped: if it leads, elect soon. */
 extern void raft_peer_down(Raft *r, uint32_t peer, int64_t now_us);
 extern void raft_peer_up(Raft *r, uint32_t peer, int64_t now_us);
-/* Queue to this peer is full, or drained: stop and go on sending entries. */
+/* Queue to this peer is full, or drained: stop and resume sending entries. */
 extern void raft_peer_paused(Raft *r, uint32_t peer, bool paused);
 /*
  * Entries that a RaftLoad requested; n = 0: they are gone (compacted). References
@@ -395,7 +395,7 @@ extern void raft_compacted(Raft *r, uint64_t first_index);
  */
 extern RaftStatus raft_installed(Raft *r, uint64_t index, uint64_t term, const RaftConf *conf,
 								 int64_t now_us);
-/* Leader: the peer's driver says how getting the snapshot went. */
+/* Leader: the peer's driver reports the result of its table sync. */
 extern void raft_report_snapshot(Raft *r, uint32_t peer, bool ok, int64_t now_us);
 
 extern void raft_take_ready(Raft *r, RaftReady *out);
@@ -412,14 +412,14 @@ extern const RaftConf *raft_conf(const Raft *r);	/* in force */
 extern const RaftConf *raft_committed_conf(const Raft *r);
 extern bool raft_is_fenced(const Raft *r);
 extern bool raft_is_recovering(const Raft *r);	/* nonvoting_until is not reached yet */
-extern bool raft_has_quorum(const Raft *r, int64_t now_us);	/* leader: heard a majority lately; else: knows a leader */
+extern bool raft_has_quorum(const Raft *r, int64_t now_us);	/* leader: in recent contact with a majority; else: knows a leader */
 extern bool raft_is_promotable(const Raft *r);
 /* Leader with lease_reads: does its lease hold? Check again after a read that used it. */
 extern bool raft_lease_valid(const Raft *r, int64_t now_us);
 /*
  * Up to when it does, as far as is known now; 0: it does not, INT64_MAX: there is
- * no other voter. What was said before is void as soon as a message leaves that came
- * out of the core later (an order to take over, a configuration): ask before
+ * no other voter. An earlier result is void as soon as a message leaves that came
+ * out of the core later (an order to take over, a configuration): call this before
  * sending.
  */
 extern int64_t raft_lease_until(const Raft *r);

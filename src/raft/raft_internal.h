@@ -121,7 +121,7 @@ struct Raft
 	int64_t		transfer_deadline_us;
 	bool		timeout_now_sent;	/* for the current transfer */
 	uint64_t	timeout_now_index;
-	bool		order_lost;		/* leases: one that may act went to a peer not followed any more */
+	bool		order_lost;		/* leases: a TIMEOUT_NOW may still act on a peer that is no longer tracked */
 	uint64_t	round;			/* newest heartbeat round; never goes back */
 	uint64_t	wide_round;		/* newest one that went to every member */
 	uint64_t	confirmed_round;

@@ -43,7 +43,7 @@ extern bool sequence_blocks_added_since(Oid seq, int64 since_us);
 extern void sequence_blocks_note_ahead(Oid seq);
 extern Oid	sequence_blocks_last_ahead(int64 *sent_us);
 
-/* So long a session has waited for a claim. */
+/* How long a session has waited for a claim. */
 extern void sequence_blocks_note_wait(int64 wait_us);
 
 extern void sequence_blocks_add(const SequenceBlock *block);

@@ -6,7 +6,7 @@
  * Calls of nextval() and its like become calls of ours when a query is planned
  * (lib/replace_calls.h). What is left:
  *	- defaults that COPY fills in: COPY is run from here, with expressions of ours;
- *	- ALTER TABLE for the rows that are there: calls in DEFAULT and USING are replaced in the
+ *	- ALTER TABLE for existing rows: calls in DEFAULT and USING are replaced in the
  *	  statement. Not for ordinary tables, which each member fills by itself: there only
  *	  sequences that the transaction has created are allowed, as for serial;
  *	- a few others (CHECK constraints, the client's fast path): refused.

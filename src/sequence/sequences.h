@@ -17,7 +17,7 @@
 
 /*
  * The table's sequences have been restarted by this transaction, or are shared from its
- * commit on: the others go on where they stand then.
+ * commit on: the others continue from their values at that point.
  */
 extern void sequences_note_table(Oid relid);
 

@@ -56,7 +56,7 @@ extern void sequence_set(Relation rel, int64 value, bool is_called);
 /* This transaction has locked it: it conflicts with claims that are not applied yet. */
 extern void sequence_add_key(Relation rel);
 
-/* In the write set of this transaction: the others go on where it stands. */
+/* In the write set of this transaction: the others continue from its value. */
 extern void sequence_publish(Relation rel);
 
 /* The apply worker's transaction, before any session learns that its entries are applied. */

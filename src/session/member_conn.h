@@ -45,7 +45,7 @@ member_value(const MemberRows *rows, int row, int column)
 	return rows->values[row * rows->ncols + column];
 }
 
-/* What one of several members said. */
+/* One member's response. */
 typedef struct MemberAnswer
 {
 	uint32		node_id;
@@ -71,7 +71,7 @@ extern void member_disconnect(PGconn *conn);
 /*
  * The same query on these members (names as char *; NIL: all others of the
  * cluster), at the same time. Returns when all have answered, or after
- * timeout_ms. What goes wrong on a member is in its answer, and never thrown.
+ * timeout_ms. An error on a member is in its answer, and never thrown.
  */
 extern MemberAnswer *member_query_all(List *node_names, const char *sql, int timeout_ms,
 									  int *nanswers);
@@ -99,8 +99,8 @@ extern MemberAnswer *member_start_all(const char *application_name, const char *
 extern PGconn *member_connect_self(void);
 
 /*
- * All members that can be reached, this one included, until the callback is content
- * with the answers so far; those of the others are thrown away when they come.
+ * All members that can be reached, this one included, until the callback is satisfied
+ * with the answers so far; those of the others are discarded.
  */
 typedef bool (*MemberEnough) (const MemberAnswer *answers, int nanswers, void *arg);
 extern MemberAnswer *member_query_until(const char *sql, int timeout_ms,
@@ -129,7 +129,7 @@ extern bool member_is_connected(PGconn *conn);	/* an idle one: has the other sid
 /* hooks.c: closes what this owner has. */
 extern void member_owner_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level);
 
-/* Throws what the result says, and clears it. */
+/* Throws the result's error, and clears it. */
 extern _Noreturn void member_remote_error(PGconn *conn, PGresult *result, const char *what);
 
 #endif							/* PGQ_MEMBER_CONN_H */

@@ -82,7 +82,7 @@
 #define REPLICATION_ORIGIN_NAME "pg_quorum"
 #define NODE_SQL_KEY_LEN	32
 #define NODE_SQL_PASSWORD_LEN 65	/* hex of a SHA-256 */
-#define NODE_REASON_LEN		160		/* why a member stands still, as others see it */
+#define NODE_REASON_LEN		160		/* why a member has stopped applying, as others see it */
 #define NODE_MESSAGE_LEN	1024	/* of an answer: names the members of a deadlock */
 
 /* ---------- settings (settings.c) ---------- */
@@ -119,7 +119,7 @@ extern Size node_shmem_size(void);
 extern void node_shmem_init(bool is_copy);	/* of another member's data directory */
 extern void node_register_workers(void);
 
-/* True when shared memory is there (loaded by shared_preload_libraries). */
+/* True when shared memory exists (loaded by shared_preload_libraries). */
 extern bool node_is_loaded(void);
 
 /* ERROR 55000 with a HINT unless loaded / unless member of a cluster. */
@@ -149,8 +149,9 @@ extern bool node_is_member(void);	/* created or joined, and not removed */
 extern bool node_is_removed(void);
 
 /*
- * A member that stands still: its apply worker cannot apply this entry (0: it can).
- * It does not lead, takes no writes, and says so (read_only.c). 25006 if it is so.
+ * A member that has stopped applying: its apply worker cannot apply this entry
+ * (0: it can). It does not lead, takes no writes, and says so (read_only.c).
+ * 25006 if it is so.
  */
 extern uint64 node_stopped_index(void);
 extern void node_require_applying(void);
@@ -158,7 +159,7 @@ extern void node_require_applying(void);
 /* Can a transaction that writes succeed here? Not while a quorum is missing for long. */
 extern bool node_takes_writes(void);
 
-/* Changes with the other members that stand still; 0: there is none. */
+/* Changes with the other members that have stopped applying; 0: there is none. */
 extern uint32 node_peers_stopped(void);
 extern char *node_describe_stopped_peers(void); /* palloc'ed; names, entries and reasons */
 extern uint32 node_id(void);	/* 0 before there is a cluster */
@@ -297,7 +298,7 @@ extern NodeApplied node_wait_applied_elsewhere(uint64 index, bool all, int64 dea
 											   char message[NODE_DETAIL_LEN]);
 
 /*
- * Wait until applied_index == index - 1. False: doomed_check said true, the backend
+ * Wait until applied_index == index - 1. False: doomed_check returned true, the backend
  * is being terminated, a cancel is pending, or quorum.commit_timeout has passed; the
  * caller must then abort with 40003 (its entry stands, and goes to the apply worker
  * by node_commit_order_abandon).
@@ -409,13 +410,13 @@ extern uint64 node_apply_run_end(uint64 first, uint64 limit);
 /* Directory of the log (for RlogReader), valid once a member. */
 extern char *node_log_dir(void);
 
-/* Have the apply worker look at what there is to do. */
+/* Wake the apply worker. */
 extern void node_wake_apply(void);
 
 /* Its pid; 0: there has been none yet. */
 extern int	node_apply_pid(void);
 
-/* For the detector: the apply worker says what it is busy with, 0 = idle. */
+/* For the detector: the apply worker publishes its current entry, 0 = idle. */
 extern void node_apply_busy(uint64 index);
 
 /* ---------- table syncs (tablesync_state.c; the Raft worker's side: need_tablesync.c) ---------- */
@@ -459,7 +460,7 @@ typedef struct NodeTablesyncPoint
 	char	   *conf;			/* raft_conf_encode() */
 } NodeTablesyncPoint;
 
-/* Is there the mark on disk that says so? For shared memory initialization. */
+/* Does the marker file exist? For shared memory initialization. */
 extern bool node_tablesync_is_marked(void);
 
 /* Must this server's tables be replaced by a table sync, of which entry at least? */

@@ -132,7 +132,7 @@ typedef struct NodeMemberStatus
 	uint64		match_index;
 	bool		has_applied;
 	uint64		applied_index;
-	uint64		stopped_index;	/* its apply worker stands at this entry; 0: no */
+	uint64		stopped_index;	/* its apply worker has stopped at this entry; 0: no */
 	char		stopped_reason[NODE_REASON_LEN];
 	TimestampTz last_contact;	/* 0: never */
 	uint64		lag_bytes;		/* of the log, committed and not applied there */
@@ -206,10 +206,11 @@ typedef struct NodeShared
 	pg_atomic_uint32 peers_stopped; /* other members that have stopped applying: a hash of ids and indexes; 0 none */
 
 	/*
-	 * Table syncs. tablesync_wanted and tablesync_least (the tables must be replaced by a
-	 * table sync, of an entry not below): Raft worker. tablesync_hold (the table sync that is
-	 * being loaded stands at; 0 none; the others keep their log from there on):
-	 * apply worker. The rest: Raft worker, under status_lock.
+	 * Table syncs. tablesync_wanted and tablesync_least (the tables must be
+	 * replaced by a table sync, of an entry not below): Raft worker.
+	 * tablesync_hold (index of the table sync in progress; 0 none; the others
+	 * keep their log from there on): apply worker. The rest: Raft worker, under
+	 * status_lock.
 	 */
 	pg_atomic_uint32 tablesync_wanted;
 	pg_atomic_uint64 tablesync_least;
@@ -263,7 +264,7 @@ extern NodeShared *node_shared;
 extern bool node_parse_address(const char *address, char *host, Size host_size, int *port);
 extern bool node_is_loopback(const char *host);
 
-/* What quorum.join_token() returns begins with; the secret as hex follows, if there is one. */
+/* Prefix of the result of quorum.join_token(); the secret as hex follows, if there is one. */
 #define NODE_TOKEN_PREFIX	"pgq1-"
 
 /* sql_role.c: the Raft worker's side */

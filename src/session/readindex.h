@@ -24,13 +24,13 @@
  *	done_index, done_ticket	worker, in this order; both only grow. All tickets up to
  *					done_ticket are answered by done_index (or less).
  *	done_count		worker, after done_ticket: the futex. A session reads it before it
- *					looks at done_ticket, and that before begun: so it sleeps only if
+ *					reads done_ticket, and that before begun: so it sleeps only if
  *					no batch has been answered since, and begun is of that time.
  *	slots[].ticket	its process: what it waits for, 0 nothing. May stay behind when
  *					a session gives up: that costs one wake-up too many.
  *	slots[].on_latch	its process sets it, the worker takes it: to be woken by latch.
  *	any_on_latch	sessions set it, after their slot's; the worker takes it after
- *					storing done_ticket, and then looks at all slots.
+ *					storing done_ticket, and then scans all slots.
  *	fresh_index, fresh_us	worker, in this order; both only grow: the state at
  *					fresh_index holds everything that was acknowledged anywhere
  *					before fresh_us by this server's monotonic clock. A session that reads

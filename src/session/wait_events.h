@@ -31,7 +31,7 @@ extern uint32 node_wait_event(QuorumWait wait);
 /* The reverse; QUORUM_WAIT_OTHER: none of ours. */
 extern QuorumWait node_wait_of_event(uint32 number);
 
-/* Postmaster, when shared memory is there: processes inherit the numbers. */
+/* Postmaster, when shared memory exists: processes inherit the numbers. */
 extern void node_wait_events_init(void);
 
 #endif							/* PGQ_WAIT_EVENTS_H */

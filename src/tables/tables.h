@@ -42,7 +42,7 @@ extern uint32 tables_id_of(Relation rel);
 extern bool tables_is_asynchronous(Relation rel);
 extern bool tables_is_asynchronous_oid(Oid relid);
 
-/* Does it carry triggers of ours, whatever they are good for? */
+/* Does it carry any of our triggers? */
 extern bool tables_has_triggers(Relation rel);
 
 /*

@@ -23,7 +23,7 @@
  */
 extern MemberAnswer *cluster_query(const char *query, List *table_ids, uint64 *index, int *nanswers);
 
-/* In the query: did the lock on this table come about at once? And the entry. */
+/* In the query: was the lock on this table granted immediately? And the entry. */
 extern bool cluster_query_locked(uint32 table_id);
 extern uint64 cluster_query_index(void);
 

@@ -10,16 +10,16 @@
  * members ignore the entry. There the apply worker, in the entry's own
  * transaction,
  *	- connects to the other member's SQL port, and begins a transaction there
- *	  whose snapshot stands at an entry no earlier than everything applied here;
+ *	  whose snapshot is at an entry no earlier than everything applied here;
  *	- copies the table's rows into a temporary table;
  *	- deletes what is not the same there, and inserts what is missing then; so
  *	  rows that are right stay untouched.
- * The other member continues meanwhile, so its snapshot may stand at a later entry.
+ * The other member continues meanwhile, so its snapshot may be at a later entry.
  * Then the table is ahead of the others here: quorum.resync_state remembers up to
  * where, and the apply worker leaves out the entries' changes of this table up to
  * there. It is all one transaction, with the entry's progress.
  *
- * Applying stands still on this one member while the rows come. What goes wrong
+ * Applying pauses on this one member while the rows are copied. What goes wrong
  * (no connection, another definition) undoes the repair, is remembered, and the
  * entry counts as applied: a repair that fails does not stop a member.
  *
@@ -275,7 +275,7 @@ check_source_definition(TablesyncSource *source, uint32 table_id, const char *de
 
 /*
  * Make the table what member `node` has, at an entry of `least` or above, which
- * goes to *until. Returns what was done, for people.
+ * goes to *until. Returns a description of what was done.
  */
 static char *
 repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)

@@ -3,11 +3,11 @@
  * skip_entry.c
  *		quorum.skip_entry: the way out where an entry of the log cannot be applied.
  *
- * The decision is an entry of the log itself, quorum._skip_entry(index, node, ...).
- * The apply worker that stands at entry `index` looks ahead for it, and then passes
- * over `index` as if that had changed nothing, with its progress. So the decision
- * outlives a crash, reaches members that are down, and works where every member
- * stands at the same entry and none would get to the later one.
+ * The decision is an entry of the log itself, quorum._skip_entry(index, node,
+ * ...). The apply worker that has stopped at entry `index` looks ahead for it,
+ * and then skips `index` as if that had changed nothing, with its progress. So
+ * the decision outlives a crash, reaches members that are down, and works where
+ * every member has stopped at the same entry and none would get to the later one.
  *
  * When the later entry is applied in log order, all members mark the tables that the
  * skipped one had changed as differing on those that had not applied it

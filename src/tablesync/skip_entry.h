@@ -12,7 +12,7 @@
 
 /*
  * In the apply worker, which cannot apply entry `index`: does a later one say that
- * this member is to pass over it? Looks through a bounded part of the log behind
+ * this member is to skip it? Looks through a bounded part of the log behind
  * it, and continues there at the next call. Does not throw.
  */
 extern bool skip_is_ordered(uint64 index);

@@ -6,7 +6,7 @@
  *
  * Text: rows:h1h2, where h1 and h2 are sums, modulo 2^64, of two 64-bit hashes
  * of each row. A sum does not depend on the order of rows, so no sort is
- * needed; rows that are the same count as often as they are there. Columns
+ * needed; rows that are the same count as often as they occur. Columns
  * enter in their text form under fixed settings. Meant to find differences,
  * not to withstand forgery.
  *

@@ -7,7 +7,7 @@
  * A server that has none of it (it joins) gets the schema, then rows, several
  * tables at a time, then indexes, constraints and triggers. That is many
  * transactions. Until the last one commits the server's progress is 0 and the
- * mark (session/tablesync_state.c) is there, so whatever was loaded counts for nothing: a
+ * mark (session/tablesync_state.c) exists, so whatever was loaded is invalid: a
  * crash or an error makes it begin again, with another snapshot. What a former
  * attempt has made is in quorum._tablesync_table, and goes away first.
  *

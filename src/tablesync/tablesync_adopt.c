@@ -4,7 +4,7 @@
  *		A server that joins with tables of the cluster: it was removed, or is a
  *		copy of a member (pg_basebackup). It may need no copy.
  *
- * The replication origin's progress says which entry they stand at; that is part
+ * The replication origin's progress gives their log index; that is part
  * of the data directory as the tables are. If some member's log still reaches
  * back there, its own log begins behind that entry (of which only the term has to
  * be fetched), and nothing is copied. If not, the tables are replaced as those of a

@@ -8,7 +8,7 @@
  * copies it and marks it done in the same transaction: so a table is loaded
  * whole or not at all, whichever worker fails. A worker whose connection breaks takes a
  * new one and continues with the next table, as long as the source member's
- * exported snapshot is there; the apply worker watches over the connection that
+ * exported snapshot exists; the apply worker watches over the connection that
  * holds it, and over the workers.
  *
  * COPY on both sides, one row in memory at a time: binary where no column's form

@@ -15,12 +15,12 @@
  * hook. Snapshots that were taken before the table sync was complete would still show
  * part of it afterwards: tablesync_stale.c has them fail.
  *
- * Shared state: TablesyncShared.guarded, atomic; 1 says that such tables may be here.
- * Set when shared memory is made, where the mark (session/tablesync_state.c) says that this
- * server waits for a table sync; by the apply worker before the first trigger is made,
- * and cleared by it after the last one went. A crash begins with what the mark
- * says, which is there for longer than any trigger. Elsewhere all that this costs
- * a statement is one comparison.
+ * Shared state: TablesyncShared.guarded, atomic; 1 says that such tables may be
+ * here. Set when shared memory is made, where the mark
+ * (session/tablesync_state.c) says that this server waits for a table sync; by
+ * the apply worker before the first trigger is made, and cleared by it after the
+ * last one went. A crash begins with what the mark says, which outlives any
+ * trigger. Elsewhere all that this costs a statement is one comparison.
  *
  *-------------------------------------------------------------------------
  */

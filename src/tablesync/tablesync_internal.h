@@ -5,7 +5,7 @@
  *
  *	tablesync.c		the apply worker's: a table sync is wanted, so get and load one
  *	tablesync_source.c	SQL functions that the source member runs
- *	tablesync_snapshot.c	which entry a snapshot stands at
+ *	tablesync_snapshot.c	the log index of a snapshot
  *	tablesync_schema.c	pg_dump's statements: read, certified, run
  *	tablesync_copy.c	rows, table by table, in several workers
  *	tablesync_catchup.c	a member that has tables: all of them in one transaction
@@ -166,7 +166,7 @@ extern List *tablesync_dump(const char *conninfo, const char *section, const cha
 							List *excluded);
 extern void tablesync_check_programs(void);
 
-/* Roles that are not here, as they are there: attributes, passwords, settings, memberships. */
+/* Creates missing roles as on the source: attributes, passwords, settings, memberships. */
 extern void tablesync_bring_roles(TablesyncSource *source);
 
 /* What to do with statements about that relation. */
@@ -251,7 +251,7 @@ extern MemoryContext tablesync_context; /* reset after each attempt */
 extern void tablesync_begin(void);
 extern void tablesync_end(void);
 
-/* The last transaction: its commit makes the tables stand at that entry. */
+/* The last transaction: its commit sets the applied index to that entry. */
 extern void tablesync_commit(const TablesyncSource *source);
 
 /* ---------- repair_rows.c ---------- */

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_snapshot.c
- *		Which entry of the log a snapshot of this server stands at.
+ *		The log index of a snapshot of this server.
  *
  * Commits of entries become visible in log order, one after the other (commit_order.c).
  * So a snapshot shows the entries up to some index and none above, and that
@@ -76,7 +76,7 @@ replication_snapshot_index(Snapshot snapshot)
 }
 
 /*
- * _snapshot_index() - the entry that the current snapshot stands at.
+ * _snapshot_index() - the log index of the current snapshot.
  */
 Datum
 quorum_snapshot_index(PG_FUNCTION_ARGS)

@@ -377,7 +377,7 @@ is_members_address(const Transport *tp, const struct sockaddr_storage *addr)
 
 /*
  * A handshake takes a signature, some milliseconds in which the loop does nothing
- * else. So there are only so many a second, and strangers cannot use up those of
+ * else. So they are rate-limited, and unknown peers cannot use up those of
  * members.
  */
 static bool
@@ -393,7 +393,7 @@ may_shake_hands(Transport *tp, const struct sockaddr_storage *addr)
 	return budget->used++ < tp->config.max_tls_per_s;
 }
 
-/* Make room for one more stranger: the oldest has had its time. */
+/* Make room for one more unknown peer: drop the oldest. */
 static void
 drop_oldest_pending(Transport *tp)
 {

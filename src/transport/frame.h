@@ -64,7 +64,7 @@ typedef struct Frame
 typedef enum FrameStatus
 {
 	FRAME_OK,					/* FRAME_HEADER_LEN + len bytes consumed */
-	FRAME_MORE,					/* *need bytes must be there to go on */
+	FRAME_MORE,					/* *need bytes are required to continue */
 	FRAME_BAD					/* *error says why */
 } FrameStatus;
 

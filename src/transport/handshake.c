@@ -3,7 +3,7 @@
  * handshake.c
  *		The mutual introduction. Protocol and its reasons: handshake.h.
  *
- * Everything up to HS_PROVEN comes from a stranger. What is refused before that
+ * Everything up to HS_PROVEN is unauthenticated input. What is refused before that
  * (version, architecture, cluster, address that leads to the wrong member)
  * reveals to an unauthenticated peer no more than that; what depends on the
  * member table is checked by the caller only afterwards.

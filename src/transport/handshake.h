@@ -46,7 +46,7 @@
 #define HS_MAC_LEN			32
 #define HS_PAYLOAD_MAX		512 /* of any handshake frame */
 
-/* What this side brings along; must outlive the handshake's calls. */
+/* This side's parameters; must outlive the handshake's calls. */
 typedef struct HsLocal
 {
 	const TpIdentity *self;
@@ -73,7 +73,7 @@ typedef enum HsResult
 	HS_ESTABLISHED,				/* send what is in out, go over to data */
 	HS_REFUSED,					/* send what is in out, close; see refusal */
 	HS_WAS_REFUSED,				/* close; see refusal, detail */
-	HS_MALFORMED				/* close, say nothing; see detail */
+	HS_MALFORMED				/* close without a reply; see detail */
 } HsResult;
 
 /* Bytes to send: a preamble and two frames at most. */

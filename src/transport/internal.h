@@ -17,9 +17,9 @@
  * Ownership: the Transport owns peers, requests, connections. A connection
  * belongs to at most one of peer->out, peer->in, a request, or serves a request;
  * when it drops it is detached from its owner first, the owner is notified second,
- * and its memory goes in libuv's close callback. So a Conn pointer is good until
+ * and its memory goes in libuv's close callback. So a Conn pointer is valid until
  * the end of the loop iteration even when a callback of the caller closed it:
- * code that has called one looks at conn->state before going on.
+ * code that has called one checks conn->state before continuing.
  *
  *-------------------------------------------------------------------------
  */
@@ -107,7 +107,7 @@ extern Conn *tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr,
 						  TpPurpose purpose, uint32_t target, const char **error);
 extern void tp_conn_accept(Transport *tp, uv_stream_t *listener);
 
-/* Close without telling any peer. */
+/* Close without notifying the owner. */
 extern void tp_conn_close(Conn *conn);
 
 /* Close, log, and notify the owner. Only from inside uv_run. */
@@ -224,7 +224,7 @@ typedef struct LogLimit
 extern void tp_log(Transport *tp, TpLogLevel level, const char *format,...)
 			__attribute__((format(printf, 3, 4)));
 
-/* A member has come or gone. */
+/* A member was added or removed. */
 extern void tp_log_change(Transport *tp, const char *format,...)
 			__attribute__((format(printf, 2, 3)));
 
@@ -266,7 +266,7 @@ struct Transport
 	Request    *requests;
 	uint64_t	next_serving;
 	int			pending;		/* incoming connections in CONN_SHAKING */
-	TlsBudget	tls_budget[2];	/* strangers, members' addresses */
+	TlsBudget	tls_budget[2];	/* unknown peers, members' addresses */
 
 	Listener   *listener;
 	Resolve    *listen_resolve;

@@ -6,8 +6,8 @@
  * Any client that can reach the port can make us want to log. So the same complaint is
  * not repeated within LOG_REPEAT_US, and all complaints together are held to a
  * token bucket. What was held back is counted and said with a later line.
- * Changes of state of a member have a bucket of their own: no crowd of strangers
- * can hide them.
+ * Changes of state of a member have a bucket of their own: a flood from unknown peers
+ * cannot hide them.
  *
  *-------------------------------------------------------------------------
  */

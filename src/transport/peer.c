@@ -193,7 +193,7 @@ tp_peer_dial_soon(Peer *peer, int delay_ms)
 
 /*
  * A run of the peer that was replaced by another one is over, and cannot connect
- * again, unless both are there: an administrator has started a copy.
+ * again, unless both are running: an administrator has started a copy.
  */
 static void
 notice_copies(Peer *peer, uint64_t incarnation_id)
@@ -228,7 +228,7 @@ incoming_up(Peer *peer, Conn *conn)
 		tp_conn_drop(peer->out, "the member was restarted");
 	}
 
-	/* It is there: no point in waiting out a back-off. */
+	/* It is up: no point in waiting out a back-off. */
 	else if (peer->state == TP_PEER_WAITING || peer->state == TP_PEER_REFUSED)
 	{
 		peer->backoff_ms = peer->tp->config.backoff_min_ms;

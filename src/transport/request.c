@@ -259,7 +259,7 @@ tp_serve_room(const Transport *tp)
 void
 tp_serve_conn_up(Conn *conn)
 {
-	/* until the request is there */
+	/* until the request has arrived */
 	tp_conn_set_timer(conn, conn->tp->config.handshake_timeout_ms);
 }
 

@@ -65,7 +65,7 @@ extern void tp_stream_close(TpStream *stream);
 /* Has TLS found fault with the other side? */
 extern bool tp_stream_has_failed(const TpStream *stream);
 
-/* A status that the owner was notified, for people. */
+/* The text of a status that was reported to the owner. */
 extern const char *tp_stream_error(const TpStream *stream, int status);
 
 /* ---------- stream_tls.c, for stream.c ---------- */

@@ -35,8 +35,8 @@ extern void tp_tls_session_free(TpTlsSession *session);
 typedef enum TlsResult
 {
 	TLS_DONE,
-	TLS_MORE,					/* nothing to be had before more bytes come in */
-	TLS_EOF,					/* the other side has said goodbye */
+	TLS_MORE,					/* more input is needed */
+	TLS_EOF,					/* the other side has closed the session */
 	TLS_FAILED					/* tp_tls_error() says why; send what is left, close */
 } TlsResult;
 

@@ -109,7 +109,7 @@ typedef enum TpRefusal
 	TP_REFUSED_CERTIFICATE = 16 /* the certificate does not match the claimed identity */
 } TpRefusal;
 
-/* A sentence part for people: "the shared secrets differ". Never NULL. */
+/* A message fragment: "the shared secrets differ". Never NULL. */
 extern const char *tp_refusal_text(TpRefusal why);
 
 typedef enum TpLane
@@ -209,7 +209,7 @@ typedef struct TpConfig
 	int			backoff_max_ms; /* default 2000 */
 	int			max_pending;	/* incoming connections in handshake, default
 								 * 64; past it the oldest is dropped */
-	int			max_tls_per_s;	/* handshakes with strangers, and as many with
+	int			max_tls_per_s;	/* handshakes with unknown peers, and as many with
 								 * members' addresses, default 50 */
 	int			max_requests;	/* join requests being served, default 16 */
 } TpConfig;
@@ -274,8 +274,8 @@ extern int64_t tp_tls_expires(const TpTls *tls);
 /*
  * From now on every connection uses TLS, and accepts as a member only a peer that
  * presents a certificate for its node name, its host or its address. NULL: none
- * does. Connections of the other kind are dropped; those that use TLS already go
- * on. The transport owns it.
+ * does. Connections of the other kind are dropped; those that use TLS already
+ * stay. The transport owns it.
  */
 extern void tp_set_tls(Transport *tp, TpTls *tls);
 
@@ -404,7 +404,7 @@ typedef void (*TpRequestDone) (void *arg, TpRefusal status, const char *error,
 extern bool tp_request(Transport *tp, const char *address, uint8_t type, const void *data,
 					   size_t len, int timeout_ms, TpRequestDone done, void *arg);
 
-/* False: the one asking has gone. The data is copied. */
+/* False: the requester has disconnected. The data is copied. */
 extern bool tp_reply(Transport *tp, uint64_t request_id, uint8_t type, const void *data,
 					 size_t len);
 

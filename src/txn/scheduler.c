@@ -14,12 +14,12 @@
  * own every HOUSEKEEPING_MS (quorum._housekeeping): finishing prepared transactions on
  * other servers, giving registers to new voters. Its role is the empty name.
  *
- * There is no state: what is due stands in replicated tables, and a step counts
+ * There is no state: what is due is stored in replicated tables, and a step counts
  * only when its transaction commits. So a crash, or two members that both take
  * themselves for the leader, cost an attempt and nothing else.
  *
- * Nothing is queried while the log stands still and no time has come: the
- * scheduler remembers the applied index at its last look, and when the next job
+ * Nothing is queried while the log is idle and no job is due: the
+ * scheduler remembers the applied index at its last check, and when the next job
  * is due.
  *
  *-------------------------------------------------------------------------
@@ -53,7 +53,7 @@
 #define IDLE_MS			2000	/* otherwise */
 #define RETRY_MS		1000	/* after an error, or without a free worker */
 #define ROLES_MAX		8		/* workers at a time; the rest has to wait */
-#define LINGER_MS		1000	/* a worker stays so long for more */
+#define LINGER_MS		1000	/* how long a worker waits for more jobs */
 #define RESTART_S		5
 #define HOUSEKEEPING_MS	5000
 

@@ -18,7 +18,7 @@
  * authenticated members with the port. The password is HMAC-SHA-256(secret, key).
  * Without TLS a party that listens on the network sees the key, and lacks the
  * secret; with TLS and no secret the key is as good as the password, and
- * encrypted. A password that a stranger gets out of a client, by sitting on the
+ * encrypted. A password that an attacker gets out of a client, by sitting on the
  * port of a server that is down, is worth nothing once that server is back.
  *
  *-------------------------------------------------------------------------
@@ -183,7 +183,7 @@ credentials_offer(Worker *w, const uint8 *token, size_t token_len, char *error)
 	return load_tls(w, error);
 }
 
-/* The cluster has taken us in: a transaction id's secret is this member's from now on. */
+/* The cluster has admitted us: a join token's secret is this member's from now on. */
 bool
 credentials_keep(const uint8 *token, size_t token_len, char *error)
 {
@@ -192,7 +192,7 @@ credentials_keep(const uint8 *token, size_t token_len, char *error)
 
 /* ---------- certificates ---------- */
 
-/* What a setting of ours says, or else PostgreSQL's setting of this name. */
+/* The value of our setting, or else PostgreSQL's setting of this name. */
 static const char *
 or_server_s(const char *own, const char *name)
 {

@@ -17,7 +17,7 @@
  * -----------------------------------------------
  *	PROPOSAL_TAKEN		from its session, or made by the kind itself (procno -1)
  *	then one of
- *	PROPOSAL_COMMITTED	its entry is, and no session waits for it here
+ *	PROPOSAL_COMMITTED	its entry is committed, and no session waits for it here
  *	PROPOSAL_REFUSED	by the leader, final
  *	PROPOSAL_WITHDRAWN	in no log, and never will be
  *	or none of them, where its session has the answer, or the worker gives it up;
@@ -104,7 +104,7 @@ typedef struct EntryKind
 	void		(*before) (Worker *w);
 	void		(*after) (Worker *w);
 
-	/* When the loop has to go on at the latest; INT64_MAX: no matter. */
+	/* The latest time for the next loop iteration; INT64_MAX: none. */
 	int64		(*deadline) (const Worker *w);
 
 	/*

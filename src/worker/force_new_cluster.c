@@ -12,7 +12,7 @@
  *
  * On a copy, and on a server that was removed, the tables alone count: WAL has
  * brought them further than the log, or to the recovery target. The log then
- * begins behind the entry that they stand at (rlog_reset, before rlog_force).
+ * begins after their applied index (rlog_reset, before rlog_force).
  *
  * The new cluster id is what keeps the others out: a handshake between different
  * clusters is refused before anything else is said (handshake.c), in either
@@ -89,7 +89,7 @@ make_conf(const Worker *w, const Rlog *log)
 	return raft_conf_encode(&conf);
 }
 
-/* tables_count: the log begins behind entry last, which they stand at. */
+/* tables_count: the log begins after entry last, their applied index. */
 static RlogStatus
 change_log(const Worker *w, Rlog *log, const uint8 *cluster_id, bool tables_count, uint64 last, char *error)
 {

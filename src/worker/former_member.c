@@ -18,7 +18,7 @@
  *									instance, log.old goes
  *
  * former_member_finish() runs in the Raft worker, and in the postmaster when shared
- * memory is made: before any session looks whether there is a log.
+ * memory is made: before any process checks whether there is a log.
  *
  *-------------------------------------------------------------------------
  */

@@ -67,7 +67,7 @@ typedef struct JoinOp
 
 /* ---------- on disk ---------- */
 
-/* behind: the entry of a former cluster that the tables stand at, or 0 */
+/* behind: the tables' applied index in a former cluster, or 0 */
 static bool
 save_first_conf(const RaftConf *conf, uint64 behind, char *error)
 {
@@ -105,7 +105,7 @@ save_first_conf(const RaftConf *conf, uint64 behind, char *error)
 	return status == RLOG_OK;
 }
 
-/* Make the log of a new member: complete, or not there. */
+/* Create the log of a new member, atomically. */
 static bool
 make_log(const RlogIdentity *identity, const RaftConf *conf, uint64 behind, bool was_member, char *error)
 {

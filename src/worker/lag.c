@@ -3,10 +3,10 @@
  * lag.c
  *		How far a member's tables are behind the log, in bytes and in time.
  *
- * Computed from this member's own log, so it can be notified of each member on every other
- * one. The log remembers neither when an entry came nor, for long, where it is; so the end
- * of the log is noted at most every LAG_FINE_US, for a minute, and every LAG_COARSE_US,
- * for an hour. What is older counts as that old.
+ * Computed from this member's own log, so every member can show the lag of every
+ * other. The log remembers neither when an entry came nor, for long, where it is;
+ * so the end of the log is noted at most every LAG_FINE_US, for a minute, and
+ * every LAG_COARSE_US, for an hour. What is older counts as that old.
  *
  *-------------------------------------------------------------------------
  */

@@ -62,7 +62,7 @@ log_recovery_open(Worker *w, const RlogOptions *options, const char *error)
 	return status;
 }
 
-/* The member runs with the log it has: is there something to be got again? */
+/* The member runs with the log it has: are there entries to recover? */
 void
 log_recovery_begin(Worker *w)
 {

@@ -18,7 +18,7 @@
 #include "worker/worker.h"
 
 #define COPY_MAX_BYTES	(Size) 16384	/* larger messages are sent without a copy */
-#define STOPPED_YIELDS	5		/* election timeouts that a member that stands still lets pass */
+#define STOPPED_YIELDS	5		/* election timeouts that a member that has stopped applying waits */
 
 PeerInfo *
 peer_find(Worker *w, uint32 id)
@@ -52,8 +52,8 @@ worker_may_campaign(const Worker *w)
 }
 
 /*
- * When the core has to look at the time again. A member that stands still lets
- * others be elected first, and leads only where all of them do.
+ * When the core has to look at the time again. A member that has stopped applying lets
+ * others be elected first, and leads only where all of them have stopped.
  */
 int64
 worker_tick_us(const Worker *w)
@@ -213,7 +213,7 @@ peer_sync(Worker *w)
 	/*
 	 * The core keeps replicating to a removed member for a while. A joining
 	 * member whose log does not reach yet to its own addition keeps those it was
-	 * notified of.
+	 * given.
 	 */
 	for (int i = 0; i < w->npeers; i++)
 	{

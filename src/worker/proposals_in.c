@@ -333,7 +333,7 @@ mailbox_take_posted(Worker *w)
 }
 
 /*
- * This member takes no part, and will not soon: no session is to wait for it. What
+ * This member takes no part, and will not soon: sessions must not wait for it. What
  * was not taken was certainly never appended.
  */
 void

@@ -366,7 +366,7 @@ release_forwarded(void *arg)
 	free(large);
 }
 
-/* To the leader; one that no session wants any more is withdrawn instead. */
+/* To the leader; an abandoned one is withdrawn instead. */
 static bool
 propose_forward(Worker *w, Pending *p, uint32 leader)
 {

@@ -27,7 +27,7 @@
 #define RETRY_US		INT64CONST(10000)
 #define RETRY_ALONE_US	INT64CONST(200000)	/* when all have given up */
 #define GATHER_US		INT64CONST(1000)	/* what the loop can sleep, too */
-#define GATHER_MIN		3		/* sessions at work */
+#define GATHER_MIN		3		/* active sessions */
 #define DEMAND_US		INT64CONST(3000000)	/* after the last reader of bounded age */
 
 static struct
@@ -40,7 +40,7 @@ static struct
 	uint64		started;		/* tickets up to here are in a batch, or answered */
 	int64		retry_us;
 	int64		answered_us;	/* when the last batch came back */
-	int			at_work;		/* sessions that read at a time, lately */
+	int			at_work;		/* recent number of concurrent readers */
 	int64		refresh_us;		/* when data of bounded age are due again; 0 no */
 
 	uint32		to_wake;		/* bits of batches: that are answered, ... */
@@ -249,7 +249,7 @@ read_deadline(const Worker *w)
 }
 
 /*
- * Before anything of this output leaves: sessions with a lease go by what is
+ * Before anything of this ready leaves: sessions with a lease rely on what is
  * stored here (readindex.h).
  */
 void

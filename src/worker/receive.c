@@ -136,7 +136,7 @@ peer_ping(Worker *w)
 	w->status_dirty = true;		/* last_contact and the like */
 }
 
-/* A peer stands still, or continues: this server's log and sessions say so. */
+/* A peer has stopped or resumed applying: this server's log and sessions report it. */
 static void
 peer_report_stopped(Worker *w, const PeerInfo *peer)
 {

@@ -18,7 +18,7 @@
 
 /*
  * A key takes 24 bytes in a table that is at most two thirds full, so this is
- * some 96 MB when all of it is in use; pages that are not are not there.
+ * some 96 MB when all of it is in use; untouched pages take no memory.
  */
 #define MAX_KEYS	(2 * 1024 * 1024)
 #define MAX_XACT_IDS	(256 * 1024)

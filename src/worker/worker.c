@@ -154,7 +154,7 @@ inspect_clock(Worker *w)
 	}
 }
 
-/* Does the apply worker stand still? Peers are to know at once. */
+/* Has applying stopped? Peers are to know at once. */
 static void
 inspect_apply(Worker *w)
 {
@@ -215,7 +215,7 @@ worker_maintain(Worker *w)
 			(w->clock_fenced || w->health != RLOG_OK))
 			worker_hand_over(w, RAFT_NONE);
 
-		/* a leader whose own tables stand still is none for its sessions */
+		/* a leader that has stopped applying cannot serve its sessions */
 		if (pg_atomic_read_u32(&node_shared->apply_ready) != 0)
 			w->apply_missing_us = 0;
 		else if (w->apply_missing_us == 0)

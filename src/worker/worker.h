@@ -371,7 +371,7 @@ typedef struct PeerInfo
 	uint32		incarnation;
 	bool		heard;			/* a ping came since we started */
 	bool		says_removed;
-	int64		gone_us;		/* not in the configuration any more, since */
+	int64		gone_us;		/* when it left the configuration */
 
 	/* subscriptions to applied indexes (applied.c) */
 	uint64		reported_applied;	/* by the peer, over this connection */
@@ -380,7 +380,7 @@ typedef struct PeerInfo
 	uint64		wants_upto;		/* 0: nothing */
 	uint64		wants_reported;		/* what we last sent it */
 	char		version[32];
-	int64		applied_us;		/* when it said applied_index */
+	int64		applied_us;		/* when it reported applied_index */
 	NodeReport	report;
 
 	/* why entries are not sent to it at the moment */
@@ -449,7 +449,7 @@ typedef enum WorkerState
 {
 	WORKER_ALONE,				/* no cluster */
 	WORKER_RUNNING,
-	WORKER_HALTED				/* a member that takes no part; detail says why */
+	WORKER_HALTED				/* a member that takes no part; detail has the reason */
 } WorkerState;
 
 struct Worker
@@ -547,7 +547,7 @@ struct Worker
 	dlist_head	xact_status;
 	dlist_head	applied;		/* AppliedOp */
 	int			napplied_wants;	/* 0: no peer has wants_upto */
-	int64		applied_us;		/* look at them again then */
+	int64		applied_us;		/* time of the next check */
 	uint64		next_op;
 	struct JoinOp *join;
 	int64		announce_us;	/* of an address that changed */
@@ -572,8 +572,8 @@ struct Worker
 	int64		maintain_us;
 
 	/* sleeping */
-	int64		awake_us;		/* the loop was to go on by then */
-	int64		late_us;		/* by how much it did not; 0 from the second look on */
+	int64		awake_us;		/* when the loop was due to wake up */
+	int64		late_us;		/* how late it was; 0 from the second check on */
 };
 
 static inline HlcTimestamp

@@ -20,9 +20,10 @@
  * the id is absent, and the leader decides when that meets the beginning of its map.
  *
  * Markers are kept in this process's memory; a start reads them from the log. A
- * marker may leave both while its transaction id's transaction is still open, idle: that
- * one can then not commit any more, since it has locked something before its transaction id
- * was known to any session, and snapshot indexes below the beginning of the log are refused.
+ * marker may leave both while its transaction is still open, idle: that one can
+ * then not commit any more, since it has locked something before its transaction
+ * id was known to any session, and snapshot indexes below the beginning of the
+ * log are refused.
  *
  *-------------------------------------------------------------------------
  */
