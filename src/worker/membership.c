@@ -548,6 +548,8 @@ admin_reply(Worker *w, uint32 from, const uint8 *data, Size len)
 			continue;
 		if (reply.sqlstate == ADMIN_TRY_AGAIN)
 			op->request_term = 0;
+		else if (op->kind == ADMIN_REMOVE && op->repeated && reply.sqlstate == ERRCODE_UNDEFINED_OBJECT)
+			admin_finish(w, op, 0, "%s", "");	/* removed by the previous leader */
 		else
 			admin_finish(w, op, reply.sqlstate, "%s", reply.message);
 		return;
@@ -582,7 +584,11 @@ ask_leader(Worker *w, AdminOp *op)
 	{
 		op->request_term = raft_term(w->raft);
 		op->target = leader;
-		op->tried = true;
+		op->repeated = op->tried;
+
+		/* the removal of an unknown name must fail, however often it is sent */
+		if (op->kind != ADMIN_REMOVE || by_name(raft_conf(w->raft), op->name) != NULL)
+			op->tried = true;
 	}
 }
 

@@ -311,6 +311,7 @@ typedef struct AdminOp
 	uint64		conf_term;
 	uint32		target;			/* of a transfer in progress */
 	bool		tried;
+	bool		repeated;		/* an earlier attempt may have succeeded */
 	int64		deadline_us;
 } AdminOp;
 

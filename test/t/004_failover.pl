@@ -58,4 +58,25 @@ diag(sprintf 'writes again after: median %.0f ms, min %.0f, max %.0f (%d times)'
 cmp_ok($median, '<', 10, 'writes succeed again soon (median)');
 is_deeply(\%errors, {}, 'clients of survivors see no error but 40001');
 
+my $leader = $c->wait_for_leader;
+my ($successor, $origin) = $c->others($leader);
+my $name = $leader->name;
+ok($c->log_matches($leader, qr/this member leads the cluster in term \d+/), 'a leader logs its election');
+ok($c->log_matches($origin, qr/"$name" leads the cluster in term \d+/), 'and so do the others');
+
+# The leader dies before it has answered remove_member(). The request is repeated
+# with its successor, which has already committed the removal.
+my $session = $c->session($origin);
+$c->pause($successor);
+$session->query_until(qr/begun/, "\\echo begun\nSELECT quorum.remove_member('$name');\n\\set result :SQLSTATE\n");
+$c->comes_to_be($origin, 'SELECT count(*) FROM quorum.members', 2, 'the removal is appended');
+$c->pause($origin);
+$c->kill9($leader);
+$c->resume($successor);
+$c->poll_no_quorum($successor);
+$c->resume($origin);
+like($session->query('\echo :result'), qr/00000/, 'remove_member() succeeds across a change of leader');
+$session->quit;
+ok($c->log_matches($successor, qr/knows of no leader, in term \d+/), 'the loss of a leader is logged');
+
 done_testing();
