@@ -425,6 +425,18 @@ on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 	(void) raft_recv(w->raft, &msg, node_monotonic_us());
 }
 
+/* Logged once for each type: a newer version may send an unknown one all the time. */
+static void
+report_dropped_message(uint32 from, uint8 type)
+{
+	static bool reported[PG_UINT8_MAX + 1];
+
+	ereport(reported[type] ? DEBUG1 : LOG,
+			(errmsg("a message of type %u from member %u cannot be understood", type, from),
+			 wire_format(type) == NULL ? errdetail("This version of pg_quorum has no such message type.") : 0));
+	reported[type] = true;
+}
+
 static void
 on_forward(Worker *w, uint32 from, TpMessage *msg)
 {
@@ -434,7 +446,10 @@ on_forward(Worker *w, uint32 from, TpMessage *msg)
 	RaftBuf    *kept;
 
 	if (payload == NULL)
+	{
+		report_dropped_message(from, msg->type);
 		return;
+	}
 	kept = keep_message(msg);
 	remote_forward(w, from, &forward, msg->data + head, msg->len - head, kept);
 	raft_buf_unref(kept);
@@ -464,12 +479,10 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 		on_forward(w, from, msg);
 		return;
 	}
-	if (format == NULL)
-		return;					/* of a newer version */
-	rest = message_decode(format, msg->data, msg->len, message.bytes);
+	rest = format != NULL ? message_decode(format, msg->data, msg->len, message.bytes) : NULL;
 	if (rest == NULL)
 	{
-		ereport(LOG, (errmsg("a message of type %u from member %u cannot be understood", msg->type, from)));
+		report_dropped_message(from, msg->type);
 		return;
 	}
 	switch ((WireType) msg->type)

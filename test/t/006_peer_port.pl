@@ -136,6 +136,7 @@ for my $node ($c->alive)
 
 	is(system("$ENV{PGQ_TEST_DIR}/hostile", $c->address($node), $id{ $node->name }, $file, $gone_mad->data_dir . '/pg_quorum/instance',
 		$cluster, $id{ $gone_mad->name }, $gone_mad->name, $now, 5000, 42), 0, 'nonsense of a member to ' . $node->name);
+	ok($c->log_matches($node, qr/has no such message type/), 'a message of an unknown type is logged');
 }
 write_on($_, 'nonsense from a member') for $c->alive;
 $c->restart($gone_mad);
