@@ -22,12 +22,12 @@ $c->node(1)->safe_psql($db, 'DROP TABLE alone; DROP EXTENSION pg_quorum');
 $c->node(1)->stop;
 
 $c->found;
-is($c->node(1)->safe_psql($db, q(SELECT string_agg(node_name, ',' ORDER BY node_name)
-	FROM quorum.members WHERE is_voter)), 'n1,n2,n3', 'three voters');
+$c->comes_to_be($c->node(1), q(SELECT string_agg(node_name, ',' ORDER BY node_name)
+	FROM quorum.members WHERE is_voter), 'n1,n2,n3', 'three voters');
 $c->settle;
 for my $node ($c->nodes)
 {
-	is($node->safe_psql($db, 'SELECT count(*), count(DISTINCT node_id) FROM quorum.members'),
+	$c->comes_to_be($node, 'SELECT count(*), count(DISTINCT node_id) FROM quorum.members',
 		'3|3', $node->name . ' knows all members');
 	$c->comes_to_be($node, 'SELECT bool_and(reachable) FROM quorum.members',
 		't', $node->name . ' reaches all members');
@@ -127,5 +127,10 @@ for my $node ($c->nodes)
 	unlike(slurp_file($node->logfile), qr/PANIC|TRAP:|was terminated by signal (6|11)/,
 		$node->name . ' logged no crash of its own making');
 }
+
+chomp(my $pkglibdir = `pg_config --pkglibdir`);
+my %exported = map { / (\w+)$/ ? ($1 => 1) : () } `nm -D --defined-only $pkglibdir/pg_quorum.so`;
+is(join(' ', grep { !/^pg_finfo_|_main$/ && !$exported{"pg_finfo_$_"} } sort keys %exported),
+	'Pg_magic_func _PG_init', 'the library exports only its entry points');
 
 done_testing();

@@ -168,7 +168,7 @@ my ($second, $third) = $c->others($leader);
 $second->safe_psql($db, sprintf "SELECT quorum.remove_member('%s')", $leader->name);
 $c->wait_until('the removed leader knows it',
 	sub { $c->ask($leader, 'SELECT role FROM quorum.status') eq 'removed' });
-is($c->ask($second, 'SELECT count(*) FROM quorum.members'), '2', 'two members are left');
+$c->comes_to_be($second, 'SELECT count(*) FROM quorum.members', '2', 'two members are left');
 $c->wait_for_leader($second, $third);
 write_on($_, 'after the leader was removed') for $second, $third;
 is(($c->try_sql($leader, 'INSERT INTO t VALUES (-9)'))[0], '25006', 'the removed one cannot write');

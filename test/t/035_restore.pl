@@ -39,7 +39,7 @@ sub is_forced
 	$c->kill9($node);
 	$c->restart($node);
 	$c->wait_until('it leads', sub { status($node, 'role') eq 'leader' });
-	is(status($node, 'cluster_id'), $id, '... the same after a crash');
+	$c->comes_to_be($node, 'SELECT cluster_id FROM quorum.status', $id, '... the same after a crash');
 	is(write_t($node, 'again'), '', '... and takes writes');
 }
 
@@ -60,7 +60,7 @@ command_ok([ 'sh', '-c', qq(pg_basebackup -h $host -p $source -D $clone -X strea
 	printf "quorum.node_name = 'new'\nquorum.address = '127.0.0.1:$raft_port'\nport = $port\narchive_mode = off\n" >> $clone/postgresql.auto.conf &&
 	pg_ctl -D $clone -l $clone/log -w start >$clone/out &&
 	psql -h $host -p $port -d $db -c "SELECT quorum.join_cluster('$member')") ], 'one command clones a member');
-is($c->ask($one, q(SELECT is_voter FROM quorum.members WHERE node_name = 'new')), 't', 'and the clone votes');
+$c->comes_to_be($one, q(SELECT is_voter FROM quorum.members WHERE node_name = 'new'), 't', 'and the clone votes');
 $one->safe_psql($db, q(SELECT quorum.remove_member('new')));
 system_or_bail('pg_ctl', '-D', $clone, '-m', 'immediate', 'stop');
 

@@ -77,8 +77,8 @@ sub time_until_free
 }
 
 my $begun = QuorumCluster::now();
-$lease = anywhere(q(SELECT quorum.lease_open('1500 ms')));
-anywhere("SELECT quorum.advisory_lock('short', '$lease')");
+# in one statement: the lease might expire before a second psql has started
+$lease = anywhere(q(SELECT l FROM quorum.lease_open('1500 ms') l WHERE quorum.advisory_lock('short', l) > 0));
 my $took = time_until_free('short', $begun);
 cmp_ok($took, '>=', 1.5, sprintf('a lease of 1.5 s ends after %.2f s', $took));
 

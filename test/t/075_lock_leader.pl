@@ -65,7 +65,7 @@ for my $round (1, 2)
 	$c->wait_until('it is back', sub { ($c->ask($leader, 'SELECT role FROM quorum.status') // '') eq 'follower' });
 	ok(QuorumCluster::poll(sub { $own->query_safe("SELECT count(*) FROM quorum.lost_locks()") eq '1' }),
 		'its session learns of its loss');
-	is($here->safe_psql($db, "SELECT token FROM quorum.locks WHERE granted AND key = '$key'"), $token,
+	$c->comes_to_be($here, "SELECT token FROM quorum.locks WHERE granted AND key = '$key'", $token,
 		'held still when the old leader is back');
 	ok(QuorumCluster::poll(sub { waits($there, $key) eq '1' }), 'and waited for');
 	is($holder->query_safe("SELECT quorum.advisory_unlock('$key')"), 't', 'released');

@@ -147,8 +147,8 @@ $c->fails_with($one, q(SELECT quorum.transfer_leadership('n2')), '55000', qr/a l
 # --- what goes on ---
 
 is($c->ask($new, 'SELECT phase, tables_done FROM quorum.join_progress'), 'data|4', 'progress can be seen');
-is($c->ask($new, 'SELECT role FROM quorum.status'), 'learner', 'so can the status');
-is($c->ask($new, q(SELECT count(*) FROM quorum.members)), '2', 'and the members');
+$c->comes_to_be($new, 'SELECT role FROM quorum.status', 'learner', 'so can the status');
+$c->comes_to_be($new, q(SELECT count(*) FROM quorum.members), '2', 'and the members');
 is($c->ask($new, 'INSERT INTO own VALUES (1) RETURNING id'), '1', 'its own tables can be written');
 is($c->ask($new, 'SELECT sum(id) FROM own'), '1', 'and read');
 isnt($c->ask($new, 'EXPLAIN SELECT * FROM big'), '', 'a plan reads nothing');

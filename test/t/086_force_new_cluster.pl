@@ -54,7 +54,7 @@ isnt($out, $old_id, 'as another cluster');
 $c->comes_to_be($one, 'SELECT role, cluster_id, has_quorum FROM quorum.status', "leader|$out|t", 'it leads');
 like(status($one, 'detail'), qr/goes on alone.*\Q$old_id\E.*force_new_cluster/, 'and says what it is');
 ok($c->log_matches($one, qr/forced to go on alone as cluster \Q$out\E/), 'in the log, too');
-is($c->ask($one, 'SELECT string_agg(node_name, $$,$$) FROM quorum.members'), 'n1', 'the only member');
+$c->comes_to_be($one, 'SELECT string_agg(node_name, $$,$$) FROM quorum.members', 'n1', 'the only member');
 is($one->safe_psql($db, 'SELECT count(*) FROM t WHERE id = 1000'), '1', 'what was in its log is there');
 is(($c->try_sql($one, q(INSERT INTO t (id, v) VALUES (2000, 'alone'))))[0], '', 'and it can be written');
 
@@ -63,14 +63,14 @@ is(($c->try_sql($one, q(INSERT INTO t (id, v) VALUES (2000, 'alone'))))[0], '', 
 $c->kill9($one);
 $c->restart($one);
 $c->wait_for_leader($one);
-is(status($one, 'cluster_id'), $out, 'the same after a crash');
+$c->comes_to_be($one, 'SELECT cluster_id FROM quorum.status', $out, 'the same after a crash');
 $c->wait_until('and still says so', sub { status($one, 'detail') =~ /goes on alone/ });
 
 # --- the others come back: a cluster of their own, with no way in ---
 
 $c->restart($two, $three);
 $c->wait_for_leader($two, $three);
-is(status($two, 'cluster_id'), $old_id, 'the old ones are the old cluster');
+$c->comes_to_be($two, 'SELECT cluster_id FROM quorum.status', $old_id, 'the old ones are the old cluster');
 is(($c->try_sql($two, q(INSERT INTO t (id, v) VALUES (3000, 'old'))))[0], '', 'which has a majority of its own');
 $c->settle($two, $three);
 is($one->safe_psql($db, 'SELECT count(*) FROM t WHERE id = 3000'), '0', 'nothing of it comes over');
@@ -91,7 +91,7 @@ my $four = $c->add_node(name => 'n4');
 $c->restart($four);
 $four->safe_psql($db, 'CREATE EXTENSION pg_quorum; CREATE TABLE t (id int PRIMARY KEY, s serial, v text)');
 $c->join_node($four, $one);
-is(status($four, 'cluster_id'), $out, 'a new server joins the new cluster');
+$c->comes_to_be($four, 'SELECT cluster_id FROM quorum.status', $out, 'a new server joins the new cluster');
 $c->wait_until('nothing special any more', sub { status($one, q(coalesce(detail, 'none'))) eq 'none' });
 is(($c->try_sql($four, q(INSERT INTO t (id, v) VALUES (4000, 'four'))))[0], '', 'and writes');
 $c->settle($one, $four);
@@ -107,7 +107,7 @@ for my $node ($four, $one)
 	$c->kill9($node);
 	$c->restart($node);
 	$c->wait_for_leader($node);
-	is(status($node, 'cluster_id'), $id, $node->name . ' on its own');
+	$c->comes_to_be($node, 'SELECT cluster_id FROM quorum.status', $id, $node->name . ' on its own');
 	is(($c->try_sql($node, q(INSERT INTO t (id, v) VALUES (6000, 'own'))))[0], '', $node->name . ' can be written');
 	$c->kill9($node);
 }

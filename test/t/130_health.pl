@@ -31,7 +31,7 @@ $c->comes_to_be($_, $troubles, '', 'nothing to complain of on ' . $_->name) for 
 my $checks = join ', ', (map { my $check = $_; map { "$check n$_ ok" } 1 .. 3 } qw(apply certificates clock contact differences lag)),
   'quorum ok', 'versions ok';
 $c->comes_to_be($_, $states, $checks, 'every check has its row on ' . $_->name) for $c->nodes;
-is($n2->safe_psql($db, q(SELECT count(*) FROM quorum.health WHERE check_name = 'disk' AND detail ~ 'free')), '3', 'disks of all');
+$c->comes_to_be($n2, q(SELECT count(*) FROM quorum.health WHERE check_name = 'disk' AND detail ~ 'free'), '3', 'disks of all');
 
 # --- waiting, and lag ---
 
