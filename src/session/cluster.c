@@ -184,7 +184,7 @@ check_address(const char *address)
 				 errdetail("An address has the form host:port, with a port from 1 to 65535.")));
 }
 
-/* A byte (replace), the address with its zero byte, the secret that the transaction id holds. */
+/* A byte (replace), the address with its zero byte, the secret that the join token holds. */
 static void
 join_request(NodeRequestKind kind, const char *address, const char *token, bool replace,
 			 NodeAnswer *answer)

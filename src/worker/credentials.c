@@ -7,7 +7,7 @@
  * Members always authenticate, on loopback too: other users of the machine reach
  * that as well. quorum.ssl does it by certificates. Otherwise there is a shared
  * secret: quorum.secret_file, or else pg_quorum/secret, which the first member makes
- * (credentials_create) and others get with the transaction id of quorum.join_token().
+ * (credentials_create) and others get with the result of quorum.join_token().
  *
  * File pg_quorum/secret, text, mode 0600: written by the Raft worker before a log is
  * made, temporary file, fsync, rename. A crash leaves the old or the new one, or one
@@ -158,7 +158,7 @@ credentials_create(Worker *w, char *error)
 
 /*
  * For requests to the cluster: prove ourselves by what we have, or else by the
- * secret of a transaction id. A server that has nothing takes a random one: every member
+ * secret of a join token. A server that has nothing takes a random one: every member
  * refuses it, and it trusts none that has no secret either.
  */
 bool
@@ -264,7 +264,7 @@ credentials_reload(Worker *w, char *error)
 	return true;
 }
 
-/* ---------- transaction ids, in a session ---------- */
+/* ---------- join tokens, in a session ---------- */
 
 /*
  * join_token() - what a new server needs to be let in: the secret, or nothing where

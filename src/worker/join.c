@@ -53,7 +53,7 @@ typedef struct JoinOp
 	bool		waiting;		/* a request is in progress */
 	int64		again_us;
 	int64		deadline_us;
-	uint8		secret[TP_SECRET_MAX_BYTES];	/* of the transaction id that came along */
+	uint8		secret[TP_SECRET_MAX_BYTES];	/* from the join token */
 	Size		secret_len;		/* 0: none did */
 
 	/* the last answer */

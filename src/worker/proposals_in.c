@@ -63,6 +63,7 @@ mailbox_take(int procno, NodeRequestKind *kind, RaftXactId *xact_id, bool again,
 	if (!mine)
 		return NULL;
 
+	NODE_ASSERT(DsaPointerIsValid(large) || len <= NODE_INLINE_SIZE);
 	buf = raft_buf_new(NULL, len);
 	if (buf != NULL)
 		memcpy(buf->data,

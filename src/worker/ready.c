@@ -287,6 +287,7 @@ ready_process(Worker *w)
 		if (out.commit_first != 0)
 		{
 			NODE_ASSERT(out.commit_first <= out.commit_last);
+			NODE_ASSERT(out.commit_last <= rlog_last_index(w->log));
 			w->committed = out.commit_last;
 			kinds_committed(w);
 			again = out.next_deadline_us <= w->now_us;
