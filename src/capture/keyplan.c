@@ -55,6 +55,7 @@
 #include "capture/keys.h"
 #include "capture/keys_internal.h"
 #include "capture/row_image.h"
+#include "lib/backend_util.h"
 #include "tables/tables.h"
 #include "lib/owner_rights.h"
 
@@ -315,19 +316,13 @@ keys_seed(uint32 table_id, char space)
 	return keys_mix(hash_bytes_uint32_extended(table_id, 0x7067), (uint64) space);
 }
 
-static void
-fix_setting(const char *name, const char *value)
-{
-	(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-}
-
 int
 keys_fix_names(void)
 {
 	int			nest_level = NewGUCNestLevel();
 
-	fix_setting("search_path", SAFE_SEARCH_PATH);
-	fix_setting("quote_all_identifiers", "off");
+	set_nested_option("search_path", SAFE_SEARCH_PATH);
+	set_nested_option("quote_all_identifiers", "off");
 	return nest_level;
 }
 
@@ -337,13 +332,13 @@ fix_deparse_settings(void)
 {
 	int			nest_level = keys_fix_names();
 
-	fix_setting("bytea_output", "hex");
-	fix_setting("DateStyle", "ISO, YMD");
-	fix_setting("extra_float_digits", "3");
-	fix_setting("IntervalStyle", "postgres");
-	fix_setting("lc_monetary", "C");
-	fix_setting("standard_conforming_strings", "on");
-	fix_setting("TimeZone", "UTC");
+	set_nested_option("bytea_output", "hex");
+	set_nested_option("DateStyle", "ISO, YMD");
+	set_nested_option("extra_float_digits", "3");
+	set_nested_option("IntervalStyle", "postgres");
+	set_nested_option("lc_monetary", "C");
+	set_nested_option("standard_conforming_strings", "on");
+	set_nested_option("TimeZone", "UTC");
 	return nest_level;
 }
 

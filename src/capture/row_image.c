@@ -24,6 +24,7 @@
 
 #include "capture/row_image.h"
 #include "compat.h"
+#include "lib/backend_util.h"
 
 typedef struct TextForm
 {
@@ -62,8 +63,7 @@ row_image_fix_settings(void)
 	};
 
 	for (int i = 0; i < lengthof(settings); i++)
-		(void) set_config_option(settings[i][0], settings[i][1], PGC_USERSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
+		set_nested_option(settings[i][0], settings[i][1]);
 }
 
 /* Does the text of this type depend on more than a TextForm? */

@@ -11,6 +11,7 @@
 #include "clock/hlc_type.h"
 #include "fmgr.h"
 #include "funcapi.h"
+#include "lib/backend_util.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
@@ -81,15 +82,6 @@ quorum_transaction_hlc(PG_FUNCTION_ARGS)
 
 /* ---------- quorum.clock_status ---------- */
 
-static Interval *
-make_interval_us(int64 us)
-{
-	Interval   *interval = palloc0(sizeof(Interval));
-
-	interval->time = us;
-	return interval;
-}
-
 /* One row: this server. */
 Datum
 quorum_clock_state(PG_FUNCTION_ARGS)
@@ -123,7 +115,7 @@ quorum_clock_state(PG_FUNCTION_ARGS)
 	values[i++] = Int64GetDatum(clock_shared->jumps_forward);
 	values[i++] = Int64GetDatum(clock_shared->jumps_backward);
 	nulls[i] = (clock_shared->last_jump_us == 0);
-	values[i++] = IntervalPGetDatum(make_interval_us(clock_shared->last_jump_us));
+	values[i++] = IntervalPGetDatum(interval_from_us(clock_shared->last_jump_us));
 	nulls[i] = (clock_shared->last_jump_us == 0);
 	values[i++] = TimestampTzGetDatum(clock_shared->last_jump_at_us);
 	LWLockRelease(&clock_shared->watch_lock);
@@ -162,8 +154,8 @@ quorum_clock_peers(PG_FUNCTION_ARGS)
 		Datum		values[5];
 
 		values[0] = Int64GetDatum(peer->node_id);
-		values[1] = IntervalPGetDatum(make_interval_us(peer->best.offset_us));
-		values[2] = IntervalPGetDatum(make_interval_us(peer->best.error_us));
+		values[1] = IntervalPGetDatum(interval_from_us(peer->best.offset_us));
+		values[2] = IntervalPGetDatum(interval_from_us(peer->best.error_us));
 		values[3] = TimestampTzGetDatum(peer->last_contact_us);
 		values[4] = Int64GetDatum(peer->refusals);
 		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);

@@ -17,6 +17,7 @@
 #include "utils/timestamp.h"
 
 #include "consistency/read.h"
+#include "lib/backend_util.h"
 #include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_read_info);
@@ -46,10 +47,7 @@ read_noted(ReadReached *reached)
 static Datum
 interval_datum(int64 us)
 {
-	Interval   *interval = palloc0(sizeof(Interval));
-
-	interval->time = us;
-	return IntervalPGetDatum(interval);
+	return IntervalPGetDatum(interval_from_us(us));
 }
 
 Datum

@@ -155,16 +155,8 @@ static char *
 creation_of(Oid index)
 {
 	static const char create[] = "CREATE INDEX ";
-	OwnSql		saved;
-	Oid			types[] = {OIDOID};
-	Datum		values[] = {ObjectIdGetDatum(index)};
-	MemoryContext caller = CurrentMemoryContext;
-	char	   *text;
+	char	   *text = ownsql_call_text("pg_get_indexdef", index);
 
-	ownsql_begin(&saved);
-	ownsql_run("SELECT pg_get_indexdef($1)", 1, types, values, NULL, SPI_OK_SELECT);
-	text = MemoryContextStrdup(caller, ownsql_text(0, 1));
-	ownsql_end(&saved);
 	if (strncmp(text, create, strlen(create)) != 0)
 		elog(ERROR, "unexpected definition of an index: %s", text);
 	return psprintf(CREATE_CONCURRENTLY "IF NOT EXISTS %s", text + strlen(create));

@@ -60,22 +60,6 @@ as_written(const DdlPlan *plan)
 
 /* ---------- by our own functions ---------- */
 
-static char *
-text_of(const char *function, Oid object)
-{
-	OwnSql		saved;
-	Oid			types[] = {OIDOID};
-	Datum		values[] = {ObjectIdGetDatum(object)};
-	MemoryContext caller = CurrentMemoryContext;
-	char	   *text;
-
-	ownsql_begin(&saved);
-	ownsql_run(psprintf("SELECT %s($1)", function), 1, types, values, NULL, SPI_OK_SELECT);
-	text = MemoryContextStrdup(caller, ownsql_text(0, 1));
-	ownsql_end(&saved);
-	return text;
-}
-
 /* ---------- roles ---------- */
 
 static char *
@@ -314,10 +298,10 @@ ddl_text(const DdlPlan *plan)
 	{
 		case T_CreateTableAsStmt:
 			return ((CreateTableAsStmt *) stmt)->objtype == OBJECT_TABLE && OidIsValid(plan->made) ?
-				text_of("quorum._table_statement", plan->made) : as_written(plan);
+				ownsql_call_text("quorum._table_statement", plan->made) : as_written(plan);
 		case T_CreateStmt:
 			return plan->copies_temporary && OidIsValid(plan->made) ?
-				text_of("quorum._table_statement", plan->made) :
+				ownsql_call_text("quorum._table_statement", plan->made) :
 				with_bound(plan, plan->made, ((CreateStmt *) stmt)->partbound);
 		case T_AlterTableStmt:
 			return with_bound_of_attached(plan, (AlterTableStmt *) stmt);
@@ -333,7 +317,7 @@ ddl_text(const DdlPlan *plan)
 													   ((ClusterStmt *) stmt)->relation->relname),
 							quote_identifier(((ClusterStmt *) stmt)->indexname));
 		case T_CreateExtensionStmt:
-			return text_of("quorum._extension_statement",
+			return ownsql_call_text("quorum._extension_statement",
 						   get_extension_oid(((CreateExtensionStmt *) stmt)->extname, false));
 		case T_CreateRoleStmt:
 			return with_verifier(plan, ((CreateRoleStmt *) stmt)->role, ((CreateRoleStmt *) stmt)->options);

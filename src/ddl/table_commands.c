@@ -48,6 +48,7 @@
 
 #include "apply/apply.h"
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "session/session.h"
 #include "capture/capture.h"
 #include "ddl/async_tables.h"
@@ -97,19 +98,7 @@ next_table_id(void)
 char *
 table_command_definition(Oid relid)
 {
-	OwnSql		saved;
-	MemoryContext caller = CurrentMemoryContext;
-	Oid			types[] = {REGCLASSOID};
-	Datum		values[] = {ObjectIdGetDatum(relid)};
-	char	   *text;
-	char	   *copy;
-
-	ownsql_begin(&saved);
-	ownsql_run("SELECT quorum._table_definition($1)", 1, types, values, NULL, SPI_OK_SELECT);
-	text = ownsql_text(0, 1);
-	copy = MemoryContextStrdup(caller, text ? text : "");
-	ownsql_end(&saved);
-	return copy;
+	return ownsql_call_text("quorum._table_definition", relid);
 }
 
 static void
@@ -397,14 +386,12 @@ quorum_table_state(PG_FUNCTION_ARGS)
 {
 	char	   *schema = text_to_cstring(PG_GETARG_TEXT_PP(1));
 	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(2));
-	Oid			namespace_id;
 	Oid			relid;
 	char		kind;
 
 	if (PG_GETARG_INT64(0) == node_id())
 		PG_RETURN_NULL();
-	namespace_id = get_namespace_oid(schema, true);
-	relid = OidIsValid(namespace_id) ? get_relname_relid(name, namespace_id) : InvalidOid;
+	relid = relid_by_name(schema, name);
 	kind = OidIsValid(relid) ? get_rel_relkind(relid) : '\0';
 	if (kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE)
 		PG_RETURN_TEXT_P(cstring_to_text("missing"));
@@ -448,20 +435,7 @@ check_answer(Relation rel, const MemberAnswer *answer, const char *definition)
 				 errdetail("Here: %s; there: %s.", definition, strncmp(state, "empty ", 6) == 0 ? state + 6 : state)));
 }
 
-static bool
-is_alone(void)
-{
-	OwnSql		saved;
-	bool		alone;
-
-	ownsql_begin(&saved);
-	ownsql_read_latest("SELECT 1 FROM quorum._members()", 0, NULL, NULL);
-	alone = SPI_processed <= 1;
-	ownsql_end(&saved);
-	return alone;
-}
-
-/* A table that this transaction has created does not exist yet on the others. */
+/* A table that this transaction has made is not there yet on the others. */
 static void
 check_others(Relation rel)
 {
@@ -470,7 +444,7 @@ check_others(Relation rel)
 	int			nanswers;
 	uint64		index;
 
-	if (rel->rd_createSubid != InvalidSubTransactionId || is_alone())
+	if (rel->rd_createSubid != InvalidSubTransactionId || node_is_alone())
 		return;
 	definition = table_command_definition(RelationGetRelid(rel));
 	answers = cluster_query(psprintf("SELECT quorum._table_state(%u, %s, %s)", node_id(),
@@ -770,8 +744,7 @@ quorum_do_add_table(PG_FUNCTION_ARGS)
 	char	   *schema = text_to_cstring(PG_GETARG_TEXT_PP(1));
 	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(2));
 	char	   *definition = text_to_cstring(PG_GETARG_TEXT_PP(3));
-	Oid			namespace_id = get_namespace_oid(schema, true);
-	Oid			relid = OidIsValid(namespace_id) ? get_relname_relid(name, namespace_id) : InvalidOid;
+	Oid			relid = relid_by_name(schema, name);
 	bool		staged = PG_NARGS() == 6;
 	Relation	rel;
 

@@ -15,6 +15,7 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_type.h"
 #include "common/hashfn.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
@@ -25,6 +26,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 
 /* More statements than the extension has; what does not fit is planned each time. */
@@ -38,12 +40,6 @@ typedef struct KeptPlan
 
 static KeptPlan kept[MAX_KEPT];
 
-static void
-set_option(const char *name, const char *value)
-{
-	(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-}
-
 void
 ownsql_become(OwnSql *saved, Oid role)
 {
@@ -52,8 +48,8 @@ ownsql_become(OwnSql *saved, Oid role)
 						   SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION |
 						   SECURITY_NOFORCE_RLS);
 	saved->nest_level = NewGUCNestLevel();
-	set_option("search_path", "pg_catalog, pg_temp");
-	set_option("jit", "off");	/* of a query on a large catalog it would be most of the work */
+	set_nested_option("search_path", "pg_catalog, pg_temp");
+	set_nested_option("jit", "off");	/* of a query on a large catalog it would be most of the work */
 }
 
 void
@@ -242,4 +238,19 @@ tablesync_execute(const char *sql)
 	ownsql_end(&saved);
 	PopActiveSnapshot();
 	return value;
+}
+
+char *
+ownsql_call_text(const char *function, Oid object)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	OwnSql		saved;
+	char	   *text;
+
+	ownsql_begin(&saved);
+	ownsql_run(psprintf("SELECT coalesce(%s($1), '')", function),
+			   1, (Oid[]) {OIDOID}, (Datum[]) {ObjectIdGetDatum(object)}, NULL, SPI_OK_SELECT);
+	text = MemoryContextStrdup(caller, ownsql_text(0, 1));
+	ownsql_end(&saved);
+	return text;
 }

@@ -81,4 +81,7 @@ extern char *ownsql_text(uint64 row, int column);
  */
 extern char *tablesync_execute(const char *sql);
 
+/* What a function such as pg_get_indexdef returns for that object; "" for NULL. Needs no ownsql_begin(). */
+extern char *ownsql_call_text(const char *function, Oid object);
+
 #endif							/* PGQ_OWNSQL_H */

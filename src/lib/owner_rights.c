@@ -10,6 +10,7 @@
 #include "access/transam.h"
 #include "nodes/nodeFuncs.h"
 
+#include "lib/backend_util.h"
 #include "lib/owner_rights.h"
 
 static bool
@@ -42,8 +43,7 @@ owner_rights_begin(OwnerRights *saved, Relation rel)
 	SetUserIdAndSecContext(rel->rd_rel->relowner,
 						   saved->sec_context | SECURITY_RESTRICTED_OPERATION);
 	saved->nest_level = NewGUCNestLevel();
-	(void) set_config_option("search_path", SAFE_SEARCH_PATH, PGC_USERSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
+	set_nested_option("search_path", SAFE_SEARCH_PATH);
 }
 
 void

@@ -144,15 +144,6 @@ lock_interval_us(const Interval *interval)
 		interval->time;
 }
 
-Interval *
-lock_us_interval(int64 us)
-{
-	Interval   *interval = palloc0(sizeof(Interval));
-
-	interval->time = us;
-	return interval;
-}
-
 int64
 lock_get_time(FunctionCallInfo fcinfo, int argno, const char *what)
 {

@@ -20,6 +20,7 @@
 #include "utils/timestamp.h"
 #include "utils/uuid.h"
 
+#include "lib/backend_util.h"
 #include "lock/lock_sql.h"
 #include "lock/lock_tables.h"
 #include "session/session.h"
@@ -107,7 +108,7 @@ quorum_lease_renew(PG_FUNCTION_ARGS)
 	lock_check_result(&answer);
 	if (left_us <= 0)
 		report_no_lease();
-	PG_RETURN_INTERVAL_P(lock_us_interval(left_us));
+	PG_RETURN_INTERVAL_P(interval_from_us(left_us));
 }
 
 /* lease_close(lease) - and all that is held under it. False: there is none. */

@@ -31,6 +31,7 @@
 #include "utils/tuplestore.h"
 #include "utils/uuid.h"
 
+#include "lib/backend_util.h"
 #include "tables/tables.h"
 #include "lock/lock_sql.h"
 #include "lock/lock_tables.h"
@@ -55,7 +56,7 @@ may_see_capabilities(void)
 static Datum
 interval_datum(int64 us)
 {
-	return IntervalPGetDatum(lock_us_interval(us));
+	return IntervalPGetDatum(interval_from_us(us));
 }
 
 /* ---------- quorum.locks ---------- */
@@ -365,7 +366,7 @@ quorum_lock_safe_time(PG_FUNCTION_ARGS)
 	safe_us = lock_safe_us();
 	/* after the time was read: what it does not cover is gone from the tables by then */
 	lock_local_each(check_if_lost, &lost);
-	PG_RETURN_INTERVAL_P(lock_us_interval(lost ? 0 : Max(safe_us, 0)));
+	PG_RETURN_INTERVAL_P(interval_from_us(lost ? 0 : Max(safe_us, 0)));
 }
 
 static void

@@ -29,6 +29,7 @@
 #include "utils/resowner.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "session/member_conn.h"
 #include "session/member_role.h"
 
@@ -784,12 +785,7 @@ member_connect_self(void)
 static bool
 is_wanted(List *node_names, const char *name)
 {
-	ListCell   *lc;
-
-	foreach(lc, node_names)
-		if (strcmp(lfirst(lc), name) == 0)
-			return true;
-	return node_names == NIL;
+	return node_names == NIL || list_member_cstring(node_names, name);
 }
 
 static MemberAnswer *

@@ -41,6 +41,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "tablesync/table_digest.h"
 #include "tablesync/tablesync_guard.h"
 #include "tables/tables.h"
@@ -218,20 +219,14 @@ digest_relation(Digest *digests, const Ranges *ranges, Relation rel, Relation ro
 	MemoryContextDelete(per_row);
 }
 
-static void
-set_option(const char *name, const char *value)
-{
-	(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-}
-
 void
 digest_fix_settings(void)
 {
-	set_option("DateStyle", "ISO, YMD");
-	set_option("IntervalStyle", "postgres");
-	set_option("TimeZone", "UTC");
-	set_option("extra_float_digits", "3");
-	set_option("bytea_output", "hex");
+	set_nested_option("DateStyle", "ISO, YMD");
+	set_nested_option("IntervalStyle", "postgres");
+	set_nested_option("TimeZone", "UTC");
+	set_nested_option("extra_float_digits", "3");
+	set_nested_option("bytea_output", "hex");
 }
 
 /* As seen by the current snapshot, partitions included. bounds may be NULL. */

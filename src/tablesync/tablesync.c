@@ -113,17 +113,9 @@ tablesync_resume(const TablesyncCallbacks *applier)
 static TablesyncUse
 use_fresh(const char *schema, const char *name, void *arg)
 {
-	TablesyncSource *source = arg;
-	ListCell   *lc;
+	const TablesyncRelation *r = tablesync_source_relation(arg, schema, name);
 
-	foreach(lc, source->relations)
-	{
-		const TablesyncRelation *r = lfirst(lc);
-
-		if (strcmp(r->name, name) == 0 && strcmp(r->schema, schema) == 0)
-			return r->here ? TABLESYNC_COMPLETE : TABLESYNC_CREATE;
-	}
-	return TABLESYNC_ALSO;
+	return r == NULL ? TABLESYNC_ALSO : r->here ? TABLESYNC_COMPLETE : TABLESYNC_CREATE;
 }
 
 /* What a former attempt has left: tables that it made, rows in those that were here. */
@@ -160,16 +152,9 @@ forget_former_attempt(void)
 static bool
 was_here(const TablesyncSource *source, const TablesyncUnit *unit)
 {
-	ListCell   *lc;
+	const TablesyncRelation *r = tablesync_source_relation(source, unit->schema, unit->name);
 
-	foreach(lc, source->relations)
-	{
-		const TablesyncRelation *r = lfirst(lc);
-
-		if (strcmp(r->name, unit->name) == 0 && strcmp(r->schema, unit->schema) == 0)
-			return r->here;
-	}
-	return false;
+	return r != NULL && r->here;
 }
 
 static char *

@@ -41,6 +41,7 @@
 #include "capture/capture.h"
 #include "compat.h"
 #include "apply/apply.h"
+#include "lib/backend_util.h"
 #include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 #include "tablesync/tablesync_stale.h"
@@ -60,29 +61,6 @@ typedef struct Swap
 	Oid			new_heap;
 } Swap;
 
-static Oid
-oid_of(const char *schema, const char *name)
-{
-	Oid			namespace_id = get_namespace_oid(schema, true);
-
-	return OidIsValid(namespace_id) ? get_relname_relid(name, namespace_id) : InvalidOid;
-}
-
-static const TablesyncRelation *
-root_named(const TablesyncSource *source, const char *schema, const char *name)
-{
-	ListCell   *lc;
-
-	foreach(lc, source->relations)
-	{
-		const TablesyncRelation *r = lfirst(lc);
-
-		if (strcmp(r->name, name) == 0 && strcmp(r->schema, schema) == 0)
-			return r;
-	}
-	return NULL;
-}
-
 /* ---------- what is to be done ---------- */
 
 static bool
@@ -90,7 +68,7 @@ is_same(const TablesyncRelation *root, Oid relid)
 {
 	char	   *fingerprint;
 
-	if (!OidIsValid(relid) || oid_of(root->schema, root->name) != relid)
+	if (!OidIsValid(relid) || relid_by_name(root->schema, root->name) != relid)
 		return false;
 	fingerprint = tablesync_execute(psprintf("SELECT quorum._table_fingerprint(%u)", relid));
 	return fingerprint != NULL && strcmp(fingerprint, root->fingerprint) == 0;
@@ -152,7 +130,7 @@ release_former_tables(Replacement *plan, List **to_drop)
 			known |= ((TablesyncRelation *) lfirst(other))->table_id == id;
 		if (known || !OidIsValid(relid))
 			continue;
-		if (root_named(plan->source, get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)))
+		if (tablesync_source_relation(plan->source, get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)))
 			*to_drop = lappend_oid(*to_drop, relid);
 		else
 			ddl_callbacks.remove_table(id);
@@ -173,7 +151,7 @@ make_plan(Replacement *plan, List **to_drop)
 		if (!root->is_root)
 			continue;
 		relid = tables_oid_of(root->table_id);
-		here = oid_of(root->schema, root->name);
+		here = relid_by_name(root->schema, root->name);
 		if (OidIsValid(here) && tables_id_of_oid(here) == 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_DUPLICATE_TABLE),
@@ -200,7 +178,7 @@ make_plan(Replacement *plan, List **to_drop)
 static void
 load_new_heap(Replacement *plan, const TablesyncUnit *unit)
 {
-	Oid			relid = oid_of(unit->schema, unit->name);
+	Oid			relid = relid_by_name(unit->schema, unit->name);
 	Relation	rel = table_open(relid, AccessShareLock);
 	Swap	   *swap = palloc(sizeof(Swap));
 
@@ -290,7 +268,7 @@ static TablesyncUse
 use_recreated(const char *schema, const char *name, void *arg)
 {
 	const Replacement *plan = arg;
-	const TablesyncRelation *r = root_named(plan->source, schema, name);
+	const TablesyncRelation *r = tablesync_source_relation(plan->source, schema, name);
 
 	return r && list_member_int(plan->recreate, (int) r->table_id) ? TABLESYNC_CREATE : TABLESYNC_LEAVE;
 }
@@ -310,7 +288,7 @@ load_units(Replacement *plan, bool recreate)
 			continue;
 		tablesync_show_table(unit->schema, unit->name);
 		if (recreate)
-			tablesync_copy_rows(plan->source->conn, unit, oid_of(unit->schema, unit->name));
+			tablesync_copy_rows(plan->source->conn, unit, relid_by_name(unit->schema, unit->name));
 		else
 			load_new_heap(plan, unit);
 		pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);

@@ -21,18 +21,11 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "tablesync/tablesync_guard.h"
 #include "tablesync/tablesync_internal.h"
 #include "tables/tables.h"
 #include "lib/internal_sql.h"
-
-static Oid
-relation_here(const char *schema, const char *name)
-{
-	Oid			namespace_id = get_namespace_oid(schema, true);
-
-	return OidIsValid(namespace_id) ? get_relname_relid(name, namespace_id) : InvalidOid;
-}
 
 static void
 check_table(const TablesyncRelation *r, Oid relid)
@@ -162,7 +155,7 @@ tablesync_check(TablesyncSource *source)
 	foreach(lc, source->relations)
 	{
 		TablesyncRelation *r = lfirst(lc);
-		Oid			relid = relation_here(r->schema, r->name);
+		Oid			relid = relid_by_name(r->schema, r->name);
 		const TablesyncRelation *root = root_of(source, r);
 
 		r->here = OidIsValid(relid);

@@ -219,6 +219,7 @@ extern void tablesync_source_begin(TablesyncSource *source, uint64 least);
 /* table_id: of which replicated table; 0: of all. */
 extern List *tablesync_source_units(const TablesyncSource *source, uint32 table_id);
 extern void tablesync_source_describe(TablesyncSource *source);
+extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name);
 
 /* ---------- tablesync_check.c ---------- */
 

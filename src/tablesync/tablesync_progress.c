@@ -12,6 +12,7 @@
 #include "utils/builtins.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 
@@ -147,15 +148,6 @@ tablesync_progress_text(void)
 					p.rows, p.bytes / (1024 * 1024), p.bytes_total / (1024 * 1024));
 }
 
-static Interval *
-interval_of(int64 us)
-{
-	Interval   *interval = palloc0(sizeof(Interval));
-
-	interval->time = us;
-	return interval;
-}
-
 Datum
 quorum_join_progress(PG_FUNCTION_ARGS)
 {
@@ -182,8 +174,8 @@ quorum_join_progress(PG_FUNCTION_ARGS)
 	values[8] = Int64GetDatum((int64) p.rows);
 	values[9] = Int64GetDatum((int64) p.rate);
 	nulls[9] = p.rate == 0;
-	values[10] = IntervalPGetDatum(interval_of(p.elapsed_us));
-	values[11] = IntervalPGetDatum(interval_of(p.remaining_us));
+	values[10] = IntervalPGetDatum(interval_from_us(p.elapsed_us));
+	values[11] = IntervalPGetDatum(interval_from_us(p.remaining_us));
 	nulls[11] = p.remaining_us < 0;
 	values[12] = Int32GetDatum((int32) p.attempts);
 	tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);

@@ -40,6 +40,7 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/subxact.h"
 #include "session/node_internal.h"
 #include "tablesync/tablesync.h"
@@ -554,17 +555,6 @@ role_of(Node *stmt)
 	return role != NULL && role->roletype == ROLESPEC_CSTRING ? role->rolename : NULL;
 }
 
-static bool
-is_listed(List *names, const char *name)
-{
-	ListCell   *lc;
-
-	foreach(lc, names)
-		if (strcmp(lfirst(lc), name) == 0)
-			return true;
-	return false;
-}
-
 /*
  * Those that are here stay as they are, passwords and all: they may be an
  * administrator's choice, and the superuser's name is the same everywhere.
@@ -596,7 +586,7 @@ tablesync_bring_roles(TablesyncSource *source)
 
 		if (IsA(raw->stmt, CreateRoleStmt) && OidIsValid(get_role_oid(role, true)))
 			known = lappend(known, (char *) role);
-		if ((role == NULL && !IsA(raw->stmt, GrantRoleStmt)) || (role != NULL && is_listed(known, role)))
+		if ((role == NULL && !IsA(raw->stmt, GrantRoleStmt)) || (role != NULL && list_member_cstring(known, role)))
 			continue;
 		edata = tablesync_run_statement(statement_text(script, raw), false);
 		/* without the statement: there may be a password in it */

@@ -184,6 +184,22 @@ describe_relations(TablesyncSource *source)
 	}
 }
 
+/* NULL if the source has no such replicated relation. */
+const TablesyncRelation *
+tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name)
+{
+	ListCell   *lc;
+
+	foreach(lc, source->relations)
+	{
+		const TablesyncRelation *r = lfirst(lc);
+
+		if (strcmp(r->name, name) == 0 && strcmp(r->schema, schema) == 0)
+			return r;
+	}
+	return NULL;
+}
+
 List *
 tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 {

@@ -20,19 +20,9 @@
 #include "utils/lsyscache.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "tablesync/tablesync_internal.h"
 #include "tables/tables.h"
-
-static bool
-tablesync_state_contains(List *names, const char *name)
-{
-	ListCell   *lc;
-
-	foreach(lc, names)
-		if (strcmp(lfirst(lc), name) == 0)
-			return true;
-	return false;
-}
 
 /* Few rows, with names of relations in them. */
 static void
@@ -49,7 +39,7 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 		const char *column = quote_identifier(lfirst(lc));
 
 		appendStringInfoString(&query, foreach_current_index(lc) > 0 ? ", " : "");
-		if (tablesync_state_contains(relid_columns, lfirst(lc)))
+		if (list_member_cstring(relid_columns, lfirst(lc)))
 			appendStringInfo(&query, "(SELECT quote_ident(n.nspname) || '.' || quote_ident(c.relname) "
 							 "FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = t.%s)", column);
 		else
@@ -70,7 +60,7 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 			appendStringInfoString(&query, k > 0 ? ", " : "");
 			if (value == NULL)
 				appendStringInfoString(&query, "NULL");
-			else if (tablesync_state_contains(relid_columns, lfirst(lc)))
+			else if (list_member_cstring(relid_columns, lfirst(lc)))
 				appendStringInfo(&query, "to_regclass(%s)::oid", quote_literal_cstr(value));
 			else
 				appendStringInfoString(&query, quote_literal_cstr(value));

@@ -63,7 +63,7 @@ for my $case (
 }
 is($n1->safe_psql($db, 'SELECT v FROM t'), '4', 'the other member has won each time');
 
-query('SET idle_in_transaction_session_timeout = 50', 'BEGIN');
+query('SET idle_in_transaction_session_timeout = 500', 'BEGIN');
 $client->finish;
 like($out, qr/C25P03\0/, 'idle_in_transaction_session_timeout ends the session');
 

@@ -1,0 +1,54 @@
+/*-------------------------------------------------------------------------
+ *
+ * backend_util.h
+ *		Shorthands for PostgreSQL's routines.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_BACKEND_UTIL_H
+#define PGQ_BACKEND_UTIL_H
+
+#include "postgres.h"
+
+#include "catalog/namespace.h"
+#include "datatype/timestamp.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+
+static inline Interval *
+interval_from_us(int64 us)
+{
+	Interval   *interval = palloc0(sizeof(Interval));
+
+	interval->time = us;
+	return interval;
+}
+
+/* InvalidOid if it does not exist. Takes no lock and checks no privilege. */
+static inline Oid
+relid_by_name(const char *schema, const char *name)
+{
+	Oid			namespace_id = get_namespace_oid(schema, true);
+
+	return OidIsValid(namespace_id) ? get_relname_relid(name, namespace_id) : InvalidOid;
+}
+
+static inline bool
+list_member_cstring(const List *strings, const char *string)
+{
+	ListCell   *lc;
+
+	foreach(lc, strings)
+		if (strcmp(lfirst(lc), string) == 0)
+			return true;
+	return false;
+}
+
+/* Like a function's SET clause: until the current GUC nest level ends. */
+static inline void
+set_nested_option(const char *name, const char *value)
+{
+	(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+}
+
+#endif							/* PGQ_BACKEND_UTIL_H */
