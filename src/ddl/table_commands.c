@@ -435,7 +435,7 @@ check_answer(Relation rel, const MemberAnswer *answer, const char *definition)
 				 errdetail("Here: %s; there: %s.", definition, strncmp(state, "empty ", 6) == 0 ? state + 6 : state)));
 }
 
-/* A table that this transaction has made is not there yet on the others. */
+/* A table that this transaction has created does not exist yet on the others. */
 static void
 check_others(Relation rel)
 {
