@@ -3,7 +3,8 @@
 use strict;
 use warnings;
 
-use IPC::Run;
+use IO::Socket::INET;
+use IO::Socket::SSL;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -23,16 +24,22 @@ $n1->safe_psql($db, 'INSERT INTO t VALUES (1, 0)');
 $c->settle;
 
 # The protocol is spoken by hand, to control what arrives in one TLS record.
-my ($in, $out, $err) = ('', '', '');
-my $client = IPC::Run::start([ qw(openssl s_client -quiet -starttls postgres -connect), '127.0.0.1:' . $n1->port ],
-	\$in, \$out, \$err, IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default));
+my $client = IO::Socket::INET->new('127.0.0.1:' . $n1->port) or die "could not connect: $!";
+$client->syswrite(pack('N n n', 8, 1234, 5679));    # SSLRequest
+$client->sysread(my $accepted, 1);
+IO::Socket::SSL->start_SSL($client, SSL_verify_mode => SSL_VERIFY_NONE) or die $SSL_ERROR;
 
+# Returns what arrives up to that many ReadyForQuery messages, or the end of the connection.
 sub exchange
 {
 	my ($bytes, $answers) = @_;
+	my $out = '';
 
-	($in, $out) = ($bytes, '');
-	$client->pump until (() = $out =~ /Z\0\0\0\x05[ITE]/g) >= $answers;
+	local $SIG{ALRM} = sub { die 'the server does not answer' };
+	alarm $PostgreSQL::Test::Utils::timeout_default;
+	$client->syswrite($bytes) if length $bytes;
+	1 while (() = $out =~ /Z\0\0\0\x05[ITE]/g) < $answers && $client->sysread($out, 16384, length $out);
+	alarm 0;
 	return $out;
 }
 
@@ -64,7 +71,6 @@ for my $case (
 is($n1->safe_psql($db, 'SELECT v FROM t'), '4', 'the other member has won each time');
 
 query('SET idle_in_transaction_session_timeout = 500', 'BEGIN');
-$client->finish;
-like($out, qr/C25P03\0/, 'idle_in_transaction_session_timeout ends the session');
+like(exchange('', 1), qr/C25P03\0/, 'idle_in_transaction_session_timeout ends the session');
 
 done_testing();

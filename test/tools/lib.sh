@@ -129,6 +129,7 @@ ensure_packages()
 	command -v curl >/dev/null || want+=(curl)
 	[ -x /usr/sbin/haproxy ] || want+=(haproxy)
 	perl -MIPC::Run -e1 2>/dev/null || want+=(libipc-run-perl)
+	perl -MIO::Socket::SSL -e1 2>/dev/null || want+=(libio-socket-ssl-perl)
 	command -v prove >/dev/null || want+=(perl)
 	if [ -z "${PG_CONFIG:-}" ]; then
 		[ -x /usr/lib/postgresql/15/bin/postgres ] || want+=(postgresql-15)
