@@ -10,11 +10,11 @@ use warnings;
 use Cwd;
 use Exporter 'import';
 use IO::Socket::INET;
-use List::Util qw(max sum0);
+use List::Util qw(max shuffle sum0);
 use Time::HiRes qw(sleep time);
 
-our @EXPORT = qw(run sql poll median write_file quorum_server make_quorum make_native make_galera stop_cluster
-  catch_up start_load finish_loads load galera_load);
+our @EXPORT = qw(run sql poll median write_file quorum_server make_quorum make_native make_plain make_logical make_galera stop_cluster
+  catch_up start_load finish_loads take_turns load galera_load);
 
 my $dir = getcwd();
 $ENV{PGHOST} = $dir;
@@ -143,6 +143,23 @@ sub make_native
 	return [ $primary, @standbys ];
 }
 
+sub make_plain { return [ { %{ start_postgres(new_server(), $_[0] // '') }, position => 'SELECT 0' } ]; }
+
+# PostgreSQL's own replication of rows: any one of two subscribers acknowledges a commit.
+sub make_logical
+{
+	my ($schema) = @_;
+	my ($publisher, @subscribers) = map { @{ make_plain($_) } } 'wal_level = logical', '', '';
+
+	sql($publisher, $schema, 'CREATE PUBLICATION everything FOR ALL TABLES');
+	sql($_, $schema, "CREATE SUBSCRIPTION $_->{name} CONNECTION 'host=$dir port=$publisher->{port} dbname=postgres' "
+		  . 'PUBLICATION everything WITH (copy_data = false)') for @subscribers;
+	# waiting for a subscriber's flush would cost one for each commit
+	sql($publisher, "ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (*)'", 'ALTER SYSTEM SET synchronous_commit = remote_write',
+		'SELECT pg_reload_conf()');
+	return [ $publisher, @subscribers ];
+}
+
 sub mariadb
 {
 	my ($server, $sql) = @_;
@@ -233,27 +250,32 @@ sub start_load
 	write_file("$name.sql", "$script;\n");
 	my $pid = open my $out, '-|', qw(pgbench -n -M prepared --max-tries=1000 -l --log-prefix), $name, '-p', $server->{port},
 	  '-c', $clients, '-T', $seconds, $script =~ / / ? ('-f', "$name.sql") : ('-b', $script), @options, 'postgres' or die $!;
-	return { out => $out, log => "$name.$pid", ends => time + $seconds, server => $server, clients => $clients };
+	return { out => $out, pid => $pid, log => "$name.$pid", ends => time + $seconds, server => $server, clients => $clients };
 }
 
-# Measures from when the clients have warmed up until shortly before they end. Returns
-# tps and p99 (ms); and cpu, switches (also by kind of process) and flushes per transaction.
-sub finish_loads
+sub wait_connected
 {
-	my ($cluster, @loads) = @_;
-	my (@latencies, %result);
+	for my $load (@_)
+	{
+		poll('the clients are connected', sub {
+			die "pgbench has ended before all clients were connected\n" if time > $load->{ends};
+			return grep({ (readlink($_) // '') =~ /^socket/ } glob "/proc/$load->{pid}/fd/*") >= $load->{clients};
+		});
+	}
+}
 
-	poll('the clients are connected', sub {
-		die "pgbench has ended before all clients were connected\n" if time > $loads[0]{ends};
-		return sql($loads[-1]{server}, "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench'") >= $loads[-1]{clients};
-	});
-	sleep max(0, $loads[0]{ends} - time) * 0.2;
-	my $before = sample($cluster);
-	sleep max(0, $loads[0]{ends} - time) * 0.9;
-	my $after = sample($cluster);
-	for my $load (@loads)
+# A window has two samples, and the times between which the load ran. Returns tps and
+# p99 (ms); and cpu, switches (also by kind of process) and flushes per transaction.
+sub evaluate
+{
+	my ($loads, @windows) = @_;
+	my (@latencies, %result);
+	my $count = 1e-9;
+
+	for my $load (@$loads)
 	{
 		my $report = join '', readline $load->{out};
+		my @left = @windows;
 
 		close $load->{out} && $report !~ /failed transactions: [1-9]/ or die "pgbench failed: $report";
 		for (split /\n/, read_file($load->{log}))
@@ -261,20 +283,75 @@ sub finish_loads
 			my (undef, undef, $us, undef, $end_s, $end_us) = split ' ';
 			my $end = $end_s + $end_us / 1e6;
 
-			push @latencies, $us if $end >= $before->{time} && $end < $after->{time};
+			shift @left while @left && $end >= $left[0]{to};
+			next if !@left || $end < $left[0]{from};
+			$count++;
+			push @latencies, $us if $end - $us / 1e6 >= $left[0]{from};
 		}
 		unlink $load->{log};
 	}
-	my $count = @latencies || 1;
-	while (my ($thread, $counters) = each %{ $after->{threads} })
+	for my $window (@windows)
 	{
-		my $earlier = $before->{threads}{$thread} // [ '', 0, 0 ];
+		my ($before, $after) = @$window{qw(before after)};
 
-		$result{$_} += ($counters->[1] - $earlier->[1]) / $count for 'cpu', "cpu $counters->[0]";
-		$result{$_} += ($counters->[2] - $earlier->[2]) / $count for 'switches', "switches $counters->[0]";
+		$result{flushes} += ($after->{flushes} - $before->{flushes}) / $count;
+		while (my ($thread, $counters) = each %{ $after->{threads} })
+		{
+			my $earlier = $before->{threads}{$thread} // [ '', 0, 0 ];
+
+			$result{$_} += ($counters->[1] - $earlier->[1]) / $count for 'cpu', "cpu $counters->[0]";
+			$result{$_} += ($counters->[2] - $earlier->[2]) / $count for 'switches', "switches $counters->[0]";
+		}
 	}
-	return { %result, tps => @latencies / ($after->{time} - $before->{time}), flushes => ($after->{flushes} - $before->{flushes}) / $count,
-		p99 => ((sort { $a <=> $b } @latencies)[ 0.99 * $count ] // 0) / 1000 };
+	return { %result, tps => $count / sum0(map { $_->{to} - $_->{from} } @windows),
+		p99 => ((sort { $a <=> $b } @latencies)[ 0.99 * @latencies ] // 0) / 1000 };
+}
+
+# Measures from when the clients have warmed up until shortly before they end.
+sub finish_loads
+{
+	my ($cluster, @loads) = @_;
+
+	wait_connected(@loads);
+	sleep max(0, $loads[0]{ends} - time) * 0.2;
+	my $before = sample($cluster);
+	sleep max(0, $loads[0]{ends} - time) * 0.9;
+	my $after = sample($cluster);
+	return evaluate(\@loads, { before => $before, after => $after, from => $before->{time}, to => $after->{time} });
+}
+
+# Compares loads of short transactions. A virtual machine changes speed by a third within seconds,
+# so the sides keep their connections and alternate every $TURN seconds; the first turns warm up.
+# A side is { cluster, loads => [[server, script, clients]], options => PGOPTIONS }.
+sub take_turns
+{
+	my ($seconds, @sides) = @_;
+	my ($TURN, $WARM_UP) = (0.25, 5);
+	my $signal = sub { kill $_[0], map { $_->{pid} } @{ $_[1]{running} } };
+
+	for my $side (@sides)
+	{
+		local $ENV{PGOPTIONS} = $side->{options} // '';
+		$side->{running} = [ map { start_load(@$_, 300 + 2 * $seconds * @sides) } @{ $side->{loads} } ];
+		wait_connected(@{ $side->{running} });
+		$signal->('STOP', $side);
+	}
+	for my $turn (1 - $WARM_UP .. $seconds / $TURN)
+	{
+		for my $side (shuffle @sides)
+		{
+			my %window = (before => sample($side->{cluster}), from => time);
+
+			$signal->('CONT', $side);
+			sleep $TURN;
+			$signal->('STOP', $side);
+			$window{to} = time;
+			sleep 0.03;    # followers finish their batches
+			push @{ $side->{windows} }, { %window, after => sample($side->{cluster}) } if $turn > 0;
+		}
+	}
+	$signal->('ALRM', $_), $signal->('CONT', $_) for @sides;    # pgbench's own timer
+	return map { evaluate($_->{running}, @{ $_->{windows} }) } @sides;
 }
 
 # All clients on the first server. Adds lag, in seconds.

@@ -1,7 +1,7 @@
 # bench.pl - what run.sh starts. Each part prints one table of doc/performance.md.
 #
 # The sides of a comparison take turns, so that a machine that slows down slows all
-# of them. Figures are medians over the rounds.
+# of them. Figures are totals over many short turns, or medians over the rounds.
 use strict;
 use warnings;
 
@@ -12,7 +12,7 @@ use Time::HiRes qw(time);
 
 my $full = ($ENV{BENCH} // '') eq 'full';
 my $seconds = $ENV{SECONDS_EACH} // 2;
-my $rounds = $ENV{ROUNDS} // 3;
+my $rounds = $ENV{ROUNDS} // ($full ? 5 : 3);
 my $ROWS = 10_000;
 
 my $ID = "\\set id random(1, $ROWS)\n";
@@ -56,13 +56,24 @@ sub compare
 	} @results;
 }
 
+sub on_leader { my $cluster = shift; return { cluster => $cluster, loads => [ [ $cluster->[0], @_ ] ] }; }
+sub turns { return take_turns($seconds * max(1, 2 * $rounds - 4), @_); }
+
 # pg_quorum and native replication under this load; measured once for all parts.
 my %measured;
 sub both
 {
 	my ($script, $clients) = @_;
 
-	return @{ $measured{"@_"} //= [ compare(map { my $cluster = $_; sub { load($cluster, $script, $clients, $seconds) } } quorum(), native()) ] };
+	return @{ $measured{"@_"} //= [ turns(map { on_leader($_, $script, $clients) } quorum(), native()) ] };
+}
+
+# The same without pauses, in which followers could catch up.
+sub sustained
+{
+	my @load = @_;
+
+	return compare(map { my $cluster = $_; sub { load($cluster, @load, $seconds) } } quorum(), native());
 }
 
 sub row { print '| ', join(' | ', map { !/^[\d.]+(e-\d+)?$/ ? $_ : sprintf $_ >= 20 || $_ == int ? '%.0f' : '%.2f', $_ } @_), " |\n"; }
@@ -80,22 +91,39 @@ sub spread
 {
 	my $third = int($ROWS / 3);
 
-	return finish_loads(quorum(), map {
-		start_load(quorum()->[$_], "\\set id $_ * $third + random(1, $third)\nUPDATE hot SET v = v + 1 WHERE id = :id", $_ ? 5 : 6, $seconds)
-	} 0 .. 2);
+	return { cluster => quorum(), loads => [ map {
+		[ quorum()->[$_], "\\set id $_ * $third + random(1, $third)\nUPDATE hot SET v = v + 1 WHERE id = :id", $_ ? 5 : 6 ]
+	} 0 .. 2 ] };
+}
+
+sub reads
+{
+	my ($server, $level) = @_;
+
+	return turns({ cluster => quorum(), loads => [ [ $server, $READ, 16 ] ], options => "-c quorum.read_consistency=$level" },
+		on_leader(native(), $READ, 16));
 }
 
 sub copy_rows
 {
-	my ($cluster) = @_;
+	my ($cluster, @settings) = @_;
 
 	write_file('rows', join '', map { "$_\t1\tforty characters of text, more or less..\n" } 1 .. 1e6) unless -e 'rows';
 	sql($cluster->[0], 'CREATE TABLE copied (id int PRIMARY KEY, v int, filler text)');
+	run('sync');
 	my $begun = time;
-	sql($cluster->[0], '\copy copied from rows');
+	sql($cluster->[0], @settings, '\copy copied from rows');
 	my $result = { tps => 1e6 / (time - $begun), lag => catch_up($cluster) };
 	sql($cluster->[0], 'DROP TABLE copied');
 	return $result;
+}
+
+sub tpcb_tables
+{
+	my ($cluster) = @_;
+
+	run(qw(pgbench -i -s 4 -I dtpGv -p), $cluster->[0]{port}, 'postgres') unless $cluster->[0]{has_tpcb}++;
+	catch_up($cluster);
 }
 
 my %parts;
@@ -122,9 +150,9 @@ $parts{cost} = sub {
 
 $parts{larger} = sub {
 	header('', 'pg_quorum', 'native', 'ratio', 'goal');
-	run(qw(pgbench -i -s 4 -I dtpGv -p), $_->[0]{port}, 'postgres'), catch_up($_) for quorum(), native();
+	tpcb_tables($_) for quorum(), native();
 	ratio("tpcb-like at scale 4, $_ clients, commits/s", 'tps', '>= 1', both('tpcb-like', $_)) for 4, 16;
-	my @bulk = both(inserts('grow', 1000, 40), 4);
+	my @bulk = sustained(inserts('grow', 1000, 40), 4);
 	ratio('1,000 rows a transaction, 4 clients, commits/s', 'tps', '>= 0.7', @bulk);
 	ratio('... seconds until all servers have them', 'lag', '', @bulk);
 	my @copy = compare(sub { copy_rows(quorum()) }, sub { copy_rows(native()) });
@@ -134,10 +162,43 @@ $parts{larger} = sub {
 
 $parts{members} = sub {
 	header('16 clients, per second', 'measured', 'compared with', 'ratio', 'goal');
-	ratio('UPDATE on three members; on the leader', 'tps', '>= 0.9', compare(\&spread, sub { load(quorum(), update('hot'), 16, $seconds) }));
-	ratio('strong reads without a lease; plain reads', 'tps', '>= 0.7', compare(
-		sub { quorum(); local $ENV{PGOPTIONS} = '-c quorum.read_consistency=strong'; load(quorum(), $READ, 16, $seconds) },
-		sub { load(native(), $READ, 16, $seconds) }));
+	ratio('UPDATE on three members; on the leader', 'tps', '>= 0.9', turns(spread(), on_leader(quorum(), update('hot'), 16)));
+	ratio('strong reads without a lease; plain reads', 'tps', '>= 0.7', reads(quorum()->[0], 'strong'));
+};
+
+$parts{apply} = sub {
+	header('at full load', 'commits/s', 'seconds behind at the end', 'apply worker busy, %', "sessions' CPU / one apply worker's");
+	tpcb_tables(quorum());
+	for ([ 'UPDATE', update('hot'), 64 ], [ 'INSERT', $INSERT, 64 ], [ 'tpcb-like', 'tpcb-like', 16 ],
+		[ 'INSERT of 1,000 rows', inserts('grow', 1000, 40), 4 ],
+		[ 'UPDATE of 1,000 rows', "\\set id :client_id * 100000 + random(0, 99) * 1000\nUPDATE pgbench_accounts SET abalance = 1 WHERE aid > :id AND aid <= :id + 1000", 4 ])
+	{
+		my ($what, $script, $clients) = @$_;
+		my $result = load($quorum, $script, $clients, $seconds * max(1, $rounds - 2));
+		my $apply = $result->{'cpu apply'} / 2;
+
+		row("$what, $clients clients", @$result{qw(tps lag)}, $apply * $result->{tps} / 1e4, $result->{'cpu sessions'} / $apply);
+	}
+};
+
+# What bounds the goals that are hardest to reach.
+$parts{limits} = sub {
+	my ($plain, $logical) = (with_tables(make_plain()), make_logical((hot_table('hot'))[0]));
+
+	sql($logical->[0], (hot_table('hot'))[1]);
+	my ($base, @others) = turns(map { on_leader($_, update('hot'), 64) } native(), $plain, $logical, quorum());
+	stop_cluster($_) for $plain, $logical;
+	header('per second', 'measured', 'compared with', 'ratio', '');
+	for my $what ('one server without replication', 'logical replication, ANY 1 of 2', 'pg_quorum')
+	{
+		ratio("UPDATE, 64 clients: $what; native", 'tps', '', $others[0], $base);
+		ratio('... CPU us per commit', 'cpu', '', shift @others, $base);
+	}
+	my $no_idle = on_leader($quorum, update('hot'), 16);
+	push @{ $no_idle->{loads} }, map { [ $_, "$READ;\n\\sleep 50 ms\nSELECT 1", 1 ] } @$quorum[ 1, 2 ];
+	ratio('UPDATE on three members; on the leader, with a reader on each follower', 'tps', '', turns(spread(), $no_idle));
+	ratio('COPY of 1M rows, not applied ahead; native', 'tps', '',
+		compare(sub { copy_rows($quorum, "SET quorum.apply_ahead_size = '1GB'") }, sub { copy_rows($native) }));
 };
 
 $parts{reads} = sub {
@@ -149,10 +210,7 @@ $parts{reads} = sub {
 		sql($_, 'ALTER SYSTEM SET quorum.leader_lease = on', 'SELECT pg_reload_conf()') for $level eq 'lease' ? @$quorum : ();
 		for my $server ($leader, $follower)
 		{
-			ratio("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps', '', compare(sub {
-				local $ENV{PGOPTIONS} = '-c quorum.read_consistency=' . $level =~ s/lease/strong/r;
-				finish_loads($quorum, start_load($server, $READ, 16, $seconds));
-			}, sub { load(native(), $READ, 16, $seconds) }));
+			ratio("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps', '', reads($server, $level =~ s/lease/strong/r));
 		}
 	}
 	sql($_, 'ALTER SYSTEM RESET quorum.leader_lease', 'SELECT pg_reload_conf()') for @$quorum;
@@ -236,7 +294,7 @@ $parts{scaling} = sub {
 };
 
 $| = 1;
-for my $name (split ' ', $ENV{PARTS} // 'goals cost members async larger' . ($full ? ' galera scaling' : ''))
+for my $name (split ' ', $ENV{PARTS})
 {
 	$parts{$name} or die "no part $name; there are: @{[ sort keys %parts ]}\n";
 	print "<!-- $name -->\n";

@@ -20,11 +20,13 @@ kinds=${KINDS:-advisory quorum quorum-leader etcd etcd-leader redlock}
 
 ensure_packages
 want=()
-command -v etcd >/dev/null || want+=(etcd-server)
 command -v redis-server >/dev/null || want+=(redis-server)
 [ -e /usr/include/hiredis/hiredis.h ] || want+=(libhiredis-dev)
-command -v go >/dev/null || want+=(golang-go)
-[ -e /usr/share/gocode/src/go.etcd.io/etcd/clientv3 ] || want+=(golang-etcd-server-dev)
+if [[ $kinds == *etcd* ]]; then
+	command -v etcd >/dev/null || want+=(etcd-server)
+	command -v go >/dev/null || want+=(golang-go)
+	[ -e /usr/share/gocode/src/go.etcd.io/etcd/clientv3 ] || want+=(golang-etcd-server-dev)
+fi
 [ -e /usr/include/postgresql/libpq-fe.h ] || want+=(libpq-dev)
 [ ${#want[@]} = 0 ] || install_packages "${want[@]}"
 
@@ -34,8 +36,8 @@ trap 'exit 130' INT TERM
 cd "$work"
 
 gcc -O2 -Wall -pthread -I/usr/include/postgresql -o lockload "$repo/test/bench/lockload.c" -lpq -lhiredis
-mkdir gocache
-GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE=$work/gocache go build -o lockload-etcd "$repo/test/bench/lockload.go"
+[[ $kinds != *etcd* ]] ||
+	GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE=$work/gocache go build -o lockload-etcd "$repo/test/bench/lockload.go"
 
 free_port()
 {
@@ -190,14 +192,15 @@ median()
 		sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'
 }
 
-printf '%-14s %28s %28s %28s\n' '' '1 client' '16 clients' 'hand-over among 8'
-printf '%-14s %8s %9s %9s %8s %9s %9s %8s %9s %9s\n' kind \
-	pairs/s 'p50 us' 'p99 us' pairs/s 'p50 us' 'p99 us' turns/s 'p50 us' 'p99 us'
+echo '<!-- locks -->'
+echo '| per second (ratio to Redlock; p99 in us) | acquire and release, 1 client | 16 clients | hand-over among 8 |'
+echo '| --- | --- | --- | --- |'
 for kind in $kinds; do
-	printf '%-14s' "$kind"
+	printf '| %s |' "$kind"
 	for what in 'pairs 1' 'pairs 16' 'handover 8'; do
-		set -- $what
-		printf ' %8s %9s %9s' "$(median "$kind" "$1" "$2" 4)" "$(median "$kind" "$1" "$2" 5)" "$(median "$kind" "$1" "$2" 6)"
+		echo "$(median "$kind" $what 4) $(median "$kind" $what 6) $(median redlock $what 4)" |
+			awk '{ printf " %d (%s; %d) |", $1, $3 ? sprintf("%.2f", $1 / $3) : "-", $2 }'
 	done
-	printf '\n'
+	echo
 done
+printf '\n<!-- end -->\n'

@@ -1,22 +1,32 @@
 #!/bin/bash
 # run.sh - pg_quorum against the alternatives, side by side on this machine (bench.pl).
-#	BENCH=full	also Galera and scaling; writes the tables into doc/performance.md
+#	BENCH=full	all parts, for longer; writes the tables into doc/performance.md
 #	BENCH=tmpfs	data in /dev/shm: the protocol and CPU alone
-#	PARTS		some of "goals cost members async larger galera scaling reads"
+#	PARTS		some of those named below
 #	SECONDS_EACH	length of one measurement (2)
-#	ROUNDS		measurements of each side (3)
+#	ROUNDS		measurements of each side (3; full: 5)
 #	CONF		more settings for the members
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-case "${BENCH:-} ${PARTS:-}" in
+parts='goals cost members larger apply locks'
+[ "${BENCH:-}" != full ] || parts+=' limits async reads galera scaling'
+parts=${PARTS:-$parts}
+
+case "${BENCH:-} $parts" in
 	tmpfs*) export PGQ_TMP=/dev/shm ;;&
-	'full ' | *galera*)
+	*galera*)
 		[ -x /usr/sbin/mariadbd ] && command -v sysbench >/dev/null ||
 			install_packages mariadb-server galera-4 sysbench rsync lsof ;;
 esac
 bench_begin bench bench.pl
-as_server env PATH="$bin:$PATH" perl bench.pl | tee results | grep --line-buffered -v '^<!--'
+{
+	as_server env PATH="$bin:$PATH" PARTS="${parts/locks/}" perl bench.pl
+	if [[ $parts == *locks* ]]; then
+		[ "${BENCH:-}" = full ] || export KINDS=${KINDS:-quorum quorum-leader redlock} SECONDS_EACH=${SECONDS_EACH:-1}
+		"$repo/test/bench/locks.sh"
+	fi
+} | tee results | grep --line-buffered -v '^<!--'
 [ "${BENCH:-}" != full ] ||
 	perl -0pi -e 'BEGIN { %new = `cat results` =~ /<!-- (\w+) -->(.*?)<!-- end -->/gs }
 		s{(<!-- (\w+) -->)(.*?)(<!-- end -->)}{$1 . ($new{$2} // $3) . $4}gse' "$repo/doc/performance.md"
