@@ -101,7 +101,7 @@ begin_large(Worker *w, int procno)
 	if (taking->buf != NULL)
 		return false;			/* one after the other */
 	SpinLockAcquire(&slot->mutex);
-	if (slot->state == SLOT_POSTED && slot->kind == NODE_REQ_PROPOSE)
+	if (slot->state == SLOT_POSTED && slot->kind == NODE_REQ_PROPOSE && DsaPointerIsValid(slot->large))
 	{
 		slot->state = SLOT_TAKING;
 		taking->xact_id = slot->xact_id;
@@ -110,7 +110,7 @@ begin_large(Worker *w, int procno)
 	}
 	SpinLockRelease(&slot->mutex);
 	if (!DsaPointerIsValid(from))
-		return true;			/* withdrawn, this moment */
+		return true;			/* withdrawn just now; a new post is on the stack */
 	taking->buf = raft_buf_new(NULL, len);
 	if (taking->buf == NULL)
 	{
