@@ -6,7 +6,7 @@
  * The setting is a window on what the session has seen (token.h): SET merges a
  * token in, an older one changes nothing, and what is shown and reported to the
  * client is always the newest. So neither ROLLBACK nor RESET takes anything
- * back. The server reports a setting when it is assigned; so it is assigned again
+ * back. It is reported
  * where the token moved: in the callback at the end of a commit, which also puts
  * it into the answer to COMMIT, and after a causal read inside a transaction.
  *
@@ -24,6 +24,8 @@
 #include "access/xact.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "tcop/pquery.h"
+#include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/timestamp.h"
@@ -34,11 +36,13 @@
 #include "compat.h"
 #include "consistency/read.h"
 #include "consistency/token.h"
+#include "lib/client_socket.h"
 #include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_current_token);
 PG_FUNCTION_INFO_V1(quorum_wait_for);
 
+#define TOKEN_SETTING	"quorum.causal_token"
 #define KEY_POLL_MS		10
 
 /* What the check hook hands to the assign hook. */
@@ -171,7 +175,10 @@ token_current(void)
 	return shown;
 }
 
-/* Assigning it is what makes the server report it to the client. */
+/*
+ * Assigning the setting makes the server report it, once for each query. On PostgreSQL 15
+ * that costs two passes over all settings, so a top-level commit sends the message itself.
+ */
 static void
 token_session_report(void)
 {
@@ -180,10 +187,18 @@ token_session_report(void)
 	report_due = false;
 	if (text[0] == '\0')
 		return;
+	if (whereToSendOutput == DestRemote && ActivePortal == NULL && !has_pending)
+	{
+		char		status[sizeof(TOKEN_SETTING) + sizeof(shown)] = TOKEN_SETTING;
+
+		memcpy(status + sizeof(TOKEN_SETTING), text, sizeof(shown));
+		pq_putmessage_noblock('S', status, sizeof(status)); /* ParameterStatus */
+		return;
+	}
 	reporting = true;
 	PG_TRY();
 	{
-		SetConfigOption("quorum.causal_token", text, PGC_USERSET, PGC_S_SESSION);
+		SetConfigOption(TOKEN_SETTING, text, PGC_USERSET, PGC_S_SESSION);
 	}
 	PG_FINALLY();
 	{
@@ -334,7 +349,7 @@ token_define_settings(void)
 	/* OpenSSL's first MAC takes milliseconds. Sessions inherit this one from the postmaster. */
 	token_encode(&(CausalToken) {0}, (uint8[TOKEN_KEY_LEN]) {0}, unused);
 
-	DefineCustomStringVariable("quorum.causal_token",
+	DefineCustomStringVariable(TOKEN_SETTING,
 							   "What this session has seen; set it elsewhere to see that there.",
 							   "Moves forward with each commit, and with reads under causal consistency.",
 							   &quorum_causal_token, "",
