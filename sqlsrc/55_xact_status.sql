@@ -34,9 +34,11 @@ CREATE TABLE quorum.xact_status_log (
 );
 REVOKE ALL ON quorum.xact_status_log FROM PUBLIC;
 
--- Consecutive committed entries of the Raft log, as far as this member has them.
+-- Consecutive committed entries of the Raft log, as far as this member has them: one row
+-- for each run of consecutive transaction ids.
 CREATE FUNCTION quorum._log_xact_ids(first_index bigint, last_index bigint,
-	OUT log_index bigint, OUT node_id bigint, OUT incarnation bigint, OUT counter bigint, OUT appended timestamptz)
+	OUT min_index bigint, OUT max_index bigint, OUT node_id bigint, OUT incarnation bigint,
+	OUT min_counter bigint, OUT max_counter bigint, OUT appended timestamptz)
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_log_xact_ids' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;
 -- For a table sync as the role of quorum.copy_conninfo, which reads the same from the table.
@@ -50,9 +52,9 @@ $$;
 -- The batch that would extend the table to last_index.
 CREATE FUNCTION quorum._xact_status_tail(last_index bigint) RETURNS SETOF quorum.xact_status_log
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT multirange(int8range(min(min(log_index)) OVER (), max(max(log_index)) OVER (), '[]')),
-		node_id, incarnation, int8range(min(counter), max(counter), '[]'),
-		range_agg(int8range(counter, counter, '[]')), max(appended)
+	SELECT multirange(int8range(min(min(min_index)) OVER (), max(max(max_index)) OVER (), '[]')),
+		node_id, incarnation, int8range(min(min_counter), max(max_counter), '[]'),
+		range_agg(int8range(min_counter, max_counter, '[]')), max(appended)
 	FROM quorum._log_xact_ids(quorum._xact_status_end() + 1, last_index)
 	GROUP BY node_id, incarnation
 $$;

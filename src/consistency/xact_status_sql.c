@@ -46,21 +46,47 @@ xact_status_define_settings(void)
 							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
 }
 
+/* Entries of one origin whose transaction ids have consecutive counters. */
+typedef struct XactIdRun
+{
+	uint64		first_index;	/* 0: unused */
+	uint64		last_index;
+	RaftXactId	first_id;
+	RaftXactId	next_id;		/* that would extend the run */
+	TimestampTz newest;
+} XactIdRun;
+
+static void
+put_run(ReturnSetInfo *result, const XactIdRun *run)
+{
+	Datum		values[] = {
+		Int64GetDatum(run->first_index), Int64GetDatum(run->last_index),
+		Int64GetDatum(run->first_id.node), Int64GetDatum(run->first_id.incarnation),
+		Int64GetDatum(run->first_id.counter), Int64GetDatum(run->next_id.counter - 1),
+		TimestampTzGetDatum(run->newest)
+	};
+	bool		nulls[lengthof(values)] = {false};
+
+	if (run->first_index != 0)
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+}
+
 static void
 put_xact_ids(ReturnSetInfo *result, RlogReader *reader, uint64 first, uint64 last)
 {
+	XactIdRun	runs[NODE_MAX_MEMBERS] = {0};
+
 	for (uint64 index = first; index <= last; index++)
 	{
 		char		error[RLOG_ERROR_LEN] = "";
 		RlogRecord	entry;
-		RlogStatus	status = rlog_reader_get(reader, index, last, &entry, error);
+		RlogStatus	status = rlog_reader_peek(reader, index, last, &entry, error);
 		RaftXactId	xact_id = {0};
 		RaftTimestamp timestamp;
-		Datum		values[5];
-		bool		nulls[5] = {false};
+		XactIdRun  *run;
 
 		if (status == RLOG_COMPACTED || status == RLOG_END)
-			return;
+			break;
 		if (status == RLOG_DAMAGED)
 			node_log_suspect(index);
 		if (status != RLOG_OK)
@@ -71,18 +97,23 @@ put_xact_ids(ReturnSetInfo *result, RlogReader *reader, uint64 first, uint64 las
 		if (entry.type == RAFT_ENTRY_DATA)
 			memcpy(&xact_id, entry.xact_id, sizeof(xact_id));
 		memcpy(&timestamp, entry.timestamp, sizeof(timestamp));
-		values[0] = Int64GetDatum(index);
-		values[1] = Int64GetDatum(xact_id.node);
-		values[2] = Int64GetDatum(xact_id.incarnation);
-		values[3] = Int64GetDatum(xact_id.counter);
-		values[4] = TimestampTzGetDatum(timestamp.physical_us);
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		run = &runs[xact_id.node % lengthof(runs)];
+		if (run->first_index == 0 || !raft_xact_id_equal(xact_id, run->next_id))
+		{
+			put_run(result, run);
+			*run = (XactIdRun) {.first_index = index, .first_id = xact_id, .next_id = xact_id};
+		}
+		run->last_index = index;
+		run->next_id.counter++;
+		run->newest = Max(run->newest, timestamp.physical_us);
 		CHECK_FOR_INTERRUPTS();
 	}
+	for (int i = 0; i < lengthof(runs); i++)
+		put_run(result, &runs[i]);
 }
 
 /*
- * _log_xact_ids(first_index, last_index) - one row for each entry
+ * _log_xact_ids(first_index, last_index) - one row for each run
  */
 Datum
 quorum_log_xact_ids(PG_FUNCTION_ARGS)

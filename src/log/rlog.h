@@ -230,4 +230,8 @@ extern void rlog_reader_forget(RlogReader *reader);
 extern RlogStatus rlog_reader_get(RlogReader *reader, uint64_t index, uint64_t limit,
 								  RlogRecord *rec, char *error);
 
+/* The same without reading or checking the payload: rec->data is NULL. */
+extern RlogStatus rlog_reader_peek(RlogReader *reader, uint64_t index, uint64_t limit,
+								   RlogRecord *rec, char *error);
+
 #endif							/* PGQ_RLOG_H */

@@ -20,6 +20,7 @@
 
 #define FILE_MODE	0600
 #define DIR_MODE	0700
+#define RESERVE_BYTES (8 * 1024 * 1024)
 #define ZERO_BYTES	(64 * 1024)
 
 static int
@@ -148,7 +149,8 @@ posix_truncate(void *ctx, int fd, uint64_t size)
 /*
  * Zeros are really written: blocks that are only reserved would have to be
  * marked as written by the first sync of a record, which costs a journal
- * transaction of the file system each time.
+ * transaction of the file system each time. A large step is for a single
+ * record with a single sync, so reserving is enough there.
  */
 static int
 posix_allocate(void *ctx, int fd, uint64_t size)
@@ -162,6 +164,8 @@ posix_allocate(void *ctx, int fd, uint64_t size)
 	if (fstat(fd, &st) != 0)
 		return -errno;
 	at = (uint64_t) st.st_size;
+	if (size > at + RESERVE_BYTES && posix_fallocate(fd, (off_t) at, (off_t) (size - at)) == 0)
+		return 0;
 	while (at < size)
 	{
 		size_t		len = size - at < ZERO_BYTES ? (size_t) (size - at) : ZERO_BYTES;

@@ -260,7 +260,7 @@ rlog_io_run(RlogIo *io)
 			steps_init(&io->todo);
 		steps_push(&io->done, step);
 	}
-	if (!io->make_spare)
+	if (!io->make_spare || io->files->spare_ready)
 		return;
 	rc = spare_work(io->files, false);
 	io->spare_failed = is_no_space(rc);

@@ -32,8 +32,7 @@
 
 #define KEEP_PAYLOAD_BYTES	(4 * 1024 * 1024)
 #define FIND_ATTEMPTS 5			/* segments may be recycled under our eyes */
-#define TAIL_WINDOW_BYTES 8192	/* read-ahead near the end of the log */
-#define TAIL_ENTRIES 32
+#define ENTRY_GUESS_BYTES 512	/* read ahead for each entry up to the limit */
 
 struct RlogReader
 {
@@ -246,8 +245,8 @@ load_payload(RlogReader *r, const RecordHeader *header, int *found)
 	return RLOG_OK;
 }
 
-RlogStatus
-rlog_reader_get(RlogReader *r, uint64_t index, uint64_t limit, RlogRecord *rec, char *error)
+static RlogStatus
+reader_read(RlogReader *r, uint64_t index, uint64_t limit, bool with_data, RlogRecord *rec, char *error)
 {
 	RecordHeader header;
 	RlogStatus	status;
@@ -266,14 +265,15 @@ rlog_reader_get(RlogReader *r, uint64_t index, uint64_t limit, RlogRecord *rec, 
 			if (status != RLOG_OK)
 				return status;
 		}
-		r->scan.window = limit - index < TAIL_ENTRIES ? TAIL_WINDOW_BYTES : SCAN_BUFFER_BYTES;
+		r->scan.window = limit - r->next_index < SCAN_BUFFER_BYTES / ENTRY_GUESS_BYTES ?
+			(size_t) (limit - r->next_index + 1) * ENTRY_GUESS_BYTES : SCAN_BUFFER_BYTES;
 		if (index > r->fresh_limit)
 		{
 			scan_forget(&r->scan);
 			r->fresh_limit = limit;
 		}
 		rc = walk_to(r, index, &header);
-		if (rc == 1)
+		if (rc == 1 && with_data)
 		{
 			status = load_payload(r, &header, &rc);
 			if (status != RLOG_OK)
@@ -299,17 +299,31 @@ rlog_reader_get(RlogReader *r, uint64_t index, uint64_t limit, RlogRecord *rec, 
 		return RLOG_DAMAGED;
 	}
 	RLOG_ASSERT(header.index == index);
-	RLOG_ASSERT(header.len <= r->payload_size);
+	RLOG_ASSERT(!with_data || header.len <= r->payload_size);
 	memset(rec, 0, sizeof(*rec));
 	rec->index = index;
 	rec->term = header.term;
 	rec->type = header.type;
 	memcpy(rec->timestamp, header.timestamp, 16);
 	memcpy(rec->xact_id, header.xact_id, 16);
-	rec->data = header.len > 0 ? r->payload : NULL;
 	rec->len = header.len;
+	if (!with_data)
+		return RLOG_OK;			/* the reader stays at this record */
+	rec->data = header.len > 0 ? r->payload : NULL;
 	r->at += record_bytes(header.len);
 	r->next_index = index + 1;
 	RLOG_ASSERT(r->at <= r->scan.size);
 	return RLOG_OK;
+}
+
+RlogStatus
+rlog_reader_get(RlogReader *r, uint64_t index, uint64_t limit, RlogRecord *rec, char *error)
+{
+	return reader_read(r, index, limit, true, rec, error);
+}
+
+RlogStatus
+rlog_reader_peek(RlogReader *r, uint64_t index, uint64_t limit, RlogRecord *rec, char *error)
+{
+	return reader_read(r, index, limit, false, rec, error);
 }
