@@ -315,7 +315,7 @@ conflict_doom(PGPROC *proc, int pid, uint64 index, int64 now_us)
 	}
 	conflict_cancel(proc, pid, slot, doomed_for_us);
 	/* it may be waiting for its client, its verdict or its place in commit order */
-	SetLatch(&proc->procLatch);
+	node_wake_proc(compat_proc_procno(proc) + 1);
 }
 
 static void
@@ -341,7 +341,7 @@ ask_for_release(PGPROC *proc, const LOCKTAG *wanted)
 	pg_atomic_write_u32(&slot->release_relid, wanted->locktag_field2);
 	pg_write_barrier();
 	pg_atomic_write_u64(&slot->releases, vxid);
-	SetLatch(&proc->procLatch);
+	node_wake_proc(compat_proc_procno(proc) + 1);
 }
 
 /*

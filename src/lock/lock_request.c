@@ -267,8 +267,6 @@ wait_for_grant(Wait *wait)
 {
 	while (!node_answered(wait->slot))
 	{
-		int			events = WL_LATCH_SET | WL_EXIT_ON_PM_DEATH;
-		long		timeout_ms = -1;
 		int64		left_us;
 		LockResult	result = inspect_time(wait, &left_us);
 
@@ -281,13 +279,7 @@ wait_for_grant(Wait *wait)
 			wait->check_us = node_monotonic_us() + wait->check_after_us;
 		}
 		left_us = Min(left_us, wait->check_us - node_monotonic_us());
-		if (left_us != PG_INT64_MAX)
-		{
-			events |= WL_TIMEOUT;
-			timeout_ms = (long) Min(Max(left_us, 0) / 1000 + 1, INT_MAX);
-		}
-		(void) WaitLatch(MyLatch, events, timeout_ms, node_wait_event(QUORUM_WAIT_LOCK));
-		ResetLatch(MyLatch);
+		(void) node_sleep_until(node_monotonic_us() + left_us, QUORUM_WAIT_LOCK);
 		CHECK_FOR_INTERRUPTS();
 	}
 	return 0;

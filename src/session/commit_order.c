@@ -89,8 +89,6 @@ node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows
 void
 node_publish_commit(uint64 first, uint64 last)
 {
-	uint64		next;
-
 	NODE_ASSERT(first <= last);
 	NODE_ASSERT(last <= pg_atomic_read_u64(&node_shared->applied_index) + NODE_COMMIT_ORDER_RING);
 	Assert(pg_atomic_read_u64(&node_shared->commit_index) == first - 1);
@@ -98,9 +96,18 @@ node_publish_commit(uint64 first, uint64 last)
 	pg_write_barrier();
 	pg_atomic_write_u64(&node_shared->commit_index, last);
 	pg_memory_barrier();
-	next = pg_atomic_read_u64(&node_shared->applied_index) + 1;
-	if (next >= first && next <= last)
-		wake_owner(next);
+}
+
+/* Entries from `first` on were published: wake the owner of the next one, if it is among them. */
+void
+node_wake_next_owner(uint64 first)
+{
+	uint64		next = pg_atomic_read_u64(&node_shared->applied_index) + 1;
+
+	if (next < first || next > pg_atomic_read_u64(&node_shared->commit_index))
+		return;
+	pg_read_barrier();
+	wake_owner(next);
 }
 
 /* Final answer other than "committed". The slot may be another's by now. */

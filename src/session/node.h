@@ -413,6 +413,9 @@ extern char *node_log_dir(void);
 /* Wake the apply worker. */
 extern void node_wake_apply(void);
 
+/* SetLatch() that also reaches a session waiting on its futex (shmem.c). 0: no process. */
+extern void node_wake_proc(uint32 procno_plus_one);
+
 /* Its pid; 0: there has been none yet. */
 extern int	node_apply_pid(void);
 

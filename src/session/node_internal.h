@@ -93,6 +93,7 @@ typedef struct NodeSlot
 	NodeRequestKind kind;
 	pg_atomic_uint32 queued;
 	pg_atomic_uint32 next;
+	pg_atomic_uint32 on_futex;	/* set by the session, cleared by either side (node_sleep_until) */
 	bool		applier_owns;	/* node_submit(): the session does not commit it */
 	bool		parked;			/* Raft worker: a leader has it, and lets it wait */
 	int64		posted_us;		/* node_monotonic_us() */
@@ -284,7 +285,6 @@ extern void node_tablesync_mark_remove(void);
 
 /* shmem.c */
 extern dsa_area *node_dsa(void);
-extern void node_wake_proc(uint32 procno_plus_one);
 
 /* mailbox.c */
 extern bool node_sleep_until(int64 deadline_us, QuorumWait why);
@@ -334,6 +334,7 @@ typedef struct NodeAppliedRequest
 
 /* commit_order.c, the worker's side */
 extern void node_publish_commit(uint64 first, uint64 last);
+extern void node_wake_next_owner(uint64 first);
 extern bool node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows_index, RaftTimestamp timestamp,
 								   uint64 detail, bool *there);
 extern void node_answer_slot(int procno, RaftXactId xact_id, const NodeAnswer *answer, int sqlstate);

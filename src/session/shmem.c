@@ -10,6 +10,10 @@
 
 #include <time.h>
 #include <unistd.h>
+#ifdef __linux__
+#include <linux/futex.h>
+#include <sys/syscall.h>
+#endif
 
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
@@ -18,6 +22,7 @@
 #include "storage/procarray.h"
 #include "storage/shmem.h"
 #include "utils/memutils.h"
+#include "utils/wait_event.h"
 
 #include "compat.h"
 #include "lib/background_job.h"
@@ -25,6 +30,8 @@
 
 /* So many election timeouts without a quorum are no election any more. */
 #define NO_QUORUM_TIMEOUTS	4
+
+#define FUTEX_MS	50
 
 #define NODE_TRANCHE "pg_quorum_node"
 
@@ -147,6 +154,7 @@ node_shmem_init(bool is_copy)
 		slot->wait_index = 0;
 		slot->open_counter = 0;
 		pg_atomic_init_u32(&slot->queued, 0);
+		pg_atomic_init_u32(&slot->on_futex, 0);
 		pg_atomic_init_u32(&slot->next, NODE_STACK_END);
 	}
 
@@ -186,8 +194,16 @@ node_register_workers(void)
 void
 node_wake_proc(uint32 procno_plus_one)
 {
-	if (procno_plus_one != 0)
-		SetLatch(&ProcGlobal->allProcs[procno_plus_one - 1].procLatch);
+	Latch	   *latch;
+
+	if (procno_plus_one == 0)
+		return;
+	latch = &ProcGlobal->allProcs[procno_plus_one - 1].procLatch;
+	SetLatch(latch);
+#ifdef __linux__
+	if (pg_atomic_exchange_u32(&node_shared->slots[procno_plus_one - 1].on_futex, 0) != 0)
+		(void) syscall(SYS_futex, &latch->is_set, FUTEX_WAKE, 1);
+#endif
 }
 
 bool
@@ -560,6 +576,28 @@ node_log_dir(void)
 	return psprintf("%s/%s", DataDir, NODE_LOG_DIRECTORY);
 }
 
+/*
+ * Waits up to FUTEX_MS for our latch, using its flag as a futex: a wake-up then needs no signal
+ * and no epoll. node_wake_proc() and our own signal handlers end the wait at once. A plain
+ * SetLatch() from another process is noticed at the timeout. False: the latch is not set.
+ */
+static bool
+wait_latch_briefly(uint32 wait_event)
+{
+#ifdef __linux__
+	pg_atomic_uint32 *on_futex = &node_shared->slots[compat_my_procno()].on_futex;
+	struct timespec timeout = {.tv_nsec = FUTEX_MS * 1000000L};
+
+	StaticAssertStmt(sizeof(MyLatch->is_set) == sizeof(uint32), "a futex has 32 bits");
+	(void) pg_atomic_exchange_u32(on_futex, 1);
+	pgstat_report_wait_start(wait_event);
+	(void) syscall(SYS_futex, &MyLatch->is_set, FUTEX_WAIT, 0, &timeout);
+	pgstat_report_wait_end();
+	pg_atomic_write_u32(on_futex, 0);
+#endif
+	return MyLatch->is_set;
+}
+
 /* Sleep until the latch is set; false: deadline_us (0: none) has passed. */
 bool
 node_sleep_until(int64 deadline_us, QuorumWait why)
@@ -576,7 +614,11 @@ node_sleep_until(int64 deadline_us, QuorumWait why)
 		events |= WL_TIMEOUT;
 		timeout_ms = (long) Min((left_us + 999) / 1000, INT_MAX);
 	}
-	(void) WaitLatch(MyLatch, events, timeout_ms, node_wait_event(why));
+	if ((why == QUORUM_WAIT_COMMIT || why == QUORUM_WAIT_LOCK) && (timeout_ms < 0 || timeout_ms > FUTEX_MS) &&
+		!wait_latch_briefly(node_wait_event(why)))
+		timeout_ms -= FUTEX_MS;
+	if (!MyLatch->is_set)
+		(void) WaitLatch(MyLatch, events, timeout_ms, node_wait_event(why));
 	ResetLatch(MyLatch);
 	return true;
 }

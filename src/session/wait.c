@@ -105,6 +105,7 @@ node_wait_applied(uint64 index, int64 deadline_us)
 		exit_registered = true;
 	}
 	wait_enter(index);
+	node_wake_next_owner(0);	/* the Raft worker may have put that off (worker/pacing.c) */
 	PG_TRY();
 	{
 		applied = sleep_until_applied(index, deadline_us);

@@ -36,7 +36,8 @@
 bool
 pacing_round_is_due(Worker *w)
 {
-	if (pg_atomic_read_u64(&node_shared->gathered) > 0 && !node_round_is_due() &&
+	/* forwarded proposals start a round anyway */
+	if (dlist_is_empty(&w->remote) && pg_atomic_read_u64(&node_shared->gathered) > 0 && !node_round_is_due() &&
 		w->now_us < w->pacing.collected_us + GATHER_US)
 		return false;
 	w->pacing.collected_us = w->now_us;
@@ -50,7 +51,8 @@ pacing_deadline(const Worker *w)
 {
 	bool		busy = w->state == WORKER_RUNNING && w->pacing.busy;
 
-	(void) pg_atomic_exchange_u64(&node_shared->gather_index, busy && !w->pacing.idle ? raft_last_index(w->raft) : 0);
+	(void) pg_atomic_exchange_u64(&node_shared->gather_index,
+								  busy && !w->pacing.idle && !w->pacing.only_locks ? raft_last_index(w->raft) : 0);
 	if (node_round_is_due())
 		return w->now_us;
 	if (!busy)
@@ -73,6 +75,7 @@ pacing_begin(Worker *w)
 	{
 		pacing->busy = quorum_idle_member_delay_ms > 0 &&
 			last_index >= pacing->window_index + BUSY_ENTRIES * ((w->now_us - pacing->window_us) / WINDOW_US);
+		pacing->only_locks = w->rows_index <= pacing->window_index;
 		pacing->window_us = w->now_us;
 		pacing->window_index = last_index;
 	}
@@ -85,6 +88,17 @@ pacing_begin(Worker *w)
 	pacing->holding = pacing->busy && w->now_us < pacing->release_us;
 	if (!pacing->holding)
 		pacing->release_us = w->now_us + quorum_idle_member_delay_ms * INT64CONST(1000);
+}
+
+/*
+ * Lock requests are answered when their entries are published. The tables behind them can
+ * follow in batches, as long as no process waits for those.
+ */
+bool
+pacing_apply_can_wait(const Worker *w)
+{
+	return w->pacing.holding && w->pacing.only_locks && w->napplied_wants == 0 &&
+		w->rows_index <= node_applied_index() && pg_atomic_read_u64(&node_shared->wait_least) == PG_UINT64_MAX;
 }
 
 static bool

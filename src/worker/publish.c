@@ -21,8 +21,8 @@
  * Record the owner of each committed entry, then publish. Bounded by the ring;
  * what does not fit follows when the tables have caught up (w->ring_limited).
  */
-void
-publish_commits(Worker *w)
+static void
+publish_owners(Worker *w)
 {
 	uint64		published,
 				applied,
@@ -71,6 +71,18 @@ publish_commits(Worker *w)
 			pg_atomic_write_u32(&node_shared->owner[i % NODE_COMMIT_ORDER_RING], 0);
 	}
 	node_publish_commit(published + 1, limit);
+	if (w->unwoken_index == 0)
+		w->unwoken_index = published + 1;
+}
+
+void
+publish_commits(Worker *w)
+{
+	publish_owners(w);
+	if (w->unwoken_index == 0 || pacing_apply_can_wait(w))
+		return;
+	node_wake_next_owner(w->unwoken_index);
+	w->unwoken_index = 0;
 }
 
 /*

@@ -400,6 +400,7 @@ typedef struct Pacing
 	int64		window_us;		/* when counting entries began, ... */
 	uint64		window_index;	/* ... and at which one */
 	bool		busy;			/* they came quickly in the last window */
+	bool		only_locks;		/* no rows were changed in the last window */
 	bool		holding;		/* in this loop iteration */
 	int64		release_us;		/* while busy: when the next one does not hold */
 	int64		collected_us;	/* when the mailbox was last collected or empty */
@@ -538,6 +539,7 @@ struct Worker
 	uint64		fed_from;		/* entries reported to their kinds already, not yet output */
 	uint64		fed_to;
 	uint64		rows_index;		/* no entry of the log above it changes rows of tables */
+	uint64		unwoken_index;	/* published from here on without a wake-up; 0: none */
 	bool		ring_limited;
 	int64		watch_us;
 	int64		lag_since_us;
@@ -831,6 +833,7 @@ extern PGDLLEXPORT void node_raft_main(Datum arg);
 /* pacing.c */
 extern bool pacing_round_is_due(Worker *w);
 extern int64 pacing_deadline(const Worker *w);
+extern bool pacing_apply_can_wait(const Worker *w);
 extern void pacing_begin(Worker *w);
 extern void pacing_pause_peers(Worker *w);
 
