@@ -23,8 +23,10 @@
 
 #define BUCKETS			512
 #define PLACES			8		/* of a bucket; the one claimed longest ago makes room */
-#define MAX_COUNT		8192
+#define MAX_COUNT		65536
 #define WAITS			20
+#define BUSY_COUNT		32		/* from this size on, a block is to last ... */
+#define BUSY_US			INT64CONST(1000000) /* ... at least so long */
 #define AHEAD_COUNT		8		/* smaller blocks are not claimed ahead of time */
 
 typedef struct Place
@@ -121,7 +123,11 @@ sequence_blocks_next_count(Oid seq)
 
 	if (place)
 	{
-		count = (int64) place->claimed * WAITS * (int64) pg_atomic_read_u64(&shared->wait_us) / Max(now_us - place->claimed_us, 1);
+		int64		lasts_us = WAITS * (int64) pg_atomic_read_u64(&shared->wait_us);
+
+		if (place->claimed >= BUSY_COUNT)
+			lasts_us = Max(lasts_us, BUSY_US);
+		count = (int64) place->claimed * lasts_us / Max(now_us - place->claimed_us, 1);
 		count = Max(Min(count, (int64) place->claimed * 2), 1);
 	}
 	SpinLockRelease(&bucket->mutex);
