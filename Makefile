@@ -144,7 +144,7 @@ override ISOLATION_TESTDB := postgres
 PG_CPPFLAGS = -I$(here)src -isystem $(includedir_server) -I$(includedir)
 # WERROR=-Werror is for our own tests (test/tools/stage.sh), not for a compiler that we have not seen.
 PG_CFLAGS = -std=gnu11 -Wall -Wextra $(WERROR) -Wno-unused-parameter \
-	-Wno-sign-compare -Wno-missing-field-initializers -MMD -MP
+	-Wno-sign-compare -Wno-missing-field-initializers -fno-semantic-interposition -fno-plt -MMD -MP
 override with_llvm := no
 
 PG_CONFIG ?= pg_config

@@ -88,6 +88,10 @@ REVOKE ALL ON FUNCTION quorum._try_statements(bigint, bytea) FROM PUBLIC;
 -- Applies the write set of another member's transaction that is not decided yet, and
 -- commits when its entry is next in the log (src/applier/apply_ahead.c).
 CREATE FUNCTION quorum._apply_ahead(node bigint, incarnation bigint, counter bigint, applied_index bigint,
-	write_set bytea, try_rows boolean) RETURNS void
+	try_rows boolean) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_apply_ahead' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-REVOKE ALL ON FUNCTION quorum._apply_ahead(bigint, bigint, bigint, bigint, bytea, boolean) FROM PUBLIC;
+REVOKE ALL ON FUNCTION quorum._apply_ahead(bigint, bigint, bigint, bigint, boolean) FROM PUBLIC;
+
+CREATE FUNCTION quorum._apply_ahead_receive(piece bytea) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_apply_ahead_receive' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+REVOKE ALL ON FUNCTION quorum._apply_ahead_receive(bytea) FROM PUBLIC;

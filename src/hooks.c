@@ -753,6 +753,7 @@ hooks_install_invalidation(void)
 {
 	CacheRegisterRelcacheCallback(relation_invalidated, (Datum) 0);
 	CacheRegisterSyscacheCallback(SEQRELID, sequence_invalidated, (Datum) 0);
+	CacheRegisterSyscacheCallback(REPLORIGNAME, ordercommit_origin_invalidated, (Datum) 0);
 }
 
 #define INSTALL(hook, saved, function) (saved = hook, hook = function)

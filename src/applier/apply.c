@@ -60,7 +60,7 @@
 #include "tables/tables.h"
 #include "log/rlog.h"
 
-#define BATCH_ENTRIES		64
+#define BATCH_ENTRIES		256
 #define BATCH_BYTES			(Size) (1024 * 1024)
 #define FLUSH_INTERVAL_MS	2000
 #define WAIT_EXTENSION_MS	200
@@ -121,7 +121,7 @@ close_reader(void)
 }
 
 static void
-read_entry(uint64 index, RlogRecord *entry)
+read_entry(uint64 index, RlogRecord *entry, bool with_data)
 {
 	char		error[RLOG_ERROR_LEN] = "";
 	RlogStatus	status;
@@ -140,7 +140,7 @@ read_entry(uint64 index, RlogRecord *entry)
 					 errmsg("could not open the log for reading: %s", error)));
 		}
 	}
-	status = rlog_reader_get(reader, index, node_commit_index(), entry, error);
+	status = (with_data ? rlog_reader_get : rlog_reader_peek) (reader, index, node_commit_index(), entry, error);
 	if (status == RLOG_OK)
 		return;
 	close_reader();
@@ -226,7 +226,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 				 errmsg("entry " UINT64_FORMAT " of the log cannot be read: %s",
 						entry->index, rd.error),
 				 errhint("It may have been written by a newer version of pg_quorum: upgrade this member.")));
-	apply_rows_entry();
+	apply_rows_entry(&rd);
 	while (ws_read_record(&rd, record))
 	{
 		switch (record->type)
@@ -302,7 +302,7 @@ apply_entry(uint64 index, Batch *batch)
 	RlogRecord	entry;
 	RaftXactId	xact_id;
 
-	read_entry(index, &entry);
+	read_entry(index, &entry, false);
 	memcpy(&xact_id, entry.xact_id, sizeof(xact_id));
 	if (entry.type == RAFT_ENTRY_DATA && handover_find(xact_id, NULL) != HANDOVER_FREE)
 	{
@@ -319,6 +319,7 @@ apply_entry(uint64 index, Batch *batch)
 		indexjob_recheck();
 		return;
 	}
+	read_entry(index, &entry, true);
 	if (batch->entries > 0 && entry.type == RAFT_ENTRY_DATA &&
 		ws_stands_alone(entry.data, entry.len))
 	{

@@ -36,6 +36,7 @@
 #include "miscadmin.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
+#include "utils/memutils.h"
 #include "utils/timestamp.h"
 
 #include "applier/applier.h"
@@ -48,6 +49,7 @@
 #include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
+PG_FUNCTION_INFO_V1(quorum_apply_ahead_receive);
 
 #define CATCH_UP_US		INT64CONST(2000000) /* until the member is where the origin was */
 #define READ_INDEX_US	INT64CONST(1000000)
@@ -59,7 +61,7 @@ PG_FUNCTION_INFO_V1(quorum_apply_ahead);
 void
 ahead_before_proposal(const NodePart *parts, int nparts)
 {
-	StringInfoData write_set;
+	MemberUpload upload = {"SELECT quorum._apply_ahead_receive($1)", parts, nparts};
 	RaftXactId	xact_id;
 	MemberAnswer *answers;
 	int			nanswers;
@@ -77,17 +79,13 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 		(len < (Size) quorum_apply_ahead_size_kb * 1024 && !is_trial) || node_is_alone())
 		return;
 
-	initStringInfo(&write_set);
-	for (int i = 0; i < nparts; i++)
-		appendBinaryStringInfo(&write_set, parts[i].data, (int) parts[i].len);
 	xact_id = commit_xact_id();
 	took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());
 	answers = member_start_all("pg_quorum apply ahead",
-							   psprintf("SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT ", $1, %s)",
+							   psprintf("SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT ", %s)",
 										xact_id.node, xact_id.incarnation, xact_id.counter, node_snapshot_index(),
 										try_rows ? "true" : "false"),
-							   &write_set, (int) Min(PATIENCE_MS + 3 * took_ms, INT_MAX), &nanswers);
-	pfree(write_set.data);
+							   &upload, (int) Min(PATIENCE_MS + 3 * took_ms, INT_MAX), &nanswers);
 	for (int i = 0; is_trial && i < nanswers; i++)
 	{
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate))
@@ -106,6 +104,7 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 
 static bool applied = false;	/* else it only holds the tables of DDL locks */
 static int64 begun_us;
+static StringInfoData write_set;
 
 static _Noreturn void
 ahead_give_up(const char *reason)
@@ -127,14 +126,14 @@ ahead_set_lock_timeout(int64 ms)
  * of a conflict, which certification reports, or of damage on this member.
  */
 static void
-ahead_apply(RaftXactId xact_id, const bytea *write_set, bool try_rows, bool holds_ddl_locks)
+ahead_apply(RaftXactId xact_id, bool try_rows, bool holds_ddl_locks)
 {
 	Subxact		subxact;
 
 	subxact_begin(&subxact);
 	PG_TRY();
 	{
-		apply_undecided(xact_id, VARDATA_ANY(write_set), VARSIZE_ANY_EXHDR(write_set));
+		apply_undecided(xact_id, write_set.data, write_set.len);
 		subxact_end(&subxact, true);
 		applied = true;
 	}
@@ -150,7 +149,21 @@ ahead_apply(RaftXactId xact_id, const bytea *write_set, bool try_rows, bool hold
 	PG_END_TRY();
 }
 
-/* _apply_ahead(node, incarnation, counter, applied_index, write_set, try_rows); the only statement of its session */
+/* _apply_ahead_receive(piece) - appends to the session's write set */
+Datum
+quorum_apply_ahead_receive(PG_FUNCTION_ARGS)
+{
+	bytea	   *piece = PG_GETARG_BYTEA_PP(0);
+	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
+
+	if (write_set.data == NULL)
+		initStringInfo(&write_set);
+	MemoryContextSwitchTo(old);
+	appendBinaryStringInfo(&write_set, VARDATA_ANY(piece), VARSIZE_ANY_EXHDR(piece));
+	PG_RETURN_VOID();
+}
+
+/* _apply_ahead(node, incarnation, counter, applied_index, try_rows); the last statement of its session */
 Datum
 quorum_apply_ahead(PG_FUNCTION_ARGS)
 {
@@ -178,7 +191,7 @@ quorum_apply_ahead(PG_FUNCTION_ARGS)
 	handover_locked();
 	if (!holds_ddl_locks)
 		ahead_set_lock_timeout(DeadlockTimeout / 2);
-	ahead_apply(xact_id, PG_GETARG_BYTEA_PP(4), PG_GETARG_BOOL(5), holds_ddl_locks);
+	ahead_apply(xact_id, PG_GETARG_BOOL(4), holds_ddl_locks);
 	PG_RETURN_VOID();
 }
 

@@ -66,6 +66,7 @@ extern void ordercommit_aborted(void);
 
 /* The origin's id; InvalidRepOriginId when there is none. Needs a transaction. */
 extern RepOriginId ordercommit_origin(void);
+extern void ordercommit_origin_invalidated(Datum arg, int cache, uint32 hash);
 
 /*
  * The local commit of log entry `index` in the current transaction (used by
@@ -99,7 +100,7 @@ extern _Noreturn void conflict_report_doomed(void);	/* ereport 40001 */
  * apply_rows_forget().
  */
 extern void apply_rows_record(WsRecord *rec);	/* 'M', 'P', 'I', 'U', 'D' */
-extern void apply_rows_entry(void);	/* what follows is another entry's */
+extern void apply_rows_entry(const WsReader *rd);	/* what follows is another entry's */
 extern void apply_rows_entry_done(void);
 extern void apply_rows_end(void);
 extern void apply_rows_forget(void);

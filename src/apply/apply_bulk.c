@@ -18,8 +18,8 @@
 #include "apply/apply_bulk.h"
 #include "apply/apply_map.h"
 
-/* COPY's own measures: rows that go into the table with one record of the WAL. */
-#define BATCH_ROWS	1000
+/* Rows that go into the table together, with one WAL record for each page. */
+#define BATCH_ROWS	200
 #define BATCH_BYTES	(Size) (256 * 1024)
 
 struct ApplyBulk
@@ -35,15 +35,23 @@ struct ApplyBulk
 };
 
 ApplyBulk *
-apply_bulk_begin(Relation rel)
+apply_bulk_open(ApplyRel *rel)
 {
 	ApplyBulk  *bulk = palloc0_object(ApplyBulk);
-	TupleDesc	desc = RelationGetDescr(rel);
 
-	bulk->rel = apply_map_open(RelationGetRelid(rel));
+	bulk->rel = rel;
 	bulk->insert = GetBulkInsertState();
 	bulk->values = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum rows to be stored",
 										 ALLOCSET_DEFAULT_SIZES);
+	return bulk;
+}
+
+ApplyBulk *
+apply_bulk_begin(Relation rel)
+{
+	ApplyBulk  *bulk = apply_bulk_open(apply_map_open(RelationGetRelid(rel)));
+	TupleDesc	desc = RelationGetDescr(rel);
+
 	for (int i = 0; i < desc->natts; i++)
 		if (!TupleDescAttr(desc, i)->attisdropped)
 			bulk->domains = apply_map_domains(TupleDescAttr(desc, i)->atttypid, bulk->domains);
@@ -80,13 +88,16 @@ store_batch(ApplyBulk *bulk)
 void
 apply_bulk_store(ApplyBulk *bulk)
 {
-	ExecStoreVirtualTuple(bulk->slots[bulk->used++]);
+	TupleTableSlot *slot = bulk->slots[bulk->used++];
+
+	if (TTS_EMPTY(slot))
+		ExecStoreVirtualTuple(slot);
 	if (bulk->used == BATCH_ROWS || MemoryContextMemAllocated(bulk->values, false) > BATCH_BYTES)
 		store_batch(bulk);
 }
 
 uint64
-apply_bulk_end(ApplyBulk *bulk)
+apply_bulk_close(ApplyBulk *bulk)
 {
 	uint64		rows;
 
@@ -99,7 +110,15 @@ apply_bulk_end(ApplyBulk *bulk)
 	MemoryContextDelete(bulk->values);
 	rows = bulk->rows;
 	pfree(bulk);
-	apply_rows_end();
+	return rows;
+}
+
+uint64
+apply_bulk_end(ApplyBulk *bulk)
+{
+	uint64		rows = apply_bulk_close(bulk);
+
+	apply_map_close();
 	return rows;
 }
 

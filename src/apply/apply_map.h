@@ -91,6 +91,12 @@ extern void apply_map_key(ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *s
 /* "(a, b) = (1, x)" of the columns that were sent, for messages. */
 extern char *apply_map_describe_key(ApplyRel *rel, const WsTuple *tuple);
 
+/* ---------- apply_bulk.c ---------- */
+
+/* As apply_bulk_begin() and apply_bulk_end(), for a relation that stays open. */
+extern struct ApplyBulk *apply_bulk_open(ApplyRel *rel);
+extern uint64 apply_bulk_close(struct ApplyBulk *bulk);
+
 /* ---------- apply_find.c ---------- */
 
 /* Which version is meant, if more than one with these values exists. */

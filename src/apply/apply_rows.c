@@ -28,12 +28,24 @@
 
 #include "apply/apply.h"
 #include "compat.h"
+#include "apply/apply_bulk.h"
 #include "apply/apply_map.h"
+
+#define BULK_AFTER_ROWS 16
 
 static MemoryContext row_context = NULL;	/* reset after each record */
 
 /* Shows what is committed, and the current command of this transaction. */
 static Snapshot snapshot = NULL;
+
+/*
+ * A long run of inserts into one relation is stored in bulk, as COPY does. Its rows then share
+ * command ids, so this is not for entries that look up rows of their own (apply_find.c).
+ */
+static bool bulk_allowed = false;
+static ApplyRel *run_rel = NULL;
+static int	run_rows = 0;
+static ApplyBulk *bulk = NULL;
 
 /* ---------- the commands of the entry ---------- */
 
@@ -50,8 +62,9 @@ static int	ncommands = 0;
 static int	commands_size = 0;
 
 void
-apply_rows_entry(void)
+apply_rows_entry(const WsReader *rd)
 {
+	bulk_allowed = (rd->flags & WS_FLAG_NO_OWN_ROWS) != 0;
 	entry_start = GetCurrentCommandId(false);
 	ncommands = 0;
 	apply_map_forget_leaves();
@@ -141,6 +154,35 @@ check_result(ApplyRel *rel, TM_Result result)
 }
 
 static void
+end_insert_run(void)
+{
+	if (bulk != NULL)
+	{
+		(void) apply_bulk_close(bulk);
+		CommandCounterIncrement();
+	}
+	bulk = NULL;
+	run_rows = 0;
+}
+
+static void
+insert_in_bulk(ApplyRel *rel, const WsRecord *rec)
+{
+	MemoryContext old = MemoryContextSwitchTo(rel->estate->es_query_cxt);
+	MemoryContext values;
+	TupleTableSlot *slot;
+
+	if (bulk == NULL)
+		bulk = apply_bulk_open(rel);
+	slot = apply_bulk_row(bulk, &values);
+	MemoryContextSwitchTo(values);
+	apply_map_row(rel, &rec->new_tuple, slot, NULL);
+	apply_check_row(rel, slot);
+	MemoryContextSwitchTo(old);
+	apply_bulk_store(bulk);
+}
+
+static void
 apply_insert(ApplyRel *rel, const WsRecord *rec)
 {
 	apply_map_row(rel, &rec->new_tuple, rel->new_slot, NULL);
@@ -194,7 +236,12 @@ apply_rows_record(WsRecord *rec)
 	else
 	{
 		rel = apply_map_relation(rec);
-		if (rec->type == 'I')
+		if (rec->type != 'I' || rel != run_rel)
+			end_insert_run();
+		run_rel = rel;
+		if (rec->type == 'I' && bulk_allowed && ++run_rows > BULK_AFTER_ROWS)
+			insert_in_bulk(rel, rec);
+		else if (rec->type == 'I')
 			apply_insert(rel, rec);
 		else if (rec->type == 'U')
 			apply_update(rel, rec);
@@ -213,6 +260,8 @@ apply_rows_record(WsRecord *rec)
 void
 apply_rows_entry_done(void)
 {
+	end_insert_run();
+	bulk_allowed = false;
 	if (apply_index_has_doubts())
 		apply_index_entry_done(current_snapshot());
 }
@@ -220,6 +269,7 @@ apply_rows_entry_done(void)
 void
 apply_rows_end(void)
 {
+	end_insert_run();
 	apply_map_close();
 	if (snapshot)
 		UnregisterSnapshotFromOwner(snapshot, TopTransactionResourceOwner);
@@ -230,6 +280,8 @@ void
 apply_rows_forget(void)
 {
 	apply_map_forget();
+	bulk = NULL;
+	bulk_allowed = false;
 	snapshot = NULL;
 	if (row_context)
 		MemoryContextReset(row_context);

@@ -35,6 +35,7 @@
 #include "compat.h"
 #include "session/session.h"
 
+static RepOriginId cached_origin = InvalidRepOriginId;
 static uint64 armed_index = 0;
 static int	saved_synchronous_commit;
 static ErrorContextCallback guard;
@@ -43,7 +44,15 @@ static bool exit_registered = false;
 RepOriginId
 ordercommit_origin(void)
 {
-	return replorigin_by_name(REPLICATION_ORIGIN_NAME, true);
+	if (cached_origin == InvalidRepOriginId)
+		cached_origin = replorigin_by_name(REPLICATION_ORIGIN_NAME, true);
+	return cached_origin;
+}
+
+void
+ordercommit_origin_invalidated(Datum arg, int cache, uint32 hash)
+{
+	cached_origin = InvalidRepOriginId;
 }
 
 /*

@@ -187,7 +187,8 @@ add_row_keys(RelPlan *plan, uint64 table_key, TupleTableSlot *slot, Use row, Use
 	if (plan->coarse)
 		return;
 	hash = identity_hash(plan, slot);
-	if (row != USE_NONE)
+	/* every use of a row has its identity key, so an exclusive one implies the row key */
+	if (row != USE_NONE && identity != USE_EXCLUSIVE)
 		writeset_add_key(keys_mix(plan->row_seed, hash), row == USE_EXCLUSIVE, snapshot_index,
 						 keys_origin(&plan->row_origin, plan->relid, plan->identity_index, KEY_ROW));
 	writeset_add_key(keys_mix(plan->identity_seed, hash), identity == USE_EXCLUSIVE, snapshot_index,

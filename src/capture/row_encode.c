@@ -256,6 +256,7 @@ put_old_row_flags(uint8 flags, CommandId made_by)
 		writeset_put_byte(flags);
 		return;
 	}
+	writeset_contents.own_rows = true;
 	writeset_put_byte(flags | WS_ROW_OWN);
 	writeset_put_varint(made_by);
 }

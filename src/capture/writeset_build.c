@@ -31,6 +31,7 @@
 
 #include "access/xact.h"
 #include "miscadmin.h"
+#include "port/pg_bitutils.h"
 #include "storage/buffile.h"
 #include "utils/memutils.h"
 #include "utils/resowner.h"
@@ -43,6 +44,8 @@
 #define SPILL_BYTES		(Size) (8 * 1024 * 1024)
 #define SEGMENT_BYTES	(uint64) (1024 * 1024 * 1024)	/* of a BufFile */
 #define RECENT_KEYS		64		/* direct-mapped, to skip repeated uses */
+#define MANY_KEYS		256
+#define MAX_BUCKET_BITS	18
 
 #define ORIGIN_BITS		19
 #define MAX_ORIGINS		((1u << ORIGIN_BITS) - 1)
@@ -162,13 +165,10 @@ writeset_grow(void *array, uint32 *size, uint32 initial, Size element)
 }
 
 static void
-writeset_reserve(Size more)
+writeset_enlarge(Size more)
 {
-	Size		wanted;
+	Size		wanted = Max(buffer_size * 2, (Size) 1024);
 
-	if (buffer_len + more <= buffer_size)
-		return;
-	wanted = Max(buffer_size * 2, (Size) 1024);
 	while (wanted < buffer_len + more)
 		wanted *= 2;
 	if (buffer == NULL)
@@ -176,6 +176,13 @@ writeset_reserve(Size more)
 	else
 		buffer = repalloc_huge(buffer, wanted);
 	buffer_size = wanted;
+}
+
+static inline void
+writeset_reserve(Size more)
+{
+	if (unlikely(buffer_len + more > buffer_size))
+		writeset_enlarge(more);
 }
 
 /* The file belongs to the whole transaction, whatever savepoint we are in. */
@@ -481,12 +488,9 @@ writeset_has_keys(void)
 	return active && nkeys > 0;
 }
 
-static int
-compare_keys(const void *a, const void *b)
+static inline int
+compare_keys(const BuildKey *left, const BuildKey *right)
 {
-	const BuildKey *left = a;
-	const BuildKey *right = b;
-
 	if (left->key != right->key)
 		return left->key < right->key ? -1 : 1;
 	if (key_exclusive(left) != key_exclusive(right))
@@ -496,13 +500,46 @@ compare_keys(const void *a, const void *b)
 	return 0;
 }
 
+#define ST_SORT sort_keys
+#define ST_ELEMENT_TYPE BuildKey
+#define ST_COMPARE(a, b) compare_keys(a, b)
+#define ST_SCOPE static
+#define ST_DEFINE
+#include "lib/sort_template.h"
+
+/* Keys are hashes: one pass by their leading bits leaves small buckets to be sorted. */
+static void
+sort_many_keys(void)
+{
+	int			bits = Min(pg_leftmost_one_pos32(nkeys), MAX_BUCKET_BITS);
+	uint32		nbuckets = 1u << bits;
+	uint32	   *bounds = MemoryContextAllocZero(context, (nbuckets + 1) * sizeof(uint32));
+	BuildKey   *sorted = MemoryContextAllocHuge(context, (Size) nkeys * sizeof(BuildKey));
+
+	for (uint32 i = 0; i < nkeys; i++)
+		bounds[keys[i].key >> (64 - bits)]++;
+	for (uint32 b = 1; b <= nbuckets; b++)
+		bounds[b] += bounds[b - 1];
+	/* turns the end of each bucket into its start */
+	for (uint32 i = 0; i < nkeys; i++)
+		sorted[--bounds[keys[i].key >> (64 - bits)]] = keys[i];
+	for (uint32 b = 0; b < nbuckets; b++)
+		sort_keys(sorted + bounds[b], bounds[b + 1] - bounds[b]);
+	pfree(keys);
+	keys = sorted;
+	keys_size = nkeys;
+}
+
 /* Sort; per key and mode only the earliest snapshot index, see the top of the file. */
 static void
 compact_keys(void)
 {
 	uint32		kept = 0;
 
-	qsort(keys, nkeys, sizeof(BuildKey), compare_keys);
+	if (nkeys >= MANY_KEYS)
+		sort_many_keys();
+	else
+		sort_keys(keys, nkeys);
 	for (uint32 i = 0; i < nkeys; i++)
 	{
 		BuildKey   *last = kept > 0 ? &keys[kept - 1] : NULL;
@@ -536,7 +573,7 @@ seal_head(char **head)
 		max_snapshot_index = Max(max_snapshot_index, key_snapshot_index(&keys[i]));
 	*to++ = WS_VERSION;
 	*to++ = WS_KIND_TRANSACTION;
-	*to++ = 0;
+	*to++ = writeset_contents.own_rows ? 0 : WS_FLAG_NO_OWN_ROWS;
 	*to++ = 0;
 	to = put_u32(to, nkeys);
 	to = put_u32(to, nrecords);

@@ -76,6 +76,7 @@ typedef struct WritesetContents
 	bool		nested_statements;	/* issued while another statement was running */
 	bool		table_scans;	/* by statements: slow, or may fail on another member */
 	bool		text_values;
+	bool		own_rows;		/* changes rows that the transaction itself has made */
 	bool		long_keys;		/* fit into their index only if a member compresses them as well */
 	bool		object_names;	/* among those (keys_names_objects) */
 } WritesetContents;

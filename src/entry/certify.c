@@ -6,8 +6,8 @@
  * Keys live in hash tables, the current generation and those before. Entries are
  * added to the current one only; when it has its share of keys another one begins,
  * what is behind a whole share is dropped, and the floor rises to what is left. So
- * no key is ever moved or deleted by itself, and a look-up is mostly two probes. An
- * entry with more keys than a share has a generation of its own size, which does not
+ * no key is ever moved or deleted by itself, and a look-up is mostly one probe. An
+ * entry with more keys than half a share has a generation of its own size, which does not
  * count: the generations around it stay, and with them the transactions that run. Open addressing with linear probing; a
  * slot is empty when both of its indexes are zero, so that every 64-bit key may
  * be stored. What one entry needs is fetched ahead: a large map is out of the
@@ -53,7 +53,7 @@ typedef struct Generation
 	uint32_t	mask;			/* slots - 1 */
 	uint32_t	shift;
 	uint32_t	count;
-	bool		large;			/* made for one entry with more keys than a share */
+	bool		large;			/* made for one entry with more keys than half a share */
 	uint64_t	first;			/* covers the entries from here on */
 	uint64_t	highest;		/* no index in it is above this */
 } Generation;
@@ -191,17 +191,19 @@ cert_free(CertMap *map)
 
 /* ---------- keys ---------- */
 
-/*
- * In a large generation keys stand in their own order, which is that of the entry:
- * each loop iteration then touches new pages for its share of the keys only. At random
- * places the first one alone would have all of them made, in 80 ms for a million keys.
- */
 static inline uint32_t
 slot_of(const Generation *gen, uint64_t key)
 {
-	if (gen->large)
-		return (uint32_t) (key >> gen->shift);
 	return (uint32_t) (((key ^ key >> 31) * UINT64_C(0x9e3779b97f4a7c15)) >> gen->shift);
+}
+
+static int
+compare_with_slot(const void *key, const void *slot)
+{
+	uint64_t	left = *(const uint64_t *) key;
+	uint64_t	right = ((const Slot *) slot)->key;
+
+	return (left > right) - (left < right);
 }
 
 static inline const Slot *
@@ -209,6 +211,8 @@ find_slot(const Generation *gen, uint64_t key)
 {
 	if (gen->slots == NULL)
 		return NULL;
+	if (gen->large)
+		return bsearch(&key, gen->slots, gen->count, sizeof(Slot), compare_with_slot);
 	for (uint32_t i = slot_of(gen, key);; i = (i + 1) & gen->mask)
 	{
 		const Slot *slot = &gen->slots[i];
@@ -218,6 +222,18 @@ find_slot(const Generation *gen, uint64_t key)
 		if (slot->key == key)
 			return slot;
 	}
+}
+
+/* A large generation is a sorted array: the keys of its one entry arrive in order. */
+static inline void
+append_key(Generation *gen, WsKey key, uint64_t index)
+{
+	if (gen->count == 0 || gen->slots[gen->count - 1].key != key.key)
+		gen->slots[gen->count++].key = key.key;
+	if (key.exclusive)
+		gen->slots[gen->count - 1].exclusive = index;
+	else
+		gen->slots[gen->count - 1].shared = index;
 }
 
 static inline void
@@ -246,14 +262,10 @@ note_key(Generation *gen, WsKey key, uint64_t index)
 static inline void
 prefetch_key(const CertMap *map, const WsReader *rd, uint32_t i)
 {
-	uint64_t	key;
+	const Generation *gen = &map->gens[0];
 
-	if (i >= rd->nkeys)
-		return;
-	key = ws_read_key(rd, i).key;
-	for (int g = 0; g < map->ngens; g++)
-		if (map->gens[g].slots)
-			__builtin_prefetch(&map->gens[g].slots[slot_of(&map->gens[g], key)]);
+	if (i < rd->nkeys && gen->slots != NULL && !gen->large)
+		__builtin_prefetch(&gen->slots[slot_of(gen, ws_read_key(rd, i).key)]);
 }
 
 /* All keys; entries are covered from `first` on. */
@@ -325,19 +337,19 @@ static bool
 make_room(CertMap *map, const WsReader *rd, uint64_t index)
 {
 	Generation *gen = &map->gens[0];
-	uint32_t	room = rd->nkeys > map->share ? rd->nkeys : map->share;
+	bool		large = rd->nkeys > map->share / 2;
 
 	if (rd->nkeys > MAX_ENTRY_KEYS)
 		return false;
-	if (gen->large || (uint64_t) gen->count + rd->nkeys > map->share)
+	if (large || gen->large || (uint64_t) gen->count + rd->nkeys > map->share)
 	{
 		if (gen->slots != NULL)
 			next_generation(map, index);
-		gen->large = room > map->share;
+		gen->large = large;
 	}
 	if (gen->slots == NULL)
 	{
-		uint32_t	slots = power_of_two(gen->large ? room + room / 4 : room + room / 2);
+		uint32_t	slots = large ? rd->nkeys : power_of_two(map->share + map->share / 2);
 
 		gen->mask = slots - 1;
 		gen->shift = 64 - (uint32_t) __builtin_ctz(slots);
@@ -360,7 +372,10 @@ note_keys(CertMap *map, const WsReader *rd, uint32_t from, uint32_t to, uint64_t
 	for (uint32_t i = from; i < to; i++)
 	{
 		prefetch_key(map, rd, i + PREFETCH_AHEAD);
-		note_key(&map->gens[0], ws_read_key(rd, i), index);
+		if (map->gens[0].large)
+			append_key(&map->gens[0], ws_read_key(rd, i), index);
+		else
+			note_key(&map->gens[0], ws_read_key(rd, i), index);
 	}
 }
 
@@ -470,7 +485,8 @@ check_keys(const CertMap *map, const WsReader *rd, uint32_t from, uint32_t to,
 		}
 		/* the newest one that has a later use has the latest */
 		for (int g = 0; g < map->ngens && later == 0; g++)
-			later = later_use(find_slot(&map->gens[g], key.key), key);
+			if (map->gens[g].highest > key.snapshot_index)
+				later = later_use(find_slot(&map->gens[g], key.key), key);
 		if (later != 0)
 		{
 			conflict->key = key.key;
@@ -542,12 +558,13 @@ cert_check(CertMap *map, const void *payload, size_t len, CertConflict *conflict
 static inline uint32_t
 xact_id_hash(RaftXactId xact_id)
 {
-	uint64_t	h = xact_id.counter * UINT64_C(0x9e3779b97f4a7c15);
+	uint64_t	h = (xact_id.counter >> 3) * UINT64_C(0x9e3779b97f4a7c15);
 
 	h ^= ((uint64_t) xact_id.node << 32 | xact_id.incarnation) * UINT64_C(0xc2b2ae3d27d4eb4f);
 	h ^= h >> 29;
 	h *= UINT64_C(0xbf58476d1ce4e5b9);
-	return (uint32_t) (h >> 32);
+	/* eight consecutive ids share a cache line, with room between them for others */
+	return (uint32_t) (h >> 32) ^ (uint32_t) (xact_id.counter & 7) << 1;
 }
 
 /* Where in `where` this transaction id stands, or the empty place where it would. */

@@ -10,7 +10,7 @@
  *		u8	version			1
  *		u8	kind			WS_KIND_TRANSACTION; WS_KIND_LOCK: records as in
  *							lock/lock_payload.h, header and keys as here
- *		u16 flags			WS_FLAG_ALONE, or 0
+ *		u16 flags			WS_FLAG_*
  *		u32 nkeys
  *		u32 nrecords
  *		u32 reserved		0
@@ -77,6 +77,7 @@
 #define WS_KIND_TRANSACTION		1
 #define WS_KIND_LOCK			2
 #define WS_FLAG_ALONE			1	/* applied in a transaction of its own: all before is visible */
+#define WS_FLAG_NO_OWN_ROWS	2	/* a hint: no record has WS_ROW_OWN */
 #define WS_HEADER_SIZE			24
 #define WS_KEY_SIZE				12
 #define WS_MAX_DELTA			0x7fffffffu
@@ -98,6 +99,7 @@ typedef struct WsReader
 	size_t		len;
 	size_t		pos;			/* next record */
 	uint8_t		kind;			/* WS_KIND_...; records are read here of transactions only */
+	uint8_t		flags;
 	uint32_t	nkeys;
 	uint32_t	nrecords;
 	uint32_t	records_read;

@@ -17,11 +17,13 @@
 
 #define BYTES_MAX_VARINT	10
 
+/* Unrolled, these loops compile to a single load or store. */
 static inline uint8_t *
 put_int(void *to, uint64_t value, int bytes)
 {
 	uint8_t    *p = to;
 
+#pragma GCC unroll 8
 	for (int i = 0; i < bytes; i++)
 		p[i] = (uint8_t) (value >> (8 * i));
 	return p + bytes;
@@ -33,6 +35,7 @@ get_int(const void *from, int bytes)
 	const uint8_t *p = from;
 	uint64_t	value = 0;
 
+#pragma GCC unroll 8
 	for (int i = 0; i < bytes; i++)
 		value |= (uint64_t) p[i] << (8 * i);
 	return value;

@@ -69,6 +69,7 @@ static bool exit_registered = false;
 	"-c statement_timeout=0 -c default_transaction_isolation=read\\ committed " \
 	"-c default_transaction_read_only=off -c client_min_messages=error -c log_parameter_max_length=0 " \
 	"-c quorum.read_consistency=eventual -c client_connection_check_interval=1000"
+#define UPLOAD_PIECE_BYTES (1024 * 1024)
 #define STRAGGLER_US		INT64CONST(5000000)
 
 /* ---------- how a member is reached ---------- */
@@ -469,6 +470,7 @@ typedef enum TaskStep
 {
 	TASK_CONNECTING,
 	TASK_PROVING,				/* the other side shows that it is a member */
+	TASK_UPLOADING,
 	TASK_RUNNING,
 	TASK_DONE
 } TaskStep;
@@ -481,7 +483,9 @@ typedef struct Task
 	PGresult   *result;			/* the last one so far */
 	const char *password;		/* of that member; NULL: need not prove itself */
 	char		nonce[33];
-	const StringInfoData *param;	/* member_start_all(); else NULL */
+	const MemberUpload *upload;	/* member_start_all(); else NULL */
+	int			part;			/* of the upload; what is sent next */
+	Size		offset;
 	bool		unsent;			/* libpq may still have some of it */
 	bool		notified;		/* DONE, but its query continues */
 	MemberAnswer *answer;
@@ -514,22 +518,40 @@ task_receive_notice(void *arg, const PGresult *notice)
 		((Task *) arg)->notified = true;
 }
 
+/* In pieces: libpq moves all that is unsent after each write, and both sides copy a parameter. */
+static bool
+task_send_piece(Task *task)
+{
+	const NodePart *part = &task->upload->parts[task->part];
+	const char *piece = (const char *) part->data + task->offset;
+	int			len = (int) Min(part->len - task->offset, UPLOAD_PIECE_BYTES);
+	const int	binary = 1;
+
+	task->offset += len;
+	if (task->offset == part->len)
+	{
+		task->part++;
+		task->offset = 0;
+	}
+	return PQsetnonblocking(task->c->pg, 1) == 0 &&
+		PQsendQueryParams(task->c->pg, task->upload->sql, 1, NULL, &piece, &len, &binary, 0);
+}
+
 static void
-task_send(Task *task, const char *sql, const StringInfoData *param)
+task_send(Task *task, const char *sql, const MemberUpload *upload)
 {
 	PGconn	   *pg = task->c->pg;
-	const int	binary = 1;
+	bool		uploading = upload != NULL && task->part < upload->nparts;
 
 	task->step = TASK_DONE;
 	if (sql == NULL)
 		return;
-	task->unsent = param != NULL;
-	if (param != NULL)
+	task->unsent = upload != NULL;
+	task->answer->rows = NULL;
+	if (upload != NULL)
 		PQsetNoticeReceiver(pg, task_receive_notice, task);
-	if (param == NULL ? PQsendQuery(pg, sql) :
-		PQsetnonblocking(pg, 1) == 0 &&
-		PQsendQueryParams(pg, sql, 1, NULL, (const char *const *) &param->data, &param->len, &binary, 0))
-		task->step = TASK_RUNNING;
+	if (uploading ? task_send_piece(task) : PQsendQuery(pg, sql))
+		task->step = uploading ? TASK_UPLOADING : TASK_RUNNING;
 	else
 		read_result(pg, NULL, task->answer);
 }
@@ -557,7 +579,7 @@ task_check_proof(Task *task, const char *sql)
 	answer->rows = NULL;
 	if (rows != NULL && rows->n == 1 && rows->ncols == 1 && member_value(rows, 0, 0) != NULL &&
 		strcmp(member_value(rows, 0, 0), member_proof(task->password, task->nonce)) == 0)
-		task_send(task, sql, task->param);
+		task_send(task, sql, task->upload);
 	else
 		task_not_connected(task, rows == NULL ? answer->message :
 						   "the server there does not prove that it is this member");
@@ -600,18 +622,20 @@ task_advance(Task *task, const char *sql)
 {
 	if (task->step != TASK_CONNECTING)
 	{
-		bool		proving = task->step == TASK_PROVING;
+		TaskStep	step = task->step;
 
 		task_receive(task);
-		if (proving && task->step == TASK_DONE)
+		if (step == TASK_PROVING && task->step == TASK_DONE)
 			task_check_proof(task, sql);
+		else if (step == TASK_UPLOADING && task->answer->rows != NULL)
+			task_send(task, sql, task->upload);
 		return;
 	}
 	task->polling = PQconnectPoll(task->c->pg);
 	if (task->polling == PGRES_POLLING_OK && task->password != NULL)
 		task_challenge(task);
 	else if (task->polling == PGRES_POLLING_OK)
-		task_send(task, sql, task->param);
+		task_send(task, sql, task->upload);
 	else if (task->polling == PGRES_POLLING_FAILED)
 		task_not_connected(task, without_newline(PQerrorMessage(task->c->pg)));
 }
@@ -705,7 +729,7 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 			release_unread(task->c);
 			task->c = NULL;
 		}
-		else if (task->step == TASK_RUNNING)
+		else if (task->step != TASK_DONE)
 		{
 			task->answer->sqlstate = ERRCODE_QUERY_CANCELED;
 			task->answer->message = psprintf("member \"%s\" has not answered within %d ms",
@@ -726,7 +750,7 @@ task_begin(Task *task, MemberAnswer *answer, const char *conninfo, const char *p
 	task->c = connection_reuse(conninfo, owner);
 	if (task->c != NULL)
 	{
-		task_send(task, sql, task->param);
+		task_send(task, sql, task->upload);
 		return;
 	}
 	task->c = connection_start(conninfo, owner);
@@ -790,7 +814,7 @@ is_wanted(List *node_names, const char *name)
 
 static MemberAnswer *
 query_members(const char *application_name, NodeSqlAddress *members, int nmembers, List *node_names,
-			  const char *sql, const StringInfoData *param, int timeout_ms, Until *until, int *nanswers)
+			  const char *sql, const MemberUpload *upload, int timeout_ms, Until *until, int *nanswers)
 {
 	int			n = 0;
 	MemberAnswer *answers = palloc0_array(MemberAnswer, Max(nmembers, 1));
@@ -805,13 +829,13 @@ query_members(const char *application_name, NodeSqlAddress *members, int nmember
 		strlcpy(answers[n].node_name, m->name, sizeof(answers[n].node_name));
 		answers[n].node_id = m->id;
 		tasks[n].answer = &answers[n];
-		tasks[n].param = param;
+		tasks[n].upload = upload;
 		if (m->port == 0)
 			task_not_connected(&tasks[n], "it cannot be reached now");
 		else
 			task_begin(&tasks[n], &answers[n],
 					   psprintf("%s application_name='%s'",
-								conninfo_with(m, param ? STARTED_OPTIONS : KEPT_OPTIONS), application_name),
+								conninfo_with(m, upload ? STARTED_OPTIONS : KEPT_OPTIONS), application_name),
 					   m->password, sql, CurrentResourceOwner);
 		n++;
 	}
@@ -819,7 +843,7 @@ query_members(const char *application_name, NodeSqlAddress *members, int nmember
 		until->answers = answers;
 	member_run(tasks, n, sql, timeout_ms, until);
 	for (int i = 0; i < n; i++)
-		if (tasks[i].c != NULL && param == NULL)
+		if (tasks[i].c != NULL && upload == NULL)
 			member_release(tasks[i].c->pg);
 	*nanswers = n;
 	return answers;
@@ -842,13 +866,13 @@ member_query_all_as(const char *application_name, List *node_names, const char *
 }
 
 MemberAnswer *
-member_start_all(const char *application_name, const char *sql, const StringInfoData *param,
+member_start_all(const char *application_name, const char *sql, const MemberUpload *upload,
 				 int timeout_ms, int *nanswers)
 {
 	int			nmembers;
 	NodeSqlAddress *members = node_sql_addresses(false, &nmembers);
 
-	return query_members(application_name, members, nmembers, NIL, sql, param, timeout_ms, NULL, nanswers);
+	return query_members(application_name, members, nmembers, NIL, sql, upload, timeout_ms, NULL, nanswers);
 }
 
 MemberAnswer *

@@ -87,13 +87,20 @@ extern MemberAnswer *member_query_cluster(const char *application_name, List *no
 /* Close the connections of that name, and so end what they have left behind. */
 extern void member_disconnect_named(const char *application_name);
 
+typedef struct MemberUpload
+{
+	const char *sql;			/* run for each piece of the parts, which is its bytea parameter */
+	const NodePart *parts;
+	int			nparts;
+} MemberUpload;
+
 /*
- * Starts a query with one bytea parameter on all other members. An INFO with SQLSTATE 03000
+ * Uploads data to all other members, and starts a query there. An INFO with SQLSTATE 03000
  * counts as a member's answer, and its query continues. Slower members get twice the time of the
  * fastest, and a few seconds. The connections are closed when the transaction ends.
  */
 extern MemberAnswer *member_start_all(const char *application_name, const char *sql,
-									  const StringInfoData *param, int timeout_ms, int *nanswers);
+									  const MemberUpload *upload, int timeout_ms, int *nanswers);
 
 /* This server itself, for a transaction beside the current one. */
 extern PGconn *member_connect_self(void);
