@@ -10,6 +10,8 @@
 
 #include "postgres.h"
 
+#include "entry/entry.h"
+#include "log/rlog.h"
 #include "session/session.h"
 
 /* ---------- apply_ahead.c ---------- */
@@ -19,6 +21,20 @@ extern void ahead_before_proposal(const NodePart *parts, int nparts);
 
 /* In an ahead session: waits for the entry's place in commit order, or throws. */
 extern void ahead_pre_commit(void);
+
+extern PGDLLEXPORT void parallel_apply_main(Datum arg);
+
+/* ---------- apply_parallel.c ---------- */
+
+/* Should a group begin with this entry? Its header is enough. */
+extern bool parallel_is_wanted(const RlogRecord *entry);
+
+/* All entries before `first` must be committed here. */
+extern void parallel_plan(uint64 first, WsRecord *scratch);
+
+/* False: unreadable, or not for a parallel worker. Valid until the next call. */
+extern bool parallel_read_entry(uint64 index, RlogRecord *entry);
+extern void parallel_close_reader(void);
 
 /* ---------- apply.c ---------- */
 

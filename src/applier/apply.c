@@ -118,6 +118,7 @@ close_reader(void)
 	if (reader)
 		rlog_reader_close(reader);
 	reader = NULL;
+	parallel_close_reader();
 }
 
 static void
@@ -318,6 +319,15 @@ apply_entry(uint64 index, Batch *batch)
 		ddl_lock_entry_applied(xact_id);
 		indexjob_recheck();
 		return;
+	}
+	if (failures == 0 && parallel_is_wanted(&entry) && !repair_covers_any(index))
+	{
+		if (index != batch->first)
+		{
+			batch->closed = true;	/* in the next transaction */
+			return;
+		}
+		parallel_plan(index, record);
 	}
 	read_entry(index, &entry, true);
 	if (batch->entries > 0 && entry.type == RAFT_ENTRY_DATA &&
@@ -644,6 +654,7 @@ main_loop(void)
 		{
 			publish_flushed();
 			repair_tidy();
+			parallel_close_reader();
 			if (!node_is_member() && !node_has_former_tables() && !extension_exists())
 				proc_exit(1);	/* dropped: start again without cached state */
 			pgstat_report_stat(false);
@@ -798,7 +809,7 @@ replication_apply_main(Datum arg)
 	main_loop();
 }
 
-/* ---------- in an ahead session ---------- */
+/* ---------- in an ahead session or a parallel worker ---------- */
 
 static Batch undecided;
 
@@ -809,7 +820,8 @@ apply_undecided(RaftXactId xact_id, const void *data, Size len)
 
 	memcpy(entry.xact_id, &xact_id, sizeof(xact_id));
 	undecided = (Batch) {.entries = 1, .bytes = len};
-	prepare_reading();
+	if (record == NULL)
+		prepare_reading();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	apply_data(&entry, &undecided);
 	apply_rows_end();

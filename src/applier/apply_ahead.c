@@ -34,6 +34,7 @@
 #include "catalog/pg_authid.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "pgstat.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -44,6 +45,7 @@
 #include "capture/capture.h"
 #include "compat.h"
 #include "ddl/ddl.h"
+#include "lib/background_job.h"
 #include "lib/client_socket.h"
 #include "lib/subxact.h"
 #include "session/session.h"
@@ -55,6 +57,7 @@ PG_FUNCTION_INFO_V1(quorum_apply_ahead_receive);
 #define READ_INDEX_US	INT64CONST(1000000)
 #define PATIENCE_MS		30000	/* of each side with the other, on top of the work */
 #define POLL_MS			20
+#define WORKER_WAIT_US	INT64CONST(5000000) /* of a parallel worker, for an entry or for its commit */
 
 /* ---------- origin ---------- */
 
@@ -204,7 +207,7 @@ ahead_pre_commit(void)
 	TimestampTz commit_time;
 	HandoverState state;
 
-	if (!handover_is_registered())
+	if (!handover_is_registered() || MyProcPort == NULL)
 		return;
 	/* the origin may wait as long again for slower members */
 	deadline_us = 2 * node_monotonic_us() - begun_us + PATIENCE_MS * INT64CONST(1000);
@@ -232,4 +235,85 @@ ahead_pre_commit(void)
 
 	/* the origin does not wait for the answer: a broken pipe is expected */
 	log_min_messages = PANIC;
+}
+
+/* ---------- the parallel apply worker (apply_parallel.c) ---------- */
+
+static void
+parallel_apply_entry(RaftXactId xact_id, uint64 index)
+{
+	RlogRecord	entry;
+	TimestampTz commit_time;
+	HandoverState state;
+	int64		deadline_us;
+
+	StartTransactionCommand();
+	pgstat_report_activity(STATE_RUNNING, "applying an entry of the log");
+	(void) GetTopTransactionId();
+	if (!parallel_read_entry(index, &entry) || memcmp(entry.xact_id, &xact_id, sizeof(xact_id)) != 0)
+		ahead_give_up("its entry cannot be read");
+	apply_undecided(xact_id, entry.data, entry.len);
+
+	deadline_us = node_monotonic_us() + WORKER_WAIT_US;
+	while ((state = handover_state(&index, &commit_time)) == HANDOVER_APPLYING &&
+		   !conflict_is_doomed() && node_monotonic_us() < deadline_us)
+		node_pause(POLL_MS);
+	if (state != HANDOVER_COMMIT)
+		ahead_give_up("an earlier entry is held up");
+	apply_undecided_commit(index, commit_time);
+	stats_add(STAT_APPLIED_IN_PARALLEL, 1);
+	CommitTransactionCommand();
+}
+
+/* Returns when no entry has come for a while. */
+static void
+parallel_apply_entries(void)
+{
+	int64		deadline_us = node_monotonic_us() + WORKER_WAIT_US;
+
+	while (node_monotonic_us() < deadline_us)
+	{
+		RaftXactId	xact_id;
+		uint64		index;
+
+		(void) jobworker_reload_config();
+		if (handover_take(&xact_id, &index))
+		{
+			parallel_apply_entry(xact_id, index);
+			deadline_us = node_monotonic_us() + WORKER_WAIT_US;
+			continue;
+		}
+		pgstat_report_stat(false);
+		pgstat_report_activity(STATE_IDLE, NULL);
+		jobworker_wait(WORKER_WAIT_US / 1000);
+	}
+}
+
+void
+parallel_apply_main(Datum arg)
+{
+	jobworker_begin();
+	replication_become_applier();
+	/* only the apply worker can abort a session that holds a lock */
+	ahead_set_lock_timeout(POLL_MS);
+	if (!handover_offer())
+		return;
+	for (volatile bool idle = false; !idle;)
+	{
+		PG_TRY();
+		{
+			parallel_apply_entries();
+			idle = true;
+		}
+		PG_CATCH();
+		{
+			ErrorData  *edata = jobworker_catch(TopMemoryContext);
+
+			apply_rows_forget();
+			handover_unregister();
+			elog(DEBUG1, "entry is left to the apply worker: %s", edata->message);
+			FreeErrorData(edata);
+		}
+		PG_END_TRY();
+	}
 }

@@ -20,6 +20,7 @@
 typedef enum HandoverState
 {
 	HANDOVER_FREE,
+	HANDOVER_IDLE,				/* a parallel worker without an entry */
 	HANDOVER_LOCKING,			/* takes over the table locks of DDL locks */
 	HANDOVER_APPLYING,			/* applies the write set, or has done so */
 	HANDOVER_COMMIT,			/* the entry is next in commit order */
@@ -39,6 +40,13 @@ extern HandoverState handover_state(uint64 *index, TimestampTz *commit_time);
 
 /* The transaction has ended and released its locks. */
 extern void handover_unregister(void);
+
+/* A parallel worker: takes a slot until it exits, and from there the next entry. False: there is none. */
+extern bool handover_offer(void);
+extern bool handover_take(RaftXactId *xact_id, uint64 *index);
+
+/* The apply worker. False: no parallel worker is idle, or the entry has a process already. */
+extern bool handover_assign(RaftXactId xact_id, uint64 index);
 
 /* The apply worker: the state of this transaction's ahead session; proc may be NULL. */
 extern HandoverState handover_find(RaftXactId xact_id, PGPROC **proc);

@@ -10,17 +10,21 @@
  * the session has committed, also to an apply worker that was restarted meanwhile.
  * A crash frees all slots and rolls back their transactions.
  *
+ * A parallel apply worker keeps its slot, IDLE instead of free. The apply worker moves
+ * it from IDLE to APPLYING, for an entry that it has not reached yet.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
+#include "storage/ipc.h"
 #include "storage/shmem.h"
 #include "storage/spin.h"
 
 #include "apply/apply.h"
 #include "apply/apply_ahead.h"
 
-#define HANDOVER_SLOTS 16
+#define HANDOVER_SLOTS 32
 
 typedef struct HandoverSlot
 {
@@ -38,7 +42,8 @@ typedef struct HandoverShared
 } HandoverShared;
 
 static HandoverShared *shared = NULL;
-static HandoverSlot *my_slot = NULL;
+static HandoverSlot *my_slot = NULL;	/* of the current transaction */
+static HandoverSlot *worker_slot = NULL;
 
 Size
 handover_shmem_size(void)
@@ -63,7 +68,16 @@ static HandoverSlot *
 handover_slot_of(RaftXactId xact_id)
 {
 	for (int i = 0; i < HANDOVER_SLOTS; i++)
-		if (shared->slots[i].state != HANDOVER_FREE && raft_xact_id_equal(shared->slots[i].xact_id, xact_id))
+		if (shared->slots[i].state > HANDOVER_IDLE && raft_xact_id_equal(shared->slots[i].xact_id, xact_id))
+			return &shared->slots[i];
+	return NULL;
+}
+
+static HandoverSlot *
+handover_slot_in(HandoverState state)
+{
+	for (int i = 0; i < HANDOVER_SLOTS; i++)
+		if (shared->slots[i].state == state)
 			return &shared->slots[i];
 	return NULL;
 }
@@ -77,9 +91,7 @@ handover_register(RaftXactId xact_id)
 
 	SpinLockAcquire(&shared->mutex);
 	if (my_slot == NULL && handover_slot_of(xact_id) == NULL)
-		for (int i = 0; i < HANDOVER_SLOTS && slot == NULL; i++)
-			if (shared->slots[i].state == HANDOVER_FREE)
-				slot = &shared->slots[i];
+		slot = handover_slot_in(HANDOVER_FREE);
 	if (slot != NULL)
 		*slot = (HandoverSlot) {.state = HANDOVER_LOCKING, .xact_id = xact_id, .proc = MyProc};
 	SpinLockRelease(&shared->mutex);
@@ -129,11 +141,68 @@ void
 handover_unregister(void)
 {
 	if (my_slot != NULL)
-		handover_set_state(HANDOVER_FREE);
+		handover_set_state(my_slot == worker_slot ? HANDOVER_IDLE : HANDOVER_FREE);
 	my_slot = NULL;
 }
 
+/* ---------- a parallel worker ---------- */
+
+/* Runs after the abort of an open transaction. */
+static void
+handover_at_exit(int code, Datum arg)
+{
+	my_slot = worker_slot;
+	worker_slot = NULL;
+	handover_unregister();
+}
+
+bool
+handover_offer(void)
+{
+	on_shmem_exit(handover_at_exit, (Datum) 0);
+	SpinLockAcquire(&shared->mutex);
+	worker_slot = handover_slot_in(HANDOVER_FREE);
+	if (worker_slot != NULL)
+		*worker_slot = (HandoverSlot) {.state = HANDOVER_IDLE, .proc = MyProc};
+	SpinLockRelease(&shared->mutex);
+	return worker_slot != NULL;
+}
+
+bool
+handover_take(RaftXactId *xact_id, uint64 *index)
+{
+	Assert(my_slot == NULL);
+	SpinLockAcquire(&shared->mutex);
+	if (worker_slot->state != HANDOVER_IDLE)
+		my_slot = worker_slot;
+	*xact_id = worker_slot->xact_id;
+	*index = worker_slot->index;
+	SpinLockRelease(&shared->mutex);
+	return my_slot != NULL;
+}
+
 /* ---------- the apply worker ---------- */
+
+bool
+handover_assign(RaftXactId xact_id, uint64 index)
+{
+	HandoverSlot *slot;
+	PGPROC	   *proc = NULL;
+
+	SpinLockAcquire(&shared->mutex);
+	slot = handover_slot_in(HANDOVER_IDLE);
+	if (slot != NULL && handover_slot_of(xact_id) == NULL)
+	{
+		slot->state = HANDOVER_APPLYING;
+		slot->xact_id = xact_id;
+		slot->index = index;
+		proc = slot->proc;
+	}
+	SpinLockRelease(&shared->mutex);
+	if (proc != NULL)
+		SetLatch(&proc->procLatch);
+	return proc != NULL;
+}
 
 HandoverState
 handover_find(RaftXactId xact_id, PGPROC **proc)

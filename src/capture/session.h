@@ -39,6 +39,10 @@ extern int	quorum_row_locks;
 extern int	quorum_mixed_transactions;
 extern int	quorum_replicate_ddl;
 extern int	quorum_apply_ahead_size_kb;
+extern int	quorum_max_parallel_apply_workers;
+
+#define MAX_PARALLEL_APPLY_WORKERS 16
+
 extern int	quorum_max_transaction_size_kb;
 extern int	quorum_max_unsent_kb;
 extern bool quorum_debug_apply_hold;

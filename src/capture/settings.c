@@ -21,6 +21,7 @@ int			quorum_max_ddl_lock_timeout_ms = 600000;
 int			quorum_row_locks = QUORUM_ROW_LOCKS_CERTIFIED;
 int			quorum_mixed_transactions = QUORUM_MIXED_ERROR;
 int			quorum_replicate_ddl = QUORUM_DDL_ALL;
+int			quorum_max_parallel_apply_workers = 2;
 int			quorum_apply_ahead_size_kb = 2 * 1024;
 int			quorum_max_transaction_size_kb = 128 * 1024;
 int			quorum_max_unsent_kb = 10 * 1024 * 1024;
@@ -99,6 +100,11 @@ session_define_settings(void)
 							"Its COMMIT takes longer, and delays no other one. -1: never.",
 							&quorum_apply_ahead_size_kb, 2 * 1024, -1, MAX_KILOBYTES,
 							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_parallel_apply_workers",
+							"Workers that help the apply worker with a backlog of bulk changes.",
+							"They are taken from max_worker_processes while they are needed.",
+							&quorum_max_parallel_apply_workers, 2, 0, MAX_PARALLEL_APPLY_WORKERS,
+							PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_transaction_size",
 							"Largest write set of one transaction.",
 							NULL, &quorum_max_transaction_size_kb,

@@ -89,6 +89,25 @@ ws_read_key(const WsReader *rd, uint32_t i)
 	return key;
 }
 
+bool
+ws_keys_conflict(const WsReader *a, const WsReader *b)
+{
+	uint32_t	next = 0;		/* the first key of b that is not below a's */
+
+	for (uint32_t i = 0; i < a->nkeys; i++)
+	{
+		WsKey		key = ws_read_key(a, i);
+
+		while (next < b->nkeys && ws_read_key(b, next).key < key.key)
+			next++;
+		/* a key can be there twice, shared and exclusive */
+		for (uint32_t k = next; k < b->nkeys && ws_read_key(b, k).key == key.key; k++)
+			if (key.exclusive || ws_read_key(b, k).exclusive)
+				return true;
+	}
+	return false;
+}
+
 /* ---------- records ---------- */
 
 static bool

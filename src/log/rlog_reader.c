@@ -319,11 +319,18 @@ reader_read(RlogReader *r, uint64_t index, uint64_t limit, bool with_data, RlogR
 RlogStatus
 rlog_reader_get(RlogReader *r, uint64_t index, uint64_t limit, RlogRecord *rec, char *error)
 {
-	return reader_read(r, index, limit, true, rec, error);
+	RlogStatus	status = reader_read(r, index, limit, true, rec, error);
+
+	RLOG_ASSERT(status != RLOG_OK || r->next_index == index + 1);
+	return status;
 }
 
 RlogStatus
 rlog_reader_peek(RlogReader *r, uint64_t index, uint64_t limit, RlogRecord *rec, char *error)
 {
-	return reader_read(r, index, limit, false, rec, error);
+	RlogStatus	status = reader_read(r, index, limit, false, rec, error);
+
+	/* or reading the payload next would scan the segment from its start */
+	RLOG_ASSERT(status != RLOG_OK || r->next_index == index);
+	return status;
 }

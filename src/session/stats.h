@@ -37,6 +37,7 @@ typedef enum StatCounter
 	STAT_APPLIED_STATEMENTS,
 	STAT_APPLY_BUSY_US,
 	STAT_APPLY_COMMITS,			/* PostgreSQL transactions that carried them */
+	STAT_APPLIED_IN_PARALLEL,	/* entries that parallel workers committed */
 
 	/* the process that runs apply_watch (apply_conflict.c) */
 	STAT_SESSIONS_DOOMED,		/* sessions canceled */

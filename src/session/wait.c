@@ -105,7 +105,10 @@ node_wait_applied(uint64 index, int64 deadline_us)
 		exit_registered = true;
 	}
 	wait_enter(index);
-	node_wake_next_owner(0);	/* the Raft worker may have put that off (worker/pacing.c) */
+	/* the Raft worker may have put off this wake-up (worker/pacing.c) */
+	if (node_commit_index() > node_applied_index() &&
+		pg_atomic_read_u32(&node_shared->owner[(node_applied_index() + 1) % NODE_COMMIT_ORDER_RING]) == 0)
+		node_wake_proc(pg_atomic_read_u32(&node_shared->apply_proc));
 	PG_TRY();
 	{
 		applied = sleep_until_applied(index, deadline_us);

@@ -238,7 +238,9 @@ sub sample
 			$threads{$thread} = [ $kind, $ns / 1000, $switches ];
 		}
 	}
-	return { threads => \%threads, time => time, flushes => sum0(map { (split ' ', read_file($_))[15] // 0 } glob '/sys/block/*/stat') };
+	my %calls = (calls => 0, fdatasyncs => 0);    # of the whole machine, if run.sh runs perf
+	/,(\d+),,(raw_)?syscalls/ and $calls{ $2 ? 'calls' : 'fdatasyncs' } += $1 for split /\n/, read_file('calls');
+	return { %calls, threads => \%threads, time => time, flushes => sum0(map { (split ' ', read_file($_))[15] // 0 } glob '/sys/block/*/stat') };
 }
 
 # script: SQL for pgbench, or the name of a built-in one.
@@ -294,7 +296,7 @@ sub evaluate
 	{
 		my ($before, $after) = @$window{qw(before after)};
 
-		$result{flushes} += ($after->{flushes} - $before->{flushes}) / $count;
+		$result{$_} += ($after->{$_} - $before->{$_}) / $count for qw(flushes calls fdatasyncs);
 		while (my ($thread, $counters) = each %{ $after->{threads} })
 		{
 			my $earlier = $before->{threads}{$thread} // [ '', 0, 0 ];

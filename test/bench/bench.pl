@@ -148,6 +148,14 @@ $parts{cost} = sub {
 	printf "\nDisk cache flushes per commit: %.2f and %.2f.\n", map { $_->{flushes} } @sides;
 };
 
+$parts{calls} = sub {
+	my @sides = sustained(update('hot'), 16);
+
+	header('per commit', 'pg_quorum', 'native', 'ratio', '');
+	ratio('system calls, with those of pgbench', 'calls', '', @sides);
+	ratio('fdatasync', 'fdatasyncs', '', @sides);
+};
+
 $parts{larger} = sub {
 	header('', 'pg_quorum', 'native', 'ratio', 'goal');
 	tpcb_tables($_) for quorum(), native();

@@ -10,7 +10,7 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 parts='goals cost members larger apply locks'
-[ "${BENCH:-}" != full ] || parts+=' limits async reads galera scaling'
+[ "${BENCH:-}" != full ] || parts+=' limits async reads galera scaling calls'
 parts=${PARTS:-$parts}
 
 case "${BENCH:-} $parts" in
@@ -21,7 +21,14 @@ case "${BENCH:-} $parts" in
 esac
 bench_begin bench bench.pl
 {
-	as_server env PATH="$bin:$PATH" PARTS="${parts/locks/}" perl bench.pl
+	as_server env PATH="$bin:$PATH" PARTS="$(sed 's/locks//; s/calls//' <<<"$parts")" perl bench.pl
+	# by itself: counting slows every system call down
+	if [[ $parts == *calls* && $EUID = 0 ]]; then
+		command -v perf >/dev/null || install_packages linux-perf >&2
+		perf stat -a -I 50 -x, -o calls -e raw_syscalls:sys_enter,syscalls:sys_enter_fdatasync &
+		as_server env PATH="$bin:$PATH" PARTS=calls perl bench.pl
+		kill $!
+	fi
 	if [[ $parts == *locks* ]]; then
 		[ "${BENCH:-}" = full ] || export KINDS=${KINDS:-quorum quorum-leader redlock} SECONDS_EACH=${SECONDS_EACH:-1}
 		"$repo/test/bench/locks.sh"

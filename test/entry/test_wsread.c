@@ -418,9 +418,36 @@ test_limits(void)
 	refused(&p, true);
 }
 
+/* All pairs of write sets over two keys. Bits 0 and 2 of a set are shared uses, 1 and 3 exclusive ones. */
+static void
+test_keys_conflict(void)
+{
+	Payload		sets[16] = {0};
+	WsReader	readers[16];
+
+	for (int set = 0; set < 16; set++)
+	{
+		WsKey		keys[4];
+		uint32_t	n = 0;
+
+		for (int bit = 0; bit < 4; bit++)
+			if (set >> bit & 1)
+				keys[n++] = (WsKey) {.key = bit / 2, .exclusive = bit % 2};
+		put_header(&sets[set], keys, n, 0);
+		CHECK(ws_read_open(&readers[set], sets[set].data, sets[set].len));
+	}
+	for (int a = 0; a < 16; a++)
+		for (int b = 0; b < 16; b++)
+			CHECK(ws_keys_conflict(&readers[a], &readers[b]) ==
+				  (((a & 3) && (b & 3) && ((a | b) & 2)) || ((a & 12) && (b & 12) && ((a | b) & 8))));
+	for (int set = 0; set < 16; set++)
+		payload_free(&sets[set]);
+}
+
 void
 test_wsread(void)
 {
+	test_keys_conflict();
 	test_everything();
 	test_cut();
 	test_scribbled();

@@ -16,6 +16,8 @@ reads_back(DiskEnv *de, uint64_t first, uint64_t last, uint64_t term)
 
 	for (uint64_t i = first; i <= last; i++)
 	{
+		CHECK_EQ(rlog_reader_peek(reader, i, last, &rec, last_error), RLOG_OK);
+		CHECK(rec.index == i && rec.data == NULL && rec.len == i * 37 % 900);
 		CHECK_EQ(rlog_reader_get(reader, i, last, &rec, last_error), RLOG_OK);
 		CHECK(is_record(&rec, i, term, (uint32_t) (i * 37 % 900)));
 	}

@@ -1,0 +1,126 @@
+# A backlog of bulk changes is applied by several processes (src/applier/apply_parallel.c), and
+# runs of inserts in bulk. An index function holds up row 1 for as long as a file exists.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 3)->found;
+my $origin = $c->wait_for_leader;
+my ($late) = $c->others($origin);
+my $hold = $late->data_dir . '/hold';
+my $WORKERS = q(FROM pg_stat_activity WHERE backend_type = 'pg_quorum parallel apply worker');
+
+$origin->safe_psql($db, q(
+	SELECT quorum.add_database();
+	CREATE FUNCTION held(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
+	BEGIN
+		WHILE n = 1 AND (pg_stat_file('hold', true)).size IS NOT NULL LOOP
+			PERFORM pg_sleep(0.02);
+		END LOOP;
+		RETURN n;
+	END $$;
+	CREATE TABLE t (id int PRIMARY KEY, n int, filler text DEFAULT repeat('x', 400));
+	CREATE INDEX ON t (held(id));
+	CREATE TABLE keyless (LIKE t INCLUDING DEFAULTS);
+	CREATE TABLE parts (LIKE t INCLUDING DEFAULTS, PRIMARY KEY (id)) PARTITION BY RANGE (id);
+	CREATE TABLE low PARTITION OF parts FOR VALUES FROM (0) TO (175);
+	CREATE TABLE high PARTITION OF parts DEFAULT));
+
+sub fill { return "INSERT INTO $_[0] SELECT g, 0 FROM generate_series($_[1] * 50 + 1, $_[1] * 50 + 50) g"; }
+sub change { return "UPDATE $_[0] SET n = n + 1, filler = repeat(md5(filler), 13) WHERE (id - 1) / 50 = $_[1]"; }
+sub in_parallel { return $late->safe_psql($db, 'SELECT applied_in_parallel FROM quorum.stat_replication'); }
+
+sub hold_apply
+{
+	my ($value) = @_;
+
+	$late->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $value; SELECT pg_reload_conf()");
+	$c->wait_until('the setting is loaded', sub { $c->ask($late, 'SHOW quorum.debug_apply_hold') eq $value });
+}
+
+# One transaction for each statement.
+sub backlog
+{
+	hold_apply('on');
+	$origin->safe_psql($db, join ";\n", @_);
+	hold_apply('off');
+}
+
+sub all_equal
+{
+	$c->settle;
+	$c->tables_equal([qw(t keyless parts)], $_[0]);
+}
+
+sub start_workers
+{
+	my $before = in_parallel();
+
+	$c->wait_until('parallel workers have committed', sub {
+		backlog('TRUNCATE t', map { fill('t', $_) } 100 .. 139);
+		$c->settle;
+		return in_parallel() > $before;
+	});
+}
+
+# Returns while the first entry of a backlog is held up, and a worker has a later one.
+sub workers_wait
+{
+	$c->wait_until('a parallel worker has an open transaction', sub {
+		unlink $hold;
+		start_workers();
+		append_to_file($hold, '');
+		backlog(map { fill('t', $_) } 0 .. 39);
+		return QuorumCluster::poll(sub { $c->ask($late, "SELECT count(backend_xid) $WORKERS") }, 2);
+	});
+}
+
+workers_wait();
+is($c->ask($late, 'SELECT count(*) FROM t WHERE id <= 2000'), 0, 'no entry is visible before its predecessor');
+unlink $hold;
+all_equal('independent entries');
+
+backlog(map { change('t', int rand 3) } 1 .. 40);
+all_equal('entries that change the same rows');
+
+backlog(map { fill('keyless', $_), change('keyless', $_), fill('parts', $_), change('parts', $_) } 0 .. 14);
+all_equal('rows that the previous entry inserts, with and without a key');
+
+backlog(map { fill('t', $_), "ALTER TABLE t ADD c$_ int DEFAULT 1", fill('t', $_ + 10), "ALTER TABLE t DROP c$_" } 40 .. 46);
+all_equal('schema changes in between');
+
+backlog(q(INSERT INTO t SELECT g, NULL, (SELECT string_agg(md5(g || '/' || i), '') FROM generate_series(1, g % 200) i)
+	FROM generate_series(10001, 10450) g), 'BEGIN', fill('t', 300), change('t', 300), fill('t', 301), 'COMMIT');
+all_equal('bulk inserts with NULLs and TOAST, and rows that their transaction changes again');
+is($c->ask($late, 'SET enable_seqscan = off; SELECT count(*) FROM t WHERE held(id) > 10000'), 550, 'they are indexed');
+
+start_workers();
+my $session = $c->session($late);
+$session->query_safe('BEGIN; UPDATE t SET n = -1 WHERE id BETWEEN 5051 AND 5150');
+backlog(map { change('t', $_) } 100 .. 139);
+all_equal('a local transaction has locked rows');
+$session->quit;
+
+workers_wait();
+$late->safe_psql($db, "SELECT pg_terminate_backend(pid) $WORKERS");
+unlink $hold;
+all_equal('parallel workers are terminated');
+
+workers_wait();
+$late->safe_psql($db, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'));
+unlink $hold;
+all_equal('the apply worker is terminated');
+
+workers_wait();
+$c->kill9($late);
+unlink $hold;
+$c->restart($late);
+all_equal('the server is killed');
+
+unlike(slurp_file($late->logfile), qr/could not apply entry|leak/, 'no entry has failed');
+$c->comes_to_be($late, "SELECT count(*) $WORKERS", 0, 'idle workers exit');
+done_testing();
