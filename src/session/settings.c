@@ -29,7 +29,7 @@ int			quorum_max_log_size_mb = 4096;
 int			quorum_max_write_sets_mb = 1024;
 int			quorum_max_write_sets_per_role_mb = 512;
 int			quorum_commit_timeout_ms = 30000;
-int			quorum_idle_member_delay_ms = 10;
+int			quorum_idle_member_delay_ms = 25;
 bool		quorum_leader_lease = false;
 
 static const struct config_enum_entry ssl_options[] = {
@@ -160,7 +160,7 @@ node_define_settings(void)
 	DefineCustomIntVariable("quorum.idle_member_delay",
 							"How long entries are collected, under load, for a member without clients.",
 							"0 sends and applies each entry at once.",
-							&quorum_idle_member_delay_ms, 10, 0, 1000,
+							&quorum_idle_member_delay_ms, 25, 0, 1000,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomBoolVariable("quorum.leader_lease",
 							 "Strong reads on the leader without a round trip.",
