@@ -260,7 +260,7 @@ sub wait_connected
 	for my $load (@_)
 	{
 		poll('the clients are connected', sub {
-			die "pgbench has ended before all clients were connected\n" if time > $load->{ends};
+			die "pgbench has ended before all clients were connected\n" unless readlink "/proc/$load->{pid}/exe";
 			return grep({ (readlink($_) // '') =~ /^socket/ } glob "/proc/$load->{pid}/fd/*") >= $load->{clients};
 		});
 	}

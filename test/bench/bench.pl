@@ -126,6 +126,24 @@ sub tpcb_tables
 	catch_up($cluster);
 }
 
+sub apply_backlog
+{
+	my ($workers) = @_;
+	my ($leader, $late, $other) = @{ quorum() };
+	my $set = sub { sql($late, "ALTER SYSTEM SET quorum.$_[0]", 'SELECT pg_reload_conf()') };
+
+	tpcb_tables($quorum);
+	$set->($_) for "max_parallel_apply_workers = $workers", 'debug_apply_hold = on';
+	sql($leader, map { "UPDATE pgbench_accounts SET abalance = 2 WHERE aid BETWEEN ${_}000 AND ${_}999" } 1 .. 300);
+	catch_up([ $leader, $other ]);
+	my $begun = time;
+	$set->('debug_apply_hold = off');
+	sql($late, 'SET quorum.read_consistency = strong', 'SELECT FROM hot LIMIT 1');
+	my $result = { tps => 300 / (time - $begun) };
+	$set->('max_parallel_apply_workers = DEFAULT');
+	return $result;
+}
+
 my %parts;
 
 $parts{goals} = sub {
@@ -175,7 +193,7 @@ $parts{members} = sub {
 };
 
 $parts{apply} = sub {
-	header('at full load', 'commits/s', 'seconds behind at the end', 'apply worker busy, %', "sessions' CPU / one apply worker's");
+	header('at full load', 'commits/s', 'seconds behind at the end', 'applying, % of a core on each', "sessions' CPU / a follower's");
 	tpcb_tables(quorum());
 	for ([ 'UPDATE', update('hot'), 64 ], [ 'INSERT', $INSERT, 64 ], [ 'tpcb-like', 'tpcb-like', 16 ],
 		[ 'INSERT of 1,000 rows', inserts('grow', 1000, 40), 4 ],
@@ -205,6 +223,8 @@ $parts{limits} = sub {
 	my $no_idle = on_leader($quorum, update('hot'), 16);
 	push @{ $no_idle->{loads} }, map { [ $_, "$READ;\n\\sleep 50 ms\nSELECT 1", 1 ] } @$quorum[ 1, 2 ];
 	ratio('UPDATE on three members; on the leader, with a reader on each follower', 'tps', '', turns(spread(), $no_idle));
+	ratio('a follower catching up on bulk updates, in parallel; with one process', 'tps', '',
+		compare(sub { apply_backlog(2) }, sub { apply_backlog(0) }));
 	ratio('COPY of 1M rows, not applied ahead; native', 'tps', '',
 		compare(sub { copy_rows($quorum, "SET quorum.apply_ahead_size = '1GB'") }, sub { copy_rows($native) }));
 };
