@@ -221,6 +221,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 		batch->has_effect = true;
 		return;
 	}
+	entry_callbacks.flush();
 	if (!ws_read_open(&rd, entry->data, entry->len))
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
@@ -374,6 +375,7 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 		if (batch->bytes >= BATCH_BYTES)
 			batch->closed = true;
 	}
+	entry_callbacks.flush();
 	apply_rows_end();
 	PopActiveSnapshot();
 	if (batch->has_effect)

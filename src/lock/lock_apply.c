@@ -53,6 +53,7 @@
 #define PRUNE_MORE		2		/* rows deleted beyond those that were added */
 #define PRUNE_AGED_EVERY 64		/* entries of the log between two looks at ages */
 #define PRUNE_AGED_ROWS 256
+#define DEFERRED_ROWS	128
 
 static LkState *state = NULL;
 static bool in_machine = false; /* an error now leaves the machine unusable */
@@ -137,23 +138,80 @@ insert_row(LockTable table, Datum *values, bool *nulls)
 	CommandCounterIncrement();
 }
 
+/*
+ * A row of lock_grant or lock_memory that is not inserted yet. In a batch of entries most are
+ * deleted again before the transaction ends, and never reach the table.
+ */
+typedef struct DeferredRow
+{
+	LockTable	table;
+	LkGrantInfo grant;
+	Datum		values[Natts_grant];	/* they point into the transaction's memory */
+	bool		nulls[Natts_grant];
+} DeferredRow;
+
+StaticAssertDecl((int) Natts_memory <= (int) Natts_grant, "DeferredRow holds rows of both tables");
+
+static DeferredRow deferred[DEFERRED_ROWS];
+static int	ndeferred = 0;
+static int64 deferred_since_us;	/* by the log's timestamps */
+
+static void
+insert_deferred_rows(void)
+{
+	for (int i = 0; i < ndeferred; i++)
+		insert_row(deferred[i].table, deferred[i].values, deferred[i].nulls);
+	ndeferred = 0;
+}
+
+static DeferredRow *
+defer_row(LockTable table, const LkGrantInfo *grant, Datum key)
+{
+	DeferredRow *row;
+
+	if (ndeferred == DEFERRED_ROWS)
+		insert_deferred_rows();
+	row = &deferred[ndeferred++];
+	*row = (DeferredRow) {.table = table, .grant = *grant};
+	row->values[Anum_key - 1] = key;
+	row->values[Anum_key_type - 1] = Int16GetDatum(grant->key_type);
+	row->values[Anum_token - 1] = Int64GetDatum((int64) grant->token);
+	row->values[Anum_mode - 1] = Int16GetDatum(grant->mode);
+	return row;
+}
+
+/* Drops the grant's own row from lock_grant, or from lock_memory those that it makes stale. Returns how many. */
+static int
+drop_deferred_rows(LockTable table, const LkGrantInfo *grant)
+{
+	int			before = ndeferred;
+
+	ndeferred = 0;
+	for (int i = 0; i < before; i++)
+	{
+		const LkGrantInfo *other = &deferred[i].grant;
+		bool		affected = table == LOCK_GRANT ? other->token == grant->token :
+			other->mode == LK_EXCLUSIVE || grant->mode == LK_EXCLUSIVE;
+
+		if (deferred[i].table != table || !affected || other->key_type != grant->key_type ||
+			other->len != grant->len || memcmp(other->key, grant->key, grant->len) != 0)
+			deferred[ndeferred++] = deferred[i];
+	}
+	return before - ndeferred;
+}
+
 static void
 insert_grant(const LkGrantInfo *grant, Datum key)
 {
-	Datum		values[Natts_grant];
-	bool		nulls[Natts_grant] = {false};
+	DeferredRow *row = defer_row(LOCK_GRANT, grant, key);
 
-#define SET(column, datum) values[Anum_grant_ ## column - 1] = (datum)
-	values[Anum_key - 1] = key;
-	values[Anum_key_type - 1] = Int16GetDatum(grant->key_type);
-	values[Anum_token - 1] = Int64GetDatum((int64) grant->token);
-	values[Anum_mode - 1] = Int16GetDatum(grant->mode);
+#define SET(column, datum) row->values[Anum_grant_ ## column - 1] = (datum)
 	SET(node, Int64GetDatum(grant->owner.node));
 	SET(incarnation, Int64GetDatum(grant->owner.incarnation));
 	SET(session, Int64GetDatum((int64) grant->owner.session));
 	SET(pid, Int64GetDatum(grant->owner.pid));
 	SET(lease, uuid_datum(grant->owner.lease));
-	nulls[Anum_grant_lease - 1] = grant->owner.kind != LK_OWNER_LEASE;
+	row->nulls[Anum_grant_lease - 1] = grant->owner.kind != LK_OWNER_LEASE;
 	SET(request_node, Int64GetDatum(grant->request.node));
 	SET(request_incarnation, Int64GetDatum(grant->request.incarnation));
 	SET(request_counter, Int64GetDatum((int64) grant->request.counter));
@@ -164,7 +222,6 @@ insert_grant(const LkGrantInfo *grant, Datum key)
 	SET(acquired, TimestampTzGetDatum((TimestampTz) grant->acquired_us));
 	SET(role, Int64GetDatum((int64) grant->owner.role));
 #undef SET
-	insert_row(LOCK_GRANT, values, nulls);
 }
 
 /* The row of a grant; NULL when there is none, which the machine rules out. */
@@ -253,16 +310,10 @@ forget_stale(const LkGrantInfo *grant, Datum key)
 static void
 lock_apply_remember(const LkGrantInfo *grant, Datum key, uint64 index, RaftTimestamp timestamp)
 {
-	Datum		values[Natts_memory];
-	bool		nulls[Natts_memory] = {false};
+	DeferredRow *row = defer_row(LOCK_MEMORY, grant, key);
 
-	values[Anum_key - 1] = key;
-	values[Anum_key_type - 1] = Int16GetDatum(grant->key_type);
-	values[Anum_token - 1] = Int64GetDatum((int64) grant->token);
-	values[Anum_mode - 1] = Int16GetDatum(grant->mode);
-	values[Anum_memory_released - 1] = Int64GetDatum((int64) index);
-	values[Anum_memory_released_at - 1] = TimestampTzGetDatum((TimestampTz) timestamp.physical_us);
-	insert_row(LOCK_MEMORY, values, nulls);
+	row->values[Anum_memory_released - 1] = Int64GetDatum((int64) index);
+	row->values[Anum_memory_released_at - 1] = TimestampTzGetDatum((TimestampTz) timestamp.physical_us);
 	memory_rows++;
 }
 
@@ -508,7 +559,8 @@ static void
 grant_is_over(const Change *change, Datum key, const LkRecord *rec, uint64 index, int n,
 			  RaftTimestamp timestamp)
 {
-	delete_grant(&change->grant, key);
+	if (drop_deferred_rows(LOCK_GRANT, &change->grant) == 0)
+		delete_grant(&change->grant, key);
 	lock_apply_remember(&change->grant, key, index, timestamp);
 	if (is_loss(change->reason))
 		insert_loss(&change->grant, key, change->reason, rec, index, n, timestamp);
@@ -532,12 +584,14 @@ lock_apply_perform(const Changes *changes, const LkRecord *rec, uint64 index, Ra
 		switch (change->kind)
 		{
 			case LK_GRANTED:
+				memory_rows -= drop_deferred_rows(LOCK_MEMORY, &change->grant);
 				forget_stale(&change->grant, key);
 				insert_grant(&change->grant, key);
 				if (change->grant.key_type == LK_KEY_ELECTION)
 					election_notify(key, change->grant.token);
 				break;
 			case LK_COUNTED:
+				insert_deferred_rows();
 				update_count(&change->grant, key);
 				break;
 			case LK_GONE:
@@ -580,6 +634,13 @@ apply_entry(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const voi
 	if (loss_rows < 0)
 		loss_rows = count_rows(LOCK_LOSS);
 
+	/* prune_memory() has to find the same rows on all members, however they batch */
+	if (ndeferred == 0 || (int64) timestamp.physical_us - deferred_since_us >= MEMORY_AGE_US)
+	{
+		insert_deferred_rows();
+		deferred_since_us = (int64) timestamp.physical_us;
+	}
+
 	in_machine = true;
 	lk_commit(state, node_applied_index());
 	status = lk_append(state, index, xact_id, (int64) timestamp.physical_us, data, len, 0,
@@ -611,6 +672,7 @@ lock_apply_forget(void)
 		lk_free(state);
 	state = NULL;
 	in_machine = false;
+	ndeferred = 0;
 	memory_rows = -1;
 	loss_rows = -1;
 }
@@ -621,6 +683,7 @@ lock_apply_install(void)
 	entry_callbacks = (EntryCallbacks) {
 		.is_theirs = lk_is_lock,
 		.apply = apply_entry,
+		.flush = insert_deferred_rows,
 		.forget = lock_apply_forget,
 		.hand_over = hand_over,
 		.hand_over_wanted = lock_hand_over_wanted,

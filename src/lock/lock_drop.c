@@ -136,9 +136,7 @@ lock_drop_wait(dsa_pointer dp, int64 deadline_us, bool interruptible)
 				break;
 			if (deadline_us != 0)
 				left_us = Min(left_us, deadline_us - node_monotonic_us());
-			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-							 (long) Max(left_us / 1000, 1), PG_WAIT_EXTENSION);
-			ResetLatch(MyLatch);
+			(void) node_sleep_until(node_monotonic_us() + left_us, QUORUM_WAIT_COMMIT);
 			if (interruptible)
 				CHECK_FOR_INTERRUPTS();
 		}
