@@ -64,7 +64,8 @@ $c->wait_until('the load goes on', sub { $c->acknowledged($load) > $done + 50 })
 # again and again, of the table that is written most
 for my $round (1 .. 5)
 {
-	$c->behind_the_back($two, q(UPDATE load_counter SET v = v + 1000000 WHERE id = 3; DELETE FROM load WHERE n % 7 = 3));
+	# the hot row last: a transaction that holds it during the scan is aborted every time
+	$c->behind_the_back($two, q(DELETE FROM load WHERE n % 7 = 3; UPDATE load_counter SET v = v + 1000000 WHERE id = 3));
 	resync($c->node(1 + $round % 3), q('load_counter', 'n3', 'n2'), "round $round: a hot table");
 	resync($c->node(1 + $round % 3), q('load', 'n1', 'n2'), "round $round: a growing table");
 }
