@@ -5,7 +5,7 @@
  *		sequence_blocks.h.
  *
  * A claim takes as many values as will last WAITS times as long as a session waits for a
- * claim, at most twice the last one: the first has a single value. So a sequence that is used
+ * claim (BUSY_US once blocks are large), at most twice the last one: the first has a single value. So a sequence that is used
  * now and then has no gaps, whichever member its values are drawn on, and one that is used
  * all the time is hardly ever waited for. What a member leaves unused is never more than
  * what it has drawn just before.

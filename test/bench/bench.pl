@@ -13,6 +13,7 @@ use Time::HiRes qw(time);
 my $full = ($ENV{BENCH} // '') eq 'full';
 my $seconds = $ENV{SECONDS_EACH} // 2;
 my $rounds = $ENV{ROUNDS} // ($full ? 5 : 3);
+my $turn_seconds = $seconds * max(1, 2 * $rounds - 4);
 my $ROWS = 10_000;
 
 my $ID = "\\set id random(1, $ROWS)\n";
@@ -57,7 +58,7 @@ sub compare
 }
 
 sub on_leader { my $cluster = shift; return { cluster => $cluster, loads => [ [ $cluster->[0], @_ ] ] }; }
-sub turns { return take_turns($seconds * max(1, 2 * $rounds - 4), @_); }
+sub turns { return take_turns($turn_seconds, @_); }
 
 # pg_quorum and native replication under this load; measured once for all parts.
 my %measured;
@@ -98,9 +99,10 @@ sub spread
 
 sub reads
 {
-	my ($server, $level) = @_;
+	my ($server, $level, $length) = @_;
 
-	return turns({ cluster => quorum(), loads => [ [ $server, $READ, 16 ] ], options => "-c quorum.read_consistency=$level" },
+	return take_turns($length // $turn_seconds,
+		{ cluster => quorum(), loads => [ [ $server, $READ, 16 ] ], options => "-c quorum.read_consistency=$level" },
 		on_leader(native(), $READ, 16));
 }
 
@@ -136,6 +138,7 @@ sub apply_backlog
 	$set->($_) for "max_parallel_apply_workers = $workers", 'debug_apply_hold = on';
 	sql($leader, map { "UPDATE pgbench_accounts SET abalance = 2 WHERE aid BETWEEN ${_}000 AND ${_}999" } 1 .. 300);
 	catch_up([ $leader, $other ]);
+	run('sync');
 	my $begun = time;
 	$set->('debug_apply_hold = off');
 	sql($late, 'SET quorum.read_consistency = strong', 'SELECT FROM hot LIMIT 1');
@@ -222,7 +225,13 @@ $parts{limits} = sub {
 	}
 	my $no_idle = on_leader($quorum, update('hot'), 16);
 	push @{ $no_idle->{loads} }, map { [ $_, "$READ;\n\\sleep 50 ms\nSELECT 1", 1 ] } @$quorum[ 1, 2 ];
-	ratio('UPDATE on three members; on the leader, with a reader on each follower', 'tps', '', turns(spread(), $no_idle));
+	my ($spread, $leader_only, $with_readers) = turns(spread(), on_leader($quorum, update('hot'), 16), $no_idle);
+	ratio('UPDATE on three members; on the leader, with a reader on each follower', 'tps', '', $spread, $with_readers);
+	ratio("... against the leader alone, CPU us per commit: $_", "cpu $_", '', $spread, $leader_only) for qw(sessions replication apply);
+	my $alone = with_tables(make_quorum(1));
+	ratio('strong reads in a cluster of one; plain reads', 'tps', '',
+		turns({ %{ on_leader($alone, $READ, 16) }, options => '-c quorum.read_consistency=strong' }, on_leader($native, $READ, 16)));
+	stop_cluster($alone);
 	ratio('a follower catching up on bulk updates, in parallel; with one process', 'tps', '',
 		compare(sub { apply_backlog(2) }, sub { apply_backlog(0) }));
 	ratio('COPY of 1M rows, not applied ahead; native', 'tps', '',
@@ -238,7 +247,7 @@ $parts{reads} = sub {
 		sql($_, 'ALTER SYSTEM SET quorum.leader_lease = on', 'SELECT pg_reload_conf()') for $level eq 'lease' ? @$quorum : ();
 		for my $server ($leader, $follower)
 		{
-			ratio("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps', '', reads($server, $level =~ s/lease/strong/r));
+			ratio("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps', '', reads($server, $level =~ s/lease/strong/r, $seconds));
 		}
 	}
 	sql($_, 'ALTER SYSTEM RESET quorum.leader_lease', 'SELECT pg_reload_conf()') for @$quorum;

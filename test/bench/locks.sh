@@ -8,13 +8,13 @@
 # reported, so that a machine that slows down slows all. lockload.c and
 # lockload.go say how it is measured. Clients are spread over the servers; for
 # pg_quorum there is a second row with all of them on the leader, for etcd too.
-#	SECONDS_EACH	length of one measurement (3)
+#	SECONDS_EACH	length of one measurement (2)
 #	ROUNDS		measurements of each kind (3)
 #	KINDS		which of "advisory quorum quorum-leader etcd etcd-leader redlock" (all)
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-seconds=${SECONDS_EACH:-3}
+seconds=${SECONDS_EACH:-2}
 rounds=${ROUNDS:-3}
 kinds=${KINDS:-advisory quorum quorum-leader etcd etcd-leader redlock}
 

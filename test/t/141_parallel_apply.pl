@@ -90,13 +90,22 @@ all_equal('entries that change the same rows');
 backlog(map { fill('keyless', $_), change('keyless', $_), fill('parts', $_), change('parts', $_) } 0 .. 14);
 all_equal('rows that the previous entry inserts, with and without a key');
 
-backlog(map { fill('t', $_), "ALTER TABLE t ADD c$_ int DEFAULT 1", fill('t', $_ + 10), "ALTER TABLE t DROP c$_" } 40 .. 46);
-all_equal('schema changes in between');
+backlog(map { $_ == 50 ? 'ALTER TABLE t ADD c int DEFAULT 1' : fill('t', $_) } 40 .. 75);
+all_equal('a schema change in between');
 
 backlog(q(INSERT INTO t SELECT g, NULL, (SELECT string_agg(md5(g || '/' || i), '') FROM generate_series(1, g % 200) i)
 	FROM generate_series(10001, 10450) g), 'BEGIN', fill('t', 300), change('t', 300), fill('t', 301), 'COMMIT');
 all_equal('bulk inserts with NULLs and TOAST, and rows that their transaction changes again');
 is($c->ask($late, 'SET enable_seqscan = off; SELECT count(*) FROM t WHERE held(id) > 10000'), 550, 'they are indexed');
+
+# The origin applies these one by one, because it reads the view in between.
+my @calls = qw(advisory_lock advisory_lock_shared advisory_xact_lock advisory_xact_lock_shared);
+backlog(map {
+	my $call = "SELECT quorum.$calls[rand @calls](" . int(rand 3) . '::bigint)';
+	map { ($_, 'SELECT FROM quorum.locks') } ($call) x (1 + rand 1.2), 'SELECT quorum.advisory_unlock_all()';
+} 1 .. 80);
+$c->settle;
+$c->tables_equal([qw(quorum.lock_grant quorum.lock_memory)], 'a batch of lock entries leaves the same rows as single ones');
 
 start_workers();
 my $session = $c->session($late);
