@@ -7,6 +7,10 @@
  */
 #include "postgres.h"
 
+/* for HMAC_CTX; pg_config.h says the same if the server was built with OpenSSL */
+#ifndef OPENSSL_API_COMPAT
+#define OPENSSL_API_COMPAT 0x10101000L
+#endif
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
