@@ -48,10 +48,12 @@ enum
 	COLUMN_STATE
 };
 
+/* An acceptor that knows no voters yet, or is no member any more, answers with NULLs. */
 static bool
 acceptor_agreed(const MemberAnswer *answer)
 {
 	return answer->rows != NULL && answer->rows->n == 1 &&
+		member_value(answer->rows, 0, COLUMN_NODE_ID) != NULL && member_value(answer->rows, 0, COLUMN_OK) != NULL &&
 		strcmp(member_value(answer->rows, 0, COLUMN_OK), "t") == 0;
 }
 

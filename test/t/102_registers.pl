@@ -13,6 +13,13 @@ my ($one, $two, $three) = $c->nodes;
 
 sub get { return $_[0]->safe_psql($db, "SELECT value, version FROM quorum.register_get('$_[1]')") }
 
+# an acceptor that has not applied the first set of voters yet
+$three->safe_psql($db, 'ALTER SYSTEM SET quorum.debug_apply_hold = on; SELECT pg_reload_conf()');
+$c->wait_until('the setting is loaded', sub { $c->ask($three, 'SHOW quorum.debug_apply_hold') eq 'on' });
+is($one->safe_psql($db, q(SELECT max(quorum.register_set('first', '1')) FROM generate_series(1, 20))), 20, 'one acceptor lags');
+$three->safe_psql($db, 'ALTER SYSTEM RESET quorum.debug_apply_hold; SELECT pg_reload_conf()');
+$c->settle;
+
 is(get($one, 'a'), '|0', 'never set');
 is($two->safe_psql($db, q(SELECT quorum.register_set('a', '{"on": true}'))), '1', 'set on one member');
 is(get($three, 'a'), '{"on": true}|1', 'and read on another at once');
@@ -81,6 +88,7 @@ chomp $gap;
 like($gap, qr/^\d+$/, 'writes went on') or diag($gap_err);
 diag("registers while the leader is killed: longest gap between two writes $gap ms");
 is(get($far, 'n'), '61|62', 'read on the other member');
+$near->safe_psql($db, q(SELECT quorum.register_set('on two', '7')));
 $c->kill9($far);
 my ($state, undef, $err) = $c->try_sql($near, q(SELECT quorum.register_set('n', '0')));
 is($state, '55000', 'no majority: nothing was changed') or diag($err);
@@ -96,7 +104,8 @@ $c->join_node($four, $near);
 $c->settle;
 my $config = 'SELECT cardinality(new_voters), old_voters = new_voters FROM quorum.register_config';
 $c->comes_to_be($four, $config, '4|t', 'the new member counts as a voter of registers');
-is($four->safe_psql($db, q(SELECT value FROM quorum.registers WHERE name = 'n')), '61', 'it has received them');
+cmp_ok(scalar(grep { $_->safe_psql($db, q(SELECT value FROM quorum.registers WHERE name = 'on two')) eq '7' } $c->nodes), '>=', 3,
+	'a majority of the four has what two had');
 $near->safe_psql($db, sprintf q(SELECT quorum.remove_member('%s')), $leader->name);
 $c->remove_node($leader);
 $c->comes_to_be($four, $config, '3|t', 'a removed member does not');
