@@ -81,6 +81,7 @@ listen_addresses = ''
 unix_socket_directories = '$work'
 unix_socket_permissions = 0700
 shared_buffers = 64MB
+quorum.cluster_advisory_locks = off
 quorum.node_name = 'n$n'
 quorum.address = '127.0.0.1:${raft[$n]}'
 CONF

@@ -9,6 +9,8 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
+plan skip_all => 'this server was built without SSL' unless `pg_config --configure` =~ /--with-(ssl=)?openssl/;
+
 my $db = $QuorumCluster::DB;
 my $pem = PostgreSQL::Test::Utils::tempdir() . '/server';
 system_or_bail(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test),
