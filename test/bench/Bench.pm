@@ -330,6 +330,8 @@ sub take_turns
 	my ($seconds, @sides) = @_;
 	my ($TURN, $WARM_UP) = (0.25, 5);
 	my $signal = sub { kill $_[0], map { $_->{pid} } @{ $_[1]{running} } };
+	# perl would wait at its exit for those that are stopped
+	local $SIG{__DIE__} = sub { $signal->('KILL', $_) for grep { $_->{running} } @sides };
 
 	for my $side (@sides)
 	{
@@ -353,7 +355,7 @@ sub take_turns
 		}
 	}
 	$signal->('ALRM', $_), $signal->('CONT', $_) for @sides;    # pgbench's own timer
-	return map { evaluate($_->{running}, @{ $_->{windows} }) } @sides;
+	return map { evaluate(delete $_->{running}, @{ $_->{windows} }) } @sides;
 }
 
 # All clients on the first server. Adds lag, in seconds.
