@@ -604,6 +604,7 @@ hooks_committed(void)
 	index = commit_committed();
 	if (index != 0)
 		write_level_committed(index);
+	standby_transaction_end(index);
 	ddl_lock_transaction_end(index != 0);
 	refused_often_note(index != 0, false);
 	idempotency_committed(index != 0);
@@ -621,6 +622,7 @@ hooks_aborted(void)
 	ordercommit_aborted();
 	sequences_transaction_end(false);
 	refused_often_note(false, commit_has_lost());
+	standby_transaction_end(0);
 	ddl_lock_transaction_end(false);
 	forget_transaction();
 	token_aborted();

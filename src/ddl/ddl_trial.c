@@ -163,6 +163,7 @@ try_elsewhere(const StringInfoData *records)
 	MemberAnswer *answers;
 	int			nanswers;
 
+	standby_wait_for_catch_up();
 	initStringInfo(&sql);
 	/* the first call joins the lock group, which counts for locks that are acquired later */
 	appendStringInfo(&sql, "BEGIN; SELECT quorum._try_statements(0, ''); COMMIT; "

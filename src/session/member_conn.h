@@ -55,6 +55,7 @@ typedef struct MemberAnswer
 	char	   *message;
 	char	   *detail;			/* or NULL */
 	char	   *hint;			/* or NULL */
+	bool		declined;		/* an upload: its query returned no row */
 } MemberAnswer;
 
 /* ---------- one member ---------- */

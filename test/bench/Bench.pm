@@ -220,7 +220,7 @@ sub catch_up
 
 # --- load ---
 
-# Counters of each thread of the cluster: [ kind of process, CPU in us, context switches ].
+# Counters of each thread of the cluster: [ kind of process, CPU in us, context switches, data directory ].
 sub sample
 {
 	my %ours = map { $_->{data} => 1 } @{ $_[0] };
@@ -235,7 +235,7 @@ sub sample
 		for my $thread (glob "$process/task/*")
 		{
 			my ($ns, undef, $switches) = split ' ', read_file("$thread/schedstat") or next;
-			$threads{$thread} = [ $kind, $ns / 1000, $switches ];
+			$threads{$thread} = [ $kind, $ns / 1000, $switches, readlink("$process/cwd") // '' ];
 		}
 	}
 	my %calls = (calls => 0, fdatasyncs => 0);    # of the whole machine, if run.sh runs perf
@@ -267,11 +267,11 @@ sub wait_connected
 }
 
 # A window has two samples, and the times between which the load ran. Returns tps and
-# p99 (ms); and cpu, switches (also by kind of process) and flushes per transaction.
+# p99 (ms); and cpu, switches (also by kind of process), flushes and the busiest server's cpu per transaction.
 sub evaluate
 {
 	my ($loads, @windows) = @_;
-	my (@latencies, %result);
+	my (@latencies, %result, %by_server);
 	my $count = 1e-9;
 
 	for my $load (@$loads)
@@ -302,10 +302,11 @@ sub evaluate
 			my $earlier = $before->{threads}{$thread} // [ '', 0, 0 ];
 
 			$result{$_} += ($counters->[1] - $earlier->[1]) / $count for 'cpu', "cpu $counters->[0]";
+			$by_server{ $counters->[3] } += ($counters->[1] - $earlier->[1]) / $count;
 			$result{$_} += ($counters->[2] - $earlier->[2]) / $count for 'switches', "switches $counters->[0]";
 		}
 	}
-	return { %result, tps => $count / sum0(map { $_->{to} - $_->{from} } @windows),
+	return { %result, busiest => max(values %by_server), tps => $count / sum0(map { $_->{to} - $_->{from} } @windows),
 		p99 => ((sort { $a <=> $b } @latencies)[ 0.99 * @latencies ] // 0) / 1000 };
 }
 

@@ -108,13 +108,13 @@ sub reads
 
 sub copy_rows
 {
-	my ($cluster, @settings) = @_;
+	my ($cluster) = @_;
 
 	write_file('rows', join '', map { "$_\t1\tforty characters of text, more or less..\n" } 1 .. 1e6) unless -e 'rows';
 	sql($cluster->[0], 'CREATE TABLE copied (id int PRIMARY KEY, v int, filler text)');
 	run('sync');
 	my $begun = time;
-	sql($cluster->[0], @settings, '\copy copied from rows');
+	sql($cluster->[0], '\copy copied from rows');
 	my $result = { tps => 1e6 / (time - $begun), lag => catch_up($cluster) };
 	sql($cluster->[0], 'DROP TABLE copied');
 	return $result;
@@ -191,7 +191,9 @@ $parts{larger} = sub {
 
 $parts{members} = sub {
 	header('16 clients, per second', 'measured', 'compared with', 'ratio', 'goal');
-	ratio('UPDATE on three members; on the leader', 'tps', '>= 0.9', turns(spread(), on_leader(quorum(), update('hot'), 16)));
+	my @writes = turns(spread(), on_leader(quorum(), update('hot'), 16));
+	ratio('UPDATE on three members; on the leader', 'tps', '>= 0.9', @writes);
+	ratio('... CPU us per commit on the busiest member', 'busiest', '', @writes);
 	ratio('strong reads without a lease; plain reads', 'tps', '>= 0.7', reads(quorum()->[0], 'strong'));
 };
 
@@ -215,10 +217,11 @@ $parts{limits} = sub {
 	my ($plain, $logical) = (with_tables(make_plain()), make_logical((hot_table('hot'))[0]));
 
 	sql($logical->[0], (hot_table('hot'))[1]);
-	my ($base, @others) = turns(map { on_leader($_, update('hot'), 64) } native(), $plain, $logical, quorum());
+	my $alone = with_tables(make_quorum(1));
+	my ($base, @others) = turns(map { on_leader($_, update('hot'), 64) } native(), $plain, $logical, $alone, quorum());
 	stop_cluster($_) for $plain, $logical;
 	header('per second', 'measured', 'compared with', 'ratio', '');
-	for my $what ('one server without replication', 'logical replication, ANY 1 of 2', 'pg_quorum')
+	for my $what ('one server without replication', 'logical replication, ANY 1 of 2', 'a cluster of one', 'three members')
 	{
 		ratio("UPDATE, 64 clients: $what; native", 'tps', '', $others[0], $base);
 		ratio('... CPU us per commit', 'cpu', '', shift @others, $base);
@@ -228,14 +231,13 @@ $parts{limits} = sub {
 	my ($spread, $leader_only, $with_readers) = turns(spread(), on_leader($quorum, update('hot'), 16), $no_idle);
 	ratio('UPDATE on three members; on the leader, with a reader on each follower', 'tps', '', $spread, $with_readers);
 	ratio("... against the leader alone, CPU us per commit: $_", "cpu $_", '', $spread, $leader_only) for qw(sessions replication apply);
-	my $alone = with_tables(make_quorum(1));
 	ratio('strong reads in a cluster of one; plain reads', 'tps', '',
 		turns({ %{ on_leader($alone, $READ, 16) }, options => '-c quorum.read_consistency=strong' }, on_leader($native, $READ, 16)));
 	stop_cluster($alone);
 	ratio('a follower catching up on bulk updates, in parallel; with one process', 'tps', '',
 		compare(sub { apply_backlog(2) }, sub { apply_backlog(0) }));
-	ratio('COPY of 1M rows, not applied ahead; native', 'tps', '',
-		compare(sub { copy_rows($quorum, "SET quorum.apply_ahead_size = '1GB'") }, sub { copy_rows($native) }));
+	ratio('COPY of 1M rows while the followers have clients; native', 'tps', '',
+		compare(sub { copy_rows($quorum) }, sub { copy_rows($native) }));
 };
 
 $parts{reads} = sub {
