@@ -63,7 +63,7 @@ gather_target(const Worker *w)
 {
 	if (reads.at_work < GATHER_MIN || w->now_us - reads.answered_us >= GATHER_US)
 		return 1;
-	return reads.at_work - reads.at_work / 10;
+	return reads.at_work - reads.at_work / 4;
 }
 
 static void
