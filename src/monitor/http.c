@@ -145,6 +145,7 @@ http_query(const char *path, HttpAnswer *answer, MemoryContext result)
 	if (!OidIsValid(get_namespace_oid("quorum", true)))
 	{
 		*answer = http_plain(MHD_HTTP_SERVICE_UNAVAILABLE, "extension pg_quorum does not exist in this database");
+		answer->body = MemoryContextStrdup(result, answer->body);
 		return;
 	}
 	ownsql_begin_as(&saved, ROLE_PG_MONITOR);
