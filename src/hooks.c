@@ -416,6 +416,9 @@ run_applied_statement(Utility *u)
 		SetUserIdAndSecContext(user, 0);
 	if (u->pstmt != NULL)
 		hooks_execute(u);
+	/* SPI does not know that it has become WITH NO DATA, and expects a row count */
+	if (u->pstmt != NULL && u->qc != NULL && IsA(u->pstmt->utilityStmt, CreateTableAsStmt))
+		SetQueryCompletion(u->qc, CMDTAG_SELECT, 0);
 	SetUserIdAndSecContext(user, restrictions);
 	ddl_depth--;
 	ddlguard_forget_dropped_tables();

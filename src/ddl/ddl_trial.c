@@ -240,8 +240,10 @@ empty_table(Oid relid)
 {
 	ListCell   *lc;
 
-	if (!OidIsValid(relid) || (get_rel_relkind(relid) != RELKIND_RELATION &&
-							   get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE))
+	if (!OidIsValid(relid))
+		return;
+	LockRelationOid(relid, ShareRowExclusiveLock);	/* find_all_inheritors() locks only the others */
+	if (get_rel_relkind(relid) != RELKIND_RELATION && get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
 		return;
 	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
 	{
@@ -362,10 +364,6 @@ ddltrial_without_rows(PlannedStmt *pstmt, const char *query)
 			return create_index_unbuilt((IndexStmt *) stmt, query) ? NULL : pstmt;
 		case T_AlterTableStmt:
 			return alter_without_rows(pstmt);
-		case T_CreateTableAsStmt:
-			pstmt = copyObject(pstmt);
-			((CreateTableAsStmt *) pstmt->utilityStmt)->into->skipData = true;
-			return pstmt;
 		default:
 			return pstmt;
 	}
