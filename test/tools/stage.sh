@@ -17,7 +17,7 @@ set -euo pipefail
 stage=${1:?usage: stage.sh DIR}
 pg_config=$(find_pg_config)
 build=$(build_dir)/$("$pg_config" --version | tr -c 'A-Za-z0-9.\n' _)
-case $pg_config in *assert*) build=$build-assert ;; esac
+build+=-$("$pg_config" --configure | cksum | cut -d' ' -f1)
 
 parts=(Makefile pg_quorum.control sqlsrc src)
 
