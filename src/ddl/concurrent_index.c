@@ -325,6 +325,12 @@ run_here(const char *schema, const char *name, const char *statement)
 	"FROM quorum.index_job WHERE statement !~ '^REFRESH' AND (position($2 IN statement) > 0 OR $1 ~* ('(^|[^[:alnum:]_$])' || " \
 	"regexp_replace(index_name, '([^[:alnum:]_])', '\\\1', 'g') || '($|[^[:alnum:]_$])'))"
 
+/* Jobs whose table was dropped. They must go before a statement can create another of that name. */
+#define NAME_PATTERN "(?:\"[^\"]*\"|[^ \"])+"
+#define JOBS_WITHOUT_TABLE \
+	"FROM quorum.index_job WHERE EXISTS (SELECT FROM substring(statement, '^" CREATE_CONCURRENTLY "IF NOT EXISTS " \
+	NAME_PATTERN " ON (" NAME_PATTERN ") USING ') t WHERE t IS NOT NULL AND to_regclass(t) IS NULL)"
+
 /* What the statement gives another name or schema; NULL: nothing. */
 static const char *
 renamed_name(Node *stmt)
@@ -374,6 +380,9 @@ indexjob_settle(PlannedStmt *pstmt, const char *query)
 	uint64		njobs;
 
 	ownsql_begin(&saved);
+	ownsql_run("SELECT 1 " JOBS_WITHOUT_TABLE, 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	if (SPI_processed > 0)
+		ownsql_run("DELETE " JOBS_WITHOUT_TABLE, 0, NULL, NULL, NULL, SPI_OK_DELETE);
 	ownsql_run("SELECT 1 " JOBS_NAMED_IN, 2, types, values, NULL, SPI_OK_SELECT);
 	if (SPI_processed > 0)
 	{
