@@ -380,6 +380,7 @@ indexjob_settle(PlannedStmt *pstmt, const char *query)
 	uint64		njobs;
 
 	ownsql_begin(&saved);
+	/* look first: the lock of a DELETE would be held to the end of every schema change */
 	ownsql_run("SELECT 1 " JOBS_WITHOUT_TABLE, 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	if (SPI_processed > 0)
 		ownsql_run("DELETE " JOBS_WITHOUT_TABLE, 0, NULL, NULL, NULL, SPI_OK_DELETE);
