@@ -102,6 +102,8 @@ my $later = $second->query(q(SELECT quorum.election_campaign('boss', 'second')))
 $s->query(q(SELECT quorum.election_observe('boss')));
 $s->query("SELECT quorum._submit_statement(\$\$SELECT quorum._election_value('boss', $token, 'late')\$\$)");
 unlike($s->query('SELECT 1') . $s->query('SELECT 2'), qr/"token":$token\b/, 'it is not told');
+# psql would print later notifications among the results of other queries
+$s->query('UNLISTEN *');
 is($s->query(q(SELECT token, value FROM quorum.election_leader('boss'))), "$later|second", 'nor does it count');
 $second->quit;
 
