@@ -402,12 +402,13 @@ run_applied_statement(Utility *u)
 {
 	Oid			user;
 	int			restrictions;
+	char	   *job_objects = NULL;
 
 	GetUserIdAndSecContext(&user, &restrictions);
 	u->pstmt = apply_adapt_statement(u->pstmt);
 	ddl_depth++;
 	if (ddl_depth == 1)			/* by the log itself, and not by an index worker */
-		u->pstmt = indexjob_settle(u->pstmt, u->query);
+		u->pstmt = indexjob_settle(u->pstmt, u->query, &job_objects);
 	if (replication_in_trial())
 		u->pstmt = ddltrial_without_rows(u->pstmt, u->query);
 	else if (ddl_depth == 1 && indexjob_defer(u->pstmt, u->query))
@@ -420,6 +421,8 @@ run_applied_statement(Utility *u)
 	if (u->pstmt != NULL && u->qc != NULL && IsA(u->pstmt->utilityStmt, CreateTableAsStmt))
 		SetQueryCompletion(u->qc, CMDTAG_SELECT, 0);
 	SetUserIdAndSecContext(user, restrictions);
+	if (job_objects != NULL)
+		indexjob_follow(job_objects);
 	ddl_depth--;
 	ddlguard_forget_dropped_tables();
 	if (u->pstmt != NULL)

@@ -20,11 +20,12 @@
  * crash, a cancel or an error leaves an invalid index behind, which is
  * dropped first, and an index that exists is not created again. Jobs for the same name
  * run in their order. Entries of the log have priority over a job on the same table: the
- * worker is cancelled, and tries again. A table or index that is gone ends the job.
+ * worker is cancelled, and tries again.
  *
- * A later schema statement may name an index that a member has still to create or drop, or
- * rename what the job's text refers to. Before the apply worker runs that statement it
- * finishes those jobs itself, in the same transaction (indexjob_settle).
+ * A later schema statement ran on its origin with the job done. Where that can matter to the
+ * statement, the apply worker first finishes the job itself, in the same transaction
+ * (indexjob_settle). Other jobs stay, and end if the statement drops an object that they
+ * depend on, as the index did on the origin (indexjob_follow).
  *
  * One worker a server, started by the apply worker when there is a job, gone when
  * there is none. It holds a session lock on quorum.index_job, which keeps a
@@ -39,6 +40,7 @@
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "commands/tablecmds.h"
@@ -54,12 +56,14 @@
 #include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/relcache.h"
 #include "utils/resowner.h"
+#include "utils/ruleutils.h"
 #include "utils/snapmgr.h"
 
 #include "compat.h"
@@ -92,12 +96,40 @@ indexjob_is(Node *stmt)
 		(IsA(stmt, DropStmt) && ((DropStmt *) stmt)->concurrent);
 }
 
+static char *
+dependencies_of(Oid relid)
+{
+	return ownsql_call_text("quorum._index_job_dependencies", relid);
+}
+
+/* The statement of the log that makes it a job of the other members. */
+static char *
+job_call(const char *schema, const char *name, const char *statement, const char *depends_on)
+{
+	return psprintf("SELECT quorum._index_job(%u, %s, %s, %s, %s)", node_id(),
+					quote_literal_cstr(schema), quote_literal_cstr(name),
+					quote_literal_cstr(statement), quote_literal_cstr(depends_on));
+}
+
+char *
+indexjob_refresh_call(Oid view, bool skip_data)
+{
+	char	   *schema = get_namespace_name(get_rel_namespace(view));
+	char	   *name = get_rel_name(view);
+
+	return job_call(schema, name,
+					psprintf("REFRESH MATERIALIZED VIEW %s%s", quote_qualified_identifier(schema, name),
+							 skip_data ? " WITH NO DATA" : ""),
+					dependencies_of(view));
+}
+
 static void
 name_index(IndexJob *job, Oid index)
 {
 	job->table = IndexGetRelation(index, false);
 	job->schema = get_namespace_name(get_rel_namespace(index));
 	job->name = get_rel_name(index);
+	job->depends_on = dependencies_of(index);
 }
 
 IndexJob *
@@ -114,9 +146,7 @@ indexjob_before(Node *stmt)
 		Oid			index = RangeVarGetRelid(makeRangeVarFromNameList(names), NoLock, true);
 
 		if (OidIsValid(index) && get_rel_relkind(index) == RELKIND_INDEX)
-		{
 			name_index(job, index);
-		}
 	}
 	else
 	{
@@ -155,8 +185,13 @@ static char *
 creation_of(Oid index)
 {
 	static const char create[] = "CREATE INDEX ";
-	char	   *text = ownsql_call_text("pg_get_indexdef", index);
+	OwnSql		saved;
+	char	   *text;
 
+	/* with its tablespace, and under a search_path that has all names qualified */
+	ownsql_become(&saved, GetUserId());
+	text = pg_get_indexdef_string(index);
+	ownsql_return(&saved);
 	if (strncmp(text, create, strlen(create)) != 0)
 		elog(ERROR, "unexpected definition of an index: %s", text);
 	return psprintf(CREATE_CONCURRENTLY "IF NOT EXISTS %s", text + strlen(create));
@@ -187,9 +222,7 @@ indexjob_after(Node *stmt, IndexJob *job)
 	}
 	if (pushed)
 		PopActiveSnapshot();
-	(void) logentry_submit(psprintf("SELECT quorum._index_job(%u, %s, %s, %s)", node_id(),
-									quote_literal_cstr(job->schema), quote_literal_cstr(job->name),
-									quote_literal_cstr(statement)), false);
+	(void) logentry_submit(job_call(job->schema, job->name, statement, job->depends_on), false);
 }
 
 /* ---------- the apply worker ---------- */
@@ -208,17 +241,17 @@ static JobWorker job_worker = {
 	.due = true,
 };
 
-/* Schema, name of the index, statement. */
+/* Schema, name of the index, statement, dependencies. */
 static void
 add_job(Datum *values)
 {
 	OwnSql		saved;
-	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID};
+	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID, TEXTOID};
 
 	ownsql_begin(&saved);
-	ownsql_run("INSERT INTO quorum.index_job (job_id, schema_name, index_name, statement) "
-			   "SELECT coalesce(max(job_id), 0) + 1, $1, $2, $3 FROM quorum.index_job",
-			   3, types, values, NULL, SPI_OK_INSERT);
+	ownsql_run("INSERT INTO quorum.index_job (job_id, schema_name, index_name, statement, depends_on) "
+			   "SELECT coalesce(max(job_id), 0) + 1, $1, $2, $3, $4::jsonb FROM quorum.index_job",
+			   4, types, values, NULL, SPI_OK_INSERT);
 	ownsql_end(&saved);
 	job_worker.due = true;
 }
@@ -227,8 +260,8 @@ Datum
 quorum_do_index_job(PG_FUNCTION_ARGS)
 {
 	OwnSql		saved;
-	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID};
-	Datum		values[] = {PG_GETARG_DATUM(1), PG_GETARG_DATUM(2), PG_GETARG_DATUM(3)};
+	Oid			types[] = {TEXTOID, TEXTOID};
+	Datum		values[] = {PG_GETARG_DATUM(1), PG_GETARG_DATUM(2), PG_GETARG_DATUM(3), PG_GETARG_DATUM(4)};
 
 	logentry_require_applying("_index_job");
 	if ((uint32) PG_GETARG_INT64(0) == node_id())
@@ -255,7 +288,7 @@ indexjob_work(void)
 	jobworker_iteration(&job_worker);
 }
 
-/* ---------- the apply worker: statements that name an index of a job ---------- */
+/* ---------- the apply worker: schema statements while jobs wait ---------- */
 
 /* What travels as a statement runs in the transaction of its entry. */
 static void
@@ -304,11 +337,17 @@ drop_invalid_index(const char *schema, const char *name)
 				   0, NULL, NULL, NULL, SPI_OK_UTILITY);
 }
 
+static bool
+creates_index(const char *statement)
+{
+	return strncmp(statement, CREATE_CONCURRENTLY, strlen(CREATE_CONCURRENTLY)) == 0;
+}
+
 /* The job's statement, in this transaction. */
 static void
 run_here(const char *schema, const char *name, const char *statement)
 {
-	bool		creates = strncmp(statement, CREATE_CONCURRENTLY, strlen(CREATE_CONCURRENTLY)) == 0;
+	bool		creates = creates_index(statement);
 
 	if (creates)
 		drop_invalid_index(schema, name);
@@ -317,20 +356,6 @@ run_here(const char *schema, const char *name, const char *statement)
 			   0, NULL, NULL, NULL, SPI_OK_UTILITY);
 }
 
-/*
- * $1: a statement, $2: what it renames. Views that are to be refreshed are among the jobs,
- * and can wait.
- */
-#define JOBS_NAMED_IN \
-	"FROM quorum.index_job WHERE statement !~ '^REFRESH' AND (position($2 IN statement) > 0 OR $1 ~* ('(^|[^[:alnum:]_$])' || " \
-	"regexp_replace(index_name, '([^[:alnum:]_])', '\\\1', 'g') || '($|[^[:alnum:]_$])'))"
-
-/* Jobs whose table was dropped. They must go before a statement can create another of that name. */
-#define NAME_PATTERN "(?:\"[^\"]*\"|[^ \"])+"
-#define JOBS_WITHOUT_TABLE \
-	"FROM quorum.index_job WHERE EXISTS (SELECT FROM substring(statement, '^" CREATE_CONCURRENTLY "IF NOT EXISTS " \
-	NAME_PATTERN " ON (" NAME_PATTERN ") USING ') t WHERE t IS NOT NULL AND to_regclass(t) IS NULL)"
-
 /* What the statement gives another name or schema; NULL: nothing. */
 static const char *
 renamed_name(Node *stmt)
@@ -338,6 +363,8 @@ renamed_name(Node *stmt)
 	Node	   *object;
 	RangeVar   *relation;
 
+	if (IsA(stmt, AlterEnumStmt))
+		return ((AlterEnumStmt *) stmt)->oldVal;
 	if (IsA(stmt, RenameStmt))
 	{
 		if (((RenameStmt *) stmt)->subname != NULL)
@@ -361,51 +388,174 @@ renamed_name(Node *stmt)
 	return object != NULL && IsA(object, String) ? strVal(object) : NULL;
 }
 
-/*
- * DROP INDEX, which goes through here too, needs no index to be built first: it is
- * no error if there is none.
- */
-PlannedStmt *
-indexjob_settle(PlannedStmt *pstmt, const char *query)
+static List *
+with_partitions(const RangeVar *name)
 {
-	PlannedStmt *applied = copyObject(pstmt);
-	Node	   *stmt = applied->utilityStmt;
-	bool		drops = IsA(stmt, DropStmt) && ((DropStmt *) stmt)->removeType == OBJECT_INDEX;
-	Oid			table = IsA(stmt, IndexStmt) ? RangeVarGetRelid(((IndexStmt *) stmt)->relation, NoLock, true) : InvalidOid;
-	OwnSql		saved;
-	Oid			types[] = {TEXTOID, TEXTOID};
+	Oid			relid = RangeVarGetRelid(name, NoLock, true);
+
+	return OidIsValid(relid) ? find_all_inheritors(relid, NoLock, NULL) : NIL;
+}
+
+/* The tables whose indexes the statement copies, or attaches to those of a partitioned table. */
+static List *
+uses_indexes_of(Node *stmt)
+{
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->relation->inh)
+		return list_delete_first(with_partitions(((IndexStmt *) stmt)->relation));
+	if (IsA(stmt, CreateSchemaStmt))
+		foreach(lc, ((CreateSchemaStmt *) stmt)->schemaElts)
+			tables = list_concat(tables, uses_indexes_of(lfirst(lc)));
+	if (IsA(stmt, CreateStmt))
+		foreach(lc, ((CreateStmt *) stmt)->tableElts)
+		{
+			TableLikeClause *like = lfirst(lc);
+
+			if (IsA(like, TableLikeClause) && (like->options & CREATE_TABLE_LIKE_INDEXES))
+				tables = lappend_oid(tables, RangeVarGetRelid(like->relation, NoLock, true));
+		}
+	if (IsA(stmt, AlterTableStmt))
+		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+		{
+			AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+
+			if (command->subtype == AT_AttachPartition)
+				tables = list_concat(tables, with_partitions(((PartitionCmd *) command->def)->name));
+		}
+	return tables;
+}
+
+static bool
+is_drop_index(Node *stmt)
+{
+	return IsA(stmt, DropStmt) && ((DropStmt *) stmt)->removeType == OBJECT_INDEX;
+}
+
+/* Could an index that is still to be dropped make it fail? */
+static bool
+needs_indexes_dropped(Node *stmt)
+{
+	ListCell   *lc;
+
+	if (IsA(stmt, AlterTableStmt))
+		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+			if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AlterColumnType)
+				return true;
+	return (IsA(stmt, DropStmt) && !is_drop_index(stmt)) || IsA(stmt, DropOwnedStmt) || IsA(stmt, AlterExtensionStmt);
+}
+
+/*
+ * Does it drop this index, which need not be built first then? If so the name is qualified in
+ * the statement, which would otherwise find an index further back in the search path.
+ */
+static bool
+drops_index(Node *stmt, List *search_path, const char *schema, const char *name)
+{
+	bool		first_in_path = search_path != NIL && linitial_oid(search_path) == get_namespace_oid(schema, true);
+	ListCell   *lc;
+
+	foreach(lc, is_drop_index(stmt) ? ((DropStmt *) stmt)->objects : NIL)
+	{
+		RangeVar   *dropped = makeRangeVarFromNameList(lfirst(lc));
+
+		if (strcmp(dropped->relname, name) == 0 &&
+			(dropped->schemaname ? strcmp(dropped->schemaname, schema) == 0 : first_in_path))
+		{
+			MemoryContext old = MemoryContextSwitchTo(GetMemoryChunkContext(stmt));
+
+			lfirst(lc) = list_make2(makeString(pstrdup(schema)), makeString(pstrdup(name)));
+			MemoryContextSwitchTo(old);
+			return true;
+		}
+	}
+	return false;
+}
+
+static Datum
+oid_array(List *oids)
+{
+	ArrayBuildState *array = initArrayResult(OIDOID, CurrentMemoryContext, false);
+	ListCell   *lc;
+
+	foreach(lc, oids)
+		accumArrayResult(array, ObjectIdGetDatum(lfirst_oid(lc)), false, OIDOID, CurrentMemoryContext);
+	return makeArrayResult(array, CurrentMemoryContext);
+}
+
+static void
+finish_jobs_before(Node *stmt, const char *query)
+{
 	const char *renamed = renamed_name(stmt);
-	Datum		values[] = {CStringGetTextDatum(query), CStringGetTextDatum(renamed ? renamed : query)};
+	List	   *search_path = fetch_search_path(false);
+	Oid			types[] = {TEXTOID, TEXTOID, OIDARRAYOID, BOOLOID};
+	Datum		values[] = {CStringGetTextDatum(query), CStringGetTextDatum(renamed ? renamed : ""),
+	oid_array(uses_indexes_of(stmt)), BoolGetDatum(needs_indexes_dropped(stmt))};
+	const char *nulls = renamed ? NULL : " n  ";
+	OwnSql		saved;
 	SPITupleTable *jobs;
-	uint64		njobs;
 
 	ownsql_begin(&saved);
-	/* look first: the lock of a DELETE would be held to the end of every schema change */
-	ownsql_run("SELECT 1 " JOBS_WITHOUT_TABLE, 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	if (SPI_processed > 0)
-		ownsql_run("DELETE " JOBS_WITHOUT_TABLE, 0, NULL, NULL, NULL, SPI_OK_DELETE);
-	ownsql_run("SELECT 1 " JOBS_NAMED_IN, 2, types, values, NULL, SPI_OK_SELECT);
+	ownsql_run("SELECT quorum._index_jobs_before($1, $2, $3, $4)", 4, types, values, nulls, SPI_OK_SELECT);
 	if (SPI_processed > 0)
 	{
 		/* the index worker is cancelled, and waits until this transaction is over */
 		ownsql_run("LOCK TABLE quorum.index_job IN EXCLUSIVE MODE", 0, NULL, NULL, NULL, SPI_OK_UTILITY);
-		ownsql_run("WITH named AS (DELETE " JOBS_NAMED_IN " RETURNING *) "
-				   "SELECT schema_name, index_name, statement FROM named ORDER BY job_id",
-				   2, types, values, NULL, SPI_OK_SELECT);
+		ownsql_run("WITH due AS (DELETE FROM quorum.index_job "
+				   "WHERE job_id = ANY (ARRAY(SELECT quorum._index_jobs_before($1, $2, $3, $4))) RETURNING *) "
+				   "SELECT schema_name, index_name, statement FROM due ORDER BY job_id",
+				   4, types, values, nulls, SPI_OK_SELECT);
 		jobs = SPI_tuptable;
-		njobs = SPI_processed;
-		for (uint64 i = 0; i < njobs && !drops; i++)
-			run_here(SPI_getvalue(jobs->vals[i], jobs->tupdesc, 1),
-					 SPI_getvalue(jobs->vals[i], jobs->tupdesc, 2),
-					 SPI_getvalue(jobs->vals[i], jobs->tupdesc, 3));
+		for (uint64 i = 0; i < jobs->numvals; i++)
+		{
+			char	   *schema = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 1);
+			char	   *name = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 2);
+			char	   *statement = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 3);
+
+			if (!creates_index(statement) || !drops_index(stmt, search_path, schema, name))
+				run_here(schema, name, statement);
+		}
 	}
-	if (OidIsValid(table) && ((IndexStmt *) stmt)->idxname)
-		drop_invalid_index(get_namespace_name(get_rel_namespace(table)), ((IndexStmt *) stmt)->idxname);
 	ownsql_end(&saved);
-	if (drops)
+}
+
+/* What the waiting jobs depend on, as JSON; NULL if there are none. */
+static char *
+objects_of_jobs(void)
+{
+	return tablesync_execute("SELECT jsonb_agg(d) FROM (SELECT job_id, o.* FROM quorum.index_job "
+							 "LEFT JOIN quorum._index_job_objects(depends_on) o ON true) d");
+}
+
+PlannedStmt *
+indexjob_settle(PlannedStmt *pstmt, const char *query, char **objects)
+{
+	PlannedStmt *applied = copyObject(pstmt);
+	Node	   *stmt = applied->utilityStmt;
+	Oid			table = IsA(stmt, IndexStmt) ? RangeVarGetRelid(((IndexStmt *) stmt)->relation, NoLock, true) : InvalidOid;
+
+	*objects = objects_of_jobs();
+	if (*objects != NULL)
+		finish_jobs_before(stmt, query);
+	if (OidIsValid(table) && ((IndexStmt *) stmt)->idxname)
+	{
+		OwnSql		saved;
+
+		ownsql_begin(&saved);
+		drop_invalid_index(get_namespace_name(get_rel_namespace(table)), ((IndexStmt *) stmt)->idxname);
+		ownsql_end(&saved);
+	}
+	if (is_drop_index(stmt))	/* it may never have been built */
 		((DropStmt *) stmt)->missing_ok = true;
 	drop_concurrently(stmt);
 	return applied;
+}
+
+void
+indexjob_follow(const char *objects)
+{
+	(void) tablesync_execute(psprintf("SELECT quorum._index_jobs_follow(%s)", quote_literal_cstr(objects)));
 }
 
 /* ---------- the apply worker: CREATE INDEX on a large table ---------- */
@@ -430,7 +580,7 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 {
 	IndexStmt  *stmt = (IndexStmt *) pstmt->utilityStmt;
 	Subxact		subxact;
-	Datum		values[3];
+	Datum		values[4];
 	Oid			relid;
 	Oid			index;
 
@@ -449,6 +599,7 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 		values[0] = CStringGetTextDatum(get_namespace_name(get_rel_namespace(index)));
 		values[1] = CStringGetTextDatum(get_rel_name(index));
 		values[2] = CStringGetTextDatum(creation_of(index));
+		values[3] = CStringGetTextDatum(dependencies_of(index));
 	}
 	subxact_end(&subxact, false);
 	if (OidIsValid(index))

@@ -21,6 +21,7 @@ typedef struct IndexJob
 	List	   *before;			/* its indexes */
 	char	   *schema;			/* of the index that is dropped, or named */
 	char	   *name;			/* or NULL */
+	char	   *depends_on;		/* as in quorum.index_job */
 } IndexJob;
 
 /* Is it one of those? */
@@ -30,13 +31,18 @@ extern bool indexjob_is(Node *stmt);
 extern IndexJob *indexjob_before(Node *stmt);
 extern void indexjob_after(Node *stmt, IndexJob *job);
 
-/*
- * The apply worker, before it runs a schema statement: jobs for indexes that the
- * statement names are done first. Returns what is to be run.
- */
-extern PlannedStmt *indexjob_settle(PlannedStmt *pstmt, const char *query);
+/* The statement of the log that has the other members refresh a materialized view. */
+extern char *indexjob_refresh_call(Oid view, bool skip_data);
 
-/* And after that: is it an index that a job builds? Then there is nothing to be run. */
+/*
+ * The apply worker, before it runs a schema statement: finishes the jobs that the statement
+ * needs, and returns what is to be run. Unless *objects is NULL, call indexjob_follow()
+ * with it after the statement.
+ */
+extern PlannedStmt *indexjob_settle(PlannedStmt *pstmt, const char *query, char **objects);
+extern void indexjob_follow(const char *objects);
+
+/* After indexjob_settle(): is it an index that a job builds? Then there is nothing to be run. */
 extern bool indexjob_defer(PlannedStmt *pstmt, const char *query);
 
 /* The apply worker, outside a transaction: have waiting jobs done. */

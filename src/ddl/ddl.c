@@ -498,17 +498,11 @@ static void
 send_refresh(const RangeVar *name, bool skip_data)
 {
 	Oid			view = RangeVarGetRelid(name, NoLock, true);
-	char	   *schema;
 
 	if (!OidIsValid(view))
 		return;
-	schema = get_namespace_name(get_rel_namespace(view));
 	keys_add_catalog(false);
-	ddl_put_own_statement(psprintf("SELECT quorum._index_job(%u, %s, %s, %s)", node_id(),
-								   quote_literal_cstr(schema), quote_literal_cstr(get_rel_name(view)),
-								   quote_literal_cstr(psprintf("REFRESH MATERIALIZED VIEW %s%s",
-															   quote_qualified_identifier(schema, get_rel_name(view)),
-															   skip_data ? " WITH NO DATA" : ""))));
+	ddl_put_own_statement(indexjob_refresh_call(view, skip_data));
 }
 
 /* One that becomes replicated when the transaction commits. */

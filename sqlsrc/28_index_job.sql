@@ -1,0 +1,105 @@
+-- Index jobs (src/ddl/concurrent_index.c)
+
+-- Indexes that this server has still to create or drop CONCURRENTLY, and materialized views
+-- that it has to refresh. Entries of the log add rows, the index worker deletes them. Table
+-- sync copies them, so they refer to objects by name.
+CREATE TABLE quorum.index_job (
+	job_id bigint PRIMARY KEY,
+	schema_name text NOT NULL,
+	index_name text NOT NULL,
+	statement text NOT NULL,
+	attempts integer NOT NULL DEFAULT 0,
+	last_error text,
+	depends_on jsonb NOT NULL		-- results of pg_identify_object_as_address
+);
+REVOKE ALL ON quorum.index_job FROM PUBLIC;
+GRANT SELECT ON quorum.index_job TO PUBLIC;
+
+-- part of the log, refused outside the apply worker
+CREATE FUNCTION quorum._index_job(origin bigint, schema_name text, index_name text, statement text, depends_on text) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_do_index_job' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+
+-- depends_on of a job for this index or materialized view
+CREATE FUNCTION quorum._index_job_dependencies(relation oid) RETURNS text
+LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_agg(pg_identify_object_as_address(classid, objid, objsubid))::text
+	FROM (
+		SELECT refclassid, refobjid, refobjsubid FROM pg_depend JOIN pg_index ON indexrelid = objid
+		WHERE classid = 'pg_class'::regclass AND objid = relation
+		UNION
+		SELECT 'pg_class'::regclass, coalesce((SELECT indrelid FROM pg_index WHERE indexrelid = relation), relation), 0
+	) d(classid, objid, objsubid)
+$$;
+
+-- The objects that these names stand for at the moment.
+CREATE FUNCTION quorum._index_job_objects(depends_on jsonb) RETURNS TABLE (classid oid, objid oid, objsubid integer)
+LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	d record;
+BEGIN
+	FOR d IN SELECT * FROM jsonb_to_recordset(depends_on) AS (type text, object_names text[], object_args text[]) LOOP
+		BEGIN
+			IF d.type ~ '^(table|materialized view)$| column$' THEN
+				-- pg_get_object_address would lock it, and thereby cancel a refresh
+				RETURN QUERY SELECT 'pg_class'::regclass::oid, r::oid, coalesce(attnum, 0)
+					FROM to_regclass(format('%I.%I', VARIADIC d.object_names)) r
+					LEFT JOIN pg_attribute ON attrelid = r AND attname = d.object_names[3];
+			ELSE
+				RETURN QUERY SELECT * FROM pg_get_object_address(d.type, d.object_names, d.object_args);
+			END IF;
+		EXCEPTION WHEN syntax_error_or_access_rule_violation OR invalid_schema_name THEN
+			NULL;	-- not on this member; the job will report that
+		END;
+	END LOOP;
+END
+$$;
+
+-- After a schema statement; "objects" is what the jobs depended on before it. A job ends with
+-- any of its objects, and a refresh follows its view to a new name.
+CREATE FUNCTION quorum._index_jobs_follow(objects jsonb) RETURNS void
+LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	o record;
+BEGIN
+	FOR o IN
+		SELECT job_id, objid, object_names, dropped
+		FROM jsonb_to_recordset(objects) AS b(job_id bigint, classid oid, objid oid, objsubid integer)
+			JOIN quorum.index_job USING (job_id),
+			pg_identify_object_as_address(classid, objid, objsubid),
+			LATERAL (SELECT object_names IS NULL OR
+				EXISTS (SELECT FROM pg_attribute WHERE attrelid = objid AND attnum = objsubid AND attisdropped)) d(dropped)
+		WHERE dropped OR (statement ^@ 'REFRESH' AND object_names <> ARRAY[schema_name, index_name])
+	LOOP
+		-- cancels the index worker, which may have read the job already
+		LOCK TABLE quorum.index_job IN EXCLUSIVE MODE;
+		IF o.dropped THEN
+			DELETE FROM quorum.index_job WHERE job_id = o.job_id;
+		ELSE
+			UPDATE quorum.index_job
+			SET schema_name = o.object_names[1], index_name = o.object_names[2],
+				statement = format('REFRESH MATERIALIZED VIEW %s%s', o.objid::regclass, substring(statement, ' WITH NO DATA$')),
+				depends_on = quorum._index_job_dependencies(o.objid)::jsonb
+			WHERE job_id = o.job_id;
+		END IF;
+	END LOOP;
+END
+$$;
+
+-- Does the name occur as a word, however it is quoted?
+CREATE FUNCTION quorum._mentions(statement text, name text) RETURNS boolean
+LANGUAGE sql IMMUTABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+	SELECT strpos(regexp_replace(lower(' ' || statement || ' '), '[^[:alnum:]_$]+', ' ', 'g'),
+		regexp_replace(lower(' ' || name || ' '), '[^[:alnum:]_$]+', ' ', 'g')) > 0
+$$;
+
+-- The jobs that must be done before a statement. One too many only costs time. A refresh can
+-- always wait.
+CREATE FUNCTION quorum._index_jobs_before(query text, renamed text, tables oid[], all_drops boolean) RETURNS SETOF bigint
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT job_id FROM quorum.index_job
+	WHERE NOT statement ^@ 'REFRESH' AND (
+		quorum._mentions(query, index_name)
+		OR quorum._mentions(statement || jsonb_path_query_array(depends_on, '$[*].object_names'), renamed)
+		OR (all_drops AND statement ^@ 'DROP')
+		OR EXISTS (SELECT FROM quorum._index_job_objects(depends_on) WHERE classid = 'pg_class'::regclass AND objid = ANY (tables)))
+$$;
