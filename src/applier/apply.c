@@ -743,7 +743,7 @@ progress_without_log(uint64 progress)
 	if (ownsql_has_rows(tables_catalog_oid()))
 		begins = progress != 0 ? progress : (uint64) (time(NULL) - INDEX_EPOCH_S) * ENTRIES_PER_S;
 	if (begins == 0)			/* log indexes will be used again */
-		(void) tablesync_execute("DELETE FROM quorum.xact_status_log");
+		(void) ownsql_get_result("DELETE FROM quorum.xact_status_log");
 	PopActiveSnapshot();
 	if (begins != progress)
 	{

@@ -79,7 +79,7 @@ static uint64
 table_bytes(Oid relid)
 {
 	/* an ordinary table has no partition tree */
-	return strtou64(tablesync_execute(psprintf("SELECT coalesce(sum(pg_table_size(relid)), pg_table_size(%u::oid)) "
+	return strtou64(ownsql_get_result(psprintf("SELECT coalesce(sum(pg_table_size(relid)), pg_table_size(%u::oid)) "
 											   "FROM pg_partition_tree(%u::oid)", relid, relid)), NULL, 10);
 }
 

@@ -524,7 +524,7 @@ finish_jobs_before(Node *stmt, const char *query)
 static char *
 objects_of_jobs(void)
 {
-	return tablesync_execute("SELECT jsonb_agg(d) FROM (SELECT job_id, o.* FROM quorum.index_job "
+	return ownsql_get_result("SELECT jsonb_agg(d) FROM (SELECT job_id, o.* FROM quorum.index_job "
 							 "LEFT JOIN quorum._index_job_objects(depends_on) o ON true) d");
 }
 
@@ -555,7 +555,7 @@ indexjob_settle(PlannedStmt *pstmt, const char *query, char **objects)
 void
 indexjob_follow(const char *objects)
 {
-	(void) tablesync_execute(psprintf("SELECT quorum._index_jobs_follow(%s)", quote_literal_cstr(objects)));
+	(void) ownsql_get_result(psprintf("SELECT quorum._index_jobs_follow(%s)", quote_literal_cstr(objects)));
 }
 
 /* ---------- the apply worker: CREATE INDEX on a large table ---------- */

@@ -223,7 +223,7 @@ ownsql_text(uint64 row, int column)
 
 /* An error leaves user and settings to the end of the (sub)transaction. */
 char *
-tablesync_execute(const char *sql)
+ownsql_get_result(const char *sql)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	OwnSql		saved;

@@ -79,7 +79,7 @@ extern char *ownsql_text(uint64 row, int column);
  * Local SQL in a transaction, as superuser and with nothing but pg_catalog in the
  * search_path. The result's first value, or NULL.
  */
-extern char *tablesync_execute(const char *sql);
+extern char *ownsql_get_result(const char *sql);
 
 /* What a function such as pg_get_indexdef returns for that object; "" for NULL. Needs no ownsql_begin(). */
 extern char *ownsql_call_text(const char *function, Oid object);

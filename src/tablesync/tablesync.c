@@ -126,12 +126,12 @@ forget_former_attempt(void)
 	char	   *filled;
 
 	tablesync_begin();
-	created = tablesync_execute("SELECT string_agg(DISTINCT coalesce(p.root, c.oid::regclass)::text, ', ') "
+	created = ownsql_get_result("SELECT string_agg(DISTINCT coalesce(p.root, c.oid::regclass)::text, ', ') "
 								"FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid "
 								"LEFT JOIN LATERAL (SELECT pg_partition_root(c.oid) AS root) p ON true WHERE t.created");
 	if (created)
-		(void) tablesync_execute(psprintf("DROP TABLE %s CASCADE", created));	/* views come again */
-	filled = tablesync_execute("SELECT string_agg(c.oid::regclass::text, ', ') "
+		(void) ownsql_get_result(psprintf("DROP TABLE %s CASCADE", created));	/* views come again */
+	filled = ownsql_get_result("SELECT string_agg(c.oid::regclass::text, ', ') "
 							   "FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid WHERE NOT t.created");
 	if (filled)
 	{
@@ -140,12 +140,12 @@ forget_former_attempt(void)
 		if (edata && edata->sqlerrcode != ERRCODE_FEATURE_NOT_SUPPORTED)
 			ReThrowError(edata);
 		if (edata)				/* a table of this server's own refers to one of them */
-			(void) tablesync_execute("DO $$ DECLARE t regclass; BEGIN "
+			(void) ownsql_get_result("DO $$ DECLARE t regclass; BEGIN "
 									 "FOR t IN SELECT relid FROM quorum._tablesync_table WHERE NOT created LOOP "
 									 "EXECUTE format('DELETE FROM %s', t); END LOOP; END $$");
 	}
 	tablesync_guard_drop_all();
-	(void) tablesync_execute("DELETE FROM quorum._tablesync_table");
+	(void) ownsql_get_result("DELETE FROM quorum._tablesync_table");
 	tablesync_end();
 }
 
@@ -181,7 +181,7 @@ note_units(TablesyncSource *source)
 	{
 		TablesyncUnit  *unit = lfirst(lc);
 
-		(void) tablesync_execute(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
+		(void) ownsql_get_result(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
 										  UINT64_FORMAT ", %s)",
 										  foreach_current_index(lc),
 										  quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)),
@@ -242,7 +242,7 @@ load_fresh(TablesyncSource *source)
 	CommandCounterIncrement();
 	tablesync_note_replacing();		/* of older snapshots some see half of it */
 	tablesync_guard_tables(source, false);
-	(void) tablesync_execute("DELETE FROM quorum._tablesync_table");
+	(void) ownsql_get_result("DELETE FROM quorum._tablesync_table");
 	tablesync_commit(source);
 }
 

@@ -70,7 +70,7 @@ is_same(const TablesyncRelation *root, Oid relid)
 
 	if (!OidIsValid(relid) || relid_by_name(root->schema, root->name) != relid)
 		return false;
-	fingerprint = tablesync_execute(psprintf("SELECT quorum._table_fingerprint(%u)", relid));
+	fingerprint = ownsql_get_result(psprintf("SELECT quorum._table_fingerprint(%u)", relid));
 	return fingerprint != NULL && strcmp(fingerprint, root->fingerprint) == 0;
 }
 
@@ -97,7 +97,7 @@ add_referencing(Replacement *plan)
 				Oid			dropped = tables_oid_of((uint32) lfirst_int(target));
 
 				if (OidIsValid(dropped) && OidIsValid(relid) &&
-					tablesync_execute(psprintf("SELECT 1 FROM pg_constraint WHERE contype = 'f' "
+					ownsql_get_result(psprintf("SELECT 1 FROM pg_constraint WHERE contype = 'f' "
 											   "AND conrelid = %u AND confrelid = %u LIMIT 1", relid, dropped)))
 				{
 					plan->recreate = lappend_int(plan->recreate, (int) root->table_id);
@@ -113,7 +113,7 @@ add_referencing(Replacement *plan)
 static void
 release_former_tables(Replacement *plan, List **to_drop)
 {
-	char	   *list = tablesync_execute("SELECT array_agg(table_id::text) FROM quorum.replicated_table r "
+	char	   *list = ownsql_get_result("SELECT array_agg(table_id::text) FROM quorum.replicated_table r "
 										 "JOIN pg_class c ON c.oid = r.relid");
 	ListCell   *lc;
 
@@ -325,7 +325,7 @@ tablesync_replace(TablesyncSource *source)
 	tablesync_run_statements(before, use_recreated, &plan);
 	CommandCounterIncrement();
 	load_units(&plan, true);
-	(void) tablesync_execute("SELECT quorum._async_before_sync()");
+	(void) ownsql_get_result("SELECT quorum._async_before_sync()");
 	tablesync_load_state(source);
 	member_disconnect(source->conn);
 	source->conn = NULL;

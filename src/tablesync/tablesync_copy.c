@@ -427,7 +427,7 @@ count_undone(void)
 	int64		n;
 
 	tablesync_begin();
-	n = strtoi64(tablesync_execute("SELECT count(*) FROM quorum._tablesync_table WHERE NOT done"), NULL, 10);
+	n = strtoi64(ownsql_get_result("SELECT count(*) FROM quorum._tablesync_table WHERE NOT done"), NULL, 10);
 	tablesync_end();
 	return n;
 }

@@ -69,7 +69,7 @@ static void
 tablesync_set_sequences(const TablesyncSource *source)
 {
 	for (int i = 0; i < source->sequences->n; i++)
-		(void) tablesync_execute(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
+		(void) ownsql_get_result(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
 										  member_value(source->sequences, i, 1),
 										  member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
 										  quote_literal_cstr(member_value(source->sequences, i, 0))));
@@ -84,7 +84,7 @@ tablesync_commit(const TablesyncSource *source)
 
 	tablesync_set_sequences(source);
 	tablesync_check_all_there(source);
-	(void) tablesync_execute("SELECT quorum._async_after_sync()");
+	(void) ownsql_get_result("SELECT quorum._async_after_sync()");
 	tables_forget_caches();
 	node_tablesync_loaded(point);
 	ordercommit_arm(point->index, GetCurrentTimestamp());
