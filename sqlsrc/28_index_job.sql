@@ -70,17 +70,20 @@ BEGIN
 				EXISTS (SELECT FROM pg_attribute WHERE attrelid = objid AND attnum = objsubid AND attisdropped)) d(dropped)
 		WHERE dropped OR (statement ^@ 'REFRESH' AND object_names <> ARRAY[schema_name, index_name])
 	LOOP
-		-- cancels the index worker, which may have read the job already
-		LOCK TABLE quorum.index_job IN EXCLUSIVE MODE;
 		IF o.dropped THEN
 			DELETE FROM quorum.index_job WHERE job_id = o.job_id;
 		ELSE
 			UPDATE quorum.index_job
 			SET schema_name = o.object_names[1], index_name = o.object_names[2],
-				statement = format('REFRESH MATERIALIZED VIEW %s%s', o.objid::regclass, substring(statement, ' WITH NO DATA$')),
+				statement = concat(substring(statement, '^REFRESH MATERIALIZED VIEW (?:CONCURRENTLY )?'), o.objid::regclass,
+					substring(statement, ' WITH NO DATA$')),
 				depends_on = quorum._index_job_dependencies(o.objid)::jsonb
 			WHERE job_id = o.job_id;
 		END IF;
+		-- the index worker may have read the job already; from now on it waits for the row
+		PERFORM pg_stat_clear_snapshot();
+		PERFORM pg_cancel_backend(pid) FROM pg_stat_activity
+		WHERE backend_type = 'pg_quorum index worker' AND application_name = 'job ' || o.job_id;
 	END LOOP;
 END
 $$;
@@ -92,14 +95,20 @@ LANGUAGE sql IMMUTABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 		regexp_replace(lower(' ' || name || ' '), '[^[:alnum:]_$]+', ' ', 'g')) > 0
 $$;
 
--- The jobs that must be done before a statement. One too many only costs time. A refresh can
--- always wait.
-CREATE FUNCTION quorum._index_jobs_before(query text, renamed text, tables oid[], all_drops boolean) RETURNS SETOF bigint
+-- The jobs that must be done before a statement, on tables of that owner; NULL if none. One too
+-- many only costs time. A refresh can always wait.
+CREATE FUNCTION quorum._index_jobs_before(query text, renamed text, tables oid[], all_drops boolean, owner oid) RETURNS bigint[]
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT job_id FROM quorum.index_job
-	WHERE NOT statement ^@ 'REFRESH' AND (
+	SELECT array_agg(DISTINCT job_id)
+	FROM quorum.index_job, quorum._index_job_objects(depends_on) o
+		JOIN pg_class t ON (t.tableoid, t.oid) = (o.classid, o.objid)
+	WHERE NOT statement ^@ 'REFRESH' AND pg_has_role(owner, t.relowner, 'USAGE') AND (
 		quorum._mentions(query, index_name)
 		OR quorum._mentions(statement || jsonb_path_query_array(depends_on, '$[*].object_names'), renamed)
 		OR (all_drops AND statement ^@ 'DROP')
-		OR EXISTS (SELECT FROM quorum._index_job_objects(depends_on) WHERE classid = 'pg_class'::regclass AND objid = ANY (tables)))
+		OR t.oid = ANY (tables))
 $$;
+
+-- part of the log: that member finishes these jobs now
+CREATE FUNCTION quorum._finish_index_jobs(node bigint, job_ids text) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_finish_index_jobs' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;

@@ -240,6 +240,13 @@ compat_set_start_timestamps(TimestampTz transaction_time, TimestampTz statement_
 	DefineIndex(relid, stmt, InvalidOid, InvalidOid, InvalidOid, false, true, true, true, false)
 #endif
 
+/* Releases what an index keeps from one insertion to the next. 17: BRIN keeps buffers pinned (c1ec02be1d) */
+#if PG_VERSION_NUM >= 170000
+#define compat_index_insert_cleanup(index, info) index_insert_cleanup(index, info)
+#else
+#define compat_index_insert_cleanup(index, info) ((void) 0)
+#endif
+
 /* New storage without rows. 16: relfilenode became relfilenumber (b0a55e4329) */
 #if PG_VERSION_NUM >= 160000
 #define compat_set_new_storage(rel) RelationSetNewRelfilenumber(rel, (rel)->rd_rel->relpersistence)

@@ -421,8 +421,7 @@ run_applied_statement(Utility *u)
 	if (u->pstmt != NULL && u->qc != NULL && IsA(u->pstmt->utilityStmt, CreateTableAsStmt))
 		SetQueryCompletion(u->qc, CMDTAG_SELECT, 0);
 	SetUserIdAndSecContext(user, restrictions);
-	if (job_objects != NULL)
-		indexjob_follow(job_objects);
+	indexjob_follow(job_objects);
 	ddl_depth--;
 	ddlguard_forget_dropped_tables();
 	if (u->pstmt != NULL)

@@ -514,7 +514,7 @@ apply_from(uint64 first)
 		ErrorData  *edata = apply_clean_up_after_error();
 
 		node_apply_busy(0);
-		if (!apply_index_has_failed())
+		if (!apply_index_has_failed(edata->sqlerrcode))
 			report_failure(node_applied_index() + 1, edata);
 		FreeErrorData(edata);
 		good = false;

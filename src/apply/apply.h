@@ -117,8 +117,8 @@ extern void apply_rows_forget(void);
 
 /* ---------- apply_index.c ---------- */
 
-/* apply_index.c, after an error: it came from an index expression, and will not recur. */
-extern bool apply_index_has_failed(void);
+/* After an error: an index could not take a row, and the next attempt will leave the row out. */
+extern bool apply_index_has_failed(int sqlstate);
 
 /* A record with the arrays that ws_read_record() needs (applying.c). */
 extern WsRecord *apply_make_record(void);

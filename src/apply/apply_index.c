@@ -17,9 +17,10 @@
  *
  * Expressions and predicates are code of the table's owner, and run as such. They
  * were tried under the same conditions at the origin (keys.c).
- * One that is IMMUTABLE in name only may still fail here, and a committed entry cannot
- * be refused. The entry is then applied again with each evaluation for that index in a
- * subtransaction: rows for which it fails stay out, and the index is marked invalid.
+ * One that is IMMUTABLE in name only may still fail here. So may any index that the origin
+ * did not have (ddl/concurrent_index.c), if only because the value is too long for it. A
+ * committed entry cannot be refused. It is then applied again with each step for that index in
+ * a subtransaction: rows for which it fails stay out, and the index is marked invalid.
  *
  *-------------------------------------------------------------------------
  */
@@ -46,25 +47,64 @@
 static Oid	evaluating = InvalidOid;	/* the index; stays set after an error */
 static List *failed_indexes = NIL;	/* in TopMemoryContext */
 
-static bool
-index_evaluate(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isnull)
+/* One row on its way into one index. */
+typedef struct IndexRow
 {
-	IndexInfo  *info = rel->info->ri_IndexRelationInfo[i];
+	ApplyRel   *rel;
+	int			index;			/* number in rel->info */
+	TupleTableSlot *row;
+	Datum	   *values;
+	bool	   *isnull;
+	bool		unchanged;		/* see is_unchanged() */
+	bool		in_subxact;
+	bool		result;			/* of the step; false if it failed */
+} IndexRow;
+
+/* Computes the values. Result: the index does not leave the row out. */
+static void
+evaluate_step(void *arg)
+{
+	IndexRow   *r = arg;
+	ApplyRel   *rel = r->rel;
+	IndexInfo  *info = rel->info->ri_IndexRelationInfo[r->index];
 	ExprContext *econtext = GetPerTupleExprContext(rel->estate);
 	OwnerRights saved;
 	bool		wanted;
 
-	econtext->ecxt_scantuple = row;
-	if (rel->user_code[i])
+	econtext->ecxt_scantuple = r->row;
+	if (rel->user_code[r->index])
 		owner_rights_begin(&saved, rel->rel);
 	if (info->ii_Predicate != NIL && info->ii_PredicateState == NULL)
 		info->ii_PredicateState = ExecPrepareQual(info->ii_Predicate, rel->estate);
 	wanted = ExecQual(info->ii_PredicateState, econtext);
 	if (wanted)
-		FormIndexDatum(info, row, rel->estate, values, isnull);
-	if (rel->user_code[i])
+		FormIndexDatum(info, r->row, rel->estate, r->values, r->isnull);
+	if (rel->user_code[r->index])
 		owner_rights_end(&saved);
-	return wanted;
+	r->result = wanted;
+}
+
+/* Inserts the values. Result: another row may conflict with them. */
+static void
+insert_step(void *arg)
+{
+	IndexRow   *r = arg;
+	Relation	index = r->rel->info->ri_IndexRelationDescs[r->index];
+	IndexInfo  *info = r->rel->info->ri_IndexRelationInfo[r->index];
+	bool		unique = index->rd_index->indisunique;
+	OwnerRights saved;
+	bool		alone;
+
+	/* GiST calls the subtype_diff function of a range type, which any user can define */
+	if (index->rd_rel->relam == GIST_AM_OID)
+		owner_rights_begin(&saved, r->rel->rel);
+	alone = index_insert(index, r->values, r->isnull, &r->row->tts_tid, r->rel->rel,
+						 unique ? UNIQUE_CHECK_PARTIAL : UNIQUE_CHECK_NO, r->unchanged, info);
+	if (index->rd_rel->relam == GIST_AM_OID)
+		owner_rights_end(&saved);
+	if (r->in_subxact)
+		compat_index_insert_cleanup(index, info);
+	r->result = info->ii_ExclusionOps || (unique && !alone);
 }
 
 static void
@@ -73,65 +113,58 @@ index_invalidate(ApplyRel *rel, Relation index, const ErrorData *cause)
 	ereport(WARNING,
 			(errcode(cause->sqlerrcode),
 			 errmsg("index \"%s\" is marked invalid on this member: %s", RelationGetRelationName(index), cause->message),
-			 errdetail("Its expression fails here for a row that another member has committed."),
-			 errhint("Make its functions depend on their arguments only, then use REINDEX.")));
+			 errdetail("It cannot take a row that another member has committed."),
+			 errhint("Correct the row, or make the functions of the index depend on their arguments only. Then use REINDEX.")));
 	index_set_state_flags(RelationGetRelid(index), INDEX_DROP_CLEAR_VALID);
 	CacheInvalidateRelcache(rel->rel);
 	CommandCounterIncrement();
 }
 
-static bool
-index_evaluate_guarded(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isnull)
+/* Runs a step whose failure costs the index, not the entry. */
+static inline void
+try_step(void (*step) (void *arg), IndexRow *r)
 {
-	Relation	index = rel->info->ri_IndexRelationDescs[i];
-	Subxact		subxact;
-	ErrorData  *volatile edata = NULL;
-	volatile bool wanted = false;
+	Relation	index = r->rel->info->ri_IndexRelationDescs[r->index];
 
-	subxact_begin(&subxact);
-	PG_TRY();
+	if (failed_indexes != NIL && list_member_oid(failed_indexes, RelationGetRelid(index)))
 	{
-		wanted = index_evaluate(rel, i, row, values, isnull);
-		subxact_end(&subxact, true);
+		ErrorData  *edata;
+
+		r->in_subxact = true;
+		edata = subxact_try(step, r);
+		if (edata != NULL)		/* it may refer to what the rollback has released */
+			r->rel->info->ri_IndexRelationInfo[r->index]->ii_AmCache = NULL;
+		if (edata != NULL && index->rd_index->indisvalid)
+			index_invalidate(r->rel, index, edata);
+		return;
 	}
-	PG_CATCH();
-	{
-		edata = subxact_catch(&subxact);
-	}
-	PG_END_TRY();
-	if (edata != NULL && error_is_transient(edata->sqlerrcode))
-		ReThrowError(edata);
-	if (edata != NULL && index->rd_index->indisvalid)
-		index_invalidate(rel, index, edata);
-	return wanted;
+	evaluating = RelationGetRelid(index);
+	step(r);
+	evaluating = InvalidOid;
 }
 
 /* The row's values in index number i; false: the index leaves it out. */
 static bool
 index_values(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isnull)
 {
-	Oid			index = RelationGetRelid(rel->info->ri_IndexRelationDescs[i]);
-	bool		wanted;
+	IndexRow	r = {rel, i, row, values, isnull};
 
-	if (failed_indexes != NIL && list_member_oid(failed_indexes, index))
-		return index_evaluate_guarded(rel, i, row, values, isnull);
-	evaluating = index;
-	wanted = index_evaluate(rel, i, row, values, isnull);
-	evaluating = InvalidOid;
-	return wanted;
+	try_step(evaluate_step, &r);
+	return r.result;
 }
 
 bool
-apply_index_has_failed(void)
+apply_index_has_failed(int sqlstate)
 {
+	Oid			index = evaluating;
 	MemoryContext old;
 
-	if (!OidIsValid(evaluating))
+	evaluating = InvalidOid;
+	if (!OidIsValid(index) || error_is_transient(sqlstate))
 		return false;
 	old = MemoryContextSwitchTo(TopMemoryContext);
-	failed_indexes = lappend_oid(failed_indexes, evaluating);
+	failed_indexes = lappend_oid(failed_indexes, index);
 	MemoryContextSwitchTo(old);
-	evaluating = InvalidOid;
 	return true;
 }
 
@@ -312,21 +345,18 @@ apply_index_row(ApplyRel *rel, TupleTableSlot *row, TupleTableSlot *old, bool on
 		Datum		values[INDEX_MAX_KEYS];
 		bool		isnull[INDEX_MAX_KEYS];
 		ScanKeyData keys[INDEX_MAX_KEYS];
-		bool		alone;
-		OwnerRights saved;
+		IndexRow	r = {rel, i, row, values, isnull};
 
 		if (!info->ii_ReadyForInserts || (only_summarizing && !compat_index_is_summarizing(info)) ||
 			!index_values(rel, i, row, values, isnull))
 			continue;
-		/* GiST calls the subtype_diff function of a range type, which any user can define */
-		if (index->rd_rel->relam == GIST_AM_OID)
-			owner_rights_begin(&saved, rel->rel);
-		alone = index_insert(index, values, isnull, &row->tts_tid, rel->rel,
-							 unique ? UNIQUE_CHECK_PARTIAL : UNIQUE_CHECK_NO,
-							 old && is_unchanged(index, values, isnull, old), info);
-		if (index->rd_rel->relam == GIST_AM_OID)
-			owner_rights_end(&saved);
-		if (!(info->ii_ExclusionOps || (unique && !alone)) || !rival_keys(index, info, values, isnull, keys))
+		r.unchanged = old && is_unchanged(index, values, isnull, old);
+		/* the origin had a unique index, too, and rows are found by it */
+		if (unique || info->ii_ExclusionOps)
+			insert_step(&r);
+		else
+			try_step(insert_step, &r);
+		if (!r.result || !rival_keys(index, info, values, isnull, keys))
 			continue;
 		while (search_rivals(rel, i, keys, NULL))
 			;

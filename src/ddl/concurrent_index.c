@@ -25,7 +25,12 @@
  * A later schema statement ran on its origin with the job done. Where that can matter to the
  * statement, the apply worker first finishes the job itself, in the same transaction
  * (indexjob_settle). Other jobs stay, and end if the statement drops an object that they
- * depend on, as the index did on the origin (indexjob_follow).
+ * depend on, as the index did on the origin (indexjob_follow). The same goes for a statement
+ * that is issued on a member with jobs, since the others may have done theirs.
+ *
+ * Until all members have an index, one without it may commit a row that the index cannot take.
+ * The index then ends up invalid, as after a failed CREATE INDEX CONCURRENTLY on one server,
+ * and must not make any entry fail.
  *
  * One worker a server, started by the apply worker when there is a job, gone when
  * there is none. It holds a session lock on quorum.index_job, which keeps a
@@ -39,6 +44,7 @@
 #include "access/xact.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
@@ -49,6 +55,7 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "parser/parse_type.h"
 #include "parser/parse_utilcmd.h"
 #include "pgstat.h"
 #include "storage/bufmgr.h"
@@ -58,6 +65,7 @@
 #include "tcop/utility.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -66,6 +74,7 @@
 #include "utils/ruleutils.h"
 #include "utils/snapmgr.h"
 
+#include "apply/apply.h"
 #include "compat.h"
 #include "lib/subxact.h"
 #include "session/session.h"
@@ -77,6 +86,7 @@
 #include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_do_index_job);
+PG_FUNCTION_INFO_V1(quorum_finish_index_jobs);
 
 #define RETRY_MS	5000
 
@@ -112,14 +122,14 @@ job_call(const char *schema, const char *name, const char *statement, const char
 }
 
 char *
-indexjob_refresh_call(Oid view, bool skip_data)
+indexjob_refresh_call(Oid view, bool concurrent, bool skip_data)
 {
 	char	   *schema = get_namespace_name(get_rel_namespace(view));
 	char	   *name = get_rel_name(view);
 
 	return job_call(schema, name,
-					psprintf("REFRESH MATERIALIZED VIEW %s%s", quote_qualified_identifier(schema, name),
-							 skip_data ? " WITH NO DATA" : ""),
+					psprintf("REFRESH MATERIALIZED VIEW %s%s%s", concurrent ? "CONCURRENTLY " : "",
+							 quote_qualified_identifier(schema, name), skip_data ? " WITH NO DATA" : ""),
 					dependencies_of(view));
 }
 
@@ -256,6 +266,19 @@ add_job(Datum *values)
 	job_worker.due = true;
 }
 
+/* For add_job(). */
+static Datum *
+job_to_create(Oid index)
+{
+	Datum	   *values = palloc_array(Datum, 4);
+
+	values[0] = CStringGetTextDatum(get_namespace_name(get_rel_namespace(index)));
+	values[1] = CStringGetTextDatum(get_rel_name(index));
+	values[2] = CStringGetTextDatum(creation_of(index));
+	values[3] = CStringGetTextDatum(dependencies_of(index));
+	return values;
+}
+
 Datum
 quorum_do_index_job(PG_FUNCTION_ARGS)
 {
@@ -288,7 +311,7 @@ indexjob_work(void)
 	jobworker_iteration(&job_worker);
 }
 
-/* ---------- the apply worker: schema statements while jobs wait ---------- */
+/* ---------- schema statements while jobs wait ---------- */
 
 /* What travels as a statement runs in the transaction of its entry. */
 static void
@@ -343,17 +366,52 @@ creates_index(const char *statement)
 	return strncmp(statement, CREATE_CONCURRENTLY, strlen(CREATE_CONCURRENTLY)) == 0;
 }
 
+static void
+run_utility(void *statement)
+{
+	ownsql_run(statement, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+}
+
+/* An index that only the catalogs know: later statements can name it, and REINDEX builds it. */
+static void
+define_invalid_index(void *statement)
+{
+	IndexStmt  *stmt = castNode(IndexStmt, linitial_node(RawStmt, pg_parse_query(statement))->stmt);
+	Oid			table = RangeVarGetRelid(stmt->relation, ShareLock, false);
+	Oid			index;
+
+	stmt->tableSpace = NULL;
+	index = compat_define_index_unbuilt(table, transformIndexStmt(table, stmt, statement)).objectId;
+	CommandCounterIncrement();
+	index_set_state_flags(index, INDEX_DROP_CLEAR_VALID);
+	CommandCounterIncrement();
+	index_set_state_flags(index, INDEX_DROP_SET_DEAD);
+	CacheInvalidateRelcacheByRelid(table);
+	CommandCounterIncrement();
+}
+
 /* The job's statement, in this transaction. */
 static void
 run_here(const char *schema, const char *name, const char *statement)
 {
-	bool		creates = creates_index(statement);
+	char	   *create;
+	ErrorData  *error;
 
-	if (creates)
-		drop_invalid_index(schema, name);
-	ownsql_run(psprintf("%s %s", creates ? "CREATE INDEX" : "DROP INDEX",
-						statement + strlen(creates ? CREATE_CONCURRENTLY : DROP_CONCURRENTLY)),
-			   0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	if (!creates_index(statement))
+	{
+		run_utility(psprintf("DROP INDEX %s", statement + strlen(DROP_CONCURRENTLY)));
+		return;
+	}
+	drop_invalid_index(schema, name);
+	create = psprintf("CREATE INDEX %s", statement + strlen(CREATE_CONCURRENTLY));
+	error = subxact_try(run_utility, create);
+	if (error == NULL)
+		return;
+	ereport(WARNING,
+			(errcode(error->sqlerrcode),
+			 errmsg("could not build index \"%s\" on this member: %s", name, error->message),
+			 errhint("Remove the cause, then use REINDEX.")));
+	(void) subxact_try(define_invalid_index, create);
 }
 
 /* What the statement gives another name or schema; NULL: nothing. */
@@ -423,6 +481,9 @@ uses_indexes_of(Node *stmt)
 
 			if (command->subtype == AT_AttachPartition)
 				tables = list_concat(tables, with_partitions(((PartitionCmd *) command->def)->name));
+			/* the origin has to find out whether they take the new values */
+			if (command->subtype == AT_AlterColumnType && !replication_is_applying())
+				tables = list_concat(tables, with_partitions(((AlterTableStmt *) stmt)->relation));
 		}
 	return tables;
 }
@@ -430,7 +491,7 @@ uses_indexes_of(Node *stmt)
 static bool
 is_drop_index(Node *stmt)
 {
-	return IsA(stmt, DropStmt) && ((DropStmt *) stmt)->removeType == OBJECT_INDEX;
+	return stmt != NULL && IsA(stmt, DropStmt) && ((DropStmt *) stmt)->removeType == OBJECT_INDEX;
 }
 
 /* Could an index that is still to be dropped make it fail? */
@@ -484,48 +545,161 @@ oid_array(List *oids)
 	return makeArrayResult(array, CurrentMemoryContext);
 }
 
-static void
-finish_jobs_before(Node *stmt, const char *query)
+/* The ids of the jobs that the statement needs done, as an array literal; NULL if none. */
+static char *
+jobs_before(Node *stmt, const char *query, Oid owner)
 {
+	MemoryContext caller = CurrentMemoryContext;
 	const char *renamed = renamed_name(stmt);
-	List	   *search_path = fetch_search_path(false);
-	Oid			types[] = {TEXTOID, TEXTOID, OIDARRAYOID, BOOLOID};
+	Oid			types[] = {TEXTOID, TEXTOID, OIDARRAYOID, BOOLOID, OIDOID};
 	Datum		values[] = {CStringGetTextDatum(query), CStringGetTextDatum(renamed ? renamed : ""),
-	oid_array(uses_indexes_of(stmt)), BoolGetDatum(needs_indexes_dropped(stmt))};
-	const char *nulls = renamed ? NULL : " n  ";
+	oid_array(uses_indexes_of(stmt)), BoolGetDatum(needs_indexes_dropped(stmt)), ObjectIdGetDatum(owner)};
+	OwnSql		saved;
+	char	   *ids;
+
+	ownsql_begin(&saved);
+	ownsql_run("SELECT quorum._index_jobs_before($1, nullif($2, ''), $3, $4, $5)", 5, types, values, NULL, SPI_OK_SELECT);
+	ids = ownsql_text(0, 1);
+	if (ids != NULL)
+		ids = MemoryContextStrdup(caller, ids);
+	ownsql_end(&saved);
+	return ids;
+}
+
+/* In this transaction. stmt is the statement that follows, or NULL. */
+static void
+finish_jobs(const char *ids, Node *stmt)
+{
+	List	   *search_path = fetch_search_path(false);
 	OwnSql		saved;
 	SPITupleTable *jobs;
 
+	Assert(ddl_depth > 0);		/* or their statements would become jobs again */
 	ownsql_begin(&saved);
-	ownsql_run("SELECT quorum._index_jobs_before($1, $2, $3, $4)", 4, types, values, nulls, SPI_OK_SELECT);
-	if (SPI_processed > 0)
+	/* the index worker is cancelled, and waits until this transaction is over */
+	run_utility("LOCK TABLE quorum.index_job IN EXCLUSIVE MODE");
+	ownsql_run("WITH due AS (DELETE FROM quorum.index_job WHERE job_id = ANY ($1::bigint[]) AND NOT statement ^@ 'REFRESH' RETURNING *) "
+			   "SELECT schema_name, index_name, statement FROM due ORDER BY job_id",
+			   1, (Oid[]) {TEXTOID}, (Datum[]) {CStringGetTextDatum(ids)}, NULL, SPI_OK_SELECT);
+	jobs = SPI_tuptable;
+	for (uint64 i = 0; i < jobs->numvals; i++)
 	{
-		/* the index worker is cancelled, and waits until this transaction is over */
-		ownsql_run("LOCK TABLE quorum.index_job IN EXCLUSIVE MODE", 0, NULL, NULL, NULL, SPI_OK_UTILITY);
-		ownsql_run("WITH due AS (DELETE FROM quorum.index_job "
-				   "WHERE job_id = ANY (ARRAY(SELECT quorum._index_jobs_before($1, $2, $3, $4))) RETURNING *) "
-				   "SELECT schema_name, index_name, statement FROM due ORDER BY job_id",
-				   4, types, values, nulls, SPI_OK_SELECT);
-		jobs = SPI_tuptable;
-		for (uint64 i = 0; i < jobs->numvals; i++)
-		{
-			char	   *schema = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 1);
-			char	   *name = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 2);
-			char	   *statement = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 3);
+		char	   *schema = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 1);
+		char	   *name = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 2);
+		char	   *statement = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 3);
 
-			if (!creates_index(statement) || !drops_index(stmt, search_path, schema, name))
-				run_here(schema, name, statement);
-		}
+		if (!creates_index(statement) || !drops_index(stmt, search_path, schema, name))
+			run_here(schema, name, statement);
 	}
 	ownsql_end(&saved);
+}
+
+Datum
+quorum_finish_index_jobs(PG_FUNCTION_ARGS)
+{
+	logentry_require_applying("_finish_index_jobs");
+	if ((uint32) PG_GETARG_INT64(0) != node_id())
+		PG_RETURN_VOID();
+	ddl_depth++;
+	PG_TRY();
+	{
+		finish_jobs(text_to_cstring(PG_GETARG_TEXT_PP(1)), NULL);
+	}
+	PG_FINALLY();
+	{
+		ddl_depth--;
+	}
+	PG_END_TRY();
+	PG_RETURN_VOID();
+}
+
+static bool
+has_jobs(void)
+{
+	Oid			jobs = get_relname_relid("index_job", get_namespace_oid("quorum", true));
+
+	return OidIsValid(tables_catalog_oid()) && OidIsValid(jobs) && ownsql_has_rows(jobs);
 }
 
 /* What the waiting jobs depend on, as JSON; NULL if there are none. */
 static char *
 objects_of_jobs(void)
 {
-	return ownsql_get_result("SELECT jsonb_agg(d) FROM (SELECT job_id, o.* FROM quorum.index_job "
-							 "LEFT JOIN quorum._index_job_objects(depends_on) o ON true) d");
+	if (!has_jobs())
+		return NULL;
+	return ownsql_get_result("SELECT jsonb_agg(d) FROM (SELECT job_id, o.* "
+							 "FROM quorum.index_job, quorum._index_job_objects(depends_on) o) d");
+}
+
+/*
+ * The session cannot wait for the index worker, which waits for its snapshot, nor build the
+ * index in a transaction that may never end. So the apply worker does.
+ */
+char *
+indexjob_settle_at_origin(Node *stmt, const char *query)
+{
+	char	   *ids = has_jobs() ? jobs_before(stmt, query, GetUserId()) : NULL;
+
+	if (ids != NULL)
+	{
+		uint64		index = logentry_submit(psprintf("SELECT quorum._finish_index_jobs(%u, '%s')", node_id(), ids), true);
+
+		(void) node_wait_applied(index, 0);
+		AcceptInvalidationMessages();
+	}
+	return objects_of_jobs();
+}
+
+/* A volatile default does not count: the table is empty then (ddl_rows.c). */
+static bool
+may_rebuild_indexes(const AlterTableCmd *command)
+{
+	ListCell   *lc;
+
+	if (command->subtype != AT_AddColumn)
+		return command->subtype == AT_AlterColumnType || command->subtype == AT_SetAccessMethod;
+	foreach(lc, ((ColumnDef *) command->def)->constraints)
+		if (lfirst_node(Constraint, lc)->contype == CONSTR_GENERATED)
+			return true;
+	return get_typtype(LookupTypeNameOid(NULL, ((ColumnDef *) command->def)->typeName, true)) == TYPTYPE_DOMAIN;
+}
+
+/*
+ * ALTER TABLE rebuilds invalid indexes, too, and would fail for the reason that made them so.
+ * They become jobs instead; what a failed build has left is just dropped.
+ */
+static void
+defer_invalid_indexes(const AlterTableStmt *stmt)
+{
+	bool		rebuilds = false;
+	Oid			relid;
+	Datum		tables;
+	OwnSql		saved;
+	SPITupleTable *indexes;
+	ListCell   *lc;
+
+	foreach(lc, stmt->cmds)
+		rebuilds |= may_rebuild_indexes(lfirst_node(AlterTableCmd, lc));
+	relid = rebuilds ? RangeVarGetRelid(stmt->relation, AccessExclusiveLock, true) : InvalidOid;
+	if (!OidIsValid(relid))
+		return;
+	tables = oid_array(find_all_inheritors(relid, AccessExclusiveLock, NULL));
+	ownsql_begin(&saved);
+	ownsql_run("SELECT c.oid, (indisready OR NOT indislive) AND "
+			   "NOT EXISTS (SELECT FROM quorum.index_job WHERE to_regclass(format('%I.%I', schema_name, index_name)) = c.oid) "
+			   "FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE indrelid = ANY ($1) AND relkind = 'i' "
+			   "AND NOT (indisvalid OR indisunique OR indisexclusion OR relispartition)",
+			   1, (Oid[]) {OIDARRAYOID}, &tables, NULL, SPI_OK_SELECT);
+	indexes = SPI_tuptable;
+	for (uint64 i = 0; i < indexes->numvals; i++)
+	{
+		Oid			index = atooid(SPI_getvalue(indexes->vals[i], indexes->tupdesc, 1));
+
+		if (SPI_getvalue(indexes->vals[i], indexes->tupdesc, 2)[0] == 't')
+			add_job(job_to_create(index));
+		drop_invalid_index(get_namespace_name(get_rel_namespace(index)), get_rel_name(index));
+	}
+	ownsql_end(&saved);
 }
 
 PlannedStmt *
@@ -534,10 +708,13 @@ indexjob_settle(PlannedStmt *pstmt, const char *query, char **objects)
 	PlannedStmt *applied = copyObject(pstmt);
 	Node	   *stmt = applied->utilityStmt;
 	Oid			table = IsA(stmt, IndexStmt) ? RangeVarGetRelid(((IndexStmt *) stmt)->relation, NoLock, true) : InvalidOid;
+	char	   *ids = has_jobs() ? jobs_before(stmt, query, BOOTSTRAP_SUPERUSERID) : NULL;
 
+	if (ids != NULL)
+		finish_jobs(ids, stmt);
+	if (IsA(stmt, AlterTableStmt) && !replication_in_trial())
+		defer_invalid_indexes((AlterTableStmt *) stmt);
 	*objects = objects_of_jobs();
-	if (*objects != NULL)
-		finish_jobs_before(stmt, query);
 	if (OidIsValid(table) && ((IndexStmt *) stmt)->idxname)
 	{
 		OwnSql		saved;
@@ -555,7 +732,8 @@ indexjob_settle(PlannedStmt *pstmt, const char *query, char **objects)
 void
 indexjob_follow(const char *objects)
 {
-	(void) ownsql_get_result(psprintf("SELECT quorum._index_jobs_follow(%s)", quote_literal_cstr(objects)));
+	if (objects != NULL && has_jobs())
+		(void) ownsql_get_result(psprintf("SELECT quorum._index_jobs_follow(%s)", quote_literal_cstr(objects)));
 }
 
 /* ---------- the apply worker: CREATE INDEX on a large table ---------- */
@@ -580,7 +758,7 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 {
 	IndexStmt  *stmt = (IndexStmt *) pstmt->utilityStmt;
 	Subxact		subxact;
-	Datum		values[4];
+	Datum	   *values = NULL;
 	Oid			relid;
 	Oid			index;
 
@@ -595,14 +773,9 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 	index = compat_define_index_unbuilt(relid, transformIndexStmt(relid, copyObject(stmt), query)).objectId;
 	CommandCounterIncrement();
 	if (OidIsValid(index))		/* else IF NOT EXISTS */
-	{
-		values[0] = CStringGetTextDatum(get_namespace_name(get_rel_namespace(index)));
-		values[1] = CStringGetTextDatum(get_rel_name(index));
-		values[2] = CStringGetTextDatum(creation_of(index));
-		values[3] = CStringGetTextDatum(dependencies_of(index));
-	}
+		values = job_to_create(index);
 	subxact_end(&subxact, false);
-	if (OidIsValid(index))
+	if (values != NULL)
 		add_job(values);
 	return true;
 }
@@ -638,7 +811,7 @@ run_alone(const char *statement)
 	pgstat_report_activity(STATE_RUNNING, statement);
 	jobworker_start_xact();
 	MemoryContextSwitchTo(job_context);
-	ProcessUtility(pstmt, statement, false, PROCESS_UTILITY_TOPLEVEL, NULL, NULL,
+	ProcessUtility(apply_adapt_statement(pstmt), statement, false, PROCESS_UTILITY_TOPLEVEL, NULL, NULL,
 				   None_Receiver, NULL);
 	if (ActiveSnapshotSet())
 		PopActiveSnapshot();
@@ -658,7 +831,7 @@ next_job(Job *job)
 	ownsql_run("SELECT job_id::text, schema_name, index_name, statement FROM quorum.index_job j "
 			   "WHERE NOT EXISTS (SELECT FROM quorum.index_job e WHERE e.job_id < j.job_id "
 			   "AND e.schema_name = j.schema_name AND e.index_name = j.index_name) "
-			   "ORDER BY attempts, job_id LIMIT 1",
+			   "ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j",
 			   0, NULL, NULL, NULL, SPI_OK_SELECT);
 	found = SPI_processed > 0;
 	if (found)
@@ -667,6 +840,8 @@ next_job(Job *job)
 		job->schema = MemoryContextStrdup(job_context, ownsql_text(0, 2));
 		job->name = MemoryContextStrdup(job_context, ownsql_text(0, 3));
 		job->statement = MemoryContextStrdup(job_context, ownsql_text(0, 4));
+		/* while the row is locked: quorum._index_jobs_follow() looks for this name */
+		pgstat_report_appname(psprintf("job %s", job->id));
 	}
 	ownsql_end(&saved);
 	jobworker_commit_xact();
@@ -723,6 +898,7 @@ try_job(const Job *job)
 	{
 		ErrorData  *edata = jobworker_catch(job_context);
 
+		pgstat_report_appname("");
 		debug_query_string = NULL;
 		ereport(LOG,
 				(errcode(edata->sqlerrcode),
@@ -735,6 +911,10 @@ try_job(const Job *job)
 		else
 		{
 			done = false;
+			/* the view may have lost the unique index or the rows that CONCURRENTLY needs */
+			if (!error_is_transient(edata->sqlerrcode))
+				(void) jobworker_execute(psprintf("UPDATE quorum.index_job SET statement = regexp_replace(statement, "
+												  "'(?<=^REFRESH MATERIALIZED VIEW) CONCURRENTLY', '') WHERE job_id = %s", job->id));
 			(void) jobworker_execute(psprintf("UPDATE quorum.index_job SET attempts = attempts + 1, last_error = %s WHERE job_id = %s",
 											  quote_literal_cstr(edata->message), job->id));
 		}

@@ -32,15 +32,17 @@ extern IndexJob *indexjob_before(Node *stmt);
 extern void indexjob_after(Node *stmt, IndexJob *job);
 
 /* The statement of the log that has the other members refresh a materialized view. */
-extern char *indexjob_refresh_call(Oid view, bool skip_data);
+extern char *indexjob_refresh_call(Oid view, bool concurrent, bool skip_data);
 
 /*
  * The apply worker, before it runs a schema statement: finishes the jobs that the statement
- * needs, and returns what is to be run. Unless *objects is NULL, call indexjob_follow()
- * with it after the statement.
+ * needs, and returns what is to be run. Call indexjob_follow() with *objects after the statement.
  */
 extern PlannedStmt *indexjob_settle(PlannedStmt *pstmt, const char *query, char **objects);
 extern void indexjob_follow(const char *objects);
+
+/* The same in a session; returns the objects. */
+extern char *indexjob_settle_at_origin(Node *stmt, const char *query);
 
 /* After indexjob_settle(): is it an index that a job builds? Then there is nothing to be run. */
 extern bool indexjob_defer(PlannedStmt *pstmt, const char *query);

@@ -419,6 +419,8 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	if (GetCommandLogLevel(stmt) != LOGSTMT_DDL)
 		return;
 	plan->tag = GetCommandTagName(CreateCommandTag(stmt));
+	if (node_is_member() && !XactReadOnly)
+		plan->job_objects = indexjob_settle_at_origin(stmt, ddl_text_as_written(plan));
 	ddl_search(&search, stmt);
 	if (search.temporary > 0 && search.permanent == 0)
 		return;
@@ -495,14 +497,14 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
  * worker: that may take long, and what it computes is no session's but the reader's.
  */
 static void
-send_refresh(const RangeVar *name, bool skip_data)
+send_refresh(const RangeVar *name, bool concurrent, bool skip_data)
 {
 	Oid			view = RangeVarGetRelid(name, NoLock, true);
 
 	if (!OidIsValid(view))
 		return;
 	keys_add_catalog(false);
-	ddl_put_own_statement(indexjob_refresh_call(view, skip_data));
+	ddl_put_own_statement(indexjob_refresh_call(view, concurrent, skip_data));
 }
 
 /* One that becomes replicated when the transaction commits. */
@@ -551,7 +553,7 @@ ddl_send(DdlPlan *plan)
 	ddlrows_note_scans(plan);
 	if (IsA(stmt, CreateTableAsStmt) && ((CreateTableAsStmt *) stmt)->objtype == OBJECT_MATVIEW &&
 		!((CreateTableAsStmt *) stmt)->into->skipData)
-		send_refresh(((CreateTableAsStmt *) stmt)->into->rel, false);
+		send_refresh(((CreateTableAsStmt *) stmt)->into->rel, false, false);
 	if (plan->replicated && OidIsValid(plan->made))
 		table_command_check_partitions(plan->made);
 	if (IsA(stmt, AlterTableStmt))
@@ -564,10 +566,14 @@ ddl_done(DdlPlan *plan)
 	if (plan->kind == DDL_CONCURRENTLY)
 		indexjob_after(plan->pstmt->utilityStmt, plan->job);
 	if (plan->kind == DDL_TRAVELS)
+	{
 		ddl_send(plan);
+		indexjob_follow(plan->job_objects);
+	}
 	async_tables_replay(plan->rewound);
 	if (plan->refreshes)
 		send_refresh(((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->relation,
+					 ((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->concurrent,
 					 ((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->skipData);
 }
 

@@ -57,6 +57,7 @@ typedef struct DdlPlan
 	bool		replicated;		/* is about replicated tables or schemas */
 	bool		light;			/* leaves rows and their writers alone */
 	struct IndexJob *job;		/* DDL_CONCURRENTLY */
+	char	   *job_objects;	/* for indexjob_follow() */
 	bool		refreshes;		/* a materialized view, on all members */
 	List	   *dropped_temporary;	/* places in the list of what DROP names */
 	bool		copies_temporary;	/* CREATE TABLE (LIKE ...) */

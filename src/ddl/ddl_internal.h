@@ -62,6 +62,7 @@ extern void ddl_refuse(const char *message, const char *hint);
 
 /* What the others run; NULL: nothing, it made temporary objects. */
 extern char *ddl_text(const DdlPlan *plan);
+extern char *ddl_text_as_written(const DdlPlan *plan);
 
 /* ---------- ddl_keys.c ---------- */
 

@@ -49,16 +49,14 @@ statement_range(const DdlPlan *plan, int *len)
 	return start;
 }
 
-static char *
-as_written(const DdlPlan *plan)
+char *
+ddl_text_as_written(const DdlPlan *plan)
 {
 	int			len;
 	int			start = statement_range(plan, &len);
 
 	return pnstrdup(plan->query + start, len);
 }
-
-/* ---------- by our own functions ---------- */
 
 /* ---------- roles ---------- */
 
@@ -127,7 +125,7 @@ with_verifier(const DdlPlan *plan, const char *role, List *options)
 		return psprintf("%s %s %s", pnstrdup(plan->query + start, from - start), quote_literal_cstr(verifier),
 						pnstrdup(plan->query + to, start + len - to));
 	}
-	return as_written(plan);
+	return ddl_text_as_written(plan);
 }
 
 /* ---------- SET ... FROM CURRENT ---------- */
@@ -161,7 +159,7 @@ with_current_value(char *text, int offset, const VariableSetStmt *set)
 static char *
 with_current_values(const DdlPlan *plan, List *options)
 {
-	char	   *text = as_written(plan);
+	char	   *text = ddl_text_as_written(plan);
 
 	/* backwards, so that locations stay valid */
 	for (int i = list_length(options) - 1; i >= 0; i--)
@@ -215,17 +213,17 @@ with_bound(const DdlPlan *plan, Oid partition, const PartitionBoundSpec *bound)
 	int			from = bound ? bound->location - start : -1;
 
 	if (from < 0 || !ddl_bound_differs(bound) || !OidIsValid(partition))
-		return as_written(plan);
+		return ddl_text_as_written(plan);
 	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(partition));
 	if (!HeapTupleIsValid(tuple))
-		return as_written(plan);
+		return ddl_text_as_written(plan);
 	stored = SysCacheGetAttr(RELOID, tuple, Anum_pg_class_relpartbound, &isnull);
 	if (isnull)
 		elog(ERROR, "partition %u has no bound", partition);
 	values = TextDatumGetCString(OidFunctionCall2(F_PG_GET_EXPR_PG_NODE_TREE_OID, stored, ObjectIdGetDatum(partition)));
 	ReleaseSysCache(tuple);
 	Assert(strncmp(values, introduction, sizeof(introduction) - 1) == 0);
-	written = as_written(plan);
+	written = ddl_text_as_written(plan);
 	return psprintf("%s%s%s", pnstrdup(written, from), values + sizeof(introduction) - 1,
 					written + from + end_of_bound(written + from, bound->strategy == PARTITION_STRATEGY_RANGE ? 2 : 1));
 }
@@ -238,7 +236,7 @@ with_bound_of_attached(const DdlPlan *plan, const AlterTableStmt *stmt)
 
 	/* it is the only command of its statement */
 	if (command->subtype != AT_AttachPartition || !IsA(partition, PartitionCmd))
-		return as_written(plan);
+		return ddl_text_as_written(plan);
 	return with_bound(plan, RangeVarGetRelid(partition->name, NoLock, true), partition->bound);
 }
 
@@ -253,7 +251,7 @@ without_temporary(const DdlPlan *plan, const DropStmt *stmt)
 	int			n = 0;
 
 	if (plan->dropped_temporary == NIL)
-		return as_written(plan);
+		return ddl_text_as_written(plan);
 	initStringInfo(&text);
 	appendStringInfo(&text, "%s ", plan->tag);
 	foreach(lc, stmt->objects)
@@ -298,7 +296,7 @@ ddl_text(const DdlPlan *plan)
 	{
 		case T_CreateTableAsStmt:
 			return ((CreateTableAsStmt *) stmt)->objtype == OBJECT_TABLE && OidIsValid(plan->made) ?
-				ownsql_call_text("quorum._table_statement", plan->made) : as_written(plan);
+				ownsql_call_text("quorum._table_statement", plan->made) : ddl_text_as_written(plan);
 		case T_CreateStmt:
 			return plan->copies_temporary && OidIsValid(plan->made) ?
 				ownsql_call_text("quorum._table_statement", plan->made) :
@@ -309,7 +307,7 @@ ddl_text(const DdlPlan *plan)
 			check_parts_valid((IndexStmt *) stmt, plan->made);
 			return ((IndexStmt *) stmt)->idxname == NULL && OidIsValid(plan->made) &&
 				get_rel_relkind(plan->made) == RELKIND_INDEX ?
-				pg_get_indexdef_string(plan->made) : as_written(plan);
+				pg_get_indexdef_string(plan->made) : ddl_text_as_written(plan);
 		case T_ClusterStmt:
 			/* the order of rows is each server's own */
 			return psprintf("ALTER TABLE %s CLUSTER ON %s",
@@ -331,13 +329,13 @@ ddl_text(const DdlPlan *plan)
 		case T_AlterFunctionStmt:
 			return with_current_values(plan, ((AlterFunctionStmt *) stmt)->actions);
 		case T_AlterRoleSetStmt:
-			return with_current_value(as_written(plan), 0, ((AlterRoleSetStmt *) stmt)->setstmt);
+			return with_current_value(ddl_text_as_written(plan), 0, ((AlterRoleSetStmt *) stmt)->setstmt);
 		case T_AlterDatabaseSetStmt:
-			return with_current_value(as_written(plan), 0, ((AlterDatabaseSetStmt *) stmt)->setstmt);
+			return with_current_value(ddl_text_as_written(plan), 0, ((AlterDatabaseSetStmt *) stmt)->setstmt);
 		case T_AlterTableMoveAllStmt:
 			/* which tablespace a table lies in is each server's own */
 			return NULL;
 		default:
-			return as_written(plan);
+			return ddl_text_as_written(plan);
 	}
 }

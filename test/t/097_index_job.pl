@@ -25,6 +25,7 @@ my @cases = (
 	[ drop_column => '', "$create; ALTER TABLE t DROP v; CREATE INDEX # ON t (id)" ],
 	[ replace_column => '', "$create; ALTER TABLE t DROP v, ADD v int" ],
 	[ replace_function => $function, "$create_f; DROP FUNCTION f CASCADE; $function" ],
+	[ rename_column => 'ALTER TABLE t ADD x int', "$create INCLUDE (x); ALTER TABLE t RENAME x TO y" ],
 	[ other_column => 'ALTER TABLE t ADD w int', "$create; ALTER TABLE t DROP w" ],
 	[ other_schema => 'CREATE INDEX # ON waits.t (id)', "$create; DROP INDEX waits.#" ],
 	[ copy_created => '', "$create; CREATE TABLE u (LIKE t INCLUDING ALL)" ],
@@ -50,33 +51,109 @@ sub in_schema
 	return "SET search_path = $schema; " . $sql =~ s/#/${schema}_index/gr;
 }
 
+sub accepted
+{
+	my ($node, $schema, $sql) = @_;
+	my ($state, undef, $error) = $c->try_sql($node, in_schema($schema, $sql));
+
+	is($state, '', "$schema: accepted on " . $node->name) or diag($error);
+	$c->settle;
+}
+
+sub set_up
+{
+	$origin->safe_psql($db, join ';', map { in_schema($_->[0], "SET client_min_messages = warning;
+		DROP SCHEMA IF EXISTS $_->[0] CASCADE; CREATE SCHEMA $_->[0]; CREATE TABLE t (id int PRIMARY KEY, v int); $_->[1]") } @_);
+	$c->settle;
+}
+
+sub wait_for_jobs
+{
+	$c->wait_until('all jobs are done', sub { !grep { $c->ask($_, 'SELECT count(*) FROM quorum.index_job') ne '0' } $c->nodes });
+}
+
+sub compare
+{
+	wait_for_jobs();
+	for my $schema (map { $_->[0] } @_)
+	{
+		my $relations = "SELECT relname, relispopulated, relispartition, indisvalid, pg_get_indexdef(oid)
+			FROM pg_class LEFT JOIN pg_index ON indexrelid = oid WHERE relnamespace = '$schema'::regnamespace ORDER BY 1";
+
+		is($other->safe_psql($db, $relations), $origin->safe_psql($db, $relations), "$schema: equal");
+	}
+}
+
+# The steps run on the origin and on the other member in turn, while its index worker waits for a lock.
+sub alternate
+{
+	my ($schema, @steps) = @_;
+	my $holder = $c->session($other);
+
+	$holder->query('BEGIN; LOCK quorum.index_job IN SHARE UPDATE EXCLUSIVE MODE');
+	accepted($_ % 2 ? $other : $origin, $schema, $steps[$_]) for 0 .. $#steps;
+	$holder->quit;
+}
+
 $c->found;
 $origin->safe_psql($db, 'SELECT quorum.add_database()');
-$origin->safe_psql($db, in_schema($_->[0], "CREATE SCHEMA $_->[0]; CREATE TABLE t (id int PRIMARY KEY, v int); $_->[1]"))
-  for @cases;
-$c->settle;
 
+# --- the migration goes on at its origin ---
+
+set_up(@cases);
 # no index is completed while this snapshot exists
 my $old = $c->session($other);
 $old->query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
-for (@cases)
-{
-	my ($state, undef, $error) = $c->try_sql($origin, in_schema($_->[0], $_->[2]));
-
-	is($state, '', "$_->[0]: accepted") or diag($error);
-}
-$c->settle;
+accepted($origin, @$_[ 0, 2 ]) for @cases;
 is($other->safe_psql($db, q(SELECT count(*) FROM quorum.index_job WHERE schema_name IN ('waits', 'other_column'))),
 	'2', 'indexes that no statement needed are left to the index worker');
 $old->quit;
+compare(@cases);
 
-$c->wait_until('all jobs are done', sub { $c->ask($other, 'SELECT count(*) FROM quorum.index_job') eq '0' });
-for my $schema (map { $_->[0] } @cases)
-{
-	my $relations = "SELECT relname, relispopulated, relispartition, indisvalid, pg_get_indexdef(oid)
-		FROM pg_class LEFT JOIN pg_index ON indexrelid = oid WHERE relnamespace = '$schema'::regnamespace ORDER BY 1";
+# --- it goes on at the member that has the job ---
 
-	is($other->safe_psql($db, $relations), $origin->safe_psql($db, $relations), "$schema: equal");
-}
+set_up(@cases);
+alternate($_->[0], split /;/, $_->[2] =~ s/^BEGIN;|COMMIT$//gr, 2) for @cases;
+compare(@cases);
+
+# --- rows that an index cannot take, from a member that does not have it ---
+
+my $text = 'ALTER TABLE t ALTER v TYPE text';
+my $long = q(INSERT INTO t SELECT 1, string_agg(md5(g::text), '') FROM generate_series(1, 200) g);
+my $rewrite = 'ALTER TABLE t ALTER id TYPE bigint';
+my @unfit = (
+	[ too_long => $text, $create, $long, 'ALTER INDEX # RENAME TO renamed' ],
+	[ brin => $text, 'CREATE INDEX CONCURRENTLY # ON t USING brin (v)',
+		"BEGIN; INSERT INTO t VALUES (2, 'x'); " . $long =~ s/200/2000/r . "; INSERT INTO t VALUES (3, 'y'); COMMIT", 'DROP INDEX #' ],
+	[ not_dropped => "$text; CREATE INDEX # ON t (v)", "$drop; $long" ],
+	[ rewritten => $text, $create, $long, "ALTER INDEX # RENAME TO renamed; DELETE FROM t; $rewrite" ],
+	[ failed_build => "$text; $long", '', $rewrite ]);
+
+set_up(@unfit);
+$c->fails_with($origin, in_schema(failed_build => $create), '54000', undef, 'an invalid index on one member');
+alternate($_->[0], @$_[ 2 .. $#$_ ]) for @unfit;
+compare(@unfit);
+accepted($_, too_long => 'DELETE FROM t; REINDEX INDEX renamed') for $c->nodes;
+is($_->safe_psql($db, 'SELECT count(*) FROM pg_index WHERE NOT indisvalid'), '0', 'REINDEX repairs it') for $c->nodes;
+
+# --- options of the statement ---
+
+set_up([ options => 'CREATE MATERIALIZED VIEW m AS TABLE t; CREATE UNIQUE INDEX # ON m (id)' ]);
+$_->safe_psql($db, q(SET allow_in_place_tablespaces = on; CREATE TABLESPACE everywhere LOCATION '')) for $c->nodes;
+accepted($origin, options => q(SET allow_in_place_tablespaces = on; CREATE TABLESPACE here LOCATION '';
+	CREATE INDEX CONCURRENTLY a ON t (v) TABLESPACE everywhere; CREATE INDEX CONCURRENTLY b ON t (v) TABLESPACE here));
+wait_for_jobs();
+is($other->safe_psql($db, q(SELECT indexname, tablespace FROM pg_indexes WHERE indexname IN ('a', 'b') ORDER BY 1)),
+	"a|everywhere\nb|", 'the tablespace, where it exists');
+
+my $reader = $c->session($other);
+$reader->query('BEGIN; TABLE options.m');
+accepted($origin, options => 'INSERT INTO t VALUES (1); REFRESH MATERIALIZED VIEW CONCURRENTLY m');
+wait_for_jobs();
+is($reader->query('SELECT count(*) FROM options.m'), '1', 'refreshed beside a reader');
+$reader->quit;
+alternate(options => 'INSERT INTO t VALUES (2); REFRESH MATERIALIZED VIEW CONCURRENTLY m; DROP INDEX #');
+wait_for_jobs();
+is($other->safe_psql($db, 'SELECT count(*) FROM options.m'), '2', 'and without the index that this needs');
 
 done_testing();
