@@ -79,4 +79,14 @@ extern void ddlrows_empty(DdlPlan *plan);
 extern void ddlrows_fill(DdlPlan *plan);
 extern void ddlrows_note_scans(const DdlPlan *plan);
 
+/* ---------- concurrent_index.c ---------- */
+
+/* how the text of a job begins */
+#define CREATE_CONCURRENTLY "CREATE INDEX CONCURRENTLY "
+#define DROP_CONCURRENTLY "DROP INDEX CONCURRENTLY "
+
+extern void indexjob_add(Datum *values);
+extern Datum *indexjob_to_create(Oid index);
+extern bool indexjob_is_invalid_index(const char *schema, const char *name);
+
 #endif							/* PGQ_DDL_INTERNAL_H */
