@@ -68,6 +68,7 @@
 #define RETRY_LAST_MS		5000
 #define PAUSE_POLL_MS		100
 #define START_RETRY_LAST_MS 10000
+#define QUIET_TEMP_CONFLICTS	5	/* of one entry, before it counts as a stop */
 #define REPEAT_LOG_US		INT64CONST(60000000)
 #define INDEX_EPOCH_S		1577836800	/* 2020-01-01 */
 #define ENTRIES_PER_S		10000	/* indexes have 44 bits (writeset_build.c) */
@@ -431,6 +432,8 @@ report_failure(uint64 index, const ErrorData *edata)
 
 	failures++;
 	repair_note_stopped(true);
+	if (temp_conflict_resolve(edata) && failures <= QUIET_TEMP_CONFLICTS)
+		return;
 	if (failures == 1 && (is_transient_error(edata->sqlerrcode) || is_row_clash(edata->sqlerrcode)))
 		return;
 	snprintf(reason, sizeof(reason), "stopped at entry " UINT64_FORMAT ": %s",

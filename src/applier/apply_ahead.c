@@ -71,9 +71,13 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	int64		took_ms;
 	Size		len = 0;
 
-	/* a statement that a trigger runs is ordered after the row that fired it, and may change its type */
-	bool		try_rows = writeset_contents.object_names || writeset_contents.long_keys ||
-		(writeset_contents.text_values && writeset_contents.nested_statements);
+	/*
+	 * A statement that a trigger runs is ordered after the row that fired it, and may change its
+	 * type. One that fails on a member's own rows is passed over, but what follows may need it.
+	 */
+	bool		try_rows = writeset_contents.object_names || writeset_contents.long_values ||
+		(writeset_contents.text_values && writeset_contents.nested_statements) ||
+		(writeset_contents.ordinary_scans && mixed_has_replicated_change());
 	bool		is_trial = try_rows || writeset_contents.table_scans;
 
 	for (int i = 0; i < nparts; i++)

@@ -77,6 +77,12 @@ mixed_replicated_change(void)
 		mixed_complain();
 }
 
+bool
+mixed_has_replicated_change(void)
+{
+	return replicated_level != 0;
+}
+
 /* Where the whole database is replicated, a session's first write to a table that is not says so. */
 static void
 report_left_out(Oid relid)

@@ -16,6 +16,7 @@
 #include "access/transam.h"
 #include "access/tupmacs.h"
 #include "access/xact.h"
+#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/float.h"
@@ -88,8 +89,6 @@ put_binary(const SendColumn *column, Datum value)
 	char		byval[sizeof(Datum)];
 
 	writeset_put_byte('b');
-	if (column->in_btree && column->typlen == -1 && toast_raw_datum_size(value) > BLCKSZ / 3)
-		writeset_contents.long_keys = true;
 	if (column->typbyval)
 	{
 		store_att_byval(byval, value, column->typlen);
@@ -162,6 +161,18 @@ is_unchanged(const RelPlan *plan, const SendColumn *column, Datum value, TupleTa
 		memcmp(now, before, VARSIZE_ANY(now)) == 0;
 }
 
+/* Values travel uncompressed, and a member stores them by its own settings. */
+static bool
+fits_only_compressed(const SendColumn *column, Datum value, TupleDesc desc)
+{
+	if (column->typlen != -1)
+		return false;
+	if (column->in_btree && toast_raw_datum_size(value) > BLCKSZ / 3)
+		return true;
+	return VARATT_IS_COMPRESSED(DatumGetPointer(value)) &&
+		TupleDescAttr(desc, column->attnum - 1)->attstorage == TYPSTORAGE_PLAIN;
+}
+
 static void
 put_columns(RelPlan *plan, TupleTableSlot *row, TupleTableSlot *old_row, bool only_key)
 {
@@ -184,8 +195,13 @@ put_columns(RelPlan *plan, TupleTableSlot *row, TupleTableSlot *old_row, bool on
 		}
 		value = row->tts_values[column->attnum - 1];
 		if (old_row && is_unchanged(plan, column, value, old_row))
+		{
 			writeset_put_byte('u');
-		else if (column->binary)
+			continue;
+		}
+		if (fits_only_compressed(column, value, row->tts_tupleDescriptor))
+			writeset_contents.long_values = true;
+		if (column->binary)
 			put_binary(column, value);
 		else
 			put_text(column, value);

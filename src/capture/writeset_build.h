@@ -75,9 +75,10 @@ typedef struct WritesetContents
 	bool		statements;
 	bool		nested_statements;	/* issued while another statement was running */
 	bool		table_scans;	/* by statements: slow, or may fail on another member */
+	bool		ordinary_scans; /* of tables whose rows are each member's own */
 	bool		text_values;
 	bool		own_rows;		/* changes rows that the transaction itself has made */
-	bool		long_keys;		/* fit into their index only if a member compresses them as well */
+	bool		long_values;	/* fit into their index or page only if a member compresses them as well */
 	bool		object_names;	/* among those (keys_names_objects) */
 } WritesetContents;
 

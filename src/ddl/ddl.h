@@ -120,6 +120,11 @@ extern bool newtables_will_be_replicated(Oid relid);
 extern void newtables_before_commit(void);	/* may throw */
 extern void newtables_forget(void);
 
+/* ---------- temp_conflict.c ---------- */
+
+/* Outside a transaction, after an entry has failed. True: temporary objects were in its way. */
+extern bool temp_conflict_resolve(const ErrorData *cause);
+
 /* ---------- apply_ddl.c ---------- */
 
 /* While apply_statement() runs a statement of a user; stays set if that fails. */

@@ -186,10 +186,50 @@ locked_blocks(Oid relid)
 	return blocks;
 }
 
+/* Does it reach a table that is not replicated, and may have rows on other members? */
+static bool
+reaches_ordinary_table(const DdlPlan *plan)
+{
+	ListCell   *named;
+	ListCell   *lc;
+
+	foreach(named, list_concat_copy(plan->relids, plan->named))
+	{
+		Oid			relid = lfirst_oid(named);
+		char		relkind = get_rel_relkind(relid);
+
+		if (relkind != RELKIND_RELATION && relkind != RELKIND_PARTITIONED_TABLE)
+			continue;
+		/* partitions are replicated with their table; inheritance children need not be */
+		foreach(lc, relkind == RELKIND_RELATION ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+			if (tables_id_of_oid(lfirst_oid(lc)) == 0 && !newtables_will_be_replicated(lfirst_oid(lc)))
+				return true;
+	}
+	return false;
+}
+
+static bool
+may_build_index(Node *stmt)
+{
+	ListCell   *lc;
+
+	if (IsA(stmt, AlterTableStmt))
+		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+		{
+			AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+
+			if (command->subtype == AT_AlterColumnType ||
+				(command->subtype == AT_AddConstraint && (((Constraint *) command->def)->keys || ((Constraint *) command->def)->exclusions)))
+				return true;
+		}
+	return IsA(stmt, IndexStmt);
+}
+
 /*
  * After a statement that may scan, rewrite or index its table (a new partition scans the
  * default one). That is slow on a large table, and may fail on another member if
- * it calls functions that depend on the session.
+ * it calls functions that depend on the session, or builds indexes: that member may have others,
+ * or store the values uncompressed.
  */
 void
 ddlrows_note_scans(const DdlPlan *plan)
@@ -200,10 +240,13 @@ ddlrows_note_scans(const DdlPlan *plan)
 	/* ADD and VALIDATE CONSTRAINT and SET NOT NULL scan all tables that use the domain */
 	if (IsA(stmt, AlterDomainStmt) && strchr("CVO", ((AlterDomainStmt *) stmt)->subtype) != NULL)
 		writeset_contents.table_scans = true;
+	if ((IsA(stmt, AlterTableStmt) || IsA(stmt, IndexStmt)) && reaches_ordinary_table(plan))
+		writeset_contents.ordinary_scans = true;
 	if (plan->relids == NIL || plan->light ||
 		!(IsA(stmt, AlterTableStmt) || IsA(stmt, IndexStmt) || (IsA(stmt, CreateStmt) && ((CreateStmt *) stmt)->partbound)))
 		return;
 	blocks = locked_blocks(linitial_oid(plan->relids));
-	if (blocks > 0 && (plan->calls_functions || (int64) (blocks * (BLCKSZ / 1024)) >= quorum_apply_ahead_size_kb))
+	if (blocks > 0 && (plan->calls_functions || may_build_index(stmt) ||
+					   (int64) (blocks * (BLCKSZ / 1024)) >= quorum_apply_ahead_size_kb))
 		writeset_contents.table_scans = true;
 }
