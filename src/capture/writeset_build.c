@@ -459,7 +459,8 @@ writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origi
 	ensure_mark();
 	at = recent[place];
 	/* the slot may refer to a key that was rolled back with a savepoint */
-	if (at < nkeys && keys[at].key == key && (key_exclusive(&keys[at]) || !exclusive))
+	if (at < nkeys && keys[at].key == key && (key_exclusive(&keys[at]) || !exclusive) &&
+		key_snapshot_index(&keys[at]) <= snapshot_index)
 		return;
 	if (nkeys == keys_size)
 		keys = writeset_grow(keys, &keys_size, 32, sizeof(BuildKey));

@@ -213,7 +213,8 @@ indexjob_after(Node *stmt, IndexJob *job)
 	}
 	if (pushed)
 		PopActiveSnapshot();
-	(void) logentry_submit(job_call(job->schema, job->name, statement, job->depends_on), false);
+	/* the key refuses schema statements that have seen the table without this change */
+	(void) logentry_submit_key(job_call(job->schema, job->name, statement, job->depends_on), ddlkeys_of_relation(job->table));
 }
 
 /* ---------- the apply worker ---------- */

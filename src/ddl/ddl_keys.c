@@ -21,6 +21,10 @@
  * have missed that it was dropped meanwhile: such keys have the snapshot index of the
  * statement's start.
  *
+ * Other members run the statement at its place in the log, after whatever was committed while its
+ * transaction was open. So it also has keys for objects that did not exist when it ran, and would
+ * have changed its effect.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -51,13 +55,17 @@
 #include "catalog/pg_proc.h"
 #include "catalog/pg_shdepend.h"
 #include "catalog/pg_transform.h"
+#include "catalog/pg_type.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/syscache.h"
+#include "utils/varlena.h"
 
 #include "capture/capture.h"
 #include "tables/tables.h"
@@ -79,7 +87,7 @@ identity_of(const ObjectAddress *object)
 	{
 		case ProcedureRelationId:
 			name = get_func_name(object->objectId);
-			return name ? psprintf("%s.%s", get_namespace_name(get_func_namespace(object->objectId)), name) : NULL;
+			return name ? quote_qualified_identifier(get_namespace_name(get_func_namespace(object->objectId)), name) : NULL;
 		case CastRelationId:
 		case OperatorRelationId:
 		case OperatorClassRelationId:
@@ -93,22 +101,200 @@ identity_of(const ObjectAddress *object)
 	}
 }
 
+static uint64
+key_of(Oid class_id, const char *identity)
+{
+	return keys_mix(keys_seed(0, 'O') ^ class_id, hash_bytes_extended((const unsigned char *) identity, strlen(identity), 0));
+}
+
+uint64
+ddlkeys_of_relation(Oid relid)
+{
+	return key_of(RelationRelationId, getObjectIdentity(&(ObjectAddress) {RelationRelationId, relid, 0}, false));
+}
+
 static void
 add_object(const ObjectAddress *object, bool exclusive, uint64 snapshot_index)
 {
 	char	   *identity = identity_of(object);
-	uint64		key;
 
 	if (identity == NULL)
 		return;					/* created and dropped by the statement */
 	/* named by OIDs, which are each member's own; the table has a key */
 	if (strncmp(identity, "pg_toast.", 9) == 0)
 		return;
-	key = keys_mix(keys_seed(0, 'O') ^ object->classId,
-				   hash_bytes_extended((const unsigned char *) identity, strlen(identity), 0));
-	writeset_add_key(key, exclusive, snapshot_index, writeset_origin(object->objectId, object->classId, KEY_OBJECT));
+	writeset_add_key(key_of(object->classId, identity), exclusive, snapshot_index,
+					 writeset_origin(object->objectId, object->classId, KEY_OBJECT));
 	pfree(identity);
 }
+
+/* ---------- objects that must not have appeared ---------- */
+
+/* "schema." for each schema that is searched. */
+static List *
+search_path_prefixes(void)
+{
+	int			n = fetch_search_path_array(NULL, 0);
+	Oid		   *path = palloc0_array(Oid, n);
+	List	   *prefixes = NIL;
+
+	(void) fetch_search_path_array(path, n);
+	for (int i = 0; i < n; i++)
+	{
+		char	   *name = get_namespace_name(path[i]);
+
+		if (name != NULL && path[i] != PG_CATALOG_NAMESPACE)
+			prefixes = lappend(prefixes, psprintf("%s.", quote_identifier(name)));
+	}
+	return prefixes;
+}
+
+static void
+add_absent(Oid class_id, List *prefixes, const char *name, uint64 start_index)
+{
+	ListCell   *lc;
+
+	foreach(lc, prefixes)
+		writeset_add_key(key_of(class_id, psprintf("%s%s", (char *) lfirst(lc), name)), false, start_index,
+						 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+}
+
+/* Schemas of the search path that do not exist. */
+static void
+add_missing_schemas(uint64 start_index)
+{
+	List	   *names;
+	ListCell   *lc;
+
+	if (!SplitIdentifierString(pstrdup(namespace_search_path), ',', &names))
+		elog(ERROR, "invalid list syntax");
+	foreach(lc, names)
+	{
+		const char *name = strcmp(lfirst(lc), "$user") == 0 ? GetUserNameFromId(GetUserId(), true) : lfirst(lc);
+
+		if (name != NULL && !OidIsValid(get_namespace_oid(name, true)))
+			add_absent(NamespaceRelationId, list_make1(""), quote_identifier(name), start_index);
+	}
+}
+
+/* Objects of the same name that come earlier in the search path. */
+static void
+add_hiding_objects(Oid class_id, Oid object_id, uint64 start_index)
+{
+	char	   *identity = identity_of(&(ObjectAddress) {class_id, object_id, 0});
+	List	   *prefixes = identity ? search_path_prefixes() : NIL;
+
+	for (int i = 0; i < list_length(prefixes); i++)
+	{
+		size_t		len = strlen(list_nth(prefixes, i));
+
+		if (strncmp(identity, list_nth(prefixes, i), len) == 0)
+		{
+			add_absent(class_id, list_truncate(prefixes, i), identity + len, start_index);
+			break;
+		}
+	}
+}
+
+/* What DROP IF EXISTS does not find. It travels if it finds another object of its list. */
+static void
+add_skipped_objects(const DropStmt *stmt, uint64 start_index)
+{
+	ListCell   *lc;
+
+	if (!stmt->missing_ok || list_length(stmt->objects) < 2)
+		return;
+	/* the usual case deserves finer keys */
+	if (stmt->removeType != OBJECT_TABLE && stmt->removeType != OBJECT_VIEW)
+	{
+		keys_add_catalog(true);
+		return;
+	}
+	foreach(lc, stmt->objects)
+	{
+		RangeVar   *name = makeRangeVarFromNameList(lfirst(lc));
+
+		if (!OidIsValid(RangeVarGetRelid(name, NoLock, true)))
+			add_absent(RelationRelationId, name->schemaname ? list_make1("") : search_path_prefixes(),
+					   quote_qualified_identifier(name->schemaname, name->relname), start_index);
+	}
+}
+
+/*
+ * Statements that set privileges for a whole schema ("": for all) conflict with those that create
+ * objects there, but neither kind with itself. So each kind has a key by which it refuses the
+ * other one and is never refused, and a share of the other's.
+ */
+static void
+add_schema_contents(const char *schema, bool creates, uint64 start_index)
+{
+	uint64		key = key_of(NamespaceRelationId, schema);
+
+	writeset_add_key(keys_mix(key, creates), true, start_index + KEYS_ABOVE_ALL, writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+	writeset_add_key(keys_mix(key, !creates), false, start_index, writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+}
+
+static void
+add_granted_schemas(List *schemas, uint64 start_index)
+{
+	ListCell   *lc;
+
+	if (schemas == NIL)
+		add_schema_contents("", false, start_index);
+	foreach(lc, schemas)
+		add_schema_contents(strVal(lfirst(lc)), false, start_index);
+}
+
+/* An object with privileges, which may be new in its schema. */
+static void
+add_grantable(const ObjectAddress *object, uint64 start_index)
+{
+	Oid			schema = InvalidOid;
+	char	   *name;
+
+	if (object->classId == RelationRelationId)
+		schema = get_rel_namespace(object->objectId);
+	else if (object->classId == ProcedureRelationId)
+		schema = get_func_namespace(object->objectId);
+	else if (object->classId == TypeRelationId)
+		schema = GetSysCacheOid1(TYPEOID, Anum_pg_type_typnamespace, ObjectIdGetDatum(object->objectId));
+	else if (object->classId != NamespaceRelationId)
+		return;
+	add_schema_contents("", true, start_index);
+	if ((name = get_namespace_name(schema)) != NULL)
+		add_schema_contents(name, true, start_index);
+}
+
+static List *
+default_privileges_schemas(const AlterDefaultPrivilegesStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->options)
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "schemas") == 0)
+			return (List *) lfirst_node(DefElem, lc)->arg;
+	return NIL;
+}
+
+/* LIKE copies indexes and constraints, but records no dependency. */
+static void
+add_copied_tables(const CreateStmt *stmt, uint64 start_index)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->tableElts)
+	{
+		Oid			relid = IsA(lfirst(lc), TableLikeClause) ?
+			RangeVarGetRelid(((TableLikeClause *) lfirst(lc))->relation, AccessShareLock, true) : InvalidOid;
+
+		if (!OidIsValid(relid))
+			continue;
+		add_object(&(ObjectAddress) {RelationRelationId, relid, 0}, false, node_snapshot_index());
+		add_hiding_objects(RelationRelationId, relid, start_index);
+	}
+}
+
+/* ---------- temporary objects ---------- */
 
 static SysScanDesc
 scan_dependencies(Relation catalog, const ObjectAddress *object, ScanKey key)
@@ -171,10 +357,26 @@ ddlkeys_only_temporary(const DdlPlan *plan)
 	return true;
 }
 
+/* ---------- before and during the statement ---------- */
+
 void
 ddlkeys_begin(DdlPlan *plan)
 {
+	Node	   *stmt = plan->pstmt->utilityStmt;
+	ListCell   *lc;
+
 	plan->start_index = node_snapshot_index();
+	add_missing_schemas(plan->start_index);
+	foreach(lc, list_concat_copy(plan->relids, plan->named))
+		add_hiding_objects(RelationRelationId, lfirst_oid(lc), plan->start_index);
+	if (IsA(stmt, DropStmt))
+		add_skipped_objects((DropStmt *) stmt, plan->start_index);
+	else if (IsA(stmt, GrantStmt) && ((GrantStmt *) stmt)->targtype == ACL_TARGET_ALL_IN_SCHEMA)
+		add_granted_schemas(((GrantStmt *) stmt)->objects, plan->start_index);
+	else if (IsA(stmt, AlterDefaultPrivilegesStmt))
+		add_granted_schemas(default_privileges_schemas((AlterDefaultPrivilegesStmt *) stmt), plan->start_index);
+	else if (IsA(stmt, CreateStmt))
+		add_copied_tables((CreateStmt *) stmt, plan->start_index);
 }
 
 /* From the object access hook, while the statement runs. */
@@ -193,6 +395,7 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 	if (access != OAT_POST_CREATE && !is_temporary(class_id, object_id))
 	{
 		add_object(&address, true, node_snapshot_index());
+		add_hiding_objects(class_id, object_id, plan->start_index);
 		plan->had_permanent = true;
 	}
 	if (access == OAT_DROP)
@@ -231,6 +434,7 @@ add_referenced(Oid class_id, Oid object_id, uint64 start_index)
 		add_object(&address, is_locked(object_id), node_snapshot_index());
 	else
 		add_object(&address, false, start_index);
+	add_hiding_objects(class_id, object_id, start_index);
 }
 
 /*
@@ -352,6 +556,7 @@ ddlkeys_end(DdlPlan *plan)
 		else
 			add_object(object, true, node_snapshot_index());
 		add_dependencies(object, plan->start_index, plan->replicated);
+		add_grantable(object, plan->start_index);
 	}
 	plan->changed = NIL;
 }

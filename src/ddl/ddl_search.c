@@ -543,6 +543,8 @@ ddl_search(DdlSearch *search, Node *stmt)
 			break;
 		case T_ViewStmt:
 			note_new(search, ((ViewStmt *) stmt)->view);
+			if (((ViewStmt *) stmt)->replace && search->permanent > 0)	/* it may add columns */
+				inspect_type_users(search, get_rel_type_id(RangeVarGetRelid(((ViewStmt *) stmt)->view, NoLock, true)));
 			break;
 		case T_CreateSeqStmt:
 			note_new(search, ((CreateSeqStmt *) stmt)->sequence);

@@ -1,0 +1,67 @@
+# Other members run a statement at its place in the log. If a transaction that committed first
+# would give it another effect there than it had at its origin, it is refused.
+use strict;
+use warnings;
+
+use MemberDiff;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 2);
+my ($n1, $n2) = $c->nodes;
+
+$c->found;
+$n1->safe_psql($db, 'SELECT quorum.add_database(); CREATE ROLE app');
+my $diff = MemberDiff->new($c);
+my $session = $c->session($n2);
+
+my $path = 'SET LOCAL search_path = "My tenant", public';
+my $tenant = 'SET search_path = "My tenant"';
+my $create = 'CREATE TABLE u ()';
+my $grant = 'GRANT SELECT ON ALL TABLES IN SCHEMA public TO app';
+my $defaults = 'ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT ON TABLES TO app';
+my $like = 'CREATE TABLE u (LIKE t INCLUDING ALL)';
+
+# the open transaction, what commits meanwhile, the SQLSTATE of COMMIT unless it is 40001
+for (
+	[ "$path; ALTER TABLE t ADD w int; UPDATE t SET w = 1", "$tenant; CREATE TABLE t ()" ],
+	[ "$path; CREATE VIEW u AS TABLE t", "$tenant; CREATE TABLE t (id int)" ],
+	[ "$path; GRANT SELECT ON t TO app", "$tenant; CREATE TABLE t ()" ],
+	[ "$path; DROP FUNCTION f()", "$tenant; CREATE FUNCTION f() RETURNS int RETURN 2" ],
+	[ 'SET LOCAL search_path = new, public; CREATE VIEW u AS SELECT', 'CREATE SCHEMA new' ],
+	[ "$path; ALTER TABLE t ADD w int", "$tenant; $create", '' ],
+	[ 'DROP TABLE IF EXISTS u, t', $create ],
+	[ 'DROP TABLE IF EXISTS other, t', $create, '' ],
+	[ 'DROP FUNCTION IF EXISTS f, g', 'CREATE FUNCTION g() RETURNS int RETURN 2' ],
+	[ $grant, $create ],
+	[ $create, $grant ],
+	[ "CREATE TABLE other (); $grant", $create ],
+	[ $grant, "$tenant; $create", '' ],
+	[ $defaults, $create ],
+	[ $create, $defaults ],
+	[ $defaults, $defaults =~ s/TABLES/SEQUENCES/r . '; GRANT EXECUTE ON FUNCTION f TO app', '' ],
+	[ $create, 'ALTER DEFAULT PRIVILEGES GRANT INSERT ON TABLES TO app' ],
+	[ $like, 'CREATE INDEX ON t (id)' ],
+	[ $like, 'CREATE INDEX CONCURRENTLY ON t (id)' ],
+	[ $like, 'CREATE TABLE other (LIKE t); INSERT INTO t VALUES (2)', '' ],
+	[ 'INSERT INTO rows_of_v TABLE rows_of_v', 'CREATE OR REPLACE VIEW v AS SELECT 1 AS a, 2 AS b' ])
+{
+	my ($open, $first, $state) = @$_;
+
+	$n1->safe_psql($db, q(SET client_min_messages = warning; BEGIN; DROP SCHEMA IF EXISTS public, "My tenant" CASCADE;
+		CREATE SCHEMA "My tenant"; CREATE SCHEMA public;
+		CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE FUNCTION f() RETURNS int RETURN 1;
+		CREATE VIEW v AS SELECT 1 AS a; CREATE TABLE rows_of_v (r v); INSERT INTO rows_of_v VALUES ('(1)'); COMMIT));
+	$c->settle;
+	$session->query("BEGIN; SET LOCAL client_min_messages = warning; $open");
+	$n1->safe_psql($db, $first);
+	$c->settle;
+	is($c->state_of_error($session, 'COMMIT'), $state // '40001', "$open | $first");
+	die 'a member has stopped' if $diff->standstill;
+	$c->wait_until('indexes are built', sub { $c->ask($n2, 'SELECT count(*) FROM quorum.index_job') eq '0' });
+	is(join("\n", $diff->objects), '', 'the members are equal');
+}
+$session->quit;
+
+done_testing();
