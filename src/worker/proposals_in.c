@@ -227,6 +227,9 @@ mailbox_init(Worker *w)
 		RaftBuf    *buf;
 		bool		gone;
 
+		/* the former worker may have taken it off the stack */
+		if (state == SLOT_POSTED && slot->kind == NODE_REQ_PROPOSE)
+			remember_posted(w, procno);
 		if (state != SLOT_TAKEN && state != SLOT_TAKING)
 			continue;
 		buf = mailbox_take(procno, &kind, &xact_id, true, &gone);

@@ -742,7 +742,8 @@ sub acknowledged
 {
 	my ($self, $load) = @_;
 
-	return scalar grep { $_->{verdict} eq 'A' } values %{ $self->read_load($load) };
+	return 0 unless -e $load->{file};
+	return scalar(() = PostgreSQL::Test::Utils::slurp_file($load->{file}) =~ /^A .*\n/mg);
 }
 
 1;

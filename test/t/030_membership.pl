@@ -81,6 +81,23 @@ for my $op (values %$ops)
 	$errors{ $op->{state} }++ if $op->{verdict} ne 'A' && $op->{state} !~ /^(?:40001|open)$/;
 }
 is_deeply(\%errors, {}, 'no client saw any of it');
+
+# also a commit that waits in the mailbox for a leader
+{
+	my ($node) = $c->others($c->wait_for_leader);
+	my @others = $c->others($node);
+	my $session = $c->session($node);
+
+	$session->query(q(SET quorum.commit_timeout = '2min'; BEGIN; INSERT INTO load VALUES (0, 0, 0, 0, ''); DELETE FROM load WHERE run = 0));
+	$c->kill9(@others);
+	$c->wait_until('no leader', sub { $c->ask($node, 'SELECT leader IS NULL FROM quorum.status') eq 't' });
+	$session->query_until(qr/started/, "\\echo started\nCOMMIT;\n");
+	$c->wait_until('it waits', sub { $c->ask($node, 'SELECT count(*) FROM quorum.waits WHERE query ~ $$^COMMIT$$') });
+	$node->safe_psql($db, q(SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE backend_type LIKE '%quorum raft%'));
+	$c->restart(@others);
+	is($session->query('\echo :SQLSTATE'), '00000', 'a commit that the former worker had left in the mailbox');
+	$session->quit;
+}
 $c->settle;
 $c->tables_equal([ 't', 'load' ], 'all equal');
 
