@@ -74,6 +74,7 @@ set_asynchronous(Oid relid, bool asynchronous)
 {
 	uint32		table_id = tables_id_of_oid(relid);
 
+	indexjob_finish_table(relid);	/* all members merge with the same indexes */
 	mixed_replicated_change();
 	(void) async_tables_lock(NULL, list_make1_oid(relid));
 	ddl_lock_acquire(NULL, list_make1_oid(relid));
@@ -104,6 +105,7 @@ Datum
 quorum_do_set_asynchronous(PG_FUNCTION_ARGS)
 {
 	logentry_require_applying("_set_asynchronous");
+	indexjob_finish_table(tables_oid_of((uint32) PG_GETARG_INT32(0)));
 	(void) set_here((uint32) PG_GETARG_INT32(0), PG_GETARG_BOOL(1), text_to_cstring(PG_GETARG_TEXT_PP(2)));
 	PG_RETURN_VOID();
 }

@@ -322,7 +322,7 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 	if (!IsA(stmt, IndexStmt) || stmt->unique)
 		return false;
 	relid = RangeVarGetRelidExtended(stmt->relation, ShareLock, 0, RangeVarCallbackOwnsRelation, NULL);
-	if (!is_large_table(relid))
+	if (!is_large_table(relid) || tables_is_asynchronous_oid(relid))
 		return false;
 
 	/* in the catalogs for as long as it takes to say what it is */

@@ -44,6 +44,9 @@ extern void indexjob_follow(const char *objects);
 /* The same in a session; returns the objects. */
 extern char *indexjob_settle_at_origin(Node *stmt, const char *query);
 
+/* Finishes the jobs of one table; a session must not have locked it yet. */
+extern void indexjob_finish_table(Oid relid);
+
 /* After indexjob_settle(): is it an index that a job builds? Then there is nothing to be run. */
 extern bool indexjob_defer(PlannedStmt *pstmt, const char *query);
 

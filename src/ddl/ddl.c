@@ -294,20 +294,20 @@ is_unique_index(const DropStmt *stmt)
 
 /*
  * All members have to enforce a unique index, and to route rows to a partition,
- * from the same place in the log on. So these run without that keyword, on every
- * member.
+ * from the same place in the log on. So do they any index of an asynchronous table, since
+ * a merge rejects the rows that it cannot take. These run without that keyword, on every member.
  */
 static bool
-drop_concurrently(Node *stmt)
+drop_concurrently(Node *stmt, bool asynchronous)
 {
 	ListCell   *lc;
 
-	if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->concurrent && ((IndexStmt *) stmt)->unique)
+	if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->concurrent && (asynchronous || ((IndexStmt *) stmt)->unique))
 	{
 		((IndexStmt *) stmt)->concurrent = false;
 		return true;
 	}
-	if (IsA(stmt, DropStmt) && ((DropStmt *) stmt)->concurrent && is_unique_index((DropStmt *) stmt))
+	if (IsA(stmt, DropStmt) && ((DropStmt *) stmt)->concurrent && (asynchronous || is_unique_index((DropStmt *) stmt)))
 	{
 		((DropStmt *) stmt)->concurrent = false;
 		return true;
@@ -330,7 +330,7 @@ make_plain(DdlPlan *plan)
 {
 	PlannedStmt *copy = copyObject(plan->pstmt);
 
-	if (!drop_concurrently(copy->utilityStmt))
+	if (!drop_concurrently(copy->utilityStmt, plan->relids != NIL && tables_is_asynchronous_oid(linitial_oid(plan->relids))))
 		return;
 	plan->pstmt = copy;
 	ereport(NOTICE,

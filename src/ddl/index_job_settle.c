@@ -316,23 +316,49 @@ finish_jobs(const char *ids, Node *stmt)
 	ownsql_end(&saved);
 }
 
-Datum
-quorum_finish_index_jobs(PG_FUNCTION_ARGS)
+/*
+ * Outside an applied statement. A session cannot wait for the index worker, which waits for its
+ * snapshot, nor build the index in a transaction that may never end. So it asks the apply worker.
+ */
+static void
+finish_jobs_now(const char *ids)
 {
-	logentry_require_applying("_finish_index_jobs");
-	if ((uint32) PG_GETARG_INT64(0) != node_id())
-		PG_RETURN_VOID();
+	if (ids == NULL)
+		return;
+	if (!replication_is_applying())
+	{
+		uint64		index = logentry_submit(psprintf("SELECT quorum._finish_index_jobs(%u, '%s')", node_id(), ids), true);
+
+		(void) node_wait_applied(index, 0);
+		AcceptInvalidationMessages();
+		return;
+	}
 	ddl_depth++;
 	PG_TRY();
 	{
-		finish_jobs(text_to_cstring(PG_GETARG_TEXT_PP(1)), NULL);
+		finish_jobs(ids, NULL);
 	}
 	PG_FINALLY();
 	{
 		ddl_depth--;
 	}
 	PG_END_TRY();
+}
+
+Datum
+quorum_finish_index_jobs(PG_FUNCTION_ARGS)
+{
+	logentry_require_applying("_finish_index_jobs");
+	if ((uint32) PG_GETARG_INT64(0) == node_id())
+		finish_jobs_now(text_to_cstring(PG_GETARG_TEXT_PP(1)));
 	PG_RETURN_VOID();
+}
+
+void
+indexjob_finish_table(Oid relid)
+{
+	finish_jobs_now(ownsql_get_result(psprintf("SELECT quorum._index_jobs_before(NULL, NULL, '{%u}', false, %u)",
+											   relid, BOOTSTRAP_SUPERUSERID)));
 }
 
 static bool
@@ -353,22 +379,12 @@ objects_of_jobs(void)
 							 "FROM quorum.index_job, quorum._index_job_objects(depends_on) o) d");
 }
 
-/*
- * The session cannot wait for the index worker, which waits for its snapshot, nor build the
- * index in a transaction that may never end. So the apply worker does.
- */
 char *
 indexjob_settle_at_origin(Node *stmt, const char *query)
 {
-	char	   *ids = has_jobs() ? jobs_before(stmt, query, GetUserId()) : NULL;
-
-	if (ids != NULL)
-	{
-		uint64		index = logentry_submit(psprintf("SELECT quorum._finish_index_jobs(%u, '%s')", node_id(), ids), true);
-
-		(void) node_wait_applied(index, 0);
-		AcceptInvalidationMessages();
-	}
+	if (!has_jobs())
+		return NULL;
+	finish_jobs_now(jobs_before(stmt, query, GetUserId()));
 	return objects_of_jobs();
 }
 

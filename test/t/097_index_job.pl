@@ -136,6 +136,19 @@ compare(@unfit);
 accepted($_, too_long => 'DELETE FROM t; REINDEX INDEX renamed') for $c->nodes;
 is($_->safe_psql($db, 'SELECT count(*) FROM pg_index WHERE NOT indisvalid'), '0', 'REINDEX repairs it') for $c->nodes;
 
+# --- a merge rejects such rows, so all members have the indexes of an asynchronous table at once ---
+
+my $async = q(SELECT quorum.add_table('t', asynchronous => true));
+my $exists = q(SELECT '#'::regclass);
+my @merged = (
+	[ async_before => $async, $create, $exists ],
+	[ async_after => '', "$create; $async", $exists ],
+	[ async_there => '', $create, "$async; $exists" ]);
+
+set_up(@merged);
+alternate($_->[0], @$_[ 2, 3 ]) for @merged;
+compare(@merged);
+
 # --- options of the statement ---
 
 set_up([ options => 'CREATE MATERIALIZED VIEW m AS TABLE t; CREATE UNIQUE INDEX # ON m (id)' ]);
