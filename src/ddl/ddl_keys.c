@@ -41,6 +41,7 @@
 #include "catalog/pg_amop.h"
 #include "catalog/pg_amproc.h"
 #include "catalog/pg_attrdef.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_cast.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_db_role_setting.h"
@@ -373,6 +374,8 @@ ddlkeys_begin(DdlPlan *plan)
 		add_skipped_objects((DropStmt *) stmt, plan->start_index);
 	else if (IsA(stmt, GrantStmt) && ((GrantStmt *) stmt)->targtype == ACL_TARGET_ALL_IN_SCHEMA)
 		add_granted_schemas(((GrantStmt *) stmt)->objects, plan->start_index);
+	else if (IsA(stmt, GrantStmt) && ((GrantStmt *) stmt)->objtype == OBJECT_SCHEMA && !((GrantStmt *) stmt)->is_grant)
+		add_granted_schemas(((GrantStmt *) stmt)->objects, plan->start_index);
 	else if (IsA(stmt, AlterDefaultPrivilegesStmt))
 		add_granted_schemas(default_privileges_schemas((AlterDefaultPrivilegesStmt *) stmt), plan->start_index);
 	else if (IsA(stmt, CreateStmt))
@@ -541,6 +544,9 @@ ddlkeys_end(DdlPlan *plan)
 		ObjectAddressSet(object, RelationRelationId, lfirst_oid(lc));
 		add_object(&object, true, node_snapshot_index());
 	}
+	/* other members run it with the privileges that these roles have at its place in the log */
+	add_object(&(ObjectAddress) {AuthIdRelationId, GetUserId(), 0}, false, plan->start_index);
+	add_object(&(ObjectAddress) {AuthIdRelationId, GetSessionUserId(), 0}, false, plan->start_index);
 	if (plan->had_permanent)
 		keys_add_names(true);
 	if (plan->relids == NIL)

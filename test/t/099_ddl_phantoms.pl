@@ -12,7 +12,7 @@ my $c = QuorumCluster->new(nodes => 2);
 my ($n1, $n2) = $c->nodes;
 
 $c->found;
-$n1->safe_psql($db, 'SELECT quorum.add_database(); CREATE ROLE app');
+$n1->safe_psql($db, 'SELECT quorum.add_database(); CREATE ROLE app; CREATE ROLE admin SUPERUSER');
 my $diff = MemberDiff->new($c);
 my $session = $c->session($n2);
 
@@ -42,6 +42,9 @@ for (
 	[ $create, $defaults ],
 	[ $defaults, $defaults =~ s/TABLES/SEQUENCES/r . '; GRANT EXECUTE ON FUNCTION f TO app', '' ],
 	[ $create, 'ALTER DEFAULT PRIVILEGES GRANT INSERT ON TABLES TO app' ],
+	# the privilege returns, so that it is not the trial that objects
+	[ "SET LOCAL ROLE app; $create", 'REVOKE CREATE ON SCHEMA public FROM app; GRANT CREATE ON SCHEMA public TO app' ],
+	[ 'SET LOCAL ROLE admin; ALTER TABLE t ADD w int', 'ALTER ROLE admin NOSUPERUSER; ALTER ROLE admin SUPERUSER' ],
 	[ $like, 'CREATE INDEX ON t (id)' ],
 	[ $like, 'CREATE INDEX CONCURRENTLY ON t (id)' ],
 	[ $like, 'CREATE TABLE other (LIKE t); INSERT INTO t VALUES (2)', '' ],
@@ -50,7 +53,7 @@ for (
 	my ($open, $first, $state) = @$_;
 
 	$n1->safe_psql($db, q(SET client_min_messages = warning; BEGIN; DROP SCHEMA IF EXISTS public, "My tenant" CASCADE;
-		CREATE SCHEMA "My tenant"; CREATE SCHEMA public;
+		CREATE SCHEMA "My tenant"; CREATE SCHEMA public; GRANT ALL ON SCHEMA public TO app;
 		CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE FUNCTION f() RETURNS int RETURN 1;
 		CREATE VIEW v AS SELECT 1 AS a; CREATE TABLE rows_of_v (r v); INSERT INTO rows_of_v VALUES ('(1)'); COMMIT));
 	$c->settle;
