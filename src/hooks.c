@@ -374,6 +374,7 @@ run_schema_statement(Utility *u)
 	ddl_running = plan.outer;
 	ddl_depth -= known;
 	users_statements -= known;
+	plan.commits_next = u->context == PROCESS_UTILITY_TOPLEVEL && !IsTransactionBlock();
 	ddl_done(&plan);
 	writeset_contents.nested_statements |= plan.sent && u->context != PROCESS_UTILITY_TOPLEVEL;
 }

@@ -241,8 +241,10 @@ indexjob_add(Datum *values)
 	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID, TEXTOID};
 
 	ownsql_begin(&saved);
+	/* by the clock, since trials and transactions applied ahead add jobs at the same time */
 	ownsql_run("INSERT INTO quorum.index_job (job_id, schema_name, index_name, statement, depends_on) "
-			   "SELECT coalesce(max(job_id), 0) + 1, $1, $2, $3, $4::jsonb FROM quorum.index_job",
+			   "SELECT greatest(max(job_id) + 1, extract(epoch FROM clock_timestamp()) * 1000000), "
+			   "$1, $2, $3, $4::jsonb FROM quorum.index_job",
 			   4, types, values, NULL, SPI_OK_INSERT);
 	ownsql_end(&saved);
 	job_worker.due = true;

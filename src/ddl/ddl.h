@@ -47,6 +47,7 @@ typedef struct DdlPlan
 	PlannedStmt *pstmt;
 	const char *query;
 	struct DdlPlan *outer;		/* the statement that runs this one */
+	bool		commits_next;	/* it is done, and was its whole transaction */
 	bool		sent;			/* its record is written */
 	XLogRecPtr	wal_end;		/* of this process, before it ran */
 

@@ -46,6 +46,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_depend.h"
+#include "catalog/pg_extension.h"
 #include "catalog/pg_foreign_table.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
@@ -61,6 +62,7 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
+#include "storage/proc.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
@@ -71,6 +73,7 @@
 #include "capture/capture.h"
 #include "tables/tables.h"
 #include "compat.h"
+#include "lib/subxact.h"
 #include "session/session.h"
 #include "ddl/ddl_internal.h"
 
@@ -358,6 +361,69 @@ ddlkeys_only_temporary(const DdlPlan *plan)
 	return true;
 }
 
+/* ---------- sessions of one member ---------- */
+
+/*
+ * Some keys are coarser than PostgreSQL's locks, and clients such as pg_restore -j do not retry.
+ * So short transactions queue for a local lock before they read their snapshot index. That only
+ * saves refusals. The locks are sub-objects of extensions, which have none.
+ */
+#define QUEUE_OF_GRANTS		1
+#define QUEUE_OF_TABLE_ID	2
+#define QUEUE_OF_RELATION	3
+
+#define MAX_QUEUES			4	/* of one kind and statement: the lock table is small */
+#define QUEUE_TIMEOUT_MS	5000
+
+/* When only the commit is left: indexes of one table are still built side by side. */
+static void
+queue_for_relations(const DdlPlan *plan)
+{
+	List	   *table_ids = list_copy(plan->table_ids);
+	List	   *others = list_copy(plan->named);
+	ListCell   *lc;
+
+	list_sort(table_ids, list_int_cmp);
+	list_sort(others, list_oid_cmp);
+	foreach(lc, list_truncate(table_ids, MAX_QUEUES))
+		LockDatabaseObject(ExtensionRelationId, (Oid) lfirst_int(lc), QUEUE_OF_TABLE_ID, ExclusiveLock);
+	foreach(lc, list_truncate(others, MAX_QUEUES))
+		LockDatabaseObject(ExtensionRelationId, lfirst_oid(lc), QUEUE_OF_RELATION, ExclusiveLock);
+}
+
+/* Before the statement. The holder may go on for any time, so the wait ends early, without an error. */
+static void
+queue_for_grants(void)
+{
+	int			lock_timeout = LockTimeout;
+	ErrorData  *volatile edata = NULL;
+	Subxact		subxact;
+
+	subxact_begin(&subxact);
+	LockTimeout = lock_timeout > 0 ? Min(lock_timeout, QUEUE_TIMEOUT_MS) : QUEUE_TIMEOUT_MS;
+	PG_TRY();
+	{
+		LockDatabaseObject(ExtensionRelationId, InvalidOid, QUEUE_OF_GRANTS, ExclusiveLock);
+		subxact_end(&subxact, true);
+	}
+	PG_CATCH();
+	{
+		edata = subxact_catch(&subxact);
+	}
+	PG_END_TRY();
+	LockTimeout = lock_timeout;
+	if (edata != NULL && edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
+		ReThrowError(edata);
+}
+
+/* The first change of a transaction that came in one message: it holds no lock that others need. */
+static bool
+begins_short_transaction(void)
+{
+	return !TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
+		(!IsTransactionBlock() || GetCurrentTransactionStartTimestamp() == GetCurrentStatementStartTimestamp());
+}
+
 /* ---------- before and during the statement ---------- */
 
 void
@@ -366,6 +432,8 @@ ddlkeys_begin(DdlPlan *plan)
 	Node	   *stmt = plan->pstmt->utilityStmt;
 	ListCell   *lc;
 
+	if ((IsA(stmt, GrantStmt) || IsA(stmt, AlterDefaultPrivilegesStmt)) && begins_short_transaction())
+		queue_for_grants();
 	plan->start_index = node_snapshot_index();
 	add_missing_schemas(plan->start_index);
 	foreach(lc, list_concat_copy(plan->relids, plan->named))
@@ -537,6 +605,8 @@ ddlkeys_end(DdlPlan *plan)
 {
 	ListCell   *lc;
 
+	if (plan->commits_next)
+		queue_for_relations(plan);
 	foreach(lc, plan->named)
 	{
 		ObjectAddress object;
