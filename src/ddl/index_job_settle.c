@@ -28,6 +28,7 @@
 #include "miscadmin.h"
 #include "parser/parse_type.h"
 #include "parser/parse_utilcmd.h"
+#include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
@@ -365,8 +366,13 @@ static bool
 has_jobs(void)
 {
 	Oid			jobs = get_relname_relid("index_job", get_namespace_oid("quorum", true));
+	bool		found;
 
-	return OidIsValid(tables_catalog_oid()) && OidIsValid(jobs) && ownsql_has_rows(jobs);
+	if (!OidIsValid(tables_catalog_oid()) || !OidIsValid(jobs))
+		return false;
+	found = ownsql_has_rows(jobs);
+	UnlockRelationOid(jobs, AccessShareLock);	/* every schema statement asks */
+	return found;
 }
 
 /* What the waiting jobs depend on, as JSON; NULL if there are none. */
