@@ -6,7 +6,7 @@
 #	make demo-asynchronous	writes without a majority, and their merge
 #	make cluster		three servers left running; make cluster-stop ends them
 #	make check-crash ROUNDS=100	random crash points under load
-#	make check-assert	the suites on a PostgreSQL 15 with assertions
+#	make check-assert PG_CONFIG=...	the suites on a PostgreSQL with assertions
 #	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18
 #	make check-page		the status page in headless Chromium
 #	make check-upgrade	15 to 18 in one cluster, and pg_upgrade
@@ -49,7 +49,9 @@ check-fault-hour:
 	@RUNS=24 test/fault/run.sh '$(WORKLOAD)' '$(FAULT)' 25 $(SEED)
 
 check-assert:
-	@pg_config=$$(test/tools/build-postgres.sh 15 assert) && PG_CONFIG=$$pg_config test/check
+	@$(or $(PG_CONFIG),pg_config) --configure | grep -q enable-cassert || \
+		{ echo 'set PG_CONFIG to that of a PostgreSQL configured with --enable-cassert' >&2; exit 1; }
+	@test/check
 
 check-majors:
 	@test/tools/majors.sh all $(FILES)

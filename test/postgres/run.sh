@@ -9,7 +9,7 @@ set -euo pipefail
 
 pg_config=$(find_pg_config)
 version=$("$pg_config" --version | sed 's/^PostgreSQL //; s/[^0-9.].*//')
-tests=$("$repo/test/tools/build-postgres.sh" "${version%%.*}" tests)
+tests=$("$repo/test/postgres/fetch.sh" "${version%%.*}")
 
 # The suites write beside their files. The library is for this server.
 work=$(new_work_dir suites)
