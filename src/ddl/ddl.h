@@ -55,6 +55,7 @@ typedef struct DdlPlan
 	List	   *table_ids;		/* their numbers, in the same order */
 	List	   *rewound;		/* ids of asynchronous tables (async_settle.c) */
 	List	   *named;			/* other permanent relations that it names */
+	List	   *missing_schemas;	/* of the search path, before it ran */
 	bool		replicated;		/* is about replicated tables or schemas */
 	bool		light;			/* leaves rows and their writers alone */
 	struct IndexJob *job;		/* DDL_CONCURRENTLY */

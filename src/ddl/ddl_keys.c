@@ -163,10 +163,11 @@ add_absent(Oid class_id, List *prefixes, const char *name, uint64 start_index)
 						 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
 }
 
-/* Schemas of the search path that do not exist. */
-static void
-add_missing_schemas(uint64 start_index)
+/* Schemas of the search path that do not exist, quoted. */
+static List *
+missing_schemas(void)
 {
+	List	   *missing = NIL;
 	List	   *names;
 	ListCell   *lc;
 
@@ -177,8 +178,9 @@ add_missing_schemas(uint64 start_index)
 		const char *name = strcmp(lfirst(lc), "$user") == 0 ? GetUserNameFromId(GetUserId(), true) : lfirst(lc);
 
 		if (name != NULL && !OidIsValid(get_namespace_oid(name, true)))
-			add_absent(NamespaceRelationId, list_make1(""), quote_identifier(name), start_index);
+			missing = lappend(missing, pstrdup(quote_identifier(name)));
 	}
+	return missing;
 }
 
 /* Objects of the same name that come earlier in the search path. */
@@ -435,7 +437,7 @@ ddlkeys_begin(DdlPlan *plan)
 	if ((IsA(stmt, GrantStmt) || IsA(stmt, AlterDefaultPrivilegesStmt)) && begins_short_transaction())
 		queue_for_grants();
 	plan->start_index = node_snapshot_index();
-	add_missing_schemas(plan->start_index);
+	plan->missing_schemas = missing_schemas();
 	foreach(lc, list_concat_copy(plan->relids, plan->named))
 		add_hiding_objects(RelationRelationId, lfirst_oid(lc), plan->start_index);
 	if (IsA(stmt, DropStmt))
@@ -614,6 +616,7 @@ ddlkeys_end(DdlPlan *plan)
 		ObjectAddressSet(object, RelationRelationId, lfirst_oid(lc));
 		add_object(&object, true, node_snapshot_index());
 	}
+	add_absent(NamespaceRelationId, plan->missing_schemas, "", plan->start_index);
 	/* other members run it with the privileges that these roles have at its place in the log */
 	add_object(&(ObjectAddress) {AuthIdRelationId, GetUserId(), 0}, false, plan->start_index);
 	add_object(&(ObjectAddress) {AuthIdRelationId, GetSessionUserId(), 0}, false, plan->start_index);
