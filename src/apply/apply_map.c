@@ -156,8 +156,10 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 	OwnSql		saved;
 
 	foreach(lc, open_rels)
+	{
 		if (((ApplyRel *) lfirst(lc))->relid == relid)
 			return lfirst(lc);
+	}
 	conflict_note_table(get_rel_name(relid));
 	rel = open_table(relid);
 	root = relid == root_id ? rel : table_open(root_id, AccessShareLock);

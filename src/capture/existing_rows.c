@@ -261,16 +261,21 @@ scan_table(RowScan *scan, Relation rel)
 	ListCell   *lc;
 
 	foreach(lc, lock_with_partitions(rel, AccessShareLock))
+	{
 		if (RELKIND_HAS_STORAGE(get_rel_relkind(lfirst_oid(lc))))
 			scan_relation(scan, lfirst_oid(lc));
+	}
 }
 
 /* The caller blocks writers, and its exclusive key of the table stands for all rows. */
 void
 capture_existing_rows(Relation rel)
 {
+	RowScan		scan = {0};
+
 	PushActiveSnapshot(GetLatestSnapshot());
-	scan_table(&(RowScan) {.shown = GetActiveSnapshot()}, rel);
+	scan.shown = GetActiveSnapshot();
+	scan_table(&scan, rel);
 	PopActiveSnapshot();
 }
 
@@ -309,13 +314,14 @@ staged_rows_protect(const StagedRows *staged)
 {
 	RelPlan    *plan;
 	TupleTableSlot *first = chunk_row(staged, 1, staged->first_attempt, 0, NULL, &plan);
+	Oid			types[] = {TEXTOID, INT4OID, INT4OID};
 	OwnSql		saved;
 
 	/* the key first: a deletion that is not visible yet is above its snapshot index */
 	keys_add_delete(plan, first, node_snapshot_index());
 	ownsql_begin(&saved);
 	ownsql_read_latest("SELECT FROM quorum.staged_rows WHERE (staging_id, chunk, attempt) = ($1, $2, $3)",
-					   3, (Oid[]) {TEXTOID, INT4OID, INT4OID}, first->tts_values);
+					   3, types, first->tts_values);
 	if (SPI_processed == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
@@ -393,12 +399,14 @@ staged_rows_apply(Datum id, int chunks, uint32 table_id)
 {
 	for (int i = 1; i <= chunks; i++)
 	{
+		Oid			types[] = {TEXTOID, INT4OID};
+		Datum		args[] = {id, Int32GetDatum(i)};
 		OwnSql		saved;
 		bool		isnull;
 
 		ownsql_begin(&saved);
 		ownsql_run("SELECT records, record_count FROM quorum.staged_rows WHERE staging_id = $1 AND chunk = $2 LIMIT 1",
-				   2, (Oid[]) {TEXTOID, INT4OID}, (Datum[]) {id, Int32GetDatum(i)}, NULL, SPI_OK_SELECT);
+				   2, types, args, NULL, SPI_OK_SELECT);
 		if (SPI_processed == 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_DATA_CORRUPTED),

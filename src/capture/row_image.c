@@ -150,12 +150,13 @@ row_image_values(ImageLayout *layout, TupleTableSlot *slot)
 	PG_TRY();
 	{
 		int			nest_level = layout->needs_settings ? NewGUCNestLevel() : 0;
+		TextForm	canonical = {USE_ISO_DATES, DATEORDER_YMD, INTSTYLE_POSTGRES, 3, BYTEA_OUTPUT_HEX, gmt};
 
 		/* Going through the GUC machinery costs more than the rest of a change. */
 		if (layout->needs_settings)
 			row_image_fix_settings();
 		else
-			set_text_form(&(TextForm) {USE_ISO_DATES, DATEORDER_YMD, INTSTYLE_POSTGRES, 3, BYTEA_OUTPUT_HEX, gmt});
+			set_text_form(&canonical);
 		for (int i = 0; i < layout->ncolumns; i++)
 		{
 			ImageColumn *column = &layout->columns[i];

@@ -277,8 +277,10 @@ changes_replicated_table(const PlannedStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->resultRelations)
+	{
 		if (keys_rel_kind(rt_fetch(lfirst_int(lc), stmt->rtable)->relid) == REL_REPLICATED)
 			return true;
+	}
 	return false;
 }
 

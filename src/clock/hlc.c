@@ -71,6 +71,7 @@ hlc_local_event(HlcTimestamp last, int64_t wall_us, uint32_t node)
 HlcTimestamp
 hlc_receive_event(HlcTimestamp last, HlcTimestamp remote, int64_t wall_us, uint32_t node)
 {
+	HlcTimestamp wall = {.physical_us = wall_us, .logical = 0, .node = node};
 	HlcTimestamp next;
 
 	/*
@@ -78,7 +79,7 @@ hlc_receive_event(HlcTimestamp last, HlcTimestamp remote, int64_t wall_us, uint3
 	 * two the maximum came from, from the larger counter if from both.
 	 */
 	if (wall_us > last.physical_us && wall_us > remote.physical_us)
-		next = (HlcTimestamp) {.physical_us = wall_us, .logical = 0, .node = node};
+		next = wall;
 	else if (last.physical_us == remote.physical_us)
 		next = count_up(last.physical_us,
 						last.logical > remote.logical ? last.logical : remote.logical,

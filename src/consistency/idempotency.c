@@ -224,8 +224,10 @@ idempotency_skips_query(QueryDesc *query, int eflags)
 	if (eflags & EXEC_FLAG_EXPLAIN_ONLY)
 		return false;
 	foreach(lc, stmt->resultRelations)
+	{
 		if (idempotency_skips(keys_rel_kind_locking(rt_fetch(lfirst_int(lc), stmt->rtable)->relid)))
 			skip = true;
+	}
 	return skip;
 }
 
@@ -279,8 +281,10 @@ idempotency_skips_truncate(const TruncateStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->relations)
+	{
 		if (idempotency_skips_target(lfirst_node(RangeVar, lc)))
 			skip = true;
+	}
 	return skip;
 }
 

@@ -51,8 +51,10 @@ depends_on_functions(const PlannedStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->invalItems)
+	{
 		if (lfirst_node(PlanInvalItem, lc)->cacheId == PROCOID)
 			return true;
+	}
 	return false;
 }
 
@@ -75,8 +77,10 @@ may_read_by_function(const PlannedStmt *stmt)
 	if (IsA(plan, FunctionScan))
 	{
 		foreach(lc, ((FunctionScan *) plan)->functions)
+		{
 			if (calls_others(((RangeTblFunction *) lfirst(lc))->funcexpr, NULL))
 				return true;
+		}
 		return false;
 	}
 	return !IsA(plan, ProjectSet);

@@ -344,10 +344,12 @@ show_token(void)
 void
 token_define_settings(void)
 {
+	CausalToken token = {0};
+	uint8		key[TOKEN_KEY_LEN] = {0};
 	char		unused[TOKEN_TEXT_LEN + 1];
 
 	/* OpenSSL's first MAC takes milliseconds. Sessions inherit this one from the postmaster. */
-	token_encode(&(CausalToken) {0}, (uint8[TOKEN_KEY_LEN]) {0}, unused);
+	token_encode(&token, key, unused);
 
 	DefineCustomStringVariable(TOKEN_SETTING,
 							   "What this session has seen; set it elsewhere to see that there.",

@@ -128,8 +128,10 @@ restart_sequences(List *relids)
 	ListCell   *seq;
 
 	foreach(lc, relids)
+	{
 		foreach(seq, getOwnedSequences(lfirst_oid(lc)))
 			ResetSequence(lfirst_oid(seq));
+	}
 }
 
 /*
@@ -457,7 +459,9 @@ apply_needs_no_restrictions(Node *stmt)
 		return IsA(stmt, AlterFunctionStmt) || IsA(stmt, AlterRoleSetStmt) || IsA(stmt, AlterDatabaseSetStmt);
 	/* the analysis of an expression can run constraints of domains */
 	foreach(lc, ((CreateFunctionStmt *) stmt)->parameters)
+	{
 		if (lfirst_node(FunctionParameter, lc)->defexpr != NULL)
 			return superuser();
+	}
 	return ((CreateFunctionStmt *) stmt)->sql_body == NULL || superuser();
 }

@@ -182,8 +182,10 @@ async_tables_lock(Node *stmt, List *relids)
 	if (OidIsValid(type))
 		table_ids = query_ids("SELECT quorum._async_tables_using($1::oid)", type);
 	foreach(lc, relids)
+	{
 		if (tables_is_asynchronous_oid(lfirst_oid(lc)))
 			table_ids = list_append_unique_int(table_ids, tables_id_of_oid(lfirst_oid(lc)));
+	}
 	if (table_ids == NIL)
 		return NIL;
 	if (IsolationUsesXactSnapshot())
@@ -246,8 +248,10 @@ async_tables_note_columns(Node *stmt)
 		rename_column(((RenameStmt *) stmt)->relation, ((RenameStmt *) stmt)->subname, ((RenameStmt *) stmt)->newname);
 	else if (IsA(stmt, AlterTableStmt))
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+		{
 			if (lfirst_node(AlterTableCmd, lc)->subtype == AT_DropColumn)
 				rename_column(((AlterTableStmt *) stmt)->relation, lfirst_node(AlterTableCmd, lc)->name, "");
+		}
 }
 
 /* ---------- in the apply worker ---------- */

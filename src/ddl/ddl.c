@@ -514,8 +514,10 @@ names_new_table(const DdlPlan *plan)
 	ListCell   *lc;
 
 	foreach(lc, plan->named)
+	{
 		if (newtables_will_be_replicated(lfirst_oid(lc)))
 			return true;
+	}
 	return false;
 }
 
@@ -584,6 +586,7 @@ keep_own_triggers(const AlterTableStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->cmds)
+	{
 		switch (lfirst_node(AlterTableCmd, lc)->subtype)
 		{
 			case AT_EnableTrigAll:
@@ -595,6 +598,7 @@ keep_own_triggers(const AlterTableStmt *stmt)
 			default:
 				break;
 		}
+	}
 }
 
 void

@@ -128,10 +128,12 @@ check_columns(List *elements, bool replicated)
 	ListCell   *lc;
 
 	foreach(lc, elements)
+	{
 		if (IsA(lfirst(lc), ColumnDef))
 			check_constraints(lfirst_node(ColumnDef, lc)->constraints, replicated);
 		else
 			check_foreign_key(lfirst(lc), replicated);
+	}
 }
 
 /* ---------- statements ---------- */

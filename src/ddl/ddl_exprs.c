@@ -124,9 +124,11 @@ ddl_bound_differs(const PartitionBoundSpec *bound)
 	ListCell   *lc;
 
 	foreach(lc, list_concat(datums, bound->upperdatums))
+	{
 		if (has_function(lfirst(lc), NULL) &&
 			ddl_expr_differs(transformExpr(make_parsestate(NULL), copyObject(lfirst(lc)), EXPR_KIND_PARTITION_BOUND), true))
 			return true;
+	}
 	return false;
 }
 

@@ -114,7 +114,9 @@ key_of(Oid class_id, const char *identity)
 uint64
 ddlkeys_of_relation(Oid relid)
 {
-	return key_of(RelationRelationId, getObjectIdentity(&(ObjectAddress) {RelationRelationId, relid, 0}, false));
+	ObjectAddress object = {RelationRelationId, relid, 0};
+
+	return key_of(RelationRelationId, getObjectIdentity(&object, false));
 }
 
 static void
@@ -187,7 +189,8 @@ missing_schemas(void)
 static void
 add_hiding_objects(Oid class_id, Oid object_id, uint64 start_index)
 {
-	char	   *identity = identity_of(&(ObjectAddress) {class_id, object_id, 0});
+	ObjectAddress hidden = {class_id, object_id, 0};
+	char	   *identity = identity_of(&hidden);
 	List	   *prefixes = identity ? search_path_prefixes() : NIL;
 
 	for (int i = 0; i < list_length(prefixes); i++)
@@ -277,8 +280,10 @@ default_privileges_schemas(const AlterDefaultPrivilegesStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->options)
+	{
 		if (strcmp(lfirst_node(DefElem, lc)->defname, "schemas") == 0)
 			return (List *) lfirst_node(DefElem, lc)->arg;
+	}
 	return NIL;
 }
 
@@ -292,10 +297,11 @@ add_copied_tables(const CreateStmt *stmt, uint64 start_index)
 	{
 		Oid			relid = IsA(lfirst(lc), TableLikeClause) ?
 			RangeVarGetRelid(((TableLikeClause *) lfirst(lc))->relation, AccessShareLock, true) : InvalidOid;
+		ObjectAddress source = {RelationRelationId, relid, 0};
 
 		if (!OidIsValid(relid))
 			continue;
-		add_object(&(ObjectAddress) {RelationRelationId, relid, 0}, false, node_snapshot_index());
+		add_object(&source, false, node_snapshot_index());
 		add_hiding_objects(RelationRelationId, relid, start_index);
 	}
 }
@@ -358,8 +364,10 @@ ddlkeys_only_temporary(const DdlPlan *plan)
 	if (!plan->has_keys || plan->had_permanent || (!plan->light && (plan->replicated || plan->named != NIL)))
 		return false;
 	foreach(lc, plan->changed)
+	{
 		if (!is_temporary(((ObjectAddress *) lfirst(lc))->classId, ((ObjectAddress *) lfirst(lc))->objectId))
 			return false;
+	}
 	return true;
 }
 
@@ -605,6 +613,8 @@ add_unreported_objects(DdlPlan *plan)
 void
 ddlkeys_end(DdlPlan *plan)
 {
+	ObjectAddress user = {AuthIdRelationId, GetUserId(), 0};
+	ObjectAddress session_role = {AuthIdRelationId, GetSessionUserId(), 0};
 	ListCell   *lc;
 
 	if (plan->commits_next)
@@ -618,8 +628,8 @@ ddlkeys_end(DdlPlan *plan)
 	}
 	add_absent(NamespaceRelationId, plan->missing_schemas, "", plan->start_index);
 	/* other members run it with the privileges that these roles have at its place in the log */
-	add_object(&(ObjectAddress) {AuthIdRelationId, GetUserId(), 0}, false, plan->start_index);
-	add_object(&(ObjectAddress) {AuthIdRelationId, GetSessionUserId(), 0}, false, plan->start_index);
+	add_object(&user, false, plan->start_index);
+	add_object(&session_role, false, plan->start_index);
 	if (plan->had_permanent)
 		keys_add_names(true);
 	if (plan->relids == NIL)

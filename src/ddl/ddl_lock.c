@@ -290,9 +290,10 @@ is_locked(const List *ids, RaftXactId mine, VirtualTransactionId *holder)
 bool
 ddl_lock_is_held(const List *table_ids)
 {
+	RaftXactId	none = {0};
 	VirtualTransactionId holder;
 
-	return is_locked(table_ids, (RaftXactId) {0}, &holder);
+	return is_locked(table_ids, none, &holder);
 }
 
 static void
@@ -362,10 +363,12 @@ wait_for_local_writers(Node *stmt, const List *relids)
 	const ListCell *lc;
 
 	foreach(lc, relids)
+	{
 		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE)
 			tables = list_concat(tables, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
 		else
 			tables = lappend_oid(tables, lfirst_oid(lc));
+	}
 	foreach(lc, tables)
 	{
 		LOCKTAG		tag;

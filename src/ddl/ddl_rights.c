@@ -79,7 +79,9 @@ ddl_is_permitted(Node *stmt, List *relids)
 	ListCell   *lc;
 
 	foreach(lc, relids)
+	{
 		if (OidIsValid(lfirst_oid(lc)) && !is_permitted_on(stmt, lfirst_oid(lc)))
 			return false;
+	}
 	return true;
 }

@@ -44,8 +44,10 @@ first_default_differs(const AlterTableStmt *stmt, Oid relid, const char *name)
 		if (command->subtype != AT_AddColumn || strcmp(((ColumnDef *) command->def)->colname, name) != 0)
 			continue;
 		foreach(each, ((ColumnDef *) command->def)->constraints)
+		{
 			if (lfirst_node(Constraint, each)->contype == CONSTR_DEFAULT)
 				return ddl_using_differs(relid, lfirst_node(Constraint, each)->raw_expr);
+		}
 	}
 	return false;
 }
@@ -125,8 +127,10 @@ ddlrows_empty(DdlPlan *plan)
 
 		/* ALTER TYPE ... CASCADE changes typed tables */
 		foreach(lc, plan->relids)
+		{
 			if (GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(lfirst_oid(lc))) == get_rel_type_id(relid))
 				tables = list_concat(tables, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
+		}
 		foreach(lc, list_concat(tables, find_all_inheritors(relid, NoLock, NULL)))
 		{
 			uint32		number = tables_id_of_oid(lfirst_oid(lc));
@@ -141,8 +145,10 @@ ddlrows_empty(DdlPlan *plan)
 			truncate_put(numbers, false);
 		/* a large table is added again, with staged rows */
 		foreach(lc, plan->computed)
+		{
 			if (staged_rows_needed(lfirst_oid(lc)))
 				table_command_remove(lfirst_oid(lc));
+		}
 	}
 }
 
@@ -202,8 +208,10 @@ reaches_ordinary_table(const DdlPlan *plan)
 			continue;
 		/* partitions are replicated with their table; inheritance children need not be */
 		foreach(lc, relkind == RELKIND_RELATION ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+		{
 			if (tables_id_of_oid(lfirst_oid(lc)) == 0 && !newtables_will_be_replicated(lfirst_oid(lc)))
 				return true;
+		}
 	}
 	return false;
 }

@@ -102,8 +102,10 @@ inspect_names(DdlSearch *search, List *names)
 	ListCell   *lc;
 
 	foreach(lc, names)
+	{
 		if (IsA(lfirst(lc), RangeVar))
 			inspect_name(search, lfirst_node(RangeVar, lc));
+	}
 }
 
 /* A qualified name as a list of strings, less its last `drop` parts. */
@@ -350,8 +352,10 @@ search_grant(DdlSearch *search, const GrantStmt *stmt)
 		stmt->objtype != OBJECT_SEQUENCE)
 		return;
 	foreach(lc, stmt->objects)
+	{
 		if (inspect_schema(search, strVal(lfirst(lc))))
 			search->plan->replicated = true;
+	}
 }
 
 /* What DROP, COMMENT and SECURITY LABEL name. */

@@ -255,8 +255,10 @@ without_temporary(const DdlPlan *plan, const DropStmt *stmt)
 	initStringInfo(&text);
 	appendStringInfo(&text, "%s ", plan->tag);
 	foreach(lc, stmt->objects)
+	{
 		if (!list_member_int(plan->dropped_temporary, foreach_current_index(lc)))
 			appendStringInfo(&text, "%s%s", n++ > 0 ? ", " : "IF EXISTS ", NameListToQuotedString(lfirst(lc)));
+	}
 	appendStringInfoString(&text, stmt->behavior == DROP_CASCADE ? " CASCADE" : "");
 	return text.data;
 }

@@ -223,8 +223,10 @@ needs_indexes_dropped(Node *stmt)
 
 	if (IsA(stmt, AlterTableStmt))
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+		{
 			if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AlterColumnType)
 				return true;
+		}
 	return (IsA(stmt, DropStmt) && !is_drop_index(stmt)) || IsA(stmt, DropOwnedStmt) || IsA(stmt, AlterExtensionStmt);
 }
 
@@ -294,6 +296,8 @@ static void
 finish_jobs(const char *ids, Node *stmt)
 {
 	List	   *search_path = fetch_search_path(false);
+	Oid			type = TEXTOID;
+	Datum		arg = CStringGetTextDatum(ids);
 	OwnSql		saved;
 	SPITupleTable *jobs;
 
@@ -303,7 +307,7 @@ finish_jobs(const char *ids, Node *stmt)
 	run_utility("LOCK TABLE quorum.index_job IN EXCLUSIVE MODE");
 	ownsql_run("WITH due AS (DELETE FROM quorum.index_job WHERE job_id = ANY ($1::bigint[]) AND NOT statement ^@ 'REFRESH' RETURNING *) "
 			   "SELECT schema_name, index_name, statement FROM due ORDER BY job_id",
-			   1, (Oid[]) {TEXTOID}, (Datum[]) {CStringGetTextDatum(ids)}, NULL, SPI_OK_SELECT);
+			   1, &type, &arg, NULL, SPI_OK_SELECT);
 	jobs = SPI_tuptable;
 	for (uint64 i = 0; i < jobs->numvals; i++)
 	{
@@ -403,8 +407,10 @@ may_rebuild_indexes(const AlterTableCmd *command)
 	if (command->subtype != AT_AddColumn)
 		return command->subtype == AT_AlterColumnType || command->subtype == AT_SetAccessMethod;
 	foreach(lc, ((ColumnDef *) command->def)->constraints)
+	{
 		if (lfirst_node(Constraint, lc)->contype == CONSTR_GENERATED)
 			return true;
+	}
 	return get_typtype(LookupTypeNameOid(NULL, ((ColumnDef *) command->def)->typeName, true)) == TYPTYPE_DOMAIN;
 }
 
@@ -419,6 +425,7 @@ defer_invalid_indexes(const AlterTableStmt *stmt)
 	Oid			relid;
 	Datum		tables;
 	OwnSql		saved;
+	Oid			type = OIDARRAYOID;
 	SPITupleTable *indexes;
 	ListCell   *lc;
 
@@ -433,7 +440,7 @@ defer_invalid_indexes(const AlterTableStmt *stmt)
 			   "NOT EXISTS (SELECT FROM quorum.index_job WHERE to_regclass(format('%I.%I', schema_name, index_name)) = c.oid) "
 			   "FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE indrelid = ANY ($1) AND relkind = 'i' "
 			   "AND NOT (indisvalid OR indisunique OR indisexclusion OR relispartition)",
-			   1, (Oid[]) {OIDARRAYOID}, &tables, NULL, SPI_OK_SELECT);
+			   1, &type, &tables, NULL, SPI_OK_SELECT);
 	indexes = SPI_tuptable;
 	for (uint64 i = 0; i < indexes->numvals; i++)
 	{

@@ -337,8 +337,10 @@ quorum_add_database(PG_FUNCTION_ARGS)
 	ddl_put_own_statement(psprintf("SELECT quorum._add_database(%s)",
 								   quote_literal_cstr(OidOutputFunctionCall(F_ARRAY_OUT, except))));
 	foreach(lc, replicated_schemas())
+	{
 		if (schema_is_replicated(lfirst_oid(lc)))
 			tables = list_concat(tables, tables_of(lfirst_oid(lc), "r.relid IS NULL"));
+	}
 	table_command_add_all(tables);
 	warn_of_left_out();
 	PG_RETURN_VOID();

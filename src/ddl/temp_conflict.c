@@ -86,6 +86,8 @@ temp_conflict_resolve(const ErrorData *cause)
 {
 	bool		named = cause->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST;
 	const char *text = named ? cause->detail : cause->context;
+	Oid			type = TEXTOID;
+	Datum		arg;
 	OwnSql		saved;
 	SPITupleTable *schemas;
 	bool		found;
@@ -94,8 +96,8 @@ temp_conflict_resolve(const ErrorData *cause)
 		return false;
 	jobworker_start_xact();
 	ownsql_begin(&saved);
-	ownsql_run(named ? SCHEMAS_NAMED : SCHEMAS_USING_NAMED, 1, (Oid[]) {TEXTOID}, (Datum[]) {CStringGetTextDatum(text)},
-			   NULL, SPI_OK_SELECT);
+	arg = CStringGetTextDatum(text);
+	ownsql_run(named ? SCHEMAS_NAMED : SCHEMAS_USING_NAMED, 1, &type, &arg, NULL, SPI_OK_SELECT);
 	schemas = SPI_tuptable;
 	found = schemas->numvals > 0;
 	for (uint64 i = 0; i < schemas->numvals; i++)

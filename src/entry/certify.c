@@ -542,12 +542,13 @@ bool
 cert_check(CertMap *map, const void *payload, size_t len, CertConflict *conflict)
 {
 	uint32_t	budget = map->budget;
+	RaftXactId	none = {0};
 	CertVerdict verdict;
 
 	catch_up(map);
 	map->check.payload = NULL;
 	map->budget = UINT32_MAX;
-	verdict = cert_check_some(map, (RaftXactId) {0}, payload, len, conflict);
+	verdict = cert_check_some(map, none, payload, len, conflict);
 	map->budget = budget;
 	assert(verdict != CERT_UNFINISHED);
 	return verdict == CERT_PASSED;

@@ -244,12 +244,14 @@ char *
 ownsql_call_text(const char *function, Oid object)
 {
 	MemoryContext caller = CurrentMemoryContext;
+	Oid			type = OIDOID;
+	Datum		arg = ObjectIdGetDatum(object);
 	OwnSql		saved;
 	char	   *text;
 
 	ownsql_begin(&saved);
 	ownsql_run(psprintf("SELECT coalesce(%s($1), '')", function),
-			   1, (Oid[]) {OIDOID}, (Datum[]) {ObjectIdGetDatum(object)}, NULL, SPI_OK_SELECT);
+			   1, &type, &arg, NULL, SPI_OK_SELECT);
 	text = MemoryContextStrdup(caller, ownsql_text(0, 1));
 	ownsql_end(&saved);
 	return text;

@@ -140,7 +140,7 @@ waits_for_owner(const LkWait *wait, const LkKey *key, const LkOwner *owner)
 {
 	if (lk_owner_equal(&wait->waiter->owner->id, owner))
 		return false;
-	for each_link(at, &key->holders)
+	foreach_link(at, &key->holders)
 	{
 		const LkGrant *g = container(LkGrant, by_key, at);
 
@@ -153,9 +153,11 @@ waits_for_owner(const LkWait *wait, const LkKey *key, const LkOwner *owner)
 static bool
 holds_any(const LkKey *key, const LkOwnerRec *owner)
 {
-	for each_link(at, &key->holders)
+	foreach_link(at, &key->holders)
+	{
 		if (container(LkGrant, by_key, at)->owner == owner)
 			return true;
+	}
 	return false;
 }
 
@@ -255,7 +257,7 @@ find_blocker(const LkState *ls, const LkItem *item, const LkOwner *owner, int64_
 	{
 		const LkGrant *g = container(LkGrant, by_key, key->holders.next);
 
-		for each_link(at, &key->holders)
+		foreach_link(at, &key->holders)
 		{
 			g = container(LkGrant, by_key, at);
 			if (!lk_owner_equal(&g->info.owner, owner))
@@ -367,9 +369,11 @@ certify_session(const LkState *ls, const LkRecord *rec, LkVerdict *verdict)
 	id.session = rec->session;
 	owner = lks_find_owner(ls, &id);
 	if (owner != NULL)
-		for each_link(at, &owner->grants)
+		foreach_link(at, &owner->grants)
+		{
 			if (container(LkGrant, by_owner, at)->info.token <= rec->last_xact_id)
 				return;
+		}
 	lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
 }
 
@@ -570,7 +574,7 @@ lk_withdraw(LkState *ls, RaftXactId xact_id)
 static LkWaiter *
 first_grantable(LkKey *key, int64_t now_us)
 {
-	for each_link(at, &key->waits)
+	foreach_link(at, &key->waits)
 	{
 		LkWait	   *wait = container(LkWait, by_key, at);
 
@@ -580,7 +584,7 @@ first_grantable(LkKey *key, int64_t now_us)
 			continue;
 
 		/* behind this one every session waits, but others of the same owner */
-		for each_link(o, &wait->waiter->owner->waiters)
+		foreach_link(o, &wait->waiter->owner->waiters)
 		{
 			LkWaiter   *other = container(LkWaiter, by_owner, o);
 
@@ -618,7 +622,7 @@ lk_take_grantable(LkState *ls, int64_t now_us, RaftXactId *xact_id, uint32_t *fr
 void *
 lk_take_stale(LkState *ls, int64_t before_us, RaftXactId *xact_id)
 {
-	for each_link(at, &ls->waiters)
+	foreach_link(at, &ls->waiters)
 	{
 		LkWaiter   *w = container(LkWaiter, link, at);
 
@@ -646,7 +650,7 @@ lk_member_up(LkState *ls, uint32_t node, bool up)
 	}
 	else if (ls->ndown < LK_MAX_DOWN)
 		ls->down[ls->ndown++] = node;
-	for each_link(at, &ls->waiters)
+	foreach_link(at, &ls->waiters)
 	{
 		LkWaiter   *w = container(LkWaiter, link, at);
 
@@ -661,12 +665,12 @@ lk_member_up(LkState *ls, uint32_t node, bool up)
 void
 lk_each_waiter(const LkState *ls, LkWaiterFn fn, void *arg)
 {
-	for each_link(k, &ls->waited)
+	foreach_link(k, &ls->waited)
 	{
 		const LkKey *key = container(LkKey, waited, k);
 		uint32_t	position = 0;
 
-		for each_link(at, &key->waits)
+		foreach_link(at, &key->waits)
 		{
 			const LkWait *wait = container(LkWait, by_key, at);
 			LkWaiterInfo info;
@@ -726,16 +730,16 @@ add_edge(Search *search, LkWaiter *from, LkWait *wait, LkWaiter *to)
 static void
 add_owner(Search *search, LkWaiter *from, LkWait *wait, LkOwnerRec *owner)
 {
-	for each_link(at, &owner->waiters)
+	foreach_link(at, &owner->waiters)
 		add_edge(search, from, wait, container(LkWaiter, by_owner, at));
-	for each_link(at, &owner->asking)
+	foreach_link(at, &owner->asking)
 		add_edge(search, from, wait, container(LkWaiter, by_session, at));
 }
 
 static void
 add_holders(Search *search, LkWaiter *w, LkWait *wait)
 {
-	for each_link(at, &wait->key->holders)
+	foreach_link(at, &wait->key->holders)
 	{
 		LkGrant    *g = container(LkGrant, by_key, at);
 
@@ -873,7 +877,7 @@ lk_take_deadlocked(LkState *ls, int64_t now_us, LkNodeNameFn node_name, void *ar
 	if (now_us < ls->check_us)
 		return NULL;
 	ls->check_us = INT64_MAX;
-	for each_link(at, &ls->waiters)
+	foreach_link(at, &ls->waiters)
 	{
 		LkWaiter   *w = container(LkWaiter, link, at);
 

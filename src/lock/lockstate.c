@@ -61,11 +61,11 @@ lk_free(LkState *ls)
 			free(ls->journal[i].lease);
 	}
 	free(ls->journal);
-	for each_link_safe(at, following, &ls->waiters)
+	foreach_link_safe(at, following, &ls->waiters)
 		free(container(LkWaiter, link, at));
-	for each_link_safe(at, following, &ls->leases)
+	foreach_link_safe(at, following, &ls->leases)
 		free(container(LkLease, link, at));
-	for each_link_safe(at, following, &ls->nodes)
+	foreach_link_safe(at, following, &ls->nodes)
 		free(container(LkNode, link, at));
 	for (uint32_t i = 0; ls->owners != NULL && i <= ls->owner_mask; i++)
 		while (ls->owners[i] != NULL)
@@ -73,7 +73,7 @@ lk_free(LkState *ls)
 			LkOwnerRec *owner = ls->owners[i];
 
 			ls->owners[i] = owner->chain;
-			for each_link_safe(at, following, &owner->grants)
+			foreach_link_safe(at, following, &owner->grants)
 				free(container(LkGrant, by_owner, at));
 			free(owner);
 		}
@@ -99,7 +99,7 @@ get_node(LkState *ls, uint32_t node, uint32_t incarnation, int64_t now_us)
 {
 	LkNode	   *n;
 
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 	{
 		n = container(LkNode, link, at);
 		if (n->node == node && n->incarnation == incarnation)
@@ -271,7 +271,7 @@ unlink_lease(LkState *ls, LkLease *lease)
 LkGrant *
 lks_find_grant(const LkKey *key, uint64_t token)
 {
-	for each_link(at, &key->holders)
+	foreach_link(at, &key->holders)
 	{
 		LkGrant    *g = container(LkGrant, by_key, at);
 
@@ -298,7 +298,7 @@ lks_find_held(const LkOwnerRec *owner, const LkKey *key, uint8_t mode)
 bool
 lks_fits_holders(const LkKey *key, const LkOwner *owner, uint8_t mode)
 {
-	for each_link(at, &key->holders)
+	foreach_link(at, &key->holders)
 	{
 		const LkGrant *g = container(LkGrant, by_key, at);
 
@@ -389,7 +389,7 @@ lk_truncate(LkState *ls, uint64_t from, int64_t now_us)
 				break;
 		}
 	}
-	for each_link_safe(at, following, &ls->delayed)
+	foreach_link_safe(at, following, &ls->delayed)
 	{
 		LkKey	   *key = container(LkKey, delayed, at);
 
@@ -450,7 +450,7 @@ take_away(Entry *e, LkGrant *g, LkReason reason)
 static void
 take_all_of(Entry *e, LkOwnerRec *owner, uint64_t last_xact_id, LkReason reason)
 {
-	for each_link_safe(at, following, &owner->grants)
+	foreach_link_safe(at, following, &owner->grants)
 	{
 		LkGrant    *g = container(LkGrant, by_owner, at);
 
@@ -595,7 +595,7 @@ take_from_node(Entry *e, uint32_t node, uint32_t incarnation, bool this_start, L
 	while (again)
 	{
 		again = false;
-		for each_link(at, &e->ls->nodes)
+		foreach_link(at, &e->ls->nodes)
 		{
 			LkNode	   *n = container(LkNode, link, at);
 
@@ -670,7 +670,7 @@ take_in_break(Entry *e, const LkRecord *rec)
 
 	if (key == NULL)
 		return;
-	for each_link_safe(at, following, &key->holders)
+	foreach_link_safe(at, following, &key->holders)
 		take_away(e, container(LkGrant, by_key, at), LK_BROKEN);
 }
 

@@ -30,10 +30,10 @@ typedef struct Link
 
 #define container(type, member, link) \
 	((type *) ((char *) (link) - offsetof(type, member)))
-#define each_link(at, head) \
-	(Link *at = (head)->next; at != (head); at = at->next)
-#define each_link_safe(at, following, head) \
-	(Link *at = (head)->next, *following = at->next; at != (head); \
+#define foreach_link(at, head) \
+	for (Link *at = (head)->next; at != (head); at = at->next)
+#define foreach_link_safe(at, following, head) \
+	for (Link *at = (head)->next, *following = at->next; at != (head); \
 	 at = following, following = at->next)
 
 static inline void

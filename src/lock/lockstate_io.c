@@ -56,21 +56,21 @@ lk_dump(const LkState *ls, size_t *len)
 
 	for (uint32_t i = 0; i <= ls->owner_mask; i++)
 		for (const LkOwnerRec *owner = ls->owners[i]; owner != NULL; owner = owner->chain)
-			for each_link(l, &owner->grants)
+			foreach_link(l, &owner->grants)
 				size += sizeof(LkGrantInfo) + container(LkGrant, by_owner, l)->key->len;
 	handover = at = malloc(size);
 	if (handover == NULL)
 		return NULL;
 	memcpy(at, &head, sizeof(head));
 	at += sizeof(head);
-	for each_link(l, &ls->leases)
+	foreach_link(l, &ls->leases)
 	{
 		memcpy(at, &container(LkLease, link, l)->info, sizeof(LkLeaseInfo));
 		at += sizeof(LkLeaseInfo);
 	}
 	for (uint32_t i = 0; i <= ls->owner_mask; i++)
 		for (const LkOwnerRec *owner = ls->owners[i]; owner != NULL; owner = owner->chain)
-			for each_link(l, &owner->grants)
+			foreach_link(l, &owner->grants)
 			{
 				LkGrantInfo info;
 
@@ -133,7 +133,7 @@ lk_each_grant(const LkState *ls, LkGrantFn fn, void *arg)
 {
 	for (uint32_t i = 0; i <= ls->owner_mask; i++)
 		for (const LkOwnerRec *owner = ls->owners[i]; owner != NULL; owner = owner->chain)
-			for each_link(l, &owner->grants)
+			foreach_link(l, &owner->grants)
 			{
 				LkGrantInfo info;
 
@@ -145,7 +145,7 @@ lk_each_grant(const LkState *ls, LkGrantFn fn, void *arg)
 void
 lk_each_lease(const LkState *ls, LkLeaseFn fn, void *arg)
 {
-	for each_link(l, &ls->leases)
+	foreach_link(l, &ls->leases)
 		fn(arg, &container(LkLease, link, l)->info);
 }
 
@@ -165,13 +165,13 @@ lk_find_grant(const LkState *ls, uint8_t key_type, const char *key, size_t len,
 void
 lk_each_session(const LkState *ls, uint32_t node, LkSessionFn fn, void *arg)
 {
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 	{
 		const LkNode *n = container(LkNode, link, at);
 
 		if (n->node != node)
 			continue;
-		for each_link(o, &n->owners)
+		foreach_link(o, &n->owners)
 		{
 			const LkOwnerRec *owner = container(LkOwnerRec, by_node, o);
 
@@ -185,7 +185,7 @@ lk_session_grants(const LkState *ls, uint32_t node)
 {
 	uint32_t	grants = 0;
 
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 	{
 		const LkNode *n = container(LkNode, link, at);
 
@@ -200,7 +200,7 @@ lk_least_lease_ms(const LkState *ls, uint32_t node)
 {
 	uint32_t	least = UINT32_MAX;
 
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 	{
 		const LkNode *n = container(LkNode, link, at);
 
@@ -218,7 +218,7 @@ lk_counts(const LkState *ls, LkCounts *counts)
 	counts->leases = ls->nleases;
 	counts->keys = ls->nkeys;
 	counts->owners = ls->nowners;
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 		counts->nodes++;
 	counts->waiters = ls->nwaiters;
 	counts->waits = ls->nwaits;
@@ -235,7 +235,7 @@ check_key(const LkKey *key)
 	const LkOwner *first = NULL;
 	bool		several = false;
 
-	for each_link(at, &key->holders)
+	foreach_link(at, &key->holders)
 	{
 		const LkGrant *g = container(LkGrant, by_key, at);
 
@@ -249,13 +249,15 @@ check_key(const LkKey *key)
 			first = &g->info.owner;
 		else if (!lk_owner_equal(first, &g->info.owner))
 			several = true;
-		for each_link(other, &key->holders)
+		foreach_link(other, &key->holders)
+		{
 			if (other != at && container(LkGrant, by_key, other)->info.token == g->info.token)
 				return "two grants of one key with the same token";
+		}
 	}
 	if (several && exclusive)
 		return "owners that exclude each other";
-	for each_link(at, &key->waits)
+	foreach_link(at, &key->waits)
 		refs++;
 	if (!link_alone(&key->delayed))
 		refs++;
@@ -299,7 +301,7 @@ lk_check(const LkState *ls)
 			uint32_t	n = 0;
 
 			owners++;
-			for each_link(at, &owner->grants)
+			foreach_link(at, &owner->grants)
 			{
 				if (container(LkGrant, by_owner, at)->owner != owner)
 					return "a grant in the list of another owner";
@@ -315,13 +317,13 @@ lk_check(const LkState *ls)
 				return "a session that is in no node, or the other way round";
 			grants += n;
 		}
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 	{
 		if (container(LkNode, link, at)->grants == 0)
 			return "a node that holds nothing";
 		node_grants += container(LkNode, link, at)->grants;
 	}
-	for each_link(at, &ls->waiters)
+	foreach_link(at, &ls->waiters)
 	{
 		const LkWaiter *w = container(LkWaiter, link, at);
 

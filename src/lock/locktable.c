@@ -228,7 +228,7 @@ lks_end_delay(LkState *ls, LkKey *key)
 void
 lks_end_delays(LkState *ls, int64_t now_us)
 {
-	for each_link_safe(at, following, &ls->delayed)
+	foreach_link_safe(at, following, &ls->delayed)
 	{
 		LkKey	   *key = container(LkKey, delayed, at);
 
@@ -264,7 +264,7 @@ lk_find_lease(const LkState *ls, const uint8_t *id, LkLeaseInfo *info)
 bool
 lk_holds_from_before(const LkState *ls, uint32_t node, uint32_t incarnation)
 {
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 	{
 		const LkNode *n = container(LkNode, link, at);
 

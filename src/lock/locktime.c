@@ -38,9 +38,9 @@ void
 lk_lead(LkState *ls, int64_t now_us)
 {
 	ls->leading = true;
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 		container(LkNode, link, at)->renewed_us = now_us;
-	for each_link(at, &ls->leases)
+	foreach_link(at, &ls->leases)
 		container(LkLease, link, at)->renewed_us = now_us;
 	ls->due_us = now_us;
 	ls->scanned_us = 0;
@@ -65,9 +65,9 @@ lk_follow(LkState *ls, void (*drop) (void *arg, void *data), void *arg)
 void
 lk_shift(LkState *ls, int64_t gap_us)
 {
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 		container(LkNode, link, at)->renewed_us += gap_us;
-	for each_link(at, &ls->leases)
+	foreach_link(at, &ls->leases)
 		container(LkLease, link, at)->renewed_us += gap_us;
 }
 
@@ -76,7 +76,7 @@ lk_shift(LkState *ls, int64_t gap_us)
 void
 lk_renew_node(LkState *ls, uint32_t node, uint32_t incarnation, uint32_t lease_ms, int64_t now_us)
 {
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 	{
 		LkNode	   *n = container(LkNode, link, at);
 
@@ -157,20 +157,20 @@ add_delay(Delays *delays, const LkGrant *g)
 static void
 add_delays_of(Delays *delays, const LkOwnerRec *owner)
 {
-	for each_link(at, &owner->grants)
+	foreach_link(at, &owner->grants)
 		add_delay(delays, container(LkGrant, by_owner, at));
 }
 
 static void
 add_delays_of_node(const LkState *ls, Delays *delays, uint32_t node, uint32_t incarnation, bool this_start)
 {
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 	{
 		LkNode	   *n = container(LkNode, link, at);
 
 		if (n->node != node || n->incarnation > incarnation || (n->incarnation == incarnation && !this_start))
 			continue;
-		for each_link(o, &n->owners)
+		foreach_link(o, &n->owners)
 			add_delays_of(delays, container(LkOwnerRec, by_node, o));
 	}
 }
@@ -224,7 +224,7 @@ expire_holds(const LkState *ls, int64_t now_us, size_t *len)
 	Delays		delays = {delay_items, 0};
 	LkRecord	rec = {.op = LK_OP_EXPIRE_HOLD, .reason = LK_HOLD_EXPIRED};
 
-	for each_link(at, &ls->timed)
+	foreach_link(at, &ls->timed)
 	{
 		const LkGrant *g = container(LkGrant, timed, at);
 
@@ -249,7 +249,7 @@ lk_expiry(LkState *ls, int64_t now_us, size_t *len)
 	if (!ls->leading || now_us < ls->due_us ||
 		(ls->scanned_us != 0 && now_us < ls->scanned_us + SCAN_US))
 		return NULL;
-	for each_link(at, &ls->nodes)
+	foreach_link(at, &ls->nodes)
 	{
 		LkNode	   *n = container(LkNode, link, at);
 		int64_t		end_us = n->renewed_us + (int64_t) n->lease_ms * 1000;
@@ -258,7 +258,7 @@ lk_expiry(LkState *ls, int64_t now_us, size_t *len)
 			return expire_node(ls, n, len);
 		due_us = end_us + 1 < due_us ? end_us + 1 : due_us;
 	}
-	for each_link(at, &ls->leases)
+	foreach_link(at, &ls->leases)
 	{
 		LkLease    *lease = container(LkLease, link, at);
 		int64_t		end_us = lease->renewed_us + (int64_t) lease->info.ttl_ms * 1000;
@@ -267,7 +267,7 @@ lk_expiry(LkState *ls, int64_t now_us, size_t *len)
 			return expire_lease(lease, len);
 		due_us = end_us + 1 < due_us ? end_us + 1 : due_us;
 	}
-	for each_link(at, &ls->timed)
+	foreach_link(at, &ls->timed)
 	{
 		const LkGrant *g = container(LkGrant, timed, at);
 		int64_t		end_us = g->seen_us + (int64_t) g->info.max_hold_ms * 1000;
@@ -292,7 +292,7 @@ lk_deadline(const LkState *ls)
 		if (ls->scanned_us != 0 && deadline_us < ls->scanned_us + SCAN_US)
 			deadline_us = ls->scanned_us + SCAN_US;
 	}
-	for each_link(at, &ls->delayed)
+	foreach_link(at, &ls->delayed)
 	{
 		const LkKey *key = container(LkKey, delayed, at);
 
@@ -387,7 +387,7 @@ lk_final_payload(const LkState *ls, const void *payload, size_t *len)
 	{
 		key = lks_find_key(ls, rd.rec.broken.key_type, rd.rec.broken.key, rd.rec.broken.len);
 		if (key != NULL)
-			for each_link(at, &key->holders)
+			foreach_link(at, &key->holders)
 				add_delay(&delays, container(LkGrant, by_key, at));
 	}
 	rd.rec.ndelays = (uint16_t) delays.n;

@@ -359,8 +359,10 @@ load_offsets(Rlog *log, Segment *segment)
 }
 
 static bool
-next_generation(Rlog *log, RlogPosition cut)
+next_generation(Rlog *log, uint64_t cut_seq, uint64_t cut_offset)
 {
+	RlogPosition cut = {cut_seq, cut_offset};
+
 	RLOG_ASSERT(cut.seq < log->next_seq);
 	RLOG_ASSERT(cut.seq == 0 ? cut.offset == 0 : cut.offset >= SEGMENT_HEADER_BYTES);
 
@@ -411,7 +413,7 @@ rlog_truncate_suffix(Rlog *log, uint64_t from)
 	segment->end = segment->offsets[keep];
 	segment->count = keep;
 	rlog_forget_suffix(log, from);
-	if (!next_generation(log, (RlogPosition) {segment->seq, segment->end}) ||
+	if (!next_generation(log, segment->seq, segment->end) ||
 		!drop_segments(log, i + 1, log->nsegments))
 		return out_of_memory(log);
 	RLOG_ASSERT(segment == last_segment(log));
@@ -483,7 +485,7 @@ rlog_reset(Rlog *log, uint64_t index, uint64_t term)
 	log->meta.commit = index;
 	log->meta.first_seq = log->next_seq;
 	log->durable_index = 0;
-	if (!next_generation(log, (RlogPosition) {0, 0}))
+	if (!next_generation(log, 0, 0))
 		return out_of_memory(log);
 	log->durable_cap = 0;
 	if (!drop_segments(log, 0, log->nsegments))

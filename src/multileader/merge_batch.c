@@ -423,7 +423,8 @@ try_rows(MergeTable *table, RowAction action, RowChanges *rows, int nrows)
 	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "merge pass", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(context);
 	int			nconflicts = table->entry ? table->entry->nconflicts : 0;
-	const char *error = merge_try(run_pass, &(RowPass) {table, action, rows, nrows});
+	RowPass		pass = {table, action, rows, nrows};
+	const char *error = merge_try(run_pass, &pass);
 
 	MemoryContextSwitchTo(caller);
 	if (error && table->entry)

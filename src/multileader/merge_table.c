@@ -71,8 +71,10 @@ merge_table_column(const MergeTable *table, const char *name, int guess)
 			return i % n;
 	for (int i = 0; i < n; i++)
 		foreach(lc, table->columns[i].former_names)
+		{
 			if (strcmp(lfirst(lc), name) == 0)
 				return i;
+		}
 	return -1;
 }
 
@@ -222,7 +224,11 @@ merge_table_decode(MergeTable *table, const AsyncChange *from, MergeChange *to)
 	/* Synchronous writes leave no timestamps. */
 	to->stale = !table->asynchronous || hlc_compare(from->timestamp, table->since) < 0;
 	if (from->schema != table->layout->schema)
-		return merge_try(convert_change, &(ChangeConversion) {table, from, to});
+	{
+		ChangeConversion conversion = {table, from, to};
+
+		return merge_try(convert_change, &conversion);
+	}
 	read_change(table, from, to, NULL);
 	return NULL;
 }

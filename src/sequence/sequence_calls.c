@@ -256,8 +256,10 @@ has_default_option(const CopyStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->options)
+	{
 		if (strcmp(lfirst_node(DefElem, lc)->defname, "default") == 0)
 			return true;
+	}
 	return false;
 }
 

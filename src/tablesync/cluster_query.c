@@ -137,8 +137,10 @@ try_lock_partition_tree(Oid relid)
 		!OidIsValid(get_rel_namespace(relid)))
 		return false;
 	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	{
 		if (!ConditionalLockRelationOid(lfirst_oid(lc), AccessShareLock))
 			return false;
+	}
 	return true;
 }
 

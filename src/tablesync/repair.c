@@ -625,8 +625,10 @@ choose_targets(List *parties, const char *name, const Party *source)
 	else
 	{
 		foreach(lc, parties)
+		{
 			if (((Party *) lfirst(lc))->marked && lfirst(lc) != source)
 				targets = lappend(targets, lfirst(lc));
+		}
 		if (targets == NIL)
 			targets = list_make1(party_named(parties, quorum_node_name));
 	}

@@ -476,8 +476,10 @@ tablesync_schema_completes(Node *stmt)
 	if (!IsA(stmt, AlterTableStmt))
 		return false;
 	foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+	{
 		if (((AlterTableCmd *) lfirst(lc))->subtype != AT_EnableAlwaysTrig)
 			return false;
+	}
 	return true;
 }
 

@@ -488,8 +488,10 @@ look_for_skips(Subject *subject)
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		foreach(lc, subject->have)
+		{
 			if (((Have *) lfirst(lc))->node_id == (uint32) strtoul(ownsql_text(i, 1), NULL, 10))
 				((Have *) lfirst(lc))->skipped = true;
+		}
 	}
 	ownsql_end(&saved);
 }

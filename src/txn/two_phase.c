@@ -95,8 +95,10 @@ has_password(List *options)
 	ListCell   *lc;
 
 	foreach(lc, options)
+	{
 		if (strcmp(lfirst_node(DefElem, lc)->defname, "password") == 0)
 			return defGetString(lfirst_node(DefElem, lc))[0] != '\0';
+	}
 	return false;
 }
 

@@ -19,8 +19,8 @@
 static const EntryKind *kinds[MAX_KINDS];
 static int	nkinds = 0;
 
-#define each_kind(kind, function) \
-	(int at_ = 0; at_ < nkinds; at_++) \
+#define foreach_kind(kind, function) \
+	for (int at_ = 0; at_ < nkinds; at_++) \
 		if ((kind = kinds[at_])->function != NULL)
 
 void
@@ -37,9 +37,11 @@ kind_of(const void *payload, Size len)
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, is_mine)
+	foreach_kind(kind, is_mine)
+	{
 		if (kind->is_mine(payload, len))
 			return kind;
+	}
 	return &transaction_entries;
 }
 
@@ -50,7 +52,7 @@ kinds_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timest
 	const EntryKind *kind;
 	uint64		result = 0;
 
-	for each_kind(kind, appended)
+	foreach_kind(kind, appended)
 		result |= kind->appended(w, index, xact_id, timestamp, payload, len, buf);
 	return result;
 }
@@ -60,7 +62,7 @@ kinds_restarted(Worker *w, uint64 first)
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, restarted)
+	foreach_kind(kind, restarted)
 		kind->restarted(w, first);
 }
 
@@ -70,7 +72,7 @@ kinds_truncated(Worker *w, uint64 from)
 	const EntryKind *kind;
 
 	Assert(from > 0);
-	for each_kind(kind, truncated)
+	foreach_kind(kind, truncated)
 		kind->truncated(w, from);
 }
 
@@ -79,7 +81,7 @@ kinds_committed(Worker *w)
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, committed)
+	foreach_kind(kind, committed)
 		kind->committed(w);
 }
 
@@ -88,7 +90,7 @@ kinds_closed(Worker *w)
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, closed)
+	foreach_kind(kind, closed)
 		kind->closed(w);
 }
 
@@ -97,7 +99,7 @@ kinds_withdraw(Worker *w, RaftXactId xact_id)
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, withdraw)
+	foreach_kind(kind, withdraw)
 		kind->withdraw(w, xact_id);
 }
 
@@ -106,7 +108,7 @@ kinds_start(Worker *w)
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, start)
+	foreach_kind(kind, start)
 		kind->start(w);
 }
 
@@ -116,7 +118,7 @@ kinds_begin(Worker *w)
 	const EntryKind *kind;
 	bool		more = false;
 
-	for each_kind(kind, begin)
+	foreach_kind(kind, begin)
 		more |= kind->begin(w);
 	return more;
 }
@@ -126,7 +128,7 @@ kinds_before(Worker *w)
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, before)
+	foreach_kind(kind, before)
 		kind->before(w);
 }
 
@@ -135,7 +137,7 @@ kinds_after(Worker *w)
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, after)
+	foreach_kind(kind, after)
 		kind->after(w);
 }
 
@@ -145,7 +147,7 @@ kinds_deadline(const Worker *w)
 	const EntryKind *kind;
 	int64		deadline_us = INT64_MAX;
 
-	for each_kind(kind, deadline)
+	foreach_kind(kind, deadline)
 		deadline_us = Min(deadline_us, kind->deadline(w));
 	return deadline_us;
 }
@@ -155,9 +157,11 @@ kinds_format(uint8 type)
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, message_format)
+	foreach_kind(kind, message_format)
+	{
 		if (kind->message_type == type)
 			return kind->message_format;
+	}
 	return NULL;
 }
 
@@ -166,9 +170,11 @@ kinds_message(Worker *w, uint8 type, uint32 from, const void *message, const uin
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, message)
+	foreach_kind(kind, message)
+	{
 		if (kind->message_type == type)
 			kind->message(w, from, message, rest, len);
+	}
 }
 
 void
@@ -176,9 +182,11 @@ kinds_request(Worker *w, uint32 request, int procno, RaftXactId xact_id, const c
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, request)
+	foreach_kind(kind, request)
+	{
 		if (kind->request_kind == request)
 			kind->request(w, procno, xact_id, data, len);
+	}
 }
 
 void
@@ -186,6 +194,6 @@ kinds_reads(Worker *w, const RaftRead *reads, size_t n)
 {
 	const EntryKind *kind;
 
-	for each_kind(kind, reads)
+	foreach_kind(kind, reads)
 		kind->reads(w, reads, n);
 }

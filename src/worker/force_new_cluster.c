@@ -38,10 +38,10 @@
 #define CLUSTER_ID_LEN	16
 
 static void
-id_out(const uint8 *id, char *text)
+id_out(const uint8 *id, char *out)
 {
 	for (int i = 0; i < CLUSTER_ID_LEN; i++)
-		text += sprintf(text, "%s%02x", i == 4 || i == 6 || i == 8 || i == 10 ? "-" : "", id[i]);
+		out += sprintf(out, "%s%02x", i == 4 || i == 6 || i == 8 || i == 10 ? "-" : "", id[i]);
 }
 
 /* Do enough voters answer to make a majority with this member? */

@@ -119,8 +119,10 @@ as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 	if (xact_status != 0)
 		return xact_status;
 	dlist_foreach(iter, &w->remote)
+	{
 		if (raft_xact_id_equal(dlist_container(RemoteProposal, link, iter.cur)->xact_id, xact_id))
 		return XACT_STATUS_IN_PROGRESS;
+	}
 	if (xact_status_is_aborted(w, xact_id))
 		return XACT_STATUS_NOT_HERE;	/* as soon as it is committed */
 	if (absent_upto + 1 < transaction_ids_floor())
