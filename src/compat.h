@@ -283,7 +283,7 @@ compat_check_insert_rights(ParseState *pstate, ParseNamespaceItem *item, List *c
 	item->p_rte->requiredPerms |= ACL_INSERT;
 #endif
 	foreach(lc, columns)
-		*inserted = bms_add_member(*inserted, lfirst_int(lc) - FirstLowInvalidHeapAttributeNumber);
+		* inserted = bms_add_member(*inserted, lfirst_int(lc) - FirstLowInvalidHeapAttributeNumber);
 #if PG_VERSION_NUM >= 160000
 	(void) ExecCheckPermissions(pstate->p_rtable, list_make1(item->p_perminfo), true);
 #else

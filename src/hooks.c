@@ -156,7 +156,8 @@ plan_query(Query *parse, const char *query_string, int cursor_options, ParamList
 	if (session_in_quorum_database())
 		parse = replace_calls(parse);
 	GetUserIdAndSecContext(&user, &context);
-	if (OidIsValid(owner))		/* the abort of the transaction takes it back after an error */
+	if (OidIsValid(owner))		/* the abort of the transaction takes it back
+								 * after an error */
 		SetUserIdAndSecContext(owner, context | SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);
 	if (prev_planner)
 		plan = prev_planner(parse, query_string, cursor_options, params);
@@ -190,7 +191,10 @@ executor_start(QueryDesc *query, int eflags)
 	if (stmt->resultRelations != NIL && (eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 		refused_often_statement(stmt);
 
-	/* last: it may wait, and replaces the snapshot by one taken after all of the above */
+	/*
+	 * last: it may wait, and replaces the snapshot by one taken after all of
+	 * the above
+	 */
 	read_before_query(query, eflags);
 
 	if (prev_executor_start)
@@ -408,7 +412,8 @@ run_applied_statement(Utility *u)
 	GetUserIdAndSecContext(&user, &restrictions);
 	u->pstmt = apply_adapt_statement(u->pstmt);
 	ddl_depth++;
-	if (ddl_depth == 1)			/* by the log itself, and not by an index worker */
+	if (ddl_depth == 1)			/* by the log itself, and not by an index
+								 * worker */
 		u->pstmt = indexjob_settle(u->pstmt, u->query, &job_objects);
 	if (replication_in_trial())
 		u->pstmt = ddltrial_without_rows(u->pstmt, u->query);
@@ -418,7 +423,11 @@ run_applied_statement(Utility *u)
 		SetUserIdAndSecContext(user, 0);
 	if (u->pstmt != NULL)
 		hooks_execute(u);
-	/* SPI does not know that it has become WITH NO DATA, and expects a row count */
+
+	/*
+	 * SPI does not know that it has become WITH NO DATA, and expects a row
+	 * count
+	 */
 	if (u->pstmt != NULL && u->qc != NULL && IsA(u->pstmt->utilityStmt, CreateTableAsStmt))
 		SetQueryCompletion(u->qc, CMDTAG_SELECT, 0);
 	SetUserIdAndSecContext(user, restrictions);
@@ -567,16 +576,24 @@ pre_commit(void)
 	if (!commit_has_to_propose(lock_fence_is_used()))
 		return;
 
-	/* needed when the transaction is over, and tables cannot be read any more then */
+	/*
+	 * needed when the transaction is over, and tables cannot be read any more
+	 * then
+	 */
 	token_before_propose();
 
 	nparts = commit_seal(parts);
 	ahead_before_proposal(parts, nparts);
-	/* other servers' parts: they can be committed now, whatever happens to this session */
+
+	/*
+	 * other servers' parts: they can be committed now, whatever happens to
+	 * this session
+	 */
 	two_phase_prepare();
 	commit_propose(parts, nparts, &answer);
 	two_phase_decided(answer.verdict);
-	lock_fence_check_refused(&answer);	/* not a conflict that a retry resolves */
+	lock_fence_check_refused(&answer);	/* not a conflict that a retry
+										 * resolves */
 	commit_report_verdict(&answer);
 
 	/* before the local commit, which may fail: the entry stands in any case */
@@ -704,7 +721,11 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 	if (phase != RESOURCE_RELEASE_AFTER_LOCKS || !is_top_level)
 		return;
 	handover_unregister();
-	/* may wait for a moment, and must not block other sessions' NOTIFY (capture/notify.c) */
+
+	/*
+	 * may wait for a moment, and must not block other sessions' NOTIFY
+	 * (capture/notify.c)
+	 */
 	lock_transaction_end();
 	write_locks_released(is_commit);
 	commit_locks_released(is_commit);

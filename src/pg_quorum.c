@@ -48,7 +48,11 @@ _PG_init(void)
 	MarkGUCPrefixReserved("quorum");
 
 	hooks_install_invalidation();
-	/* a server that pg_upgrade runs takes no part, and its workers would write to its catalogs */
+
+	/*
+	 * a server that pg_upgrade runs takes no part, and its workers would
+	 * write to its catalogs
+	 */
 	if (!process_shared_preload_libraries_in_progress || IsBinaryUpgrade)
 		return;
 

@@ -68,7 +68,8 @@
 #define RETRY_LAST_MS		5000
 #define PAUSE_POLL_MS		100
 #define START_RETRY_LAST_MS 10000
-#define QUIET_TEMP_CONFLICTS	5	/* of one entry, before it counts as a stop */
+#define QUIET_TEMP_CONFLICTS	5	/* of one entry, before it counts as a
+									 * stop */
 #define REPEAT_LOG_US		INT64CONST(60000000)
 #define INDEX_EPOCH_S		1577836800	/* 2020-01-01 */
 #define ENTRIES_PER_S		10000	/* indexes have 44 bits (writeset_build.c) */
@@ -169,10 +170,11 @@ typedef struct Batch
 	uint64		entries;
 	uint64		rows;
 	uint64		statements;
-	RaftTimestamp timestamp;			/* of the last one with an effect */
+	RaftTimestamp timestamp;	/* of the last one with an effect */
 	bool		has_effect;
 	bool		closed;			/* nothing more in this transaction */
-	bool		handed_over;	/* its one entry was committed by an ahead session */
+	bool		handed_over;	/* its one entry was committed by an ahead
+								 * session */
 } Batch;
 
 /* quorum.debug_apply_fails */
@@ -639,7 +641,8 @@ main_loop(void)
 		if (tablesync_iteration(&tablesync_callbacks))
 		{
 			close_reader();		/* the log may be another one */
-			entry_callbacks.forget();	/* a table sync brings tables of its own */
+			entry_callbacks.forget();	/* a table sync brings tables of its
+										 * own */
 			indexjob_recheck();
 			continue;
 		}
@@ -797,13 +800,18 @@ replication_apply_main(Datum arg)
 	before_shmem_exit(at_exit, (Datum) 0);
 
 	connect_to_database();
-	BecomeLockGroupLeader();	/* for trials of schema statements (ddl/ddl_trial.c) */
+	BecomeLockGroupLeader();	/* for trials of schema statements
+								 * (ddl/ddl_trial.c) */
 	replication_become_applier();
 	prepare_reading();
 	pgstat_report_activity(STATE_IDLE, NULL);
 	wait_for_extension();
 	progress = find_progress();
-	/* the worker was restarted, the server was not: shared memory is more recent */
+
+	/*
+	 * the worker was restarted, the server was not: shared memory is more
+	 * recent
+	 */
 	if (pg_atomic_exchange_u32(&apply_shared->announced, 1) != 0)
 		progress = node_applied_index();
 	entry_callbacks.hand_over(progress);
@@ -821,10 +829,13 @@ static Batch undecided;
 void
 apply_undecided(RaftXactId xact_id, const void *data, Size len)
 {
-	RlogRecord	entry = {.index = PG_UINT64_MAX, .data = data, .len = len};
+	RlogRecord	entry = {.index = PG_UINT64_MAX,.data = data,.len = len};
 
 	memcpy(entry.xact_id, &xact_id, sizeof(xact_id));
-	undecided = (Batch) {.entries = 1, .bytes = len};
+	undecided = (Batch)
+	{
+		.entries = 1,.bytes = len
+	};
 	if (record == NULL)
 		prepare_reading();
 	PushActiveSnapshot(GetTransactionSnapshot());

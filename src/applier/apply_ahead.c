@@ -53,11 +53,14 @@
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
 PG_FUNCTION_INFO_V1(quorum_apply_ahead_receive);
 
-#define CATCH_UP_US		INT64CONST(2000000) /* until the member is where the origin was */
+#define CATCH_UP_US		INT64CONST(2000000) /* until the member is where the
+											 * origin was */
 #define READ_INDEX_US	INT64CONST(1000000)
-#define PATIENCE_MS		30000	/* of each side with the other, on top of the work */
+#define PATIENCE_MS		30000	/* of each side with the other, on top of the
+								 * work */
 #define POLL_MS			20
-#define WORKER_WAIT_US	INT64CONST(5000000) /* of a parallel worker, for an entry or for its commit */
+#define WORKER_WAIT_US	INT64CONST(5000000) /* of a parallel worker, for an
+											 * entry or for its commit */
 
 /* ---------- origin ---------- */
 
@@ -72,8 +75,9 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	Size		len = 0;
 
 	/*
-	 * A statement that a trigger runs is ordered after the row that fired it, and may change its
-	 * type. One that fails on a member's own rows is passed over, but what follows may need it.
+	 * A statement that a trigger runs is ordered after the row that fired it,
+	 * and may change its type. One that fails on a member's own rows is
+	 * passed over, but what follows may need it.
 	 */
 	bool		try_rows = writeset_contents.object_names || writeset_contents.long_values ||
 		(writeset_contents.text_values && writeset_contents.nested_statements) ||
@@ -104,7 +108,11 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 			standby_note_declined();
 		if (!is_trial || answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate))
 			continue;
-		/* a missing or duplicate row: most likely a conflicting entry was first there */
+
+		/*
+		 * a missing or duplicate row: most likely a conflicting entry was
+		 * first there
+		 */
 		if (try_rows && (answers[i].sqlstate == ERRCODE_DATA_CORRUPTED || answers[i].sqlstate == ERRCODE_UNIQUE_VIOLATION))
 		{
 			answers[i].sqlstate = ERRCODE_T_R_SERIALIZATION_FAILURE;
@@ -181,7 +189,7 @@ quorum_apply_ahead_receive(PG_FUNCTION_ARGS)
 Datum
 quorum_apply_ahead(PG_FUNCTION_ARGS)
 {
-	RaftXactId	xact_id = {.node = (uint32) PG_GETARG_INT64(0), .incarnation = (uint32) PG_GETARG_INT64(1),
+	RaftXactId	xact_id = {.node = (uint32) PG_GETARG_INT64(0),.incarnation = (uint32) PG_GETARG_INT64(1),
 	.counter = (uint64) PG_GETARG_INT64(2)};
 	bool		holds_ddl_locks;
 
@@ -193,12 +201,14 @@ quorum_apply_ahead(PG_FUNCTION_ARGS)
 		ahead_give_up("this member lags behind");
 	SetSessionAuthorization(BOOTSTRAP_SUPERUSERID, true);
 	replication_become_applier();
-	(void) GetTopTransactionId();	/* apply conflicts spare transactions without one */
+	(void) GetTopTransactionId();	/* apply conflicts spare transactions
+									 * without one */
 	handover_register(xact_id);
 
 	/*
-	 * A schema change waits for short queries. Otherwise a lock wait means a conflict: give
-	 * up before the deadlock detector can choose the other session.
+	 * A schema change waits for short queries. Otherwise a lock wait means a
+	 * conflict: give up before the deadlock detector can choose the other
+	 * session.
 	 */
 	ahead_set_lock_timeout((int64) DeadlockTimeout * 2);
 	holds_ddl_locks = ddl_lock_take_over(xact_id);
@@ -213,7 +223,8 @@ void
 ahead_pre_commit(void)
 {
 	int64		deadline_us;
-	uint64		last_chance = 0;	/* read index after the origin has disconnected */
+	uint64		last_chance = 0;	/* read index after the origin has
+									 * disconnected */
 	uint64		index;
 	TimestampTz commit_time;
 	HandoverState state;

@@ -68,7 +68,10 @@ start_parallel_workers(void)
 	for (int i = 0; i < quorum_max_parallel_apply_workers; i++)
 	{
 		if (workers[i].name == NULL)
-			workers[i] = (JobWorker) {"parallel_apply_main", "pg_quorum parallel apply worker", BGW_NEVER_RESTART, always_wanted, true};
+			workers[i] = (JobWorker)
+		{
+			"parallel_apply_main", "pg_quorum parallel apply worker", BGW_NEVER_RESTART, always_wanted, true
+		};
 		jobworker_iteration(&workers[i]);
 	}
 }

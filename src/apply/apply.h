@@ -26,12 +26,14 @@
  */
 typedef struct ApplyShared
 {
-	pg_atomic_uint32 announced; /* node_apply_ready() was called since server start */
+	pg_atomic_uint32 announced; /* node_apply_ready() was called since server
+								 * start */
 	pg_atomic_uint32 failed_starts; /* in a row; paces the next one */
 
 	/* Hints, written by sessions after their commit (standby.c); 0: none. */
 	pg_atomic_uint64 client_commit_us;
-	pg_atomic_uint64 declined_index;	/* other members may still be applying it */
+	pg_atomic_uint64 declined_index;	/* other members may still be applying
+										 * it */
 } ApplyShared;
 
 /* ---------- standby.c ---------- */
@@ -66,7 +68,9 @@ extern bool replication_in_trial(void);
  * its commit back.
  */
 extern bool replication_is_own_entry(void);
-extern void replication_note_entry(uint32 node);	/* the apply worker, before it applies an entry */
+extern void replication_note_entry(uint32 node);	/* the apply worker,
+													 * before it applies an
+													 * entry */
 
 /* ---------- ordered_commit.c ---------- */
 
@@ -99,7 +103,7 @@ extern void conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us);
  * transaction must go? Sessions poll it where they wait and in PRE_COMMIT.
  */
 extern bool conflict_is_doomed(void);
-extern _Noreturn void conflict_report_doomed(void);	/* ereport 40001 */
+extern _Noreturn void conflict_report_doomed(void); /* ereport 40001 */
 
 /* ---------- apply_rows.c ---------- */
 
@@ -110,7 +114,8 @@ extern _Noreturn void conflict_report_doomed(void);	/* ereport 40001 */
  * apply_rows_forget().
  */
 extern void apply_rows_record(WsRecord *rec);	/* 'M', 'P', 'I', 'U', 'D' */
-extern void apply_rows_entry(const WsReader *rd);	/* what follows is another entry's */
+extern void apply_rows_entry(const WsReader *rd);	/* what follows is another
+													 * entry's */
 extern void apply_rows_entry_done(void);
 extern void apply_rows_end(void);
 extern void apply_rows_forget(void);

@@ -57,19 +57,25 @@
 #include "session/session.h"
 #include "apply/apply_conflict.h"
 
-#define DOOM_AGAIN_US		INT64CONST(20000)	/* between two wake-ups of one victim */
-#define DOOM_WAITING_US		INT64CONST(2000000)	/* before a decided session is doomed */
-#define DOOM_VERDICT_US		INT64CONST(200000)	/* the same while a table sync waits */
-#define DOOM_PLANNING_US	INT64CONST(200000)	/* before one is interrupted between statements */
+#define DOOM_AGAIN_US		INT64CONST(20000)	/* between two wake-ups of one
+												 * victim */
+#define DOOM_WAITING_US		INT64CONST(2000000) /* before a decided session is
+												 * doomed */
+#define DOOM_VERDICT_US		INT64CONST(200000)	/* the same while a table sync
+												 * waits */
+#define DOOM_PLANNING_US	INT64CONST(200000)	/* before one is interrupted
+												 * between statements */
 #define DOOM_TERMINATE_US	INT64CONST(2000000)
-#define CANCEL_GRACE_US		INT64CONST(1000000) /* how late a SIGINT of ours may be */
+#define CANCEL_GRACE_US		INT64CONST(1000000) /* how late a SIGINT of ours
+												 * may be */
 #define PREPARED_LOG_US		INT64CONST(60000000)
 
 typedef struct ConflictSlot
 {
 	pg_atomic_uint64 doomed;	/* compat_proc_vxid(); 0: none */
 	pg_atomic_uint64 index;		/* in favour of this entry */
-	char		table[NAMEDATALEN]; /* that the apply worker was busy with; written before doomed */
+	char		table[NAMEDATALEN]; /* that the apply worker was busy with;
+									 * written before doomed */
 	pg_atomic_uint64 doomed_us;
 	pg_atomic_uint64 signalled_us;
 	pg_atomic_uint32 in_statement;	/* a cancel now is the statement's error */
@@ -216,7 +222,10 @@ conflict_cancelled_us(void)
 		return true;
 	sent = pg_atomic_read_u64(&slot->signalled_us);
 
-	/* One from before this process started was meant for the slot's previous owner. */
+	/*
+	 * One from before this process started was meant for the slot's previous
+	 * owner.
+	 */
 	return sent != 0 &&
 		node_monotonic_us() - (int64) sent < Min(CANCEL_GRACE_US, GetCurrentTimestamp() - MyStartTimestamp);
 }
@@ -314,7 +323,11 @@ conflict_doom(PGPROC *proc, int pid, uint64 index, int64 now_us)
 		return;
 	}
 	conflict_cancel(proc, pid, slot, doomed_for_us);
-	/* it may be waiting for its client, its verdict or its place in commit order */
+
+	/*
+	 * it may be waiting for its client, its verdict or its place in commit
+	 * order
+	 */
 	node_wake_proc(compat_proc_procno(proc) + 1);
 }
 
@@ -446,8 +459,9 @@ conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us)
 	MemoryContext old;
 
 	/*
-	 * A racy peek: is it waiting for a lock at all? Should the lock become another
-	 * one, a session may release one that no process waits for, which does no harm.
+	 * A racy peek: is it waiting for a lock at all? Should the lock become
+	 * another one, a session may release one that no process waits for, which
+	 * does no harm.
 	 */
 	if (lock == NULL)
 		return;

@@ -29,7 +29,8 @@ extern uint64 conflict_winner(void);
 
 /* The table that the apply worker was busy with then. */
 extern const char *conflict_table(void);
-extern void conflict_note_table(const char *name);	/* before it locks; NULL: a schema statement */
+extern void conflict_note_table(const char *name);	/* before it locks; NULL:
+													 * a schema statement */
 extern int	conflict_errdetail(uint64 index, const char *table);
 
 /*
@@ -46,12 +47,15 @@ extern Oid	conflict_take_release_request(void);
 
 extern void conflict_statement_begins(void);
 extern void conflict_statement_ends(void);
-extern void conflict_statement_fails(void);	/* in PG_CATCH; may throw another error */
+extern void conflict_statement_fails(void); /* in PG_CATCH; may throw another
+											 * error */
 extern void conflict_before_utility(Node *stmt);
 extern void conflict_after_utility(Node *stmt);
-extern void conflict_before_run(void);	/* inside the statement; throws if it must not continue */
+extern void conflict_before_run(void);	/* inside the statement; throws if it
+										 * must not continue */
 extern void conflict_watch_errors(void);	/* outside of PG_TRY blocks */
-extern void conflict_wait_for_client(void);	/* after ReadyForQuery, in a transaction block */
+extern void conflict_wait_for_client(void); /* after ReadyForQuery, in a
+											 * transaction block */
 
 extern _Noreturn void conflict_raise(uint64 index, const char *table);
 

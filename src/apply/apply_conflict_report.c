@@ -214,7 +214,10 @@ conflict_wait_for_client(void)
 	if (MyBackendType != B_BACKEND || RecoveryInProgress() || client_input_may_be_buffered())
 		return;
 
-	/* The failed subtransaction may have had the lock. If not, the latch is set again. */
+	/*
+	 * The failed subtransaction may have had the lock. If not, the latch is
+	 * set again.
+	 */
 	if (IsAbortedTransactionBlockState())
 		ResetLatch(MyLatch);
 	HOLD_CANCEL_INTERRUPTS();

@@ -105,7 +105,8 @@ typedef struct Lookup
 {
 	Relation	index;
 	int			nkeys;			/* leading columns that were sent */
-	bool		exact;			/* no two rows have the same, and no other column was sent */
+	bool		exact;			/* no two rows have the same, and no other
+								 * column was sent */
 } Lookup;
 
 static bool
@@ -226,7 +227,11 @@ find_by_index(ApplyRel *rel, const Lookup *lookup, const WsTuple *tuple,
 		meant = is_version(row, version, &made_by);
 		if (meant && !version->own)
 			return true;
-		/* the first of one command's rows went first; a rewritten table has none of it */
+
+		/*
+		 * the first of one command's rows went first; a rewritten table has
+		 * none of it
+		 */
 		if (ncandidates++ == 0 || (meant && made_by < chosen_by))
 		{
 			chosen = row->tts_tid;
@@ -266,7 +271,11 @@ find_by_scan(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot)
 		while (next_by_scan(rel, snapshot))
 		{
 			CHECK_FOR_INTERRUPTS();
-			/* the scan looks at a whole page at once, and we have changed rows since */
+
+			/*
+			 * the scan looks at a whole page at once, and we have changed
+			 * rows since
+			 */
 			if (is_same_row(rel, tuple, rel->found_slot) &&
 				table_tuple_satisfies_snapshot(rel->rel, rel->found_slot, snapshot))
 				return true;

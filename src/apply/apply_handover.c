@@ -93,7 +93,10 @@ handover_register(RaftXactId xact_id)
 	if (my_slot == NULL && handover_slot_of(xact_id) == NULL)
 		slot = handover_slot_in(HANDOVER_FREE);
 	if (slot != NULL)
-		*slot = (HandoverSlot) {.state = HANDOVER_LOCKING, .xact_id = xact_id, .proc = MyProc};
+		*slot = (HandoverSlot)
+	{
+		.state = HANDOVER_LOCKING,.xact_id = xact_id,.proc = MyProc
+	};
 	SpinLockRelease(&shared->mutex);
 	if (slot == NULL)
 		ereport(ERROR,
@@ -163,7 +166,10 @@ handover_offer(void)
 	SpinLockAcquire(&shared->mutex);
 	worker_slot = handover_slot_in(HANDOVER_FREE);
 	if (worker_slot != NULL)
-		*worker_slot = (HandoverSlot) {.state = HANDOVER_IDLE, .proc = MyProc};
+		*worker_slot = (HandoverSlot)
+	{
+		.state = HANDOVER_IDLE,.proc = MyProc
+	};
 	SpinLockRelease(&shared->mutex);
 	return worker_slot != NULL;
 }

@@ -95,7 +95,10 @@ insert_step(void *arg)
 	OwnerRights saved;
 	bool		alone;
 
-	/* GiST calls the subtype_diff function of a range type, which any user can define */
+	/*
+	 * GiST calls the subtype_diff function of a range type, which any user
+	 * can define
+	 */
 	if (index->rd_rel->relam == GIST_AM_OID)
 		owner_rights_begin(&saved, r->rel->rel);
 	alone = index_insert(index, r->values, r->isnull, &r->row->tts_tid, r->rel->rel,
@@ -132,7 +135,8 @@ try_step(void (*step) (void *arg), IndexRow *r)
 
 		r->in_subxact = true;
 		edata = subxact_try(step, r);
-		if (edata != NULL)		/* it may refer to what the rollback has released */
+		if (edata != NULL)		/* it may refer to what the rollback has
+								 * released */
 			r->rel->info->ri_IndexRelationInfo[r->index]->ii_AmCache = NULL;
 		if (edata != NULL && index->rd_index->indisvalid)
 			index_invalidate(r->rel, index, edata);

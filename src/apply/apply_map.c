@@ -45,12 +45,13 @@ typedef struct Leaf
 {
 	uint32		number;			/* hash key */
 	Oid			relid;
-	ApplyRel   *rel;			/* NULL until it is used, and after apply_map_close() */
+	ApplyRel   *rel;			/* NULL until it is used, and after
+								 * apply_map_close() */
 } Leaf;
 
 static MemoryContext map_context = NULL;	/* child of TopTransactionContext */
 static List *open_rels = NIL;
-static ApplyRel *recent = NULL;		/* the most recent lookup */
+static ApplyRel *recent = NULL; /* the most recent lookup */
 static uint32 recent_leaf = 0;
 static HTAB *leaves = NULL;		/* of the entry; child of TopMemoryContext */
 
@@ -514,6 +515,7 @@ apply_map_describe_key(ApplyRel *rel, const WsTuple *tuple)
 		getTypeOutputInfo(column->type, &function, &varlena);
 		text = slot->tts_isnull[column->attnum - 1] ? "null" :
 			OidOutputFunctionCall(function, slot->tts_values[column->attnum - 1]);
+
 		appendStringInfo(&names, "%s%s", names.len ? ", " : "",
 						 NameStr(TupleDescAttr(RelationGetDescr(rel->rel),
 											   column->attnum - 1)->attname));

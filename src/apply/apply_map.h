@@ -28,11 +28,13 @@ typedef struct ApplyColumn
 	AttrNumber	attnum;			/* of this relation */
 	int16		typlen;
 	bool		typbyval;
-	Oid			type;			/* never a domain: the origin has checked its constraints */
+	Oid			type;			/* never a domain: the origin has checked its
+								 * constraints */
 	int32		typmod;
 	Oid			ioparam;
 	FmgrInfo	input;			/* fn_oid invalid until needed */
-	List	   *domains;		/* type cache entries of domains within the type */
+	List	   *domains;		/* type cache entries of domains within the
+								 * type */
 } ApplyColumn;
 
 typedef struct ApplyRel
@@ -53,7 +55,8 @@ typedef struct ApplyRel
 	TupleTableSlot *key_slot;	/* virtual */
 	TupleTableSlot *found_slot; /* of the table's kind */
 	IndexScanDesc index_scan;	/* apply_find.c's */
-	TableScanDesc scan;			/* without a suitable index; continues where it was */
+	TableScanDesc scan;			/* without a suitable index; continues where
+								 * it was */
 } ApplyRel;
 
 /* The relation that the record names; ERROR when it is not here. */

@@ -89,7 +89,7 @@ start_command(uint32 origin)
 static ApplyVersion
 version_of(const WsRecord *rec)
 {
-	ApplyVersion version = {.entry = entry_start, .own = rec->own, .end = InvalidCommandId};
+	ApplyVersion version = {.entry = entry_start,.own = rec->own,.end = InvalidCommandId};
 	int			low = 0;
 	int			high = ncommands;
 

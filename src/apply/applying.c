@@ -22,7 +22,8 @@ ApplyShared *apply_shared = NULL;
 
 static bool applying = false;
 static bool in_trial = false;
-static uint32 entry_node = 0;	/* where the entry that is being applied came from */
+static uint32 entry_node = 0;	/* where the entry that is being applied came
+								 * from */
 
 /* What must not depend on this server's configuration. */
 static void

@@ -29,7 +29,8 @@
 #include "session/session.h"
 
 #define CHANGE_HEADER_SIZE	24
-#define CHECK_SIZE_BYTES	(32 * 1024) /* a session writes so much between two checks */
+#define CHECK_SIZE_BYTES	(32 * 1024) /* a session writes so much between
+										 * two checks */
 
 /* Zeros behind the changes, at which parsing stops wherever they are cut off. */
 #define PARSE_PADDING		(CHANGE_HEADER_SIZE + 8)
@@ -70,7 +71,10 @@ async_scan_range(AsyncScan *scan, int64 low, int64 high)
 bool
 async_scan_next(AsyncScan *scan)
 {
-	/* The index allocates state as it goes, which must last as long as the scan. */
+	/*
+	 * The index allocates state as it goes, which must last as long as the
+	 * scan.
+	 */
 	MemoryContext caller = MemoryContextSwitchTo(scan->slot->tts_mcxt);
 	bool		found = index_getnext_slot(scan->scan, ForwardScanDirection, scan->slot);
 
@@ -157,7 +161,10 @@ async_changes_parse(Datum data, int *count)
 		if (*count == room)
 			changes = repalloc_array(changes, AsyncChange, room *= 2);
 		change = &changes[*count];
-		change->timestamp = (HlcTimestamp) {(int64) get_u64(next), get_u32(next + 8), get_u32(next + 12)};
+		change->timestamp = (HlcTimestamp)
+		{
+			(int64) get_u64(next), get_u32(next + 8), get_u32(next + 12)
+		};
 		change->table_id = get_u32(next + 16);
 		change->schema = get_u32(next + 20);
 		change->key = next + CHANGE_HEADER_SIZE;
@@ -284,7 +291,10 @@ async_changes_postpone(int64 row_id, CommandId from)
 	Snapshot	snapshot;
 	AsyncScan	scan;
 
-	/* The snapshot sees all changes so far, but not the copies that are made here. */
+	/*
+	 * The snapshot sees all changes so far, but not the copies that are made
+	 * here.
+	 */
 	CommandCounterIncrement();
 	snapshot = RegisterSnapshot(GetTransactionSnapshot());
 	async_scan_begin(&scan, "async_change_row", true, snapshot);

@@ -31,11 +31,17 @@ typedef struct EntryCallbacks
 	/* the transaction was undone, or other hands have changed the tables */
 	void		(*forget) (void);
 
-	/* outside a transaction: the state at applied_index goes to the Raft worker; may throw */
+	/*
+	 * outside a transaction: the state at applied_index goes to the Raft
+	 * worker; may throw
+	 */
 	void		(*hand_over) (uint64 applied_index);
 	bool		(*hand_over_wanted) (void);
 
-	/* Before an entry of another kind, and before the commit: write what apply() has deferred. */
+	/*
+	 * Before an entry of another kind, and before the commit: write what
+	 * apply() has deferred.
+	 */
 	void		(*flush) (void);
 } EntryCallbacks;
 

@@ -113,7 +113,8 @@ quorum_capture(PG_FUNCTION_ARGS)
 	if (!CALLED_AS_TRIGGER(fcinfo) ||
 		!TRIGGER_FIRED_AFTER(trigger->tg_event) ||
 		!TRIGGER_FIRED_FOR_ROW(trigger->tg_event) ||
-		strcmp(trigger->tg_trigger->tgname, CAPTURE_TRIGGER) != 0)	/* a second one would capture rows twice */
+		strcmp(trigger->tg_trigger->tgname, CAPTURE_TRIGGER) != 0)	/* a second one would
+																	 * capture rows twice */
 		ereport(ERROR,
 				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
 				 errmsg("quorum.capture() is the row trigger of replicated tables"),

@@ -31,7 +31,8 @@ extern void capture_prepare(RelPlan *plan);
 
 /* existing_rows.c */
 extern void capture_existing_rows(Relation rel);
-extern bool staged_rows_needed(Oid relid);	/* too large for capture_existing_rows()? */
+extern bool staged_rows_needed(Oid relid);	/* too large for
+											 * capture_existing_rows()? */
 extern char *staged_rows_capture(Relation rel, int *chunks);
 extern void staged_rows_apply(Datum id, int chunks, uint32 table_id);
 

@@ -63,16 +63,19 @@ PG_FUNCTION_INFO_V1(quorum_last_xact_id);
 static RaftXactId current_xact_id;
 static bool has_xact_id = false;
 static bool id_given_out = false;	/* by current_xact_id() */
-static bool repeats = false;	/* last_xact_id is that of the transaction it repeats */
+static bool repeats = false;	/* last_xact_id is that of the transaction it
+								 * repeats */
 static RaftXactId last_xact_id;
 static bool has_last_xact_id = false;
 static HlcTimestamp decided_timestamp;
 static uint64 decided_index;
 static bool decided = false;
 static ErrorContextCallback in_doubt;
-static uint64 find_blocker = 0;	/* the entry that this transaction was refused for */
+static uint64 find_blocker = 0; /* the entry that this transaction was refused
+								 * for */
 static bool was_replicated = false; /* the transaction that commits now */
-static uint32 warned_of_peers = 0;	/* node_peers_stopped() when the client heard of it */
+static uint32 warned_of_peers = 0;	/* node_peers_stopped() when the client
+									 * heard of it */
 
 static int64
 now_us(void)
@@ -378,7 +381,11 @@ commit_decided(const NodeAnswer *answer)
 	ordercommit_arm(answer->index, (TimestampTz) answer->timestamp.physical_us);
 	if (quorum_debug_fail_decided)
 		elog(ERROR, "quorum.debug_fail_decided is on");
-	/* what a fence alone guards, or ordinary tables hold, is in this server's WAL and nowhere else */
+
+	/*
+	 * what a fence alone guards, or ordinary tables hold, is in this server's
+	 * WAL and nowhere else
+	 */
 	if (!writeset_has_records() || mixed_has_ordinary_change())
 		synchronous_commit = synchronous;
 	RESUME_CANCEL_INTERRUPTS();
@@ -431,7 +438,11 @@ commit_pre_prepare(void)
 				 errmsg("cannot PREPARE a transaction that holds locks of replicated tables"),
 				 errdetail("A prepared transaction keeps its locks, those from reading as well, and the apply worker could not abort it when it needs them."),
 				 errhint("Use COMMIT: the cluster itself makes the transaction atomic on all of its servers.")));
-	/* other servers look it up in the log, where a prepared transaction never comes */
+
+	/*
+	 * other servers look it up in the log, where a prepared transaction never
+	 * comes
+	 */
 	if (id_given_out)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

@@ -44,7 +44,8 @@
 
 #define MAX_ENTRY_BYTES		((Size) quorum_max_transaction_size_kb * 1024)
 #define CHUNK_BYTES			Min(MAX_ENTRY_BYTES / 4, 1024 * 1024)
-#define SMALL_BYTES			Max(MAX_ENTRY_BYTES / 64, 2 * BLCKSZ)	/* compressed values grow */
+#define SMALL_BYTES			Max(MAX_ENTRY_BYTES / 64, 2 * BLCKSZ)	/* compressed values
+																	 * grow */
 #define FEW_CHANGES			1000	/* worth blocking writers for */
 #define MAX_ROUNDS			10
 #define RETRY_MS			100
@@ -141,7 +142,10 @@ chunk_insert(RelPlan *plan, TupleTableSlot *row, bool may_retry)
 
 	initStringInfo(&header);
 	ws_put_header(&header, 0, 0, 0);
-	parts[0] = (NodePart) {.data = header.data, .len = header.len};
+	parts[0] = (NodePart)
+	{
+		.data = header.data,.len = header.len
+	};
 	writeset_divert_empty();
 	rowcodec_insert(plan, row, FirstCommandId);
 	parts[1].data = writeset_diverted(&parts[1].len, &nrecords);
@@ -287,8 +291,8 @@ staged_rows_round(StagedRows *staged)
 {
 	Snapshot	before = staged->snapshot;
 	Snapshot	now = RegisterSnapshot(GetLatestSnapshot());
-	RowScan		deleted = {.shown = before, .hidden = now, .as_deleted = true, .staged = staged};
-	RowScan		inserted = {.shown = now, .hidden = before, .staged = staged};
+	RowScan		deleted = {.shown = before,.hidden = now,.as_deleted = true,.staged = staged};
+	RowScan		inserted = {.shown = now,.hidden = before,.staged = staged};
 	uint64		rows = staged->rows;
 
 	writeset_divert();
@@ -317,7 +321,10 @@ staged_rows_protect(const StagedRows *staged)
 	Oid			types[] = {TEXTOID, INT4OID, INT4OID};
 	OwnSql		saved;
 
-	/* the key first: a deletion that is not visible yet is above its snapshot index */
+	/*
+	 * the key first: a deletion that is not visible yet is above its snapshot
+	 * index
+	 */
 	keys_add_delete(plan, first, node_snapshot_index());
 	ownsql_begin(&saved);
 	ownsql_read_latest("SELECT FROM quorum.staged_rows WHERE (staging_id, chunk, attempt) = ($1, $2, $3)",
@@ -334,7 +341,10 @@ staged_rows_protect(const StagedRows *staged)
 char *
 staged_rows_capture(Relation rel, int *chunks)
 {
-	/* up to PostgreSQL 16 this setting removes versions that a registered snapshot shows */
+	/*
+	 * up to PostgreSQL 16 this setting removes versions that a registered
+	 * snapshot shows
+	 */
 	const char *threshold = GetConfigOption("old_snapshot_threshold", true, false);
 	uint64		previous = PG_UINT64_MAX;
 	StagedRows	staged = {
@@ -373,8 +383,8 @@ staged_rows_capture(Relation rel, int *chunks)
 static void
 chunk_apply(const bytea *records, uint32 nrecords, uint32 table_id)
 {
-	WsReader	rd = {.data = (const uint8_t *) VARDATA_ANY(records), .len = VARSIZE_ANY_EXHDR(records),
-	.kind = WS_KIND_TRANSACTION, .nrecords = nrecords};
+	WsReader	rd = {.data = (const uint8_t *) VARDATA_ANY(records),.len = VARSIZE_ANY_EXHDR(records),
+	.kind = WS_KIND_TRANSACTION,.nrecords = nrecords};
 	WsRecord   *record = apply_make_record();
 
 	while (ws_read_record(&rd, record))

@@ -205,7 +205,8 @@ plan_key_column(KeyColumn *column, Relation rel, Relation index, int i, MemoryCo
 	Oid			equality;
 
 	column->attnum = index->rd_index->indkey.values[i];
-	if (column->attnum > 0)		/* an index may store another type, as for name */
+	if (column->attnum > 0)		/* an index may store another type, as for
+								 * name */
 		type = TupleDescAttr(RelationGetDescr(rel), column->attnum - 1)->atttypid;
 	column->collation = index->rd_indcollation[i];
 	column->method = HASH_NONE;
@@ -467,7 +468,10 @@ plan_whole_row(RelPlan *plan, Relation rel)
 		plan->nidentity++;
 	}
 
-	/* a foreign key's lock has to outlast updates of other columns, and this hash does not */
+	/*
+	 * a foreign key's lock has to outlast updates of other columns, and this
+	 * hash does not
+	 */
 	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
 		if (RI_FKey_trigger_type(rel->trigdesc->triggers[i].tgfoid) == RI_TRIGGER_PK)
 			plan->coarse = true;
@@ -553,8 +557,9 @@ plan_replicated(RelPlan *plan, Relation rel)
 		root = relation_open(root_id, AccessShareLock);
 
 	/*
-	 * Reading the definition of an index calls the immutable functions in it. They need a snapshot,
-	 * which COMMIT and LOCK TABLE lack; the latter must not take the transaction's.
+	 * Reading the definition of an index calls the immutable functions in it.
+	 * They need a snapshot, which COMMIT and LOCK TABLE lack; the latter must
+	 * not take the transaction's.
 	 */
 	if (needs_snapshot)
 		PushCopiedSnapshot(GetCatalogSnapshot(RelationRelationId));

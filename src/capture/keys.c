@@ -146,7 +146,11 @@ hash_image(Datum value, Form_pg_attribute att)
 {
 	if (!att->attbyval)
 		return datum_image_hash(value, false, att->attlen);
-	/* the upper bits of a short value depend on whether it was computed or read */
+
+	/*
+	 * the upper bits of a short value depend on whether it was computed or
+	 * read
+	 */
 	return (uint64) value & (PG_UINT64_MAX >> (64 - 8 * att->attlen));
 }
 
@@ -187,7 +191,11 @@ add_row_keys(RelPlan *plan, uint64 table_key, TupleTableSlot *slot, Use row, Use
 	if (plan->coarse)
 		return;
 	hash = identity_hash(plan, slot);
-	/* every use of a row has its identity key, so an exclusive one implies the row key */
+
+	/*
+	 * every use of a row has its identity key, so an exclusive one implies
+	 * the row key
+	 */
 	if (row != USE_NONE && identity != USE_EXCLUSIVE)
 		writeset_add_key(keys_mix(plan->row_seed, hash), row == USE_EXCLUSIVE, snapshot_index,
 						 keys_origin(&plan->row_origin, plan->relid, plan->identity_index, KEY_ROW));
@@ -198,7 +206,10 @@ add_row_keys(RelPlan *plan, uint64 table_key, TupleTableSlot *slot, Use row, Use
 void
 keys_add_lock(RelPlan *plan, TupleTableSlot *slot, LockTupleMode mode, uint64 snapshot_index)
 {
-	/* any other identity can change without a lock that excludes this transaction */
+	/*
+	 * any other identity can change without a lock that excludes this
+	 * transaction
+	 */
 	uint64		table_key = plan->has_primary_key && !plan->coarse ? plan->lockers_key : plan->table_key;
 
 	enter_transaction(plan);
@@ -429,7 +440,11 @@ void
 keys_add_insert(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
 {
 	enter_transaction(plan);
-	/* nothing can conflict with a row that only unique indexes distinguish from others */
+
+	/*
+	 * nothing can conflict with a row that only unique indexes distinguish
+	 * from others
+	 */
 	if (plan->keyless)
 		add_table_key(plan, plan->table_key, false, snapshot_index);
 	else

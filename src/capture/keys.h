@@ -21,7 +21,8 @@
 
 typedef enum RelKind
 {
-	REL_FREE,					/* temporary, unlogged, catalogs, ours, no storage */
+	REL_FREE,					/* temporary, unlogged, catalogs, ours, no
+								 * storage */
 	REL_ORDINARY,				/* permanent and not replicated */
 	REL_REPLICATED
 } RelKind;
@@ -48,12 +49,15 @@ typedef struct KeyColumn
 typedef struct UniqueKey
 {
 	Oid			indexid;
-	uint64		seed;			/* names the table and the index on all members */
-	bool		whole;			/* no hash, or exclusion: one key for the index */
+	uint64		seed;			/* names the table and the index on all
+								 * members */
+	bool		whole;			/* no hash, or exclusion: one key for the
+								 * index */
 	bool		nulls_distinct;
 	bool		computed;		/* has expressions or a predicate */
 	bool		user_code;		/* which call functions of users */
-	bool		only_tried;		/* not unique: evaluated here because members will evaluate it */
+	bool		only_tried;		/* not unique: evaluated here because members
+								 * will evaluate it */
 	int			ncolumns;
 	KeyColumn  *columns;
 	int			nattnums;		/* columns that matter to it, in any way */
@@ -78,7 +82,8 @@ typedef struct RelPlan
 	Oid			relid;			/* hash key */
 	bool		valid;
 	RelKind		kind;
-	bool		asynchronous;	/* replicated, but REL_ORDINARY to sessions; table_id is set */
+	bool		asynchronous;	/* replicated, but REL_ORDINARY to sessions;
+								 * table_id is set */
 	struct ImageLayout *layout; /* of an asynchronous table */
 	MemoryContext context;
 
@@ -86,7 +91,8 @@ typedef struct RelPlan
 	bool		no_late_changes;	/* checked by async_check_late_changes() */
 	uint32		table_id;
 	bool		is_leaf;		/* a partition */
-	uint64		named_in;		/* writeset_stretch() in which it was named last */
+	uint64		named_in;		/* writeset_stretch() in which it was named
+								 * last */
 	int			natts;
 	SendColumn *send;
 	bool		text_columns;	/* some are sent in text form */
@@ -95,13 +101,16 @@ typedef struct RelPlan
 	uint64		lockers_key;
 	uint64		row_seed;
 	uint64		identity_seed;
-	bool		coarse;			/* identity cannot be hashed: exclusive table key */
-	bool		keyless;		/* no identity index: the whole row is the identity */
+	bool		coarse;			/* identity cannot be hashed: exclusive table
+								 * key */
+	bool		keyless;		/* no identity index: the whole row is the
+								 * identity */
 	bool		has_primary_key;	/* as its identity */
 	Oid			identity_index;
 	int			nidentity;
 	KeyColumn  *identity;
-	int			nkey_attnums;	/* columns whose update takes the strongest row lock */
+	int			nkey_attnums;	/* columns whose update takes the strongest
+								 * row lock */
 	AttrNumber *key_attnums;
 	int			nuniques;
 	UniqueKey  *uniques;
@@ -174,7 +183,8 @@ extern void keys_add_table_as_locked(uint32 table_id, Oid relid);
 
 /* The key that all of a member's transactions on a table have, shared. */
 extern uint64 keys_of_member(uint64 table_key, uint32 member);
-#define KEYS_ANY_MEMBER	0		/* for entries that every DDL lock refuses, their own member's too */
+#define KEYS_ANY_MEMBER	0		/* for entries that every DDL lock refuses,
+								 * their own member's too */
 
 /* Of a statement that leaves rows alone: others of its kind stay out, writers do not. */
 extern void keys_add_table_light(uint32 table_id, Oid relid);

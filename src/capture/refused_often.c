@@ -52,7 +52,8 @@ typedef struct Tables
 
 static int	lost = 0;			/* in a row, by weight */
 static Tables wanted;			/* changed by the last one that lost */
-static Tables changed;			/* by the current one; further ones are left out */
+static Tables changed;			/* by the current one; further ones are left
+								 * out */
 
 /* At the end of a transaction that changed replicated tables; its write set is still there. */
 void

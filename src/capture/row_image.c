@@ -32,14 +32,17 @@ typedef struct TextForm
 	int			date_order;
 	int			interval_style;
 	int			float_digits;
-	int			bytea;
+	int bytea;
 	pg_tz	   *timezone;
 } TextForm;
 
 static TextForm
 text_form_now(void)
 {
-	return (TextForm) {DateStyle, DateOrder, IntervalStyle, extra_float_digits, bytea_output, session_timezone};
+	return (TextForm)
+	{
+		DateStyle, DateOrder, IntervalStyle, extra_float_digits, bytea_output, session_timezone
+	};
 }
 
 static void
@@ -152,7 +155,10 @@ row_image_values(ImageLayout *layout, TupleTableSlot *slot)
 		int			nest_level = layout->needs_settings ? NewGUCNestLevel() : 0;
 		TextForm	canonical = {USE_ISO_DATES, DATEORDER_YMD, INTSTYLE_POSTGRES, 3, BYTEA_OUTPUT_HEX, gmt};
 
-		/* Going through the GUC machinery costs more than the rest of a change. */
+		/*
+		 * Going through the GUC machinery costs more than the rest of a
+		 * change.
+		 */
 		if (layout->needs_settings)
 			row_image_fix_settings();
 		else
@@ -181,7 +187,8 @@ row_image_key(const ImageLayout *layout, const char **values)
 	char	   *key = "";
 
 	for (int k = 0; k < layout->nkeys; k++)
-		if (values[layout->keys[k]] != NULL)	/* NULL only under a former primary key */
+		if (values[layout->keys[k]] != NULL)	/* NULL only under a former
+												 * primary key */
 			key = psprintf("%s%zu:%s", key, strlen(values[layout->keys[k]]), values[layout->keys[k]]);
 	return key;
 }

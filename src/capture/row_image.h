@@ -33,8 +33,10 @@ typedef struct ImageColumn
 /* The columns of a table that are neither dropped nor generated. */
 typedef struct ImageLayout
 {
-	uint32		schema;			/* hash of columns and constraints; equal on all members */
-	bool		needs_settings; /* text may depend on search_path or lc_monetary */
+	uint32		schema;			/* hash of columns and constraints; equal on
+								 * all members */
+	bool		needs_settings; /* text may depend on search_path or
+								 * lc_monetary */
 	int			nkeys;
 	int			keys[INDEX_MAX_KEYS];	/* indexes into columns */
 	int			ncolumns;

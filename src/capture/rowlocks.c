@@ -175,7 +175,8 @@ rows_to_lock(RowWindow *window, void *node, TupleTableSlot *candidate)
 static RowWindow *
 make_window(LockRowsState *node, ExecProcNodeMtd input, LimitState *limit)
 {
-	Index		table = 0;		/* a partitioned one has a mark for each partition */
+	Index		table = 0;		/* a partitioned one has a mark for each
+								 * partition */
 	bool		single = true;
 	LockWaitPolicy policy = LockWaitBlock;
 	ListCell   *lc;

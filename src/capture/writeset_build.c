@@ -656,7 +656,10 @@ seal_records(char **data, Size *len)
 		char	   *to = sorted;
 		Run		   *ends = MemoryContextAllocHuge(context, (Size) nruns * sizeof(Run));
 
-		/* end offsets by start offset: runs are in stream order before the sort */
+		/*
+		 * end offsets by start offset: runs are in stream order before the
+		 * sort
+		 */
 		memcpy(ends, runs, (Size) nruns * sizeof(Run));
 		qsort(runs, nruns, sizeof(Run), compare_runs);
 		for (uint32 i = 0; i < nruns; i++)
@@ -696,7 +699,7 @@ writeset_seal(NodePart *parts)
 	Size		len;
 
 	if (!active)
-		writeset_activate();				/* nothing but the transaction's id */
+		writeset_activate();	/* nothing but the transaction's id */
 	compact_keys();
 	seal_records(&data, &len);
 	parts[0].len = seal_head(&head);
@@ -732,7 +735,10 @@ writeset_find_key(uint64 key, Oid *relid, Oid *indexid, KeyKind *kind)
 void
 writeset_reset(void)
 {
-	writeset_contents = (WritesetContents) {0};
+	writeset_contents = (WritesetContents)
+	{
+		0
+	};
 	if (!active)
 		return;
 	active = false;

@@ -53,7 +53,8 @@ typedef enum KeyKind
 	KEY_IDENTITY,
 	KEY_UNIQUE,
 	KEY_CATALOG,
-	KEY_OBJECT,					/* relid: OID of any catalog object; indexid: its class */
+	KEY_OBJECT,					/* relid: OID of any catalog object; indexid:
+								 * its class */
 	KEY_FENCE					/* relid: number of the fence (lock_fence.c) */
 } KeyKind;
 
@@ -73,12 +74,16 @@ extern MemoryContext writeset_context(void);
 typedef struct WritesetContents
 {
 	bool		statements;
-	bool		nested_statements;	/* issued while another statement was running */
-	bool		table_scans;	/* by statements: slow, or may fail on another member */
+	bool		nested_statements;	/* issued while another statement was
+									 * running */
+	bool		table_scans;	/* by statements: slow, or may fail on another
+								 * member */
 	bool		ordinary_scans; /* of tables whose rows are each member's own */
 	bool		text_values;
-	bool		own_rows;		/* changes rows that the transaction itself has made */
-	bool		long_values;	/* fit into their index or page only if a member compresses them as well */
+	bool		own_rows;		/* changes rows that the transaction itself
+								 * has made */
+	bool		long_values;	/* fit into their index or page only if a
+								 * member compresses them as well */
 	bool		object_names;	/* among those (keys_names_objects) */
 } WritesetContents;
 

@@ -126,6 +126,7 @@ extern ClockShared *clock_shared;
 /* ---------- clock_shmem.c ---------- */
 
 extern int64 clock_max_offset_us(void);
+
 /* ERROR 55000 with a HINT unless the shared clock exists. */
 extern void clock_require_loaded(void);
 

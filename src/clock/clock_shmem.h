@@ -48,9 +48,11 @@ extern bool clock_is_loaded(void);
 typedef enum ClockVerdict
 {
 	CLOCK_OK = 0,
-	CLOCK_TOO_FAR_AHEAD,		/* timestamp beyond quorum.max_clock_offset; nothing merged */
-	CLOCK_NOT_READY,			/* just recovered: wall clock has not reached the
-								 * bound of before the crash yet (2 s at most) */
+	CLOCK_TOO_FAR_AHEAD,		/* timestamp beyond quorum.max_clock_offset;
+								 * nothing merged */
+	CLOCK_NOT_READY,			/* just recovered: wall clock has not reached
+								 * the bound of before the crash yet (2 s at
+								 * most) */
 	CLOCK_BROKEN				/* the bound could not be read or written */
 } ClockVerdict;
 

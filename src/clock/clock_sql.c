@@ -50,7 +50,7 @@ clock_next(void)
 Datum
 quorum_hlc_now(PG_FUNCTION_ARGS)
 {
-	HlcTimestamp   *timestamp = palloc(sizeof(HlcTimestamp));
+	HlcTimestamp *timestamp = palloc(sizeof(HlcTimestamp));
 
 	*timestamp = clock_next();
 	PG_RETURN_HLC_P(timestamp);
@@ -59,8 +59,8 @@ quorum_hlc_now(PG_FUNCTION_ARGS)
 Datum
 quorum_hlc_observe(PG_FUNCTION_ARGS)
 {
-	HlcTimestamp   *remote = PG_GETARG_HLC_P(0);
-	HlcTimestamp   *timestamp = palloc(sizeof(HlcTimestamp));
+	HlcTimestamp *remote = PG_GETARG_HLC_P(0);
+	HlcTimestamp *timestamp = palloc(sizeof(HlcTimestamp));
 
 	clock_require_loaded();
 	clock_wait_ready();
@@ -71,7 +71,7 @@ quorum_hlc_observe(PG_FUNCTION_ARGS)
 Datum
 quorum_transaction_hlc(PG_FUNCTION_ARGS)
 {
-	HlcTimestamp   *timestamp;
+	HlcTimestamp *timestamp;
 
 	if (hlc_is_zero(transaction_hlc))
 		PG_RETURN_NULL();
@@ -89,7 +89,7 @@ quorum_clock_state(PG_FUNCTION_ARGS)
 	TupleDesc	tupdesc;
 	Datum		values[10];
 	bool		nulls[10] = {false};
-	HlcTimestamp   *clock = palloc(sizeof(HlcTimestamp));
+	HlcTimestamp *clock = palloc(sizeof(HlcTimestamp));
 	char		why[128];
 	bool		fenced;
 	HlcWord		bound;

@@ -48,7 +48,7 @@ hlc_is_zero(HlcTimestamp timestamp)
 static HlcTimestamp
 count_up(int64_t physical_us, uint32_t logical, uint32_t node)
 {
-	HlcTimestamp next = {.physical_us = physical_us, .logical = logical + 1, .node = node};
+	HlcTimestamp next = {.physical_us = physical_us,.logical = logical + 1,.node = node};
 
 	if (logical == UINT32_MAX)
 	{
@@ -65,13 +65,16 @@ hlc_local_event(HlcTimestamp last, int64_t wall_us, uint32_t node)
 	/* l.j := max(l'.j, pt.j); if (l.j = l'.j) c.j := c.j + 1 else c.j := 0 */
 	if (last.physical_us >= wall_us)
 		return count_up(last.physical_us, last.logical, node);
-	return (HlcTimestamp) {.physical_us = wall_us, .logical = 0, .node = node};
+	return (HlcTimestamp)
+	{
+		.physical_us = wall_us,.logical = 0,.node = node
+	};
 }
 
 HlcTimestamp
 hlc_receive_event(HlcTimestamp last, HlcTimestamp remote, int64_t wall_us, uint32_t node)
 {
-	HlcTimestamp wall = {.physical_us = wall_us, .logical = 0, .node = node};
+	HlcTimestamp wall = {.physical_us = wall_us,.logical = 0,.node = node};
 	HlcTimestamp next;
 
 	/*
@@ -128,10 +131,11 @@ hlc_word_from_timestamp(HlcTimestamp timestamp)
 HlcTimestamp
 hlc_word_timestamp(HlcWord word, uint32_t node)
 {
-	return (HlcTimestamp) {
+	return (HlcTimestamp)
+	{
 		.physical_us = hlc_word_physical_us(word),
-		.logical = (uint32_t) (word & HLC_WORD_LOGICAL_MAX),
-		.node = node
+			.logical = (uint32_t) (word & HLC_WORD_LOGICAL_MAX),
+			.node = node
 	};
 }
 

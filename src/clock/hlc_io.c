@@ -234,7 +234,7 @@ Datum
 hlc_in(PG_FUNCTION_ARGS)
 {
 	char	   *text = PG_GETARG_CSTRING(0);
-	HlcTimestamp   *timestamp = palloc0(sizeof(HlcTimestamp));
+	HlcTimestamp *timestamp = palloc0(sizeof(HlcTimestamp));
 
 	if (!parse_hlc(text, timestamp))
 		ereturn(fcinfo->context, (Datum) 0,
@@ -262,7 +262,7 @@ Datum
 hlc_recv(PG_FUNCTION_ARGS)
 {
 	StringInfo	buf = (StringInfo) PG_GETARG_POINTER(0);
-	HlcTimestamp   *timestamp = palloc0(sizeof(HlcTimestamp));
+	HlcTimestamp *timestamp = palloc0(sizeof(HlcTimestamp));
 
 	timestamp->physical_us = pq_getmsgint64(buf);
 	timestamp->logical = pq_getmsgint(buf, 4);
@@ -274,7 +274,7 @@ hlc_recv(PG_FUNCTION_ARGS)
 Datum
 hlc_send(PG_FUNCTION_ARGS)
 {
-	HlcTimestamp   *timestamp = PG_GETARG_HLC_P(0);
+	HlcTimestamp *timestamp = PG_GETARG_HLC_P(0);
 	StringInfoData buf;
 
 	pq_begintypsend(&buf);

@@ -65,8 +65,8 @@ hlc_cmp(PG_FUNCTION_ARGS)
 Datum
 hlc_larger(PG_FUNCTION_ARGS)
 {
-	HlcTimestamp   *a = PG_GETARG_HLC_P(0);
-	HlcTimestamp   *b = PG_GETARG_HLC_P(1);
+	HlcTimestamp *a = PG_GETARG_HLC_P(0);
+	HlcTimestamp *b = PG_GETARG_HLC_P(1);
 
 	PG_RETURN_HLC_P(hlc_compare(*a, *b) >= 0 ? a : b);
 }
@@ -74,8 +74,8 @@ hlc_larger(PG_FUNCTION_ARGS)
 Datum
 hlc_smaller(PG_FUNCTION_ARGS)
 {
-	HlcTimestamp   *a = PG_GETARG_HLC_P(0);
-	HlcTimestamp   *b = PG_GETARG_HLC_P(1);
+	HlcTimestamp *a = PG_GETARG_HLC_P(0);
+	HlcTimestamp *b = PG_GETARG_HLC_P(1);
 
 	PG_RETURN_HLC_P(hlc_compare(*a, *b) <= 0 ? a : b);
 }
@@ -98,7 +98,7 @@ compare_full(Datum a, Datum b, SortSupport ssup)
 static Datum
 hlc_ops_abbreviate(Datum original, SortSupport ssup)
 {
-	HlcTimestamp   *timestamp = DatumGetHlcP(original);
+	HlcTimestamp *timestamp = DatumGetHlcP(original);
 	uint64		logical = Min(timestamp->logical, HLC_WORD_LOGICAL_MAX);
 
 	if (timestamp->physical_us < 0)
@@ -159,8 +159,8 @@ hlc_hash_extended(PG_FUNCTION_ARGS)
 Datum
 hlc_subdiff(PG_FUNCTION_ARGS)
 {
-	HlcTimestamp   *a = PG_GETARG_HLC_P(0);
-	HlcTimestamp   *b = PG_GETARG_HLC_P(1);
+	HlcTimestamp *a = PG_GETARG_HLC_P(0);
+	HlcTimestamp *b = PG_GETARG_HLC_P(1);
 
 	PG_RETURN_FLOAT8(((double) a->physical_us - (double) b->physical_us) / USECS_PER_SEC);
 }
@@ -186,7 +186,7 @@ hlc_node(PG_FUNCTION_ARGS)
 static HlcTimestamp *
 make_hlc_timestamp(TimestampTz physical, int64 logical, int64 node)
 {
-	HlcTimestamp   *timestamp = palloc(sizeof(HlcTimestamp));
+	HlcTimestamp *timestamp = palloc(sizeof(HlcTimestamp));
 
 	/* infinity is outside, too */
 	hlc_check_range(physical);

@@ -52,7 +52,7 @@ lamport_in(PG_FUNCTION_ARGS)
 	value = strtoll(text, &end, 10);
 	if (end != text)
 		end += strspn(end, " \t\n\r\f\v");
-	if (end == text || *end != '\0')
+	if (end == text ||*end != '\0')
 		ereturn(fcinfo->context, (Datum) 0,
 				(errcode(ERRCODE_INVALID_TEXT_REPRESENTATION),
 				 errmsg("invalid input syntax for type %s: \"%s\"", "lamport", text)));

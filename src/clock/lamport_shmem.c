@@ -130,7 +130,7 @@ void
 lamport_shmem_init(void)
 {
 	bool		found;
-	HASHCTL		info = {.keysize = LAMPORT_NAME_LEN, .entrysize = sizeof(LamportEntry)};
+	HASHCTL		info = {.keysize = LAMPORT_NAME_LEN,.entrysize = sizeof(LamportEntry)};
 
 	lamport_shared = ShmemInitStruct("pg_quorum lamport", sizeof(LamportShared), &found);
 	lamport_table = ShmemInitHash("pg_quorum lamport counters",

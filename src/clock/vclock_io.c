@@ -56,7 +56,10 @@ append_item(ItemList *list, const char *name, uint32 length, int64 counter)
 			palloc(sizeof(VClockItem) * list->room);
 	}
 	list->items[list->count++] =
-		(VClockItem) {.name = name, .length = length, .counter = counter};
+		(VClockItem)
+	{
+		.name = name,.length = length,.counter = counter
+	};
 }
 
 /* ---------- text ---------- */

@@ -206,7 +206,10 @@ vclock_ops_tick(const VClock *clock, const char *name, uint32 length)
 				 errdetail_internal("%s", vclock_name_problem(length))));
 	if (at < 0)
 	{
-		items[count] = (VClockItem) {.name = name, .length = length, .counter = 1};
+		items[count] = (VClockItem)
+		{
+			.name = name,.length = length,.counter = 1
+		};
 		return vclock_from_items(items, count + 1, &duplicate);
 	}
 	if (items[at].counter == PG_INT64_MAX)

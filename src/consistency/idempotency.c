@@ -242,7 +242,10 @@ skip_node(PlanState *state)
 {
 	ModifyTableState *node = castNode(ModifyTableState, state);
 
-	/* one statement's tables are of one kind, but for partitions, which follow */
+	/*
+	 * one statement's tables are of one kind, but for partitions, which
+	 * follow
+	 */
 	if (node->mt_nrels > 0 &&
 		keys_rel_kind(RelationGetRelid(node->resultRelInfo[0].ri_RelationDesc)) != REL_FREE)
 		ExecSetExecProcNode(state, no_row);

@@ -51,7 +51,8 @@ maintenance_connect(void)
 		{"quorum.read_consistency", "eventual"},
 		{"quorum.write_consistency", "quorum"},
 		{"quorum.commit_timeout", "10s"},
-		{"synchronous_commit", "local"},	/* flushed, without waiting for a standby */
+		{"synchronous_commit", "local"},	/* flushed, without waiting for a
+											 * standby */
 		{"lock_timeout", "500ms"},
 	};
 

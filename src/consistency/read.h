@@ -47,10 +47,12 @@ typedef struct ReadReached
 	ReadLevel	level;
 	bool		strong;			/* linearizable at the moment as_of_us */
 	uint64		index;			/* entries up to here are in them */
-	int64		as_of_us;		/* all that was acknowledged before; 0: not known */
+	int64		as_of_us;		/* all that was acknowledged before; 0: not
+								 * known */
 	int64		begun_us;		/* time of the statement's request */
 	int64		waited_us;
-	int64		age_us;			/* of the data when it was served, at most; -1 not known */
+	int64		age_us;			/* of the data when it was served, at most; -1
+								 * not known */
 } ReadReached;
 
 /* ---------- pg_quorum.c ---------- */

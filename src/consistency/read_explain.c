@@ -29,7 +29,7 @@ typedef struct ExplainReceiver
 	DestReceiver *to;
 	TupleDesc	desc;
 	uint64		noted_before;
-	bool		text;
+	bool text;
 } ExplainReceiver;
 
 static void
@@ -150,7 +150,7 @@ read_explain_begin(DestReceiver *dest, List *options)
 	ExplainReceiver *self;
 	ReadReached reached;
 	bool		summary = true;
-	bool		text = true;
+	bool text = true;
 	ListCell   *lc;
 
 	foreach(lc, options)
@@ -172,6 +172,7 @@ read_explain_begin(DestReceiver *dest, List *options)
 	self->pub.mydest = dest->mydest;
 	self->to = dest;
 	self->text = text;
+
 	self->noted_before = read_noted(&reached);
 	return &self->pub;
 }

@@ -104,8 +104,8 @@ static void
 report_not_applied(ReadLevel level, uint64 index)
 {
 	read_report_late(level, psprintf("The tables of this server are at entry " UINT64_FORMAT
-								" of the log, entry " UINT64_FORMAT " is required.",
-								node_applied_index(), index));
+									 " of the log, entry " UINT64_FORMAT " is required.",
+									 node_applied_index(), index));
 }
 
 /* ---------- waiting ---------- */
@@ -188,9 +188,9 @@ reach_bounded(int64 deadline_us, ReadReached *reached)
 		return;
 
 	/*
-	 * Ask, then wait for what the answer says, as long as that is young enough.
-	 * With an age of zero the answer itself is good: it is younger than the
-	 * statement.
+	 * Ask, then wait for what the answer says, as long as that is young
+	 * enough. With an age of zero the answer itself is good: it is younger
+	 * than the statement.
 	 */
 	for (;;)
 	{
@@ -243,8 +243,8 @@ read_reach(ReadLevel level, ReadReached *reached)
 	reached->begun_us = node_monotonic_us();
 
 	/*
-	 * A cancel that the applier sent must be reported as an apply conflict. (An
-	 * executor hook does that, but no statement is running yet.)
+	 * A cancel that the applier sent must be reported as an apply conflict.
+	 * (An executor hook does that, but no statement is running yet.)
 	 */
 	PG_TRY();
 	{

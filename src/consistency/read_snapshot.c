@@ -36,7 +36,8 @@
 
 /* Longer ago than this a transaction is over for every snapshot there can be. */
 #define LONG_AGO	INT64CONST(1000000000)
-#define MARGIN	256				/* of the ring, for what is committed while we look */
+#define MARGIN	256				/* of the ring, for what is committed while we
+								 * look */
 
 Portal		read_utility_portal = NULL;
 
@@ -105,7 +106,10 @@ read_may_replace(const QueryDesc *query)
 		return false;
 	if (is_portals_own(query))
 	{
-		/* EXECUTE and DECLARE CURSOR lend their own, which reads nothing by itself */
+		/*
+		 * EXECUTE and DECLARE CURSOR lend their own, which reads nothing by
+		 * itself
+		 */
 		bool		held = read_utility_portal != NULL &&
 			read_utility_portal->holdSnapshot == snapshot;
 

@@ -54,7 +54,10 @@ signed_bytes(const CausalToken *token, uint8 *to)
 static void
 make_mac(const uint8 *bytes, const uint8 *key, uint8 *mac)
 {
-	/* Each commit makes a token, and setting up the key costs more than the MAC. */
+	/*
+	 * Each commit makes a token, and setting up the key costs more than the
+	 * MAC.
+	 */
 	static HMAC_CTX *context = NULL;
 	static uint8 context_key[TOKEN_KEY_LEN];
 	static bool has_key = false;
@@ -93,10 +96,10 @@ token_encode(const CausalToken *token, const uint8 *key, char *text)
 		while (nbits >= 6 && n < TOKEN_TEXT_LEN)
 		{
 			nbits -= 6;
-			text[n++] = digits[(bits >> nbits) & 63];
+			text[		n++] = digits[(bits >> nbits) & 63];
 		}
 	}
-	text[n] = '\0';
+	text[		n] = '\0';
 }
 
 bool

@@ -68,7 +68,7 @@ extern void token_key_relation_invalidated(Oid relid);
 extern void token_define_settings(void);
 
 /* hooks.c: in PRE_COMMIT of a transaction with an entry; when that is committed; at the end */
-extern void token_before_propose(void);	/* may throw */
+extern void token_before_propose(void); /* may throw */
 extern void token_entry_decided(uint64 index, RaftTimestamp timestamp);
 extern void token_committed(void);
 extern void token_aborted(void);

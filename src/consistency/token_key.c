@@ -144,7 +144,10 @@ build_entry(StringInfo to)
 	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
 	explicit_bzero(fresh, sizeof(fresh));
 	explicit_bzero(statement, sizeof(statement));
-	return (NodePart) {to->data, to->len};
+	return (NodePart)
+	{
+		to->data, to->len
+	};
 }
 
 const uint8 *

@@ -56,7 +56,8 @@ static char *quorum_causal_token = NULL;
 
 static uint64 required = 0;
 static uint64 seen = 0;
-static uint64 seen_committed = 0;	/* by the transaction in progress, decided in the log */
+static uint64 seen_committed = 0;	/* by the transaction in progress, decided
+									 * in the log */
 static HlcTimestamp seen_timestamp;
 static bool report_due = false;
 static bool reporting = false;
@@ -124,7 +125,11 @@ take_in(const CausalToken *token)
 		seen = token->index;
 		seen_timestamp = token->timestamp;
 	}
-	/* one that is too far ahead is not merged, and does not matter to the index */
+
+	/*
+	 * one that is too far ahead is not merged, and does not matter to the
+	 * index
+	 */
 	if (clock_is_loaded())
 		(void) clock_observe(token->timestamp, 0, NULL);
 }
@@ -348,7 +353,10 @@ token_define_settings(void)
 	uint8		key[TOKEN_KEY_LEN] = {0};
 	char		unused[TOKEN_TEXT_LEN + 1];
 
-	/* OpenSSL's first MAC takes milliseconds. Sessions inherit this one from the postmaster. */
+	/*
+	 * OpenSSL's first MAC takes milliseconds. Sessions inherit this one from
+	 * the postmaster.
+	 */
 	token_encode(&token, key, unused);
 
 	DefineCustomStringVariable(TOKEN_SETTING,

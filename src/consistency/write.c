@@ -98,7 +98,10 @@ write_warn(NodeApplied result, const char *message)
 		case NODE_APPLIED_INTERRUPTED:
 			if (ProcDiePending)
 			{
-				/* no session will read it: the connection ends as soon as we are back */
+				/*
+				 * no session will read it: the connection ends as soon as we
+				 * are back
+				 */
 				ereport(WARNING,
 						(errcode(ERRCODE_ADMIN_SHUTDOWN),
 						 errmsg("canceling the wait for other members and terminating connection due to administrator command"),
@@ -134,8 +137,8 @@ write_locks_released(bool is_commit)
 	if (!is_commit)
 		return;
 	result = node_wait_applied_elsewhere(index, pending_all,
-											  pending_timeout_ms == 0 ? 0 :
-											  node_monotonic_us() + (int64) pending_timeout_ms * 1000,
-											  message);
+										 pending_timeout_ms == 0 ? 0 :
+										 node_monotonic_us() + (int64) pending_timeout_ms * 1000,
+										 message);
 	write_warn(result, message);
 }

@@ -38,7 +38,7 @@ make_code(RaftXactId xact_id, const char *role, const uint8 *key, char code[NODE
 {
 	uint8		bytes[EVP_MAX_MD_SIZE];
 	unsigned int len = 0;
-	char		text[64 + NAMEDATALEN];
+	char text[	64 + NAMEDATALEN];
 
 	snprintf(text, sizeof(text), "xact %u %u " UINT64_FORMAT " %s", xact_id.node, xact_id.incarnation,
 			 (uint64) xact_id.counter, role);

@@ -101,7 +101,10 @@ put_xact_ids(ReturnSetInfo *result, RlogReader *reader, uint64 first, uint64 las
 		if (run->first_index == 0 || !raft_xact_id_equal(xact_id, run->next_id))
 		{
 			put_run(result, run);
-			*run = (XactIdRun) {.first_index = index, .first_id = xact_id, .next_id = xact_id};
+			*run = (XactIdRun)
+			{
+				.first_index = index,.first_id = xact_id,.next_id = xact_id
+			};
 		}
 		run->last_index = index;
 		run->next_id.counter++;
@@ -147,7 +150,8 @@ quorum_log_xact_ids(PG_FUNCTION_ARGS)
 typedef enum LookupScope
 {
 	LOOKUP_TABLE,
-	LOOKUP_TAIL,				/* and the entries that are not in the table yet */
+	LOOKUP_TAIL,				/* and the entries that are not in the table
+								 * yet */
 	LOOKUP_MEMBERS				/* both, on all other members */
 } LookupScope;
 
@@ -184,7 +188,8 @@ status_log_lookup(RaftXactId xact_id, LookupScope scope, uint64 *absent_upto)
 		ownsql_end(&saved);
 	}
 	if (scope == LOOKUP_TAIL)
-		node_want_archived(node_applied_index());	/* spares the next caller the reading */
+		node_want_archived(node_applied_index());	/* spares the next caller
+													 * the reading */
 	return committed;
 }
 

@@ -80,7 +80,11 @@ add_relation(TruncateList *list, Oid relid, LOCKMODE lockmode)
 	list->relids = lappend_oid(list->relids, relid);
 	if (RelationIsLogicallyLogged(rel))
 		list->logged = lappend_oid(list->logged, relid);
-	/* has no rows itself, and PostgreSQL would look at the foreign keys that refer to it */
+
+	/*
+	 * has no rows itself, and PostgreSQL would look at the foreign keys that
+	 * refer to it
+	 */
 	if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
 		table_close(rel, NoLock);
 	else
@@ -388,7 +392,7 @@ apply_skips_query(const char *text)
 {
 	static const char start[] = "SELECT fk.\"";
 
-	return rows_are_checked && text != NULL && strncmp(text, start, sizeof(start) - 1) == 0;
+	return rows_are_checked && text !=NULL && strncmp(text, start, sizeof(start) - 1) == 0;
 }
 
 static void

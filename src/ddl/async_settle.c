@@ -111,8 +111,9 @@ async_tables_rewind(const List *table_ids)
 		(void) query_ids("SELECT quorum._async_rewind($1::int)", lfirst_int(lc));
 
 		/*
-		 * An index build also reads the row versions that were just rewound, and can fail
-		 * on them. That is rare, so they are purged only when the entry is retried.
+		 * An index build also reads the row versions that were just rewound,
+		 * and can fail on them. That is rare, so they are purged only when
+		 * the entry is retried.
 		 */
 		if (node_stopped_index() != 0)
 			purge_dead_rows(tables_oid_of(lfirst_int(lc)));
@@ -231,7 +232,7 @@ rename_column(const RangeVar *table, const char *name, const char *new_name)
 {
 	Oid			types[] = {OIDOID, TEXTOID, TEXTOID};
 	Datum		values[] = {ObjectIdGetDatum(RangeVarGetRelid(table, NoLock, true)), CStringGetTextDatum(name),
-		CStringGetTextDatum(new_name)};
+	CStringGetTextDatum(new_name)};
 	OwnSql		saved;
 
 	ownsql_begin(&saved);
@@ -248,10 +249,10 @@ async_tables_note_columns(Node *stmt)
 		rename_column(((RenameStmt *) stmt)->relation, ((RenameStmt *) stmt)->subname, ((RenameStmt *) stmt)->newname);
 	else if (IsA(stmt, AlterTableStmt))
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-		{
-			if (lfirst_node(AlterTableCmd, lc)->subtype == AT_DropColumn)
-				rename_column(((AlterTableStmt *) stmt)->relation, lfirst_node(AlterTableCmd, lc)->name, "");
-		}
+	{
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_DropColumn)
+			rename_column(((AlterTableStmt *) stmt)->relation, lfirst_node(AlterTableCmd, lc)->name, "");
+	}
 }
 
 /* ---------- in the apply worker ---------- */
@@ -281,7 +282,7 @@ async_batch_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp 
 	Oid			types[] = {INT8OID, InvalidOid, INT8OID, INT8OID, INT8OID, BYTEAOID};
 	Datum		values[] = {Int64GetDatum(index), PointerGetDatum(&timestamp), Int64GetDatum(node),
 		Int64GetDatum(rec->batch_number), Int64GetDatum(rec->batch_seen),
-		PointerGetDatum(cstring_to_text_with_len(rec->chunk.data, rec->chunk.len))};
+	PointerGetDatum(cstring_to_text_with_len(rec->chunk.data, rec->chunk.len))};
 	OwnSql		saved;
 
 	ownsql_begin(&saved);

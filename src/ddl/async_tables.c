@@ -160,7 +160,7 @@ quorum_set_merge_function(PG_FUNCTION_ARGS)
 {
 	Oid			types[] = {REGCLASSOID, OIDOID, TEXTOID};
 	Datum		values[] = {PG_GETARG_DATUM(0), PG_ARGISNULL(1) ? ObjectIdGetDatum(InvalidOid) : PG_GETARG_DATUM(1),
-		CStringGetTextDatum(namespace_search_path)};
+	CStringGetTextDatum(namespace_search_path)};
 
 	if (PG_ARGISNULL(0))
 		PG_RETURN_NULL();
@@ -184,6 +184,7 @@ quorum_resolve_conflict(PG_FUNCTION_ARGS)
 			   "WHERE c.id = $1 AND r.relid IS NOT NULL", 1, types, values, NULL, SPI_OK_SELECT);
 	text = ownsql_text(0, 1);
 	relid = text ? (Oid) strtoul(text, NULL, 10) : InvalidOid;
+
 	ownsql_end(&saved);
 	if (!OidIsValid(relid))
 		ereport(ERROR,

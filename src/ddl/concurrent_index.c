@@ -179,13 +179,17 @@ creation_of(Oid index)
 	OwnSql		saved;
 	char	   *text;
 
-	/* with its tablespace, and under a search_path that has all names qualified */
+	/*
+	 * with its tablespace, and under a search_path that has all names
+	 * qualified
+	 */
 	ownsql_become(&saved, GetUserId());
 	text = pg_get_indexdef_string(index);
+
 	ownsql_return(&saved);
 	if (strncmp(text, create, strlen(create)) != 0)
 		elog(ERROR, "unexpected definition of an index: %s", text);
-	return psprintf(CREATE_CONCURRENTLY "IF NOT EXISTS %s", text + strlen(create));
+	return psprintf(CREATE_CONCURRENTLY "IF NOT EXISTS %s", text +strlen(create));
 }
 
 void
@@ -213,7 +217,11 @@ indexjob_after(Node *stmt, IndexJob *job)
 	}
 	if (pushed)
 		PopActiveSnapshot();
-	/* the key refuses schema statements that have seen the table without this change */
+
+	/*
+	 * the key refuses schema statements that have seen the table without this
+	 * change
+	 */
 	(void) logentry_submit_key(job_call(job->schema, job->name, statement, job->depends_on), ddlkeys_of_relation(job->table));
 }
 
@@ -241,7 +249,11 @@ indexjob_add(Datum *values)
 	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID, TEXTOID};
 
 	ownsql_begin(&saved);
-	/* by the clock, since trials and transactions applied ahead add jobs at the same time */
+
+	/*
+	 * by the clock, since trials and transactions applied ahead add jobs at
+	 * the same time
+	 */
 	ownsql_run("INSERT INTO quorum.index_job (job_id, schema_name, index_name, statement, depends_on) "
 			   "SELECT greatest(max(job_id) + 1, extract(epoch FROM clock_timestamp()) * 1000000), "
 			   "$1, $2, $3, $4::jsonb FROM quorum.index_job",
@@ -399,7 +411,11 @@ next_job(Job *job)
 		job->schema = MemoryContextStrdup(job_context, ownsql_text(0, 2));
 		job->name = MemoryContextStrdup(job_context, ownsql_text(0, 3));
 		job->statement = MemoryContextStrdup(job_context, ownsql_text(0, 4));
-		/* while the row is locked: quorum._index_jobs_follow() looks for this name */
+
+		/*
+		 * while the row is locked: quorum._index_jobs_follow() looks for this
+		 * name
+		 */
 		pgstat_report_appname(psprintf("job %s", job->id));
 	}
 	ownsql_end(&saved);
@@ -488,7 +504,11 @@ try_job(const Job *job)
 		else
 		{
 			done = false;
-			/* the view may have lost the unique index or the rows that CONCURRENTLY needs */
+
+			/*
+			 * the view may have lost the unique index or the rows that
+			 * CONCURRENTLY needs
+			 */
 			if (!error_is_transient(edata->sqlerrcode))
 				(void) jobworker_execute(psprintf("UPDATE quorum.index_job SET statement = regexp_replace(statement, "
 												  "'(?<=^REFRESH MATERIALIZED VIEW) CONCURRENTLY', '') WHERE job_id = %s", job->id));

@@ -52,7 +52,7 @@ extern bool indexjob_defer(PlannedStmt *pstmt, const char *query);
 
 /* The apply worker, outside a transaction: have waiting jobs done. */
 extern void indexjob_work(void);
-extern void indexjob_recheck(void);	/* rows came with a table sync */
+extern void indexjob_recheck(void); /* rows came with a table sync */
 
 extern PGDLLEXPORT void indexjob_main(Datum arg);
 

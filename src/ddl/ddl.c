@@ -197,18 +197,18 @@ table_that_joins(Node *stmt)
 	}
 	else if (IsA(stmt, AlterTableStmt))
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-		{
-			AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-			Oid			parent;
+	{
+		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+		Oid			parent;
 
-			if (command->subtype == AT_AttachPartition)
-				return root_that_joins(((AlterTableStmt *) stmt)->relation, ((PartitionCmd *) command->def)->name);
-			if (command->subtype != AT_AddInherit)
-				continue;
-			parent = RangeVarGetRelid((RangeVar *) command->def, NoLock, true);
-			if (OidIsValid(parent) && tables_id_of_oid(parent) != 0)
-				relid = RangeVarGetRelid(((AlterTableStmt *) stmt)->relation, NoLock, true);
-		}
+		if (command->subtype == AT_AttachPartition)
+			return root_that_joins(((AlterTableStmt *) stmt)->relation, ((PartitionCmd *) command->def)->name);
+		if (command->subtype != AT_AddInherit)
+			continue;
+		parent = RangeVarGetRelid((RangeVar *) command->def, NoLock, true);
+		if (OidIsValid(parent) && tables_id_of_oid(parent) != 0)
+			relid = RangeVarGetRelid(((AlterTableStmt *) stmt)->relation, NoLock, true);
+	}
 	return is_ordinary(relid) ? relid : InvalidOid;
 }
 
@@ -314,14 +314,14 @@ drop_concurrently(Node *stmt, bool asynchronous)
 	}
 	if (IsA(stmt, AlterTableStmt))
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-		{
-			PartitionCmd *command = (PartitionCmd *) lfirst_node(AlterTableCmd, lc)->def;
+	{
+		PartitionCmd *command = (PartitionCmd *) lfirst_node(AlterTableCmd, lc)->def;
 
-			if (lfirst_node(AlterTableCmd, lc)->subtype != AT_DetachPartition || !command->concurrent)
-				continue;
-			command->concurrent = false;
-			return true;
-		}
+		if (lfirst_node(AlterTableCmd, lc)->subtype != AT_DetachPartition || !command->concurrent)
+			continue;
+		command->concurrent = false;
+		return true;
+	}
 	return false;
 }
 
@@ -407,7 +407,11 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	ddlkeys_note_utility();
 	if (IsA(stmt, DropStmt))
 		leave_before_drop((DropStmt *) stmt);
-	/* VACUUM marks pages all-visible only if their commits are flushed, and ours are asynchronous */
+
+	/*
+	 * VACUUM marks pages all-visible only if their commits are flushed, and
+	 * ours are asynchronous
+	 */
 	if (IsA(stmt, VacuumStmt) && node_is_member())
 		(void) replorigin_get_progress(ordercommit_origin(), true);
 	if (is_maintenance(stmt))
@@ -535,6 +539,7 @@ ddl_send(DdlPlan *plan)
 	plan->sent = true;
 	CommandCounterIncrement();
 	text = ddl_text(plan);
+
 	if (text == NULL)
 		return;
 	ddlkeys_end(plan);

@@ -33,11 +33,14 @@ extern void ddl_put_own_statement(const char *text);
 /* Classification of a utility statement (ddl.c). */
 typedef enum DdlKind
 {
-	DDL_NONE,					/* no schema change, or of temporary things only */
+	DDL_NONE,					/* no schema change, or of temporary things
+								 * only */
 	DDL_LOCAL,					/* changes the schema of this server alone */
 	DDL_TRAVELS,				/* goes into the log */
-	DDL_CONCURRENTLY,			/* outside transactions, on each member by itself */
-	DDL_MAINTENANCE				/* touches replicated tables, changes nothing (REINDEX ...) */
+	DDL_CONCURRENTLY,			/* outside transactions, on each member by
+								 * itself */
+	DDL_MAINTENANCE				/* touches replicated tables, changes nothing
+								 * (REINDEX ...) */
 } DdlKind;
 
 typedef struct DdlPlan
@@ -145,6 +148,6 @@ extern TruncateScope *truncate_begin(const TruncateStmt *stmt);
 extern void truncate_end(TruncateScope *scope);
 extern void truncate_subabort(int nest_level);
 extern void truncate_forget(void);
-extern void truncate_put(List *numbers, bool restart_identity);	/* the record by itself */
+extern void truncate_put(List *numbers, bool restart_identity); /* the record by itself */
 
 #endif							/* PGQ_DDL_H */

@@ -154,7 +154,7 @@ check_alter(const AlterTableStmt *stmt, bool replicated)
 			case AT_EnableAlwaysTrig:
 			case AT_EnableReplicaTrig:
 			case AT_DisableTrig:
-				if (replicated)	/* others bring them along from a dump */
+				if (replicated) /* others bring them along from a dump */
 					refuse_own_trigger(command->name);
 				break;
 			case AT_AddConstraint:

@@ -95,7 +95,8 @@ relation_dropped(Oid relid, int column, int flags)
 	tablesync_guard_check_schema(table);
 	table_id = tables_id_of_oid(table);
 	if (table_id == 0 && ddl_depth > 0)
-		table_id = tables_registered_id(table); /* its triggers are dropped before it is */
+		table_id = tables_registered_id(table); /* its triggers are dropped
+												 * before it is */
 	if (table_id == 0)
 		return;
 	if (ddl_depth == 0)

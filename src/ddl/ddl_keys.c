@@ -382,7 +382,8 @@ ddlkeys_only_temporary(const DdlPlan *plan)
 #define QUEUE_OF_TABLE_ID	2
 #define QUEUE_OF_RELATION	3
 
-#define MAX_QUEUES			4	/* of one kind and statement: the lock table is small */
+#define MAX_QUEUES			4	/* of one kind and statement: the lock table
+								 * is small */
 #define QUEUE_TIMEOUT_MS	5000
 
 /* When only the commit is left: indexes of one table are still built side by side. */
@@ -494,7 +495,10 @@ is_locked(Oid relid)
 	Relation	rel;
 	bool		locked;
 
-	/* to open it at all; the session that keeps us from that has the stronger lock */
+	/*
+	 * to open it at all; the session that keeps us from that has the stronger
+	 * lock
+	 */
 	if (!ConditionalLockRelationOid(relid, AccessShareLock))
 		return false;
 	rel = try_relation_open(relid, NoLock);
@@ -604,7 +608,8 @@ add_unreported_objects(DdlPlan *plan)
 		ObjectAddress object = get_object_address(type, lfirst(lc), &rel, AccessShareLock, false);
 
 		add_object(&object, true, plan->start_index);
-		add_dependencies(&object, plan->start_index, false);	/* the grantees among them */
+		add_dependencies(&object, plan->start_index, false);	/* the grantees among
+																 * them */
 	}
 	plan->has_keys = true;
 }
@@ -627,7 +632,11 @@ ddlkeys_end(DdlPlan *plan)
 		add_object(&object, true, node_snapshot_index());
 	}
 	add_absent(NamespaceRelationId, plan->missing_schemas, "", plan->start_index);
-	/* other members run it with the privileges that these roles have at its place in the log */
+
+	/*
+	 * other members run it with the privileges that these roles have at its
+	 * place in the log
+	 */
 	add_object(&user, false, plan->start_index);
 	add_object(&session_role, false, plan->start_index);
 	if (plan->had_permanent)

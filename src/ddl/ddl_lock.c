@@ -119,7 +119,10 @@ ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, 
 	foreach(lc, table_ids)
 	{
 		for (int i = 0; i < nmembers; i++)
-			keys[n++] = (LockKey) {keys_of_member(keys_seed((uint32) lfirst_int(lc), 'T'), members[i]), 0};
+			keys[n++] = (LockKey)
+		{
+			keys_of_member(keys_seed((uint32) lfirst_int(lc), 'T'), members[i]), 0
+		};
 		keys[n].key = keys_seed((uint32) lfirst_int(lc), 'G');
 		keys[n++].delta = KEYS_ABOVE_ALL;
 	}
@@ -141,7 +144,10 @@ ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, 
 	foreach(lc, table_ids)
 		ws_put_varint(&to, (uint32) lfirst_int(lc));
 	pfree(keys);
-	return (NodePart) {to.data, to.len};
+	return (NodePart)
+	{
+		to.data, to.len
+	};
 }
 
 /* ---------- which tables ---------- */
@@ -205,8 +211,8 @@ static bool
 enter_owner(RaftXactId xact_id)
 {
 	int64		now_us = node_monotonic_us();
-	DdlLockOwner  *free = NULL;
-	DdlLockOwner  *mine;
+	DdlLockOwner *free = NULL;
+	DdlLockOwner *mine;
 
 	SpinLockAcquire(&ddl_lock_shared->mutex);
 	mine = find_owner(xact_id);
@@ -239,7 +245,7 @@ void
 ddl_lock_transaction_end(bool in_log)
 {
 	RaftXactId	xact_id;
-	DdlLockOwner  *owner;
+	DdlLockOwner *owner;
 
 	if (locked_ids == NIL)
 		return;
@@ -460,7 +466,10 @@ lock_other_members(Node *stmt, List *relids)
 	if (locked_ids != NIL)
 		deadline_us = Min(deadline_us, node_monotonic_us() + (int64) DeadlockTimeout * 2000);
 
-	/* noted first: once proposed, the entry may be committed whatever happens here */
+	/*
+	 * noted first: once proposed, the entry may be committed whatever happens
+	 * here
+	 */
 	old = MemoryContextSwitchTo(TopTransactionContext);
 	foreach(lc, ids)
 		locked_ids = lappend_int(locked_ids, lfirst_int(lc));

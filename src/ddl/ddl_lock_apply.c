@@ -51,7 +51,8 @@ typedef struct DdlLock
 	uint32		table_id;
 	RaftXactId	owner;
 	int64		until_us;
-	bool		remote;			/* of another server: locked beyond the transaction */
+	bool		remote;			/* of another server: locked beyond the
+								 * transaction */
 	bool		ending;			/* with this transaction */
 	List	   *locked;			/* relations, in TopMemoryContext */
 } DdlLock;
@@ -64,7 +65,10 @@ static int	nlocks = 0;
 static LockRelId
 lock_id(Oid relid)
 {
-	return (LockRelId) {.relId = relid, .dbId = MyDatabaseId};
+	return (LockRelId)
+	{
+		.relId = relid,.dbId = MyDatabaseId
+	};
 }
 
 static void
@@ -199,7 +203,7 @@ ddl_lock_apply_publish(void)
 	SpinLockAcquire(&ddl_lock_shared->mutex);
 	for (int i = 0; i < DDL_LOCKS_MAX; i++)
 	{
-		DdlLockTable  *to = &ddl_lock_shared->tables[i];
+		DdlLockTable *to = &ddl_lock_shared->tables[i];
 
 		to->table_id = i < nlocks ? locks[i].table_id : 0;
 		if (i < nlocks)
@@ -363,7 +367,7 @@ find_due(int64 now_us, DdlLockOwner *due)
 	SpinLockAcquire(&ddl_lock_shared->mutex);
 	for (int i = 0; i < DDL_LOCKS_MAX && !found; i++)
 	{
-		DdlLockOwner  *owner = &ddl_lock_shared->owners[i];
+		DdlLockOwner *owner = &ddl_lock_shared->owners[i];
 
 		if (owner->xact_id.node == 0)
 			continue;
@@ -383,7 +387,7 @@ note_sent(const DdlLockOwner *sent, int64 now_us)
 	SpinLockAcquire(&ddl_lock_shared->mutex);
 	for (int i = 0; i < DDL_LOCKS_MAX; i++)
 	{
-		DdlLockOwner  *owner = &ddl_lock_shared->owners[i];
+		DdlLockOwner *owner = &ddl_lock_shared->owners[i];
 
 		if (!raft_xact_id_equal(owner->xact_id, sent->xact_id))
 			continue;
@@ -411,7 +415,7 @@ long
 ddl_lock_work(void)
 {
 	int64		now_us = node_monotonic_us();
-	DdlLockOwner	due;
+	DdlLockOwner due;
 
 	if (nlocks > 0)
 		release_expired(now_us);

@@ -18,7 +18,8 @@
 #include "ddl/ddl_lock.h"
 
 #define DDL_LOCKS_MAX		64
-#define DDL_LOCK_LEASE_US	INT64CONST(5000000) /* without an entry from the owner's server */
+#define DDL_LOCK_LEASE_US	INT64CONST(5000000) /* without an entry from the
+												 * owner's server */
 #define DDL_LOCK_RENEW_US	INT64CONST(1000000)
 
 typedef enum DdlLockAction
@@ -31,9 +32,10 @@ typedef enum DdlLockAction
 /* A transaction of this server that holds DDL locks. */
 typedef struct DdlLockOwner
 {
-	RaftXactId	xact_id;			/* node 0: free */
+	RaftXactId	xact_id;		/* node 0: free */
 	VirtualTransactionId vxid;
-	bool		ended;			/* without an entry: its locks are to be released */
+	bool		ended;			/* without an entry: its locks are to be
+								 * released */
 	int64		deadline_us;	/* no renewal after it */
 	int64		renewed_us;
 } DdlLockOwner;

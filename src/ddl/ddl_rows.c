@@ -206,7 +206,11 @@ reaches_ordinary_table(const DdlPlan *plan)
 
 		if (relkind != RELKIND_RELATION && relkind != RELKIND_PARTITIONED_TABLE)
 			continue;
-		/* partitions are replicated with their table; inheritance children need not be */
+
+		/*
+		 * partitions are replicated with their table; inheritance children
+		 * need not be
+		 */
 		foreach(lc, relkind == RELKIND_RELATION ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
 		{
 			if (tables_id_of_oid(lfirst_oid(lc)) == 0 && !newtables_will_be_replicated(lfirst_oid(lc)))
@@ -223,13 +227,13 @@ may_build_index(Node *stmt)
 
 	if (IsA(stmt, AlterTableStmt))
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-		{
-			AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+	{
+		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
-			if (command->subtype == AT_AlterColumnType ||
-				(command->subtype == AT_AddConstraint && (((Constraint *) command->def)->keys || ((Constraint *) command->def)->exclusions)))
-				return true;
-		}
+		if (command->subtype == AT_AlterColumnType ||
+			(command->subtype == AT_AddConstraint && (((Constraint *) command->def)->keys || ((Constraint *) command->def)->exclusions)))
+			return true;
+	}
 	return IsA(stmt, IndexStmt);
 }
 
@@ -245,7 +249,10 @@ ddlrows_note_scans(const DdlPlan *plan)
 	Node	   *stmt = plan->pstmt->utilityStmt;
 	uint64		blocks;
 
-	/* ADD and VALIDATE CONSTRAINT and SET NOT NULL scan all tables that use the domain */
+	/*
+	 * ADD and VALIDATE CONSTRAINT and SET NOT NULL scan all tables that use
+	 * the domain
+	 */
 	if (IsA(stmt, AlterDomainStmt) && strchr("CVO", ((AlterDomainStmt *) stmt)->subtype) != NULL)
 		writeset_contents.table_scans = true;
 	if ((IsA(stmt, AlterTableStmt) || IsA(stmt, IndexStmt)) && reaches_ordinary_table(plan))

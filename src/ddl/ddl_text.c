@@ -90,7 +90,7 @@ static void
 find_literal(const char *text, int from, int *start, int *end)
 {
 	core_yy_extra_type extra;
-	core_yyscan_t scanner = scanner_init(text + from, &extra, &ScanKeywords, ScanKeywordTokens);
+	core_yyscan_t scanner = scanner_init(text +from, &extra, &ScanKeywords, ScanKeywordTokens);
 	core_YYSTYPE value;
 	YYLTYPE		at = 0;
 	int			token;
@@ -98,7 +98,7 @@ find_literal(const char *text, int from, int *start, int *end)
 	extra.escape_string_warning = false;
 	do
 		token = core_yylex(&value, &at, scanner);
-	while (token != 0 && (is_word(text + from + at, "encrypted") || is_word(text + from + at, "password")));
+	while (token != 0 && (is_word(text +from + at, "encrypted") || is_word(text +from + at, "password")));
 	*start = from + at;
 	token = core_yylex(&value, &at, scanner);
 	*end = token == 0 ? (int) strlen(text) : from + at;
@@ -144,7 +144,8 @@ with_current_value(char *text, int offset, const VariableSetStmt *set)
 
 	if (set->kind != VAR_SET_CURRENT || (GetConfigOptionFlags(set->name, true) & GUC_LIST_QUOTE) != 0)
 		return text;
-	scanner = scanner_init(text + offset, &extra, &ScanKeywords, ScanKeywordTokens);
+
+	scanner = scanner_init(text +offset, &extra, &ScanKeywords, ScanKeywordTokens);
 	do
 		token = core_yylex(&value, &at, scanner);
 	while (token != 0 && token != from);
@@ -153,7 +154,7 @@ with_current_value(char *text, int offset, const VariableSetStmt *set)
 		elog(ERROR, "could not find FROM CURRENT in the statement");
 	scanner_finish(scanner);
 	return psprintf("%sTO %s%s", head, quote_literal_cstr(GetConfigOptionByName(set->name, NULL, false)),
-					text + offset + at + strlen("current"));
+					text +offset + at + strlen("current"));
 }
 
 static char *
@@ -290,7 +291,11 @@ ddl_text(const DdlPlan *plan)
 
 	if (ddlkeys_only_temporary(plan))
 		return NULL;
-	/* a view of a temporary table is one, too; ALTER TABLE makes indexes of temporary children again */
+
+	/*
+	 * a view of a temporary table is one, too; ALTER TABLE makes indexes of
+	 * temporary children again
+	 */
 	if (!IsA(stmt, AlterTableStmt) && OidIsValid(plan->made) && SearchSysCacheExists1(RELOID, ObjectIdGetDatum(plan->made)) &&
 		get_rel_persistence(plan->made) == RELPERSISTENCE_TEMP)
 		return NULL;
@@ -318,7 +323,7 @@ ddl_text(const DdlPlan *plan)
 							quote_identifier(((ClusterStmt *) stmt)->indexname));
 		case T_CreateExtensionStmt:
 			return ownsql_call_text("quorum._extension_statement",
-						   get_extension_oid(((CreateExtensionStmt *) stmt)->extname, false));
+									get_extension_oid(((CreateExtensionStmt *) stmt)->extname, false));
 		case T_CreateRoleStmt:
 			return with_verifier(plan, ((CreateRoleStmt *) stmt)->role, ((CreateRoleStmt *) stmt)->options);
 		case T_AlterRoleStmt:

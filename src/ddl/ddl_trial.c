@@ -86,8 +86,8 @@ PG_FUNCTION_INFO_V1(quorum_try_statements);
 static void
 copy_statements(const NodePart *records, uint32 nrecords, StringInfo to)
 {
-	WsReader	rd = {.data = records->data, .len = records->len,
-	.kind = WS_KIND_TRANSACTION, .nrecords = nrecords};
+	WsReader	rd = {.data = records->data,.len = records->len,
+	.kind = WS_KIND_TRANSACTION,.nrecords = nrecords};
 	WsRecord   *record = apply_make_record();
 
 	for (;;)
@@ -165,7 +165,11 @@ try_elsewhere(const StringInfoData *records)
 
 	standby_wait_for_catch_up();
 	initStringInfo(&sql);
-	/* the first call joins the lock group, which counts for locks that are acquired later */
+
+	/*
+	 * the first call joins the lock group, which counts for locks that are
+	 * acquired later
+	 */
 	appendStringInfo(&sql, "BEGIN; SELECT quorum._try_statements(0, ''); COMMIT; "
 					 "SELECT quorum._try_statements(" UINT64_FORMAT ", '\\x", node_applied_index());
 	enlargeStringInfo(&sql, records->len * 2 + 8);
@@ -177,7 +181,11 @@ try_elsewhere(const StringInfoData *records)
 	{
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate))
 			continue;
-		/* the transaction may have changed the offending rows: applying it ahead will show */
+
+		/*
+		 * the transaction may have changed the offending rows: applying it
+		 * ahead will show
+		 */
 		if (answers[i].sqlstate != ERRCODE_CHECK_VIOLATION && answers[i].sqlstate != ERRCODE_NOT_NULL_VIOLATION)
 			ddltrial_report_objection(&answers[i]);
 		writeset_contents.table_scans = true;
@@ -242,7 +250,8 @@ empty_table(Oid relid)
 
 	if (!OidIsValid(relid))
 		return;
-	LockRelationOid(relid, ShareRowExclusiveLock);	/* find_all_inheritors() locks only the others */
+	LockRelationOid(relid, ShareRowExclusiveLock);	/* find_all_inheritors()
+													 * locks only the others */
 	if (get_rel_relkind(relid) != RELKIND_RELATION && get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
 		return;
 	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
@@ -434,8 +443,8 @@ creates_object(const WsRecord *record)
 static void
 run_statements(const bytea *statements)
 {
-	WsReader	rd = {.data = (const uint8_t *) VARDATA_ANY(statements), .len = VARSIZE_ANY_EXHDR(statements),
-	.kind = WS_KIND_TRANSACTION, .nrecords = PG_UINT32_MAX};
+	WsReader	rd = {.data = (const uint8_t *) VARDATA_ANY(statements),.len = VARSIZE_ANY_EXHDR(statements),
+	.kind = WS_KIND_TRANSACTION,.nrecords = PG_UINT32_MAX};
 	WsRecord   *record = apply_make_record();
 
 	while (rd.pos < rd.len && ws_read_record(&rd, record))

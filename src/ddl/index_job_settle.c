@@ -62,12 +62,12 @@ drop_concurrently(Node *stmt)
 		((DropStmt *) stmt)->concurrent = false;
 	else if (IsA(stmt, AlterTableStmt))
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-		{
-			AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+	{
+		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
-			if (command->subtype == AT_DetachPartition)
-				((PartitionCmd *) command->def)->concurrent = false;
-		}
+		if (command->subtype == AT_DetachPartition)
+			((PartitionCmd *) command->def)->concurrent = false;
+	}
 }
 
 /* An attempt that did not finish may have left one; the origin has no index of that name. */
@@ -189,23 +189,23 @@ uses_indexes_of(Node *stmt)
 			tables = list_concat(tables, uses_indexes_of(lfirst(lc)));
 	if (IsA(stmt, CreateStmt))
 		foreach(lc, ((CreateStmt *) stmt)->tableElts)
-		{
-			TableLikeClause *like = lfirst(lc);
+	{
+		TableLikeClause *like = lfirst(lc);
 
-			if (IsA(like, TableLikeClause) && (like->options & CREATE_TABLE_LIKE_INDEXES))
-				tables = lappend_oid(tables, RangeVarGetRelid(like->relation, NoLock, true));
-		}
+		if (IsA(like, TableLikeClause) && (like->options & CREATE_TABLE_LIKE_INDEXES))
+			tables = lappend_oid(tables, RangeVarGetRelid(like->relation, NoLock, true));
+	}
 	if (IsA(stmt, AlterTableStmt))
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-		{
-			AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+	{
+		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
-			if (command->subtype == AT_AttachPartition)
-				tables = list_concat(tables, with_partitions(((PartitionCmd *) command->def)->name));
-			/* the origin has to find out whether they take the new values */
-			if (command->subtype == AT_AlterColumnType && !replication_is_applying())
-				tables = list_concat(tables, with_partitions(((AlterTableStmt *) stmt)->relation));
-		}
+		if (command->subtype == AT_AttachPartition)
+			tables = list_concat(tables, with_partitions(((PartitionCmd *) command->def)->name));
+		/* the origin has to find out whether they take the new values */
+		if (command->subtype == AT_AlterColumnType && !replication_is_applying())
+			tables = list_concat(tables, with_partitions(((AlterTableStmt *) stmt)->relation));
+	}
 	return tables;
 }
 
@@ -223,10 +223,10 @@ needs_indexes_dropped(Node *stmt)
 
 	if (IsA(stmt, AlterTableStmt))
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-		{
-			if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AlterColumnType)
-				return true;
-		}
+	{
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AlterColumnType)
+			return true;
+	}
 	return (IsA(stmt, DropStmt) && !is_drop_index(stmt)) || IsA(stmt, DropOwnedStmt) || IsA(stmt, AlterExtensionStmt);
 }
 

@@ -126,7 +126,8 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 		PG_RETURN_VOID();
 	}
 	if (!has_left)
-		(void) node_wait_applied(node_known_commit_index(), 0);	/* the log is about to go */
+		(void) node_wait_applied(node_known_commit_index(), 0); /* the log is about to
+																 * go */
 	release_tables();
 	clear_cluster_state();
 	if (!has_left)

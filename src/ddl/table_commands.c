@@ -150,7 +150,11 @@ execute_own(const char *sql)
 	OwnSql		saved;
 
 	ownsql_begin(&saved);
-	/* Keep the application's event triggers from firing; ownsql_end() restores the setting. */
+
+	/*
+	 * Keep the application's event triggers from firing; ownsql_end()
+	 * restores the setting.
+	 */
 	if (!replication_is_applying())
 		(void) set_config_option("session_replication_role", "replica", PGC_SUSET, PGC_S_SESSION,
 								 GUC_ACTION_SAVE, true, 0, false);
@@ -487,7 +491,8 @@ table_command_add_table(Oid relid)
 	table_command_check_permission(relid);
 	/* writers are kept out later, maybe much later */
 	LockRelationOid(relid, ShareUpdateExclusiveLock);
-	table_command_check_permission(relid);	/* the owner may be another one now */
+	table_command_check_permission(relid);	/* the owner may be another one
+											 * now */
 	table_command_add(relid);
 	rel = relation_open(relid, NoLock);
 	warn_of_references(rel);
@@ -631,7 +636,11 @@ table_command_rows_are_equal(Oid relid)
 	relation_close(rel, NoLock);
 	if (!equal)
 		return false;
-	/* not a cluster query, whose part on this member would wait for our own locks */
+
+	/*
+	 * not a cluster query, whose part on this member would wait for our own
+	 * locks
+	 */
 	(void) node_wait_applied_elsewhere(node_applied_index(), true, node_monotonic_us() + CATCH_UP_US, lagging);
 	answers = member_query_all(NIL, query, quorum_max_ddl_lock_timeout_ms, &nanswers);
 	ownsql_begin(&saved);

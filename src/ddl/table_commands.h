@@ -14,6 +14,7 @@
 
 /* What all members must agree on, as text. */
 extern char *table_command_definition(Oid relid);
+
 /*
  * What quorum.add_table does, without a privilege check: for tables of a
  * replicated schema, whose owner need not be allowed to change which tables are

@@ -74,7 +74,10 @@ empty_schema(Oid schema, const ErrorData *cause)
 		return;
 	}
 
-	/* left by a crash; a session that takes the schema over needs this lock, too */
+	/*
+	 * left by a crash; a session that takes the schema over needs this lock,
+	 * too
+	 */
 	LockDatabaseObject(NamespaceRelationId, schema, 0, AccessExclusiveLock);
 	if (owner_of(schema) == 0)
 		performDeletion(&address, DROP_CASCADE, PERFORM_DELETION_INTERNAL | PERFORM_DELETION_QUIETLY |

@@ -35,7 +35,8 @@ PG_FUNCTION_INFO_V1(quorum_capture_truncate);
 struct TruncateScope
 {
 	TruncateScope *outer;
-	int			nest_level;		/* of the transaction, when the statement began */
+	int			nest_level;		/* of the transaction, when the statement
+								 * began */
 	MemoryContext context;
 	const TruncateStmt *stmt;
 	List	   *numbers;		/* of int: tables that the trigger saw */

@@ -36,7 +36,8 @@
 #define PREFETCH_AHEAD	12
 #define MIN_KEYS		64
 #define MIN_XACT_IDS		16
-#define MAX_ENTRY_KEYS	(16 * 1024 * 1024)	/* a quarter of a gigabyte to half of one */
+#define MAX_ENTRY_KEYS	(16 * 1024 * 1024)	/* a quarter of a gigabyte to half
+											 * of one */
 #define GENERATIONS		8		/* two, and those of entries that are large */
 #define LARGE_SHARES	8		/* keys in these, beside the largest one */
 
@@ -53,7 +54,8 @@ typedef struct Generation
 	uint32_t	mask;			/* slots - 1 */
 	uint32_t	shift;
 	uint32_t	count;
-	bool		large;			/* made for one entry with more keys than half a share */
+	bool		large;			/* made for one entry with more keys than half
+								 * a share */
 	uint64_t	first;			/* covers the entries from here on */
 	uint64_t	highest;		/* no index in it is above this */
 } Generation;
@@ -98,7 +100,7 @@ struct CertMap
 	Check		check;
 
 	/* transaction ids: a ring in log order, and where in it each one stands */
-	XactIdSlot  *ring;
+	XactIdSlot *ring;
 	uint32_t	ring_size;
 	uint32_t	ring_start;
 	uint32_t	ring_count;
@@ -305,7 +307,10 @@ generations_to_keep(const CertMap *map)
 	{
 		if (!map->gens[i].large)
 		{
-			/* a share that was cut short by a large entry does not cover enough */
+			/*
+			 * a share that was cut short by a large entry does not cover
+			 * enough
+			 */
 			if (map->gens[i].count > map->share / 2)
 				return i + 1;
 			continue;
@@ -564,7 +569,11 @@ xact_id_hash(RaftXactId xact_id)
 	h ^= ((uint64_t) xact_id.node << 32 | xact_id.incarnation) * UINT64_C(0xc2b2ae3d27d4eb4f);
 	h ^= h >> 29;
 	h *= UINT64_C(0xbf58476d1ce4e5b9);
-	/* eight consecutive ids share a cache line, with room between them for others */
+
+	/*
+	 * eight consecutive ids share a cache line, with room between them for
+	 * others
+	 */
 	return (uint32_t) (h >> 32) ^ (uint32_t) (xact_id.counter & 7) << 1;
 }
 

@@ -42,7 +42,8 @@ typedef struct CertMap CertMap;
 
 typedef struct CertConflict
 {
-	uint64_t	key;			/* 0: snapshot index below the floor, or malformed */
+	uint64_t	key;			/* 0: snapshot index below the floor, or
+								 * malformed */
 	uint64_t	index;			/* the later use */
 	const char *reason;			/* static text */
 } CertConflict;
@@ -85,6 +86,7 @@ extern void cert_truncated(CertMap *map, uint64_t from);
 extern void cert_set_floor(CertMap *map, uint64_t first);
 
 extern uint64_t cert_find_xact_id(const CertMap *map, RaftXactId xact_id);
+
 /* The transaction id of a recent entry; all zero when it is not known (any more). */
 extern RaftXactId cert_xact_id_at(const CertMap *map, uint64_t index);
 extern uint64_t cert_xact_ids_floor(const CertMap *map);

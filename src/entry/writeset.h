@@ -76,7 +76,8 @@
 #define WS_VERSION				1
 #define WS_KIND_TRANSACTION		1
 #define WS_KIND_LOCK			2
-#define WS_FLAG_ALONE			1	/* applied in a transaction of its own: all before is visible */
+#define WS_FLAG_ALONE			1	/* applied in a transaction of its own:
+									 * all before is visible */
 #define WS_FLAG_NO_OWN_ROWS	2	/* a hint: no record has WS_ROW_OWN */
 #define WS_HEADER_SIZE			24
 #define WS_KEY_SIZE				12
@@ -98,7 +99,8 @@ typedef struct WsReader
 	const uint8_t *data;
 	size_t		len;
 	size_t		pos;			/* next record */
-	uint8_t		kind;			/* WS_KIND_...; records are read here of transactions only */
+	uint8_t		kind;			/* WS_KIND_...; records are read here of
+								 * transactions only */
 	uint8_t		flags;
 	uint32_t	nkeys;
 	uint32_t	nrecords;
@@ -137,7 +139,8 @@ typedef struct WsTuple
 
 typedef struct WsRecord
 {
-	char		type;			/* 'M', 'P', 'I', 'U', 'D', 'T', 'X', 'G', 'N', 'B' */
+	char		type;			/* 'M', 'P', 'I', 'U', 'D', 'T', 'X', 'G',
+								 * 'N', 'B' */
 	uint32_t	table_id;
 	uint32_t	leaf;
 	uint32_t	command;		/* 'M'; 'U', 'D': see own */

@@ -40,7 +40,7 @@ list_member_cstring(const List *strings, const char *string)
 
 	foreach(lc, strings)
 		if (strcmp(lfirst(lc), string) == 0)
-			return true;
+		return true;
 	return false;
 }
 

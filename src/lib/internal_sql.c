@@ -49,7 +49,8 @@ ownsql_become(OwnSql *saved, Oid role)
 						   SECURITY_NOFORCE_RLS);
 	saved->nest_level = NewGUCNestLevel();
 	set_nested_option("search_path", "pg_catalog, pg_temp");
-	set_nested_option("jit", "off");	/* of a query on a large catalog it would be most of the work */
+	set_nested_option("jit", "off");	/* of a query on a large catalog it
+										 * would be most of the work */
 }
 
 void
@@ -253,6 +254,7 @@ ownsql_call_text(const char *function, Oid object)
 	ownsql_run(psprintf("SELECT coalesce(%s($1), '')", function),
 			   1, &type, &arg, NULL, SPI_OK_SELECT);
 	text = MemoryContextStrdup(caller, ownsql_text(0, 1));
+
 	ownsql_end(&saved);
 	return text;
 }

@@ -98,7 +98,7 @@ write_all(int fd, const void *data, Size len)
 bool
 small_file_write(const char *name, const char *magic, const void *payload, Size len)
 {
-	SmallFileHeader header = {.version = SMALL_FILE_VERSION, .length = (uint32) len};
+	SmallFileHeader header = {.version = SMALL_FILE_VERSION,.length = (uint32) len};
 	char		path[MAXPGPATH];
 	char		tmp[MAXPGPATH];
 	int			fd;

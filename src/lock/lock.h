@@ -90,17 +90,21 @@ extern uint64 lock_own_role(void);
 
 typedef enum LockResult
 {
-	LOCK_GRANTED = 1,			/* and everything else that is to be in the log: it is */
-	LOCK_TAKEN,					/* wait_us 0: not free, or others are first in line */
+	LOCK_GRANTED = 1,			/* and everything else that is to be in the
+								 * log: it is */
+	LOCK_TAKEN,					/* wait_us 0: not free, or others are first in
+								 * line */
 	LOCK_TIMED_OUT,				/* wait_us is over: not acquired */
 	LOCK_DEADLOCK,				/* 40P01; message names the cycle, for DETAIL */
-	LOCK_NOT_HELD,				/* release, break: nothing to do; nothing was done */
+	LOCK_NOT_HELD,				/* release, break: nothing to do; nothing was
+								 * done */
 	LOCK_NO_LEASE,				/* no lease with this id, or it is over */
 	LOCK_TOO_MANY,				/* 53400; the message names the limit */
 	LOCK_LEASE_EXISTS,
 	LOCK_NO_QUORUM,				/* 55000, certainly not acquired */
 	LOCK_NOT_MEMBER,			/* no cluster here, or removed */
-	LOCK_UNKNOWN,				/* not a request: whether it gets into the log is open: 40003 */
+	LOCK_UNKNOWN,				/* not a request: whether it gets into the log
+								 * is open: 40003 */
 	LOCK_REFUSED				/* otherwise; message */
 } LockResult;
 
@@ -108,15 +112,18 @@ typedef struct LockAnswer
 {
 	LockResult	result;
 	uint64		index;			/* GRANTED: the entry */
-	uint64		rows_index;		/* GRANTED: when this is applied, the former holder's rows are seen */
+	uint64		rows_index;		/* GRANTED: when this is applied, the former
+								 * holder's rows are seen */
 
 	/*
-	 * GRANTED, a request: the fencing token. index, unless a lease has reacquired a
-	 * lock that it holds. Of several keys: of the first (the others in the table).
+	 * GRANTED, a request: the fencing token. index, unless a lease has
+	 * reacquired a lock that it holds. Of several keys: of the first (the
+	 * others in the table).
 	 */
 	uint64		token;
-	uint64		granted;		/* GRANTED, LK_FREE: which keys (lk_granted_keys); the token is index */
-	int64		timestamp_us;		/* GRANTED: of the entry (as TimestampTz) */
+	uint64		granted;		/* GRANTED, LK_FREE: which keys
+								 * (lk_granted_keys); the token is index */
+	int64		timestamp_us;	/* GRANTED: of the entry (as TimestampTz) */
 	uint32		conflict_node;	/* TAKEN: the holder, 0: unknown */
 	RaftXactId	request;		/* that it was made under */
 	char		message[NODE_MESSAGE_LEN];

@@ -51,7 +51,8 @@
 #define MEMORY_AGE_US	(USECS_PER_DAY)
 #define LOSS_ROWS		16384
 #define PRUNE_MORE		2		/* rows deleted beyond those that were added */
-#define PRUNE_AGED_EVERY 64		/* entries of the log between two looks at ages */
+#define PRUNE_AGED_EVERY 64		/* entries of the log between two looks at
+								 * ages */
 #define PRUNE_AGED_ROWS 256
 #define DEFERRED_ROWS	128
 
@@ -146,7 +147,8 @@ typedef struct DeferredRow
 {
 	LockTable	table;
 	LkGrantInfo grant;
-	Datum		values[Natts_grant];	/* they point into the transaction's memory */
+	Datum		values[Natts_grant];	/* they point into the transaction's
+										 * memory */
 	bool		nulls[Natts_grant];
 } DeferredRow;
 
@@ -154,7 +156,7 @@ StaticAssertDecl((int) Natts_memory <= (int) Natts_grant, "DeferredRow holds row
 
 static DeferredRow deferred[DEFERRED_ROWS];
 static int	ndeferred = 0;
-static int64 deferred_since_us;	/* by the log's timestamps */
+static int64 deferred_since_us; /* by the log's timestamps */
 
 static void
 insert_deferred_rows(void)
@@ -172,7 +174,10 @@ defer_row(LockTable table, const LkGrantInfo *grant, Datum key)
 	if (ndeferred == DEFERRED_ROWS)
 		insert_deferred_rows();
 	row = &deferred[ndeferred++];
-	*row = (DeferredRow) {.table = table, .grant = *grant};
+	*row = (DeferredRow)
+	{
+		.table = table,.grant = *grant
+	};
 	row->values[Anum_key - 1] = key;
 	row->values[Anum_key_type - 1] = Int16GetDatum(grant->key_type);
 	row->values[Anum_token - 1] = Int64GetDatum((int64) grant->token);
@@ -634,7 +639,10 @@ apply_entry(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const voi
 	if (loss_rows < 0)
 		loss_rows = count_rows(LOCK_LOSS);
 
-	/* prune_memory() has to find the same rows on all members, however they batch */
+	/*
+	 * prune_memory() has to find the same rows on all members, however they
+	 * batch
+	 */
 	if (ndeferred == 0 || (int64) timestamp.physical_us - deferred_since_us >= MEMORY_AGE_US)
 	{
 		insert_deferred_rows();
@@ -680,12 +688,13 @@ lock_apply_forget(void)
 void
 lock_apply_install(void)
 {
-	entry_callbacks = (EntryCallbacks) {
+	entry_callbacks = (EntryCallbacks)
+	{
 		.is_theirs = lk_is_lock,
-		.apply = apply_entry,
-		.flush = insert_deferred_rows,
-		.forget = lock_apply_forget,
-		.hand_over = hand_over,
-		.hand_over_wanted = lock_hand_over_wanted,
+			.apply = apply_entry,
+			.flush = insert_deferred_rows,
+			.forget = lock_apply_forget,
+			.hand_over = hand_over,
+			.hand_over_wanted = lock_hand_over_wanted,
 	};
 }

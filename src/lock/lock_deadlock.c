@@ -33,7 +33,11 @@ lock_check_deadlock(void)
 	char	   *cycle;
 
 	ownsql_begin(&saved);
-	/* Locks are read from memory. A new snapshot is not needed, and parallel mode allows none. */
+
+	/*
+	 * Locks are read from memory. A new snapshot is not needed, and parallel
+	 * mode allows none.
+	 */
 	PushActiveSnapshot(ActiveSnapshotSet() ? GetActiveSnapshot() : GetLatestSnapshot());
 	ownsql_read("SELECT quorum._deadlock($1, $2)", 2, types, values);
 	PopActiveSnapshot();

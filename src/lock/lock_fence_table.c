@@ -201,7 +201,11 @@ fence_trigger_pass(FencePlans *p, Relation rel, Datum resource, int64 token)
 			fence_trigger_execute(p->insert, values);
 			if (SPI_processed > 0)
 				return;
-			/* in REPEATABLE READ its row stays invisible, and this fails with 40001 */
+
+			/*
+			 * in REPEATABLE READ its row stays invisible, and this fails with
+			 * 40001
+			 */
 			continue;
 		}
 		if (token < seen)

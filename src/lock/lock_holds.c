@@ -127,7 +127,10 @@ lock_holds_set(uint8 type, const char *key, Size len, uint64 token, int64 count)
 
 		if (hold != NULL)
 		{
-			*hold = (Hold) {wanted, count, MyProcPid};
+			*hold = (Hold)
+			{
+				wanted, count, MyProcPid
+			};
 			mine += !found;
 		}
 	}

@@ -46,7 +46,8 @@ typedef struct LockDrop
 	pg_atomic_uint32 done;		/* after index was set */
 	uint32		procno;			/* to be woken; of the session that posted it */
 	uint64		token;
-	uint64		index;			/* of the release's entry; 0: there was nothing to release */
+	uint64		index;			/* of the release's entry; 0: there was
+								 * nothing to release */
 	bool		in_flight;		/* Raft worker: part of a proposal */
 	uint8		key_type;
 	uint16		len;
@@ -84,17 +85,22 @@ typedef struct LockQueueHead
 typedef struct LockShared
 {
 	pg_atomic_uint64 session_counter;
-	pg_atomic_uint32 attention; /* sessions set, Raft worker clears: check for ended sessions */
-	pg_atomic_uint32 abandoned;	/* how many counters there are in all places, about */
-	pg_atomic_uint64 drops;		/* stack of LockDrop; sessions push, Raft worker pops all */
+	pg_atomic_uint32 attention; /* sessions set, Raft worker clears: check for
+								 * ended sessions */
+	pg_atomic_uint32 abandoned; /* how many counters there are in all places,
+								 * about */
+	pg_atomic_uint64 drops;		/* stack of LockDrop; sessions push, Raft
+								 * worker pops all */
 	pg_atomic_uint64 spent;		/* the same, the other way round: to be freed */
 	dsa_pointer at_work;		/* Raft worker alone */
 
-	pg_atomic_uint64 safe_until_us; /* Raft worker: node_monotonic_us(); 0 never */
+	pg_atomic_uint64 safe_until_us; /* Raft worker: node_monotonic_us(); 0
+									 * never */
 
 	/*
-	 * The newest entry of a lock that a session of this server was notified of; any of
-	 * them writes, only ever up. A crash: begins again with 0, no session was notified.
+	 * The newest entry of a lock that a session of this server was notified
+	 * of; any of them writes, only ever up. A crash: begins again with 0, no
+	 * session was notified.
 	 */
 	pg_atomic_uint64 settles_at;
 
@@ -106,12 +112,16 @@ typedef struct LockShared
 	int64		queue_us;		/* node_monotonic_us() when it was made */
 	char		queue[LOCK_QUEUE_MAX];	/* LockQueueHead ... */
 
-	/* hand-over: apply worker writes, and frees the one before; Raft worker reads */
+	/*
+	 * hand-over: apply worker writes, and frees the one before; Raft worker
+	 * reads
+	 */
 	dsa_pointer handover;
 	Size		handover_len;
 	uint64		handover_index;
 	pg_atomic_uint32 handover_ready;	/* atomic: looked at without the lock */
-	pg_atomic_uint32 handover_wanted;	/* Raft worker sets, apply worker clears */
+	pg_atomic_uint32 handover_wanted;	/* Raft worker sets, apply worker
+										 * clears */
 
 	LockSession sessions[FLEXIBLE_ARRAY_MEMBER];	/* MaxBackends of them */
 } LockShared;
@@ -122,6 +132,6 @@ extern LockShared *lock_shared;
 extern void lock_call_attention(void);
 
 /* lock_drop.c */
-extern void lock_drop_finished(dsa_pointer dp);	/* the Raft worker's reference */
+extern void lock_drop_finished(dsa_pointer dp); /* the Raft worker's reference */
 
 #endif							/* PGQ_LOCK_INTERNAL_H */

@@ -37,7 +37,8 @@ typedef struct LocalLock
 {
 	LockName	name;			/* hash key; owns its bytes */
 	uint64		token;			/* 0: reserved, not granted yet */
-	uint64		index;			/* of the grant's entry: before it is applied the tables cannot know it */
+	uint64		index;			/* of the grant's entry: before it is applied
+								 * the tables cannot know it */
 	dsa_pointer drop;			/* its release, made ready (lock.h) */
 	int64		session_holds;	/* by advisory_lock ... */
 	int64		xact_holds;		/* by advisory_xact_lock ..., all levels */
@@ -77,7 +78,8 @@ extern void lock_local_forget(LocalLock *lock);
  * off again; the caller forgets them.
  */
 extern void lock_local_end_level(int level, bool keep);
-extern void lock_local_drop_session_holds(uint32 key_types);	/* of these types: 1 << LkKeyType */
+extern void lock_local_drop_session_holds(uint32 key_types);	/* of these types: 1 <<
+																 * LkKeyType */
 extern bool lock_local_any_release(void);
 extern LocalLock *lock_local_next_release(void);
 extern void lock_local_each_release(void (*visit) (LocalLock *lock));

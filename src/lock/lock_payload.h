@@ -74,11 +74,14 @@
 /* Different types are different locks. The name in quorum.locks is lk_key_type_name(). */
 typedef enum LkKeyType
 {
-	LK_KEY_TEXT = 1,			/* the text, in UTF-8 or whatever the database has */
-	LK_KEY_BIGINT = 2,			/* 8 bytes, big-endian, so that text order is not needed */
+	LK_KEY_TEXT = 1,			/* the text, in UTF-8 or whatever the database
+								 * has */
+	LK_KEY_BIGINT = 2,			/* 8 bytes, big-endian, so that text order is
+								 * not needed */
 	LK_KEY_ELECTION = 3,
 	LK_KEY_PG_ADVISORY = 4,		/* of pg_advisory_lock(): "17", or "1, 2" */
-	LK_KEY_ROW = 5				/* of a replicated table (keys_row_name); never fenced */
+	LK_KEY_ROW = 5				/* of a replicated table (keys_row_name);
+								 * never fenced */
 } LkKeyType;
 
 #define LK_KEY_TYPE_MAX		15	/* read as valid; above is malformed */
@@ -107,7 +110,8 @@ typedef enum LkOp
 typedef enum LkReason
 {
 	LK_RELEASED = 1,			/* unlocked */
-	LK_GIVEN_UP,				/* granted to a session that had stopped waiting */
+	LK_GIVEN_UP,				/* granted to a session that had stopped
+								 * waiting */
 	LK_SESSION_ENDED,
 	LK_NODE_RESTARTED,
 	LK_NODE_EXPIRED,
@@ -117,7 +121,8 @@ typedef enum LkReason
 	LK_BROKEN
 } LkReason;
 
-extern const char *lk_reason_name(LkReason reason); /* "released", "session ended", ... */
+extern const char *lk_reason_name(LkReason reason); /* "released", "session
+													 * ended", ... */
 extern const char *lk_key_type_name(uint8_t key_type);	/* "text", "bigint", ... */
 extern const char *lk_mode_name(uint8_t mode);	/* "exclusive", "shared" */
 
@@ -135,18 +140,21 @@ typedef struct LkOwner
 {
 	uint8_t		kind;			/* LkOwnerKind */
 	uint32_t	node;			/* member id */
-	uint32_t	incarnation;			/* its start of the server */
+	uint32_t	incarnation;	/* its start of the server */
 	uint64_t	session;		/* lock_session_register() */
 	uint8_t		lease[LK_UUID_LEN]; /* zero for a session */
 	uint32_t	pid;			/* for views */
-	uint64_t	role;			/* hash of the name of the requesting role, for quotas */
+	uint64_t	role;			/* hash of the name of the requesting role,
+								 * for quotas */
 } LkOwner;
 
 extern bool lk_owner_equal(const LkOwner *a, const LkOwner *b);
 
 #define LK_TRY		0x01		/* refuse at once rather than wait */
-#define LK_AGAIN	0x02		/* set by the leader: its lease holds all of it already */
-#define LK_FREE		0x04		/* with LK_TRY: the first keys that are free; the leader clears the others' mode */
+#define LK_AGAIN	0x02		/* set by the leader: its lease holds all of
+								 * it already */
+#define LK_FREE		0x04		/* with LK_TRY: the first keys that are free;
+								 * the leader clears the others' mode */
 #define LK_FLAGS	0x07
 #define LK_MAX_FREE	64			/* keys of such a request */
 
@@ -158,7 +166,8 @@ typedef struct LkItem
 	bool		whole;			/* releases: whatever its count */
 	uint32_t	delay_ms;		/* delays */
 	uint16_t	len;
-	const char *key;			/* not zero-terminated; when read: in the payload */
+	const char *key;			/* not zero-terminated; when read: in the
+								 * payload */
 } LkItem;
 
 /* Everything but the items. When read, pointers lead into the payload. */
@@ -174,12 +183,13 @@ typedef struct LkRecord
 	uint32_t	lease_ms;
 	uint16_t	wanted;			/* LK_FREE */
 	/* R, H */
-	uint8_t		reason;			/* LkReason; lk_read_open() sets it for all releases */
+	uint8_t		reason;			/* LkReason; lk_read_open() sets it for all
+								 * releases */
 	/* S N X; O: the opener */
 	uint32_t	node;
 	uint32_t	incarnation;
 	uint64_t	session;
-	uint64_t	last_xact_id;		/* S: grants up to this one; UINT64_MAX: all */
+	uint64_t	last_xact_id;	/* S: grants up to this one; UINT64_MAX: all */
 	/* O C E */
 	uint8_t		lease[LK_UUID_LEN];
 	uint32_t	ttl_ms;

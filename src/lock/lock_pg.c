@@ -40,7 +40,7 @@ typedef struct AdvisoryLock
 	LOCKMODE	lockmode;
 	uint8		mode;
 	LockKey		key;
-	char		text[32];
+	char text[	32];
 } AdvisoryLock;
 
 static void
@@ -147,7 +147,10 @@ lock_pg_release(FunctionCallInfo fcinfo, int how)
 	get_lock(fcinfo, how, &lock);
 	if (!LockRelease(&lock.tag, lock.lockmode, true))	/* which warns */
 		PG_RETURN_BOOL(false);
-	name = (LockName) {lock.key.type, lock.mode == LK_EXCLUSIVE, lock.key.len, lock.key.data};
+	name = (LockName)
+	{
+		lock.key.type, lock.mode == LK_EXCLUSIVE, lock.key.len, lock.key.data
+	};
 	held = lock_local_find(&name);
 	PG_RETURN_BOOL(held == NULL || held->session_holds == 0 || lock_unlock(&lock.key, lock.mode, 0));
 }

@@ -216,7 +216,8 @@ typedef struct Wait
 	int64		begun_us;
 	int64		wait_us;		/* as in lock_request() */
 	int64		patience_us;	/* for a leader to look at it; 0 without end */
-	int64		check_us;		/* when to look for a deadlock, and how long after the last time */
+	int64		check_us;		/* when to look for a deadlock, and how long
+								 * after the last time */
 	int64		check_after_us;
 } Wait;
 
@@ -334,7 +335,7 @@ lock_request(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answ
 		answer->granted = verdict.conflict_index;
 		verdict.conflict_index = 0;
 	}
-	node_commit_order_abandon();		/* frees the slot and the payload */
+	node_commit_order_abandon();	/* frees the slot and the payload */
 	pfree((void *) part.data);
 	return take_answer(&verdict, verdict.verdict, answer);
 }

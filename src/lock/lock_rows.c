@@ -94,5 +94,8 @@ take_free(const char *const *names, int n, int wanted, bool shared, bool *taken)
 void
 lock_rows_install(void)
 {
-	row_lock_callbacks = (RowLockCallbacks) {.take_all = take_all, .take_free = take_free};
+	row_lock_callbacks = (RowLockCallbacks)
+	{
+		.take_all = take_all,.take_free = take_free
+	};
 }

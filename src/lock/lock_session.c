@@ -331,7 +331,7 @@ keep_granted(Wanted *wanted, const LockKey *keys, uint8 mode, uint64 granted)
 {
 	int			at[LK_MAX_FREE];
 	dsa_pointer drops[LK_MAX_FREE];
-	Wanted		rest = {.at = at, .drops = drops};
+	Wanted		rest = {.at = at,.drops = drops};
 	int			kept = 0;
 
 	for (int i = 0; i < wanted->count; i++)
@@ -399,7 +399,10 @@ lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope, int64 
 		{
 			LockName	name = name_of(&keys[i], mode);
 
-			/* looked at once more when it is safe: it may be known only then that it is lost */
+			/*
+			 * looked at once more when it is safe: it may be known only then
+			 * that it is lost
+			 */
 			if (find_held(&name, &keys[i]) != NULL)
 				check_safe(&keys[i]);
 			if (find_held(&name, &keys[i]) == NULL && !is_wanted(&wanted, keys, &keys[i]))

@@ -130,7 +130,7 @@ copy_queue(Size *len, int64 *age_us)
 static RaftXactId *
 waiting_requests(int *n)
 {
-	RaftXactId  *requests = palloc(sizeof(RaftXactId) * MaxBackends);
+	RaftXactId *requests = palloc(sizeof(RaftXactId) * MaxBackends);
 
 	*n = 0;
 	for (int i = 0; i < MaxBackends; i++)
@@ -166,7 +166,7 @@ lock_wait_rows(int *nrows)
 	char	   *at = copy;
 	LockQueueHead head;
 	LockWaitRow *rows;
-	RaftXactId  *waiting;
+	RaftXactId *waiting;
 	int			nwaiting;
 
 	*nrows = 0;
@@ -186,7 +186,10 @@ lock_wait_rows(int *nrows)
 		memcpy(&row, at, sizeof(row));
 		at += sizeof(row) + row.len;
 
-		/* the queue is slightly stale; for local sessions we know which have stopped waiting */
+		/*
+		 * the queue is slightly stale; for local sessions we know which have
+		 * stopped waiting
+		 */
 		if (row.node == node_id() && !is_among(row.request, waiting, nwaiting))
 			continue;
 		out->node = row.node;

@@ -364,7 +364,11 @@ quorum_lock_safe_time(PG_FUNCTION_ARGS)
 		PG_RETURN_NULL();
 	(void) lock_wait_safe(SAFE_WAIT_US);
 	safe_us = lock_safe_us();
-	/* after the time was read: what it does not cover is gone from the tables by then */
+
+	/*
+	 * after the time was read: what it does not cover is gone from the tables
+	 * by then
+	 */
 	lock_local_each(check_if_lost, &lost);
 	PG_RETURN_INTERVAL_P(interval_from_us(lost ? 0 : Max(safe_us, 0)));
 }

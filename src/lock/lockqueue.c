@@ -370,10 +370,10 @@ certify_session(const LkState *ls, const LkRecord *rec, LkVerdict *verdict)
 	owner = lks_find_owner(ls, &id);
 	if (owner != NULL)
 		foreach_link(at, &owner->grants)
-		{
-			if (container(LkGrant, by_owner, at)->info.token <= rec->last_xact_id)
-				return;
-		}
+	{
+		if (container(LkGrant, by_owner, at)->info.token <= rec->last_xact_id)
+			return;
+	}
 	lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
 }
 
@@ -510,7 +510,10 @@ lk_wait(LkState *ls, uint32_t from, RaftXactId xact_id, const void *payload, siz
 
 		if (key == NULL)
 			goto no_memory;
-		*wait = (LkWait) {.waiter = w, .key = key, .mode = item.mode};
+		*wait = (LkWait)
+		{
+			.waiter = w,.key = key,.mode = item.mode
+		};
 		w->nwaits++;
 		link_before(place_in_line(ls, key, &w->owner->id, w->since_us), &wait->by_key);
 		if (link_alone(&key->waited))

@@ -284,7 +284,10 @@ lks_find_grant(const LkKey *key, uint64_t token)
 LkGrant *
 lks_find_held(const LkOwnerRec *owner, const LkKey *key, uint8_t mode)
 {
-	/* the newest first; owners of many hold few in one key's list, or the other way round */
+	/*
+	 * the newest first; owners of many hold few in one key's list, or the
+	 * other way round
+	 */
 	for (Link *at = key->holders.prev; at != &key->holders; at = at->prev)
 	{
 		LkGrant    *g = container(LkGrant, by_key, at);
@@ -335,7 +338,10 @@ lockstate_note(LkState *ls, uint64_t index, UndoKind kind, LkGrant *grant, LkLea
 			ls->undo_cap = cap;
 		}
 	}
-	ls->journal[ls->undo_end++] = (Undo) {index, kind, delta, grant, lease};
+	ls->journal[ls->undo_end++] = (Undo)
+	{
+		index, kind, delta, grant, lease
+	};
 	return true;
 }
 
@@ -582,7 +588,10 @@ set_floor(LkState *ls, uint32_t node, uint32_t incarnation, uint64_t index)
 		memset(floor, 0, sizeof(*floor));
 	}
 	if (floor->incarnation < incarnation)
-		*floor = (LkFloor) {node, incarnation, index};
+		*floor = (LkFloor)
+	{
+		node, incarnation, index
+	};
 }
 
 /* All that sessions of this node hold: of starts before incarnation, or of incarnation and before. */

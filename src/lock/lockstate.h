@@ -68,13 +68,16 @@ typedef struct LkGrantInfo
 	uint8_t		mode;			/* LkMode */
 	uint16_t	len;
 	const char *key;			/* not zero-terminated */
-	LkOwner		owner;			/* node, incarnation, pid of the requester, for a lease too */
+	LkOwner		owner;			/* node, incarnation, pid of the requester,
+								 * for a lease too */
 	RaftXactId	request;		/* token of the granting entry */
 	uint32_t	max_hold_ms;
 	uint32_t	delay_ms;
 	uint32_t	lease_ms;
-	uint32_t	count;			/* 1 but for what a lease was granted several times */
-	int64_t		acquired_us;	/* timestamp of the granting entry (physical_us) */
+	uint32_t	count;			/* 1 but for what a lease was granted several
+								 * times */
+	int64_t		acquired_us;	/* timestamp of the granting entry
+								 * (physical_us) */
 } LkGrantInfo;
 
 typedef struct LkLeaseInfo
@@ -98,7 +101,8 @@ typedef enum LkEffectKind
 	LK_COUNTED,					/* grant, its count is another one */
 	LK_GONE,					/* grant (as it was), reason */
 	LK_LEASE_OPENED,			/* lease */
-	LK_LEASE_GONE				/* lease (as it was), reason; its grants went before */
+	LK_LEASE_GONE				/* lease (as it was), reason; its grants went
+								 * before */
 } LkEffectKind;
 
 typedef struct LkEffect
@@ -142,6 +146,7 @@ extern bool lk_restore_grant(LkState *ls, const LkGrantInfo *grant);
 
 /* malloc'ed dump of grants and leases; NULL: no memory. */
 extern uint8_t *lk_dump(const LkState *ls, size_t *len);
+
 /* Into an empty state. False: no memory or malformed. */
 extern bool lk_load(LkState *ls, const void *handover, size_t len, int64_t now_us);
 
@@ -176,15 +181,18 @@ extern const char *lk_check(const LkState *ls);
 typedef enum LkDecision
 {
 	LK_DECIDED_APPEND = 1,		/* may be appended now */
-	LK_DECIDED_WAIT,				/* a request that is not to be granted yet: lk_wait() */
+	LK_DECIDED_WAIT,			/* a request that is not to be granted yet:
+								 * lk_wait() */
 	LK_DECIDED_REFUSE
 } LkDecision;
 
 /* Why not. Goes to the session as NodeAnswer.conflict_key. */
 typedef enum LkRefusal
 {
-	LK_REFUSED_TAKEN = 1,		/* LK_TRY, and another owner holds it or is first in line */
-	LK_REFUSED_NOT_HELD,		/* release or break of what is not held (any more) */
+	LK_REFUSED_TAKEN = 1,		/* LK_TRY, and another owner holds it or is
+								 * first in line */
+	LK_REFUSED_NOT_HELD,		/* release or break of what is not held (any
+								 * more) */
 	LK_REFUSED_NO_LEASE,		/* no lease with this id (any more) */
 	LK_REFUSED_LEASE_EXISTS,
 	LK_REFUSED_DEADLOCK,		/* 40P01; the message names the cycle */
@@ -196,10 +204,12 @@ typedef enum LkRefusal
 
 typedef struct LkVerdict
 {
-	LkDecision verdict;
+	LkDecision	verdict;
 	LkRefusal	refusal;
-	uint64_t	depends;		/* the refusal is certain once this entry is committed; 0: now */
-	uint64_t	token;			/* TAKEN: of the conflicting grant, 0: another request is first in line */
+	uint64_t	depends;		/* the refusal is certain once this entry is
+								 * committed; 0: now */
+	uint64_t	token;			/* TAKEN: of the conflicting grant, 0: another
+								 * request is first in line */
 	uint32_t	node;			/* TAKEN: of its owner */
 } LkVerdict;
 
@@ -330,6 +340,7 @@ extern void lk_each_session(const LkState *ls, uint32_t node, LkSessionFn fn, vo
 
 /* Grants of sessions of this member. */
 extern uint32_t lk_session_grants(const LkState *ls, uint32_t node);
+
 /* The shortest server lease that any of them was granted under; UINT32_MAX: none. */
 extern uint32_t lk_least_lease_ms(const LkState *ls, uint32_t node);
 extern bool lk_holds_from_before(const LkState *ls, uint32_t node, uint32_t incarnation);

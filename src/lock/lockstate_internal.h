@@ -72,7 +72,8 @@ typedef struct LkKey
 	uint32_t	refs;
 	Link		holders;		/* LkGrant.by_key */
 	Link		waits;			/* LkWait.by_key, first in line first */
-	Link		dirty;			/* in LkState.dirty: a request may be grantable now */
+	Link		dirty;			/* in LkState.dirty: a request may be
+								 * grantable now */
 	Link		waited;			/* in LkState.waited: has waiters */
 	Link		delayed;		/* in LkState.delayed */
 	int64_t		delayed_until_us;
@@ -90,7 +91,8 @@ typedef struct LkNode
 	uint32_t	incarnation;
 	uint32_t	grants;
 	uint32_t	lease_ms;		/* the longest that was promised */
-	uint32_t	least_lease_ms; /* the shortest that something was granted under */
+	uint32_t	least_lease_ms; /* the shortest that something was granted
+								 * under */
 	int64_t		renewed_us;
 	Link		owners;			/* LkOwnerRec.by_node */
 } LkNode;
@@ -135,7 +137,8 @@ typedef struct LkGrant
 	LkKey	   *key;
 	LkOwnerRec *owner;
 	LkGrantInfo info;			/* key, owner filled in on demand */
-	int64_t		seen_us;		/* when it was appended here, or we began to lead */
+	int64_t		seen_us;		/* when it was appended here, or we began to
+								 * lead */
 } LkGrant;
 
 typedef struct LkWait
@@ -155,7 +158,8 @@ typedef struct LkWaiter
 	LkOwner		requester;		/* as in the request */
 	LkOwnerRec *owner;
 	Link		by_owner;
-	LkOwnerRec *session;		/* of a request for a lease: the waiting session */
+	LkOwnerRec *session;		/* of a request for a lease: the waiting
+								 * session */
 	Link		by_session;
 	int64_t		since_us;
 	int64_t		refreshed_us;
@@ -220,7 +224,8 @@ struct LkState
 	uint32_t	quota;			/* 0: none */
 	uint32_t	role_quota;
 	uint64_t	last_index;		/* of a lock entry */
-	bool		broken;			/* memory ran out where that could not be reported */
+	bool		broken;			/* memory ran out where that could not be
+								 * reported */
 
 	Undo	   *journal;		/* [start, end) in log order */
 	size_t		undo_start;
@@ -235,8 +240,10 @@ struct LkState
 	Link		waited;
 	Link		dirty;
 	uint64_t	visit;
-	int64_t		check_us;		/* of the waiters, the earliest; may be too early */
-	int64_t		due_us;			/* of leases and holds, the earliest; may be too early */
+	int64_t		check_us;		/* of the waiters, the earliest; may be too
+								 * early */
+	int64_t		due_us;			/* of leases and holds, the earliest; may be
+								 * too early */
 	int64_t		scanned_us;
 
 	LkFloor		floors[LK_MAX_FLOORS];

@@ -71,15 +71,15 @@ lk_dump(const LkState *ls, size_t *len)
 	for (uint32_t i = 0; i <= ls->owner_mask; i++)
 		for (const LkOwnerRec *owner = ls->owners[i]; owner != NULL; owner = owner->chain)
 			foreach_link(l, &owner->grants)
-			{
-				LkGrantInfo info;
+		{
+			LkGrantInfo info;
 
-				lks_fill(container(LkGrant, by_owner, l), &info);
-				memcpy(at, &info, sizeof(info));
-				at += sizeof(info);
-				memcpy(at, info.key, info.len);
-				at += info.len;
-			}
+			lks_fill(container(LkGrant, by_owner, l), &info);
+			memcpy(at, &info, sizeof(info));
+			at += sizeof(info);
+			memcpy(at, info.key, info.len);
+			at += info.len;
+		}
 	*len = size;
 	return handover;
 }
@@ -134,12 +134,12 @@ lk_each_grant(const LkState *ls, LkGrantFn fn, void *arg)
 	for (uint32_t i = 0; i <= ls->owner_mask; i++)
 		for (const LkOwnerRec *owner = ls->owners[i]; owner != NULL; owner = owner->chain)
 			foreach_link(l, &owner->grants)
-			{
-				LkGrantInfo info;
+		{
+			LkGrantInfo info;
 
-				lks_fill(container(LkGrant, by_owner, l), &info);
-				fn(arg, &info);
-			}
+			lks_fill(container(LkGrant, by_owner, l), &info);
+			fn(arg, &info);
+		}
 }
 
 void

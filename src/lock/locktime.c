@@ -178,7 +178,7 @@ add_delays_of_node(const LkState *ls, Delays *delays, uint32_t node, uint32_t in
 static uint8_t *
 expire_node(const LkState *ls, const LkNode *n, size_t *len)
 {
-	LkRecord	rec = {.op = LK_OP_EXPIRE_NODE, .node = n->node, .incarnation = n->incarnation};
+	LkRecord	rec = {.op = LK_OP_EXPIRE_NODE,.node = n->node,.incarnation = n->incarnation};
 	Delays		delays = {malloc(LK_MAX_ITEMS * sizeof(LkItem)), 0};
 	uint8_t    *entry = NULL;
 
@@ -222,7 +222,7 @@ expire_holds(const LkState *ls, int64_t now_us, size_t *len)
 	LkItem		items[2 * HOLDS_AT_ONCE];
 	LkItem		delay_items[HOLDS_AT_ONCE];
 	Delays		delays = {delay_items, 0};
-	LkRecord	rec = {.op = LK_OP_EXPIRE_HOLD, .reason = LK_HOLD_EXPIRED};
+	LkRecord	rec = {.op = LK_OP_EXPIRE_HOLD,.reason = LK_HOLD_EXPIRED};
 
 	foreach_link(at, &ls->timed)
 	{
@@ -232,8 +232,11 @@ expire_holds(const LkState *ls, int64_t now_us, size_t *len)
 			break;
 		if (!hold_is_over(g, now_us))
 			continue;
-		items[rec.nitems++] = (LkItem) {.key_type = g->key->type, .key = g->key->key,
-			.len = g->key->len, .token = g->info.token, .whole = true};
+		items[rec.nitems++] = (LkItem)
+		{
+			.key_type = g->key->type,.key = g->key->key,
+				.len = g->key->len,.token = g->info.token,.whole = true
+		};
 		add_delay(&delays, g);
 	}
 	memcpy(items + rec.nitems, delay_items, delays.n * sizeof(LkItem));

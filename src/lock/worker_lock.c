@@ -68,7 +68,10 @@ keep_backlog(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const vo
 
 	if (b == NULL)
 		lock_out_of_memory();
-	*b = (Backlog) {.index = index, .xact_id = xact_id, .timestamp = timestamp};
+	*b = (Backlog)
+	{
+		.index = index,.xact_id = xact_id,.timestamp = timestamp
+	};
 	b->data = raft_buf_new(data, len);
 	if (b->data == NULL)
 		lock_out_of_memory();
@@ -93,7 +96,8 @@ typedef struct Taken
 {
 	Worker	   *w;
 	uint64		index;
-	uint64		token;			/* of the first grant that the entry made or counted */
+	uint64		token;			/* of the first grant that the entry made or
+								 * counted */
 } Taken;
 
 static void
@@ -223,7 +227,10 @@ take_handover(Worker *w)
 				lock_shared->handover_len, w->now_us);
 	LWLockRelease(lock_shared->lock);
 
-	/* the tables are ahead of a log that was cut, or behind one that begins later */
+	/*
+	 * the tables are ahead of a log that was cut, or behind one that begins
+	 * later
+	 */
 	if (!good || index > rlog_last_index(w->log) || index + 1 < rlog_first_index(w->log))
 	{
 		lk_free(locks.ls);

@@ -34,9 +34,11 @@
 typedef enum WireLockKind
 {
 	LOCK_RENEW = 1,				/* incarnation, lease_ms, id: a server lease */
-	LOCK_RENEWED,				/* id, term: an index, what is lost stands up to there */
+	LOCK_RENEWED,				/* id, term: an index, what is lost stands up
+								 * to there */
 	LOCK_LEASE_RENEW,			/* lease, id */
-	LOCK_LEASE_RENEWED,			/* id, lease_ms its time to live; 0: there is no such lease */
+	LOCK_LEASE_RENEWED,			/* id, lease_ms its time to live; 0: there is
+								 * no such lease */
 	LOCK_QUEUE					/* lock_queue_encode() follows */
 } WireLockKind;
 
@@ -88,8 +90,10 @@ typedef struct LockWorker
 	int64		broadcast_us;
 	bool		broadcast_any;	/* the last one was not empty */
 	int64		stale_us;
-	uint64		loss_index;		/* of the last entry that took a lock from a living owner, or above */
-	dlist_head	confirm_next;	/* LockConfirm: to be confirmed by the next round */
+	uint64		loss_index;		/* of the last entry that took a lock from a
+								 * living owner, or above */
+	dlist_head	confirm_next;	/* LockConfirm: to be confirmed by the next
+								 * round */
 	dlist_head	confirm_now;	/* by the one in progress */
 	uint64		confirm_id;		/* 0: none in progress */
 	uint64		confirm_last;
@@ -99,13 +103,15 @@ typedef struct LockWorker
 	dlist_head	own;			/* LockOwn */
 	bool		inspect_sessions;
 	bool		inspect_grants;
-	int			waiting;		/* lock requests of own sessions among the proposals */
+	int			waiting;		/* lock requests of own sessions among the
+								 * proposals */
 	uint64		renew_id;
 	int64		renew_us;		/* the next one is due */
 	int64		renew_sent_us[8];	/* by id */
 	uint32		renew_lease_ms[8];
 	int64		confirmed_us;	/* when the newest confirmed renewal was sent */
-	int64		confirmed_until_us;	/* the leader's confirmation, valid once loss_index is applied here; 0: none */
+	int64		confirmed_until_us; /* the leader's confirmation, valid once
+									 * loss_index is applied here; 0: none */
 	uint64		confirmed_index;
 	dlist_head	renewals;		/* LeaseRenewal: of sessions */
 	uint64		renewal_id;

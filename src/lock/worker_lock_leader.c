@@ -16,14 +16,17 @@
 
 #include "lock/worker_lock.h"
 
-#define LATE_US			INT64CONST(1000000)	/* the loop did not run for longer than that */
+#define LATE_US			INT64CONST(1000000) /* the loop did not run for longer
+											 * than that */
 #define RETRY_US		INT64CONST(5000)
 #define BROADCAST_US	INT64CONST(100000)
 #define BROADCAST_LEASES_US INT64CONST(1000000)
 #define BROADCAST_MAX	(Size) (64 * 1024)
-#define STALE_US		INT64CONST(10000000)	/* not heard of again: its member has dropped it */
+#define STALE_US		INT64CONST(10000000)	/* not heard of again: its
+												 * member has dropped it */
 #define CONFIRM_US		INT64CONST(2000000)
-#define READ_IDS		UINT64CONST(0x8000000000000000) /* of our reads (RaftRead.id) */
+#define READ_IDS		UINT64CONST(0x8000000000000000) /* of our reads
+														 * (RaftRead.id) */
 
 /* A renewal that is to be confirmed. */
 typedef struct LockConfirm
@@ -84,7 +87,8 @@ lock_lead_check(Worker *w)
 	locks.lead_term = raft_term(w->raft);
 	lk_lead(locks.ls, w->now_us);
 	locks.broadcast_us = 0;
-	locks.broadcast_any = true; /* so that what the former leader said is taken back */
+	locks.broadcast_any = true; /* so that what the former leader said is
+								 * taken back */
 	locks.stale_us = w->now_us + STALE_US;
 }
 
@@ -449,7 +453,10 @@ lock_lead_run(Worker *w)
 	if (!locks.leading)
 		return;
 
-	/* we did not run: renewals may lie unread, and no lease may expire because of it */
+	/*
+	 * we did not run: renewals may lie unread, and no lease may expire
+	 * because of it
+	 */
 	if (w->late_us > LATE_US)
 		lk_shift(locks.ls, w->late_us);
 	for (int i = 0; i < w->npeers; i++)

@@ -15,8 +15,10 @@
 #include "lock/worker_lock.h"
 
 #define PUBLISH_US		INT64CONST(50000)
-#define SHOW_AFTER_US	INT64CONST(30000)	/* a request that is not parked may be about to be granted */
-#define QUEUE_OLD_US	INT64CONST(3000000) /* the leader's words are not worth much any more */
+#define SHOW_AFTER_US	INT64CONST(30000)	/* a request that is not parked
+											 * may be about to be granted */
+#define QUEUE_OLD_US	INT64CONST(3000000) /* the leader's words are not
+											 * worth much any more */
 
 /* ---------- between members ---------- */
 

@@ -43,7 +43,7 @@ lock_own_renewed(Worker *w, uint64 id, uint64 loss_index)
 void
 lock_own_end_renewal(LeaseRenewal *r, NodeVerdict verdict, int64 left_us)
 {
-	NodeAnswer	answer = {.verdict = verdict, .index = (uint64) left_us};
+	NodeAnswer	answer = {.verdict = verdict,.index = (uint64) left_us};
 
 	node_answer_slot(r->procno, r->slot_xact_id, &answer, 0);
 	dlist_delete(&r->link);
@@ -65,7 +65,7 @@ lock_own_lease_renewed(Worker *w, uint64 id, uint32 ttl_ms)
 			lock_own_end_renewal(r, NODE_REFUSED, 0);
 		else
 			lock_own_end_renewal(r, NODE_COMMITTED,
-						Max(r->sent_us + (int64) ttl_ms * 1000 - node_monotonic_us(), 0));
+								 Max(r->sent_us + (int64) ttl_ms * 1000 - node_monotonic_us(), 0));
 		return;
 	}
 }

@@ -29,7 +29,8 @@
 #include "lock/worker_lock.h"
 
 #define DROPS_AT_ONCE	64
-#define ORPHAN_BIT		UINT64CONST(0x8000000000000000)	/* of a transaction id's counter */
+#define ORPHAN_BIT		UINT64CONST(0x8000000000000000) /* of a transaction id's
+														 * counter */
 #define RENEW_RETRY_US	INT64CONST(100000)
 #define CONFIRMED_RETRY_US	INT64CONST(5000)
 #define LEASE_RETRY_US	INT64CONST(300000)
@@ -120,7 +121,7 @@ static void
 propose_drops(Worker *w, const dsa_pointer *drops, int n)
 {
 	LkItem		items[DROPS_AT_ONCE];
-	LkRecord	rec = {.op = LK_OP_RELEASE, .reason = LK_RELEASED};
+	LkRecord	rec = {.op = LK_OP_RELEASE,.reason = LK_RELEASED};
 	LockOwn    *own;
 
 	memset(items, 0, sizeof(items));
@@ -216,7 +217,7 @@ is_abandoned(uint64 counter)
 static void
 propose_orphan(Worker *w, RaftXactId request, const LkItem *items, uint16 nitems)
 {
-	LkRecord	rec = {.op = LK_OP_RELEASE, .reason = LK_GIVEN_UP, .nitems = nitems};
+	LkRecord	rec = {.op = LK_OP_RELEASE,.reason = LK_GIVEN_UP,.nitems = nitems};
 	RaftXactId	xact_id = request;
 	LockOwn    *own;
 
@@ -234,7 +235,8 @@ release_orphan(Worker *w, Pending *p, uint64 index)
 	LkReader	rd;
 	LkItem	   *items;
 
-	locks.inspect_grants = true;	/* a stub of a former worker's: by the state */
+	locks.inspect_grants = true;	/* a stub of a former worker's: by the
+									 * state */
 	if (!lk_read_open(&rd, p->data->data, p->data->len))
 		return;
 	items = malloc(sizeof(LkItem) * rd.rec.nitems);
@@ -319,7 +321,11 @@ lock_own_withdrawn(Worker *w, Pending *p)
 
 		raft_buf_unref(data);
 	}
-	/* a stub may stand for a grant that is older than the transaction ids in memory */
+
+	/*
+	 * a stub may stand for a grant that is older than the transaction ids in
+	 * memory
+	 */
 	if (p->data->len == 0)
 		locks.inspect_grants = true;
 	else
@@ -414,7 +420,7 @@ static void
 look_for_gone_sessions(Worker *w)
 {
 	static uint64 *numbers = NULL;
-	Present		present = {.w = w, .incarnation = pg_atomic_read_u32(&node_shared->incarnation)};
+	Present		present = {.w = w,.incarnation = pg_atomic_read_u32(&node_shared->incarnation)};
 
 	if (numbers == NULL)
 		numbers = MemoryContextAlloc(TopMemoryContext, sizeof(uint64) * MaxBackends);

@@ -74,7 +74,8 @@ typedef struct RlogEnv
 	int			(*rename) (void *ctx, const char *from, const char *to);
 	int			(*unlink) (void *ctx, const char *path);
 	int			(*truncate) (void *ctx, int fd, uint64_t size);
-	int			(*allocate) (void *ctx, int fd, uint64_t size);	/* zeros on disk, size set */
+	int			(*allocate) (void *ctx, int fd, uint64_t size); /* zeros on disk, size
+																 * set */
 	int64_t		(*size) (void *ctx, int fd);
 	int			(*mkdir) (void *ctx, const char *path);
 	int			(*list) (void *ctx, const char *path, void (*name) (void *arg, const char *name), void *arg);
@@ -99,7 +100,11 @@ typedef struct RlogRecord
 	uint8_t		xact_id[16];
 	const void *data;
 	uint32_t	len;
-	/* called once when data is not needed any more (after the write); may be NULL */
+
+	/*
+	 * called once when data is not needed any more (after the write); may be
+	 * NULL
+	 */
 	void		(*release) (void *arg);
 	void	   *release_arg;
 } RlogRecord;
@@ -146,7 +151,8 @@ extern RlogStatus rlog_salvage(const RlogEnv *env, const char *dir, const RlogOp
 
 /* 0: voting. Survives restarts until rlog_resume_voting() is durable. */
 extern uint64_t rlog_nonvoting_until(const Rlog *log);
-extern RlogStatus rlog_resume_voting(Rlog *log);	/* queued, like the changes below */
+extern RlogStatus rlog_resume_voting(Rlog *log);	/* queued, like the
+													 * changes below */
 
 extern void rlog_close(Rlog *log);	/* no RlogIo may be out */
 
@@ -154,14 +160,18 @@ extern void rlog_close(Rlog *log);	/* no RlogIo may be out */
 
 extern const RlogIdentity *rlog_identity(const Rlog *log);
 extern uint64_t rlog_first_index(const Rlog *log);	/* 1 for a new log */
-extern uint64_t rlog_last_index(const Rlog *log);	/* appended, not nec. durable */
+extern uint64_t rlog_last_index(const Rlog *log);	/* appended, not nec.
+													 * durable */
 extern uint64_t rlog_durable_index(const Rlog *log);	/* of those, on disk */
 extern uint64_t rlog_prev_term(const Rlog *log);	/* term of first_index - 1 */
-extern uint64_t rlog_bytes(const Rlog *log);		/* size of all segments in use */
+extern uint64_t rlog_bytes(const Rlog *log);	/* size of all segments in use */
+
 /* First record of the shortest end of the log, in whole segments, with that many bytes. */
 extern uint64_t rlog_tail_index(const Rlog *log, uint64_t bytes);
-extern uint64_t rlog_bytes_from(const Rlog *log, uint64_t index);	/* of segments from there on */
+extern uint64_t rlog_bytes_from(const Rlog *log, uint64_t index);	/* of segments from
+																	 * there on */
 extern size_t rlog_term_runs(const Rlog *log, const RlogTermRun **runs);
+
 /* Indexes of the records of options->watch_type, ascending. */
 extern size_t rlog_watched(const Rlog *log, const uint64_t **indexes);
 extern void rlog_hard_state(const Rlog *log, uint64_t *term, uint32_t *vote, uint64_t *commit);
@@ -172,6 +182,7 @@ extern const void *rlog_conf(const Rlog *log, size_t *len, uint64_t *index);
 /* Next index must be last_index + 1. Copies the header, references the data. */
 extern RlogStatus rlog_append(Rlog *log, const RlogRecord *record);
 extern RlogStatus rlog_truncate_suffix(Rlog *log, uint64_t from);
+
 /*
  * sync false: only remembered, written with the next synced change. Without a
  * change of term or vote nothing is synced either way. A lower term, or another
@@ -180,22 +191,26 @@ extern RlogStatus rlog_truncate_suffix(Rlog *log, uint64_t from);
 extern RlogStatus rlog_set_hard_state(Rlog *log, uint64_t term, uint32_t vote,
 									  uint64_t commit, bool sync);
 extern RlogStatus rlog_set_conf(Rlog *log, const void *conf, size_t len, uint64_t index);
+
 /*
  * The member continues without the others, under another cluster id: conf is the
  * configuration as of the last entry, all entries count as committed, and as
  * trusted. One write of the metadata: a crash leaves all of it or nothing.
  */
 extern RlogStatus rlog_force(Rlog *log, const uint8_t *cluster_id, const void *conf, size_t len);
+
 /*
  * Segments wholly below index may go: first_index is at most index afterwards.
  * Queued as the others are; files go in the next round.
  */
 extern RlogStatus rlog_truncate_prefix(Rlog *log, uint64_t index);
+
 /* Drop everything; the log then begins at index + 1, after an entry of term. */
 extern RlogStatus rlog_reset(Rlog *log, uint64_t index, uint64_t term);
 
 extern RlogIo *rlog_io_begin(Rlog *log);
 extern void rlog_io_run(RlogIo *io);
+
 /* RLOG_OK; RLOG_NO_SPACE: see above; RLOG_IO_ERROR: poisoned. Frees io. */
 extern RlogStatus rlog_io_done(Rlog *log, RlogIo *io);
 extern bool rlog_io_busy(const Rlog *log);

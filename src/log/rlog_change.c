@@ -272,8 +272,8 @@ rlog_append(Rlog *log, const RlogRecord *record)
 	step->records[step->nrecords++] = (StepRecord)
 	{
 		.record = *record,
-		.offset = offset,
-		.kind = RECORD_ENTRY,
+			.offset = offset,
+			.kind = RECORD_ENTRY,
 	};
 	step->end = segment->end;
 	step->last_index = record->index;

@@ -209,7 +209,8 @@ posix_list(void *ctx, const char *path, void (*name) (void *arg, const char *nam
 		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
 			name(arg, entry->d_name);
 	}
-	rc = -errno;				/* a list that broke off would look like lost segments */
+	rc = -errno;				/* a list that broke off would look like lost
+								 * segments */
 	closedir(dir);
 	return rc;
 }

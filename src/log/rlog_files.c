@@ -177,7 +177,8 @@ create_odd_file(RlogFiles *files, Segment *segment, const char *path)
 		rc = env->fdatasync(env->ctx, fd);
 	env->close(env->ctx, fd);
 	if (is_no_space(rc))
-		(void) env->unlink(env->ctx, temporary);	/* do not sit on what there is */
+		(void) env->unlink(env->ctx, temporary);	/* do not sit on what
+													 * there is */
 	if (rc != 0)
 		return rc;
 	return env->rename(env->ctx, temporary, path);

@@ -51,7 +51,8 @@ typedef struct Segment
 	uint64_t	end;			/* where the next record goes */
 	uint32_t	generation;		/* in its header */
 	uint32_t	count;			/* records in it */
-	uint32_t   *offsets;		/* of each; NULL: to be read from the file again */
+	uint32_t   *offsets;		/* of each; NULL: to be read from the file
+								 * again */
 	uint32_t	offsets_size;
 	int			fd;				/* pool thread; -1: not open */
 } Segment;
@@ -112,8 +113,10 @@ typedef struct RlogFiles
 	uint8_t		instance_id[16];
 	uint64_t	segment_bytes;
 	int			meta_fd;
-	int			first_copy;		/* write this one first (never the only good one) */
-	bool		mark_dirty;		/* the mark was written since meta_fd was synced */
+	int			first_copy;		/* write this one first (never the only good
+								 * one) */
+	bool		mark_dirty;		/* the mark was written since meta_fd was
+								 * synced */
 	bool		spare_ready;
 	int			spare_fd;		/* of spare.tmp, being made; -1 */
 	uint64_t	spare_done;		/* bytes of it */
@@ -142,7 +145,8 @@ struct Rlog
 	uint64_t	last_term;
 	uint64_t	durable_index;
 	uint32_t	pending_cuts;	/* STEP_META with cuts that are not done */
-	uint64_t	durable_cap;	/* while there are: durable_index is at most this */
+	uint64_t	durable_cap;	/* while there are: durable_index is at most
+								 * this */
 	uint64_t	next_seq;
 	Segment   **segments;		/* oldest first; the last one is written to */
 	size_t		nsegments;
@@ -168,13 +172,17 @@ struct Rlog
 
 extern Rlog *rlog_new(const RlogEnv *env, const char *dir, const RlogOptions *options);
 extern bool rlog_add_segment(Rlog *log, Segment *segment);
+
 /* Bookkeeping of a record that is in segment at offset. */
 extern bool rlog_note_record(Rlog *log, Segment *segment, uint64_t offset, uint64_t end,
 							 uint64_t index, uint64_t term, uint8_t type);
+
 /* Forget the entries from `from` on, in memory. */
 extern void rlog_forget_suffix(Rlog *log, uint64_t from);
+
 /* Write metadata as it is now. */
 extern bool rlog_queue_meta(Rlog *log, bool cuts);
+
 /* Keep offsets of the newest segments only. */
 extern void rlog_unload(Rlog *log);
 extern bool array_grow(void *array, size_t *size, size_t need, size_t element);
@@ -196,10 +204,12 @@ extern void file_path(const RlogFiles *files, const char *name, char *path);
 extern void segment_path(const RlogFiles *files, uint64_t seq, char *path);
 extern bool segment_name_parse(const char *name, uint64_t *seq);
 extern bool is_no_space(int rc);
+
 /* As fdatasync, but want of space comes back as SYNC_HAD_NO_SPACE. */
 extern int	file_sync(RlogFiles *files, int fd);
 extern int	segment_open(RlogFiles *files, Segment *segment);
 extern void segment_close(RlogFiles *files, Segment *segment);
+
 /* One slice of the spare (or all of it); 0 or -errno. */
 extern int	spare_work(RlogFiles *files, bool all);
 extern int	segment_create_file(RlogFiles *files, Segment *segment);
@@ -209,6 +219,7 @@ extern int	segment_drop_file(RlogFiles *files, uint64_t seq, uint64_t size);
 
 extern int	meta_write(RlogFiles *files, const uint8_t *bytes, size_t len, int *copies_done);
 extern int	mark_write(RlogFiles *files, const RlogMark *mark);
+
 /* files->meta_fd must be open. *conf is malloc'ed or NULL. */
 extern RlogStatus meta_read(RlogFiles *files, RlogMeta *meta, uint8_t **conf, RlogMark *mark,
 							bool *has_mark, char *error);
@@ -224,17 +235,21 @@ typedef struct Scan
 	uint8_t    *buffer;
 	uint64_t	buffer_start;
 	size_t		buffer_len;
-	size_t		window;			/* bytes to read at once, at most SCAN_BUFFER_BYTES */
+	size_t		window;			/* bytes to read at once, at most
+								 * SCAN_BUFFER_BYTES */
 	bool		unreadable;		/* the disk gave EIO somewhere */
 } Scan;
 
 extern bool scan_init(Scan *scan, const RlogEnv *env, int fd, uint64_t seq, uint64_t size);
 extern void scan_free(Scan *scan);
 extern void scan_forget(Scan *scan);
+
 /* len bytes at offset, len <= SCAN_BUFFER_BYTES; NULL: beyond the end */
 extern int	scan_bytes(Scan *scan, uint64_t offset, size_t len, const uint8_t **bytes);
+
 /* 1: a record header that fits; 0: none; else -errno */
 extern int	scan_header(Scan *scan, uint64_t offset, RecordHeader *header);
+
 /* 1: payload is good; 0: not; else -errno. copy may be NULL. */
 extern int	scan_payload(Scan *scan, uint64_t offset, const RecordHeader *header, uint8_t *copy);
 

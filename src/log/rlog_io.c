@@ -134,7 +134,7 @@ write_record(Writer *w, const Step *step, const StepRecord *item)
 static int
 run_write(RlogIo *io, Step *step)
 {
-	Writer		w = {.files = io->files, .at = step->start};
+	Writer		w = {.files = io->files,.at = step->start};
 	int			rc;
 
 	RLOG_ASSERT(step->kind == STEP_WRITE);
@@ -405,7 +405,7 @@ rlog_health(const Rlog *log, const char **text)
 {
 	RLOG_ASSERT((log->health == RLOG_OK) == (log->health_text[0] == '\0'));
 
-	if (text != NULL)
+	if (text !=NULL)
 		*text = log->health_text;
 	return log->health;
 }

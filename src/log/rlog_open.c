@@ -30,8 +30,10 @@ typedef struct Recovery
 	RlogMark	mark;
 	bool		has_mark;		/* and it is of the present generation */
 	RlogPosition end;
-	const char *evidence;		/* NULL: torn at worst; else why this is damage */
-	uint64_t	known_index;	/* highest index that is known to have been there */
+	const char *evidence;		/* NULL: torn at worst; else why this is
+								 * damage */
+	uint64_t	known_index;	/* highest index that is known to have been
+								 * there */
 	bool		torn;			/* there was the beginning of something */
 	char	   *error;
 } Recovery;
@@ -290,7 +292,8 @@ typedef enum Link
 {
 	LINK_CONTINUES,				/* the segment is full: see the next one */
 	LINK_ENDS,					/* the chain ends in it */
-	LINK_EMPTY,					/* no valid header: nothing was written to it yet */
+	LINK_EMPTY,					/* no valid header: nothing was written to it
+								 * yet */
 	LINK_FAILED
 } Link;
 
@@ -310,7 +313,10 @@ follow_records(Recovery *r, Segment *segment, Scan *scan, RlogStatus *status)
 		RecordHeader header;
 		int			rc;
 
-		r->end = (RlogPosition) {segment->seq, at};
+		r->end = (RlogPosition)
+		{
+			segment->seq, at
+		};
 		segment->end = at;
 		RLOG_ASSERT(at <= segment->size);
 		if (segment->size - at < RECORD_HEADER_BYTES)
@@ -509,7 +515,10 @@ follow_chain(Recovery *r)
 	RLOG_ASSERT(r->log->nsegments == 0);
 	RLOG_ASSERT(r->log->last_index + 1 == r->log->meta.first_index);
 
-	r->end = (RlogPosition) {0, 0};
+	r->end = (RlogPosition)
+	{
+		0, 0
+	};
 	while (link == LINK_CONTINUES && behind < r->list.count)
 	{
 		link = follow_segment(r, r->list.seqs[behind], &status);
@@ -720,7 +729,10 @@ rlog_open_recover(Recovery *r, bool salvage, uint64_t *damaged, char *notice)
 
 	RLOG_ASSERT(*damaged == 0);
 
-	/* it may be in the system's cache only; nothing is removed before it is safe */
+	/*
+	 * it may be in the system's cache only; nothing is removed before it is
+	 * safe
+	 */
 	if (status == RLOG_OK)
 		status = write_meta(r);
 	if (status == RLOG_OK)

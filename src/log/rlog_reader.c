@@ -43,7 +43,8 @@ struct RlogReader
 	uint64_t	at;				/* there: offset of next_index */
 	uint64_t	next_index;
 	uint32_t	generation;		/* of the record before it */
-	uint64_t	fresh_limit;	/* what is in the window was durable up to here */
+	uint64_t	fresh_limit;	/* what is in the window was durable up to
+								 * here */
 	uint8_t    *payload;
 	size_t		payload_size;
 };
@@ -204,8 +205,9 @@ walk_to(RlogReader *r, uint64_t index, RecordHeader *header)
 			return 0;
 
 		/*
-		 * Older than the record before it: it was cut off, and what should lie
-		 * here now never arrived (a write that the drive lost or misdirected).
+		 * Older than the record before it: it was cut off, and what should
+		 * lie here now never arrived (a write that the drive lost or
+		 * misdirected).
 		 */
 		if (header->generation < r->generation)
 			return 0;

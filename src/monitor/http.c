@@ -84,7 +84,8 @@ monitor_register_worker(void)
 	if (http_address == NULL || http_address[0] == '\0')
 		return;
 	jobworker_describe(&worker, "pg_quorum http", "monitor_http_main", RESTART_S);
-	worker.bgw_start_time = BgWorkerStart_ConsistentState;	/* a standby says what it is */
+	worker.bgw_start_time = BgWorkerStart_ConsistentState;	/* a standby says what
+															 * it is */
 	RegisterBackgroundWorker(&worker);
 }
 
@@ -102,7 +103,10 @@ typedef struct HttpAnswer
 static HttpAnswer
 http_plain(unsigned int status, const char *body)
 {
-	return (HttpAnswer) {status, "text/plain; charset=utf-8", psprintf("%s\n", body)};
+	return (HttpAnswer)
+	{
+		status, "text/plain; charset=utf-8", psprintf("%s\n", body)
+	};
 }
 
 /* Do sessions here read and write as they should? NULL, or why not. */
@@ -250,7 +254,7 @@ static struct MHD_Daemon *
 http_listen(void)
 {
 	struct MHD_Daemon *server;
-	struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
+	struct addrinfo hints = {.ai_socktype = SOCK_STREAM,.ai_flags = AI_PASSIVE};
 	struct addrinfo *found = NULL;
 	char		host[NODE_ADDRESS_LEN];
 	char		service[16];

@@ -26,7 +26,7 @@ http_library_load(void)
 	if ((http_lib.name = (__typeof__(&name)) dlsym(library, #name)) == NULL) \
 		return dlerror();
 	HTTP_FUNCTIONS(HTTP_FIND)
-	return NULL;
+		return NULL;
 }
 
 #else

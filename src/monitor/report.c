@@ -35,6 +35,7 @@ static Datum
 text_or_null(const char *text, bool *is_null)
 {
 	*is_null = text[0] == '\0';
+
 	return *is_null ? (Datum) 0 : CStringGetTextDatum(text);
 }
 

@@ -50,7 +50,10 @@ quorum_waits(PG_FUNCTION_ARGS)
 		values[1] = CStringGetTextDatum(quorum_wait_names[wait]);
 		values[2] = CStringGetTextDatum(waits_for[wait]);
 
-		/* a session is not woken when its entry is decided, only when it is next */
+		/*
+		 * a session is not woken when its entry is decided, only when it is
+		 * next
+		 */
 		if (wait == QUORUM_WAIT_COMMIT && node_wait_state(i) == NODE_WAIT_COMMIT_ORDER)
 		{
 			values[1] = CStringGetTextDatum("QuorumCommitOrder");

@@ -66,17 +66,33 @@ put_batch_keys(StringInfo to, const List *table_ids, uint64 snapshot_index)
 		Oid			relid = tables_oid_of(lfirst_int(lc));
 		uint64		table_key = keys_seed(lfirst_int(lc), 'T');
 
-		keys[n++] = (WsKey) {table_key, snapshot_index, false};
-		keys[n++] = (WsKey) {keys_of_member(table_key, KEYS_ANY_MEMBER), snapshot_index, false};
+		keys[n++] = (WsKey)
+		{
+			table_key, snapshot_index, false
+		};
+		keys[n++] = (WsKey)
+		{
+			keys_of_member(table_key, KEYS_ANY_MEMBER), snapshot_index, false
+		};
 		if (OidIsValid(relid) && !tables_is_asynchronous_oid(relid))
 		{
-			keys[n++] = (WsKey) {table_key, ahead, true};
-			keys[n++] = (WsKey) {keys_seed(lfirst_int(lc), 'K'), ahead, true};
+			keys[n++] = (WsKey)
+			{
+				table_key, ahead, true
+			};
+			keys[n++] = (WsKey)
+			{
+				keys_seed(lfirst_int(lc), 'K'), ahead, true
+			};
 			late = true;
 		}
 	}
-	if (late)					/* stands for the merge lock (ddl/async_settle.c) */
-		keys[n++] = (WsKey) {keys_seed(0, 'C'), ahead, false};
+	if (late)					/* stands for the merge lock
+								 * (ddl/async_settle.c) */
+		keys[n++] = (WsKey)
+	{
+		keys_seed(0, 'C'), ahead, false
+	};
 	qsort(keys, n, sizeof(WsKey), compare_keys);
 	ws_put_header(to, 0, n, ahead);
 	for (int i = 0; i < n; i++)
@@ -96,7 +112,8 @@ quorum_async_submit(PG_FUNCTION_ARGS)
 {
 	ArrayType  *ids = PG_GETARG_ARRAYTYPE_P(2);
 	bytea	   *changes = PG_GETARG_BYTEA_PP(3);
-	uint64		snapshot_index = node_applied_index();	/* before the tables are looked at */
+	uint64		snapshot_index = node_applied_index();	/* before the tables are
+														 * looked at */
 	StringInfo	head = makeStringInfo();
 	List	   *table_ids = NIL;
 	NodePart	parts[2];
@@ -114,8 +131,14 @@ quorum_async_submit(PG_FUNCTION_ARGS)
 	ws_put_fixed(head, PG_GETARG_INT64(0), 8);
 	ws_put_fixed(head, PG_GETARG_INT64(1), 8);
 	ws_put_varint(head, VARSIZE_ANY_EXHDR(changes));
-	parts[0] = (NodePart) {head->data, head->len};
-	parts[1] = (NodePart) {VARDATA_ANY(changes), VARSIZE_ANY_EXHDR(changes)};
+	parts[0] = (NodePart)
+	{
+		head->data, head->len
+	};
+	parts[1] = (NodePart)
+	{
+		VARDATA_ANY(changes), VARSIZE_ANY_EXHDR(changes)
+	};
 	if (node_submit(node_next_xact_id(), parts, lengthof(parts), conflict_is_doomed, &answer) == NODE_COMMITTED)
 		PG_RETURN_INT64(answer.index);
 	if (answer.verdict == NODE_TOO_LARGE || answer.verdict == NODE_NO_ROOM)

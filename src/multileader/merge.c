@@ -160,7 +160,10 @@ merge_sets(const Merge *m, int column, const char *base_text, const char **resul
 		if (!same_text(in_mine, in_base) && (wins || same_text(value, in_base)))
 			value = in_mine;
 		if (value != NULL)
-			merged[n++] = (MergeElement) {element->key, value};
+			merged[n++] = (MergeElement)
+		{
+			element->key, value
+		};
 	}
 	*result = rules->join(rules->arg, column, merged, n);
 	return true;
@@ -225,7 +228,10 @@ replace_row(const Merge *m)
 {
 	m->row->values = m->change->new_values;
 	for (int i = 0; i < m->rules->ncolumns; i++)
-		m->row->written[i] = m->row->values ? m->change->timestamp : (HlcTimestamp) {0};
+		m->row->written[i] = m->row->values ? m->change->timestamp : (HlcTimestamp)
+	{
+		0
+	};
 }
 
 /* An UPDATE or INSERT meets an existing row. */

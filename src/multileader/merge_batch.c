@@ -37,7 +37,8 @@ enum
 	Anum_row_entry,
 	Anum_row_deleted,
 	Anum_row_key,
-	Anum_row_written,			/* of each column its name, zero-terminated, and an HlcTimestamp */
+	Anum_row_written,			/* of each column its name, zero-terminated,
+								 * and an HlcTimestamp */
 	Natts_row = Anum_row_written
 };
 
@@ -280,7 +281,10 @@ replay_row(RowPass *pass, RowChanges *row)
 	merge_pending(pass, row, &state);
 	pass->shown = state.values;
 
-	/* If only this row cannot be stored, the table continues showing the log row. */
+	/*
+	 * If only this row cannot be stored, the table continues showing the log
+	 * row.
+	 */
 	if (pass->nrows == 1)
 		(void) merge_try(write_shown_row, pass);
 	else
@@ -322,12 +326,19 @@ advance_log_row(RowPass *pass, const RowChanges *row, MergeValues log_row)
 			merge_conflict_reject(table, &row->changes[i], problem);
 			continue;
 		}
-		/* Written before its server was removed and joined again: timestamps were not kept for it. */
+
+		/*
+		 * Written before its server was removed and joined again: timestamps
+		 * were not kept for it.
+		 */
 		change.stale |= change.timestamp.node != entry->node_id;
 
 		/* No write is from the future, whatever the writer's clock says. */
 		if (hlc_compare(change.timestamp, entry->timestamp) > 0)
-			change.timestamp = (HlcTimestamp) {entry->timestamp.physical_us, entry->timestamp.logical, change.timestamp.node};
+			change.timestamp = (HlcTimestamp)
+		{
+			entry->timestamp.physical_us, entry->timestamp.logical, change.timestamp.node
+		};
 		merge_change(&table->rules, &state, &change, merge_conflict_record);
 	}
 	store_timestamps(pass, row, &state);
@@ -376,7 +387,10 @@ merge_row(RowPass *pass, RowChanges *row)
 	if (first)
 		delete_pending(pass, row);
 
-	/* A missing row cannot be locked: a session may have inserted and deleted it since. */
+	/*
+	 * A missing row cannot be locked: a session may have inserted and deleted
+	 * it since.
+	 */
 	if (first || pass->locked == NULL)
 		replay_row(pass, row);
 }
@@ -477,7 +491,10 @@ merge_table_changes(MergeEntry *entry, AsyncChange *changes, int count, LOCKMODE
 	for (int i = 0; i < count; i++)
 	{
 		if (i == 0 || strcmp(changes[i].key, changes[i - 1].key) != 0)
-			rows[nrows++] = (RowChanges) {async_row_id(table_id, changes[i].key), changes[i].key, &changes[i]};
+			rows[nrows++] = (RowChanges)
+		{
+			async_row_id(table_id, changes[i].key), changes[i].key, &changes[i]
+		};
 		rows[nrows - 1].nchanges++;
 	}
 	table->entry = entry;
@@ -519,7 +536,10 @@ quorum_async_merge_batch(PG_FUNCTION_ARGS)
 
 	qsort(changes, count, sizeof(AsyncChange), compare_changes);
 
-	/* now() in a CHECK constraint or a default must be the same on all members. */
+	/*
+	 * now() in a CHECK constraint or a default must be the same on all
+	 * members.
+	 */
 	compat_set_start_timestamps(entry.timestamp.physical_us, entry.timestamp.physical_us);
 	PG_TRY();
 	{
@@ -571,7 +591,10 @@ pending_rows(uint32 table_id, int *nrows)
 		if (*nrows == room)
 			rows = repalloc_huge(rows, (room *= 2) * sizeof(RowChanges));
 		if (!known)
-			rows[(*nrows)++] = (RowChanges) {row_id, pstrdup(key)};
+			rows[(*nrows)++] = (RowChanges)
+		{
+			row_id, pstrdup(key)
+		};
 	}
 	async_scan_end(&scan);
 	return rows;

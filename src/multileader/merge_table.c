@@ -50,7 +50,10 @@ merge_try(void (*function) (void *arg), void *arg)
 	if (edata == NULL)
 		return NULL;
 
-	/* The primary key is the only unique index, and the row was not there when we looked. */
+	/*
+	 * The primary key is the only unique index, and the row was not there
+	 * when we looked.
+	 */
 	if (edata->sqlerrcode == ERRCODE_UNIQUE_VIOLATION)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
@@ -71,10 +74,10 @@ merge_table_column(const MergeTable *table, const char *name, int guess)
 			return i % n;
 	for (int i = 0; i < n; i++)
 		foreach(lc, table->columns[i].former_names)
-		{
-			if (strcmp(lfirst(lc), name) == 0)
-				return i;
-		}
+	{
+		if (strcmp(lfirst(lc), name) == 0)
+			return i;
+	}
 	return -1;
 }
 

@@ -126,7 +126,10 @@ split_array(const char *str, MergeElement **elements)
 	deconstruct_array(array, TEXTOID, -1, false, TYPALIGN_INT, &values, &nulls, &n);
 	*elements = palloc_array(MergeElement, n);
 	for (int i = 0; i < n; i++)
-		(*elements)[i] = (MergeElement) {nulls[i] ? NULL : TextDatumGetCString(values[i]), ""};
+		(*elements)[i] = (MergeElement)
+	{
+		nulls[i] ? NULL : TextDatumGetCString(values[i]), ""
+	};
 	return n;
 }
 

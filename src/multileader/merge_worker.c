@@ -47,7 +47,8 @@ PG_FUNCTION_INFO_V1(quorum_async_run_as_owner);
 #define REST_MAX_MS		100
 #define RETRY_MS		1000	/* after an unexpected error */
 #define FUNCTION_MS		10000	/* limit for one call of a merge function */
-#define STEPS_PER_ROUND 16		/* of one kind, so that the others are not starved */
+#define STEPS_PER_ROUND 16		/* of one kind, so that the others are not
+								 * starved */
 #define VACUUM_CHANGES	50000
 #define RESTART_S		1
 
@@ -55,7 +56,8 @@ PG_FUNCTION_INFO_V1(quorum_async_run_as_owner);
 #define NO_RESULT		(-1)
 
 static int	step_sqlstate;		/* of the last step; 0 if it succeeded */
-static int64 unvacuumed = 0;	/* changes sent since quorum.async_change was vacuumed */
+static int64 unvacuumed = 0;	/* changes sent since quorum.async_change was
+								 * vacuumed */
 
 /* ---------- in the scheduler ---------- */
 
@@ -115,11 +117,13 @@ run_vacuum(const char *table, int64 dead_rows)
 	if (!truncate && dead_rows < VACUUM_CHANGES)
 		return dead_rows;
 	MemoryContextReset(PortalContext);
-	MemoryContextSwitchTo(PortalContext);	/* VACUUM has transactions of its own */
+	MemoryContextSwitchTo(PortalContext);	/* VACUUM has transactions of its
+											 * own */
 	parsed = raw_parser(psprintf("VACUUM (SKIP_LOCKED, PARALLEL 0, INDEX_CLEANUP on, TRUNCATE %d) %s", truncate, table),
 						RAW_PARSE_DEFAULT);
 	ExecVacuum(make_parsestate(NULL), castNode(VacuumStmt, linitial_node(RawStmt, parsed)->stmt), true);
-	return truncate;			/* an old snapshot may have prevented it: check again */
+	return truncate;			/* an old snapshot may have prevented it:
+								 * check again */
 }
 
 static int64
@@ -297,7 +301,8 @@ quorum_async_run_as_owner(PG_FUNCTION_ARGS)
 		disable_timeout(STATEMENT_TIMEOUT, false);
 	}
 	PG_END_TRY();
-	AtEOXact_GUC(false, saved.nest_level);	/* takes back a SET in the function */
+	AtEOXact_GUC(false, saved.nest_level);	/* takes back a SET in the
+											 * function */
 	saved.nest_level = NewGUCNestLevel();
 	ownsql_end(&saved);
 	PG_RETURN_VOID();

@@ -39,11 +39,14 @@ raft_confs_active(const RaftConfStack *s)
 {
 	return s->confs[s->n - 1];
 }
+
 /* Takes over conf (malloc'ed) once it returns true. Room may be reserved before. */
 extern bool raft_confs_reserve(RaftConfStack *s, size_t extra);
 extern void raft_confs_push(RaftConfStack *s, RaftConf *conf);
-extern bool raft_confs_truncate(RaftConfStack *s, uint64_t from);	/* true: another one is in force */
-extern bool raft_confs_commit(RaftConfStack *s, uint64_t commit);	/* true: another one is committed */
+extern bool raft_confs_truncate(RaftConfStack *s, uint64_t from);	/* true: another one is
+																	 * in force */
+extern bool raft_confs_commit(RaftConfStack *s, uint64_t commit);	/* true: another one is
+																	 * committed */
 extern bool raft_confs_reset(RaftConfStack *s, const RaftConf *conf);	/* all gone but this one */
 
 extern bool raft_conf_is_voter(const RaftConf *conf, uint32_t id);	/* in either half */
@@ -53,6 +56,7 @@ extern bool raft_conf_is_voter(const RaftConf *conf, uint32_t id);	/* in either 
  * *target. RAFT_OK, RAFT_INVALID or RAFT_BUSY (now is joint).
  */
 extern RaftStatus raft_conf_change(const RaftConf *now, const RaftConf *target, RaftConf *next);
+
 /* The configuration behind a joint one. */
 extern void raft_conf_leave(const RaftConf *joint, RaftConf *next);
 

@@ -100,7 +100,8 @@ count_ballots(Raft *r)
 
 			/*
 			 * Same term: the vote stays (P-03). So does the timer, and in a
-			 * hurry the campaign: a member that refused may just not have noticed yet.
+			 * hurry the campaign: a member that refused may just not have
+			 * noticed yet.
 			 */
 			if (r->role == RAFT_PRECANDIDATE && r->now_us < r->hurry_until_us)
 				break;
@@ -326,7 +327,7 @@ raft_recv_prevote(Raft *r, const RaftMsg *m)
 
 	/* nothing is promised by a pre-vote, so only the term and the log count */
 	if (r->nonvoting_until != 0 || (m->term <= r->hard.term &&
-		 (r->leader != RAFT_NONE || (r->hard.vote != RAFT_NONE && r->hard.vote != m->from))) ||
+									(r->leader != RAFT_NONE || (r->hard.vote != RAFT_NONE && r->hard.vote != m->from))) ||
 		!up_to_date(r, m))
 	{
 		raft_refuse_vote(r, m);

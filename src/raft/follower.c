@@ -42,8 +42,8 @@ follower_refuse(Raft *r, const RaftMsg *m)
 	RAFT_ASSERT(!raft_log_matches(&r->log, m->index, m->log_term));
 
 	/*
-	 * Everything here with a term above the leader's cannot match, so the hint
-	 * skips all of it; the leader does the same with its side.
+	 * Everything here with a term above the leader's cannot match, so the
+	 * hint skips all of it; the leader does the same with its side.
 	 */
 	resp.type = RAFT_MSG_APPEND_RESP;
 	resp.reject = true;

@@ -170,7 +170,11 @@ raft_recv_append_resp(Raft *r, const RaftMsg *m)
 		if (r->role != RAFT_LEADER || (p = raft_peer(r, m->from)) == NULL)
 			return;
 	}
-	/* any success ends probing, and waiting for a table sync that is not needed */
+
+	/*
+	 * any success ends probing, and waiting for a table sync that is not
+	 * needed
+	 */
 	if (p->state == PROGRESS_PROBE ||
 		(p->state == PROGRESS_SNAPSHOT && p->match + 1 >= r->log.first_index))
 		progress_to_replicate(p);
@@ -255,8 +259,8 @@ raft_tick_leader(Raft *r)
 	RAFT_ASSERT(r->hard.vote == r->cfg.id);
 
 	/*
-	 * Our own disk has hung for an election timeout: heartbeats from here would
-	 * keep the cluster from finding a better leader (P-35).
+	 * Our own disk has hung for an election timeout: heartbeats from here
+	 * would keep the cluster from finding a better leader (P-35).
 	 */
 	if (raft_stalled(r) && raft_other_voters(r))
 	{

@@ -28,7 +28,8 @@ typedef struct RaftHandout
 	uint64_t	term;
 	uint64_t	index;
 	uint64_t	upto;
-	int64_t		at_us;			/* when a slow disk has had the time to write it */
+	int64_t		at_us;			/* when a slow disk has had the time to write
+								 * it */
 } RaftHandout;
 
 typedef struct RaftLog
@@ -81,6 +82,7 @@ extern void raft_log_free(RaftLog *log);
 extern bool raft_log_term(const RaftLog *log, uint64_t index, uint64_t *term);
 extern bool raft_log_matches(const RaftLog *log, uint64_t index, uint64_t term);
 extern uint64_t raft_log_last_term(const RaftLog *log);
+
 /* Largest index <= index whose term is <= term (etcd's findConflictByTerm). */
 extern uint64_t raft_log_meet(const RaftLog *log, uint64_t index, uint64_t term, uint64_t *at);
 
@@ -89,10 +91,12 @@ extern const RaftEntry *raft_log_get(const RaftLog *log, uint64_t index);
 
 /* Room for n entries, so that the appends that follow cannot fail. */
 extern bool raft_log_reserve(RaftLog *log, size_t n);
-extern void raft_log_append(RaftLog *log, const RaftEntry *e);	/* takes over the reference */
+extern void raft_log_append(RaftLog *log, const RaftEntry *e);	/* takes over the
+																 * reference */
 extern void raft_log_truncate(RaftLog *log, uint64_t from);
 extern void raft_log_compact(RaftLog *log, uint64_t first_index);
 extern void raft_log_reset(RaftLog *log, uint64_t index, uint64_t term);
+
 /* Forget the oldest entries above `bytes`, but only durable ones up to keep. */
 extern void raft_log_evict(RaftLog *log, uint64_t bytes, uint64_t keep);
 
@@ -100,6 +104,7 @@ extern void raft_log_evict(RaftLog *log, uint64_t bytes, uint64_t keep);
 extern bool raft_log_reserve_handout(RaftLog *log);
 extern void raft_log_push_handout(RaftLog *log, uint64_t term, int64_t now_us, uint64_t bytes);
 extern void raft_log_drop_handouts(RaftLog *log);
+
 /*
  * True when that hand-out was known; stable has moved then. *again: another one
  * of the same name is left, so the driver may have meant that one.

@@ -125,8 +125,8 @@ progress_rejected(Progress *p, uint64_t rejected, uint64_t meet)
 	RAFT_ASSERT(p->match < p->next);
 
 	/*
-	 * Refusals never move match (P-14): neither up, whatever they hint at, nor
-	 * down.
+	 * Refusals never move match (P-14): neither up, whatever they hint at,
+	 * nor down.
 	 */
 	if (p->state == PROGRESS_REPLICATE)
 	{

@@ -36,11 +36,14 @@ typedef struct Progress
 	ProgressState state;
 	uint64_t	match;
 	uint64_t	next;
-	uint64_t	sent_commit;	/* newest commit index that the peer should know */
-	uint64_t	sent_round;	/* newest heartbeat round sent to it */
+	uint64_t	sent_commit;	/* newest commit index that the peer should
+								 * know */
+	uint64_t	sent_round;		/* newest heartbeat round sent to it */
 	uint64_t	acked_round;	/* newest one it answered */
-	int64_t		silent_since_us;	/* sent_round > acked_round: since when it owes an answer */
-	int64_t		rtt_us;			/* of rounds, smoothed; 0 before the first answer */
+	int64_t		silent_since_us;	/* sent_round > acked_round: since when it
+									 * owes an answer */
+	int64_t		rtt_us;			/* of rounds, smoothed; 0 before the first
+								 * answer */
 	int64_t		last_contact_us;
 	uint64_t	round_goal;		/* last index when the catch-up round began */
 	int64_t		round_start_us;
@@ -55,7 +58,10 @@ typedef struct Progress
 	uint64_t	snapshot_index;
 	bool		snapshot_sent;
 
-	/* last index named by TIMEOUT_NOWs to it, void once match is above; 0: none */
+	/*
+	 * last index named by TIMEOUT_NOWs to it, void once match is above; 0:
+	 * none
+	 */
 	uint64_t	order_index;
 
 	/* removed member that has not learned it yet */
@@ -87,6 +93,7 @@ raft_order_open(const Progress *p)
 
 /* Acknowledged up to index. True when that is news. */
 extern bool progress_acked(Progress *p, uint64_t index);
+
 /*
  * An append behind `rejected` was refused; the logs may meet at `meet`. False
  * when the refusal is stale.
@@ -100,6 +107,7 @@ extern bool progress_rejected(Progress *p, uint64_t rejected, uint64_t meet);
 extern void progress_lost(Progress *p, uint64_t last);
 
 extern bool progress_window_full(const Progress *p, uint32_t max_messages, uint64_t max_bytes);
+
 /* Entries up to last, of this size, were sent (REPLICATE). */
 extern void progress_sent(Progress *p, uint64_t last, uint64_t bytes);
 

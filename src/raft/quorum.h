@@ -23,6 +23,7 @@ typedef enum RaftVerdict
 
 /* What is known of one member: its match index, last contact, read round. */
 typedef uint64_t (*RaftValueFn) (const void *arg, uint32_t id);
+
 /* 1: granted, 0: rejected, -1: not heard. */
 typedef int (*RaftBallotFn) (const void *arg, uint32_t id);
 

@@ -79,8 +79,8 @@ load_disk(Raft *r, const RaftDisk *disk)
 		return RAFT_FENCED;
 
 	/*
-	 * Never a crash on what the disk says (etcd's panics made wiped disks into
-	 * crash loops): a typed result that keeps this member out.
+	 * Never a crash on what the disk says (etcd's panics made wiped disks
+	 * into crash loops): a typed result that keeps this member out.
 	 */
 	if (disk->hard.commit > disk->last_index || !raft_conf_valid(&disk->conf) ||
 		disk->nonvoting_until > RAFT_LIMIT ||
@@ -108,9 +108,9 @@ load_disk(Raft *r, const RaftDisk *disk)
 
 	/*
 	 * What was saved as committed, applied or compacted was committed. A
-	 * configuration above the log's end came with a table sync whose reset of the
-	 * log was torn: it is still in force, and harmless, since a quorum
-	 * of it has a longer log than this member.
+	 * configuration above the log's end came with a table sync whose reset of
+	 * the log was torn: it is still in force, and harmless, since a quorum of
+	 * it has a longer log than this member.
 	 */
 	r->hard = disk->hard;
 	r->handed_hard = r->hard;
@@ -176,8 +176,8 @@ raft_create(const RaftConfig *config, const RaftDisk *disk, int64_t now_us,
 	raft_reset_election_timer(r);
 
 	/*
-	 * An earlier incarnation may have promised a leader its lease. Nothing on disk
-	 * says so, hence where leases are in use it waits one out.
+	 * An earlier incarnation may have promised a leader its lease. Nothing on
+	 * disk says so, hence where leases are in use it waits one out.
 	 */
 	r->promise_until_us = now_us;
 	if (r->cfg.lease_reads && raft_other_voters(r))
@@ -433,8 +433,8 @@ raft_append_done(Raft *r, uint64_t term, uint64_t index, int64_t now_us)
 	set_now(r, now_us);
 
 	/*
-	 * An answer from before a change of term is ignored: what it stands for is
-	 * handed out again by name, with the new term (P-17).
+	 * An answer from before a change of term is ignored: what it stands for
+	 * is handed out again by name, with the new term (P-17).
 	 */
 	if (term != r->hard.term || !raft_log_durable(&r->log, term, index, &again))
 		return;
@@ -478,8 +478,9 @@ raft_peer_down(Raft *r, uint32_t peer, int64_t now_us)
 		return;
 
 	/*
-	 * The leader's process is gone, most likely. Ask the others at once; those
-	 * that are still in contact with it refuse. A promised lease is still kept.
+	 * The leader's process is gone, most likely. Ask the others at once;
+	 * those that are still in contact with it refuse. A promised lease is
+	 * still kept.
 	 */
 	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
 	if (raft_is_promotable(r) && r->now_us >= r->promise_until_us)

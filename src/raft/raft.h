@@ -74,7 +74,8 @@ typedef struct RaftBuf
 	void	   *heap;			/* a block that was taken over, or NULL */
 } RaftBuf;
 
-extern RaftBuf *raft_buf_new(const void *data, size_t len);	/* data NULL: uninitialised */
+extern RaftBuf *raft_buf_new(const void *data, size_t len); /* data NULL:
+															 * uninitialised */
 
 /* Take a malloc'ed block over without a copy. NULL: it stays the caller's. */
 extern RaftBuf *raft_buf_take(void *heap, size_t len);
@@ -107,7 +108,8 @@ typedef struct RaftMember
 {
 	uint32_t	id;
 	bool		voter;			/* in the incoming (or only) configuration */
-	bool		voter_outgoing; /* in the outgoing half of a joint configuration */
+	bool		voter_outgoing; /* in the outgoing half of a joint
+								 * configuration */
 	bool		learner;
 	char		name[RAFT_NAME_LEN];
 	char		address[RAFT_ADDRESS_LEN];
@@ -133,7 +135,8 @@ typedef struct RaftConf
 extern RaftBuf *raft_conf_encode(const RaftConf *conf);
 extern bool raft_conf_decode(const void *data, size_t len, RaftConf *conf);
 extern const RaftMember *raft_conf_find(const RaftConf *conf, uint32_t id);
-extern bool raft_conf_valid(const RaftConf *conf);	/* sorted, flags and sizes make sense */
+extern bool raft_conf_valid(const RaftConf *conf);	/* sorted, flags and sizes
+													 * make sense */
 
 /* ---------- messages ---------- */
 
@@ -150,29 +153,35 @@ typedef enum RaftMsgType
 	RAFT_MSG_TIMEOUT_NOW,
 	RAFT_MSG_READ_INDEX,
 	RAFT_MSG_READ_INDEX_RESP,
-	RAFT_MSG_SNAPSHOT			/* what you need is compacted: get a table sync, at index or above */
+	RAFT_MSG_SNAPSHOT			/* what you need is compacted: get a table
+								 * sync, at index or above */
 } RaftMsgType;
 
 typedef struct RaftMsg
 {
 	uint8_t		type;
 	bool		reject;
-	bool		transfer;		/* VOTE: leadership transfer, ignores stickiness; APPEND_RESP:
-								 * entries acknowledged before are lost, hint is the last */
+	bool		transfer;		/* VOTE: leadership transfer, ignores
+								 * stickiness; APPEND_RESP: entries
+								 * acknowledged before are lost, hint is the
+								 * last */
 	uint32_t	from;
 	uint32_t	to;
 	uint64_t	term;
-	uint64_t	index;			/* APPEND: prev index; APPEND_RESP: match or rejected prev; votes,
-								 * TIMEOUT_NOW: last index; SNAPSHOT: last compacted */
+	uint64_t	index;			/* APPEND: prev index; APPEND_RESP: match or
+								 * rejected prev; votes, TIMEOUT_NOW: last
+								 * index; SNAPSHOT: last compacted */
 	uint64_t	log_term;		/* term of index; rejections: hint's term */
 	uint64_t	commit;
 	uint64_t	hint;			/* rejections: where to try next */
-	uint64_t	context;		/* read round / read id; APPEND: 1 if success needs no answer */
+	uint64_t	context;		/* read round / read id; APPEND: 1 if success
+								 * needs no answer */
 	RaftTimestamp timestamp;
 	uint8_t		instance[RAFT_INSTANCE_LEN];	/* sender's */
 	uint32_t	nentries;
-	RaftEntry  *entries;		/* each holds a reference to its payload. SNAPSHOT: one, type
-								 * CONF, the newest committed configuration */
+	RaftEntry  *entries;		/* each holds a reference to its payload.
+								 * SNAPSHOT: one, type CONF, the newest
+								 * committed configuration */
 } RaftMsg;
 
 extern void raft_msg_free(RaftMsg *msg);	/* frees entries, not msg itself */
@@ -197,15 +206,18 @@ typedef struct RaftConfig
 	uint8_t		instance[RAFT_INSTANCE_LEN];
 	int64_t		election_timeout_us;	/* drawn from [T, 2T) */
 	int64_t		heartbeat_interval_us;
-	uint32_t	max_message_bytes;	/* of entries in one append; one entry always fits */
+	uint32_t	max_message_bytes;	/* of entries in one append; one entry
+									 * always fits */
 	uint32_t	max_inflight_messages;
 	uint64_t	max_inflight_bytes;
 	uint64_t	max_uncommitted_bytes;
 	uint64_t	cache_bytes;	/* recent entries kept in memory */
 	uint32_t	max_apply_entries;
-	bool		lease_reads;	/* reads on the leader without a round while its lease holds;
-								 * the same on all members (a restart waits a lease out) */
-	int64_t		lease_drift_us; /* taken off the lease: how far clock rates may differ over it */
+	bool		lease_reads;	/* reads on the leader without a round while
+								 * its lease holds; the same on all members (a
+								 * restart waits a lease out) */
+	int64_t		lease_drift_us; /* taken off the lease: how far clock rates
+								 * may differ over it */
 } RaftConfig;
 
 extern void raft_config_default(RaftConfig *config);
@@ -227,16 +239,19 @@ typedef struct RaftTermRun
 typedef struct RaftDisk
 {
 	RaftHardState hard;
-	RaftConf	conf;			/* newest committed one that was saved (raft_committed_conf) */
+	RaftConf	conf;			/* newest committed one that was saved
+								 * (raft_committed_conf) */
 	uint64_t	first_index;
 	uint64_t	prev_term;		/* term of first_index - 1 */
 	uint64_t	last_index;
 	const RaftTermRun *runs;
 	size_t		nruns;
-	const RaftConf *confs;		/* the decoded payloads of all CONF entries in the log above
-								 * conf.index, ascending; .index set to the entry's index */
+	const RaftConf *confs;		/* the decoded payloads of all CONF entries in
+								 * the log above conf.index, ascending; .index
+								 * set to the entry's index */
 	size_t		nconfs;
-	uint64_t	applied;		/* 0: commit_first starts at first_index; else behind this */
+	uint64_t	applied;		/* 0: commit_first starts at first_index; else
+								 * behind this */
 
 	/*
 	 * 0, or: entries up to here were acknowledged once, and the disk has lost
@@ -259,12 +274,15 @@ typedef enum RaftStatus
 	RAFT_OK = 0,
 	RAFT_NOT_LEADER,
 	RAFT_TRANSFERRING,			/* leadership is being handed over */
-	RAFT_BUSY,					/* uncommitted size or a pending configuration change */
+	RAFT_BUSY,					/* uncommitted size or a pending configuration
+								 * change */
 	RAFT_UNKNOWN_MEMBER,
 	RAFT_INVALID,
-	RAFT_FENCED,				/* the disk contradicts what this member acknowledged */
+	RAFT_FENCED,				/* the disk contradicts what this member
+								 * acknowledged */
 	RAFT_NO_MEMORY,
-	RAFT_WRONG_INSTANCE			/* another server uses this member's id; message ignored */
+	RAFT_WRONG_INSTANCE			/* another server uses this member's id;
+								 * message ignored */
 } RaftStatus;
 
 typedef struct Raft Raft;
@@ -289,7 +307,8 @@ typedef struct RaftRead
 typedef struct RaftReady
 {
 	bool		hard_changed;
-	bool		must_sync;		/* term, vote or entries: must be durable before msgs_after */
+	bool		must_sync;		/* term, vote or entries: must be durable
+								 * before msgs_after */
 	RaftHardState hard;
 	uint64_t	truncate_from;	/* 0: no; else cut the log from here first */
 	const RaftEntry *entries;	/* to append */
@@ -298,7 +317,8 @@ typedef struct RaftReady
 	size_t		nmsgs;
 	RaftMsg    *msgs_after;
 	size_t		nmsgs_after;
-	uint64_t	append_term;	/* give these to raft_append_done() when durable */
+	uint64_t	append_term;	/* give these to raft_append_done() when
+								 * durable */
 	uint64_t	append_index;
 	bool		append_pending; /* raft_append_done() is wanted */
 	uint64_t	commit_first;	/* 0: nothing; committed and durable here */
@@ -309,13 +329,16 @@ typedef struct RaftReady
 	size_t		nreads;
 	bool		role_changed;	/* role, leader or term */
 	bool		conf_changed;	/* raft_conf() is another one */
-	bool		recovered;		/* what RaftDisk.nonvoting_until missed is here and durable */
-	bool		conf_committed; /* raft_committed_conf() is another one and durable: save it */
+	bool		recovered;		/* what RaftDisk.nonvoting_until missed is
+								 * here and durable */
+	bool		conf_committed; /* raft_committed_conf() is another one and
+								 * durable: save it */
 
 	/*
-	 * Snapshot needed: what follows in the leader's log is compacted. The driver
-	 * gets a table sync at install_index or above (asking install_from first), makes
-	 * it durable and calls raft_installed(). Set in every output until then.
+	 * Snapshot needed: what follows in the leader's log is compacted. The
+	 * driver gets a table sync at install_index or above (asking install_from
+	 * first), makes it durable and calls raft_installed(). Set in every
+	 * output until then.
 	 */
 	bool		install;
 	uint32_t	install_from;
@@ -324,8 +347,8 @@ typedef struct RaftReady
 
 	/*
 	 * After raft_installed(), where the log had no such entry: drop the whole
-	 * log, before truncate_from and entries, and continue after this one. 0: no.
-	 * conf_committed is set in the same ready; that configuration must be
+	 * log, before truncate_from and entries, and continue after this one. 0:
+	 * no. conf_committed is set in the same ready; that configuration must be
 	 * durable no later than the reset.
 	 */
 	uint64_t	reset_index;
@@ -339,12 +362,13 @@ typedef struct RaftReady
 extern RaftStatus raft_create(const RaftConfig *config, const RaftDisk *disk,
 							  int64_t now_us, uint64_t entropy, Raft **raft);
 extern void raft_free(Raft *r);
-extern void raft_set_config(Raft *r, const RaftConfig *config);	/* timeouts, sizes */
+extern void raft_set_config(Raft *r, const RaftConfig *config); /* timeouts, sizes */
 
 /* ---------- inputs ---------- */
 
 extern void raft_tick(Raft *r, int64_t now_us, uint64_t entropy);
-extern void raft_set_timestamp(Raft *r, RaftTimestamp timestamp);	/* for messages from now on */
+extern void raft_set_timestamp(Raft *r, RaftTimestamp timestamp);	/* for messages from now
+																	 * on */
 
 /* Takes over msg's entries (raft_msg_free is not needed any more). */
 extern RaftStatus raft_recv(Raft *r, RaftMsg *msg, int64_t now_us);
@@ -375,26 +399,33 @@ extern RaftStatus raft_leave_joint(Raft *r, RaftTimestamp timestamp, RaftXactId 
 extern RaftStatus raft_transfer(Raft *r, uint32_t to, int64_t now_us);
 extern uint32_t raft_transferee(const Raft *r);
 extern void raft_campaign(Raft *r, int64_t now_us);
+
 /* The connection to this peer dropped: if it leads, elect soon. */
 extern void raft_peer_down(Raft *r, uint32_t peer, int64_t now_us);
 extern void raft_peer_up(Raft *r, uint32_t peer, int64_t now_us);
+
 /* Queue to this peer is full, or drained: stop and resume sending entries. */
 extern void raft_peer_paused(Raft *r, uint32_t peer, bool paused);
+
 /*
  * Entries that a RaftLoad requested; n = 0: they are gone (compacted). References
  * to payloads are taken over, the array is not.
  */
 extern void raft_loaded(Raft *r, uint32_t peer, RaftEntry *entries, size_t n, int64_t now_us);
+
 /* Linearizable read; ends with a RaftRead of this id. */
 extern void raft_read_index(Raft *r, uint64_t id, int64_t now_us);
+
 /* The log was cut below first_index. */
 extern void raft_compacted(Raft *r, uint64_t first_index);
+
 /*
  * A table sync of the state at index is durable here; conf is the newest committed
  * configuration at that index. RAFT_INVALID: older than what is committed here.
  */
 extern RaftStatus raft_installed(Raft *r, uint64_t index, uint64_t term, const RaftConf *conf,
 								 int64_t now_us);
+
 /* Leader: the peer's driver reports the result of its table sync. */
 extern void raft_report_snapshot(Raft *r, uint32_t peer, bool ok, int64_t now_us);
 
@@ -411,11 +442,17 @@ extern uint64_t raft_term_at(const Raft *r, uint64_t index);	/* 0: not known */
 extern const RaftConf *raft_conf(const Raft *r);	/* in force */
 extern const RaftConf *raft_committed_conf(const Raft *r);
 extern bool raft_is_fenced(const Raft *r);
-extern bool raft_is_recovering(const Raft *r);	/* nonvoting_until is not reached yet */
-extern bool raft_has_quorum(const Raft *r, int64_t now_us);	/* leader: in recent contact with a majority; else: knows a leader */
+extern bool raft_is_recovering(const Raft *r);	/* nonvoting_until is not
+												 * reached yet */
+extern bool raft_has_quorum(const Raft *r, int64_t now_us); /* leader: in recent
+															 * contact with a
+															 * majority; else: knows
+															 * a leader */
 extern bool raft_is_promotable(const Raft *r);
+
 /* Leader with lease_reads: does its lease hold? Check again after a read that used it. */
 extern bool raft_lease_valid(const Raft *r, int64_t now_us);
+
 /*
  * Up to when it does, as far as is known now; 0: it does not, INT64_MAX: there is
  * no other voter. An earlier result is void as soon as a message leaves that came
@@ -423,6 +460,7 @@ extern bool raft_lease_valid(const Raft *r, int64_t now_us);
  * sending.
  */
 extern int64_t raft_lease_until(const Raft *r);
+
 /* Leader: this learner keeps up, so making it a voter costs no availability. */
 extern bool raft_caught_up(const Raft *r, uint32_t peer);
 
@@ -432,7 +470,8 @@ typedef struct RaftPeerStatus
 	uint64_t	next;
 	bool		recent_active;
 	int64_t		last_contact_us;
-	bool		replicating;	/* neither probing nor waiting for a table sync */
+	bool		replicating;	/* neither probing nor waiting for a table
+								 * sync */
 	bool		snapshot;		/* waiting for a table sync */
 	uint32_t	inflight_messages;
 	uint64_t	inflight_bytes;

@@ -19,8 +19,8 @@
 
 #define RAFT_LIMIT			((uint64_t) 1 << 62)	/* of terms and indexes */
 #define RAFT_MAX_ENTRIES	(1u << 20)	/* in one message */
-#define RAFT_ROUNDS			64			/* heartbeat rounds whose start is remembered */
-#define RAFT_OPEN_ROUNDS	4			/* read rounds in progress at a time */
+#define RAFT_ROUNDS			64	/* heartbeat rounds whose start is remembered */
+#define RAFT_OPEN_ROUNDS	4	/* read rounds in progress at a time */
 
 typedef struct RaftMsgQueue
 {
@@ -39,9 +39,12 @@ typedef struct RaftReadQueue
 /* A read that waits: at the leader for a round, elsewhere for the leader. */
 typedef struct RaftReadWait
 {
-	uint64_t	id;				/* the driver's, or the asking member's context */
-	uint32_t	from;			/* the requesting member; our id for the local driver */
-	uint64_t	round;			/* leader: 0 none yet; else: context sent, 0 not sent */
+	uint64_t	id;				/* the driver's, or the asking member's
+								 * context */
+	uint32_t	from;			/* the requesting member; our id for the local
+								 * driver */
+	uint64_t	round;			/* leader: 0 none yet; else: context sent, 0
+								 * not sent */
 	uint64_t	index;
 	int64_t		since_us;
 } RaftReadWait;
@@ -59,7 +62,7 @@ typedef struct RaftOutSet
 	RaftMsgQueue now;
 	RaftMsgQueue after;
 	RaftReadQueue reads;
-	RaftLoad    loads[RAFT_MAX_MEMBERS];
+	RaftLoad	loads[RAFT_MAX_MEMBERS];
 	size_t		nloads;
 } RaftOutSet;
 
@@ -69,7 +72,8 @@ struct Raft
 	int64_t		now_us;
 	uint64_t	rng;
 	RaftTimestamp timestamp;
-	RaftTimestamp last_timestamp;		/* newest in the log or on a message of ours */
+	RaftTimestamp last_timestamp;	/* newest in the log or on a message of
+									 * ours */
 
 	RaftHardState hard;
 	RaftHardState handed_hard;	/* as of the last output */
@@ -80,16 +84,20 @@ struct Raft
 	uint64_t	nonvoting_until;	/* recovering what the disk lost; 0: no */
 
 	RaftLog		log;
-	uint64_t	emitted;		/* committed and durable up to here was handed out */
+	uint64_t	emitted;		/* committed and durable up to here was handed
+								 * out */
 	RaftConfStack confs;
-	uint64_t	saved_conf;		/* index of the last one flagged conf_committed */
+	uint64_t	saved_conf;		/* index of the last one flagged
+								 * conf_committed */
 	bool		conf_unsaved;	/* came with a table sync */
 
 	/* elections */
 	int64_t		election_deadline_us;
-	int64_t		leader_contact_us;	/* last message from the leader of this term */
+	int64_t		leader_contact_us;	/* last message from the leader of this
+									 * term */
 	int64_t		promise_until_us;	/* a leader's lease: no votes until then */
-	int64_t		hurry_until_us; /* campaign after a lost connection, see election.c */
+	int64_t		hurry_until_us; /* campaign after a lost connection, see
+								 * election.c */
 	bool		transfer_campaign;
 	bool		self_vote;		/* our own vote is durable */
 	uint32_t	nballots;
@@ -121,7 +129,8 @@ struct Raft
 	int64_t		transfer_deadline_us;
 	bool		timeout_now_sent;	/* for the current transfer */
 	uint64_t	timeout_now_index;
-	bool		order_lost;		/* leases: a TIMEOUT_NOW may still act on a peer that is no longer tracked */
+	bool		order_lost;		/* leases: a TIMEOUT_NOW may still act on a
+								 * peer that is no longer tracked */
 	uint64_t	round;			/* newest heartbeat round; never goes back */
 	uint64_t	wide_round;		/* newest one that went to every member */
 	uint64_t	confirmed_round;
@@ -130,7 +139,8 @@ struct Raft
 
 	/* reads */
 	RaftWaitQueue waits;
-	uint64_t	forward_seq;	/* starts at random: contexts of an earlier incarnation match nothing */
+	uint64_t	forward_seq;	/* starts at random: contexts of an earlier
+								 * incarnation match nothing */
 
 	/* output */
 	RaftOutSet	sets[2];
@@ -183,7 +193,8 @@ extern void raft_send_timeout_now(Raft *r, uint32_t to);
 extern bool raft_is_instance_of(const Raft *r, uint32_t id, const uint8_t *instance);
 extern void raft_conf_activated(Raft *r);
 extern void raft_rebuild_peers(Raft *r);
-extern void raft_conf_committed_here(Raft *r);	/* leader: leave joint, step down */
+extern void raft_conf_committed_here(Raft *r);	/* leader: leave joint, step
+												 * down */
 extern void raft_retire(Raft *r);	/* leader that is no voter any more */
 
 /* ---------- readindex.c ---------- */
@@ -192,7 +203,7 @@ extern void raft_rounds_acked(Raft *r);
 extern void raft_fail_reads(Raft *r);
 extern void raft_expire_reads(Raft *r);
 extern int64_t raft_reads_deadline(const Raft *r);
-extern int64_t raft_narrow_deadline(const Raft *r);	/* ask every member then */
+extern int64_t raft_narrow_deadline(const Raft *r); /* ask every member then */
 extern void raft_recv_read_index(Raft *r, const RaftMsg *m);
 extern void raft_recv_read_index_resp(Raft *r, const RaftMsg *m);
 

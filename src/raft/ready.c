@@ -44,7 +44,8 @@ hand_out_writes(Raft *r, RaftReady *out)
 
 	/*
 	 * The commit index is written only as far as the entries are durable: so
-	 * one above the log's end, found later, means that the disk lost something.
+	 * one above the log's end, found later, means that the disk lost
+	 * something.
 	 */
 	out->hard = r->hard;
 	if (out->hard.commit > durable)

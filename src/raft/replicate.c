@@ -219,8 +219,8 @@ flush_peer(Raft *r, Progress *p)
 		;
 
 	/*
-	 * A new commit index is reported at once: sessions wait for it. Nothing but it
-	 * to say, so nothing to answer.
+	 * A new commit index is reported at once: sessions wait for it. Nothing
+	 * but it to say, so nothing to answer.
 	 */
 	if (p->state == PROGRESS_REPLICATE && p->sent_commit < r->hard.commit &&
 		p->sent_commit < p->next - 1)
@@ -353,8 +353,8 @@ raft_broadcast_heartbeat(Raft *r)
 		raft_send_heartbeat(r, p);
 
 		/*
-		 * The window has not moved since the last one: ask whether it arrived.
-		 * The refusal, if not, starts probing.
+		 * The window has not moved since the last one: ask whether it
+		 * arrived. The refusal, if not, starts probing.
 		 */
 		if (p->state == PROGRESS_REPLICATE && p->count > 0)
 		{

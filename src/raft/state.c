@@ -154,9 +154,9 @@ raft_is_promotable(const Raft *r)
 		return false;
 
 	/*
-	 * A voter that an entry takes away is needed until that entry is committed:
-	 * it may be the only one that has it (Ongaro 4.2.2). It asks the quorum of
-	 * the new configuration, without counting itself.
+	 * A voter that an entry takes away is needed until that entry is
+	 * committed: it may be the only one that has it (Ongaro 4.2.2). It asks
+	 * the quorum of the new configuration, without counting itself.
 	 */
 	for (size_t i = 0; i < r->confs.n; i++)
 		if (raft_conf_is_voter(r->confs.confs[i], r->cfg.id))
@@ -285,8 +285,9 @@ raft_abort_transfer(Raft *r)
 	r->role_changed = true;
 
 	/*
-	 * A TIMEOUT_NOW that is still on its way acts only on the log it names. One
-	 * more entry, and it is void as soon as the target has that entry (P-41).
+	 * A TIMEOUT_NOW that is still on its way acts only on the log it names.
+	 * One more entry, and it is void as soon as the target has that entry
+	 * (P-41).
 	 */
 	if (sent && r->timeout_now_index == r->log.last_index)
 	{

@@ -22,12 +22,14 @@
 #include "session/session.h"
 
 #define BUCKETS			512
-#define PLACES			8		/* of a bucket; the one claimed longest ago makes room */
+#define PLACES			8		/* of a bucket; the one claimed longest ago
+								 * makes room */
 #define MAX_COUNT		65536
 #define WAITS			20
 #define BUSY_COUNT		32		/* from this size on, a block is to last ... */
 #define BUSY_US			INT64CONST(1000000) /* ... at least so long */
-#define AHEAD_COUNT		8		/* smaller blocks are not claimed ahead of time */
+#define AHEAD_COUNT		8		/* smaller blocks are not claimed ahead of
+								 * time */
 
 typedef struct Place
 {
@@ -46,7 +48,8 @@ typedef struct Bucket
 typedef struct SharedBlocks
 {
 	pg_atomic_uint64 wait_us;	/* for the last claim that was waited for */
-	pg_atomic_uint32 ahead_seq; /* the last claim ahead of time; a hint, any session writes */
+	pg_atomic_uint32 ahead_seq; /* the last claim ahead of time; a hint, any
+								 * session writes */
 	pg_atomic_uint64 ahead_sent_us;
 	Bucket		buckets[BUCKETS];
 } SharedBlocks;

@@ -18,7 +18,8 @@
 typedef struct SequenceBlock
 {
 	Oid			seq;
-	Oid			storage;		/* relfilenode: RESTART gives a sequence another one */
+	Oid			storage;		/* relfilenode: RESTART gives a sequence
+								 * another one */
 	int64		first;
 	int64		increment;
 	uint32		count;

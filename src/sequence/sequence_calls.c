@@ -53,7 +53,8 @@ static const Oid functions[] = {F_NEXTVAL, F_SETVAL_REGCLASS_INT8, F_SETVAL_REGC
 
 static bool altering_table = false;
 static bool drawn_unseen = false;	/* by ALTER TABLE */
-static bool beginning_copy = false;	/* calls are prepared, and replaced before they are made */
+static bool beginning_copy = false; /* calls are prepared, and replaced before
+									 * they are made */
 
 /* ---------- before a statement ---------- */
 

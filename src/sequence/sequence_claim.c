@@ -55,8 +55,10 @@
 PG_FUNCTION_INFO_V1(quorum_do_claim_sequence);
 PG_FUNCTION_INFO_V1(quorum_do_set_sequence);
 
-#define BLOCKS_OF_RANGE	64		/* a block is at most this part of a sequence's values */
-#define AHEAD_WAIT_US	INT64CONST(2000000) /* a claim that has not arrived by then was refused */
+#define BLOCKS_OF_RANGE	64		/* a block is at most this part of a
+								 * sequence's values */
+#define AHEAD_WAIT_US	INT64CONST(2000000) /* a claim that has not arrived by
+											 * then was refused */
 
 typedef struct Position
 {
@@ -201,7 +203,8 @@ static bool
 sequence_claim_one(Relation rel, bool wait, uint64 *index)
 {
 	FormData_pg_sequence form = definition_of(RelationGetRelid(rel));
-	uint64		snapshot_index = node_applied_index();	/* before the relation is read */
+	uint64		snapshot_index = node_applied_index();	/* before the relation
+														 * is read */
 	char	   *name = committed_name_of(rel);
 	Position	at;
 	SequenceBlock block;
@@ -254,7 +257,8 @@ sequence_await_claim_ahead(void)
 
 	while (OidIsValid(ahead_seq))
 	{
-		uint64		index = node_applied_index();	/* first: a block is added before its index */
+		uint64		index = node_applied_index();	/* first: a block is added
+													 * before its index */
 		int64		deadline_us = ahead_sent_us + AHEAD_WAIT_US;
 
 		if (sequence_blocks_added_since(ahead_seq, ahead_sent_us) || node_monotonic_us() >= deadline_us)
@@ -288,7 +292,8 @@ sequence_renew_storage(Relation rel)
 	read_position(rel, &at);
 	ResetSequence(RelationGetRelid(rel));
 	CommandCounterIncrement();
-	ownsql_begin(&saved);		/* nextval() needs fewer privileges than setval() */
+	ownsql_begin(&saved);		/* nextval() needs fewer privileges than
+								 * setval() */
 	set_here(RelationGetRelid(rel), at.last_value, at.is_called);
 	ownsql_end(&saved);
 }
@@ -379,12 +384,19 @@ quorum_do_set_sequence(PG_FUNCTION_ARGS)
 
 	logentry_require_applying("_set_sequence");
 	none.seq = sequence_of_entry(PG_GETARG_TEXT_PP(0), PG_GETARG_INT64(1));
-	/* a trial is rolled back, which does not take back what it does to a sequence */
+
+	/*
+	 * a trial is rolled back, which does not take back what it does to a
+	 * sequence
+	 */
 	if (!OidIsValid(none.seq) || replication_in_trial())
 		PG_RETURN_VOID();
 	if (handover_is_registered())
 	{
-		/* an ahead session may be, too: new storage makes the change transactional */
+		/*
+		 * an ahead session may be, too: new storage makes the change
+		 * transactional
+		 */
 		LockRelationOid(none.seq, ShareRowExclusiveLock);
 		ResetSequence(none.seq);
 		CommandCounterIncrement();

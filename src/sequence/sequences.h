@@ -25,7 +25,8 @@ extern void sequences_note_table(Oid relid);
 
 extern void sequences_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
 
-extern PlannedStmt *sequences_before_utility(PlannedStmt *pstmt);	/* may return a changed copy */
+extern PlannedStmt *sequences_before_utility(PlannedStmt *pstmt);	/* may return a changed
+																	 * copy */
 extern void sequences_utility_failed(void);
 extern void sequences_after_utility(Node *stmt);
 

@@ -240,7 +240,11 @@ node_joined(char *detail)
 	strlcpy(detail, node_shared->apply_detail[0] != '\0' ? node_shared->apply_detail :
 			node_shared->status.detail, NODE_DETAIL_LEN);
 	LWLockRelease(node_shared->status_lock);
-	/* the leader may promote us before the Raft worker has ended the table sync */
+
+	/*
+	 * the leader may promote us before the Raft worker has ended the table
+	 * sync
+	 */
 	return voter && pg_atomic_read_u32(&node_shared->tablesync_wanted) == 0;
 }
 

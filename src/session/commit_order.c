@@ -157,7 +157,10 @@ node_commit_order_wait(uint64 index, bool (*doomed_check) (void))
 	int64		deadline_us = quorum_commit_timeout_ms == 0 ? 0 :
 		node_monotonic_us() + (int64) quorum_commit_timeout_ms * 1000;
 
-	/* no other process commits this entry here, so the applied index cannot pass it */
+	/*
+	 * no other process commits this entry here, so the applied index cannot
+	 * pass it
+	 */
 	NODE_ASSERT(my_slot()->state == SLOT_DECIDED && my_slot()->answer.index == index);
 	Assert(is_unapplied(index));
 
@@ -408,8 +411,8 @@ void
 node_apply_ready(uint64 applied_index)
 {
 	/*
-	 * Only ever up: when the apply worker was restarted, sessions have gone on
-	 * committing since it looked.
+	 * Only ever up: when the apply worker was restarted, sessions have gone
+	 * on committing since it looked.
 	 */
 	if (pg_atomic_read_u64(&node_shared->applied_index) < applied_index)
 	{

@@ -229,7 +229,10 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 			in_doubt = true;
 		else if (taken_back == NODE_DOOMED && node_tablesync_wanted(&least))
 		{
-			/* the table sync waits for our locks, and the verdict for the table sync */
+			/*
+			 * the table sync waits for our locks, and the verdict for the
+			 * table sync
+			 */
 			in_doubt = true;
 			strlcpy(answer->message, "this member's tables are being replaced by a table sync",
 					sizeof(answer->message));
@@ -337,7 +340,10 @@ node_request(NodeRequestKind kind, const void *data, Size len, int timeout_ms,
 	int64		deadline_us = timeout_ms > 0 ?
 		node_monotonic_us() + (int64) timeout_ms * 1000 : 0;
 
-	/* not a proposal's transaction id: node 0, so that it is never found in the log */
+	/*
+	 * not a proposal's transaction id: node 0, so that it is never found in
+	 * the log
+	 */
 	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
 	memset(answer, 0, sizeof(*answer));
 	*sqlstate = 0;
@@ -367,7 +373,7 @@ node_request(NodeRequestKind kind, const void *data, Size len, int timeout_ms,
 		*answer = slot->answer;
 		*sqlstate = slot->sqlstate;
 	}
-	node_commit_order_abandon();		/* frees the slot and the payload */
+	node_commit_order_abandon();	/* frees the slot and the payload */
 	return answer->verdict;
 }
 

@@ -43,7 +43,8 @@ typedef struct Connection
 {
 	PGconn	   *pg;				/* NULL: this place is free */
 	ResourceOwner owner;		/* closes it; NULL: none */
-	bool		released;		/* idle, for the next use; or about to be, with an unread answer */
+	bool		released;		/* idle, for the next use; or about to be,
+								 * with an unread answer */
 	char	   *conninfo;		/* in TopMemoryContext */
 } Connection;
 
@@ -126,7 +127,11 @@ conninfo_with(const NodeSqlAddress *sql, const char *options)
 	{
 		append_value(&text, "user", MEMBER_ROLE);
 		append_value(&text, "password", sql->password);
-		/* libpq 16: a party that sits on a member's port gets no password in clear */
+
+		/*
+		 * libpq 16: a party that sits on a member's port gets no password in
+		 * clear
+		 */
 		if (PQlibVersion() >= 160000)
 			append_value(&text, "require_auth", "!password,!md5");
 	}
@@ -483,7 +488,7 @@ typedef struct Task
 	PGresult   *result;			/* the last one so far */
 	const char *password;		/* of that member; NULL: need not prove itself */
 	char		nonce[33];
-	const MemberUpload *upload;	/* member_start_all(); else NULL */
+	const MemberUpload *upload; /* member_start_all(); else NULL */
 	int			part;			/* of the upload; what is sent next */
 	Size		offset;
 	bool		unsent;			/* libpq may still have some of it */
@@ -894,7 +899,7 @@ member_query_until(const char *sql, int timeout_ms, MemberEnough enough, void *a
 {
 	int			nmembers;
 	NodeSqlAddress *members = node_sql_addresses(true, &nmembers);
-	Until		until = {.enough = enough, .arg = arg};
+	Until		until = {.enough = enough,.arg = arg};
 
 	return query_members("pg_quorum", members, nmembers, NIL, sql, NULL, timeout_ms, &until, nanswers);
 }

@@ -90,7 +90,8 @@ extern void member_disconnect_named(const char *application_name);
 
 typedef struct MemberUpload
 {
-	const char *sql;			/* run for each piece of the parts, which is its bytea parameter */
+	const char *sql;			/* run for each piece of the parts, which is
+								 * its bytea parameter */
 	const NodePart *parts;
 	int			nparts;
 } MemberUpload;
@@ -132,7 +133,8 @@ extern PGconn *member_connect_to(const char *conninfo, const char *node_name,
 								 const char *password);
 extern void member_disconnect_all(void);
 extern PGresult *member_exec(PGconn *conn, const char *sql);	/* for the caller's use */
-extern bool member_is_connected(PGconn *conn);	/* an idle one: has the other side gone away? */
+extern bool member_is_connected(PGconn *conn);	/* an idle one: has the other
+												 * side gone away? */
 
 /* hooks.c: closes what this owner has. */
 extern void member_owner_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level);

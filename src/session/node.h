@@ -72,7 +72,8 @@
 #include "lib/monotonic.h"
 #include "raft/raft.h"
 
-#define NODE_COMMIT_ORDER_RING		16384	/* entries published ahead of applied */
+#define NODE_COMMIT_ORDER_RING		16384	/* entries published ahead of
+											 * applied */
 #define NODE_MAX_MEMBERS	64
 #define NODE_NAME_LEN		64
 #define NODE_ADDRESS_LEN	256
@@ -82,8 +83,10 @@
 #define REPLICATION_ORIGIN_NAME "pg_quorum"
 #define NODE_SQL_KEY_LEN	32
 #define NODE_SQL_PASSWORD_LEN 65	/* hex of a SHA-256 */
-#define NODE_REASON_LEN		160		/* why a member has stopped applying, as others see it */
-#define NODE_MESSAGE_LEN	1024	/* of an answer: names the members of a deadlock */
+#define NODE_REASON_LEN		160 /* why a member has stopped applying, as
+								 * others see it */
+#define NODE_MESSAGE_LEN	1024	/* of an answer: names the members of a
+									 * deadlock */
 
 /* ---------- settings (settings.c) ---------- */
 
@@ -116,7 +119,8 @@ extern void node_define_settings(void);
 /* ---------- start-up (called by pg_quorum.c) ---------- */
 
 extern Size node_shmem_size(void);
-extern void node_shmem_init(bool is_copy);	/* of another member's data directory */
+extern void node_shmem_init(bool is_copy);	/* of another member's data
+											 * directory */
 extern void node_register_workers(void);
 
 /* True when shared memory exists (loaded by shared_preload_libraries). */
@@ -161,15 +165,20 @@ extern bool node_takes_writes(void);
 
 /* Changes with the other members that have stopped applying; 0: there is none. */
 extern uint32 node_peers_stopped(void);
-extern char *node_describe_stopped_peers(void); /* palloc'ed; names, entries and reasons */
+extern char *node_describe_stopped_peers(void); /* palloc'ed; names, entries
+												 * and reasons */
 extern uint32 node_id(void);	/* 0 before there is a cluster */
-extern uint32 node_incarnation(void);	/* how often this server was started; 0 before that is known */
-extern void node_note_client(void); /* a statement begins: this member is not idle */
+extern uint32 node_incarnation(void);	/* how often this server was started;
+										 * 0 before that is known */
+extern void node_note_client(void); /* a statement begins: this member is not
+									 * idle */
 extern bool node_is_leader(void);
 extern bool node_is_alone(void);	/* no other member is known */
-extern int	node_member_major(const char *name);	/* its PostgreSQL; ours if it never reported */
+extern int	node_member_major(const char *name);	/* its PostgreSQL; ours if
+													 * it never reported */
 extern int	node_other_members(uint32 ids[NODE_MAX_MEMBERS]);	/* returns their number */
-extern uint64 node_known_commit_index(void);	/* may be ahead of node_commit_index() */
+extern uint64 node_known_commit_index(void);	/* may be ahead of
+												 * node_commit_index() */
 extern bool node_cluster_id(pg_uuid_t *id); /* false: none, or not known yet */
 
 /*
@@ -190,8 +199,10 @@ typedef enum NodeVerdict
 	NODE_WITHDRAWN,				/* cancelled before it was taken: 57014 */
 	NODE_UNKNOWN,				/* status unknown: 40003 */
 	NODE_TOO_LARGE,				/* 54000 */
-	NODE_NO_ROOM,				/* never posted, others' write sets take the memory: 53400 */
-	NODE_DOOMED,				/* withdrawn because doomed_check said so: 40001 */
+	NODE_NO_ROOM,				/* never posted, others' write sets take the
+								 * memory: 53400 */
+	NODE_DOOMED,				/* withdrawn because doomed_check said so:
+								 * 40001 */
 	NODE_NOT_MEMBER				/* no cluster here, or removed */
 } NodeVerdict;
 
@@ -199,13 +210,15 @@ typedef struct NodeAnswer
 {
 	NodeVerdict verdict;
 	uint64		index;			/* NODE_COMMITTED: our entry */
-	RaftTimestamp timestamp;			/* NODE_COMMITTED: the leader's HLC */
-	uint64		rows_index;		/* NODE_COMMITTED: rows as of index are those as of here */
+	RaftTimestamp timestamp;	/* NODE_COMMITTED: the leader's HLC */
+	uint64		rows_index;		/* NODE_COMMITTED: rows as of index are those
+								 * as of here */
 	/* NODE_REFUSED: */
 	uint64		conflict_key;	/* 0: snapshot index older than the map covers */
 	uint64		conflict_index; /* the winner */
 	uint32		conflict_node;	/* where the winner came from, 0 unknown */
-	char		message[NODE_MESSAGE_LEN];	/* reason, for DETAIL; may be empty */
+	char		message[NODE_MESSAGE_LEN];	/* reason, for DETAIL; may be
+											 * empty */
 } NodeAnswer;
 
 typedef struct NodePart
@@ -312,7 +325,8 @@ extern bool node_commit_order_wait(uint64 index, bool (*doomed_check) (void));
  */
 extern void node_commit_order_committing(uint64 index, TransactionId xid);
 extern void node_commit_order_done(uint64 index);
-extern void node_commit_order_passed(uint64 first, uint64 last);	/* without effect, so without a commit */
+extern void node_commit_order_passed(uint64 first, uint64 last);	/* without effect, so
+																	 * without a commit */
 
 /*
  * To determine which entries a snapshot of this server holds
@@ -322,7 +336,8 @@ extern void node_commit_order_passed(uint64 first, uint64 last);	/* without effe
  * start.
  */
 extern bool node_commit_xid(uint64 index, FullTransactionId *xid);
-extern bool node_commit_is_empty(uint64 index);	/* known to have no effect */
+extern bool node_commit_is_empty(uint64 index); /* known to have no effect */
+
 /* ... and the first entry that this transaction carries (a batch ends with index). */
 extern bool node_commit_covers(uint64 index, uint64 *first, FullTransactionId *xid);
 extern uint64 node_committing_index(void);
@@ -334,7 +349,7 @@ typedef enum NodeWaitState
 {
 	NODE_WAIT_NONE = 0,
 	NODE_WAIT_VERDICT,			/* proposed, not decided */
-	NODE_WAIT_COMMIT_ORDER				/* decided, not committed here yet */
+	NODE_WAIT_COMMIT_ORDER		/* decided, not committed here yet */
 } NodeWaitState;
 
 extern NodeWaitState node_wait_state(int procno);
@@ -366,7 +381,7 @@ typedef enum NodeXactStatus
 	NODE_XACT_STATUS_COMMITTED,
 	NODE_XACT_STATUS_ABORTED,
 	NODE_XACT_STATUS_IN_PROGRESS,
-	NODE_XACT_STATUS_EVIDENCE		/* the status log has to rule out more entries */
+	NODE_XACT_STATUS_EVIDENCE	/* the status log has to rule out more entries */
 } NodeXactStatus;
 
 /*
@@ -437,9 +452,11 @@ typedef struct NodeSqlAddress
 {
 	uint32		id;				/* set by node_sql_addresses() only */
 	char		name[NODE_NAME_LEN];	/* the member's */
-	char		host[NODE_ADDRESS_LEN]; /* a name, or the directory of a socket */
+	char		host[NODE_ADDRESS_LEN]; /* a name, or the directory of a
+										 * socket */
 	uint32		port;
-	char		password[NODE_SQL_PASSWORD_LEN];	/* of role quorum_member there */
+	char		password[NODE_SQL_PASSWORD_LEN];	/* of role quorum_member
+													 * there */
 } NodeSqlAddress;
 
 /* All other members, palloc'ed; port 0 where it is not known or the member not reachable. */
@@ -497,7 +514,8 @@ extern void node_tablesync_position(uint64 index, NodeTablesyncPoint *point);
 extern void node_tablesync_begun(const NodeTablesyncPoint *point);
 extern void node_tablesync_loaded(const NodeTablesyncPoint *point);
 extern void node_tablesync_done(const NodeTablesyncPoint *point);
-extern void node_tablesync_over(void);	/* given up, or done: nothing is being loaded */
+extern void node_tablesync_over(void);	/* given up, or done: nothing is being
+										 * loaded */
 
 /* After a start: was a table sync loaded up to its last transaction? */
 extern bool node_tablesync_was_loaded(NodeTablesyncPoint *point);
@@ -509,6 +527,7 @@ extern bool node_tablesync_was_loaded(NodeTablesyncPoint *point);
 extern void node_join_probe(const char *address, const char *token, bool replace,
 							NodeSqlAddress *sql);
 extern void node_join(const char *address, const char *token, bool replace);
+
 /* This server dissolved its cluster, and may join another one, whose entries count from 1, too. */
 extern void node_forget_progress(void);
 
@@ -518,7 +537,8 @@ extern void node_forget_progress(void);
  */
 extern void node_leave(void);
 extern void node_dissolve(void);
-extern bool node_joined(char *detail);	/* NODE_DETAIL_LEN: what it says meanwhile */
+extern bool node_joined(char *detail);	/* NODE_DETAIL_LEN: what it says
+										 * meanwhile */
 
 /* ---------- what the layer above hangs in ---------- */
 

@@ -80,10 +80,12 @@ typedef enum NodeRequestKind
 	NODE_REQ_APPLIED,			/* NodeAppliedRequest */
 	NODE_REQ_DISSOLVE,			/* the only member leaves */
 	NODE_REQ_PROBE,				/* identify the server at that address */
-	NODE_REQ_TABLESYNC_AT,			/* source: term and configuration of an entry */
-	NODE_REQ_TABLESYNC_BEGUN,		/* receiver: a table sync of that entry is being loaded */
-	NODE_REQ_TABLESYNC_DONE,		/* receiver: it is in the tables, durably */
-	NODE_REQ_LEASE_RENEW = 20	/* 16 bytes of a lease's id; answer.index: what is left, us */
+	NODE_REQ_TABLESYNC_AT,		/* source: term and configuration of an entry */
+	NODE_REQ_TABLESYNC_BEGUN,	/* receiver: a table sync of that entry is
+								 * being loaded */
+	NODE_REQ_TABLESYNC_DONE,	/* receiver: it is in the tables, durably */
+	NODE_REQ_LEASE_RENEW = 20	/* 16 bytes of a lease's id; answer.index:
+								 * what is left, us */
 } NodeRequestKind;
 
 typedef struct NodeSlot
@@ -93,20 +95,26 @@ typedef struct NodeSlot
 	NodeRequestKind kind;
 	pg_atomic_uint32 queued;
 	pg_atomic_uint32 next;
-	pg_atomic_uint32 on_futex;	/* set by the session, cleared by either side (node_sleep_until) */
-	bool		applier_owns;	/* node_submit(): the session does not commit it */
-	bool		parked;			/* Raft worker: a leader has it, and lets it wait */
+	pg_atomic_uint32 on_futex;	/* set by the session, cleared by either side
+								 * (node_sleep_until) */
+	bool		applier_owns;	/* node_submit(): the session does not commit
+								 * it */
+	bool		parked;			/* Raft worker: a leader has it, and lets it
+								 * wait */
 	int64		posted_us;		/* node_monotonic_us() */
 	RaftXactId	xact_id;
-	uint64		open_counter;	/* id of the session's open transaction; 0 none. Session, under mutex */
+	uint64		open_counter;	/* id of the session's open transaction; 0
+								 * none. Session, under mutex */
 	char		open_role[NAMEDATALEN]; /* and whose it is */
 	Size		len;
 	Oid			role;			/* that has logged in, for its quota */
 	dsa_pointer large;			/* InvalidDsaPointer: payload is in small[] */
 	NodeAnswer	answer;
 	int			sqlstate;		/* requests: 0 fine, else error */
-	uint64		wait_index;		/* waits for this to be applied; 0 no. wait_lock */
-	uint32		wait_prev;		/* procnos of the list, or NODE_STACK_END. wait_lock */
+	uint64		wait_index;		/* waits for this to be applied; 0 no.
+								 * wait_lock */
+	uint32		wait_prev;		/* procnos of the list, or NODE_STACK_END.
+								 * wait_lock */
 	uint32		wait_next;
 	char		small[NODE_INLINE_SIZE];
 } NodeSlot;
@@ -114,7 +122,8 @@ typedef struct NodeSlot
 typedef enum NodeMembership
 {
 	NODE_NONE = 0,				/* no cluster here yet */
-	NODE_STARTING,				/* there is a log; the worker has not opened it yet */
+	NODE_STARTING,				/* there is a log; the worker has not opened
+								 * it yet */
 	NODE_MEMBER,
 	NODE_REMOVED,
 	NODE_FENCED
@@ -133,7 +142,8 @@ typedef struct NodeMemberStatus
 	uint64		match_index;
 	bool		has_applied;
 	uint64		applied_index;
-	uint64		stopped_index;	/* its apply worker has stopped at this entry; 0: no */
+	uint64		stopped_index;	/* its apply worker has stopped at this entry;
+								 * 0: no */
 	char		stopped_reason[NODE_REASON_LEN];
 	TimestampTz last_contact;	/* 0: never */
 	uint64		lag_bytes;		/* of the log, committed and not applied there */
@@ -157,7 +167,8 @@ typedef struct NodeStatus
 typedef struct NodeCommit
 {
 	pg_atomic_uint64 index;
-	pg_atomic_uint64 first;		/* the transaction is that of entries first..index */
+	pg_atomic_uint64 first;		/* the transaction is that of entries
+								 * first..index */
 	pg_atomic_uint64 xid;		/* FullTransactionId */
 } NodeCommit;
 
@@ -167,62 +178,76 @@ typedef struct NodeShared
 	pg_atomic_uint32 membership;	/* NodeMembership */
 	pg_atomic_uint32 id;
 	pg_atomic_uint32 is_leader;
-	pg_atomic_uint32 incarnation;		/* 0 until the worker has counted this start */
+	pg_atomic_uint32 incarnation;	/* 0 until the worker has counted this
+									 * start */
 	pg_atomic_uint64 xact_id_counter;
 
 	/* progress */
 	pg_atomic_uint64 commit_index;
 	pg_atomic_uint64 applied_index;
-	pg_atomic_uint64 flushed_index;	/* apply worker writes */
-	pg_atomic_uint64 suspect_index;	/* apply worker sets, Raft worker clears */
-	pg_atomic_uint64 committing_index;	/* written by the next committer; 0 none */
+	pg_atomic_uint64 flushed_index; /* apply worker writes */
+	pg_atomic_uint64 suspect_index; /* apply worker sets, Raft worker clears */
+	pg_atomic_uint64 committing_index;	/* written by the next committer; 0
+										 * none */
 	pg_atomic_uint32 committing_xid;
 	pg_atomic_uint32 owner[NODE_COMMIT_ORDER_RING];
 
-	/* which transaction committed an entry here (node_commit_xid): written by the next committer */
+	/*
+	 * which transaction committed an entry here (node_commit_xid): written by
+	 * the next committer
+	 */
 	pg_atomic_uint64 start_index;	/* applied index at server start */
 	NodeCommit	commits[NODE_COMMIT_ORDER_RING];
 
 	/* sessions waiting for entries to be applied (wait.c) */
 	LWLock	   *wait_lock;
-	pg_atomic_uint64 wait_least;	/* no waiter below this; UINT64_MAX none at all */
+	pg_atomic_uint64 wait_least;	/* no waiter below this; UINT64_MAX none
+									 * at all */
 	uint32		wait_head;
 
 	/*
-	 * Raft worker writes: notify a peer as soon as this much is
-	 * applied here; UINT64_MAX: none (applied.c)
+	 * Raft worker writes: notify a peer as soon as this much is applied here;
+	 * UINT64_MAX: none (applied.c)
 	 */
 	pg_atomic_uint64 applied_wanted;
 
 	/* the core's view, for quorum.status: Raft worker writes */
-	pg_atomic_uint64 max_loop_us;	/* of the worker's loop; a restarted one continues with it */
+	pg_atomic_uint64 max_loop_us;	/* of the worker's loop; a restarted one
+									 * continues with it */
 	pg_atomic_uint64 raft_term;
 	pg_atomic_uint64 raft_commit;	/* may be ahead of commit_index */
 	pg_atomic_uint64 raft_last;
-	pg_atomic_uint32 client_seen;	/* set by sessions, cleared by the Raft worker (pacing.c) */
+	pg_atomic_uint32 client_seen;	/* set by sessions, cleared by the Raft
+									 * worker (pacing.c) */
 	pg_atomic_uint64 gathered;	/* proposals since the last round; likewise */
-	pg_atomic_uint64 gather_index;	/* Raft worker: the last entry while it gathers, else 0 */
+	pg_atomic_uint64 gather_index;	/* Raft worker: the last entry while it
+									 * gathers, else 0 */
 	pg_atomic_uint32 has_quorum;
 	pg_atomic_uint64 quorum_lost_us;	/* monotonic; 0: never had one */
-	pg_atomic_uint32 peers_stopped; /* other members that have stopped applying: a hash of ids and indexes; 0 none */
+	pg_atomic_uint32 peers_stopped; /* other members that have stopped
+									 * applying: a hash of ids and indexes; 0
+									 * none */
 
 	/*
 	 * Table syncs. tablesync_wanted and tablesync_least (the tables must be
 	 * replaced by a table sync, of an entry not below): Raft worker.
 	 * tablesync_hold (index of the table sync in progress; 0 none; the others
-	 * keep their log from there on): apply worker. The rest: Raft worker, under
-	 * status_lock.
+	 * keep their log from there on): apply worker. The rest: Raft worker,
+	 * under status_lock.
 	 */
 	pg_atomic_uint32 tablesync_wanted;
 	pg_atomic_uint64 tablesync_least;
 	pg_atomic_uint64 tablesync_hold;
 	NodeSqlAddress probed;		/* answer to NODE_REQ_PROBE */
-	uint64		tablesync_conf_index;	/* newest committed configuration, encoded */
+	uint64		tablesync_conf_index;	/* newest committed configuration,
+										 * encoded */
 	uint32		tablesync_conf_len;
 	char		tablesync_conf[RLOG_MAX_CONF];
 	/* the transaction status log (xact_status_wait.c) */
 	pg_atomic_uint64 log_first; /* Raft worker writes: the log begins there */
-	pg_atomic_uint64 archived_index;	/* maintenance worker writes: transaction ids up to here are archived */
+	pg_atomic_uint64 archived_index;	/* maintenance worker writes:
+										 * transaction ids up to here are
+										 * archived */
 	pg_atomic_uint64 archive_wanted;	/* any process that waits for more */
 	pg_atomic_uint32 maintenance_proc;
 
@@ -231,17 +256,18 @@ typedef struct NodeShared
 	pg_atomic_uint32 apply_proc;
 	pg_atomic_uint32 apply_pid;
 	pg_atomic_uint32 apply_ready;
-	pg_atomic_uint64 stopped_index; /* apply worker: it cannot apply this entry; 0 */
+	pg_atomic_uint64 stopped_index; /* apply worker: it cannot apply this
+									 * entry; 0 */
 	pg_atomic_uint64 apply_busy_index;
 	pg_atomic_uint64 apply_busy_since_us;	/* monotonic */
 
 	pg_atomic_uint32 stack_head;
-	pg_atomic_uint64 payload_bytes;	/* of large payloads in DSA, in all slots */
+	pg_atomic_uint64 payload_bytes; /* of large payloads in DSA, in all slots */
 
 	/*
 	 * How members log in here (sql_role.c). The key is drawn when the server
-	 * starts. Raft worker: the password, under status_lock, then wanted, which
-	 * counts its changes. Apply worker: set, what the role has.
+	 * starts. Raft worker: the password, under status_lock, then wanted,
+	 * which counts its changes. Apply worker: set, what the role has.
 	 */
 	uint8		sql_key[NODE_SQL_KEY_LEN];
 	char		sql_password[NODE_SQL_PASSWORD_LEN];
@@ -275,8 +301,9 @@ extern bool node_sql_role_ready(void);
 /* tablesync_state.c: the mark that says that this server's tables wait for a table sync */
 typedef enum TablesyncPhase
 {
-	TABLESYNC_WANTED = 1,			/* one of point.index or above */
-	TABLESYNC_LOADED				/* point is in the tables, if their progress says so */
+	TABLESYNC_WANTED = 1,		/* one of point.index or above */
+	TABLESYNC_LOADED			/* point is in the tables, if their progress
+								 * says so */
 } TablesyncPhase;
 
 extern bool node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point, char *error);
@@ -318,9 +345,11 @@ extern NodeVerdict node_request_held(NodeRequestKind kind, const void *data, Siz
 typedef struct NodeXactStatusRequest
 {
 	RaftXactId	xact_id;
-	uint64		absent_upto;	/* the status log says: in none of the entries up to here */
+	uint64		absent_upto;	/* the status log says: in none of the entries
+								 * up to here */
 	bool		looked;			/* the local status log was searched */
-	bool		decide;			/* abort it, if its session has not proposed it yet */
+	bool		decide;			/* abort it, if its session has not proposed
+								 * it yet */
 	bool		may_abort;		/* if its origin does not answer, too */
 } NodeXactStatusRequest;
 

@@ -71,7 +71,10 @@ sleep_on_futex(uint64 ticket)
 #ifdef __linux__
 	struct timespec until;
 
-	/* the one clock that a wait under a bit knows, and it takes a point in time */
+	/*
+	 * the one clock that a wait under a bit knows, and it takes a point in
+	 * time
+	 */
 	clock_gettime(CLOCK_MONOTONIC, &until);
 	until.tv_nsec += FUTEX_NS;
 	if (until.tv_nsec >= 1000000000)

@@ -19,16 +19,21 @@
 
 typedef struct NodeReport
 {
-	uint32		server_version; /* server_version_num; 0: the member does not report */
+	uint32		server_version; /* server_version_num; 0: the member does not
+								 * report */
 	uint32		sends_clear_text;	/* beyond this machine, and without TLS */
 	uint32		clock_fenced;
-	int64		clock_offset_us;	/* the other members' clocks minus its own, the median */
-	uint64		disk_free;		/* of the fullest file system that it writes to, bytes */
+	int64		clock_offset_us;	/* the other members' clocks minus its
+									 * own, the median */
+	uint64		disk_free;		/* of the fullest file system that it writes
+								 * to, bytes */
 	uint64		disk_size;
 	uint64		certificate_expires;	/* seconds since 1970; 0: none in use */
 	uint64		commits;		/* by its own sessions, since its start */
-	uint64		conflicts;		/* of these, refused or aborted in favour of others */
-	uint64		copied_bytes;	/* of tables that it gets from another member now */
+	uint64		conflicts;		/* of these, refused or aborted in favour of
+								 * others */
+	uint64		copied_bytes;	/* of tables that it gets from another member
+								 * now */
 	uint64		copy_total;
 	char		copy_phase[16]; /* empty: it gets none */
 	char		not_reached[REPORT_TEXT_LEN];	/* names of members */

@@ -126,7 +126,11 @@ node_shmem_init(bool is_copy)
 		ereport(FATAL, (errmsg("could not generate random bytes")));
 	pg_atomic_init_u64(&node_shared->payload_bytes, 0);
 	ConditionVariableInit(&node_shared->status_cv);
-	/* the initial state, until the worker sets it; on a standby the worker never runs */
+
+	/*
+	 * the initial state, until the worker sets it; on a standby the worker
+	 * never runs
+	 */
 	if (pg_atomic_read_u32(&node_shared->membership) == NODE_FENCED)
 	{
 		strlcpy(node_shared->status.role, "stopped", sizeof(node_shared->status.role));

@@ -20,13 +20,15 @@ typedef enum StatCounter
 	STAT_COMMITS,				/* committed here by their own session */
 	STAT_PROPOSED_BYTES,		/* payload of all proposals */
 	STAT_REFUSED,				/* certification conflicts */
-	STAT_REFUSED_TOO_OLD,		/* of these: snapshot index older than the map covers */
+	STAT_REFUSED_TOO_OLD,		/* of these: snapshot index older than the map
+								 * covers */
 	STAT_UNKNOWN,				/* 40003 */
 	STAT_UNAVAILABLE,			/* 55000, certainly not appended */
 	STAT_WITHDRAWN,				/* cancelled before it was taken */
 	STAT_DOOMED,				/* aborted in favour of an earlier entry */
 	STAT_VERDICT_WAIT_US,		/* time between proposal and verdict */
-	STAT_ORDER_WAITS,			/* commits that had to wait for earlier entries */
+	STAT_ORDER_WAITS,			/* commits that had to wait for earlier
+								 * entries */
 	STAT_ORDER_WAIT_US,
 	STAT_DEFECTS,				/* decided here, but aborted */
 

@@ -59,7 +59,7 @@ typedef struct TablesyncFile
 bool
 node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point, char *error)
 {
-	TablesyncFile  *file = calloc(1, sizeof(TablesyncFile));
+	TablesyncFile *file = calloc(1, sizeof(TablesyncFile));
 	bool		good;
 
 	if (file == NULL)
@@ -89,7 +89,7 @@ node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point,
 bool
 node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point, char *error)
 {
-	TablesyncFile  *file = calloc(1, sizeof(TablesyncFile));
+	TablesyncFile *file = calloc(1, sizeof(TablesyncFile));
 	Size		len = 0;
 	SmallFileResult result = SMALL_FILE_DAMAGED;
 

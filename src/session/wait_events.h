@@ -14,7 +14,8 @@
 typedef enum QuorumWait
 {
 	QUORUM_WAIT_OTHER,			/* PostgreSQL's "Extension" */
-	QUORUM_WAIT_COMMIT,			/* the majority, then the commit order: quorum.waits shows which */
+	QUORUM_WAIT_COMMIT,			/* the majority, then the commit order:
+								 * quorum.waits shows which */
 	QUORUM_WAIT_APPLY,
 	QUORUM_WAIT_MEMBERS_APPLY,
 	QUORUM_WAIT_READ_INDEX,

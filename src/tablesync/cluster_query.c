@@ -49,7 +49,8 @@ PG_FUNCTION_INFO_V1(quorum_cluster_query_run);
 #define UNREACHABLE_US		(3 * USECS_PER_SEC)
 #define NO_PROGRESS_US		(15 * USECS_PER_SEC)
 #define PREPARE_TIMEOUT_MS	15000
-#define RUN_TIMEOUT_MS		(PG_INT32_MAX / 2)	/* TCP keepalives detect a dead member */
+#define RUN_TIMEOUT_MS		(PG_INT32_MAX / 2)	/* TCP keepalives detect a
+												 * dead member */
 #define RETRY_MS			100
 
 /* While the query runs: the tables that are locked, and the barrier's index. */

@@ -67,10 +67,11 @@
 PG_FUNCTION_INFO_V1(quorum_resync_table);
 PG_FUNCTION_INFO_V1(quorum_do_resync);
 
-#define FIND_PATIENCE_US	INT64CONST(5000000)	/* until it can be reached */
+#define FIND_PATIENCE_US	INT64CONST(5000000) /* until it can be reached */
 #define SOURCE_PAUSE_MS		50
 #define LOCK_TIMEOUT		"10s"	/* local sessions that hold rows */
-#define HERE_PATIENCE_US	INT64CONST(60000000)	/* until the apply worker takes a request */
+#define HERE_PATIENCE_US	INT64CONST(60000000)	/* until the apply worker
+													 * takes a request */
 #define MESSAGE_LEN			512
 
 /* ---------- a request of a session here, where the log does not get to ---------- */
@@ -78,7 +79,7 @@ PG_FUNCTION_INFO_V1(quorum_do_resync);
 typedef enum HereState
 {
 	HERE_NONE,
-	HERE_REQUESTED,					/* session */
+	HERE_REQUESTED,				/* session */
 	HERE_WORKING,				/* apply worker */
 	HERE_DONE					/* apply worker; the session makes NONE of it */
 } HereState;
@@ -92,7 +93,8 @@ typedef struct ResyncShared
 {
 	slock_t		mutex;
 	HereState	state;
-	uint64		request;		/* a counter, so that a session cannot take another's answer */
+	uint64		request;		/* a counter, so that a session cannot take
+								 * another's answer */
 	uint32		table_id;
 	uint32		source;
 	bool		stopped;
@@ -343,10 +345,10 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
 	repair_remember(table_id, index, good ? *until : 0, good, message);
 	ereport(LOG,
 			((good ?
-			 errmsg("pg_quorum: replicated table \"%s\" is made the same as the others': %s",
-					get_rel_name(tables_oid_of(table_id)), message) :
-			 errmsg("pg_quorum: replicated table \"%s\" could not be made the same as the others': %s",
-					get_rel_name(tables_oid_of(table_id)), message)),
+			  errmsg("pg_quorum: replicated table \"%s\" is made the same as the others': %s",
+					 get_rel_name(tables_oid_of(table_id)), message) :
+			  errmsg("pg_quorum: replicated table \"%s\" could not be made the same as the others': %s",
+					 get_rel_name(tables_oid_of(table_id)), message)),
 			 errhidecontext(true)));
 	return good;
 }
@@ -702,7 +704,10 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 
 	if (is_stopped_here())
 	{
-		/* the log continues elsewhere: what can be repaired from here is this member */
+		/*
+		 * the log continues elsewhere: what can be repaired from here is this
+		 * member
+		 */
 		if (list_length(targets) != 1 || strcmp(((Party *) linitial(targets))->name, quorum_node_name) != 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -80,7 +80,10 @@ stage_rows(TablesyncSource *source, const char *name, const TablesyncUnit *unit)
 	Oid			user;
 	int			context;
 
-	/* no code of users runs, and a restricted operation may not make temporary tables */
+	/*
+	 * no code of users runs, and a restricted operation may not make
+	 * temporary tables
+	 */
 	GetUserIdAndSecContext(&user, &context);
 	SetUserIdAndSecContext(user, context & ~SECURITY_RESTRICTED_OPERATION);
 	ownsql_run(psprintf("CREATE TEMP TABLE " STAGE " AS SELECT %s FROM %s WITH NO DATA",

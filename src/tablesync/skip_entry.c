@@ -76,7 +76,7 @@ orders_skip(const RlogRecord *entry, uint64 index)
 {
 	WsRecord   *record = record_buffer();
 	WsReader	rd;
-	char		text[128];
+	char text[	128];
 	unsigned long long which;
 	unsigned int node;
 

@@ -139,7 +139,8 @@ forget_former_attempt(void)
 
 		if (edata && edata->sqlerrcode != ERRCODE_FEATURE_NOT_SUPPORTED)
 			ReThrowError(edata);
-		if (edata)				/* a table of this server's own refers to one of them */
+		if (edata)				/* a table of this server's own refers to one
+								 * of them */
 			(void) ownsql_get_result("DO $$ DECLARE t regclass; BEGIN "
 									 "FOR t IN SELECT relid FROM quorum._tablesync_table WHERE NOT created LOOP "
 									 "EXECUTE format('DELETE FROM %s', t); END LOOP; END $$");
@@ -179,7 +180,7 @@ note_units(TablesyncSource *source)
 
 	foreach(lc, source->units)
 	{
-		TablesyncUnit  *unit = lfirst(lc);
+		TablesyncUnit *unit = lfirst(lc);
 
 		(void) ownsql_get_result(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
 										  UINT64_FORMAT ", %s)",
@@ -240,7 +241,7 @@ load_fresh(TablesyncSource *source)
 	node_apply_busy(source->point.index);
 	tablesync_run_statements(after, use_fresh, source);
 	CommandCounterIncrement();
-	tablesync_note_replacing();		/* of older snapshots some see half of it */
+	tablesync_note_replacing(); /* of older snapshots some see half of it */
 	tablesync_guard_tables(source, false);
 	(void) ownsql_get_result("DELETE FROM quorum._tablesync_table");
 	tablesync_commit(source);
@@ -277,7 +278,7 @@ tablesync_load(const NodeSqlAddress *sql, uint64 least)
 	SpinLockRelease(&tablesync_shared->mutex);
 	tablesync_show_phase(TABLESYNC_CONNECT);
 
-	tablesync_begin();					/* for the name of this server's superuser */
+	tablesync_begin();			/* for the name of this server's superuser */
 	tablesync_source_open(&source, sql);
 	tablesync_end();
 	if (tablesync_adopt(&source))

@@ -39,7 +39,7 @@ bool
 tablesync_adopt(TablesyncSource *source)
 {
 	NodeTablesyncPoint point = {.index = node_applied_index()};
-	MemberRows  *rows;
+	MemberRows *rows;
 
 	if (point.index == 0 || !node_tablesync_may_adopt())
 		return false;

@@ -51,7 +51,7 @@
 typedef struct Replacement
 {
 	const TablesyncSource *source;
-	List	   *recreate;			/* numbers of tables to be made (again) */
+	List	   *recreate;		/* numbers of tables to be made (again) */
 	List	   *swaps;			/* of Swap */
 } Replacement;
 
@@ -298,7 +298,7 @@ load_units(Replacement *plan, bool recreate)
 void
 tablesync_replace(TablesyncSource *source)
 {
-	Replacement		plan = {.source = source};
+	Replacement plan = {.source = source};
 	List	   *to_drop = NIL;
 	List	   *before;
 	List	   *after;
@@ -316,7 +316,10 @@ tablesync_replace(TablesyncSource *source)
 	tablesync_show_phase(TABLESYNC_DATA);
 	load_units(&plan, false);
 
-	/* from here on sessions that hold what is needed have to go (apply_conflict.c) */
+	/*
+	 * from here on sessions that hold what is needed have to go
+	 * (apply_conflict.c)
+	 */
 	node_apply_busy(source->point.index);
 	tablesync_note_replacing();
 	drop_tables(to_drop, false);

@@ -115,16 +115,16 @@ check_version(const TablesyncSource *source)
 static void
 check_extensions(const TablesyncSource *source)
 {
-	MemberRows  *rows = member_query(source->conn,
-								   "SELECT DISTINCT e.extname FROM ("
-								   "SELECT 'pg_type'::regclass, coalesce(nullif(t.typelem, 0), t.oid) FROM quorum._tablesync_relation r "
-								   "JOIN pg_attribute a ON a.attrelid = r.relid AND a.attnum > 0 AND NOT a.attisdropped "
-								   "JOIN pg_type t ON t.oid = a.atttypid "
-								   "UNION ALL SELECT 'pg_opclass'::regclass, unnest(i.indclass) FROM quorum._tablesync_relation r "
-								   "JOIN pg_index i ON i.indrelid = r.relid) used(class, id) "
-								   "JOIN pg_depend d ON d.classid = used.class AND d.objid = used.id AND d.deptype = 'e' "
-								   "JOIN pg_extension e ON d.refclassid = 'pg_extension'::regclass AND e.oid = d.refobjid "
-								   "WHERE e.extname <> 'pg_quorum' ORDER BY 1");
+	MemberRows *rows = member_query(source->conn,
+									"SELECT DISTINCT e.extname FROM ("
+									"SELECT 'pg_type'::regclass, coalesce(nullif(t.typelem, 0), t.oid) FROM quorum._tablesync_relation r "
+									"JOIN pg_attribute a ON a.attrelid = r.relid AND a.attnum > 0 AND NOT a.attisdropped "
+									"JOIN pg_type t ON t.oid = a.atttypid "
+									"UNION ALL SELECT 'pg_opclass'::regclass, unnest(i.indclass) FROM quorum._tablesync_relation r "
+									"JOIN pg_index i ON i.indrelid = r.relid) used(class, id) "
+									"JOIN pg_depend d ON d.classid = used.class AND d.objid = used.id AND d.deptype = 'e' "
+									"JOIN pg_extension e ON d.refclassid = 'pg_extension'::regclass AND e.oid = d.refobjid "
+									"WHERE e.extname <> 'pg_quorum' ORDER BY 1");
 	StringInfoData missing;
 
 	initStringInfo(&missing);

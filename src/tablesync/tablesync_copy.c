@@ -51,7 +51,7 @@
 #include "lib/background_job.h"
 
 #define MAX_WORKERS			16
-#define RECONNECTS			20		/* in a row, without a table in between */
+#define RECONNECTS			20	/* in a row, without a table in between */
 #define RECONNECT_PAUSE_MS	500
 #define WATCH_MS			200
 
@@ -152,7 +152,8 @@ copy_source(void *to, int least, int most)
 		have += take;
 	}
 	if (copy_row_pos == copy_row_len)
-		copy_forget_row();		/* it may be a large one, and more is made of it now */
+		copy_forget_row();		/* it may be a large one, and more is made of
+								 * it now */
 	CHECK_FOR_INTERRUPTS();
 	return have;
 }
@@ -199,7 +200,11 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	copy_conn = conn;
 	copy_messages = 0;
 	copy_ended = false;
-	/* COPY only reads them: what it would check, or compute, was done where they come from */
+
+	/*
+	 * COPY only reads them: what it would check, or compute, was done where
+	 * they come from
+	 */
 	state = BeginCopyFrom(make_parsestate(NULL), apply_bulk_plain_relation(rel), NULL, NULL, false,
 						  copy_source, names, options);
 	bulk = apply_bulk_begin(rel);

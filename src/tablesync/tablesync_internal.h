@@ -42,12 +42,12 @@
 
 typedef enum TablesyncPhaseShown
 {
-	TABLESYNC_IDLE = 0,				/* none since this server started */
+	TABLESYNC_IDLE = 0,			/* none since this server started */
 	TABLESYNC_CONNECT,
 	TABLESYNC_SCHEMA,
 	TABLESYNC_DATA,
 	TABLESYNC_INDEXES,
-	TABLESYNC_LOG					/* in the tables; the log follows */
+	TABLESYNC_LOG				/* in the tables; the log follows */
 } TablesyncPhaseShown;
 
 /*
@@ -73,7 +73,8 @@ typedef struct TablesyncShared
 	pg_atomic_uint64 bytes;
 	pg_atomic_uint64 rows;
 	pg_atomic_uint32 guarded;	/* tablesync_guard.c */
-	pg_atomic_uint64 replaced_xid;	/* tablesync_stale.c; 0: none since server start */
+	pg_atomic_uint64 replaced_xid;	/* tablesync_stale.c; 0: none since server
+									 * start */
 
 	/* for copy workers, of this attempt only */
 	pg_atomic_uint32 attempt;	/* 0: stop */
@@ -135,7 +136,7 @@ typedef struct TablesyncUnit
  * repair differ only in what that relation is (README.md).
  */
 extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
-extern List *tablesync_text_array(const char *literal);	/* of char * */
+extern List *tablesync_text_array(const char *literal); /* of char * */
 extern char *tablesync_column_list(List *columns);
 
 /* Rows of quorum._tablesync_table, all of them; `holder` must stay alive meanwhile. */
@@ -172,10 +173,12 @@ extern void tablesync_bring_roles(TablesyncSource *source);
 /* What to do with statements about that relation. */
 typedef enum TablesyncUse
 {
-	TABLESYNC_CREATE,				/* run them; an error is an error */
-	TABLESYNC_COMPLETE,				/* it is here: only what it lacks (indexes, triggers) */
-	TABLESYNC_ALSO,					/* not a replicated one: run them; an error goes to the log */
-	TABLESYNC_LEAVE					/* none of ours */
+	TABLESYNC_CREATE,			/* run them; an error is an error */
+	TABLESYNC_COMPLETE,			/* it is here: only what it lacks (indexes,
+								 * triggers) */
+	TABLESYNC_ALSO,				/* not a replicated one: run them; an error
+								 * goes to the log */
+	TABLESYNC_LEAVE				/* none of ours */
 } TablesyncUse;
 
 typedef TablesyncUse (*TablesyncUseFn) (const char *schema, const char *name, void *arg);
@@ -193,7 +196,8 @@ typedef struct TablesyncRelation
 	/* roots */
 	char	   *definition;
 	char	   *fingerprint;
-	bool		here;			/* in this server, before anything is done (tablesync_check) */
+	bool		here;			/* in this server, before anything is done
+								 * (tablesync_check) */
 	char	   *owner_table;	/* of a sequence, or NULL */
 } TablesyncRelation;
 
@@ -208,7 +212,8 @@ struct TablesyncSource
 	List	   *units;			/* of TablesyncUnit, largest first */
 	List	   *excluded;		/* of char *, quoted */
 	MemberRows *sequences;		/* name, last_value, is_called */
-	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up to point */
+	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up
+								 * to point */
 };
 
 extern void tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql);

@@ -156,7 +156,7 @@ wait_until_voter(void)
 
 	while (!node_joined(detail))
 	{
-		TablesyncProgress	p;
+		TablesyncProgress p;
 		uint64		sum;
 		int64		now_us = node_monotonic_us();
 
@@ -210,7 +210,7 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 	char	   *token = PG_ARGISNULL(1) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(1));
 	bool		replace = !PG_ARGISNULL(2) && PG_GETARG_BOOL(2);
 	NodeSqlAddress sql;
-	ErrorContextCallback hider = {.previous = error_context_stack, .callback = hide_statement};
+	ErrorContextCallback hider = {.previous = error_context_stack,.callback = hide_statement};
 
 	if (token != NULL)
 		error_context_stack = &hider;

@@ -136,7 +136,7 @@ tablesync_get_progress(TablesyncProgress *p)
 char *
 tablesync_progress_text(void)
 {
-	TablesyncProgress	p;
+	TablesyncProgress p;
 
 	tablesync_get_progress(&p);
 	if (p.phase == TABLESYNC_IDLE)
@@ -154,7 +154,7 @@ quorum_join_progress(PG_FUNCTION_ARGS)
 	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	Datum		values[13];
 	bool		nulls[13] = {false};
-	TablesyncProgress	p;
+	TablesyncProgress p;
 
 	node_require_loaded();
 	InitMaterializedSRF(fcinfo, 0);

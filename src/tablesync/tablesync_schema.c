@@ -47,7 +47,8 @@
 #include "tablesync/tablesync_internal.h"
 
 #define DUMP_ERROR_FILE		NODE_DIRECTORY "/dump.err"
-#define MAX_COMMAND			120000	/* bytes; the kernel's limit of one argument is 128 KB */
+#define MAX_COMMAND			120000	/* bytes; the kernel's limit of one
+									 * argument is 128 KB */
 
 /* ---------- running pg_dump ---------- */
 
@@ -128,15 +129,17 @@ dump_command(const char *conninfo, const char *section, const char *snapshot, Li
 static char *
 first_complaint(void)
 {
-	char		text[NODE_DETAIL_LEN * 2];
+	char text[	NODE_DETAIL_LEN * 2];
 	int			fd = open(DUMP_ERROR_FILE, O_RDONLY);
 	ssize_t		len = fd >= 0 ? read(fd, text, sizeof(text) - 1) : 0;
 
 	if (fd >= 0)
 		close(fd);
-	text[Max(len, 0)] = '\0';
+	text[		Max(len, 0)] = '\0';
+
 	while (len > 0 && text[len - 1] == '\n')
-		text[--len] = '\0';
+		text[	  --len] = '\0';
+
 	return pstrdup(text);
 }
 
@@ -157,12 +160,14 @@ read_all(FILE *stream)
 		len = read(fd, text.data + text.len, 65536);
 		if (len > 0)
 		{
-			text.len += len;
-			text.data[text.len] = '\0';
+			text.		len += len;
+			text.		data[text.len] = '\0';
+
 			continue;
 		}
 		if (len == 0)
 			return text.data;
+
 		if (errno != EAGAIN && errno != EINTR)
 			ereport(ERROR, (errcode_for_file_access(), errmsg("could not read from pg_dump: %m")));
 		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_EXIT_ON_PM_DEATH,
@@ -187,6 +192,7 @@ run_pg_dump(const char *command, const char *password)
 	if (stream == NULL)
 		ereport(ERROR, (errcode_for_file_access(), errmsg("could not run pg_dump: %m")));
 	text = read_all(stream);
+
 	status = ClosePipeStream(stream);
 	if (status != 0)
 	{
@@ -373,10 +379,14 @@ statement_text(const char *script, const RawStmt *raw)
 
 	if (!IsA(raw->stmt, CreateFunctionStmt) || ((CreateFunctionStmt *) raw->stmt)->replace)
 		return text;
-	/* from PostgreSQL 18 on, the text does not include the comment that precedes it */
+
+	/*
+	 * from PostgreSQL 18 on, the text does not include the comment that
+	 * precedes it
+	 */
 	create = strstr(psprintf("\n%s", text), "\nCREATE ");
 	return create == NULL ? text :
-		psprintf("CREATE OR REPLACE %s", create + strlen("\nCREATE "));
+				psprintf("CREATE OR REPLACE %s", create + strlen("\nCREATE "));
 }
 
 List *

@@ -80,7 +80,7 @@ to_uint64(const char *text)
 void
 tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql)
 {
-	MemberRows  *rows;
+	MemberRows *rows;
 
 	memset(source, 0, sizeof(*source));
 	source->sql = *sql;
@@ -89,10 +89,10 @@ tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql)
 
 	/* is it the server that it should be? */
 	rows = member_query(source->conn,
-					   "SELECT current_setting('quorum.node_name', true), "
-					   "(SELECT count(*) FROM pg_extension WHERE extname = 'pg_quorum'), "
-					   "current_setting('server_version_num')::int / 10000, version(), "
-					   "current_setting('server_encoding')");
+						"SELECT current_setting('quorum.node_name', true), "
+						"(SELECT count(*) FROM pg_extension WHERE extname = 'pg_quorum'), "
+						"current_setting('server_version_num')::int / 10000, version(), "
+						"current_setting('server_encoding')");
 	if (member_value(rows, 0, 0) == NULL || strcmp(member_value(rows, 0, 0), sql->name) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONNECTION_FAILURE),
@@ -128,7 +128,7 @@ tablesync_source_begin(TablesyncSource *source, uint64 least)
 
 		(void) member_query(source->conn, "BEGIN ISOLATION LEVEL REPEATABLE READ");
 		result = member_exec(source->conn,
-								"SELECT entry, term, conf_index, encode(conf, 'hex'), snapshot FROM quorum._tablesync_begin()");
+							 "SELECT entry, term, conf_index, encode(conf, 'hex'), snapshot FROM quorum._tablesync_begin()");
 		state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 		if (PQresultStatus(result) == PGRES_TUPLES_OK)
 		{
@@ -160,13 +160,13 @@ tablesync_source_begin(TablesyncSource *source, uint64 least)
 static void
 describe_relations(TablesyncSource *source)
 {
-	MemberRows  *rows = member_query(source->conn,
-								   "SELECT r.table_id, r.schema_name, r.relation_name, r.relkind, r.relid = r.root, "
-								   "CASE WHEN r.relid = r.root THEN quorum._table_definition(r.relid) END, "
-								   "CASE WHEN r.relid = r.root THEN quorum._table_fingerprint(r.relid) END, "
-								   "o.relname "
-								   "FROM quorum._tablesync_relation r LEFT JOIN pg_class o ON o.oid = r.owner_relid "
-								   "ORDER BY r.table_id, r.relid <> r.root, r.relid");
+	MemberRows *rows = member_query(source->conn,
+									"SELECT r.table_id, r.schema_name, r.relation_name, r.relkind, r.relid = r.root, "
+									"CASE WHEN r.relid = r.root THEN quorum._table_definition(r.relid) END, "
+									"CASE WHEN r.relid = r.root THEN quorum._table_fingerprint(r.relid) END, "
+									"o.relname "
+									"FROM quorum._tablesync_relation r LEFT JOIN pg_class o ON o.oid = r.owner_relid "
+									"ORDER BY r.table_id, r.relid <> r.root, r.relid");
 
 	for (int i = 0; i < rows->n; i++)
 	{
@@ -211,7 +211,7 @@ tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 
 	for (int i = 0; i < rows->n; i++)
 	{
-		TablesyncUnit  *u = palloc0(sizeof(TablesyncUnit));
+		TablesyncUnit *u = palloc0(sizeof(TablesyncUnit));
 
 		u->table_id = (uint32) to_uint64(member_value(rows, i, 0));
 		u->schema = member_value(rows, i, 1);
@@ -228,13 +228,13 @@ tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 static void
 describe_excluded(TablesyncSource *source)
 {
-	MemberRows  *rows = member_query(source->conn,
-								   "SELECT '\"' || replace(n.nspname, '\"', '\"\"') || '\".\"' || replace(c.relname, '\"', '\"\"') || '\"' "
-								   "FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace "
-								   "WHERE c.relkind IN ('r', 'p', 'S', 'v', 'm', 'f') AND c.relpersistence <> 't' "
-								   "AND n.nspname !~ '^pg_' AND n.nspname NOT IN ('information_schema', 'quorum') "
-								   "AND NOT EXISTS (SELECT FROM quorum._tablesync_relation r WHERE r.relid = c.oid) "
-								   "AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e')");
+	MemberRows *rows = member_query(source->conn,
+									"SELECT '\"' || replace(n.nspname, '\"', '\"\"') || '\".\"' || replace(c.relname, '\"', '\"\"') || '\"' "
+									"FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace "
+									"WHERE c.relkind IN ('r', 'p', 'S', 'v', 'm', 'f') AND c.relpersistence <> 't' "
+									"AND n.nspname !~ '^pg_' AND n.nspname NOT IN ('information_schema', 'quorum') "
+									"AND NOT EXISTS (SELECT FROM quorum._tablesync_relation r WHERE r.relid = c.oid) "
+									"AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e')");
 
 	for (int i = 0; i < rows->n; i++)
 		source->excluded = lappend(source->excluded, member_value(rows, i, 0));

@@ -35,7 +35,8 @@
 #include "tablesync/tablesync_stale.h"
 #include "tables/tables.h"
 
-#define FORGET_AFTER_XIDS	(UINT64CONST(1) << 30)	/* no snapshot lives that long */
+#define FORGET_AFTER_XIDS	(UINT64CONST(1) << 30)	/* no snapshot lives that
+													 * long */
 
 void
 tablesync_note_replacing(void)

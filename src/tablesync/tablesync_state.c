@@ -29,7 +29,7 @@ static void
 load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_columns)
 {
 	StringInfoData query;
-	MemberRows  *rows;
+	MemberRows *rows;
 	ListCell   *lc;
 
 	initStringInfo(&query);
@@ -75,9 +75,9 @@ void
 tablesync_load_state(const TablesyncSource *source)
 {
 	PGconn	   *conn = source->conn;
-	MemberRows  *tables = member_query(conn,
-									 "SELECT rel::text, relid_columns, columns, relname "
-									 "FROM quorum._state_table JOIN pg_class ON oid = rel ORDER BY 1");
+	MemberRows *tables = member_query(conn,
+									  "SELECT rel::text, relid_columns, columns, relname "
+									  "FROM quorum._state_table JOIN pg_class ON oid = rel ORDER BY 1");
 
 	for (int i = 0; i < tables->n; i++)
 	{
@@ -90,7 +90,7 @@ tablesync_load_state(const TablesyncSource *source)
 			load_with_relations(conn, table, columns, relid_columns);
 		else
 		{
-			TablesyncUnit unit = {.schema = "quorum", .name = member_value(tables, i, 3), .columns = columns};
+			TablesyncUnit unit = {.schema = "quorum",.name = member_value(tables, i, 3),.columns = columns};
 
 			tablesync_copy_rows(conn, &unit, get_relname_relid(unit.name, get_namespace_oid(unit.schema, false)));
 		}

@@ -73,7 +73,8 @@ tablesync_set_sequences(const TablesyncSource *source)
 										  member_value(source->sequences, i, 1),
 										  member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
 										  quote_literal_cstr(member_value(source->sequences, i, 0))));
-	sequence_blocks_drop(InvalidOid);	/* claimed before, elsewhere in the log */
+	sequence_blocks_drop(InvalidOid);	/* claimed before, elsewhere in the
+										 * log */
 }
 
 void

@@ -51,7 +51,8 @@ PG_FUNCTION_INFO_V1(quorum_do_mark);
 #define SMALL_RANGE		50		/* rows: not divided any more */
 #define ROUNDS			4
 #define MARK_WAIT_US	INT64CONST(10000000)
-#define BUSY_ROUNDS		10		/* for tables that were just being changed as a whole */
+#define BUSY_ROUNDS		10		/* for tables that were just being changed as
+								 * a whole */
 #define BUSY_PAUSE_MS	100
 #define AWAY_US			INT64CONST(10000000)
 
@@ -62,11 +63,13 @@ typedef struct Have
 	Digest	   *ranges;			/* NULL: no digest, see problem */
 	Digest		total;
 	char	   *problem;		/* why there is none */
-	bool		missing;		/* the table is not there: that is an answer, too */
-	bool		skipped;		/* it has skipped entries: no say in what is right */
+	bool		missing;		/* the table is not there: that is an answer,
+								 * too */
+	bool		skipped;		/* it has skipped entries: no say in what is
+								 * right */
 	bool		differs;
 	List	   *different;		/* of ranges, by number */
-	char	   *repair_result;		/* of its last repair, if requested */
+	char	   *repair_result;	/* of its last repair, if requested */
 } Have;
 
 typedef struct Subject
@@ -74,7 +77,8 @@ typedef struct Subject
 	uint32		table_id;
 	Oid			relid;
 	char	   *name;
-	char	   *key;			/* "(a, b)"; NULL: the table has none, and is compared as a whole */
+	char	   *key;			/* "(a, b)"; NULL: the table has none, and is
+								 * compared as a whole */
 	char	   *key_order;		/* "a, b" */
 	char	   *key_text;		/* "a::text, b::text" */
 	int			nbounds;
@@ -120,6 +124,7 @@ make_subject(uint32 table_id, Oid relid)
 	subject->key_order = order.data;
 	subject->key = psprintf("(%s)", order.data);
 	subject->key_text = text.data;
+
 	index_close(index, AccessShareLock);
 	relation_close(rel, AccessShareLock);
 	return subject;
@@ -655,9 +660,9 @@ mark_table(const Subject *subject)
 	if (targets.len == 0)
 		return 0;
 	return logentry_submit(psprintf("SELECT quorum._mark(" UINT64_FORMAT ", ARRAY[%u], ARRAY[%s]::bigint[], "
-								   "ARRAY[%s]::int[], ARRAY[%s]::bigint[], ARRAY[%s]::text[], ARRAY[%s]::text[])",
-								   subject->index, subject->table_id, targets.data, l.tables.data,
-								   l.nodes.data, l.names.data, l.ranges.data), false);
+									"ARRAY[%s]::int[], ARRAY[%s]::bigint[], ARRAY[%s]::text[], ARRAY[%s]::text[])",
+									subject->index, subject->table_id, targets.data, l.tables.data,
+									l.nodes.data, l.names.data, l.ranges.data), false);
 }
 
 static void

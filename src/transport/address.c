@@ -35,11 +35,11 @@ parse_port(const char *text)
 
 	if (*text == '\0' || strlen(text) > 5)
 		return -1;
-	for (; *text != '\0'; text++)
+	for (; *text !='\0'; text ++)
 	{
-		if (*text < '0' || *text > '9')
+		if (*text <'0' || *text >'9')
 			return -1;
-		port = port * 10 + (*text - '0');
+		port = port * 10 + (*text -'0');
 	}
 	return port <= 65535 ? port : -1;
 }
@@ -190,7 +190,7 @@ Resolve *
 tp_resolve(Transport *tp, const char *host, int port, ResolveDone done, void *arg,
 		   const char **error)
 {
-	struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
+	struct addrinfo hints = {.ai_family = AF_UNSPEC,.ai_socktype = SOCK_STREAM};
 	Resolve    *resolve = calloc(1, sizeof(Resolve));
 	sigset_t	all;
 	sigset_t	before;

@@ -146,7 +146,7 @@ tp_conn_drop(Conn *conn, const char *why)
 		conn->tp->events.peer_lost(peer, conn, was_up, why);
 	else if (request != NULL)
 		conn->tp->events.request_lost(request, was_up, was_refused(conn) ? conn->hs.refusal :
-							 TP_REFUSED_INTERNAL, why);
+									  TP_REFUSED_INTERNAL, why);
 	else if (!was_up)
 		log_unknown_peer(conn, why);
 }
@@ -360,7 +360,7 @@ static bool
 is_members_address(const Transport *tp, const struct sockaddr_storage *addr)
 {
 	char		ip[TP_ADDRESS_LEN];
-	char		text[TP_ADDRESS_LEN];
+	char text[	TP_ADDRESS_LEN];
 
 	tp_address_format(addr, ip);
 	*strrchr(ip, ':') = '\0';
@@ -389,7 +389,10 @@ may_shake_hands(Transport *tp, const struct sockaddr_storage *addr)
 	if (tp->tls == NULL)
 		return true;
 	if (budget->since_us == 0 || now_us - budget->since_us >= 1000000)
-		*budget = (TlsBudget) {now_us, 0};
+		*budget = (TlsBudget)
+	{
+		now_us, 0
+	};
 	return budget->used++ < tp->config.max_tls_per_s;
 }
 

@@ -25,7 +25,7 @@ kind_known(uint8_t kind)
 
 FrameStatus
 tp_frame_parse(const uint8_t *buf, size_t len, size_t max_payload, Frame *frame, size_t *need,
-			const char **error)
+			   const char **error)
 {
 	uint32_t	payload_len;
 	uint32_t	crc;
@@ -74,7 +74,7 @@ tp_frame_parse(const uint8_t *buf, size_t len, size_t max_payload, Frame *frame,
 
 void
 tp_frame_header(uint8_t *header, FrameKind kind, uint8_t flags, uint8_t type, uint32_t total,
-			 const TpPart *parts, int nparts)
+				const TpPart *parts, int nparts)
 {
 	size_t		len = 0;
 	uint32_t	crc = pgq_crc32c_start();
@@ -154,7 +154,7 @@ assembly_reserve(Assembly *lane, size_t len)
 
 AssemblyStatus
 tp_assembly_add(Assembly *lane, const Frame *frame, size_t max_message, TpMessage *msg,
-			 const char **error)
+				const char **error)
 {
 	TP_ASSERT(frame->kind == FRAME_DATA);
 	TP_ASSERT(lane->open || lane->bytes == NULL);

@@ -73,11 +73,11 @@ typedef enum FrameStatus
  * length above max_payload. The result's payload points into buf.
  */
 extern FrameStatus tp_frame_parse(const uint8_t *buf, size_t len, size_t max_payload,
-							   Frame *frame, size_t *need, const char **error);
+								  Frame *frame, size_t *need, const char **error);
 
 /* Write the header of a frame whose payload is the given parts. */
 extern void tp_frame_header(uint8_t *header, FrameKind kind, uint8_t flags, uint8_t type,
-						 uint32_t total, const TpPart *parts, int nparts);
+							uint32_t total, const TpPart *parts, int nparts);
 
 /* ---------- putting messages together ---------- */
 
@@ -107,7 +107,7 @@ typedef enum AssemblyStatus
  * lies in the frame (msg->heap NULL) or in msg->heap, which the caller frees.
  */
 extern AssemblyStatus tp_assembly_add(Assembly *lane, const Frame *frame, size_t max_message,
-								   TpMessage *msg, const char **error);
+									  TpMessage *msg, const char **error);
 extern void tp_assembly_free(Assembly *lane);
 
 #endif							/* PGQ_TP_FRAME_H */

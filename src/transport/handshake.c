@@ -260,7 +260,10 @@ check_intro(const Handshake *hs, const HsLocal *local, const Intro *intro)
 	if (intro->purpose != TP_PURPOSE_PEER && intro->purpose != TP_PURPOSE_JOIN)
 		return TP_REFUSED_PROTOCOL;
 
-	/* A joining server may have no cluster; the server it contacts must be a member. */
+	/*
+	 * A joining server may have no cluster; the server it contacts must be a
+	 * member.
+	 */
 	if (!hs->initiator && id_is_zero(self->cluster_id))
 		return TP_REFUSED_NO_CLUSTER;
 	if (memcmp(intro->who.cluster_id, self->cluster_id, TP_ID_LEN) != 0 &&
@@ -284,12 +287,12 @@ compute_mac(const Handshake *hs, const HsLocal *local, bool of_initiator, uint8_
 	static const char label_a[] = "pg_quorum acceptor";
 	const char *label = of_initiator ? label_i : label_a;
 	size_t		label_len = of_initiator ? sizeof(label_i) : sizeof(label_a);
-	uint8_t		text[sizeof(label_i) + sizeof(hs->transcript)];
+	uint8_t text[sizeof(label_i) + sizeof(hs->transcript)];
 	unsigned int mac_len = 0;
 
 	TP_ASSERT(local->secret_len > 0 && local->secret_len <= TP_SECRET_MAX_BYTES);
 	memcpy(text, label, label_len); /* with its zero byte */
-	memcpy(text + label_len, hs->transcript, hs->transcript_len);
+	memcpy(text +label_len, hs->transcript, hs->transcript_len);
 	return HMAC(EVP_sha256(), local->secret, (int) local->secret_len, text,
 				label_len + hs->transcript_len, mac, &mac_len) != NULL &&
 		mac_len == HS_MAC_LEN;

@@ -85,7 +85,8 @@ struct Conn
 	/* at most one of these */
 	Peer	   *peer;
 	Request    *request;
-	uint64_t	serving;		/* request id at the responding side, 0 none yet */
+	uint64_t	serving;		/* request id at the responding side, 0 none
+								 * yet */
 
 	Handshake	hs;
 	bool		preamble_seen;
@@ -153,8 +154,8 @@ struct Peer
 	bool		down_reported;	/* since a connection last came up */
 	bool		blocked_in;
 	bool		blocked_out;
-	uint64_t	incarnation_id;		/* of its run that last connected to us ... */
-	uint64_t	former_incarnation_id; /* ... and of the one before */
+	uint64_t	incarnation_id; /* of its run that last connected to us ... */
+	uint64_t	former_incarnation_id;	/* ... and of the one before */
 	TpPeerStats stats;			/* counters and last_error only */
 };
 
@@ -261,7 +262,8 @@ struct Transport
 	TpTls	   *tls;			/* NULL: plain connections */
 
 	Conn	   *conns;
-	Conn	   *dirty;			/* to be flushed, dropped, or reported writable */
+	Conn	   *dirty;			/* to be flushed, dropped, or reported
+								 * writable */
 	Peer	   *peers;
 	Request    *requests;
 	uint64_t	next_serving;

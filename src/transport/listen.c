@@ -88,7 +88,7 @@ static void
 listen_on(Transport *tp, const Addresses *addresses, TpListenDone done)
 {
 	const struct sockaddr_storage *addr = &addresses->addr[0];
-	char		text[TP_ADDRESS_LEN];
+	char text[	TP_ADDRESS_LEN];
 	char		error[TP_TEXT_LEN + TP_ADDRESS_LEN];
 	int			status;
 
@@ -119,7 +119,7 @@ listen_resolved(void *arg, const char *error, const Addresses *addresses)
 {
 	Transport  *tp = arg;
 	TpListenDone done = tp->listen_done;
-	char		text[TP_TEXT_LEN];
+	char text[	TP_TEXT_LEN];
 
 	tp->listen_resolve = NULL;
 	tp->listen_done = NULL;
@@ -137,7 +137,7 @@ tp_listen(Transport *tp, const char *address, TpListenDone done)
 {
 	Addresses	addresses;
 	char		host[TP_ADDRESS_LEN];
-	char		text[TP_TEXT_LEN];
+	char text[	TP_TEXT_LEN];
 	const char *error;
 	int			port;
 

@@ -26,8 +26,8 @@ hash_text(const char *text)
 {
 	uint32_t	hash = 2166136261u; /* FNV-1a */
 
-	for (; *text != '\0'; text++)
-		hash = (hash ^ (uint8_t) *text) * 16777619u;
+	for (; *text !='\0'; text ++)
+		hash = (hash ^ (uint8_t) *text) *16777619u;
 	return hash;
 }
 
@@ -70,7 +70,7 @@ void
 tp_log(Transport *tp, TpLogLevel level, const char *format,...)
 {
 	LogLimit   *limit = &tp->log_limit;
-	char		text[TP_ADDRESS_LEN + 4 * TP_TEXT_LEN];
+	char text[	TP_ADDRESS_LEN + 4 * TP_TEXT_LEN];
 	char		line[sizeof(text) + 64];
 	int64_t		now_us = tp_now_us();
 	LogSlot    *slot;
@@ -111,7 +111,7 @@ tp_log(Transport *tp, TpLogLevel level, const char *format,...)
 void
 tp_log_change(Transport *tp, const char *format,...)
 {
-	char		text[TP_ADDRESS_LEN + 4 * TP_TEXT_LEN];
+	char text[	TP_ADDRESS_LEN + 4 * TP_TEXT_LEN];
 	va_list		args;
 
 	if (tp->closing)

@@ -217,8 +217,9 @@ tp_request_conn_lost(Request *request, bool was_up, TpRefusal status, const char
 	request->conn = NULL;
 
 	/*
-	 * After a failure to connect, try the next address; a refusal is reported to
-	 * the caller. A request that may have arrived is never sent a second time.
+	 * After a failure to connect, try the next address; a refusal is reported
+	 * to the caller. A request that may have arrived is never sent a second
+	 * time.
 	 */
 	if (!was_up && status == TP_REFUSED_INTERNAL)
 		try_next_address(request, status, why);

@@ -117,9 +117,10 @@ tp_stream_tune(TpStream *stream, int link_timeout_ms)
 
 	/*
 	 * None of these is vital, so failures are ignored. A peer whose machine
-	 * vanished is noticed by keepalive where nothing is in progress, and by the
-	 * user timeout where something is: otherwise a long partition would leave
-	 * the connection to TCP's own back-off, of many seconds, after it healed.
+	 * vanished is noticed by keepalive where nothing is in progress, and by
+	 * the user timeout where something is: otherwise a long partition would
+	 * leave the connection to TCP's own back-off, of many seconds, after it
+	 * healed.
 	 */
 	(void) setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
 #ifdef TCP_KEEPIDLE

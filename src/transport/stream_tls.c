@@ -19,7 +19,7 @@
 #include "transport/tp_assert.h"
 
 #define RECEIVE_BYTES	(32 * 1024)
-#define RECORD_BYTES	(16 * 1024)		/* TLS's own limit */
+#define RECORD_BYTES	(16 * 1024) /* TLS's own limit */
 
 static int	send_pending(TpStream *stream);
 

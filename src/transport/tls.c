@@ -54,7 +54,7 @@ tls_why(void)
 		return strerror(ERR_GET_REASON(code));
 #endif
 	text = ERR_reason_error_string(code);
-	return text != NULL ? text : "unknown error";
+	return text !=NULL ? text : "unknown error";
 }
 
 /*
@@ -118,9 +118,9 @@ fill_context(SSL_CTX *ctx, const char *cert, const char *key, const char *ca, ch
 	else
 	{
 		/*
-		 * A member is a server to both sides: a certificate that is for clients
-		 * only (PostgreSQL's CA may have signed those of ordinary users) does
-		 * not make one.
+		 * A member is a server to both sides: a certificate that is for
+		 * clients only (PostgreSQL's CA may have signed those of ordinary
+		 * users) does not make one.
 		 */
 		SSL_CTX_set_purpose(ctx, X509_PURPOSE_SSL_SERVER);
 		SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
@@ -204,7 +204,8 @@ tp_tls_session_new(TpTls *tls, bool server)
 	}
 	session->tls = tls;
 	tp_tls_hold(tls);
-	BIO_set_mem_eof_return(session->in, -1);	/* "not yet", rather than the end */
+	BIO_set_mem_eof_return(session->in, -1);	/* "not yet", rather than the
+												 * end */
 	SSL_set_bio(session->ssl, session->in, session->out);
 	if (server)
 		SSL_set_accept_state(session->ssl);
@@ -378,7 +379,8 @@ tp_tls_peer_subject(const TpTlsSession *session, char *text, size_t size)
 {
 	X509	   *cert = SSL_get1_peer_certificate(session->ssl);
 
-	text[0] = '\0';
+	text[		0] = '\0';
+
 	if (cert != NULL)
 		(void) X509_NAME_oneline(X509_get_subject_name(cert), text, (int) size);
 	X509_free(cert);

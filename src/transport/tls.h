@@ -37,7 +37,8 @@ typedef enum TlsResult
 	TLS_DONE,
 	TLS_MORE,					/* more input is needed */
 	TLS_EOF,					/* the other side has closed the session */
-	TLS_FAILED					/* tp_tls_error() says why; send what is left, close */
+	TLS_FAILED					/* tp_tls_error() says why; send what is left,
+								 * close */
 } TlsResult;
 
 /* Bytes from the network. False: out of memory. */

@@ -119,7 +119,10 @@ tp_flush(Transport *tp)
 		conn->dirty = true;
 		tp_conn_flush(conn);
 
-		/* What needs a callback stays for the loop, and what has had its share. */
+		/*
+		 * What needs a callback stays for the loop, and what has had its
+		 * share.
+		 */
 		if (conn->state == CONN_UP && (conn->broken != NULL || has_drained(conn) ||
 									   tp_conn_has_more(conn)))
 			at = &conn->dirty_next;
@@ -150,10 +153,13 @@ tp_create(uv_loop_t *loop, const TpConfig *config, const TpCallbacks *callbacks,
 			  callbacks->accept_peer != NULL && callbacks->peer_up != NULL &&
 			  callbacks->peer_down != NULL && callbacks->peer_refused != NULL &&
 			  callbacks->message != NULL);
-	TP_ASSERT(config->max_message_bytes <= UINT32_MAX);	/* a frame's field */
+	TP_ASSERT(config->max_message_bytes <= UINT32_MAX); /* a frame's field */
 	if (tp == NULL)
 		return NULL;
-	tp->events = (ConnEvents) {tp_input_start, tp_input_space, tp_input_read, tp_peer_conn_lost, tp_request_conn_lost};
+	tp->events = (ConnEvents)
+	{
+		tp_input_start, tp_input_space, tp_input_read, tp_peer_conn_lost, tp_request_conn_lost
+	};
 	tp->loop = loop;
 	tp->config = *config;
 	tp->callbacks = *callbacks;

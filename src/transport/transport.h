@@ -80,7 +80,8 @@ typedef enum TpLogLevel
 typedef enum TpPurpose
 {
 	TP_PURPOSE_PEER = 1,		/* a member, to exchange messages */
-	TP_PURPOSE_JOIN = 2			/* one request, one reply; need not be a member */
+	TP_PURPOSE_JOIN = 2			/* one request, one reply; need not be a
+								 * member */
 } TpPurpose;
 
 /*
@@ -106,7 +107,8 @@ typedef enum TpRefusal
 	TP_REFUSED_NO_CLUSTER = 13, /* the contacted server is in no cluster */
 	TP_REFUSED_PROTOCOL = 14,	/* malformed handshake */
 	TP_REFUSED_INTERNAL = 15,	/* out of memory or entropy */
-	TP_REFUSED_CERTIFICATE = 16 /* the certificate does not match the claimed identity */
+	TP_REFUSED_CERTIFICATE = 16 /* the certificate does not match the claimed
+								 * identity */
 } TpRefusal;
 
 /* A message fragment: "the shared secrets differ". Never NULL. */
@@ -156,10 +158,10 @@ typedef struct TpCallbacks
 
 	/*
 	 * Called on both sides once the other has proved itself (or, without a
-	 * secret, sits on loopback): is its claimed identity acceptable? detail (of
-	 * TP_TEXT_LEN bytes, empty on entry) may be filled with a message for
-	 * the log; it is sent to the other side too. address: where the connection
-	 * comes from or goes to.
+	 * secret, sits on loopback): is its claimed identity acceptable? detail
+	 * (of TP_TEXT_LEN bytes, empty on entry) may be filled with a message for
+	 * the log; it is sent to the other side too. address: where the
+	 * connection comes from or goes to.
 	 */
 	TpRefusal	(*accept_peer) (void *user, const TpIdentity *who, TpPurpose purpose,
 								const char *address, char *detail);
@@ -185,7 +187,10 @@ typedef struct TpCallbacks
 	/* May be called before peer_up: the two directions are independent. */
 	void		(*message) (void *user, uint32_t member_id, TpMessage *msg);
 
-	/* After TP_SEND_FULL: the queue has drained to half its bound. May be NULL. */
+	/*
+	 * After TP_SEND_FULL: the queue has drained to half its bound. May be
+	 * NULL.
+	 */
 	void		(*writable) (void *user, uint32_t member_id);
 
 	/*
@@ -209,8 +214,8 @@ typedef struct TpConfig
 	int			backoff_max_ms; /* default 2000 */
 	int			max_pending;	/* incoming connections in handshake, default
 								 * 64; past it the oldest is dropped */
-	int			max_tls_per_s;	/* handshakes with unknown peers, and as many with
-								 * members' addresses, default 50 */
+	int			max_tls_per_s;	/* handshakes with unknown peers, and as many
+								 * with members' addresses, default 50 */
 	int			max_requests;	/* join requests being served, default 16 */
 } TpConfig;
 

@@ -49,7 +49,8 @@
 #include "txn/txn.h"
 #include "lib/background_job.h"
 
-#define POLL_MS			200		/* at the applied index, while this member leads */
+#define POLL_MS			200		/* at the applied index, while this member
+								 * leads */
 #define IDLE_MS			2000	/* otherwise */
 #define RETRY_MS		1000	/* after an error, or without a free worker */
 #define ROLES_MAX		8		/* workers at a time; the rest has to wait */
@@ -178,7 +179,8 @@ start_worker(const char *role)
 typedef struct Due
 {
 	bool		more;			/* some have no worker yet */
-	int64		next_ms;		/* until the next job that is not due yet; -1: none */
+	int64		next_ms;		/* until the next job that is not due yet; -1:
+								 * none */
 } Due;
 
 /* Rows: role, milliseconds until its next job is due. */

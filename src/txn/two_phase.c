@@ -51,7 +51,8 @@
 #include "session/session.h"
 #include "txn/txn.h"
 
-#define FINISH_TIMEOUT_MS	5000	/* of COMMIT PREPARED and ROLLBACK PREPARED */
+#define FINISH_TIMEOUT_MS	5000	/* of COMMIT PREPARED and ROLLBACK
+									 * PREPARED */
 #define CONNECT_TIMEOUT_S	"10"
 
 PG_FUNCTION_INFO_V1(quorum_execute_on);
@@ -62,7 +63,8 @@ typedef struct Participant
 {
 	char	   *server;
 	PGconn	   *conn;
-	int			level;			/* savepoints up to this nesting level are set there */
+	int			level;			/* savepoints up to this nesting level are set
+								 * there */
 	char	   *gid;			/* NULL: not prepared */
 } Participant;
 
@@ -75,7 +77,8 @@ static enum
 }			decision = ABORTED;
 
 static List *participants = NIL;
-static char *gid = NULL;		/* of this transaction, without the participant's number */
+static char *gid = NULL;		/* of this transaction, without the
+								 * participant's number */
 
 /* ---------- connections ---------- */
 
@@ -364,7 +367,11 @@ two_phase_prepare(void)
 
 		p->gid = mine;			/* from here on it may exist there */
 		result = two_phase_run(p->server, p->conn, psprintf("PREPARE TRANSACTION '%s'", mine));
-		/* a transaction that has failed there is rolled back, without an error */
+
+		/*
+		 * a transaction that has failed there is rolled back, without an
+		 * error
+		 */
 		prepared = strcmp(PQcmdStatus(result), "PREPARE TRANSACTION") == 0;
 		PQclear(result);
 		if (!prepared)
@@ -391,7 +398,8 @@ two_phase_end(void)
 	ResourceOwner owner = CurrentResourceOwner;
 	ListCell   *lc;
 
-	CurrentResourceOwner = NULL;	/* it is being released, and takes nothing any more */
+	CurrentResourceOwner = NULL;	/* it is being released, and takes nothing
+									 * any more */
 	foreach(lc, participants)
 	{
 		Participant *p = lfirst(lc);
@@ -430,7 +438,11 @@ two_phase_end_subxact(int nest_level, bool is_commit)
 			snprintf(sql, sizeof(sql), "RELEASE SAVEPOINT s%d", nest_level);
 		else
 			snprintf(sql, sizeof(sql), "ROLLBACK TO SAVEPOINT s%d; RELEASE SAVEPOINT s%d", nest_level, nest_level);
-		/* where that fails, the remote transaction is lost, and PREPARE says so */
+
+		/*
+		 * where that fails, the remote transaction is lost, and PREPARE says
+		 * so
+		 */
 		(void) run_bounded(p->conn, sql);
 		p->level = nest_level - 1;
 	}
@@ -448,7 +460,7 @@ quorum_query_server(PG_FUNCTION_ARGS)
 	char	   *server = NameStr(*PG_GETARG_NAME(0));
 	char	   *sql = text_to_cstring(PG_GETARG_TEXT_PP(1));
 	PGconn	   *conn = connect_to(server, get_role_oid("quorum_admin", false),
-								 GetForeignServerByName(server, false)->owner);
+								  GetForeignServerByName(server, false)->owner);
 	text	   *answer = NULL;
 
 	PG_TRY();

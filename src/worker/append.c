@@ -14,7 +14,10 @@ void
 ready_note_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 					uint8 type, const void *data, Size len, RaftBuf *buf)
 {
-	/* what we timestamp from now on comes after it, be it a no-op of the core's */
+	/*
+	 * what we timestamp from now on comes after it, be it a no-op of the
+	 * core's
+	 */
 	(void) clock_observe(to_hlc(timestamp), 0, NULL);
 	if (type == RAFT_ENTRY_DATA)
 	{

@@ -108,7 +108,9 @@ load_secret(Worker *w, char *error)
 static bool
 write_secret(const uint8 *bytes, size_t len, char *error)
 {
-	mode_t		mask = umask(S_IRWXG | S_IRWXO);	/* also where the data directory is open to a group */
+	mode_t		mask = umask(S_IRWXG | S_IRWXO);	/* also where the data
+													 * directory is open to a
+													 * group */
 	uint8		line[TP_SECRET_MAX_BYTES + 1];
 	bool		good;
 
@@ -141,7 +143,7 @@ bool
 credentials_create(Worker *w, char *error)
 {
 	uint8		bytes[NEW_SECRET_BYTES];
-	char		text[NEW_SECRET_BYTES * 2];
+	char text[	NEW_SECRET_BYTES * 2];
 
 	if (!uses_own_file())
 		return credentials_load(w, error);

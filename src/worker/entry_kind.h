@@ -41,9 +41,11 @@ typedef enum ProposalVerdict
 {
 	VERDICT_APPENDED,			/* or in the log already */
 	VERDICT_REFUSED,
-	VERDICT_WAITS,				/* refused, if what it conflicts with is committed */
+	VERDICT_WAITS,				/* refused, if what it conflicts with is
+								 * committed */
 	VERDICT_PARKED,				/* the kind keeps it until it can be appended */
-	VERDICT_UNFINISHED,			/* the same again in the next iteration, before any other */
+	VERDICT_UNFINISHED,			/* the same again in the next iteration,
+								 * before any other */
 	VERDICT_RETRY
 } ProposalVerdict;
 
@@ -61,24 +63,28 @@ typedef struct EntryKind
 	/* Is this payload one of ours? NULL: every one that no other kind claims. */
 	bool		(*is_mine) (const void *payload, Size len);
 
-	/* A session that waits for the rows that were changed before an entry need not wait for ours. */
+	/*
+	 * A session that waits for the rows that were changed before an entry
+	 * need not wait for ours.
+	 */
 	bool		changes_no_rows;
 
 	/*
-	 * The leader, sure of its leadership, before it appends a proposal. The kind
-	 * appends it by propose_append(), as it is or changed, or says why not.
-	 * *waits_for is 0 at first and the proposal's own: the entry whose commit makes
-	 * a refusal final.
+	 * The leader, sure of its leadership, before it appends a proposal. The
+	 * kind appends it by propose_append(), as it is or changed, or says why
+	 * not. *waits_for is 0 at first and the proposal's own: the entry whose
+	 * commit makes a refusal final.
 	 */
-	ProposalVerdict	(*certify) (Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *payload, int64 age_us,
+	ProposalVerdict (*certify) (Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *payload, int64 age_us,
 								uint64 *waits_for, NodeAnswer *answer);
 
 	/*
-	 * The log, on every member, entries of all kinds in order. buf: payload is in
-	 * there; NULL: in memory that goes away. The result is for the session that
-	 * proposed it (node_commit_order_give). restarted: nothing of the log before is
-	 * left, and it continues with entry first; truncated: entries from there on are gone;
-	 * committed: w->committed has moved; closed: until the next restarted.
+	 * The log, on every member, entries of all kinds in order. buf: payload
+	 * is in there; NULL: in memory that goes away. The result is for the
+	 * session that proposed it (node_commit_order_give). restarted: nothing
+	 * of the log before is left, and it continues with entry first;
+	 * truncated: entries from there on are gone; committed: w->committed has
+	 * moved; closed: until the next restarted.
 	 */
 	uint64		(*appended) (Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 							 const void *payload, Size len, RaftBuf *buf);
@@ -90,14 +96,18 @@ typedef struct EntryKind
 	/* See above. index: COMMITTED. */
 	void		(*proposal) (Worker *w, Pending *p, ProposalEvent event, uint64 index);
 
-	/* The leader forgets a proposal that it has parked: its origin does not want it any more. */
+	/*
+	 * The leader forgets a proposal that it has parked: its origin does not
+	 * want it any more.
+	 */
 	void		(*withdraw) (Worker *w, RaftXactId xact_id);
 
 	/*
-	 * The worker's start, once, when what sessions had proposed to a former worker
-	 * is taken up and before the log is read. Then in each loop iteration: begin,
-	 * in any state, true when something is left to do in the next one; before and
-	 * after proposals are certified, while this member takes part.
+	 * The worker's start, once, when what sessions had proposed to a former
+	 * worker is taken up and before the log is read. Then in each loop
+	 * iteration: begin, in any state, true when something is left to do in
+	 * the next one; before and after proposals are certified, while this
+	 * member takes part.
 	 */
 	void		(*start) (Worker *w);
 	bool		(*begin) (Worker *w);
@@ -108,8 +118,8 @@ typedef struct EntryKind
 	int64		(*deadline) (const Worker *w);
 
 	/*
-	 * Messages of this type, 20 to 63, from the same kind on other members: a struct of
-	 * that format, and what was sent behind it.
+	 * Messages of this type, 20 to 63, from the same kind on other members: a
+	 * struct of that format, and what was sent behind it.
 	 */
 	uint8		message_type;
 	const struct MessageFormat *message_format;

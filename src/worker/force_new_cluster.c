@@ -113,7 +113,7 @@ change_log(const Worker *w, Rlog *log, const uint8 *cluster_id, bool tables_coun
 		rlog_io_run(io);
 		status = rlog_io_done(log, io);
 	}
-	if (status != RLOG_OK && rlog_health(log, &text) != RLOG_OK && text != NULL)
+	if (status != RLOG_OK && rlog_health(log, &text) != RLOG_OK && text !=NULL)
 		strlcpy(error, text, RLOG_ERROR_LEN);
 	raft_buf_unref(conf);
 	return status;

@@ -46,9 +46,10 @@ typedef struct JoinOp
 	RaftXactId	xact_id;
 	bool		replace;
 	bool		probe;			/* only identify the server */
-	bool		was_member;			/* was a member, or is a copy of one: its cluster */
+	bool		was_member;		/* was a member, or is a copy of one: its
+								 * cluster */
 	uint8		former_cluster[16];
-	char		seed[NODE_ADDRESS_LEN];	/* the user's */
+	char		seed[NODE_ADDRESS_LEN]; /* the user's */
 	char		address[NODE_ADDRESS_LEN];	/* where to ask now */
 	bool		waiting;		/* a request is in progress */
 	int64		again_us;
@@ -98,7 +99,7 @@ save_first_conf(const RaftConf *conf, uint64 behind, char *error)
 	{
 		const char *text = NULL;
 
-		if (rlog_health(log, &text) != RLOG_OK && text != NULL)
+		if (rlog_health(log, &text) != RLOG_OK && text !=NULL)
 			strlcpy(error, text, RLOG_ERROR_LEN);
 	}
 	rlog_close(log);

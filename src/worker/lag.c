@@ -73,7 +73,7 @@ lag_of(const Worker *w, uint64 applied, int64 at_us, uint64 *bytes, int64 *lag_u
 {
 	const LagHistory *history = &w->lag;
 	LagPoint	above = history->end;
-	LagPoint	upto = {0};			/* index 0: none found */
+	LagPoint	upto = {0};		/* index 0: none found */
 
 	*bytes = 0;
 	*lag_us = 0;

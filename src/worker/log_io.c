@@ -24,7 +24,8 @@
 
 #include "worker/worker.h"
 
-#define INLINE_SHARE		4		/* of a heartbeat interval, average of the last rounds */
+#define INLINE_SHARE		4	/* of a heartbeat interval, average of the
+								 * last rounds */
 #define INLINE_MAX_BYTES	(Size) (256 * 1024)
 
 /* Keep messages until what is queued in the log now is durable. */
@@ -199,7 +200,7 @@ io_start(Worker *w)
 	{
 		if (w->io_posted)
 			return false;
-		return log_io_finish(w);		/* back from the pool */
+		return log_io_finish(w);	/* back from the pool */
 	}
 	if (!w->batch.writes && w->batch.nmsgs == 0 && !w->batch.done_wanted)
 		return false;

@@ -184,7 +184,8 @@ admin_message(Worker *w, uint32 from, const uint8 *data, Size len)
 	self = raft_conf_find(raft_conf(w->raft), from);
 	if (wire.kind == ADMIN_ADDRESS && (self == NULL || strcmp(self->name, wire.name) != 0 ||
 									   !tp_address_valid(wire.address)))
-		return;					/* a member says where it is itself, and of no other */
+		return;					/* a member says where it is itself, and of no
+								 * other */
 	op = new_op(w, wire.kind, ADMIN_FROM_MEMBER);
 	if (op == NULL)
 		return;
@@ -549,7 +550,8 @@ admin_reply(Worker *w, uint32 from, const uint8 *data, Size len)
 		if (reply.sqlstate == ADMIN_TRY_AGAIN)
 			op->request_term = 0;
 		else if (op->kind == ADMIN_REMOVE && op->repeated && reply.sqlstate == ERRCODE_UNDEFINED_OBJECT)
-			admin_finish(w, op, 0, "%s", "");	/* removed by the previous leader */
+			admin_finish(w, op, 0, "%s", "");	/* removed by the previous
+												 * leader */
 		else
 			admin_finish(w, op, reply.sqlstate, "%s", reply.message);
 		return;
@@ -725,7 +727,7 @@ admin_drop(Worker *w)
 	}
 	dlist_foreach_modify(iter, &w->xact_status)
 	{
-		XactStatusOp  *op = dlist_container(XactStatusOp, link, iter.cur);
+		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
 
 		if (op->procno >= 0)
 			answer_slot_va(op->procno, op->slot_xact_id, 0, "unknown");

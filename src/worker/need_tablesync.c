@@ -224,7 +224,8 @@ tablesync_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kin
 	memcpy(&term, data + sizeof(uint64), sizeof(uint64));
 	memcpy(&conf_index, data + 2 * sizeof(uint64), sizeof(uint64));
 	if (len == 3 * sizeof(uint64))
-		conf = *raft_committed_conf(w->raft);	/* the one that it was given when it joined */
+		conf = *raft_committed_conf(w->raft);	/* the one that it was given
+												 * when it joined */
 	else if (!raft_conf_decode(data + 3 * sizeof(uint64), len - 3 * sizeof(uint64), &conf))
 	{
 		answer_request(w, procno, xact_id, ERRCODE_DATA_CORRUPTED,
@@ -268,7 +269,10 @@ tablesync_run(Worker *w)
 	if (!w->tablesync_procno_set)
 		return;
 
-	/* what raft_installed() led to goes out with the next ready, and is written */
+	/*
+	 * what raft_installed() led to goes out with the next ready, and is
+	 * written
+	 */
 	if (!w->tablesync_driven)
 	{
 		w->tablesync_driven = true;

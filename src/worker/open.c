@@ -252,7 +252,10 @@ create_core(Worker *w)
 	disk.nruns = rlog_term_runs(w->log, &runs);
 	own_runs = malloc(sizeof(RaftTermRun) * (disk.nruns + 1));
 	for (size_t i = 0; own_runs != NULL && i < disk.nruns; i++)
-		own_runs[i] = (RaftTermRun) {runs[i].first_index, runs[i].term};
+		own_runs[i] = (RaftTermRun)
+	{
+		runs[i].first_index, runs[i].term
+	};
 	disk.runs = own_runs;
 	if (own_runs != NULL && load_confs(w, as_of, &confs, &disk.nconfs))
 	{
@@ -347,7 +350,8 @@ worker_open(Worker *w)
 	w->retry_open_us = 0;
 	w->may_join_again = false;
 	if (w->log_failed)
-		return;					/* a failed sync cannot be trusted until a restart */
+		return;					/* a failed sync cannot be trusted until a
+								 * restart */
 	if (is_copy(w) || !open_log(w))
 		return;
 	identity = rlog_identity(w->log);
@@ -369,7 +373,10 @@ worker_open(Worker *w)
 	if (!create_core(w) || !settings_fit(w) || !tablesync_open(w))
 		return;
 
-	/* counted once a start of the server: the transaction id counter continues */
+	/*
+	 * counted once a start of the server: the transaction id counter
+	 * continues
+	 */
 	if (pg_atomic_read_u32(&node_shared->incarnation) == 0)
 		pg_atomic_write_u32(&node_shared->incarnation, incarnation_start());
 	if (!feed_tail(w))

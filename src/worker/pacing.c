@@ -68,7 +68,10 @@ pacing_begin(Worker *w)
 	uint64		last_index = raft_last_index(w->raft);
 	bool		idle;
 
-	/* A session of another member that waits for our apply worker counts as a client. */
+	/*
+	 * A session of another member that waits for our apply worker counts as a
+	 * client.
+	 */
 	if (pg_atomic_exchange_u32(&node_shared->client_seen, 0) != 0 || w->napplied_wants > 0 || worker_leads(w))
 		pacing->client_us = w->now_us;
 	if (w->now_us - pacing->window_us >= WINDOW_US)

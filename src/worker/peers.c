@@ -17,8 +17,10 @@
 
 #include "worker/worker.h"
 
-#define COPY_MAX_BYTES	(Size) 16384	/* larger messages are sent without a copy */
-#define STOPPED_YIELDS	5		/* election timeouts that a member that has stopped applying waits */
+#define COPY_MAX_BYTES	(Size) 16384	/* larger messages are sent without a
+										 * copy */
+#define STOPPED_YIELDS	5		/* election timeouts that a member that has
+								 * stopped applying waits */
 
 PeerInfo *
 peer_find(Worker *w, uint32 id)
@@ -113,7 +115,10 @@ add_part(void *arg, const void *data, size_t len)
 		w->parts_cap = cap;
 	}
 	if (w->nparts >= 0)
-		w->parts[w->nparts++] = (TpPart) {data, len};
+		w->parts[w->nparts++] = (TpPart)
+	{
+		data, len
+	};
 }
 
 /*
@@ -212,8 +217,8 @@ peer_sync(Worker *w)
 
 	/*
 	 * The core keeps replicating to a removed member for a while. A joining
-	 * member whose log does not reach yet to its own addition keeps those it was
-	 * given.
+	 * member whose log does not reach yet to its own addition keeps those it
+	 * was given.
 	 */
 	for (int i = 0; i < w->npeers; i++)
 	{
@@ -252,7 +257,8 @@ worker_hand_over(Worker *w, uint32 except)
 		(void) raft_transfer(w->raft, best, w->now_us);
 }
 
-#define SEGMENTS_HELD		UINT64CONST(50331648)	/* a log cannot be held shorter: three segments */
+#define SEGMENTS_HELD		UINT64CONST(50331648)	/* a log cannot be held
+													 * shorter: three segments */
 
 /* Is there more behind the peer's table sync than the log is to hold for it? */
 bool

@@ -145,8 +145,8 @@ pending_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp time
 	p->result = result;
 
 	/*
-	 * Entries of locks change nothing that users keep. What was cut off since may
-	 * have counted: then it is waited for more than has to be.
+	 * Entries of locks change nothing that users keep. What was cut off since
+	 * may have counted: then it is waited for more than has to be.
 	 */
 	p->rows_index = Min(w->rows_index, index - 1);
 }

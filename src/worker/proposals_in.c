@@ -23,7 +23,8 @@
 #include "worker/worker.h"
 
 #define TAKE_WHOLE_BYTES	(Size) (1024 * 1024)	/* in one go */
-#define TAKE_ITERATION_BYTES		(Size) (4 * 1024 * 1024)	/* of a larger one each iteration */
+#define TAKE_ITERATION_BYTES		(Size) (4 * 1024 * 1024)	/* of a larger one each
+																 * iteration */
 
 static void
 remember_posted(Worker *w, int procno)
@@ -110,7 +111,8 @@ begin_large(Worker *w, int procno)
 	}
 	SpinLockRelease(&slot->mutex);
 	if (!DsaPointerIsValid(from))
-		return true;			/* withdrawn just now; a new post is on the stack */
+		return true;			/* withdrawn just now; a new post is on the
+								 * stack */
 	taking->buf = raft_buf_new(NULL, len);
 	if (taking->buf == NULL)
 	{

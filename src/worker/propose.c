@@ -34,7 +34,7 @@
 #define APPLY_LAG_MAX	(NODE_COMMIT_ORDER_RING / 2)
 #define PARKED_REFRESH_US	INT64CONST(3000000)
 #define FORWARD_COPY_MAX	(64 * 1024)
-#define FORWARD_FIELDS		128		/* bytes of an encoded WireForward, at most */
+#define FORWARD_FIELDS		128 /* bytes of an encoded WireForward, at most */
 
 /* ---------- leadership ---------- */
 
@@ -153,8 +153,9 @@ certify_own(Worker *w)
 				if (p->state == PENDING_QUEUED)
 				{
 					/*
-					 * In the log, yet not seen by ready_note_appended as ours:
-					 * cannot be, as the table is filled before the log is read.
+					 * In the log, yet not seen by ready_note_appended as
+					 * ours: cannot be, as the table is filled before the log
+					 * is read.
 					 */
 					elog(LOG, "proposal %u-%u-" UINT64_FORMAT " is in the log unseen",
 						 p->xact_id.node, p->xact_id.incarnation, (uint64) p->xact_id.counter);
@@ -242,8 +243,8 @@ remote_forward(Worker *w, uint32 from, const WireForward *forward, const uint8 *
 	RemoteProposal *rp;
 
 	/*
-	 * Whatever the session has seen is below the timestamp of its commit. An origin
-	 * whose clock is out of bounds tries again until it is not.
+	 * Whatever the session has seen is below the timestamp of its commit. An
+	 * origin whose clock is out of bounds tries again until it is not.
 	 */
 	if (!worker_leads(w) || forward->term != raft_term(w->raft) ||
 		clock_observe(to_hlc(forward->timestamp), from, NULL) == CLOCK_TOO_FAR_AHEAD ||
@@ -340,7 +341,7 @@ certify_all(Worker *w)
 	certify_remote(w);
 	certify_own(w);
 	if (one && !w->certifying_seen)
-		memset(&w->certifying, 0, sizeof(w->certifying)); /* it has gone */
+		memset(&w->certifying, 0, sizeof(w->certifying));	/* it has gone */
 	if (one && w->certifying.counter == 0)
 	{
 		certify_remote(w);
@@ -377,7 +378,10 @@ propose_forward(Worker *w, Pending *p, uint32 leader)
 	{
 		WireWithdraw wire = {raft_term(w->raft), p->xact_id};
 
-		parts[0] = (TpPart) {fields, wire_encode(WIRE_WITHDRAW, &wire, fields)};
+		parts[0] = (TpPart)
+		{
+			fields, wire_encode(WIRE_WITHDRAW, &wire, fields)
+		};
 		return tp_send(w->tp, leader, WIRE_WITHDRAW, TP_BULK, parts, 1, NULL, NULL) == TP_SEND_OK;
 	}
 	else
@@ -393,8 +397,14 @@ propose_forward(Worker *w, Pending *p, uint32 leader)
 		clock_message_timestamp(&timestamp);
 		message.timestamp = from_hlc(timestamp);
 		Assert(message_bound(wire_format(WIRE_FORWARD)) <= FORWARD_FIELDS);
-		parts[0] = (TpPart) {fields, wire_encode(WIRE_FORWARD, &message, fields)};
-		parts[1] = (TpPart) {p->data->data, p->data->len};
+		parts[0] = (TpPart)
+		{
+			fields, wire_encode(WIRE_FORWARD, &message, fields)
+		};
+		parts[1] = (TpPart)
+		{
+			p->data->data, p->data->len
+		};
 		if (p->data->len < FORWARD_COPY_MAX || (large = malloc(sizeof(Forwarded))) == NULL)
 			return tp_send(w->tp, leader, WIRE_FORWARD, TP_BULK, parts, 2, NULL, NULL) == TP_SEND_OK;
 

@@ -14,7 +14,8 @@
 
 #define WATCH_US			INT64CONST(2000)
 #define WATCH_LONG_US		INT64CONST(10000)
-#define KEEP_BYTES			UINT64CONST(67108864)	/* of log, though no session needs it */
+#define KEEP_BYTES			UINT64CONST(67108864)	/* of log, though no
+													 * session needs it */
 #define WATCH_SHORT_FOR_US	INT64CONST(100000)
 
 /*
@@ -99,7 +100,8 @@ check_applied(Worker *w)
 	applied = pg_atomic_read_u64(&node_shared->applied_index);
 	if (applied > rlog_last_index(w->log) &&
 		(w->recovering || w->tablesync_marked || pg_atomic_read_u64(&node_shared->tablesync_hold) != 0))
-		;						/* what is missing comes (log_recovery.c, need_tablesync.c) */
+		;						/* what is missing comes (log_recovery.c,
+								 * need_tablesync.c) */
 	else if (applied > rlog_last_index(w->log))
 	{
 		worker_halt(w, "fenced", 0,
@@ -209,7 +211,10 @@ truncate_log(Worker *w)
 		}
 	}
 
-	/* what became of the entries' transactions stays known (xact_status_wait.c) */
+	/*
+	 * what became of the entries' transactions stays known
+	 * (xact_status_wait.c)
+	 */
 	if (keep > pg_atomic_read_u64(&node_shared->archived_index) + 1)
 	{
 		node_want_archived(keep - 1);

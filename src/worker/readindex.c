@@ -28,7 +28,8 @@
 #define RETRY_ALONE_US	INT64CONST(200000)	/* when all have given up */
 #define GATHER_US		INT64CONST(1000)	/* what the loop can sleep, too */
 #define GATHER_MIN		3		/* active sessions */
-#define DEMAND_US		INT64CONST(3000000)	/* after the last reader of bounded age */
+#define DEMAND_US		INT64CONST(3000000) /* after the last reader of
+											 * bounded age */
 
 static struct
 {
@@ -37,24 +38,27 @@ static struct
 	uint64		ticket;			/* the newest one that it answers */
 	int			batch;			/* so many tickets are in it */
 	int64		begun_us;
-	uint64		started;		/* tickets up to here are in a batch, or answered */
+	uint64		started;		/* tickets up to here are in a batch, or
+								 * answered */
 	int64		retry_us;
 	int64		answered_us;	/* when the last batch came back */
 	int			at_work;		/* recent number of concurrent readers */
-	int64		refresh_us;		/* when data of bounded age are due again; 0 no */
+	int64		refresh_us;		/* when data of bounded age are due again; 0
+								 * no */
 
 	uint32		to_wake;		/* bits of batches: that are answered, ... */
 	uint32		unanswered;		/* ... and that came to nothing */
-}			reads;
+} reads;
 
 void
 read_init(Worker *w)
 {
 	memset(&reads, 0, sizeof(reads));
-	reads.started = pg_atomic_read_u64(&node_reads->done_ticket);
-	reads.last_id = pg_atomic_read_u64(&node_reads->begun) % READ_BATCHES;
+	reads.		started = pg_atomic_read_u64(&node_reads->done_ticket);
+	reads.		last_id = pg_atomic_read_u64(&node_reads->begun) % READ_BATCHES;
+
 	/* whatever a former worker had begun */
-	reads.unanswered = ~(uint32) 0;
+	reads.		unanswered = ~(uint32) 0;
 }
 
 /* How many are to have come before the next batch. */
@@ -98,10 +102,10 @@ batch_bit(uint64 id)
 static void
 ask_again(Worker *w)
 {
-	reads.unanswered |= batch_bit(reads.id);
-	reads.id = 0;
-	reads.started = pg_atomic_read_u64(&node_reads->done_ticket);
-	reads.retry_us = w->now_us + (reads_have_waiters() ? RETRY_US : RETRY_ALONE_US);
+	reads.		unanswered |= batch_bit(reads.id);
+	reads.		id = 0;
+	reads.		started = pg_atomic_read_u64(&node_reads->done_ticket);
+	reads.		retry_us = w->now_us + (reads_have_waiters() ? RETRY_US : RETRY_ALONE_US);
 }
 
 static int64
@@ -142,22 +146,25 @@ read_run(Worker *w)
 
 	if (reads.id != 0 && w->now_us - reads.begun_us > patience_us())
 		ask_again(w);
-	reads.refresh_us = refresh_due(w);
+	reads.		refresh_us = refresh_due(w);
+
 	if (reads.id != 0 || w->now_us < reads.retry_us)
 		return false;
 	set_wake_at(reads.started + gather_target(w));
 	last_ticket = pg_atomic_read_u64(&node_reads->last_ticket);
 	wanted = last_ticket >= reads.started + gather_target(w);
+
 	if (!wanted && (reads.refresh_us == 0 || w->now_us < reads.refresh_us))
 		return false;
 	set_wake_at(PG_UINT64_MAX);
 	/* the tickets are out; what is acknowledged from here on is not promised */
 	pg_memory_barrier();
-	reads.id = ++reads.last_id;
-	reads.ticket = last_ticket;
-	reads.batch = (int) Min(last_ticket - reads.started, MaxBackends);
-	reads.started = last_ticket;
-	reads.begun_us = node_monotonic_us();
+	reads.		id = ++reads.last_id;
+	reads.		ticket = last_ticket;
+	reads.		batch = (int) Min(last_ticket - reads.started, MaxBackends);
+	reads.		started = last_ticket;
+	reads.		begun_us = node_monotonic_us();
+
 	pg_atomic_write_u64(&node_reads->begun, read_begun_make(reads.id, last_ticket));
 	raft_read_index(w->raft, reads.id, w->now_us);
 	return true;
@@ -176,10 +183,11 @@ read_answered(Worker *w, const RaftRead *answers, size_t n)
 			ask_again(w);
 			continue;
 		}
-		reads.to_wake |= batch_bit(reads.id) | reads.unanswered;
-		reads.unanswered = 0;
-		reads.id = 0;
-		reads.answered_us = w->now_us;
+		reads.		to_wake |= batch_bit(reads.id) | reads.unanswered;
+		reads.		unanswered = 0;
+		reads.		id = 0;
+		reads.		answered_us = w->now_us;
+
 		if (answers[i].index > pg_atomic_read_u64(&node_reads->done_index))
 		{
 			pg_atomic_write_u64(&node_reads->done_index, answers[i].index);
@@ -190,8 +198,8 @@ read_answered(Worker *w, const RaftRead *answers, size_t n)
 			pg_atomic_write_u64(&node_reads->fresh_us, (uint64) reads.begun_us);
 		pg_atomic_write_u64(&node_reads->done_ticket, reads.ticket);
 		/* those of this batch, and later arrivals */
-		reads.at_work = Max(reads.batch + (int) Min(pg_atomic_read_u64(&node_reads->last_ticket) - reads.started, MaxBackends),
-							reads.at_work - reads.at_work / 8 - 1);
+		reads.		at_work = Max(reads.batch + (int) Min(pg_atomic_read_u64(&node_reads->last_ticket) - reads.started, MaxBackends),
+								  reads.at_work - reads.at_work / 8 - 1);
 	}
 }
 
@@ -206,7 +214,8 @@ read_wake(void)
 
 	if (batches == 0)
 		return;
-	reads.to_wake = 0;
+	reads.		to_wake = 0;
+
 	node_reads_wake(batches);
 }
 
@@ -214,7 +223,7 @@ read_wake(void)
 void
 read_role_changed(Worker *w)
 {
-	reads.retry_us = 0;
+	reads.		retry_us = 0;
 }
 
 /* The core is gone, with its pending reads. */
@@ -236,6 +245,7 @@ read_deadline(const Worker *w)
 
 	if (reads.id != 0)
 		return reads.begun_us + patience_us();
+
 	if (reads.refresh_us != 0)
 		deadline_us = Max(reads.refresh_us, reads.retry_us);
 	/* read_run() has not seen this yet, or waits for more */

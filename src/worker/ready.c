@@ -35,7 +35,7 @@ log_refused(Worker *w, RlogStatus status, const char *what)
 	(void) rlog_health(w->log, &text);
 	worker_halt(w, "stopped", 0, "%s: %s", what,
 				status == RLOG_NO_MEMORY ? "out of memory" :
-				text != NULL && text[0] != '\0' ? text : "the change contradicts the log");
+				text !=NULL && text[0] != '\0' ? text : "the change contradicts the log");
 	return true;
 }
 

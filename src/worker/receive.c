@@ -25,7 +25,8 @@
 
 #include "worker/worker.h"
 
-#define KEEP_MIN_BYTES	(Size) (256 * 1024) /* larger ones are taken in without one */
+#define KEEP_MIN_BYTES	(Size) (256 * 1024) /* larger ones are taken in
+											 * without one */
 #define GONE_US			INT64CONST(20000000)
 
 static bool
@@ -199,9 +200,10 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 		peer->known_index = Max(peer->known_index, ping.committed_index);
 
 	/*
-	 * It has less than it acknowledged to us: an old copy. The core's progress
-	 * never goes back within a term (P-14), so another leader has to feed it.
-	 * Unless it has detected the loss itself: then its core has reported it to ours.
+	 * It has less than it acknowledged to us: an old copy. The core's
+	 * progress never goes back within a term (P-14), so another leader has to
+	 * feed it. Unless it has detected the loss itself: then its core has
+	 * reported it to ours.
 	 */
 	if (worker_leads(w) && !ping.recovering && raft_peer_status(w->raft, from, &status) &&
 		ping.last_index < Min(status.match, w->committed) &&
@@ -333,7 +335,7 @@ cb_peer_refused(void *user, uint32_t id, TpRefusal why, const char *detail)
 	if (peer != NULL && why == TP_REFUSED_CLUSTER && w->raft != NULL)
 	{
 		const RaftMember *m = raft_conf_find(raft_conf(w->raft), id);
-		char		text[NODE_DETAIL_LEN];
+		char text[	NODE_DETAIL_LEN];
 
 		snprintf(text, sizeof(text),
 				 "member \"%s\" belongs to another cluster now (was quorum.force_new_cluster called there?) and has no part in this one",
@@ -398,8 +400,8 @@ on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 	}
 
 	/*
-	 * The timestamp of a message is not below that of any entry in it. A sender whose
-	 * clock is out of bounds is not listened to.
+	 * The timestamp of a message is not below that of any entry in it. A
+	 * sender whose clock is out of bounds is not listened to.
 	 */
 	if (msg.from != from ||
 		clock_observe(to_hlc(msg.timestamp), from, NULL) == CLOCK_TOO_FAR_AHEAD ||
@@ -411,9 +413,10 @@ on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 	}
 
 	/*
-	 * The leader caps this by what we acknowledged to it. If it is not here we
-	 * have forgotten it; the core would fence itself permanently, but what was
-	 * committed can be fetched again. A core that knows of the loss answers it so.
+	 * The leader caps this by what we acknowledged to it. If it is not here
+	 * we have forgotten it; the core would fence itself permanently, but what
+	 * was committed can be fetched again. A core that knows of the loss
+	 * answers it so.
 	 */
 	if (msg.type == RAFT_MSG_HEARTBEAT && msg.commit > raft_last_index(w->raft) &&
 		!raft_is_recovering(w->raft))

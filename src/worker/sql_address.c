@@ -29,7 +29,7 @@ listens_on_loopback(void)
 	if (SplitGUCList(list, ',', &hosts))
 		foreach(lc, hosts)
 			found |= strcmp(lfirst(lc), "*") == 0 || strcmp(lfirst(lc), "0.0.0.0") == 0 ||
-				node_is_loopback(lfirst(lc));
+			node_is_loopback(lfirst(lc));
 	list_free(hosts);
 	pfree(list);
 	return found;

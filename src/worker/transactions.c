@@ -54,7 +54,10 @@ transaction_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *pa
 {
 	CertConflict conflict;
 
-	/* a large one is not to be looked through again in each iteration until then */
+	/*
+	 * a large one is not to be looked through again in each iteration until
+	 * then
+	 */
 	if (*waits_for > raft_commit_index(w->raft) && *waits_for <= raft_last_index(w->raft))
 		return VERDICT_WAITS;
 	switch (cert_check_some(map, xact_id, payload->data, payload->len, &conflict))
@@ -72,8 +75,8 @@ transaction_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *pa
 	strlcpy(answer->message, conflict.reason, sizeof(answer->message));
 
 	/*
-	 * Not before the winner itself is certain: without a majority "retry" would be
-	 * bad advice.
+	 * Not before the winner itself is certain: without a majority "retry"
+	 * would be bad advice.
 	 */
 	if (*waits_for == 0)
 		*waits_for = conflict.index;

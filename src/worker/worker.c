@@ -75,8 +75,8 @@ worker_start(Worker *w)
 	raft_on_assert = core_is_broken;
 
 	/*
-	 * One thread for fdatasync; libuv keeps a second one free of name look-ups
-	 * (transport.h).
+	 * One thread for fdatasync; libuv keeps a second one free of name
+	 * look-ups (transport.h).
 	 */
 	setenv("UV_THREADPOOL_SIZE", "2", 1);
 	if (uv_loop_init(&w->loop) != 0 ||

@@ -59,11 +59,14 @@ typedef enum WireType
 	WIRE_PONG,
 	WIRE_ADMIN,
 	WIRE_ADMIN_REPLY,
-	WIRE_ASK,					/* WireAsk: what became of this transaction id? */
+	WIRE_ASK,					/* WireAsk: what became of this transaction
+								 * id? */
 	WIRE_ANSWER,
-	WIRE_APPLIED_ASK,			/* WireAppliedAsk: say when you have applied this */
+	WIRE_APPLIED_ASK,			/* WireAppliedAsk: say when you have applied
+								 * this */
 	WIRE_APPLIED,				/* WireApplied */
-	WIRE_WITHDRAW,				/* WireWithdraw: the origin does not want this any more */
+	WIRE_WITHDRAW,				/* WireWithdraw: the origin does not want this
+								 * any more */
 	/* 20 to 63: of kinds of log entries (EntryKind.message_type) */
 	WIRE_JOIN = 64,				/* requests */
 	WIRE_JOIN_REPLY
@@ -73,7 +76,7 @@ typedef struct WireForward
 {
 	uint64		term;			/* good for this leadership only */
 	RaftXactId	xact_id;
-	RaftTimestamp timestamp;			/* the origin's clock: the entry's is larger */
+	RaftTimestamp timestamp;	/* the origin's clock: the entry's is larger */
 	int64		age_us;			/* how long it is pursued already */
 } WireForward;
 
@@ -92,7 +95,8 @@ typedef struct WireVerdict
 {
 	uint64		term;
 	RaftXactId	xact_id;
-	uint32		verdict;		/* NODE_REFUSED; NODE_UNAVAILABLE: not taken, try again */
+	uint32		verdict;		/* NODE_REFUSED; NODE_UNAVAILABLE: not taken,
+								 * try again */
 	uint32		conflict_node;
 	uint64		conflict_key;
 	uint64		conflict_index;
@@ -108,9 +112,11 @@ typedef struct WirePing
 	uint64		last_index;		/* durable */
 	uint64		known_index;	/* the receiver once had that much, committed */
 	uint32		incarnation;
-	uint32		recovering;		/* entries were lost, the core has them sent again */
+	uint32		recovering;		/* entries were lost, the core has them sent
+								 * again */
 	char		version[32];
-	uint64		tablesync_index;	/* the sender is loading a table sync of this entry; 0 no */
+	uint64		tablesync_index;	/* the sender is loading a table sync of
+									 * this entry; 0 no */
 	uint32		sql_port;		/* 0: members cannot log in yet */
 	uint8		sql_key[NODE_SQL_KEY_LEN];	/* credentials.c */
 	char		socket_dir[WIRE_SOCKET_DIR_LEN];
@@ -161,16 +167,19 @@ typedef struct WireAsk
 	uint64		id;
 	RaftXactId	xact_id;
 	uint32		origin;			/* QueryAs */
-	uint32		decide;			/* QUERY_AS_ORIGIN: as in NodeXactStatusRequest */
+	uint32		decide;			/* QUERY_AS_ORIGIN: as in
+								 * NodeXactStatusRequest */
 	uint64		absent_upto;	/* QUERY_AS_LEADER: what the status log says */
-	uint64		may_abort;		/* QUERY_AS_LEADER: no session can commit it, or the requester may forbid that */
+	uint64		may_abort;		/* QUERY_AS_LEADER: no session can commit it,
+								 * or the requester may forbid that */
 } WireAsk;
 
 typedef struct WireAnswer
 {
 	uint64		id;
-	uint32		xact_status;		/* XactStatus */
-	char		role[NAMEDATALEN];	/* XACT_STATUS_IN_PROGRESS: of node_ask_xact_status() */
+	uint32		xact_status;	/* XactStatus */
+	char		role[NAMEDATALEN];	/* XACT_STATUS_IN_PROGRESS: of
+									 * node_ask_xact_status() */
 } WireAnswer;
 
 /* Progress between the two is worth a message; nothing further once at upto. */
@@ -204,12 +213,14 @@ typedef struct WireJoin
 
 typedef struct WireJoinReply
 {
-	int32		sqlstate;		/* 0: member; -1: try address (or later, if empty) */
+	int32		sqlstate;		/* 0: member; -1: try address (or later, if
+								 * empty) */
 	uint32		id;
 	uint8		cluster_id[16];
 	char		address[NODE_ADDRESS_LEN];
 	char		message[NODE_DETAIL_LEN];
-	uint64		conf_index;		/* of the configuration that has the new member */
+	uint64		conf_index;		/* of the configuration that has the new
+								 * member */
 	/* the responding member: */
 	char		name[NODE_NAME_LEN];
 	uint32		sql_port;
@@ -224,14 +235,17 @@ typedef enum PendingState
 {
 	PENDING_QUEUED,				/* wants a leader */
 	PENDING_SENT,				/* forwarded in sent_term */
-	PENDING_PARKED,				/* kept by its kind, on the leader or here, until it can be appended */
-	PENDING_APPENDED			/* in this member's log at index, not committed */
+	PENDING_PARKED,				/* kept by its kind, on the leader or here,
+								 * until it can be appended */
+	PENDING_APPENDED			/* in this member's log at index, not
+								 * committed */
 } PendingState;
 
 /* A session's proposal that was taken. Pursued even if the session gives up. */
 struct Pending
 {
-	dlist_node	link;			/* in queued, sent or parked (by time), appended (by index) */
+	dlist_node	link;			/* in queued, sent or parked (by time),
+								 * appended (by index) */
 	struct Pending *chain;
 	PendingState state;
 	int			procno;
@@ -248,8 +262,10 @@ struct Pending
 	bool		withdrawn;		/* its session has left it */
 	bool		exposed;		/* may be in a log somewhere */
 	uint64		result;			/* APPENDED: of EntryKind.appended */
-	uint64		rows_index;		/* APPENDED: the last entry before it that may change rows */
-	void	   *own;			/* the kind's, with a proposal of its own; procno is -1 */
+	uint64		rows_index;		/* APPENDED: the last entry before it that may
+								 * change rows */
+	void	   *own;			/* the kind's, with a proposal of its own;
+								 * procno is -1 */
 };
 
 /*
@@ -306,7 +322,7 @@ typedef struct AdminOp
 	bool		replace;
 
 	uint64		id;				/* ours, for the reply to a forwarded one */
-	uint64		request_term;		/* forwarded to the leader of this term */
+	uint64		request_term;	/* forwarded to the leader of this term */
 	uint64		conf_index;		/* the change is this entry */
 	uint64		conf_term;
 	uint32		target;			/* of a transfer in progress */
@@ -322,7 +338,8 @@ typedef enum XactStatus
 	XACT_STATUS_ABORTED = NODE_XACT_STATUS_ABORTED,
 	XACT_STATUS_IN_PROGRESS = NODE_XACT_STATUS_IN_PROGRESS,
 	XACT_STATUS_EVIDENCE = NODE_XACT_STATUS_EVIDENCE,
-	XACT_STATUS_NOT_HERE,			/* origin: not pending here; leader: ask another */
+	XACT_STATUS_NOT_HERE,		/* origin: not pending here; leader: ask
+								 * another */
 } XactStatus;
 
 /* A local session's query about a transaction id. */
@@ -338,7 +355,8 @@ typedef struct XactStatusOp
 	char		role[NAMEDATALEN];	/* for the answer */
 	uint64		absent_upto;
 	uint64		id;
-	bool		origin_done;	/* the transaction id's origin has said it is not pending */
+	bool		origin_done;	/* the transaction id's origin has said it is
+								 * not pending */
 	uint32		request_member;
 	uint64		request_term;
 	int64		request_us;
@@ -363,7 +381,8 @@ typedef struct PeerInfo
 	bool		has_applied;
 	uint64		applied_index;
 	uint64		known_index;	/* committed, and durable there: final */
-	uint64		tablesync_index;	/* it is loading a table sync of this entry; 0 no */
+	uint64		tablesync_index;	/* it is loading a table sync of this
+									 * entry; 0 no */
 	uint32		sql_port;
 	uint8		sql_key[NODE_SQL_KEY_LEN];
 	char		socket_dir[WIRE_SOCKET_DIR_LEN];
@@ -376,10 +395,10 @@ typedef struct PeerInfo
 
 	/* subscriptions to applied indexes (applied.c) */
 	uint64		reported_applied;	/* by the peer, over this connection */
-	uint64		request_upto;		/* by us, over this connection; 0 nothing */
+	uint64		request_upto;	/* by us, over this connection; 0 nothing */
 	uint64		wants_from;		/* the peer of us */
 	uint64		wants_upto;		/* 0: nothing */
-	uint64		wants_reported;		/* what we last sent it */
+	uint64		wants_reported; /* what we last sent it */
 	char		version[32];
 	int64		applied_us;		/* when it reported applied_index */
 	NodeReport	report;
@@ -403,7 +422,8 @@ typedef struct Pacing
 	bool		only_locks;		/* no rows were changed in the last window */
 	bool		holding;		/* in this loop iteration */
 	int64		release_us;		/* while busy: when the next one does not hold */
-	int64		collected_us;	/* when the mailbox was last collected or empty */
+	int64		collected_us;	/* when the mailbox was last collected or
+								 * empty */
 } Pacing;
 
 /* ---------- lag.c ---------- */
@@ -451,20 +471,23 @@ typedef enum WorkerState
 {
 	WORKER_ALONE,				/* no cluster */
 	WORKER_RUNNING,
-	WORKER_HALTED				/* a member that takes no part; detail has the reason */
+	WORKER_HALTED				/* a member that takes no part; detail has the
+								 * reason */
 } WorkerState;
 
 struct Worker
 {
 	uv_loop_t	loop;
-	uv_timer_t	keepalive;		/* one active handle: an empty loop does not poll */
+	uv_timer_t	keepalive;		/* one active handle: an empty loop does not
+								 * poll */
 	Transport  *tp;
 	int64		now_us;			/* of this iteration */
 	uint64		entropy;
 
 	WorkerState state;
 	const char *halted_role;
-	bool		may_join_again;	/* HALTED: removed, or a copy of another member */
+	bool		may_join_again; /* HALTED: removed, or a copy of another
+								 * member */
 	int64		retry_open_us;	/* HALTED: open again then; 0 never */
 	bool		leaving;		/* shutting down */
 	int64		leave_deadline_us;
@@ -478,7 +501,8 @@ struct Worker
 	uint32		id;
 	int64		deadline_us;	/* the core's */
 	uint64		committed;		/* and durable here */
-	bool		needs_tablesync;	/* nothing is published meanwhile (need_tablesync.c) */
+	bool		needs_tablesync;	/* nothing is published meanwhile
+									 * (need_tablesync.c) */
 	bool		tablesync_marked;	/* the mark is on disk */
 	uint64		tablesync_least;	/* the mark's: of which entry at least */
 	uint64		tablesync_offered;	/* the core's, 0 none */
@@ -488,10 +512,13 @@ struct Worker
 	RaftXactId	tablesync_xact_id;
 	uint64		tablesync_index;
 	bool		conf_dirty;
-	uint64		nonvoting_until;	/* neither votes nor campaigns before this is committed */
+	uint64		nonvoting_until;	/* neither votes nor campaigns before this
+									 * is committed */
 	int64		nonvoting_until_us;
-	bool		recovering;		/* what a damaged log had is not all back (log_recovery.c) */
-	bool		log_failed;		/* a write or sync failed: not opened again by this process */
+	bool		recovering;		/* what a damaged log had is not all back
+								 * (log_recovery.c) */
+	bool		log_failed;		/* a write or sync failed: not opened again by
+								 * this process */
 	bool		clock_fenced;
 
 	/* the entry that the apply worker cannot apply; 0: none */
@@ -531,15 +558,20 @@ struct Worker
 	int			nposted;
 	bool	   *is_posted;
 	int64		retry_us;		/* leave queued ones alone until then */
-	RaftXactId	certifying;		/* the one that is certified over several iterations; 0 none */
+	RaftXactId	certifying;		/* the one that is certified over several
+								 * iterations; 0 none */
 	bool		certifying_seen;	/* it was still there */
-	bool		reading;		/* another member's proposal is read over several iterations */
+	bool		reading;		/* another member's proposal is read over
+								 * several iterations */
 	bool		unfinished;		/* EntryKind.begin left something */
 	LargeTake	taking;
-	uint64		fed_from;		/* entries reported to their kinds already, not yet output */
+	uint64		fed_from;		/* entries reported to their kinds already,
+								 * not yet output */
 	uint64		fed_to;
-	uint64		rows_index;		/* no entry of the log above it changes rows of tables */
-	uint64		unwoken_index;	/* published from here on without a wake-up; 0: none */
+	uint64		rows_index;		/* no entry of the log above it changes rows
+								 * of tables */
+	uint64		unwoken_index;	/* published from here on without a wake-up;
+								 * 0: none */
 	bool		ring_limited;
 	int64		watch_us;
 	int64		lag_since_us;
@@ -549,7 +581,7 @@ struct Worker
 	dlist_head	admin;
 	dlist_head	xact_status;
 	dlist_head	applied;		/* AppliedOp */
-	int			napplied_wants;	/* 0: no peer has wants_upto */
+	int			napplied_wants; /* 0: no peer has wants_upto */
 	int64		applied_us;		/* time of the next check */
 	uint64		next_op;
 	struct JoinOp *join;
@@ -570,7 +602,8 @@ struct Worker
 	bool		status_dirty;
 	int64		status_us;
 	char		detail[NODE_DETAIL_LEN];
-	char		standing[NODE_DETAIL_LEN];	/* shown while there is no other detail */
+	char		standing[NODE_DETAIL_LEN];	/* shown while there is no other
+											 * detail */
 	bool		forced_shown;	/* it is force_new_cluster.c's */
 	int64		maintain_us;
 
@@ -582,13 +615,19 @@ struct Worker
 static inline HlcTimestamp
 to_hlc(RaftTimestamp timestamp)
 {
-	return (HlcTimestamp) {timestamp.physical_us, timestamp.logical, timestamp.node};
+	return (HlcTimestamp)
+	{
+		timestamp.physical_us, timestamp.logical, timestamp.node
+	};
 }
 
 static inline RaftTimestamp
 from_hlc(HlcTimestamp timestamp)
 {
-	return (RaftTimestamp) {timestamp.physical_us, timestamp.logical, timestamp.node};
+	return (RaftTimestamp)
+	{
+		timestamp.physical_us, timestamp.logical, timestamp.node
+	};
 }
 
 /* incarnation.c */
@@ -660,7 +699,8 @@ extern void log_recovery_reopen(Worker *w, uint64 index, const char *error);
 /* wire.c */
 #define WIRE_MAX_FIELDS		4096	/* of an encoded struct */
 
-extern const MessageFormat *wire_format(uint8 type);	/* NULL: of a newer version */
+extern const MessageFormat *wire_format(uint8 type);	/* NULL: of a newer
+														 * version */
 extern Size wire_encode(uint8 type, const void *message, uint8 *out);
 extern void wire_check(void);
 
@@ -670,6 +710,7 @@ extern void worker_hand_over(Worker *w, uint32 except);
 extern void peer_sync(Worker *w);
 extern PeerInfo *peer_find(Worker *w, uint32 id);
 extern bool peer_is_up(Worker *w, uint32 id);
+
 /* data: the type's struct, and what goes behind its fields. */
 extern bool peer_send(Worker *w, uint32 id, WireType type, const void *data, Size len);
 extern void peer_send_raft(Worker *w, RaftMsg *msg);
@@ -704,7 +745,8 @@ typedef struct FormerMember
 	uint32		id;
 	uint8		cluster_id[16];
 	char		name[NODE_NAME_LEN];
-	uint32		is_copy;		/* a backup or a standby: the log does not go with the tables */
+	uint32		is_copy;		/* a backup or a standby: the log does not go
+								 * with the tables */
 } FormerMember;
 
 extern void former_member_finish(void); /* what a crash has left undone */
@@ -727,7 +769,7 @@ extern bool former_member_swap(void);
 typedef struct ForcedFile
 {
 	uint8		cluster_id[16];
-	char		text[NODE_DETAIL_LEN];
+	char text[	NODE_DETAIL_LEN];
 } ForcedFile;
 
 extern void force_begin(Worker *w, int procno, RaftXactId xact_id);
@@ -797,6 +839,7 @@ extern void tablesync_sql_address(const char *address, const char *socket_dir, u
 
 /* pending.c */
 extern Pending *pending_find(const Worker *w, RaftXactId xact_id);
+
 /* Its kind is notified (entry_kind.h). */
 extern void pending_notify(Worker *w, Pending *p, ProposalEvent event, uint64 index);
 extern Pending *pending_add(Worker *w, int procno, RaftXactId xact_id, RaftBuf *data);

@@ -36,7 +36,8 @@
 #define PATIENCE_US		INT64CONST(30000000)
 #define ASK_AGAIN_US	INT64CONST(30000)
 #define ORIGIN_WAIT_US	INT64CONST(2000000)
-#define MAX_MARKERS		100000	/* any session that asks has them made: past it the answer is unknown */
+#define MAX_MARKERS		100000	/* any session that asks has them made: past
+								 * it the answer is unknown */
 
 /* ---------- what can be said here ---------- */
 
@@ -109,7 +110,7 @@ as_origin(Worker *w, RaftXactId xact_id, bool decide, char *role)
 static XactStatus
 as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 {
-	XactStatus		xact_status = from_log(w, xact_id);
+	XactStatus	xact_status = from_log(w, xact_id);
 	HlcTimestamp timestamp;
 	uint64_t	index;
 	dlist_iter	iter;
@@ -121,7 +122,7 @@ as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 	dlist_foreach(iter, &w->remote)
 	{
 		if (raft_xact_id_equal(dlist_container(RemoteProposal, link, iter.cur)->xact_id, xact_id))
-		return XACT_STATUS_IN_PROGRESS;
+			return XACT_STATUS_IN_PROGRESS;
 	}
 	if (xact_status_is_aborted(w, xact_id))
 		return XACT_STATUS_NOT_HERE;	/* as soon as it is committed */
@@ -149,7 +150,7 @@ xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len)
 {
 	WireAsk		ask;
 	WireAnswer	answer;
-	XactStatusOp  *op;
+	XactStatusOp *op;
 
 	if (len != sizeof(ask))
 		return;
@@ -215,7 +216,7 @@ void
 xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXactStatusRequest *request)
 {
 	RaftXactId	xact_id = request->xact_id;
-	XactStatusOp  *op = calloc(1, sizeof(XactStatusOp));
+	XactStatusOp *op = calloc(1, sizeof(XactStatusOp));
 
 	if (op == NULL || w->state != WORKER_RUNNING)
 	{
@@ -254,7 +255,7 @@ xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size len)
 	memcpy(&answer, data, sizeof(answer));
 	dlist_foreach_modify(iter, &w->xact_status)
 	{
-		XactStatusOp  *op = dlist_container(XactStatusOp, link, iter.cur);
+		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
 
 		if (op->procno < 0 || op->id != answer.id || op->request_member != from)
 			continue;
@@ -299,7 +300,7 @@ xact_status_ask_one(Worker *w, XactStatusOp *op, uint32 whom, QueryAs as)
 static void
 xact_status_step(Worker *w, XactStatusOp *op)
 {
-	XactStatus		xact_status;
+	XactStatus	xact_status;
 	uint32		leader;
 
 	if (op->procno < 0)
