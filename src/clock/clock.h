@@ -11,7 +11,7 @@
 #include "postgres.h"
 
 #include "clock/clock_shmem.h"
-#include "clock/hlc.h"
+#include "lib/hlc.h"
 #include "clock/hlc_type.h"
 
 #endif							/* PGQ_CLOCK_H */

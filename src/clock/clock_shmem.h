@@ -27,7 +27,7 @@
 
 #include "postgres.h"
 
-#include "clock/hlc.h"
+#include "lib/hlc.h"
 #include "lib/monotonic.h"
 
 /* quorum.max_clock_offset, milliseconds */

@@ -10,7 +10,7 @@
 
 #include "postgres.h"
 
-#include "clock/hlc.h"
+#include "lib/hlc.h"
 #include "fmgr.h"
 
 #define DatumGetHlcP(datum)		((HlcTimestamp *) DatumGetPointer(datum))

@@ -13,7 +13,7 @@
 #define PGQ_LOCK_INTERNAL_H
 
 #include "lock/lock.h"
-#include "session/node_internal.h"
+#include "session/session.h"
 
 #define LOCK_ABANDONED	8
 #define LOCK_QUEUE_MAX	(256 * 1024)	/* bytes of the queue that are shown */

@@ -35,7 +35,7 @@
 #include "tables/tables.h"
 #include "lock/lock_sql.h"
 #include "lock/lock_tables.h"
-#include "session/node_internal.h"
+#include "session/session.h"
 
 #define SAFE_WAIT_US	INT64CONST(100000)
 

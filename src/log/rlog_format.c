@@ -136,7 +136,7 @@
 #include <string.h>
 
 #include "lib/bytes.h"
-#include "log/crc32c.h"
+#include "lib/crc32c.h"
 
 #define SEGMENT_MAGIC	0x47535150
 #define RECORD_MAGIC	0x5152

@@ -10,7 +10,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "log/crc32c.h"
+#include "lib/crc32c.h"
 
 bool
 scan_init(Scan *scan, const RlogEnv *env, int fd, uint64_t seq, uint64_t size)

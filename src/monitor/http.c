@@ -40,7 +40,7 @@
 #include "lib/internal_sql.h"
 #include "monitor/microhttpd.h"
 #include "monitor/monitor.h"
-#include "session/node_internal.h"
+#include "session/session.h"
 
 #define RESTART_S			5
 #define QUERY_MS			5000

@@ -14,7 +14,6 @@
 
 #include "session/session.h"
 #include "monitor/monitor.h"
-#include "session/node_internal.h"
 #include "tablesync/tablesync.h"
 
 #define REPORT_COLUMNS	15

@@ -14,7 +14,7 @@
 
 #include <stddef.h>
 
-#include "clock/hlc.h"
+#include "lib/hlc.h"
 
 /*
  * The text of each column, NULL for SQL's NULL. Equal values have equal text.

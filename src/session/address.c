@@ -7,7 +7,7 @@
  */
 #include "postgres.h"
 
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 bool
 node_is_loopback(const char *host)

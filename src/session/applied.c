@@ -14,7 +14,7 @@
 
 #include "miscadmin.h"
 
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 #define GRACE_US	INT64CONST(2000000)
 

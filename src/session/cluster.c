@@ -18,7 +18,7 @@
 #include "utils/uuid.h"
 
 #include "compat.h"
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 #define CLUSTER_REQUEST_TIMEOUT_MS	60000
 #define FORCE_PATIENCE_US	INT64CONST(2000000)

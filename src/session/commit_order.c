@@ -20,7 +20,7 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 static inline pg_atomic_uint32 *
 owner_of(uint64 index)

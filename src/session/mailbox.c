@@ -3,7 +3,7 @@
  * mailbox.c
  *		The session's side of the mailbox: post, wait, withdraw.
  *
- * Slot states and who changes them: node_internal.h. Rules of waiting:
+ * Slot states and who changes them: shared_state.h. Rules of waiting:
  * doc/architecture.md. A session never learns "cancelled" or "no quorum" of a
  * proposal that may still commit: that is only said when the proposal was
  * taken back before the Raft worker had it.
@@ -18,7 +18,7 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 #define CANCEL_PATIENCE_US	INT64CONST(1000000)
 

@@ -59,7 +59,7 @@
 #ifndef PGQ_READ_H
 #define PGQ_READ_H
 
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 /* Batches whose sessions sleep apart from each other: one bit of a futex each. */
 #define READ_BATCH_BITS	5

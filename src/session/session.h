@@ -13,7 +13,9 @@
 #include "session/member_conn.h"
 #include "session/member_role.h"
 #include "session/node.h"
+#include "session/readindex.h"
 #include "session/report.h"
+#include "session/shared_state.h"
 #include "session/stats.h"
 #include "session/wait_events.h"
 

@@ -13,7 +13,7 @@
 #include "miscadmin.h"
 #include "utils/guc.h"
 
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 char	   *quorum_database = NULL;
 char	   *quorum_node_name = NULL;

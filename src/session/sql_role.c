@@ -13,7 +13,7 @@
 
 #include "storage/lwlock.h"
 
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 /* The Raft worker: the secret was read. */
 void

@@ -37,7 +37,7 @@
 
 #include "lib/small_file.h"
 #include "log/rlog.h"
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 #define TABLESYNC_FILE			"tablesync"
 #define TABLESYNC_MAGIC			"PGQTSYNC"

@@ -18,7 +18,7 @@
 #include "utils/timestamp.h"
 #include "utils/uuid.h"
 
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 #define STATUS_COLUMNS	11
 #define MEMBER_COLUMNS	16

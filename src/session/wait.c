@@ -20,7 +20,7 @@
 #include "storage/proc.h"
 
 #include "compat.h"
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 static bool exit_registered = false;
 

@@ -17,7 +17,7 @@
 #include "storage/proc.h"
 
 #include "compat.h"
-#include "session/node_internal.h"
+#include "session/shared_state.h"
 
 uint64
 node_log_first_index(void)

@@ -42,7 +42,7 @@
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
-#include "session/node_internal.h"
+#include "session/session.h"
 #include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 

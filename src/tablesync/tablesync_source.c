@@ -24,7 +24,7 @@
 #include "utils/uuid.h"
 
 #include "compat.h"
-#include "session/node_internal.h"
+#include "session/session.h"
 #include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "log/crc32c.h"
+#include "lib/crc32c.h"
 #include "transport/tp_assert.h"
 
 /* First allocation for a message of several frames. */

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * proposals_in.c
- *		The worker's end of the mailbox (mailbox.c, node_internal.h).
+ *		The worker's end of the mailbox (mailbox.c, shared_state.h).
  *
  * A proposal is taken from its slot only when something can be done with it at
  * once: until then its session may withdraw it and say truthfully that nothing

@@ -21,7 +21,7 @@
 
 #include "miscadmin.h"
 
-#include "session/readindex.h"
+#include "session/session.h"
 #include "worker/worker.h"
 
 #define RETRY_US		INT64CONST(10000)

@@ -30,7 +30,7 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
-#include "session/readindex.h"
+#include "session/session.h"
 #include "worker/worker.h"
 
 #define LEAVE_US		INT64CONST(400000)	/* for handing over at shutdown */

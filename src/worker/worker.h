@@ -21,7 +21,7 @@
 #define PGQ_NODE_WORKER_H
 
 #include "lib/splitmix.h"
-#include "session/node_internal.h"
+#include "session/session.h"
 
 #include <uv.h>
 

@@ -18,8 +18,8 @@ WARN = -Wall -Wextra -Werror -Wmissing-prototypes -Wpointer-arith -Wvla -Wshadow
 BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -I$(src) -I$(here) $(WARN)
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
-sources := $(src)/clock/hlc.c $(here)test_hlc.c $(here)test_cluster.c $(here)harness.c
-headers := $(src)/clock/hlc.h $(here)harness.h
+sources := $(src)/lib/hlc.c $(here)test_hlc.c $(here)test_cluster.c $(here)harness.c
+headers := $(src)/lib/hlc.h $(here)harness.h
 
 all: $(BUILD)/tests
 
@@ -31,9 +31,9 @@ $(BUILD)/tests-asan: $(sources) $(headers)
 	@mkdir -p $(@D)
 	$(CLANG) $(BASE) $(ASAN) $(sources) -o $@
 
-$(BUILD)/bench: $(src)/clock/hlc.c $(here)bench.c $(src)/clock/hlc.h
+$(BUILD)/bench: $(src)/lib/hlc.c $(here)bench.c $(src)/lib/hlc.h
 	@mkdir -p $(@D)
-	$(CC) $(BASE) -O2 $(src)/clock/hlc.c $(here)bench.c -o $@ -lpthread
+	$(CC) $(BASE) -O2 $(src)/lib/hlc.c $(here)bench.c -o $@ -lpthread
 
 check: $(BUILD)/tests
 	$(BUILD)/tests

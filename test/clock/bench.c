@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "clock/hlc.h"
+#include "lib/hlc.h"
 
 #define TICKS		2000000
 #define MAX_THREADS	8

@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clock/hlc.h"
+#include "lib/hlc.h"
 
 #define NODES		5
 #define EVENTS		1500

@@ -7,7 +7,7 @@
  */
 #include "harness.h"
 
-#include "clock/hlc.h"
+#include "lib/hlc.h"
 
 static HlcTimestamp
 stamp(int64_t physical_us, uint32_t logical, uint32_t node)

@@ -19,8 +19,8 @@ FLAGS = -std=gnu11 -g -O1 -fno-strict-aliasing -fwrapv -fsanitize=address,undefi
 
 raft_decode = -I$(test)/raft $(test)/raft/fuzz_decode.c $(wildcard $(src)/raft/*.c)
 storage_recovery = -I$(test)/log -I$(test)/sim $(test)/log/fuzz_recovery.c \
-	$(test)/log/disk_env.c $(test)/sim/sim_disk.c $(test)/sim/sim_rand.c $(wildcard $(src)/log/*.c)
-transport_libs = $(wildcard $(src)/transport/*.c) $(src)/log/crc32c.c -luv -lssl -lcrypto -lpthread
+	$(test)/log/disk_env.c $(test)/sim/sim_disk.c $(test)/sim/sim_rand.c $(wildcard $(src)/log/*.c) $(src)/lib/crc32c.c
+transport_libs = $(wildcard $(src)/transport/*.c) $(src)/lib/crc32c.c -luv -lssl -lcrypto -lpthread
 transport_frame = -I$(test)/transport $(test)/transport/fuzz_frame.c $(transport_libs)
 transport_handshake = -I$(test)/transport $(test)/transport/fuzz_handshake.c $(transport_libs)
 replication_wsread = -I$(test)/entry $(test)/entry/fuzz_wsread.c \

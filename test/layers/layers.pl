@@ -17,16 +17,8 @@ my %level = map { $order[$_] => $_ } 0 .. $#order;
 # FOLDER/FOLDER.h, and every header of lib, which is a collection of independent tools.
 my %public = map { $_ => 1 } 'log/rlog.h', map { "$_/$_.h" } @order;
 
-# Exceptions: the layout of shared memory for those that share it, and two pieces of plain C.
-my %friends = (
-	'session/node_internal.h' => [qw(worker lock monitor tablesync)],
-	'session/readindex.h' => ['worker'],
-	'log/crc32c.h' => ['transport'],
-	'clock/hlc.h' => ['multileader'],
-);
-
 # What plain C may use of lib.
-my %plain_lib = map { $_ => 1 } qw(lib/bytes.h lib/splitmix.h);
+my %plain_lib = map { $_ => 1 } qw(lib/bytes.h lib/crc32c.h lib/hlc.h lib/splitmix.h);
 
 # These run in the simulator, too.
 my %plain_c = map { $_ => 1 } qw(raft log entry);
@@ -68,8 +60,7 @@ foreach my $dir (glob "$src/*/")
 			next unless defined $other && -e "$src/$name" && $other ne $folder;
 			push @wrong, "$file:$.: $name is of a higher layer" if $level{$other} > $level{$folder};
 			push @wrong, "$file:$.: $name is not a public header"
-			  unless $public{$name} || $plain_lib{$name} || ($other eq 'lib' && !$plain_c{$folder})
-			  || grep { $_ eq $folder } @{ $friends{$name} // [] };
+			  unless $public{$name} || $plain_lib{$name} || ($other eq 'lib' && !$plain_c{$folder});
 		}
 		close $in;
 	}

@@ -22,7 +22,7 @@ WARN = -Wall -Wextra -Werror -Wmissing-prototypes -Wpointer-arith -Wvla -Wshadow
 BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -I$(src) -I$(here) -I$(sim) $(WARN)
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
-lib := $(wildcard $(src)/log/*.c)
+lib := $(wildcard $(src)/log/*.c) $(src)/lib/crc32c.c
 disk := $(sim)/sim_disk.c $(sim)/sim_rand.c $(here)disk_env.c
 tests := $(wildcard $(here)test_*.c)
 headers := $(wildcard $(src)/log/*.h) $(wildcard $(here)*.h) $(sim)/sim_disk.h $(sim)/sim_rand.h

@@ -15,7 +15,7 @@
 #include <string.h>
 
 #include "disk_env.h"
-#include "log/crc32c.h"
+#include "lib/crc32c.h"
 #include "log/rlog_format.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

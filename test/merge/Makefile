@@ -8,7 +8,7 @@ SEEDS ?= 10000
 
 here := $(dir $(abspath $(lastword $(MAKEFILE_LIST))))
 src := $(abspath $(here)../../src)
-compile = gcc -std=gnu11 -g -O1 -I$(src) $(here)histories.c $(src)/clock/hlc.c
+compile = gcc -std=gnu11 -g -O1 -I$(src) $(here)histories.c $(src)/lib/hlc.c
 
 check:
 	@mkdir -p $(BUILD)

@@ -30,7 +30,7 @@ WARN = -Wall -Wextra -Werror -Wmissing-prototypes -Wpointer-arith -Wvla -Wshadow
 BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -DRAFT_SLOW_CHECKS -I$(src) -I$(here) $(WARN)
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
-lib_src := $(wildcard $(src)/raft/*.c) $(wildcard $(src)/log/*.c)
+lib_src := $(wildcard $(src)/raft/*.c) $(wildcard $(src)/log/*.c) $(src)/lib/crc32c.c
 headers := $(wildcard $(src)/raft/*.h) $(wildcard $(src)/log/*.h) $(wildcard $(here)*.h)
 sim_src := $(wildcard $(here)*.c)
 lib_o := $(addprefix lib_,$(notdir $(lib_src:.c=.o)))
@@ -48,6 +48,10 @@ $(BUILD)/gcc/lib_%.o: $(src)/log/%.c $(headers)
 	@mkdir -p $(@D)
 	$(CC) $(BASE) -O2 -c $< -o $@
 
+$(BUILD)/gcc/lib_%.o: $(src)/lib/%.c $(headers)
+	@mkdir -p $(@D)
+	$(CC) $(BASE) -O2 -c $< -o $@
+
 $(BUILD)/gcc/%.o: %.c $(headers)
 	@mkdir -p $(@D)
 	$(CC) $(BASE) -O2 -c $< -o $@
@@ -57,6 +61,10 @@ $(BUILD)/asan/lib_%.o: $(src)/raft/%.c $(headers)
 	$(CLANG) $(BASE) $(ASAN) -c $< -o $@
 
 $(BUILD)/asan/lib_%.o: $(src)/log/%.c $(headers)
+	@mkdir -p $(@D)
+	$(CLANG) $(BASE) $(ASAN) -c $< -o $@
+
+$(BUILD)/asan/lib_%.o: $(src)/lib/%.c $(headers)
 	@mkdir -p $(@D)
 	$(CLANG) $(BASE) $(ASAN) -c $< -o $@
 

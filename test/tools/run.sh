@@ -163,7 +163,7 @@ run_tap()
 	gcc -std=gnu11 -O1 -Wall -Wextra -Werror -shared -fPIC tools/faults.c -o faults.so -ldl
 	case $* in *006_peer_port*)
 		gcc -std=gnu11 -O1 -Wall -Wextra -Werror -I"$repo/src" tools/hostile.c "$repo"/src/transport/*.c \
-			"$repo/src/log/crc32c.c" -o hostile -luv -lssl -lcrypto -lpthread ;;
+			"$repo/src/lib/crc32c.c" -o hostile -luv -lssl -lcrypto -lpthread ;;
 	esac
 	make -s -C "$repo/test/fault" BUILD="$work/run/test/fault-tools" PG_CONFIG="$pg_config" tools
 	mkdir state

@@ -22,13 +22,13 @@ BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -I$(src) -I$(here) $(WARN)
 LIBS = -luv -lssl -lcrypto -lpthread
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
-lib_src := $(wildcard $(src)/transport/*.c) $(src)/log/crc32c.c $(src)/lib/message.c
+lib_src := $(wildcard $(src)/transport/*.c) $(src)/lib/crc32c.c $(src)/lib/message.c
 headers := $(wildcard $(src)/transport/*.h $(src)/lib/*.h) $(wildcard $(here)*.h)
 test_src := $(wildcard $(here)test_*.c) $(here)harness.c $(here)certs.c
 lib_o := $(notdir $(lib_src:.c=.o))
 test_o := $(notdir $(test_src:.c=.o))
 
-vpath %.c $(src)/transport $(src)/log $(src)/lib $(here)
+vpath %.c $(src)/transport $(src)/lib $(here)
 
 all: $(BUILD)/gcc/tests $(BUILD)/gcc/bench
 

@@ -11,7 +11,7 @@
 
 #include "lib/bytes.h"
 #include "lib/message.h"
-#include "log/crc32c.h"
+#include "lib/crc32c.h"
 #include "transport/frame.h"
 
 static void

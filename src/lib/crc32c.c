@@ -10,7 +10,7 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "log/crc32c.h"
+#include "lib/crc32c.h"
 
 #include <stdbool.h>
 #include <string.h>

@@ -9,8 +9,8 @@
  *
  *-------------------------------------------------------------------------
  */
-#ifndef PGQ_PGQ_CRC32C_H
-#define PGQ_PGQ_CRC32C_H
+#ifndef PGQ_CRC32C_H
+#define PGQ_CRC32C_H
 
 #include <stddef.h>
 #include <stdint.h>
@@ -32,4 +32,4 @@ pgq_crc32c_finish(uint32_t crc)
 	return crc ^ 0xFFFFFFFF;
 }
 
-#endif							/* PGQ_PGQ_CRC32C_H */
+#endif							/* PGQ_CRC32C_H */

@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * node_internal.h
+ * shared_state.h
  *		Shared memory of the node layer, as seen by its own files only.
  *
  * Locking is described in node.h. Details of a mailbox slot:
@@ -25,8 +25,8 @@
  *
  *-------------------------------------------------------------------------
  */
-#ifndef PGQ_NODE_INTERNAL_H
-#define PGQ_NODE_INTERNAL_H
+#ifndef PGQ_SHARED_STATE_H
+#define PGQ_SHARED_STATE_H
 
 #include "session/node.h"
 
@@ -378,4 +378,4 @@ node_round_is_due(void)
 		pg_atomic_read_u64(&node_shared->applied_index) + gathered >= pg_atomic_read_u64(&node_shared->gather_index);
 }
 
-#endif							/* PGQ_NODE_INTERNAL_H */
+#endif							/* PGQ_SHARED_STATE_H */
