@@ -36,7 +36,7 @@
 #include "utils/resowner.h"
 #include "utils/syscache.h"
 
-#include "applier/applier.h"
+#include "apply_worker/apply_worker.h"
 #include "apply/apply.h"
 #include "capture/capture.h"
 #include "lib/client_socket.h"

@@ -3,7 +3,7 @@
  * standby.c
  *		Members without clients apply bulk changes after the COMMIT.
  *
- * Applying ahead (applier/apply_ahead.c) doubles the time of a bulk load, for the sake of
+ * Applying ahead (apply_worker/apply_ahead.c) doubles the time of a bulk load, for the sake of
  * the other members' clients. A member that has none declines it, and lags while it applies
  * the entry from the log, as a standby would.
  *

@@ -13,7 +13,7 @@
  * On the server of the session itself the apply worker locks nothing: writers there are not
  * refused, and the session waits for them.
  *
- * An ahead session of the lock's owner (applier/apply_ahead.c) needs the table itself. It
+ * An ahead session of the lock's owner (apply_worker/apply_ahead.c) needs the table itself. It
  * queues for the same table locks; the apply worker moves it to the head of the queue and
  * unlocks, so that no writer gets in between. A common lock group would be simpler, but
  * would let the apply worker drop or rewrite a table that the session is writing.

@@ -318,7 +318,7 @@ cluster_id_text(void)
 /*
  * force_new_cluster() - the majority is lost permanently, or this server is a copy of a
  * member: it continues alone, as another cluster. Its id. After pg_upgrade there is no log
- * to go on with: the cluster is created around the tables (apply.c, progress_without_log).
+ * to go on with: the cluster is created around the tables (apply_worker.c, progress_without_log).
  */
 Datum
 quorum_force_new_cluster(PG_FUNCTION_ARGS)

@@ -19,7 +19,7 @@
  */
 #include "postgres.h"
 
-#include "applier/applier.h"
+#include "apply_worker/apply_worker.h"
 #include "apply/apply.h"
 #include "capture/capture.h"
 #include "lib/background_job.h"

@@ -40,7 +40,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
-#include "applier/applier.h"
+#include "apply_worker/apply_worker.h"
 #include "apply/apply.h"
 #include "capture/capture.h"
 #include "compat.h"

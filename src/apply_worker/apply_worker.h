@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
- * applier.h
- *		The public header of src/applier: all that other folders may use. See README.md.
+ * apply_worker.h
+ *		The public header of src/apply_worker: all that other folders may use. See README.md.
  *
  *-------------------------------------------------------------------------
  */
-#ifndef PGQ_APPLIER_H
-#define PGQ_APPLIER_H
+#ifndef PGQ_APPLY_WORKER_H
+#define PGQ_APPLY_WORKER_H
 
 #include "postgres.h"
 
@@ -36,7 +36,7 @@ extern void parallel_plan(uint64 first, WsRecord *scratch);
 extern bool parallel_read_entry(uint64 index, RlogRecord *entry);
 extern void parallel_close_reader(void);
 
-/* ---------- apply.c ---------- */
+/* ---------- apply_worker.c ---------- */
 
 /* For apply_ahead.c: a write set that has no entry yet, in the current transaction; its commit. */
 extern void apply_undecided(RaftXactId xact_id, const void *data, Size len);
@@ -45,4 +45,4 @@ extern void apply_undecided_commit(uint64 index, TimestampTz commit_time);
 /* the apply worker's entry point */
 extern PGDLLEXPORT void replication_apply_main(Datum arg);
 
-#endif							/* PGQ_APPLIER_H */
+#endif							/* PGQ_APPLY_WORKER_H */

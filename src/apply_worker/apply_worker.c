@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * apply.c
+ * apply_worker.c
  *		The apply worker: makes this member's tables what the log says.
  *
  * Takes committed entries that no local session commits itself, in log order,
@@ -47,7 +47,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "applier/applier.h"
+#include "apply_worker/apply_worker.h"
 #include "apply/apply.h"
 #include "clock/clock.h"
 #include "compat.h"
