@@ -155,7 +155,7 @@ CREATE FUNCTION quorum._stat_replication(
 	OUT commit_order_waits bigint, OUT commit_order_wait_us bigint, OUT defects bigint,
 	OUT applied_entries bigint, OUT applied_rows bigint, OUT applied_bytes bigint,
 	OUT applied_statements bigint, OUT apply_busy_us bigint, OUT apply_commits bigint, OUT applied_in_parallel bigint,
-	OUT sessions_doomed bigint, OUT max_loop_us bigint, OUT since timestamptz)
+	OUT sessions_canceled bigint, OUT max_loop_us bigint, OUT since timestamptz)
 AS 'MODULE_PATHNAME', 'quorum_stat_replication' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
 CREATE VIEW quorum.stat_replication AS
@@ -163,7 +163,7 @@ SELECT commits,
 	refused AS conflicts,
 	refused_too_old AS conflicts_too_old,
 	aborted_for_apply,
-	sessions_doomed,
+	sessions_canceled,
 	unknown AS status_unknown,
 	unavailable,
 	withdrawn,

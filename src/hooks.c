@@ -131,23 +131,23 @@ shmem_startup(void)
  * database, once the extension exists.
  */
 static bool
-concerns_us(void)
+extension_is_active(void)
 {
 	return node_is_loaded() && !IsParallelWorker() && IsTransactionState() &&
 		session_in_quorum_database() && OidIsValid(tables_catalog_oid());
 }
 
 static bool
-is_our_session(void)
+is_replicating_session(void)
 {
-	return concerns_us() && !replication_is_applying();
+	return extension_is_active() && !replication_is_applying();
 }
 
 /* On a server that is no member yet, too: its plans are kept when it becomes one. */
 static PlannedStmt *
 plan_query(Query *parse, const char *query_string, int cursor_options, ParamListInfo params)
 {
-	Oid			owner = ownsql_plans_as(parse);
+	Oid			owner = internal_sql_planning_role(parse);
 	Oid			user;
 	int			context;
 	PlannedStmt *plan;
@@ -183,7 +183,7 @@ executor_start(QueryDesc *query, int eflags)
 	bool		no_effect;
 
 	node_note_client();
-	no_effect = stmt->resultRelations != NIL && idempotency_requested() && is_our_session() &&
+	no_effect = stmt->resultRelations != NIL && idempotency_requested() && is_replicating_session() &&
 		idempotency_skips_query(query, eflags);
 	if (!replication_is_applying())
 		tablesync_guard_check_query(stmt, eflags);
@@ -208,7 +208,7 @@ executor_start(QueryDesc *query, int eflags)
 		tablesync_guard_check_query(stmt, eflags);
 		tablesync_check_query(stmt, query->snapshot);
 	}
-	if ((stmt->resultRelations == NIL && stmt->rowMarks == NIL) || !is_our_session())
+	if ((stmt->resultRelations == NIL && stmt->rowMarks == NIL) || !is_replicating_session())
 		return;
 	if (no_effect)
 		idempotency_skip_changes(query);
@@ -265,11 +265,11 @@ typedef struct Utility
 } Utility;
 
 /* Of ddl_depth: schema statements of users, not what we do by ourselves. */
-static int	users_statements = 0;
+static int	user_ddl_depth = 0;
 
 /* The statement itself, at the read level that the session asks for. */
 static void
-hooks_execute(const Utility *u)
+call_next_utility_hook(const Utility *u)
 {
 	Node	   *stmt = u->pstmt->utilityStmt;
 	Portal		portal = read_utility_portal;
@@ -309,7 +309,7 @@ run_copy(Utility *u)
 
 	if (stmt->relation == NULL)
 	{
-		hooks_execute(u);
+		call_next_utility_hook(u);
 		return;
 	}
 	tablesync_guard_check_copy(stmt->relation);
@@ -319,11 +319,11 @@ run_copy(Utility *u)
 		if (idempotency_skips_target(stmt->relation))
 		{
 			u->pstmt = idempotency_copy_nothing(u->pstmt);
-			hooks_execute(u);
+			call_next_utility_hook(u);
 			return;
 		}
 	}
-	hooks_execute(u);
+	call_next_utility_hook(u);
 	tablesync_check_snapshot();
 }
 
@@ -340,7 +340,7 @@ run_truncate(const Utility *u)
 	if (idempotency_skips_truncate(stmt))
 		return;
 	scope = truncate_begin(stmt);
-	hooks_execute(u);
+	call_next_utility_hook(u);
 	truncate_end(scope);
 }
 
@@ -356,12 +356,12 @@ run_schema_statement(Utility *u)
 	/* else it is part of a statement that is known, or ours */
 	if (!creating_extension &&
 		(ddl_depth == 0 ||
-		 (ddl_depth == users_statements &&
+		 (ddl_depth == user_ddl_depth &&
 		  (u->context == PROCESS_UTILITY_QUERY || u->context == PROCESS_UTILITY_QUERY_NONATOMIC))))
 		ddl_examine(u->pstmt, u->query, &plan);
 	if (plan.kind == DDL_NONE)
 	{
-		hooks_execute(u);
+		call_next_utility_hook(u);
 		return;
 	}
 	if (plan.kind != DDL_MAINTENANCE && plan.kind != DDL_CONCURRENTLY &&
@@ -369,15 +369,15 @@ run_schema_statement(Utility *u)
 		return;
 	known = plan.kind != DDL_LOCAL;
 	ddl_depth += known;
-	users_statements += known;
-	if (plan.kind == DDL_TRAVELS)
+	user_ddl_depth += known;
+	if (plan.kind == DDL_REPLICATED)
 		ddl_running = &plan;
 	if (!IsA(u->pstmt->utilityStmt, ExplainStmt))
 		u->pstmt = plan.pstmt;
-	hooks_execute(u);
+	call_next_utility_hook(u);
 	ddl_running = plan.outer;
 	ddl_depth -= known;
-	users_statements -= known;
+	user_ddl_depth -= known;
 	plan.commits_next = u->context == PROCESS_UTILITY_TOPLEVEL && !IsTransactionBlock();
 	ddl_done(&plan);
 	writeset_contents.nested_statements |= plan.sent && u->context != PROCESS_UTILITY_TOPLEVEL;
@@ -388,7 +388,7 @@ static void
 run_repair_statement(Utility *u)
 {
 	ddl_depth++;
-	hooks_execute(u);
+	call_next_utility_hook(u);
 	ddl_depth--;
 	ddlguard_forget_dropped_tables();
 }
@@ -422,7 +422,7 @@ run_applied_statement(Utility *u)
 	if (u->pstmt != NULL && ddl_depth == 1 && apply_in_user_statement && apply_needs_no_restrictions(u->pstmt->utilityStmt))
 		SetUserIdAndSecContext(user, 0);
 	if (u->pstmt != NULL)
-		hooks_execute(u);
+		call_next_utility_hook(u);
 
 	/*
 	 * SPI does not know that it has become WITH NO DATA, and expects a row
@@ -474,9 +474,9 @@ run_utility(Utility *u)
 {
 	Node	   *stmt = u->pstmt->utilityStmt;
 
-	if (is_ignored(stmt) || !concerns_us())
+	if (is_ignored(stmt) || !extension_is_active())
 	{
-		hooks_execute(u);
+		call_next_utility_hook(u);
 		if (begins_transaction(stmt))
 			refused_often_begin();
 	}
@@ -489,12 +489,12 @@ run_utility(Utility *u)
 	else if (IsA(stmt, LockStmt))
 	{
 		rowlocks_take_ddl_locks(castNode(LockStmt, stmt));
-		hooks_execute(u);
+		call_next_utility_hook(u);
 		rowlocks_lock_table(castNode(LockStmt, stmt));
 		tablesync_check_snapshot();
 	}
 	else if (u->context == PROCESS_UTILITY_SUBCOMMAND)
-		hooks_execute(u);
+		call_next_utility_hook(u);
 	else if (ddl_depth == 0 && node_stopped_index() != 0 && superuser())
 		run_repair_statement(u);
 	else
@@ -513,7 +513,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	Utility		u = {pstmt, query, read_only_tree, context, params, env, dest, qc};
 	Node	   *stmt = pstmt->utilityStmt;
 	const int	depth = ddl_depth;
-	const int	users = users_statements;
+	const int	users = user_ddl_depth;
 	DdlPlan    *const running = ddl_running;
 	const Portal portal = read_utility_portal;
 
@@ -529,7 +529,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	PG_CATCH();
 	{
 		ddl_depth = depth;
-		users_statements = users;
+		user_ddl_depth = users;
 		ddl_running = running;
 		read_utility_portal = portal;
 		sequences_utility_failed();
@@ -615,7 +615,7 @@ forget_transaction(void)
 }
 
 static void
-hooks_committed(void)
+after_commit(void)
 {
 	uint64		index;
 
@@ -639,12 +639,12 @@ hooks_committed(void)
 }
 
 static void
-hooks_aborted(void)
+after_abort(void)
 {
 	/* first: the applier may wait for the entry that this session gives up */
 	ordercommit_aborted();
 	sequences_transaction_end(false);
-	refused_often_note(false, commit_has_lost());
+	refused_often_note(false, commit_lost_conflict());
 	standby_transaction_end(0);
 	ddl_lock_transaction_end(false);
 	forget_transaction();
@@ -665,10 +665,10 @@ xact_event(XactEvent event, void *arg)
 			lock_pre_prepare();
 			break;
 		case XACT_EVENT_COMMIT:
-			hooks_committed();
+			after_commit();
 			break;
 		case XACT_EVENT_ABORT:
-			hooks_aborted();
+			after_abort();
 			break;
 		case XACT_EVENT_PREPARE:
 			ddl_lock_transaction_end(false);

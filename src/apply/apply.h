@@ -52,7 +52,7 @@ extern void apply_shmem_init(void);
 extern bool replication_is_applying(void);
 
 /* This process fills tables with what is in the log already (copy workers). */
-extern void replication_become_applier(void);
+extern void replication_begin_applying(void);
 
 /*
  * A session runs statements as the apply worker does, in a subtransaction that it
@@ -102,8 +102,8 @@ extern void conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us);
  * Doom (apply_conflict.c): has the apply worker decided that this session's current
  * transaction must go? Sessions poll it where they wait and in PRE_COMMIT.
  */
-extern bool conflict_is_doomed(void);
-extern _Noreturn void conflict_report_doomed(void); /* ereport 40001 */
+extern bool conflict_is_victim(void);
+extern _Noreturn void conflict_raise_if_victim(void);	/* ereport 40001 */
 
 /* ---------- apply_rows.c ---------- */
 

@@ -15,7 +15,7 @@
  *	  leave the transaction open, and drivers take a COMMIT that failed for its end;
  *	- by its latch, when it is idle in a transaction: it rolls back where it waits
  *	  for its client, and the next statement gets 40001 (apply_conflict_report.c);
- *	- by SIGTERM, when it is still blocking after DOOM_TERMINATE_US.
+ *	- by SIGTERM, when it is still blocking after TERMINATE_AFTER_US.
  *
  * Left alone: a session that waits for its verdict. Certification knows of the
  * entry that is being applied, so the verdict ends the wait. One that is decided
@@ -57,26 +57,26 @@
 #include "session/session.h"
 #include "apply/apply_conflict.h"
 
-#define DOOM_AGAIN_US		INT64CONST(20000)	/* between two wake-ups of one
-												 * victim */
-#define DOOM_WAITING_US		INT64CONST(2000000) /* before a decided session is
-												 * doomed */
-#define DOOM_VERDICT_US		INT64CONST(200000)	/* the same while a table sync
-												 * waits */
-#define DOOM_PLANNING_US	INT64CONST(200000)	/* before one is interrupted
+#define SIGNAL_INTERVAL_US		INT64CONST(20000)	/* between two wake-ups of
+													 * one victim */
+#define DECIDED_GRACE_US		INT64CONST(2000000) /* before a decided
+													 * session is doomed */
+#define VERDICT_GRACE_US		INT64CONST(200000)	/* the same while a table
+													 * sync waits */
+#define PLANNING_GRACE_US	INT64CONST(200000)	/* before one is interrupted
 												 * between statements */
-#define DOOM_TERMINATE_US	INT64CONST(2000000)
+#define TERMINATE_AFTER_US	INT64CONST(2000000)
 #define CANCEL_GRACE_US		INT64CONST(1000000) /* how late a SIGINT of ours
 												 * may be */
 #define PREPARED_LOG_US		INT64CONST(60000000)
 
 typedef struct ConflictSlot
 {
-	pg_atomic_uint64 doomed;	/* compat_proc_vxid(); 0: none */
+	pg_atomic_uint64 victim;	/* compat_proc_vxid(); 0: none */
 	pg_atomic_uint64 index;		/* in favour of this entry */
 	char		table[NAMEDATALEN]; /* that the apply worker was busy with;
-									 * written before doomed */
-	pg_atomic_uint64 doomed_us;
+									 * written before victim */
+	pg_atomic_uint64 victim_since_us;
 	pg_atomic_uint64 signalled_us;
 	pg_atomic_uint32 in_statement;	/* a cancel now is the statement's error */
 	pg_atomic_uint32 signalling;	/* the Raft worker is about to send one */
@@ -119,10 +119,10 @@ conflict_shmem_init(void)
 	memset(shared->table, 0, sizeof(shared->table));
 	for (int i = 0; i < MaxBackends; i++)
 	{
-		pg_atomic_init_u64(&shared->slots[i].doomed, 0);
+		pg_atomic_init_u64(&shared->slots[i].victim, 0);
 		pg_atomic_init_u64(&shared->slots[i].index, 0);
 		shared->slots[i].table[0] = '\0';
-		pg_atomic_init_u64(&shared->slots[i].doomed_us, 0);
+		pg_atomic_init_u64(&shared->slots[i].victim_since_us, 0);
 		pg_atomic_init_u64(&shared->slots[i].signalled_us, 0);
 		pg_atomic_init_u32(&shared->slots[i].in_statement, 0);
 		pg_atomic_init_u32(&shared->slots[i].signalling, 0);
@@ -152,20 +152,20 @@ is_mine(pg_atomic_uint64 *mark)
 }
 
 bool
-conflict_is_doomed(void)
+conflict_is_victim(void)
 {
 	ConflictSlot *slot = my_slot();
 
-	return slot != NULL && is_mine(&slot->doomed);
+	return slot != NULL && is_mine(&slot->victim);
 }
 
 /* When a transaction ends it has no virtual id any more: a mark not seen yet was its own. */
 bool
-conflict_was_doomed(void)
+conflict_was_victim(void)
 {
 	static uint64 seen = 0;
 	ConflictSlot *slot = my_slot();
-	uint64		mark = slot ? pg_atomic_read_u64(&slot->doomed) : 0;
+	uint64		mark = slot ? pg_atomic_read_u64(&slot->victim) : 0;
 
 	if (mark == 0 || mark == seen || (uint32) (mark >> 32) != (uint32) compat_proc_backend(MyProc))
 		return false;
@@ -218,7 +218,7 @@ conflict_cancelled_us(void)
 
 	if (slot == NULL)
 		return false;
-	if (conflict_is_doomed())
+	if (conflict_is_victim())
 		return true;
 	sent = pg_atomic_read_u64(&slot->signalled_us);
 
@@ -254,7 +254,7 @@ conflict_note_table(const char *name)
 }
 
 void
-conflict_report_doomed(void)
+conflict_raise_if_victim(void)
 {
 	conflict_raise(conflict_winner(), conflict_table());
 }
@@ -281,48 +281,48 @@ conflict_raise(uint64 index, const char *table)
 
 /* Unless it is between two statements, where it looks by itself. */
 static void
-conflict_cancel(PGPROC *proc, int pid, ConflictSlot *slot, int64 doomed_for_us)
+conflict_cancel(PGPROC *proc, int pid, ConflictSlot *slot, int64 victim_for_us)
 {
 	pg_atomic_write_u32(&slot->signalling, 1);
 	pg_memory_barrier();
 	if (pg_atomic_read_u32(&slot->in_statement) != 0 || proc->waitLock != NULL ||
-		doomed_for_us > DOOM_PLANNING_US)
+		victim_for_us > PLANNING_GRACE_US)
 		(void) kill(pid, SIGINT);
 	pg_memory_barrier();
 	pg_atomic_write_u32(&slot->signalling, 0);
 }
 
 static void
-conflict_doom(PGPROC *proc, int pid, uint64 index, int64 now_us)
+conflict_mark_victim(PGPROC *proc, int pid, uint64 index, int64 now_us)
 {
 	ConflictSlot *slot = &shared->slots[compat_proc_procno(proc)];
 	uint64		vxid = compat_proc_vxid(proc);
-	int64		doomed_for_us;
+	int64		victim_for_us;
 
 	if (compat_proc_lxid(proc) == InvalidLocalTransactionId)
 		return;
-	if (pg_atomic_read_u64(&slot->doomed) != vxid)
+	if (pg_atomic_read_u64(&slot->victim) != vxid)
 	{
 		pg_atomic_write_u64(&slot->index, index);
 		strlcpy(slot->table, shared->table, sizeof(slot->table));
-		pg_atomic_write_u64(&slot->doomed_us, now_us);
+		pg_atomic_write_u64(&slot->victim_since_us, now_us);
 		pg_atomic_write_u64(&slot->signalled_us, 0);
 		pg_write_barrier();
-		pg_atomic_write_u64(&slot->doomed, vxid);
-		stats_add(STAT_SESSIONS_DOOMED, 1);
+		pg_atomic_write_u64(&slot->victim, vxid);
+		stats_add(STAT_SESSIONS_CANCELED, 1);
 	}
-	else if (now_us - (int64) pg_atomic_read_u64(&slot->signalled_us) < DOOM_AGAIN_US)
+	else if (now_us - (int64) pg_atomic_read_u64(&slot->signalled_us) < SIGNAL_INTERVAL_US)
 		return;
 
 	pg_atomic_write_u64(&slot->signalled_us, now_us);
 	pg_memory_barrier();
-	doomed_for_us = now_us - (int64) pg_atomic_read_u64(&slot->doomed_us);
-	if (doomed_for_us > DOOM_TERMINATE_US)
+	victim_for_us = now_us - (int64) pg_atomic_read_u64(&slot->victim_since_us);
+	if (victim_for_us > TERMINATE_AFTER_US)
 	{
 		(void) kill(pid, SIGTERM);
 		return;
 	}
-	conflict_cancel(proc, pid, slot, doomed_for_us);
+	conflict_cancel(proc, pid, slot, victim_for_us);
 
 	/*
 	 * it may be waiting for its client, its verdict or its place in commit
@@ -332,7 +332,7 @@ conflict_doom(PGPROC *proc, int pid, uint64 index, int64 now_us)
 }
 
 static void
-say_prepared(uint64 index, int64 now_us)
+log_prepared_blocker(uint64 index, int64 now_us)
 {
 	if (prepared_logged_us != 0 && now_us - prepared_logged_us < PREPARED_LOG_US)
 		return;
@@ -377,7 +377,7 @@ resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int
 
 	if (pid == 0)
 	{
-		say_prepared(index, now_us);
+		log_prepared_blocker(index, now_us);
 		return;
 	}
 	proc = BackendPidGetProc(pid);
@@ -388,12 +388,12 @@ resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int
 		case NODE_WAIT_VERDICT:
 			if (!node_tablesync_wanted(&least))
 				return;
-			if (busy_us < DOOM_VERDICT_US)
+			if (busy_us < VERDICT_GRACE_US)
 				return;
 			break;
 		case NODE_WAIT_COMMIT_ORDER:
 			ask_for_release(proc, wanted);
-			if (busy_us < (node_tablesync_wanted(&least) ? DOOM_VERDICT_US : DOOM_WAITING_US))
+			if (busy_us < (node_tablesync_wanted(&least) ? VERDICT_GRACE_US : DECIDED_GRACE_US))
 				return;
 			break;
 		case NODE_WAIT_NONE:
@@ -401,7 +401,7 @@ resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int
 				return;
 			break;
 	}
-	conflict_doom(proc, pid, index, now_us);
+	conflict_mark_victim(proc, pid, index, now_us);
 }
 
 static bool

@@ -22,7 +22,7 @@ extern int	quorum_max_apply_delay_ms;
 extern bool conflict_cancelled_us(void);
 
 /* At its end, once: did it go in favour of an entry? */
-extern bool conflict_was_doomed(void);
+extern bool conflict_was_victim(void);
 
 /* The entry in whose favour this process was doomed. */
 extern uint64 conflict_winner(void);

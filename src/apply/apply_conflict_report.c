@@ -68,10 +68,10 @@ conflict_before_run(void)
 {
 	if (nesting == 1 && rolled_back_idle)
 		conflict_raise(rolled_back_for, rolled_back_table);
-	if (nesting > 1 || !conflict_is_doomed())
+	if (nesting > 1 || !conflict_is_victim())
 		return;
-	stats_add(STAT_DOOMED, 1);
-	conflict_report_doomed();
+	stats_add(STAT_ABORTED_BY_APPLY, 1);
+	conflict_raise_if_victim();
 }
 
 /* In PG_CATCH: of the outermost statement our cancel leaves as 40001. */
@@ -82,8 +82,8 @@ conflict_statement_fails(void)
 	if (nesting == 0 && geterrcode() == ERRCODE_QUERY_CANCELED && conflict_cancelled_us())
 	{
 		FlushErrorState();
-		stats_add(STAT_DOOMED, 1);
-		conflict_report_doomed();
+		stats_add(STAT_ABORTED_BY_APPLY, 1);
+		conflict_raise_if_victim();
 	}
 }
 
@@ -177,7 +177,7 @@ roll_back_idle(void)
 	rolled_back_for = conflict_winner();
 	strlcpy(rolled_back_table, conflict_table(), sizeof(rolled_back_table));
 	rolled_back_idle = true;
-	stats_add(STAT_DOOMED, 1);
+	stats_add(STAT_ABORTED_BY_APPLY, 1);
 
 	/* all of it, savepoints included, and an empty transaction instead */
 	AbortOutOfAnyTransaction();
@@ -232,7 +232,7 @@ conflict_wait_for_client(void)
 		if ((event.events & WL_LATCH_SET) == 0)
 			break;				/* input, end of file or postmaster death */
 		ResetLatch(MyLatch);
-		if (conflict_is_doomed())
+		if (conflict_is_victim())
 			roll_back_idle();
 	}
 	RESUME_CANCEL_INTERRUPTS();

@@ -154,7 +154,7 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 	ListCell   *lc;
 	Relation	rel;
 	Relation	root;
-	OwnSql		saved;
+	SavedRole	saved;
 
 	foreach(lc, open_rels)
 	{
@@ -176,10 +176,10 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 	r->rel = rel;
 	describe_columns(r, root);
 	/* reading the definition of an index calls the immutable functions in it */
-	ownsql_become(&saved, rel->rd_rel->relowner);
+	internal_sql_switch_role(&saved, rel->rd_rel->relowner);
 	open_indexes(r);
 	apply_check_prepare(r);
-	ownsql_return(&saved);
+	internal_sql_restore_role(&saved);
 	r->new_slot = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsVirtual);
 	r->key_slot = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsVirtual);
 	r->found_slot = table_slot_create(rel, NULL);

@@ -56,7 +56,7 @@ replication_is_applying(void)
 }
 
 void
-replication_become_applier(void)
+replication_begin_applying(void)
 {
 	applying = true;
 	fix_settings();

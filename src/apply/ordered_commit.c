@@ -90,7 +90,7 @@ guard_callback(void *arg)
  * that of an unrelated commit.
  */
 static void
-mute_walwriter(bool mute)
+suppress_walwriter_wakeup(bool mute)
 {
 	static Latch always_set = {.is_set = true};
 	static Latch *real = NULL;
@@ -113,7 +113,7 @@ mute_walwriter(bool mute)
 static void
 ordered_commit_disarm(void)
 {
-	mute_walwriter(false);
+	suppress_walwriter_wakeup(false);
 	synchronous_commit = saved_synchronous_commit;
 	replorigin_session_origin = InvalidRepOriginId;
 	replorigin_session_origin_lsn = InvalidXLogRecPtr;
@@ -179,7 +179,7 @@ ordercommit_arm(uint64 index, TimestampTz timestamp)
 	HOLD_INTERRUPTS();
 	saved_synchronous_commit = synchronous_commit;
 	synchronous_commit = SYNCHRONOUS_COMMIT_OFF;
-	mute_walwriter(true);
+	suppress_walwriter_wakeup(true);
 	armed_index = index;
 	guard.callback = guard_callback;
 	guard.arg = NULL;

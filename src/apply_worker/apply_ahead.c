@@ -200,7 +200,7 @@ quorum_apply_ahead(PG_FUNCTION_ARGS)
 		!node_wait_applied((uint64) PG_GETARG_INT64(3), begun_us + CATCH_UP_US))
 		ahead_give_up("this member lags behind");
 	SetSessionAuthorization(BOOTSTRAP_SUPERUSERID, true);
-	replication_become_applier();
+	replication_begin_applying();
 	(void) GetTopTransactionId();	/* apply conflicts spare transactions
 									 * without one */
 	handover_register(xact_id);
@@ -240,7 +240,7 @@ ahead_pre_commit(void)
 
 	while ((state = handover_state(&index, &commit_time)) == HANDOVER_APPLYING)
 	{
-		if (conflict_is_doomed())
+		if (conflict_is_victim())
 			ahead_give_up("an earlier entry needs its locks");
 		if (node_monotonic_us() > deadline_us)
 			ahead_give_up("its entry has not arrived in time");
@@ -278,7 +278,7 @@ parallel_apply_entry(RaftXactId xact_id, uint64 index)
 
 	deadline_us = node_monotonic_us() + WORKER_WAIT_US;
 	while ((state = handover_state(&index, &commit_time)) == HANDOVER_APPLYING &&
-		   !conflict_is_doomed() && node_monotonic_us() < deadline_us)
+		   !conflict_is_victim() && node_monotonic_us() < deadline_us)
 		node_pause(POLL_MS);
 	if (state != HANDOVER_COMMIT)
 		ahead_give_up("an earlier entry is held up");
@@ -315,7 +315,7 @@ void
 parallel_apply_main(Datum arg)
 {
 	jobworker_begin();
-	replication_become_applier();
+	replication_begin_applying();
 	/* only the apply worker can abort a session that holds a lock */
 	ahead_set_lock_timeout(POLL_MS);
 	if (!handover_offer())

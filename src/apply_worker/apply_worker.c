@@ -746,10 +746,10 @@ progress_without_log(uint64 progress)
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	if (ownsql_has_rows(tables_catalog_oid()))
+	if (internal_sql_has_rows(tables_catalog_oid()))
 		begins = progress != 0 ? progress : (uint64) (time(NULL) - INDEX_EPOCH_S) * ENTRIES_PER_S;
 	if (begins == 0)			/* log indexes will be used again */
-		(void) ownsql_get_result("DELETE FROM quorum.xact_status_log");
+		(void) internal_sql_get_result("DELETE FROM quorum.xact_status_log");
 	PopActiveSnapshot();
 	if (begins != progress)
 	{
@@ -802,7 +802,7 @@ replication_apply_main(Datum arg)
 	connect_to_database();
 	BecomeLockGroupLeader();	/* for trials of schema statements
 								 * (ddl/ddl_trial.c) */
-	replication_become_applier();
+	replication_begin_applying();
 	prepare_reading();
 	pgstat_report_activity(STATE_IDLE, NULL);
 	wait_for_extension();

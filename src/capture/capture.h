@@ -73,10 +73,10 @@ extern void mixed_subabort(int nest_level);
 /* ---------- release_lock.c ---------- */
 
 /*
- * conflict_is_doomed() for a decided transaction that waits to commit, which must go only if it
+ * conflict_is_victim() for a decided transaction that waits to commit, which must go only if it
  * does not help to release what it has read (release_lock.c).
  */
-extern bool conflict_decided_must_go(void);
+extern bool conflict_decided_must_abort(void);
 extern void release_read_locks(Oid relid);
 
 /* ---------- keyplan.c ---------- */

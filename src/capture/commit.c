@@ -241,9 +241,9 @@ commit_report_verdict(const NodeAnswer *answer)
 					 errdetail("%s", answer->message),
 					 errhint("Retry the transaction, or change fewer rows in one. View quorum.write_set_usage has whose they are.")));
 			break;
-		case NODE_DOOMED:
-			stats_add(STAT_DOOMED, 1);
-			conflict_report_doomed();
+		case NODE_APPLY_CONFLICT:
+			stats_add(STAT_ABORTED_BY_APPLY, 1);
+			conflict_raise_if_victim();
 			break;
 		case NODE_NOT_MEMBER:
 			node_require_member();
@@ -290,7 +290,7 @@ commit_propose(const NodePart *parts, int nparts, NodeAnswer *answer)
 		last_xact_id = xact_id;
 		has_last_xact_id = true;
 	}
-	(void) node_propose(xact_id, parts, nparts, conflict_is_doomed, answer);
+	(void) node_propose(xact_id, parts, nparts, conflict_is_victim, answer);
 	stats_add(STAT_PROPOSED_BYTES, bytes);
 	stats_add(STAT_VERDICT_WAIT_US, now_us() - begun);
 }
@@ -309,7 +309,7 @@ report_place_lost(uint64 index)
 	if (!ProcDiePending)
 		QueryCancelPending = false;
 	/* certification should have excluded this, but for a table sync */
-	if (conflict_is_doomed() && !ProcDiePending && !node_tablesync_wanted(&least))
+	if (conflict_is_victim() && !ProcDiePending && !node_tablesync_wanted(&least))
 	{
 		stats_add(STAT_DEFECTS, 1);
 		ereport(LOG,
@@ -329,7 +329,7 @@ wait_for_commit_order(uint64 index)
 	if (node_applied_index() == index - 1)
 		return;
 	begun = now_us();
-	mine = node_commit_order_wait(index, conflict_decided_must_go);
+	mine = node_commit_order_wait(index, conflict_decided_must_abort);
 	stats_add(STAT_ORDER_WAITS, 1);
 	stats_add(STAT_ORDER_WAIT_US, now_us() - begun);
 	if (!mine)
@@ -401,10 +401,10 @@ commit_has_to_propose(bool has_fences)
 	}
 	PreCommit_on_commit_actions();
 	PreCommit_CheckForSerializationFailure();
-	if (conflict_is_doomed())
+	if (conflict_is_victim())
 	{
-		stats_add(STAT_DOOMED, 1);
-		conflict_report_doomed();
+		stats_add(STAT_ABORTED_BY_APPLY, 1);
+		conflict_raise_if_victim();
 	}
 	node_require_applying();
 	return true;
@@ -477,9 +477,9 @@ commit_forget(void)
 
 /* In the end of a transaction that was aborted: in favour of another one, or refused? */
 bool
-commit_has_lost(void)
+commit_lost_conflict(void)
 {
-	return conflict_was_doomed() || find_blocker != 0;
+	return conflict_was_victim() || find_blocker != 0;
 }
 
 /* Once for each client and standstill: what it writes does not arrive there. */
@@ -518,7 +518,7 @@ commit_locks_released(bool is_commit)
 
 /* Text of the current transaction's id, which other sessions may query from now on. */
 static Datum
-give_out_id(void)
+assign_xact_id(void)
 {
 	RaftXactId	xact_id = repeats ? last_xact_id : commit_xact_id();
 
@@ -538,7 +538,7 @@ Datum
 quorum_current_xact_id(PG_FUNCTION_ARGS)
 {
 	node_require_loaded();
-	PG_RETURN_DATUM(give_out_id());
+	PG_RETURN_DATUM(assign_xact_id());
 }
 
 /* The same, or NULL for a transaction that needs none so far. */
@@ -548,7 +548,7 @@ quorum_current_xact_id_if_assigned(PG_FUNCTION_ARGS)
 	node_require_loaded();
 	if (!has_xact_id && !repeats && !writeset_has_records())
 		PG_RETURN_NULL();
-	PG_RETURN_DATUM(give_out_id());
+	PG_RETURN_DATUM(assign_xact_id());
 }
 
 /* last_xact_id() - of this session's last transaction that was proposed, or NULL. */

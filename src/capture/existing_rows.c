@@ -80,8 +80,8 @@ static uint64
 table_bytes(Oid relid)
 {
 	/* an ordinary table has no partition tree */
-	return strtou64(ownsql_get_result(psprintf("SELECT coalesce(sum(pg_table_size(relid)), pg_table_size(%u::oid)) "
-											   "FROM pg_partition_tree(%u::oid)", relid, relid)), NULL, 10);
+	return strtou64(internal_sql_get_result(psprintf("SELECT coalesce(sum(pg_table_size(relid)), pg_table_size(%u::oid)) "
+													 "FROM pg_partition_tree(%u::oid)", relid, relid)), NULL, 10);
 }
 
 bool
@@ -149,7 +149,7 @@ chunk_insert(RelPlan *plan, TupleTableSlot *row, bool may_retry)
 	writeset_divert_empty();
 	rowcodec_insert(plan, row, FirstCommandId);
 	parts[1].data = writeset_diverted(&parts[1].len, &nrecords);
-	(void) node_submit(node_next_xact_id(), parts, lengthof(parts), conflict_is_doomed, &answer);
+	(void) node_submit(node_next_xact_id(), parts, lengthof(parts), conflict_is_victim, &answer);
 	writeset_divert_empty();
 	if (answer.verdict == NODE_COMMITTED)
 	{
@@ -157,8 +157,8 @@ chunk_insert(RelPlan *plan, TupleTableSlot *row, bool may_retry)
 		while (!node_wait_applied(answer.index, node_monotonic_us() + RETRY_MS * 1000))
 		{
 			CHECK_FOR_INTERRUPTS();
-			if (conflict_is_doomed())
-				conflict_report_doomed();
+			if (conflict_is_victim())
+				conflict_raise_if_victim();
 			node_require_member();
 		}
 		return true;
@@ -319,22 +319,22 @@ staged_rows_protect(const StagedRows *staged)
 	RelPlan    *plan;
 	TupleTableSlot *first = chunk_row(staged, 1, staged->first_attempt, 0, NULL, &plan);
 	Oid			types[] = {TEXTOID, INT4OID, INT4OID};
-	OwnSql		saved;
+	SavedRole	saved;
 
 	/*
 	 * the key first: a deletion that is not visible yet is above its snapshot
 	 * index
 	 */
 	keys_add_delete(plan, first, node_snapshot_index());
-	ownsql_begin(&saved);
-	ownsql_read_latest("SELECT FROM quorum.staged_rows WHERE (staging_id, chunk, attempt) = ($1, $2, $3)",
-					   3, types, first->tts_values);
+	internal_sql_begin(&saved);
+	internal_sql_read_latest("SELECT FROM quorum.staged_rows WHERE (staging_id, chunk, attempt) = ($1, $2, $3)",
+							 3, types, first->tts_values);
 	if (SPI_processed == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("the staged rows of table \"%s\" were deleted", RelationGetRelationName(staged->rel)),
 				 errhint("The transaction might succeed if retried.")));
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 /* Stages all rows, and blocks writers from then on. Returns what staged_rows_apply() needs. */
@@ -411,19 +411,19 @@ staged_rows_apply(Datum id, int chunks, uint32 table_id)
 	{
 		Oid			types[] = {TEXTOID, INT4OID};
 		Datum		args[] = {id, Int32GetDatum(i)};
-		OwnSql		saved;
+		SavedRole	saved;
 		bool		isnull;
 
-		ownsql_begin(&saved);
-		ownsql_run("SELECT records, record_count FROM quorum.staged_rows WHERE staging_id = $1 AND chunk = $2 LIMIT 1",
-				   2, types, args, NULL, SPI_OK_SELECT);
+		internal_sql_begin(&saved);
+		internal_sql_run("SELECT records, record_count FROM quorum.staged_rows WHERE staging_id = $1 AND chunk = $2 LIMIT 1",
+						 2, types, args, NULL, SPI_OK_SELECT);
 		if (SPI_processed == 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_DATA_CORRUPTED),
 					 errmsg("chunk %d of %d of a new replicated table is missing in quorum.staged_rows", i, chunks),
 					 errhint("Let this server join the cluster again.")));
 		chunk_apply(DatumGetByteaPP(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull)),
-					pg_strtoint32(ownsql_text(0, 2)), table_id);
-		ownsql_end(&saved);
+					pg_strtoint32(internal_sql_text(0, 2)), table_id);
+		internal_sql_end(&saved);
 	}
 }

@@ -40,8 +40,8 @@ logentry_report_failure(const NodeAnswer *answer)
 {
 	switch (answer->verdict)
 	{
-		case NODE_DOOMED:
-			conflict_report_doomed();
+		case NODE_APPLY_CONFLICT:
+			conflict_raise_if_victim();
 		case NODE_WITHDRAWN:
 			CHECK_FOR_INTERRUPTS();
 			ereport(ERROR,
@@ -73,7 +73,7 @@ internal_entry_submit(const char *statement, bool alone, uint64 key, uint64 snap
 	part.data = payload.data;
 	part.len = payload.len;
 	xact_id = node_next_xact_id();
-	(void) node_submit(xact_id, &part, 1, conflict_is_doomed, &answer);
+	(void) node_submit(xact_id, &part, 1, conflict_is_victim, &answer);
 	pfree(payload.data);
 	switch (answer.verdict)
 	{

@@ -44,7 +44,7 @@ static bool other_is_foreign = false;
 static bool warned = false;
 
 static void
-mixed_complain(void)
+mixed_report_error(void)
 {
 	if (quorum_mixed_transactions == QUORUM_MIXED_ALLOW || warned)
 		return;
@@ -74,7 +74,7 @@ mixed_replicated_change(void)
 {
 	mixed_note(&replicated_level);
 	if (other_level != 0)
-		mixed_complain();
+		mixed_report_error();
 }
 
 bool
@@ -116,7 +116,7 @@ ordinary_change(Oid relid)
 	}
 	mixed_note(&other_level);
 	if (replicated_level != 0)
-		mixed_complain();
+		mixed_report_error();
 	report_left_out(relid);
 }
 
@@ -150,7 +150,7 @@ mixed_local_ddl(const char *what)
 	}
 	mixed_note(&other_level);
 	if (replicated_level != 0)
-		mixed_complain();
+		mixed_report_error();
 }
 
 /* After ExecutorStart, which has locked the tables. */

@@ -122,11 +122,11 @@ release_read_locks(Oid relid)
 }
 
 bool
-conflict_decided_must_go(void)
+conflict_decided_must_abort(void)
 {
 	Oid			relid = conflict_take_release_request();
 
 	if (OidIsValid(relid))
 		release_read_locks(relid);
-	return conflict_is_doomed();
+	return conflict_is_victim();
 }

@@ -70,7 +70,7 @@ extern void commit_pre_prepare(void);
 /* At XACT_EVENT_COMMIT: the entry that is visible now; 0: the transaction had none. */
 extern uint64 commit_committed(void);
 extern void commit_forget(void);
-extern bool commit_has_lost(void);
+extern bool commit_lost_conflict(void);
 extern void commit_locks_released(bool is_commit);
 
 /* read_only.c */

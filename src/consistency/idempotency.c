@@ -120,9 +120,9 @@ insert_row(Datum role, Datum key)
 	values[0] = role;
 	values[1] = key;
 	values[2] = CStringGetTextDatum(node_xact_id_out(commit_xact_id()));
-	ownsql_run("INSERT INTO quorum.idempotency (role, key, xact_id, committed_at) "
-			   "VALUES ($1, $2, $3, clock_timestamp()) ON CONFLICT (role, key) DO NOTHING",
-			   3, types, values, NULL, SPI_OK_INSERT);
+	internal_sql_run("INSERT INTO quorum.idempotency (role, key, xact_id, committed_at) "
+					 "VALUES ($1, $2, $3, clock_timestamp()) ON CONFLICT (role, key) DO NOTHING",
+					 3, types, values, NULL, SPI_OK_INSERT);
 	return SPI_processed == 1;
 }
 
@@ -137,12 +137,12 @@ find_row(Datum role, Datum key)
 	const char *code;
 	RaftXactId	xact_id;
 
-	ownsql_run("SELECT xact_id, committed_at FROM quorum.idempotency WHERE role = $1 AND key = $2",
-			   2, types, values, NULL, SPI_OK_SELECT);
+	internal_sql_run("SELECT xact_id, committed_at FROM quorum.idempotency WHERE role = $1 AND key = $2",
+					 2, types, values, NULL, SPI_OK_SELECT);
 	if (SPI_processed == 0)
 		return false;
-	id_text = ownsql_text(0, 1);
-	when = ownsql_text(0, 2);
+	id_text = internal_sql_text(0, 1);
+	when = internal_sql_text(0, 2);
 	if (id_text != NULL && node_xact_id_in(id_text, &xact_id, &code))
 		commit_duplicate_of(xact_id);
 
@@ -158,12 +158,12 @@ find_row(Datum role, Datum key)
 static void
 make_claim(void)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Datum		key;
 	NameData	role;
 
 	namestrcpy(&role, GetUserNameFromId(GetOuterUserId(), false));
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 	key = CStringGetTextDatum(quorum_idempotency_key);
 	while (claim == CLAIM_NONE)
 	{
@@ -177,7 +177,7 @@ make_claim(void)
 		CHECK_FOR_INTERRUPTS();
 	}
 	claim_level = GetCurrentTransactionNestLevel();
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 static void

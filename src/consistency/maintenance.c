@@ -70,14 +70,14 @@ maintenance_run(const char *sql, uint64 *result)
 
 	PG_TRY();
 	{
-		OwnSql		saved;
+		SavedRole	saved;
 
 		jobworker_start_xact();
 		pgstat_report_activity(STATE_RUNNING, sql);
-		ownsql_begin(&saved);
-		ownsql_execute(sql);
-		*result = strtou64(ownsql_text(0, 1), NULL, 10);
-		ownsql_end(&saved);
+		internal_sql_begin(&saved);
+		internal_sql_execute(sql);
+		*result = strtou64(internal_sql_text(0, 1), NULL, 10);
+		internal_sql_end(&saved);
 		jobworker_commit_xact();
 	}
 	PG_CATCH();

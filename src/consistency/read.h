@@ -71,7 +71,7 @@ extern _Noreturn void read_report_too_old(ReadLevel level, uint64 index);
 extern const char *read_level_name(ReadLevel level);
 
 /* Do levels mean anything to this process, in this database, now? */
-extern bool read_concerns_us(void);
+extern bool read_level_applies(void);
 
 /*
  * Wait until this server's tables are fit for the level: a snapshot taken

@@ -193,7 +193,7 @@ read_before_query(QueryDesc *query, int eflags)
 		read_hooks_forget(query->snapshot);
 	if (unlikely(quorum_read_consistency != READ_EVENTUAL) &&
 		(eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
-		read_concerns_us() && !InNoForceRLSOperation() &&
+		read_level_applies() && !InNoForceRLSOperation() &&
 		query->snapshot != InvalidSnapshot && read_has_to_wait(query->plannedstmt))
 		read_hooks_serve(query, (ReadLevel) quorum_read_consistency);
 }
@@ -212,7 +212,7 @@ prepare_transaction_snapshot(void)
 
 	if (level == READ_EVENTUAL || !IsTransactionBlock() ||
 		IsAbortedTransactionBlockState() || !IsolationUsesXactSnapshot() ||
-		HaveRegisteredOrActiveSnapshot() || !read_concerns_us())
+		HaveRegisteredOrActiveSnapshot() || !read_level_applies())
 		return;
 	if (transaction_lxid == compat_proc_lxid(MyProc) &&
 		(level == READ_STRONG || level == READ_BOUNDED) &&
@@ -255,7 +255,7 @@ serve_copy(const CopyStmt *stmt)
 	ReadLevel	level = (ReadLevel) quorum_read_consistency;
 	ReadReached reached;
 
-	if (stmt->is_from || stmt->relation == NULL || !read_concerns_us() ||
+	if (stmt->is_from || stmt->relation == NULL || !read_level_applies() ||
 		!ActiveSnapshotSet() || is_monitoring(stmt->relation))
 		return;
 	if (IsolationUsesXactSnapshot())
@@ -310,7 +310,7 @@ read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *des
 				read_utility_portal = ActivePortal;
 			break;
 		case T_ExplainStmt:
-			if (is_analyze((ExplainStmt *) stmt) && read_concerns_us() && node_is_member())
+			if (is_analyze((ExplainStmt *) stmt) && read_level_applies() && node_is_member())
 				return read_explain_begin(dest, ((ExplainStmt *) stmt)->options);
 			break;
 		default:

@@ -73,7 +73,7 @@ read_level_name(ReadLevel level)
 }
 
 bool
-read_concerns_us(void)
+read_level_applies(void)
 {
 	return node_is_loaded() && !IsParallelWorker() && IsTransactionState() &&
 		(MyBackendType == B_BACKEND || MyBackendType == B_BG_WORKER) &&
@@ -252,10 +252,10 @@ read_reach(ReadLevel level, ReadReached *reached)
 	}
 	PG_CATCH();
 	{
-		if (geterrcode() == ERRCODE_QUERY_CANCELED && conflict_is_doomed())
+		if (geterrcode() == ERRCODE_QUERY_CANCELED && conflict_is_victim())
 		{
 			FlushErrorState();
-			conflict_report_doomed();
+			conflict_raise_if_victim();
 		}
 		PG_RE_THROW();
 	}

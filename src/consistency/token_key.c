@@ -161,7 +161,7 @@ token_key_make(void)
 	if (have != NULL || !node_is_member() || !OidIsValid(find_table()))
 		return have;
 	part = build_entry(&entry);
-	if (node_submit(node_next_xact_id(), &part, 1, conflict_is_doomed, &answer) == NODE_COMMITTED)
+	if (node_submit(node_next_xact_id(), &part, 1, conflict_is_victim, &answer) == NODE_COMMITTED)
 		(void) node_wait_applied(answer.index, node_monotonic_us() + MAKE_PATIENCE_US);
 	explicit_bzero(entry.data, entry.len);
 	CHECK_FOR_INTERRUPTS();
@@ -176,17 +176,17 @@ quorum_set_token_key(PG_FUNCTION_ARGS)
 {
 	Oid			types[] = {TEXTOID};
 	Datum		values[] = {PG_GETARG_DATUM(0)};
-	OwnSql		saved;
+	SavedRole	saved;
 
 	if (!replication_is_applying())
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("quorum.%s is part of the log and cannot be called", "_set_token_key")));
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 	/* keep an existing key: members that made one at the same time agree */
-	ownsql_run("INSERT INTO quorum.token_key (id, key) VALUES (1, decode($1, 'hex')) ON CONFLICT DO NOTHING",
-			   1, types, values, NULL, SPI_OK_INSERT);
-	ownsql_end(&saved);
+	internal_sql_run("INSERT INTO quorum.token_key (id, key) VALUES (1, decode($1, 'hex')) ON CONFLICT DO NOTHING",
+					 1, types, values, NULL, SPI_OK_INSERT);
+	internal_sql_end(&saved);
 	if (OidIsValid(find_table()))
 		CacheInvalidateRelcacheByRelid(table_oid);
 	PG_RETURN_VOID();

@@ -53,14 +53,14 @@ query_ids(const char *query, int64 argument)
 	Oid			type = INT8OID;
 	Datum		value = Int64GetDatum(argument);
 	List	   *ids = NIL;
-	OwnSql		saved;
+	SavedRole	saved;
 
-	ownsql_begin(&saved);
-	ownsql_run(query, 1, &type, &value, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run(query, 1, &type, &value, NULL, SPI_OK_SELECT);
 	MemoryContextSwitchTo(caller);
 	for (uint64 row = 0; row < SPI_processed; row++)
-		ids = lappend_int(ids, atoi(ownsql_text(row, 1)));
-	ownsql_end(&saved);
+		ids = lappend_int(ids, atoi(internal_sql_text(row, 1)));
+	internal_sql_end(&saved);
 	CommandCounterIncrement();
 	return ids;
 }
@@ -209,20 +209,20 @@ async_tables_lock(Node *stmt, List *relids)
 void
 async_table_check(Oid relid)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {OIDOID};
 	Datum		values[] = {ObjectIdGetDatum(relid)};
 
 	if (!tables_is_asynchronous_oid(relid))
 		return;
-	ownsql_begin(&saved);
-	ownsql_run("SELECT problem, hint FROM quorum._async_obstacle($1) LIMIT 1", 1, types, values, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT problem, hint FROM quorum._async_obstacle($1) LIMIT 1", 1, types, values, NULL, SPI_OK_SELECT);
 	if (SPI_processed > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("table \"%s\" cannot be asynchronous: %s", get_rel_name(relid), ownsql_text(0, 1)),
-				 errhint("%s", ownsql_text(0, 2))));
-	ownsql_end(&saved);
+				 errmsg("table \"%s\" cannot be asynchronous: %s", get_rel_name(relid), internal_sql_text(0, 1)),
+				 errhint("%s", internal_sql_text(0, 2))));
+	internal_sql_end(&saved);
 }
 
 /* ---------- on every member ---------- */
@@ -233,11 +233,11 @@ rename_column(const RangeVar *table, const char *name, const char *new_name)
 	Oid			types[] = {OIDOID, TEXTOID, TEXTOID};
 	Datum		values[] = {ObjectIdGetDatum(RangeVarGetRelid(table, NoLock, true)), CStringGetTextDatum(name),
 	CStringGetTextDatum(new_name)};
-	OwnSql		saved;
+	SavedRole	saved;
 
-	ownsql_begin(&saved);
-	ownsql_run("SELECT quorum._async_rename_column($1, $2, nullif($3, ''))", 3, types, values, NULL, SPI_OK_SELECT);
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT quorum._async_rename_column($1, $2, nullif($3, ''))", 3, types, values, NULL, SPI_OK_SELECT);
+	internal_sql_end(&saved);
 }
 
 void
@@ -283,13 +283,13 @@ async_batch_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp 
 	Datum		values[] = {Int64GetDatum(index), PointerGetDatum(&timestamp), Int64GetDatum(node),
 		Int64GetDatum(rec->batch_number), Int64GetDatum(rec->batch_seen),
 	PointerGetDatum(cstring_to_text_with_len(rec->chunk.data, rec->chunk.len))};
-	OwnSql		saved;
+	SavedRole	saved;
 
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 	types[1] = LookupTypeNameOid(NULL, makeTypeNameFromNameList(list_make2(makeString("quorum"), makeString("hlc"))), false);
-	ownsql_run("INSERT INTO quorum.async_batch VALUES ($1, $2, $3, $4, $5, $6)",
-			   lengthof(types), types, values, NULL, SPI_OK_INSERT);
-	ownsql_end(&saved);
+	internal_sql_run("INSERT INTO quorum.async_batch VALUES ($1, $2, $3, $4, $5, $6)",
+					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
+	internal_sql_end(&saved);
 	if (rec->batch_late)
 		async_tables_settle();
 }

@@ -48,16 +48,16 @@ set_here(uint32 table_id, bool asynchronous, const char *since)
 	Oid			types[] = {INT4OID, BOOLOID, TEXTOID};
 	Datum		values[] = {Int32GetDatum(table_id), BoolGetDatum(asynchronous), CStringGetTextDatum(since ? since : "")};
 	Relation	rel;
-	OwnSql		saved;
+	SavedRole	saved;
 	char	   *result;
 
 	if (!asynchronous)
 		async_tables_rewind(list_make1_int(table_id));
 	rel = relation_open(tables_oid_of(table_id), ShareRowExclusiveLock);
-	ownsql_begin(&saved);
-	ownsql_run("SELECT quorum._async_set_kind($1, $2, nullif($3, '')::quorum.hlc)", 3, types, values, NULL, SPI_OK_SELECT);
-	result = MemoryContextStrdup(CurTransactionContext, ownsql_text(0, 1));
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT quorum._async_set_kind($1, $2, nullif($3, '')::quorum.hlc)", 3, types, values, NULL, SPI_OK_SELECT);
+	result = MemoryContextStrdup(CurTransactionContext, internal_sql_text(0, 1));
+	internal_sql_end(&saved);
 	rel = table_command_make_triggers(table_id, rel, asynchronous);
 	relation_close(rel, NoLock);
 	tables_forget_caches();
@@ -120,7 +120,7 @@ static void
 set_option(const char *query, Oid *types, Datum *values)
 {
 	Oid			relid = DatumGetObjectId(values[0]);
-	OwnSql		saved;
+	SavedRole	saved;
 	char	   *statement;
 
 	node_require_member();
@@ -130,16 +130,16 @@ set_option(const char *query, Oid *types, Datum *values)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table \"%s\" is not asynchronous", get_rel_name(relid)),
 				 errhint("Use quorum.add_table with asynchronous => true.")));
-	ownsql_begin(&saved);
-	ownsql_run(query, 3, types, values, NULL, SPI_OK_SELECT);
-	statement = MemoryContextStrdup(CurTransactionContext, psprintf("SELECT quorum._async_settle(); %s", ownsql_text(0, 1)));
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_run(query, 3, types, values, NULL, SPI_OK_SELECT);
+	statement = MemoryContextStrdup(CurTransactionContext, psprintf("SELECT quorum._async_settle(); %s", internal_sql_text(0, 1)));
+	internal_sql_end(&saved);
 
 	(void) async_tables_lock(NULL, list_make1_oid(relid));
 	LockRelationOid(relid, ExclusiveLock);
-	ownsql_begin(&saved);
-	ownsql_execute(statement);
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_execute(statement);
+	internal_sql_end(&saved);
 	ddl_put_own_statement(statement);
 }
 
@@ -176,16 +176,16 @@ quorum_resolve_conflict(PG_FUNCTION_ARGS)
 	Datum		values[] = {PG_GETARG_DATUM(0)};
 	char	   *text;
 	Oid			relid;
-	OwnSql		saved;
+	SavedRole	saved;
 
 	node_require_member();
-	ownsql_begin(&saved);
-	ownsql_run("SELECT r.relid FROM quorum.async_conflict c JOIN quorum.replicated_table r ON r.table_id = c.row_id >> 32 "
-			   "WHERE c.id = $1 AND r.relid IS NOT NULL", 1, types, values, NULL, SPI_OK_SELECT);
-	text = ownsql_text(0, 1);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT r.relid FROM quorum.async_conflict c JOIN quorum.replicated_table r ON r.table_id = c.row_id >> 32 "
+					 "WHERE c.id = $1 AND r.relid IS NOT NULL", 1, types, values, NULL, SPI_OK_SELECT);
+	text = internal_sql_text(0, 1);
 	relid = text ? (Oid) strtoul(text, NULL, 10) : InvalidOid;
 
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	if (!OidIsValid(relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
@@ -193,8 +193,8 @@ quorum_resolve_conflict(PG_FUNCTION_ARGS)
 				 errhint("quorum.conflicts lists them.")));
 	if (pg_class_aclcheck(relid, GetUserId(), ACL_UPDATE) != ACLCHECK_OK)
 		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_TABLE, get_rel_name(relid));
-	ownsql_begin(&saved);
-	ownsql_run("SELECT quorum._async_resolve($1, true)", 1, types, values, NULL, SPI_OK_SELECT);
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT quorum._async_resolve($1, true)", 1, types, values, NULL, SPI_OK_SELECT);
+	internal_sql_end(&saved);
 	PG_RETURN_VOID();
 }

@@ -90,7 +90,7 @@ indexjob_is(Node *stmt)
 static char *
 dependencies_of(Oid relid)
 {
-	return ownsql_call_text("quorum._index_job_dependencies", relid);
+	return internal_sql_call_text("quorum._index_job_dependencies", relid);
 }
 
 /* The statement of the log that makes it a job of the other members. */
@@ -176,17 +176,17 @@ static char *
 creation_of(Oid index)
 {
 	static const char create[] = "CREATE INDEX ";
-	OwnSql		saved;
+	SavedRole	saved;
 	char	   *text;
 
 	/*
 	 * with its tablespace, and under a search_path that has all names
 	 * qualified
 	 */
-	ownsql_become(&saved, GetUserId());
+	internal_sql_switch_role(&saved, GetUserId());
 	text = pg_get_indexdef_string(index);
 
-	ownsql_return(&saved);
+	internal_sql_restore_role(&saved);
 	if (strncmp(text, create, strlen(create)) != 0)
 		elog(ERROR, "unexpected definition of an index: %s", text);
 	return psprintf(CREATE_CONCURRENTLY "IF NOT EXISTS %s", text +strlen(create));
@@ -245,20 +245,20 @@ static JobWorker job_worker = {
 void
 indexjob_add(Datum *values)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID, TEXTOID};
 
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 
 	/*
 	 * by the clock, since trials and transactions applied ahead add jobs at
 	 * the same time
 	 */
-	ownsql_run("INSERT INTO quorum.index_job (job_id, schema_name, index_name, statement, depends_on) "
-			   "SELECT greatest(max(job_id) + 1, extract(epoch FROM clock_timestamp()) * 1000000), "
-			   "$1, $2, $3, $4::jsonb FROM quorum.index_job",
-			   4, types, values, NULL, SPI_OK_INSERT);
-	ownsql_end(&saved);
+	internal_sql_run("INSERT INTO quorum.index_job (job_id, schema_name, index_name, statement, depends_on) "
+					 "SELECT greatest(max(job_id) + 1, extract(epoch FROM clock_timestamp()) * 1000000), "
+					 "$1, $2, $3, $4::jsonb FROM quorum.index_job",
+					 4, types, values, NULL, SPI_OK_INSERT);
+	internal_sql_end(&saved);
 	job_worker.due = true;
 }
 
@@ -278,19 +278,19 @@ indexjob_to_create(Oid index)
 Datum
 quorum_do_index_job(PG_FUNCTION_ARGS)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {TEXTOID, TEXTOID};
 	Datum		values[] = {PG_GETARG_DATUM(1), PG_GETARG_DATUM(2), PG_GETARG_DATUM(3), PG_GETARG_DATUM(4)};
 
 	logentry_require_applying("_index_job");
 	if ((uint32) PG_GETARG_INT64(0) == node_id())
 		PG_RETURN_VOID();
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 	/* what was to be created first has gone where the statement was issued */
 	if (strncmp(text_to_cstring(PG_GETARG_TEXT_PP(3)), DROP_CONCURRENTLY, strlen(DROP_CONCURRENTLY)) == 0)
-		ownsql_run("DELETE FROM quorum.index_job WHERE schema_name = $1 AND index_name = $2",
-				   2, types, values, NULL, SPI_OK_DELETE);
-	ownsql_end(&saved);
+		internal_sql_run("DELETE FROM quorum.index_job WHERE schema_name = $1 AND index_name = $2",
+						 2, types, values, NULL, SPI_OK_DELETE);
+	internal_sql_end(&saved);
 	indexjob_add(values);
 	PG_RETURN_VOID();
 }
@@ -394,23 +394,23 @@ run_alone(const char *statement)
 static bool
 next_job(Job *job)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	bool		found;
 
 	jobworker_start_xact();
-	ownsql_begin(&saved);
-	ownsql_run("SELECT job_id::text, schema_name, index_name, statement FROM quorum.index_job j "
-			   "WHERE NOT EXISTS (SELECT FROM quorum.index_job e WHERE e.job_id < j.job_id "
-			   "AND e.schema_name = j.schema_name AND e.index_name = j.index_name) "
-			   "ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j",
-			   0, NULL, NULL, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT job_id::text, schema_name, index_name, statement FROM quorum.index_job j "
+					 "WHERE NOT EXISTS (SELECT FROM quorum.index_job e WHERE e.job_id < j.job_id "
+					 "AND e.schema_name = j.schema_name AND e.index_name = j.index_name) "
+					 "ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j",
+					 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	found = SPI_processed > 0;
 	if (found)
 	{
-		job->id = MemoryContextStrdup(job_context, ownsql_text(0, 1));
-		job->schema = MemoryContextStrdup(job_context, ownsql_text(0, 2));
-		job->name = MemoryContextStrdup(job_context, ownsql_text(0, 3));
-		job->statement = MemoryContextStrdup(job_context, ownsql_text(0, 4));
+		job->id = MemoryContextStrdup(job_context, internal_sql_text(0, 1));
+		job->schema = MemoryContextStrdup(job_context, internal_sql_text(0, 2));
+		job->name = MemoryContextStrdup(job_context, internal_sql_text(0, 3));
+		job->statement = MemoryContextStrdup(job_context, internal_sql_text(0, 4));
 
 		/*
 		 * while the row is locked: quorum._index_jobs_follow() looks for this
@@ -418,7 +418,7 @@ next_job(Job *job)
 		 */
 		pgstat_report_appname(psprintf("job %s", job->id));
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	jobworker_commit_xact();
 	return found;
 }

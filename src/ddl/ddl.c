@@ -109,7 +109,7 @@ is_local_object(ObjectType type, Node *name)
 
 /* What is one server's own: other databases, tablespaces, its configuration and subscriptions. */
 static bool
-stays_here(Node *stmt)
+is_local_statement(Node *stmt)
 {
 	switch (nodeTag(stmt))
 	{
@@ -376,7 +376,7 @@ send_outer(DdlPlan *outer)
 	if (outer == NULL)
 		return;
 	send_outer(outer->outer);
-	if (outer->kind == DDL_TRAVELS && XactLastRecEnd != outer->wal_end)
+	if (outer->kind == DDL_REPLICATED && XactLastRecEnd != outer->wal_end)
 		ddl_send(outer);
 }
 
@@ -432,7 +432,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	joins = node_is_member() ? table_that_joins(stmt) : InvalidOid;
 	if (OidIsValid(joins))
 		plan->replicated = true;
-	if (!plan->replicated && (!all || stays_here(stmt) || !node_is_member()))
+	if (!plan->replicated && (!all || is_local_statement(stmt) || !node_is_member()))
 	{
 		if (ddl_forced)
 			ddl_refuse(psprintf("%s cannot be replicated", plan->tag),
@@ -491,7 +491,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 		ddlrows_before(plan);
 	ddlkeys_begin(plan);
 	plan->wal_end = XactLastRecEnd;
-	plan->kind = DDL_TRAVELS;
+	plan->kind = DDL_REPLICATED;
 }
 
 /* ---------- after ---------- */
@@ -572,7 +572,7 @@ ddl_done(DdlPlan *plan)
 {
 	if (plan->kind == DDL_CONCURRENTLY)
 		indexjob_after(plan->pstmt->utilityStmt, plan->job);
-	if (plan->kind == DDL_TRAVELS)
+	if (plan->kind == DDL_REPLICATED)
 	{
 		ddl_send(plan);
 		indexjob_follow(plan->job_objects);

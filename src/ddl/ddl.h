@@ -36,7 +36,7 @@ typedef enum DdlKind
 	DDL_NONE,					/* no schema change, or of temporary things
 								 * only */
 	DDL_LOCAL,					/* changes the schema of this server alone */
-	DDL_TRAVELS,				/* goes into the log */
+	DDL_REPLICATED,				/* goes into the log */
 	DDL_CONCURRENTLY,			/* outside transactions, on each member by
 								 * itself */
 	DDL_MAINTENANCE				/* touches replicated tables, changes nothing

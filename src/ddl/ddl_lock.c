@@ -394,8 +394,8 @@ report_verdict(const NodeAnswer *answer)
 	{
 		case NODE_COMMITTED:
 			break;
-		case NODE_DOOMED:
-			conflict_report_doomed();
+		case NODE_APPLY_CONFLICT:
+			conflict_raise_if_victim();
 			break;
 		case NODE_NOT_MEMBER:
 			node_require_member();
@@ -430,7 +430,7 @@ try_to_acquire(const List *ids, RaftXactId xact_id, int64 *deadline_us)
 
 	wait_until_released(ids, xact_id, deadline_us);
 	part = ddl_lock_payload(DDL_LOCK_ACQUIRE, xact_id, ids, snapshot_index);
-	(void) node_submit(node_next_xact_id(), &part, 1, conflict_is_doomed, &answer);
+	(void) node_submit(node_next_xact_id(), &part, 1, conflict_is_victim, &answer);
 	if (answer.verdict == NODE_REFUSED)
 	{
 		wait_applied(answer.conflict_index, *deadline_us);

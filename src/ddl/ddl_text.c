@@ -303,10 +303,10 @@ ddl_text(const DdlPlan *plan)
 	{
 		case T_CreateTableAsStmt:
 			return ((CreateTableAsStmt *) stmt)->objtype == OBJECT_TABLE && OidIsValid(plan->made) ?
-				ownsql_call_text("quorum._table_statement", plan->made) : ddl_text_as_written(plan);
+				internal_sql_call_text("quorum._table_statement", plan->made) : ddl_text_as_written(plan);
 		case T_CreateStmt:
 			return plan->copies_temporary && OidIsValid(plan->made) ?
-				ownsql_call_text("quorum._table_statement", plan->made) :
+				internal_sql_call_text("quorum._table_statement", plan->made) :
 				with_bound(plan, plan->made, ((CreateStmt *) stmt)->partbound);
 		case T_AlterTableStmt:
 			return with_bound_of_attached(plan, (AlterTableStmt *) stmt);
@@ -322,8 +322,8 @@ ddl_text(const DdlPlan *plan)
 													   ((ClusterStmt *) stmt)->relation->relname),
 							quote_identifier(((ClusterStmt *) stmt)->indexname));
 		case T_CreateExtensionStmt:
-			return ownsql_call_text("quorum._extension_statement",
-									get_extension_oid(((CreateExtensionStmt *) stmt)->extname, false));
+			return internal_sql_call_text("quorum._extension_statement",
+										  get_extension_oid(((CreateExtensionStmt *) stmt)->extname, false));
 		case T_CreateRoleStmt:
 			return with_verifier(plan, ((CreateRoleStmt *) stmt)->role, ((CreateRoleStmt *) stmt)->options);
 		case T_AlterRoleStmt:

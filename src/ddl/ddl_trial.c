@@ -388,15 +388,15 @@ static void
 join_apply_worker(void)
 {
 	int			pid = node_apply_pid();
-	PGPROC	   *applier = pid != 0 ? BackendPidGetProc(pid) : NULL;
+	PGPROC	   *apply_worker = pid != 0 ? BackendPidGetProc(pid) : NULL;
 
-	if (applier != NULL && MyProc->lockGroupLeader == applier)
+	if (apply_worker != NULL && MyProc->lockGroupLeader == apply_worker)
 		return;
 	if (MyProc->lockGroupLeader != NULL)
 		ereport(FATAL,
 				(errcode(ERRCODE_ADMIN_SHUTDOWN),
 				 errmsg("the apply worker has been restarted")));
-	if (applier == NULL || !BecomeLockGroupMember(applier, pid))
+	if (apply_worker == NULL || !BecomeLockGroupMember(apply_worker, pid))
 		ereport(ERROR,
 				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 				 errmsg("this member applies nothing at the moment")));
@@ -404,7 +404,7 @@ join_apply_worker(void)
 
 /* Those of ours that cannot be rolled back, or would read rows. */
 static bool
-is_passed_over(const WsRecord *record)
+is_skipped_in_trial(const WsRecord *record)
 {
 	static const char *const texts[] = {"SELECT quorum._setval(", "SELECT quorum._add_table_staged(",
 	"SELECT quorum._truncate_partition("};
@@ -453,7 +453,7 @@ run_statements(const bytea *statements)
 			elog(ERROR, "record of type \"%c\" cannot be tried", record->type);
 		if (record->may_fail && creates_object(record))
 			record->may_fail = false;
-		if (!is_passed_over(record))
+		if (!is_skipped_in_trial(record))
 			apply_statement(record);
 		CommandCounterIncrement();
 	}

@@ -75,8 +75,8 @@ static void
 drop_invalid_index(const char *schema, const char *name)
 {
 	if (indexjob_is_invalid_index(schema, name))
-		ownsql_run(psprintf("DROP INDEX %s", quote_qualified_identifier(schema, name)),
-				   0, NULL, NULL, NULL, SPI_OK_UTILITY);
+		internal_sql_run(psprintf("DROP INDEX %s", quote_qualified_identifier(schema, name)),
+						 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 }
 
 static bool
@@ -88,7 +88,7 @@ creates_index(const char *statement)
 static void
 run_utility(void *statement)
 {
-	ownsql_run(statement, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_run(statement, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 }
 
 /* An index that only the catalogs know: later statements can name it, and REINDEX builds it. */
@@ -277,15 +277,15 @@ jobs_before(Node *stmt, const char *query, Oid owner)
 	Oid			types[] = {TEXTOID, TEXTOID, OIDARRAYOID, BOOLOID, OIDOID};
 	Datum		values[] = {CStringGetTextDatum(query), CStringGetTextDatum(renamed ? renamed : ""),
 	oid_array(uses_indexes_of(stmt)), BoolGetDatum(needs_indexes_dropped(stmt)), ObjectIdGetDatum(owner)};
-	OwnSql		saved;
+	SavedRole	saved;
 	char	   *ids;
 
-	ownsql_begin(&saved);
-	ownsql_run("SELECT quorum._index_jobs_before($1, nullif($2, ''), $3, $4, $5)", 5, types, values, NULL, SPI_OK_SELECT);
-	ids = ownsql_text(0, 1);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT quorum._index_jobs_before($1, nullif($2, ''), $3, $4, $5)", 5, types, values, NULL, SPI_OK_SELECT);
+	ids = internal_sql_text(0, 1);
 	if (ids != NULL)
 		ids = MemoryContextStrdup(caller, ids);
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return ids;
 }
 
@@ -298,16 +298,16 @@ finish_jobs(const char *ids, Node *stmt)
 	List	   *search_path = fetch_search_path(false);
 	Oid			type = TEXTOID;
 	Datum		arg = CStringGetTextDatum(ids);
-	OwnSql		saved;
+	SavedRole	saved;
 	SPITupleTable *jobs;
 
 	Assert(ddl_depth > 0);		/* or their statements would become jobs again */
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 	/* the index worker is cancelled, and waits until this transaction is over */
 	run_utility("LOCK TABLE quorum.index_job IN EXCLUSIVE MODE");
-	ownsql_run("WITH due AS (DELETE FROM quorum.index_job WHERE job_id = ANY ($1::bigint[]) AND NOT statement ^@ 'REFRESH' RETURNING *) "
-			   "SELECT schema_name, index_name, statement FROM due ORDER BY job_id",
-			   1, &type, &arg, NULL, SPI_OK_SELECT);
+	internal_sql_run("WITH due AS (DELETE FROM quorum.index_job WHERE job_id = ANY ($1::bigint[]) AND NOT statement ^@ 'REFRESH' RETURNING *) "
+					 "SELECT schema_name, index_name, statement FROM due ORDER BY job_id",
+					 1, &type, &arg, NULL, SPI_OK_SELECT);
 	jobs = SPI_tuptable;
 	for (uint64 i = 0; i < jobs->numvals; i++)
 	{
@@ -318,7 +318,7 @@ finish_jobs(const char *ids, Node *stmt)
 		if (!creates_index(statement) || !drops_index(stmt, search_path, schema, name))
 			run_here(schema, name, statement);
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 /*
@@ -362,8 +362,8 @@ quorum_finish_index_jobs(PG_FUNCTION_ARGS)
 void
 indexjob_finish_table(Oid relid)
 {
-	finish_jobs_now(ownsql_get_result(psprintf("SELECT quorum._index_jobs_before(NULL, NULL, '{%u}', false, %u)",
-											   relid, BOOTSTRAP_SUPERUSERID)));
+	finish_jobs_now(internal_sql_get_result(psprintf("SELECT quorum._index_jobs_before(NULL, NULL, '{%u}', false, %u)",
+													 relid, BOOTSTRAP_SUPERUSERID)));
 }
 
 static bool
@@ -374,7 +374,7 @@ has_jobs(void)
 
 	if (!OidIsValid(tables_catalog_oid()) || !OidIsValid(jobs))
 		return false;
-	found = ownsql_has_rows(jobs);
+	found = internal_sql_has_rows(jobs);
 	UnlockRelationOid(jobs, AccessShareLock);	/* every schema statement asks */
 	return found;
 }
@@ -385,8 +385,8 @@ objects_of_jobs(void)
 {
 	if (!has_jobs())
 		return NULL;
-	return ownsql_get_result("SELECT jsonb_agg(d) FROM (SELECT job_id, o.* "
-							 "FROM quorum.index_job, quorum._index_job_objects(depends_on) o) d");
+	return internal_sql_get_result("SELECT jsonb_agg(d) FROM (SELECT job_id, o.* "
+								   "FROM quorum.index_job, quorum._index_job_objects(depends_on) o) d");
 }
 
 char *
@@ -424,7 +424,7 @@ defer_invalid_indexes(const AlterTableStmt *stmt)
 	bool		rebuilds = false;
 	Oid			relid;
 	Datum		tables;
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			type = OIDARRAYOID;
 	SPITupleTable *indexes;
 	ListCell   *lc;
@@ -435,12 +435,12 @@ defer_invalid_indexes(const AlterTableStmt *stmt)
 	if (!OidIsValid(relid))
 		return;
 	tables = oid_array(find_all_inheritors(relid, AccessExclusiveLock, NULL));
-	ownsql_begin(&saved);
-	ownsql_run("SELECT c.oid, (indisready OR NOT indislive) AND "
-			   "NOT EXISTS (SELECT FROM quorum.index_job WHERE to_regclass(format('%I.%I', schema_name, index_name)) = c.oid) "
-			   "FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE indrelid = ANY ($1) AND relkind = 'i' "
-			   "AND NOT (indisvalid OR indisunique OR indisexclusion OR relispartition)",
-			   1, &type, &tables, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT c.oid, (indisready OR NOT indislive) AND "
+					 "NOT EXISTS (SELECT FROM quorum.index_job WHERE to_regclass(format('%I.%I', schema_name, index_name)) = c.oid) "
+					 "FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE indrelid = ANY ($1) AND relkind = 'i' "
+					 "AND NOT (indisvalid OR indisunique OR indisexclusion OR relispartition)",
+					 1, &type, &tables, NULL, SPI_OK_SELECT);
 	indexes = SPI_tuptable;
 	for (uint64 i = 0; i < indexes->numvals; i++)
 	{
@@ -450,7 +450,7 @@ defer_invalid_indexes(const AlterTableStmt *stmt)
 			indexjob_add(indexjob_to_create(index));
 		drop_invalid_index(get_namespace_name(get_rel_namespace(index)), get_rel_name(index));
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 PlannedStmt *
@@ -468,11 +468,11 @@ indexjob_settle(PlannedStmt *pstmt, const char *query, char **objects)
 	*objects = objects_of_jobs();
 	if (OidIsValid(table) && ((IndexStmt *) stmt)->idxname)
 	{
-		OwnSql		saved;
+		SavedRole	saved;
 
-		ownsql_begin(&saved);
+		internal_sql_begin(&saved);
 		drop_invalid_index(get_namespace_name(get_rel_namespace(table)), ((IndexStmt *) stmt)->idxname);
-		ownsql_end(&saved);
+		internal_sql_end(&saved);
 	}
 	if (is_drop_index(stmt))	/* it may never have been built */
 		((DropStmt *) stmt)->missing_ok = true;
@@ -484,5 +484,5 @@ void
 indexjob_follow(const char *objects)
 {
 	if (objects != NULL && has_jobs())
-		(void) ownsql_get_result(psprintf("SELECT quorum._index_jobs_follow(%s)", quote_literal_cstr(objects)));
+		(void) internal_sql_get_result(psprintf("SELECT quorum._index_jobs_follow(%s)", quote_literal_cstr(objects)));
 }

@@ -36,20 +36,20 @@ PG_FUNCTION_INFO_V1(quorum_leave_cluster);
 static void
 release_tables(void)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	uint32	   *ids;
 	uint64		n;
 
-	ownsql_begin(&saved);
-	ownsql_run("SELECT table_id::text FROM quorum.replicated_table WHERE relid IS NOT NULL ORDER BY table_id",
-			   0, NULL, NULL, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT table_id::text FROM quorum.replicated_table WHERE relid IS NOT NULL ORDER BY table_id",
+					 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	n = SPI_processed;
 	ids = palloc_array(uint32, n + 1);
 	for (uint64 i = 0; i < n; i++)
-		ids[i] = (uint32) strtoul(ownsql_text(i, 1), NULL, 10);
+		ids[i] = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
 	for (uint64 i = 0; i < n; i++)
 		table_command_remove_here(ids[i]);
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 /* Fires no triggers: a captured change could not be committed without the log. */
@@ -72,14 +72,14 @@ delete_all_rows(Oid relid)
 static void
 clear_cluster_state(void)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 
-	ownsql_begin(&saved);
-	ownsql_run("SELECT rel::oid::text FROM quorum._state_table", 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT rel::oid::text FROM quorum._state_table", 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < SPI_processed; i++)
-		delete_all_rows(atooid(ownsql_text(i, 1)));
+		delete_all_rows(atooid(internal_sql_text(i, 1)));
 	CommandCounterIncrement();
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	tables_forget_caches();
 }
 

@@ -58,15 +58,15 @@ PG_FUNCTION_INFO_V1(quorum_do_remove_schema);
 static bool
 has_row(const char *sql, const char *name)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {TEXTOID};
 	Datum		values[] = {CStringGetTextDatum(name)};
 	bool		found;
 
-	ownsql_begin(&saved);
-	ownsql_run(sql, 1, types, values, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run(sql, 1, types, values, NULL, SPI_OK_SELECT);
 	found = SPI_processed > 0;
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return found;
 }
 
@@ -79,15 +79,15 @@ is_known(const char *name)
 static void
 schema_commands_change(const char *sql, const char *a, const char *b, int expected)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {TEXTOID, TEXTOID};
 	Datum		values[2];
 
 	values[0] = CStringGetTextDatum(a);
 	values[1] = CStringGetTextDatum(b ? b : "");
-	ownsql_begin(&saved);
-	ownsql_run(sql, b ? 2 : 1, types, values, NULL, expected);
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_run(sql, b ? 2 : 1, types, values, NULL, expected);
+	internal_sql_end(&saved);
 	CommandCounterIncrement();
 }
 
@@ -160,17 +160,17 @@ schema_is_replicated_name(const RangeVar *name)
 static List *
 tables_of(Oid schema, const char *condition)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {OIDOID};
 	Datum		values[] = {ObjectIdGetDatum(schema)};
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *result = NIL;
 
-	ownsql_begin(&saved);
-	ownsql_run(psprintf("SELECT c.oid FROM pg_class c LEFT JOIN quorum.replicated_table r ON r.relid = c.oid "
-						"WHERE c.relnamespace = $1 AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p' "
-						"AND NOT c.relispartition AND %s ORDER BY c.relname COLLATE \"C\"", condition),
-			   1, types, values, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run(psprintf("SELECT c.oid FROM pg_class c LEFT JOIN quorum.replicated_table r ON r.relid = c.oid "
+							  "WHERE c.relnamespace = $1 AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p' "
+							  "AND NOT c.relispartition AND %s ORDER BY c.relname COLLATE \"C\"", condition),
+					 1, types, values, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		bool		isnull;
@@ -180,7 +180,7 @@ tables_of(Oid schema, const char *condition)
 		result = lappend_oid(result, DatumGetObjectId(relid));
 		MemoryContextSwitchTo(old);
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return result;
 }
 
@@ -256,12 +256,12 @@ quorum_add_schema(PG_FUNCTION_ARGS)
 static List *
 replicated_schemas(void)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *schemas = NIL;
 
-	ownsql_begin(&saved);
-	ownsql_run("SELECT oid FROM pg_namespace ORDER BY nspname COLLATE \"C\"", 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT oid FROM pg_namespace ORDER BY nspname COLLATE \"C\"", 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		bool		isnull;
@@ -271,21 +271,21 @@ replicated_schemas(void)
 		schemas = lappend_oid(schemas, schema);
 		MemoryContextSwitchTo(old);
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return schemas;
 }
 
 static void
 note_database(Datum except)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {NAMEARRAYOID};
 	Datum		values[] = {except};
 
-	ownsql_begin(&saved);
-	ownsql_run("DELETE FROM quorum.replicated_database", 0, NULL, NULL, NULL, SPI_OK_DELETE);
-	ownsql_run("INSERT INTO quorum.replicated_database VALUES ($1)", 1, types, values, NULL, SPI_OK_INSERT);
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_run("DELETE FROM quorum.replicated_database", 0, NULL, NULL, NULL, SPI_OK_DELETE);
+	internal_sql_run("INSERT INTO quorum.replicated_database VALUES ($1)", 1, types, values, NULL, SPI_OK_INSERT);
+	internal_sql_end(&saved);
 	CommandCounterIncrement();
 }
 
@@ -293,24 +293,24 @@ note_database(Datum except)
 static void
 warn_of_left_out(void)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	char	   *names;
 
-	ownsql_begin(&saved);
-	ownsql_run("SELECT string_agg(c.oid::regclass::text, ', ' ORDER BY c.oid::regclass::text) FROM pg_class c "
-			   "JOIN pg_namespace n ON n.oid = c.relnamespace "
-			   "WHERE (c.relkind = 'f' OR c.relkind = 'r' AND c.relpersistence = 'u') AND nspname !~ '^pg_' AND nspname <> 'quorum'",
-			   0, NULL, NULL, NULL, SPI_OK_SELECT);
-	names = ownsql_text(0, 1);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT string_agg(c.oid::regclass::text, ', ' ORDER BY c.oid::regclass::text) FROM pg_class c "
+					 "JOIN pg_namespace n ON n.oid = c.relnamespace "
+					 "WHERE (c.relkind = 'f' OR c.relkind = 'r' AND c.relpersistence = 'u') AND nspname !~ '^pg_' AND nspname <> 'quorum'",
+					 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	names = internal_sql_text(0, 1);
 	if (names)
 		ereport(WARNING,
 				(errmsg("rows of unlogged and foreign tables are not replicated: %s", names)));
-	ownsql_run("SELECT 1 FROM pg_largeobject_metadata LIMIT 1", 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	internal_sql_run("SELECT 1 FROM pg_largeobject_metadata LIMIT 1", 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	if (SPI_processed > 0)
 		ereport(WARNING,
 				(errmsg("large objects of this database are not replicated"),
 				 errhint("Store their content in columns of type bytea.")));
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 /*

@@ -78,19 +78,19 @@ PG_FUNCTION_INFO_V1(quorum_do_remove_table);
 static uint32
 next_table_id(void)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	uint32		id;
 	uint32		range = 1 << 16;
 
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 	do
 	{
 		id = 1 + pg_prng_uint32(&pg_global_prng_state) % (range - 1);
 		range = Min(range + (range >> 4), 1 << 30);
-		ownsql_run(psprintf("SELECT 1 FROM quorum.replicated_table WHERE table_id = %u", id),
-				   0, NULL, NULL, NULL, SPI_OK_SELECT);
+		internal_sql_run(psprintf("SELECT 1 FROM quorum.replicated_table WHERE table_id = %u", id),
+						 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	} while (SPI_processed > 0);
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return id;
 }
 
@@ -98,24 +98,24 @@ next_table_id(void)
 char *
 table_command_definition(Oid relid)
 {
-	return ownsql_call_text("quorum._table_definition", relid);
+	return internal_sql_call_text("quorum._table_definition", relid);
 }
 
 static void
 register_table(uint32 table_id, Relation rel)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {INT8OID, OIDOID, TEXTOID, TEXTOID};
 	Datum		values[4];
 
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 	values[0] = Int64GetDatum(table_id);
 	values[1] = ObjectIdGetDatum(RelationGetRelid(rel));
 	values[2] = CStringGetTextDatum(get_namespace_name(RelationGetNamespace(rel)));
 	values[3] = CStringGetTextDatum(RelationGetRelationName(rel));
-	ownsql_run("INSERT INTO quorum.replicated_table (table_id, relid, schema_name, table_name) "
-			   "VALUES ($1::int, $2, $3, $4)", 4, types, values, NULL, SPI_OK_INSERT);
-	ownsql_end(&saved);
+	internal_sql_run("INSERT INTO quorum.replicated_table (table_id, relid, schema_name, table_name) "
+					 "VALUES ($1::int, $2, $3, $4)", 4, types, values, NULL, SPI_OK_INSERT);
+	internal_sql_end(&saved);
 	tables_forget_caches();
 	CommandCounterIncrement();
 }
@@ -123,14 +123,14 @@ register_table(uint32 table_id, Relation rel)
 void
 table_command_clear(uint32 table_id)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {INT8OID};
 	Datum		values[] = {Int64GetDatum(table_id)};
 
-	ownsql_begin(&saved);
-	ownsql_run("UPDATE quorum.replicated_table SET relid = NULL, removed_at = now() WHERE table_id = $1::int",
-			   1, types, values, NULL, SPI_OK_UPDATE);
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_run("UPDATE quorum.replicated_table SET relid = NULL, removed_at = now() WHERE table_id = $1::int",
+					 1, types, values, NULL, SPI_OK_UPDATE);
+	internal_sql_end(&saved);
 	tables_forget_caches();
 	CommandCounterIncrement();
 }
@@ -147,12 +147,12 @@ qualified_name(Relation rel)
 static void
 execute_own(const char *sql)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 
 	/*
-	 * Keep the application's event triggers from firing; ownsql_end()
+	 * Keep the application's event triggers from firing; internal_sql_end()
 	 * restores the setting.
 	 */
 	if (!replication_is_applying())
@@ -161,14 +161,14 @@ execute_own(const char *sql)
 	ddl_depth++;
 	PG_TRY();
 	{
-		ownsql_run(sql, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+		internal_sql_run(sql, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	}
 	PG_FINALLY();
 	{
 		ddl_depth--;
 	}
 	PG_END_TRY();
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 /*
@@ -297,26 +297,26 @@ check_kind(Relation rel)
 void
 table_command_check_partitions(Oid relid)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {OIDOID};
 	Datum		values[] = {ObjectIdGetDatum(relid)};
 	char	   *found;
 
 	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
 		return;
-	ownsql_begin(&saved);
-	ownsql_run("SELECT a.attname FROM pg_partition_tree($1) p JOIN pg_partitioned_table t ON t.partrelid = p.relid "
-			   "JOIN pg_attribute a ON a.attrelid = p.relid AND a.attnum = ANY (t.partattrs) "
-			   "JOIN pg_type y ON y.oid = a.atttypid WHERE t.partstrat = 'h' AND y.typtype = 'e'",
-			   1, types, values, NULL, SPI_OK_SELECT);
-	found = ownsql_text(0, 1);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT a.attname FROM pg_partition_tree($1) p JOIN pg_partitioned_table t ON t.partrelid = p.relid "
+					 "JOIN pg_attribute a ON a.attrelid = p.relid AND a.attnum = ANY (t.partattrs) "
+					 "JOIN pg_type y ON y.oid = a.atttypid WHERE t.partstrat = 'h' AND y.typtype = 'e'",
+					 1, types, values, NULL, SPI_OK_SELECT);
+	found = internal_sql_text(0, 1);
 	if (found)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a replicated table cannot be partitioned by the hash of column \"%s\", an enum", found),
 				 errdetail("The hash is another one on each server."),
 				 errhint("Partition by list, or by the hash of another column.")));
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 /* Foreign keys must reference replicated tables, or those that are being added. */
@@ -358,24 +358,24 @@ check_here(void)
 static void
 check_not_referenced(Relation rel)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {OIDOID};
 	Datum		values[] = {ObjectIdGetDatum(RelationGetRelid(rel))};
 	char	   *found;
 
-	ownsql_begin(&saved);
-	ownsql_run("SELECT r.schema_name || '.' || r.table_name FROM pg_catalog.pg_constraint c "
-			   "JOIN quorum.replicated_table r ON r.relid = c.conrelid "
-			   "WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 LIMIT 1",
-			   1, types, values, NULL, SPI_OK_SELECT);
-	found = ownsql_text(0, 1);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT r.schema_name || '.' || r.table_name FROM pg_catalog.pg_constraint c "
+					 "JOIN quorum.replicated_table r ON r.relid = c.conrelid "
+					 "WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 LIMIT 1",
+					 1, types, values, NULL, SPI_OK_SELECT);
+	found = internal_sql_text(0, 1);
 	if (found)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("replicated table \"%s\" has a foreign key to table \"%s\"",
 						found, RelationGetRelationName(rel)),
 				 errhint("Remove that table from the cluster first, or drop the foreign key.")));
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 /* ---------- checking the other members ---------- */
@@ -399,7 +399,7 @@ quorum_table_state(PG_FUNCTION_ARGS)
 	kind = OidIsValid(relid) ? get_rel_relkind(relid) : '\0';
 	if (kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE)
 		PG_RETURN_TEXT_P(cstring_to_text("missing"));
-	if (ownsql_has_rows(relid))
+	if (internal_sql_has_rows(relid))
 		PG_RETURN_TEXT_P(cstring_to_text("rows"));
 	PG_RETURN_TEXT_P(cstring_to_text(psprintf("empty %s", table_command_definition(relid))));
 }
@@ -464,18 +464,18 @@ check_others(Relation rel)
 static void
 warn_of_references(Relation rel)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {OIDOID};
 	Datum		values[] = {ObjectIdGetDatum(RelationGetRelid(rel))};
 	bool		found;
 
-	ownsql_begin(&saved);
-	ownsql_run("SELECT 1 FROM pg_catalog.pg_constraint c JOIN pg_catalog.pg_class r ON r.oid = c.conrelid "
-			   "WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 AND NOT r.relispartition "
-			   "AND NOT EXISTS (SELECT FROM quorum.replicated_table t WHERE t.relid = c.conrelid) LIMIT 1",
-			   1, types, values, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT 1 FROM pg_catalog.pg_constraint c JOIN pg_catalog.pg_class r ON r.oid = c.conrelid "
+					 "WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 AND NOT r.relispartition "
+					 "AND NOT EXISTS (SELECT FROM quorum.replicated_table t WHERE t.relid = c.conrelid) LIMIT 1",
+					 1, types, values, NULL, SPI_OK_SELECT);
 	found = SPI_processed > 0;
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	if (found)
 		ddl_warn_of_edge(RelationGetRelationName(rel));
 }
@@ -627,11 +627,11 @@ table_command_rows_are_equal(Oid relid)
 {
 	Relation	rel = relation_open(relid, AccessShareLock);
 	char	   *query = psprintf("SELECT quorum.table_digest(%s)", quote_literal_cstr(qualified_name(rel)));
-	bool		equal = rel->rd_createSubid == InvalidSubTransactionId && ownsql_has_rows(relid) && !node_is_alone();
+	bool		equal = rel->rd_createSubid == InvalidSubTransactionId && internal_sql_has_rows(relid) && !node_is_alone();
 	char		lagging[NODE_DETAIL_LEN];
 	MemberAnswer *answers;
 	int			nanswers;
-	OwnSql		saved;
+	SavedRole	saved;
 
 	relation_close(rel, NoLock);
 	if (!equal)
@@ -643,11 +643,11 @@ table_command_rows_are_equal(Oid relid)
 	 */
 	(void) node_wait_applied_elsewhere(node_applied_index(), true, node_monotonic_us() + CATCH_UP_US, lagging);
 	answers = member_query_all(NIL, query, quorum_max_ddl_lock_timeout_ms, &nanswers);
-	ownsql_begin(&saved);
-	ownsql_execute(query);
+	internal_sql_begin(&saved);
+	internal_sql_execute(query);
 	for (int i = 0; equal && i < nanswers; i++)
-		equal = answers[i].rows != NULL && strcmp(member_value(answers[i].rows, 0, 0), ownsql_text(0, 1)) == 0;
-	ownsql_end(&saved);
+		equal = answers[i].rows != NULL && strcmp(member_value(answers[i].rows, 0, 0), internal_sql_text(0, 1)) == 0;
+	internal_sql_end(&saved);
 	return equal;
 }
 
@@ -726,17 +726,17 @@ check_same_definition(Relation rel, const char *wanted)
 static void
 check_empty(Relation rel)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 
 	if (replication_is_own_entry() || OidIsValid(getExtensionOfObject(RelationRelationId, RelationGetRelid(rel))))
 	{
-		ownsql_begin_as(&saved, rel->rd_rel->relowner);
-		ownsql_run(psprintf("DELETE FROM %s %s", rel->rd_rel->relkind == RELKIND_RELATION ? "ONLY" : "", qualified_name(rel)),
-				   0, NULL, NULL, NULL, SPI_OK_DELETE);
-		ownsql_end(&saved);
+		internal_sql_begin_as(&saved, rel->rd_rel->relowner);
+		internal_sql_run(psprintf("DELETE FROM %s %s", rel->rd_rel->relkind == RELKIND_RELATION ? "ONLY" : "", qualified_name(rel)),
+						 0, NULL, NULL, NULL, SPI_OK_DELETE);
+		internal_sql_end(&saved);
 		CommandCounterIncrement();
 	}
-	if (ownsql_has_rows(RelationGetRelid(rel)))
+	if (internal_sql_has_rows(RelationGetRelid(rel)))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table \"%s\" has rows on this server", RelationGetRelationName(rel)),

@@ -70,7 +70,7 @@ empty_schema(Oid schema, const ErrorData *cause)
 		ereport(LOG,
 				(errmsg("pg_quorum: terminating process %d, whose temporary objects conflict with a committed schema change", pid),
 				 errdetail_internal("%s", cause->message)));
-		ownsql_execute(psprintf("SELECT pg_terminate_backend(%d, %d)", pid, EXIT_WAIT_MS));
+		internal_sql_execute(psprintf("SELECT pg_terminate_backend(%d, %d)", pid, EXIT_WAIT_MS));
 		return;
 	}
 
@@ -91,21 +91,21 @@ temp_conflict_resolve(const ErrorData *cause)
 	const char *text = named ? cause->detail : cause->context;
 	Oid			type = TEXTOID;
 	Datum		arg;
-	OwnSql		saved;
+	SavedRole	saved;
 	SPITupleTable *schemas;
 	bool		found;
 
 	if (text == NULL || (!named && cause->sqlerrcode != ERRCODE_FEATURE_NOT_SUPPORTED))
 		return false;
 	jobworker_start_xact();
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 	arg = CStringGetTextDatum(text);
-	ownsql_run(named ? SCHEMAS_NAMED : SCHEMAS_USING_NAMED, 1, &type, &arg, NULL, SPI_OK_SELECT);
+	internal_sql_run(named ? SCHEMAS_NAMED : SCHEMAS_USING_NAMED, 1, &type, &arg, NULL, SPI_OK_SELECT);
 	schemas = SPI_tuptable;
 	found = schemas->numvals > 0;
 	for (uint64 i = 0; i < schemas->numvals; i++)
 		empty_schema(atooid(SPI_getvalue(schemas->vals[i], schemas->tupdesc, 1)), cause);
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	jobworker_commit_xact();
 	return found;
 }

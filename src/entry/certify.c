@@ -406,7 +406,7 @@ certify_spend(CertMap *map, uint32_t wanted)
 }
 
 static void
-work_off_backlog(CertMap *map)
+process_backlog(CertMap *map)
 {
 	Backlog    *item;
 
@@ -441,7 +441,7 @@ catch_up(CertMap *map)
 	map->budget = UINT32_MAX;
 	while (map->backlog != NULL)
 	{
-		work_off_backlog(map);
+		process_backlog(map);
 		map->budget = UINT32_MAX;
 	}
 	map->budget = budget;
@@ -451,7 +451,7 @@ bool
 cert_begin_iteration(CertMap *map, uint32_t keys)
 {
 	map->budget = keys;
-	work_off_backlog(map);
+	process_backlog(map);
 	return map->backlog != NULL;
 }
 
@@ -725,7 +725,7 @@ cert_appended_some(CertMap *map, uint64_t index, RaftXactId xact_id, RaftBuf *pa
 	item->noted = 0;
 	*map->backlog_tail = item;
 	map->backlog_tail = &item->next;
-	work_off_backlog(map);
+	process_backlog(map);
 }
 
 /*

@@ -70,14 +70,14 @@ jobworker_catch(MemoryContext context)
 bool
 jobworker_execute(const char *sql)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	bool		found;
 
 	jobworker_start_xact();
-	ownsql_begin(&saved);
-	ownsql_execute(sql);
+	internal_sql_begin(&saved);
+	internal_sql_execute(sql);
 	found = SPI_processed > 0;
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	jobworker_commit_xact();
 	return found;
 }

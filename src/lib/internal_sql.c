@@ -41,7 +41,7 @@ typedef struct KeptPlan
 static KeptPlan kept[MAX_KEPT];
 
 void
-ownsql_become(OwnSql *saved, Oid role)
+internal_sql_switch_role(SavedRole *saved, Oid role)
 {
 	GetUserIdAndSecContext(&saved->user, &saved->sec_context);
 	SetUserIdAndSecContext(role, saved->sec_context |
@@ -54,7 +54,7 @@ ownsql_become(OwnSql *saved, Oid role)
 }
 
 void
-ownsql_return(const OwnSql *saved)
+internal_sql_restore_role(const SavedRole *saved)
 {
 	/* What code of a table's owner has SET must not stay in the session. */
 	AtEOXact_GUC(GetUserId() == BOOTSTRAP_SUPERUSERID, saved->nest_level);
@@ -62,28 +62,28 @@ ownsql_return(const OwnSql *saved)
 }
 
 void
-ownsql_begin_as(OwnSql *saved, Oid role)
+internal_sql_begin_as(SavedRole *saved, Oid role)
 {
-	ownsql_become(saved, role);
+	internal_sql_switch_role(saved, role);
 	if (SPI_connect() != SPI_OK_CONNECT)
 		elog(ERROR, "SPI_connect failed");
 }
 
 void
-ownsql_begin(OwnSql *saved)
+internal_sql_begin(SavedRole *saved)
 {
-	ownsql_begin_as(saved, BOOTSTRAP_SUPERUSERID);
+	internal_sql_begin_as(saved, BOOTSTRAP_SUPERUSERID);
 }
 
 void
-ownsql_end(const OwnSql *saved)
+internal_sql_end(const SavedRole *saved)
 {
 	SPI_finish();
-	ownsql_return(saved);
+	internal_sql_restore_role(saved);
 }
 
 Oid
-ownsql_owner_of(Oid relid)
+internal_sql_owner_of(Oid relid)
 {
 	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
 	Oid			owner;
@@ -98,7 +98,7 @@ ownsql_owner_of(Oid relid)
 }
 
 Oid
-ownsql_plans_as(Query *query)
+internal_sql_planning_role(Query *query)
 {
 	ListCell   *lc;
 
@@ -109,7 +109,7 @@ ownsql_plans_as(Query *query)
 		const RangeTblEntry *entry = lfirst_node(RangeTblEntry, lc);
 
 		if (entry->rtekind == RTE_RELATION)
-			return ownsql_owner_of(entry->relid);
+			return internal_sql_owner_of(entry->relid);
 	}
 	return InvalidOid;
 }
@@ -134,7 +134,7 @@ has_row(Oid relid, Snapshot snapshot)
 }
 
 bool
-ownsql_has_rows(Oid relid)
+internal_sql_has_rows(Oid relid)
 {
 	List	   *relids = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
 		find_all_inheritors(relid, AccessShareLock, NULL) : list_make1_oid(relid);
@@ -172,7 +172,7 @@ plan_of(const char *sql, int nargs, Oid *types)
 }
 
 static int
-internal_sql_execute(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls, bool read_only)
+execute_plan(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls, bool read_only)
 {
 	if (nargs == 0)
 		return SPI_execute(sql, read_only, 0);
@@ -180,33 +180,33 @@ internal_sql_execute(const char *sql, int nargs, Oid *types, Datum *values, cons
 }
 
 void
-ownsql_run(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls, int expected)
+internal_sql_run(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls, int expected)
 {
-	int			result = internal_sql_execute(sql, nargs, types, values, nulls, false);
+	int			result = execute_plan(sql, nargs, types, values, nulls, false);
 
 	if (result != expected)
 		elog(ERROR, "unexpected result %d of \"%s\"", result, sql);
 }
 
 void
-ownsql_read(const char *sql, int nargs, Oid *types, Datum *values)
+internal_sql_read(const char *sql, int nargs, Oid *types, Datum *values)
 {
-	int			result = internal_sql_execute(sql, nargs, types, values, NULL, true);
+	int			result = execute_plan(sql, nargs, types, values, NULL, true);
 
 	if (result != SPI_OK_SELECT)
 		elog(ERROR, "unexpected result %d of \"%s\"", result, sql);
 }
 
 void
-ownsql_read_latest(const char *sql, int nargs, Oid *types, Datum *values)
+internal_sql_read_latest(const char *sql, int nargs, Oid *types, Datum *values)
 {
 	PushActiveSnapshot(GetLatestSnapshot());
-	ownsql_read(sql, nargs, types, values);
+	internal_sql_read(sql, nargs, types, values);
 	PopActiveSnapshot();
 }
 
 void
-ownsql_execute(const char *sql)
+internal_sql_execute(const char *sql)
 {
 	int			result = SPI_execute(sql, false, 0);
 
@@ -215,7 +215,7 @@ ownsql_execute(const char *sql)
 }
 
 char *
-ownsql_text(uint64 row, int column)
+internal_sql_text(uint64 row, int column)
 {
 	if (row >= SPI_processed || SPI_tuptable == NULL)
 		return NULL;
@@ -224,37 +224,37 @@ ownsql_text(uint64 row, int column)
 
 /* An error leaves user and settings to the end of the (sub)transaction. */
 char *
-ownsql_get_result(const char *sql)
+internal_sql_get_result(const char *sql)
 {
 	MemoryContext caller = CurrentMemoryContext;
-	OwnSql		saved;
+	SavedRole	saved;
 	char	   *value;
 
 	PushActiveSnapshot(GetLatestSnapshot());
-	ownsql_begin(&saved);
-	ownsql_execute(sql);
-	value = ownsql_text(0, 1);
+	internal_sql_begin(&saved);
+	internal_sql_execute(sql);
+	value = internal_sql_text(0, 1);
 	if (value)
 		value = MemoryContextStrdup(caller, value);
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	PopActiveSnapshot();
 	return value;
 }
 
 char *
-ownsql_call_text(const char *function, Oid object)
+internal_sql_call_text(const char *function, Oid object)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	Oid			type = OIDOID;
 	Datum		arg = ObjectIdGetDatum(object);
-	OwnSql		saved;
+	SavedRole	saved;
 	char	   *text;
 
-	ownsql_begin(&saved);
-	ownsql_run(psprintf("SELECT coalesce(%s($1), '')", function),
-			   1, &type, &arg, NULL, SPI_OK_SELECT);
-	text = MemoryContextStrdup(caller, ownsql_text(0, 1));
+	internal_sql_begin(&saved);
+	internal_sql_run(psprintf("SELECT coalesce(%s($1), '')", function),
+					 1, &type, &arg, NULL, SPI_OK_SELECT);
+	text = MemoryContextStrdup(caller, internal_sql_text(0, 1));
 
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return text;
 }

@@ -3,8 +3,8 @@
  * internal_sql.h
  *		All SQL that the extension runs itself.
  *
- * Between ownsql_begin() and ownsql_end() SPI is connected and statements run
- *	- as the bootstrap superuser, or as the role given to ownsql_begin_as();
+ * Between internal_sql_begin() and internal_sql_end() SPI is connected and statements run
+ *	- as the bootstrap superuser, or as the role given to internal_sql_begin_as();
  *	- with search_path = pg_catalog, pg_temp. Without pg_temp at its end the
  *	  temporary schema would be searched first, and the caller's temporary tables,
  *	  views and domains would take the place of catalog ones;
@@ -12,7 +12,7 @@
  *	  (a trigger, a function of an index) cannot leave anything behind in the
  *	  session that runs later with the session's own rights.
  *
- * Any statement on a table of a user runs as its owner (ownsql_begin_as), a mere SELECT
+ * Any statement on a table of a user runs as its owner (internal_sql_begin_as), a mere SELECT
  * too: the planner evaluates immutable functions of the table's indexes. As for
  * the queries of foreign keys, FORCE ROW LEVEL SECURITY does not count then.
  *
@@ -21,67 +21,67 @@
  *
  *-------------------------------------------------------------------------
  */
-#ifndef PGQ_OWNSQL_H
-#define PGQ_OWNSQL_H
+#ifndef PGQ_INTERNAL_SQL_H
+#define PGQ_INTERNAL_SQL_H
 
 #include "postgres.h"
 
 #include "nodes/parsenodes.h"
 
-typedef struct OwnSql
+typedef struct SavedRole
 {
 	Oid			user;
 	int			sec_context;
 	int			nest_level;
-} OwnSql;
+} SavedRole;
 
-extern void ownsql_begin(OwnSql *saved);
-extern void ownsql_begin_as(OwnSql *saved, Oid role);
-extern void ownsql_end(const OwnSql *saved);
-extern Oid	ownsql_owner_of(Oid relid);
+extern void internal_sql_begin(SavedRole *saved);
+extern void internal_sql_begin_as(SavedRole *saved, Oid role);
+extern void internal_sql_end(const SavedRole *saved);
+extern Oid	internal_sql_owner_of(Oid relid);
 
 /*
  * Other members copy rows with queries of their own (session/member_conn.c), and planning one
  * calls the immutable functions of a table's indexes: with the owner's rights. 0: as it is.
  */
-extern Oid	ownsql_plans_as(Query *query);
+extern Oid	internal_sql_planning_role(Query *query);
 
 /* Is there a row that is visible now? Partitions count, inheritance children do not. Runs no user code. */
-extern bool ownsql_has_rows(Oid relid);
+extern bool internal_sql_has_rows(Oid relid);
 
 /*
  * The same rights and settings without SPI, for C functions of PostgreSQL that call
  * code of users.
  */
-extern void ownsql_become(OwnSql *saved, Oid role);
-extern void ownsql_return(const OwnSql *saved);
+extern void internal_sql_switch_role(SavedRole *saved, Oid role);
+extern void internal_sql_restore_role(const SavedRole *saved);
 
 /*
  * ERROR unless SPI's result is `expected` (SPI_OK_...). The plan of a statement that
  * has parameters is kept for the life of the process: its text must not vary.
  */
-extern void ownsql_run(const char *sql, int nargs, Oid *types, Datum *values,
-					   const char *nulls, int expected);
+extern void internal_sql_run(const char *sql, int nargs, Oid *types, Datum *values,
+							 const char *nulls, int expected);
 
 /* A query under the active snapshot. */
-extern void ownsql_read(const char *sql, int nargs, Oid *types, Datum *values);
+extern void internal_sql_read(const char *sql, int nargs, Oid *types, Datum *values);
 
 /* A query that sees what is committed now, whatever the isolation level. */
-extern void ownsql_read_latest(const char *sql, int nargs, Oid *types, Datum *values);
+extern void internal_sql_read_latest(const char *sql, int nargs, Oid *types, Datum *values);
 
 /* Any statement, whose text may vary. */
-extern void ownsql_execute(const char *sql);
+extern void internal_sql_execute(const char *sql);
 
 /* A column of the last result, counted from 1, in SPI's memory; NULL if null or no row. */
-extern char *ownsql_text(uint64 row, int column);
+extern char *internal_sql_text(uint64 row, int column);
 
 /*
  * Local SQL in a transaction, as superuser and with nothing but pg_catalog in the
  * search_path. The result's first value, or NULL.
  */
-extern char *ownsql_get_result(const char *sql);
+extern char *internal_sql_get_result(const char *sql);
 
-/* What a function such as pg_get_indexdef returns for that object; "" for NULL. Needs no ownsql_begin(). */
-extern char *ownsql_call_text(const char *function, Oid object);
+/* What a function such as pg_get_indexdef returns for that object; "" for NULL. Needs no internal_sql_begin(). */
+extern char *internal_sql_call_text(const char *function, Oid object);
 
-#endif							/* PGQ_OWNSQL_H */
+#endif							/* PGQ_INTERNAL_SQL_H */

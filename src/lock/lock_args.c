@@ -267,8 +267,8 @@ lock_check_verdict(const NodeAnswer *answer, RaftXactId xact_id)
 	{
 		case NODE_COMMITTED:
 			break;
-		case NODE_DOOMED:
-			conflict_report_doomed();
+		case NODE_APPLY_CONFLICT:
+			conflict_raise_if_victim();
 			break;
 		case NODE_WITHDRAWN:
 			QueryCancelPending = false;

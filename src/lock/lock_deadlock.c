@@ -29,24 +29,24 @@ lock_check_deadlock(void)
 {
 	Oid			types[] = {INT8OID, INT4OID};
 	Datum		values[] = {Int64GetDatum(node_id()), Int32GetDatum(MyProcPid)};
-	OwnSql		saved;
+	SavedRole	saved;
 	char	   *cycle;
 
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 
 	/*
 	 * Locks are read from memory. A new snapshot is not needed, and parallel
 	 * mode allows none.
 	 */
 	PushActiveSnapshot(ActiveSnapshotSet() ? GetActiveSnapshot() : GetLatestSnapshot());
-	ownsql_read("SELECT quorum._deadlock($1, $2)", 2, types, values);
+	internal_sql_read("SELECT quorum._deadlock($1, $2)", 2, types, values);
 	PopActiveSnapshot();
-	cycle = ownsql_text(0, 1);
+	cycle = internal_sql_text(0, 1);
 	if (cycle != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_DEADLOCK_DETECTED),
 				 errmsg("deadlock detected"),
 				 errdetail("These processes wait for each other, for locks of the cluster and of this server: %s.", cycle),
 				 errhint("See quorum.locks and pg_locks.")));
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }

@@ -289,8 +289,8 @@ quorum_fence_row(PG_FUNCTION_ARGS)
 	Relation	memory;
 	Oid			memory_oid;
 	FencePlans *p;
-	OwnSql		writer;
-	OwnSql		owner;
+	SavedRole	writer;
+	SavedRole	owner;
 	Datum		resource;
 	int64		token;
 
@@ -314,14 +314,14 @@ quorum_fence_row(PG_FUNCTION_ARGS)
 				 errdetail("They have different owners."),
 				 errhint("Let the owner use quorum.unfence_table and quorum.fence_table.")));
 
-	ownsql_begin_as(&writer, GetUserId());
+	internal_sql_begin_as(&writer, GetUserId());
 	p = plans_of(data->tg_trigger, rel, memory_oid);
 	fence_trigger_prepare(p, rel, memory, data->tg_trigger->tgargs[ARG_TOKEN]);
 	fence_trigger_evaluate(p, data, &resource, &token);
-	ownsql_become(&owner, memory->rd_rel->relowner);
+	internal_sql_switch_role(&owner, memory->rd_rel->relowner);
 	fence_trigger_pass(p, rel, resource, token);
-	ownsql_return(&owner);
-	ownsql_end(&writer);
+	internal_sql_restore_role(&owner);
+	internal_sql_end(&writer);
 	relation_close(memory, AccessShareLock);
 	PG_RETURN_POINTER(NULL);
 }

@@ -190,7 +190,7 @@ take_answer(const NodeAnswer *from, NodeVerdict verdict, LockAnswer *answer)
 			return answer->result = LOCK_UNKNOWN;
 		case NODE_WITHDRAWN:
 		case NODE_TOO_LARGE:
-		case NODE_DOOMED:
+		case NODE_APPLY_CONFLICT:
 			break;
 	}
 	return answer->result = LOCK_REFUSED;

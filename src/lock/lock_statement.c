@@ -47,7 +47,7 @@ quorum_submit_statement(PG_FUNCTION_ARGS)
 	ws_put_statement(&payload, "", "pg_catalog, pg_temp", sql);
 	part.data = payload.data;
 	part.len = payload.len;
-	(void) node_submit(xact_id, &part, 1, conflict_is_doomed, &answer);
+	(void) node_submit(xact_id, &part, 1, conflict_is_victim, &answer);
 	lock_check_verdict(&answer, xact_id);
 	lock_wait_effect(answer.index);
 	PG_RETURN_TEXT_P(cstring_to_text(node_xact_id_out(xact_id)));

@@ -168,7 +168,7 @@ holds_any(const LkKey *key, const LkOwnerRec *owner)
  * that wait for just that.
  */
 static Link *
-place_in_line(const LkState *ls, const LkKey *key, const LkOwner *owner, int64_t since_us)
+queue_position(const LkState *ls, const LkKey *key, const LkOwner *owner, int64_t since_us)
 {
 	const Link *place = &key->waits;
 	const LkOwnerRec *rec;
@@ -269,7 +269,7 @@ find_blocker(const LkState *ls, const LkItem *item, const LkOwner *owner, int64_
 		return true;
 	}
 	return blocked_by_delay(key, now_us) ||
-		has_waiter_ahead(key, place_in_line(ls, key, owner, since_us), owner, item->mode);
+		has_waiter_ahead(key, queue_position(ls, key, owner, since_us), owner, item->mode);
 }
 
 /* For LK_FREE; a delay counts until lk_tick() has ended it. */
@@ -515,7 +515,7 @@ lk_wait(LkState *ls, uint32_t from, RaftXactId xact_id, const void *payload, siz
 			.waiter = w,.key = key,.mode = item.mode
 		};
 		w->nwaits++;
-		link_before(place_in_line(ls, key, &w->owner->id, w->since_us), &wait->by_key);
+		link_before(queue_position(ls, key, &w->owner->id, w->since_us), &wait->by_key);
 		if (link_alone(&key->waited))
 			link_before(&ls->waited, &key->waited);
 	}

@@ -445,7 +445,7 @@ lockstate_emit(Entry *e, LkEffectKind kind, const LkGrant *g, const LkLeaseInfo 
 }
 
 static void
-take_away(Entry *e, LkGrant *g, LkReason reason)
+revoke_grant(Entry *e, LkGrant *g, LkReason reason)
 {
 	lockstate_emit(e, LK_GONE, g, NULL, reason);
 	unlink_grant(e->ls, g);
@@ -461,7 +461,7 @@ take_all_of(Entry *e, LkOwnerRec *owner, uint64_t last_xact_id, LkReason reason)
 		LkGrant    *g = container(LkGrant, by_owner, at);
 
 		if (g->info.token <= last_xact_id)
-			take_away(e, g, reason);
+			revoke_grant(e, g, reason);
 	}
 }
 
@@ -542,7 +542,7 @@ grant_one(Entry *e, const LkRecord *rec, const LkItem *item, RaftXactId request,
 }
 
 static void
-take_in_grant(Entry *e, LkReader *rd, RaftXactId request, int64_t timestamp_us)
+process_grant(Entry *e, LkReader *rd, RaftXactId request, int64_t timestamp_us)
 {
 	LkItem		item;
 
@@ -554,7 +554,7 @@ take_in_grant(Entry *e, LkReader *rd, RaftXactId request, int64_t timestamp_us)
 }
 
 static void
-take_in_releases(Entry *e, LkReader *rd)
+process_releases(Entry *e, LkReader *rd)
 {
 	LkItem		item;
 
@@ -566,7 +566,7 @@ take_in_releases(Entry *e, LkReader *rd)
 		if (g == NULL)
 			continue;
 		if (item.whole || g->info.count == 1)
-			take_away(e, g, rd->rec.reason);
+			revoke_grant(e, g, rd->rec.reason);
 		else
 			change_count(e, g, -1);
 	}
@@ -618,7 +618,7 @@ take_from_node(Entry *e, uint32_t node, uint32_t incarnation, bool this_start, L
 }
 
 static void
-take_in_lease_open(Entry *e, const LkRecord *rec, int64_t timestamp_us)
+process_lease_open(Entry *e, const LkRecord *rec, int64_t timestamp_us)
 {
 	LkLeaseInfo info;
 	LkLease    *lease;
@@ -651,7 +651,7 @@ take_in_lease_open(Entry *e, const LkRecord *rec, int64_t timestamp_us)
 }
 
 static void
-take_in_lease_end(Entry *e, const LkRecord *rec)
+process_lease_end(Entry *e, const LkRecord *rec)
 {
 	LkOwner		id;
 	LkOwnerRec *owner;
@@ -672,7 +672,7 @@ take_in_lease_end(Entry *e, const LkRecord *rec)
 }
 
 static void
-take_in_break(Entry *e, const LkRecord *rec)
+process_break(Entry *e, const LkRecord *rec)
 {
 	LkKey	   *key = lks_find_key(e->ls, rec->broken.key_type, rec->broken.key,
 								   rec->broken.len);
@@ -680,7 +680,7 @@ take_in_break(Entry *e, const LkRecord *rec)
 	if (key == NULL)
 		return;
 	foreach_link_safe(at, following, &key->holders)
-		take_away(e, container(LkGrant, by_key, at), LK_BROKEN);
+		revoke_grant(e, container(LkGrant, by_key, at), LK_BROKEN);
 }
 
 LkStatus
@@ -701,11 +701,11 @@ lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64_t timestamp_us,
 	switch ((LkOp) rd.rec.op)
 	{
 		case LK_OP_GRANT:
-			take_in_grant(&e, &rd, xact_id, timestamp_us);
+			process_grant(&e, &rd, xact_id, timestamp_us);
 			break;
 		case LK_OP_RELEASE:
 		case LK_OP_EXPIRE_HOLD:
-			take_in_releases(&e, &rd);
+			process_releases(&e, &rd);
 			break;
 		case LK_OP_RELEASE_SESSION:
 			memset(&id, 0, sizeof(id));
@@ -725,14 +725,14 @@ lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64_t timestamp_us,
 			take_from_node(&e, rd.rec.node, rd.rec.incarnation, true, rd.rec.reason);
 			break;
 		case LK_OP_LEASE_OPEN:
-			take_in_lease_open(&e, &rd.rec, timestamp_us);
+			process_lease_open(&e, &rd.rec, timestamp_us);
 			break;
 		case LK_OP_LEASE_CLOSE:
 		case LK_OP_LEASE_EXPIRE:
-			take_in_lease_end(&e, &rd.rec);
+			process_lease_end(&e, &rd.rec);
 			break;
 		case LK_OP_BREAK:
-			take_in_break(&e, &rd.rec);
+			process_break(&e, &rd.rec);
 			break;
 	}
 	while (!e.no_memory && lk_read_delay(&rd, &item))

@@ -107,7 +107,7 @@ on_effect(void *arg, const LkEffect *effect)
 
 	if ((effect->kind == LK_GRANTED || effect->kind == LK_COUNTED) && taken->token == 0)
 		taken->token = effect->grant->token;
-	if (effect->kind == LK_GONE && lock_was_taken_away(effect->reason))
+	if (effect->kind == LK_GONE && lock_was_revoked(effect->reason))
 		locks.loss_index = taken->index;
 	lock_own_effect(taken->w, effect);
 }
@@ -382,7 +382,7 @@ lock_kind_before(Worker *w)
 
 /* malloc() keeps the memory of many locks unless it is trimmed. */
 static void
-give_memory_back(void)
+release_free_memory(void)
 {
 	static uint32 most = 0;
 	LkCounts	counts;
@@ -405,7 +405,7 @@ lock_kind_after(Worker *w)
 	if (locks.live)
 	{
 		lk_tick(locks.ls, w->now_us);
-		give_memory_back();
+		release_free_memory();
 	}
 }
 

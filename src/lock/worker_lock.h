@@ -126,7 +126,7 @@ extern LockWorker locks;
 
 /* From an owner that did not give it back. */
 static inline bool
-lock_was_taken_away(LkReason reason)
+lock_was_revoked(LkReason reason)
 {
 	return reason != LK_RELEASED && reason != LK_GIVEN_UP && reason != LK_SESSION_ENDED;
 }

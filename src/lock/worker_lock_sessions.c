@@ -417,7 +417,7 @@ compare_session(void *arg, uint32_t incarnation, uint64_t session, uint32_t gran
 }
 
 static void
-look_for_gone_sessions(Worker *w)
+find_exited_sessions(Worker *w)
 {
 	static uint64 *numbers = NULL;
 	Present		present = {.w = w,.incarnation = pg_atomic_read_u32(&node_shared->incarnation)};
@@ -695,7 +695,7 @@ lock_own_begin(Worker *w)
 	if (locks.inspect_sessions)
 	{
 		locks.inspect_sessions = false;
-		look_for_gone_sessions(w);
+		find_exited_sessions(w);
 	}
 	if (locks.inspect_grants)
 	{

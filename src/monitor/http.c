@@ -142,7 +142,7 @@ http_ready(bool leader)
 static void
 http_query(const char *path, HttpAnswer *answer, MemoryContext result)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {TEXTOID};
 	Datum		values[] = {CStringGetTextDatum(path)};
 
@@ -152,15 +152,15 @@ http_query(const char *path, HttpAnswer *answer, MemoryContext result)
 		answer->body = MemoryContextStrdup(result, answer->body);
 		return;
 	}
-	ownsql_begin_as(&saved, ROLE_PG_MONITOR);
-	ownsql_run("SELECT status, type, body FROM quorum._http($1)", 1, types, values, NULL, SPI_OK_SELECT);
-	if (ownsql_text(0, 1) != NULL)
+	internal_sql_begin_as(&saved, ROLE_PG_MONITOR);
+	internal_sql_run("SELECT status, type, body FROM quorum._http($1)", 1, types, values, NULL, SPI_OK_SELECT);
+	if (internal_sql_text(0, 1) != NULL)
 	{
-		answer->status = (unsigned int) atoi(ownsql_text(0, 1));
-		answer->type = MemoryContextStrdup(result, ownsql_text(0, 2));
-		answer->body = MemoryContextStrdup(result, ownsql_text(0, 3));
+		answer->status = (unsigned int) atoi(internal_sql_text(0, 1));
+		answer->type = MemoryContextStrdup(result, internal_sql_text(0, 2));
+		answer->body = MemoryContextStrdup(result, internal_sql_text(0, 3));
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 static HttpAnswer

@@ -25,7 +25,7 @@ void
 monitor_fill_report(NodeReport *report)
 {
 	report->commits = stats_get(STAT_COMMITS);
-	report->conflicts = stats_get(STAT_REFUSED) + stats_get(STAT_DOOMED);
+	report->conflicts = stats_get(STAT_REFUSED) + stats_get(STAT_ABORTED_BY_APPLY);
 	tablesync_progress_brief(report->copy_phase, sizeof(report->copy_phase),
 							 &report->copied_bytes, &report->copy_total);
 }

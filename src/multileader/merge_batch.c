@@ -508,17 +508,17 @@ static void
 merge_other_changes(const AsyncChange *changes, int count, Oid hlc_type)
 {
 	Oid			types[] = {hlc_type, TEXTOID};
-	OwnSql		saved;
+	SavedRole	saved;
 
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 	for (const AsyncChange *change = changes; change < changes + count; change++)
 	{
 		Datum		values[] = {HlcPGetDatum(&change->timestamp), CStringGetTextDatum(change->table_id == 0 ? change->key : "{}")};
 
-		ownsql_run("SELECT quorum._async_run_command($1, $2::jsonb)", 2, types, values, NULL, SPI_OK_SELECT);
+		internal_sql_run("SELECT quorum._async_run_command($1, $2::jsonb)", 2, types, values, NULL, SPI_OK_SELECT);
 		SPI_freetuptable(SPI_tuptable);
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 /*

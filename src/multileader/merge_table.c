@@ -347,38 +347,38 @@ read_options(MergeTable *table)
 	MemoryContext context = CurrentMemoryContext;
 	Oid			type = INT4OID;
 	Datum		id = Int32GetDatum(table->table_id);
-	OwnSql		saved;
+	SavedRole	saved;
 	bool		isnull;
 
-	ownsql_begin(&saved);
-	ownsql_run("SELECT since, merge_function, CASE WHEN NOT asynchronous THEN "
-			   "(SELECT problem FROM quorum._async_obstacle(relid) LIMIT 1) END "
-			   "FROM quorum.async_table JOIN quorum.replicated_table USING (table_id) WHERE table_id = $1",
-			   1, &type, &id, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT since, merge_function, CASE WHEN NOT asynchronous THEN "
+					 "(SELECT problem FROM quorum._async_obstacle(relid) LIMIT 1) END "
+					 "FROM quorum.async_table JOIN quorum.replicated_table USING (table_id) WHERE table_id = $1",
+					 1, &type, &id, NULL, SPI_OK_SELECT);
 	if (SPI_processed != 1)
 		elog(ERROR, "table %u has never been asynchronous", table->table_id);
 	MemoryContextSwitchTo(context);
 	table->since = *DatumGetHlcP(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
-	table->has_function = ownsql_text(0, 2) != NULL;
-	table->obstacle = ownsql_text(0, 3);
+	table->has_function = internal_sql_text(0, 2) != NULL;
+	table->obstacle = internal_sql_text(0, 3);
 
-	ownsql_run("SELECT column_name, method, former FROM quorum.async_column "
-			   "LEFT JOIN unnest(former_names) former ON true WHERE table_id = $1",
-			   1, &type, &id, NULL, SPI_OK_SELECT);
+	internal_sql_run("SELECT column_name, method, former FROM quorum.async_column "
+					 "LEFT JOIN unnest(former_names) former ON true WHERE table_id = $1",
+					 1, &type, &id, NULL, SPI_OK_SELECT);
 	MemoryContextSwitchTo(context);
 	for (int i = 0; i < table->layout->ncolumns; i++)
 		table->rules.methods[i] = merge_type_method(table->columns[i].att->atttypid, NULL);
 	for (uint64 row = 0; row < SPI_processed; row++)
 	{
-		int			i = merge_table_column(table, ownsql_text(row, 1), 0);
+		int			i = merge_table_column(table, internal_sql_text(row, 1), 0);
 
 		if (i < 0)
 			continue;
-		table->rules.methods[i] = merge_type_method(table->columns[i].att->atttypid, ownsql_text(row, 2));
-		if (ownsql_text(row, 3))
-			table->columns[i].former_names = lappend(table->columns[i].former_names, ownsql_text(row, 3));
+		table->rules.methods[i] = merge_type_method(table->columns[i].att->atttypid, internal_sql_text(row, 2));
+		if (internal_sql_text(row, 3))
+			table->columns[i].former_names = lappend(table->columns[i].former_names, internal_sql_text(row, 3));
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 static void
@@ -415,7 +415,7 @@ merge_table_open(uint32 table_id, LOCKMODE lockmode)
 	read_options(table);
 
 	/* Opening the indexes already evaluates their constant expressions. */
-	ownsql_become(&table->caller, table->rel->rd_rel->relowner);
+	internal_sql_switch_role(&table->caller, table->rel->rd_rel->relowner);
 	row_image_fix_settings();
 	table->estate = CreateExecutorState();
 	table->target = makeNode(ResultRelInfo);
@@ -435,7 +435,7 @@ merge_table_close(MergeTable *table)
 	ExecDropSingleTupleTableSlot(table->old_slot);
 	ExecDropSingleTupleTableSlot(table->new_slot);
 	FreeExecutorState(table->estate);
-	ownsql_return(&table->caller);
+	internal_sql_restore_role(&table->caller);
 	table_close(table->rel, NoLock);
 	CommandCounterIncrement();
 }

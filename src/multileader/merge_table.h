@@ -50,7 +50,7 @@ typedef struct MergeTable
 	ImageLayout *layout;
 	MergeColumn *columns;
 	MergeRules	rules;
-	OwnSql		caller;			/* to be restored */
+	SavedRole	caller;			/* to be restored */
 
 	EState	   *estate;
 	ResultRelInfo *target;

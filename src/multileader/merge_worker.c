@@ -91,14 +91,14 @@ run_query(const char *query, int64 argument)
 {
 	Oid			type = INT8OID;
 	Datum		value = Int64GetDatum(argument);
-	OwnSql		saved;
+	SavedRole	saved;
 	int64		result;
 
 	PushActiveSnapshot(GetTransactionSnapshot());
-	ownsql_begin(&saved);
-	ownsql_run(query, 1, &type, &value, NULL, SPI_OK_SELECT);
-	result = ownsql_text(0, 1) ? strtoi64(ownsql_text(0, 1), NULL, 10) : NO_RESULT;
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_run(query, 1, &type, &value, NULL, SPI_OK_SELECT);
+	result = internal_sql_text(0, 1) ? strtoi64(internal_sql_text(0, 1), NULL, 10) : NO_RESULT;
+	internal_sql_end(&saved);
 	PopActiveSnapshot();
 	return result;
 }
@@ -288,13 +288,13 @@ merge_worker_main(Datum arg)
 Datum
 quorum_async_run_as_owner(PG_FUNCTION_ARGS)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 
-	ownsql_begin_as(&saved, ownsql_owner_of(PG_GETARG_OID(0)));
+	internal_sql_begin_as(&saved, internal_sql_owner_of(PG_GETARG_OID(0)));
 	enable_timeout_after(STATEMENT_TIMEOUT, FUNCTION_MS);
 	PG_TRY();
 	{
-		ownsql_execute(text_to_cstring(PG_GETARG_TEXT_PP(1)));
+		internal_sql_execute(text_to_cstring(PG_GETARG_TEXT_PP(1)));
 	}
 	PG_FINALLY();
 	{
@@ -304,6 +304,6 @@ quorum_async_run_as_owner(PG_FUNCTION_ARGS)
 	AtEOXact_GUC(false, saved.nest_level);	/* takes back a SET in the
 											 * function */
 	saved.nest_level = NewGUCNestLevel();
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	PG_RETURN_VOID();
 }

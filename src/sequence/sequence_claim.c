@@ -287,15 +287,15 @@ void
 sequence_renew_storage(Relation rel)
 {
 	Position	at;
-	OwnSql		saved;
+	SavedRole	saved;
 
 	read_position(rel, &at);
 	ResetSequence(RelationGetRelid(rel));
 	CommandCounterIncrement();
-	ownsql_begin(&saved);		/* nextval() needs fewer privileges than
+	internal_sql_begin(&saved); /* nextval() needs fewer privileges than
 								 * setval() */
 	set_here(RelationGetRelid(rel), at.last_value, at.is_called);
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 /*

@@ -152,7 +152,7 @@ sequences_is_new(Relation rel)
 
 /* Does this transaction hold a lock that the apply worker's setval() would wait for? */
 static bool
-blocks_applier(Relation rel)
+blocks_apply_worker(Relation rel)
 {
 	return CheckRelationLockedByMe(rel, ShareLock, true);
 }
@@ -206,7 +206,7 @@ next_value(Oid seq, bool check_rights)
 	node_require_member();
 	while (!sequence_blocks_take(seq, rel->rd_rel->relfilenode, &value, &nearly_empty))
 	{
-		if (blocks_applier(rel))
+		if (blocks_apply_worker(rel))
 		{
 			sequence_renew_storage(rel);
 			sequences_note(seq);
@@ -217,7 +217,7 @@ next_value(Oid seq, bool check_rights)
 			break;
 		CHECK_FOR_INTERRUPTS();
 	}
-	if (nearly_empty && !blocks_applier(rel))
+	if (nearly_empty && !blocks_apply_worker(rel))
 		sequence_claim_ahead(rel);
 	relation_close(rel, NoLock);
 	return value;
@@ -269,7 +269,7 @@ set_value(Oid seq, int64 value, bool is_called)
 		PreventCommandIfReadOnly("setval()");
 		PreventCommandIfParallelMode("setval()");
 		node_require_member();
-		if (blocks_applier(rel))
+		if (blocks_apply_worker(rel))
 			sequence_renew_storage(rel);
 	}
 	if (good && !sequences_is_new(rel))

@@ -64,7 +64,7 @@ node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows
 		slot->answer.timestamp = timestamp;
 		slot->answer.conflict_index = detail;
 		*there = true;
-		if (slot->applier_owns)
+		if (slot->apply_worker_commits)
 		{
 			slot->state = SLOT_ANSWERED;
 			answered = true;
@@ -152,7 +152,7 @@ my_slot(void)
 }
 
 bool
-node_commit_order_wait(uint64 index, bool (*doomed_check) (void))
+node_commit_order_wait(uint64 index, bool (*must_abort) (void))
 {
 	int64		deadline_us = quorum_commit_timeout_ms == 0 ? 0 :
 		node_monotonic_us() + (int64) quorum_commit_timeout_ms * 1000;
@@ -168,7 +168,7 @@ node_commit_order_wait(uint64 index, bool (*doomed_check) (void))
 	{
 		if (pg_atomic_read_u64(&node_shared->applied_index) == index - 1)
 			return true;
-		if (ProcDiePending || (doomed_check && doomed_check()) || QueryCancelPending)
+		if (ProcDiePending || (must_abort && must_abort()) || QueryCancelPending)
 			return false;
 		if (!node_sleep_until(deadline_us, QUORUM_WAIT_COMMIT))
 			return false;

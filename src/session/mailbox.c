@@ -84,7 +84,7 @@ has_room(Size len, char message[NODE_MESSAGE_LEN])
 
 void
 node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int nparts, Size len,
-		  bool applier_owns)
+		  bool apply_worker_commits)
 {
 	uint32		procno = compat_my_procno();
 	NodeSlot   *slot = &node_shared->slots[procno];
@@ -108,7 +108,7 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 
 	SpinLockAcquire(&slot->mutex);
 	slot->kind = kind;
-	slot->applier_owns = applier_owns;
+	slot->apply_worker_commits = apply_worker_commits;
 	slot->xact_id = xact_id;
 	slot->len = len;
 	slot->role = GetSessionUserId();
@@ -124,7 +124,7 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	push_on_stack(procno);
 
 	/* What does not wait for its place in commit order is due at once. */
-	pg_atomic_fetch_add_u64(&node_shared->gathered, kind == NODE_REQ_PROPOSE && !applier_owns ? 1 : PG_UINT32_MAX);
+	pg_atomic_fetch_add_u64(&node_shared->gathered, kind == NODE_REQ_PROPOSE && !apply_worker_commits ? 1 : PG_UINT32_MAX);
 	if (node_round_is_due())
 		node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
 }
@@ -184,8 +184,8 @@ node_require_joined(void)
 }
 
 static NodeVerdict
-mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool applier_owns,
-				bool (*doomed_check) (void), NodeAnswer *answer)
+mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool apply_worker_commits,
+				bool (*must_abort) (void), NodeAnswer *answer)
 {
 	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
 	Size		len = 0;
@@ -207,7 +207,7 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 	if (quorum_commit_timeout_ms > 0)
 		deadline_us = node_monotonic_us() + (int64) quorum_commit_timeout_ms * 1000;
 
-	node_post(NODE_REQ_PROPOSE, xact_id, parts, nparts, len, applier_owns);
+	node_post(NODE_REQ_PROPOSE, xact_id, parts, nparts, len, apply_worker_commits);
 
 	while (!node_answered(slot))
 	{
@@ -215,8 +215,8 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 
 		if (ProcDiePending)
 			taken_back = NODE_UNAVAILABLE;
-		else if (doomed_check && doomed_check())
-			taken_back = NODE_DOOMED;
+		else if (must_abort && must_abort())
+			taken_back = NODE_APPLY_CONFLICT;
 		else if (QueryCancelPending)
 			taken_back = NODE_WITHDRAWN;
 
@@ -227,7 +227,7 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 		}
 		if (ProcDiePending)
 			in_doubt = true;
-		else if (taken_back == NODE_DOOMED && node_tablesync_wanted(&least))
+		else if (taken_back == NODE_APPLY_CONFLICT && node_tablesync_wanted(&least))
 		{
 			/*
 			 * the table sync waits for our locks, and the verdict for the
@@ -274,7 +274,7 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 		*answer = slot->answer;
 	Assert(answer->verdict != 0);
 	Assert(answer->verdict != NODE_COMMITTED || answer->index != 0);
-	if (answer->verdict != NODE_COMMITTED || applier_owns)
+	if (answer->verdict != NODE_COMMITTED || apply_worker_commits)
 	{
 		SpinLockAcquire(&slot->mutex);
 		slot->state = SLOT_FREE;
@@ -285,16 +285,16 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 
 NodeVerdict
 node_propose(RaftXactId xact_id, const NodePart *parts, int nparts,
-			 bool (*doomed_check) (void), NodeAnswer *answer)
+			 bool (*must_abort) (void), NodeAnswer *answer)
 {
-	return mailbox_propose(xact_id, parts, nparts, false, doomed_check, answer);
+	return mailbox_propose(xact_id, parts, nparts, false, must_abort, answer);
 }
 
 NodeVerdict
 node_submit(RaftXactId xact_id, const NodePart *parts, int nparts,
-			bool (*doomed_check) (void), NodeAnswer *answer)
+			bool (*must_abort) (void), NodeAnswer *answer)
 {
-	return mailbox_propose(xact_id, parts, nparts, true, doomed_check, answer);
+	return mailbox_propose(xact_id, parts, nparts, true, must_abort, answer);
 }
 
 bool

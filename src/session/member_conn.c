@@ -90,7 +90,7 @@ append_value(StringInfo to, const char *keyword, const char *value)
 
 /* Does quorum.copy_conninfo say how to log in? */
 static bool
-logs_in_otherwise(void)
+has_own_credentials(void)
 {
 	PQconninfoOption *options = PQconninfoParse(quorum_copy_conninfo ? quorum_copy_conninfo : "", NULL);
 	bool		found = false;
@@ -121,7 +121,7 @@ conninfo_with(const NodeSqlAddress *sql, const char *options)
 	append_value(&text, "host", sql->host);
 	appendStringInfo(&text, "port='%u' ", sql->port);
 	append_value(&text, "dbname", quorum_database);
-	if (logs_in_otherwise() || sql->host[0] == '/' || sql->host[0] == '@')
+	if (has_own_credentials() || sql->host[0] == '/' || sql->host[0] == '@')
 		append_value(&text, "user", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false));
 	else
 	{

@@ -40,19 +40,19 @@ member_role_work(void)
 {
 	char		password[NODE_SQL_PASSWORD_LEN];
 	uint32		version;
-	OwnSql		saved;
+	SavedRole	saved;
 	bool		exists;
 
 	if (!node_sql_role_due(password, &version))
 		return;
 	jobworker_start_xact();
 	exists = OidIsValid(get_role_oid(MEMBER_ROLE, true));
-	ownsql_begin(&saved);
-	ownsql_run(psprintf("%s ROLE " MEMBER_ROLE " %s PASSWORD %s",
-						exists ? "ALTER" : "CREATE", exists ? "" : "LOGIN SUPERUSER",
-						quote_literal_cstr(encrypt_password(PASSWORD_TYPE_SCRAM_SHA_256, MEMBER_ROLE, password))),
-			   0, NULL, NULL, NULL, SPI_OK_UTILITY);
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_run(psprintf("%s ROLE " MEMBER_ROLE " %s PASSWORD %s",
+							  exists ? "ALTER" : "CREATE", exists ? "" : "LOGIN SUPERUSER",
+							  quote_literal_cstr(encrypt_password(PASSWORD_TYPE_SCRAM_SHA_256, MEMBER_ROLE, password))),
+					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_end(&saved);
 	jobworker_commit_xact();
 	explicit_bzero(password, sizeof(password));
 	node_sql_role_done(version);

@@ -201,8 +201,7 @@ typedef enum NodeVerdict
 	NODE_TOO_LARGE,				/* 54000 */
 	NODE_NO_ROOM,				/* never posted, others' write sets take the
 								 * memory: 53400 */
-	NODE_DOOMED,				/* withdrawn because doomed_check said so:
-								 * 40001 */
+	NODE_APPLY_CONFLICT,		/* withdrawn because must_abort said so: 40001 */
 	NODE_NOT_MEMBER				/* no cluster here, or removed */
 } NodeVerdict;
 
@@ -242,11 +241,11 @@ extern bool node_xact_id_in(const char *text, RaftXactId *xact_id, const char **
  * (NODE_WITHDRAWN), else continues waiting. quorum.commit_timeout, or a
  * terminate: NODE_UNAVAILABLE when it could be withdrawn, else NODE_UNKNOWN.
  * Never throws once the proposal is posted, except FATAL on postmaster death.
- * The caller turns the verdict into an error. doomed_check (may be NULL) is
+ * The caller turns the verdict into an error. must_abort (may be NULL) is
  * called whenever the latch is set: true withdraws if that is still possible.
  */
 extern NodeVerdict node_propose(RaftXactId xact_id, const NodePart *parts, int nparts,
-								bool (*doomed_check) (void), NodeAnswer *answer);
+								bool (*must_abort) (void), NodeAnswer *answer);
 
 /*
  * Like node_propose(), but the entry is the apply worker's, on this member too:
@@ -255,7 +254,7 @@ extern NodeVerdict node_propose(RaftXactId xact_id, const NodePart *parts, int n
  * abandoned afterwards.
  */
 extern NodeVerdict node_submit(RaftXactId xact_id, const NodePart *parts, int nparts,
-							   bool (*doomed_check) (void), NodeAnswer *answer);
+							   bool (*must_abort) (void), NodeAnswer *answer);
 
 /*
  * Hand an entry over and do not wait for its fate; the applier owns it. False
@@ -311,12 +310,12 @@ extern NodeApplied node_wait_applied_elsewhere(uint64 index, bool all, int64 dea
 											   char message[NODE_DETAIL_LEN]);
 
 /*
- * Wait until applied_index == index - 1. False: doomed_check returned true, the backend
+ * Wait until applied_index == index - 1. False: must_abort returned true, the backend
  * is being terminated, a cancel is pending, or quorum.commit_timeout has passed; the
  * caller must then abort with 40003 (its entry stands, and goes to the apply worker
  * by node_commit_order_abandon).
  */
-extern bool node_commit_order_wait(uint64 index, bool (*doomed_check) (void));
+extern bool node_commit_order_wait(uint64 index, bool (*must_abort) (void));
 
 /*
  * Bracket the commit record: node_commit_order_committing() as the last act of

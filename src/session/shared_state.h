@@ -13,7 +13,7 @@
  *							proposal, its entry is the applier's
  *	TAKEN     -> DECIDED    worker, under mutex: owner[index] is the session
  *	TAKEN     -> ANSWERED   worker, under mutex: refused, or a request's answer, or
- *							(applier_owns) committed: owner[index] is the applier
+ *							(apply_worker_commits) committed: owner[index] is the applier
  *	DECIDED   -> FREE       session: committed, or gave its entry to the applier
  *	ANSWERED  -> FREE       session
  *
@@ -97,8 +97,8 @@ typedef struct NodeSlot
 	pg_atomic_uint32 next;
 	pg_atomic_uint32 on_futex;	/* set by the session, cleared by either side
 								 * (node_sleep_until) */
-	bool		applier_owns;	/* node_submit(): the session does not commit
-								 * it */
+	bool		apply_worker_commits;	/* node_submit(): the session does not
+										 * commit it */
 	bool		parked;			/* Raft worker: a leader has it, and lets it
 								 * wait */
 	int64		posted_us;		/* node_monotonic_us() */
@@ -325,7 +325,7 @@ extern void node_wake_waiters(uint64 applied);
  * node_commit_order_abandon() leaves the slot in whatever state.
  */
 extern void node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int nparts,
-					  Size len, bool applier_owns);
+					  Size len, bool apply_worker_commits);
 extern bool node_withdraw_post(NodeSlot *slot);
 extern bool node_answered(const NodeSlot *slot);
 

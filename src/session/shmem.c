@@ -153,7 +153,7 @@ node_shmem_init(bool is_copy)
 		SpinLockInit(&slot->mutex);
 		slot->state = SLOT_FREE;
 		slot->large = InvalidDsaPointer;
-		slot->applier_owns = false;
+		slot->apply_worker_commits = false;
 		slot->parked = false;
 		slot->wait_index = 0;
 		slot->open_counter = 0;

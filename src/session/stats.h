@@ -25,7 +25,7 @@ typedef enum StatCounter
 	STAT_UNKNOWN,				/* 40003 */
 	STAT_UNAVAILABLE,			/* 55000, certainly not appended */
 	STAT_WITHDRAWN,				/* cancelled before it was taken */
-	STAT_DOOMED,				/* aborted in favour of an earlier entry */
+	STAT_ABORTED_BY_APPLY,		/* aborted in favour of an earlier entry */
 	STAT_VERDICT_WAIT_US,		/* time between proposal and verdict */
 	STAT_ORDER_WAITS,			/* commits that had to wait for earlier
 								 * entries */
@@ -42,7 +42,7 @@ typedef enum StatCounter
 	STAT_APPLIED_IN_PARALLEL,	/* entries that parallel workers committed */
 
 	/* the process that runs apply_watch (apply_conflict.c) */
-	STAT_SESSIONS_DOOMED,		/* sessions canceled */
+	STAT_SESSIONS_CANCELED,		/* sessions canceled */
 
 	STAT_COUNTERS
 } StatCounter;

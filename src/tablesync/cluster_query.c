@@ -172,7 +172,7 @@ quorum_cluster_query_run(PG_FUNCTION_ARGS)
 {
 	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	LOCKTAG		tag = request_tag(fcinfo);
-	OwnSql		saved;
+	SavedRole	saved;
 
 	node_require_member();
 	InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
@@ -181,17 +181,17 @@ quorum_cluster_query_run(PG_FUNCTION_ARGS)
 	{
 		snapshot_at_barrier(PG_GETARG_ARRAYTYPE_P(2));
 		(void) LockRelease(&tag, ShareLock, true);
-		ownsql_begin(&saved);
-		ownsql_read(text_to_cstring(PG_GETARG_TEXT_PP(3)), 0, NULL, NULL);
+		internal_sql_begin(&saved);
+		internal_sql_read(text_to_cstring(PG_GETARG_TEXT_PP(3)), 0, NULL, NULL);
 		for (uint64 i = 0; i < SPI_processed; i++)
 		{
-			char	   *text = ownsql_text(i, 1);
+			char	   *text = internal_sql_text(i, 1);
 			bool		isnull = text == NULL;
 			Datum		value = isnull ? (Datum) 0 : CStringGetTextDatum(text);
 
 			tuplestore_putvalues(result->setResult, result->setDesc, &value, &isnull);
 		}
-		ownsql_end(&saved);
+		internal_sql_end(&saved);
 		PopActiveSnapshot();
 	}
 	PG_FINALLY();

@@ -144,12 +144,12 @@ static int	nahead = 0;
 static void
 read_ahead(void)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	MemoryContext old;
 
-	ownsql_begin(&saved);
-	ownsql_run(psprintf("SELECT table_id, ahead_until FROM quorum.resync_state WHERE ahead_until > " UINT64_FORMAT,
-						node_applied_index()), 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run(psprintf("SELECT table_id, ahead_until FROM quorum.resync_state WHERE ahead_until > " UINT64_FORMAT,
+							  node_applied_index()), 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	old = MemoryContextSwitchTo(TopMemoryContext);
 	if (ahead)
 		pfree(ahead);
@@ -158,10 +158,10 @@ read_ahead(void)
 	MemoryContextSwitchTo(old);
 	for (int i = 0; i < nahead; i++)
 	{
-		ahead[i].table_id = (uint32) strtoul(ownsql_text(i, 1), NULL, 10);
-		ahead[i].until = strtoull(ownsql_text(i, 2), NULL, 10);
+		ahead[i].table_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
+		ahead[i].until = strtoull(internal_sql_text(i, 2), NULL, 10);
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 void
@@ -205,19 +205,19 @@ repair_covers(uint32 table_id, uint64 index)
 static void
 repair_remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *message)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	Oid			types[] = {INT4OID, INT8OID, INT8OID, BOOLOID, TEXTOID};
 	Datum		values[] = {Int32GetDatum((int32) table_id), Int64GetDatum((int64) index),
 	Int64GetDatum((int64) until), BoolGetDatum(good), CStringGetTextDatum(message)};
 
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 	/* a failed try leaves what an earlier one has done */
-	ownsql_run("INSERT INTO quorum.resync_state AS s (table_id, log_index, ahead_until, good, message) "
-			   "VALUES ($1, $2, $3, $4, $5) ON CONFLICT (table_id) DO UPDATE SET log_index = $2, good = $4, message = $5, "
-			   "ahead_until = CASE WHEN $4 THEN $3 ELSE s.ahead_until END",
-			   lengthof(types), types, values, NULL, SPI_OK_INSERT);
+	internal_sql_run("INSERT INTO quorum.resync_state AS s (table_id, log_index, ahead_until, good, message) "
+					 "VALUES ($1, $2, $3, $4, $5) ON CONFLICT (table_id) DO UPDATE SET log_index = $2, good = $4, message = $5, "
+					 "ahead_until = CASE WHEN $4 THEN $3 ELSE s.ahead_until END",
+					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
 	CommandCounterIncrement();
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	read_ahead();
 }
 
@@ -287,7 +287,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)
 	TablesyncSource source;
 	uint64		deleted;
 	uint64		inserted;
-	OwnSql		saved;
+	SavedRole	saved;
 
 	if (!OidIsValid(relid))
 		ereport(ERROR,
@@ -299,12 +299,12 @@ repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)
 	tablesync_source_begin(&source, least);
 	check_source_definition(&source, table_id, ddl_callbacks.table_definition(relid));
 
-	ownsql_begin(&saved);
+	internal_sql_begin(&saved);
 	(void) set_config_option("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 	repair_rows(&source, table_id, &deleted, &inserted);
 	*until = source.point.index;
 	member_disconnect(source.conn);
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return psprintf(UINT64_FORMAT " rows deleted, " UINT64_FORMAT " inserted, as member \"%s\" had them at entry " UINT64_FORMAT,
 					deleted, inserted, sql.name, *until);
 }
@@ -537,28 +537,28 @@ find_parties(uint32 table_id)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *parties = NIL;
-	OwnSql		saved;
+	SavedRole	saved;
 
-	ownsql_begin(&saved);
-	ownsql_read_latest(psprintf("SELECT m.node_id, m.node_name, m.reachable, coalesce(m.applied_index, 0), d.node_id IS NOT NULL, "
-								"m.stopped_index IS NOT NULL "
-								"FROM quorum._members() m LEFT JOIN quorum.difference d ON d.node_id = m.node_id AND d.table_id = %u "
-								"ORDER BY 4 DESC, 1", table_id), 0, NULL, NULL);
+	internal_sql_begin(&saved);
+	internal_sql_read_latest(psprintf("SELECT m.node_id, m.node_name, m.reachable, coalesce(m.applied_index, 0), d.node_id IS NOT NULL, "
+									  "m.stopped_index IS NOT NULL "
+									  "FROM quorum._members() m LEFT JOIN quorum.difference d ON d.node_id = m.node_id AND d.table_id = %u "
+									  "ORDER BY 4 DESC, 1", table_id), 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		MemoryContext old = MemoryContextSwitchTo(caller);
 		Party	   *party = palloc_object(Party);
 
-		party->node_id = (uint32) strtoul(ownsql_text(i, 1), NULL, 10);
-		party->name = pstrdup(ownsql_text(i, 2));
-		party->reachable = ownsql_text(i, 3)[0] == 't';
-		party->applied = strtoull(ownsql_text(i, 4), NULL, 10);
-		party->marked = ownsql_text(i, 5)[0] == 't';
-		party->stopped = ownsql_text(i, 6)[0] == 't';
+		party->node_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
+		party->name = pstrdup(internal_sql_text(i, 2));
+		party->reachable = internal_sql_text(i, 3)[0] == 't';
+		party->applied = strtoull(internal_sql_text(i, 4), NULL, 10);
+		party->marked = internal_sql_text(i, 5)[0] == 't';
+		party->stopped = internal_sql_text(i, 6)[0] == 't';
 		parties = lappend(parties, party);
 		MemoryContextSwitchTo(old);
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return parties;
 }
 

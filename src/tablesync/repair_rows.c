@@ -86,13 +86,13 @@ stage_rows(TablesyncSource *source, const char *name, const TablesyncUnit *unit)
 	 */
 	GetUserIdAndSecContext(&user, &context);
 	SetUserIdAndSecContext(user, context & ~SECURITY_RESTRICTED_OPERATION);
-	ownsql_run(psprintf("CREATE TEMP TABLE " STAGE " AS SELECT %s FROM %s WITH NO DATA",
-						tablesync_column_list(unit->columns), name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_run(psprintf("CREATE TEMP TABLE " STAGE " AS SELECT %s FROM %s WITH NO DATA",
+							  tablesync_column_list(unit->columns), name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	SetUserIdAndSecContext(user, context);
 	CommandCounterIncrement();
 	tablesync_copy_rows(source->conn, unit, RangeVarGetRelid(makeRangeVar("pg_temp", STAGE, -1), NoLock, false));
 	CommandCounterIncrement();
-	ownsql_run("ANALYZE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_run("ANALYZE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 }
 
 /* ---------- rows ---------- */
@@ -175,13 +175,13 @@ repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, u
 	List	   *columns = unit->columns;
 	char	   *key = same_key(rel);
 	Oid			owner = rel->rd_rel->relowner;
-	OwnSql		saved;
+	SavedRole	saved;
 
 	stage_rows(source, name, unit);
 	/* planning a query on the table calls immutable functions of its indexes */
-	ownsql_run(psprintf("GRANT SELECT ON pg_temp." STAGE " TO %s", quote_identifier(GetUserNameFromId(owner, false))),
-			   0, NULL, NULL, NULL, SPI_OK_UTILITY);
-	ownsql_become(&saved, owner);
+	internal_sql_run(psprintf("GRANT SELECT ON pg_temp." STAGE " TO %s", quote_identifier(GetUserNameFromId(owner, false))),
+					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_switch_role(&saved, owner);
 	*deleted += delete_rows(rel, psprintf("SELECT t.ctid FROM ONLY %s t WHERE NOT EXISTS "
 										  "(SELECT 1 FROM pg_temp." STAGE " s WHERE %s AND ROW(%s)::record *= ROW(%s)::record)",
 										  name, key, qualified_list("s", columns), qualified_list("t", columns)));
@@ -189,9 +189,9 @@ repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, u
 	*inserted += store_rows(rel, columns, psprintf("SELECT %s FROM pg_temp." STAGE " s "
 												   "WHERE NOT EXISTS (SELECT 1 FROM ONLY %s t WHERE %s)",
 												   qualified_list("s", columns), name, key));
-	ownsql_return(&saved);
+	internal_sql_restore_role(&saved);
 	CommandCounterIncrement();
-	ownsql_run("DROP TABLE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_run("DROP TABLE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	CommandCounterIncrement();
 	table_close(rel, NoLock);
 }

@@ -141,21 +141,21 @@ excludes_table(const WsReader *rd, uint32 table_id)
 static List *
 tables_of_statement(const WsReader *rd, List *ids)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	MemoryContext caller = CurrentMemoryContext;
 
-	ownsql_begin(&saved);
-	ownsql_read_latest("SELECT table_id FROM quorum.replicated_table", 0, NULL, NULL);
+	internal_sql_begin(&saved);
+	internal_sql_read_latest("SELECT table_id FROM quorum.replicated_table", 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
-		uint32		table_id = (uint32) strtoul(ownsql_text(i, 1), NULL, 10);
+		uint32		table_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
 		MemoryContext old = MemoryContextSwitchTo(caller);
 
 		if (excludes_table(rd, table_id))
 			ids = list_append_unique_int(ids, (int) table_id);
 		MemoryContextSwitchTo(old);
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return ids;
 }
 
@@ -224,7 +224,7 @@ read_changed_tables(uint64 index, bool everywhere)
 /* ---------- quorum.skip_entry ---------- */
 
 static void
-require_standing_at(uint64 index)
+require_stopped_at(uint64 index)
 {
 	uint64		stopped = node_stopped_index();
 
@@ -241,18 +241,18 @@ require_standing_at(uint64 index)
 static void
 members_without(uint64 index, bool everywhere, StringInfo ids, StringInfo names)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 
-	ownsql_begin(&saved);
-	ownsql_read_latest(psprintf("SELECT node_id, quote_literal(node_name) FROM quorum._members() WHERE node_id = %u OR "
-								"(%s AND coalesce(applied_index, 0) < " UINT64_FORMAT ")",
-								node_id(), everywhere ? "true" : "false", index), 0, NULL, NULL);
+	internal_sql_begin(&saved);
+	internal_sql_read_latest(psprintf("SELECT node_id, quote_literal(node_name) FROM quorum._members() WHERE node_id = %u OR "
+									  "(%s AND coalesce(applied_index, 0) < " UINT64_FORMAT ")",
+									  node_id(), everywhere ? "true" : "false", index), 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
-		appendStringInfo(ids, "%s%s", i > 0 ? ", " : "", ownsql_text(i, 1));
-		appendStringInfo(names, "%s%s", i > 0 ? ", " : "", ownsql_text(i, 2));
+		appendStringInfo(ids, "%s%s", i > 0 ? ", " : "", internal_sql_text(i, 1));
+		appendStringInfo(names, "%s%s", i > 0 ? ", " : "", internal_sql_text(i, 2));
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 /*
@@ -274,7 +274,7 @@ quorum_skip_entry(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be superuser to skip an entry of the log")));
 	node_require_member();
-	require_standing_at(index);
+	require_stopped_at(index);
 	tables = read_changed_tables(index, everywhere);
 	initStringInfo(&ids);
 	initStringInfo(&names);
@@ -299,15 +299,15 @@ quorum_do_skip_entry(PG_FUNCTION_ARGS)
 	Oid			types[] = {INT8OID, TEXTOID, INT4ARRAYOID, INT8ARRAYOID, TEXTARRAYOID};
 	Datum		values[] = {PG_GETARG_DATUM(0), PG_GETARG_DATUM(2), PG_GETARG_DATUM(3),
 	PG_GETARG_DATUM(4), PG_GETARG_DATUM(5)};
-	OwnSql		saved;
+	SavedRole	saved;
 
 	logentry_require_applying("_skip_entry");
-	ownsql_begin(&saved);
-	ownsql_run("INSERT INTO quorum.difference (table_id, node_id, node_name, log_index, key_ranges, skipped) "
-			   "SELECT t, n, m, $1, '{true}', $2 FROM unnest($3) t, unnest($4, $5) AS d (n, m) "
-			   "ON CONFLICT (table_id, node_id) DO UPDATE SET skipped = excluded.skipped",
-			   lengthof(types), types, values, NULL, SPI_OK_INSERT);
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_run("INSERT INTO quorum.difference (table_id, node_id, node_name, log_index, key_ranges, skipped) "
+					 "SELECT t, n, m, $1, '{true}', $2 FROM unnest($3) t, unnest($4, $5) AS d (n, m) "
+					 "ON CONFLICT (table_id, node_id) DO UPDATE SET skipped = excluded.skipped",
+					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
+	internal_sql_end(&saved);
 	ereport(LOG,
 			(errmsg("pg_quorum: entry " UINT64_FORMAT " of the log was skipped by an administrator: %s",
 					(uint64) PG_GETARG_INT64(0), TextDatumGetCString(PG_GETARG_DATUM(2))),

@@ -239,7 +239,7 @@ digest_table(Oid relid, ArrayType *bounds, int *ndigests)
 	List	   *relids;
 	ListCell   *lc;
 	AclResult	allowed;
-	OwnSql		saved;
+	SavedRole	saved;
 
 	if (root->rd_rel->relkind != RELKIND_RELATION &&
 		root->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
@@ -256,7 +256,7 @@ digest_table(Oid relid, ArrayType *bounds, int *ndigests)
 						RelationGetRelationName(root))));
 
 	/* domains of a key have constraints */
-	ownsql_become(&saved, root->rd_rel->relowner);
+	internal_sql_switch_role(&saved, root->rd_rel->relowner);
 	digest_fix_settings();
 	if (bounds != NULL)
 		read_ranges(&ranges, root, bounds);
@@ -274,7 +274,7 @@ digest_table(Oid relid, ArrayType *bounds, int *ndigests)
 			digest_relation(digests, &ranges, rel, root);
 		table_close(rel, AccessShareLock);
 	}
-	ownsql_return(&saved);
+	internal_sql_restore_role(&saved);
 	relation_close(root, AccessShareLock);
 	return digests;
 }

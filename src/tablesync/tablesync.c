@@ -72,7 +72,7 @@ notify_raft_worker(const NodeTablesyncPoint *point)
  * another table sync.
  */
 void
-tablesync_resume(const TablesyncCallbacks *applier)
+tablesync_resume(const TablesyncCallbacks *callbacks)
 {
 	NodeTablesyncPoint point;
 
@@ -96,13 +96,13 @@ tablesync_resume(const TablesyncCallbacks *applier)
 		PG_CATCH();
 		{
 			/* it is not running yet */
-			FreeErrorData(applier->clean_up_after_error());
+			FreeErrorData(callbacks->clean_up_after_error());
 			good = false;
 		}
 		PG_END_TRY();
 		done = good;
 		if (!good)
-			applier->pause_ms(DONE_RETRY_MS);
+			callbacks->pause_ms(DONE_RETRY_MS);
 	}
 	free(point.conf);
 	tablesync_guard_over();
@@ -126,13 +126,13 @@ forget_former_attempt(void)
 	char	   *filled;
 
 	tablesync_begin();
-	created = ownsql_get_result("SELECT string_agg(DISTINCT coalesce(p.root, c.oid::regclass)::text, ', ') "
-								"FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid "
-								"LEFT JOIN LATERAL (SELECT pg_partition_root(c.oid) AS root) p ON true WHERE t.created");
+	created = internal_sql_get_result("SELECT string_agg(DISTINCT coalesce(p.root, c.oid::regclass)::text, ', ') "
+									  "FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid "
+									  "LEFT JOIN LATERAL (SELECT pg_partition_root(c.oid) AS root) p ON true WHERE t.created");
 	if (created)
-		(void) ownsql_get_result(psprintf("DROP TABLE %s CASCADE", created));	/* views come again */
-	filled = ownsql_get_result("SELECT string_agg(c.oid::regclass::text, ', ') "
-							   "FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid WHERE NOT t.created");
+		(void) internal_sql_get_result(psprintf("DROP TABLE %s CASCADE", created)); /* views come again */
+	filled = internal_sql_get_result("SELECT string_agg(c.oid::regclass::text, ', ') "
+									 "FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid WHERE NOT t.created");
 	if (filled)
 	{
 		ErrorData  *edata = tablesync_run_statement(psprintf("TRUNCATE %s", filled), false);
@@ -141,12 +141,12 @@ forget_former_attempt(void)
 			ReThrowError(edata);
 		if (edata)				/* a table of this server's own refers to one
 								 * of them */
-			(void) ownsql_get_result("DO $$ DECLARE t regclass; BEGIN "
-									 "FOR t IN SELECT relid FROM quorum._tablesync_table WHERE NOT created LOOP "
-									 "EXECUTE format('DELETE FROM %s', t); END LOOP; END $$");
+			(void) internal_sql_get_result("DO $$ DECLARE t regclass; BEGIN "
+										   "FOR t IN SELECT relid FROM quorum._tablesync_table WHERE NOT created LOOP "
+										   "EXECUTE format('DELETE FROM %s', t); END LOOP; END $$");
 	}
 	tablesync_guard_drop_all();
-	(void) ownsql_get_result("DELETE FROM quorum._tablesync_table");
+	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
 	tablesync_end();
 }
 
@@ -182,13 +182,13 @@ note_units(TablesyncSource *source)
 	{
 		TablesyncUnit *unit = lfirst(lc);
 
-		(void) ownsql_get_result(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
-										  UINT64_FORMAT ", %s)",
-										  foreach_current_index(lc),
-										  quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)),
-										  quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name),
-										  array_literal(unit->columns), unit->binary ? "true" : "false",
-										  unit->bytes, was_here(source, unit) ? "false" : "true"));
+		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
+												UINT64_FORMAT ", %s)",
+												foreach_current_index(lc),
+												quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)),
+												quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name),
+												array_literal(unit->columns), unit->binary ? "true" : "false",
+												unit->bytes, was_here(source, unit) ? "false" : "true"));
 	}
 }
 
@@ -243,7 +243,7 @@ load_fresh(TablesyncSource *source)
 	CommandCounterIncrement();
 	tablesync_note_replacing(); /* of older snapshots some see half of it */
 	tablesync_guard_tables(source, false);
-	(void) ownsql_get_result("DELETE FROM quorum._tablesync_table");
+	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
 	tablesync_commit(source);
 }
 
@@ -327,7 +327,7 @@ report_failure(const ErrorData *edata)
 }
 
 bool
-tablesync_iteration(const TablesyncCallbacks *applier)
+tablesync_iteration(const TablesyncCallbacks *callbacks)
 {
 	uint64		least;
 	NodeSqlAddress sql;
@@ -341,7 +341,7 @@ tablesync_iteration(const TablesyncCallbacks *applier)
 	if (!choose_source(least, &sql))
 	{
 		node_apply_detail("no source for a table sync is reachable now");
-		applier->pause_ms(SOURCE_WAIT_MS);
+		callbacks->pause_ms(SOURCE_WAIT_MS);
 		return true;
 	}
 	pgstat_report_activity(STATE_RUNNING, "table sync");
@@ -352,7 +352,7 @@ tablesync_iteration(const TablesyncCallbacks *applier)
 	}
 	PG_CATCH();
 	{
-		ErrorData  *edata = applier->clean_up_after_error();
+		ErrorData  *edata = callbacks->clean_up_after_error();
 
 		node_apply_busy(0);
 		tablesync_copy_stop();
@@ -371,6 +371,6 @@ tablesync_iteration(const TablesyncCallbacks *applier)
 		node_apply_detail(NULL);
 	}
 	else
-		applier->pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 10), RETRY_LAST_MS));
+		callbacks->pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 10), RETRY_LAST_MS));
 	return true;
 }

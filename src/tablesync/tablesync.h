@@ -58,9 +58,9 @@ extern ErrorData *tablesync_run_statement(const char *text, bool trial);
 /* ---------- tablesync.c ---------- */
 
 /* In the apply worker: load one if it is wanted; false: not wanted. Never throws but FATAL. */
-extern bool tablesync_iteration(const TablesyncCallbacks *applier);
+extern bool tablesync_iteration(const TablesyncCallbacks *callbacks);
 
 /* At its start: a table sync that was loaded just before a crash. */
-extern void tablesync_resume(const TablesyncCallbacks *applier);
+extern void tablesync_resume(const TablesyncCallbacks *callbacks);
 
 #endif							/* PGQ_TABLESYNC_H */

@@ -70,7 +70,7 @@ is_same(const TablesyncRelation *root, Oid relid)
 
 	if (!OidIsValid(relid) || relid_by_name(root->schema, root->name) != relid)
 		return false;
-	fingerprint = ownsql_get_result(psprintf("SELECT quorum._table_fingerprint(%u)", relid));
+	fingerprint = internal_sql_get_result(psprintf("SELECT quorum._table_fingerprint(%u)", relid));
 	return fingerprint != NULL && strcmp(fingerprint, root->fingerprint) == 0;
 }
 
@@ -97,8 +97,8 @@ add_referencing(Replacement *plan)
 				Oid			dropped = tables_oid_of((uint32) lfirst_int(target));
 
 				if (OidIsValid(dropped) && OidIsValid(relid) &&
-					ownsql_get_result(psprintf("SELECT 1 FROM pg_constraint WHERE contype = 'f' "
-											   "AND conrelid = %u AND confrelid = %u LIMIT 1", relid, dropped)))
+					internal_sql_get_result(psprintf("SELECT 1 FROM pg_constraint WHERE contype = 'f' "
+													 "AND conrelid = %u AND confrelid = %u LIMIT 1", relid, dropped)))
 				{
 					plan->recreate = lappend_int(plan->recreate, (int) root->table_id);
 					more = true;
@@ -113,8 +113,8 @@ add_referencing(Replacement *plan)
 static void
 release_former_tables(Replacement *plan, List **to_drop)
 {
-	char	   *list = ownsql_get_result("SELECT array_agg(table_id::text) FROM quorum.replicated_table r "
-										 "JOIN pg_class c ON c.oid = r.relid");
+	char	   *list = internal_sql_get_result("SELECT array_agg(table_id::text) FROM quorum.replicated_table r "
+											   "JOIN pg_class c ON c.oid = r.relid");
 	ListCell   *lc;
 
 	if (list == NULL)
@@ -328,7 +328,7 @@ tablesync_replace(TablesyncSource *source)
 	tablesync_run_statements(before, use_recreated, &plan);
 	CommandCounterIncrement();
 	load_units(&plan, true);
-	(void) ownsql_get_result("SELECT quorum._async_before_sync()");
+	(void) internal_sql_get_result("SELECT quorum._async_before_sync()");
 	tablesync_load_state(source);
 	member_disconnect(source->conn);
 	source->conn = NULL;

@@ -43,14 +43,14 @@ check_table(const TablesyncRelation *r, Oid relid)
 				(errcode(ERRCODE_DUPLICATE_TABLE),
 				 errmsg("table \"%s\" on this server is left from a cluster that it was a member of", name),
 				 errhint("Drop it here; its rows come with the table sync.")));
-	definition = ownsql_get_result(psprintf("SELECT quorum._table_definition(%u)", relid));
+	definition = internal_sql_get_result(psprintf("SELECT quorum._table_definition(%u)", relid));
 	if (definition == NULL || strcmp(definition, r->definition) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_TABLE),
 				 errmsg("table \"%s\" of this server is defined differently in the cluster", name),
 				 errdetail("Here: %s; in the cluster: %s.", definition ? definition : "", r->definition),
 				 errhint("Rename or drop it here.")));
-	if (ownsql_get_result(psprintf("SELECT 1 FROM %s LIMIT 1", name)) != NULL)
+	if (internal_sql_get_result(psprintf("SELECT 1 FROM %s LIMIT 1", name)) != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_TABLE),
 				 errmsg("table \"%s\" of this server has rows", name),
@@ -86,7 +86,7 @@ check_locale(const TablesyncSource *source)
 		"coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale')) "
 		"FROM pg_catalog.pg_database d WHERE d.datname = pg_catalog.current_database()";
 	char	   *there = member_value(member_query(source->conn, query), 0, 0);
-	char	   *here = ownsql_get_result(query);
+	char	   *here = internal_sql_get_result(query);
 
 	if (strcmp(here, there) != 0)
 		ereport(ERROR,
@@ -132,8 +132,8 @@ check_extensions(const TablesyncSource *source)
 	{
 		char	   *name = member_value(rows, i, 0);
 
-		if (ownsql_get_result(psprintf("SELECT 1 FROM pg_available_extensions WHERE name = %s",
-									   quote_literal_cstr(name))) == NULL)
+		if (internal_sql_get_result(psprintf("SELECT 1 FROM pg_available_extensions WHERE name = %s",
+											 quote_literal_cstr(name))) == NULL)
 			appendStringInfo(&missing, "%s\"%s\"", missing.len > 0 ? ", " : "", name);
 	}
 	if (missing.len > 0)

@@ -233,29 +233,29 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 static bool
 copy_one_table(PGconn *conn)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	bool		found;
 
 	jobworker_start_xact();
-	ownsql_begin(&saved);
-	ownsql_execute("UPDATE quorum._tablesync_table SET done = true WHERE unit = (SELECT unit FROM quorum._tablesync_table "
-				   "WHERE NOT done ORDER BY unit LIMIT 1 FOR UPDATE SKIP LOCKED) "
-				   "RETURNING relid, schema_name, table_name, columns, is_binary");
+	internal_sql_begin(&saved);
+	internal_sql_execute("UPDATE quorum._tablesync_table SET done = true WHERE unit = (SELECT unit FROM quorum._tablesync_table "
+						 "WHERE NOT done ORDER BY unit LIMIT 1 FOR UPDATE SKIP LOCKED) "
+						 "RETURNING relid, schema_name, table_name, columns, is_binary");
 	found = SPI_processed > 0;
 	if (found)
 	{
 		TablesyncUnit unit = {
-			.schema = ownsql_text(0, 2),
-			.name = ownsql_text(0, 3),
-			.columns = tablesync_text_array(ownsql_text(0, 4)),
-			.binary = ownsql_text(0, 5)[0] == 't',
+			.schema = internal_sql_text(0, 2),
+			.name = internal_sql_text(0, 3),
+			.columns = tablesync_text_array(internal_sql_text(0, 4)),
+			.binary = internal_sql_text(0, 5)[0] == 't',
 		};
 
 		tablesync_show_table(unit.schema, unit.name);
 		pgstat_report_activity(STATE_RUNNING, psprintf("copying rows of %s.%s", unit.schema, unit.name));
-		tablesync_copy_rows(conn, &unit, atooid(ownsql_text(0, 1)));
+		tablesync_copy_rows(conn, &unit, atooid(internal_sql_text(0, 1)));
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	jobworker_commit_xact();
 	if (found)
 		pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
@@ -356,7 +356,7 @@ tablesync_copy_main(Datum arg)
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
 	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
-	replication_become_applier();
+	replication_begin_applying();
 	copy_until_done(DatumGetUInt32(arg));
 }
 
@@ -432,7 +432,7 @@ count_undone(void)
 	int64		n;
 
 	tablesync_begin();
-	n = strtoi64(ownsql_get_result("SELECT count(*) FROM quorum._tablesync_table WHERE NOT done"), NULL, 10);
+	n = strtoi64(internal_sql_get_result("SELECT count(*) FROM quorum._tablesync_table WHERE NOT done"), NULL, 10);
 	tablesync_end();
 	return n;
 }

@@ -185,11 +185,11 @@ tablesync_guard_tables(const TablesyncSource *source, bool on)
 		if (r->relkind != RELKIND_RELATION && r->relkind != RELKIND_PARTITIONED_TABLE)
 			continue;
 		if (on)
-			(void) ownsql_get_result(psprintf("CREATE TRIGGER \"" GUARD_TRIGGER "\" BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON %s "
-											  "EXECUTE FUNCTION quorum._loading(); "
-											  "ALTER TABLE ONLY %s ENABLE ALWAYS TRIGGER \"" GUARD_TRIGGER "\"", name, name));
+			(void) internal_sql_get_result(psprintf("CREATE TRIGGER \"" GUARD_TRIGGER "\" BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON %s "
+													"EXECUTE FUNCTION quorum._loading(); "
+													"ALTER TABLE ONLY %s ENABLE ALWAYS TRIGGER \"" GUARD_TRIGGER "\"", name, name));
 		else
-			(void) ownsql_get_result(psprintf("DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s", name));
+			(void) internal_sql_get_result(psprintf("DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s", name));
 	}
 }
 
@@ -197,10 +197,10 @@ tablesync_guard_tables(const TablesyncSource *source, bool on)
 void
 tablesync_guard_drop_all(void)
 {
-	(void) ownsql_get_result("DO $$ DECLARE t regclass; BEGIN "
-							 "FOR t IN SELECT tgrelid FROM pg_trigger WHERE tgname = '" GUARD_TRIGGER "' "
-							 "AND tgfoid = 'quorum._loading()'::regprocedure LOOP "
-							 "EXECUTE format('DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s', t); END LOOP; END $$");
+	(void) internal_sql_get_result("DO $$ DECLARE t regclass; BEGIN "
+								   "FOR t IN SELECT tgrelid FROM pg_trigger WHERE tgname = '" GUARD_TRIGGER "' "
+								   "AND tgfoid = 'quorum._loading()'::regprocedure LOOP "
+								   "EXECUTE format('DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s', t); END LOOP; END $$");
 }
 
 /* A table sync is complete, and committed. */

@@ -214,7 +214,7 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 
 	if (token != NULL)
 		error_context_stack = &hider;
-	if (node_has_no_cluster() && node_applied_index() != 0 && !ownsql_has_rows(tables_catalog_oid()))
+	if (node_has_no_cluster() && node_applied_index() != 0 && !internal_sql_has_rows(tables_catalog_oid()))
 	{
 		replorigin_advance(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), 0, InvalidXLogRecPtr, true, true);
 		node_forget_progress();

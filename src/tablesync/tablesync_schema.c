@@ -127,7 +127,7 @@ dump_command(const char *conninfo, const char *section, const char *snapshot, Li
 }
 
 static char *
-first_complaint(void)
+first_error_line(void)
 {
 	char text[	NODE_DETAIL_LEN * 2];
 	int			fd = open(DUMP_ERROR_FILE, O_RDONLY);
@@ -196,7 +196,7 @@ run_pg_dump(const char *command, const char *password)
 	status = ClosePipeStream(stream);
 	if (status != 0)
 	{
-		char	   *complaint = first_complaint();
+		char	   *complaint = first_error_line();
 
 		ereport(ERROR,
 				(errcode(strstr(complaint, "onnection") != NULL ? ERRCODE_CONNECTION_FAILURE :

@@ -45,7 +45,7 @@ is_visible(FullTransactionId full, Snapshot snapshot, uint64 next)
 
 /* Entries without effect that follow change nothing: as far as is known. */
 static uint64
-and_empty_ones(uint64 index)
+include_empty_entries(uint64 index)
 {
 	while (node_commit_is_empty(index + 1))
 		index++;
@@ -70,9 +70,9 @@ replication_snapshot_index(Snapshot snapshot)
 					 errmsg("this transaction's snapshot is too old to tell which entry of the log it stands at"),
 					 errhint("Begin a new transaction.")));
 		if (node_commit_xid(i, &xid) && is_visible(xid, snapshot, next))
-			return and_empty_ones(i);
+			return include_empty_entries(i);
 	}
-	return and_empty_ones(start);
+	return include_empty_entries(start);
 }
 
 /*

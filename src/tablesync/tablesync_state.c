@@ -66,7 +66,7 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 				appendStringInfoString(&query, quote_literal_cstr(value));
 		}
 		appendStringInfoChar(&query, ')');
-		(void) ownsql_get_result(query.data);
+		(void) internal_sql_get_result(query.data);
 	}
 }
 
@@ -85,7 +85,7 @@ tablesync_load_state(const TablesyncSource *source)
 		List	   *relid_columns = tablesync_text_array(member_value(tables, i, 1));
 		List	   *columns = tablesync_text_array(member_value(tables, i, 2));
 
-		(void) ownsql_get_result(psprintf("DELETE FROM %s", table));
+		(void) internal_sql_get_result(psprintf("DELETE FROM %s", table));
 		if (relid_columns != NIL)
 			load_with_relations(conn, table, columns, relid_columns);
 		else
@@ -96,8 +96,8 @@ tablesync_load_state(const TablesyncSource *source)
 		}
 		CommandCounterIncrement();
 	}
-	(void) ownsql_get_result(psprintf("INSERT INTO quorum.xact_status_log SELECT * FROM unnest(%s::quorum.xact_status_log[])",
-									  quote_literal_cstr(source->status_tail)));
+	(void) internal_sql_get_result(psprintf("INSERT INTO quorum.xact_status_log SELECT * FROM unnest(%s::quorum.xact_status_log[])",
+											quote_literal_cstr(source->status_tail)));
 	tables_forget_caches();
 	CommandCounterIncrement();
 }

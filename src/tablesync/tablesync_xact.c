@@ -69,10 +69,10 @@ static void
 tablesync_set_sequences(const TablesyncSource *source)
 {
 	for (int i = 0; i < source->sequences->n; i++)
-		(void) ownsql_get_result(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
-										  member_value(source->sequences, i, 1),
-										  member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
-										  quote_literal_cstr(member_value(source->sequences, i, 0))));
+		(void) internal_sql_get_result(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
+												member_value(source->sequences, i, 1),
+												member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
+												quote_literal_cstr(member_value(source->sequences, i, 0))));
 	sequence_blocks_drop(InvalidOid);	/* claimed before, elsewhere in the
 										 * log */
 }
@@ -85,7 +85,7 @@ tablesync_commit(const TablesyncSource *source)
 
 	tablesync_set_sequences(source);
 	tablesync_check_all_there(source);
-	(void) ownsql_get_result("SELECT quorum._async_after_sync()");
+	(void) internal_sql_get_result("SELECT quorum._async_after_sync()");
 	tables_forget_caches();
 	node_tablesync_loaded(point);
 	ordercommit_arm(point->index, GetCurrentTimestamp());

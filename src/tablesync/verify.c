@@ -146,7 +146,7 @@ verify_table_id(Oid relid)
 static List *
 find_subjects(Oid only)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *subjects = NIL;
 	List	   *ids = NIL;
@@ -156,17 +156,17 @@ find_subjects(Oid only)
 
 	if (OidIsValid(only))
 		return list_make1(make_subject(verify_table_id(only), only));
-	ownsql_begin(&saved);
-	ownsql_read_latest("SELECT table_id, rel::oid FROM quorum.tables WHERE NOT is_asynchronous ORDER BY 1", 0, NULL, NULL);
+	internal_sql_begin(&saved);
+	internal_sql_read_latest("SELECT table_id, rel::oid FROM quorum.tables WHERE NOT is_asynchronous ORDER BY 1", 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		MemoryContext old = MemoryContextSwitchTo(caller);
 
-		ids = lappend_int(ids, atoi(ownsql_text(i, 1)));
-		relids = lappend_oid(relids, (Oid) strtoul(ownsql_text(i, 2), NULL, 10));
+		ids = lappend_int(ids, atoi(internal_sql_text(i, 1)));
+		relids = lappend_oid(relids, (Oid) strtoul(internal_sql_text(i, 2), NULL, 10));
 		MemoryContextSwitchTo(old);
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	forboth(id, ids, relid, relids)
 		subjects = lappend(subjects, make_subject((uint32) lfirst_int(id), lfirst_oid(relid)));
 	return subjects;
@@ -179,12 +179,12 @@ verify_sample(Subject *subject, const char *condition, int wanted)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *bounds = NIL;
-	OwnSql		saved;
+	SavedRole	saved;
 	StringInfoData sql;
 
 	if (subject->key == NULL)
 		return NIL;
-	ownsql_begin_as(&saved, ownsql_owner_of(subject->relid));
+	internal_sql_begin_as(&saved, internal_sql_owner_of(subject->relid));
 	digest_fix_settings();
 	initStringInfo(&sql);
 	appendStringInfo(&sql, "SELECT ARRAY[%s]::text FROM (SELECT %s, row_number() OVER (ORDER BY %s) AS \"pgq n\", "
@@ -194,24 +194,24 @@ verify_sample(Subject *subject, const char *condition, int wanted)
 		appendStringInfo(&sql, " WHERE %s", condition);
 	else
 	{
-		ownsql_read_latest(psprintf("SELECT sum(greatest(reltuples, 0))::float8 FROM pg_class WHERE oid IN "
-									"(SELECT relid FROM pg_partition_tree(%u) UNION SELECT %u)",
-									subject->relid, subject->relid), 0, NULL, NULL);
-		if (atof(ownsql_text(0, 1)) > SAMPLE_ROWS)
+		internal_sql_read_latest(psprintf("SELECT sum(greatest(reltuples, 0))::float8 FROM pg_class WHERE oid IN "
+										  "(SELECT relid FROM pg_partition_tree(%u) UNION SELECT %u)",
+										  subject->relid, subject->relid), 0, NULL, NULL);
+		if (atof(internal_sql_text(0, 1)) > SAMPLE_ROWS)
 			appendStringInfo(&sql, " TABLESAMPLE SYSTEM (%f)",
-							 Max(100.0 * SAMPLE_ROWS / atof(ownsql_text(0, 1)), 0.001));
+							 Max(100.0 * SAMPLE_ROWS / atof(internal_sql_text(0, 1)), 0.001));
 	}
 	appendStringInfo(&sql, ") s WHERE \"pgq n\" %% ((\"pgq c\" + %d) / %d) = 0 ORDER BY \"pgq n\"",
 					 wanted - 1, wanted);
-	ownsql_read_latest(sql.data, 0, NULL, NULL);
+	internal_sql_read_latest(sql.data, 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		MemoryContext old = MemoryContextSwitchTo(caller);
 
-		bounds = lappend(bounds, pstrdup(ownsql_text(i, 1)));
+		bounds = lappend(bounds, pstrdup(internal_sql_text(i, 1)));
 		MemoryContextSwitchTo(old);
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return bounds;
 }
 
@@ -303,14 +303,14 @@ describe_all(const Subject *subject, List *numbers)
 static bool
 repair_is_ahead(uint32 table_id, uint64 index)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	bool		found;
 
-	ownsql_begin(&saved);
-	ownsql_read(psprintf("SELECT 1 FROM quorum.resync_state WHERE table_id = %u AND ahead_until >= " UINT64_FORMAT,
-						 table_id, index), 0, NULL, NULL);
+	internal_sql_begin(&saved);
+	internal_sql_read(psprintf("SELECT 1 FROM quorum.resync_state WHERE table_id = %u AND ahead_until >= " UINT64_FORMAT,
+							   table_id, index), 0, NULL, NULL);
 	found = SPI_processed > 0;
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return found;
 }
 
@@ -461,7 +461,7 @@ verify_counts(const Have *have)
 }
 
 static bool
-has_say(const Have *have)
+has_vote(const Have *have)
 {
 	return verify_counts(have) && !have->skipped;
 }
@@ -484,21 +484,21 @@ forget_skips(Subject *subject)
 static void
 look_for_skips(Subject *subject)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	ListCell   *lc;
 
-	ownsql_begin(&saved);
-	ownsql_read_latest(psprintf("SELECT node_id FROM quorum.difference WHERE table_id = %u AND skipped IS NOT NULL",
-								subject->table_id), 0, NULL, NULL);
+	internal_sql_begin(&saved);
+	internal_sql_read_latest(psprintf("SELECT node_id FROM quorum.difference WHERE table_id = %u AND skipped IS NOT NULL",
+									  subject->table_id), 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		foreach(lc, subject->have)
 		{
-			if (((Have *) lfirst(lc))->node_id == (uint32) strtoul(ownsql_text(i, 1), NULL, 10))
+			if (((Have *) lfirst(lc))->node_id == (uint32) strtoul(internal_sql_text(i, 1), NULL, 10))
 				((Have *) lfirst(lc))->skipped = true;
 		}
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 }
 
 static void
@@ -510,13 +510,13 @@ find_majority(Subject *subject)
 	ListCell   *lc2;
 
 	foreach(lc, subject->have)
-		answered += has_say(lfirst(lc));
+		answered += has_vote(lfirst(lc));
 	foreach(lc, subject->have)
 	{
 		int			n = 0;
 
 		foreach(lc2, subject->have)
-			n += has_say(lfirst(lc)) && has_say(lfirst(lc2)) && verify_agree(lfirst(lc), lfirst(lc2));
+			n += has_vote(lfirst(lc)) && has_vote(lfirst(lc2)) && verify_agree(lfirst(lc), lfirst(lc2));
 		if (2 * n > answered)
 			right = lfirst(lc);
 	}
@@ -617,13 +617,13 @@ array_literal(List *texts)
 static bool
 has_marks(void)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 	bool		any;
 
-	ownsql_begin(&saved);
-	ownsql_read_latest("SELECT 1 FROM quorum.difference LIMIT 1", 0, NULL, NULL);
+	internal_sql_begin(&saved);
+	internal_sql_read_latest("SELECT 1 FROM quorum.difference LIMIT 1", 0, NULL, NULL);
 	any = SPI_processed > 0;
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return any;
 }
 
@@ -671,15 +671,15 @@ report_here(uint64 index, Datum tables)
 	Oid			types[] = {INT4ARRAYOID, INT8OID, INT8OID};
 	Datum		values[] = {tables, Int64GetDatum(node_id()), Int64GetDatum((int64) index)};
 
-	ownsql_run("SELECT r.schema_name || '.' || r.table_name, d.key_ranges::text "
-			   "FROM quorum.difference d JOIN quorum.replicated_table r USING (table_id) "
-			   "WHERE table_id = ANY ($1) AND d.node_id = $2 AND d.log_index = $3",
-			   3, types, values, NULL, SPI_OK_SELECT);
+	internal_sql_run("SELECT r.schema_name || '.' || r.table_name, d.key_ranges::text "
+					 "FROM quorum.difference d JOIN quorum.replicated_table r USING (table_id) "
+					 "WHERE table_id = ANY ($1) AND d.node_id = $2 AND d.log_index = $3",
+					 3, types, values, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < SPI_processed; i++)
 		ereport(LOG,
 				(errmsg("pg_quorum: table \"%s\" of this member differs from those of the other members as of entry "
-						UINT64_FORMAT, ownsql_text(i, 1), index),
-				 errdetail("Key ranges: %s", ownsql_text(i, 2)),
+						UINT64_FORMAT, internal_sql_text(i, 1), index),
+				 errdetail("Key ranges: %s", internal_sql_text(i, 2)),
 				 errhint("quorum.resync_table makes it the same again."),
 				 errhidecontext(true)));
 }
@@ -694,24 +694,24 @@ quorum_do_mark(PG_FUNCTION_ARGS)
 	Oid			types[] = {INT8OID, INT4ARRAYOID, INT8ARRAYOID, INT4ARRAYOID, INT8ARRAYOID,
 	TEXTARRAYOID, TEXTARRAYOID};
 	Datum		values[lengthof(types)];
-	OwnSql		saved;
+	SavedRole	saved;
 
 	logentry_require_applying("_mark");
 	for (int i = 0; i < lengthof(types); i++)
 		values[i] = PG_GETARG_DATUM(i);
-	ownsql_begin(&saved);
-	ownsql_run("DELETE FROM quorum.difference d WHERE log_index <= $1 AND table_id = ANY ($2) AND node_id = ANY ($3) "
-			   "AND NOT EXISTS (SELECT 1 FROM unnest($4, $5) AS s (t, n) WHERE t = d.table_id AND n = d.node_id)",
-			   5, types, values, NULL, SPI_OK_DELETE);
-	ownsql_run("INSERT INTO quorum.difference (table_id, node_id, node_name, log_index, key_ranges) "
-			   "SELECT t, n, m, $1, r::text[] FROM unnest($4, $5, $6, $7) AS d (t, n, m, r) "
-			   "WHERE $2 IS NOT NULL AND $3 IS NOT NULL ON CONFLICT (table_id, node_id) DO UPDATE "
-			   "SET log_index = excluded.log_index, key_ranges = excluded.key_ranges "
-			   "WHERE difference.log_index <= excluded.log_index",
-			   lengthof(types), types, values, NULL, SPI_OK_INSERT);
+	internal_sql_begin(&saved);
+	internal_sql_run("DELETE FROM quorum.difference d WHERE log_index <= $1 AND table_id = ANY ($2) AND node_id = ANY ($3) "
+					 "AND NOT EXISTS (SELECT 1 FROM unnest($4, $5) AS s (t, n) WHERE t = d.table_id AND n = d.node_id)",
+					 5, types, values, NULL, SPI_OK_DELETE);
+	internal_sql_run("INSERT INTO quorum.difference (table_id, node_id, node_name, log_index, key_ranges) "
+					 "SELECT t, n, m, $1, r::text[] FROM unnest($4, $5, $6, $7) AS d (t, n, m, r) "
+					 "WHERE $2 IS NOT NULL AND $3 IS NOT NULL ON CONFLICT (table_id, node_id) DO UPDATE "
+					 "SET log_index = excluded.log_index, key_ranges = excluded.key_ranges "
+					 "WHERE difference.log_index <= excluded.log_index",
+					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
 	CommandCounterIncrement();
 	report_here((uint64) PG_GETARG_INT64(0), values[1]);
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	PG_RETURN_VOID();
 }
 
@@ -859,16 +859,16 @@ wait_for_member(uint32 node, const char *name, uint64 index)
 
 	for (;;)
 	{
-		OwnSql		saved;
+		SavedRole	saved;
 		bool		reachable;
 		bool		there;
 
-		ownsql_begin(&saved);
-		ownsql_read_latest(psprintf("SELECT reachable, applied_index >= " UINT64_FORMAT " FROM quorum._members() WHERE node_id = %u",
-									index, node), 0, NULL, NULL);
-		reachable = SPI_processed > 0 && ownsql_text(0, 1)[0] == 't';
-		there = SPI_processed > 0 && ownsql_text(0, 2) && ownsql_text(0, 2)[0] == 't';
-		ownsql_end(&saved);
+		internal_sql_begin(&saved);
+		internal_sql_read_latest(psprintf("SELECT reachable, applied_index >= " UINT64_FORMAT " FROM quorum._members() WHERE node_id = %u",
+										  index, node), 0, NULL, NULL);
+		reachable = SPI_processed > 0 && internal_sql_text(0, 1)[0] == 't';
+		there = SPI_processed > 0 && internal_sql_text(0, 2) && internal_sql_text(0, 2)[0] == 't';
+		internal_sql_end(&saved);
 		if (there)
 			return;
 		if (reachable)

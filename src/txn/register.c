@@ -157,7 +157,7 @@ register_operate(FunctionCallInfo fcinfo, bool change, int expected, int new_val
 	Datum		args[] = {0, 0, 0, 0, BoolGetDatum(change), NameGetDatum(&caller)};
 	char		nulls[] = "nnnn  ";
 	Operated	result;
-	OwnSql		saved;
+	SavedRole	saved;
 
 	node_require_member();
 	namestrcpy(&caller, GetUserNameFromId(GetUserId(), false));
@@ -168,16 +168,16 @@ register_operate(FunctionCallInfo fcinfo, bool change, int expected, int new_val
 		args[i] = PG_GETARG_DATUM(from[i]);
 		nulls[i] = ' ';
 	}
-	ownsql_begin(&saved);
-	ownsql_run("SELECT * FROM quorum._register_operate($1, $2, $3, $4, $5, $6)",
-			   lengthof(types), types, args, nulls, SPI_OK_SELECT);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT * FROM quorum._register_operate($1, $2, $3, $4, $5, $6)",
+					 lengthof(types), types, args, nulls, SPI_OK_SELECT);
 	for (int i = 0; i < lengthof(result.values); i++)
 	{
 		result.values[i] = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, i + 1, &result.nulls[i]);
 		if (i == 1 && !result.nulls[i])
 			result.values[i] = SPI_datumTransfer(result.values[i], false, -1);
 	}
-	ownsql_end(&saved);
+	internal_sql_end(&saved);
 	return result;
 }
 

@@ -311,12 +311,12 @@ follow_savepoints(Participant *p)
 static void
 assign_gid(void)
 {
-	OwnSql		saved;
+	SavedRole	saved;
 
-	ownsql_begin(&saved);
-	ownsql_run("SELECT quorum.prepare_gid()", 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	gid = MemoryContextStrdup(TopTransactionContext, ownsql_text(0, 1));
-	ownsql_end(&saved);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT quorum.prepare_gid()", 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	gid = MemoryContextStrdup(TopTransactionContext, internal_sql_text(0, 1));
+	internal_sql_end(&saved);
 }
 
 /*

@@ -196,7 +196,7 @@ credentials_keep(const uint8 *token, size_t token_len, char *error)
 
 /* The value of our setting, or else PostgreSQL's setting of this name. */
 static const char *
-or_server_s(const char *own, const char *name)
+or_server_setting(const char *own, const char *name)
 {
 	const char *server_s;
 
@@ -209,9 +209,9 @@ or_server_s(const char *own, const char *name)
 static bool
 load_tls(Worker *w, char *error)
 {
-	const char *cert = or_server_s(quorum_ssl_cert_file, "ssl_cert_file");
-	const char *key = or_server_s(quorum_ssl_key_file, "ssl_key_file");
-	const char *ca = or_server_s(quorum_ssl_ca_file, "ssl_ca_file");
+	const char *cert = or_server_setting(quorum_ssl_cert_file, "ssl_cert_file");
+	const char *key = or_server_setting(quorum_ssl_key_file, "ssl_key_file");
+	const char *ca = or_server_setting(quorum_ssl_ca_file, "ssl_ca_file");
 	TpTls	   *tls;
 
 	if (quorum_ssl == QUORUM_SSL_OFF)

@@ -473,7 +473,7 @@ promote_learners(Worker *w)
 
 /* Would these voters be a majority by themselves, as things are? */
 static bool
-others_go_on(Worker *w, const RaftConf *target)
+others_have_majority(Worker *w, const RaftConf *target)
 {
 	int			voters = 0;
 	int			active = 0;
@@ -519,7 +519,7 @@ demote_outlasted(Worker *w)
 			continue;
 		target.members[i].learner = true;
 		target.members[i].voter = false;
-		if (!others_go_on(w, &target) || propose_conf(w, NULL, &target) != RAFT_OK)
+		if (!others_have_majority(w, &target) || propose_conf(w, NULL, &target) != RAFT_OK)
 			continue;
 		ereport(LOG,
 				(errmsg("member \"%s\" goes on as a learner: more is written than quorum.max_log_size holds during its table sync",

@@ -58,7 +58,7 @@ keepalive_tick(uv_timer_t *timer)
 
 /* Where the core finds its own state broken: this server must not go on. */
 static void
-core_is_broken(const char *file, int line, const char *expr)
+core_assertion_failed(const char *file, int line, const char *expr)
 {
 	ereport(PANIC,
 			(errcode(ERRCODE_INTERNAL_ERROR),
@@ -72,7 +72,7 @@ worker_start(Worker *w)
 	if (!pg_strong_random(&w->entropy, sizeof(w->entropy)))
 		ereport(FATAL, (errcode(ERRCODE_INTERNAL_ERROR),
 						errmsg("could not get random bytes")));
-	raft_on_assert = core_is_broken;
+	raft_on_assert = core_assertion_failed;
 
 	/*
 	 * One thread for fdatasync; libuv keeps a second one free of name
@@ -116,7 +116,7 @@ worker_reload(Worker *w)
 
 /* SIGTERM: hand over, if there is a successor. */
 static void
-begin_to_leave(Worker *w)
+begin_shutdown(Worker *w)
 {
 	w->leaving = true;
 	w->leave_deadline_us = w->now_us + LEAVE_US;
@@ -125,7 +125,7 @@ begin_to_leave(Worker *w)
 }
 
 static bool
-may_leave(const Worker *w)
+may_shut_down(const Worker *w)
 {
 	if (w->raft == NULL || w->now_us >= w->leave_deadline_us)
 		return true;
@@ -387,7 +387,7 @@ node_raft_main(Datum arg)
 			worker_reload(w);
 		}
 		if (ShutdownRequestPending && !w->leaving)
-			begin_to_leave(w);
+			begin_shutdown(w);
 
 		w->now_us = begun_us = node_monotonic_us();
 		running = w->state == WORKER_RUNNING;
@@ -395,7 +395,7 @@ node_raft_main(Datum arg)
 		worker_iterate(w);
 		if (running && w->state == WORKER_RUNNING)
 			note_iteration(node_monotonic_us() - begun_us);
-		if (w->leaving && may_leave(w))
+		if (w->leaving && may_shut_down(w))
 			break;
 		timeout_ms = sleep_ms(w);
 		w->awake_us = node_monotonic_us() + (int64) timeout_ms * 1000;

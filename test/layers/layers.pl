@@ -28,7 +28,7 @@ my %runs_others_sql = map { $_ => 1 } (
 	'lib/internal_sql.c',
 	'ddl/ddl.c', 'ddl/apply_ddl.c',		# statements of users, as those users
 	'tablesync/tablesync_schema.c',			# another member's dump, which sets roles itself
-	'tablesync/repair_rows.c',				# cursors, between ownsql_become() and ownsql_return()
+	'tablesync/repair_rows.c',				# cursors, between internal_sql_switch_role() and internal_sql_restore_role()
 	'lock/lock_fence_table.c',				# an expression of the table's owner, as who writes the row
 	'txn/scheduler.c',						# connected as the role whose saga it is
 );

@@ -209,7 +209,7 @@ while_executing('a function that catches all errors',
 # --- no session in the way: nobody is aborted ---
 
 is($here->safe_psql($db, 'SELECT defects FROM quorum.stat_replication'), '0', 'no defect was counted');
-my $doomed = $here->safe_psql($db, 'SELECT sessions_doomed FROM quorum.stat_replication');
+my $doomed = $here->safe_psql($db, 'SELECT sessions_canceled FROM quorum.stat_replication');
 cmp_ok($doomed, '>=', 10, 'the statistics count the doomed');
 cmp_ok($here->safe_psql($db, 'SELECT aborted_for_apply FROM quorum.stat_replication'), '>=', 10,
 	'and the aborted');
@@ -218,7 +218,7 @@ for (1 .. 50)
 	$there->safe_psql($db, 'UPDATE t SET v = v + 1 WHERE id = 10');
 }
 $c->settle;
-is($here->safe_psql($db, 'SELECT sessions_doomed FROM quorum.stat_replication'), $doomed,
+is($here->safe_psql($db, 'SELECT sessions_canceled FROM quorum.stat_replication'), $doomed,
 	'nobody is doomed where nobody is in the way');
 
 $session->quit;
