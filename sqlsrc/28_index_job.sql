@@ -16,7 +16,7 @@ REVOKE ALL ON quorum.index_job FROM PUBLIC;
 GRANT SELECT ON quorum.index_job TO PUBLIC;
 
 -- part of the log, refused outside the apply worker
-CREATE FUNCTION quorum._index_job(origin bigint, schema_name text, index_name text, statement text, depends_on text) RETURNS void
+CREATE FUNCTION quorum._index_job(schema_name text, index_name text, statement text, depends_on text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_index_job' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 -- depends_on of a job for this index or materialized view

@@ -6,7 +6,8 @@
  *
  * They run outside of any transaction and wait for all others, so the apply
  * worker cannot run them: others wait for it. The statement runs to its end where it
- * was issued. Then an entry makes it a job of each other member: a row of
+ * was issued. Its last transaction has an entry, which makes it a job wherever the apply
+ * worker commits that entry (on the origin too, after a crash): a row of
  * quorum.index_job, which a background worker there executes, independently of the
  * log's order. That is correct because such an index changes nothing that members have
  * to agree on. A unique one does, and is created without CONCURRENTLY (ddl.c).
@@ -97,7 +98,7 @@ dependencies_of(Oid relid)
 static char *
 job_call(const char *schema, const char *name, const char *statement, const char *depends_on)
 {
-	return psprintf("SELECT quorum._index_job(%u, %s, %s, %s, %s)", node_id(),
+	return psprintf("SELECT quorum._index_job(%s, %s, %s, %s)",
 					quote_literal_cstr(schema), quote_literal_cstr(name),
 					quote_literal_cstr(statement), quote_literal_cstr(depends_on));
 }
@@ -200,7 +201,7 @@ indexjob_after(Node *stmt, IndexJob *job)
 
 	if (!OidIsValid(job->table))
 		return;
-	/* the statement has left us a transaction, and nothing in it */
+	ddlkeys_add_index_table(job->table);
 	if (pushed)
 		PushActiveSnapshot(GetTransactionSnapshot());
 	if (IsA(stmt, DropStmt))
@@ -215,14 +216,9 @@ indexjob_after(Node *stmt, IndexJob *job)
 		statement = creation_of(index);
 		name_index(job, index);
 	}
+	ddl_put_own_statement(job_call(job->schema, job->name, statement, job->depends_on));
 	if (pushed)
 		PopActiveSnapshot();
-
-	/*
-	 * the key refuses schema statements that have seen the table without this
-	 * change
-	 */
-	(void) logentry_submit_key(job_call(job->schema, job->name, statement, job->depends_on), ddlkeys_of_relation(job->table));
 }
 
 /* ---------- the apply worker ---------- */
@@ -280,14 +276,12 @@ quorum_do_index_job(PG_FUNCTION_ARGS)
 {
 	SavedRole	saved;
 	Oid			types[] = {TEXTOID, TEXTOID};
-	Datum		values[] = {PG_GETARG_DATUM(1), PG_GETARG_DATUM(2), PG_GETARG_DATUM(3), PG_GETARG_DATUM(4)};
+	Datum		values[] = {PG_GETARG_DATUM(0), PG_GETARG_DATUM(1), PG_GETARG_DATUM(2), PG_GETARG_DATUM(3)};
 
 	logentry_require_applying("_index_job");
-	if ((uint32) PG_GETARG_INT64(0) == node_id())
-		PG_RETURN_VOID();
 	internal_sql_begin(&saved);
 	/* what was to be created first has gone where the statement was issued */
-	if (strncmp(text_to_cstring(PG_GETARG_TEXT_PP(3)), DROP_CONCURRENTLY, strlen(DROP_CONCURRENTLY)) == 0)
+	if (strncmp(text_to_cstring(PG_GETARG_TEXT_PP(2)), DROP_CONCURRENTLY, strlen(DROP_CONCURRENTLY)) == 0)
 		internal_sql_run("DELETE FROM quorum.index_job WHERE schema_name = $1 AND index_name = $2",
 						 2, types, values, NULL, SPI_OK_DELETE);
 	internal_sql_end(&saved);

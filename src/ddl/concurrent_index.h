@@ -27,7 +27,7 @@ typedef struct IndexJob
 /* Is it one of those? */
 extern bool indexjob_is(Node *stmt);
 
-/* Before: refuses what cannot be done that way. After: notify the other members. */
+/* Before: refuses what cannot be done that way. After: add the job to the write set. */
 extern IndexJob *indexjob_before(Node *stmt);
 extern void indexjob_after(Node *stmt, IndexJob *job);
 

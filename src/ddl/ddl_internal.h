@@ -67,11 +67,11 @@ extern char *ddl_text_as_written(const DdlPlan *plan);
 /* ---------- ddl_keys.c ---------- */
 
 extern void ddlkeys_note_utility(void);
-extern uint64 ddlkeys_of_relation(Oid relid);
 extern void ddlkeys_begin(DdlPlan *plan);
 extern void ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 extern bool ddlkeys_only_temporary(const DdlPlan *plan);
 extern void ddlkeys_end(DdlPlan *plan);
+extern void ddlkeys_add_index_table(Oid relid);
 
 /* ---------- ddl_rows.c: before the statement; around its record ---------- */
 

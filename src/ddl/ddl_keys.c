@@ -111,14 +111,6 @@ key_of(Oid class_id, const char *identity)
 	return keys_mix(keys_seed(0, 'O') ^ class_id, hash_bytes_extended((const unsigned char *) identity, strlen(identity), 0));
 }
 
-uint64
-ddlkeys_of_relation(Oid relid)
-{
-	ObjectAddress object = {RelationRelationId, relid, 0};
-
-	return key_of(RelationRelationId, getObjectIdentity(&object, false));
-}
-
 static void
 add_object(const ObjectAddress *object, bool exclusive, uint64 snapshot_index)
 {
@@ -388,12 +380,12 @@ ddlkeys_only_temporary(const DdlPlan *plan)
 
 /* When only the commit is left: indexes of one table are still built side by side. */
 static void
-queue_for_relations(const DdlPlan *plan)
+queue_for_relations(List *table_ids, List *others)
 {
-	List	   *table_ids = list_copy(plan->table_ids);
-	List	   *others = list_copy(plan->named);
 	ListCell   *lc;
 
+	table_ids = list_copy(table_ids);
+	others = list_copy(others);
 	list_sort(table_ids, list_int_cmp);
 	list_sort(others, list_oid_cmp);
 	foreach(lc, list_truncate(table_ids, MAX_QUEUES))
@@ -623,7 +615,7 @@ ddlkeys_end(DdlPlan *plan)
 	ListCell   *lc;
 
 	if (plan->commits_next)
-		queue_for_relations(plan);
+		queue_for_relations(plan->table_ids, plan->named);
 	foreach(lc, plan->named)
 	{
 		ObjectAddress object;
@@ -657,6 +649,21 @@ ddlkeys_end(DdlPlan *plan)
 		add_grantable(object, plan->start_index);
 	}
 	plan->changed = NIL;
+}
+
+/*
+ * The last transaction of CREATE or DROP INDEX CONCURRENTLY conflicts with schema statements that
+ * have seen the table without this change. The table's lock comes before the queue, as in theirs.
+ */
+void
+ddlkeys_add_index_table(Oid relid)
+{
+	uint32		table_id = tables_id_of_oid(relid);
+	ObjectAddress table = {RelationRelationId, relid, 0};
+
+	LockRelationOid(relid, AccessShareLock);
+	queue_for_relations(table_id != 0 ? list_make1_int(table_id) : NIL, table_id != 0 ? NIL : list_make1_oid(relid));
+	add_object(&table, true, node_snapshot_index());
 }
 
 /* ---------- no lock without a key ---------- */

@@ -402,12 +402,12 @@ join_apply_worker(void)
 				 errmsg("this member applies nothing at the moment")));
 }
 
-/* Those of ours that cannot be rolled back, or would read rows. */
+/* Those of ours that cannot be rolled back, would read rows, or cannot fail. */
 static bool
 is_skipped_in_trial(const WsRecord *record)
 {
 	static const char *const texts[] = {"SELECT quorum._setval(", "SELECT quorum._add_table_staged(",
-	"SELECT quorum._truncate_partition("};
+	"SELECT quorum._truncate_partition(", "SELECT quorum._index_job("};
 
 	for (int i = 0; i < lengthof(texts); i++)
 		if (record->statement.len > strlen(texts[i]) &&

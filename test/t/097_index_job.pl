@@ -149,6 +149,25 @@ set_up(@merged);
 alternate($_->[0], @$_[ 2, 3 ]) for @merged;
 compare(@merged);
 
+# --- the job commits with the last transaction of its statement ---
+
+my @own = ([ own_created => '', $create ], [ own_dropped => 'CREATE INDEX # ON t (v)', $drop ]);
+
+set_up(@own);
+my $applier = $origin->safe_psql($db, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'));
+kill 'STOP', $applier;
+is(($c->try_sql($origin, in_schema($_->[0], "$_->[2]; CREATE TABLE u (LIKE t INCLUDING ALL)")))[0], '',
+	"$_->[0]: the next statement does not need the apply worker") for @own;
+kill 'CONT', $applier;
+compare(@own);
+
+push @own, [ own_refreshed => "$view WITH NO DATA", 'REFRESH MATERIALIZED VIEW m' ];
+set_up(@own);
+$c->fails_with($origin, in_schema($_->[0], "SET quorum.debug_fail_decided = on; $_->[2]"), '40003', undef,
+	"$_->[0]: the local commit fails") for @own;
+$c->settle;
+compare(@own);
+
 # --- options of the statement ---
 
 set_up([ options => 'CREATE MATERIALIZED VIEW m AS TABLE t; CREATE UNIQUE INDEX # ON m (id)' ]);
