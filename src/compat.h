@@ -154,8 +154,9 @@ compat_create_wait_event_set(int nevents)
 #endif
 
 /*
- * 16: an update that leaves all indexes but summarizing ones alone (19d8e2308b).
- * Sets *indexes when there is anything to insert, *only_summarizing when that is all.
+ * 16: an UPDATE can affect only summarizing indexes (19d8e2308b). Sets
+ * *indexes if any index needs a new entry, and *only_summarizing if only
+ * summarizing indexes do.
  */
 static inline TM_Result
 compat_table_tuple_update(Relation rel, TupleTableSlot *old, TupleTableSlot *row, CommandId cid,
@@ -247,14 +248,16 @@ compat_set_start_timestamps(TimestampTz transaction_time, TimestampTz statement_
 #define compat_index_insert_cleanup(index, info) ((void) 0)
 #endif
 
-/* New storage without rows. 16: relfilenode became relfilenumber (b0a55e4329) */
+/*
+ * Assign new, empty storage. 16: relfilenode became relfilenumber (b0a55e4329)
+ */
 #if PG_VERSION_NUM >= 160000
 #define compat_set_new_storage(rel) RelationSetNewRelfilenumber(rel, (rel)->rd_rel->relpersistence)
 #else
 #define compat_set_new_storage(rel) RelationSetNewRelfilenode(rel, (rel)->rd_rel->relpersistence)
 #endif
 
-/* Has the relation got other storage in this transaction? 16: the same renaming */
+/* Was the relation given new storage in this transaction? 16: as above */
 #if PG_VERSION_NUM >= 160000
 #define compat_has_new_storage(rel) ((rel)->rd_firstRelfilelocatorSubid != InvalidSubTransactionId)
 #else

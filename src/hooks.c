@@ -1,19 +1,20 @@
 /*-------------------------------------------------------------------------
  *
  * hooks.c
- *		What PostgreSQL calls of pg_quorum, and in which order.
+ *		All PostgreSQL hooks and callbacks of pg_quorum, and their call order.
  *
- * Each hook, transaction event and invalidation is installed once, here, by one
- * function that calls the parts that take an interest, one after the other. A
- * comment says where the order matters; elsewhere it does not. A new interest is
- * a new call in the right place, never a second hook.
+ * Each hook, transaction callback and invalidation callback is installed once,
+ * here, as a function that calls the interested modules in turn. Where the
+ * order matters, a comment says why. A module that needs an event adds a call
+ * to that function; it never installs a hook of its own, because the order
+ * would then depend on the order of registration.
  *
- * Callbacks that a process registers for its own exit (before_shmem_exit) stay
- * with the state that they clean up.
+ * The exception is before_shmem_exit callbacks, which stay with the state they
+ * clean up.
  *
- * A statement that touches nothing replicated pays one look at its plan: no
- * result relation and no row mark means nothing to do; otherwise one hash
- * look-up a relation.
+ * These hooks run for every statement, so the path for statements that touch
+ * no replicated table is kept short: a plan without result relations and row
+ * marks needs no work, and any other costs one hash lookup per relation.
  *
  *-------------------------------------------------------------------------
  */
@@ -77,7 +78,7 @@ const DdlCallbacks ddl_callbacks = {
 
 /* ---------- shared memory ---------- */
 
-/* The files of the Raft worker decide the initial state. */
+/* The initial shared state depends on the Raft worker's files. */
 static void
 node_startup(void)
 {
@@ -127,8 +128,8 @@ shmem_startup(void)
 /* ---------- queries ---------- */
 
 /*
- * Is there anything for us in this process and database? In the replicated
- * database, once the extension exists.
+ * Is this a transaction in the replicated database, with the extension
+ * installed? Parallel workers never take part.
  */
 static bool
 extension_is_active(void)
@@ -143,7 +144,10 @@ is_replicating_session(void)
 	return extension_is_active() && !replication_is_applying();
 }
 
-/* On a server that is no member yet, too: its plans are kept when it becomes one. */
+/*
+ * Planner hook. Calls are replaced even before the server is a member, because
+ * cached plans survive joining a cluster.
+ */
 static PlannedStmt *
 plan_query(Query *parse, const char *query_string, int cursor_options, ParamListInfo params)
 {
@@ -156,8 +160,8 @@ plan_query(Query *parse, const char *query_string, int cursor_options, ParamList
 	if (session_in_quorum_database())
 		parse = replace_calls(parse);
 	GetUserIdAndSecContext(&user, &context);
-	if (OidIsValid(owner))		/* the abort of the transaction takes it back
-								 * after an error */
+	if (OidIsValid(owner))		/* on error, transaction abort restores the
+								 * user */
 		SetUserIdAndSecContext(owner, context | SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);
 	if (prev_planner)
 		plan = prev_planner(parse, query_string, cursor_options, params);
@@ -168,7 +172,10 @@ plan_query(Query *parse, const char *query_string, int cursor_options, ParamList
 	return plan;
 }
 
-/* True: the planner leaves calls of this function as they are. */
+/*
+ * Keep the planner from inlining SQL functions whose bodies contain calls that
+ * we must replace.
+ */
 static bool
 needs_fmgr(Oid function)
 {
@@ -191,10 +198,7 @@ executor_start(QueryDesc *query, int eflags)
 	if (stmt->resultRelations != NIL && (eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 		refused_often_statement(stmt);
 
-	/*
-	 * last: it may wait, and replaces the snapshot by one taken after all of
-	 * the above
-	 */
+	/* Must come last: it may wait, and then takes a new snapshot. */
 	read_before_query(query, eflags);
 
 	if (prev_executor_start)
@@ -202,7 +206,7 @@ executor_start(QueryDesc *query, int eflags)
 	else
 		standard_ExecutorStart(query, eflags);
 
-	/* the snapshot may be another one than at the first check */
+	/* Check again, since the snapshot may have been replaced. */
 	if (!replication_is_applying())
 	{
 		tablesync_guard_check_query(stmt, eflags);
@@ -216,7 +220,7 @@ executor_start(QueryDesc *query, int eflags)
 		mixed_check_query(query, eflags);
 	if (stmt->rowMarks != NIL)
 		rowlocks_watch(query);
-	/* behind it: both wrap nodes, and this one the upper ones */
+	/* Must follow rowlocks_watch(), which wraps the lower plan nodes. */
 	if (stmt->resultRelations != NIL && !no_effect)
 		rowlocks_watch_changes(query);
 }
@@ -264,10 +268,10 @@ typedef struct Utility
 	QueryCompletion *qc;
 } Utility;
 
-/* Of ddl_depth: schema statements of users, not what we do by ourselves. */
+/* The part of ddl_depth that counts users' statements rather than our own. */
 static int	user_ddl_depth = 0;
 
-/* The statement itself, at the read level that the session asks for. */
+/* Execute the statement at the session's read consistency level. */
 static void
 call_next_utility_hook(const Utility *u)
 {
@@ -289,8 +293,8 @@ call_next_utility_hook(const Utility *u)
 }
 
 /*
- * Statements that name their tables themselves. The lock is let go at once:
- * the statement takes its own, after its check of privileges.
+ * Check a table that a utility statement changes. We keep no lock on it: the
+ * statement takes its own after checking privileges.
  */
 static void
 check_target(const RangeVar *name)
@@ -334,7 +338,7 @@ run_truncate(const Utility *u)
 	TruncateScope *scope;
 	ListCell   *lc;
 
-	/* TRUNCATE of ordinary tables counts as a change of them */
+	/* Truncating an ordinary table counts as changing it. */
 	foreach(lc, stmt->relations)
 		check_target(lfirst_node(RangeVar, lc));
 	if (idempotency_skips_truncate(stmt))
@@ -353,7 +357,7 @@ run_schema_statement(Utility *u)
 	if (ddl_depth == 0 && ddl_is_about_own_trigger(u->pstmt->utilityStmt))
 		return;
 	memset(&plan, 0, sizeof(plan));
-	/* else it is part of a statement that is known, or ours */
+	/* Skip subcommands of a statement already examined, and our own DDL. */
 	if (!creating_extension &&
 		(ddl_depth == 0 ||
 		 (ddl_depth == user_ddl_depth &&
@@ -383,7 +387,10 @@ run_schema_statement(Utility *u)
 	writeset_contents.nested_statements |= plan.sent && u->context != PROCESS_UTILITY_TOPLEVEL;
 }
 
-/* A superuser repairs a member that cannot apply the log: for this server alone. */
+/*
+ * A superuser is repairing a member that has stopped applying. The statement
+ * takes effect on this server only.
+ */
 static void
 run_repair_statement(Utility *u)
 {
@@ -401,7 +408,10 @@ begins_transaction(Node *stmt)
 		 castNode(TransactionStmt, stmt)->kind == TRANS_STMT_START);
 }
 
-/* What the log has is known to the cluster, whatever it does. */
+/*
+ * Run a statement from the log. The cluster has already accepted it, so it is
+ * neither checked nor captured again.
+ */
 static void
 run_applied_statement(Utility *u)
 {
@@ -412,8 +422,7 @@ run_applied_statement(Utility *u)
 	GetUserIdAndSecContext(&user, &restrictions);
 	u->pstmt = apply_adapt_statement(u->pstmt);
 	ddl_depth++;
-	if (ddl_depth == 1)			/* by the log itself, and not by an index
-								 * worker */
+	if (ddl_depth == 1)			/* from the log, not from an index worker */
 		u->pstmt = indexjob_settle(u->pstmt, u->query, &job_objects);
 	if (replication_in_trial())
 		u->pstmt = ddltrial_without_rows(u->pstmt, u->query);
@@ -424,10 +433,7 @@ run_applied_statement(Utility *u)
 	if (u->pstmt != NULL)
 		call_next_utility_hook(u);
 
-	/*
-	 * SPI does not know that it has become WITH NO DATA, and expects a row
-	 * count
-	 */
+	/* We added WITH NO DATA, but SPI still expects a row count. */
 	if (u->pstmt != NULL && u->qc != NULL && IsA(u->pstmt->utilityStmt, CreateTableAsStmt))
 		SetQueryCompletion(u->qc, CMDTAG_SELECT, 0);
 	SetUserIdAndSecContext(user, restrictions);
@@ -438,7 +444,7 @@ run_applied_statement(Utility *u)
 		ddl_note_catalog(u->pstmt->utilityStmt);
 }
 
-/* Often used, and never of interest to replication. */
+/* Frequent statements that replication never needs to examine. */
 static bool
 is_ignored(Node *stmt)
 {
@@ -502,8 +508,8 @@ run_utility(Utility *u)
 }
 
 /*
- * Utility statements nest. What counts their depth is put back here after an
- * error, so that no part needs a PG_TRY block of its own.
+ * ProcessUtility hook. Utility statements nest; all nesting state is restored
+ * here on error, so that no module needs a PG_TRY block of its own.
  */
 static void
 process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
@@ -552,8 +558,11 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 /* ---------- transactions ---------- */
 
 /*
- * The last moment at which an error aborts cleanly, after deferred constraints and
- * triggers. From the proposal on the transaction may be committed in the log.
+ * Propose the transaction to the cluster and wait for the verdict.
+ *
+ * This runs after deferred constraints and triggers, at the last point where
+ * an error still aborts cleanly. Once the proposal is posted, the transaction
+ * may commit in the log regardless of what happens to this backend.
  */
 static void
 pre_commit(void)
@@ -567,36 +576,35 @@ pre_commit(void)
 	if (replication_is_applying())
 		return;
 	newtables_before_commit();
-	sequences_before_commit();	/* those of new tables, too */
+	sequences_before_commit();	/* includes sequences of new tables */
 	if (writeset_has_records())
 		ddlkeys_add_locked_tables(mixed_has_ordinary_change());
 	if (writeset_contents.object_names)
 		keys_add_names(false);
-	notify_before_proposal();	/* last of what adds records */
+	notify_before_proposal();	/* must add the last records */
 	if (!commit_has_to_propose(lock_fence_is_used()))
 		return;
 
-	/*
-	 * needed when the transaction is over, and tables cannot be read any more
-	 * then
-	 */
+	/* Load the causal token's key now; after commit we cannot read tables. */
 	token_before_propose();
 
 	nparts = commit_seal(parts);
 	ahead_before_proposal(parts, nparts);
 
 	/*
-	 * other servers' parts: they can be committed now, whatever happens to
-	 * this session
+	 * Prepare the remote participants first, so that they can be committed
+	 * even if this session dies after the proposal.
 	 */
 	two_phase_prepare();
 	commit_propose(parts, nparts, &answer);
 	two_phase_decided(answer.verdict);
-	lock_fence_check_refused(&answer);	/* not a conflict that a retry
-										 * resolves */
+	lock_fence_check_refused(&answer);	/* not retryable, unlike 40001 */
 	commit_report_verdict(&answer);
 
-	/* before the local commit, which may fail: the entry stands in any case */
+	/*
+	 * Record this before the local commit: the entry stands even if that
+	 * fails.
+	 */
 	token_entry_decided(answer.index, answer.timestamp);
 	commit_decided(&answer);
 }
@@ -619,10 +627,10 @@ after_commit(void)
 {
 	uint64		index;
 
-	/* before waiters learn that the entries are applied */
+	/* Must precede the wakeup of sessions waiting for these entries. */
 	sequences_transaction_end(true);
 
-	/* then: the owner of the next entry waits for it */
+	/* As early as possible: the owner of the next entry is waiting. */
 	ordercommit_committed();
 	index = commit_committed();
 	if (index != 0)
@@ -633,7 +641,7 @@ after_commit(void)
 	idempotency_committed(index != 0);
 	forget_transaction();
 
-	/* last: it reports what this commit and its duplicate have moved */
+	/* Must come last, to report a token that includes all of the above. */
 	token_committed();
 	conflict_watch_errors();
 }
@@ -641,7 +649,7 @@ after_commit(void)
 static void
 after_abort(void)
 {
-	/* first: the applier may wait for the entry that this session gives up */
+	/* Must come first: the apply worker may be waiting for our entry. */
 	ordercommit_aborted();
 	sequences_transaction_end(false);
 	refused_often_note(false, commit_lost_conflict());
@@ -711,8 +719,9 @@ subxact_event(SubXactEvent event, SubTransactionId mine, SubTransactionId parent
 }
 
 /*
- * Called for each owner of the tree, children first, and not for one transaction
- * only: the first call with the top level's locks gone does what was left for then.
+ * Resource release callback. It is called for every resource owner, children
+ * first. The first call after the top-level transaction has released its locks
+ * does the deferred work; the functions below must be idempotent.
  */
 static void
 resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level, void *arg)
@@ -723,8 +732,8 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 	handover_unregister();
 
 	/*
-	 * may wait for a moment, and must not block other sessions' NOTIFY
-	 * (capture/notify.c)
+	 * This may wait briefly, so it must run after the NOTIFY queue lock is
+	 * released (see capture/notify.c).
 	 */
 	lock_transaction_end();
 	write_locks_released(is_commit);
@@ -762,7 +771,7 @@ client_flush(void)
 static void
 relation_invalidated(Datum arg, Oid relid)
 {
-	/* before tables: it compares with the OID that those forget */
+	/* Must precede tables.c, whose cached catalog OID it compares with. */
 	keys_relation_invalidated(relid);
 	tables_relation_invalidated(relid);
 	sequences_relation_invalidated(relid);

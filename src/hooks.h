@@ -1,17 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * hooks.h
- *		What PostgreSQL calls of pg_quorum (hooks.c), towards pg_quorum.c.
+ *		Installation of the hooks and callbacks in hooks.c.
  *
  *-------------------------------------------------------------------------
  */
 #ifndef PGQ_HOOKS_H
 #define PGQ_HOOKS_H
 
-/* Wherever the library is loaded: caches follow the catalogs. */
+/* Invalidation callbacks; needed however the library was loaded. */
 extern void hooks_install_invalidation(void);
 
-/* Everything else; while shared_preload_libraries are loaded. */
+/* All other hooks; call only while processing shared_preload_libraries. */
 extern void hooks_install(void);
 
 #endif							/* PGQ_HOOKS_H */

@@ -1,11 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * pg_quorum.c
- *		Module start-up: settings, hooks (hooks.c), workers. Nothing else.
+ *		Module initialization: settings, hooks and background workers.
  *
- * Loaded by shared_preload_libraries everything below is set up. Loaded later
- * (CREATE EXTENSION in a server that does not preload it) only the types work;
- * whatever needs shared memory says so with a HINT (node_require_loaded).
+ * Full initialization requires shared_preload_libraries. If the library is
+ * loaded later, only the data types work, and functions that need shared
+ * memory raise an error with a hint (node_require_loaded).
  *
  *-------------------------------------------------------------------------
  */
@@ -49,10 +49,7 @@ _PG_init(void)
 
 	hooks_install_invalidation();
 
-	/*
-	 * a server that pg_upgrade runs takes no part, and its workers would
-	 * write to its catalogs
-	 */
+	/* Stay inactive under pg_upgrade: our workers would modify the catalogs. */
 	if (!process_shared_preload_libraries_in_progress || IsBinaryUpgrade)
 		return;
 

@@ -20,15 +20,12 @@
 #include "apply/apply_conflict.h"
 #include "entry/entry.h"
 
-/*
- * Made zero at the server's start, crash restarts included. Written by the apply worker;
- * atomic, no lock.
- */
+/* Zeroed at server start and crash restart. Written by the apply worker. */
 typedef struct ApplyShared
 {
 	pg_atomic_uint32 announced; /* node_apply_ready() was called since server
 								 * start */
-	pg_atomic_uint32 failed_starts; /* in a row; paces the next one */
+	pg_atomic_uint32 failed_starts; /* consecutive; determines the backoff */
 
 	/* Hints, written by sessions after their commit (standby.c); 0: none. */
 	pg_atomic_uint64 client_commit_us;
@@ -51,7 +48,7 @@ extern void apply_shmem_init(void);
 /* True in the apply worker while it applies: capture does nothing. */
 extern bool replication_is_applying(void);
 
-/* This process fills tables with what is in the log already (copy workers). */
+/* Disable capture in a process that stores already replicated data. */
 extern void replication_begin_applying(void);
 
 /*
@@ -63,9 +60,9 @@ extern void replication_end_trial(void);
 extern bool replication_in_trial(void);
 
 /*
- * True in the apply worker while it applies an entry that a session of this very
- * member proposed: the session failed after the decision, or a crash has taken
- * its commit back.
+ * Is the apply worker applying an entry that this member proposed? That
+ * happens if the session failed after the decision, or a crash lost its
+ * commit.
  */
 extern bool replication_is_own_entry(void);
 extern void replication_note_entry(uint32 node);	/* the apply worker,
@@ -83,10 +80,10 @@ extern RepOriginId ordercommit_origin(void);
 extern void ordercommit_origin_invalidated(Datum arg, int cache, uint32 hash);
 
 /*
- * The local commit of log entry `index` in the current transaction (used by
- * sessions in PRE_COMMIT and by the apply worker): origin setup with its guard,
- * async commit, restored at COMMIT or ABORT.
- * ordered_commit.c; its transaction callback calls node_commit_order_done/abandon.
+ * Make the current transaction the local commit of entry `index`: set up the
+ * replication origin and commit asynchronously. Both are undone at COMMIT or
+ * ABORT, which also calls node_commit_order_done() or _abandon(). Used by
+ * sessions in PRE_COMMIT and by the apply worker.
  */
 extern void ordercommit_arm(uint64 index, TimestampTz timestamp);
 
@@ -99,8 +96,8 @@ extern void conflict_shmem_init(void);
 extern void conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us);
 
 /*
- * Doom (apply_conflict.c): has the apply worker decided that this session's current
- * transaction must go? Sessions poll it where they wait and in PRE_COMMIT.
+ * Must the current transaction abort because it blocks the apply worker
+ * (apply_conflict.c)? Sessions check while waiting and in PRE_COMMIT.
  */
 extern bool conflict_is_victim(void);
 extern _Noreturn void conflict_raise_if_victim(void);	/* ereport 40001 */
@@ -108,14 +105,13 @@ extern _Noreturn void conflict_raise_if_victim(void);	/* ereport 40001 */
 /* ---------- apply_rows.c ---------- */
 
 /*
- * Bracket of one PostgreSQL transaction of the apply worker. Relations stay
- * open in between; apply_rows_end() closes all of them (before a statement
- * that may change them, and before the commit). An abort needs no call but
+ * Applying row records within one transaction. Relations stay open between
+ * calls; apply_rows_end() closes them, and must be called before commit and
+ * before any statement that may alter them. After an abort, call only
  * apply_rows_forget().
  */
 extern void apply_rows_record(WsRecord *rec);	/* 'M', 'P', 'I', 'U', 'D' */
-extern void apply_rows_entry(const WsReader *rd);	/* what follows is another
-													 * entry's */
+extern void apply_rows_entry(const WsReader *rd);	/* start of the next entry */
 extern void apply_rows_entry_done(void);
 extern void apply_rows_end(void);
 extern void apply_rows_forget(void);

@@ -21,8 +21,8 @@ typedef enum HandoverState
 {
 	HANDOVER_FREE,
 	HANDOVER_IDLE,				/* a parallel worker without an entry */
-	HANDOVER_LOCKING,			/* takes over the table locks of DDL locks */
-	HANDOVER_APPLYING,			/* applies the write set, or has done so */
+	HANDOVER_LOCKING,			/* taking over the table locks of DDL locks */
+	HANDOVER_APPLYING,			/* applying the write set, or done with it */
 	HANDOVER_COMMIT,			/* the entry is next in commit order */
 	HANDOVER_CANCELED			/* the apply worker applies the entry itself */
 } HandoverState;

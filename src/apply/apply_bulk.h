@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * apply_bulk.h
- *		Many rows into one table, as another member has them: table sync, repairs.
+ *		Bulk loading of another member's rows, for table sync and repair.
  *
- * As the log's rows (apply_rows.c) they are stored, and nothing about them is
- * decided again. In the apply worker or a copy worker, in a transaction:
+ * Like rows from the log (apply_rows.c),
+ * they are stored without any checks. In the apply worker or a copy worker, in a transaction:
  *
  *	bulk = apply_bulk_begin(rel);
  *	while (... apply_bulk_row(bulk, &context) can be filled ...)
@@ -44,7 +44,10 @@ extern uint64 apply_bulk_end(ApplyBulk *bulk);
  */
 extern Relation apply_bulk_plain_relation(Relation rel);
 
-/* Domains within composite types and arrays have no constraints, up to the next row. */
+/*
+ * Disable the constraints of domains in composites and arrays for the next
+ * row.
+ */
 extern void apply_bulk_ignore_domains(ApplyBulk *bulk);
 
 #endif							/* PGQ_APPLY_BULK_H */

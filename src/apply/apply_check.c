@@ -1,10 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * apply_check.c
- *		In test builds: the constraints that are not evaluated for the log's rows hold.
+ *		Test builds only: verify the constraints that applying normally skips.
  *
- * Only those that must give the same result on every member: validated, immutable, and
- * without functions of users, who may call anything immutable.
+ * We check only constraints that must give the same result on every member:
+ * validated, immutable, and free of user-defined functions, whose IMMUTABLE
+ * label cannot be trusted.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,42 +1,43 @@
 /*-------------------------------------------------------------------------
  *
  * apply_conflict.c
- *		Local sessions that block the apply worker must go.
+ *		Canceling local sessions that block the apply worker.
  *
- * The apply worker waits for locks like every other process. While it is busy with
- * one entry for longer than a moment the Raft worker checks every 2 ms which
- * sessions block it (conflict_apply_watch) and dooms them: notes the victim's
- * transaction, then wakes it,
+ * The order of the log is final, so a session that holds a lock needed by the
+ * next entry must abort, much as in a hot standby recovery conflict. While the
+ * apply worker is stuck on one entry, the Raft worker looks for its blockers
+ * every 2 ms (conflict_apply_watch). It marks each blocker's transaction as a
+ * victim and then wakes it:
  *
- *	- by SIGINT, when it is executing a statement or waiting for a lock. Its error,
- *	  57014, is made 40001 where the statement ends (apply_conflict_report.c), so
- *	  that no exception block between takes it for something else. Between
- *	  statements there is no SIGINT: an error while COMMIT is being parsed would
- *	  leave the transaction open, and drivers take a COMMIT that failed for its end;
- *	- by its latch, when it is idle in a transaction: it rolls back where it waits
- *	  for its client, and the next statement gets 40001 (apply_conflict_report.c);
- *	- by SIGTERM, when it is still blocking after TERMINATE_AFTER_US.
+ * - With SIGINT, if it is executing a statement or waiting for a lock. The
+ *   resulting 57014 is converted to 40001 only when the statement ends
+ *   (apply_conflict_report.c), so that exception blocks do not catch it. We
+ *   send no SIGINT between statements: an error while parsing COMMIT would
+ *   leave the transaction open, but drivers assume that a failed COMMIT ends
+ *   it.
+ * - With its latch, if it is idle in a transaction. It rolls back while
+ *   waiting for the client, and its next statement gets 40001.
+ * - With SIGTERM, if it is still blocking after TERMINATE_AFTER_US.
  *
- * Left alone: a session that waits for its verdict. Certification knows of the
- * entry that is being applied, so the verdict ends the wait. One that is decided
- * and waits for its place in commit order can hold nothing but locks of relations that
- * it has read or found nothing to change in: it releases them on request (release_lock.c).
- * Should it be blocking for long even so, it is doomed too, and its entry goes
- * to the applier.
- * Neither holds while a table sync replaces the tables: verdicts come with the log,
- * which continues only behind the table sync, and its locks are on whole tables. So then
- * both have to go, with 40003 where the proposal is in progress.
+ * A session waiting for its verdict is left alone: certification knows about
+ * the entry being applied, so the verdict will end the wait. A decided session
+ * waiting for its place in commit order can only block through locks on
+ * relations that it did not change, and releases those on request
+ * (release_lock.c). If it keeps blocking anyway, it is aborted and the apply
+ * worker gets its entry. Neither argument holds during a table sync, which
+ * locks whole tables and delays verdicts until it is done. Both kinds of
+ * session are then aborted, with 40003 if their proposal is in flight.
  *
- * Shared state: one ConflictSlot a process; atomics, no lock. in_statement is
- * written by the process, the rest by the Raft worker. A mark names the victim's
- * virtual transaction, so that it means nothing to a later one, nor to another
- * process that gets the same PGPROC (local transaction ids alone are counted per
- * backend, and would meet again). A crash starts with all of it zero.
+ * Shared state is one lock-free ConflictSlot per process. The process writes
+ * in_statement and the Raft worker writes the rest. A mark holds the victim's
+ * full virtual transaction id, so it cannot affect a later transaction or
+ * another process that reuses the PGPROC.
  *
- * No SIGINT may arrive after its statement: the Raft worker sets `signalling`, looks
- * at in_statement, and signals; the process clears in_statement, looks at
- * `signalling`, waits until it is clear, and forgets the cancel. Each side stores
- * first and looks second, with a full barrier between.
+ * A SIGINT must not arrive after its statement has ended. The Raft worker sets
+ * `signalling`, checks in_statement, and signals. The process clears
+ * in_statement, waits for `signalling` to clear, and discards the cancel. A
+ * full barrier between each side's store and load ensures that one sees the
+ * other.
  *
  *-------------------------------------------------------------------------
  */
@@ -60,7 +61,7 @@
 #define SIGNAL_INTERVAL_US		INT64CONST(20000)	/* between two wake-ups of
 													 * one victim */
 #define DECIDED_GRACE_US		INT64CONST(2000000) /* before a decided
-													 * session is doomed */
+													 * session is aborted */
 #define VERDICT_GRACE_US		INT64CONST(200000)	/* the same while a table
 													 * sync waits */
 #define PLANNING_GRACE_US	INT64CONST(200000)	/* before one is interrupted
@@ -73,15 +74,15 @@
 typedef struct ConflictSlot
 {
 	pg_atomic_uint64 victim;	/* compat_proc_vxid(); 0: none */
-	pg_atomic_uint64 index;		/* in favour of this entry */
-	char		table[NAMEDATALEN]; /* that the apply worker was busy with;
-									 * written before victim */
+	pg_atomic_uint64 index;		/* the entry that it blocks */
+	char		table[NAMEDATALEN]; /* table being applied; written before
+									 * victim */
 	pg_atomic_uint64 victim_since_us;
 	pg_atomic_uint64 signalled_us;
-	pg_atomic_uint32 in_statement;	/* a cancel now is the statement's error */
-	pg_atomic_uint32 signalling;	/* the Raft worker is about to send one */
+	pg_atomic_uint32 in_statement;	/* a cancel would fail a running statement */
+	pg_atomic_uint32 signalling;	/* the Raft worker is about to send SIGINT */
 
-	/* the decided transaction that is to release the lock of this relation */
+	/* decided transaction asked to release its lock on the relation below */
 	pg_atomic_uint64 releases;
 	pg_atomic_uint32 release_relid;
 } ConflictSlot;
@@ -159,7 +160,10 @@ conflict_is_victim(void)
 	return slot != NULL && is_mine(&slot->victim);
 }
 
-/* When a transaction ends it has no virtual id any more: a mark not seen yet was its own. */
+/*
+ * Called at end of transaction, when our virtual id is already gone; a mark
+ * that we have not seen before must be for that transaction.
+ */
 bool
 conflict_was_victim(void)
 {
@@ -209,7 +213,7 @@ conflict_forbid_cancel(void)
 		QueryCancelPending = false;
 }
 
-/* Is a cancel that arrives now ours? It may come when its victim is gone. */
+/* Did the Raft worker send the pending cancel? It may outlive its victim. */
 bool
 conflict_cancelled_us(void)
 {
@@ -222,10 +226,7 @@ conflict_cancelled_us(void)
 		return true;
 	sent = pg_atomic_read_u64(&slot->signalled_us);
 
-	/*
-	 * One from before this process started was meant for the slot's previous
-	 * owner.
-	 */
+	/* Ignore a signal time left by the slot's previous owner. */
 	return sent != 0 &&
 		node_monotonic_us() - (int64) sent < Min(CANCEL_GRACE_US, GetCurrentTimestamp() - MyStartTimestamp);
 }
@@ -279,7 +280,10 @@ conflict_raise(uint64 index, const char *table)
 
 /* ---------- the Raft worker's side ---------- */
 
-/* Unless it is between two statements, where it looks by itself. */
+/*
+ * Send SIGINT, unless the victim is between statements and will notice by
+ * itself.
+ */
 static void
 conflict_cancel(PGPROC *proc, int pid, ConflictSlot *slot, int64 victim_for_us)
 {
@@ -342,7 +346,7 @@ log_prepared_blocker(uint64 index, int64 now_us)
 			 errhint("Prepared transactions cannot be aborted from outside: see pg_prepared_xacts, and use COMMIT PREPARED or ROLLBACK PREPARED.")));
 }
 
-/* A decided transaction needs no lock any more of what it has only read. */
+/* Ask a decided transaction to release a lock that it took only for reading. */
 static void
 ask_for_release(PGPROC *proc, const LOCKTAG *wanted)
 {
@@ -358,9 +362,9 @@ ask_for_release(PGPROC *proc, const LOCKTAG *wanted)
 }
 
 /*
- * A transaction that has only read is spared for a while: a report is not lost to a
- * schema change. But no session of this server has to wait for its sake: not with a
- * decided commit, nor for a read level.
+ * Read-only transactions get a grace period, so that a schema change does not
+ * kill every report. It ends as soon as a local session is waiting for the
+ * apply worker, in COMMIT or for a read level.
  */
 static bool
 is_spared(const PGPROC *proc, int64 busy_us)
@@ -414,9 +418,9 @@ is_ahead_of(const BlockedProcsData *data, const BlockedProcData *waiter, int pid
 }
 
 /*
- * The blockers of this process alone. pg_blocking_pids() adds the blockers of
- * other members of its lock group, and these are trials of schema statements,
- * which have no priority.
+ * Find the direct blockers of a process. pg_blocking_pids() would include
+ * those of its lock group members, which are schema trials and have no
+ * priority.
  */
 static int
 blockers_of(int waiter_pid, int **pids)
@@ -449,7 +453,7 @@ blockers_of(int waiter_pid, int **pids)
 	return n;
 }
 
-/* node_apply_watch: no error may leave, nothing may block. */
+/* The node_apply_watch callback. Must neither throw nor block. */
 void
 conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us)
 {
@@ -459,9 +463,8 @@ conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us)
 	MemoryContext old;
 
 	/*
-	 * A racy peek: is it waiting for a lock at all? Should the lock become
-	 * another one, a session may release one that no process waits for, which
-	 * does no harm.
+	 * Unlocked check whether it waits for a lock at all. If the lock changes
+	 * meanwhile, a session may release a lock needlessly, which is harmless.
 	 */
 	if (lock == NULL)
 		return;

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * apply_conflict.h
- *		Between apply_conflict.c (choice of the victim) and apply_conflict_report.c (the victim's
- *		error), and the apply worker.
+ *		Apply conflicts: choosing the victim (apply_conflict.c) and reporting
+ *		its error (apply_conflict_report.c).
  *
  *-------------------------------------------------------------------------
  */
@@ -18,24 +18,24 @@ extern int	quorum_max_apply_delay_ms;
 #define CONFLICT_MESSAGE "transaction was aborted in favour of one that was ordered before it in the cluster"
 #define CONFLICT_HINT "The transaction might succeed if retried."
 
-/* A cancel or terminate that this process gets now was sent by us. */
+/* Was the pending cancel or termination caused by an apply conflict? */
 extern bool conflict_cancelled_us(void);
 
-/* At its end, once: did it go in favour of an entry? */
+/* Was the transaction that just ended a victim? Returns true only once. */
 extern bool conflict_was_victim(void);
 
-/* The entry in whose favour this process was doomed. */
+/* The entry that this process blocked. */
 extern uint64 conflict_winner(void);
 
-/* The table that the apply worker was busy with then. */
+/* The table that the apply worker was working on at the time. */
 extern const char *conflict_table(void);
 extern void conflict_note_table(const char *name);	/* before it locks; NULL:
 													 * a schema statement */
 extern int	conflict_errdetail(uint64 index, const char *table);
 
 /*
- * Around each outermost statement. In between, a cancel in favour of the apply
- * worker raises an error that the statement's end turns into 40001.
+ * Bracket each top-level statement. In between, an apply conflict may cancel
+ * the statement, and the error is converted to 40001 at its end.
  */
 extern void conflict_allow_cancel(void);
 extern void conflict_forbid_cancel(void);

@@ -1,23 +1,23 @@
 /*-------------------------------------------------------------------------
  *
  * apply_conflict_report.c
- *		The error that a doomed session (apply_conflict.c) reports to its client.
+ *		Reporting an apply conflict to the victim's client.
  *
- * Executing: the SIGINT raises 57014, which exception blocks do not catch with
- * WHEN OTHERS. Where the statement ends, outside of all of them, it becomes
- * 40001. What is raised outside of statements (planning, a FATAL, the refusal of
- * a statement in a failed transaction) is renamed by an error context callback at
- * the bottom of the stack, which runs inside errfinish(), whatever the level of
- * logging. The main loop empties that stack after each error, so the callback is put
- * there again at the end of each transaction and before each planning.
+ * During execution, the SIGINT raises 57014, which WHEN OTHERS does not catch.
+ * We convert it to 40001 at the end of the statement, outside all exception
+ * blocks. Errors raised outside statements (planning, FATAL, a statement in a
+ * failed transaction) are converted by an error context callback at the bottom
+ * of the stack. Unlike emit_log_hook, that runs regardless of
+ * log_min_messages. The main loop clears the stack after each error, so we
+ * reinstall the callback at end of transaction and before planning.
  *
- * Idle in a transaction: everything is rolled back where the session waits for
- * its client, and an empty transaction is put in its place. So locks are gone at
- * once and the connection lives; the next statement is refused with 40001 where it is
- * executed, and so is COMMIT. A failed transaction in its place would refuse
- * the Parse message of the extended protocol, an answer that drivers and poolers take for
- * a fault of the statement that they prepare. What the transaction had made is missing by then: an
- * error that says so before the statement is executed is renamed.
+ * A session that is idle in a transaction rolls back while waiting for its
+ * client, and starts an empty transaction in its place. Its locks are released
+ * at once and the connection survives; the next statement or COMMIT gets 40001
+ * when it is executed. Leaving a failed transaction instead would make the
+ * Parse message of the extended protocol fail, which drivers and poolers blame
+ * on the statement. Objects created by the lost transaction are gone, so "does
+ * not exist" errors raised before execution are converted too.
  *
  *-------------------------------------------------------------------------
  */
@@ -74,7 +74,7 @@ conflict_before_run(void)
 	conflict_raise_if_victim();
 }
 
-/* In PG_CATCH: of the outermost statement our cancel leaves as 40001. */
+/* In PG_CATCH: at the top-level statement, convert our cancel to 40001. */
 void
 conflict_statement_fails(void)
 {
@@ -122,7 +122,9 @@ conflict_after_utility(Node *stmt)
 		conflict_raise(rolled_back_for, rolled_back_table);
 }
 
-/* In a transaction that was replaced: the objects that the former one created are missing. */
+/*
+ * Could this error be due to objects that the rolled-back transaction created?
+ */
 static bool
 is_missing_object_error(int code)
 {
@@ -133,7 +135,7 @@ is_missing_object_error(int code)
 
 /* Runs inside errfinish(), for messages of all levels. */
 static void
-rename_error(void *arg)
+convert_error(void *arg)
 {
 	int			code = geterrcode();
 	uint64		index;
@@ -165,7 +167,7 @@ conflict_watch_errors(void)
 
 	if (error_context_stack != NULL || MyBackendType != B_BACKEND)
 		return;
-	bottom.callback = rename_error;
+	bottom.callback = convert_error;
 	error_context_stack = &bottom;
 }
 
@@ -179,7 +181,10 @@ roll_back_idle(void)
 	rolled_back_idle = true;
 	stats_add(STAT_ABORTED_BY_APPLY, 1);
 
-	/* all of it, savepoints included, and an empty transaction instead */
+	/*
+	 * Roll back everything, including savepoints, and start an empty
+	 * transaction.
+	 */
 	AbortOutOfAnyTransaction();
 	StartTransactionCommand();
 	BeginTransactionBlock();

@@ -1,20 +1,19 @@
 /*-------------------------------------------------------------------------
  *
  * apply_find.c
- *		The row that a record of the log means.
+ *		Finding the row that an UPDATE or DELETE record refers to.
  *
- * It is looked up by the columns that were sent: those of the row's identity, or
- * all of them where the table has none. So it does not matter which indexes this
- * member has; the best one is used.
+ * We search by the columns that were sent: the row's identity, or all columns
+ * if the table has none. Any suitable local index can be used.
  *
- * The snapshot shows all entries below the one that is being applied, and what that
- * has done so far. A transaction may have had several rows with one key, one after
- * the other, and since changes are in the order of the commands and not of time, two
- * of them can be there at once: a trigger that makes room for a new row runs in a
- * later command than the INSERT that fired it. Therefore the record says whether the
- * row was made by this entry, and by which command.
+ * The snapshot sees all earlier entries and the current entry's changes so
+ * far. Two rows with the same key can be visible at once, because changes are
+ * in command order rather than time order: a trigger that deletes a row to
+ * make room for a new one runs in a later command than the INSERT that fired
+ * it. The record therefore says whether its row was inserted by this entry,
+ * and by which command.
  *
- * Of rows that are the same in all columns any will do.
+ * Among rows that are equal in all columns, any will do.
  *
  *-------------------------------------------------------------------------
  */
@@ -41,8 +40,8 @@
 /* ---------- comparing ---------- */
 
 /*
- * Was the value sent that the row has? A value that came as text may have another
- * form in memory than the same one that was computed.
+ * Compare a sent value with the row's. Equal values may differ in memory if
+ * one was parsed from text.
  */
 static bool
 is_same_value(const ApplyColumn *column, char kind, Datum sent, Datum here)
@@ -245,8 +244,8 @@ find_by_index(ApplyRel *rel, const Lookup *lookup, const WsTuple *tuple,
 /* ---------- without one ---------- */
 
 /*
- * Rows that one statement changes lie behind each other mostly, here as at the
- * origin: the scan continues where the last row was found, and starts again once.
+ * Rows changed by one statement are usually in the same physical order as at
+ * the origin, so the scan resumes at the last match and wraps around once.
  */
 static bool
 next_by_scan(ApplyRel *rel, Snapshot snapshot)
@@ -273,8 +272,8 @@ find_by_scan(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot)
 			CHECK_FOR_INTERRUPTS();
 
 			/*
-			 * the scan looks at a whole page at once, and we have changed
-			 * rows since
+			 * Recheck visibility: the scan checks a page at a time, before
+			 * our changes.
 			 */
 			if (is_same_row(rel, tuple, rel->found_slot) &&
 				table_tuple_satisfies_snapshot(rel->rel, rel->found_slot, snapshot))

@@ -1,26 +1,26 @@
 /*-------------------------------------------------------------------------
  *
  * apply_index.c
- *		Index entries of rows that the log brings.
+ *		Index maintenance for applied rows.
  *
- * Uniqueness is not checked: certification has proved it, and within
- * one entry two rows may share a value for a moment (apply_find.c). But a local
- * session that is about to insert the same value has to be seen. It will take the
- * applied index for the snapshot index of its key, and if that were this entry, it
- * would get through certification. So it is waited for, as a unique index does, and
- * is canceled (apply_conflict.c).
+ * We do not check uniqueness on insertion: certification has established it,
+ * and within one entry two rows may briefly share a value (apply_find.c). But
+ * we must detect a local session that is inserting the same value. Otherwise
+ * it could take this entry as its key's snapshot index and pass certification.
+ * So we wait for it, as a unique index would, and it gets canceled
+ * (apply_conflict.c).
  *
- * When the entry is complete no value of a plain unique index can be there twice, for
- * it was not so at the origin. Where it is, this member has a row that the log knows
- * nothing of, and the worker stops before it spreads. An index over expressions proves
- * nothing: they may compute something else here.
+ * Once the entry is complete, a plain unique index can contain no duplicates,
+ * since it had none at the origin. A duplicate means that this member has a
+ * row unknown to the log, and the worker stops before the damage spreads.
+ * Expression indexes are exempt, as they may compute different values here.
  *
- * Expressions and predicates are code of the table's owner, and run as such. They
- * were tried under the same conditions at the origin (keys.c).
- * One that is IMMUTABLE in name only may still fail here. So may any index that the origin
- * did not have (ddl/concurrent_index.c), if only because the value is too long for it. A
- * committed entry cannot be refused. It is then applied again with each step for that index in
- * a subtransaction: rows for which it fails stay out, and the index is marked invalid.
+ * Expressions and predicates run as the table's owner. The origin evaluated
+ * them under the same conditions (keys.c), but a function falsely marked
+ * IMMUTABLE can still fail here. So can an index that the origin did not have
+ * yet (ddl/concurrent_index.c), for example on an overlong value. A committed
+ * entry cannot be refused, so we apply it again with each step for that index
+ * in a subtransaction, omit the failing rows, and mark the index invalid.
  *
  *-------------------------------------------------------------------------
  */
@@ -47,7 +47,7 @@
 static Oid	evaluating = InvalidOid;	/* the index; stays set after an error */
 static List *failed_indexes = NIL;	/* in TopMemoryContext */
 
-/* One row on its way into one index. */
+/* One row being inserted into one index. */
 typedef struct IndexRow
 {
 	ApplyRel   *rel;
@@ -60,7 +60,10 @@ typedef struct IndexRow
 	bool		result;			/* of the step; false if it failed */
 } IndexRow;
 
-/* Computes the values. Result: the index does not leave the row out. */
+/*
+ * Compute the index values. The result is false if the predicate excludes the
+ * row.
+ */
 static void
 evaluate_step(void *arg)
 {
@@ -123,7 +126,7 @@ index_invalidate(ApplyRel *rel, Relation index, const ErrorData *cause)
 	CommandCounterIncrement();
 }
 
-/* Runs a step whose failure costs the index, not the entry. */
+/* Run a step; on failure invalidate the index rather than failing the entry. */
 static inline void
 try_step(void (*step) (void *arg), IndexRow *r)
 {
@@ -174,7 +177,7 @@ apply_index_has_failed(int sqlstate)
 
 /* An index scan may return false positives. */
 static bool
-is_rival(ApplyRel *rel, int i, TupleTableSlot *row, const ScanKeyData *keys, int nkeys)
+has_same_values(ApplyRel *rel, int i, TupleTableSlot *row, const ScanKeyData *keys, int nkeys)
 {
 	Datum		values[INDEX_MAX_KEYS];
 	bool		isnull[INDEX_MAX_KEYS];
@@ -189,11 +192,12 @@ is_rival(ApplyRel *rel, int i, TupleTableSlot *row, const ScanKeyData *keys, int
 }
 
 /*
- * Go through the rows that have these values. Wait for one transaction that is still
- * running and has such a row: true. Given a snapshot: are two of them visible?
+ * Scan the rows with these values. Returns true after waiting for an
+ * in-progress transaction that has such a row, or, given a snapshot, if two
+ * are visible.
  */
 static bool
-search_rivals(ApplyRel *rel, int i, ScanKey keys, Snapshot shown)
+search_duplicates(ApplyRel *rel, int i, ScanKey keys, Snapshot shown)
 {
 	Relation	index = rel->info->ri_IndexRelationDescs[i];
 	int			nkeys = IndexRelationGetNumberOfKeyAttributes(index);
@@ -208,7 +212,7 @@ search_rivals(ApplyRel *rel, int i, ScanKey keys, Snapshot shown)
 	index_rescan(scan, keys, nkeys, NULL, 0);
 	while (!TransactionIdIsValid(other) && index_getnext_slot(scan, ForwardScanDirection, row))
 	{
-		if (scan->xs_recheck && !is_rival(rel, i, row, keys, nkeys))
+		if (scan->xs_recheck && !has_same_values(rel, i, row, keys, nkeys))
 			continue;
 		n++;
 		if (!shown)
@@ -229,7 +233,7 @@ search_rivals(ApplyRel *rel, int i, ScanKey keys, Snapshot shown)
 
 /* False: NULLs never conflict. */
 static bool
-rival_keys(Relation index, IndexInfo *info, const Datum *values, const bool *isnull, ScanKey keys)
+duplicate_scan_keys(Relation index, IndexInfo *info, const Datum *values, const bool *isnull, ScanKey keys)
 {
 	Oid		   *procs = info->ii_ExclusionOps ? info->ii_ExclusionProcs : info->ii_UniqueProcs;
 	uint16	   *strategies = info->ii_ExclusionOps ? info->ii_ExclusionStrats : info->ii_UniqueStrats;
@@ -283,8 +287,8 @@ settle_doubt(const Doubt *doubt, Snapshot snapshot)
 	if (!table_tuple_fetch_row_version(rel->rel, &row, snapshot, rel->found_slot))
 		return;
 	if (index_values(rel, doubt->index, rel->found_slot, values, isnull) &&
-		rival_keys(index, info, values, isnull, keys) &&
-		search_rivals(rel, doubt->index, keys, snapshot))
+		duplicate_scan_keys(index, info, values, isnull, keys) &&
+		search_duplicates(rel, doubt->index, keys, snapshot))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNIQUE_VIOLATION),
 				 errmsg("duplicate key value violates unique constraint \"%s\"", RelationGetRelationName(index)),
@@ -360,9 +364,9 @@ apply_index_row(ApplyRel *rel, TupleTableSlot *row, TupleTableSlot *old, bool on
 			insert_step(&r);
 		else
 			try_step(insert_step, &r);
-		if (!r.result || !rival_keys(index, info, values, isnull, keys))
+		if (!r.result || !duplicate_scan_keys(index, info, values, isnull, keys))
 			continue;
-		while (search_rivals(rel, i, keys, NULL))
+		while (search_duplicates(rel, i, keys, NULL))
 			;
 		if (unique && info->ii_Expressions == NIL && info->ii_Predicate == NIL)
 			add_doubt(rel, i, row);

@@ -1,16 +1,15 @@
 /*-------------------------------------------------------------------------
  *
  * apply_map.c
- *		Tables and partitions that the log names, as this member has them.
+ *		Mapping tables and partitions named in the log to local relations.
  *
- * What is open lives in one memory context until apply_map_close(): statements
- * in the log, and the end of the transaction, close all of them. So nothing here
- * has to follow invalidations: the lock keeps the definition as it is.
+ * Open relations are cached until apply_map_close(), which is called before
+ * each statement from the log and at end of transaction. We need not process
+ * invalidations, since our locks keep the definitions stable until then.
  *
- * Values are stored as the origin stored them. Types that travel in text form go
- * through their input functions, with the constraints of domains taken out of
- * sight: those were the origin's to check, and may be NOT VALID or depend on the
- * moment.
+ * Values are stored as the origin stored them. Text values go through their
+ * input functions with domain constraints disabled: the origin has checked
+ * those, and they may be NOT VALID or time-dependent.
  *
  *-------------------------------------------------------------------------
  */
@@ -386,9 +385,9 @@ binary_value(ApplyRel *rel, const ApplyColumn *column, const WsColumn *from)
 }
 
 /*
- * To the type cache they have none, up to the next change of a constraint. This
- * process never checks values of its own. (What was cached is lost: a few hundred
- * bytes for each such change.)
+ * Hide the domains' constraints in the type cache, until the next constraint
+ * invalidation. That is safe because this process never checks values of its
+ * own. Each time leaks a few hundred bytes of cached constraints.
  */
 void
 apply_map_ignore_domains(const List *domains)

@@ -1,10 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * apply_map.h
- *		The relations that the apply worker has open in its transaction, rows
- *		between the log's form and theirs, and the row that a record means.
+ *		Relations open for applying, conversion of rows, and row lookup.
  *
- * Private to the apply worker, valid within one transaction.
+ * All of this is process-local and valid within one transaction.
  *
  *-------------------------------------------------------------------------
  */
@@ -65,14 +64,14 @@ extern ApplyRel *apply_map_relation(const WsRecord *rec);
 /* Any table of this member, rows in its own order of columns. */
 extern ApplyRel *apply_map_open(Oid relid);
 
-/* The domains anywhere within a type, added to a list; their constraints taken out of sight. */
+/* Add the domains nested in a type to a list; and disable their constraints. */
 extern List *apply_map_domains(Oid type, List *found);
 extern void apply_map_ignore_domains(const List *domains);
 
 /* 'P': from now on rec->leaf stands for the partition of that name. */
 extern void apply_map_name_leaf(const WsRecord *rec);
 
-/* Another entry: its leaves are numbered by another member. */
+/* Call for each new entry: partition numbers are local to an entry. */
 extern void apply_map_forget_leaves(void);
 
 /* Close all; the locks stay until the transaction ends. */
@@ -82,13 +81,13 @@ extern void apply_map_close(void);
 extern void apply_map_forget(void);
 
 /*
- * The row as the log has it. Columns that were not sent are copied from `old`,
- * or left NULL when old is NULL.
+ * Decode a row. Columns that were not sent are copied from `old`, or set to
+ * NULL if there is none.
  */
 extern void apply_map_row(ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *slot,
 						  TupleTableSlot *old);
 
-/* Those that were sent only. */
+/* Decode only the columns that were sent. */
 extern void apply_map_key(ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *slot);
 
 /* "(a, b) = (1, x)" of the columns that were sent, for messages. */

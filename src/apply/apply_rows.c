@@ -1,21 +1,21 @@
 /*-------------------------------------------------------------------------
  *
  * apply_rows.c
- *		Row changes of the log: each row is stored as the origin stored it.
+ *		Applying row changes from the log.
  *
- * Nothing that the origin has decided is decided again. No constraint, domain,
- * partition bound, generated column, trigger, publication or row-level security is
- * evaluated here, and uniqueness is not checked: they may depend on the moment, on
- * the order of rows within a statement, or on what this member alone has, and a
- * committed entry cannot be refused.
+ * Each row is stored exactly as the origin stored it. We evaluate no
+ * constraints, domains, partition bounds, generated columns, triggers,
+ * publications or row-level security, and do not check uniqueness. These can
+ * depend on the time, the order of rows within a statement, or local state,
+ * and a committed entry cannot be refused.
  *
- * Certification has shown that no two entries fight over a row, so what is
- * changed or deleted must be there. If it is not, this member's tables are not what
- * the log makes of them: that is an error, and if it is still there in a new
- * transaction the worker stops at the entry and says so. It never skips.
+ * Certification guarantees that no two entries conflict on a row, so a row to
+ * be updated or deleted must exist. If it does not, this member has diverged
+ * from the log. We retry in a new transaction, and if the error persists the
+ * worker stops at that entry and reports it. An entry is never skipped.
  *
- * Waiting for a local session's lock happens inside the routines called here;
- * apply_conflict.c ensures that the wait is short.
+ * The routines called here may wait for a local session's lock;
+ * apply_conflict.c keeps such waits short.
  *
  *-------------------------------------------------------------------------
  */
@@ -49,7 +49,10 @@ static ApplyBulk *bulk = NULL;
 
 /* ---------- the commands of the entry ---------- */
 
-/* A command of the origin's transaction, and the first one here that does its changes. */
+/*
+ * Maps a command of the origin's transaction to the first local command for
+ * it.
+ */
 typedef struct Command
 {
 	uint32		origin;

@@ -1,11 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * applying.c
- *		Does this process apply the log, and whose entry? Queries for any process,
- *		and what the apply worker shares with sessions (apply.h).
+ *		Process-local apply state, and the apply worker's shared memory.
  *
- * A separate file, so that its callers do not depend on the worker, which calls
- * all of them.
+ * This is separate from src/apply_worker so that lower layers can ask whether
+ * they are applying the log without depending on the worker.
  *
  *-------------------------------------------------------------------------
  */
@@ -25,7 +24,7 @@ static bool in_trial = false;
 static uint32 entry_node = 0;	/* where the entry that is being applied came
 								 * from */
 
-/* What must not depend on this server's configuration. */
+/* Override settings that could make applying differ between members. */
 static void
 fix_settings(void)
 {

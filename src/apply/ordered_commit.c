@@ -3,21 +3,19 @@
  * ordered_commit.c
  *		The local commit of a log entry, in a session or in the apply worker.
  *
- * The index goes into the commit record as the LSN of a replication origin, so
- * after a crash the origin's progress says exactly which entries survived. The
- * commit is asynchronous: the majority's log is the durability, and what the
- * local WAL loses is applied again from there.
+ * The entry's index is stored in the commit record as the LSN of a replication
+ * origin, so after a crash the origin's progress shows exactly which entries
+ * survived. The commit is asynchronous: the Raft log provides durability, and
+ * anything lost from local WAL is applied again.
  *
- * The origin is exclusive to one process. It is set up by the process whose entry is next,
- * as the last act before the commit record, and reset before the next entry may commit.
+ * Only one process can use the origin at a time. The owner of the next entry
+ * acquires it just before writing its commit record, and releases it before
+ * the following entry may commit.
  *
- * The guard: from PostgreSQL 16 on an abort with an origin set advances the
- * origin, and the entry would be lost forever. An error context callback runs
- * before the abort does and takes the origin back. It must not do so for a
- * message that is no error, or the commit would go without its index.
- *
- * State is private to the process; a crash leaves nothing behind. What is
- * shared is the commit order (node.h).
+ * Since PostgreSQL 16, aborting with an origin set also advances the origin,
+ * which would lose the entry permanently. An error context callback, the
+ * "guard", runs before the abort and resets the origin. It must ignore
+ * messages below ERROR, or the commit record would lack its index.
  *
  *-------------------------------------------------------------------------
  */
@@ -56,9 +54,9 @@ ordercommit_origin_invalidated(Datum arg, int cache, uint32 hash)
 }
 
 /*
- * Runs inside errfinish(), for messages of all levels. The code distinguishes errors
- * from most others; where a mere message carries an error's code, its level is
- * looked up, with the origin already taken back in case that fails.
+ * Runs inside errfinish() for messages of all levels. The SQLSTATE usually
+ * tells us that a message is not an error. Otherwise we look up its level,
+ * resetting the origin first in case that fails.
  */
 static void
 guard_callback(void *arg)
@@ -124,7 +122,7 @@ ordered_commit_disarm(void)
 	armed_index = 0;
 }
 
-/* A process that goes lets go of its entry, whatever it was doing. */
+/* At process exit, abandon our entry in whatever state it is. */
 static void
 at_exit(int code, Datum arg)
 {

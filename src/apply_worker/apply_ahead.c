@@ -4,7 +4,7 @@
  *		Slow transactions are applied on the other members before they are proposed.
  *
  * Entries commit in log order. An entry that takes seconds to apply would delay
- * every later commit of the member, however many workers apply side by side. So
+ * every later commit of the member, however many workers apply in parallel. So
  * the work is done before the transaction has a place in the log: the origin sends
  * its write set to an "ahead session" on each other member, and proposes when these
  * have applied it, each in a transaction that stays open. When the apply worker
@@ -20,8 +20,8 @@
  * fails or never began, the apply worker applies the entry from the log.
  *
  * The session also runs schema statements on the real rows, which the trial
- * (ddl/ddl_trial.c) does not. Their errors are objections in the same way. So are
- * errors of rows whose values name objects, which a member may not have.
+ * (ddl/ddl_trial.c) does not. As in a trial, an error makes the origin abort. So does an error in a row
+ * whose values name objects that the member lacks.
  *
  * The origin closes the connection when its transaction ends. The session then takes
  * a read index, and rolls back if the entry is not among those up to there.
@@ -53,10 +53,9 @@
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
 PG_FUNCTION_INFO_V1(quorum_apply_ahead_receive);
 
-#define CATCH_UP_US		INT64CONST(2000000) /* until the member is where the
-											 * origin was */
+#define CATCH_UP_US		INT64CONST(2000000) /* to catch up with the origin */
 #define READ_INDEX_US	INT64CONST(1000000)
-#define PATIENCE_MS		30000	/* of each side with the other, on top of the
+#define PATIENCE_MS		30000	/* each side's timeout, in addition to the
 								 * work */
 #define POLL_MS			20
 #define WORKER_WAIT_US	INT64CONST(5000000) /* of a parallel worker, for an
@@ -77,7 +76,7 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	/*
 	 * A statement that a trigger runs is ordered after the row that fired it,
 	 * and may change its type. One that fails on a member's own rows is
-	 * passed over, but what follows may need it.
+	 * skipped, but what follows may need it.
 	 */
 	bool		try_rows = writeset_contents.object_names || writeset_contents.long_values ||
 		(writeset_contents.text_values && writeset_contents.nested_statements) ||
@@ -110,8 +109,8 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 			continue;
 
 		/*
-		 * a missing or duplicate row: most likely a conflicting entry was
-		 * first there
+		 * A missing or duplicate row most likely means a conflicting earlier
+		 * entry.
 		 */
 		if (try_rows && (answers[i].sqlstate == ERRCODE_DATA_CORRUPTED || answers[i].sqlstate == ERRCODE_UNIQUE_VIOLATION))
 		{
@@ -144,8 +143,9 @@ ahead_set_lock_timeout(int64 ms)
 }
 
 /*
- * Throws objections. Without try_rows a row that cannot be applied is none: it is the result
- * of a conflict, which certification reports, or of damage on this member.
+ * Apply the write set, throwing errors that the origin must see. Unless
+ * try_rows is set, a row that cannot be applied is not such an error: it
+ * results from a conflict, which certification reports, or from local damage.
  */
 static void
 ahead_apply(RaftXactId xact_id, bool try_rows, bool holds_ddl_locks)

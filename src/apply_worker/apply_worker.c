@@ -1,25 +1,24 @@
 /*-------------------------------------------------------------------------
  *
  * apply_worker.c
- *		The apply worker: makes this member's tables what the log says.
+ *		Main loop of the apply worker.
  *
- * Takes committed entries that no local session commits itself, in log order,
- * straight from the log's files, and performs them. Several entries share one
- * transaction when there is a backlog; a batch ends before an entry that a
- * session commits, since entries commit one after the other.
+ * The worker applies, in log order, every committed entry that no local
+ * session commits itself, reading it directly from the log files. With a
+ * backlog, several entries share one transaction; a batch ends before any
+ * entry that belongs to a session.
  *
- * Progress is the replication origin's (ordered_commit.c), so that a crash at any
- * point leaves exactly a prefix of the log applied. Entries without effect
- * (leader changes, membership) only move the applied index in memory: after a
- * crash they are passed again.
+ * Progress is tracked by a replication origin (ordered_commit.c), so a crash
+ * always leaves a prefix of the log applied. No-op entries (leader and
+ * membership changes) advance the applied index only in memory, and are simply
+ * processed again after a crash.
  *
- * What cannot be applied is never skipped: the worker stops at that entry, says
- * why in quorum.status and in the log (once a minute, or when the reason
- * changes), and tries again, ever more slowly, until the cause is gone.
+ * An entry that cannot be applied is never skipped. The worker stops there,
+ * reports the reason in quorum.status and the server log, and retries with
+ * increasing delays until the cause is fixed.
  *
- * Errors stay inside: an entry's error aborts its transaction only. Errors
- * outside of one (no database, a broken connection) end this process, and the
- * postmaster starts it again; none of it restarts the server.
+ * An error in an entry aborts only its transaction. Any other error exits this
+ * process, which the postmaster restarts; neither causes a server restart.
  *
  *-------------------------------------------------------------------------
  */
@@ -76,13 +75,13 @@
 
 EntryCallbacks entry_callbacks;
 
-/* the entry that does not want to be applied */
+/* failures of the current entry */
 static int	failures = 0;
 
 static RepOriginId origin = InvalidRepOriginId;
 static uint64 flushed_index = 0;
 
-/* to be passed over (skip_entry.h); 0: none */
+/* entry to skip (skip_entry.h), or 0 */
 static uint64 skipped_index = 0;
 
 static RlogReader *reader = NULL;
@@ -101,7 +100,10 @@ stopped_entry_resolved(void)
 	return repair_wanted_here() || (failures > 0 && skip_is_ordered(node_applied_index() + 1));
 }
 
-/* For the whole time, however often the latch is set; unless there is something to be done about it. */
+/*
+ * Sleep for the full time despite latch wakeups, unless there is work that
+ * could resolve the failure.
+ */
 static void
 apply_pause_ms(int64 duration_ms)
 {
@@ -214,7 +216,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	if (entry->index == skipped_index)
 	{
 		ddl_lock_entry_applied(xact_id);
-		batch->has_effect = true;	/* its progress, at least */
+		batch->has_effect = true;	/* the origin must advance regardless */
 		batch->closed = true;
 		return;
 	}
@@ -263,7 +265,10 @@ apply_data(const RlogRecord *entry, Batch *batch)
 				break;
 			case 'N':
 				notify_apply(record);
-				/* equal ones of two transactions are two */
+
+				/*
+				 * else identical notifications of two entries would be merged
+				 */
 				batch->closed = true;
 				break;
 			default:
@@ -316,7 +321,11 @@ apply_entry(uint64 index, Batch *batch)
 			return;				/* in the next transaction */
 		hand_over_entry(&entry, xact_id);
 	}
-	/* also without a session now: our predecessor may have let one commit */
+
+	/*
+	 * Check even if no session exists now: a previous worker may have let one
+	 * commit.
+	 */
 	if (node_applied_index() >= index)
 	{
 		batch->closed = batch->handed_over = true;
@@ -398,7 +407,7 @@ is_transient_error(int sqlstate)
 		sqlstate == ERRCODE_LOCK_NOT_AVAILABLE;
 }
 
-/* A row that is missing, or there already: this member is not what it should be. */
+/* A missing or duplicate row, which means that this member has diverged. */
 static bool
 is_row_clash(int sqlstate)
 {
@@ -425,7 +434,7 @@ failure_hint(const ErrorData *edata)
 	return edata->hint;
 }
 
-/* Say it in the status at once, in the log when it is news. */
+/* Report a failure in quorum.status, and in the server log if it is new. */
 static void
 report_failure(uint64 index, const ErrorData *edata)
 {
@@ -468,10 +477,7 @@ report_success(void)
 	node_apply_stopped(0, NULL);
 }
 
-/*
- * After an error: everything of the transaction is gone when this returns.
- * The caller is in a PG_CATCH block.
- */
+/* Abort the transaction and reset all apply state. Call in PG_CATCH. */
 static ErrorData *
 apply_clean_up_after_error(void)
 {
@@ -497,11 +503,11 @@ count_batch(const Batch *batch)
 	stats_add(STAT_APPLIED_STATEMENTS, batch->statements);
 }
 
-/* Entries from first on, as far as they are ours; or a pause after a failure. */
+/* Apply our entries starting at `first`, or pause after a failure. */
 static void
 apply_from(uint64 first)
 {
-	/* after a failure one by one, to get at the one that fails */
+	/* After a failure, apply one entry at a time to isolate the culprit. */
 	uint64		last = failures ? first : node_apply_run_end(first, first + BATCH_ENTRIES - 1);
 	int64		begun_us = node_monotonic_us();
 	volatile bool good = true;
@@ -542,7 +548,7 @@ apply_from(uint64 first)
 
 static const TablesyncCallbacks tablesync_callbacks = {apply_clean_up_after_error, apply_pause_ms};
 
-/* See node_set_flushed_index(): the log below may go. */
+/* Publish how far WAL is flushed, which allows log truncation. */
 static void
 publish_flushed(void)
 {
@@ -733,11 +739,11 @@ wait_for_extension(void)
 }
 
 /*
- * Without a log there is no cluster. Replicated tables that exist nevertheless
- * came through pg_upgrade, which keeps neither log nor replication origin. The
- * next log has to begin above every index of the former one, for those are
- * fencing tokens: the time says one, as long as a cluster has fewer than
- * ENTRIES_PER_S entries in a second, on average.
+ * Determine the applied index when there is no log. Replicated tables can then
+ * only have come through pg_upgrade, which keeps neither log nor origin. Log
+ * indexes serve as fencing tokens, so the new log must start above every index
+ * of the old one. We derive such an index from the current time, which is safe
+ * if the cluster averaged fewer than ENTRIES_PER_S entries per second.
  */
 static uint64
 progress_without_log(uint64 progress)
@@ -760,7 +766,7 @@ progress_without_log(uint64 progress)
 	return begins;
 }
 
-/* Returns what this server's tables have of the log. */
+/* Return the index up to which the local tables reflect the log. */
 static uint64
 find_progress(void)
 {
@@ -809,8 +815,8 @@ replication_apply_main(Datum arg)
 	progress = find_progress();
 
 	/*
-	 * the worker was restarted, the server was not: shared memory is more
-	 * recent
+	 * If only the worker restarted, shared memory is more recent than the
+	 * origin.
 	 */
 	if (pg_atomic_exchange_u32(&apply_shared->announced, 1) != 0)
 		progress = node_applied_index();

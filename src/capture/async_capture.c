@@ -3,7 +3,7 @@
  * async_capture.c
  *		Records changes of asynchronous tables, in the transaction that makes them.
  *
- * So savepoints, rollback and crashes need no code here. The merge worker
+ * Savepoints, rollback and crashes thus need no special handling. The merge worker
  * (src/multileader) sends what is committed.
  *
  * Invariant: the timestamps of a row's changes are in the order in which the
@@ -73,7 +73,7 @@ async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, C
 	if (!node_is_member())
 		node_require_member();
 
-	/* Rows are merged by their key: another key is another row. */
+	/* Rows are merged by key, so a key change is a delete plus an insert. */
 	if (old_row && (new_row == NULL || strcmp(old_key, new_key) != 0))
 	{
 		record_change(plan, old_key, old_values, NULL, command, command + 1);

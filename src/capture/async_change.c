@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * async_change.c
- *		See async_change.h.
+ *		Storage of changes to asynchronous tables; see async_change.h.
  *
- * Each write to an asynchronous table passes through here on every member, so
- * the table is accessed without the executor.
+ * Every write to an asynchronous table passes through here on every member, so
+ * we access quorum.async_change directly rather than through the executor.
  *
  *-------------------------------------------------------------------------
  */
@@ -29,10 +29,12 @@
 #include "session/session.h"
 
 #define CHANGE_HEADER_SIZE	24
-#define CHECK_SIZE_BYTES	(32 * 1024) /* a session writes so much between
-										 * two checks */
+#define CHECK_SIZE_BYTES	(32 * 1024) /* bytes a session writes between
+										 * checks */
 
-/* Zeros behind the changes, at which parsing stops wherever they are cut off. */
+/*
+ * Zero padding after the changes, so that parsing truncated input terminates.
+ */
 #define PARSE_PADDING		(CHANGE_HEADER_SIZE + 8)
 
 /* ---------- scans ---------- */

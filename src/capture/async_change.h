@@ -79,13 +79,16 @@ extern void async_scan_end(AsyncScan *scan);
 /* Does the snapshot see a row in this range of the index? */
 extern bool async_row_exists(const char *index, int64 low, int64 high, Snapshot snapshot);
 
-/* Are the batches up to this applied entry merged: in the snapshot, or by the deadline (0: none)? */
+/*
+ * Are all batches up to this index merged? Checks the snapshot, or waits until
+ * the deadline (0 for none).
+ */
 extern bool async_is_merged(uint64 index, Snapshot snapshot);
 extern bool async_wait_merged(uint64 index, int64 deadline_us);
 
 #define ASYNC_POLL_MS	5
 
-/* The table id above a hash of the key. Different keys can have the same row id. */
+/* Table id in the high bits, key hash in the low bits. Not unique per key. */
 extern int64 async_row_id(uint32 table_id, const char *key);
 
 #define ASYNC_FIRST_ROW_ID(table_id)	((int64) ((uint64) (table_id) << 32))
@@ -101,7 +104,10 @@ extern AsyncChange *async_changes_parse(Datum data, int *count);
 extern void async_change_record(int64 row_id, CommandId command, const ImageLayout *layout, const char *key,
 								const char **old_values, const char **new_values);
 
-/* Moves this transaction's changes of a row, from that command on, behind all others. */
+/*
+ * Reorder this transaction's changes to a row, from that command on, after all
+ * others.
+ */
 extern void async_changes_postpone(int64 row_id, CommandId from);
 
 /* Replaces the scan's current change with one that has this log_row. */

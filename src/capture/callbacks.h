@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * callbacks.h
- *		What the layers above have replication do for them.
+ *		Callbacks from capture and apply into higher layers.
  *
- * Replication knows none of them. Each fills in its own part at its install
- * function (pg_quorum.c), before any session exists, and nothing changes after;
- * so these are read without a lock, and every pointer is set wherever the
- * library is preloaded. Elsewhere no hook of replication's runs at all.
+ * Each higher layer fills in its part while the library is preloaded
+ * (pg_quorum.c). Nothing changes afterwards, so the pointers are read without
+ * a lock. They are all set in a preloaded library; otherwise no code that uses
+ * them runs.
  *
  *-------------------------------------------------------------------------
  */
@@ -20,20 +20,23 @@
 #include "raft/raft.h"
 #include "session/session.h"
 
-/* Entries that are no write sets (lock/lock_apply.c), in the apply worker. */
+/* Applying entries other than write sets (lock/lock_apply.c). */
 typedef struct EntryCallbacks
 {
 	bool		(*is_theirs) (const void *data, Size len);
 
-	/* inside the transaction of a batch; may throw, then forget() */
+	/* Called in the batch's transaction. If it throws, forget() follows. */
 	void		(*apply) (uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const void *data, Size len);
 
-	/* the transaction was undone, or other hands have changed the tables */
+	/*
+	 * Discard cached state: the transaction aborted, or the tables were
+	 * replaced.
+	 */
 	void		(*forget) (void);
 
 	/*
-	 * outside a transaction: the state at applied_index goes to the Raft
-	 * worker; may throw
+	 * Pass the state at applied_index to the Raft worker. No transaction; may
+	 * throw.
 	 */
 	void		(*hand_over) (uint64 applied_index);
 	bool		(*hand_over_wanted) (void);
@@ -46,10 +49,14 @@ typedef struct EntryCallbacks
 } EntryCallbacks;
 
 /*
- * Locks of rows in the whole cluster (lock/lock_rows.c), until the end of the transaction; at most
- * ROW_LOCKS_AT_ONCE a call. names: keys_row_name(). The session that gets one sees what its former holder has
- * committed. take_all: all of them; false: one is taken, and nowait. take_free: the first `wanted` that are
- * free; returns how many were looked at, 1 at the least, and taken[] of these. May throw.
+ * Cluster-wide row locks (lock/lock_rows.c), held until end of transaction.
+ * Each call takes at most ROW_LOCKS_AT_ONCE names from keys_row_name(). A new
+ * holder sees everything that the previous holder committed.
+ *
+ * take_all acquires all of the locks, or returns false if one is busy and
+ * nowait is set. take_free acquires the first `wanted` free ones; it returns
+ * the number of names examined (at least 1) and sets taken[] for those. Both
+ * may throw.
  */
 #define ROW_LOCKS_AT_ONCE 64
 
@@ -59,7 +66,7 @@ typedef struct RowLockCallbacks
 	int			(*take_free) (const char *const *names, int n, int wanted, bool shared, bool *taken);
 } RowLockCallbacks;
 
-/* What writes, sequences and table sync need of src/ddl; hooks.c names the functions. */
+/* Calls into src/ddl from capture, sequences and table sync; set in hooks.c. */
 typedef struct DdlCallbacks
 {
 	void		(*lock_tables) (Node *stmt, List *relids);

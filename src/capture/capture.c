@@ -1,18 +1,18 @@
 /*-------------------------------------------------------------------------
  *
  * capture.c
- *		The AFTER ROW trigger that every replicated table carries.
+ *		The AFTER ROW trigger on every replicated table.
  *
- * One trigger a table, ENABLE ALWAYS, its argument the table's number; a second one
- * marks an asynchronous table, whose changes go elsewhere (async_capture.c).
- * PostgreSQL itself clones it to partitions. Its name sorts before those of
- * foreign-key triggers, which matters for the snapshot indexes of keys (keys.c); the
+ * Each table has one ENABLE ALWAYS trigger, which PostgreSQL clones to
+ * partitions. Its argument is the table's number; a second argument marks an
+ * asynchronous table (async_capture.c). Its name sorts before those of foreign
+ * key triggers, which the snapshot indexes of keys depend on (keys.c). The
  * order of records does not depend on when it fires (writeset_build.c).
  *
- * In a server that does not preload the library the function is loaded on
- * first use, finds no shared memory and refuses the change: a replicated table
- * is never written behind the cluster's back. On a table that is not known as a
- * replicated one (a dump was restored) it does nothing.
+ * If the library is not preloaded, the trigger finds no shared memory and
+ * raises an error, so a replicated table can never be changed without the
+ * cluster's knowledge. On a table that is not registered as replicated, as
+ * after restoring a dump, it does nothing.
  *
  *-------------------------------------------------------------------------
  */
@@ -36,7 +36,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_capture);
 
-/* May this relation be written by this session now? */
+/* Check that this session may write to the relation now. */
 void
 capture_prepare(RelPlan *plan)
 {
@@ -60,8 +60,8 @@ capture_prepare(RelPlan *plan)
 }
 
 /*
- * The command that made (or ended) this tuple version: the order in which
- * changes really took place.
+ * The command that inserted (or deleted) this tuple. This gives the true order
+ * of changes, which can differ from the order in which triggers fire.
  */
 static CommandId
 command_of(TupleTableSlot *slot, bool ended)
@@ -90,7 +90,7 @@ command_of(TupleTableSlot *slot, bool ended)
 	return cid;
 }
 
-/* The command of this transaction that made the row, if one did (row_encode.h). */
+/* The command of this transaction that inserted the row, if any. */
 static CommandId
 made_by(TupleTableSlot *slot)
 {

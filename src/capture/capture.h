@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * capture.h
- *		From changes to the write set: triggers, TRUNCATE, row locks, and what
- *		a transaction may mix.
+ *		Public header of src/capture, which turns a transaction's changes and
+ *		row locks into a write set. See README.md.
  *
  *-------------------------------------------------------------------------
  */
@@ -73,8 +73,8 @@ extern void mixed_subabort(int nest_level);
 /* ---------- release_lock.c ---------- */
 
 /*
- * conflict_is_victim() for a decided transaction that waits to commit, which must go only if it
- * does not help to release what it has read (release_lock.c).
+ * Like conflict_is_victim(), for a decided transaction waiting to commit. It
+ * first tries releasing its read locks instead of aborting (release_lock.c).
  */
 extern bool conflict_decided_must_abort(void);
 extern void release_read_locks(Oid relid);

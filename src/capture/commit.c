@@ -1,27 +1,29 @@
 /*-------------------------------------------------------------------------
  *
  * commit.c
- *		The end of a transaction: proposal, verdict, commit order, local commit.
+ *		Committing a replicated transaction: proposal, verdict, commit order.
  *
- * XACT_EVENT_PRE_COMMIT is the last moment at which an error aborts cleanly,
- * and runs after deferred constraints and triggers. What PostgreSQL checks
- * after it and could still fail (what temporary tables do ON COMMIT, the
- * serializable check) is run before the proposal, since a decided entry stands
- * whatever becomes of the session. Both may run twice.
+ * We propose at XACT_EVENT_PRE_COMMIT, after deferred constraints and
+ * triggers, while an error still aborts cleanly. PostgreSQL runs two more
+ * steps afterwards that can fail: ON COMMIT actions of temporary tables and
+ * the serializability check. A decided entry cannot be taken back, so we run
+ * both before proposing; they are idempotent.
  *
- * Once decided, the session waits for its place in commit order and commits with the
- * entry's index in its commit record (ordered_commit.c). Should it fail after the
- * decision, the apply worker applies the entry here as everywhere.
+ * Once the entry is decided, the session waits for its place in commit order
+ * and commits with the entry's index in its commit record (ordered_commit.c).
+ * If it fails after the decision, the apply worker applies the entry, just as
+ * on other members.
  *
- * Parallel workers change nothing and have events of their own; the apply
- * worker captures nothing. Any other process that changed replicated tables
- * proposes, a background worker of another extension included.
+ * Parallel workers change nothing and the apply worker captures nothing. Every
+ * other process that changes replicated tables proposes, including other
+ * extensions' background workers.
  *
- * State is private to the process. The id of the current transaction is drawn at
- * the proposal, or by quorum.current_xact_id(). One that was given out is decided
- * through the log even if the transaction has changed nothing: the holder of the
- * id is promised a status, and "aborted" would be wrong for a transaction whose
- * COMMIT succeeded.
+ * A transaction id is assigned at the proposal, or earlier by
+ * quorum.current_xact_id(). Once an id has been exposed, the transaction goes
+ * through the log even if it changed nothing; otherwise its status would read
+ * "aborted" although its COMMIT succeeded.
+ *
+ * All state is process-local.
  *
  *-------------------------------------------------------------------------
  */
@@ -53,7 +55,10 @@
 #include "tables/tables.h"
 #include "capture/writeset_build.h"
 
-/* A refused transaction: for how long it waits for what it was refused for. */
+/*
+ * How long a refused transaction waits for the conflicting entry to be
+ * applied.
+ */
 #define RETRY_WAIT_US	INT64CONST(500000)
 
 PG_FUNCTION_INFO_V1(quorum_current_xact_id);
@@ -63,19 +68,17 @@ PG_FUNCTION_INFO_V1(quorum_last_xact_id);
 static RaftXactId current_xact_id;
 static bool has_xact_id = false;
 static bool id_given_out = false;	/* by current_xact_id() */
-static bool repeats = false;	/* last_xact_id is that of the transaction it
-								 * repeats */
+static bool repeats = false;	/* last_xact_id is that of the original */
 static RaftXactId last_xact_id;
 static bool has_last_xact_id = false;
 static HlcTimestamp decided_timestamp;
 static uint64 decided_index;
 static bool decided = false;
 static ErrorContextCallback in_doubt;
-static uint64 find_blocker = 0; /* the entry that this transaction was refused
-								 * for */
+static uint64 conflicting_index = 0;	/* the entry we conflicted with */
 static bool was_replicated = false; /* the transaction that commits now */
-static uint32 warned_of_peers = 0;	/* node_peers_stopped() when the client
-									 * heard of it */
+static uint32 warned_of_peers = 0;	/* node_peers_stopped() at our last
+									 * warning */
 
 static int64
 now_us(void)
@@ -182,7 +185,7 @@ report_refused(const NodeAnswer *answer)
 	if (answer->conflict_key == 0)
 		stats_add(STAT_REFUSED_TOO_OLD, 1);
 	else
-		find_blocker = answer->conflict_index;
+		conflicting_index = answer->conflict_index;
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("transaction conflicts with one that was ordered before it in the cluster"),
@@ -261,7 +264,10 @@ commit_report_verdict(const NodeAnswer *answer)
 static const char decided_detail[] =
 "The transaction is committed in the log, and applied here by the apply worker.";
 
-/* Complete, and its schema statements were tried on the other members; may throw. */
+/*
+ * Finish the write set and try its schema statements on the other members. May
+ * throw.
+ */
 int
 commit_seal(NodePart *parts)
 {
@@ -272,8 +278,9 @@ commit_seal(NodePart *parts)
 }
 
 /*
- * From the proposal on a cancel is dealt with by node_propose() alone: it knows
- * whether "cancelled" is the truth. Errors end the hold, or else commit_decided().
+ * Propose, holding off query cancel: only node_propose() can tell whether
+ * reporting a cancel would be truthful. The hold ends at an error or in
+ * commit_decided().
  */
 void
 commit_propose(const NodePart *parts, int nparts, NodeAnswer *answer)
@@ -296,9 +303,9 @@ commit_propose(const NodePart *parts, int nparts, NodeAnswer *answer)
 }
 
 /*
- * A message that is no error looks at interrupts, and the cancel that comes
- * with being doomed would take our own error's place: hence the hold, which
- * the error ends.
+ * Report that we cannot commit our decided entry. Interrupts are held because
+ * errfinish() checks them after a non-error message, and the cancel sent with
+ * an apply conflict would replace our error. The error ends the hold.
  */
 static void
 report_place_lost(uint64 index)
@@ -308,7 +315,7 @@ report_place_lost(uint64 index)
 	HOLD_INTERRUPTS();
 	if (!ProcDiePending)
 		QueryCancelPending = false;
-	/* certification should have excluded this, but for a table sync */
+	/* Certification should prevent this, except during a table sync. */
 	if (conflict_is_victim() && !ProcDiePending && !node_tablesync_wanted(&least))
 	{
 		stats_add(STAT_DEFECTS, 1);
@@ -337,9 +344,9 @@ wait_for_commit_order(uint64 index)
 }
 
 /*
- * While a decided entry is on its way into the commit record: whatever goes
- * wrong, the client must not take it for "nothing happened". Runs inside
- * errfinish(), for all messages.
+ * Error context callback, active from the decision until the commit record.
+ * The entry is committed in the log, so no error may look to the client like a
+ * plain rollback. Runs inside errfinish() for messages of all levels.
  */
 static void
 error_in_doubt(void *arg)
@@ -357,9 +364,9 @@ error_in_doubt(void *arg)
 }
 
 /*
- * The entry stands: wait for its place in commit order, then arm the local commit with
- * it. The callback stays until XACT_EVENT_COMMIT; after an error the stack is reset by
- * the session that catches it.
+ * The entry is decided: wait for its place in commit order, then arm the local
+ * commit. The error context callback stays until XACT_EVENT_COMMIT; after an
+ * error, whatever catches it resets the stack.
  */
 void
 commit_decided(const NodeAnswer *answer)
@@ -383,8 +390,7 @@ commit_decided(const NodeAnswer *answer)
 		elog(ERROR, "quorum.debug_fail_decided is on");
 
 	/*
-	 * what a fence alone guards, or ordinary tables hold, is in this server's
-	 * WAL and nowhere else
+	 * Changes to ordinary tables, fenced or not, exist only in our local WAL.
 	 */
 	if (!writeset_has_records() || mixed_has_ordinary_change())
 		synchronous_commit = synchronous;
@@ -410,7 +416,7 @@ commit_has_to_propose(bool has_fences)
 	return true;
 }
 
-/* Of any strength, from reading as well. */
+/* Do we hold any lock on a replicated table, even just from reading it? */
 static bool
 locks_replicated_table(void)
 {
@@ -440,8 +446,8 @@ commit_pre_prepare(void)
 				 errhint("Use COMMIT: the cluster itself makes the transaction atomic on all of its servers.")));
 
 	/*
-	 * other servers look it up in the log, where a prepared transaction never
-	 * comes
+	 * Other servers look the id up in the log, which prepared transactions
+	 * bypass.
 	 */
 	if (id_given_out)
 		ereport(ERROR,
@@ -475,14 +481,17 @@ commit_forget(void)
 	decided = false;
 }
 
-/* In the end of a transaction that was aborted: in favour of another one, or refused? */
+/* At abort: was the cause an apply conflict or a refusal? */
 bool
 commit_lost_conflict(void)
 {
-	return conflict_was_victim() || find_blocker != 0;
+	return conflict_was_victim() || conflicting_index != 0;
 }
 
-/* Once for each client and standstill: what it writes does not arrive there. */
+/*
+ * Warn, once per session and incident, that some members have stopped
+ * applying.
+ */
 static void
 warn_of_stopped_peers(void)
 {
@@ -496,22 +505,21 @@ warn_of_stopped_peers(void)
 }
 
 /*
- * A client that is refused tries again at once, and is refused for the same reason
- * while this member has not applied the conflicting entry. So it gets its answer a
- * moment later, when nothing is locked any more that the entry may need. With
- * interrupts held.
+ * After a refusal, wait briefly for the conflicting entry to be applied.
+ * Clients retry at once, and would be refused again until it is. We wait only
+ * now, after releasing locks that the entry may need. Interrupts are held.
  */
 void
 commit_locks_released(bool is_commit)
 {
-	uint64		index = find_blocker;
+	uint64		index = conflicting_index;
 
 	if (was_replicated && is_commit && node_peers_stopped() != warned_of_peers)
 		warn_of_stopped_peers();
 	was_replicated = false;
 	if (index == 0)
 		return;
-	find_blocker = 0;
+	conflicting_index = 0;
 	if (!is_commit && !ProcDiePending && !proc_exit_inprogress)
 		(void) node_wait_applied(index, node_monotonic_us() + RETRY_WAIT_US);
 }
@@ -531,8 +539,8 @@ assign_xact_id(void)
 }
 
 /*
- * current_xact_id() - id of the current transaction, assigned now if it has none. Of
- * one that repeats another (quorum.idempotency_key): the other's.
+ * quorum.current_xact_id(): the current transaction's id, assigning one if
+ * necessary. A duplicate (quorum.idempotency_key) returns the original's id.
  */
 Datum
 quorum_current_xact_id(PG_FUNCTION_ARGS)
@@ -541,7 +549,7 @@ quorum_current_xact_id(PG_FUNCTION_ARGS)
 	PG_RETURN_DATUM(assign_xact_id());
 }
 
-/* The same, or NULL for a transaction that needs none so far. */
+/* Likewise, but NULL if the transaction has not needed an id so far. */
 Datum
 quorum_current_xact_id_if_assigned(PG_FUNCTION_ARGS)
 {

@@ -14,7 +14,7 @@
  * deletions precede its insertions, for the sake of unique indexes.
  *
  * The maintenance worker deletes the chunks when their transaction has ended, also
- * after a crash. Should that overtake the transaction's proposal, certification refuses the latter.
+ * after a crash. If that races with the transaction's proposal and wins, certification refuses the transaction.
  *
  *-------------------------------------------------------------------------
  */
@@ -55,11 +55,11 @@ typedef struct StagedRows
 {
 	char	   *id;
 	Relation	rel;
-	Snapshot	snapshot;		/* what the chunks so far amount to */
+	Snapshot	snapshot;		/* the state that the staged chunks represent */
 	int			chunks;
-	int			first_attempt;	/* the one that stored chunk 1 */
+	int			first_attempt;	/* the attempt that stored chunk 1 */
 	uint64		rows;
-	uint64		changed;		/* of them, after the first round */
+	uint64		changed;		/* rows changed since the first round */
 	uint64		bytes;
 	uint64		bytes_total;
 	TimestampTz started_at;
@@ -69,11 +69,11 @@ typedef struct StagedRows
 /* One scan of a table and its partitions. */
 typedef struct RowScan
 {
-	Snapshot	shown;			/* captures the rows that this shows */
-	Snapshot	hidden;			/* and this, if any, does not */
+	Snapshot	shown;			/* capture rows visible to this snapshot */
+	Snapshot	hidden;			/* ... but not to this one, if set */
 	bool		as_deleted;
 	StagedRows *staged;			/* NULL: into the write set */
-	bool		found_opposite; /* result: a row that only `hidden` shows */
+	bool		found_opposite; /* output: a row is visible only to `hidden` */
 } RowScan;
 
 static uint64

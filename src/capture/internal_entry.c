@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * internal_entry.c
- *		Internal statements in the log. See internal_entry.h.
+ *		Log entries for internal statements; see internal_entry.h.
  *
- * The payload is a write set that has one 'X' record with an empty role, and at most
- * one key. Where its snapshot index is above all that ever was, it is never refused.
+ * The payload is a write set with one 'X' record, an empty role and at most
+ * one key. A key whose snapshot index lies in the future is never refused.
  *
  *-------------------------------------------------------------------------
  */
@@ -59,7 +59,7 @@ logentry_report_failure(const NodeAnswer *answer)
 	}
 }
 
-/* False: refused, and *index is that of the entry which was first. */
+/* Returns false if refused, with the conflicting entry in *index. */
 static bool
 internal_entry_submit(const char *statement, bool alone, uint64 key, uint64 snapshot_index, uint64 *index)
 {

@@ -1,8 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * internal_entry.h
- *		Entries of the log that are internal statements, outside of any
- *		transaction: what an administrator's call makes all members do.
+ *		Log entries that carry an internal statement rather than a
+ *		transaction.
+ *
+ * Administrative functions use them to make all members do something.
  *
  *-------------------------------------------------------------------------
  */
@@ -14,24 +16,26 @@
 #include "session/session.h"
 
 /*
- * Put one statement into the log. Each member's apply worker runs it, this one's
- * too, as superuser, at the entry's place; it must call a function that is
- * refused elsewhere (logentry_require_applying), and must not fail for reasons
- * that a member may have of its own. alone: everything before it is committed
- * and visible when it runs. Returns its index; it is not applied here yet.
- * ERROR when it is not in the log, or not known to be.
+ * Append a statement to the log and return its index, without waiting for it
+ * to be applied. Raises an error if it is not known to be in the log.
+ *
+ * Every member's apply worker, including ours, runs the statement as
+ * superuser. It must call a function guarded by logentry_require_applying(),
+ * and must not fail for member-local reasons. If `alone` is set, all earlier
+ * entries are committed and visible when it runs.
  */
 extern uint64 logentry_submit(const char *statement, bool alone);
 
 /*
- * The same, alone, with an exclusive key that is never refused: transactions
- * that have used the key before it are, if they come after it.
+ * Likewise, alone, with an exclusive key. This entry is never refused, but
+ * concurrent transactions that use the key and are ordered after it are.
  */
 extern uint64 logentry_submit_key(const char *statement, uint64 key);
 
 /*
- * The same, not alone, certified like a transaction that has read what the exclusive key
- * stands for at snapshot_index. False: refused; *index is then the entry that was first.
+ * Likewise, not alone, certified as if the exclusive key had been read at
+ * snapshot_index. Returns false if refused, with the conflicting entry in
+ * *index.
  */
 extern bool logentry_submit_certified(const char *statement, uint64 key, uint64 snapshot_index,
 									  uint64 *index);

@@ -1,18 +1,18 @@
 /*-------------------------------------------------------------------------
  *
  * keyplan.c
- *		Builds and caches what keys.h says of a relation.
+ *		Builds and caches the RelPlan of a relation (see keys.h).
  *
- * The cache is private to the process, keyed by relation OID, and thrown away
- * entry by entry on relcache invalidation, which covers triggers, columns,
- * indexes and the REPLICA IDENTITY. A plan names no other relation than its
- * own table, its indexes and, for a partition, its root.
+ * The cache is process-local and keyed by relation OID. Relcache invalidation
+ * is sufficient, since it covers triggers, columns, indexes and REPLICA
+ * IDENTITY, and a plan refers only to its own table, its indexes and its
+ * partition root.
  *
- * Hashing has to agree on all members and with the index's equality:
- * the function is that of a hash operator family which holds the index's
- * equality operator. Where a value is an OID of this server (enum labels,
- * regclass and its kin) the text form stands for it. Where neither works the
- * index has one key for all of its values: coarse, never wrong.
+ * Hashes must be the same on all members and consistent with the index's
+ * equality, so we take the function from a hash operator family that contains
+ * the index's equality operator. Values that are local OIDs (enums, regclass
+ * and similar) are hashed in text form. If neither works, all values of the
+ * index share one key, which causes false conflicts but never misses one.
  *
  *-------------------------------------------------------------------------
  */
@@ -115,7 +115,7 @@ keys_names_objects(Oid type)
 	}
 }
 
-/* May the type's own hash function be used, as far as its contents go? */
+/* Do the type's components allow using its own hash function? */
 static HashMethod
 contents_method(Oid type)
 {
@@ -344,8 +344,8 @@ fix_deparse_settings(void)
 }
 
 /*
- * An index's name in keys: not its OID, which differs from member to member,
- * nor its name, which may; but what it says.
+ * Identify an index by its definition. Its OID differs between members, and
+ * its name may.
  */
 static uint64
 index_seed(uint32 table_id, Relation index)
@@ -469,8 +469,8 @@ plan_whole_row(RelPlan *plan, Relation rel)
 	}
 
 	/*
-	 * a foreign key's lock has to outlast updates of other columns, and this
-	 * hash does not
+	 * Foreign key locks must survive updates of other columns; this hash does
+	 * not.
 	 */
 	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
 		if (RI_FKey_trigger_type(rel->trigdesc->triggers[i].tgfoid) == RI_TRIGGER_PK)
@@ -613,7 +613,11 @@ keys_relation_invalidated(Oid relid)
 		plan = hash_search(plans, &relid, HASH_FIND, NULL);
 		if (plan)
 			plan->valid = false;
-		/* partitions know their root's number from the table of tables */
+
+		/*
+		 * A partition's plan takes its root's number from
+		 * quorum.replicated_table.
+		 */
 		if (relid != tables_catalog_oid_cached())
 			return;
 	}
@@ -658,8 +662,9 @@ keys_plan(Relation rel)
 		return plan;
 
 	/*
-	 * Built aside, since looking into catalogs may take invalidations in. The
-	 * relation itself is locked, so what we read of it is of one piece.
+	 * Build in a local variable, since catalog lookups can process
+	 * invalidations. We hold a lock on the relation, so what we read is
+	 * consistent.
 	 */
 	memset(&made, 0, sizeof(made));
 	made.table_id = tables_id_of(rel);

@@ -1,37 +1,35 @@
 /*-------------------------------------------------------------------------
  *
  * keys.c
- *		The keys of a row (doc/architecture.md, Certification), added to the write set.
+ *		Computes the certification keys of rows and tables
+ *		(doc/architecture.md).
  *
- * Keys of a table
- * ---------------
- *	They follow PostgreSQL's table locks, so that sessions of one member that
- *	PostgreSQL lets run side by side do not conflict.
+ * A table has three kinds of keys. They mirror PostgreSQL's table locks, so
+ * that sessions which can run concurrently on one member do not conflict:
  *
- *	table key	shared by writers; exclusive for schema changes
- *	lockers' key	shared by transactions that lock rows; exclusive for schema changes
- *				that exclude them, which CREATE INDEX for example does not
- *	member key	one for each member, shared by all of the above; a DDL lock takes
- *				those of the other members exclusive (ddl/ddl_lock.c)
+ * - table key: shared by writers, exclusive for schema changes.
+ * - lockers' key: shared by transactions that lock rows, exclusive for schema
+ *   changes that block them (CREATE INDEX, for example, does not).
+ * - member keys: one per member, shared by all of the above. A DDL lock takes
+ *   the other members' keys exclusively (ddl/ddl_lock.c).
  *
- * Snapshot indexes
- * -----
- *	A snapshot index is node_snapshot_index() at a moment when the row's lock is held and
- *	before anything was concluded from it. Our trigger sorts before PostgreSQL's
- *	foreign-key triggers: the applier inserts a child row without locking its
- *	parent, so a child that arrives while the parent is being deleted must be
- *	either above the snapshot index of the parent's identity key, or visible to the check
- *	that runs after it. (A later snapshot index would let an orphan through.)
+ * A key's snapshot index is node_snapshot_index(), read after the row is
+ * locked and before anything is concluded from the row. That is why our
+ * trigger must fire before foreign key triggers. The apply worker inserts a
+ * child row without locking its parent, so a child that arrives while the
+ * parent is being deleted must either be above the snapshot index of the
+ * parent's identity key, or be visible to the foreign key check. A later
+ * snapshot index would let an orphan through.
  *
- *	An entry that takes the same row in a conflicting mode cannot be applied
- *	here while the lock is held, so any moment after the lock is as good as
- *	its own, and a session that waited for another one's commit has that
- *	commit in its snapshot index (node_snapshot_index waits for it to be counted).
+ * It need not be read immediately after locking: while we hold the row lock,
+ * no conflicting entry can be applied here. A session that waited for
+ * another's commit has that commit in its snapshot index, because
+ * node_snapshot_index() waits for it to be counted.
  *
- *	REPEATABLE READ needs no lower snapshot index: what was applied after the snapshot
- *	and before the lock makes PostgreSQL itself fail with 40001 when the row
- *	is locked or changed; what was not applied by then is above the snapshot index.
- *	Bounding the snapshot index by the snapshot would refuse what one server lets pass.
+ * REPEATABLE READ needs no lower snapshot index. A change applied between the
+ * snapshot and the lock makes PostgreSQL itself raise 40001, and a change not
+ * yet applied is above the snapshot index. Using the transaction's snapshot
+ * instead would refuse transactions that a single server accepts.
  *
  *-------------------------------------------------------------------------
  */
@@ -56,7 +54,7 @@
 #include "capture/writeset_build.h"
 #include "lib/owner_rights.h"
 
-/* What belongs to the transaction is made on a plan's first use in it. */
+/* Initialize a plan's per-transaction state on first use. */
 static inline void
 enter_transaction(RelPlan *plan)
 {
@@ -287,7 +285,7 @@ expressions_of(RelPlan *plan, UniqueKey *unique)
 	return plan->estate;
 }
 
-/* As members will do it (apply_index.c): what fails there has to fail here. */
+/* Evaluate as apply_index.c will, so that any failure happens here first. */
 static bool
 computed_values(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, Datum *values, bool *isnull)
 {
@@ -391,7 +389,7 @@ forget_expressions(RelPlan *plan)
 		ResetPerTupleExprContext(plan->estate);
 }
 
-/* A value appears, disappears, or both with a row each. */
+/* Add keys for unique values that appear or disappear. */
 static void
 add_unique_keys(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, uint64 snapshot_index)
 {
@@ -412,7 +410,7 @@ add_unique_keys(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 			has = unique_hash(plan, unique, new_row, &new_hash);
 		if (had && has && old_hash == new_hash && !unique->whole)
 			continue;
-		/* a whole index only minds values that are added */
+		/* With one key for the whole index, only added values matter. */
 		if (had && !unique->whole)
 			add_unique_key(plan, i, old_hash, snapshot_index);
 		if (has)
@@ -492,7 +490,10 @@ keys_add_catalog(bool exclusive)
 					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
 }
 
-/* A change has a snapshot index in the future: it refuses others, and is never refused itself. */
+/*
+ * A name change uses a future snapshot index: it conflicts with others but is
+ * never refused itself.
+ */
 void
 keys_add_names(bool changes)
 {

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * keys.h
- *		What a session has to know of a relation to capture its rows: its
- *		number, the columns to send, the keys of a row. Cached per process.
+ *		Per-relation information for capturing rows: the table number, the
+ *		columns to send, and how to compute keys. Cached per process.
  *
  *-------------------------------------------------------------------------
  */
@@ -30,7 +30,7 @@ typedef enum RelKind
 /* How values of a type are hashed so that equal ones get equal hashes everywhere. */
 typedef enum HashMethod
 {
-	HASH_NONE,					/* not at all */
+	HASH_NONE,					/* cannot be hashed */
 	HASH_EXTENDED,				/* the type's 64-bit function */
 	HASH_PLAIN,					/* its 32-bit one */
 	HASH_TEXT,					/* the text form: types whose value is an OID */
@@ -55,12 +55,12 @@ typedef struct UniqueKey
 								 * index */
 	bool		nulls_distinct;
 	bool		computed;		/* has expressions or a predicate */
-	bool		user_code;		/* which call functions of users */
+	bool		user_code;		/* ... that call user-defined functions */
 	bool		only_tried;		/* not unique: evaluated here because members
 								 * will evaluate it */
 	int			ncolumns;
 	KeyColumn  *columns;
-	int			nattnums;		/* columns that matter to it, in any way */
+	int			nattnums;		/* all columns that it references */
 	AttrNumber *attnums;
 	IndexInfo  *info;			/* computed only; per transaction */
 } UniqueKey;
@@ -91,8 +91,7 @@ typedef struct RelPlan
 	bool		no_late_changes;	/* checked by async_check_late_changes() */
 	uint32		table_id;
 	bool		is_leaf;		/* a partition */
-	uint64		named_in;		/* writeset_stretch() in which it was named
-								 * last */
+	uint64		named_in;		/* last writeset_stretch() that named it */
 	int			natts;
 	SendColumn *send;
 	bool		text_columns;	/* some are sent in text form */
@@ -136,8 +135,8 @@ extern RelKind keys_rel_kind_locking(Oid relid);
 extern bool keys_is_asynchronous(Oid relid);
 
 /*
- * For encoding rows of a table that is not replicated yet: as if it were, under
- * number 0. Not cached; forget it.
+ * Build an uncached plan, with table number 0, to encode rows of a table that
+ * is not replicated yet. Release it with keys_forget_plan_of_new().
  */
 extern RelPlan *keys_plan_of_new(Relation rel);
 extern void keys_forget_plan_of_new(RelPlan *plan);
@@ -155,21 +154,24 @@ extern void keys_row_name(RelPlan *plan, TupleTableSlot *row, char name[KEYS_ROW
 extern void keys_add_insert(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index);
 extern void keys_add_delete(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index);
 
-/* True when the old row's identity has to be sent: a column of it changed, bit by bit, or there is none. */
+/*
+ * Returns true if the old row's identity must be sent: an identity column
+ * changed (by binary comparison), or the table has no identity index.
+ */
 extern bool keys_add_update(RelPlan *plan, TupleTableSlot *old_row,
 							TupleTableSlot *new_row, uint64 snapshot_index);
 
 /*
- * Members evaluate index expressions for each row (apply_index.c). The same under the
- * same conditions here, so that an error comes before the row is in the log. Done for
- * each change; this is for rows that were there before.
+ * Evaluate a row's index expressions as other members will (apply_index.c), so
+ * that errors are raised before the row is in the log. Capture does this for
+ * every change; this entry point is for preexisting rows.
  */
 extern void keys_try_row(RelPlan *plan, TupleTableSlot *row);
 
 /* Do equal values of the type have one hash on all members? */
 extern bool keys_hashes_alike(Oid type);
 
-/* table_check.c: ERROR for what a replicated table must not have. */
+/* table_check.c: raise an error if the table cannot be replicated. */
 extern void keys_check_table(Oid relid);
 
 /* The key of the schema as a whole: exclusive for what has no keys of its own (ddl_keys.c). */
@@ -186,7 +188,10 @@ extern uint64 keys_of_member(uint64 table_key, uint32 member);
 #define KEYS_ANY_MEMBER	0		/* for entries that every DDL lock refuses,
 								 * their own member's too */
 
-/* Of a statement that leaves rows alone: others of its kind stay out, writers do not. */
+/*
+ * For statements that do not touch rows: conflicts with other schema changes,
+ * but not with writers.
+ */
 extern void keys_add_table_light(uint32 table_id, Oid relid);
 
 extern void keys_relation_invalidated(Oid relid);
@@ -197,7 +202,7 @@ extern void keys_relation_invalidated(Oid relid);
  */
 extern bool keys_names_objects(Oid type);
 
-/* More entries than can lie between a snapshot index and its certification. */
+/* Exceeds any possible distance between a snapshot index and certification. */
 #define KEYS_ABOVE_ALL ((uint64) 1 << 30)
 
 /* A transaction with such values is refused if a name is dropped or changed between now and its entry. */

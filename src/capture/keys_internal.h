@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * keys_internal.h
- *		Between keyplan.c, keys.c and tables.c.
+ *		Declarations shared by keyplan.c, keys.c and table_check.c.
  *
  *-------------------------------------------------------------------------
  */

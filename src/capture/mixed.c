@@ -1,23 +1,21 @@
 /*-------------------------------------------------------------------------
  *
  * mixed.c
- *		Transactions that change replicated tables and others.
+ *		Transactions that change both replicated and ordinary tables.
  *
- * A replicated transaction commits here without waiting for its own WAL, since
- * the majority's log is its durability; after a crash the log brings back what
- * WAL has lost. It brings back the replicated half only. So a transaction that
- * also changes an ordinary permanent table, or the schema by a statement that
- * does not travel in the log, is refused unless quorum.mixed_transactions says
- * otherwise. Temporary and unlogged tables lose their content in a crash in
- * any case, and are free.
+ * A replicated transaction does not wait for its local WAL flush, because the
+ * Raft log makes it durable. After a crash the log restores only the
+ * replicated half, which would break atomicity. So a transaction that also
+ * changes an ordinary permanent table, or runs a schema statement that is not
+ * replicated, is refused unless quorum.mixed_transactions allows it. Temporary
+ * and unlogged tables are exempt, since a crash empties them anyway.
  *
- * Foreign tables count as ordinary ones: their server commits its part before the
- * cluster has decided (postgres_fdw does in PRE_COMMIT), and keeps it when the
- * transaction is refused.
+ * Foreign tables count as ordinary tables: postgres_fdw commits remotely in
+ * PRE_COMMIT, before the cluster has decided, and a refusal cannot undo that.
  *
- * Noticed per statement, where it starts: a statement on an ordinary table
- * counts even if it finds no row. State is private to the process: the lowest
- * nesting level at which each half was seen.
+ * The check is made at statement start, so a statement counts even if it
+ * affects no rows. We track the lowest nesting level at which each kind of
+ * change was seen.
  *
  *-------------------------------------------------------------------------
  */
@@ -83,7 +81,10 @@ mixed_has_replicated_change(void)
 	return replicated_level != 0;
 }
 
-/* Where the whole database is replicated, a session's first write to a table that is not says so. */
+/*
+ * If the whole database is replicated, warn once about writing to a table that
+ * is not.
+ */
 static void
 report_left_out(Oid relid)
 {

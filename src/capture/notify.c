@@ -1,29 +1,28 @@
 /*-------------------------------------------------------------------------
  *
  * notify.c
- *		NOTIFY reaches listeners on every member.
+ *		Delivering NOTIFY to listeners on every member.
  *
- * A notification belongs to its transaction, as on one server: it is delivered when
- * that commits, behind those of transactions that committed earlier. So notifications
- * are records of the write set, and every other member's apply worker issues them in
- * the transaction that applies the entry. The session itself leaves its own to PostgreSQL.
+ * As on a single server, a notification is delivered when its transaction
+ * commits, in commit order. Notifications are therefore records of the write
+ * set, and the other members' apply workers issue them in the transaction that
+ * applies the entry. Local delivery is left to PostgreSQL.
  *
- * NOTIFY is seen as a statement, pg_notify() since its calls are replaced when they are
- * planned (lib/replace_calls.h). Records are written right before the proposal: only
- * then is it known whether there is anything else to propose. A transaction that
- * does nothing but NOTIFY must not fail for lack of a quorum, where nothing else of
- * this server would: it is delivered here alone then, with a WARNING.
+ * We see NOTIFY in the utility hook and pg_notify() through
+ * lib/replace_calls.h. Records are written just before the proposal, when we
+ * know whether there is anything else to propose: a transaction that only
+ * notifies must not fail for lack of quorum, so it is then delivered locally,
+ * with a WARNING.
  *
- * PostgreSQL puts notifications into its queue after XACT_EVENT_PRE_COMMIT, when the entry is
- * decided, under a lock that it keeps until the transaction's locks are released. That
- * must neither fail nor deadlock:
- *	- A full queue is an error there. Sessions are refused before the proposal when
- *	  the queue is nearly full; the apply worker leaves notifications out then.
- *	- The lock holder has passed its place in commit order already, or has
- *	  none (another database), and waits for no entry until it releases it: waits that
- *	  follow a commit come after the release of the locks (hooks.c).
+ * PostgreSQL queues notifications after XACT_EVENT_PRE_COMMIT, when the entry
+ * is already decided, under a lock that it holds until the transaction's locks
+ * are released. That step must neither fail nor deadlock:
  *
- * State is private to the process and ends with the transaction.
+ * - It fails if the queue is full. So sessions are refused before proposing
+ *   when the queue is nearly full, and the apply worker drops notifications.
+ * - The lock holder never waits for an entry. It has either passed its place
+ *   in commit order or has none (another database), and post-commit waits
+ *   happen after locks are released (hooks.c).
  *
  *-------------------------------------------------------------------------
  */
@@ -45,7 +44,9 @@
 
 PG_FUNCTION_INFO_V1(quorum_pg_notify);
 
-/* Of PostgreSQL's queue. The rest is for transactions that are decided by then. */
+/*
+ * Fraction of the NOTIFY queue; the rest is reserved for decided transactions.
+ */
 #define SESSIONS_MAY_FILL		0.9
 #define APPLY_WORKER_MAY_FILL	0.95
 
@@ -61,7 +62,7 @@ static List *pending = NIL;
 
 /* ---------- sessions ---------- */
 
-/* PostgreSQL has accepted it. */
+/* Record a notification that PostgreSQL has accepted. */
 void
 notify_issued(const char *channel, const char *payload)
 {
@@ -73,7 +74,7 @@ notify_issued(const char *channel, const char *payload)
 		return;
 	if (payload == NULL)
 		payload = "";
-	/* one for each row, all alike: PostgreSQL delivers one */
+	/* Skip consecutive duplicates, which PostgreSQL would collapse anyway. */
 	if (last != NULL && last->nest_level <= GetCurrentTransactionNestLevel() &&
 		strcmp(last->channel, channel) == 0 && strcmp(last->payload, payload) == 0)
 		return;
@@ -86,7 +87,7 @@ notify_issued(const char *channel, const char *payload)
 	MemoryContextSwitchTo(old);
 }
 
-/* What calls of pg_notify() become. */
+/* Replacement for pg_notify(). */
 Datum
 quorum_pg_notify(PG_FUNCTION_ARGS)
 {

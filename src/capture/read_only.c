@@ -1,17 +1,16 @@
 /*-------------------------------------------------------------------------
  *
  * read_only.c
- *		A member that takes no writes says so where drivers and poolers look.
+ *		Reporting a member as read-only to drivers and poolers.
  *
- * libpq's target_session_attrs, other drivers and most poolers find a server that
- * takes writes by transaction_read_only, default_transaction_read_only and
- * in_hot_standby, which are sent when a connection begins or read with SHOW. A
- * member that has stopped applying, was removed, or has no quorum shows "on"
- * there, in existing sessions, too.
+ * libpq's target_session_attrs, other drivers and most poolers find a writable
+ * server by checking transaction_read_only, default_transaction_read_only or
+ * in_hot_standby. A member that has stopped applying, was removed, or has no
+ * quorum shows these as "on", even in existing sessions.
  *
- * Only what is shown is another value. What PostgreSQL forbids stays as it was:
- * tables that are not replicated are written as ever, and an administrator can
- * repair the schema. Writes to replicated tables are refused by node_require_*().
+ * Only the displayed value changes. Tables that are not replicated remain
+ * writable, and an administrator can still repair the schema. Writes to
+ * replicated tables are refused by node_require_*().
  *
  *-------------------------------------------------------------------------
  */

@@ -1,23 +1,21 @@
 /*-------------------------------------------------------------------------
  *
  * refused_often.c
- *		Large transactions get through against small ones.
+ *		Keeping large transactions from being starved by small ones.
  *
- * A transaction that changes many rows takes long, and small ones of other
- * members that change one of them meanwhile are ordered first: it is refused, or
- * aborted in their favour, and so is each retry. Once a session has lost three
- * times in a row with transactions that were large or took long, or nine times
- * with any (one that is aborted in the middle of a statement has no keys to
- * measure yet), its next one begins by taking the DDL lock of the tables that the
- * last one had changed (ddl_lock.h): writers on other members wait, for at most
- * quorum.ddl_lock_timeout, and no transaction is ordered before it.
+ * While a large transaction runs, a small one on another member is likely to
+ * change one of its rows and commit first, and the same happens to every
+ * retry. So after a session has lost three consecutive conflicts with large or
+ * slow transactions, its next transaction starts by taking the DDL lock
+ * (ddl_lock.h) on the tables that the last one changed. Writers on other
+ * members then wait, for at most quorum.ddl_lock_timeout. Nine consecutive
+ * losses of any size have the same effect, because a transaction aborted in
+ * mid-statement has no keys to measure yet.
  *
- * That has to be before it has a snapshot or locks: at BEGIN; or where a statement
- * is a transaction by itself, when it starts. There the lock that the planner took
- * on the table is released for that moment, and should the table's definition
- * change in it, the statement is refused once more.
- *
- * State is private to the process.
+ * The lock must be taken before the transaction has a snapshot or other locks:
+ * at BEGIN, or at the start of a single-statement transaction. In the latter
+ * case we briefly release the planner's lock on the table, and refuse the
+ * statement again if the table's definition changes meanwhile.
  *
  *-------------------------------------------------------------------------
  */
@@ -50,7 +48,7 @@ typedef struct Tables
 	Oid			relids[MAX_TABLES];
 } Tables;
 
-static int	lost = 0;			/* in a row, by weight */
+static int	lost = 0;			/* consecutive losses, weighted */
 static Tables wanted;			/* changed by the last one that lost */
 static Tables changed;			/* by the current one; further ones are left
 								 * out */

@@ -1,20 +1,20 @@
 /*-------------------------------------------------------------------------
  *
  * release_lock.c
- *		Locks of relations that a decided transaction does not need any more.
+ *		Releasing relation locks that a decided transaction no longer needs.
  *
- * PostgreSQL keeps the lock of a table that was read until the transaction ends.
- * No key stands for it, so an earlier entry may change that table's definition and
- * need it exclusively, while the transaction waits to commit behind that entry.
- * Nothing of it is going to look at the table again: portals are closed, deferred
- * triggers have run, and the proposal is decided. So it releases the lock.
+ * PostgreSQL holds the lock on a table that was read until end of transaction.
+ * Reads have no certification key, so an earlier entry may need that table
+ * exclusively while we wait to commit after that entry: a deadlock. We can
+ * safely release the lock, since portals are closed, deferred triggers have
+ * run and the proposal is decided.
  *
- * Not where rows were written or locked: their lock keeps a rewrite of the table
- * from losing them. On replicated tables such a transaction carries the table's
- * key, and an earlier entry that excludes it would have refused it.
+ * We keep the lock if rows were written or locked, because it prevents a table
+ * rewrite from losing them. On a replicated table such a transaction has the
+ * table's key, so a conflicting earlier entry would have caused a refusal.
  *
- * Only on request of the Raft worker (apply_conflict.c): to release all of them
- * before each proposal would cost every transaction what few need.
+ * Locks are released only at the Raft worker's request (apply_conflict.c).
+ * Doing it before every proposal would slow all transactions for a rare case.
  *
  *-------------------------------------------------------------------------
  */
@@ -88,7 +88,7 @@ may_have_changed(Oid relid, LOCKMODE held)
 	return changed;
 }
 
-/* So that all locks are the transaction's; a closed portal may have left some. */
+/* Reassign all locks to the transaction; closed portals may still own some. */
 static void
 gather_locks(ResourceOwner owner)
 {

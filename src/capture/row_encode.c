@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * row_encode.c
- *		Writes rows into the write set.
+ *		Encoding of rows in the write set.
  *
- * Built-in types travel in their in-memory form, all others as text. Text is
- * made under fixed settings, so that every member reads it alike whatever the
- * session has set; columns that name catalog objects are written with
- * search_path = pg_catalog, so that names are qualified.
+ * Built-in types are sent in their in-memory form, all others as text. Text is
+ * produced under fixed settings, so that it does not depend on the session's.
+ * Columns that name catalog objects are output with search_path = pg_catalog,
+ * so that the names are schema-qualified.
  *
  *-------------------------------------------------------------------------
  */
@@ -29,7 +29,7 @@
 #include "capture/writeset_build.h"
 #include "entry/entry.h"
 
-/* Bytes in the row from which on it pays to look whether they are the old ones. */
+/* Minimum inline size at which comparing with the old value pays off. */
 #define WORTH_COMPARING 128
 
 /* ---------- settings that change text ---------- */
@@ -134,9 +134,8 @@ put_text(SendColumn *column, Datum value)
 }
 
 /*
- * An UPDATE that did not touch a large column: the same value outside the row,
- * or the same bytes in it, compressed or not. Not of the key, by which the row is
- * looked up.
+ * Did the UPDATE leave this large column unchanged (same TOAST pointer or same
+ * inline bytes)? Key columns are always sent, since they identify the row.
  */
 static bool
 is_unchanged(const RelPlan *plan, const SendColumn *column, Datum value, TupleTableSlot *old_row)
@@ -161,7 +160,7 @@ is_unchanged(const RelPlan *plan, const SendColumn *column, Datum value, TupleTa
 		memcmp(now, before, VARSIZE_ANY(now)) == 0;
 }
 
-/* Values travel uncompressed, and a member stores them by its own settings. */
+/* Values are sent uncompressed; each member compresses by its own settings. */
 static bool
 fits_only_compressed(const SendColumn *column, Datum value, TupleDesc desc)
 {

@@ -4,7 +4,7 @@
  *		Rows of asynchronous tables as text, column by column.
  *
  * A change may be merged long after it was made, under another schema and on
- * another major version. So values travel as text, and columns by name.
+ * another major version. So values are sent as text, and columns by name.
  *
  *	image:	for each column its name, then 'n' for NULL or 't' and the text;
  *			an empty name ends it. Names and texts are zero-terminated.

@@ -1,26 +1,27 @@
 /*-------------------------------------------------------------------------
  *
  * row_window.c
- *		See row_window.h.
+ *		Cluster-wide row locks for a plan node; see row_window.h.
  *
- * The lock of the cluster comes first. When it is granted, everything that its former
- * holder has committed is applied here, so PostgreSQL's own lock, taken next, finds the
- * newest version of the row and checks it against the query once more (EvalPlanQual),
- * as after the wait for a session of the same server. A job that another member has done
- * meanwhile is passed over; nothing is left for certification to refuse.
+ * The cluster-wide lock is taken first. Once it is granted, everything that
+ * the previous holder committed has been applied here. PostgreSQL's own row
+ * lock, taken next, therefore finds the latest row version and rechecks it
+ * (EvalPlanQual), just as after waiting for a local session. A queue job that
+ * another member has completed meanwhile is skipped, and certification has
+ * nothing to refuse.
  *
- * Each request is an entry of the log, so candidates are read ahead and locked
- * together: as many as the query can still return (LIMIT, the count of a FETCH),
- * MAX_ROWS at most. With SKIP LOCKED more are read, and the leader grants the
- * first ones that are free. The following ones are requested when the query wants
- * more: a candidate that is locked and then does not qualify is not returned.
+ * Each lock request is a log entry, so we read candidates ahead and lock them
+ * in one request: as many as the query can still return (LIMIT, FETCH count),
+ * up to MAX_ROWS. With SKIP LOCKED we read more, and the leader grants the
+ * first free ones. Further candidates are requested on demand, since a locked
+ * candidate may fail the recheck.
  *
- * A node that is executed again (a subquery for each outer row) must not return what was read
- * before. PostgreSQL has no hook for that, but it counts the loops of a node that has an
- * Instrumentation, so the input gets one.
+ * A rescanned node must not return rows that were read ahead earlier. There is
+ * no hook for rescans, but PostgreSQL counts the loops of instrumented nodes,
+ * so we give the input node an Instrumentation.
  *
- * Locks belong to the transaction. FOR KEY SHARE, as foreign keys take it, is left to
- * certification.
+ * Locks are held until end of transaction. FOR KEY SHARE, as used by foreign
+ * keys, is left to certification.
  *
  *-------------------------------------------------------------------------
  */
@@ -64,7 +65,7 @@ struct RowWindow
 	double		loops;			/* of the input, when it was read last */
 	bool		ended;
 	int			at;				/* next to be returned */
-	int			tried;			/* those before are locked, or passed over */
+	int			tried;			/* earlier candidates are locked or skipped */
 	int			count;
 	Candidate  *adding;			/* while rows_of runs */
 	Candidate	candidates[MAX_ROWS];
@@ -111,7 +112,7 @@ refuse_nowait(Relation rel)
 			 errdetail("A transaction of the cluster holds it; see quorum.locks.")));
 }
 
-/* Of a query that locks rows of several tables: at once, one after the other. */
+/* For queries that lock rows of several tables: lock each row immediately. */
 static void
 lock_by_itself(RowWindow *w, Relation rel, const char *name, bool shared, LockWaitPolicy policy)
 {
@@ -212,7 +213,7 @@ keep_slot(RowWindow *w, Candidate *c, TupleTableSlot *slot)
 	return ExecCopySlot(c->slot, slot);
 }
 
-/* Those that are done with make room. */
+/* Discard the candidates already returned, and read more. */
 static void
 read_ahead(RowWindow *w, int size)
 {

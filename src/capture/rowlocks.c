@@ -1,23 +1,21 @@
 /*-------------------------------------------------------------------------
  *
  * rowlocks.c
- *		Row locks and LOCK TABLE as keys, so that they count across the cluster.
+ *		Certification keys for row locks and LOCK TABLE.
  *
- * SELECT ... FOR UPDATE and its kin run through LockRows plan nodes, and so do
- * the foreign-key checks (they are queries with FOR KEY SHARE). When such a
- * plan starts on a replicated table, ExecProcNode of its LockRows nodes is
- * wrapped: after the node has locked a row, the slot it locked it into (that
- * of EvalPlanQual, which after a concurrent update holds the newest version)
- * gives the row's key.
+ * SELECT ... FOR UPDATE and the other locking clauses run through LockRows
+ * plan nodes, as do foreign key checks (FOR KEY SHARE). For replicated tables
+ * we wrap the node's ExecProcNode. After the node has locked a row, we compute
+ * the key from its EvalPlanQual slot, which holds the latest version even
+ * after a concurrent update.
  *
- * A row that does not qualify any more once it is locked stays locked, and is
- * not returned. To see those as well the node's input is wrapped too: when the
- * next candidate is fetched, the slots still hold the one before. SKIP LOCKED
- * leaves rows in the slots that it did not get, so it is left out there.
+ * A row that fails the recheck stays locked but is not returned. To see those
+ * rows we also wrap the node's input: when the next candidate is fetched, the
+ * slots still hold the previous one. This is not done for SKIP LOCKED, which
+ * leaves rows in the slots that it did not lock.
  *
- * A transaction that only locks proposes nothing (commit.c).
- *
- * With quorum.row_locks = cluster the input comes through a RowWindow.
+ * A transaction that only locks rows proposes nothing (commit.c). With
+ * quorum.row_locks = cluster, the input comes through a RowWindow.
  *
  *-------------------------------------------------------------------------
  */
@@ -65,7 +63,7 @@ typedef struct Watched
 	LockRowsState *node;
 	ExecProcNodeMtd input;		/* of its outer plan */
 	RowWindow  *window;			/* or NULL */
-	bool		noted;			/* what the slots hold has its keys */
+	bool		noted;			/* keys were added for the slots' contents */
 	MemoryContextCallback at_end;
 } Watched;
 
@@ -270,7 +268,7 @@ lock_one(Oid relid)
 	table_close(rel, NoLock);
 }
 
-/* Before it waits for them. */
+/* Called before LOCK TABLE waits for its locks. */
 void
 rowlocks_take_ddl_locks(const LockStmt *stmt)
 {
@@ -290,7 +288,7 @@ rowlocks_lock_table(const LockStmt *stmt)
 {
 	ListCell   *lc;
 
-	/* weaker ones let writers in, here as everywhere */
+	/* Weaker modes do not block writers. */
 	if (stmt->mode < ShareLock)
 		return;
 	foreach(lc, stmt->relations)

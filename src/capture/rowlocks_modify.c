@@ -1,23 +1,23 @@
 /*-------------------------------------------------------------------------
  *
  * rowlocks_modify.c
- *		Keys of rows that UPDATE, DELETE, MERGE and ON CONFLICT locked and did not
- *		change.
+ *		Keys for rows that UPDATE, DELETE, MERGE or ON CONFLICT locked but did
+ *		not change.
  *
- * Such a row stays locked until the transaction ends, and the apply worker would
- * wait for it: a row that does not qualify any more once a concurrent update of it
- * has committed; one whose BEFORE trigger returned NULL; one that ON CONFLICT DO
- * UPDATE ... WHERE did not choose. No AFTER trigger fires for it, so its keys come
- * from here.
+ * This happens when a row fails the recheck after a concurrent update, when a
+ * BEFORE trigger returns NULL, or when ON CONFLICT DO UPDATE ... WHERE is
+ * false. The row stays locked and would block the apply worker, so it needs
+ * keys, but no AFTER trigger fires for it.
  *
- * The input of the ModifyTable node is wrapped. When the next row is fetched and
- * the count of processed rows has not gone up, the one before was left alone: its
- * newest version is looked up, and has keys if this transaction has locked it. For
- * rows that are changed that costs one comparison. (Nodes below a WITH clause do
- * not count; there each row is looked up.) ON CONFLICT says which row it has found
- * only to its own expressions, so one of those is wrapped, too.
+ * We wrap the input of the ModifyTable node. If the processed-row count has
+ * not increased when the next row is fetched, the previous row was not
+ * changed; we look up its latest version and add keys if this transaction has
+ * locked it. Changed rows thus cost one comparison. Nodes in a WITH clause do
+ * not count rows, so there every row is looked up. ON CONFLICT exposes the
+ * conflicting row only to its own expressions, so we wrap one of those too.
  *
- * With quorum.row_locks = cluster candidates come through a RowWindow, but those of INSERT.
+ * With quorum.row_locks = cluster, candidates come through a RowWindow, except
+ * for INSERT.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * session.h
- *		What the session side of the replication layer offers to hooks.c and
- *		to the apply side.
+ *		The commit path of a session, as called from hooks.c.
  *
  *-------------------------------------------------------------------------
  */
@@ -53,7 +52,10 @@ extern void session_define_settings(void);
 
 /* ---------- commit.c, in the order in which hooks.c calls it ---------- */
 
-/* Has the transaction an entry to propose? Fences alone are reason enough. May throw. */
+/*
+ * Does the transaction need a log entry? A fence alone requires one. May
+ * throw.
+ */
 extern bool commit_has_to_propose(bool has_fences);
 
 /* The write set, as WRITESET_PARTS parts. May throw. */
@@ -77,10 +79,10 @@ extern void commit_locks_released(bool is_commit);
 extern void readonly_install(void);
 extern void readonly_pre_commit(void);
 
-/* The transaction id of the current transaction, drawn on first use. */
+/* The current transaction's id, assigned on first use. */
 extern RaftXactId commit_xact_id(void);
 
-/* It repeats the one with this transaction id, and has no effect. */
+/* Mark the transaction as a no-op duplicate of xact_id. */
 extern void commit_duplicate_of(RaftXactId xact_id);
 
 /* True in the database that quorum.database names (cached). */

@@ -51,8 +51,8 @@ static const struct config_enum_entry ddl_values[] = {
 };
 
 /*
- * Only where a message can be reported. Values from files and roles may be read
- * before the bound is, and are cut to it where they are used.
+ * Check only when we can report an error. Values from files and roles may be
+ * read before the upper bound is, so they are clamped at use instead.
  */
 static bool
 check_ddl_lock_timeout(int *value, void **extra, GucSource source)

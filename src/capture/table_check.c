@@ -1,8 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * table_check.c
- *		What a replicated table must not have, or its rows would not come to the same
- *		on all members. Looked at when it is added and after schema changes.
+ *		Checks for table features that would make members diverge.
+ *
+ * Run when a table is added and after schema changes.
  *
  *-------------------------------------------------------------------------
  */
@@ -40,7 +41,10 @@ check_partition_key(Relation rel)
 					 errhint("Partition it by LIST or RANGE, or by the hash of another column.")));
 }
 
-/* An index that was just made: its expressions worked in this session, and must do so without its search_path. */
+/*
+ * A new index's expressions worked in this session; check that they also work
+ * without its search_path.
+ */
 static void
 try_rows(Relation rel)
 {

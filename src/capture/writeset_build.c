@@ -3,27 +3,26 @@
  * writeset_build.c
  *		Builds the write set (writeset.h) of the current transaction.
  *
- * Records go into one growing buffer; past SPILL_BYTES the buffer moves to a
- * temporary file and starts afresh. Keys stay in memory, 16 bytes each. All of
- * it lives in one memory context that is reset, not deleted, at the end of a
- * transaction: a small transaction allocates nothing from the system.
+ * Records go into one growing buffer, which is spilled to a temporary file
+ * beyond SPILL_BYTES. Keys stay in memory, 16 bytes each. The memory context
+ * is reset rather than deleted at end of transaction, so a small transaction
+ * never calls malloc.
  *
- * Savepoints: the session that appends first makes sure that there is a mark for the
- * current nesting level, with the lengths of that moment; rolling back a level
- * cuts to its mark, releasing it hands the mark down. So sub-transactions that
- * write nothing replicated cost nothing.
+ * Savepoints: the first append at a nesting level pushes a mark with the
+ * current lengths. Rollback truncates to the mark, and release passes it to
+ * the parent. Subtransactions that write nothing replicated thus cost nothing.
  *
- * Order: AFTER ROW triggers fire when their statement is done, so a row that
- * was changed by a statement and then by another row's trigger may be captured
- * the other way round. Every run of records carries the command id of its
- * changes; the seal sorts runs by it where they are out of order. Within one
- * command the order of capture is the order in which the rows were changed.
+ * Order: AFTER ROW triggers fire at end of statement, so a row changed by a
+ * statement and then by another row's trigger may be captured in reverse
+ * order. Each run of records therefore carries its command id, and sealing
+ * sorts the runs if necessary. Within one command, capture order is change
+ * order.
  *
- * A key that is used twice keeps its earliest snapshot index: nothing that conflicts
- * with the first use can have been applied here since, as the first use's lock
- * is still held. A shared and an exclusive use of one key are kept side by
- * side when the shared one is older: between the two, others may have shared
- * the key, which only the later exclusive use minds.
+ * A key that is used twice keeps its earliest snapshot index; the first use's
+ * lock is still held, so nothing conflicting can have been applied since. An
+ * older shared use is kept beside a later exclusive one, because others may
+ * have shared the key in between, and only the exclusive use conflicts with
+ * that.
  *
  *-------------------------------------------------------------------------
  */
@@ -70,7 +69,7 @@ typedef struct Origin
 	KeyKind		kind;
 } Origin;
 
-/* How far everything had come when a nesting level appended first. */
+/* The lengths at the first append of a nesting level. */
 typedef struct Mark
 {
 	int			level;
@@ -549,7 +548,11 @@ compact_keys(void)
 		{
 			if (key_exclusive(last) == key_exclusive(&keys[i]))
 				continue;
-			/* shared before, exclusive now: one is enough if as old */
+
+			/*
+			 * A shared use is redundant unless it is older than the exclusive
+			 * one.
+			 */
 			if (key_snapshot_index(&keys[i]) <= key_snapshot_index(last))
 			{
 				*last = keys[i];

@@ -29,14 +29,15 @@ extern void writeset_put_string(const char *text);	/* varint length, bytes */
 extern void writeset_end(void);
 
 /*
- * Changes whenever what was written before may not precede what is written
- * next, when the entry is read: what a record refers to has to be repeated.
+ * A counter that changes whenever the next record might not follow the
+ * previous one in the final entry. Records must then repeat any context they
+ * rely on.
  */
 extern uint64 writeset_stretch(void);
 
 /*
- * In between, rows (row_encode.h) go into a buffer of its own, and not into the
- * transaction's write set. The end of the (sub)transaction ends it, too.
+ * Redirect encoded rows (row_encode.h) to a separate buffer, until
+ * writeset_divert_end() or the end of the (sub)transaction.
  */
 extern void writeset_divert(void);
 extern const char *writeset_diverted(Size *len, uint32 *nrecords);
@@ -80,18 +81,16 @@ typedef struct WritesetContents
 								 * member */
 	bool		ordinary_scans; /* of tables whose rows are each member's own */
 	bool		text_values;
-	bool		own_rows;		/* changes rows that the transaction itself
-								 * has made */
-	bool		long_values;	/* fit into their index or page only if a
-								 * member compresses them as well */
-	bool		object_names;	/* among those (keys_names_objects) */
+	bool		own_rows;		/* changes rows that the transaction inserted */
+	bool		long_values;	/* values that fit only when compressed */
+	bool		object_names;	/* values that name catalog objects */
 } WritesetContents;
 
 extern WritesetContents writeset_contents;
 
 extern bool writeset_has_records(void);
 extern bool writeset_has_keys(void);
-extern uint32 writeset_key_count(void); /* some may be there twice */
+extern uint32 writeset_key_count(void); /* may include duplicates */
 
 /* Payload, in at most WRITESET_PARTS parts; lives until writeset_reset(). */
 #define WRITESET_PARTS 2

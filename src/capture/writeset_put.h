@@ -1,8 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * writeset_put.h
- *		Write sets that are put together by hand: of one record, in one piece of
- *		memory. What transactions gather is writeset_build.h's; layout: writeset.h.
+ *		Building single-record write sets in one buffer.
+ *
+ * For transactions, use writeset_build.h. The format is in entry/writeset.h.
  *
  *-------------------------------------------------------------------------
  */

@@ -80,7 +80,7 @@ make_mac(const uint8 *bytes, const uint8 *key, uint8 *mac)
 }
 
 void
-token_encode(const CausalToken *token, const uint8 *key, char *text)
+token_encode(const CausalToken *token, const uint8 *key, char *buf)
 {
 	uint8		bytes[TOKEN_LEN + 2] = {0};
 	uint32		bits = 0;
@@ -96,10 +96,10 @@ token_encode(const CausalToken *token, const uint8 *key, char *text)
 		while (nbits >= 6 && n < TOKEN_TEXT_LEN)
 		{
 			nbits -= 6;
-			text[		n++] = digits[(bits >> nbits) & 63];
+			buf[n++] = digits[(bits >> nbits) & 63];
 		}
 	}
-	text[		n] = '\0';
+	buf[n] = '\0';
 }
 
 bool

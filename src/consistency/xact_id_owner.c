@@ -38,12 +38,12 @@ make_code(RaftXactId xact_id, const char *role, const uint8 *key, char code[NODE
 {
 	uint8		bytes[EVP_MAX_MD_SIZE];
 	unsigned int len = 0;
-	char text[	64 + NAMEDATALEN];
+	char		buf[64 + NAMEDATALEN];
 
-	snprintf(text, sizeof(text), "xact %u %u " UINT64_FORMAT " %s", xact_id.node, xact_id.incarnation,
+	snprintf(buf, sizeof(buf), "xact %u %u " UINT64_FORMAT " %s", xact_id.node, xact_id.incarnation,
 			 (uint64) xact_id.counter, role);
 	code[0] = '\0';
-	if (HMAC(EVP_sha256(), key, TOKEN_KEY_LEN, (const uint8 *) text, strlen(text), bytes, &len) == NULL)
+	if (HMAC(EVP_sha256(), key, TOKEN_KEY_LEN, (const uint8 *) buf, strlen(buf), bytes, &len) == NULL)
 		return;
 	for (int i = 0; i < (NODE_XACT_CODE_LEN - 1) / 2; i++)
 		sprintf(code + 2 * i, "%02x", bytes[i]);

@@ -1,13 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * background_job.h
- *		Background workers that start when there is work, and
- *		exit when it is done.
+ *		Background workers that start on demand and exit when idle.
  *
- * The work is queued in a table. The apply worker checks it after an insertion
- * (due), and once after its start; it starts a worker and checks again when that
- * one has ended. So nothing is forgotten over a crash of either, and a worker
- * that can not be had now is had later.
+ * Work is queued in a table. The apply worker checks the queue at startup,
+ * after each insertion ("due"), and whenever the job worker has exited. No
+ * work is therefore lost if either process crashes, or if no worker slot is
+ * free at first.
  *
  * A JobWorker is private to the apply worker.
  *
@@ -30,7 +29,10 @@ typedef struct JobWorker
 	BackgroundWorkerHandle *handle;
 } JobWorker;
 
-/* A worker of this library with a database; restart_s: seconds, or BGW_NEVER_RESTART. */
+/*
+ * Describe a database-connected worker. restart_s is in seconds, or
+ * BGW_NEVER_RESTART.
+ */
 extern void jobworker_describe(BackgroundWorker *worker, const char *name, const char *function, int restart_s);
 
 /* In the apply worker, once in each iteration of its loop, outside a transaction. */

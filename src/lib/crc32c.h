@@ -1,11 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * crc32c.h
- *		CRC-32C (Castagnoli) over pieces: crc = crc32c_start(); crc =
+ *		CRC-32C (Castagnoli) computed incrementally: crc = crc32c_start(); crc =
  *		crc32c_add(crc, data, len) ...; crc32c_finish(crc).
  *
  * TCP's own checksum is 16 bits wide and lets about one damaged segment in
- * 65,000 through; the log must not take such a frame for an entry.
+ * 65,000 through; such a frame must never become a log entry.
  *
  *-------------------------------------------------------------------------
  */
@@ -23,7 +23,7 @@ pgq_crc32c_start(void)
 
 extern uint32_t pgq_crc32c_add(uint32_t crc, const void *data, size_t len);
 
-/* The portable way, whatever the processor can do: for tests. */
+/* The table-driven fallback, exposed for tests. */
 extern uint32_t pgq_crc32c_add_table(uint32_t crc, const void *data, size_t len);
 
 static inline uint32_t

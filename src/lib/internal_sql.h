@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * internal_sql.h
- *		All SQL that the extension runs itself.
+ *		Running the extension's own SQL safely.
  *
  * Between internal_sql_begin() and internal_sql_end() SPI is connected and statements run
  *	- as the bootstrap superuser, or as the role given to internal_sql_begin_as();
@@ -14,7 +14,7 @@
  *
  * Any statement on a table of a user runs as its owner (internal_sql_begin_as), a mere SELECT
  * too: the planner evaluates immutable functions of the table's indexes. As for
- * the queries of foreign keys, FORCE ROW LEVEL SECURITY does not count then.
+ * the queries of foreign keys, FORCE ROW LEVEL SECURITY does not apply then.
  *
  * The caller's privileges must have been checked. After an error the abort of the
  * (sub)transaction restores everything.
@@ -41,8 +41,10 @@ extern void internal_sql_end(const SavedRole *saved);
 extern Oid	internal_sql_owner_of(Oid relid);
 
 /*
- * Other members copy rows with queries of their own (session/member_conn.c), and planning one
- * calls the immutable functions of a table's indexes: with the owner's rights. 0: as it is.
+ * The role to plan this query as, or InvalidOid for the current one. Other
+ * members copy rows with superuser queries (session/member_conn.c), and
+ * planning evaluates immutable functions in a table's indexes, which must run
+ * with the owner's privileges.
  */
 extern Oid	internal_sql_planning_role(Query *query);
 
@@ -50,8 +52,8 @@ extern Oid	internal_sql_planning_role(Query *query);
 extern bool internal_sql_has_rows(Oid relid);
 
 /*
- * The same rights and settings without SPI, for C functions of PostgreSQL that call
- * code of users.
+ * The same role and settings without SPI, for calling PostgreSQL functions
+ * that may run user code.
  */
 extern void internal_sql_switch_role(SavedRole *saved, Oid role);
 extern void internal_sql_restore_role(const SavedRole *saved);

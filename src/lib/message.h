@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * message.h
- *		Structs as messages between versions of pg_quorum. Plain C.
+ *		Versioned encoding of structs as messages. Plain C.
  *
  * A table lists the fields of a struct. Encoded:
  *
@@ -10,11 +10,11 @@
  *				INT		little-endian, of the member's size
  *				BYTES	as they are
  *				TEXT	u16 length, characters
- *		...		whatever the sender puts behind
+ *		...		optional trailing data
  *
  * Members are upgraded one after the other, so a table only ever grows at its end: a
  * field that an older sender does not know is zero at the receiver, and what a newer
- * one adds is passed over. An obsolete field stays. A message whose
+ * one adds is ignored. An obsolete field stays. A message whose
  * meaning changes gets a type of its own.
  *
  * PGQ_NEXT_FORMAT builds a server that adds a field to every message, as the next
@@ -62,16 +62,22 @@ typedef struct MessageFormat
 #define MESSAGE_FORMAT(type, fields) \
 	{sizeof(type), fields, sizeof(fields) / sizeof(fields[0])}
 
-/* At most so many bytes. */
+/* Upper bound of the encoded size. */
 extern size_t message_bound(const MessageFormat *format);
 
-/* Returns how many. */
+/* Returns the encoded size. */
 extern size_t message_encode(const MessageFormat *format, const void *message, uint8_t *out);
 
-/* The place behind the fields; NULL: malformed. All of *message is written. */
+/*
+ * Returns a pointer past the fields, or NULL if malformed. Initializes all of
+ * *message.
+ */
 extern const uint8_t *message_decode(const MessageFormat *format, const uint8_t *data, size_t len, void *message);
 
-/* Has every member of the struct its field? Sees all but what could be padding. */
+/*
+ * Does the format cover every struct member? Cannot see gaps as small as
+ * padding.
+ */
 extern bool message_format_is_complete(const MessageFormat *format);
 
 #endif							/* PGQ_MESSAGE_H */

@@ -1,9 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * owner_rights.h
- *		Bracket around code that a table's owner has defined: index expressions,
- *		predicates. It runs as that owner, cannot leave anything in the session, and
- *		finds names in pg_catalog only, on every member alike.
+ *		Running index expressions and predicates as the table's owner.
+ *
+ * The code runs as a security-restricted operation with only pg_catalog in
+ * search_path, so that it behaves the same on every member.
  *
  *-------------------------------------------------------------------------
  */
@@ -25,7 +26,7 @@ typedef struct OwnerRights
 	int			nest_level;
 } OwnerRights;
 
-/* Do these expressions call anything that is not PostgreSQL's own? */
+/* Do these expressions call any function that is not built in? */
 extern bool owner_rights_needed(const List *expressions);
 
 /* After an error the abort of the (sub)transaction restores all. */

@@ -1,17 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * replace_calls.h
- *		Calls of some of PostgreSQL's functions become calls of our own.
+ *		Redirecting calls of built-in functions to cluster-aware versions.
  *
- * nextval(), pg_notify(), pg_advisory_lock() and others mean something for the whole cluster. When
- * a query is planned, calls of them are turned into calls of the function of the same name and
- * arguments in schema quorum, which begins or ends with a call of the original.
+ * nextval(), pg_notify(), pg_advisory_lock() and others must take effect
+ * cluster-wide. At planning time, calls to them are replaced by calls to the
+ * function with the same name and arguments in schema quorum, which wraps the
+ * original.
  *
- * So are the expressions that draw the value of an identity column, and calls in
- * arguments of CALL and EXECUTE, which PostgreSQL evaluates without asking the
- * planner. It does the same with defaults that COPY fills in (sequence_calls.c
- * handles those that draw from sequences), CHECK constraints, and calls by the
- * client's fast path, which are not replaced.
+ * We also replace identity column expressions, and calls in the arguments of
+ * CALL and EXECUTE, which bypass the planner. Other paths that bypass it are
+ * not covered: CHECK constraints, fast-path function calls, and defaults
+ * evaluated by COPY (but see sequence_calls.c for those that use sequences).
  *
  *-------------------------------------------------------------------------
  */
@@ -35,12 +35,12 @@ extern void replace_calls_in_raw_expression(Node *node);
 /* The statement itself, or a copy with calls replaced in arguments of CALL and EXECUTE. */
 extern PlannedStmt *replace_calls_in_arguments(PlannedStmt *pstmt);
 
-/* What a call of this function becomes; 0: it stays. */
+/* The replacement for this function, or InvalidOid. */
 extern Oid	replace_calls_of(Oid function);
 
 /*
- * True: the planner must not take this function in SQL apart, which would hide calls in its
- * body from replace_calls(). Its body is planned by itself then.
+ * True if this SQL function must not be inlined, because that would hide calls
+ * in its body from replace_calls(). Its body is then planned separately.
  */
 extern bool replace_calls_in_body(Oid function);
 

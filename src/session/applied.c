@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * applied.c
- *		The session's side of waiting until others have applied its entry. The
- *		worker's: applied.c.
+ *		Waiting for other members to apply a session's entry.
  *
- * Runs after the commit, with interrupts held: nothing here throws. If the
- * Raft worker restarts meanwhile, the request is repeated. Should it not answer
- * at all (it is busy, or gone), the session's own clock ends the wait.
+ * This runs after commit with interrupts held, so nothing here may throw. The
+ * request is repeated if the Raft worker restarts. The session enforces the
+ * timeout itself, in case the worker never answers. See worker/applied.c for
+ * the other side.
  *
  *-------------------------------------------------------------------------
  */
@@ -42,7 +42,7 @@ node_wait_applied_elsewhere(uint64 index, bool all, int64 deadline_us,
 		if (verdict == NODE_UNAVAILABLE || verdict == NODE_UNKNOWN)
 			return NODE_APPLIED_LATE;
 		if (answer.index == 0)
-			continue;			/* the worker was restarted: once more */
+			continue;			/* worker restarted; retry */
 		strlcpy(message, answer.message, NODE_DETAIL_LEN);
 		return (NodeApplied) answer.index;
 	}

@@ -1,9 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * cluster.c
- *		SQL functions that found and steer the cluster. Each posts a request to
- *		the Raft worker and waits for what it leads to. Joining has a step that
- *		is not this layer's: quorum.join_cluster is in tablesync/tablesync_join.c.
+ *		SQL functions that create and administer the cluster.
+ *
+ * Each posts a request to the Raft worker and waits for it to take effect.
+ * quorum.join_cluster also needs a table sync, so it is in
+ * tablesync/tablesync_join.c.
  *
  *-------------------------------------------------------------------------
  */
@@ -44,7 +46,7 @@ require_quorum_database(void)
 						 quorum_database)));
 }
 
-/* Post a request; an error answer becomes an error here. */
+/* Post a request, and raise an error if the worker reports one. */
 static void
 cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer)
 {
@@ -77,8 +79,8 @@ cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *an
 }
 
 /*
- * Poll the published status until cond() holds. Used for what takes a while
- * after the request itself was answered.
+ * Poll the published status until cond() holds. For requests that take effect
+ * some time after they are answered.
  */
 static void
 wait_for_status(bool (*cond) (const NodeStatus *status), const char *what)
@@ -134,8 +136,8 @@ status_is_voter(const NodeStatus *status)
 }
 
 /*
- * A log is about to begin behind the applied index. The replication origin may be less:
- * entries without an effect do not advance it.
+ * Persist the applied index before starting a log that continues from it. The
+ * replication origin can lag, because no-op entries do not advance it.
  */
 static void
 save_applied_index(void)
@@ -184,7 +186,10 @@ check_address(const char *address)
 				 errdetail("An address has the form host:port, with a port from 1 to 65535.")));
 }
 
-/* A byte (replace), the address with its zero byte, the secret that the join token holds. */
+/*
+ * Build a join request: the replace flag (one byte), the NUL-terminated
+ * address, and the secret from the join token.
+ */
 static void
 join_request(NodeRequestKind kind, const char *address, const char *token, bool replace,
 			 NodeAnswer *answer)
@@ -289,8 +294,8 @@ quorum_transfer_leadership(PG_FUNCTION_ARGS)
 }
 
 /*
- * Not in the first moments without a leader, nor of a start: for some election
- * timeouts there must have been no quorum.
+ * Require that quorum has been lost for several election timeouts, so that an
+ * election or a restart is not mistaken for a permanent loss.
  */
 static void
 require_no_quorum(void)
@@ -316,9 +321,10 @@ cluster_id_text(void)
 }
 
 /*
- * force_new_cluster() - the majority is lost permanently, or this server is a copy of a
- * member: it continues alone, as another cluster. Its id. After pg_upgrade there is no log
- * to go on with: the cluster is created around the tables (apply_worker.c, progress_without_log).
+ * quorum.force_new_cluster(): continue as a new single-member cluster, and
+ * return its id. For use when the majority is permanently lost, or this server
+ * is a copy of a member. After pg_upgrade there is no log, so the cluster is
+ * created from the existing tables (see progress_without_log()).
  */
 Datum
 quorum_force_new_cluster(PG_FUNCTION_ARGS)

@@ -3,10 +3,10 @@
  * mailbox.c
  *		The session's side of the mailbox: post, wait, withdraw.
  *
- * Slot states and who changes them: shared_state.h. Rules of waiting:
- * doc/architecture.md. A session never learns "cancelled" or "no quorum" of a
- * proposal that may still commit: that is only said when the proposal was
- * taken back before the Raft worker had it.
+ * See shared_state.h for slot states and their transitions. Invariant: a
+ * session never reports "canceled" or "no quorum" for a proposal that may
+ * still commit. Those errors are raised only if the proposal was withdrawn
+ * before the Raft worker took it.
  *
  *-------------------------------------------------------------------------
  */
@@ -28,7 +28,7 @@ push_on_stack(uint32 procno)
 	NodeSlot   *slot = &node_shared->slots[procno];
 	uint32		head;
 
-	/* still on the stack from a withdrawn post: the worker will look at it */
+	/* Already on the stack from a withdrawn post; the worker will see it. */
 	if (pg_atomic_exchange_u32(&slot->queued, 1) != 0)
 		return;
 	head = pg_atomic_read_u32(&node_shared->stack_head);
@@ -38,7 +38,10 @@ push_on_stack(uint32 procno)
 	} while (!pg_atomic_compare_exchange_u32(&node_shared->stack_head, &head, procno));
 }
 
-/* Large write sets of one role that are on their way. Read without locks: some may just have gone. */
+/*
+ * Total size of a role's large in-flight write sets. Read without locks, so it
+ * may be slightly stale.
+ */
 static uint64
 bytes_of_role(Oid role)
 {
@@ -65,10 +68,11 @@ mailbox_exceeds(uint64 used, Size len, int limit_mb, const char *setting, char m
 }
 
 /*
- * Each session may have one write set of quorum.max_transaction_size in flight; all of
- * them together would not fit into memory, and one role's must not starve the
- * others'. A single one always passes. Sessions that look at the same moment may exceed
- * the limits by one write set each.
+ * Admission control for large write sets. If every session had one of
+ * quorum.max_transaction_size in flight they would not fit in memory, and one
+ * role must not starve the others. A lone write set is always admitted.
+ * Concurrent callers can each overshoot the limits by one write set, which is
+ * harmless.
  */
 static bool
 has_room(Size len, char message[NODE_MESSAGE_LEN])
@@ -123,13 +127,16 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	pg_memory_barrier();
 	push_on_stack(procno);
 
-	/* What does not wait for its place in commit order is due at once. */
+	/*
+	 * Only proposals that commit in order are batched; others are due at
+	 * once.
+	 */
 	pg_atomic_fetch_add_u64(&node_shared->gathered, kind == NODE_REQ_PROPOSE && !apply_worker_commits ? 1 : PG_UINT32_MAX);
 	if (node_round_is_due())
 		node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
 }
 
-/* Take the post back, if the worker has not taken it. */
+/* Withdraw the post, unless the worker has already taken it. */
 bool
 node_withdraw_post(NodeSlot *slot)
 {
@@ -138,7 +145,7 @@ node_withdraw_post(NodeSlot *slot)
 	SpinLockAcquire(&slot->mutex);
 	if (slot->state == SLOT_POSTED)
 	{
-		slot->state = SLOT_ANSWERED;	/* ours again; freed by the caller */
+		slot->state = SLOT_ANSWERED;	/* the caller frees it */
 		done = true;
 	}
 	SpinLockRelease(&slot->mutex);
@@ -167,9 +174,9 @@ node_answered(const NodeSlot *slot)
 }
 
 /*
- * A server that joins has nothing to propose before its tables are there: that may
- * take arbitrarily long, so sessions do not wait. (A member that fell behind
- * gets its table sync automatically, and its sessions wait.)
+ * A joining server cannot propose until its initial table sync is done. That
+ * can take arbitrarily long, so sessions fail instead of waiting. (They do
+ * wait on a member that is merely catching up by table sync.)
  */
 void
 node_require_joined(void)
@@ -230,8 +237,8 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 		else if (taken_back == NODE_APPLY_CONFLICT && node_tablesync_wanted(&least))
 		{
 			/*
-			 * the table sync waits for our locks, and the verdict for the
-			 * table sync
+			 * Deadlock: table sync waits for our locks, and the verdict for
+			 * table sync.
 			 */
 			in_doubt = true;
 			strlcpy(answer->message, "this member's tables are being replaced by a table sync",
@@ -239,14 +246,17 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 		}
 		else if (InterruptPending)
 		{
-			/* barriers, catch-up; FATAL at worst; a cancel stays pending */
+			/*
+			 * Process barriers and catchup interrupts, but leave a cancel
+			 * pending.
+			 */
 			HOLD_CANCEL_INTERRUPTS();
 			CHECK_FOR_INTERRUPTS();
 			RESUME_CANCEL_INTERRUPTS();
 		}
 		if (taken_back == NODE_WITHDRAWN && !canceled)
 		{
-			/* it was taken: mostly the verdict is a moment away */
+			/* Too late to withdraw; the verdict is usually imminent. */
 			canceled = true;
 			deadline_us = node_monotonic_us() + CANCEL_PATIENCE_US;
 		}
@@ -262,7 +272,10 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 		}
 		if (in_doubt && !node_answered(slot))
 		{
-			/* The worker pursues it; its entry will be the applier's. */
+			/*
+			 * The worker keeps proposing it; if it commits, the apply worker
+			 * applies it.
+			 */
 			answer->verdict = NODE_UNKNOWN;
 			node_commit_order_abandon();
 			return answer->verdict;
@@ -317,9 +330,10 @@ node_send_off(RaftXactId xact_id, const NodePart *parts, int nparts, int64 patie
 			break;
 		if (node_monotonic_us() > deadline_us)
 			break;
-		pg_usleep(200);			/* the worker sets no latch when it takes one */
+		pg_usleep(200);			/* the worker does not set our latch on taking
+								 * it */
 	}
-	/* taken: still pursued; not taken: withdrawn */
+	/* If it was taken the worker keeps proposing it; otherwise withdraw it. */
 	if (state == SLOT_POSTED && !node_withdraw_post(slot))
 		state = SLOT_TAKEN;
 	node_commit_order_abandon();
@@ -327,8 +341,9 @@ node_send_off(RaftXactId xact_id, const NodePart *parts, int nparts, int64 patie
 }
 
 /*
- * A request to the worker that is no proposal (create, join, ...). Ordinary
- * interrupts; the caller reports sqlstate with answer->message.
+ * Send the worker a request other than a proposal (create, join, ...).
+ * Interrupts are processed normally. The caller reports the returned SQLSTATE
+ * with answer->message.
  */
 NodeVerdict
 node_request(NodeRequestKind kind, const void *data, Size len, int timeout_ms,
@@ -340,10 +355,7 @@ node_request(NodeRequestKind kind, const void *data, Size len, int timeout_ms,
 	int64		deadline_us = timeout_ms > 0 ?
 		node_monotonic_us() + (int64) timeout_ms * 1000 : 0;
 
-	/*
-	 * not a proposal's transaction id: node 0, so that it is never found in
-	 * the log
-	 */
+	/* Use node 0, so that this id can never match an entry in the log. */
 	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
 	memset(answer, 0, sizeof(*answer));
 	*sqlstate = 0;

@@ -1,19 +1,19 @@
 /*-------------------------------------------------------------------------
  *
  * member_conn.c
- *		SQL connections from one member to others (member_conn.h).
+ *		SQL connections between members.
  *
- * libpq is never waited for inside libpq: member_run() drives any number of
- * connections by a wait event set, from the first packet to the last result, so
- * that a slow member delays no other one, and a cancel or shutdown ends the wait.
+ * We never block inside libpq. member_run() drives any number of connections
+ * from a wait event set, from connection start to the last result, so that a
+ * slow member does not delay the others and a cancel or shutdown ends the
+ * wait.
  *
- * Every open connection is in a table of this process. The resource owner that was
- * current when a session opened it closes it when it is released: at the abort
- * itself, not when the client ends its failed transaction block, since the other
- * side may hold locks for us. Connections of table sync have no owner, because they
- * outlive transactions; the code that catches the error closes them.
- *
- * Private to the process.
+ * Open connections are tracked in a process-local table. A session's
+ * connection is closed when the resource owner that opened it is released.
+ * That happens at abort, not when the client ends the failed transaction
+ * block, which matters because the remote side may hold locks on our behalf.
+ * Table sync connections outlive transactions and have no owner; the code that
+ * catches an error must close them.
  *
  *-------------------------------------------------------------------------
  */
@@ -41,10 +41,9 @@ char	   *quorum_copy_conninfo = NULL;
 
 typedef struct Connection
 {
-	PGconn	   *pg;				/* NULL: this place is free */
-	ResourceOwner owner;		/* closes it; NULL: none */
-	bool		released;		/* idle, for the next use; or about to be,
-								 * with an unread answer */
+	PGconn	   *pg;				/* NULL if the entry is free */
+	ResourceOwner owner;		/* closes it on release; may be NULL */
+	bool		released;		/* reusable, though a result may be unread */
 	char	   *conninfo;		/* in TopMemoryContext */
 } Connection;
 
@@ -52,8 +51,8 @@ static Connection connections[MAX_CONNECTIONS];
 static bool exit_registered = false;
 
 /*
- * What makes all members' text read alike, and lets no statement time out or
- * compile. A query whose client has gone ends.
+ * Remote settings: identical text output on all members, no timeouts, no JIT,
+ * and queries end when their client disconnects.
  */
 #define SESSION_OPTIONS \
 	"-c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 -c bytea_output=hex " \
@@ -62,10 +61,12 @@ static bool exit_registered = false;
 	"-c jit=off -c default_transaction_read_only=off -c standard_conforming_strings=on " \
 	"-c quorum.read_consistency=eventual -c client_connection_check_interval=1000"
 
-/* Of a session's connection, which may be kept and never used again. */
+/* For a session's connection, which may be cached and never used again. */
 #define KEPT_OPTIONS SESSION_OPTIONS " -c idle_session_timeout=60000"
 
-/* Of member_start_all(): as in the apply worker, the server's own settings count. */
+/*
+ * For member_start_all(): use the server's settings, as the apply worker does.
+ */
 #define STARTED_OPTIONS \
 	"-c statement_timeout=0 -c default_transaction_isolation=read\\ committed " \
 	"-c default_transaction_read_only=off -c client_min_messages=error -c log_parameter_max_length=0 " \
@@ -88,7 +89,7 @@ append_value(StringInfo to, const char *keyword, const char *value)
 	appendStringInfoString(to, "' ");
 }
 
-/* Does quorum.copy_conninfo say how to log in? */
+/* Does quorum.copy_conninfo supply credentials? */
 static bool
 has_own_credentials(void)
 {
@@ -104,13 +105,15 @@ has_own_credentials(void)
 }
 
 /*
- * Members log in as quorum_member, with a password that only members can know
- * (worker/credentials.c). Not on a Unix socket, which is used where there is no port on
- * loopback addresses: there pg_hba.conf usually wants a role that is named like the
- * operating system's user.
+ * Build the connection string for a member.
  *
- * Where members talk over TLS, rows do so here, too; then SCRAM is bound to the
- * channel. quorum.copy_conninfo comes last, and what it says goes.
+ * Members log in as quorum_member with a password that only members can derive
+ * (worker/credentials.c). The exception is a Unix socket, used when the server
+ * does not listen on loopback: there pg_hba.conf usually requires a role named
+ * after the operating system user.
+ *
+ * If the Raft transport uses TLS, so does this connection, with SCRAM channel
+ * binding. quorum.copy_conninfo is appended last and overrides all of this.
  */
 static char *
 conninfo_with(const NodeSqlAddress *sql, const char *options)
@@ -128,10 +131,7 @@ conninfo_with(const NodeSqlAddress *sql, const char *options)
 		append_value(&text, "user", MEMBER_ROLE);
 		append_value(&text, "password", sql->password);
 
-		/*
-		 * libpq 16: a party that sits on a member's port gets no password in
-		 * clear
-		 */
+		/* With libpq 16, never send a cleartext password to an impostor. */
 		if (PQlibVersion() >= 160000)
 			append_value(&text, "require_auth", "!password,!md5");
 	}
@@ -199,7 +199,7 @@ connection_close(Connection *c)
 	libpqsrv_disconnect(pg);
 }
 
-/* The transaction, a subtransaction or a portal ends. Called for each owner (hooks.c). */
+/* Resource release callback: close the connections of the current owner. */
 void
 member_owner_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level)
 {
@@ -250,7 +250,7 @@ free_place(void)
 			 errmsg("too many connections to other members")));
 }
 
-/* Begin to connect; member_run() does the rest. */
+/* Start connecting; member_run() completes it. */
 static Connection *
 connection_start(const char *conninfo, ResourceOwner owner)
 {
@@ -278,14 +278,14 @@ connection_start(const char *conninfo, ResourceOwner owner)
 	return c;
 }
 
-/* Consume pending results. True: it has not come yet. */
+/* Consume pending results. Returns true if more are outstanding. */
 static bool
 is_still_answering(Connection *c)
 {
 	while (PQtransactionStatus(c->pg) == PQTRANS_ACTIVE)
 	{
 		if (!PQconsumeInput(c->pg))
-			return false;		/* broken, as the next look shows */
+			return false;		/* broken; the next check reports it */
 		if (PQisBusy(c->pg))
 			return true;
 		PQclear(PQgetResult(c->pg));
@@ -293,7 +293,7 @@ is_still_answering(Connection *c)
 	return false;
 }
 
-/* One that was released, if it is still good. */
+/* Find a released connection that is still usable. */
 static Connection *
 connection_reuse(const char *conninfo, ResourceOwner owner)
 {
@@ -351,7 +351,7 @@ member_release(PGconn *conn)
 	c->released = true;
 }
 
-/* Its answer is not waited for: the next user of the connection throws it away. */
+/* Release without waiting for the result; the next user discards it. */
 static void
 release_unread(Connection *c)
 {
@@ -362,7 +362,10 @@ release_unread(Connection *c)
 bool
 member_is_connected(PGconn *conn)
 {
-	/* the first one may read a farewell, the second one the end behind it */
+	/*
+	 * Read twice: first a possible error message, then the EOF that follows
+	 * it.
+	 */
 	return PQconsumeInput(conn) == 1 && PQconsumeInput(conn) == 1 &&
 		PQstatus(conn) == CONNECTION_OK;
 }
@@ -404,7 +407,7 @@ copy_rows(const PGresult *result)
 	return rows;
 }
 
-/* Rows, or what went wrong. The result may be NULL: the connection broke. */
+/* Convert a result to rows or an error. It is NULL if the connection broke. */
 static void
 read_result(PGconn *conn, const PGresult *result, MemberAnswer *answer)
 {
@@ -474,7 +477,7 @@ member_query(PGconn *conn, const char *sql)
 typedef enum TaskStep
 {
 	TASK_CONNECTING,
-	TASK_PROVING,				/* the other side shows that it is a member */
+	TASK_PROVING,				/* the peer is proving its membership */
 	TASK_UPLOADING,
 	TASK_RUNNING,
 	TASK_DONE
@@ -485,14 +488,14 @@ typedef struct Task
 	Connection *c;
 	TaskStep	step;
 	PostgresPollingStatusType polling;	/* CONNECTING */
-	PGresult   *result;			/* the last one so far */
-	const char *password;		/* of that member; NULL: need not prove itself */
+	PGresult   *result;			/* latest result */
+	const char *password;		/* the peer's password; NULL skips the proof */
 	char		nonce[33];
-	const MemberUpload *upload; /* member_start_all(); else NULL */
-	int			part;			/* of the upload; what is sent next */
+	const MemberUpload *upload; /* NULL except in member_start_all() */
+	int			part;			/* next part of the upload to send */
 	Size		offset;
-	bool		unsent;			/* libpq may still have some of it */
-	bool		notified;		/* DONE, but its query continues */
+	bool		unsent;			/* libpq has unflushed output */
+	bool		notified;		/* TASK_DONE, but the query is still running */
 	MemberAnswer *answer;
 } Task;
 
@@ -523,7 +526,10 @@ task_receive_notice(void *arg, const PGresult *notice)
 		((Task *) arg)->notified = true;
 }
 
-/* In pieces: libpq moves all that is unsent after each write, and both sides copy a parameter. */
+/*
+ * Send the next piece of an upload. One large parameter would be slow: libpq
+ * moves all unsent data after each write, and both sides copy parameters.
+ */
 static bool
 task_send_piece(Task *task)
 {
@@ -561,7 +567,10 @@ task_send(Task *task, const char *sql, const MemberUpload *upload)
 		read_result(pg, NULL, task->answer);
 }
 
-/* Only a member can compute this: the password never went over the wire. */
+/*
+ * Challenge the peer. Only a member can answer, because the password is never
+ * sent.
+ */
 static void
 task_challenge(Task *task)
 {
@@ -596,7 +605,7 @@ task_receive(Task *task)
 	PGconn	   *pg = task->c->pg;
 
 	task->unsent = task->unsent && PQflush(pg) == 1;
-	(void) PQconsumeInput(pg);	/* if it broke, there is a result that says so */
+	(void) PQconsumeInput(pg);	/* a failure shows up as an error result */
 	while (!PQisBusy(pg))
 	{
 		PGresult   *next = PQgetResult(pg);
@@ -657,7 +666,7 @@ task_socket_events(const Task *task)
 	return WL_SOCKET_READABLE | (task->unsent ? WL_SOCKET_WRITEABLE : 0);
 }
 
-/* Until one of them can go on, or the time is over, or the latch is set. */
+/* Wait for a socket event, the timeout, or our latch. */
 static void
 tasks_wait(Task *tasks, int ntasks, const char *sql, long timeout_ms)
 {
@@ -688,7 +697,7 @@ tasks_done(const Task *tasks, int ntasks)
 	return true;
 }
 
-/* When to stop before all have answered. */
+/* Condition for stopping before all members have answered. */
 typedef struct Until
 {
 	MemberEnough enough;
@@ -696,7 +705,9 @@ typedef struct Until
 	const MemberAnswer *answers;
 } Until;
 
-/* Connect where that was begun, and run sql (NULL: nothing). until: or NULL. */
+/*
+ * Complete pending connections and run sql on each. sql and until may be NULL.
+ */
 static void
 member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until *until)
 {
@@ -749,7 +760,7 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 	}
 }
 
-/* An open connection, or why there is none. */
+/* Attach a connection to the task, or record why there is none. */
 static void
 task_begin(Task *task, MemberAnswer *answer, const char *conninfo, const char *password,
 		   const char *sql, ResourceOwner owner)

@@ -3,8 +3,8 @@
  * member_conn.h
  *		SQL connections from one member of the cluster to others.
  *
- * For what a process of one member wants to know of, or have done by, another one.
- * For an answer of each of them side by side:
+ * Used to query other members or run commands on
+ * them. For example, to query all of them concurrently:
  *
  *		MemberAnswer *answers = member_query_all(NIL, "SELECT ...", 2000, &n);
  *
@@ -31,7 +31,7 @@
 
 #include "session/node.h"
 
-/* All of a result, as text; NULL for NULL. */
+/* A complete result in text form; SQL nulls are NULL pointers. */
 typedef struct MemberRows
 {
 	int			n;
@@ -50,42 +50,52 @@ typedef struct MemberAnswer
 {
 	uint32		node_id;
 	char		node_name[NODE_NAME_LEN];
-	MemberRows *rows;			/* NULL: an error, or not reached, as follows */
+	MemberRows *rows;			/* NULL on error; see the fields below */
 	int			sqlstate;
 	char	   *message;
 	char	   *detail;			/* or NULL */
 	char	   *hint;			/* or NULL */
-	bool		declined;		/* an upload: its query returned no row */
+	bool		declined;		/* the query after an upload returned no row */
 } MemberAnswer;
 
 /* ---------- one member ---------- */
 
-/* One or more statements; the rows of the last. ERROR with the SQLSTATE of the other side. */
+/*
+ * Run one or more statements and return the rows of the last. A remote error
+ * is rethrown with its SQLSTATE.
+ */
 extern MemberRows *member_query(PGconn *conn, const char *sql);
 
-/* Done with it: kept for the next query of this process, for a minute. */
+/*
+ * Return the connection to this process's cache, which keeps it for a minute.
+ */
 extern void member_release(PGconn *conn);
 extern void member_disconnect(PGconn *conn);
 
 /* ---------- several members ---------- */
 
 /*
- * The same query on these members (names as char *; NIL: all others of the
- * cluster), at the same time. Returns when all have answered, or after
- * timeout_ms. An error on a member is in its answer, and never thrown.
+ * Run a query concurrently on the named members (a List of char *; NIL means
+ * all other members). Returns when all have answered or after timeout_ms.
+ * Remote errors are returned in the answers, never thrown.
  */
 extern MemberAnswer *member_query_all(List *node_names, const char *sql, int timeout_ms,
 									  int *nanswers);
 
-/* The same on connections that only queries of that name use: they may leave state behind. */
+/*
+ * Likewise, on connections reserved for application_name, so that queries may
+ * leave session state behind.
+ */
 extern MemberAnswer *member_query_all_as(const char *application_name, List *node_names,
 										 const char *sql, int timeout_ms, int *nanswers);
 
-/* The same with this member included. */
+/* Likewise, including this member. */
 extern MemberAnswer *member_query_cluster(const char *application_name, List *node_names,
 										  const char *sql, int timeout_ms, int *nanswers);
 
-/* Close the connections of that name, and so end what they have left behind. */
+/*
+ * Close the connections reserved for application_name, ending their sessions.
+ */
 extern void member_disconnect_named(const char *application_name);
 
 typedef struct MemberUpload
@@ -104,12 +114,12 @@ typedef struct MemberUpload
 extern MemberAnswer *member_start_all(const char *application_name, const char *sql,
 									  const MemberUpload *upload, int timeout_ms, int *nanswers);
 
-/* This server itself, for a transaction beside the current one. */
+/* Connect to this server, to run an autonomous transaction. */
 extern PGconn *member_connect_self(void);
 
 /*
- * All members that can be reached, this one included, until the callback is satisfied
- * with the answers so far; those of the others are discarded.
+ * Query all reachable members, including this one, until the callback accepts
+ * the answers received so far. Later answers are discarded.
  */
 typedef bool (*MemberEnough) (const MemberAnswer *answers, int nanswers, void *arg);
 extern MemberAnswer *member_query_until(const char *sql, int timeout_ms,
@@ -121,22 +131,25 @@ extern char *quorum_copy_conninfo;
 
 extern char *member_conninfo(const NodeSqlAddress *sql);
 
-/* The same without the password, which is not for command lines; *password: NULL or it. */
+/*
+ * Likewise, but safe for a command line: any password is returned separately.
+ */
 extern char *member_conninfo_public(const char *conninfo, char **password);
 
 /*
- * ERROR unless connected. password: NodeSqlAddress's, by which the other side proves
- * that it is this member; NULL where another connection has shown that and is open.
- * Closed by member_disconnect(), or _all() after an error.
+ * Connect or raise an error. password (from NodeSqlAddress) is used to verify
+ * the peer's identity; pass NULL if another open connection has already done
+ * so. Close with member_disconnect(), or member_disconnect_all() after an
+ * error.
  */
 extern PGconn *member_connect_to(const char *conninfo, const char *node_name,
 								 const char *password);
 extern void member_disconnect_all(void);
-extern PGresult *member_exec(PGconn *conn, const char *sql);	/* for the caller's use */
-extern bool member_is_connected(PGconn *conn);	/* an idle one: has the other
-												 * side gone away? */
+extern PGresult *member_exec(PGconn *conn, const char *sql);	/* returns the raw
+																 * result */
+extern bool member_is_connected(PGconn *conn);	/* check an idle connection */
 
-/* hooks.c: closes what this owner has. */
+/* For hooks.c: close the connections of the current resource owner. */
 extern void member_owner_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level);
 
 /* Throws the result's error, and clears it. */

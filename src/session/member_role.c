@@ -1,16 +1,16 @@
 /*-------------------------------------------------------------------------
  *
  * member_role.c
- *		Role quorum_member (member_role.h).
+ *		Management of the quorum_member role.
  *
- * A superuser, since members do for each other what no lesser role may: they read
- * all tables, run schema statements as their authors, read the verifiers of
- * passwords. That gives no role a new right: a holder of the cluster's secret can put
- * entries into the log. The password differs with each start of each server, is known
- * to processes of members only, and is stored as a SCRAM verifier.
+ * The role is a superuser, because members read all of each other's tables,
+ * run schema statements as their authors, and read password verifiers. This
+ * grants nothing new: anyone who holds the cluster secret can already append
+ * log entries. The password changes at every server start, is known only to
+ * members, and is stored as a SCRAM verifier.
  *
- * Each member makes its own role; the log has nothing to do with it. A crash between
- * the change of the role and its being noted makes it happen once more.
+ * Each member creates the role locally; it is not replicated. Setting the
+ * password is idempotent, so it is simply repeated after a crash.
  *
  *-------------------------------------------------------------------------
  */

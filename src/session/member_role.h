@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * member_role.h
- *		The role by which members of the cluster log in to each other's servers.
+ *		The role that members use to log in to each other.
  *
  *-------------------------------------------------------------------------
  */
@@ -12,10 +12,12 @@
 
 #define MEMBER_ROLE		"quorum_member"
 
-/* The apply worker, outside a transaction: give the role its password, if that is due. */
+/*
+ * Set the role's password if needed. Apply worker only, outside a transaction.
+ */
 extern void member_role_work(void);
 
-/* What a member answers to a nonce; palloc'ed. */
+/* Compute the palloc'd response to a challenge. */
 extern char *member_proof(const char *password, const char *nonce);
 
 #endif							/* PGQ_MEMBER_ROLE_H */

@@ -30,7 +30,9 @@
 
 NodeReads  *node_reads = NULL;
 
-/* The lease, if this member leads and has one (readindex.h says why this is enough). */
+/*
+ * Try to read under the leader's lease. See readindex.h for why this is safe.
+ */
 static bool
 lease_read(uint64 *index)
 {
@@ -52,10 +54,9 @@ lease_read(uint64 *index)
 /* ---------- sleeping ---------- */
 
 /*
- * Most rounds are over in a fraction of a millisecond. For a moment a session
- * sleeps on a futex that the whole batch shares; being woken that way costs less
- * than half of what a latch does. Then it continues on its latch, where interrupts
- * reach it.
+ * Most rounds take a fraction of a millisecond, so a session first sleeps
+ * briefly on a futex shared by its batch; that wakeup costs less than half as
+ * much as a latch. It then waits on its latch, where interrupts can reach it.
  */
 
 static bool
@@ -64,17 +65,14 @@ is_answered(uint64 ticket)
 	return pg_atomic_read_u64(&node_reads->done_ticket) >= ticket;
 }
 
-/* For a moment; whatever wakes us, the caller looks again. */
+/* Sleep briefly. Spurious wakeups are fine; the caller rechecks. */
 static void
 sleep_on_futex(uint64 ticket)
 {
 #ifdef __linux__
 	struct timespec until;
 
-	/*
-	 * the one clock that a wait under a bit knows, and it takes a point in
-	 * time
-	 */
+	/* FUTEX_WAIT_BITSET takes an absolute time on CLOCK_MONOTONIC. */
 	clock_gettime(CLOCK_MONOTONIC, &until);
 	until.tv_nsec += FUTEX_NS;
 	if (until.tv_nsec >= 1000000000)
@@ -94,7 +92,7 @@ sleep_on_futex(uint64 ticket)
 		begun = pg_atomic_read_u64(&node_reads->begun);
 		if (syscall(SYS_futex, &node_reads->done_count, FUTEX_WAIT_BITSET, count, &until, NULL,
 					read_begun_bit(begun, ticket)) < 0 && errno != EAGAIN)
-			break;				/* its time is over, or a signal came */
+			break;				/* timeout or signal */
 	}
 #endif
 }
@@ -110,7 +108,7 @@ sleep_on_latch(ReadSlot *slot, uint64 ticket, int64 deadline_us)
 	return is_answered(ticket) || node_sleep_until(deadline_us, QUORUM_WAIT_READ_INDEX);
 }
 
-/* The worker has stored what the sessions of these batches wait for. */
+/* Wake the sessions of these batches; the worker has stored their answer. */
 void
 node_reads_wake(uint32 batches)
 {
@@ -188,8 +186,8 @@ node_freshness_is_now(uint64 *index)
 }
 
 /*
- * A hint for the worker, so races between sessions do not matter: the smallest
- * age that was requested recently.
+ * Record the smallest staleness requested recently. This is only a hint for
+ * the worker, so races between sessions are harmless.
  */
 void
 node_want_freshness(int64 staleness_us, int64 now_us)
@@ -198,7 +196,7 @@ node_want_freshness(int64 staleness_us, int64 now_us)
 
 	if (known == 0 || (uint64) staleness_us < known)
 		pg_atomic_write_u64(&node_reads->demand_staleness_us, Max(staleness_us, 1));
-	/* not each time: readers share the cache line */
+	/* Avoid writing the shared cache line on every call. */
 	if (now_us - (int64) pg_atomic_read_u64(&node_reads->demand_us) > 100000)
 		pg_atomic_write_u64(&node_reads->demand_us, now_us);
 }

@@ -1,11 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * readindex.h
- *		Linearizable reads, between sessions (readindex.c) and the Raft worker
- *		(readindex.c).
+ *		Linearizable reads, shared between sessions and
+ *		the Raft worker (worker/readindex.c).
  *
- * A session that wants one draws a ticket and wakes the worker. The worker asks
- * the core for one read index for all tickets that are out (a batch); the answer
+ * A session takes a ticket and wakes the worker. The worker asks
+ * the core for one read index for all outstanding tickets (a batch); the answer
  * is valid for every ticket up to the one that was the newest at the time of the
  * request. So concurrent readers share rounds, and one system call wakes all of a
  * batch.
@@ -48,11 +48,11 @@
  * the commit index and THEN finds that the lease still holds has all that was
  * acknowledged anywhere before: an acknowledgement by another member or to one
  * of our own sessions follows from a message or a verdict of the worker, and the
- * worker stores the commit index before either leaves. An order to take over
- * ends a lease early: the worker stores 0 before the order leaves, so the process that
+ * worker stores the commit index before either leaves. A leadership transfer ends a lease early:
+ * the worker stores 0 before sending it, so the process that
  * sees the lease after reading the commit index has read it before any successor
- * could commit. A worker that is stopped changes nothing: the limit is a time on
- * the monotonic clock, and passes.
+ * could commit. A worker that is stopped changes nothing: the lease still expires
+ * on the monotonic clock.
  *
  *-------------------------------------------------------------------------
  */
@@ -61,7 +61,7 @@
 
 #include "session/shared_state.h"
 
-/* Batches whose sessions sleep apart from each other: one bit of a futex each. */
+/* Number of batches that can be woken separately, one futex bit each. */
 #define READ_BATCH_BITS	5
 #define READ_BATCHES	(1 << READ_BATCH_BITS)
 
@@ -92,12 +92,12 @@ typedef struct ReadSlot
 {
 	pg_atomic_uint64 ticket;
 	pg_atomic_uint32 on_latch;
-	char		pad[PG_CACHE_LINE_SIZE - 12];	/* each reader its own line */
+	char		pad[PG_CACHE_LINE_SIZE - 12];	/* one cache line per reader */
 } ReadSlot;
 
 typedef struct NodeReads
 {
-	/* sessions write this one all the time */
+	/* heavily written by sessions */
 	pg_atomic_uint64 last_ticket;
 	char		pad[PG_CACHE_LINE_SIZE - 8];
 

@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * report.h
- *		The status that a member sends, once a second, to all others: so that
- *		quorum.health is the same on each, and never waits.
+ *		The status report that each member sends to all others once a second.
  *
- * The Raft worker has it filled, sends it with its ping (worker/wire.c: fields are only
- * ever added), and publishes it beside the member's status, under status_lock. From a
- * member of an older version, and before the first ping, all of it is zero.
+ * It lets quorum.health give the same answer on every member without waiting.
+ * The Raft worker sends the report with its ping (worker/wire.c) and publishes
+ * received reports under status_lock. Fields that the sender's version does
+ * not have are zero, as is everything before the first ping.
  *
  *-------------------------------------------------------------------------
  */
@@ -21,23 +21,20 @@ typedef struct NodeReport
 {
 	uint32		server_version; /* server_version_num; 0: the member does not
 								 * report */
-	uint32		sends_clear_text;	/* beyond this machine, and without TLS */
+	uint32		sends_clear_text;	/* non-loopback address without TLS */
 	uint32		clock_fenced;
-	int64		clock_offset_us;	/* the other members' clocks minus its
-									 * own, the median */
-	uint64		disk_free;		/* of the fullest file system that it writes
-								 * to, bytes */
+	int64		clock_offset_us;	/* median of the other clocks minus its
+									 * own */
+	uint64		disk_free;		/* bytes, on its fullest file system */
 	uint64		disk_size;
 	uint64		certificate_expires;	/* seconds since 1970; 0: none in use */
-	uint64		commits;		/* by its own sessions, since its start */
-	uint64		conflicts;		/* of these, refused or aborted in favour of
-								 * others */
-	uint64		copied_bytes;	/* of tables that it gets from another member
-								 * now */
+	uint64		commits;		/* by local sessions since server start */
+	uint64		conflicts;		/* refused, or aborted by an apply conflict */
+	uint64		copied_bytes;	/* progress of a running table sync */
 	uint64		copy_total;
-	char		copy_phase[16]; /* empty: it gets none */
-	char		not_reached[REPORT_TEXT_LEN];	/* names of members */
-	char		detail[REPORT_TEXT_LEN];	/* of its quorum.status */
+	char		copy_phase[16]; /* empty if no table sync is running */
+	char		not_reached[REPORT_TEXT_LEN];	/* members it cannot reach */
+	char		detail[REPORT_TEXT_LEN];	/* quorum.status.detail */
 } NodeReport;
 
 /*

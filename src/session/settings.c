@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * settings.c
- *		Settings of the Raft worker and of what it talks to (doc/reference.md).
+ *		Settings of the Raft worker, log and transport (see doc/reference.md).
  *
  *-------------------------------------------------------------------------
  */
@@ -79,14 +79,17 @@ check_address(char **newval, void **extra, GucSource source)
 static bool
 check_heartbeat(int *newval, void **extra, GucSource source)
 {
-	/* the election timeout is compared where both are known: in the worker */
+	/*
+	 * The worker checks this against the election timeout, when both are
+	 * known.
+	 */
 	return *newval > 0;
 }
 
 void
 node_define_settings(void)
 {
-	/* such a one cannot be made in a server that runs: not preloaded, then */
+	/* PGC_POSTMASTER variables can be defined only during preloading. */
 	GucContext	at_start = process_shared_preload_libraries_in_progress ?
 		PGC_POSTMASTER : PGC_SIGHUP;
 

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * shared_state.h
- *		Shared memory of the node layer, as seen by its own files only.
+ *		Layout of the memory shared by sessions and the Raft worker.
  *
  * Locking is described in node.h. Details of a mailbox slot:
  *
@@ -9,16 +9,16 @@
  *	POSTED    -> FREE       session (withdraw), under mutex
  *	POSTED    -> TAKING     worker, under mutex: payload is being copied
  *	TAKING    -> TAKEN      worker, under mutex: the session may free the payload
- *	TAKEN     -> FREE       session gives up (orphan): the worker still pursues the
- *							proposal, its entry is the applier's
+ *	TAKEN     -> FREE       session gives up (orphan): the worker still handles the
+ *							proposal; the apply worker gets its entry
  *	TAKEN     -> DECIDED    worker, under mutex: owner[index] is the session
  *	TAKEN     -> ANSWERED   worker, under mutex: refused, or a request's answer, or
- *							(apply_worker_commits) committed: owner[index] is the applier
- *	DECIDED   -> FREE       session: committed, or gave its entry to the applier
+ *							committed with apply_worker_commits set
+ *	DECIDED   -> FREE       session: committed, or abandoned its entry
  *	ANSWERED  -> FREE       session
  *
- * The worker recognises its own view of a slot by transaction id: a slot that was freed
- * and posted again has another one.
+ * The worker detects slot reuse by the
+ * transaction id, which changes with every post.
  *
  * The stack (head, NodeSlot.next) is a Treiber stack that is popped whole, so
  * it has no ABA problem; `queued` keeps a slot from being pushed twice.
@@ -84,8 +84,8 @@ typedef enum NodeRequestKind
 	NODE_REQ_TABLESYNC_BEGUN,	/* receiver: a table sync of that entry is
 								 * being loaded */
 	NODE_REQ_TABLESYNC_DONE,	/* receiver: it is in the tables, durably */
-	NODE_REQ_LEASE_RENEW = 20	/* 16 bytes of a lease's id; answer.index:
-								 * what is left, us */
+	NODE_REQ_LEASE_RENEW = 20	/* payload: lease id; answer.index:
+								 * microseconds left */
 } NodeRequestKind;
 
 typedef struct NodeSlot
@@ -99,22 +99,20 @@ typedef struct NodeSlot
 								 * (node_sleep_until) */
 	bool		apply_worker_commits;	/* node_submit(): the session does not
 										 * commit it */
-	bool		parked;			/* Raft worker: a leader has it, and lets it
-								 * wait */
+	bool		parked;			/* queued on the leader; set by the Raft
+								 * worker */
 	int64		posted_us;		/* node_monotonic_us() */
 	RaftXactId	xact_id;
 	uint64		open_counter;	/* id of the session's open transaction; 0
 								 * none. Session, under mutex */
-	char		open_role[NAMEDATALEN]; /* and whose it is */
+	char		open_role[NAMEDATALEN]; /* role that owns that transaction */
 	Size		len;
-	Oid			role;			/* that has logged in, for its quota */
+	Oid			role;			/* login role, for the quota */
 	dsa_pointer large;			/* InvalidDsaPointer: payload is in small[] */
 	NodeAnswer	answer;
-	int			sqlstate;		/* requests: 0 fine, else error */
-	uint64		wait_index;		/* waits for this to be applied; 0 no.
-								 * wait_lock */
-	uint32		wait_prev;		/* procnos of the list, or NODE_STACK_END.
-								 * wait_lock */
+	int			sqlstate;		/* for requests: 0 on success */
+	uint64		wait_index;		/* index awaited, or 0; under wait_lock */
+	uint32		wait_prev;		/* list links (procnos); under wait_lock */
 	uint32		wait_next;
 	char		small[NODE_INLINE_SIZE];
 } NodeSlot;
@@ -122,8 +120,7 @@ typedef struct NodeSlot
 typedef enum NodeMembership
 {
 	NODE_NONE = 0,				/* no cluster here yet */
-	NODE_STARTING,				/* there is a log; the worker has not opened
-								 * it yet */
+	NODE_STARTING,				/* log exists but is not open yet */
 	NODE_MEMBER,
 	NODE_REMOVED,
 	NODE_FENCED
@@ -142,11 +139,10 @@ typedef struct NodeMemberStatus
 	uint64		match_index;
 	bool		has_applied;
 	uint64		applied_index;
-	uint64		stopped_index;	/* its apply worker has stopped at this entry;
-								 * 0: no */
+	uint64		stopped_index;	/* entry it cannot apply, or 0 */
 	char		stopped_reason[NODE_REASON_LEN];
 	TimestampTz last_contact;	/* 0: never */
-	uint64		lag_bytes;		/* of the log, committed and not applied there */
+	uint64		lag_bytes;		/* bytes committed but not applied there */
 	int64		lag_us;			/* since when */
 	NodeReport	report;
 	NodeSqlAddress sql;			/* port 0: not known */
@@ -178,8 +174,7 @@ typedef struct NodeShared
 	pg_atomic_uint32 membership;	/* NodeMembership */
 	pg_atomic_uint32 id;
 	pg_atomic_uint32 is_leader;
-	pg_atomic_uint32 incarnation;	/* 0 until the worker has counted this
-									 * start */
+	pg_atomic_uint32 incarnation;	/* 0 until the worker has incremented it */
 	pg_atomic_uint64 xact_id_counter;
 
 	/* progress */
@@ -201,8 +196,8 @@ typedef struct NodeShared
 
 	/* sessions waiting for entries to be applied (wait.c) */
 	LWLock	   *wait_lock;
-	pg_atomic_uint64 wait_least;	/* no waiter below this; UINT64_MAX none
-									 * at all */
+	pg_atomic_uint64 wait_least;	/* lowest awaited index; UINT64_MAX if
+									 * none */
 	uint32		wait_head;
 
 	/*
@@ -212,16 +207,15 @@ typedef struct NodeShared
 	pg_atomic_uint64 applied_wanted;
 
 	/* the core's view, for quorum.status: Raft worker writes */
-	pg_atomic_uint64 max_loop_us;	/* of the worker's loop; a restarted one
-									 * continues with it */
+	pg_atomic_uint64 max_loop_us;	/* survives a restart of the worker */
 	pg_atomic_uint64 raft_term;
 	pg_atomic_uint64 raft_commit;	/* may be ahead of commit_index */
 	pg_atomic_uint64 raft_last;
 	pg_atomic_uint32 client_seen;	/* set by sessions, cleared by the Raft
 									 * worker (pacing.c) */
 	pg_atomic_uint64 gathered;	/* proposals since the last round; likewise */
-	pg_atomic_uint64 gather_index;	/* Raft worker: the last entry while it
-									 * gathers, else 0 */
+	pg_atomic_uint64 gather_index;	/* last entry while gathering a batch,
+									 * else 0 */
 	pg_atomic_uint32 has_quorum;
 	pg_atomic_uint64 quorum_lost_us;	/* monotonic; 0: never had one */
 	pg_atomic_uint32 peers_stopped; /* other members that have stopped
@@ -244,11 +238,13 @@ typedef struct NodeShared
 	uint32		tablesync_conf_len;
 	char		tablesync_conf[RLOG_MAX_CONF];
 	/* the transaction status log (xact_status_wait.c) */
-	pg_atomic_uint64 log_first; /* Raft worker writes: the log begins there */
+	pg_atomic_uint64 log_first; /* first index of the log; set by the Raft
+								 * worker */
 	pg_atomic_uint64 archived_index;	/* maintenance worker writes:
 										 * transaction ids up to here are
 										 * archived */
-	pg_atomic_uint64 archive_wanted;	/* any process that waits for more */
+	pg_atomic_uint64 archive_wanted;	/* raised by processes waiting for
+										 * archival */
 	pg_atomic_uint32 maintenance_proc;
 
 	/* workers' latches by procno + 1; 0 not running */
@@ -256,8 +252,7 @@ typedef struct NodeShared
 	pg_atomic_uint32 apply_proc;
 	pg_atomic_uint32 apply_pid;
 	pg_atomic_uint32 apply_ready;
-	pg_atomic_uint64 stopped_index; /* apply worker: it cannot apply this
-									 * entry; 0 */
+	pg_atomic_uint64 stopped_index; /* entry that cannot be applied, or 0 */
 	pg_atomic_uint64 apply_busy_index;
 	pg_atomic_uint64 apply_busy_since_us;	/* monotonic */
 
@@ -265,9 +260,10 @@ typedef struct NodeShared
 	pg_atomic_uint64 payload_bytes; /* of large payloads in DSA, in all slots */
 
 	/*
-	 * How members log in here (sql_role.c). The key is drawn when the server
-	 * starts. Raft worker: the password, under status_lock, then wanted,
-	 * which counts its changes. Apply worker: set, what the role has.
+	 * Password of the quorum_member role (sql_role.c). sql_key is generated
+	 * at server start. The Raft worker stores the password under status_lock
+	 * and then increments the "wanted" version; the apply worker stores the
+	 * "set" version after altering the role.
 	 */
 	uint8		sql_key[NODE_SQL_KEY_LEN];
 	char		sql_password[NODE_SQL_PASSWORD_LEN];
@@ -298,12 +294,11 @@ extern bool node_is_loopback(const char *host);
 extern void node_sql_role_want(const char *password);
 extern bool node_sql_role_ready(void);
 
-/* tablesync_state.c: the mark that says that this server's tables wait for a table sync */
+/* tablesync_state.c: the marker file of a pending table sync */
 typedef enum TablesyncPhase
 {
-	TABLESYNC_WANTED = 1,		/* one of point.index or above */
-	TABLESYNC_LOADED			/* point is in the tables, if their progress
-								 * says so */
+	TABLESYNC_WANTED = 1,		/* needs a sync at point.index or later */
+	TABLESYNC_LOADED			/* synced to point, if origin progress agrees */
 } TablesyncPhase;
 
 extern bool node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point, char *error);
@@ -316,13 +311,13 @@ extern dsa_area *node_dsa(void);
 /* mailbox.c */
 extern bool node_sleep_until(int64 deadline_us, QuorumWait why);
 
-/* wait.c: applied_index has risen to this */
+/* wait.c: call after advancing applied_index */
 extern void node_wake_waiters(uint64 applied);
 
 /*
- * mailbox.c. The parts that a wait is made of: post (throws only before it is
- * posted), take the post back if the worker has not taken it, is there an answer.
- * node_commit_order_abandon() leaves the slot in whatever state.
+ * mailbox.c: building blocks of a request. node_post() can throw only before
+ * posting; node_withdraw_post() succeeds only if the worker has not taken the
+ * post. node_commit_order_abandon() releases the slot from any state.
  */
 extern void node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int nparts,
 					  Size len, bool apply_worker_commits);
@@ -333,27 +328,26 @@ extern NodeVerdict node_request(NodeRequestKind kind, const void *data, Size len
 								int timeout_ms, NodeAnswer *answer, int *sqlstate);
 
 /*
- * The same where nothing may be thrown and interrupts are held. Ends at
- * deadline_us (0: none) with NODE_UNAVAILABLE or NODE_UNKNOWN, and as soon as a
- * cancel or terminate is pending, with *interrupted.
+ * Like node_request(), for callers that hold interrupts and must not throw.
+ * Returns NODE_UNAVAILABLE or NODE_UNKNOWN at deadline_us (0 for none), or as
+ * soon as a cancel or termination is pending, which also sets *interrupted.
  */
 extern NodeVerdict node_request_held(NodeRequestKind kind, const void *data, Size len,
 									 int64 deadline_us, bool *interrupted,
 									 NodeAnswer *answer);
 
-/* What NODE_REQ_XACT_STATUS carries. */
+/* Payload of NODE_REQ_XACT_STATUS. */
 typedef struct NodeXactStatusRequest
 {
 	RaftXactId	xact_id;
-	uint64		absent_upto;	/* the status log says: in none of the entries
-								 * up to here */
+	uint64		absent_upto;	/* not in the status log up to this index */
 	bool		looked;			/* the local status log was searched */
 	bool		decide;			/* abort it, if its session has not proposed
 								 * it yet */
-	bool		may_abort;		/* if its origin does not answer, too */
+	bool		may_abort;		/* also abort it if its origin is unreachable */
 } NodeXactStatusRequest;
 
-/* What NODE_REQ_APPLIED carries. */
+/* Payload of NODE_REQ_APPLIED. */
 typedef struct NodeAppliedRequest
 {
 	uint64		index;

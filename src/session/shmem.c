@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * shmem.c
- *		The node layer's shared memory: creation, lock-free accessors, the
- *		shared area for payloads that do not fit a mailbox slot.
+ *		Shared memory of sessions and the Raft worker: initialization, lock-
+ *		free accessors, and the DSA for payloads too large for a mailbox slot.
  *
  *-------------------------------------------------------------------------
  */
@@ -28,7 +28,7 @@
 #include "lib/background_job.h"
 #include "session/readindex.h"
 
-/* So many election timeouts without a quorum are no election any more. */
+/* After this many election timeouts, loss of quorum is not just an election. */
 #define NO_QUORUM_TIMEOUTS	4
 
 #define FUTEX_MS	50
@@ -188,7 +188,7 @@ node_register_workers(void)
 {
 	BackgroundWorker worker;
 
-	/* no database, but connected: that is what shows it in pg_stat_activity */
+	/* It connects to no database, only so that pg_stat_activity shows it. */
 	jobworker_describe(&worker, "pg_quorum raft worker", "node_raft_main", 1);
 	RegisterBackgroundWorker(&worker);
 	jobworker_describe(&worker, "pg_quorum apply worker", "replication_apply_main", 1);
@@ -226,7 +226,7 @@ node_require_loaded(void)
 				 errhint("Add pg_quorum to shared_preload_libraries and restart the server.")));
 }
 
-/* Right after a start the log is being opened: wait for that. */
+/* Wait for the Raft worker to open the log after server start. */
 static void
 wait_until_started(void)
 {
@@ -338,7 +338,7 @@ node_takes_writes(void)
 	if (node_stopped_index() != 0)
 		return false;
 
-	/* an election takes a moment, and COMMIT waits for it */
+	/* Elections are short, and COMMIT waits them out. */
 	return pg_atomic_read_u32(&node_shared->has_quorum) != 0 ||
 		node_monotonic_us() - (int64) pg_atomic_read_u64(&node_shared->quorum_lost_us) <
 		NO_QUORUM_TIMEOUTS * (int64) quorum_election_timeout_ms * 1000;
@@ -491,7 +491,7 @@ node_snapshot_index(void)
 		xid = pg_atomic_read_u32(&node_shared->committing_xid);
 		if (!TransactionIdIsValid(xid) || TransactionIdIsInProgress(xid))
 		{
-			/* the pair may have changed while we looked: once more */
+			/* Retry if the pair changed while we read it. */
 			pg_read_barrier();
 			if (pg_atomic_read_u64(&node_shared->committing_index) == committing &&
 				pg_atomic_read_u32(&node_shared->committing_xid) == xid &&
@@ -499,7 +499,7 @@ node_snapshot_index(void)
 				return applied;
 			continue;
 		}
-		/* visible, about to be counted (or being undone): a few instructions */
+		/* Visible but not yet counted; this lasts only a few instructions. */
 		if (spins < 100)
 			pg_spin_delay();
 		else
@@ -520,8 +520,8 @@ node_next_xact_id(void)
 }
 
 /*
- * The id of this session's transaction is known from now on, or (0) its transaction
- * is over: until then the answer about it is "in progress" (worker/xact_status.c).
+ * Publish the id of this session's open transaction, or 0 when it ends. While
+ * published, its status is "in progress" (worker/xact_status.c).
  */
 void
 node_set_open(uint64 counter, const char *role)
@@ -546,7 +546,9 @@ node_xact_id_out(RaftXactId xact_id)
 					code[0] ? "-" : "", code);
 }
 
-/* *code points into the text, and is empty without one. */
+/*
+ * Parse a transaction id. *code points into the text, and is empty if absent.
+ */
 bool
 node_xact_id_in(const char *text, RaftXactId *xact_id, const char **code)
 {

@@ -1,11 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * sql_role.c
- *		The password by which other members log in here, on its way from the Raft
- *		worker, which has the secret that it comes from (worker/credentials.c), to the
- *		apply worker, which can change a role (session/member_role.c).
+ *		Passing the quorum_member password between processes.
  *
- * In shared memory only. A start of the server makes another one.
+ * The Raft worker derives the password from the cluster secret
+ * (worker/credentials.c), but has no database connection; the apply worker
+ * alters the role (member_role.c). The password exists only in shared memory,
+ * and changes at every server start.
  *
  *-------------------------------------------------------------------------
  */
@@ -15,7 +16,7 @@
 
 #include "session/shared_state.h"
 
-/* The Raft worker: the secret was read. */
+/* Called by the Raft worker after reading the secret. */
 void
 node_sql_role_want(const char *password)
 {
@@ -46,8 +47,8 @@ node_sql_own_password(char password[NODE_SQL_PASSWORD_LEN])
 }
 
 /*
- * The apply worker. The number is read first: should the password change in between,
- * the role gets the new one, counts as having the old one, and gets it once more.
+ * Called by the apply worker. We read the version before the password, so a
+ * concurrent change at worst causes the new password to be set twice.
  */
 bool
 node_sql_role_due(char password[NODE_SQL_PASSWORD_LEN], uint32 *version)

@@ -20,17 +20,16 @@ typedef enum StatCounter
 	STAT_COMMITS,				/* committed here by their own session */
 	STAT_PROPOSED_BYTES,		/* payload of all proposals */
 	STAT_REFUSED,				/* certification conflicts */
-	STAT_REFUSED_TOO_OLD,		/* of these: snapshot index older than the map
-								 * covers */
+	STAT_REFUSED_TOO_OLD,		/* subset: snapshot index too old */
 	STAT_UNKNOWN,				/* 40003 */
 	STAT_UNAVAILABLE,			/* 55000, certainly not appended */
-	STAT_WITHDRAWN,				/* cancelled before it was taken */
-	STAT_ABORTED_BY_APPLY,		/* aborted in favour of an earlier entry */
+	STAT_WITHDRAWN,				/* canceled before it was taken */
+	STAT_ABORTED_BY_APPLY,		/* aborted by an apply conflict */
 	STAT_VERDICT_WAIT_US,		/* time between proposal and verdict */
 	STAT_ORDER_WAITS,			/* commits that had to wait for earlier
 								 * entries */
 	STAT_ORDER_WAIT_US,
-	STAT_DEFECTS,				/* decided here, but aborted */
+	STAT_DEFECTS,				/* committed in the log but aborted locally */
 
 	/* apply worker */
 	STAT_APPLIED_ENTRIES,

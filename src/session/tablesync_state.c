@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_state.c
- *		Table syncs, the side of sessions and of the apply worker; and the mark on
- *		disk that says that this server's tables wait for one.
+ *		Table sync requests to the Raft worker, and
+ *		the marker file that records a pending table sync.
  *
  * The mark
  *		pg_quorum/tablesync		written by rename and fsync, so it is whole or not there:
@@ -15,7 +15,7 @@
  *			32		4		length of the configuration
  *			36		4		CRC-32C of all that comes before it and of the rest
  *			40				configuration (raft_conf_encode)
- *		Integers are in this machine's byte order: the file never travels.
+ *		Integers are in this machine's byte order: the file is local.
  *
  * Who writes it, and what a crash leaves
  *		Raft worker		WANTED, before a joining server's log is made: from then on
@@ -23,7 +23,7 @@
  *		apply worker	LOADED, before the transaction that ends the loading commits.
  *						The replication origin's progress, part of that commit, says
  *						after a crash whether it did.
- *		Raft worker		removes it, once the log begins where the tables stand.
+ *		Raft worker		removes it, once the log begins at the tables' index.
  * While it is there nothing is applied from the log.
  *
  *-------------------------------------------------------------------------
@@ -50,12 +50,12 @@ typedef struct TablesyncFile
 	uint64		index;
 	uint64		term;
 	uint64		conf_index;
-	char		conf[RLOG_MAX_CONF];	/* written up to its length */
+	char		conf[RLOG_MAX_CONF];	/* only the used part is written */
 } TablesyncFile;
 
 /* ---------- the mark: nothing here throws ---------- */
 
-/* Durable when it returns true; else error (NODE_DETAIL_LEN) says why not. */
+/* Durable on success. On failure, fills error (NODE_DETAIL_LEN bytes). */
 bool
 node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point, char *error)
 {
@@ -83,8 +83,8 @@ node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point,
 }
 
 /*
- * False: there is none (error is empty), or it cannot be read. point->conf is
- * malloc'ed, or NULL.
+ * Returns false if the file is missing (error is empty) or unreadable.
+ * point->conf is malloc'd, or NULL.
  */
 bool
 node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point, char *error)
@@ -138,21 +138,21 @@ node_tablesync_is_marked(void)
 
 /* ---------- the required index and the sources ---------- */
 
-/* May the tables that are here, if any, be kept instead of copied? Only where a server joins. */
+/* May existing tables be kept instead of copied? Only when joining. */
 bool
 node_tablesync_may_adopt(void)
 {
 	return pg_atomic_read_u32(&node_shared->tablesync_wanted) == 2;
 }
 
-/* What was published of a former log does not count any more. Nothing is published now. */
+/* Forget what was published from the previous log. */
 void
 node_tablesync_adopted(void)
 {
 	pg_atomic_write_u64(&node_shared->commit_index, pg_atomic_read_u64(&node_shared->applied_index));
 }
 
-/* Followers before the leader, which is busier; among them the furthest. */
+/* Prefer followers, since the leader is busier; then the most advanced. */
 static int
 compare_sources(const void *a, const void *b)
 {

@@ -1,9 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * views.c
- *		quorum.status and quorum.members: what the Raft worker last published.
- *		They never wait for anything but the status lock, which is held for a
- *		copy only.
+ *		quorum.status and quorum.members.
+ *
+ * These show what the Raft worker last published. They must work when the
+ * cluster does not, so they wait for nothing but the status lock, which is
+ * held only while copying.
  *
  *-------------------------------------------------------------------------
  */
@@ -58,7 +60,7 @@ quorum_status(PG_FUNCTION_ARGS)
 		elog(ERROR, "return type must be a row type");
 	status = copy_status(apply_detail);
 	membership = pg_atomic_read_u32(&node_shared->membership);
-	/* what is applied is committed, even if a start has not learned that yet */
+	/* Applied implies committed, even before we learn the commit index. */
 	applied = node_applied_index();
 	commit = Max(pg_atomic_read_u64(&node_shared->raft_commit), applied);
 	last = Max(pg_atomic_read_u64(&node_shared->raft_last), commit);
@@ -164,7 +166,9 @@ quorum_members(PG_FUNCTION_ARGS)
 	return (Datum) 0;
 }
 
-/* Whose large write sets are on their way, a row each. Without locks, as for the quota (mailbox.c). */
+/*
+ * One row per large in-flight write set. Reads without locks, like mailbox.c.
+ */
 Datum
 quorum_write_sets(PG_FUNCTION_ARGS)
 {

@@ -1,15 +1,16 @@
 /*-------------------------------------------------------------------------
  *
  * wait.c
- *		Sessions that wait for an entry to be applied here.
+ *		Waiting for an entry to be applied locally.
  *
- * A list of slots under wait_lock, and in wait_least a bound that is read
- * without it: no waiter wants less. So the process that raises applied_index reads just
- * one word if there are no waiters. A waiter writes wait_least before it looks at
- * applied_index for the last time, the other side the other way round, with a
- * barrier in between: one of the two sees the other.
+ * Waiters are in a list protected by wait_lock. wait_least is a lower bound on
+ * the awaited indexes that can be read without the lock, so advancing
+ * applied_index costs one read when there are no waiters. A waiter stores
+ * wait_least and then reads applied_index; the committer does the reverse.
+ * With a memory barrier in between, at least one sees the other's store, so no
+ * wakeup is lost.
  *
- * The waiter takes itself out of the list, on errors and at exit too.
+ * Each waiter unlinks itself, including on error and at process exit.
  *
  *-------------------------------------------------------------------------
  */
@@ -105,7 +106,7 @@ node_wait_applied(uint64 index, int64 deadline_us)
 		exit_registered = true;
 	}
 	wait_enter(index);
-	/* the Raft worker may have put off this wake-up (worker/pacing.c) */
+	/* The Raft worker may have deferred this wakeup (worker/pacing.c). */
 	if (node_commit_index() > node_applied_index() &&
 		pg_atomic_read_u32(&node_shared->owner[(node_applied_index() + 1) % NODE_COMMIT_ORDER_RING]) == 0)
 		node_wake_proc(pg_atomic_read_u32(&node_shared->apply_proc));

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * wait_events.h
- *		What sessions wait for, by name: in pg_stat_activity from PostgreSQL 17 on, and
- *		in quorum.waits everywhere.
+ *		Named wait events, shown in quorum.waits and, from PostgreSQL 17 on,
+ *		in pg_stat_activity.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * tables.c
- *		Which relations are replicated (tables.h): trigger, number, OID.
+ *		Mapping between replicated relations and their cluster-wide numbers.
  *
- * Two caches, both private to the process: number -> OID and the OIDs of our
- * own catalog objects. They are dropped when quorum.replicated_table is
- * invalidated, which table_commands.c does by hand after each change of its rows,
- * since a change of rows alone sends no relcache message.
+ * Each process caches the number-to-OID map and the OIDs of our own catalog
+ * objects. Both caches are reset by a relcache invalidation of
+ * quorum.replicated_table. Changing its rows does not send one, so
+ * table_commands.c does so explicitly.
  *
  *-------------------------------------------------------------------------
  */
@@ -119,7 +119,7 @@ is_capture_function(Oid function)
 	return ours;
 }
 
-/* The number is known here, and as that of this table or of a root above it. */
+/* Is the number registered for this table or for its partition root? */
 static bool
 is_registered(uint32 table_id, Relation rel)
 {
@@ -211,7 +211,10 @@ tables_id_of_oid(Oid relid)
 	return id;
 }
 
-/* Could this index tell rows apart? Checked at once, all of its columns plain and NOT NULL. */
+/*
+ * Can this index identify rows? It must be immediate, on plain NOT NULL
+ * columns.
+ */
 static bool
 identifies_rows(Relation rel, Relation index)
 {
@@ -242,11 +245,14 @@ comes_first(Relation index, Relation other)
 }
 
 /*
- * All members must choose alike at each entry of the log, or two of them would
- * change one row under different keys. Constraints come and go with entries, so one
- * of them is chosen by what it says. A mere index can be there on one member and not
- * yet on another (CONCURRENTLY): it counts if it is the only one. A member that does
- * not have it, or has a second one, takes the table's key, which conflicts with all.
+ * Choose a unique index as the row identity.
+ *
+ * All members must make the same choice at each log index, or they would use
+ * different keys for the same row. Constraints are created and dropped by log
+ * entries, so we can choose among them by their definitions. A plain index
+ * built CONCURRENTLY may exist on only some members, so it is used only if it
+ * is the sole candidate. A member that lacks it, or has a second one, falls
+ * back to the table's key, which conflicts with all writers.
  */
 static Oid
 unique_identity(Relation rel)
@@ -318,7 +324,7 @@ load_numbers(void)
 	fresh = hash_create("pg_quorum table numbers", 64, &ctl,
 						HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 
-	/* opening first takes invalidations in: what is read then is current */
+	/* Opening the table processes invalidations, so we read current data. */
 	catalog = table_open(catalog_oid, AccessShareLock);
 	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))

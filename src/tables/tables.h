@@ -3,12 +3,12 @@
  * tables.h
  *		Which relations are replicated, and under which cluster-wide number.
  *
- * A table is replicated where it carries our capture trigger and
- * quorum.replicated_table knows it under the number that is the trigger's
- * argument: so the relation's own trigger descriptor shows it, transactionally. A
- * trigger without that comes from a dump (pg_dump knows triggers, but not our
- * catalog): it does nothing, and the table is an ordinary one. The other way, a
- * number to this member's relation, goes through quorum.replicated_table alone.
+ * A table is replicated if it has our capture trigger and
+ * quorum.replicated_table lists it under the number in the trigger's argument.
+ * The relation's trigger descriptor thus answers the question transactionally.
+ * A trigger without a catalog row comes from a restored dump, since pg_dump
+ * includes triggers but not our catalog; it does nothing, and the table is an
+ * ordinary one. The reverse lookup uses only quorum.replicated_table.
  *
  *-------------------------------------------------------------------------
  */
@@ -23,10 +23,10 @@
 #define CAPTURE_TRUNCATE_TRIGGER "!pg_quorum_truncate"
 
 /*
- * The extension's own replicated tables: there from CREATE EXTENSION on, on
- * every member, under numbers from this one on, which quorum.add_table never
- * reaches (tables.c lists them). Their triggers are made by the extension's
- * script (quorum._replicate_own_table).
+ * First number of the extension's own replicated tables, which tables.c lists.
+ * They exist on every member from CREATE EXTENSION on, and the extension
+ * script creates their triggers (quorum._replicate_own_table).
+ * quorum.add_table never assigns numbers this high.
  */
 #define TABLES_FIRST_OWN_ID		4000000001U
 #define TABLES_STAGED_ROWS_ID	(TABLES_FIRST_OWN_ID + 4)
@@ -46,8 +46,8 @@ extern bool tables_is_asynchronous_oid(Oid relid);
 extern bool tables_has_triggers(Relation rel);
 
 /*
- * The number by OID, without a lock on the relation being needed, and 0 for the
- * extension's own tables: what may be done to them follows other rules.
+ * Like tables_id_of(), but needs no lock on the relation. Returns 0 for the
+ * extension's own tables, which follow different rules.
  */
 extern uint32 tables_id_of_oid(Oid relid);
 

@@ -76,7 +76,7 @@ orders_skip(const RlogRecord *entry, uint64 index)
 {
 	WsRecord   *record = record_buffer();
 	WsReader	rd;
-	char text[	128];
+	char		buf[128];
 	unsigned long long which;
 	unsigned int node;
 
@@ -84,8 +84,8 @@ orders_skip(const RlogRecord *entry, uint64 index)
 		!ws_read_open(&rd, entry->data, entry->len) || rd.kind != WS_KIND_TRANSACTION ||
 		!ws_read_record(&rd, record) || record->type != 'X' || record->role.len != 0)
 		return false;
-	strlcpy(text, record->statement.data, Min(sizeof(text), record->statement.len + 1));
-	return sscanf(text, "SELECT quorum._skip_entry(%llu, %u,", &which, &node) == 2 &&
+	strlcpy(buf, record->statement.data, Min(sizeof(buf), record->statement.len + 1));
+	return sscanf(buf, "SELECT quorum._skip_entry(%llu, %u,", &which, &node) == 2 &&
 		which == index && (node == 0 || node == node_id());
 }
 

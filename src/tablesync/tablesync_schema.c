@@ -129,18 +129,18 @@ dump_command(const char *conninfo, const char *section, const char *snapshot, Li
 static char *
 first_error_line(void)
 {
-	char text[	NODE_DETAIL_LEN * 2];
+	char		buf[NODE_DETAIL_LEN * 2];
 	int			fd = open(DUMP_ERROR_FILE, O_RDONLY);
-	ssize_t		len = fd >= 0 ? read(fd, text, sizeof(text) - 1) : 0;
+	ssize_t		len = fd >= 0 ? read(fd, buf, sizeof(buf) - 1) : 0;
 
 	if (fd >= 0)
 		close(fd);
-	text[		Max(len, 0)] = '\0';
+	buf[Max(len, 0)] = '\0';
 
-	while (len > 0 && text[len - 1] == '\n')
-		text[	  --len] = '\0';
+	while (len > 0 && buf[len - 1] == '\n')
+		buf[--len] = '\0';
 
-	return pstrdup(text);
+	return pstrdup(buf);
 }
 
 static char *

@@ -360,16 +360,16 @@ static bool
 is_members_address(const Transport *tp, const struct sockaddr_storage *addr)
 {
 	char		ip[TP_ADDRESS_LEN];
-	char text[	TP_ADDRESS_LEN];
+	char		buf[TP_ADDRESS_LEN];
 
 	tp_address_format(addr, ip);
 	*strrchr(ip, ':') = '\0';
 	for (const Peer *peer = tp->peers; peer != NULL; peer = peer->next)
 		for (int i = 0; i < peer->addresses.n; i++)
 		{
-			tp_address_format(&peer->addresses.addr[i], text);
-			*strrchr(text, ':') = '\0';
-			if (strcmp(ip, text) == 0)
+			tp_address_format(&peer->addresses.addr[i], buf);
+			*strrchr(buf, ':') = '\0';
+			if (strcmp(ip, buf) == 0)
 				return true;
 		}
 	return false;

@@ -88,16 +88,16 @@ static void
 listen_on(Transport *tp, const Addresses *addresses, TpListenDone done)
 {
 	const struct sockaddr_storage *addr = &addresses->addr[0];
-	char text[	TP_ADDRESS_LEN];
+	char		buf[TP_ADDRESS_LEN];
 	char		error[TP_TEXT_LEN + TP_ADDRESS_LEN];
 	int			status;
 
 	TP_ASSERT(addresses->n > 0);
-	tp_address_format(addr, text);
+	tp_address_format(addr, buf);
 	if (!tp_is_guarded(tp) && !tp_address_is_loopback(addr))
 	{
 		snprintf(error, sizeof(error),
-				 "will not listen on %.64s: %s", text, tp_refusal_text(TP_REFUSED_LOOPBACK));
+				 "will not listen on %.64s: %s", buf, tp_refusal_text(TP_REFUSED_LOOPBACK));
 		done(tp->user, TP_LISTEN_INSECURE, error);
 		return;
 	}
@@ -108,7 +108,7 @@ listen_on(Transport *tp, const Addresses *addresses, TpListenDone done)
 		done(tp->user, TP_LISTEN_OK, "");
 		return;
 	}
-	snprintf(error, sizeof(error), "could not listen on %.64s: %s%s", text,
+	snprintf(error, sizeof(error), "could not listen on %.64s: %s%s", buf,
 			 uv_strerror(status),
 			 status == UV_EADDRINUSE ? " (is another server using this quorum.address?)" : "");
 	done(tp->user, status == UV_EADDRINUSE ? TP_LISTEN_IN_USE : TP_LISTEN_SYSTEM, error);
@@ -119,7 +119,7 @@ listen_resolved(void *arg, const char *error, const Addresses *addresses)
 {
 	Transport  *tp = arg;
 	TpListenDone done = tp->listen_done;
-	char text[	TP_TEXT_LEN];
+	char		buf[TP_TEXT_LEN];
 
 	tp->listen_resolve = NULL;
 	tp->listen_done = NULL;
@@ -128,8 +128,8 @@ listen_resolved(void *arg, const char *error, const Addresses *addresses)
 		listen_on(tp, addresses, done);
 		return;
 	}
-	snprintf(text, sizeof(text), "could not look up the address to listen on: %s", error);
-	done(tp->user, TP_LISTEN_RESOLVE, text);
+	snprintf(buf, sizeof(buf), "could not look up the address to listen on: %s", error);
+	done(tp->user, TP_LISTEN_RESOLVE, buf);
 }
 
 void
@@ -137,7 +137,7 @@ tp_listen(Transport *tp, const char *address, TpListenDone done)
 {
 	Addresses	addresses;
 	char		host[TP_ADDRESS_LEN];
-	char text[	TP_TEXT_LEN];
+	char		buf[TP_TEXT_LEN];
 	const char *error;
 	int			port;
 
@@ -145,9 +145,9 @@ tp_listen(Transport *tp, const char *address, TpListenDone done)
 	tp_unlisten(tp);
 	if (!tp_address_parse(address, host, &port))
 	{
-		snprintf(text, sizeof(text), "\"%.150s\" is not an address of the form host:port",
+		snprintf(buf, sizeof(buf), "\"%.150s\" is not an address of the form host:port",
 				 address);
-		done(tp->user, TP_LISTEN_BAD_ADDRESS, text);
+		done(tp->user, TP_LISTEN_BAD_ADDRESS, buf);
 		return;
 	}
 	if (!tp_in_cluster(tp))
@@ -166,8 +166,8 @@ tp_listen(Transport *tp, const char *address, TpListenDone done)
 	if (tp->listen_resolve == NULL)
 	{
 		tp->listen_done = NULL;
-		snprintf(text, sizeof(text), "could not look up \"%.150s\": %s", host, error);
-		done(tp->user, TP_LISTEN_RESOLVE, text);
+		snprintf(buf, sizeof(buf), "could not look up \"%.150s\": %s", host, error);
+		done(tp->user, TP_LISTEN_RESOLVE, buf);
 	}
 }
 

@@ -70,8 +70,8 @@ void
 tp_log(Transport *tp, TpLogLevel level, const char *format,...)
 {
 	LogLimit   *limit = &tp->log_limit;
-	char text[	TP_ADDRESS_LEN + 4 * TP_TEXT_LEN];
-	char		line[sizeof(text) + 64];
+	char		buf[TP_ADDRESS_LEN + 4 * TP_TEXT_LEN];
+	char		line[sizeof(buf) + 64];
 	int64_t		now_us = tp_now_us();
 	LogSlot    *slot;
 	va_list		args;
@@ -79,10 +79,10 @@ tp_log(Transport *tp, TpLogLevel level, const char *format,...)
 	if (tp->closing)
 		return;
 	va_start(args, format);
-	vsnprintf(text, sizeof(text), format, args);
+	vsnprintf(buf, sizeof(buf), format, args);
 	va_end(args);
 
-	slot = find_slot(limit, hash_text(text));
+	slot = find_slot(limit, hash_text(buf));
 	if (slot->at_us != 0 && now_us - slot->at_us < LOG_REPEAT_US)
 	{
 		slot->repeated++;
@@ -96,12 +96,12 @@ tp_log(Transport *tp, TpLogLevel level, const char *format,...)
 
 	slot->at_us = now_us;
 	if (slot->repeated > 0)
-		snprintf(line, sizeof(line), "%s (repeated %u times)", text, slot->repeated);
+		snprintf(line, sizeof(line), "%s (repeated %u times)", buf, slot->repeated);
 	else if (limit->unsaid > 0)
-		snprintf(line, sizeof(line), "%s (%u other messages were not logged)", text,
+		snprintf(line, sizeof(line), "%s (%u other messages were not logged)", buf,
 				 limit->unsaid);
 	else
-		snprintf(line, sizeof(line), "%s", text);
+		snprintf(line, sizeof(line), "%s", buf);
 	if (slot->repeated == 0)
 		limit->unsaid = 0;
 	slot->repeated = 0;
@@ -111,7 +111,7 @@ tp_log(Transport *tp, TpLogLevel level, const char *format,...)
 void
 tp_log_change(Transport *tp, const char *format,...)
 {
-	char text[	TP_ADDRESS_LEN + 4 * TP_TEXT_LEN];
+	char		buf[TP_ADDRESS_LEN + 4 * TP_TEXT_LEN];
 	va_list		args;
 
 	if (tp->closing)
@@ -122,7 +122,7 @@ tp_log_change(Transport *tp, const char *format,...)
 		return;
 	}
 	va_start(args, format);
-	vsnprintf(text, sizeof(text), format, args);
+	vsnprintf(buf, sizeof(buf), format, args);
 	va_end(args);
-	tp->callbacks.log(tp->user, TP_LOG_INFO, text);
+	tp->callbacks.log(tp->user, TP_LOG_INFO, buf);
 }

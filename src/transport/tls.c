@@ -375,14 +375,14 @@ tp_tls_peer_is(const TpTlsSession *session, const char *name)
 }
 
 void
-tp_tls_peer_subject(const TpTlsSession *session, char *text, size_t size)
+tp_tls_peer_subject(const TpTlsSession *session, char *buf, size_t size)
 {
 	X509	   *cert = SSL_get1_peer_certificate(session->ssl);
 
-	text[		0] = '\0';
+	buf[0] = '\0';
 
 	if (cert != NULL)
-		(void) X509_NAME_oneline(X509_get_subject_name(cert), text, (int) size);
+		(void) X509_NAME_oneline(X509_get_subject_name(cert), buf, (int) size);
 	X509_free(cert);
 	ERR_clear_error();
 }

@@ -143,7 +143,7 @@ bool
 credentials_create(Worker *w, char *error)
 {
 	uint8		bytes[NEW_SECRET_BYTES];
-	char text[	NEW_SECRET_BYTES * 2];
+	char		buf[NEW_SECRET_BYTES * 2];
 
 	if (!uses_own_file())
 		return credentials_load(w, error);
@@ -152,8 +152,8 @@ credentials_create(Worker *w, char *error)
 		strlcpy(error, "could not get random bytes", TP_TEXT_LEN);
 		return false;
 	}
-	(void) hex_encode((const char *) bytes, sizeof(bytes), text);
-	return write_secret((const uint8 *) text, sizeof(text), error) && credentials_load(w, error);
+	(void) hex_encode((const char *) bytes, sizeof(bytes), buf);
+	return write_secret((const uint8 *) buf, sizeof(buf), error) && credentials_load(w, error);
 }
 
 /* ---------- a server that joins ---------- */

@@ -191,7 +191,7 @@ force_begin(Worker *w, int procno, RaftXactId xact_id)
 	file.cluster_id[8] = (file.cluster_id[8] & 0x3f) | 0x80;
 	id_out(w->cluster_id, old_id);
 	id_out(file.cluster_id, new_id);
-	snprintf(file.text, sizeof(file.text),
+	snprintf(file.detail, sizeof(file.detail),
 			 "goes on alone behind entry " UINT64_FORMAT " of cluster %s (quorum.force_new_cluster)",
 			 last, old_id);
 	if (!small_file_write(FORCED_FILE, FORCED_MAGIC, &file, sizeof(file)))

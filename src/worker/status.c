@@ -232,8 +232,8 @@ force_show(Worker *w)
 	if (!small_file_get(FORCED_FILE, FORCED_MAGIC, &file, sizeof(file)) ||
 		memcmp(file.cluster_id, w->cluster_id, sizeof(file.cluster_id)) != 0)
 		return;
-	file.text[sizeof(file.text) - 1] = '\0';
-	strlcpy(w->standing, file.text, sizeof(w->standing));
+	file.detail[sizeof(file.detail) - 1] = '\0';
+	strlcpy(w->standing, file.detail, sizeof(w->standing));
 	w->forced_shown = true;
 	worker_set_detail(w, "");
 }

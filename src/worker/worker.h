@@ -769,7 +769,7 @@ extern bool former_member_swap(void);
 typedef struct ForcedFile
 {
 	uint8		cluster_id[16];
-	char text[	NODE_DETAIL_LEN];
+	char		detail[NODE_DETAIL_LEN];
 } ForcedFile;
 
 extern void force_begin(Worker *w, int procno, RaftXactId xact_id);
