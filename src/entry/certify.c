@@ -1,28 +1,27 @@
 /*-------------------------------------------------------------------------
  *
  * certify.c
- *		The certification map (certify.h).
+ *		The certification map; see certify.h.
  *
- * Keys live in hash tables, the current generation and those before. Entries are
- * added to the current one only; when it has its share of keys another one begins,
- * what is behind a whole share is dropped, and the floor rises to what is left. So
- * no key is ever moved or deleted by itself, and a look-up is mostly one probe. An
- * entry with more keys than half a share has a generation of its own size, which does not
- * count: the generations around it stay, and with them the transactions that run. Open addressing with linear probing; a
- * slot is empty when both of its indexes are zero, so that every 64-bit key may
- * be stored. What one entry needs is fetched ahead: a large map is out of the
- * caches, and the misses of one entry's keys then overlap.
+ * Keys are stored in generations of hash tables, and added only to the current
+ * one. When it has its share of keys, a new generation starts, generations
+ * older than one full share are dropped, and the floor rises accordingly. Keys
+ * are thus never moved or deleted individually, and most lookups take one
+ * probe. An entry with more than half a share of keys gets a generation of its
+ * own that does not count toward the limit, so that it does not evict what
+ * running transactions need.
  *
- * An entry that cannot be taken in (malformed, of a newer version, or with more
- * keys than MAX_ENTRY_KEYS) is treated as one that used every key there is:
- * the map is emptied and the floor is that entry.
+ * The tables use open addressing with linear probing. A slot is empty if both
+ * its indexes are zero, so any 64-bit key can be stored. We prefetch an
+ * entry's slots, so that the cache misses in a large map overlap.
  *
- * In pieces (certify.h): the generation and the room for an entry's keys are
- * settled when its first key is noted, and no other entry's keys come between.
- * What a cut entry had noted is handled as that of any other one.
+ * An entry that we cannot process (malformed, from a newer version, or with
+ * more than MAX_ENTRY_KEYS keys) is treated as having used every key: the map
+ * is emptied and the floor set to that entry. Running out of memory is handled
+ * the same way, so the worst outcome is a refused transaction.
  *
- * Lack of memory is handled in the same way, so that the worst result is a
- * refused transaction.
+ * When an entry is added incrementally, its generation and space are reserved
+ * at its first key, and no other entry's keys are interleaved.
  *
  *-------------------------------------------------------------------------
  */
@@ -44,7 +43,7 @@
 typedef struct Slot
 {
 	uint64_t	key;
-	uint64_t	exclusive;		/* last index that used it so, or 0 */
+	uint64_t	exclusive;		/* index of the last use in this mode, or 0 */
 	uint64_t	shared;
 } Slot;
 
@@ -93,7 +92,7 @@ struct CertMap
 	Generation	gens[GENERATIONS];	/* newest first; [0] is the current one */
 	int			ngens;
 	uint64_t	floor;			/* snapshot indexes below cannot be certified */
-	uint64_t	version;		/* whatever a verdict may rest on changes it */
+	uint64_t	version;		/* changes whenever a verdict could change */
 	uint32_t	budget;			/* keys that this iteration may still look at */
 	Backlog    *backlog;		/* in log order */
 	Backlog   **backlog_tail;
@@ -104,7 +103,7 @@ struct CertMap
 	uint32_t	ring_size;
 	uint32_t	ring_start;
 	uint32_t	ring_count;
-	uint32_t   *where;			/* ring place + 1, 0 empty */
+	uint32_t   *where;			/* ring position + 1, or 0 if empty */
 	uint32_t	where_mask;
 	uint64_t	xact_ids_floor;
 };
@@ -395,7 +394,7 @@ note_entry(CertMap *map, const WsReader *rd, uint64_t index)
 		forget_all(map, index);
 }
 
-/* Part of the budget, and how much it is. */
+/* Take some of this iteration's budget, and return the amount. */
 static uint32_t
 certify_spend(CertMap *map, uint32_t wanted)
 {
@@ -432,7 +431,7 @@ process_backlog(CertMap *map)
 	}
 }
 
-/* Everything that is late, now. */
+/* Process the whole backlog now. */
 static void
 catch_up(CertMap *map)
 {
@@ -521,7 +520,8 @@ cert_check_some(CertMap *map, RaftXactId xact_id, const void *payload, size_t le
 			return CERT_REFUSED;
 		}
 		if (check->rd.kind != WS_KIND_TRANSACTION || check->rd.nkeys == 0)
-			return CERT_PASSED; /* the lock state certifies the former */
+			return CERT_PASSED; /* Lock entries are certified by the lock
+								 * state instead. */
 		check->checked = 0;
 	}
 	if (map->backlog != NULL)
@@ -729,10 +729,10 @@ cert_appended_some(CertMap *map, uint64_t index, RaftXactId xact_id, RaftBuf *pa
 }
 
 /*
- * What was cut off did not happen. When a key was last used before that is not
- * known any more; that it was before `from` is. To leave the higher index would
- * refuse every transaction that uses the key until the log is that long again, which may
- * be never when all of them need it.
+ * Undo truncated entries. We no longer know when their keys were last used
+ * before, only that it was before `from`, so we clamp to that. Leaving the
+ * higher index would refuse every user of the key until the log has grown that
+ * long again, which never happens if all transactions need the key.
  */
 static void
 clamp_generation(Generation *gen, uint64_t from)

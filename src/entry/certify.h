@@ -1,31 +1,31 @@
 /*-------------------------------------------------------------------------
  *
  * certify.h
- *		The certification map: which key was used last at which log index, and
- *		which recent transaction ids are in the log. Plain C, no postgres.h: lives in the
- *		Raft worker's private memory and in the unit tests.
+ *		The certification map: the last use of each key, and recent
+ *		transaction ids.
  *
- * Built from the entries as they are appended, on every member, so that a new
- * leader already has it. Bounded: when the key table is full, the oldest half
- * of what it covers is dropped and `floor` rises; a key with a snapshot index below the
- * floor cannot be certified and is refused.
+ * Plain C. Every member's Raft worker builds the map as entries are appended,
+ * so a new leader already has it. Its size is bounded: when it is full, the
+ * older half is dropped and `floor` rises. A key whose snapshot index is below
+ * the floor cannot be certified, and is refused.
  *
- * Rule (doc/architecture.md, Certification): an exclusive use conflicts with any later use,
- * a shared use with a later exclusive one; later = at an index above the snapshot index.
- * After a truncated suffix keys that were used in it count as used right before
- * it: that can only refuse a transaction that would have passed, and only for a
- * moment. Transaction ids are removed exactly.
+ * The rule (doc/architecture.md): an exclusive use conflicts with any use
+ * above its snapshot index, and a shared use with any exclusive one. After log
+ * truncation, keys of the removed entries count as used just before the
+ * truncation point. That can only cause a brief false conflict. Transaction
+ * ids are removed exactly.
  *
- * In pieces: a transaction of a million keys must not keep the worker from its
- * heartbeats. cert_begin_iteration() allows a number of keys, which are noted
- * (backlog first, in log order) and checked until it is used up.
+ * A transaction with a million keys must not delay heartbeats, so the work is
+ * incremental. cert_begin_iteration() sets a budget of keys, which is spent
+ * first on the backlog, in log order, and then on checks.
  *
- *	- An entry whose keys are not all noted is in the backlog, and nothing that
- *	  has keys passes a check before the backlog is empty. Transaction ids are never late.
- *	- A check that was not finished continues where it stopped only if nothing was
- *	  noted and nothing was cut off meanwhile; otherwise it begins again. So what
- *	  passes has been compared with the map as it is, all of it. The caller
- *	  appends nothing with keys while a check is in progress, or it takes longer.
+ * - An entry whose keys have not all been added is in the backlog. No payload
+ *   with keys passes a check until the backlog is empty. Transaction ids are
+ *   always added at once.
+ * - An unfinished check resumes only if the map has not changed, and otherwise
+ *   restarts, so a payload that passes has been compared with the whole
+ *   current map. To avoid restarts, the caller appends nothing with keys
+ *   during a check.
  *
  *-------------------------------------------------------------------------
  */
@@ -58,25 +58,27 @@ typedef enum CertVerdict
 	CERT_UNFINISHED				/* ask again in the next iteration */
 } CertVerdict;
 
-/* A new loop iteration, of at most so many keys. True: there is a backlog even so. */
+/*
+ * Start a loop iteration with a budget of keys. Returns true if a backlog
+ * remains.
+ */
 extern bool cert_begin_iteration(CertMap *map, uint32_t keys);
 
 /*
- * May this payload be appended? Malformed or of an unknown kind: no. One check
- * at a time continues over several iterations; the payload of a transaction id stays
- * where it is meanwhile, or the check begins again.
+ * May this payload be appended? Malformed payloads and unknown kinds may not.
+ * One check at a time can span iterations; it restarts if the payload moves.
  */
 extern CertVerdict cert_check_some(CertMap *map, RaftXactId xact_id, const void *payload,
 								   size_t len, CertConflict *conflict);
 
-/* The same, at once and as a whole. */
+/* Likewise, without a budget. */
 extern bool cert_check(CertMap *map, const void *payload, size_t len, CertConflict *conflict);
 
-/* Entry `index` was appended. Noted at once and as a whole. */
+/* Add all keys of newly appended entry `index` at once. */
 extern void cert_appended(CertMap *map, uint64_t index, RaftXactId xact_id,
 						  const void *payload, size_t len);
 
-/* The same; its keys may have to wait for another iteration. */
+/* Likewise, but keys beyond the budget go to the backlog. */
 extern void cert_appended_some(CertMap *map, uint64_t index, RaftXactId xact_id, RaftBuf *payload);
 
 /* Entries at and above `from` were cut off. */

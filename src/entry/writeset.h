@@ -36,7 +36,7 @@
  *		'X' u8 may_fail, string role, string search_path, varint nsettings,
  *			nsettings x (string name, string value), string statement
  *			an empty role is the apply worker's own: statements of ours only;
-			may_fail: passed over where it fails, since no replicated table needs it
+			may_fail: skipped on members where it fails, since no replicated table needs it
  *		'G' u8 action, transaction id of the owner (u32 node, u32 incarnation, u64 counter),
  *			varint n, n x varint table_id: a DDL lock (ddl_lock.c)
  *		'N' string channel, string payload: a notification

@@ -1,15 +1,15 @@
 /*-------------------------------------------------------------------------
  *
  * lock.h
- *		Public face of the lock service: what sessions call, what the apply worker
- *		hands over, what settings there are.
+ *		Public header of src/lock,
+ *		the cluster-wide lock service.
  *
- * The way of a lock
+ * Path of a request
  * -----------------
  *	session		lock_session_register() once, then lock_request(): a proposal in
  *				its mailbox slot, like a transaction's.
  *	Raft worker	forwards it to the leader, which grants (the entry is in the log,
- *				its index is the token), lets it wait in its memory, or refuses.
+ *				its index is the token), queues it in memory, or refuses.
  *	session		LOCK_GRANTED: the grant is committed. The caller then waits until
  *				the rows that were changed before it are here (node_wait_applied() of
  *				answer.rows_index), so that it sees what the former holder wrote. The
@@ -20,7 +20,7 @@
  *				the session; many at once become one entry.
  *
  * Giving up. A session that stops waiting (a cancel, a timeout,
- * the end of its wait) just leaves: lock_request() returns or throws at once. The
+ * the end of its wait) abandons its request: lock_request() returns or throws at once. The
  * Raft worker withdraws the request; if it was granted nevertheless, it releases
  * it (reason "given up"). So "not acquired" is always the truth.
  *
@@ -28,23 +28,23 @@
  * that is registered but gone has its locks released by the Raft worker, which
  * compares what the log says with the registered sessions; the same goes for an
  * earlier incarnation. So nothing has to be remembered, and nothing is lost by a
- * crash in between. Not needed for that: a call at the end of the session.
+ * crash in between. In particular, no call at session exit is required.
  *
  * Shared memory (lock_shmem.c)
  * ----------------------------
- *	session table	one place a PGPROC: session number, abandoned requests. Written
+ *	session table	one element per PGPROC: session number, abandoned requests. Written
  *					by the session itself, read by the Raft worker; atomics, no lock.
  *	drops			chunks of the node layer's DSA area, in a list that sessions push
  *					to (lock-free, popped whole by the Raft worker) and one that the
- *					Raft worker alone keeps: what it works at, for its successor.
+ *					Raft worker alone keeps: releases in progress, which a restarted worker resumes.
  *	safe time		until when this member's server lease is certainly good; atomic,
  *					Raft worker writes.
  *	queue			waiters as reported by the leader, and local ones; under queue_lock,
  *					Raft worker writes.
  *	hand-over		dump of grants and leases from the apply worker to a Raft worker
  *					that has just started; under queue_lock.
- *	A crash takes all of it along: the next start has another incarnation number, which
- *	releases every lock of its sessions.
+ *	A crash loses all of it. The next start has
+ *	a new incarnation, which releases every lock of the old sessions.
  *
  *-------------------------------------------------------------------------
  */
@@ -70,41 +70,37 @@ extern void lock_define_settings(void);
 extern Size lock_shmem_size(void);
 extern void lock_shmem_init(void);
 
-/* Its part in the Raft worker (worker_lock.c, src/worker/entry_kind.h). */
+/* The lock service's entry kind (worker_lock.c, worker/entry_kind.h). */
 extern const struct EntryKind lock_entries;
 
 /* ---------- sessions ---------- */
 
 /*
- * This session's number, unique in this start of the server; registers at the
- * first call. The caller is a member (node_require_member).
+ * This session's number, unique within the incarnation. The first call
+ * registers the session. The caller must have called node_require_member().
  */
 extern uint64 lock_session_register(void);
 
 /*
- * Fill in what the payload needs of the current session: kind session, node, incarnation,
- * session, pid. (For a lease: set kind and lease after it.)
+ * Fill in an owner for the current session. For a lease, the caller then sets
+ * kind and lease.
  */
 extern void lock_own_owner(LkOwner *owner);
 extern uint64 lock_own_role(void);
 
 typedef enum LockResult
 {
-	LOCK_GRANTED = 1,			/* and everything else that is to be in the
-								 * log: it is */
-	LOCK_TAKEN,					/* wait_us 0: not free, or others are first in
-								 * line */
-	LOCK_TIMED_OUT,				/* wait_us is over: not acquired */
+	LOCK_GRANTED = 1,			/* or, for other operations, committed */
+	LOCK_TAKEN,					/* wait_us was 0 and the lock is not free */
+	LOCK_TIMED_OUT,				/* not acquired within wait_us */
 	LOCK_DEADLOCK,				/* 40P01; message names the cycle, for DETAIL */
-	LOCK_NOT_HELD,				/* release, break: nothing to do; nothing was
-								 * done */
-	LOCK_NO_LEASE,				/* no lease with this id, or it is over */
+	LOCK_NOT_HELD,				/* nothing to release or break */
+	LOCK_NO_LEASE,				/* unknown or expired lease */
 	LOCK_TOO_MANY,				/* 53400; the message names the limit */
 	LOCK_LEASE_EXISTS,
 	LOCK_NO_QUORUM,				/* 55000, certainly not acquired */
 	LOCK_NOT_MEMBER,			/* no cluster here, or removed */
-	LOCK_UNKNOWN,				/* not a request: whether it gets into the log
-								 * is open: 40003 */
+	LOCK_UNKNOWN,				/* outcome unknown: 40003; never for a grant */
 	LOCK_REFUSED				/* otherwise; message */
 } LockResult;
 
@@ -112,74 +108,70 @@ typedef struct LockAnswer
 {
 	LockResult	result;
 	uint64		index;			/* GRANTED: the entry */
-	uint64		rows_index;		/* GRANTED: when this is applied, the former
-								 * holder's rows are seen */
+	uint64		rows_index;		/* GRANTED: apply up to here to see the
+								 * previous holder's writes */
 
 	/*
-	 * GRANTED, a request: the fencing token. index, unless a lease has
-	 * reacquired a lock that it holds. Of several keys: of the first (the
-	 * others in the table).
+	 * GRANTED: the fencing token of the first key. This equals index, unless
+	 * a lease reacquired a lock that it already held.
 	 */
 	uint64		token;
 	uint64		granted;		/* GRANTED, LK_FREE: which keys
 								 * (lk_granted_keys); the token is index */
 	int64		timestamp_us;	/* GRANTED: of the entry (as TimestampTz) */
 	uint32		conflict_node;	/* TAKEN: the holder, 0: unknown */
-	RaftXactId	request;		/* that it was made under */
+	RaftXactId	request;		/* id of the request */
 	char		message[NODE_MESSAGE_LEN];
 } LockAnswer;
 
 /*
- * Ask for a grant (rec->op LK_OP_GRANT; owner by lock_own_owner, items as in
- * lock_payload.h; lease_ms and LK_TRY are set in here). wait_us: -1 until it is
- * granted; 0 try; otherwise that long.
+ * Request a lock. rec->op is LK_OP_GRANT, with the owner from
+ * lock_own_owner(); we set lease_ms and LK_TRY here. wait_us is -1 to wait
+ * indefinitely, 0 not to wait.
  *
- * Interrupts are served: an error (cancel, lock_timeout, statement_timeout, the
- * end of the session) may be thrown; then the lock is not held, and there is
- * nothing to be undone. lock_timeout: the caller arms LOCK_TIMEOUT around it.
+ * Interrupts are processed. If one throws, the lock is not held and nothing
+ * needs to be undone. The caller arms LOCK_TIMEOUT if needed.
  *
- * Without a quorum it waits; with wait_us >= 0, or quorum.commit_timeout set, it
- * ends with LOCK_NO_QUORUM once wait_us (at least two election timeouts) or
- * quorum.commit_timeout are over and no leader has looked at it.
+ * Without a quorum we keep waiting. If no leader has seen the request within
+ * wait_us (but at least two election timeouts) or quorum.commit_timeout, where
+ * set, the result is LOCK_NO_QUORUM.
  */
 extern LockResult lock_request(LkRecord *rec, const LkItem *items, int64 wait_us,
 							   LockAnswer *answer);
 
 /*
- * The grant of this request was made, and is not wanted after all: the Raft worker
- * releases it. False: too many such at once. For leases; a session has its LockDrop.
+ * Have the Raft worker release an unwanted grant. Returns false if too many
+ * are outstanding. This is for leases; sessions use a LockDrop.
  */
 extern bool lock_abandon(RaftXactId request);
 
 /*
- * Everything else that wants an answer: LK_OP_RELEASE (by token, of any
- * owner), LEASE_OPEN, LEASE_CLOSE, BREAK. Waits like a commit: a cancel counts only
- * while it was not taken (then the error is thrown), quorum.commit_timeout ends
- * in LOCK_NO_QUORUM or LOCK_UNKNOWN.
+ * Submit any other operation: RELEASE by token, LEASE_OPEN, LEASE_CLOSE or
+ * BREAK. Waits like a commit: a cancel throws only if the request was not yet
+ * taken, and quorum.commit_timeout yields LOCK_NO_QUORUM or LOCK_UNKNOWN.
  */
 extern LockResult lock_submit(const LkRecord *rec, const LkItem *items, LockAnswer *answer);
 
 /*
- * Renew a lease: a message to the leader, confirmed by a majority, nothing in the
- * log. GRANTED: *left_us of its time to live are left from before the call.
- * NO_LEASE: it is over. NO_QUORUM: no answer within timeout_us.
+ * Renew a lease. The leader confirms this with a majority, but logs nothing.
+ * Returns GRANTED with the remaining time in *left_us, counted from before the
+ * call; NO_LEASE if it has expired; or NO_QUORUM after timeout_us.
  */
 extern LockResult lock_renew_lease(const uint8 *id, int64 timeout_us, int64 *left_us);
 
 /* ---------- releasing ---------- */
 
 /*
- * The release of one key of one grant. prepare: may throw (memory); before the
- * request. post: never fails; gives the chunk to the Raft worker. cancel: the
- * grant was never made (or is gone). Of the three the last two end the use of
- * the pointer, unless wait is wanted:
+ * Releasing one key of one grant. Call lock_drop_prepare() before the request;
+ * it allocates, and may throw. Then call either lock_drop_post(), which passes
+ * the release to the Raft worker and cannot fail, or lock_drop_cancel() if
+ * there is no grant. Both invalidate the pointer, except as follows.
  *
- * post with want_wait, then exactly one lock_drop_wait(): until the release is
- * committed, at most to deadline_us (node_monotonic_us(); 0: no bound) and not
- * at all while there is no quorum. Returns the entry's index, or 0 when it
- * is not known to be in the log yet (it will be). interruptible: ordinary
- * interrupts are served, and may throw (the release continues). Otherwise none
- * are: for the end of a transaction.
+ * After posting with want_wait, call lock_drop_wait() exactly once. It waits
+ * until the release is committed, until deadline_us (0 for none), or not at
+ * all without a quorum. It returns the entry's index, or 0 if the release is
+ * still pending. If `interruptible`, it may throw, which does not stop the
+ * release.
  */
 extern dsa_pointer lock_drop_prepare(uint8 key_type, const char *key, Size len);
 extern void lock_drop_cancel(dsa_pointer drop);
@@ -189,11 +181,11 @@ extern uint64 lock_drop_wait(dsa_pointer drop, int64 deadline_us, bool interrupt
 /* ---------- non-blocking queries ---------- */
 
 /*
- * How long this member's server lease is certainly good, in microseconds from
- * now, counted from when the last confirmed renewal was sent. 0 or below: it may
- * be lost, and locks of its sessions with it. It says nothing about what was lost
- * before: that is not in the tables any more by then. No session asks for renewals, and
- * this gets old, while no session of this member holds anything.
+ * Microseconds for which this member's server lease is certainly valid, based
+ * on when the last confirmed renewal was sent. Zero or less means that the
+ * lease, and all session locks with it, may be lost. Locks lost earlier are
+ * already gone from the tables. The lease is not renewed while no local
+ * session holds a lock.
  */
 extern int64 lock_safe_us(void);
 
@@ -215,19 +207,17 @@ typedef struct LockWaitRow
 /* The waiters known to this member; palloc'ed. */
 extern LockWaitRow *lock_wait_rows(int *nrows);
 
-/* Remaining time of a lease, as reported by the leader (at most a second old); -1: not known. */
+/* Remaining time of a lease, per the leader's last report (at most a second old); -1: not known. */
 extern int64 lock_lease_left_us(const uint8 *id);
 
 /* ---------- the apply worker's side ---------- */
 
 /*
- * The apply worker keeps an LkState of its own, restored from the tables before
- * it calls node_apply_ready(), and moved by lk_append() with each lock entry
- * that it applies. The Raft worker needs it once, when it starts: the apply
- * worker calls lock_hand_over() right before node_apply_ready(), and again
- * whenever lock_hand_over_wanted() says so (looked at once in each iteration of its
- * loop, outside a transaction; its latch is set then). applied_index: everything
- * up to here is in the state, and nothing above.
+ * Initializing the Raft worker's lock state. The apply worker keeps its own
+ * LkState, loaded from the tables and advanced with each applied entry. It
+ * passes a copy to the Raft worker just before node_apply_ready(), and again
+ * whenever lock_hand_over_wanted() is true, which it checks in every loop
+ * iteration. The copy reflects exactly the entries up to applied_index.
  */
 extern bool lock_hand_over_wanted(void);
 extern void lock_hand_over(const LkState *ls, uint64 applied_index);
@@ -237,7 +227,7 @@ extern void lock_hand_over(const LkState *ls, uint64 applied_index);
 /* Has the transaction checked a fence? Then it is proposed even if it has changed nothing. */
 extern bool lock_fence_is_used(void);
 
-/* Was it refused for a fence? Throws. */
+/* If the transaction was refused because of a fence, raise that error. */
 extern void lock_fence_check_refused(const NodeAnswer *answer);
 
 /* ---------- lock_session.c ---------- */

@@ -1,28 +1,21 @@
 /*-------------------------------------------------------------------------
  *
  * lock_apply.c
- *		Lock entries, applied: what the lock state machine says becomes rows.
+ *		Applying lock entries to the lock tables.
  *
- * The apply worker runs the same state machine as the Raft worker (lockstate.h),
- * one entry after the other in log order, and does to the tables what comes out:
- * a row of lock_grant for each grant; when it is over, a row of lock_memory as
- * long as its token may still be good; a row of lock_loss when it was taken from
- * its holder. The machine is loaded from the tables when it is first needed, and
- * thrown away when a transaction was undone: the tables are the truth.
+ * The apply worker runs the same state machine as the Raft worker
+ * (lockstate.h) and turns its effects into rows: lock_grant for each grant,
+ * lock_memory for a released grant whose token may still be valid, and
+ * lock_loss for a revoked one. The tables are authoritative: the state machine
+ * is loaded from them on first use and discarded when a transaction aborts.
  *
- * Fencing memory
- * --------------
- *	A token is stale once a later grant of its key conflicts with it. So a grant
- *	deletes the rows of those it makes stale, and a token without a row is
- *	refused, whatever the reason. Rows no session makes stale go after a day, or when
- *	there are more than MEMORY_ROWS, oldest first; a little of that is done now
- *	and then, by timestamps and numbers of the log, so that all members delete the
- *	same.
+ * A fencing token is stale once a later grant of its key conflicts with it. A
+ * grant therefore deletes the lock_memory rows that it makes stale, and a
+ * token without a row is always rejected. Other rows are pruned after a day,
+ * or oldest first beyond MEMORY_ROWS. Pruning is incremental, and driven by
+ * log timestamps and indexes so that all members delete the same rows.
  *
- * Elections and their like are reported to any session that LISTENs, with the entry.
- *
- * State: private to the apply worker. A crash loses it; the tables are at the
- * applied index.
+ * Election changes are announced with NOTIFY in the entry's transaction.
  *
  *-------------------------------------------------------------------------
  */
@@ -51,8 +44,7 @@
 #define MEMORY_AGE_US	(USECS_PER_DAY)
 #define LOSS_ROWS		16384
 #define PRUNE_MORE		2		/* rows deleted beyond those that were added */
-#define PRUNE_AGED_EVERY 64		/* entries of the log between two looks at
-								 * ages */
+#define PRUNE_AGED_EVERY 64		/* log entries between checks for old rows */
 #define PRUNE_AGED_ROWS 256
 #define DEFERRED_ROWS	128
 
@@ -64,9 +56,9 @@ static int64 loss_rows = -1;
 /* ---------- effects, collected ---------- */
 
 /*
- * The machine must not be left by an error, so its effects are copied first.
- * Keys and names are the machine's or the payload's: a grant that is gone may
- * be freed when lk_append() returns.
+ * An error must not unwind through the state machine, so we copy its effects
+ * and act on them afterwards. Keys and names must be copied too: they may be
+ * freed when lk_append() returns.
  */
 typedef struct Change
 {
@@ -103,7 +95,7 @@ lock_apply_collect(void *arg, const LkEffect *effect)
 	if (effect->grant)
 	{
 		change->grant = *effect->grant;
-		/* bytes, not text: zeros are as good as any */
+		/* Keys are binary and may contain zero bytes. */
 		change->grant.key = memcpy(palloc(effect->grant->len + 1), effect->grant->key, effect->grant->len);
 	}
 	if (effect->lease)
@@ -675,7 +667,7 @@ hand_over(uint64 applied_index)
 static void
 lock_apply_forget(void)
 {
-	/* half way through an entry it cannot even be freed safely */
+	/* After an error in mid-entry the state cannot even be freed safely. */
 	if (state != NULL && !in_machine)
 		lk_free(state);
 	state = NULL;

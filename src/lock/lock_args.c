@@ -128,7 +128,7 @@ lock_show_key(const LockKey *key)
 
 /* ---------- times ---------- */
 
-/* As a number that is good for comparisons with any bound, infinity included. */
+/* Convert to seconds for range checks; handles infinite intervals. */
 static double
 interval_seconds(const Interval *interval)
 {
@@ -172,7 +172,7 @@ lock_get_wait(FunctionCallInfo fcinfo, int argno)
 	return lock_get_time(fcinfo, argno, "time to wait for a lock");
 }
 
-/* A token is the index of an entry. What never was one is no error here. */
+/* A token is a log index. A value that cannot be one is not an error here. */
 uint64
 lock_get_token(FunctionCallInfo fcinfo, int argno)
 {

@@ -1,16 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * lock_deadlock.c
- *		Deadlocks that lead through locks of the cluster and locks of this server.
+ *		Detecting deadlocks that involve both cluster-wide and local locks.
  *
- * The leader finds cycles of requests for locks of the cluster, PostgreSQL those of its own
- * locks: rows, tables, values of unique indexes. Neither sees one that has both, such as
- * a session that holds a row and asks for an advisory lock whose holder waits for the row. So a
- * session that has waited for long puts the two graphs together (quorum._deadlock). Of
- * those that find the same cycle one gives up.
+ * The leader finds cycles among cluster-wide locks, and PostgreSQL finds them
+ * among its own. Neither sees a mixed cycle, such as a session that holds a
+ * row lock and requests an advisory lock whose holder waits for that row. So a
+ * session that has waited for a while combines the two graphs
+ * (quorum._deadlock). If several sessions find the same cycle, only one
+ * aborts.
  *
- * A cycle through PostgreSQL's locks on two servers is not found: each knows its own
- * only. lock_timeout ends it.
+ * A cycle through PostgreSQL locks on two different servers is not detected,
+ * since each knows only its own. lock_timeout resolves it.
  *
  *-------------------------------------------------------------------------
  */

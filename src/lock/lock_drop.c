@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * lock_drop.c
- *		Releases that cannot fail: made ready while an error still can be had,
- *		posted when nothing may go wrong any more (lock.h).
+ *		Lock releases that cannot fail (see lock.h).
  *
- * Sessions push on a stack that the Raft worker pops as a whole, so there is no
- * ABA problem. Two references: the session's, until it has waited or does not
- * want to, and the worker's, until the release is committed.
+ * A release is allocated while an error is still acceptable, and posted when
+ * it no longer is. Sessions push it on a stack that the Raft worker pops as a
+ * whole, so there is no ABA problem. It has two references: the session's,
+ * until it stops waiting, and the worker's, until the release is committed.
  *
  *-------------------------------------------------------------------------
  */
@@ -19,7 +19,7 @@
 #include "compat.h"
 #include "lock/lock_internal.h"
 
-#define POLL_US		INT64CONST(100000)	/* is there still a quorum? */
+#define POLL_US		INT64CONST(100000)	/* interval for checking the quorum */
 
 static inline LockDrop *
 drop_at(dsa_pointer dp)
@@ -27,7 +27,7 @@ drop_at(dsa_pointer dp)
 	return dsa_get_address(node_dsa(), dp);
 }
 
-/* What the Raft worker has done with. */
+/* Free the releases that the Raft worker has finished. */
 static void
 free_spent(void)
 {

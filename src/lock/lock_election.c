@@ -1,12 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * lock_election.c
- *		What elections (sqlsrc/45_election.sql) need beyond SQL.
+ *		C support for elections (sqlsrc/45_election.sql).
  *
- * An election is an exclusive lock of a key type of its own; its holder leads.
- * Each change is reported with NOTIFY by the apply worker of each member, so that
- * any session anywhere can LISTEN for it; what is reported is only that there is
- * something new, the state itself is in quorum.locks.
+ * An election is an exclusive lock with its own key type; the holder is the
+ * leader. Every member's apply worker announces changes with NOTIFY. The
+ * notification only signals a change; the state is in quorum.locks.
  *
  *-------------------------------------------------------------------------
  */

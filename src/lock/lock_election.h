@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * lock_election.h
- *		Elections, as far as the apply worker has to do with them.
+ *		The apply worker's part in elections.
  *
  *-------------------------------------------------------------------------
  */

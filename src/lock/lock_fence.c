@@ -1,22 +1,19 @@
 /*-------------------------------------------------------------------------
  *
  * lock_fence.c
- *		check_fence: the current transaction commits only if the grant whose
- *		token it carries was not followed by one that conflicts with it.
+ *		quorum.check_fence(): commit only if a fencing token is still valid.
  *
- * At the call the tables are looked at: what they show decides at once. If the
- * token is good at applied index N, the keys of the lock's name go into the
- * transaction's write set, shared, with snapshot index N. A grant writes them exclusive,
- * so certification refuses the transaction exactly if a conflicting grant was
- * ordered after N and before it: in log order, with no clock and no race. A
- * holder that slept through the end of its lease wakes up to that.
+ * We first check the lock tables, and fail at once if the token is stale. If
+ * it is valid at applied index N, we add the lock's keys to the write set,
+ * shared, with snapshot index N. Grants use those keys exclusively, so
+ * certification refuses the transaction exactly if a conflicting grant is
+ * ordered between N and the transaction. This relies only on log order, not on
+ * clocks, so it also stops a holder that was paused beyond the end of its
+ * lease.
  *
- * A transaction that has checked a fence and changed no replicated table is
- * still proposed (commit.c), so that its COMMIT, too, validates
- * the token; what it changed in this server's own tables is then guarded as
- * well.
- *
- * State: the fences of the current transaction, in the write set's memory.
+ * A transaction that checks a fence is proposed even if it changes no
+ * replicated table (capture/commit.c), so changes to local tables are
+ * protected too.
  *
  *-------------------------------------------------------------------------
  */
@@ -189,7 +186,10 @@ check_fence(FunctionCallInfo fcinfo, uint8 key_type)
 	 */
 	lock_settle();
 
-	/* the snapshot index first: the scans that follow see at least that much */
+	/*
+	 * Read the snapshot index first, so that the scans see at least that
+	 * much.
+	 */
 	snapshot_index = node_applied_index();
 	scan_grants(LOCK_GRANT, &key, token, &standing);
 	scan_grants(LOCK_MEMORY, &key, token, &standing);

@@ -1,32 +1,27 @@
 /*-------------------------------------------------------------------------
  *
  * lock_fence_table.c
- *		The trigger behind quorum.fence_table(): a row that carries an older
- *		fencing token than one that was seen for its resource is refused.
+ *		The trigger behind quorum.fence_table().
  *
- * What was seen is a replicated table of its own beside the guarded one
- * (sqlsrc/40_lock.sql): one row a resource with the highest token so far. The
- * trigger reads it, locks the row shared when the token is the same, and raises
- * it when the token is newer. So all that makes writes of replicated tables
- * correct makes this correct, too: of two transactions on two members that
- * raise the same resource, or of which one raises it and one relies on it,
- * certification lets only the first one pass (the other gets 40001, and its
- * retry sees the newer token). A row that is deleted leaves its resource's
- * token behind.
+ * It rejects a row whose fencing token is older than one already seen for the
+ * same resource. The highest token of each resource is kept in a companion
+ * replicated table, the "memory table" (sqlsrc/40_lock.sql). The trigger
+ * share-locks that row if the token is equal, and updates it if the token is
+ * newer. Ordinary certification then handles concurrency: if two members raise
+ * the same token, or one raises it while another relies on it, the second gets
+ * 40001 and sees the newer token on retry. Deleting a guarded row does not
+ * forget its token.
  *
- * The trigger fires AFTER the row, when all BEFORE triggers have had their say,
- * and not in the apply worker: what is in the log was certified where it came
- * from.
+ * This is an AFTER trigger, so that it sees the result of all BEFORE triggers.
+ * It does not fire in the apply worker.
  *
- * The expression is evaluated with the rights of the session that writes the row,
- * as those of indexes and CHECK constraints are. The memory table is read and
- * written as its owner, so that a writer of the guarded table needs no privileges
- * on it. Any session with the TRIGGER privilege chooses the trigger's arguments:
- * so they lend no other rights than these, and only to a memory table of the
- * guarded table's own owner.
+ * The resource expression runs with the writer's privileges, like a CHECK
+ * constraint. The memory table is accessed as its owner, so writers need no
+ * privileges on it. Since the TRIGGER privilege suffices to choose the
+ * trigger's arguments, we accept only a memory table owned by the guarded
+ * table's owner.
  *
- * Plans are kept per trigger, private to the process; a relcache invalidation
- * of either table is dealt with by the plans themselves.
+ * Plans are cached per trigger; the plan cache handles invalidation.
  *
  *-------------------------------------------------------------------------
  */
@@ -183,8 +178,8 @@ fence_trigger_refuse(Relation rel, Datum resource, int64 token, int64 seen)
 }
 
 /*
- * Make sure that token is the highest one of its resource, and stays so until
- * we commit.
+ * Ensure that token is the highest for its resource, and stays so until
+ * commit.
  */
 static void
 fence_trigger_pass(FencePlans *p, Relation rel, Datum resource, int64 token)

@@ -1,14 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * lock_holds.c
- *		How often sessions of this server hold their locks, where that is more
- *		than once: for column hold_count of quorum.locks in other sessions.
+ *		Hold counts of reentrant locks, for quorum.locks.hold_count.
  *
- * Shared memory: a hash table under a lock of its own; an entry for each grant
- * that its session has acquired more than once, written by that session, taken
- * out when the count falls to one, and at its exit. When the table is full the
- * count is not shown, and nothing else happens. A crash starts with an empty
- * one, as it does with sessions.
+ * A shared hash table, protected by its own lock, has an entry for each grant
+ * that a session holds more than once. That session maintains the entry, and
+ * removes it when the count drops to one or at exit. If the table is full, the
+ * count is merely not shown.
  *
  *-------------------------------------------------------------------------
  */
@@ -101,7 +99,7 @@ at_exit(int code, Datum arg)
 	mine = 0;
 }
 
-/* One, or none, is what every session takes for granted. */
+/* Set the count. Counts of one or zero are implied, and not stored. */
 void
 lock_holds_set(uint8 type, const char *key, Size len, uint64 token, int64 count)
 {

@@ -1,11 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * lock_internal.h
- *		Shared memory of the lock service: sessions (lock_request.c, lock_drop.c),
- *		the Raft worker (node/worker_lock*.c) and the apply worker (lock_shmem.c).
+ *		Shared memory of the lock service.
  *
- * Each field's comment names its writer and its lock. A crash takes
- * all of it along (lock.h).
+ * It is used by sessions (lock_request.c, lock_drop.c), the Raft worker
+ * (worker_lock*.c) and the apply worker (lock_shmem.c). Each field's comment
+ * names its writer and its lock. None of it needs to survive a crash (see
+ * lock.h).
  *
  *-------------------------------------------------------------------------
  */
@@ -19,11 +20,12 @@
 #define LOCK_QUEUE_MAX	(256 * 1024)	/* bytes of the queue that are shown */
 
 /*
- * One element per PGPROC. number: set by its session at its first lock, zero again at
- * its end; all of one session's locks carry it. abandoned: counters of requests
- * that the session has left before it knew what became of them; set by the
- * session where there is a zero, zeroed by the Raft worker when they can no
- * longer be granted. It outlives a restart of the Raft worker.
+ * One element per PGPROC. The session sets `number`, which identifies it as a
+ * lock owner, at its first lock and clears it at exit. `abandoned` holds the
+ * counters of requests that the session gave up before learning their outcome.
+ * The session fills a zero element, and the Raft worker clears it once the
+ * request can no longer be granted. This survives a restart of the Raft
+ * worker.
  */
 typedef struct LockSession
 {
@@ -32,16 +34,16 @@ typedef struct LockSession
 } LockSession;
 
 /*
- * A release on its way (in node_dsa()). Posted: the Raft worker's, which keeps it
- * in the list at_work until its entry is committed; then done is set. The worker
- * frees nothing, since it must not wait for a session that is stopped while it holds a
- * lock of the memory area: chunks whose last reference it drops go on the stack
- * of spent ones, which the next session that needs a chunk frees.
+ * A pending release, allocated in node_dsa(). Once posted it belongs to the
+ * Raft worker, which keeps it in in_progress until its entry commits and then sets
+ * `done`. The worker never frees one, because a stopped session could be
+ * holding the DSA's lock. It pushes them on the `spent` stack instead, for the
+ * next allocating session to free.
  */
 typedef struct LockDrop
 {
-	dsa_pointer next;			/* stack; then at_work: Raft worker */
-	dsa_pointer prev;			/* at_work */
+	dsa_pointer next;			/* stack; then in_progress: Raft worker */
+	dsa_pointer prev;			/* in_progress */
 	pg_atomic_uint32 refs;
 	pg_atomic_uint32 done;		/* after index was set */
 	uint32		procno;			/* to be woken; of the session that posted it */
@@ -87,21 +89,16 @@ typedef struct LockShared
 	pg_atomic_uint64 session_counter;
 	pg_atomic_uint32 attention; /* sessions set, Raft worker clears: check for
 								 * ended sessions */
-	pg_atomic_uint32 abandoned; /* how many counters there are in all places,
-								 * about */
+	pg_atomic_uint32 abandoned; /* approximate number of abandoned requests */
 	pg_atomic_uint64 drops;		/* stack of LockDrop; sessions push, Raft
 								 * worker pops all */
 	pg_atomic_uint64 spent;		/* the same, the other way round: to be freed */
-	dsa_pointer at_work;		/* Raft worker alone */
+	dsa_pointer in_progress;	/* Raft worker alone */
 
 	pg_atomic_uint64 safe_until_us; /* Raft worker: node_monotonic_us(); 0
 									 * never */
 
-	/*
-	 * The newest entry of a lock that a session of this server was notified
-	 * of; any of them writes, only ever up. A crash: begins again with 0, no
-	 * session was notified.
-	 */
+	/* The latest lock entry reported to any local session; monotonic. */
 	pg_atomic_uint64 settles_at;
 
 	/* protects what follows; the Raft worker never waits for it */
@@ -128,8 +125,10 @@ typedef struct LockShared
 
 extern LockShared *lock_shared;
 
-/* The Raft worker must clean up what sessions have left behind. */
-extern void lock_call_attention(void);
+/*
+ * Ask the Raft worker to clean up after ended sessions and abandoned requests.
+ */
+extern void lock_request_cleanup(void);
 
 /* lock_drop.c */
 extern void lock_drop_finished(dsa_pointer dp); /* the Raft worker's reference */

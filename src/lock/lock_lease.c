@@ -1,12 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * lock_lease.c
- *		Leases, which outlive connections, what is held under them, and the
- *		administrator's way to take a lock away.
+ *		Leases, locks held under them, and quorum.break_lock().
  *
- * A lease is renewed by any session that knows its id, from any connection to any member.
- * What is held under it is known to the cluster alone: this session counts
- * nothing, and has nothing to release.
+ * A lease outlives connections: any session that knows its id can renew it, on
+ * any member. Only the cluster tracks its locks; the session keeps no counts
+ * and has nothing to release.
  *
  *-------------------------------------------------------------------------
  */
@@ -165,8 +164,8 @@ token_of_lease(const LockKey *key, uint8 mode, const pg_uuid_t *lease)
 }
 
 /*
- * All that the former holder wrote is to be seen; else the lock is given back. What
- * the lease held before is held as before, and was seen when it was acquired first.
+ * Wait until the previous holder's writes are visible, or release the lock on
+ * failure. A lock that the lease already held is kept.
  */
 static void
 wait_granted(const LockAnswer *answer)
@@ -210,7 +209,7 @@ lock_acquire_for_lease(const LockKey *keys, int nkeys, uint8 mode, const pg_uuid
 		items[i].key = keys[i].data;
 	}
 	rec.nitems = (uint16) nkeys;
-	if (lock_ask(&rec, items, wait_us, &answer) != LOCK_GRANTED)
+	if (lock_request_with_timeout(&rec, items, wait_us, &answer) != LOCK_GRANTED)
 	{
 		lock_check_result(&answer);
 		return false;
@@ -236,7 +235,7 @@ lock_wait_for_token(uint64 token)
 	if (node_wait_applied(token, node_monotonic_us() + TOKEN_PATIENCE_US))
 		return true;
 
-	/* made up, or is this server behind? */
+	/* Is the token bogus, or is this member behind? */
 	if (!node_read_index(node_monotonic_us() + TOKEN_TIMEOUT_US, &known))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -1,11 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * lock_local.c
- *		The counts behind this session's grants (lock_local.h).
+ *		This session's lock counts (see lock_local.h).
  *
- * A hash table of locks, and a stack of what the transaction holds: one element
- * for each run of acquisitions of one lock at one nesting level. Levels end
- * from the top, so the end of one looks only at what it took.
+ * We keep a hash table of locks, and a stack of the transaction's holds with
+ * one element per run of acquisitions of a lock at one nesting level. Ending a
+ * level thus examines only its own holds.
  *
  *-------------------------------------------------------------------------
  */
@@ -117,7 +117,7 @@ lock_local_reserve(const LockName *name)
 
 		memcpy(bytes, name->key, name->len);
 		lock = hash_search(locks, name, HASH_ENTER, &found);
-		/* the key's bytes were the caller's: the same, but ours from here on */
+		/* Point the key at our own copy of the bytes. */
 		lock->name.key = bytes;
 		lock->token = 0;
 		lock->drop = InvalidDsaPointer;

@@ -1,19 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * lock_local.h
- *		What this session believes to hold: the counts behind the grants.
+ *		The locks that this session believes it holds.
  *
- * The cluster knows a session's lock once, as one grant with one token. How
- * often the session has acquired it, and for which scope (the session, or a
- * nesting level of its transaction), is known here only, as PostgreSQL's
- * advisory locks count.
+ * The cluster knows each of a session's locks as one grant with one token. How
+ * often it was acquired, and in which scope (session or subtransaction), is
+ * tracked only here, as for PostgreSQL's advisory locks.
  *
- * A grant that was taken away (its lease expired, or it was broken) stays here
- * until the session checks: lock_sql.c compares with the tables before it relies
- * on what is here.
+ * A revoked grant stays here until the session notices, so callers must check
+ * the lock tables before relying on one.
  *
- * Everything is private to the process. Nothing here throws except where memory
- * is allocated, in lock_local_note() and the reservation before it.
+ * All state is process-local. Only lock_local_note() and the reservation
+ * before it can throw, when out of memory.
  *
  *-------------------------------------------------------------------------
  */
@@ -37,9 +35,9 @@ typedef struct LocalLock
 {
 	LockName	name;			/* hash key; owns its bytes */
 	uint64		token;			/* 0: reserved, not granted yet */
-	uint64		index;			/* of the grant's entry: before it is applied
-								 * the tables cannot know it */
-	dsa_pointer drop;			/* its release, made ready (lock.h) */
+	uint64		index;			/* the grant's entry; not in the tables until
+								 * applied */
+	dsa_pointer drop;			/* its preallocated release (lock.h) */
 	int64		session_holds;	/* by advisory_lock ... */
 	int64		xact_holds;		/* by advisory_xact_lock ..., all levels */
 	slist_node	link;			/* in the list of those to be released */
@@ -65,17 +63,18 @@ extern void lock_local_make_room(int holds);
 extern void lock_local_reserve(const LockName *name);
 extern LocalLock *lock_local_note(const LockName *name, uint64 token, LockScope scope);
 
-/* One session hold less. The caller releases the lock when none is left. */
+/*
+ * Remove one session-level hold. The caller releases the lock if none remain.
+ */
 extern bool lock_local_unhold(LocalLock *lock);
 
-/* It is not ours any more, whatever the counts say. */
+/* Forget the lock regardless of its counts. */
 extern void lock_local_forget(LocalLock *lock);
 
 /*
- * The end of a nesting level of the transaction (1: of the whole). Kept holds
- * go to the level above. Locks that nothing holds any more are put on a list,
- * which lock_local_each_release() goes through and lock_local_next_release() takes
- * off again; the caller forgets them.
+ * End a transaction nesting level (1 is the top). If `keep`, its holds pass to
+ * the parent. Locks with no holds left are queued for release: see
+ * lock_local_each_release() and lock_local_next_release().
  */
 extern void lock_local_end_level(int level, bool keep);
 extern void lock_local_drop_session_holds(uint32 key_types);	/* of these types: 1 <<

@@ -395,7 +395,7 @@ lk_write(void *buf, size_t size, const LkRecord *rec, const LkItem *items)
 			add_int(&w, rec->node, 4);
 			add_int(&w, rec->incarnation, 4);
 			add_int(&w, rec->session, 8);
-			add_int(&w, rec->last_xact_id, 8);
+			add_int(&w, rec->last_token, 8);
 			break;
 		case LK_OP_RELEASE_NODE:
 		case LK_OP_EXPIRE_NODE:
@@ -601,7 +601,7 @@ get_fixed_part(LkReader *rd)
 		case LK_OP_RELEASE_SESSION:
 			rec->reason = LK_SESSION_ENDED;
 			return read_u32(rd, &rec->node) && read_u32(rd, &rec->incarnation) &&
-				read_int(rd, 8, &rec->session) && read_int(rd, 8, &rec->last_xact_id);
+				read_int(rd, 8, &rec->session) && read_int(rd, 8, &rec->last_token);
 		case LK_OP_RELEASE_NODE:
 			rec->reason = LK_NODE_RESTARTED;
 			return read_u32(rd, &rec->node) && read_u32(rd, &rec->incarnation);

@@ -189,7 +189,7 @@ typedef struct LkRecord
 	uint32_t	node;
 	uint32_t	incarnation;
 	uint64_t	session;
-	uint64_t	last_xact_id;	/* S: grants up to this one; UINT64_MAX: all */
+	uint64_t	last_token;		/* S: grants up to this one; UINT64_MAX: all */
 	/* O C E */
 	uint8_t		lease[LK_UUID_LEN];
 	uint32_t	ttl_ms;

@@ -1,18 +1,19 @@
 /*-------------------------------------------------------------------------
  *
  * lock_pg.c
- *		PostgreSQL's advisory locks, for the whole cluster.
+ *		Cluster-wide versions of PostgreSQL's advisory lock functions.
  *
- * Calls of pg_advisory_lock() and its family become calls of these functions when
- * they are planned (lib/replace_calls.h). Each lock is two: one of the cluster, and
- * PostgreSQL's own on this server. The second one keeps sessions apart for which
- * quorum.cluster_advisory_locks is off, and shows in pg_locks.
+ * The planner hook replaces calls to pg_advisory_lock() and related functions
+ * with these (lib/replace_calls.h). We take both a cluster-wide lock and
+ * PostgreSQL's local one. The latter excludes sessions that have
+ * quorum.cluster_advisory_locks off, and appears in pg_locks.
  *
- * To wait, a session asks for the cluster's lock first: the leader has to know of
- * every waiter, or it would miss deadlocks. To try, it begins with PostgreSQL's:
- * what another session of this server holds costs no message.
+ * When waiting, we request the cluster-wide lock first, because the leader
+ * must know all waiters to detect deadlocks. When trying, we take the local
+ * lock first, so that a lock held by a local session costs no message.
  *
- * Releases follow what the session holds, whatever the setting says by then.
+ * Unlocking releases whatever the session holds, regardless of the current
+ * setting.
  *
  *-------------------------------------------------------------------------
  */

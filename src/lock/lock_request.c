@@ -1,13 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * lock_request.c
- *		The session's side of lock requests: ask, wait, leave (lock.h).
+ *		The session's side of lock requests (see lock.h).
  *
- * A request for a lock is a proposal in the mailbox slot whose entry is the apply
- * worker's. What differs from a commit is how it may end: a session that waits
- * for a lock may leave at any time, since an abandoned lock is released by the
- * Raft worker. Leaving sets the request's counter into the session's list of
- * abandoned ones and frees the slot; the Raft worker does the rest.
+ * A request is a proposal in the mailbox slot, whose entry the apply worker
+ * applies. Unlike a commit, it can be abandoned at any time: the session adds
+ * the request's counter to its list of abandoned ones and frees the slot, and
+ * the Raft worker withdraws the request or releases its grant.
  *
  *-------------------------------------------------------------------------
  */
@@ -23,7 +22,7 @@
 #include "lock/lock_internal.h"
 #include "lock/lock_sql.h"
 
-/* What this session waits for, to be left at its exit: a counter, or 0. */
+/* Counter of the request to abandon at exit, or 0. */
 static uint64 waiting_counter = 0;
 static bool exit_registered = false;
 
@@ -35,7 +34,7 @@ my_session(void)
 	return &lock_shared->sessions[compat_my_procno()];
 }
 
-/* False: all places are taken. */
+/* Returns false if the list is full. */
 static bool
 set_abandoned(uint64 counter)
 {
@@ -59,7 +58,7 @@ lock_abandon(RaftXactId request)
 {
 	bool		set = set_abandoned(request.counter);
 
-	lock_call_attention();
+	lock_request_cleanup();
 	return set;
 }
 
@@ -74,8 +73,8 @@ lock_request_leave(void)
 		return;
 
 	/*
-	 * Never taken, or refused: then there is nothing to be looked after. All
-	 * places taken: the worker still sees that the slot is not ours any more.
+	 * A request that was never taken, or was refused, needs no cleanup. If
+	 * the list is full, the worker still notices that we have left the slot.
 	 */
 	refused = node_withdraw_post(slot) ||
 		(node_answered(slot) && slot->answer.verdict != NODE_COMMITTED);
@@ -84,7 +83,7 @@ lock_request_leave(void)
 	waiting_counter = 0;
 	node_commit_order_abandon();
 	if (!refused)
-		lock_call_attention();
+		lock_request_cleanup();
 }
 
 static void
@@ -92,7 +91,7 @@ at_exit(int code, Datum arg)
 {
 	lock_request_leave();
 	pg_atomic_write_u64(&my_session()->number, 0);
-	lock_call_attention();
+	lock_request_cleanup();
 }
 
 uint64
@@ -106,7 +105,7 @@ lock_session_register(void)
 	{
 		before_shmem_exit(at_exit, (Datum) 0);
 		exit_registered = true;
-		/* what the place's former owner had left is not known by this number */
+		/* Clear any number left by this PGPROC's previous user. */
 		pg_atomic_write_u64(&session->number, 0);
 	}
 	if (pg_atomic_read_u64(&session->number) == 0)
@@ -116,8 +115,8 @@ lock_session_register(void)
 }
 
 /*
- * Of the session, or of its SET ROLE: a function with other rights acquires and
- * releases for its caller.
+ * The session's role or SET ROLE. A SECURITY DEFINER function thus locks and
+ * unlocks on behalf of its caller.
  */
 uint64
 lock_own_role(void)
@@ -215,7 +214,7 @@ typedef struct Wait
 	NodeSlot   *slot;
 	int64		begun_us;
 	int64		wait_us;		/* as in lock_request() */
-	int64		patience_us;	/* for a leader to look at it; 0 without end */
+	int64		patience_us;	/* time for a leader to see it; 0 for no limit */
 	int64		check_us;		/* when to look for a deadlock, and how long
 								 * after the last time */
 	int64		check_after_us;
@@ -238,9 +237,12 @@ begin_wait(Wait *wait, NodeSlot *slot, int64 wait_us)
 		wait->patience_us = Max(wait_us, 4 * election_us);
 }
 
-/* How the wait ends now; 0: not yet, *left_us at most. */
+/*
+ * The result if the wait ends now; else 0, with the time remaining in
+ * *left_us.
+ */
 static LockResult
-inspect_time(const Wait *wait, int64 *left_us)
+check_wait_timeout(const Wait *wait, int64 *left_us)
 {
 	int64		waited_us = node_monotonic_us() - wait->begun_us;
 
@@ -269,7 +271,7 @@ wait_for_grant(Wait *wait)
 	while (!node_answered(wait->slot))
 	{
 		int64		left_us;
-		LockResult	result = inspect_time(wait, &left_us);
+		LockResult	result = check_wait_timeout(wait, &left_us);
 
 		if (result != 0 && !node_answered(wait->slot))
 			return result;

@@ -1,11 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * lock_rows.c
- *		Rows as locks of the cluster (quorum.row_locks, capture/row_window.c).
+ *		Cluster-wide row locks (quorum.row_locks; see capture/row_window.c).
  *
- * They are the transaction's. A lock that it already holds is not requested
- * again, and not looked up either: should it have been lost with the server's
- * lease, certification still keeps two transactions from changing one row.
+ * These are transaction-level locks. One that is already held is neither
+ * requested again nor verified: if it was lost with the server lease,
+ * certification still prevents conflicting changes.
  *
  *-------------------------------------------------------------------------
  */

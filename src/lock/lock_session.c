@@ -1,31 +1,28 @@
 /*-------------------------------------------------------------------------
  *
  * lock_session.c
- *		This session's locks, from the request to the release.
+ *		Acquiring and releasing this session's locks.
  *
- * The rules are those of pg_advisory_lock: a lock that is held is acquired again
- * by counting; what was acquired for the session stays over the end and the
- * failure of transactions; what was acquired for the transaction goes when it
- * ends, or when the savepoint before it is rolled back.
+ * The rules are those of pg_advisory_lock(). Locks are reentrant.
+ * Session-level locks survive commit and abort; transaction-level locks are
+ * released at end of transaction or on rollback to an earlier savepoint.
  *
- * The release is made ready before the request (LocalLock.drop), so that
- * giving a lock back never fails, not even in the middle of an abort. At the
- * end of a transaction it is posted once the commit is visible, and waited for
- * a moment, with no interrupts: the session that is notified of the commit and asks for the
- * lock finds it free. It is not waited until it is applied here, which the
- * transaction's own locks might keep from happening.
+ * The release is allocated before the request (LocalLock.drop), so that it
+ * cannot fail, even during abort. At end of transaction we post it once the
+ * commit is visible, and wait briefly with interrupts held, so that a client
+ * that hears of the commit finds the lock free. We do not wait for it to be
+ * applied here, which our own locks could prevent.
  *
- * A grant can be taken away while the session believes to have it. Whenever it
- * relies on one, it looks into the table. A grant that is not applied here yet is
- * not in the table; nor can its loss be, which comes later in the log.
+ * A grant can be revoked without the session noticing, so we check the lock
+ * table before relying on one. If the grant is not applied here yet, neither
+ * is any revocation, which would come later in the log.
  *
- * A session that is given a lock sees all that its former holder wrote. For this the
- * entries before the grant have to be applied, and of those only the ones that
- * change rows: not the grant, nor other sessions' locks. quorum.locks waits for
- * what was granted and released here before (lock_settle).
+ * A new holder must see everything that the previous holder wrote. That
+ * requires applying the earlier entries that change rows, but not the grant
+ * itself or other lock entries. quorum.locks waits for those separately
+ * (lock_settle).
  *
- * State: private to the process (lock_local.c). What becomes of the locks of a
- * session that is gone is the Raft worker's business (lock.h).
+ * The Raft worker releases the locks of sessions that have exited (lock.h).
  *
  *-------------------------------------------------------------------------
  */
@@ -48,25 +45,25 @@
 #include "lock/lock_tables.h"
 #include "session/session.h"
 
-/* At the end of a transaction: for how long the next one of its releases is waited for. */
+/* At end of transaction, how long to wait for each release. */
 #define RELEASE_WAIT_US		INT64CONST(1000000)
 
 /* quorum.locks waits this long for the entries reported to local sessions. */
 #define SETTLE_US			INT64CONST(2000000)
 
 /*
- * The first lock of a server begins its lease, and the first renewal confirms it a
- * moment later: no reason to call it unsafe.
+ * A server's first lock starts its lease, and the first renewal confirms it
+ * shortly after. Wait this long before reporting the lease as unsafe.
  */
 #define SAFE_WAIT_US		INT64CONST(500000)
 
-/* Where neither quorum.commit_timeout nor a wait is given: for how long no leader may be there. */
+/* How long to wait for a leader if no other timeout applies. */
 #define NO_QUORUM_MS		10000
 
 /*
- * So far may this server's tables be behind a grant that a session continues with:
- * locks are handed out no faster than their entries are applied, and a commit does
- * not have to wait for thousands of those.
+ * Backpressure: how far the tables may lag behind a grant before the session
+ * waits. Otherwise locks could be granted faster than their entries are
+ * applied, and commits would queue behind thousands of them.
  */
 #define GRANT_LAG_MAX		64
 
@@ -106,7 +103,7 @@ arm_lock_timeout(bool on)
 }
 
 LockResult
-lock_ask(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answer)
+lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answer)
 {
 	int			saved = quorum_commit_timeout_ms;
 
@@ -164,8 +161,8 @@ forget_lost(LocalLock *lock)
 }
 
 /*
- * A lock that this session holds, as far as this member knows; NULL otherwise.
- * What it lost without noticing is forgotten, with a warning.
+ * Find a lock that this session still holds, as far as this member knows. If
+ * it was revoked, forget it with a warning and return NULL.
  */
 static LocalLock *
 find_held(const LockName *name, const LockKey *key)
@@ -208,7 +205,7 @@ lock_wait_safe(int64 patience_us)
 	return true;
 }
 
-/* A lease that may have run out is no ground to build on. */
+/* Do not rely on a lock if the server lease may have expired. */
 static void
 check_safe(const LockKey *key)
 {
@@ -273,7 +270,7 @@ is_wanted(const Wanted *wanted, const LockKey *keys, const LockKey *key)
 	return false;
 }
 
-/* The grant is ours: every key is noted before anything can fail. */
+/* Record all granted keys before anything can fail. */
 static void
 note_granted(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope,
 			 const LockAnswer *answer)
@@ -290,7 +287,7 @@ note_granted(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope,
 	}
 }
 
-/* All that the former holder wrote is to be seen here. */
+/* Wait until the previous holder's writes are visible. */
 static void
 await_rows(const LockAnswer *answer)
 {
@@ -302,7 +299,7 @@ await_rows(const LockAnswer *answer)
 	(void) node_wait_applied(index, 0);
 }
 
-/* The same; else the lock is given back. */
+/* Likewise, but release the lock on failure. */
 static void
 await_rows_or_release(Wanted *wanted, const LockKey *keys, uint8 mode, const LockAnswer *answer)
 {
@@ -359,7 +356,7 @@ lock_session_request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope 
 	rec.wanted = (uint16) at_most;
 	PG_TRY();
 	{
-		if (lock_ask(&rec, wanted->items, wait_us, &answer) != LOCK_GRANTED)
+		if (lock_request_with_timeout(&rec, wanted->items, wait_us, &answer) != LOCK_GRANTED)
 			lock_check_result(&answer);
 	}
 	PG_CATCH();
@@ -400,8 +397,8 @@ lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope, int64 
 			LockName	name = name_of(&keys[i], mode);
 
 			/*
-			 * looked at once more when it is safe: it may be known only then
-			 * that it is lost
+			 * Check again: a loss may become visible only once the lease is
+			 * confirmed.
 			 */
 			if (find_held(&name, &keys[i]) != NULL)
 				check_safe(&keys[i]);
@@ -494,7 +491,10 @@ lock_settle(void)
 		(void) node_wait_applied(index, node_monotonic_us() + SETTLE_US);
 }
 
-/* A hold less; the last one gives the lock back. Interrupts are served. */
+/*
+ * Remove one hold, releasing the lock if it was the last. Processes
+ * interrupts.
+ */
 static void
 lock_session_unhold(LocalLock *lock)
 {
@@ -542,10 +542,9 @@ post_for_wait(LocalLock *lock)
 }
 
 /*
- * Whatever nothing holds any more: all of it is posted, then waited for, with no
- * interrupts: an error half way through would leave locks here that are on their
- * way out. Not in an exiting process: its locks go when the Raft worker finds it
- * gone.
+ * Release all locks that have no holds left. We post them all and then wait,
+ * with interrupts held so that no lock is left half released. An exiting
+ * process skips this; the Raft worker releases its locks.
  */
 static void
 release_unheld(void)
@@ -573,7 +572,11 @@ release_unheld(void)
 		post_release(lock, false);	/* it is on its way */
 		index = lock_drop_wait(drop, deadline_us, false);
 		lock_settles_at(index);
-		/* thousands go in several entries: for as long as there are more */
+
+		/*
+		 * Thousands of releases take several entries; keep waiting while they
+		 * progress.
+		 */
 		if (index != 0)
 			deadline_us = node_monotonic_us() + RELEASE_WAIT_US;
 	}

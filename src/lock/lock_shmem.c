@@ -74,7 +74,7 @@ lock_shmem_init(void)
 	pg_atomic_init_u32(&lock_shared->abandoned, 0);
 	pg_atomic_init_u64(&lock_shared->drops, InvalidDsaPointer);
 	pg_atomic_init_u64(&lock_shared->spent, InvalidDsaPointer);
-	lock_shared->at_work = InvalidDsaPointer;
+	lock_shared->in_progress = InvalidDsaPointer;
 	pg_atomic_init_u64(&lock_shared->safe_until_us, 0);
 	pg_atomic_init_u64(&lock_shared->settles_at, 0);
 	lock_shared->handover = InvalidDsaPointer;
@@ -89,7 +89,7 @@ lock_shmem_init(void)
 }
 
 void
-lock_call_attention(void)
+lock_request_cleanup(void)
 {
 	pg_memory_barrier();
 	pg_atomic_exchange_u32(&lock_shared->attention, 1);

@@ -4,8 +4,8 @@
  *		SQL functions that acquire and release locks (doc/locks.md).
  *
  * One C function for each name and type of key; what differs between them is
- * in the flags. Acquiring returns the fencing token, a try NULL when the lock
- * was not to be had in the time that was given.
+ * in the flags. Acquiring returns the fencing token, or NULL if a
+ * try variant times out.
  *
  *-------------------------------------------------------------------------
  */

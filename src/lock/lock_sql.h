@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * lock_sql.h
- *		What the files of the SQL side of the lock service share.
+ *		Declarations shared by the backend side of the lock service.
  *
  *	lock_sql.c		functions that acquire and release
  *	lock_session.c	this session's locks, from the request to the release; the
@@ -65,8 +65,8 @@ extern void lock_check_result(const LockAnswer *answer);
 extern void lock_check_verdict(const NodeAnswer *answer, RaftXactId xact_id);
 
 /*
- * Until the entry is applied here. It stands: an interruption, or whatever else goes
- * wrong meanwhile, becomes 40003.
+ * Wait until the entry is applied here. It is already committed, so any error
+ * meanwhile is reported as 40003.
  */
 extern void lock_wait_effect(uint64 index);
 
@@ -95,7 +95,7 @@ extern bool lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope s
  */
 extern int	lock_acquire_free(const LockKey *keys, int nkeys, int wanted, uint8 mode, bool *taken);
 
-/* One hold less. False with a WARNING: not held (any more). token 0: any. */
+/* Remove one hold. Warns and returns false if not held. Token 0 matches any. */
 extern bool lock_unlock(const LockKey *key, uint8 mode, uint64 token);
 
 /* What the session holds, of these types of key. */
@@ -107,7 +107,7 @@ extern void lock_unlock_all(uint32 key_types);
 extern bool lock_wait_safe(int64 patience_us);
 
 /* The answer to a request, with lock_timeout and a bound where there is no quorum. */
-extern LockResult lock_ask(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answer);
+extern LockResult lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answer);
 
 /* True when the tables still have this session's grant, or cannot know of it yet. */
 extern bool lock_is_held(const LocalLock *lock);
@@ -127,9 +127,9 @@ extern bool lock_acquire_for_lease(const LockKey *keys, int nkeys, uint8 mode, c
 extern bool lock_release_token(const LockKey *key, uint64 token);
 
 /*
- * A token may be ahead of what is applied here: wait for it, if it can be a
- * token at all. False: it is ahead of the whole cluster. Raises an error if that is
- * not possible: a server that is behind must not reject a valid token.
+ * Wait until a token's entry is applied here. Returns false if it is beyond
+ * the cluster's log. Raises an error if we cannot tell, since a lagging member
+ * must not reject a valid token.
  */
 extern bool lock_wait_for_token(uint64 token);
 

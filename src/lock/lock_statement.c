@@ -1,15 +1,15 @@
 /*-------------------------------------------------------------------------
  *
  * lock_statement.c
- *		An internal statement as an entry of its own: run by the apply worker of
- *		every member, this one included, at one place in the log.
+ *		SQL access to internal statements that run as log entries of their
+ *		own.
  *
- * Such entries carry no keys, so they never conflict, and what they do depends
- * only on their order in the log. They are outside the caller's transaction: what
- * was submitted stands when that is rolled back.
+ * Every member's apply worker, including ours, runs the statement at the same
+ * log position. The entries have no keys, so they never conflict. They are not
+ * part of the caller's transaction, and survive its rollback.
  *
- * The statements call functions that refuse to run anywhere but in the apply
- * worker (quorum._in_log), and that must not fail there.
+ * The statements call functions that run only in the apply worker
+ * (quorum._in_log), and must not fail there.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,11 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * lock_tables.c
- *		Finding rows of the lock tables (lock_tables.h).
+ *		Scans of the lock tables (see lock_tables.h).
  *
- * Scans use a snapshot of the moment (systable_beginscan() takes one for tables
- * that are no catalogs), not the transaction's: what a session has to know is
- * what is applied now.
+ * We use a fresh snapshot rather than the transaction's, because a session
+ * needs the currently applied state.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * lock_tables.h
- *		The tables of sqlsrc/40_lock.sql as C sees them.
+ *		C definitions for the tables of sqlsrc/40_lock.sql.
  *
- * Read by sessions, written by the apply worker only (lock_apply.c), by the
- * index and heap routines that the catalogs use: an entry costs microseconds.
+ * Sessions read them; only the apply worker writes them (lock_apply.c). For
+ * speed we use the catalog access routines rather than SPI.
  *
  *-------------------------------------------------------------------------
  */

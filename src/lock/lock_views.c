@@ -1,16 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * lock_views.c
- *		What there is: quorum.locks and its kin; and what a session may still
- *		rely on.
+ *		quorum.locks and related views and functions.
  *
- * Grants come from this member's tables, at its applied index, so that reading
- * them costs no message; waiters come from the leader's last report. They wait,
- * briefly, only for the grants and releases already reported to local
- * sessions.
+ * Grants are read from the local tables, so they need no message; waiters come
+ * from the leader's last report. We wait briefly, and only for grants and
+ * releases already reported to local sessions.
  *
- * A lease's id, and the token of what it holds, let any session release it: both are
- * shown to superusers and members of quorum_admin only.
+ * A lease's id or token is enough to release it, so both are shown only to
+ * superusers and members of quorum_admin.
  *
  *-------------------------------------------------------------------------
  */
@@ -69,7 +67,8 @@ enum
 };
 
 /*
- * As it is kept, but of rows: the table, and the key for those who may read it.
+ * The key for display. For a row lock: the table, plus the key if the user may
+ * read it.
  */
 static Datum
 shown_key(uint8 key_type, Datum key)
@@ -366,8 +365,8 @@ quorum_lock_safe_time(PG_FUNCTION_ARGS)
 	safe_us = lock_safe_us();
 
 	/*
-	 * after the time was read: what it does not cover is gone from the tables
-	 * by then
+	 * Check after reading the time: any earlier loss is in the tables by
+	 * then.
 	 */
 	lock_local_each(check_if_lost, &lost);
 	PG_RETURN_INTERVAL_P(interval_from_us(lost ? 0 : Max(safe_us, 0)));

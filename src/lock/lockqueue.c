@@ -1,27 +1,24 @@
 /*-------------------------------------------------------------------------
  *
  * lockqueue.c
- *		The leader's part of the lock state: grant decisions, wait
- *		queues and deadlock detection.
+ *		Leader-only lock state: grant decisions, wait queues, deadlock
+ *		detection.
  *
- * Each key has its line of waits; a request has a wait in the line of each key
- * that it wants. A request may be granted when, at each of its keys, it fits to
- * what others hold, the key is not blocked by a lock delay, and no request further
- * ahead conflicts with it. Keys at which something has changed are on a list
- * (dirty): only their lines are looked at, from the front and no further than
- * to the first that has to wait and keeps all others waiting.
+ * Each key has a FIFO queue, and a request waits in the queue of every key it
+ * wants. It can be granted when, for each key, it is compatible with the
+ * holders, no lock delay is in effect, and no conflicting request is ahead of
+ * it. Only keys on the dirty list are reexamined, from the front of the queue
+ * to the first request that blocks all others.
  *
- * Deadlocks. A request waits for
- *	- the session that holds what it conflicts with, if that owner waits itself;
- *	- the requests ahead of it in a line that it conflicts with: back to the
- *	  nearest that is not shared, which waits for everything further ahead.
- * The session that asks on behalf of a lease is stuck as long as the request
- * waits, so what it holds itself counts as well. Permits: any holder of some may
- * give them back, so only a single one is waited for. The search begins at a
- * request that has waited for its deadlock_timeout; a cycle is closed by the
- * last request in it to begin to wait, whose own search then finds it. Requests
- * are looked at again later, ever more rarely, in case a search missed a cycle
- * that was only then completed by a queue that was changed.
+ * In the waits-for graph, a request has an edge to each conflicting holder
+ * that is itself waiting, and to the conflicting requests ahead of it, back to
+ * the nearest exclusive one (which in turn waits for everything before it). A
+ * session requesting on behalf of a lease is blocked too, so its own locks
+ * count.
+ *
+ * We search from a request once it has waited for its deadlock_timeout. The
+ * last request to join a cycle thus finds it. Searches are repeated at
+ * increasing intervals, in case reordering a queue completes a cycle later.
  *
  *-------------------------------------------------------------------------
  */
@@ -89,7 +86,7 @@ mark_keys_dirty(LkState *ls, LkWaiter *w)
 		lks_mark_dirty(ls, w->waits[i].key);
 }
 
-/* Out of every list; returns its data. */
+/* Unlink and free a waiter, and return its data. */
 static void *
 remove_waiter(LkState *ls, LkWaiter *w)
 {
@@ -134,7 +131,7 @@ modes_conflict(uint8_t a, uint8_t b)
 	return !(a == LK_SHARED && b == LK_SHARED);
 }
 
-/* Does owner hold something at this key that this wait is kept out by? */
+/* Does owner hold a lock on this key that blocks this wait? */
 static bool
 waits_for_owner(const LkWait *wait, const LkKey *key, const LkOwner *owner)
 {
@@ -162,10 +159,10 @@ holds_any(const LkKey *key, const LkOwnerRec *owner)
 }
 
 /*
- * Where in the line such a request belongs: before the result, which is the end
- * (the list's head) for a new one. One that waited longer already, elsewhere,
- * goes ahead of younger ones; one whose owner holds the key goes ahead of those
- * that wait for just that.
+ * Find the queue element to insert a request before; normally the list head,
+ * meaning the tail. A request that already waited under a previous leader goes
+ * ahead of younger ones. One whose owner holds the key goes ahead of those
+ * waiting for that owner.
  */
 static Link *
 queue_position(const LkState *ls, const LkKey *key, const LkOwner *owner, int64_t since_us)
@@ -184,7 +181,7 @@ queue_position(const LkState *ls, const LkKey *key, const LkOwner *owner, int64_
 	return (Link *) place;
 }
 
-/* Is there a request before `place` in the line that has to be granted first? */
+/* Must a request before `place` in the queue be granted first? */
 static bool
 has_waiter_ahead(const LkKey *key, const Link *place, const LkOwner *owner, uint8_t mode)
 {
@@ -371,7 +368,7 @@ certify_session(const LkState *ls, const LkRecord *rec, LkVerdict *verdict)
 	if (owner != NULL)
 		foreach_link(at, &owner->grants)
 	{
-		if (container(LkGrant, by_owner, at)->info.token <= rec->last_xact_id)
+		if (container(LkGrant, by_owner, at)->info.token <= rec->last_token)
 			return;
 	}
 	lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
@@ -573,7 +570,7 @@ lk_withdraw(LkState *ls, RaftXactId xact_id)
 	return w == NULL ? NULL : remove_waiter(ls, w);
 }
 
-/* The first in this line that may be granted. */
+/* The first grantable request in this queue. */
 static LkWaiter *
 first_grantable(LkKey *key, int64_t now_us)
 {
@@ -586,7 +583,10 @@ first_grantable(LkKey *key, int64_t now_us)
 		if (wait->waiter->suspended || wait->mode == LK_SHARED)
 			continue;
 
-		/* behind this one every session waits, but others of the same owner */
+		/*
+		 * Everything behind this request must wait, except those of the same
+		 * owner.
+		 */
 		foreach_link(o, &wait->waiter->owner->waiters)
 		{
 			LkWaiter   *other = container(LkWaiter, by_owner, o);
@@ -767,7 +767,7 @@ add_those_ahead(Search *search, LkWaiter *w, LkWait *wait)
 	}
 }
 
-/* Breadth first, so that the cycle is as short as there is one. */
+/* Breadth-first, to find the shortest cycle. */
 static bool
 is_in_cycle(LkState *ls, LkWaiter *start)
 {
@@ -816,7 +816,7 @@ show_key(const LkKey *key, char *out, size_t size)
 	snprintf(out, size, "\"%.*s%s\"", (int) n, key->key, n < key->len ? "..." : "");
 }
 
-/* Cuts off where there is no more room, between two of them. */
+/* Describe the cycle, truncating between members if it does not fit. */
 static void
 describe_cycle(LkWaiter *start, LkNodeNameFn node_name, void *arg, char *message, size_t size)
 {

@@ -1,14 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * lockquota.c
- *		How many grants, leases and waits there may be, in all and of one role.
+ *		Quotas on grants, leases and waits, in total and per role.
  *
- * Every member's Raft worker keeps all of them in memory, and every member a row
- * for each. The leader refuses what would go beyond; entries of the log are taken
- * in as they are. Roles are distinguished by a hash of their names: two that share one
- * share a quota.
- *
- * Without memory for a counter its role is not counted: no request fails for that.
+ * Every member keeps all of these in memory and in tables, so they must be
+ * bounded. The leader refuses requests over quota; entries already in the log
+ * are always accepted. Roles are identified by a hash of their name, so
+ * colliding roles share a quota. If a counter cannot be allocated, that role
+ * goes uncounted rather than failing.
  *
  *-------------------------------------------------------------------------
  */

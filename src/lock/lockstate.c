@@ -1,13 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * lockstate.c
- *		Grants and leases: what the lock entries of the log do to them, and how
- *		that is undone (lockstate.h).
+ *		Replicated lock state: applying and undoing lock entries
+ *		(lockstate.h).
  *
- * What an entry does depends on grants and leases alone, never on the queue, on
- * time, or on which member leads: it is the same on every member. Everything it changes
- * is written into the journal. A grant or lease that is gone lives on there, for
- * as long as it may have to come back.
+ * An entry's effect depends only on grants and leases, never on the queue, the
+ * time or the leader, so it is the same on every member. Every change is
+ * recorded in an undo journal, which keeps removed grants and leases until
+ * their removal is committed.
  *
  *-------------------------------------------------------------------------
  */
@@ -227,7 +227,7 @@ lks_add_grant(LkState *ls, const LkGrantInfo *info, int64_t now_us, LkGrant **ad
 	g->key = lks_get_key(ls, info->key_type, info->key, info->len);
 	g->owner = lks_get_owner(ls, &info->owner);
 	if (g->key == NULL || g->owner == NULL || !link_grant(ls, g, now_us))
-		return false;			/* the state is given up */
+		return false;			/* the caller discards the state */
 	if (added != NULL)
 		*added = g;
 	return true;
@@ -411,7 +411,7 @@ lk_truncate(LkState *ls, uint64_t from, int64_t now_us)
 
 /* ---------- entries ---------- */
 
-/* One entry as it is taken in. */
+/* The entry being processed. */
 typedef struct Entry
 {
 	LkState    *ls;
@@ -454,13 +454,13 @@ revoke_grant(Entry *e, LkGrant *g, LkReason reason)
 }
 
 static void
-take_all_of(Entry *e, LkOwnerRec *owner, uint64_t last_xact_id, LkReason reason)
+take_all_of(Entry *e, LkOwnerRec *owner, uint64_t last_token, LkReason reason)
 {
 	foreach_link_safe(at, following, &owner->grants)
 	{
 		LkGrant    *g = container(LkGrant, by_owner, at);
 
-		if (g->info.token <= last_xact_id)
+		if (g->info.token <= last_token)
 			revoke_grant(e, g, reason);
 	}
 }
@@ -594,13 +594,16 @@ set_floor(LkState *ls, uint32_t node, uint32_t incarnation, uint64_t index)
 	};
 }
 
-/* All that sessions of this node hold: of starts before incarnation, or of incarnation and before. */
+/*
+ * Release the locks of this node's sessions, for incarnations before (or up
+ * to) the given one.
+ */
 static void
 take_from_node(Entry *e, uint32_t node, uint32_t incarnation, bool this_start, LkReason reason)
 {
 	bool		again = true;
 
-	/* a node goes with its last grant: begin again after each owner */
+	/* The node is freed with its last grant, so restart after each owner. */
 	while (again)
 	{
 		again = false;
@@ -715,7 +718,7 @@ lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64_t timestamp_us,
 			id.session = rd.rec.session;
 			owner = lks_find_owner(ls, &id);
 			if (owner != NULL)
-				take_all_of(&e, owner, rd.rec.last_xact_id, rd.rec.reason);
+				take_all_of(&e, owner, rd.rec.last_token, rd.rec.reason);
 			break;
 		case LK_OP_RELEASE_NODE:
 			take_from_node(&e, rd.rec.node, rd.rec.incarnation, false, rd.rec.reason);

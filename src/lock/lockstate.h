@@ -5,7 +5,7 @@
  *		requests. Plain C, no postgres.h, no clock, no random numbers: time comes in
  *		as monotonic microseconds of the calling process.
  *
- * Two kinds of state in here
+ * The state is of two kinds:
  * --------------------------
  *	1. Replicated state: grants and leases. A function of the lock entries alone,
  *	   the same on every member. lk_append() takes one entry after the other; with
@@ -38,7 +38,7 @@
  *	- an owner's own grants never block it. Holding shared and asking for exclusive is a second grant; its
  *	  request goes ahead of those that wait for the first.
  *	- a session that is granted a key again gets another grant with another
- *	  token: counting re-entry is the session's own business. A lease that is
+ *	  token: the session counts reentrant holds itself. A lease that is
  *	  granted a key again in the same mode keeps its grant and token, and the
  *	  grant's count goes up.
  *
@@ -74,8 +74,7 @@ typedef struct LkGrantInfo
 	uint32_t	max_hold_ms;
 	uint32_t	delay_ms;
 	uint32_t	lease_ms;
-	uint32_t	count;			/* 1 but for what a lease was granted several
-								 * times */
+	uint32_t	count;			/* above 1 if a lease acquired it repeatedly */
 	int64_t		acquired_us;	/* timestamp of the granting entry
 								 * (physical_us) */
 } LkGrantInfo;
@@ -98,7 +97,7 @@ typedef struct LkLeaseInfo
 typedef enum LkEffectKind
 {
 	LK_GRANTED = 1,				/* grant */
-	LK_COUNTED,					/* grant, its count is another one */
+	LK_COUNTED,					/* the grant's count changed */
 	LK_GONE,					/* grant (as it was), reason */
 	LK_LEASE_OPENED,			/* lease */
 	LK_LEASE_GONE				/* lease (as it was), reason; its grants went
@@ -181,8 +180,7 @@ extern const char *lk_check(const LkState *ls);
 typedef enum LkDecision
 {
 	LK_DECIDED_APPEND = 1,		/* may be appended now */
-	LK_DECIDED_WAIT,			/* a request that is not to be granted yet:
-								 * lk_wait() */
+	LK_DECIDED_WAIT,			/* not grantable yet; call lk_wait() */
 	LK_DECIDED_REFUSE
 } LkDecision;
 
@@ -230,10 +228,10 @@ extern void lk_certify(const LkState *ls, uint32_t from, const void *payload, si
 					   int64_t now_us, LkVerdict *verdict);
 
 /*
- * The payload as it is to be appended now: with lock delays filled in, without
- * fence keys where a lease gets nothing new, of LK_FREE what can be granted.
- * *len: of the payload, and of the result, which is malloc'ed. NULL: as it is (or
- * no memory, which costs a delay or a fencing token's validity, but no safety).
+ * Return the malloc'd payload to append, with lock delays filled in, fence
+ * keys removed if a lease gains nothing new, and LK_FREE resolved. *len is
+ * both input and output. Returns NULL to use the payload unchanged; if that is
+ * for lack of memory we lose a delay or invalidate a token, but stay safe.
  */
 extern uint8_t *lk_final_payload(const LkState *ls, const void *payload, size_t *len);
 
@@ -247,7 +245,7 @@ extern uint8_t *lk_final_payload(const LkState *ls, const void *payload, size_t 
 extern bool lk_wait(LkState *ls, uint32_t from, RaftXactId xact_id, const void *payload, size_t len,
 					int64_t age_us, int64_t now_us, void *data);
 
-/* It was sent again by its member: still there? */
+/* The member repeated its request. Returns false if it is not queued. */
 extern bool lk_refresh(LkState *ls, RaftXactId xact_id, int64_t now_us);
 
 /* Take it out of the queue: its data, or NULL. */
@@ -260,7 +258,7 @@ extern void *lk_withdraw(LkState *ls, RaftXactId xact_id);
 extern void *lk_take_grantable(LkState *ls, int64_t now_us, RaftXactId *xact_id, uint32_t *from,
 							   int64_t *age_us);
 
-/* Not refreshed since: out of the queue, one a call. NULL: none (left). */
+/* Dequeue one request not refreshed since before_us; NULL if there are none. */
 extern void *lk_take_stale(LkState *ls, int64_t before_us, RaftXactId *xact_id);
 
 /* Requests of an unreachable member are not granted, and block no others. */
@@ -329,7 +327,7 @@ extern uint8_t *lk_expiry(LkState *ls, int64_t now_us, size_t *len);
 /* When to call again at the latest, INT64_MAX: nothing is timed. */
 extern int64_t lk_deadline(const LkState *ls);
 
-/* Lock delays that are over end; anywhere, now and then. */
+/* End expired lock delays. Called periodically on every member. */
 extern void lk_tick(LkState *ls, int64_t now_us);
 
 /* ---------- a member: its own ---------- */

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * lockstate_internal.h
- *		The lock state's inside, for its own files.
+ *		Internal data structures of the lock state machine.
  *
  *	lockstate.c		grants and leases: what entries do, and undoing them
  *	lockqueue.c		the leader: certifying, the queue, deadlocks
@@ -21,7 +21,10 @@
 #include "lib/splitmix.h"
 #include "lock/lockstate.h"
 
-/* A doubly linked ring; a list's head is one, too. Alone: linked to itself. */
+/*
+ * A circular doubly linked list. An empty head or unlinked node points to
+ * itself.
+ */
 typedef struct Link
 {
 	struct Link *prev;
@@ -83,7 +86,7 @@ typedef struct LkKey
 	char		key[];
 } LkKey;
 
-/* A start of a member's server, while its sessions hold something. */
+/* An incarnation of a member whose sessions hold locks. */
 typedef struct LkNode
 {
 	Link		link;
@@ -259,7 +262,7 @@ extern void lks_fill(const LkGrant *g, LkGrantInfo *info);
 extern bool lks_add_grant(LkState *ls, const LkGrantInfo *info, int64_t now_us, LkGrant **added);
 extern bool lks_add_lease(LkState *ls, const LkLeaseInfo *info, int64_t now_us, LkLease **added);
 
-/* May this be held beside what others hold? mode of the one that asks. */
+/* Is this mode compatible with the locks that other owners hold? */
 extern bool lks_fits_holders(const LkKey *key, const LkOwner *owner, uint8_t mode);
 
 /* lockquota.c */

@@ -1,11 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * lockstate_io.c
- *		Grants and leases from tables and from another process; questions; the
- *		check of invariants that the tests use.
+ *		Loading, dumping and querying the lock state, and checking its
+ *		invariants.
  *
- * The dump is read by a process of the same build on the same machine, but it
- * comes through shared memory: lengths are still checked.
+ * The dump is read by the same build on the same machine, but its lengths are
+ * checked anyway.
  *
  *-------------------------------------------------------------------------
  */

@@ -31,7 +31,7 @@ grow_keys(LkState *ls)
 	LkKey	  **bigger = calloc((size_t) mask + 1, sizeof(LkKey *));
 
 	if (bigger == NULL)
-		return;					/* longer chains, that is all */
+		return;					/* we can live with longer chains */
 	for (uint32_t i = 0; i <= ls->key_mask; i++)
 		while (ls->keys[i] != NULL)
 		{

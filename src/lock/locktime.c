@@ -1,18 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * locktime.c
- *		Time in the lock state: server leases, leases with an id, maximum hold
- *		times, lock delays. Only ever monotonic microseconds of one process.
+ *		Timeouts in the lock state: leases, maximum hold times and lock
+ *		delays.
  *
- * What runs out is decided by the leader, as an entry of the log; nothing runs
- * out by itself. The leader counts from when a renewal reached it, its owner from
- * when it sent it: so the owner always stops first. A leader that did not run for
- * a while (stopped, swapped out) adds that time to every lease (lk_shift), since
- * the renewals may still lie in its sockets.
+ * All times are monotonic microseconds of one process. Nothing expires by
+ * itself; the leader appends an entry. It counts from when it received a
+ * renewal and the holder counts from when it sent it, so the holder always
+ * stops first. A leader that was stalled extends every lease by that time
+ * (lk_shift), since renewals may be waiting in its sockets.
  *
- * A scan of everything timed finds what is due; due_us says when the next one is
- * worth it. Renewals only move that later, so they need not touch it; scans come
- * no faster than every SCAN_US.
+ * Expirations are found by a full scan, at most every SCAN_US. due_us is a
+ * lower bound for the next one, so renewals need not update it.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,20 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * worker_lock.c
- *		The lock state in the Raft worker: built from the log as entries are
- *		appended, consulted before a lock entry is.
+ *		The lock service's entry kind: maintains the lock state in the Raft
+ *		worker.
  *
- * Where it begins
- * ---------------
- *	Grants may be older than the log, so the state begins with what the tables
- *	say: the apply worker hands it over (lock.h), as of its applied index. Lock
- *	entries that are appended before it is there are kept (the backlog, which
- *	begins with the tail of the log that a start reads); those between the applied
- *	index and the beginning of the backlog, if there are any, are read from the
- *	log's files, some in each loop iteration. Then the state is live: from there
- *	on it moves with the log, back as well (lk_truncate).
+ * Grants can be older than the log, so the initial state comes from the
+ * tables: the apply worker hands it over as of its applied index (lock.h).
+ * Until it arrives we keep lock entries in a backlog, starting with the log
+ * tail read at startup. Any gap between the applied index and the backlog is
+ * read from the log files, a little per loop iteration. The state is then
+ * "live" and follows the log, including truncations.
  *
- *	Until it is live lock requests wait; nothing else does.
+ * Until it is live, lock requests wait; nothing else is affected.
  *
  *-------------------------------------------------------------------------
  */
@@ -78,7 +75,7 @@ keep_backlog(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const vo
 	dlist_push_tail(&locks.backlog, &b->link);
 	locks.backlog_bytes += len + sizeof(Backlog);
 
-	/* what is dropped is on disk, and read from there */
+	/* Dropped entries can be reread from disk. */
 	while (locks.backlog_bytes > BACKLOG_MAX)
 	{
 		b = dlist_head_element(Backlog, link, &locks.backlog);
@@ -241,7 +238,10 @@ take_handover(Worker *w)
 	locks.loss_index = index;	/* there may be some below */
 }
 
-/* What lies between the tables and the backlog, from the log's files. False: not done yet. */
+/*
+ * Replay the entries between the tables and the backlog. Returns false if
+ * unfinished.
+ */
 static bool
 feed_from_log(Worker *w)
 {
@@ -257,7 +257,7 @@ feed_from_log(Worker *w)
 		if (rlog_reader_get(w->reader, locks.next, rlog_durable_index(w->log), &rec,
 							error) != RLOG_OK)
 		{
-			/* compacted meanwhile, or damaged: with newer tables it may do */
+			/* Truncated meanwhile, or damaged; retry with a newer handover. */
 			lk_free(locks.ls);
 			locks.ls = NULL;
 			return false;

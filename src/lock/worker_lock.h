@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * worker_lock.h
- *		The lock service in the Raft worker: what its files share.
+ *		Declarations shared by the lock service's files in the Raft worker.
  *
  *	worker_lock.c		the lock state: replay, certification, startup
  *	worker_lock_leader.c	the leader: queue, deadlocks, expiry, renewals, broadcast
@@ -11,7 +11,7 @@
  * Messages: WIRE_LOCK, a WireLock and what its kind says.
  *
  * Renewals are promises about time, so the leader answers one only when a round of
- * the majority, begun after it came in, has confirmed that it leads still: a
+ * the majority, begun after it came in, has confirmed that it is still leader: a
  * successor then begins to count later than the sender did. (Without it a leader
  * that is cut off, and does not know yet, would confirm leases that the next one
  * ends.)
@@ -102,7 +102,7 @@ typedef struct LockWorker
 	/* a member */
 	dlist_head	own;			/* LockOwn */
 	bool		inspect_sessions;
-	bool		inspect_grants;
+	bool		recheck_grants;
 	int			waiting;		/* lock requests of own sessions among the
 								 * proposals */
 	uint64		renew_id;
@@ -115,7 +115,7 @@ typedef struct LockWorker
 	uint64		confirmed_index;
 	dlist_head	renewals;		/* LeaseRenewal: of sessions */
 	uint64		renewal_id;
-	char	   *queue;			/* the leader's words, malloc'ed */
+	char	   *queue;			/* the leader's last report, malloc'd */
 	int64		queue_us;
 	int64		publish_us;
 	bool		publish_wanted;
@@ -124,7 +124,7 @@ typedef struct LockWorker
 
 extern LockWorker locks;
 
-/* From an owner that did not give it back. */
+/* Does this reason mean that the owner lost the lock involuntarily? */
 static inline bool
 lock_was_revoked(LkReason reason)
 {

@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * worker_lock_leader.c
- *		The lock service where this member leads: parked requests are granted,
- *		deadlocks broken, what runs out is ended, renewals are confirmed, the queue
- *		is reported to all.
+ *		The leader's part of the lock service.
  *
- * All of it only while the leadership is sure (worker_leader_ready): then
- * everything that may be committed is in this log, and so in the lock state.
+ * The leader grants parked requests, breaks deadlocks, expires leases,
+ * confirms renewals and broadcasts the queue. It does so only once it has
+ * committed an entry of its own term (worker_leader_ready), so that its lock
+ * state includes everything that may be committed.
  *
  *-------------------------------------------------------------------------
  */
@@ -22,8 +22,8 @@
 #define BROADCAST_US	INT64CONST(100000)
 #define BROADCAST_LEASES_US INT64CONST(1000000)
 #define BROADCAST_MAX	(Size) (64 * 1024)
-#define STALE_US		INT64CONST(10000000)	/* not heard of again: its
-												 * member has dropped it */
+#define STALE_US		INT64CONST(10000000)	/* drop requests not repeated
+												 * for this long */
 #define CONFIRM_US		INT64CONST(2000000)
 #define READ_IDS		UINT64CONST(0x8000000000000000) /* of our reads
 														 * (RaftRead.id) */
@@ -87,8 +87,7 @@ lock_lead_check(Worker *w)
 	locks.lead_term = raft_term(w->raft);
 	lk_lead(locks.ls, w->now_us);
 	locks.broadcast_us = 0;
-	locks.broadcast_any = true; /* so that what the former leader said is
-								 * taken back */
+	locks.broadcast_any = true; /* Supersede the previous leader's report. */
 	locks.stale_us = w->now_us + STALE_US;
 }
 
@@ -454,8 +453,8 @@ lock_lead_run(Worker *w)
 		return;
 
 	/*
-	 * we did not run: renewals may lie unread, and no lease may expire
-	 * because of it
+	 * We were stalled and renewals may be unread; no lease must expire for
+	 * that.
 	 */
 	if (w->late_us > LATE_US)
 		lk_shift(locks.ls, w->late_us);
@@ -501,7 +500,7 @@ lock_fresh_xact_id(Worker *w)
 	return xact_id;
 }
 
-/* Append, after the leader's last touch on it. */
+/* Finalize the payload and append it. */
 ProposalVerdict
 lock_append_now(Worker *w, RaftXactId xact_id, const void *payload, Size len)
 {

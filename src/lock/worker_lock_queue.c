@@ -17,8 +17,8 @@
 #define PUBLISH_US		INT64CONST(50000)
 #define SHOW_AFTER_US	INT64CONST(30000)	/* a request that is not parked
 											 * may be about to be granted */
-#define QUEUE_OLD_US	INT64CONST(3000000) /* the leader's words are not
-											 * worth much any more */
+#define QUEUE_OLD_US	INT64CONST(3000000) /* ignore a leader's report older
+											 * than this */
 
 /* ---------- between members ---------- */
 
@@ -153,7 +153,7 @@ add_row(Rows *rows, const LockQueueRow *row, const char *key)
 	rows->head.nrows++;
 }
 
-/* What the leader said last: its head, and what follows; NULL: too long ago. */
+/* The leader's last report, or NULL if it is too old. */
 static const char *
 leaders_queue(const Worker *w, LockQueueHead *head)
 {
@@ -289,7 +289,7 @@ lock_queue_publish(Worker *w)
 	add_others(w, &rows);
 	memcpy(rows.data, &rows.head, sizeof(rows.head));
 
-	/* a session that reads may be stopped meanwhile: not for us to wait for */
+	/* Never wait for this lock: a session holding it may be stopped. */
 	if (LWLockConditionalAcquire(lock_shared->lock, LW_EXCLUSIVE))
 	{
 		locks.published_any = rows.head.nrows > 0 || rows.head.nleases > 0;

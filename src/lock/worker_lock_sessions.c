@@ -1,22 +1,24 @@
 /*-------------------------------------------------------------------------
  *
  * worker_lock_sessions.c
- *		The lock service for this member's own sessions: what they leave behind is
- *		withdrawn or released, their server lease is renewed, the queue is shown.
+ *		The Raft worker's handling of local sessions' locks: cleanup and
+ *		renewal.
  *
- * Nothing here is a list of things to do that could be lost. What is to be
- * released follows from what the log says is held, compared with the existing
- * sessions (lock_internal.h):
- *	- a session of this start that is in no place of the session table is gone;
- *	- a start before this one is gone;
- *	- a grant whose request is on its session's list of abandoned ones, or whose
- *	  session did not wait any more when it was committed, is an orphan;
- *	- a drop is in progress until its entry is committed.
- * Each leads to a proposal of this worker's own, which is pursued like any other
- * until it is in the log. If it is lost (the worker stops, or is started again), the
- * comparison brings it about again; the second release of a thing is refused. An
- * orphan's release has a transaction id derived from its request's, so that it counts once
- * also where a lease holds the same grant several times.
+ * We keep no to-do list that a crash could lose. What must be released is
+ * derived by comparing the lock state with the existing sessions
+ * (lock_internal.h):
+ *
+ * - all locks of a session that is not in the session table;
+ * - all locks of earlier incarnations;
+ * - orphans: grants whose request was abandoned, or whose session was no
+ *   longer waiting when they committed;
+ * - posted releases (drops), until their entry commits.
+ *
+ * Each yields a proposal of the worker's own, retried until it is in the log.
+ * If the worker restarts, the comparison produces it again, and a duplicate
+ * release is refused. An orphan's release has a transaction id derived from
+ * its request's, so it takes effect only once even if a lease holds the grant
+ * several times.
  *
  *-------------------------------------------------------------------------
  */
@@ -85,15 +87,15 @@ drop_at(dsa_pointer dp)
 }
 
 static void
-put_to_work(dsa_pointer dp)
+start_drop(dsa_pointer dp)
 {
 	LockDrop   *drop = drop_at(dp);
 
 	drop->prev = InvalidDsaPointer;
-	drop->next = lock_shared->at_work;
+	drop->next = lock_shared->in_progress;
 	if (DsaPointerIsValid(drop->next))
 		drop_at(drop->next)->prev = dp;
-	lock_shared->at_work = dp;
+	lock_shared->in_progress = dp;
 	drop->in_flight = false;
 }
 
@@ -107,7 +109,7 @@ finish_drop(dsa_pointer dp, uint64 index)
 	if (DsaPointerIsValid(drop->prev))
 		drop_at(drop->prev)->next = drop->next;
 	else
-		lock_shared->at_work = drop->next;
+		lock_shared->in_progress = drop->next;
 	drop->index = index;
 	pg_write_barrier();
 	pg_atomic_write_u32(&drop->done, 1);
@@ -156,7 +158,7 @@ take_drops(Worker *w)
 		{
 			dsa_pointer next = drop_at(at)->next;
 
-			put_to_work(at);
+			start_drop(at);
 			at = next;
 		}
 		redo_drops = true;
@@ -166,7 +168,7 @@ take_drops(Worker *w)
 	redo_drops = false;
 
 	/* what is not in flight is at the list's beginning, but after a failure */
-	for (at = lock_shared->at_work; DsaPointerIsValid(at); at = drop_at(at)->next)
+	for (at = lock_shared->in_progress; DsaPointerIsValid(at); at = drop_at(at)->next)
 	{
 		if (drop_at(at)->in_flight)
 			continue;
@@ -228,14 +230,14 @@ propose_orphan(Worker *w, RaftXactId request, const LkItem *items, uint16 nitems
 	own->request = request;
 }
 
-/* Its entry is committed, and no session waited for it: the grant is released. */
+/* Release a grant that committed when no session was waiting for it. */
 static void
 release_orphan(Worker *w, Pending *p, uint64 index)
 {
 	LkReader	rd;
 	LkItem	   *items;
 
-	locks.inspect_grants = true;	/* a stub of a former worker's: by the
+	locks.recheck_grants = true;	/* a stub of a former worker's: by the
 									 * state */
 	if (!lk_read_open(&rd, p->data->data, p->data->len))
 		return;
@@ -282,9 +284,9 @@ find_by_request(void *arg, const LkGrantInfo *grant)
 	find->n++;
 }
 
-/* Requests that were left and are not pursued (any more): granted, or nothing? */
+/* Check whether abandoned requests that are no longer pending were granted. */
 static void
-inspect_abandoned(Worker *w)
+check_abandoned(Worker *w)
 {
 	FindGrant	find = {0};
 
@@ -327,7 +329,7 @@ lock_own_withdrawn(Worker *w, Pending *p)
 	 * memory
 	 */
 	if (p->data->len == 0)
-		locks.inspect_grants = true;
+		locks.recheck_grants = true;
 	else
 		clear_abandoned(p->xact_id.counter);
 }
@@ -364,7 +366,7 @@ find_ended_sessions(Worker *w)
 	withdraw_left(w, &w->sent);
 	withdraw_left(w, &w->queued);
 	locks.inspect_sessions = true;
-	locks.inspect_grants = true;
+	locks.recheck_grants = true;
 	locks.publish_wanted = true;
 }
 
@@ -412,7 +414,7 @@ compare_session(void *arg, uint32_t incarnation, uint64_t session, uint32_t gran
 	rec.op = LK_OP_RELEASE_SESSION;
 	rec.incarnation = incarnation;
 	rec.session = session;
-	rec.last_xact_id = PG_UINT64_MAX;
+	rec.last_token = PG_UINT64_MAX;
 	propose_own(w, LOCK_OWN_SESSION, lock_fresh_xact_id(w), &rec, NULL, 0)->session = session;
 }
 
@@ -460,7 +462,7 @@ lock_own_effect(Worker *w, const LkEffect *effect)
 			 !session_exists(grant->owner.session)))
 			locks.inspect_sessions = true;
 		if (is_abandoned(grant->request.counter))
-			locks.inspect_grants = true;
+			locks.recheck_grants = true;
 	}
 }
 
@@ -485,7 +487,7 @@ own_freed(LockOwn *own)
 		drop_at(own->drops[i])->in_flight = false;
 	redo_drops |= own->ndrops > 0;
 	if (own->kind == LOCK_OWN_ORPHAN)
-		locks.inspect_grants = true;
+		locks.recheck_grants = true;
 	else if (own->kind != LOCK_OWN_DROPS)
 		locks.inspect_sessions = true;
 	dlist_delete(&own->link);
@@ -647,7 +649,7 @@ send_renewals(Worker *w)
 
 /* ---------- in each iteration ---------- */
 
-/* A worker that was started again takes up what its predecessor had begun. */
+/* Resume the releases of a previous worker. */
 void
 lock_own_start(Worker *w)
 {
@@ -655,7 +657,7 @@ lock_own_start(Worker *w)
 
 	xact_id.node = pg_atomic_read_u32(&node_shared->id);
 	xact_id.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
-	for (dsa_pointer at = lock_shared->at_work; DsaPointerIsValid(at); at = drop_at(at)->next)
+	for (dsa_pointer at = lock_shared->in_progress; DsaPointerIsValid(at); at = drop_at(at)->next)
 		drop_at(at)->in_flight = false;
 	redo_drops = true;
 	for (int i = 0; i < MaxBackends && xact_id.incarnation != 0; i++)
@@ -682,7 +684,7 @@ void
 lock_own_live(Worker *w)
 {
 	locks.inspect_sessions = true;
-	locks.inspect_grants = true;
+	locks.recheck_grants = true;
 }
 
 void
@@ -697,10 +699,10 @@ lock_own_begin(Worker *w)
 		locks.inspect_sessions = false;
 		find_exited_sessions(w);
 	}
-	if (locks.inspect_grants)
+	if (locks.recheck_grants)
 	{
-		locks.inspect_grants = false;
-		inspect_abandoned(w);
+		locks.recheck_grants = false;
+		check_abandoned(w);
 	}
 }
 
@@ -726,7 +728,7 @@ lock_own_deadline(const Worker *w)
 		deadline_us = Min(deadline_us, w->now_us + CONFIRMED_RETRY_US);
 	if (!dlist_is_empty(&locks.renewals))
 		deadline_us = Min(deadline_us, w->now_us + LEASE_RETRY_US);
-	if (locks.live && (locks.inspect_sessions || locks.inspect_grants))
+	if (locks.live && (locks.inspect_sessions || locks.recheck_grants))
 		deadline_us = w->now_us;
 	return deadline_us;
 }

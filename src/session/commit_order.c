@@ -1,14 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * commit_order.c
- *		Which process may commit which entry on this server, and when: in log order.
+ *		Commit order: entries commit on each server strictly in log order.
  *
- * The Raft worker records for each newly committed entry which process commits it here
- * (a session that waits for it, or the apply worker) and then publishes the
- * commit index. The process that has finished entry i wakes the owner of i + 1; the
- * publisher wakes the owner of applied + 1. Each side stores first and looks
- * second, with a full barrier between, so at least one of the two sees the
- * other and no wake-up is lost.
+ * For each newly committed entry, the Raft worker records its owner (a waiting
+ * session, or the apply worker) and then publishes the commit index. The
+ * process that finishes entry i wakes the owner of i + 1, and the publisher
+ * wakes the owner of applied + 1. Each side stores before it loads, with a
+ * full barrier in between, so at least one sees the other and no wakeup is
+ * lost.
  *
  *-------------------------------------------------------------------------
  */
@@ -39,9 +39,10 @@ wake_owner(uint64 index)
 /* ---------- the Raft worker's side ---------- */
 
 /*
- * Entry `index` is committed and carries xact_id: is the session that posted
- * it still waiting in its slot (there)? Then the session commits the entry, unless it is
- * the applier's anyway. detail: NodeAnswer.conflict_index, a lock's fencing token.
+ * Entry `index` is committed. If the session that posted xact_id is still
+ * waiting in its slot, make it the owner, unless it asked for the apply worker
+ * to commit it. detail becomes NodeAnswer.conflict_index, a lock's fencing
+ * token.
  */
 bool
 node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows_index, RaftTimestamp timestamp,
@@ -83,8 +84,8 @@ node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows
 }
 
 /*
- * Entries first..last have their owners recorded (node_commit_order_give, or nothing
- * for the apply worker's, whose ring places the caller has cleared).
+ * Publish entries first..last. The caller has recorded their owners with
+ * node_commit_order_give(), or cleared the ring for the apply worker's.
  */
 void
 node_publish_commit(uint64 first, uint64 last)
@@ -110,7 +111,10 @@ node_wake_next_owner(uint64 first)
 	wake_owner(next);
 }
 
-/* Final answer other than "committed". The slot may be another's by now. */
+/*
+ * Deliver a final answer other than "committed". The slot may have been
+ * reused.
+ */
 void
 node_answer_slot(int procno, RaftXactId xact_id, const NodeAnswer *answer, int sqlstate)
 {
@@ -196,13 +200,13 @@ record_commit(uint64 index, FullTransactionId xid)
 	pg_atomic_write_u64(&commit->index, index);
 }
 
-/* Entries first..last have no effect on the tables: passed. */
+/* Advance over entries first..last, which have no effect on the tables. */
 void
 node_commit_order_passed(uint64 first, uint64 last)
 {
 	NODE_ASSERT(first <= last && last - first < NODE_COMMIT_ORDER_RING);
 
-	/* so many at a time that the ring is not lapped: the applier's batches */
+	/* The apply worker's batches are too small to lap the ring. */
 	for (uint64 i = first; i <= last; i++)
 		record_commit(i, InvalidFullTransactionId);
 	node_commit_order_done(last);
@@ -324,8 +328,8 @@ node_wake_apply(void)
 }
 
 /*
- * Whatever this process had posted or been given: let go of it. Idempotent.
- * An entry that is decided goes to the apply worker.
+ * Give up whatever this process has posted or owns. Idempotent. A decided
+ * entry passes to the apply worker.
  */
 void
 node_commit_order_abandon(void)
@@ -411,8 +415,8 @@ void
 node_apply_ready(uint64 applied_index)
 {
 	/*
-	 * Only ever up: when the apply worker was restarted, sessions have gone
-	 * on committing since it looked.
+	 * Never move backwards: if the apply worker was restarted, sessions may
+	 * have committed since it read the origin.
 	 */
 	if (pg_atomic_read_u64(&node_shared->applied_index) < applied_index)
 	{
@@ -465,7 +469,7 @@ node_apply_stopped(uint64 index, const char *reason)
 void
 node_set_flushed_index(uint64 index)
 {
-	/* the log below it may go, and what is not applied is nowhere else */
+	/* The log up to here may be truncated, so it must have been applied. */
 	NODE_ASSERT(index <= pg_atomic_read_u64(&node_shared->applied_index));
 	pg_atomic_write_u64(&node_shared->flushed_index, index);
 }

@@ -1,9 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * abort_markers.c
- *		Transaction ids that the log has aborted permanently (xact_status.c).
+ *		Transaction ids that the log has permanently marked aborted
+ *		(xact_status.c).
  *
- * Private to the Raft worker; rebuilt from the log at its start.
+ * Private to the Raft worker, and rebuilt from the log when it starts.
  *
  *-------------------------------------------------------------------------
  */
@@ -33,7 +34,7 @@ find_marker(RaftXactId xact_id)
 	return m;
 }
 
-/* Those whose entries are in [from, upto). */
+/* Drop the markers whose entries are in [from, upto). */
 static void
 drop_markers(uint64 from, uint64 upto)
 {
@@ -90,7 +91,7 @@ xact_status_is_aborted(const Worker *w, RaftXactId xact_id)
 	return nmarkers > 0 && find_marker(xact_id) != NULL;
 }
 
-/* Its entry; 0: there is none. */
+/* The index of the transaction's abort marker, or 0. */
 uint64
 abort_marker_index(RaftXactId xact_id)
 {

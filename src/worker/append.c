@@ -9,15 +9,14 @@
 
 #include "worker/worker.h"
 
-/* Entry `index` is in the log now. buf: data is in there; NULL: in no session's. */
+/*
+ * Register a newly appended entry. buf is the buffer that holds data, or NULL.
+ */
 void
 ready_note_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 					uint8 type, const void *data, Size len, RaftBuf *buf)
 {
-	/*
-	 * what we timestamp from now on comes after it, be it a no-op of the
-	 * core's
-	 */
+	/* Later timestamps must exceed this entry's, even if it is a no-op. */
 	(void) clock_observe(to_hlc(timestamp), 0, NULL);
 	if (type == RAFT_ENTRY_DATA)
 	{
@@ -43,7 +42,7 @@ propose_may_append(const Worker *w)
 		!w->clock_fenced && w->health == RLOG_OK;
 }
 
-/* Append what was certified. The reference to data stays the caller's. */
+/* Append a certified proposal. The caller keeps its reference to data. */
 ProposalVerdict
 propose_append(Worker *w, RaftXactId xact_id, RaftBuf *data)
 {
@@ -54,7 +53,7 @@ propose_append(Worker *w, RaftXactId xact_id, RaftBuf *data)
 		return VERDICT_RETRY;
 	if (raft_propose(w->raft, RAFT_ENTRY_DATA, from_hlc(timestamp), xact_id, data, &index) != RAFT_OK)
 		return VERDICT_RETRY;
-	raft_buf_ref(data);			/* the core took one */
+	raft_buf_ref(data);			/* the core consumed a reference */
 
 	/* the next proposal is certified against this one as well */
 	if (w->fed_from == 0)

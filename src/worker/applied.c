@@ -1,28 +1,27 @@
 /*-------------------------------------------------------------------------
  *
  * applied.c
- *		Which members have applied an entry, for sessions whose commit waits for
- *		that (quorum.write_consistency).
+ *		Tracking which members have applied an entry
+ *		(quorum.write_consistency).
  *
- * The session has committed already, so this member counts. The others are
- * requested to report when they have applied it; pings, once a second, would be
- * far too slow. A peer keeps one subscription for each member, "report progress
- * from index a on, until b", and so concurrent commits share messages and waits:
- * while one is waited for, later ones only raise b. The peer looks at its
- * applied_index in each iteration of its loop, and the session that applies an
- * entry there wakes the loop once that entry is wanted
- * (NodeShared.applied_wanted). The Raft worker stores that first and reads
- * applied_index afterwards, the other side the other way round, both with a
- * barrier between: no wake-up is lost, and while no session waits the price is
- * one read.
+ * The waiting session has already committed, so this member counts. Pings come
+ * only once a second, so we ask the other members to report when they have
+ * applied the entry. A peer keeps one subscription per member, a range of
+ * indexes to report progress in; concurrent commits just extend the range, and
+ * so share messages.
  *
- * A commit waits for the voting members of the newest configuration, so that a
- * member that is removed meanwhile no longer counts, and one that is still
- * being brought up (a learner) does not count yet.
+ * The peer checks its applied_index in every loop iteration, and the process
+ * that applies a subscribed entry wakes its Raft worker
+ * (NodeShared.applied_wanted). The worker stores that and then reads
+ * applied_index, and the committer does the reverse, each with a barrier in
+ * between. So no wakeup is lost, and without waiters a commit pays one read.
  *
- * What a peer said holds for the connection over which it said it: a server
- * that crashed may have to apply its last entries once more. Requests are
- * repeated periodically, since a full queue may drop one.
+ * We wait for the voters of the latest configuration: a member removed
+ * meanwhile no longer counts, and a learner does not count yet.
+ *
+ * A report is valid only for the connection it arrived on, since a peer that
+ * crashed may have to apply its last entries again. Requests are repeated
+ * periodically because a full queue can drop them.
  *
  *-------------------------------------------------------------------------
  */
@@ -100,7 +99,7 @@ applied_serve(Worker *w)
 
 /* ---------- our subscriptions ---------- */
 
-/* The connection is new, or gone: what was said over it counts no more. */
+/* The connection changed, so forget what was reported over it. */
 void
 applied_peer_changed(PeerInfo *peer)
 {

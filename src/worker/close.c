@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * close.c
- *		Stops the core, closes the log, and ends what waits for either.
+ *		Stopping the consensus core, closing the log, and failing their
+ *		waiters.
  *
  *-------------------------------------------------------------------------
  */
@@ -20,7 +21,7 @@ io_batch_clear(IoBatch *batch)
 	batch->bytes = 0;
 }
 
-/* Wait until no round is out. Its result does not matter to the core any more. */
+/* Wait for any log I/O in progress. The core no longer needs its result. */
 void
 io_wait(Worker *w)
 {
@@ -45,8 +46,8 @@ tablesync_close(Worker *w)
 }
 
 /*
- * Take no part from now on; the reason goes to the log and to quorum.status.
- * retry_us: try again after that time, 0 never (but at a reload).
+ * Stop participating, and report why in the server log and quorum.status.
+ * Retry after retry_us or, if that is 0, only at a configuration reload.
  */
 void
 worker_halt(Worker *w, const char *role, int64 retry_us, const char *fmt,...)
@@ -73,10 +74,7 @@ worker_halt(Worker *w, const char *role, int64 retry_us, const char *fmt,...)
 				 errdetail("%s", detail)));
 }
 
-/*
- * Undo worker_open. What sessions wait for stays queued, for when this member
- * runs again.
- */
+/* Undo worker_open(). Sessions' proposals stay queued until we run again. */
 void
 worker_close(Worker *w)
 {
@@ -117,7 +115,7 @@ worker_close(Worker *w)
 	tablesync_close(w);
 	w->nonvoting_until = 0;
 	w->recovering = false;
-	w->standing[0] = '\0';
+	w->default_detail[0] = '\0';
 	if (w->state == WORKER_RUNNING)
 		w->state = WORKER_HALTED;
 	w->status_dirty = true;

@@ -1,25 +1,26 @@
 /*-------------------------------------------------------------------------
  *
  * credentials.c
- *		By what this member proves itself to others: a certificate, a secret, and
- *		the password that goes with its SQL port.
+ *		Credentials for authenticating members: certificate, secret, SQL
+ *		password.
  *
- * Members always authenticate, on loopback too: other users of the machine reach
- * that as well. quorum.ssl does it by certificates. Otherwise there is a shared
- * secret: quorum.secret_file, or else pg_quorum/secret, which the first member makes
- * (credentials_create) and others get with the result of quorum.join_token().
+ * Members always authenticate, even on loopback, which other users of the
+ * machine can reach. With quorum.ssl they use certificates. Otherwise they use
+ * a shared secret from quorum.secret_file or, by default, pg_quorum/secret.
+ * The first member generates that file (credentials_create), and others
+ * receive the secret in the result of quorum.join_token().
  *
- * File pg_quorum/secret, text, mode 0600: written by the Raft worker before a log is
- * made, temporary file, fsync, rename. A crash leaves the old or the new one, or one
- * without a log, which the next try to create or join replaces.
+ * pg_quorum/secret is a text file with mode 0600. The Raft worker writes it
+ * atomically before creating the log. A secret left without a log by a crash
+ * is replaced by the next attempt to create or join a cluster.
  *
- * SQL connections between members (session/member_conn.c) log in as role
- * quorum_member. Each server draws a random key when it starts, and sends it to
- * authenticated members with the port. The password is HMAC-SHA-256(secret, key).
- * Without TLS a party that listens on the network sees the key, and lacks the
- * secret; with TLS and no secret the key is as good as the password, and
- * encrypted. A password that an attacker gets out of a client, by sitting on the
- * port of a server that is down, is worth nothing once that server is back.
+ * SQL connections between members (session/member_conn.c) log in as
+ * quorum_member. Each server generates a random key at startup and sends it to
+ * authenticated members along with its port; the password is
+ * HMAC-SHA-256(secret, key). Without TLS, an eavesdropper sees the key but
+ * lacks the secret. With TLS and no secret, the key is equivalent to the
+ * password, but is encrypted. A password captured by impersonating a server
+ * that is down becomes useless when that server restarts.
  *
  *-------------------------------------------------------------------------
  */
@@ -57,7 +58,7 @@ static bool load_tls(Worker *w, char *error);
 
 /* ---------- the secret ---------- */
 
-/* NULL: there is none, members know each other by their certificates. */
+/* Returns NULL if members authenticate by certificate only. */
 static const char *
 secret_path(void)
 {
@@ -124,21 +125,27 @@ write_secret(const uint8 *bytes, size_t len, char *error)
 	return good;
 }
 
-/* Is pg_quorum/secret what counts? */
+/* Is pg_quorum/secret the secret in use? */
 static bool
 uses_own_file(void)
 {
 	return secret_path() != NULL && strcmp(secret_path(), SECRET_FILE) == 0;
 }
 
-/* The cluster is no more. The administrator's own file stays. */
+/*
+ * Remove our secret when the cluster is dissolved; never the administrator's
+ * file.
+ */
 void
 credentials_remove(void)
 {
 	(void) unlink(SECRET_FILE);
 }
 
-/* The first member: make a secret unless members prove themselves otherwise. */
+/*
+ * On the first member: generate a secret unless other credentials are
+ * configured.
+ */
 bool
 credentials_create(Worker *w, char *error)
 {
@@ -159,9 +166,9 @@ credentials_create(Worker *w, char *error)
 /* ---------- a server that joins ---------- */
 
 /*
- * For requests to the cluster: prove ourselves by what we have, or else by the
- * secret of a join token. A server that has nothing takes a random one: every member
- * refuses it, and it trusts none that has no secret either.
+ * Choose credentials for a join request: our own if we have any, else the join
+ * token's secret. With neither we use a random secret, so that all members
+ * reject us and we never trust an unauthenticated peer.
  */
 bool
 credentials_offer(Worker *w, const uint8 *token, size_t token_len, char *error)
@@ -185,7 +192,7 @@ credentials_offer(Worker *w, const uint8 *token, size_t token_len, char *error)
 	return load_tls(w, error);
 }
 
-/* The cluster has admitted us: a join token's secret is this member's from now on. */
+/* We were admitted: keep the join token's secret as our own. */
 bool
 credentials_keep(const uint8 *token, size_t token_len, char *error)
 {
@@ -238,7 +245,10 @@ load_tls(Worker *w, char *error)
 
 /* ---------- both ---------- */
 
-/* Give the transport secret and certificate. False: why not is in error (TP_TEXT_LEN). */
+/*
+ * Pass the secret and certificate to the transport. On failure, fills error
+ * (TP_TEXT_LEN bytes).
+ */
 bool
 credentials_load(Worker *w, char *error)
 {
@@ -247,9 +257,8 @@ credentials_load(Worker *w, char *error)
 }
 
 /*
- * The same while members are connected: files that are just being replaced, or
- * were badly, leave the certificate that was read before in use, as PostgreSQL's
- * own do.
+ * Reload while connected. If the new files are incomplete or invalid we keep
+ * using the previous certificate, as PostgreSQL does.
  */
 bool
 credentials_reload(Worker *w, char *error)
@@ -269,8 +278,8 @@ credentials_reload(Worker *w, char *error)
 /* ---------- join tokens, in a session ---------- */
 
 /*
- * join_token() - what a new server needs to be let in: the secret, or nothing where
- * its certificate does it.
+ * quorum.join_token(): what a new server needs in order to join. It contains
+ * the secret, unless certificates are used.
  */
 Datum
 quorum_join_token(PG_FUNCTION_ARGS)

@@ -1,10 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * entry_kind.c
- *		The kinds of log entries that are registered (entry_kind.h).
+ *		Registry of log entry kinds, and dispatch to them (entry_kind.h).
  *
- * Filled in by the postmaster before there are workers, and inherited; read
- * without a lock.
+ * The postmaster fills it in before starting workers, so it needs no lock.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,27 +1,29 @@
 /*-------------------------------------------------------------------------
  *
  * entry_kind.h
- *		How a kind of log entry plugs into the Raft worker.
+ *		The interface between the Raft worker and the kinds of log entries.
  *
- * The worker brings entries into the log and through it. What is in an entry,
- * whether it may be appended and what follows from it is known to its kind:
- * transactions (transactions.c), locks (src/lock). A kind is registered while
- * shared_preload_libraries are loaded; the worker names none of them but
- * transactions.
+ * The worker replicates entries without interpreting them. An entry's kind
+ * knows what it contains, whether it may be appended, and what its effects
+ * are. Transactions (transactions.c) and locks (src/lock) are such kinds. They
+ * are registered during preloading; the worker refers only to transactions by
+ * name.
  *
- * Every function may be NULL. All run inside the Raft worker: they must not
- * ereport(ERROR), since a longjmp would leave uv_run() half done; must not block,
- * or heartbeats stall; and do a bounded amount of work in one loop iteration.
+ * Every callback is optional. All run in the Raft worker, so they must not
+ * ereport(ERROR), which would longjmp out of uv_run(); must not block, which
+ * would stall heartbeats; and must do bounded work per loop iteration.
  *
- * The life of a proposal of this member (Pending)
- * -----------------------------------------------
- *	PROPOSAL_TAKEN		from its session, or made by the kind itself (procno -1)
- *	then one of
- *	PROPOSAL_COMMITTED	its entry is committed, and no session waits for it here
- *	PROPOSAL_REFUSED	by the leader, final
- *	PROPOSAL_WITHDRAWN	in no log, and never will be
- *	or none of them, where its session has the answer, or the worker gives it up;
- *	PROPOSAL_FREED		always the last
+ * The `proposal` callback reports these events for a local proposal:
+ *
+ * - PROPOSAL_TAKEN, always first: taken from a session, or created by the kind
+ *   itself (procno -1).
+ * - PROPOSAL_COMMITTED: committed, with no session waiting for it.
+ * - PROPOSAL_REFUSED: finally refused by the leader.
+ * - PROPOSAL_WITHDRAWN: in no log, and never will be.
+ * - PROPOSAL_FREED, always last.
+ *
+ * At most one of the middle three occurs. None does if the session receives
+ * the verdict itself or the worker gives the proposal up.
  *
  *-------------------------------------------------------------------------
  */
@@ -41,11 +43,10 @@ typedef enum ProposalVerdict
 {
 	VERDICT_APPENDED,			/* or in the log already */
 	VERDICT_REFUSED,
-	VERDICT_WAITS,				/* refused, if what it conflicts with is
-								 * committed */
+	VERDICT_WAITS,				/* refused once the conflicting entry commits */
 	VERDICT_PARKED,				/* the kind keeps it until it can be appended */
-	VERDICT_UNFINISHED,			/* the same again in the next iteration,
-								 * before any other */
+	VERDICT_UNFINISHED,			/* resume in the next iteration, before any
+								 * other */
 	VERDICT_RETRY
 } ProposalVerdict;
 
@@ -60,31 +61,33 @@ typedef enum ProposalEvent
 
 typedef struct EntryKind
 {
-	/* Is this payload one of ours? NULL: every one that no other kind claims. */
+	/* Is this payload of our kind? NULL claims all that no other kind does. */
 	bool		(*is_mine) (const void *payload, Size len);
 
 	/*
-	 * A session that waits for the rows that were changed before an entry
-	 * need not wait for ours.
+	 * If set, sessions waiting for earlier row changes can ignore our
+	 * entries.
 	 */
 	bool		changes_no_rows;
 
 	/*
-	 * The leader, sure of its leadership, before it appends a proposal. The
-	 * kind appends it by propose_append(), as it is or changed, or says why
-	 * not. *waits_for is 0 at first and the proposal's own: the entry whose
-	 * commit makes a refusal final.
+	 * Certify a proposal; called on a leader that has committed an entry in
+	 * its term. The kind either appends it with propose_append(), possibly
+	 * modified, or explains why not. *waits_for, initially 0 and kept per
+	 * proposal, is the entry whose commit makes a refusal final.
 	 */
 	ProposalVerdict (*certify) (Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *payload, int64 age_us,
 								uint64 *waits_for, NodeAnswer *answer);
 
 	/*
-	 * The log, on every member, entries of all kinds in order. buf: payload
-	 * is in there; NULL: in memory that goes away. The result is for the
-	 * session that proposed it (node_commit_order_give). restarted: nothing
-	 * of the log before is left, and it continues with entry first;
-	 * truncated: entries from there on are gone; committed: w->committed has
-	 * moved; closed: until the next restarted.
+	 * Log events, delivered in order on every member for entries of all
+	 * kinds.
+	 *
+	 * - appended: buf holds the payload, or is NULL if the payload is
+	 * transient. The result is passed to the proposing session. - restarted:
+	 * the log was discarded and continues at `first`. - truncated: entries
+	 * from the given index on were removed. - committed: w->committed has
+	 * advanced. - closed: no more events until the next `restarted`.
 	 */
 	uint64		(*appended) (Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 							 const void *payload, Size len, RaftBuf *buf);
@@ -93,21 +96,18 @@ typedef struct EntryKind
 	void		(*committed) (Worker *w);
 	void		(*closed) (Worker *w);
 
-	/* See above. index: COMMITTED. */
+	/* See the file header. index is valid for PROPOSAL_COMMITTED. */
 	void		(*proposal) (Worker *w, Pending *p, ProposalEvent event, uint64 index);
 
-	/*
-	 * The leader forgets a proposal that it has parked: its origin does not
-	 * want it any more.
-	 */
+	/* On the leader: drop a parked proposal that its origin has withdrawn. */
 	void		(*withdraw) (Worker *w, RaftXactId xact_id);
 
 	/*
-	 * The worker's start, once, when what sessions had proposed to a former
-	 * worker is taken up and before the log is read. Then in each loop
-	 * iteration: begin, in any state, true when something is left to do in
-	 * the next one; before and after proposals are certified, while this
-	 * member takes part.
+	 * `start` is called once, after recovering the proposals of a previous
+	 * worker and before reading the log. `begin` is called in every loop
+	 * iteration, and returns true if work remains for the next. `before` and
+	 * `after` bracket the certification of proposals while this member is
+	 * running.
 	 */
 	void		(*start) (Worker *w);
 	bool		(*begin) (Worker *w);
@@ -118,8 +118,8 @@ typedef struct EntryKind
 	int64		(*deadline) (const Worker *w);
 
 	/*
-	 * Messages of this type, 20 to 63, from the same kind on other members: a
-	 * struct of that format, and what was sent behind it.
+	 * Message type (20 to 63) for talking to the same kind on other members.
+	 * A message is a struct in message_format plus optional trailing data.
 	 */
 	uint8		message_type;
 	const struct MessageFormat *message_format;
@@ -129,7 +129,7 @@ typedef struct EntryKind
 	uint32		request_kind;
 	void		(*request) (Worker *w, int procno, RaftXactId xact_id, const char *data, Size len);
 
-	/* Answers to raft_read_index(); others' are among them. */
+	/* Results of raft_read_index(), including those requested by others. */
 	void		(*reads) (Worker *w, const RaftRead *reads, size_t n);
 } EntryKind;
 
@@ -163,12 +163,12 @@ extern const EntryKind transaction_entries;
 /* The index under which a recent entry, of any kind, carries this id; 0: none known. */
 extern uint64 transaction_find(RaftXactId xact_id);
 
-/* May an entry that another member forwards be appended, as far as its form goes? Of any kind. */
+/* Is a forwarded entry well-formed? Applies to all kinds. */
 typedef enum EntryForm
 {
 	ENTRY_MALFORMED,
 	ENTRY_WELL_FORMED,
-	ENTRY_UNFINISHED			/* read on in the next loop iteration */
+	ENTRY_UNFINISHED			/* continue in the next loop iteration */
 } EntryForm;
 
 extern EntryForm transaction_read_some(WsReader *rd);

@@ -1,26 +1,27 @@
 /*-------------------------------------------------------------------------
  *
  * force_new_cluster.c
- *		quorum.force_new_cluster(): the majority is lost permanently, or this server is
- *		a copy of a member (a restored backup, a promoted standby). It continues alone.
+ *		quorum.force_new_cluster(): continuing as a new single-member cluster.
  *
- * The log's metadata gets, in one write (rlog_force), a new cluster id and a
- * configuration as of the log's last entry whose only voter is this member. So
- * everything that this member's log holds counts as committed, even above its
- * commit index: a client may have received an acknowledgement. A crash leaves the old
- * state, and the call can be made again, or the new one, and this member leads.
+ * This is for a permanently lost majority, or a server that is a copy of a
+ * member (a restored backup or a promoted standby).
  *
- * On a copy, and on a server that was removed, the tables alone count: WAL has
- * brought them further than the log, or to the recovery target. The log then
- * begins after their applied index (rlog_reset, before rlog_force).
+ * One atomic write of the log's metadata (rlog_force) sets a new cluster id
+ * and a configuration, as of the last entry, in which we are the only voter.
+ * Everything in our log then counts as committed, even beyond our commit
+ * index, because a client may have received an acknowledgement for it. A crash
+ * leaves either the old state, and the call can be repeated, or the new one.
  *
- * The new cluster id is what keeps the others out: a handshake between different
- * clusters is refused before anything else is said (handshake.c), in either
- * direction, whatever the others believe and however many they are.
+ * On a copy or a removed server we trust only the tables, which WAL replay has
+ * taken beyond the log or to a recovery target. The log is first reset to
+ * their applied index (rlog_reset).
  *
- * File pg_quorum/forced: the new cluster id (16 bytes), then a text that
- * quorum.status shows while this member is alone. Written before the metadata;
- * it counts only if the log has the same id. Nothing depends on it.
+ * The new cluster id fences off the old members: the handshake rejects
+ * connections between different clusters in either direction (handshake.c).
+ *
+ * The file pg_quorum/forced holds the new cluster id and a message that
+ * quorum.status shows while we are alone. It is written before the metadata,
+ * and ignored unless the log has the same id. It is purely informational.
  *
  *-------------------------------------------------------------------------
  */
@@ -64,7 +65,10 @@ majority_is_up(Worker *w)
 	return 2 * up > voters;
 }
 
-/* This member alone, a voter; a copy with its own name and address. */
+/*
+ * Make a configuration with this member as sole voter, under its current name
+ * and address.
+ */
 static RaftBuf *
 make_conf(const Worker *w, const Rlog *log)
 {
@@ -77,7 +81,7 @@ make_conf(const Worker *w, const Rlog *log)
 
 	memset(&conf, 0, sizeof(conf));
 	conf.next_id = w->id + 1;
-	/* each configuration behind the saved one may have given out an id */
+	/* Each configuration after the saved one may have assigned a member id. */
 	if (saved != NULL && raft_conf_decode(saved, len, &old))
 		conf.next_id = Max(conf.next_id, old.next_id + rlog_watched(log, &later));
 	conf.nmembers = 1;
@@ -89,7 +93,9 @@ make_conf(const Worker *w, const Rlog *log)
 	return raft_conf_encode(&conf);
 }
 
-/* tables_count: the log begins after entry last, their applied index. */
+/*
+ * If tables_count, the new log begins after `last`, the tables' applied index.
+ */
 static RlogStatus
 change_log(const Worker *w, Rlog *log, const uint8 *cluster_id, bool tables_count, uint64 last, char *error)
 {
@@ -130,7 +136,8 @@ force_log(const Worker *w, const uint8 *cluster_id, bool tables_count, uint64 la
 
 	strlcpy(error, "out of memory", RLOG_ERROR_LEN);
 	status = rlog_open(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, notice, error);
-	if (status == RLOG_DAMAGED && tables_count) /* copied while it was written */
+	if (status == RLOG_DAMAGED && tables_count) /* A copy of the log may be
+												 * torn. */
 		status = rlog_salvage(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, &damaged, notice, error);
 	if (status != RLOG_OK)
 		return false;
@@ -166,8 +173,8 @@ may_force(Worker *w, int procno, RaftXactId xact_id, uint64 *last, bool *tables_
 }
 
 /*
- * A session asks for it, and has made sure that there was no quorum for a while.
- * Blocks this worker for the time of a few writes, as founding a cluster does.
+ * Handle the request; the session has checked that quorum was lost for a
+ * while. Blocks the worker for a few writes, as creating a cluster does.
  */
 void
 force_begin(Worker *w, int procno, RaftXactId xact_id)

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * former_member.c
- *		Files of a server that was a member, or is a copy of one, and becomes a
- *		new member with the tables that it has.
+ *		Rejoining with existing tables, for a
+ *		former member or a copy of one.
  *
  *		pg_quorum/member		whose data directory this is (FormerMember), so that a
  *								copy is known even where the copied log is torn. Written
@@ -11,9 +11,9 @@
  *								is notified of it, so that a server that asks again after
  *								a crash is recognised as the one that was added
  *		pg_quorum/log.new		the new log, complete before the next step
- *		pg_quorum/log.old		renamed from log. From its presence on it is decided,
- *								and what follows can be done again by a client that
- *								finds it (former_member_finish):
+ *		pg_quorum/log.old		renamed from log. This is the commit point;
+ *								the remaining steps are idempotent
+ *								and redone after a crash (former_member_finish):
  *									log.new -> log, removed goes, instance.new ->
  *									instance, log.old goes
  *
@@ -61,10 +61,10 @@ former_member_read(FormerMember *member)
 }
 
 /*
- * Is this a backup, a standby, or a server that was rewound? Its log was copied
- * at another moment than its tables, and the original may have voted since.
- * Called by the postmaster before recovery, which removes the evidence; the
- * answer stays in the file.
+ * Is this data directory a backup, a standby or rewound? Then its log was not
+ * copied atomically with its tables, and the original may have voted since.
+ * The postmaster calls this before recovery removes the evidence; the result
+ * is persisted.
  */
 bool
 former_member_note_copy(void)
@@ -150,7 +150,7 @@ former_member_finish(void)
 		ereport(LOG, (errmsg("could not remove directory \"%s\"", OLD_LOG_DIRECTORY)));
 }
 
-/* The new log is complete: it takes the old one's place. False: errno. */
+/* Replace the old log with the completed new one. Sets errno on failure. */
 bool
 former_member_swap(void)
 {

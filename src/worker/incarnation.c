@@ -1,20 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * incarnation.c
- *		Numbers the starts of this server, so that transaction ids are never
- *		given out twice.
+ *		Numbering server starts, so that transaction ids are never reused.
  *
- * A start's number is above that of every start before it, and not below the
- * seconds since 2020: a data directory that is restored from an old copy has
- * forgotten some of its starts, but not that time has passed. Should the clock
- * have lied, the log may still show a transaction id of ours with a higher number; then
- * numbering continues from there (incarnation_raise).
+ * Each incarnation exceeds all earlier ones and is at least the number of
+ * seconds since 2020. The latter protects a data directory restored from an
+ * old copy, which has forgotten some of its starts. If the clock is wrong too,
+ * the log may still show one of our transaction ids with a higher incarnation,
+ * and we continue from that (incarnation_raise).
  *
- * File pg_quorum/incarnation, text: one number and its bitwise complement. Written
- * again (temporary file, fsync, rename, fsync of the directory) by the Raft
- * worker at each start before any transaction id can be made. A crash leaves the old or
- * the new number; the new one is used only after it is durable. A file that
- * cannot be believed counts as none.
+ * pg_quorum/incarnation holds the number and its bitwise complement as text.
+ * The Raft worker replaces it atomically at each start, and uses the new
+ * number only once it is durable. A damaged file is treated as missing.
  *
  *-------------------------------------------------------------------------
  */
@@ -47,13 +44,13 @@ incarnation_start(void)
 	Size		len;
 
 	if (small_file_read(INCARNATION_FILE, INCARNATION_MAGIC, &count, sizeof(count), &len) == SMALL_FILE_DAMAGED)
-		count = 0;				/* the time is above it */
+		count = 0;				/* fall back on the clock */
 	count = Max(count + 1, now_s);
 	write_count(count);
 	return count;
 }
 
-/* The number `seen` was used before, in a past that was forgotten here. */
+/* Move past incarnation `seen`, which we have used but forgotten. */
 uint32
 incarnation_raise(uint32 seen)
 {

@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * join.c
- *		How a server becomes a member: it founds a cluster, or joins one.
+ *		How a server becomes a member: by creating a cluster or joining one.
  *
- * Joining: the new server asks a member, which sends it on to the leader; the
+ * Joining: the new server asks a member, which redirects it to the leader; the
  * leader adds it as a learner and answers with the cluster's id, the new
- * member's id and the configuration. Then the new server makes its log and runs.
- * The instance id is made durable before the first question, so that a server
+ * member's id and the configuration. Then the new server creates its log and starts.
+ * The instance id is made durable before the first request, so that a server
  * that asks again after a crash is recognised as the one that was added.
  *
  * Files, and what a crash leaves
@@ -55,7 +55,7 @@ typedef struct JoinOp
 	int64		again_us;
 	int64		deadline_us;
 	uint8		secret[TP_SECRET_MAX_BYTES];	/* from the join token */
-	Size		secret_len;		/* 0: none did */
+	Size		secret_len;		/* 0 if there is none */
 
 	/* the last answer */
 	bool		answered;
@@ -63,7 +63,7 @@ typedef struct JoinOp
 	char		error[TP_TEXT_LEN];
 	uint8	   *reply;
 	Size		reply_len;
-	const uint8 *conf;			/* in reply, behind its fields */
+	const uint8 *conf;			/* follows the reply's fields */
 } JoinOp;
 
 /* ---------- on disk ---------- */
@@ -132,7 +132,7 @@ make_log(const RlogIdentity *identity, const RaftConf *conf, uint64 behind, bool
 
 /* ---------- what both ways have in common ---------- */
 
-/* May this server become a member now? If not, the session has its answer. */
+/* May this server become a member now? If not, sends the session an error. */
 static bool
 join_ready(Worker *w, int procno, RaftXactId xact_id)
 {
@@ -155,7 +155,7 @@ join_ready(Worker *w, int procno, RaftXactId xact_id)
 	return false;
 }
 
-/* The log is there: run. */
+/* The log exists: start participating. */
 static void
 begin_membership(Worker *w, int procno, RaftXactId xact_id)
 {
@@ -170,7 +170,7 @@ begin_membership(Worker *w, int procno, RaftXactId xact_id)
 /* ---------- founding ---------- */
 
 void
-join_found(Worker *w, int procno, RaftXactId xact_id)
+join_create_cluster(Worker *w, int procno, RaftXactId xact_id)
 {
 	RlogIdentity identity;
 	RaftConf	conf;
@@ -210,7 +210,7 @@ join_found(Worker *w, int procno, RaftXactId xact_id)
 	strlcpy(conf.members[0].name, quorum_node_name, sizeof(conf.members[0].name));
 	strlcpy(conf.members[0].address, quorum_address, sizeof(conf.members[0].address));
 
-	node_tablesync_mark_remove();	/* of a try to join that came to nothing */
+	node_tablesync_mark_remove();	/* left by a failed attempt to join */
 	if (!make_log(&identity, &conf, pg_atomic_read_u64(&node_shared->applied_index), false, error))
 	{
 		answer_request(w, procno, xact_id, ERRCODE_IO_ERROR, "%s", error);
@@ -222,9 +222,9 @@ join_found(Worker *w, int procno, RaftXactId xact_id)
 /* ---------- the end ---------- */
 
 /*
- * The only member leaves, or a former member drops the extension.
- * Once the log has been renamed there is no cluster; what a
- * crash leaves of the files then means nothing, and goes with the next log that is made.
+ * Dissolve the cluster: its only member leaves, or a former member drops the
+ * extension. Renaming the log is the commit point. Files left by a crash after
+ * that are ignored, and removed when the next log is created.
  */
 void
 join_dissolve(Worker *w, int procno, RaftXactId xact_id)
@@ -287,12 +287,12 @@ join_end(Worker *w)
 	free(w->join);
 	w->join = NULL;
 
-	/* came to nothing: what it was it is again */
+	/* The join failed; return to the previous state. */
 	if (was_member && w->state == WORKER_HALTED)
 		worker_open(w);
 }
 
-/* data: a byte (replace), the address with its zero byte, a secret or nothing. */
+/* data: replace flag (one byte), NUL-terminated address, optional secret. */
 static void
 join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len, bool probe)
 {
@@ -462,14 +462,17 @@ is_authentication_failure(TpRefusal why)
 }
 
 static void
-inspect_answer(Worker *w, JoinOp *op)
+check_answer(Worker *w, JoinOp *op)
 {
 	WireJoinReply reply;
 
 	if (op->status == TP_REFUSED_NOT_READY ||
 		(op->status == TP_REFUSED_INTERNAL && strcmp(op->address, op->seed) != 0))
 	{
-		/* the leader that we were sent to may have changed */
+		/*
+		 * The leader we were redirected to may have changed; restart at the
+		 * seed.
+		 */
 		try_again(w, op, op->seed);
 		return;
 	}
@@ -518,7 +521,7 @@ join_run(Worker *w)
 
 	if (op->answered)
 	{
-		inspect_answer(w, op);
+		check_answer(w, op);
 		return;
 	}
 	if (op->waiting)
@@ -548,7 +551,7 @@ is_taken(const Worker *w, const WireJoin *join)
 	return false;
 }
 
-/* name: by which the server has introduced itself, and which its certificate was held against. */
+/* Handle a join request. The peer's certificate was checked against `name`. */
 void
 join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 {
@@ -575,7 +578,10 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 	}
 	else if (join->probe != 0)
 	{
-		/* the joining server logs in here next: later, if it could not yet */
+		/*
+		 * The joining server will log in next, so have it retry until that
+		 * works.
+		 */
 		reply.sqlstate = node_sql_role_ready() ? 0 : -1;
 		join_introduce(w, &reply);
 	}

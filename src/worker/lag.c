@@ -4,9 +4,9 @@
  *		How far a member's tables are behind the log, in bytes and in time.
  *
  * Computed from this member's own log, so every member can show the lag of every
- * other. The log remembers neither when an entry came nor, for long, where it is;
- * so the end of the log is noted at most every LAG_FINE_US, for a minute, and
- * every LAG_COARSE_US, for an hour. What is older counts as that old.
+ * other. The log records neither arrival times nor
+ * byte positions, so we sample its end at most every LAG_FINE_US, for a minute, and
+ * every LAG_COARSE_US, for an hour. Larger lags are capped at that.
  *
  *-------------------------------------------------------------------------
  */
@@ -82,7 +82,7 @@ lag_of(const Worker *w, uint64 applied, int64 at_us, uint64 *bytes, int64 *lag_u
 	lag_find(&history->fine, applied, &above, &upto);
 	lag_find(&history->coarse, applied, &above, &upto);
 	*lag_us = Max(at_us - above.at_us, 0);
-	/* written since then is not lag: it was not there yet */
+	/* Entries written after the report do not count as lag. */
 	if (*lag_us > 0)
 		*bytes = history->end.bytes - (upto.index != 0 ? upto : above).bytes;
 }

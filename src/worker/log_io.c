@@ -1,18 +1,18 @@
 /*-------------------------------------------------------------------------
  *
  * log_io.c
- *		Writing the log, and what waits for it.
+ *		Writing the log, and holding back messages until it is durable.
  *
- * One round of log I/O is out at a time; what is appended meanwhile goes into
- * the next one. A batch holds the messages that may leave only when everything
- * handed out so far is durable (votes, acknowledgements), and the point up to
- * which the core is notified then.
+ * One round of log I/O is in progress at a time; entries appended meanwhile go
+ * into the next. Each round has a batch of the messages (votes,
+ * acknowledgements) that may be sent only once it is durable, and the position
+ * to report to the core then.
  *
- * Inline or on the thread pool: a write that takes some hundred microseconds
- * costs less than two process switches, and nothing useful could be done
- * meanwhile: what the leader says has left before, the followers' answers are
- * not back. So rounds run inline as long as the disk is quick, and move to the
- * pool when it is not, so that heartbeats go on. Large rounds always do.
+ * A write of a few hundred microseconds costs less than two context switches,
+ * and there is nothing to do meanwhile: the leader's messages are already sent
+ * and the replies are not back. So rounds run inline while the disk is fast.
+ * When it is slow, or the round is large, they run on the thread pool so that
+ * heartbeats continue.
  *
  *-------------------------------------------------------------------------
  */
@@ -24,8 +24,8 @@
 
 #include "worker/worker.h"
 
-#define INLINE_SHARE		4	/* of a heartbeat interval, average of the
-								 * last rounds */
+#define INLINE_SHARE		4	/* inline if recent rounds took less than 1/n
+								 * of a heartbeat interval */
 #define INLINE_MAX_BYTES	(Size) (256 * 1024)
 
 /* Keep messages until what is queued in the log now is durable. */
@@ -41,7 +41,7 @@ io_collect_messages(Worker *w, const RaftMsg *msgs, size_t n)
 
 		if (bigger == NULL)
 		{
-			/* lost, as any message may be */
+			/* Drop them; Raft tolerates message loss. */
 			for (size_t i = 0; i < n; i++)
 			{
 				RaftMsg		msg = msgs[i];
@@ -57,7 +57,7 @@ io_collect_messages(Worker *w, const RaftMsg *msgs, size_t n)
 	batch->nmsgs += n;
 }
 
-/* Everything that this batch waited for is durable. */
+/* The batch's writes are durable: notify the core and send its messages. */
 static void
 batch_done(Worker *w, IoBatch *batch)
 {
@@ -98,7 +98,10 @@ note_health(Worker *w, RlogStatus status)
 	}
 }
 
-/* The round in w->io ran. False: the log is unusable, w is halted. */
+/*
+ * Finish the round in w->io. Returns false, with w halted, if the log is
+ * unusable.
+ */
 static bool
 log_io_finish(Worker *w)
 {
@@ -116,7 +119,9 @@ log_io_finish(Worker *w)
 	}
 	if (status == RLOG_NO_SPACE)
 	{
-		/* nothing is lost, the log keeps it queued: so do we, in front */
+		/*
+		 * The log keeps the writes queued, so requeue the batch in front too.
+		 */
 		IoBatch		newer = w->batch;
 
 		w->batch = w->inflight;
@@ -167,7 +172,7 @@ post_to_pool(Worker *w)
 				saved;
 	int			result;
 
-	/* the pool's threads are made now: signals are not for them */
+	/* The pool's threads start now, and must not receive signals. */
 	if (!w->pool_started)
 	{
 		sigfillset(&all);
@@ -187,8 +192,8 @@ post_to_pool(Worker *w)
 }
 
 /*
- * Start the next round, if one is wanted and none is out. True: something
- * became durable right now, so the core has more to say.
+ * Start the next round if one is needed and none is in progress. Returns true
+ * if something became durable, in which case the core has a new ready.
  */
 bool
 io_start(Worker *w)
@@ -229,7 +234,8 @@ io_start(Worker *w)
 	if (w->io_average_us <= (int64) quorum_heartbeat_interval_ms * 1000 / INLINE_SHARE &&
 		w->inflight.bytes <= INLINE_MAX_BYTES)
 	{
-		tp_flush(w->tp);		/* the others can work meanwhile */
+		tp_flush(w->tp);		/* Send first, so that followers work in
+								 * parallel. */
 		rlog_io_run(w->io);
 		return log_io_finish(w);
 	}

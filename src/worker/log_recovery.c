@@ -1,24 +1,20 @@
 /*-------------------------------------------------------------------------
  *
  * log_recovery.c
- *		A member whose log is damaged below what it acknowledged.
+ *		Recovering a log that has lost acknowledged entries.
  *
- * What is good before the first damaged record is kept, the rest is cut and
- * fetched from the leader again (rlog_salvage, RaftDisk.nonvoting_until).
- * Until everything is back the member neither votes nor campaigns: the others
- * may count on entries that it does not hold any more. This state is
- * in the log's metadata, so that it survives a restart.
+ * We keep everything before the first damaged record, truncate the rest and
+ * fetch it from the leader again (rlog_salvage, RaftDisk.nonvoting_until).
+ * Until then we neither vote nor campaign, because the other members may be
+ * relying on entries that we no longer have. This state is kept in the log's
+ * metadata, so it survives a restart.
  *
- * The tables may be ahead of such a log: their transactions are in this
- * server's own WAL. The core hands out those entries once more; publishing goes
- * on behind what was published or applied already (publish_commits), so nothing
- * is applied twice. Trust returns only when the log has reached the tables, too
- * (log_recovery_check), since entries that were applied here were committed with this
- * member's acknowledgement, whatever the log still knows of them.
- *
- * Worker.recovering is the Raft worker's own. It is set when a log is opened
- * that has lost entries, and cleared together with rlog_resume_voting(). A crash leaves
- * it to the metadata.
+ * The tables may be ahead of such a log, since their changes are in local WAL.
+ * The core hands out those entries again, but publish_commits() skips what was
+ * already published or applied, so nothing is applied twice. We resume voting
+ * only when the log has also caught up with the tables (log_recovery_check):
+ * applied entries were committed with our acknowledgement, even if the log has
+ * forgotten that.
  *
  *-------------------------------------------------------------------------
  */
@@ -29,8 +25,8 @@
 #define REOPEN_US	INT64CONST(500000)
 
 /*
- * rlog_open() has called the log damaged, for the reason in error. RLOG_OK: it
- * is open, with what could be kept. Else w is halted.
+ * Salvage a log that rlog_open() found damaged. Returns RLOG_OK if it is now
+ * open; otherwise w is halted.
  */
 RlogStatus
 log_recovery_open(Worker *w, const RlogOptions *options, const char *error)
@@ -76,18 +72,18 @@ log_recovery_begin(Worker *w)
 	for (int i = 0; i < conf->nmembers; i++)
 		if (conf->members[i].id != w->id && (conf->members[i].voter || conf->members[i].voter_outgoing))
 			alone = false;
-	snprintf(w->standing, sizeof(w->standing),
+	snprintf(w->default_detail, sizeof(w->default_detail),
 			 "this member's log was damaged and ends before entry " UINT64_FORMAT
 			 "; it does not vote until it has everything up to entry " UINT64_FORMAT " again%s",
 			 (uint64) rlog_last_index(w->log) + 1, until,
 			 alone ? ", and there is no other member to get it from" : "");
-	ereport(LOG, (errmsg("%s", w->standing)));
+	ereport(LOG, (errmsg("%s", w->default_detail)));
 	worker_set_detail(w, "");
 }
 
 /*
- * An entry that the log holds cannot be read: open the log again, which looks at
- * all of it. Another member can lead meanwhile.
+ * An entry is unreadable: reopen the log, which verifies all of it. Another
+ * member can lead meanwhile.
  */
 void
 log_recovery_reopen(Worker *w, uint64 index, const char *error)
@@ -98,8 +94,9 @@ log_recovery_reopen(Worker *w, uint64 index, const char *error)
 }
 
 /*
- * Is everything back? Called in every iteration. The other way round: does the
- * apply worker miss something? (What is on its way again it may well miss.)
+ * Called in every loop iteration. Resume voting if recovery is complete; and
+ * check the apply worker's reports of damaged entries, which are expected
+ * while those are being fetched again.
  */
 void
 log_recovery_check(Worker *w)
@@ -127,7 +124,7 @@ log_recovery_check(Worker *w)
 	w->batch.writes = true;
 	w->recovering = false;
 	w->nonvoting_until = 0;
-	w->standing[0] = '\0';
+	w->default_detail[0] = '\0';
 	ereport(LOG,
 			(errmsg("this member has everything again that its damaged log had lost, and votes"),
 			 errdetail("Its log reaches to entry " UINT64_FORMAT ".", durable)));

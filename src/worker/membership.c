@@ -1,14 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * membership.c
- *		Changes of membership and of leadership.
+ *		Membership changes and leadership transfer.
  *
- * An AdminOp is pursued until it is done, wherever it came from: a session
- * here, a member that forwarded one of its sessions' (WIRE_ADMIN), a server
- * that wants to join, or this member itself. Each loop iteration takes every
- * op one step further: on the leader by proposing and waiting, elsewhere by
- * asking the leader. A change of leader starts the step again; all of them can
- * be repeated without harm.
+ * An AdminOp comes from a local session, another member (WIRE_ADMIN), a
+ * joining server, or the worker itself, and is retried until it completes.
+ * Each loop iteration advances every op by one step: the leader proposes the
+ * change and waits, and other members ask the leader. A leader change restarts
+ * the step, so all steps must be idempotent.
  *
  *-------------------------------------------------------------------------
  */
@@ -61,7 +60,7 @@ reply_to_joiner(Worker *w, AdminOp *op, int sqlstate, const char *message)
 		memcpy(reply.cluster_id, w->cluster_id, sizeof(reply.cluster_id));
 		conf = raft_conf_encode(now);
 		if (conf == NULL)
-			return;				/* it asks again */
+			return;				/* the requester will retry */
 	}
 	else if (sqlstate == ADMIN_TRY_AGAIN && w->raft != NULL)
 	{
@@ -184,8 +183,7 @@ admin_message(Worker *w, uint32 from, const uint8 *data, Size len)
 	self = raft_conf_find(raft_conf(w->raft), from);
 	if (wire.kind == ADMIN_ADDRESS && (self == NULL || strcmp(self->name, wire.name) != 0 ||
 									   !tp_address_valid(wire.address)))
-		return;					/* a member says where it is itself, and of no
-								 * other */
+		return;					/* a member may announce only its own address */
 	op = new_op(w, wire.kind, ADMIN_FROM_MEMBER);
 	if (op == NULL)
 		return;
@@ -268,7 +266,10 @@ propose_conf(Worker *w, AdminOp *op, const RaftConf *target)
 	return status;
 }
 
-/* Has the change been proposed, and what came of it? True: op is dealt with. */
+/*
+ * Check on a change that was already proposed. Returns true if that is all
+ * there is to do for now.
+ */
 static bool
 change_in_progress(Worker *w, AdminOp *op)
 {
@@ -278,7 +279,7 @@ change_in_progress(Worker *w, AdminOp *op)
 		return false;
 	if (op->conf_term != raft_term(w->raft))
 	{
-		op->conf_index = 0;		/* its fate is open: look again */
+		op->conf_index = 0;		/* outcome unknown; start over */
 		return false;
 	}
 	if (committed->index >= op->conf_index && !committed->joint)
@@ -427,7 +428,7 @@ lead_transfer(Worker *w, AdminOp *op)
 		return;
 	}
 	if (raft_transferee(w->raft) != RAFT_NONE)
-		return;					/* another one is in progress: after it */
+		return;					/* wait for the change in progress */
 	switch (raft_transfer(w->raft, m->id, w->now_us))
 	{
 		case RAFT_OK:
@@ -441,8 +442,8 @@ lead_transfer(Worker *w, AdminOp *op)
 }
 
 /*
- * A learner votes as soon as its log and its tables keep up: one whose tables
- * cannot be written (another schema) stays a learner.
+ * Promote learners whose log and tables have both caught up. One that cannot
+ * apply the log remains a learner.
  */
 static void
 promote_learners(Worker *w)
@@ -471,7 +472,7 @@ promote_learners(Worker *w)
 	}
 }
 
-/* Would these voters be a majority by themselves, as things are? */
+/* Would the currently active voters of `target` form a majority? */
 static bool
 others_have_majority(Worker *w, const RaftConf *target)
 {
@@ -494,12 +495,14 @@ others_have_majority(Worker *w, const RaftConf *target)
 }
 
 /*
- * A voter that loads a table sync acknowledges nothing until it has it, so the log
- * behind the table sync has to be kept here; and if more is written in that time than
- * quorum.max_log_size the table sync is of no use, and so would be the next. A learner
- * takes the log from the moment on at which its table sync begins (need_tablesync.c). So
- * that member continues as a learner, which is promoted when it has caught up.
- * It could not be counted on before either: no other member has to be up for that.
+ * Demote a voter whose table sync outlasts the log.
+ *
+ * A voter acknowledges nothing during a table sync, so we must retain the log
+ * from the sync's index on. If more than quorum.max_log_size is written
+ * meanwhile, the sync is useless, and so would the next one be. A learner
+ * receives the log from the start of its sync (need_tablesync.c), so we demote
+ * the member and promote it when it has caught up. That does not reduce
+ * availability, as it was not acknowledging anyway.
  */
 static void
 demote_outlasted(Worker *w)
@@ -607,10 +610,10 @@ admin_step(Worker *w, AdminOp *op)
 	{
 		if (op->origin != ADMIN_FROM_MEMBER && op->request_term != 0)
 		{
-			/* it was for another leader to do; now it is for us */
+			/* We became leader meanwhile, so handle it ourselves. */
 			if (op->kind == ADMIN_TRANSFER && op->name[0] == '\0')
 			{
-				admin_finish(w, op, 0, "%s", "");	/* done: we are the one */
+				admin_finish(w, op, 0, "%s", "");	/* we are the target */
 				return;
 			}
 			op->request_term = 0;
@@ -659,9 +662,9 @@ admin_step(Worker *w, AdminOp *op)
 }
 
 /*
- * The address in the settings is another one than the cluster knows. The leader
- * cannot reach us to say that it leads: so every possible leader is notified, until the
- * configuration has it.
+ * Our configured address differs from the one in the cluster's configuration.
+ * The leader cannot reach us, so we do not know who it is: notify all
+ * candidates until the configuration is updated.
  */
 void
 admin_announce_address(Worker *w)

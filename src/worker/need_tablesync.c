@@ -1,28 +1,27 @@
 /*-------------------------------------------------------------------------
  *
  * need_tablesync.c
- *		Table syncs, as far as the Raft worker has to do with them: when one is
- *		needed, and how the log continues behind it.
+ *		The Raft worker's part in a table sync.
  *
- * The apply worker loads it (tablesync/tablesync.c). It is needed
- *	- by a server that has just joined: the mark on disk (tablesync_state.c) says so;
- *	- where the leader's log does not reach back to this member's (out.install);
- *	- where this member's own log does not reach back to its tables.
- * Meanwhile no commit is published here and no proposal taken: the tables do
- * not move. When the table sync is durable, the core is notified
- * (raft_installed) and, if the log does not hold that entry, the log begins again
- * behind it. Publishing continues once that is durable, and the mark goes away
- * then: whatever happens before is taken up again by the next start.
+ * The apply worker performs the sync (tablesync/tablesync.c). One is needed
+ * when
  *
- * A learner's log may begin behind the table sync as soon as it is known which entry
- * the table sync will be of, before its rows are there: it counts for no majority.
- * Then the leader need not keep its log for as long as the copy takes. A voter
- * must not: what it acknowledged would rest on tables that it does not have. Where
- * the leader's log cannot wait for a voter, the leader makes it a learner
- * (membership.c).
+ * - the server has just joined, as recorded by the marker file
+ *   (session/tablesync_state.c);
+ * - the leader's log no longer reaches back to ours; or
+ * - our own log no longer reaches back to our tables.
  *
- * Worker.tablesync_* are the Raft worker's own; NodeShared.tablesync_wanted and
- * tablesync_least inform the apply worker.
+ * Meanwhile we publish no commits and take no proposals. Once the sync is
+ * durable we notify the core (raft_installed) and, unless the log contains the
+ * sync's entry, restart the log after it. When that is durable too, we remove
+ * the marker and resume publishing. After a crash at any earlier point, the
+ * marker makes the next start resume the procedure.
+ *
+ * A learner may restart its log as soon as the sync's index is known, before
+ * the rows have arrived, because it counts toward no majority. That spares the
+ * leader from retaining its log during the copy. A voter must not: its
+ * acknowledgements would rest on tables that it does not have. If the leader's
+ * log cannot wait for a voter, the leader demotes it (membership.c).
  *
  *-------------------------------------------------------------------------
  */
@@ -50,7 +49,7 @@ notify_apply_worker(Worker *w, uint64 least)
 		node_wake_proc(pg_atomic_read_u32(&node_shared->apply_proc));
 }
 
-/* The log is open: is there a mark? False: w is halted. */
+/* Read the marker file after opening the log. Returns false if w is halted. */
 bool
 tablesync_open(Worker *w)
 {
@@ -72,7 +71,7 @@ tablesync_open(Worker *w)
 	return true;
 }
 
-/* What the core says with each output. */
+/* Called with each ready: has the core asked for a table sync? */
 void
 tablesync_offered(Worker *w, const RaftReady *out)
 {
@@ -152,7 +151,7 @@ tablesync_position(Worker *w, int procno, RaftXactId xact_id, uint64 index)
 	node_answer_slot(procno, xact_id, &answer, 0);
 }
 
-/* The log is to begin behind that entry, unless it holds it. */
+/* Restart the log after this entry, unless it already contains it. */
 static RaftStatus
 tablesync_install(Worker *w, uint64 index, uint64 term, const RaftConf *conf)
 {
@@ -162,10 +161,10 @@ tablesync_install(Worker *w, uint64 index, uint64 term, const RaftConf *conf)
 }
 
 /*
- * The log may begin behind this table sync before its rows are here. The table sync's
- * configuration is a committed one: where it has this member as a learner nothing
- * rests on what this member acknowledged when it was a voter, for a majority of the
- * others has all of that. From then on the mark says that the tables come.
+ * Restart the log at the sync's index before the rows have arrived. This is
+ * safe if the sync's configuration, which is committed, has us as a learner: a
+ * majority of the others then holds everything that we acknowledged as a
+ * voter. The marker file records that the tables are still to come.
  */
 static void
 begin_log_early(Worker *w, uint64 index, uint64 term, const RaftConf *conf)
@@ -269,10 +268,7 @@ tablesync_run(Worker *w)
 	if (!w->tablesync_procno_set)
 		return;
 
-	/*
-	 * what raft_installed() led to goes out with the next ready, and is
-	 * written
-	 */
+	/* Wait for the next ready to write out the effects of raft_installed(). */
 	if (!w->tablesync_driven)
 	{
 		w->tablesync_driven = true;

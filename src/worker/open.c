@@ -1,17 +1,16 @@
 /*-------------------------------------------------------------------------
  *
  * open.c
- *		From the log on disk to a running core.
+ *		Opening the log and starting the consensus core.
  *
- * worker_open() is safe to call again and again: it ends in one of
- *		WORKER_ALONE	there is no log: no cluster here yet
- *		WORKER_RUNNING
- *		WORKER_HALTED	a member that takes no part; quorum.status says why
- * A setting that does not fit (name, address without a secret, ...) halts, and
- * a reload of the configuration tries again.
+ * worker_open() is idempotent. It leaves the worker in WORKER_ALONE if there
+ * is no log, WORKER_RUNNING, or WORKER_HALTED, with the reason in
+ * quorum.status. Unsuitable settings halt the worker, and a configuration
+ * reload retries.
  *
- * What is read again at start: the newest WORKER_FEED_ENTRIES entries, for the
- * certification map and the transaction ids; and every configuration above the saved one.
+ * At startup we read the last WORKER_FEED_ENTRIES entries to rebuild the
+ * certification map and the recent transaction ids, and every configuration
+ * after the saved one.
  *
  *-------------------------------------------------------------------------
  */
@@ -282,9 +281,9 @@ create_core(Worker *w)
 	return true;
 }
 
-/* Is there something in the settings that keeps this member out? */
+/* Do the settings allow this member to participate? */
 static bool
-settings_fit(Worker *w)
+settings_are_usable(Worker *w)
 {
 	const RaftMember *self = raft_conf_find(raft_conf(w->raft), w->id);
 
@@ -299,8 +298,8 @@ settings_fit(Worker *w)
 }
 
 /*
- * A copy of a member's data directory (its own backup, too), or one whose name was
- * changed. The log is not looked at: copied while it was written, it may be torn.
+ * Is this a copy of a member's data directory, or was the member renamed? We
+ * do not consult the log, which may be torn if it was copied while in use.
  */
 static bool
 is_copy(Worker *w)
@@ -370,12 +369,12 @@ worker_open(Worker *w)
 		worker_halt(w, "stopped", 0, "%s", error);
 		return;
 	}
-	if (!create_core(w) || !settings_fit(w) || !tablesync_open(w))
+	if (!create_core(w) || !settings_are_usable(w) || !tablesync_open(w))
 		return;
 
 	/*
-	 * counted once a start of the server: the transaction id counter
-	 * continues
+	 * Increment once per server start; a restarted worker keeps the id
+	 * counter.
 	 */
 	if (pg_atomic_read_u32(&node_shared->incarnation) == 0)
 		pg_atomic_write_u32(&node_shared->incarnation, incarnation_start());
@@ -421,7 +420,9 @@ worker_open(Worker *w)
 					(uint64) rlog_first_index(w->log), (uint64) rlog_last_index(w->log))));
 }
 
-/* Save the committed configuration: a start looks for others only above it. */
+/*
+ * Save the committed configuration, so that startup need only scan beyond it.
+ */
 RlogStatus
 worker_save_conf(Worker *w)
 {

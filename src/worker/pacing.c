@@ -112,7 +112,10 @@ is_replicating_voter(Worker *w, const PeerInfo *peer, RaftPeerStatus *status)
 	return peer->up && member != NULL && member->voter && raft_peer_status(w->raft, peer->id, status) && status->replicating;
 }
 
-/* Is there a majority of voters that are further than this one, or as far and served at once? */
+/*
+ * Is there a majority without this voter, of members that are ahead of it, or
+ * level with it and served without delay?
+ */
 static bool
 is_spare(Worker *w, const PeerInfo *peer, uint64 match)
 {

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * peers.c
- *		The other members: what is known of them, and sending to them.
+ *		Tracking the other members and sending messages to them.
  *
  *-------------------------------------------------------------------------
  */
@@ -19,8 +19,8 @@
 
 #define COPY_MAX_BYTES	(Size) 16384	/* larger messages are sent without a
 										 * copy */
-#define STOPPED_YIELDS	5		/* election timeouts that a member that has
-								 * stopped applying waits */
+#define STOPPED_YIELDS	5		/* election timeouts that a stopped member
+								 * defers its campaign */
 
 PeerInfo *
 peer_find(Worker *w, uint32 id)
@@ -54,8 +54,8 @@ worker_may_campaign(const Worker *w)
 }
 
 /*
- * When the core has to look at the time again. A member that has stopped applying lets
- * others be elected first, and leads only where all of them have stopped.
+ * When the core needs its next tick. A member that has stopped applying delays
+ * its campaign, so that it leads only if all members have stopped.
  */
 int64
 worker_tick_us(const Worker *w)
@@ -122,8 +122,8 @@ add_part(void *arg, const void *data, size_t len)
 }
 
 /*
- * Send a message of the core's; takes it over. Appends stay in order in one
- * lane, everything else overtakes them.
+ * Send and free a message from the core. Appends use one ordered lane; all
+ * other messages can overtake them.
  */
 void
 peer_send_raft(Worker *w, RaftMsg *msg)
@@ -201,7 +201,7 @@ keep_peer(Worker *w, const RaftMember *m)
 							 m->id, m->address)));
 }
 
-/* Bring the connections into line with the configurations. */
+/* Open and close connections to match the configurations. */
 void
 peer_sync(Worker *w)
 {
@@ -233,7 +233,9 @@ peer_sync(Worker *w)
 	clock_set_peers(ids, nids);
 }
 
-/* Leadership to the member that is nearest to having everything, but not to this one. */
+/*
+ * Transfer leadership to the most up-to-date member other than the given one.
+ */
 void
 worker_hand_over(Worker *w, uint32 except)
 {
@@ -257,10 +259,12 @@ worker_hand_over(Worker *w, uint32 except)
 		(void) raft_transfer(w->raft, best, w->now_us);
 }
 
-#define SEGMENTS_HELD		UINT64CONST(50331648)	/* a log cannot be held
-													 * shorter: three segments */
+#define SEGMENTS_HELD		UINT64CONST(50331648)	/* the minimum size of a
+													 * log: three segments */
 
-/* Is there more behind the peer's table sync than the log is to hold for it? */
+/*
+ * Has the log since the peer's table sync outgrown what we will retain for it?
+ */
 bool
 tablesync_outlasts_log(const Worker *w, const PeerInfo *peer)
 {

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * pending.c
- *		Proposals that were taken and are not decided yet: their states and lists.
+ *		State of local proposals that have been taken but not yet decided.
  *
  *-------------------------------------------------------------------------
  */
@@ -25,7 +25,10 @@ pending_find(const Worker *w, RaftXactId xact_id)
 	return p;
 }
 
-/* Since when its session waits: a worker that is started again does not forget it. */
+/*
+ * When the session posted it. Kept in the slot, so it survives a worker
+ * restart.
+ */
 static int64
 posted_at(const Worker *w, int procno, RaftXactId xact_id)
 {
@@ -87,7 +90,7 @@ pending_free(Worker *w, Pending *p)
 	w->npending--;
 }
 
-/* For its session: the wait is one in a queue now, or is not any more. */
+/* Tell the session whether its proposal is queued on the leader. */
 static void
 set_parked(const Pending *p, bool parked)
 {
@@ -145,8 +148,8 @@ pending_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp time
 	p->result = result;
 
 	/*
-	 * Entries of locks change nothing that users keep. What was cut off since
-	 * may have counted: then it is waited for more than has to be.
+	 * Lock entries change no user rows. After a truncation rows_index may be
+	 * too high, which only makes the session wait longer.
 	 */
 	p->rows_index = Min(w->rows_index, index - 1);
 }
@@ -195,7 +198,7 @@ pending_forget_log(Worker *w)
 	pending_requeue(w);
 }
 
-/* This member takes no part any more: what it pursued may be committed or not. */
+/* We are halting; the outcome of proposals in flight is unknown. */
 void
 pending_give_up(Worker *w, const char *why)
 {
@@ -215,8 +218,9 @@ pending_give_up(Worker *w, const char *why)
 }
 
 /*
- * This member's tables jump to entry `index`. What it pursued may be in there,
- * and comes back with no log: no session can commit it here.
+ * A table sync moves our tables to entry `index`. Proposals in flight may be
+ * included in it without our ever seeing their entries, so no session can
+ * commit them.
  */
 void
 pending_jump(Worker *w, uint64 index)

@@ -1,16 +1,15 @@
 /*-------------------------------------------------------------------------
  *
  * proposals_in.c
- *		The worker's end of the mailbox (mailbox.c, shared_state.h).
+ *		The Raft worker's side of the mailbox (session/shared_state.h).
  *
- * A proposal is taken from its slot only when something can be done with it at
- * once: until then its session may withdraw it and say truthfully that nothing
- * happened (no quorum, cancelled). Proposals that wait so are in `posted`, in
- * the order in which they came.
+ * We take a proposal from its slot only when we can act on it at once. Until
+ * then its session can withdraw it and truthfully report that nothing
+ * happened. Such proposals wait in `posted`, in arrival order.
  *
- * A worker that was started again finds slots that its predecessor had taken.
- * What became of those proposals is seen in the log; so they are taken up
- * again, by their transaction ids.
+ * A restarted worker finds slots that its predecessor had taken. It resumes
+ * those proposals by their transaction ids, and learns their fate from the
+ * log.
  *
  *-------------------------------------------------------------------------
  */
@@ -22,9 +21,9 @@
 #include "compat.h"
 #include "worker/worker.h"
 
-#define TAKE_WHOLE_BYTES	(Size) (1024 * 1024)	/* in one go */
-#define TAKE_ITERATION_BYTES		(Size) (4 * 1024 * 1024)	/* of a larger one each
-																 * iteration */
+#define TAKE_WHOLE_BYTES	(Size) (1024 * 1024)	/* copied in one step */
+#define TAKE_ITERATION_BYTES		(Size) (4 * 1024 * 1024)	/* per iteration, for
+																 * larger ones */
 
 static void
 remember_posted(Worker *w, int procno)
@@ -36,8 +35,8 @@ remember_posted(Worker *w, int procno)
 }
 
 /*
- * Copy the payload out of the slot. NULL: it is not there to be taken any more,
- * or no memory (then it stays posted).
+ * Copy the payload out of the slot. Returns NULL if it was withdrawn, or if we
+ * are out of memory, in which case it stays posted.
  */
 static RaftBuf *
 mailbox_take(int procno, NodeRequestKind *kind, RaftXactId *xact_id, bool again, bool *gone)
@@ -100,7 +99,7 @@ begin_large(Worker *w, int procno)
 	Size		len = 0;
 
 	if (taking->buf != NULL)
-		return false;			/* one after the other */
+		return false;			/* one at a time */
 	SpinLockAcquire(&slot->mutex);
 	if (slot->state == SLOT_POSTED && slot->kind == NODE_REQ_PROPOSE && DsaPointerIsValid(slot->large))
 	{
@@ -127,7 +126,7 @@ begin_large(Worker *w, int procno)
 	return true;
 }
 
-/* Every iteration, whatever this member's state: a session waits for it. */
+/* Continue copying. Called in every state, because a session is waiting. */
 void
 mailbox_copy_some(Worker *w)
 {
@@ -170,7 +169,7 @@ take_request(Worker *w, int procno)
 	switch (kind)
 	{
 		case NODE_REQ_CREATE:
-			join_found(w, procno, xact_id);
+			join_create_cluster(w, procno, xact_id);
 			break;
 		case NODE_REQ_JOIN:
 			join_begin(w, procno, xact_id, (const char *) buf->data, buf->len);
@@ -249,7 +248,7 @@ mailbox_init(Worker *w)
 	}
 }
 
-/* What was pushed on the stack since the last time. */
+/* Collect newly posted slots from the stack. */
 void
 mailbox_collect(Worker *w)
 {
@@ -267,7 +266,11 @@ mailbox_collect(Worker *w)
 		NodeSlot   *slot = &node_shared->slots[at];
 
 		order[n++] = at;
-		/* it may be pushed again as soon as it is not queued: read first */
+
+		/*
+		 * Read the link first: once `queued` is clear, the slot can be pushed
+		 * again.
+		 */
 		at = pg_atomic_read_u32(&slot->next);
 		pg_memory_barrier();
 		pg_atomic_exchange_u32(&slot->queued, 0);
@@ -294,7 +297,9 @@ mailbox_collect(Worker *w)
 	}
 }
 
-/* Take the proposals that wait. The caller knows that they can be dealt with. */
+/*
+ * Take the waiting proposals. The caller has checked that we can act on them.
+ */
 void
 mailbox_take_posted(Worker *w)
 {
@@ -339,8 +344,8 @@ mailbox_take_posted(Worker *w)
 }
 
 /*
- * This member takes no part, and will not soon: sessions must not wait for it. What
- * was not taken was certainly never appended.
+ * Fail the posted proposals, because this member will not be running soon.
+ * They were never taken, so they are certainly not in the log.
  */
 void
 mailbox_refuse_posted(Worker *w, const char *why)

@@ -1,25 +1,23 @@
 /*-------------------------------------------------------------------------
  *
  * propose.c
- *		Proposals: certified and appended where this member leads, forwarded to
- *		the leader where it does not. Exactly once, by their transaction ids.
+ *		Certifying and appending proposals, or forwarding them to the leader.
  *
- * The rules that make a verdict final
- * -----------------------------------
- *	- A leader certifies a proposal only after an entry of its own term is
- *	  committed. What is not in its log then can never be committed by being in
- *	  another member's, so "refused" is final.
- *	- A forwarded proposal carries the leader's term, is good for that leadership
- *	  only, and so is the verdict on it. A member sends a proposal on to the next
- *	  leader only after it has seen its term, and from then on does not listen to
- *	  the former one's verdict.
- *	- A transaction id that is in the log already is not appended again. Its entry comes
- *	  back to the origin with the log, which is how it learns of success.
- *	- What is in this member's own log is never sent again while it is there; cut
- *	  off it is again like one that was never sent.
+ * Transaction ids make this exactly-once. These rules make a verdict final:
  *
- * So a proposal in flight survives any number of leader changes, and its
- * session gets "committed" if and only if it is, or "refused".
+ * - A leader certifies only after committing an entry of its own term. From
+ *   then on, an entry that is only in other members' logs can never commit, so
+ *   "refused" is final.
+ * - A forwarded proposal and its verdict are valid for one term only. A member
+ *   resends a proposal only after seeing the new leader's term, and from then
+ *   on ignores verdicts from the old leader.
+ * - A transaction id already in the log is not appended again. The origin
+ *   learns of success when the entry is replicated back to it.
+ * - A proposal is not resent while it is in our own log. If it is truncated,
+ *   it is treated as never sent.
+ *
+ * A proposal therefore survives any number of leader changes, and its session
+ * gets "committed" if and only if it is committed.
  *
  *-------------------------------------------------------------------------
  */
@@ -47,7 +45,10 @@ propose_may_take(const Worker *w)
 
 	if (w->state != WORKER_RUNNING || w->leaving)
 		return false;
-	/* this server's tables lag: do not let its sessions run further ahead */
+
+	/*
+	 * Backpressure: our tables lag, so do not let sessions get further ahead.
+	 */
 	if (pg_atomic_read_u32(&node_shared->apply_ready) == 0 || w->needs_tablesync ||
 		w->ring_limited || lag > APPLY_LAG_MAX)
 		return false;
@@ -59,7 +60,7 @@ propose_may_take(const Worker *w)
 
 /* ---------- the table of proposals ---------- */
 
-/* Refused: final. A session that waits in the slot is notified. */
+/* Deliver a final refusal, waking the session if it is still waiting. */
 static void
 answer_pending(Worker *w, Pending *p, const NodeAnswer *answer)
 {
@@ -92,8 +93,8 @@ propose_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int64
 }
 
 /*
- * While one is certified over several iterations, nothing is appended that the part of
- * it that was certified already could collide with: all others wait.
+ * While one proposal is being certified over several iterations, all others
+ * wait: they might conflict with the part already checked.
  */
 static bool
 must_wait(Worker *w, RaftXactId xact_id)
@@ -106,7 +107,7 @@ must_wait(Worker *w, RaftXactId xact_id)
 	return false;
 }
 
-/* True: stop here, there is more to do on it in the next iteration. */
+/* Returns true if certification must resume in the next iteration. */
 static bool
 note_verdict(Worker *w, RaftXactId xact_id, ProposalVerdict verdict)
 {
@@ -135,7 +136,10 @@ certify_own(Worker *w)
 			continue;
 		if (p->withdrawn)
 		{
-			/* not in the log of a leader that is sure of it: nowhere */
+			/*
+			 * If it is not in an established leader's log, it can never
+			 * commit.
+			 */
 			pending_notify(w, p, PROPOSAL_WITHDRAWN, 0);
 			pending_free(w, p);
 			continue;
@@ -153,9 +157,9 @@ certify_own(Worker *w)
 				if (p->state == PENDING_QUEUED)
 				{
 					/*
-					 * In the log, yet not seen by ready_note_appended as
-					 * ours: cannot be, as the table is filled before the log
-					 * is read.
+					 * Should not happen: pending proposals are registered
+					 * before the log is read, so ready_note_appended() would
+					 * have seen it.
 					 */
 					elog(LOG, "proposal %u-%u-" UINT64_FORMAT " is in the log unseen",
 						 p->xact_id.node, p->xact_id.incarnation, (uint64) p->xact_id.counter);
@@ -196,7 +200,7 @@ send_verdict(Worker *w, uint32 to, uint64 term, RaftXactId xact_id, const NodeAn
 	(void) peer_send(w, to, WIRE_VERDICT, &v, sizeof(v));
 }
 
-/* Of a proposal that is parked, or withdrawn. */
+/* Tell the origin that its proposal is parked or withdrawn. */
 static void
 send_state(Worker *w, uint32 to, uint64 term, RaftXactId xact_id, uint32 verdict)
 {
@@ -209,7 +213,7 @@ send_state(Worker *w, uint32 to, uint64 term, RaftXactId xact_id, uint32 verdict
 	(void) peer_send(w, to, WIRE_VERDICT, &v, sizeof(v));
 }
 
-/* The leader refuses a request that it has let wait. */
+/* Refuse a parked request. */
 void
 propose_refuse(Worker *w, uint32 from, uint64 term, RaftXactId xact_id, const NodeAnswer *answer)
 {
@@ -221,9 +225,9 @@ propose_refuse(Worker *w, uint32 from, uint64 term, RaftXactId xact_id, const No
 		answer_pending(w, p, answer);
 }
 
-/* "Not taken, send it again": to a client that may have become leader, too. */
+/* Tell the origin to resend; it may even have become leader itself. */
 static void
-send_back(Worker *w, uint32 to, uint64 term, RaftXactId xact_id)
+ask_to_resend(Worker *w, uint32 to, uint64 term, RaftXactId xact_id)
 {
 	NodeAnswer	answer;
 
@@ -233,8 +237,8 @@ send_back(Worker *w, uint32 to, uint64 term, RaftXactId xact_id)
 }
 
 /*
- * A member has forwarded a proposal to us. Certified later in this iteration.
- * kept: data lies in there; NULL: it has to be copied.
+ * Queue a forwarded proposal for certification later in this iteration. kept
+ * is the buffer that holds data, or NULL if data must be copied.
  */
 void
 remote_forward(Worker *w, uint32 from, const WireForward *forward, const uint8 *data, Size len,
@@ -243,15 +247,15 @@ remote_forward(Worker *w, uint32 from, const WireForward *forward, const uint8 *
 	RemoteProposal *rp;
 
 	/*
-	 * Whatever the session has seen is below the timestamp of its commit. An
-	 * origin whose clock is out of bounds tries again until it is not.
+	 * The commit timestamp must exceed everything that the session has seen.
+	 * An origin whose clock is out of bounds retries until it is corrected.
 	 */
 	if (!worker_leads(w) || forward->term != raft_term(w->raft) ||
 		clock_observe(to_hlc(forward->timestamp), from, NULL) == CLOCK_TOO_FAR_AHEAD ||
 		w->remote_bytes + len > WORKER_REMOTE_MAX_BYTES ||
 		(rp = calloc(1, sizeof(*rp))) == NULL)
 	{
-		send_back(w, from, forward->term, forward->xact_id);
+		ask_to_resend(w, from, forward->term, forward->xact_id);
 		return;
 	}
 	rp->from = from;
@@ -262,7 +266,7 @@ remote_forward(Worker *w, uint32 from, const WireForward *forward, const uint8 *
 	if (rp->data == NULL)
 	{
 		free(rp);
-		send_back(w, from, forward->term, forward->xact_id);
+		ask_to_resend(w, from, forward->term, forward->xact_id);
 		return;
 	}
 	rp->form = ws_read_open(&rp->reader, rp->data->data, len) ? ENTRY_UNFINISHED : ENTRY_MALFORMED;
@@ -301,7 +305,7 @@ certify_remote(Worker *w)
 			raft_transferee(w->raft) != RAFT_NONE || w->clock_fenced ||
 			w->health != RLOG_OK)
 		{
-			send_back(w, rp->from, rp->term, rp->xact_id);
+			ask_to_resend(w, rp->from, rp->term, rp->xact_id);
 			remote_free(w, rp);
 			continue;
 		}
@@ -330,7 +334,7 @@ certify_remote(Worker *w)
 	}
 }
 
-/* In the order of their coming; one that is certified already goes first. */
+/* Certify in arrival order, resuming a partly certified proposal first. */
 static void
 certify_all(Worker *w)
 {
@@ -367,7 +371,7 @@ release_forwarded(void *arg)
 	free(large);
 }
 
-/* To the leader; an abandoned one is withdrawn instead. */
+/* Forward a proposal to the leader, or withdraw it if it was abandoned. */
 static bool
 propose_forward(Worker *w, Pending *p, uint32 leader)
 {
@@ -439,9 +443,9 @@ forward_queued(Worker *w)
 }
 
 /*
- * A proposal that its session has left. What may be in some log is
- * taken back from the leader; where it was appended already, the grant is
- * released once it is committed (publish_commits).
+ * Withdraw a proposal that its session has abandoned. If it may be in some
+ * log, ask the leader to drop it. If it was already appended, the grant is
+ * released once it commits (publish_commits).
  */
 void
 propose_withdraw(Worker *w, Pending *p)
@@ -464,9 +468,8 @@ propose_withdraw(Worker *w, Pending *p)
 }
 
 /*
- * A member takes a proposal back that it had forwarded to us. It may be here more than
- * once, since what may have got lost is sent again: not certified yet, parked, and in
- * the log.
+ * A member withdraws a forwarded proposal. Because of resends we may hold
+ * several copies: queued, parked, or in the log.
  */
 void
 remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len)
@@ -491,7 +494,7 @@ remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len)
 	}
 	kinds_withdraw(w, wire.xact_id);
 
-	/* in the log: its member will see it there, and deal with it */
+	/* If it is in the log, its origin will see it there and clean up. */
 	if (transaction_find(wire.xact_id) == 0)
 		send_state(w, from, wire.term, wire.xact_id, WIRE_VERDICT_WITHDRAWN);
 }
@@ -542,7 +545,7 @@ propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len)
 	w->retry_us = w->now_us + RETRY_US;
 }
 
-/* A message or its answer got lost without a connection dropping. */
+/* Resend in case a message or its reply was lost on a live connection. */
 static void
 resend_stale(Worker *w)
 {
@@ -559,7 +562,7 @@ resend_stale(Worker *w)
 	}
 }
 
-/* The leader forgets a request that is not repeated. */
+/* Repeat parked requests, which the leader would otherwise expire. */
 static void
 refresh_parked(Worker *w)
 {
@@ -579,7 +582,7 @@ refresh_parked(Worker *w)
 	}
 }
 
-/* Is one read or certified over several iterations, so that the next one should come at once? */
+/* Is a proposal partly read or certified, so that the loop must not sleep? */
 bool
 propose_has_work(const Worker *w)
 {

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * publish.c
- *		Commits to their owners (commit_order.c), the watch over an apply worker that is
- *		held up, and the end of old log.
+ *		Publishing commits to their owners (session/commit_order.c), watching
+ *		for a blocked apply worker, and truncating the log.
  *
  *-------------------------------------------------------------------------
  */
@@ -14,8 +14,8 @@
 
 #define WATCH_US			INT64CONST(2000)
 #define WATCH_LONG_US		INT64CONST(10000)
-#define KEEP_BYTES			UINT64CONST(67108864)	/* of log, though no
-													 * session needs it */
+#define KEEP_BYTES			UINT64CONST(67108864)	/* log retained even if
+													 * not needed */
 #define WATCH_SHORT_FOR_US	INT64CONST(100000)
 
 /*
@@ -50,7 +50,7 @@ publish_owners(Worker *w)
 
 		while (p != NULL && p->index < i)
 		{
-			/* published by a former start of this worker, with its owner */
+			/* A previous worker already published it, with its owner. */
 			if (p->procno < 0 || p->withdrawn)
 				pending_notify(w, p, PROPOSAL_COMMITTED, p->index);
 			pending_free(w, p);
@@ -87,8 +87,8 @@ publish_commits(Worker *w)
 }
 
 /*
- * Do the tables and the log belong together? Known as soon as the apply worker
- * has said how far the tables are. False: w is halted.
+ * Check that the tables match the log, once the apply worker has reported
+ * their index. Returns false if w is halted.
  */
 bool
 check_applied(Worker *w)
@@ -100,8 +100,8 @@ check_applied(Worker *w)
 	applied = pg_atomic_read_u64(&node_shared->applied_index);
 	if (applied > rlog_last_index(w->log) &&
 		(w->recovering || w->tablesync_marked || pg_atomic_read_u64(&node_shared->tablesync_hold) != 0))
-		;						/* what is missing comes (log_recovery.c,
-								 * need_tablesync.c) */
+		;						/* being repaired by log_recovery.c or
+								 * need_tablesync.c */
 	else if (applied > rlog_last_index(w->log))
 	{
 		worker_halt(w, "fenced", 0,
@@ -116,8 +116,8 @@ check_applied(Worker *w)
 }
 
 /*
- * While something published is not applied yet: does a local session hold up
- * the apply worker? Sets when to look again.
+ * While published entries are unapplied, check whether a local session blocks
+ * the apply worker, and schedule the next check.
  */
 void
 watch_apply(Worker *w)
@@ -151,8 +151,8 @@ watch_apply(Worker *w)
 }
 
 /*
- * The lowest entry that a member needs which is loading a table sync; UINT64_MAX: no
- * such one. Not indefinitely: the size limit of the log still applies.
+ * The lowest entry needed by a member in table sync, or UINT64_MAX. The log's
+ * size limit still applies.
  */
 static uint64
 needed_for_tablesync(const Worker *w)
@@ -166,9 +166,9 @@ needed_for_tablesync(const Worker *w)
 }
 
 /*
- * Let old log go: what is flushed in this server's tables, and what every member
- * has, save for some that lets a start remember recent transaction ids and keys. Past
- * quorum.max_log_size members that lag do not count any more.
+ * Truncate entries that are flushed to our tables and that every member has.
+ * We keep enough to rebuild recent transaction ids and keys at startup. Beyond
+ * quorum.max_log_size, lagging members no longer hold the log back.
  */
 void
 truncate_log(Worker *w)
@@ -211,10 +211,7 @@ truncate_log(Worker *w)
 		}
 	}
 
-	/*
-	 * what became of the entries' transactions stays known
-	 * (xact_status_wait.c)
-	 */
+	/* Transaction statuses must be archived first (xact_status_wait.c). */
 	if (keep > pg_atomic_read_u64(&node_shared->archived_index) + 1)
 	{
 		node_want_archived(keep - 1);

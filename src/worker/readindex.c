@@ -1,19 +1,21 @@
 /*-------------------------------------------------------------------------
  *
  * readindex.c
- *		Linearizable reads for this server's sessions (readindex.h): one round for all
- *		that came in, and data of bounded age kept fresh while a session wants it.
+ *		The Raft worker's side of linearizable reads (session/readindex.h).
  *
- * One batch is in progress at a time: what comes in meanwhile shares the next one.
- * That is what makes many readers cheap. Readers that read continuously would
- * settle into two groups that alternate, each waiting for the other's round; so
- * after a batch the worker lets those that it has woken come back (gather), for a
- * millisecond at most, and arrivals meanwhile do not wake it. A batch that
- * the core ends without an answer (leader gone, or changed) is retried, as
- * the next one, until there is one or the sessions have given up.
+ * One batch of reads is in progress at a time, and all that arrive meanwhile
+ * share the next, which makes concurrent readers cheap. Continuous readers
+ * would settle into two alternating groups, each waiting out the other's
+ * round. So after a batch we wait up to a millisecond for the woken sessions
+ * to return ("gathering"); arrivals do not wake us during that time. A batch
+ * that fails because of a leader change is retried until it succeeds or its
+ * sessions give up.
  *
- * The core forgets no read, but is not ticked while this member must not
- * campaign; so a batch has a limit of its own here.
+ * The core would time out a read itself, but gets no ticks while this member
+ * may not campaign, so batches have their own timeout here.
+ *
+ * We also refresh the read index periodically while sessions are using bounded
+ * staleness.
  *
  *-------------------------------------------------------------------------
  */
@@ -42,32 +44,32 @@ static struct
 								 * answered */
 	int64		retry_us;
 	int64		answered_us;	/* when the last batch came back */
-	int			at_work;		/* recent number of concurrent readers */
+	int			concurrent_readers; /* recent number of concurrent readers */
 	int64		refresh_us;		/* when data of bounded age are due again; 0
 								 * no */
 
 	uint32		to_wake;		/* bits of batches: that are answered, ... */
-	uint32		unanswered;		/* ... and that came to nothing */
-} reads;
+	uint32		unanswered;		/* ... and that failed */
+}			reads;
 
 void
 read_init(Worker *w)
 {
 	memset(&reads, 0, sizeof(reads));
-	reads.		started = pg_atomic_read_u64(&node_reads->done_ticket);
-	reads.		last_id = pg_atomic_read_u64(&node_reads->begun) % READ_BATCHES;
+	reads.started = pg_atomic_read_u64(&node_reads->done_ticket);
+	reads.last_id = pg_atomic_read_u64(&node_reads->begun) % READ_BATCHES;
 
 	/* whatever a former worker had begun */
-	reads.		unanswered = ~(uint32) 0;
+	reads.unanswered = ~(uint32) 0;
 }
 
-/* How many are to have come before the next batch. */
+/* How many readers to gather before starting the next batch. */
 static int
 gather_target(const Worker *w)
 {
-	if (reads.at_work < GATHER_MIN || w->now_us - reads.answered_us >= GATHER_US)
+	if (reads.concurrent_readers < GATHER_MIN || w->now_us - reads.answered_us >= GATHER_US)
 		return 1;
-	return reads.at_work - reads.at_work / 4;
+	return reads.concurrent_readers - reads.concurrent_readers / 4;
 }
 
 static void
@@ -98,14 +100,14 @@ batch_bit(uint64 id)
 	return (uint32) 1 << (id % READ_BATCHES);
 }
 
-/* The batch in progress came to nothing: the session that still waits is in the next one. */
+/* The current batch failed; sessions still waiting join the next one. */
 static void
-ask_again(Worker *w)
+retry_batch(Worker *w)
 {
-	reads.		unanswered |= batch_bit(reads.id);
-	reads.		id = 0;
-	reads.		started = pg_atomic_read_u64(&node_reads->done_ticket);
-	reads.		retry_us = w->now_us + (reads_have_waiters() ? RETRY_US : RETRY_ALONE_US);
+	reads.unanswered |= batch_bit(reads.id);
+	reads.id = 0;
+	reads.started = pg_atomic_read_u64(&node_reads->done_ticket);
+	reads.retry_us = w->now_us + (reads_have_waiters() ? RETRY_US : RETRY_ALONE_US);
 }
 
 static int64
@@ -132,7 +134,7 @@ refresh_due(Worker *w)
 	}
 	staleness_us = (int64) pg_atomic_read_u64(&node_reads->demand_staleness_us);
 	every_us = Min((int64) quorum_heartbeat_interval_ms * 1000, staleness_us / 4);
-	/* less than this and readers had better ask themselves */
+	/* Below this interval, readers are better off asking for themselves. */
 	every_us = Max(every_us, 2000);
 	return (int64) pg_atomic_read_u64(&node_reads->fresh_us) + every_us;
 }
@@ -145,8 +147,8 @@ read_run(Worker *w)
 	bool		wanted;
 
 	if (reads.id != 0 && w->now_us - reads.begun_us > patience_us())
-		ask_again(w);
-	reads.		refresh_us = refresh_due(w);
+		retry_batch(w);
+	reads.refresh_us = refresh_due(w);
 
 	if (reads.id != 0 || w->now_us < reads.retry_us)
 		return false;
@@ -157,13 +159,17 @@ read_run(Worker *w)
 	if (!wanted && (reads.refresh_us == 0 || w->now_us < reads.refresh_us))
 		return false;
 	set_wake_at(PG_UINT64_MAX);
-	/* the tickets are out; what is acknowledged from here on is not promised */
+
+	/*
+	 * Fix the batch's tickets before the request; later writes need not be
+	 * covered.
+	 */
 	pg_memory_barrier();
-	reads.		id = ++reads.last_id;
-	reads.		ticket = last_ticket;
-	reads.		batch = (int) Min(last_ticket - reads.started, MaxBackends);
-	reads.		started = last_ticket;
-	reads.		begun_us = node_monotonic_us();
+	reads.id = ++reads.last_id;
+	reads.ticket = last_ticket;
+	reads.batch = (int) Min(last_ticket - reads.started, MaxBackends);
+	reads.started = last_ticket;
+	reads.begun_us = node_monotonic_us();
 
 	pg_atomic_write_u64(&node_reads->begun, read_begun_make(reads.id, last_ticket));
 	raft_read_index(w->raft, reads.id, w->now_us);
@@ -180,13 +186,13 @@ read_answered(Worker *w, const RaftRead *answers, size_t n)
 			continue;			/* given up */
 		if (!answers[i].ok)
 		{
-			ask_again(w);
+			retry_batch(w);
 			continue;
 		}
-		reads.		to_wake |= batch_bit(reads.id) | reads.unanswered;
-		reads.		unanswered = 0;
-		reads.		id = 0;
-		reads.		answered_us = w->now_us;
+		reads.to_wake |= batch_bit(reads.id) | reads.unanswered;
+		reads.unanswered = 0;
+		reads.id = 0;
+		reads.answered_us = w->now_us;
 
 		if (answers[i].index > pg_atomic_read_u64(&node_reads->done_index))
 		{
@@ -198,14 +204,14 @@ read_answered(Worker *w, const RaftRead *answers, size_t n)
 			pg_atomic_write_u64(&node_reads->fresh_us, (uint64) reads.begun_us);
 		pg_atomic_write_u64(&node_reads->done_ticket, reads.ticket);
 		/* those of this batch, and later arrivals */
-		reads.		at_work = Max(reads.batch + (int) Min(pg_atomic_read_u64(&node_reads->last_ticket) - reads.started, MaxBackends),
-								  reads.at_work - reads.at_work / 8 - 1);
+		reads.concurrent_readers = Max(reads.batch + (int) Min(pg_atomic_read_u64(&node_reads->last_ticket) - reads.started, MaxBackends),
+									   reads.concurrent_readers - reads.concurrent_readers / 8 - 1);
 	}
 }
 
 /*
- * Wake the answered sessions; after what the iteration had to send has left, so that
- * the next round is in flight while they run.
+ * Wake the answered sessions. We do this after sending, so that the next round
+ * is in flight while they run.
  */
 void
 read_wake(void)
@@ -214,7 +220,7 @@ read_wake(void)
 
 	if (batches == 0)
 		return;
-	reads.		to_wake = 0;
+	reads.to_wake = 0;
 
 	node_reads_wake(batches);
 }
@@ -223,7 +229,7 @@ read_wake(void)
 void
 read_role_changed(Worker *w)
 {
-	reads.		retry_us = 0;
+	reads.retry_us = 0;
 }
 
 /* The core is gone, with its pending reads. */
@@ -233,7 +239,7 @@ read_forget(Worker *w)
 	pg_atomic_write_u64(&node_reads->lease_until_us, 0);
 	pg_memory_barrier();
 	if (reads.id != 0)
-		ask_again(w);
+		retry_batch(w);
 }
 
 /* When read_run() has something to do without being woken; INT64_MAX: never. */
@@ -259,8 +265,8 @@ read_deadline(const Worker *w)
 }
 
 /*
- * Before anything of this ready leaves: sessions with a lease rely on what is
- * stored here (readindex.h).
+ * Must be called before sending any message of this ready: sessions reading
+ * under the lease rely on it (readindex.h).
  */
 void
 read_publish_lease(Worker *w)

@@ -1,12 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * ready.c
- *		Carries out what the core says (RaftReady): messages at once, the log,
- *		messages that wait for the log, loads for peers that lag, commits.
+ *		Processing the consensus core's ready (RaftReady).
  *
- * Entries are reported to their kinds (EntryKind.appended) in log order, before
- * the next proposal is certified: the leader's own when they are proposed
- * (fed_from..fed_to), all others here.
+ * A ready contains messages to send at once, log writes, messages to send once
+ * those are durable, entries to load for lagging peers, and commits.
+ *
+ * Entries are reported to their kinds (EntryKind.appended) in log order,
+ * before the next proposal is certified. The leader reports its own as it
+ * proposes them (fed_from..fed_to); all others are reported here.
  *
  *-------------------------------------------------------------------------
  */
@@ -24,7 +26,7 @@ release_payload(void *arg)
 	raft_buf_unref(arg);
 }
 
-/* A change that the log does not take ends this member's part. True: halted. */
+/* Halt if the log rejected a change. Returns true if so. */
 static bool
 log_refused(Worker *w, RlogStatus status, const char *what)
 {
@@ -92,7 +94,7 @@ write_log(Worker *w, const RaftReady *out)
 	if (out->nmsgs_after > 0)
 		io_collect_messages(w, out->msgs_after, out->nmsgs_after);
 
-	/* before a reset: then both are one write of the metadata */
+	/* Before any reset, so that both share one metadata write. */
 	if (out->conf_committed &&
 		log_refused(w, worker_save_conf(w), "the configuration cannot be saved in the log"))
 		return false;
@@ -145,9 +147,8 @@ write_log(Worker *w, const RaftReady *out)
 }
 
 /*
- * Entries for a peer that is behind what the core keeps in memory. False: the
- * log is damaged, and w halted to open it again (log_recovery.c); another
- * member can lead meanwhile.
+ * Load entries from disk for a peer that is behind the core's memory. Returns
+ * false if the log is damaged; w is then halted to reopen it (log_recovery.c).
  */
 static bool
 ready_load(Worker *w, const RaftLoad *wanted)

@@ -1,21 +1,21 @@
 /*-------------------------------------------------------------------------
  *
  * receive.c
- *		The transport's callbacks, and the pings that members exchange.
+ *		Transport callbacks, and the pings that members exchange.
  *
- * Nothing in a callback throws or waits: messages go into the core or into
- * queues that the running loop iteration looks at afterwards.
+ * Callbacks never throw or block. They pass messages to the core, or queue
+ * them for later in the same loop iteration.
  *
- * Pings convey four things: that the sender is alive (also when it is no leader),
- * how far its tables are, what its wall clock says (clock_peer_sample), and what
- * it knows of the receiver's past. The last is the guard against a data
- * directory that was restored from an old copy: entries that were committed, and
- * durable here, cannot be missing from this log. If a member says that we once
- * had more than our log holds, then we have forgotten what we acknowledged, and
- * neither vote nor campaign until it is back. So that this is known before a
- * vote is given, a member that has just started is non-voting: until every
- * other voter has spoken and the apply worker has said how far the tables are
- * (check_applied), or for one election timeout.
+ * A ping shows that its sender is alive, even if it is not the leader, and
+ * carries its applied index, its wall clock (clock_peer_sample), and how much
+ * committed log it knows the receiver to have had. The latter detects a data
+ * directory restored from an old copy. If a peer reports that we once had more
+ * than our log holds, we have lost acknowledged entries, and neither vote nor
+ * campaign until they are back.
+ *
+ * We must learn this before casting a vote. So a member starts out non-voting,
+ * until it has heard from every other voter and the apply worker has reported
+ * the tables' index (check_applied), or for at most one election timeout.
  *
  *-------------------------------------------------------------------------
  */
@@ -25,8 +25,7 @@
 
 #include "worker/worker.h"
 
-#define KEEP_MIN_BYTES	(Size) (256 * 1024) /* larger ones are taken in
-											 * without one */
+#define KEEP_MIN_BYTES	(Size) (256 * 1024) /* larger messages are not copied */
 #define GONE_US			INT64CONST(20000000)
 
 static bool
@@ -111,7 +110,7 @@ send_ping(Worker *w, PeerInfo *peer)
 	(void) peer_send(w, peer->id, WIRE_PING, &ping, sizeof(ping));
 }
 
-/* To every member, now and then. */
+/* Ping all members periodically. */
 void
 peer_ping(Worker *w)
 {
@@ -195,15 +194,16 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 	ping.version[sizeof(ping.version) - 1] = '\0';
 	strlcpy(peer->version, ping.version, sizeof(peer->version));
 
-	/* it said so itself; but what its log does not hold it does not have */
+	/* Trust its commit index only as far as its log goes. */
 	if (ping.committed_index <= ping.last_index)
 		peer->known_index = Max(peer->known_index, ping.committed_index);
 
 	/*
-	 * It has less than it acknowledged to us: an old copy. The core's
-	 * progress never goes back within a term (P-14), so another leader has to
-	 * feed it. Unless it has detected the loss itself: then its core has
-	 * reported it to ours.
+	 * The peer has less than it acknowledged to us, so it is an old copy. The
+	 * core's progress never goes back within a term (P-14 in
+	 * doc/raft-pitfalls.md), so a new leader must catch it up. That is
+	 * unnecessary if the peer detected the loss itself, since its core has
+	 * then informed ours.
 	 */
 	if (worker_leads(w) && !ping.recovering && raft_peer_status(w->raft, from, &status) &&
 		ping.last_index < Min(status.match, w->committed) &&
@@ -263,7 +263,10 @@ cb_accept_peer(void *user, const TpIdentity *who, TpPurpose purpose, const char 
 		m = raft_conf_find(raft_committed_conf(w->raft), who->member_id);
 	if (m == NULL)
 	{
-		/* ids are never given out twice; above that, this member is behind */
+		/*
+		 * Ids are never reused. A higher id means that our configuration is
+		 * stale.
+		 */
 		if (who->member_id < raft_committed_conf(w->raft)->next_id)
 			return TP_REFUSED_REMOVED;
 		return TP_ACCEPT;
@@ -275,7 +278,10 @@ cb_accept_peer(void *user, const TpIdentity *who, TpPurpose purpose, const char 
 		return TP_REFUSED_INSTANCE;
 	}
 
-	/* a certificate is for a name: it does not stand for other members' ids */
+	/*
+	 * A certificate vouches for a name; it must not claim another member's
+	 * id.
+	 */
 	if (strcmp(m->name, who->name) != 0)
 	{
 		snprintf(detail, TP_TEXT_LEN, "member %u has another name", who->member_id);
@@ -319,7 +325,7 @@ cb_peer_down(void *user, uint32_t id, bool was_established, const char *why)
 	applied_peer_changed(peer);
 	w->status_dirty = true;
 	if (raft_leader(w->raft) == id)
-		pending_requeue(w);		/* the verdict may have been on its way */
+		pending_requeue(w);		/* a verdict may have been lost */
 	if (worker_leads(w) || (worker_may_campaign(w) && w->stopped_index == 0))
 		raft_peer_down(w->raft, id, node_monotonic_us());
 }
@@ -357,8 +363,8 @@ cb_writable(void *user, uint32_t id)
 }
 
 /*
- * A message that outlives its callback: large ones are taken over as they are.
- * NULL: too small to be worth it, or no memory.
+ * Take ownership of a large message, so that it outlives its callback without
+ * a copy. Returns NULL if it is too small or we are out of memory.
  */
 static RaftBuf *
 keep_message(TpMessage *msg)
@@ -400,8 +406,8 @@ on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 	}
 
 	/*
-	 * The timestamp of a message is not below that of any entry in it. A
-	 * sender whose clock is out of bounds is not listened to.
+	 * A message's timestamp is at least that of any entry in it. Ignore
+	 * senders whose clock is out of bounds.
 	 */
 	if (msg.from != from ||
 		clock_observe(to_hlc(msg.timestamp), from, NULL) == CLOCK_TOO_FAR_AHEAD ||
@@ -413,10 +419,10 @@ on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 	}
 
 	/*
-	 * The leader caps this by what we acknowledged to it. If it is not here
-	 * we have forgotten it; the core would fence itself permanently, but what
-	 * was committed can be fetched again. A core that knows of the loss
-	 * answers it so.
+	 * The leader caps this commit index at what we acknowledged, so if it
+	 * exceeds our log we have lost entries. The core would stop permanently,
+	 * but committed entries can be fetched again, and it asks for them once
+	 * it knows of the loss.
 	 */
 	if (msg.type == RAFT_MSG_HEARTBEAT && msg.commit > raft_last_index(w->raft) &&
 		!raft_is_recovering(w->raft))

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * state.c
- *		What every part of the Raft worker may ask or report.
+ *		Small accessors and reporting functions used throughout the Raft
+ *		worker.
  *
  *-------------------------------------------------------------------------
  */
@@ -19,7 +20,7 @@ void
 worker_set_detail(Worker *w, const char *detail)
 {
 	if (detail[0] == '\0')
-		detail = w->standing;
+		detail = w->default_detail;
 	if (strcmp(w->detail, detail) == 0)
 		return;
 	strlcpy(w->detail, detail, sizeof(w->detail));
@@ -33,7 +34,7 @@ worker_leads(const Worker *w)
 	return w->raft != NULL && raft_role(w->raft) == RAFT_LEADER;
 }
 
-/* ... and everything that may be committed is in this log (see above). */
+/* Are we leader, with every possibly committed entry in our log (propose.c)? */
 bool
 worker_leader_ready(const Worker *w)
 {

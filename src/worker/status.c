@@ -21,7 +21,7 @@
 #include "lib/small_file.h"
 #include "worker/worker.h"
 
-/* The file systems that a member writes to; beside them, only tablespaces. */
+/* The directories that a member writes to, apart from tablespaces. */
 static const char *const written_to[] = {".", "pg_wal", NODE_LOG_DIRECTORY};
 
 #define STATUS_MIN_US	INT64CONST(200000)
@@ -29,7 +29,7 @@ static const char *const written_to[] = {".", "pg_wal", NODE_LOG_DIRECTORY};
 static void
 store_if_changed(pg_atomic_uint64 *at, uint64 value)
 {
-	/* readers keep their cache line while nothing changes */
+	/* Skip redundant stores, which would invalidate readers' cache lines. */
 	if (pg_atomic_read_u64(at) != value)
 		pg_atomic_write_u64(at, value);
 }
@@ -70,7 +70,7 @@ role_name(const Worker *w)
 	return self == NULL || (!self->voter && !self->voter_outgoing) ? "learner" : "follower";
 }
 
-/* The one with the least part of it free. */
+/* Report the fullest file system. */
 static void
 report_disk(NodeReport *report)
 {
@@ -220,20 +220,20 @@ status_publish(Worker *w)
 	ConditionVariableBroadcast(&node_shared->status_cv);
 }
 
-/* At the start of a member: say what it is, while it is alone. */
+/* At startup, report a forced cluster for as long as it has one member. */
 void
 force_show(Worker *w)
 {
 	ForcedFile	file;
 
 	w->forced_shown = false;
-	if (raft_conf(w->raft)->nmembers != 1 || w->standing[0] != '\0')
+	if (raft_conf(w->raft)->nmembers != 1 || w->default_detail[0] != '\0')
 		return;
 	if (!small_file_get(FORCED_FILE, FORCED_MAGIC, &file, sizeof(file)) ||
 		memcmp(file.cluster_id, w->cluster_id, sizeof(file.cluster_id)) != 0)
 		return;
 	file.detail[sizeof(file.detail) - 1] = '\0';
-	strlcpy(w->standing, file.detail, sizeof(w->standing));
+	strlcpy(w->default_detail, file.detail, sizeof(w->default_detail));
 	w->forced_shown = true;
 	worker_set_detail(w, "");
 }
@@ -245,6 +245,6 @@ force_review(Worker *w)
 	if (!w->forced_shown || raft_conf(w->raft)->nmembers == 1)
 		return;
 	w->forced_shown = false;
-	w->standing[0] = '\0';
+	w->default_detail[0] = '\0';
 	worker_set_detail(w, "");
 }

@@ -1,13 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * transactions.c
- *		Transactions as a kind of log entry: certified against the keys that other
- *		entries used (src/entry/certify.h), appended, done.
+ *		The log entry kind for transactions.
  *
- * The certification map lives in the Raft worker's private memory and is rebuilt
- * at each of its starts from the tail of the log. It covers entries of all kinds:
- * a lock's grant has a key, which makes a stale fencing token a conflict, and the id
- * of every recent entry is looked up here.
+ * A transaction is certified against the keys of earlier entries
+ * (entry/certify.h) and appended. The certification map is private to the Raft
+ * worker, and rebuilt from the tail of the log at startup. It covers entries
+ * of all kinds: a lock grant has a key, so that a stale fencing token is a
+ * conflict, and the ids of all recent entries are looked up here.
  *
  *-------------------------------------------------------------------------
  */
@@ -23,10 +23,10 @@
 #define MAX_KEYS	(2 * 1024 * 1024)
 #define MAX_XACT_IDS	(256 * 1024)
 
-/* In one loop iteration; some 100 ns each when the map is out of the caches. */
+/* Keys per loop iteration; each takes about 100 ns with a cold cache. */
 #define ITERATION_KEYS	(32 * 1024)
 
-/* Of an entry that is looked through in one loop iteration: a millisecond. */
+/* Bytes of an entry validated per loop iteration; about a millisecond. */
 #define ITERATION_READ_BYTES	(1024 * 1024)
 
 static CertMap *map = NULL;
@@ -54,10 +54,7 @@ transaction_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *pa
 {
 	CertConflict conflict;
 
-	/*
-	 * a large one is not to be looked through again in each iteration until
-	 * then
-	 */
+	/* Avoid recertifying a large proposal in every iteration while it waits. */
 	if (*waits_for > raft_commit_index(w->raft) && *waits_for <= raft_last_index(w->raft))
 		return VERDICT_WAITS;
 	switch (cert_check_some(map, xact_id, payload->data, payload->len, &conflict))
@@ -75,8 +72,8 @@ transaction_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *pa
 	strlcpy(answer->message, conflict.reason, sizeof(answer->message));
 
 	/*
-	 * Not before the winner itself is certain: without a majority "retry"
-	 * would be bad advice.
+	 * Refuse only once the winner is committed. Without a majority, advising
+	 * a retry would be wrong.
 	 */
 	if (*waits_for == 0)
 		*waits_for = conflict.index;
@@ -108,8 +105,8 @@ transaction_kind_truncated(Worker *w, uint64 from)
 }
 
 /*
- * Every member stops at an entry that cannot be read. So what comes from another one is
- * read to its end before it is appended, long ones in several loop iterations.
+ * A malformed entry would stop every member, so we fully validate forwarded
+ * entries before appending them. Long ones take several loop iterations.
  */
 EntryForm
 transaction_read_some(WsReader *rd)

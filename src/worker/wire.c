@@ -1,11 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * wire.c
- *		The messages of worker.h as bytes (src/lib/message.h).
+ *		Wire formats of the messages in worker.h (see lib/message.h).
  *
- * Encoded and decoded where they leave and enter the worker, so that the code in
- * between deals with structs. A new field goes to the end of its table, wherever it
- * stands in the struct.
+ * Messages are encoded and decoded at the boundary, so the rest of the worker
+ * deals only with structs. A new field must be added at the end of its table,
+ * wherever it is in the struct.
  *
  *-------------------------------------------------------------------------
  */

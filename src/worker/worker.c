@@ -1,18 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * worker.c
- *		The Raft worker: start, event loop, shutdown.
+ *		The Raft worker: startup, event loop, shutdown.
  *
- * libuv's loop sits inside PostgreSQL's wait: WaitEventSet on our latch, on
- * the descriptor of libuv's epoll set and on the postmaster's death, then
- * uv_run(UV_RUN_NOWAIT). A postmaster that dies takes us along at once
- * (WL_EXIT_ON_PM_DEATH), so no orphan continues leading.
+ * libuv's loop is nested in PostgreSQL's: we wait on our latch, libuv's epoll
+ * descriptor and postmaster death, then call uv_run(UV_RUN_NOWAIT). We exit at
+ * once if the postmaster dies, so that an orphan cannot continue to lead.
  *
- * Connected, but to no database: that is what lets the worker show in
- * pg_stat_activity. It never is in a transaction.
+ * The worker is initialized as a backend without a database, only so that it
+ * appears in pg_stat_activity. It never runs a transaction.
  *
- * Shutdown: a leader hands over first, if that is quick; then the last round
- * of log I/O is waited for, and the log closed. A crash needs none of this.
+ * At shutdown a leader first tries briefly to transfer leadership; then we
+ * finish log I/O and close the log. None of that is needed for crash safety.
  *
  *-------------------------------------------------------------------------
  */
@@ -39,7 +38,9 @@
 
 static Worker worker;
 
-/* The worker exits: sessions must not take us for a leader. */
+/*
+ * At exit, make sure that sessions no longer take this member for the leader.
+ */
 static void
 on_exit_worker(int code, Datum arg)
 {
@@ -56,7 +57,10 @@ keepalive_tick(uv_timer_t *timer)
 {
 }
 
-/* Where the core finds its own state broken: this server must not go on. */
+/*
+ * The core has detected an inconsistency; continuing could corrupt the
+ * cluster.
+ */
 static void
 core_assertion_failed(const char *file, int line, const char *expr)
 {
@@ -74,10 +78,7 @@ worker_start(Worker *w)
 						errmsg("could not get random bytes")));
 	raft_on_assert = core_assertion_failed;
 
-	/*
-	 * One thread for fdatasync; libuv keeps a second one free of name
-	 * look-ups (transport.h).
-	 */
+	/* One thread for fdatasync, and one for name lookups (transport.h). */
 	setenv("UV_THREADPOOL_SIZE", "2", 1);
 	if (uv_loop_init(&w->loop) != 0 ||
 		uv_timer_init(&w->loop, &w->keepalive) != 0 ||
@@ -114,7 +115,7 @@ worker_reload(Worker *w)
 	w->status_dirty = true;
 }
 
-/* SIGTERM: hand over, if there is a successor. */
+/* On SIGTERM, transfer leadership if there is a successor. */
 static void
 begin_shutdown(Worker *w)
 {
@@ -132,9 +133,12 @@ may_shut_down(const Worker *w)
 	return raft_role(w->raft) != RAFT_LEADER || raft_transferee(w->raft) == RAFT_NONE;
 }
 
-/* The clock's fence: neither lead nor timestamp entries (clock_shmem.h). */
+/*
+ * While the clock is fenced, we neither lead nor timestamp entries
+ * (clock_shmem.h).
+ */
 static void
-inspect_clock(Worker *w)
+check_clock_fence(Worker *w)
 {
 	char		why[NODE_DETAIL_LEN];
 	bool		fenced = clock_is_fenced(why, sizeof(why));
@@ -148,7 +152,7 @@ inspect_clock(Worker *w)
 					 errdetail("%s", why)));
 		else
 			ereport(LOG, (errmsg("the clock of this member is in order again")));
-		/* why a member is halted is not to be written over */
+		/* Do not overwrite the reason for a halt. */
 		if (w->state == WORKER_RUNNING)
 			worker_set_detail(w, fenced ? why : "");
 	}
@@ -156,7 +160,7 @@ inspect_clock(Worker *w)
 
 /* Has applying stopped? Peers are to know at once. */
 static void
-inspect_apply(Worker *w)
+check_apply_stopped(Worker *w)
 {
 	uint64		index = pg_atomic_read_u64(&node_shared->stopped_index);
 
@@ -173,7 +177,7 @@ inspect_apply(Worker *w)
 		worker_hand_over(w, RAFT_NONE);
 }
 
-/* Not in every iteration, but now and then. */
+/* Periodic work that is not needed in every iteration. */
 static void
 worker_maintain(Worker *w)
 {
@@ -184,7 +188,7 @@ worker_maintain(Worker *w)
 		proc_exit(1);
 	if (catchupInterruptPending)
 		ProcessCatchupInterrupt();
-	inspect_clock(w);
+	check_clock_fence(w);
 	if (w->state == WORKER_RUNNING)
 	{
 		uint32		quorum = raft_has_quorum(w->raft, w->now_us) ? 1 : 0;
@@ -197,7 +201,7 @@ worker_maintain(Worker *w)
 			w->status_dirty = true;
 		}
 		peer_maintain(w);
-		inspect_apply(w);
+		check_apply_stopped(w);
 	}
 	if (w->state == WORKER_RUNNING && check_applied(w))
 	{
@@ -237,7 +241,7 @@ worker_maintain(Worker *w)
 		worker_open(w);
 }
 
-/* Everything that one wake-up leads to. */
+/* One iteration of the event loop. */
 static void
 worker_iterate(Worker *w)
 {
@@ -262,7 +266,7 @@ worker_iterate(Worker *w)
 		(void) read_run(w);
 		ready_process(w);
 
-		/* a leader may have become sure of itself just now: go on at once */
+		/* If our leadership was just established, continue at once. */
 		if (w->state == WORKER_RUNNING && w->now_us >= w->retry_us &&
 			(w->nposted > 0 || !dlist_is_empty(&w->queued) || !dlist_is_empty(&w->remote)) &&
 			propose_may_take(w))
@@ -311,7 +315,7 @@ sleep_ms(Worker *w)
 	int64		now_us = node_monotonic_us();
 	int			uv_ms;
 
-	/* what is large is dealt with in pieces, one an iteration */
+	/* Large proposals are processed one piece per iteration. */
 	if (w->unfinished || w->taking.buf != NULL || propose_has_work(w))
 		return 0;
 	wake_us = Min(wake_us, w->maintain_us + (w->state == WORKER_RUNNING ? 0 : 800 * 1000));
@@ -378,7 +382,7 @@ node_raft_main(Datum arg)
 		int64		begun_us;
 		bool		running;
 
-		/* before looking at what it may stand for */
+		/* Reset before checking for work, to avoid lost wakeups. */
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 		if (ConfigReloadPending)
@@ -406,6 +410,9 @@ node_raft_main(Datum arg)
 	worker_close(w);
 	ereport(DEBUG1, (errmsg_internal("pg_quorum raft worker ends")));
 
-	/* not 0: the member that is terminated alone is to be started again */
+	/*
+	 * Exit with 1, so that the postmaster restarts us if only we were
+	 * terminated.
+	 */
 	proc_exit(1);
 }

@@ -1,17 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * worker.h
- *		The Raft worker's inside: what its files share.
+ *		State and functions of the Raft worker.
  *
  * One process, one thread of our own. Callbacks of libuv and of the transport
  * only feed the core and queues; nothing in them throws (a longjmp would leave
- * uv_run half done). The work of a loop iteration is in iterate() (worker.c):
+ * uv_run half done). The work of a loop iteration is in worker_iterate() (worker.c):
  *
  *		uv_run()			messages in: raft_recv, queues
  *		mailbox				proposals and requests of sessions
  *		proposals			certify, append; or forward to the leader
  *		ready_process()		the core's ready: send, write, publish commits
- *		tp_flush()			everything said in this iteration leaves at once
+ *		tp_flush()			send all messages of this iteration together
  *
  * README.md lists the files.
  *
@@ -53,20 +53,19 @@
 typedef enum WireType
 {
 	WIRE_RAFT = 1,				/* raft_msg_encode */
-	WIRE_FORWARD,				/* WireForward, payload: append this, leader */
-	WIRE_VERDICT,				/* WireVerdict: it was not appended, because */
+	WIRE_FORWARD,				/* WireForward and payload: a proposal for the
+								 * leader */
+	WIRE_VERDICT,				/* WireVerdict: why it was not appended */
 	WIRE_PING,
 	WIRE_PONG,
 	WIRE_ADMIN,
 	WIRE_ADMIN_REPLY,
-	WIRE_ASK,					/* WireAsk: what became of this transaction
-								 * id? */
+	WIRE_ASK,					/* WireAsk: request a transaction's status */
 	WIRE_ANSWER,
-	WIRE_APPLIED_ASK,			/* WireAppliedAsk: say when you have applied
-								 * this */
+	WIRE_APPLIED_ASK,			/* WireAppliedAsk: subscribe to the applied
+								 * index */
 	WIRE_APPLIED,				/* WireApplied */
-	WIRE_WITHDRAW,				/* WireWithdraw: the origin does not want this
-								 * any more */
+	WIRE_WITHDRAW,				/* WireWithdraw: withdraw a proposal */
 	/* 20 to 63: of kinds of log entries (EntryKind.message_type) */
 	WIRE_JOIN = 64,				/* requests */
 	WIRE_JOIN_REPLY
@@ -74,13 +73,15 @@ typedef enum WireType
 
 typedef struct WireForward
 {
-	uint64		term;			/* good for this leadership only */
+	uint64		term;			/* valid in this term only */
 	RaftXactId	xact_id;
 	RaftTimestamp timestamp;	/* the origin's clock: the entry's is larger */
-	int64		age_us;			/* how long it is pursued already */
+	int64		age_us;			/* time since the proposal was taken */
 } WireForward;
 
-/* In the lane of proposals, so that it cannot overtake what it takes back. */
+/*
+ * Sent in the same lane as proposals, so that it cannot overtake its proposal.
+ */
 typedef struct WireWithdraw
 {
 	uint64		term;
@@ -110,7 +111,7 @@ typedef struct WirePing
 	uint64		applied_index;
 	uint64		committed_index;	/* and durable at the sender */
 	uint64		last_index;		/* durable */
-	uint64		known_index;	/* the receiver once had that much, committed */
+	uint64		known_index;	/* committed index that the receiver once had */
 	uint32		incarnation;
 	uint32		recovering;		/* entries were lost, the core has them sent
 								 * again */
@@ -170,8 +171,8 @@ typedef struct WireAsk
 	uint32		decide;			/* QUERY_AS_ORIGIN: as in
 								 * NodeXactStatusRequest */
 	uint64		absent_upto;	/* QUERY_AS_LEADER: what the status log says */
-	uint64		may_abort;		/* QUERY_AS_LEADER: no session can commit it,
-								 * or the requester may forbid that */
+	uint64		may_abort;		/* QUERY_AS_LEADER: the leader may mark it
+								 * aborted */
 } WireAsk;
 
 typedef struct WireAnswer
@@ -182,7 +183,9 @@ typedef struct WireAnswer
 									 * node_ask_xact_status() */
 } WireAnswer;
 
-/* Progress between the two is worth a message; nothing further once at upto. */
+/*
+ * Report progress within this range of indexes; the subscription ends at upto.
+ */
 typedef struct WireAppliedAsk
 {
 	uint64		from;
@@ -233,7 +236,7 @@ typedef struct WireJoinReply
 
 typedef enum PendingState
 {
-	PENDING_QUEUED,				/* wants a leader */
+	PENDING_QUEUED,				/* waiting for a leader */
 	PENDING_SENT,				/* forwarded in sent_term */
 	PENDING_PARKED,				/* kept by its kind, on the leader or here,
 								 * until it can be appended */
@@ -241,7 +244,9 @@ typedef enum PendingState
 								 * committed */
 } PendingState;
 
-/* A session's proposal that was taken. Pursued even if the session gives up. */
+/*
+ * A proposal taken from a session. It is retried even if the session gives up.
+ */
 struct Pending
 {
 	dlist_node	link;			/* in queued, sent or parked (by time),
@@ -256,22 +261,22 @@ struct Pending
 	uint64		sent_term;
 	int64		sent_us;
 	uint64		waits_for;		/* refused once this entry is committed */
-	int64		taken_us;		/* since when it is pursued */
+	int64		taken_us;		/* when it was taken */
 
 	const EntryKind *kind;
-	bool		withdrawn;		/* its session has left it */
+	bool		withdrawn;		/* abandoned by its session */
 	bool		exposed;		/* may be in a log somewhere */
-	uint64		result;			/* APPENDED: of EntryKind.appended */
+	uint64		result;			/* APPENDED: result of EntryKind.appended */
 	uint64		rows_index;		/* APPENDED: the last entry before it that may
 								 * change rows */
-	void	   *own;			/* the kind's, with a proposal of its own;
-								 * procno is -1 */
+	void	   *own;			/* private to a kind that made the proposal
+								 * itself (procno -1) */
 };
 
 /*
- * A large proposal that is copied out of its slot, some of it each iteration. The
- * slot is in SLOT_TAKING all that time: its session waits with it, and a worker
- * that is started again takes it from the beginning.
+ * A large proposal being copied from its slot over several iterations. The
+ * slot stays in SLOT_TAKING, so its session keeps waiting; a restarted worker
+ * begins the copy again.
  */
 typedef struct LargeTake
 {
@@ -396,7 +401,7 @@ typedef struct PeerInfo
 	/* subscriptions to applied indexes (applied.c) */
 	uint64		reported_applied;	/* by the peer, over this connection */
 	uint64		request_upto;	/* by us, over this connection; 0 nothing */
-	uint64		wants_from;		/* the peer of us */
+	uint64		wants_from;		/* the peer's subscription to ours */
 	uint64		wants_upto;		/* 0: nothing */
 	uint64		wants_reported; /* what we last sent it */
 	char		version[32];
@@ -404,7 +409,7 @@ typedef struct PeerInfo
 	NodeReport	report;
 
 	/* why entries are not sent to it at the moment */
-	bool		full;			/* the transport's queue is */
+	bool		full;			/* the transport's queue is full */
 	bool		idle;			/* this and the next two: see pacing.c */
 	bool		spare;
 	bool		held;
@@ -418,7 +423,7 @@ typedef struct Pacing
 	bool		reported_idle;	/* in the last pings */
 	int64		window_us;		/* when counting entries began, ... */
 	uint64		window_index;	/* ... and at which one */
-	bool		busy;			/* they came quickly in the last window */
+	bool		busy;			/* the last window had a high entry rate */
 	bool		only_locks;		/* no rows were changed in the last window */
 	bool		holding;		/* in this loop iteration */
 	int64		release_us;		/* while busy: when the next one does not hold */
@@ -471,15 +476,13 @@ typedef enum WorkerState
 {
 	WORKER_ALONE,				/* no cluster */
 	WORKER_RUNNING,
-	WORKER_HALTED				/* a member that takes no part; detail has the
-								 * reason */
+	WORKER_HALTED				/* not participating; see detail */
 } WorkerState;
 
 struct Worker
 {
 	uv_loop_t	loop;
-	uv_timer_t	keepalive;		/* one active handle: an empty loop does not
-								 * poll */
+	uv_timer_t	keepalive;		/* keeps the loop alive, or it would not poll */
 	Transport  *tp;
 	int64		now_us;			/* of this iteration */
 	uint64		entropy;
@@ -501,11 +504,11 @@ struct Worker
 	uint32		id;
 	int64		deadline_us;	/* the core's */
 	uint64		committed;		/* and durable here */
-	bool		needs_tablesync;	/* nothing is published meanwhile
+	bool		needs_tablesync;	/* if so, no commits are published
 									 * (need_tablesync.c) */
-	bool		tablesync_marked;	/* the mark is on disk */
-	uint64		tablesync_least;	/* the mark's: of which entry at least */
-	uint64		tablesync_offered;	/* the core's, 0 none */
+	bool		tablesync_marked;	/* the marker file exists */
+	uint64		tablesync_least;	/* minimum index, from the marker */
+	uint64		tablesync_offered;	/* index requested by the core, or 0 */
 	bool		tablesync_procno_set;	/* the apply worker waits for the log */
 	bool		tablesync_driven;
 	int			tablesync_procno;
@@ -515,10 +518,8 @@ struct Worker
 	uint64		nonvoting_until;	/* neither votes nor campaigns before this
 									 * is committed */
 	int64		nonvoting_until_us;
-	bool		recovering;		/* what a damaged log had is not all back
-								 * (log_recovery.c) */
-	bool		log_failed;		/* a write or sync failed: not opened again by
-								 * this process */
+	bool		recovering;		/* refetching lost entries (log_recovery.c) */
+	bool		log_failed;		/* a write or fsync failed; never reopen */
 	bool		clock_fenced;
 
 	/* the entry that the apply worker cannot apply; 0: none */
@@ -558,9 +559,9 @@ struct Worker
 	int			nposted;
 	bool	   *is_posted;
 	int64		retry_us;		/* leave queued ones alone until then */
-	RaftXactId	certifying;		/* the one that is certified over several
-								 * iterations; 0 none */
-	bool		certifying_seen;	/* it was still there */
+	RaftXactId	certifying;		/* proposal being certified over several
+								 * iterations, or 0 */
+	bool		certifying_seen;	/* it is still queued */
 	bool		reading;		/* another member's proposal is read over
 								 * several iterations */
 	bool		unfinished;		/* EntryKind.begin left something */
@@ -602,8 +603,8 @@ struct Worker
 	bool		status_dirty;
 	int64		status_us;
 	char		detail[NODE_DETAIL_LEN];
-	char		standing[NODE_DETAIL_LEN];	/* shown while there is no other
-											 * detail */
+	char		default_detail[NODE_DETAIL_LEN];	/* shown while there is no
+													 * other detail */
 	bool		forced_shown;	/* it is force_new_cluster.c's */
 	int64		maintain_us;
 
@@ -732,7 +733,7 @@ extern void admin_announce_address(Worker *w);
 extern void admin_confirm_removal(Worker *w);
 
 /* join.c */
-extern void join_found(Worker *w, int procno, RaftXactId xact_id);
+extern void join_create_cluster(Worker *w, int procno, RaftXactId xact_id);
 extern void join_begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len);
 extern void join_probe(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len);
 extern void join_dissolve(Worker *w, int procno, RaftXactId xact_id);
@@ -749,7 +750,8 @@ typedef struct FormerMember
 								 * with the tables */
 } FormerMember;
 
-extern void former_member_finish(void); /* what a crash has left undone */
+extern void former_member_finish(void); /* complete a swap interrupted by a
+										 * crash */
 extern bool former_member_note_copy(void);
 extern bool former_member_read(FormerMember *member);
 extern void former_member_write(const Worker *w);
@@ -870,7 +872,7 @@ extern int	abort_marker_count(void);
 
 /* ---------- worker.c ---------- */
 
-/* bgworker entry points; the apply worker's lives in src/apply */
+/* Background worker entry point. */
 extern PGDLLEXPORT void node_raft_main(Datum arg);
 
 /* pacing.c */

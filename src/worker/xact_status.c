@@ -1,29 +1,30 @@
 /*-------------------------------------------------------------------------
  *
  * xact_status.c
- *		quorum.xact_status(): what became of a transaction, by its id.
+ *		The Raft worker's side of quorum.xact_status().
  *
- * "committed" is read from the log. "aborted" has to be made final: a
- * proposal that is in no log may still be in flight. So
- *	1. the transaction id's origin is queried, if it can be reached: while it pursues the
- *	   proposal, or a session has the transaction open, the answer is "in progress".
- *	   Only the transaction's own role may have an open one aborted (decide), which
- *	   the session that asks has checked. An origin that does not answer may have it open,
- *	   so the same holds then (may_abort);
- *	2. otherwise the leader puts a marker into the log, an entry of type NOOP that
- *	   carries the transaction id. Once it is committed every leader there will be has it,
- *	   and none appends the transaction id any more (propose.c).
+ * "committed" can be read from the log. "aborted" must be made final, because
+ * a proposal that is in no log may still be in flight:
  *
- * The map of transaction ids does not reach back to the beginning of history. What it does
- * not cover is in the transaction status log, which the session reads before it asks
- * here: the worker never waits for a table. The session passes on up to which entry
- * the id is absent, and the leader decides when that meets the beginning of its map.
+ * 1. We ask the transaction's origin. While it is still proposing the
+ * transaction, or a session has it open, the status is "in progress". Only the
+ * transaction's own role may force an open one to abort (`decide`); the
+ * calling session checks that. The same applies if the origin does not answer
+ * (may_abort).
  *
- * Markers are kept in this process's memory; a start reads them from the log. A
- * marker may leave both while its transaction is still open, idle: that one can
- * then not commit any more, since it has locked something before its transaction
- * id was known to any session, and snapshot indexes below the beginning of the
- * log are refused.
+ * 2. Otherwise the leader appends an abort marker, a NOOP entry with the
+ * transaction id. Once that commits, all future leaders have it and none will
+ * append the transaction (propose.c).
+ *
+ * The in-memory map covers only recent transaction ids. Older ones are in the
+ * transaction status log, which the session searches first, since the worker
+ * must never wait for a table. The session passes the index up to which the id
+ * is absent, and the leader decides only if that reaches the start of its map.
+ *
+ * Markers are kept in memory and rebuilt from the log at startup. A marker may
+ * be truncated away while its transaction is still open and idle. That
+ * transaction still cannot commit: it locked something before its id was
+ * exposed, and snapshot indexes below the start of the log are refused.
  *
  *-------------------------------------------------------------------------
  */
@@ -36,8 +37,8 @@
 #define PATIENCE_US		INT64CONST(30000000)
 #define ASK_AGAIN_US	INT64CONST(30000)
 #define ORIGIN_WAIT_US	INT64CONST(2000000)
-#define MAX_MARKERS		100000	/* any session that asks has them made: past
-								 * it the answer is unknown */
+#define MAX_MARKERS		100000	/* any session can create markers; beyond
+								 * this, answer "unknown" */
 
 /* ---------- what can be said here ---------- */
 
@@ -78,7 +79,7 @@ open_in_session(RaftXactId xact_id, char *role)
 	return found;
 }
 
-/* As the transaction id's origin: is it pursued here? */
+/* As the transaction's origin: is it still in progress here? */
 static XactStatus
 as_origin(Worker *w, RaftXactId xact_id, bool decide, char *role)
 {
@@ -99,7 +100,7 @@ as_origin(Worker *w, RaftXactId xact_id, bool decide, char *role)
 	}
 	if (!decide && open_in_session(xact_id, role))
 		return XACT_STATUS_IN_PROGRESS;
-	/* never given out */
+	/* never assigned */
 	if (xact_id.incarnation > incarnation ||
 		(xact_id.incarnation == incarnation && xact_id.counter > pg_atomic_read_u64(&node_shared->xact_id_counter)))
 		return XACT_STATUS_UNKNOWN;
@@ -224,7 +225,7 @@ xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXact
 		answer_session(w, procno, slot_xact_id, XACT_STATUS_UNKNOWN, "");
 		return;
 	}
-	/* ids are given out one after the other: no session had that one yet */
+	/* Member ids are assigned in sequence; this one does not exist yet. */
 	if (xact_id.node >= raft_committed_conf(w->raft)->next_id)
 	{
 		free(op);

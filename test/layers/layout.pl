@@ -22,7 +22,7 @@ foreach my $file (glob "$src/*.[ch] $src/*/*.[ch]")
 	my $text = join '', @lines;
 
 	$files++;
-	$types{$1} = 1 while $text =~ /^\}\s*(\w+);/gm;
+	$types{$1} = 1 while $text =~ /^typedef [^;{]*\{.*?^\}\s*(\w+);/gms;
 	$types{$1} = 1 while $text =~ /^typedef [^;{(]*?(\w+);/gm;
 	$types{$1} = 1 while $text =~ /^typedef [^;{]*\(\*(\w+)\)/gm;
 

@@ -112,7 +112,7 @@ of_session(const ModelGrant *g, const LkRecord *rec)
 {
 	return g->owner.kind == LK_OWNER_SESSION && g->owner.node == rec->node &&
 		g->owner.incarnation == rec->incarnation && g->owner.session == rec->session &&
-		g->token <= rec->last_xact_id;
+		g->token <= rec->last_token;
 }
 
 static bool

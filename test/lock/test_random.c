@@ -292,7 +292,7 @@ end_something(World *w)
 			rec.op = LK_OP_RELEASE_SESSION;
 			rec.incarnation = 1 + rnd(2);
 			rec.session = 1 + rnd(3);
-			rec.last_xact_id = rnd(2) ? UINT64_MAX : rnd(1000);
+			rec.last_token = rnd(2) ? UINT64_MAX : rnd(1000);
 			break;
 		case 1:
 			if (rnd(10))

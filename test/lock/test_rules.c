@@ -240,7 +240,7 @@ test_ends_of_sessions(void)
 	Bed			bed;
 	Payload		p;
 	LkRecord	rec = {.op = LK_OP_RELEASE_SESSION, .node = 1, .incarnation = 1, .session = 1,
-	.last_xact_id = UINT64_MAX};
+	.last_token = UINT64_MAX};
 	LkCounts	counts;
 	uint64_t	first;
 
@@ -249,12 +249,12 @@ test_ends_of_sessions(void)
 	bed_ask(&bed, S(1), "b", LK_SHARED);
 	bed_ask(&bed, S(2), "c", LK_SHARED);
 	bed_ask(&bed, session_owner(2, 1, 1), "c", LK_SHARED);
-	rec.last_xact_id = first;
+	rec.last_token = first;
 	make(&p, &rec, NULL);
 	CHECK(bed_propose(&bed, 2, &p) == 0 && bed.verdict.refusal == LK_REFUSED_MALFORMED);
 	CHECK(bed_propose(&bed, 1, &p) != 0);
 	CHECK(bed_propose(&bed, 1, &p) == 0 && bed.verdict.refusal == LK_REFUSED_NOT_HELD);
-	rec.last_xact_id = UINT64_MAX;
+	rec.last_token = UINT64_MAX;
 	make(&p, &rec, NULL);
 	CHECK(bed_propose(&bed, 1, &p) != 0);
 	lk_counts(bed.ls, &counts);
