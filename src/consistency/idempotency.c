@@ -1,38 +1,30 @@
 /*-------------------------------------------------------------------------
  *
  * idempotency.c
- *		quorum.idempotency_key: a transaction that is sent again commits once.
+ *		quorum.idempotency_key: a transaction that is sent twice commits once.
  *
- * Table quorum.idempotency has a row for each key that was used. It is a
- * replicated table like others (tables.h), and a transaction with a key inserts
- * its row there before its first change of a replicated table: the claim. So
- * everything that keeps a primary key unique over the cluster keeps the key
- * unique:
- *	- The key already exists: the session that used it has committed, and its changes
- *	  are visible here, since both are one entry of the log. This transaction is a
- *	  duplicate: its changes are not made, its COMMIT proposes nothing.
- *	- Another session of this server holds the claim: wait for how it ends.
- *	- A transaction of another member with the same key is ordered first: its
- *	  entry's first record is the claim, so the applier meets ours before it makes
- *	  any other change, and this session is canceled with 40001 instead of running
- *	  into what the first one did (a duplicate key of its own tables, say). If this
- *	  one is proposed already, certification refuses it, with 40001 as well. The
- *	  retry finds the key.
+ * Before its first change to a replicated table, a transaction with a key
+ * inserts that key into the replicated table quorum.idempotency. We call this
+ * the claim. Cluster-wide primary key uniqueness then does the work:
  *
- * The claim has to come before any other record of the transaction; a key that
- * is set later is refused at the next change. A savepoint that is rolled back
- * takes a claim along that was made in it, and the next change makes it again.
+ * - If the key exists, the original has committed and its changes are visible,
+ *   being part of the same entry. This transaction is a duplicate: it changes
+ *   nothing and proposes nothing.
+ * - If a local session holds the claim, we wait for its outcome.
+ * - If another member's transaction with the key is ordered first, the apply
+ *   worker meets our claim before making any other change. We thus get 40001
+ *   rather than, say, a unique violation in a user table, and the retry finds
+ *   the key. If we have already proposed, certification refuses us likewise.
  *
- * A duplicate runs no change of a permanent table: the plan's ModifyTable
- * nodes return no row, so that no trigger fires, no default is computed and no
- * row counted. Everything else in the transaction runs: it sees what the first
- * one did, if that is within its snapshot.
+ * The claim must be the transaction's first record, so setting a key later is
+ * an error at the next change. A claim that is rolled back with a savepoint is
+ * made again at the next change.
  *
- * Rows go after quorum.xact_status_retention, by a replicated DELETE like any other
- * (maintenance.c); so a key is free again from the same place in the log on
- * for all members.
+ * In a duplicate, ModifyTable nodes for permanent tables return no rows, so no
+ * triggers fire and no defaults are computed. Everything else runs normally.
  *
- * State is private to the process.
+ * Keys expire after quorum.xact_status_retention by a replicated DELETE
+ * (maintenance.c), and thus at the same log index on all members.
  *
  *-------------------------------------------------------------------------
  */
@@ -203,7 +195,7 @@ ensure_claim(void)
 	PG_END_TRY();
 }
 
-/* A statement that changes a relation of this kind: true when it is not to. */
+/* Should a change to this kind of relation be skipped? */
 static bool
 idempotency_skips(RelKind kind)
 {
@@ -319,7 +311,11 @@ idempotency_committed(bool with_entry)
 	if (claim == CLAIM_REPEATED)
 	{
 		last_was_duplicate = true;
-		/* COMMIT promises the same for the first one */
+
+		/*
+		 * Give the original transaction the write consistency that we
+		 * promise.
+		 */
 		write_level_committed(repeated_upto);
 		token_repeated(repeated_upto);
 	}

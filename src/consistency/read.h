@@ -47,8 +47,8 @@ typedef struct ReadReached
 	ReadLevel	level;
 	bool		strong;			/* linearizable at the moment as_of_us */
 	uint64		index;			/* entries up to here are in them */
-	int64		as_of_us;		/* all that was acknowledged before; 0: not
-								 * known */
+	int64		as_of_us;		/* includes all writes acknowledged before
+								 * this; 0 if unknown */
 	int64		begun_us;		/* time of the statement's request */
 	int64		waited_us;
 	int64		age_us;			/* of the data when it was served, at most; -1
@@ -74,13 +74,12 @@ extern const char *read_level_name(ReadLevel level);
 extern bool read_level_applies(void);
 
 /*
- * Wait until this server's tables are fit for the level: a snapshot taken
- * afterwards is. 55000 past quorum.read_timeout; 40001 when the applier needs a
- * lock that we hold.
+ * Wait until a new snapshot would satisfy the level. Raises 55000 after
+ * quorum.read_timeout, or 40001 on an apply conflict.
  */
 extern void read_reach(ReadLevel level, ReadReached *reached);
 
-/* Would data reached before still do for the level, through this snapshot? */
+/* Does this snapshot, with what it reached earlier, still satisfy the level? */
 extern bool read_still_good(ReadLevel level, const ReadReached *reached, Snapshot snapshot);
 
 /* ---------- read_snapshot.c ---------- */
@@ -88,7 +87,7 @@ extern bool read_still_good(ReadLevel level, const ReadReached *reached, Snapsho
 /* Is the entry, and all below, in the snapshot? The entry is applied here. */
 extern bool read_snapshot_holds(Snapshot snapshot, uint64 index);
 
-/* May the query's snapshot be replaced by a younger one? Then do it. */
+/* Can the query's snapshot be replaced by a newer one? Replace it. */
 extern bool read_may_replace(const QueryDesc *query);
 extern void read_replace_snapshot(QueryDesc *query);
 

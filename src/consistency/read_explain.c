@@ -1,14 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * read_explain.c
- *		EXPLAIN ANALYZE shows the read level, the log index of the
- *		data, and how long the statement waited for that.
+ *		Adding the read level, log index and wait time to EXPLAIN ANALYZE.
  *
- * No hook lets an extension add to a plan's output in all forms of EXPLAIN (that
- * of EXECUTE, above all). So its lines are passed through a receiver of our own:
- * text gets one line more, JSON, YAML and XML, which come as one value, get
- * members of the last plan's object. As the rest of what is measured they are
- * left out with SUMMARY off.
+ * No hook lets an extension add to every form of EXPLAIN, notably EXPLAIN
+ * EXECUTE, so we filter its output through a DestReceiver. Text format gets an
+ * extra line; JSON, YAML and XML get extra members in the last plan's object.
+ * SUMMARY off suppresses them.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,24 +1,21 @@
 /*-------------------------------------------------------------------------
  *
  * read_hooks.c
- *		Where statements meet quorum.read_consistency.
+ *		Enforcing quorum.read_consistency for each statement.
  *
- * Every query, at any depth, however it got here, passes ExecutorStart with its
- * snapshot taken and nothing read yet: there it waits for its level, and gets a
- * younger snapshot if its own is too old (read_snapshot.c). COPY of a table does
- * not pass there and is met as a utility command.
+ * Every query, however nested, passes through ExecutorStart after taking its
+ * snapshot but before reading anything. There it waits for its level, and gets
+ * a newer snapshot if necessary (read_snapshot.c). COPY of a table is handled
+ * in the utility hook.
  *
- * Under REPEATABLE READ and SERIALIZABLE the snapshot is the transaction's. It is
- * waited for before it is taken: when the transaction begins, and again when a
- * setting is changed before the first query. All queries then share what was
- * reached. A query that finds a snapshot that was taken too early fails, 40001.
- * The same holds for stable functions, which use the snapshot of the query that
- * calls them: what that query reached is remembered with it.
+ * Under REPEATABLE READ and SERIALIZABLE we must wait before the transaction's
+ * snapshot is taken: at BEGIN, and again if a setting changes before the first
+ * query. A query that finds that the snapshot was taken too early fails with
+ * 40001. Stable functions likewise use their caller's snapshot, so we remember
+ * per snapshot which level it reached. Foreign key checks count as part of
+ * their statement.
  *
- * No session waits in the planner's own executions for long: the snapshot there is
- * replaced as elsewhere. Checks of foreign keys are part of their statement.
- *
- * With eventual consistency all this is one comparison a query.
+ * With eventual consistency the cost is one comparison per query.
  *
  *-------------------------------------------------------------------------
  */
@@ -64,8 +61,8 @@ static uint32 transaction_lxid = 0; /* of which transaction that is; 0 none */
 /* ---------- what was reached ---------- */
 
 /*
- * A snapshot's address says which it is only while it lives. So a query that
- * comes with an address that is known is the newer one, whatever its level.
+ * A snapshot's address may be reused once it is freed, so a new query at a
+ * known address invalidates what we remembered.
  */
 static void
 read_hooks_forget(Snapshot snapshot)
@@ -140,7 +137,7 @@ serve_in_transaction(Snapshot snapshot, ReadLevel level)
 		note_transaction_seen(snapshot);
 }
 
-/* A query that uses another's snapshot, or one that has to stay. */
+/* Handle a query whose snapshot cannot be replaced. */
 static void
 serve_fixed(QueryDesc *query, ReadLevel level)
 {

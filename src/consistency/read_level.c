@@ -3,9 +3,9 @@
  * read_level.c
  *		Read levels: settings, and what each of them waits for.
  *
- *	strong				the read index (session/readindex.h), then its being applied here
- *	causal, read_your_writes	the session's token (token.h) being applied here
- *	bounded_staleness	a read index that was requested no longer ago than
+ *	strong				the read index (session/readindex.h), to be applied here
+ *	causal, read_your_writes	the session's token (token.h) to be
+ *	applied here bounded_staleness	a read index that was requested no longer ago than
  *						quorum.max_staleness, by this server's monotonic clock from
  *						the time of the request; so neither clocks nor delayed
  *						messages can make data look younger than they are
@@ -122,9 +122,10 @@ reach_strong(int64 deadline_us, ReadReached *reached)
 }
 
 /*
- * The same application behind a pooler or load balancer: what it wrote by another
- * connection has no token here, but this member has mostly heard already that it is
- * committed. So that is waited for, too, for a moment, without a message.
+ * Behind a pooler or load balancer, a client's write on another connection
+ * leaves no token here. But this member usually already knows that it is
+ * committed, so we also wait briefly for known commits, which needs no
+ * message.
  */
 static void
 reach_known_commits(int64 deadline_us)
@@ -188,9 +189,9 @@ reach_bounded(int64 deadline_us, ReadReached *reached)
 		return;
 
 	/*
-	 * Ask, then wait for what the answer says, as long as that is young
-	 * enough. With an age of zero the answer itself is good: it is younger
-	 * than the statement.
+	 * Request a read index and wait for it, retrying if it has become too
+	 * old. A staleness of zero accepts the first answer, which is newer than
+	 * the statement.
 	 */
 	for (;;)
 	{

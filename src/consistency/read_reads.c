@@ -1,16 +1,16 @@
 /*-------------------------------------------------------------------------
  *
  * read_reads.c
- *		Which statements a read level is about.
+ *		Deciding which statements read levels apply to.
  *
- * Not those that read nothing at all (SELECT now()), and not monitoring: what
- * names relations or functions of schema quorum, or the system's statistics views,
- * and besides them at most the system's catalogs. Nor those on this session's
- * temporary tables alone. These answer at once, in whatever state the cluster is.
+ * Some statements must answer at once whatever the state of the cluster: those
+ * that read nothing (SELECT now()), those that use only temporary tables, and
+ * monitoring queries. The latter use schema quorum or the statistics views,
+ * and otherwise at most system catalogs.
  *
- * A plan lists its relations, and, by hash, the functions it depends on that are
- * not PostgreSQL's own. A statement without relations may read through such a
- * function; a few shapes of plan are looked into for which functions they are.
+ * A plan lists its relations, but only hashes of the user-defined functions it
+ * depends on. A statement without relations may read through such a function,
+ * so we inspect a few simple plan shapes to identify them.
  *
  *-------------------------------------------------------------------------
  */

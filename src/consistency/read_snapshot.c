@@ -1,25 +1,24 @@
 /*-------------------------------------------------------------------------
  *
  * read_snapshot.c
- *		Snapshots that are too old: telling, and replacing them.
+ *		Detecting and replacing snapshots that are too old for the read level.
  *
- * PostgreSQL takes a statement's snapshot before any hook runs, and the wait for
- * the level comes after that. Under READ COMMITTED the snapshot is then replaced
- * by a new one, where that cannot change anything else's view or pull memory
- * away from under it:
+ * PostgreSQL takes a statement's snapshot before any hook runs, and thus
+ * before we wait. Under READ COMMITTED we replace it afterwards, provided that
+ * nothing else uses it:
  *
- *	- it is the active snapshot, and
- *	- the query's portal pushed it for this query, or nothing but the top of the
- *	  snapshot stack and this query refers to it. A query that is running around
- *	  this one (a stable function called by it) has its snapshot registered, and
- *	  the portal of a utility command remembers its own: neither is ever touched.
+ * - it must be the active snapshot, and
+ * - either the query's portal pushed it for this query, or only the snapshot
+ *   stack and this query refer to it.
  *
- * The session that pushed it pops what is on top, whatever that is by then (SPI, SQL
- * functions, COPY, EXPLAIN, CREATE TABLE AS, portals).
+ * We never touch the registered snapshot of an outer query, nor that of a
+ * utility command's portal. Whatever pushed the old snapshot (SPI, SQL
+ * functions, COPY, EXPLAIN, portals) simply pops the top of the stack, so it
+ * pops the replacement.
  *
- * Where it must stay, it may still be young enough: it holds an entry when it
- * sees the transaction that brought it. Commits become visible in log order, so
- * then it holds all entries below, too.
+ * A snapshot that cannot be replaced may still be recent enough. Commits
+ * become visible in log order, so if it sees an entry's transaction it sees
+ * all earlier entries too.
  *
  *-------------------------------------------------------------------------
  */
@@ -34,7 +33,7 @@
 #include "consistency/read.h"
 #include "session/session.h"
 
-/* Longer ago than this a transaction is over for every snapshot there can be. */
+/* A transaction this many xids old is complete in every possible snapshot. */
 #define LONG_AGO	INT64CONST(1000000000)
 #define MARGIN	256				/* of the ring, for what is committed while we
 								 * look */

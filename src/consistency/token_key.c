@@ -5,8 +5,8 @@
  *
  * It is a row of quorum.token_key, which only superusers may read, and
  * gets there by an entry of the log (quorum._set_token_key). It never
- * changes, so each process reads it once. The entry is one of the applier's on
- * every member, so a session can have it made in the middle of a transaction.
+ * changes, so each process reads it once. The apply worker applies that entry on every
+ * member, so a session can create the key in the middle of a transaction.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,20 +1,16 @@
 /*-------------------------------------------------------------------------
  *
  * token_session.c
- *		The session's causal token: quorum.causal_token.
+ *		The session's causal token, exposed as quorum.causal_token.
  *
- * The setting is a window on what the session has seen (token.h): SET merges a
- * token in, an older one changes nothing, and what is shown and reported to the
- * client is always the newest. So neither ROLLBACK nor RESET takes anything
- * back. It is reported
- * where the token moved: in the callback at the end of a commit, which also puts
- * it into the answer to COMMIT, and after a causal read inside a transaction.
+ * The setting is a view of what the session has seen (token.h). SET merges a
+ * token in, so an older token has no effect, and neither ROLLBACK nor RESET
+ * moves it back. We report it to the client whenever it advances: with the
+ * response to COMMIT, and after a causal read inside a transaction.
  *
- * A token can be set where tables cannot be read (a connection's options, ALTER
- * ROLE ... SET, a parallel worker). Then only its form is checked, and the rest
- * when the next statement wants to know (pending).
- *
- * All state is private to the process.
+ * A token can be set when tables cannot be read (connection options, ALTER
+ * ROLE ... SET, parallel workers). We then check only its syntax, and
+ * authenticate it when a statement next needs it.
  *
  *-------------------------------------------------------------------------
  */
@@ -96,9 +92,8 @@ report_bad_token(const char *why)
 }
 
 /*
- * The key has to be there before a token can be checked. Where there is a
- * token there is a key, somewhere in the log below it: wait for that. NULL: it
- * did not come in time.
+ * Wait for the key that is needed to check a token. A valid token implies that
+ * the key is in the log. Returns NULL on timeout.
  */
 static const uint8 *
 wait_for_key(int64 deadline_us)

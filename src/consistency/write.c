@@ -1,15 +1,15 @@
 /*-------------------------------------------------------------------------
  *
  * write.c
- *		quorum.write_consistency: how far a commit is when COMMIT returns.
+ *		quorum.write_consistency: what is guaranteed when COMMIT returns.
  *
  *	quorum			durable on a majority (the log)
  *	applied_quorum	and visible on a majority of the voting members
  *	applied_all		and visible on all of them
  *
  * The wait comes after the commit and after all locks were released, so that it
- * holds up no other session. PostgreSQL has no callback for that moment but the one of
- * resource owners, after the phase in which locks go. Interrupts are held there
+ * holds up no other session. The only callback at that
+ * point is the resource release callback. Interrupts are held there
  * and an error would be a PANIC or worse, since the transaction is over: a cancel,
  * a terminate or the end of quorum.applied_timeout end the wait with a WARNING,
  * as with PostgreSQL's own synchronous replication. The commit stands.
@@ -99,8 +99,8 @@ write_warn(NodeApplied result, const char *message)
 			if (ProcDiePending)
 			{
 				/*
-				 * no session will read it: the connection ends as soon as we
-				 * are back
+				 * The client will not see this; the connection is about to
+				 * close.
 				 */
 				ereport(WARNING,
 						(errcode(ERRCODE_ADMIN_SHUTDOWN),

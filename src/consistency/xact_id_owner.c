@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * xact_id_owner.c
- *		Whose transaction an id stands for, as any member can check it.
+ *		Proving which role owns a transaction id.
  *
  * While a transaction's origin cannot be reached, the answer "aborted" has to be made true
  * (worker/xact_status.c). Only the transaction's own role, its members and quorum_admin may
@@ -11,7 +11,7 @@
  *		node-incarnation-counter-code		code: 16 hexadecimal digits
  *
  * The code can confirm a given role but does not reveal it, so ids may be shown
- * to others. Without it (the cluster had no key yet) an id asks, and decides nothing.
+ * to others. Without it (the cluster had no key yet) an id can be queried but not aborted.
  *
  *-------------------------------------------------------------------------
  */

@@ -5,8 +5,8 @@
  *		requests. Plain C, no postgres.h, no clock, no random numbers: time comes in
  *		as monotonic microseconds of the calling process.
  *
- * The state is of two kinds:
- * --------------------------
+ * Two kinds of state
+ * ------------------
  *	1. Replicated state: grants and leases. A function of the lock entries alone,
  *	   the same on every member. lk_append() takes one entry after the other; with
  *	   a journal of what is not committed, so that lk_truncate() undoes exactly.

@@ -1,14 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * sequence_blocks.c
- *		Values of sequences that the log has given to this member. See
+ *		Blocks of sequence values allocated to this member; see
  *		sequence_blocks.h.
  *
- * A claim takes as many values as will last WAITS times as long as a session waits for a
- * claim (BUSY_US once blocks are large), at most twice the last one: the first has a single value. So a sequence that is used
- * now and then has no gaps, whichever member its values are drawn on, and one that is used
- * all the time is hardly ever waited for. What a member leaves unused is never more than
- * what it has drawn just before.
+ * Block sizes adapt to demand. The first claim is for one value. Each later
+ * one is sized to last WAITS times the duration of a claim (BUSY_US for large
+ * blocks), but at most doubles. A rarely used sequence thus has no gaps on any
+ * member, and a busy one rarely waits. A member never wastes more values than
+ * it has just used.
  *
  *-------------------------------------------------------------------------
  */

@@ -172,7 +172,7 @@ sequences_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 /* ---------- ALTER TABLE, ALTER SEQUENCE, DISCARD ---------- */
 
 static void
-inspect_sequence(Oid seq, Oid table)
+check_sequence(Oid seq, Oid table)
 {
 	Relation	rel = try_relation_open(seq, AccessShareLock);
 
@@ -192,7 +192,7 @@ inspect_sequence(Oid seq, Oid table)
 
 /* Those that the default of a new column draws from. */
 static void
-inspect_column(Oid relid, const char *column)
+check_column(Oid relid, const char *column)
 {
 	SavedRole	saved;
 	Oid			types[] = {OIDOID, INT2OID};
@@ -203,17 +203,17 @@ inspect_column(Oid relid, const char *column)
 					 "AND p.objid = d.oid AND p.refclassid = 'pg_class'::regclass JOIN pg_class s ON s.oid = p.refobjid "
 					 "WHERE d.adrelid = $1 AND d.adnum = $2 AND s.relkind = 'S'", 2, types, values, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < SPI_processed; i++)
-		inspect_sequence((Oid) strtoul(internal_sql_text(i, 1), NULL, 10), relid);
+		check_sequence((Oid) strtoul(internal_sql_text(i, 1), NULL, 10), relid);
 	internal_sql_end(&saved);
 }
 
 static void
-inspect_table(Oid relid, const AlterTableStmt *stmt)
+check_table(Oid relid, const AlterTableStmt *stmt)
 {
 	ListCell   *lc;
 
 	foreach(lc, getOwnedSequences(relid))
-		inspect_sequence(lfirst_oid(lc), InvalidOid);
+		check_sequence(lfirst_oid(lc), InvalidOid);
 	if (!drawn_unseen || is_filled_here_only(relid))
 		return;
 	foreach(lc, stmt->cmds)
@@ -221,7 +221,7 @@ inspect_table(Oid relid, const AlterTableStmt *stmt)
 		const AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
 
 		if (cmd->subtype == AT_AddColumn)
-			inspect_column(relid, castNode(ColumnDef, cmd->def)->colname);
+			check_column(relid, castNode(ColumnDef, cmd->def)->colname);
 	}
 }
 
@@ -242,9 +242,9 @@ sequences_after_utility(Node *stmt)
 	relid = RangeVarGetRelid(IsA(stmt, AlterSeqStmt) ? castNode(AlterSeqStmt, stmt)->sequence :
 							 castNode(AlterTableStmt, stmt)->relation, NoLock, true);
 	if (OidIsValid(relid) && IsA(stmt, AlterSeqStmt))
-		inspect_sequence(relid, InvalidOid);
+		check_sequence(relid, InvalidOid);
 	else if (OidIsValid(relid))
-		inspect_table(relid, castNode(AlterTableStmt, stmt));
+		check_table(relid, castNode(AlterTableStmt, stmt));
 	if (IsA(stmt, AlterTableStmt))
 		altering_table = drawn_unseen = false;
 }

@@ -1,21 +1,21 @@
 /*-------------------------------------------------------------------------
  *
  * sequences.c
- *		Sequences that give each value once in the cluster: nextval(), setval(),
- *		currval() and lastval().
+ *		Cluster-wide nextval(), setval(), currval() and lastval().
  *
- * All sequences of the database do, but for those of tables that are not replicated, and
- * temporary and unlogged ones, which are each server's own. The log gives blocks of values
- * to members (sequence_claim.c), sessions take them out of shared memory
- * (sequence_blocks.c), so that only every so many calls wait for the majority.
+ * All sequences in the database are cluster-wide, except temporary and
+ * unlogged ones and those owned by tables that are not replicated. The log
+ * allocates blocks of values to members (sequence_claim.c), and sessions draw
+ * from them in shared memory (sequence_blocks.c), so most calls need no round
+ * trip.
  *
- * A sequence that the transaction has created or restarted has storage that no
- * other session sees yet. PostgreSQL's own functions are correct there, and the
- * commit replicates its state. One that it has only locked (RENAME, OWNER TO,
- * add_table) is given new storage when it would need an entry of the log, which
- * the apply worker could not apply.
+ * A sequence that this transaction created or restarted has storage that no
+ * other session can see. We use PostgreSQL's own functions on it, and
+ * replicate its state at commit. If the transaction has merely locked a
+ * sequence (RENAME, OWNER TO, add_table), the apply worker could not apply a
+ * claim, so we give it new storage too.
  *
- * Which calls come here: lib/replace_calls.h and sequence_calls.c.
+ * See lib/replace_calls.h and sequence_calls.c for how calls get here.
  *
  *-------------------------------------------------------------------------
  */
@@ -233,8 +233,8 @@ sequences_remember(Oid seq, int64 value)
 }
 
 /*
- * Identity columns need no right on their sequence. The planner's call says so by a
- * collation, which no expression of a user's can have there: regclass has none.
+ * Identity columns need no privilege on their sequence. The planner hook marks
+ * such calls with a collation, which a user's call on regclass cannot have.
  */
 Datum
 quorum_nextval(PG_FUNCTION_ARGS)

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * cluster_query.h
- *		The same question to all members, answered by each as of the same entry
- *		of the log.
+ *		Running one query on all members as of the same log index.
  *
  *-------------------------------------------------------------------------
  */
@@ -14,16 +13,17 @@
 #include "session/session.h"
 
 /*
- * Each member runs the query, which returns rows of one text, as superuser, and
- * sees exactly what the entries below *index have made. The tables of those
- * numbers are locked there against being rewritten before anything above it is
- * applied (cluster_query_locked). Returns one answer a member; a member that
- * cannot be reached, or does not get that far, does not keep the others waiting
- * for long.
+ * Run a query, which returns rows of one text column, as superuser on every
+ * member. Each sees exactly the entries below *index. The listed tables are
+ * locked against rewrites before any later entry is applied (see
+ * cluster_query_locked). Returns one answer per member; an unreachable or
+ * lagging member delays the others only briefly.
  */
 extern MemberAnswer *cluster_query(const char *query, List *table_ids, uint64 *index, int *nanswers);
 
-/* In the query: was the lock on this table granted immediately? And the entry. */
+/*
+ * For use inside the query: was this table locked in time, and at which index?
+ */
 extern bool cluster_query_locked(uint32 table_id);
 extern uint64 cluster_query_index(void);
 

@@ -1,35 +1,32 @@
 /*-------------------------------------------------------------------------
  *
  * repair.c
- *		quorum.resync_table: a member whose table differs gets it from another.
+ *		quorum.resync_table(): repairing a table from another member's copy.
  *
- * An entry of the log says which member takes which table from which source
- * (quorum._resync). It carries the table's exclusive key, so no transaction that
- * has touched the table before it can come after it: none of this member's
- * sessions holds a lock on it and waits for its place in commit order. All other
- * members ignore the entry. There the apply worker, in the entry's own
- * transaction,
- *	- connects to the other member's SQL port, and begins a transaction there
- *	  whose snapshot is at an entry no earlier than everything applied here;
- *	- copies the table's rows into a temporary table;
- *	- deletes what is not the same there, and inserts what is missing then; so
- *	  rows that are right stay untouched.
- * The other member continues meanwhile, so its snapshot may be at a later entry.
- * Then the table is ahead of the others here: quorum.resync_state remembers up to
- * where, and the apply worker leaves out the entries' changes of this table up to
- * there. It is all one transaction, with the entry's progress.
+ * A log entry (quorum._resync) names the table, the target and the source. It
+ * carries the table's exclusive key, so no session on the target can hold a
+ * lock on the table while waiting to commit after it. Other members ignore the
+ * entry. The target's apply worker, in the entry's transaction,
  *
- * Applying pauses on this one member while the rows are copied. What goes wrong
- * (no connection, another definition) undoes the repair, is remembered, and the
- * entry counts as applied: a repair that fails does not stop a member.
+ * - opens a transaction on the source with a snapshot at least as recent as
+ *   its own applied index;
+ * - copies the source's rows into a temporary table;
+ * - deletes the rows that differ and inserts those that are missing.
  *
- * A member that has stopped at an entry which its table does not allow will never
- * come to such an entry. There a session asks the apply worker directly
- * (ResyncShared): the same is done at the point where it stands, in a transaction
- * of its own.
+ * The source keeps applying, so its snapshot may be at a later index, leaving
+ * the repaired table ahead of the others. quorum.resync_state, a local table,
+ * records that index, and the apply worker skips this table's changes up to
+ * there. All of this commits atomically with the entry.
  *
- * The result is fetched afterwards, along with digests of all members, by a
- * cluster query. quorum.resync_state is this member's own and not part of the log.
+ * Applying pauses on the target during the copy. On failure the repair is
+ * rolled back, the error is recorded and the entry counts as applied, so a
+ * failed repair never stops a member.
+ *
+ * A member that has stopped applying would never reach such an entry. There
+ * the session asks the apply worker directly (ResyncShared), which repairs the
+ * table at its current position.
+ *
+ * Afterwards a cluster query fetches the result and all members' digests.
  *
  *-------------------------------------------------------------------------
  */
@@ -81,13 +78,13 @@ typedef enum HereState
 	HERE_NONE,
 	HERE_REQUESTED,				/* session */
 	HERE_WORKING,				/* apply worker */
-	HERE_DONE					/* apply worker; the session makes NONE of it */
+	HERE_DONE					/* set by the apply worker; the session resets
+								 * it */
 } HereState;
 
 /*
- * All under the mutex; stopped is the apply worker's. Zero at the server's start,
- * crash restarts included: the session is gone then, too. One request at a time;
- * a session that goes away before it was taken takes it back.
+ * A direct repair request, protected by the mutex. There is one at a time; a
+ * session that exits withdraws its request unless it was already taken.
  */
 typedef struct ResyncShared
 {
@@ -172,7 +169,9 @@ repair_load(void)
 	jobworker_commit_xact();
 }
 
-/* What is passed must not be taken for something, should the server join another cluster. */
+/*
+ * Remove obsolete state, which would be misread after joining another cluster.
+ */
 void
 repair_tidy(void)
 {
@@ -276,8 +275,8 @@ check_source_definition(TablesyncSource *source, uint32 table_id, const char *de
 }
 
 /*
- * Make the table what member `node` has, at an entry of `least` or above, which
- * goes to *until. Returns a description of what was done.
+ * Copy the table from member `node` as of index `least` or later, and return
+ * the actual index in *until. Returns a description of the changes.
  */
 static char *
 repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)
@@ -310,8 +309,8 @@ repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)
 }
 
 /*
- * The same, with what goes wrong undone and described in message. `index`: the entry
- * behind which this stands. In a transaction.
+ * Likewise, but roll back on error and describe it in message. Call in a
+ * transaction, after entry `index`.
  */
 static bool
 try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
@@ -382,7 +381,7 @@ repair_wanted_here(void)
 }
 
 static void
-answer_here(uint64 request, const char *message)
+finish_local_repair(uint64 request, const char *message)
 {
 	SpinLockAcquire(&shared->mutex);
 	if (shared->state == HERE_WORKING && shared->request == request)
@@ -418,11 +417,11 @@ repair_requested_here(void)
 		jobworker_start_xact();
 		good = try_repair(table_id, source, node_applied_index(), message);
 		jobworker_commit_xact();
-		answer_here(request, good ? "" : message);
+		finish_local_repair(request, good ? "" : message);
 	}
 	PG_CATCH();
 	{
-		answer_here(request, "the apply worker met an error, see the server log");
+		finish_local_repair(request, "the apply worker met an error, see the server log");
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
@@ -440,7 +439,7 @@ is_stopped_here(void)
 }
 
 static uint64
-ask_here(uint32 table_id, uint32 source)
+request_local_repair(uint32 table_id, uint32 source)
 {
 	volatile uint64 request = 0;
 
@@ -462,7 +461,7 @@ ask_here(uint32 table_id, uint32 source)
 
 /* True when it is answered; the state afterwards is another request's. */
 static bool
-poll_here(uint64 request, HereState *state, char *message)
+poll_local_repair(uint64 request, HereState *state, char *message)
 {
 	bool		done = false;
 
@@ -479,7 +478,7 @@ poll_here(uint64 request, HereState *state, char *message)
 }
 
 static void
-take_back(uint64 request)
+withdraw_local_repair(uint64 request)
 {
 	SpinLockAcquire(&shared->mutex);
 	if (shared->request == request && shared->state == HERE_REQUESTED)
@@ -490,14 +489,14 @@ take_back(uint64 request)
 static void
 repair_here(uint32 table_id, uint32 source)
 {
-	uint64		request = ask_here(table_id, source);
+	uint64		request = request_local_repair(table_id, source);
 	int64		deadline_us = node_monotonic_us() + HERE_PATIENCE_US;
 	char		message[MESSAGE_LEN];
 	HereState	state;
 
 	PG_TRY();
 	{
-		while (!poll_here(request, &state, message))
+		while (!poll_local_repair(request, &state, message))
 		{
 			if (state == HERE_NONE || (state == HERE_REQUESTED && node_monotonic_us() > deadline_us))
 				ereport(ERROR,
@@ -509,7 +508,7 @@ repair_here(uint32 table_id, uint32 source)
 	}
 	PG_CATCH();
 	{
-		take_back(request);
+		withdraw_local_repair(request);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
@@ -522,7 +521,7 @@ repair_here(uint32 table_id, uint32 source)
 
 /* ---------- resync_table ---------- */
 
-typedef struct Party
+typedef struct RepairMember
 {
 	uint32		node_id;
 	char	   *name;
@@ -530,10 +529,10 @@ typedef struct Party
 	bool		marked;
 	bool		stopped;		/* at an entry that it cannot apply */
 	uint64		applied;
-} Party;
+} RepairMember;
 
 static List *
-find_parties(uint32 table_id)
+find_members(uint32 table_id)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *parties = NIL;
@@ -547,7 +546,7 @@ find_parties(uint32 table_id)
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		MemoryContext old = MemoryContextSwitchTo(caller);
-		Party	   *party = palloc_object(Party);
+		RepairMember *party = palloc_object(RepairMember);
 
 		party->node_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
 		party->name = pstrdup(internal_sql_text(i, 2));
@@ -562,14 +561,14 @@ find_parties(uint32 table_id)
 	return parties;
 }
 
-static Party *
-party_named(List *parties, const char *name)
+static RepairMember *
+member_named(List *parties, const char *name)
 {
 	ListCell   *lc;
 
 	foreach(lc, parties)
 	{
-		if (strcmp(((Party *) lfirst(lc))->name, name) == 0)
+		if (strcmp(((RepairMember *) lfirst(lc))->name, name) == 0)
 			return lfirst(lc);
 	}
 	ereport(ERROR,
@@ -578,20 +577,20 @@ party_named(List *parties, const char *name)
 }
 
 /*
- * The source: the named member, or one that is not marked and applies the log,
- * where some are and do not. A member that has stopped applying lacks what the
- * others have acknowledged since, whatever the majority of the members has.
+ * Choose the source: the named member, or else one that is not marked as
+ * differing and has not stopped applying. A stopped member lacks acknowledged
+ * writes even if it agrees with the majority.
  */
-static Party *
+static RepairMember *
 choose_source(List *parties, const char *name, const char *target)
 {
 	bool		any = false;
-	Party	   *best = NULL;
+	RepairMember *best = NULL;
 	ListCell   *lc;
 
 	if (name)
 	{
-		best = party_named(parties, name);
+		best = member_named(parties, name);
 		if (best->stopped)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -601,7 +600,7 @@ choose_source(List *parties, const char *name, const char *target)
 	}
 	foreach(lc, parties)
 	{
-		Party	   *party = lfirst(lc);
+		RepairMember *party = lfirst(lc);
 
 		any |= party->marked || party->stopped;
 		if (best == NULL && !party->marked && !party->stopped && party->reachable && (target == NULL || strcmp(party->name, target) != 0))
@@ -617,26 +616,26 @@ choose_source(List *parties, const char *name, const char *target)
 
 /* The targets: the named member, else those that are marked, else this one. */
 static List *
-choose_targets(List *parties, const char *name, const Party *source)
+choose_targets(List *parties, const char *name, const RepairMember *source)
 {
 	List	   *targets = NIL;
 	ListCell   *lc;
 
 	if (name)
-		targets = list_make1(party_named(parties, name));
+		targets = list_make1(member_named(parties, name));
 	else
 	{
 		foreach(lc, parties)
 		{
-			if (((Party *) lfirst(lc))->marked && lfirst(lc) != source)
+			if (((RepairMember *) lfirst(lc))->marked && lfirst(lc) != source)
 				targets = lappend(targets, lfirst(lc));
 		}
 		if (targets == NIL)
-			targets = list_make1(party_named(parties, quorum_node_name));
+			targets = list_make1(member_named(parties, quorum_node_name));
 	}
 	foreach(lc, targets)
 	{
-		Party	   *party = lfirst(lc);
+		RepairMember *party = lfirst(lc);
 
 		if (party == source)
 			ereport(ERROR,
@@ -652,7 +651,7 @@ choose_targets(List *parties, const char *name, const Party *source)
 
 /* With the exclusive key of the table, above every use of it so far. */
 static uint64
-put_in_log(uint32 table_id, const Party *target, const Party *source)
+put_in_log(uint32 table_id, const RepairMember *target, const RepairMember *source)
 {
 	return logentry_submit_key(psprintf("SELECT quorum._resync(%u, %u, %u)", table_id,
 										target->node_id, source->node_id),
@@ -677,7 +676,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 	char	   *from = optional_text(fcinfo, 1);
 	char	   *member = optional_text(fcinfo, 2);
 	List	   *parties;
-	Party	   *source;
+	RepairMember *source;
 	List	   *targets;
 	ListCell   *lc;
 
@@ -698,7 +697,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 				 errmsg("asynchronous table \"%s\" cannot be replaced by another member's", get_rel_name(relid)),
 				 errdetail("What this member has written and not sent yet would be lost."),
 				 errhint("Let the member join the cluster again.")));
-	parties = find_parties(table_id);
+	parties = find_members(table_id);
 	source = choose_source(parties, from, member);
 	targets = choose_targets(parties, member, source);
 
@@ -708,7 +707,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 		 * the log continues elsewhere: what can be repaired from here is this
 		 * member
 		 */
-		if (list_length(targets) != 1 || strcmp(((Party *) linitial(targets))->name, quorum_node_name) != 0)
+		if (list_length(targets) != 1 || strcmp(((RepairMember *) linitial(targets))->name, quorum_node_name) != 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this member has stopped applying the log"),
@@ -718,7 +717,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 	}
 	foreach(lc, targets)
 	{
-		const Party *target = lfirst(lc);
+		const RepairMember *target = lfirst(lc);
 
 		verify_repaired(relid, put_in_log(table_id, target, source), target->node_id, target->name);
 	}

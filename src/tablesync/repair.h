@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * repair.h
- *		A member's table replaced by another member's rows.
+ *		Repairing a table from another member's copy.
  *
  *-------------------------------------------------------------------------
  */
@@ -19,10 +19,7 @@ extern void repair_shmem_init(void);
 extern void repair_load(void);
 extern void repair_tidy(void);
 
-/*
- * The table's rows are those of a later entry already: is entry `index`'s change
- * of it in them?
- */
+/* Does a repaired table already include the changes of entry `index`? */
 extern bool repair_covers(uint32 table_id, uint64 index);
 extern bool repair_covers_any(uint64 index);
 

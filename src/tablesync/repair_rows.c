@@ -1,13 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * repair_rows.c
- *		Makes a table's rows those that another member has (repair.c).
+ *		Making a table's rows equal to another member's (see repair.c).
  *
- * Table by table, or partition by partition: the other member's rows come into a
- * temporary table; what is not the same there is deleted, and what is missing then
- * is stored. Rows that are right stay untouched. Both go past the executor, which
- * would evaluate constraints, generated columns and partition bounds again, and fire
- * triggers: the rows are right as they are.
+ * For each table or partition we copy the source's rows into a temporary
+ * table, delete local rows that differ, and insert the missing ones. Correct
+ * rows are not touched. We bypass the executor, which would fire triggers and
+ * reevaluate constraints, generated columns and partition bounds.
  *
  *-------------------------------------------------------------------------
  */
@@ -51,7 +50,7 @@ qualified_list(const char *alias, List *columns)
 	return text.data;
 }
 
-/* Without a key no row is that of another: all are replaced. */
+/* Without a key, rows cannot be matched, so all are replaced. */
 static char *
 same_key(Relation rel)
 {

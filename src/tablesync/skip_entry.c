@@ -1,18 +1,19 @@
 /*-------------------------------------------------------------------------
  *
  * skip_entry.c
- *		quorum.skip_entry: the way out where an entry of the log cannot be applied.
+ *		quorum.skip_entry(): the last resort for an entry that cannot be
+ *		applied.
  *
- * The decision is an entry of the log itself, quorum._skip_entry(index, node,
- * ...). The apply worker that has stopped at entry `index` looks ahead for it,
- * and then skips `index` as if that had changed nothing, with its progress. So
- * the decision outlives a crash, reaches members that are down, and works where
- * every member has stopped at the same entry and none would get to the later one.
+ * The decision is itself a log entry, quorum._skip_entry(index, node, ...). An
+ * apply worker that has stopped at `index` reads ahead to find it, and then
+ * treats `index` as a no-op. The decision thus survives crashes, reaches
+ * members that are down, and works even if every member has stopped at the
+ * same entry.
  *
- * When the later entry is applied in log order, all members mark the tables that the
- * skipped one had changed as differing on those that had not applied it
- * (quorum.difference, with a reason). Such a member has no say in what quorum.verify
- * takes for right, and gives no rows for a repair, until the mark is gone.
+ * When the decision is later applied in log order, all members mark the
+ * affected tables as differing on the members that skipped
+ * (quorum.difference). Until the mark is cleared, those members have no vote
+ * in quorum.verify() and are not used as a repair source.
  *
  *-------------------------------------------------------------------------
  */
@@ -70,7 +71,7 @@ open_log(void)
 	return reader;
 }
 
-/* Is this the decision that this member passes over entry `index`? */
+/* Does this entry tell this member to skip entry `index`? */
 static bool
 orders_skip(const RlogRecord *entry, uint64 index)
 {
@@ -256,8 +257,8 @@ members_without(uint64 index, bool everywhere, StringInfo ids, StringInfo names)
 }
 
 /*
- * skip_entry(index, reason, everywhere) - the apply worker passes over the entry at
- * which it stands, here or on every member that stands there.
+ * quorum.skip_entry(index, reason, everywhere): skip the entry at which the
+ * apply worker has stopped, here or on every member stopped there.
  */
 Datum
 quorum_skip_entry(PG_FUNCTION_ARGS)

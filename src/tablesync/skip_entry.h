@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * skip_entry.h
- *		quorum.skip_entry: the way out where an entry of the log cannot be applied.
+ *		quorum.skip_entry(): the last resort for an entry that cannot be
+ *		applied.
  *
  *-------------------------------------------------------------------------
  */
@@ -11,9 +12,8 @@
 #include "postgres.h"
 
 /*
- * In the apply worker, which cannot apply entry `index`: does a later one say that
- * this member is to skip it? Looks through a bounded part of the log behind
- * it, and continues there at the next call. Does not throw.
+ * Does a later entry tell this member to skip entry `index`? Searches a
+ * bounded part of the log, resuming at the next call. Does not throw.
  */
 extern bool skip_is_ordered(uint64 index);
 

@@ -1,24 +1,26 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync.c
- *		The apply worker gets a table sync: the state of all replicated tables at one
- *		entry of the log, from another member.
+ *		Table sync: copying all replicated tables from another member at one
+ *		log index.
  *
- * A server that has none of it (it joins) gets the schema, then rows, several
- * tables at a time, then indexes, constraints and triggers. That is many
- * transactions. Until the last one commits the server's progress is 0 and the
- * mark (session/tablesync_state.c) exists, so whatever was loaded is invalid: a
- * crash or an error makes it begin again, with another snapshot. What a former
- * attempt has made is in quorum._tablesync_table, and goes away first.
+ * This runs in the apply worker. A joining server loads the schema, then the
+ * rows, several tables in parallel, and then indexes, constraints and
+ * triggers. That takes many transactions. Until the last one commits, the
+ * applied index is 0 and the marker file (session/tablesync_state.c) exists,
+ * so the loaded data is invalid; after a crash or error we start over with a
+ * new snapshot. quorum._tablesync_table lists what the previous attempt
+ * created, which we drop first.
  *
- * The last transaction sets the replication origin's progress to the table sync's
- * entry, like any entry's commit. Then the Raft worker makes the log go on behind
- * it, and takes the mark away.
+ * The last transaction sets the replication origin to the sync's index, like
+ * any entry's commit. The Raft worker then continues the log from there and
+ * removes the marker.
  *
- * A member that fell behind has tables that are read: tablesync_catchup.c.
+ * A member that has merely fallen behind keeps serving reads; see
+ * tablesync_catchup.c.
  *
- * Everything is tried again until it works or is not wanted any more, each time
- * with the next member that can give a table sync; quorum.status says why it failed.
+ * We retry until the sync succeeds or is no longer needed, each time with the
+ * next suitable source. quorum.status shows the last failure.
  *
  *-------------------------------------------------------------------------
  */
@@ -60,16 +62,15 @@ static int	failures = 0;		/* in a row */
 static void
 notify_raft_worker(const NodeTablesyncPoint *point)
 {
-	/* the tables' commit first, then the log's change */
+	/* Flush the tables' commit before the log changes. */
 	(void) replorigin_get_progress(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), true);
 	node_tablesync_done(point);
 }
 
 /*
- * After a start. The mark says that a table sync was loaded up to its last
- * transaction, and progress that this one was committed: only the Raft worker
- * has not been notified, or not finished. Otherwise the mark stays, and leads to
- * another table sync.
+ * At startup, finish an interrupted table sync. If the marker says that it
+ * reached its last transaction and the origin shows that this committed, only
+ * the Raft worker's part remains. Otherwise the marker causes a new sync.
  */
 void
 tablesync_resume(const TablesyncCallbacks *callbacks)
@@ -118,9 +119,11 @@ use_fresh(const char *schema, const char *name, void *arg)
 	return r == NULL ? TABLESYNC_ALSO : r->here ? TABLESYNC_COMPLETE : TABLESYNC_CREATE;
 }
 
-/* What a former attempt has left: tables that it made, rows in those that were here. */
+/*
+ * Drop the tables that a previous attempt created, and empty those it reused.
+ */
 static void
-forget_former_attempt(void)
+clean_up_previous_attempt(void)
 {
 	char	   *created;
 	char	   *filled;
@@ -139,8 +142,7 @@ forget_former_attempt(void)
 
 		if (edata && edata->sqlerrcode != ERRCODE_FEATURE_NOT_SUPPORTED)
 			ReThrowError(edata);
-		if (edata)				/* a table of this server's own refers to one
-								 * of them */
+		if (edata)				/* a local table refers to one of them */
 			(void) internal_sql_get_result("DO $$ DECLARE t regclass; BEGIN "
 										   "FOR t IN SELECT relid FROM quorum._tablesync_table WHERE NOT created LOOP "
 										   "EXECUTE format('DELETE FROM %s', t); END LOOP; END $$");
@@ -213,16 +215,16 @@ load_fresh(TablesyncSource *source)
 	List	   *before;
 	List	   *after;
 
-	/* sessions that hold what is needed have to go (apply_conflict.c) */
+	/* Cancel sessions that block us (apply_conflict.c). */
 	node_apply_busy(source->point.index);
-	forget_former_attempt();
+	clean_up_previous_attempt();
 	node_apply_busy(0);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
 	before = tablesync_dump(source->conninfo, "pre-data", source->snapshot, NIL);
 	after = tablesync_dump(source->conninfo, "post-data", source->snapshot, NIL);
 	tablesync_begin();
 	tablesync_check(source);
-	tablesync_bring_roles(source);
+	tablesync_copy_roles(source);
 	tablesync_run_statements(before, use_fresh, source);
 	note_units(source);
 	tablesync_guard_tables(source, true);
@@ -241,7 +243,7 @@ load_fresh(TablesyncSource *source)
 	node_apply_busy(source->point.index);
 	tablesync_run_statements(after, use_fresh, source);
 	CommandCounterIncrement();
-	tablesync_note_replacing(); /* of older snapshots some see half of it */
+	tablesync_note_replacing(); /* Older snapshots could see a partial state. */
 	tablesync_guard_tables(source, false);
 	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
 	tablesync_commit(source);

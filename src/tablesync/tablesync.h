@@ -28,9 +28,8 @@ typedef struct TablesyncCallbacks
 /* ---------- tablesync_snapshot.c ---------- */
 
 /*
- * The entry at which this snapshot stands: it shows every entry up to there and
- * none above (tablesync_snapshot.c). Any MVCC snapshot that was taken since server
- * start; ERROR 40001 for one so old that it can no longer be determined.
+ * The log index of a snapshot: it sees exactly the entries up to this one
+ * (tablesync_snapshot.c). Raises 40001 if the snapshot is too old to tell.
  */
 extern uint64 replication_snapshot_index(Snapshot snapshot);
 
@@ -52,12 +51,18 @@ extern void tablesync_copy_abandon(void);
 
 /* ---------- tablesync_schema.c ---------- */
 
-/* Run in a subtransaction; NULL: it went well. trial: undone in any case. */
+/*
+ * Run in a subtransaction and return its error, or NULL. A trial always rolls
+ * back.
+ */
 extern ErrorData *tablesync_run_statement(const char *text, bool trial);
 
 /* ---------- tablesync.c ---------- */
 
-/* In the apply worker: load one if it is wanted; false: not wanted. Never throws but FATAL. */
+/*
+ * In the apply worker: run a table sync if one is needed, else return false.
+ * Throws only FATAL.
+ */
 extern bool tablesync_iteration(const TablesyncCallbacks *callbacks);
 
 /* At its start: a table sync that was loaded just before a crash. */

@@ -1,14 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_adopt.c
- *		A server that joins with tables of the cluster: it was removed, or is a
- *		copy of a member (pg_basebackup). It may need no copy.
+ *		Rejoining without a copy, for a removed member or a base backup.
  *
- * The replication origin's progress gives their log index; that is part
- * of the data directory as the tables are. If some member's log still reaches
- * back there, its own log begins behind that entry (of which only the term has to
- * be fetched), and nothing is copied. If not, the tables are replaced as those of a
- * member that fell behind.
+ * The replication origin, which is part of the data directory, gives the
+ * tables' log index. If some member's log still reaches back that far, we
+ * fetch only that entry's term and start our log after it. Otherwise the
+ * tables are replaced as for a member that has fallen behind.
  *
  *-------------------------------------------------------------------------
  */

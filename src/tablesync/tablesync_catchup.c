@@ -1,24 +1,22 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_catchup.c
- *		A table sync for a member that has tables: it fell behind the others' logs.
+ *		Table sync for a member that has fallen behind the other members'
+ *		logs.
  *
- * Its tables are old, but consistent, and are read meanwhile. So everything
- * happens in one transaction: a reader sees the old state until it commits, and
- * the new one from then on, never half of each.
+ * Its tables are old but consistent, and stay readable. The whole sync is
+ * therefore one transaction: readers see the old state or the new, never a
+ * mixture, and a crash or error leaves the old state.
  *
- * Where a table is defined here as it is at the source (quorum._table_fingerprint
- * says so) only its rows are brought over: into a new heap, as CLUSTER makes
- * one, which takes the old one's place at the end. Readers are locked out for
- * that end only, which makes the indexes again: ACCESS EXCLUSIVE, as for CLUSTER.
+ * If a table has the same definition as at the source
+ * (quorum._table_fingerprint), we load its rows into a new heap and swap it in
+ * at the end, as CLUSTER does. Readers are locked out only for the swap and
+ * the index rebuild.
  *
- * Where schema changes were missed the table is dropped and made again from the
- * source's dump, and locked from then on. What depends on it here without
- * being replicated itself (a view, say) blocks it, and the table sync waits
- * until it is gone: nothing is dropped that is not ours. Tables with foreign keys
- * to such a one are made again as well.
- *
- * A crash on the way leaves the old state, and so does an error.
+ * If we missed schema changes, the table is dropped and recreated from the
+ * source's dump, as are tables with foreign keys to it; these stay locked from
+ * then on. We never drop an object that is not replicated, so a dependent
+ * local view, for example, blocks the sync until it is removed.
  *
  *-------------------------------------------------------------------------
  */
@@ -211,8 +209,8 @@ swap_heaps(Replacement *plan)
 /* ---------- tables that are made again ---------- */
 
 /*
- * All in one statement, so that what refers to each other goes together. For a
- * trial first, before hours are spent on rows: then nothing has changed after it.
+ * Drop them in one statement, to handle mutual references. We first do this as
+ * a trial and roll back, rather than failing after hours of copying.
  */
 static void
 drop_tables(List *relids, bool trial)
@@ -244,7 +242,9 @@ drop_tables(List *relids, bool trial)
 	CommandCounterIncrement();
 }
 
-/* Types that the tables had, and may have another form now: if nothing else needs them. */
+/*
+ * Drop types that nothing else uses, since their definitions may have changed.
+ */
 static void
 drop_unused_types(List *statements)
 {
@@ -307,7 +307,7 @@ tablesync_replace(TablesyncSource *source)
 	before = tablesync_dump(source->conninfo, "pre-data", source->snapshot, source->excluded);
 	after = tablesync_dump(source->conninfo, "post-data", source->snapshot, source->excluded);
 	tablesync_begin();
-	tablesync_bring_roles(source);
+	tablesync_copy_roles(source);
 	make_plan(&plan, &to_drop);
 	node_apply_busy(source->point.index);
 	drop_tables(to_drop, true);
@@ -316,10 +316,7 @@ tablesync_replace(TablesyncSource *source)
 	tablesync_show_phase(TABLESYNC_DATA);
 	load_units(&plan, false);
 
-	/*
-	 * from here on sessions that hold what is needed have to go
-	 * (apply_conflict.c)
-	 */
+	/* From here on, cancel sessions that block us (apply_conflict.c). */
 	node_apply_busy(source->point.index);
 	tablesync_note_replacing();
 	drop_tables(to_drop, false);

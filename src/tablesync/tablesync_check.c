@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_check.c
- *		What prevents a table sync, said before anything is done.
+ *		Checking the preconditions of a table sync.
  *
- * Run by the session that wants to join, while its server belongs to no cluster
- * yet, and once more by the apply worker. Tables of the same name are used if
- * they are the same and empty, and are an error otherwise: rows are never merged
- * by luck.
+ * The joining session runs these checks before the server becomes a member,
+ * and the apply worker repeats them. An existing table of the same name is
+ * reused if it has the same definition and is empty. Otherwise it is an error;
+ * we never merge rows.
  *
  *-------------------------------------------------------------------------
  */
@@ -74,8 +74,9 @@ root_of(const TablesyncSource *source, const TablesyncRelation *r)
 }
 
 /*
- * Where text compares in another way, a partition's bound, a CHECK or a key's range
- * means other rows. Spelling does not count: en_US.UTF-8 and en_US.utf8 are one.
+ * With a different collation, partition bounds, CHECK constraints and key
+ * ranges would select different rows. en_US.UTF-8 and en_US.utf8 count as
+ * equal.
  */
 static void
 check_locale(const TablesyncSource *source)

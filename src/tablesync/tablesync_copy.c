@@ -1,22 +1,19 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_copy.c
- *		Rows of a table sync, table by table, in several workers.
+ *		Copying the rows of a table sync, with parallel workers.
  *
- * What there is to copy is in quorum._tablesync_table, a row a table or partition.
- * Each copy worker takes one that no other process has (FOR UPDATE SKIP LOCKED),
- * copies it and marks it done in the same transaction: so a table is loaded
- * whole or not at all, whichever worker fails. A worker whose connection breaks takes a
- * new one and continues with the next table, as long as the source member's
- * exported snapshot exists; the apply worker watches over the connection that
- * holds it, and over the workers.
+ * quorum._tablesync_table has one row per table or partition to copy. A worker
+ * claims one with FOR UPDATE SKIP LOCKED, copies it and marks it done in the
+ * same transaction, so each table is loaded entirely or not at all. A worker
+ * that loses its connection reconnects and continues, as long as the source's
+ * exported snapshot exists. The apply worker monitors the workers and the
+ * connection that holds that snapshot.
  *
- * COPY on both sides, one row in memory at a time: binary where no column's form
- * holds OIDs that differ between servers, text elsewhere. The tables have no
- * index and no trigger yet.
+ * We use COPY on both sides, one row at a time: binary unless a column's
+ * binary form contains OIDs. The tables have no indexes or triggers yet.
  *
- * Workers share TablesyncShared (tablesync_internal.h). `attempt` is the apply worker's
- * number for the table sync it is loading: a worker of another one ends.
+ * A worker exits when TablesyncShared.attempt no longer matches its own.
  *
  *-------------------------------------------------------------------------
  */
@@ -187,7 +184,7 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 
 	foreach(lc, unit->columns)
 		names = lappend(names, makeString(lfirst(lc)));
-	/* COPY of the table itself refuses generated columns */
+	/* COPY of a table rejects generated columns, so use a query. */
 	result = member_exec(conn, psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT%s",
 										tablesync_column_list(unit->columns),
 										quote_qualified_identifier(unit->schema, unit->name),
@@ -202,8 +199,8 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	copy_ended = false;
 
 	/*
-	 * COPY only reads them: what it would check, or compute, was done where
-	 * they come from
+	 * Use COPY only as a parser; the source has checked and computed
+	 * everything.
 	 */
 	state = BeginCopyFrom(make_parsestate(NULL), apply_bulk_plain_relation(rel), NULL, NULL, false,
 						  copy_source, names, options);
@@ -291,7 +288,7 @@ leave_error(const ErrorData *edata)
 	SpinLockRelease(&tablesync_shared->mutex);
 }
 
-/* All that is to be had over one connection. False: it broke, so another one. */
+/* Copy tables over one connection. Returns false if it broke. */
 static bool
 copy_tables(uint32 attempt, const char *conninfo, const char *snapshot, const char *member,
 			int *reconnects)

@@ -1,26 +1,21 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_guard.c
- *		Hides incomplete tables: while a server that joins is
- *		loading its tables, only table sync may access them.
+ *		Denying access to tables that a joining server is still loading.
  *
- * Each of them carries a trigger of ours from the transaction that makes the
- * table, or finds it, to the one that completes the table sync. So the catalog says
- * whether a table is being loaded, and a crash, a restart, or the end of the
- * membership on the way changes nothing about that.
+ * Each such table has a guard trigger, from the transaction that creates or
+ * adopts it to the one that completes the sync. The state is thus in the
+ * catalog, and survives crashes and the end of membership.
  *
- * The trigger refuses writes by itself. Reading is refused where a statement
- * starts: queries at any depth at ExecutorStart, COPY of a table and schema
- * statements as utility commands, what is dropped indirectly by the object access
- * hook. Snapshots that were taken before the table sync was complete would still show
- * part of it afterwards: tablesync_stale.c has them fail.
+ * The trigger itself rejects writes. Reads are rejected at statement start:
+ * queries in ExecutorStart, COPY and schema statements in the utility hook,
+ * and cascaded drops in the object access hook. Snapshots taken before the
+ * sync completed are handled by tablesync_stale.c.
  *
- * Shared state: TablesyncShared.guarded, atomic; 1 says that such tables may be
- * here. Set when shared memory is made, where the mark
- * (session/tablesync_state.c) says that this server waits for a table sync; by
- * the apply worker before the first trigger is made, and cleared by it after the
- * last one went. A crash begins with what the mark says, which outlives any
- * trigger. Elsewhere all that this costs a statement is one comparison.
+ * TablesyncShared.guarded says whether any such table may exist, so that other
+ * servers pay only one comparison per statement. The apply worker sets it
+ * before creating the first trigger and clears it after dropping the last. At
+ * startup it is initialized from the marker file, which outlives the triggers.
  *
  *-------------------------------------------------------------------------
  */
@@ -74,7 +69,7 @@ tablesync_guard_active(Oid relid)
 	if (!may_be_any())
 		return false;
 
-	/* a lock that is held already brought no news */
+	/* Acquiring a lock that we already hold processes no invalidations. */
 	AcceptInvalidationMessages();
 	rel = RelationIdGetRelation(relid);
 	if (!RelationIsValid(rel))
@@ -133,8 +128,8 @@ tablesync_guard_check_query(const PlannedStmt *plan, int eflags)
 }
 
 /*
- * Before COPY of a table. Its snapshot is taken: where the guard comes up only
- * now, all that is loaded is too young for it.
+ * Check before COPY of a table. It already has its snapshot, so if the guard
+ * is installed only now, it cannot see any loaded rows.
  */
 void
 tablesync_guard_check_copy(const RangeVar *name)
@@ -167,8 +162,8 @@ tablesync_guard_check_read(Oid relid)
 /* ---------- the apply worker ---------- */
 
 /*
- * Put it up, or take it down, in a transaction. Each changes the table under a
- * lock: the next holder sees the result.
+ * Install or remove the guard. Call in a transaction; the table lock ensures
+ * that later users see the change.
  */
 void
 tablesync_guard_tables(const TablesyncSource *source, bool on)

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_guard.h
- *		Tables that a server is loading because it joins, and every other process's
- *		statements (tablesync_guard.c).
+ *		Denying access to tables that a joining server is still loading.
  *
  *-------------------------------------------------------------------------
  */

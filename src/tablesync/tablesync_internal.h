@@ -1,16 +1,16 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_internal.h
- *		What the files of the table sync share.
+ *		Declarations shared by the files of src/tablesync.
  *
- *	tablesync.c		the apply worker's: a table sync is wanted, so get and load one
+ *	tablesync.c		main loop of a sync, in the apply worker
  *	tablesync_source.c	SQL functions that the source member runs
  *	tablesync_snapshot.c	the log index of a snapshot
- *	tablesync_schema.c	pg_dump's statements: read, certified, run
+ *	tablesync_schema.c	pg_dump's statements: parse, filter, run
  *	tablesync_copy.c	rows, table by table, in several workers
  *	tablesync_catchup.c	a member that has tables: all of them in one transaction
- *	tablesync_guard.c	tables that are being loaded, and every other process's statements
- *	tablesync_stale.c	snapshots from before that was over
+ *	tablesync_guard.c	denying access to tables that are being loaded
+ *	tablesync_stale.c	rejecting snapshots from before a sync
  *	tablesync_adopt.c	a server that joins with tables of the cluster
  *	tablesync_state.c	the extension's own tables, and sequences
  *	tablesync_check.c	obstacles, reported before anything is done
@@ -131,9 +131,9 @@ typedef struct TablesyncUnit
 } TablesyncUnit;
 
 /*
- * The one way in which rows get from one member's table to another's: those that the
- * connection's snapshot shows are added to relation `into`. Initial sync, catch-up and
- * repair differ only in what that relation is (README.md).
+ * Copy the rows visible to the connection's snapshot into relation `into`.
+ * Initial sync, catch-up and repair all use this, and differ only in the
+ * target (README.md).
  */
 extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern List *tablesync_text_array(const char *literal); /* of char * */
@@ -168,17 +168,16 @@ extern List *tablesync_dump(const char *conninfo, const char *section, const cha
 extern void tablesync_check_programs(void);
 
 /* Creates missing roles as on the source: attributes, passwords, settings, memberships. */
-extern void tablesync_bring_roles(TablesyncSource *source);
+extern void tablesync_copy_roles(TablesyncSource *source);
 
 /* What to do with statements about that relation. */
 typedef enum TablesyncUse
 {
-	TABLESYNC_CREATE,			/* run them; an error is an error */
-	TABLESYNC_COMPLETE,			/* it is here: only what it lacks (indexes,
-								 * triggers) */
-	TABLESYNC_ALSO,				/* not a replicated one: run them; an error
-								 * goes to the log */
-	TABLESYNC_LEAVE				/* none of ours */
+	TABLESYNC_CREATE,			/* run them; errors are fatal to the sync */
+	TABLESYNC_COMPLETE,			/* it exists; add only indexes and triggers */
+	TABLESYNC_ALSO,				/* not replicated; run them and only log
+								 * errors */
+	TABLESYNC_LEAVE				/* skip them */
 } TablesyncUse;
 
 typedef TablesyncUse (*TablesyncUseFn) (const char *schema, const char *name, void *arg);

@@ -1,13 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_join.c
- *		quorum.join_cluster, quorum.join_progress, and the settings and shared
- *		memory that go with table syncs.
+ *		quorum.join_cluster(), and the settings of table sync.
  *
- * The calling session looks first, over an SQL connection, whether the table sync
- * could come in; only then the server becomes a learner. The apply worker performs
- * the table sync, the leader promotes the learner when it has caught up, and the
- * session reports progress. It all continues without the session.
+ * The calling session first checks over an SQL connection that a table sync
+ * can succeed; only then does the server become a learner. The apply worker
+ * performs the sync, and the leader promotes the learner once it has caught
+ * up. The session only reports progress; the join continues without it.
  *
  *-------------------------------------------------------------------------
  */
@@ -96,9 +95,9 @@ tablesync_join_check(const NodeSqlAddress *sql)
 }
 
 /*
- * Would the table sync succeed? ERROR if not; nothing was done then. In a
- * subtransaction that ends here: locks on tables that are inspected would
- * block the table sync, while we wait for that.
+ * Raise an error if the table sync cannot succeed. We use a subtransaction so
+ * as to release the locks on inspected tables, which would block the sync that
+ * we are about to wait for.
  */
 static void
 check_first(const NodeSqlAddress *sql)
@@ -142,7 +141,7 @@ tablesync_join_report(const TablesyncProgress *p)
 	}
 }
 
-/* As long as something moves. */
+/* Wait until this server is a voter, as long as there is progress. */
 static void
 wait_until_voter(void)
 {
@@ -193,16 +192,16 @@ wait_until_voter(void)
 	}
 }
 
-/* The server log shows statements that fail: not this one, which has the secret in it. */
+/*
+ * Keep this statement out of the server log on error; it contains the secret.
+ */
 static void
 hide_statement(void *arg)
 {
 	errhidestmt(true);
 }
 
-/*
- * join_cluster(address, transaction id, replace) - returns when this server is a voter.
- */
+/* quorum.join_cluster(address, token, replace): returns once we are a voter. */
 Datum
 quorum_join_cluster(PG_FUNCTION_ARGS)
 {

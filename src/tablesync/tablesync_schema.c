@@ -1,17 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_schema.c
- *		The schema of replicated tables, by pg_dump.
+ *		Copying the schema of replicated tables with pg_dump.
  *
- * pg_dump knows how to write down a schema, so it is left to it: this server's
- * own binary, run against the source member under the table sync's snapshot. Its
- * script is split by the parser and run here statement by statement, each in a
- * subtransaction. What is not of a relation (types, functions, schemas,
- * extensions ...) may be there already, or fail where nothing here needs it: a
- * statement about a replicated table that does need it fails by itself, and that
- * is an error.
- *
- * pg_dump is a child of this process, read through a pipe without blocking.
+ * We run this server's pg_dump against the source under the sync's snapshot,
+ * as a child process read through a nonblocking pipe. Its script is split by
+ * the parser and run statement by statement, each in a subtransaction. Errors
+ * for objects other than relations (types, functions, extensions) are
+ * tolerated, since they may already exist or not be needed. If a replicated
+ * table does need one, its own statement fails, and that is an error.
  *
  *-------------------------------------------------------------------------
  */
@@ -116,7 +113,7 @@ dump_command(const char *conninfo, const char *section, const char *snapshot, Li
 		append_argument(&command, psprintf("--exclude-table=%s", (char *) lfirst(lc)));
 		if (command.len > MAX_COMMAND)
 		{
-			/* then it looks at all of them; their statements are passed over */
+			/* Too long: dump all relations, and skip their statements later. */
 			command.len = bare;
 			command.data[bare] = '\0';
 			break;
@@ -184,7 +181,7 @@ run_pg_dump(const char *command, const char *password)
 	char	   *text;
 	int			status;
 
-	/* other users see a process's arguments, and not its environment */
+	/* Other users can see a process's arguments, but not its environment. */
 	if (password != NULL)
 		setenv("PGPASSWORD", password, 1);
 	stream = OpenPipeStream(command, "r");
@@ -222,9 +219,9 @@ blank_lines(char *script, const char *line)
 }
 
 /*
- * Lines for psql alone: \connect, behind what is about the database, so the first
- * one and its like. And newer versions of pg_dump put \restrict and \unrestrict around the script
- * and that line, with a random word, so no other line is like them.
+ * Blank out psql meta-commands: \connect, and the \restrict and \unrestrict
+ * lines of newer pg_dump versions. The latter contain a random key, so they
+ * cannot match any other line.
  */
 static void
 blank_psql_lines(char *script, bool connects)
@@ -369,7 +366,7 @@ is_of_interest(Node *stmt)
 	}
 }
 
-/* A function that is here may be of an older kind: take the source's. */
+/* Replace an existing function, since the source's version may be newer. */
 static char *
 statement_text(const char *script, const RawStmt *raw)
 {
@@ -568,11 +565,11 @@ role_of(Node *stmt)
 }
 
 /*
- * Those that are here stay as they are, passwords and all: they may be an
- * administrator's choice, and the superuser's name is the same everywhere.
+ * Existing roles are left unchanged, including their passwords: they may be
+ * the administrator's choice, and the superuser has the same name everywhere.
  */
 void
-tablesync_bring_roles(TablesyncSource *source)
+tablesync_copy_roles(TablesyncSource *source)
 {
 	char	   *password;
 	char	   *shown = member_conninfo_public(source->conninfo, &password);

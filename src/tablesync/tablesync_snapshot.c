@@ -1,19 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_snapshot.c
- *		The log index of a snapshot of this server.
+ *		Determining the log index of a snapshot.
  *
- * Commits of entries become visible in log order, one after the other (commit_order.c).
- * So a snapshot shows the entries up to some index and none above, and that
- * index is the highest one whose transaction the snapshot sees. Which
- * transaction an entry was is announced before its commit record and remembered
- * for the last NODE_COMMIT_ORDER_RING entries (node_commit_xid).
+ * Entries become visible strictly in log order (session/commit_order.c), so a
+ * snapshot sees a prefix of the log, ending at the last entry whose
+ * transaction it sees. Each entry's xid is announced before its commit record
+ * and remembered for the last NODE_COMMIT_ORDER_RING entries
+ * (node_commit_xid). No locking or waiting is needed.
  *
- * This neither locks nor waits; the snapshot may have been taken at any time
- * before. Entries without effect (changes of leader or membership) that follow
- * belong to the same state, and the highest of those is reported: a table sync at
- * that one needs no configuration of the past. All but the last entry of a batch
- * have no transaction of their own, and need no look.
+ * We include any no-op entries that follow, such as membership changes, so
+ * that a table sync at that index needs no outdated configuration. Within a
+ * batch, only the last entry has a transaction.
  *
  *-------------------------------------------------------------------------
  */
@@ -28,7 +26,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_snapshot_index);
 
-/* Older than this a transaction is over for every snapshot there can be. */
+/* A transaction this many xids old is complete in every possible snapshot. */
 #define LONG_AGO	INT64CONST(1000000000)
 
 /* Is the transaction committed as far as the snapshot is concerned? */
@@ -39,11 +37,11 @@ is_visible(FullTransactionId full, Snapshot snapshot, uint64 next)
 
 	if ((int64) (next - U64FromFullTransactionId(full)) > LONG_AGO)
 		return true;
-	/* announced, and then aborted: another one follows, or followed */
+	/* An announced transaction may still have aborted. */
 	return !XidInMVCCSnapshot(xid, snapshot) && TransactionIdDidCommit(xid);
 }
 
-/* Entries without effect that follow change nothing: as far as is known. */
+/* Advance over following entries that are known to be no-ops. */
 static uint64
 include_empty_entries(uint64 index)
 {

@@ -224,7 +224,7 @@ tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 	return units;
 }
 
-/* Relations that pg_dump need not look at, as patterns of its. */
+/* Build pg_dump patterns for the relations to exclude. */
 static void
 describe_excluded(TablesyncSource *source)
 {

@@ -1,26 +1,19 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_stale.c
- *		Snapshots from before the tables were replaced by a table sync.
+ *		Rejecting snapshots taken before a table sync replaced the tables.
  *
- * tablesync_catchup.c puts new heaps in the place of old ones, and their rows are the
- * table sync's transaction's. A snapshot that was taken before that committed sees
- * none of them: to it the table is empty, as with TRUNCATE or a rewriting ALTER
- * TABLE. A session can have one in REPEATABLE READ and above, in a function that
- * keeps its caller's snapshot, in COPY that waited for the table's lock. Such a
- * statement fails with 40001.
+ * Swapping in new heaps (tablesync_catchup.c) is not MVCC-safe: like after
+ * TRUNCATE, an older snapshot would see empty tables. That can happen under
+ * REPEATABLE READ, in a function that uses its caller's snapshot, or in a COPY
+ * that waited for its lock. Such statements fail with 40001. The same applies
+ * after an initial sync, whose many transactions an older snapshot would see
+ * only partly.
  *
- * A server that joins fills its tables in many transactions, table by table, of
- * which a snapshot may show some. tablesync_guard.c keeps sessions out until the
- * last one, which is noted here in the same way: a statement with an older snapshot
- * fails, too.
- *
- * The transaction is noted before its tables are locked for the exchange. The
- * caller holds a lock on a table: so the exchange of that one is either over, and
- * its transaction noted and ended, or it comes after the statement.
- *
- * Shared state: TablesyncShared.replaced_xid, atomic; the apply worker writes it. A
- * crash forgets it along with all snapshots.
+ * The apply worker publishes its xid in TablesyncShared.replaced_xid before
+ * locking tables for the swap. A checking statement holds a lock on its table,
+ * so either the swap is complete and the xid is visible, or the swap happens
+ * after the statement.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,12 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_state.c
- *		What a table sync has besides the rows of replicated tables: the extension's
- *		own tables that are part of the state.
+ *		Copying the extension's own state tables during a table sync.
  *
- * quorum._state_table lists those tables: all in schema quorum that are not listed
- * as a server's own. Columns of theirs that hold OIDs of relations are sent as
- * names and looked up here, so they come after the tables they name.
+ * quorum._state_table lists them: all tables in schema quorum that are not
+ * local to a server. Relation OIDs are sent as names and resolved here, so
+ * these tables are loaded after the relations they refer to.
  *
  *-------------------------------------------------------------------------
  */

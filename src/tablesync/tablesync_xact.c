@@ -37,9 +37,11 @@ tablesync_end(void)
 	MemoryContextSwitchTo(tablesync_context);
 }
 
-/* Each carries its number now, by its trigger and in quorum.replicated_table. */
+/*
+ * Check that every table has its trigger and its quorum.replicated_table row.
+ */
 static void
-tablesync_check_all_there(const TablesyncSource *source)
+tablesync_check_complete(const TablesyncSource *source)
 {
 	ListCell   *lc;
 
@@ -64,7 +66,7 @@ tablesync_check_all_there(const TablesyncSource *source)
 	}
 }
 
-/* Where the source's stand; entries that come after the table sync move them on. */
+/* Set sequences to the source's values; later entries advance them. */
 static void
 tablesync_set_sequences(const TablesyncSource *source)
 {
@@ -84,7 +86,7 @@ tablesync_commit(const TablesyncSource *source)
 	RepOriginId origin = ordercommit_origin();
 
 	tablesync_set_sequences(source);
-	tablesync_check_all_there(source);
+	tablesync_check_complete(source);
 	(void) internal_sql_get_result("SELECT quorum._async_after_sync()");
 	tables_forget_caches();
 	node_tablesync_loaded(point);

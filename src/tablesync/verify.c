@@ -1,17 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * verify.c
- *		quorum.verify: are the replicated tables the same on all members?
+ *		quorum.verify(): checking that all members have the same rows.
  *
- * All members compute digests of their tables as of one entry of the log
- * (cluster_query.c), each table in RANGES key ranges whose bounds the asking member
- * draws from a sample of its own rows; any bounds would do, as long as they are
- * the same everywhere. What most members have is right. Where one differs, the
- * ranges in question are compared again with finer bounds, as of a later entry,
- * until they are small or do not get smaller.
+ * All members compute digests at the same log index (cluster_query.c),
+ * splitting each table into RANGES key ranges. The caller picks the bounds
+ * from a sample of its own rows; any bounds work as long as all members use
+ * the same. The majority's digest is taken as correct. Differing ranges are
+ * compared again with finer bounds, at a later index, until they are small or
+ * stop shrinking.
  *
- * What was found is put into the log as well (quorum._mark), so that every
- * member shows it (quorum.differences) and the one concerned says it in its log.
+ * The findings are written to the log (quorum._mark), so that every member
+ * shows them in quorum.differences and the affected member logs them.
  *
  *-------------------------------------------------------------------------
  */
@@ -51,8 +51,7 @@ PG_FUNCTION_INFO_V1(quorum_do_mark);
 #define SMALL_RANGE		50		/* rows: not divided any more */
 #define ROUNDS			4
 #define MARK_WAIT_US	INT64CONST(10000000)
-#define BUSY_ROUNDS		10		/* for tables that were just being changed as
-								 * a whole */
+#define BUSY_ROUNDS		10		/* retries for tables locked by a rewrite */
 #define BUSY_PAUSE_MS	100
 #define AWAY_US			INT64CONST(10000000)
 
@@ -63,10 +62,8 @@ typedef struct Have
 	Digest	   *ranges;			/* NULL: no digest, see problem */
 	Digest		total;
 	char	   *problem;		/* why there is none */
-	bool		missing;		/* the table is not there: that is an answer,
-								 * too */
-	bool		skipped;		/* it has skipped entries: no say in what is
-								 * right */
+	bool		missing;		/* the table does not exist there */
+	bool		skipped;		/* it skipped entries, so it has no vote */
 	bool		differs;
 	List	   *different;		/* of ranges, by number */
 	char	   *repair_result;	/* of its last repair, if requested */
@@ -466,7 +463,7 @@ has_vote(const Have *have)
 	return verify_counts(have) && !have->skipped;
 }
 
-/* Where each member has skipped something, they are all as good. */
+/* If every member has skipped entries, they all get a vote. */
 static bool
 forget_skips(Subject *subject)
 {
@@ -719,7 +716,7 @@ quorum_do_mark(PG_FUNCTION_ARGS)
 
 /* One cluster query about all of these; the answers are in the subjects. */
 static void
-ask_about(List *subjects, bool repair_result)
+query_digests(List *subjects, bool repair_result)
 {
 	List	   *table_ids;
 	char	   *query = make_query(subjects, repair_result, &table_ids);
@@ -753,7 +750,7 @@ verify_compare(List *subjects, bool repair_result)
 		bool		busy = false;
 		ListCell   *lc;
 
-		ask_about(now, repair_result);
+		query_digests(now, repair_result);
 		foreach(lc, now)
 		{
 			Subject    *subject = lfirst(lc);

@@ -1,26 +1,22 @@
 /*-------------------------------------------------------------------------
  *
  * scheduler.c
- *		Runs what is due in the background: steps of sagas, and housekeeping.
+ *		The scheduler for saga steps and housekeeping.
  *
- * One background worker on each member, the scheduler, looks while its member
- * leads which roles have something due (quorum._due_jobs), and starts a background
- * worker for each of them. That one connects as the role, so code that a
- * role has put into a saga runs with the role's rights, its settings included, and
- * no privilege is lent. It runs one statement a transaction, as the role could
- * itself, and ends when nothing is due any more.
+ * While its member is leader, the scheduler asks quorum._due_jobs which roles
+ * have work due, and starts a background worker for each. That worker connects
+ * as the role, so saga code runs with exactly the role's privileges and
+ * settings. It runs one statement per transaction and exits when nothing is
+ * due.
  *
- * Housekeeping is what the cluster does for itself, as a superuser, in a worker of its
- * own every HOUSEKEEPING_MS (quorum._housekeeping): finishing prepared transactions on
- * other servers, giving registers to new voters. Its role is the empty name.
+ * Housekeeping (quorum._housekeeping) runs as superuser in a worker of its own
+ * every HOUSEKEEPING_MS, under the empty role name. It resolves prepared
+ * transactions on other servers and copies registers to new voters.
  *
- * There is no state: what is due is stored in replicated tables, and a step counts
- * only when its transaction commits. So a crash, or two members that both take
- * themselves for the leader, cost an attempt and nothing else.
- *
- * Nothing is queried while the log is idle and no job is due: the
- * scheduler remembers the applied index at its last check, and when the next job
- * is due.
+ * The scheduler is stateless: jobs are in replicated tables, and a step counts
+ * only when its transaction commits. A crash, or two members that both believe
+ * they are leader, costs only an attempt. No query runs while the log is idle
+ * and no job is due.
  *
  *-------------------------------------------------------------------------
  */
@@ -273,8 +269,8 @@ keep_name(void *arg)
 }
 
 /*
- * An error that leaves the step comes from its COMMIT, or is one that a retry
- * cures. What is not, counts as a failed attempt, or it would be tried forever.
+ * An error that escapes the step is either transient or comes from its COMMIT.
+ * Count the latter as a failed attempt, or it would be retried forever.
  */
 static void
 run_step(char *saga)

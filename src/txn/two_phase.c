@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * two_phase.c
- *		Transactions that take in other PostgreSQL servers: two-phase commit whose
+ *		Transactions that span other PostgreSQL servers: two-phase commit whose
  *		decision is this transaction's own log entry.
  *
- * quorum.execute_on() opens one remote transaction a foreign server. At PRE_COMMIT
+ * quorum.execute_on() opens one remote transaction per foreign server. At PRE_COMMIT
  * all of them are prepared, under a gid that contains this transaction's id, and
  * only then is the transaction proposed. What follows needs no coordinator:
  *
@@ -126,8 +126,8 @@ add_options(const char **keywords, const char **values, int *n, List *options)
 }
 
 /*
- * As dblink has it: the server's own identity (peer, a .pgpass of the postgres
- * user) is no proof for any role but a superuser.
+ * As in dblink, only superusers may rely on the server's own identity (peer
+ * authentication, or the postgres user's .pgpass).
  */
 static void
 require_password(Oid userid, bool used, const char *server)

@@ -2,7 +2,7 @@
  *
  * txn.h
  *		Transactions beyond one log entry: sagas, two-phase commit with other
- *		servers. Public face of src/txn towards pg_quorum.c and hooks.c.
+ *		servers. Public header of src/txn.
  *
  *	scheduler.c		on the leader, runs what is due in the background
  *	two_phase.c		other servers' parts of the current transaction
