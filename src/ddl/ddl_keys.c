@@ -46,7 +46,6 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_depend.h"
-#include "catalog/pg_extension.h"
 #include "catalog/pg_foreign_table.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
@@ -73,7 +72,7 @@
 #include "capture/capture.h"
 #include "tables/tables.h"
 #include "compat.h"
-#include "lib/subxact.h"
+#include "lib/commit_queue.h"
 #include "session/session.h"
 #include "ddl/ddl_internal.h"
 
@@ -365,18 +364,8 @@ ddlkeys_only_temporary(const DdlPlan *plan)
 
 /* ---------- sessions of one member ---------- */
 
-/*
- * Some keys are coarser than PostgreSQL's locks, and clients such as pg_restore -j do not retry.
- * So short transactions queue for a local lock before they read their snapshot index. That only
- * saves refusals. The locks are sub-objects of extensions, which have none.
- */
-#define QUEUE_OF_GRANTS		1
-#define QUEUE_OF_TABLE_ID	2
-#define QUEUE_OF_RELATION	3
-
-#define MAX_QUEUES			4	/* of one kind and statement: the lock table
-								 * is small */
-#define QUEUE_TIMEOUT_MS	5000
+#define MAX_QUEUES			4	/* of one kind and statement: the lock table is small */
+#define GRANT_QUEUE_MS		5000	/* the holder may go on for any time */
 
 /* When only the commit is left: indexes of one table are still built side by side. */
 static void
@@ -389,34 +378,9 @@ queue_for_relations(List *table_ids, List *others)
 	list_sort(table_ids, list_int_cmp);
 	list_sort(others, list_oid_cmp);
 	foreach(lc, list_truncate(table_ids, MAX_QUEUES))
-		LockDatabaseObject(ExtensionRelationId, (Oid) lfirst_int(lc), QUEUE_OF_TABLE_ID, ExclusiveLock);
+		(void) commit_queue_enter(QUEUE_OF_TABLE_ID, (uint32) lfirst_int(lc), LockTimeout);
 	foreach(lc, list_truncate(others, MAX_QUEUES))
-		LockDatabaseObject(ExtensionRelationId, lfirst_oid(lc), QUEUE_OF_RELATION, ExclusiveLock);
-}
-
-/* Before the statement. The holder may go on for any time, so the wait ends early, without an error. */
-static void
-queue_for_grants(void)
-{
-	int			lock_timeout = LockTimeout;
-	ErrorData  *volatile edata = NULL;
-	Subxact		subxact;
-
-	subxact_begin(&subxact);
-	LockTimeout = lock_timeout > 0 ? Min(lock_timeout, QUEUE_TIMEOUT_MS) : QUEUE_TIMEOUT_MS;
-	PG_TRY();
-	{
-		LockDatabaseObject(ExtensionRelationId, InvalidOid, QUEUE_OF_GRANTS, ExclusiveLock);
-		subxact_end(&subxact, true);
-	}
-	PG_CATCH();
-	{
-		edata = subxact_catch(&subxact);
-	}
-	PG_END_TRY();
-	LockTimeout = lock_timeout;
-	if (edata != NULL && edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
-		ReThrowError(edata);
+		(void) commit_queue_enter(QUEUE_OF_RELATION, lfirst_oid(lc), LockTimeout);
 }
 
 /* The first change of a transaction that came in one message: it holds no lock that others need. */
@@ -436,7 +400,7 @@ ddlkeys_begin(DdlPlan *plan)
 	ListCell   *lc;
 
 	if ((IsA(stmt, GrantStmt) || IsA(stmt, AlterDefaultPrivilegesStmt)) && begins_short_transaction())
-		queue_for_grants();
+		(void) commit_queue_enter(QUEUE_OF_GRANTS, 0, LockTimeout > 0 ? Min(LockTimeout, GRANT_QUEUE_MS) : GRANT_QUEUE_MS);
 	plan->start_index = node_snapshot_index();
 	plan->missing_schemas = missing_schemas();
 	foreach(lc, list_concat_copy(plan->relids, plan->named))

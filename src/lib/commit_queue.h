@@ -1,0 +1,28 @@
+/*-------------------------------------------------------------------------
+ *
+ * commit_queue.h
+ *		Local locks that make transactions of one server commit in turn.
+ *
+ * Some keys are coarser than PostgreSQL's locks, and clients that write on one member do not retry.
+ * So their transactions queue for a local lock before they read their snapshot index. That only
+ * saves refusals: correctness does not depend on it.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_COMMIT_QUEUE_H
+#define PGQ_COMMIT_QUEUE_H
+
+#include "postgres.h"
+
+typedef enum CommitQueueKind
+{
+	QUEUE_OF_GRANTS = 1,
+	QUEUE_OF_TABLE_ID,
+	QUEUE_OF_RELATION,
+	QUEUE_OF_INDEX_VALUES
+} CommitQueueKind;
+
+/* The lock is held until the transaction ends. False after the timeout (0: none); go on without it then. */
+extern bool commit_queue_enter(CommitQueueKind kind, uint32 id, int timeout_ms);
+
+#endif							/* PGQ_COMMIT_QUEUE_H */
