@@ -32,7 +32,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WHERE partstrat = 'h' AND EXISTS (SELECT FROM pg_opclass o WHERE o.oid = ANY (partclass) AND opcintype = 'anyenum'::regtype)
 	UNION ALL
 	SELECT 'info', 'table ' || conrelid::regclass,
-		format('has exclusion constraint %I: its writers on different servers conflict with each other', conname), NULL
+		format('has exclusion constraint %I: writers on different servers can conflict although their rows do not', conname), NULL
 	FROM pg_constraint JOIN replicable t ON t.oid = conrelid WHERE contype = 'x'
 	UNION ALL
 	SELECT 'info', coalesce('trigger ' || quote_ident(t.tgname) || ' on ' || t.tgrelid::regclass, 'function ' || p.oid::regprocedure),

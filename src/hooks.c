@@ -578,7 +578,10 @@ pre_commit(void)
 	newtables_before_commit();
 	sequences_before_commit();	/* includes sequences of new tables */
 	if (writeset_has_records())
+	{
 		ddlkeys_add_locked_tables(mixed_has_ordinary_change());
+		keys_before_commit();	/* last of what waits for locks */
+	}
 	if (writeset_contents.object_names)
 		keys_add_names(false);
 	notify_before_proposal();	/* must add the last records */

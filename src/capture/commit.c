@@ -158,7 +158,7 @@ name_conflict(const NodeAnswer *answer)
 				what = psprintf("A row of table \"%s\"", name ? name : "?");
 			else
 				what = psprintf("%s (%s) of table \"%s\"",
-								kind == KEY_UNIQUE ? "A value of" : "A row with key",
+								kind == KEY_ROW || kind == KEY_IDENTITY ? "A row with key" : "A value of",
 								columns_of(indexid), name ? name : "?");
 			break;
 	}

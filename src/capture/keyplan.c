@@ -11,8 +11,8 @@
  * Hashes must be the same on all members and consistent with the index's
  * equality, so we take the function from a hash operator family that contains
  * the index's equality operator. Values that are local OIDs (enums, regclass
- * and similar) are hashed in text form. If neither works, all values of the
- * index share one key, which causes false conflicts but never misses one.
+ * and similar) are hashed in text form. If neither works, the column is left
+ * out of the key (in a primary key, all rows share one), which causes false conflicts but never misses one.
  *
  *-------------------------------------------------------------------------
  */
@@ -34,6 +34,7 @@
 #include "common/hashfn.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
+#include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
 #include "parser/parse_coerce.h"
 #include "utils/builtins.h"
@@ -195,42 +196,62 @@ hash_function_of(Oid equality, FmgrInfo *function, MemoryContext context)
 	return method;
 }
 
+/* Not the type that the index stores, which differs for name and in GiST. */
+static Oid
+indexed_type(Relation rel, Relation index, int i)
+{
+	const int16 *attnums = index->rd_index->indkey.values;
+	int			nexpressions = 0;
+
+	if (attnums[i] > 0)
+		return TupleDescAttr(RelationGetDescr(rel), attnums[i] - 1)->atttypid;
+	for (int c = 0; c < i; c++)
+		nexpressions += attnums[c] == 0;
+	return exprType(list_nth(RelationGetIndexExpressions(index), nexpressions));
+}
+
+/* The operator by which two values in column number `i` of an index collide, if any. */
+static Oid
+collision_operator(Relation index, int i)
+{
+	Oid		   *operators;
+	Oid		   *procs;
+	uint16	   *strategies;
+
+	if (index->rd_index->indisexclusion)
+	{
+		RelationGetExclusionInfo(index, &operators, &procs, &strategies);
+		return operators[i];
+	}
+	if (index->rd_rel->relam != BTREE_AM_OID)
+		return InvalidOid;
+	return get_opfamily_member(index->rd_opfamily[i], index->rd_opcintype[i], index->rd_opcintype[i], BTEqualStrategyNumber);
+}
+
 /* Column number `i` of an index. */
 static void
 plan_key_column(KeyColumn *column, Relation rel, Relation index, int i, MemoryContext context)
 {
-	Oid			family = index->rd_opfamily[i];
-	Oid			input = index->rd_opcintype[i];
-	Oid			type = TupleDescAttr(RelationGetDescr(index), i)->atttypid;
-	Oid			equality;
+	Oid			type = indexed_type(rel, index, i);
+	HashMethod	contents = contents_method(type);
+	Oid			output;
+	bool		varlena;
 
 	column->attnum = index->rd_index->indkey.values[i];
-	if (column->attnum > 0)		/* an index may store another type, as for
-								 * name */
-		type = TupleDescAttr(RelationGetDescr(rel), column->attnum - 1)->atttypid;
 	column->collation = index->rd_indcollation[i];
-	column->method = HASH_NONE;
-	if (index->rd_rel->relam != BTREE_AM_OID)
-		return;
-	switch (contents_method(type))
+	column->method = hash_function_of(collision_operator(index, i), &column->function, context);
+	if (column->method == HASH_NONE || contents == HASH_NONE)
+		column->method = HASH_NONE;
+	else if (contents == HASH_TEXT)
 	{
-		case HASH_TEXT:
-			{
-				Oid			output;
-				bool		varlena;
-
-				getTypeOutputInfo(type, &output, &varlena);
-				fmgr_info_cxt(output, &column->function, context);
-				column->method = HASH_TEXT;
-				break;
-			}
-		case HASH_NONE:
-			break;
-		default:
-			equality = get_opfamily_member(family, input, input, BTEqualStrategyNumber);
-			if (OidIsValid(equality))
-				column->method = hash_function_of(equality, &column->function, context);
+		getTypeOutputInfo(type, &output, &varlena);
+		fmgr_info_cxt(output, &column->function, context);
+		column->method = HASH_TEXT;
 	}
+	/* the function of arrays, ranges and records fails if their elements have none */
+	else if (get_typtype(index->rd_opcintype[i]) == TYPTYPE_PSEUDO &&
+			 !OidIsValid(lookup_type_cache(getBaseType(type), TYPECACHE_HASH_EXTENDED_PROC)->hash_extended_proc))
+		column->method = HASH_NONE;
 }
 
 /* ---------- columns ---------- */
@@ -402,7 +423,6 @@ plan_unique(RelPlan *plan, Relation rel, Relation index)
 
 	unique->indexid = RelationGetRelid(index);
 	unique->seed = index_seed(plan->table_id, index);
-	unique->whole = index->rd_index->indisexclusion;
 	unique->nulls_distinct = !index->rd_index->indnullsnotdistinct;
 	unique->computed = expressions != NIL || predicate != NIL;
 	unique->user_code = owner_rights_needed(expressions) || owner_rights_needed(predicate);
@@ -413,7 +433,7 @@ plan_unique(RelPlan *plan, Relation rel, Relation index)
 	{
 		plan_key_column(&unique->columns[i], rel, index, i, plan->context);
 		if (unique->columns[i].method == HASH_NONE)
-			unique->whole = true;
+			unique->inexact = true;
 		if (unique->columns[i].attnum > 0)
 			attnums = list_append_unique_int(attnums, unique->columns[i].attnum);
 	}

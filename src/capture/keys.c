@@ -31,6 +31,15 @@
  * yet applied is above the snapshot index. Using the transaction's snapshot
  * instead would refuse transactions that a single server accepts.
  *
+ * Inexact keys
+ * ------------
+ *	Overlap cannot be hashed, nor can some types. The key of such an index value is made of
+ *	the other columns (the room of a booking, but not its time), so it also stands for values
+ *	that do not collide. The index itself tells them apart: the applier waits for a local
+ *	transaction with a value that does (apply_index.c). So these keys take their snapshot index
+ *	at COMMIT, after local transactions with the same key have committed. Only transactions of
+ *	different members that commit at the same time conflict needlessly.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -52,7 +61,10 @@
 #include "capture/keys.h"
 #include "capture/keys_internal.h"
 #include "capture/writeset_build.h"
+#include "lib/commit_queue.h"
 #include "lib/owner_rights.h"
+
+#define QUEUES_PER_INDEX	16	/* the lock table is small */
 
 /* Initialize a plan's per-transaction state on first use. */
 static inline void
@@ -339,11 +351,9 @@ unique_hash(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, uint64 *hash
 				return false;
 			*hash = keys_mix(*hash, 0);
 		}
-		else if (!unique->whole)
+		else if (unique->columns[i].method != HASH_NONE)
 			*hash = hash_value(&unique->columns[i], values[i], *hash);
 	}
-	if (unique->whole)
-		*hash = unique->seed;
 	return true;
 }
 
@@ -377,9 +387,33 @@ same_images(TupleTableSlot *a, TupleTableSlot *b, const AttrNumber *attnums, int
 static void
 add_unique_key(RelPlan *plan, int i, uint64 hash, uint64 snapshot_index)
 {
+	UniqueKey  *unique = &plan->uniques[i];
+
 	writeset_add_key(hash, true, snapshot_index,
-					 keys_origin(&plan->unique_origins[i], plan->relid,
-								 plan->uniques[i].indexid, KEY_UNIQUE));
+					 keys_origin(&plan->unique_origins[i], plan->relid, unique->indexid,
+								 unique->inexact ? KEY_INEXACT : KEY_UNIQUE));
+	if (unique->inexact)
+	{
+		MemoryContext old = MemoryContextSwitchTo(writeset_context());
+
+		writeset_contents.queues = list_append_unique_oid(writeset_contents.queues,
+														  (uint32) (unique->seed + hash % QUEUES_PER_INDEX));
+		MemoryContextSwitchTo(old);
+	}
+}
+
+void
+keys_before_commit(void)
+{
+	ListCell   *lc;
+
+	if (writeset_contents.queues == NIL)
+		return;
+	list_sort(writeset_contents.queues, list_oid_cmp);	/* no deadlock */
+	foreach(lc, writeset_contents.queues)
+		if (!commit_queue_enter(QUEUE_OF_INDEX_VALUES, lfirst_oid(lc), quorum_commit_timeout_ms))
+			break;
+	writeset_advance_keys(KEY_INEXACT, node_snapshot_index());
 }
 
 static void
@@ -408,10 +442,10 @@ add_unique_keys(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 			had = unique_hash(plan, unique, old_row, &old_hash);
 		if (new_row)
 			has = unique_hash(plan, unique, new_row, &new_hash);
-		if (had && has && old_hash == new_hash && !unique->whole)
+		if (had && has && old_hash == new_hash && !unique->inexact)
 			continue;
-		/* With one key for the whole index, only added values matter. */
-		if (had && !unique->whole)
+		/* Under an inexact key, only added values matter. */
+		if (had && !unique->inexact)
 			add_unique_key(plan, i, old_hash, snapshot_index);
 		if (has)
 			add_unique_key(plan, i, new_hash, snapshot_index);

@@ -49,10 +49,8 @@ typedef struct KeyColumn
 typedef struct UniqueKey
 {
 	Oid			indexid;
-	uint64		seed;			/* names the table and the index on all
-								 * members */
-	bool		whole;			/* no hash, or exclusion: one key for the
-								 * index */
+	uint64		seed;			/* names the table and the index on all members */
+	bool		inexact;		/* some columns are left out of its keys (HASH_NONE) */
 	bool		nulls_distinct;
 	bool		computed;		/* has expressions or a predicate */
 	bool		user_code;		/* ... that call user-defined functions */
@@ -167,6 +165,9 @@ extern bool keys_add_update(RelPlan *plan, TupleTableSlot *old_row,
  * every change; this entry point is for preexisting rows.
  */
 extern void keys_try_row(RelPlan *plan, TupleTableSlot *row);
+
+/* Of a transaction that will be proposed: waits for its place behind local ones with the same inexact keys. */
+extern void keys_before_commit(void);
 
 /* Do equal values of the type have one hash on all members? */
 extern bool keys_hashes_alike(Oid type);

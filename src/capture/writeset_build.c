@@ -474,6 +474,18 @@ writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origi
 	}
 }
 
+void
+writeset_advance_keys(KeyKind kind, uint64 snapshot_index)
+{
+	for (uint32 i = 0; i < nkeys; i++)
+	{
+		uint32		origin = key_origin(&keys[i]);
+
+		if (origin != 0 && origins[origin - 1].kind == kind)
+			keys[i].packed += (snapshot_index - key_snapshot_index(&keys[i])) << (ORIGIN_BITS + 1);
+	}
+}
+
 /* ---------- the transaction ---------- */
 
 bool

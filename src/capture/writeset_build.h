@@ -53,6 +53,7 @@ typedef enum KeyKind
 	KEY_ROW,
 	KEY_IDENTITY,
 	KEY_UNIQUE,
+	KEY_INEXACT,				/* stands for many values of an index (keys.c) */
 	KEY_CATALOG,
 	KEY_OBJECT,					/* relid: OID of any catalog object; indexid:
 								 * its class */
@@ -62,6 +63,9 @@ typedef enum KeyKind
 /* Number of this transaction for (relation, index, kind); 0 when there are too many. */
 extern uint32 writeset_origin(Oid relid, Oid indexid, KeyKind kind);
 extern void writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origin);
+
+/* Gives all keys of that kind a later snapshot index. */
+extern void writeset_advance_keys(KeyKind kind, uint64 snapshot_index);
 
 /* Counts transactions that built something here; caches compare with it. */
 extern uint64 writeset_serial(void);
@@ -84,6 +88,7 @@ typedef struct WritesetContents
 	bool		own_rows;		/* changes rows that the transaction inserted */
 	bool		long_values;	/* values that fit only when compressed */
 	bool		object_names;	/* values that name catalog objects */
+	List	   *queues;			/* ids for keys_before_commit() */
 } WritesetContents;
 
 extern WritesetContents writeset_contents;

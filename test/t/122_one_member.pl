@@ -1,5 +1,5 @@
 # An application that writes on one member is not refused where one server would not
-# refuse it: not in tables without a key, and not while its migrations run.
+# refuse it: not in tables without a key or with an exclusion constraint, and not while its migrations run.
 use strict;
 use warnings;
 
@@ -53,6 +53,43 @@ like(conflict(q(UPDATE account SET code = 'c' WHERE id = 1), q(UPDATE account SE
 like(conflict('SET quorum.ddl_lock_timeout = 0; BEGIN; TRUNCATE account; INSERT INTO account SELECT generate_series(1, 10); COMMIT',
 		'BEGIN; SELECT FROM account WHERE id = 11 FOR KEY SHARE; INSERT INTO event VALUES (0, 11); COMMIT'),
 	qr/40001.*DETAIL:  Table "account"/s, 'a row lock conflicts with TRUNCATE');
+$c->settle;
+
+# --- values that cannot be hashed ---
+
+$n2->safe_psql($db, q(CREATE EXTENSION btree_gist; CREATE SEQUENCE booked;
+	CREATE TABLE booking (room text, during int4range, prices money[] UNIQUE, EXCLUDE USING gist (lower(room) WITH =, during WITH &&))));
+$c->settle;
+$sessions[$_]->query(qq(BEGIN; INSERT INTO booking VALUES ('a', '[$_,$_]', '{$_}'))) for 0 .. 3;
+is(join('', map { $c->error_of($_, 'COMMIT') } @sessions[ 0 .. 2 ]), '', 'exclusion constraint: rows that do not overlap do not conflict');
+$c->settle;
+is($c->error_of($sessions[3], 'COMMIT'), '', 'nor with a transaction that is open on another member');
+like(conflict(q(INSERT INTO booking VALUES ('c', '[1,5]')), q(INSERT INTO booking VALUES ('C', '[5,9]'))),
+	qr/40001.*DETAIL:  A value of \(lower\(room\), during\) of table "booking"/s, 'rows that overlap do, before the other is applied');
+like(conflict(q(INSERT INTO booking (prices) VALUES ('{7}')), q(INSERT INTO booking (prices) VALUES ('{7}'))),
+	qr/40001.*DETAIL:  A value of \(prices\)/s, 'so do equal values without a hash function');
+$c->settle;
+$sessions[0]->query(q(BEGIN; INSERT INTO booking VALUES ('d', '[1,5]')));
+$n1->safe_psql($db, q(INSERT INTO booking VALUES ('d', '[5,9]')));
+$c->settle;
+is($c->state_of_error($sessions[0], 'COMMIT'), '40001', 'and after it');
+
+# Runs the script on these members at the same time.
+sub pgbench
+{
+	my ($script, @nodes) = @_;
+	my $file = PostgreSQL::Test::Utils::tempdir() . '/script';
+	my $output = '';
+
+	append_to_file($file, $script);
+	$_->finish for map { IPC::Run::start([ qw(pgbench -n -c 4 -t 25 -f), $file, '-D', 'port=' . $_->port, $_->connstr($db) ], '>&', sub { $output .= shift }) } @nodes;
+	return $output;
+}
+
+like(pgbench("\\set t random(10, 500)\nINSERT INTO booking VALUES ('e', int4range(:t, :t + 5)) ON CONFLICT DO NOTHING;", $n2),
+	qr{processed: 100/100}, 'sessions of one member that commit at the same time are not refused');
+like(pgbench("INSERT INTO booking SELECT :port, int4range(t, t + 1) FROM nextval('booked') n, int4(n) t;", $n1, $n2),
+	qr{processed: 100/100.*processed: 100/100}s, 'nor those of two, if a column that is compared for equality differs');
 $c->settle;
 
 # --- tenants that are set up at the same time ---
@@ -110,7 +147,7 @@ $_->quit for @sessions;
 $c->wait_until('the writers have ended', sub { $c->ask($n2, q(SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'
 	AND state <> 'idle' AND pid <> pg_backend_pid())) eq '0' });
 $c->settle;
-$c->tables_equal([qw(link account event)], 'the members are equal');
+$c->tables_equal([qw(link account event booking)], 'the members are equal');
 $c->schemas_equal('and so are their schemas');
 
 done_testing();
