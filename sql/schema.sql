@@ -15,6 +15,7 @@ CREATE TABLE sq_a.keyless (id int);
 BEGIN;
 CREATE TABLE sq_a.computed AS SELECT 1 AS x;
 ALTER TABLE sq_a.computed ADD PRIMARY KEY (x);
+ALTER TABLE sq_a.computed ADD later int REFERENCES sq_a.later;	-- no warning: it will be replicated
 COMMIT;
 SET quorum.replicate_ddl = 'off';
 CREATE TABLE sq_a.off (id int PRIMARY KEY);

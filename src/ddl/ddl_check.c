@@ -142,7 +142,8 @@ static void
 check_alter(const AlterTableStmt *stmt, bool replicated)
 {
 	ListCell   *lc;
-	Oid			relid;
+	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+	bool		checked_at_commit = !replicated && newtables_will_be_replicated(relid);
 
 	foreach(lc, stmt->cmds)
 	{
@@ -158,17 +159,18 @@ check_alter(const AlterTableStmt *stmt, bool replicated)
 					refuse_own_trigger(command->name);
 				break;
 			case AT_AddConstraint:
-				check_foreign_key((Constraint *) command->def, replicated);
+				if (!checked_at_commit)
+					check_foreign_key((Constraint *) command->def, replicated);
 				break;
 			case AT_AddColumn:
-				check_constraints(((ColumnDef *) command->def)->constraints, replicated);
+				if (!checked_at_commit)
+					check_constraints(((ColumnDef *) command->def)->constraints, replicated);
 				break;
 			case AT_AttachPartition:
 				if (replicated && IsA(command->def, PartitionCmd))
 					check_logged(((PartitionCmd *) command->def)->name, false);
 				break;
 			case AT_SetUnLogged:
-				relid = RangeVarGetRelid(stmt->relation, NoLock, true);
 				if (replicated && OidIsValid(relid) && get_rel_relispartition(relid))
 					check_logged(stmt->relation, true);
 				break;
