@@ -30,6 +30,7 @@
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "parser/parse_type.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
@@ -92,8 +93,15 @@ inspect(DdlSearch *search, Oid relid)
 static void
 inspect_name(DdlSearch *search, const RangeVar *name)
 {
-	if (name)
-		inspect(search, RangeVarGetRelid(name, NoLock, true));
+	Oid			relid = name ? RangeVarGetRelid(name, AccessShareLock, true) : InvalidOid;
+
+	/*
+	 * The lock waits for a transaction that drops or renames the relation. If
+	 * we kept it, the statement's own lock could deadlock.
+	 */
+	if (OidIsValid(relid))
+		UnlockRelationOid(relid, AccessShareLock);
+	inspect(search, relid);
 }
 
 static void
