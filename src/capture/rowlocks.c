@@ -263,7 +263,7 @@ lock_one(Oid relid)
 		RelPlan    *plan = keys_plan(rel);
 
 		capture_prepare(plan);
-		keys_add_table(plan, true, node_snapshot_index());
+		keys_add_table_as_locked(plan->table_id, relid);
 	}
 	table_close(rel, NoLock);
 }

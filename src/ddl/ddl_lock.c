@@ -485,7 +485,9 @@ admits_writers(Node *stmt, Oid relid)
 	switch (nodeTag(stmt))
 	{
 		case T_LockStmt:
-			return false;
+			if (((LockStmt *) stmt)->nowait)
+				return false;
+			break;
 		case T_AlterEnumStmt:
 		case T_AlterSeqStmt:
 		case T_AlterOwnerStmt:

@@ -104,6 +104,19 @@ $c->settle;
 is($c->error_of($sessions[0], 'BEGIN; INSERT INTO event_0 VALUES (0); CREATE TABLE event_1 PARTITION OF event FOR VALUES IN (1); COMMIT'),
 	'', 'a transaction writes one partition and creates another');
 
+$sessions[0]->query(q(BEGIN; SELECT FROM account WHERE id = 1 FOR KEY SHARE; INSERT INTO link VALUES (4)));
+is($c->error_of($sessions[1], 'BEGIN; LOCK account IN SHARE MODE; INSERT INTO link VALUES (5); COMMIT') . $c->error_of($sessions[0], 'COMMIT'),
+	'', 'LOCK TABLE IN SHARE MODE admits row locks');
+
+$sessions[0]->query('CREATE TABLE gone ()');
+$sessions[0]->query('BEGIN; DROP TABLE gone');
+$sessions[1]->query_until(qr/sent/, "\\echo sent\nDROP TABLE IF EXISTS gone;\n");
+$c->wait_until('the second DROP waits', sub { $c->ask($n2, q(SELECT count(*) FROM pg_stat_activity
+	WHERE wait_event_type = 'Lock' AND query LIKE 'DROP%')) eq '1' });
+$sessions[0]->query('COMMIT');
+$sessions[1]->query('SELECT 1');
+like($sessions[1]->{stderr}, qr/does not exist, skipping/, 'DROP TABLE IF EXISTS that has waited for another DROP');
+
 my $dir = PostgreSQL::Test::Utils::tempdir();
 append_to_file("$dir/script", q(\set id random(1, 10)
 	BEGIN;
@@ -129,6 +142,7 @@ for my $migration (
 	'CREATE TABLE event_3 PARTITION OF event FOR VALUES IN (3)',
 	'CREATE INDEX ON event_1 (account)',
 	'TRUNCATE event_1',
+	'BEGIN; LOCK event_1; INSERT INTO link VALUES (6); COMMIT',
 	'ALTER TABLE event DETACH PARTITION event_1 CONCURRENTLY',
 	'DROP TABLE event_2',
 	'DROP TABLE note')
