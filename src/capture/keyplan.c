@@ -248,7 +248,11 @@ plan_key_column(KeyColumn *column, Relation rel, Relation index, int i, MemoryCo
 		fmgr_info_cxt(output, &column->function, context);
 		column->method = HASH_TEXT;
 	}
-	/* the function of arrays, ranges and records fails if their elements have none */
+
+	/*
+	 * the function of arrays, ranges and records fails if their elements have
+	 * none
+	 */
 	else if (get_typtype(index->rd_opcintype[i]) == TYPTYPE_PSEUDO &&
 			 !OidIsValid(lookup_type_cache(getBaseType(type), TYPECACHE_HASH_EXTENDED_PROC)->hash_extended_proc))
 		column->method = HASH_NONE;

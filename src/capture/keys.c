@@ -412,7 +412,7 @@ keys_before_commit(void)
 	list_sort(writeset_contents.queues, list_oid_cmp);	/* no deadlock */
 	foreach(lc, writeset_contents.queues)
 		if (!commit_queue_enter(QUEUE_OF_INDEX_VALUES, lfirst_oid(lc), quorum_commit_timeout_ms))
-			break;
+		break;
 	writeset_advance_keys(KEY_INEXACT, node_snapshot_index());
 }
 

@@ -49,8 +49,10 @@ typedef struct KeyColumn
 typedef struct UniqueKey
 {
 	Oid			indexid;
-	uint64		seed;			/* names the table and the index on all members */
-	bool		inexact;		/* some columns are left out of its keys (HASH_NONE) */
+	uint64		seed;			/* names the table and the index on all
+								 * members */
+	bool		inexact;		/* some columns are left out of its keys
+								 * (HASH_NONE) */
 	bool		nulls_distinct;
 	bool		computed;		/* has expressions or a predicate */
 	bool		user_code;		/* ... that call user-defined functions */

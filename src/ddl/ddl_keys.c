@@ -364,7 +364,8 @@ ddlkeys_only_temporary(const DdlPlan *plan)
 
 /* ---------- sessions of one member ---------- */
 
-#define MAX_QUEUES			4	/* of one kind and statement: the lock table is small */
+#define MAX_QUEUES			4	/* of one kind and statement: the lock table
+								 * is small */
 #define GRANT_QUEUE_MS		5000	/* the holder may go on for any time */
 
 /* When only the commit is left: indexes of one table are still built side by side. */
