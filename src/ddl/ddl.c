@@ -489,6 +489,9 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 		plan->dropped_temporary = find_temporary((DropStmt *) stmt);
 	if (IsA(stmt, AlterTableStmt))
 		ddlrows_before(plan);
+	/* PostgreSQL may set skipData while it runs the statement */
+	plan->fills_view = IsA(stmt, CreateTableAsStmt) && ((CreateTableAsStmt *) stmt)->objtype == OBJECT_MATVIEW &&
+		!((CreateTableAsStmt *) stmt)->into->skipData;
 	ddlkeys_begin(plan);
 	plan->wal_end = XactLastRecEnd;
 	plan->kind = DDL_REPLICATED;
@@ -558,8 +561,7 @@ ddl_send(DdlPlan *plan)
 	ddl_note_catalog(stmt);
 	ddlrows_fill(plan);
 	ddlrows_note_scans(plan);
-	if (IsA(stmt, CreateTableAsStmt) && ((CreateTableAsStmt *) stmt)->objtype == OBJECT_MATVIEW &&
-		!((CreateTableAsStmt *) stmt)->into->skipData)
+	if (plan->fills_view)
 		send_refresh(((CreateTableAsStmt *) stmt)->into->rel, false, false);
 	if (plan->replicated && OidIsValid(plan->made))
 		table_command_check_partitions(plan->made);

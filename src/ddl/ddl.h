@@ -64,6 +64,7 @@ typedef struct DdlPlan
 	struct IndexJob *job;		/* DDL_CONCURRENTLY */
 	char	   *job_objects;	/* for indexjob_follow() */
 	bool		refreshes;		/* a materialized view, on all members */
+	bool		fills_view;		/* CREATE MATERIALIZED VIEW with data */
 	List	   *dropped_temporary;	/* places in the list of what DROP names */
 	bool		copies_temporary;	/* CREATE TABLE (LIKE ...) */
 

@@ -47,10 +47,12 @@ sub everybody_writes
 			INSERT INTO person (name) VALUES ('$name');
 			UPDATE person SET name = name || '!' WHERE name = '$name';
 			ALTER TABLE person ADD COLUMN "$name" int DEFAULT 7;
-			CREATE INDEX "i_$name" ON person ("$name")~);
+			CREATE INDEX "i_$name" ON person ("$name");
+			CREATE MATERIALIZED VIEW "m_$name" AS SELECT 1~);
 		is($state, '', "$when: $name writes and changes the schema") or diag($err);
 	}
 	Company::works_everywhere($c, $when);
+	$c->comes_to_be($c->node(1), 'SELECT count(*) FROM pg_matviews WHERE NOT ispopulated', 0, "$when: materialized views are filled");
 	$c->tables_equal(\@tables, "$when: all equal");
 }
 
