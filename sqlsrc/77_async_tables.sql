@@ -64,6 +64,15 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT table_id FROM quorum.replicated_table r JOIN pg_class c ON c.oid = r.relid WHERE asynchronous AND c.reltype IN (TABLE users)
 $$;
 
+-- A session whose transaction is older than that, and that a schema change of the table would have to wait for.
+-- Not one that waits for a lock itself, perhaps for that very schema change.
+CREATE FUNCTION quorum._async_lock_holder(table_id integer, readers boolean, age interval) RETURNS integer
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT min(pid) FROM quorum.replicated_table r JOIN pg_locks l ON l.relation = r.relid JOIN pg_stat_activity a USING (pid)
+	WHERE r.table_id = $1 AND l.database = a.datid AND a.datname = current_database() AND (readers OR l.mode <> 'AccessShareLock')
+		AND a.backend_type = 'client backend' AND a.wait_event_type IS DISTINCT FROM 'Lock' AND a.xact_start < now() - age
+$$;
+
 CREATE FUNCTION quorum._async_set_kind(integer, boolean, quorum.hlc) RETURNS quorum.hlc
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE quorum.replicated_table SET asynchronous = $2 WHERE table_id = $1;

@@ -46,6 +46,7 @@
 #include <signal.h>
 
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
@@ -66,6 +67,7 @@
 													 * sync waits */
 #define PLANNING_GRACE_US	INT64CONST(200000)	/* before one is interrupted
 												 * between statements */
+#define SPARED_GRACE_US		INT64CONST(2000000) /* see is_spared() */
 #define TERMINATE_AFTER_US	INT64CONST(2000000)
 #define CANCEL_GRACE_US		INT64CONST(1000000) /* how late a SIGINT of ours
 												 * may be */
@@ -91,6 +93,7 @@ typedef struct ConflictShared
 {
 	/* apply worker writes, anyone reads; a torn name is harmless */
 	char		table[NAMEDATALEN];
+	pg_atomic_uint64 sparing_since_us;	/* conflict_spare_writers; 0: not */
 	ConflictSlot slots[FLEXIBLE_ARRAY_MEMBER];	/* MaxBackends */
 } ConflictShared;
 
@@ -118,6 +121,7 @@ conflict_shmem_init(void)
 	if (found)
 		return;
 	memset(shared->table, 0, sizeof(shared->table));
+	pg_atomic_init_u64(&shared->sparing_since_us, 0);
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		pg_atomic_init_u64(&shared->slots[i].victim, 0);
@@ -255,6 +259,21 @@ conflict_note_table(const char *name)
 }
 
 void
+conflict_spare_writers(bool spare)
+{
+	if (MyProcPid == node_apply_pid())
+		pg_atomic_write_u64(&shared->sparing_since_us, spare ? node_monotonic_us() : 0);
+}
+
+void
+conflict_lock_sparing(Oid relid, LOCKMODE mode)
+{
+	conflict_spare_writers(true);
+	LockRelationOid(relid, mode);
+	conflict_spare_writers(false);
+}
+
+void
 conflict_raise_if_victim(void)
 {
 	conflict_raise(conflict_winner(), conflict_table());
@@ -365,12 +384,20 @@ ask_for_release(PGPROC *proc, const LOCKTAG *wanted)
  * Read-only transactions get a grace period, so that a schema change does not
  * kill every report. It ends as soon as a local session is waiting for the
  * apply worker, in COMMIT or for a read level.
+ *
+ * So do all transactions while the apply worker locks an asynchronous table.
+ * Their applications need not know how to retry, so waiting sessions only
+ * shorten that grace period.
  */
 static bool
-is_spared(const PGPROC *proc, int64 busy_us)
+is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
 {
-	return !TransactionIdIsValid(proc->xid) && !node_anyone_waits() &&
-		busy_us < quorum_max_apply_delay_ms * INT64CONST(1000);
+	int64		limit_us = quorum_max_apply_delay_ms * INT64CONST(1000);
+	int64		since_us = pg_atomic_read_u64(&shared->sparing_since_us);
+
+	if (since_us != 0 && now_us - since_us < (node_anyone_waits() ? Min(limit_us, SPARED_GRACE_US) : limit_us))
+		return true;
+	return !TransactionIdIsValid(proc->xid) && !node_anyone_waits() && busy_us < limit_us;
 }
 
 static void
@@ -401,7 +428,7 @@ resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int
 				return;
 			break;
 		case NODE_WAIT_NONE:
-			if (is_spared(proc, busy_us))
+			if (is_spared(proc, busy_us, now_us))
 				return;
 			break;
 	}

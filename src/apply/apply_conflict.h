@@ -11,6 +11,8 @@
 
 #include "postgres.h"
 
+#include "storage/lockdefs.h"
+
 extern int	quorum_max_apply_delay_ms;
 
 #include "nodes/nodes.h"
@@ -32,6 +34,13 @@ extern const char *conflict_table(void);
 extern void conflict_note_table(const char *name);	/* before it locks; NULL:
 													 * a schema statement */
 extern int	conflict_errdetail(uint64 index, const char *table);
+
+/*
+ * While the apply worker locks asynchronous tables or their rows, it waits for sessions up to
+ * quorum.max_apply_delay.
+ */
+extern void conflict_spare_writers(bool spare);
+extern void conflict_lock_sparing(Oid relid, LOCKMODE mode);
 
 /*
  * Bracket each top-level statement. In between, an apply conflict may cancel

@@ -486,6 +486,7 @@ apply_clean_up_after_error(void)
 	HOLD_INTERRUPTS();
 	edata = jobworker_catch(TopMemoryContext);
 	ddl_lock_aborted();
+	conflict_spare_writers(false);
 	apply_rows_forget();
 	entry_callbacks.forget();
 	apply_in_user_statement = false;

@@ -15,6 +15,9 @@
  * A batch that enters the log in between makes certification refuse the schema
  * change, whose keys have the snapshot index from before the merge.
  *
+ * Open transactions of other members are not aborted. The origin waits for the long ones
+ * before it takes the DDL lock, which delays nobody else; the apply workers wait for the rest.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -27,10 +30,12 @@
 #include "executor/spi.h"
 #include "parser/parse_type.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "apply/apply.h"
 #include "capture/capture.h"
 #include "tables/tables.h"
 #include "compat.h"
@@ -41,6 +46,9 @@
 
 #define FLUSH_QUERY		"SELECT quorum.wait_sent('2 s')"
 #define FLUSH_WAIT_MS	3000
+#define SHORT_XACT_MS	500		/* younger transactions are left to the apply workers */
+#define ASK_WAIT_MS		1000
+#define ASK_AGAIN_MS	100
 
 /* The transaction that holds the merge lock, if it is the current one. */
 static LocalTransactionId settled_in = InvalidLocalTransactionId;
@@ -68,7 +76,9 @@ query_ids(const char *query, int64 argument)
 void
 async_tables_settle(void)
 {
+	conflict_spare_writers(true);
 	(void) query_ids("SELECT quorum._async_settle()", 0);
+	conflict_spare_writers(false);
 }
 
 /* Rewrites the table with its visible rows only, as ALTER TABLE does. */
@@ -103,7 +113,7 @@ async_tables_rewind(const List *table_ids)
 
 	/* Writers first: the merge could deadlock with them. */
 	foreach(lc, table_ids)
-		LockRelationOid(tables_oid_of(lfirst_int(lc)), ExclusiveLock);
+		conflict_lock_sparing(tables_oid_of(lfirst_int(lc)), ExclusiveLock);
 	if (table_ids != NIL)
 		async_tables_settle();
 	foreach(lc, table_ids)
@@ -156,6 +166,39 @@ altered_type(Node *stmt)
 }
 
 /*
+ * Waits until no reachable member has a long transaction that holds a conflicting lock on the
+ * table. What counts as long grows with the wait, so that overlapping ones cannot starve us.
+ */
+static void
+wait_for_other_members(uint32 table_id, LOCKMODE mode)
+{
+	int64		begun_us = node_monotonic_us();
+	int			limit_ms = LockTimeout > 0 ? LockTimeout : quorum_ddl_lock_timeout_ms;
+
+	while (limit_ms > 0)
+	{
+		int			waited_ms = (node_monotonic_us() - begun_us) / 1000;
+		int			n;
+		MemberAnswer *answers = member_query_all(NIL, psprintf("SELECT quorum._async_lock_holder(%u, %s, '%d ms')", table_id,
+															   mode == AccessExclusiveLock ? "true" : "false",
+															   Max(SHORT_XACT_MS, waited_ms / 2)), ASK_WAIT_MS, &n);
+
+		while (n > 0 && (answers[n - 1].rows == NULL || member_value(answers[n - 1].rows, 0, 0) == NULL))
+			n--;
+		if (n == 0)
+			return;
+		if (waited_ms >= limit_ms)
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("could not obtain lock on asynchronous table \"%s\"", get_rel_name(tables_oid_of(table_id))),
+					 errdetail("Process %s of member \"%s\" uses it in an open transaction.",
+							   member_value(answers[n - 1].rows, 0, 0), answers[n - 1].node_name),
+					 errhint("Retry when that transaction has ended, or raise lock_timeout.")));
+		node_pause(ASK_AGAIN_MS);
+	}
+}
+
+/*
  * Gives the reachable members a moment to send what they have written, so that
  * "UPDATE, then SET NOT NULL" works. Correctness does not depend on it.
  */
@@ -172,7 +215,7 @@ flush_members(void)
 }
 
 List *
-async_tables_lock(Node *stmt, List *relids)
+async_tables_lock(Node *stmt, List *relids, LOCKMODE mode)
 {
 	Oid			type = stmt ? altered_type(stmt) : InvalidOid;
 	List	   *table_ids = NIL;
@@ -195,11 +238,15 @@ async_tables_lock(Node *stmt, List *relids)
 				 errmsg("the schema of an asynchronous table can only be changed under READ COMMITTED"),
 				 errdetail("What other members have written has to be merged first.")));
 
+	foreach(lc, table_ids)
+		wait_for_other_members(lfirst_int(lc), mode);
 	flush_members();
 	relids = list_copy(relids);
 	foreach(lc, table_ids)
 		relids = list_append_unique_oid(relids, tables_oid_of(lfirst_int(lc)));
-	ddl_lock_acquire(NULL, relids);
+	ddl_lock_acquire_asynchronous(relids, mode);
+	foreach(lc, table_ids)		/* no upgrade later, as in ddl_lock_apply.c */
+		LockRelationOid(tables_oid_of(lfirst_int(lc)), Max(mode, ExclusiveLock));
 	keys_add_catalog(true);		/* stands for the merge lock */
 	foreach(lc, table_ids)
 		keys_add_table_id(lfirst_int(lc), tables_oid_of(lfirst_int(lc)));

@@ -12,16 +12,18 @@
 
 #include "nodes/pg_list.h"
 
+#include "storage/lockdefs.h"
+
 #include "entry/entry.h"
 
 /* ERROR if it is an asynchronous table and has what such a table must not have. */
 extern void async_table_check(Oid relid);
 
 /*
- * Before a statement that changes these tables (stmt NULL: privileges were checked).
- * Takes DDL locks and keys if it affects asynchronous tables, and returns their ids.
+ * Before a statement that changes these tables, locked in this mode (stmt NULL: privileges were
+ * checked). Takes DDL locks and keys if it affects asynchronous tables, and returns their ids.
  */
-extern List *async_tables_lock(Node *stmt, List *relids);
+extern List *async_tables_lock(Node *stmt, List *relids, LOCKMODE mode);
 
 /* The same list in the apply worker. */
 extern List *async_tables_of_entry(const WsReader *rd);

@@ -478,7 +478,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 		leave_as_tables((AlterTableStmt *) stmt);
 	if (!plan->light)
 	{
-		plan->rewound = async_tables_lock(stmt, plan->relids);
+		plan->rewound = async_tables_lock(stmt, plan->relids, ddl_statement_lock_mode(stmt));
 		ddl_lock_acquire(stmt, plan->relids);
 		/* a statement of an event trigger finds them rewound already */
 		for (DdlPlan *outer = plan->outer; outer != NULL; outer = outer->outer)

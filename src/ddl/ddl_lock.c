@@ -336,8 +336,8 @@ wait_until_released(const List *ids, RaftXactId mine, int64 *deadline_us)
 	ConditionVariableCancelSleep();
 }
 
-static LOCKMODE
-statement_lock_mode(Node *stmt)
+LOCKMODE
+ddl_statement_lock_mode(Node *stmt)
 {
 	switch (nodeTag(stmt))
 	{
@@ -363,7 +363,7 @@ statement_lock_mode(Node *stmt)
 static bool
 wait_for_local_writers(Node *stmt, const List *relids)
 {
-	LOCKMODE	mode = Min(statement_lock_mode(stmt), ExclusiveLock);
+	LOCKMODE	mode = Min(ddl_statement_lock_mode(stmt), ExclusiveLock);
 	bool		wait = !IsA(stmt, LockStmt) || !((LockStmt *) stmt)->nowait;
 	List	   *tables = NIL;
 	const ListCell *lc;
@@ -422,14 +422,14 @@ wait_applied(uint64 index, int64 deadline_us)
  * found unlocked: a lock acquired in between makes certification refuse this one.
  */
 static bool
-try_to_acquire(const List *ids, RaftXactId xact_id, int64 *deadline_us)
+try_to_acquire(DdlLockAction action, const List *ids, RaftXactId xact_id, int64 *deadline_us)
 {
 	uint64		snapshot_index = node_applied_index();
 	NodePart	part;
 	NodeAnswer	answer;
 
 	wait_until_released(ids, xact_id, deadline_us);
-	part = ddl_lock_payload(DDL_LOCK_ACQUIRE, xact_id, ids, snapshot_index);
+	part = ddl_lock_payload(action, xact_id, ids, snapshot_index);
 	(void) node_submit(node_next_xact_id(), &part, 1, conflict_is_victim, &answer);
 	if (answer.verdict == NODE_REFUSED)
 	{
@@ -443,7 +443,7 @@ try_to_acquire(const List *ids, RaftXactId xact_id, int64 *deadline_us)
 }
 
 static void
-lock_other_members(Node *stmt, List *relids)
+lock_other_members(DdlLockAction action, Node *stmt, List *relids)
 {
 	RaftXactId	xact_id;
 	List	   *ids;
@@ -452,6 +452,9 @@ lock_other_members(Node *stmt, List *relids)
 	VirtualTransactionId holder;
 	MemoryContext old;
 
+	/* the apply workers would ignore more */
+	if (node_is_alone() || list_length(locked_ids) >= DDL_LOCKS_MAX)
+		return;
 	ids = tables_to_lock(relids);
 	if (ids == NIL || (stmt != NULL && !(ddl_is_permitted(stmt, relids) && wait_for_local_writers(stmt, relids))))
 		return;
@@ -474,7 +477,7 @@ lock_other_members(Node *stmt, List *relids)
 	foreach(lc, ids)
 		locked_ids = lappend_int(locked_ids, lfirst_int(lc));
 	MemoryContextSwitchTo(old);
-	while (!try_to_acquire(ids, xact_id, &deadline_us))
+	while (!try_to_acquire(action, ids, xact_id, &deadline_us))
 		;
 }
 
@@ -504,7 +507,7 @@ admits_writers(Node *stmt, Oid relid)
 		default:
 			break;
 	}
-	return get_rel_relispartition(relid) || statement_lock_mode(stmt) < ShareLock;
+	return get_rel_relispartition(relid) || ddl_statement_lock_mode(stmt) < ShareLock;
 }
 
 /* Such writers would conflict with the statement's exclusive key, so they wait instead. */
@@ -518,8 +521,7 @@ lock_out_local_writers(Node *stmt, List *relids)
 		uint32		id = tables_id_of_oid(lfirst_oid(lc));
 		Oid			root = id ? tables_oid_of(id) : InvalidOid;
 
-		if (!OidIsValid(root) || !admits_writers(stmt, lfirst_oid(lc)) || tables_is_asynchronous_oid(root) ||
-			!ddl_is_permitted(stmt, relids))
+		if (!OidIsValid(root) || !admits_writers(stmt, lfirst_oid(lc)) || !ddl_is_permitted(stmt, relids))
 			continue;
 		LockRelationOid(root, ShareRowExclusiveLock);
 		if (get_rel_relkind(root) == RELKIND_PARTITIONED_TABLE)
@@ -530,11 +532,22 @@ lock_out_local_writers(Node *stmt, List *relids)
 void
 ddl_lock_acquire(Node *stmt, List *relids)
 {
+	List	   *synchronous = NIL;
+	ListCell   *lc;
+
 	if (quorum_ddl_lock_timeout_ms == 0 || !node_is_member())
 		return;
-	/* the apply workers would ignore more */
-	if (!node_is_alone() && list_length(locked_ids) < DDL_LOCKS_MAX)
-		lock_other_members(stmt, relids);
+	foreach(lc, relids)
+		if (!tables_is_asynchronous_oid(lfirst_oid(lc)))
+			synchronous = lappend_oid(synchronous, lfirst_oid(lc));
+	lock_other_members(DDL_LOCK_ACQUIRE, stmt, synchronous);
 	if (stmt != NULL)
-		lock_out_local_writers(stmt, relids);
+		lock_out_local_writers(stmt, synchronous);
+}
+
+void
+ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode)
+{
+	if (quorum_ddl_lock_timeout_ms != 0 && node_is_member())
+		lock_other_members(mode == AccessExclusiveLock ? DDL_LOCK_ACQUIRE_ACCESS : DDL_LOCK_ACQUIRE, NULL, relids);
 }

@@ -13,6 +13,7 @@
 
 #include "nodes/pg_list.h"
 #include "nodes/parsenodes.h"
+#include "storage/lockdefs.h"
 
 #include "raft/raft.h"
 #include "entry/entry.h"
@@ -24,14 +25,20 @@ extern void ddl_lock_shmem_init(void);
 
 /*
  * Before a statement that takes the exclusive keys of these tables, and before it
- * takes locks: no other session writes them until this transaction ends. Ordinary tables
- * among them are left out, and so are those that the transaction has written or
- * locked while another one holds their DDL lock.
+ * takes locks: no other session writes them until this transaction ends. Ordinary and
+ * asynchronous tables among them are left out, and so are those that the transaction has
+ * written or locked while another one holds their DDL lock.
  * Nothing is locked where the current role may not run the
  * statement, which then fails by itself (stmt NULL: privileges were checked). May
  * wait, may throw.
  */
 extern void ddl_lock_acquire(Node *stmt, List *relids);
+
+/* The same with asynchronous tables, for a schema change that locks them in this mode. */
+extern void ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode);
+
+/* The strongest table lock that the statement may take. */
+extern LOCKMODE ddl_statement_lock_mode(Node *stmt);
 
 /* On any of these tables, as far as the log is applied here? */
 extern bool ddl_lock_is_held(const List *table_ids);

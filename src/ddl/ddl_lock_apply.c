@@ -10,6 +10,10 @@
  * written the table and is not committed blocks it and is aborted (apply_conflict.c);
  * certification would refuse it anyway.
  *
+ * Transactions on an asynchronous table are waited for instead. If the statement needs ACCESS
+ * EXCLUSIVE, such a table is locked so from the start: an upgrade would deadlock with every
+ * transaction that has read the table and now waits to write it.
+ *
  * On the server of the session itself the apply worker locks nothing: writers there are not
  * refused, and the session waits for them.
  *
@@ -54,6 +58,8 @@ typedef struct DdlLock
 	bool		remote;			/* of another server: locked beyond the
 								 * transaction */
 	bool		ending;			/* with this transaction */
+	bool		asynchronous;
+	LOCKMODE	mode;
 	List	   *locked;			/* relations, in TopMemoryContext */
 } DdlLock;
 
@@ -80,7 +86,7 @@ table_unlock(DdlLock *lock)
 	{
 		LockRelId	id = lock_id(lfirst_oid(lc));
 
-		UnlockRelationIdForSession(&id, TABLE_LOCK);
+		UnlockRelationIdForSession(&id, lock->mode);
 	}
 	list_free(lock->locked);
 	lock->locked = NIL;
@@ -88,16 +94,16 @@ table_unlock(DdlLock *lock)
 
 /* Locks a table and its partitions for the transaction, and returns them. */
 static List *
-table_lock_tree(uint32 table_id)
+table_lock_tree(uint32 table_id, LOCKMODE mode)
 {
 	Oid			relid = tables_oid_of(table_id);
 
 	if (!OidIsValid(relid))
 		return NIL;
 	conflict_note_table(get_rel_name(relid));
-	LockRelationOid(relid, TABLE_LOCK);
+	LockRelationOid(relid, mode);
 	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
-		find_all_inheritors(relid, TABLE_LOCK, NULL) : list_make1_oid(relid);
+		find_all_inheritors(relid, mode, NULL) : list_make1_oid(relid);
 }
 
 static void
@@ -108,15 +114,17 @@ table_lock(DdlLock *lock)
 
 	if (lock->owner.node == node_id())
 		return;
-	foreach(lc, table_lock_tree(lock->table_id))
+	conflict_spare_writers(lock->asynchronous);
+	foreach(lc, table_lock_tree(lock->table_id, lock->mode))
 	{
 		LockRelId	id = lock_id(lfirst_oid(lc));
 
-		LockRelationIdForSession(&id, TABLE_LOCK);
+		LockRelationIdForSession(&id, lock->mode);
 		old = MemoryContextSwitchTo(TopMemoryContext);
 		lock->locked = lappend_oid(lock->locked, lfirst_oid(lc));
 		MemoryContextSwitchTo(old);
 	}
+	conflict_spare_writers(false);
 }
 
 /* ---------- ahead sessions ---------- */
@@ -132,7 +140,7 @@ ddl_lock_take_over(RaftXactId owner)
 	SpinLockRelease(&ddl_lock_shared->mutex);
 	for (int i = 0; i < DDL_LOCKS_MAX; i++)
 		if (tables[i].table_id != 0 && raft_xact_id_equal(tables[i].owner, owner))
-			any |= table_lock_tree(tables[i].table_id) != NIL;
+			any |= table_lock_tree(tables[i].table_id, tables[i].mode) != NIL;
 	return any;
 }
 
@@ -175,7 +183,7 @@ ddl_lock_hand_over(void)
 
 			if (!promote_waiter(proc, id.relId))
 				continue;
-			UnlockRelationIdForSession(&id, TABLE_LOCK);
+			UnlockRelationIdForSession(&id, locks[i].mode);
 			locks[i].locked = foreach_delete_current(locks[i].locked, lc);
 		}
 	}
@@ -209,6 +217,7 @@ ddl_lock_apply_publish(void)
 		if (i < nlocks)
 		{
 			to->owner = locks[i].owner;
+			to->mode = locks[i].mode;
 			to->until_us = locks[i].until_us;
 		}
 	}
@@ -249,7 +258,7 @@ ddl_lock_apply_find(uint32 table_id)
 }
 
 static void
-apply_acquire(uint32 table_id, RaftXactId owner)
+apply_acquire(uint32 table_id, RaftXactId owner, DdlLockAction action)
 {
 	DdlLock    *lock = ddl_lock_apply_find(table_id);
 
@@ -264,6 +273,8 @@ apply_acquire(uint32 table_id, RaftXactId owner)
 	lock->owner = owner;
 	lock->until_us = node_monotonic_us() + DDL_LOCK_LEASE_US;
 	lock->remote = !is_own(owner);
+	lock->asynchronous = owner.node != node_id() && tables_is_asynchronous_oid(tables_oid_of(table_id));
+	lock->mode = lock->asynchronous && action == DDL_LOCK_ACQUIRE_ACCESS ? AccessExclusiveLock : TABLE_LOCK;
 	table_lock(lock);
 	/* the table lock may have taken long */
 	lock->until_us = node_monotonic_us() + DDL_LOCK_LEASE_US;
@@ -275,8 +286,9 @@ ddl_lock_apply_record(const WsRecord *rec)
 	switch (rec->ddl_lock_action)
 	{
 		case DDL_LOCK_ACQUIRE:
+		case DDL_LOCK_ACQUIRE_ACCESS:
 			for (uint32 i = 0; i < rec->ntables; i++)
-				apply_acquire(rec->table_ids[i], rec->ddl_lock_owner);
+				apply_acquire(rec->table_ids[i], rec->ddl_lock_owner, rec->ddl_lock_action);
 			break;
 		case DDL_LOCK_RENEW:
 			for (int i = 0; i < nlocks; i++)

@@ -26,7 +26,8 @@ typedef enum DdlLockAction
 {
 	DDL_LOCK_ACQUIRE = 1,
 	DDL_LOCK_RENEW,
-	DDL_LOCK_RELEASE
+	DDL_LOCK_RELEASE,
+	DDL_LOCK_ACQUIRE_ACCESS		/* also excludes readers of asynchronous tables */
 } DdlLockAction;
 
 /* A transaction of this server that holds DDL locks. */
@@ -45,6 +46,7 @@ typedef struct DdlLockTable
 {
 	uint32		table_id;		/* 0: free */
 	RaftXactId	owner;
+	LOCKMODE	mode;
 	int64		until_us;
 } DdlLockTable;
 
@@ -64,7 +66,7 @@ typedef struct DdlLockShared
 
 extern DdlLockShared *ddl_lock_shared;
 
-/* Payload of an entry; palloc'ed. Keys only for DDL_LOCK_ACQUIRE. */
+/* Payload of an entry; palloc'ed. Keys only where it acquires. */
 extern NodePart ddl_lock_payload(DdlLockAction action, RaftXactId owner,
 								 const List *table_ids, uint64 snapshot_index);
 

@@ -675,7 +675,7 @@ quorum_remove_table(PG_FUNCTION_ARGS)
 
 	check_here();
 	table_command_check_permission(relid);
-	if (async_tables_lock(NULL, list_make1_oid(relid)) != NIL)
+	if (async_tables_lock(NULL, list_make1_oid(relid), AccessExclusiveLock) != NIL)
 		async_tables_settle();
 	ddl_lock_acquire(NULL, list_make1_oid(relid));
 	rel = relation_open(relid, ShareRowExclusiveLock);

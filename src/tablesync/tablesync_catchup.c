@@ -189,6 +189,17 @@ load_new_heap(Replacement *plan, const TablesyncUnit *unit)
 	plan->swaps = lappend(plan->swaps, swap);
 }
 
+/*
+ * Asynchronous tables are being written. A writer that waited for quorum.async_change while
+ * it holds its table would be aborted when that is swapped, so it has to wait for the table.
+ */
+static void
+lock_asynchronous_table(Oid relid)
+{
+	if (tables_is_asynchronous_oid(relid))
+		conflict_lock_sparing(relid, AccessExclusiveLock);
+}
+
 static void
 swap_heaps(Replacement *plan)
 {
@@ -226,6 +237,7 @@ drop_tables(List *relids, bool trial)
 	{
 		Oid			relid = lfirst_oid(lc);
 
+		lock_asynchronous_table(relid);
 		appendStringInfo(&sql, "%s%s", sql.len > 0 ? ", " : "DROP TABLE ",
 						 quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)),
 													get_rel_name(relid)));
@@ -325,6 +337,8 @@ tablesync_replace(TablesyncSource *source)
 	tablesync_run_statements(before, use_recreated, &plan);
 	CommandCounterIncrement();
 	load_units(&plan, true);
+	for (int i = 0; i < list_length(plan.swaps); i++)
+		lock_asynchronous_table(((Swap *) list_nth(plan.swaps, i))->old_heap);
 	(void) internal_sql_get_result("SELECT quorum._async_before_sync()");
 	tablesync_load_state(source);
 	member_disconnect(source->conn);

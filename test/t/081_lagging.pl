@@ -99,17 +99,29 @@ cmp_ok(log_bytes($_), '<', 52 * 1024 * 1024, $_->name . ' keeps no more than it 
 
 my $load = $c->start_load(nodes => [ $one, $two ], clients => 2);
 $c->wait_until('the load runs', sub { $c->acknowledged($load) > 20 });
+$late->append_conf('postgresql.conf', 'quorum.max_apply_delay = 1min');
 $c->restart($late);
+my $tally = $late->basedir . '/tally.sql';
+append_to_file($tally, q(BEGIN;
+	SELECT 1 / (1 - count(*)) FROM tally WHERE id = 0;
+	UPDATE tally SET n = n + 1 WHERE id = 2;
+	\sleep 5 ms
+	COMMIT));
+my $writer = IPC::Run::start([ qw(pgbench -n -T 600 -f), $tally, $late->connstr($db) ], '>', \my $report, '2>', \my $err);
 # the old state or the new one, never half
 my $seen;
 $c->wait_until('it can be read', sub { $seen = $c->ask($late, q(SELECT count(*) || ' ' || count(*) FILTER (WHERE note = 'changed') FROM orders)) });
 $c->wait_until('a table sync comes by itself', sub { table_syncs_of($late) == 2 });
 like($seen, qr/^500 (?:0|166)$/, 'what is read meanwhile is the old state or the new one');
 $c->stop_load($load);
+$late->safe_psql($db, 'INSERT INTO tally VALUES (0)');		# ends the writer
+$writer->finish;
+like($report, qr/failed transactions: 0 /, 'no write of an asynchronous table has failed');
+my $written = 2 + ($report =~ /actually processed: (\d+)/)[0];
 $c->settle;
 $c->tables_equal(\@tables, 'all tables are equal');
 $c->wait_until('its own changes are merged everywhere', sub {
-	!grep { $c->ask($_, 'SELECT string_agg(n::text, $$,$$ ORDER BY id) FROM tally') ne '11,2' } $c->nodes });
+	!grep { $c->ask($_, 'SELECT string_agg(n::text, $$,$$ ORDER BY id) FROM tally') ne "11,$written" } $c->nodes });
 is($late->safe_psql($db, q(SELECT count(*) FILTER (WHERE note = 'changed') FROM over_orders)), '166',
 	'a view of its own shows the new rows');
 $late->safe_psql($db, q(INSERT INTO orders (note) SELECT 'here' FROM generate_series(1, 20)));

@@ -9,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3);
+my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_apply_delay = 1min\n");
 my ($n1, $n2, $n3) = $c->nodes;
 
 $c->found;
@@ -62,20 +62,42 @@ $c->merged;
 is($n1->safe_psql($db, 'SELECT sum(views) FROM page'), $expected, 'each increment counts once');
 $c->tables_equal('page', 'all members have the same rows, the new one too');
 
-# --- the schema changes while all write; sessions that are in the way get 40001, and retry ---
+# --- the schema changes while all write; no write fails ---
 
 my $script = $n1->basedir . '/views.sql';
-PostgreSQL::Test::Utils::append_to_file($script, 'UPDATE page SET views = views + 1 WHERE id = 1');
+PostgreSQL::Test::Utils::append_to_file($script, q(BEGIN;
+	SELECT 1 / (1 - count(*)) FROM page WHERE id = 0;
+	\sleep 5 ms
+	UPDATE page SET views = views + 1 WHERE id = 1;
+	\sleep 5 ms
+	COMMIT));
+my @reports = ('') x 4;
 my @runs = map {
-	IPC::Run::start([ 'pgbench', '-n', '-c', 1, '-t', 300, '--max-tries', 1000, '-f', $script, $_->connstr($db) ], '>', \my $out, '2>', \my $err)
-} $c->nodes;
-$expected += 1200;
-for my $sql ('ADD COLUMN note text DEFAULT $$new$$', 'ALTER last TYPE varchar(20)', 'DROP COLUMN last')
+	IPC::Run::start([ 'pgbench', '-n', '-T', 600, '-f', $script, $c->node($_ + 1)->connstr($db) ], '>', \$reports[$_], '2>', \my $err)
+} 0 .. 3;
+$c->wait_until('all write', sub { $c->ask($n2, 'SELECT sum(views) FROM page') > $expected + 50 });
+for my $sql ('ALTER TABLE page ADD COLUMN note text DEFAULT $$new$$', 'ALTER TABLE page ALTER last TYPE varchar(20)',
+	q(SELECT quorum.set_merge('page', 'last', 'greatest')), 'CREATE INDEX ON page (note)', 'ALTER TABLE page DROP COLUMN last')
 {
-	ok(QuorumCluster::poll(sub { ($c->try_sql($n2, "ALTER TABLE page $sql"))[0] eq '' }, 60), "ALTER TABLE ... $sql");
+	ok(QuorumCluster::poll(sub { ($c->try_sql($n2, $sql))[0] eq '' }), $sql);
 }
-ok($_->finish, 'writers went on') for @runs;
+$n2->safe_psql($db, 'INSERT INTO page VALUES (0)');		# ends the writers
+$_->finish for @runs;
+like($_, qr/failed transactions: 0 /, 'none of its writes has failed') for @reports;
+$expected += $_ for map { /actually processed: (\d+)/ } @reports;
+
+# A long transaction elsewhere is waited for, and nobody else waits meanwhile. LOCK TABLE is local.
+my $long = $c->session($n3);
+$long->query('BEGIN; UPDATE page SET views = views + 1 WHERE id = 3');
+$c->wait_until('it is long', sub { $c->ask($n3, q(SELECT quorum._async_lock_holder(table_id, false, '0.5 s') FROM quorum._async_tables)) });
+$c->fails_with($n2, q(SET lock_timeout = '200ms'; ALTER TABLE page ADD COLUMN never int), '55P03', qr/of member "n3"/, 'a schema change waits');
+$n2->safe_psql($db, 'BEGIN; LOCK TABLE page; COMMIT');
+$c->settle;
+is($c->error_of($long, 'COMMIT'), '', 'and the transaction commits');
+$long->quit;
+$expected++;
 $c->merged;
+
 # one that has to merge first what others have written, since it keeps the merge worker from it
 my $altering = $n2->background_psql($db);
 $altering->query_safe('BEGIN');
@@ -98,7 +120,7 @@ $n1->safe_psql($db, q(CREATE TABLE hits (id int PRIMARY KEY, n quorum.counter); 
 $c->settle;
 my $hits = $n1->basedir . '/hits.sql';
 append_to_file($hits, "SELECT 1 / (1 - count(*)) FROM done;\nUPDATE hits SET n = n + 1;\n\\sleep 5 ms\n");
-my @reports = ('') x 2;
+@reports = ('') x 2;
 @runs = map {
 	IPC::Run::start([ 'pgbench', '-n', '-T', 600, '--max-tries', 0, '-f', $hits, $c->node($_ + 1)->connstr($db) ], '>', \$reports[$_], '2>', \my $err)
 } 0, 1;
