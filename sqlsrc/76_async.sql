@@ -217,7 +217,7 @@ $$;
 
 -- The oldest whole transactions that fit into 1 MB. A transaction is taken if its last
 -- change is: another one that changed the same row afterwards did so later than that.
--- The limit grows until one transaction fits; beyond 32 MB it is split.
+-- The limit grows until one transaction fits; if none fits into 32 MB, the largest is split.
 -- STABLE, because all of this must see one snapshot.
 CREATE FUNCTION quorum._async_next_batch(me bigint) RETURNS quorum.async_sending
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, quorum, pg_temp SET enable_sort = off AS $$
@@ -226,8 +226,9 @@ DECLARE
 	megabytes integer;
 	upto hlc;
 	complete boolean;
+	split xid8;
 BEGIN
-	FOREACH megabytes IN ARRAY '{1, 4, 32}'::integer[] LOOP
+	FOREACH megabytes IN ARRAY '{1, 4, 32, 32}'::integer[] LOOP
 		SELECT max(c.timestamp) INTO upto FROM (
 			SELECT c.timestamp, sum(octet_length(data)) OVER (ORDER BY c.timestamp ROWS UNBOUNDED PRECEDING) - octet_length(data) AS ahead
 			FROM async_change c ORDER BY c.timestamp LIMIT megabytes * 10000) c
@@ -237,9 +238,12 @@ BEGIN
 		SELECT me, coalesce((SELECT batch FROM async_member WHERE node_id = me), 0) + 1, (SELECT merged FROM async_progress WHERE complete),
 			count(*), coalesce(array_agg(DISTINCT row_id >> 32) FILTER (WHERE row_id > 0), '{}'), array_agg(c.timestamp), string_agg(data, '')
 		INTO result FROM async_change c
-		WHERE c.timestamp <= upto AND (complete OR megabytes = 32
+		WHERE c.timestamp <= upto AND (complete OR c.xid = split
 			OR NOT EXISTS (SELECT FROM async_change x WHERE x.follows AND x.xid = c.xid AND x.timestamp > upto OFFSET 0));
 		EXIT WHEN result.count > 0;
+		IF megabytes = 32 THEN
+			SELECT xid INTO split FROM async_change c WHERE c.timestamp <= upto GROUP BY xid ORDER BY sum(octet_length(data)) DESC LIMIT 1;
+		END IF;
 	END LOOP;
 	RETURN result;
 END

@@ -184,13 +184,15 @@ $c->merged;
 is($n2->safe_psql($db, 'SELECT count(*) FROM bulk GROUP BY xmin::text ORDER BY 1'), "700\n700\n1600", 'batches consist of whole transactions');
 $c->comes_to_be($n1, 'INSERT INTO bulk VALUES (0) RETURNING id', 0, 'writes succeed again when the backlog is sent');
 
-# Above 32 MB a transaction is split. Another member changes a row that is in both parts.
+# Above 32 MB a transaction is split, but not those before it. Another member changes a row that is in both parts.
 configure('quorum.max_unsent', '1GB', $n1);
-concurrently([ 2, 1 ], q(BEGIN; UPDATE t SET n = n + 1 WHERE id = 12;
+concurrently([ 2, 1 ], q(INSERT INTO bulk SELECT generate_series(-1050, -1001), repeat('x', 100000);
+	INSERT INTO bulk SELECT generate_series(-800, -501), repeat('x', 100000);
+	BEGIN; UPDATE t SET n = n + 1 WHERE id = 12;
 	INSERT INTO bulk SELECT generate_series(-330, -1), repeat('x', 100000); UPDATE t SET n = n + 10 WHERE id = 12; COMMIT),
 	'UPDATE t SET n = n + 100 WHERE id = 12');
-is($n3->safe_psql($db, 'SELECT count(*) FROM bulk WHERE id < 0 GROUP BY xmin::text ORDER BY 1'), "10\n320", 'a huge transaction arrives in parts');
-everywhere_is('SELECT sum(length(filler)), (SELECT n FROM t WHERE id = 12) FROM bulk WHERE id < 0', '33000000|111', '... and all of it once');
+is($n3->safe_psql($db, 'SELECT count(*) FROM bulk WHERE id < 0 GROUP BY xmin::text ORDER BY 1'), "10\n50\n300\n320", 'a huge transaction arrives in parts');
+everywhere_is('SELECT sum(length(filler)), (SELECT n FROM t WHERE id = 12) FROM bulk WHERE id < 0', '68000000|111', '... and all of it once');
 configure('quorum.conflict_retention', '1s', $c->nodes);
 $c->comes_to_be($n3, 'SELECT count(*) FROM quorum.conflicts', 0, 'conflicts expire');
 
