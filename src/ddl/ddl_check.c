@@ -89,6 +89,16 @@ check_logged(const RangeVar *partition, bool unlogged)
 				   "Use ALTER TABLE ... SET LOGGED, or leave out UNLOGGED.");
 }
 
+static void
+check_may_inherit(const RangeVar *table)
+{
+	Oid			relid = RangeVarGetRelid(table, NoLock, true);
+
+	if (OidIsValid(relid) && tables_is_asynchronous_oid(relid))
+		ddl_refuse(psprintf("asynchronous table \"%s\" cannot have parents or children", table->relname),
+				   "Make the table synchronous first.");
+}
+
 /* ---------- foreign keys ---------- */
 
 /*
@@ -166,7 +176,12 @@ check_alter(const AlterTableStmt *stmt, bool replicated)
 				if (!checked_at_commit)
 					check_constraints(((ColumnDef *) command->def)->constraints, replicated);
 				break;
+			case AT_AddInherit:
+				check_may_inherit((RangeVar *) command->def);
+				break;
 			case AT_AttachPartition:
+				if (IsA(command->def, PartitionCmd))
+					check_may_inherit(((PartitionCmd *) command->def)->name);
 				if (replicated && IsA(command->def, PartitionCmd))
 					check_logged(((PartitionCmd *) command->def)->name, false);
 				break;
@@ -197,6 +212,9 @@ ddl_check_statement(Node *stmt, bool replicated)
 					refuse_own_trigger(strVal(llast(lfirst(lc))));
 			break;
 		case T_CreateStmt:
+		case T_CreateForeignTableStmt:
+			foreach(lc, ((CreateStmt *) stmt)->inhRelations)
+				check_may_inherit(lfirst_node(RangeVar, lc));
 			check_constraints(((CreateStmt *) stmt)->constraints, replicated);
 			check_columns(((CreateStmt *) stmt)->tableElts, replicated);
 			if (replicated && ((CreateStmt *) stmt)->partbound)

@@ -69,6 +69,9 @@ is($_->safe_psql($db, 'SELECT count(relid) FROM quorum.replicated_table'), scala
 
 $c->fails_with($n2, $_, '0A000', qr/HINT/, "refused: $_")
   for 'CREATE UNIQUE INDEX CONCURRENTLY ON added (v)', 'ALTER TABLE added ADD CHECK (n >= 0)',
+  'CREATE TABLE heir () INHERITS (added)', 'BEGIN; CREATE TABLE heir (LIKE added); ALTER TABLE heir INHERIT added',
+  'BEGIN; CREATE TABLE parent (LIKE added); ALTER TABLE added INHERIT parent',
+  'BEGIN; CREATE TABLE parent (LIKE added) PARTITION BY LIST (id); ALTER TABLE parent ATTACH PARTITION added DEFAULT',
   q(CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE); SELECT quorum.add_table('deferred', asynchronous => true));
 
 # --- a schema change merges other tables, too, whose owners must not reach into its session ---
