@@ -255,35 +255,51 @@ $parts{reads} = sub {
 	sql($_, 'ALTER SYSTEM RESET quorum.leader_lease', 'SELECT pg_reload_conf()') for @$quorum;
 };
 
+# Synchronous commits on the cluster that takes asynchronous writes, and on its twin. Both compete with
+# those writes for the same cores and disk, but only the first shares log, workers and locks with them.
+sub beside_asynchronous
+{
+	my ($rows, @twins) = @_;
+	my $script = "\\set id random(0, $ROWS / $rows - 1) * $rows\nUPDATE own.cart SET v = v + 1 WHERE id > :id AND id <= :id + $rows";
+	my (%same, %other);
+
+	for my $pair ([@twins], [ reverse @twins ])
+	{
+		my $background = start_load($pair->[0][0], $script, 8, 3600, '-R', 5000 / $rows);
+		my @sides = turns(map { on_leader($_, update('hot'), 4) } @$pair);
+
+		kill 'ALRM', $background->{pid};
+		$same{rows} += (join('', readline $background->{out}) =~ /^tps = (\d+)/m)[0] * $rows / 2;
+		$same{$_} += $sides[0]{$_} / 2, $other{$_} += $sides[1]{$_} / 2 for qw(tps p99);
+		sql($pair->[0][0], q(SELECT quorum.wait_sent('5 min')));
+		catch_up($pair->[0]);
+	}
+	return \%same, \%other;
+}
+
 $parts{async} = sub {
-	my $leader = quorum()->[0];
+	my @twins = map { with_tables(make_quorum(3, $ENV{CONF})) } 1, 2;
 	my @tables = qw(own.cart own.plain);
 
-	sql($leader, 'CREATE SCHEMA own', map({ hot_table($_) } @tables), "SELECT quorum.add_table('own.cart', asynchronous => true)");
-	catch_up($quorum);
-	sql($_, (hot_table('own.plain'))[1]) for @$quorum[ 1, 2 ];
-	header('4 clients, UPDATE', 'asynchronous table', 'ordinary table', 'ratio', 'goal');
-	my @alone = compare(map { my $table = $_; sub { load(quorum(), update($table), 4, $seconds) } } @tables);
-	ratio('commits/s', 'tps', '>= 0.6', @alone);
-	ratio('CPU us per commit, all members', 'cpu', '', @alone);
+	sql($_->[0], 'CREATE SCHEMA own', map({ hot_table($_) } @tables), "SELECT quorum.add_table('own.cart', asynchronous => true)") for @twins;
+	catch_up($_) for @twins;
+	header('4 clients, UPDATE', 'measured', 'compared with', 'ratio', 'goal');
+	my @alone = compare(map { my $table = $_; sub { load($twins[0], update($table), 4, $seconds) } } @tables);
+	ratio('asynchronous table; ordinary table, commits/s', 'tps', '>= 0.6', @alone);
+	ratio('... CPU us per commit, all members', 'cpu', '', @alone);
 	row('... of that, three merge workers', $alone[0]{'cpu merge'}, '', '', '');
+	my @idle = turns(map { on_leader($_, update('hot'), 4) } @twins);
+	ratio('synchronous commits/s on two equal clusters: the noise', 'tps', '', @idle);
 	for my $rows (1, 10)
 	{
-		my @beside = compare(map {
-			my ($table, @servers) = @$_;
-			my $script = "\\set id random(0, $ROWS / $rows - 1) * $rows\nUPDATE $table SET v = v + 1 WHERE id > :id AND id <= :id + $rows";
-			sub {
-				my @background = map { start_load($_, $script, 8, $seconds, '-R', 5000 / $rows) } @servers;
-				my $result = load(quorum(), update('hot'), 4, $seconds);
+		my @beside = beside_asynchronous($rows, @twins);
 
-				return { %$result, rows => median(map { join('', readline $_->{out}) =~ /^tps = (\d+)/m && $1 * $rows } @background) };
-			}
-		} map({ [ $_, $leader ] } @tables), $rows > 1 ? [ 'own.plain', @$quorum ] : ());
-		ratio("synchronous commits/s beside 5,000 rows/s, $rows a transaction", 'tps', '>= 0.9', @beside);
-		ratio('... rows/s reached', 'rows', '', @beside);
-		ratio('... against ordinary writes of these rows on all three members', 'tps', '', @beside[ 0, 2 ]) if $rows > 1;
+		ratio("... beside 5,000 asynchronous rows/s, $rows a transaction: on the same cluster; on the other", 'tps', '>= 0.9', @beside);
+		ratio('... p99 in ms', 'p99', '', @beside);
+		ratio('... on the same cluster; with nothing else on the machine', 'tps', '', $beside[0], $idle[0]);
+		row('... asynchronous rows/s reached', $beside[0]{rows}, '', '', '');
 	}
-	sql($leader, 'DROP SCHEMA own CASCADE');
+	stop_cluster($_) for @twins;
 };
 
 $parts{galera} = sub {
