@@ -39,6 +39,7 @@ static int	replicated_level = 0;	/* 0: none seen */
 static int	other_level = 0;
 static char other_what[2 * NAMEDATALEN + 32];
 static bool other_is_foreign = false;
+static bool other_is_asynchronous = false;
 static bool warned = false;
 
 static void
@@ -53,6 +54,7 @@ mixed_report_error(void)
 			 errdetail("%s", other_is_foreign ?
 					   "The foreign server would keep its part when the cluster refuses the transaction." :
 					   "After a crash of this server only the replicated changes would be brought back."),
+			 other_is_asynchronous ? errhint("Use two transactions.") :
 			 errhint("Use two transactions, add the table to the cluster with quorum.add_table, "
 					 "run schema changes through quorum.execute_ddl, "
 					 "or set quorum.mixed_transactions to \"allow\".")));
@@ -112,8 +114,9 @@ ordinary_change(Oid relid)
 	if (other_level == 0)
 	{
 		other_is_foreign = get_rel_relkind(relid) == RELKIND_FOREIGN_TABLE;
+		other_is_asynchronous = !other_is_foreign && keys_is_asynchronous(relid);
 		snprintf(other_what, sizeof(other_what), "%s table \"%s\"",
-				 other_is_foreign ? "foreign" : keys_is_asynchronous(relid) ? "asynchronous" : "ordinary", get_rel_name(relid));
+				 other_is_foreign ? "foreign" : other_is_asynchronous ? "asynchronous" : "ordinary", get_rel_name(relid));
 	}
 	mixed_note(&other_level);
 	if (replicated_level != 0)

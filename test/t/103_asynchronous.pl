@@ -74,8 +74,8 @@ $c->tables_equal('cart', 'on all members');
 $n1->safe_psql($db, 'SELECT quorum.resolve_conflict(id) FROM quorum.conflicts WHERE key->>$$id$$ IN ($$8$$, $$9$$)');
 $c->merged;
 $c->fails_with($n1, 'TRUNCATE cart', '0A000', qr/Use DELETE/, 'TRUNCATE is refused');
-$c->fails_with($n1, 'CREATE TABLE sync (id int PRIMARY KEY); BEGIN; INSERT INTO sync VALUES (1); SELECT quorum.add_table($$sync$$); COMMIT; BEGIN; INSERT INTO sync VALUES (2); DELETE FROM cart', '0A000',
-	qr/cannot change both/, 'and so is a transaction that also writes a synchronous table');
+$c->fails_with($n1, 'CREATE TABLE sync (id int PRIMARY KEY); SELECT quorum.add_table($$sync$$); BEGIN; INSERT INTO sync VALUES (2); DELETE FROM cart', '0A000',
+	qr/cannot change both.*asynchronous table "cart".*HINT:  Use two transactions\./s, 'and so is a transaction that also writes a synchronous table');
 $c->fails_with($n1, "SELECT quorum.set_merge('cart', 'size', 'counter')", '0A000', qr/constraint/, 'no counter with a CHECK');
 $c->fails_with($n1, 'CREATE TABLE bad (id serial PRIMARY KEY); SELECT quorum.add_table($$bad$$, asynchronous => true)', '0A000', qr/next_id/, 'no serial');
 is($n1->safe_psql($db, $conflicts), $n3->safe_psql($db, $conflicts), 'on all members');
