@@ -16,7 +16,7 @@
  * change, whose keys have the snapshot index from before the merge.
  *
  * Open transactions of other members are not aborted. The origin waits for the long ones
- * before it takes the DDL lock, which delays nobody else; the apply workers wait for the rest.
+ * before it takes the DDL lock, which delays no other session; the apply workers wait for the rest.
  *
  *-------------------------------------------------------------------------
  */
@@ -46,7 +46,8 @@
 
 #define FLUSH_QUERY		"SELECT quorum.wait_sent('2 s')"
 #define FLUSH_WAIT_MS	3000
-#define SHORT_XACT_MS	500		/* younger transactions are left to the apply workers */
+#define SHORT_XACT_MS	500		/* younger transactions are left to the apply
+								 * workers */
 #define ASK_WAIT_MS		1000
 #define ASK_AGAIN_MS	100
 

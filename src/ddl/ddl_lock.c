@@ -539,7 +539,7 @@ ddl_lock_acquire(Node *stmt, List *relids)
 		return;
 	foreach(lc, relids)
 		if (!tables_is_asynchronous_oid(lfirst_oid(lc)))
-			synchronous = lappend_oid(synchronous, lfirst_oid(lc));
+		synchronous = lappend_oid(synchronous, lfirst_oid(lc));
 	lock_other_members(DDL_LOCK_ACQUIRE, stmt, synchronous);
 	if (stmt != NULL)
 		lock_out_local_writers(stmt, synchronous);

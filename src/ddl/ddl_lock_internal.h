@@ -27,7 +27,8 @@ typedef enum DdlLockAction
 	DDL_LOCK_ACQUIRE = 1,
 	DDL_LOCK_RENEW,
 	DDL_LOCK_RELEASE,
-	DDL_LOCK_ACQUIRE_ACCESS		/* also excludes readers of asynchronous tables */
+	DDL_LOCK_ACQUIRE_ACCESS		/* also excludes readers of asynchronous
+								 * tables */
 } DdlLockAction;
 
 /* A transaction of this server that holds DDL locks. */
