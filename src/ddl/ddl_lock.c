@@ -538,8 +538,10 @@ ddl_lock_acquire(Node *stmt, List *relids)
 	if (quorum_ddl_lock_timeout_ms == 0 || !node_is_member())
 		return;
 	foreach(lc, relids)
+	{
 		if (!tables_is_asynchronous_oid(lfirst_oid(lc)))
-		synchronous = lappend_oid(synchronous, lfirst_oid(lc));
+			synchronous = lappend_oid(synchronous, lfirst_oid(lc));
+	}
 	lock_other_members(DDL_LOCK_ACQUIRE, stmt, synchronous);
 	if (stmt != NULL)
 		lock_out_local_writers(stmt, synchronous);
