@@ -274,7 +274,6 @@ http_listen(void)
 									   MHD_OPTION_SOCK_ADDR, found->ai_addr,
 									   MHD_OPTION_CONNECTION_LIMIT, (unsigned int) CONNECTIONS,
 									   MHD_OPTION_CONNECTION_TIMEOUT, (unsigned int) CONNECTION_IDLE_S,
-									   MHD_OPTION_LISTENING_ADDRESS_REUSE, (unsigned int) 1,
 									   MHD_OPTION_END);
 	if (server == NULL)
 		ereport(FATAL,

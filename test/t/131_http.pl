@@ -109,4 +109,11 @@ is(scalar(grep { !$there{$_} } acknowledged()), 0, 'nothing that was acknowledge
 $c->kill9($n3);
 ok(says($n2, '/ready', '503'), 'without a majority no member is ready');
 ok(says($n2, '/health', '503'), 'nor healthy');
+
+# A clone on the same machine has its source's address; it must not answer in its place.
+$n3->append_conf('postgresql.conf', "quorum.http_address = '$http{n2}'");
+$c->restart($n3);
+ok($c->log_matches($n3, qr/could not listen on quorum.http_address/), 'an address that is in use is refused');
+$c->restart($n1);
+ok(says($n1, '/ready', '200'), 'a restarted server gets its own back');
 done_testing();
