@@ -108,12 +108,15 @@ status()
 	sql table "SELECT node_name AS member, CASE WHEN reachable THEN role ELSE 'not reached' END AS role, address,
   applied_index AS applied, round(lag_seconds::numeric, 1) || ' s' AS lag, coalesce(stopped_reason, '') AS trouble
 FROM quorum.members ORDER BY 1"
+	ask "SELECT 'This server: ' || concat_ws(': ', role, detail) FROM quorum.status WHERE NOT has_quorum"
 }
 
 check()
 {
-	local worst view=quorum.health
+	local worst missing view=quorum.health
 
+	missing=$(ask "SELECT current_database() WHERE to_regclass('quorum.status') IS NULL")
+	[ -z "$missing" ] || die "run CREATE EXTENSION pg_quorum in database $missing first"
 	[ "$(ask 'SELECT cluster_id IS NULL FROM quorum.status')" = f ] || view='quorum.check_database()'
 	if [ "$output" = json ]; then
 		sql plain "SELECT coalesce(jsonb_pretty(jsonb_agg(h)), '[]') FROM $view h"

@@ -30,7 +30,9 @@ like($out, qr/switchover/, 'in full');
 
 $c->restart($n1, $n2);
 $n1->safe_psql('postgres', q(CREATE DATABASE shop TEMPLATE template0 ENCODING LATIN1 LOCALE 'C'));
+like((command($n1, 'check'))[2], qr/^pg_quorum: run CREATE EXTENSION/, 'check says what comes first');
 $n1->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+like((command($n1, 'status'))[1], qr/^This server: \w/m, 'status says why there are no members');
 ($code, $out, $err) = command($n1, 'check');
 like($err, qr/^\+ SELECT \* FROM quorum.check_database\(\)$/m, 'before there is a cluster the database is checked; it prints what it runs');
 $n1->safe_psql($db, 'CREATE TABLE t (id int PRIMARY KEY); SELECT quorum.create_cluster()');
