@@ -549,7 +549,7 @@ tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg)
 
 /* ---------- roles ---------- */
 
-/* The role that the statement of pg_dumpall is about; NULL: a membership. */
+/* The role that the statement of pg_dumpall is about; NULL for others. */
 static const char *
 role_of(Node *stmt)
 {
@@ -557,6 +557,8 @@ role_of(Node *stmt)
 
 	if (IsA(stmt, CreateRoleStmt))
 		return ((CreateRoleStmt *) stmt)->role;
+	if (IsA(stmt, CommentStmt) && ((CommentStmt *) stmt)->objtype == OBJECT_ROLE)
+		return strVal(((CommentStmt *) stmt)->object);
 	if (IsA(stmt, AlterRoleStmt))
 		role = ((AlterRoleStmt *) stmt)->role;
 	else if (IsA(stmt, AlterRoleSetStmt))
@@ -595,7 +597,7 @@ tablesync_copy_roles(TablesyncSource *source)
 
 		if (IsA(raw->stmt, CreateRoleStmt) && OidIsValid(get_role_oid(role, true)))
 			known = lappend(known, (char *) role);
-		if ((role == NULL && !IsA(raw->stmt, GrantRoleStmt)) || (role != NULL && list_member_cstring(known, role)))
+		if (role != NULL ? list_member_cstring(known, role) : !IsA(raw->stmt, GrantRoleStmt) && !IsA(raw->stmt, GrantStmt))
 			continue;
 		edata = tablesync_run_statement(statement_text(script, raw), false);
 		/* without the statement: there may be a password in it */

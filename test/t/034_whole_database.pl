@@ -19,6 +19,8 @@ $one->safe_psql($db, q~
 	CREATE ROLE staff;
 	CREATE ROLE clerk LOGIN PASSWORD 'wrong horse' IN ROLE staff CONNECTION LIMIT 7;
 	ALTER ROLE clerk SET work_mem = '5MB';
+	GRANT SET ON PARAMETER log_statement TO clerk;
+	COMMENT ON ROLE clerk IS 'front desk';
 	ALTER ROLE clerk IN DATABASE shop SET search_path = sales, public;
 	ALTER DATABASE shop SET timezone = 'Asia/Tokyo';
 	REVOKE TEMPORARY ON DATABASE shop FROM PUBLIC;
@@ -65,8 +67,9 @@ my %same = (
 	'extensions' => q(SELECT string_agg(extname, ',' ORDER BY extname) FROM pg_extension),
 	'settings of database and roles' => q(SELECT string_agg(setconfig::text || coalesce(setrole::regrole::text, ''), ', ' ORDER BY setconfig::text) FROM pg_db_role_setting),
 	'privileges of the database' => q(SELECT string_agg(a::text, ',' ORDER BY a::text) FROM pg_database, unnest(datacl) a WHERE datname = 'shop'),
+	'privileges on parameters' => 'SELECT parname, paracl FROM pg_parameter_acl',
 	'memberships' => q(SELECT string_agg(roleid::regrole || ' ' || member::regrole, ', ' ORDER BY roleid::regrole::text, member::regrole::text) FROM pg_auth_members WHERE roleid >= 16384),
-	'roles' => q(SELECT string_agg(concat_ws(' ', rolname, rolcanlogin, rolconnlimit), ', ' ORDER BY rolname) FROM pg_roles WHERE oid >= 16384),
+	'roles' => q(SELECT string_agg(concat_ws(' ', rolname, rolcanlogin, rolconnlimit, shobj_description(oid, 'pg_authid')), ', ' ORDER BY rolname) FROM pg_roles WHERE oid >= 16384),
 );
 for my $what (sort keys %same)
 {
