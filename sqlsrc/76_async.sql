@@ -202,7 +202,11 @@ BEGIN
 END
 $$;
 
+-- _async_merge_all(), during which the apply worker does not abort the sessions that it waits for
 CREATE FUNCTION quorum._async_settle() RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_async_settle' LANGUAGE C;
+
+CREATE FUNCTION quorum._async_merge_all() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, quorum, pg_temp AS $$
 BEGIN
 	PERFORM FROM async_progress FOR UPDATE;

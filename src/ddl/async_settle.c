@@ -44,6 +44,8 @@
 #include "lib/internal_sql.h"
 #include "session/session.h"
 
+PG_FUNCTION_INFO_V1(quorum_async_settle);
+
 #define FLUSH_QUERY		"SELECT quorum.wait_sent('2 s')"
 #define FLUSH_WAIT_MS	3000
 #define SHORT_XACT_MS	500		/* younger transactions are left to the apply
@@ -78,8 +80,15 @@ void
 async_tables_settle(void)
 {
 	conflict_spare_writers(true);
-	(void) query_ids("SELECT quorum._async_settle()", 0);
+	(void) query_ids("SELECT quorum._async_merge_all()", 0);
 	conflict_spare_writers(false);
+}
+
+Datum
+quorum_async_settle(PG_FUNCTION_ARGS)
+{
+	async_tables_settle();
+	PG_RETURN_VOID();
 }
 
 /* Rewrites the table with its visible rows only, as ALTER TABLE does. */

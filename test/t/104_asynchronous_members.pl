@@ -94,8 +94,19 @@ $c->fails_with($n2, q(SET lock_timeout = '200ms'; ALTER TABLE page ADD COLUMN ne
 $n2->safe_psql($db, 'BEGIN; LOCK TABLE page; COMMIT');
 $c->settle;
 is($c->error_of($long, 'COMMIT'), '', 'and the transaction commits');
-$long->quit;
 $expected++;
+
+# So is one on another table, whose row the apply worker has to merge first.
+$n1->safe_psql($db, q(CREATE TABLE other (id int PRIMARY KEY, n int); INSERT INTO other VALUES (1, 0);
+	SELECT quorum.add_table('other', asynchronous => true)));
+$c->merged;
+my $pid = $long->query('BEGIN; UPDATE other SET n = 3 RETURNING pg_backend_pid()');
+$n1->safe_psql($db, q(UPDATE other SET n = 1; SELECT quorum.wait_sent('1 min')));
+ok(QuorumCluster::poll(sub { ($c->try_sql($n2, q(SELECT quorum.set_merge('page', 'note', 'least'))))[0] eq '' }), 'set_merge');
+$c->comes_to_be($n3, "SELECT DISTINCT $pid = ANY (pg_blocking_pids(pid)) FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'", 't',
+	'the apply worker waits');
+is($c->error_of($long, 'COMMIT'), '', 'and that transaction commits');
+$long->quit;
 $c->merged;
 
 # one that has to merge first what others have written, since it keeps the merge worker from it
