@@ -54,7 +54,7 @@ BEGIN
 END
 $$;
 
--- What could not be given back, no session knows.
+-- What could not be released, no session knows.
 CREATE FUNCTION quorum._election_give_back(name text, token bigint) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

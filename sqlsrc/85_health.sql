@@ -58,7 +58,7 @@ WITH s AS MATERIALIZED (
 	UNION ALL
 	SELECT 4, 'apply', node_name,
 		CASE WHEN stopped_index IS NOT NULL THEN 'critical' ELSE 'ok' END,
-		CASE WHEN stopped_index IS NOT NULL THEN format('stands at entry %s: %s', stopped_index, stopped_reason) ELSE 'the log is being applied' END,
+		CASE WHEN stopped_index IS NOT NULL THEN format('stopped at entry %s: %s', stopped_index, stopped_reason) ELSE 'the log is being applied' END,
 		'Remove the cause there, and it goes on by itself; or pass the entry over with quorum.skip_entry().'
 	FROM m WHERE reachable
 	UNION ALL
@@ -80,7 +80,7 @@ WITH s AS MATERIALIZED (
 		CASE WHEN sends_clear_text OR certificate_expires < now() + interval '3 days' THEN
 				CASE WHEN sends_clear_text THEN 'warning' ELSE 'critical' END
 			WHEN certificate_expires < now() + interval '30 days' THEN 'warning' ELSE 'ok' END,
-		CASE WHEN sends_clear_text THEN 'rows cross the network in clear'
+		CASE WHEN sends_clear_text THEN 'rows cross the network unencrypted'
 			WHEN certificate_expires IS NULL THEN 'none needed: only this machine is reached'
 			ELSE 'expires ' || to_char(certificate_expires, 'YYYY-MM-DD') END,
 		CASE WHEN sends_clear_text THEN 'Set quorum.ssl to require on all members.'

@@ -361,7 +361,7 @@ log_prepared_blocker(uint64 index, int64 now_us)
 		return;
 	prepared_logged_us = now_us;
 	ereport(LOG,
-			(errmsg("pg_quorum: entry " UINT64_FORMAT " waits for a lock of a prepared transaction", index),
+			(errmsg("pg_quorum: entry " UINT64_FORMAT " waits for a lock held by a prepared transaction", index),
 			 errhint("Prepared transactions cannot be aborted from outside: see pg_prepared_xacts, and use COMMIT PREPARED or ROLLBACK PREPARED.")));
 }
 

@@ -119,7 +119,7 @@ index_invalidate(ApplyRel *rel, Relation index, const ErrorData *cause)
 	ereport(WARNING,
 			(errcode(cause->sqlerrcode),
 			 errmsg("index \"%s\" is marked invalid on this member: %s", RelationGetRelationName(index), cause->message),
-			 errdetail("It cannot take a row that another member has committed."),
+			 errdetail("A row committed by another member could not be added to it."),
 			 errhint("Correct the row, or make the functions of the index depend on their arguments only. Then use REINDEX.")));
 	index_set_state_flags(RelationGetRelid(index), INDEX_DROP_CLEAR_VALID);
 	CacheInvalidateRelcache(rel->rel);

@@ -140,7 +140,7 @@ open_table(Oid relid)
 	if (!RELKIND_HAS_TABLE_AM(rel->rd_rel->relkind))
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
-				 errmsg("\"%s\" holds no rows, and rows of the log cannot be applied to it",
+				 errmsg("\"%s\" has no storage, so rows from the log cannot be applied to it",
 						RelationGetRelationName(rel))));
 	return rel;
 }
@@ -198,7 +198,7 @@ table_of(uint32 table_id)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("replicated table number %u is not known on this member", table_id),
-				 errdetail("The log changes rows of it. Table quorum.replicated_table lists the numbers.")));
+				 errdetail("The log contains changes to it. Table quorum.replicated_table lists the numbers.")));
 	return relid;
 }
 
@@ -222,7 +222,7 @@ open_leaf(const WsRecord *rec)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table \"%s\" is not a partition of \"%s\" on this member",
 						get_rel_name(leaf->relid), get_rel_name(root)),
-				 errhint("Replicated tables must be defined alike on all members.")));
+				 errhint("Replicated tables must be defined identically on all members.")));
 	list_free(ancestors);
 	return leaf->rel = open_rel(leaf->relid, rec->table_id, root);
 }
@@ -264,7 +264,7 @@ apply_map_name_leaf(const WsRecord *rec)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("partition \"%s.%s\" does not exist on this member", schema, name),
-				 errhint("Replicated tables must be defined alike on all members.")));
+				 errhint("Replicated tables must be defined identically on all members.")));
 	if (leaves == NULL)
 	{
 		HASHCTL		ctl = {
@@ -352,7 +352,7 @@ binary_value(ApplyRel *rel, const ApplyColumn *column, const WsColumn *from)
 	char	   *value;
 
 	if (column->typlen > 0 && from->len != column->typlen)
-		bad_column(rel, column, "Its length is not that of the column's type.");
+		bad_column(rel, column, "Its length does not match the column's type.");
 	if (column->typbyval)
 	{
 		union
@@ -430,7 +430,7 @@ check_shape(ApplyRel *rel, const WsTuple *tuple)
 				(errcode(ERRCODE_DATATYPE_MISMATCH),
 				 errmsg("table \"%s\" has %d columns on this member, and the log has a row of %u",
 						RelationGetRelationName(rel->rel), rel->ncolumns, tuple->natts),
-				 errhint("Replicated tables must be defined alike on all members.")));
+				 errhint("Replicated tables must be defined identically on all members.")));
 }
 
 static void
@@ -477,7 +477,7 @@ apply_map_row(ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *slot, TupleTa
 			slot->tts_isnull[column->attnum - 1] = old->tts_isnull[column->attnum - 1];
 		}
 		else
-			bad_column(rel, column, "It is said to be unchanged in a row that is new.");
+			bad_column(rel, column, "It is marked as unchanged in a newly inserted row.");
 	}
 	ExecStoreVirtualTuple(slot);
 }

@@ -137,8 +137,8 @@ find_row(ApplyRel *rel, const WsRecord *rec, const char *what)
 			 errmsg("row to be %s is missing from table \"%s\"", what,
 					RelationGetRelationName(rel->rel)),
 			 errdetail("Key %s.", apply_map_describe_key(rel, &rec->old_tuple)),
-			 errhint("The table was changed behind the cluster's back on this member; "
-					 "quorum.resync_table makes it the same as the others' again.")));
+			 errhint("The table was changed outside of replication on this member; "
+					 "use quorum.resync_table to repair it.")));
 }
 
 /* A writer that bypasses certification was faster: retry in a new transaction. */
@@ -251,7 +251,7 @@ apply_rows_record(WsRecord *rec)
 		else if (rec->type == 'D')
 			apply_delete(rel, rec);
 		else
-			elog(ERROR, "record of type %d is no row change", rec->type);
+			elog(ERROR, "record of type %d is not a row change", rec->type);
 		ExecClearTuple(rel->new_slot);
 		ExecClearTuple(rel->key_slot);
 		ExecClearTuple(rel->found_slot);

@@ -153,7 +153,7 @@ read_entry(uint64 index, RlogRecord *entry, bool with_data)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("entry " UINT64_FORMAT " is not in this member's log any more", index),
-				 errhint("Let this server join the cluster again.")));
+				 errhint("Rejoin this server to the cluster.")));
 	if (status == RLOG_DAMAGED)
 		node_log_suspect(index);
 	ereport(ERROR,
@@ -429,8 +429,8 @@ static const char *
 failure_hint(const ErrorData *edata)
 {
 	if (edata->hint == NULL && is_row_clash(edata->sqlerrcode) && edata->table_name)
-		return "The table was changed behind the cluster's back on this member; "
-			"quorum.resync_table makes it the same as the others' again.";
+		return "The table was changed outside of replication on this member; "
+			"use quorum.resync_table to repair it.";
 	return edata->hint;
 }
 

@@ -206,7 +206,7 @@ check_limits(Size change_size)
 	if (async_changes_size() >= quorum_max_unsent_kb)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
-				 errmsg("too many changes of asynchronous tables wait to be sent"),
+				 errmsg("too many changes to asynchronous tables are waiting to be sent"),
 				 errdetail("This member has reached quorum.max_unsent."),
 				 errhint("quorum.async_status shows them; they are sent when a majority of the members is reachable.")));
 	unchecked = 0;

@@ -127,7 +127,7 @@ name_conflict(const NodeAnswer *answer)
 	StringInfoData text;
 
 	if (answer->conflict_key == 0)
-		return pstrdup("What the transaction had read is older than what the leader remembers of recent changes.");
+		return pstrdup("The transaction's reads are older than the changes that the leader still tracks.");
 	if (!writeset_find_key(answer->conflict_key, &relid, &indexid, &kind))
 		return answer->message[0] ? pstrdup(answer->message) : NULL;
 
@@ -166,7 +166,7 @@ name_conflict(const NodeAnswer *answer)
 	appendStringInfo(&text, "%s was used by log entry " UINT64_FORMAT, what, answer->conflict_index);
 	if (answer->conflict_node != 0)
 		appendStringInfo(&text, " of node %u", answer->conflict_node);
-	appendStringInfoString(&text, ", which is not in what this transaction has seen.");
+	appendStringInfoString(&text, ", which this transaction has not seen.");
 	return text.data;
 }
 
@@ -201,7 +201,7 @@ report_unknown(const char *detail)
 			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 			 errmsg("status of the transaction is unknown"),
 			 detail && detail[0] ? errdetail("%s", detail) : 0,
-			 errhint("Ask for it later with SELECT quorum.xact_status('%s').",
+			 errhint("Check it later with SELECT quorum.xact_status('%s').",
 					 node_xact_id_out(current_xact_id))));
 }
 
@@ -242,7 +242,7 @@ commit_report_verdict(const NodeAnswer *answer)
 					(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 					 errmsg("too many large transactions are being committed at the same time"),
 					 errdetail("%s", answer->message),
-					 errhint("Retry the transaction, or change fewer rows in one. View quorum.write_set_usage has whose they are.")));
+					 errhint("Retry the transaction, or change fewer rows in one. See quorum.write_set_usage for the current usage.")));
 			break;
 		case NODE_APPLY_CONFLICT:
 			stats_add(STAT_ABORTED_BY_APPLY, 1);
@@ -359,7 +359,7 @@ error_in_doubt(void *arg)
 		return;
 	errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
 	errdetail("%s", decided_detail);
-	errhint("Ask for it later with SELECT quorum.xact_status('%s').",
+	errhint("Check it later with SELECT quorum.xact_status('%s').",
 			node_xact_id_out(current_xact_id));
 }
 

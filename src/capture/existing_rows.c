@@ -421,7 +421,7 @@ staged_rows_apply(Datum id, int chunks, uint32 table_id)
 			ereport(ERROR,
 					(errcode(ERRCODE_DATA_CORRUPTED),
 					 errmsg("chunk %d of %d of a new replicated table is missing in quorum.staged_rows", i, chunks),
-					 errhint("Let this server join the cluster again.")));
+					 errhint("Rejoin this server to the cluster.")));
 		chunk_apply(DatumGetByteaPP(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull)),
 					pg_strtoint32(internal_sql_text(0, 2)), table_id);
 		internal_sql_end(&saved);

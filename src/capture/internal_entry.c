@@ -88,7 +88,7 @@ internal_entry_submit(const char *statement, bool alone, uint64 key, uint64 snap
 					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 					 errmsg("it is not known whether the cluster took the request"),
 					 answer.message[0] ? errdetail("%s", answer.message) : 0,
-					 errhint("Ask for it later with SELECT quorum.xact_status('%s').",
+					 errhint("Check it later with SELECT quorum.xact_status('%s').",
 							 node_xact_id_out(xact_id))));
 		default:
 			logentry_report_failure(&answer);

@@ -53,7 +53,7 @@ mixed_report_error(void)
 			 errmsg("a transaction cannot change both replicated tables and %s", other_what),
 			 errdetail("%s", other_is_foreign ?
 					   "The foreign server would keep its part when the cluster refuses the transaction." :
-					   "After a crash of this server only the replicated changes would be brought back."),
+					   "After a crash of this server only the replicated changes would be recovered."),
 			 other_is_asynchronous ? errhint("Use two transactions.") :
 			 errhint("Use two transactions, add the table to the cluster with quorum.add_table, "
 					 "run schema changes through quorum.execute_ddl, "

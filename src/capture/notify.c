@@ -121,7 +121,7 @@ notify_before_proposal(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("too many notifications in the NOTIFY queue"),
-				 errhint("See pg_notification_queue_usage(): a session that listens has been in one transaction for long.")));
+				 errhint("See pg_notification_queue_usage(): a listening session is in a long-running transaction.")));
 	foreach(lc, pending)
 	{
 		const Notification *n = lfirst(lc);

@@ -68,22 +68,22 @@ session_define_settings(void)
 {
 	DefineCustomEnumVariable("quorum.mixed_transactions",
 							 "Transactions that change replicated and ordinary permanent tables.",
-							 "After a crash only the replicated half of such a transaction is sure to be there.",
+							 "Only the replicated half of such a transaction is guaranteed to survive a crash.",
 							 &quorum_mixed_transactions, QUORUM_MIXED_ERROR, mixed_values,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.row_locks",
-							 "Whom row locks keep waiting.",
+							 "Sets which sessions wait for row locks.",
 							 "certified: sessions of this server; the others' transactions conflict at COMMIT. cluster: sessions of all members.",
 							 &quorum_row_locks, QUORUM_ROW_LOCKS_CERTIFIED, row_locks_values,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.replicate_ddl",
-							 "Which schema statements travel in the log.",
+							 "Sets which schema statements are replicated.",
 							 "off: only quorum.execute_ddl; replicated: those on replicated tables; all: every one.",
 							 &quorum_replicate_ddl, QUORUM_DDL_ALL, ddl_values,
 							 PGC_SUSET, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.ddl_lock_timeout",
 							"How long a schema statement may keep writers of its tables waiting on the other servers.",
-							"Past it they go on, and the statement is refused if they were first. 0: never keep them waiting.",
+							"After that they proceed, and the statement is refused if they commit first. 0: never keep them waiting.",
 							&quorum_ddl_lock_timeout_ms, 60000, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, check_ddl_lock_timeout, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_ddl_lock_timeout",
@@ -111,8 +111,8 @@ session_define_settings(void)
 							128 * 1024, 64, 1000 * 1024,
 							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_unsent",
-							"How much may wait on this server to be sent to the others, of changes of asynchronous tables.",
-							"Past it writes to asynchronous tables fail.", &quorum_max_unsent_kb,
+							"Maximum size of unsent changes to asynchronous tables on this server.",
+							"Beyond it, writes to asynchronous tables fail.", &quorum_max_unsent_kb,
 							10 * 1024 * 1024, 64, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.conflict_retention",

@@ -232,7 +232,7 @@ check_size(void)
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("the write set of the transaction exceeds quorum.max_transaction_size (%d kB)",
 						quorum_max_transaction_size_kb),
-				 errhint("Change fewer rows in one transaction, or let a superuser raise quorum.max_transaction_size.")));
+				 errhint("Change fewer rows in one transaction, or have a superuser raise quorum.max_transaction_size.")));
 }
 
 /* ---------- savepoints ---------- */

@@ -314,7 +314,7 @@ clock_report(ClockVerdict verdict)
 			ereport(ERROR,
 					(errcode(ERRCODE_IO_ERROR),
 					 errmsg("the clock's persisted bound could not be read or written"),
-					 errdetail("The server log says why."),
+					 errdetail("See the server log for details."),
 					 errhint("If the file \"pg_quorum/clock\" in the data directory is "
 							 "damaged beyond repair, stop the server and remove it: the "
 							 "clock then starts at the time of day.")));

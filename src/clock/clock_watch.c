@@ -82,9 +82,9 @@ log_jump(int64 shift_us)
 					shift_us < 0 ? "backwards" : "forwards",
 					(long long) (shift_us < 0 ? -shift_us : shift_us) / 1000),
 			 pg_atomic_read_u32(&clock_shared->fenced) != 0 ?
-			 errdetail("The hybrid clock goes by the clocks of the other members.") :
+			 errdetail("The hybrid clock follows the clocks of the other members.") :
 			 shift_us < 0 ?
-			 errdetail("The hybrid clock goes on from where it was.") :
+			 errdetail("The hybrid clock continues from its previous value.") :
 			 errdetail("The hybrid clock follows it.")));
 }
 
@@ -316,7 +316,7 @@ log_fence(FenceChange change)
 				(errmsg("this server's clock differs from a majority of the members by more than %d ms",
 						quorum_max_clock_offset_ms),
 				 errdetail("It neither leads nor timestamps entries until the clock is right again."),
-				 errhint("Check the time synchronisation of this server.")));
+				 errhint("Check the time synchronization of this server.")));
 	else if (change == FENCE_DOWN)
 		ereport(LOG,
 				(errmsg("this server's clock agrees with a majority of the members again")));

@@ -233,7 +233,7 @@ report_unwritable(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_IO_ERROR),
 			 errmsg("the Lamport counters could not be written"),
-			 errdetail("The server log says why.")));
+			 errdetail("See the server log for details.")));
 }
 
 /* Ensure that the counter may reach value. */
@@ -286,7 +286,7 @@ require_counters(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("the file of the Lamport counters is damaged"),
-				 errdetail("The server log says how."),
+				 errdetail("See the server log for details."),
 				 errhint("Restore the file \"pg_quorum/lamport\" in the data directory; or "
 						 "stop the server and remove it: all counters then start again.")));
 }
@@ -407,7 +407,7 @@ lamport_counter_move(const char *name, int64 seen)
 					ereport(ERROR,
 							(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 							 errmsg("permission denied for Lamport counter \"%s\"", name),
-							 errdetail("Only members of the role that made it may move it.")));
+							 errdetail("Only members of the role that created it may advance it.")));
 				break;
 		}
 		CHECK_FOR_INTERRUPTS();

@@ -89,7 +89,7 @@ idempotency_define_settings(void)
 {
 	DefineCustomStringVariable("quorum.idempotency_key",
 							   "A transaction whose key has committed before is not applied twice.",
-							   "Counts at the transaction's first change of a replicated table. Empty: none.",
+							   "Takes effect at the transaction's first change to a replicated table. Empty: none.",
 							   &quorum_idempotency_key, "",
 							   PGC_USERSET, 0, check_key, NULL, NULL);
 }

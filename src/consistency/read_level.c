@@ -51,16 +51,16 @@ void
 read_define_settings(void)
 {
 	DefineCustomEnumVariable("quorum.read_consistency",
-							 "What a statement's data are at least as new as.",
+							 "Sets how up to date the data read by a statement must be.",
 							 NULL, &quorum_read_consistency, READ_EVENTUAL, levels,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_staleness",
-							"Greatest age of data under bounded_staleness.",
+							"Maximum age of data under bounded_staleness.",
 							NULL, &quorum_max_staleness_ms, 1000, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.read_timeout",
-							"Bound on a statement's wait for its level of consistency; 0 waits.",
-							"Past it the statement fails; it never answers with older data.",
+							"Maximum time a statement waits for its read consistency; 0 means no limit.",
+							"After that the statement fails; it never returns older data.",
 							&quorum_read_timeout_ms, 10000, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	token_define_settings();
@@ -97,7 +97,7 @@ read_report_late(ReadLevel level, const char *detail)
 static void
 report_no_answer(ReadLevel level)
 {
-	read_report_late(level, "No leader confirmed in time that it has a majority behind it.");
+	read_report_late(level, "No leader confirmed its leadership with a majority in time.");
 }
 
 static void
@@ -207,7 +207,7 @@ reach_bounded(int64 deadline_us, ReadReached *reached)
 		if (node_monotonic_us() - request_us <= max_age_us || is_fresh(max_age_us, reached))
 			return;
 		if (deadline_us != 0 && node_monotonic_us() >= deadline_us)
-			read_report_late(reached->level, "What could be had in time was older than quorum.max_staleness.");
+			read_report_late(reached->level, "The data available in time was older than quorum.max_staleness.");
 	}
 }
 

@@ -77,7 +77,7 @@ find_fault(const CausalToken *token, const uint8 *key)
 		memcmp(token->cluster, cluster.data, TOKEN_CLUSTER_LEN) != 0)
 		return "It is a token of another cluster.";
 	if (!token_is_authentic(token, key))
-		return "It was not given out by this cluster.";
+		return "It was not issued by this cluster.";
 	return NULL;
 }
 
@@ -289,7 +289,7 @@ check_token(char **newval, void **extra, GucSource source)
 		return true;
 	memset(&set, 0, sizeof(set));
 	if (!token_decode(*newval, &set.token))
-		fault = "It does not have the form of one.";
+		fault = "It is not a well-formed token.";
 	else if (source == PGC_S_SESSION && IsTransactionState() && !IsParallelWorker() &&
 			 node_is_member() && session_in_quorum_database())
 	{
@@ -355,7 +355,7 @@ token_define_settings(void)
 	token_encode(&token, key, unused);
 
 	DefineCustomStringVariable(TOKEN_SETTING,
-							   "What this session has seen; set it elsewhere to see that there.",
+							   "Identifies what this session has seen; set it in another session to see at least as much.",
 							   "Moves forward with each commit, and with reads under causal consistency.",
 							   &quorum_causal_token, "",
 							   PGC_USERSET, GUC_REPORT, check_token, assign_token, show_token);
@@ -410,7 +410,7 @@ quorum_wait_for(PG_FUNCTION_ARGS)
 	else if (quorum_read_timeout_ms > 0)
 		deadline_us = node_monotonic_us() + (int64) quorum_read_timeout_ms * 1000;
 	if (!token_decode(text_to_cstring(PG_GETARG_TEXT_PP(0)), &token))
-		report_bad_token("It does not have the form of one.");
+		report_bad_token("It is not a well-formed token.");
 	key = wait_for_key(deadline_us);
 	if (key == NULL)
 		PG_RETURN_BOOL(false);

@@ -58,13 +58,13 @@ void
 write_define_settings(void)
 {
 	DefineCustomEnumVariable("quorum.write_consistency",
-							 "Where a transaction is in effect when COMMIT returns.",
+							 "Sets on which members a transaction has taken effect when COMMIT returns.",
 							 "quorum: durable on a majority; applied_quorum, applied_all: also visible to reads on a majority, or on all members.",
 							 &write_consistency, WRITE_QUORUM, level_values,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.applied_timeout",
 							"How long COMMIT waits for other members under applied_quorum and applied_all.",
-							"The commit stands in any case. 0 waits without a bound.",
+							"The transaction is committed regardless. 0 means no limit.",
 							&applied_timeout_ms, 10000, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 }

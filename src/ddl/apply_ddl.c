@@ -260,9 +260,9 @@ run_if_possible(char *statement)
 	if (edata != NULL)
 		ereport(WARNING,
 				(errcode(edata->sqlerrcode),
-				 errmsg("schema statement of another member was passed over: %s", edata->message),
+				 errmsg("schema statement of another member was skipped: %s", edata->message),
 				 errdetail_internal("%s", statement),
-				 errhint("It concerns no replicated table. Run it here when its cause is gone, if it is wanted.")));
+				 errhint("It affects no replicated table. If it is needed, fix the cause and run it on this server.")));
 }
 
 /*

@@ -246,7 +246,7 @@ async_tables_lock(Node *stmt, List *relids, LOCKMODE mode)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the schema of an asynchronous table can only be changed under READ COMMITTED"),
-				 errdetail("What other members have written has to be merged first.")));
+				 errdetail("Changes from other members must be merged first.")));
 
 	foreach(lc, table_ids)
 		wait_for_other_members(lfirst_int(lc), mode);

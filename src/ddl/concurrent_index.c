@@ -491,8 +491,8 @@ try_job(const Job *job)
 				(errcode(edata->sqlerrcode),
 				 errmsg("pg_quorum: could not run \"%s\": %s", job->statement, edata->message),
 				 edata->detail ? errdetail_internal("%s", edata->detail) : 0,
-				 is_obsolete(edata->sqlerrcode) ? errhint("What it was for has gone.") :
-				 errhint("It will be tried again; quorum.index_job lists what waits.")));
+				 is_obsolete(edata->sqlerrcode) ? errhint("The object that it refers to no longer exists.") :
+				 errhint("It will be retried; see quorum.index_job for pending jobs.")));
 		if (is_obsolete(edata->sqlerrcode))
 			(void) jobworker_execute(psprintf("DELETE FROM quorum.index_job WHERE job_id = %s", job->id));
 		else

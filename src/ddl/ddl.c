@@ -436,7 +436,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	{
 		if (ddl_forced)
 			ddl_refuse(psprintf("%s cannot be replicated", plan->tag),
-					   "Run it on each server by itself.");
+					   "Run it on each server separately.");
 		plan->kind = DDL_LOCAL;
 		ddl_check_statement(stmt, false);
 		mixed_local_ddl(plan->tag);
@@ -653,7 +653,7 @@ quorum_execute_ddl(PG_FUNCTION_ARGS)
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("%s is not a schema statement that can be replicated",
 							GetCommandTagName(CreateCommandTag(stmt))),
-					 errhint("Rows of replicated tables travel by themselves; run maintenance on each server.")));
+					 errhint("Row changes are replicated automatically; run maintenance on each server.")));
 	}
 	if (statements == NIL)
 		PG_RETURN_VOID();

@@ -213,7 +213,7 @@ check_admin(const char *owned)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied to change which tables are replicated"),
-				 errhint("Besides owning the %s one must be a member of role quorum_admin.", owned)));
+				 errhint("You must own the %s and be a member of role quorum_admin.", owned)));
 }
 
 static Oid

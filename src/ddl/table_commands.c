@@ -254,7 +254,7 @@ table_command_check_permission(Oid relid)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied to change which tables are replicated"),
-				 errhint("Besides owning the table one must be a member of role quorum_admin.")));
+				 errhint("You must own the table and be a member of role quorum_admin.")));
 }
 
 static void
@@ -283,7 +283,7 @@ check_kind(Relation rel)
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("\"%s\" is a partition", name),
-				 errhint("Add the partitioned table itself; its partitions come along.")));
+				 errhint("Add the partitioned table itself; its partitions are included.")));
 	if (tables_id_of(rel) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
@@ -314,7 +314,7 @@ table_command_check_partitions(Oid relid)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a replicated table cannot be partitioned by the hash of column \"%s\", an enum", found),
-				 errdetail("The hash is another one on each server."),
+				 errdetail("The hash value differs between servers."),
 				 errhint("Partition by list, or by the hash of another column.")));
 	internal_sql_end(&saved);
 }

@@ -79,7 +79,7 @@ quorum_capture_truncate(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("asynchronous table \"%s\" cannot be truncated", get_rel_name(plan->relid)),
-				 errdetail("Rows that other members have written meanwhile would neither stay nor go."),
+				 errdetail("The effect on rows written concurrently by other members would be undefined."),
 				 errhint("Use DELETE.")));
 	if (plan->kind != REL_REPLICATED)
 		return PointerGetDatum(NULL);

@@ -134,7 +134,7 @@ read_varint(WsReader *rd, uint32_t *value)
 		if (shift == 28 && b > 0x0f)
 			return FAIL(rd, "write set has a number above 32 bits");
 		if (shift > 0 && b == 0)
-			return FAIL(rd, "write set has a number in an odd form");
+			return FAIL(rd, "write set has a number in noncanonical form");
 		result |= (uint32_t) (b & 0x7f) << shift;
 		if (!(b & 0x80))
 		{
@@ -355,7 +355,7 @@ ws_read_record(WsReader *rd, WsRecord *rec)
 		return false;
 	}
 	if (rd->kind != WS_KIND_TRANSACTION)
-		return FAIL(rd, "entry is no write set");
+		return FAIL(rd, "entry is not a write set");
 	if (!read_u8(rd, &type))
 		return false;
 	rec->type = (char) type;

@@ -478,7 +478,7 @@ load_leases(LkState *into)
 		lease.opened_us = lock_row_int(tuple, Anum_lease_opened, desc);
 		lease.role = (uint64) lock_row_int(tuple, Anum_lease_role, desc);
 		if (!lk_restore_lease(into, &lease))
-			elog(ERROR, "could not take in a lease");
+			elog(ERROR, "could not load a lease");
 	}
 	systable_endscan(scan);
 	table_close(rel, AccessShareLock);
@@ -523,7 +523,7 @@ load_grants(LkState *into)
 		grant.acquired_us = lock_row_int(tuple, Anum_grant_acquired, desc);
 		grant.owner.role = (uint64) lock_row_int(tuple, Anum_grant_role, desc);
 		if (!lk_restore_grant(into, &grant))
-			elog(ERROR, "could not take in a grant of token " UINT64_FORMAT, (uint64) grant.token);
+			elog(ERROR, "could not load the grant with token " UINT64_FORMAT, (uint64) grant.token);
 	}
 	systable_endscan(scan);
 	table_close(rel, AccessShareLock);

@@ -35,13 +35,13 @@ void
 lock_define_session_settings(void)
 {
 	DefineCustomBoolVariable("quorum.cluster_advisory_locks",
-							 "pg_advisory_lock() and its family count in the whole cluster.",
-							 "Off: among the sessions of one server.",
+							 "Makes pg_advisory_lock() and related functions cluster-wide.",
+							 "If off, they apply only to the sessions of one server.",
 							 &quorum_cluster_advisory_locks, true,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.lock_max_hold",
-							"Longest time that a lock acquired from now on is held; 0: no bound.",
-							"The cluster takes it away then, whatever its session does.",
+							"Longest time that a lock acquired from now on is held; 0 means no limit.",
+							"After that the cluster revokes the lock, whatever its session is doing.",
 							&quorum_lock_max_hold_ms, 0, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.lock_delay",
@@ -51,7 +51,7 @@ lock_define_session_settings(void)
 							&quorum_lock_delay_ms, 0, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_lease_time",
-							"Longest time to live of a lease, and longest quorum.lock_delay that counts.",
+							"Upper limit for a lease's time to live and for quorum.lock_delay.",
 							"This is how long a failed holder can block a lock.",
 							&quorum_max_lease_time_s, 24 * 3600, 1, 30 * 24 * 3600,
 							PGC_SUSET, GUC_UNIT_S, NULL, NULL, NULL);
@@ -299,7 +299,7 @@ lock_check_verdict(const NodeAnswer *answer, RaftXactId xact_id)
 					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 					 errmsg("whether the request took effect is unknown"),
 					 answer->message[0] ? errdetail("%s", answer->message) : 0,
-					 errhint("Ask for it later with SELECT quorum.xact_status('%s').",
+					 errhint("Check it later with SELECT quorum.xact_status('%s').",
 							 node_xact_id_out(xact_id))));
 			break;
 	}

@@ -307,7 +307,7 @@ quorum_fence_row(PG_FUNCTION_ARGS)
 				 errmsg("table \"%s\" cannot remember fencing tokens of table \"%s\"",
 						RelationGetRelationName(memory), RelationGetRelationName(rel)),
 				 errdetail("They have different owners."),
-				 errhint("Let the owner use quorum.unfence_table and quorum.fence_table.")));
+				 errhint("Have the owner use quorum.unfence_table and quorum.fence_table.")));
 
 	internal_sql_begin_as(&writer, GetUserId());
 	p = plans_of(data->tg_trigger, rel, memory_oid);

@@ -182,7 +182,7 @@ wait_granted(const LockAnswer *answer)
 	PG_CATCH();
 	{
 		if (!lock_abandon(answer->request))
-			elog(LOG, "a lock that was granted to a lease could not be given back");
+			elog(LOG, "a lock that was granted to a lease could not be released");
 		PG_RE_THROW();
 	}
 	PG_END_TRY();

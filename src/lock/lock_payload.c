@@ -517,7 +517,7 @@ get_key(LkReader *rd, LkItem *item)
 	if (!get_string(rd, &item->key, &item->len, LK_MAX_KEY_LEN))
 		return false;
 	if (!valid_key(item->key_type, item->len))
-		return FAIL(rd, "lock entry has a key that cannot be");
+		return FAIL(rd, "lock entry has an invalid key");
 	return true;
 }
 
@@ -547,7 +547,7 @@ get_item(LkReader *rd, LkItem *item)
 	if (!read_u8(rd, &item->mode) || !get_key(rd, item))
 		return false;
 	if (!valid_mode(item, rd->rec.flags))
-		return FAIL(rd, "lock entry has a mode that cannot be");
+		return FAIL(rd, "lock entry has an invalid mode");
 	return true;
 }
 
@@ -570,7 +570,7 @@ get_grant(LkReader *rd)
 	if ((rec->flags & ~LK_FLAGS) != 0)
 		return FAIL(rd, "lock entry has unknown flags");
 	if ((rec->flags & LK_FREE) ? !(rec->flags & LK_TRY) || rec->wanted == 0 : rec->wanted != 0)
-		return FAIL(rd, "lock entry wants an odd number of keys");
+		return FAIL(rd, "lock entry wants an invalid number of keys");
 	return true;
 }
 
@@ -643,7 +643,7 @@ lk_read_open(LkReader *rd, const void *data, size_t len)
 	if (!ws_read_open(&ws, data, len))
 		return FAIL(rd, ws.error);
 	if (ws.kind != WS_KIND_LOCK || ws.nrecords != 1)
-		return FAIL(rd, "entry is no lock entry");
+		return FAIL(rd, "entry is not a lock entry");
 	rd->pos = ws.pos;
 	if (!read_u8(rd, &rd->rec.op) || !get_fixed_part(rd))
 		return false;

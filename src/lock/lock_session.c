@@ -528,7 +528,7 @@ lock_unlock(const LockKey *key, uint8 mode, uint64 token)
 				 errmsg("you don't own a lock of type %s on \"%s\"", lk_mode_name(mode),
 						lock_show_key(key)),
 				 lock != NULL && token == 0 ?
-				 errdetail("It was acquired for the transaction, and goes with it.") : 0));
+				 errdetail("It is a transaction-level lock, and is released at the end of the transaction.") : 0));
 		return false;
 	}
 	lock_session_unhold(lock);

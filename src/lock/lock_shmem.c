@@ -29,7 +29,7 @@ void
 lock_define_settings(void)
 {
 	DefineCustomIntVariable("quorum.lease_timeout",
-							"Time after which the locks of a server's sessions are given to others when the leader does not hear of the server.",
+							"Time after which the leader revokes the locks of a server that it has not heard from.",
 							NULL,
 							&quorum_lease_timeout_ms,
 							10000, 1000, 3600 * 1000,
@@ -37,12 +37,12 @@ lock_define_settings(void)
 							GUC_UNIT_MS,
 							NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_locks",
-							"Most locks, leases and waiting requests in the cluster; 0: no bound.",
+							"Maximum number of locks, leases and waiting requests in the cluster; 0 means no limit.",
 							"Counts on the leader.",
 							&quorum_max_locks, 100000, 0, INT_MAX,
 							PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_locks_per_role",
-							"Most locks, leases and waiting requests of one role; 0: no bound.",
+							"Maximum number of locks, leases and waiting requests of one role; 0 means no limit.",
 							"Counts on the leader.",
 							&quorum_max_locks_per_role, 10000, 0, INT_MAX,
 							PGC_SIGHUP, 0, NULL, NULL, NULL);

@@ -61,7 +61,7 @@ http_check_address(char **newval, void **extra, GucSource source)
 
 	if (*newval == NULL || **newval == '\0' || node_parse_address(*newval, host, sizeof(host), &port))
 		return true;
-	GUC_check_errdetail("It has to be host:port, or empty.");
+	GUC_check_errdetail("It must be host:port, or empty.");
 	return false;
 }
 
@@ -188,7 +188,7 @@ http_ask_database(const char *path)
 		disable_timeout(STATEMENT_TIMEOUT, false);
 		EmitErrorReport();
 		FreeErrorData(jobworker_catch(result));
-		answer = http_plain(MHD_HTTP_SERVICE_UNAVAILABLE, "the database cannot tell now; see its log");
+		answer = http_plain(MHD_HTTP_SERVICE_UNAVAILABLE, "the query failed; see the server log");
 	}
 	PG_END_TRY();
 	MemoryContextSwitchTo(result);

@@ -163,7 +163,7 @@ sequences_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("%s() cannot be called here", get_func_name(object_id)),
-				 errdetail("Sequences are shared by all members, which does not follow from a call in a place like this one."),
+				 errdetail("Sequences are shared by all members, but a call in this context would bypass the cluster."),
 				 errhint("Call quorum.%s(), which takes the same arguments, or call %s() in a query.",
 						 get_func_name(object_id), get_func_name(object_id))));
 	}
@@ -185,7 +185,7 @@ check_sequence(Oid seq, Oid table)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("ALTER TABLE cannot fill rows of table \"%s\" from sequence \"%s\"",
 						get_rel_name(table), RelationGetRelationName(rel)),
-				 errdetail("Other members give out values of the sequence at the same time."),
+				 errdetail("Other members can use the sequence concurrently."),
 				 errhint("Add the column without a default, fill it with UPDATE, then set the default.")));
 	relation_close(rel, NoLock);
 }

@@ -104,7 +104,7 @@ wait_for_status(bool (*cond) (const NodeStatus *status), const char *what)
 					 errmsg("gave up waiting until %s", what),
 					 detail[0] ? errdetail("%s", detail) :
 					 status->detail[0] ? errdetail("%s", status->detail) : 0,
-					 errhint("It goes on in the background; see quorum.status.")));
+					 errhint("It continues in the background; see quorum.status.")));
 		node_pause(10L);
 	}
 	pfree(status);
@@ -203,7 +203,7 @@ join_request(NodeRequestKind kind, const char *address, const char *token, bool 
 	if (!known || strlen(hex) % 2 != 0 || strspn(hex, "0123456789abcdef") != strlen(hex))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("this is no token of quorum.join_token()")));
+				 errmsg("this is not a token from quorum.join_token()")));
 	message = palloc(1 + address_len + strlen(hex) / 2);
 	message[0] = replace ? 1 : 0;
 	memcpy(message + 1, address, address_len);
@@ -309,7 +309,7 @@ require_no_quorum(void)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the cluster has a quorum"),
-					 errhint("Members that are lost are taken out with quorum.remove_member.")));
+					 errhint("Use quorum.remove_member to remove lost members.")));
 		node_pause(20L);
 	}
 }
@@ -353,7 +353,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 	wait_for_status(status_leads, "this member leads");
 	new_id = cluster_id_text();
 	ereport(WARNING,
-			(errmsg("this member goes on alone, as cluster %s", new_id),
+			(errmsg("this member continues alone, as cluster %s", new_id),
 			 errdetail("What the majority of cluster %s had committed and this member had not received is lost. "
 					   "Members of that cluster are refused from now on.", old_id),
 			 errhint("Make sure that no client reaches them any more. "

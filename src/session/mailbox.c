@@ -62,7 +62,7 @@ mailbox_exceeds(uint64 used, Size len, int limit_mb, const char *setting, char m
 {
 	if (used == 0 || used + len <= (uint64) limit_mb * 1024 * 1024)
 		return false;
-	snprintf(message, NODE_MESSAGE_LEN, "%s is %d MB; " UINT64_FORMAT " MB are on their way, and this one has %zu MB.",
+	snprintf(message, NODE_MESSAGE_LEN, "%s is %d MB; " UINT64_FORMAT " MB are in flight, and this one has %zu MB.",
 			 setting, limit_mb, used >> 20, len >> 20);
 	return true;
 }

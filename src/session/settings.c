@@ -55,7 +55,7 @@ check_node_name(char **newval, void **extra, GucSource source)
 	{
 		if ((unsigned char) *c < 0x20 || *c == 0x7f)
 		{
-			GUC_check_errdetail("A node name has no control characters.");
+			GUC_check_errdetail("A node name must not contain control characters.");
 			return false;
 		}
 	}
@@ -109,7 +109,7 @@ node_define_settings(void)
 							   NULL, &quorum_address, "127.0.0.1:7432",
 							   at_start, 0, check_address, NULL, NULL);
 	DefineCustomStringVariable("quorum.secret_file",
-							   "File with the secret that members prove to each other.",
+							   "File containing the shared secret that authenticates members.",
 							   "At least 16 bytes, owned by the server's user, mode 0600. "
 							   "Empty: pg_quorum/secret in the data directory, which quorum.create_cluster makes.",
 							   &quorum_secret_file, "",
@@ -140,7 +140,7 @@ node_define_settings(void)
 							PGC_SIGHUP, GUC_UNIT_MS, check_heartbeat, NULL, NULL);
 	DefineCustomIntVariable("quorum.election_timeout",
 							"Time without a leader after which an election begins.",
-							"Drawn again for each election from [T, 2T). "
+							"Chosen at random for each election from [T, 2T). "
 							"At least three heartbeat intervals are used.",
 							&quorum_election_timeout_ms, 1000, 20, 600000,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
@@ -149,7 +149,7 @@ node_define_settings(void)
 							NULL, &quorum_max_log_size_mb, 4096, 16, INT_MAX / 2,
 							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_write_sets",
-							"Most memory for write sets of transactions that are being committed at the same time.",
+							"Maximum memory for write sets of transactions that are being committed at the same time.",
 							NULL, &quorum_max_write_sets_mb, 1024, 1, INT_MAX / 2,
 							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_write_sets_per_role",
@@ -157,7 +157,7 @@ node_define_settings(void)
 							NULL, &quorum_max_write_sets_per_role_mb, 512, 1, INT_MAX / 2,
 							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.commit_timeout",
-							"Bound on the wait of COMMIT for the cluster's verdict; 0 waits.",
+							"Maximum time COMMIT waits for the cluster's verdict; 0 means no limit.",
 							NULL, &quorum_commit_timeout_ms, 30000, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.idle_member_delay",

@@ -134,7 +134,7 @@ node_shmem_init(bool is_copy)
 	if (pg_atomic_read_u32(&node_shared->membership) == NODE_FENCED)
 	{
 		strlcpy(node_shared->status.role, "stopped", sizeof(node_shared->status.role));
-		strlcpy(node_shared->status.detail, "this server is a standby of a member, or its recovery goes on",
+		strlcpy(node_shared->status.detail, "this server is a standby of a member, or is still in recovery",
 				sizeof(node_shared->status.detail));
 	}
 	else if (pg_atomic_read_u32(&node_shared->membership) == NODE_STARTING)

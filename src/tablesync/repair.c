@@ -250,7 +250,7 @@ find_source(uint32 node, NodeSqlAddress *sql)
 		if (node_monotonic_us() > deadline_us)
 			ereport(ERROR,
 					(errcode(ERRCODE_CONNECTION_FAILURE),
-					 errmsg("member %u, which is to give the rows, cannot be reached", node)));
+					 errmsg("source member %u cannot be reached", node)));
 		node_pause(SOURCE_PAUSE_MS);
 	}
 }
@@ -271,7 +271,7 @@ check_source_definition(TablesyncSource *source, uint32 table_id, const char *de
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the table is defined differently on member \"%s\"", source->sql.name),
-				 errhint("A schema change may be on its way: try again.")));
+				 errhint("A schema change may be in progress; try again.")));
 }
 
 /*
@@ -344,9 +344,9 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
 	repair_remember(table_id, index, good ? *until : 0, good, message);
 	ereport(LOG,
 			((good ?
-			  errmsg("pg_quorum: replicated table \"%s\" is made the same as the others': %s",
+			  errmsg("pg_quorum: replicated table \"%s\" was repaired: %s",
 					 get_rel_name(tables_oid_of(table_id)), message) :
-			  errmsg("pg_quorum: replicated table \"%s\" could not be made the same as the others': %s",
+			  errmsg("pg_quorum: replicated table \"%s\" could not be repaired: %s",
 					 get_rel_name(tables_oid_of(table_id)), message)),
 			 errhidecontext(true)));
 	return good;
@@ -421,7 +421,7 @@ repair_requested_here(void)
 	}
 	PG_CATCH();
 	{
-		finish_local_repair(request, "the apply worker met an error, see the server log");
+		finish_local_repair(request, "the apply worker failed; see the server log");
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
@@ -594,7 +594,7 @@ choose_source(List *parties, const char *name, const char *target)
 		if (best->stopped)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("member \"%s\" cannot give the rows: it does not apply the log", best->name),
+					 errmsg("member \"%s\" cannot be the source: it does not apply the log", best->name),
 					 errhint("Take them from a member that does, see quorum.members.")));
 		return best;
 	}
@@ -640,7 +640,7 @@ choose_targets(List *parties, const char *name, const RepairMember *source)
 		if (party == source)
 			ereport(ERROR,
 					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-					 errmsg("member \"%s\" cannot take the rows from itself", party->name)));
+					 errmsg("member \"%s\" cannot be its own source", party->name)));
 		if (!party->reachable)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -696,7 +696,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("asynchronous table \"%s\" cannot be replaced by another member's", get_rel_name(relid)),
 				 errdetail("What this member has written and not sent yet would be lost."),
-				 errhint("Let the member join the cluster again.")));
+				 errhint("Rejoin the member to the cluster.")));
 	parties = find_members(table_id);
 	source = choose_source(parties, from, member);
 	targets = choose_targets(parties, member, source);

@@ -217,7 +217,7 @@ read_changed_tables(uint64 index, bool everywhere)
 	if (tables == NULL && !everywhere)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("entry " UINT64_FORMAT " is no transaction, and all members have to agree on it", index),
+				 errmsg("entry " UINT64_FORMAT " is not a transaction, and all members must agree on it", index),
 				 errhint("Use quorum.skip_entry(..., everywhere => true).")));
 	return tables ? tables : "";
 }
@@ -233,8 +233,8 @@ require_stopped_at(uint64 index)
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 stopped == 0 ? errmsg("this member applies the log, there is nothing to be skipped") :
-			 errmsg("this member stands at entry " UINT64_FORMAT " of the log, not at " UINT64_FORMAT, stopped, index),
+			 stopped == 0 ? errmsg("this member is applying the log, so there is nothing to skip") :
+			 errmsg("this member is stopped at entry " UINT64_FORMAT " of the log, not at " UINT64_FORMAT, stopped, index),
 			 errhint("Call it on a member that quorum.members shows with this stopped_index.")));
 }
 
@@ -286,8 +286,8 @@ quorum_skip_entry(PG_FUNCTION_ARGS)
 									tables, ids.data, names.data), true);
 	if (!node_wait_applied(index, node_monotonic_us() + SKIP_WAIT_US))
 		ereport(WARNING,
-				(errmsg("the entry has not been passed over yet"),
-				 errhint("It will be; see quorum.members.")));
+				(errmsg("the entry has not been skipped yet"),
+				 errhint("It will be skipped shortly; see quorum.members.")));
 	PG_RETURN_VOID();
 }
 

@@ -252,7 +252,7 @@ digest_table(Oid relid, ArrayType *bounds, int *ndigests)
 	if (check_enable_rls(relid, InvalidOid, true) == RLS_ENABLED)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("a digest of table \"%s\" would tell of rows that row-level security hides",
+				 errmsg("a digest of table \"%s\" would reveal rows that row-level security hides",
 						RelationGetRelationName(root))));
 
 	/* domains of a key have constraints */

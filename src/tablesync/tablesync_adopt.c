@@ -51,7 +51,7 @@ tablesync_adopt(TablesyncSource *source)
 	point.term = strtoull(member_value(rows, 0, 0), NULL, 10);
 	point.conf_index = point.index;
 	ereport(LOG,
-			(errmsg("pg_quorum: this server's tables stand at entry " UINT64_FORMAT ", which member \"%s\" still has the log behind; nothing is copied",
+			(errmsg("pg_quorum: this server's tables are at entry " UINT64_FORMAT ", and member \"%s\" still has the log from there; nothing is copied",
 					point.index, source->sql.name)));
 	node_tablesync_adopted();
 	node_tablesync_loaded(&point);

@@ -246,7 +246,7 @@ drop_tables(List *relids, bool trial)
 	if (edata && edata->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST)
 		ereport(ERROR,
 				(errcode(edata->sqlerrcode),
-				 errmsg("tables whose schema was changed in the cluster cannot be made again here, because other objects depend on them"),
+				 errmsg("tables whose schema was changed in the cluster cannot be recreated here, because other objects depend on them"),
 				 edata->detail ? errdetail_internal("%s", edata->detail) : 0,
 				 errhint("Drop what depends on them on this server, and create it again when this member has caught up.")));
 	if (edata)

@@ -92,7 +92,7 @@ check_locale(const TablesyncSource *source)
 	if (strcmp(here, there) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("database \"%s\" of member \"%s\" has another locale than the one of this server",
+				 errmsg("database \"%s\" of member \"%s\" has a different locale than this server's",
 						quorum_database, source->sql.name),
 				 errdetail("Here: %s; in the cluster: %s.", here, there),
 				 errhint("Create this server's database with the same locale.")));
@@ -141,7 +141,7 @@ check_extensions(const TablesyncSource *source)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("extensions that replicated tables need are not installed on this server: %s", missing.data),
-				 errhint("Install their files; CREATE EXTENSION is run by itself.")));
+				 errhint("Install their files; CREATE EXTENSION is run automatically.")));
 }
 
 /* Roots come first among the relations of a table. In a transaction. */

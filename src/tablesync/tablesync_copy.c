@@ -314,7 +314,7 @@ copy_tables(uint32 attempt, const char *conninfo, const char *snapshot, const ch
 			leave_error(edata);
 		else
 			ereport(LOG,
-					(errmsg("copying rows from member \"%s\" is taken up again: %s",
+					(errmsg("copying rows from member \"%s\" is being retried: %s",
 							member, edata->message)));
 		FreeErrorData(edata);
 	}
@@ -478,7 +478,7 @@ tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot)
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 		if (!member_is_connected(holder))
-			member_remote_error(holder, NULL, "the source member has gone");
+			member_remote_error(holder, NULL, "the connection to the source member was lost");
 		raise_workers_error();
 	}
 	tablesync_copy_stop();
@@ -486,5 +486,5 @@ tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot)
 	if (count_undone() > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INTERNAL_ERROR),
-				 errmsg("copy workers have ended before all rows were there")));
+				 errmsg("copy workers exited before all rows were copied")));
 }

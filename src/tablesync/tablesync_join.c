@@ -71,7 +71,7 @@ tablesync_define_settings(void)
 {
 	DefineCustomStringVariable("quorum.copy_conninfo",
 							   "Connection parameters for the SQL port of the source member.",
-							   "Added to, and going before, what members tell each other: "
+							   "They override the parameters that members announce: "
 							   "user, passfile, sslmode, sslrootcert, host, port ...",
 							   &quorum_copy_conninfo, "",
 							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_conninfo, NULL, NULL);
@@ -129,7 +129,7 @@ tablesync_join_report(const TablesyncProgress *p)
 							p->table[0] ? ", now " : "", p->table)));
 			break;
 		case TABLESYNC_INDEXES:
-			ereport(NOTICE, (errmsg("rows are here, making indexes and constraints")));
+			ereport(NOTICE, (errmsg("rows are copied, creating indexes and constraints")));
 			break;
 		case TABLESYNC_LOG:
 			ereport(NOTICE,
@@ -170,7 +170,7 @@ wait_until_voter(void)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 same_failures < MAX_SAME_FAILURES ?
 					 errmsg("the copy begins again: %s", detail + strlen(TABLESYNC_FAILED)) :
-					 errmsg("the copy fails again and again: %s", detail + strlen(TABLESYNC_FAILED)),
+					 errmsg("the copy keeps failing: %s", detail + strlen(TABLESYNC_FAILED)),
 					 same_failures < MAX_SAME_FAILURES ? 0 :
 					 errhint("It continues in the background, and succeeds once that is corrected; see quorum.status and quorum.join_progress.")));
 		}
@@ -187,7 +187,7 @@ wait_until_voter(void)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("gave up waiting until this member has caught up and votes"),
 					 detail[0] ? errdetail("%s", detail) : 0,
-					 errhint("It goes on in the background; see quorum.status and quorum.join_progress.")));
+					 errhint("It continues in the background; see quorum.status and quorum.join_progress.")));
 		node_pause(POLL_MS);
 	}
 }

@@ -77,7 +77,7 @@ program_path(const char *program)
 		ereport(ERROR,
 				(errcode_for_file_access(),
 				 errmsg("could not execute \"%s\": %m", path),
-				 errdetail("pg_dump and pg_dumpall bring over schema and roles."),
+				 errdetail("pg_dump and pg_dumpall are needed to copy the schema and roles."),
 				 errhint("Install the client programs of this PostgreSQL version beside the server.")));
 	return path;
 }
@@ -531,14 +531,14 @@ tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg)
 			if (!already_exists(edata->sqlerrcode))
 				ereport(LOG,
 						(errcode(edata->sqlerrcode),
-						 errmsg("pg_quorum: a statement of the cluster's schema was passed over: %s", edata->message),
+						 errmsg("pg_quorum: a statement of the cluster's schema was skipped: %s", edata->message),
 						 errdetail_internal("%s", statement->text)));
 			FreeErrorData(edata);
 			continue;
 		}
 		ereport(ERROR,
 				(errcode(edata->sqlerrcode),
-				 errmsg("could not bring over the schema of table \"%s.%s\": %s",
+				 errmsg("could not copy the schema of table \"%s.%s\": %s",
 						statement->target->schemaname ? statement->target->schemaname : "",
 						statement->target->relname, edata->message),
 				 edata->detail ? errdetail_internal("%s", edata->detail) : 0,
@@ -604,6 +604,6 @@ tablesync_copy_roles(TablesyncSource *source)
 		if (edata != NULL)
 			ereport(LOG,
 					(errcode(edata->sqlerrcode),
-					 errmsg("pg_quorum: a role did not come over as it is in the cluster: %s", edata->message)));
+					 errmsg("pg_quorum: could not copy a role from the cluster: %s", edata->message)));
 	}
 }

@@ -65,7 +65,7 @@ replication_snapshot_index(Snapshot snapshot)
 		if (highest - i >= NODE_COMMIT_ORDER_RING)
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					 errmsg("this transaction's snapshot is too old to tell which entry of the log it stands at"),
+					 errmsg("this transaction's snapshot is too old to determine its log index"),
 					 errhint("Begin a new transaction.")));
 		if (node_commit_xid(i, &xid) && is_visible(xid, snapshot, next))
 			return include_empty_entries(i);

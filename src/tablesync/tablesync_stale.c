@@ -58,7 +58,7 @@ tablesync_stale_report(void)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("could not read replicated tables with a snapshot of before they were replaced"),
+			 errmsg("could not read replicated tables with a snapshot taken before they were replaced"),
 			 errdetail("This server's tables were replaced by a table sync meanwhile."),
 			 errhint("The transaction might succeed if retried.")));
 }

@@ -677,7 +677,7 @@ report_here(uint64 index, Datum tables)
 				(errmsg("pg_quorum: table \"%s\" of this member differs from those of the other members as of entry "
 						UINT64_FORMAT, internal_sql_text(i, 1), index),
 				 errdetail("Key ranges: %s", internal_sql_text(i, 2)),
-				 errhint("quorum.resync_table makes it the same again."),
+				 errhint("Use quorum.resync_table to repair it."),
 				 errhidecontext(true)));
 }
 

@@ -187,7 +187,7 @@ tp_input_start(Conn *conn)
 					hs->purpose, hs->target,
 					&conn->raw))
 	{
-		tp_conn_drop(conn, "no random bytes to be had");
+		tp_conn_drop(conn, "could not generate random bytes");
 		return;
 	}
 	conn->state = CONN_SHAKING;

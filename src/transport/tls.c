@@ -112,7 +112,7 @@ fill_context(SSL_CTX *ctx, const char *cert, const char *key, const char *ca, ch
 	else if (SSL_CTX_use_PrivateKey_file(ctx, key, SSL_FILETYPE_PEM) != 1)
 		snprintf(error, TP_TEXT_LEN, "could not load key file \"%.120s\": %s", key, tls_why());
 	else if (SSL_CTX_check_private_key(ctx) != 1)
-		snprintf(error, TP_TEXT_LEN, "key file \"%.120s\" does not fit the certificate: %s", key, tls_why());
+		snprintf(error, TP_TEXT_LEN, "key file \"%.120s\" does not match the certificate: %s", key, tls_why());
 	else if (SSL_CTX_load_verify_locations(ctx, ca, NULL) != 1)
 		snprintf(error, TP_TEXT_LEN, "could not load CA file \"%.120s\": %s", ca, tls_why());
 	else

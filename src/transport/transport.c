@@ -242,7 +242,7 @@ tp_set_secret(Transport *tp, const uint8_t *secret, size_t len)
 	if (had_none && len > 0)
 		for (Conn *conn = tp->conns; conn != NULL; conn = conn->next)
 			if (!conn->proven)
-				tp_conn_break(conn, "a shared secret is demanded from now on");
+				tp_conn_break(conn, "a shared secret is required from now on");
 }
 
 void
@@ -252,6 +252,6 @@ tp_set_tls(Transport *tp, TpTls *tls)
 	tp->tls = tls;
 	for (Conn *conn = tp->conns; conn != NULL; conn = conn->next)
 		if ((conn->stream.tls != NULL) != (tls != NULL))
-			tp_conn_break(conn, tls != NULL ? "TLS is demanded from now on" :
+			tp_conn_break(conn, tls != NULL ? "TLS is required from now on" :
 						  "TLS is not used any more");
 }

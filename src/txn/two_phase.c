@@ -137,7 +137,7 @@ require_password(Oid userid, bool used, const char *server)
 				(errcode(ERRCODE_S_R_E_PROHIBITED_SQL_STATEMENT_ATTEMPTED),
 				 errmsg("password is required"),
 				 errdetail("Server \"%s\" must ask a non-superuser for a password.", server),
-				 errhint("Put it into the user mapping, and let the server's pg_hba.conf demand it.")));
+				 errhint("Put it into the user mapping, and require it in the server's pg_hba.conf.")));
 }
 
 /*

@@ -230,7 +230,7 @@ load_tls(Worker *w, char *error)
 	}
 	if (ca[0] == '\0')
 	{
-		strlcpy(error, "quorum.ssl needs quorum.ssl_ca_file or ssl_ca_file, by which other members are known",
+		strlcpy(error, "quorum.ssl needs quorum.ssl_ca_file or ssl_ca_file, to verify other members",
 				TP_TEXT_LEN);
 		return false;
 	}

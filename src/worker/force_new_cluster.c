@@ -199,7 +199,7 @@ force_begin(Worker *w, int procno, RaftXactId xact_id)
 	id_out(w->cluster_id, old_id);
 	id_out(file.cluster_id, new_id);
 	snprintf(file.detail, sizeof(file.detail),
-			 "goes on alone behind entry " UINT64_FORMAT " of cluster %s (quorum.force_new_cluster)",
+			 "continues alone after entry " UINT64_FORMAT " of cluster %s (quorum.force_new_cluster)",
 			 last, old_id);
 	if (!small_file_write(FORCED_FILE, FORCED_MAGIC, &file, sizeof(file)))
 	{
@@ -208,7 +208,7 @@ force_begin(Worker *w, int procno, RaftXactId xact_id)
 		return;
 	}
 	ereport(LOG,
-			(errmsg("this member is forced to go on alone as cluster %s", new_id),
+			(errmsg("this member is forced to continue alone as cluster %s", new_id),
 			 errdetail("It was a member of cluster %s; everything up to entry " UINT64_FORMAT
 					   " in its %s counts as committed. Members of that cluster are refused from now on.",
 					   old_id, last, tables_count ? "tables" : "log")));

@@ -33,7 +33,7 @@ write_count(uint32 count)
 	if (!small_file_write(INCARNATION_FILE, INCARNATION_MAGIC, &count, sizeof(count)))
 		ereport(FATAL,
 				(errcode_for_file_access(),
-				 errmsg("the number of this start of the server could not be made durable")));
+				 errmsg("could not write the incarnation number of this server")));
 }
 
 uint32
@@ -55,8 +55,8 @@ uint32
 incarnation_raise(uint32 seen)
 {
 	ereport(LOG,
-			(errmsg("this member has given out transaction ids that it does not remember"),
-			 errdetail("The log has one of start %u; starts are counted on from there.", seen)));
+			(errmsg("the log contains transaction ids from an unknown incarnation of this member"),
+			 errdetail("It has one from incarnation %u; numbering continues from there.", seen)));
 	write_count(seen + 1);
 	return seen + 1;
 }

@@ -146,7 +146,7 @@ join_ready(Worker *w, int procno, RaftXactId xact_id)
 					   "this server is, or was, a member of a cluster: %s", w->detail);
 	else if (w->join != NULL)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_IN_USE,
-					   "this server is just joining a cluster");
+					   "this server is already joining a cluster");
 	else if (!instance_get(w->state == WORKER_HALTED ? INSTANCE_NEW_FILE : INSTANCE_FILE,
 						   w->instance, error))
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, "%s", error);
@@ -497,7 +497,7 @@ check_answer(Worker *w, JoinOp *op)
 		memcmp(reply.cluster_id, op->former_cluster, sizeof(reply.cluster_id)) != 0)
 	{
 		answer_request(w, op->procno, op->xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "the replicated tables of this server are those of another cluster than the one at \"%s\"; "
+					   "the replicated tables of this server belong to a different cluster than the one at \"%s\"; "
 					   "to join that one it needs a new data directory", op->address);
 		join_end(w);
 	}

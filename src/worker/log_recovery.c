@@ -45,7 +45,7 @@ log_recovery_open(Worker *w, const RlogOptions *options, const char *error)
 				 errmsg("the log of this member is damaged at entry " UINT64_FORMAT,
 						(uint64) (damaged != 0 ? damaged : rlog_last_index(w->log) + 1)),
 				 errdetail("%s", notice[0] != '\0' ? notice : error),
-				 errhint("Look for the cause: files do not change by themselves on sound disks.")));
+				 errhint("Check the storage for hardware or file system errors.")));
 		return RLOG_OK;
 	}
 	w->log = NULL;
@@ -89,7 +89,7 @@ void
 log_recovery_reopen(Worker *w, uint64 index, const char *error)
 {
 	worker_halt(w, "stopped", REOPEN_US,
-				"entry " UINT64_FORMAT " of the log cannot be read, so the log is looked through: %.150s",
+				"entry " UINT64_FORMAT " of the log cannot be read, so the log is being checked: %.150s",
 				index, error);
 }
 
@@ -126,7 +126,7 @@ log_recovery_check(Worker *w)
 	w->nonvoting_until = 0;
 	w->default_detail[0] = '\0';
 	ereport(LOG,
-			(errmsg("this member has everything again that its damaged log had lost, and votes"),
+			(errmsg("this member has recovered the entries that its damaged log had lost, and votes again"),
 			 errdetail("Its log reaches to entry " UINT64_FORMAT ".", durable)));
 	worker_set_detail(w, "");
 }

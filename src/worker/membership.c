@@ -525,7 +525,7 @@ demote_outlasted(Worker *w)
 		if (!others_have_majority(w, &target) || propose_conf(w, NULL, &target) != RAFT_OK)
 			continue;
 		ereport(LOG,
-				(errmsg("member \"%s\" goes on as a learner: more is written than quorum.max_log_size holds during its table sync",
+				(errmsg("member \"%s\" is demoted to learner: more than quorum.max_log_size was written during its table sync",
 						m->name),
 				 errdetail("It votes again when it has caught up.")));
 		return;

@@ -103,7 +103,7 @@ tablesync_review(Worker *w)
 					 ", its log begins with " UINT64_FORMAT, applied, first);
 		else
 			snprintf(detail, sizeof(detail),
-					 "this member needs a table sync: the others' logs begin behind entry " UINT64_FORMAT,
+					 "this member needs a table sync: the others' logs begin after entry " UINT64_FORMAT,
 					 w->tablesync_offered);
 		ereport(LOG, (errmsg("%s", detail)));
 		worker_set_detail(w, detail);
@@ -249,7 +249,7 @@ tablesync_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kin
 	if (tablesync_install(w, index, term, &conf) != RAFT_OK)
 	{
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "the table sync at entry " UINT64_FORMAT " does not go with this member's log", index);
+					   "the table sync at entry " UINT64_FORMAT " does not match this member's log", index);
 		return;
 	}
 
@@ -290,7 +290,7 @@ tablesync_run(Worker *w)
 	w->tablesync_least = 0;
 	w->tablesync_procno_set = false;
 	ereport(LOG,
-			(errmsg("this member has completed table sync at entry " UINT64_FORMAT " and goes on from there",
+			(errmsg("this member has completed table sync at entry " UINT64_FORMAT " and continues from there",
 					w->tablesync_index)));
 	tablesync_review(w);
 	worker_set_detail(w, "");

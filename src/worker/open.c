@@ -91,7 +91,7 @@ open_listened(void *user, TpListenStatus status, const char *error)
 				 quorum_address, error);
 		ereport(LOG,
 				(errmsg("%s", detail),
-				 errdetail("This member cannot be reached by the others; it goes on trying.")));
+				 errdetail("This member cannot be reached by the others; it keeps retrying.")));
 		worker_set_detail(w, detail);
 	}
 	w->listen_logged = true;
@@ -384,7 +384,7 @@ worker_open(Worker *w)
 	w->state = WORKER_RUNNING;
 	if (node_sends_clear_text())
 		ereport(WARNING,
-				(errmsg("rows cross the network in clear: quorum.address \"%s\" is not a loopback address, and quorum.ssl is off",
+				(errmsg("rows cross the network unencrypted: quorum.address \"%s\" is not a loopback address, and quorum.ssl is off",
 						quorum_address),
 				 errhint("Set quorum.ssl to require on all members.")));
 	former_member_write(w);

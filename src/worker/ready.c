@@ -105,7 +105,7 @@ write_log(Worker *w, const RaftReady *out)
 		pending_truncated(w, 1);
 		xact_status_truncated(w, 1);
 		if (log_refused(w, rlog_reset(w->log, out->reset_index, out->reset_term),
-						"the log cannot be begun again"))
+						"the log cannot be reset"))
 			return false;
 		rlog_reader_forget(w->reader);
 		w->batch.writes = true;
@@ -117,7 +117,7 @@ write_log(Worker *w, const RaftReady *out)
 		xact_status_truncated(w, out->truncate_from);
 		w->fed_from = w->fed_to = 0;
 		if (log_refused(w, rlog_truncate_suffix(w->log, out->truncate_from),
-						"entries that no majority has cannot be cut off the log"))
+						"uncommitted entries cannot be truncated from the log"))
 			return false;
 		rlog_reader_forget(w->reader);
 		w->batch.writes = true;

@@ -45,7 +45,7 @@ review_nonvoting(Worker *w)
 
 	if (w->nonvoting_until != 0 && w->committed >= w->nonvoting_until && !w->recovering)
 	{
-		ereport(LOG, (errmsg("this member has again what it had forgotten, and votes")));
+		ereport(LOG, (errmsg("this member has recovered the entries that it had forgotten, and votes again")));
 		w->nonvoting_until = 0;
 		worker_set_detail(w, "");
 	}
@@ -147,7 +147,7 @@ peer_report_stopped(Worker *w, const PeerInfo *peer)
 		return;
 	if (peer->stopped_index != 0)
 		ereport(WARNING,
-				(errmsg("member \"%s\" cannot apply entry " UINT64_FORMAT " of the log and stands still there",
+				(errmsg("member \"%s\" cannot apply entry " UINT64_FORMAT " of the log and has stopped there",
 						m->name, peer->stopped_index),
 				 errdetail("%s", peer->stopped_reason)));
 	else
@@ -210,7 +210,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 		raft_transferee(w->raft) == RAFT_NONE)
 	{
 		ereport(LOG,
-				(errmsg("member %u has forgotten entries that it had acknowledged; another member is to lead",
+				(errmsg("member %u has forgotten entries that it had acknowledged; transferring leadership",
 						from)));
 		peer->known_index = Max(peer->known_index, Min(status.match, w->committed));
 		worker_hand_over(w, from);

@@ -151,7 +151,7 @@ check_clock_fence(Worker *w)
 					(errmsg("this member does not lead while its clock is off"),
 					 errdetail("%s", why)));
 		else
-			ereport(LOG, (errmsg("the clock of this member is in order again")));
+			ereport(LOG, (errmsg("the clock of this member is correct again")));
 		/* Do not overwrite the reason for a halt. */
 		if (w->state == WORKER_RUNNING)
 			worker_set_detail(w, fenced ? why : "");

@@ -211,7 +211,7 @@ typedef struct WireJoin
 
 /* %s: the name */
 #define JOIN_NAME_IS_TAKEN \
-	"the cluster has a member of the name \"%s\" already, which is another server or this one before it lost its data; " \
+	"the cluster already has a member named \"%s\", which is another server or this one before it lost its data; " \
 	"join_cluster(address, replace => true) takes its place"
 
 typedef struct WireJoinReply

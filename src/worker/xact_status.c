@@ -230,7 +230,7 @@ xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXact
 	{
 		free(op);
 		answer_request(w, procno, slot_xact_id, ERRCODE_INVALID_PARAMETER_VALUE,
-					   "no member of this cluster has given out such a transaction id");
+					   "no member of this cluster has assigned this transaction id");
 		return;
 	}
 	op->looked = request->looked;

@@ -99,7 +99,7 @@ $c->tables_equal('t', 'port free again: tables equal');
 $old->stop('fast');
 $old->append_conf('postgresql.conf', sprintf "quorum.address = '0.0.0.0:%d'\n", $c->raft_port($old));
 $c->restart($old);
-ok($c->log_matches($old, qr/rows cross the network in clear/), 'not loopback and no TLS: the log warns');
+ok($c->log_matches($old, qr/rows cross the network unencrypted/), 'not loopback and no TLS: the log warns');
 write_on($old, 'not loopback, with the secret');
 $old->stop('fast');
 $old->append_conf('postgresql.conf', sprintf "quorum.address = '%s'\n", $c->address($old));

@@ -163,7 +163,7 @@ for my $who ('follower', 'leader')
 	ok($c->log_matches($node, qr/WARNING:  the log of this member is damaged at entry $index\n/),
 		"$what: its log names the entry");
 	all_there($what);
-	ok($c->log_matches($node, qr/has everything again that its damaged log had lost, and votes/),
+	ok($c->log_matches($node, qr/has recovered the entries that its damaged log had lost/),
 		"$what: its log says when everything is back");
 	$c->comes_to_be($c->wait_for_leader, 'SELECT bool_and(is_voter AND reachable) FROM quorum.members', 't',
 		"$what: three voters");

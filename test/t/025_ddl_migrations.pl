@@ -182,7 +182,7 @@ $_->quit for @sessions;
 is($errors, 0, 'sessions that create different tables at the same time do not conflict');
 same_everywhere('after that');
 
-unlike(slurp_file($_->logfile), qr/PANIC|TRAP:|was terminated by signal (6|11)|could not apply entry|was passed over/, $_->name . ' applied everything')
+unlike(slurp_file($_->logfile), qr/PANIC|TRAP:|was terminated by signal (6|11)|could not apply entry|another member was skipped/, $_->name . ' applied everything')
   for $c->nodes;
 
 done_testing();

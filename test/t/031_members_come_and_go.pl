@@ -95,7 +95,7 @@ is(status($wiped, q(role || coalesce(leader, ' none'))), 'stopped none', 'by its
 $c->comes_to_be($leader, sprintf(q(SELECT reachable FROM quorum.members WHERE node_name = '%s'), $away->name), 'f',
 	'and none takes it for one');
 $c->fails_with($wiped, $c->join_sql($leader), '42710',
-	qr/has a member of the name "\Q${\$away->name}\E" already.*replace => true/s, 'it is refused, and told what to do');
+	qr/already has a member named "\Q${\$away->name}\E".*replace => true/s, 'it is refused, and told what to do');
 is(($c->try_sql($leader, 'UPDATE load_counter SET v = v'))[0], '', 'nothing has changed for the others');
 
 done_testing();

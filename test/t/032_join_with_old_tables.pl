@@ -84,7 +84,7 @@ $other->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 $other->safe_psql($db, 'SELECT quorum.create_cluster()');
 $three->safe_psql($db, 'SELECT quorum.leave_cluster()');
 $c->wait_until('it knows', sub { status($three, 'role') eq 'removed' });
-$c->fails_with($three, $c->join_sql($other), '55000', qr/those of another cluster/,
+$c->fails_with($three, $c->join_sql($other), '55000', qr/belong to a different cluster/,
 	'not another cluster');
 is(status($three, 'role'), 'removed', 'it is what it was');
 $other->stop('immediate');
@@ -141,7 +141,7 @@ $c->remove_node($four);
 my $wiped = $c->add_node(name => 'wiped', conf => "quorum.node_name = 'n4'\nquorum.address = '$address'\n");
 $c->restart($wiped);
 $wiped->safe_psql($db, 'CREATE EXTENSION pg_quorum');
-$c->fails_with($wiped, $c->join_sql($one), '42710', qr/has a member of the name "n4" already/,
+$c->fails_with($wiped, $c->join_sql($one), '42710', qr/already has a member named "n4"/,
 	'the name is taken');
 $wiped->safe_psql($db, $c->join_sql($one, replace => 1));
 is(status($wiped, 'role'), 'follower', 'unless it says that it replaces it: one call');

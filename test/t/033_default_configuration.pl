@@ -31,7 +31,7 @@ my $address = $c->address($one);
 
 $c->fails_with($two, "SELECT quorum.join_cluster('$address')", '28000', qr/HINT:.*quorum\.join_token\(\)/s, 'no token');
 $c->fails_with($two, "SELECT quorum.join_cluster('$address', '${token}ff')", '28000', qr/secrets differ/, 'a wrong token');
-$c->fails_with($two, "SELECT quorum.join_cluster('$address', 'sesame')", '22023', qr/no token/, 'garbage');
+$c->fails_with($two, "SELECT quorum.join_cluster('$address', 'sesame')", '22023', qr/not a token/, 'garbage');
 $one->safe_psql($db, q(CREATE ROLE plain LOGIN PASSWORD 'correct horse'));
 $c->fails_with($one, 'SET ROLE plain; SELECT quorum.join_token()', '42501', undef, 'a token is for quorum_admin');
 

@@ -50,7 +50,7 @@ $c->wait_until('the setting is read', sub { $new->safe_psql($db, 'SHOW quorum.co
 my $join = $c->join_sql($one);
 my ($status, $out, $err) = $new->psql($db, $join, timeout => 100);
 like($err, qr/WARNING:  the copy begins again: .*row-level security/, 'the session sees why an attempt starts again');
-like($err, qr/ERROR:  the copy fails again and again: .*row-level security.*HINT:/s, 'and is told that this does not end');
+like($err, qr/ERROR:  the copy keeps failing: .*row-level security.*HINT:/s, 'and is told that this does not end');
 $one->safe_psql($db, 'ALTER ROLE copier BYPASSRLS');
 $c->wait_until('it goes on by itself, and votes', sub {
 	($one->psql($db, q(SELECT bool_and(is_voter) AND count(*) = 2 FROM quorum.members)))[1] eq 't' });

@@ -81,7 +81,7 @@ $new->safe_psql('replacement', "ALTER SYSTEM SET quorum.copy_conninfo = 'dbname=
 $new->reload;
 $c->wait_until('the setting is there', sub { $c->ask($new, 'SHOW quorum.copy_conninfo') ne '' });
 ($status, undef, $err) = $new->psql('replacement', join_of($address));
-like($err, qr/another locale.*DETAIL:.*HINT:/s, 'another locale');
+like($err, qr/a different locale.*DETAIL:.*HINT:/s, 'another locale');
 $new->safe_psql($db, 'ALTER SYSTEM RESET quorum.copy_conninfo');
 $new->append_conf('postgresql.conf', "quorum.database = '$db'");
 $new->restart;
@@ -107,7 +107,7 @@ my @errors = map { my ($out) = $_->query('SELECT 1;'); my $e = $_->{stderr}; $_-
 my ($refused) = grep { $errors[$_] =~ /ERROR/ } 0, 1;
 my ($taken) = grep { $errors[$_] !~ /ERROR/ } 0, 1;
 ok(defined $refused && defined $taken, 'one of two with the same name joins') or diag("@errors");
-like($errors[ $refused // 0 ], qr/has a member of the name "n4" already/, 'the other is told why');
+like($errors[ $refused // 0 ], qr/already has a member named "n4"/, 'the other is told why');
 $c->comes_to_be($pair[ $refused // 0 ], 'SELECT role FROM quorum.status', 'stopped', 'and is no member');
 $pair[ $refused // 0 ]->append_conf('postgresql.conf', "quorum.node_name = 'n5'");
 $pair[ $refused // 0 ]->restart;

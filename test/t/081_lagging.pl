@@ -147,7 +147,7 @@ $one->safe_psql($db, $_) for
 $c->restart($late);
 # a view of its own hangs on one of them: nothing that is not ours is dropped
 $c->wait_until('the view is named', sub {
-	$c->ask($late, 'SELECT detail FROM quorum.status') =~ /cannot be made again here.*over_orders depends on/s });
+	$c->ask($late, 'SELECT detail FROM quorum.status') =~ /cannot be recreated here.*over_orders depends on/s });
 is($c->ask($late, q(SELECT count(*) FROM over_orders WHERE note = 'here')), '20', 'it is there, with the old rows');
 # the table sync is tried again and again, and takes the view's lock then
 $c->wait_until('the view is dropped', sub {

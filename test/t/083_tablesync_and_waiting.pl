@@ -57,10 +57,10 @@ for my $waiter (@waiters)
 	$waiter->quit;
 }
 unlike($old->query('SELECT count(*) FROM fault_bank;'), qr/\d/, 'no tables that look empty');
-like($old->{stderr}, qr/snapshot of before they were replaced/, 'to an old snapshot: it is told');
+like($old->{stderr}, qr/snapshot taken before they were replaced/, 'to an old snapshot: it is told');
 is($old->query('ROLLBACK; SELECT count(*) FROM fault_bank;'), 8, 'and may try again');
 $copying->query('COPY fault_bank TO STDOUT;');
-like($copying->{stderr}, qr/snapshot of before they were replaced/, 'nor to COPY');
+like($copying->{stderr}, qr/snapshot taken before they were replaced/, 'nor to COPY');
 $_->quit for $old, $copying;
 $c->settle;
 $c->tables_equal([qw(fault_list fault_filler)], 'all servers agree');

@@ -187,7 +187,7 @@ $new->safe_psql($db, 'DELETE FROM hold');
 $c->wait_until('it joins', \&has_joined);
 $reader->{stderr} = '';
 $reader->query('SELECT count(*) FROM held;');
-like($reader->{stderr}, qr/could not read replicated tables with a snapshot of before/, 'a snapshot of meanwhile shows no part');
+like($reader->{stderr}, qr/could not read replicated tables with a snapshot taken before/, 'a snapshot of meanwhile shows no part');
 $reader->quit;
 $session->quit;
 is($c->ask($new, q(SELECT (SELECT count(*) FROM big) || ' ' || (SELECT count(*) FROM parts) || ' ' ||

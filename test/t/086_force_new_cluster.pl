@@ -1,4 +1,4 @@
-# The majority is lost for good: one member goes on alone, as another cluster,
+# The majority is lost for good: one member continues alone, as another cluster,
 # with everything that its log holds; the old ones cannot mix in.
 use strict;
 use warnings;
@@ -49,11 +49,11 @@ $c->wait_until('no quorum any more', sub { status($one, 'has_quorum') eq 'f' });
 isnt(($c->try_sql($one, q(SET quorum.commit_timeout = '1s'; INSERT INTO t (id) VALUES (5000))))[0], '', 'no writes without a quorum');
 my ($state, $out, $err) = $c->try_sql($one, 'SELECT quorum.force_new_cluster()');
 is($state, '', 'forced') or diag($err);
-like($err, qr/WARNING.*goes on alone, as cluster \Q$out\E.*DETAIL.*\Q$old_id\E.*HINT/s, 'with a loud warning');
+like($err, qr/WARNING.*continues alone, as cluster \Q$out\E.*DETAIL.*\Q$old_id\E.*HINT/s, 'with a loud warning');
 isnt($out, $old_id, 'as another cluster');
 $c->comes_to_be($one, 'SELECT role, cluster_id, has_quorum FROM quorum.status', "leader|$out|t", 'it leads');
-like(status($one, 'detail'), qr/goes on alone.*\Q$old_id\E.*force_new_cluster/, 'and says what it is');
-ok($c->log_matches($one, qr/forced to go on alone as cluster \Q$out\E/), 'in the log, too');
+like(status($one, 'detail'), qr/continues alone.*\Q$old_id\E.*force_new_cluster/, 'and says what it is');
+ok($c->log_matches($one, qr/forced to continue alone as cluster \Q$out\E/), 'in the log, too');
 $c->comes_to_be($one, 'SELECT string_agg(node_name, $$,$$) FROM quorum.members', 'n1', 'the only member');
 is($one->safe_psql($db, 'SELECT count(*) FROM t WHERE id = 1000'), '1', 'what was in its log is there');
 is(($c->try_sql($one, q(INSERT INTO t (id, v) VALUES (2000, 'alone'))))[0], '', 'and it can be written');
@@ -64,7 +64,7 @@ $c->kill9($one);
 $c->restart($one);
 $c->wait_for_leader($one);
 $c->comes_to_be($one, 'SELECT cluster_id FROM quorum.status', $out, 'the same after a crash');
-$c->wait_until('and still says so', sub { status($one, 'detail') =~ /goes on alone/ });
+$c->wait_until('and still says so', sub { status($one, 'detail') =~ /continues alone/ });
 
 # --- the others come back: a cluster of their own, with no way in ---
 

@@ -40,7 +40,7 @@ $c->settle;
 
 $c->fails_with($one, q(SELECT quorum.resync_table('t')), '55000', qr/not known which member has the right rows/, 'nothing is marked');
 $c->fails_with($one, q(SELECT quorum.resync_table('t', 'n9')), '42704', qr/n9/, 'from nobody');
-$c->fails_with($one, q(SELECT quorum.resync_table('t', 'n1')), '22023', qr/from itself/, 'from itself');
+$c->fails_with($one, q(SELECT quorum.resync_table('t', 'n1')), '22023', qr/its own source/, 'from itself');
 $c->fails_with($one, q(SELECT quorum.resync_table('pg_class')), '55000', qr/not a replicated table/, 'no replicated table');
 $c->fails_with($one, q(SELECT quorum._resync(1, 1, 2)), '42501', qr/part of the log/, 'parts of the log');
 
