@@ -50,6 +50,8 @@ foreach my $dir (glob "$src/*/")
 		{
 			push @wrong, "$file:$.: SPI without lib/internal_sql.h"
 			  if $line =~ /\bSPI_(?:execute|exec|prepare|cursor_open)\w*\(/ && !$runs_others_sql{$path};
+			push @wrong, "$file:$.: hooks and callbacks are installed in src/hooks.c"
+			  if $line =~ /\b(?:Register(?:Xact|SubXact|ResourceRelease)|CacheRegister\w+)Callback\(|^\s*\w+_hook\s*=/;
 			next unless $line =~ /^\s*#\s*include\s+["<]([^">]+)[">]/;
 			my $name = $1;
 			my ($other) = $name =~ m{^([^/]+)/};

@@ -44,6 +44,11 @@ if (@ARGV)
 	print $out map { "$_\n" } sort { lc $a cmp lc $b || $a cmp $b } keys %types;
 	exit 0;
 }
+my %numbered;
+foreach my $test (glob "$src/../test/t/*.pl")
+{
+	push @wrong, "$test: its number is already used" if $test =~ m{/(\d+)_[^/]*$} && $numbered{$1}++;
+}
 open my $in, '<', $list or die "$list: $!\n";
 my %listed = map { chomp; ($_ => 1) } <$in>;
 my @missing = grep { !$listed{$_} } sort keys %types;
