@@ -52,7 +52,6 @@ typedef struct Progress
 	bool		driver_paused;	/* its send queue is full */
 	uint64_t	nudge_match;	/* match at its last heartbeat answer */
 	bool		load_pending;	/* entries requested from disk */
-	uint64_t	load_first;
 
 	/* SNAPSHOT: entries above this one are here again */
 	uint64_t	snapshot_index;

@@ -36,7 +36,6 @@ request_load(Raft *r, Progress *p)
 	load->last_index = last;
 	load->max_bytes = r->cfg.max_message_bytes;
 	p->load_pending = true;
-	p->load_first = p->next;
 }
 
 static void

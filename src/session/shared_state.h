@@ -152,7 +152,6 @@ typedef struct NodeStatus
 {
 	pg_uuid_t	cluster_id;
 	char		role[16];
-	uint32		leader_id;
 	char		leader[NODE_NAME_LEN];	/* empty: none known */
 	char		detail[NODE_DETAIL_LEN];
 	int			nmembers;

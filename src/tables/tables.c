@@ -38,7 +38,6 @@
 /* Columns of quorum.replicated_table (sqlsrc/20_tables.sql). */
 #define Anum_table_id	1
 #define Anum_relid		2
-#define Natts_replicated_table 5
 
 static Oid	catalog_oid = InvalidOid;
 static Oid	namespace_oid = InvalidOid;

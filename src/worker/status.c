@@ -191,7 +191,6 @@ status_publish(Worker *w)
 	memcpy(&status->cluster_id, w->cluster_id, sizeof(status->cluster_id));
 	strlcpy(status->role, role_name(w), sizeof(status->role));
 	strlcpy(status->detail, w->detail, sizeof(status->detail));
-	status->leader_id = 0;
 	status->leader[0] = '\0';
 	if (w->state == WORKER_RUNNING)
 	{
@@ -199,10 +198,7 @@ status_publish(Worker *w)
 		const RaftMember *leader = raft_conf_find(conf, raft_leader(w->raft));
 
 		if (leader != NULL)
-		{
-			status->leader_id = leader->id;
 			strlcpy(status->leader, leader->name, sizeof(status->leader));
-		}
 		status->nmembers = Min(conf->nmembers, NODE_MAX_MEMBERS);
 		for (int i = 0; i < status->nmembers; i++)
 		{
