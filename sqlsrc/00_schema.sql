@@ -1,8 +1,8 @@
 -- complain if the script is sourced in psql rather than by CREATE EXTENSION
 \echo Use "CREATE EXTENSION pg_quorum" to load this file. \quit
 
--- Made here, so that it belongs to the extension: what is restored from a dump
--- finds it with the extension, and does not make it again.
+-- Created here so that it belongs to the extension, and a restored dump does not try to create
+-- it again.
 CREATE SCHEMA quorum;
 SELECT pg_catalog.set_config('search_path', 'quorum, pg_temp', true);
 

@@ -1,15 +1,15 @@
--- The cluster: founding, joining, leaving, and what its state is
+-- The cluster: creating, joining, leaving, and status
 
 CREATE FUNCTION quorum.create_cluster() RETURNS uuid
 AS 'MODULE_PATHNAME', 'quorum_create_cluster' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
--- What a new server needs to be let in. Not for logs: who has it can become a member.
+-- The token that admits a new server. Keep it out of logs: its holder can become a member.
 CREATE FUNCTION quorum.join_token() RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_join_token' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 REVOKE ALL ON FUNCTION quorum.join_token() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.join_token() TO quorum_admin;
 
--- A member proves to another one, over its SQL port, that it is one.
+-- Challenge-response by which a member authenticates itself over its SQL port.
 CREATE FUNCTION quorum._member_proof(nonce text) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_member_proof' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 REVOKE ALL ON FUNCTION quorum._member_proof(text) FROM PUBLIC;

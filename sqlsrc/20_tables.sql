@@ -1,9 +1,8 @@
 -- Replicated tables: which they are, how they are captured, their statistics
 
--- Number and relation of each table that is or was replicated. The number is
--- the same on all members and never given out again; relid is this member's,
--- NULL once the table was dropped or removed. Changed only by entries of the
--- log.
+-- Number and relation of each table that is or was replicated. The number is the same on all
+-- members and never reused; relid is this member's, NULL once the table was dropped or
+-- removed. Changed only by entries of the log.
 CREATE TABLE quorum.replicated_table (
 	table_id integer PRIMARY KEY,
 	relid oid,
@@ -89,7 +88,7 @@ AS 'MODULE_PATHNAME', 'quorum_do_set_asynchronous' LANGUAGE C VOLATILE STRICT PA
 CREATE FUNCTION quorum._truncate_partition(name text, restart_identity boolean) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_truncate_partition' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
--- Names of the settings that travel with a schema statement.
+-- Names of the settings that are replicated with a schema statement.
 CREATE FUNCTION quorum._statement_settings() RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_statement_settings' LANGUAGE C STABLE STRICT PARALLEL SAFE;
 

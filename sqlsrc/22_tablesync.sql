@@ -1,14 +1,13 @@
--- Table syncs: the state of the replicated tables at one entry of the log, which a
--- server gets that joins, or that fell behind the others' logs
+-- Table sync: copying all replicated tables at one log index, for a server that joins or has
+-- fallen behind
 
 CREATE FUNCTION quorum.join_cluster(address text, token text DEFAULT NULL, replace boolean DEFAULT false) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_join_cluster' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum.join_cluster(text, text, boolean) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean) TO quorum_admin;
 
--- A table sync has all tables of this schema besides the replicated ones: they are
--- changed by entries of the log only. Save for those that are unlogged, and those
--- named here, which are a server's own.
+-- Besides the replicated tables, a table sync copies all tables of this schema, which only log
+-- entries change. The exceptions are unlogged tables and the server-local ones named here.
 CREATE TABLE quorum._local_table (rel regclass PRIMARY KEY);
 REVOKE ALL ON quorum._local_table FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._local_table');
@@ -25,8 +24,7 @@ WHERE c.relnamespace = 'quorum'::regnamespace AND c.relkind = 'r' AND c.relpersi
 GROUP BY c.oid;
 REVOKE ALL ON quorum._state_table FROM PUBLIC;
 
--- A table sync that is being loaded into a server that had none: what there is to
--- copy, and what of it is done. This server's own.
+-- The tables of an initial table sync in progress, and which are done. Server-local.
 CREATE TABLE quorum._tablesync_table (
 	unit integer PRIMARY KEY,
 	relid oid NOT NULL,
@@ -44,14 +42,14 @@ INSERT INTO quorum._local_table VALUES ('quorum._tablesync_table');
 CREATE FUNCTION quorum._loading() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_loading' LANGUAGE C;
 
--- Which entry the current snapshot stands at: it shows all up to there and none above.
+-- The log index of the current snapshot: it sees exactly the entries up to there.
 CREATE FUNCTION quorum._snapshot_index() RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_snapshot_index' LANGUAGE C STABLE STRICT PARALLEL RESTRICTED;
 REVOKE ALL ON FUNCTION quorum._snapshot_index() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum._snapshot_index() TO quorum_admin;
 
--- The first statement of a REPEATABLE READ transaction of a member that gets an
--- table sync from here. Everything it reads afterwards is the state at `entry`.
+-- The first statement of a REPEATABLE READ transaction that serves a table sync from this
+-- member. Everything it reads afterwards is the state at `entry`.
 CREATE FUNCTION quorum._tablesync_begin(
 	OUT entry bigint, OUT term bigint, OUT conf_index bigint, OUT conf bytea,
 	OUT snapshot text, OUT cluster_id text)
@@ -90,7 +88,7 @@ WHERE NOT EXISTS (SELECT FROM pg_depend o WHERE o.classid = 'pg_class'::regclass
 	AND o.refclassid = 'pg_class'::regclass AND o.deptype IN ('a', 'i'));
 REVOKE ALL ON quorum._tablesync_relation FROM PUBLIC;
 
--- Where the sequences stand that all members share.
+-- Current positions of the cluster-wide sequences.
 CREATE FUNCTION quorum._sequence_positions(OUT sequence text, OUT last_value bigint, OUT is_called boolean) RETURNS SETOF record
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -109,7 +107,7 @@ $$;
 REVOKE ALL ON FUNCTION quorum._sequence_positions() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum._sequence_positions() TO quorum_admin;
 
--- Does the binary form of a type hold no OID that means something else elsewhere?
+-- Is the type's binary form free of server-local OIDs?
 CREATE FUNCTION quorum._travels_binary(t oid) RETURNS boolean
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	WITH RECURSIVE base AS (
@@ -138,9 +136,9 @@ LEFT JOIN LATERAL (
 WHERE r.relkind = 'r';
 REVOKE ALL ON quorum._tablesync_unit FROM PUBLIC;
 
--- All that makes a table what it is, down to privileges: where two members agree
--- only its rows need to be brought over. It must not depend on the major version, so it
--- omits the MAINTAIN privilege, NOT NULL as a named constraint, and what partitions inherit.
+-- A table's complete definition, including privileges. If it matches between two members, only
+-- the rows need to be copied. It must not depend on the major version, so it omits the
+-- MAINTAIN privilege, NOT NULL as a named constraint, and what partitions inherit.
 CREATE FUNCTION quorum._table_fingerprint(rel regclass) RETURNS text
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	WITH part AS (
@@ -198,7 +196,7 @@ $$;
 REVOKE ALL ON FUNCTION quorum._table_fingerprint(regclass) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum._table_fingerprint(regclass) TO quorum_admin;
 
--- How a table sync comes along that this server gets, or got last.
+-- Progress of this server's current or most recent table sync.
 CREATE FUNCTION quorum._join_progress(
 	OUT phase text, OUT source text, OUT entry bigint, OUT current_table text,
 	OUT tables_done integer, OUT tables_total integer,
@@ -214,7 +212,7 @@ SELECT phase, source, entry, current_table AS table_name, tables_done, tables_to
 FROM quorum._join_progress();
 GRANT SELECT ON quorum.join_progress TO PUBLIC;
 
--- The term of an entry, for a server that joins with its tables standing there.
+-- The term of an entry, for a server that joins with its tables at that index.
 CREATE FUNCTION quorum._tablesync_term(entry bigint) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_tablesync_term' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._tablesync_term(bigint) FROM PUBLIC;

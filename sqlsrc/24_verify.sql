@@ -52,7 +52,8 @@ AS 'MODULE_PATHNAME', 'quorum_do_mark' LANGUAGE C VOLATILE STRICT PARALLEL UNSAF
 CREATE FUNCTION quorum._range_digests(rel regclass, bounds text[]) RETURNS text[]
 AS 'MODULE_PATHNAME', 'quorum_range_digests' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;
 
--- The member's answer for one table: its number, then digests, or a word why not.
+-- The member's answer for one table: its number, then digests, or the reason why there are
+-- none.
 CREATE FUNCTION quorum._verify_table(table_id integer, bounds text[]) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_verify_table' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;
 
@@ -67,7 +68,7 @@ REVOKE ALL ON FUNCTION quorum._range_digests(regclass, text[]) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._verify_table(integer, text[]) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.verify(regclass) TO quorum_admin;
 
--- The way out where an entry cannot be applied (src/tablesync/skip_entry.c)
+-- The last resort if an entry cannot be applied (src/tablesync/skip_entry.c)
 CREATE FUNCTION quorum.skip_entry(index bigint, reason text, everywhere boolean DEFAULT false) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_skip_entry' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum.skip_entry(bigint, text, boolean) FROM PUBLIC;
@@ -81,8 +82,8 @@ CREATE FUNCTION quorum._table_state(asker bigint, schema_name text, table_name t
 AS 'MODULE_PATHNAME', 'quorum_table_state' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._table_state(bigint, text, text) FROM PUBLIC;
 
--- Tables of this member that were repaired: behind which entry, how it went, and
--- up to which entry their rows are ahead of everything else. This server's own.
+-- Tables of this member that were repaired: at which entry, with what result, and up to which
+-- entry their rows are ahead of the other tables. Server-local.
 CREATE TABLE quorum.resync_state (
 	table_id integer PRIMARY KEY,
 	log_index bigint NOT NULL,

@@ -28,8 +28,8 @@ AS 'MODULE_PATHNAME', 'quorum_add_schema' LANGUAGE C VOLATILE STRICT PARALLEL UN
 CREATE FUNCTION quorum.remove_schema(name name) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_remove_schema' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
--- what calls of PostgreSQL's functions of these names become: where the sequence is shared by
--- all members, each gives values out of blocks that the log has given to it
+-- Replacements for PostgreSQL's sequence functions. For a cluster-wide sequence, each member
+-- draws values from blocks allocated through the log.
 CREATE FUNCTION quorum.nextval(sequence regclass) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_nextval' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
@@ -45,7 +45,7 @@ AS 'MODULE_PATHNAME', 'quorum_currval' LANGUAGE C VOLATILE STRICT PARALLEL UNSAF
 CREATE FUNCTION quorum.lastval() RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_lastval' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
--- what calls of pg_notify() become: the same, and on every member when the transaction commits
+-- Replacement for pg_notify(): also notifies on every other member at commit.
 CREATE FUNCTION quorum.pg_notify(channel text, payload text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_notify' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 

@@ -30,8 +30,8 @@ CREATE TABLE quorum.lock_grant (
 	PRIMARY KEY (key, key_type, token)
 ) WITH (fillfactor = 50);
 
--- Grants that are over, for check_fence: until a later grant conflicts with
--- them, a day at most, and the last ones only.
+-- Released grants, for check_fence. Kept until a later grant conflicts with them, for at most
+-- a day, and only the most recent ones.
 CREATE TABLE quorum.lock_memory (
 	key text COLLATE "C" NOT NULL,
 	key_type smallint NOT NULL,
@@ -55,7 +55,7 @@ CREATE TABLE quorum.lock_lease (
 	role bigint NOT NULL
 );
 
--- Locks that were taken away from their holders; the last ones.
+-- The most recently revoked locks.
 CREATE TABLE quorum.lock_loss (
 	index bigint NOT NULL,
 	n integer NOT NULL,
@@ -161,7 +161,7 @@ CREATE FUNCTION quorum.advisory_unlock_all() RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_advisory_unlock_all' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 --
--- What calls of pg_advisory_lock() and its family become (quorum.cluster_advisory_locks)
+-- Replacements for pg_advisory_lock() and related functions (quorum.cluster_advisory_locks)
 --
 
 CREATE FUNCTION quorum.pg_advisory_lock(bigint) RETURNS void

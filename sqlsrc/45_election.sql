@@ -1,6 +1,6 @@
 -- Elections: on top of the locks (doc/locks.md)
 
--- What leaders say of themselves. Changed by entries of the log only.
+-- The values published by elected leaders. Changed by entries of the log only.
 CREATE TABLE quorum.election_value (
 	name text COLLATE "C" PRIMARY KEY,
 	token bigint NOT NULL,
@@ -39,7 +39,7 @@ BEGIN
 	IF NOT quorum._in_log() THEN
 		RAISE insufficient_privilege USING MESSAGE = 'quorum._election_value is part of the log and cannot be called';
 	END IF;
-	-- said too late: another one leads
+	-- too late: another candidate has been elected
 	IF NOT EXISTS (SELECT FROM quorum.lock_grant g
 			WHERE g.key = $1 AND g.key_type = 3 AND g.token = $2) THEN
 		RETURN;

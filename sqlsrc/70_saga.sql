@@ -154,8 +154,8 @@ BEGIN
 END
 $$;
 
--- An attempt has failed: once more after 200 ms, then twice as long each time. Five
--- failed attempts of a step begin the way back; ten of an undo need a person.
+-- An attempt has failed: once more after 200 ms, then twice as long each time. Five failed
+-- attempts of a step start the undo; ten of an undo need an administrator.
 CREATE FUNCTION quorum._saga_failed(saga text, error text) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE quorum.saga s SET error = $2,

@@ -1,7 +1,7 @@
 -- Transactions over this cluster and other PostgreSQL servers (doc/two-phase-commit.md)
 
--- Under which to PREPARE TRANSACTION elsewhere what is to be committed exactly if this
--- transaction is. '/' and anything else may be appended.
+-- The gid for PREPARE TRANSACTION on another server, for work that must commit if and only if
+-- this transaction does. '/' and anything else may be appended.
 CREATE FUNCTION quorum._gid_prefix() RETURNS text LANGUAGE sql STABLE
 RETURN format('quorum/%s/', (SELECT cluster_id FROM quorum.status));
 
@@ -15,8 +15,8 @@ CREATE FUNCTION quorum._query_server(server name, sql text) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_query_server' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._query_server(name, text) FROM PUBLIC;
 
--- Those that are asked: what they say can abort transactions, so not just a client that may
--- create a foreign server makes himself one of them.
+-- The servers that are queried. Their answers can abort transactions, so the right to create a
+-- foreign server must not be enough to add one.
 CREATE FUNCTION quorum._resolved_servers() RETURNS SETOF name
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT m.srvname FROM pg_user_mappings m JOIN pg_foreign_server s ON s.oid = m.srvid
@@ -66,9 +66,9 @@ GRANT EXECUTE ON FUNCTION quorum._prepared_xacts(name) TO quorum_admin;
 CREATE VIEW quorum.prepared_xacts AS SELECT * FROM quorum._prepared_xacts();
 GRANT SELECT ON quorum.prepared_xacts TO quorum_admin;
 
--- Finishes what is prepared there as the log says; returns how many. Where the
--- transaction has not reached COMMIT, it is aborted forever first. What is unknown
--- stays as it is, for a person.
+-- Finishes what is prepared there as the log says; returns how many. Where the transaction has
+-- not reached COMMIT, it is aborted forever first. What is unknown is left for an
+-- administrator.
 CREATE FUNCTION quorum.resolve_prepared_xacts(server name DEFAULT NULL, min_age interval DEFAULT '0') RETURNS integer
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -1,6 +1,6 @@
--- What stands well and what does not, the same on every member
+-- Health checks, with the same result on every member
 
--- What members say of themselves once a second. None waits for another one.
+-- The status reports that members exchange once a second. Reading them never waits.
 CREATE FUNCTION quorum._reports(
 	OUT node_id bigint, OUT server_version integer, OUT sends_clear_text boolean, OUT clock_fenced boolean,
 	OUT clock_offset float8, OUT disk_free bigint, OUT disk_size bigint, OUT certificate_expires timestamptz,

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * clock_internal.h
- *		What the files of src/clock share among themselves.
+ *		Declarations shared by the files of src/clock.
  *
  *-------------------------------------------------------------------------
  */
@@ -33,7 +33,7 @@ typedef struct ClockFile
  */
 #define CLOCK_BOUND_AHEAD_US	INT64CONST(2000000)
 
-/* With less than this left and no way to write, a member leads no longer. */
+/* A member that cannot renew the bound stops leading with this much left. */
 #define CLOCK_BOUND_SHORT_US	INT64CONST(500000)
 
 /* A wall clock further ahead of the last timestamp than this is looked at closely. */

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * clock_shmem.h
- *		Public face of the clock: one hybrid logical clock a server, in shared
- *		memory, plus what is known of the other members' clocks.
+ *		The server's hybrid logical clock, in shared memory,
+ *		and its estimates of the other members' clocks.
  *
  * Nothing here throws, unless it says so: the Raft worker may call all of it.
  *
@@ -104,13 +104,12 @@ extern void clock_set_node(uint32 node_id);
 extern void clock_set_peers(const uint32 *node_ids, int count);
 
 /*
- * A reply from node_id, sent when its clock read remote.physical_us, has just
- * arrived; rtt_us is the time since the request it answers left (monotonic
- * clock). remote is best made from the peer's wall clock alone (its
- * clock_wall_us(), logical 0), since the hybrid part of a timestamp follows the
- * fastest member; a plain message timestamp does, but hides offsets behind that.
- * Call it before clock_observe() of the same message, refused or not: this is
- * how a member finds out that it is itself the one that is off.
+ * Record a clock sample from a reply that has just arrived. `remote` is the
+ * peer's clock when it replied, and rtt_us the time since our request. Prefer
+ * the peer's plain wall clock, since a hybrid timestamp follows the fastest
+ * member and so hides offsets. Call this before clock_observe(), even for a
+ * message that is then refused: that is how a member learns that its own clock
+ * is wrong.
  */
 extern void clock_peer_sample(uint32 node_id, HlcTimestamp remote, int64 rtt_us);
 
@@ -122,7 +121,7 @@ extern void clock_peer_sample(uint32 node_id, HlcTimestamp remote, int64 rtt_us)
  */
 extern bool clock_is_fenced(char *why, Size why_size);
 
-/* The median of the members' clocks, as far as they are heard of, minus this one's. */
+/* The median of the known members' clocks, minus ours. */
 extern int64 clock_offset_us(void);
 
 /* ---------- transactions (replication layer) ---------- */

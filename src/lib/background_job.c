@@ -111,7 +111,7 @@ jobworker_iteration(JobWorker *job)
 	if (!job->due)
 		return;
 	if (job->handle && GetBackgroundWorkerPid(job->handle, &pid) != BGWH_STOPPED)
-		return;					/* and once more when it has gone */
+		return;					/* check again after it exits */
 	if (job->handle)
 		pfree(job->handle);
 	job->handle = NULL;
@@ -122,7 +122,7 @@ jobworker_iteration(JobWorker *job)
 	}
 	jobworker_describe(&worker, job->name, job->function, job->restart_s);
 	old = MemoryContextSwitchTo(TopMemoryContext);
-	/* no slot left: some other time */
+	/* If no slot is free, we retry later. */
 	(void) RegisterDynamicBackgroundWorker(&worker, &job->handle);
 	MemoryContextSwitchTo(old);
 }

@@ -49,14 +49,17 @@ internal_sql_switch_role(SavedRole *saved, Oid role)
 						   SECURITY_NOFORCE_RLS);
 	saved->nest_level = NewGUCNestLevel();
 	set_nested_option("search_path", "pg_catalog, pg_temp");
-	set_nested_option("jit", "off");	/* of a query on a large catalog it
-										 * would be most of the work */
+	set_nested_option("jit", "off");	/* JIT would dominate the cost of
+										 * queries on large catalogs. */
 }
 
 void
 internal_sql_restore_role(const SavedRole *saved)
 {
-	/* What code of a table's owner has SET must not stay in the session. */
+	/*
+	 * Settings changed by a table owner's code must not persist in the
+	 * session.
+	 */
 	AtEOXact_GUC(GetUserId() == BOOTSTRAP_SUPERUSERID, saved->nest_level);
 	SetUserIdAndSecContext(saved->user, saved->sec_context);
 }

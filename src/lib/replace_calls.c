@@ -23,7 +23,7 @@
 
 #include "lib/replace_calls.h"
 
-/* Words in the source of a function in SQL that may stand for one of these. */
+/* Substrings that indicate such a call in the source of an SQL function. */
 static const char *const words[] = {"nextval", "setval", "currval", "lastval", "pg_notify", "pg_advisory", "pg_try_advisory"};
 
 static const Oid replaced[] = {
@@ -87,7 +87,10 @@ replace_calls_of(Oid function)
 	return ours;
 }
 
-/* In place. Notes whether there are identity columns as well, whose expressions take more room. */
+/*
+ * Replace calls in place. Also reports identity column expressions, whose
+ * replacements do not fit in place.
+ */
 static bool
 replace_in(Node *node, void *identity_found)
 {

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * rlog.h
- *		Public face of the durable log: segments of checksummed records, and a
+ *		Public header of the durable log: segments of checksummed records, and a
  *		small metadata file (identity, term and vote, configuration).
  *
  * Pure C11: no PostgreSQL, no libuv, no threads, no clock. All file operations
@@ -9,17 +9,17 @@
  *
  * Threads: an Rlog belongs to one thread (the event loop). The only thing that
  * may run elsewhere is rlog_io_run() on an RlogIo: it touches nothing but the
- * RlogIo and the files. At most one RlogIo is out at a time; what is appended
+ * RlogIo and the files. At most one RlogIo is in progress; what is appended
  * meanwhile goes into the next one (group commit):
  *
  *		rlog_append(...);  rlog_set_hard_state(...);  rlog_truncate_suffix(...)
- *		io = rlog_io_begin(log);		-- NULL: nothing to do, or one is out
+ *		io = rlog_io_begin(log);		-- NULL: nothing to do, or one is in progress
  *		rlog_io_run(io);				-- on a pool thread: write, fdatasync
  *		rlog_io_done(log, io);			-- back on the loop: durable now
  *
  * After rlog_io_done everything appended, truncated or set before its
  * rlog_io_begin is durable, in order: a crash in between leaves what some
- * prefix of those calls would have left. First failed write or sync poisons the
+ * prefix of those calls would have left. The first failed write or sync poisons the
  * log until it is reopened.
  *
  * Full disk. One spare segment is kept ahead. When it cannot be made,
@@ -137,14 +137,15 @@ extern RlogStatus rlog_open(const RlogEnv *env, const char *dir, const RlogOptio
 							Rlog **log, char *notice, char *error);
 
 /*
- * For a log that rlog_open calls RLOG_DAMAGED: keep what is good before the
- * first damaged record, cut the rest, and remember durably that this member
- * acknowledged more than it has: until it has got everything up to
- * rlog_nonvoting_until() from a leader again, it must neither vote nor
- * campaign. *damaged: first index that was lost. The saved commit index is
- * lowered to the last good record. On a log that is not damaged the same as
- * rlog_open, *damaged = 0. RLOG_DAMAGED: the metadata itself is gone (term and
- * vote are forgotten), the member must join again with another instance id.
+ * Salvage a log for which rlog_open() returned RLOG_DAMAGED. We keep
+ * everything before the first damaged record, whose index is returned in
+ * *damaged, and lower the saved commit index accordingly. We also record
+ * durably that this member must not vote or campaign until it has refetched
+ * the entries up to rlog_nonvoting_until(). On an undamaged log this is
+ * rlog_open(), with *damaged = 0.
+ *
+ * Returns RLOG_DAMAGED if the metadata is lost too. Term and vote are then
+ * unknown, so the member must rejoin with a new instance id.
  */
 extern RlogStatus rlog_salvage(const RlogEnv *env, const char *dir, const RlogOptions *options,
 							   Rlog **log, uint64_t *damaged, char *notice, char *error);
@@ -154,7 +155,7 @@ extern uint64_t rlog_nonvoting_until(const Rlog *log);
 extern RlogStatus rlog_resume_voting(Rlog *log);	/* queued, like the
 													 * changes below */
 
-extern void rlog_close(Rlog *log);	/* no RlogIo may be out */
+extern void rlog_close(Rlog *log);	/* no RlogIo may be in progress */
 
 /* ---------- what is in it (loop thread) ---------- */
 
@@ -166,7 +167,10 @@ extern uint64_t rlog_durable_index(const Rlog *log);	/* of those, on disk */
 extern uint64_t rlog_prev_term(const Rlog *log);	/* term of first_index - 1 */
 extern uint64_t rlog_bytes(const Rlog *log);	/* size of all segments in use */
 
-/* First record of the shortest end of the log, in whole segments, with that many bytes. */
+/*
+ * First index of the shortest suffix of whole segments that has this many
+ * bytes.
+ */
 extern uint64_t rlog_tail_index(const Rlog *log, uint64_t bytes);
 extern uint64_t rlog_bytes_from(const Rlog *log, uint64_t index);	/* of segments from
 																	 * there on */
@@ -231,9 +235,8 @@ extern RlogStatus rlog_reader_open(const RlogEnv *env, const char *dir, RlogRead
 extern void rlog_reader_close(RlogReader *reader);
 
 /*
- * A suffix was truncated, or everything reset: what the reader remembers of
- * places may be wrong. Needed after reading entries that may yet be truncated,
- * not after reading only committed ones.
+ * Discard cached positions after a truncation or reset. Not needed by readers
+ * that read only committed entries.
  */
 extern void rlog_reader_forget(RlogReader *reader);
 

@@ -1,13 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * http.c
- *		The HTTP worker: health checks for load balancers, metrics, a status page.
+ *		The HTTP worker: health checks for load balancers, metrics, a status
+ *		page.
  *
- * One process, one thread: libmicrohttpd hands it the file descriptor of its epoll set,
- * which is waited for beside the latch. /ready and /leader look at shared memory only,
- * so that they answer while the database cannot. Everything else is the SQL function
- * quorum._http(path), run as pg_monitor in a read-only transaction; what it waits for is
- * bounded, since other requests wait with it.
+ * The worker is single-threaded, and waits on its latch and on libmicrohttpd's
+ * epoll descriptor. /ready and /leader read only shared memory, so they answer
+ * even when the database cannot. All other paths call quorum._http(path), as
+ * pg_monitor in a read-only transaction. That has a timeout, since it blocks
+ * other requests.
  *
  * There is no authentication, and nothing can be changed through it.
  *
@@ -109,7 +110,7 @@ http_plain(unsigned int status, const char *body)
 	};
 }
 
-/* Do sessions here read and write as they should? NULL, or why not. */
+/* Why this member cannot serve reads and writes, or NULL if it can. */
 static const char *
 http_not_ready(void)
 {

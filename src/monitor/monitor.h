@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * monitor.h
- *		What administrators and their tools see of the cluster.
+ *		Public header of src/monitor: health reports, waits and the HTTP
+ *		worker.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * report.c
- *		What members say of themselves, for quorum.health and the metrics.
+ *		Members' status reports, for quorum.health and the metrics.
  *
  *-------------------------------------------------------------------------
  */

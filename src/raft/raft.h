@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * raft.h
- *		Public face of the consensus core: a pure state machine.
+ *		Public header of the consensus core, a pure state machine.
  *
  * No I/O, no clock, no threads, no random numbers of its own, no PostgreSQL.
  * Time (monotonic microseconds) and entropy come in with the inputs; what is
@@ -13,7 +13,7 @@
  *	2. raft_take_ready(): the driver then
  *		a. truncates and appends out.entries to its log, writes hard state;
  *		b. sends out.msgs at once (the leader's appends overlap its own write);
- *		c. keeps out.msgs_after for when everything handed out so far is
+ *		c. keeps out.msgs_after for when all writes returned so far are
  *		   durable (votes, acknowledgements, their rejections too);
  *		d. applies out.committed (all committed AND durable here).
  *	3. when the write of step a is durable: raft_append_done(), then (c).
@@ -50,7 +50,7 @@ typedef struct RaftXactId
 	uint64_t	counter;
 } RaftXactId;
 
-/* A hybrid logical clock timestamp; carried, never looked at. */
+/* A hybrid logical clock timestamp; opaque to the core. */
 typedef struct RaftTimestamp
 {
 	int64_t		physical_us;
@@ -69,18 +69,19 @@ typedef struct RaftBuf
 {
 	uint32_t	refs;			/* one thread only */
 	uint32_t	len;
-	uint8_t    *data;			/* behind this struct, or in what follows: */
-	struct RaftBuf *whole;		/* data lies in there; NULL: not a part */
+	uint8_t    *data;			/* points after this struct, or into one of
+								 * these: */
+	struct RaftBuf *whole;		/* the buffer that this is a part of, or NULL */
 	void	   *heap;			/* a block that was taken over, or NULL */
 } RaftBuf;
 
 extern RaftBuf *raft_buf_new(const void *data, size_t len); /* data NULL:
 															 * uninitialised */
 
-/* Take a malloc'ed block over without a copy. NULL: it stays the caller's. */
+/* Take ownership of a malloc'd block. On failure (NULL) the caller keeps it. */
 extern RaftBuf *raft_buf_take(void *heap, size_t len);
 
-/* len bytes of another one, which is kept as long as this. */
+/* A slice of another buffer, which it keeps referenced. */
 extern RaftBuf *raft_buf_part(RaftBuf *whole, size_t offset, size_t len);
 extern RaftBuf *raft_buf_ref(RaftBuf *buf);
 extern void raft_buf_unref(RaftBuf *buf);	/* NULL is fine */
@@ -117,15 +118,16 @@ typedef struct RaftMember
 } RaftMember;
 
 /*
- * Joint while any voter_outgoing is set. Members sorted by id. A configuration
- * is in force from the moment its entry is in the log (append-time activation,
- * Ongaro 4.1), and out of force again when that entry is cut off. So raft_conf()
- * may still be undone; raft_committed_conf() may not, and is the one to save.
+ * A cluster configuration, with members sorted by id. It is joint while any
+ * voter_outgoing is set. A configuration takes effect as soon as its entry is
+ * appended (Ongaro, section 4.1), and is undone if that entry is truncated. So
+ * raft_conf() can still be undone; raft_committed_conf() cannot, and is the
+ * one to save.
  */
 typedef struct RaftConf
 {
 	uint64_t	index;			/* of the entry that made it */
-	uint32_t	next_id;		/* ids are never given out twice */
+	uint32_t	next_id;		/* ids are never reused */
 	bool		joint;
 	bool		explicit_leave; /* joint: stays so until raft_leave_joint() */
 	uint32_t	nmembers;
@@ -153,8 +155,8 @@ typedef enum RaftMsgType
 	RAFT_MSG_TIMEOUT_NOW,
 	RAFT_MSG_READ_INDEX,
 	RAFT_MSG_READ_INDEX_RESP,
-	RAFT_MSG_SNAPSHOT			/* what you need is compacted: get a table
-								 * sync, at index or above */
+	RAFT_MSG_SNAPSHOT			/* your entries are compacted; sync to index
+								 * or later */
 } RaftMsgType;
 
 typedef struct RaftMsg
@@ -195,7 +197,7 @@ typedef void (*RaftPartFn) (void *arg, const void *data, size_t len);
 extern uint8_t *raft_msg_encode(const RaftMsg *msg, RaftPartFn part, void *arg);
 extern bool raft_msg_decode(const void *data, size_t len, RaftMsg *msg);
 
-/* The same; a payload that is most of buf is not copied but keeps buf. */
+/* Likewise, but a large payload references buf instead of being copied. */
 extern bool raft_msg_decode_buf(RaftBuf *buf, RaftMsg *msg);
 
 /* ---------- configuration of the core ---------- */
@@ -254,9 +256,9 @@ typedef struct RaftDisk
 								 * behind this */
 
 	/*
-	 * 0, or: entries up to here were acknowledged once, and the disk has lost
-	 * some (rlog_salvage). Until they are here again the member replicates
-	 * without voting or campaigning; RaftReady.recovered says when that ends.
+	 * If nonzero, entries up to here were acknowledged but some have been
+	 * lost (rlog_salvage). The member neither votes nor campaigns until it
+	 * has them again, which RaftReady.recovered reports.
 	 */
 	uint64_t	nonvoting_until;
 } RaftDisk;
@@ -328,17 +330,16 @@ typedef struct RaftReady
 	const RaftRead *reads;
 	size_t		nreads;
 	bool		role_changed;	/* role, leader or term */
-	bool		conf_changed;	/* raft_conf() is another one */
-	bool		recovered;		/* what RaftDisk.nonvoting_until missed is
-								 * here and durable */
-	bool		conf_committed; /* raft_committed_conf() is another one and
-								 * durable: save it */
+	bool		conf_changed;	/* raft_conf() has changed */
+	bool		recovered;		/* the lost entries are durable again */
+	bool		conf_committed; /* raft_committed_conf() changed and is
+								 * durable; save it */
 
 	/*
-	 * Snapshot needed: what follows in the leader's log is compacted. The
-	 * driver gets a table sync at install_index or above (asking install_from
-	 * first), makes it durable and calls raft_installed(). Set in every
-	 * output until then.
+	 * The entries that we need are compacted on the leader. The driver must
+	 * run a table sync at install_index or later, trying install_from first,
+	 * make it durable and call raft_installed(). Set in every ready until
+	 * then.
 	 */
 	bool		install;
 	uint32_t	install_from;
@@ -378,23 +379,26 @@ extern RaftStatus raft_propose(Raft *r, uint8_t type, RaftTimestamp timestamp, R
 							   RaftBuf *data, uint64_t *index);
 
 /*
- * Leader only: make `voters` and `learners` of *target the configuration
- * (voter/learner flags are read). More than one voter changes: through a joint
- * configuration that is left by itself.
+ * Leader only: change to the voters and learners of *target. If more than one
+ * voter changes, we go through a joint configuration and leave it
+ * automatically.
  */
 extern RaftStatus raft_propose_conf(Raft *r, const RaftConf *target, RaftTimestamp timestamp,
 									RaftXactId xact_id, uint64_t *index);
 
-/* Everything handed out with this (append_term, append_index) is durable. */
+/*
+ * Report that the writes of the ready with this (append_term, append_index)
+ * are durable.
+ */
 extern void raft_append_done(Raft *r, uint64_t term, uint64_t index, int64_t now_us);
 
 /* Leader only: leave a joint configuration that was made with explicit_leave. */
 extern RaftStatus raft_leave_joint(Raft *r, RaftTimestamp timestamp, RaftXactId xact_id, uint64_t *index);
 
 /*
- * Leader only. To itself: RAFT_OK, and a transfer in progress is given up. Ends
- * with a new leader (role_changed), or after an election timeout with this one
- * (raft_transferee() is 0 again).
+ * Leader only: transfer leadership. Transferring to self cancels a transfer in
+ * progress. It ends with a new leader (role_changed), or after an election
+ * timeout with raft_transferee() back at 0.
  */
 extern RaftStatus raft_transfer(Raft *r, uint32_t to, int64_t now_us);
 extern uint32_t raft_transferee(const Raft *r);
@@ -454,10 +458,9 @@ extern bool raft_is_promotable(const Raft *r);
 extern bool raft_lease_valid(const Raft *r, int64_t now_us);
 
 /*
- * Up to when it does, as far as is known now; 0: it does not, INT64_MAX: there is
- * no other voter. An earlier result is void as soon as a message leaves that came
- * out of the core later (an order to take over, a configuration): call this before
- * sending.
+ * When the lease expires; 0 if there is none, INT64_MAX if we are the only
+ * voter. Sending a later message from the core (a leadership transfer, a
+ * configuration) can invalidate the result, so call this again before sending.
  */
 extern int64_t raft_lease_until(const Raft *r);
 

@@ -1,13 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * transport.h
- *		Public face of the transport: authenticated, framed messages between
+ *		Public header of the transport: authenticated, framed messages between
  *		members over TCP, on a libuv loop that the caller owns and runs.
  *
  * Shape
  * -----
- *	One simplex connection for each direction, as in etcd: A dials B for what A
- *	has to say to B, and B dials A for its own. So there is no tie to break when
+ *	One simplex connection for each direction, as in etcd: A dials B to send to B,
+ *	and B dials A to send to A. So there is no tie to break when
  *	both dial at once, each side retries by itself, and a restarted peer simply
  *	dials again. A newer authenticated connection from a member replaces the
  *	older one. When a member dials us while our own dial to it waits out a
@@ -178,8 +178,8 @@ typedef struct TpCallbacks
 							  const char *why);
 
 	/*
-	 * We dialled, and were refused or refused. Tried again at the longest
-	 * back-off, as an administrator may put it right.
+	 * An outgoing handshake was refused by either side. We retry at the
+	 * maximum backoff, since an administrator may fix the cause.
 	 */
 	void		(*peer_refused) (void *user, uint32_t member_id, TpRefusal why,
 								 const char *detail);
@@ -241,9 +241,9 @@ extern void tp_close(Transport *tp, void (*closed) (void *user));
 extern void tp_set_identity(Transport *tp, const TpIdentity *self);
 
 /*
- * The shared secret; len 0 takes it away. Connections stay, as sessions stay
- * when a password changes, with one exception: where there was no secret
- * before, connections that proved nothing are dropped.
+ * Set the shared secret, or remove it if len is 0. Existing connections are
+ * kept, except that unauthenticated ones are dropped when a secret is first
+ * set.
  */
 extern void tp_set_secret(Transport *tp, const uint8_t *secret, size_t len);
 
@@ -323,7 +323,7 @@ extern bool tp_address_valid(const char *address);
  */
 extern bool tp_peer_add(Transport *tp, uint32_t member_id, const char *address);
 
-/* Drops its connections, in silence: no peer_down. */
+/* Drop a member's connections without calling peer_down. */
 extern void tp_peer_remove(Transport *tp, uint32_t member_id);
 
 typedef enum TpPeerState
@@ -339,7 +339,7 @@ typedef struct TpPeerStats
 	uint32_t	member_id;
 	char		address[TP_ADDRESS_LEN];
 	TpPeerState state;			/* of the outgoing direction */
-	bool		incoming;		/* its connection to us stands */
+	bool		incoming;		/* its connection to us is established */
 	int64_t		last_contact_us;	/* monotonic (uv_hrtime / 1000), 0 never:
 									 * it was last heard from */
 	uint64_t	bytes_in;
@@ -357,10 +357,7 @@ extern bool tp_peer_stats(const Transport *tp, uint32_t member_id, TpPeerStats *
 /* Member ids in ascending order; returns how many there are in all. */
 extern int	tp_peer_list(const Transport *tp, uint32_t *ids, int max);
 
-/*
- * For tests: messages from (in) or to (out) this member vanish as if the
- * network had eaten them; connections stay.
- */
+/* For tests: silently drop messages from (in) or to (out) this member. */
 extern void tp_set_blocked(Transport *tp, uint32_t member_id, bool in, bool out);
 
 /* ---------- sending ---------- */
