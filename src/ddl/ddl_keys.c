@@ -12,7 +12,8 @@
  *	- exclusive: what is created, altered or dropped, under its name before and after;
  *	- shared: what a created or altered object depends on, owner and schema included.
  *	  A relation that the statement has locked against other schema changes is taken
- *	  exclusive: the log could not be applied here while that lock is held.
+ *	  exclusive: the log could not be applied here while that lock is held. See
+ *	  excludes_relation() for the exception.
  *
  * Most statements that change catalogs without telling the object access hook (REVOKE,
  * COMMENT ON TYPE ...) exclude all others by the catalog's key, of which the rest have a share.
@@ -447,7 +448,7 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 /* ---------- what objects depend on ---------- */
 
 static bool
-is_locked(Oid relid)
+is_locked(Oid relid, LOCKMODE at_least)
 {
 	Relation	rel;
 	bool		locked;
@@ -459,23 +460,35 @@ is_locked(Oid relid)
 	if (!ConditionalLockRelationOid(relid, AccessShareLock))
 		return false;
 	rel = try_relation_open(relid, NoLock);
-	locked = rel != NULL && CheckRelationLockedByMe(rel, ShareUpdateExclusiveLock, true);
+	locked = rel != NULL && CheckRelationLockedByMe(rel, at_least, true);
 	if (rel != NULL)
 		relation_close(rel, NoLock);
 	UnlockRelationOid(relid, AccessShareLock);
 	return locked;
 }
 
+/*
+ * A new partition, or a foreign key that refers to a table, is no part of that
+ * table's definition, so it need not conflict with LIKE or CREATE VIEW. For a
+ * replicated table, the table's own keys cover all weaker lock conflicts.
+ */
+static bool
+excludes_relation(const FormData_pg_depend *dependency)
+{
+	char		kind = dependency->classid == RelationRelationId ? get_rel_relkind(dependency->objid) : '\0';
+	bool		is_part = dependency->deptype != DEPENDENCY_NORMAL && kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE;
+
+	return is_locked(dependency->refobjid, ShareUpdateExclusiveLock) &&
+		(is_part || keys_rel_kind(dependency->refobjid) != REL_REPLICATED || is_locked(dependency->refobjid, AccessExclusiveLock));
+}
+
 static void
-add_referenced(Oid class_id, Oid object_id, uint64 start_index)
+add_referenced(Oid class_id, Oid object_id, bool exclusive, uint64 start_index)
 {
 	ObjectAddress address;
 
 	ObjectAddressSet(address, class_id, object_id);
-	if (class_id == RelationRelationId)
-		add_object(&address, is_locked(object_id), node_snapshot_index());
-	else
-		add_object(&address, false, start_index);
+	add_object(&address, exclusive, class_id == RelationRelationId ? node_snapshot_index() : start_index);
 	add_hiding_objects(class_id, object_id, start_index);
 }
 
@@ -516,7 +529,8 @@ add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicate
 
 		if (replicated)
 			check_not_temporary(dependency);
-		add_referenced(dependency->refclassid, dependency->refobjid, start_index);
+		add_referenced(dependency->refclassid, dependency->refobjid,
+					   dependency->refclassid == RelationRelationId && excludes_relation(dependency), start_index);
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
@@ -527,7 +541,7 @@ add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicate
 	ScanKeyInit(&key[2], Anum_pg_shdepend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->objectId));
 	scan = systable_beginscan(catalog, SharedDependDependerIndexId, true, NULL, 3, key);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		add_referenced(((Form_pg_shdepend) GETSTRUCT(tuple))->refclassid, ((Form_pg_shdepend) GETSTRUCT(tuple))->refobjid, start_index);
+		add_referenced(((Form_pg_shdepend) GETSTRUCT(tuple))->refclassid, ((Form_pg_shdepend) GETSTRUCT(tuple))->refobjid, false, start_index);
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 }

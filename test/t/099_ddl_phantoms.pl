@@ -47,6 +47,9 @@ for (
 	[ 'SET LOCAL ROLE admin; ALTER TABLE t ADD w int', 'ALTER ROLE admin NOSUPERUSER; ALTER ROLE admin SUPERUSER' ],
 	[ $like, 'CREATE INDEX ON t (id)' ],
 	[ $like, 'CREATE INDEX CONCURRENTLY ON t (id)' ],
+	[ $like, 'ALTER TABLE t ADD FOREIGN KEY (id) REFERENCES t' ],
+	[ $like, 'CREATE TABLE other (id int REFERENCES t)', '' ],
+	[ 'CREATE TABLE p1 (LIKE p)', 'CREATE TABLE p2 (LIKE p); ALTER TABLE p ATTACH PARTITION p2 FOR VALUES IN (2)', '' ],
 	[ $like, 'CREATE TABLE other (LIKE t); INSERT INTO t VALUES (2)', '' ],
 	[ 'INSERT INTO rows_of_v TABLE rows_of_v', 'CREATE OR REPLACE VIEW v AS SELECT 1 AS a, 2 AS b' ])
 {
@@ -55,6 +58,7 @@ for (
 	$n1->safe_psql($db, q(SET client_min_messages = warning; BEGIN; DROP SCHEMA IF EXISTS public, "My tenant" CASCADE;
 		CREATE SCHEMA "My tenant"; CREATE SCHEMA public; GRANT ALL ON SCHEMA public TO app;
 		CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE FUNCTION f() RETURNS int RETURN 1;
+		CREATE TABLE p (id int PRIMARY KEY) PARTITION BY LIST (id);
 		CREATE VIEW v AS SELECT 1 AS a; CREATE TABLE rows_of_v (r v); INSERT INTO rows_of_v VALUES ('(1)'); COMMIT));
 	$c->settle;
 	$session->query("BEGIN; SET LOCAL client_min_messages = warning; $open");
