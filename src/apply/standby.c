@@ -44,7 +44,7 @@ standby_transaction_end(uint64 index)
 	declined = false;
 }
 
-/* Unlike node_wait_applied_elsewhere(), this does not wait for a member that is down. */
+/* Does not wait for a member that is down. */
 void
 standby_wait_for_catch_up(void)
 {

@@ -14,6 +14,10 @@
  * a terminate or the end of quorum.applied_timeout end the wait with a WARNING,
  * as with PostgreSQL's own synchronous replication. The commit stands.
  *
+ * A statement looks up its names before it can wait for its read level. So in a
+ * session that uses read levels, a schema change also waits briefly for the
+ * members that are up. The next statement then finds it on any of them.
+ *
  * The level that counts is that of the COMMIT: it is read at XACT_EVENT_COMMIT,
  * while SET LOCAL still holds. State is private to the process.
  *
@@ -29,8 +33,12 @@
 #include "utils/guc.h"
 #include "utils/resowner.h"
 
+#include "capture/capture.h"
+#include "consistency/read.h"
 #include "consistency/write.h"
 #include "session/session.h"
+
+#define SCHEMA_CHANGE_WAIT_US	INT64CONST(2000000)
 
 typedef enum WriteLevel
 {
@@ -46,6 +54,7 @@ static int	applied_timeout_ms = 10000;
 static uint64 pending_index = 0;
 static bool pending_all;
 static int	pending_timeout_ms;
+static uint64 pending_schema_index = 0;
 
 static const struct config_enum_entry level_values[] = {
 	{"quorum", WRITE_QUORUM, false},
@@ -72,6 +81,8 @@ write_define_settings(void)
 void
 write_level_committed(uint64 index)
 {
+	if (writeset_contents.statements && quorum_read_consistency != READ_EVENTUAL)
+		pending_schema_index = index;
 	if (write_consistency == WRITE_QUORUM)
 		return;
 	pending_index = index;
@@ -131,12 +142,16 @@ write_locks_released(bool is_commit)
 	char		message[NODE_DETAIL_LEN];
 	NodeApplied result;
 
+	if (pending_schema_index != 0 && is_commit)
+		(void) node_wait_applied_elsewhere(pending_schema_index, NODE_VOTERS_CONNECTED,
+										   node_monotonic_us() + SCHEMA_CHANGE_WAIT_US, message);
+	pending_schema_index = 0;
 	if (index == 0)
 		return;
 	pending_index = 0;
 	if (!is_commit)
 		return;
-	result = node_wait_applied_elsewhere(index, pending_all,
+	result = node_wait_applied_elsewhere(index, pending_all ? NODE_VOTERS_ALL : NODE_VOTERS_MAJORITY,
 										 pending_timeout_ms == 0 ? 0 :
 										 node_monotonic_us() + (int64) pending_timeout_ms * 1000,
 										 message);

@@ -641,7 +641,7 @@ table_command_rows_are_equal(Oid relid)
 	 * not a cluster query, whose part on this member would wait for our own
 	 * locks
 	 */
-	(void) node_wait_applied_elsewhere(node_applied_index(), true, node_monotonic_us() + CATCH_UP_US, lagging);
+	(void) node_wait_applied_elsewhere(node_applied_index(), NODE_VOTERS_ALL, node_monotonic_us() + CATCH_UP_US, lagging);
 	answers = member_query_all(NIL, query, quorum_max_ddl_lock_timeout_ms, &nanswers);
 	internal_sql_begin(&saved);
 	internal_sql_execute(query);

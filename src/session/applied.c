@@ -19,14 +19,14 @@
 #define GRACE_US	INT64CONST(2000000)
 
 NodeApplied
-node_wait_applied_elsewhere(uint64 index, bool all, int64 deadline_us,
+node_wait_applied_elsewhere(uint64 index, NodeVoters voters, int64 deadline_us,
 							char message[NODE_DETAIL_LEN])
 {
 	NodeAppliedRequest request;
 
 	memset(&request, 0, sizeof(request));
 	request.index = index;
-	request.all = all;
+	request.voters = voters;
 	request.deadline_us = deadline_us;
 	message[0] = '\0';
 	for (;;)

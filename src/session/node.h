@@ -305,9 +305,15 @@ extern bool node_freshness_is_now(uint64 *index);
 /* Ask the worker to keep node_freshness() within staleness_us for a while. */
 extern void node_want_freshness(int64 staleness_us, int64 now_us);
 
+typedef enum NodeVoters
+{
+	NODE_VOTERS_MAJORITY,
+	NODE_VOTERS_CONNECTED,
+	NODE_VOTERS_ALL
+} NodeVoters;
+
 /*
- * Wait until entry `index` is applied on a majority of the voters, or on all
- * of them. On timeout, message names the members that lag. Called after commit
+ * Wait until entry `index` is applied on these voters. On timeout, message names the members that lag. Called after commit
  * with interrupts held, so it never throws.
  */
 typedef enum NodeApplied
@@ -318,7 +324,7 @@ typedef enum NodeApplied
 	NODE_APPLIED_HALTED			/* this member is halted; see message */
 } NodeApplied;
 
-extern NodeApplied node_wait_applied_elsewhere(uint64 index, bool all, int64 deadline_us,
+extern NodeApplied node_wait_applied_elsewhere(uint64 index, NodeVoters voters, int64 deadline_us,
 											   char message[NODE_DETAIL_LEN]);
 
 /*

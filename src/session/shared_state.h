@@ -350,7 +350,7 @@ typedef struct NodeXactStatusRequest
 typedef struct NodeAppliedRequest
 {
 	uint64		index;
-	bool		all;			/* every voting member, not just a majority */
+	NodeVoters	voters;
 	int64		deadline_us;	/* 0: none */
 } NodeAppliedRequest;
 

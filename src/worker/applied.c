@@ -142,13 +142,15 @@ is_reached(Worker *w, const NodeAppliedRequest *request)
 
 	for (int i = 0; i < conf->nmembers; i++)
 	{
-		if (!conf->members[i].voter)
+		PeerInfo   *peer = peer_find(w, conf->members[i].id);
+
+		if (!conf->members[i].voter || (request->voters == NODE_VOTERS_CONNECTED && (peer == NULL || !peer->up)))
 			continue;
 		voters++;
 		if (has_applied(w, &conf->members[i], request->index))
 			have++;
 	}
-	return request->all ? have == voters : 2 * have > voters;
+	return request->voters == NODE_VOTERS_MAJORITY ? 2 * have > voters : have == voters;
 }
 
 static void

@@ -96,6 +96,13 @@ $id++;
 is(messages($writer, "SET quorum.write_consistency = 'quorum'; INSERT INTO t VALUES ($id, 'log')"),
 	'', 'quorum anyway');
 
+# Names are looked up before a read can wait, so a schema change waits instead
+my $began = QuorumCluster::now();
+is(messages($writer, "SET quorum.read_consistency = 'strong'; CREATE VIEW v AS SELECT 1; RESET quorum.read_consistency"), '',
+	'a schema change under a read level goes on without a member that does not apply');
+cmp_ok(QuorumCluster::now() - $began, '>=', 2, 'after it has waited');
+is($on[ $followers[1] ]->query('TABLE v'), '1', 'for the others');
+
 # The level of the COMMIT counts, SET LOCAL is over afterwards
 $id++;
 like(messages($writer, "BEGIN; INSERT INTO t VALUES ($id, 'local');
