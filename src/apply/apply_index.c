@@ -14,6 +14,7 @@
  * since it had none at the origin. A duplicate means that this member has a
  * row unknown to the log, and the worker stops before the damage spreads.
  * Expression indexes are exempt, as they may compute different values here.
+ * So are deferrable ones: a trigger checks them, which the origin may have disabled.
  *
  * Expressions and predicates run as the table's owner. The origin evaluated
  * them under the same conditions (keys.c), but a function falsely marked
@@ -368,7 +369,7 @@ apply_index_row(ApplyRel *rel, TupleTableSlot *row, TupleTableSlot *old, bool on
 			continue;
 		while (search_duplicates(rel, i, keys, NULL))
 			;
-		if (unique && info->ii_Expressions == NIL && info->ii_Predicate == NIL)
+		if (unique && index->rd_index->indimmediate && info->ii_Expressions == NIL && info->ii_Predicate == NIL)
 			add_doubt(rel, i, row);
 	}
 	ResetPerTupleExprContext(rel->estate);
