@@ -271,6 +271,13 @@ compat_set_start_timestamps(TimestampTz transaction_time, TimestampTz statement_
 #define compat_copy_defaults(copy) ((copy)->num_defaults)
 #endif
 
+/* 16: range functions report errors softly */
+#if PG_VERSION_NUM >= 160000
+#define compat_range_serialize(type, lower, upper, empty) range_serialize(type, lower, upper, empty, NULL)
+#else
+#define compat_range_serialize range_serialize
+#endif
+
 /* 16: permissions beside the range table (a61b1f7482) */
 static inline void
 compat_check_insert_rights(ParseState *pstate, ParseNamespaceItem *item, List *columns)

@@ -12,6 +12,7 @@
 #include "access/xact.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/typcache.h"
 
 #include "apply/apply.h"
 #include "compat.h"
@@ -34,6 +35,37 @@ struct ApplyBulk
 	uint64		rows;
 };
 
+/* The domains anywhere within a type, added to a list. */
+static List *
+find_domains(Oid type, List *found)
+{
+	check_stack_depth();
+	if (OidIsValid(get_element_type(type)))
+		return find_domains(get_element_type(type), found);
+	switch (get_typtype(type))
+	{
+		case TYPTYPE_DOMAIN:
+			found = lappend(found, lookup_type_cache(type, 0));
+			return find_domains(getBaseType(type), found);
+		case TYPTYPE_RANGE:
+			return find_domains(get_range_subtype(type), found);
+		case TYPTYPE_MULTIRANGE:
+			return find_domains(get_multirange_range(type), found);
+		case TYPTYPE_COMPOSITE:
+			{
+				TupleDesc	desc = lookup_rowtype_tupdesc(type, -1);
+
+				for (int i = 0; i < desc->natts; i++)
+					if (!TupleDescAttr(desc, i)->attisdropped)
+						found = find_domains(TupleDescAttr(desc, i)->atttypid, found);
+				ReleaseTupleDesc(desc);
+				return found;
+			}
+		default:
+			return found;
+	}
+}
+
 ApplyBulk *
 apply_bulk_open(ApplyRel *rel)
 {
@@ -54,7 +86,7 @@ apply_bulk_begin(Relation rel)
 
 	for (int i = 0; i < desc->natts; i++)
 		if (!TupleDescAttr(desc, i)->attisdropped)
-			bulk->domains = apply_map_domains(TupleDescAttr(desc, i)->atttypid, bulk->domains);
+			bulk->domains = find_domains(TupleDescAttr(desc, i)->atttypid, bulk->domains);
 	return bulk;
 }
 
@@ -139,8 +171,21 @@ apply_bulk_plain_relation(Relation rel)
 	return plain;
 }
 
+/*
+ * Hide the domains' constraints in the type cache, until the next constraint
+ * invalidation. That is safe because this process never checks values of its
+ * own. Each time leaks a few hundred bytes of cached constraints.
+ */
 void
 apply_bulk_ignore_domains(ApplyBulk *bulk)
 {
-	apply_map_ignore_domains(bulk->domains);
+	ListCell   *lc;
+
+	foreach(lc, bulk->domains)
+	{
+		TypeCacheEntry *domain = lfirst(lc);
+
+		(void) lookup_type_cache(domain->type_id, TYPECACHE_DOMAIN_CONSTR_INFO);
+		domain->domainData = NULL;
+	}
 }

@@ -41,17 +41,17 @@
 
 /*
  * Compare a sent value with the row's. Equal values may differ in memory if
- * one was parsed from text.
+ * one was parsed from text or assembled from parts.
  */
 static bool
-is_same_value(const ApplyColumn *column, char kind, Datum sent, Datum here)
+is_same_value(const ApplyColumn *column, Datum sent, Datum here)
 {
 	Oid			output;
 	bool		varlena;
 
 	if (datum_image_eq(sent, here, column->typbyval, column->typlen))
 		return true;
-	if (kind != 't')
+	if (column->form == VALUE_IN_MEMORY)
 		return false;
 	getTypeOutputInfo(column->type, &output, &varlena);
 	return strcmp(OidOutputFunctionCall(output, sent), OidOutputFunctionCall(output, here)) == 0;
@@ -71,8 +71,7 @@ is_same_row(const ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *row)
 			continue;
 		if (isnull != row->tts_isnull[at])
 			return false;
-		if (!isnull && !is_same_value(column, tuple->cols[i].kind, rel->key_slot->tts_values[at],
-									  row->tts_values[at]))
+		if (!isnull && !is_same_value(column, rel->key_slot->tts_values[at], row->tts_values[at]))
 			return false;
 	}
 	return true;

@@ -7,9 +7,8 @@
  * each statement from the log and at end of transaction. We need not process
  * invalidations, since our locks keep the definitions stable until then.
  *
- * Values are stored as the origin stored them. Text values go through their
- * input functions with domain constraints disabled: the origin has checked
- * those, and they may be NOT VALID or time-dependent.
+ * Values are stored as the origin stored them. The origin has checked domain
+ * constraints, which may be NOT VALID or time-dependent.
  *
  *-------------------------------------------------------------------------
  */
@@ -19,7 +18,6 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
-#include "access/tupmacs.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
@@ -29,7 +27,6 @@
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/typcache.h"
 
 #include "apply/apply.h"
 #include "compat.h"
@@ -56,36 +53,6 @@ static HTAB *leaves = NULL;		/* of the entry; child of TopMemoryContext */
 
 /* ---------- columns ---------- */
 
-List *
-apply_map_domains(Oid type, List *found)
-{
-	check_stack_depth();
-	if (OidIsValid(get_element_type(type)))
-		return apply_map_domains(get_element_type(type), found);
-	switch (get_typtype(type))
-	{
-		case TYPTYPE_DOMAIN:
-			found = lappend(found, lookup_type_cache(type, 0));
-			return apply_map_domains(getBaseType(type), found);
-		case TYPTYPE_RANGE:
-			return apply_map_domains(get_range_subtype(type), found);
-		case TYPTYPE_MULTIRANGE:
-			return apply_map_domains(get_multirange_range(type), found);
-		case TYPTYPE_COMPOSITE:
-			{
-				TupleDesc	desc = lookup_rowtype_tupdesc(type, -1);
-
-				for (int i = 0; i < desc->natts; i++)
-					if (!TupleDescAttr(desc, i)->attisdropped)
-						found = apply_map_domains(TupleDescAttr(desc, i)->atttypid, found);
-				ReleaseTupleDesc(desc);
-				return found;
-			}
-		default:
-			return found;
-	}
-}
-
 /* Live columns in the order of the root, which is the log's. */
 static void
 describe_columns(ApplyRel *r, Relation root)
@@ -107,6 +74,7 @@ describe_columns(ApplyRel *r, Relation root)
 		column->typbyval = att->attbyval;
 		column->typmod = att->atttypmod;
 		column->type = getBaseTypeAndTypmod(att->atttypid, &column->typmod);
+		column->form = value_form(column->type);
 	}
 	if (map)
 		free_attrmap(map);
@@ -349,58 +317,13 @@ bad_column(ApplyRel *rel, const ApplyColumn *column, const char *what)
 static Datum
 binary_value(ApplyRel *rel, const ApplyColumn *column, const WsColumn *from)
 {
-	char	   *value;
-
 	if (column->typlen > 0 && from->len != column->typlen)
 		bad_column(rel, column, "Its length does not match the column's type.");
-	if (column->typbyval)
-	{
-		union
-		{
-			char		bytes[sizeof(Datum)];
-			Datum		aligned;
-		}			buf;
-
-		memcpy(buf.bytes, from->data, from->len);
-		return fetch_att(buf.bytes, true, column->typlen);
-	}
-	switch (column->typlen)
-	{
-		case -1:
-			if (from->len > MaxAllocSize - VARHDRSZ)
-				bad_column(rel, column, "It is too long.");
-			value = palloc(from->len + VARHDRSZ);
-			SET_VARSIZE(value, from->len + VARHDRSZ);
-			memcpy(VARDATA(value), from->data, from->len);
-			break;
-		case -2:
-			value = pnstrdup((const char *) from->data, from->len);
-			break;
-		default:
-			value = palloc(from->len);
-			memcpy(value, from->data, from->len);
-			break;
-	}
-	return PointerGetDatum(value);
-}
-
-/*
- * Hide the domains' constraints in the type cache, until the next constraint
- * invalidation. That is safe because this process never checks values of its
- * own. Each time leaks a few hundred bytes of cached constraints.
- */
-void
-apply_map_ignore_domains(const List *domains)
-{
-	ListCell   *lc;
-
-	foreach(lc, domains)
-	{
-		TypeCacheEntry *domain = lfirst(lc);
-
-		(void) lookup_type_cache(domain->type_id, TYPECACHE_DOMAIN_CONSTR_INFO);
-		domain->domainData = NULL;
-	}
+	if (from->len > MaxAllocSize - VARHDRSZ)
+		bad_column(rel, column, "It is too long.");
+	if (column->form == VALUE_PACKED)
+		return value_unpack(&(StringInfoData) {.data = (char *) from->data,.len = (int) from->len}, column->type);
+	return value_from_bytes(from->data, from->len, column->typlen, column->typbyval);
 }
 
 static Datum
@@ -411,14 +334,10 @@ text_value(ApplyRel *rel, ApplyColumn *column, const WsColumn *from)
 	if (!OidIsValid(column->input.fn_oid))
 	{
 		Oid			function;
-		MemoryContext old = MemoryContextSwitchTo(map_context);
 
 		getTypeInputInfo(column->type, &function, &column->ioparam);
 		fmgr_info_cxt(function, &column->input, map_context);
-		column->domains = apply_map_domains(column->type, NIL);
-		MemoryContextSwitchTo(old);
 	}
-	apply_map_ignore_domains(column->domains);
 	return InputFunctionCall(&column->input, text, column->ioparam, column->typmod);
 }
 

@@ -19,6 +19,7 @@
 #include "nodes/execnodes.h"
 #include "utils/rel.h"
 
+#include "apply/packed_value.h"
 #include "entry/entry.h"
 
 /* In the order of the log's columns: those of the root, for a partition. */
@@ -30,10 +31,9 @@ typedef struct ApplyColumn
 	Oid			type;			/* never a domain: the origin has checked its
 								 * constraints */
 	int32		typmod;
+	ValueForm	form;
 	Oid			ioparam;
 	FmgrInfo	input;			/* fn_oid invalid until needed */
-	List	   *domains;		/* type cache entries of domains within the
-								 * type */
 } ApplyColumn;
 
 typedef struct ApplyRel
@@ -63,10 +63,6 @@ extern ApplyRel *apply_map_relation(const WsRecord *rec);
 
 /* Any table of this member, rows in its own order of columns. */
 extern ApplyRel *apply_map_open(Oid relid);
-
-/* Add the domains nested in a type to a list; and disable their constraints. */
-extern List *apply_map_domains(Oid type, List *found);
-extern void apply_map_ignore_domains(const List *domains);
 
 /* 'P': from now on rec->leaf stands for the partition of that name. */
 extern void apply_map_name_leaf(const WsRecord *rec);

@@ -41,6 +41,8 @@ fix_settings(void)
 		{"row_security", "off"},
 		{"datestyle", "ISO, YMD"},
 		{"intervalstyle", "postgres"},
+		{"extra_float_digits", "3"},
+		{"array_nulls", "on"},
 		{"xmloption", "content"},
 	};
 

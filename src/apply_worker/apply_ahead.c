@@ -75,8 +75,8 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 
 	/*
 	 * A statement that a trigger runs is ordered after the row that fired it,
-	 * and may change its type. One that fails on a member's own rows is
-	 * skipped, but what follows may need it.
+	 * and may change its type or rename its partition. One that fails on a
+	 * member's own rows is skipped, but what follows may need it.
 	 */
 	bool		try_rows = writeset_contents.object_names || writeset_contents.long_values ||
 		(writeset_contents.text_values && writeset_contents.nested_statements) ||

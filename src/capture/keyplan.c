@@ -64,29 +64,6 @@ static HTAB *plans = NULL;
 
 /* ---------- hashing methods ---------- */
 
-static bool
-is_named_object(Oid type)
-{
-	switch (type)
-	{
-		case ACLITEMOID:
-		case REGPROCOID:
-		case REGPROCEDUREOID:
-		case REGOPEROID:
-		case REGOPERATOROID:
-		case REGCLASSOID:
-		case REGCOLLATIONOID:
-		case REGTYPEOID:
-		case REGROLEOID:
-		case REGNAMESPACEOID:
-		case REGCONFIGOID:
-		case REGDICTIONARYOID:
-			return true;
-		default:
-			return false;
-	}
-}
-
 bool
 keys_names_objects(Oid type)
 {
@@ -97,7 +74,7 @@ keys_names_objects(Oid type)
 	switch (get_typtype(type))
 	{
 		case TYPTYPE_BASE:
-			return is_named_object(type) || TypeCategory(type) == TYPCATEGORY_INTERNAL ?
+			return value_is_object_name(type) || TypeCategory(type) == TYPCATEGORY_INTERNAL ?
 				type != CHAROID : keys_names_objects(get_element_type(type));
 		case TYPTYPE_DOMAIN:
 			return keys_names_objects(getBaseType(type));
@@ -124,7 +101,7 @@ contents_method(Oid type)
 
 	check_stack_depth();
 	type = getBaseType(type);
-	if (is_named_object(type) || get_typtype(type) == TYPTYPE_ENUM)
+	if (value_is_object_name(type) || get_typtype(type) == TYPTYPE_ENUM)
 		return HASH_TEXT;
 	part = get_element_type(type);
 	if (OidIsValid(part))
@@ -260,22 +237,6 @@ plan_key_column(KeyColumn *column, Relation rel, Relation index, int i, MemoryCo
 
 /* ---------- columns ---------- */
 
-/* The in-memory form is the same on every server and version. */
-static bool
-is_binary_type(Oid type)
-{
-	Oid			element;
-
-	type = getBaseType(type);
-	if (type >= FirstGenbkiObjectId || is_named_object(type) ||
-		get_typtype(type) == TYPTYPE_COMPOSITE || type == RECORDOID)
-		return false;
-	if (get_typtype(type) == TYPTYPE_PSEUDO)
-		return false;
-	element = get_element_type(type);
-	return !OidIsValid(element) || is_binary_type(element);
-}
-
 static void
 plan_send_columns(RelPlan *plan, Relation rel, Relation root)
 {
@@ -296,8 +257,9 @@ plan_send_columns(RelPlan *plan, Relation rel, Relation root)
 		column->attnum = map ? map->attnums[i] : i + 1;
 		column->typlen = att->attlen;
 		column->typbyval = att->attbyval;
-		column->binary = is_binary_type(att->atttypid);
-		if (!column->binary)
+		column->type = att->atttypid;
+		column->form = value_form(att->atttypid);
+		if (column->form != VALUE_IN_MEMORY)
 		{
 			Oid			output;
 			bool		varlena;
@@ -484,10 +446,10 @@ plan_whole_row(RelPlan *plan, Relation rel)
 		KeyColumn  *column = &plan->identity[plan->nidentity];
 
 		send->is_key = true;
-		if (!send->binary && send->output.fn_oid != F_ENUM_OUT)
+		if (send->form != VALUE_IN_MEMORY && send->output.fn_oid != F_ENUM_OUT)
 			continue;
 		column->attnum = send->attnum;
-		column->method = send->binary ? HASH_IMAGE : HASH_TEXT;
+		column->method = send->form == VALUE_IN_MEMORY ? HASH_IMAGE : HASH_TEXT;
 		column->function = send->output;
 		plan->nidentity++;
 	}

@@ -19,6 +19,8 @@
 #include "nodes/lockoptions.h"
 #include "utils/rel.h"
 
+#include "apply/apply.h"
+
 typedef enum RelKind
 {
 	REL_FREE,					/* temporary, unlogged, catalogs, ours, no
@@ -68,7 +70,8 @@ typedef struct UniqueKey
 typedef struct SendColumn
 {
 	AttrNumber	attnum;			/* of the relation, in the root's order */
-	bool		binary;
+	Oid			type;
+	ValueForm	form;
 	bool		is_key;
 	bool		in_btree;
 	bool		names_objects;	/* keys_names_objects() */
@@ -94,7 +97,7 @@ typedef struct RelPlan
 	uint64		named_in;		/* last writeset_stretch() that named it */
 	int			natts;
 	SendColumn *send;
-	bool		text_columns;	/* some are sent in text form */
+	bool		text_columns;	/* some are sent in text form, or may have such parts */
 	bool		named_objects;	/* some of these are names of catalog objects */
 	uint64		table_key;
 	uint64		lockers_key;

@@ -3,7 +3,8 @@
  * row_encode.c
  *		Encoding of rows in the write set.
  *
- * Built-in types are sent in their in-memory form, all others as text. Text is
+ * Built-in types are sent in their in-memory form, user-defined arrays,
+ * composites and ranges in parts (apply/packed_value.c), others as text. Text is
  * produced under fixed settings, so that it does not depend on the session's.
  * Columns that name catalog objects are output with search_path = pg_catalog,
  * so that the names are schema-qualified.
@@ -14,7 +15,6 @@
 
 #include "access/detoast.h"
 #include "access/transam.h"
-#include "access/tupmacs.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
@@ -84,39 +84,41 @@ put_null(void)
 }
 
 static void
+put_bytes(const char *bytes, Size len)
+{
+	writeset_put_byte('b');
+	writeset_put_varint(len);
+	writeset_put_bytes(bytes, len);
+}
+
+static void
 put_binary(const SendColumn *column, Datum value)
 {
-	char		byval[sizeof(Datum)];
+	Datum		plain = column->typlen == -1 ? PointerGetDatum(PG_DETOAST_DATUM_PACKED(value)) : value;
+	Datum		scratch;
+	Size		len;
+	const char *bytes = value_to_bytes(plain, column->typlen, column->typbyval, &scratch, &len);
 
-	writeset_put_byte('b');
-	if (column->typbyval)
-	{
-		store_att_byval(byval, value, column->typlen);
-		writeset_put_varint(column->typlen);
-		writeset_put_bytes(byval, column->typlen);
-	}
-	else if (column->typlen > 0)
-	{
-		writeset_put_varint(column->typlen);
-		writeset_put_bytes(DatumGetPointer(value), column->typlen);
-	}
-	else if (column->typlen == -1)
-	{
-		struct varlena *given = (struct varlena *) DatumGetPointer(value);
-		struct varlena *plain = pg_detoast_datum_packed(given);
+	put_bytes(bytes, len);
+	if (plain != value)
+		pfree(DatumGetPointer(plain));
+}
 
-		writeset_put_varint(VARSIZE_ANY_EXHDR(plain));
-		writeset_put_bytes(VARDATA_ANY(plain), VARSIZE_ANY_EXHDR(plain));
-		if (plain != given)
-			pfree(plain);
-	}
-	else
-	{
-		Size		len = strlen(DatumGetCString(value));
+static void
+put_packed(const SendColumn *column, Datum value)
+{
+	MemoryContext parts = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum packed value", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext old = MemoryContextSwitchTo(parts);
+	StringInfoData packed;
 
-		writeset_put_varint(len);
-		writeset_put_bytes(DatumGetCString(value), len);
-	}
+	initStringInfo(&packed);
+	value_pack(&packed, column->type, value);
+	MemoryContextSwitchTo(old);
+	/* not column->names_objects: ALTER TYPE leaves the plan of the table valid */
+	writeset_contents.object_names |= keys_names_objects(column->type);
+	writeset_contents.text_values = true;
+	put_bytes(packed.data, packed.len);
+	MemoryContextDelete(parts);
 }
 
 static void
@@ -200,8 +202,10 @@ put_columns(RelPlan *plan, TupleTableSlot *row, TupleTableSlot *old_row, bool on
 		}
 		if (fits_only_compressed(column, value, row->tts_tupleDescriptor))
 			writeset_contents.long_values = true;
-		if (column->binary)
+		if (column->form == VALUE_IN_MEMORY)
 			put_binary(column, value);
+		else if (column->form == VALUE_PACKED)
+			put_packed(column, value);
 		else
 			put_text(column, value);
 	}
@@ -232,6 +236,26 @@ put_tuple(RelPlan *plan, TupleTableSlot *row, TupleTableSlot *old_row, bool only
 	restore_settings(&saved);
 }
 
+/* The text of such a value is a name as long as the object exists, and its OID afterwards. */
+bool
+rowcodec_identity_dangles(RelPlan *plan, TupleTableSlot *row)
+{
+	for (int i = 0; plan->named_objects && i < plan->natts; i++)
+	{
+		SendColumn *column = &plan->send[i];
+
+		if (column->is_key && column->names_objects && column->typbyval && !slot_attisnull(row, column->attnum))
+		{
+			bool		isnull;
+			Datum		value = slot_getattr(row, column->attnum, &isnull);
+
+			if (isdigit((unsigned char) OutputFunctionCall(&column->output, value)[0]))
+				return true;
+		}
+	}
+	return false;
+}
+
 /* ---------- records ---------- */
 
 /* Members find the partition by its name: no bound is evaluated there. */
@@ -248,6 +272,7 @@ name_leaf(RelPlan *plan, CommandId cid)
 	writeset_put_string(name);
 	writeset_end();
 	plan->named_in = writeset_stretch();
+	writeset_contents.text_values = true;
 	pfree(schema);
 	pfree(name);
 }

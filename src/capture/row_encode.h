@@ -21,4 +21,7 @@ extern void rowcodec_update(RelPlan *plan, TupleTableSlot *old_row, TupleTableSl
 							bool send_old, CommandId made_by, CommandId cid);
 extern void rowcodec_delete(RelPlan *plan, TupleTableSlot *row, CommandId made_by, CommandId cid);
 
+/* Does a column that identifies this row name an object that was dropped? */
+extern bool rowcodec_identity_dangles(RelPlan *plan, TupleTableSlot *row);
+
 #endif							/* PGQ_ROWCODEC_H */

@@ -84,7 +84,7 @@ typedef struct WritesetContents
 	bool		table_scans;	/* by statements: slow, or may fail on another
 								 * member */
 	bool		ordinary_scans; /* of tables whose rows are each member's own */
-	bool		text_values;
+	bool		text_values;	/* or names of partitions */
 	bool		own_rows;		/* changes rows that the transaction inserted */
 	bool		long_values;	/* values that fit only when compressed */
 	bool		object_names;	/* values that name catalog objects */

@@ -46,7 +46,7 @@
  *		tuple:	varint natts (live columns in attnum order), then for each
  *				'n' null | 'u' unchanged, not sent | 'b' varint len, bytes
  *				(the type's in-memory form, only for built-in types whose form
- *				holds no OID) | 't' varint len, text form
+ *				holds no OID; or in parts, apply/packed_value.c) | 't' varint len, text form
  *		in-memory form: by value, typlen bytes, low byte first; fixed length by
  *			reference, typlen bytes; varlena, the bytes after the header of the
  *			detoasted, uncompressed value (the reader makes a new header)

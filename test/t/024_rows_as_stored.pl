@@ -46,6 +46,12 @@ CREATE TRIGGER a BEFORE INSERT ON booked FOR EACH ROW EXECUTE FUNCTION cancel_ot
 CREATE TABLE swapped (id int PRIMARY KEY, place int UNIQUE DEFERRABLE, v text);
 CREATE TABLE late_key (id int PRIMARY KEY DEFERRABLE, v text);
 
+CREATE TYPE size AS ENUM ('NULL', 'm', 'l');
+CREATE TYPE sizes AS RANGE (subtype = size);
+CREATE TYPE odd AS (gone int, i interval, z timetz, s size[], r sizes, m sizes_multirange);
+ALTER TYPE odd DROP ATTRIBUTE gone;
+CREATE TABLE nested (o odd);
+
 CREATE TABLE published (id int PRIMARY KEY, v int);
 CREATE PUBLICATION filtered FOR TABLE published WHERE (id > 10);
 CREATE TABLE secured (id int PRIMARY KEY, v text DEFAULT here() || random());
@@ -75,7 +81,7 @@ CREATE UNIQUE INDEX ON folded (fold(name)) WHERE fold(name) <> 'none';
 CREATE INDEX ON folded (length(fold(name)));
 SQL
 
-my @tables = qw(checked domains generated address newest booked swapped late_key published secured part part_a part_rest
+my @tables = qw(checked domains generated address newest booked swapped late_key nested published secured part part_a part_rest
 	"part_Low" part_high keyless keyless_indexed by_unique two_indexes folded);
 s/part_Low/part Low/ for @tables;
 
@@ -105,6 +111,8 @@ my @cases = (
 		UPDATE swapped SET place = place + 1)],
 	['keys that change places', q(INSERT INTO late_key VALUES (1, 'a'), (2, 'b'); UPDATE late_key SET id = 3 - id;
 		UPDATE late_key SET id = id + 1; UPDATE late_key SET v = v || id)],
+	['arrays, composites and ranges of users', q{INSERT INTO nested (o.s, o.r, o.m) VALUES ('[2:3][0:1]={{"NULL",NULL},{m,l}}', '(,m]', '{["NULL",m),[l,)}'),
+		('{}', 'empty', '{}'), (array_fill('m'::size, '{9000}'), NULL, NULL); UPDATE nested SET o.s[1] = 'l' WHERE isempty((o).r)}],
 	['a publication with a row filter', q(INSERT INTO published VALUES (1, 1), (20, 2); UPDATE published SET v = 0; DELETE FROM published WHERE id = 1)],
 	['row-level security and volatile defaults', q(INSERT INTO secured (id) VALUES (1), (2); UPDATE secured SET v = v || random())],
 	['partitions', q(INSERT INTO part (id, region, v) VALUES (1, 'a', 1.50), (2, 'b', 2), (150, 'c', 3), (3, 'a', NULL);
@@ -150,6 +158,22 @@ for my $case (['a deferrable unique value', "swapped VALUES (70, 70, 'x')", "swa
 	$session->quit;
 	$c->settle;
 	$c->tables_equal(\@tables, "$what: the log's row is there");
+}
+
+# --- what a dump could not restore either ---
+
+for my $case (['values whose text cannot be read back', q{SET timezone = 'FAR-20';
+		INSERT INTO nested (o.i, o.z) VALUES (interval '-9223372036854775807 us' - interval '1 us', current_time); UPDATE nested SET o.s = '{l}'},
+		'DELETE FROM nested WHERE (o).i IS NOT NULL'],
+	['a deferrable unique value that is not checked', q(SET session_replication_role = replica; INSERT INTO swapped VALUES (80, 80), (81, 80)),
+		'DELETE FROM swapped WHERE id = 81'])
+{
+	for my $sql (@$case[ 1, 2 ])
+	{
+		$n1->safe_psql($db, $sql);
+		$c->settle;
+		$c->tables_equal([qw(nested swapped)], $case->[0]);
+	}
 }
 
 is($n2->safe_psql($db, 'SELECT DISTINCT place FROM generated'), 'n1', 'what was generated at the origin is stored');
