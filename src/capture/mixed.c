@@ -22,7 +22,16 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/catalog.h"
+#include "catalog/pg_attribute.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_enum.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_statistic.h"
+#include "catalog/pg_statistic_ext_data.h"
+#include "catalog/pg_trigger.h"
+#include "catalog/pg_type.h"
+#include "commands/extension.h"
 #include "executor/executor.h"
 #include "nodes/plannodes.h"
 #include "parser/parsetree.h"
@@ -124,6 +133,25 @@ ordinary_change(Oid relid)
 	report_left_out(relid);
 }
 
+/*
+ * Nothing captures a direct change of a system catalog. It is refused where members that differ
+ * could not store each other's rows, or would not send them. Scripts of extensions run on all members.
+ */
+static void
+catalog_change(Oid relid)
+{
+	bool		stops_members = relid == AttributeRelationId || relid == EnumRelationId || relid == InheritsRelationId ||
+		relid == TriggerRelationId || relid == TypeRelationId;
+
+	if (creating_extension || quorum_replicate_ddl == QUORUM_DDL_OFF || !node_is_member() || node_is_alone() ||
+		relid == StatisticRelationId || relid == StatisticExtDataRelationId)
+		return;
+	ereport(stops_members ? ERROR : WARNING,
+			(errcode(stops_members ? ERRCODE_FEATURE_NOT_SUPPORTED : ERRCODE_WARNING),
+			 errmsg("direct changes of system catalog \"%s\" are not replicated", get_rel_name(relid)),
+			 errhint("Use a schema statement, or set quorum.replicate_ddl to \"off\" and make the change on each member.")));
+}
+
 void
 mixed_check_target(Oid relid, RelKind kind)
 {
@@ -138,7 +166,9 @@ mixed_check_target(Oid relid, RelKind kind)
 				node_require_member();
 			break;
 		case REL_FREE:
-			if (get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
+			if (IsCatalogRelationOid(relid))
+				catalog_change(relid);
+			else if (get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
 				report_left_out(relid);
 			break;
 	}

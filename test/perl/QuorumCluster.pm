@@ -470,7 +470,7 @@ sub behind_the_back
 	my ($self, $node, $sql) = @_;
 
 	$self->wait_until('nobody else is in the way', sub {
-		my ($state, undef, $err) = $self->try_sql($node, qq(BEGIN;
+		my ($state, undef, $err) = $self->try_sql($node, qq(SET quorum.replicate_ddl = off; BEGIN;
 			UPDATE pg_trigger SET tgenabled = 'D' WHERE tgname LIKE '!pg_quorum%';
 			$sql;
 			UPDATE pg_trigger SET tgenabled = 'A' WHERE tgname LIKE '!pg_quorum%';

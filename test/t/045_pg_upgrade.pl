@@ -28,7 +28,7 @@ my $orders = $c->digest($old, 'sales.orders');
 
 # Recent minor releases keep an option of their own on columns. pg_upgrade to a
 # release that predates it fails, with or without this extension.
-$old->safe_psql($db, q(UPDATE pg_attribute SET attoptions = NULL WHERE attoptions::text ~ 'pg_attver'))
+$old->safe_psql($db, q(SET quorum.replicate_ddl = off; UPDATE pg_attribute SET attoptions = NULL WHERE attoptions::text ~ 'pg_attver'))
   unless slurp_file("$new_bin/postgres") =~ /pg_attver/;
 for my $node ($other, $old)
 {
