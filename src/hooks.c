@@ -60,6 +60,7 @@ static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
 static planner_hook_type prev_planner = NULL;
 static needs_fmgr_hook_type prev_needs_fmgr = NULL;
+static fmgr_hook_type prev_fmgr = NULL;
 static ExecutorStart_hook_type prev_executor_start = NULL;
 static ExecutorRun_hook_type prev_executor_run = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
@@ -70,6 +71,7 @@ const DdlCallbacks ddl_callbacks = {
 	.lock_tables = ddl_lock_acquire,
 	.before_proposal = ddltrial_before_proposal,
 	.will_be_replicated = newtables_will_be_replicated,
+	.will_be_copied = ddlrows_will_be_copied,
 	.is_whole_database = schema_is_whole_database,
 	.put_own_statement = ddl_put_own_statement,
 	.remove_table = table_command_remove_here,
@@ -174,13 +176,22 @@ plan_query(Query *parse, const char *query_string, int cursor_options, ParamList
 
 /*
  * Keep the planner from inlining SQL functions whose bodies contain calls that
- * we must replace.
+ * we must replace. Calls for which this is true also pass function_event().
  */
 static bool
 needs_fmgr(Oid function)
 {
-	return (prev_needs_fmgr && prev_needs_fmgr(function)) ||
+	return (prev_needs_fmgr && prev_needs_fmgr(function)) || statement_triggers_watch(function) ||
 		(session_in_quorum_database() && replace_calls_in_body(function));
+}
+
+static void
+function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
+{
+	if (prev_fmgr)
+		prev_fmgr(event, function, arg);
+	if (event == FHET_START && statement_triggers_watch(function->fn_oid))
+		statement_triggers_intercept(function);
 }
 
 static void
@@ -421,6 +432,8 @@ run_applied_statement(Utility *u)
 
 	GetUserIdAndSecContext(&user, &restrictions);
 	u->pstmt = apply_adapt_statement(u->pstmt);
+	if (u->pstmt == NULL)
+		return;
 	ddl_depth++;
 	if (ddl_depth == 1)			/* from the log, not from an index worker */
 		u->pstmt = indexjob_settle(u->pstmt, u->query, &job_objects);
@@ -440,8 +453,10 @@ run_applied_statement(Utility *u)
 	indexjob_follow(job_objects);
 	ddl_depth--;
 	ddlguard_forget_dropped_tables();
-	if (u->pstmt != NULL)
-		ddl_note_catalog(u->pstmt->utilityStmt);
+	if (u->pstmt == NULL)
+		return;
+	apply_statement_done(u->pstmt->utilityStmt);
+	ddl_note_catalog(u->pstmt->utilityStmt);
 }
 
 /* Frequent statements that replication never needs to examine. */
@@ -520,6 +535,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	Node	   *stmt = pstmt->utilityStmt;
 	const int	depth = ddl_depth;
 	const int	users = user_ddl_depth;
+	const int	nesting = ddl_utility_depth;
 	DdlPlan    *const running = ddl_running;
 	const Portal portal = read_utility_portal;
 
@@ -528,7 +544,9 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	PG_TRY();
 	{
 		u.pstmt = sequences_before_utility(replace_calls_in_arguments(pstmt));
+		ddl_utility_depth = nesting + 1;
 		run_utility(&u);
+		ddl_utility_depth = nesting;
 		sequences_after_utility(stmt);
 		conflict_statement_ends();
 	}
@@ -536,6 +554,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	{
 		ddl_depth = depth;
 		user_ddl_depth = users;
+		ddl_utility_depth = nesting;
 		ddl_running = running;
 		read_utility_portal = portal;
 		sequences_utility_failed();
@@ -575,6 +594,7 @@ pre_commit(void)
 	ahead_pre_commit();
 	if (replication_is_applying())
 		return;
+	ddlrows_before_commit();
 	newtables_before_commit();
 	sequences_before_commit();	/* includes sequences of new tables */
 	if (writeset_has_records())
@@ -620,6 +640,7 @@ forget_transaction(void)
 	notify_forget();
 	truncate_forget();
 	ddlguard_forget();
+	ddlrows_forget();
 	newtables_forget();
 	idempotency_forget();
 	commit_forget();
@@ -812,6 +833,7 @@ hooks_install(void)
 	INSTALL(shmem_startup_hook, prev_shmem_startup, shmem_startup);
 	INSTALL(planner_hook, prev_planner, plan_query);
 	INSTALL(needs_fmgr_hook, prev_needs_fmgr, needs_fmgr);
+	INSTALL(fmgr_hook, prev_fmgr, function_event);
 	INSTALL(ExecutorStart_hook, prev_executor_start, executor_start);
 	INSTALL(ExecutorRun_hook, prev_executor_run, executor_run);
 	INSTALL(ProcessUtility_hook, prev_process_utility, process_utility);

@@ -72,6 +72,7 @@ typedef struct DdlCallbacks
 	void		(*lock_tables) (Node *stmt, List *relids);
 	void		(*before_proposal) (const NodePart *parts);
 	bool		(*will_be_replicated) (Oid relid);
+	bool		(*will_be_copied) (uint32 table_id, bool dangling);
 	bool		(*is_whole_database) (void);
 	void		(*put_own_statement) (const char *text);
 	void		(*remove_table) (uint32 table_id);

@@ -109,6 +109,7 @@ quorum_capture(PG_FUNCTION_ARGS)
 	TriggerData *trigger = (TriggerData *) fcinfo->context;
 	RelPlan    *plan;
 	uint64		snapshot_index;
+	bool		copied;
 
 	if (!CALLED_AS_TRIGGER(fcinfo) ||
 		!TRIGGER_FIRED_AFTER(trigger->tg_event) ||
@@ -138,26 +139,31 @@ quorum_capture(PG_FUNCTION_ARGS)
 		return PointerGetDatum(NULL);
 	capture_prepare(plan);
 	mixed_replicated_change();
+	copied = ddl_callbacks.will_be_copied(plan->table_id, !TRIGGER_FIRED_BY_INSERT(trigger->tg_event) &&
+										  rowcodec_identity_dangles(plan, trigger->tg_trigslot));
 
 	snapshot_index = node_snapshot_index();
 	if (TRIGGER_FIRED_BY_INSERT(trigger->tg_event))
 	{
 		keys_add_insert(plan, trigger->tg_trigslot, snapshot_index);
-		rowcodec_insert(plan, trigger->tg_trigslot, command_of(trigger->tg_trigslot, false));
+		if (!copied)
+			rowcodec_insert(plan, trigger->tg_trigslot, command_of(trigger->tg_trigslot, false));
 	}
 	else if (TRIGGER_FIRED_BY_UPDATE(trigger->tg_event))
 	{
 		bool		send_old = keys_add_update(plan, trigger->tg_trigslot,
 											   trigger->tg_newslot, snapshot_index);
 
-		rowcodec_update(plan, trigger->tg_trigslot, trigger->tg_newslot, send_old,
-						made_by(trigger->tg_trigslot), command_of(trigger->tg_newslot, false));
+		if (!copied)
+			rowcodec_update(plan, trigger->tg_trigslot, trigger->tg_newslot, send_old,
+							made_by(trigger->tg_trigslot), command_of(trigger->tg_newslot, false));
 	}
 	else
 	{
 		keys_add_delete(plan, trigger->tg_trigslot, snapshot_index);
-		rowcodec_delete(plan, trigger->tg_trigslot, made_by(trigger->tg_trigslot),
-						command_of(trigger->tg_trigslot, true));
+		if (!copied)
+			rowcodec_delete(plan, trigger->tg_trigslot, made_by(trigger->tg_trigslot),
+							command_of(trigger->tg_trigslot, true));
 	}
 	return PointerGetDatum(NULL);
 }

@@ -19,6 +19,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_type.h"
 #include "commands/sequence.h"
 #include "commands/tablespace.h"
 #include "commands/tablecmds.h"
@@ -28,6 +29,8 @@
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
+#include "parser/parse_type.h"
+#include "storage/bufmgr.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
@@ -356,30 +359,126 @@ adapt_constraint(Node *node)
 	}
 }
 
+/* False: it is no check constraint, or one that children do not inherit. */
+static bool
+mark_validated(Oid constraint)
+{
+	HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint));
+	Form_pg_constraint form = HeapTupleIsValid(tuple) ? (Form_pg_constraint) GETSTRUCT(tuple) : NULL;
+	Relation	catalog;
+
+	if (form == NULL || form->contype != CONSTRAINT_CHECK)
+		return false;
+	catalog = table_open(ConstraintRelationId, RowExclusiveLock);
+	form->convalidated = true;
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	if (OidIsValid(form->conrelid))
+		CacheInvalidateRelcacheByRelid(form->conrelid);
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+	return !form->connoinherit;
+}
+
 /* Before VALIDATE CONSTRAINT, which then finds nothing to do. */
 static void
-mark_validated(const RangeVar *table, const char *name)
+mark_table_validated(const RangeVar *table, const char *name)
 {
 	Oid			relid = RangeVarGetRelid(table, ShareUpdateExclusiveLock, false);
-	Relation	catalog = table_open(ConstraintRelationId, RowExclusiveLock);
 	ListCell   *lc;
 
 	foreach(lc, find_all_inheritors(relid, ShareUpdateExclusiveLock, NULL))
 	{
-		HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID,
-												ObjectIdGetDatum(get_relation_constraint_oid(lfirst_oid(lc), name, true)));
-		Form_pg_constraint form = HeapTupleIsValid(tuple) ? (Form_pg_constraint) GETSTRUCT(tuple) : NULL;
-
-		if (form == NULL || form->contype != CONSTRAINT_CHECK)
-			break;
-		form->convalidated = true;
-		CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
-		CacheInvalidateRelcacheByRelid(lfirst_oid(lc));
-		if (form->connoinherit)
+		if (!mark_validated(get_relation_constraint_oid(lfirst_oid(lc), name, true)))
 			break;
 	}
-	table_close(catalog, RowExclusiveLock);
-	CommandCounterIncrement();
+}
+
+static Oid
+domain_of(const AlterDomainStmt *stmt)
+{
+	return typenameTypeId(NULL, makeTypeNameFromNameList(stmt->typeName));
+}
+
+static Constraint *
+added_domain_check(const AlterDomainStmt *stmt)
+{
+	return stmt->subtype == 'C' && castNode(Constraint, stmt->def)->contype == CONSTR_CHECK ? (Constraint *) stmt->def : NULL;
+}
+
+/* A check is added as NOT VALID, and marked by apply_statement_done(). False: nothing is left to do. */
+static bool
+adapt_domain(AlterDomainStmt *stmt)
+{
+	Constraint *check = added_domain_check(stmt);
+
+	if (stmt->subtype == 'V')
+		return !mark_validated(get_domain_constraint_oid(domain_of(stmt), stmt->name, false));
+	if (check == NULL)
+		return true;
+	check->skip_validation = true;
+	/* as PostgreSQL would */
+	if (check->conname == NULL)
+		check->conname = ChooseConstraintName(strVal(llast(stmt->typeName)), NULL, "check",
+											  GetSysCacheOid1(TYPEOID, Anum_pg_type_typnamespace, ObjectIdGetDatum(domain_of(stmt))),
+											  NIL);
+	return true;
+}
+
+void
+apply_statement_done(Node *stmt)
+{
+	Constraint *check = IsA(stmt, AlterDomainStmt) ? added_domain_check((AlterDomainStmt *) stmt) : NULL;
+
+	if (check != NULL && check->skip_validation && check->initially_valid)
+		(void) mark_validated(get_domain_constraint_oid(domain_of((AlterDomainStmt *) stmt), check->conname, false));
+}
+
+/* The origin has emptied it, or a trial is going to. Children may have defaults of their own. */
+static bool
+is_empty_without_children(Oid relid)
+{
+	bool		empty = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE || find_inheritance_children(relid, NoLock) == NIL;
+	ListCell   *lc;
+
+	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
+	{
+		Relation	rel = table_open(lfirst_oid(lc), NoLock);
+
+		if (rel->rd_rel->relkind == RELKIND_RELATION && !replication_in_trial())
+			empty &= RelationGetNumberOfBlocks(rel) == 0;
+		table_close(rel, NoLock);
+	}
+	return empty;
+}
+
+/*
+ * ADD COLUMN evaluates a stable default even if there is no row, and that may need the origin's
+ * session, or write. SET DEFAULT does not. Returns that command, having taken the default away, or NULL.
+ */
+static AlterTableCmd *
+split_off_default(const AlterTableStmt *stmt, const AlterTableCmd *add)
+{
+	ColumnDef  *column = castNode(ColumnDef, add->def);
+	Oid			relid = RangeVarGetRelid(stmt->relation, AccessExclusiveLock, true);
+	ListCell   *lc;
+
+	if (!OidIsValid(relid) || get_attnum(relid, column->colname) != InvalidAttrNumber)
+		return NULL;
+	foreach(lc, column->constraints)
+	{
+		Constraint *constraint = lfirst_node(Constraint, lc);
+		AlterTableCmd *set;
+
+		if (constraint->contype != CONSTR_DEFAULT || !is_empty_without_children(relid))
+			continue;
+		set = makeNode(AlterTableCmd);
+		set->subtype = AT_ColumnDefault;
+		set->name = column->colname;
+		set->def = constraint->raw_expr;
+		column->constraints = foreach_delete_current(column->constraints, lc);
+		return set;
+	}
+	return NULL;
 }
 
 /*
@@ -400,21 +499,27 @@ adapt_alter(AlterTableStmt *stmt)
 {
 	ListCell   *lc;
 	ListCell   *constraint;
+	List	   *defaults = NIL;
 
 	foreach(lc, stmt->cmds)
 	{
 		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+		AlterTableCmd *set;
 
+		if (command->subtype == AT_AddColumn && rows_are_checked && (set = split_off_default(stmt, command)) != NULL)
+			defaults = lappend(defaults, set);
 		if (command->subtype == AT_AddConstraint)
 			adapt_constraint(command->def);
 		else if (command->subtype == AT_AddColumn)
 			foreach(constraint, ((ColumnDef *) command->def)->constraints)
 				adapt_constraint(lfirst(constraint));
 		else if (command->subtype == AT_ValidateConstraint && rows_are_checked)
-			mark_validated(stmt->relation, command->name);
+			mark_table_validated(stmt->relation, command->name);
 		else if (command->subtype == AT_SetTableSpace && !OidIsValid(get_tablespace_oid(command->name, true)))
 			stmt->cmds = foreach_delete_current(stmt->cmds, lc);
 	}
+	/* they run after ADD COLUMN in any case, and so before a SET DEFAULT of the user */
+	stmt->cmds = list_concat(defaults, stmt->cmds);
 }
 
 /*
@@ -433,6 +538,10 @@ apply_adapt_statement(PlannedStmt *pstmt)
 	{
 		case T_AlterTableStmt:
 			adapt_alter((AlterTableStmt *) stmt);
+			break;
+		case T_AlterDomainStmt:
+			if (rows_are_checked && !adapt_domain((AlterDomainStmt *) stmt))
+				return NULL;
 			break;
 		case T_CreateStmt:
 			adapt_tablespace(&((CreateStmt *) stmt)->tablespacename);

@@ -18,7 +18,7 @@
  *
  * A statement that another one makes while it runs, in an event trigger for the most part,
  * travels by itself: event triggers do not fire in the applier. It comes after the outer
- * one as far as that has changed anything by then. The scripts of extensions are
+ * one as far as that has changed anything by then (statement_triggers.c). The scripts of extensions are
  * part of CREATE and ALTER EXTENSION.
  *
  *-------------------------------------------------------------------------
@@ -61,6 +61,7 @@
 PG_FUNCTION_INFO_V1(quorum_execute_ddl);
 
 int			ddl_depth = 0;
+int			ddl_utility_depth = 0;
 bool		ddl_forced = false;
 DdlPlan    *ddl_running = NULL;
 
@@ -367,8 +368,6 @@ find_temporary(const DropStmt *stmt)
 	return places;
 }
 
-static void ddl_send(DdlPlan *plan);
-
 /* What the statements around this one have changed comes before what it changes. */
 static void
 send_outer(DdlPlan *outer)
@@ -376,7 +375,8 @@ send_outer(DdlPlan *outer)
 	if (outer == NULL)
 		return;
 	send_outer(outer->outer);
-	if (outer->kind == DDL_REPLICATED && XactLastRecEnd != outer->wal_end)
+	/* a function of a default or a query runs in the middle of its statement */
+	if (outer->kind == DDL_REPLICATED && !outer->unfinished && !outer->calls_functions)
 		ddl_send(outer);
 }
 
@@ -404,6 +404,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	}
 	plan->query = query;
 	plan->outer = ddl_running;
+	plan->depth = ddl_utility_depth;
 	ddlkeys_note_utility();
 	if (IsA(stmt, DropStmt))
 		leave_before_drop((DropStmt *) stmt);
@@ -493,6 +494,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	plan->fills_view = IsA(stmt, CreateTableAsStmt) && ((CreateTableAsStmt *) stmt)->objtype == OBJECT_MATVIEW &&
 		!((CreateTableAsStmt *) stmt)->into->skipData;
 	ddlkeys_begin(plan);
+	plan->issuer = ddl_issuer_now();
 	plan->wal_end = XactLastRecEnd;
 	plan->kind = DDL_REPLICATED;
 }
@@ -528,18 +530,14 @@ names_new_table(const DdlPlan *plan)
 	return false;
 }
 
-/* A statement that changed nothing (IF EXISTS, IF NOT EXISTS) has written nothing either. */
 static void
-ddl_send(DdlPlan *plan)
+send_statement(DdlPlan *plan)
 {
 	Node	   *stmt = plan->pstmt->utilityStmt;
 	char	   *text;
 	ListCell   *id;
 	ListCell   *relid;
 
-	if (plan->sent || XactLastRecEnd == plan->wal_end)
-		return;
-	plan->sent = true;
 	CommandCounterIncrement();
 	text = ddl_text(plan);
 
@@ -567,6 +565,16 @@ ddl_send(DdlPlan *plan)
 		table_command_check_partitions(plan->made);
 	if (IsA(stmt, AlterTableStmt))
 		note_eligible_tables((AlterTableStmt *) stmt, plan->replicated);
+}
+
+/* A statement that changed nothing (IF EXISTS, IF NOT EXISTS) has written nothing either. */
+void
+ddl_send(DdlPlan *plan)
+{
+	if (plan->sent || XactLastRecEnd == plan->wal_end)
+		return;
+	plan->sent = true;
+	ddl_as_issuer(plan, send_statement);
 }
 
 void

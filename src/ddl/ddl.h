@@ -12,6 +12,7 @@
 
 #include "access/xlogdefs.h"
 #include "catalog/objectaccess.h"
+#include "fmgr.h"
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 
@@ -29,6 +30,7 @@
  */
 extern void ddl_put_statement(const char *text, bool may_fail);
 extern void ddl_put_own_statement(const char *text);
+extern void ddl_put_own_statement_at(const char *text, CommandId command);
 
 /* Classification of a utility statement (ddl.c). */
 typedef enum DdlKind
@@ -50,6 +52,9 @@ typedef struct DdlPlan
 	PlannedStmt *pstmt;
 	const char *query;
 	struct DdlPlan *outer;		/* the statement that runs this one */
+	struct DdlIssuer *issuer;	/* role and settings before it ran */
+	int			depth;			/* ddl_utility_depth while it runs */
+	bool		unfinished;		/* a ddl_command_start or table_rewrite trigger runs */
 	bool		commits_next;	/* it is done, and was its whole transaction */
 	bool		sent;			/* its record is written */
 	XLogRecPtr	wal_end;		/* of this process, before it ran */
@@ -79,6 +84,7 @@ typedef struct DdlPlan
 	/* rows that it has computed (ddl_rows.c) */
 	bool		computes_rows;
 	List	   *computed;		/* replicated tables that have them */
+	List	   *scripted;		/* relations that the script of an extension has changed */
 } DdlPlan;
 
 /*
@@ -105,6 +111,9 @@ extern DdlPlan *ddl_running;
  */
 extern int	ddl_depth;
 
+/* Utility statements of any kind that are running. */
+extern int	ddl_utility_depth;
+
 /* Inside quorum.execute_ddl(): everything travels. */
 extern bool ddl_forced;
 
@@ -118,6 +127,16 @@ extern void ddlguard_forget_dropped_tables(void);
 /* ddl_keys.c, before the proposal: keys for table locks that have none yet. */
 extern void ddlkeys_add_locked_tables(bool wrote_ordinary);
 
+/* ---------- ddl_rows.c ---------- */
+
+/*
+ * A change of this table is about to be captured. True: it need not be, since the whole table will be
+ * sent. dangling: the identity of the old row is the OID of a dropped object.
+ */
+extern bool ddlrows_will_be_copied(uint32 table_id, bool dangling);
+extern void ddlrows_before_commit(void);	/* may throw */
+extern void ddlrows_forget(void);
+
 /* ---------- new_tables.c ---------- */
 
 /* The commit checks whether this relation is, or has to become, a usable replicated table. */
@@ -125,6 +144,12 @@ extern void newtables_note(Oid relid);
 extern bool newtables_will_be_replicated(Oid relid);
 extern void newtables_before_commit(void);	/* may throw */
 extern void newtables_forget(void);
+
+/* ---------- statement_triggers.c ---------- */
+
+/* Do calls of this function have to be intercepted now? The second: before one such call. */
+extern bool statement_triggers_watch(Oid function);
+extern void statement_triggers_intercept(FmgrInfo *function);
 
 /* ---------- temp_conflict.c ---------- */
 
@@ -137,7 +162,8 @@ extern bool temp_conflict_resolve(const ErrorData *cause);
 extern bool apply_in_user_statement;
 extern void apply_truncate(WsRecord *rec, uint64 index);
 extern void apply_statement(WsRecord *rec);
-extern PlannedStmt *apply_adapt_statement(PlannedStmt *pstmt);
+extern PlannedStmt *apply_adapt_statement(PlannedStmt *pstmt);	/* NULL: done */
+extern void apply_statement_done(Node *stmt);	/* as it was adapted */
 extern bool apply_skips_query(const char *text);
 extern bool apply_needs_no_restrictions(Node *stmt);
 
@@ -149,6 +175,7 @@ extern TruncateScope *truncate_begin(const TruncateStmt *stmt);
 extern void truncate_end(TruncateScope *scope);
 extern void truncate_subabort(int nest_level);
 extern void truncate_forget(void);
-extern void truncate_put(List *numbers, bool restart_identity); /* the record by itself */
+extern bool truncate_is_running(void);
+extern void truncate_note_done(void);	/* before an AFTER trigger */
 
 #endif							/* PGQ_DDL_H */

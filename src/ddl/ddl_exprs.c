@@ -29,6 +29,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
+#include "utils/typcache.h"
 
 #include "capture/capture.h"
 #include "tables/tables.h"
@@ -43,7 +44,7 @@ static bool
 depends_on_statement_only(Oid function)
 {
 	static const char *const times[] = {"now", "transaction_timestamp", "statement_timestamp"};
-	static const char *const others[] = {"pg_", "has_", "current_", "inet_", "txid_", "to_reg"};
+	static const char *const others[] = {"pg_", "has_", "current_", "inet_", "txid_", "to_reg", "row_security_", "schema_to_", "database_to_"};
 	char	   *name;
 
 	if (function >= FirstNormalObjectId)
@@ -86,6 +87,62 @@ function_differs(Oid function, void *context)
 	}
 }
 
+/* A hash of an enum is that of its OID, and the send format of arrays and rows has the OIDs of types. */
+static bool
+sees_oids(Oid function, List *arguments)
+{
+	char	   *name = function < FirstNormalObjectId ? get_func_name(function) : "";
+	ListCell   *lc;
+
+	foreach(lc, arguments)
+	{
+		Oid			type = exprType(lfirst(lc));
+
+		if (strstr(name, "hash") != NULL && (type == RECORDOID || type == RECORDARRAYOID || !keys_hashes_alike(type)))
+			return true;
+		/* a stable function looks the number up in this server */
+		if ((getBaseType(type) == OIDOID || getBaseType(type) == XIDOID) && func_volatile(function) != PROVOLATILE_IMMUTABLE)
+			return true;
+	}
+	return strcmp(name, "array_send") == 0 || strcmp(name, "record_send") == 0;
+}
+
+static bool
+oids_walker(Node *node, void *context)
+{
+	if (node == NULL)
+		return false;
+	if (IsA(node, FuncExpr) && sees_oids(((FuncExpr *) node)->funcid, ((FuncExpr *) node)->args))
+		return true;
+	return expression_tree_walker(node, oids_walker, context);
+}
+
+bool
+ddl_expr_sees_oids(Node *expr)
+{
+	return oids_walker(expr, NULL);
+}
+
+bool
+ddl_domain_differs(Oid type)
+{
+	DomainConstraintRef *domain;
+	ListCell   *lc;
+
+	if (OidIsValid(get_element_type(type)))
+		type = get_element_type(type);
+	if (get_typtype(type) != TYPTYPE_DOMAIN)
+		return false;
+	domain = palloc0_object(DomainConstraintRef);	/* lives until its context is reset */
+	InitDomainConstraintRef(type, domain, CurrentMemoryContext, false);
+	foreach(lc, domain->constraints)
+	{
+		if (ddl_expr_differs((Node *) lfirst_node(DomainConstraintState, lc)->check_expr, false))
+			return true;
+	}
+	return false;
+}
+
 static bool
 expr_walker(Node *node, void *context)
 {
@@ -96,8 +153,11 @@ expr_walker(Node *node, void *context)
 	/* system columns and OIDs are each server's own */
 	if (IsA(node, Var) && ((Var *) node)->varattno < 0)
 		return true;
-	if ((IsA(node, Var) || IsA(node, Const) || IsA(node, FuncExpr)) &&
+	if ((IsA(node, Var) || IsA(node, Const) || IsA(node, FuncExpr) || IsA(node, CoerceViaIO) || IsA(node, RelabelType) ||
+		 IsA(node, ArrayCoerceExpr)) &&
 		keys_names_objects(exprType(node)) && exprType(node) != REGCONFIGOID)
+		return true;
+	if (IsA(node, CoerceToDomain) && ddl_domain_differs(exprType(node)))
 		return true;
 	if (check_functions_in_node(node, function_differs, context))
 		return true;
@@ -107,7 +167,7 @@ expr_walker(Node *node, void *context)
 bool
 ddl_expr_differs(Node *expr, bool strict)
 {
-	return expr_walker(expr, &strict);
+	return expr_walker(expr, &strict) || ddl_expr_sees_oids(expr);
 }
 
 static bool
@@ -163,5 +223,6 @@ ddl_cast_differs(Oid from, const TypeName *to)
 
 	if (OidIsValid(from) && OidIsValid(target))
 		(void) find_coercion_pathway(target, from, COERCION_ASSIGNMENT, &function);
-	return keys_names_objects(from) || (OidIsValid(function) && function_differs(function, &strict));
+	return keys_names_objects(from) || keys_names_objects(target) || ddl_domain_differs(target) ||
+		(OidIsValid(function) && function_differs(function, &strict));
 }

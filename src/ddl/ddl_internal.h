@@ -15,6 +15,21 @@
 
 #include "ddl/ddl.h"
 
+/* ---------- ddl.c ---------- */
+
+/* The record of a statement that has done its work, and its keys. Idempotent. */
+extern void ddl_send(DdlPlan *plan);
+
+/* ---------- ddl_record.c ---------- */
+
+extern void ddl_put_truncate(List *numbers, bool restart_identity, CommandId command);
+
+/* The role and the settings of a statement. Functions that it calls, and its event triggers, may have others. */
+typedef struct DdlIssuer DdlIssuer;
+
+extern DdlIssuer *ddl_issuer_now(void);
+extern void ddl_as_issuer(DdlPlan *plan, void (*work) (DdlPlan *plan));
+
 /* ---------- ddl_search.c ---------- */
 
 /* What a statement names. */
@@ -35,6 +50,10 @@ extern void ddl_search(DdlSearch *search, Node *stmt);
  * settings? strict: do not trust IMMUTABLE of users; for callers that can afford to send the values.
  */
 extern bool ddl_expr_differs(Node *expr, bool strict);
+
+/* Parts of that: it computes with this server's OIDs; a constraint of this domain may not hold elsewhere. */
+extern bool ddl_expr_sees_oids(Node *expr);
+extern bool ddl_domain_differs(Oid type);
 
 /* The bound of a partition, as written. */
 extern bool ddl_bound_differs(const PartitionBoundSpec *bound);
@@ -76,6 +95,8 @@ extern void ddlkeys_add_index_table(Oid relid);
 /* ---------- ddl_rows.c: before the statement; around its record ---------- */
 
 extern void ddlrows_before(DdlPlan *plan);
+extern bool ddlrows_note_script(Oid relid);
+extern void ddlrows_copy_at_commit(uint32 table_id);
 extern void ddlrows_empty(DdlPlan *plan);
 extern void ddlrows_fill(DdlPlan *plan);
 extern void ddlrows_note_scans(const DdlPlan *plan);

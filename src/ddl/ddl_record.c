@@ -21,8 +21,9 @@
 #include "utils/guc.h"
 
 #include "capture/capture.h"
-#include "ddl/ddl.h"
+#include "ddl/ddl_internal.h"
 #include "entry/entry.h"
+#include "lib/backend_util.h"
 
 PG_FUNCTION_INFO_V1(quorum_statement_settings);
 
@@ -51,6 +52,56 @@ static const char *const sent_settings[] = {
 
 StaticAssertDecl(lengthof(sent_settings) + 3 <= WS_MAX_SETTINGS, "the reader bounds the number of settings");
 
+struct DdlIssuer
+{
+	Oid			user;
+	int			security_context;
+	char	   *search_path;
+	char	   *settings[lengthof(sent_settings)];	/* NULL: not in this version */
+};
+
+DdlIssuer *
+ddl_issuer_now(void)
+{
+	DdlIssuer  *issuer = palloc0_object(DdlIssuer);
+
+	GetUserIdAndSecContext(&issuer->user, &issuer->security_context);
+	issuer->search_path = pstrdup(namespace_search_path);
+	for (int i = 0; i < lengthof(sent_settings); i++)
+	{
+		const char *value = GetConfigOption(sent_settings[i], true, false);
+
+		issuer->settings[i] = value ? pstrdup(value) : NULL;
+	}
+	return issuer;
+}
+
+static void
+restore_setting(const char *name, const char *value)
+{
+	if (value != NULL && strcmp(value, GetConfigOption(name, false, false)) != 0)
+		set_nested_option(name, value);
+}
+
+/* After an error the end of the (sub)transaction takes role and settings back. */
+void
+ddl_as_issuer(DdlPlan *plan, void (*work) (DdlPlan *plan))
+{
+	const DdlIssuer *issuer = plan->issuer;
+	int			nest_level = NewGUCNestLevel();
+	Oid			user;
+	int			security_context;
+
+	GetUserIdAndSecContext(&user, &security_context);
+	SetUserIdAndSecContext(issuer->user, issuer->security_context);
+	restore_setting("search_path", issuer->search_path);
+	for (int i = 0; i < lengthof(sent_settings); i++)
+		restore_setting(sent_settings[i], issuer->settings[i]);
+	work(plan);
+	AtEOXact_GUC(true, nest_level);
+	SetUserIdAndSecContext(user, security_context);
+}
+
 static void
 put_setting(const char *name, const char *value)
 {
@@ -59,7 +110,7 @@ put_setting(const char *name, const char *value)
 }
 
 static void
-put_record(const char *role, const char *search_path, const char *text, bool may_fail)
+put_record(const char *role, const char *search_path, const char *text, bool may_fail, CommandId command)
 {
 	int			nsettings = 3;
 
@@ -67,7 +118,7 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 		if (GetConfigOption(sent_settings[i], true, false) != NULL)
 			nsettings++;
 
-	writeset_begin(GetCurrentCommandId(false));
+	writeset_begin(command);
 	writeset_put_byte('X');
 	writeset_put_byte(may_fail ? 1 : 0);
 	writeset_put_string(role);
@@ -91,13 +142,33 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 void
 ddl_put_statement(const char *text, bool may_fail)
 {
-	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail);
+	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false));
+}
+
+void
+ddl_put_own_statement_at(const char *text, CommandId command)
+{
+	put_record("", "pg_catalog, pg_temp", text, false, command);
 }
 
 void
 ddl_put_own_statement(const char *text)
 {
-	put_record("", "pg_catalog, pg_temp", text, false);
+	ddl_put_own_statement_at(text, GetCurrentCommandId(false));
+}
+
+void
+ddl_put_truncate(List *numbers, bool restart_identity, CommandId command)
+{
+	ListCell   *lc;
+
+	writeset_begin(command);
+	writeset_put_byte('T');
+	writeset_put_varint(list_length(numbers));
+	foreach(lc, numbers)
+		writeset_put_varint((uint32) lfirst_int(lc));
+	writeset_put_byte(restart_identity ? 1 : 0);
+	writeset_end();
 }
 
 /* _statement_settings() - names of the settings that travel with schema statements. */

@@ -8,20 +8,30 @@
  * session. Then the record that empties the table goes before the statement, and its
  * rows follow it. What depends on the moment alone (now()) comes out the same.
  *
+ * The script of an extension runs on every member, and so changes rows there by itself. Its
+ * changes are not captured; the tables are emptied and sent after it.
+ *
+ * A regclass whose object was dropped is another number on each member, so no record
+ * can name a row by it. A table in which such a row is changed is sent at the commit.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/relation.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
+#include "commands/extension.h"
 #include "rewrite/rewriteHandler.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "capture/capture.h"
@@ -29,6 +39,137 @@
 #include "tables/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
+
+/* Numbers of the tables that are sent at the commit, in TopTransactionContext. Savepoints leave them. */
+static List *copied_at_commit = NIL;
+
+/* ---------- whole tables ---------- */
+
+/* The replicated ones among these relations, and the roots of partitions. */
+static List *
+replicated_roots(List *relids)
+{
+	List	   *roots = NIL;
+	ListCell   *lc;
+
+	foreach(lc, relids)
+	{
+		if (tables_id_of_oid(lfirst_oid(lc)) != 0)
+			roots = list_append_unique_oid(roots, tables_oid_of(tables_id_of_oid(lfirst_oid(lc))));
+	}
+	return roots;
+}
+
+static void
+empty_elsewhere(List *roots)
+{
+	List	   *numbers = NIL;
+	ListCell   *lc;
+
+	foreach(lc, roots)
+		numbers = lappend_int(numbers, (int) tables_id_of_oid(lfirst_oid(lc)));
+	if (numbers != NIL)
+		ddl_put_truncate(numbers, false, GetCurrentCommandId(false));
+	/* a large table is added again, with staged rows */
+	foreach(lc, roots)
+	{
+		if (staged_rows_needed(lfirst_oid(lc)))
+			table_command_remove(lfirst_oid(lc));
+	}
+}
+
+static void
+fill_elsewhere(List *roots)
+{
+	ListCell   *lc;
+
+	foreach(lc, roots)
+	{
+		Relation	rel = relation_open(lfirst_oid(lc), AccessShareLock);
+
+		if (tables_id_of(rel) != 0)
+			capture_existing_rows(rel);
+		relation_close(rel, NoLock);
+		if (tables_id_of_oid(lfirst_oid(lc)) == 0)
+			table_command_add_new(lfirst_oid(lc));
+	}
+}
+
+static void
+replace_elsewhere(List *roots)
+{
+	ListCell   *lc;
+
+	foreach(lc, roots)
+	{
+		LockRelationOid(lfirst_oid(lc), ExclusiveLock);
+		(void) find_all_inheritors(lfirst_oid(lc), ExclusiveLock, NULL);
+		keys_add_table_id(tables_id_of_oid(lfirst_oid(lc)), lfirst_oid(lc));
+	}
+	empty_elsewhere(roots);
+	fill_elsewhere(roots);
+}
+
+/* Its rows or columns are changed. True: by a script that the other members run, too. */
+bool
+ddlrows_note_script(Oid relid)
+{
+	MemoryContext old;
+
+	if (!creating_extension || ddl_running == NULL)
+		return false;
+	old = MemoryContextSwitchTo(TopTransactionContext);
+	ddl_running->scripted = list_append_unique_oid(ddl_running->scripted, relid);
+	MemoryContextSwitchTo(old);
+	return true;
+}
+
+void
+ddlrows_copy_at_commit(uint32 table_id)
+{
+	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
+
+	copied_at_commit = list_append_unique_int(copied_at_commit, (int) table_id);
+	MemoryContextSwitchTo(old);
+}
+
+bool
+ddlrows_will_be_copied(uint32 table_id, bool dangling)
+{
+	if (table_id >= TABLES_FIRST_OWN_ID)
+		return false;
+	if (creating_extension && ddlrows_note_script(tables_oid_of(table_id)))
+		return true;
+	if (dangling)
+		ddlrows_copy_at_commit(table_id);
+	return list_member_int(copied_at_commit, (int) table_id);
+}
+
+void
+ddlrows_before_commit(void)
+{
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	if (copied_at_commit == NIL)
+		return;
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach(lc, copied_at_commit)
+	{
+		if (OidIsValid(tables_oid_of((uint32) lfirst_int(lc))))
+			relids = lappend_oid(relids, tables_oid_of((uint32) lfirst_int(lc)));
+	}
+	replace_elsewhere(relids);
+	PopActiveSnapshot();
+}
+
+void
+ddlrows_forget(void)
+{
+	copied_at_commit = NIL;
+}
+
+/* ---------- ALTER TABLE ---------- */
 
 /* ADD COLUMN and SET DEFAULT in one statement: the catalog will not show what filled the column. */
 static bool
@@ -52,6 +193,26 @@ first_default_differs(const AlterTableStmt *stmt, Oid relid, const char *name)
 	return false;
 }
 
+/* A new type validates the checks of its column again. One that held here need not hold later. */
+static bool
+check_differs(Oid relid)
+{
+	bool		differs = false;
+	ListCell   *lc;
+
+	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	{
+		Relation	rel = try_relation_open(lfirst_oid(lc), AccessShareLock);
+		TupleConstr *constr = rel ? RelationGetDescr(rel)->constr : NULL;
+
+		for (int i = 0; constr != NULL && i < constr->num_check; i++)
+			differs |= constr->check[i].ccvalid && ddl_expr_differs(stringToNode(constr->check[i].ccbin), false);
+		if (rel != NULL)
+			relation_close(rel, AccessShareLock);
+	}
+	return differs;
+}
+
 void
 ddlrows_before(DdlPlan *plan)
 {
@@ -69,7 +230,8 @@ ddlrows_before(DdlPlan *plan)
 			plan->computes_rows = true;
 		if (command->subtype == AT_AlterColumnType &&
 			(ddl_cast_differs(get_atttype(relid, get_attnum(relid, command->name)), ((ColumnDef *) command->def)->typeName) ||
-			 ddl_using_differs(relid, ((ColumnDef *) command->def)->raw_default)))
+			 ddl_using_differs(relid, ((ColumnDef *) command->def)->raw_default) ||
+			 (!tables_is_asynchronous_oid(relid) && check_differs(relid))))
 			plan->computes_rows = true;
 	}
 }
@@ -80,7 +242,8 @@ column_differs(Relation rel, AttrNumber attnum)
 {
 	Form_pg_attribute att = TupleDescAttr(RelationGetDescr(rel), attnum - 1);
 
-	return att->attidentity != '\0' || ddl_expr_differs(build_column_default(rel, attnum), !tables_is_asynchronous(rel));
+	return att->attidentity != '\0' || (!tables_is_asynchronous(rel) && ddl_domain_differs(att->atttypid)) ||
+		ddl_expr_differs(build_column_default(rel, attnum), !tables_is_asynchronous(rel));
 }
 
 static void
@@ -112,6 +275,13 @@ ddlrows_empty(DdlPlan *plan)
 	List	   *tables = NIL;
 	ListCell   *lc;
 
+	plan->scripted = replicated_roots(plan->scripted);
+	foreach(lc, plan->scripted)
+	{
+		if (tables_is_asynchronous_oid(lfirst_oid(lc)))
+			plan->scripted = foreach_delete_current(plan->scripted, lc);
+	}
+	plan->replicated |= plan->scripted != NIL;
 	if (!IsA(stmt, AlterTableStmt) || plan->relids == NIL || (stmt->objtype != OBJECT_TABLE && stmt->objtype != OBJECT_TYPE))
 		return;
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
@@ -121,53 +291,24 @@ ddlrows_empty(DdlPlan *plan)
 	if (plan->computes_rows && tables_is_asynchronous_oid(relid))
 		ddl_refuse("the rows of an asynchronous table cannot be computed again by a schema change",
 				   "Add the column without a default, and fill it with an UPDATE.");
-	if (plan->computes_rows)
+	if (!plan->computes_rows)
+		return;
+	/* ALTER TYPE ... CASCADE changes typed tables */
+	foreach(lc, plan->relids)
 	{
-		List	   *numbers = NIL;
-
-		/* ALTER TYPE ... CASCADE changes typed tables */
-		foreach(lc, plan->relids)
-		{
-			if (GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(lfirst_oid(lc))) == get_rel_type_id(relid))
-				tables = list_concat(tables, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
-		}
-		foreach(lc, list_concat(tables, find_all_inheritors(relid, NoLock, NULL)))
-		{
-			uint32		number = tables_id_of_oid(lfirst_oid(lc));
-
-			if (number != 0 && !list_member_int(numbers, (int) number))
-			{
-				numbers = lappend_int(numbers, (int) number);
-				plan->computed = lappend_oid(plan->computed, tables_oid_of(number));
-			}
-		}
-		if (numbers != NIL)
-			truncate_put(numbers, false);
-		/* a large table is added again, with staged rows */
-		foreach(lc, plan->computed)
-		{
-			if (staged_rows_needed(lfirst_oid(lc)))
-				table_command_remove(lfirst_oid(lc));
-		}
+		if (GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(lfirst_oid(lc))) == get_rel_type_id(relid))
+			tables = list_concat(tables, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
 	}
+	plan->computed = replicated_roots(list_concat(tables, find_all_inheritors(relid, NoLock, NULL)));
+	empty_elsewhere(plan->computed);
 }
 
 /* After its record. */
 void
 ddlrows_fill(DdlPlan *plan)
 {
-	ListCell   *lc;
-
-	foreach(lc, plan->computed)
-	{
-		Relation	rel = relation_open(lfirst_oid(lc), AccessShareLock);
-
-		if (tables_id_of(rel) != 0)
-			capture_existing_rows(rel);
-		relation_close(rel, NoLock);
-		if (tables_id_of_oid(lfirst_oid(lc)) == 0)
-			table_command_add_new(lfirst_oid(lc));
-	}
+	fill_elsewhere(plan->computed);
+	replace_elsewhere(plan->scripted);
 }
 
 /* ---------- rows that the other members read for themselves ---------- */
@@ -249,11 +390,8 @@ ddlrows_note_scans(const DdlPlan *plan)
 	Node	   *stmt = plan->pstmt->utilityStmt;
 	uint64		blocks;
 
-	/*
-	 * ADD and VALIDATE CONSTRAINT and SET NOT NULL scan all tables that use
-	 * the domain
-	 */
-	if (IsA(stmt, AlterDomainStmt) && strchr("CVO", ((AlterDomainStmt *) stmt)->subtype) != NULL)
+	/* ADD and VALIDATE CONSTRAINT and SET NOT NULL may scan a domain's tables */
+	if ((IsA(stmt, AlterDomainStmt) && strchr("CVO", ((AlterDomainStmt *) stmt)->subtype) != NULL) || plan->scripted != NIL)
 		writeset_contents.table_scans = true;
 	if ((IsA(stmt, AlterTableStmt) || IsA(stmt, IndexStmt)) && reaches_ordinary_table(plan))
 		writeset_contents.ordinary_scans = true;

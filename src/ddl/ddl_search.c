@@ -446,11 +446,12 @@ is_light_alter(const AlterTableStmt *stmt)
 	return AlterTableGetLockLevel(stmt->cmds) == ShareUpdateExclusiveLock;
 }
 
-/* SET NOT NULL, or a new constraint without NOT VALID. */
+/* SET NOT NULL, VALIDATE, or a new constraint without NOT VALID. */
 static bool
 validates_rows(const AlterDomainStmt *stmt)
 {
-	return stmt->subtype == 'O' || (stmt->subtype == 'C' && !castNode(Constraint, stmt->def)->skip_validation);
+	return stmt->subtype == 'O' || stmt->subtype == 'V' ||
+		(stmt->subtype == 'C' && !castNode(Constraint, stmt->def)->skip_validation);
 }
 
 /* What leaves rows and writers alone. */

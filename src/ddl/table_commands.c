@@ -31,6 +31,7 @@
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
 #include "catalog/dependency.h"
 #include "commands/trigger.h"
@@ -44,6 +45,7 @@
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/relcache.h"
+#include "utils/partcache.h"
 #include "utils/snapmgr.h"
 
 #include "apply/apply.h"
@@ -291,32 +293,32 @@ check_kind(Relation rel)
 }
 
 /*
- * The hash of an enum's label is that of its OID, which each server draws for itself: a
- * row would be in one partition, and looked for in another.
+ * A row would be in the partition that the origin chose, and looked for in another one.
+ * keys_check_table() has refused hash partitioning by such values.
  */
 void
 table_command_check_partitions(Oid relid)
 {
-	SavedRole	saved;
-	Oid			types[] = {OIDOID};
-	Datum		values[] = {ObjectIdGetDatum(relid)};
-	char	   *found;
+	ListCell   *lc;
 
 	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
 		return;
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT a.attname FROM pg_partition_tree($1) p JOIN pg_partitioned_table t ON t.partrelid = p.relid "
-					 "JOIN pg_attribute a ON a.attrelid = p.relid AND a.attnum = ANY (t.partattrs) "
-					 "JOIN pg_type y ON y.oid = a.atttypid WHERE t.partstrat = 'h' AND y.typtype = 'e'",
-					 1, types, values, NULL, SPI_OK_SELECT);
-	found = internal_sql_text(0, 1);
-	if (found)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("a replicated table cannot be partitioned by the hash of column \"%s\", an enum", found),
-				 errdetail("The hash value differs between servers."),
-				 errhint("Partition by list, or by the hash of another column.")));
-	internal_sql_end(&saved);
+	foreach(lc, find_all_inheritors(relid, AccessShareLock, NULL))
+	{
+		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
+		PartitionKey key = RelationGetPartitionKey(rel);
+		bool		differs = key != NULL && ddl_expr_sees_oids((Node *) key->partexprs);
+
+		for (int i = 0; key != NULL && key->strategy == PARTITION_STRATEGY_RANGE && i < key->partnatts; i++)
+			differs |= keys_names_objects(key->parttypid[i]);
+		if (differs)
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("the partition key of table \"%s\" depends on OIDs, which differ from member to member",
+							RelationGetRelationName(rel)),
+					 errhint("Partition it by LIST of the column itself, or by another column.")));
+		relation_close(rel, NoLock);
+	}
 }
 
 /* Foreign keys must reference replicated tables, or those that are being added. */

@@ -17,6 +17,7 @@
 #include "access/xact.h"
 #include "catalog/heap.h"
 #include "catalog/namespace.h"
+#include "catalog/partition.h"
 #include "commands/trigger.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -26,6 +27,7 @@
 #include "session/session.h"
 #include "capture/capture.h"
 #include "ddl/ddl.h"
+#include "ddl/ddl_internal.h"
 #include "ddl/ddl_lock.h"
 #include "tables/tables.h"
 #include "sequence/sequence.h"
@@ -39,24 +41,11 @@ struct TruncateScope
 								 * began */
 	MemoryContext context;
 	const TruncateStmt *stmt;
+	CommandId	done_at;		/* after BEFORE triggers, and before AFTER triggers */
 	List	   *numbers;		/* of int: tables that the trigger saw */
 };
 
 static TruncateScope *current_scope = NULL;
-
-void
-truncate_put(List *numbers, bool restart_identity)
-{
-	ListCell   *lc;
-
-	writeset_begin(GetCurrentCommandId(false));
-	writeset_put_byte('T');
-	writeset_put_varint(list_length(numbers));
-	foreach(lc, numbers)
-		writeset_put_varint((uint32) lfirst_int(lc));
-	writeset_put_byte(restart_identity ? 1 : 0);
-	writeset_end();
-}
 
 Datum
 quorum_capture_truncate(PG_FUNCTION_ARGS)
@@ -86,6 +75,8 @@ quorum_capture_truncate(PG_FUNCTION_ARGS)
 	capture_prepare(plan);
 	mixed_replicated_change();
 	keys_add_table(plan, true, node_snapshot_index());
+	if (ddlrows_note_script(plan->relid))
+		return PointerGetDatum(NULL);
 
 	if (current_scope)
 	{
@@ -96,7 +87,7 @@ quorum_capture_truncate(PG_FUNCTION_ARGS)
 		MemoryContextSwitchTo(old);
 	}
 	else
-		truncate_put(list_make1_int((int) plan->table_id), false);
+		ddl_put_truncate(list_make1_int((int) plan->table_id), false, GetCurrentCommandId(false));
 	return PointerGetDatum(NULL);
 }
 
@@ -135,8 +126,42 @@ truncate_begin(const TruncateStmt *stmt)
 	scope->nest_level = GetCurrentTransactionNestLevel();
 	scope->context = CurrentMemoryContext;
 	scope->stmt = stmt;
+	scope->done_at = InvalidCommandId;
 	current_scope = scope;
 	return scope;
+}
+
+bool
+truncate_is_running(void)
+{
+	return current_scope != NULL;
+}
+
+/* The records are written later, and get a command of their own here. */
+void
+truncate_note_done(void)
+{
+	if (current_scope == NULL || current_scope->done_at != InvalidCommandId)
+		return;
+	current_scope->done_at = GetCurrentCommandId(true);
+	CommandCounterIncrement();
+}
+
+/* A statement that is routing rows may still put some into the partition, under its older command id. */
+static bool
+ancestor_is_in_use(Oid relid)
+{
+	bool		in_use = false;
+	ListCell   *lc;
+
+	foreach(lc, get_partition_ancestors(relid))
+	{
+		Relation	parent = RelationIdGetRelation(lfirst_oid(lc));
+
+		in_use |= parent->rd_refcnt > 1;
+		RelationClose(parent);
+	}
+	return in_use;
 }
 
 /* TRUNCATE names a partition of a replicated table itself. */
@@ -146,15 +171,18 @@ put_partition(TruncateScope *scope, Oid relid)
 	Relation	rel = table_open(relid, NoLock);
 	RelPlan    *plan = keys_plan(rel);
 
-	if (plan->kind == REL_REPLICATED && rel->rd_rel->relispartition)
+	if (plan->kind == REL_REPLICATED && rel->rd_rel->relispartition && !ddlrows_note_script(relid))
 	{
 		capture_prepare(plan);
 		mixed_replicated_change();
 		keys_add_table(plan, true, node_snapshot_index());
-		ddl_put_own_statement(psprintf("SELECT quorum._truncate_partition(%s, %s)",
-									   quote_literal_cstr(quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)),
-																					 RelationGetRelationName(rel))),
-									   scope->stmt->restart_seqs ? "true" : "false"));
+		if (ancestor_is_in_use(relid))
+			ddlrows_copy_at_commit(plan->table_id);
+		ddl_put_own_statement_at(psprintf("SELECT quorum._truncate_partition(%s, %s)",
+										  quote_literal_cstr(quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)),
+																						RelationGetRelationName(rel))),
+										  scope->stmt->restart_seqs ? "true" : "false"),
+								 scope->done_at);
 	}
 	table_close(rel, NoLock);
 }
@@ -165,8 +193,9 @@ truncate_end(TruncateScope *scope)
 {
 	ListCell   *lc;
 
+	truncate_note_done();
 	if (scope->numbers != NIL)
-		truncate_put(scope->numbers, scope->stmt->restart_seqs);
+		ddl_put_truncate(scope->numbers, scope->stmt->restart_seqs, scope->done_at);
 	if (scope->stmt->restart_seqs)
 		foreach(lc, scope->numbers)
 			sequences_note_table(tables_oid_of((uint32) lfirst_int(lc)));

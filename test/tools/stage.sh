@@ -103,5 +103,6 @@ make -s WERROR=-Werror -C "$build/tree" PG_CONFIG="$pg_config" DESTDIR="$stage" 
 	{ cat "$build/log" >&2; die "make install into the stage failed"; }
 mkdir -p "$stage$("$pg_config" --pkglibdir)/next_format"
 cp "$build/tree/next_format.so" "$stage$("$pg_config" --pkglibdir)/next_format/pg_quorum.so"
+cp "$repo"/test/extension/* "$stage$("$pg_config" --sharedir)/extension/"
 chmod 0755 "$stage"
 echo "$bin"

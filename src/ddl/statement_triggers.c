@@ -1,0 +1,69 @@
+/*-------------------------------------------------------------------------
+ *
+ * statement_triggers.c
+ *		The place of a statement among the changes that its triggers make.
+ *
+ * Event triggers and TRUNCATE triggers run inside the utility statement, before
+ * or after its work. Other members do not run them. They get the changes, and those must be on
+ * the same side of the statement's record: a row that a ddl_command_end trigger writes
+ * has the new columns, and one that an AFTER TRUNCATE trigger writes must stay.
+ *
+ * PostgreSQL has no hook between a statement's work and its triggers. fmgr_hook sees the
+ * call of a trigger function but not its event, so it points that one call at a wrapper.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+#include "catalog/pg_type.h"
+#include "commands/event_trigger.h"
+#include "commands/trigger.h"
+#include "utils/lsyscache.h"
+
+#include "ddl/ddl_internal.h"
+
+/* Between statement_triggers_intercept() and the call, which follows at once. */
+static PGFunction intercepted = NULL;
+
+bool
+statement_triggers_watch(Oid function)
+{
+	return (ddl_running != NULL && get_func_rettype(function) == EVENT_TRIGGEROID) ||
+		(truncate_is_running() && get_func_rettype(function) == TRIGGEROID);
+}
+
+static Datum
+call_event_trigger(DdlPlan *plan, FunctionCallInfo fcinfo)
+{
+	const char *event = ((EventTriggerData *) fcinfo->context)->event;
+	Datum		result;
+
+	plan->unfinished = strcmp(event, "ddl_command_start") == 0 || strcmp(event, "table_rewrite") == 0;
+	if (!plan->unfinished)
+		ddl_send(plan);
+	result = FunctionCallInvoke(fcinfo);
+	plan->unfinished = false;
+	if (strcmp(event, "table_rewrite") != 0)
+		plan->wal_end = XactLastRecEnd; /* the statement has written none of that */
+	return result;
+}
+
+static Datum
+call_trigger(PG_FUNCTION_ARGS)
+{
+	fcinfo->flinfo->fn_addr = intercepted;
+	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_running != NULL && ddl_running->depth == ddl_utility_depth)
+		return call_event_trigger(ddl_running, fcinfo);
+	if (CALLED_AS_TRIGGER(fcinfo) && TRIGGER_FIRED_BY_TRUNCATE(((TriggerData *) fcinfo->context)->tg_event) &&
+		TRIGGER_FIRED_AFTER(((TriggerData *) fcinfo->context)->tg_event))
+		truncate_note_done();
+	return FunctionCallInvoke(fcinfo);
+}
+
+void
+statement_triggers_intercept(FmgrInfo *function)
+{
+	intercepted = function->fn_addr;
+	function->fn_addr = call_trigger;
+}
