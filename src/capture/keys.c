@@ -35,7 +35,7 @@
  * ------------
  *	Overlap cannot be hashed, nor can some types. The key of such an index value is made of
  *	the other columns (the room of a booking, but not its time), so it also stands for values
- *	that do not collide. The index itself tells them apart: the applier waits for a local
+ *	that do not collide. The index itself tells them apart: the apply worker waits for a local
  *	transaction with a value that does (apply_index.c). So these keys take their snapshot index
  *	at COMMIT, after local transactions with the same key have committed. Only transactions of
  *	different members that commit at the same time conflict needlessly.

@@ -58,7 +58,7 @@ typedef enum ClockVerdict
 
 /*
  * The next timestamp of this node. CLOCK_OK, or CLOCK_NOT_READY / CLOCK_BROKEN
- * and *timestamp is zero. Does not wait, save for one small fsync when the clock
+ * and *timestamp is zero. Does not wait, except for one small fsync when the clock
  * has run into its persisted bound (never while the maintenance worker keeps up).
  *
  * Does not look at the fence: a member that leads or timestamps entries asks

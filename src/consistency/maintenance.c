@@ -144,7 +144,7 @@ maintenance_expire(void)
 								 before, BATCH_KEYS), &count) == NULL && count == BATCH_KEYS;
 }
 
-/* Runs no query while there are no staged rows and the log stands still. True: there may be more. */
+/* Runs no query while there are no staged rows and the log is idle. True: there may be more. */
 static bool
 maintenance_expire_staged_rows(int64 now_us)
 {

@@ -122,7 +122,7 @@ token_key_load(void)
 
 /* ---------- making it ---------- */
 
-/* An entry of one statement and no keys, to be run by the applier (writeset.h). */
+/* An entry of one statement and no keys, to be run by the apply worker (writeset.h). */
 static NodePart
 build_entry(StringInfo to)
 {

@@ -84,7 +84,7 @@ extern void lock_check_deadlock(void);
 
 /*
  * Acquire for this session. False: not within wait_us (-1: no bound). All keys
- * or none; tokens: one a key.
+ * or none; tokens: one per key.
  */
 extern bool lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope,
 						 int64 wait_us, uint64 *tokens);

@@ -1,8 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * rlog.c
- *		The log as the loop sees it: what is in it, and changes, which become
- *		steps of the next round of I/O. Nothing here touches a file.
+ *		The in-memory state of the log.
+ *
+ * Changes are queued as steps for the next round of I/O. Nothing here touches
+ * a file.
  *
  *-------------------------------------------------------------------------
  */

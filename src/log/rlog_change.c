@@ -4,8 +4,8 @@
  *		Changes: append, truncate, hard state, configuration, reset. Each is done
  *		in memory at once and queued as steps for the disk.
  *
- * A place in a segment is decided here, on the loop, so that what is appended
- * while a round is out needs nothing from the pool thread.
+ * A record's position is assigned here, on the event loop,
+ * so that appending during a round of I/O needs nothing from the pool thread.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * rlog_env.c
- *		File operations of the real world, for RlogEnv.
+ *		The RlogEnv that uses the real file system.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * rlog_io.c
- *		Rounds of I/O: handing out what is queued, doing it, taking it back.
+ *		Rounds of I/O: starting, running and completing them.
  *
  * A round is a list of steps, done strictly in order, each durable before the
  * next one begins. That is what makes a crash leave a prefix of the calls. The

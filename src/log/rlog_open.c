@@ -1,18 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * rlog_open.c
- *		Making a log, opening one, and taking what is good from a damaged one.
+ *		Creating, opening and salvaging a log.
  *
  * Opening follows the chain of valid records through the segments, from the
- * first index that the metadata names. Where the chain ends, the rules at the
- * top of rlog_format.c decide whether something acknowledged lay there: then the
- * log is damaged; otherwise it was torn, and is cut there.
+ * first index in the metadata. Where the chain ends, the rules in
+ * rlog_format.c decide whether an acknowledged record is missing. If so the
+ * log is damaged; otherwise the last write was torn, and we truncate there.
  *
- * The cut is written (a new generation) even where nothing was torn, before
- * anything else can be done with the log: what lies behind it, whatever it is,
- * can never be taken for records again. All of this can be interrupted at any
- * point and begun again; until the cut is in the metadata nothing on disk has
- * changed but that garbage is gone.
+ * We always record the truncation point, as a new generation, before the log
+ * is used, even if nothing was torn. Leftover bytes beyond it can then never
+ * be mistaken for records. All of this is restartable after a crash: until the
+ * metadata is updated, only garbage has been removed.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * follower.c
- *		What a leader sends: appends, heartbeats, offers of a table sync.
+ *		Handling a leader's appends, heartbeats and table sync offers.
  *
- * Three rules whose breach is behind most of the lost data in other
- * implementations: the commit index never goes above what this very message matched
+ * Breaking one of these three rules is the usual cause
+ * of data loss in Raft implementations (P-numbers refer to doc/raft-pitfalls.md): the commit index never goes above what this very message matched
  * (P-12); the log is cut only at the first conflicting entry (P-13); only what
  * this very message matched is acknowledged (P-15).
  *

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * log.c
- *		The core's picture of the log. See log.h.
+ *		The core's in-memory view of the log. See log.h.
  *
  * Arrays with a head that moves: dropping from the front costs nothing, and the
  * part handed to the driver is contiguous. Everything is O(1) amortised or a

@@ -5,8 +5,8 @@
  *
  * At the leader a read waits for: an entry of this term to be committed (P-37),
  * then a round of heartbeats begun after it came in and answered by a quorum
- * (P-39). Rounds are numbered by a counter that never goes back; what a caller
- * calls its read plays no role (P-38). All reads that come in meanwhile share
+ * (P-39). Rounds are numbered by a counter that never goes back; the caller's read id
+ * is not used for matching (P-38). All reads that come in meanwhile share
  * the next round.
  *
  * Such a round is narrow: it goes to as many voters as make a quorum with the
@@ -24,7 +24,7 @@
  * leader changes or does not answer within an election timeout (P-40).
  *
  * Leases: a follower that answers round R, begun at time t by the leader's clock,
- * has promised to vote no other member in for an election timeout that began after
+ * has promised not to vote for another member for an election timeout that began after
  * t. So with a quorum of such answers the leader may serve reads until t + T less
  * clock drift (P-42). A TIMEOUT_NOW breaks promises, so the lease is off from
  * then on until every target has an entry that makes it void (P-41).

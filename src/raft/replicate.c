@@ -5,7 +5,7 @@
  *
  * Nothing is sent while inputs come in; raft_take_ready() calls
  * raft_flush_peers() once. So all proposals of one loop iteration
- * travel in one message a peer, and a new commit index travels with them.
+ * are sent in one message per peer, along with any new commit index.
  *
  *-------------------------------------------------------------------------
  */

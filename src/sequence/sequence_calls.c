@@ -3,7 +3,7 @@
  * sequence_calls.c
  *		Values of sequences that PostgreSQL draws without asking the planner.
  *
- * Calls of nextval() and its like become calls of ours when a query is planned
+ * Calls of nextval() and related functions become calls of ours when a query is planned
  * (lib/replace_calls.h). What is left:
  *	- defaults that COPY fills in: COPY is run from here, with expressions of ours;
  *	- ALTER TABLE for existing rows: calls in DEFAULT and USING are replaced in the

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * conn.c
- *		One connection, from dial or accept to its end.
+ *		One connection, from connect or accept to close.
  *
  *		CONN_CONNECTING -> CONN_SHAKING -> CONN_UP
  *			  any of them -> CONN_CLOSED -> freed by libuv's close callbacks

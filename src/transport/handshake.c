@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * handshake.c
- *		The mutual introduction. Protocol and its reasons: handshake.h.
+ *		Mutual authentication. See handshake.h for the protocol and its rationale.
  *
  * Everything up to HS_PROVEN is unauthenticated input. What is refused before that
  * (version, architecture, cluster, address that leads to the wrong member)

@@ -107,7 +107,7 @@ typedef struct Handshake
 
 /*
  * Begin. The initiator's HELLO is put into out (which starts empty). False: no
- * random bytes to be had.
+ * random bytes available.
  */
 extern bool tp_hs_init(Handshake *hs, const HsLocal *local, bool initiator, bool guarded,
 					   TpPurpose purpose, uint32_t target, HsOutput *out);

@@ -1,13 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * log.c
- *		Lines for the caller's log, rate limited.
+ *		Rate-limited logging.
  *
- * Any client that can reach the port can make us want to log. So the same complaint is
- * not repeated within LOG_REPEAT_US, and all complaints together are held to a
- * token bucket. What was held back is counted and said with a later line.
- * Changes of state of a member have a bucket of their own: a flood from unknown peers
- * cannot hide them.
+ * Any client that can reach the port can trigger log messages. So a message is
+ * not repeated within LOG_REPEAT_US, and all of them share a token bucket; a
+ * later line reports how many were suppressed. Member state changes have their
+ * own bucket, so that a flood from unknown peers cannot hide them.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * request.c
- *		One message there, one back, over a connection of its own: how a server
- *		that is not a member yet asks one that is.
+ *		A single request and reply over a dedicated
+ *		connection, used by servers that are not members yet.
  *
  * The requesting side drives: it dials the addresses of the host in turn, sends,
  * waits, closes. Its one timer covers all of it. The responding side keeps no more

@@ -3,9 +3,9 @@
  * secret.c
  *		Reading quorum.secret_file.
  *
- * Everything is checked on the open file, not on the name, so that nothing can
- * be exchanged in between; opened without waiting, so that a pipe by that name
- * cannot hold the worker up.
+ * All checks use the open descriptor rather than the name, to avoid a race
+ * with replacing the file. We open it nonblocking, so that a FIFO cannot hang
+ * the worker.
  *
  *-------------------------------------------------------------------------
  */
