@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * apply.h
- *		The public header of src/apply: all that other folders may use. See README.md.
+ *		The public header of src/apply: all that other folders may use. See
+ *		README.md.
  *
  *-------------------------------------------------------------------------
  */

@@ -3,8 +3,8 @@
  * apply_bulk.h
  *		Bulk loading of another member's rows, for table sync and repair.
  *
- * Like rows from the log (apply_rows.c),
- * they are stored without any checks. In the apply worker or a copy worker, in a transaction:
+ * Like rows from the log (apply_rows.c), they are stored without any checks.
+ * In the apply worker or a copy worker, in a transaction:
  *
  *	bulk = apply_bulk_begin(rel);
  *	while (... apply_bulk_row(bulk, &context) can be filled ...)

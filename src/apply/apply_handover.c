@@ -1,17 +1,20 @@
 /*-------------------------------------------------------------------------
  *
  * apply_handover.c
- *		Shared memory between the apply worker and ahead sessions (apply_ahead.c).
+ *		Shared memory between the apply worker and ahead sessions
+ *		(apply_ahead.c).
  *
- * One slot for each ahead session, all under one spinlock. The session takes the
- * slot, moves it from LOCKING to APPLYING, and frees it when its transaction has
- * ended. The apply worker moves it from APPLYING to COMMIT or CANCELED, and does
- * not touch the entry until the slot is free. The applied index then shows whether
- * the session has committed, also to an apply worker that was restarted meanwhile.
- * A crash frees all slots and rolls back their transactions.
+ * One slot for each ahead session, all under one spinlock. The session takes
+ * the slot, moves it from LOCKING to APPLYING, and frees it when its
+ * transaction has ended. The apply worker moves it from APPLYING to COMMIT or
+ * CANCELED, and does not touch the entry until the slot is free. The applied
+ * index then shows whether the session has committed, also to an apply worker
+ * that was restarted meanwhile. A crash frees all slots and rolls back their
+ * transactions.
  *
- * A parallel apply worker keeps its slot, IDLE instead of free. The apply worker moves
- * it from IDLE to APPLYING, for an entry that it has not reached yet.
+ * A parallel apply worker keeps its slot, IDLE instead of free. The apply
+ * worker moves it from IDLE to APPLYING, for an entry that it has not reached
+ * yet.
  *
  *-------------------------------------------------------------------------
  */

@@ -13,8 +13,9 @@
  * Once the entry is complete, a plain unique index can contain no duplicates,
  * since it had none at the origin. A duplicate means that this member has a
  * row unknown to the log, and the worker stops before the damage spreads.
- * Expression indexes are exempt, as they may compute different values here.
- * So are deferrable ones: a trigger checks them, which the origin may have disabled.
+ * Expression indexes are exempt, as they may compute different values here. So
+ * are deferrable ones: a trigger checks them, which the origin may have
+ * disabled.
  *
  * Expressions and predicates run as the table's owner. The origin evaluated
  * them under the same conditions (keys.c), but a function falsely marked

@@ -3,10 +3,11 @@
  * packed_value.c
  *		Arrays, composites and ranges of user-defined types, part by part.
  *
- * Their in-memory form holds OIDs. Their text depends on settings, and PostgreSQL
- * cannot read back all that it writes: the smallest interval, a time zone of 20 hours, some
- * XML. Their binary send format has both faults. So each part travels as a column of its
- * type would. No constraint of a domain is evaluated on the way.
+ * Their in-memory form holds OIDs. Their text depends on settings, and
+ * PostgreSQL cannot read back all that it writes: the smallest interval, a
+ * time zone of 20 hours, some XML. Their binary send format has both faults.
+ * So each part travels as a column of its type would. No constraint of a
+ * domain is evaluated on the way.
  *
  * Integers are 32 bits, high byte first:
  *
@@ -181,6 +182,7 @@ pack_text(StringInfo to, Oid type, Datum value)
 
 	getTypeOutputInfo(type, &output, &varlena);
 	text = OidOutputFunctionCall(output, value);
+
 	pq_sendbytes(to, text, (int) strlen(text) + 1);
 }
 

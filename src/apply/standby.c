@@ -3,12 +3,13 @@
  * standby.c
  *		Members without clients apply bulk changes after the COMMIT.
  *
- * Applying ahead (apply_worker/apply_ahead.c) doubles the time of a bulk load, for the sake of
- * the other members' clients. A member that has none declines it, and lags while it applies
- * the entry from the log, as a standby would.
+ * Applying ahead (apply_worker/apply_ahead.c) doubles the time of a bulk load,
+ * for the sake of the other members' clients. A member that has none declines
+ * it, and lags while it applies the entry from the log, as a standby would.
  *
- * The origin waits for that entry before its next slow transaction or trial. So the lag
- * does not accumulate, and does not make a member skip the trial of a schema statement.
+ * The origin waits for that entry before its next slow transaction or trial.
+ * So the lag does not accumulate, and does not make a member skip the trial of
+ * a schema statement.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,30 +1,34 @@
 /*-------------------------------------------------------------------------
  *
  * apply_ahead.c
- *		Slow transactions are applied on the other members before they are proposed.
+ *		Slow transactions are applied on the other members before they are
+ *		proposed.
  *
- * Entries commit in log order. An entry that takes seconds to apply would delay
- * every later commit of the member, however many workers apply in parallel. So
- * the work is done before the transaction has a place in the log: the origin sends
- * its write set to an "ahead session" on each other member, and proposes when these
- * have applied it, each in a transaction that stays open. When the apply worker
- * reaches the entry it lets that session commit (apply_handover.c).
+ * Entries commit in log order. An entry that takes seconds to apply would
+ * delay every later commit of the member, however many workers apply in
+ * parallel. So the work is done before the transaction has a place in the log:
+ * the origin sends its write set to an "ahead session" on each other member,
+ * and proposes when these have applied it, each in a transaction that stays
+ * open. When the apply worker reaches the entry it lets that session commit
+ * (apply_handover.c).
  *
- * The result is the one that the apply worker would have had. The session begins when
- * its member has applied all that the origin had, and certification refuses the
- * transaction if a conflicting entry lies between that point and its own. This is the
- * argument that lets the origin commit its own transaction.
+ * The result is the one that the apply worker would have had. The session
+ * begins when its member has applied all that the origin had, and
+ * certification refuses the transaction if a conflicting entry lies between
+ * that point and its own. This is the argument that lets the origin commit its
+ * own transaction.
  *
  * An undecided transaction has no priority. The session waits for locks for a
- * bounded time, and is aborted like any other if it blocks the apply worker. If it
- * fails or never began, the apply worker applies the entry from the log.
+ * bounded time, and is aborted like any other if it blocks the apply worker.
+ * If it fails or never began, the apply worker applies the entry from the log.
  *
  * The session also runs schema statements on the real rows, which the trial
- * (ddl/ddl_trial.c) does not. As in a trial, an error makes the origin abort. So does an error in a row
- * whose values name objects that the member lacks.
+ * (ddl/ddl_trial.c) does not. As in a trial, an error makes the origin abort.
+ * So does an error in a row whose values name objects that the member lacks.
  *
- * The origin closes the connection when its transaction ends. The session then takes
- * a read index, and rolls back if the entry is not among those up to there.
+ * The origin closes the connection when its transaction ends. The session then
+ * takes a read index, and rolls back if the entry is not among those up to
+ * there.
  *
  *-------------------------------------------------------------------------
  */

@@ -3,15 +3,18 @@
  * apply_parallel.c
  *		Distributes a backlog of bulk changes over parallel apply workers.
  *
- * A small transaction costs its session ten times what it costs the apply worker. A bulk
- * change costs both about the same, so a few sessions can outrun one process.
+ * A small transaction costs its session ten times what it costs the apply
+ * worker. A bulk change costs both about the same, so a few sessions can
+ * outrun one process.
  *
- * When the apply worker falls behind on such entries it plans a group: consecutive committed
- * entries that only change rows. It keeps the first large one. Each further large entry
- * goes to an idle parallel worker, if its keys conflict with no earlier entry of the group.
- * That worker acts as an ahead session does (apply_ahead.c): it commits when the apply
- * worker reaches the entry, and after any failure the apply worker applies the entry itself.
- * This also covers the dependencies that have no key, such as on a new row of a table without one.
+ * When the apply worker falls behind on such entries it plans a group:
+ * consecutive committed entries that only change rows. It keeps the first
+ * large one. Each further large entry goes to an idle parallel worker, if its
+ * keys conflict with no earlier entry of the group. That worker acts as an
+ * ahead session does (apply_ahead.c): it commits when the apply worker reaches
+ * the entry, and after any failure the apply worker applies the entry itself.
+ * This also covers the dependencies that have no key, such as on a new row of
+ * a table without one.
  *
  * State is private to the process; what is shared is in apply_handover.c.
  *

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * apply_worker.h
- *		The public header of src/apply_worker: all that other folders may use. See README.md.
+ *		The public header of src/apply_worker: all that other folders may use.
+ *		See README.md.
  *
  *-------------------------------------------------------------------------
  */

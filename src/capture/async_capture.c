@@ -1,15 +1,16 @@
 /*-------------------------------------------------------------------------
  *
  * async_capture.c
- *		Records changes of asynchronous tables, in the transaction that makes them.
+ *		Records changes of asynchronous tables, in the transaction that makes
+ *		them.
  *
- * Savepoints, rollback and crashes thus need no special handling. The merge worker
- * (src/multileader) sends what is committed.
+ * Savepoints, rollback and crashes thus need no special handling. The merge
+ * worker (src/multileader) sends what is committed.
  *
  * Invariant: the timestamps of a row's changes are in the order in which the
- * changes were made. Between transactions the row lock ensures that. Within one,
- * a nested statement can change a row before the outer statement's AFTER trigger
- * for that row has fired; its changes are then given new timestamps.
+ * changes were made. Between transactions the row lock ensures that. Within
+ * one, a nested statement can change a row before the outer statement's AFTER
+ * trigger for that row has fired; its changes are then given new timestamps.
  *
  *-------------------------------------------------------------------------
  */

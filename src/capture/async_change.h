@@ -16,9 +16,9 @@
  * A batch is the concatenation of its changes, in any order.
  *
  * Sessions insert into quorum.async_change while they hold the lock on the row
- * that they changed. Committed changes are updated and deleted only by the holder
- * of the merge lock (src/multileader/README.md). It is an ordinary logged table:
- * after a crash it agrees with the rows.
+ * that they changed. Committed changes are updated and deleted only by the
+ * holder of the merge lock (src/multileader/README.md). It is an ordinary
+ * logged table: after a crash it agrees with the rows.
  *
  *-------------------------------------------------------------------------
  */

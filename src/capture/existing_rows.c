@@ -3,18 +3,21 @@
  * existing_rows.c
  *		Captures the rows that a table already has, as ordinary row records.
  *
- * Used when a table becomes replicated or is rewritten. The records of a small table go
- * into the write set. Those of a large one are staged: inserted in chunks into the replicated
- * table quorum.staged_rows, one entry each. The transaction's own entry then names
- * them, so the table still appears atomically and its rows are on a majority's disk.
+ * Used when a table becomes replicated or is rewritten. The records of a small
+ * table go into the write set. Those of a large one are staged: inserted in
+ * chunks into the replicated table quorum.staged_rows, one entry each. The
+ * transaction's own entry then names them, so the table still appears
+ * atomically and its rows are on a majority's disk.
  *
- * Writers continue while rows are staged. The first round captures one snapshot, each
- * further round the difference to a newer one, and only the last blocks writers. The
- * older snapshot stays registered, so its row versions are not removed. A round's
- * deletions precede its insertions, for the sake of unique indexes.
+ * Writers continue while rows are staged. The first round captures one
+ * snapshot, each further round the difference to a newer one, and only the
+ * last blocks writers. The older snapshot stays registered, so its row
+ * versions are not removed. A round's deletions precede its insertions, for
+ * the sake of unique indexes.
  *
- * The maintenance worker deletes the chunks when their transaction has ended, also
- * after a crash. If that races with the transaction's proposal and wins, certification refuses the transaction.
+ * The maintenance worker deletes the chunks when their transaction has ended,
+ * also after a crash. If that races with the transaction's proposal and wins,
+ * certification refuses the transaction.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * internal_entry.h
- *		Log entries that carry an internal statement rather than a
- *		transaction.
+ *		Log entries that carry an internal statement rather than a transaction.
  *
  * Administrative functions use them to make all members do something.
  *

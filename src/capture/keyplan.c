@@ -12,7 +12,8 @@
  * equality, so we take the function from a hash operator family that contains
  * the index's equality operator. Values that are local OIDs (enums, regclass
  * and similar) are hashed in text form. If neither works, the column is left
- * out of the key (in a primary key, all rows share one), which causes false conflicts but never misses one.
+ * out of the key (in a primary key, all rows share one), which causes false
+ * conflicts but never misses one.
  *
  *-------------------------------------------------------------------------
  */

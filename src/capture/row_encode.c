@@ -4,10 +4,10 @@
  *		Encoding of rows in the write set.
  *
  * Built-in types are sent in their in-memory form, user-defined arrays,
- * composites and ranges in parts (apply/packed_value.c), others as text. Text is
- * produced under fixed settings, so that it does not depend on the session's.
- * Columns that name catalog objects are output with search_path = pg_catalog,
- * so that the names are schema-qualified.
+ * composites and ranges in parts (apply/packed_value.c), others as text. Text
+ * is produced under fixed settings, so that it does not depend on the
+ * session's. Columns that name catalog objects are output with search_path =
+ * pg_catalog, so that the names are schema-qualified.
  *
  *-------------------------------------------------------------------------
  */
@@ -114,7 +114,11 @@ put_packed(const SendColumn *column, Datum value)
 	initStringInfo(&packed);
 	value_pack(&packed, column->type, value);
 	MemoryContextSwitchTo(old);
-	/* not column->names_objects: ALTER TYPE leaves the plan of the table valid */
+
+	/*
+	 * not column->names_objects: ALTER TYPE leaves the plan of the table
+	 * valid
+	 */
 	writeset_contents.object_names |= keys_names_objects(column->type);
 	writeset_contents.text_values = true;
 	put_bytes(packed.data, packed.len);

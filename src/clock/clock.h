@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * clock.h
- *		The public header of src/clock: all that other folders may use. See README.md.
+ *		The public header of src/clock: all that other folders may use. See
+ *		README.md.
  *
  *-------------------------------------------------------------------------
  */

@@ -3,9 +3,9 @@
  * clock_maintain.c
  *		Renews persisted bounds ahead of time, and watches the wall clock.
  *
- * The maintenance worker calls this, so that the fsync delays neither a tick nor the
- * Raft worker's heartbeats. It is an optimization: a tick that reaches the bound
- * renews it itself.
+ * The maintenance worker calls this, so that the fsync delays neither a tick
+ * nor the Raft worker's heartbeats. It is an optimization: a tick that reaches
+ * the bound renews it itself.
  *
  * An idle clock (no tick for CLOCK_IDLE_US) causes no writes.
  *

@@ -4,9 +4,9 @@
  *		The hybrid logical clock of a server, in shared memory.
  *
  * Every process moves it by compare-and-swap on one 64-bit word (hlc.h), so a
- * timestamp is unique, larger than all before it, and ticks are
- * lock-free. There is no write per tick: a bound above the word is kept on disk,
- * and no timestamp at or above the bound is handed out. After a crash the clock
+ * timestamp is unique, larger than all before it, and ticks are lock-free.
+ * There is no write per tick: a bound above the word is kept on disk, and no
+ * timestamp at or above the bound is handed out. After a crash the clock
  * continues from the bound, which is above all timestamps that can exist.
  *
  * Shared state (ClockShared)
@@ -29,9 +29,9 @@
  *
  * What a crash leaves behind
  * --------------------------
- * The file pg_quorum/clock with a bound that is above every timestamp and id that
- * was handed out. Shared memory is never trusted after a crash of a backend
- * either: the word is rebuilt from the file.
+ * The file pg_quorum/clock with a bound that is above every timestamp and id
+ * that was handed out. Shared memory is never trusted after a crash of a
+ * backend either: the word is rebuilt from the file.
  *
  * After a crash the bound is up to CLOCK_BOUND_AHEAD_US ahead of the wall
  * clock, and the other members would refuse timestamps from there. So the clock

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * clock_shmem.h
- *		The server's hybrid logical clock, in shared memory,
- *		and its estimates of the other members' clocks.
+ *		The server's hybrid logical clock, in shared memory, and its estimates
+ *		of the other members' clocks.
  *
  * Nothing here throws, unless it says so: the Raft worker may call all of it.
  *

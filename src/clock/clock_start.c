@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * clock_start.c
- *		Creates shared memory, recovers the clocks from their bounds, and saves them at shutdown.
+ *		Creates shared memory, recovers the clocks from their bounds, and saves
+ *		them at shutdown.
  *
  *-------------------------------------------------------------------------
  */

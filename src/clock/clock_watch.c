@@ -7,17 +7,17 @@
  * Jumps
  * -----
  * A step of the wall clock changes its distance from the monotonic clock;
- * slewing (adjtime) moves both and does not. So two readings of the pair distinguish
- * a jump from time that merely passed between checks. (The monotonic
- * clock stands still while a machine is suspended; waking up counts as a jump
- * forward, and for the clock it is one.) Checked by the maintenance worker several
- * times a second, and by a tick that finds the wall clock behind the last timestamp
- * or far ahead of it. watch_lock guards the last pair of readings and the
- * counters.
+ * slewing (adjtime) moves both and does not. So two readings of the pair
+ * distinguish a jump from time that merely passed between checks. (The
+ * monotonic clock stands still while a machine is suspended; waking up counts
+ * as a jump forward, and for the clock it is one.) Checked by the maintenance
+ * worker several times a second, and by a tick that finds the wall clock
+ * behind the last timestamp or far ahead of it. watch_lock guards the last
+ * pair of readings and the counters.
  *
  * What is known of the peers' clocks is moved along with a jump, at once and
- * before any timestamp is made by the new time. So a member that knows its peers
- * fences itself within the tick that would have followed the jump.
+ * before any timestamp is made by the new time. So a member that knows its
+ * peers fences itself within the tick that would have followed the jump.
  *
  * Peers
  * -----
@@ -39,9 +39,9 @@
  *
  * While fenced this server takes the time from that majority: the median of
  * what its peers say corrects the wall clock (clock_physical_us). So it can
- * follow the log, whose timestamps it would otherwise have to refuse, its own timestamps
- * do not run away from the cluster's, and happens-before holds for its sessions
- * as well. It is not good enough to lead by.
+ * follow the log, whose timestamps it would otherwise have to refuse, its own
+ * timestamps do not run away from the cluster's, and happens-before holds for
+ * its sessions as well. It is not good enough to lead by.
  *
  *-------------------------------------------------------------------------
  */

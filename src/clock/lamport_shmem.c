@@ -8,9 +8,9 @@
  * rolled back, and no session should wait for another's commit to count. Like
  * a sequence, then; and as with the clock, without a write per tick: on disk
  * there is a limit per counter, no value above its limit is handed out, and
- * after a crash a counter continues from the limit. A crash leaves a gap of up to
- * LAMPORT_STEP in the values, which Lamport's rules do not mind; a clean end
- * leaves none.
+ * after a crash a counter continues from the limit. A crash leaves a gap of up
+ * to LAMPORT_STEP in the values, which Lamport's rules do not mind; a clean
+ * end leaves none.
  *
  * Shared state
  * ------------

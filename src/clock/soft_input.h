@@ -1,8 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * soft_input.h
- *		Input errors that a caller may catch without a subtransaction (COPY ON_ERROR,
- *		pg_input_is_valid): PostgreSQL 16 and later. Before, they are errors.
+ *		Input errors that a caller may catch without a subtransaction (COPY
+ *		ON_ERROR, pg_input_is_valid): PostgreSQL 16 and later. Before, they are
+ *		errors.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * consistency.h
- *		The public header of src/consistency: all that other folders may use. See README.md.
+ *		The public header of src/consistency: all that other folders may use.
+ *		See README.md.
  *
  *-------------------------------------------------------------------------
  */

@@ -3,16 +3,17 @@
  * maintenance.c
  *		The maintenance worker: periodic work that has to wait for the disk.
  *
- * It renews the clocks' persisted bounds, appends to the transaction status log
- * (sqlsrc/55_xact_status.sql), enforces quorum.xact_status_retention and deletes
- * staged rows (capture/existing_rows.c). A long statement here cannot endanger the
- * clocks: a tick that reaches its bound renews it.
+ * It renews the clocks' persisted bounds, appends to the transaction status
+ * log (sqlsrc/55_xact_status.sql), enforces quorum.xact_status_retention and
+ * deletes staged rows (capture/existing_rows.c). A long statement here cannot
+ * endanger the clocks: a tick that reaches its bound renews it.
  *
- * The Raft log is truncated only up to the archived index, which is published after
- * the WAL of a batch is flushed. All state is in tables, so a crash loses nothing.
+ * The Raft log is truncated only up to the archived index, which is published
+ * after the WAL of a batch is flushed. All state is in tables, so a crash
+ * loses nothing.
  *
- * The clocks also work without a cluster and without quorum.database. The worker
- * therefore connects only when this server has become a member.
+ * The clocks also work without a cluster and without quorum.database. The
+ * worker therefore connects only when this server has become a member.
  *
  *-------------------------------------------------------------------------
  */

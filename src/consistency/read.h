@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * read.h
- *		Read levels: what the files of the read side share, and what pg_quorum.c
- *		calls.
+ *		Read levels: what the files of the read side share, and what
+ *		pg_quorum.c calls.
  *
  *	read_hooks.c	where a statement meets its level (executor, utility commands)
  *	read_level.c	settings, and the wait that each level asks for

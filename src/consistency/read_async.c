@@ -4,8 +4,9 @@
  *		Read levels for asynchronous tables, and quorum.wait_sent().
  *
  * Applying an entry only files its batch; the merge worker merges it later. A
- * query on an asynchronous table therefore also waits until its snapshot shows no
- * unmerged batch up to the required entry. Other queries never wait for a merge.
+ * query on an asynchronous table therefore also waits until its snapshot shows
+ * no unmerged batch up to the required entry. Other queries never wait for a
+ * merge.
  *
  *-------------------------------------------------------------------------
  */

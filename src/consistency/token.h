@@ -14,9 +14,10 @@
  *	i64 physical, u32 logical, u32 node		clock timestamp (HLC)
  *	16	mac			HMAC-SHA256 of the above, cut, with the cluster's key
  *
- * The key: 32 random bytes in quorum.token_key, written by an entry of the log,
- * hence the same on all members and of all leaders: tokens outlive failover. The
- * first session that commits makes it; of several the first in the log counts.
+ * The key: 32 random bytes in quorum.token_key, written by an entry of the
+ * log, hence the same on all members and of all leaders: tokens outlive
+ * failover. The first session that commits makes it; of several the first in
+ * the log counts.
  *
  * What a session keeps (token_session.c)
  * --------------------------------------

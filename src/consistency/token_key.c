@@ -3,9 +3,9 @@
  * token_key.c
  *		The key that authenticates causal tokens. See token.h.
  *
- * It is a row of quorum.token_key, which only superusers may read, and
- * gets there by an entry of the log (quorum._set_token_key). It never
- * changes, so each process reads it once. The apply worker applies that entry on every
+ * It is a row of quorum.token_key, which only superusers may read, and gets
+ * there by an entry of the log (quorum._set_token_key). It never changes, so
+ * each process reads it once. The apply worker applies that entry on every
  * member, so a session can create the key in the middle of a transaction.
  *
  *-------------------------------------------------------------------------

@@ -7,12 +7,12 @@
  *	applied_quorum	and visible on a majority of the voting members
  *	applied_all		and visible on all of them
  *
- * The wait comes after the commit and after all locks were released, so that it
- * holds up no other session. The only callback at that
- * point is the resource release callback. Interrupts are held there
- * and an error would be a PANIC or worse, since the transaction is over: a cancel,
- * a terminate or the end of quorum.applied_timeout end the wait with a WARNING,
- * as with PostgreSQL's own synchronous replication. The commit stands.
+ * The wait comes after the commit and after all locks were released, so that
+ * it holds up no other session. The only callback at that point is the
+ * resource release callback. Interrupts are held there and an error would be a
+ * PANIC or worse, since the transaction is over: a cancel, a terminate or the
+ * end of quorum.applied_timeout end the wait with a WARNING, as with
+ * PostgreSQL's own synchronous replication. The commit stands.
  *
  * A statement looks up its names before it can wait for its read level. So in a
  * session that uses read levels, a schema change also waits briefly for the

@@ -3,15 +3,17 @@
  * xact_id_owner.c
  *		Proving which role owns a transaction id.
  *
- * While a transaction's origin cannot be reached, the answer "aborted" has to be made true
- * (worker/xact_status.c). Only the transaction's own role, its members and quorum_admin may
- * cause that; but no other member has heard of the transaction, so its id has to say it. Its
- * text ends with a code over number and role, with the key of causal tokens:
+ * While a transaction's origin cannot be reached, the answer "aborted" has to
+ * be made true (worker/xact_status.c). Only the transaction's own role, its
+ * members and quorum_admin may cause that; but no other member has heard of
+ * the transaction, so its id has to say it. Its text ends with a code over
+ * number and role, with the key of causal tokens:
  *
  *		node-incarnation-counter-code		code: 16 hexadecimal digits
  *
- * The code can confirm a given role but does not reveal it, so ids may be shown
- * to others. Without it (the cluster had no key yet) an id can be queried but not aborted.
+ * The code can confirm a given role but does not reveal it, so ids may be
+ * shown to others. Without it (the cluster had no key yet) an id can be
+ * queried but not aborted.
  *
  *-------------------------------------------------------------------------
  */

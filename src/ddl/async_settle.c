@@ -1,11 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * async_settle.c
- *		Schema changes of asynchronous tables, and the apply worker's part in them.
+ *		Schema changes of asynchronous tables, and the apply worker's part in
+ *		them.
  *
- * A schema statement must find the same rows on every member, and all members must
- * merge a batch under the same schema. So each member, the origin in its session
- * and the others in the apply worker,
+ * A schema statement must find the same rows on every member, and all members
+ * must merge a batch under the same schema. So each member, the origin in its
+ * session and the others in the apply worker,
  *
  *	- merges every batch that is in the log ("settles"),
  *	- rewinds its own pending changes,
@@ -15,8 +16,9 @@
  * A batch that enters the log in between makes certification refuse the schema
  * change, whose keys have the snapshot index from before the merge.
  *
- * Open transactions of other members are not aborted. The origin waits for the long ones
- * before it takes the DDL lock, which delays no other session; the apply workers wait for the rest.
+ * Open transactions of other members are not aborted. The origin waits for the
+ * long ones before it takes the DDL lock, which delays no other session; the
+ * apply workers wait for the rest.
  *
  *-------------------------------------------------------------------------
  */

@@ -4,31 +4,32 @@
  *		CREATE INDEX CONCURRENTLY and DROP INDEX CONCURRENTLY on replicated
  *		tables, and large indexes without CONCURRENTLY.
  *
- * They run outside of any transaction and wait for all others, so the apply
- * worker cannot run them: others wait for it. The statement runs to its end where it
- * was issued. Its last transaction has an entry, which makes it a job wherever the apply
- * worker commits that entry (on the origin too, after a crash): a row of
- * quorum.index_job, which a background worker there executes, independently of the
- * log's order. That is correct because such an index changes nothing that members have
- * to agree on. A unique one does, and is created without CONCURRENTLY (ddl.c).
+ * These run outside a transaction and wait for all other transactions. The
+ * apply worker cannot do that, since other transactions wait for it. The
+ * statement runs to its end where it was issued. Its last transaction has an
+ * entry, which makes it a job wherever the apply worker commits that entry (on
+ * the origin too, after a crash): a row of quorum.index_job, which a
+ * background worker there executes, independently of the log's order. That is
+ * correct because such an index changes nothing that members have to agree on.
+ * A unique one does, and is created without CONCURRENTLY (ddl.c).
  *
- * CREATE INDEX without CONCURRENTLY is part of its transaction, and the members that apply
- * it would commit nothing else while they build. So they make it such a job as well where
- * the table is large (indexjob_defer).
+ * CREATE INDEX without CONCURRENTLY is part of its transaction, and the
+ * members that apply it would commit nothing else while they build. So they
+ * make it such a job as well where the table is large (indexjob_defer).
  *
- * The job's text is the index's definition as it was created, name included, so
- * that it means the same everywhere. A job is repeated until it is done: a
- * crash, a cancel or an error leaves an invalid index behind, which is
- * dropped first, and an index that exists is not created again. Jobs for the same name
- * run in their order. Entries of the log have priority over a job on the same table: the
- * worker is cancelled, and tries again.
+ * The job's text is the index's definition as it was created, name included,
+ * so that it means the same everywhere. A job is repeated until it is done: a
+ * crash, a cancel or an error leaves an invalid index behind, which is dropped
+ * first, and an index that exists is not created again. Jobs for the same name
+ * run in their order. Entries of the log have priority over a job on the same
+ * table: the worker is cancelled, and tries again.
  *
  * For schema statements that come while jobs wait, see index_job_settle.c.
  *
- * One worker a server, started by the apply worker when there is a job, gone when
- * there is none. It holds a session lock on quorum.index_job, which keeps a
- * second one waiting, and tells the apply worker which process to cancel. The
- * table is this server's own.
+ * There is one worker per server, which the apply worker starts on demand. It
+ * holds a session lock on quorum.index_job, which keeps a second one waiting,
+ * and tells the apply worker which process to cancel. The table is this
+ * server's own.
  *
  *-------------------------------------------------------------------------
  */

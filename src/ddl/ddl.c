@@ -4,22 +4,26 @@
  *		Schema statements: which travel in the log, and how.
  *
  * A statement runs here first, inside its transaction, and is then appended to
- * the write set as text (ddl_text.c), with the role, the search_path and the settings that
- * it was run under (ddl_record.c), and with the keys of what it changed (ddl_keys.c). The
- * applier of each other member runs it at the same place in the log, between the same rows.
+ * the write set as text (ddl_text.c), with the role, the search_path and the
+ * settings that it was run under (ddl_record.c), and with the keys of what it
+ * changed (ddl_keys.c). The applier of each other member runs it at the same
+ * place in the log, between the same rows.
  *
- * The other members do not compute rows again. Where a statement computes them in a
- * way that need not come out the same (a volatile default, USING), they run it on an
- * empty table and get the rows as they are here (ddl_rows.c). Tables that become replicated
- * ones do so when the transaction commits (new_tables.c).
+ * The other members do not compute rows again. Where a statement computes them
+ * in a way that need not come out the same (a volatile default, USING), they
+ * run it on an empty table and get the rows as they are here (ddl_rows.c).
+ * Tables that become replicated ones do so when the transaction commits
+ * (new_tables.c).
  *
- * What a statement does to replicated tables indirectly (DROP ... CASCADE, DROP OWNED) is
- * seen by the object access hook (ddl_guard.c), which adds their keys.
+ * What a statement does to replicated tables indirectly (DROP ... CASCADE,
+ * DROP OWNED) is seen by the object access hook (ddl_guard.c), which adds
+ * their keys.
  *
- * A statement that another one makes while it runs, in an event trigger for the most part,
- * travels by itself: event triggers do not fire in the applier. It comes after the outer
- * one as far as that has changed anything by then (statement_triggers.c). The scripts of extensions are
- * part of CREATE and ALTER EXTENSION.
+ * A statement that another one makes while it runs, in an event trigger for
+ * the most part, travels by itself: event triggers do not fire in the applier.
+ * It comes after the outer one as far as that has changed anything by then
+ * (statement_triggers.c). The scripts of extensions are part of CREATE and
+ * ALTER EXTENSION.
  *
  *-------------------------------------------------------------------------
  */
@@ -108,7 +112,10 @@ is_local_object(ObjectType type, Node *name)
 		(type == OBJECT_DATABASE && (name == NULL || !is_this_database(strVal(name))));
 }
 
-/* What is one server's own: other databases, tablespaces, its configuration and subscriptions. */
+/*
+ * Does this statement affect only this server: other databases, tablespaces,
+ * configuration or subscriptions?
+ */
 static bool
 is_local_statement(Node *stmt)
 {
@@ -154,7 +161,10 @@ is_local_statement(Node *stmt)
 
 /* ---------- tables that change sides ---------- */
 
-/* Where privileges are missing nothing is done beforehand, and the statement fails by itself. */
+/*
+ * If privileges are missing we do nothing in advance, and let the statement
+ * fail.
+ */
 static bool
 is_ordinary(Oid relid)
 {
@@ -502,8 +512,8 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 /* ---------- after ---------- */
 
 /*
- * The other members fill a materialized view from their own tables, in a background
- * worker: that may take long, and what it computes is no session's but the reader's.
+ * Have the other members refresh a materialized view from their own tables.
+ * They use a background worker, since it may take long.
  */
 static void
 send_refresh(const RangeVar *name, bool concurrent, bool skip_data)

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * ddl.h
- *		Schema statements in the log.
+ *		Public header of src/ddl: replication of schema statements. See
+ *		README.md.
  *
  *-------------------------------------------------------------------------
  */
@@ -24,9 +25,10 @@
 #include "ddl/table_commands.h"
 
 /*
- * Append an 'X' record. The first: this text as the current role, under its settings; may_fail
- * where no replicated table is concerned: a member on which it fails continues. The second: a
- * call of our own, as superuser.
+ * Append an 'X' record. ddl_put_statement() records the text with the current
+ * role and settings; may_fail lets a member continue if it fails there, and is
+ * for statements that affect no replicated table. ddl_put_own_statement()
+ * records an internal call, to be run as superuser.
  */
 extern void ddl_put_statement(const char *text, bool may_fail);
 extern void ddl_put_own_statement(const char *text);
@@ -35,12 +37,11 @@ extern void ddl_put_own_statement_at(const char *text, CommandId command);
 /* Classification of a utility statement (ddl.c). */
 typedef enum DdlKind
 {
-	DDL_NONE,					/* no schema change, or of temporary things
-								 * only */
+	DDL_NONE,					/* not DDL, or only on temporary objects */
 	DDL_LOCAL,					/* changes the schema of this server alone */
 	DDL_REPLICATED,				/* goes into the log */
-	DDL_CONCURRENTLY,			/* outside transactions, on each member by
-								 * itself */
+	DDL_CONCURRENTLY,			/* run by each member separately, outside a
+								 * transaction */
 	DDL_MAINTENANCE				/* touches replicated tables, changes nothing
 								 * (REINDEX ...) */
 } DdlKind;
@@ -54,7 +55,8 @@ typedef struct DdlPlan
 	struct DdlPlan *outer;		/* the statement that runs this one */
 	struct DdlIssuer *issuer;	/* role and settings before it ran */
 	int			depth;			/* ddl_utility_depth while it runs */
-	bool		unfinished;		/* a ddl_command_start or table_rewrite trigger runs */
+	bool		unfinished;		/* a ddl_command_start or table_rewrite
+								 * trigger runs */
 	bool		commits_next;	/* it is done, and was its whole transaction */
 	bool		sent;			/* its record is written */
 	XLogRecPtr	wal_end;		/* of this process, before it ran */
@@ -64,8 +66,8 @@ typedef struct DdlPlan
 	List	   *rewound;		/* ids of asynchronous tables (async_settle.c) */
 	List	   *named;			/* other permanent relations that it names */
 	List	   *missing_schemas;	/* of the search path, before it ran */
-	bool		replicated;		/* is about replicated tables or schemas */
-	bool		light;			/* leaves rows and their writers alone */
+	bool		replicated;		/* affects replicated tables or schemas */
+	bool		light;			/* does not touch rows or block writers */
 	struct IndexJob *job;		/* DDL_CONCURRENTLY */
 	char	   *job_objects;	/* for indexjob_follow() */
 	bool		refreshes;		/* a materialized view, on all members */
@@ -84,19 +86,20 @@ typedef struct DdlPlan
 	/* rows that it has computed (ddl_rows.c) */
 	bool		computes_rows;
 	List	   *computed;		/* replicated tables that have them */
-	List	   *scripted;		/* relations that the script of an extension has changed */
+	List	   *scripted;		/* relations that the script of an extension
+								 * has changed */
 } DdlPlan;
 
 /*
- * A statement of a dump about our triggers, which the table has already, or gets by
- * being replicated: there is nothing to do.
+ * Is this a dump's statement about our own triggers? Those are managed by the
+ * extension, so it is ignored.
  */
 extern bool ddl_is_about_own_trigger(Node *stmt);
 
 /* Before it runs: refuses what cannot be replicated. */
 extern void ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan);
 
-/* After it ran, here and on the others: what our own catalog says. */
+/* After a statement, on every member: update our own catalog. */
 extern void ddl_note_catalog(Node *stmt);
 
 /* After it ran: the record and its keys. */
@@ -106,15 +109,16 @@ extern void ddl_done(DdlPlan *plan);
 extern DdlPlan *ddl_running;
 
 /*
- * While > 0, a statement that the cluster knows about is running, here or in
- * the applier: what it does to replicated tables is fine (ddl_guard.c).
+ * Greater than 0 while a statement known to the cluster is running, in a
+ * session or the apply worker. Its changes to replicated tables are then
+ * allowed (ddl_guard.c).
  */
 extern int	ddl_depth;
 
 /* Utility statements of any kind that are running. */
 extern int	ddl_utility_depth;
 
-/* Inside quorum.execute_ddl(): everything travels. */
+/* Set inside quorum.execute_ddl(), where every statement is replicated. */
 extern bool ddl_forced;
 
 /* ddl_guard.c */
@@ -153,7 +157,10 @@ extern void statement_triggers_intercept(FmgrInfo *function);
 
 /* ---------- temp_conflict.c ---------- */
 
-/* Outside a transaction, after an entry has failed. True: temporary objects were in its way. */
+/*
+ * Call outside a transaction after an entry failed. Returns true if temporary
+ * objects caused the failure.
+ */
 extern bool temp_conflict_resolve(const ErrorData *cause);
 
 /* ---------- apply_ddl.c ---------- */

@@ -1,9 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * ddl_check.c
- *		Schema statements on replicated tables that are known not to work.
+ *		Rejecting schema statements that cannot work on replicated tables.
  *
- * They are refused before they do anything, with a hint that says what works.
+ * They are refused before they have any effect, with a hint at an alternative.
  *
  *-------------------------------------------------------------------------
  */

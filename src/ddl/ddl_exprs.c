@@ -1,15 +1,15 @@
 /*-------------------------------------------------------------------------
  *
  * ddl_exprs.c
- *		Expressions in schema statements that each server would evaluate to
- *		something else.
+ *		Detecting expressions in schema statements whose value differs between
+ *		servers.
  *
- * A statement may compute values for existing rows (a default of a new
- * column, USING) or for the schema (a partition's bound). Immutable is fine. So are
- * stable functions of PostgreSQL itself that depend on settings and the time of the
- * transaction, as casts and operators of dates do: both travel with the statement. What
- * depends on the session or the server is not, and nothing volatile is. Of stable
- * functions of users nothing is known.
+ * A statement may compute values for existing rows (a new column's default,
+ * USING) or for the schema (a partition bound). Immutable functions are safe.
+ * So are built-in stable functions that depend only on settings and the
+ * transaction timestamp, such as date casts, because both are sent with the
+ * statement. Volatile functions, user-defined stable functions and anything
+ * that depends on the session or server are not.
  *
  *-------------------------------------------------------------------------
  */
@@ -37,8 +37,8 @@
 #include "ddl/ddl_internal.h"
 
 /*
- * Of PostgreSQL itself, and all it looks at are its arguments, settings and the time of
- * the transaction, which travel.
+ * Is this a built-in function that depends only on its arguments, settings and
+ * the transaction timestamp?
  */
 static bool
 depends_on_statement_only(Oid function)
@@ -133,7 +133,8 @@ ddl_domain_differs(Oid type)
 		type = get_element_type(type);
 	if (get_typtype(type) != TYPTYPE_DOMAIN)
 		return false;
-	domain = palloc0_object(DomainConstraintRef);	/* lives until its context is reset */
+	domain = palloc0_object(DomainConstraintRef);	/* lives until its context
+													 * is reset */
 	InitDomainConstraintRef(type, domain, CurrentMemoryContext, false);
 	foreach(lc, domain->constraints)
 	{

@@ -1,14 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * ddl_guard.c
- *		The net under ddl.c: changes to replicated tables that came about in a
- *		way it does not know (DROP ... CASCADE from elsewhere, DROP OWNED,
- *		ALTER ... ALL IN TABLESPACE, commands of other extensions) are refused.
+ *		A safety net for changes to replicated tables that ddl.c did not
+ *		foresee.
  *
- * It hangs into PostgreSQL's object access hook, which sees every drop and
- * alteration of catalog objects. While a statement runs that the cluster knows
- * about (ddl_depth > 0) it only notes which replicated tables are dropped, so
- * that they leave quorum.replicated_table when the statement is done.
+ * The object access hook sees every drop and alteration of a catalog object.
+ * We use it to refuse unreplicated changes to replicated tables, as from DROP
+ * ... CASCADE, DROP OWNED, ALTER ... ALL IN TABLESPACE or other extensions.
+ * During a statement known to the cluster (ddl_depth > 0) we only note the
+ * dropped tables, to remove them from quorum.replicated_table afterwards.
  *
  *-------------------------------------------------------------------------
  */

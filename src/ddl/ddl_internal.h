@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * ddl_internal.h
- *		Between the files of a schema statement, ddl*.c.
+ *		Declarations shared by the files that process schema statements.
  *
  *-------------------------------------------------------------------------
  */
@@ -46,8 +46,9 @@ extern void ddl_search(DdlSearch *search, Node *stmt);
 /* ---------- ddl_exprs.c ---------- */
 
 /*
- * May this expression have another value on another server, at the same time and with the same
- * settings? strict: do not trust IMMUTABLE of users; for callers that can afford to send the values.
+ * Could this expression yield a different value on another server, given the
+ * same time and settings? If strict, distrust user functions marked IMMUTABLE;
+ * that is for callers that can send the values instead.
  */
 extern bool ddl_expr_differs(Node *expr, bool strict);
 
@@ -79,7 +80,10 @@ extern void ddl_refuse(const char *message, const char *hint);
 
 /* ---------- ddl_text.c ---------- */
 
-/* What the others run; NULL: nothing, it made temporary objects. */
+/*
+ * The statement text for other members; NULL if it created only temporary
+ * objects.
+ */
 extern char *ddl_text(const DdlPlan *plan);
 extern char *ddl_text_as_written(const DdlPlan *plan);
 

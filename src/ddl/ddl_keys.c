@@ -4,10 +4,11 @@
  *		Keys of schema statements: the objects that they change and those that
  *		they rely on.
  *
- * Two statements conflict where PostgreSQL's own locks and unique indexes on the
- * catalogs would make them meet on one server: both change the same object, or one
- * changes what the other refers to. An object is known by its class and its name. So tables of different
- * names can be created at the same time on different members.
+ * Two statements conflict where PostgreSQL's own locks and unique indexes on
+ * the catalogs would make them meet on one server: both change the same
+ * object, or one changes what the other refers to. An object is known by its
+ * class and its name. So tables of different names can be created at the same
+ * time on different members.
  *
  *	- exclusive: what is created, altered or dropped, under its name before and after;
  *	- shared: what a created or altered object depends on, owner and schema included.
@@ -15,16 +16,17 @@
  *	  exclusive: the log could not be applied here while that lock is held. See
  *	  excludes_relation() for the exception.
  *
- * Most statements that change catalogs without telling the object access hook (REVOKE,
- * COMMENT ON TYPE ...) exclude all others by the catalog's key, of which the rest have a share.
+ * Most statements that change catalogs without telling the object access hook
+ * (REVOKE, COMMENT ON TYPE ...) exclude all others by the catalog's key, of
+ * which the rest have a share.
  *
- * What relies on an object that PostgreSQL does not lock (a type, a function) must not
- * have missed that it was dropped meanwhile: such keys have the snapshot index of the
- * statement's start.
+ * What relies on an object that PostgreSQL does not lock (a type, a function)
+ * must not have missed that it was dropped meanwhile: such keys have the
+ * snapshot index of the statement's start.
  *
- * Other members run the statement at its place in the log, after whatever was committed while its
- * transaction was open. So it also has keys for objects that did not exist when it ran, and would
- * have changed its effect.
+ * Other members run the statement at its place in the log, after whatever was
+ * committed while its transaction was open. So it also has keys for objects
+ * that did not exist when it ran, and would have changed its effect.
  *
  *-------------------------------------------------------------------------
  */
@@ -197,7 +199,10 @@ add_hiding_objects(Oid class_id, Oid object_id, uint64 start_index)
 	}
 }
 
-/* What DROP IF EXISTS does not find. It travels if it finds another object of its list. */
+/*
+ * Add keys for objects that DROP IF EXISTS did not find. The statement is
+ * replicated if it found any other.
+ */
 static void
 add_skipped_objects(const DropStmt *stmt, uint64 start_index)
 {
@@ -222,9 +227,10 @@ add_skipped_objects(const DropStmt *stmt, uint64 start_index)
 }
 
 /*
- * Statements that set privileges for a whole schema ("": for all) conflict with those that create
- * objects there, but neither kind with itself. So each kind has a key by which it refuses the
- * other one and is never refused, and a share of the other's.
+ * Statements that set privileges for a whole schema ("" for all schemas)
+ * conflict with those that create objects in it, but neither kind conflicts
+ * with itself. So each kind takes its own key exclusively with a future
+ * snapshot index, which is never refused, and shares the other kind's key.
  */
 static void
 add_schema_contents(const char *schema, bool creates, uint64 start_index)

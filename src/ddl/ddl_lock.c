@@ -3,12 +3,13 @@
  * ddl_lock.c
  *		Lock a table against writers on all servers while its schema changes.
  *
- * A statement that changes a table takes the table's key exclusive, so certification
- * refuses it if any row of the table was written on another server between its start
- * and its place in the log. Where other servers write without pause it would starve.
- * So before the statement takes its locks, the session acquires a DDL lock: an entry
- * of its own with the other members' keys of each table (capture/keys.c), exclusive, which
- * always passes certification.
+ * A statement that changes a table takes the table's key exclusive, so
+ * certification refuses it if any row of the table was written on another
+ * server between its start and its place in the log. Where other servers write
+ * without pause it would starve. So before the statement takes its locks, the
+ * session acquires a DDL lock: an entry of its own with the other members'
+ * keys of each table (capture/keys.c), exclusive, which always passes
+ * certification.
  *
  *	- A transaction of another server that wrote the table before this entry was applied there
  *	  is refused (40001), since the snapshot index of its key is lower. No other one is.
@@ -18,21 +19,22 @@
  *	- The session waits until the entry is applied on its own server.
  *
  * The lock belongs to the transaction whose id it carries, and ends with that
- * transaction's entry. If it ends without one, the apply worker of its server submits
- * an entry that releases the lock; while it lasts, one a second that renews it. Each
- * server releases by itself what was not renewed for DDL_LOCK_LEASE_US of its own
- * monotonic clock, so no crash leaves a table locked. Correctness does not depend on
- * any of this: certification alone decides, DDL locks avoid refusals.
- * quorum.ddl_lock_timeout bounds how long a transaction excludes others.
+ * transaction's entry. If it ends without one, the apply worker of its server
+ * submits an entry that releases the lock; while it lasts, one a second that
+ * renews it. Each server releases by itself what was not renewed for
+ * DDL_LOCK_LEASE_US of its own monotonic clock, so no crash leaves a table
+ * locked. Correctness does not depend on any of this: certification alone
+ * decides, DDL locks avoid refusals. quorum.ddl_lock_timeout bounds how long a
+ * transaction excludes others.
  *
- * Transactions of the same server are left to the lock manager: as on a
- * single server they are never aborted, and lock_timeout and deadlock detection work.
+ * Transactions of the same server are left to the lock manager: as on a single
+ * server they are never aborted, and lock_timeout and deadlock detection work.
  *
- * Of two transactions that lock the same table the second must not make the first
- * one's statement conflict. A second exclusive key stands for the lock itself: its
- * snapshot index is the one at which the second transaction found the table unlocked.
- * If it is refused, it waits until it has applied the first one's entry, then for the
- * release.
+ * Of two transactions that lock the same table the second must not make the
+ * first one's statement conflict. A second exclusive key stands for the lock
+ * itself: its snapshot index is the one at which the second transaction found
+ * the table unlocked. If it is refused, it waits until it has applied the
+ * first one's entry, then for the release.
  *
  * The tables that this transaction has locked are private to the process; what
  * is shared is described in ddl_lock_internal.h.

@@ -2,7 +2,8 @@
  *
  * ddl_lock.h
  *		DDL locks: a schema statement closes its tables to writers of the whole
- *		cluster before it runs, so that certification does not refuse it (ddl_lock.c).
+ *		cluster before it runs, so that certification does not refuse it
+ *		(ddl_lock.c).
  *
  *-------------------------------------------------------------------------
  */

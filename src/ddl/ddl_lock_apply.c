@@ -1,32 +1,34 @@
 /*-------------------------------------------------------------------------
  *
  * ddl_lock_apply.c
- *		DDL locks in the apply worker: table locks that exclude writers, and entries
- *		that renew or release the locks of this server's sessions.
+ *		DDL locks in the apply worker: table locks that exclude writers, and
+ *		entries that renew or release the locks of this server's sessions.
  *
- * When another server's session acquires a DDL lock, the apply worker locks the table
- * and its partitions in EXCLUSIVE mode, as a session lock, which outlives the
- * transaction: writers and row locks wait, readers do not. A local transaction that has
- * written the table and is not committed blocks it and is aborted (apply_conflict.c);
- * certification would refuse it anyway.
+ * When another server's session acquires a DDL lock, the apply worker locks
+ * the table and its partitions in EXCLUSIVE mode, as a session lock, which
+ * outlives the transaction: writers and row locks wait, readers do not. A
+ * local transaction that has written the table and is not committed blocks it
+ * and is aborted (apply_conflict.c); certification would refuse it anyway.
  *
- * Transactions on an asynchronous table are waited for instead. If the statement needs ACCESS
- * EXCLUSIVE, such a table is locked so from the start: an upgrade would deadlock with every
- * transaction that has read the table and now waits to write it.
+ * Transactions on an asynchronous table are waited for instead. If the
+ * statement needs ACCESS EXCLUSIVE, such a table is locked so from the start:
+ * an upgrade would deadlock with every transaction that has read the table and
+ * now waits to write it.
  *
- * On the server of the session itself the apply worker locks nothing: writers there are not
- * refused, and the session waits for them.
+ * On the server of the session itself the apply worker locks nothing: writers
+ * there are not refused, and the session waits for them.
  *
- * An ahead session of the lock's owner (apply_worker/apply_ahead.c) needs the table itself. It
- * queues for the same table locks; the apply worker moves it to the head of the queue and
- * unlocks, so that no writer gets in between. A common lock group would be simpler, but
- * would let the apply worker drop or rewrite a table that the session is writing.
+ * An ahead session of the lock's owner (apply_worker/apply_ahead.c) needs the
+ * table itself. It queues for the same table locks; the apply worker moves it
+ * to the head of the queue and unlocks, so that no writer gets in between. A
+ * common lock group would be simpler, but would let the apply worker drop or
+ * rewrite a table that the session is writing.
  *
- * An abort of the apply worker's transaction releases all its session locks; they are
- * acquired again at the start of the next one.
+ * An abort of the apply worker's transaction releases all its session locks;
+ * they are acquired again at the start of the next one.
  *
- * The list of locks is private to the apply worker. When it exits, its table locks go;
- * what is in shared memory expires.
+ * The list of locks is private to the apply worker. When it exits, its table
+ * locks go; what is in shared memory expires.
  *
  *-------------------------------------------------------------------------
  */

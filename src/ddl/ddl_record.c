@@ -3,11 +3,12 @@
  * ddl_record.c
  *		Statement records: the text, who issued it, and under which settings.
  *
- * Every setting is here that changes what a schema statement means, or what its
- * expressions yield; a test compares the list with pg_settings. Those that are not:
- * default_tablespace and temp_tablespaces (tablespaces are each server's own),
- * check_function_bodies and row_security (the origin has checked), password_encryption
- * (passwords travel as verifiers), client_encoding (the text is in the server's).
+ * Every setting is here that changes what a schema statement means, or what
+ * its expressions yield; a test compares the list with pg_settings. Those that
+ * are not: default_tablespace and temp_tablespaces (tablespaces are each
+ * server's own), check_function_bodies and row_security (the origin has
+ * checked), password_encryption (passwords travel as verifiers),
+ * client_encoding (the text is in the server's).
  *
  *-------------------------------------------------------------------------
  */
@@ -57,7 +58,8 @@ struct DdlIssuer
 	Oid			user;
 	int			security_context;
 	char	   *search_path;
-	char	   *settings[lengthof(sent_settings)];	/* NULL: not in this version */
+	char	   *settings[lengthof(sent_settings)];	/* NULL: not in this
+													 * version */
 };
 
 DdlIssuer *

@@ -1,14 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * ddl_rights.c
- *		May the current role run a statement that wants a DDL lock?
+ *		Checking privileges before taking a DDL lock.
  *
- * A DDL lock keeps the writers of all servers waiting, and it is acquired before
- * PostgreSQL has looked at the statement. So the privileges on the tables that it
- * locks are checked first, as the statement is going to check them. Where they are
- * missing nothing is locked, and the statement fails with PostgreSQL's own error.
- * A role that is permitted here could lock the same table with LOCK TABLE or by the
- * statement itself on one server.
+ * A DDL lock blocks writers on all servers, and is taken before PostgreSQL
+ * checks the statement. So we first make the same privilege checks on the
+ * tables concerned. If they fail we lock nothing, and PostgreSQL raises its
+ * usual error. Any role that passes could lock the table on a single server
+ * too.
  *
  *-------------------------------------------------------------------------
  */

@@ -4,15 +4,18 @@
  *		Rows that a schema statement has computed: the other members get them
  *		from here.
  *
- * A new column's default or the USING of a new type may be volatile, or depend on the
- * session. Then the record that empties the table goes before the statement, and its
- * rows follow it. What depends on the moment alone (now()) comes out the same.
+ * A new column's default or the USING of a new type may be volatile, or depend
+ * on the session. Then the record that empties the table goes before the
+ * statement, and its rows follow it. What depends on the moment alone (now())
+ * comes out the same.
  *
- * The script of an extension runs on every member, and so changes rows there by itself. Its
- * changes are not captured; the tables are emptied and sent after it.
+ * The script of an extension runs on every member, and so changes rows there
+ * by itself. Its changes are not captured; the tables are emptied and sent
+ * after it.
  *
- * A regclass whose object was dropped is another number on each member, so no record
- * can name a row by it. A table in which such a row is changed is sent at the commit.
+ * A regclass whose object was dropped is another number on each member, so no
+ * record can name a row by it. A table in which such a row is changed is sent
+ * at the commit.
  *
  *-------------------------------------------------------------------------
  */

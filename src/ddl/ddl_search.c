@@ -1,12 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * ddl_search.c
- *		Which replicated tables a schema statement names, and so changes.
+ *		Finding the replicated tables that a schema statement names.
  *
- * Names are looked up as the statement itself is going to, without locks: what
- * changes in between changes under the statement, too, and ddl_guard.c looks at
- * what it really does. A foreign key names the table that it refers to, whose
- * rows it ties. A schema with replicated tables stands for all of them.
+ * Names are resolved as the statement will resolve them, but without locks. A
+ * concurrent change could make us wrong, but ddl_guard.c checks what the
+ * statement really does. A foreign key counts as naming its referenced table,
+ * and a schema as naming all its replicated tables.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,13 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * ddl_text.c
- *		The text that a schema statement is sent as.
+ *		Producing the text in which a schema statement is replicated.
  *
- * Most go as they were written: search_path, role and settings travel with them. What
- * PostgreSQL has resolved or chosen in a way that another server need not repeat is
- * written out: rows and columns of a query, names of indexes, bounds of partitions, the
- * version of an extension. Passwords go as their verifiers. What belongs to this session alone,
- * temporary objects and what refers to them, is left out.
+ * Most statements are sent as written, with their search_path, role and
+ * settings. Whatever PostgreSQL resolved in a way that another server might
+ * not repeat is spelled out: a query's rows and columns, index names,
+ * partition bounds, extension versions. Passwords are replaced by their
+ * verifiers. Temporary objects and references to them are omitted.
  *
  *-------------------------------------------------------------------------
  */

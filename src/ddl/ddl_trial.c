@@ -1,36 +1,42 @@
 /*-------------------------------------------------------------------------
  *
  * ddl_trial.c
- *		Schema statements are tried on the other members before they are proposed.
+ *		Schema statements are tried on the other members before they are
+ *		proposed.
  *
  * After the decision no member may fail. So in PRE_COMMIT the origin sends the
- * statements of its write set to all reachable members at the same time. Each runs
- * them by the code of the apply worker, as the same role and with the same settings,
- * in a subtransaction that it rolls back. The first objection is the client's error.
- * These sessions know nothing of the origin's one, so what depends on its temporary
- * objects or settings fails there, too.
+ * statements of its write set to all reachable members at the same time. Each
+ * runs them by the code of the apply worker, as the same role and with the
+ * same settings, in a subtransaction that it rolls back. The first error that
+ * the statement causes (an "objection") is reported to the client. The trial
+ * sessions share no state with the origin's session, so what depends on its
+ * temporary objects or settings fails there, too.
  *
- * The trial begins when the member has applied what the origin had applied, since the
- * transaction may rely on it. Whatever is decided between trial and proposal and
- * touches the same objects makes certification refuse the proposal.
+ * The trial begins when the member has applied what the origin had applied,
+ * since the transaction may rely on it. Whatever is decided between trial and
+ * proposal and touches the same objects makes certification refuse the
+ * proposal.
  *
- * Only what a statement needs from the catalogs is tried. Rows are not: the origin
- * has rewritten, indexed and checked them, and the other members have equal ones. So
- * row records are left out, indexes of tables with rows are created without being built, and ALTER TABLE
- * works on an empty table, whose storage returns with the rollback.
+ * Only what a statement needs from the catalogs is tried. Rows are not: the
+ * origin has rewritten, indexed and checked them, and the other members have
+ * equal ones. So row records are left out, indexes of tables with rows are
+ * created without being built, and ALTER TABLE works on an empty table, whose
+ * storage returns with the rollback.
  *
- * Locks: the trial's process joins the lock group of the apply worker, as a parallel
- * worker does. Locks within a group do not conflict. So the trial passes the DDL locks
- * that the apply worker holds for the same transaction, and the apply worker never
- * waits for a table lock of a trial. Where it meets an uncommitted catalog row of a trial
- * it waits until the trial is over, STATEMENT_TIMEOUT_MS at the latest. Other sessions are
- * waited for up to LOCK_TIMEOUT.
+ * Locks: the trial's process joins the lock group of the apply worker, as a
+ * parallel worker does. Locks within a group do not conflict. So the trial
+ * passes the DDL locks that the apply worker holds for the same transaction,
+ * and the apply worker never waits for a table lock of a trial. Where it meets
+ * an uncommitted catalog row of a trial it waits until the trial is over,
+ * STATEMENT_TIMEOUT_MS at the latest. Other sessions are waited for up to
+ * LOCK_TIMEOUT.
  *
- * No objection: a lock that is not available, a timeout, a member that cannot be
- * reached, lags behind or lacks resources. None of that is about the statement, and a
- * majority decides schema changes as it decides rows. A member that missed the trial
- * may fail when it applies the entry; it then stops there and reports the reason. The
- * exception is an older major version (require_oldest_major).
+ * No objection: a lock that is not available, a timeout, a member that cannot
+ * be reached, lags behind or lacks resources. None of that is about the
+ * statement, and a majority decides schema changes as it decides rows. A
+ * member that missed the trial may fail when it applies the entry; it then
+ * stops there and reports the reason. The exception is an older major version
+ * (require_oldest_major).
  *
  *-------------------------------------------------------------------------
  */
@@ -402,7 +408,10 @@ join_apply_worker(void)
 				 errmsg("this member applies nothing at the moment")));
 }
 
-/* Those of ours that cannot be rolled back, would read rows, or cannot fail. */
+/*
+ * Internal statements that cannot be rolled back, would read rows, or cannot
+ * fail.
+ */
 static bool
 is_skipped_in_trial(const WsRecord *record)
 {
@@ -417,9 +426,9 @@ is_skipped_in_trial(const WsRecord *record)
 }
 
 /*
- * A member that applies a statement on ordinary objects passes over it where it fails,
- * since it may not have them. That is no reason to begin with different ones: what
- * creates an object by itself has to work everywhere.
+ * A statement on ordinary objects is skipped on a member where it fails, since
+ * the objects may not exist there. But we must not create new differences, so
+ * a statement that creates an object has to succeed everywhere.
  */
 static bool
 creates_object(const WsRecord *record)

@@ -23,7 +23,10 @@
  */
 extern void ddltrial_before_proposal(const NodePart *parts);
 
-/* False if the error is about that server at this moment, and not about the statement. */
+/*
+ * Is this error caused by the statement, rather than by a transient local
+ * condition?
+ */
 extern bool ddltrial_is_objection(int sqlstate);
 extern void ddltrial_report_objection(const MemberAnswer *answer);
 

@@ -1,17 +1,19 @@
 /*-------------------------------------------------------------------------
  *
  * index_job_settle.c
- *		Schema statements on a member that has index jobs left (concurrent_index.c).
+ *		Schema statements on a member that has index jobs left
+ *		(concurrent_index.c).
  *
- * A later schema statement ran on its origin with the job done. Where that can matter to the
- * statement, the apply worker first finishes the job itself, in the same transaction
- * (indexjob_settle). Other jobs stay, and end if the statement drops an object that they
- * depend on, as the index did on the origin (indexjob_follow). The same goes for a statement
- * that is issued on a member with jobs, since the others may have done theirs.
+ * A later schema statement ran on its origin with the job done. Where that can
+ * matter to the statement, the apply worker first finishes the job itself, in
+ * the same transaction (indexjob_settle). Other jobs stay, and end if the
+ * statement drops an object that they depend on, as the index did on the
+ * origin (indexjob_follow). The same goes for a statement that is issued on a
+ * member with jobs, since the others may have done theirs.
  *
- * Until all members have an index, one without it may commit a row that the index cannot take.
- * The index then ends up invalid, as after a failed CREATE INDEX CONCURRENTLY on one server,
- * and must not make any entry fail.
+ * Until all members have an index, one without it may commit a row that the
+ * index cannot take. The index then ends up invalid, as after a failed CREATE
+ * INDEX CONCURRENTLY on one server, and must not make any entry fail.
  *
  *-------------------------------------------------------------------------
  */

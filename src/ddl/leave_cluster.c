@@ -3,14 +3,14 @@
  * leave_cluster.c
  *		quorum.leave_cluster() and DROP EXTENSION.
  *
- * Where others go on this is a change of the membership, and the tables here stay
- * read-only copies. The last member dissolves the cluster: its tables become ordinary
- * ones in the calling transaction, then the log goes. Should that transaction not
- * commit, tables are left that belong to no cluster and cannot be written; the same
- * call makes them ordinary ones.
+ * If other members remain, leaving is a membership change, and our tables stay
+ * as read-only copies. The last member dissolves the cluster instead: its
+ * tables become ordinary ones in the calling transaction, and the log is
+ * removed. If that transaction does not commit, the tables are left read-only
+ * and without a cluster; repeating the call fixes that.
  *
- * DROP EXTENSION does the same on a removed member or a copy of a member. The apply
- * worker drops the roles and the replication origin after the commit.
+ * DROP EXTENSION does the same on a removed member or a copy of a member. The
+ * apply worker drops the roles and the replication origin after the commit.
  *
  *-------------------------------------------------------------------------
  */

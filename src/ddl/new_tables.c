@@ -1,18 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * new_tables.c
- *		Tables that become replicated because of where they are, looked at when
- *		their transaction commits.
+ *		Making new tables of replicated schemas replicated at commit.
  *
- * Migrations, pg_dump and pgbench make a table in steps: columns, rows, then the
- * primary key. So a table of a replicated schema is not certified when it is created, moved
- * or detached, but once, before the commit: if it is still there, and still belongs
- * there, it is added as quorum.add_table does it. Statements on it have travelled
- * by then, and found an empty table on the other members; its rows follow as they are
- * in the end. Until then nothing that is done to its rows is captured.
+ * Migrations, pg_dump and pgbench build a table in steps: columns, rows, then
+ * the primary key. So we do not add a table when it is created, moved or
+ * detached, but just before commit, as quorum.add_table would, if it still
+ * exists and qualifies. Its schema statements have been recorded by then, and
+ * run on an empty table on the other members. Its rows follow in their final
+ * state; changes before that are not captured.
  *
- * State is private to the process: OIDs, in TopTransactionContext. Those of
- * savepoints that were rolled back are not found any more, or found where they were.
+ * We keep a list of OIDs in TopTransactionContext. Rolled-back savepoints need
+ * no handling, since the check at commit sees the outcome.
  *
  *-------------------------------------------------------------------------
  */

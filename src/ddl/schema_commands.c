@@ -5,7 +5,8 @@
  *
  * Which schemas those are is in quorum.replicated_schema, by name, and in
  * quorum.replicated_database, written by statements of the log as
- * quorum.replicated_table is. What makes a table of such a schema a replicated one:
+ * quorum.replicated_table is. What makes a table of such a schema a replicated
+ * one:
  *
  *	- existing ones: the call;
  *	- CREATE TABLE: travels, whatever quorum.replicate_ddl says but "off", and the

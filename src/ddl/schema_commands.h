@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * schema_commands.h
- *		Schemas all of whose tables are replicated, now and later (schema_commands.c).
+ *		Schemas all of whose tables are replicated, now and later
+ *		(schema_commands.c).
  *
  *-------------------------------------------------------------------------
  */

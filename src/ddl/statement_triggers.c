@@ -3,13 +3,15 @@
  * statement_triggers.c
  *		The place of a statement among the changes that its triggers make.
  *
- * Event triggers and TRUNCATE triggers run inside the utility statement, before
- * or after its work. Other members do not run them. They get the changes, and those must be on
- * the same side of the statement's record: a row that a ddl_command_end trigger writes
- * has the new columns, and one that an AFTER TRUNCATE trigger writes must stay.
+ * Event triggers and TRUNCATE triggers run inside the utility statement,
+ * before or after its work. Other members do not run them. They get the
+ * changes, and those must be on the same side of the statement's record: a row
+ * that a ddl_command_end trigger writes has the new columns, and one that an
+ * AFTER TRUNCATE trigger writes must stay.
  *
- * PostgreSQL has no hook between a statement's work and its triggers. fmgr_hook sees the
- * call of a trigger function but not its event, so it points that one call at a wrapper.
+ * PostgreSQL has no hook between a statement's work and its triggers.
+ * fmgr_hook sees the call of a trigger function but not its event, so it
+ * points that one call at a wrapper.
  *
  *-------------------------------------------------------------------------
  */
@@ -45,7 +47,8 @@ call_event_trigger(DdlPlan *plan, FunctionCallInfo fcinfo)
 	result = FunctionCallInvoke(fcinfo);
 	plan->unfinished = false;
 	if (strcmp(event, "table_rewrite") != 0)
-		plan->wal_end = XactLastRecEnd; /* the statement has written none of that */
+		plan->wal_end = XactLastRecEnd; /* the statement has written none of
+										 * that */
 	return result;
 }
 

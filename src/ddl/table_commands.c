@@ -3,19 +3,20 @@
  * table_commands.c
  *		quorum.add_table and quorum.remove_table.
  *
- * Both take effect here at once and travel as a statement record, so that
- * every member does the same at the same place in the log. Rows of
- * quorum.replicated_table are never deleted, so no number comes back.
+ * Both take effect here at once and are replicated as a statement record, so
+ * that every member does the same at the same place in the log. Rows of
+ * quorum.replicated_table are never deleted, so numbers are never reused.
  *
- * The rows that a small table has here follow the statement in the same entry as
- * inserts; those of a larger one are staged (capture/existing_rows.c). The
- * other members require an empty table of the same definition: they are checked
- * beforehand (cluster_query.h), and a mismatch is an error here. Only a member
- * that is unreachable, or changes its table concurrently, may fail when it
- * applies the entry; it then stops there and reports the reason, and never merges.
+ * The rows that a small table has here follow the statement in the same entry
+ * as inserts; those of a larger one are staged (capture/existing_rows.c). The
+ * other members require an empty table of the same definition: they are
+ * checked beforehand (cluster_query.h), and a mismatch is an error here. Only
+ * a member that is unreachable, or changes its table concurrently, may fail
+ * when it applies the entry; it then stops there and reports the reason, and
+ * never merges.
  *
- * The catalog is written as the bootstrap superuser; the caller's privileges are
- * checked first.
+ * The catalog is written as the bootstrap superuser; the caller's privileges
+ * are checked first.
  *
  *-------------------------------------------------------------------------
  */
@@ -462,7 +463,7 @@ check_others(Relation rel)
 			check_answer(rel, &answers[i], definition);
 }
 
-/* The edge of what is replicated: reported once the table is in. */
+/* Warn about foreign keys from ordinary tables, once the table is added. */
 static void
 warn_of_references(Relation rel)
 {

@@ -28,16 +28,22 @@ extern void table_command_add_all(List *relids);
 /* The same for privileged callers: quorum.add_table itself. */
 extern void table_command_add_table(Oid relid);
 
-/* Of a table whose rows are the same on all members already: it was part of a replicated one. */
+/*
+ * Likewise, for a table whose rows already match everywhere, such as a former
+ * partition.
+ */
 extern void table_command_add_same(Oid relid);
 
-/* Of one that is known to be empty elsewhere. */
+/* Likewise, for a table known to be empty on the other members. */
 extern void table_command_add_new(Oid relid);
 
-/* Of one whose rows on the other members are to be replaced by those here. */
+/* Likewise, replacing the other members' rows with ours. */
 extern void table_command_add_replacing(Oid relid);
 
-/* Has this ordinary table rows, and the same ones on all members? A detached partition may. */
+/*
+ * Does this ordinary table have the same rows on all members, and at least
+ * one?
+ */
 extern bool table_command_rows_are_equal(Oid relid);
 
 /* What quorum.remove_table does, without a privilege check. */
@@ -49,7 +55,7 @@ extern void table_command_check_permission(Oid relid);
 /* ERROR where the table's partitioning means something else on each server. */
 extern void table_command_check_partitions(Oid relid);
 
-/* In place of those that it has. Closes rel, and opens it again. */
+/* Replace the table's triggers. Closes rel, and returns it reopened. */
 extern Relation table_command_make_triggers(uint32 table_id, Relation rel, bool asynchronous);
 
 /* After ALTER TABLE ... DISABLE TRIGGER ALL and its like, here and on the others. */

@@ -3,10 +3,11 @@
  * temp_conflict.c
  *		Temporary objects that make a committed schema statement fail.
  *
- * A temporary view, or a table made with LIKE, can depend on what the statement drops or
- * alters. The trial reports that to the statement's client, but it may have been skipped,
- * or the object may be newer. Then the session is terminated, as one on a standby does in a
- * recovery conflict. Only its end removes its temporary objects safely.
+ * A temporary view, or a table made with LIKE, can depend on what the
+ * statement drops or alters. The trial reports that to the statement's client,
+ * but it may have been skipped, or the object may be newer. Then the session
+ * is terminated, as in a hot standby recovery conflict, since that is the only
+ * safe way to remove its temporary objects.
  *
  *-------------------------------------------------------------------------
  */

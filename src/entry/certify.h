@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * certify.h
- *		The certification map: the last use of each key, and recent
- *		transaction ids.
+ *		The certification map: the last use of each key, and recent transaction
+ *		ids.
  *
  * Plain C. Every member's Raft worker builds the map as entries are appended,
  * so a new leader already has it. Its size is bounded: when it is full, the

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * entry.h
- *		The public header of src/entry: all that other folders may use. See README.md.
+ *		The public header of src/entry: all that other folders may use. See
+ *		README.md.
  *
  *-------------------------------------------------------------------------
  */

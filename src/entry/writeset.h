@@ -59,8 +59,8 @@
  *
  * Reading is bounded and never trusts a length (an entry may come from a
  * member of another version). This header is shared by the session's side
- * (writeset_build.c: build), the Raft worker's (certify.c: keys only) and the apply
- * worker's (apply_worker.c: records).
+ * (writeset_build.c: build), the Raft worker's (certify.c: keys only) and the
+ * apply worker's (apply_worker.c: records).
  *
  *-------------------------------------------------------------------------
  */

@@ -3,9 +3,9 @@
  * bytes.h
  *		Integers in byte strings: little-endian, unaligned. Plain C.
  *
- * All formats of pg_quorum, on disk and between members, are made of these. Writers
- * return the position after the value. A varint has seven bits a byte, the lowest
- * first, and the top bit set in all but the last.
+ * All formats of pg_quorum, on disk and between members, are made of these.
+ * Writers return the position after the value. A varint has seven bits a byte,
+ * the lowest first, and the top bit set in all but the last.
  *
  *-------------------------------------------------------------------------
  */

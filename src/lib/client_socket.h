@@ -3,8 +3,9 @@
  * client_socket.h
  *		The backend's connection to its client: libpq/libpq.h.
  *
- * That header needs those of Kerberos, which the server's development packages do not
- * install. struct Port has the same layout without them, as libpq-be.h promises.
+ * That header needs those of Kerberos, which the server's development packages
+ * do not install. struct Port has the same layout without them, as libpq-be.h
+ * promises.
  *
  *-------------------------------------------------------------------------
  */

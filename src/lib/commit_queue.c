@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * commit_queue.c
- *		See commit_queue.h. The locks are sub-objects of extensions, which have none.
+ *		See commit_queue.h. The locks are sub-objects of extensions, which have
+ *		none.
  *
  *-------------------------------------------------------------------------
  */

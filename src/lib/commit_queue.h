@@ -3,9 +3,10 @@
  * commit_queue.h
  *		Local locks that make transactions of one server commit in turn.
  *
- * Some keys are coarser than PostgreSQL's locks, and clients that write on one member do not retry.
- * So their transactions queue for a local lock before they read their snapshot index. That only
- * saves refusals: correctness does not depend on it.
+ * Some keys are coarser than PostgreSQL's locks, and clients that write on one
+ * member do not retry. So their transactions queue for a local lock before
+ * they read their snapshot index. That only saves refusals: correctness does
+ * not depend on it.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * crc32c.h
- *		CRC-32C (Castagnoli) computed incrementally: crc = crc32c_start(); crc =
- *		crc32c_add(crc, data, len) ...; crc32c_finish(crc).
+ *		CRC-32C (Castagnoli) computed incrementally: crc = crc32c_start(); crc
+ *		= crc32c_add(crc, data, len) ...; crc32c_finish(crc).
  *
  * TCP's own checksum is 16 bits wide and lets about one damaged segment in
  * 65,000 through; such a frame must never become a log entry.

@@ -15,15 +15,15 @@
  *
  * Two forms
  * ---------
- * HlcTimestamp is what is stored, sent and compared: physical, logical, node, in
- * this order of significance.
+ * HlcTimestamp is what is stored, sent and compared: physical, logical, node,
+ * in this order of significance.
  *
  * HlcWord is one server's clock in 64 bits, so that a single compare-and-swap
  * moves it: physical in the upper 52 bits, logical in the lower 12. A counter
- * that is full carries into the microsecond by plain addition: the timestamp stays
- * larger than all before it, and is 1 us further ahead of the wall clock. To
- * drift that way a server would have to hand out more than 4,096 timestamps a
- * microsecond. 52 bits of microseconds last until the year 2142.
+ * that is full carries into the microsecond by plain addition: the timestamp
+ * stays larger than all before it, and is 1 us further ahead of the wall
+ * clock. To drift that way a server would have to hand out more than 4,096
+ * timestamps a microsecond. 52 bits of microseconds last until the year 2142.
  *
  *-------------------------------------------------------------------------
  */

@@ -12,12 +12,13 @@
  *	  (a trigger, a function of an index) cannot leave anything behind in the
  *	  session that runs later with the session's own rights.
  *
- * Any statement on a table of a user runs as its owner (internal_sql_begin_as), a mere SELECT
- * too: the planner evaluates immutable functions of the table's indexes. As for
- * the queries of foreign keys, FORCE ROW LEVEL SECURITY does not apply then.
+ * Any statement on a table of a user runs as its owner
+ * (internal_sql_begin_as), a mere SELECT too: the planner evaluates immutable
+ * functions of the table's indexes. As for the queries of foreign keys, FORCE
+ * ROW LEVEL SECURITY does not apply then.
  *
- * The caller's privileges must have been checked. After an error the abort of the
- * (sub)transaction restores everything.
+ * The caller's privileges must have been checked. After an error the abort of
+ * the (sub)transaction restores everything.
  *
  *-------------------------------------------------------------------------
  */

@@ -12,13 +12,13 @@
  *				TEXT	u16 length, characters
  *		...		optional trailing data
  *
- * Members are upgraded one after the other, so a table only ever grows at its end: a
- * field that an older sender does not know is zero at the receiver, and what a newer
- * one adds is ignored. An obsolete field stays. A message whose
+ * Members are upgraded one after the other, so a table only ever grows at its
+ * end: a field that an older sender does not know is zero at the receiver, and
+ * what a newer one adds is ignored. An obsolete field stays. A message whose
  * meaning changes gets a type of its own.
  *
- * PGQ_NEXT_FORMAT builds a server that adds a field to every message, as the next
- * version might; test/t/043_rolling_upgrade.pl has both in one cluster.
+ * PGQ_NEXT_FORMAT builds a server that adds a field to every message, as the
+ * next version might; test/t/043_rolling_upgrade.pl has both in one cluster.
  *
  *-------------------------------------------------------------------------
  */

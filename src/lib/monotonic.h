@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * monotonic.h
- *		Time for deadlines and durations; the same in all processes of a server.
+ *		Time for deadlines and durations; the same in all processes of a
+ *		server.
  *
  *-------------------------------------------------------------------------
  */

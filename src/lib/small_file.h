@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * small_file.h
- *		Small durable files under $PGDATA/pg_quorum (small_file.c has the format).
+ *		Small durable files under $PGDATA/pg_quorum (small_file.c has the
+ *		format).
  *
  * After a crash at any point a file has its old content or its new one. Nothing
  * here throws, so all of it may be called where a longjmp would do harm.

@@ -1,10 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * splitmix.h
- *		SplitMix64 (Steele, Lea and Flood, 2014): a generator and a hash. Plain C.
+ *		SplitMix64 (Steele, Lea and Flood, 2014): a generator and a hash. Plain
+ *		C.
  *
- * For code that runs without PostgreSQL or must be reproducible from a seed. Not
- * for secrets. Hashes of lock keys are stored in the log and must never change.
+ * For code that runs without PostgreSQL or must be reproducible from a seed.
+ * Not for secrets. Hashes of lock keys are stored in the log and must never
+ * change.
  *
  *-------------------------------------------------------------------------
  */

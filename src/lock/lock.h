@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * lock.h
- *		Public header of src/lock,
- *		the cluster-wide lock service.
+ *		Public header of src/lock, the cluster-wide lock service.
  *
  * Path of a request
  * -----------------
@@ -19,16 +18,16 @@
  *				ensures that the release gets into the log, whatever happens to
  *				the session; many at once become one entry.
  *
- * Giving up. A session that stops waiting (a cancel, a timeout,
- * the end of its wait) abandons its request: lock_request() returns or throws at once. The
- * Raft worker withdraws the request; if it was granted nevertheless, it releases
- * it (reason "given up"). So "not acquired" is always the truth.
+ * Giving up. A session that stops waiting (a cancel, a timeout, the end of its
+ * wait) abandons its request: lock_request() returns or throws at once. The
+ * Raft worker withdraws the request; if it was granted nevertheless, it
+ * releases it (reason "given up"). So "not acquired" is always the truth.
  *
  * The end of sessions. Locks belong to (node, incarnation, session). A session
  * that is registered but gone has its locks released by the Raft worker, which
- * compares what the log says with the registered sessions; the same goes for an
- * earlier incarnation. So nothing has to be remembered, and nothing is lost by a
- * crash in between. In particular, no call at session exit is required.
+ * compares what the log says with the registered sessions; the same goes for
+ * an earlier incarnation. So nothing has to be remembered, and nothing is lost
+ * by a crash in between. In particular, no call at session exit is required.
  *
  * Shared memory (lock_shmem.c)
  * ----------------------------

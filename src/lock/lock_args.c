@@ -3,8 +3,8 @@
  * lock_args.c
  *		Arguments of the lock functions, their errors, and their settings.
  *
- * A bad argument is refused before any request is sent to the cluster: 22004 for
- * NULL, 22023 otherwise.
+ * A bad argument is refused before any request is sent to the cluster: 22004
+ * for NULL, 22023 otherwise.
  *
  *-------------------------------------------------------------------------
  */

@@ -3,8 +3,8 @@
  * lock_payload.c
  *		Writing and reading lock entries. Layout: lock_payload.h.
  *
- * Plain C, no postgres.h. The reader validates the whole payload once, when it is
- * opened, so that iterating over the items cannot fail half-way.
+ * Plain C, no postgres.h. The reader validates the whole payload once, when it
+ * is opened, so that iterating over the items cannot fail half-way.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * lock_shmem.c
- *		The lock service's setting and shared memory; non-blocking
- *		queries; the hand-over from the apply worker to the Raft worker.
+ *		The lock service's setting and shared memory; non-blocking queries; the
+ *		hand-over from the apply worker to the Raft worker.
  *
  *-------------------------------------------------------------------------
  */

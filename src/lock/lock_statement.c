@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * lock_statement.c
- *		SQL access to internal statements that run as log entries of their
- *		own.
+ *		SQL access to internal statements that run as log entries of their own.
  *
  * Every member's apply worker, including ours, runs the statement at the same
  * log position. The entries have no keys, so they never conflict. They are not

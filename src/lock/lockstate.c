@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * lockstate.c
- *		Replicated lock state: applying and undoing lock entries
- *		(lockstate.h).
+ *		Replicated lock state: applying and undoing lock entries (lockstate.h).
  *
  * An entry's effect depends only on grants and leases, never on the queue, the
  * time or the leader, so it is the same on every member. Every change is

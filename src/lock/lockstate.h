@@ -1,9 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * lockstate.h
- *		The lock state machine: grants and, on the leader, waiting
- *		requests. Plain C, no postgres.h, no clock, no random numbers: time comes in
- *		as monotonic microseconds of the calling process.
+ *		The lock state machine: grants and, on the leader, waiting requests.
+ *		Plain C, no postgres.h, no clock, no random numbers: time comes in as
+ *		monotonic microseconds of the calling process.
  *
  * Two kinds of state
  * ------------------

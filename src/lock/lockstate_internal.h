@@ -9,9 +9,9 @@
  *	lockstate_io.c		from tables, to another process; questions
  *	lockquota.c		how much there may be, in all and of one role
  *
- * Lifetime: keys and owners are counted (refs): by linked grants, by grants that
- * only the journal knows any more, by waiters, by a delay, by a lease. The session that
- * drops the last one frees.
+ * Lifetime: keys and owners are counted (refs): by linked grants, by grants
+ * that only the journal knows any more, by waiters, by a delay, by a lease.
+ * The session that drops the last one frees.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * locktime.c
- *		Timeouts in the lock state: leases, maximum hold times and lock
- *		delays.
+ *		Timeouts in the lock state: leases, maximum hold times and lock delays.
  *
  * All times are monotonic microseconds of one process. Nothing expires by
  * itself; the leader appends an entry. It counts from when it received a

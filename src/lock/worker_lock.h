@@ -10,16 +10,16 @@
  *
  * Messages: WIRE_LOCK, a WireLock and what its kind says.
  *
- * Renewals are promises about time, so the leader answers one only when a round of
- * the majority, begun after it came in, has confirmed that it is still leader: a
- * successor then begins to count later than the sender did. (Without it a leader
- * that is cut off, and does not know yet, would confirm leases that the next one
- * ends.)
+ * Renewals are promises about time, so the leader answers one only when a
+ * round of the majority, begun after it came in, has confirmed that it is
+ * still leader: a successor then begins to count later than the sender did.
+ * (Without it a leader that is cut off, and does not know yet, would confirm
+ * leases that the next one ends.)
  *
  * A renewal does not restore locks that were lost before it: a server that was
- * cut off for longer than its lease may learn that it is renewed before it learns
- * which of its locks are gone. So the answer says up to where the log has to be
- * applied before the renewal takes effect.
+ * cut off for longer than its lease may learn that it is renewed before it
+ * learns which of its locks are gone. So the answer says up to where the log
+ * has to be applied before the renewal takes effect.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * worker_lock_replies.c
- *		The leader's replies to this member: renewals, and the queue of waiters.
+ *		The leader's replies to this member: renewals, and the queue of
+ *		waiters.
  *
  * On the leader itself these functions are called without a message.
  *

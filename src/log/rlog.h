@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * rlog.h
- *		Public header of the durable log: segments of checksummed records, and a
- *		small metadata file (identity, term and vote, configuration).
+ *		Public header of the durable log: segments of checksummed records, and
+ *		a small metadata file (identity, term and vote, configuration).
  *
  * Pure C11: no PostgreSQL, no libuv, no threads, no clock. All file operations
  * go through RlogEnv, so that the simulator can put a faulty disk under it.
@@ -19,17 +19,18 @@
  *
  * After rlog_io_done everything appended, truncated or set before its
  * rlog_io_begin is durable, in order: a crash in between leaves what some
- * prefix of those calls would have left. The first failed write or sync poisons the
- * log until it is reopened.
+ * prefix of those calls would have left. The first failed write or sync
+ * poisons the log until it is reopened.
  *
  * Full disk. One spare segment is kept ahead. When it cannot be made,
- * rlog_health() returns RLOG_NO_SPACE while appends still fit into the current segment.
- * When a round cannot be written at all, rlog_io_done() returns RLOG_NO_SPACE:
- * what was not written stays queued, in order, and the log is not poisoned (a
- * write that was refused for lack of space has lost nothing, unlike a sync).
- * rlog_io_begin() then makes a new attempt with every RLOG_RETRY_CALLS-th call
- * only, so that a loop which calls it all the time does not spin; call it from
- * a timer too. Health is RLOG_OK again once the spare exists.
+ * rlog_health() returns RLOG_NO_SPACE while appends still fit into the current
+ * segment. When a round cannot be written at all, rlog_io_done() returns
+ * RLOG_NO_SPACE: what was not written stays queued, in order, and the log is
+ * not poisoned (a write that was refused for lack of space has lost nothing,
+ * unlike a sync). rlog_io_begin() then makes a new attempt with every
+ * RLOG_RETRY_CALLS-th call only, so that a loop which calls it all the time
+ * does not spin; call it from a timer too. Health is RLOG_OK again once the
+ * spare exists.
  *
  * The commit index is kept as a hint: at most the last index that was durable
  * when it was written, so after a crash it is never above rlog_last_index().

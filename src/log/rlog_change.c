@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * rlog_change.c
- *		Changes: append, truncate, hard state, configuration, reset. Each is done
- *		in memory at once and queued as steps for the disk.
+ *		Changes: append, truncate, hard state, configuration, reset. Each is
+ *		done in memory at once and queued as steps for the disk.
  *
  * A record's position is assigned here, on the event loop,
  * so that appending during a round of I/O needs nothing from the pool thread.

@@ -2,7 +2,8 @@
  *
  * rlog_files.c
  *		Files of the log: names, the spare segment, making and dropping
- *		segments. Runs on the pool thread, or on the loop between rounds of I/O.
+ *		segments. Runs on the pool thread, or on the loop between rounds of
+ *		I/O.
  *
  * Every function can be called again after it failed for lack of space and
  * continues where it was.

@@ -15,8 +15,8 @@
  * Sequence numbers are monotonic and are never used twice, file contents are
  * (a segment that is done with is renamed to spare). So a segment may hold old
  * records anywhere; that they carry another sequence number in their checksum
- * is what distinguishes them from new ones. Records begin at offset 64, each at a
- * multiple of 8.
+ * is what distinguishes them from new ones. Records begin at offset 64, each
+ * at a multiple of 8.
  *
  *	offset size
  *		0	4	CRC of bytes 4 .. 63
@@ -111,7 +111,8 @@
  * Acknowledged or not
  * -------------------
  * A batch is written, synced, acknowledged; one at a time. When the chain of
- * valid records ends at E, what lay at E was acknowledged if any of these holds:
+ * valid records ends at E, what lay at E was acknowledged if any of these
+ * holds:
  *
  *	1. The cut lies after E (it was durable when the cut was written).
  *	2. A mark of the present generation lies after E. The mark is written after
@@ -124,10 +125,10 @@
  *	   before it was synced).
  *	5. The commit index is not below E's index.
  *
- * Then the log is damaged. Otherwise the rest is torn and was never acknowledged.
- * Limit: damage to the last batch, when at the same time a power cut took the
- * mark, cannot be distinguished from a torn write; nothing short of a second sync for
- * each batch could. A majority has the entry in any case.
+ * Then the log is damaged. Otherwise the rest is torn and was never
+ * acknowledged. Limit: damage to the last batch, when at the same time a power
+ * cut took the mark, cannot be distinguished from a torn write; nothing short
+ * of a second sync for each batch could. A majority has the entry in any case.
  *
  *-------------------------------------------------------------------------
  */

@@ -17,8 +17,9 @@
  *	  checksum: what is read from a file that is no longer ours is no record, and
  *	  the reader looks for the right segment again.
  *
- * So the directory is listed again whenever another segment is needed, and bytes
- * that were read ahead when they were not known to be durable are read again.
+ * So the directory is listed again whenever another segment is needed, and
+ * bytes that were read ahead when they were not known to be durable are read
+ * again.
  *
  * State belongs to the reader; a crash leaves nothing behind.
  *

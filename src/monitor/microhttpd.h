@@ -3,8 +3,8 @@
  * microhttpd.h
  *		libmicrohttpd, loaded when it is needed.
  *
- * Not linked: a server without quorum.http_address starts without the library, and the
- * extension can be built where its headers are missing.
+ * Not linked: a server without quorum.http_address starts without the library,
+ * and the extension can be built where its headers are missing.
  *
  *-------------------------------------------------------------------------
  */

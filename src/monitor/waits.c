@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * waits.c
- *		quorum.waits: which sessions of this server wait for the cluster, and for what.
+ *		quorum.waits: which sessions of this server wait for the cluster, and
+ *		for what.
  *
  *-------------------------------------------------------------------------
  */

@@ -7,14 +7,15 @@
  * quorum.async_batch. So no row lock on an asynchronous table delays a
  * synchronous commit.
  *
- * The entry has the shared key of each table that it changes, and a schema change
- * has the exclusive one. So certification refuses a batch whose sender has not
- * applied the schema change, and a schema change whose session has not merged the
- * batch. Batches wait while a DDL lock is held, so that the latter is rare.
+ * The entry has the shared key of each table that it changes, and a schema
+ * change has the exclusive one. So certification refuses a batch whose sender
+ * has not applied the schema change, and a schema change whose session has not
+ * merged the batch. Batches wait while a DDL lock is held, so that the latter
+ * is rare.
  *
  * A late batch changes a table that has become synchronous. The apply worker
- * merges it at its place in the log, and the entry also has the table's exclusive
- * key: transactions that have not seen it are refused.
+ * merges it at its place in the log, and the entry also has the table's
+ * exclusive key: transactions that have not seen it are refused.
  *
  *-------------------------------------------------------------------------
  */

@@ -3,10 +3,10 @@
  * merge.c
  *		The three-way merge of one change into one row. Plain C.
  *
- * "base" is what the writer saw, "mine" what it wrote, and "theirs" what the log
- * has made of the row in the meantime. Concurrency is detected by value: where
- * theirs equals base, the writer has seen all that matters. Timestamps only
- * decide between concurrent writes.
+ * "base" is what the writer saw, "mine" what it wrote, and "theirs" what the
+ * log has made of the row in the meantime. Concurrency is detected by value:
+ * where theirs equals base, the writer has seen all that matters. Timestamps
+ * only decide between concurrent writes.
  *
  *-------------------------------------------------------------------------
  */

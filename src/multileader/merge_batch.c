@@ -1,13 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * merge_batch.c
- *		Merges a batch into the tables, row by row, and keeps this member's pending
- *		changes on top. README.md defines the log row and the merge lock.
+ *		Merges a batch into the tables, row by row, and keeps this member's
+ *		pending changes on top. README.md defines the log row and the merge
+ *		lock.
  *
  * All rows of a table are tried in one subtransaction. If the data causes an
- * error, each row gets a subtransaction of its own, and the changes of a row that
- * fails are recorded as rejected. Every member stores the log row before it puts
- * its pending changes on top, so the same rows fail everywhere.
+ * error, each row gets a subtransaction of its own, and the changes of a row
+ * that fails are recorded as rejected. Every member stores the log row before
+ * it puts its pending changes on top, so the same rows fail everywhere.
  *
  *-------------------------------------------------------------------------
  */

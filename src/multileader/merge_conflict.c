@@ -3,8 +3,8 @@
  * merge_conflict.c
  *		Records the values that lost in quorum.async_conflict, as JSON.
  *
- * A conflict's id is made of its log entry and its position in the merge of that
- * entry, so it is the same on every member.
+ * A conflict's id is made of its log entry and its position in the merge of
+ * that entry, so it is the same on every member.
  *
  *-------------------------------------------------------------------------
  */

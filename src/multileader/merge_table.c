@@ -1,12 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * merge_table.c
- *		Reads, checks and writes the rows of an asynchronous table for the merge.
+ *		Reads, checks and writes the rows of an asynchronous table for the
+ *		merge.
  *
  * A row that some member has stored under the current schema is copied without
- * evaluating constraints again. Only two kinds of rows are validated: those that
- * a merge has produced, and those written before a schema change. Every member
- * validates the same rows, under the same schema and settings.
+ * evaluating constraints again. Only two kinds of rows are validated: those
+ * that a merge has produced, and those written before a schema change. Every
+ * member validates the same rows, under the same schema and settings.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,16 +1,17 @@
 /*-------------------------------------------------------------------------
  *
  * merge_worker.c
- *		The background worker that merges and sends changes of asynchronous tables
- *		and calls merge functions. Its steps are in sqlsrc/76_async.sql.
+ *		The background worker that merges and sends changes of asynchronous
+ *		tables and calls merge functions. Its steps are in sqlsrc/76_async.sql.
  *
  * Each step is one transaction, and all state is in tables: an error or a crash
  * costs one attempt.
  *
- * In a deadlock with a session the merge must be the victim. Its deadlock_timeout
- * is the shorter one, and its lock_timeout ends a wait before a session that closes
- * the cycle later runs its own check. A batch locks many rows and could lose every
- * time, so the attempt after a deadlock locks the tables instead.
+ * In a deadlock with a session the merge must be the victim. Its
+ * deadlock_timeout is the shorter one, and its lock_timeout ends a wait before
+ * a session that closes the cycle later runs its own check. A batch locks many
+ * rows and could lose every time, so the attempt after a deadlock locks the
+ * tables instead.
  *
  *-------------------------------------------------------------------------
  */

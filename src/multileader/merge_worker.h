@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * merge_worker.h
- *		The background worker that sends and merges changes of asynchronous tables.
+ *		The background worker that sends and merges changes of asynchronous
+ *		tables.
  *
  *-------------------------------------------------------------------------
  */

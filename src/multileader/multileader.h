@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * multileader.h
- *		The public header of src/multileader: all that other folders may use. See README.md.
+ *		The public header of src/multileader: all that other folders may use.
+ *		See README.md.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * conf.h
- *		Configurations: arithmetic of changes, and the stack of those in the log.
+ *		Configurations: arithmetic of changes, and the stack of those in the
+ *		log.
  *
  * Activation is at append time (Ongaro 4.1): the newest configuration in the
  * log is in force, committed or not, on every member. Chosen over apply time

@@ -9,13 +9,15 @@
  *
  * Vote requests, unlike in most implementations, leave only when the new term
  * and its own vote are durable: a candidate that crashes and comes back with a
- * shorter log must never be able to collect the answers to its earlier requests.
+ * shorter log must never be able to collect the answers to its earlier
+ * requests.
  *
- * Hurry: when a leader's process dies, all others lose their connection at about
- * the same time, and would split the vote. So for a moment pre-candidates that
- * campaign for that reason rank themselves: one refuses a lower-ranking pre-vote
- * (and asks that member in turn), and yields to a higher-ranking one. Refusing
- * is always safe; the moment is bounded, so it costs no liveness.
+ * Hurry: when a leader's process dies, all others lose their connection at
+ * about the same time, and would split the vote. So for a moment
+ * pre-candidates that campaign for that reason rank themselves: one refuses a
+ * lower-ranking pre-vote (and asks that member in turn), and yields to a
+ * higher-ranking one. Refusing is always safe; the moment is bounded, so it
+ * costs no liveness.
  *
  *-------------------------------------------------------------------------
  */

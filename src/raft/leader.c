@@ -4,9 +4,9 @@
  *		The leader: proposals, acknowledgements, commit, transfer, and noticing
  *		that it does not lead any more.
  *
- * The leader sends entries to the others while it writes them itself, and counts
- * itself only as far as its own writes are done (log.stable). It commits by
- * counting only entries of its own term (Raft 5.4.2, P-05).
+ * The leader sends entries to the others while it writes them itself, and
+ * counts itself only as far as its own writes are done (log.stable). It
+ * commits by counting only entries of its own term (Raft 5.4.2, P-05).
  *
  *-------------------------------------------------------------------------
  */

@@ -6,9 +6,10 @@
  *
  *		first_index .. stable .. handed .. last_index
  *
- * Invariants: first_index - 1 <= stable <= handed <= last_index; the cache holds
- * a suffix of the log with at least everything above stable; terms never go
- * down. The payloads on disk are the truth; here they only save reading them.
+ * Invariants: first_index - 1 <= stable <= handed <= last_index; the cache
+ * holds a suffix of the log with at least everything above stable; terms never
+ * go down. The payloads on disk are the truth; here they only save reading
+ * them.
  *
  *-------------------------------------------------------------------------
  */

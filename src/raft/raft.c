@@ -3,8 +3,8 @@
  * raft.c
  *		Lifecycle of a core, time, dispatch of messages.
  *
- * Terms are compared once, at the top of raft_dispatch(), before anything looks at
- * the role. The vote is forgotten only where the term changes (P-03).
+ * Terms are compared once, at the top of raft_dispatch(), before anything
+ * looks at the role. The vote is forgotten only where the term changes (P-03).
  *
  *-------------------------------------------------------------------------
  */

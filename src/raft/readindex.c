@@ -3,31 +3,33 @@
  * readindex.c
  *		Linearizable reads (Ongaro 6.4) and leases.
  *
- * At the leader a read waits for: an entry of this term to be committed (P-37),
- * then a round of heartbeats begun after it came in and answered by a quorum
- * (P-39). Rounds are numbered by a counter that never goes back; the caller's read id
- * is not used for matching (P-38). All reads that come in meanwhile share
- * the next round.
+ * At the leader a read waits for: an entry of this term to be committed
+ * (P-37), then a round of heartbeats begun after it came in and answered by a
+ * quorum (P-39). Rounds are numbered by a counter that never goes back; the
+ * caller's read id is not used for matching (P-38). All reads that come in
+ * meanwhile share the next round.
  *
  * Such a round is narrow: it goes to as many voters as make a quorum with the
  * leader, those that answer fastest. When an answer is late, a round goes to
- * every member, which confirms the narrow ones too; and the member that owes an answer for
- * so long is not chosen until it has answered.
+ * every member, which confirms the narrow ones too; and the member that owes
+ * an answer for so long is not chosen until it has answered.
  *
- * Elsewhere reads are forwarded, in one message for all that came in. The message
- * is an answer at the same time: when it left, later than all its reads came
- * in, its sender was in the leader's term and followed it. Where leader and
- * sender are a quorum, as among three, no newer leader had been elected by
- * then: the leader's commit index is good, and no round is needed. Contexts of
- * forwarded reads count up from a random start, so that an answer to an earlier
- * incarnation of this member matches nothing. Every read ends, with a failure when the
- * leader changes or does not answer within an election timeout (P-40).
+ * Elsewhere reads are forwarded, in one message for all that came in. The
+ * message is an answer at the same time: when it left, later than all its
+ * reads came in, its sender was in the leader's term and followed it. Where
+ * leader and sender are a quorum, as among three, no newer leader had been
+ * elected by then: the leader's commit index is good, and no round is needed.
+ * Contexts of forwarded reads count up from a random start, so that an answer
+ * to an earlier incarnation of this member matches nothing. Every read ends,
+ * with a failure when the leader changes or does not answer within an election
+ * timeout (P-40).
  *
- * Leases: a follower that answers round R, begun at time t by the leader's clock,
- * has promised not to vote for another member for an election timeout that began after
- * t. So with a quorum of such answers the leader may serve reads until t + T less
- * clock drift (P-42). A TIMEOUT_NOW breaks promises, so the lease is off from
- * then on until every target has an entry that makes it void (P-41).
+ * Leases: a follower that answers round R, begun at time t by the leader's
+ * clock, has promised not to vote for another member for an election timeout
+ * that began after t. So with a quorum of such answers the leader may serve
+ * reads until t + T less clock drift (P-42). A TIMEOUT_NOW breaks promises, so
+ * the lease is off from then on until every target has an entry that makes it
+ * void (P-41).
  *
  *-------------------------------------------------------------------------
  */

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * state.c
- *		Queries and small updates of the state that all roles share. Sends nothing.
+ *		Queries and small updates of the state that all roles share. Sends
+ *		nothing.
  *
  *-------------------------------------------------------------------------
  */

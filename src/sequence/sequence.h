@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * sequence.h
- *		The public header of src/sequence: all that other folders may use. See README.md.
+ *		The public header of src/sequence: all that other folders may use. See
+ *		README.md.
  *
  *-------------------------------------------------------------------------
  */

@@ -3,10 +3,10 @@
  * sequence_blocks.h
  *		Values of sequences that the log has given to this member.
  *
- * Shared memory, in buckets with a spinlock each. Only the order of the log changes
- * which blocks there are: the apply worker adds and drops them when the transaction
- * that applied the entry commits. Sessions take values out of them. A crash or a
- * restart loses what is left: a gap, never a value twice.
+ * Shared memory, in buckets with a spinlock each. Only the order of the log
+ * changes which blocks there are: the apply worker adds and drops them when
+ * the transaction that applied the entry commits. Sessions take values out of
+ * them. A crash or a restart loses what is left: a gap, never a value twice.
  *
  *-------------------------------------------------------------------------
  */

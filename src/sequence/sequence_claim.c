@@ -3,18 +3,19 @@
  * sequence_claim.c
  *		Log entries that advance sequences.
  *
- * PostgreSQL's own sequence relation says on each member how far the cluster has claimed the
- * values; only entries of the log move it:
+ * PostgreSQL's own sequence relation says on each member how far the cluster
+ * has claimed the values; only entries of the log move it:
  *
  *	_claim_sequence		a block for one member, after all earlier blocks
  *	_set_sequence		setval(), and where a transaction leaves a sequence that it has
  *						created or restarted
  *
- * A claim names its values. They are unique if no other entry has moved the sequence since
- * it was read, so claims are certified: each has an exclusive key of the sequence, with the
- * index that was applied before the relation was read. A refused claim is repeated.
- * Entries have absolute values, so a member that applies them again after a crash, with a
- * relation that has lost its last changes or not, ends where the others are.
+ * A claim names its values. They are unique if no other entry has moved the
+ * sequence since it was read, so claims are certified: each has an exclusive
+ * key of the sequence, with the index that was applied before the relation was
+ * read. A refused claim is repeated. Entries have absolute values, so a member
+ * that applies them again after a crash, with a relation that has lost its
+ * last changes or not, ends where the others are.
  *
  *-------------------------------------------------------------------------
  */

@@ -3,8 +3,8 @@
  * member_conn.h
  *		SQL connections from one member of the cluster to others.
  *
- * Used to query other members or run commands on
- * them. For example, to query all of them concurrently:
+ * Used to query other members or run commands on them. For example, to query
+ * all of them concurrently:
  *
  *		MemberAnswer *answers = member_query_all(NIL, "SELECT ...", 2000, &n);
  *

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * node.h
- *		How sessions and the apply
- *		worker communicate with the Raft worker.
+ *		How sessions and the apply worker communicate with the Raft worker.
  *
  * Process roles
  * -------------

@@ -1,14 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * readindex.h
- *		Linearizable reads, shared between sessions and
- *		the Raft worker (worker/readindex.c).
+ *		Linearizable reads, shared between sessions and the Raft worker
+ *		(worker/readindex.c).
  *
- * A session takes a ticket and wakes the worker. The worker asks
- * the core for one read index for all outstanding tickets (a batch); the answer
- * is valid for every ticket up to the one that was the newest at the time of the
- * request. So concurrent readers share rounds, and one system call wakes all of a
- * batch.
+ * A session takes a ticket and wakes the worker. The worker asks the core for
+ * one read index for all outstanding tickets (a batch); the answer is valid
+ * for every ticket up to the one that was the newest at the time of the
+ * request. So concurrent readers share rounds, and one system call wakes all
+ * of a batch.
  *
  * Shared state (NodeReads), who writes it
  * ---------------------------------------
@@ -44,15 +44,15 @@
  *
  * The lease without the worker
  * ----------------------------
- * While the lease holds only this leader can commit. A session that reads
- * the commit index and THEN finds that the lease still holds has all that was
+ * While the lease holds only this leader can commit. A session that reads the
+ * commit index and THEN finds that the lease still holds has all that was
  * acknowledged anywhere before: an acknowledgement by another member or to one
- * of our own sessions follows from a message or a verdict of the worker, and the
- * worker stores the commit index before either leaves. A leadership transfer ends a lease early:
- * the worker stores 0 before sending it, so the process that
- * sees the lease after reading the commit index has read it before any successor
- * could commit. A worker that is stopped changes nothing: the lease still expires
- * on the monotonic clock.
+ * of our own sessions follows from a message or a verdict of the worker, and
+ * the worker stores the commit index before either leaves. A leadership
+ * transfer ends a lease early: the worker stores 0 before sending it, so the
+ * process that sees the lease after reading the commit index has read it
+ * before any successor could commit. A worker that is stopped changes nothing:
+ * the lease still expires on the monotonic clock.
  *
  *-------------------------------------------------------------------------
  */

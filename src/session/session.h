@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * session.h
- *		The public header of src/session: all that other folders may use. See README.md.
+ *		The public header of src/session: all that other folders may use. See
+ *		README.md.
  *
  *-------------------------------------------------------------------------
  */

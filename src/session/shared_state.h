@@ -17,8 +17,8 @@
  *	DECIDED   -> FREE       session: committed, or abandoned its entry
  *	ANSWERED  -> FREE       session
  *
- * The worker detects slot reuse by the
- * transaction id, which changes with every post.
+ * The worker detects slot reuse by the transaction id, which changes with
+ * every post.
  *
  * The stack (head, NodeSlot.next) is a Treiber stack that is popped whole, so
  * it has no ABA problem; `queued` keeps a slot from being pushed twice.

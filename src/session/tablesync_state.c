@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_state.c
- *		Table sync requests to the Raft worker, and
- *		the marker file that records a pending table sync.
+ *		Table sync requests to the Raft worker, and the marker file that
+ *		records a pending table sync.
  *
  * The mark
  *		pg_quorum/tablesync		written by rename and fsync, so it is whole or not there:

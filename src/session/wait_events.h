@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * wait_events.h
- *		Named wait events, shown in quorum.waits and, from PostgreSQL 17 on,
- *		in pg_stat_activity.
+ *		Named wait events, shown in quorum.waits and, from PostgreSQL 17 on, in
+ *		pg_stat_activity.
  *
  *-------------------------------------------------------------------------
  */

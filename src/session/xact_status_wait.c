@@ -1,12 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * xact_status_wait.c
- *		Progress of the transaction status log, and questions to the Raft worker.
+ *		Progress of the transaction status log, and questions to the Raft
+ *		worker.
  *
- * The maintenance worker writes archived_index: the transaction ids of all entries up
- * to there are durable in the status log, so the Raft log may be truncated. It is 0
- * after a start, which keeps the whole log. archive_wanted is the index up to which
- * a process waits for that; setting it wakes the worker.
+ * The maintenance worker writes archived_index: the transaction ids of all
+ * entries up to there are durable in the status log, so the Raft log may be
+ * truncated. It is 0 after a start, which keeps the whole log. archive_wanted
+ * is the index up to which a process waits for that; setting it wakes the
+ * worker.
  *
  *-------------------------------------------------------------------------
  */

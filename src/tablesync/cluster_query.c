@@ -3,7 +3,8 @@
  * cluster_query.c
  *		One read-only query on all members at one log index.
  *
- * Query and answers travel over SQL connections. Only a barrier goes through the log:
+ * Query and answers travel over SQL connections. Only a barrier goes through
+ * the log:
  *
  *	1. A session on each member takes a local lock named after the request.
  *	2. The caller submits the barrier. An apply worker that reaches it waits until
@@ -11,12 +12,14 @@
  *	3. Each session waits for that state, takes a snapshot, releases the lock, and
  *	   runs the query while the apply worker continues.
  *
- * Applying thus pauses for about one round trip, and for BARRIER_TIMEOUT_US if the
- * caller's server hangs between steps 2 and 3. A member that was not reached in step 1,
- * or replays the barrier after a crash, finds the lock free. There is no other state.
+ * Applying thus pauses for about one round trip, and for BARRIER_TIMEOUT_US if
+ * the caller's server hangs between steps 2 and 3. A member that was not
+ * reached in step 1, or replays the barrier after a crash, finds the lock
+ * free. There is no other state.
  *
- * TRUNCATE and table rewrites are not MVCC-safe, so step 3 also locks the tables. It
- * must not wait for them while it holds up the apply worker: see cluster_query_locked().
+ * TRUNCATE and table rewrites are not MVCC-safe, so step 3 also locks the
+ * tables. It must not wait for them while it holds up the apply worker: see
+ * cluster_query_locked().
  *
  *-------------------------------------------------------------------------
  */

@@ -10,9 +10,9 @@
  * enter in their text form under fixed settings. Meant to find differences,
  * not to withstand forgery.
  *
- * Ranges are given by their bounds, keys in text form, ascending as the identity
- * index has them: range i holds what is not below bound i - 1 and below bound i.
- * The digest of the table is the sum of those of its ranges.
+ * Ranges are given by their bounds, keys in text form, ascending as the
+ * identity index has them: range i holds what is not below bound i - 1 and
+ * below bound i. The digest of the table is the sum of those of its ranges.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync.h
- *		The public header of src/tablesync: all that other folders may use. See README.md.
+ *		The public header of src/tablesync: all that other folders may use. See
+ *		README.md.
  *
  *-------------------------------------------------------------------------
  */

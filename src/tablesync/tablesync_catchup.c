@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_catchup.c
- *		Table sync for a member that has fallen behind the other members'
- *		logs.
+ *		Table sync for a member that has fallen behind the other members' logs.
  *
  * Its tables are old but consistent, and stay readable. The whole sync is
  * therefore one transaction: readers see the old state or the new, never a

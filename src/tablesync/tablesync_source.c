@@ -3,11 +3,12 @@
  * tablesync_source.c
  *		The source of a table sync: what it runs, and the queries sent to it.
  *
- * A REPEATABLE READ transaction whose first statement is quorum._tablesync_begin()
- * shows the tables at exactly one entry of the log. Its snapshot is exported, so
- * that other connections and pg_dump see the same. No lock is taken but what
- * reading takes; a schema change that the source member applies meanwhile ends
- * the transaction, and the table sync is begun again.
+ * A REPEATABLE READ transaction whose first statement is
+ * quorum._tablesync_begin() shows the tables at exactly one entry of the log.
+ * Its snapshot is exported, so that other connections and pg_dump see the
+ * same. No lock is taken but what reading takes; a schema change that the
+ * source member applies meanwhile ends the transaction, and the table sync is
+ * begun again.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_xact.c
- *		The local transactions of a table sync; the last one sets the applied index.
+ *		The local transactions of a table sync; the last one sets the applied
+ *		index.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,12 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * handshake.c
- *		Mutual authentication. See handshake.h for the protocol and its rationale.
+ *		Mutual authentication. See handshake.h for the protocol and its
+ *		rationale.
  *
- * Everything up to HS_PROVEN is unauthenticated input. What is refused before that
- * (version, architecture, cluster, address that leads to the wrong member)
- * reveals to an unauthenticated peer no more than that; what depends on the
- * member table is checked by the caller only afterwards.
+ * Everything up to HS_PROVEN is unauthenticated input. What is refused before
+ * that (version, architecture, cluster, address that leads to the wrong
+ * member) reveals to an unauthenticated peer no more than that; what depends
+ * on the member table is checked by the caller only afterwards.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * handshake.h
- *		Mutual authentication at the start of a connection, as
- *		a state machine without I/O.
+ *		Mutual authentication at the start of a connection, as a state machine
+ *		without I/O.
  *
  *		initiator (I)						acceptor (A)
  *		HELLO(identity, nonce)		->
@@ -13,16 +13,17 @@
  *		mac_i = HMAC-SHA-256(secret, "pg_quorum initiator" 0 HELLO CHALLENGE)
  *		mac_a = HMAC-SHA-256(secret, "pg_quorum acceptor" 0 HELLO CHALLENGE)
  *
- * HELLO and CHALLENGE stand for the whole payloads, each behind its length. They
- * hold versions, cluster id, both member ids, instance ids, names, purpose and
- * both nonces, so that a proof is good for this one conversation, in this one
- * direction: replayed, reflected or spliced into another one it fails.
- * The initiator proves first: a party that connects to the port gets nothing to
- * guess the secret from. Without a secret both macs are empty, and both sides
- * insist that the other is on a loopback address, or that TLS is in between.
+ * HELLO and CHALLENGE stand for the whole payloads, each behind its length.
+ * They hold versions, cluster id, both member ids, instance ids, names,
+ * purpose and both nonces, so that a proof is good for this one conversation,
+ * in this one direction: replayed, reflected or spliced into another one it
+ * fails. The initiator proves first: a party that connects to the port gets
+ * nothing to guess the secret from. Without a secret both macs are empty, and
+ * both sides insist that the other is on a loopback address, or that TLS is in
+ * between.
  *
- * Instead of its next message either side may send REFUSE(reason, text), so that
- * both logs can say what is wrong.
+ * Instead of its next message either side may send REFUSE(reason, text), so
+ * that both logs can say what is wrong.
  *
  * Payload of HELLO and CHALLENGE (little-endian, but for the arch word):
  *		u16 lowest, u16 highest protocol version (CHALLENGE: the chosen one twice)

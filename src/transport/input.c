@@ -3,9 +3,9 @@
  * input.c
  *		What a connection reads: the handshake first, then messages.
  *
- * Before CONN_UP the other side is unauthenticated: it gets a small fixed buffer,
- * frames of HS_PAYLOAD_MAX, one timer for all of it (so that sending slowly
- * buys no time), and, for malformed input, no answer.
+ * Before CONN_UP the other side is unauthenticated: it gets a small fixed
+ * buffer, frames of HS_PAYLOAD_MAX, one timer for all of it (so that sending
+ * slowly buys no time), and, for malformed input, no answer.
  *
  * Bytes are parsed where they were read to. A frame's payload stays in place
  * until the next read asks for space, so it may be used until then.

@@ -15,11 +15,12 @@
  *		stream, tls, outq, frame, handshake, crc32c: see their headers
  *
  * Ownership: the Transport owns peers, requests, connections. A connection
- * belongs to at most one of peer->out, peer->in, a request, or serves a request;
- * when it drops it is detached from its owner first, the owner is notified second,
- * and its memory goes in libuv's close callback. So a Conn pointer is valid until
- * the end of the loop iteration even when a callback of the caller closed it:
- * code that has called one checks conn->state before continuing.
+ * belongs to at most one of peer->out, peer->in, a request, or serves a
+ * request; when it drops it is detached from its owner first, the owner is
+ * notified second, and its memory goes in libuv's close callback. So a Conn
+ * pointer is valid until the end of the loop iteration even when a callback of
+ * the caller closed it: code that has called one checks conn->state before
+ * continuing.
  *
  *-------------------------------------------------------------------------
  */

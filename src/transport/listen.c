@@ -3,8 +3,8 @@
  * listen.c
  *		The listening socket.
  *
- * Without a secret or TLS no peer but processes of this machine may reach the port, so
- * a non-loopback address is not even bound.
+ * Without a secret or TLS no peer but processes of this machine may reach the
+ * port, so a non-loopback address is not even bound.
  *
  *-------------------------------------------------------------------------
  */

@@ -14,8 +14,8 @@
  * timer runs there whenever we have an identity.
  *
  * The incoming direction is just peer->in. When a process dies both directions
- * drop, one after the other; incarnation ids tell whether a connection that drops
- * later belonged to a run of the peer that is already known to be gone.
+ * drop, one after the other; incarnation ids tell whether a connection that
+ * drops later belonged to a run of the peer that is already known to be gone.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,13 +1,14 @@
 /*-------------------------------------------------------------------------
  *
  * request.c
- *		A single request and reply over a dedicated
- *		connection, used by servers that are not members yet.
+ *		A single request and reply over a dedicated connection, used by servers
+ *		that are not members yet.
  *
- * The requesting side drives: it dials the addresses of the host in turn, sends,
- * waits, closes. Its one timer covers all of it. The responding side keeps no more
- * than the connection, found again by a number (not by a pointer, because the
- * requester may disconnect while the caller works on the answer).
+ * The requesting side drives: it dials the addresses of the host in turn,
+ * sends, waits, closes. Its one timer covers all of it. The responding side
+ * keeps no more than the connection, found again by a number (not by a
+ * pointer, because the requester may disconnect while the caller works on the
+ * answer).
  *
  *-------------------------------------------------------------------------
  */

@@ -5,8 +5,9 @@
  *
  * The connection layer knows bytes only through this header. With TLS
  * (stream_tls.c) on_connect comes after its handshake, what is read has been
- * decrypted, and what is written is encrypted at once: the owner's bytes are free
- * then, only that it is reported later where the socket did not take them all.
+ * decrypted, and what is written is encrypted at once: the owner's bytes are
+ * free then, only that it is reported later where the socket did not take them
+ * all.
  *
  *-------------------------------------------------------------------------
  */

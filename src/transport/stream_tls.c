@@ -3,11 +3,11 @@
  * stream_tls.c
  *		Streams with TLS: between the socket and the owner.
  *
- * Encrypted bytes that the socket does not take at once are moved to a block of
- * their own (stream->unsent), since the session's buffer may have to grow while
- * libuv writes: reading can also cause TLS to write. While they are in progress
- * (sending) nothing else is written; what gathers meanwhile goes next. on_written
- * is called when all of the owner's data is written.
+ * Encrypted bytes that the socket does not take at once are moved to a block
+ * of their own (stream->unsent), since the session's buffer may have to grow
+ * while libuv writes: reading can also cause TLS to write. While they are in
+ * progress (sending) nothing else is written; what gathers meanwhile goes
+ * next. on_written is called when all of the owner's data is written.
  *
  *-------------------------------------------------------------------------
  */

@@ -3,13 +3,13 @@
  * tls.h
  *		TLS under a stream: OpenSSL between two buffers, without a socket.
  *
- * Both sides show a certificate and check the other's against the CA; TLS 1.2 at
- * least, no session tickets, no renegotiation. The certificate's subject is
- * checked once the handshake above (handshake.h) has delivered the peer's claimed
- * identity.
+ * Both sides show a certificate and check the other's against the CA; TLS 1.2
+ * at least, no session tickets, no renegotiation. The certificate's subject is
+ * checked once the handshake above (handshake.h) has delivered the peer's
+ * claimed identity.
  *
- * A TpTls is what connections share: certificate, key, CA. It stays until the last
- * of them is gone, so new files are a new TpTls for new connections. A
+ * A TpTls is what connections share: certificate, key, CA. It stays until the
+ * last of them is gone, so new files are a new TpTls for new connections. A
  * TpTlsSession is one connection's, and its stream's alone.
  *
  *-------------------------------------------------------------------------

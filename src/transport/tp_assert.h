@@ -2,8 +2,8 @@
  *
  * tp_assert.h
  *		Checks of what must be true whatever the other side sends. They are
- *		cheap and stay on in production: going on with a broken invariant
- *		could hand a wrong message to the log.
+ *		cheap and stay on in production: going on with a broken invariant could
+ *		hand a wrong message to the log.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * transport.c
- *		Lifecycle of a transport: creation, identity, secret and TLS, flushing, shutdown.
+ *		Lifecycle of a transport: creation, identity, secret and TLS, flushing,
+ *		shutdown.
  *
  * tp->refs counts what libuv still holds of ours (handles, look-ups). It
  * reaches zero only after tp_close(), and then the memory goes.

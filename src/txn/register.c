@@ -4,11 +4,12 @@
  *		Questions to the acceptors of Paxos registers (sqlsrc/74_register.sql,
  *		doc/registers.md).
  *
- * Each acceptor answers over an SQL connection of its own, this member's too: a
- * promise counts once it is on disk, so it needs a transaction that ends before the
- * caller's does.
+ * Each acceptor answers over an SQL connection of its own, this member's too:
+ * a promise counts once it is on disk, so it needs a transaction that ends
+ * before the caller's does.
  *
- * What users call is in C as well, for the sake of one argument: which role calls.
+ * What users call is in C as well, for the sake of one argument: which role
+ * calls.
  *
  *-------------------------------------------------------------------------
  */

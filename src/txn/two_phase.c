@@ -4,9 +4,10 @@
  *		Transactions that span other PostgreSQL servers: two-phase commit whose
  *		decision is this transaction's own log entry.
  *
- * quorum.execute_on() opens one remote transaction per foreign server. At PRE_COMMIT
- * all of them are prepared, under a gid that contains this transaction's id, and
- * only then is the transaction proposed. What follows needs no coordinator:
+ * quorum.execute_on() opens one remote transaction per foreign server. At
+ * PRE_COMMIT all of them are prepared, under a gid that contains this
+ * transaction's id, and only then is the transaction proposed. What follows
+ * needs no coordinator:
  *
  *	- the entry is committed: COMMIT PREPARED, by this session if it lives, or else
  *	  by the resolver of whichever member leads (quorum.resolve_prepared_xacts);
@@ -14,15 +15,16 @@
  *	- undecided: quorum.xact_status(id, decide => true) settles it permanently,
  *	  since a transaction that has not reached the log by then is refused later.
  *
- * So a remote transaction that is prepared waits for the cluster's majority, and
- * never for a particular server.
+ * So a remote transaction that is prepared waits for the cluster's majority,
+ * and never for a particular server.
  *
- * Asking for this transaction's id, which the gid needs, makes it propose an entry
- * even where nothing replicated was changed; otherwise nothing would record the
- * decision.
+ * Asking for this transaction's id, which the gid needs, makes it propose an
+ * entry even where nothing replicated was changed; otherwise nothing would
+ * record the decision.
  *
- * State is private to the process and ends with the transaction. A crash leaves
- * prepared transactions on other servers, which the resolver finds by their gid.
+ * State is private to the process and ends with the transaction. A crash
+ * leaves prepared transactions on other servers, which the resolver finds by
+ * their gid.
  *
  *-------------------------------------------------------------------------
  */

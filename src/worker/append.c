@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * append.c
- *		The leader appends a certified proposal; every member registers a new entry.
+ *		The leader appends a certified proposal; every member registers a new
+ *		entry.
  *
  *-------------------------------------------------------------------------
  */

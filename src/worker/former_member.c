@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * former_member.c
- *		Rejoining with existing tables, for a
- *		former member or a copy of one.
+ *		Rejoining with existing tables, for a former member or a copy of one.
  *
  *		pg_quorum/member		whose data directory this is (FormerMember), so that a
  *								copy is known even where the copied log is torn. Written
@@ -17,8 +16,8 @@
  *									log.new -> log, removed goes, instance.new ->
  *									instance, log.old goes
  *
- * former_member_finish() runs in the Raft worker, and in the postmaster when shared
- * memory is made: before any process checks whether there is a log.
+ * former_member_finish() runs in the Raft worker, and in the postmaster when
+ * shared memory is made: before any process checks whether there is a log.
  *
  *-------------------------------------------------------------------------
  */

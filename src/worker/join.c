@@ -5,9 +5,10 @@
  *
  * Joining: the new server asks a member, which redirects it to the leader; the
  * leader adds it as a learner and answers with the cluster's id, the new
- * member's id and the configuration. Then the new server creates its log and starts.
- * The instance id is made durable before the first request, so that a server
- * that asks again after a crash is recognised as the one that was added.
+ * member's id and the configuration. Then the new server creates its log and
+ * starts. The instance id is made durable before the first request, so that a
+ * server that asks again after a crash is recognised as the one that was
+ * added.
  *
  * Files, and what a crash leaves
  *		pg_quorum/instance	16 bytes, written once, before anything else

@@ -3,10 +3,10 @@
  * lag.c
  *		How far a member's tables are behind the log, in bytes and in time.
  *
- * Computed from this member's own log, so every member can show the lag of every
- * other. The log records neither arrival times nor
- * byte positions, so we sample its end at most every LAG_FINE_US, for a minute, and
- * every LAG_COARSE_US, for an hour. Larger lags are capped at that.
+ * Computed from this member's own log, so every member can show the lag of
+ * every other. The log records neither arrival times nor byte positions, so we
+ * sample its end at most every LAG_FINE_US, for a minute, and every
+ * LAG_COARSE_US, for an hour. Larger lags are capped at that.
  *
  *-------------------------------------------------------------------------
  */

@@ -3,23 +3,26 @@
  * pacing.c
  *		Fewer and larger rounds under load.
  *
- * Group commit. A proposal cannot commit here before the entries ahead of it have, so
- * it loses little by waiting in the mailbox while those outnumber the waiting ones.
- * Sessions then settle into two groups, of which one executes while the other is
- * replicated, and only the session that completes a group wakes the worker.
+ * Group commit. A proposal cannot commit here before the entries ahead of it
+ * have, so it loses little by waiting in the mailbox while those outnumber the
+ * waiting ones. Sessions then settle into two groups, of which one executes
+ * while the other is replicated, and only the session that completes a group
+ * wakes the worker.
  *
  * Idle members. A round costs every follower two messages, a disk flush and a
- * transaction of its apply worker, however few entries it carries. Most of that is not
- * urgent on a member where no client has run a statement for IDLE_US. So while entries
- * come quickly, and for at most quorum.idle_member_delay,
+ * transaction of its apply worker, however few entries it carries. Most of
+ * that is not urgent on a member where no client has run a statement for
+ * IDLE_US. So while entries come quickly, and for at most
+ * quorum.idle_member_delay,
  *
  *	- the leader holds entries back from idle members that the majority does not need,
  *	- it sends the other idle members a new commit index only along with entries,
  *	- an idle member holds committed entries back from its apply worker.
  *
- * All of this is indistinguishable from a slow network, so it cannot affect safety. If
- * a needed member is slow or gone, the spare one overtakes it at the next release and
- * takes its place. A member reports the end of its idleness at once, in a ping.
+ * All of this is indistinguishable from a slow network, so it cannot affect
+ * safety. If a needed member is slow or gone, the spare one overtakes it at
+ * the next release and takes its place. A member reports the end of its
+ * idleness at once, in a ping.
  *
  *-------------------------------------------------------------------------
  */

@@ -3,8 +3,9 @@
  * status.c
  *		What quorum.status and quorum.members show.
  *
- * Progress goes to atomics with every iteration; the rest is copied when something
- * changed, and at most every STATUS_MIN_US unless it is a change of role.
+ * Progress goes to atomics with every iteration; the rest is copied when
+ * something changed, and at most every STATUS_MIN_US unless it is a change of
+ * role.
  *
  *-------------------------------------------------------------------------
  */

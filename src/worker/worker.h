@@ -5,7 +5,8 @@
  *
  * One process, one thread of our own. Callbacks of libuv and of the transport
  * only feed the core and queues; nothing in them throws (a longjmp would leave
- * uv_run half done). The work of a loop iteration is in worker_iterate() (worker.c):
+ * uv_run half done). The work of a loop iteration is in worker_iterate()
+ * (worker.c):
  *
  *		uv_run()			messages in: raft_recv, queues
  *		mailbox				proposals and requests of sessions
