@@ -17,14 +17,17 @@
 
 typedef enum ValueForm
 {
-	VALUE_IN_MEMORY,			/* built-in, and the same on every server and version */
-	VALUE_TEXT,					/* enums, names of objects, types of extensions */
-	VALUE_PACKED				/* other arrays, composites and ranges: part by part */
+	VALUE_IN_MEMORY,			/* built-in, and the same on every server and
+								 * version */
+	VALUE_TEXT,					/* enums, names of objects, types of
+								 * extensions */
+	VALUE_PACKED				/* other arrays, composites and ranges: part
+								 * by part */
 } ValueForm;
 
 extern ValueForm value_form(Oid type);
 
-/* regclass and its kin, aclitem: the value is or holds an OID, and its text is a name. */
+/* regclass and similar types, aclitem: the value is or holds an OID, and its text is a name. */
 extern bool value_is_object_name(Oid type);
 
 /* Any type. The second: ERROR if the bytes do not suit it. */

@@ -97,7 +97,8 @@ typedef struct RelPlan
 	uint64		named_in;		/* last writeset_stretch() that named it */
 	int			natts;
 	SendColumn *send;
-	bool		text_columns;	/* some are sent in text form, or may have such parts */
+	bool		text_columns;	/* some are sent in text form, or may have
+								 * such parts */
 	bool		named_objects;	/* some of these are names of catalog objects */
 	uint64		table_key;
 	uint64		lockers_key;

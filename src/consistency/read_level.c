@@ -244,8 +244,9 @@ read_reach(ReadLevel level, ReadReached *reached)
 	reached->begun_us = node_monotonic_us();
 
 	/*
-	 * A cancel that the Raft worker sent must be reported as an apply conflict.
-	 * (An executor hook does that, but no statement is running yet.)
+	 * A cancel that the Raft worker sent must be reported as an apply
+	 * conflict. (An executor hook does that, but no statement is running
+	 * yet.)
 	 */
 	PG_TRY();
 	{

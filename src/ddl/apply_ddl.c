@@ -518,7 +518,11 @@ adapt_alter(AlterTableStmt *stmt)
 		else if (command->subtype == AT_SetTableSpace && !OidIsValid(get_tablespace_oid(command->name, true)))
 			stmt->cmds = foreach_delete_current(stmt->cmds, lc);
 	}
-	/* they run after ADD COLUMN in any case, and so before a SET DEFAULT of the user */
+
+	/*
+	 * they run after ADD COLUMN in any case, and so before a SET DEFAULT of
+	 * the user
+	 */
 	stmt->cmds = list_concat(defaults, stmt->cmds);
 }
 

@@ -1,29 +1,27 @@
 /*-------------------------------------------------------------------------
  *
  * ddl.c
- *		Schema statements: which travel in the log, and how.
+ *		Deciding which schema statements are replicated, and how.
  *
- * A statement runs here first, inside its transaction, and is then appended to
- * the write set as text (ddl_text.c), with the role, the search_path and the
- * settings that it was run under (ddl_record.c), and with the keys of what it
- * changed (ddl_keys.c). The applier of each other member runs it at the same
- * place in the log, between the same rows.
+ * A statement first runs locally, inside its transaction. It is then appended
+ * to the write set as text (ddl_text.c), with its role, search_path and
+ * settings (ddl_record.c), and with keys for what it changed (ddl_keys.c).
+ * Every other member's apply worker runs it at the same position among the row
+ * changes.
  *
- * The other members do not compute rows again. Where a statement computes them
- * in a way that need not come out the same (a volatile default, USING), they
- * run it on an empty table and get the rows as they are here (ddl_rows.c).
- * Tables that become replicated ones do so when the transaction commits
- * (new_tables.c).
+ * If a statement computes row values that could differ between members (a
+ * volatile default, USING), the others run it on an empty table and then
+ * receive our rows (ddl_rows.c). New tables become replicated when the
+ * transaction commits (new_tables.c).
  *
- * What a statement does to replicated tables indirectly (DROP ... CASCADE,
- * DROP OWNED) is seen by the object access hook (ddl_guard.c), which adds
- * their keys.
+ * Indirect effects on replicated tables (DROP ... CASCADE, DROP OWNED) are
+ * seen by the object access hook (ddl_guard.c), which adds their keys.
  *
- * A statement that another one makes while it runs, in an event trigger for
- * the most part, travels by itself: event triggers do not fire in the applier.
- * It comes after the outer one as far as that has changed anything by then
- * (statement_triggers.c). The scripts of extensions are part of CREATE and
- * ALTER EXTENSION.
+ * A nested statement, typically from an event trigger, is replicated
+ * separately, since event triggers do not fire in the apply worker. It follows
+ * the outer statement if that has already changed something
+ * (statement_triggers.c). Extension scripts run as part of CREATE or ALTER
+ * EXTENSION.
  *
  *-------------------------------------------------------------------------
  */

@@ -58,7 +58,7 @@ extern void table_command_check_partitions(Oid relid);
 /* Replace the table's triggers. Closes rel, and returns it reopened. */
 extern Relation table_command_make_triggers(uint32 table_id, Relation rel, bool asynchronous);
 
-/* After ALTER TABLE ... DISABLE TRIGGER ALL and its like, here and on the others. */
+/* After ALTER TABLE ... DISABLE TRIGGER ALL or similar, on every member. */
 extern void table_command_enable_triggers(Oid relid);
 
 /* The table of that number is an ordinary one on this member; not in the log. */

@@ -41,7 +41,8 @@ struct TruncateScope
 								 * began */
 	MemoryContext context;
 	const TruncateStmt *stmt;
-	CommandId	done_at;		/* after BEFORE triggers, and before AFTER triggers */
+	CommandId	done_at;		/* after BEFORE triggers, and before AFTER
+								 * triggers */
 	List	   *numbers;		/* of int: tables that the trigger saw */
 };
 
