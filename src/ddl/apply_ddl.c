@@ -451,6 +451,22 @@ is_empty_without_children(Oid relid)
 	return empty;
 }
 
+/* Will ADD COLUMN IF NOT EXISTS find the column, or may it? */
+static bool
+column_exists_before(Oid relid, const AlterTableStmt *stmt, const AlterTableCmd *add)
+{
+	const char *name = castNode(ColumnDef, add->def)->colname;
+
+	for (int i = 0; list_nth(stmt->cmds, i) != add; i++)
+	{
+		const AlterTableCmd *earlier = list_nth_node(AlterTableCmd, stmt->cmds, i);
+
+		if (earlier->subtype == AT_AddColumn && strcmp(castNode(ColumnDef, earlier->def)->colname, name) == 0)
+			return true;
+	}
+	return get_attnum(relid, name) != InvalidAttrNumber;
+}
+
 /*
  * ADD COLUMN evaluates a stable default even if there is no row, and that may need the origin's
  * session, or write. SET DEFAULT does not. Returns that command, having taken the default away, or NULL.
@@ -462,7 +478,7 @@ split_off_default(const AlterTableStmt *stmt, const AlterTableCmd *add)
 	Oid			relid = RangeVarGetRelid(stmt->relation, AccessExclusiveLock, true);
 	ListCell   *lc;
 
-	if (!OidIsValid(relid) || get_attnum(relid, column->colname) != InvalidAttrNumber)
+	if (!OidIsValid(relid) || (add->missing_ok && column_exists_before(relid, stmt, add)))
 		return NULL;
 	foreach(lc, column->constraints)
 	{

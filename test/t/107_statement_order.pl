@@ -67,7 +67,7 @@ $c->fails_with($n1, q(CREATE FUNCTION renames() RETURNS int LANGUAGE sql AS 'ALT
 same_after('stable defaults that write, or need the session', q(
 	CREATE FUNCTION stable_noted() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN noted(); END';
 	SET app.tenant = 7; ALTER TABLE part ADD a int DEFAULT stable_noted(), ADD b text NOT NULL DEFAULT current_setting('app.tenant'),
-		ALTER a SET DEFAULT 0));
+		ALTER a SET DEFAULT 0, ADD IF NOT EXISTS b text DEFAULT 'second'));
 same_after('a default that changes the schema', q(
 	CREATE FUNCTION comments() RETURNS float8 LANGUAGE sql AS $$ COMMENT ON TABLE audit IS 'b'; SELECT random() $$;
 	ALTER TABLE seed ADD r float8 DEFAULT comments()));
