@@ -247,6 +247,9 @@ leave_as_tables(const AlterTableStmt *stmt)
 		else if (command->subtype == AT_SetUnLogged)
 		{
 			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+			/* PostgreSQL accepts it for a partitioned table, and does nothing */
+			if (get_rel_relkind(relid) != RELKIND_RELATION)
+				continue;
 			ereport(NOTICE,
 					(errmsg("table \"%s\" is not replicated any more, since it becomes unlogged", stmt->relation->relname)));
 		}

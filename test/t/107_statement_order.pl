@@ -62,6 +62,9 @@ same_after('an event trigger has another role and other settings', 'CREATE ROLE 
 $c->fails_with($n1, q(CREATE FUNCTION renames() RETURNS int LANGUAGE sql AS 'ALTER TABLE part_1 RENAME TO x; SELECT 1';
 	INSERT INTO part VALUES (renames())), '42P01', qr/partition "public.x" does not exist/, 'a partition is renamed in the middle of an INSERT');
 
+same_after('SET UNLOGGED does nothing to a partitioned table', q(
+	DO $$ BEGIN ALTER TABLE part SET UNLOGGED; EXCEPTION WHEN wrong_object_type THEN NULL; END $$; INSERT INTO part VALUES (1)));
+
 # --- defaults and constraints ---
 
 same_after('stable defaults that write, or need the session', q(
