@@ -322,7 +322,11 @@ binary_value(ApplyRel *rel, const ApplyColumn *column, const WsColumn *from)
 	if (from->len > MaxAllocSize - VARHDRSZ)
 		bad_column(rel, column, "It is too long.");
 	if (column->form == VALUE_PACKED)
-		return value_unpack(&(StringInfoData) {.data = (char *) from->data,.len = (int) from->len}, column->type);
+	{
+		StringInfoData packed = {.data = (char *) from->data,.len = (int) from->len};
+
+		return value_unpack(&packed, column->type);
+	}
 	return value_from_bytes(from->data, from->len, column->typlen, column->typbyval);
 }
 

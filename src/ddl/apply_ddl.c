@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * apply_ddl.c
- *		TRUNCATE and statements of the log, inside the apply worker's transaction.
+ *		Applying TRUNCATE and schema statements from the log.
  *
- * A statement runs as the role that ran it first, under the search_path and
- * settings that it had there, with no more rights than that role has here.
+ * A statement runs as the role that issued it, with the original search_path
+ * and settings, and with only the privileges that the role has here.
  *
  *-------------------------------------------------------------------------
  */
@@ -107,10 +107,10 @@ add_tree(TruncateList *list, Oid relid)
 }
 
 /*
- * Triggers have fired at the origin. Those that are enabled to fire always would do so
- * here as well, with the rights of this worker. A table without triggers has no foreign
- * keys either, as far as TRUNCATE is concerned. The relation cache builds its entry again
- * when the table is opened next.
+ * Hide a table's triggers from TRUNCATE. They have already fired at the
+ * origin, and ENABLE ALWAYS triggers would fire again with this worker's
+ * privileges. This also hides its foreign keys. The relcache entry is rebuilt
+ * when the table is next opened.
  */
 static void
 hide_triggers(List *rels)
@@ -142,8 +142,8 @@ restart_sequences(List *relids)
 }
 
 /*
- * No foreign key is looked at: the entry empties all that the statement emptied at the
- * origin, partitions by calls of their own.
+ * Truncate without checking foreign keys: the entry covers everything that the
+ * origin truncated, with separate calls for partitions.
  */
 static void
 truncate_listed(TruncateList *list, bool restart_identity)
@@ -216,8 +216,8 @@ zero_terminated(WsString string)
 }
 
 /*
- * Names of locales and of files with time zone abbreviations are the operating system's: where
- * one is missing the statement runs without.
+ * Locale and time zone abbreviation names depend on the operating system. If
+ * one is missing, we run the statement without that setting.
  */
 static void
 set_for_statement(const char *name, const char *value)
@@ -252,8 +252,8 @@ apply_ddl_run(void *arg)
 }
 
 /*
- * Nothing that is replicated depends on it: this server's ordinary tables may hold rows
- * that it does not suit.
+ * Run a statement that no replicated table depends on. It may legitimately
+ * fail on the rows of this server's ordinary tables.
  */
 static void
 run_if_possible(char *statement)
@@ -269,8 +269,8 @@ run_if_possible(char *statement)
 }
 
 /*
- * As the role that issued it, and with no more than its rights: whatever code of users it
- * runs cannot take others. An error leaves settings to the abort of the transaction.
+ * Run a statement as the role that issued it, such that user code cannot gain
+ * other privileges. On error, transaction abort restores the settings.
  */
 void
 apply_statement(WsRecord *rec)
