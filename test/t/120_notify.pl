@@ -53,6 +53,10 @@ $c->node(2)->safe_psql($db, q(
 	SELECT tell('sql')));
 everybody_hears('3 sql 5 sql', 'what committed, in order, equal ones of one transaction once');
 
+$c->node(2)->safe_psql($db, q(CREATE PROCEDURE take(text) LANGUAGE sql AS ''; PREPARE take(text) AS SELECT $1;
+	CALL take(pg_notify('item', 'call')::text); EXECUTE take(pg_notify('item', 'execute')::text)));
+everybody_hears('call execute', 'arguments that are not planned');
+
 # the row is there when its notification is
 $c->node(3)->safe_psql($db, 'INSERT INTO item VALUES (6)');
 QuorumCluster::poll(sub { heard($listeners[0]) eq '6' }, 20);
