@@ -99,8 +99,10 @@ LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	SELECT concat('CREATE ', CASE relpersistence WHEN 'u' THEN 'UNLOGGED ' END, 'TABLE ', c.oid::regclass, ' (',
 		(SELECT string_agg(concat_ws(' ', quote_ident(attname), format_type(atttypid, atttypmod),
 				CASE WHEN attcollation <> typcollation THEN 'COLLATE ' || attcollation::regcollation END,
-				CASE WHEN attgenerated = 's' THEN 'GENERATED ALWAYS AS (' || pg_get_expr(adbin, adrelid) || ') STORED'
+				CASE WHEN attgenerated <> '' THEN format('GENERATED ALWAYS AS (%s) %s', pg_get_expr(adbin, adrelid),
+						CASE attgenerated WHEN 's' THEN 'STORED' ELSE 'VIRTUAL' END)
 					WHEN adbin IS NOT NULL THEN 'DEFAULT ' || pg_get_expr(adbin, adrelid) END,
+				(SELECT 'CONSTRAINT ' || quote_ident(conname) FROM pg_constraint WHERE conrelid = c.oid AND contype = 'n' AND conkey[1] = attnum),
 				CASE WHEN attnotnull THEN 'NOT NULL' END), ', ' ORDER BY attnum)
 			FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
 			LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum

@@ -47,9 +47,10 @@ my %harmless = map { $_ => 1 } qw(
 	session_preload_libraries session_replication_role statement_timeout synchronize_seqscans tcp_keepalives_count tcp_keepalives_idle
 	tcp_keepalives_interval tcp_user_timeout temp_tablespaces transaction_deferrable transaction_isolation transaction_read_only
 	transaction_timeout update_process_title vacuum_failsafe_age vacuum_freeze_min_age vacuum_freeze_table_age
-	vacuum_multixact_failsafe_age vacuum_multixact_freeze_min_age vacuum_multixact_freeze_table_age wal_sender_timeout);
+	vacuum_multixact_failsafe_age vacuum_multixact_freeze_min_age vacuum_multixact_freeze_table_age wal_sender_timeout
+	md5_password_warnings scram_iterations vacuum_max_eager_freeze_failure_rate vacuum_truncate);
 my @unknown = grep { !$harmless{$_} } split /\n/, $c->node(1)->safe_psql($db, q(
-	SELECT name FROM pg_settings WHERE context IN ('user', 'superuser') AND name !~ '\.'
+	SELECT name FROM pg_settings WHERE context IN ('user', 'superuser') AND name !~ '\.|^vacuum_cost_'
 		AND category !~ '^(Query Tuning|Reporting and Logging|Resource Usage|Write-Ahead Log|Statistics|Developer Options)'
 		AND name <> ALL (string_to_array(quorum._statement_settings(), ','))));
 is("@unknown", '', 'every setting of PostgreSQL is sent with schema statements, or known to change none');
@@ -113,7 +114,8 @@ migrate('and are attached again', q(ALTER TABLE events ATTACH PARTITION events_1
 migrate('inheritance', q(CREATE TABLE parent (id int PRIMARY KEY); CREATE TABLE heir (x int, PRIMARY KEY (id)) INHERITS (parent); INSERT INTO heir VALUES (1, 1); ALTER TABLE parent ADD r float8 DEFAULT random();
 	CREATE TABLE scratch.other (id int PRIMARY KEY, r float8); INSERT INTO scratch.other VALUES (2, 2); ALTER TABLE scratch.other INHERIT parent; INSERT INTO scratch.other VALUES (3, 3)));
 migrate('a large table', q(BEGIN; CREATE TABLE large AS SELECT g AS id, repeat('x', 100) AS v FROM generate_series(1, 30000) g; ALTER TABLE large ADD PRIMARY KEY (id); COMMIT; ALTER TABLE large ADD u uuid DEFAULT gen_random_uuid()));
-migrate('temporary things stay here', q(CREATE TEMP TABLE tmp (id int PRIMARY KEY, v text DEFAULT 'x'); CREATE VIEW of_tmp AS SELECT * FROM tmp; CREATE TABLE like_tmp (LIKE tmp INCLUDING ALL); INSERT INTO like_tmp VALUES (1); CREATE TABLE dropped (id int PRIMARY KEY); DROP TABLE dropped, tmp CASCADE));
+my $generated = $c->node(1)->safe_psql($db, 'SHOW server_version_num') >= 180000 ? 'VIRTUAL' : 'STORED';
+migrate('temporary things stay here', qq(CREATE TEMP TABLE tmp (id int PRIMARY KEY, v text DEFAULT 'x', g int GENERATED ALWAYS AS (id * 2) $generated); CREATE VIEW of_tmp AS SELECT * FROM tmp; CREATE TABLE like_tmp (LIKE tmp INCLUDING ALL); INSERT INTO like_tmp VALUES (1); CREATE TABLE dropped (id int PRIMARY KEY); DROP TABLE dropped, tmp CASCADE));
 migrate('odd settings', q(SET datestyle = 'SQL, DMY'; SET timezone = 'Asia/Kolkata'; SET intervalstyle = 'sql_standard'; SET bytea_output = 'escape'; SET extra_float_digits = -10; SET standard_conforming_strings = off; SET default_text_search_config = 'german';
 	CREATE TABLE odd (id int PRIMARY KEY, t timestamptz DEFAULT '02/03/2026 10:00', b bytea, f float8, v tsvector, s text DEFAULT 'a\\\\b'); INSERT INTO odd VALUES (1, DEFAULT, '\\\\001x', 1.0 / 3, 'x'); ALTER TABLE odd ALTER b TYPE text USING b::text, ALTER f TYPE text USING f::text, ADD w tsvector DEFAULT to_tsvector('Die Katzen');
 	ALTER TABLE odd ADD moment text DEFAULT now()::text));
