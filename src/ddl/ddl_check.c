@@ -215,6 +215,8 @@ ddl_check_statement(Node *stmt, bool replicated)
 		case T_CreateForeignTableStmt:
 			foreach(lc, ((CreateStmt *) stmt)->inhRelations)
 				check_may_inherit(lfirst_node(RangeVar, lc));
+			if (IsA(stmt, CreateForeignTableStmt))
+				break;			/* PostgreSQL refuses its foreign keys */
 			check_constraints(((CreateStmt *) stmt)->constraints, replicated);
 			check_columns(((CreateStmt *) stmt)->tableElts, replicated);
 			if (replicated && ((CreateStmt *) stmt)->partbound)
