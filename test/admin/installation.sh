@@ -7,7 +7,7 @@
 set -euo pipefail
 . "$(dirname "$0")/../tools/lib.sh"
 
-work=$(new_work_dir installation)
+work=$(PGQ_TMP=/tmp new_work_dir installation)	# each machine has its own /dev/shm
 net=${work##*/}
 members=(berlin madrid warsaw)
 declare -A address=([berlin]=10.0.0.1 [madrid]=10.0.0.2 [warsaw]=10.0.0.3 [lisbon]=10.0.0.4 [proxy]=10.0.0.9)
