@@ -462,6 +462,8 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	if (IsA(stmt, GrantStmt) && search.temporary > 0)
 		ddl_refuse(psprintf("%s on both temporary and permanent relations cannot be replicated", plan->tag),
 				   "Use a separate statement for the temporary ones.");
+	if (IsA(stmt, CreateFunctionStmt))
+		ddl_check_signature((CreateFunctionStmt *) stmt);
 	ddl_check_statement(stmt, plan->replicated);
 	make_plain(plan);
 	stmt = plan->pstmt->utilityStmt;

@@ -146,6 +146,38 @@ check_columns(List *elements, bool replicated)
 	}
 }
 
+/* ---------- functions ---------- */
+
+static void
+check_type_reference(const TypeName *type)
+{
+	RangeVar   *table;
+
+	if (type == NULL || !type->pct_type || list_length(type->names) < 2)
+		return;
+	table = makeRangeVarFromNameList(list_copy_head(type->names, list_length(type->names) - 1));
+	if (isAnyTempNamespace(get_rel_namespace(RangeVarGetRelid(table, NoLock, true))))
+		ddl_refuse(psprintf("%%TYPE of temporary table \"%s\" cannot be replicated", table->relname),
+				   "Name the type itself.");
+}
+
+/*
+ * %TYPE records no dependency on its table. Other members would resolve the
+ * name to a permanent table that the temporary one hides, or fail.
+ */
+void
+ddl_check_signature(const CreateFunctionStmt *stmt)
+{
+	char	   *name;
+	ListCell   *lc;
+
+	if (isTempNamespace(QualifiedNameGetCreationNamespace(stmt->funcname, &name)))
+		return;
+	check_type_reference(stmt->returnType);
+	foreach(lc, stmt->parameters)
+		check_type_reference(lfirst_node(FunctionParameter, lc)->argType);
+}
+
 /* ---------- statements ---------- */
 
 static void

@@ -72,6 +72,7 @@ extern void leave_extension_dropped(Oid extension_id);
 /* ---------- ddl_check.c ---------- */
 
 extern void ddl_check_statement(Node *stmt, bool replicated);
+extern void ddl_check_signature(const CreateFunctionStmt *stmt);
 
 /* A foreign key leads from an ordinary table to this replicated one. */
 extern void ddl_warn_of_edge(const char *target);

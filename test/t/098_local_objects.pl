@@ -60,6 +60,14 @@ for (
 	applied('nobody stops');
 }
 
+# --- a temporary table that hides a permanent one ---
+
+my $hides = 'CREATE TEMP TABLE hidden (v text); CREATE FUNCTION';
+$origin->safe_psql($db, 'CREATE TABLE hidden (v int)');
+$c->fails_with($origin, "$hides $_ LANGUAGE sql RETURN NULL", '0A000', qr/%TYPE of temporary table "hidden"/, $_)
+  for 'typed(hidden.v%TYPE) RETURNS text', 'typed() RETURNS hidden.v%TYPE';
+is(($c->try_sql($origin, "$hides pg_temp.typed() RETURNS hidden.v%TYPE LANGUAGE sql RETURN NULL"))[0], '', 'a temporary function may use it');
+
 # --- temporary objects that the trial has not seen: their session ends ---
 
 my $bystander = $c->session($other);
