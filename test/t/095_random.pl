@@ -61,6 +61,8 @@ sub trouble
 	@lines = $with_schema eq 'all' ? $diff->schema : $diff->objects if $with_schema;
 	return ('objects differ', @lines) if @lines;
 	@lines = map { /((?:ERROR|FATAL|PANIC): +(?:XX\w\w\w|40003):.*)/g } @outputs;
+	# plain PostgreSQL raises it too: ALTER COLUMN TYPE under a snapshot that is older than a constraint
+	@lines = grep { !/could not find tuple for constraint/ } @lines;
 	return @lines ? ('internal error', @lines) : ();
 }
 
