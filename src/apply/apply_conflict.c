@@ -29,9 +29,9 @@
  * session are then aborted, with 40003 if their proposal is in flight.
  *
  * Shared state is one lock-free ConflictSlot per process. The process writes
- * in_statement and the Raft worker writes the rest. A mark holds the victim's
- * full virtual transaction id, so it cannot affect a later transaction or
- * another process that reuses the PGPROC.
+ * in_statement and clears marks; the Raft worker writes the rest. A mark holds
+ * the victim's full virtual transaction id, so it cannot affect a later
+ * transaction or another process that reuses the PGPROC.
  *
  * A SIGINT must not arrive after its statement has ended. The Raft worker sets
  * `signalling`, checks in_statement, and signals. The process clears
@@ -179,6 +179,21 @@ conflict_was_victim(void)
 		return false;
 	seen = mark;
 	return true;
+}
+
+/*
+ * Our entry is decided, although we may have been marked just before we posted
+ * it. Aborting now would report 40003, so we release locks on request instead.
+ * The Raft worker also delivered the verdict, so its mark and its SIGINT
+ * precede this call. It marks us again if we keep blocking.
+ */
+void
+conflict_clear_victim(void)
+{
+	if (!conflict_is_victim())
+		return;
+	pg_atomic_write_u64(&my_slot()->victim, 0);
+	QueryCancelPending = false;
 }
 
 Oid

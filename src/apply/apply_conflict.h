@@ -49,6 +49,9 @@ extern void conflict_lock_sparing(Oid relid, LOCKMODE mode);
 extern void conflict_allow_cancel(void);
 extern void conflict_forbid_cancel(void);
 
+/* Our entry was just decided: forget an earlier order to abort. */
+extern void conflict_clear_victim(void);
+
 /* The relation whose lock this decided transaction is asked to release, or InvalidOid. */
 extern Oid	conflict_take_release_request(void);
 

@@ -333,6 +333,7 @@ wait_for_commit_order(uint64 index)
 	int64		begun;
 	bool		mine;
 
+	conflict_clear_victim();
 	if (node_applied_index() == index - 1)
 		return;
 	begun = now_us();

@@ -28,6 +28,8 @@ $c->settle;
 
 my %scripts = (
 	read => 'BEGIN; SELECT count(*) FROM s; UPDATE s SET v = 1 WHERE false; INSERT INTO r (v) VALUES (1); NOTIFY x; COMMIT;',
+	# the trial gives the apply worker time to choose this transaction as a victim just before its proposal
+	tried => q(SELECT count(*) FROM s; COMMENT ON TABLE r IS 'tried';),
 	one => 'INSERT INTO r (v) SELECT count(*) FROM s;',
 	conflict => q(INSERT INTO t VALUES (1 + random() * 5) ON CONFLICT (id) DO UPDATE SET v = -1 WHERE t.v = -5; ),
 	trigger => 'UPDATE t SET v = -7 WHERE id = 2;',
