@@ -277,7 +277,7 @@ for my $level (@levels)
 			$_->{handle}->pump_nb for @cells;
 			my $open = grep { $_->{handle}->pumpable } @cells;
 			my $waiting = $c->ask($follower, q(SELECT count(*) FROM pg_stat_activity
-				WHERE application_name = 'cell' AND state = 'active' AND wait_event = 'Extension'));
+				WHERE application_name = 'cell' AND state = 'active' AND wait_event_type = 'Extension'));
 			return $waiting >= $open - 1;
 		});
 		hold($follower, 'off');
@@ -313,7 +313,7 @@ for my $level (@levels)
 				'>', \$o, '2>', \$e);
 		}
 		$c->wait_until('pgbench waits', sub {
-			return $c->ask($follower, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'bench' AND wait_event = 'Extension')) > 0;
+			return $c->ask($follower, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'bench' AND wait_event_type = 'Extension')) > 0;
 		});
 		hold($follower, 'off');
 		ok($run->finish, "$level, $mode protocol: fresh") or diag($o, $e);
@@ -334,7 +334,7 @@ my @cells = map { begin($follower, $_, "\\set VERBOSITY verbose\n$_;\n") }
 push @cells, begin($follower, 'strict', "\\c - strict\nSELECT v FROM r WHERE id = 1;\n");
 $c->wait_until('the three wait', sub {
 	return $c->ask($follower, q(SELECT count(*) FROM pg_stat_activity
-		WHERE wait_event = 'Extension' AND state = 'active' AND backend_type = 'client backend')) == 3; });
+		WHERE wait_event_type = 'Extension' AND state = 'active' AND backend_type = 'client backend')) == 3; });
 hold($follower, 'off');
 is(verdict($cells[0]), 'fresh', 'a function with a level of its own');
 is(verdict($cells[1]), '40001', 'a stable one that is called with an older snapshot');
@@ -362,7 +362,7 @@ $leader->safe_psql($db, 'ALTER TABLE r ADD COLUMN more int');
 my $second = begin($follower, 'second',
 	"\\set VERBOSITY verbose\nSET quorum.read_consistency = eventual; BEGIN; SELECT count(*) FROM r; SET quorum.read_consistency = strong; SELECT v FROM r WHERE id = 1; COMMIT;\n");
 $c->wait_until('the second waits', sub {
-	return $c->ask($follower, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'cell' AND wait_event = 'Extension')) >= 1; });
+	return $c->ask($follower, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'cell' AND wait_event_type = 'Extension')) >= 1; });
 hold($follower, 'off');
 is(verdict($second), '40001', 'a reader that holds a lock that the applier needs is aborted');
 like($second->{err}, qr/in favour of/, 'and told why');
