@@ -354,6 +354,7 @@ run_truncate(const Utility *u)
 		check_target(lfirst_node(RangeVar, lc));
 	if (idempotency_skips_truncate(stmt))
 		return;
+	ddlkeys_note_utility();
 	scope = truncate_begin(stmt);
 	call_next_utility_hook(u);
 	truncate_end(scope);
@@ -509,6 +510,7 @@ run_utility(Utility *u)
 		run_truncate(u);
 	else if (IsA(stmt, LockStmt))
 	{
+		ddlkeys_note_utility();
 		rowlocks_take_ddl_locks(castNode(LockStmt, stmt));
 		call_next_utility_hook(u);
 		rowlocks_lock_table(castNode(LockStmt, stmt));

@@ -131,6 +131,9 @@ extern void ddlguard_forget_dropped_tables(void);
 /* ddl_keys.c, before the proposal: keys for table locks that have none yet. */
 extern void ddlkeys_add_locked_tables(bool wrote_ordinary);
 
+/* This transaction runs a utility statement, which may take such locks. */
+extern void ddlkeys_note_utility(void);
+
 /* ---------- ddl_rows.c ---------- */
 
 /*

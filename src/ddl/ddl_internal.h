@@ -90,7 +90,6 @@ extern char *ddl_text_as_written(const DdlPlan *plan);
 
 /* ---------- ddl_keys.c ---------- */
 
-extern void ddlkeys_note_utility(void);
 extern void ddlkeys_begin(DdlPlan *plan);
 extern void ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 extern bool ddlkeys_only_temporary(const DdlPlan *plan);

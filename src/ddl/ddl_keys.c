@@ -692,5 +692,8 @@ ddlkeys_add_locked_tables(bool wrote_ordinary)
 			keys_add_table_as_locked(tables_id_of_oid(relid), relid);
 		else if (kind == REL_REPLICATED && lock->holdMask >= LOCKBIT_ON(ShareUpdateExclusiveLock))
 			keys_add_table_light(tables_id_of_oid(relid), relid);
+		/* this one also blocks statements that only refer to the table */
+		if (kind == REL_REPLICATED && lock->holdMask >= LOCKBIT_ON(AccessExclusiveLock))
+			add_object(&object, true, node_snapshot_index());
 	}
 }

@@ -69,6 +69,21 @@ for (
 	$c->wait_until('indexes are built', sub { $c->ask($n2, 'SELECT count(*) FROM quorum.index_job') eq '0' });
 	is(join("\n", $diff->objects), '', 'the members are equal');
 }
+
+# The earlier entry only reads the table, but could not be applied under the later one's lock.
+my $applier = $n2->safe_psql($db, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'));
+$n1->safe_psql($db, 'CREATE TRIGGER g BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()');
+for my $open ('DROP TRIGGER g ON t', 'TRUNCATE t', 'LOCK t; INSERT INTO t VALUES (5)')
+{
+	$n1->safe_psql($db, 'SET client_min_messages = warning; DROP VIEW IF EXISTS u');
+	$c->settle;
+	$session->query("BEGIN; SET LOCAL quorum.commit_timeout = '10s'; SET LOCAL quorum.ddl_lock_timeout = 0; $open");
+	kill 'STOP', $applier;
+	$n1->safe_psql($db, 'CREATE VIEW u AS TABLE t');
+	is($c->state_of_error($session, 'COMMIT'), '40001', "$open | a view that is not applied yet");
+	kill 'CONT', $applier;
+	$c->settle;
+}
 $session->quit;
 
 done_testing();
