@@ -77,20 +77,3 @@ REVOKE ALL ON FUNCTION quorum._apply_ahead(bigint, bigint, bigint, bigint, boole
 CREATE FUNCTION quorum._apply_ahead_receive(piece bytea) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_apply_ahead_receive' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._apply_ahead_receive(bytea) FROM PUBLIC;
-
--- A member without clients does not apply bulk changes ahead (src/apply/standby.c).
-CREATE FUNCTION quorum._has_recent_writers() RETURNS boolean
-AS 'MODULE_PATHNAME', 'quorum_has_recent_writers' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-REVOKE ALL ON FUNCTION quorum._has_recent_writers() FROM PUBLIC;
-
-CREATE FUNCTION quorum._has_clients() RETURNS boolean
-LANGUAGE sql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT quorum._has_recent_writers() OR EXISTS (
-		SELECT FROM pg_stat_activity
-		WHERE backend_type = 'client backend' AND datname = current_database() AND application_name !~ '^pg_quorum')
-$$;
-REVOKE ALL ON FUNCTION quorum._has_clients() FROM PUBLIC;
-
-CREATE FUNCTION quorum._wait_applied(index bigint) RETURNS boolean
-AS 'MODULE_PATHNAME', 'quorum_wait_applied' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-REVOKE ALL ON FUNCTION quorum._wait_applied(bigint) FROM PUBLIC;

@@ -661,7 +661,6 @@ after_commit(void)
 	index = commit_committed();
 	if (index != 0)
 		write_level_committed(index);
-	standby_transaction_end(index);
 	ddl_lock_transaction_end(index != 0);
 	refused_often_note(index != 0, false);
 	idempotency_committed(index != 0);
@@ -679,7 +678,6 @@ after_abort(void)
 	ordercommit_aborted();
 	sequences_transaction_end(false);
 	refused_often_note(false, commit_lost_conflict());
-	standby_transaction_end(0);
 	ddl_lock_transaction_end(false);
 	forget_transaction();
 	token_aborted();

@@ -28,18 +28,7 @@ typedef struct ApplyShared
 	pg_atomic_uint32 announced; /* node_apply_ready() was called since server
 								 * start */
 	pg_atomic_uint32 failed_starts; /* consecutive; determines the backoff */
-
-	/* Hints, written by sessions after their commit (standby.c); 0: none. */
-	pg_atomic_uint64 client_commit_us;
-	pg_atomic_uint64 declined_index;	/* other members may still be applying
-										 * it */
 } ApplyShared;
-
-/* ---------- standby.c ---------- */
-
-extern void standby_note_declined(void);
-extern void standby_transaction_end(uint64 index);	/* 0: without an entry */
-extern void standby_wait_for_catch_up(void);
 
 /* ---------- applying.c ---------- */
 

@@ -114,8 +114,6 @@ apply_shmem_init(void)
 		return;
 	pg_atomic_init_u32(&apply_shared->announced, 0);
 	pg_atomic_init_u32(&apply_shared->failed_starts, 0);
-	pg_atomic_init_u64(&apply_shared->client_commit_us, 0);
-	pg_atomic_init_u64(&apply_shared->declined_index, 0);
 }
 
 WsRecord *

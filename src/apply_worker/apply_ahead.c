@@ -93,11 +93,6 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 		(len < (Size) quorum_apply_ahead_size_kb * 1024 && !is_trial) || node_is_alone())
 		return;
 
-	/* see apply/standby.c */
-	standby_wait_for_catch_up();
-	if (!is_trial && !writeset_contents.statements && quorum_apply_ahead_size_kb > 0)
-		upload.sql = psprintf("%s WHERE quorum._has_clients()", upload.sql);
-
 	xact_id = commit_xact_id();
 	took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());
 	answers = member_start_all("pg_quorum apply ahead",
@@ -105,11 +100,9 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 										xact_id.node, xact_id.incarnation, xact_id.counter, node_snapshot_index(),
 										try_rows ? "true" : "false"),
 							   &upload, (int) Min(PATIENCE_MS + 3 * took_ms, INT_MAX), &nanswers);
-	for (int i = 0; i < nanswers; i++)
+	for (int i = 0; is_trial && i < nanswers; i++)
 	{
-		if (answers[i].declined)
-			standby_note_declined();
-		if (!is_trial || answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate))
+		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate))
 			continue;
 
 		/*

@@ -169,7 +169,6 @@ try_elsewhere(const StringInfoData *records)
 	MemberAnswer *answers;
 	int			nanswers;
 
-	standby_wait_for_catch_up();
 	initStringInfo(&sql);
 
 	/*

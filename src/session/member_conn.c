@@ -642,11 +642,7 @@ task_advance(Task *task, const char *sql)
 		if (step == TASK_PROVING && task->step == TASK_DONE)
 			task_check_proof(task, sql);
 		else if (step == TASK_UPLOADING && task->answer->rows != NULL)
-		{
-			task->answer->declined = task->answer->rows->n == 0;
-			if (!task->answer->declined)
-				task_send(task, sql, task->upload);
-		}
+			task_send(task, sql, task->upload);
 		return;
 	}
 	task->polling = PQconnectPoll(task->c->pg);

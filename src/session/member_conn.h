@@ -55,7 +55,6 @@ typedef struct MemberAnswer
 	char	   *message;
 	char	   *detail;			/* or NULL */
 	char	   *hint;			/* or NULL */
-	bool		declined;		/* the query after an upload returned no row */
 } MemberAnswer;
 
 /* ---------- one member ---------- */

@@ -236,8 +236,6 @@ $parts{limits} = sub {
 	stop_cluster($alone);
 	ratio('a follower catching up on bulk updates, in parallel; with one process', 'tps', '',
 		compare(sub { apply_backlog(2) }, sub { apply_backlog(0) }));
-	ratio('COPY of 1M rows while the followers have clients; native', 'tps', '',
-		compare(sub { copy_rows($quorum) }, sub { copy_rows($native) }));
 };
 
 $parts{reads} = sub {

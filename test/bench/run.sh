@@ -9,7 +9,6 @@
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-# "larger" before "members": COPY waits for followers that have had writers
 parts='goals cost larger members apply locks'
 [ "${BENCH:-}" != full ] || parts+=' limits async reads galera scaling calls'
 parts=${PARTS:-$parts}

@@ -68,36 +68,6 @@ sub all_equal
 
 sub rows_from { return "INSERT INTO large SELECT g, g FROM generate_series($_[0], $_[0] + 999) g"; }
 
-# --- members without clients apply bulk changes after the COMMIT ---
-
-$c->settle;
-for my $node (@others)
-{
-	$c->wait_until('no client is left', sub { $c->ask($node, 'SET application_name = pg_quorum; SELECT quorum._has_clients()') eq 'f' });
-	append_to_file($node->data_dir . '/hold', '');
-}
-$origin->safe_psql($db, rows_from(0));
-for my $node (@others)
-{
-	$c->wait_until('the apply worker has the entry', sub {
-		$c->ask($node, q(SELECT 1 FROM pg_stat_activity WHERE backend_type ~ 'apply worker' AND wait_event = 'PgSleep'));
-	});
-}
-is($c->ask($other, 'SELECT count(*) FROM large'), 0, 'COMMIT does not wait for members without clients');
-
-my $next = start_sql($origin, 'CREATE TABLE next (id int)');
-$c->wait_until('the origin waits', sub { $c->ask($other, q(SELECT 1 FROM pg_stat_activity WHERE query ~ '^SELECT quorum._wait_applied')) });
-unlink $_->data_dir . '/hold' for @others;
-is($next->(), '', 'a schema change is tried when they have caught up');
-all_equal('without clients');
-$origin->safe_psql($db, 'TRUNCATE large');
-
-# --- a client has written on one of the others, and is connected to the second ---
-
-$other->safe_psql($db, 'INSERT INTO small DEFAULT VALUES');
-my $client = $c->session($others[1]);
-$client->query('SELECT 1');
-
 for my $sql (rows_from(0), 'ALTER TABLE large ALTER n TYPE bigint', 'CREATE UNIQUE INDEX ON large (slow(n))',
 	'TRUNCATE large; ' . rows_from(0))
 {
@@ -137,7 +107,6 @@ is(while_applying(rows_from(3000), sub { $other->safe_psql($db, "SELECT pg_termi
 	'', 'an ahead session is terminated');
 all_equal('terminate');
 
-$client->quit;
 $c->kill9($others[1]);
 $c->restart($others[1]);
 all_equal('crash after the commit of an ahead session');
