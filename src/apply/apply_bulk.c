@@ -105,12 +105,9 @@ store_batch(ApplyBulk *bulk)
 	MemoryContext old = MemoryContextSwitchTo(bulk->values);
 
 	table_multi_insert(bulk->rel->rel, bulk->slots, bulk->used, GetCurrentCommandId(true), 0, bulk->insert);
+	apply_index_rows(bulk->rel, bulk->slots, bulk->used);
 	for (int i = 0; i < bulk->used; i++)
-	{
-		if (bulk->rel->info->ri_NumIndices > 0)
-			apply_index_row(bulk->rel, bulk->slots[i], NULL, false);
 		ExecClearTuple(bulk->slots[i]);
-	}
 	bulk->rows += bulk->used;
 	bulk->used = 0;
 	MemoryContextSwitchTo(old);

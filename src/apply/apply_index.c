@@ -46,6 +46,9 @@
 #include "lib/owner_rights.h"
 #include "lib/subxact.h"
 
+/* Shorter runs of keys are added faster one by one. */
+#define MIN_RUN_ROWS	16
+
 static Oid	evaluating = InvalidOid;	/* the index; stays set after an error */
 static List *failed_indexes = NIL;	/* in TopMemoryContext */
 
@@ -344,34 +347,75 @@ is_unchanged(const Relation index, const Datum *values, const bool *isnull, Tupl
 	return true;
 }
 
+static void
+index_add_row(ApplyRel *rel, int i, TupleTableSlot *row, TupleTableSlot *old)
+{
+	Relation	index = rel->info->ri_IndexRelationDescs[i];
+	IndexInfo  *info = rel->info->ri_IndexRelationInfo[i];
+	bool		unique = index->rd_index->indisunique;
+	Datum		values[INDEX_MAX_KEYS];
+	bool		isnull[INDEX_MAX_KEYS];
+	ScanKeyData keys[INDEX_MAX_KEYS];
+	IndexRow	r = {rel, i, row, values, isnull};
+
+	if (!info->ii_ReadyForInserts || !index_values(rel, i, row, values, isnull))
+		return;
+	r.unchanged = old && is_unchanged(index, values, isnull, old);
+	/* the origin had a unique index, too, and rows are found by it */
+	if (unique || info->ii_ExclusionOps)
+		insert_step(&r);
+	else
+		try_step(insert_step, &r);
+	if (!r.result || !duplicate_scan_keys(index, info, values, isnull, keys))
+		return;
+	while (search_duplicates(rel, i, keys, NULL))
+		;
+	if (unique && index->rd_index->indimmediate && info->ii_Expressions == NIL && info->ii_Predicate == NIL)
+		add_doubt(rel, i, row);
+}
+
 void
 apply_index_row(ApplyRel *rel, TupleTableSlot *row, TupleTableSlot *old, bool only_summarizing)
 {
 	for (int i = 0; i < rel->info->ri_NumIndices; i++)
-	{
-		Relation	index = rel->info->ri_IndexRelationDescs[i];
-		IndexInfo  *info = rel->info->ri_IndexRelationInfo[i];
-		bool		unique = index->rd_index->indisunique;
-		Datum		values[INDEX_MAX_KEYS];
-		bool		isnull[INDEX_MAX_KEYS];
-		ScanKeyData keys[INDEX_MAX_KEYS];
-		IndexRow	r = {rel, i, row, values, isnull};
-
-		if (!info->ii_ReadyForInserts || (only_summarizing && !compat_index_is_summarizing(info)) ||
-			!index_values(rel, i, row, values, isnull))
-			continue;
-		r.unchanged = old && is_unchanged(index, values, isnull, old);
-		/* the origin had a unique index, too, and rows are found by it */
-		if (unique || info->ii_ExclusionOps)
-			insert_step(&r);
-		else
-			try_step(insert_step, &r);
-		if (!r.result || !duplicate_scan_keys(index, info, values, isnull, keys))
-			continue;
-		while (search_duplicates(rel, i, keys, NULL))
-			;
-		if (unique && index->rd_index->indimmediate && info->ii_Expressions == NIL && info->ii_Predicate == NIL)
-			add_doubt(rel, i, row);
-	}
+		if (!only_summarizing || compat_index_is_summarizing(rel->info->ri_IndexRelationInfo[i]))
+			index_add_row(rel, i, row, old);
 	ResetPerTupleExprContext(rel->estate);
+}
+
+/* Add rows to index number i in runs, as long as that pays off. Returns how many were added. */
+static int
+index_add_runs(ApplyRel *rel, int i, TupleTableSlot **rows, int nrows)
+{
+	Relation	index = rel->info->ri_IndexRelationDescs[i];
+	IndexInfo  *info = rel->info->ri_IndexRelationInfo[i];
+	int			done = 0;
+
+	if (index->rd_rel->relam != BTREE_AM_OID || !info->ii_ReadyForInserts || info->ii_Expressions != NIL ||
+		info->ii_Predicate != NIL || info->ii_ExclusionOps || list_member_oid(failed_indexes, RelationGetRelid(index)))
+		return 0;
+
+	/* The first run may be short just because its page was nearly full. */
+	for (int runs = 0; nrows - done >= MIN_RUN_ROWS && done >= (runs - 1) * MIN_RUN_ROWS; runs++)
+	{
+		evaluating = index->rd_index->indisunique ? InvalidOid : RelationGetRelid(index);
+		done += apply_btree_insert_run(index, rel->rel, rows + done, nrows - done);
+		evaluating = InvalidOid;
+		if (done < nrows)
+			index_add_row(rel, i, rows[done++], NULL);
+	}
+	return done;
+}
+
+void
+apply_index_rows(ApplyRel *rel, TupleTableSlot **rows, int nrows)
+{
+	for (int i = 0; i < rel->info->ri_NumIndices; i++)
+	{
+		for (int k = index_add_runs(rel, i, rows, nrows); k < nrows; k++)
+		{
+			index_add_row(rel, i, rows[k], NULL);
+			ResetPerTupleExprContext(rel->estate);
+		}
+	}
 }

@@ -89,6 +89,15 @@ extern void apply_map_key(ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *s
 /* "(a, b) = (1, x)" of the columns that were sent, for messages. */
 extern char *apply_map_describe_key(ApplyRel *rel, const WsTuple *tuple);
 
+/* ---------- apply_btree.c ---------- */
+
+/*
+ * Add the leading rows to a B-tree on plain columns, as far as their keys are
+ * adjacent in one leaf page. Returns their number, which may be zero. In a
+ * unique index, none of them has a duplicate.
+ */
+extern int	apply_btree_insert_run(Relation index, Relation heap, TupleTableSlot **rows, int nrows);
+
 /* ---------- apply_bulk.c ---------- */
 
 /* As apply_bulk_begin() and apply_bulk_end(), for a relation that stays open. */
@@ -121,6 +130,9 @@ extern bool apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersi
  */
 extern void apply_index_row(ApplyRel *rel, TupleTableSlot *row, TupleTableSlot *old,
 							bool only_summarizing);
+
+/* The same for several rows that were inserted together. */
+extern void apply_index_rows(ApplyRel *rel, TupleTableSlot **rows, int nrows);
 
 /* The entry is complete: ERROR if a unique value occurs twice. */
 extern void apply_index_entry_done(Snapshot snapshot);

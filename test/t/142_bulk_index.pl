@@ -1,0 +1,86 @@
+# Members add runs of adjacent keys to a B-tree leaf at once (src/apply/apply_btree.c).
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 3, conf => "autovacuum = off\nwal_consistency_checking = generic\n");
+my ($origin, $other) = $c->nodes;
+
+$c->found;
+plan skip_all => 'amcheck is not installed'
+  unless $c->ask($origin, "SELECT count(*) FROM pg_available_extensions WHERE name = 'amcheck'");
+$c->everywhere('CREATE EXTENSION amcheck');
+$origin->safe_psql($db, q(
+	CREATE TABLE narrow (id int PRIMARY KEY);
+	CREATE TABLE t (id int PRIMARY KEY, few int, word text, sometimes int UNIQUE);
+	CREATE INDEX ON t (few);
+	CREATE INDEX ON t (id DESC);
+	CREATE INDEX ON t (few, id) INCLUDE (word);
+	CREATE INDEX ON t (word COLLATE "C")));
+$c->add_tables('narrow', 't');
+
+sub insert
+{
+	return "INSERT INTO t SELECT g, g / 700, to_char(g, '0000000') || repeat('x', (g % 97 = 0)::int * 1000),
+		nullif(g, g / 50 * 50) FROM generate_series($_[0]) g";
+}
+
+sub indexes_are_sound
+{
+	my ($what) = @_;
+
+	$c->settle;
+	is(($c->try_sql($other, "SELECT bt_index_parent_check(indexrelid, true, true) FROM pg_index WHERE indrelid = 't'::regclass"))[2],
+		'', $what);
+}
+
+for ([ 'at the end' => '100000, 110000' ], [ 'at the beginning' => '0, 5000' ], [ 'in a gap' => '50000, 60000, 2' ],
+	[ 'between other keys' => '50001, 70000, 2' ], [ 'in descending order' => '90000, 85000, -1' ])
+{
+	$origin->safe_psql($db, insert($_->[1]));
+	indexes_are_sound("keys $_->[0]");
+}
+$origin->safe_psql($db, 'DELETE FROM t WHERE id BETWEEN 101000 AND 104000 AND id % 100 = 1; ' . insert('101001, 104000, 100'));
+indexes_are_sound('keys whose dead versions are in the index');
+$origin->safe_psql($db, 'DELETE FROM t WHERE id BETWEEN 105000 AND 108000');
+$c->settle;
+$other->safe_psql($db, 'VACUUM t');
+$origin->safe_psql($db, insert('105000, 108000'));
+indexes_are_sound('keys and TIDs that VACUUM has freed, among posting lists');
+
+# Flush the WAL, so that recovery replays it.
+$other->safe_psql($db, 'CREATE TABLE flushed ()');
+$c->kill9($other);
+$c->restart($other);
+indexes_are_sound('after crash recovery');
+$c->tables_equal('t', 'the rows are the same');
+
+# --- a run ends at the key of a local transaction ---
+
+for my $key (200100, 300999)
+{
+	my $local = $c->session($other);
+	my $first = $key - $key % 1000;
+
+	$local->query("BEGIN; INSERT INTO t VALUES ($key)");
+	$origin->safe_psql($db, insert("$first, $first + 999"));
+	$c->settle;
+	is($c->state_of_error($local, 'COMMIT'), '40001', "a local insert of key $key is aborted");
+	$local->quit;
+}
+
+# --- one WAL record for many keys ---
+
+$other->safe_psql($db, "ALTER SYSTEM SET wal_consistency_checking = ''");
+$other->reload;
+my $lsn = $other->lsn('insert');
+$origin->safe_psql($db, 'INSERT INTO narrow SELECT generate_series(1, 500000)');
+$c->settle;
+cmp_ok($c->ask($other, "SELECT (pg_current_wal_insert_lsn() - '$lsn') / 500000"), '<', 64,
+	'a row takes less WAL than one B-tree insert record');
+
+done_testing();
