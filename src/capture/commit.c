@@ -175,7 +175,7 @@ report_refused(const NodeAnswer *answer)
 {
 	char	   *detail = name_conflict(answer);
 
-	if (answer->conflict_key == 0 && answer->message[0])
+	if (answer->conflict_key == 0 && answer->conflict_index == 0 && answer->message[0])
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("transaction was aborted through quorum.xact_status before its COMMIT"),
