@@ -17,6 +17,10 @@ GRANT SELECT ON quorum.replicated_table TO PUBLIC;
 CREATE FUNCTION quorum.capture() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_capture' LANGUAGE C;
 
+-- The WHERE clause of COPY FROM (src/capture/copy_from.c). If it were volatile, COPY would insert row by row.
+CREATE FUNCTION quorum.capture_copied_rows() RETURNS boolean
+AS 'MODULE_PATHNAME', 'quorum_capture_copied_rows' LANGUAGE C STABLE PARALLEL UNSAFE;
+
 CREATE FUNCTION quorum.capture_truncate() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_capture_truncate' LANGUAGE C;
 

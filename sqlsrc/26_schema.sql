@@ -74,6 +74,11 @@ CREATE FUNCTION quorum._apply_ahead(node bigint, incarnation bigint, counter big
 AS 'MODULE_PATHNAME', 'quorum_apply_ahead' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._apply_ahead(bigint, bigint, bigint, bigint, boolean) FROM PUBLIC;
 
+-- The same for a transaction that is still running. It reads the write set as COPY data.
+CREATE PROCEDURE quorum._apply_ahead_stream(node bigint, incarnation bigint, counter bigint)
+AS 'MODULE_PATHNAME', 'quorum_apply_ahead_stream' LANGUAGE C;
+REVOKE ALL ON PROCEDURE quorum._apply_ahead_stream(bigint, bigint, bigint) FROM PUBLIC;
+
 CREATE FUNCTION quorum._apply_ahead_receive(piece bytea) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_apply_ahead_receive' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._apply_ahead_receive(bytea) FROM PUBLIC;

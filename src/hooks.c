@@ -307,13 +307,17 @@ call_next_utility_hook(const Utility *u)
  * Check a table that a utility statement changes. We keep no lock on it: the
  * statement takes its own after checking privileges.
  */
-static void
+static RelKind
 check_target(const RangeVar *name)
 {
 	Oid			relid = RangeVarGetRelid(name, NoLock, true);
+	RelKind		kind;
 
-	if (OidIsValid(relid))
-		mixed_check_target(relid, keys_rel_kind_locking(relid));
+	if (!OidIsValid(relid))
+		return REL_FREE;
+	kind = keys_rel_kind_locking(relid);
+	mixed_check_target(relid, kind);
+	return kind;
 }
 
 /* COPY of a table does not pass through ExecutorStart. */
@@ -321,6 +325,7 @@ static void
 run_copy(Utility *u)
 {
 	const CopyStmt *stmt = castNode(CopyStmt, u->pstmt->utilityStmt);
+	CommandId	command = InvalidCommandId;
 
 	if (stmt->relation == NULL)
 	{
@@ -330,15 +335,18 @@ run_copy(Utility *u)
 	tablesync_guard_check_copy(stmt->relation);
 	if (stmt->is_from)
 	{
-		check_target(stmt->relation);
+		RelKind		kind = check_target(stmt->relation);
+
 		if (idempotency_skips_target(stmt->relation))
 		{
 			u->pstmt = idempotency_copy_nothing(u->pstmt);
 			call_next_utility_hook(u);
 			return;
 		}
+		command = copy_from_begin(&u->pstmt, kind);
 	}
 	call_next_utility_hook(u);
+	copy_from_end(command);
 	tablesync_check_snapshot();
 }
 
@@ -351,7 +359,7 @@ run_truncate(const Utility *u)
 
 	/* Truncating an ordinary table counts as changing it. */
 	foreach(lc, stmt->relations)
-		check_target(lfirst_node(RangeVar, lc));
+		(void) check_target(lfirst_node(RangeVar, lc));
 	if (idempotency_skips_truncate(stmt))
 		return;
 	ddlkeys_note_utility();
@@ -638,6 +646,7 @@ static void
 forget_transaction(void)
 {
 	writeset_reset();
+	stream_forget();
 	mixed_reset();
 	notify_forget();
 	truncate_forget();

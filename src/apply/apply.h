@@ -91,6 +91,9 @@ extern void conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us);
  * (apply_conflict.c)? Sessions check while waiting and in PRE_COMMIT.
  */
 extern bool conflict_is_victim(void);
+
+/* Does any process wait for one of our locks? Leaks into the current context. */
+extern bool conflict_blocks_anyone(void);
 extern _Noreturn void conflict_raise_if_victim(void);	/* ereport 40001 */
 
 /* ---------- apply_rows.c ---------- */

@@ -495,6 +495,23 @@ blockers_of(int waiter_pid, int **pids)
 	return n;
 }
 
+bool
+conflict_blocks_anyone(void)
+{
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		volatile PGPROC *proc = GetPGProcByNumber(i);
+		int		   *pids;
+
+		if (proc->waitLock == NULL)
+			continue;
+		for (int n = blockers_of(proc->pid, &pids); n > 0; n--)
+			if (pids[n - 1] == MyProcPid)
+				return true;
+	}
+	return false;
+}
+
 /* The node_apply_watch callback. Must neither throw nor block. */
 void
 conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us)

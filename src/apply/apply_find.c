@@ -11,7 +11,8 @@
  * in command order rather than time order: a trigger that deletes a row to
  * make room for a new one runs in a later command than the INSERT that fired
  * it. The record therefore says whether its row was inserted by this entry,
- * and by which command.
+ * and by which command. That cannot be resolved in a piece of a transaction
+ * (capture/stream.c), so such a piece fails.
  *
  * Among rows that are equal in all columns, any will do.
  *
@@ -222,7 +223,12 @@ find_by_index(ApplyRel *rel, const Lookup *lookup, const WsTuple *tuple,
 				return true;
 			continue;
 		}
-		meant = is_version(row, version, &made_by);
+		if (version->unknown && ncandidates > 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_TRANSACTION_ROLLBACK),
+					 errmsg("key of table \"%s\" is ambiguous without the rest of the transaction",
+							RelationGetRelationName(rel->rel))));
+		meant = !version->unknown && is_version(row, version, &made_by);
 		if (meant && !version->own)
 			return true;
 

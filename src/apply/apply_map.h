@@ -109,6 +109,7 @@ extern uint64 apply_bulk_close(struct ApplyBulk *bulk);
 /* Which version is meant, if more than one with these values exists. */
 typedef struct ApplyVersion
 {
+	bool		unknown;		/* raise an error rather than choose */
 	CommandId	entry;			/* first command of this entry */
 	bool		own;			/* it was made by this entry, */
 	CommandId	first;			/* by a command from first on */

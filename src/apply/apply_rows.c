@@ -59,6 +59,7 @@ typedef struct Command
 	CommandId	here;
 } Command;
 
+static bool is_piece = false;	/* earlier commands are not in the map */
 static CommandId entry_start = 0;
 static Command *commands = NULL;	/* ascending in both; TopMemoryContext */
 static int	ncommands = 0;
@@ -67,7 +68,8 @@ static int	commands_size = 0;
 void
 apply_rows_entry(const WsReader *rd)
 {
-	bulk_allowed = (rd->flags & WS_FLAG_NO_OWN_ROWS) != 0;
+	is_piece = (rd->flags & WS_FLAG_PIECE) != 0;
+	bulk_allowed = is_piece || (rd->flags & WS_FLAG_NO_OWN_ROWS) != 0;
 	entry_start = GetCurrentCommandId(false);
 	ncommands = 0;
 	apply_map_forget_leaves();
@@ -92,7 +94,7 @@ start_command(uint32 origin)
 static ApplyVersion
 version_of(const WsRecord *rec)
 {
-	ApplyVersion version = {.entry = entry_start,.own = rec->own,.end = InvalidCommandId};
+	ApplyVersion version = {.unknown = is_piece,.entry = entry_start,.own = rec->own,.end = InvalidCommandId};
 	int			low = 0;
 	int			high = ncommands;
 

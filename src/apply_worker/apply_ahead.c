@@ -26,6 +26,12 @@
  * (ddl/ddl_trial.c) does not. As in a trial, an error makes the origin abort.
  * So does an error in a row whose values name objects that the member lacks.
  *
+ * The rows of a large transaction arrive earlier, in pieces, while it is still
+ * running (capture/stream.c). The argument above holds for each piece. The
+ * origin may then take arbitrarily long, and may itself be waiting for a
+ * session of this member, which no deadlock detector would see. So until the
+ * last piece, we give up as soon as anyone waits for one of our locks.
+ *
  * The origin closes the connection when its transaction ends. The session then
  * takes a read index, and rolls back if the entry is not among those up to
  * there.
@@ -37,10 +43,13 @@
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "fmgr.h"
+#include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "storage/ipc.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
@@ -50,18 +59,21 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "lib/background_job.h"
+#include "lib/bytes.h"
 #include "lib/client_socket.h"
 #include "lib/subxact.h"
 #include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
 PG_FUNCTION_INFO_V1(quorum_apply_ahead_receive);
+PG_FUNCTION_INFO_V1(quorum_apply_ahead_stream);
 
 #define CATCH_UP_US		INT64CONST(2000000) /* to catch up with the origin */
 #define READ_INDEX_US	INT64CONST(1000000)
 #define PATIENCE_MS		30000	/* each side's timeout, in addition to the
 								 * work */
 #define POLL_MS			20
+#define WAITERS_POLL_MS	100
 #define WORKER_WAIT_US	INT64CONST(5000000) /* of a parallel worker, for an
 											 * entry or for its commit */
 
@@ -74,7 +86,9 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	RaftXactId	xact_id;
 	MemberAnswer *answers;
 	int			nanswers;
+	List	   *members;
 	int64		took_ms;
+	int			timeout_ms;
 	Size		len = 0;
 
 	/*
@@ -93,13 +107,16 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 		(len < (Size) quorum_apply_ahead_size_kb * 1024 && !is_trial) || node_is_alone())
 		return;
 
-	xact_id = commit_xact_id();
 	took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());
-	answers = member_start_all("pg_quorum apply ahead",
+	timeout_ms = (int) Min(PATIENCE_MS + 3 * took_ms, INT_MAX);
+	if (stream_finish(parts, timeout_ms, &members))
+		return;
+	xact_id = commit_xact_id();
+	answers = member_start_all(AHEAD_APPLICATION_NAME, members,
 							   psprintf("SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT ", %s)",
 										xact_id.node, xact_id.incarnation, xact_id.counter, node_snapshot_index(),
 										try_rows ? "true" : "false"),
-							   &upload, (int) Min(PATIENCE_MS + 3 * took_ms, INT_MAX), &nanswers);
+							   &upload, timeout_ms, &nanswers);
 	for (int i = 0; is_trial && i < nanswers; i++)
 	{
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate))
@@ -182,37 +199,148 @@ quorum_apply_ahead_receive(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* _apply_ahead(node, incarnation, counter, applied_index, try_rows); the last statement of its session */
-Datum
-quorum_apply_ahead(PG_FUNCTION_ARGS)
+static void
+ahead_catch_up(uint64 applied_index)
+{
+	if (!node_is_member() || node_stopped_index() != 0 ||
+		!node_wait_applied(applied_index, node_monotonic_us() + CATCH_UP_US))
+		ahead_give_up("this member lags behind");
+	AcceptInvalidationMessages();
+}
+
+/* Returns the transaction id, which is in the first three arguments. */
+static RaftXactId
+ahead_begin(FunctionCallInfo fcinfo)
 {
 	RaftXactId	xact_id = {.node = (uint32) PG_GETARG_INT64(0),.incarnation = (uint32) PG_GETARG_INT64(1),
 	.counter = (uint64) PG_GETARG_INT64(2)};
-	bool		holds_ddl_locks;
 
 	begun_us = node_monotonic_us();
 	if (MyProcPort == NULL || IsTransactionBlock() || replication_is_applying())
 		ahead_give_up("it needs a session of its own");
-	if (!node_is_member() || node_stopped_index() != 0 ||
-		!node_wait_applied((uint64) PG_GETARG_INT64(3), begun_us + CATCH_UP_US))
-		ahead_give_up("this member lags behind");
 	SetSessionAuthorization(BOOTSTRAP_SUPERUSERID, true);
 	replication_begin_applying();
 	(void) GetTopTransactionId();	/* apply conflicts spare transactions
 									 * without one */
-	handover_register(xact_id);
 
 	/*
-	 * A schema change waits for short queries. Otherwise a lock wait means a
-	 * conflict: give up before the deadlock detector can choose the other
-	 * session.
+	 * A lock wait means a conflict: give up before the deadlock detector can
+	 * choose the other session.
 	 */
+	ahead_set_lock_timeout(DeadlockTimeout / 2);
+	return xact_id;
+}
+
+/* Make the session known to the apply worker. Returns true if it holds DDL locks. */
+static bool
+ahead_register(RaftXactId xact_id)
+{
+	bool		holds_ddl_locks;
+
+	handover_register(xact_id);
+
+	/* A schema change waits for short queries. */
 	ahead_set_lock_timeout((int64) DeadlockTimeout * 2);
 	holds_ddl_locks = ddl_lock_take_over(xact_id);
 	handover_locked();
 	if (!holds_ddl_locks)
 		ahead_set_lock_timeout(DeadlockTimeout / 2);
-	ahead_apply(xact_id, PG_GETARG_BOOL(4), holds_ddl_locks);
+	return holds_ddl_locks;
+}
+
+/* _apply_ahead(node, incarnation, counter, applied_index, try_rows); the last statement of its session */
+Datum
+quorum_apply_ahead(PG_FUNCTION_ARGS)
+{
+	RaftXactId	xact_id = ahead_begin(fcinfo);
+
+	ahead_catch_up((uint64) PG_GETARG_INT64(3));
+	ahead_apply(xact_id, PG_GETARG_BOOL(4), ahead_register(xact_id));
+	PG_RETURN_VOID();
+}
+
+/* Read the origin's next CopyData message. */
+static void
+ahead_read_message(StringInfo message)
+{
+	static int64 next_check_us = 0;
+	unsigned char type;
+	int			got;
+
+	for (;;)
+	{
+		CHECK_FOR_INTERRUPTS();
+		if (node_monotonic_us() >= next_check_us)
+		{
+			MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum lock waiters", ALLOCSET_SMALL_SIZES);
+			MemoryContext old = MemoryContextSwitchTo(scratch);
+
+			if (conflict_blocks_anyone())
+				ahead_give_up("another session needs its locks");
+			MemoryContextSwitchTo(old);
+			MemoryContextDelete(scratch);
+			next_check_us = node_monotonic_us() + WAITERS_POLL_MS * 1000;
+		}
+		pq_startmsgread();
+		if ((got = pq_getbyte_if_available(&type)) != 0)
+			break;
+		pq_endmsgread();
+		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+								 MyProcPort->sock, WAITERS_POLL_MS, WAIT_EVENT_CLIENT_READ);
+		ResetLatch(MyLatch);
+	}
+
+	/* The origin has rolled back or given up on us, which is not worth a message. */
+	if (got == EOF || type != 'd' || pq_getmessage(message, PQ_LARGE_MESSAGE_LIMIT) != 0)
+		proc_exit(0);
+}
+
+/* _apply_ahead_stream(node, incarnation, counter); the only statement of its session */
+Datum
+quorum_apply_ahead_stream(PG_FUNCTION_ARGS)
+{
+	RaftXactId	xact_id = ahead_begin(fcinfo);
+	MemoryContext piece_context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum piece", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext old;
+	StringInfoData message;
+	StringInfoData piece;
+	bool		last = false;
+
+	/* CopyInResponse: binary, no columns */
+	pq_beginmessage(&message, 'G');
+	pq_sendbyte(&message, 1);
+	pq_sendint16(&message, 0);
+	pq_endmessage(&message);
+	pq_flush();
+
+	initStringInfo(&message);
+	initStringInfo(&piece);
+	old = MemoryContextSwitchTo(piece_context);
+	while (!last)
+	{
+		uint64		applied_index;
+		uint64		len;
+
+		ahead_read_message(&message);
+		if (message.len != STREAM_PREFIX_SIZE)
+			ahead_give_up("it comes in an unknown format");
+		applied_index = get_u64((uint8 *) message.data);
+		len = get_u64((uint8 *) message.data + 8);
+		last = message.data[16] != 0;
+		resetStringInfo(&piece);
+		while (piece.len < len)
+		{
+			ahead_read_message(&message);
+			appendBinaryStringInfo(&piece, message.data, message.len);
+		}
+		ahead_catch_up(applied_index);
+		if (last)
+			(void) ahead_register(xact_id);
+		apply_undecided(xact_id, piece.data, piece.len);
+		MemoryContextReset(piece_context);
+	}
+	MemoryContextSwitchTo(old);
+	applied = true;
 	PG_RETURN_VOID();
 }
 

@@ -831,7 +831,9 @@ replication_apply_main(Datum arg)
 
 /* ---------- in an ahead session or a parallel worker ---------- */
 
+/* Statistics of a transaction, which may come in several pieces. */
 static Batch undecided;
+static RaftXactId undecided_id;
 
 void
 apply_undecided(RaftXactId xact_id, const void *data, Size len)
@@ -839,10 +841,11 @@ apply_undecided(RaftXactId xact_id, const void *data, Size len)
 	RlogRecord	entry = {.index = PG_UINT64_MAX,.data = data,.len = len};
 
 	memcpy(entry.xact_id, &xact_id, sizeof(xact_id));
-	undecided = (Batch)
-	{
-		.entries = 1,.bytes = len
-	};
+	if (!raft_xact_id_equal(xact_id, undecided_id))
+		memset(&undecided, 0, sizeof(undecided));
+	undecided_id = xact_id;
+	undecided.entries = 1;
+	undecided.bytes += len;
 	if (record == NULL)
 		prepare_reading();
 	PushActiveSnapshot(GetTransactionSnapshot());

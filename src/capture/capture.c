@@ -103,13 +103,58 @@ made_by(TupleTableSlot *slot)
 		HeapTupleHeaderGetCmin(header) : InvalidCommandId;
 }
 
+void
+capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
+{
+	RelPlan    *plan;
+	uint64		snapshot_index;
+	CommandId	cid;
+	bool		copied;
+
+	if (replication_is_applying())
+		return;
+
+	/* without shared memory caches are not invalidated */
+	if (!node_is_loaded() && tables_id_of(rel) == 0)
+		return;
+	node_require_loaded();
+	plan = keys_plan(rel);
+	cid = new_row ? command_of(new_row, false) : command_of(old_row, true);
+	if (plan->asynchronous)
+		async_capture(plan, old_row, new_row, cid);
+	if (plan->kind != REL_REPLICATED)
+		return;
+	capture_prepare(plan);
+	mixed_replicated_change();
+	copied = ddl_callbacks.will_be_copied(plan->table_id, old_row && rowcodec_identity_dangles(plan, old_row));
+
+	snapshot_index = node_snapshot_index();
+	if (old_row == NULL)
+	{
+		keys_add_insert(plan, new_row, snapshot_index);
+		if (!copied)
+			rowcodec_insert(plan, new_row, cid);
+	}
+	else if (new_row != NULL)
+	{
+		bool		send_old = keys_add_update(plan, old_row, new_row, snapshot_index);
+
+		if (!copied)
+			rowcodec_update(plan, old_row, new_row, send_old, made_by(old_row), cid);
+	}
+	else
+	{
+		keys_add_delete(plan, old_row, snapshot_index);
+		if (!copied)
+			rowcodec_delete(plan, old_row, made_by(old_row), cid);
+	}
+	stream_row_captured();
+}
+
 Datum
 quorum_capture(PG_FUNCTION_ARGS)
 {
 	TriggerData *trigger = (TriggerData *) fcinfo->context;
-	RelPlan    *plan;
-	uint64		snapshot_index;
-	bool		copied;
 
 	if (!CALLED_AS_TRIGGER(fcinfo) ||
 		!TRIGGER_FIRED_AFTER(trigger->tg_event) ||
@@ -120,50 +165,10 @@ quorum_capture(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
 				 errmsg("quorum.capture() is the row trigger of replicated tables"),
 				 errhint("Use quorum.add_table.")));
-	if (replication_is_applying())
-		return PointerGetDatum(NULL);
-
-	/* without shared memory caches are not invalidated */
-	if (!node_is_loaded() && tables_id_of(trigger->tg_relation) == 0)
-		return PointerGetDatum(NULL);
-	node_require_loaded();
-	plan = keys_plan(trigger->tg_relation);
-	if (plan->asynchronous)
-	{
-		TupleTableSlot *old_row = TRIGGER_FIRED_BY_INSERT(trigger->tg_event) ? NULL : trigger->tg_trigslot;
-		TupleTableSlot *new_row = old_row ? trigger->tg_newslot : trigger->tg_trigslot;
-
-		async_capture(plan, old_row, new_row, new_row ? command_of(new_row, false) : command_of(old_row, true));
-	}
-	if (plan->kind != REL_REPLICATED)
-		return PointerGetDatum(NULL);
-	capture_prepare(plan);
-	mixed_replicated_change();
-	copied = ddl_callbacks.will_be_copied(plan->table_id, !TRIGGER_FIRED_BY_INSERT(trigger->tg_event) &&
-										  rowcodec_identity_dangles(plan, trigger->tg_trigslot));
-
-	snapshot_index = node_snapshot_index();
 	if (TRIGGER_FIRED_BY_INSERT(trigger->tg_event))
-	{
-		keys_add_insert(plan, trigger->tg_trigslot, snapshot_index);
-		if (!copied)
-			rowcodec_insert(plan, trigger->tg_trigslot, command_of(trigger->tg_trigslot, false));
-	}
-	else if (TRIGGER_FIRED_BY_UPDATE(trigger->tg_event))
-	{
-		bool		send_old = keys_add_update(plan, trigger->tg_trigslot,
-											   trigger->tg_newslot, snapshot_index);
-
-		if (!copied)
-			rowcodec_update(plan, trigger->tg_trigslot, trigger->tg_newslot, send_old,
-							made_by(trigger->tg_trigslot), command_of(trigger->tg_newslot, false));
-	}
+		capture_row(trigger->tg_relation, NULL, trigger->tg_trigslot);
 	else
-	{
-		keys_add_delete(plan, trigger->tg_trigslot, snapshot_index);
-		if (!copied)
-			rowcodec_delete(plan, trigger->tg_trigslot, made_by(trigger->tg_trigslot),
-							command_of(trigger->tg_trigslot, true));
-	}
+		capture_row(trigger->tg_relation, trigger->tg_trigslot,
+					TRIGGER_FIRED_BY_UPDATE(trigger->tg_event) ? trigger->tg_newslot : NULL);
 	return PointerGetDatum(NULL);
 }

@@ -29,6 +29,31 @@
 /* capture.c */
 extern void capture_prepare(RelPlan *plan);
 
+/* What the trigger does. old_row is NULL for an INSERT, new_row for a DELETE. */
+extern void capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row);
+
+/* copy_from.c: around COPY FROM. The first may replace the statement; its result is for the second. */
+extern CommandId copy_from_begin(PlannedStmt **pstmt, RelKind kind);
+extern void copy_from_end(CommandId command);
+
+/* stream.c */
+#define AHEAD_APPLICATION_NAME "pg_quorum apply ahead"
+
+/*
+ * Each piece follows a message of this size: the origin's applied index (u64),
+ * the length of the piece (u64), and whether it is the last one (u8).
+ */
+#define STREAM_PREFIX_SIZE 17
+
+extern void stream_row_captured(void);
+
+/*
+ * Send the rest of the sealed write set. Returns true if no member needs it
+ * again. Otherwise *remaining names those that do; NIL means all.
+ */
+extern bool stream_finish(const NodePart *parts, int timeout_ms, List **remaining);
+extern void stream_forget(void);
+
 /* existing_rows.c */
 extern void capture_existing_rows(Relation rel);
 extern bool staged_rows_needed(Oid relid);	/* too large for

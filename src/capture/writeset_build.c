@@ -39,6 +39,7 @@
 #include "entry/entry.h"
 #include "lib/bytes.h"
 #include "capture/writeset_build.h"
+#include "capture/writeset_put.h"
 
 #define SPILL_BYTES		(Size) (8 * 1024 * 1024)
 #define SEGMENT_BYTES	(uint64) (1024 * 1024 * 1024)	/* of a BufFile */
@@ -102,6 +103,13 @@ static uint64 stretch = 1;		/* see writeset_stretch(); never goes back */
 static Run *runs = NULL;
 static uint32 nruns = 0;
 static uint32 runs_size = 0;
+
+/* The beginning of the records that has been handed out in pieces (stream.c). */
+static uint64 taken = 0;
+static uint32 taken_records = 0;
+static CommandId taken_cid = 0; /* of its last run */
+static bool taken_is_stale = false; /* rolled back, or no longer the beginning */
+static bool needs_sorting = false;
 
 static Origin *origins = NULL;
 static uint32 norigins = 0;
@@ -198,6 +206,9 @@ seek_file(uint64 offset)
 static void
 writeset_spill(void)
 {
+	/* The records of the next piece stay in memory, unless they are all. */
+	Size		len = taken > spilled && !taken_is_stale ? taken - spilled : buffer_len;
+
 	if (file == NULL)
 	{
 		ResourceOwner old_owner = CurrentResourceOwner;
@@ -217,9 +228,10 @@ writeset_spill(void)
 	}
 	else
 		seek_file(spilled);
-	BufFileWrite(file, buffer, buffer_len);
-	spilled += buffer_len;
-	buffer_len = 0;
+	BufFileWrite(file, buffer, len);
+	spilled += len;
+	buffer_len -= len;
+	memmove(buffer, buffer + len, buffer_len);
 }
 
 static void
@@ -283,6 +295,7 @@ writeset_subabort(int nest_level)
 		mark = &marks[--nmarks];
 	if (mark == NULL)
 		return;
+	taken_is_stale |= mark->bytes < taken;
 	if (mark->bytes >= spilled)
 		buffer_len = mark->bytes - spilled;
 	else
@@ -308,6 +321,8 @@ writeset_begin(CommandId cid)
 		writeset_spill();
 	if (nruns == 0 || runs[nruns - 1].cid != cid)
 	{
+		needs_sorting |= nruns > 0 && cid < runs[nruns - 1].cid;
+		taken_is_stale |= cid < taken_cid;
 		if (nruns == runs_size)
 			runs = writeset_grow(runs, &runs_size, 8, sizeof(Run));
 		runs[nruns].cid = cid;
@@ -367,6 +382,38 @@ writeset_end(void)
 	}
 	nrecords++;
 	check_size();
+}
+
+/* ---------- pieces ---------- */
+
+bool
+writeset_has_piece(Size min_len)
+{
+	return spilled + buffer_len > taken + min_len && taken >= spilled &&
+		!needs_sorting && !taken_is_stale && !diverted;
+}
+
+void
+writeset_take_piece(NodePart *records, uint32 *n)
+{
+	records->data = buffer + (taken - spilled);
+	records->len = spilled + buffer_len - taken;
+	*n = nrecords - taken_records;
+	taken = spilled + buffer_len;
+	taken_records = nrecords;
+	taken_cid = runs[nruns - 1].cid;
+	stretch++;
+}
+
+bool
+writeset_last_piece(NodePart *records, uint32 *n)
+{
+	if (taken_is_stale)
+		return false;
+	records->data = (const char *) records->data + taken;
+	records->len -= taken;
+	*n = nrecords - taken_records;
+	return true;
 }
 
 /* ---------- rows that go elsewhere ---------- */
@@ -474,6 +521,21 @@ writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origi
 	}
 }
 
+static inline void
+advance_key(BuildKey *k, uint64 snapshot_index)
+{
+	k->packed += (snapshot_index - key_snapshot_index(k)) << (ORIGIN_BITS + 1);
+}
+
+void
+writeset_advance_key_range(uint32 first, uint32 end, uint64 snapshot_index)
+{
+	Assert(end <= nkeys);
+	for (uint32 i = first; i < end; i++)
+		if (key_snapshot_index(&keys[i]) < snapshot_index)
+			advance_key(&keys[i], snapshot_index);
+}
+
 void
 writeset_advance_keys(KeyKind kind, uint64 snapshot_index)
 {
@@ -482,7 +544,7 @@ writeset_advance_keys(KeyKind kind, uint64 snapshot_index)
 		uint32		origin = key_origin(&keys[i]);
 
 		if (origin != 0 && origins[origin - 1].kind == kind)
-			keys[i].packed += (snapshot_index - key_snapshot_index(&keys[i])) << (ORIGIN_BITS + 1);
+			advance_key(&keys[i], snapshot_index);
 	}
 }
 
@@ -587,14 +649,8 @@ seal_head(char **head)
 	*head = (char *) to;
 	for (uint32 i = 0; i < nkeys; i++)
 		max_snapshot_index = Max(max_snapshot_index, key_snapshot_index(&keys[i]));
-	*to++ = WS_VERSION;
-	*to++ = WS_KIND_TRANSACTION;
-	*to++ = writeset_contents.own_rows ? 0 : WS_FLAG_NO_OWN_ROWS;
-	*to++ = 0;
-	to = put_u32(to, nkeys);
-	to = put_u32(to, nrecords);
-	to = put_u32(to, 0);
-	to = put_u64(to, max_snapshot_index);
+	ws_encode_header(to, writeset_contents.own_rows ? 0 : WS_FLAG_NO_OWN_ROWS, nkeys, nrecords, max_snapshot_index);
+	to += WS_HEADER_SIZE;
 	for (uint32 i = 0; i < nkeys; i++)
 	{
 		uint64		delta = max_snapshot_index - key_snapshot_index(&keys[i]);
@@ -617,15 +673,6 @@ compare_runs(const void *a, const void *b)
 	if (left->cid != right->cid)
 		return left->cid < right->cid ? -1 : 1;
 	return left->start < right->start ? -1 : left->start > right->start;
-}
-
-static bool
-runs_in_order(void)
-{
-	for (uint32 i = 1; i < nruns; i++)
-		if (runs[i].cid < runs[i - 1].cid)
-			return false;
-	return true;
 }
 
 /* Before the commit, which warns of files left open. */
@@ -665,7 +712,7 @@ seal_records(char **data, Size *len)
 		*data = all;
 	}
 	writeset_close_file();
-	if (!runs_in_order())
+	if (needs_sorting)
 	{
 		char	   *sorted = MemoryContextAllocHuge(context, total);
 		char	   *to = sorted;
@@ -769,6 +816,8 @@ writeset_reset(void)
 	nkeys = keys_size = 0;
 	runs = NULL;
 	nruns = runs_size = 0;
+	taken = taken_records = taken_cid = 0;
+	taken_is_stale = needs_sorting = false;
 	origins = NULL;
 	norigins = origins_size = 0;
 	marks = NULL;

@@ -44,6 +44,20 @@ extern const char *writeset_diverted(Size *len, uint32 *nrecords);
 extern void writeset_divert_empty(void);
 extern void writeset_divert_end(void);
 
+/* ---------- pieces, for stream.c ---------- */
+
+/* Are there more than min_len bytes of new records, in their final order so far? */
+extern bool writeset_has_piece(Size min_len);
+
+/* Hand out those records. They stay valid until the next one is begun. */
+extern void writeset_take_piece(NodePart *records, uint32 *nrecords);
+
+/*
+ * Reduce the sealed records to those that have not been handed out. False if
+ * they do not begin with the earlier pieces.
+ */
+extern bool writeset_last_piece(NodePart *records, uint32 *nrecords);
+
 /* ---------- keys ---------- */
 
 /* What a key stands for, to name it when it conflicts. */
@@ -67,6 +81,9 @@ extern void writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, 
 /* Gives all keys of that kind a later snapshot index. */
 extern void writeset_advance_keys(KeyKind kind, uint64 snapshot_index);
 
+/* The same for the keys that were added between two values of writeset_key_count(). */
+extern void writeset_advance_key_range(uint32 first, uint32 end, uint64 snapshot_index);
+
 /* Counts transactions that built something here; caches compare with it. */
 extern uint64 writeset_serial(void);
 
@@ -79,6 +96,7 @@ extern MemoryContext writeset_context(void);
 typedef struct WritesetContents
 {
 	bool		statements;
+	bool		truncates;
 	bool		nested_statements;	/* issued while another statement was
 									 * running */
 	bool		table_scans;	/* by statements: slow, or may fail on another

@@ -36,15 +36,24 @@ ws_put_string(StringInfo to, const char *text)
 }
 
 void
+ws_encode_header(uint8 *to, uint16 flags, uint32 nkeys, uint32 nrecords, uint64 max_snapshot_index)
+{
+	*to++ = WS_VERSION;
+	*to++ = WS_KIND_TRANSACTION;
+	to = put_int(to, flags, 2);
+	to = put_u32(to, nkeys);
+	to = put_u32(to, nrecords);
+	to = put_u32(to, 0);
+	put_u64(to, max_snapshot_index);
+}
+
+void
 ws_put_header(StringInfo to, uint16 flags, uint32 nkeys, uint64 snapshot_index)
 {
-	ws_put_fixed(to, WS_VERSION, 1);
-	ws_put_fixed(to, WS_KIND_TRANSACTION, 1);
-	ws_put_fixed(to, flags, 2);
-	ws_put_fixed(to, nkeys, 4);
-	ws_put_fixed(to, 1, 4);
-	ws_put_fixed(to, 0, 4);
-	ws_put_fixed(to, snapshot_index, 8);
+	uint8		header[WS_HEADER_SIZE];
+
+	ws_encode_header(header, flags, nkeys, 1, snapshot_index);
+	appendBinaryStringInfo(to, (char *) header, sizeof(header));
 }
 
 void

@@ -25,4 +25,7 @@ extern void ws_put_header(StringInfo to, uint16 flags, uint32 nkeys, uint64 snap
 extern void ws_put_statement(StringInfo to, const char *role, const char *search_path,
 							 const char *statement);
 
+/* Write the WS_HEADER_SIZE bytes of a transaction's header. */
+extern void ws_encode_header(uint8 *to, uint16 flags, uint32 nkeys, uint32 nrecords, uint64 max_snapshot_index);
+
 #endif							/* PGQ_WSPUT_H */

@@ -171,6 +171,7 @@ ddl_put_truncate(List *numbers, bool restart_identity, CommandId command)
 		writeset_put_varint((uint32) lfirst_int(lc));
 	writeset_put_byte(restart_identity ? 1 : 0);
 	writeset_end();
+	writeset_contents.truncates = true;
 }
 
 /* _statement_settings() - names of the settings that travel with schema statements. */

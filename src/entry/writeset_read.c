@@ -33,7 +33,7 @@ ws_read_open(WsReader *rd, const void *data, size_t len)
 		return FAIL(rd, "write set has an unknown version");
 	if (p[1] != WS_KIND_TRANSACTION && p[1] != WS_KIND_LOCK)
 		return FAIL(rd, "write set is of an unknown kind");
-	if ((p[2] & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS)) != 0 || p[3] != 0 || get_u32(p + 12) != 0)
+	if ((p[2] & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS | WS_FLAG_PIECE)) != 0 || p[3] != 0 || get_u32(p + 12) != 0)
 		return FAIL(rd, "write set has unknown flags");
 	rd->kind = p[1];
 	rd->flags = p[2];

@@ -19,9 +19,7 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_authid.h"
 #include "libpq/libpq-be-fe-helpers.h"
-#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "utils/builtins.h"
@@ -36,8 +34,6 @@
 #define MAX_CONNECTIONS		(NODE_MAX_MEMBERS + 4)
 #define CONNECT_TIMEOUT_MS	10000
 #define WHAT_MEMBER_SAYS	"another member reports"
-
-char	   *quorum_copy_conninfo = NULL;
 
 typedef struct Connection
 {
@@ -70,116 +66,15 @@ static bool exit_registered = false;
 #define STARTED_OPTIONS \
 	"-c statement_timeout=0 -c default_transaction_isolation=read\\ committed " \
 	"-c default_transaction_read_only=off -c client_min_messages=error -c log_parameter_max_length=0 " \
-	"-c quorum.read_consistency=eventual -c client_connection_check_interval=1000"
+	"-c quorum.read_consistency=eventual -c client_connection_check_interval=1000 " \
+	"-c tcp_keepalives_idle=10 -c tcp_keepalives_interval=5 -c tcp_keepalives_count=3"
 #define UPLOAD_PIECE_BYTES (1024 * 1024)
 #define STRAGGLER_US		INT64CONST(5000000)
-
-/* ---------- how a member is reached ---------- */
-
-static void
-append_value(StringInfo to, const char *keyword, const char *value)
-{
-	appendStringInfo(to, "%s='", keyword);
-	for (const char *c = value; *c; c++)
-	{
-		if (*c == '\'' || *c == '\\')
-			appendStringInfoChar(to, '\\');
-		appendStringInfoChar(to, *c);
-	}
-	appendStringInfoString(to, "' ");
-}
-
-/* Does quorum.copy_conninfo supply credentials? */
-static bool
-has_own_credentials(void)
-{
-	PQconninfoOption *options = PQconninfoParse(quorum_copy_conninfo ? quorum_copy_conninfo : "", NULL);
-	bool		found = false;
-
-	for (PQconninfoOption *o = options; o != NULL && o->keyword != NULL; o++)
-		found |= o->val != NULL && (strcmp(o->keyword, "user") == 0 ||
-									strcmp(o->keyword, "password") == 0 ||
-									strcmp(o->keyword, "passfile") == 0);
-	PQconninfoFree(options);
-	return found;
-}
-
-/*
- * Build the connection string for a member.
- *
- * Members log in as quorum_member with a password that only members can derive
- * (worker/credentials.c). The exception is a Unix socket, used when the server
- * does not listen on loopback: there pg_hba.conf usually requires a role named
- * after the operating system user.
- *
- * If the Raft transport uses TLS, so does this connection, with SCRAM channel
- * binding. quorum.copy_conninfo is appended last and overrides all of this.
- */
-static char *
-conninfo_with(const NodeSqlAddress *sql, const char *options)
-{
-	StringInfoData text;
-
-	initStringInfo(&text);
-	append_value(&text, "host", sql->host);
-	appendStringInfo(&text, "port='%u' ", sql->port);
-	append_value(&text, "dbname", quorum_database);
-	if (has_own_credentials() || sql->host[0] == '/' || sql->host[0] == '@')
-		append_value(&text, "user", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false));
-	else
-	{
-		append_value(&text, "user", MEMBER_ROLE);
-		append_value(&text, "password", sql->password);
-
-		/* With libpq 16, never send a cleartext password to an impostor. */
-		if (PQlibVersion() >= 160000)
-			append_value(&text, "require_auth", "!password,!md5");
-	}
-	append_value(&text, "application_name", "pg_quorum table sync");
-	append_value(&text, "client_encoding", GetDatabaseEncodingName());
-	append_value(&text, "options", options);
-	appendStringInfoString(&text, "keepalives='1' keepalives_idle='10' "
-						   "keepalives_interval='5' keepalives_count='3' tcp_user_timeout='30000' ");
-	if (quorum_ssl == QUORUM_SSL_REQUIRE)
-		append_value(&text, "sslmode", "require");
-	appendStringInfoString(&text, quorum_copy_conninfo ? quorum_copy_conninfo : "");
-	return text.data;
-}
 
 char *
 member_conninfo(const NodeSqlAddress *sql)
 {
-	return conninfo_with(sql, SESSION_OPTIONS);
-}
-
-char *
-member_conninfo_public(const char *conninfo, char **password)
-{
-	PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
-	StringInfoData text;
-
-	if (options == NULL)
-		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	*password = NULL;
-	initStringInfo(&text);
-	for (PQconninfoOption *o = options; o->keyword != NULL; o++)
-	{
-		if (o->val == NULL)
-			continue;
-		if (strcmp(o->keyword, "password") == 0)
-			*password = pstrdup(o->val);
-		else
-			append_value(&text, o->keyword, o->val);
-	}
-	PQconninfoFree(options);
-	return text.data;
-}
-
-static bool
-is_refusal(const char *message)
-{
-	return strstr(message, "pg_hba.conf") != NULL || strstr(message, "authentication") != NULL ||
-		strstr(message, "password") != NULL || strstr(message, "role \"") != NULL;
+	return member_conninfo_with(sql, SESSION_OPTIONS);
 }
 
 /* ---------- which are open ---------- */
@@ -414,7 +309,7 @@ read_result(PGconn *conn, const PGresult *result, MemberAnswer *answer)
 	ExecStatusType status = PQresultStatus(result);
 	const char *state = result ? PQresultErrorField(result, PG_DIAG_SQLSTATE) : NULL;
 
-	if (status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK)
+	if (status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK || status == PGRES_COPY_IN)
 	{
 		answer->rows = copy_rows(result);
 		return;
@@ -479,6 +374,7 @@ typedef enum TaskStep
 	TASK_CONNECTING,
 	TASK_PROVING,				/* the peer is proving its membership */
 	TASK_UPLOADING,
+	TASK_STREAMING,				/* sending COPY data */
 	TASK_RUNNING,
 	TASK_DONE
 } TaskStep;
@@ -494,10 +390,19 @@ typedef struct Task
 	const MemberUpload *upload; /* NULL except in member_start_all() */
 	int			part;			/* next part of the upload to send */
 	Size		offset;
+	bool		last;			/* STREAMING: the data ends with this upload */
+	bool		timed_out;
 	bool		unsent;			/* libpq has unflushed output */
 	bool		notified;		/* TASK_DONE, but the query is still running */
 	MemberAnswer *answer;
 } Task;
+
+static bool
+is_refusal(const char *message)
+{
+	return strstr(message, "pg_hba.conf") != NULL || strstr(message, "authentication") != NULL ||
+		strstr(message, "password") != NULL || strstr(message, "role \"") != NULL;
+}
 
 static void
 task_not_connected(Task *task, const char *reason)
@@ -544,6 +449,8 @@ task_send_piece(Task *task)
 		task->part++;
 		task->offset = 0;
 	}
+	if (task->step == TASK_STREAMING)
+		return PQputCopyData(task->c->pg, piece, len) == 1;
 	return PQsetnonblocking(task->c->pg, 1) == 0 &&
 		PQsendQueryParams(task->c->pg, task->upload->sql, 1, NULL, &piece, &len, &binary, 0);
 }
@@ -615,7 +522,7 @@ task_receive(Task *task)
 			PQclear(task->result);
 			task->result = next;
 		}
-		if (next == NULL || PQstatus(pg) == CONNECTION_BAD)
+		if (next == NULL || PQstatus(pg) == CONNECTION_BAD || PQresultStatus(next) == PGRES_COPY_IN)
 		{
 			read_result(pg, task->result, task->answer);
 			PQclear(task->result);
@@ -631,9 +538,34 @@ task_receive(Task *task)
 	}
 }
 
+/* Send COPY data until the socket is full. libpq reports the query's errors only after the last. */
+static void
+task_stream(Task *task)
+{
+	PGconn	   *pg = task->c->pg;
+	int			unsent = PQsetnonblocking(pg, 1) == 0 && PQconsumeInput(pg) ? PQflush(pg) : -1;
+
+	while (unsent == 0 && task->part < task->upload->nparts)
+		unsent = task_send_piece(task) ? PQflush(pg) : -1;
+	task->unsent = true;
+	if (unsent > 0)
+		return;
+	task->step = TASK_DONE;
+	if (unsent == 0 && !task->last)
+		return;
+	task->answer->rows = NULL;
+	if (unsent == 0 && PQputCopyEnd(pg, NULL) == 1)
+		task->step = TASK_RUNNING;
+}
+
 static void
 task_advance(Task *task, const char *sql)
 {
+	if (task->step == TASK_STREAMING)
+	{
+		task_stream(task);
+		return;
+	}
 	if (task->step != TASK_CONNECTING)
 	{
 		TaskStep	step = task->step;
@@ -731,13 +663,17 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 	PG_FINALLY();
 	{
 		for (int i = 0; i < ntasks; i++)
+		{
 			PQclear(tasks[i].result);
+			tasks[i].result = NULL;
+		}
 	}
 	PG_END_TRY();
 	for (int i = 0; i < ntasks; i++)
 	{
 		Task	   *task = &tasks[i];
 
+		task->timed_out |= task->step != TASK_DONE;
 		if (task->step == TASK_CONNECTING || task->step == TASK_PROVING)
 			task_not_connected(task, "timeout expired");
 		else if (task->step == TASK_RUNNING && enough)
@@ -747,6 +683,8 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 		}
 		else if (task->step != TASK_DONE)
 		{
+			task->step = TASK_DONE;
+			task->answer->rows = NULL;
 			task->answer->sqlstate = ERRCODE_QUERY_CANCELED;
 			task->answer->message = psprintf("member \"%s\" has not answered within %d ms",
 											 task->answer->node_name, timeout_ms);
@@ -805,7 +743,7 @@ connect_to_address(const NodeSqlAddress *address)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONNECTION_FAILURE),
 				 errmsg("member \"%s\" cannot be reached", address->name)));
-	return connect_one(conninfo_with(address, KEPT_OPTIONS), address->name, address->password,
+	return connect_one(member_conninfo_with(address, KEPT_OPTIONS), address->name, address->password,
 					   CurrentResourceOwner);
 }
 
@@ -828,13 +766,12 @@ is_wanted(List *node_names, const char *name)
 	return node_names == NIL || list_member_cstring(node_names, name);
 }
 
-static MemberAnswer *
-query_members(const char *application_name, NodeSqlAddress *members, int nmembers, List *node_names,
-			  const char *sql, const MemberUpload *upload, int timeout_ms, Until *until, int *nanswers)
+/* Begin a task for each wanted member. Both arrays are zeroed and have room for all. */
+static int
+tasks_begin(Task *tasks, MemberAnswer *answers, const char *application_name, NodeSqlAddress *members,
+			int nmembers, List *node_names, const char *sql, const MemberUpload *upload, ResourceOwner owner)
 {
 	int			n = 0;
-	MemberAnswer *answers = palloc0_array(MemberAnswer, Max(nmembers, 1));
-	Task	   *tasks = palloc0_array(Task, Max(nmembers, 1));
 
 	for (int i = 0; i < nmembers; i++)
 	{
@@ -851,10 +788,22 @@ query_members(const char *application_name, NodeSqlAddress *members, int nmember
 		else
 			task_begin(&tasks[n], &answers[n],
 					   psprintf("%s application_name='%s'",
-								conninfo_with(m, upload ? STARTED_OPTIONS : KEPT_OPTIONS), application_name),
-					   m->password, sql, CurrentResourceOwner);
+								member_conninfo_with(m, upload ? STARTED_OPTIONS : KEPT_OPTIONS), application_name),
+					   m->password, sql, owner);
 		n++;
 	}
+	return n;
+}
+
+static MemberAnswer *
+query_members(const char *application_name, NodeSqlAddress *members, int nmembers, List *node_names,
+			  const char *sql, const MemberUpload *upload, int timeout_ms, Until *until, int *nanswers)
+{
+	MemberAnswer *answers = palloc0_array(MemberAnswer, Max(nmembers, 1));
+	Task	   *tasks = palloc0_array(Task, Max(nmembers, 1));
+	int			n = tasks_begin(tasks, answers, application_name, members, nmembers, node_names, sql, upload,
+								CurrentResourceOwner);
+
 	if (until)
 		until->answers = answers;
 	member_run(tasks, n, sql, timeout_ms, until);
@@ -882,13 +831,13 @@ member_query_all_as(const char *application_name, List *node_names, const char *
 }
 
 MemberAnswer *
-member_start_all(const char *application_name, const char *sql, const MemberUpload *upload,
+member_start_all(const char *application_name, List *node_names, const char *sql, const MemberUpload *upload,
 				 int timeout_ms, int *nanswers)
 {
 	int			nmembers;
 	NodeSqlAddress *members = node_sql_addresses(false, &nmembers);
 
-	return query_members(application_name, members, nmembers, NIL, sql, upload, timeout_ms, NULL, nanswers);
+	return query_members(application_name, members, nmembers, node_names, sql, upload, timeout_ms, NULL, nanswers);
 }
 
 MemberAnswer *
@@ -909,4 +858,68 @@ member_query_until(const char *sql, int timeout_ms, MemberEnough enough, void *a
 	Until		until = {.enough = enough,.arg = arg};
 
 	return query_members("pg_quorum", members, nmembers, NIL, sql, NULL, timeout_ms, &until, nanswers);
+}
+
+/* ---------- streams ---------- */
+
+/* A member is still part of the stream as long as its answer has rows. */
+struct MemberStream
+{
+	MemberUpload upload;
+	int			ntasks;
+	Task		tasks[NODE_MAX_MEMBERS];
+	MemberAnswer answers[NODE_MAX_MEMBERS];
+};
+
+MemberStream *
+member_stream_begin(const char *application_name, const char *sql, int timeout_ms)
+{
+	MemberStream *stream = palloc0_object(MemberStream);
+	int			nmembers;
+	NodeSqlAddress *members = node_sql_addresses(false, &nmembers);
+
+	stream->ntasks = tasks_begin(stream->tasks, stream->answers, application_name, members, nmembers, NIL,
+								 sql, &stream->upload, TopTransactionResourceOwner);
+	member_run(stream->tasks, stream->ntasks, sql, timeout_ms, NULL);
+	return stream;
+}
+
+void
+member_stream_send(MemberStream *stream, const NodePart *parts, int nparts, bool last, int timeout_ms)
+{
+	stream->upload.parts = parts;
+	stream->upload.nparts = nparts;
+	for (int i = 0; i < stream->ntasks; i++)
+	{
+		Task	   *task = &stream->tasks[i];
+
+		if (task->answer->rows == NULL)
+			continue;
+		task->step = TASK_STREAMING;
+		task->part = 0;
+		task->last = last;
+		task_stream(task);
+	}
+	member_run(stream->tasks, stream->ntasks, NULL, timeout_ms, NULL);
+}
+
+bool
+member_stream_end(MemberStream *stream, List **failed)
+{
+	bool		any = false;
+
+	*failed = NIL;
+	for (int i = 0; i < stream->ntasks; i++)
+	{
+		Task	   *task = &stream->tasks[i];
+
+		any |= task->notified;
+		if (!task->notified && task->c != NULL)
+			connection_close(task->c);
+		if (!task->notified && !task->timed_out)
+			*failed = lappend(*failed, task->answer->node_name);
+	}
+	if (!any)
+		*failed = NIL;
+	return any;
 }

@@ -106,12 +106,29 @@ typedef struct MemberUpload
 } MemberUpload;
 
 /*
- * Uploads data to all other members, and starts a query there. An INFO with SQLSTATE 03000
+ * Uploads data to the named members (NIL: all others), and starts a query there. An INFO with SQLSTATE 03000
  * counts as a member's answer, and its query continues. Slower members get twice the time of the
  * fastest, and a few seconds. The connections are closed when the transaction ends.
  */
-extern MemberAnswer *member_start_all(const char *application_name, const char *sql,
+extern MemberAnswer *member_start_all(const char *application_name, List *node_names, const char *sql,
 									  const MemberUpload *upload, int timeout_ms, int *nanswers);
+
+/*
+ * Like member_start_all(), for a query that reads its data as COPY FROM STDIN
+ * does. No message of that data spans two parts. Sending the last data also
+ * waits for the answers. A member that fails or times out is dropped. The
+ * connections belong to the top-level transaction.
+ */
+typedef struct MemberStream MemberStream;
+
+extern MemberStream *member_stream_begin(const char *application_name, const char *sql, int timeout_ms);
+extern void member_stream_send(MemberStream *stream, const NodePart *parts, int nparts, bool last, int timeout_ms);
+
+/*
+ * Disconnect the members that have not answered. If any has, returns true and
+ * the names of the others, except for those that timed out.
+ */
+extern bool member_stream_end(MemberStream *stream, List **failed);
 
 /* Connect to this server, to run an autonomous transaction. */
 extern PGconn *member_connect_self(void);
@@ -128,6 +145,7 @@ extern MemberAnswer *member_query_until(const char *sql, int timeout_ms,
 
 extern char *quorum_copy_conninfo;
 
+extern char *member_conninfo_with(const NodeSqlAddress *sql, const char *options);
 extern char *member_conninfo(const NodeSqlAddress *sql);
 
 /*
