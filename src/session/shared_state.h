@@ -307,7 +307,7 @@ extern void node_tablesync_mark_remove(void);
 /* shmem.c */
 extern dsa_area *node_dsa(void);
 
-/* mailbox.c */
+/* sleep.c */
 extern bool node_sleep_until(int64 deadline_us, QuorumWait why);
 
 /* wait.c: call after advancing applied_index */
