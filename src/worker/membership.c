@@ -515,11 +515,12 @@ demote_outlasted(Worker *w)
 	{
 		const RaftMember *m = &conf->members[i];
 		PeerInfo   *peer = peer_find(w, m->id);
-		RaftConf	target = *conf;
+		RaftConf	target;
 
 		if (!m->voter || m->id == w->id || peer == NULL || !peer->up ||
 			!tablesync_outlasts_log(w, peer))
 			continue;
+		target = *conf;
 		target.members[i].learner = true;
 		target.members[i].voter = false;
 		if (!others_have_majority(w, &target) || propose_conf(w, NULL, &target) != RAFT_OK)
