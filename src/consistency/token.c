@@ -7,13 +7,12 @@
  */
 #include "postgres.h"
 
-/* for HMAC_CTX; pg_config.h says the same if the server was built with OpenSSL */
+/* for SHA256_CTX; pg_config.h says the same in a server built with OpenSSL */
 #ifndef OPENSSL_API_COMPAT
 #define OPENSSL_API_COMPAT 0x10101000L
 #endif
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
-#include <openssl/hmac.h>
+#include <openssl/sha.h>
 
 #include "consistency/token.h"
 
@@ -51,32 +50,48 @@ signed_bytes(const CausalToken *token, uint8 *to)
 	(void) token_put(to, token->timestamp.node, 4);
 }
 
+/* The state of SHA-256 after one of HMAC's two padded keys. */
+static void
+hash_padded_key(SHA256_CTX *state, const uint8 *key, uint8 pad)
+{
+	uint8		block[SHA256_CBLOCK];
+
+	memset(block, pad, sizeof(block));
+	for (int i = 0; i < TOKEN_KEY_LEN; i++)
+		block[i] ^= key[i];
+	SHA256_Init(state);
+	SHA256_Update(state, block, sizeof(block));
+}
+
+/*
+ * HMAC (RFC 2104), with the precomputation of its section 4. Each commit makes
+ * a token, and OpenSSL's own HMAC spends most of its time on allocating copies
+ * of these two states.
+ */
 static void
 make_mac(const uint8 *bytes, const uint8 *key, uint8 *mac)
 {
-	/*
-	 * Each commit makes a token, and setting up the key costs more than the
-	 * MAC.
-	 */
-	static HMAC_CTX *context = NULL;
-	static uint8 context_key[TOKEN_KEY_LEN];
+	static SHA256_CTX inner;
+	static SHA256_CTX outer;
+	static uint8 hashed_key[TOKEN_KEY_LEN];
 	static bool has_key = false;
-	uint8		full[EVP_MAX_MD_SIZE];
+	SHA256_CTX	state;
+	uint8		digest[SHA256_DIGEST_LENGTH];
 
-	if (context == NULL)
-		context = HMAC_CTX_new();
-	if (has_key && memcmp(key, context_key, TOKEN_KEY_LEN) == 0)
-		has_key = HMAC_Init_ex(context, NULL, 0, NULL, NULL);
-	else
-		has_key = context != NULL && HMAC_Init_ex(context, key, TOKEN_KEY_LEN, EVP_sha256(), NULL);
-	memcpy(context_key, key, TOKEN_KEY_LEN);
-	if (!has_key || !HMAC_Update(context, bytes, TOKEN_SIGNED_LEN) || !HMAC_Final(context, full, NULL))
+	if (!has_key || memcmp(key, hashed_key, TOKEN_KEY_LEN) != 0)
 	{
-		/* as good as no token: nothing accepts it */
-		memset(mac, 0, TOKEN_MAC_LEN);
-		return;
+		hash_padded_key(&inner, key, 0x36);
+		hash_padded_key(&outer, key, 0x5c);
+		memcpy(hashed_key, key, TOKEN_KEY_LEN);
+		has_key = true;
 	}
-	memcpy(mac, full, TOKEN_MAC_LEN);
+	state = inner;
+	SHA256_Update(&state, bytes, TOKEN_SIGNED_LEN);
+	SHA256_Final(digest, &state);
+	state = outer;
+	SHA256_Update(&state, digest, sizeof(digest));
+	SHA256_Final(digest, &state);
+	memcpy(mac, digest, TOKEN_MAC_LEN);
 }
 
 void
@@ -146,12 +161,10 @@ token_decode(const char *text, CausalToken *token)
 bool
 token_is_authentic(const CausalToken *token, const uint8 *key)
 {
-	static const uint8 zero[TOKEN_MAC_LEN];
 	uint8		bytes[TOKEN_SIGNED_LEN];
 	uint8		mac[TOKEN_MAC_LEN];
 
 	signed_bytes(token, bytes);
 	make_mac(bytes, key, mac);
-	return CRYPTO_memcmp(mac, token->mac, TOKEN_MAC_LEN) == 0 &&
-		memcmp(mac, zero, TOKEN_MAC_LEN) != 0;
+	return CRYPTO_memcmp(mac, token->mac, TOKEN_MAC_LEN) == 0;
 }

@@ -3,7 +3,9 @@
 use strict;
 use warnings;
 
+use Digest::SHA qw(hmac_sha256);
 use IPC::Run ();
+use MIME::Base64 qw(decode_base64url);
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -41,6 +43,9 @@ sub hold
 
 my $token = token_of($leader, 'UPDATE t SET v = 1 WHERE id = 1');
 like($token, qr/^[-_A-Za-z0-9]{66}$/, 'a commit leaves a token');
+my ($signed, $mac) = unpack 'a33 a16', decode_base64url($token);
+my $key = pack 'H*', $leader->safe_psql($db, q(SELECT encode(key, 'hex') FROM quorum.token_key));
+is(unpack('H*', $mac), unpack('H32', hmac_sha256($signed, $key)), 'it ends with an HMAC-SHA256');
 isnt(token_of($leader, 'UPDATE t SET v = 2 WHERE id = 1'), $token, 'each one another');
 is($leader->safe_psql($db, 'UPDATE t SET v = 3 WHERE id = 1; SELECT quorum.current_token() = current_setting(\'quorum.causal_token\')'),
 	't', 'current_token() is the same');
