@@ -69,7 +69,10 @@ publish_owners(Worker *w)
 			pending_free(w, p);
 		}
 		if (!given)
+		{
 			pg_atomic_write_u32(&node_shared->owner[i % NODE_COMMIT_ORDER_RING], 0);
+			w->watched_index = i;
+		}
 	}
 	node_publish_commit(published + 1, limit);
 	if (w->unwoken_index == 0)
@@ -146,8 +149,15 @@ watch_apply(Worker *w)
 		w->watch_us = w->now_us + WATCH_US;
 		return;
 	}
-	w->watch_us = w->now_us +
-		(w->now_us - w->lag_since_us < WATCH_SHORT_FOR_US ? WATCH_US : WATCH_LONG_US);
+
+	/*
+	 * A short timeout makes each sleep dearer, as the kernel has to program
+	 * the hardware timer. Entries that sessions commit need none.
+	 */
+	if (w->watched_index > node_applied_index() && w->now_us - w->lag_since_us < WATCH_SHORT_FOR_US)
+		w->watch_us = w->now_us + WATCH_US;
+	else
+		w->watch_us = w->now_us + WATCH_LONG_US;
 }
 
 /*

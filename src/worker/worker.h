@@ -575,6 +575,7 @@ struct Worker
 	uint64		unwoken_index;	/* published from here on without a wake-up;
 								 * 0: none */
 	bool		ring_limited;
+	uint64		watched_index;	/* last one published to the apply worker */
 	int64		watch_us;
 	int64		lag_since_us;
 	int64		apply_missing_us;	/* no apply worker since then */
