@@ -283,6 +283,7 @@ extern bool node_wait_applied(uint64 index, int64 deadline_us);
 /* Sleep for ms or until the latch is set. Processes interrupts. */
 extern void node_pause(long ms);
 
+
 /* ---------- linearizable reads (readindex.c) ---------- */
 
 /*
@@ -464,7 +465,7 @@ extern char *node_log_dir(void);
 /* Wake the apply worker. */
 extern void node_wake_apply(void);
 
-/* SetLatch() that also reaches a session waiting on its futex (shmem.c). 0: no process. */
+/* SetLatch() that also reaches a session waiting on its futex (sleep.c). 0: no process. */
 extern void node_wake_proc(uint32 procno_plus_one);
 
 /* The apply worker's pid; 0 if it has never started. */

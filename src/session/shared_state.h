@@ -309,6 +309,7 @@ extern dsa_area *node_dsa(void);
 
 /* sleep.c */
 extern bool node_sleep_until(int64 deadline_us, QuorumWait why);
+extern void node_shorten_slice(void);
 
 /* wait.c: call after advancing applied_index */
 extern void node_wake_waiters(uint64 applied);
@@ -360,6 +361,16 @@ extern void node_wake_next_owner(uint64 first);
 extern bool node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows_index, RaftTimestamp timestamp,
 								   uint64 detail, bool *there);
 extern void node_answer_slot(int procno, RaftXactId xact_id, const NodeAnswer *answer, int sqlstate);
+
+/*
+ * Count a proposal for the next round, which becomes due at once unless the
+ * proposal can wait. Returns true if others were counted before it.
+ */
+static inline bool
+node_gather(bool can_wait)
+{
+	return pg_atomic_fetch_add_u64(&node_shared->gathered, can_wait ? 1 : PG_UINT32_MAX) > 0;
+}
 
 /* Group commit (worker/pacing.c): do as many proposals wait as there are entries ahead of them? */
 static inline bool

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include <sched.h>
 #include <unistd.h>
 #ifdef __linux__
 #include <linux/futex.h>
@@ -21,6 +22,21 @@
 #include "session/shared_state.h"
 
 #define FUTEX_MS	50
+
+#ifdef SYS_sched_setattr
+/* The first version of Linux's struct sched_attr, which older C libraries lack. */
+typedef struct SchedAttr
+{
+	uint32		size;
+	uint32		policy;
+	uint64		flags;
+	int32		nice;
+	uint32		priority;
+	uint64		slice_ns;		/* sched_runtime; 0 before Linux 6.12 */
+	uint64		deadline_ns;
+	uint64		period_ns;
+} SchedAttr;
+#endif
 
 void
 node_wake_proc(uint32 procno_plus_one)
@@ -89,4 +105,31 @@ node_pause(long ms)
 {
 	(void) node_sleep_until(node_monotonic_us() + ms * INT64CONST(1000), QUORUM_WAIT_OTHER);
 	CHECK_FOR_INTERRUPTS();
+}
+
+/*
+ * Ask the scheduler for half of our time slice, for the rest of our life.
+ *
+ * Sessions commit one after the other, so one that is woken and then waits for
+ * a processor holds up all that follow; so does the Raft worker. Since Linux
+ * 6.12, a process with a shorter slice runs sooner when it wakes up. It gets
+ * no more processor time than before, and needs no privilege. Much shorter
+ * slices are no faster, and changing the slice for each commit costs more than
+ * it gains.
+ */
+void
+node_shorten_slice(void)
+{
+#ifdef SYS_sched_setattr
+	static bool done = false;
+	SchedAttr	attr;
+
+	if (done)
+		return;
+	done = true;
+	if (syscall(SYS_sched_getattr, 0, &attr, sizeof(attr), 0) != 0 || attr.policy != SCHED_OTHER || attr.slice_ns == 0)
+		return;
+	attr.slice_ns /= 2;
+	(void) syscall(SYS_sched_setattr, 0, &attr, 0);
+#endif
 }

@@ -7,7 +7,7 @@
  * have, so it loses little by waiting in the mailbox while those outnumber the
  * waiting ones. Sessions then settle into two groups, of which one executes
  * while the other is replicated, and only the session that completes a group
- * wakes the worker.
+ * wakes the worker. On the leader, forwarded proposals wait and count likewise.
  *
  * Idle members. A round costs every follower two messages, a disk flush and a
  * transaction of its apply worker, however few entries it carries. Most of
@@ -32,16 +32,16 @@
 
 #define IDLE_US			INT64CONST(100000)
 #define WINDOW_US		INT64CONST(20000)
-#define BUSY_ENTRIES	10		/* in one window */
+#define BUSY_ENTRIES	4		/* in one window */
 #define GATHER_US		INT64CONST(4000)	/* the longest wait in the mailbox */
 
-/* Is the mailbox to be collected in this loop iteration? */
+/* Are proposals to be collected and certified in this loop iteration? */
 bool
 pacing_round_is_due(Worker *w)
 {
-	/* forwarded proposals start a round anyway */
-	if (dlist_is_empty(&w->remote) && pg_atomic_read_u64(&node_shared->gathered) > 0 && !node_round_is_due() &&
-		w->now_us < w->pacing.collected_us + GATHER_US)
+	w->pacing.gathering = pg_atomic_read_u64(&node_shared->gathered) > 0 && !node_round_is_due() &&
+		w->now_us < w->pacing.collected_us + GATHER_US;
+	if (w->pacing.gathering)
 		return false;
 	w->pacing.collected_us = w->now_us;
 	(void) pg_atomic_exchange_u64(&node_shared->gathered, 0);

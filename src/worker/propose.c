@@ -273,6 +273,7 @@ remote_forward(Worker *w, uint32 from, const WireForward *forward, const uint8 *
 	w->remote_bytes += len;
 	w->nremote++;
 	dlist_push_tail(&w->remote, &rp->link);
+	(void) node_gather(!kind_of(rp->data->data, len)->changes_no_rows);
 }
 
 static void
@@ -611,7 +612,7 @@ propose_run(Worker *w)
 	w->retry_us = 0;
 	if (worker_leads(w))
 	{
-		if (worker_leader_ready(w))
+		if (worker_leader_ready(w) && (!w->pacing.gathering || propose_has_work(w)))
 			certify_all(w);
 		return;
 	}

@@ -370,6 +370,7 @@ node_raft_main(Datum arg)
 	BackgroundWorkerInitializeConnection(NULL, NULL, 0);
 	before_shmem_exit(on_exit_worker, (Datum) 0);
 
+	node_shorten_slice();
 	worker_start(w);
 	set = compat_create_wait_event_set(3);
 	AddWaitEventToSet(set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);

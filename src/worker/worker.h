@@ -426,6 +426,7 @@ typedef struct Pacing
 	uint64		window_index;	/* ... and at which one */
 	bool		busy;			/* the last window had a high entry rate */
 	bool		only_locks;		/* no rows were changed in the last window */
+	bool		gathering;		/* proposals wait for the next round */
 	bool		holding;		/* in this loop iteration */
 	int64		release_us;		/* while busy: when the next one does not hold */
 	int64		collected_us;	/* when the mailbox was last collected or
