@@ -259,7 +259,7 @@ read_deadline(const Worker *w)
 	last_ticket = pg_atomic_read_u64(&node_reads->last_ticket);
 	if (last_ticket >= reads.started + gather_target(w))
 		deadline_us = Min(deadline_us, reads.retry_us);
-	else if (last_ticket > reads.started)
+	else if (gather_target(w) > 1)	/* arrivals may not wake us */
 		deadline_us = Min(deadline_us, Max(reads.retry_us, reads.answered_us + GATHER_US));
 	return deadline_us;
 }

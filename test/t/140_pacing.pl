@@ -13,6 +13,20 @@ $c->everywhere($QuorumCluster::LOAD_SCHEMA);
 $c->add_tables('load', 'load_counter');
 my $leader = $c->wait_for_leader;
 my @followers = $c->others($leader);
+
+# The worker waits for readers to return before it begins the next round. Those that
+# do not must not keep the others waiting for the next heartbeat.
+sub slow_reads_after_many
+{
+	local $ENV{PGOPTIONS} = '-c quorum.read_consistency=strong';
+	my $script = "$PostgreSQL::Test::Utils::tmp_check/read.sql";
+
+	PostgreSQL::Test::Utils::append_to_file($script, 'TABLE load_counter') unless -e $script;
+	PostgreSQL::Test::Utils::run_log([ qw(pgbench -n -c 40 -T 1 -f), $script, $leader->connstr($db) ]) or die 'pgbench failed';
+	return scalar grep { $_ > 25 } $leader->safe_psql($db, "\\timing on\n" . "TABLE load_counter;\n" x 10) =~ /^Time: (\d+)/mg;
+}
+ok(scalar(grep { slow_reads_after_many() < 3 } 1 .. 3), 'a single reader is served promptly after many');
+
 my $load = $c->start_load(nodes => [$leader], clients => 8, mode => 'insert');
 
 sub commits_go_on
@@ -29,6 +43,23 @@ sub has_acknowledged
 	my %there = map { $_ => 1 } split /\n/, $node->safe_psql($db, q(SET quorum.read_consistency = strong; SELECT client || ' ' || n FROM load));
 
 	is(scalar(grep { $operations->{$_}{verdict} eq 'A' && !$there{$_} } keys %$operations), 0, $what);
+}
+
+# See node_shorten_slice().
+sub slice_of { return PostgreSQL::Test::Utils::slurp_file("/proc/$_[0]/sched") =~ /^se\.slice\D+(\d+)/m ? $1 : 0; }
+
+sub has_short_slice
+{
+	my $pids = $leader->safe_psql($db, "SELECT pid FROM pg_stat_activity WHERE backend_type ~ '$_[0]'");
+
+	return scalar grep { eval { slice_of($_) == slice_of($$) / 2 } } split /\n/, $pids;
+}
+
+SKIP:
+{
+	skip 'time slices need Linux 6.12', 2 unless eval { slice_of($$) } && sprintf('%03d%03d', `uname -r` =~ /(\d+)\.(\d+)/) >= 6012;
+	ok(has_short_slice('raft worker'), 'the Raft worker has a short time slice');
+	ok(QuorumCluster::poll(sub { has_short_slice('client backend') }), 'and so have sessions that commit together');
 }
 
 for my $follower (@followers)
