@@ -641,10 +641,14 @@ keyplan_enter(Oid relid)
 RelPlan *
 keys_plan(Relation rel)
 {
+	static RelPlan *recent = NULL;	/* entries are never removed */
 	Oid			relid = RelationGetRelid(rel);
-	RelPlan    *plan = plans ? hash_search(plans, &relid, HASH_FIND, NULL) : NULL;
+	RelPlan    *plan;
 	RelPlan		made;
 
+	if (plans && (recent == NULL || recent->relid != relid))
+		recent = hash_search(plans, &relid, HASH_FIND, NULL);
+	plan = recent;
 	if (plan && plan->valid)
 		return plan;
 

@@ -84,14 +84,6 @@ put_null(void)
 }
 
 static void
-put_bytes(const char *bytes, Size len)
-{
-	writeset_put_byte('b');
-	writeset_put_varint(len);
-	writeset_put_bytes(bytes, len);
-}
-
-static void
 put_binary(const SendColumn *column, Datum value)
 {
 	Datum		plain = column->typlen == -1 ? PointerGetDatum(PG_DETOAST_DATUM_PACKED(value)) : value;
@@ -99,7 +91,7 @@ put_binary(const SendColumn *column, Datum value)
 	Size		len;
 	const char *bytes = value_to_bytes(plain, column->typlen, column->typbyval, &scratch, &len);
 
-	put_bytes(bytes, len);
+	writeset_put_value('b', bytes, len);
 	if (plain != value)
 		pfree(DatumGetPointer(plain));
 }
@@ -121,7 +113,7 @@ put_packed(const SendColumn *column, Datum value)
 	 */
 	writeset_contents.object_names |= keys_names_objects(column->type);
 	writeset_contents.text_values = true;
-	put_bytes(packed.data, packed.len);
+	writeset_put_value('b', packed.data, packed.len);
 	MemoryContextDelete(parts);
 }
 
@@ -134,8 +126,7 @@ put_text(SendColumn *column, Datum value)
 	if (column->names_objects && (column->output.fn_oid != F_REGCONFIGOUT || DatumGetObjectId(value) >= FirstNormalObjectId))
 		writeset_contents.object_names = true;
 	writeset_contents.text_values = true;
-	writeset_put_byte('t');
-	writeset_put_string(text);
+	writeset_put_value('t', text, strlen(text));
 	pfree(text);
 }
 

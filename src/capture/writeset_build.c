@@ -29,11 +29,13 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "commands/tablespace.h"
 #include "miscadmin.h"
 #include "port/pg_bitutils.h"
-#include "storage/buffile.h"
+#include "storage/fd.h"
 #include "utils/memutils.h"
 #include "utils/resowner.h"
+#include "utils/wait_event.h"
 
 #include "capture/session.h"
 #include "entry/entry.h"
@@ -42,7 +44,6 @@
 #include "capture/writeset_put.h"
 
 #define SPILL_BYTES		(Size) (8 * 1024 * 1024)
-#define SEGMENT_BYTES	(uint64) (1024 * 1024 * 1024)	/* of a BufFile */
 #define RECENT_KEYS		64		/* direct-mapped, to skip repeated uses */
 #define MANY_KEYS		256
 #define MAX_BUCKET_BITS	18
@@ -89,7 +90,7 @@ static bool active = false;
 static char *buffer = NULL;
 static Size buffer_len = 0;
 static Size buffer_size = 0;
-static BufFile *file = NULL;
+static File file = -1;
 static uint64 spilled = 0;		/* bytes of the stream that are in the file */
 static uint32 nrecords = 0;
 
@@ -194,41 +195,37 @@ writeset_reserve(Size more)
 
 /* The file belongs to the whole transaction, whatever savepoint we are in. */
 static void
-seek_file(uint64 offset)
-{
-	if (BufFileSeek(file, (int) (offset / SEGMENT_BYTES),
-					(off_t) (offset % SEGMENT_BYTES), SEEK_SET) != 0)
-		ereport(ERROR,
-				(errcode_for_file_access(),
-				 errmsg("could not seek in the temporary file of a write set: %m")));
-}
-
-static void
 writeset_spill(void)
 {
 	/* The records of the next piece stay in memory, unless they are all. */
 	Size		len = taken > spilled && !taken_is_stale ? taken - spilled : buffer_len;
 
-	if (file == NULL)
+	if (file < 0)
 	{
 		ResourceOwner old_owner = CurrentResourceOwner;
-		MemoryContext old_context = MemoryContextSwitchTo(context);
 
+		PrepareTempTablespaces();
 		CurrentResourceOwner = TopTransactionResourceOwner;
 		PG_TRY();
 		{
-			file = BufFileCreateTemp(false);
+			file = OpenTemporaryFile(false);
 		}
 		PG_FINALLY();
 		{
 			CurrentResourceOwner = old_owner;
 		}
 		PG_END_TRY();
-		MemoryContextSwitchTo(old_context);
 	}
-	else
-		seek_file(spilled);
-	BufFileWrite(file, buffer, len);
+	for (Size done = 0; done < len;)
+	{
+		int			written = FileWrite(file, buffer + done, Min(len - done, SPILL_BYTES), spilled + done, WAIT_EVENT_BUFFILE_WRITE);
+
+		if (written <= 0)
+			ereport(ERROR,
+					(errcode_for_file_access(),
+					 errmsg("could not write to the temporary file of a write set: %m")));
+		done += written;
+	}
 	spilled += len;
 	buffer_len -= len;
 	memmove(buffer, buffer + len, buffer_len);
@@ -361,6 +358,19 @@ writeset_put_bytes(const void *data, Size len)
 	writeset_reserve(len);
 	memcpy(buffer + buffer_len, data, len);
 	buffer_len += len;
+}
+
+void
+writeset_put_value(char kind, const void *data, Size len)
+{
+	uint8	   *to;
+
+	writeset_reserve(1 + BYTES_MAX_VARINT + len);
+	to = (uint8 *) buffer + buffer_len;
+	*to = kind;
+	to = put_varint(to + 1, len);
+	buffer_len = (char *) to + len - buffer;
+	memcpy(to, data, len);
 }
 
 void
@@ -502,12 +512,12 @@ writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origi
 	uint32		place = (uint32) (key % RECENT_KEYS);
 	uint32		at;
 
-	ensure_mark();
 	at = recent[place];
 	/* the slot may refer to a key that was rolled back with a savepoint */
 	if (at < nkeys && keys[at].key == key && (key_exclusive(&keys[at]) || !exclusive) &&
 		key_snapshot_index(&keys[at]) <= snapshot_index)
 		return;
+	ensure_mark();
 	if (nkeys == keys_size)
 		keys = writeset_grow(keys, &keys_size, 32, sizeof(BuildKey));
 	keys[nkeys].key = key;
@@ -679,9 +689,9 @@ compare_runs(const void *a, const void *b)
 void
 writeset_close_file(void)
 {
-	if (file != NULL)
-		BufFileClose(file);
-	file = NULL;
+	if (file >= 0)
+		FileClose(file);
+	file = -1;
 }
 
 /* The whole stream in memory, in the order of the commands. */
@@ -696,12 +706,11 @@ seal_records(char **data, Size *len)
 	{
 		char	   *all = MemoryContextAllocHuge(context, total);
 
-		seek_file(0);
 		for (uint64 done = 0; done < spilled;)
 		{
 			Size		piece = Min(spilled - done, SPILL_BYTES);
 
-			if (BufFileRead(file, all + done, piece) != piece)
+			if (FileRead(file, all + done, piece, done, WAIT_EVENT_BUFFILE_READ) != piece)
 				ereport(ERROR,
 						(errcode_for_file_access(),
 						 errmsg("could not read back the temporary file of a write set: %m")));
@@ -807,7 +816,7 @@ writeset_reset(void)
 	diverted = false;
 	kept_buffer = NULL;
 	/* on abort the file is closed with its resource owner */
-	file = NULL;
+	file = -1;
 	buffer = NULL;
 	buffer_len = buffer_size = 0;
 	spilled = 0;

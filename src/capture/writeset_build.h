@@ -26,6 +26,7 @@ extern void writeset_put_byte(uint8 value);
 extern void writeset_put_varint(uint64 value);
 extern void writeset_put_bytes(const void *data, Size len);
 extern void writeset_put_string(const char *text);	/* varint length, bytes */
+extern void writeset_put_value(char kind, const void *data, Size len);	/* kind, then the same */
 extern void writeset_end(void);
 
 /*

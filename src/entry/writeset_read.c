@@ -121,7 +121,7 @@ read_u8(WsReader *rd, uint8_t *value)
 
 /* LEB128, at most 32 bits, no superfluous bytes */
 static bool
-read_varint(WsReader *rd, uint32_t *value)
+read_long_varint(WsReader *rd, uint32_t *value)
 {
 	uint32_t	result = 0;
 
@@ -145,7 +145,16 @@ read_varint(WsReader *rd, uint32_t *value)
 	return FAIL(rd, "write set has a number above 32 bits");
 }
 
-static bool
+static inline bool
+read_varint(WsReader *rd, uint32_t *value)
+{
+	if (rd->pos >= rd->len || rd->data[rd->pos] >= 0x80)
+		return read_long_varint(rd, value);
+	*value = rd->data[rd->pos++];
+	return true;
+}
+
+static inline bool
 read_bytes(WsReader *rd, const uint8_t **data, uint32_t *len)
 {
 	if (!read_varint(rd, len))
