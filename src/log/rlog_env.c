@@ -21,6 +21,7 @@
 #define FILE_MODE	0600
 #define DIR_MODE	0700
 #define RESERVE_BYTES (8 * 1024 * 1024)
+#define WRITE_BEHIND_BYTES (4 * 1024 * 1024)
 #define ZERO_BYTES	(64 * 1024)
 
 static int
@@ -82,8 +83,8 @@ posix_pwrite(void *ctx, int fd, const void *buf, size_t len, uint64_t offset)
 	(void) ctx;
 	while (done < len)
 	{
-		ssize_t		n = pwrite(fd, (const char *) buf + done, len - done,
-							   (off_t) (offset + done));
+		size_t		step = len - done < WRITE_BEHIND_BYTES ? len - done : WRITE_BEHIND_BYTES;
+		ssize_t		n = pwrite(fd, (const char *) buf + done, step, (off_t) (offset + done));
 
 		if (n < 0 && errno == EINTR)
 			continue;
@@ -92,6 +93,14 @@ posix_pwrite(void *ctx, int fd, const void *buf, size_t len, uint64_t offset)
 		if (n == 0)
 			return -ENOSPC;
 		done += (size_t) n;
+
+		/*
+		 * A large entry has been applied ahead, and is rarely read. This starts
+		 * its writeback while we copy the rest, and frees the pages that are
+		 * clean. Errors are still reported by fdatasync().
+		 */
+		if (len > 2 * WRITE_BEHIND_BYTES)
+			(void) posix_fadvise(fd, (off_t) offset, (off_t) done, POSIX_FADV_DONTNEED);
 	}
 	RLOG_ASSERT(done == len);
 	return 0;
