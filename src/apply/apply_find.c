@@ -21,6 +21,7 @@
 #include "postgres.h"
 
 #include "access/genam.h"
+#include "access/heapam.h"
 #include "access/htup_details.h"
 #include "access/skey.h"
 #include "access/stratnum.h"
@@ -246,6 +247,28 @@ find_by_index(ApplyRel *rel, const Lookup *lookup, const WsTuple *tuple,
 		table_tuple_fetch_row_version(rel->rel, &chosen, snapshot, row);
 }
 
+/*
+ * Rows that one statement changes are often neighbors here, as they were at
+ * the origin. Once two were, we try the next line pointer before the index. The
+ * key is unique among the rows of earlier entries, so a match is the row.
+ */
+static bool
+find_by_unique_key(ApplyRel *rel, const Lookup *lookup, const WsTuple *tuple,
+				   const ApplyVersion *version, Snapshot snapshot)
+{
+	TupleTableSlot *row = rel->found_slot;
+	CommandId	made_by;
+
+	if (!(rel->in_sequence && table_tuple_fetch_row_version(rel->rel, &rel->successor, snapshot, row) &&
+		  is_same_row(rel, tuple, row) && is_version(row, version, &made_by)) &&
+		!find_by_index(rel, lookup, tuple, version, snapshot))
+		return false;
+	rel->in_sequence = ItemPointerIsValid(&rel->successor) && ItemPointerEquals(&row->tts_tid, &rel->successor);
+	ItemPointerSet(&rel->successor, ItemPointerGetBlockNumber(&row->tts_tid),
+				   OffsetNumberNext(ItemPointerGetOffsetNumber(&row->tts_tid)));
+	return true;
+}
+
 /* ---------- without one ---------- */
 
 /*
@@ -301,6 +324,8 @@ apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version,
 
 	apply_map_key(rel, tuple, rel->key_slot);
 	lookup = choose_index(rel, tuple);
+	if (lookup.exact && !version->own && !version->unknown && rel->rel->rd_tableam == GetHeapamTableAmRoutine())
+		return find_by_unique_key(rel, &lookup, tuple, version, snapshot);
 	if (lookup.nkeys > 0)
 		return find_by_index(rel, &lookup, tuple, version, snapshot);
 	return find_by_scan(rel, tuple, snapshot);

@@ -54,6 +54,8 @@ typedef struct ApplyRel
 	TupleTableSlot *key_slot;	/* virtual */
 	TupleTableSlot *found_slot; /* of the table's kind */
 	IndexScanDesc index_scan;	/* apply_find.c's */
+	ItemPointerData successor;	/* of the row that was found last */
+	bool		in_sequence;	/* that row followed the one before */
 	TableScanDesc scan;			/* without a suitable index; continues where
 								 * it was */
 } ApplyRel;

@@ -1,4 +1,5 @@
-# Members add runs of adjacent keys to a B-tree leaf at once (src/apply/apply_btree.c).
+# Members add runs of adjacent keys to a B-tree leaf at once (src/apply/apply_btree.c),
+# and find adjacent rows without the index (apply_find.c).
 use strict;
 use warnings;
 
@@ -82,5 +83,14 @@ $origin->safe_psql($db, 'INSERT INTO narrow SELECT generate_series(1, 500000)');
 $c->settle;
 cmp_ok($c->ask($other, "SELECT (pg_current_wal_insert_lsn() - '$lsn') / 500000"), '<', 64,
 	'a row takes less WAL than one B-tree insert record');
+
+# --- adjacent rows ---
+
+my $STATS = "FROM pg_stat_user_tables WHERE relname = 'narrow'";
+$origin->safe_psql($db, 'UPDATE narrow SET id = -id WHERE id <= 5000; DELETE FROM narrow WHERE id BETWEEN 5001 AND 10000 AND id % 50 <> 0');
+$c->wait_until('statistics are reported', sub { $c->ask($other, "SELECT n_tup_del $STATS") eq '4900' });
+cmp_ok($c->ask($other, "SELECT idx_scan $STATS"), '<', 1000, 'most rows are found without an index scan');
+$c->settle;
+$c->tables_equal('narrow', 'rows in between are left alone');
 
 done_testing();
