@@ -672,7 +672,7 @@ main_loop(void)
 			parallel_close_reader();
 			if (!node_is_member() && !node_has_former_tables() && !extension_exists())
 				proc_exit(1);	/* dropped: start again without cached state */
-			pgstat_report_stat(false);
+			pgstat_report_stat(true);	/* else its clock stops when we are idle */
 			next_flush_us = now_us + FLUSH_INTERVAL_MS * INT64CONST(1000);
 		}
 	}
