@@ -372,14 +372,14 @@ node_gather(bool can_wait)
 	return pg_atomic_fetch_add_u64(&node_shared->gathered, can_wait ? 1 : PG_UINT32_MAX) > 0;
 }
 
-/* Group commit (worker/pacing.c): do as many proposals wait as there are entries ahead of them? */
+/* Group commit (worker/pacing.c): do twice as many proposals wait as there are entries ahead? */
 static inline bool
 node_round_is_due(void)
 {
 	uint64		gathered = pg_atomic_read_u64(&node_shared->gathered);
 
 	return gathered > 0 &&
-		pg_atomic_read_u64(&node_shared->applied_index) + gathered >= pg_atomic_read_u64(&node_shared->gather_index);
+		pg_atomic_read_u64(&node_shared->applied_index) + gathered / 2 >= pg_atomic_read_u64(&node_shared->gather_index);
 }
 
 #endif							/* PGQ_SHARED_STATE_H */

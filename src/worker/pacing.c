@@ -4,10 +4,11 @@
  *		Fewer and larger rounds under load.
  *
  * Group commit. A proposal cannot commit here before the entries ahead of it
- * have, so it loses little by waiting in the mailbox while those outnumber the
- * waiting ones. Sessions then settle into two groups, of which one executes
- * while the other is replicated, and only the session that completes a group
- * wakes the worker. On the leader, forwarded proposals wait and count likewise.
+ * have, so it loses little by waiting in the mailbox until the waiting ones
+ * outnumber those two to one. Sessions then settle into two groups, of which
+ * one executes while the other is replicated, and only the session that
+ * completes a group wakes the worker. On the leader, forwarded proposals wait
+ * and count likewise.
  *
  * Idle members. A round costs every follower two messages, a disk flush and a
  * transaction of its apply worker, however few entries it carries. Most of
