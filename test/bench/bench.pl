@@ -90,10 +90,11 @@ sub ratio
 
 sub spread
 {
+	my ($clients) = @_;
 	my $third = int($ROWS / 3);
 
 	return { cluster => quorum(), loads => [ map {
-		[ quorum()->[$_], "\\set id $_ * $third + random(1, $third)\nUPDATE hot SET v = v + 1 WHERE id = :id", $_ ? 5 : 6 ]
+		[ quorum()->[$_], "\\set id $_ * $third + random(1, $third)\nUPDATE hot SET v = v + 1 WHERE id = :id", int(($clients + 2 - $_) / 3) ]
 	} 0 .. 2 ] };
 }
 
@@ -190,11 +191,15 @@ $parts{larger} = sub {
 };
 
 $parts{members} = sub {
-	header('16 clients, per second', 'measured', 'compared with', 'ratio', 'goal');
-	my @writes = turns(spread(), on_leader(quorum(), update('hot'), 16));
-	ratio('UPDATE on three members; on the leader', 'tps', '>= 0.9', @writes);
-	ratio('... CPU us per commit on the busiest member', 'busiest', '', @writes);
-	ratio('strong reads without a lease; plain reads', 'tps', '>= 0.7', reads(quorum()->[0], 'strong'));
+	header('per second', 'measured', 'compared with', 'ratio', 'goal');
+	for my $clients (16, 64)
+	{
+		my @writes = turns(spread($clients), on_leader(quorum(), update('hot'), $clients));
+
+		ratio("UPDATE, $clients clients, on three members; on the leader", 'tps', '>= 0.9', @writes);
+		ratio('... CPU us per commit on the busiest member', 'busiest', '', @writes);
+	}
+	ratio('strong reads without a lease, 16 clients; plain reads', 'tps', '>= 0.7', reads(quorum()->[0], 'strong'));
 };
 
 $parts{apply} = sub {
@@ -228,7 +233,7 @@ $parts{limits} = sub {
 	}
 	my $no_idle = on_leader($quorum, update('hot'), 16);
 	push @{ $no_idle->{loads} }, map { [ $_, "$READ;\n\\sleep 50 ms\nSELECT 1", 1 ] } @$quorum[ 1, 2 ];
-	my ($spread, $leader_only, $with_readers) = turns(spread(), on_leader($quorum, update('hot'), 16), $no_idle);
+	my ($spread, $leader_only, $with_readers) = turns(spread(16), on_leader($quorum, update('hot'), 16), $no_idle);
 	ratio('UPDATE on three members; on the leader, with a reader on each follower', 'tps', '', $spread, $with_readers);
 	ratio("... against the leader alone, CPU us per commit: $_", "cpu $_", '', $spread, $leader_only) for qw(sessions replication apply);
 	ratio('strong reads in a cluster of one; plain reads', 'tps', '',
@@ -346,12 +351,17 @@ $parts{scaling} = sub {
 	stop_cluster($cluster);
 };
 
+# Time in which a processor of this virtual machine was ready, but its host ran something else.
+sub stolen_seconds { return (split ' ', `head -n 1 /proc/stat`)[8] / 100; }
+
 $| = 1;
 for my $name (split ' ', $ENV{PARTS})
 {
 	$parts{$name} or die "no part $name; there are: @{[ sort keys %parts ]}\n";
 	print "<!-- $name -->\n";
+	my ($begun, $stolen) = (time, stolen_seconds());
 	$parts{$name}->();
+	printf "\nThe host withheld %.0f %% of a core meanwhile.\n", 100 * (stolen_seconds() - $stolen) / (time - $begun);
 	print "\n<!-- end -->\n";
 }
 stop_cluster($_) for grep { $_ } $quorum, $native;
