@@ -52,7 +52,10 @@ stops('a table that is missing', qr/elsewhere.* does not exist/);
 $c->only_on($node, 'CREATE TABLE elsewhere (id bigint PRIMARY KEY)');
 stops('a table that is different', qr/defined differently/);
 my $before = () = slurp_file($node->logfile) =~ /could not apply entry/g;
-$c->only_on($node, 'DROP TABLE elsewhere; CREATE TABLE elsewhere (id int PRIMARY KEY)');
+# the apply worker cancels a session that is in the way of its next attempt
+$c->wait_until('the table is replaced', sub {
+	eval { $c->only_on($node, 'BEGIN; DROP TABLE elsewhere; CREATE TABLE elsewhere (id int PRIMARY KEY); COMMIT'); 1 };
+});
 goes_on('a table that was missing');
 cmp_ok($before, '<', 10, 'the log is not filled with it');
 
