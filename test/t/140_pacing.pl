@@ -19,7 +19,7 @@ my @followers = $c->others($leader);
 sub slow_reads_after_many
 {
 	local $ENV{PGOPTIONS} = '-c quorum.read_consistency=strong';
-	my $script = "$PostgreSQL::Test::Utils::tmp_check/read.sql";
+	my $script = $leader->basedir . '/read.sql';
 
 	PostgreSQL::Test::Utils::append_to_file($script, 'TABLE load_counter') unless -e $script;
 	PostgreSQL::Test::Utils::run_log([ qw(pgbench -n -c 40 -T 1 -f), $script, $leader->connstr($db) ]) or die 'pgbench failed';
