@@ -33,7 +33,9 @@
 #include "lib/bytes.h"
 #include "session/session.h"
 
-#define PIECE_BYTES		(Size) (1024 * 1024)
+/* A piece fits into a socket's buffer, so that we need not wait for the reader. */
+#define PIECE_BYTES		(Size) (64 * 1024)
+
 #define PATIENCE_MS		5000	/* for a member to connect, or to accept a
 								 * piece */
 
