@@ -361,7 +361,8 @@ for my $name (split ' ', $ENV{PARTS})
 	print "<!-- $name -->\n";
 	my ($begun, $stolen) = (time, stolen_seconds());
 	$parts{$name}->();
-	printf "\nThe host withheld %.0f %% of a core meanwhile.\n", 100 * (stolen_seconds() - $stolen) / (time - $begun);
+	printf "\nThe host withheld %.0f %% of a core meanwhile.\n", 100 * (stolen_seconds() - $stolen) / (time - $begun)
+	  if time - $begun > 1;    # else it has shown another part's measurements
 	print "\n<!-- end -->\n";
 }
 stop_cluster($_) for grep { $_ } $quorum, $native;
