@@ -382,7 +382,7 @@ run_schema_statement(Utility *u)
 		(ddl_depth == 0 ||
 		 (ddl_depth == user_ddl_depth &&
 		  (u->context == PROCESS_UTILITY_QUERY || u->context == PROCESS_UTILITY_QUERY_NONATOMIC))))
-		ddl_examine(u->pstmt, u->query, &plan);
+		ddl_examine(u->pstmt, u->query, u->context == PROCESS_UTILITY_TOPLEVEL, &plan);
 	if (plan.kind == DDL_NONE)
 	{
 		call_next_utility_hook(u);

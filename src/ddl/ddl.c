@@ -308,8 +308,10 @@ is_unique_index(const DropStmt *stmt)
  * All members have to enforce a unique index, and to route rows to a partition,
  * from the same place in the log on. So do they any index of an asynchronous table, since
  * a merge rejects the rows that it cannot take. These run without that keyword, on every member.
+ *
+ * Returns PostgreSQL's name for the command if the keyword was removed, else NULL.
  */
-static bool
+static const char *
 drop_concurrently(Node *stmt, bool asynchronous)
 {
 	ListCell   *lc;
@@ -317,12 +319,12 @@ drop_concurrently(Node *stmt, bool asynchronous)
 	if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->concurrent && (asynchronous || ((IndexStmt *) stmt)->unique))
 	{
 		((IndexStmt *) stmt)->concurrent = false;
-		return true;
+		return "CREATE INDEX CONCURRENTLY";
 	}
 	if (IsA(stmt, DropStmt) && ((DropStmt *) stmt)->concurrent && (asynchronous || is_unique_index((DropStmt *) stmt)))
 	{
 		((DropStmt *) stmt)->concurrent = false;
-		return true;
+		return "DROP INDEX CONCURRENTLY";
 	}
 	if (IsA(stmt, AlterTableStmt))
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
@@ -332,18 +334,21 @@ drop_concurrently(Node *stmt, bool asynchronous)
 		if (lfirst_node(AlterTableCmd, lc)->subtype != AT_DetachPartition || !command->concurrent)
 			continue;
 		command->concurrent = false;
-		return true;
+		return "ALTER TABLE ... DETACH CONCURRENTLY";
 	}
-	return false;
+	return NULL;
 }
 
 static void
-make_plain(DdlPlan *plan)
+make_plain(DdlPlan *plan, bool is_top_level)
 {
 	PlannedStmt *copy = copyObject(plan->pstmt);
+	bool		asynchronous = plan->relids != NIL && tables_is_asynchronous_oid(linitial_oid(plan->relids));
+	const char *command = drop_concurrently(copy->utilityStmt, asynchronous);
 
-	if (!drop_concurrently(copy->utilityStmt, plan->relids != NIL && tables_is_asynchronous_oid(linitial_oid(plan->relids))))
+	if (command == NULL)
 		return;
+	PreventInTransactionBlock(is_top_level, command);
 	plan->pstmt = copy;
 	ereport(NOTICE,
 			(errmsg("%s runs without CONCURRENTLY, since all members have to change at the same place in the log", plan->tag),
@@ -392,7 +397,7 @@ send_outer(DdlPlan *outer)
 }
 
 void
-ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
+ddl_examine(PlannedStmt *pstmt, const char *query, bool is_top_level, DdlPlan *plan)
 {
 	Node	   *stmt = pstmt->utilityStmt;
 	DdlSearch	search = {plan, 0, 0, 0};
@@ -465,7 +470,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan)
 	if (IsA(stmt, CreateFunctionStmt))
 		ddl_check_signature((CreateFunctionStmt *) stmt);
 	ddl_check_statement(stmt, plan->replicated);
-	make_plain(plan);
+	make_plain(plan, is_top_level);
 	stmt = plan->pstmt->utilityStmt;
 	if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->unique && plan->relids != NIL &&
 		tables_is_asynchronous_oid(linitial_oid(plan->relids)))

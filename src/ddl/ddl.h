@@ -97,7 +97,7 @@ typedef struct DdlPlan
 extern bool ddl_is_about_own_trigger(Node *stmt);
 
 /* Before it runs: refuses what cannot be replicated. */
-extern void ddl_examine(PlannedStmt *pstmt, const char *query, DdlPlan *plan);
+extern void ddl_examine(PlannedStmt *pstmt, const char *query, bool is_top_level, DdlPlan *plan);
 
 /* After a statement, on every member: update our own catalog. */
 extern void ddl_note_catalog(Node *stmt);

@@ -159,6 +159,9 @@ concurrently('DROP INDEX CONCURRENTLY', q(DROP INDEX CONCURRENTLY a_c2));
 concurrently('REINDEX CONCURRENTLY', q(REINDEX TABLE CONCURRENTLY a));
 step('dropped before the others have it', q(CREATE INDEX CONCURRENTLY a_c3 ON a (t); DROP INDEX a_c3; CREATE INDEX CONCURRENTLY a_c3 ON a (v); DROP INDEX a_c3; CREATE INDEX a_c3 ON a (v, t)));
 step('a unique one', q(CREATE UNIQUE INDEX CONCURRENTLY a_uc ON a (id, v); DROP INDEX CONCURRENTLY a_uc));
+$c->fails_with($c->node(1), $_, '25001', qr/CONCURRENTLY cannot/, "refused as on one server: $_")
+  for 'BEGIN; CREATE UNIQUE INDEX CONCURRENTLY ON a (id, v)', 'DO $$ BEGIN CREATE UNIQUE INDEX CONCURRENTLY ON a (id, v); END $$',
+  'BEGIN; DROP INDEX CONCURRENTLY a_pkey', 'BEGIN; ALTER TABLE p DETACH PARTITION p1 CONCURRENTLY';
 step('a partition', q(ALTER TABLE p DETACH PARTITION p1 CONCURRENTLY; ALTER TABLE p ATTACH PARTITION p1 FOR VALUES FROM (0) TO (100)));
 
 # Without CONCURRENTLY, on a large table: the others build it later too. An old snapshot keeps them from its end.
