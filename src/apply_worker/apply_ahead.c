@@ -119,7 +119,7 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 							   &upload, timeout_ms, &nanswers);
 	for (int i = 0; is_trial && i < nanswers; i++)
 	{
-		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate))
+		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))
 			continue;
 
 		/*
@@ -177,7 +177,7 @@ ahead_apply(RaftXactId xact_id, bool try_rows, bool holds_ddl_locks)
 	{
 		ErrorData  *edata = subxact_catch(&subxact);
 
-		if ((try_rows || apply_in_user_statement) && ddltrial_is_objection(edata->sqlerrcode))
+		if ((try_rows || apply_in_user_statement) && ddltrial_is_objection(edata->sqlerrcode, edata->message))
 			ReThrowError(edata);
 		if (!holds_ddl_locks)
 			ahead_give_up(edata->message);

@@ -110,7 +110,7 @@ copy_statements(const NodePart *records, uint32 nrecords, StringInfo to)
 }
 
 bool
-ddltrial_is_objection(int sqlstate)
+ddltrial_is_objection(int sqlstate, const char *message)
 {
 	switch (ERRCODE_TO_CATEGORY(sqlstate))
 	{
@@ -119,6 +119,15 @@ ddltrial_is_objection(int sqlstate)
 		case ERRCODE_OPERATOR_INTERVENTION:
 		case ERRCODE_TRANSACTION_ROLLBACK:
 			return false;
+		case ERRCODE_INTERNAL_ERROR:
+
+			/*
+			 * A race for a catalog row that no lock protects, as between
+			 * GRANT and ALTER TABLE. PostgreSQL has no SQLSTATE for it, and
+			 * does not translate the message.
+			 */
+			return strcmp(message, "tuple concurrently updated") != 0 &&
+				strcmp(message, "tuple concurrently deleted") != 0;
 		default:
 			return sqlstate != ERRCODE_LOCK_NOT_AVAILABLE;
 	}
@@ -184,7 +193,7 @@ try_elsewhere(const StringInfoData *records)
 	answers = member_query_all_as("pg_quorum trial", NIL, sql.data, ANSWER_TIMEOUT_MS, &nanswers);
 	for (int i = 0; i < nanswers; i++)
 	{
-		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate))
+		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))
 			continue;
 
 		/*

@@ -27,7 +27,7 @@ extern void ddltrial_before_proposal(const NodePart *parts);
  * Is this error caused by the statement, rather than by a transient local
  * condition?
  */
-extern bool ddltrial_is_objection(int sqlstate);
+extern bool ddltrial_is_objection(int sqlstate, const char *message);
 extern void ddltrial_report_objection(const MemberAnswer *answer);
 
 /* Before a statement that each member runs by itself later: ERROR as above. */

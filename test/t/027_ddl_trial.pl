@@ -107,6 +107,18 @@ accepted('an index, beside a reader', 'CREATE INDEX t_v ON t (v)');
 $reader->query('COMMIT');
 $reader->quit;
 
+# The trial waits for a catalog row, which then changes. If we are too slow, it gives up before.
+my $racer = $c->session($odd);
+$racer->query(q(BEGIN; UPDATE pg_class SET relpages = relpages WHERE oid = 't'::regclass));
+my $grant = IPC::Run::start([ 'psql', '-Xqc', 'GRANT SELECT ON t TO PUBLIC', $second->connstr($db) ], '2>', \my $grant_error);
+$c->wait_until('the trial waits', sub {
+	$c->ask($odd, q(SELECT count(*) FROM pg_locks WHERE NOT granted)) ne '0'
+	  || $c->ask($second, q(SELECT has_table_privilege('public', 't', 'SELECT'))) eq 't';
+});
+$racer->query('COMMIT');
+ok($grant->finish, 'a catalog row that changes during the trial') or diag($grant_error);
+$racer->quit;
+
 # --- an index that a member has not created yet, since it waits for an old snapshot ---
 
 my $INDEXES = q(SELECT string_agg(indexdef || i.indisvalid, E'\n' ORDER BY indexdef) FROM pg_indexes
