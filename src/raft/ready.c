@@ -14,6 +14,9 @@
 #include "raft/raft_assert.h"
 #include "raft/raft_internal.h"
 
+#define REPLICATED_SHARE	128 /* 1/n of the cache, for entries that all peers
+								 * have */
+
 /* ---------- handing out ---------- */
 
 static uint64_t
@@ -144,6 +147,26 @@ next_deadline(const Raft *r)
 	return deadline;
 }
 
+/*
+ * The cache is for peers that lag. It keeps little of what they all have, so
+ * that new entries reuse memory that is still in the processor's caches.
+ */
+static void
+evict_entries(Raft *r)
+{
+	uint64_t	everywhere = r->hard.commit;
+
+	RAFT_ASSERT(r->hard.commit <= r->log.last_index);
+
+	for (uint32_t i = 0; r->role == RAFT_LEADER && i < r->npeers; i++)
+		if (r->peers[i].match < everywhere)
+			everywhere = r->peers[i].match;
+	raft_log_evict(&r->log, r->cfg.cache_bytes / REPLICATED_SHARE, everywhere);
+	raft_log_evict(&r->log, r->cfg.cache_bytes,
+				   r->role == RAFT_LEADER ? r->hard.commit : r->log.stable);
+	RAFT_ASSERT(raft_log_cache_first(&r->log) <= r->log.stable + 1);
+}
+
 void
 raft_take_ready(Raft *r, RaftReady *out)
 {
@@ -173,8 +196,7 @@ raft_take_ready(Raft *r, RaftReady *out)
 
 	hand_out_writes(r, out);
 	more = hand_out_commits(r, out);
-	raft_log_evict(&r->log, r->cfg.cache_bytes,
-				   r->role == RAFT_LEADER ? r->hard.commit : r->log.stable);
+	evict_entries(r);
 
 	set = &r->sets[r->filling];
 	out->msgs = set->now.msgs;
