@@ -29,6 +29,7 @@ struct ApplyBulk
 	List	   *domains;
 	BulkInsertState insert;
 	MemoryContext values;		/* of the rows in slots */
+	TupleDesc	desc;			/* a copy, which the slots need not pin */
 	TupleTableSlot *slots[BATCH_ROWS];	/* made when they are first used */
 	int			nslots;
 	int			used;
@@ -73,6 +74,7 @@ apply_bulk_open(ApplyRel *rel)
 
 	bulk->rel = rel;
 	bulk->insert = GetBulkInsertState();
+	bulk->desc = CreateTupleDescCopy(RelationGetDescr(rel->rel));
 	bulk->values = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum rows to be stored",
 										 ALLOCSET_DEFAULT_SIZES);
 	return bulk;
@@ -94,7 +96,7 @@ TupleTableSlot *
 apply_bulk_row(ApplyBulk *bulk, MemoryContext *values)
 {
 	if (bulk->used == bulk->nslots)
-		bulk->slots[bulk->nslots++] = table_slot_create(bulk->rel->rel, NULL);
+		bulk->slots[bulk->nslots++] = MakeSingleTupleTableSlot(bulk->desc, table_slot_callbacks(bulk->rel->rel));
 	*values = bulk->values;
 	return bulk->slots[bulk->used];
 }
@@ -136,6 +138,7 @@ apply_bulk_close(ApplyBulk *bulk)
 	FreeBulkInsertState(bulk->insert);
 	for (int i = 0; i < bulk->nslots; i++)
 		ExecDropSingleTupleTableSlot(bulk->slots[i]);
+	FreeTupleDesc(bulk->desc);
 	MemoryContextDelete(bulk->values);
 	rows = bulk->rows;
 	pfree(bulk);

@@ -10,6 +10,10 @@
  */
 #include "postgres.h"
 
+#ifdef __GLIBC__
+#include <malloc.h>
+#endif
+
 #include "miscadmin.h"
 #include "storage/shmem.h"
 #include "utils/guc.h"
@@ -56,11 +60,25 @@ replication_is_applying(void)
 	return applying;
 }
 
+/*
+ * Each large entry or piece allocates and frees the same few hundred kilobytes.
+ * By default glibc would return them to the kernel every time.
+ */
+static void
+keep_freed_memory(void)
+{
+#ifdef __GLIBC__
+	(void) mallopt(M_MMAP_THRESHOLD, 4 * 1024 * 1024);
+	(void) mallopt(M_TRIM_THRESHOLD, 8 * 1024 * 1024);
+#endif
+}
+
 void
 replication_begin_applying(void)
 {
 	applying = true;
 	fix_settings();
+	keep_freed_memory();
 }
 
 /* The settings are taken back with the caller's subtransaction. */
