@@ -1,7 +1,8 @@
 # Bench - clusters for the benchmarks, load on them, and what that costs.
 #
 # A cluster is a list of servers, the leader or primary first. Everything lies in
-# the current directory.
+# the current directory. Servers reach each other by TCP, as they would on separate
+# machines; clients use Unix sockets.
 package Bench;
 
 use strict;
@@ -85,11 +86,16 @@ sub start_postgres
 {
 	my ($server, $conf) = @_;
 
-	run(qw(initdb -A trust -N --no-locale --encoding=UTF8 -D template)) unless -e 'template';
+	unless (-e 'template')
+	{
+		write_file('password', $ENV{PGPASSWORD});
+		run(qw(initdb --auth-local=trust --auth-host=scram-sha-256 --pwfile=password -N --no-locale --encoding=UTF8 -D template));
+		unlink 'password';
+	}
 	run('cp', '-a', 'template', $server->{data}) unless -e $server->{data};
 	write_file("$server->{data}/postgresql.conf", qq(
 		port = $server->{port}
-		listen_addresses = ''
+		listen_addresses = '127.0.0.1'
 		unix_socket_directories = '$dir'
 		unix_socket_permissions = 0700
 		max_worker_processes = 16
@@ -136,7 +142,7 @@ sub make_native
 	$primary->{position} = 'SELECT pg_current_wal_flush_lsn()';
 	for my $standby (@standbys)
 	{
-		run(qw(pg_basebackup -R -N -c fast -p), $primary->{port}, '-D', $standby->{data});
+		run(qw(pg_basebackup -R -N -c fast -h 127.0.0.1 -p), $primary->{port}, '-D', $standby->{data});
 		start_postgres($standby, '')->{reached} = "SELECT pg_last_wal_replay_lsn() >= '%s'";
 	}
 	poll('two standbys stream', sub { sql($primary, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'") == 2 });
@@ -152,7 +158,7 @@ sub make_logical
 	my ($publisher, @subscribers) = map { @{ make_plain($_) } } 'wal_level = logical', '', '';
 
 	sql($publisher, $schema, 'CREATE PUBLICATION everything FOR ALL TABLES');
-	sql($_, $schema, "CREATE SUBSCRIPTION $_->{name} CONNECTION 'host=$dir port=$publisher->{port} dbname=postgres' "
+	sql($_, $schema, "CREATE SUBSCRIPTION $_->{name} CONNECTION 'host=127.0.0.1 port=$publisher->{port} dbname=postgres' "
 		  . 'PUBLICATION everything WITH (copy_data = false)') for @subscribers;
 	# waiting for a subscriber's flush would cost one for each commit
 	sql($publisher, "ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (*)'", 'ALTER SYSTEM SET synchronous_commit = remote_write',

@@ -38,9 +38,18 @@ sub with_tables
 	return $cluster;
 }
 
+# The first thousands of commits pay for page faults and full-page writes.
+sub warmed_up
+{
+	my $cluster = with_tables(@_);
+
+	load($cluster, update('hot'), 16, 2);
+	return $cluster;
+}
+
 my ($quorum, $native);
-sub quorum { return $quorum //= with_tables(make_quorum(3, $ENV{CONF})); }
-sub native { return $native //= with_tables(make_native()); }
+sub quorum { return $quorum //= warmed_up(make_quorum(3, $ENV{CONF})); }
+sub native { return $native //= warmed_up(make_native()); }
 
 # Runs the measurements in turn; returns the medians of each.
 sub compare

@@ -2,6 +2,10 @@
 # and an end of all that runs there. Sourced.
 . "$(dirname "$0")/../tools/lib.sh"
 
+# For connections by TCP, which any local user could open.
+PGPASSWORD=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
+export PGPASSWORD
+
 # only what runs in our directory, by pid
 bench_clean_up()
 {

@@ -6,7 +6,7 @@
 # Uncontended acquire+release with 1 and 16 clients, and the hand-over of one lock
 # among 8. The kinds take turns, A B C D A B ..., and medians over the rounds are
 # reported, so that a machine that slows down slows all. lockload.c and
-# lockload.go say how it is measured. Clients are spread over the servers; for
+# lockload.go say how it is measured. Clients use TCP and are spread over the servers; for
 # pg_quorum there is a second row with all of them on the leader, for etcd too.
 #	SECONDS_EACH	length of one measurement (2)
 #	ROUNDS		measurements of each kind (3)
@@ -69,15 +69,16 @@ sql()
 	as_server "$bin/psql" -X -q -At -v ON_ERROR_STOP=1 -h "$work" -p "${port[$n]}" -d postgres "$@"
 }
 
+(umask 077; echo "$PGPASSWORD" | as_server tee password >/dev/null)
 declare -A port raft
 for n in 1 2 3; do
 	port[$n]=$(free_port)
 	raft[$n]=$(free_port)
-	as_server "$bin/initdb" -A trust -N -D "$work/d$n" --no-locale --encoding=UTF8 >/dev/null
+	as_server "$bin/initdb" --auth-local=trust --auth-host=scram-sha-256 --pwfile=password -N -D "$work/d$n" --no-locale --encoding=UTF8 >/dev/null
 	as_server tee -a "d$n/postgresql.conf" >/dev/null <<CONF
 shared_preload_libraries = 'pg_quorum'
 port = ${port[$n]}
-listen_addresses = ''
+listen_addresses = '127.0.0.1'
 unix_socket_directories = '$work'
 unix_socket_permissions = 0700
 shared_buffers = 64MB
@@ -95,7 +96,7 @@ sql 3 -c "SELECT quorum.join_cluster('127.0.0.1:${raft[1]}', '$token')" >/dev/nu
 
 conn()
 {
-	echo "host=$work port=${port[$1]} user=$server_user dbname=postgres"
+	echo "host=127.0.0.1 port=${port[$1]} user=$server_user dbname=postgres"
 }
 
 quorum_leader()
