@@ -22,7 +22,6 @@
 
 #include "apply/apply.h"
 #include "apply/apply_map.h"
-#include "lib/internal_sql.h"
 #include "lib/owner_rights.h"
 
 typedef struct RowCheck
@@ -69,16 +68,12 @@ void
 apply_check_prepare(ApplyRel *rel)
 {
 	TupleConstr *constr = RelationGetDescr(rel->rel)->constr;
-	SavedRole	saved;
 
-	/* reading a partition key calls the immutable functions in it */
-	internal_sql_switch_role(&saved, rel->rel->rd_rel->relowner);
 	for (int i = 0; constr && i < constr->num_check; i++)
 		if (constr->check[i].ccvalid)
 			add_check(rel, constr->check[i].ccname, list_make1(stringToNode(constr->check[i].ccbin)));
 	if (has_plain_bounds(rel->rel))
 		add_check(rel, "partition bound", RelationGetPartitionQual(rel->rel));
-	internal_sql_restore_role(&saved);
 }
 
 void

@@ -21,7 +21,6 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
-#include "catalog/pg_index.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
@@ -97,28 +96,6 @@ open_indexes(ApplyRel *r)
 			owner_rights_needed(r->info->ri_IndexRelationInfo[i]->ii_Predicate);
 }
 
-/*
- * Opening an index with expressions or a predicate calls the immutable
- * functions in them, so it must be done as the table's owner. Other tables skip
- * the role switch, which would be a large part of a small transaction.
- */
-static bool
-has_index_expressions(Relation rel)
-{
-	bool		found = false;
-	ListCell   *lc;
-
-	foreach(lc, RelationGetIndexList(rel))
-	{
-		Relation	index = index_open(lfirst_oid(lc), RowExclusiveLock);
-
-		found |= !heap_attisnull(index->rd_indextuple, Anum_pg_index_indexprs, NULL) ||
-			!heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL);
-		index_close(index, NoLock);
-	}
-	return found;
-}
-
 static Relation
 open_table(Oid relid)
 {
@@ -144,6 +121,7 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 	ListCell   *lc;
 	Relation	rel;
 	Relation	root;
+	SavedRole	saved;
 
 	foreach(lc, open_rels)
 	{
@@ -164,17 +142,11 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 	r->is_leaf = root != rel;
 	r->rel = rel;
 	describe_columns(r, root);
-	if (has_index_expressions(rel))
-	{
-		SavedRole	saved;
-
-		internal_sql_switch_role(&saved, rel->rd_rel->relowner);
-		open_indexes(r);
-		internal_sql_restore_role(&saved);
-	}
-	else
-		open_indexes(r);
+	/* reading the definition of an index calls the immutable functions in it */
+	internal_sql_switch_role(&saved, rel->rd_rel->relowner);
+	open_indexes(r);
 	apply_check_prepare(r);
+	internal_sql_restore_role(&saved);
 	r->new_slot = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsVirtual);
 	r->key_slot = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsVirtual);
 	r->found_slot = table_slot_create(rel, NULL);
