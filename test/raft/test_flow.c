@@ -7,6 +7,7 @@
  *-------------------------------------------------------------------------
  */
 #include "harness.h"
+#include "raft/raft_internal.h"
 
 /* ---------- limits ---------- */
 
@@ -384,6 +385,25 @@ loads_slow_peer_is_fed_from_disk(void)
 	check_converged();
 }
 
+static void
+cache_keeps_only_what_a_peer_lacks(void)
+{
+	base_config.cache_bytes = 100000;
+	cluster(3);
+	elect(1);
+	isolate(3);
+	for (int i = 0; i < 60; i++)
+	{
+		propose(1, "some payload, which stays in memory for a while");
+		settle();
+	}
+	CHECK(core(1)->log.cache_len >= 60);
+	heal();
+	check_converged();
+	for (uint32_t id = 1; id <= 3; id++)
+		CHECK(core(id)->log.cache_bytes < base_config.cache_bytes / 100);
+}
+
 /* The driver is slow, and reads less than was asked for. */
 static void
 loads_short_and_late_answers(void)
@@ -482,6 +502,7 @@ const Test	tests_flow[] = {
 	TEST(P21_all_replicate_after_an_election),
 	TEST(P21_after_restarts_in_any_order),
 	TEST(loads_slow_peer_is_fed_from_disk),
+	TEST(cache_keeps_only_what_a_peer_lacks),
 	TEST(loads_short_and_late_answers),
 	TEST(loads_stale_answers_do_no_harm),
 	{NULL, NULL}
