@@ -649,14 +649,11 @@ compact_keys(void)
 	memset(recent, 0, sizeof(recent));
 }
 
-static Size
-seal_head(char **head)
+static void
+seal_head(uint8 *to)
 {
-	Size		len = WS_HEADER_SIZE + (Size) nkeys * WS_KEY_SIZE;
 	uint64		max_snapshot_index = 0;
-	uint8	   *to = MemoryContextAllocHuge(context, len);
 
-	*head = (char *) to;
 	for (uint32 i = 0; i < nkeys; i++)
 		max_snapshot_index = Max(max_snapshot_index, key_snapshot_index(&keys[i]));
 	ws_encode_header(to, writeset_contents.own_rows ? 0 : WS_FLAG_NO_OWN_ROWS, nkeys, nrecords, max_snapshot_index);
@@ -670,8 +667,6 @@ seal_head(char **head)
 		to = put_u64(to, keys[i].key);
 		to = put_u32(to, (uint32) delta << 1 | (key_exclusive(&keys[i]) ? 1 : 0));
 	}
-	Assert((char *) to == *head + len);
-	return len;
 }
 
 static int
@@ -694,18 +689,20 @@ writeset_close_file(void)
 	file = -1;
 }
 
-/* The whole stream in memory, in the order of the commands. */
+/*
+ * The whole stream in memory, in the order of the commands. A spilled one is
+ * read into `all`, unless that is NULL.
+ */
 static void
-seal_records(char **data, Size *len)
+seal_records(char *all, char **data)
 {
 	Size		total = spilled + buffer_len;
 
-	*len = total;
 	*data = buffer;
 	if (spilled > 0)
 	{
-		char	   *all = MemoryContextAllocHuge(context, total);
-
+		if (all == NULL)
+			all = MemoryContextAllocHuge(context, total);
 		for (uint64 done = 0; done < spilled;)
 		{
 			Size		piece = Min(spilled - done, SPILL_BYTES);
@@ -765,18 +762,22 @@ seal_records(char **data, Size *len)
 int
 writeset_seal(NodePart *parts)
 {
-	char	   *head;
+	char	   *head = NULL;
 	char	   *data;
-	Size		len;
 
 	if (!active)
 		writeset_activate();	/* nothing but the transaction's id */
 	compact_keys();
-	seal_records(&data, &len);
-	parts[0].len = seal_head(&head);
+	parts[0].len = WS_HEADER_SIZE + (Size) nkeys * WS_KEY_SIZE;
+	parts[1].len = spilled + buffer_len;
+	if (spilled > 0 && !needs_sorting)
+		head = node_reserve_payload(parts[0].len + parts[1].len);
+	seal_records(head ? head + parts[0].len : NULL, &data);
+	if (head == NULL)
+		head = MemoryContextAllocHuge(context, parts[0].len);
+	seal_head((uint8 *) head);
 	parts[0].data = head;
 	parts[1].data = data;
-	parts[1].len = len;
 	return WRITESET_PARTS;
 }
 
@@ -815,6 +816,7 @@ writeset_reset(void)
 	active = false;
 	diverted = false;
 	kept_buffer = NULL;
+	node_release_reserved_payload();
 	/* on abort the file is closed with its resource owner */
 	file = -1;
 	buffer = NULL;

@@ -22,6 +22,9 @@
 
 #define CANCEL_PATIENCE_US	INT64CONST(1000000)
 
+/* From node_reserve_payload(), until it is posted or released. */
+static dsa_pointer reserved = InvalidDsaPointer;
+
 static void
 push_on_stack(uint32 procno)
 {
@@ -86,6 +89,26 @@ has_room(Size len, char message[NODE_MESSAGE_LEN])
 						 "quorum.max_write_sets_per_role", message);
 }
 
+char *
+node_reserve_payload(Size len)
+{
+	char		message[NODE_MESSAGE_LEN];
+
+	Assert(!DsaPointerIsValid(reserved));
+	if (len <= NODE_INLINE_SIZE || len > NODE_MAX_PAYLOAD || !has_room(len, message))
+		return NULL;
+	reserved = dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE);
+	return dsa_get_address(node_dsa(), reserved);
+}
+
+void
+node_release_reserved_payload(void)
+{
+	if (DsaPointerIsValid(reserved))
+		dsa_free(node_dsa(), reserved);
+	reserved = InvalidDsaPointer;
+}
+
 void
 node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int nparts, Size len,
 		  bool apply_worker_commits)
@@ -100,13 +123,20 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	Assert(slot->state == SLOT_FREE);
 	if (len > NODE_INLINE_SIZE)
 	{
-		large = dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE);
+		if (DsaPointerIsValid(reserved) && parts[0].data == dsa_get_address(node_dsa(), reserved))
+		{
+			large = reserved;
+			reserved = InvalidDsaPointer;
+		}
+		else
+			large = dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE);
 		pg_atomic_fetch_add_u64(&node_shared->payload_bytes, len);
 		dest = dsa_get_address(node_dsa(), large);
 	}
 	for (int i = 0; i < nparts; i++)
 	{
-		memcpy(dest, parts[i].data, parts[i].len);
+		if (dest != parts[i].data)
+			memcpy(dest, parts[i].data, parts[i].len);
 		dest += parts[i].len;
 	}
 	NODE_ASSERT(len > NODE_INLINE_SIZE || dest == slot->small + len);
