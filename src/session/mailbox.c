@@ -54,8 +54,8 @@ bytes_of_role(Oid role)
 	{
 		const volatile NodeSlot *slot = &node_shared->slots[i];
 
-		if (slot->role == role && DsaPointerIsValid(slot->large))
-			bytes += slot->len;
+		if (slot->role == role)
+			bytes += node_slot_bytes(slot);
 	}
 	return bytes;
 }
@@ -89,6 +89,25 @@ has_room(Size len, char message[NODE_MESSAGE_LEN])
 						 "quorum.max_write_sets_per_role", message);
 }
 
+static void
+set_reserved(dsa_pointer payload, Size len)
+{
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
+
+	pg_atomic_fetch_add_u64(&node_shared->payload_bytes, (int64) len - (int64) slot->reserved_len);
+	SpinLockAcquire(&slot->mutex);
+	slot->role = GetSessionUserId();
+	slot->reserved_len = len;
+	SpinLockRelease(&slot->mutex);
+	reserved = payload;
+}
+
+static bool
+is_reserved(const NodePart *parts)
+{
+	return DsaPointerIsValid(reserved) && parts[0].data == dsa_get_address(node_dsa(), reserved);
+}
+
 char *
 node_reserve_payload(Size len)
 {
@@ -97,16 +116,17 @@ node_reserve_payload(Size len)
 	Assert(!DsaPointerIsValid(reserved));
 	if (len <= NODE_INLINE_SIZE || len > NODE_MAX_PAYLOAD || !has_room(len, message))
 		return NULL;
-	reserved = dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE);
+	set_reserved(dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE), len);
 	return dsa_get_address(node_dsa(), reserved);
 }
 
 void
 node_release_reserved_payload(void)
 {
-	if (DsaPointerIsValid(reserved))
-		dsa_free(node_dsa(), reserved);
-	reserved = InvalidDsaPointer;
+	if (!DsaPointerIsValid(reserved))
+		return;
+	dsa_free(node_dsa(), reserved);
+	set_reserved(InvalidDsaPointer, 0);
 }
 
 void
@@ -123,10 +143,10 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	Assert(slot->state == SLOT_FREE);
 	if (len > NODE_INLINE_SIZE)
 	{
-		if (DsaPointerIsValid(reserved) && parts[0].data == dsa_get_address(node_dsa(), reserved))
+		if (is_reserved(parts))
 		{
 			large = reserved;
-			reserved = InvalidDsaPointer;
+			set_reserved(InvalidDsaPointer, 0);
 		}
 		else
 			large = dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE);
@@ -242,7 +262,7 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 	if (len > NODE_MAX_PAYLOAD)
 		return answer->verdict = NODE_TOO_LARGE;
 	node_require_joined();
-	if (!has_room(len, answer->message))
+	if (!is_reserved(parts) && !has_room(len, answer->message))
 		return answer->verdict = NODE_NO_ROOM;
 	if (quorum_commit_timeout_ms > 0)
 		deadline_us = node_monotonic_us() + (int64) quorum_commit_timeout_ms * 1000;

@@ -261,9 +261,9 @@ extern NodeVerdict node_propose(RaftXactId xact_id, const NodePart *parts, int n
 
 /*
  * Shared memory in which to build a large proposal, which then need not be
- * copied; NULL if there is no room. The parts must fill it in order. It is
- * freed with the proposal, or by node_release_reserved_payload() if there was
- * none. Each process can reserve one at a time.
+ * copied; NULL if the quotas leave no room. The parts must fill it in order. It
+ * is freed with the proposal, or by node_release_reserved_payload() if there
+ * was none. Each process can reserve one at a time.
  */
 extern char *node_reserve_payload(Size len);
 extern void node_release_reserved_payload(void);

@@ -146,6 +146,7 @@ node_shmem_init(bool is_copy)
 		SpinLockInit(&slot->mutex);
 		slot->state = SLOT_FREE;
 		slot->large = InvalidDsaPointer;
+		slot->reserved_len = 0;
 		slot->apply_worker_commits = false;
 		slot->parked = false;
 		slot->wait_index = 0;

@@ -179,10 +179,11 @@ quorum_write_sets(PG_FUNCTION_ARGS)
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		const volatile NodeSlot *slot = &node_shared->slots[i];
-		Datum		values[2] = {ObjectIdGetDatum(slot->role), Int64GetDatum((int64) slot->len)};
+		Size		bytes = node_slot_bytes(slot);
+		Datum		values[2] = {ObjectIdGetDatum(slot->role), Int64GetDatum((int64) bytes)};
 		bool		nulls[2] = {false, false};
 
-		if (DsaPointerIsValid(slot->large))
+		if (bytes > 0)
 			tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
 	}
 	return (Datum) 0;
