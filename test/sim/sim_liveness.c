@@ -219,6 +219,20 @@ describe(SimWorld *world)
 	}
 }
 
+/* If one entry can fill the window, a new member needs a round trip for each. */
+static int64_t
+catch_up_us(const SimWorld *world)
+{
+	uint64_t	entries = 0;
+
+	if (world->options.payload_max <= world->options.max_inflight_bytes)
+		return 0;
+	for (int i = 0; i < world->nnodes; i++)
+		if (world->nodes[i].raft != NULL && raft_last_index(world->nodes[i].raft) > entries)
+			entries = raft_last_index(world->nodes[i].raft);
+	return (int64_t) entries * (world->options.delay_min_us + world->options.delay_max_us);
+}
+
 void
 sim_liveness(SimWorld *world)
 {
@@ -253,7 +267,7 @@ sim_liveness(SimWorld *world)
 	/* the second time for what was late in the network, such as proposals */
 	for (int i = 0; i < 2; i++)
 	{
-		run_until(world, world->now_us + LIVENESS_ROUNDS * timeout +
+		run_until(world, world->now_us + LIVENESS_ROUNDS * timeout + catch_up_us(world) +
 				  10 * world->options.operator_gap_us + 60 * SIM_SECOND, false);
 		why = unfinished(world);
 		if (why != NULL)
