@@ -88,7 +88,10 @@ sub start_postgres
 
 	unless (-e 'template')
 	{
+		my $mask = umask 077;
+
 		write_file('password', $ENV{PGPASSWORD});
+		umask $mask;
 		run(qw(initdb --auth-local=trust --auth-host=scram-sha-256 --pwfile=password -N --no-locale --encoding=UTF8 -D template));
 		unlink 'password';
 	}
