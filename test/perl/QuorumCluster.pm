@@ -2,12 +2,18 @@
 # PostgreSQL::Test::Cluster.
 #
 #	my $c = QuorumCluster->new(nodes => 3);
-#	$c->found;						# start, CREATE EXTENSION, create, join
-#	$c->everywhere($schema);		# each server for itself
-#	$c->add_tables('accounts');
+#	$c->found;						# start, create, join, add_database()
+#	$c->ddl($schema);				# on one member; waits until all have it
 #	$c->node(2)->safe_psql('postgres', 'INSERT ...');
 #	$c->settle;						# all have applied what is committed
 #	$c->tables_equal('accounts', 'after the insert');
+#
+# That is how users do it, with the default settings. A test that departs from
+# it says so in its header, a line for each departure (test/layers/setup.pl):
+#
+#	# Set-up: no add_database(), since add_table() is the subject.
+#	# Set-up: replicate_ddl = off, to make the members differ.
+#	# Set-up: quorum.max_log_size, so that the log is cut.
 #
 # Nodes are called n1, n2, ... and counted from 1. Nothing here sleeps for a
 # fixed time: poll() asks again until it holds or a bound is reached.
@@ -25,8 +31,27 @@ use Time::HiRes qw(usleep clock_gettime CLOCK_MONOTONIC);
 our $DB = 'postgres';
 our $PATIENCE_S = 60;
 
-# Timeouts as short as a loaded machine with two cores bears.
+# Of what PostgreSQL::Test::Cluster sets, logging stays, and fsync = off: no test
+# cuts the power, and the log of pg_quorum is synced regardless.
 my $BASE_CONF = q(
+shared_preload_libraries = 'pg_quorum'
+
+# PostgreSQL's defaults, which PostgreSQL::Test::Cluster overrides
+restart_after_crash = on
+wal_level = replica
+max_wal_senders = 10
+wal_retrieve_retry_interval = '5s'
+
+# many servers share one machine
+shared_buffers = '32MB'
+
+log_line_prefix = '%m [%p] %b %a '
+log_statement = none
+);
+
+# The files named in "unconverted" still rely on these settings, and add their tables one by one.
+my $UNCONVERTED = grep { $0 =~ m{(?:^|/)\Q$_\E$} } split /\n/, slurp_file(__FILE__ =~ s/QuorumCluster\.pm$/unconverted/r);
+$BASE_CONF = q(
 shared_preload_libraries = 'pg_quorum'
 quorum.database = 'postgres'
 quorum.heartbeat_interval = '50ms'
@@ -40,7 +65,7 @@ shared_buffers = '32MB'
 log_line_prefix = '%m [%p] %b %a '
 log_statement = none
 restart_after_crash = on
-);
+) if $UNCONVERTED;
 
 # nodes => how many; conf => text for all; prefix => of the names; faults => 1
 # for servers whose disk and clock can be made to fail (fault, no_fault)
@@ -156,19 +181,30 @@ sub tail_of
 	return @lines > $count ? @lines[ -$count .. -1 ] : @lines;
 }
 
-# Start all, create the extension, create the cluster on the first, join the rest.
+# Start all, create the extension, create the cluster on the first, join the rest,
+# and replicate the database, unless add_database => 0.
 sub found
 {
-	my ($self) = @_;
+	my ($self, %args) = @_;
 	my ($first, @rest) = $self->nodes;
 
 	$self->restart($self->nodes);
-	$self->everywhere('CREATE EXTENSION pg_quorum');
+	$_->safe_psql($DB, 'CREATE EXTENSION pg_quorum') for $self->nodes;
 	$first->safe_psql($DB, 'SELECT quorum.create_cluster()');
 	$self->wait_until('the first member leads',
 		sub { $self->ask($first, 'SELECT role FROM quorum.status') eq 'leader' });
 	$self->join_node($_) for @rest;
+	$self->ddl('SELECT quorum.add_database()') if $args{add_database} // !$UNCONVERTED;
 	return $self;
+}
+
+# Schema statements, run once, on the first live member. Returns when all live ones have them.
+sub ddl
+{
+	my ($self, $sql) = @_;
+
+	($self->alive)[0]->safe_psql($DB, $sql);
+	$self->settle;
 }
 
 sub join_node
