@@ -1,0 +1,6 @@
+# The test of "make lint" itself.
+
+check:
+	@./selftest.sh
+
+.PHONY: check
