@@ -20,14 +20,22 @@
 #	make check-sim [SEEDS=n] [STEPS=n] [SEED=n]	simulation of core and log
 #	make check-mutants	deliberate bugs, each of which the tests must catch
 #	make dist		the archive for PGXN
+#	make next-version [VERSION=2.0]	freeze HEAD as a release, and begin the next version
 #	make bench		against one primary with two synchronous standbys
 #
 # Only the targets of the first line need PGXS; the others do their own set-up,
 # packages included (CONTRIBUTING.md), and build in scratch directories.
 
+# In another folder, make -f FOLDER/Makefile builds there (VPATH): names are as in the source tree.
+here := $(dir $(firstword $(MAKEFILE_LIST)))
+ours = $(patsubst $(here)%,%,$(sort $(wildcard $(addprefix $(here),$(1)))))
+
+# The control file has the version; everything else takes it from there.
+PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quorum.control)
+
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-company check-monitoring check-deb check-vpath check-pgxn
+OWN_SETUP += check-company check-monitoring check-deb check-vpath check-pgxn next-version
 .PHONY: $(OWN_SETUP)
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
@@ -100,22 +108,26 @@ bench:
 	@test/bench/run.sh
 
 dist:
-	git archive --format=zip --prefix=pg_quorum-1.0.0/ -o $(or $(DIST_DIR),.)/pg_quorum-1.0.0.zip HEAD
+	git archive --format=zip --prefix=pg_quorum-$(PGQ_VERSION).0/ -o $(or $(DIST_DIR),.)/pg_quorum-$(PGQ_VERSION).0.zip HEAD
+
+next-version:
+	@sqlsrc/update/next-version.sh $(VERSION)
 
 else
 
 EXTENSION = pg_quorum
 MODULE_big = pg_quorum
-# In another folder, make -f FOLDER/Makefile builds there (VPATH): names are as in the source tree.
-here := $(dir $(firstword $(MAKEFILE_LIST)))
-ours = $(patsubst $(here)%,%,$(sort $(wildcard $(addprefix $(here),$(1)))))
 OBJS = $(patsubst %.c,%.o,$(call ours,src/*.c src/*/*.c))
 $(shell mkdir -p $(sort $(dir $(OBJS))))
-DATA = $(call ours,pg_quorum--*--*.sql)
+DATA = $(call ours,sqlsrc/released/*.sql)
 ifneq ($(wildcard $(here)README.md),)	# the tests build without
 DOCS = $(call ours,README.md CHANGELOG.md doc/*.md doc/*.png contrib/monitoring/*)
 endif
-DATA_built = pg_quorum--1.0.sql
+LAST_RELEASE := $(shell ls $(here)sqlsrc/released | sed -n 's/^pg_quorum--\([0-9.]*\)\.sql$$/\1/p' | sort -V | tail -n 1)
+INSTALL_SQL = pg_quorum--$(PGQ_VERSION).sql
+UPDATE_SQL = pg_quorum--$(LAST_RELEASE)--$(PGQ_VERSION).sql
+BACK_SQL = pg_quorum--$(PGQ_VERSION)--$(LAST_RELEASE).sql
+DATA_built = $(INSTALL_SQL) $(UPDATE_SQL) $(BACK_SQL)
 SCRIPTS_built = pg_quorum
 SHLIB_LINK = -luv -lssl -lcrypto $(libpq) -Wl,--version-script=exports.map
 SHLIB_PREREQS = exports.map
@@ -155,8 +167,19 @@ include $(PGXS)
 # a folder of our own: other extensions have a README, too
 docmoduledir := extension/pg_quorum
 
-pg_quorum--1.0.sql: $(sort $(wildcard $(here)sqlsrc/*.sql))
+.PHONY: scripts
+scripts: $(DATA_built)
+
+$(INSTALL_SQL): $(sort $(wildcard $(here)sqlsrc/*.sql))
 	cat $^ > $@
+
+RELEASED_SQL = $(here)sqlsrc/released/pg_quorum--$(LAST_RELEASE).sql
+
+$(UPDATE_SQL): $(here)sqlsrc/update/script.pl $(RELEASED_SQL) $(INSTALL_SQL) $(here)sqlsrc/update/before.sql
+	perl $^ > $@
+
+$(BACK_SQL): $(here)sqlsrc/update/script.pl $(INSTALL_SQL) $(RELEASED_SQL) $(here)sqlsrc/update/back.sql
+	perl $^ > $@
 
 # the shell command
 pg_quorum: src/pg_quorum.sh

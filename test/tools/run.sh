@@ -166,6 +166,10 @@ run_tap()
 			"$repo/src/lib/crc32c.c" -o hostile -luv -lssl -lcrypto -lpthread ;;
 	esac
 	make -s -C "$repo/test/fault" BUILD="$work/run/test/fault-tools" PG_CONFIG="$pg_config" tools
+	if (cd "$repo/test/t" && grep -qs PGQ_RELEASES "${@##*/}"); then
+		PGQ_RELEASES=$("$repo/test/tools/release.sh" "$stage/releases")
+		export PGQ_RELEASES
+	fi
 	mkdir state
 	chown "$server_user" state
 	mkdir path

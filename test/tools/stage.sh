@@ -18,8 +18,11 @@ stage=${1:?usage: stage.sh DIR}
 pg_config=$(find_pg_config)
 build=$(build_dir)/$("$pg_config" --version | tr -c 'A-Za-z0-9.\n' _)
 build+=-$("$pg_config" --configure | cksum | cut -d' ' -f1)
+build+=${PGQ_REV:+-$(git -C "$repo" rev-parse --short "$PGQ_REV")}
 
 parts=(Makefile pg_quorum.control sqlsrc src)
+next_format=next_format.so
+[ -z "${PGQ_REV:-}" ] || next_format=
 
 # Bring $2 to the content of $1, leaving alone the times of files that are the
 # same, since make goes by them.
@@ -33,7 +36,7 @@ sync_tree()
 			cp "$from/$file" "$to/$file"
 		fi
 	done < <(cd "$from" && find "${parts[@]}" -type f \
-		\( -name '*.[ch]' -o -name '*.sql' -o -name '*.sh' -o -name Makefile -o -name '*.control' \) -print0)
+		\( -name '*.[ch]' -o -name '*.sql' -o -name '*.sh' -o -name '*.pl' -o -name Makefile -o -name '*.control' \) -print0)
 	while IFS= read -r -d '' file; do
 		[ -e "$from/$file" ] || rm -f "$to/$file" "${to:?}/${file%.c}".[od]
 	done < <(cd "$to" && find "${parts[@]}" -type f \
@@ -55,10 +58,10 @@ build_extension()
 	# A file that went away leaves no newer prerequisite behind.
 	(cd "$build/tree" && echo src/*.c src/*/*.c sqlsrc/*.sql) >"$build/files.new"
 	if ! cmp -s "$build/files.new" "$build/files"; then
-		rm -f "$build/tree"/*.so "$build/tree"/pg_quorum--1.0.sql
+		rm -f "$build/tree"/*.so "$build/tree"/pg_quorum--*.sql
 		mv "$build/files.new" "$build/files"
 	fi
-	make -s -j"${JOBS:-2}" WERROR=-Werror -C "$build/tree" PG_CONFIG="$pg_config" all next_format.so >"$build/log" 2>&1 ||
+	make -s -j"${JOBS:-2}" WERROR=-Werror -C "$build/tree" PG_CONFIG="$pg_config" all $next_format >"$build/log" 2>&1 ||
 		{ cat "$build/log" >&2; die "the build failed"; }
 }
 
@@ -101,8 +104,8 @@ build_extension
 stage_server
 make -s WERROR=-Werror -C "$build/tree" PG_CONFIG="$pg_config" DESTDIR="$stage" install >"$build/log" 2>&1 ||
 	{ cat "$build/log" >&2; die "make install into the stage failed"; }
-mkdir -p "$stage$("$pg_config" --pkglibdir)/next_format"
-cp "$build/tree/next_format.so" "$stage$("$pg_config" --pkglibdir)/next_format/pg_quorum.so"
+[ -z "$next_format" ] ||
+	install -D "$build/tree/$next_format" "$stage$("$pg_config" --pkglibdir)/next_format/pg_quorum.so"
 cp "$repo"/test/extension/* "$stage$("$pg_config" --sharedir)/extension/"
 chmod 0755 "$stage"
 echo "$bin"

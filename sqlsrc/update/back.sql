@@ -1,0 +1,2 @@
+-- The first part of the script that leads back to the last release: the reverse of before.sql.
+-- A view that has gained a column must be dropped here.

@@ -1,0 +1,2 @@
+-- The first part of the update script from the last release: what script.pl cannot derive.
+-- That is ALTER TABLE, and DROP of a view or function whose result columns change.
