@@ -12,9 +12,10 @@ CREATE TABLE quorum._local_table (rel regclass PRIMARY KEY);
 REVOKE ALL ON quorum._local_table FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._local_table');
 
--- Columns with OIDs of relations travel as names.
+-- Columns with OIDs of relations travel as names. A table behind a view goes by the view's name
+-- (tables_storage_of).
 CREATE VIEW quorum._state_table AS
-SELECT c.oid::regclass AS rel,
+SELECT CASE c.relname WHEN '_idempotency' THEN to_regclass('quorum.idempotency') ELSE c.oid::regclass END AS rel,
 	coalesce(array_agg(a.attname ORDER BY a.attnum) FILTER (WHERE a.attname = 'relid' OR a.atttypid = 'regclass'::regtype), '{}') AS relid_columns,
 	array_agg(a.attname ORDER BY a.attnum) AS columns
 FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid

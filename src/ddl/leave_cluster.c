@@ -77,7 +77,7 @@ clear_cluster_state(void)
 	internal_sql_begin(&saved);
 	internal_sql_run("SELECT rel::oid::text FROM quorum._state_table", 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < SPI_processed; i++)
-		delete_all_rows(atooid(internal_sql_text(i, 1)));
+		delete_all_rows(tables_storage_of(atooid(internal_sql_text(i, 1))));
 	CommandCounterIncrement();
 	internal_sql_end(&saved);
 	tables_forget_caches();

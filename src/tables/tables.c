@@ -97,6 +97,14 @@ tables_is_own_namespace(Oid namespace_id)
 	return OidIsValid(namespace_oid) && namespace_id == namespace_oid;
 }
 
+Oid
+tables_storage_of(Oid relid)
+{
+	if (get_rel_relkind(relid) != RELKIND_VIEW)
+		return relid;
+	return get_relname_relid(psprintf("_%s", get_rel_name(relid)), get_rel_namespace(relid));
+}
+
 void
 tables_forget_caches(void)
 {
@@ -357,7 +365,7 @@ tables_oid_of(uint32 table_id)
 		if (i >= lengthof(own_names))
 			return InvalidOid;
 		if (!OidIsValid(own_oids[i]))
-			own_oids[i] = get_relname_relid(own_names[i], namespace_oid);
+			own_oids[i] = tables_storage_of(get_relname_relid(own_names[i], namespace_oid));
 		return own_oids[i];
 	}
 	if (numbers == NULL)

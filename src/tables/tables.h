@@ -58,6 +58,13 @@ extern uint32 tables_id_of_oid(Oid relid);
  */
 extern Oid	tables_oid_of(uint32 table_id);
 
+/*
+ * One of the extension's tables may stand behind a view that has taken over its
+ * name, and is then called _NAME. Members know it by the view's name. Returns
+ * the table for such a view, and the argument for a table.
+ */
+extern Oid	tables_storage_of(Oid relid);
+
 /* The inverse, whatever triggers the relation has; 0: none. Takes linear time. */
 extern uint32 tables_registered_id(Oid relid);
 

@@ -90,8 +90,9 @@ tablesync_load_state(const TablesyncSource *source)
 		else
 		{
 			TablesyncUnit unit = {.schema = "quorum",.name = member_value(tables, i, 3),.columns = columns};
+			Oid			relid = get_relname_relid(unit.name, get_namespace_oid(unit.schema, false));
 
-			tablesync_copy_rows(conn, &unit, get_relname_relid(unit.name, get_namespace_oid(unit.schema, false)));
+			tablesync_copy_rows(conn, &unit, tables_storage_of(relid));
 		}
 		CommandCounterIncrement();
 	}
