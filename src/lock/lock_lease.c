@@ -32,6 +32,7 @@
 PG_FUNCTION_INFO_V1(quorum_lease_open);
 PG_FUNCTION_INFO_V1(quorum_lease_renew);
 PG_FUNCTION_INFO_V1(quorum_lease_close);
+PG_FUNCTION_INFO_V1(quorum_wait_for_token);
 PG_FUNCTION_INFO_V1(quorum_break_lock_text);
 PG_FUNCTION_INFO_V1(quorum_break_lock_int8);
 
@@ -243,6 +244,14 @@ lock_wait_for_token(uint64 token)
 				 errdetail("This server has no contact with a majority of the cluster."),
 				 errhint("Retry when quorum.status shows has_quorum.")));
 	return token <= known && node_wait_applied(token, 0);
+}
+
+/* _wait_for_token(token) - the same for SQL. */
+Datum
+quorum_wait_for_token(PG_FUNCTION_ARGS)
+{
+	lock_require_cluster();
+	PG_RETURN_BOOL(lock_wait_for_token(lock_get_token(fcinfo, 0)));
 }
 
 typedef enum TokenOwner
