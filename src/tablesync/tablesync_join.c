@@ -211,6 +211,9 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 	NodeSqlAddress sql;
 	ErrorContextCallback hider = {.previous = error_context_stack,.callback = hide_statement};
 
+	/* In the old form join_cluster(address, 'true'), an untyped value resolves to text. */
+	if (token != NULL && !replace && parse_bool(token, &replace))
+		token = NULL;
 	if (token != NULL)
 		error_context_stack = &hider;
 	if (node_has_no_cluster() && node_applied_index() != 0 && !internal_sql_has_rows(tables_catalog_oid()))
