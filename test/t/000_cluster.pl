@@ -43,8 +43,7 @@ is(($c->try_sql($c->node(2), 'SELECT quorum.create_cluster()'))[0],
 is($c->node(1)->safe_psql($db, q(SELECT count(*) FROM pg_roles WHERE rolname = 'quorum_admin')),
 	'1', 'role quorum_admin is there');
 
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, node text)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY, node text)');
 my $rows = 0;
 for my $node ($c->nodes)
 {

@@ -184,9 +184,7 @@ my @statements = (
 );
 
 $c->found;
-$c->everywhere($schema);
-# first what others refer to
-$c->add_tables(grep { !/^part_/ } @tables);
+$c->ddl($schema);
 is($c->node(2)->safe_psql($db, q(SELECT count(*) > 15 FROM quorum.tables)), 't',
 	'the tables are listed on another server');
 
@@ -238,7 +236,7 @@ $c->tables_equal(\@tables, 'refused statements change nothing');
 # Refused for now, with a hint
 $c->fails_with($c->node(2), q(BEGIN; INSERT INTO plain VALUES (77, 0, 'x'); PREPARE TRANSACTION 'p';),
 	'0A000', qr/HINT/, 'PREPARE TRANSACTION is refused');
-$c->everywhere('CREATE TABLE ordinary (id int)');
+$c->ddl(q(CREATE TABLE ordinary (id int); SELECT quorum.remove_table('ordinary')));
 $c->fails_with($c->node(2), q(BEGIN; INSERT INTO ordinary VALUES (1); INSERT INTO plain VALUES (78, 0, 'x'); COMMIT;),
 	'0A000', qr/HINT/, 'a transaction that writes replicated and ordinary tables is refused');
 is($c->node(2)->safe_psql($db, q(SELECT count(*) FROM ordinary)), '0', 'and leaves nothing');

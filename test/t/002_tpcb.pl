@@ -14,14 +14,10 @@ my $clients = 3;
 my $c = QuorumCluster->new(nodes => 3);
 
 $c->found;
+$c->node(1)->command_ok([ 'pgbench', '-i', '-I', 'dtpf', '-q', $db ], 'the tables');
 # The history table has no key: it gets one that the script does not name.
-for my $node ($c->nodes)
-{
-	$node->command_ok([ 'pgbench', '-i', '-I', 'dtpf', '-q', $db ], 'tables on ' . $node->name);
-}
-$c->everywhere('ALTER TABLE pgbench_history ADD COLUMN id bigserial PRIMARY KEY');
+$c->ddl('ALTER TABLE pgbench_history ADD COLUMN id bigserial PRIMARY KEY');
 my @tables = map { "pgbench_$_" } qw(branches tellers accounts history);
-$c->add_tables(@tables);
 $c->node(1)->command_ok([ 'pgbench', '-i', '-I', 'g', '-q', $db ],
 	'a hundred thousand accounts in one replicated transaction');
 $c->settle;

@@ -20,8 +20,7 @@ my $c = QuorumCluster->new(nodes => 3);
 srand($seed);
 diag("seed $seed");
 $c->found;
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->add_tables('load', 'load_counter');
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
 $c->node(1)->safe_psql($db, 'INSERT INTO load_counter SELECT g, 0 FROM generate_series(0, 3) g');
 $c->settle;
 

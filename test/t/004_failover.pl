@@ -10,16 +10,12 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $rounds = $ENV{FAILOVER_ROUNDS} // 10;
-my $c = QuorumCluster->new(nodes => 3, conf => q(
-quorum.heartbeat_interval = '100ms'
-quorum.election_timeout = '1s'
-));
+my $c = QuorumCluster->new(nodes => 3);
 my @took_s;
 my %errors;
 
 $c->found;
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->add_tables('load', 'load_counter');
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
 
 for my $round (1 .. $rounds)
 {

@@ -1,5 +1,7 @@
 # What users do that cannot be done: each is refused with the SQLSTATE of the
 # manual and changes nothing.
+#
+# Set-up: quorum.node_name, for two servers with one name.
 use strict;
 use warnings;
 
@@ -23,7 +25,7 @@ sub still_works
 }
 
 $c->found;
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE TABLE t (id int PRIMARY KEY, note text);
 	CREATE TABLE no_key (a int, b text);
 	CREATE TABLE outside (id int PRIMARY KEY);
@@ -34,8 +36,9 @@ $c->everywhere(q(
 	CREATE VIEW v AS SELECT 1 AS id;
 	CREATE ROLE somebody LOGIN;
 	GRANT SELECT, INSERT, UPDATE ON t TO somebody;
+	SELECT quorum.remove_table('refers');
+	SELECT quorum.remove_table('outside');
 ));
-$c->add_tables('t');
 
 # Tables that cannot be replicated
 $c->fails_with($c->node(2), q(SELECT quorum.add_table('refers')), '0A000',

@@ -1,4 +1,6 @@
 # What can arrive at the port where members meet, and what can be in its way.
+#
+# Set-up: quorum.election_timeout, so long that only trouble on the port could cost a leader its place.
 use strict;
 use warnings;
 
@@ -8,7 +10,6 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-# so patient that only trouble on the port could cost a leader its place
 my $c = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '2s'\n");
 my $n = 0;
 
@@ -28,8 +29,7 @@ sub dial
 }
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY)');
 
 # Garbage
 srand(42);
@@ -61,13 +61,11 @@ close $_ for @silent;
 # Another cluster where a member is expected
 my $old = $c->node(3);
 $old->stop('fast');
-my $other = QuorumCluster->new(nodes => 1, prefix => 'other',
-	conf => sprintf("quorum.address = '%s'\n", $c->address($old)));
+my $other = QuorumCluster->new(nodes => 1, prefix => 'other');
 # the last setting of a name counts
 $other->node(1)->append_conf('postgresql.conf', sprintf "quorum.address = '%s'\n", $c->address($old));
 $other->found;
-$other->everywhere('CREATE TABLE t (id int PRIMARY KEY)');
-$other->node(1)->safe_psql($db, q(SELECT quorum.add_table('t')));
+$other->ddl('CREATE TABLE t (id int PRIMARY KEY)');
 write_on($c->node(1), 'another cluster on the port of a member');
 write_on($c->node(2), 'another cluster on the port of a member');
 is(($c->try_sql($other->node(1), 'INSERT INTO t VALUES (-1)'))[0], '', 'the other cluster writes for itself');

@@ -32,8 +32,8 @@ sub all_there
 }
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE ordinary (id int PRIMARY KEY)');
-$c->add_tables('t');
+$c->ddl(q(CREATE TABLE t (id int PRIMARY KEY);
+	CREATE TABLE ordinary (id int PRIMARY KEY); SELECT quorum.remove_table('ordinary')));
 write_on($_, 'to begin with') for $c->nodes;
 
 # --- majority down ---

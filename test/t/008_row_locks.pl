@@ -1,5 +1,7 @@
 # Rows locked on one server count on all of them, exactly where PostgreSQL's own
 # lock modes say so; and a lock alone is no entry of the log.
+#
+# Set-up: quorum.election_timeout, so long that no entry of an election is among those that are counted.
 use strict;
 use warnings;
 
@@ -8,17 +10,15 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-# so patient that there is one leader all the time, and no entry of an election
 my $c = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '2s'\n");
 
 $c->found;
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE TABLE parent (id int PRIMARY KEY, v int NOT NULL DEFAULT 0, name text UNIQUE);
 	CREATE TABLE child (id int PRIMARY KEY, p int REFERENCES parent);
 	CREATE TABLE oncall (who text PRIMARY KEY, here boolean NOT NULL);
 	CREATE TABLE other (id int PRIMARY KEY);
 ));
-$c->add_tables(qw(parent child oncall other));
 
 # What session A does and holds, what B commits on another server meanwhile, and
 # whether A may then still commit a write of its own. settled: B's write is

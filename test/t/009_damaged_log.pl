@@ -142,8 +142,7 @@ sub role { return $c->ask($_[0], 'SELECT role FROM quorum.status'); }
 sub detail { return $c->ask($_[0], 'SELECT detail FROM quorum.status'); }
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, filler text)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY, filler text)');
 write_rows($_, 40, 'to begin with') for $c->nodes;
 all_there('to begin with');
 

@@ -12,9 +12,8 @@ my $c = QuorumCluster->new(nodes => 2);
 my ($here, $there) = $c->nodes;
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL DEFAULT 0);
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL DEFAULT 0);
 	CREATE TABLE child (id int PRIMARY KEY, t_id int REFERENCES t)');
-$c->add_tables('t', 'child');
 $here->safe_psql($db, 'INSERT INTO t SELECT generate_series(1, 40)');
 $c->settle;
 
@@ -140,6 +139,16 @@ told('a cursor', $session, 'FETCH x;');
 $session->query('ROLLBACK;');
 alive('a cursor', $session, $pid);
 
+sub spare_readers_for
+{
+	my ($delay) = @_;
+
+	$here->safe_psql($db, "ALTER SYSTEM SET quorum.max_apply_delay = '$delay'");
+	$here->reload;
+	$c->wait_until('the setting is there', sub { $c->ask($here, 'SHOW quorum.max_apply_delay') eq $delay });
+}
+
+spare_readers_for('0');
 in_the_way('a reader of a table that is emptied', $session, 'BEGIN; SELECT count(*) FROM child;',
 	'TRUNCATE child');
 $session->{stderr} = '';
@@ -149,9 +158,7 @@ alive('a reader of a table that is emptied', $session, $pid);
 
 # --- a reader is spared while nobody waits for its sake ---
 
-$here->safe_psql($db, "ALTER SYSTEM SET quorum.max_apply_delay = '1h'");
-$here->reload;
-$c->wait_until('the setting is there', sub { $c->ask($here, 'SHOW quorum.max_apply_delay') eq '1h' });
+spare_readers_for('1h');
 $session->query('BEGIN; SELECT count(*) FROM child;');
 $there->safe_psql($db, 'TRUNCATE child');
 $c->wait_until('the entry waits for the reader', sub {

@@ -13,7 +13,6 @@ my %seen;
 
 $c->found;
 my ($one, $two, $three) = $c->nodes;
-$one->safe_psql($db, q(SELECT quorum.add_database()));
 $one->safe_psql($db, <<'SQL');
 CREATE TABLE s (id bigserial PRIMARY KEY, k int);
 CREATE TABLE ident (id int GENERATED ALWAYS AS IDENTITY (START 100) PRIMARY KEY, k int);

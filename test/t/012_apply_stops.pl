@@ -1,5 +1,7 @@
 # What cannot be applied is never skipped: the apply worker stops there, says
 # why, and goes on by itself when the cause is gone. The server goes on, too.
+#
+# Set-up: replicate_ddl = off, to make one member lack a table or have another.
 use strict;
 use warnings;
 
@@ -12,8 +14,8 @@ my $c = QuorumCluster->new(nodes => 3);
 my $node = $c->node(3);
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, v text)');
-$c->add_tables('t');
+$c->ddl(q(CREATE TABLE t (id int PRIMARY KEY, v text);
+	CREATE SCHEMA own; SELECT quorum.add_database(except_schemas => '{own}')));
 $c->node(1)->safe_psql($db, q(INSERT INTO t SELECT g, 'x' FROM generate_series(1, 20) g));
 $c->settle;
 
@@ -43,18 +45,18 @@ sub goes_on
 
 # it is down when the others are asked, or the table would not be added
 $node->stop('fast');
-$c->only_on($c->node($_), 'CREATE TABLE elsewhere (id int PRIMARY KEY)') for 1, 2;
+$c->only_on($c->node($_), 'CREATE TABLE own.elsewhere (id int PRIMARY KEY)') for 1, 2;
 $c->wait_for_leader($c->node(1), $c->node(2));
-like(($c->try_sql($c->node(1), q(SELECT quorum.add_table('elsewhere'))))[2], qr/WARNING.*"n3" could not be queried/,
+like(($c->try_sql($c->node(1), q(SELECT quorum.add_table('own.elsewhere'))))[2], qr/WARNING.*"n3" could not be queried/,
 	'a member that could not be asked is named');
 $c->restart($node);
 stops('a table that is missing', qr/elsewhere.* does not exist/);
-$c->only_on($node, 'CREATE TABLE elsewhere (id bigint PRIMARY KEY)');
+$c->only_on($node, 'CREATE TABLE own.elsewhere (id bigint PRIMARY KEY)');
 stops('a table that is different', qr/defined differently/);
 my $before = () = slurp_file($node->logfile) =~ /could not apply entry/g;
 # the apply worker cancels a session that is in the way of its next attempt
 $c->wait_until('the table is replaced', sub {
-	eval { $c->only_on($node, 'BEGIN; DROP TABLE elsewhere; CREATE TABLE elsewhere (id int PRIMARY KEY); COMMIT'); 1 };
+	eval { $c->only_on($node, 'BEGIN; DROP TABLE own.elsewhere; CREATE TABLE own.elsewhere (id int PRIMARY KEY); COMMIT'); 1 };
 });
 goes_on('a table that was missing');
 cmp_ok($before, '<', 10, 'the log is not filled with it');

@@ -15,8 +15,8 @@ my $n = 0;
 my $fails_late = 'SET LOCAL quorum.debug_fail_decided = on;';
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, v int); CREATE TABLE ordinary (a int)');
-$c->add_tables('t');
+$c->ddl(q(CREATE TABLE t (id int PRIMARY KEY, v int);
+	CREATE TABLE ordinary (a int); SELECT quorum.remove_table('ordinary')));
 for my $round (1 .. 3)
 {
 	for my $node ($c->nodes)

@@ -2,6 +2,8 @@
 # every built-in type, types of users, constraints of all kinds, row-level security,
 # cascades. What one server has written all have, exactly.
 # ROWS and MEGABYTES scale it up (defaults: 100000 rows of COPY, 100 MB).
+#
+# Set-up: quorum.max_transaction_size, only when MEGABYTES is raised.
 use strict;
 use warnings;
 
@@ -12,7 +14,7 @@ use Test::More;
 my $db = $QuorumCluster::DB;
 my $rows = $ENV{ROWS} // 100_000;
 my $megabytes = $ENV{MEGABYTES} // 100;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_transaction_size = '256MB'\n");
+my $c = QuorumCluster->new(nodes => 3, conf => $megabytes > 100 ? "quorum.max_transaction_size = '256MB'\n" : '');
 my @tables;
 my $turn = 0;
 
@@ -40,7 +42,7 @@ sub proposed { return $_[0]->safe_psql($db, 'SELECT proposed_bytes FROM quorum.s
 
 my $wide = join ', ', map { "c$_ int" } 1 .. 1200;
 $c->found;
-$c->everywhere(qq(
+$c->ddl(qq(
 	CREATE EXTENSION citext; CREATE EXTENSION hstore; CREATE EXTENSION btree_gist;
 	CREATE TABLE toasted (id int PRIMARY KEY, n int, big text, raw bytea);
 	ALTER TABLE toasted ALTER big SET STORAGE EXTERNAL;
@@ -48,7 +50,7 @@ $c->everywhere(qq(
 	CREATE TABLE copied (id int PRIMARY KEY, a text, b numeric, c timestamptz);
 	CREATE TABLE wide (id int PRIMARY KEY, $wide);
 ));
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE TABLE types (id int PRIMARY KEY, c_bool bool, c_int2 int2, c_int4 int4, c_int8 int8, c_float4 float4, c_float8 float8, c_numeric numeric,
 		c_money money, c_text text, c_varchar varchar(10), c_char char(10), c_qchar "char", c_name name, c_bytea bytea, c_date date, c_time time,
 		c_timetz timetz, c_timestamp timestamp, c_timestamptz timestamptz, c_interval interval, c_uuid uuid, c_json json, c_jsonb jsonb, c_jsonpath jsonpath,
@@ -94,9 +96,9 @@ $c->everywhere(q(
 	CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
 	CREATE TABLE blurred (k text COLLATE nocase PRIMARY KEY, u text COLLATE nocase UNIQUE, v int);
 	CREATE TABLE edge (id int PRIMARY KEY); CREATE TABLE over_edge (id int PRIMARY KEY, e int REFERENCES edge);
+	SELECT quorum.remove_table('over_edge'); SELECT quorum.remove_table('edge');
 ));
 @tables = qw(toasted bulk copied wide types users by_enum by_range computed moves secured parent child grandchild tree circle_a circle_b deferred uniques booked blurred);
-$c->add_tables(@tables);
 $c->node(1)->safe_psql($db, q(ALTER TABLE circle_a ADD FOREIGN KEY (b) REFERENCES circle_b DEFERRABLE INITIALLY DEFERRED));
 $c->settle;
 
@@ -135,8 +137,7 @@ sub amid_others
 	$c->tables_equal([ @tables, 'load' ], "$what: equal");
 }
 
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->add_tables('load', 'load_counter');
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
 my $term = $c->ask($c->node(1), 'SELECT term FROM quorum.status');
 amid_others("a transaction of $megabytes MB", qq(INSERT INTO bulk SELECT g, repeat(md5(g::text), 32768) FROM generate_series(1, $megabytes) g));
 is($c->ask($c->node(1), 'SELECT term FROM quorum.status'), $term, 'and nobody missed a heartbeat');

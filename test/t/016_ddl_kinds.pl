@@ -1,5 +1,8 @@
 # Every kind of schema statement, issued on servers that do not lead, in
 # transactions that mix them with rows: schema and rows are the same everywhere.
+#
+# Set-up: no add_database(), until add_schema() has been tried.
+# Set-up: replicate_ddl = off, to see it refused, and to leave an invalid index on one member.
 use strict;
 use warnings;
 
@@ -46,18 +49,51 @@ sub refused
 	same_everywhere($what);
 }
 
-$c->found;
-$c->everywhere(q(
-	CREATE ROLE app LOGIN; CREATE ROLE other; GRANT ALL ON SCHEMA public TO app;
+$c->found(add_database => 0);
+$c->ddl(q(CREATE ROLE app LOGIN; CREATE ROLE other; GRANT ALL ON SCHEMA public TO app));
+
+# --- a schema all of whose tables are replicated ---
+
+$c->ddl(q(CREATE SCHEMA ours; CREATE TABLE ours.child (id int PRIMARY KEY, p int); CREATE TABLE ours.parent (id serial PRIMARY KEY, v int);
+	ALTER TABLE ours.child ADD FOREIGN KEY (p) REFERENCES ours.parent ON DELETE CASCADE; CREATE UNLOGGED TABLE ours.scratch (id int); CREATE TABLE moving (id int PRIMARY KEY, v int);
+	CREATE SCHEMA keyless; CREATE TABLE keyless.good (id int PRIMARY KEY); CREATE TABLE keyless.bad (id int)));
+$c->node(2)->safe_psql($db, 'INSERT INTO ours.parent (v) VALUES (1), (2); INSERT INTO ours.child SELECT id, id FROM ours.parent; INSERT INTO moving VALUES (1, 1)');
+$turn = 0;	# where the rows are
+step('add_schema', q(SELECT quorum.add_schema('ours'); INSERT INTO ours.parent (v) VALUES (3)));
+is($c->node(1)->safe_psql($db, q(SELECT string_agg(rel::text, ' ' ORDER BY rel::text) FROM quorum.tables WHERE schema_name = 'ours')),
+	'ours.child ours.parent', 'the tables that were there, with what they refer to first');
+is($c->node(1)->safe_psql($db, 'SELECT count(*) FROM ours.parent'), '3', 'and their rows');
+step('a table more', q(BEGIN; CREATE TABLE ours.later (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, p int REFERENCES ours.parent, t text); INSERT INTO ours.later (p) SELECT id FROM ours.parent; COMMIT; INSERT INTO ours.later (p) VALUES (NULL)));
+step('by search_path, partitioned', q(SET search_path = ours; CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY HASH (id); CREATE TABLE parted_0 PARTITION OF parted FOR VALUES WITH (MODULUS 1, REMAINDER 0); INSERT INTO parted VALUES (1); CREATE TABLE IF NOT EXISTS parted (x int); CREATE TABLE "like" (LIKE later INCLUDING ALL); INSERT INTO "like" (t) VALUES ('x')));
+$turn = 0;
+step('moved into it', q(BEGIN; ALTER TABLE moving SET SCHEMA ours; INSERT INTO ours.moving VALUES (2, 2); COMMIT));
+is($c->node(3)->safe_psql($db, q(SELECT string_agg(rel::text, ' ' ORDER BY rel::text COLLATE "C") FROM quorum.tables WHERE schema_name = 'ours')),
+	'ours."like" ours.child ours.later ours.moving ours.parent ours.parted', 'all of them are replicated');
+is($c->node(3)->safe_psql($db, 'SELECT count(*) FROM ours.moving'), '2', 'with the rows that they had');
+step('the schema renamed, its rights', q(ALTER SCHEMA ours RENAME TO mine; CREATE TABLE mine.more (id int PRIMARY KEY); INSERT INTO mine.more VALUES (1); GRANT USAGE ON SCHEMA mine TO app; GRANT SELECT ON ALL TABLES IN SCHEMA mine TO app; ALTER SCHEMA mine OWNER TO app; COMMENT ON SCHEMA mine IS 'ours'));
+step('by a role that may not add tables', q(SET ROLE app; CREATE TABLE mine.of_app (id int PRIMARY KEY); INSERT INTO mine.of_app VALUES (1)));
+step('temporary and unlogged ones stay here', q(CREATE TEMP TABLE temp_one (id int); DROP TABLE temp_one));
+step('a table without a key', q(CREATE TABLE mine.keyless (id int); INSERT INTO mine.keyless VALUES (1), (1); DELETE FROM mine.keyless WHERE ctid = '(0,1)'; ALTER TABLE mine.keyless ADD PRIMARY KEY (id); ALTER TABLE mine.keyless DROP CONSTRAINT keyless_pkey; UPDATE mine.keyless SET id = 2));
+refused('a table that refers to an ordinary one', q(CREATE TABLE mine.edge (id int PRIMARY KEY, k int REFERENCES keyless.good)), qr/keyless|good/);
+step('CREATE TABLE AS in it', q(BEGIN; CREATE TABLE mine.computed AS SELECT g AS x, random() AS r FROM generate_series(1, 3) g; ALTER TABLE mine.computed ADD PRIMARY KEY (x); COMMIT));
+refused('with DDL turned off', q(SET quorum.replicate_ddl = 'off'; CREATE TABLE mine.off (id int PRIMARY KEY)), qr/must go through the cluster/);
+$c->fails_with($c->node(2), q(SELECT quorum.add_schema('pg_catalog')), '42809', qr/system schema/, 'a system schema');
+$c->fails_with($c->node(2), q(SELECT quorum.add_schema('nowhere')), '3F000', qr/nowhere/, 'a schema that is not there');
+$c->fails_with($c->node(2), q(SET ROLE other; SELECT quorum.add_schema('keyless')), '42501', qr/owner/, 'somebody else');
+step('remove_schema', q(SELECT quorum.remove_schema('mine'); CREATE TABLE mine.ordinary (id int); DROP TABLE mine.ordinary; DROP SCHEMA mine CASCADE));
+
+# --- the whole database ---
+
+$c->ddl(q(
+	SELECT quorum.add_database(except_schemas => '{keyless}');
 	CREATE TABLE a (id int PRIMARY KEY, v int, t text);
 	CREATE TABLE b (id int PRIMARY KEY, a int);
 	CREATE TABLE p (id int, v int, PRIMARY KEY (id)) PARTITION BY RANGE (id);
 	CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (0) TO (100);
-	CREATE TABLE plain (id int);
+	CREATE TABLE plain (id int); SELECT quorum.remove_table('plain');
 	CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.t := coalesce(NEW.t, '') || '!'; RETURN NEW; END $$;
 	CREATE TYPE mood AS ENUM ('sad', 'happy');
 ));
-$c->add_tables('a', 'b', 'p');
 $c->node(2)->safe_psql($db, q(INSERT INTO a SELECT g, g, 't' || g FROM generate_series(1, 20) g; INSERT INTO b VALUES (1, 1), (2, 2); INSERT INTO p VALUES (1, 1)));
 
 # --- what touches replicated tables, with the setting as it comes ---
@@ -89,7 +125,7 @@ step('and comes back', q(SET quorum.replicate_ddl = 'all'; BEGIN; DROP TABLE p2;
 step('sequences', q(BEGIN; ALTER TABLE a ADD COLUMN n int NOT NULL DEFAULT 0; ALTER TABLE a ALTER n DROP DEFAULT; ALTER TABLE a ALTER n ADD GENERATED BY DEFAULT AS IDENTITY; COMMIT; ALTER TABLE a ALTER n RESTART; ALTER SEQUENCE a_n_seq RESTART WITH 1000; ALTER SEQUENCE a_n_seq RENAME TO a_n2;));
 step('renamed and moved', q(SET quorum.replicate_ddl = 'all'; BEGIN; ALTER TABLE b RENAME TO bb; CREATE SCHEMA s2; ALTER TABLE bb SET SCHEMA s2; INSERT INTO s2.bb VALUES (50, 50); COMMIT; DROP STATISTICS IF EXISTS nothing));
 step('TRUNCATE', q(BEGIN; INSERT INTO a (id, v) VALUES (300, 1); TRUNCATE a RESTART IDENTITY; INSERT INTO a (id, v) VALUES (1, 1); COMMIT));
-step('TRUNCATE of a partition that another table refers to', q(CREATE TABLE refers (id int PRIMARY KEY, p int REFERENCES p1); SELECT quorum.add_table('refers'); INSERT INTO p VALUES (7, 7, 7); INSERT INTO refers VALUES (1, 7);
+step('TRUNCATE of a partition that another table refers to', q(CREATE TABLE refers (id int PRIMARY KEY, p int REFERENCES p1); INSERT INTO p VALUES (7, 7, 7); INSERT INTO refers VALUES (1, 7);
 	TRUNCATE p1 CASCADE; INSERT INTO refers VALUES (2, NULL); TRUNCATE p CASCADE; INSERT INTO p VALUES (8, 8, 8); DELETE FROM p));
 step('and is dropped', q(DROP TABLE refers));
 step('a search_path and a role travel', q(SET quorum.replicate_ddl = 'all'; CREATE SCHEMA app AUTHORIZATION app; SET ROLE app; SET search_path = app, public; CREATE TABLE of_app (id int PRIMARY KEY, d timestamptz DEFAULT '2026-01-01'); ALTER TABLE of_app ALTER d SET DEFAULT '2026-02-03 04:05'));
@@ -103,9 +139,9 @@ step('INHERITS', q(SET quorum.replicate_ddl = 'all'; BEGIN; CREATE TABLE heir (x
 
 my $all = q(SET quorum.replicate_ddl = 'all'; );
 step('types', $all . q(BEGIN; CREATE TYPE color AS ENUM ('red', 'green'); CREATE TYPE pair AS (x int, y text); CREATE DOMAIN posint AS int CHECK (VALUE > 0); CREATE TYPE fr AS RANGE (subtype = float8);
-	CREATE TABLE typed (id int PRIMARY KEY, c color, p pair, d posint, r fr); SELECT quorum.add_table('typed'); INSERT INTO typed VALUES (1, 'red', row(1, 'x'), 1, '[1,2]'); COMMIT));
+	CREATE TABLE typed (id int PRIMARY KEY, c color, p pair, d posint, r fr); INSERT INTO typed VALUES (1, 'red', row(1, 'x'), 1, '[1,2]'); COMMIT));
 step('a label more', $all . q(ALTER TYPE color ADD VALUE 'blue' BEFORE 'green'; INSERT INTO typed VALUES (2, 'blue'); ALTER TYPE color RENAME VALUE 'red' TO 'crimson'; ALTER TYPE pair ADD ATTRIBUTE z int; ALTER DOMAIN posint ADD CHECK (VALUE < 100); COMMENT ON TYPE color IS 'colors'));
-step('a label more, of a type made by hand everywhere', $all . q(ALTER TYPE mood ADD VALUE IF NOT EXISTS 'ok'));
+step('a label more, of a type from an earlier transaction', $all . q(ALTER TYPE mood ADD VALUE IF NOT EXISTS 'ok'));
 step('functions and schemas', $all . q(BEGIN; CREATE SCHEMA lib; CREATE FUNCTION lib.twice(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 * 2'; ALTER TABLE a ADD COLUMN tw int DEFAULT lib.twice(4); INSERT INTO a (id, v) VALUES (2, 2);
 	CREATE OR REPLACE FUNCTION lib.twice(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 + $1'; ALTER FUNCTION lib.twice(int) OWNER TO app; GRANT USAGE ON SCHEMA lib TO app; GRANT EXECUTE ON FUNCTION lib.twice(int) TO app;
 	CREATE PROCEDURE lib.pr() LANGUAGE sql AS 'SELECT 1'; CREATE AGGREGATE lib.su(int) (SFUNC = int4pl, STYPE = int); COMMIT; ALTER SCHEMA lib RENAME TO lib2));
@@ -165,7 +201,7 @@ $c->fails_with($c->node(1), $_, '25001', qr/CONCURRENTLY cannot/, "refused as on
 step('a partition', q(ALTER TABLE p DETACH PARTITION p1 CONCURRENTLY; ALTER TABLE p ATTACH PARTITION p1 FOR VALUES FROM (0) TO (100)));
 
 # Without CONCURRENTLY, on a large table: the others build it later too. An old snapshot keeps them from its end.
-step('a large table', q(CREATE TABLE large (id int PRIMARY KEY, v int, body text); SELECT quorum.add_table('large'); INSERT INTO large SELECT g, g, repeat('x', 450) FROM generate_series(1, 20000) g));
+step('a large table', q(CREATE TABLE large (id int PRIMARY KEY, v int, body text); INSERT INTO large SELECT g, g, repeat('x', 450) FROM generate_series(1, 20000) g));
 my $old = $c->node(1)->background_psql($db, on_error_stop => 0);
 $old->query_safe('BEGIN ISOLATION LEVEL REPEATABLE READ');
 $old->query_safe('SELECT 1 FROM pg_class LIMIT 1');
@@ -186,39 +222,12 @@ $c->fails_with($c->node(2), q(BEGIN; CREATE INDEX CONCURRENTLY ON a (v); COMMIT)
 $c->fails_with($c->node(2), q(CREATE INDEX CONCURRENTLY ON a (nothing)), '42703', qr/nothing/, 'with an error');
 same_everywhere('nothing has come of those');
 
-# --- a schema all of whose tables are replicated ---
+# --- the edge of what is replicated ---
 
-$c->everywhere(q(CREATE SCHEMA ours; CREATE TABLE ours.child (id int PRIMARY KEY, p int); CREATE TABLE ours.parent (id serial PRIMARY KEY, v int);
-	ALTER TABLE ours.child ADD FOREIGN KEY (p) REFERENCES ours.parent ON DELETE CASCADE; CREATE UNLOGGED TABLE ours.scratch (id int); CREATE TABLE moving (id int PRIMARY KEY, v int);
-	CREATE SCHEMA keyless; CREATE TABLE keyless.good (id int PRIMARY KEY); CREATE TABLE keyless.bad (id int)));
-$c->node(2)->safe_psql($db, 'INSERT INTO ours.parent (v) VALUES (1), (2); INSERT INTO ours.child SELECT id, id FROM ours.parent; INSERT INTO moving VALUES (1, 1)');
-$turn = 0;	# where the rows are
-step('add_schema', q(SELECT quorum.add_schema('ours'); INSERT INTO ours.parent (v) VALUES (3)));
-is($c->node(1)->safe_psql($db, q(SELECT string_agg(rel::text, ' ' ORDER BY rel::text) FROM quorum.tables WHERE schema_name = 'ours')),
-	'ours.child ours.parent', 'the tables that were there, with what they refer to first');
-is($c->node(1)->safe_psql($db, 'SELECT count(*) FROM ours.parent'), '3', 'and their rows');
-step('a table more', q(BEGIN; CREATE TABLE ours.later (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, p int REFERENCES ours.parent, t text); INSERT INTO ours.later (p) SELECT id FROM ours.parent; COMMIT; INSERT INTO ours.later (p) VALUES (NULL)));
-step('by search_path, partitioned', q(SET search_path = ours; CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY HASH (id); CREATE TABLE parted_0 PARTITION OF parted FOR VALUES WITH (MODULUS 1, REMAINDER 0); INSERT INTO parted VALUES (1); CREATE TABLE IF NOT EXISTS parted (x int); CREATE TABLE "like" (LIKE later INCLUDING ALL); INSERT INTO "like" (t) VALUES ('x')));
-$turn = 0;
-step('moved into it', q(BEGIN; ALTER TABLE moving SET SCHEMA ours; INSERT INTO ours.moving VALUES (2, 2); COMMIT));
-is($c->node(3)->safe_psql($db, q(SELECT string_agg(rel::text, ' ' ORDER BY rel::text COLLATE "C") FROM quorum.tables WHERE schema_name = 'ours')),
-	'ours."like" ours.child ours.later ours.moving ours.parent ours.parted', 'all of them are replicated');
-is($c->node(3)->safe_psql($db, 'SELECT count(*) FROM ours.moving'), '2', 'with the rows that they had');
-step('the schema renamed, its rights', q(ALTER SCHEMA ours RENAME TO mine; CREATE TABLE mine.more (id int PRIMARY KEY); INSERT INTO mine.more VALUES (1); GRANT USAGE ON SCHEMA mine TO app; GRANT SELECT ON ALL TABLES IN SCHEMA mine TO app; ALTER SCHEMA mine OWNER TO app; COMMENT ON SCHEMA mine IS 'ours'));
-step('by a role that may not add tables', q(SET ROLE app; CREATE TABLE mine.of_app (id int PRIMARY KEY); INSERT INTO mine.of_app VALUES (1)));
-step('temporary and unlogged ones stay here', q(CREATE TEMP TABLE temp_one (id int); DROP TABLE temp_one));
-step('a table without a key', q(CREATE TABLE mine.keyless (id int); INSERT INTO mine.keyless VALUES (1), (1); DELETE FROM mine.keyless WHERE ctid = '(0,1)'; ALTER TABLE mine.keyless ADD PRIMARY KEY (id); ALTER TABLE mine.keyless DROP CONSTRAINT keyless_pkey; UPDATE mine.keyless SET id = 2));
-refused('a table that refers to an ordinary one', q(CREATE TABLE mine.edge (id int PRIMARY KEY, k int REFERENCES keyless.good)), qr/keyless|good/);
-step('CREATE TABLE AS in it', q(BEGIN; CREATE TABLE mine.computed AS SELECT g AS x, random() AS r FROM generate_series(1, 3) g; ALTER TABLE mine.computed ADD PRIMARY KEY (x); COMMIT));
-refused('with DDL turned off', q(SET quorum.replicate_ddl = 'off'; CREATE TABLE mine.off (id int PRIMARY KEY)), qr/must go through the cluster/);
-$c->fails_with($c->node(2), q(SELECT quorum.add_schema('pg_catalog')), '42809', qr/system schema/, 'a system schema');
-$c->fails_with($c->node(2), q(SELECT quorum.add_schema('nowhere')), '3F000', qr/nowhere/, 'a schema that is not there');
-$c->fails_with($c->node(2), q(SET ROLE other; SELECT quorum.add_schema('keyless')), '42501', qr/owner/, 'somebody else');
-step('remove_schema', q(SELECT quorum.remove_schema('mine'); CREATE TABLE mine.ordinary (id int); DROP TABLE mine.ordinary; DROP SCHEMA mine CASCADE));
-$c->everywhere(q(CREATE TABLE at_edge (id int PRIMARY KEY)));
+$c->ddl(q(CREATE TABLE at_edge (id int PRIMARY KEY); SELECT quorum.remove_table('at_edge')));
 my (undef, undef, $warned) = $c->try_sql($c->node(2), 'ALTER TABLE at_edge ADD FOREIGN KEY (id) REFERENCES a; DROP TABLE at_edge');
 like($warned, qr/WARNING:.*holds for changes made on this server only/, 'a foreign key from an ordinary table is warned of');
-$c->everywhere(q(DROP TABLE IF EXISTS at_edge));
+$c->settle;
 
 # --- refused ---
 
@@ -231,7 +240,7 @@ step('rows of a query', q(CREATE TABLE computed AS SELECT 1 AS x; SELECT 1 AS x 
 step('a materialized view that the others have still to fill', q(CREATE MATERIALIZED VIEW mv AS SELECT 1 AS x; CREATE INDEX ON mv (x); REFRESH MATERIALIZED VIEW mv; DROP MATERIALIZED VIEW mv));
 step('temporary functions and types', q(CREATE FUNCTION pg_temp.f() RETURNS int LANGUAGE sql AS 'SELECT 1'; CREATE DOMAIN pg_temp.dom AS int; CREATE TYPE pg_temp.en AS ENUM ('a');
 	CREATE TEMP TABLE st (x int, y int); CREATE STATISTICS pg_temp.sts ON x, y FROM st; DROP STATISTICS pg_temp.sts; DROP DOMAIN pg_temp.dom; DROP FUNCTION pg_temp.f()));
-step('a foreign partition', q(CREATE FOREIGN DATA WRAPPER fdw; CREATE SERVER far FOREIGN DATA WRAPPER fdw; CREATE TABLE mixedp (x int) PARTITION BY LIST (x);
+step('a foreign partition', q(CREATE FOREIGN DATA WRAPPER fdw; CREATE SERVER far FOREIGN DATA WRAPPER fdw; CREATE TABLE mixedp (x int) PARTITION BY LIST (x); SELECT quorum.remove_table('mixedp');
 	CREATE FOREIGN TABLE farp PARTITION OF mixedp FOR VALUES IN (1) SERVER far; ALTER TABLE mixedp DETACH PARTITION farp; ALTER TABLE mixedp ATTACH PARTITION farp FOR VALUES IN (1);
 	DROP TABLE mixedp; DROP FOREIGN DATA WRAPPER fdw CASCADE));
 step('a table with a temporary child', q(CREATE TABLE par (v text); CREATE TEMP TABLE chi (PRIMARY KEY (v)) INHERITS (par); ALTER TABLE par ALTER v TYPE int USING length(v)));
@@ -250,8 +259,8 @@ step('all triggers', q(ALTER TABLE a DISABLE TRIGGER ALL; INSERT INTO a (id, v) 
 # --- what changes replicated tables in passing ---
 
 step('a column whose type goes', q(DROP TYPE color CASCADE));
-step('replicated and others together', q(CREATE TABLE b2 (id int PRIMARY KEY); SELECT quorum.add_table('b2'); DROP TABLE b2, plain));
-step('unlogged', q(CREATE TABLE b3 (id int PRIMARY KEY); SELECT quorum.add_table('b3'); ALTER TABLE b3 SET UNLOGGED));
+step('replicated and others together', q(CREATE TABLE b2 (id int PRIMARY KEY); DROP TABLE b2, plain));
+step('unlogged', q(CREATE TABLE b3 (id int PRIMARY KEY); ALTER TABLE b3 SET UNLOGGED));
 step('DROP OWNED', q(DROP OWNED BY app));
 
 is($c->node($_)->safe_psql($db, 'SELECT defects FROM quorum.stat_replication'), '0', "n$_ had no defect") for 1 .. 3;

@@ -12,11 +12,10 @@ my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3);
 
 $c->found;
-$c->everywhere($QuorumCluster::LOAD_SCHEMA . q(
+$c->ddl($QuorumCluster::LOAD_SCHEMA . q(
 	CREATE TABLE quiet (id int PRIMARY KEY, v int);
 	CREATE TABLE child (id int PRIMARY KEY, q int REFERENCES quiet);
 ));
-$c->add_tables('load', 'load_counter', 'quiet', 'child');
 $c->node(1)->safe_psql($db, 'INSERT INTO load_counter SELECT g, 0 FROM generate_series(0, 3) g; INSERT INTO quiet VALUES (1, 1)');
 $c->settle;
 

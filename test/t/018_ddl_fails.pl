@@ -1,6 +1,8 @@
 # A schema statement that was decided while a member was down, and fails there: that
 # member stops, says why, loses nothing, and goes on by itself when the cause is gone.
 # The others do not wait for it. (027_ddl_trial.pl: a member that is there objects.)
+#
+# Set-up: replicate_ddl = off, to make one member lack what a statement needs.
 use strict;
 use warnings;
 
@@ -13,8 +15,7 @@ my $c = QuorumCluster->new(nodes => 3, faults => 1);
 my $odd = $c->node(3);
 
 $c->found;
-$c->everywhere(q(CREATE TABLE t (id int PRIMARY KEY, v text, n int); CREATE TABLE other (id int PRIMARY KEY)));
-$c->add_tables('t', 'other');
+$c->ddl(q(CREATE TABLE t (id int PRIMARY KEY, v text, n int); CREATE TABLE other (id int PRIMARY KEY)));
 $c->node(1)->safe_psql($db, q(INSERT INTO t SELECT g, 'x' || g, g FROM generate_series(1, 20) g));
 $c->settle;
 
@@ -63,8 +64,8 @@ fails_on_one('an extension that is missing', { others => 'CREATE EXTENSION pg_tr
 is($odd->safe_psql($db, 'SELECT sum(n) FROM t WHERE id <= 20'), '230', 'the rows of the transaction came with it, once');
 fails_on_one('a type that is missing', { others => q(CREATE TYPE color AS ENUM ('red')) },
 	q(ALTER TABLE t ADD COLUMN c color DEFAULT 'red'), qr/type "color" does not exist/, q(CREATE TYPE color AS ENUM ('red')));
-fails_on_one('a name that is taken', { odd => 'CREATE TABLE t_taken (id int)' },
-	'CREATE INDEX t_taken ON t (n)', qr/relation "t_taken" already exists/, 'DROP TABLE t_taken');
+fails_on_one('a name that is taken', { odd => 'CREATE VIEW t_taken AS SELECT 1' },
+	'CREATE INDEX t_taken ON t (n)', qr/relation "t_taken" already exists/, 'DROP VIEW t_taken');
 fails_on_one('a function that is missing', { others => 'CREATE FUNCTION plus(int) RETURNS int IMMUTABLE LANGUAGE sql AS $$ SELECT $1 + 1 $$' },
 	'ALTER TABLE t ADD CONSTRAINT more CHECK (plus(n) > 0)', qr/function plus\(integer\) does not exist/,
 	'CREATE FUNCTION plus(int) RETURNS int IMMUTABLE LANGUAGE sql AS $$ SELECT $1 + 1 $$');

@@ -1,6 +1,9 @@
 # A transaction that is slow to apply delays no commit on other tables: the other members
 # apply it before it is decided. "Slow" is an index function that waits, on one member,
 # for as long as a file exists.
+#
+# Set-up: quorum.apply_ahead_size, so that a thousand rows are a large transaction.
+# Set-up: deadlock_timeout, which bounds how long a member that applies ahead waits for a lock.
 use strict;
 use warnings;
 
@@ -18,7 +21,6 @@ my $AHEAD = q(FROM pg_stat_activity WHERE application_name = 'pg_quorum apply ah
 
 $c->found;
 $origin->safe_psql($db, q(
-	SELECT quorum.add_database();
 	CREATE FUNCTION slow(n bigint) RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$
 	BEGIN
 		WHILE n % 1000 = 500 AND (pg_stat_file('hold', true)).size IS NOT NULL LOOP

@@ -8,13 +8,13 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 1, faults => 1, conf => "restart_after_crash = on\n");
+my $c = QuorumCluster->new(nodes => 1, faults => 1);
 my $node = $c->node(1);
 my $hour_us = 3_600_000_000;
 
 # No cluster: none of this needs one.
 $c->restart($node);
-$c->everywhere('CREATE EXTENSION pg_quorum');
+$_->safe_psql($db, 'CREATE EXTENSION pg_quorum') for $c->alive;
 $node->safe_psql($db, q(
 	CREATE TABLE stamps (client int, n bigserial, h quorum.hlc NOT NULL, id bigint NOT NULL);
 	ALTER DATABASE postgres SET search_path = public, quorum;

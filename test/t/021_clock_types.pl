@@ -1,5 +1,7 @@
 # The clock types beyond one session: dump and restore, logical replication, a
 # server that does not preload the library.
+#
+# Set-up: wal_level, for logical replication.
 use strict;
 use warnings;
 
@@ -9,13 +11,13 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 2, conf => "wal_level = logical\nmax_wal_senders = 4\nmax_replication_slots = 4\n");
+my $c = QuorumCluster->new(nodes => 2, conf => "wal_level = logical\n");
 my ($one, $two) = $c->nodes;
 
 # the second knows the library, and does not preload it
 $two->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
 $c->restart($one, $two);
-$c->everywhere('CREATE EXTENSION pg_quorum');
+$_->safe_psql($db, 'CREATE EXTENSION pg_quorum') for $c->alive;
 
 # --- not preloaded ---
 
