@@ -18,7 +18,7 @@ WARN = -Wall -Wextra -Werror -Wmissing-prototypes -Wpointer-arith -Wvla -Wshadow
 BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -I$(src) -I$(here) $(WARN)
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
-sources := $(src)/lib/hlc.c $(here)test_hlc.c $(here)test_cluster.c $(here)harness.c
+sources := $(src)/lib/hlc.c $(here)test_hlc.c $(here)test_cluster.c $(here)harness.c $(here)../tools/cases.c
 headers := $(src)/lib/hlc.h $(here)harness.h
 
 all: $(BUILD)/tests

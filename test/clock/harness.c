@@ -10,29 +10,18 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-static long passed;
-static long failed;
-
 bool
-check(bool cond, const char *what,...)
+check_with_text(bool cond, const char *file, int line, const char *what,...)
 {
 	va_list		args;
+	char		text[512];
 
 	if (cond)
-	{
-		passed++;
 		return true;
-	}
-	failed++;
-	if (failed <= 20)
-	{
-		va_start(args, what);
-		fputs("FAILED: ", stdout);
-		vprintf(what, args);
-		fputc('\n', stdout);
-		va_end(args);
-	}
-	return false;
+	va_start(args, what);
+	vsnprintf(text, sizeof(text), what, args);
+	va_end(args);
+	return check_at(false, file, line, text);
 }
 
 uint64_t
@@ -55,7 +44,6 @@ int
 main(void)
 {
 	test_hlc();
-	test_cluster();
-	printf("%ld passed, %ld failed\n", passed, failed);
-	return failed > 0;
+	CASE(test_cluster());
+	return report_cases();
 }

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * harness.h
- *		Counting of passed and failed checks, and numbers from a seed.
+ *		Checks with a text, and numbers from a seed.
  *
  *-------------------------------------------------------------------------
  */
@@ -11,8 +11,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "../tools/cases.h"
+
 /* One check; what says which one failed. Returns cond. */
-extern bool check(bool cond, const char *what, ...) __attribute__((format(printf, 2, 3)));
+#define check(cond, ...) check_with_text((cond), __FILE__, __LINE__, __VA_ARGS__)
+extern bool check_with_text(bool cond, const char *file, int line, const char *what,...)
+			__attribute__((format(printf, 4, 5)));
 
 /* splitmix64: the same numbers for the same seed everywhere. */
 extern uint64_t next_random(uint64_t *seed);

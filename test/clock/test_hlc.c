@@ -148,9 +148,9 @@ test_forms_agree(void)
 void
 test_hlc(void)
 {
-	test_compare();
-	test_events();
-	test_offset();
-	test_word();
-	test_forms_agree();
+	CASE(test_compare());
+	CASE(test_events());
+	CASE(test_offset());
+	CASE(test_word());
+	CASE(test_forms_agree());
 }

@@ -174,12 +174,12 @@ main(int argc, char **argv)
 		printf("no corpus in %s\n", argv[2]);
 		return 1;
 	}
-	clock_gettime(CLOCK_MONOTONIC, &begin);
+	clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &begin);
 	do
 	{
 		for (int i = 0; i < 16; i++, tried++)
 			try_input(buffer, mutate(buffer));
-		clock_gettime(CLOCK_MONOTONIC, &now);
+		clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &now);
 	} while ((double) (now.tv_sec - begin.tv_sec) + (double) (now.tv_nsec - begin.tv_nsec) / 1e9 < limit);
 	printf("%s: %zu of the corpus, %lu mutations\n", argv[0], ninputs, (unsigned long) tried);
 	return 0;

@@ -82,6 +82,6 @@ foreach my $circle (@circles)
 		print "  $file calls $arrows{$file}{$_}() of $_\n" for grep { $arrows{$file}{$_} } @$circle;
 	}
 }
-my $failed = map { @$_ } @circles;
-printf "circles: %d passed, %d failed\n", keys(%names) - $failed, $failed;
+my $failed = @circles ? 1 : 0;
+printf "circles: %d passed, %d failed\n", 1 - $failed, $failed;
 exit($failed ? 1 : 0);

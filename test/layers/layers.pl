@@ -33,7 +33,7 @@ my %runs_others_sql = map { $_ => 1 } (
 	'txn/scheduler.c',						# connected as the role whose saga it is
 );
 
-my ($passed, $failed) = (0, 0);
+my $failed = 0;
 
 foreach my $dir (glob "$src/*/")
 {
@@ -69,13 +69,9 @@ foreach my $dir (glob "$src/*/")
 	if (@wrong)
 	{
 		print "src/$folder uses what its layer may not know:\n", map { "  $_\n" } @wrong;
-		$failed++;
-	}
-	else
-	{
-		$passed++;
+		$failed = 1;
 	}
 }
 
-print "layers: $passed passed, $failed failed\n";
+printf "layers: %d passed, %d failed\n", 1 - $failed, $failed;
 exit($failed ? 1 : 0);

@@ -11,7 +11,6 @@ use warnings;
 my $src = shift or die "usage: layout.pl SRC [--typedefs]\n";
 my $list = ($0 =~ s{[^/]*$}{}r) . 'typedefs.list';
 my (%types, @wrong);
-my $files = 0;
 
 foreach my $file (glob "$src/*.[ch] $src/*/*.[ch]")
 {
@@ -21,7 +20,6 @@ foreach my $file (glob "$src/*.[ch] $src/*/*.[ch]")
 	my $name = $file =~ s{.*/}{}r;
 	my $text = join '', @lines;
 
-	$files++;
 	$types{$1} = 1 while $text =~ /^typedef [^;{]*\{.*?^\}\s*(\w+);/gms;
 	$types{$1} = 1 while $text =~ /^typedef [^;{(]*?(\w+);/gm;
 	$types{$1} = 1 while $text =~ /^typedef [^;{]*\(\*(\w+)\)/gm;
@@ -55,5 +53,5 @@ my @missing = grep { !$listed{$_} } sort keys %types;
 push @wrong, "$list: lacks @missing; run perl test/layers/layout.pl src --typedefs" if @missing;
 
 print map { "  $_\n" } @wrong;
-printf "layout: %d passed, %d failed\n", $files, scalar @wrong;
+printf "layout: %d passed, %d failed\n", @wrong ? (0, 1) : (1, 0);
 exit(@wrong ? 1 : 0);

@@ -19,7 +19,7 @@ foreach my $file (@files)
 	$text =~ s/\s*\n[\s*]*/ /g;
 	next unless "$file $text" =~ /(?<![a-z])($retired)s?(?![a-z])/i;
 	print "  $file: \"$1\"; see doc/glossary.md\n";
-	$failed++;
+	$failed = 1;
 }
-printf "words: %d passed, %d failed\n", @files - $failed, $failed;
+printf "words: %d passed, %d failed\n", 1 - $failed, $failed;
 exit($failed ? 1 : 0);

@@ -22,6 +22,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/times.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -44,6 +45,16 @@ seconds(void)
 
 	clock_gettime(CLOCK_MONOTONIC, &now);
 	return (double) now.tv_sec + (double) now.tv_nsec / 1e9;
+}
+
+/* Processor time of the seeds so far: a busy machine then tries no fewer of them. */
+static double
+seconds_of_seeds(void)
+{
+	struct tms	used;
+
+	times(&used);
+	return (double) (used.tms_cutime + used.tms_cstime) / (double) sysconf(_SC_CLK_TCK);
 }
 
 static void
@@ -220,22 +231,31 @@ command_check(uint64_t first, uint64_t count, double limit, uint64_t steps)
 	double		began = seconds();
 	uint64_t	fresh = fresh_seed();
 	char		name[64];
+	int			regressions = (int) (sizeof(sim_regressions) / sizeof(sim_regressions[0]));
+	int			failed_cases = 0;
+	bool		seeds_ok = true;
 
-	for (size_t i = 0; i < sizeof(sim_regressions) / sizeof(sim_regressions[0]); i++)
-		test_seed(sim_regressions[i].name, sim_regressions[i].seed, sim_regressions[i].steps);
+	for (int i = 0; i < regressions; i++)
+		failed_cases += !test_seed(sim_regressions[i].name, sim_regressions[i].seed, sim_regressions[i].steps);
 	for (uint64_t i = 0; i < count; i++)
 	{
 		snprintf(name, sizeof(name), "fixed seed %lu", (unsigned long) (first + i));
-		test_seed(name, first + i, steps);
+		seeds_ok &= test_seed(name, first + i, steps);
 	}
-	for (uint64_t i = 1; seconds() - began < limit; i++)
+	for (uint64_t i = 1; seconds_of_seeds() < limit; i++)
 	{
 		snprintf(name, sizeof(name), "fresh seed %lu", (unsigned long) (fresh + i));
-		test_seed(name, fresh + i, steps);
+		seeds_ok &= test_seed(name, fresh + i, steps);
 	}
 	report(began);
-	printf("sim: %lu passed, %lu failed\n", (unsigned long) passed, (unsigned long) failed);
-	return failed == 0 ? 0 : 1;
+
+	/*
+	 * Each regression is a case. The other seeds, whose number depends on the
+	 * machine's speed, are one more.
+	 */
+	failed_cases += !seeds_ok;
+	printf("sim: %d passed, %d failed\n", regressions + 1 - failed_cases, failed_cases);
+	return failed_cases == 0 ? 0 : 1;
 }
 
 static int

@@ -24,11 +24,11 @@ ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-fram
 
 lib_src := $(wildcard $(src)/transport/*.c) $(src)/lib/crc32c.c $(src)/lib/message.c
 headers := $(wildcard $(src)/transport/*.h $(src)/lib/*.h) $(wildcard $(here)*.h)
-test_src := $(wildcard $(here)test_*.c) $(here)harness.c $(here)certs.c
+test_src := $(wildcard $(here)test_*.c) $(here)harness.c $(here)certs.c $(here)../tools/cases.c
 lib_o := $(notdir $(lib_src:.c=.o))
 test_o := $(notdir $(test_src:.c=.o))
 
-vpath %.c $(src)/transport $(src)/lib $(here)
+vpath %.c $(src)/transport $(src)/lib $(here) $(here)../tools
 
 all: $(BUILD)/gcc/tests $(BUILD)/gcc/bench
 

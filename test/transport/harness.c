@@ -23,34 +23,11 @@
 
 uv_loop_t  *loop;
 bool		harness_tls = false;
-int			passed;
-int			failed;
 
 static Authority *authority = NULL;
 static uv_timer_t tick;			/* so that uv_run(ONCE) comes back */
 static int64_t wait_until_us;
 static uint64_t entropy_state = 88172645463325252u;
-
-void
-check_at(bool ok, const char *file, int line, const char *what)
-{
-	if (ok)
-	{
-		passed++;
-		return;
-	}
-	failed++;
-	printf("FAILED %s:%d: %s\n", strrchr(file, '/') ? strrchr(file, '/') + 1 : file, line,
-		   what);
-	fflush(stdout);
-}
-
-void
-begin(const char *name)
-{
-	printf("# %s\n", name);
-	fflush(stdout);
-}
 
 static void
 tick_cb(uv_timer_t *timer)
@@ -486,6 +463,5 @@ main(void)
 	uv_run(loop, UV_RUN_DEFAULT);
 	CHECK(uv_loop_close(loop) == 0);
 	uv_library_shutdown();
-	printf("%d passed, %d failed\n", passed, failed);
-	return failed == 0 ? 0 : 1;
+	return report_cases();
 }

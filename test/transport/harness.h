@@ -17,6 +17,8 @@
 
 #include "transport/transport.h"
 
+#include "../tools/cases.h"
+
 #define SECRET_A "correct horse battery staple"
 #define SECRET_B "correct horse battery stapler"
 
@@ -78,13 +80,6 @@ extern uv_loop_t *loop;
 
 /* Every node_new() comes with a certificate of its own. */
 extern bool harness_tls;
-extern int	passed;
-extern int	failed;
-
-extern void check_at(bool ok, const char *file, int line, const char *what);
-extern void begin(const char *name);
-
-#define CHECK(condition) check_at((condition), __FILE__, __LINE__, #condition)
 
 extern void wait_begin(void);
 extern bool wait_more(void);
