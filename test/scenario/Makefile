@@ -13,7 +13,7 @@ src := $(abspath $(here)../../src)
 harness := $(abspath $(here)../raft)
 FILES ?= $(sort $(wildcard $(here)cases/*.scn))
 
-BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -DRAFT_EXPENSIVE_ASSERTS -I$(src) -I$(harness) \
+BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -DRAFT_SLOW_CHECKS -I$(src) -I$(harness) \
 	-Wall -Wextra -Werror -Wmissing-prototypes -Wvla -Wshadow
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
