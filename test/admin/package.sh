@@ -29,6 +29,7 @@ check_installed()
 		quietly ls "$1$("$pg_config" --docdir)/extension/pg_quorum/$file"*
 	done
 	! grep -e '-Werror ' "$work/log" || die "a user's build must not treat warnings as errors"
+	! grep -e -DUSE_ASSERT_CHECKING "$work/log" || die "a user's build must not have assertions"
 }
 
 # Runs the command, which installs into $DESTDIR, for a stage without the extension.

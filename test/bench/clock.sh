@@ -22,7 +22,7 @@ trap clean_up EXIT
 
 ensure_packages
 mkdir "$work/stage"
-bin=$("$repo/test/tools/stage.sh" "$work/stage")
+bin=$(PGQ_CHECKS=none "$repo/test/tools/stage.sh" "$work/stage")
 port=$(perl -MIO::Socket::INET -e 'print IO::Socket::INET->new(Listen => 1,
 	LocalAddr => "127.0.0.1")->sockport')
 cd "$work"

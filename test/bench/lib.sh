@@ -2,6 +2,9 @@
 # and an end of all that runs there. Sourced.
 . "$(dirname "$0")/../tools/lib.sh"
 
+# What is measured is what users install.
+export PGQ_CHECKS=none
+
 # For connections by TCP, which any local user could open.
 PGPASSWORD=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
 export PGPASSWORD

@@ -67,7 +67,7 @@ prepare_servers()
 	ensure_packages
 	stage=$work/stage
 	mkdir "$stage"
-	bin=$("$repo/test/tools/stage.sh" "$stage")
+	bin=$(PGQ_CHECKS=${PGQ_CHECKS:-none} "$repo/test/tools/stage.sh" "$stage")
 	read -r -a ports <<<"$(free_ports 9)"
 	for i in 1 2 3; do
 		pg_port[i]=${ports[i - 1]}

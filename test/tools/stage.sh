@@ -11,13 +11,26 @@
 #	PGQ_BUILD	to have a scratch directory of your own
 #	PGQ_REV		to build that commit instead of the work tree's files
 #	PG_CONFIG	to build for another server
+#	PGQ_CHECKS	assert: with our assertions, whatever the server (the default)
+#				sanitize: also with AddressSanitizer and UBSan
+#				none: as users build it (always so with PGQ_REV)
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 stage=${1:?usage: stage.sh DIR}
 pg_config=$(find_pg_config)
+checks=${PGQ_CHECKS:-assert}
+[ -z "${PGQ_REV:-}" ] || checks=none
+case $checks in
+	none) flags= ;;
+	# A server without assertions has ExceptionalCondition() for this very purpose.
+	assert) flags=-DUSE_ASSERT_CHECKING ;;
+	sanitize) flags='-DUSE_ASSERT_CHECKING -fsanitize=address,undefined -fno-sanitize-recover=all' ;;
+	*) die "PGQ_CHECKS is assert, sanitize or none, not $checks" ;;
+esac
+export COPT="${COPT:-} $flags"
 build=$(build_dir)/$("$pg_config" --version | tr -c 'A-Za-z0-9.\n' _)
-build+=-$("$pg_config" --configure | cksum | cut -d' ' -f1)
+build+=-$({ "$pg_config" --configure; echo "$COPT"; } | cksum | cut -d' ' -f1)
 build+=${PGQ_REV:+-$(git -C "$repo" rev-parse --short "$PGQ_REV")}
 
 parts=(Makefile pg_quorum.control sqlsrc src)
@@ -96,12 +109,29 @@ stage_server()
 	find "$stage" -not -type d -name 'pg_quorum*' -delete
 }
 
+# AddressSanitizer must be the first library of a process, and the server is not linked
+# with it. PostgreSQL frees little at exit and measures its stack by addresses; a small
+# quarantine keeps fork() cheap.
+preload_sanitizer()
+{
+	[ ! -e "$bin/postgres.real" ] || return 0
+	mv "$bin/postgres" "$bin/postgres.real"
+	cat >"$bin/postgres" <<-END
+		#!/bin/sh
+		export ASAN_OPTIONS=abort_on_error=1:detect_leaks=0:detect_stack_use_after_return=0:allocator_may_return_null=1:quarantine_size_mb=16
+		export UBSAN_OPTIONS=abort_on_error=1:print_stacktrace=1
+		LD_PRELOAD="$(gcc -print-file-name=libasan.so) \$LD_PRELOAD" exec "\$0.real" "\$@"
+	END
+	chmod 0755 "$bin/postgres"
+}
+
 mkdir -p "$build" "$stage"
 stage=$(cd "$stage" && pwd)
 exec 9>"$build/.lock"
 flock 9
 build_extension
 stage_server
+[ "$checks" != sanitize ] || preload_sanitizer
 make -s WERROR=-Werror -C "$build/tree" PG_CONFIG="$pg_config" DESTDIR="$stage" install >"$build/log" 2>&1 ||
 	{ cat "$build/log" >&2; die "make install into the stage failed"; }
 [ -z "$next_format" ] ||
