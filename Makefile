@@ -1,13 +1,14 @@
 # pg_quorum
 #
 #	make, make install, make installcheck	as for any PostgreSQL extension
-#	make check		all tests; no running server, nothing installed
+#	make check [FILES=...]	all tests; needs no running server
+#	make lint [FILES=...]	clang-tidy and shellcheck, on the files that are new since 1.0
 #	make demo		three servers, writes on each, the leader killed
 #	make demo-asynchronous	writes without a majority, and their merge
 #	make cluster		three servers left running; make cluster-stop ends them
 #	make check-crash ROUNDS=100	random crash points under load
-#	make check-assert PG_CONFIG=...	the suites on a PostgreSQL with assertions
-#	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18
+#	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers
+#	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18, and check-upgrade
 #	make check-page		the status page in headless Chromium
 #	make check-upgrade	15 to 18 in one cluster, and pg_upgrade
 #	make check-company [MB=350]	a company's database from joining to DROP EXTENSION
@@ -35,13 +36,16 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-company check-monitoring check-deb check-vpath check-pgxn next-version
+OWN_SETUP += check-company check-monitoring check-deb check-vpath check-pgxn next-version lint
 .PHONY: $(OWN_SETUP)
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
 
 check:
-	@test/check
+	@test/check $(FILES)
+
+lint:
+	@test/lint/run.sh $(FILES)
 
 demo demo-asynchronous cluster cluster-stop:
 	@test/tools/cluster.sh $@
@@ -56,10 +60,12 @@ check-fault:
 check-fault-hour:
 	@RUNS=24 test/fault/run.sh '$(WORKLOAD)' '$(FAULT)' 25 $(SEED)
 
+# PG_CONFIG: of a server of your own, instead of the one that is built into the cache.
 check-assert:
-	@$(or $(PG_CONFIG),pg_config) --configure | grep -q enable-cassert || \
-		{ echo 'set PG_CONFIG to that of a PostgreSQL configured with --enable-cassert' >&2; exit 1; }
-	@test/check
+	@pg_config=$(or $(PG_CONFIG),$$(test/tools/assert-server.sh)) || exit; \
+	$$pg_config --configure | grep -q enable-cassert || \
+		{ echo "$$pg_config is not that of a PostgreSQL configured with --enable-cassert" >&2; exit 1; }; \
+	PG_CONFIG=$$pg_config PGQ_CHECKS=sanitize COPT=$${COPT:--O1} test/check $(or $(FILES),regress isolation pgtap tap)
 
 check-majors:
 	@test/tools/majors.sh all $(FILES)

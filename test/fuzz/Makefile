@@ -26,6 +26,8 @@ transport_handshake = -I$(test)/transport $(test)/transport/fuzz_handshake.c $(t
 replication_wsread = -I$(test)/entry $(test)/entry/fuzz_wsread.c \
 	$(src)/entry/writeset_read.c $(src)/entry/certify.c $(src)/raft/buf.c
 
+sources = $(filter %.c,$($(1)))
+
 check: $(addprefix $(BUILD)/,$(targets))
 	@passed=0; failed=0; \
 	for target in $(targets); do \
@@ -37,12 +39,12 @@ check: $(addprefix $(BUILD)/,$(targets))
 	done; \
 	echo "$$passed passed, $$failed failed"; [ $$failed = 0 ]
 
-$(BUILD)/%: $(here)driver.c FORCE
+.SECONDEXPANSION:
+$(addprefix $(BUILD)/,$(targets)): $(BUILD)/%: $(here)driver.c $$(call sources,$$*) $(wildcard $(src)/*/*.h $(test)/*/*.h)
 	@mkdir -p $(@D)
 	$(CC) $(FLAGS) -o $@ $(here)driver.c $($*)
 
-FORCE:
 clean:
 	rm -rf $(BUILD)
 
-.PHONY: check clean FORCE
+.PHONY: check clean

@@ -10,10 +10,12 @@ here := $(dir $(abspath $(lastword $(MAKEFILE_LIST))))
 src := $(abspath $(here)../../src)
 compile = gcc -std=gnu11 -g -O1 -I$(src) $(here)histories.c $(src)/lib/hlc.c
 
-check:
-	@mkdir -p $(BUILD)
-	$(compile) -Wall -Wextra -Wno-unused-parameter -Werror $(src)/multileader/merge.c -o $(BUILD)/histories
+check: $(BUILD)/histories
 	$(BUILD)/histories $(SEEDS)
+
+$(BUILD)/histories: $(here)histories.c $(src)/multileader/merge.c $(src)/lib/hlc.c $(wildcard $(src)/*/*.h)
+	@mkdir -p $(BUILD)
+	$(compile) -Wall -Wextra -Wno-unused-parameter -Werror $(src)/multileader/merge.c -o $@
 
 mutants:
 	@mkdir -p $(BUILD)

@@ -5,8 +5,9 @@
 #	test/tools/run.sh regress sql/status.sql
 #	test/tools/run.sh tap test/t/001_statements.pl
 #
-# Prints one line, "LAYER: N passed, N failed", and on failure what failed and
-# where everything is kept. Sockets, ports, data and logs are private to the
+# Prints one line, "LAYER: N passed, N failed", which counts test cases, and on failure
+# what failed and where everything is kept. A failed assertion or a sanitizer's report
+# in any server's log fails the run. Sockets, ports, data and logs are private to the
 # run, so that any number of them can go on side by side.
 #	PGQ_STAGE	use this stage, made before by stage.sh
 #	PGQ_KEEP=1	keep the work directory of a run that passed, too
@@ -43,7 +44,12 @@ clean_up()
 	cd /
 	pids=$(processes_of_run)
 	[ -z "$pids" ] || kill -9 $pids 2>/dev/null || true
-	if [ "$failed" = 0 ] && [ "${finished:-no}" = yes ] && [ -z "${PGQ_KEEP:-}" ]; then
+	[ "${finished:-no}" = yes ] || failed=$((failed + 1))
+	echo "$layer: $passed passed, $failed failed"
+	[ -z "${PGQ_RESULTS:-}" ] || echo "$layer $passed $failed" >>"$PGQ_RESULTS"
+	if [ "$failed" != 0 ]; then
+		say "$layer: everything is kept in $work, output first"
+	elif [ -z "${PGQ_KEEP:-}" ]; then
 		rm -rf "$work"
 	fi
 }
@@ -138,13 +144,59 @@ run_pg_regress()
 	[ "$failed" = 0 ] || cat "$work/run/out/regression.diffs" >&2 2>/dev/null || true
 }
 
+# Tests of one file whose names differ only in their numbers (of a round, a seed, a
+# member) are one case, so that the count does not depend on how often a loop ran.
+count_tap_cases()
+{
+	awk '/^\[[0-9:]+\] / { file = $2 }
+		/^(not )?ok [0-9]/ {
+			name = $0
+			sub(/^(not )?ok [0-9]+ */, "", name)
+			gsub(/[0-9]+/, "N", name)
+			bad[file, name ~ /^-/ ? name : NR] += /^not/
+		}
+		/^ok [0-9]+ # [Ss][Kk][Ii][Pp]|^\[.* skipped: / { print "  " file ": " $0 >"/dev/stderr" }
+		END { for (name in bad) n[bad[name] > 0]++; print n[0] + 0, n[1] + 0 }' "$log"
+}
+
+# A server restarts after a crash, and the test may well pass.
+check_server_logs()
+{
+	local report='^TRAP: |assertion failed at |Assertion `.* failed|ERROR: AddressSanitizer|: runtime error: |terminated by signal 11'
+	local file
+
+	while read -r file; do
+		say "$file:"
+		grep -a -m 1 -A 20 -E "$report" "$file" >&2
+		failed=$((failed + 1))
+	done < <(grep -rlsE --include='*.log' "$report" "$work/run")
+}
+
+# make_part PART TARGET: make in test/PART, in a directory that is kept between runs.
+# It is emptied when a source or header is not what it was built from: the times of
+# files say nothing across checkouts. Sets built; the caller's subshell holds the lock.
+make_part()
+{
+	local make sources sum
+
+	built=$(build_dir)/test-$1-$2
+	make=(make -s -j"${JOBS:-2}" -C "$repo/test/$1" BUILD="$built" PG_CONFIG="$(find_pg_config)" "$2")
+	exec 9>"$built.lock"
+	flock 9
+	sources=$("${make[@]}" -n -B | grep -oE '/[^ ]+\.c\b' | sort -u |
+		xargs -r gcc -MM -MG -I"$repo/src" -I"$repo/test/raft" -I"$repo/test/sim" | grep -oE '/[^ ]+\.[ch]\b' | sort -u) || true
+	sum=$({ find_pg_config; cat "$repo/test/$1/Makefile" $sources; } | cksum)
+	[ "$sum" = "$(cat "$built.sum" 2>/dev/null)" ] || rm -rf "$built"
+	echo "$sum" >"$built.sum"
+	"${make[@]}"
+}
+
 run_prove()
 {
 	local status=0
 
 	logged as_server env PATH="$bin:$PATH" LC_ALL=C LANG=C.UTF-8 "$@" || status=$?
-	passed=$(count '^ok [0-9]')
-	failed=$(count '^not ok [0-9]')
+	read -r passed failed < <(count_tap_cases)
 	[ "$status" = 0 ] || [ "$failed" -gt 0 ] || failed=1
 	[ "$failed" = 0 ] || sed -n '/^Test Summary Report/,$p' "$log" >&2
 	[ "$failed" = 0 ] || grep -B1 -A12 '^not ok' "$log" | head -n 120 >&2 || true
@@ -153,19 +205,11 @@ run_prove()
 run_tap()
 {
 	copy_tests
-	[ $# -gt 0 ] || set -- "$repo"/test/t/*.pl
+	# 044 needs other majors: majors.sh names it.
+	[ $# -gt 0 ] || set -- $(ls "$repo"/test/t/*.pl | grep -v /044_majors)
 	cd "$work/run/test"
-	for client in load pooled; do
-		gcc -std=gnu11 -O1 -Wall -Wextra -Werror -I"$("$pg_config" --includedir)" \
-			tools/$client.c -o $client -L"$("$pg_config" --libdir)" -lpq \
-			-Wl,-rpath,"$("$pg_config" --libdir)"
-	done
-	gcc -std=gnu11 -O1 -Wall -Wextra -Werror -shared -fPIC tools/faults.c -o faults.so -ldl
-	case $* in *006_peer_port*)
-		gcc -std=gnu11 -O1 -Wall -Wextra -Werror -I"$repo/src" tools/hostile.c "$repo"/src/transport/*.c \
-			"$repo/src/lib/crc32c.c" -o hostile -luv -lssl -lcrypto -lpthread ;;
-	esac
-	make -s -C "$repo/test/fault" BUILD="$work/run/test/fault-tools" PG_CONFIG="$pg_config" tools
+	(make_part tools tools && cp "$built"/* .)
+	(make_part fault tools && cp -r "$built" fault-tools)
 	if (cd "$repo/test/t" && grep -qs PGQ_RELEASES "${@##*/}"); then
 		PGQ_RELEASES=$("$repo/test/tools/release.sh" "$stage/releases")
 		export PGQ_RELEASES
@@ -225,8 +269,7 @@ run_make()
 	for part; do
 		status=0
 		: >"$log.$part"
-		make -s -j"${JOBS:-2}" -C "$repo/test/$part" BUILD="$work/$part" ${TARGET:-check} \
-			>"$log.$part" 2>&1 || status=$?
+		(make_part "$part" "${TARGET:-check}") >"$log.$part" 2>&1 || status=$?
 		[ -z "${VERBOSE:-}" ] || cat "$log.$part" >&2
 		p=0 f=0
 		while read -r counts; do
@@ -236,7 +279,7 @@ run_make()
 		done < <(grep -oE '[0-9]+ passed, [0-9]+ failed' "$log.$part")
 		[ $((p + f)) -gt 0 ] && { [ "$status" = 0 ] || [ $f -gt 0 ]; } || f=$((f + 1))
 		say "  $part: $p passed, $f failed"
-		[ $f = 0 ] || tail -n 40 "$log.$part" >&2
+		[ $f = 0 ] || { grep -m 20 -B1 ^FAILED "$log.$part" || true; tail -n 20 "$log.$part"; } >&2
 		passed=$((passed + p))
 		failed=$((failed + f))
 	done
@@ -261,7 +304,7 @@ case $layer in
 		run_tap "$@"
 		;;
 	unit)
-		[ $# -gt 0 ] || set -- $(cd "$repo/test" && ls -d clock entry fault fuzz layers lock log merge raft scenario transport 2>/dev/null)
+		[ $# -gt 0 ] || set -- $(cd "$repo/test" && dirname -- */Makefile | grep -vxE 'sim|tools')
 		run_make "$@"
 		;;
 	sim)
@@ -272,10 +315,6 @@ case $layer in
 		;;
 esac
 
+check_server_logs
 finished=yes
-echo "$layer: $passed passed, $failed failed"
-[ -z "${PGQ_RESULTS:-}" ] || echo "$layer $passed $failed" >>"$PGQ_RESULTS"
-if [ "$failed" != 0 ]; then
-	say "$layer: everything is kept in $work, output first"
-	exit 1
-fi
+[ "$failed" = 0 ]
