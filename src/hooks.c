@@ -48,8 +48,9 @@
 #include "consistency/consistency.h"
 #include "ddl/ddl.h"
 #include "hooks.h"
-#include "lib/internal_sql.h"
+#include "lib/process_frame.h"
 #include "lib/replace_calls.h"
+#include "lib/user_code.h"
 #include "lock/lock.h"
 #include "sequence/sequence.h"
 #include "tablesync/tablesync.h"
@@ -58,6 +59,7 @@
 
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
+static ClientAuthentication_hook_type prev_client_authentication = NULL;
 static planner_hook_type prev_planner = NULL;
 static needs_fmgr_hook_type prev_needs_fmgr = NULL;
 static fmgr_hook_type prev_fmgr = NULL;
@@ -127,6 +129,18 @@ shmem_startup(void)
 	LWLockRelease(AddinShmemInitLock);
 }
 
+/* ---------- connections ---------- */
+
+/* This comes before the settings of the database and the role are read. */
+static void
+client_authentication(Port *port, int status)
+{
+	if (prev_client_authentication)
+		prev_client_authentication(port, status);
+	if (status == STATUS_OK)
+		frame_client_authenticated(port, MEMBER_ROLE);
+}
+
 /* ---------- queries ---------- */
 
 /*
@@ -153,36 +167,34 @@ is_replicating_session(void)
 static PlannedStmt *
 plan_query(Query *parse, const char *query_string, int cursor_options, ParamListInfo params)
 {
-	Oid			owner = internal_sql_planning_role(parse);
-	Oid			user;
-	int			context;
+	Oid			owner = user_code_planning_owner(parse);
+	SavedRole	saved;
 	PlannedStmt *plan;
 
 	conflict_watch_errors();
 	if (session_in_quorum_database())
 		parse = replace_calls(parse);
-	GetUserIdAndSecContext(&user, &context);
-	if (OidIsValid(owner))		/* on error, transaction abort restores the
-								 * user */
-		SetUserIdAndSecContext(owner, context | SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);
+	if (OidIsValid(owner))
+		user_code_begin(&saved, owner);
 	if (prev_planner)
 		plan = prev_planner(parse, query_string, cursor_options, params);
 	else
 		plan = standard_planner(parse, query_string, cursor_options, params);
 	if (OidIsValid(owner))
-		SetUserIdAndSecContext(user, context);
+		user_code_end(&saved);
 	return plan;
 }
 
 /*
  * Keep the planner from inlining SQL functions whose bodies contain calls that
- * we must replace. Calls for which this is true also pass function_event().
+ * we must replace, or that are guarded. Calls for which this is true also pass
+ * function_event().
  */
 static bool
 needs_fmgr(Oid function)
 {
 	return (prev_needs_fmgr && prev_needs_fmgr(function)) || statement_triggers_watch(function) ||
-		(session_in_quorum_database() && replace_calls_in_body(function));
+		user_code_is_guarded(function) || (session_in_quorum_database() && replace_calls_in_body(function));
 }
 
 static void
@@ -192,6 +204,8 @@ function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 		prev_fmgr(event, function, arg);
 	if (event == FHET_START && statement_triggers_watch(function->fn_oid))
 		statement_triggers_intercept(function);
+	if (event == FHET_START)
+		user_code_guard(function);
 }
 
 static void
@@ -580,6 +594,7 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 {
 	if (prev_object_access)
 		prev_object_access(access, class_id, object_id, sub_id, arg);
+	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
 	sequences_object_access(access, class_id, object_id);
 }
@@ -655,6 +670,7 @@ forget_transaction(void)
 	newtables_forget();
 	idempotency_forget();
 	commit_forget();
+	user_code_transaction_end();
 }
 
 static void
@@ -840,6 +856,7 @@ hooks_install(void)
 	INSTALL(PqCommMethods, prev_comm_methods, &comm_methods);
 	INSTALL(shmem_request_hook, prev_shmem_request, shmem_request);
 	INSTALL(shmem_startup_hook, prev_shmem_startup, shmem_startup);
+	INSTALL(ClientAuthentication_hook, prev_client_authentication, client_authentication);
 	INSTALL(planner_hook, prev_planner, plan_query);
 	INSTALL(needs_fmgr_hook, prev_needs_fmgr, needs_fmgr);
 	INSTALL(fmgr_hook, prev_fmgr, function_event);

@@ -18,6 +18,8 @@
 #include "apply/apply.h"
 #include "clock/clock.h"
 #include "consistency/consistency.h"
+#include "lib/process_frame.h"
+#include "lib/user_code.h"
 #include "lock/lock.h"
 #include "monitor/monitor.h"
 #include "session/session.h"
@@ -34,6 +36,8 @@ void		_PG_init(void);
 void
 _PG_init(void)
 {
+	frame_define_settings();
+	user_code_define_settings();
 	node_define_settings();
 	session_define_settings();
 	tablesync_define_settings();

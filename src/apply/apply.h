@@ -39,6 +39,9 @@ extern void apply_shmem_init(void);
 /* True in the apply worker while it applies: capture does nothing. */
 extern bool replication_is_applying(void);
 
+/* The rows that the running statement would validate have been, where they come from. */
+extern bool apply_rows_are_checked;
+
 /* Disable capture in a process that stores already replicated data. */
 extern void replication_begin_applying(void);
 

@@ -22,7 +22,7 @@
 
 #include "apply/apply.h"
 #include "apply/apply_map.h"
-#include "lib/owner_rights.h"
+#include "lib/user_code.h"
 
 typedef struct RowCheck
 {
@@ -35,7 +35,7 @@ add_check(ApplyRel *rel, const char *name, List *quals)
 {
 	RowCheck   *check;
 
-	if (quals == NIL || owner_rights_needed(quals) || contain_mutable_functions((Node *) quals))
+	if (quals == NIL || user_code_is_called(quals) || contain_mutable_functions((Node *) quals))
 		return;
 	check = palloc_object(RowCheck);
 	check->name = pstrdup(name);

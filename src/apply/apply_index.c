@@ -43,7 +43,7 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "apply/apply_map.h"
-#include "lib/owner_rights.h"
+#include "lib/user_code.h"
 #include "lib/subxact.h"
 
 /* Shorter runs of keys are added faster one by one. */
@@ -76,19 +76,14 @@ evaluate_step(void *arg)
 	ApplyRel   *rel = r->rel;
 	IndexInfo  *info = rel->info->ri_IndexRelationInfo[r->index];
 	ExprContext *econtext = GetPerTupleExprContext(rel->estate);
-	OwnerRights saved;
 	bool		wanted;
 
 	econtext->ecxt_scantuple = r->row;
-	if (rel->user_code[r->index])
-		owner_rights_begin(&saved, rel->rel);
 	if (info->ii_Predicate != NIL && info->ii_PredicateState == NULL)
 		info->ii_PredicateState = ExecPrepareQual(info->ii_Predicate, rel->estate);
 	wanted = ExecQual(info->ii_PredicateState, econtext);
 	if (wanted)
 		FormIndexDatum(info, r->row, rel->estate, r->values, r->isnull);
-	if (rel->user_code[r->index])
-		owner_rights_end(&saved);
 	r->result = wanted;
 }
 
@@ -100,19 +95,10 @@ insert_step(void *arg)
 	Relation	index = r->rel->info->ri_IndexRelationDescs[r->index];
 	IndexInfo  *info = r->rel->info->ri_IndexRelationInfo[r->index];
 	bool		unique = index->rd_index->indisunique;
-	OwnerRights saved;
 	bool		alone;
 
-	/*
-	 * GiST calls the subtype_diff function of a range type, which any user
-	 * can define
-	 */
-	if (index->rd_rel->relam == GIST_AM_OID)
-		owner_rights_begin(&saved, r->rel->rel);
 	alone = index_insert(index, r->values, r->isnull, &r->row->tts_tid, r->rel->rel,
 						 unique ? UNIQUE_CHECK_PARTIAL : UNIQUE_CHECK_NO, r->unchanged, info);
-	if (index->rd_rel->relam == GIST_AM_OID)
-		owner_rights_end(&saved);
 	if (r->in_subxact)
 		compat_index_insert_cleanup(index, info);
 	r->result = info->ii_ExclusionOps || (unique && !alone);
@@ -307,7 +293,14 @@ apply_index_entry_done(Snapshot snapshot)
 	ListCell   *lc;
 
 	foreach(lc, doubts)
-		settle_doubt(lfirst(lc), snapshot);
+	{
+		const Doubt *doubt = lfirst(lc);
+		SavedRole	saved;
+
+		user_code_begin(&saved, doubt->rel->rel->rd_rel->relowner);
+		settle_doubt(doubt, snapshot);
+		user_code_end(&saved);
+	}
 	doubts = NIL;
 }
 
@@ -410,6 +403,9 @@ index_add_runs(ApplyRel *rel, int i, TupleTableSlot **rows, int nrows)
 void
 apply_index_rows(ApplyRel *rel, TupleTableSlot **rows, int nrows)
 {
+	SavedRole	saved;
+
+	user_code_begin(&saved, rel->rel->rd_rel->relowner);
 	for (int i = 0; i < rel->info->ri_NumIndices; i++)
 	{
 		for (int k = index_add_runs(rel, i, rows, nrows); k < nrows; k++)
@@ -418,4 +414,5 @@ apply_index_rows(ApplyRel *rel, TupleTableSlot **rows, int nrows)
 			ResetPerTupleExprContext(rel->estate);
 		}
 	}
+	user_code_end(&saved);
 }

@@ -33,8 +33,7 @@
 #include "apply/apply_map.h"
 #include "apply/apply_conflict.h"
 #include "tables/tables.h"
-#include "lib/internal_sql.h"
-#include "lib/owner_rights.h"
+#include "lib/user_code.h"
 
 /* A partition that the entry has named. */
 typedef struct Leaf
@@ -90,10 +89,6 @@ open_indexes(ApplyRel *r)
 	InitResultRelInfo(r->info, r->rel, 0, NULL, 0);
 	/* true: with the operators by which rows of other sessions are found */
 	ExecOpenIndices(r->info, true);
-	r->user_code = palloc_array(bool, r->info->ri_NumIndices + 1);
-	for (int i = 0; i < r->info->ri_NumIndices; i++)
-		r->user_code[i] = owner_rights_needed(r->info->ri_IndexRelationInfo[i]->ii_Expressions) ||
-			owner_rights_needed(r->info->ri_IndexRelationInfo[i]->ii_Predicate);
 }
 
 static Relation
@@ -142,11 +137,10 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 	r->is_leaf = root != rel;
 	r->rel = rel;
 	describe_columns(r, root);
-	/* reading the definition of an index calls the immutable functions in it */
-	internal_sql_switch_role(&saved, rel->rd_rel->relowner);
+	user_code_begin(&saved, rel->rd_rel->relowner);
 	open_indexes(r);
 	apply_check_prepare(r);
-	internal_sql_restore_role(&saved);
+	user_code_end(&saved);
 	r->new_slot = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsVirtual);
 	r->key_slot = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsVirtual);
 	r->found_slot = table_slot_create(rel, NULL);

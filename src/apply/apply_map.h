@@ -45,7 +45,6 @@ typedef struct ApplyRel
 	EState	   *estate;			/* for index expressions */
 	ResultRelInfo *info;		/* the indexes */
 	List	   *checks;			/* apply_check.c's */
-	bool	   *user_code;		/* does the index call functions of users? */
 
 	int			ncolumns;		/* live ones */
 	ApplyColumn *columns;

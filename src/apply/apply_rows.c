@@ -30,6 +30,7 @@
 #include "compat.h"
 #include "apply/apply_bulk.h"
 #include "apply/apply_map.h"
+#include "lib/user_code.h"
 
 #define BULK_AFTER_ROWS 16
 
@@ -226,6 +227,7 @@ apply_rows_record(WsRecord *rec)
 {
 	MemoryContext old;
 	ApplyRel   *rel;
+	SavedRole	saved;
 
 	if (rec->type == 'M')
 	{
@@ -244,6 +246,7 @@ apply_rows_record(WsRecord *rec)
 		if (rec->type != 'I' || rel != run_rel)
 			end_insert_run();
 		run_rel = rel;
+		user_code_begin(&saved, rel->rel->rd_rel->relowner);
 		if (rec->type == 'I' && bulk_allowed && ++run_rows > BULK_AFTER_ROWS)
 			insert_in_bulk(rel, rec);
 		else if (rec->type == 'I')
@@ -254,6 +257,7 @@ apply_rows_record(WsRecord *rec)
 			apply_delete(rel, rec);
 		else
 			elog(ERROR, "record of type %d is not a row change", rec->type);
+		user_code_end(&saved);
 		ExecClearTuple(rel->new_slot);
 		ExecClearTuple(rel->key_slot);
 		ExecClearTuple(rel->found_slot);

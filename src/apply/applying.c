@@ -16,42 +16,33 @@
 
 #include "miscadmin.h"
 #include "storage/shmem.h"
-#include "utils/guc.h"
 
 #include "apply/apply.h"
+#include "lib/process_frame.h"
 #include "session/session.h"
 
 ApplyShared *apply_shared = NULL;
+bool		apply_rows_are_checked = false;
 
 static bool applying = false;
 static bool in_trial = false;
 static uint32 entry_node = 0;	/* where the entry that is being applied came
 								 * from */
 
-/* Override settings that could make applying differ between members. */
+/* What the origin has checked or fired is not repeated, and text reads as it wrote it. */
 static void
 fix_settings(void)
 {
 	static const char *const settings[][2] = {
 		{"session_replication_role", "replica"},
-		{"search_path", ""},
-		{"default_transaction_isolation", "read committed"},
-		{"default_transaction_read_only", "off"},
-		{"default_transaction_deferrable", "off"},
-		{"statement_timeout", "0"},
-		{"lock_timeout", "0"},
-		{"idle_in_transaction_session_timeout", "0"},
 		{"check_function_bodies", "off"},
 		{"row_security", "off"},
 		{"datestyle", "ISO, YMD"},
-		{"intervalstyle", "postgres"},
 		{"extra_float_digits", "3"},
-		{"array_nulls", "on"},
-		{"xmloption", "content"},
 	};
 
-	for (int i = 0; i < lengthof(settings); i++)
-		SetConfigOption(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
+	frame_require();
+	frame_fix_settings(settings, lengthof(settings));
 }
 
 bool
@@ -81,7 +72,7 @@ replication_begin_applying(void)
 	keep_freed_memory();
 }
 
-/* The settings are taken back with the caller's subtransaction. */
+/* The settings stay: such a session does nothing but trials. */
 void
 replication_begin_trial(void)
 {

@@ -723,7 +723,7 @@ connect_to_database(void)
 	snprintf(reason, sizeof(reason), "the apply worker cannot connect to database \"%s\" (quorum.database)",
 			 quorum_database);
 	node_apply_detail(failed > 0 ? reason : NULL);
-	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
+	frame_connect(NULL, FRAME_OWN);
 	pg_atomic_write_u32(&apply_shared->failed_starts, 0);
 	node_apply_detail(NULL);
 }

@@ -59,7 +59,8 @@
 #include "capture/row_image.h"
 #include "lib/backend_util.h"
 #include "tables/tables.h"
-#include "lib/owner_rights.h"
+#include "lib/process_frame.h"
+#include "lib/user_code.h"
 
 static HTAB *plans = NULL;
 
@@ -392,7 +393,7 @@ plan_unique(RelPlan *plan, Relation rel, Relation index)
 	unique->seed = index_seed(plan->table_id, index);
 	unique->nulls_distinct = !index->rd_index->indnullsnotdistinct;
 	unique->computed = expressions != NIL || predicate != NIL;
-	unique->user_code = owner_rights_needed(expressions) || owner_rights_needed(predicate);
+	unique->user_code = user_code_is_called(expressions) || user_code_is_called(predicate);
 	unique->only_tried = !index->rd_index->indisunique && !index->rd_index->indisexclusion;
 	unique->ncolumns = IndexRelationGetNumberOfKeyAttributes(index);
 	unique->columns = palloc0(sizeof(KeyColumn) * unique->ncolumns);
@@ -504,8 +505,8 @@ plan_indexes(RelPlan *plan, Relation rel)
 			plan_identity(plan, rel, index);
 		else if (index->rd_index->indisready &&
 				 (index->rd_index->indisunique || index->rd_index->indisexclusion ||
-				  owner_rights_needed(RelationGetIndexExpressions(index)) ||
-				  owner_rights_needed(RelationGetIndexPredicate(index))))
+				  user_code_is_called(RelationGetIndexExpressions(index)) ||
+				  user_code_is_called(RelationGetIndexPredicate(index))))
 			plan_unique(plan, rel, index);
 		index_close(index, AccessShareLock);
 	}
@@ -537,7 +538,7 @@ plan_replicated(RelPlan *plan, Relation rel)
 	MemoryContext old = MemoryContextSwitchTo(plan->context);
 	Oid			root_id = root_of(rel);
 	Relation	root = rel;
-	OwnerRights saved;
+	SavedRole	saved;
 	bool		needs_snapshot = !ActiveSnapshotSet();
 
 	if (root_id != RelationGetRelid(rel))
@@ -550,7 +551,7 @@ plan_replicated(RelPlan *plan, Relation rel)
 	 */
 	if (needs_snapshot)
 		PushCopiedSnapshot(GetCatalogSnapshot(RelationRelationId));
-	owner_rights_begin(&saved, rel);
+	user_code_begin(&saved, rel->rd_rel->relowner);
 	plan->table_key = keys_seed(plan->table_id, 'T');
 	plan->lockers_key = keys_seed(plan->table_id, 'K');
 	plan->row_seed = keys_seed(plan->table_id, 'R');
@@ -558,7 +559,7 @@ plan_replicated(RelPlan *plan, Relation rel)
 	plan->is_leaf = root != rel;
 	plan_send_columns(plan, rel, root);
 	plan_indexes(plan, rel);
-	owner_rights_end(&saved);
+	user_code_end(&saved);
 	if (needs_snapshot)
 		PopActiveSnapshot();
 

@@ -62,7 +62,7 @@
 #include "capture/keys_internal.h"
 #include "capture/writeset_build.h"
 #include "lib/commit_queue.h"
-#include "lib/owner_rights.h"
+#include "lib/user_code.h"
 
 #define QUEUES_PER_INDEX	16	/* the lock table is small */
 
@@ -303,14 +303,14 @@ computed_values(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, Datum *v
 {
 	EState	   *estate;
 	ExprContext *econtext;
-	OwnerRights saved;
+	SavedRole	saved;
 	Relation	rel = NULL;
 	bool		wanted;
 
 	if (unique->user_code)
 	{
 		rel = relation_open(plan->relid, NoLock);
-		owner_rights_begin(&saved, rel);
+		user_code_begin(&saved, rel->rd_rel->relowner);
 	}
 	estate = expressions_of(plan, unique);
 	econtext = GetPerTupleExprContext(estate);
@@ -320,7 +320,7 @@ computed_values(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, Datum *v
 		FormIndexDatum(unique->info, slot, estate, values, isnull);
 	if (rel)
 	{
-		owner_rights_end(&saved);
+		user_code_end(&saved);
 		relation_close(rel, NoLock);
 	}
 	return wanted;

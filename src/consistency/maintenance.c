@@ -48,18 +48,12 @@ static void
 maintenance_connect(void)
 {
 	static const char *const settings[][2] = {
-		{"quorum.idempotency_key", ""},
-		{"quorum.read_consistency", "eventual"},
-		{"quorum.write_consistency", "quorum"},
 		{"quorum.commit_timeout", "10s"},
-		{"synchronous_commit", "local"},	/* flushed, without waiting for a
-											 * standby */
 		{"lock_timeout", "500ms"},
 	};
 
 	jobworker_begin();
-	for (int i = 0; i < lengthof(settings); i++)
-		SetConfigOption(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
+	frame_fix_settings(settings, lengthof(settings));
 }
 
 /* Run statements in one transaction; the last returns a number. Returns an error message, or NULL. */

@@ -17,6 +17,7 @@
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
@@ -44,6 +45,7 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "lib/subxact.h"
+#include "lib/user_code.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
 #include "capture/capture.h"
@@ -53,9 +55,6 @@
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 
 bool		apply_in_user_statement = false;
-
-/* The running statement is about replicated tables: the origin has checked the same rows. */
-static bool rows_are_checked = false;
 
 /* ---------- TRUNCATE ---------- */
 
@@ -148,6 +147,7 @@ restart_sequences(List *relids)
 static void
 truncate_listed(TruncateList *list, bool restart_identity)
 {
+	SavedRole	saved;
 	ListCell   *lc;
 
 	if (restart_identity)
@@ -155,6 +155,9 @@ truncate_listed(TruncateList *list, bool restart_identity)
 	if (list->rels == NIL)
 		return;
 	hide_triggers(list->rels);
+
+	/* PostgreSQL rebuilds each index as its owner, who may be a superuser. */
+	user_code_begin_for(&saved, BOOTSTRAP_SUPERUSERID);
 	ddl_depth++;
 	PG_TRY();
 	{
@@ -165,6 +168,7 @@ truncate_listed(TruncateList *list, bool restart_identity)
 		ddl_depth--;
 	}
 	PG_END_TRY();
+	user_code_end(&saved);
 
 	foreach(lc, list->rels)
 		table_close((Relation) lfirst(lc), NoLock);
@@ -270,7 +274,8 @@ run_if_possible(char *statement)
 
 /*
  * Run a statement as the role that issued it, such that user code cannot gain
- * other privileges. On error, transaction abort restores the settings.
+ * other privileges. Our own statements have no role, and open no door to users'
+ * code. On error, transaction abort restores the settings.
  */
 void
 apply_statement(WsRecord *rec)
@@ -280,17 +285,14 @@ apply_statement(WsRecord *rec)
 	Oid			saved_session_user = GetSessionUserId();
 	Oid			session_user = saved_session_user;
 	char	   *statement = zero_terminated(rec->statement);
-	int			nest_level;
-	Oid			saved_user;
-	int			saved_context;
+	SavedRole	saved;
 	const TimestampTz saved_time = GetCurrentTransactionStartTimestamp();
 	const TimestampTz saved_statement_time = GetCurrentStatementStartTimestamp();
 	TimestampTz transaction_time = saved_time;
 	TimestampTz statement_time = saved_statement_time;
 
 	conflict_note_table(NULL);
-	GetUserIdAndSecContext(&saved_user, &saved_context);
-	nest_level = NewGUCNestLevel();
+	user_code_begin_for(&saved, own ? InvalidOid : role);
 	for (uint32 i = 0; i < rec->nsettings; i++)
 	{
 		char	   *name = zero_terminated(rec->setting_names[i]);
@@ -308,12 +310,12 @@ apply_statement(WsRecord *rec)
 	set_for_statement("search_path", zero_terminated(rec->search_path));
 	compat_set_start_timestamps(transaction_time, statement_time);
 	apply_in_user_statement = !own;
-	rows_are_checked = !own && !rec->may_fail;
+	apply_rows_are_checked = !own && !rec->may_fail;
 	PG_TRY();
 	{
 		if (session_user != GetSessionUserId())
 			SetSessionAuthorization(session_user, superuser_arg(session_user));
-		SetUserIdAndSecContext(role, saved_context | SECURITY_LOCAL_USERID_CHANGE |
+		SetUserIdAndSecContext(role, saved.sec_context | SECURITY_LOCAL_USERID_CHANGE |
 							   (superuser_arg(role) ? 0 : SECURITY_RESTRICTED_OPERATION));
 		if (rec->may_fail && !replication_in_trial())
 			run_if_possible(statement);
@@ -322,15 +324,15 @@ apply_statement(WsRecord *rec)
 	}
 	PG_FINALLY();
 	{
-		rows_are_checked = false;
-		SetUserIdAndSecContext(saved_user, saved_context);
+		apply_rows_are_checked = false;
+		SetUserIdAndSecContext(saved.user, saved.sec_context);
 		if (session_user != saved_session_user)
 			SetSessionAuthorization(saved_session_user, superuser_arg(saved_session_user));
 		compat_set_start_timestamps(saved_time, saved_statement_time);
 	}
 	PG_END_TRY();
 	apply_in_user_statement = false;
-	AtEOXact_GUC(true, nest_level);
+	user_code_end(&saved);
 }
 
 /* ---------- what is decided already ---------- */
@@ -352,7 +354,7 @@ adapt_constraint(Node *node)
 		return;
 	adapt_tablespace(&constraint->indexspace);
 	if ((constraint->contype == CONSTR_FOREIGN || constraint->contype == CONSTR_CHECK) &&
-		!constraint->skip_validation && rows_are_checked)
+		!constraint->skip_validation && apply_rows_are_checked)
 	{
 		constraint->skip_validation = true;
 		constraint->initially_valid = true;
@@ -507,7 +509,7 @@ apply_skips_query(const char *text)
 {
 	static const char start[] = "SELECT fk.\"";
 
-	return rows_are_checked && text !=NULL && strncmp(text, start, sizeof(start) - 1) == 0;
+	return apply_rows_are_checked && text !=NULL && strncmp(text, start, sizeof(start) - 1) == 0;
 }
 
 static void
@@ -522,14 +524,14 @@ adapt_alter(AlterTableStmt *stmt)
 		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 		AlterTableCmd *set;
 
-		if (command->subtype == AT_AddColumn && rows_are_checked && (set = split_off_default(stmt, command)) != NULL)
+		if (command->subtype == AT_AddColumn && apply_rows_are_checked && (set = split_off_default(stmt, command)) != NULL)
 			defaults = lappend(defaults, set);
 		if (command->subtype == AT_AddConstraint)
 			adapt_constraint(command->def);
 		else if (command->subtype == AT_AddColumn)
 			foreach(constraint, ((ColumnDef *) command->def)->constraints)
 				adapt_constraint(lfirst(constraint));
-		else if (command->subtype == AT_ValidateConstraint && rows_are_checked)
+		else if (command->subtype == AT_ValidateConstraint && apply_rows_are_checked)
 			mark_table_validated(stmt->relation, command->name);
 		else if (command->subtype == AT_SetTableSpace && !OidIsValid(get_tablespace_oid(command->name, true)))
 			stmt->cmds = foreach_delete_current(stmt->cmds, lc);
@@ -560,7 +562,7 @@ apply_adapt_statement(PlannedStmt *pstmt)
 			adapt_alter((AlterTableStmt *) stmt);
 			break;
 		case T_AlterDomainStmt:
-			if (rows_are_checked && !adapt_domain((AlterDomainStmt *) stmt))
+			if (apply_rows_are_checked && !adapt_domain((AlterDomainStmt *) stmt))
 				return NULL;
 			break;
 		case T_CreateStmt:

@@ -38,6 +38,7 @@
 #include "access/xact.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
@@ -71,6 +72,7 @@
 #include "lib/background_job.h"
 #include "capture/capture.h"
 #include "lib/internal_sql.h"
+#include "lib/user_text.h"
 #include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_do_index_job);
@@ -185,10 +187,10 @@ creation_of(Oid index)
 	 * with its tablespace, and under a search_path that has all names
 	 * qualified
 	 */
-	internal_sql_switch_role(&saved, GetUserId());
+	user_code_begin(&saved, GetUserId());
 	text = pg_get_indexdef_string(index);
 
-	internal_sql_restore_role(&saved);
+	user_code_end(&saved);
 	if (strncmp(text, create, strlen(create)) != 0)
 		elog(ERROR, "unexpected definition of an index: %s", text);
 	return psprintf(CREATE_CONCURRENTLY "IF NOT EXISTS %s", text +strlen(create));
@@ -358,27 +360,48 @@ typedef struct Job
 	char	   *statement;
 } Job;
 
+IndexStmt *
+indexjob_transform(IndexStmt *stmt, const char *statement, LOCKMODE lockmode, Oid *table)
+{
+	SavedRole	saved;
+
+	*table = RangeVarGetRelid(stmt->relation, lockmode, false);
+	user_code_begin_for(&saved, user_code_owner_of(*table));
+	user_text_hide_checks();
+	stmt = transformIndexStmt(*table, stmt, statement);
+	user_text_show_checks();
+	user_code_end(&saved);
+	return stmt;
+}
+
+void
+indexjob_execute(const char *statement, ProcessUtilityContext context)
+{
+	PlannedStmt *pstmt = makeNode(PlannedStmt);
+	Node	   *stmt = linitial_node(RawStmt, pg_parse_query(statement))->stmt;
+	Oid			table;
+
+	if (IsA(stmt, IndexStmt))
+		stmt = (Node *) indexjob_transform((IndexStmt *) stmt, statement,
+										   indexjob_is(stmt) ? ShareUpdateExclusiveLock : ShareLock, &table);
+	pstmt->commandType = CMD_UTILITY;
+	pstmt->canSetTag = true;
+	pstmt->utilityStmt = stmt;
+	pstmt->stmt_location = -1;
+	ProcessUtility(apply_adapt_statement(pstmt), statement, false, context, NULL, NULL, None_Receiver, NULL);
+}
+
 /* As the client of a session would send it: on its own, outside a transaction. */
 static void
 run_alone(const char *statement)
 {
-	RawStmt    *raw;
-	PlannedStmt *pstmt;
 	MemoryContext old = MemoryContextSwitchTo(job_context);
-
-	raw = linitial_node(RawStmt, pg_parse_query(statement));
-	pstmt = makeNode(PlannedStmt);
-	pstmt->commandType = CMD_UTILITY;
-	pstmt->canSetTag = true;
-	pstmt->utilityStmt = raw->stmt;
-	pstmt->stmt_location = -1;
 
 	debug_query_string = statement;
 	pgstat_report_activity(STATE_RUNNING, statement);
 	jobworker_start_xact();
 	MemoryContextSwitchTo(job_context);
-	ProcessUtility(apply_adapt_statement(pstmt), statement, false, PROCESS_UTILITY_TOPLEVEL, NULL, NULL,
-				   None_Receiver, NULL);
+	indexjob_execute(statement, PROCESS_UTILITY_TOPLEVEL);
 	if (ActiveSnapshotSet())
 		PopActiveSnapshot();
 	CommitTransactionCommand();
@@ -545,11 +568,13 @@ indexjob_main(Datum arg)
 {
 	Job			job;
 
-	jobworker_begin();
+	jobworker_begin_as(NULL, FRAME_QUERIES);
 	job_context = AllocSetContextCreate(TopMemoryContext, "pg_quorum index job",
 										ALLOCSET_DEFAULT_SIZES);
 	/* what it does is known to the cluster */
 	ddl_depth = 1;
+	/* PostgreSQL builds and refreshes as the owner, who may be a superuser. */
+	user_code_act_for(BOOTSTRAP_SUPERUSERID);
 
 	before_shmem_exit(at_exit, (Datum) 0);
 	lock_out_others();
@@ -561,6 +586,7 @@ indexjob_main(Datum arg)
 			node_pause(RETRY_MS);
 			lock_out_others();
 		}
+		frame_reset_session();
 		MemoryContextReset(job_context);
 	}
 	proc_exit(0);

@@ -13,6 +13,7 @@
 
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
+#include "tcop/utility.h"
 
 /* The state before the statement ran; outlives transactions. */
 typedef struct IndexJob
@@ -49,6 +50,13 @@ extern void indexjob_finish_table(Oid relid);
 
 /* After indexjob_settle(): is it an index that a job builds? Then there is nothing to be run. */
 extern bool indexjob_defer(PlannedStmt *pstmt, const char *query);
+
+/*
+ * The text of a job is a user's. These parse it (lib/user_text.h) and lock the index's table;
+ * the second also runs it.
+ */
+extern IndexStmt *indexjob_transform(IndexStmt *stmt, const char *statement, LOCKMODE lockmode, Oid *table);
+extern void indexjob_execute(const char *statement, ProcessUtilityContext context);
 
 /* The apply worker, outside a transaction: have waiting jobs done. */
 extern void indexjob_work(void);

@@ -29,7 +29,6 @@
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "parser/parse_type.h"
-#include "parser/parse_utilcmd.h"
 #include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
 #include "utils/array.h"
@@ -37,6 +36,7 @@
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 
 #include "apply/apply.h"
 #include "capture/capture.h"
@@ -88,9 +88,18 @@ creates_index(const char *statement)
 }
 
 static void
-run_utility(void *statement)
+run_utility(const char *statement)
 {
 	internal_sql_run(statement, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+}
+
+static void
+build_index(void *statement)
+{
+	PushActiveSnapshot(GetTransactionSnapshot());
+	indexjob_execute(statement, PROCESS_UTILITY_QUERY);
+	PopActiveSnapshot();
+	CommandCounterIncrement();
 }
 
 /* An index that only the catalogs know: later statements can name it, and REINDEX builds it. */
@@ -98,11 +107,12 @@ static void
 define_invalid_index(void *statement)
 {
 	IndexStmt  *stmt = castNode(IndexStmt, linitial_node(RawStmt, pg_parse_query(statement))->stmt);
-	Oid			table = RangeVarGetRelid(stmt->relation, ShareLock, false);
+	Oid			table;
 	Oid			index;
 
 	stmt->tableSpace = NULL;
-	index = compat_define_index_unbuilt(table, transformIndexStmt(table, stmt, statement)).objectId;
+	stmt = indexjob_transform(stmt, statement, ShareLock, &table);
+	index = compat_define_index_unbuilt(table, stmt).objectId;
 	CommandCounterIncrement();
 	index_set_state_flags(index, INDEX_DROP_CLEAR_VALID);
 	CommandCounterIncrement();
@@ -125,7 +135,7 @@ run_here(const char *schema, const char *name, const char *statement)
 	}
 	drop_invalid_index(schema, name);
 	create = psprintf("CREATE INDEX %s", statement + strlen(CREATE_CONCURRENTLY));
-	error = subxact_try(run_utility, create);
+	error = subxact_try(build_index, create);
 	if (error == NULL)
 		return;
 	ereport(WARNING,
@@ -301,6 +311,7 @@ finish_jobs(const char *ids, Node *stmt)
 	Oid			type = TEXTOID;
 	Datum		arg = CStringGetTextDatum(ids);
 	SavedRole	saved;
+	SavedRole	door;
 	SPITupleTable *jobs;
 
 	Assert(ddl_depth > 0);		/* or their statements would become jobs again */
@@ -311,6 +322,9 @@ finish_jobs(const char *ids, Node *stmt)
 					 "SELECT schema_name, index_name, statement FROM due ORDER BY job_id",
 					 1, &type, &arg, NULL, SPI_OK_SELECT);
 	jobs = SPI_tuptable;
+
+	/* PostgreSQL builds each index as its owner, who may be a superuser. */
+	user_code_begin_for(&door, BOOTSTRAP_SUPERUSERID);
 	for (uint64 i = 0; i < jobs->numvals; i++)
 	{
 		char	   *schema = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 1);
@@ -320,6 +334,7 @@ finish_jobs(const char *ids, Node *stmt)
 		if (!creates_index(statement) || !drops_index(stmt, search_path, schema, name))
 			run_here(schema, name, statement);
 	}
+	user_code_end(&door);
 	internal_sql_end(&saved);
 }
 

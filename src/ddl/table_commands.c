@@ -148,10 +148,12 @@ qualified_name(Relation rel)
 }
 
 static void
-execute_own(const char *sql)
+execute_own(Oid relid, const char *sql)
 {
+	SavedRole	door;
 	SavedRole	saved;
 
+	user_code_begin_for(&door, user_code_owner_of(relid));
 	internal_sql_begin(&saved);
 
 	/*
@@ -172,6 +174,7 @@ execute_own(const char *sql)
 	}
 	PG_END_TRY();
 	internal_sql_end(&saved);
+	user_code_end(&door);
 }
 
 /*
@@ -185,7 +188,7 @@ run_on_closed(Relation rel, int nstatements, char **statements)
 
 	relation_close(rel, NoLock);
 	for (int i = 0; i < nstatements; i++)
-		execute_own(statements[i]);
+		execute_own(relid, statements[i]);
 	CommandCounterIncrement();
 	return relation_open(relid, NoLock);
 }
@@ -235,7 +238,8 @@ table_command_enable_triggers(Oid relid)
 {
 	if (!OidIsValid(relid) || tables_id_of_oid(relid) == 0)
 		return;
-	execute_own(psprintf("ALTER TABLE %s ENABLE ALWAYS TRIGGER \"%s\"%s",
+	execute_own(relid,
+				psprintf("ALTER TABLE %s ENABLE ALWAYS TRIGGER \"%s\"%s",
 						 quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)),
 						 CAPTURE_TRIGGER,
 						 !OidIsValid(get_trigger_oid(relid, CAPTURE_TRUNCATE_TRIGGER, true)) ? "" :

@@ -128,16 +128,17 @@ jobworker_iteration(JobWorker *job)
 }
 
 void
-jobworker_begin(void)
+jobworker_begin_as(const char *role, FrameKind kind)
 {
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGINT, StatementCancelHandler);
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
-	BackgroundWorkerInitializeConnection(GetConfigOption("quorum.database", false, false), NULL, 0);
-	SetConfigOption("search_path", "pg_catalog, pg_temp", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("statement_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("lock_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("default_transaction_isolation", "read committed", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("default_transaction_read_only", "off", PGC_SUSET, PGC_S_OVERRIDE);
+	frame_connect(role, kind);
+}
+
+void
+jobworker_begin(void)
+{
+	jobworker_begin_as(NULL, FRAME_OWN);
 }

@@ -19,6 +19,8 @@
 
 #include "postmaster/bgworker.h"
 
+#include "lib/process_frame.h"
+
 typedef struct JobWorker
 {
 	const char *function;		/* its entry point, in this library */
@@ -56,7 +58,8 @@ extern bool jobworker_reload_config(void);
 /* Waits for the latch, then serves interrupts and SIGHUP. */
 extern void jobworker_wait(long timeout_ms);
 
-/* In the worker: signals, the database, and settings that must not be overridden. */
+/* In the worker: signals, the frame and the database. */
 extern void jobworker_begin(void);
+extern void jobworker_begin_as(const char *role, FrameKind kind);
 
 #endif							/* PGQ_JOBWORKER_H */

@@ -15,6 +15,7 @@
 #include "postgres.h"
 
 #undef ENABLE_GSS
+#include "libpq/auth.h"
 #include "libpq/libpq.h"
 
 #endif							/* PGQ_CLIENT_SOCKET_H */

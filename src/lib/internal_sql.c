@@ -9,7 +9,6 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
 #include "catalog/pg_authid.h"
@@ -18,16 +17,17 @@
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
 #include "executor/spi.h"
+#include "jit/jit.h"
 #include "miscadmin.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
-#include "utils/syscache.h"
 
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "lib/process_frame.h"
 
 /* More statements than the extension has; what does not fit is planned each time. */
 #define MAX_KEPT	256
@@ -40,81 +40,42 @@ typedef struct KeptPlan
 
 static KeptPlan kept[MAX_KEPT];
 
-void
-internal_sql_switch_role(SavedRole *saved, Oid role)
+static void
+connect_spi(void)
 {
-	GetUserIdAndSecContext(&saved->user, &saved->sec_context);
-	SetUserIdAndSecContext(role, saved->sec_context |
-						   SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION |
-						   SECURITY_NOFORCE_RLS);
-	saved->nest_level = NewGUCNestLevel();
-	set_nested_option("search_path", "pg_catalog, pg_temp");
-	set_nested_option("jit", "off");	/* JIT would dominate the cost of
-										 * queries on large catalogs. */
-}
-
-void
-internal_sql_restore_role(const SavedRole *saved)
-{
-	/*
-	 * Settings changed by a table owner's code must not persist in the
-	 * session.
-	 */
-	AtEOXact_GUC(GetUserId() == BOOTSTRAP_SUPERUSERID, saved->nest_level);
-	SetUserIdAndSecContext(saved->user, saved->sec_context);
-}
-
-void
-internal_sql_begin_as(SavedRole *saved, Oid role)
-{
-	internal_sql_switch_role(saved, role);
+	/* JIT would dominate the cost of queries on large catalogs. */
+	if (jit_enabled)
+		set_nested_option("jit", "off");
 	if (SPI_connect() != SPI_OK_CONNECT)
 		elog(ERROR, "SPI_connect failed");
 }
 
 void
+internal_sql_begin_as(SavedRole *saved, Oid role)
+{
+	user_code_begin(saved, role);
+	connect_spi();
+}
+
+/* This opens no door: the guard refuses users' functions here. */
+void
 internal_sql_begin(SavedRole *saved)
 {
-	internal_sql_begin_as(saved, BOOTSTRAP_SUPERUSERID);
+	GetUserIdAndSecContext(&saved->user, &saved->sec_context);
+	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, saved->sec_context |
+						   SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION |
+						   SECURITY_NOFORCE_RLS);
+	saved->nest_level = NewGUCNestLevel();
+	saved->keep_settings = true;
+	set_nested_option("search_path", SAFE_SEARCH_PATH);
+	connect_spi();
 }
 
 void
 internal_sql_end(const SavedRole *saved)
 {
 	SPI_finish();
-	internal_sql_restore_role(saved);
-}
-
-Oid
-internal_sql_owner_of(Oid relid)
-{
-	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
-	Oid			owner;
-
-	if (!HeapTupleIsValid(tuple))
-		ereport(ERROR,
-				(errcode(ERRCODE_UNDEFINED_TABLE),
-				 errmsg("relation with OID %u does not exist", relid)));
-	owner = ((Form_pg_class) GETSTRUCT(tuple))->relowner;
-	ReleaseSysCache(tuple);
-	return owner;
-}
-
-Oid
-internal_sql_planning_role(Query *query)
-{
-	ListCell   *lc;
-
-	if (application_name == NULL || strncmp(application_name, "pg_quorum", 9) != 0 || !superuser())
-		return InvalidOid;
-	foreach(lc, query->rtable)
-	{
-		const RangeTblEntry *entry = lfirst_node(RangeTblEntry, lc);
-
-		if (entry->rtekind == RTE_RELATION)
-			return internal_sql_owner_of(entry->relid);
-	}
-	return InvalidOid;
+	user_code_end(saved);
 }
 
 static bool

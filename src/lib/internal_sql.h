@@ -12,10 +12,8 @@
  *	  (a trigger, a function of an index) cannot leave anything behind in the
  *	  session that runs later with the session's own rights.
  *
- * Any statement on a table of a user runs as its owner
- * (internal_sql_begin_as), a mere SELECT too: the planner evaluates immutable
- * functions of the table's indexes. As for the queries of foreign keys, FORCE
- * ROW LEVEL SECURITY does not apply then.
+ * Any statement on a table of a user runs as its owner, a mere SELECT too:
+ * internal_sql_begin_as() passes the door of user_code.h.
  *
  * The caller's privileges must have been checked. After an error the abort of
  * the (sub)transaction restores everything.
@@ -27,37 +25,14 @@
 
 #include "postgres.h"
 
-#include "nodes/parsenodes.h"
-
-typedef struct SavedRole
-{
-	Oid			user;
-	int			sec_context;
-	int			nest_level;
-} SavedRole;
+#include "lib/user_code.h"
 
 extern void internal_sql_begin(SavedRole *saved);
 extern void internal_sql_begin_as(SavedRole *saved, Oid role);
 extern void internal_sql_end(const SavedRole *saved);
-extern Oid	internal_sql_owner_of(Oid relid);
-
-/*
- * The role to plan this query as, or InvalidOid for the current one. Other
- * members copy rows with superuser queries (session/member_conn.c), and
- * planning evaluates immutable functions in a table's indexes, which must run
- * with the owner's privileges.
- */
-extern Oid	internal_sql_planning_role(Query *query);
 
 /* Is there a row that is visible now? Partitions count, inheritance children do not. Runs no user code. */
 extern bool internal_sql_has_rows(Oid relid);
-
-/*
- * The same role and settings without SPI, for calling PostgreSQL functions
- * that may run user code.
- */
-extern void internal_sql_switch_role(SavedRole *saved, Oid role);
-extern void internal_sql_restore_role(const SavedRole *saved);
 
 /*
  * ERROR unless SPI's result is `expected` (SPI_OK_...). The plan of a statement that

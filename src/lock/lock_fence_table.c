@@ -313,9 +313,9 @@ quorum_fence_row(PG_FUNCTION_ARGS)
 	p = plans_of(data->tg_trigger, rel, memory_oid);
 	fence_trigger_prepare(p, rel, memory, data->tg_trigger->tgargs[ARG_TOKEN]);
 	fence_trigger_evaluate(p, data, &resource, &token);
-	internal_sql_switch_role(&owner, memory->rd_rel->relowner);
+	user_code_begin(&owner, memory->rd_rel->relowner);
 	fence_trigger_pass(p, rel, resource, token);
-	internal_sql_restore_role(&owner);
+	user_code_end(&owner);
 	internal_sql_end(&writer);
 	relation_close(memory, AccessShareLock);
 	PG_RETURN_POINTER(NULL);

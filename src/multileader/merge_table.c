@@ -416,7 +416,7 @@ merge_table_open(uint32 table_id, LOCKMODE lockmode)
 	read_options(table);
 
 	/* Opening the indexes already evaluates their constant expressions. */
-	internal_sql_switch_role(&table->caller, table->rel->rd_rel->relowner);
+	user_code_begin(&table->caller, table->rel->rd_rel->relowner);
 	row_image_fix_settings();
 	table->estate = CreateExecutorState();
 	table->target = makeNode(ResultRelInfo);
@@ -436,7 +436,7 @@ merge_table_close(MergeTable *table)
 	ExecDropSingleTupleTableSlot(table->old_slot);
 	ExecDropSingleTupleTableSlot(table->new_slot);
 	FreeExecutorState(table->estate);
-	internal_sql_restore_role(&table->caller);
+	user_code_end(&table->caller);
 	table_close(table->rel, NoLock);
 	CommandCounterIncrement();
 }

@@ -237,6 +237,8 @@ run_round(long last_rest_ms)
 
 	while (called < STEPS_PER_ROUND && run_step(run_query, "SELECT quorum._async_call_next($1)::int", node_id()) == 1)
 		called++;
+	if (called > 0)
+		frame_reset_session();
 	if (backlog || merged == STEPS_PER_ROUND || called > 0)
 		return 0;
 
@@ -252,14 +254,12 @@ merge_worker_main(Datum arg)
 		{"lock_timeout", "100ms"},
 		{"synchronous_commit", "off"},
 		{"quorum.commit_timeout", "3s"},
-		{"quorum.read_consistency", "eventual"},
 	};
 	int64		cleaned_us = node_monotonic_us();
 	long		rest_ms = 0;
 
 	jobworker_begin();
-	for (int i = 0; i < lengthof(settings); i++)
-		SetConfigOption(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
+	frame_fix_settings(settings, lengthof(settings));
 	PortalContext = AllocSetContextCreate(TopMemoryContext, "merge worker vacuum", ALLOCSET_DEFAULT_SIZES);
 	for (;;)
 	{
@@ -291,7 +291,7 @@ quorum_async_run_as_owner(PG_FUNCTION_ARGS)
 {
 	SavedRole	saved;
 
-	internal_sql_begin_as(&saved, internal_sql_owner_of(PG_GETARG_OID(0)));
+	internal_sql_begin_as(&saved, user_code_owner_of(PG_GETARG_OID(0)));
 	enable_timeout_after(STATEMENT_TIMEOUT, FUNCTION_MS);
 	PG_TRY();
 	{
@@ -302,9 +302,6 @@ quorum_async_run_as_owner(PG_FUNCTION_ARGS)
 		disable_timeout(STATEMENT_TIMEOUT, false);
 	}
 	PG_END_TRY();
-	AtEOXact_GUC(false, saved.nest_level);	/* takes back a SET in the
-											 * function */
-	saved.nest_level = NewGUCNestLevel();
 	internal_sql_end(&saved);
 	PG_RETURN_VOID();
 }

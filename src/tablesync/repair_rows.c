@@ -73,8 +73,9 @@ same_key(Relation rel)
 	return text.data;
 }
 
+/* The table is the owner's, so that its types' code runs as that role. */
 static void
-stage_rows(TablesyncSource *source, const char *name, const TablesyncUnit *unit)
+create_stage(const char *name, const TablesyncUnit *unit, Oid owner)
 {
 	Oid			user;
 	int			context;
@@ -88,10 +89,9 @@ stage_rows(TablesyncSource *source, const char *name, const TablesyncUnit *unit)
 	internal_sql_run(psprintf("CREATE TEMP TABLE " STAGE " AS SELECT %s FROM %s WITH NO DATA",
 							  tablesync_column_list(unit->columns), name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	SetUserIdAndSecContext(user, context);
+	internal_sql_run(psprintf("ALTER TABLE pg_temp." STAGE " OWNER TO %s", quote_identifier(GetUserNameFromId(owner, false))),
+					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	CommandCounterIncrement();
-	tablesync_copy_rows(source->conn, unit, RangeVarGetRelid(makeRangeVar("pg_temp", STAGE, -1), NoLock, false));
-	CommandCounterIncrement();
-	internal_sql_run("ANALYZE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 }
 
 /* ---------- rows ---------- */
@@ -176,11 +176,11 @@ repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, u
 	Oid			owner = rel->rd_rel->relowner;
 	SavedRole	saved;
 
-	stage_rows(source, name, unit);
-	/* planning a query on the table calls immutable functions of its indexes */
-	internal_sql_run(psprintf("GRANT SELECT ON pg_temp." STAGE " TO %s", quote_identifier(GetUserNameFromId(owner, false))),
-					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
-	internal_sql_switch_role(&saved, owner);
+	create_stage(name, unit, owner);
+	user_code_begin(&saved, owner);
+	tablesync_copy_rows(source->conn, unit, RangeVarGetRelid(makeRangeVar("pg_temp", STAGE, -1), NoLock, false));
+	CommandCounterIncrement();
+	internal_sql_run("ANALYZE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	*deleted += delete_rows(rel, psprintf("SELECT t.ctid FROM ONLY %s t WHERE NOT EXISTS "
 										  "(SELECT 1 FROM pg_temp." STAGE " s WHERE %s AND ROW(%s)::record *= ROW(%s)::record)",
 										  name, key, qualified_list("s", columns), qualified_list("t", columns)));
@@ -188,7 +188,7 @@ repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, u
 	*inserted += store_rows(rel, columns, psprintf("SELECT %s FROM pg_temp." STAGE " s "
 												   "WHERE NOT EXISTS (SELECT 1 FROM ONLY %s t WHERE %s)",
 												   qualified_list("s", columns), name, key));
-	internal_sql_restore_role(&saved);
+	user_code_end(&saved);
 	CommandCounterIncrement();
 	internal_sql_run("DROP TABLE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	CommandCounterIncrement();

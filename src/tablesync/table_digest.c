@@ -256,7 +256,7 @@ digest_table(Oid relid, ArrayType *bounds, int *ndigests)
 						RelationGetRelationName(root))));
 
 	/* domains of a key have constraints */
-	internal_sql_switch_role(&saved, root->rd_rel->relowner);
+	user_code_begin(&saved, root->rd_rel->relowner);
 	digest_fix_settings();
 	if (bounds != NULL)
 		read_ranges(&ranges, root, bounds);
@@ -274,7 +274,7 @@ digest_table(Oid relid, ArrayType *bounds, int *ndigests)
 			digest_relation(digests, &ranges, rel, root);
 		table_close(rel, AccessShareLock);
 	}
-	internal_sql_restore_role(&saved);
+	user_code_end(&saved);
 	relation_close(root, AccessShareLock);
 	return digests;
 }

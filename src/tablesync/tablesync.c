@@ -143,9 +143,11 @@ clean_up_previous_attempt(void)
 		if (edata && edata->sqlerrcode != ERRCODE_FEATURE_NOT_SUPPORTED)
 			ReThrowError(edata);
 		if (edata)				/* a local table refers to one of them */
-			(void) internal_sql_get_result("DO $$ DECLARE t regclass; BEGIN "
-										   "FOR t IN SELECT relid FROM quorum._tablesync_table WHERE NOT created LOOP "
-										   "EXECUTE format('DELETE FROM %s', t); END LOOP; END $$");
+			edata = tablesync_run_statement("DO $$ DECLARE t regclass; BEGIN "
+											"FOR t IN SELECT relid FROM quorum._tablesync_table WHERE NOT created LOOP "
+											"EXECUTE format('DELETE FROM %s', t); END LOOP; END $$", false);
+		if (edata)
+			ReThrowError(edata);
 	}
 	tablesync_guard_drop_all();
 	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");

@@ -39,6 +39,7 @@
 #include "compat.h"
 #include "apply/apply.h"
 #include "lib/backend_util.h"
+#include "lib/user_code.h"
 #include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 #include "tablesync/tablesync_stale.h"
@@ -207,11 +208,14 @@ swap_heaps(Replacement *plan)
 	foreach(lc, plan->swaps)
 	{
 		Swap	   *swap = lfirst(lc);
+		SavedRole	saved;
 
 		conflict_note_table(get_rel_name(swap->old_heap));
 		LockRelationOid(swap->old_heap, AccessExclusiveLock);
+		user_code_begin_for(&saved, user_code_owner_of(swap->old_heap));
 		finish_heap_swap(swap->old_heap, swap->new_heap, false, false, false, true,
 						 RecentXmin, ReadNextMultiXactId(), RELPERSISTENCE_PERMANENT);
+		user_code_end(&saved);
 		CommandCounterIncrement();
 	}
 }

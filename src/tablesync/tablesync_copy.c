@@ -30,9 +30,7 @@
 #include "parser/parse_node.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
-#include "postmaster/interrupt.h"
 #include "storage/latch.h"
-#include "tcop/tcopprot.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -180,6 +178,7 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	ApplyBulk  *bulk;
 	PGresult   *result;
 	ListCell   *lc;
+	SavedRole	saved;
 	uint64		rows;
 
 	foreach(lc, unit->columns)
@@ -202,6 +201,7 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	 * Use COPY only as a parser; the source has checked and computed
 	 * everything.
 	 */
+	user_code_begin(&saved, rel->rd_rel->relowner);
 	state = BeginCopyFrom(make_parsestate(NULL), apply_bulk_plain_relation(rel), NULL, NULL, false,
 						  copy_source, names, options);
 	bulk = apply_bulk_begin(rel);
@@ -209,6 +209,7 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 		apply_bulk_store(bulk);
 	rows = apply_bulk_end(bulk);
 	EndCopyFrom(state);
+	user_code_end(&saved);
 
 	/* what COPY leaves unread behind its end mark, and how it ended there */
 	while (copy_next_row())
@@ -349,10 +350,7 @@ copy_until_done(uint32 attempt)
 void
 tablesync_copy_main(Datum arg)
 {
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
-	BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
+	jobworker_begin();
 	replication_begin_applying();
 	copy_until_done(DatumGetUInt32(arg));
 }

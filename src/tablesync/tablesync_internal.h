@@ -154,6 +154,7 @@ typedef struct TablesyncStatement
 	char	   *text;
 	Node	   *stmt;
 	RangeVar   *target;			/* the relation that it is about, or NULL */
+	const RoleSpec *next_owner; /* of the next OWNER TO in the script, or NULL */
 } TablesyncStatement;
 
 /* The type that it makes; NULL: none. */

@@ -10,6 +10,9 @@
  * tolerated, since they may already exist or not be needed. If a replicated
  * table does need one, its own statement fails, and that is an error.
  *
+ * The script needs a superuser, but most of it is users' text (lib/user_text.h).
+ * Constraints are not validated: the source has done that for the same rows.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -20,9 +23,11 @@
 #include "access/xact.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "parser/parse_type.h"
 #include "parser/parser.h"
 #include "storage/fd.h"
 #include "storage/latch.h"
@@ -34,11 +39,15 @@
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 #include "utils/wait_event.h"
 
+#include "apply/apply.h"
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
+#include "lib/user_code.h"
+#include "lib/user_text.h"
 #include "session/session.h"
 #include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
@@ -386,6 +395,17 @@ statement_text(const char *script, const RawStmt *raw)
 				psprintf("CREATE OR REPLACE %s", create + strlen("\nCREATE "));
 }
 
+/* The role of ALTER ... OWNER TO; NULL for other statements. */
+static const RoleSpec *
+new_owner_of(Node *stmt)
+{
+	AlterTableCmd *cmd = IsA(stmt, AlterTableStmt) ? linitial(((AlterTableStmt *) stmt)->cmds) : NULL;
+
+	if (IsA(stmt, AlterOwnerStmt))
+		return ((AlterOwnerStmt *) stmt)->newowner;
+	return cmd != NULL && cmd->subtype == AT_ChangeOwner ? cmd->newowner : NULL;
+}
+
 List *
 tablesync_dump(const char *conninfo, const char *section, const char *snapshot, List *excluded)
 {
@@ -393,6 +413,7 @@ tablesync_dump(const char *conninfo, const char *section, const char *snapshot, 
 	char	   *shown = member_conninfo_public(conninfo, &password);
 	char	   *script = run_pg_dump(dump_command(shown, section, snapshot, excluded), password);
 	List	   *statements = NIL;
+	int			owned = 0;
 	ListCell   *lc;
 
 	blank_psql_lines(script, excluded == NIL && strcmp(section, "pre-data") == 0);
@@ -408,6 +429,8 @@ tablesync_dump(const char *conninfo, const char *section, const char *snapshot, 
 		statement->stmt = raw->stmt;
 		statement->target = target_of(raw->stmt);
 		statements = lappend(statements, statement);
+		while (owned < list_length(statements) && new_owner_of(raw->stmt) != NULL)
+			((TablesyncStatement *) list_nth(statements, owned++))->next_owner = new_owner_of(raw->stmt);
 	}
 	return statements;
 }
@@ -438,8 +461,8 @@ tablesync_made_type(const TablesyncStatement *statement)
 
 /* ---------- running it ---------- */
 
-ErrorData *
-tablesync_run_statement(const char *text, bool trial)
+static ErrorData *
+run_statement_for(Oid owner, const char *text, bool trial)
 {
 	Subxact		subxact;
 	ErrorData  *volatile edata = NULL;
@@ -447,14 +470,17 @@ tablesync_run_statement(const char *text, bool trial)
 	subxact_begin(&subxact);
 	PG_TRY();
 	{
+		SavedRole	saved;
 		int			result;
 
+		user_code_begin_for(&saved, owner);
 		if (SPI_connect() != SPI_OK_CONNECT)
 			elog(ERROR, "SPI_connect failed");
 		result = SPI_execute(text, false, 0);
 		if (result < 0)
 			elog(ERROR, "could not run \"%s\": %s", text, SPI_result_code_string(result));
 		SPI_finish();
+		user_code_end(&saved);
 		subxact_end(&subxact, !trial);
 	}
 	PG_CATCH();
@@ -462,6 +488,55 @@ tablesync_run_statement(const char *text, bool trial)
 		edata = subxact_catch(&subxact);
 	}
 	PG_END_TRY();
+	return edata;
+}
+
+ErrorData *
+tablesync_run_statement(const char *text, bool trial)
+{
+	return run_statement_for(BOOTSTRAP_SUPERUSERID, text, trial);
+}
+
+/* Whose object the statement creates or changes. pg_dump names the owner right after creating it. */
+static Oid
+owner_of(const TablesyncStatement *statement)
+{
+	Oid			relid = statement->target ? RangeVarGetRelid(statement->target, NoLock, true) : InvalidOid;
+
+	if (OidIsValid(relid))
+		return user_code_owner_of(relid);
+	if (IsA(statement->stmt, AlterDomainStmt))
+	{
+		TypeName   *name = makeTypeNameFromNameList(((AlterDomainStmt *) statement->stmt)->typeName);
+
+		return GetSysCacheOid1(TYPEOID, Anum_pg_type_typowner, ObjectIdGetDatum(LookupTypeNameOid(NULL, name, true)));
+	}
+	return statement->next_owner ? get_rolespec_oid(statement->next_owner, true) : InvalidOid;
+}
+
+static ErrorData *
+run_dumped_statement(const TablesyncStatement *statement, TablesyncUse what)
+{
+	Node	   *stmt = statement->stmt;
+	ErrorData  *edata;
+
+	/* It is meant for the statements that follow, and the door would take it back. */
+	if (IsA(stmt, VariableSetStmt))
+	{
+		(void) set_config_option(((VariableSetStmt *) stmt)->name, ExtractSetVariableArgs((VariableSetStmt *) stmt),
+								 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, LOG, false);
+		return NULL;
+	}
+
+	/* A table that is not replicated may have been here before, with rows. */
+	apply_rows_are_checked = what != TABLESYNC_ALSO;
+	edata = run_statement_for(owner_of(statement), statement->text, false);
+	apply_rows_are_checked = false;
+
+	/* The constraints of a new domain are a user's from its OWNER TO on. */
+	if (IsA(stmt, AlterDomainStmt) ||
+		(IsA(stmt, AlterOwnerStmt) && ((AlterOwnerStmt *) stmt)->objectType == OBJECT_DOMAIN))
+		user_text_hide_checks();
 	return edata;
 }
 
@@ -508,6 +583,7 @@ tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg)
 {
 	ListCell   *lc;
 
+	user_text_hide_checks();
 	foreach(lc, statements)
 	{
 		TablesyncStatement *statement = lfirst(lc);
@@ -522,7 +598,7 @@ tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg)
 			what = use_of_index(statement->target, use, arg, what);
 		if (what == TABLESYNC_LEAVE || (what == TABLESYNC_COMPLETE && !tablesync_schema_completes(statement->stmt)))
 			continue;
-		edata = tablesync_run_statement(statement->text, false);
+		edata = run_dumped_statement(statement, what);
 		if (edata == NULL)
 			continue;
 		if (statement->target == NULL || what != TABLESYNC_CREATE)
@@ -545,6 +621,7 @@ tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg)
 				 edata->hint ? errhint("%s", edata->hint) : 0,
 				 errcontext("statement \"%s\"", statement->text)));
 	}
+	user_text_show_checks();
 }
 
 /* ---------- roles ---------- */

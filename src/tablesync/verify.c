@@ -181,7 +181,7 @@ verify_sample(Subject *subject, const char *condition, int wanted)
 
 	if (subject->key == NULL)
 		return NIL;
-	internal_sql_begin_as(&saved, internal_sql_owner_of(subject->relid));
+	internal_sql_begin_as(&saved, user_code_owner_of(subject->relid));
 	digest_fix_settings();
 	initStringInfo(&sql);
 	appendStringInfo(&sql, "SELECT ARRAY[%s]::text FROM (SELECT %s, row_number() OVER (ORDER BY %s) AS \"pgq n\", "

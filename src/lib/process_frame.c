@@ -1,0 +1,237 @@
+/*-------------------------------------------------------------------------
+ *
+ * process_frame.c
+ *		See process_frame.h.
+ *
+ * A setting is pinned by giving it a value as a client's startup packet does.
+ * That source ranks above the configuration files, the database and the role,
+ * so PostgreSQL ignores theirs, when it connects and at each reload. A startup
+ * packet and SET can still change it.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "mb/pg_wchar.h"
+#include "nodes/parsenodes.h"
+#include "postmaster/bgworker.h"
+#include "tcop/utility.h"
+#include "utils/guc.h"
+#include "utils/guc_tables.h"
+#include "utils/snapmgr.h"
+
+#include "compat.h"
+#include "lib/client_socket.h"
+#include "lib/process_frame.h"
+
+/* A setting, because parallel workers are given those of their leader. */
+#define FRAME_SETTING	"quorum.own_process"
+
+/* What the application_name of a member's connection begins with. */
+#define MEMBER_PREFIX	"pg_quorum "
+
+bool		frame_active = false;
+FrameKind	frame_kind = FRAME_OWN;
+
+static const char *const inherited[] = {
+	/* They decide what work costs, and where it is stored. */
+	"backend_flush_after",
+	"default_statistics_target",
+	"default_tablespace",
+	"default_toast_compression",
+	"effective_cache_size",
+	"effective_io_concurrency",
+	"gin_pending_list_limit",
+	"hash_mem_multiplier",
+	"io_combine_limit",
+	"maintenance_io_concurrency",
+	"maintenance_work_mem",
+	"max_parallel_maintenance_workers",
+	"max_parallel_workers",
+	"max_parallel_workers_per_gather",
+	"random_page_cost",
+	"seq_page_cost",
+	"temp_buffers",
+	"temp_tablespaces",
+	"wal_skip_threshold",
+	"work_mem",
+
+	/* They concern connections and their passwords. */
+	"application_name",
+	"scram_iterations",
+	"tcp_keepalives_count",
+	"tcp_keepalives_idle",
+	"tcp_keepalives_interval",
+	"tcp_user_timeout",
+
+	/*
+	 * Nothing of ours depends on these, but functions in indexes often do,
+	 * IMMUTABLE or not. They have to agree with the sessions that use the index.
+	 */
+	"default_text_search_config",
+	"lc_numeric",
+	"lc_time",
+	"TimeZone",
+	"timezone_abbreviations",
+};
+
+static const char *const inherited_for_queries[] = {
+	"bytea_output",
+	"DateStyle",
+	"extra_float_digits",
+	"IntervalStyle",
+	"lc_monetary",
+	"xmlbinary",
+	"xmloption",
+};
+
+/* In every frame. The Raft log makes our commits safe, not a synchronous standby. */
+static const char *const fixed[][2] = {
+	{"role", "none"},
+	{"synchronous_commit", "local"},
+	{"default_transaction_isolation", "read committed"},
+	{"default_transaction_read_only", "off"},
+	{"quorum.idempotency_key", ""},
+	{FRAME_SETTING, "on"},
+};
+
+/* In all but FRAME_ROLE, where they are not the built-in value. */
+static const char *const fixed_for_own_work[][2] = {
+	{"search_path", SAFE_SEARCH_PATH},
+	{"jit", "off"},
+	{"quorum.read_consistency", "eventual"},
+	/* These do not exist before PL/pgSQL is loaded. */
+	{"plpgsql.extra_errors", "none"},
+	{"plpgsql.extra_warnings", "none"},
+};
+
+void
+frame_define_settings(void)
+{
+	DefineCustomBoolVariable(FRAME_SETTING, "Shows whether this is a process of pg_quorum.", NULL,
+							 &frame_active, false, PGC_SU_BACKEND,
+							 GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, NULL, NULL, NULL);
+}
+
+static bool
+is_listed(const char *name, const char *const names[], int nnames)
+{
+	for (int i = 0; i < nnames; i++)
+		if (strcmp(name, names[i]) == 0)
+			return true;
+	return false;
+}
+
+static bool
+must_be_pinned(const struct config_generic *setting, FrameKind kind)
+{
+	/*
+	 * What RESET ALL spares belongs to a transaction or to the login.
+	 * Placeholders are the application's, and only its code reads them.
+	 */
+	if (setting->context != PGC_USERSET || (setting->flags & (GUC_NO_RESET_ALL | GUC_CUSTOM_PLACEHOLDER)) != 0)
+		return false;
+	if (kind == FRAME_QUERIES && is_listed(setting->name, inherited_for_queries, lengthof(inherited_for_queries)))
+		return false;
+	return !is_listed(setting->name, inherited, lengthof(inherited));
+}
+
+static const char *
+built_in_value(struct config_generic *setting)
+{
+	switch (setting->vartype)
+	{
+		case PGC_BOOL:
+			return ((struct config_bool *) setting)->boot_val ? "on" : "off";
+		case PGC_INT:
+			return psprintf("%d", ((struct config_int *) setting)->boot_val);
+		case PGC_REAL:
+			return psprintf("%.17g", ((struct config_real *) setting)->boot_val);
+		case PGC_ENUM:
+			return config_enum_lookup_by_value((struct config_enum *) setting, ((struct config_enum *) setting)->boot_val);
+		case PGC_STRING:
+			break;
+	}
+	return ((struct config_string *) setting)->boot_val ? ((struct config_string *) setting)->boot_val : "";
+}
+
+static void
+pin(const char *const settings[][2], int nsettings)
+{
+	for (int i = 0; i < nsettings; i++)
+		SetConfigOption(settings[i][0], settings[i][1], PGC_SU_BACKEND, PGC_S_CLIENT);
+}
+
+static void
+frame_begin(FrameKind kind)
+{
+	int			nsettings;
+	struct config_generic **settings = compat_get_guc_variables(&nsettings);
+
+	frame_kind = kind;
+	pin(fixed, lengthof(fixed));
+	if (kind == FRAME_ROLE)
+		return;
+
+	/* Another extension may refuse its own built-in value; that is no reason to fail. */
+	for (int i = 0; i < nsettings; i++)
+		if (settings[i]->source < PGC_S_CLIENT && must_be_pinned(settings[i], kind))
+			(void) set_config_option(settings[i]->name, built_in_value(settings[i]), PGC_USERSET, PGC_S_CLIENT,
+									 GUC_ACTION_SET, true, DEBUG1, false);
+	pin(fixed_for_own_work, lengthof(fixed_for_own_work));
+}
+
+void
+frame_connect(const char *role, FrameKind kind)
+{
+	frame_begin(kind);
+	BackgroundWorkerInitializeConnection(GetConfigOption("quorum.database", false, false), role, 0);
+
+	/* Binary input and COPY convert from it, although there is no client. */
+	SetConfigOption("client_encoding", GetDatabaseEncodingName(), PGC_USERSET, PGC_S_CLIENT);
+}
+
+/*
+ * Anyone can choose such a name. That gains nothing: the frame changes only
+ * settings that any role may change.
+ */
+void
+frame_client_authenticated(const Port *port, const char *member_role)
+{
+	const char *name = port->application_name;
+
+	if (strcmp(port->user_name, member_role) == 0 ||
+		(name != NULL && strncmp(name, MEMBER_PREFIX, strlen(MEMBER_PREFIX)) == 0))
+		frame_begin(FRAME_OWN);
+}
+
+void
+frame_require(void)
+{
+	if (!frame_active)
+		frame_begin(FRAME_OWN);
+}
+
+void
+frame_fix_settings(const char *const settings[][2], int nsettings)
+{
+	for (int i = 0; i < nsettings; i++)
+		SetConfigOption(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+/* Through ProcessUtility, so that cluster-wide locks are released as well. */
+void
+frame_reset_session(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	DiscardStmt discard = {.type = T_DiscardStmt,.target = DISCARD_ALL};
+	PlannedStmt pstmt = {.type = T_PlannedStmt,.commandType = CMD_UTILITY,.utilityStmt = (Node *) &discard};
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	ProcessUtility(&pstmt, "DISCARD ALL", false, PROCESS_UTILITY_TOPLEVEL, NULL, NULL, None_Receiver, NULL);
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+}

@@ -1,0 +1,56 @@
+/*-------------------------------------------------------------------------
+ *
+ * process_frame.h
+ *		The settings that the extension's processes start from.
+ *
+ * These are its background workers, and the sessions that other members open
+ * here. They run as a superuser, in a database whose owner need not be one and
+ * can give it any setting of context "user". So they inherit only those that
+ * are listed as harmless; all others have PostgreSQL's built-in value, or one of
+ * ours. Settings of other contexts are the administrator's, and are inherited.
+ *
+ * For users' code in these processes, see user_code.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_PROCESS_FRAME_H
+#define PGQ_PROCESS_FRAME_H
+
+#include "postgres.h"
+
+struct Port;
+
+/* With pg_temp left out, it would be searched first. */
+#define SAFE_SEARCH_PATH "pg_catalog, pg_temp"
+
+typedef enum FrameKind
+{
+	FRAME_OWN,					/* does the extension's own work */
+	FRAME_QUERIES,				/* also stores results of users' queries, which
+								 * must look as in a session */
+	FRAME_ROLE,					/* stands in for a session of its role, and
+								 * inherits what that would */
+} FrameKind;
+
+/* Is this a process of the extension, or a parallel worker of one? */
+extern bool frame_active;
+extern FrameKind frame_kind;
+
+extern void frame_define_settings(void);
+
+/* In a background worker. A NULL role is the bootstrap superuser. */
+extern void frame_connect(const char *role, FrameKind kind);
+
+/* After authentication: frames the session if it is another member's. */
+extern void frame_client_authenticated(const struct Port *port, const char *member_role);
+
+/* Frames this session for the rest of its life, unless it is already. */
+extern void frame_require(void);
+
+/* Settings that only this kind of process has, as pairs of name and value. */
+extern void frame_fix_settings(const char *const settings[][2], int nsettings);
+
+/* Outside a transaction: removes all that users' code has left in this worker. */
+extern void frame_reset_session(void);
+
+#endif							/* PGQ_PROCESS_FRAME_H */
