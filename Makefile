@@ -161,7 +161,7 @@ override ISOLATION_TESTDB := postgres
 
 # The server's headers are not ours to hold to -Wextra; -isystem says so. No
 # bitcode: inlining our entry points into queries gains nothing.
-PG_CPPFLAGS = -I$(here)src -isystem $(includedir_server) -I$(includedir)
+PG_CPPFLAGS = -DPGQ_VERSION='"$(PGQ_VERSION)"' -I$(here)src -isystem $(includedir_server) -I$(includedir)
 # WERROR=-Werror is for our own tests (test/tools/stage.sh), not for a compiler that we have not seen.
 PG_CFLAGS = -std=gnu11 -Wall -Wextra $(WERROR) -Wno-unused-parameter \
 	-Wno-sign-compare -Wno-missing-field-initializers -fno-semantic-interposition -fno-plt -MMD -MP
@@ -172,6 +172,8 @@ PGXS := $(shell $(PG_CONFIG) --pgxs)
 include $(PGXS)
 # a folder of our own: other extensions have a README, too
 docmoduledir := extension/pg_quorum
+
+src/session/version.o: $(here)pg_quorum.control
 
 .PHONY: scripts
 scripts: $(DATA_built)
@@ -196,13 +198,18 @@ exports.map: $(OBJS)
 	{ echo '{ global: _PG_init; Pg_magic_func; *_main;'; \
 	  nm $(OBJS) | sed -n 's/.* T pg_finfo_\(.*\)/ pg_finfo_\1; \1;/p'; echo ' local: *; };'; } > $@
 
-# The same, but a field more in every message between members, as the next version
-# may have it: test/t/043_rolling_upgrade.pl.
-next_format.so: $(OBJS) exports.map src/lib/message.c
-	$(CC) $(CFLAGS) $(CPPFLAGS) -DPGQ_NEXT_FORMAT -MF /dev/null -c $(here)src/lib/message.c -o next_format.o
-	$(CC) $(CFLAGS) -shared -o $@ $(filter-out src/lib/message.o,$(OBJS)) next_format.o $(LDFLAGS) $(SHLIB_LINK)
+# The same, but with the next version number and a field more in every message
+# between members: test/t/043_rolling_upgrade.pl.
+NEXT_OBJS = src/lib/message.o src/session/version.o
+NEXT_VERSION = $(shell echo $(PGQ_VERSION) | awk -F. '{ print $$1 "." $$2 + 1 }')
 
-EXTRA_CLEAN += exports.map next_format.so next_format.o
+%.next.o: %.o
+	$(CC) $(CFLAGS) $(CPPFLAGS) -DPGQ_NEXT_FORMAT -UPGQ_VERSION -DPGQ_VERSION='"$(NEXT_VERSION)"' -MF /dev/null -c $(here)$*.c -o $@
+
+next_format.so: $(filter-out $(NEXT_OBJS),$(OBJS)) $(NEXT_OBJS:.o=.next.o) exports.map
+	$(CC) $(CFLAGS) -shared -o $@ $(filter %.o,$^) $(LDFLAGS) $(SHLIB_LINK)
+
+EXTRA_CLEAN += exports.map next_format.so $(NEXT_OBJS:.o=.next.o)
 
 -include $(wildcard $(OBJS:.o=.d))
 

@@ -6,6 +6,22 @@
 CREATE SCHEMA quorum;
 SELECT pg_catalog.set_config('search_path', 'quorum, pg_temp', true);
 
+-- New files that were installed under a running server: its library is still the old one.
+DO $$
+DECLARE
+	wanted text := (SELECT extversion FROM pg_catalog.pg_extension WHERE extname = 'pg_quorum');
+	loaded text;
+BEGIN
+	LOAD 'MODULE_PATHNAME';
+	loaded := coalesce(current_setting('quorum.version', true), '1.0');
+	IF string_to_array(loaded, '.')::integer[] < string_to_array(wanted, '.')::integer[] THEN
+		RAISE object_not_in_prerequisite_state USING
+			MESSAGE = format('version %s of pg_quorum is installed, but this server still runs the library of version %s', wanted, loaded),
+			HINT = 'Restart the server first; "pg_quorum upgrade" does both.';
+	END IF;
+END
+$$;
+
 DO $$
 BEGIN
 	IF NOT EXISTS (SELECT 1 FROM pg_catalog.pg_roles WHERE rolname = 'quorum_admin') THEN

@@ -11,6 +11,7 @@ GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean) TO quorum_adm
 CREATE TABLE quorum._local_table (rel regclass PRIMARY KEY);
 REVOKE ALL ON quorum._local_table FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._local_table');
+INSERT INTO quorum._local_table VALUES ('quorum._added_table');
 
 -- Columns with OIDs of relations travel as names. A table behind a view goes by the view's name
 -- (tables_storage_of).
@@ -22,6 +23,8 @@ FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
 WHERE c.relnamespace = 'quorum'::regnamespace AND c.relkind = 'r' AND c.relpersistence = 'p'
 	AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
 	AND NOT EXISTS (SELECT FROM quorum._local_table l WHERE l.rel = c.oid)
+	AND NOT EXISTS (SELECT FROM quorum._added_table t WHERE t.rel = c.oid
+		AND quorum._version_number(t.version) > quorum._version_number(coalesce((TABLE quorum._version), '1.0')))
 GROUP BY c.oid;
 REVOKE ALL ON quorum._state_table FROM PUBLIC;
 

@@ -88,11 +88,23 @@ WITH s AS MATERIALIZED (
 	FROM m WHERE reachable AND server_version IS NOT NULL
 	UNION ALL
 	SELECT 8, 'versions', NULL,
-		CASE WHEN count(DISTINCT version) > 1 OR count(DISTINCT server_version / 10000) > 1 THEN 'warning' ELSE 'ok' END,
+		CASE WHEN count(DISTINCT version) > 1 OR count(DISTINCT server_version / 10000) > 1 OR min(version) <> min(cluster) THEN 'warning' ELSE 'ok' END,
 		string_agg(DISTINCT 'pg_quorum ' || version, ', ') || '; ' ||
-			string_agg(DISTINCT 'PostgreSQL ' || coalesce((server_version / 10000)::text, 'not known'), ', '),
+			string_agg(DISTINCT 'PostgreSQL ' || coalesce((server_version / 10000)::text, 'not known'), ', ') ||
+			CASE WHEN bool_or(version <> cluster) THEN '; the cluster''s version is ' || min(cluster) ELSE '' END,
 		'Finish the upgrade: what is new can be used when all members have it.'
-	FROM m WHERE reachable AND version IS NOT NULL HAVING count(*) > 0
+	FROM m, quorum.cluster_version() cluster WHERE reachable AND version IS NOT NULL HAVING count(*) > 0
+	UNION ALL
+	SELECT 8, 'versions', node_name, 'critical',
+		format('runs pg_quorum %s, but the cluster''s version is %s; the other members ignore it', version, cluster),
+		format('Install pg_quorum %s or later there, and restart it.', cluster)
+	FROM m, quorum.cluster_version() cluster WHERE quorum._version_number(version) < quorum._version_number(cluster)
+	UNION ALL
+	SELECT 8, 'versions', s.node_name, 'critical',
+		format('the library of version %s cannot run the extension of version %s', library, catalog),
+		'Install the version that the extension has, and restart the server.'
+	FROM s, current_setting('quorum.version', true) library, quorum._catalog_version() catalog
+	WHERE library IS NOT NULL AND (quorum._version_number(catalog) BETWEEN '{1,0}' AND quorum._version_number(library)) IS NOT TRUE
 	UNION ALL
 	SELECT 9, 'differences', m.node_name,
 		CASE WHEN count(d) > 0 THEN 'critical' ELSE 'ok' END,

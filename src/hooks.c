@@ -193,6 +193,7 @@ plan_query(Query *parse, const char *query_string, int cursor_options, ParamList
 static bool
 needs_fmgr(Oid function)
 {
+	version_check_function(function);
 	return (prev_needs_fmgr && prev_needs_fmgr(function)) || statement_triggers_watch(function) ||
 		user_code_is_guarded(function) || (session_in_quorum_database() && replace_calls_in_body(function));
 }

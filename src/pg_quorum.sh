@@ -205,9 +205,20 @@ restart_server()
 	fi
 }
 
+# await COMPLAINT QUERY: until the query returns true
+await()
+{
+	local end=$((SECONDS + 300))
+
+	until [ "$(ask "$2" 2>/dev/null)" = t ]; do
+		[ "$SECONDS" -lt "$end" ] || die "$1"
+		sleep 0.2
+	done
+}
+
 upgrade()
 {
-	local end safe
+	local attempt safe
 
 	# with one or two voters no restart is without a pause
 	safe=$(ask "SELECT count(*) < 3 OR count(*) / 2 < count(*) FILTER (WHERE reachable AND node_name <> current_setting('quorum.node_name'))
@@ -217,13 +228,19 @@ upgrade()
 		sql plain 'SELECT quorum.transfer_leadership()' >/dev/null || true	# the shutdown tries again
 	fi
 	restart_server >/dev/null || die 'could not restart the server; --restart COMMAND says how to'
-	end=$((SECONDS + 300))
-	until [ "$(ask 'SELECT has_quorum AND applied_index >= commit_index FROM quorum.status' 2>/dev/null)" = t ]; do
-		[ "$SECONDS" -lt "$end" ] || die 'this server does not come back; see quorum.status'
-		sleep 0.2
+	await 'this server does not come back; see its log' 'SELECT true'
+	# Each member for itself, and first, since catching up may need it. The apply worker can cancel it.
+	for attempt in 1 2 3; do
+		sql plain 'ALTER EXTENSION pg_quorum UPDATE' && break
+		[ "$attempt" -lt 3 ] || die 'could not update the extension'
 	done
-	# each member for itself
-	sql plain 'ALTER EXTENSION pg_quorum UPDATE'
+	[ "$(ask "SELECT role = 'stopped' AND cluster_id IS NULL FROM quorum.status")" = f ] || return 0	# no cluster
+	await 'this server does not catch up; see quorum.status' 'SELECT has_quorum AND applied_index >= commit_index FROM quorum.status'
+	# After the last member, the cluster's version rises. An update that is still due elsewhere shows in health.
+	await "the cluster's version does not rise; see quorum.health" "SELECT quorum.cluster_version() = current_setting('quorum.version')
+		OR EXISTS (SELECT FROM quorum.members WHERE NOT reachable OR version <> current_setting('quorum.version'))
+		OR EXISTS (SELECT FROM quorum._reports() r, quorum.status s WHERE r.node_id <> s.node_id AND r.detail IS NOT NULL)"
+	ask "SELECT 'The cluster''s version is ' || quorum.cluster_version() || '.'" >&2
 	status
 }
 

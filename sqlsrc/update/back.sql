@@ -1,2 +1,15 @@
 -- The first part of the script that leads back to the last release: the reverse of before.sql.
 -- A view that has gained a column must be dropped here.
+DO $$
+BEGIN
+	-- The catalog already has the version that we are going to.
+	IF quorum._version_number((TABLE quorum._version)) > quorum._version_number(quorum._catalog_version()) THEN
+		RAISE object_not_in_prerequisite_state USING
+			MESSAGE = format('cannot go back to version %s of pg_quorum', quorum._catalog_version()),
+			DETAIL = format('The cluster''s version has risen to %s.', (TABLE quorum._version)),
+			HINT = 'Restore a dump into a new cluster of that version.';
+	END IF;
+END
+$$;
+
+DELETE FROM quorum._local_table WHERE rel = 'quorum._added_table'::regclass;

@@ -655,11 +655,14 @@ main_loop(void)
 		uint64		first;
 		int64		now_us;
 		long		wait;
+		long		version_wait;
 
 		CHECK_FOR_INTERRUPTS();
 		member_role_work();
 		wait = ddl_lock_work();
 		wait = Min(wait, FLUSH_INTERVAL_MS);
+		version_wait = cluster_version_work();
+		wait = Min(wait, version_wait);
 		if (repair_wanted_here())
 			serve_repair_request();
 		if (tablesync_iteration(&tablesync_callbacks))
@@ -668,6 +671,7 @@ main_loop(void)
 			entry_callbacks.forget();	/* a table sync brings tables of its
 										 * own */
 			indexjob_recheck();
+			(void) cluster_version_read();
 			continue;
 		}
 		if (entry_callbacks.hand_over_wanted())
@@ -718,7 +722,10 @@ connect_to_database(void)
 	char		reason[NODE_DETAIL_LEN];
 
 	if (failed > 0)
+	{
+		version_publish_verdict(VERSION_FITS);	/* the log does not need the database */
 		apply_pause_ms(Min((int64) failed * 1000, START_RETRY_LAST_MS));
+	}
 	pg_atomic_write_u32(&apply_shared->failed_starts, failed + 1);
 	snprintf(reason, sizeof(reason), "the apply worker cannot connect to database \"%s\" (quorum.database)",
 			 quorum_database);
@@ -726,6 +733,19 @@ connect_to_database(void)
 	frame_connect(NULL, FRAME_OWN);
 	pg_atomic_write_u32(&apply_shared->failed_starts, 0);
 	node_apply_detail(NULL);
+}
+
+/* Exit, not to be started again, if this library cannot run the catalog. */
+static void
+compare_versions(void)
+{
+	VersionVerdict verdict = cluster_version_read();
+
+	version_publish_verdict(verdict);
+	if (verdict == VERSION_FITS)
+		return;
+	node_apply_not_ready(NULL);
+	proc_exit(0);
 }
 
 static void
@@ -753,7 +773,10 @@ wait_for_extension(void)
 		jobworker_wait(WAIT_EXTENSION_MS);
 	}
 	if (said)
+	{
 		node_apply_detail(NULL);
+		compare_versions();
+	}
 }
 
 /*
@@ -829,6 +852,7 @@ replication_apply_main(Datum arg)
 	replication_begin_applying();
 	prepare_reading();
 	pgstat_report_activity(STATE_IDLE, NULL);
+	compare_versions();
 	wait_for_extension();
 	progress = find_progress();
 

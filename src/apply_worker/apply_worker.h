@@ -37,6 +37,11 @@ extern void parallel_plan(uint64 first, WsRecord *scratch);
 extern bool parallel_read_entry(uint64 index, RlogRecord *entry);
 extern void parallel_close_reader(void);
 
+/* ---------- cluster_version.c ---------- */
+
+extern VersionVerdict cluster_version_read(void);
+extern long cluster_version_work(void);
+
 /* ---------- apply_worker.c ---------- */
 
 /* For apply_ahead.c: a write set that has no entry yet, in the current transaction; its commit. */

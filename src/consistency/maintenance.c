@@ -168,6 +168,7 @@ maintenance_main(Datum arg)
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
+	version_await_verdict();
 	node_maintenance_ready();
 
 	for (;;)

@@ -331,6 +331,7 @@ monitor_http_main(Datum arg)
 	const char *missing;
 
 	jobworker_begin();
+	version_await_verdict();
 	SetConfigOption("lock_timeout", LOCK_WAIT, PGC_SUSET, PGC_S_OVERRIDE);
 	SetConfigOption("quorum.read_consistency", "eventual", PGC_SUSET, PGC_S_OVERRIDE);
 	missing = http_library_load();

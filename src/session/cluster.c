@@ -44,6 +44,10 @@ require_quorum_database(void)
 						here ? here : ""),
 				 errhint("Connect to database \"%s\", or change quorum.database and restart.",
 						 quorum_database)));
+	version_require_fit();
+
+	/* The extension may be newer than what the apply worker has seen. */
+	(void) version_read_catalog();
 }
 
 /* Post a request, and raise an error if the worker reports one. */
@@ -52,6 +56,7 @@ cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *an
 {
 	int			sqlstate;
 
+	version_require_fit();
 	switch (node_request(kind, data, len, CLUSTER_REQUEST_TIMEOUT_MS, answer, &sqlstate))
 	{
 		case NODE_UNAVAILABLE:
@@ -124,6 +129,13 @@ status_knows_applied_index(const NodeStatus *status)
 }
 
 static bool
+status_has_version(const NodeStatus *status)
+{
+	return pg_atomic_read_u32(&node_shared->versions.cluster_is_stale) == 0 &&
+		published_cluster_version() >= published_catalog_version();
+}
+
+static bool
 status_is_voter(const NodeStatus *status)
 {
 	uint32		self = node_id();
@@ -170,6 +182,12 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 		save_applied_index();
 	cluster_request(NODE_REQ_CREATE, NULL, 0, &answer);
 	wait_for_status(status_leads, "the new cluster has a leader");
+
+	/* It has our version from the start, unless we have yet to commit the extension. */
+	pg_atomic_write_u32(&node_shared->versions.cluster_is_stale, 1);
+	node_wake_apply();
+	if (!version_catalog_is_uncommitted())
+		wait_for_status(status_has_version, "the new cluster has a version");
 	PG_RETURN_DATUM(cluster_id());
 }
 

@@ -21,6 +21,8 @@ typedef struct NodeReport
 {
 	uint32		server_version; /* server_version_num; 0: the member does not
 								 * report */
+	uint32		catalog_version;	/* see version.h */
+	uint32		cluster_version;
 	uint32		sends_clear_text;	/* non-loopback address without TLS */
 	uint32		clock_fenced;
 	int64		clock_offset_us;	/* median of the other clocks minus its

@@ -18,6 +18,7 @@
 #include "session/report.h"
 #include "session/shared_state.h"
 #include "session/stats.h"
+#include "session/version.h"
 #include "session/wait_events.h"
 
 #endif							/* PGQ_SESSION_H */

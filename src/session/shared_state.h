@@ -36,6 +36,7 @@
 
 #include "log/rlog.h"
 #include "session/report.h"
+#include "session/version.h"
 #include "session/wait_events.h"
 
 /*
@@ -177,6 +178,8 @@ typedef struct NodeShared
 	pg_atomic_uint32 is_leader;
 	pg_atomic_uint32 incarnation;	/* 0 until the worker has incremented it */
 	pg_atomic_uint64 xact_id_counter;
+
+	NodeVersions versions;
 
 	/* progress */
 	pg_atomic_uint64 commit_index;

@@ -69,6 +69,7 @@ node_shmem_init(bool is_copy)
 	node_shared->wait_head = NODE_STACK_END;
 	pg_atomic_init_u32(&node_shared->membership,
 					   access(NODE_LOG_DIRECTORY, F_OK) != 0 ? NODE_NONE : is_copy ? NODE_FENCED : NODE_STARTING);
+	version_shmem_init(&node_shared->versions);
 	pg_atomic_init_u32(&node_shared->id, 0);
 	pg_atomic_init_u32(&node_shared->is_leader, 0);
 	pg_atomic_init_u32(&node_shared->incarnation, 0);
@@ -251,6 +252,7 @@ node_require_member(void)
 					 errmsg("this server was removed from its cluster"),
 					 errhint("It can become a member again with quorum.join_cluster.")));
 		case NODE_FENCED:
+			version_require_fit();
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this member is fenced"),
@@ -261,6 +263,7 @@ node_require_member(void)
 					 errmsg("the Raft worker of this member has not started"),
 					 errhint("See the server log and column detail of quorum.status.")));
 		case NODE_NONE:
+			version_require_fit();
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this server is not part of a cluster"),

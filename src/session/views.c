@@ -72,6 +72,8 @@ quorum_status(PG_FUNCTION_ARGS)
 	appendStringInfoString(&detail, status->detail);
 	if (apply_detail[0] != '\0')
 		appendStringInfo(&detail, "%s%s", detail.len > 0 ? "; " : "", apply_detail);
+	if (version_advice()[0] != '\0')
+		appendStringInfo(&detail, "%s%s", detail.len > 0 ? "; " : "", version_advice());
 
 	if (membership == NODE_NONE || membership == NODE_STARTING)
 		nulls[0] = nulls[2] = nulls[5] = nulls[6] = nulls[8] = true;

@@ -78,11 +78,29 @@ to_uint64(const char *text)
 	return text ? strtoull(text, NULL, 10) : 0;
 }
 
+/* The cluster's version may have risen since a backup of this server was taken. */
+static void
+require_cluster_version(void)
+{
+	uint32		cluster = 0;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < node_shared->status.nmembers; i++)
+		cluster = Max(cluster, node_shared->status.members[i].report.cluster_version);
+	LWLockRelease(node_shared->status_lock);
+	if (!catalog_version_at_least(cluster))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("the cluster has risen to a newer version of pg_quorum, " VERSION_FORMAT, VERSION_ARGS(cluster)),
+				 errhint("Install that version on this server, and run \"pg_quorum upgrade\".")));
+}
+
 void
 tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql)
 {
 	MemberRows *rows;
 
+	require_cluster_version();
 	memset(source, 0, sizeof(*source));
 	source->sql = *sql;
 	source->conninfo = member_conninfo(sql);

@@ -212,6 +212,7 @@ scheduler_main(Datum arg)
 	int64		next_us = 0;	/* look then, whatever the log does */
 
 	begin_worker(NULL);
+	version_await_verdict();
 	SetConfigOption("search_path", "pg_catalog, pg_temp", PGC_SUSET, PGC_S_OVERRIDE);
 	for (;;)
 	{

@@ -383,6 +383,7 @@ join_ask(Worker *w, JoinOp *op)
 
 	memset(&join, 0, sizeof(join));
 	join.version = WIRE_JOIN_VERSION;
+	join.catalog_version = published_catalog_version();
 	join.replace = op->replace;
 	join.probe = op->probe;
 	memcpy(join.instance, w->instance, sizeof(join.instance));
@@ -567,6 +568,13 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 	else if (join->version != WIRE_JOIN_VERSION)
 		strlcpy(reply.message, "the cluster runs another version of pg_quorum",
 				sizeof(reply.message));
+	else if (Max(join->catalog_version, PGQ_V1_0) < published_cluster_version())
+	{
+		reply.sqlstate = ERRCODE_FEATURE_NOT_SUPPORTED;
+		snprintf(reply.message, sizeof(reply.message),
+				 "the cluster has a newer version of pg_quorum, " VERSION_FORMAT ": install that on this server, "
+				 "restart it, and run ALTER EXTENSION pg_quorum UPDATE", VERSION_ARGS(published_cluster_version()));
+	}
 	else if (strcmp(join->name, name) != 0)
 	{
 		reply.sqlstate = ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION;

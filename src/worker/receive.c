@@ -98,7 +98,7 @@ send_ping(Worker *w, PeerInfo *peer)
 	ping.known_index = peer->known_index;
 	ping.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
 	ping.recovering = w->recovering ? 1 : 0;
-	strlcpy(ping.version, WORKER_VERSION, sizeof(ping.version));
+	strlcpy(ping.version, library_version_text(), sizeof(ping.version));
 	ping.tablesync_index = pg_atomic_read_u64(&node_shared->tablesync_hold);
 	ping.sql_port = node_sql_role_ready() ? PostPortNumber : 0;
 	memcpy(ping.sql_key, node_shared->sql_key, sizeof(ping.sql_key));
@@ -193,6 +193,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 	}
 	ping.version[sizeof(ping.version) - 1] = '\0';
 	strlcpy(peer->version, ping.version, sizeof(peer->version));
+	peer->library_version = version_parse(ping.version);
 
 	/* Trust its commit index only as far as its log goes. */
 	if (ping.committed_index <= ping.last_index)
@@ -464,6 +465,18 @@ on_forward(Worker *w, uint32 from, TpMessage *msg)
 	raft_buf_unref(kept);
 }
 
+/*
+ * A member whose library has gone back below the cluster's version would misread
+ * the log, and write entries by the old rules. It gets no majority.
+ */
+static bool
+is_outdated(Worker *w, uint32 id)
+{
+	const PeerInfo *peer = peer_find(w, id);
+
+	return peer != NULL && peer->library_version != 0 && peer->library_version < published_cluster_version();
+}
+
 static void
 cb_message(void *user, uint32_t from, TpMessage *msg)
 {
@@ -476,7 +489,7 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 	}			message;
 	const uint8 *rest;
 
-	if (w->raft == NULL)
+	if (w->raft == NULL || (msg->type != WIRE_PING && is_outdated(w, from)))
 		return;
 	if (msg->type == WIRE_RAFT)
 	{

@@ -103,6 +103,8 @@ status_report(Worker *w)
 	w->report_us = w->now_us + WORKER_PING_US;
 	memset(report, 0, sizeof(*report));
 	report->server_version = COMPAT_SERVER_VERSION;
+	report->catalog_version = published_catalog_version();
+	report->cluster_version = published_cluster_version();
 	report->sends_clear_text = node_sends_clear_text();
 	report->certificate_expires = w->certificate_expires;
 	report->clock_fenced = clock_is_fenced(NULL, 0);
@@ -118,6 +120,8 @@ status_report(Worker *w)
 	snprintf(report->detail, sizeof(report->detail), "%s%s%s", w->detail,
 			 w->detail[0] != '\0' && apply[0] != '\0' ? "; " : "", apply);
 	LWLockRelease(node_shared->status_lock);
+	if (report->detail[0] == '\0')
+		strlcpy(report->detail, version_advice(), sizeof(report->detail));
 }
 
 static void
@@ -136,7 +140,7 @@ fill_member(Worker *w, const RaftMember *m, NodeMemberStatus *to)
 	to->is_leader = raft_leader(w->raft) == m->id;
 	if (m->id == w->id)
 	{
-		strlcpy(to->version, WORKER_VERSION, sizeof(to->version));
+		strlcpy(to->version, library_version_text(), sizeof(to->version));
 		to->reachable = true;
 		to->last_contact = GetCurrentTimestamp();
 		to->has_match = worker_leads(w);

@@ -66,6 +66,8 @@ static const MessageField ping_fields[] = {
 	TEXT_FIELD(WirePing, report.not_reached),
 	TEXT_FIELD(WirePing, report.detail),
 	INT_FIELD(WirePing, idle),
+	INT_FIELD(WirePing, report.catalog_version),
+	INT_FIELD(WirePing, report.cluster_version),
 };
 
 static const MessageField pong_fields[] = {
@@ -117,6 +119,7 @@ static const MessageField join_fields[] = {
 	BYTES_FIELD(WireJoin, instance),
 	TEXT_FIELD(WireJoin, name),
 	TEXT_FIELD(WireJoin, address),
+	INT_FIELD(WireJoin, catalog_version),
 };
 
 static const MessageField join_reply_fields[] = {

@@ -368,6 +368,7 @@ node_raft_main(Datum arg)
 	pqsignal(SIGPIPE, SIG_IGN);
 	BackgroundWorkerUnblockSignals();
 	BackgroundWorkerInitializeConnection(NULL, NULL, 0);
+	version_await_verdict();
 	before_shmem_exit(on_exit_worker, (Datum) 0);
 
 	node_shorten_slice();

@@ -33,7 +33,6 @@
 #include "transport/transport.h"
 #include "worker/entry_kind.h"
 
-#define WORKER_VERSION			"1.0"
 #define INCARNATION_FILE		"boot"
 #define WORKER_REMOVED_NAME		"removed"
 #define WORKER_REMOVED_FILE		NODE_DIRECTORY "/" WORKER_REMOVED_NAME
@@ -201,6 +200,7 @@ typedef struct WireApplied
 typedef struct WireJoin
 {
 	uint32		version;		/* WIRE_JOIN_VERSION */
+	uint32		catalog_version;	/* 0 from a server of 1.0 */
 	uint32		probe;			/* only identify yourself */
 	uint32		replace;
 	uint8		instance[RAFT_INSTANCE_LEN];
@@ -406,6 +406,7 @@ typedef struct PeerInfo
 	uint64		wants_upto;		/* 0: nothing */
 	uint64		wants_reported; /* what we last sent it */
 	char		version[32];
+	uint32		library_version;	/* the same as a number */
 	int64		applied_us;		/* when it reported applied_index */
 	NodeReport	report;
 

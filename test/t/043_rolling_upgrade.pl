@@ -1,5 +1,5 @@
 # A minor upgrade of the extension, one member at a time and under load, with pg_quorum
-# upgrade. Version 1.1 has an update script and one more field in every message. Every
+# upgrade. The next version has an update script and one more field in every message. Every
 # kind of message is exchanged between both versions.
 use strict;
 use warnings;
@@ -11,6 +11,8 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
+my ($old) = slurp_file((run_command([ 'pg_config', '--sharedir' ]))[0] . '/extension/pg_quorum.control') =~ /default_version = '(.*)'/;
+my $new = $old =~ s/(\d+)$/$1 + 1/er;
 
 # A second server tree beside the staged one: links, but for the binaries, which look
 # for their libraries from where they lie themselves, and the extension.
@@ -24,8 +26,8 @@ sub next_version
 	system_or_bail('cp', "$dir{bindir}/postgres", "$dir{bindir}/pg_ctl", "$dir{bindir}/pg_config", "$next$dir{bindir}/");
 	system_or_bail('cp', '-rs', "$dir{pkglibdir}/.", "$next$dir{pkglibdir}/");
 	system_or_bail('cp', '-rs', "$dir{sharedir}/.", "$next$dir{sharedir}/");
-	system_or_bail('sed', '-i', "/^default_version/s/1.0/1.1/", "$next$dir{sharedir}/extension/pg_quorum.control");
-	append_to_file("$next$dir{sharedir}/extension/pg_quorum--1.0--1.1.sql", q(
+	system_or_bail('sed', '-i', "/^default_version/s/$old/$new/", "$next$dir{sharedir}/extension/pg_quorum.control");
+	append_to_file("$next$dir{sharedir}/extension/pg_quorum--$old--$new.sql", q(
 		CREATE FUNCTION quorum.added() RETURNS text RETURN 'new';
 		CREATE OR REPLACE VIEW quorum.status AS SELECT *, quorum.added() FROM quorum._status();
 		CREATE INDEX ON quorum.replicated_table (table_name);
@@ -118,9 +120,9 @@ sub upgrade
 	is(scalar(grep { $ops->{$_}{verdict} eq 'A' && !$stored{$_} } keys %$ops), 0, 'no acknowledged write is lost');
 }
 
-upgrade($c->node(1), '1.1 1.0 1.0');
+upgrade($c->node(1), "$new $old $old");
 everything_works('one of three is upgraded');
-upgrade($c->node(2), '1.1 1.1 1.0');
+upgrade($c->node(2), "$new $new $old");
 everything_works('two of three are upgraded');
 
 # a server of the old version joins by way of a new one, and the other way round
@@ -130,7 +132,10 @@ $late->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 $c->join_node($late, $c->node(1));
 $c->settle;
 $c->tables_equal(['t'], 'a server of the old version has joined by way of a new one');
-upgrade($c->node(3), '1.1 1.1 1.1 1.0');
+upgrade($c->node(3), "$new $new $new $old");
+is($c->ask($late, 'SELECT quorum.cluster_version()'), $old, "the server that has joined holds the cluster's version back");
+upgrade($late, "$new $new $new $new");
+is($c->ask($late, 'SELECT quorum.cluster_version()'), $new, 'and then it rises');
 $c->tables_equal(['load'], 'all members have the same rows');
 
 ok(!$c->node(3)->log_contains(qr/cannot be understood|malformed/), 'nothing was misunderstood');
