@@ -24,6 +24,13 @@ my $c;
 
 # ---------- what users store, and the programs they run ----------
 
+sub as_kim
+{
+	my ($node, $sql) = @_;
+
+	return $node->safe_psql($db, "SET search_path = public, quorum;\n$sql", extra_params => [ '-U', 'kim' ]);
+}
+
 sub store_everything
 {
 	my ($node) = @_;
@@ -44,6 +51,7 @@ sub store_everything
 		CREATE VIEW watch AS SELECT count(*) AS checks FROM quorum.health, quorum.members;
 		CREATE FUNCTION step(ctx jsonb) RETURNS jsonb LANGUAGE sql
 			AS $$ INSERT INTO public.event (what) VALUES (ctx->>'key') RETURNING NULL::jsonb $$;
+		GRANT CREATE ON SCHEMA public TO kim;
 		GRANT ALL ON ALL TABLES IN SCHEMA public TO kim;
 		GRANT ALL ON ALL SEQUENCES IN SCHEMA public TO kim;
 		SELECT quorum.fence_table('job', 'name', 'token');
@@ -52,8 +60,7 @@ sub store_everything
 		SELECT quorum.set_merge('visits', 'n', 'counter');
 		INSERT INTO part VALUES (1), (2);));
 	$node->safe_psql($db, q(INSERT INTO visits VALUES ('/', 1)));
-	@kept{qw(lease xact token)} = split /\n/, $node->safe_psql($db, q(
-		SET ROLE kim;
+	@kept{qw(lease xact token)} = split /\n/, as_kim($node, q(
 		SELECT quorum.lease_open('1 h', 'kept') AS lease \gset
 		SELECT :'lease';
 		BEGIN;
@@ -68,7 +75,7 @@ sub store_everything
 		SELECT FROM quorum.start_saga('waiting', ARRAY['step', NULL, 'step'], ARRAY[NULL, NULL, NULL]);));
 	$c->wait_until('the saga waits', sub { $c->ask($node, q(SELECT step FROM quorum.sagas WHERE name = 'waiting')) eq '2' });
 	$c->merged;
-	$kept{causal} = $node->safe_psql($db, 'SELECT quorum.current_token()');
+	$kept{causal} = $node->safe_psql($db, 'INSERT INTO part VALUES (0); SELECT quorum.current_token()');
 	$kept{rows} = $node->safe_psql($db, 'TABLE event ORDER BY id');
 	return \%kept;
 }
@@ -78,14 +85,14 @@ sub check_everything
 	my ($node, $kept, $what) = @_;
 
 	return subtest $what => sub {
-		my $as_kim = sub { $node->safe_psql($db, "SET ROLE kim; $_[0]") };
+		my $as_kim = sub { as_kim($node, @_) };
 
 		is($as_kim->(q(SELECT * FROM event WHERE what IN ('order 1', 'waiting/1') ORDER BY id)), $kept->{rows}, 'rows and clocks');
 		is($as_kim->("SELECT quorum.xact_status('$kept->{xact}')"), 'committed', 'transaction status');
 		is($as_kim->("SELECT quorum.wait_for('$kept->{causal}')"), 't', 'causal token');
 		is($as_kim->(q(SET quorum.idempotency_key = 'order 1'; INSERT INTO event (what) VALUES ('order 1');
 			SELECT count(*) FROM event WHERE what = 'order 1')), 1, 'idempotency key');
-		is($as_kim->(q(SELECT token FROM quorum.locks WHERE key = 'kept' AND granted)), $kept->{token}, 'lock and token');
+		is($node->safe_psql($db, q(SELECT token FROM quorum.locks WHERE key = 'kept' AND granted)), $kept->{token}, 'lock and token');
 		is($as_kim->("SELECT quorum.lease_renew('$kept->{lease}') > '0'"), 't', 'lease');
 		$c->fails_with($node, q(UPDATE job SET token = 1), 'Q0001', undef, 'fenced table');
 		is($as_kim->(q(SELECT value FROM quorum.register_get('switch'))), '"on"', 'register');
@@ -103,13 +110,12 @@ sub run_program
 	my $key = 'run ' . ++$runs;
 	my $table = "made_$runs";
 
-	is($node->safe_psql($db, qq(
+	is(as_kim($node, qq(
 		SET quorum.read_consistency = strong;
 		CREATE TABLE $table (id serial PRIMARY KEY, v text);
 		INSERT INTO $table (v) SELECT g::text FROM generate_series(1, 3) g;
 		ALTER TABLE $table ADD w int DEFAULT 7;
 		CREATE INDEX CONCURRENTLY ON $table (v);
-		SET ROLE kim;
 		UPDATE visits SET n = n + 1;
 		INSERT INTO event (what) VALUES ('$key') RETURNING at > ALL (SELECT at FROM event);
 		SELECT quorum.advisory_lock('$key') > $kept->{token}, pg_try_advisory_lock($runs), quorum.try_advisory_lock('kept') IS NULL;
@@ -208,6 +214,17 @@ sub rolling_upgrade
 	upgrade($one, $old_bin, 'it goes back');
 	check_everything($one, $kept, 'and still has everything');
 
+	# The new library on the old catalog, and in the lead, where the background jobs run.
+	$two->stop;
+	uses_files($two, $new_bin);
+	$two->start;
+	wait_until_reached();
+	$c->wait_until('it leads', sub { $c->ask($two, "SELECT quorum.transfer_leadership('${\ $two->name}'); SELECT role FROM quorum.status") =~ /leader/ });
+	check_everything($two, $kept, 'the new library runs the old catalog');
+	run_program($_, $kept) for $two, $three;
+	$c->comes_to_be($three, q(SELECT node_name FROM quorum.health WHERE detail ~ 'run ALTER EXTENSION' AND state = 'warning'),
+		$two->name, 'the old version shows that its update is due');
+
 	upgrade($_, $new_bin, $_->name . ' is upgraded') for $one, $two;
 	run_program($_, $kept) for $two, $three;
 	force_table_sync($three, 'a member of the old version catches up from the new');
@@ -259,7 +276,7 @@ sub rolling_upgrade
 	$c->join_node($late, $one);
 	is($c->ask($late, "SELECT quorum.require_version('$current'), quorum.cluster_version()"), "|$current", 'upgraded, it joins');
 	check_everything($late, $kept, 'and has everything');
-	$late->safe_psql($db, q(SET ROLE kim; SELECT quorum.finish_step('waiting', 2, '{}')));
+	as_kim($late, q(SELECT quorum.finish_step('waiting', 2, '{}')));
 	$c->comes_to_be($late, q(SELECT state FROM quorum.sagas WHERE name = 'waiting'), 'done', 'a saga of the old version ends');
 	members_agree('all members have the same rows');
 	is($c->ask($late, 'SELECT n FROM visits'), 1 + $runs, 'every asynchronous change has counted once');
