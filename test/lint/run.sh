@@ -48,8 +48,8 @@ new_sources()
 # Assertions are on, since they tell the analyzer what cannot happen.
 check_file()
 {
-	local flags=(-x c -std=gnu11 -D_GNU_SOURCE -DUSE_ASSERT_CHECKING -Isrc -Itest -Itest/raft -Itest/sim
-		-isystem "$server_headers" -isystem "$client_headers")
+	local flags=(-x c -std=gnu11 -D_GNU_SOURCE -DUSE_ASSERT_CHECKING '-DPGQ_VERSION="0.0"'
+		-Isrc -Itest -Itest/raft -Itest/sim -isystem "$server_headers" -isystem "$client_headers")
 
 	case $1 in
 		src/*.h) clang-tidy --quiet "$1" -- "${flags[@]}" -include postgres.h ;;
