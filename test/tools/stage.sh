@@ -21,11 +21,15 @@ stage=${1:?usage: stage.sh DIR}
 pg_config=$(find_pg_config)
 checks=${PGQ_CHECKS:-assert}
 [ -z "${PGQ_REV:-}" ] || checks=none
+werror=-Werror
 case $checks in
 	none) flags= ;;
 	# A server without assertions has ExceptionalCondition() for this very purpose.
 	assert) flags=-DUSE_ASSERT_CHECKING ;;
-	sanitize) flags='-DUSE_ASSERT_CHECKING -fsanitize=address,undefined -fno-sanitize-recover=all' ;;
+	sanitize)
+		flags='-DUSE_ASSERT_CHECKING -fsanitize=address,undefined -fno-sanitize-recover=all'
+		werror=	# gcc warns falsely about instrumented code
+		;;
 	*) die "PGQ_CHECKS is assert, sanitize or none, not $checks" ;;
 esac
 export COPT="${COPT:-} $flags"
@@ -74,7 +78,7 @@ build_extension()
 		rm -f "$build/tree"/*.so "$build/tree"/pg_quorum--*.sql
 		mv "$build/files.new" "$build/files"
 	fi
-	make -s -j"${JOBS:-2}" WERROR=-Werror -C "$build/tree" PG_CONFIG="$pg_config" all $next_format >"$build/log" 2>&1 ||
+	make -s -j"${JOBS:-2}" WERROR=$werror -C "$build/tree" PG_CONFIG="$pg_config" all $next_format >"$build/log" 2>&1 ||
 		{ cat "$build/log" >&2; die "the build failed"; }
 }
 
@@ -132,7 +136,7 @@ flock 9
 build_extension
 stage_server
 [ "$checks" != sanitize ] || preload_sanitizer
-make -s WERROR=-Werror -C "$build/tree" PG_CONFIG="$pg_config" DESTDIR="$stage" install >"$build/log" 2>&1 ||
+make -s WERROR=$werror -C "$build/tree" PG_CONFIG="$pg_config" DESTDIR="$stage" install >"$build/log" 2>&1 ||
 	{ cat "$build/log" >&2; die "make install into the stage failed"; }
 [ -z "$next_format" ] ||
 	install -D "$build/tree/$next_format" "$stage$("$pg_config" --pkglibdir)/next_format/pg_quorum.so"
