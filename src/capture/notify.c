@@ -134,16 +134,17 @@ notify_before_proposal(void)
 	}
 }
 
+/* Levels never decrease along the list, so only its end belongs to this subtransaction. */
 void
 notify_subcommit(int nest_level)
 {
-	ListCell   *lc;
-
-	foreach(lc, pending)
+	for (int i = list_length(pending) - 1; i >= 0; i--)
 	{
-		Notification *n = lfirst(lc);
+		Notification *n = list_nth(pending, i);
 
-		n->nest_level = Min(n->nest_level, nest_level - 1);
+		if (n->nest_level < nest_level)
+			break;
+		n->nest_level = nest_level - 1;
 	}
 }
 
