@@ -15,6 +15,11 @@ CREATE FUNCTION quorum._query_server(server name, sql text) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_query_server' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._query_server(name, text) FROM PUBLIC;
 
+-- The same on all of them at once, so that one that is silent does not delay the next.
+CREATE FUNCTION quorum._query_servers(servers name[], sql text, OUT server name, OUT answer text, OUT error text) RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'quorum_query_servers' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+REVOKE ALL ON FUNCTION quorum._query_servers(name[], text) FROM PUBLIC;
+
 -- The servers that are queried. Their answers can abort transactions, so the right to create a
 -- foreign server must not be enough to add one.
 CREATE FUNCTION quorum._resolved_servers() RETURNS SETOF name
@@ -32,16 +37,14 @@ DECLARE
 	answer json;
 	prefix text := quorum._gid_prefix();
 BEGIN
-	FOR server IN SELECT s FROM quorum._resolved_servers() s WHERE s = coalesce(only_server, s) LOOP
-		gid := NULL; owner := NULL; database := NULL; prepared := NULL; status := NULL; detail := NULL;
-		BEGIN
-			answer := quorum._query_server(server, $q$SELECT json_agg(p) FROM pg_catalog.pg_prepared_xacts p
-				WHERE database = pg_catalog.current_database() AND gid LIKE 'quorum/%'$q$);
-		EXCEPTION WHEN OTHERS THEN
-			detail := SQLERRM;
+	FOR server, answer, detail IN
+		SELECT * FROM quorum._query_servers(ARRAY(SELECT s FROM quorum._resolved_servers() s WHERE s = coalesce(only_server, s)),
+			$q$SELECT json_agg(p) FROM pg_catalog.pg_prepared_xacts p
+			WHERE database = pg_catalog.current_database() AND gid LIKE 'quorum/%'$q$) LOOP
+		IF detail IS NOT NULL THEN
+			gid := NULL; owner := NULL; database := NULL; prepared := NULL; status := NULL;
 			RETURN NEXT;
-			CONTINUE;
-		END;
+		END IF;
 		FOR gid, owner, database, prepared IN
 			SELECT x.gid, x.owner, x.database, x.prepared
 			FROM json_to_recordset(answer) AS x(gid text, owner name, database name, prepared timestamptz) ORDER BY x.prepared LOOP
@@ -75,6 +78,7 @@ DECLARE
 	x record;
 	command text;
 	done integer := 0;
+	silent name[] := '{}';
 BEGIN
 	IF server IS NOT NULL AND server NOT IN (SELECT quorum._resolved_servers()) THEN
 		RAISE undefined_object USING MESSAGE = format('server "%s" of a member of quorum_admin, with a user mapping for quorum_admin, does not exist', server),
@@ -82,6 +86,7 @@ BEGIN
 	END IF;
 	FOR x IN SELECT * FROM quorum._prepared_xacts(server) p
 		WHERE p.status IS NOT NULL AND p.prepared <= clock_timestamp() - min_age LOOP
+		CONTINUE WHEN x.server = ANY (silent);
 		command := CASE quorum.xact_status(split_part(x.gid, '/', 3), decide => true)
 			WHEN 'committed' THEN 'COMMIT' WHEN 'aborted' THEN 'ROLLBACK' END;
 		CONTINUE WHEN command IS NULL;
@@ -90,6 +95,9 @@ BEGIN
 			done := done + 1;
 		EXCEPTION
 			WHEN undefined_object THEN NULL;		-- finished by its session, or another resolver
+			WHEN connection_exception THEN
+				RAISE WARNING '%', SQLERRM;
+				silent := silent || x.server;
 			WHEN OTHERS THEN RAISE WARNING '%', SQLERRM;
 		END;
 	END LOOP;

@@ -3,10 +3,10 @@
  * member_conn.c
  *		SQL connections between members.
  *
- * We never block inside libpq. member_run() drives any number of connections
- * from a wait event set, from connection start to the last result, so that a
- * slow member does not delay the others and a cancel or shutdown ends the
- * wait.
+ * We never block inside libpq (lib/remote.c). member_run() drives any number of
+ * connections from a wait event set, from connection start to the last result,
+ * so that a slow member does not delay the others and a cancel or shutdown
+ * ends the wait.
  *
  * Open connections are tracked in a process-local table. A session's
  * connection is closed when the resource owner that opened it is released.
@@ -19,7 +19,6 @@
  */
 #include "postgres.h"
 
-#include "libpq/libpq-be-fe-helpers.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "utils/builtins.h"
@@ -28,19 +27,18 @@
 
 #include "compat.h"
 #include "lib/backend_util.h"
+#include "lib/remote.h"
 #include "session/member_conn.h"
 #include "session/member_role.h"
 
 #define MAX_CONNECTIONS		(NODE_MAX_MEMBERS + 4)
-#define CONNECT_TIMEOUT_MS	10000
 #define WHAT_MEMBER_SAYS	"another member reports"
 
 typedef struct Connection
 {
-	PGconn	   *pg;				/* NULL if the entry is free */
+	Remote	   *remote;			/* NULL if the entry is free */
 	ResourceOwner owner;		/* closes it on release; may be NULL */
 	bool		released;		/* reusable, though a result may be unread */
-	char	   *conninfo;		/* in TopMemoryContext */
 } Connection;
 
 static Connection connections[MAX_CONNECTIONS];
@@ -54,6 +52,7 @@ static bool exit_registered = false;
 	"-c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 -c bytea_output=hex " \
 	"-c timezone=UTC -c search_path=pg_catalog -c row_security=off -c statement_timeout=0 " \
 	"-c lock_timeout=0 -c idle_in_transaction_session_timeout=0 " \
+	"-c role=none -c lc_monetary=C -c default_transaction_isolation=read\\ committed " \
 	"-c jit=off -c default_transaction_read_only=off -c standard_conforming_strings=on " \
 	"-c quorum.read_consistency=eventual -c client_connection_check_interval=1000"
 
@@ -64,7 +63,7 @@ static bool exit_registered = false;
  * For member_start_all(): use the server's settings, as the apply worker does.
  */
 #define STARTED_OPTIONS \
-	"-c statement_timeout=0 -c default_transaction_isolation=read\\ committed " \
+	"-c role=none -c statement_timeout=0 -c default_transaction_isolation=read\\ committed " \
 	"-c default_transaction_read_only=off -c client_min_messages=error -c log_parameter_max_length=0 " \
 	"-c quorum.read_consistency=eventual -c client_connection_check_interval=1000 " \
 	"-c tcp_keepalives_idle=10 -c tcp_keepalives_interval=5 -c tcp_keepalives_count=3"
@@ -82,16 +81,10 @@ member_conninfo(const NodeSqlAddress *sql)
 static void
 connection_close(Connection *c)
 {
-	PGconn	   *pg = c->pg;
+	Remote	   *remote = c->remote;
 
-	c->pg = NULL;
-	if (c->conninfo != NULL)
-	{
-		explicit_bzero(c->conninfo, strlen(c->conninfo));
-		pfree(c->conninfo);
-	}
-	c->conninfo = NULL;
-	libpqsrv_disconnect(pg);
+	c->remote = NULL;
+	remote_close(remote);
 }
 
 /* Resource release callback: close the connections of the current owner. */
@@ -104,7 +97,7 @@ member_owner_released(ResourceReleasePhase phase, bool is_commit, bool is_top_le
 	{
 		Connection *c = &connections[i];
 
-		if (c->pg == NULL || c->owner == NULL || c->owner != CurrentResourceOwner)
+		if (c->remote == NULL || c->owner == NULL || c->owner != CurrentResourceOwner)
 			continue;
 		if (is_commit && !is_top_level)
 			c->owner = ResourceOwnerGetParent(c->owner);
@@ -123,7 +116,7 @@ static Connection *
 connection_of(PGconn *pg)
 {
 	for (int i = 0; i < MAX_CONNECTIONS; i++)
-		if (connections[i].pg == pg && pg != NULL)
+		if (connections[i].remote != NULL && connections[i].remote->pg == pg && pg != NULL)
 			return &connections[i];
 	elog(ERROR, "not a connection to a member");
 }
@@ -132,7 +125,7 @@ static Connection *
 free_place(void)
 {
 	for (int i = 0; i < MAX_CONNECTIONS; i++)
-		if (connections[i].pg == NULL)
+		if (connections[i].remote == NULL)
 			return &connections[i];
 	for (int i = 0; i < MAX_CONNECTIONS; i++)
 		if (connections[i].released)
@@ -150,26 +143,15 @@ static Connection *
 connection_start(const char *conninfo, ResourceOwner owner)
 {
 	Connection *c = free_place();
-	char	   *copy;
 
 	if (!exit_registered)
 	{
 		before_shmem_exit(process_exits, (Datum) 0);
 		exit_registered = true;
 	}
-	copy = MemoryContextStrdup(TopMemoryContext, conninfo);
-	libpqsrv_connect_prepare();
-	c->pg = PQconnectStart(conninfo);
-	if (c->pg == NULL)
-	{
-		ReleaseExternalFD();
-		pfree(copy);
-		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	}
-	c->conninfo = copy;
+	c->remote = remote_start(conninfo);
 	c->owner = owner;
 	c->released = false;
-	PQsetNoticeProcessor(c->pg, NULL, NULL);
 	return c;
 }
 
@@ -177,13 +159,13 @@ connection_start(const char *conninfo, ResourceOwner owner)
 static bool
 is_still_answering(Connection *c)
 {
-	while (PQtransactionStatus(c->pg) == PQTRANS_ACTIVE)
+	while (PQtransactionStatus(c->remote->pg) == PQTRANS_ACTIVE)
 	{
-		if (!PQconsumeInput(c->pg))
+		if (!PQconsumeInput(c->remote->pg))
 			return false;		/* broken; the next check reports it */
-		if (PQisBusy(c->pg))
+		if (PQisBusy(c->remote->pg))
 			return true;
-		PQclear(PQgetResult(c->pg));
+		PQclear(PQgetResult(c->remote->pg));
 	}
 	return false;
 }
@@ -196,10 +178,10 @@ connection_reuse(const char *conninfo, ResourceOwner owner)
 	{
 		Connection *c = &connections[i];
 
-		if (c->pg == NULL || !c->released || strcmp(c->conninfo, conninfo) != 0 ||
+		if (c->remote == NULL || !c->released || strcmp(c->remote->conninfo, conninfo) != 0 ||
 			is_still_answering(c))
 			continue;
-		if (member_is_connected(c->pg))
+		if (member_is_connected(c->remote->pg))
 		{
 			c->released = false;
 			c->owner = owner;
@@ -220,7 +202,7 @@ void
 member_disconnect_all(void)
 {
 	for (int i = 0; i < MAX_CONNECTIONS; i++)
-		if (connections[i].pg != NULL)
+		if (connections[i].remote != NULL)
 			connection_close(&connections[i]);
 }
 
@@ -228,7 +210,7 @@ void
 member_disconnect_named(const char *application_name)
 {
 	for (int i = 0; i < MAX_CONNECTIONS; i++)
-		if (connections[i].pg != NULL && strstr(connections[i].conninfo, application_name) != NULL)
+		if (connections[i].remote != NULL && strstr(connections[i].remote->conninfo, application_name) != NULL)
 			connection_close(&connections[i]);
 }
 
@@ -237,7 +219,7 @@ member_release(PGconn *conn)
 {
 	Connection *c = connection_of(conn);
 
-	if (PQstatus(conn) != CONNECTION_OK || PQtransactionStatus(conn) != PQTRANS_IDLE)
+	if (c->remote->state != REMOTE_CONNECTED || PQtransactionStatus(conn) != PQTRANS_IDLE)
 	{
 		connection_close(c);
 		return;
@@ -266,17 +248,6 @@ member_is_connected(PGconn *conn)
 }
 
 /* ---------- results ---------- */
-
-static char *
-without_newline(const char *text)
-{
-	char	   *copy = pstrdup(text);
-	Size		len = strlen(copy);
-
-	while (len > 0 && copy[len - 1] == '\n')
-		copy[--len] = '\0';
-	return copy;
-}
 
 static char *
 field_of(const PGresult *result, int field)
@@ -318,7 +289,7 @@ read_result(PGconn *conn, const PGresult *result, MemberAnswer *answer)
 		ERRCODE_CONNECTION_FAILURE;
 	answer->message = field_of(result, PG_DIAG_MESSAGE_PRIMARY);
 	if (answer->message == NULL)
-		answer->message = without_newline(PQerrorMessage(conn));
+		answer->message = remote_reason(connection_of(conn)->remote);
 	if (answer->message[0] == '\0')
 		answer->message = pstrdup("the connection was lost");
 	answer->detail = field_of(result, PG_DIAG_MESSAGE_DETAIL);
@@ -350,7 +321,19 @@ member_remote_error(PGconn *conn, PGresult *result, const char *what)
 PGresult *
 member_exec(PGconn *conn, const char *sql)
 {
-	return libpqsrv_exec(conn, sql, PG_WAIT_EXTENSION);
+	return remote_exec(connection_of(conn)->remote, sql, REMOTE_WHILE_ALIVE);
+}
+
+bool
+member_receive(PGconn *conn)
+{
+	return remote_receive(connection_of(conn)->remote, REMOTE_WHILE_ALIVE);
+}
+
+PGresult *
+member_result(PGconn *conn)
+{
+	return remote_result(connection_of(conn)->remote, REMOTE_WHILE_ALIVE);
 }
 
 MemberRows *
@@ -383,7 +366,6 @@ typedef struct Task
 {
 	Connection *c;
 	TaskStep	step;
-	PostgresPollingStatusType polling;	/* CONNECTING */
 	PGresult   *result;			/* latest result */
 	const char *password;		/* the peer's password; NULL skips the proof */
 	char		nonce[33];
@@ -450,21 +432,19 @@ task_send_piece(Task *task)
 		task->offset = 0;
 	}
 	if (task->step == TASK_STREAMING)
-		return PQputCopyData(task->c->pg, piece, len) == 1;
-	return PQsetnonblocking(task->c->pg, 1) == 0 &&
-		PQsendQueryParams(task->c->pg, task->upload->sql, 1, NULL, &piece, &len, &binary, 0);
+		return PQputCopyData(task->c->remote->pg, piece, len) == 1;
+	return PQsendQueryParams(task->c->remote->pg, task->upload->sql, 1, NULL, &piece, &len, &binary, 0);
 }
 
 static void
 task_send(Task *task, const char *sql, const MemberUpload *upload)
 {
-	PGconn	   *pg = task->c->pg;
+	PGconn	   *pg = task->c->remote->pg;
 	bool		uploading = upload != NULL && task->part < upload->nparts;
 
 	task->step = TASK_DONE;
 	if (sql == NULL)
 		return;
-	task->unsent = upload != NULL;
 	task->answer->rows = NULL;
 	if (upload != NULL)
 		PQsetNoticeReceiver(pg, task_receive_notice, task);
@@ -472,6 +452,7 @@ task_send(Task *task, const char *sql, const MemberUpload *upload)
 		task->step = uploading ? TASK_UPLOADING : TASK_RUNNING;
 	else
 		read_result(pg, NULL, task->answer);
+	task->unsent = PQflush(pg) != 0;
 }
 
 /*
@@ -509,7 +490,7 @@ task_check_proof(Task *task, const char *sql)
 static void
 task_receive(Task *task)
 {
-	PGconn	   *pg = task->c->pg;
+	PGconn	   *pg = task->c->remote->pg;
 
 	task->unsent = task->unsent && PQflush(pg) == 1;
 	(void) PQconsumeInput(pg);	/* a failure shows up as an error result */
@@ -542,8 +523,8 @@ task_receive(Task *task)
 static void
 task_stream(Task *task)
 {
-	PGconn	   *pg = task->c->pg;
-	int			unsent = PQsetnonblocking(pg, 1) == 0 && PQconsumeInput(pg) ? PQflush(pg) : -1;
+	PGconn	   *pg = task->c->remote->pg;
+	int			unsent = PQconsumeInput(pg) ? PQflush(pg) : -1;
 
 	while (unsent == 0 && task->part < task->upload->nparts)
 		unsent = task_send_piece(task) ? PQflush(pg) : -1;
@@ -556,6 +537,21 @@ task_stream(Task *task)
 	task->answer->rows = NULL;
 	if (unsent == 0 && PQputCopyEnd(pg, NULL) == 1)
 		task->step = TASK_RUNNING;
+}
+
+/* The socket is ready, or else the connection's own time limit has passed. */
+static void
+task_connect(Task *task, const char *sql, bool ready)
+{
+	Remote	   *remote = task->c->remote;
+
+	remote_advance(remote, ready);
+	if (remote->state == REMOTE_FAILED)
+		task_not_connected(task, remote_reason(remote));
+	else if (remote->state == REMOTE_CONNECTED && task->password != NULL)
+		task_challenge(task);
+	else if (remote->state == REMOTE_CONNECTED)
+		task_send(task, sql, task->upload);
 }
 
 static void
@@ -577,26 +573,20 @@ task_advance(Task *task, const char *sql)
 			task_send(task, sql, task->upload);
 		return;
 	}
-	task->polling = PQconnectPoll(task->c->pg);
-	if (task->polling == PGRES_POLLING_OK && task->password != NULL)
-		task_challenge(task);
-	else if (task->polling == PGRES_POLLING_OK)
-		task_send(task, sql, task->upload);
-	else if (task->polling == PGRES_POLLING_FAILED)
-		task_not_connected(task, without_newline(PQerrorMessage(task->c->pg)));
+	task_connect(task, sql, true);
 }
 
 static uint32
 task_socket_events(const Task *task)
 {
 	if (task->step == TASK_CONNECTING)
-		return task->polling == PGRES_POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE;
+		return task->c->remote->events;
 	return WL_SOCKET_READABLE | (task->unsent ? WL_SOCKET_WRITEABLE : 0);
 }
 
 /* Wait for a socket event, the timeout, or our latch. */
 static void
-tasks_wait(Task *tasks, int ntasks, const char *sql, long timeout_ms)
+tasks_wait(Task *tasks, int ntasks, const char *sql, int64 deadline_us)
 {
 	WaitEventSet *set = compat_create_wait_event_set(ntasks + 2);
 	WaitEvent	events[NODE_MAX_MEMBERS + 2];
@@ -605,13 +595,24 @@ tasks_wait(Task *tasks, int ntasks, const char *sql, long timeout_ms)
 	AddWaitEventToSet(set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);
 	AddWaitEventToSet(set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
 	for (int i = 0; i < ntasks; i++)
+	{
+		if (tasks[i].step == TASK_CONNECTING)
+			deadline_us = Min(deadline_us, tasks[i].c->remote->deadline_us);
 		if (tasks[i].step != TASK_DONE)
-			AddWaitEventToSet(set, task_socket_events(&tasks[i]), PQsocket(tasks[i].c->pg), NULL, &tasks[i]);
-	n = WaitEventSetWait(set, timeout_ms, events, lengthof(events), PG_WAIT_EXTENSION);
+			AddWaitEventToSet(set, task_socket_events(&tasks[i]), tasks[i].c->remote->socket, NULL, &tasks[i]);
+	}
+	n = WaitEventSetWait(set, Max(deadline_us - node_monotonic_us(), 0) / 1000 + 1, events, lengthof(events), PG_WAIT_EXTENSION);
 	FreeWaitEventSet(set);
 	for (int i = 0; i < n; i++)
 		if (events[i].user_data != NULL)
 			task_advance(events[i].user_data, sql);
+	for (int i = 0; i < ntasks; i++)
+	{
+		if (tasks[i].step != TASK_CONNECTING || node_monotonic_us() < tasks[i].c->remote->deadline_us)
+			continue;
+		task_connect(&tasks[i], sql, false);
+		tasks[i].timed_out = tasks[i].step == TASK_DONE;
+	}
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();
 }
@@ -654,7 +655,7 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 			enough = until && until->enough(until->answers, ntasks, until->arg);
 			if (left_us <= 0 || enough)
 				break;
-			tasks_wait(tasks, ntasks, sql, (long) (left_us / 1000 + 1));
+			tasks_wait(tasks, ntasks, sql, deadline_us);
 			for (int i = 0; i < ntasks; i++)
 				if (tasks[i].notified)
 					deadline_us = Min(deadline_us, 2 * node_monotonic_us() - begun_us + STRAGGLER_US);
@@ -709,9 +710,8 @@ task_begin(Task *task, MemberAnswer *answer, const char *conninfo, const char *p
 	}
 	task->c = connection_start(conninfo, owner);
 	task->step = TASK_CONNECTING;
-	task->polling = PGRES_POLLING_WRITING;
-	if (PQstatus(task->c->pg) == CONNECTION_BAD)
-		task_not_connected(task, without_newline(PQerrorMessage(task->c->pg)));
+	if (task->c->remote->state == REMOTE_FAILED)
+		task_not_connected(task, remote_reason(task->c->remote));
 }
 
 static PGconn *
@@ -724,10 +724,11 @@ connect_one(const char *conninfo, const char *node_name, const char *password, R
 	memset(&task, 0, sizeof(task));
 	strlcpy(answer.node_name, node_name, sizeof(answer.node_name));
 	task_begin(&task, &answer, conninfo, password, NULL, owner);
-	member_run(&task, 1, NULL, CONNECT_TIMEOUT_MS, NULL);
+	if (task.c != NULL)			/* the lookup, the connection and the proof */
+		member_run(&task, 1, NULL, (int) (3 * task.c->remote->timeout_us / 1000), NULL);
 	if (task.c == NULL)
 		throw_answer(&answer, NULL);
-	return task.c->pg;
+	return task.c->remote->pg;
 }
 
 PGconn *
@@ -809,7 +810,7 @@ query_members(const char *application_name, NodeSqlAddress *members, int nmember
 	member_run(tasks, n, sql, timeout_ms, until);
 	for (int i = 0; i < n; i++)
 		if (tasks[i].c != NULL && upload == NULL)
-			member_release(tasks[i].c->pg);
+			member_release(tasks[i].c->remote->pg);
 	*nanswers = n;
 	return answers;
 }
@@ -817,7 +818,7 @@ query_members(const char *application_name, NodeSqlAddress *members, int nmember
 MemberAnswer *
 member_query_all(List *node_names, const char *sql, int timeout_ms, int *nanswers)
 {
-	return member_query_all_as("pg_quorum", node_names, sql, timeout_ms, nanswers);
+	return member_query_all_as("pg_quorum query", node_names, sql, timeout_ms, nanswers);
 }
 
 MemberAnswer *
@@ -857,7 +858,7 @@ member_query_until(const char *sql, int timeout_ms, MemberEnough enough, void *a
 	NodeSqlAddress *members = node_sql_addresses(true, &nmembers);
 	Until		until = {.enough = enough,.arg = arg};
 
-	return query_members("pg_quorum", members, nmembers, NIL, sql, NULL, timeout_ms, &until, nanswers);
+	return query_members("pg_quorum query", members, nmembers, NIL, sql, NULL, timeout_ms, &until, nanswers);
 }
 
 /* ---------- streams ---------- */

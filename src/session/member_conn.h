@@ -12,7 +12,8 @@
  * consistency eventual, and no timeouts. The caller's privileges must have been
  * checked.
  *
- * All waits end by a cancel, a terminate or the postmaster's death. Results are
+ * All waits end by a cancel, a terminate or the postmaster's death; those without
+ * a timeout also when the member stops responding (lib/remote.c). Results are
  * copied into the current memory context; nothing of libpq's has to be freed. A
  * connection is closed when the (sub)transaction ends in which it was made, by
  * error or not, unless it was released before.
@@ -164,6 +165,8 @@ extern PGconn *member_connect_to(const char *conninfo, const char *node_name,
 extern void member_disconnect_all(void);
 extern PGresult *member_exec(PGconn *conn, const char *sql);	/* returns the raw
 																 * result */
+extern bool member_receive(PGconn *conn);	/* more COPY data; false on failure */
+extern PGresult *member_result(PGconn *conn);	/* of a COPY that has ended */
 extern bool member_is_connected(PGconn *conn);	/* check an idle connection */
 
 /* For hooks.c: close the connections of the current resource owner. */

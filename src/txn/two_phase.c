@@ -36,35 +36,35 @@
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "foreign/foreign.h"
-#include "libpq-fe.h"
-#include "libpq/libpq-be-fe-helpers.h"
+#include "funcapi.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "utils/acl.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 #include "utils/uuid.h"
-#include "utils/wait_event.h"
 
 #include "compat.h"
 #include "lib/internal_sql.h"
+#include "lib/remote.h"
+#include "lib/subxact.h"
 #include "session/session.h"
 #include "txn/txn.h"
 
-#define FINISH_TIMEOUT_MS	5000	/* of COMMIT PREPARED and ROLLBACK
-									 * PREPARED */
-#define CONNECT_TIMEOUT_S	"10"
+/* For what takes no time there: ending a transaction, and the resolver's questions. */
+#define SHORT_TIMEOUT_US	INT64CONST(5000000)
 
 PG_FUNCTION_INFO_V1(quorum_execute_on);
 PG_FUNCTION_INFO_V1(quorum_query_server);
+PG_FUNCTION_INFO_V1(quorum_query_servers);
 
 /* A server in which this transaction has a part. In TopTransactionContext. */
 typedef struct Participant
 {
 	char	   *server;
-	PGconn	   *conn;
+	Remote	   *conn;
 	int			level;			/* savepoints up to this nesting level are set
 								 * there */
 	char	   *gid;			/* NULL: not prepared */
@@ -109,7 +109,7 @@ has_password(List *options)
 
 /* Options that are the wrapper's own (fetch_size, ...) mean nothing to libpq. */
 static void
-add_options(const char **keywords, const char **values, int *n, List *options)
+add_options(StringInfo conninfo, List *options)
 {
 	static PQconninfoOption *known = NULL;
 	ListCell   *lc;
@@ -120,10 +120,8 @@ add_options(const char **keywords, const char **values, int *n, List *options)
 	{
 		DefElem    *option = lfirst_node(DefElem, lc);
 
-		if (!is_libpq_option(known, option->defname))
-			continue;
-		keywords[*n] = option->defname;
-		values[(*n)++] = defGetString(option);
+		if (is_libpq_option(known, option->defname) && defGetString(option)[0] != '\0')
+			conninfo_append(conninfo, option->defname, defGetString(option));
 	}
 }
 
@@ -143,51 +141,39 @@ require_password(Oid userid, bool used, const char *server)
 }
 
 /*
- * With the user mapping of this role; whose rights the caller trusts with what this
- * server can do without a password. Closed by the caller, errors included.
+ * Begin to connect with the user mapping of this role; trusted is whose rights count
+ * for what this server can do without a password. Closed by the caller, errors included.
  */
-static PGconn *
-connect_to(const char *server_name, Oid userid, Oid trusted)
+static Remote *
+start_connecting(const char *server_name, Oid userid, Oid trusted)
 {
 	ForeignServer *server = GetForeignServerByName(server_name, false);
 	UserMapping *mapping = GetUserMapping(userid, server->serverid);
-	int			most = list_length(server->options) + list_length(mapping->options) + 5;
-	const char **keywords = palloc0_array(const char *, most);
-	const char **values = palloc0_array(const char *, most);
-	int			n = 0;
-	PGconn	   *conn;
+	StringInfoData conninfo;
 
-	add_options(keywords, values, &n, server->options);
-	add_options(keywords, values, &n, mapping->options);
 	require_password(trusted, has_password(mapping->options), server_name);
-	keywords[n] = "client_encoding";
-	values[n++] = GetDatabaseEncodingName();
-	keywords[n] = "fallback_application_name";
-	values[n++] = "pg_quorum";
-	keywords[n] = "connect_timeout";
-	values[n++] = CONNECT_TIMEOUT_S;
-	conn = libpqsrv_connect_params(keywords, values, false, PG_WAIT_EXTENSION);
-	if (PQstatus(conn) != CONNECTION_OK)
-	{
-		char	   *reason = pchomp(PQerrorMessage(conn));
+	initStringInfo(&conninfo);
+	add_options(&conninfo, server->options);
+	add_options(&conninfo, mapping->options);
+	conninfo_append(&conninfo, "client_encoding", GetDatabaseEncodingName());
+	conninfo_append(&conninfo, "fallback_application_name", "pg_quorum");
+	return remote_start(conninfo.data);
+}
 
-		libpqsrv_disconnect(conn);
+static void
+require_connected(const char *server_name, const Remote *conn, Oid trusted)
+{
+	if (conn->state != REMOTE_CONNECTED)
 		ereport(ERROR,
 				(errcode(ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
 				 errmsg("could not connect to server \"%s\"", server_name),
-				 errdetail_internal("%s", reason)));
-	}
-	if (!superuser_arg(trusted) && !PQconnectionUsedPassword(conn))
-	{
-		libpqsrv_disconnect(conn);
-		require_password(trusted, false, server_name);
-	}
-	return conn;
+				 errdetail_internal("%s", remote_reason(conn))));
+	require_password(trusted, PQconnectionUsedPassword(conn->pg), server_name);
 }
 
 /* Throws what the other side says, with its SQLSTATE. */
 static _Noreturn void
-report_result(const char *server, PGconn *conn, PGresult *result)
+report_result(const char *server, const Remote *conn, PGresult *result)
 {
 	const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 	const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
@@ -196,7 +182,7 @@ report_result(const char *server, PGconn *conn, PGresult *result)
 	int			code = state ? MAKE_SQLSTATE(state[0], state[1], state[2], state[3], state[4]) :
 		ERRCODE_CONNECTION_FAILURE;
 
-	message = message ? pstrdup(message) : pchomp(PQerrorMessage(conn));
+	message = message ? pstrdup(message) : remote_reason(conn);
 	detail = detail ? pstrdup(detail) : NULL;
 	hint = hint ? pstrdup(hint) : NULL;
 	PQclear(result);
@@ -209,48 +195,35 @@ report_result(const char *server, PGconn *conn, PGresult *result)
 }
 
 static PGresult *
-two_phase_run(const char *server, PGconn *conn, const char *sql)
+check_result(const char *server, const Remote *conn, PGresult *result)
 {
-	PGresult   *result = libpqsrv_exec(conn, sql, PG_WAIT_EXTENSION);
-	ExecStatusType status = PQresultStatus(result);
-
-	if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK)
+	if (PQresultStatus(result) != PGRES_COMMAND_OK && PQresultStatus(result) != PGRES_TUPLES_OK)
 		report_result(server, conn, result);
 	return result;
 }
 
-/*
- * The same where nothing may throw and cancellation is impossible: the end of a
- * transaction. False: not known to be done.
- */
-static bool
-run_bounded(PGconn *conn, const char *sql)
+static PGresult *
+two_phase_run(const char *server, Remote *conn, const char *sql)
 {
-	int64		end_us = node_monotonic_us() + FINISH_TIMEOUT_MS * INT64CONST(1000);
+	return check_result(server, conn, remote_exec(conn, sql, REMOTE_WHILE_ALIVE));
+}
+
+/* The same where nothing may throw: the end of a transaction. False: not known to be done. */
+static bool
+run_bounded(Remote *conn, const char *sql)
+{
 	PGresult   *result;
-	bool		good = false;
+	const char *state;
+	bool		good;
 
-	if (!PQsendQuery(conn, sql))
-		return false;
-	while (PQisBusy(conn))
-	{
-		int64		left_us = end_us - node_monotonic_us();
+	HOLD_INTERRUPTS();
+	result = remote_exec(conn, sql, node_monotonic_us() + SHORT_TIMEOUT_US);
+	RESUME_INTERRUPTS();
+	state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 
-		if (left_us <= 0)
-			return false;
-		(void) WaitLatchOrSocket(NULL, WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-								 PQsocket(conn), left_us / 1000 + 1, PG_WAIT_EXTENSION);
-		if (!PQconsumeInput(conn))
-			return false;
-	}
-	while ((result = PQgetResult(conn)) != NULL)
-	{
-		const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
-
-		/* 42704: the resolver was faster */
-		good = PQresultStatus(result) == PGRES_COMMAND_OK || (state && strcmp(state, "42704") == 0);
-		PQclear(result);
-	}
+	/* 42704: the resolver was faster */
+	good = PQresultStatus(result) == PGRES_COMMAND_OK || (state && strcmp(state, "42704") == 0);
+	PQclear(result);
 	return good;
 }
 
@@ -266,8 +239,19 @@ begin_on(const char *server_name)
 	node_require_member();
 	compat_check_server_usage(GetForeignServerByName(server_name, false)->serverid, server_name);
 	p->server = pstrdup(server_name);
-	p->conn = connect_to(server_name, GetUserId(), GetUserId());
-	participants = lappend(participants, p);
+	p->conn = start_connecting(server_name, GetUserId(), GetUserId());
+	PG_TRY();
+	{
+		remote_connect(&p->conn, 1, REMOTE_WHILE_ALIVE);
+		require_connected(server_name, p->conn, GetUserId());
+		participants = lappend(participants, p);
+	}
+	PG_CATCH();
+	{
+		remote_close(p->conn);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
 	MemoryContextSwitchTo(old);
 	result = two_phase_run(p->server, p->conn, "SHOW max_prepared_transactions");
 	if (strcmp(PQgetvalue(result, 0, 0), "0") == 0)
@@ -340,7 +324,7 @@ quorum_execute_on(PG_FUNCTION_ARGS)
 	result = two_phase_run(p->server, p->conn, sql);
 	rows = PQcmdTuples(result)[0] ? strtoll(PQcmdTuples(result), NULL, 10) : PQntuples(result);
 	PQclear(result);
-	if (PQtransactionStatus(p->conn) != PQTRANS_INTRANS)
+	if (PQtransactionStatus(p->conn->pg) != PQTRANS_INTRANS)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_TRANSACTION_TERMINATION),
 				 errmsg("the statement has ended the transaction on server \"%s\"", p->server),
@@ -357,6 +341,9 @@ quorum_execute_on(PG_FUNCTION_ARGS)
 void
 two_phase_prepare(void)
 {
+	/* statement_timeout does not cover a COMMIT. */
+	int64		deadline_us = participants == NIL || quorum_commit_timeout_ms == 0 ? REMOTE_WHILE_ALIVE :
+		node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000);
 	ListCell   *lc;
 
 	foreach(lc, participants)
@@ -368,7 +355,8 @@ two_phase_prepare(void)
 		bool		prepared;
 
 		p->gid = mine;			/* from here on it may exist there */
-		result = two_phase_run(p->server, p->conn, psprintf("PREPARE TRANSACTION '%s'", mine));
+		result = check_result(p->server, p->conn,
+							  remote_exec(p->conn, psprintf("PREPARE TRANSACTION '%s'", mine), deadline_us));
 
 		/*
 		 * a transaction that has failed there is rolled back, without an
@@ -415,7 +403,7 @@ two_phase_end(void)
 						(errmsg("the transaction's part on server \"%s\" will be finished later", p->server),
 						 errdetail("%s was not answered there. The cluster's leader repeats it.", sql)));
 		}
-		libpqsrv_disconnect(p->conn);
+		remote_close(p->conn);
 	}
 	CurrentResourceOwner = owner;
 	participants = NIL;			/* its memory goes with the transaction */
@@ -452,33 +440,146 @@ two_phase_end_subxact(int nest_level, bool is_commit)
 
 /* ---------- for the resolver (sqlsrc/72_two_phase.sql) ---------- */
 
-/*
- * _query_server(server, sql) - first column of the first row of a query on that
- * server, with quorum_admin's user mapping; NULL without one.
- */
-Datum
-quorum_query_server(PG_FUNCTION_ARGS)
+/* One query on one server, with quorum_admin's user mapping. */
+typedef struct ServerQuery
 {
-	char	   *server = NameStr(*PG_GETARG_NAME(0));
-	char	   *sql = text_to_cstring(PG_GETARG_TEXT_PP(1));
-	PGconn	   *conn = connect_to(server, get_role_oid("quorum_admin", false),
-								  GetForeignServerByName(server, false)->owner);
-	text	   *answer = NULL;
+	char	   *server;
+	const char *sql;
+	Oid			owner;			/* of the server */
+	Remote	   *conn;
+	int64		deadline_us;
+	text	   *answer;			/* first column of the first row, or NULL */
+	ErrorData  *error;
+} ServerQuery;
+
+static void
+query_connect(void *arg)
+{
+	ServerQuery *q = arg;
+
+	q->owner = GetForeignServerByName(q->server, false)->owner;
+	q->conn = start_connecting(q->server, get_role_oid("quorum_admin", false), q->owner);
+}
+
+static void
+query_send(void *arg)
+{
+	ServerQuery *q = arg;
+
+	require_connected(q->server, q->conn, q->owner);
+	if (!PQsendQuery(q->conn->pg, q->sql))
+		report_result(q->server, q->conn, NULL);
+}
+
+static void
+query_receive(void *arg)
+{
+	ServerQuery *q = arg;
+	PGresult   *result = check_result(q->server, q->conn, remote_result(q->conn, q->deadline_us));
+
+	if (PQntuples(result) > 0 && !PQgetisnull(result, 0, 0))
+		q->answer = cstring_to_text(PQgetvalue(result, 0, 0));
+	PQclear(result);
+}
+
+/* One step of each query that has not failed. Whatever error a server causes is its own. */
+static void
+queries_step(ServerQuery *queries, int count, void (*step) (void *arg))
+{
+	int64		deadline_us = node_monotonic_us() + SHORT_TIMEOUT_US;
+
+	for (int i = 0; i < count; i++)
+	{
+		Subxact		subxact;
+
+		if (queries[i].error != NULL)
+			continue;
+		queries[i].deadline_us = deadline_us;
+		subxact_begin(&subxact);
+		PG_TRY();
+		{
+			step(&queries[i]);
+			subxact_end(&subxact, true);
+		}
+		PG_CATCH();
+		{
+			ErrorData  *edata = subxact_catch(&subxact);
+
+			/* A cancel is ours, unless the other server has merely reported one. */
+			if (edata->sqlerrcode == ERRCODE_QUERY_CANCELED && strcmp(edata->funcname, "report_result") != 0)
+				ReThrowError(edata);
+			queries[i].error = edata;
+		}
+		PG_END_TRY();
+	}
+}
+
+/* All at the same time, so that silent servers together cost one timeout. */
+static void
+queries_run(ServerQuery *queries, int count)
+{
+	Remote	  **conns = palloc_array(Remote *, count);
 
 	PG_TRY();
 	{
-		PGresult   *result = two_phase_run(server, conn, sql);
+		int			nconns = 0;
 
-		if (PQntuples(result) > 0 && !PQgetisnull(result, 0, 0))
-			answer = cstring_to_text(PQgetvalue(result, 0, 0));
-		PQclear(result);
+		queries_step(queries, count, query_connect);
+		for (int i = 0; i < count; i++)
+			if (queries[i].conn != NULL)
+				conns[nconns++] = queries[i].conn;
+		remote_connect(conns, nconns, node_monotonic_us() + SHORT_TIMEOUT_US);
+		queries_step(queries, count, query_send);
+		queries_step(queries, count, query_receive);
 	}
 	PG_FINALLY();
 	{
-		libpqsrv_disconnect(conn);
+		for (int i = 0; i < count; i++)
+			if (queries[i].conn != NULL)
+				remote_close(queries[i].conn);
 	}
 	PG_END_TRY();
-	if (answer == NULL)
+}
+
+/* _query_server(server, sql) - the answer; an error there is raised here */
+Datum
+quorum_query_server(PG_FUNCTION_ARGS)
+{
+	ServerQuery query = {.server = NameStr(*PG_GETARG_NAME(0)),.sql = text_to_cstring(PG_GETARG_TEXT_PP(1))};
+
+	queries_run(&query, 1);
+	if (query.error != NULL)
+		ReThrowError(query.error);
+	if (query.answer == NULL)
 		PG_RETURN_NULL();
-	PG_RETURN_TEXT_P(answer);
+	PG_RETURN_TEXT_P(query.answer);
+}
+
+/* _query_servers(servers, sql) - a row for each: server, answer, error */
+Datum
+quorum_query_servers(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
+	ServerQuery *queries;
+	Datum	   *servers;
+	int			count;
+
+	InitMaterializedSRF(fcinfo, 0);
+	deconstruct_array(PG_GETARG_ARRAYTYPE_P(0), NAMEOID, NAMEDATALEN, false, TYPALIGN_CHAR, &servers, NULL, &count);
+	queries = palloc0_array(ServerQuery, count);
+	for (int i = 0; i < count; i++)
+	{
+		queries[i].server = NameStr(*DatumGetName(servers[i]));
+		queries[i].sql = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	}
+	queries_run(queries, count);
+	for (int i = 0; i < count; i++)
+	{
+		const ErrorData *error = queries[i].error;
+		Datum		values[] = {servers[i], PointerGetDatum(queries[i].answer), error ? CStringGetTextDatum(error->message) : 0};
+		bool		nulls[] = {false, queries[i].answer == NULL, error == NULL};
+
+		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+	}
+	return (Datum) 0;
 }

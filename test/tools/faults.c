@@ -13,6 +13,8 @@
  *					EIO
  *		disk_free	percent of every file system that statvfs() reports as free
  *		clock		microseconds, decimal, signed, added to the wall clock
+ *		silent		while it exists, lookups of names that end in ".test" hang; they
+ *					all stand for 127.0.0.1, and reach no name server
  * The monotonic clock is never touched. Processes look again all the time, so
  * that a change counts at once; nothing is kept between calls.
  *
@@ -25,6 +27,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -343,4 +346,20 @@ connect(int fd, const struct sockaddr *addr, socklen_t len)
 	if (other.sin_addr.s_addr == htonl(INADDR_LOOPBACK))
 		other.sin_port = htons(link_port(ntohs(other.sin_port)));
 	return real(fd, (struct sockaddr *) &other, sizeof(other));
+}
+
+int
+getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **found)
+{
+	const char *suffix = name ? strrchr(name, '.') : NULL;
+	char		path[1024];
+
+	if (suffix && strcmp(suffix, ".test") == 0 && !(hints && (hints->ai_flags & AI_NUMERICHOST)))
+	{
+		while (fault_path(path, sizeof(path), "silent") && access(path, F_OK) == 0)
+			usleep(20000);
+		name = "127.0.0.1";
+	}
+	return NEXT(int (*) (const char *, const char *, const struct addrinfo *, struct addrinfo **),
+				"getaddrinfo") (name, service, hints, found);
 }

@@ -1,0 +1,93 @@
+# Every wait on another server ends by a limit, and by a cancel: for a name server that
+# is silent, a port that accepts and says nothing, and a server that is paused.
+#
+# Set-up: listen_addresses, so that a host name leads to the server.
+# Set-up: quorum.copy_conninfo, so that members connect by that name.
+use strict;
+use warnings;
+
+use IO::Socket::INET;
+use PostgreSQL::Test::Cluster;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 1, faults => 1,
+	conf => "listen_addresses = '127.0.0.1'\nquorum.copy_conninfo = 'host=member.test'\n")->found;
+my $one = $c->node(1);
+my $crm = PostgreSQL::Test::Cluster->new('crm');
+$crm->init;
+$crm->append_conf('postgresql.conf', "max_prepared_transactions = 20\nlisten_addresses = '127.0.0.1'\n");
+$crm->start;
+$crm->safe_psql('postgres', 'CREATE TABLE credit (id int)');
+
+# The kernel accepts connections for it.
+my $mute = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 100) or die "listen: $!";
+
+sub add_server
+{
+	my ($name, $host, $port, $role) = @_;
+
+	$c->ddl(qq(CREATE SERVER "$name" FOREIGN DATA WRAPPER postgres_fdw
+			OPTIONS (host '$host', port '$port', dbname 'postgres', connect_timeout '2');
+		CREATE USER MAPPING FOR CURRENT_USER SERVER "$name"));
+}
+
+sub on { return "SELECT quorum.execute_on('$_[0]', '" . ($_[1] // 'SELECT 1') . "')"; }
+
+$c->ddl('CREATE EXTENSION postgres_fdw');
+add_server('The CRM', 'crm.test', $crm->port);
+add_server("mute $_", '127.0.0.1', $mute->sockport) for 1 .. 20;
+add_server('second', '127.0.0.1,crm.test', $mute->sockport . ',' . $crm->port);
+my $soon = "SET statement_timeout = '200ms';";
+
+# --- names ---
+
+is($one->safe_psql($db, on('The CRM')), 1, 'a name is resolved');
+is($one->safe_psql($db, q(SELECT quorum.register_set('r', '1'))), 1, 'for registers, too');
+$c->fault($one, 'silent');
+$c->fails_with($one, "$soon SELECT quorum.register_set('r', '2')", '57014', qr/statement timeout/,
+	'a register write can be canceled while the name server is silent');
+$c->fails_with($one, $soon . on('The CRM'), '57014', qr/statement timeout/, 'so can execute_on');
+$c->fails_with($one, on('The CRM'), '08001', qr/host name "crm.test".*timeout expired/, 'connect_timeout covers the lookup');
+
+my $session = $c->session($one);
+my $pid = $session->query("SELECT pg_backend_pid(); $soon");
+$c->error_of($session, on('The CRM')) for 1 .. 3;
+is(scalar(() = glob "/proc/$pid/task/*"), 2, 'lookups of one name share a thread');
+$c->no_fault($one, 'silent');
+is($c->state_of_error($session, 'RESET statement_timeout; ' . on('The CRM')), '', 'the session goes on when the name server is back');
+
+# --- connecting ---
+
+$c->fails_with($one, on('mute 1'), '08001', qr/timeout expired/, 'connect_timeout ends the wait for a mute server');
+is($one->safe_psql($db, on('second')), 1, 'and leads to the next host');
+
+# --- statements ---
+
+is($one->safe_psql($db, on('The CRM', 'SELECT pg_sleep(2.5)')), 1, 'a statement may outlast connect_timeout');
+
+my ($large, $committing) = map { $c->session($one) } 1, 2;
+$_->query_safe('BEGIN; ' . on('The CRM', 'INSERT INTO credit VALUES (1)')) for $session, $large, $committing;
+$c->pause($crm);
+is($c->state_of_error($large, "SET statement_timeout = '1s'; SELECT quorum.execute_on('The CRM', 'SELECT 1 --' || repeat('x', 30000000))"),
+	'57014', 'sending to a paused server can be canceled');
+like($c->error_of($committing, "SET quorum.commit_timeout = '200ms'; COMMIT"), qr/08006.*not answered in time/,
+	'quorum.commit_timeout limits the wait for PREPARE');
+like($c->error_of($session, on('The CRM')), qr/08006.*neither the statement nor a new connection/,
+	'a statement without a timeout notices that its server is paused');
+$c->resume($crm);
+$_->quit for $session, $large, $committing;
+
+# --- the resolver ---
+
+my $gid = $one->safe_psql($db, 'SELECT quorum.prepare_gid()');
+$crm->safe_psql('postgres', "BEGIN; INSERT INTO credit VALUES (2); PREPARE TRANSACTION '$gid/x'");
+$c->ddl(join ';', map { qq(ALTER SERVER "$_" OPTIONS (SET connect_timeout '600'); CREATE USER MAPPING FOR quorum_admin SERVER "$_") }
+	  'The CRM', map { "mute $_" } 1 .. 20);
+$c->comes_to_be($crm, 'SELECT array_agg(id), (SELECT count(*) FROM pg_prepared_xacts) FROM credit', '{2}|0',
+	'twenty mute servers do not keep the resolver from another one');
+$c->fails_with($one, "$soon TABLE quorum.prepared_xacts", '57014', qr/statement timeout/, 'its questions can be canceled');
+
+done_testing();
