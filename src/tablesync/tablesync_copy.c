@@ -118,13 +118,7 @@ copy_next_row(void)
 			copy_ended = true;
 			break;
 		}
-		if (len < -1)
-			member_remote_error(copy_conn, NULL, "could not receive rows");
-		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_EXIT_ON_PM_DEATH,
-								 PQsocket(copy_conn), -1L, PG_WAIT_EXTENSION);
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-		if (PQconsumeInput(copy_conn) == 0)
+		if (len < -1 || !member_receive(copy_conn))
 			member_remote_error(copy_conn, NULL, "could not receive rows");
 	}
 	return false;
@@ -214,12 +208,10 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	/* what COPY leaves unread behind its end mark, and how it ended there */
 	while (copy_next_row())
 		;
-	result = PQgetResult(conn);
+	result = member_result(conn);
 	if (PQresultStatus(result) != PGRES_COMMAND_OK)
 		member_remote_error(conn, result, "could not copy rows");
 	PQclear(result);
-	while ((result = PQgetResult(conn)) != NULL)
-		PQclear(result);
 	/* messages are rows, but for the ends of the binary form */
 	pg_atomic_fetch_add_u64(&tablesync_shared->rows, rows - copy_messages);
 	table_close(rel, NoLock);
