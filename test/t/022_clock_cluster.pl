@@ -14,12 +14,11 @@ my $rows = 0;
 my $last = '2001-01-01T00:00:00Z/0@0';
 
 $c->found;
-$c->everywhere(q(
+$c->ddl(q(
 	ALTER DATABASE postgres SET search_path = public, quorum;
 	CREATE TABLE t (id int PRIMARY KEY, note text);
 	CREATE TABLE hot (id int PRIMARY KEY, v bigint NOT NULL);
 ) . $QuorumCluster::LOAD_SCHEMA);
-$c->add_tables('t', 'hot', 'load', 'load_counter');
 $c->node(1)->safe_psql($db, 'INSERT INTO hot VALUES (1, 0)');
 my %id_of = map { $_->name => $_->safe_psql($db, 'SELECT node_id FROM status') } $c->nodes;
 

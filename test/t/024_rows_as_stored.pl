@@ -1,6 +1,8 @@
 # Members store the rows that the origin stored: nothing that the origin decided is
 # decided again elsewhere. Functions here answer differently on each server, so a
 # constraint, generated column or partition bound that were evaluated again would show.
+#
+# Set-up: no add_database(), until the tables are there, which it adds as they are.
 use strict;
 use warnings;
 
@@ -85,15 +87,11 @@ my @tables = qw(checked domains generated address newest booked swapped late_key
 	"part_Low" part_high keyless keyless_indexed by_unique two_indexes folded);
 s/part_Low/part Low/ for @tables;
 
-$c->found;
-$c->everywhere($schema);
-$n2->safe_psql($db, 'TRUNCATE domains');
-$n1->safe_psql($db, join ";\n", map { "SELECT quorum.add_table('$_')" } grep { !/^"?part./ } @tables);
-$c->settle;
+$c->found(add_database => 0);
+$c->ddl($schema);
+$c->ddl(q(CREATE SCHEMA own; SELECT quorum.add_database(except_schemas => '{own}')));
 $c->tables_equal(\@tables, 'tables are added as they are');
-$_->safe_psql($db, q(SET quorum.replicate_ddl = off; DO $$ BEGIN
-	IF NOT EXISTS (SELECT FROM pg_constraint WHERE contypid = 'small'::regtype) THEN
-		ALTER DOMAIN small ADD CONSTRAINT c CHECK (value < 100) NOT VALID; END IF; END $$)) for $c->nodes;
+$c->ddl('ALTER DOMAIN small ADD CONSTRAINT c CHECK (value < 100) NOT VALID');
 
 # [what, SQL on n1]
 my @cases = (
@@ -180,9 +178,9 @@ is($n2->safe_psql($db, 'SELECT DISTINCT place FROM generated'), 'n1', 'what was 
 
 # --- what would fail, or differ, on members is refused at the origin ---
 
-$c->everywhere(q(CREATE TYPE mood AS ENUM ('a', 'b'); CREATE TABLE moods (m mood) PARTITION BY HASH (m)));
-$c->fails_with($n1, q(SELECT quorum.add_table('moods')), '0A000', qr/hash of a value of type mood/, 'partitions by the hash of an enum');
-$c->everywhere(q(CREATE FUNCTION helper(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT upper($1)';
+$c->ddl(q(CREATE TYPE mood AS ENUM ('a', 'b'); CREATE TABLE own.moods (m mood) PARTITION BY HASH (m)));
+$c->fails_with($n1, q(SELECT quorum.add_table('own.moods')), '0A000', qr/hash of a value of type mood/, 'partitions by the hash of an enum');
+$c->ddl(q(CREATE FUNCTION helper(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT upper($1)';
 	CREATE FUNCTION uses_helper(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN helper($1); END'));
 $c->fails_with($n1, q(CREATE INDEX ON folded (uses_helper(name))), '42883', qr/helper\(text\) does not exist/,
 	'an index expression that needs the search_path');

@@ -1,5 +1,7 @@
 # What migration tools write, unchanged, on any member of a cluster whose whole
 # database is replicated: after each of them all members have the same schema and rows.
+#
+# Set-up: no add_database(), until there are a table to add and a schema to leave out.
 use strict;
 use warnings;
 
@@ -31,7 +33,7 @@ sub migrate
 	same_everywhere($what);
 }
 
-$c->found;
+$c->found(add_database => 0);
 $c->node(2)->safe_psql($db, q(CREATE TABLE earlier (id int PRIMARY KEY); INSERT INTO earlier VALUES (1); CREATE SCHEMA scratch;
 	SELECT quorum.add_database('{scratch}')));
 $c->settle;

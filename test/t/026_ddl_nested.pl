@@ -1,5 +1,7 @@
 # Schema statements that others make while they run, and tables that are tied to
 # replicated ones: the same on all members.
+#
+# Set-up: no add_database(), since a child must follow its parent where no schema would replicate it.
 use strict;
 use warnings;
 
@@ -10,8 +12,8 @@ use Test::More;
 my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3);
 
-$c->found;
-$c->everywhere(q(CREATE TABLE a (id int PRIMARY KEY, v int); CREATE TABLE b (id int PRIMARY KEY); CREATE TABLE plain (id int); CREATE SCHEMA ours));
+$c->found(add_database => 0);
+$c->ddl(q(CREATE TABLE a (id int PRIMARY KEY, v int); CREATE TABLE b (id int PRIMARY KEY); CREATE TABLE plain (id int); CREATE SCHEMA ours));
 $c->add_tables('a', 'b');
 $c->node(1)->safe_psql($db, q(SELECT quorum.add_schema('ours')));
 my $columns = q(SELECT string_agg(attrelid::regclass || '.' || attname, ' ' ORDER BY attrelid::regclass::text, attnum) FROM pg_attribute

@@ -1,5 +1,7 @@
 # A schema statement that one member could not execute is refused where it is issued:
 # its client gets that member's error, no member stops, nothing is left behind.
+#
+# Set-up: replicate_ddl = off, to make one member lack what a statement needs.
 use strict;
 use warnings;
 
@@ -13,19 +15,11 @@ my $c = QuorumCluster->new(nodes => 3);
 my ($first, $second, $odd) = $c->nodes;
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, v text, n int)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY, v text, n int)');
 $first->safe_psql($db, q(INSERT INTO t SELECT g, 'x' || g, g FROM generate_series(1, 20) g));
 $c->settle;
 
 my $round = 100;
-
-sub local_sql
-{
-	my ($node, $sql) = @_;
-
-	$node->safe_psql($db, "SET quorum.replicate_ddl = off; $sql");
-}
 
 # what there is on the members, and what the others have that the odd one lacks
 my $SCHEMA = q(SELECT string_agg(relname, ',' ORDER BY relname) FROM pg_class
@@ -35,7 +29,7 @@ sub refused
 {
 	my ($what, $on, $prepare, $statement, $state, $pattern) = @_;
 
-	local_sql($_, $prepare) for @$on;
+	$c->only_on($_, $prepare) for @$on;
 	my $before = $first->safe_psql($db, $SCHEMA);
 	subtest $what => sub {
 		my ($got, undef, $err) = $c->try_sql($second, $statement, on_error_stop => 1);
@@ -66,7 +60,7 @@ refused('a type that is missing', \@others, q(CREATE TYPE color AS ENUM ('red'))
 	q(ALTER TABLE t ADD COLUMN c color DEFAULT 'red'), '42704', qr/type "color" does not exist/);
 refused('a collation that is missing', \@others, q(CREATE COLLATION swedish FROM "C"),
 	q(ALTER TABLE t ADD COLUMN c text COLLATE swedish), '42704', qr/collation "swedish" .* does not exist/);
-refused('a name that is taken', [$odd], 'CREATE TABLE t_taken (id int)',
+refused('a name that is taken', [$odd], 'CREATE VIEW t_taken AS SELECT 1',
 	'CREATE INDEX t_taken ON t (n)', '42P07', qr/relation "t_taken" already exists/);
 refused('the same CONCURRENTLY', [], '',
 	'CREATE INDEX CONCURRENTLY t_taken ON t (n)', '42P07', qr/relation "t_taken" already exists/);
@@ -88,7 +82,7 @@ $spilled->quit;
 
 # --- who lacks the privileges locks nothing: a transaction that writes the table is not refused ---
 
-local_sql($second, 'CREATE ROLE nobody_in_particular');
+$c->ddl('CREATE ROLE nobody_in_particular');
 my $writer = $c->session($first);
 $writer->query('BEGIN; INSERT INTO t VALUES (1000)');
 is(($c->try_sql($second, "SET ROLE nobody_in_particular; $_", on_error_stop => 1))[0], '42501', "no right to: $_")
@@ -173,8 +167,7 @@ sub create_many
 
 my $alone = QuorumCluster->new(nodes => 1, prefix => 'alone');
 $alone->found;
-local_sql($odd, 'DROP TABLE t_taken');
-$_->safe_psql($db, 'SELECT quorum.add_database()') for $alone->node(1), $first;
+$c->only_on($odd, 'DROP VIEW t_taken');
 create_many(40, $alone->node(1));
 create_many(14, $c->nodes);
 $c->settle;

@@ -12,9 +12,10 @@ my $c = QuorumCluster->new(nodes => 3);
 my $at = 1000;
 
 $c->found;
-$c->everywhere(<<'SQL');
+$c->ddl(<<'SQL');
 CREATE TABLE s (id serial PRIMARY KEY, k int);
 CREATE TABLE plain (k int DEFAULT 1, n serial);
+SELECT quorum.remove_table('plain');
 CREATE FUNCTION inlined(v bigint) RETURNS bigint LANGUAGE sql AS $$ SELECT setval('s_id_seq', v) $$;
 CREATE FUNCTION twice(v bigint) RETURNS bigint LANGUAGE sql AS $$ SELECT inlined(v) $$;
 CREATE FUNCTION atomic(v bigint) RETURNS bigint LANGUAGE sql BEGIN ATOMIC SELECT pg_catalog.setval('s_id_seq', v, true); END;
@@ -32,7 +33,6 @@ CREATE PROCEDURE proc(v bigint) LANGUAGE plpgsql AS $$ BEGIN PERFORM setval('s_i
 CREATE PROCEDURE takes(v bigint) LANGUAGE plpgsql AS $$ BEGIN END $$;
 CREATE FUNCTION on_plain() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM setval('s_id_seq', NEW.k); RETURN NULL; END $$;
 SQL
-$c->add_tables('s');
 $c->node(1)->safe_psql($db, q(INSERT INTO s (k) VALUES (1)));
 $c->settle;
 

@@ -16,7 +16,8 @@ my ($n1, $n2) = $c->nodes;
 $c->found;
 $n2->safe_psql($db, 'CREATE TEMP TABLE shifts_oids ()');
 $n1->safe_psql($db, q(
-	SELECT quorum.add_schema('public');
+	CREATE SCHEMA local;
+	SELECT quorum.add_database(except_schemas => '{local}');
 	CREATE FUNCTION scaled(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql
 		AS $$ BEGIN RETURN n * current_setting('app.scale')::int; END $$;
 	CREATE TABLE t (id int PRIMARY KEY, v int);
@@ -94,7 +95,7 @@ replicates($_, "ALTER TABLE own $_")
   for 'ADD p text DEFAULT port()', q(ADD o oid DEFAULT 'own'::regclass), 'ALTER v TYPE text USING xmin',
   q(ADD a aclitem; UPDATE own SET a = 'app=r/app', r = 'own'), 'ALTER r TYPE oid',
   'ADD f float8 DEFAULT random(), ALTER f SET DEFAULT 1';
-replicates('tables that a statement changes without naming them', q(CREATE SCHEMA local; CREATE TABLE local.base (id int);
+replicates('tables that a statement changes without naming them', q(CREATE TABLE local.base (id int);
 	CREATE TABLE derived () INHERITS (local.base); INSERT INTO derived VALUES (1); ALTER TABLE local.base ADD r float8 DEFAULT random();
 	CREATE TYPE shape AS (a int); CREATE TABLE typed OF shape; INSERT INTO typed VALUES (1);
 	CREATE DOMAIN dice AS float8 DEFAULT random(); ALTER TYPE shape ADD ATTRIBUTE r dice CASCADE));

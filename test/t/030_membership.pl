@@ -27,8 +27,7 @@ sub outcome
 }
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY)');
 write_on($_, 'to begin with') for $c->nodes;
 
 # --- leadership ---
@@ -53,8 +52,7 @@ $c->fails_with($_, q(SELECT quorum.transfer_leadership('nobody')), '42704', qr/n
   for $c->nodes;
 
 # under load, no client sees it
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->add_tables('load', 'load_counter');
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
 my $load = $c->start_load(clients => 6, mode => 'insert');
 $c->wait_until('the load runs', sub { $c->acknowledged($load) > 100 });
 for my $round (1 .. 6)

@@ -1,5 +1,8 @@
 # Servers that lost their data, planned restarts of the leader, a member that is
 # away for long, one that was removed: the others go on as if nothing was.
+#
+# Set-up: quorum.max_log_size, to see the log bounded while a member is away.
+# Set-up: quorum.node_name and quorum.address, of the member that a wiped server has been.
 use strict;
 use warnings;
 
@@ -30,9 +33,8 @@ sub errors_on
 # --- planned restarts of the leader: it hands over first ---
 
 $c->found;
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->everywhere('CREATE TABLE big (id int PRIMARY KEY, v text)');
-$c->add_tables('load', 'load_counter', 'big');
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
+$c->ddl('CREATE TABLE big (id int PRIMARY KEY, v text)');
 for my $round (1 .. 3)
 {
 	my $leader = $c->wait_for_leader;

@@ -1,6 +1,9 @@
 # Servers that join with tables of the cluster: one that was removed, a copy made
 # with pg_basebackup while everybody writes, one that lost its data. Nothing is
 # copied twice, and no sequence value is given out twice.
+#
+# Set-up: quorum.election_timeout, so long that only a removed member could cause an election.
+# Set-up: quorum.node_name and quorum.address, of the member that a wiped server has been.
 use strict;
 use warnings;
 
@@ -9,7 +12,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '2s'\nwal_level = replica\nmax_wal_senders = 4\nmax_replication_slots = 4\n");
+my $c = QuorumCluster->new(nodes => 3, conf => "quorum.election_timeout = '2s'\n");
 my ($one, $two, $three) = $c->nodes;
 my @tables = qw(load load_counter t);
 
@@ -17,9 +20,8 @@ sub status { my ($node, $column) = @_; return $c->ask($node, "SELECT $column FRO
 sub write_t { my ($node, $v) = @_; return ($c->try_sql($node, "INSERT INTO t (v) SELECT '$v' FROM generate_series(1, 5)"))[0]; }
 
 $c->found;
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->everywhere('CREATE TABLE t (id serial PRIMARY KEY, v text)');
-$c->add_tables(@tables);
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
+$c->ddl('CREATE TABLE t (id serial PRIMARY KEY, v text)');
 is(write_t($_, 'begin'), '', 'to begin with') for $c->nodes;
 $c->settle;
 

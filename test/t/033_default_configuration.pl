@@ -1,5 +1,7 @@
 # Servers as Debian's pg_createcluster makes them: peer on the socket, scram-sha-256 on
 # loopback. They form a cluster with nothing but a token, and without one nobody gets in.
+#
+# Set-up: listen_addresses, as pg_createcluster sets it.
 use strict;
 use warnings;
 
@@ -17,10 +19,10 @@ my @nodes = map {
 my ($one, $two, $three) = @nodes;
 
 $c->restart(@nodes);
-$c->everywhere('CREATE EXTENSION pg_quorum');
+$_->safe_psql($db, 'CREATE EXTENSION pg_quorum') for $c->alive;
 $one->safe_psql($db, 'SELECT quorum.create_cluster()');
 $one->safe_psql($db, q(CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 10)));
-$one->safe_psql($db, q(SELECT quorum.add_table('t')));
+$one->safe_psql($db, q(SELECT quorum.add_database()));
 
 # --- the secret ---
 

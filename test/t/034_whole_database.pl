@@ -1,5 +1,7 @@
 # A server that joins is one that can be failed over to: all of the database arrives,
 # with the roles that use it, and who joins sees why an attempt starts again.
+#
+# Set-up: quorum.database, since a database of its own has settings and privileges to bring along.
 use strict;
 use warnings;
 
@@ -36,7 +38,7 @@ $one->safe_psql($db, q~
 	CREATE FUNCTION sales.n() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM sales.item';
 	GRANT SELECT ON sales.names TO clerk;
 ~);
-$one->safe_psql($db, q(SELECT quorum.add_table('sales.item')));
+$one->safe_psql($db, q(SELECT quorum.add_database()));
 
 # --- a copier that may not read everything: said, and not tried for ever ---
 
@@ -79,7 +81,6 @@ for my $what (sort keys %same)
 # --- leaving, to the last ---
 
 $one->safe_psql($db, 'CREATE TABLE own (id serial PRIMARY KEY)');
-$one->safe_psql($db, q(SELECT quorum.add_table('own')));
 $new->safe_psql($db, 'SELECT quorum.leave_cluster()');
 like(($one->psql($db, 'DROP EXTENSION pg_quorum'))[2], qr/ERROR/, 'no DROP EXTENSION in a cluster');
 is(($one->psql($db, 'SELECT quorum.leave_cluster()'))[0], 0, 'the last member dissolves its cluster');

@@ -9,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "wal_level = replica\nmax_wal_senders = 4\nmax_replication_slots = 4\n");
+my $c = QuorumCluster->new(nodes => 3);
 my ($one, $two, $three) = $c->nodes;
 
 sub status { my ($node, $column) = @_; return $c->ask($node, "SELECT $column FROM quorum.status"); }
@@ -45,8 +45,7 @@ sub is_forced
 
 $one->enable_archiving;
 $c->found;
-$c->everywhere('CREATE TABLE t (id serial PRIMARY KEY, v text)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id serial PRIMARY KEY, v text)');
 write_t($one, 'first');
 $c->settle;
 

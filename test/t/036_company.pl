@@ -1,5 +1,8 @@
 # A company's database from a single server into a cluster, through joins and
 # failures, and out again. COMPANY_MB sets its size (make check-company).
+#
+# Set-up: wal_level, for the company's publication.
+# Set-up: replicate_ddl = off, for a table that one member lacks.
 use strict;
 use warnings;
 
@@ -10,7 +13,7 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $megabytes = $ENV{COMPANY_MB} // 2;
-my $c = QuorumCluster->new(nodes => 3, conf => "wal_level = logical\nmax_wal_senders = 4\n");
+my $c = QuorumCluster->new(nodes => 3, conf => "wal_level = logical\n");
 my ($n1, $n2, $n3) = $c->nodes;
 
 $QuorumCluster::PATIENCE_S += $megabytes;
@@ -29,7 +32,7 @@ $c->restart($c->nodes);
 Company::create($n1, $megabytes);
 note $n1->safe_psql($db, 'SELECT pg_size_pretty(pg_database_size(current_database()))');
 my $original = schema_of($n1);
-$c->everywhere('CREATE EXTENSION pg_quorum');
+$_->safe_psql($db, 'CREATE EXTENSION pg_quorum') for $c->nodes;
 is($n1->safe_psql($db, q(SELECT DISTINCT o.schema FROM pg_depend JOIN pg_extension e ON e.oid = refobjid AND deptype = 'e',
 	pg_identify_object(classid, objid, 0) o WHERE extname = 'pg_quorum' AND o.schema IS NOT NULL)),
 	'quorum', "the extension's objects are in its own schema");

@@ -14,10 +14,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => q(
-	autovacuum = off
-	max_parallel_workers = 4
-));
+my $c = QuorumCluster->new(nodes => 3);
 
 $c->found;
 my $leader = $c->wait_for_leader;
@@ -42,8 +39,7 @@ my $schema = q(
 	CREATE PROCEDURE pl_proc(INOUT x int) LANGUAGE plpgsql AS 'BEGIN SELECT v INTO x FROM r WHERE id = 1; END';
 	CREATE FUNCTION see() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN SELECT v INTO NEW.x FROM r WHERE id = 1; RETURN NEW; END';
 );
-$c->everywhere($schema);
-$c->add_tables('r');
+$c->ddl($schema);
 $leader->safe_psql($db, 'INSERT INTO r SELECT g, 0 FROM generate_series(1, 2000) g');
 $c->settle;
 
@@ -322,7 +318,7 @@ for my $level (@levels)
 
 # --- functions with a level of their own, roles, EXPLAIN, read_info ---
 
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE FUNCTION own_level() RETURNS int LANGUAGE plpgsql SET quorum.read_consistency = strong AS 'BEGIN RETURN (SELECT v FROM r WHERE id = 1); END';
 	CREATE FUNCTION own_level_stable() RETURNS int LANGUAGE plpgsql STABLE SET quorum.read_consistency = strong AS 'BEGIN RETURN (SELECT v FROM r WHERE id = 1); END';
 	CREATE ROLE strict LOGIN SUPERUSER; ALTER ROLE strict SET quorum.read_consistency = strong;

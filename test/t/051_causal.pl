@@ -14,8 +14,7 @@ my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3);
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL)');
 $c->node(1)->safe_psql($db, 'INSERT INTO t SELECT g, 0 FROM generate_series(1, 10) g');
 $c->settle;
 my $leader = $c->wait_for_leader;
@@ -197,8 +196,7 @@ for my $at (0, 5, 12, 18, 30, 50, 65)
 }
 my $other = QuorumCluster->new(nodes => 1, prefix => 'other');
 $other->found;
-$other->everywhere('CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL)');
-$other->add_tables('t');
+$other->ddl('CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL)');
 my $foreign = token_of($other->node(1), 'INSERT INTO t VALUES (1, 1)');
 $c->fails_with($leader, "SET quorum.causal_token = '$foreign'", '22023', qr/another cluster/, 'a token of another cluster');
 $_->stop for $other->nodes;
@@ -229,7 +227,7 @@ $session->quit;
 
 # --- the leader's lease: no round, and no old answer over a transfer ---
 
-$c->everywhere('ALTER SYSTEM SET quorum.leader_lease = on');
+$_->safe_psql($db, 'ALTER SYSTEM SET quorum.leader_lease = on') for $c->nodes;
 $_->reload for $c->nodes;
 $leader = $c->wait_for_leader;
 my $value = 5000;

@@ -1,6 +1,8 @@
 # A holder that stands still beyond its lease and wakes up: without fencing its
 # write destroys another one's (shown), with fencing it is refused. And the fence
 # of a table, across servers.
+#
+# Set-up: quorum.lease_timeout, since leases have to run out.
 use strict;
 use warnings;
 
@@ -14,12 +16,12 @@ quorum.lease_timeout = '1s'
 ));
 
 $c->found;
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE TABLE account (id int PRIMARY KEY, v int NOT NULL, who text);
 	CREATE TABLE job (id int PRIMARY KEY, resource text, token bigint);
 	CREATE TABLE own (id int PRIMARY KEY, v int);
+	SELECT quorum.remove_table('own');
 ));
-$c->add_tables(qw(account job));
 $c->node(1)->safe_psql($db, "INSERT INTO account VALUES (1, 0, 'nobody')");
 $c->settle;
 

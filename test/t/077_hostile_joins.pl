@@ -13,14 +13,13 @@ my $c = QuorumCluster->new(nodes => 2, faults => 1);
 
 $c->found;
 my ($one, $two) = $c->nodes;
-$c->everywhere('CREATE EXTENSION citext; CREATE TABLE t (id int PRIMARY KEY, v citext[])');
+$c->ddl('CREATE EXTENSION citext; CREATE TABLE t (id int PRIMARY KEY, v citext[])');
 for my $node ($one, $two)
 {
 	mkdir $node->basedir . '/space';
 	$node->safe_psql($db, sprintf "CREATE TABLESPACE space LOCATION '%s/space'", $node->basedir);
-	$c->only_on($node, 'CREATE TABLE elsewhere (id int PRIMARY KEY) TABLESPACE space');
 }
-$c->add_tables(qw(t elsewhere));
+$c->ddl('CREATE TABLE elsewhere (id int PRIMARY KEY) TABLESPACE space');
 $one->safe_psql($db, q(INSERT INTO t SELECT i, '{A,b}' FROM generate_series(1, 100) i));
 $c->settle;
 

@@ -1,5 +1,7 @@
 # A member that fell behind loads a table sync, and meanwhile more is written than the
 # others may keep of their logs: their disks stay bounded, and it comes to an end.
+#
+# Set-up: quorum.max_log_size, which is the subject.
 use strict;
 use warnings;
 
@@ -39,8 +41,7 @@ sub bounded
 }
 
 $c->found;
-$c->everywhere('CREATE TABLE filler (round int, id int, body text, PRIMARY KEY (round, id)); CREATE TABLE kept (id int PRIMARY KEY, v text)');
-$c->add_tables(qw(filler kept));
+$c->ddl('CREATE TABLE filler (round int, id int, body text, PRIMARY KEY (round, id)); CREATE TABLE kept (id int PRIMARY KEY, v text)');
 $one->safe_psql($db, q(INSERT INTO kept SELECT i, 'v' FROM generate_series(1, 1000) i));
 $c->settle;
 
@@ -48,6 +49,7 @@ $c->settle;
 $late->safe_psql($db, q(
 	ALTER FUNCTION quorum._table_fingerprint(regclass) RENAME TO _table_fingerprint_now;
 	CREATE TABLE hold (attempt int);
+	SELECT quorum.remove_table('hold');
 	INSERT INTO hold VALUES (1), (2);
 	CREATE FUNCTION quorum._table_fingerprint(rel regclass) RETURNS text LANGUAGE plpgsql AS $$
 	BEGIN

@@ -1,5 +1,8 @@
 # A member that was away for longer than the others keep their log gets a fresh
 # table sync by itself: whatever it missed, and whoever dies meanwhile.
+#
+# Set-up: quorum.max_log_size, so that a member falls behind the log.
+# Set-up: replicate_ddl = off, for a view that only that member has.
 use strict;
 use warnings;
 
@@ -65,7 +68,7 @@ sub table_syncs_of
 }
 
 $c->found;
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE TABLE filler (round int, id int, body text, PRIMARY KEY (round, id));
 	CREATE TABLE orders (id serial PRIMARY KEY, note text, len int GENERATED ALWAYS AS (length(note)) STORED);
 	CREATE TABLE items (order_id int REFERENCES orders, n int, what text, PRIMARY KEY (order_id, n));
@@ -73,8 +76,7 @@ $c->everywhere(q(
 	CREATE TABLE parts_0 PARTITION OF parts FOR VALUES WITH (MODULUS 2, REMAINDER 0);
 	CREATE TABLE parts_1 PARTITION OF parts FOR VALUES WITH (MODULUS 2, REMAINDER 1);
 ));
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->add_tables(@tables);
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
 $c->node(1)->safe_psql($db, q(INSERT INTO orders (note) SELECT 'order ' || i FROM generate_series(1, 500) i));
 $c->node(1)->safe_psql($db, q(INSERT INTO items SELECT id, 1, 'x' FROM orders));
 $c->node(1)->safe_psql($db, q(INSERT INTO parts SELECT i, 'v' FROM generate_series(1, 500) i));
@@ -99,7 +101,6 @@ cmp_ok(log_bytes($_), '<', 52 * 1024 * 1024, $_->name . ' keeps no more than it 
 
 my $load = $c->start_load(nodes => [ $one, $two ], clients => 2);
 $c->wait_until('the load runs', sub { $c->acknowledged($load) > 20 });
-$late->append_conf('postgresql.conf', 'quorum.max_apply_delay = 1min');
 $c->restart($late);
 my $tally = $late->basedir . '/tally.sql';
 append_to_file($tally, q(BEGIN;
@@ -141,7 +142,6 @@ $one->safe_psql($db, $_) for
   q(SELECT quorum.remove_table('load')),
   q(SELECT quorum.execute_ddl($$CREATE TYPE colour AS ENUM ('red', 'green')$$)),
   q(SELECT quorum.execute_ddl('CREATE TABLE later (id serial PRIMARY KEY, c colour[], o int REFERENCES orders)')),
-  q(SELECT quorum.add_table('later')),
   q(INSERT INTO later (c, o) SELECT '{red,green}', min(id) FROM orders);
 @tables = qw(filler orders items pieces later);
 $c->restart($late);

@@ -13,7 +13,7 @@ my $c = QuorumCluster->new(nodes => 1);
 
 $c->found;
 my $one = $c->node(1);
-$one->safe_psql($db, q(
+$c->ddl(q(
 	CREATE TABLE big (id int PRIMARY KEY, body text);
 	CREATE TABLE parts (id int PRIMARY KEY, v text) PARTITION BY RANGE (id);
 	CREATE TABLE parts_low PARTITION OF parts FOR VALUES FROM (MINVALUE) TO (100);
@@ -21,7 +21,6 @@ $one->safe_psql($db, q(
 	CREATE TABLE held (id int PRIMARY KEY, v text);
 	CREATE TABLE there (id int PRIMARY KEY, v text);
 ));
-$c->add_tables(qw(big parts held there));
 $one->safe_psql($db, q(
 	INSERT INTO big SELECT i, repeat(md5(i::text), 4) FROM generate_series(1, 2000) i;
 	INSERT INTO parts SELECT i, 'v' FROM generate_series(1, 200) i;

@@ -1,5 +1,7 @@
 # pg_dump and pg_restore of a database with replicated tables: what comes out are
 # ordinary tables, on whatever server, until they are added to a cluster again.
+#
+# Set-up: shared_preload_libraries, to restore on a server without the library.
 use strict;
 use warnings;
 
@@ -42,14 +44,13 @@ sub restore_text
 }
 
 $c->found;
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE TABLE t (id serial PRIMARY KEY, v text);
 	CREATE TABLE child (id int PRIMARY KEY, parent int NOT NULL REFERENCES t ON DELETE CASCADE);
 	CREATE TABLE cut (id int PRIMARY KEY) PARTITION BY RANGE (id);
 	CREATE TABLE cut_1 PARTITION OF cut FOR VALUES FROM (0) TO (100);
 	CREATE TABLE cut_2 PARTITION OF cut FOR VALUES FROM (100) TO (200);
 ));
-$c->add_tables(@tables);
 $c->node(1)->safe_psql($db, q(INSERT INTO t (v) SELECT 'row ' || g FROM generate_series(1, 300) g;
 	INSERT INTO cut SELECT generate_series(50, 149)));
 $c->node(2)->safe_psql($db, 'INSERT INTO child SELECT id, id FROM t WHERE id % 2 = 0');
@@ -118,7 +119,6 @@ sub section
 		"$name on " . $node->name);
 }
 section($c->node(2), $_) for qw(pre-data data post-data);
-$c->node(2)->safe_psql($db, "SELECT quorum.add_table('$_')") for @tables;
 $c->settle($c->node(1), $c->node(2));
 is(rows_of($c->node(1), $db), $wanted, 'the other member has the rows of the dump');
 $c->tables_equal(\@tables, 'equal', $c->node(1), $c->node(2));

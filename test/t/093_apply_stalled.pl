@@ -13,8 +13,8 @@ my $c = QuorumCluster->new(nodes => 3);
 my ($n1, $n2, $n3) = $c->nodes;
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, v int); CREATE TABLE other (id int PRIMARY KEY, v int); CREATE TABLE plain (a int)');
-$c->add_tables('t', 'other');
+$c->ddl(q(CREATE TABLE t (id int PRIMARY KEY, v int); CREATE TABLE other (id int PRIMARY KEY, v int);
+	CREATE TABLE plain (a int); SELECT quorum.remove_table('plain')));
 $n1->safe_psql($db, 'INSERT INTO t SELECT g, 0 FROM generate_series(1, 20) g');
 $c->settle;
 

@@ -1,5 +1,8 @@
 # What only one member has (temporary objects, rows of unlogged tables, an index) does not stop
 # it: a schema statement fails at its origin, or the object is removed.
+#
+# Set-up: autovacuum, which would remove the temporary objects that a crash has left.
+# Set-up: quorum.max_apply_delay, since their owners hold up the log until it is over.
 use strict;
 use warnings;
 
@@ -13,7 +16,7 @@ my $c = QuorumCluster->new(nodes => 3, conf => "autovacuum = off\nquorum.max_app
 my ($origin, $other) = $c->nodes;
 
 $c->found;
-$origin->safe_psql($db, 'SELECT quorum.add_database(); CREATE TABLE unrelated (v int)');
+$origin->safe_psql($db, 'CREATE TABLE unrelated (v int)');
 my $diff = MemberDiff->new($c);
 
 sub set_up

@@ -27,8 +27,7 @@ my $functions = q(
 		RETURN NULL;
 	END $f$;
 	GRANT USAGE ON SCHEMA public TO PUBLIC);
-$c->everywhere("CREATE ROLE app LOGIN; CREATE TABLE effect (key text, n int, saga text, PRIMARY KEY (key, n)); GRANT ALL ON effect TO app; $functions");
-$c->add_tables('effect');
+$c->ddl("CREATE ROLE app LOGIN; CREATE TABLE effect (key text, n int, saga text, PRIMARY KEY (key, n)); GRANT ALL ON effect TO app; $functions");
 
 # as the owner, from all members: some sagas are run by sessions, some in the background
 my $begin = sub {

@@ -1,5 +1,8 @@
 # Transactions over the cluster and an ordinary server: both halves or none, whoever
 # dies when, and nothing stays prepared for long.
+#
+# Set-up: max_prepared_transactions, where a cluster is the other side.
+# Set-up: replicate_ddl = off, for a name that is taken on one member.
 use strict;
 use warnings;
 
@@ -10,7 +13,7 @@ use Test::More;
 use Time::HiRes qw(usleep);
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "max_prepared_transactions = 0\n")->found;
+my $c = QuorumCluster->new(nodes => 3)->found;
 my ($one, $two, $three) = $c->nodes;
 my $crm = PostgreSQL::Test::Cluster->new('crm');
 $crm->init;
@@ -23,8 +26,7 @@ my $servers = sprintf q(CREATE EXTENSION postgres_fdw;
 	CREATE SERVER self FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname 'template1');
 	CREATE USER MAPPING FOR CURRENT_USER SERVER crm; CREATE USER MAPPING FOR quorum_admin SERVER crm;
 	CREATE USER MAPPING FOR CURRENT_USER SERVER self), $crm->host, $crm->port, $one->host, $one->port;
-$c->everywhere("CREATE TABLE account (id int PRIMARY KEY, amount int); $servers");
-$c->add_tables('account');
+$c->ddl("CREATE TABLE account (id int PRIMARY KEY, amount int); $servers");
 $one->safe_psql($db, 'INSERT INTO account VALUES (1, 1000), (2, 0)');
 $crm->safe_psql('postgres', 'CREATE TABLE credit (id int PRIMARY KEY, amount int CHECK (amount >= 0)); INSERT INTO credit VALUES (1, 1000)');
 $c->settle;
@@ -80,7 +82,7 @@ $crm->safe_psql('postgres', "ROLLBACK PREPARED 'quorum/00000000-0000-0000-0000-0
 $crm->safe_psql('postgres', "ROLLBACK PREPARED 'quorum/nonsense'");
 
 # a statement that another member cannot execute: found before anything is prepared elsewhere
-$two->safe_psql($db, 'SET quorum.replicate_ddl = off; CREATE TABLE taken (id int)');
+$two->safe_psql($db, 'SET quorum.replicate_ddl = off; CREATE VIEW taken AS SELECT 1');
 $c->fails_with($one, 'BEGIN; ' . transfer(10) . '; CREATE TABLE taken (id int PRIMARY KEY); COMMIT', '42P07', qr/taken/, 'refused by another member');
 is($crm->safe_psql('postgres', $prepared), '0', 'nothing was prepared for it');
 $c->fails_with($one, 'BEGIN; ' . transfer(10) . q(; PREPARE TRANSACTION 'x'), '0A000', undef, 'cannot itself be prepared');
@@ -90,7 +92,7 @@ is(amounts(), '980 1021', 'and nothing was changed');
 # two databases of one server in one transaction; what waits in one is not looked for in the other
 $crm->safe_psql('postgres', 'CREATE DATABASE second');
 $crm->safe_psql('second', 'CREATE TABLE credit (id int PRIMARY KEY, amount int); INSERT INTO credit VALUES (1, 0)');
-$c->everywhere(sprintf q(CREATE SERVER second FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname 'second');
+$c->ddl(sprintf q(CREATE SERVER second FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname 'second');
 	CREATE USER MAPPING FOR CURRENT_USER SERVER second; CREATE USER MAPPING FOR quorum_admin SERVER second), $crm->host, $crm->port);
 $three->safe_psql($db, 'BEGIN; ' . transfer(20) . q(; SELECT quorum.execute_on('second', 'UPDATE credit SET amount = 7'); COMMIT));
 $c->settle;
@@ -137,10 +139,10 @@ my ($near, $far) = split ' ', amounts();
 is($near + $far, 980 + 1021, 'canceled at COMMIT: both halves or none');
 
 # another cluster: its ordinary and asynchronous tables can take part, its other replicated ones cannot
-my $other = QuorumCluster->new(nodes => 1, prefix => 'other')->found;
+my $other = QuorumCluster->new(nodes => 1, prefix => 'other', conf => "max_prepared_transactions = 5\n")->found;
 $other->node(1)->safe_psql($db, q(CREATE TABLE inbox (order_id int PRIMARY KEY, item text); CREATE TABLE shipment (order_id int PRIMARY KEY, item text);
-	SELECT quorum.add_table('shipment'); CREATE TABLE stock (item text PRIMARY KEY, n int); SELECT quorum.add_table('stock', asynchronous => true); INSERT INTO stock VALUES ('lamp', 5)));
-$c->everywhere(sprintf q(CREATE SERVER warehouse FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname '%s');
+	SELECT quorum.remove_table('inbox'); CREATE TABLE stock (item text PRIMARY KEY, n int); SELECT quorum.add_table('stock', asynchronous => true); INSERT INTO stock VALUES ('lamp', 5)));
+$c->ddl(sprintf q(CREATE SERVER warehouse FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname '%s');
 	CREATE USER MAPPING FOR CURRENT_USER SERVER warehouse), $other->node(1)->host, $other->node(1)->port, $db);
 $one->safe_psql($db, q(BEGIN; UPDATE account SET amount = amount WHERE id = 1; SELECT quorum.execute_on('warehouse', $$INSERT INTO inbox VALUES (17, 'lamp')$$); COMMIT));
 is($other->node(1)->safe_psql($db, 'INSERT INTO shipment SELECT * FROM inbox ON CONFLICT DO NOTHING RETURNING item'), 'lamp', "another cluster's ordinary table");

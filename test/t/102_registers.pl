@@ -42,7 +42,7 @@ $_->finish for @runs;
 is(get($one, 'n'), '60|61', 'sixty increments from three members');
 
 # a register belongs to the role that made it, and nobody makes too many
-$c->everywhere('CREATE ROLE bob LOGIN; CREATE ROLE carol LOGIN');
+$c->ddl('CREATE ROLE bob LOGIN; CREATE ROLE carol LOGIN');
 my @bob = (extra_params => [ '-U', 'bob' ]);
 is($two->safe_psql($db, q(SELECT quorum.register_set('bob', '1')), @bob), '1', 'anybody makes registers');
 is(($c->try_sql($one, q(SELECT quorum.register_set('bob', '2')), extra_params => [ '-U', 'carol' ]))[0], '42501', "and changes nobody else's");

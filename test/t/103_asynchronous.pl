@@ -1,4 +1,6 @@
 # Asynchronous tables: written without a quorum, merged by all members alike.
+#
+# Set-up: no add_database(), since add_table() of ordinary tables is among the subjects.
 use strict;
 use warnings;
 
@@ -25,7 +27,7 @@ sub apart
 	$c->merged;
 }
 
-$c->found;
+$c->found(add_database => 0);
 $n1->safe_psql($db, q(
 	CREATE TABLE cart (id int PRIMARY KEY, name text, size int CHECK (size < 100), at timestamptz, views int NOT NULL DEFAULT 0,
 		tags text[] NOT NULL DEFAULT '{}', high float, doc jsonb, total quorum.amount);

@@ -157,7 +157,7 @@ everywhere_is('SELECT body FROM notes WHERE id = 1', 'y', 'the function can be r
 
 # --- a row lock delays the merge, and only what needs the merge ---
 
-$n1->safe_psql($db, q(CREATE TABLE ledger (id int PRIMARY KEY); SELECT quorum.add_table('ledger')));
+$n1->safe_psql($db, q(CREATE TABLE ledger (id int PRIMARY KEY)));
 my $locker = $c->session($n2);
 $locker->query('BEGIN; UPDATE t SET n = n + 1 WHERE id = 11');
 my $token = $n1->safe_psql($db, q(UPDATE t SET n = n + 10 WHERE id IN (10, 11); SELECT quorum.wait_sent('1 min') \gset

@@ -1,5 +1,7 @@
 # Code that runs inside a statement: triggers, defaults, constraints, scripts of extensions.
 # Its changes arrive once and in their place, and no other member runs it for its own result.
+#
+# Set-up: replicate_ddl = off, to see that it allows an update of a system catalog.
 use strict;
 use warnings;
 
@@ -13,7 +15,7 @@ my ($n1, $n2) = $c->nodes;
 
 $c->found;
 $n2->safe_psql($db, 'CREATE TEMP TABLE other_oids (a text)') for 1 .. 3;
-$n1->safe_psql($db, q(SELECT quorum.add_database();
+$n1->safe_psql($db, q(
 	CREATE TABLE audit (what text);
 	CREATE FUNCTION noted() RETURNS int LANGUAGE sql AS $$ INSERT INTO public.audit VALUES ('call') RETURNING 1 $$;
 	CREATE FUNCTION on_n1() RETURNS bool STABLE LANGUAGE sql AS $$ SELECT current_setting('quorum.node_name') = 'n1' $$));

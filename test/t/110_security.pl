@@ -13,9 +13,8 @@ my $c = QuorumCluster->new(nodes => 3);
 $c->found;
 
 # Whoever runs it with more rights gives them away: in a constraint, a domain, a generated column, index
-# expressions and predicates, triggers that fire everywhere, a default of a new column. Made on each server
-# by itself, so that nothing but the extension carries anything over.
-$c->everywhere(q(SET quorum.replicate_ddl = off;
+# expressions and predicates, triggers that fire everywhere, a default of a new column.
+$c->ddl(q(
 CREATE ROLE mallory LOGIN;
 CREATE ROLE bob LOGIN;
 GRANT quorum_admin TO mallory;
@@ -39,7 +38,7 @@ CREATE TRIGGER fire AFTER INSERT OR UPDATE ON lair.t FOR EACH ROW EXECUTE FUNCTI
 CREATE CONSTRAINT TRIGGER late AFTER INSERT ON lair.t DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION lair.fire();
 CREATE TRIGGER emptied AFTER TRUNCATE ON lair.t FOR EACH STATEMENT EXECUTE FUNCTION lair.fire();
 ALTER TABLE lair.t ENABLE ALWAYS TRIGGER fire, ENABLE ALWAYS TRIGGER late, ENABLE ALWAYS TRIGGER emptied));
-$c->node(1)->safe_psql($db, q(SET ROLE mallory; SELECT quorum.add_table('lair.t')));
+$c->node(1)->safe_psql($db, q(SET ROLE mallory; SELECT quorum.remove_table('lair.t'); SELECT quorum.add_table('lair.t')));
 $c->settle;
 $c->node($_)->safe_psql($db, "SET ROLE mallory; INSERT INTO lair.t (id, v, d) VALUES ($_, $_, $_), (10 + $_, 1, 1); UPDATE lair.t SET v = 7 WHERE id = $_; DELETE FROM lair.t WHERE id = 10 + $_")
   for 1 .. 3;
@@ -54,7 +53,8 @@ $c->settle;
 my $name = q[e\\'); ALTER ROLE mallory SUPERUSER; --];
 my $literal = $name =~ s/'/''/gr;
 $c->node(1)->safe_psql($db, $_) for qq(SET ROLE mallory; CREATE TABLE lair."$name" ("$name" serial PRIMARY KEY, v int);
-	SELECT quorum.add_table('lair."$literal"'); INSERT INTO lair."$name" (v) SELECT i FROM generate_series(1, 100) i),
+	SELECT quorum.remove_table('lair."$literal"'); SELECT quorum.add_table('lair."$literal"');
+	INSERT INTO lair."$name" (v) SELECT i FROM generate_series(1, 100) i),
   qq(SET ROLE mallory; CREATE INDEX CONCURRENTLY "i$name" ON lair."$name" (v)),
   qq(SET ROLE mallory; SELECT quorum.setval('lair."$literal"', 500) FROM pg_class WHERE false;
 	SELECT quorum.election_campaign('$literal', '$literal'); SELECT quorum.register_set('$literal', to_jsonb('$literal'::text))),
@@ -67,8 +67,8 @@ $c->tables_equal(['lair.t'], 'and its rows are everywhere');
 
 # --- nobody without privileges is in the way ---
 
-$c->everywhere('SET quorum.replicate_ddl = off; CREATE TABLE public.orders (id int PRIMARY KEY, v int)');
-$c->node(1)->safe_psql($db, q(SELECT quorum.add_table('public.orders'); INSERT INTO orders VALUES (1, 1)));
+$c->ddl('CREATE TABLE public.orders (id int PRIMARY KEY, v int)');
+$c->node(1)->safe_psql($db, 'INSERT INTO orders VALUES (1, 1)');
 $c->settle;
 my $writer = $c->node(2)->background_psql($db);
 $writer->query('BEGIN; UPDATE orders SET v = 2;');
