@@ -1,5 +1,8 @@
 # Advisory locks among three servers: one holder at a time whatever dies, FIFO,
 # deadlocks found across servers, and everything given back in time.
+#
+# Set-up: quorum.lease_timeout, since leases have to run out.
+# Set-up: deadlock_timeout, since deadlocks are waited out.
 use strict;
 use warnings;
 
@@ -15,8 +18,7 @@ deadlock_timeout = '200ms'
 ));
 
 $c->found;
-$c->everywhere('CREATE TABLE counter (id int PRIMARY KEY, v int NOT NULL)');
-$c->add_tables('counter');
+$c->ddl('CREATE TABLE counter (id int PRIMARY KEY, v int NOT NULL)');
 $c->node(1)->safe_psql($db, 'INSERT INTO counter VALUES (1, 0)');
 $c->settle;
 
@@ -199,6 +201,7 @@ for my $which ('a follower', 'the leader')
 	$waiter->query_until(qr/sent/, "\\echo sent\nSELECT 'token ' || quorum.advisory_lock('server');\n");
 	$c->wait_until('it waits', sub { waiters($leader, 'server') == 1 });
 	$begun = QuorumCluster::now();
+	my $safe_s = $holder->query('SELECT extract(epoch FROM quorum.lock_safe_time())');
 	$c->kill9($node);
 	my ($got) = $waiter->query('SELECT 1') =~ /token (\d+)/;
 	my $took = QuorumCluster::now() - $begun;
@@ -206,6 +209,7 @@ for my $which ('a follower', 'the leader')
 	# not before its lease has run out, which was renewed every quarter of it, or
 	# as often as a busy machine let it
 	cmp_ok($took, '>', 1, sprintf('never early: after %.1f s', $took));
+	cmp_ok($took, '>', $safe_s, 'nor within the time that its holder was promised');
 	is($keeper->query("SELECT quorum.advisory_lock('kept')"), $kept, 'a lock of another server is as it was');
 	$keeper->query("SELECT quorum.advisory_unlock_all()");
 	$_->quit for $waiter, $keeper;

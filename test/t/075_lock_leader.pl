@@ -1,9 +1,12 @@
 # The leader's clock decides what runs out: a leader that stands still takes
 # nothing from anybody, nor does a new one take it early; what a dead server held
 # comes free in time whoever leads.
+#
+# Set-up: quorum.lease_timeout, since leases have to run out.
 use strict;
 use warnings;
 
+use List::Util qw(max);
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -13,7 +16,6 @@ my $db = $QuorumCluster::DB;
 my $lease_s = 1.5;
 my $c = QuorumCluster->new(nodes => 3, conf => q(
 quorum.lease_timeout = '1500ms'
-deadlock_timeout = '200ms'
 ));
 
 $c->found;
@@ -48,8 +50,9 @@ for my $round (1, 2)
 	$begun = QuorumCluster::now();
 	$c->wait_until('another one leads', sub {
 		($c->ask($here, 'SELECT leader FROM quorum.status') // '') !~ /^$|^${\$leader->name}$/ });
+	my $until = max($begun + 2 * $lease_s, QuorumCluster::now() + $lease_s);
 	my $gone = 0;
-	while (QuorumCluster::now() - $begun < 2 * $lease_s)
+	while (QuorumCluster::now() < $until)
 	{
 		$gone++ if $here->safe_psql($db, "SELECT count(*) FROM quorum.locks WHERE granted AND token = $token") ne '1';
 		usleep(100_000);
@@ -84,14 +87,25 @@ my $waiter = $last->background_psql($db);
 $holder->query("SELECT quorum.advisory_lock('dead')");
 ask_for($waiter, "SELECT 'got ' || quorum.advisory_lock('dead')");
 $c->wait_until('it is waited for', sub { waits($last, 'dead') eq '1' });
-$c->kill9($leader);
+kill 'STOP', map { $c->pids($_) } $leader, $victim;		# both at once, so that neither votes
+$c->kill9($leader, $victim);
+
+# A new leader gives the lease its whole time again. It needs the vote of the last
+# server, so there is none as long as that server's term is the old one.
+my $term = $last->safe_psql($db, 'SELECT term FROM quorum.status');
+my $leaderless = QuorumCluster::now();
+my $observer = $last->background_psql($db);
 $c->restart($leader);
-my $died = QuorumCluster::now();
-$c->kill9($victim);
+QuorumCluster::poll(sub {
+	my $asked = QuorumCluster::now();
+	return 1 if $observer->query_safe('SELECT term FROM quorum.status') > $term;
+	$leaderless = $asked;
+	return 0;
+}, undef, 10_000);
 like($waiter->query('SELECT 1'), qr/got \d+/, 'what a dead server held is handed on, although the leader died as well');
-my $took = QuorumCluster::now() - $died;
-cmp_ok($took, '>', $lease_s / 2, sprintf('not before its lease was over (%.2f s)', $took));
-$waiter->quit;
+my $took = QuorumCluster::now() - $leaderless;
+cmp_ok($took, '>', $lease_s, sprintf('not before its lease was over (%.2f s)', $took));
+$_->quit for $waiter, $observer;
 $c->restart($victim);
 $c->settle;
 $c->tables_equal([qw(quorum.lock_grant quorum.lock_memory quorum.lock_lease quorum.lock_loss)], 'lock tables equal');
