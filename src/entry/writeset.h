@@ -109,6 +109,8 @@ typedef struct WsReader
 	uint32_t	records_read;
 	uint64_t	max_snapshot_index;
 	const char *error;			/* static text once something was malformed */
+	bool		newer;			/* the error is something that only a newer
+								 * version knows */
 } WsReader;
 
 typedef struct WsColumn

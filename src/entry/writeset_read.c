@@ -16,6 +16,7 @@
 #include "lib/bytes.h"
 
 #define FAIL(rd, text) ((rd)->error = (text), false)
+#define UNKNOWN(rd, text) ((rd)->newer = true, FAIL(rd, text))
 
 /* ---------- header and keys ---------- */
 
@@ -27,14 +28,16 @@ ws_read_open(WsReader *rd, const void *data, size_t len)
 	memset(rd, 0, sizeof(*rd));
 	rd->data = p;
 	rd->len = len;
+	if (len > 0 && p[0] > WS_VERSION)
+		return UNKNOWN(rd, "write set has an unknown version");
 	if (len < WS_HEADER_SIZE)
 		return FAIL(rd, "write set is shorter than its header");
-	if (p[0] != WS_VERSION)
-		return FAIL(rd, "write set has an unknown version");
-	if (p[1] != WS_KIND_TRANSACTION && p[1] != WS_KIND_LOCK)
-		return FAIL(rd, "write set is of an unknown kind");
+	if (p[0] == 0 || p[1] == 0)
+		return FAIL(rd, "write set has no version or no kind");
+	if (p[1] > WS_KIND_LOCK)
+		return UNKNOWN(rd, "write set is of an unknown kind");
 	if ((p[2] & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS | WS_FLAG_PIECE)) != 0 || p[3] != 0 || get_u32(p + 12) != 0)
-		return FAIL(rd, "write set has unknown flags");
+		return UNKNOWN(rd, "write set has unknown flags");
 	rd->kind = p[1];
 	rd->flags = p[2];
 	rd->nkeys = get_u32(p + 4);
@@ -207,7 +210,7 @@ read_tuple(WsReader *rd, WsTuple *tuple)
 					return false;
 				break;
 			default:
-				return FAIL(rd, "write set has a column of an unknown kind");
+				return UNKNOWN(rd, "write set has a column of an unknown kind");
 		}
 	}
 	return true;
@@ -311,7 +314,7 @@ read_old_row(WsReader *rd, WsRecord *rec, uint8_t allowed)
 	if (!read_row_place(rd, rec) || !read_u8(rd, &flags))
 		return false;
 	if ((flags & ~allowed) != 0)
-		return FAIL(rd, "write set has a row with unknown flags");
+		return UNKNOWN(rd, "write set has a row with unknown flags");
 	rec->own = (flags & WS_ROW_OWN) != 0;
 	rec->has_old = (flags & WS_ROW_HAS_OLD) != 0;
 	return !rec->own || read_varint(rd, &rec->command);
@@ -417,7 +420,7 @@ ws_read_record(WsReader *rd, WsRecord *rec)
 				return false;
 			break;
 		default:
-			return FAIL(rd, "write set has a record of an unknown type");
+			return UNKNOWN(rd, "write set has a record of an unknown type");
 	}
 	rd->records_read++;
 	return true;

@@ -16,6 +16,7 @@
 #include "entry/entry.h"
 
 #define FAIL(rd, text) ((rd)->error = (text), false)
+#define UNKNOWN(rd, text) ((rd)->newer = true, FAIL(rd, text))
 
 #define ITEM_BYTES		16		/* fixed part of an item, at most */
 
@@ -516,6 +517,8 @@ get_key(LkReader *rd, LkItem *item)
 {
 	if (!get_string(rd, &item->key, &item->len, LK_MAX_KEY_LEN))
 		return false;
+	if (item->key_type > LK_KEY_TYPE_MAX)
+		return UNKNOWN(rd, "lock entry has a key of an unknown type");
 	if (!valid_key(item->key_type, item->len))
 		return FAIL(rd, "lock entry has an invalid key");
 	return true;
@@ -532,7 +535,7 @@ get_owner(LkReader *rd, LkOwner *owner)
 		!read_int(rd, 8, &owner->role) || !read_u8(rd, &zero))
 		return false;
 	if ((owner->kind != LK_OWNER_SESSION && owner->kind != LK_OWNER_LEASE) || zero != 0)
-		return FAIL(rd, "lock entry has an owner of an unknown kind");
+		return UNKNOWN(rd, "lock entry has an owner of an unknown kind");
 	return true;
 }
 
@@ -546,6 +549,8 @@ get_item(LkReader *rd, LkItem *item)
 		return get_flag(rd, &item->whole) && read_int(rd, 8, &item->token) && get_key(rd, item);
 	if (!read_u8(rd, &item->mode) || !get_key(rd, item))
 		return false;
+	if (item->mode > LK_SHARED)
+		return UNKNOWN(rd, "lock entry has an unknown mode");
 	if (!valid_mode(item, rd->rec.flags))
 		return FAIL(rd, "lock entry has an invalid mode");
 	return true;
@@ -568,7 +573,7 @@ get_grant(LkReader *rd)
 		!read_u32(rd, &rec->delay_ms) || !read_u32(rd, &rec->lease_ms) || !read_u16(rd, &rec->wanted))
 		return false;
 	if ((rec->flags & ~LK_FLAGS) != 0)
-		return FAIL(rd, "lock entry has unknown flags");
+		return UNKNOWN(rd, "lock entry has unknown flags");
 	if ((rec->flags & LK_FREE) ? !(rec->flags & LK_TRY) || rec->wanted == 0 : rec->wanted != 0)
 		return FAIL(rd, "lock entry wants an invalid number of keys");
 	return true;
@@ -580,7 +585,7 @@ get_release_reason(LkReader *rd)
 	if (!read_u8(rd, &rd->rec.reason))
 		return false;
 	if (rd->rec.reason < LK_RELEASED || rd->rec.reason > LK_BROKEN)
-		return FAIL(rd, "lock entry has an unknown reason");
+		return UNKNOWN(rd, "lock entry has an unknown reason");
 	return true;
 }
 
@@ -627,7 +632,7 @@ get_fixed_part(LkReader *rd)
 				get_string(rd, &rec->role, &rec->role_len, LK_MAX_TEXT_LEN) &&
 				get_string(rd, &rec->text, &rec->text_len, LK_MAX_TEXT_LEN);
 	}
-	return FAIL(rd, "lock entry has an unknown operation");
+	return UNKNOWN(rd, "lock entry has an unknown operation");
 }
 
 bool
@@ -641,7 +646,7 @@ lk_read_open(LkReader *rd, const void *data, size_t len)
 	rd->data = data;
 	rd->len = len;
 	if (!ws_read_open(&ws, data, len))
-		return FAIL(rd, ws.error);
+		return ws.newer ? UNKNOWN(rd, ws.error) : FAIL(rd, ws.error);
 	if (ws.kind != WS_KIND_LOCK || ws.nrecords != 1)
 		return FAIL(rd, "entry is not a lock entry");
 	rd->pos = ws.pos;

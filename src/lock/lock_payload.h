@@ -84,7 +84,7 @@ typedef enum LkKeyType
 								 * never fenced */
 } LkKeyType;
 
-#define LK_KEY_TYPE_MAX		15	/* read as valid; above is malformed */
+#define LK_KEY_TYPE_MAX		15	/* read as valid; above is unknown */
 
 typedef enum LkMode
 {
@@ -239,6 +239,8 @@ typedef struct LkReader
 	uint32_t	items_read;
 	uint32_t	delays_read;
 	const char *error;			/* static text once something was malformed */
+	bool		newer;			/* the error is something that only a newer
+								 * version knows */
 } LkReader;
 
 /*

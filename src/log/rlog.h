@@ -59,7 +59,8 @@ typedef enum RlogStatus
 	RLOG_IO_ERROR,				/* the log is poisoned */
 	RLOG_NO_SPACE,				/* headroom is gone: refuse new proposals */
 	RLOG_NO_MEMORY,
-	RLOG_INVALID
+	RLOG_INVALID,
+	RLOG_NEWER					/* intact, but of a newer format */
 } RlogStatus;
 
 /* Blocking file operations; all return 0 or -errno, sizes in bytes. */
@@ -132,7 +133,8 @@ extern RlogStatus rlog_create(const RlogEnv *env, const char *dir, const RlogOpt
 /*
  * Open and recover. RLOG_DAMAGED: *log is NULL and error says what was found
  * where. A torn tail that was never acknowledged is cut; *notice (RLOG_ERROR_LEN,
- * may be empty) says so.
+ * may be empty) says so. RLOG_NEWER, from rlog_salvage() too: the metadata, a
+ * segment or a record is of a newer format, and the log is left as it was.
  */
 extern RlogStatus rlog_open(const RlogEnv *env, const char *dir, const RlogOptions *options,
 							Rlog **log, char *notice, char *error);

@@ -102,6 +102,13 @@
  *	   32	8	index of the last record there
  *	   40	8	commit index, at most that one
  *
+ * Later versions
+ * --------------
+ * In every format version the magic numbers, the version fields, the kind of a
+ * record, and what the CRCs of the three headers cover stay as they are here.
+ * So a header whose CRC is right, and whose version or kind is higher than
+ * ours, is not damage.
+ *
  * Cuts
  * ----
  * A suffix is truncated by writing metadata with the place of the cut and a new
@@ -189,7 +196,7 @@ segment_header_decode(const uint8_t *bytes, SegmentHeader *header)
 	header->prev_term = get_int(bytes + 32, 8);
 	memcpy(header->instance_id, bytes + 40, 16);
 	header->size = get_int(bytes + 56, 8);
-	return header->size >= SEGMENT_HEADER_BYTES;
+	return header->version > RLOG_FORMAT_VERSION || header->size >= SEGMENT_HEADER_BYTES;
 }
 
 /* ---------- record header ---------- */
@@ -246,7 +253,7 @@ record_header_decode(const uint8_t *bytes, RlogPosition at, RecordHeader *header
 	header->term = get_int(bytes + 32, 8);
 	memcpy(header->timestamp, bytes + 40, 16);
 	memcpy(header->xact_id, bytes + 56, 16);
-	return header->kind <= RECORD_END;
+	return true;
 }
 
 /* The padding belongs to what is checked; crc: of the payload, not finished. */
@@ -307,19 +314,31 @@ meta_encode(const RlogMeta *meta, const void *conf, uint8_t *bytes)
 	put_int(bytes, crc_of(bytes + 4, META_HEADER_BYTES - 4 + meta->conf_len), 4);
 }
 
+static bool
+meta_is_intact(const uint8_t *bytes, size_t len)
+{
+	return len >= META_HEADER_BYTES && get_int(bytes + 4, 4) == META_MAGIC &&
+		get_int(bytes + 12, 4) <= len - META_HEADER_BYTES &&
+		get_int(bytes, 4) == crc_of(bytes + 4, META_HEADER_BYTES - 4 + get_int(bytes + 12, 4));
+}
+
+/* The reserved field counts too, since our next write would clear it. */
+bool
+meta_is_newer(const uint8_t *bytes, size_t len)
+{
+	return meta_is_intact(bytes, len) &&
+		(get_int(bytes + 8, 4) > RLOG_FORMAT_VERSION || get_int(bytes + 148, 4) != 0);
+}
+
 /* The configuration follows the header in bytes. */
 bool
 meta_decode(const uint8_t *bytes, size_t len, RlogMeta *meta)
 {
-	if (len < META_HEADER_BYTES || get_int(bytes + 4, 4) != META_MAGIC)
+	if (!meta_is_intact(bytes, len) || get_int(bytes + 8, 4) != RLOG_FORMAT_VERSION)
 		return false;
 	memset(meta, 0, sizeof(*meta));
 	meta->conf_len = (uint32_t) get_int(bytes + 12, 4);
-	if (meta->conf_len > RLOG_MAX_CONF || meta->conf_len > len - META_HEADER_BYTES)
-		return false;
-	if (get_int(bytes, 4) != crc_of(bytes + 4, META_HEADER_BYTES - 4 + meta->conf_len))
-		return false;
-	if (get_int(bytes + 8, 4) != RLOG_FORMAT_VERSION)
+	if (meta->conf_len > RLOG_MAX_CONF)
 		return false;
 	meta->meta_seq = get_int(bytes + 16, 8);
 	memcpy(meta->identity.cluster_id, bytes + 24, 16);

@@ -9,6 +9,7 @@
 #ifndef PGQ_RLOG_FORMAT_H
 #define PGQ_RLOG_FORMAT_H
 
+#include "lib/format.h"
 #include "log/rlog.h"
 
 #define RLOG_FORMAT_VERSION		1
@@ -55,6 +56,7 @@ typedef enum RecordKind
 {
 	RECORD_ENTRY = 0,
 	RECORD_END = 1				/* the log continues in the next segment */
+	/* higher kinds are those of a newer version */
 } RecordKind;
 
 typedef struct RecordHeader
@@ -114,6 +116,7 @@ extern bool record_header_decode(const uint8_t *bytes, RlogPosition at, RecordHe
 extern uint32_t record_payload_crc(const void *data, uint32_t len);
 extern uint32_t record_payload_crc_end(uint32_t crc, uint32_t len);
 extern void meta_encode(const RlogMeta *meta, const void *conf, uint8_t *bytes);
+extern bool meta_is_newer(const uint8_t *bytes, size_t len);
 extern bool meta_decode(const uint8_t *bytes, size_t len, RlogMeta *meta);
 extern void mark_encode(const RlogMark *mark, uint8_t *bytes);
 extern bool mark_decode(const uint8_t *bytes, RlogMark *mark);

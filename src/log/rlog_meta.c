@@ -123,6 +123,13 @@ meta_read(RlogFiles *files, RlogMeta *meta, uint8_t **conf, RlogMark *mark, bool
 	*has_mark = mark_decode(bytes, mark);
 	for (size_t at = 0; at < META_FILE_BYTES; at += META_SECTOR)
 	{
+		/* One such copy is enough: the other may be the outdated one. */
+		if (meta_is_newer(bytes + at, META_FILE_BYTES - at))
+		{
+			fail(error, "the metadata of the log in \"%s\" was " WRITTEN_BY_NEWER, files->dir);
+			free(bytes);
+			return RLOG_NEWER;
+		}
 		if (!meta_decode(bytes + at, META_FILE_BYTES - at, &found))
 			continue;
 		for (int copy = 0; copy < 2; copy++)

@@ -34,6 +34,8 @@ typedef struct Recovery
 	uint64_t	known_index;	/* highest index that is known to have been
 								 * there */
 	bool		torn;			/* there was the beginning of something */
+	uint64_t	newer_seq;		/* a segment with a header or a record of a
+								 * newer format, or 0 */
 	char	   *error;
 } Recovery;
 
@@ -228,6 +230,22 @@ inspect_spare(Recovery *r)
 	return rc == 0 ? RLOG_OK : io_failed(r, rc, "remove a spare segment of");
 }
 
+/* Read a segment's header. False if it has none of our format. */
+static bool
+read_segment_header(Recovery *r, Scan *scan, SegmentHeader *header)
+{
+	const uint8_t *bytes;
+
+	RLOG_ASSERT(scan->seq > 0);
+
+	if (scan_bytes(scan, 0, SEGMENT_HEADER_BYTES, &bytes) != 0 || bytes == NULL ||
+		!segment_header_decode(bytes, header))
+		return false;
+	if (header->version > RLOG_FORMAT_VERSION)
+		r->newer_seq = scan->seq;
+	return header->version == RLOG_FORMAT_VERSION;
+}
+
 /* Is this the next link of the chain, and whole? -errno or yes or no. */
 static int
 is_next_record(Recovery *r, Scan *scan, uint64_t at, RecordHeader *header)
@@ -246,6 +264,11 @@ is_next_record(Recovery *r, Scan *scan, uint64_t at, RecordHeader *header)
 	if (header->generation > meta->generation ||
 		(!position_before(place, meta->cut) && header->generation != meta->generation))
 		return 0;
+	if (header->kind > RECORD_END)
+	{
+		r->newer_seq = scan->seq;
+		return 0;
+	}
 	if (header->generation == meta->generation && header->kind == RECORD_ENTRY)
 		r->torn = true;			/* unless it turns out to be whole */
 	if (header->index != log->last_index + 1)
@@ -356,7 +379,7 @@ follow_segment(Recovery *r, uint64_t seq, RlogStatus *status)
 	const RlogEnv *env = log->files.env;
 	SegmentHeader header;
 	Segment    *segment;
-	const uint8_t *bytes;
+	bool		is_ours;
 	char		path[PATH_BYTES];
 	int64_t		size;
 	Scan		scan;
@@ -383,11 +406,9 @@ follow_segment(Recovery *r, uint64_t seq, RlogStatus *status)
 		return LINK_FAILED;
 	}
 	link = LINK_EMPTY;
-	rc = scan_bytes(&scan, 0, SEGMENT_HEADER_BYTES, &bytes);
-	if (rc == 0 && bytes != NULL && segment_header_decode(bytes, &header) &&
-		header.version == RLOG_FORMAT_VERSION && header.seq == seq &&
-		memcmp(header.instance_id, log->files.instance_id, 16) == 0 &&
-		header.first_index == log->last_index + 1 && header.prev_term == log->last_term)
+	is_ours = read_segment_header(r, &scan, &header) && header.seq == seq &&
+		memcmp(header.instance_id, log->files.instance_id, 16) == 0;
+	if (is_ours && header.first_index == log->last_index + 1 && header.prev_term == log->last_term)
 	{
 		segment = calloc(1, sizeof(Segment));
 		if (segment == NULL || !rlog_add_segment(log, segment))
@@ -409,9 +430,7 @@ follow_segment(Recovery *r, uint64_t seq, RlogStatus *status)
 			link = follow_records(r, segment, &scan, status);
 		}
 	}
-	else if (rc == 0 && bytes != NULL && segment_header_decode(bytes, &header) &&
-			 header.version == RLOG_FORMAT_VERSION && header.seq == seq &&
-			 memcmp(header.instance_id, log->files.instance_id, 16) == 0)
+	else if (is_ours)
 	{
 		/* a header is written after all that lies before it was synced */
 		r->evidence = "a segment after it begins with another index";
@@ -488,6 +507,9 @@ look_into_lost_segment(Recovery *r, uint64_t seq)
 	size = env->size(env->ctx, fd);
 	if (size > 0 && scan_init(&scan, env, fd, seq, (uint64_t) size))
 	{
+		SegmentHeader first;
+
+		(void) read_segment_header(r, &scan, &first);
 		for (uint64_t at = SEGMENT_HEADER_BYTES; at + RECORD_HEADER_BYTES <= scan.size;)
 		{
 			RecordHeader header;
@@ -537,7 +559,13 @@ follow_chain(Recovery *r)
 		for (; behind < r->list.count; behind++)
 			look_into_lost_segment(r, r->list.seqs[behind]);
 	}
-	return RLOG_OK;
+
+	/* Every segment that a cut would remove has been looked at by now. */
+	if (r->newer_seq == 0)
+		return RLOG_OK;
+	fail(r->error, "segment %" PRIx64 " of the log in \"%s\" was " WRITTEN_BY_NEWER,
+		 r->newer_seq, r->log->files.dir);
+	return RLOG_NEWER;
 }
 
 /* ---------- the cut at the end ---------- */

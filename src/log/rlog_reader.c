@@ -33,6 +33,7 @@
 
 #define KEEP_PAYLOAD_BYTES	(4 * 1024 * 1024)
 #define FIND_ATTEMPTS 5			/* segments may be recycled under our eyes */
+#define FOUND_NEWER		(-1000001)	/* in place of an errno */
 #define ENTRY_GUESS_BYTES 512	/* read ahead for each entry up to the limit */
 
 struct RlogReader
@@ -103,6 +104,13 @@ rlog_reader_forget(RlogReader *r)
 	close_segment(r);
 }
 
+static RlogStatus
+report_newer(const RlogReader *r, uint64_t index, char *error)
+{
+	fail(error, "entry %" PRIu64 " of the log in \"%s\" was " WRITTEN_BY_NEWER, index, r->files.dir);
+	return RLOG_NEWER;
+}
+
 /* 1: open, and it may have the index; 0: it is another one, or gone; -errno */
 static int
 try_segment(RlogReader *r, uint64_t seq, uint64_t index)
@@ -129,13 +137,17 @@ try_segment(RlogReader *r, uint64_t seq, uint64_t index)
 	}
 	r->is_open = true;
 	rc = scan_bytes(&r->scan, 0, SEGMENT_HEADER_BYTES, &bytes);
-	if (rc == 0 && bytes != NULL && segment_header_decode(bytes, &header) &&
-		header.seq == seq && header.first_index <= index)
+	if (rc == 0 && bytes != NULL && segment_header_decode(bytes, &header))
 	{
-		r->at = SEGMENT_HEADER_BYTES;
-		r->next_index = header.first_index;
-		r->generation = header.generation;
-		return 1;
+		if (header.version > RLOG_FORMAT_VERSION)
+			rc = FOUND_NEWER;
+		else if (header.seq == seq && header.first_index <= index)
+		{
+			r->at = SEGMENT_HEADER_BYTES;
+			r->next_index = header.first_index;
+			r->generation = header.generation;
+			return 1;
+		}
 	}
 	close_segment(r);
 	RLOG_ASSERT(rc <= 0);
@@ -172,6 +184,8 @@ find_segment(RlogReader *r, uint64_t index, uint64_t limit, char *error)
 	}
 	if (rc == -ENOMEM)
 		return RLOG_NO_MEMORY;
+	if (rc == FOUND_NEWER)
+		return report_newer(r, index, error);
 	if (rc < 0)
 	{
 		fail(error, "could not read the log in \"%s\": %s", r->files.dir, strerror(-rc));
@@ -202,6 +216,8 @@ walk_to(RlogReader *r, uint64_t index, RecordHeader *header)
 		rc = scan_header(&r->scan, r->at, header);
 		if (rc != 1)
 			return rc;
+		if (header->kind > RECORD_END)
+			return FOUND_NEWER;
 		if (header->kind != RECORD_ENTRY || header->index != r->next_index)
 			return 0;
 
@@ -290,6 +306,8 @@ reader_read(RlogReader *r, uint64_t index, uint64_t limit, bool with_data, RlogR
 	if (rc < 0)
 	{
 		close_segment(r);
+		if (rc == FOUND_NEWER)
+			return report_newer(r, index, error);
 		fail(error, "could not read entry %" PRIu64 " of the log in \"%s\": %s", index,
 			 r->files.dir, strerror(-rc));
 		return RLOG_IO_ERROR;

@@ -187,6 +187,12 @@ decode_entries(RaftBuf *whole, const uint8_t *p, size_t len, RaftMsg *msg, uint3
 }
 
 static bool
+head_has_unknown_flags(const uint8_t *p)
+{
+	return (p[5] & ~3) || p[6] != 0 || p[7] != 0 || get_u32(p + 100) != 0;
+}
+
+static bool
 codec_decode(RaftBuf *whole, const void *data, size_t len, RaftMsg *msg)
 {
 	const uint8_t *p = data;
@@ -197,7 +203,7 @@ codec_decode(RaftBuf *whole, const void *data, size_t len, RaftMsg *msg)
 	memset(msg, 0, sizeof(*msg));
 	if (data == NULL || len < MSG_HEAD || memcmp(p, msg_magic, 4) != 0)
 		return false;
-	if ((p[5] & ~3) || p[6] != 0 || p[7] != 0 || get_u32(p + 100) != 0)
+	if (head_has_unknown_flags(p))
 		return false;
 	msg->type = p[4];
 	msg->reject = (p[5] & 1) != 0;
@@ -239,6 +245,42 @@ raft_msg_decode_buf(RaftBuf *buf, RaftMsg *msg)
 	RAFT_ASSERT(buf->refs > 0);
 
 	return codec_decode(buf, buf->data, buf->len, msg);
+}
+
+bool
+raft_msg_is_newer(const void *data, size_t len)
+{
+	const uint8_t *p = data;
+	size_t		n;
+	size_t		payload;
+
+	if (len < 4 || memcmp(p, msg_magic, 3) != 0)
+		return false;
+	if (p[3] != msg_magic[3] || len < MSG_HEAD)
+		return p[3] > msg_magic[3];
+	if (p[4] > RAFT_MSG_SNAPSHOT || head_has_unknown_flags(p))
+		return true;
+	n = get_u32(p + 96);
+	if (n > (len - MSG_HEAD) / ENTRY_HEAD)
+		return false;
+	payload = MSG_HEAD + n * ENTRY_HEAD;
+	for (size_t i = 0; i < n; i++)
+	{
+		RaftEntry	e;
+		uint32_t	elen;
+
+		RAFT_ASSERT(payload <= len);
+		if (!decode_entry(p + MSG_HEAD + i * ENTRY_HEAD, &e, &elen) || e.type > RAFT_ENTRY_CONF)
+			return true;
+		if (elen == NO_PAYLOAD)
+			continue;
+		if (elen > len - payload)
+			return false;
+		if (e.type == RAFT_ENTRY_CONF && raft_conf_examine(p + payload, elen) == FORMAT_NEWER)
+			return true;
+		payload += elen;
+	}
+	return false;
 }
 
 /*

@@ -14,7 +14,7 @@
  *		18	2		number of members
  *	then for each member
  *		0	4		id
- *		4	4		reserved, 0
+ *		4	4		0; anything else marks the format before 1.0
  *		8	1		flags: 1 voter, 2 voter_outgoing, 4 learner
  *		9	1		length of name
  *		10	2		length of address
@@ -133,7 +133,7 @@ raft_conf_encode(const RaftConf *conf)
 	return buf;
 }
 
-static bool
+static FormatVerdict
 decode_member(const uint8_t **pos, const uint8_t *end, RaftMember *m)
 {
 	const uint8_t *p = *pos;
@@ -143,10 +143,12 @@ decode_member(const uint8_t **pos, const uint8_t *end, RaftMember *m)
 	RAFT_ASSERT(p <= end);
 
 	if (end - p < CONF_MEMBER)
-		return false;
+		return FORMAT_DAMAGED;
 	m->id = get_u32(p);
-	if (get_u32(p + 4) != 0 || (p[8] & ~7))
-		return false;
+	if (p[8] & ~7)
+		return FORMAT_NEWER;
+	if (get_u32(p + 4) != 0)
+		return FORMAT_EARLIER;
 	m->voter = (p[8] & 1) != 0;
 	m->voter_outgoing = (p[8] & 2) != 0;
 	m->learner = (p[8] & 4) != 0;
@@ -156,40 +158,64 @@ decode_member(const uint8_t **pos, const uint8_t *end, RaftMember *m)
 	p += CONF_MEMBER;
 	if (nlen >= RAFT_NAME_LEN || alen >= RAFT_ADDRESS_LEN ||
 		(size_t) (end - p) < nlen + alen)
-		return false;
+		return FORMAT_DAMAGED;
 	if (memchr(p, 0, nlen + alen) != NULL)
-		return false;
+		return FORMAT_DAMAGED;
 	memcpy(m->name, p, nlen);
 	memcpy(m->address, p + nlen, alen);
 	*pos = p + nlen + alen;
 	/* the caller has zeroed *m */
 	RAFT_ASSERT(m->name[nlen] == '\0');
 	RAFT_ASSERT(m->address[alen] == '\0');
-	return true;
+	return FORMAT_OK;
 }
 
-bool
-raft_conf_decode(const void *data, size_t len, RaftConf *conf)
+static FormatVerdict
+decode_conf(const void *data, size_t len, RaftConf *conf)
 {
 	const uint8_t *p = data;
-	const uint8_t *end = p + len;
+	const uint8_t *end;
 
 	memset(conf, 0, sizeof(*conf));
-	if (data == NULL || len < CONF_HEAD || memcmp(p, conf_magic, 4) != 0 ||
-		(p[16] & ~3) || p[17] != 0)
-		return false;
+	if (data == NULL || len < 4 || memcmp(p, conf_magic, 3) != 0)
+		return FORMAT_DAMAGED;
+	if (p[3] > conf_magic[3])
+		return FORMAT_NEWER;
+	if (p[3] != conf_magic[3] || len < CONF_HEAD)
+		return FORMAT_DAMAGED;
+	if ((p[16] & ~3) || p[17] != 0)
+		return FORMAT_NEWER;
+	end = p + len;
 	conf->index = get_u64(p + 4);
 	conf->next_id = get_u32(p + 12);
 	conf->joint = (p[16] & 1) != 0;
 	conf->explicit_leave = (p[16] & 2) != 0;
 	conf->nmembers = get_u16(p + 18);
 	if (conf->nmembers > RAFT_MAX_MEMBERS)
-		return false;
+		return FORMAT_DAMAGED;
 	p += CONF_HEAD;
 	for (uint32_t i = 0; i < conf->nmembers; i++)
-		if (!decode_member(&p, end, &conf->members[i]))
-			return false;
-	return p == end && raft_conf_valid(conf);
+	{
+		FormatVerdict verdict = decode_member(&p, end, &conf->members[i]);
+
+		if (verdict != FORMAT_OK)
+			return verdict;
+	}
+	return p == end && raft_conf_valid(conf) ? FORMAT_OK : FORMAT_DAMAGED;
+}
+
+bool
+raft_conf_decode(const void *data, size_t len, RaftConf *conf)
+{
+	return decode_conf(data, len, conf) == FORMAT_OK;
+}
+
+FormatVerdict
+raft_conf_examine(const void *data, size_t len)
+{
+	RaftConf	conf;
+
+	return decode_conf(data, len, &conf);
 }
 
 /* ---------- changes ---------- */

@@ -34,6 +34,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/format.h"
+
 #define RAFT_NONE			0
 #define RAFT_MAX_MEMBERS	64
 #define RAFT_NAME_LEN		64
@@ -136,6 +138,9 @@ typedef struct RaftConf
 
 extern RaftBuf *raft_conf_encode(const RaftConf *conf);
 extern bool raft_conf_decode(const void *data, size_t len, RaftConf *conf);
+
+/* Why raft_conf_decode() refuses these bytes, whose checksum was right. */
+extern FormatVerdict raft_conf_examine(const void *data, size_t len);
 extern const RaftMember *raft_conf_find(const RaftConf *conf, uint32_t id);
 extern bool raft_conf_valid(const RaftConf *conf);	/* sorted, flags and sizes
 													 * make sense */
@@ -196,6 +201,9 @@ extern void raft_msg_free(RaftMsg *msg);	/* frees entries, not msg itself */
 typedef void (*RaftPartFn) (void *arg, const void *data, size_t len);
 extern uint8_t *raft_msg_encode(const RaftMsg *msg, RaftPartFn part, void *arg);
 extern bool raft_msg_decode(const void *data, size_t len, RaftMsg *msg);
+
+/* Is the message, or a configuration in it, of a newer format? */
+extern bool raft_msg_is_newer(const void *data, size_t len);
 
 /* Likewise, but a large payload references buf instead of being copied. */
 extern bool raft_msg_decode_buf(RaftBuf *buf, RaftMsg *msg);

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "lib/crc32c.h"
+#include "lib/format.h"
 #include "transport/tp_assert.h"
 
 /* First allocation for a message of several frames. */
@@ -29,6 +30,7 @@ tp_frame_parse(const uint8_t *buf, size_t len, size_t max_payload, Frame *frame,
 {
 	uint32_t	payload_len;
 	uint32_t	crc;
+	bool		known;
 
 	TP_ASSERT(max_payload <= TP_FRAME_MAX_BYTES);
 
@@ -44,22 +46,24 @@ tp_frame_parse(const uint8_t *buf, size_t len, size_t max_payload, Frame *frame,
 		*error = "frame too long";
 		return FRAME_BAD;
 	}
-	if (!kind_known(buf[8]) || (buf[9] & ~FRAME_ALL_FLAGS) != 0 || buf[11] != 0)
-	{
-		*error = "malformed frame header";
-		return FRAME_BAD;
-	}
 	if (len < FRAME_HEADER_LEN + (size_t) payload_len)
 	{
 		*need = FRAME_HEADER_LEN + (size_t) payload_len;
 		return FRAME_MORE;
 	}
 
+	/* Only the checksum can tell an unknown header from a damaged one. */
+	known = kind_known(buf[8]) && (buf[9] & ~FRAME_ALL_FLAGS) == 0 && buf[11] == 0;
 	crc = pgq_crc32c_start();
 	crc = pgq_crc32c_add(crc, buf + 4, FRAME_HEADER_LEN - 4 + (size_t) payload_len);
 	if (pgq_crc32c_finish(crc) != get_u32(buf))
 	{
-		*error = "frame checksum does not match";
+		*error = known ? "frame checksum does not match" : "malformed frame header";
+		return FRAME_BAD;
+	}
+	if (!known)
+	{
+		*error = "a frame was " WRITTEN_BY_NEWER;
 		return FRAME_BAD;
 	}
 

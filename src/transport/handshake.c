@@ -20,6 +20,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/format.h"
 #include "transport/tp_assert.h"
 
 #define ARCH_WORD			0x01020304
@@ -279,6 +280,17 @@ check_intro(const Handshake *hs, const HsLocal *local, const Intro *intro)
 	return TP_ACCEPT;
 }
 
+/* Refuse an introduction. The text is shown on both sides, so it names the newer one. */
+static HsResult
+refuse_intro(Handshake *hs, TpRefusal why, const Intro *intro, HsOutput *out)
+{
+	char		detail[TP_TEXT_LEN] = "";
+
+	if (why == TP_REFUSED_VERSION && intro->version_min > HS_VERSION_MAX)
+		snprintf(detail, sizeof(detail), "the handshake of \"%s\" was " WRITTEN_BY_NEWER, intro->who.name);
+	return handshake_refuse(hs, why, detail, out);
+}
+
 /* ---------- proofs ---------- */
 
 static bool
@@ -353,7 +365,7 @@ on_hello(Handshake *hs, const HsLocal *local, const Frame *frame, HsOutput *out)
 	hs->remote_incarnation_id = intro.incarnation_id;
 	why = check_intro(hs, local, &intro);
 	if (why != TP_ACCEPT)
-		return handshake_refuse(hs, why, "", out);
+		return refuse_intro(hs, why, &intro, out);
 
 	hs->purpose = (TpPurpose) intro.purpose;
 	hs->version = intro.version_max < HS_VERSION_MAX ? intro.version_max : HS_VERSION_MAX;
@@ -387,7 +399,7 @@ on_challenge(Handshake *hs, const HsLocal *local, const Frame *frame, HsOutput *
 	hs->version = intro.version_max;
 	why = check_intro(hs, local, &intro);
 	if (why != TP_ACCEPT)
-		return handshake_refuse(hs, why, "", out);
+		return refuse_intro(hs, why, &intro, out);
 	if (hs->target != 0 && intro.who.member_id != hs->target)
 		return handshake_refuse(hs, TP_REFUSED_WRONG_MEMBER, "", out);
 	if (intro.target != local->self->member_id)

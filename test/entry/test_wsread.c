@@ -444,9 +444,55 @@ test_keys_conflict(void)
 		payload_free(&sets[set]);
 }
 
+/* What only a newer version can have written is told apart from nonsense. */
+static void
+test_newer(void)
+{
+	static const struct
+	{
+		size_t		at;
+		uint8_t		value;
+		bool		newer;
+	}			changes[] = {
+		{0, WS_VERSION + 1, true},
+		{1, WS_KIND_LOCK + 1, true},
+		{2, 8, true},			/* flags */
+		{3, 1, true},
+		{12, 1, true},			/* reserved */
+		{24, 'Z', true},		/* record type */
+		{27, 4, true},			/* row flags */
+		{29, 'z', true},		/* column kind */
+		{0, 0, false},
+		{1, 0, false},
+		{4, 9, false},			/* number of keys */
+		{28, 9, false},			/* number of columns */
+	};
+
+	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++)
+	{
+		static const uint8_t deletion[] = {'D', 1, 0, 0, 1, 'n'};
+		Payload		p = {0};
+		WsReader	rd;
+		WsRecord	rec = new_record();
+
+		put_header(&p, (WsKey[1]) {{0}}, 0, 1);
+		for (size_t k = 0; k < sizeof(deletion); k++)
+			put_u8(&p, deletion[k]);
+		CHECK(ws_read_open(&rd, p.data, p.len) && ws_read_record(&rd, &rec));
+		p.data[changes[i].at] = changes[i].value;
+		CHECK(!(ws_read_open(&rd, p.data, p.len) && ws_read_record(&rd, &rec)));
+		CHECK(rd.error != NULL && rd.newer == changes[i].newer);
+
+		/* a newer header may be shorter than ours */
+		CHECK(!ws_read_open(&rd, p.data, 4) && rd.newer == (p.data[0] > WS_VERSION));
+		payload_free(&p);
+	}
+}
+
 void
 test_wsread(void)
 {
+	test_newer();
 	test_keys_conflict();
 	test_everything();
 	test_cut();

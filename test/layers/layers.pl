@@ -18,7 +18,7 @@ my %level = map { $order[$_] => $_ } 0 .. $#order;
 my %public = map { $_ => 1 } 'log/rlog.h', map { "$_/$_.h" } @order;
 
 # What plain C may use of lib.
-my %plain_lib = map { $_ => 1 } qw(lib/bytes.h lib/crc32c.h lib/hlc.h lib/splitmix.h);
+my %plain_lib = map { $_ => 1 } qw(lib/bytes.h lib/crc32c.h lib/format.h lib/hlc.h lib/splitmix.h);
 
 # These run in the simulator, too.
 my %plain_c = map { $_ => 1 } qw(raft log entry);

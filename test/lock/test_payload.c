@@ -177,9 +177,50 @@ test_bigint(void)
 	}
 }
 
+/* What only a newer version can have written is told apart from nonsense. */
+static void
+test_newer(void)
+{
+	enum
+	{
+		OP = WS_HEADER_SIZE + WS_KEY_SIZE,
+		FLAGS = OP + 1 + 46,
+		ITEM = FLAGS + 21
+	};
+	static const struct
+	{
+		size_t		at;
+		uint8_t		value;
+		bool		newer;
+	}			changes[] = {
+		{0, WS_VERSION + 1, true},
+		{OP, 'Z', true},
+		{OP + 1, LK_OWNER_LEASE + 1, true},
+		{FLAGS, LK_FLAGS + 1, true},
+		{ITEM, LK_KEY_TYPE_MAX + 1, true},
+		{ITEM + 1, LK_SHARED + 1, true},
+		{ITEM - 2, 0, false},	/* number of keys */
+		{ITEM, 0, false},
+		{ITEM + 2, 9, false},	/* length of the key */
+	};
+	LkItem		item = item_of("one", LK_SHARED);
+	LkRecord	rec = {.op = LK_OP_GRANT,.owner = session_owner(1, 1, 1),.nitems = 1};
+
+	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++)
+	{
+		Payload		p;
+		LkReader	rd;
+
+		make(&p, &rec, &item);
+		p.data[changes[i].at] = changes[i].value;
+		CHECK(!lk_read_open(&rd, p.data, p.len) && rd.newer == changes[i].newer);
+	}
+}
+
 void
 test_payload(void)
 {
+	test_newer();
 	test_round_trip();
 	test_other_operations();
 	test_out_of_bounds();

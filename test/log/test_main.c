@@ -113,7 +113,7 @@ open_reader(DiskEnv *de)
 int
 main(int argc, char **argv)
 {
-	const Test *const all[] = {tests_basic, tests_crash, tests_damage};
+	const Test *const all[] = {tests_basic, tests_crash, tests_damage, tests_newer};
 	int			passed = 0,
 				failed = 0;
 

@@ -70,6 +70,8 @@ decode(const uint8_t *data, size_t len, RaftMsg *msg)
 
 	memcpy(exact, data, len);
 	ok = raft_msg_decode(exact, len, msg);
+	/* a newer configuration is refused only by the core */
+	CHECK(!raft_msg_is_newer(exact, len) || !ok || msg->nentries > 0);
 	decode_taken(exact, len, ok, msg);
 	return ok;
 }
@@ -386,7 +388,83 @@ codec_garbage_configuration_entry(void)
 	check_converged();
 }
 
+/* One byte of a configuration or a message, and what it means if that is changed. */
+typedef struct ChangedByte
+{
+	size_t		at;
+	uint8_t		value;
+	FormatVerdict verdict;
+} ChangedByte;
+
+static RaftBuf *
+sample_conf(void)
+{
+	RaftConf	c = {.next_id = 2,.nmembers = 1,.members = {{.id = 1,.voter = true,.name = "a",.address = "b:1"}}};
+
+	return raft_conf_encode(&c);
+}
+
+static void
+codec_configurations_of_other_versions(void)
+{
+	static const ChangedByte changes[] = {
+		{0, 'P', FORMAT_OK},
+		{3, 2, FORMAT_NEWER},	/* version */
+		{16, 4, FORMAT_NEWER},	/* flags */
+		{17, 1, FORMAT_NEWER},	/* reserved */
+		{28, 9, FORMAT_NEWER},	/* a member's flags */
+		{24, 1, FORMAT_EARLIER},
+		{0, 'X', FORMAT_DAMAGED},
+		{3, 0, FORMAT_DAMAGED},
+		{18, 2, FORMAT_DAMAGED},	/* number of members */
+	};
+
+	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++)
+	{
+		RaftBuf    *b = sample_conf();
+		RaftConf	back;
+
+		b->data[changes[i].at] = changes[i].value;
+		CHECK_EQ(raft_conf_examine(b->data, b->len), changes[i].verdict);
+		CHECK(conf_decode(b->data, b->len, &back) == (changes[i].verdict == FORMAT_OK));
+		raft_buf_unref(b);
+	}
+}
+
+static void
+codec_messages_of_newer_versions(void)
+{
+	static const ChangedByte changes[] = {
+		{3, 2, FORMAT_NEWER},	/* version */
+		{4, RAFT_MSG_SNAPSHOT + 1, FORMAT_NEWER},
+		{5, 4, FORMAT_NEWER},	/* flags */
+		{100, 1, FORMAT_NEWER}, /* reserved */
+		{104 + 52, RAFT_ENTRY_CONF + 1, FORMAT_NEWER},
+		{104 + 53, 1, FORMAT_NEWER},	/* reserved in an entry */
+		{104 + 56 + 3, 2, FORMAT_NEWER},	/* the configuration's version */
+		{0, 'X', FORMAT_DAMAGED},
+		{4, 0, FORMAT_DAMAGED},
+		{96, 200, FORMAT_DAMAGED},	/* number of entries */
+		{104 + 48, 200, FORMAT_DAMAGED},	/* length of the payload */
+	};
+	RaftEntry	e = {.index = 1,.term = 1,.type = RAFT_ENTRY_CONF,.data = sample_conf()};
+	RaftMsg		m = {.type = RAFT_MSG_APPEND,.from = 1,.to = 2,.term = 1,.nentries = 1,.entries = &e};
+
+	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++)
+	{
+		Bytes		b = encode(&m);
+
+		CHECK(!raft_msg_is_newer(b.data, b.len));
+		b.data[changes[i].at] = changes[i].value;
+		CHECK(raft_msg_is_newer(b.data, b.len) == (changes[i].verdict == FORMAT_NEWER));
+		free(b.data);
+	}
+	raft_buf_unref(e.data);
+}
+
 const Test	tests_codec[] = {
+	TEST(codec_configurations_of_other_versions),
+	TEST(codec_messages_of_newer_versions),
 	TEST(codec_round_trip),
 	TEST(codec_every_truncation_is_refused),
 	TEST(codec_damaged_bytes),

@@ -324,6 +324,8 @@ test_versions(void)
 	tamper(&i.out, 2, HS_VERSION_MAX ^ 9);
 	CHECK(give(&a, &i.out) == HS_REFUSED && a.hs.refusal == TP_REFUSED_VERSION);
 	CHECK(give(&i, &a.out) == HS_WAS_REFUSED && i.hs.refusal == TP_REFUSED_VERSION);
+	CHECK(strcmp(a.hs.detail, "the handshake of \"side1\" was written by a newer version of pg_quorum") == 0);
+	CHECK(strcmp(i.hs.detail, a.hs.detail) == 0);
 
 	side_init(&i, 1, NULL, true, 2);
 	side_init(&a, 2, NULL, false, 0);

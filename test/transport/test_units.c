@@ -12,6 +12,7 @@
 #include "lib/bytes.h"
 #include "lib/message.h"
 #include "lib/crc32c.h"
+#include "lib/format.h"
 #include "transport/frame.h"
 
 static void
@@ -79,6 +80,15 @@ test_frames(void)
 		buf[bit / 8] ^= (uint8_t) (1 << bit % 8);
 	}
 	CHECK(tp_frame_parse(buf, len, 4, &frame, &need, &error) == FRAME_BAD);
+
+	/* An unknown kind or flag is newer only if the checksum is right. */
+	for (int i = 0; i < 2; i++)
+	{
+		len = make_frame(buf, FRAME_DATA + i, i == 0 ? FRAME_ALL_FLAGS + 1 : 0, 7, 5, "hello", 5);
+		CHECK(tp_frame_parse(buf, len, 64, &frame, &need, &error) == FRAME_BAD && format_says_newer(error));
+		buf[0] ^= 1;
+		CHECK(tp_frame_parse(buf, len, 64, &frame, &need, &error) == FRAME_BAD && !format_says_newer(error));
+	}
 
 	/* Refused by its header alone. */
 	memset(buf, 0xFF, FRAME_HEADER_LEN);
