@@ -4,12 +4,12 @@
 #	BENCH=tmpfs	data in /dev/shm: the protocol and CPU alone
 #	PARTS		some of those named below
 #	SECONDS_EACH	length of one measurement (2)
-#	ROUNDS		measurements of each side (3; full: 5)
+#	ROUNDS		measurements of each side (3; full and failover: 5)
 #	CONF		more settings for the members
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='goals cost larger members apply locks'
+parts='goals cost larger members apply failover locks'
 [ "${BENCH:-}" != full ] || parts+=' limits async reads galera scaling calls'
 parts=${PARTS:-$parts}
 
@@ -21,13 +21,19 @@ case "${BENCH:-} $parts" in
 esac
 bench_begin bench bench.pl
 {
-	as_server env PATH="$bin:$PATH" PARTS="$(sed 's/locks//; s/calls//' <<<"$parts")" perl bench.pl
+	as_server env PATH="$bin:$PATH" PARTS="$(sed 's/locks//; s/calls//; s/failover//' <<<"$parts")" perl bench.pl
 	# by itself: counting slows every system call down
 	if [[ $parts == *calls* && $EUID = 0 ]]; then
 		command -v perf >/dev/null || install_packages linux-perf >&2
 		perf stat -a -I 50 -x, -o calls -e raw_syscalls:sys_enter,syscalls:sys_enter_fdatasync &
 		as_server env PATH="$bin:$PATH" PARTS=calls perl bench.pl
 		kill $!
+	fi
+	if [[ $parts == *failover* ]]; then
+		install -m 644 "$repo/test/bench/failover.pl" .
+		gcc -O1 "$repo/test/fault/links.c" -o links
+		gcc -O1 -shared -fPIC "$repo/test/tools/faults.c" -o faults.so -ldl
+		as_server env PATH="$bin:$PATH" perl failover.pl
 	fi
 	if [[ $parts == *locks* ]]; then
 		[ "${BENCH:-}" = full ] || export KINDS=${KINDS:-quorum quorum-leader redlock} SECONDS_EACH=${SECONDS_EACH:-1}
