@@ -81,6 +81,8 @@
 #define WS_FLAG_NO_OWN_ROWS	2	/* a hint: no record has WS_ROW_OWN */
 #define WS_FLAG_PIECE			4	/* continues earlier pieces; never in the
 									 * log (capture/stream.c) */
+#define WS_FLAG_BARRIER			128 /* conflicts with every key whose snapshot
+									 * index is below the entry */
 #define WS_HEADER_SIZE			24
 #define WS_KEY_SIZE				12
 #define WS_MAX_DELTA			0x7fffffffu

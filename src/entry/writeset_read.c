@@ -36,7 +36,8 @@ ws_read_open(WsReader *rd, const void *data, size_t len)
 		return FAIL(rd, "write set has no version or no kind");
 	if (p[1] > WS_KIND_LOCK)
 		return UNKNOWN(rd, "write set is of an unknown kind");
-	if ((p[2] & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS | WS_FLAG_PIECE)) != 0 || p[3] != 0 || get_u32(p + 12) != 0)
+	if ((p[2] & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS | WS_FLAG_PIECE | WS_FLAG_BARRIER)) != 0 ||
+		p[3] != 0 || get_u32(p + 12) != 0)
 		return UNKNOWN(rd, "write set has unknown flags");
 	rd->kind = p[1];
 	rd->flags = p[2];
