@@ -68,6 +68,7 @@
 #define WAIT_EXTENSION_MS	200
 #define RETRY_FIRST_MS		5
 #define RETRY_LAST_MS		5000
+#define HAND_OVER_RETRY_MS	1000
 #define PAUSE_POLL_MS		100
 #define START_RETRY_LAST_MS 10000
 #define QUIET_TEMP_CONFLICTS	5	/* of one entry, before it counts as a
@@ -619,6 +620,43 @@ extension_exists(void)
 }
 
 /*
+ * Give the Raft worker the state that lives in tables. While these cannot be
+ * read we apply nothing and say why; exiting would only restart us in a loop.
+ */
+static void
+hand_over_state(uint64 applied_index)
+{
+	volatile bool failed = false;
+
+	for (;;)
+	{
+		volatile bool done = false;
+
+		PG_TRY();
+		{
+			entry_callbacks.hand_over(applied_index);
+			done = true;
+		}
+		PG_CATCH();
+		{
+			ErrorData  *edata = apply_clean_up_after_error();
+
+			report_failure(applied_index + 1, edata);
+			FreeErrorData(edata);
+			failed = true;
+		}
+		PG_END_TRY();
+		if (done)
+			break;
+		if (!extension_exists())
+			proc_exit(1);
+		jobworker_wait(HAND_OVER_RETRY_MS);
+	}
+	if (failed)
+		report_success();
+}
+
+/*
  * DROP EXTENSION leaves the objects that an extension cannot own. They are dropped when
  * this process starts, so also after a crash; the origin shows that it is still to do.
  */
@@ -675,7 +713,7 @@ main_loop(void)
 			continue;
 		}
 		if (entry_callbacks.hand_over_wanted())
-			entry_callbacks.hand_over(node_applied_index());
+			hand_over_state(node_applied_index());
 		indexjob_work();
 		if (!quorum_debug_apply_hold && node_apply_next(&first))
 			apply_from(first);
@@ -862,7 +900,7 @@ replication_apply_main(Datum arg)
 	 */
 	if (pg_atomic_exchange_u32(&apply_shared->announced, 1) != 0)
 		progress = node_applied_index();
-	entry_callbacks.hand_over(progress);
+	hand_over_state(progress);
 	node_apply_ready(progress);
 	publish_flushed();
 	repair_load();

@@ -22,6 +22,7 @@
 
 #include "capture/async_change.h"
 #include "capture/session.h"
+#include "lib/own_table.h"
 #include "tables/tables.h"
 #include "clock/clock.h"
 #include "compat.h"
@@ -50,7 +51,7 @@ async_scan_begin(AsyncScan *scan, const char *index, bool ranged, Snapshot snaps
 {
 	Oid			index_oid = async_relation_oid(index);
 
-	scan->heap = table_open(IndexGetRelation(index_oid, false), AccessShareLock);
+	scan->heap = own_table_check(table_open(IndexGetRelation(index_oid, false), AccessShareLock));
 	scan->index = index_open(index_oid, AccessShareLock);
 	scan->scan = compat_index_beginscan(scan->heap, scan->index, snapshot, ranged ? 2 : 0);
 	scan->slot = table_slot_create(scan->heap, NULL);
@@ -227,9 +228,9 @@ index_change(Relation heap, HeapTuple tuple, const char *name, Datum first, Datu
 static void
 store_change(Datum *values, ItemPointer replaced)
 {
-	Relation	heap = table_open(async_relation_oid("async_change"), RowExclusiveLock);
+	Relation	heap = own_table_check(table_open(async_relation_oid("async_change"), RowExclusiveLock));
 	bool		nulls[Natts_change] = {[Anum_change_log_row - 1] = values[Anum_change_log_row - 1] == 0};
-	HeapTuple	tuple = heap_form_tuple(RelationGetDescr(heap), values, nulls);
+	HeapTuple	tuple = own_table_form_tuple(heap, Natts_change, values, nulls);
 	Datum		timestamp = values[Anum_change_timestamp - 1];
 
 	if (replaced)

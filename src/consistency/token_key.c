@@ -32,6 +32,7 @@
 #include "capture/capture.h"
 #include "compat.h"
 #include "consistency/token.h"
+#include "lib/own_table.h"
 #include "session/session.h"
 #include "entry/entry.h"
 #include "lib/internal_sql.h"
@@ -88,7 +89,7 @@ read_table(void)
 
 	if (rel == NULL)
 		return false;
-	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
+	scan = systable_beginscan(own_table_check(rel), InvalidOid, false, NULL, 0, NULL);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		bool		isnull;

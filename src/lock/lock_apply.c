@@ -33,6 +33,7 @@
 #include "utils/timestamp.h"
 #include "utils/uuid.h"
 
+#include "lib/own_table.h"
 #include "lock/lock.h"
 #include "lock/lock_election.h"
 #include "lock/lock_sql.h"
@@ -120,10 +121,10 @@ key_datum(const LkGrantInfo *grant)
 }
 
 static void
-insert_row(LockTable table, Datum *values, bool *nulls)
+insert_row(LockTable table, int natts, Datum *values, bool *nulls)
 {
 	Relation	rel = lock_table_open(table, RowExclusiveLock);
-	HeapTuple	tuple = heap_form_tuple(RelationGetDescr(rel), values, nulls);
+	HeapTuple	tuple = own_table_form_tuple(rel, natts, values, nulls);
 
 	CatalogTupleInsert(rel, tuple);
 	heap_freetuple(tuple);
@@ -154,7 +155,8 @@ static void
 insert_deferred_rows(void)
 {
 	for (int i = 0; i < ndeferred; i++)
-		insert_row(deferred[i].table, deferred[i].values, deferred[i].nulls);
+		insert_row(deferred[i].table, deferred[i].table == LOCK_GRANT ? Natts_grant : Natts_memory,
+				   deferred[i].values, deferred[i].nulls);
 	ndeferred = 0;
 }
 
@@ -255,13 +257,11 @@ update_count(const LkGrantInfo *grant, Datum key)
 {
 	Relation	rel = lock_table_open(LOCK_GRANT, RowExclusiveLock);
 	HeapTuple	tuple = grant_row(rel, grant, key);
-	Datum		values[Natts_grant];
-	bool		nulls[Natts_grant] = {false};
-	bool		replace[Natts_grant] = {false};
+	int			column = Anum_grant_count;
+	Datum		count = Int64GetDatum(grant->count);
+	bool		isnull = false;
 
-	values[Anum_grant_count - 1] = Int64GetDatum(grant->count);
-	replace[Anum_grant_count - 1] = true;
-	tuple = heap_modify_tuple(tuple, RelationGetDescr(rel), values, nulls, replace);
+	tuple = heap_modify_tuple_by_cols(tuple, RelationGetDescr(rel), 1, &column, &count, &isnull);
 	CatalogTupleUpdate(rel, &tuple->t_self, tuple);
 	table_close(rel, RowExclusiveLock);
 	CommandCounterIncrement();
@@ -385,7 +385,7 @@ insert_loss(const LkGrantInfo *grant, Datum key, LkReason reason, const LkRecord
 	else
 		nulls[Anum_loss_role - 1] = nulls[Anum_loss_reason - 1] = true;
 #undef SET
-	insert_row(LOCK_LOSS, values, nulls);
+	insert_row(LOCK_LOSS, Natts_loss, values, nulls);
 	loss_rows++;
 }
 
@@ -429,7 +429,7 @@ insert_lease(const LkLeaseInfo *lease)
 	SET(role, Int64GetDatum((int64) lease->role));
 	nulls[Anum_lease_name - 1] = lease->name[0] == '\0';
 #undef SET
-	insert_row(LOCK_LEASE, values, nulls);
+	insert_row(LOCK_LEASE, Natts_lease, values, nulls);
 }
 
 static void

@@ -18,6 +18,7 @@
 #include "utils/lsyscache.h"
 
 #include "compat.h"
+#include "lib/own_table.h"
 #include "lock/lock_tables.h"
 
 static const char *const table_names[] = {
@@ -45,7 +46,7 @@ find_relation(const char *name)
 Relation
 lock_table_open(LockTable table, LOCKMODE mode)
 {
-	return table_open(find_relation(table_names[table]), mode);
+	return own_table_check(table_open(find_relation(table_names[table]), mode));
 }
 
 Oid

@@ -24,6 +24,7 @@
 
 #include "clock/clock.h"
 #include "compat.h"
+#include "lib/own_table.h"
 #include "multileader/merge_table.h"
 #include "session/session.h"
 
@@ -139,7 +140,7 @@ store_timestamps(RowPass *pass, const RowChanges *row, const MergeRow *state)
 	values[Anum_row_deleted - 1] = HlcPGetDatum(&state->deleted);
 	values[Anum_row_key - 1] = CStringGetTextDatum(row->key);
 	values[Anum_row_written - 1] = PointerGetDatum(end_bytea(written));
-	tuple = heap_form_tuple(RelationGetDescr(heap), values, nulls);
+	tuple = own_table_form_tuple(heap, Natts_row, values, nulls);
 	if (pass->has_timestamps)
 		CatalogTupleUpdateWithInfo(heap, &pass->timestamps.slot->tts_tid, tuple, pass->timestamp_indexes);
 	else

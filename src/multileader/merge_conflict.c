@@ -20,6 +20,7 @@
 #include "utils/timestamp.h"
 
 #include "clock/clock.h"
+#include "lib/own_table.h"
 #include "multileader/merge_table.h"
 
 /* More than the largest batch can cause (quorum._async_next_batch). */
@@ -133,7 +134,7 @@ static void
 insert_conflict(MergeTable *table, const char *key, const char *kind, Datum *values)
 {
 	MergeEntry *entry = table->entry;
-	Relation	conflicts = table_open(async_relation_oid("async_conflict"), RowExclusiveLock);
+	Relation	conflicts = own_table_check(table_open(async_relation_oid("async_conflict"), RowExclusiveLock));
 	bool		nulls[CONFLICT_COLUMNS] = {false};
 
 	values[CONFLICT_ID] = Int64GetDatum(entry->index * CONFLICTS_PER_ENTRY + ++entry->nconflicts);
@@ -144,7 +145,7 @@ insert_conflict(MergeTable *table, const char *key, const char *kind, Datum *val
 	values[CONFLICT_RESOLVED] = BoolGetDatum(false);
 	for (int i = CONFLICT_CALL_ON; i < CONFLICT_COLUMNS; i++)
 		nulls[i] = values[i] == (Datum) 0;
-	CatalogTupleInsert(conflicts, heap_form_tuple(RelationGetDescr(conflicts), values, nulls));
+	CatalogTupleInsert(conflicts, own_table_form_tuple(conflicts, CONFLICT_COLUMNS, values, nulls));
 	table_close(conflicts, NoLock);
 }
 

@@ -33,6 +33,7 @@
 #include "utils/syscache.h"
 
 #include "compat.h"
+#include "lib/own_table.h"
 #include "tables/tables.h"
 
 /* Columns of quorum.replicated_table (sqlsrc/20_tables.sql). */
@@ -328,11 +329,11 @@ load_numbers(void)
 	ctl.keysize = sizeof(uint32);
 	ctl.entrysize = sizeof(NumberEntry);
 	ctl.hcxt = TopMemoryContext;
-	fresh = hash_create("pg_quorum table numbers", 64, &ctl,
-						HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 
 	/* Opening the table processes invalidations, so we read current data. */
-	catalog = table_open(catalog_oid, AccessShareLock);
+	catalog = own_table_check(table_open(catalog_oid, AccessShareLock));
+	fresh = hash_create("pg_quorum table numbers", 64, &ctl,
+						HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
