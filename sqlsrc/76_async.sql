@@ -155,6 +155,11 @@ BEGIN
 		UPDATE async_conflict SET resolved = resolved OR (request->'resolved')::boolean, reason = coalesce(request->>'reason', reason),
 			call_on = NULL, arguments = NULL
 		WHERE id = (request->'conflict')::bigint;
+	ELSIF request <> '{}' THEN
+		RAISE feature_not_supported USING
+			MESSAGE = 'a batch of asynchronous changes was written by a newer version of pg_quorum',
+			DETAIL = format('Its command %s is unknown.', request),
+			HINT = 'Install that version of pg_quorum or a later one on this server, restart it, and run ALTER EXTENSION pg_quorum UPDATE.';
 	END IF;
 	DELETE FROM async_change c WHERE c.timestamp = written;
 END

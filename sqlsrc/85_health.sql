@@ -114,7 +114,13 @@ WITH s AS MATERIALIZED (
 	FROM m LEFT JOIN quorum.differences d ON d.node_id = m.node_id
 	GROUP BY m.node_name
 )
-SELECT check_name, node_name, state, detail, CASE WHEN state <> 'ok' THEN hint END AS hint
+SELECT check_name, node_name, state, detail,
+	CASE WHEN state = 'ok' THEN NULL
+		-- the wording of src/lib/format.h
+		WHEN detail LIKE '%written by a newer version of pg_quorum%' THEN
+			'Install that version of pg_quorum or a later one on that server, restart it, and run ALTER EXTENSION pg_quorum UPDATE.'
+		WHEN detail LIKE '%written by an earlier version of pg_quorum%' THEN 'Stop all members and run "pg_quorum upgrade" on each.'
+		ELSE hint END AS hint
 FROM checks ORDER BY rank, node_name;
 GRANT SELECT ON quorum.health TO PUBLIC;
 COMMENT ON VIEW quorum.health IS 'one row a check: ok, warning or critical, and what to do';

@@ -32,6 +32,7 @@
 #include "compat.h"
 #include "apply/apply_map.h"
 #include "apply/apply_conflict.h"
+#include "lib/unreadable.h"
 #include "tables/tables.h"
 #include "lib/user_code.h"
 
@@ -156,6 +157,8 @@ table_of(uint32 table_id)
 {
 	Oid			relid = tables_oid_of(table_id);
 
+	if (!OidIsValid(relid) && table_id >= TABLES_FIRST_OWN_ID)
+		report_unreadable("a row in the log", "extension has no such table on this member", true);
 	if (!OidIsValid(relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),

@@ -54,6 +54,7 @@
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/unreadable.h"
 #include "session/session.h"
 #include "ddl/ddl.h"
 #include "capture/capture.h"
@@ -158,6 +159,8 @@ read_entry(uint64 index, RlogRecord *entry, bool with_data)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("entry " UINT64_FORMAT " is not in this member's log any more", index),
 				 errhint("Rejoin this server to the cluster.")));
+	if (status == RLOG_NEWER)
+		report_other_version(error, NULL);
 	if (status == RLOG_DAMAGED)
 		node_log_suspect(index);
 	ereport(ERROR,
@@ -207,6 +210,12 @@ apply_schema_record(const WsReader *rd)
 	async_tables_replay(async_ids);
 }
 
+static void
+report_unreadable_entry(uint64 index, const char *why, bool newer)
+{
+	report_unreadable(psprintf("entry " UINT64_FORMAT " of the log", index), why, newer);
+}
+
 /* The caller checked the type. */
 static void
 apply_data(const RlogRecord *entry, Batch *batch)
@@ -232,11 +241,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	}
 	entry_callbacks.flush();
 	if (!ws_read_open(&rd, entry->data, entry->len))
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("entry " UINT64_FORMAT " of the log cannot be read: %s",
-						entry->index, rd.error),
-				 errhint("It may have been written by a newer version of pg_quorum: upgrade this member.")));
+		report_unreadable_entry(entry->index, rd.error, rd.newer);
 	apply_rows_entry(&rd);
 	while (ws_read_record(&rd, record))
 	{
@@ -289,10 +294,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 			CHECK_FOR_INTERRUPTS();
 	}
 	if (rd.error)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("entry " UINT64_FORMAT " of the log cannot be read: %s",
-						entry->index, rd.error)));
+		report_unreadable_entry(entry->index, rd.error, rd.newer);
 	apply_rows_entry_done();
 	ddl_lock_entry_applied(xact_id);
 	batch->has_effect = true;
@@ -364,11 +366,7 @@ apply_entry(uint64 index, Batch *batch)
 			apply_data(&entry, batch);
 			break;
 		default:
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("entry " UINT64_FORMAT " of the log is of type %u, which this version does not know",
-							index, entry.type),
-					 errhint("Upgrade pg_quorum on this member.")));
+			report_unreadable_entry(index, "entry is of an unknown type", entry.type > RAFT_ENTRY_CONF);
 	}
 	batch->bytes += entry.len;
 	batch->entries++;

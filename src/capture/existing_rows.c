@@ -42,6 +42,7 @@
 #include "capture/capture.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
+#include "lib/unreadable.h"
 #include "session/session.h"
 #include "tables/tables.h"
 
@@ -399,10 +400,7 @@ chunk_apply(const bytea *records, uint32 nrecords, uint32 table_id)
 		CHECK_FOR_INTERRUPTS();
 	}
 	if (rd.error)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("rows of a new replicated table cannot be read: %s", rd.error),
-				 errhint("They may have been written by a newer version of pg_quorum: upgrade this member.")));
+		report_unreadable("a chunk of rows of a new replicated table", rd.error, rd.newer);
 	apply_rows_end();
 	CommandCounterIncrement();
 }

@@ -47,6 +47,7 @@
 
 #include "clock/clock_internal.h"
 #include "lib/small_file.h"
+#include "lib/unreadable.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/ipc.h"
@@ -99,6 +100,14 @@ clock_is_loaded(void)
 }
 
 /* ---------- the persisted bound ---------- */
+
+bool
+clock_file_is_of_other_version(char *reason, Size size)
+{
+	SmallFileResult result = small_file_check(CLOCK_FILE_NAME, CLOCK_FILE_MAGIC, sizeof(ClockFile));
+
+	return small_file_describe_version(CLOCK_FILE_NAME, result, reason, size);
+}
 
 bool
 clock_persist_bound(HlcWord word, int64 left_us)
@@ -294,6 +303,8 @@ clock_wait_ready(void)
 void
 clock_report(ClockVerdict verdict)
 {
+	char		reason[MAXPGPATH];
+
 	switch (verdict)
 	{
 		case CLOCK_OK:
@@ -311,6 +322,8 @@ clock_report(ClockVerdict verdict)
 					 errmsg("the clock has not caught up after a crash yet")));
 			break;
 		case CLOCK_BROKEN:
+			if (clock_file_is_of_other_version(reason, sizeof(reason)))
+				report_other_version(reason, NULL);
 			ereport(ERROR,
 					(errcode(ERRCODE_IO_ERROR),
 					 errmsg("the clock's persisted bound could not be read or written"),

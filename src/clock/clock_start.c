@@ -52,6 +52,8 @@ recover_clock(void)
 			pg_atomic_write_u32(&clock_shared->state, CLOCK_STATE_READY);
 			return;
 		case SMALL_FILE_DAMAGED:
+		case SMALL_FILE_NEWER:
+		case SMALL_FILE_EARLIER:
 			pg_atomic_write_u32(&clock_shared->state, CLOCK_STATE_BROKEN);
 			return;
 		case SMALL_FILE_OK:

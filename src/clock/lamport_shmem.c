@@ -28,6 +28,7 @@
 #include "clock/clock_internal.h"
 #include "lib/small_file.h"
 #include "clock/lamport.h"
+#include "lib/unreadable.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/shmem.h"
@@ -94,7 +95,7 @@ recover_counters(void)
 	SmallFileResult result;
 
 	result = small_file_read(LAMPORT_FILE_NAME, LAMPORT_FILE_MAGIC, counters, max_len, &len);
-	if (result == SMALL_FILE_DAMAGED || len % sizeof(LamportCounter) != 0)
+	if ((result != SMALL_FILE_OK && result != SMALL_FILE_ABSENT) || len % sizeof(LamportCounter) != 0)
 		lamport_shared->broken = true;
 	else
 	{
@@ -105,6 +106,15 @@ recover_counters(void)
 		}
 	}
 	pfree(counters);
+}
+
+bool
+lamport_file_is_of_other_version(char *reason, Size size)
+{
+	SmallFileResult result = small_file_check(LAMPORT_FILE_NAME, LAMPORT_FILE_MAGIC,
+											  sizeof(LamportCounter) * LAMPORT_MAX_COUNTERS);
+
+	return small_file_describe_version(LAMPORT_FILE_NAME, result, reason, size);
 }
 
 /* A clean end: every other process is gone, leave the exact values. */
@@ -281,7 +291,11 @@ lamport_renew_ahead(void)
 static void
 require_counters(void)
 {
+	char		reason[MAXPGPATH];
+
 	clock_require_loaded();
+	if (lamport_shared->broken && lamport_file_is_of_other_version(reason, sizeof(reason)))
+		report_other_version(reason, NULL);
 	if (lamport_shared->broken)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),

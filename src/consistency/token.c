@@ -158,6 +158,16 @@ token_decode(const char *text, CausalToken *token)
 	return true;
 }
 
+/* We cannot authenticate it, so this judges by its looks alone. */
+bool
+token_is_newer(const char *text)
+{
+	size_t		len = strlen(text);
+
+	return len >= TOKEN_TEXT_LEN && strspn(text, digits) == len && text[0] == digits[0] &&
+		(strchr(digits, text[1]) - digits) >> 4 > TOKEN_VERSION;
+}
+
 bool
 token_is_authentic(const CausalToken *token, const uint8 *key)
 {

@@ -14,6 +14,8 @@
  *	i64 physical, u32 logical, u32 node		clock timestamp (HLC)
  *	16	mac			HMAC-SHA256 of the above, cut, with the cluster's key
  *
+ * The text of a later version begins with "A" too, and is at least as long.
+ *
  * The key: 32 random bytes in quorum.token_key, written by an entry of the
  * log, hence the same on all members and of all leaders: tokens outlive
  * failover. The first session that commits makes it; of several the first in
@@ -55,6 +57,7 @@ typedef struct CausalToken
 
 /* token.c: false: malformed / text has room for TOKEN_TEXT_LEN + 1 */
 extern bool token_decode(const char *text, CausalToken *token);
+extern bool token_is_newer(const char *text);
 extern void token_encode(const CausalToken *token, const uint8 *key, char *text);
 extern bool token_is_authentic(const CausalToken *token, const uint8 *key);
 

@@ -33,6 +33,7 @@
 #include "consistency/read.h"
 #include "consistency/token.h"
 #include "lib/client_socket.h"
+#include "lib/format.h"
 #include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_current_token);
@@ -81,6 +82,19 @@ find_fault(const CausalToken *token, const uint8 *key)
 	return NULL;
 }
 
+/* Why token_decode() has refused this text. */
+static const char *
+decoding_fault(const char *text)
+{
+	return token_is_newer(text) ? "It was " WRITTEN_BY_NEWER "." : "It is not a well-formed token.";
+}
+
+static const char *
+fault_hint(const char *fault)
+{
+	return format_hint(fault, "Tokens come from quorum.causal_token or quorum.current_token(), on any member of this cluster.");
+}
+
 static void
 report_bad_token(const char *why)
 {
@@ -88,7 +102,7 @@ report_bad_token(const char *why)
 			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 			 errmsg("invalid causal token"),
 			 errdetail("%s", why),
-			 errhint("Tokens come from quorum.causal_token or quorum.current_token(), on any member of this cluster.")));
+			 errhint("%s", fault_hint(why))));
 }
 
 /*
@@ -289,7 +303,7 @@ check_token(char **newval, void **extra, GucSource source)
 		return true;
 	memset(&set, 0, sizeof(set));
 	if (!token_decode(*newval, &set.token))
-		fault = "It is not a well-formed token.";
+		fault = decoding_fault(*newval);
 	else if (source == PGC_S_SESSION && IsTransactionState() && !IsParallelWorker() &&
 			 node_is_member() && session_in_quorum_database())
 	{
@@ -303,7 +317,7 @@ check_token(char **newval, void **extra, GucSource source)
 		GUC_check_errcode(ERRCODE_INVALID_PARAMETER_VALUE);
 		GUC_check_errmsg("invalid causal token");
 		GUC_check_errdetail("%s", fault);
-		GUC_check_errhint("Tokens come from quorum.causal_token or quorum.current_token(), on any member of this cluster.");
+		GUC_check_errhint("%s", fault_hint(fault));
 		return false;
 	}
 	*extra = compat_guc_malloc(sizeof(set));
@@ -410,7 +424,7 @@ quorum_wait_for(PG_FUNCTION_ARGS)
 	else if (quorum_read_timeout_ms > 0)
 		deadline_us = node_monotonic_us() + (int64) quorum_read_timeout_ms * 1000;
 	if (!token_decode(text_to_cstring(PG_GETARG_TEXT_PP(0)), &token))
-		report_bad_token("It is not a well-formed token.");
+		report_bad_token(decoding_fault(text_to_cstring(PG_GETARG_TEXT_PP(0))));
 	key = wait_for_key(deadline_us);
 	if (key == NULL)
 		PG_RETURN_BOOL(false);

@@ -27,6 +27,7 @@
 #include "commands/trigger.h"
 #include "executor/spi.h"
 #include "fmgr.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
@@ -49,6 +50,7 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
 #include "capture/capture.h"
+#include "lib/unreadable.h"
 #include "tablesync/tablesync.h"
 #include "tables/tables.h"
 
@@ -272,6 +274,46 @@ run_if_possible(char *statement)
 				 errhint("It affects no replicated table. If it is needed, fix the cause and run it on this server.")));
 }
 
+/* Does the error say that the statement itself names an object of ours that is not there? */
+static bool
+lacks_own_object(const ErrorData *edata, const char *statement)
+{
+	static const char schema[] = "quorum.";
+
+	if ((edata->sqlerrcode != ERRCODE_UNDEFINED_FUNCTION && edata->sqlerrcode != ERRCODE_UNDEFINED_TABLE) ||
+		edata->internalpos <= 0 || edata->internalquery == NULL || strcmp(edata->internalquery, statement) != 0)
+		return false;
+	return strncmp(statement + pg_mbcharcliplen(statement, strlen(statement), edata->internalpos - 1),
+				   schema, strlen(schema)) == 0;
+}
+
+/* Run an internal command. One that we do not have comes from a newer version. */
+static void
+run_command(char *statement)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	PG_TRY();
+	{
+		apply_ddl_run(statement);
+	}
+	PG_CATCH();
+	{
+		MemoryContext error_context = MemoryContextSwitchTo(caller);
+		ErrorData  *edata = CopyErrorData();
+
+		if (lacks_own_object(edata, statement))
+		{
+			FlushErrorState();
+			report_other_version("a command in the log was " WRITTEN_BY_NEWER,
+								 psprintf("On this member, %s.", edata->message));
+		}
+		MemoryContextSwitchTo(error_context);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
 /*
  * Run a statement as the role that issued it, such that user code cannot gain
  * other privileges. Our own statements have no role, and open no door to users'
@@ -319,6 +361,8 @@ apply_statement(WsRecord *rec)
 							   (superuser_arg(role) ? 0 : SECURITY_RESTRICTED_OPERATION));
 		if (rec->may_fail && !replication_in_trial())
 			run_if_possible(statement);
+		else if (own)
+			run_command(statement);
 		else
 			apply_ddl_run(statement);
 	}

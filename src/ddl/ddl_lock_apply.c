@@ -44,6 +44,7 @@
 
 #include "apply/apply.h"
 #include "compat.h"
+#include "lib/unreadable.h"
 #include "session/session.h"
 #include "ddl/ddl_lock_internal.h"
 #include "tables/tables.h"
@@ -300,6 +301,8 @@ ddl_lock_apply_record(const WsRecord *rec)
 		case DDL_LOCK_RELEASE:
 			ddl_lock_entry_applied(rec->ddl_lock_owner);
 			break;
+		default:
+			report_unreadable("a DDL lock in the log", "action is unknown", true);
 	}
 	ddl_lock_apply_publish();
 }

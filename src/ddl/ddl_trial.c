@@ -70,6 +70,7 @@
 
 #include "apply/apply.h"
 #include "lib/subxact.h"
+#include "lib/unreadable.h"
 #include "tables/tables.h"
 #include "capture/capture.h"
 #include "compat.h"
@@ -475,9 +476,7 @@ run_statements(const bytea *statements)
 		CommandCounterIncrement();
 	}
 	if (rd.error)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("statements of another member cannot be read: %s", rd.error)));
+		report_unreadable("a schema change of another member", rd.error, rd.newer);
 }
 
 /* Go with the subtransaction. No parallel workers: they would need a lock group of their own. */

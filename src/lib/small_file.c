@@ -13,6 +13,10 @@
  *		20		4		zero
  *		24		...		payload
  *
+ * This header is the same in every version. A file with the right checksum is
+ * of a newer version if it has a higher version number, another last character
+ * in its magic, or a longer payload than we ever write.
+ *
  * Written to NAME.tmp, fsynced, renamed over NAME, directory fsynced: after a
  * crash at any point NAME is the old or the new content. So a damaged file is
  * a fault of the disk or of a user's hand, never a torn write. A failed
@@ -32,9 +36,11 @@
 #include "port/pg_crc32c.h"
 #include "storage/fd.h"
 
+#include "lib/format.h"
 #include "lib/small_file.h"
 
 #define SMALL_FILE_VERSION	1
+#define MAX_FILE_BYTES		((off_t) 64 * 1024 * 1024)
 
 typedef struct SmallFileHeader
 {
@@ -141,24 +147,46 @@ small_file_write(const char *name, const char *magic, const void *payload, Size 
 	return ok && durable_rename(tmp, path, LOG) == 0;
 }
 
-/* Why the bytes in buf are not a file of ours, or NULL. */
-static const char *
-find_damage(const char *buf, Size size, const char *magic, Size max_len)
+/*
+ * Is this one of the files that had another format before 1.0: the
+ * incarnation and its complement as text, the member, or the Lamport counters?
+ */
+static bool
+is_earlier_format(const char *buf)
 {
-	SmallFileHeader header;
+	char	   *end;
+	uint32		number = (uint32) strtoul(buf, &end, 10);
 
+	if (end != buf && *end == ' ')
+		return (uint32) strtoul(end, NULL, 10) == ~number;
+	return strncmp(buf, "PQM1", 4) == 0 || strncmp(buf, "PGQLAMPT", SMALL_FILE_MAGIC_LEN) == 0;
+}
+
+/* Judge the bytes of a file, which are followed by a zero byte. */
+static SmallFileResult
+examine(const char *buf, Size size, const char *magic, Size max_len, const char **damage)
+{
+	SmallFileHeader header = {0};
+
+	if (strncmp(buf, magic, SMALL_FILE_MAGIC_LEN) != 0 && is_earlier_format(buf))
+		return SMALL_FILE_EARLIER;
+	memcpy(&header, buf, Min(size, sizeof(header)));
 	if (size < sizeof(header))
-		return "it is too short";
-	memcpy(&header, buf, sizeof(header));
-	if (memcmp(header.magic, magic, SMALL_FILE_MAGIC_LEN) != 0)
-		return "it has the wrong magic number";
-	if (header.version != SMALL_FILE_VERSION)
-		return "its version is not known";
-	if (header.length != size - sizeof(header) || header.length > max_len)
-		return "its length is wrong";
-	if (header.crc != file_crc(&header, buf + sizeof(header), header.length))
-		return "its checksum is wrong";
-	return NULL;
+		*damage = "it is too short";
+	else if (memcmp(header.magic, magic, SMALL_FILE_MAGIC_LEN - 1) != 0)
+		*damage = "it has the wrong magic number";
+	else if (header.length != size - sizeof(header))
+		*damage = "its length is wrong";
+	else if (header.crc != file_crc(&header, buf + sizeof(header), header.length))
+		*damage = "its checksum is wrong";
+	else if (header.version == 0)
+		*damage = "it has no version";
+	else if (header.version > SMALL_FILE_VERSION || header.length > max_len ||
+			 memcmp(header.magic, magic, SMALL_FILE_MAGIC_LEN) != 0)
+		return SMALL_FILE_NEWER;
+	else
+		return SMALL_FILE_OK;
+	return SMALL_FILE_DAMAGED;
 }
 
 /* Read up to max bytes; -1 with errno when that fails. */
@@ -182,42 +210,80 @@ read_all(int fd, char *buf, Size max)
 	return size;
 }
 
-SmallFileResult
-small_file_read(const char *name, const char *magic, void *payload, Size max_len, Size *len)
+/* Read and judge a file. payload and len are set unless they are NULL. */
+static SmallFileResult
+load(const char *name, const char *magic, void *payload, Size max_len, Size *len, const char **damage)
 {
-	/* one byte more than allowed, so that a file that is too long shows */
-	Size		max_size = sizeof(SmallFileHeader) + max_len + 1;
+	SmallFileResult result = SMALL_FILE_DAMAGED;
 	char		path[MAXPGPATH];
-	char	   *buf;
+	struct stat st;
+	char	   *buf = NULL;
+	ssize_t		size = -1;
 	int			fd;
-	ssize_t		size;
-	const char *damage;
 
 	snprintf(path, sizeof(path), SMALL_FILE_DIRECTORY "/%s", name);
 	fd = BasicOpenFile(path, O_RDONLY | PG_BINARY);
 	if (fd < 0 && errno == ENOENT)
 		return SMALL_FILE_ABSENT;
-	if (fd < 0)
-	{
-		ereport(LOG,
-				(errcode_for_file_access(),
-				 errmsg("could not open file \"%s\": %m", path)));
-		return SMALL_FILE_DAMAGED;
-	}
 
-	buf = malloc(max_size);
-	size = buf != NULL ? read_all(fd, buf, max_size) : -1;
-	damage = size < 0 ? strerror(errno) : find_damage(buf, size, magic, max_len);
-	close(fd);
-	if (damage)
-		ereport(LOG,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("file \"%s\" cannot be used: %s", path, damage)));
+	/* A newer file may be longer than ours, and its checksum covers all of it. */
+	if (fd >= 0 && fstat(fd, &st) == 0)
+	{
+		Size		wanted = Min(st.st_size, MAX_FILE_BYTES);
+
+		buf = calloc(1, wanted + 1);
+		if (buf != NULL)
+			size = read_all(fd, buf, wanted);
+	}
+	if (size < 0)
+		*damage = strerror(errno);
 	else
+		result = examine(buf, size, magic, max_len, damage);
+	if (result == SMALL_FILE_OK && payload != NULL)
 	{
 		*len = size - sizeof(SmallFileHeader);
 		memcpy(payload, buf + sizeof(SmallFileHeader), *len);
 	}
+	if (fd >= 0)
+		close(fd);
 	free(buf);
-	return damage ? SMALL_FILE_DAMAGED : SMALL_FILE_OK;
+	return result;
+}
+
+SmallFileResult
+small_file_read(const char *name, const char *magic, void *payload, Size max_len, Size *len)
+{
+	const char *damage = NULL;
+	SmallFileResult result = load(name, magic, payload, max_len, len, &damage);
+	char		reason[MAXPGPATH];
+
+	if (result == SMALL_FILE_DAMAGED)
+		ereport(LOG,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("file \"%s/%s\" cannot be used: %s", SMALL_FILE_DIRECTORY, name, damage),
+				 errdetail("The file is damaged or unreadable.")));
+	else if (small_file_describe_version(name, result, reason, sizeof(reason)))
+		ereport(LOG,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("%s", reason),
+				 errhint("%s", format_hint(reason, ""))));
+	return result;
+}
+
+SmallFileResult
+small_file_check(const char *name, const char *magic, Size max_len)
+{
+	const char *damage;
+
+	return load(name, magic, NULL, max_len, NULL, &damage);
+}
+
+bool
+small_file_describe_version(const char *name, SmallFileResult result, char *reason, Size size)
+{
+	if (result != SMALL_FILE_NEWER && result != SMALL_FILE_EARLIER)
+		return false;
+	snprintf(reason, size, "file \"%s/%s\" was %s", SMALL_FILE_DIRECTORY, name,
+			 result == SMALL_FILE_NEWER ? WRITTEN_BY_NEWER : WRITTEN_BY_EARLIER);
+	return true;
 }

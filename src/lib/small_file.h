@@ -21,7 +21,9 @@ typedef enum SmallFileResult
 {
 	SMALL_FILE_OK,
 	SMALL_FILE_ABSENT,
-	SMALL_FILE_DAMAGED			/* a LOG line says how */
+	SMALL_FILE_DAMAGED,			/* a LOG line says how */
+	SMALL_FILE_NEWER,			/* intact, of another version: these two must */
+	SMALL_FILE_EARLIER			/* not be replaced */
 } SmallFileResult;
 
 /*
@@ -33,7 +35,13 @@ extern bool small_file_write(const char *name, const char *magic, const void *pa
 extern SmallFileResult small_file_read(const char *name, const char *magic,
 									   void *payload, Size max_len, Size *len);
 
-/* The same for content of one size. */
+/* What small_file_read() would return. Logs nothing. */
+extern SmallFileResult small_file_check(const char *name, const char *magic, Size max_len);
+
+/* "file ... was written by ..." for SMALL_FILE_NEWER and _EARLIER. False for other results. */
+extern bool small_file_describe_version(const char *name, SmallFileResult result, char *reason, Size size);
+
+/* small_file_read() for content of one size. */
 static inline bool
 small_file_get(const char *name, const char *magic, void *payload, Size size)
 {

@@ -34,6 +34,7 @@
 #include "utils/uuid.h"
 
 #include "lib/own_table.h"
+#include "lib/unreadable.h"
 #include "lock/lock.h"
 #include "lock/lock_election.h"
 #include "lock/lock_sql.h"
@@ -620,10 +621,7 @@ apply_entry(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const voi
 	LkStatus	status;
 
 	if (!lk_read_open(&rd, data, len))
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("lock entry " UINT64_FORMAT " of the log cannot be read: %s", index, rd.error),
-				 errhint("It may have been written by a newer version of pg_quorum: upgrade this member.")));
+		report_unreadable(psprintf("lock entry " UINT64_FORMAT " of the log", index), rd.error, rd.newer);
 	if (state == NULL)
 		state = lock_apply_load();
 	if (memory_rows < 0)

@@ -109,6 +109,14 @@ on_effect(void *arg, const LkEffect *effect)
 	lock_own_effect(taken->w, effect);
 }
 
+static bool
+is_newer(const void *data, Size len)
+{
+	LkReader	rd;
+
+	return !lk_read_open(&rd, data, len) && rd.newer;
+}
+
 static uint64
 take_in(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const void *data, Size len)
 {
@@ -119,9 +127,15 @@ take_in(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, co
 	if (status == LK_NO_MEMORY)
 		lock_out_of_memory();
 	if (status == LK_MALFORMED)
+	{
+		bool		newer = is_newer(data, len);
+
+		locks.unread_index = index;
 		ereport(LOG,
-				(errmsg("lock entry " UINT64_FORMAT " of the log is not understood", index),
-				 errhint("It may have been written by a newer version of pg_quorum: upgrade this member.")));
+				(errmsg("lock entry " UINT64_FORMAT " of the log %s", index,
+						newer ? "was " WRITTEN_BY_NEWER : "is damaged"),
+				 newer ? errhint(NEWER_HINT) : 0));
+	}
 	return taken.token;
 }
 
@@ -152,6 +166,7 @@ lock_kind_closed(Worker *w)
 	locks.ls = NULL;
 	locks.live = false;
 	locks.ask_us = 0;
+	locks.unread_index = 0;
 }
 
 static void
@@ -165,6 +180,8 @@ lock_kind_restarted(Worker *w, uint64 first)
 static void
 lock_kind_truncated(Worker *w, uint64 from)
 {
+	/* Earlier entries may be unreadable too, so the bound only comes down. */
+	locks.unread_index = Min(locks.unread_index, from - 1);
 	if (!locks.live && locks.ls != NULL && from <= locks.next)
 		lock_kind_closed(w);
 	else if (locks.live)
@@ -353,6 +370,8 @@ lock_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int
 			break;
 	}
 	lock_kind_explain(&verdict, answer);
+	if (verdict.refusal == LK_REFUSED_MALFORMED && is_newer(data->data, data->len))
+		other_version_heard(w, from);
 
 	/* what it was refused for must not be undone; but it may be over by then */
 	if (*waits_for == 0)
@@ -453,6 +472,9 @@ lock_kind_message(Worker *w, uint32 from, const void *data, const uint8 *rest, S
 		case LOCK_LEASE_RENEWED:
 		case LOCK_QUEUE:
 			lock_own_message(w, from, wire, rest, len);
+			break;
+		default:
+			other_version_heard(w, from);
 			break;
 	}
 }

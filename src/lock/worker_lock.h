@@ -82,6 +82,8 @@ typedef struct LockWorker
 	dlist_head	backlog;		/* lock entries while not live */
 	uint64		backlog_first;	/* nothing is missing in it from here on */
 	Size		backlog_bytes;
+	uint64		unread_index;	/* the last entry that the state lacks because
+								 * it cannot be read, or 0 */
 
 	/* the leader */
 	bool		leading;

@@ -77,7 +77,8 @@ lock_lead_drop(Worker *w)
 void
 lock_lead_check(Worker *w)
 {
-	bool		leads = locks.live && worker_leader_ready(w);
+	/* An entry that we cannot read may have granted any lock. */
+	bool		leads = locks.live && worker_leader_ready(w) && locks.unread_index <= node_applied_index();
 
 	if (locks.leading && (!leads || locks.lead_term != raft_term(w->raft)))
 		lock_lead_drop(w);

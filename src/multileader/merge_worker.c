@@ -36,6 +36,7 @@
 #include "capture/capture.h"
 #include "compat.h"
 #include "lib/background_job.h"
+#include "lib/format.h"
 #include "lib/internal_sql.h"
 #include "multileader/merge_worker.h"
 #include "session/session.h"
@@ -145,12 +146,17 @@ run_step(int64 (*step) (const char *text, int64 argument), const char *text, int
 		int			category = ERRCODE_TO_CATEGORY(geterrcode());
 		bool		expected = category == ERRCODE_TRANSACTION_ROLLBACK || category == ERRCODE_OPERATOR_INTERVENTION ||
 			category == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
+		ErrorData  *edata;
 
 		step_sqlstate = geterrcode();
 		result = NO_RESULT;
 		if (!expected)
 			EmitErrorReport();
-		FreeErrorData(jobworker_catch(TopMemoryContext));
+		edata = jobworker_catch(TopMemoryContext);
+		/* This lasts until the server is restarted with another version. */
+		if (format_says_newer(edata->message))
+			node_apply_detail(edata->message);
+		FreeErrorData(edata);
 		if (!expected)
 			pg_usleep(RETRY_MS * 1000L);
 	}

@@ -20,6 +20,7 @@
 #include "utils/uuid.h"
 
 #include "compat.h"
+#include "lib/format.h"
 #include "session/shared_state.h"
 
 #define CLUSTER_REQUEST_TIMEOUT_MS	60000
@@ -80,7 +81,8 @@ cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *an
 				(errcode(sqlstate), errmsg("%s", answer->message),
 				 sqlstate == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION ?
 				 errhint("SELECT quorum.join_token() on a member returns what is needed here: "
-						 "quorum.join_cluster(address, token).") : 0));
+						 "quorum.join_cluster(address, token).") :
+				 format_says_newer(answer->message) ? errhint(NEWER_HINT) : 0));
 }
 
 /*
@@ -204,6 +206,15 @@ check_address(const char *address)
 				 errdetail("An address has the form host:port, with a port from 1 to 65535.")));
 }
 
+/* A join token of version N begins with "pgqN-". */
+static bool
+is_newer_token(const char *token)
+{
+	char	   *end;
+
+	return strncmp(token, "pgq", 3) == 0 && strtol(token + 3, &end, 10) > 1 && *end == '-';
+}
+
 /*
  * Build a join request: the replace flag (one byte), the NUL-terminated
  * address, and the secret from the join token.
@@ -218,6 +229,11 @@ join_request(NodeRequestKind kind, const char *address, const char *token, bool 
 	char	   *message;
 	Size		len;
 
+	if (!known && is_newer_token(token))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the token was " WRITTEN_BY_NEWER),
+				 errhint(NEWER_HINT)));
 	if (!known || strlen(hex) % 2 != 0 || strspn(hex, "0123456789abcdef") != strlen(hex))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),

@@ -21,6 +21,7 @@
 
 #include "compat.h"
 #include "lib/background_job.h"
+#include "lib/format.h"
 #include "session/readindex.h"
 
 /* After this many election timeouts, loss of quorum is not just an election. */
@@ -300,7 +301,8 @@ node_require_applying(void)
 			 errmsg("replicated tables of this member are read-only, since it cannot apply entry " UINT64_FORMAT " of the log",
 					index),
 			 reason[0] ? errdetail("The apply worker %s.", reason) : 0,
-			 errhint("Use another member. An administrator can remove the cause, or call quorum.skip_entry here.")));
+			 errhint("Use another member. %s",
+					 format_hint(reason, "An administrator can remove the cause, or call quorum.skip_entry here."))));
 }
 
 bool

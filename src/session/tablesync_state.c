@@ -97,6 +97,8 @@ node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point, char 
 	memset(point, 0, sizeof(*point));
 	if (file != NULL)
 		result = small_file_read(TABLESYNC_FILE, TABLESYNC_MAGIC, file, sizeof(TablesyncFile), &len);
+	if (result == SMALL_FILE_OK && file->phase > TABLESYNC_LOADED)
+		result = SMALL_FILE_NEWER;
 	if (result == SMALL_FILE_OK && len >= offsetof(TablesyncFile, conf) &&
 		len == offsetof(TablesyncFile, conf) + file->conf_len &&
 		(file->phase == TABLESYNC_WANTED || file->phase == TABLESYNC_LOADED) &&
@@ -109,8 +111,9 @@ node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point, char 
 		point->conf_len = file->conf_len;
 		memcpy(point->conf, file->conf, file->conf_len);
 	}
-	else if (result != SMALL_FILE_ABSENT)
-		snprintf(error, NODE_DETAIL_LEN, "could not read file \"%s\"", NODE_TABLESYNC_FILE);
+	else if (result != SMALL_FILE_ABSENT &&
+			 !small_file_describe_version(TABLESYNC_FILE, result, error, NODE_DETAIL_LEN))
+		snprintf(error, NODE_DETAIL_LEN, "could not read file \"%s\": it is damaged", NODE_TABLESYNC_FILE);
 	free(file);
 	return point->conf != NULL;
 }

@@ -28,6 +28,7 @@
 
 #include "apply/apply.h"
 #include "capture/capture.h"
+#include "lib/format.h"
 #include "session/session.h"
 #include "entry/entry.h"
 #include "lib/internal_sql.h"
@@ -238,6 +239,23 @@ require_stopped_at(uint64 index)
 			 errhint("Call it on a member that quorum.members shows with this stopped_index.")));
 }
 
+/* A member of the right version can apply such an entry, so nothing need be lost. */
+static void
+refuse_if_newer(uint64 index)
+{
+	bool		newer;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	newer = format_says_newer(node_shared->apply_detail);
+	LWLockRelease(node_shared->status_lock);
+	if (newer)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("entry " UINT64_FORMAT " of the log was " WRITTEN_BY_NEWER, index),
+				 errdetail("It can be skipped only with everywhere => true, in case no version can apply it."),
+				 errhint(NEWER_HINT)));
+}
+
 /* Members that have not applied it: this one, or all of those. Two arrays' elements. */
 static void
 members_without(uint64 index, bool everywhere, StringInfo ids, StringInfo names)
@@ -276,6 +294,8 @@ quorum_skip_entry(PG_FUNCTION_ARGS)
 				 errmsg("must be superuser to skip an entry of the log")));
 	node_require_member();
 	require_stopped_at(index);
+	if (!everywhere)
+		refuse_if_newer(index);
 	tables = read_changed_tables(index, everywhere);
 	initStringInfo(&ids);
 	initStringInfo(&names);

@@ -20,6 +20,7 @@
 
 #include "compat.h"
 #include "lib/backend_util.h"
+#include "lib/unreadable.h"
 #include "tablesync/tablesync_internal.h"
 #include "tables/tables.h"
 
@@ -69,6 +70,19 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 	}
 }
 
+static bool
+has_columns(Oid relid, List *columns)
+{
+	ListCell   *lc;
+
+	foreach(lc, columns)
+	{
+		if (get_attnum(relid, lfirst(lc)) == InvalidAttrNumber)
+			return false;
+	}
+	return true;
+}
+
 /* Replaces what is here. In a transaction. */
 void
 tablesync_load_state(const TablesyncSource *source)
@@ -83,14 +97,16 @@ tablesync_load_state(const TablesyncSource *source)
 		const char *table = member_value(tables, i, 0);
 		List	   *relid_columns = tablesync_text_array(member_value(tables, i, 1));
 		List	   *columns = tablesync_text_array(member_value(tables, i, 2));
+		Oid			relid = relid_by_name("quorum", member_value(tables, i, 3));
 
+		if (!OidIsValid(relid) || !has_columns(relid, columns))
+			report_other_version(psprintf("table %s of the source was " WRITTEN_BY_NEWER, table), NULL);
 		(void) internal_sql_get_result(psprintf("DELETE FROM %s", table));
 		if (relid_columns != NIL)
 			load_with_relations(conn, table, columns, relid_columns);
 		else
 		{
 			TablesyncUnit unit = {.schema = "quorum",.name = member_value(tables, i, 3),.columns = columns};
-			Oid			relid = get_relname_relid(unit.name, get_namespace_oid(unit.schema, false));
 
 			tablesync_copy_rows(conn, &unit, tables_storage_of(relid));
 		}

@@ -53,6 +53,8 @@ void
 worker_halt(Worker *w, const char *role, int64 retry_us, const char *fmt,...)
 {
 	char		detail[NODE_DETAIL_LEN];
+	char		shown[NODE_DETAIL_LEN];
+	const char *hint;
 	bool		news;
 	va_list		args;
 
@@ -60,18 +62,38 @@ worker_halt(Worker *w, const char *role, int64 retry_us, const char *fmt,...)
 	vsnprintf(detail, sizeof(detail), fmt, args);
 	va_end(args);
 
-	news = strcmp(detail, w->detail) != 0;
+	/* quorum.status has no column for a hint */
+	hint = format_hint(detail, NULL);
+	strlcpy(shown, detail, sizeof(shown));
+	if (hint != NULL)
+	{
+		strlcat(shown, ". ", sizeof(shown));
+		strlcat(shown, hint, sizeof(shown));
+	}
+
+	news = strcmp(shown, w->detail) != 0;
 	worker_close(w);
 	w->state = WORKER_HALTED;
 	w->halted_role = role;
 	w->retry_open_us = retry_us > 0 ? w->now_us + retry_us : 0;
-	worker_set_detail(w, detail);
+	worker_set_detail(w, shown);
 	pg_atomic_write_u32(&node_shared->membership,
 						strcmp(role, "removed") == 0 ? NODE_REMOVED : NODE_FENCED);
 	if (news)
 		ereport(LOG,
 				(errmsg("this server takes no part in its cluster"),
-				 errdetail("%s", detail)));
+				 errdetail("%s", detail),
+				 hint != NULL ? errhint("%s", hint) : 0));
+}
+
+/* Halt because of something in the log that cannot be read. */
+void
+worker_halt_unreadable(Worker *w, const char *what, FormatVerdict verdict)
+{
+	Assert(verdict != FORMAT_OK);
+	worker_halt(w, "stopped", 0, "%s %s", what,
+				verdict == FORMAT_NEWER ? "was " WRITTEN_BY_NEWER :
+				verdict == FORMAT_EARLIER ? "was " WRITTEN_BY_EARLIER : "is damaged");
 }
 
 /* Undo worker_open(). Sessions' proposals stay queued until we run again. */

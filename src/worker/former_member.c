@@ -34,9 +34,6 @@
 #include "lib/small_file.h"
 #include "worker/worker.h"
 
-#define MEMBER_FILE			"member"
-#define MEMBER_MAGIC		"PGQMEMBR"
-#define INSTANCE_MAGIC		"PGQINSTA"
 #define INSTANCE_PATH		SMALL_FILE_DIRECTORY "/" INSTANCE_FILE
 #define NEW_INSTANCE_PATH	SMALL_FILE_DIRECTORY "/" INSTANCE_NEW_FILE
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
@@ -71,6 +68,8 @@ former_member_note_copy(void)
 	static const char *const signs[] = {BACKUP_LABEL_FILE, STANDBY_SIGNAL_FILE, RECOVERY_SIGNAL_FILE};
 	FormerMember member;
 
+	if (small_file_check(MEMBER_FILE, MEMBER_MAGIC, sizeof(member)) == SMALL_FILE_NEWER)
+		return former_path_exists(STANDBY_SIGNAL_FILE);
 	if (!former_member_read(&member))
 		return false;
 	for (int i = 0; i < lengthof(signs) && !member.is_copy; i++)

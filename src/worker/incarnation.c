@@ -9,7 +9,7 @@
  * the log may still show one of our transaction ids with a higher incarnation,
  * and we continue from that (incarnation_raise).
  *
- * pg_quorum/incarnation holds the number and its bitwise complement as text.
+ * pg_quorum/boot holds the number (lib/small_file.c).
  * The Raft worker replaces it atomically at each start, and uses the new
  * number only once it is durable. A damaged file is treated as missing.
  *
@@ -23,7 +23,6 @@
 #include "lib/small_file.h"
 #include "worker/worker.h"
 
-#define INCARNATION_MAGIC		"PGQSTART"
 #define INCARNATION_EPOCH_S	1577836800	/* 2020-01-01 */
 
 /* FATAL when it cannot be made durable. */

@@ -148,7 +148,8 @@ join_ready(Worker *w, int procno, RaftXactId xact_id)
 	else if (w->join != NULL)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_IN_USE,
 					   "this server is already joining a cluster");
-	else if (!instance_get(w->state == WORKER_HALTED ? INSTANCE_NEW_FILE : INSTANCE_FILE,
+	else if (other_version_has_file(error) ||
+			 !instance_get(w->state == WORKER_HALTED ? INSTANCE_NEW_FILE : INSTANCE_FILE,
 						   w->instance, error))
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, "%s", error);
 	else
@@ -420,9 +421,12 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 	memcpy(identity.cluster_id, reply->cluster_id, sizeof(identity.cluster_id));
 	memcpy(identity.instance_id, w->instance, sizeof(identity.instance_id));
 	identity.node_id = reply->id;
-	if (reply->id == 0 ||
-		!raft_conf_decode(op->conf, op->reply + op->reply_len - op->conf, &conf) ||
-		raft_conf_find(&conf, reply->id) == NULL)
+	if (raft_conf_examine(op->conf, op->reply + op->reply_len - op->conf) == FORMAT_NEWER)
+		answer_request(w, op->procno, op->xact_id, ERRCODE_FEATURE_NOT_SUPPORTED,
+					   "the configuration of the cluster was " WRITTEN_BY_NEWER);
+	else if (reply->id == 0 ||
+			 !raft_conf_decode(op->conf, op->reply + op->reply_len - op->conf, &conf) ||
+			 raft_conf_find(&conf, reply->id) == NULL)
 		answer_request(w, op->procno, op->xact_id, ERRCODE_PROTOCOL_VIOLATION,
 					   "the answer of the cluster cannot be understood");
 	else
@@ -566,8 +570,9 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 		strlcpy(reply.message, "the contacted server takes no part in a cluster now",
 				sizeof(reply.message));
 	else if (join->version != WIRE_JOIN_VERSION)
-		strlcpy(reply.message, "the cluster runs another version of pg_quorum",
-				sizeof(reply.message));
+		snprintf(reply.message, sizeof(reply.message),
+				 "the request to join was %s than the cluster runs, which is %s",
+				 join->version > WIRE_JOIN_VERSION ? WRITTEN_BY_NEWER : WRITTEN_BY_EARLIER, library_version_text());
 	else if (Max(join->catalog_version, PGQ_V1_0) < published_cluster_version())
 	{
 		reply.sqlstate = ERRCODE_FEATURE_NOT_SUPPORTED;

@@ -178,6 +178,8 @@ admin_message(Worker *w, uint32 from, const uint8 *data, Size len)
 		return;
 	memcpy(&wire, data, sizeof(wire));
 	wire.name[sizeof(wire.name) - 1] = wire.address[sizeof(wire.address) - 1] = '\0';
+	if (wire.kind > ADMIN_PROMOTE)
+		other_version_heard(w, from);
 	if (wire.kind != ADMIN_REMOVE && wire.kind != ADMIN_TRANSFER && wire.kind != ADMIN_ADDRESS)
 		return;
 	self = raft_conf_find(raft_conf(w->raft), from);

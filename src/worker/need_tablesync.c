@@ -225,10 +225,16 @@ tablesync_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kin
 	if (len == 3 * sizeof(uint64))
 		conf = *raft_committed_conf(w->raft);	/* the one that it was given
 												 * when it joined */
+	else if (raft_conf_examine(data + 3 * sizeof(uint64), len - 3 * sizeof(uint64)) == FORMAT_NEWER)
+	{
+		answer_request(w, procno, xact_id, ERRCODE_FEATURE_NOT_SUPPORTED,
+					   "the configuration that came with the table sync was " WRITTEN_BY_NEWER);
+		return;
+	}
 	else if (!raft_conf_decode(data + 3 * sizeof(uint64), len - 3 * sizeof(uint64), &conf))
 	{
 		answer_request(w, procno, xact_id, ERRCODE_DATA_CORRUPTED,
-					   "the configuration that came with the table sync cannot be read");
+					   "the configuration that came with the table sync is damaged");
 		return;
 	}
 	conf.index = conf_index;

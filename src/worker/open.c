@@ -106,12 +106,16 @@ worker_listen(Worker *w)
 
 /* ---------- what is on disk ---------- */
 
+/* Decode a configuration from the log. False: w is halted. */
 static bool
-decode_record_conf(const RlogRecord *rec, RaftConf *conf)
+read_conf(Worker *w, const void *data, size_t len, uint64 index, RaftConf *conf)
 {
-	if (rec->type != RAFT_ENTRY_CONF || !raft_conf_decode(rec->data, rec->len, conf))
+	if (!raft_conf_decode(data, len, conf))
+	{
+		worker_halt_unreadable(w, "the configuration in the log", raft_conf_examine(data, len));
 		return false;
-	conf->index = rec->index;
+	}
+	conf->index = index;
 	return true;
 }
 
@@ -132,13 +136,14 @@ load_confs(Worker *w, uint64 as_of, RaftConf **confs, size_t *nconfs)
 
 		if (indexes[i] <= as_of)
 			continue;
-		if (rlog_reader_get(w->reader, indexes[i], last, &rec, error) != RLOG_OK ||
-			!decode_record_conf(&rec, &(*confs)[*nconfs]))
+		if (rlog_reader_get(w->reader, indexes[i], last, &rec, error) != RLOG_OK)
 		{
 			worker_halt(w, "stopped", 0, "entry " UINT64_FORMAT " of the log cannot be read: %s",
-						(uint64) indexes[i], error[0] ? error : "no configuration");
+						(uint64) indexes[i], error);
 			return false;
 		}
+		if (!read_conf(w, rec.data, rec.len, rec.index, &(*confs)[*nconfs]))
+			return false;
 		(*nconfs)++;
 	}
 	return *confs != NULL;
@@ -169,6 +174,11 @@ feed_tail(Worker *w)
 						i, error);
 			return false;
 		}
+		if (rec.type > RAFT_ENTRY_CONF)
+		{
+			worker_halt_unreadable(w, "an entry of the log", FORMAT_NEWER);
+			return false;
+		}
 		memcpy(&xact_id, rec.xact_id, sizeof(xact_id));
 		memcpy(&timestamp, rec.timestamp, sizeof(timestamp));
 		ready_note_appended(w, i, xact_id, timestamp, rec.type, rec.data, rec.len, NULL);
@@ -178,8 +188,9 @@ feed_tail(Worker *w)
 	return true;
 }
 
+/* idle_detail is what to show if there is no log. */
 static bool
-open_log(Worker *w)
+open_log(Worker *w, const char *idle_detail)
 {
 	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
 	char		notice[RLOG_ERROR_LEN] = "";
@@ -191,7 +202,7 @@ open_log(Worker *w)
 	{
 		w->state = WORKER_ALONE;
 		w->retry_open_us = 0;
-		worker_set_detail(w, "");
+		worker_set_detail(w, idle_detail);
 		pg_atomic_write_u32(&node_shared->membership, NODE_NONE);
 		return false;
 	}
@@ -203,7 +214,8 @@ open_log(Worker *w)
 	else if (status != RLOG_OK)
 	{
 		w->log = NULL;
-		worker_halt(w, "stopped", 2 * INT64CONST(1000000), "the log cannot be opened: %s", error);
+		worker_halt(w, "stopped", status == RLOG_NEWER ? 0 : 2 * INT64CONST(1000000),
+					"the log cannot be opened: %s", error);
 		return false;
 	}
 	if (notice[0] != '\0')
@@ -242,12 +254,13 @@ create_core(Worker *w)
 	disk.last_index = rlog_last_index(w->log);
 	disk.nonvoting_until = rlog_nonvoting_until(w->log);
 	saved = rlog_conf(w->log, &len, &as_of);
-	if (saved == NULL || !raft_conf_decode(saved, len, &disk.conf))
+	if (saved == NULL)
 	{
 		worker_halt(w, "stopped", 0, "the log's metadata holds no configuration");
 		return false;
 	}
-	disk.conf.index = as_of;
+	if (!read_conf(w, saved, len, as_of, &disk.conf))
+		return false;
 	disk.nruns = rlog_term_runs(w->log, &runs);
 	own_runs = malloc(sizeof(RaftTermRun) * (disk.nruns + 1));
 	for (size_t i = 0; own_runs != NULL && i < disk.nruns; i++)
@@ -343,6 +356,7 @@ worker_open(Worker *w)
 {
 	const RlogIdentity *identity;
 	char		error[TP_TEXT_LEN];
+	char		reason[NODE_DETAIL_LEN];
 
 	Assert(w->raft == NULL && w->log == NULL);
 	w->state = WORKER_HALTED;
@@ -351,7 +365,12 @@ worker_open(Worker *w)
 	if (w->log_failed)
 		return;					/* a failed sync cannot be trusted until a
 								 * restart */
-	if (is_copy(w) || !open_log(w))
+	if (other_version_has_file(reason) && file_exists(NODE_LOG_DIRECTORY))
+	{
+		worker_halt(w, "stopped", 0, "%s", reason);
+		return;
+	}
+	if (is_copy(w) || !open_log(w, reason))
 		return;
 	identity = rlog_identity(w->log);
 	memcpy(w->cluster_id, identity->cluster_id, sizeof(w->cluster_id));

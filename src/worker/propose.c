@@ -291,7 +291,12 @@ certify_remote(Worker *w)
 			rp->form = transaction_read_some(&rp->reader);
 		if (rp->form == ENTRY_MALFORMED)
 		{
-			ereport(LOG, (errmsg("member %u sent an entry that cannot be read", rp->from)));
+			if (rp->reader.newer)
+				other_version_heard(w, rp->from);
+			else
+				ereport(LOG,
+						(errmsg("member %u sent an entry that cannot be read", rp->from),
+						 errdetail("The entry is damaged: %s.", rp->reader.error)));
 			remote_free(w, rp);
 			continue;
 		}

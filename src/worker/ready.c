@@ -148,7 +148,7 @@ write_log(Worker *w, const RaftReady *out)
 
 /*
  * Load entries from disk for a peer that is behind the core's memory. Returns
- * false if the log is damaged; w is then halted to reopen it (log_recovery.c).
+ * false, with w halted, if the log is damaged (log_recovery.c) or newer.
  */
 static bool
 ready_load(Worker *w, const RaftLoad *wanted)
@@ -166,11 +166,16 @@ ready_load(Worker *w, const RaftLoad *wanted)
 		char		error[RLOG_ERROR_LEN] = "";
 		RlogStatus	status = rlog_reader_get(w->reader, i, durable, &rec, error);
 
-		if (status == RLOG_DAMAGED)
+		if (status == RLOG_OK && rec.type > RAFT_ENTRY_CONF)
+			status = RLOG_NEWER;
+		if (status == RLOG_DAMAGED || status == RLOG_NEWER)
 		{
 			for (size_t k = 0; k < n; k++)
 				raft_buf_unref(entries[k].data);
-			log_recovery_reopen(w, i, error);
+			if (status == RLOG_NEWER)
+				worker_halt_unreadable(w, "an entry of the log", FORMAT_NEWER);
+			else
+				log_recovery_reopen(w, i, error);
 			return false;
 		}
 		if (status != RLOG_OK)

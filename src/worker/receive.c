@@ -319,6 +319,8 @@ cb_peer_down(void *user, uint32_t id, bool was_established, const char *why)
 
 	if (peer == NULL || w->raft == NULL)
 		return;
+	if (format_says_newer(why))
+		other_version_heard(w, id);
 	if (!tp_peer_stats(w->tp, id, &stats) || stats.state != TP_PEER_UP)
 		peer->up = false;
 	if (!was_established)
@@ -339,6 +341,9 @@ cb_peer_refused(void *user, uint32_t id, TpRefusal why, const char *detail)
 
 	if (peer != NULL && why == TP_REFUSED_REMOVED)
 		peer->says_removed = true;
+	/* We speak the first protocol version, so the other side is the newer. */
+	if (peer != NULL && why == TP_REFUSED_VERSION && w->raft != NULL)
+		other_version_heard(w, id);
 	if (peer != NULL && why == TP_REFUSED_CLUSTER && w->raft != NULL)
 	{
 		const RaftMember *m = raft_conf_find(raft_conf(w->raft), id);
@@ -400,6 +405,11 @@ on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 {
 	RaftMsg		msg;
 
+	if (raft_msg_is_newer(tp_msg->data, tp_msg->len))
+	{
+		other_version_heard(w, from);
+		return;
+	}
 	if (!decode_raft(tp_msg, &msg))
 	{
 		ereport(LOG, (errmsg("member %u sent a malformed message", from)));
@@ -501,6 +511,8 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 		on_forward(w, from, msg);
 		return;
 	}
+	if (format == NULL)
+		other_version_heard(w, from);
 	rest = format != NULL ? message_decode(format, msg->data, msg->len, message.bytes) : NULL;
 	if (rest == NULL)
 	{
@@ -599,4 +611,5 @@ peer_maintain(Worker *w)
 		}
 	}
 	review_nonvoting(w);
+	other_version_maintain(w);
 }

@@ -34,6 +34,7 @@
 #include "worker/entry_kind.h"
 
 #define INCARNATION_FILE		"boot"
+#define INCARNATION_MAGIC		"PGQSTART"
 #define WORKER_REMOVED_NAME		"removed"
 #define WORKER_REMOVED_FILE		NODE_DIRECTORY "/" WORKER_REMOVED_NAME
 #define WORKER_PENDING_BUCKETS	1024
@@ -744,7 +745,15 @@ extern void join_dissolve(Worker *w, int procno, RaftXactId xact_id);
 extern void join_run(Worker *w);
 extern void join_request(Worker *w, uint64 request, const char *name, const WireJoin *join);
 
+/* other_version.c; reason has NODE_DETAIL_LEN bytes */
+extern bool other_version_has_file(char *reason);
+extern void other_version_heard(Worker *w, uint32 member);
+extern void other_version_maintain(Worker *w);
+
 /* former_member.c */
+#define MEMBER_FILE			"member"
+#define MEMBER_MAGIC		"PGQMEMBR"
+
 typedef struct FormerMember
 {
 	uint32		id;
@@ -764,6 +773,7 @@ extern void former_member_forget(void);
 /* This data directory's id, as the log knows it, made at the first use; the next one's. */
 #define INSTANCE_FILE		"instance"
 #define INSTANCE_NEW_FILE	"instance.new"
+#define INSTANCE_MAGIC		"PGQINSTA"
 
 extern bool instance_get(const char *name, uint8 *instance, char *error);
 extern bool former_member_swap(void);
@@ -832,6 +842,7 @@ extern void peer_maintain(Worker *w);
 
 /* close.c */
 extern void worker_halt_removed(Worker *w);
+extern void worker_halt_unreadable(Worker *w, const char *what, FormatVerdict verdict);
 extern void worker_halt(Worker *w, const char *role, int64 retry_us, const char *fmt,...) pg_attribute_printf(4, 5);
 extern void worker_close(Worker *w);
 extern void tablesync_close(Worker *w);
