@@ -137,8 +137,11 @@ client_authentication(Port *port, int status)
 {
 	if (prev_client_authentication)
 		prev_client_authentication(port, status);
-	if (status == STATUS_OK)
-		frame_client_authenticated(port, MEMBER_ROLE);
+	if (status != STATUS_OK)
+		return;
+	frame_client_authenticated(port, MEMBER_ROLE);
+	if (!frame_active)
+		node_admit_client(port->database_name);
 }
 
 /* ---------- queries ---------- */

@@ -843,6 +843,41 @@ progress_without_log(uint64 progress)
 	return begins;
 }
 
+/*
+ * Do the tables show entries of the log, although the origin does not? It was
+ * dropped then, and applying from the start would repeat them.
+ */
+static bool
+progress_is_lost(void)
+{
+	bool		is_lost;
+
+	jobworker_start_xact();
+	origin = replorigin_by_name(REPLICATION_ORIGIN_NAME, true);
+	is_lost = (origin == InvalidRepOriginId || replorigin_get_progress(origin, false) == 0) &&
+		access(node_log_dir(), F_OK) == 0 && !node_tablesync_is_marked() &&
+		(published_cluster_version() > PGQ_V1_0 || internal_sql_has_rows(tables_catalog_oid()));
+	jobworker_commit_xact();
+	return is_lost;
+}
+
+static void
+wait_for_progress(void)
+{
+	const char *reason = "does not know which entries its tables have: replication origin \"" REPLICATION_ORIGIN_NAME "\" is missing or empty";
+
+	if (!progress_is_lost())
+		return;
+	node_apply_stopped(1, reason);
+	ereport(WARNING,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("pg_quorum: the apply worker %s", reason),
+			 errhint("Give this server a new data directory, and let it join with replace => true.")));
+	while (progress_is_lost())
+		jobworker_wait(FLUSH_INTERVAL_MS);
+	node_apply_stopped(0, NULL);
+}
+
 /* Return the index up to which the local tables reflect the log. */
 static uint64
 find_progress(void)
@@ -890,6 +925,7 @@ replication_apply_main(Datum arg)
 	pgstat_report_activity(STATE_IDLE, NULL);
 	compare_versions();
 	wait_for_extension();
+	wait_for_progress();
 	progress = find_progress();
 
 	/*

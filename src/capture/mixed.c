@@ -143,7 +143,7 @@ catalog_change(Oid relid)
 	bool		stops_members = relid == AttributeRelationId || relid == EnumRelationId || relid == InheritsRelationId ||
 		relid == TriggerRelationId || relid == TypeRelationId;
 
-	if (creating_extension || quorum_replicate_ddl == QUORUM_DDL_OFF || !node_is_member() || node_is_alone() ||
+	if (creating_extension || quorum_replicate_ddl == QUORUM_DDL_OFF || !node_in_cluster() || node_is_alone() ||
 		relid == StatisticRelationId || relid == StatisticExtDataRelationId)
 		return;
 	ereport(stops_members ? ERROR : WARNING,

@@ -70,7 +70,7 @@ notify_issued(const char *channel, const char *payload)
 	Notification *new;
 	MemoryContext old;
 
-	if (!node_is_member() || replication_is_applying() || !session_in_quorum_database())
+	if (replication_is_applying() || !session_in_quorum_database() || !node_in_cluster())
 		return;
 	if (payload == NULL)
 		payload = "";

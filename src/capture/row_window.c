@@ -77,7 +77,7 @@ uint64		row_window_fetch_count = 0;
 bool
 row_window_is_wanted(void)
 {
-	return quorum_row_locks == QUORUM_ROW_LOCKS_CLUSTER && node_is_member() && !replication_is_applying();
+	return quorum_row_locks == QUORUM_ROW_LOCKS_CLUSTER && !replication_is_applying() && node_in_cluster();
 }
 
 RowWindow *

@@ -102,6 +102,9 @@ extern Portal read_utility_portal;
 /* Does the statement read anything that a level could be about? */
 extern bool read_has_to_wait(const PlannedStmt *stmt);
 
+/* Does it name a replicated table, or call a function that may? */
+extern bool read_may_see_replicated(const PlannedStmt *stmt);
+
 /* ---------- read_info.c ---------- */
 
 /* Of the last statement that had a level; count: how many there were. */

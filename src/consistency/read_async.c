@@ -34,7 +34,7 @@ read_reach_merged(const List *relids, ReadLevel level, Snapshot snapshot)
 
 	foreach(lc, relids)
 		asynchronous |= keys_is_asynchronous(lfirst_oid(lc));
-	if (!asynchronous || level == READ_BOUNDED)
+	if (!asynchronous || level == READ_BOUNDED || level == READ_EVENTUAL)
 		return true;
 
 	/* The merge may be waiting for a row that this transaction has locked. */

@@ -38,6 +38,7 @@
 #include "consistency/token.h"
 #include "session/session.h"
 #include "capture/capture.h"
+#include "lib/process_frame.h"
 #include "tables/tables.h"
 #include "tablesync/tablesync.h"
 
@@ -57,6 +58,13 @@ static int	next_known = 0;
 /* The transaction's snapshot: what was reached before it was taken. */
 static ReadReached transaction_reached;
 static uint32 transaction_lxid = 0; /* of which transaction that is; 0 none */
+
+/* Even an eventual read waits for what this member had before its start (session/starting.h). */
+static bool
+may_have_to_wait(void)
+{
+	return quorum_read_consistency != READ_EVENTUAL || (node_is_replaying() && !frame_active);
+}
 
 /* ---------- what was reached ---------- */
 
@@ -188,10 +196,11 @@ read_before_query(QueryDesc *query, int eflags)
 	if (unlikely(nknown > 0) && query->snapshot != InvalidSnapshot &&
 		query->snapshot->regd_count <= 1)
 		read_hooks_forget(query->snapshot);
-	if (unlikely(quorum_read_consistency != READ_EVENTUAL) &&
+	if (unlikely(may_have_to_wait()) &&
 		(eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
 		read_level_applies() && !InNoForceRLSOperation() &&
-		query->snapshot != InvalidSnapshot && read_has_to_wait(query->plannedstmt))
+		query->snapshot != InvalidSnapshot && read_has_to_wait(query->plannedstmt) &&
+		(quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(query->plannedstmt)))
 		read_hooks_serve(query, (ReadLevel) quorum_read_consistency);
 }
 
@@ -207,7 +216,7 @@ prepare_transaction_snapshot(void)
 	ReadReached reached;
 	ReadLevel	level = (ReadLevel) quorum_read_consistency;
 
-	if (level == READ_EVENTUAL || !IsTransactionBlock() ||
+	if (!may_have_to_wait() || !IsTransactionBlock() ||
 		IsAbortedTransactionBlockState() || !IsolationUsesXactSnapshot() ||
 		HaveRegisteredOrActiveSnapshot() || !read_level_applies())
 		return;
@@ -297,13 +306,13 @@ read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *des
 	switch (nodeTag(stmt))
 	{
 		case T_CopyStmt:
-			if (quorum_read_consistency != READ_EVENTUAL)
+			if (may_have_to_wait())
 				serve_copy((CopyStmt *) stmt);
 			break;
 		case T_ExecuteStmt:
 		case T_DeclareCursorStmt:
 			/* these open another portal, with this one's snapshot */
-			if (quorum_read_consistency != READ_EVENTUAL)
+			if (may_have_to_wait())
 				read_utility_portal = ActivePortal;
 			break;
 		case T_ExplainStmt:

@@ -217,6 +217,12 @@ wait_for_level(ReadReached *reached)
 	int64		deadline_us = quorum_read_timeout_ms > 0 ?
 		reached->begun_us + (int64) quorum_read_timeout_ms * 1000 : 0;
 
+	if (!node_await_replay(deadline_us))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this member has not replayed its log within quorum.read_timeout (%d ms)", quorum_read_timeout_ms),
+				 errdetail("Its tables lack transactions that were committed before the server's start."),
+				 errhint("Retry, or use another member; quorum.status shows the progress.")));
 	switch (reached->level)
 	{
 		case READ_STRONG:
@@ -230,6 +236,7 @@ wait_for_level(ReadReached *reached)
 			reach_bounded(deadline_us, reached);
 			break;
 		case READ_EVENTUAL:
+			reached->index = node_applied_index();
 			break;
 	}
 }
@@ -237,7 +244,7 @@ wait_for_level(ReadReached *reached)
 void
 read_reach(ReadLevel level, ReadReached *reached)
 {
-	if (!node_is_member())
+	if (level != READ_EVENTUAL && !node_is_member())
 		node_require_member();
 	memset(reached, 0, sizeof(*reached));
 	reached->level = level;

@@ -128,3 +128,14 @@ read_has_to_wait(const PlannedStmt *stmt)
 	}
 	return temporary ? depends_on_functions(stmt) : !monitoring;
 }
+
+bool
+read_may_see_replicated(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->relationOids)
+		if (tables_id_of_oid(lfirst_oid(lc)) != 0)
+			return true;
+	return depends_on_functions(stmt);
+}

@@ -396,6 +396,29 @@ send_outer(DdlPlan *outer)
 		ddl_send(outer);
 }
 
+/*
+ * Does this statement concern the other members, although it names no replicated
+ * table? Then a member that cannot act must refuse it.
+ */
+static bool
+is_for_cluster(Node *stmt)
+{
+	if (is_local_statement(stmt) || !node_in_cluster())
+		return false;
+	if (node_is_member())
+		return true;
+	if (IsA(stmt, DropStmt) && leave_drops_extension((DropStmt *) stmt))
+		return false;
+	if (version_fits())
+		return true;
+
+	/* A catalog of another version does not say what is replicated. */
+	ereport(WARNING,
+			(errmsg("this statement takes effect on this server only"),
+			 errdetail("pg_quorum is not running: %s.", version_advice())));
+	return false;
+}
+
 void
 ddl_examine(PlannedStmt *pstmt, const char *query, bool is_top_level, DdlPlan *plan)
 {
@@ -412,7 +435,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, bool is_top_level, DdlPlan *p
 		plan->pstmt = copyObject(pstmt);
 		stmt = castNode(Query, ((ExplainStmt *) plan->pstmt->utilityStmt)->query)->utilityStmt;
 		plan->pstmt->utilityStmt = stmt;
-		if (IsA(stmt, ExecuteStmt) && node_is_member())
+		if (IsA(stmt, ExecuteStmt) && node_in_cluster())
 			ddl_refuse("EXPLAIN ANALYZE of a prepared SELECT INTO cannot be replicated",
 					   "Use EXPLAIN ANALYZE CREATE TABLE ... AS EXECUTE.");
 		if (!IsA(stmt, CreateTableAsStmt))
@@ -434,13 +457,15 @@ ddl_examine(PlannedStmt *pstmt, const char *query, bool is_top_level, DdlPlan *p
 	if (is_maintenance(stmt))
 	{
 		plan->kind = DDL_MAINTENANCE;
-		plan->refreshes = IsA(stmt, RefreshMatViewStmt) && all && node_is_member();
+		plan->refreshes = IsA(stmt, RefreshMatViewStmt) && all && is_for_cluster(stmt);
+		if (plan->refreshes)
+			node_require_member();
 		return;
 	}
 	if (GetCommandLogLevel(stmt) != LOGSTMT_DDL)
 		return;
 	plan->tag = GetCommandTagName(CreateCommandTag(stmt));
-	if (node_is_member() && !XactReadOnly)
+	if (node_in_cluster() && node_is_member() && !XactReadOnly)
 		plan->job_objects = indexjob_settle_at_origin(stmt, ddl_text_as_written(plan));
 	ddl_search(&search, stmt);
 	if (search.temporary > 0 && search.permanent == 0)
@@ -449,7 +474,7 @@ ddl_examine(PlannedStmt *pstmt, const char *query, bool is_top_level, DdlPlan *p
 	joins = node_is_member() ? table_that_joins(stmt) : InvalidOid;
 	if (OidIsValid(joins))
 		plan->replicated = true;
-	if (!plan->replicated && (!all || is_local_statement(stmt) || !node_is_member()))
+	if (!plan->replicated && (!all || !is_for_cluster(stmt)))
 	{
 		if (ddl_forced)
 			ddl_refuse(psprintf("%s cannot be replicated", plan->tag),

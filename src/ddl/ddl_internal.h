@@ -66,6 +66,7 @@ extern bool ddl_cast_differs(Oid from, const TypeName *to);
 /* ---------- leave_cluster.c ---------- */
 
 /* DROP EXTENSION pg_quorum: before the statement, and after its dependency checks. */
+extern bool leave_drops_extension(const DropStmt *stmt);
 extern void leave_before_drop(const DropStmt *stmt);
 extern void leave_extension_dropped(Oid extension_id);
 

@@ -93,10 +93,16 @@ refuse_drop_on_member(void)
 				 errhint("Call quorum.leave_cluster first.")));
 }
 
+bool
+leave_drops_extension(const DropStmt *stmt)
+{
+	return stmt->removeType == OBJECT_EXTENSION && list_member(stmt->objects, makeString("pg_quorum"));
+}
+
 void
 leave_before_drop(const DropStmt *stmt)
 {
-	if (stmt->removeType != OBJECT_EXTENSION || !list_member(stmt->objects, makeString("pg_quorum")))
+	if (!leave_drops_extension(stmt))
 		return;
 	refuse_drop_on_member();
 	if (superuser())			/* other roles must not lock the tables */

@@ -123,12 +123,18 @@ is_system_schema(Oid schema, const char *name)
 		tables_is_own_namespace(schema) || strcmp(name, "information_schema") == 0;
 }
 
+static bool
+knows_schemas(void)
+{
+	return node_in_cluster() && version_fits() && OidIsValid(tables_catalog_oid());
+}
+
 bool
 schema_is_replicated(Oid schema)
 {
 	char	   *name = get_namespace_name(schema);
 
-	return name != NULL && node_is_member() && OidIsValid(tables_catalog_oid()) &&
+	return name != NULL && knows_schemas() &&
 		!is_system_schema(schema, name) &&
 		has_row("SELECT 1 FROM quorum.replicated_schema WHERE schema_name = $1 UNION ALL "
 				"SELECT 1 FROM quorum.replicated_database WHERE $1 <> ALL (except_schemas::text[])", name);
@@ -137,7 +143,7 @@ schema_is_replicated(Oid schema)
 bool
 schema_is_whole_database(void)
 {
-	return node_is_member() && OidIsValid(tables_catalog_oid()) &&
+	return knows_schemas() &&
 		has_row("SELECT 1 FROM quorum.replicated_database WHERE $1 = ''", "");
 }
 
@@ -188,7 +194,7 @@ tables_of(Oid schema, const char *condition)
 List *
 schema_replicated_tables(Oid schema)
 {
-	return node_is_member() && OidIsValid(tables_catalog_oid()) ?
+	return knows_schemas() ?
 		tables_of(schema, "r.relid IS NOT NULL") : NIL;
 }
 

@@ -70,8 +70,8 @@ get_lock(FunctionCallInfo fcinfo, int how, AdvisoryLock *lock)
 static bool
 counts_in_cluster(void)
 {
-	return quorum_cluster_advisory_locks && node_is_member() && !replication_is_applying() &&
-		session_in_quorum_database();
+	return quorum_cluster_advisory_locks && !replication_is_applying() && session_in_quorum_database() &&
+		(node_in_cluster() || node_is_removed());
 }
 
 static bool

@@ -72,8 +72,8 @@ static Oid	last_used = InvalidOid;
 bool
 sequences_session(void)
 {
-	return (node_is_member() || node_is_removed()) && !replication_is_applying() && session_in_quorum_database() &&
-		OidIsValid(tables_catalog_oid());
+	return !replication_is_applying() && session_in_quorum_database() && OidIsValid(tables_catalog_oid()) &&
+		(node_in_cluster() || node_is_removed());
 }
 
 static KnownSequence *

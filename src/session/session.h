@@ -17,6 +17,7 @@
 #include "session/readindex.h"
 #include "session/report.h"
 #include "session/shared_state.h"
+#include "session/starting.h"
 #include "session/stats.h"
 #include "session/version.h"
 #include "session/wait_events.h"

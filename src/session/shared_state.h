@@ -36,6 +36,7 @@
 
 #include "log/rlog.h"
 #include "session/report.h"
+#include "session/starting.h"
 #include "session/version.h"
 #include "session/wait_events.h"
 
@@ -180,6 +181,7 @@ typedef struct NodeShared
 	pg_atomic_uint64 xact_id_counter;
 
 	NodeVersions versions;
+	NodeReplay	replay;
 
 	/* progress */
 	pg_atomic_uint64 commit_index;

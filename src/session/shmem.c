@@ -70,6 +70,8 @@ node_shmem_init(bool is_copy)
 	node_shared->wait_head = NODE_STACK_END;
 	pg_atomic_init_u32(&node_shared->membership,
 					   access(NODE_LOG_DIRECTORY, F_OK) != 0 ? NODE_NONE : is_copy ? NODE_FENCED : NODE_STARTING);
+	pg_atomic_init_u64(&node_shared->replay.last_index, 0);
+	pg_atomic_init_u64(&node_shared->replay.opened_us, 0);
 	version_shmem_init(&node_shared->versions);
 	pg_atomic_init_u32(&node_shared->id, 0);
 	pg_atomic_init_u32(&node_shared->is_leader, 0);
@@ -208,8 +210,8 @@ node_require_loaded(void)
 }
 
 /* Wait for the Raft worker to open the log after server start. */
-static void
-wait_until_started(void)
+void
+node_await_start(void)
 {
 	int64		deadline_us = node_monotonic_us() + (int64) 30 * 1000 * 1000;
 
@@ -224,7 +226,7 @@ bool
 node_has_no_cluster(void)
 {
 	node_require_loaded();
-	wait_until_started();
+	node_await_start();
 	return pg_atomic_read_u32(&node_shared->membership) == NODE_NONE;
 }
 
@@ -242,7 +244,7 @@ void
 node_require_member(void)
 {
 	node_require_loaded();
-	wait_until_started();
+	node_await_start();
 	switch ((NodeMembership) pg_atomic_read_u32(&node_shared->membership))
 	{
 		case NODE_MEMBER:

@@ -243,10 +243,16 @@ version_await_verdict(void)
 		proc_exit(0);			/* not started again */
 }
 
+bool
+version_fits(void)
+{
+	return published_verdict() <= VERSION_FITS;
+}
+
 void
 version_require_fit(void)
 {
-	if (published_verdict() > VERSION_FITS)
+	if (!version_fits())
 		report_misfit(ERROR, published_verdict(), published_catalog_version());
 }
 

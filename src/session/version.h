@@ -93,7 +93,8 @@ extern void version_await_verdict(void);
 /* What the administrator should do about this server's versions, or "". */
 extern const char *version_advice(void);
 
-/* Raise 55000, with that advice, if no worker runs because of the verdict. */
+/* False if no worker runs because of the verdict; the second then raises 55000. */
+extern bool version_fits(void);
 extern void version_require_fit(void);
 
 /* The same before a function of ours is called that the catalog may declare differently. */

@@ -426,6 +426,7 @@ worker_open(Worker *w)
 	peer_sync(w);
 	worker_listen(w);
 	status_progress(w);
+	node_log_opened(rlog_last_index(w->log));
 	pg_atomic_write_u32(&node_shared->membership, NODE_MEMBER);
 
 	/* alone: there is no session to wait for */
