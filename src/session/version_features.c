@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * version_gate.c
+ * version_features.c
  *		Features that wait for the cluster's version. See version.h.
  *
  *-------------------------------------------------------------------------
