@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_authid.h"
 #include "mb/pg_wchar.h"
 #include "nodes/parsenodes.h"
 #include "postmaster/bgworker.h"
@@ -156,11 +157,19 @@ built_in_value(struct config_generic *setting)
 	return ((struct config_string *) setting)->boot_val ? ((struct config_string *) setting)->boot_val : "";
 }
 
+/* The process has no user yet, whom set_config_option() would record for this source. */
+static void
+pin_one(const char *name, const char *value, GucContext context, int elevel)
+{
+	(void) set_config_option_ext(name, value, context, PGC_S_CLIENT, BOOTSTRAP_SUPERUSERID,
+								 GUC_ACTION_SET, true, elevel, false);
+}
+
 static void
 pin(const char *const settings[][2], int nsettings)
 {
 	for (int i = 0; i < nsettings; i++)
-		SetConfigOption(settings[i][0], settings[i][1], PGC_SU_BACKEND, PGC_S_CLIENT);
+		pin_one(settings[i][0], settings[i][1], PGC_SU_BACKEND, ERROR);
 }
 
 static void
@@ -177,8 +186,7 @@ frame_begin(FrameKind kind)
 	/* Another extension may refuse its own built-in value; that is no reason to fail. */
 	for (int i = 0; i < nsettings; i++)
 		if (settings[i]->source < PGC_S_CLIENT && must_be_pinned(settings[i], kind))
-			(void) set_config_option(settings[i]->name, built_in_value(settings[i]), PGC_USERSET, PGC_S_CLIENT,
-									 GUC_ACTION_SET, true, DEBUG1, false);
+			pin_one(settings[i]->name, built_in_value(settings[i]), PGC_USERSET, DEBUG1);
 	pin(fixed_for_own_work, lengthof(fixed_for_own_work));
 }
 
