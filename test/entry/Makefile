@@ -24,11 +24,11 @@ ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-fram
 lib_src := $(src)/entry/writeset_read.c $(src)/entry/certify.c $(src)/raft/buf.c
 headers := $(src)/entry/certify.h $(src)/entry/writeset.h $(src)/raft/raft.h \
 	$(wildcard $(here)*.h)
-test_src := $(here)main.c $(here)payload.c $(wildcard $(here)test_*.c)
+test_src := $(here)main.c $(here)payload.c $(here)../tools/cases.c $(wildcard $(here)test_*.c)
 lib_o := $(notdir $(lib_src:.c=.o))
 test_o := $(notdir $(test_src:.c=.o))
 
-vpath %.c $(src)/entry $(src)/raft $(here)
+vpath %.c $(src)/entry $(src)/raft $(here) $(here)../tools
 
 all: $(BUILD)/gcc/tests $(BUILD)/gcc/bench
 
@@ -50,7 +50,7 @@ $(BUILD)/gcc/tests: $(addprefix $(BUILD)/gcc/,$(lib_o) $(test_o))
 $(BUILD)/asan/tests: $(addprefix $(BUILD)/asan/,$(lib_o) $(test_o))
 	$(CLANG) $(ASAN) -o $@ $^
 
-$(BUILD)/gcc/bench: $(addprefix $(BUILD)/gcc/,$(lib_o) payload.o bench.o)
+$(BUILD)/gcc/bench: $(addprefix $(BUILD)/gcc/,$(lib_o) payload.o cases.o bench.o)
 	$(CC) -o $@ $^
 
 $(BUILD)/fuzz/fuzz_wsread: $(addprefix $(BUILD)/fuzz/,$(lib_o) fuzz_wsread.o)

@@ -12,6 +12,5 @@ main(void)
 {
 	test_wsread();
 	test_certify();
-	printf("%d passed, %d failed\n", passed, failed);
-	return failed != 0;
+	return report_cases();
 }

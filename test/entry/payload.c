@@ -9,9 +9,6 @@
 
 #include <stdlib.h>
 
-int			passed;
-int			failed;
-
 static uint64_t random_state = 88172645463325252u;
 
 void
@@ -27,20 +24,6 @@ random_u64(void)
 	random_state ^= random_state >> 7;
 	random_state ^= random_state << 17;
 	return random_state * 0x2545f4914f6cdd1du;
-}
-
-void
-check_at(bool ok, const char *file, int line, const char *what)
-{
-	if (ok)
-	{
-		passed++;
-		return;
-	}
-	failed++;
-	printf("FAILED %s:%d: %s\n", strrchr(file, '/') ? strrchr(file, '/') + 1 : file, line,
-		   what);
-	fflush(stdout);
 }
 
 void

@@ -16,6 +16,8 @@
 
 #include "entry/writeset.h"
 
+#include "../tools/cases.h"
+
 typedef struct Payload
 {
 	uint8_t    *data;
@@ -36,12 +38,6 @@ extern void put_header(Payload *p, const WsKey *keys, uint32_t nkeys, uint32_t n
 
 extern uint64_t random_u64(void);
 extern void random_seed(uint64_t seed);
-
-extern int	passed;
-extern int	failed;
-extern void check_at(bool ok, const char *file, int line, const char *what);
-
-#define CHECK(cond) check_at((cond), __FILE__, __LINE__, #cond)
 
 extern void test_wsread(void);
 extern void test_certify(void);

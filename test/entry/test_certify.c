@@ -555,13 +555,14 @@ test_backlog(void)
 void
 test_certify(void)
 {
-	test_check_over_turns();
-	test_backlog();
-	test_rules();
-	test_floor();
-	test_huge_entry();
-	test_hot_row_after_truncation();
-	test_token_ring();
+	CASE(test_check_over_turns());
+	CASE(test_backlog());
+	CASE(test_rules());
+	CASE(test_floor());
+	CASE(test_huge_entry());
+	CASE(test_hot_row_after_truncation());
+	CASE(test_token_ring());
+	begin("against the model");
 	for (uint64_t seed = 1; seed <= 6; seed++)
 	{
 		against_model(seed, 0, 400, 0);

@@ -492,10 +492,10 @@ test_newer(void)
 void
 test_wsread(void)
 {
-	test_newer();
-	test_keys_conflict();
-	test_everything();
-	test_cut();
-	test_scribbled();
-	test_limits();
+	CASE(test_newer());
+	CASE(test_keys_conflict());
+	CASE(test_everything());
+	CASE(test_cut());
+	CASE(test_scribbled());
+	CASE(test_limits());
 }

@@ -24,7 +24,7 @@ ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-fram
 
 lib := $(addprefix $(src)/lock/,lock_payload.c locktable.c lockstate.c lockqueue.c locktime.c lockstate_io.c lockquota.c) \
 	$(src)/entry/writeset_read.c
-tests := $(here)main.c $(here)entries.c $(here)model.c $(wildcard $(here)test_*.c)
+tests := $(here)main.c $(here)entries.c $(here)model.c $(here)../tools/cases.c $(wildcard $(here)test_*.c)
 headers := $(wildcard $(src)/lock/lockstate*.h) $(src)/lock/lock_payload.h $(wildcard $(here)*.h)
 
 all: $(BUILD)/tests

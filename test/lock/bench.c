@@ -10,9 +10,6 @@
 
 #include "harness.h"
 
-int			passed = 0;
-int			failed = 0;
-
 static double
 now_ns(void)
 {

@@ -15,21 +15,9 @@
 
 #include "lock/lockstate.h"
 
-extern int	passed;
-extern int	failed;
+#include "../tools/cases.h"
 
-#define CHECK(condition) \
-	do { \
-		if (condition) \
-			passed++; \
-		else \
-		{ \
-			failed++; \
-			printf("%s:%d: %s\n", __FILE__, __LINE__, #condition); \
-		} \
-	} while (0)
-
-/* In loops: counted once, by the caller. Ends the program. */
+/* Where going on makes no sense: ends the program. */
 #define MUST(condition, ...) \
 	do { \
 		if (!(condition)) \

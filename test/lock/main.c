@@ -7,9 +7,6 @@
  */
 #include "harness.h"
 
-int			passed = 0;
-int			failed = 0;
-
 int
 main(int argc, char **argv)
 {
@@ -21,7 +18,6 @@ main(int argc, char **argv)
 	test_rules();
 	test_deadlock();
 	test_time();
-	test_random(first, seeds);
-	printf("%d passed, %d failed\n", passed, failed);
-	return failed != 0;
+	CASE(test_random(first, seeds));
+	return report_cases();
 }

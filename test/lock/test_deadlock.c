@@ -196,10 +196,10 @@ test_long_line(void)
 void
 test_deadlock(void)
 {
-	test_two();
-	test_ten();
-	test_upgrades();
-	test_ring();
-	test_lease();
-	test_long_line();
+	CASE(test_two());
+	CASE(test_ten());
+	CASE(test_upgrades());
+	CASE(test_ring());
+	CASE(test_lease());
+	CASE(test_long_line());
 }

@@ -161,7 +161,6 @@ test_malformed(void)
 				;
 			MUST(rd.error == NULL, "an error after a sound opening");
 		}
-	passed++;
 }
 
 static void
@@ -220,10 +219,10 @@ test_newer(void)
 void
 test_payload(void)
 {
-	test_newer();
-	test_round_trip();
-	test_other_operations();
-	test_out_of_bounds();
-	test_malformed();
-	test_bigint();
+	CASE(test_newer());
+	CASE(test_round_trip());
+	CASE(test_other_operations());
+	CASE(test_out_of_bounds());
+	CASE(test_malformed());
+	CASE(test_bigint());
 }

@@ -581,8 +581,5 @@ void
 test_random(uint64_t first_seed, uint64_t seeds)
 {
 	for (uint64_t seed = first_seed; seed < first_seed + seeds; seed++)
-	{
 		run(seed);
-		passed++;
-	}
 }

@@ -419,18 +419,18 @@ test_quotas(void)
 void
 test_rules(void)
 {
-	test_quotas();
-	test_exclusive_and_shared();
-	test_fairness();
-	test_withdrawal();
-	test_upgrade();
-	test_many();
-	test_free();
-	test_leases();
-	test_again_has_no_fence_keys();
-	test_ends_of_sessions();
-	test_suspended();
-	test_age();
-	test_forbidden_entries();
-	test_image();
+	CASE(test_quotas());
+	CASE(test_exclusive_and_shared());
+	CASE(test_fairness());
+	CASE(test_withdrawal());
+	CASE(test_upgrade());
+	CASE(test_many());
+	CASE(test_free());
+	CASE(test_leases());
+	CASE(test_again_has_no_fence_keys());
+	CASE(test_ends_of_sessions());
+	CASE(test_suspended());
+	CASE(test_age());
+	CASE(test_forbidden_entries());
+	CASE(test_image());
 }

@@ -188,7 +188,7 @@ test_hold_and_delay(void)
 void
 test_time(void)
 {
-	test_server_lease();
-	test_lease();
-	test_hold_and_delay();
+	CASE(test_server_lease());
+	CASE(test_lease());
+	CASE(test_hold_and_delay());
 }
