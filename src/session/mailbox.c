@@ -155,7 +155,7 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	}
 	for (int i = 0; i < nparts; i++)
 	{
-		if (dest != parts[i].data)
+		if (parts[i].len > 0 && dest != parts[i].data)
 			memcpy(dest, parts[i].data, parts[i].len);
 		dest += parts[i].len;
 	}
