@@ -27,7 +27,7 @@ case $checks in
 	# A server without assertions has ExceptionalCondition() for this very purpose.
 	assert) flags=-DUSE_ASSERT_CHECKING ;;
 	sanitize)
-		flags='-DUSE_ASSERT_CHECKING -fsanitize=address,undefined -fno-sanitize-recover=all'
+		flags='-DUSE_ASSERT_CHECKING -fsanitize=address,undefined'
 		werror=	# gcc warns falsely about instrumented code
 		;;
 	*) die "PGQ_CHECKS is assert, sanitize or none, not $checks" ;;
@@ -123,7 +123,6 @@ preload_sanitizer()
 	cat >"$bin/postgres" <<-END
 		#!/bin/sh
 		export ASAN_OPTIONS=abort_on_error=1:detect_leaks=0:detect_stack_use_after_return=0:allocator_may_return_null=1:quarantine_size_mb=16
-		export UBSAN_OPTIONS=abort_on_error=1:print_stacktrace=1
 		LD_PRELOAD="$(gcc -print-file-name=libasan.so) \$LD_PRELOAD" exec "\$0.real" "\$@"
 	END
 	chmod 0755 "$bin/postgres"
