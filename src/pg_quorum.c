@@ -28,6 +28,7 @@
 #include "worker/worker.h"
 #include "capture/capture.h"
 #include "hooks.h"
+#include "old_settings.h"
 
 PG_MODULE_MAGIC;
 
@@ -50,6 +51,7 @@ _PG_init(void)
 	xact_status_define_settings();
 	lock_define_session_settings();
 	monitor_define_settings();
+	old_settings_define();
 	MarkGUCPrefixReserved("quorum");
 
 	hooks_install_invalidation();

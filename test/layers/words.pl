@@ -8,7 +8,7 @@ use warnings;
 chdir(shift // '') or die "usage: words.pl ROOT\n";
 open my $glossary, '<', 'doc/glossary.md' or die "doc/glossary.md: $!\n";
 my $retired = join '|', map { /`([\w ]+)`/g } map { /\|([^|]*)\|$/ } <$glossary>;
-my @files = grep { !/glossary/ } glob 'README.md doc/*.md sqlsrc/*.sql src/*.[ch] src/*/*.{c,h,md}';
+my @files = grep { !/glossary|old.names|old_settings/ } glob 'README.md doc/*.md sqlsrc/*.sql src/*.[ch] src/*/*.{c,h,md}';
 my $failed = 0;
 
 foreach my $file (@files)
