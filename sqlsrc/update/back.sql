@@ -14,3 +14,21 @@ END
 $$;
 
 DELETE FROM quorum._local_table WHERE rel = 'quorum._added_table'::regclass;
+
+-- 90_old_names.sql
+DROP VIEW quorum.stat_replication, quorum.join_progress;
+CREATE OR REPLACE VIEW quorum.locks AS
+SELECT l.key_type, l.key, l.mode, l.granted, m.node_name, l.pid, l.lease, l.token, l.hold_count,
+	l.acquired_at, l.expires_in, l.queue_position, l.waited
+FROM quorum._locks() l LEFT JOIN quorum._members() m ON m.node_id = l.node_id;
+CREATE OR REPLACE VIEW quorum.lock_history AS
+SELECT h.key_type, h.key, h.mode, h.token, m.node_name, h.pid, h.lease, h.cause, h.role, h.reason,
+	h.lost_at, h.index
+FROM quorum._lock_history() h LEFT JOIN quorum._members() m ON m.node_id = h.node_id;
+-- In a block, or script.pl would take the table for dropped and create it again.
+DO $$
+BEGIN
+	DROP VIEW quorum.idempotency;
+	ALTER TABLE quorum._idempotency RENAME TO idempotency;
+END
+$$;
