@@ -1,9 +1,10 @@
 #!/bin/bash
-# run.sh regress|isolation|pgtap|tap|unit|sim [FILE...] - run one layer of the
+# run.sh regress|isolation|pgtap|surface|tap|unit|sim [FILE...] - run one layer of the
 # tests, or some files of it, on a private staged server (stage.sh).
 #
 #	test/tools/run.sh regress sql/status.sql
 #	test/tools/run.sh tap test/t/001_statements.pl
+#	test/tools/run.sh surface --append	list what is public and not listed yet
 #
 # Prints one line, "LAYER: N passed, N failed", which counts test cases, and on failure
 # what failed and where everything is kept. A failed assertion or a sanitizer's report
@@ -18,7 +19,7 @@
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-layer=${1:?usage: run.sh regress|isolation|pgtap|tap|unit|sim [FILE...]}
+layer=${1:?usage: run.sh regress|isolation|pgtap|surface|tap|unit|sim [FILE...]}
 shift
 work=$(new_work_dir "$layer")
 log=$work/output
@@ -259,6 +260,19 @@ run_pgtap()
 	as_server "$bin/pg_ctl" -D "$work/run/data" -m fast -w stop >>"$log" 2>&1 || failed=$((failed + 1))
 }
 
+# Is everything in test/surface/public.list there, and everything public listed?
+run_surface()
+{
+	copy_tests
+	cd "$work/run"
+	start_server
+	as_server "$bin/psql" -X -q -A -t -h "$work/run" -d postgres -v ON_ERROR_STOP=1 \
+		-c 'CREATE EXTENSION pg_quorum' -f test/surface/catalog.sql >"$work/catalog"
+	as_server "$bin/pg_ctl" -D "$work/run/data" -m fast -w stop >>"$log" 2>&1
+	perl "$repo/test/surface/surface.pl" "$repo" "$("$pg_config" --sharedir)/errcodes.txt" "$@" <"$work/catalog" >>"$log"
+	read -r passed failed < <(count_tap_cases)
+}
+
 # The pure C parts: each has a Makefile that builds outside the tree and prints
 # "N passed, N failed".
 run_make()
@@ -298,6 +312,10 @@ case $layer in
 	pgtap)
 		need_stage
 		run_pgtap "$@"
+		;;
+	surface)
+		need_stage
+		run_surface "$@"
 		;;
 	tap)
 		need_stage
