@@ -48,6 +48,7 @@
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "ddl/ddl.h"
+#include "ddl/ddl_internal.h"
 #include "ddl/ddl_trial.h"
 #include "capture/capture.h"
 #include "lib/unreadable.h"
@@ -266,6 +267,8 @@ run_if_possible(char *statement)
 {
 	ErrorData  *edata = subxact_try(apply_ddl_run, statement);
 
+	if (edata != NULL && !ddl_may_be_skipped(statement, edata->sqlerrcode))
+		ReThrowError(edata);
 	if (edata != NULL)
 		ereport(WARNING,
 				(errcode(edata->sqlerrcode),

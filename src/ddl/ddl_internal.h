@@ -116,4 +116,8 @@ extern void indexjob_add(Datum *values);
 extern Datum *indexjob_to_create(Oid index);
 extern bool indexjob_is_invalid_index(const char *schema, const char *name);
 
+/* ---------- ddl_skip.c ---------- */
+
+extern bool ddl_may_be_skipped(const char *statement, int sqlstate);
+
 #endif							/* PGQ_DDL_INTERNAL_H */

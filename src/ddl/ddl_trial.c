@@ -434,30 +434,6 @@ is_skipped_in_trial(const WsRecord *record)
 	return false;
 }
 
-/*
- * A statement on ordinary objects is skipped on a member where it fails, since
- * the objects may not exist there. But we must not create new differences, so
- * a statement that creates an object has to succeed everywhere.
- */
-static bool
-creates_object(const WsRecord *record)
-{
-	static const char *const of_a_table[] = {"CREATE INDEX", "CREATE TRIGGER", "CREATE RULE", "CREATE POLICY", "CREATE STATISTICS"};
-	ListCell   *lc;
-
-	foreach(lc, pg_parse_query(pnstrdup(record->statement.data, record->statement.len)))
-	{
-		const char *tag = GetCommandTagName(CreateCommandTag(lfirst_node(RawStmt, lc)->stmt));
-		bool		by_itself = strncmp(tag, "CREATE ", 7) == 0;
-
-		for (int i = 0; i < lengthof(of_a_table); i++)
-			by_itself = by_itself && strcmp(tag, of_a_table[i]) != 0;
-		if (by_itself)
-			return true;
-	}
-	return false;
-}
-
 static void
 run_statements(const bytea *statements)
 {
@@ -469,8 +445,6 @@ run_statements(const bytea *statements)
 	{
 		if (record->type != 'X')
 			elog(ERROR, "record of type \"%c\" cannot be tried", record->type);
-		if (record->may_fail && creates_object(record))
-			record->may_fail = false;
 		if (!is_skipped_in_trial(record))
 			apply_statement(record);
 		CommandCounterIncrement();
