@@ -70,6 +70,12 @@ WITH s AS MATERIALIZED (
 	FROM m, (SELECT extract(epoch FROM current_setting('quorum.max_clock_offset')::interval) AS max_offset) o
 	WHERE reachable AND server_version IS NOT NULL
 	UNION ALL
+	SELECT 5, 'clock', NULL, 'warning',
+		format('the hybrid clock is %s s ahead of the time of day, and goes on by its counter', round(extract(epoch FROM lead))),
+		'Wall clocks were set back. Commits go on, with timestamps from the future until the time of day has caught up.'
+	FROM (SELECT quorum.hlc_physical(clock) - clock_timestamp() AS lead FROM quorum._clock_state() WHERE NOT fenced) c
+	WHERE lead > 2 * current_setting('quorum.max_clock_offset')::interval + interval '2 s'
+	UNION ALL
 	SELECT 6, 'disk', node_name,
 		CASE WHEN disk_free < disk_size * 0.05 THEN 'critical' WHEN disk_free < disk_size * 0.1 THEN 'warning' ELSE 'ok' END,
 		format('%s of %s free', pg_size_pretty(disk_free), pg_size_pretty(disk_size)),

@@ -81,6 +81,7 @@ typedef struct ClockPeer
 	ClockSample best;			/* of samples[], the one with least error */
 	int64		last_contact_us;	/* wall clock, 0 = never */
 	int64		last_contact_mono_us;
+	int64		clock_us;		/* its hybrid clock; 0 if not reported */
 	uint64		refusals;
 } ClockPeer;
 
@@ -100,6 +101,7 @@ typedef struct ClockShared
 	pg_atomic_uint64 refusals;
 	pg_atomic_uint32 fenced;
 	pg_atomic_uint64 correction_us; /* int64; 0 unless fenced */
+	pg_atomic_uint64 agreed_us; /* clock_agreed.c */
 
 	HlcWord		start_word;		/* constant after start-up */
 	int64		start_mono_us;
@@ -116,6 +118,7 @@ typedef struct ClockShared
 	int64		last_jump_at_us;
 
 	LWLock		peers_lock;
+	int64		bare_since_us;	/* only a bare majority is in contact */
 	int			npeers;
 	ClockPeer	peers[CLOCK_MAX_PEERS];
 
@@ -179,5 +182,9 @@ extern void lamport_renew_ahead(void);
  * that a majority reports while that majority has this server fenced.
  */
 extern int64 clock_physical_us(void);
+
+/* clock_agreed.c */
+extern void clock_agree(int64 *clocks_us, int nclocks, int in_contact);
+extern bool clock_is_agreed(int64 physical_us, bool of_member);
 
 #endif							/* PGQ_CLOCK_INTERNAL_H */

@@ -265,7 +265,8 @@ clock_observe(HlcTimestamp remote, uint32 from_node, HlcTimestamp *timestamp)
 	 * the wall clock was set back our own timestamps come home, too.
 	 */
 	if (hlc_compare(remote, here) > 0 &&
-		!hlc_within_offset(remote, clock_checked_physical_us(word), clock_max_offset_us()))
+		!hlc_within_offset(remote, clock_checked_physical_us(word), clock_max_offset_us()) &&
+		!clock_is_agreed(remote.physical_us, from_node != 0))
 	{
 		count_refusal(from_node);
 		return CLOCK_TOO_FAR_AHEAD;

@@ -111,7 +111,10 @@ extern void clock_set_peers(const uint32 *node_ids, int count);
  * message that is then refused: that is how a member learns that its own clock
  * is wrong.
  */
-extern void clock_peer_sample(uint32 node_id, HlcTimestamp remote, int64 rtt_us);
+extern void clock_peer_sample(uint32 node_id, HlcTimestamp remote, int64 rtt_us, int64 clock_us);
+
+/* The physical part of our hybrid clock: what a peer passes as clock_us. */
+extern int64 clock_reached_us(void);
 
 /*
  * True while this node's wall clock is known to be off from a majority of the

@@ -105,6 +105,7 @@ clock_shmem_init(void)
 		pg_atomic_init_u32(&shared->fenced, 0);
 		pg_atomic_init_u64(&shared->persist_failed_mono_us, 0);
 		pg_atomic_init_u64(&shared->correction_us, 0);
+		pg_atomic_init_u64(&shared->agreed_us, 0);
 		LWLockInitialize(&shared->persist_lock, tranche);
 		LWLockInitialize(&shared->watch_lock, tranche);
 		LWLockInitialize(&shared->peers_lock, tranche);

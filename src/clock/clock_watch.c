@@ -182,7 +182,7 @@ add_sample(ClockPeer *peer, ClockSample sample)
 }
 
 void
-clock_peer_sample(uint32 node_id, HlcTimestamp remote, int64 rtt_us)
+clock_peer_sample(uint32 node_id, HlcTimestamp remote, int64 rtt_us, int64 clock_us)
 {
 	int64		wall_us = clock_wall_us();
 	ClockSample sample;
@@ -200,12 +200,19 @@ clock_peer_sample(uint32 node_id, HlcTimestamp remote, int64 rtt_us)
 	if (peer)
 	{
 		add_sample(peer, sample);
+		peer->clock_us = Max(Min(clock_us, HLC_WORD_PHYSICAL_MAX_US), 0);
 		peer->last_contact_us = wall_us;
 		peer->last_contact_mono_us = node_monotonic_us();
 	}
 	LWLockRelease(&clock_shared->peers_lock);
 	if (peer)
 		clock_update_fence();
+}
+
+int64
+clock_reached_us(void)
+{
+	return hlc_word_physical_us(pg_atomic_read_u64(&clock_shared->word));
 }
 
 /* ---------- the fence ---------- */
@@ -267,6 +274,33 @@ typedef enum FenceChange
 	FENCE_DOWN
 } FenceChange;
 
+static bool
+is_fresh(const ClockPeer *peer, int64 now_us)
+{
+	return peer->nsamples > 0 && now_us - peer->last_contact_mono_us <= CLOCK_PEER_FRESH_US;
+}
+
+/* With peers_lock held. */
+static void
+review_agreed_time(int64 now_us)
+{
+	int64		clocks_us[CLOCK_MAX_PEERS + 1] = {clock_reached_us()};
+	int			nclocks = 1;
+	int			in_contact = 1;
+
+	for (int i = 0; i < clock_shared->npeers; i++)
+	{
+		const ClockPeer *peer = &clock_shared->peers[i];
+
+		if (!is_fresh(peer, now_us))
+			continue;
+		in_contact++;
+		if (!off_from(peer, 0))
+			clocks_us[nclocks++] = peer->clock_us;
+	}
+	clock_agree(clocks_us, nclocks, in_contact);
+}
+
 /* With peers_lock held. */
 static FenceChange
 certify_fence(void)
@@ -281,13 +315,13 @@ certify_fence(void)
 	uint32		was = pg_atomic_read_u32(&shared->fenced);
 	uint32		is = was;
 
-	clock_ahead_us =
-		hlc_word_physical_us(pg_atomic_read_u64(&shared->word)) - clock_wall_us();
+	review_agreed_time(now_us);
+	clock_ahead_us = clock_is_agreed(clock_reached_us(), true) ? 0 : clock_reached_us() - clock_wall_us();
 	for (int i = 0; i < shared->npeers; i++)
 	{
 		ClockPeer  *peer = &shared->peers[i];
 
-		if (peer->nsamples == 0 || now_us - peer->last_contact_mono_us > CLOCK_PEER_FRESH_US)
+		if (!is_fresh(peer, now_us))
 			continue;
 		if (off_from(peer, clock_ahead_us))
 			offsets_us[off++] = peer->best.offset_us;

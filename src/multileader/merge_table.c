@@ -352,7 +352,7 @@ read_options(MergeTable *table)
 	bool		isnull;
 
 	internal_sql_begin(&saved);
-	internal_sql_run("SELECT since, merge_function, CASE WHEN NOT asynchronous THEN "
+	internal_sql_run("SELECT since::quorum.hlc, merge_function, CASE WHEN NOT asynchronous THEN "
 					 "(SELECT problem FROM quorum._async_obstacle(relid) LIMIT 1) END "
 					 "FROM quorum.async_table JOIN quorum.replicated_table USING (table_id) WHERE table_id = $1",
 					 1, &type, &id, NULL, SPI_OK_SELECT);

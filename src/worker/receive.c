@@ -166,6 +166,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 		return;
 	pong.sent_us = ping.sent_us;
 	pong.wall_us = clock_wall_us();
+	pong.clock_us = clock_reached_us();
 	(void) peer_send(w, from, WIRE_PONG, &pong, sizeof(pong));
 
 	if (!peer->has_applied || peer->applied_index != ping.applied_index)
@@ -233,7 +234,7 @@ on_pong(Worker *w, uint32 from, const WirePong *message)
 
 	remote.physical_us = message->wall_us;
 	remote.node = from;
-	clock_peer_sample(from, remote, node_monotonic_us() - message->sent_us);
+	clock_peer_sample(from, remote, node_monotonic_us() - message->sent_us, message->clock_us);
 }
 
 static void

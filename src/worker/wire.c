@@ -73,6 +73,7 @@ static const MessageField ping_fields[] = {
 static const MessageField pong_fields[] = {
 	INT_FIELD(WirePong, sent_us),
 	INT_FIELD(WirePong, wall_us),
+	INT_FIELD(WirePong, clock_us),
 };
 
 static const MessageField admin_fields[] = {

@@ -132,6 +132,7 @@ typedef struct WirePong
 {
 	int64		sent_us;		/* as in the ping */
 	int64		wall_us;
+	int64		clock_us;		/* clock_reached_us() */
 } WirePong;
 
 typedef enum AdminKind
