@@ -416,7 +416,7 @@ staged_rows_apply(Datum id, int chunks, uint32 table_id)
 		bool		isnull;
 
 		internal_sql_begin(&saved);
-		internal_sql_run("SELECT records, record_count FROM quorum.staged_rows WHERE staging_id = $1 AND chunk = $2 LIMIT 1",
+		internal_sql_run("SELECT records::bytea, record_count FROM quorum.staged_rows WHERE staging_id = $1 AND chunk = $2 LIMIT 1",
 						 2, types, args, NULL, SPI_OK_SELECT);
 		if (SPI_processed == 0)
 			ereport(ERROR,
