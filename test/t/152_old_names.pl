@@ -3,6 +3,7 @@
 #
 # Set-up: quorum.outcome_retention, quorum.ddl_gate_timeout and quorum.sequence_stride are the subject.
 # Set-up: quorum.secret_file, since the old form of join_cluster has no token.
+# Set-up: quorum.node_name, for a server that replaces a member.
 use strict;
 use warnings;
 
