@@ -62,9 +62,9 @@ xact_id_code(RaftXactId xact_id, char code[NODE_XACT_CODE_LEN])
 		make_code(xact_id, GetUserNameFromId(GetOuterUserId(), false), key, code);
 }
 
-/* Is this the transaction of a role that the current one is a member of? */
+/* Is this the transaction of a role of this cluster; with only_mine, of one whose privileges we have? */
 static bool
-is_of_my_roles(RaftXactId xact_id, const char *code)
+is_of_a_role(RaftXactId xact_id, const char *code, bool only_mine)
 {
 	const uint8 *key = token_key_load();
 	bool		found = false;
@@ -81,7 +81,7 @@ is_of_my_roles(RaftXactId xact_id, const char *code)
 		Form_pg_authid role = (Form_pg_authid) GETSTRUCT(tuple);
 		char		expected[NODE_XACT_CODE_LEN];
 
-		if (!has_privs_of_role(GetUserId(), role->oid))
+		if (only_mine && !has_privs_of_role(GetUserId(), role->oid))
 			continue;
 		make_code(xact_id, NameStr(role->rolname), key, expected);
 		found = strlen(expected) == strlen(code) && CRYPTO_memcmp(expected, code, strlen(code)) == 0;
@@ -97,5 +97,12 @@ xact_id_may_abort(RaftXactId xact_id, const char *code)
 	Oid			admin = get_role_oid("quorum_admin", true);
 
 	return superuser() || (OidIsValid(admin) && has_privs_of_role(GetUserId(), admin)) ||
-		is_of_my_roles(xact_id, code);
+		is_of_a_role(xact_id, code, true);
+}
+
+/* Another cluster has another key. The id of a role that was renamed or dropped looks the same. */
+bool
+xact_id_may_be_foreign(RaftXactId xact_id, const char *code)
+{
+	return code[0] != '\0' && !is_of_a_role(xact_id, code, false);
 }

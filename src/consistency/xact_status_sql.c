@@ -286,7 +286,9 @@ quorum_xact_status(PG_FUNCTION_ARGS)
 			name = "committed";
 			break;
 		case NODE_XACT_STATUS_ABORTED:
-			name = "aborted";
+			/* That our log lacks it says nothing about another cluster's. */
+			if (!xact_id_may_be_foreign(xact_id, code))
+				name = "aborted";
 			break;
 		case NODE_XACT_STATUS_IN_PROGRESS:
 			name = "in progress";

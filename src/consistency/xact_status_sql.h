@@ -19,6 +19,7 @@ extern void xact_status_define_settings(void);
 /* xact_id_owner.c */
 extern void xact_id_code(RaftXactId xact_id, char code[NODE_XACT_CODE_LEN]);
 extern bool xact_id_may_abort(RaftXactId xact_id, const char *code);
+extern bool xact_id_may_be_foreign(RaftXactId xact_id, const char *code);
 
 /* maintenance.c */
 extern void maintenance_register_worker(void);
