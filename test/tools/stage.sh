@@ -115,15 +115,15 @@ stage_server()
 
 # AddressSanitizer must be the first library of a process, and the server is not linked
 # with it. PostgreSQL frees little at exit and measures its stack by addresses; a small
-# quarantine keeps fork() cheap.
+# quarantine keeps fork() cheap. The server keeps the script's name, for pg_ctl restart.
 preload_sanitizer()
 {
 	[ ! -e "$bin/postgres.real" ] || return 0
 	mv "$bin/postgres" "$bin/postgres.real"
 	cat >"$bin/postgres" <<-END
-		#!/bin/sh
+		#!/bin/bash
 		export ASAN_OPTIONS=abort_on_error=1:detect_leaks=0:detect_stack_use_after_return=0:allocator_may_return_null=1:quarantine_size_mb=16
-		LD_PRELOAD="$(gcc -print-file-name=libasan.so) \$LD_PRELOAD" exec "\$0.real" "\$@"
+		LD_PRELOAD="$(gcc -print-file-name=libasan.so) \$LD_PRELOAD" exec -a "\$0" "\$0.real" "\$@"
 	END
 	chmod 0755 "$bin/postgres"
 }
