@@ -2,11 +2,13 @@
 #
 #	make, make install, make installcheck	as for any PostgreSQL extension
 #	make check [FILES=...]	all tests; needs no running server
+#	make quick		three minutes of them, for use between commits
 #	make lint [FILES=...]	clang-tidy and shellcheck, on the files that are new since 1.0
 #	make demo		three servers, writes on each, the leader killed
 #	make demo-asynchronous	writes without a majority, and their merge
 #	make cluster		three servers left running; make cluster-stop ends them
 #	make check-crash ROUNDS=100	random crash points under load
+#	make check-fault, check-fault-hour	histories under faults (doc/testing-faults.md)
 #	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers
 #	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18, and check-upgrade
 #	make check-page		the status page in headless Chromium
@@ -36,13 +38,17 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-company check-monitoring check-deb check-vpath check-pgxn next-version lint
+OWN_SETUP += check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick
 .PHONY: $(OWN_SETUP)
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
 
 check:
 	@test/check $(FILES)
+
+# with a few seeds of the simulation and one second of each fuzzer
+quick:
+	@CHECK_SEEDS=8 CHECK_SECONDS=0 SECONDS_EACH=1 test/check $$(grep -v '^#' test/quick.list)
 
 lint:
 	@test/lint/run.sh $(FILES)

@@ -134,7 +134,8 @@ run_pg_regress()
 	mkdir "$work/run/out"
 	chown "$server_user" "$work/run/out"
 	cd "$work/run"
-	logged as_server env PATH="$bin:$PATH" "$runner" --bindir="$bin" \
+	# After a crash a later file may wait for a lock forever.
+	logged as_server env PATH="$bin:$PATH" timeout --foreground 600 "$runner" --bindir="$bin" \
 		--temp-instance="$work/run/tmp_check" --temp-config="$conf" \
 		--inputdir="$work/run" --outputdir="$work/run/out" \
 		--use-existing --dbname=postgres --no-locale --encoding=UTF8 \
@@ -163,14 +164,17 @@ count_tap_cases()
 # A server restarts after a crash, and the test may well pass.
 check_server_logs()
 {
-	local report='^TRAP: |assertion failed at |Assertion `.* failed|ERROR: AddressSanitizer|: runtime error: |terminated by signal 11'
-	local file
+	local report='^TRAP: |assertion failed at |[Aa]ssertion [`"].* failed|terminated by signal 11'
+	local files
 
-	while read -r file; do
-		say "$file:"
-		grep -a -m 1 -A 20 -E "$report" "$file" >&2
-		failed=$((failed + 1))
-	done < <(grep -rlsE --include='*.log' "$report" "$work/run")
+	report+='|ERROR: AddressSanitizer|: runtime error: |write past chunk end|problem in alloc set'
+	files=$(grep -rlsE --include='*.log' "$report" "$work/run") || [ -n "$files" ] || return 0
+	say "reports in these logs:" $files
+	# the first with its backtrace, then one for each place
+	grep -a -m 1 -A 20 -E "$report" "${files%%$'\n'*}" >&2
+	grep -ahE "$report" $files | sed -E 's/0x[0-9a-f]+|PID:? [0-9]+|^==[0-9]+==|^[0-9: .-]+ [A-Z]+ [^ ]+//g' |
+		sort -u | sed -n 1,40p >&2
+	failed=$((failed + 1))
 }
 
 # make_part PART TARGET: make in test/PART, in a directory that is kept between runs.
@@ -207,7 +211,7 @@ run_tap()
 {
 	copy_tests
 	# 044 needs other majors: majors.sh names it.
-	[ $# -gt 0 ] || set -- $(ls "$repo"/test/t/*.pl | grep -v /044_majors)
+	[ $# -gt 0 ] || set -- $(cd "$repo" && { cat test/longest.list; ls test/t/*.pl; } | awk '!/^#|044_majors/ && !seen[$0]++')
 	cd "$work/run/test"
 	(make_part tools tools && cp "$built"/* .)
 	(make_part fault tools && cp -r "$built" fault-tools)
