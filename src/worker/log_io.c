@@ -53,7 +53,8 @@ io_collect_messages(Worker *w, const RaftMsg *msgs, size_t n)
 		batch->msgs = bigger;
 		batch->cap = cap;
 	}
-	memcpy(batch->msgs + batch->nmsgs, msgs, n * sizeof(RaftMsg));
+	if (n > 0)
+		memcpy(batch->msgs + batch->nmsgs, msgs, n * sizeof(RaftMsg));
 	batch->nmsgs += n;
 }
 
