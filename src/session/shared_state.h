@@ -283,7 +283,8 @@ typedef struct NodeShared
 
 	ConditionVariable status_cv;	/* broadcast when status changed */
 
-	char		dsa_space[NODE_DSA_INITIAL];
+	/* What is allocated in it is aligned no better than it is itself. */
+	_Alignas(MAXIMUM_ALIGNOF) char dsa_space[NODE_DSA_INITIAL];
 	NodeSlot	slots[FLEXIBLE_ARRAY_MEMBER];	/* MaxBackends of them */
 } NodeShared;
 
