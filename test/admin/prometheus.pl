@@ -53,11 +53,10 @@ my ($n1, $n2, $n3) = map {
 } 1 .. 3;
 $c->fault($_, disk_free => 50) for $c->nodes;
 $c->restart($c->nodes);
-$c->everywhere('CREATE EXTENSION pg_quorum');
+$_->safe_psql($db, 'CREATE EXTENSION pg_quorum') for $c->nodes;
 $n1->safe_psql($db, 'SELECT quorum.create_cluster()');
 $_->safe_psql($db, sprintf q(SELECT quorum.join_cluster('%s')), $c->address($n1)) for $n2, $n3;
-$n1->safe_psql($db, 'CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0)');
-$c->add_tables('t');
+$c->ddl('SELECT quorum.add_database(); CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0)');
 my $update = 'UPDATE t SET v = v + 1 WHERE id = 1';
 
 command_ok([ qw(promtool check rules), "$contrib/alerts.yml" ], 'promtool accepts the rules');

@@ -58,8 +58,6 @@ sub on_cluster
 
 	$c->add_node(init => \@init) for 1 .. 3;
 	$c->found;
-	$c->node(1)->safe_psql($db, 'SELECT quorum.add_database()');
-	$c->settle;
 	my $result = run_client($client, 'cluster', reverse $c->nodes);
 
 	my $diff = MemberDiff->new($c);

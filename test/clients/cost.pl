@@ -17,7 +17,7 @@ my %workload = (
 	'one job queue' => 'UPDATE t SET n = n + 1 WHERE id = (SELECT id FROM t ORDER BY n, id LIMIT 1 FOR UPDATE SKIP LOCKED)');
 
 append_to_file("$dir/$_", "$workload{$_};\n") for keys %workload;
-$c->node(1)->safe_psql($db, q(SELECT quorum.add_database(); CREATE TABLE seen (id serial PRIMARY KEY);
+$c->node(1)->safe_psql($db, q(CREATE TABLE seen (id serial PRIMARY KEY);
 	CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0); CREATE INDEX ON t (n, id); INSERT INTO t SELECT generate_series(1, 30000)));
 
 # Two clients that do not retry.
@@ -42,7 +42,7 @@ sub measure_writes
 	my $what = "$name, $row_locks, " . ($nodes[0] == $nodes[1] ? 'one member' : 'three members');
 	local $ENV{PGOPTIONS} = "-c quorum.row_locks=$row_locks";
 
-	$c->everywhere('VACUUM ANALYZE t');
+	$_->safe_psql($db, 'VACUUM ANALYZE t') for $c->nodes;
 	$_->finish for map { start_pgbench($nodes[$_], $name, \$output[$_]) } 0 .. 2;
 	$committed += $_ for "@output" =~ /actually processed: (\d+)/g;
 	$refused += $_ for "@output" =~ /failed transactions: (\d+)/g;

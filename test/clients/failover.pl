@@ -17,8 +17,7 @@ my $c = QuorumCluster->new(nodes => 0, conf => "listen_addresses = '127.0.0.1'\n
 
 $c->add_node(conf => "quorum.http_address = '127.0.0.1:$port{\"http$_\"}'\n") for 1 .. 3;
 $c->found;
-$c->node(1)->safe_psql($db, q(CREATE TABLE t (id serial PRIMARY KEY, member text DEFAULT current_setting('quorum.node_name'))));
-$c->add_tables('t');
+$c->ddl(q(CREATE TABLE t (id serial PRIMARY KEY, member text DEFAULT current_setting('quorum.node_name'))));
 
 my $doc = slurp_file("$FindBin::Bin/../../doc/applications.md");
 $doc =~ s/(10\.0\.0\.(\d):5432 check)/$1 port $port{"http$2"}/g;

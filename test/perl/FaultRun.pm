@@ -24,6 +24,15 @@ use Time::HiRes qw(usleep);
 
 my $DB = $QuorumCluster::DB;
 
+# A fault lasts a second or so, and has to cause elections, table syncs and the loss of locks.
+my $CONF = q(
+quorum.heartbeat_interval = '50ms'
+quorum.election_timeout = '500ms'
+quorum.lease_timeout = '2s'
+quorum.max_log_size = '16MB'
+lock_timeout = '10s'
+);
+
 my $SCHEMA = q(
 	CREATE TABLE fault_list (k int PRIMARY KEY, v int[] NOT NULL);
 	CREATE TABLE fault_register (k int PRIMARY KEY, v int NOT NULL);
@@ -70,13 +79,12 @@ sub new
 	my ($class, %args) = @_;
 	my $self = bless { tools => $ENV{PGQ_FAULT_TOOLS} // croak('PGQ_FAULT_TOOLS is not set') }, $class;
 	my $c = QuorumCluster->new(nodes => $args{nodes} // 3, faults => 1,
-		conf => "lock_timeout = '10s'\nquorum.max_log_size = '16MB'\nquorum.lease_timeout = '2s'\n" . ($args{conf} // '') . "\n");
+		conf => $CONF . ($args{conf} // '') . "\n");
 
 	$self->{cluster} = $c;
 	$self->start_links;
 	$c->found;
-	$c->everywhere($SCHEMA);
-	$c->add_tables(@TABLES);
+	$c->ddl($SCHEMA);
 	$c->node(1)->safe_psql($DB,
 		"INSERT INTO fault_bank SELECT g, 100 FROM generate_series(0, $ACCOUNTS - 1) g;
 		INSERT INTO fault_pair SELECT g / 2, g % 2, 100 FROM generate_series(0, 5) g;
@@ -591,7 +599,7 @@ sub run
 	$self->{events} = [];
 	# a later run numbers its keys again
 	$c->node(1)->safe_psql($DB, join ';', map { "DELETE FROM $_" } grep { !/bank|pair/ } @TABLES);
-	$c->everywhere('DELETE FROM quorum.register');
+	$_->safe_psql($DB, 'DELETE FROM quorum.register') for $c->alive;
 	$c->settle;
 	# a server that is killed may show for a while what it showed before
 	my $forgets = grep { /kill|crash|eio|tablesync/ } @faults;
@@ -659,14 +667,13 @@ my %SCRIPTS = (
 	saga => {
 		begin => sub {
 			my ($c) = @_;
-			$c->everywhere(q(CREATE TABLE fault_effect (key text, n int, PRIMARY KEY (key, n));
+			$c->ddl(q(CREATE TABLE fault_effect (key text, n int, PRIMARY KEY (key, n));
 				CREATE FUNCTION fault_do(ctx jsonb) RETURNS jsonb LANGUAGE plpgsql AS $f$ BEGIN
 					INSERT INTO public.fault_effect VALUES (ctx->>'key', 1);
 					IF hashtext(ctx->>'key') % 7 = 0 OR random() < 0.1 THEN RAISE 'no luck'; END IF;
 					RETURN NULL; END $f$;
 				CREATE FUNCTION fault_undo(ctx jsonb) RETURNS jsonb LANGUAGE sql AS $f$
 					INSERT INTO public.fault_effect VALUES (ctx->>'key', -1) RETURNING NULL::jsonb $f$));
-			$c->add_tables('fault_effect');
 		},
 		client => q(SELECT 'saga' || (random() * 1000000)::int AS saga \gset
 			SELECT quorum.start_saga(:'saga', array_fill('fault_do'::text, '{3}'), array_fill('fault_undo'::text, '{3}'));
@@ -688,11 +695,10 @@ my %SCRIPTS = (
 			$far->append_conf('postgresql.conf', "max_prepared_transactions = 50\n");
 			$far->start;
 			$far->safe_psql('postgres', 'CREATE TABLE far (id int PRIMARY KEY, amount int); INSERT INTO far SELECT g, 0 FROM generate_series(0, 9) g');
-			$c->everywhere(sprintf q(CREATE TABLE fault_near (id int PRIMARY KEY, amount int); CREATE EXTENSION postgres_fdw;
+			$c->ddl(sprintf q(CREATE TABLE fault_near (id int PRIMARY KEY, amount int); CREATE EXTENSION postgres_fdw;
 				CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname 'postgres');
 				CREATE USER MAPPING FOR CURRENT_USER SERVER far; CREATE USER MAPPING FOR quorum_admin SERVER far;
 				CREATE FOREIGN TABLE fault_far (id int, amount int) SERVER far OPTIONS (table_name 'far')), $far->host, $far->port);
-			$c->add_tables('fault_near');
 			$c->node(1)->safe_psql($DB, 'INSERT INTO fault_near SELECT g, 0 FROM generate_series(0, 9) g');
 		},
 		client => q(SELECT (random() * 9)::int AS id, (random() * 9)::int AS there \gset
@@ -715,6 +721,7 @@ my %SCRIPTS = (
 				SELECT quorum.add_table('fault_cart', asynchronous => true);
 				CREATE TABLE fault_written (id int, v uuid, replaced uuid);
 				CREATE TABLE fault_history (LIKE fault_written);
+				SELECT quorum.remove_table('fault_written'); SELECT quorum.remove_table('fault_history');
 				CREATE PROCEDURE fault_write(k int) LANGUAGE plpgsql AS $f$
 				DECLARE
 					old fault_cart := (SELECT c FROM fault_cart c WHERE id = k FOR UPDATE);

@@ -115,9 +115,6 @@ sub found_cluster
 	}
 	$c->found;
 	$diff = MemberDiff->new($c);
-	my $all = $c->ask($c->node(1), q(SELECT count(*) FROM pg_proc WHERE proname = 'add_database'));
-	$c->node(1)->safe_psql($db, $all ? 'SELECT quorum.add_database()' : q(SELECT quorum.add_schema('public')));
-	$c->settle;
 }
 
 # As new servers, before they join: to begin again with one.

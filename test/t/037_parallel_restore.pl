@@ -12,7 +12,7 @@ my $c = QuorumCluster->new(nodes => 2)->found;
 my $node = $c->node(1);
 my $archive = PostgreSQL::Test::Utils::tempdir . '/archive';
 
-$node->safe_psql($db, 'SELECT quorum.add_database(); CREATE ROLE app; CREATE ROLE reader; CREATE DATABASE source');
+$node->safe_psql($db, 'CREATE ROLE app; CREATE ROLE reader; CREATE DATABASE source');
 $node->safe_psql('source', join '', 'ALTER DEFAULT PRIVILEGES FOR ROLE app REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;', map { qq(
 	CREATE SCHEMA s$_ AUTHORIZATION app; SET search_path = s$_; GRANT USAGE ON SCHEMA s$_ TO reader;
 	CREATE TYPE e AS ENUM ('a'); COMMENT ON TYPE e IS 'e'; REVOKE ALL ON TYPE e FROM PUBLIC; GRANT USAGE ON TYPE e TO app;

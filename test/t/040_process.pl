@@ -28,8 +28,7 @@ sub write_works
 }
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY)');
 write_works($_, 'to begin with') for $c->nodes;
 
 # P-45: no worker survives its postmaster and goes on leading

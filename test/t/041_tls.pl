@@ -1,5 +1,7 @@
 # Members over TLS (quorum.ssl): with PostgreSQL's own files and with others, who
 # is not let in, and files that are exchanged while the servers run.
+#
+# Set-up: quorum.ssl, which is the subject.
 use strict;
 use warnings;
 
@@ -83,7 +85,7 @@ $nodes[0]->safe_psql($db, 'SELECT quorum.create_cluster()');
 $c->wait_until('the first leads',
 	sub { $c->ask($nodes[0], 'SELECT role FROM quorum.status') eq 'leader' });
 $nodes[0]->safe_psql($db, 'CREATE TABLE t (id serial PRIMARY KEY, what text)');
-$nodes[0]->safe_psql($db, q(SELECT quorum.add_table('t')));
+$nodes[0]->safe_psql($db, q(SELECT quorum.add_database()));
 for my $i (1, 2)
 {
 	$nodes[$i]->start;

@@ -70,7 +70,7 @@ sub add_major
 
 $c->restart(@old);
 Company::create($old[0], 1);
-$c->everywhere('CREATE EXTENSION pg_quorum');
+$_->safe_psql($db, 'CREATE EXTENSION pg_quorum') for $c->alive;
 $old[0]->safe_psql($db, $QuorumCluster::LOAD_SCHEMA);
 $old[0]->safe_psql($db, q(
 	CREATE TYPE mood AS ENUM ('sad', 'ok');

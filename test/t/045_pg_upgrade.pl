@@ -1,6 +1,8 @@
 # pg_upgrade as doc/backup.md describes it: one member is upgraded and starts a new
 # cluster, which another server joins. The target is the newest major of PGQ_MAJORS
 # (see 044_majors.pl), or else the same major.
+#
+# Set-up: replicate_ddl = off, to update a system catalog.
 use strict;
 use warnings;
 
@@ -19,7 +21,7 @@ my ($old, $other) = map { $c->add_node(@checksums) } 1, 2;
 
 $c->restart($c->nodes);
 Company::create($old, 1);
-$c->everywhere('CREATE EXTENSION pg_quorum');
+$_->safe_psql($db, 'CREATE EXTENSION pg_quorum') for $c->nodes;
 $old->safe_psql($db, 'SELECT quorum.create_cluster(); SELECT quorum.add_database()');
 $c->join_node($other);
 Company::works_everywhere($c, 'before');

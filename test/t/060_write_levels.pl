@@ -35,8 +35,7 @@ sub apply_worker
 }
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, note text)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY, note text)');
 $c->settle;
 
 my @on = map { session($_) } $c->nodes;

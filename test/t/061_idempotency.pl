@@ -15,11 +15,10 @@ my $c = QuorumCluster->new(nodes => 3);
 my $n = 0;
 
 $c->found;
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE TABLE pay (id int PRIMARY KEY, amount int NOT NULL, node text);
 	CREATE TABLE account (id int PRIMARY KEY, v int NOT NULL);
 ));
-$c->add_tables(qw(pay account));
 $c->node(1)->safe_psql($db, 'INSERT INTO account VALUES (1, 0)');
 $c->settle;
 

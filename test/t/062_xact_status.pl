@@ -2,6 +2,8 @@
 # everybody's memory, on every server, also after restarts, on one that has no
 # status log of its own; and not beyond quorum.xact_status_retention. The log is kept
 # while the status log cannot be written.
+#
+# Set-up: quorum.max_log_size, so that entries leave the log.
 use strict;
 use warnings;
 
@@ -16,8 +18,7 @@ quorum.max_log_size = '16MB'
 my $made = 0;
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, filler text)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY, filler text)');
 
 # That many transactions of 8 kB, one in 50 rolled back; some of the ids:
 # ({ id => committed or aborted }).

@@ -9,9 +9,7 @@ use Test::More;
 use Time::HiRes qw(usleep);
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => q(
-quorum.lease_timeout = '2s'
-));
+my $c = QuorumCluster->new(nodes => 3);
 
 $c->found;
 

@@ -1,4 +1,6 @@
 # Elections over three servers.
+#
+# Set-up: quorum.lease_timeout, since leases have to run out.
 use strict;
 use warnings;
 

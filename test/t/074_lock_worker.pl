@@ -1,5 +1,8 @@
 # What sessions leave behind is given back, whatever happens to the workers: they
 # are ended and started again, leaders change, sessions are cancelled and killed.
+#
+# Set-up: quorum.lease_timeout, so that leases are renewed often while workers come and go.
+# Set-up: deadlock_timeout, so that short waits are searched for deadlocks, too.
 use strict;
 use warnings;
 
@@ -83,7 +86,7 @@ for my $node ($leader, $other)
 
 # --- everything at once ---
 
-$c->everywhere(q(
+$c->ddl(q(
 CREATE FUNCTION stir(k int) RETURNS void LANGUAGE plpgsql SET lock_timeout = '40ms' AS $$
 DECLARE
 	what int := random() * 6;

@@ -1,6 +1,8 @@
 # What sessions are told is true: an error means that nothing was acquired, or says
 # that it took effect; a lock that is lost is not called safe, nor acquired again by
 # counting, however late this server hears of it.
+#
+# Set-up: quorum.lease_timeout, since leases have to run out.
 use strict;
 use warnings;
 
@@ -14,8 +16,7 @@ quorum.lease_timeout = '2s'
 ));
 
 $c->found;
-$c->everywhere('CREATE TABLE seen (id int PRIMARY KEY)');
-$c->add_tables('seen');
+$c->ddl('CREATE TABLE seen (id int PRIMARY KEY)');
 
 my $leader = $c->wait_for_leader;
 my ($here, $there) = $c->others($leader);

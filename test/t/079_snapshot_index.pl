@@ -11,8 +11,7 @@ my $db = 'postgres';
 my $c = QuorumCluster->new(nodes => 2);
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), node text)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), node text)');
 # no sequence: what is drawn from one is claimed by entries of its own
 $_->safe_psql($db, q(INSERT INTO t (node) VALUES (0))) for $c->nodes;
 $c->settle;

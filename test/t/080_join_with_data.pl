@@ -11,8 +11,8 @@ my $db = 'postgres';
 my $c = QuorumCluster->new(nodes => 3);
 
 $c->found;
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->everywhere(q(
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
+$c->ddl(q(
 	CREATE SCHEMA shop;
 	CREATE TYPE shop.mood AS ENUM ('sad', 'ok', 'happy');
 	CREATE TYPE shop.pair AS (a int, b text);
@@ -34,10 +34,10 @@ $c->everywhere(q(
 	CREATE TABLE shop."Odd ""name" (id int PRIMARY KEY, "a ""b" text, r int4range, b bytea, t timestamptz[], reg regclass);
 	GRANT SELECT ON shop.customer TO PUBLIC;
 	CREATE TABLE private (id int);
+	SELECT quorum.remove_table('private');
 	CREATE VIEW over_private AS SELECT * FROM private;
 ));
 my @tables = ('shop.customer', 'shop.bought', 'shop.event', 'shop.big', 'shop."Odd ""name"', 'load', 'load_counter');
-$c->add_tables(@tables);
 $c->node(1)->safe_psql($db, q~
 	INSERT INTO shop.customer (name, mood, moods, p, n) SELECT 'name ' || i, 'ok', '{sad,happy}', ROW(i, 'x')::shop.pair, i FROM generate_series(1, 5000) i;
 	INSERT INTO shop.bought (customer, what) SELECT id, '{"a": [1, 2]}' FROM shop.customer;

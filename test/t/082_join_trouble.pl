@@ -1,5 +1,7 @@
 # What can go wrong when a server joins: things in the way are said before
 # anything is done; who dies on the way does no harm.
+#
+# Set-up: quorum.copy_workers, to copy with one worker and with none.
 use strict;
 use warnings;
 
@@ -11,16 +13,15 @@ my $db = 'postgres';
 my $c = QuorumCluster->new(nodes => 2);
 
 $c->found;
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE ROLE seller;
 	CREATE TABLE big (round int, id int, body text, PRIMARY KEY (round, id));
 	CREATE TABLE more (round int, id int, body text, PRIMARY KEY (round, id));
 	CREATE TABLE small (id int PRIMARY KEY, v text);
 	ALTER TABLE small OWNER TO seller;
 ));
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
 my @tables = qw(big more small load load_counter);
-$c->add_tables(@tables);
 $c->node(1)->safe_psql($db, qq(INSERT INTO big SELECT $_, i, repeat(md5((i * $_)::text), 30) FROM generate_series(1, 8000) i)) for 1 .. 6;
 $c->node(1)->safe_psql($db, qq(INSERT INTO more SELECT $_, i, repeat(md5((i * $_)::text), 30) FROM generate_series(1, 8000) i)) for 1 .. 4;
 $c->node(1)->safe_psql($db, q(INSERT INTO small VALUES (1, 'one')));

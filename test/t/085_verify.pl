@@ -22,7 +22,7 @@ sub verify
 }
 
 $c->found;
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE TABLE t (id int PRIMARY KEY, v text);
 	CREATE TABLE pairs (a int, b text COLLATE "C", v numeric, PRIMARY KEY (a, b));
 	CREATE TABLE cut (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
@@ -30,7 +30,6 @@ $c->everywhere(q(
 	CREATE TABLE cut_2 PARTITION OF cut FOR VALUES FROM (100) TO (200);
 	CREATE TABLE empty (id int PRIMARY KEY);
 ));
-$c->add_tables(qw(t pairs cut empty));
 $c->node(1)->safe_psql($db, q(INSERT INTO t SELECT g, 'row ' || g FROM generate_series(1, 20000) g));
 $c->node(2)->safe_psql($db, q(INSERT INTO pairs SELECT g / 10, 'k"' || g % 10, g FROM generate_series(1, 500) g));
 $c->node(3)->safe_psql($db, q(INSERT INTO cut SELECT g, g FROM generate_series(0, 199) g));
@@ -53,8 +52,7 @@ $c->wait_until('two checks in a row are one entry apart', sub {
 
 # --- under load: the same index everywhere, or the digests would differ ---
 
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->add_tables('load', 'load_counter');
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
 $c->node(1)->safe_psql($db, 'INSERT INTO load_counter SELECT g, 0 FROM generate_series(1, 20) g');
 my $load = $c->start_load(clients => 6);
 $c->wait_until('the load runs', sub { $c->acknowledged($load) > 50 });

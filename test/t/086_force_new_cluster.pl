@@ -14,8 +14,7 @@ my ($one, $two, $three) = $c->nodes;
 sub status { my ($node, $column) = @_; return $c->ask($node, "SELECT $column FROM quorum.status"); }
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, s serial, v text)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY, s serial, v text)');
 $_->safe_psql($db, sprintf q(INSERT INTO t (id, v) SELECT g, '%s' FROM generate_series(%d, %d) g),
 	$_->name, $_->name =~ /(\d)/ ? ($1 * 100, $1 * 100 + 50) : ()) for $c->nodes;
 $c->settle;

@@ -1,5 +1,8 @@
 # Tables that have rows before they are replicated: copied from the member where
 # they are added, while everything else goes on; never merged by luck.
+#
+# Set-up: no add_database(), since add_table() is the subject.
+# Set-up: replicate_ddl = off, for a table that differs between members.
 use strict;
 use warnings;
 
@@ -15,7 +18,7 @@ sub table
 {
 	my ($name, $rows, $node) = @_;
 
-	$c->everywhere("CREATE TABLE $name (id int PRIMARY KEY, v text)");
+	$c->ddl("CREATE TABLE $name (id int PRIMARY KEY, v text)");
 	$node->safe_psql($db, "INSERT INTO $name SELECT g, 'row ' || g FROM generate_series(1, $rows) g") if $rows;
 }
 
@@ -30,8 +33,8 @@ sub is_refused
 	  for $c->nodes;
 }
 
-$c->found;
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
+$c->found(add_database => 0);
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
 $c->add_tables('load', 'load_counter');
 my $load = $c->start_load(clients => 3, mode => 'insert');
 $c->wait_until('the load runs', sub { $c->acknowledged($load) > 20 });

@@ -21,8 +21,8 @@ sub resync
 }
 
 $c->found;
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->everywhere(q(
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
+$c->ddl(q(
 	CREATE TABLE t (id int PRIMARY KEY, v text, w int GENERATED ALWAYS AS (id * 2) STORED, u int UNIQUE);
 	CREATE TABLE child (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, t int REFERENCES t ON DELETE CASCADE);
 	CREATE TABLE cut (a int, b text, v int, PRIMARY KEY (a, b)) PARTITION BY RANGE (a);
@@ -30,7 +30,6 @@ $c->everywhere(q(
 	CREATE TABLE cut_2 PARTITION OF cut FOR VALUES FROM (100) TO (200);
 ));
 my @tables = qw(load load_counter t child cut);
-$c->add_tables(@tables);
 $one->safe_psql($db, q(INSERT INTO t (id, v, u) SELECT g, 'row ' || g, g FROM generate_series(1, 2000) g;
 	INSERT INTO child (t) SELECT id FROM t WHERE id % 10 = 0;
 	INSERT INTO cut SELECT g, 'b' || g, g FROM generate_series(0, 199) g; INSERT INTO load_counter SELECT g, 0 FROM generate_series(1, 20) g));

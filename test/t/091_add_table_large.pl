@@ -1,5 +1,8 @@
 # Tables larger than a transaction may be, added while they are written: in chunks,
 # all or nothing, whoever goes away in the middle.
+#
+# Set-up: no add_database(), since add_table() is the subject.
+# Set-up: quorum.max_transaction_size, so that small tables exceed it.
 use strict;
 use warnings;
 
@@ -15,7 +18,7 @@ sub table
 {
 	my ($name, $rows, $node) = @_;
 
-	$c->everywhere("CREATE TABLE $name (id int PRIMARY KEY, v text, u int UNIQUE)");
+	$c->ddl("CREATE TABLE $name (id int PRIMARY KEY, v text, u int UNIQUE)");
 	$node->safe_psql($db, "INSERT INTO $name SELECT g, md5(g::text) || repeat('x', 50), g FROM generate_series(1, $rows) g");
 }
 
@@ -76,9 +79,9 @@ sub add
 	$c->tables_equal($name, "$what: the same everywhere");
 }
 
-$c->found;
+$c->found(add_database => 0);
 my ($one, $two, $three) = $c->nodes;
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
 $c->add_tables('load', 'load_counter');
 my $load = $c->start_load(clients => 3, mode => 'insert');
 $c->wait_until('the load runs', sub { $c->acknowledged($load) > 20 });
@@ -126,7 +129,7 @@ is_clean('seen');
 
 # --- partitions, generated columns, large values ---
 
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE TABLE cut (a int, b int, big text, g int GENERATED ALWAYS AS (a * 2) STORED, PRIMARY KEY (a, b)) PARTITION BY RANGE (a);
 	CREATE TABLE cut_1 PARTITION OF cut FOR VALUES FROM (0) TO (1000);
 	CREATE TABLE cut_2 (b int NOT NULL, dropped int, big text, a int NOT NULL, g int GENERATED ALWAYS AS (a * 2) STORED);
@@ -267,7 +270,7 @@ add('gone', $one, 'with the rows that another one has: none');
 
 # --- a member that joins in the middle has the chunks with its table sync ---
 
-$c->everywhere('CREATE TABLE joined (id int PRIMARY KEY, v text, u serial UNIQUE)');
+$c->ddl('CREATE TABLE joined (id int PRIMARY KEY, v text, u serial UNIQUE)');
 $one->safe_psql($db, q(INSERT INTO joined SELECT g, md5(g::text) || repeat('x', 50) FROM generate_series(1, 6000) g));
 ($holder, $adder) = held('joined', $one);
 my $new = $c->add_node(name => 'n4');

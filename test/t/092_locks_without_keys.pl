@@ -16,13 +16,12 @@ my $c = QuorumCluster->new(nodes => 2);
 my ($here, $there) = $c->nodes;
 
 $c->found;
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE TABLE r (id bigserial PRIMARY KEY, v int);
 	CREATE TABLE s (id int PRIMARY KEY, v int);
 	CREATE TABLE t (id int PRIMARY KEY, v int, kind text NOT NULL DEFAULT 'plain');
 	CREATE FUNCTION leave_alone() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN IF NEW.v = -7 THEN RETURN NULL; END IF; RETURN NEW; END';
 	CREATE TRIGGER leave_alone BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION leave_alone()));
-$c->add_tables('r', 's', 't');
 $here->safe_psql($db, 'INSERT INTO s SELECT g, 0 FROM generate_series(1, 100) g; INSERT INTO t SELECT g, 0 FROM generate_series(1, 10) g');
 $c->settle;
 
@@ -84,6 +83,7 @@ is($here->safe_psql($db, 'SELECT defects, status_unknown FROM quorum.stat_replic
 
 $here->safe_psql($db, sprintf(q(CREATE EXTENSION postgres_fdw;
 	CREATE TABLE remote (id int PRIMARY KEY);
+	SELECT quorum.remove_table('remote');
 	CREATE SERVER loopback FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname '%s');
 	CREATE USER MAPPING FOR CURRENT_USER SERVER loopback OPTIONS (user '%s');
 	CREATE FOREIGN TABLE far (id int) SERVER loopback OPTIONS (table_name 'remote')),

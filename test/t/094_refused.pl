@@ -14,8 +14,7 @@ my $c = QuorumCluster->new(nodes => 2);
 my ($n1, $n2) = $c->nodes;
 
 $c->found;
-$c->everywhere('CREATE TABLE hot (id int PRIMARY KEY, v int); CREATE TABLE pooled (id int PRIMARY KEY, v int)');
-$c->add_tables('hot', 'pooled');
+$c->ddl('CREATE TABLE hot (id int PRIMARY KEY, v int); CREATE TABLE pooled (id int PRIMARY KEY, v int)');
 $n1->safe_psql($db, 'INSERT INTO hot SELECT g, 0 FROM generate_series(1, 2000) g; INSERT INTO pooled SELECT g, 0 FROM generate_series(0, 4) g');
 $c->settle;
 

@@ -7,6 +7,8 @@
 #	RANDOM_GO_ON	keep going after a failure, with a cluster as it was at first
 #	RANDOM_DIR		where the statements of failures are put
 # (make check-random)
+#
+# Set-up: quorum.apply_ahead_size, so that all transactions of one member are applied ahead of the log.
 use strict;
 use warnings;
 
@@ -23,11 +25,8 @@ my $c = QuorumCluster->new(nodes => 3);
 my $saved = "$PostgreSQL::Test::Utils::tmp_check/saved";
 my %count;
 
-# all transactions of one member are applied ahead of the log
 $c->node(2)->append_conf('postgresql.conf', 'quorum.apply_ahead_size = 0');
 $c->found;
-$c->node(1)->safe_psql($db, 'SELECT quorum.add_database()');
-$c->settle;
 $c->save($saved) if $ENV{RANDOM_SHRINK} || $ENV{RANDOM_GO_ON};
 my $diff = MemberDiff->new($c);
 
@@ -76,7 +75,7 @@ sub shrink
 	my $fails = sub {
 		$c->restore($saved);
 		my @outputs = map { perform($_) } @_;
-		return (trouble($kind eq 'objects differ' ? 'all' : '', @outputs))[0] // '' eq $kind;
+		return ((trouble($kind eq 'objects differ' ? 'all' : '', @outputs))[0] // '') eq $kind;
 	};
 
 	for (my $size = int(@steps / 2); $size >= 1; $size = int($size / 2))

@@ -1,5 +1,7 @@
 # A session that is idle in a transaction waits for its client in conflict_wait_for_client().
 # It is rolled back there if it blocks the apply worker; otherwise it behaves as in PostgreSQL.
+#
+# Set-up: listen_addresses, ssl, ssl_cert_file and ssl_key_file, for a client that speaks TLS.
 use strict;
 use warnings;
 
@@ -20,8 +22,7 @@ my $c = QuorumCluster->new(nodes => 2,
 my ($n1, $n2) = $c->nodes;
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id int PRIMARY KEY, v int)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY, v int)');
 $n1->safe_psql($db, 'INSERT INTO t VALUES (1, 0)');
 $c->settle;
 

@@ -96,7 +96,6 @@ sub alternate
 }
 
 $c->found;
-$origin->safe_psql($db, 'SELECT quorum.add_database()');
 
 # --- the migration goes on at its origin ---
 

@@ -12,7 +12,7 @@ my $c = QuorumCluster->new(nodes => 2);
 my ($n1, $n2) = $c->nodes;
 
 $c->found;
-$n1->safe_psql($db, 'SELECT quorum.add_database(); CREATE ROLE app; CREATE ROLE admin SUPERUSER');
+$n1->safe_psql($db, 'CREATE ROLE app; CREATE ROLE admin SUPERUSER');
 my $diff = MemberDiff->new($c);
 my $session = $c->session($n2);
 

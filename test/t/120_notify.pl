@@ -10,11 +10,10 @@ my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3);
 
 $c->found;
-$c->node(1)->safe_psql($db, q(CREATE TABLE item (id int PRIMARY KEY, seen int);
+$c->ddl(q(CREATE TABLE item (id int PRIMARY KEY, seen int);
 	CREATE FUNCTION told() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_notify('item', NEW.id::text); RETURN NEW; END $$;
 	CREATE TRIGGER told AFTER INSERT ON item FOR EACH ROW EXECUTE FUNCTION told();
 	CREATE FUNCTION tell(text) RETURNS void LANGUAGE sql AS $$ SELECT pg_notify('item', $1) $$));
-$c->add_tables('item');
 
 my @listeners = map { $_->background_psql($db) } $c->nodes;
 $_->query('LISTEN item') for @listeners;

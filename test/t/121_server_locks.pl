@@ -1,4 +1,6 @@
 # PostgreSQL's own locks mean on three members what they mean on one server.
+#
+# Set-up: deadlock_timeout, since deadlocks are waited out.
 use strict;
 use warnings;
 
@@ -7,10 +9,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => q(
-quorum.lease_timeout = '2s'
-deadlock_timeout = '200ms'
-));
+my $c = QuorumCluster->new(nodes => 3, conf => "deadlock_timeout = '200ms'\n");
 
 $c->found;
 
@@ -56,8 +55,7 @@ $one->query('COMMIT');
 is($two->query('SELECT pg_try_advisory_xact_lock(1)'), 't', 'with the transaction');
 
 # a deadlock through an advisory lock and a row, of which PostgreSQL and the leader see a half each
-$c->node(1)->safe_psql($db, 'CREATE TABLE item (id int PRIMARY KEY)');
-$c->add_tables('item');
+$c->ddl('CREATE TABLE item (id int PRIMARY KEY)');
 $c->node(1)->safe_psql($db, 'INSERT INTO item VALUES (1)');
 my $other = $c->session($c->node(1));
 $one->query('SELECT pg_advisory_lock(1)');
@@ -85,8 +83,7 @@ $one->query('SELECT pg_advisory_unlock_all()');
 
 # --- quorum.row_locks = cluster ---
 
-$c->node(1)->safe_psql($db, q(CREATE TABLE job (id int PRIMARY KEY, state text NOT NULL DEFAULT 'new', done_by text, times int NOT NULL DEFAULT 0)));
-$c->add_tables('job');
+$c->ddl(q(CREATE TABLE job (id int PRIMARY KEY, state text NOT NULL DEFAULT 'new', done_by text, times int NOT NULL DEFAULT 0)));
 $c->node(1)->safe_psql($db, 'INSERT INTO job SELECT generate_series(1, 5)');
 $c->settle;
 $_->query("SET quorum.row_locks = 'cluster'") for $one, $two, $three;

@@ -11,7 +11,7 @@ my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3)->found;
 my ($n1, $n2) = $c->nodes;
 
-$n2->safe_psql($db, q(SELECT quorum.add_database();
+$n2->safe_psql($db, q(
 	CREATE TYPE kind AS ENUM ('a', 'b');
 	CREATE TABLE link (post int, tag text, kind kind, data json);
 	INSERT INTO link SELECT p, t, k, '{}' FROM generate_series(1, 3) p, unnest('{x,y}'::text[]) t, unnest('{a,b}'::kind[]) k;

@@ -1,6 +1,8 @@
 # What an administrator sees: quorum.health is the same from every member, a member that
 # lags or stands still is visible everywhere with the reason, and quorum.waits says what
 # sessions wait for.
+#
+# Set-up: quorum.commit_timeout, so that sessions wait for as long as they are looked at.
 use strict;
 use warnings;
 
@@ -13,8 +15,7 @@ my $c = QuorumCluster->new(nodes => 3, faults => 1, conf => "quorum.commit_timeo
 my ($n1, $n2, $n3) = $c->nodes;
 
 $c->found;
-$n1->safe_psql($db, 'CREATE TABLE t (id int PRIMARY KEY, v int); CREATE TABLE u (id int PRIMARY KEY, v int)');
-$c->add_tables('t', 'u');
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY, v int); CREATE TABLE u (id int PRIMARY KEY, v int)');
 
 # how full this machine's disk is does not matter here
 my $states = q(SELECT string_agg(concat_ws(' ', check_name, node_name, state), ', ' ORDER BY check_name, node_name)

@@ -1,5 +1,7 @@
 # quorum.http_address: health checks, metrics and the cluster's state over HTTP; and
 # HAProxy, which goes by them, fails over while clients write.
+#
+# Set-up: quorum.http_address, which is the subject.
 use strict;
 use warnings;
 
@@ -39,8 +41,7 @@ ok(says($n1, '/ready', '503'), 'a server without a cluster is not ready');
 like((get($n1, '/metrics'))[1], qr/extension pg_quorum does not exist/, 'and without the extension says so');
 $n1->stop;
 $c->found;
-$n1->safe_psql($db, 'CREATE TABLE t (id text PRIMARY KEY)');
-$c->add_tables('t');
+$c->ddl('CREATE TABLE t (id text PRIMARY KEY)');
 ok(says($_, '/ready', '200'), $_->name . ' is ready') for $c->nodes;
 ok(says($n1, '/leader', '200'), 'n1 leads');
 is(status_of($_, '/leader'), '503', $_->name . ' does not') for $n2, $n3;

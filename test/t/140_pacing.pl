@@ -1,5 +1,7 @@
 # All clients on the leader: followers are idle, and one of them gets its entries late
 # (src/worker/pacing.c). That must cost neither progress nor an acknowledged commit.
+#
+# Set-up: quorum.idle_member_delay, which is the subject.
 use strict;
 use warnings;
 
@@ -9,8 +11,7 @@ use Test::More;
 my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3, conf => "quorum.idle_member_delay = '200ms'\n")->found;
 
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->add_tables('load', 'load_counter');
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
 my $leader = $c->wait_for_leader;
 my @followers = $c->others($leader);
 

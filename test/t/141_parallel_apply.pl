@@ -15,7 +15,6 @@ my $hold = $late->data_dir . '/hold';
 my $WORKERS = q(FROM pg_stat_activity WHERE backend_type = 'pg_quorum parallel apply worker');
 
 $origin->safe_psql($db, q(
-	SELECT quorum.add_database();
 	CREATE FUNCTION held(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
 	BEGIN
 		WHILE n = 1 AND (pg_stat_file('hold', true)).size IS NOT NULL LOOP

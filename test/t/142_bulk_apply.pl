@@ -1,5 +1,8 @@
 # Members add runs of adjacent keys to a B-tree leaf at once (src/apply/apply_btree.c),
 # and find adjacent rows without the index (apply_find.c).
+#
+# Set-up: autovacuum, which would remove dead keys that have to stay.
+# Set-up: wal_consistency_checking, so that recovery checks the pages that members write.
 use strict;
 use warnings;
 
@@ -14,15 +17,14 @@ my ($origin, $other) = $c->nodes;
 $c->found;
 plan skip_all => 'amcheck is not installed'
   unless $c->ask($origin, "SELECT count(*) FROM pg_available_extensions WHERE name = 'amcheck'");
-$c->everywhere('CREATE EXTENSION amcheck');
-$origin->safe_psql($db, q(
+$c->ddl('CREATE EXTENSION amcheck');
+$c->ddl(q(
 	CREATE TABLE narrow (id int PRIMARY KEY);
 	CREATE TABLE t (id int PRIMARY KEY, few int, word text, sometimes int UNIQUE);
 	CREATE INDEX ON t (few);
 	CREATE INDEX ON t (id DESC);
 	CREATE INDEX ON t (few, id) INCLUDE (word);
 	CREATE INDEX ON t (word COLLATE "C")));
-$c->add_tables('narrow', 't');
 
 sub insert
 {

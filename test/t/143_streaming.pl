@@ -1,5 +1,8 @@
 # The rows of a large transaction are applied on the other members while it is still running
 # (src/capture/stream.c). Whatever happens to the stream, the members end up equal.
+#
+# Set-up: quorum.apply_ahead_size, so that some thousand rows are streamed.
+# Set-up: replicate_ddl = off, to revoke privileges at the origin alone.
 use strict;
 use warnings;
 
@@ -17,7 +20,6 @@ my $AHEAD = q(FROM pg_stat_activity WHERE application_name = 'pg_quorum apply ah
 
 $c->found;
 $origin->safe_psql($db, q(
-	SELECT quorum.add_database();
 	CREATE TABLE t (id serial PRIMARY KEY, n int);
 	CREATE TABLE replaced (id int PRIMARY KEY, n int);
 	CREATE FUNCTION make_room() RETURNS trigger LANGUAGE plpgsql AS
