@@ -17,8 +17,14 @@
 #ifndef PGQ_USER_TEXT_H
 #define PGQ_USER_TEXT_H
 
-/* Has to be repeated for constraints that were created since. */
+/*
+ * These have to be repeated for constraints that were created since. The second
+ * hides all of users' domains, for as long as the functions, rows or privileges
+ * that a check needs may be missing.
+ */
 extern void user_text_hide_checks(void);
+extern void user_text_hide_all_checks(void);
+
 extern void user_text_show_checks(void);
 
 #endif							/* PGQ_USER_TEXT_H */

@@ -227,7 +227,7 @@ load_fresh(TablesyncSource *source)
 	tablesync_begin();
 	tablesync_check(source);
 	tablesync_copy_roles(source);
-	tablesync_run_statements(before, use_fresh, source);
+	tablesync_run_statements(before, false, use_fresh, source);
 	note_units(source);
 	tablesync_guard_tables(source, true);
 	tablesync_end();
@@ -243,7 +243,7 @@ load_fresh(TablesyncSource *source)
 	tablesync_show_phase(TABLESYNC_INDEXES);
 	tablesync_begin();
 	node_apply_busy(source->point.index);
-	tablesync_run_statements(after, use_fresh, source);
+	tablesync_run_statements(after, true, use_fresh, source);
 	CommandCounterIncrement();
 	tablesync_note_replacing(); /* Older snapshots could see a partial state. */
 	tablesync_guard_tables(source, false);

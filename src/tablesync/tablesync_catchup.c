@@ -337,7 +337,7 @@ tablesync_replace(TablesyncSource *source)
 	drop_tables(to_drop, false);
 	if (plan.recreate != NIL)
 		drop_unused_types(before);
-	tablesync_run_statements(before, use_recreated, &plan);
+	tablesync_run_statements(before, false, use_recreated, &plan);
 	CommandCounterIncrement();
 	load_units(&plan, true);
 	for (int i = 0; i < list_length(plan.swaps); i++)
@@ -348,7 +348,7 @@ tablesync_replace(TablesyncSource *source)
 	source->conn = NULL;
 
 	tablesync_show_phase(TABLESYNC_INDEXES);
-	tablesync_run_statements(after, use_recreated, &plan);
+	tablesync_run_statements(after, true, use_recreated, &plan);
 	CommandCounterIncrement();
 	swap_heaps(&plan);
 	tablesync_commit(source);

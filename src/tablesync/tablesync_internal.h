@@ -182,7 +182,7 @@ typedef enum TablesyncUse
 } TablesyncUse;
 
 typedef TablesyncUse (*TablesyncUseFn) (const char *schema, const char *name, void *arg);
-extern void tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg);
+extern void tablesync_run_statements(List *statements, bool has_rows, TablesyncUseFn use, void *arg);
 
 /* ---------- tablesync_source.c: queries to the source ---------- */
 

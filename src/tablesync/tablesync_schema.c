@@ -514,8 +514,18 @@ owner_of(const TablesyncStatement *statement)
 	return statement->next_owner ? get_rolespec_oid(statement->next_owner, true) : InvalidOid;
 }
 
+/* Functions in an index may rely on the checks of domains, but not before there are rows. */
+static void
+hide_checks(bool has_rows)
+{
+	if (has_rows)
+		user_text_hide_checks();
+	else
+		user_text_hide_all_checks();
+}
+
 static ErrorData *
-run_dumped_statement(const TablesyncStatement *statement, TablesyncUse what)
+run_dumped_statement(const TablesyncStatement *statement, TablesyncUse what, bool has_rows)
 {
 	Node	   *stmt = statement->stmt;
 	ErrorData  *edata;
@@ -536,7 +546,7 @@ run_dumped_statement(const TablesyncStatement *statement, TablesyncUse what)
 	/* The constraints of a new domain are a user's from its OWNER TO on. */
 	if (IsA(stmt, AlterDomainStmt) ||
 		(IsA(stmt, AlterOwnerStmt) && ((AlterOwnerStmt *) stmt)->objectType == OBJECT_DOMAIN))
-		user_text_hide_checks();
+		hide_checks(has_rows);
 	return edata;
 }
 
@@ -579,11 +589,11 @@ use_of_index(const RangeVar *name, TablesyncUseFn use, void *arg, TablesyncUse o
 }
 
 void
-tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg)
+tablesync_run_statements(List *statements, bool has_rows, TablesyncUseFn use, void *arg)
 {
 	ListCell   *lc;
 
-	user_text_hide_checks();
+	hide_checks(has_rows);
 	foreach(lc, statements)
 	{
 		TablesyncStatement *statement = lfirst(lc);
@@ -598,7 +608,7 @@ tablesync_run_statements(List *statements, TablesyncUseFn use, void *arg)
 			what = use_of_index(statement->target, use, arg, what);
 		if (what == TABLESYNC_LEAVE || (what == TABLESYNC_COMPLETE && !tablesync_schema_completes(statement->stmt)))
 			continue;
-		edata = run_dumped_statement(statement, what);
+		edata = run_dumped_statement(statement, what, has_rows);
 		if (edata == NULL)
 			continue;
 		if (statement->target == NULL || what != TABLESYNC_CREATE)
