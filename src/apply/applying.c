@@ -36,7 +36,6 @@ fix_settings(void)
 	static const char *const settings[][2] = {
 		{"session_replication_role", "replica"},
 		{"check_function_bodies", "off"},
-		{"row_security", "off"},
 		{"datestyle", "ISO, YMD"},
 		{"extra_float_digits", "3"},
 	};

@@ -333,7 +333,6 @@ monitor_http_main(Datum arg)
 	jobworker_begin();
 	version_await_verdict();
 	SetConfigOption("lock_timeout", LOCK_WAIT, PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("quorum.read_consistency", "eventual", PGC_SUSET, PGC_S_OVERRIDE);
 	missing = http_library_load();
 	if (missing == NULL)
 		http_serve();
