@@ -39,8 +39,9 @@ DECLARE
 BEGIN
 	FOR server, answer, detail IN
 		SELECT * FROM quorum._query_servers(ARRAY(SELECT s FROM quorum._resolved_servers() s WHERE s = coalesce(only_server, s)),
-			$q$SELECT json_agg(p) FROM pg_catalog.pg_prepared_xacts p
-			WHERE database = pg_catalog.current_database() AND gid LIKE 'quorum/%'$q$) LOOP
+			-- all qualified: the search_path there is the choice of that database's owner
+			$q$SELECT pg_catalog.json_agg(p) FROM pg_catalog.pg_prepared_xacts p
+			WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database() AND pg_catalog.starts_with(gid, 'quorum/')$q$) LOOP
 		IF detail IS NOT NULL THEN
 			gid := NULL; owner := NULL; database := NULL; prepared := NULL; status := NULL;
 			RETURN NEXT;

@@ -58,7 +58,8 @@ done
 
 # The programs of the installation that this file belongs to go before others.
 PATH=$(dirname "$(readlink -f "$0")"):$PATH
-export PGAPPNAME=pg_quorum PGOPTIONS="${PGOPTIONS:-} -c quorum.read_consistency=eventual"
+# The owner of a database can set "role" there. The caller's own choice comes later, and wins.
+export PGAPPNAME=pg_quorum PGOPTIONS="-c role=none ${PGOPTIONS:-} -c quorum.read_consistency=eventual"
 
 say()
 {
@@ -71,6 +72,13 @@ run()
 	"$@"
 }
 
+# run_psql STATEMENT [psql's options]. With an empty search_path no name finds another role's
+# object. It is set by a statement because a connection string or service can replace PGOPTIONS.
+run_psql()
+{
+	psql -X -q -v ON_ERROR_STOP=1 "${@:2}" <<<"SET search_path = ''; $1;"
+}
+
 # sql FORMAT STATEMENT [psql's options]: FORMAT is table or plain
 sql()
 {
@@ -79,13 +87,19 @@ sql()
 	shift 2
 	say "${statement}"
 	[ "$format" = table ] || set -- -A -t "$@"
-	psql -X -q -v ON_ERROR_STOP=1 -P footer=off "${server[@]}" "${database[@]}" "$@" <<<"$statement;"
+	run_psql "$statement" -P footer=off "${server[@]}" "${database[@]}" "$@"
 }
 
 # quietly, for what decides how to go on
 ask()
 {
 	quiet=1 sql plain "$@"
+}
+
+# ask_member MEMBER QUERY
+ask_member()
+{
+	run_psql "$2" -A -t -d "$1"
 }
 
 choose_database()
@@ -134,7 +148,7 @@ create_database()
 	local statement
 
 	! ask 'SELECT' >/dev/null 2>&1 || return 0
-	statement=$(psql -X -q -A -t "$1" -c "
+	statement=$(ask_member "$1" "
 		SELECT format('CREATE DATABASE %I TEMPLATE template0 ENCODING %L LC_COLLATE %L LC_CTYPE %L LOCALE_PROVIDER ',
 				datname, pg_encoding_to_char(encoding), datcollate, datctype)
 			|| format(CASE datlocprovider WHEN 'i' THEN 'icu ICU_LOCALE %L' WHEN 'b' THEN 'builtin BUILTIN_LOCALE %L' ELSE 'libc' END,
@@ -148,11 +162,12 @@ join()
 {
 	local member=${1:?usage: pg_quorum join MEMBER} token there
 
-	there=$(psql -X -q -A -t "$member" -c "SELECT address FROM quorum.members WHERE node_name = current_setting('quorum.node_name')")
-	token=$(psql -X -q -A -t "$member" -c 'SELECT quorum.join_token()')
+	there=$(ask_member "$member" "SELECT address FROM quorum.members WHERE node_name = current_setting('quorum.node_name')")
+	token=$(ask_member "$member" 'SELECT quorum.join_token()')
 	[ -n "$there" ] || die "there is no member at $member"
 	create_database "$member"
-	sql plain 'CREATE EXTENSION IF NOT EXISTS pg_quorum'
+	# A copy has the extension, and refuses schema statements until it has joined.
+	[ "$(ask "SELECT to_regclass('quorum.status') IS NULL")" = f ] || sql plain 'CREATE EXTENSION IF NOT EXISTS pg_quorum'
 	say "SELECT quorum.join_cluster('$there', quorum.join_token() of that member)"
 	# on standard input: the token is a secret
 	ask "SELECT quorum.join_cluster('$there', '$token')" >/dev/null
