@@ -282,7 +282,8 @@ send_point(NodeRequestKind kind, const NodeTablesyncPoint *point)
 	memcpy(data, &point->index, sizeof(uint64));
 	memcpy(data + sizeof(uint64), &point->term, sizeof(uint64));
 	memcpy(data + 2 * sizeof(uint64), &point->conf_index, sizeof(uint64));
-	memcpy(data + 3 * sizeof(uint64), point->conf, point->conf_len);
+	if (point->conf_len > 0)
+		memcpy(data + 3 * sizeof(uint64), point->conf, point->conf_len);
 	tablesync_request(kind, data, len, &answer);
 	pfree(data);
 }
