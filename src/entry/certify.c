@@ -691,7 +691,7 @@ cert_appended(CertMap *map, uint64_t index, RaftXactId xact_id,
 
 	assert(index > 0);
 	catch_up(map);
-	if (ws_read_open(&rd, payload, len))
+	if (ws_read_open(&rd, payload, len) && !(rd.flags & WS_FLAG_BARRIER))
 		note_entry(map, &rd, index);
 	else
 		forget_all(map, index);
@@ -704,7 +704,7 @@ cert_appended_some(CertMap *map, uint64_t index, RaftXactId xact_id, RaftBuf *pa
 	WsReader	rd;
 	Backlog    *item;
 
-	if (!ws_read_open(&rd, payload->data, payload->len) ||
+	if (!ws_read_open(&rd, payload->data, payload->len) || (rd.flags & WS_FLAG_BARRIER) ||
 		(map->backlog == NULL && rd.nkeys <= map->budget) ||
 		(item = malloc(sizeof(Backlog))) == NULL)
 	{

@@ -299,6 +299,12 @@ test_floor(void)
 	key.snapshot_index = 100;
 	CHECK(map_check(map, &key, 1, &conflict));
 	CHECK(!cert_check(map, "x", 1, &conflict) && conflict.key == 0 && conflict.reason != NULL);
+
+	/* so is a barrier */
+	cert_appended(map, 101, token_of(2), (uint8_t[WS_HEADER_SIZE]) {WS_VERSION, WS_KIND_TRANSACTION, WS_FLAG_BARRIER}, WS_HEADER_SIZE);
+	CHECK(!map_check(map, &key, 1, &conflict));
+	key.snapshot_index = 101;
+	CHECK(map_check(map, &key, 1, &conflict));
 	cert_free(map);
 }
 
