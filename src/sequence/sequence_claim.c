@@ -23,6 +23,7 @@
 
 #include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/relation.h"
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
@@ -359,6 +360,23 @@ storage_of(Oid seq)
 	return storage;
 }
 
+/*
+ * Has this member's sequence handed out values beyond this one? It may have
+ * been each member's own before, and a claim must not take it back to values
+ * that are in this member's tables.
+ */
+static bool
+is_past(Oid seq, int64 value)
+{
+	FormData_pg_sequence form = definition_of(seq);
+	Relation	rel = relation_open(seq, RowExclusiveLock);
+	Position	at;
+
+	read_position(rel, &at);
+	relation_close(rel, NoLock);
+	return !form.seqcycle && (form.seqincrement > 0 ? at.last_value > value : at.last_value < value);
+}
+
 /* _claim_sequence(sequence text, node, incarnation, first, increment, count) */
 Datum
 quorum_do_claim_sequence(PG_FUNCTION_ARGS)
@@ -370,7 +388,8 @@ quorum_do_claim_sequence(PG_FUNCTION_ARGS)
 	block.seq = sequence_of_entry(PG_GETARG_TEXT_PP(0), last);
 	if (!OidIsValid(block.seq))
 		PG_RETURN_VOID();		/* dropped or altered meanwhile */
-	set_here(block.seq, last, true);
+	if (!is_past(block.seq, last))
+		set_here(block.seq, last, true);
 	block.storage = storage_of(block.seq);
 	if (PG_GETARG_INT64(1) == node_id() && PG_GETARG_INT64(2) == node_incarnation())
 		note_applied(&block);
