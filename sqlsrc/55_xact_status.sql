@@ -60,7 +60,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 -- Unless it is committed, the transaction is in none of the entries 1 .. absent_upto. Nothing
--- is known beyond a gap between batches, nor of an id within an expired span.
+-- is known beyond a gap between batches, nor of an id within an expired span. An expired row with
+-- incarnation -n spans all incarnations below n.
 CREATE FUNCTION quorum._xact_status_lookup(node_id bigint, incarnation bigint, counter bigint, tail_upto bigint,
 	OUT committed boolean, OUT absent_upto bigint)
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -70,7 +71,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		SELECT bool_or(counters @> $3) FILTER (WHERE in_span) AS committed,
 			bool_or(counters IS NULL) FILTER (WHERE in_span) AS expired, range_agg(entries) AS covered
 		FROM (TABLE quorum.xact_status_log UNION ALL SELECT * FROM quorum._xact_status_tail(tail_upto)) l,
-			LATERAL (SELECT l.node_id = $1 AND l.incarnation = $2 AND l.span @> $3) m (in_span)
+			LATERAL (SELECT l.node_id = $1 AND (l.incarnation = $2 AND l.span @> $3 OR l.incarnation < -$2)) m (in_span)
 	) found
 $$;
 

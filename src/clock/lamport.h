@@ -22,7 +22,8 @@ typedef struct LamportCounter
 {
 	char		name[LAMPORT_NAME_LEN];
 	int64		value;
-	Oid			owner;			/* its creator, who may advance it */
+	Oid			owner;			/* its creator, who may advance it;
+								 * InvalidOid: any role may */
 	uint32		reserved;
 } LamportCounter;
 

@@ -363,7 +363,7 @@ try_move(const char *name, Oid owner, int64 seen, int64 *value)
 
 	LWLockAcquire(&lamport_shared->table_lock, LW_SHARED);
 	entry = hash_search(lamport_table, name, HASH_FIND, NULL);
-	if (entry != NULL && entry->owner != owner)
+	if (entry != NULL && OidIsValid(entry->owner) && entry->owner != owner)
 	{
 		*value = entry->owner;
 		result = MOVE_OF_OTHERS;

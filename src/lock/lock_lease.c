@@ -274,12 +274,13 @@ owner_of_token(const LockKey *key, uint64 token)
 
 	if (HeapTupleIsValid(tuple))
 	{
+		uint64		role = (uint64) lock_row_int(tuple, Anum_grant_role, RelationGetDescr(rel));	/* 0: any */
 		bool		isnull;
 
 		(void) heap_getattr(tuple, Anum_grant_lease, RelationGetDescr(rel), &isnull);
 		if (isnull)
 			owner = OWNER_SESSION;
-		else if ((uint64) lock_row_int(tuple, Anum_grant_role, RelationGetDescr(rel)) == lock_own_role())
+		else if (role == 0 || role == lock_own_role())
 			owner = OWNER_LEASE;
 		else
 			owner = OWNER_LEASE_OF_OTHERS;
