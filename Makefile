@@ -131,7 +131,7 @@ EXTENSION = pg_quorum
 MODULE_big = pg_quorum
 OBJS = $(patsubst %.c,%.o,$(call ours,src/*.c src/*/*.c))
 $(shell mkdir -p $(sort $(dir $(OBJS))))
-DATA = $(call ours,sqlsrc/released/*.sql)
+DATA = $(call ours,sqlsrc/released/* src/first_release/*.sql)
 ifneq ($(wildcard $(here)README.md),)	# the tests build without
 DOCS = $(call ours,README.md CHANGELOG.md doc/*.md doc/*.png contrib/monitoring/*)
 endif
@@ -196,8 +196,8 @@ $(BACK_SQL): $(here)sqlsrc/update/script.pl $(INSTALL_SQL) $(RELEASED_SQL) $(her
 	perl $^ > $@
 
 # the shell command
-pg_quorum: src/pg_quorum.sh
-	cp $< $@ && chmod 755 $@
+pg_quorum: src/pg_quorum.sh src/first_release/convert.sh
+	sed '/^# The Makefile inserts/r $(word 2,$^)' $< > $@ && chmod 755 $@
 
 # Only what PostgreSQL looks up by name is visible to other libraries in a backend.
 exports.map: $(OBJS)

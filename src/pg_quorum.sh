@@ -20,7 +20,9 @@ usage()
 	  backup DIR                a base backup of this server, checked
 	  upgrade                   after a new version was installed: restarts this server without
 	                            a leader being missed, and updates the extension
-	                            (--restart COMMAND: instead of pg_ctlcluster or pg_ctl)
+	                            (--restart COMMAND: instead of pg_ctlcluster or pg_ctl).
+	                            Converts a stopped server of the first release (-D DIR: its
+	                            data directory, by default $PGDATA or Debian's cluster)
 
 	MEMBER is a connection string: 'host=10.0.0.1 user=postgres dbname=shop'.
 
@@ -37,13 +39,14 @@ die()
 	exit 64
 }
 
-output=table quiet='' watch='' name='' address='' restart=''
+output=table quiet='' watch='' name='' address='' restart='' directory=''
 server=() database=() words=()
 while [ $# -gt 0 ]; do
 	case $1 in
 		-h | -p | -U) server+=("$1" "${2:?needs a value}"); shift ;;
 		-d) database=(-d "${2:?needs a value}"); shift ;;
 		-o) [ "${2:-}" = json ] || [ "${2:-}" = table ] || die "-o json or -o table"; output=$2; shift ;;
+		-D) directory=${2:?needs a value}; shift ;;
 		--name) name=${2:?}; shift ;;
 		--address) address=${2:?}; shift ;;
 		--restart) restart=${2:?}; shift ;;
@@ -259,6 +262,8 @@ upgrade()
 	status
 }
 
+# The Makefile inserts src/first_release/convert.sh here.
+
 command=${words[0]:-}
 case $command in
 	status)
@@ -271,7 +276,8 @@ case $command in
 		done
 		status
 		;;
-	check | join | switchover | upgrade) choose_database; "$command" "${words[@]:1}" ;;
+	upgrade) upgrade_first_release; choose_database; upgrade ;;
+	check | join | switchover) choose_database; "$command" "${words[@]:1}" ;;
 	clone | backup) "$command" "${words[@]:1}" ;;
 	'') usage; exit 64 ;;
 	*) die "unknown command $command; see pg_quorum --help" ;;

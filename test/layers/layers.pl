@@ -11,7 +11,7 @@ my $src = shift or die "usage: layers.pl SRC\n";
 
 # From the bottom up. A folder may include the public header of those before it.
 my @order = qw(lib raft log entry transport clock session worker tables apply
-  capture sequence tablesync ddl apply_worker lock multileader consistency txn monitor);
+  capture sequence tablesync ddl apply_worker lock multileader consistency txn monitor first_release);
 my %level = map { $order[$_] => $_ } 0 .. $#order;
 
 # FOLDER/FOLDER.h, and every header of lib, which is a collection of independent tools.

@@ -1,0 +1,198 @@
+/*-------------------------------------------------------------------------
+ *
+ * convert_write_set.c
+ *		Translating a write set of the first release.
+ *
+ * Its header and keys are laid out as today's. Besides row changes
+ * (old_bytes.c) it has these records:
+ *
+ *		'T' as today
+ *		'X' as today, without may_fail
+ *		'G' as today: a DDL lock. Its owner has ended with its server
+ *		'C' string, 2 x varint, string: rows of a large table that is being added
+ *
+ * Today's row changes name their partition and have generated values, which
+ * depend on the table as it is at the entry. So the old ones are kept as they
+ * are, inside a statement that calls replay_rows.c.
+ *
+ * Keys were hashed differently, and are replaced by WS_FLAG_BARRIER.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "utils/builtins.h"
+
+#include "capture/capture.h"
+#include "first_release/first_release.h"
+
+/* In hexadecimal, it has to fit into a statement and into an entry. */
+#define MAX_WRITE_SET_BYTES		((Size) 256 * 1024 * 1024)
+
+#define CALL_PREFIX				"SELECT quorum."
+
+/* What a call of one of the first release's log commands becomes. */
+typedef struct OldCommand
+{
+	const char *name;
+	const char *query;			/* of the arguments a, b, ...; empty: nothing
+								 * is done; NULL: no equivalent */
+	const char *arguments;
+} OldCommand;
+
+/* Commands that are not listed have kept their name and arguments. */
+static const OldCommand old_commands[] = {
+	/* questions whose askers have ended */
+	{"_inquire", ""},
+	{"_answer", ""},
+
+	/* rows that were staged or repaired outside the entry */
+	{"_copy_begin", ""},
+	{"_copy_forget", ""},
+	{"_add_table_copied", NULL},
+	{"_resync", NULL},
+
+	/*
+	 * Values below a claim were not claimed again, even after setval(). So
+	 * both only advance the sequence, by a block that no member owns.
+	 */
+	{"_claim_sequence", "SELECT quorum._claim_sequence(a, 0, 0, d, 1, 1)", "a, b, c, d"},
+	{"_setval", "SELECT quorum._claim_sequence(a, 0, 0, b - (NOT c)::integer, 1, 1)", "a, b, c"},
+
+	/* member a has done it already */
+	{"_index_job", "SELECT (SELECT quorum._index_job(b, c, d, '[]') FROM quorum._status() WHERE node_id <> a)", "a, b, c, d"},
+};
+
+static void
+put_own_statement(StringInfo to, const char *statement)
+{
+	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
+}
+
+/* The function exists only while the entry is applied. */
+static void
+put_rows(StringInfo to, const char *rows, Size len)
+{
+	char	   *hex = palloc0(2 * len + 1);
+
+	(void) hex_encode(rows, len, hex);
+	put_own_statement(to, psprintf("CREATE FUNCTION quorum._replay_rows(bytea) RETURNS void "
+								   "AS '$libdir/pg_quorum', 'first_release_replay_rows' LANGUAGE C STRICT; "
+								   "SELECT quorum._replay_rows(decode('%s', 'hex')); "
+								   "DROP FUNCTION quorum._replay_rows(bytea)", hex));
+}
+
+static const OldCommand *
+find_old_command(const char *statement, const char **arguments)
+{
+	for (int i = 0; i < lengthof(old_commands); i++)
+	{
+		char	   *call = psprintf(CALL_PREFIX "%s(", old_commands[i].name);
+
+		if (strncmp(statement, call, strlen(call)) == 0)
+		{
+			*arguments = statement + strlen(call) - 1;
+			return &old_commands[i];
+		}
+	}
+	return NULL;
+}
+
+/* Returns the number of records written, or -1 if there is no equivalent. */
+static int
+convert_statement(OldBytes *from, StringInfo to)
+{
+	const char *start = from->at;
+	const OldCommand *command;
+	const char *arguments;
+	OldBytes	text;
+
+	(void) old_string(from);	/* role */
+	(void) old_string(from);	/* search_path */
+	for (uint64 n = 2 * old_varint(from); n > 0; n--)
+		(void) old_string(from);
+	text = old_string(from);
+
+	command = find_old_command(pnstrdup(text.at, old_left(&text)), &arguments);
+	if (command == NULL)
+	{
+		appendStringInfoChar(to, 'X');
+		appendStringInfoChar(to, false);
+		appendBinaryStringInfo(to, start, (int) (from->at - start));
+		return 1;
+	}
+	if (command->query == NULL)
+		return -1;
+	if (command->query[0] == '\0')
+		return 0;
+	put_own_statement(to, psprintf("%s FROM (VALUES %s) arguments (%s)", command->query, arguments, command->arguments));
+	return 1;
+}
+
+static void
+skip_table_ids(OldBytes *from)
+{
+	for (uint64 n = old_varint(from); n > 0; n--)
+		(void) old_varint(from);
+}
+
+/* Like convert_statement(), for the next record or run of row changes. */
+static int
+convert_records(OldBytes *from, OldRow *row, StringInfo to)
+{
+	const char *start = from->at;
+
+	switch (*old_take(from, 1))
+	{
+		case 'X':
+			return convert_statement(from, to);
+		case 'T':
+			skip_table_ids(from);
+			(void) old_take(from, 1);
+			appendBinaryStringInfo(to, start, (int) (from->at - start));
+			return 1;
+		case 'G':
+			(void) old_take(from, 1 + sizeof(RaftXactId));
+			skip_table_ids(from);
+			return 0;
+		case 'C':
+			(void) old_string(from);
+			(void) old_varint(from);
+			(void) old_varint(from);
+			(void) old_string(from);
+			return 0;
+		default:
+			from->at = start;
+			do
+				old_row_read(from, row);
+			while (old_left(from) > 0 && (*from->at == 'I' || *from->at == 'U' || *from->at == 'D'));
+			put_rows(to, start, from->at - start);
+			return 1;
+	}
+}
+
+bool
+convert_write_set(OldBytes from, StringInfo to)
+{
+	OldRow	   *row = old_row_create();
+	uint32		nrecords = 0;
+	uint64		nkeys;
+
+	(void) old_take(&from, 4);
+	nkeys = old_int(&from, 4);
+	(void) old_take(&from, WS_HEADER_SIZE - 8 + nkeys * WS_KEY_SIZE);
+	if (old_left(&from) > MAX_WRITE_SET_BYTES)
+		return false;
+
+	appendStringInfoSpaces(to, WS_HEADER_SIZE);
+	while (old_left(&from) > 0)
+	{
+		int			written = convert_records(&from, row, to);
+
+		if (written < 0)
+			return false;
+		nrecords += written;
+	}
+	ws_encode_header((uint8 *) to->data, WS_FLAG_ALONE | WS_FLAG_BARRIER, 0, nrecords, 0);
+	return true;
+}
