@@ -70,7 +70,7 @@ BEGIN
 		RAISE undefined_function USING MESSAGE = format('function %s cannot be a step of a saga', step),
 			HINT = format('Define it as %s(ctx jsonb) RETURNS jsonb.', step);
 	END IF;
-	RETURN (SELECT format('%I.%I', pronamespace::regnamespace, proname) FROM pg_proc WHERE oid = step);
+	RETURN (SELECT format('%s.%I', pronamespace::regnamespace, proname) FROM pg_proc WHERE oid = step);
 END
 $$;
 

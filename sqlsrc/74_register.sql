@@ -11,12 +11,20 @@ CREATE TABLE quorum.register (
 	accepted quorum.hlc,			-- the ballot at which value was accepted; NULL: none yet
 	owner name NOT NULL,			-- the role that has set it first; until then, that has asked for a promise
 	value jsonb,
-	version bigint NOT NULL DEFAULT 0,
+	version bigint NOT NULL DEFAULT 0,	-- 0: never set, or deleted
 	ops jsonb NOT NULL DEFAULT '{}',	-- the last 16 operations: which version each of them made
 	PRIMARY KEY (node_id, name)
 );
 REVOKE ALL ON quorum.register FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum.register');
+
+-- A promise for all registers at once, which lets this acceptor forget those of deleted ones.
+CREATE TABLE quorum.register_floor (
+	node_id bigint PRIMARY KEY,
+	promised timestamptz NOT NULL	-- no earlier ballot is accepted any more
+);
+REVOKE ALL ON quorum.register_floor FROM PUBLIC;
+INSERT INTO quorum._local_table VALUES ('quorum.register_floor');
 
 -- Whose majority counts: node_ids of the voters. While they change there are two sets, and
 -- a round needs a majority of each. A replicated table, so all members pass through the
@@ -47,6 +55,35 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT version = config FROM quorum.register_config FOR SHARE
 $$;
 
+-- The lock keeps the floor from rising before this transaction has ended.
+CREATE FUNCTION quorum._register_is_recent(node_id bigint, ballot quorum.hlc) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	LOCK quorum.register IN ROW EXCLUSIVE MODE;
+	RETURN NOT EXISTS (SELECT FROM quorum.register_floor f WHERE f.node_id = $1 AND f.promised > quorum.hlc_physical(ballot));
+END
+$$;
+
+-- Why that role cannot have another register, as far as this acceptor knows; NULL if it can, or
+-- if this one exists. A promise counts like a register. The rows of deleted ones have a quota of
+-- their own, since they stay while a member is away.
+CREATE FUNCTION quorum._register_excess(name text, caller name) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE
+		WHEN in_all >= 10000 OR mine >= 1000 AND limited THEN
+			format('There are %s, of 10000, and %s of role "%s", of 1000.', in_all, mine, caller)
+		WHEN all_rows >= 100000 OR my_rows >= 10000 AND limited THEN
+			'Deleted registers take room until all members have confirmed the deletion.' END
+	FROM (
+		SELECT count(*) FILTER (WHERE counts) AS in_all, count(*) FILTER (WHERE counts AND owner = caller) AS mine,
+			count(*) AS all_rows, count(*) FILTER (WHERE owner = caller) AS my_rows,
+			(SELECT rolsuper FROM pg_roles WHERE rolname = caller) IS NOT TRUE AS limited
+		FROM quorum.register r, LATERAL (SELECT version > 0 OR accepted IS NULL OR accepted OPERATOR(quorum.<) promised) c(counts)
+		WHERE node_id = (SELECT node_id FROM quorum.status) AND r.name <> $1
+			AND NOT EXISTS (SELECT FROM quorum.register x
+				WHERE x.node_id = (SELECT node_id FROM quorum.status) AND x.name = $1 AND x.version > 0)) usage
+$$;
+
 -- What was accepted here, without a promise.
 CREATE FUNCTION quorum._register_read(name text, config bigint, OUT ok boolean, OUT node_id bigint, OUT state jsonb)
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -61,16 +98,22 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
 DECLARE
 	r quorum.register;
+	excess text;
 BEGIN
 	SELECT s.node_id INTO $6 FROM quorum.status s;
 	PERFORM quorum.hlc_observe(ballot);
-	ok := quorum._register_config_is(config);
+	ok := quorum._register_config_is(config) AND quorum._register_is_recent($6, ballot);
 	IF ok THEN
+		IF NOT EXISTS (SELECT FROM quorum.register x WHERE x.node_id = $6 AND x.name = $1 AND x.version > 0) THEN
+			LOCK quorum.register IN SHARE UPDATE EXCLUSIVE MODE;	-- new registers are counted one at a time
+			excess := quorum._register_excess($1, caller);
+		END IF;
 		INSERT INTO quorum.register AS x (node_id, name, promised, owner) VALUES ($6, $1, ballot, caller)
-		ON CONFLICT ON CONSTRAINT register_pkey DO UPDATE SET promised = ballot WHERE x.promised OPERATOR(quorum.<) ballot;
+		ON CONFLICT ON CONSTRAINT register_pkey DO UPDATE SET promised = ballot, owner = CASE x.version WHEN 0 THEN caller ELSE x.owner END
+			WHERE x.promised OPERATOR(quorum.<) ballot;
 		ok := FOUND;
 		SELECT * INTO r FROM quorum.register x WHERE x.node_id = $6 AND x.name = $1;
-		state := to_jsonb(r);
+		state := to_jsonb(r) || jsonb_build_object('excess', excess);
 	END IF;
 END
 $$;
@@ -82,7 +125,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
 BEGIN
 	SELECT s.node_id INTO $9 FROM quorum.status s;
-	ok := quorum._register_config_is(config);
+	ok := quorum._register_config_is(config) AND quorum._register_is_recent($9, ballot);
 	IF ok THEN
 		INSERT INTO quorum.register AS x VALUES ($9, $1, ballot, ballot, $4, $5, $6, $7)
 		ON CONFLICT ON CONSTRAINT register_pkey DO UPDATE SET promised = ballot, accepted = ballot, owner = $4, value = $5, version = $6, ops = $7
@@ -90,6 +133,28 @@ BEGIN
 		ok := FOUND;
 	END IF;
 END
+$$;
+
+-- Promise to accept no ballot from before that time, for any register. Says which registers have a
+-- value here, and which have had neither a value nor a promise since then.
+CREATE FUNCTION quorum._register_raise_floor(before timestamptz, OUT ok boolean, OUT node_id bigint, OUT state jsonb)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+#variable_conflict use_column
+BEGIN
+	SELECT true, s.node_id INTO ok, $3 FROM quorum.status s;
+	LOCK quorum.register IN SHARE MODE;
+	INSERT INTO quorum.register_floor AS f VALUES ($3, before)
+	ON CONFLICT ON CONSTRAINT register_floor_pkey DO UPDATE SET promised = greatest(f.promised, before);
+	SELECT jsonb_build_object('set', coalesce(jsonb_agg(name) FILTER (WHERE version > 0), '[]'),
+		'unset', coalesce(jsonb_agg(name) FILTER (WHERE version = 0 AND quorum.hlc_physical(promised) < before), '[]'))
+	INTO state FROM quorum.register x WHERE x.node_id = $3;
+END
+$$;
+
+CREATE FUNCTION quorum._register_forget(names text[], before timestamptz, OUT ok boolean, OUT node_id bigint, OUT state jsonb)
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	DELETE FROM quorum.register WHERE name = ANY (names) AND version = 0 AND quorum.hlc_physical(promised) < before;
+	SELECT true, node_id, NULL::jsonb FROM quorum.status
 $$;
 
 --
@@ -105,24 +170,25 @@ AS 'MODULE_PATHNAME', 'quorum_ask_acceptors' LANGUAGE C VOLATILE STRICT PARALLEL
 CREATE FUNCTION quorum._query_self(sql text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_query_self' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
--- A register that this acceptor does not have takes room on all of them permanently, whether it
--- is set in the end or not. So the quota counts before the first promise.
-CREATE FUNCTION quorum._register_check_quota(name text, caller name) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	in_all bigint;
-	mine bigint;
+CREATE FUNCTION quorum._register_refuse(excess text) RETURNS void
+LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	IF EXISTS (SELECT FROM quorum.register r JOIN quorum.status USING (node_id) WHERE r.name = $1) THEN
-		RETURN;
-	END IF;
-	SELECT count(*), count(*) FILTER (WHERE owner = caller) INTO in_all, mine FROM quorum.register JOIN quorum.status USING (node_id);
-	IF in_all >= 10000 OR mine >= 1000 AND NOT (SELECT rolsuper FROM pg_roles WHERE rolname = caller) THEN
-		RAISE program_limit_exceeded USING MESSAGE = 'too many registers',
-			DETAIL = format('There are %s, of 10000, and %s of role "%s", of 1000.', in_all, mine, caller),
-			HINT = 'Use those that there are: view quorum.registers has them.';
-	END IF;
+	RAISE program_limit_exceeded USING MESSAGE = 'too many registers', DETAIL = excess,
+		HINT = 'Remove some with quorum.register_delete(); view quorum.registers has them.';
 END
+$$;
+
+-- Even a promise takes room on all acceptors, so the quota is checked once before any is asked for.
+-- STABLE, to use the snapshot that it is called with: the latest, whatever the isolation level.
+CREATE FUNCTION quorum._register_check_quota(name text, caller name) RETURNS void
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT quorum._register_refuse(quorum._register_excess(name, caller))
+$$;
+
+-- A set of voters for _ask_acceptors, padded so that it takes all members to make a majority.
+CREATE FUNCTION quorum._register_everyone() RETURNS bigint[]
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT array_agg(node_id) || array_fill(0::bigint, ARRAY[count(*)::integer - 1]) FROM quorum.members
 $$;
 
 -- Only its owner changes a register, members of that role, and quorum_admin.
@@ -137,9 +203,10 @@ END
 $$;
 
 -- One operation on a register. expected: the version that it must have, NULL: any; change:
--- false for a read. Runs until it is decided, or no majority answers.
+-- false for a read. special: 'delete' for that change, 'rewrite' for a read that has the value
+-- accepted again in any case. Runs until it is decided, or no majority answers.
 CREATE FUNCTION quorum._register_operate(name text, expected bigint, new_value jsonb, op text, change boolean, caller name,
-	OUT applied boolean, OUT value jsonb, OUT version bigint)
+	special text DEFAULT '', OUT applied boolean, OUT value jsonb, OUT version bigint)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_variable
 DECLARE
@@ -149,6 +216,8 @@ DECLARE
 	best jsonb;
 	ops jsonb;
 	owner name;
+	excess text;
+	question text;
 	in_doubt boolean := false;		-- a value of ours may have been accepted by some
 	until timestamptz := clock_timestamp() + interval '10 s';
 	attempt integer := 0;
@@ -161,18 +230,20 @@ BEGIN
 		RAISE program_limit_exceeded USING MESSAGE = 'a register holds 64 kB at most, and the name of an operation has 1024 bytes';
 	ELSIF change THEN
 		op := coalesce(op, gen_random_uuid()::text);
-		PERFORM quorum._register_check_quota(name, caller);
 	END IF;
 	LOOP
 		config := quorum._register_config_now();
-		IF NOT change THEN
+		IF NOT change AND special <> 'rewrite' OR special = 'delete' AND NOT in_doubt THEN
 			-- a majority that has accepted the same is a value that was chosen, and none that was
 			-- chosen before is missing there: no ballot is needed, and nothing is written
 			answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_read(%L, %s)', name, config.version),
 				config.old_voters, config.new_voters);
 			IF answer.granted AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
 				value := nullif(answer.states[1]->'value', 'null'); version := answer.states[1]->'version';
-				RETURN;
+				applied := change AND coalesce(answer.states[1]->'ops' ? op, false);
+				IF NOT change OR version = 0 THEN	-- or there is nothing to delete
+					RETURN;
+				END IF;
 			END IF;
 		END IF;
 		ballot := quorum.hlc_now();
@@ -188,22 +259,35 @@ BEGIN
 			END IF;
 			applied := change AND ops ? op;
 			IF applied THEN
-				version := ops->op;			-- done by an earlier attempt
-			ELSIF change AND version = coalesce(expected, version) THEN
-				applied := true; value := new_value; version := version + 1;
-				ops := (SELECT coalesce(jsonb_object_agg(k, v), '{}') FROM
-					(SELECT k, v FROM jsonb_each(ops) AS e(k, v) ORDER BY v::bigint DESC LIMIT 15) e) || jsonb_build_object(op, version);
+				version := abs((ops->op)::bigint);		-- done by an earlier attempt
+			ELSIF change AND version = coalesce(expected, version) AND (version > 0 OR special <> 'delete') THEN
+				IF version = 0 AND NOT in_doubt THEN
+					SELECT max(s->>'excess') INTO excess FROM unnest(answer.states) s;
+				END IF;
+				IF excess IS NOT NULL THEN		-- or the promise would go on counting
+					PERFORM quorum._ask_acceptors(format('SELECT * FROM quorum._register_accept(%L, %L, %s, %L, NULL, 0, %L)',
+						name, ballot, config.version, owner, ops), quorum._register_everyone(), quorum._register_everyone());
+					PERFORM quorum._register_refuse(excess);
+				END IF;
+				applied := true; value := new_value; version := CASE special WHEN 'delete' THEN 0 ELSE version + 1 END;
+				-- Versions begin again after a deletion. Those before it are made negative, to be dropped first.
+				ops := (SELECT coalesce(jsonb_object_agg(k, CASE special WHEN 'delete' THEN -abs(v) ELSE v END), '{}') FROM (
+					SELECT k, v::bigint FROM jsonb_each(ops) AS e(k, v) ORDER BY v::bigint >= 0 DESC, abs(v::bigint) DESC LIMIT 15) e)
+					|| jsonb_build_object(op, version);
 				best := NULL;
 			END IF;
 			-- nothing is new, and a majority has it already: chosen
-			IF best IS NOT NULL AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
+			IF best IS NOT NULL AND special <> 'rewrite' AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
 				RETURN;
 			END IF;
 			in_doubt := in_doubt OR best IS NULL;
-			answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_accept(%L, %L, %s, %L, %L, %s, %L)',
-				name, ballot, config.version, owner, coalesce(best->'value', new_value), coalesce(best->'version', to_jsonb(version)), ops),
-				config.old_voters, config.new_voters);
+			question := format('SELECT * FROM quorum._register_accept(%L, %L, %s, %L, %L, %s, %L)',
+				name, ballot, config.version, owner, coalesce(best->'value', new_value), coalesce(best->'version', to_jsonb(version)), ops);
+			answer := quorum._ask_acceptors(question, config.old_voters, config.new_voters);
 			IF answer.granted THEN
+				IF special <> '' THEN		-- room is made only where it is accepted
+					PERFORM quorum._ask_acceptors(question, quorum._register_everyone(), quorum._register_everyone());
+				END IF;
 				RETURN;
 			END IF;
 		END IF;
@@ -283,6 +367,40 @@ BEGIN
 END
 $$;
 
+-- Removes the rows of deleted registers, and promises that came to nothing. An older value must
+-- not come back, so every member has to confirm that it has none, and will accept none. The rows
+-- outlast the attempts of any operation, which finds itself in their ops. Called by the leader.
+CREATE FUNCTION quorum._register_purge() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	before timestamptz := quorum.hlc_physical(quorum.hlc_now()) - interval '15 s';
+	everyone bigint[] := quorum._register_everyone();
+	answer record;
+	disputed text[];
+	unset text[];
+BEGIN
+	-- Rows that only other members have are rare, and looked for once a minute.
+	IF NOT quorum._version_at_least('1.1') OR extract(second FROM now()) > 5 AND
+			NOT EXISTS (SELECT FROM quorum.register WHERE version = 0 AND quorum.hlc_physical(promised) < before) THEN
+		RETURN;
+	END IF;
+	answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_raise_floor(%L)', before), everyone, everyone);
+	IF NOT answer.granted THEN
+		RETURN;
+	END IF;
+	SELECT array_agg(name) FILTER (WHERE is_set), array_agg(name) FILTER (WHERE NOT is_set) INTO disputed, unset
+	FROM (
+		SELECT name, bool_or(kind = 'set') AS is_set
+		FROM unnest(answer.states) s, jsonb_each(s) e(kind, names), jsonb_array_elements_text(names) name
+		GROUP BY name HAVING bool_or(kind = 'unset')) found;
+	IF unset IS NOT NULL THEN
+		PERFORM quorum._ask_acceptors(format('SELECT * FROM quorum._register_forget(%L, %L)', unset, before), everyone, everyone);
+	END IF;
+	-- for a member that has missed the deletion
+	PERFORM quorum._register_operate(name, NULL, NULL, NULL, false, current_user, 'rewrite') FROM unnest(disputed[:200]) name;
+END
+$$;
+
 --
 -- What users call
 --
@@ -299,9 +417,15 @@ CREATE FUNCTION quorum.register_cas(name text, expected_version bigint, new_valu
 	OUT applied boolean, OUT value jsonb, OUT version bigint)
 AS 'MODULE_PATHNAME', 'quorum_register_cas' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
+-- false: there is none, or not of that version
+CREATE FUNCTION quorum.register_delete(name text, expected_version bigint DEFAULT NULL, op text DEFAULT NULL) RETURNS boolean
+AS 'MODULE_PATHNAME', 'quorum_register_delete' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+REVOKE ALL ON FUNCTION quorum._register_is_recent(bigint, quorum.hlc), quorum._register_excess(text, name),
+	quorum._register_raise_floor(timestamptz), quorum._register_forget(text[], timestamptz), quorum._register_purge() FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._register_config_is(bigint), quorum._register_read(text, bigint),
 	quorum._register_prepare(text, quorum.hlc, bigint, name),
 	quorum._register_accept(text, quorum.hlc, bigint, name, jsonb, bigint, jsonb), quorum._ask_acceptors(text, bigint[], bigint[]),
-	quorum._query_self(text), quorum._register_operate(text, bigint, jsonb, text, boolean, name), quorum._register_config_now(),
+	quorum._query_self(text), quorum._register_operate(text, bigint, jsonb, text, boolean, name, text), quorum._register_config_now(),
 	quorum._register_reconfigure() FROM PUBLIC;
 GRANT SELECT ON quorum.registers TO PUBLIC;

@@ -19,10 +19,14 @@ $$;
 CREATE FUNCTION quorum._housekeeping() RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	IF EXISTS (SELECT FROM quorum.register_config) AND quorum._register_reconfigure() THEN
+	-- first, so that no trouble with registers keeps it from running
+	PERFORM quorum.resolve_prepared_xacts(min_age => '10 s');
+	IF NOT EXISTS (SELECT FROM quorum.register_config) THEN
+		RETURN false;
+	ELSIF quorum._register_reconfigure() THEN
 		RETURN true;
 	END IF;
-	PERFORM quorum.resolve_prepared_xacts(min_age => '10 s');
+	PERFORM quorum._register_purge();
 	RETURN false;
 END
 $$;

@@ -107,6 +107,7 @@ static const struct
 	{clock_shmem_size, clock_shmem_init},
 	{lock_shmem_size, lock_shmem_init},
 	{lock_holds_shmem_size, lock_holds_shmem_init},
+	{role_quota_shmem_size, role_quota_shmem_init},
 };
 
 static void

@@ -47,6 +47,7 @@ _PG_init(void)
 	lock_define_settings();
 	write_define_settings();
 	idempotency_define_settings();
+	role_quota_define_settings();
 	read_define_settings();
 	xact_status_define_settings();
 	lock_define_session_settings();

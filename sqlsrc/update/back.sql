@@ -14,6 +14,7 @@ END
 $$;
 
 DELETE FROM quorum._local_table WHERE rel = 'quorum._added_table'::regclass;
+DELETE FROM quorum._local_table WHERE rel = 'quorum.register_floor'::regclass;
 
 -- 90_old_names.sql
 DROP VIEW quorum.stat_replication, quorum.join_progress;

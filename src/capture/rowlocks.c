@@ -21,14 +21,18 @@
  */
 #include "postgres.h"
 
+#include "access/relation.h"
 #include "access/table.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "executor/executor.h"
+#include "miscadmin.h"
 #include "nodes/execnodes.h"
 #include "nodes/nodeFuncs.h"
 #include "nodes/plannodes.h"
 #include "parser/parsetree.h"
+#include "rewrite/rewriteHandler.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
 #include "capture/callbacks.h"
@@ -268,6 +272,62 @@ lock_one(Oid relid)
 	table_close(rel, NoLock);
 }
 
+static bool find_own_table(Node *node, void *views);
+
+/* Would LOCK TABLE on this relation reach one of the extension's tables? views: those seen so far. */
+static bool
+reaches_own_table(Oid relid, List **views)
+{
+	Relation	view;
+	bool		found;
+
+	if (get_rel_relkind(relid) != RELKIND_VIEW)
+		return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_namespace(relid) == get_namespace_oid("quorum", true);
+	if (list_member_oid(*views, relid) || (view = try_relation_open(relid, AccessShareLock)) == NULL)
+		return false;
+	*views = lappend_oid(*views, relid);
+	found = find_own_table((Node *) get_view_query(view), views);
+	relation_close(view, AccessShareLock);
+	return found;
+}
+
+static bool
+find_own_table(Node *node, void *views)
+{
+	if (node == NULL)
+		return false;
+	if (IsA(node, RangeTblEntry))
+		return ((RangeTblEntry *) node)->rtekind == RTE_RELATION && reaches_own_table(((RangeTblEntry *) node)->relid, views);
+	if (IsA(node, Query))
+		return query_tree_walker((Query *) node, find_own_table, views, QTW_EXAMINE_RTES_BEFORE);
+	return expression_tree_walker(node, find_own_table, views);
+}
+
+/*
+ * The right to delete one's own rows of quorum.saga would include that to lock
+ * the table against all other roles, directly or through a view.
+ */
+static void
+protect_own_tables(const LockStmt *stmt)
+{
+	List	   *views = NIL;
+	ListCell   *lc;
+
+	if (stmt->mode <= RowExclusiveLock || superuser())
+		return;
+	foreach(lc, stmt->relations)
+	{
+		RangeVar   *name = lfirst_node(RangeVar, lc);
+
+		if (reaches_own_table(RangeVarGetRelid(name, NoLock, true), &views))
+			ereport(ERROR,
+					(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+					 errmsg("permission denied to lock \"%s\" in this mode", name->relname),
+					 errdetail("The tables of pg_quorum are shared by all roles."),
+					 errhint("Lock your own rows with SELECT ... FOR UPDATE.")));
+	}
+}
+
 /* Called before LOCK TABLE waits for its locks. */
 void
 rowlocks_take_ddl_locks(const LockStmt *stmt)
@@ -275,6 +335,7 @@ rowlocks_take_ddl_locks(const LockStmt *stmt)
 	List	   *relids = NIL;
 	ListCell   *lc;
 
+	protect_own_tables(stmt);
 	if (stmt->mode < ShareLock)
 		return;
 	foreach(lc, stmt->relations)
@@ -287,6 +348,8 @@ void
 rowlocks_lock_table(const LockStmt *stmt)
 {
 	ListCell   *lc;
+
+	protect_own_tables(stmt);	/* a view may have changed meanwhile */
 
 	/* Weaker modes do not block writers. */
 	if (stmt->mode < ShareLock)

@@ -13,6 +13,7 @@
 
 #include "consistency/idempotency.h"
 #include "consistency/read.h"
+#include "consistency/role_quota.h"
 #include "consistency/token.h"
 #include "consistency/write.h"
 #include "consistency/xact_status_sql.h"

@@ -45,6 +45,7 @@
 #include "utils/rel.h"
 
 #include "consistency/idempotency.h"
+#include "consistency/role_quota.h"
 #include "consistency/token.h"
 #include "consistency/write.h"
 #include "session/session.h"
@@ -170,6 +171,8 @@ make_claim(void)
 	}
 	claim_level = GetCurrentTransactionNestLevel();
 	internal_sql_end(&saved);
+	if (claim == CLAIM_MADE)
+		role_quota_charge(QUOTA_IDEMPOTENCY_KEYS, NameStr(role), 1, false);
 }
 
 static void

@@ -30,6 +30,7 @@
 PG_FUNCTION_INFO_V1(quorum_register_get);
 PG_FUNCTION_INFO_V1(quorum_register_set);
 PG_FUNCTION_INFO_V1(quorum_register_cas);
+PG_FUNCTION_INFO_V1(quorum_register_delete);
 PG_FUNCTION_INFO_V1(quorum_ask_acceptors);
 PG_FUNCTION_INFO_V1(quorum_query_self);
 
@@ -138,6 +139,13 @@ quorum_query_self(PG_FUNCTION_ARGS)
 
 /* ---------- what users call ---------- */
 
+typedef enum RegisterAction
+{
+	REGISTER_READ,
+	REGISTER_WRITE,
+	REGISTER_DELETE
+} RegisterAction;
+
 /* The columns of quorum._register_operate(). */
 typedef struct Operated
 {
@@ -150,12 +158,12 @@ typedef struct Operated
  * operation by their numbers in fcinfo; -1: null.
  */
 static Operated
-register_operate(FunctionCallInfo fcinfo, bool change, int expected, int new_value, int op)
+register_operate(FunctionCallInfo fcinfo, RegisterAction action, int expected, int new_value, int op)
 {
 	static Oid	types[] = {TEXTOID, INT8OID, JSONBOID, TEXTOID, BOOLOID, NAMEOID};
 	int			from[] = {0, expected, new_value, op};
 	NameData	caller;
-	Datum		args[] = {0, 0, 0, 0, BoolGetDatum(change), NameGetDatum(&caller)};
+	Datum		args[] = {0, 0, 0, 0, BoolGetDatum(action != REGISTER_READ), NameGetDatum(&caller)};
 	char		nulls[] = "nnnn  ";
 	Operated	result;
 	SavedRole	saved;
@@ -170,7 +178,16 @@ register_operate(FunctionCallInfo fcinfo, bool change, int expected, int new_val
 		nulls[i] = ' ';
 	}
 	internal_sql_begin(&saved);
-	internal_sql_run("SELECT * FROM quorum._register_operate($1, $2, $3, $4, $5, $6)",
+	if (action == REGISTER_WRITE && !PG_ARGISNULL(0))
+	{
+		Oid			quota_types[] = {TEXTOID, NAMEOID};
+		Datum		quota_args[] = {args[0], NameGetDatum(&caller)};
+
+		internal_sql_read_latest("SELECT quorum._register_check_quota($1, $2)", 2, quota_types, quota_args);
+	}
+	internal_sql_run(action == REGISTER_DELETE ?
+					 "SELECT * FROM quorum._register_operate($1, $2, $3, $4, $5, $6, 'delete')" :
+					 "SELECT * FROM quorum._register_operate($1, $2, $3, $4, $5, $6)",
 					 lengthof(types), types, args, nulls, SPI_OK_SELECT);
 	for (int i = 0; i < lengthof(result.values); i++)
 	{
@@ -196,7 +213,7 @@ make_row(FunctionCallInfo fcinfo, Datum *values, bool *nulls)
 Datum
 quorum_register_get(PG_FUNCTION_ARGS)
 {
-	Operated	result = register_operate(fcinfo, false, -1, -1, -1);
+	Operated	result = register_operate(fcinfo, REGISTER_READ, -1, -1, -1);
 
 	PG_RETURN_DATUM(make_row(fcinfo, result.values + 1, result.nulls + 1));
 }
@@ -205,7 +222,7 @@ quorum_register_get(PG_FUNCTION_ARGS)
 Datum
 quorum_register_set(PG_FUNCTION_ARGS)
 {
-	PG_RETURN_DATUM(register_operate(fcinfo, true, -1, 1, -1).values[2]);
+	PG_RETURN_DATUM(register_operate(fcinfo, REGISTER_WRITE, -1, 1, -1).values[2]);
 }
 
 /* register_cas(name, expected_version, new_value, op); no version: 0 */
@@ -219,6 +236,14 @@ quorum_register_cas(PG_FUNCTION_ARGS)
 		fcinfo->args[1].value = Int64GetDatum(0);
 		fcinfo->args[1].isnull = false;
 	}
-	result = register_operate(fcinfo, true, 1, 2, 3);
+	result = register_operate(fcinfo, REGISTER_WRITE, 1, 2, 3);
 	PG_RETURN_DATUM(make_row(fcinfo, result.values, result.nulls));
+}
+
+/* register_delete(name, expected_version, op) */
+Datum
+quorum_register_delete(PG_FUNCTION_ARGS)
+{
+	cluster_version_require(PGQ_V1_1, "quorum.register_delete");
+	PG_RETURN_DATUM(register_operate(fcinfo, REGISTER_DELETE, 1, -1, 2).values[0]);
 }

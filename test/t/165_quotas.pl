@@ -1,0 +1,122 @@
+# What one role can store or lock in the extension's tables: quotas at every isolation
+# level, deleting registers, and names that need quoting.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 3)->found;
+my ($one, $two, $three) = $c->nodes;
+my $ann = q(SET SESSION AUTHORIZATION "Ann O'Neil-Smith";);
+my $bob = 'SET SESSION AUTHORIZATION bob;';
+my $frozen = 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1;';
+
+$c->ddl(q(CREATE ROLE "Ann O'Neil-Smith" LOGIN; CREATE ROLE bob LOGIN;
+	ALTER ROLE bob SET quorum.max_idempotency_keys_per_role = 5; ALTER ROLE bob SET quorum.max_saga_size_per_role = '8kB';
+	CREATE SCHEMA "Sales dept-1"; GRANT ALL ON SCHEMA "Sales dept-1", public TO PUBLIC;
+	CREATE TABLE t (id serial PRIMARY KEY); GRANT ALL ON t, t_id_seq TO PUBLIC));
+
+sub run { return $_[0]->safe_psql($db, $_[1]); }
+
+# --- registers are deleted; the third member misses one deletion ---
+
+run($one, "$ann SELECT quorum.register_set(n, '1') FROM unnest('{a,missed,\"It''s A-b\"}'::text[]) n");
+$c->fails_with($two, "$bob SELECT quorum.register_delete('a')", '42501', qr/belongs to role/, "nobody deletes another's register");
+is(run($two, "$ann SELECT quorum.register_delete('a', 7)"), 'f', 'nor one of another version');
+is(run($two, "$ann SELECT quorum.register_delete('a', 1, op => 'x')"), 't', 'its owner does');
+is(run($three, q(SELECT * FROM quorum.register_get('a'))), '|0', 'it reads as never set');
+is(run($one, "$ann SELECT quorum.register_delete('a'), quorum.register_delete('never')"), 'f|f', 'there is nothing to delete');
+is(run($one, "$bob SELECT applied, version FROM quorum.register_cas('a', 0, '2')"), 't|1', 'its name is free');
+is(run($one, "$bob SELECT quorum.register_delete('a', op => 'y'); SELECT quorum.register_set('a', '3');
+	SELECT quorum.register_delete('a', op => 'y'); SELECT value FROM quorum.register_get('a')"), "t\n1\nt\n3",
+	'a deletion that is repeated counts once');
+run($one, q(SELECT quorum.register_set('missed', '2')));
+$c->comes_to_be($three, q(SELECT version FROM quorum.registers WHERE name = 'missed'), 2, 'the third member has a value');
+$three->stop;
+$c->wait_for_leader;
+is(run($one, "$ann SELECT quorum.register_delete('missed'), quorum.register_delete('It''s A-b')"), 't|t', 'a majority deletes');
+$c->restart($three);
+$c->settle;
+
+# --- the quota of registers ---
+
+run($_, q(INSERT INTO quorum.register (node_id, name, promised, accepted, owner, version)
+	SELECT node_id, 'many' || i, b, b, 'bob', 1 FROM quorum.status, quorum.hlc_now() b, generate_series(1, 997) i)) for $c->nodes;
+$c->fails_with($one, "$bob $frozen SELECT quorum.register_set('new' || i, '1') FROM generate_series(1, 10) i",
+	'54000', qr/1000 of role "bob"/, 'the quota holds under one snapshot');
+is(run($two, q(SELECT sum(version) FROM generate_series(1, 10) i, quorum.register_get('new' || i))), 2, 'exactly');
+is(run($one, "$bob SELECT quorum.register_set('new1', '2')"), 2, 'registers that exist can be set');
+is(run($one, "$bob SELECT quorum.register_delete('new1'); SELECT quorum.register_set('newer', '1')"), "t\n1", 'deleting makes room');
+
+# Only the other acceptors know of these.
+run($one, q(DELETE FROM quorum.register WHERE name = 'many1'));
+$c->fails_with($one, "$bob SELECT quorum.register_set('newest', '1')", '54000', qr/too many/, 'the acceptors count, too');
+
+# --- idempotency keys ---
+
+my @bob = (extra_params => [ '-U', 'bob' ]);
+sub keyed { return "SET quorum.idempotency_key = '$_[0]'; INSERT INTO t DEFAULT VALUES;"; }
+sub as_bob { return ($c->try_sql($_[0], $_[1], @bob))[0]; }
+
+my ($early, $open) = map { $c->session($one) } 1, 2;
+$_->query_safe("SET quorum.max_idempotency_keys_per_role = 5; $bob $frozen") for $early, $open;
+is(as_bob($two, join '', map { keyed("k$_") } 1 .. 4), '', 'keys within the quota');
+$c->settle;
+$open->query_safe(keyed('k5'));
+is(as_bob($one, keyed('k6')), '53400', 'the key of an open transaction counts');
+$open->query_safe('COMMIT');
+is($c->state_of_error($early, keyed('k6')), '53400', 'so do keys that are newer than the snapshot');
+$_->quit for $early, $open;
+is(as_bob($one, keyed('k1')), '', 'a duplicate is still recognized');
+is(($c->try_sql($one, $ann . keyed('k6')))[0], '', 'another role has a quota of its own');
+is(run($one, "$bob SELECT * FROM quorum.storage_usage"), 'bob|idempotency keys|5', 'a role sees its own usage');
+
+# --- sagas ---
+
+my $noise = q(to_jsonb((SELECT string_agg(md5(i::text), '') FROM generate_series(1, %d) i)));
+sub saga { return sprintf "SELECT quorum.start_saga('$_[0]', '{NULL}', input => $noise);", $_[1] // 1; }
+
+is(as_bob($one, saga('large', 1000)), '53400', 'one large saga is refused');
+is(as_bob($one, $frozen . join '', map { saga("s$_") } 1 .. 30), '53400', 'and many small ones');
+is(as_bob($one, q(INSERT INTO quorum.saga (name) SELECT i FROM generate_series(1, 100) i)), '53400', 'also without start_saga');
+is(as_bob($one, saga('fits', 200)), '', 'one that fits is started');
+$c->comes_to_be($one, q(SELECT state FROM quorum.saga_step WHERE saga = 'fits'), 'begun', 'and waits for its step');
+is(as_bob($one, sprintf "UPDATE quorum.saga_step SET result = $noise", 1000), '53400', 'it cannot grow without end');
+is(as_bob($one, sprintf "SELECT quorum.finish_step('fits', 1, $noise)", 100), '', 'but may pass the quota in order to finish');
+is(as_bob($one, saga('fits', 200)), '', 'starting it again is no error');
+is(as_bob($one, saga('next')), '53400', 'starting another one is');
+is(as_bob($one, 'DELETE FROM quorum.saga; ' . saga('next')), '', 'until some are deleted');
+
+run($one, $ann . q(CREATE FUNCTION "Sales dept-1"."Do it"(jsonb) RETURNS jsonb LANGUAGE sql RETURN to_jsonb(current_user);
+	SELECT quorum.start_saga('A b-c', ARRAY['"Sales dept-1"."Do it"'])));
+$c->comes_to_be($one, q(SELECT result FROM quorum.saga_step WHERE saga = 'A b-c'), q("Ann O'Neil-Smith"),
+	'schema, function, saga and role may have any name');
+
+# --- LOCK TABLE ---
+
+run($one, "$bob CREATE VIEW v AS SELECT 1 WHERE EXISTS (TABLE quorum.saga); CREATE VIEW w AS TABLE v");
+is(as_bob($one, "BEGIN; LOCK $_"), '42501', "LOCK $_ is refused")
+  for 'quorum.saga', 'quorum.saga IN SHARE MODE', 't, quorum.saga IN SHARE UPDATE EXCLUSIVE MODE', 'w';
+is(as_bob($one, 'BEGIN; LOCK quorum.saga IN ROW EXCLUSIVE MODE; LOCK t'), '', 'what blocks no other role is not');
+
+# --- NOTIFY: quadratic work would take minutes ---
+
+is(($c->try_sql($one, q(DO $$ BEGIN
+	PERFORM pg_notify('c', i::text) FROM generate_series(1, 200000) i;
+	FOR i IN 1 .. 200000 LOOP BEGIN NULL; EXCEPTION WHEN OTHERS THEN NULL; END; END LOOP;
+	ROLLBACK; END $$)))[0], '', 'a subtransaction does not pay for earlier notifications');
+
+# --- the rows of deleted registers go ---
+
+my $rows = q(SELECT count(*) FROM quorum.register WHERE name IN ('missed', 'It''s A-b', 'new1', 'newest'));
+my $age = q(UPDATE quorum.register SET promised = (now() - interval '1 min')::quorum.hlc WHERE version = 0);
+QuorumCluster::poll(sub { grep({ run($_, "$age; $rows") } $c->nodes) == 0 }, undef, 500_000);
+$c->comes_to_be($_, $rows, 0, $_->name . ' forgets deleted registers') for $c->nodes;
+is(run($three, q(SELECT * FROM quorum.register_get('missed'))), '|0', 'the value that a member had kept does not come back');
+is(run($three, q(SELECT ok FROM quorum.register_config,
+	quorum._register_accept('missed', (now() - interval '1 min')::quorum.hlc, version, 'bob', '1', 1, '{}'))), 'f', 'nor does a late message bring it');
+
+done_testing();
