@@ -341,13 +341,19 @@ $$;
 
 -- Calls the merge function for the next conflict that this member has lost; false if there is
 -- none. The result and the command that ends the call are one transaction, so it counts once.
-CREATE FUNCTION quorum._async_call_next(me bigint) RETURNS boolean
+-- The tables of resting roles are skipped.
+CREATE FUNCTION quorum._async_call_next(me bigint, resting oid[] DEFAULT '{}') RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, quorum, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
 	c async_conflict;
+	skipped bigint[] := '{}';
 BEGIN
+	IF resting <> '{}' THEN
+		skipped := ARRAY(SELECT table_id FROM replicated_table JOIN pg_class r ON r.oid = relid WHERE relowner = ANY (resting));
+	END IF;
 	SELECT * INTO c FROM async_conflict x
-	WHERE call_on = me AND NOT EXISTS (SELECT FROM async_change p WHERE p.row_id = -x.id OFFSET 0) ORDER BY id LIMIT 1;
+	WHERE call_on = me AND row_id >> 32 <> ALL (skipped)
+		AND NOT EXISTS (SELECT FROM async_change p WHERE p.row_id = -x.id OFFSET 0) ORDER BY id LIMIT 1;
 	IF NOT FOUND THEN
 		RETURN false;
 	END IF;

@@ -23,6 +23,8 @@
  * yet (ddl/concurrent_index.c), for example on an overlong value. A committed
  * entry cannot be refused, so we apply it again with each step for that index
  * in a subtransaction, omit the failing rows, and mark the index invalid.
+ * An index whose evaluation has run out of time (lib/code_limit.h) is not tried
+ * again, for any row, until it has been rebuilt.
  *
  *-------------------------------------------------------------------------
  */
@@ -34,15 +36,19 @@
 #include "catalog/index.h"
 #include "catalog/pg_am.h"
 #include "executor/executor.h"
+#include "nodes/nodeFuncs.h"
 #include "storage/lmgr.h"
+#include "utils/builtins.h"
 #include "utils/datum.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "apply/apply.h"
 #include "compat.h"
 #include "apply/apply_map.h"
+#include "lib/code_limit.h"
 #include "lib/user_code.h"
 #include "lib/subxact.h"
 
@@ -50,7 +56,12 @@
 #define MIN_RUN_ROWS	16
 
 static Oid	evaluating = InvalidOid;	/* the index; stays set after an error */
+static Oid	evaluating_file = InvalidOid;
+static Oid	opening = InvalidOid;	/* likewise, the table whose indexes are opened */
+static List *unfolded_tables = NIL; /* where that has failed */
 static List *failed_indexes = NIL;	/* in TopMemoryContext */
+static List *slow_indexes = NIL;	/* their files, which REINDEX replaces */
+static List *incomplete_indexes = NIL;	/* likewise */
 
 /* One row being inserted into one index. */
 typedef struct IndexRow
@@ -65,12 +76,8 @@ typedef struct IndexRow
 	bool		result;			/* of the step; false if it failed */
 } IndexRow;
 
-/*
- * Compute the index values. The result is false if the predicate excludes the
- * row.
- */
 static void
-evaluate_step(void *arg)
+evaluate_row(void *arg)
 {
 	IndexRow   *r = arg;
 	ApplyRel   *rel = r->rel;
@@ -85,6 +92,22 @@ evaluate_step(void *arg)
 	if (wanted)
 		FormIndexDatum(info, r->row, rel->estate, r->values, r->isnull);
 	r->result = wanted;
+}
+
+/*
+ * Compute the index values. The result is false if the predicate excludes the
+ * row.
+ */
+static void
+evaluate_step(void *arg)
+{
+	IndexRow   *r = arg;
+	const IndexInfo *info = r->rel->info->ri_IndexRelationInfo[r->index];
+
+	if (info->ii_Expressions == NIL && info->ii_Predicate == NIL)
+		evaluate_row(r);
+	else
+		code_limit_run(evaluate_row, r, true);
 }
 
 /* Inserts the values. Result: another row may conflict with them. */
@@ -105,16 +128,55 @@ insert_step(void *arg)
 }
 
 static void
-index_invalidate(ApplyRel *rel, Relation index, const ErrorData *cause)
+remember_oid(List **list, Oid oid)
 {
+	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
+
+	*list = list_append_unique_oid(*list, oid);
+	MemoryContextSwitchTo(old);
+}
+
+/* A row is left out. */
+static void
+index_invalidate(ApplyRel *rel, Relation index, int sqlstate, const char *cause)
+{
+	/* A concurrent build, which holds this lock, must not go on to mark it valid. */
+	if (!index->rd_index->indisvalid && !list_member_oid(incomplete_indexes, index->rd_rel->relfilenode))
+	{
+		LockRelationOid(RelationGetRelid(rel->rel), ShareUpdateExclusiveLock);
+		remember_oid(&incomplete_indexes, index->rd_rel->relfilenode);
+	}
+	if (!index->rd_index->indisvalid)
+		return;
 	ereport(WARNING,
-			(errcode(cause->sqlerrcode),
-			 errmsg("index \"%s\" is marked invalid on this member: %s", RelationGetRelationName(index), cause->message),
+			(errcode(sqlstate),
+			 errmsg("index \"%s\" is marked invalid on this member: %s", RelationGetRelationName(index), cause),
 			 errdetail("A row committed by another member could not be added to it."),
 			 errhint("Correct the row, or make the functions of the index depend on their arguments only. Then use REINDEX.")));
 	index_set_state_flags(RelationGetRelid(index), INDEX_DROP_CLEAR_VALID);
 	CacheInvalidateRelcache(rel->rel);
 	CommandCounterIncrement();
+}
+
+static void
+retry_step(void (*step) (void *arg), IndexRow *r, Relation index)
+{
+	ErrorData  *edata = NULL;
+
+	r->in_subxact = true;
+	r->result = false;
+	if (!list_member_oid(slow_indexes, index->rd_rel->relfilenode))
+	{
+		if ((edata = subxact_try(step, r)) == NULL)
+			return;
+		r->result = false;
+		/* it may refer to what the rollback has released */
+		r->rel->info->ri_IndexRelationInfo[r->index]->ii_AmCache = NULL;
+		if (code_limit_was_reached())
+			remember_oid(&slow_indexes, index->rd_rel->relfilenode);
+	}
+	index_invalidate(r->rel, index, edata ? edata->sqlerrcode : ERRCODE_PROGRAM_LIMIT_EXCEEDED,
+					 edata ? edata->message : "its evaluation exceeds quorum.max_evaluation_time");
 }
 
 /* Run a step; on failure invalidate the index rather than failing the entry. */
@@ -125,18 +187,11 @@ try_step(void (*step) (void *arg), IndexRow *r)
 
 	if (failed_indexes != NIL && list_member_oid(failed_indexes, RelationGetRelid(index)))
 	{
-		ErrorData  *edata;
-
-		r->in_subxact = true;
-		edata = subxact_try(step, r);
-		if (edata != NULL)		/* it may refer to what the rollback has
-								 * released */
-			r->rel->info->ri_IndexRelationInfo[r->index]->ii_AmCache = NULL;
-		if (edata != NULL && index->rd_index->indisvalid)
-			index_invalidate(r->rel, index, edata);
+		retry_step(step, r, index);
 		return;
 	}
 	evaluating = RelationGetRelid(index);
+	evaluating_file = index->rd_rel->relfilenode;
 	step(r);
 	evaluating = InvalidOid;
 }
@@ -151,18 +206,70 @@ index_values(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isn
 	return r.result;
 }
 
+/* Fill a field of the index's cache entry from the catalog, as it is there. */
+static void
+cache_unfolded(Relation index, AttrNumber column, List **cached)
+{
+	bool		isnull;
+	Datum		source = SysCacheGetAttr(INDEXRELID, index->rd_indextuple, column, &isnull);
+	MemoryContext old;
+	Node	   *node;
+
+	if (isnull || *cached != NIL)
+		return;
+	node = stringToNode(TextDatumGetCString(source));
+	fix_opfuncids(node);
+	old = MemoryContextSwitchTo(index->rd_indexcxt);
+	*cached = copyObject(IsA(node, List) ? (List *) node : list_make1(node));
+	MemoryContextSwitchTo(old);
+}
+
+/*
+ * Opening an index calls those of its functions whose arguments are constant.
+ * Once that has failed, we put it off until the first row, where a failure
+ * costs only the index.
+ */
+void
+apply_index_open(ApplyRel *rel)
+{
+	Oid			relid = RelationGetRelid(rel->rel);
+	List	   *indexes = NIL;
+	ListCell   *lc;
+
+	if (unfolded_tables != NIL && list_member_oid(unfolded_tables, relid))
+		indexes = RelationGetIndexList(rel->rel);
+	else
+		opening = relid;
+	foreach(lc, indexes)
+	{
+		Relation	index = index_open(lfirst_oid(lc), RowExclusiveLock);
+
+		cache_unfolded(index, Anum_pg_index_indexprs, &index->rd_indexprs);
+		cache_unfolded(index, Anum_pg_index_indpred, &index->rd_indpred);
+		index_close(index, NoLock);
+	}
+	/* true: with the operators by which rows of other sessions are found */
+	ExecOpenIndices(rel->info, true);
+	opening = InvalidOid;
+}
+
 bool
 apply_index_has_failed(int sqlstate)
 {
 	Oid			index = evaluating;
-	MemoryContext old;
+	Oid			table = opening;
 
-	evaluating = InvalidOid;
+	evaluating = opening = InvalidOid;
+	if (OidIsValid(table) && !error_is_transient(sqlstate))
+	{
+		remember_oid(&unfolded_tables, table);
+		return true;
+	}
 	if (!OidIsValid(index) || error_is_transient(sqlstate))
 		return false;
-	old = MemoryContextSwitchTo(TopMemoryContext);
-	failed_indexes = lappend_oid(failed_indexes, index);
-	MemoryContextSwitchTo(old);
+	remember_oid(&failed_indexes, index);
+	if (code_limit_was_reached())
+		remember_oid(&slow_indexes, evaluating_file);
 	return true;
 }
 

@@ -88,8 +88,7 @@ open_indexes(ApplyRel *r)
 	r->estate = CreateExecutorState();
 	r->info = makeNode(ResultRelInfo);
 	InitResultRelInfo(r->info, r->rel, 0, NULL, 0);
-	/* true: with the operators by which rows of other sessions are found */
-	ExecOpenIndices(r->info, true);
+	apply_index_open(r);
 }
 
 static Relation

@@ -126,6 +126,8 @@ extern bool apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersi
 
 /* ---------- apply_index.c ---------- */
 
+extern void apply_index_open(ApplyRel *rel);
+
 /*
  * Entries of a row that was stored, or updated when old is given. Uniqueness is
  * not checked: the log is the authority.

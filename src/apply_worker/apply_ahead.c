@@ -72,6 +72,8 @@ PG_FUNCTION_INFO_V1(quorum_apply_ahead_stream);
 #define READ_INDEX_US	INT64CONST(1000000)
 #define PATIENCE_MS		30000	/* each side's timeout, in addition to the
 								 * work */
+#define SLOW_EVALUATION_US INT64CONST(100000)	/* well above the cost of a
+												 * session */
 #define POLL_MS			20
 #define WAITERS_POLL_MS	100
 #define WORKER_WAIT_US	INT64CONST(5000000) /* of a parallel worker, for an
@@ -104,7 +106,8 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	for (int i = 0; i < nparts; i++)
 		len += parts[i].len;
 	if (quorum_apply_ahead_size_kb < 0 ||
-		(len < (Size) quorum_apply_ahead_size_kb * 1024 && !is_trial) || node_is_alone())
+		(len < (Size) quorum_apply_ahead_size_kb * 1024 && !is_trial &&
+		 writeset_contents.evaluation_us < SLOW_EVALUATION_US) || node_is_alone())
 		return;
 
 	took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());

@@ -53,6 +53,7 @@
 #include "clock/clock.h"
 #include "compat.h"
 #include "lib/background_job.h"
+#include "lib/code_limit.h"
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
 #include "session/session.h"
@@ -199,6 +200,28 @@ fail_for_test(uint32 table_id)
 				 errdetail("quorum.debug_apply_fails names it.")));
 }
 
+/*
+ * Limit the time of users' functions, unless this is an ahead session, which holds up
+ * no other entry. They get three times as long as they may have had on the origin.
+ */
+static void
+limit_evaluation(int64 origin_ms)
+{
+	if (MyProcPort == NULL && quorum_max_evaluation_time_ms > 0)
+		code_limit_set(quorum_max_evaluation_time_ms + 3 * origin_ms);
+}
+
+/* From the start of the current record's statement to the commit. */
+static int64
+statement_duration_ms(RaftTimestamp committed)
+{
+	for (uint32 i = 0; i < record->nsettings; i++)
+		if (strcmp(pnstrdup(record->setting_names[i].data, record->setting_names[i].len), WS_STATEMENT_TIME) == 0)
+			return TimestampDifferenceMilliseconds(strtoi64(pnstrdup(record->setting_values[i].data, record->setting_values[i].len), NULL, 10),
+												   (TimestampTz) committed.physical_us);
+	return 0;
+}
+
 /* A user's statement must not see pending changes of asynchronous tables. */
 static void
 apply_schema_record(const WsReader *rd)
@@ -242,6 +265,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	entry_callbacks.flush();
 	if (!ws_read_open(&rd, entry->data, entry->len))
 		report_unreadable_entry(entry->index, rd.error, rd.newer);
+	limit_evaluation(0);
 	apply_rows_entry(&rd);
 	while (ws_read_record(&rd, record))
 	{
@@ -259,6 +283,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 				break;
 			case 'X':
 				apply_rows_end();
+				limit_evaluation(statement_duration_ms(batch->timestamp));
 				apply_schema_record(&rd);
 				batch->closed = true;
 				batch->statements++;

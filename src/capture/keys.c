@@ -62,6 +62,7 @@
 #include "capture/keys_internal.h"
 #include "capture/writeset_build.h"
 #include "lib/commit_queue.h"
+#include "lib/monotonic.h"
 #include "lib/user_code.h"
 
 #define QUEUES_PER_INDEX	16	/* the lock table is small */
@@ -305,6 +306,7 @@ computed_values(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, Datum *v
 	ExprContext *econtext;
 	SavedRole	saved;
 	Relation	rel = NULL;
+	int64		begun_us = node_monotonic_us();
 	bool		wanted;
 
 	if (unique->user_code)
@@ -323,6 +325,7 @@ computed_values(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, Datum *v
 		user_code_end(&saved);
 		relation_close(rel, NoLock);
 	}
+	writeset_contents.evaluation_us += node_monotonic_us() - begun_us;
 	return wanted;
 }
 

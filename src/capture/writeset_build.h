@@ -107,6 +107,7 @@ typedef struct WritesetContents
 	bool		own_rows;		/* changes rows that the transaction inserted */
 	bool		long_values;	/* values that fit only when compressed */
 	bool		object_names;	/* values that name catalog objects */
+	int64		evaluation_us;	/* spent on index expressions of its rows */
 	List	   *queues;			/* ids for keys_before_commit() */
 } WritesetContents;
 

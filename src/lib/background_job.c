@@ -101,30 +101,36 @@ jobworker_wait(long timeout_ms)
 	(void) jobworker_reload_config();
 }
 
-void
+bool
+jobworker_start(BackgroundWorker *worker, BackgroundWorkerHandle **handle)
+{
+	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
+	bool		started = RegisterDynamicBackgroundWorker(worker, handle);
+
+	MemoryContextSwitchTo(old);
+	return started;
+}
+
+bool
 jobworker_iteration(JobWorker *job)
 {
 	BackgroundWorker worker;
-	MemoryContext old;
 	pid_t		pid;
 
 	if (!job->due)
-		return;
+		return true;
 	if (job->handle && GetBackgroundWorkerPid(job->handle, &pid) != BGWH_STOPPED)
-		return;					/* check again after it exits */
+		return true;			/* check again after it exits */
 	if (job->handle)
 		pfree(job->handle);
 	job->handle = NULL;
 	if (!job->is_waiting())
 	{
 		job->due = false;
-		return;
+		return true;
 	}
 	jobworker_describe(&worker, job->name, job->function, job->restart_s);
-	old = MemoryContextSwitchTo(TopMemoryContext);
-	/* If no slot is free, we retry later. */
-	(void) RegisterDynamicBackgroundWorker(&worker, &job->handle);
-	MemoryContextSwitchTo(old);
+	return jobworker_start(&worker, &job->handle);
 }
 
 void

@@ -37,8 +37,17 @@ typedef struct JobWorker
  */
 extern void jobworker_describe(BackgroundWorker *worker, const char *name, const char *function, int restart_s);
 
-/* In the apply worker, once in each iteration of its loop, outside a transaction. */
-extern void jobworker_iteration(JobWorker *job);
+/* How long a role's worker goes on to further jobs before it gives up its slot. */
+#define JOBWORKER_TURN_US	INT64CONST(1000000)
+
+/* False: no slot is free. The handle is in TopMemoryContext. */
+extern bool jobworker_start(BackgroundWorker *worker, BackgroundWorkerHandle **handle);
+
+/*
+ * In the apply worker, once in each iteration of its loop, outside a
+ * transaction. False: the worker is needed, but no slot is free.
+ */
+extern bool jobworker_iteration(JobWorker *job);
 
 /* ---------- for all background workers ---------- */
 

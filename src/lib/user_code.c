@@ -30,6 +30,7 @@
 #include "utils/syscache.h"
 
 #include "lib/backend_util.h"
+#include "lib/code_limit.h"
 #include "lib/process_frame.h"
 #include "lib/user_code.h"
 
@@ -62,6 +63,11 @@ user_code_define_settings(void)
 							&acting_for, InvalidOid, INT_MIN, INT_MAX, PGC_SUSET,
 							GUC_NO_SHOW_ALL | GUC_NO_RESET_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
 							NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_evaluation_time",
+							"Maximum time that users' functions may hold up a worker that serves all roles; 0 means no limit.",
+							"Counts for each entry of the log, and for each row that is merged.",
+							&quorum_max_evaluation_time_ms, quorum_max_evaluation_time_ms, 0, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 }
 
 static bool
@@ -262,6 +268,7 @@ user_code_transaction_end(void)
 	if (code_has_run)
 		LockReleaseSession(USER_LOCKMETHOD);
 	code_has_run = false;
+	code_limit_set(0);
 	created = NULL;
 	ncreated = created_size = 0;
 }
@@ -316,6 +323,20 @@ role_to_run_as(Oid function, Oid owner)
 	return acting_for != InvalidOid && !superuser_arg((Oid) acting_for) ? (Oid) acting_for : owner;
 }
 
+typedef struct GuardedCall
+{
+	FunctionCallInfo fcinfo;
+	Datum		result;
+} GuardedCall;
+
+static void
+invoke_guarded(void *arg)
+{
+	GuardedCall *call = arg;
+
+	call->result = FunctionCallInvoke(call->fcinfo);
+}
+
 static Datum
 call_guarded(PG_FUNCTION_ARGS)
 {
@@ -323,7 +344,7 @@ call_guarded(PG_FUNCTION_ARGS)
 	Oid			function = fcinfo->flinfo->fn_oid;
 	SavedRole	saved;
 	Oid			role;
-	Datum		result;
+	GuardedCall call = {fcinfo};
 
 	fcinfo->flinfo->fn_addr = intercepted;
 	role = role_to_run_as(function, guarded_owner(function));
@@ -332,11 +353,11 @@ call_guarded(PG_FUNCTION_ARGS)
 	code_has_run = true;
 	save_role(&saved);
 	SetUserIdAndSecContext(role, saved.sec_context | SECURITY_CONFINED | SECURITY_GUARDED_CALL);
-	result = FunctionCallInvoke(fcinfo);
+	code_limit_run(invoke_guarded, &call, false);
 	user_code_end(&saved);
 	if (outermost && ncreated > 0)
 		drop_temporary_objects();
-	return result;
+	return call.result;
 }
 
 /*

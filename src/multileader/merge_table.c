@@ -24,8 +24,10 @@
 #include "utils/snapmgr.h"
 
 #include "tables/tables.h"
+#include "apply/apply.h"
 #include "clock/clock.h"
 #include "compat.h"
+#include "lib/code_limit.h"
 #include "lib/subxact.h"
 #include "multileader/merge_table.h"
 
@@ -46,8 +48,12 @@ typedef struct ChangeConversion
 const char *
 merge_try(void (*function) (void *arg), void *arg)
 {
-	ErrorData  *edata = subxact_try(function, arg);
+	ErrorData  *edata;
 
+	/* Sessions, and the apply worker's schema statements, have their own limits. */
+	if (IsBackgroundWorker && !replication_is_applying())
+		code_limit_set(quorum_max_evaluation_time_ms);
+	edata = subxact_try(function, arg);
 	if (edata == NULL)
 		return NULL;
 

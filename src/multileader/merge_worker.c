@@ -13,6 +13,10 @@
  * rows and could lose every time, so the attempt after a deadlock locks the
  * tables instead.
  *
+ * Merge functions hold up merging, and each other. So the tables' owners take
+ * turns: the functions of one rest after a while, after an error, and for nine
+ * times as long as a slow call has taken.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -31,12 +35,12 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
-#include "utils/timeout.h"
 
 #include "capture/capture.h"
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/format.h"
+#include "lib/code_limit.h"
 #include "lib/internal_sql.h"
 #include "multileader/merge_worker.h"
 #include "session/session.h"
@@ -53,6 +57,8 @@ PG_FUNCTION_INFO_V1(quorum_async_run_as_owner);
 								 * starved */
 #define VACUUM_CHANGES	50000
 #define RESTART_S		1
+#define TURN_US			INT64CONST(500000)	/* of one owner's merge functions */
+#define TURN_REST_US	(2 * REST_MAX_MS * INT64CONST(1000))
 
 /* The result of a step that has failed, or returned NULL. */
 #define NO_RESULT		(-1)
@@ -60,6 +66,17 @@ PG_FUNCTION_INFO_V1(quorum_async_run_as_owner);
 static int	step_sqlstate;		/* of the last step; 0 if it succeeded */
 static int64 unvacuumed = 0;	/* changes sent since quorum.async_change was
 								 * vacuumed */
+
+/* An owner of tables whose merge functions were called; in TopMemoryContext. */
+typedef struct MergeTurn
+{
+	Oid			owner;
+	int64		used_us;		/* since its last rest */
+	int64		rests_until_us;
+} MergeTurn;
+
+static List *turns = NIL;
+static MergeTurn *current_turn = NULL;	/* of the last step, if it got that far */
 
 /* ---------- in the scheduler ---------- */
 
@@ -76,14 +93,14 @@ static JobWorker job_worker = {
 	.is_waiting = is_needed,
 };
 
-void
+bool
 merge_worker_iteration(uint64 applied_index)
 {
 	static uint64 seen_index = 0;
 
 	job_worker.due |= applied_index != seen_index;
 	seen_index = applied_index;
-	jobworker_iteration(&job_worker);
+	return jobworker_iteration(&job_worker);
 }
 
 /* ---------- steps ---------- */
@@ -232,6 +249,66 @@ send_batch(bool *backlog)
 	return count;
 }
 
+static MergeTurn *
+turn_of(Oid owner)
+{
+	MemoryContext old;
+	MergeTurn  *turn;
+	ListCell   *lc;
+
+	foreach(lc, turns)
+		if (((MergeTurn *) lfirst(lc))->owner == owner)
+			return lfirst(lc);
+	old = MemoryContextSwitchTo(TopMemoryContext);
+	turn = palloc0_object(MergeTurn);
+	turn->owner = owner;
+	turns = lappend(turns, turn);
+	MemoryContextSwitchTo(old);
+	return turn;
+}
+
+/* The step for quorum._async_call_next(), with the owners whose functions rest. */
+static int64
+run_call(const char *query, int64 member)
+{
+	StringInfoData resting;
+	const char *called;
+	ListCell   *lc;
+
+	initStringInfo(&resting);
+	foreach(lc, turns)
+		if (((MergeTurn *) lfirst(lc))->rests_until_us > node_monotonic_us())
+			appendStringInfo(&resting, "%s%u", resting.len > 0 ? "," : "", ((MergeTurn *) lfirst(lc))->owner);
+	if (resting.len == 0 || !catalog_version_at_least(PGQ_V1_1))
+		return run_query(query, member);
+	PushActiveSnapshot(GetTransactionSnapshot());
+	called = internal_sql_get_result(psprintf("SELECT quorum._async_call_next(" INT64_FORMAT ", '{%s}')", member, resting.data));
+	PopActiveSnapshot();
+	return called[0] == 't';
+}
+
+/* False: there was none to call, or the call has to be repeated. */
+static bool
+call_merge_function(void)
+{
+	int64		begun_us = node_monotonic_us();
+	bool		called;
+	int64		took_us;
+
+	current_turn = NULL;
+	called = run_step(run_call, "SELECT quorum._async_call_next($1)::int", node_id()) == 1;
+	if (current_turn == NULL)
+		return called;
+	took_us = node_monotonic_us() - begun_us;
+	current_turn->used_us += took_us;
+	if (current_turn->used_us > TURN_US || !called)
+	{
+		current_turn->used_us = 0;
+		current_turn->rests_until_us = node_monotonic_us() + (called && took_us > 2 * TURN_US ? 9 * took_us : TURN_REST_US);
+	}
+	return called;
+}
+
 /* One round of all steps. Returns how long to rest. */
 static long
 run_round(long last_rest_ms)
@@ -241,7 +318,7 @@ run_round(long last_rest_ms)
 	int			merged = merge_batches();
 	int			called = 0;
 
-	while (called < STEPS_PER_ROUND && run_step(run_query, "SELECT quorum._async_call_next($1)::int", node_id()) == 1)
+	while (called < STEPS_PER_ROUND && call_merge_function())
 		called++;
 	if (called > 0)
 		frame_reset_session();
@@ -291,23 +368,22 @@ merge_worker_main(Datum arg)
 	}
 }
 
+static void
+execute_statement(void *statement)
+{
+	internal_sql_execute(statement);
+}
+
 /* _async_run_as_owner(rel, statement) - for merge functions, with a time limit */
 Datum
 quorum_async_run_as_owner(PG_FUNCTION_ARGS)
 {
 	SavedRole	saved;
 
-	internal_sql_begin_as(&saved, user_code_owner_of(PG_GETARG_OID(0)));
-	enable_timeout_after(STATEMENT_TIMEOUT, FUNCTION_MS);
-	PG_TRY();
-	{
-		internal_sql_execute(text_to_cstring(PG_GETARG_TEXT_PP(1)));
-	}
-	PG_FINALLY();
-	{
-		disable_timeout(STATEMENT_TIMEOUT, false);
-	}
-	PG_END_TRY();
+	current_turn = turn_of(user_code_owner_of(PG_GETARG_OID(0)));
+	internal_sql_begin_as(&saved, current_turn->owner);
+	code_limit_set(FUNCTION_MS);
+	code_limit_run(execute_statement, text_to_cstring(PG_GETARG_TEXT_PP(1)), false);
 	internal_sql_end(&saved);
 	PG_RETURN_VOID();
 }

@@ -15,7 +15,7 @@
  * In the scheduler, in each iteration of its loop and outside a transaction: starts the
  * worker where there are asynchronous tables. They come and go with entries of the log.
  */
-extern void merge_worker_iteration(uint64 applied_index);
+extern bool merge_worker_iteration(uint64 applied_index);	/* false: no slot */
 
 /* entry point */
 extern PGDLLEXPORT void merge_worker_main(Datum arg);

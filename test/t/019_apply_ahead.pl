@@ -4,6 +4,7 @@
 #
 # Set-up: quorum.apply_ahead_size, so that a thousand rows are a large transaction.
 # Set-up: deadlock_timeout, which bounds how long a member that applies ahead waits for a lock.
+# Set-up: quorum.max_evaluation_time, so that the test alone decides how long the function waits.
 use strict;
 use warnings;
 
@@ -14,7 +15,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.apply_ahead_size = '16kB'\ndeadlock_timeout = '10s'\n");
+my $c = QuorumCluster->new(nodes => 3, conf => "quorum.apply_ahead_size = '16kB'\ndeadlock_timeout = '10s'\nquorum.max_evaluation_time = 0\n");
 my ($origin, @others) = $c->nodes;
 my $other = $others[0];
 my $AHEAD = q(FROM pg_stat_activity WHERE application_name = 'pg_quorum apply ahead');

@@ -1,0 +1,36 @@
+/*-------------------------------------------------------------------------
+ *
+ * code_limit.h
+ *		Keeping one role's code from holding up a worker that serves all.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_CODE_LIMIT_H
+#define PGQ_CODE_LIMIT_H
+
+#include "postgres.h"
+
+/* quorum.max_evaluation_time; 0 is no limit */
+extern int	quorum_max_evaluation_time_ms;
+
+/*
+ * From now on, the calls of code_limit_run() may take this long together, not
+ * counting the first millisecond of each. 0, as at the start of a transaction:
+ * no limit. The time starts again whenever it has run out.
+ */
+extern void code_limit_set(int64 limit_ms);
+
+/*
+ * Runs users' code. When the time is up it fails with 54000, whatever it
+ * catches. An error of its own never leaves with a SQLSTATE that would have
+ * the caller try again. With blame_all, neither does any other error.
+ */
+extern void code_limit_run(void (*function) (void *arg), void *arg, bool blame_all);
+
+/* After an error: did the last call fail for lack of time? True only once. */
+extern bool code_limit_was_reached(void);
+
+/* Has a procedural language made up this error, rather than the server met a condition? */
+extern bool error_is_raised_by_code(const ErrorData *edata);
+
+#endif							/* PGQ_CODE_LIMIT_H */
