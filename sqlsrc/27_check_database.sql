@@ -95,6 +95,25 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	FROM pg_auth_members JOIN pg_roles r ON r.oid = member WHERE roleid = 'quorum_admin'::regrole AND NOT rolsuper
 $$;
 
+-- The background workers that this server needs so that none has to wait, with its present work.
+CREATE FUNCTION quorum._workers_needed(OUT purpose text, OUT workers bigint) RETURNS SETOF record
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN QUERY SELECT * FROM (VALUES
+		('the permanent ones of pg_quorum', 4 + (current_setting('quorum.http_address') <> '')::int::bigint),
+		('applying or copying in parallel',
+			greatest(current_setting('quorum.max_parallel_apply_workers')::int, current_setting('quorum.copy_workers')::int)),
+		('index jobs', 1),
+		('merging', EXISTS (SELECT FROM quorum.tables WHERE is_asynchronous)::int),
+		('sagas', least((SELECT count(DISTINCT owner) FROM quorum.saga WHERE state IN ('running', 'compensating')), 8)),
+		('logical replication', (current_setting('max_logical_replication_workers') <> '0')::int +
+			(SELECT count(*) FROM pg_subscription WHERE subenabled)),
+		('other extensions', (SELECT count(*) FROM pg_stat_activity WHERE backend_type !~ '^(pg_quorum|logical replication|autovacuum|wal|parallel worker$)'
+			AND backend_type <> ALL ('{client backend,background writer,checkpointer,archiver,startup,io worker,slotsync worker}')))
+	) w(purpose, workers) WHERE w.workers > 0;
+END
+$$;
+
 CREATE FUNCTION quorum._check_settings() RETURNS TABLE (severity text, object text, problem text, fix text)
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH address AS (
@@ -129,9 +148,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WHERE current_setting('default_transaction_isolation') = 'serializable'
 		OR EXISTS (SELECT FROM pg_db_role_setting WHERE 'default_transaction_isolation=serializable' = ANY (setconfig))
 	UNION ALL
-	SELECT 'warning', 'max_worker_processes', 'leaves little room for the four workers of pg_quorum, and those that copy tables',
-		'ALTER SYSTEM SET max_worker_processes = 16 -- and restart'
-	WHERE current_setting('max_worker_processes')::int < 8
+	SELECT 'warning', 'max_worker_processes',
+		format('is %s, but %s are needed (%s); parallel queries take further ones', current_setting('max_worker_processes'), sum(workers),
+			string_agg(purpose || ': ' || workers, ', ')),
+		format('ALTER SYSTEM SET max_worker_processes = %s -- and restart', greatest(sum(workers), 16))
+	FROM quorum._workers_needed() HAVING sum(workers) > current_setting('max_worker_processes')::int
 $$;
 
 CREATE FUNCTION quorum.check_database() RETURNS TABLE (severity text, object text, problem text, fix text)

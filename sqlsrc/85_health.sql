@@ -9,6 +9,10 @@ CREATE FUNCTION quorum._reports(
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_reports' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
 
+-- For how many seconds jobs on that member have lacked a background worker.
+CREATE FUNCTION quorum._worker_shortage(node_id bigint) RETURNS bigint
+AS 'MODULE_PATHNAME', 'quorum_worker_shortage' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
 CREATE VIEW quorum.health AS
 WITH s AS MATERIALIZED (
 	SELECT *, role IN ('stopped', 'fenced', 'removed') AS is_out FROM quorum._status()
@@ -119,6 +123,10 @@ WITH s AS MATERIALIZED (
 		'See quorum.differences; quorum.resync_table() repairs them.'
 	FROM m LEFT JOIN quorum.differences d ON d.node_id = m.node_id
 	GROUP BY m.node_name
+	UNION ALL
+	SELECT 10, 'workers', node_name, 'warning', format('background jobs have lacked a worker slot for %s s', seconds),
+		'Raise max_worker_processes there, and restart it; quorum.check_database() says how many are needed.'
+	FROM m, quorum._worker_shortage(node_id) seconds WHERE reachable AND seconds >= 5
 )
 SELECT check_name, node_name, state, detail,
 	CASE WHEN state = 'ok' THEN NULL

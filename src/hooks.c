@@ -108,6 +108,7 @@ static const struct
 	{lock_shmem_size, lock_shmem_init},
 	{lock_holds_shmem_size, lock_holds_shmem_init},
 	{role_quota_shmem_size, role_quota_shmem_init},
+	{job_slots_shmem_size, job_slots_shmem_init},
 };
 
 static void

@@ -26,10 +26,11 @@
  *
  * For schema statements that come while jobs wait, see index_job_settle.c.
  *
- * There is one worker per server, which the apply worker starts on demand. It
- * holds a session lock on quorum.index_job, which keeps a second one waiting,
- * and tells the apply worker which process to cancel. The table is this
- * server's own.
+ * The apply worker starts one index worker on demand. So that a long job holds up
+ * only its own role, the scheduler adds one for each other owner whose jobs wait
+ * (txn/scheduler.c). During a job a worker holds two session locks: one for the
+ * owner, which keeps other workers off its jobs, and one on quorum.index_job,
+ * which tells the apply worker whom to cancel. The table is this server's own.
  *
  *-------------------------------------------------------------------------
  */
@@ -409,20 +410,50 @@ run_alone(const char *statement)
 	MemoryContextSwitchTo(old);
 }
 
-static bool
-next_job(Job *job)
+/* Workers choose their jobs one at a time. An abort takes the session locks away. */
+static Oid
+lock_jobs(void)
 {
+	LockRelId	id = {get_relname_relid("index_job", get_namespace_oid("quorum", false)), MyDatabaseId};
+
+	LockRelationOid(id.relId, ShareUpdateExclusiveLock);
+	LockRelationIdForSession(&id, RowExclusiveLock);
+	return id.relId;
+}
+
+static bool
+lock_owner(Oid jobs, Oid owner)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, jobs, owner, 0);
+	return LockAcquire(&tag, ExclusiveLock, true, true) != LOCKACQUIRE_NOT_AVAIL;
+}
+
+/* Of that role, or of any for an empty name. The catalog of 1.0 does not tell owners apart. */
+static bool
+next_job(Job *job, const char *role)
+{
+	Oid			type = TEXTOID;
+	Datum		value = CStringGetTextDatum(role);
+	bool		by_owner = catalog_version_at_least(PGQ_V1_1);
 	SavedRole	saved;
+	Oid			jobs;
 	bool		found;
 
 	jobworker_start_xact();
+	jobs = lock_jobs();
 	internal_sql_begin(&saved);
-	internal_sql_run("SELECT job_id::text, schema_name, index_name, statement FROM quorum.index_job j "
+	internal_sql_run(by_owner ?
+					 "SELECT job_id::text, schema_name, index_name, statement, owner "
+					 "FROM quorum.index_job j JOIN quorum._startable_index_jobs() USING (job_id) "
+					 "WHERE $1 IN ('', pg_get_userbyid(owner)) ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j" :
+					 "SELECT job_id::text, schema_name, index_name, statement, 0 FROM quorum.index_job j "
 					 "WHERE NOT EXISTS (SELECT FROM quorum.index_job e WHERE e.job_id < j.job_id "
 					 "AND e.schema_name = j.schema_name AND e.index_name = j.index_name) "
 					 "ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j",
-					 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	found = SPI_processed > 0;
+					 1, &type, &value, NULL, SPI_OK_SELECT);
+	found = SPI_processed > 0 && lock_owner(jobs, atooid(internal_sql_text(0, 5)));
 	if (found)
 	{
 		job->id = MemoryContextStrdup(job_context, internal_sql_text(0, 1));
@@ -538,24 +569,6 @@ try_job(const Job *job)
 	return done;
 }
 
-/* Only one at a time; an abort has taken the lock away. */
-static void
-lock_out_others(void)
-{
-	static LockRelId id;
-
-	if (!OidIsValid(id.relId))
-	{
-		StartTransactionCommand();
-		id.relId = get_relname_relid("index_job", get_namespace_oid("quorum", false));
-		id.dbId = MyDatabaseId;
-		CommitTransactionCommand();
-	}
-	StartTransactionCommand();
-	LockRelationIdForSession(&id, ShareUpdateExclusiveLock);
-	CommitTransactionCommand();
-}
-
 /* Session locks outlive a process that ends outside a transaction. */
 static void
 at_exit(int code, Datum arg)
@@ -566,7 +579,8 @@ at_exit(int code, Datum arg)
 void
 indexjob_main(Datum arg)
 {
-	Job			job;
+	const char *role = MyBgworkerEntry->bgw_extra;
+	int64		end_us = node_monotonic_us() + JOBWORKER_TURN_US;
 
 	jobworker_begin_as(NULL, FRAME_QUERIES);
 	job_context = AllocSetContextCreate(TopMemoryContext, "pg_quorum index job",
@@ -577,16 +591,23 @@ indexjob_main(Datum arg)
 	user_code_act_for(BOOTSTRAP_SUPERUSERID);
 
 	before_shmem_exit(at_exit, (Datum) 0);
-	lock_out_others();
-	while (next_job(&job))
+	for (bool more = true; more;)
 	{
-		if (!try_job(&job))
-		{
-			pgstat_report_activity(STATE_IDLE, NULL);
-			node_pause(RETRY_MS);
-			lock_out_others();
-		}
+		Job			job;
+		bool		found;
+		bool		done;
+
+		MemoryContextSwitchTo(job_context);
+		found = next_job(&job, role);
+		done = found && try_job(&job);
+		LockReleaseSession(DEFAULT_LOCKMETHOD);
 		frame_reset_session();
+		pgstat_report_activity(STATE_IDLE, NULL);
+
+		/* The apply worker would start ours again while others are busy. */
+		more = role[0] == '\0' ? is_waiting() : done && node_monotonic_us() < end_us;
+		if (more && !done)
+			node_pause(RETRY_MS);
 		MemoryContextReset(job_context);
 	}
 	proc_exit(0);

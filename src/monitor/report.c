@@ -15,10 +15,12 @@
 #include "session/session.h"
 #include "monitor/monitor.h"
 #include "tablesync/tablesync.h"
+#include "txn/txn.h"
 
 #define REPORT_COLUMNS	15
 
 PG_FUNCTION_INFO_V1(quorum_reports);
+PG_FUNCTION_INFO_V1(quorum_worker_shortage);
 
 /* In the Raft worker (session/report.h). */
 void
@@ -26,6 +28,7 @@ monitor_fill_report(NodeReport *report)
 {
 	report->commits = stats_get(STAT_COMMITS);
 	report->conflicts = stats_get(STAT_REFUSED) + stats_get(STAT_ABORTED_BY_APPLY);
+	report->worker_shortage_s = job_slots_shortage_s();
 	tablesync_progress_brief(report->copy_phase, sizeof(report->copy_phase),
 							 &report->copied_bytes, &report->copy_total);
 }
@@ -83,4 +86,19 @@ quorum_reports(PG_FUNCTION_ARGS)
 		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
 	}
 	return (Datum) 0;
+}
+
+/* _worker_shortage(node_id) - in seconds, as that member reports it */
+Datum
+quorum_worker_shortage(PG_FUNCTION_ARGS)
+{
+	uint32		seconds = 0;
+
+	node_require_loaded();
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < node_shared->status.nmembers; i++)
+		if (node_shared->status.members[i].id == PG_GETARG_INT64(0))
+			seconds = node_shared->status.members[i].report.worker_shortage_s;
+	LWLockRelease(node_shared->status_lock);
+	PG_RETURN_INT64(seconds);
 }

@@ -1,17 +1,19 @@
 /*-------------------------------------------------------------------------
  *
  * scheduler.c
- *		The scheduler for saga steps and housekeeping.
+ *		The scheduler for saga steps, index jobs and housekeeping.
  *
  * While its member is leader, the scheduler asks quorum._due_jobs which roles
- * have work due, and starts a background worker for each. That worker connects
- * as the role, so saga code runs with exactly the role's privileges and
- * settings. It runs one statement per transaction and exits when nothing is
- * due.
+ * have saga steps due, and has a background worker started for each
+ * (job_slots.c). That worker connects as the role, so saga code runs with
+ * exactly the role's privileges and settings. It runs one statement per
+ * transaction. On every member, roles whose index jobs wait behind those of
+ * another get a worker in the same way (ddl/concurrent_index.c).
  *
- * Housekeeping (quorum._housekeeping) runs as superuser in a worker of its own
- * every HOUSEKEEPING_MS, under the empty role name. It resolves prepared
- * transactions on other servers and copies registers to new voters.
+ * Housekeeping (quorum._housekeeping) runs as superuser every HOUSEKEEPING_MS.
+ * It resolves prepared transactions on other servers and looks after registers.
+ * It has a worker of its own, under the empty role name, since it may wait for
+ * those servers. If no slot is free, the scheduler does it itself.
  *
  * The scheduler is stateless: jobs are in replicated tables, and a step counts
  * only when its transaction commits. A crash, or two members that both believe
@@ -24,76 +26,42 @@
 
 #include "access/xact.h"
 #include "executor/spi.h"
-#include "libpq/pqsignal.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
-#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
-#include "tcop/tcopprot.h"
 #include "utils/builtins.h"
-#include "utils/guc.h"
 #include "utils/memutils.h"
-#include "utils/snapmgr.h"
-#include "utils/timestamp.h"
 #include "catalog/pg_type.h"
-#include "utils/wait_event.h"
 
 #include "multileader/multileader.h"
 #include "session/session.h"
+#include "txn/job_slots.h"
 #include "txn/txn.h"
 #include "lib/background_job.h"
+#include "lib/code_limit.h"
 
 #define POLL_MS			200		/* at the applied index, while this member
 								 * leads */
 #define IDLE_MS			2000	/* otherwise */
-#define RETRY_MS		1000	/* after an error, or without a free worker */
-#define ROLES_MAX		8		/* workers at a time; the rest has to wait */
-#define LINGER_MS		1000	/* how long a worker waits for more jobs */
+#define RETRY_MS		1000	/* after an error */
 #define RESTART_S		5
 #define HOUSEKEEPING_MS	5000
 
-typedef struct RoleWorker
-{
-	NameData	role;
-	BackgroundWorkerHandle *handle; /* NULL: free */
-} RoleWorker;
-
-/* private to the scheduler */
-static RoleWorker workers[1 + ROLES_MAX];
-static int64 housekeeping_us = 0;	/* not before */
+static const JobKind saga_jobs = {"pg_quorum jobs", "scheduler_job_main"};
+static const JobKind index_jobs = {"pg_quorum index worker", "indexjob_main"};
 
 /* ---------- what both kinds of workers do ---------- */
 
-static void
-begin_worker(const char *role)
-{
-	static const char *const settings[][2] = {
-		{"quorum.idempotency_key", ""},
-		{"default_transaction_isolation", "read committed"},
-		{"default_transaction_read_only", "off"},
-		{"idle_in_transaction_session_timeout", "0"},
-	};
-
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
-	pqsignal(SIGINT, StatementCancelHandler);
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
-	BackgroundWorkerInitializeConnection(quorum_database, role, 0);
-	for (int i = 0; i < lengthof(settings); i++)
-		SetConfigOption(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
-}
-
 /*
  * One query in a transaction of its own; the callback reads the result in SPI's
- * memory. False after an error, which is in the server's log then: *sqlstate.
+ * memory. Returns the error, which is in the server's log then, or NULL.
  */
-static bool
-scheduler_run(const char *sql, int nargs, Oid *types, Datum *values, void (*result) (void *arg), void *arg, int *sqlstate)
+static ErrorData *
+scheduler_run(const char *sql, int nargs, Oid *types, Datum *values, void (*result) (void *arg), void *arg)
 {
 	MemoryContext old = CurrentMemoryContext;
-	volatile bool good = true;
+	ErrorData  *volatile error = NULL;
 
 	PG_TRY();
 	{
@@ -108,136 +76,179 @@ scheduler_run(const char *sql, int nargs, Oid *types, Datum *values, void (*resu
 	}
 	PG_CATCH();
 	{
-		*sqlstate = geterrcode();
 		EmitErrorReport();
-		FreeErrorData(jobworker_catch(old));
-		good = false;
+		error = jobworker_catch(old);
 	}
 	PG_END_TRY();
 	MemoryContextSwitchTo(old);
 	pgstat_report_stat(false);
 	pgstat_report_activity(STATE_IDLE, NULL);
-	return good;
+	return error;
+}
+
+static void
+keep_flag(void *arg)
+{
+	*(bool *) arg = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1)[0] == 't';
+}
+
+static void
+do_housekeeping(void)
+{
+	bool		more = true;
+
+	while (more && scheduler_run("SELECT quorum._housekeeping()", 0, NULL, NULL, keep_flag, &more) == NULL)
+		CHECK_FOR_INTERRUPTS();
 }
 
 /* ---------- the scheduler ---------- */
 
-/*
- * The role's worker, or a place for it; NULL: all places are taken. The first place is for
- * housekeeping: steps can last indefinitely.
- */
-static RoleWorker *
-find_worker(const char *role)
+/* What the last queries have found. Times are on the monotonic clock. */
+typedef struct Schedule
 {
-	RoleWorker *free_place = NULL;
-	int			first = role[0] ? 1 : 0;
-
-	for (int i = first; i <= (first ? ROLES_MAX : 0); i++)
-	{
-		pid_t		pid;
-
-		if (workers[i].handle && GetBackgroundWorkerPid(workers[i].handle, &pid) == BGWH_STOPPED)
-		{
-			pfree(workers[i].handle);
-			workers[i].handle = NULL;
-		}
-		if (workers[i].handle == NULL)
-			free_place = &workers[i];
-		else if (strcmp(NameStr(workers[i].role), role) == 0)
-			return &workers[i];
-	}
-	return free_place;
-}
-
-/* False: try again later. */
-static bool
-start_worker(const char *role)
-{
-	RoleWorker *place = find_worker(role);
-	BackgroundWorker worker;
-	MemoryContext old;
-	bool		started;
-
-	if (place == NULL)
-		return false;
-	if (place->handle != NULL)
-		return true;			/* looks for more before it ends */
-	jobworker_describe(&worker, "pg_quorum jobs", "scheduler_job_main", BGW_NEVER_RESTART);
-	snprintf(worker.bgw_name, BGW_MAXLEN, "pg_quorum jobs of %s", role[0] ? role : "the cluster");
-	strlcpy(worker.bgw_extra, role, BGW_EXTRALEN);
-	namestrcpy(&place->role, role);
-	old = MemoryContextSwitchTo(TopMemoryContext);
-	started = RegisterDynamicBackgroundWorker(&worker, &place->handle);
-	MemoryContextSwitchTo(old);
-	return started;
-}
-
-typedef struct Due
-{
-	bool		more;			/* some have no worker yet */
-	int64		next_ms;		/* until the next job that is not due yet; -1:
-								 * none */
-} Due;
+	uint64		saga_index;		/* the applied index then; 0: ask again */
+	int64		next_saga_us;	/* when the next step is due; 0: none */
+	bool		has_housekeeping;
+	int64		housekeeping_us;	/* not before */
+	BackgroundWorkerHandle *housekeeper;
+	uint64		index_job_index;	/* like saga_index */
+	int64		index_job_us;	/* do not ask before */
+} Schedule;
 
 /* Rows: role, milliseconds until its next job is due. */
 static void
-start_workers(void *arg)
+read_due_sagas(void *arg)
 {
-	Due		   *due = arg;
+	Schedule   *schedule = arg;
+	List	   *roles = NIL;
 
+	schedule->has_housekeeping = false;
+	schedule->next_saga_us = 0;
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		char	   *role = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1);
 		int64		in_ms = strtoll(SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2), NULL, 10);
+		int64		due_us = node_monotonic_us() + Min(in_ms, INT_MAX) * 1000;
 
 		if (role[0] == '\0')
-			in_ms = (housekeeping_us - node_monotonic_us()) / 1000;
-		if (in_ms <= 0)
-		{
-			due->more |= !start_worker(role);
-			/* look again: it may be terminated before it has changed anything */
-			in_ms = role[0] ? RETRY_MS : HOUSEKEEPING_MS;
-			if (role[0] == '\0')
-				housekeeping_us = node_monotonic_us() + in_ms * 1000;
-		}
-		if (due->next_ms < 0 || in_ms < due->next_ms)
-			due->next_ms = in_ms;
+			schedule->has_housekeeping = true;
+		else if (in_ms <= 0)
+			roles = lappend(roles, role);
+		else if (schedule->next_saga_us == 0 || due_us < schedule->next_saga_us)
+			schedule->next_saga_us = due_us;
+	}
+	job_slots_set_due(&saga_jobs, roles);
+}
+
+static void
+schedule_sagas(Schedule *schedule, uint64 index)
+{
+	if (index == schedule->saga_index && (schedule->next_saga_us == 0 || node_monotonic_us() < schedule->next_saga_us))
+		return;
+	schedule->saga_index = index;
+
+	/* Housekeeping must go on while an administrator has locked the sagas. */
+	if (scheduler_run("SET LOCAL lock_timeout = '1s'; SELECT * FROM quorum._due_jobs()", 0, NULL, NULL, read_due_sagas, schedule) != NULL)
+	{
+		schedule->has_housekeeping = true;
+		schedule->next_saga_us = node_monotonic_us() + RETRY_MS * INT64CONST(1000);
+	}
+}
+
+static void
+schedule_housekeeping(Schedule *schedule)
+{
+	BackgroundWorker worker;
+	pid_t		pid;
+
+	if (!schedule->has_housekeeping || node_monotonic_us() < schedule->housekeeping_us)
+		return;
+	if (schedule->housekeeper != NULL)
+	{
+		if (GetBackgroundWorkerPid(schedule->housekeeper, &pid) != BGWH_STOPPED)
+			return;
+		pfree(schedule->housekeeper);
+		schedule->housekeeper = NULL;
+	}
+	jobworker_describe(&worker, saga_jobs.name, saga_jobs.function, BGW_NEVER_RESTART);
+	strlcat(worker.bgw_name, " of the cluster", BGW_MAXLEN);
+	if (!jobworker_start(&worker, &schedule->housekeeper))
+		do_housekeeping();
+	schedule->housekeeping_us = node_monotonic_us() + HOUSEKEEPING_MS * INT64CONST(1000);
+}
+
+/* Rows: the owners of jobs that could start, and a null if there are others. */
+static void
+read_due_index_jobs(void *arg)
+{
+	List	   *roles = NIL;
+
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		char	   *role = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1);
+
+		if (role != NULL)
+			roles = lappend(roles, role);
+		((Schedule *) arg)->index_job_index = 0;
+	}
+	job_slots_set_due(&index_jobs, roles);
+}
+
+static void
+schedule_index_jobs(Schedule *schedule, uint64 index)
+{
+	uint64		least;
+
+	if (!node_is_member() || !node_apply_is_ready() || node_tablesync_wanted(&least) || !catalog_version_at_least(PGQ_V1_1))
+	{
+		job_slots_set_due(&index_jobs, NIL);
+		schedule->index_job_index = 0;
+	}
+	else if (index != schedule->index_job_index && node_monotonic_us() >= schedule->index_job_us)
+	{
+		schedule->index_job_index = index;
+		schedule->index_job_us = node_monotonic_us() + IDLE_MS * INT64CONST(1000);
+		if (scheduler_run("SET LOCAL lock_timeout = '1s'; SELECT DISTINCT pg_get_userbyid(owner) "
+						  "FROM quorum.index_job LEFT JOIN quorum._startable_index_jobs() USING (job_id)",
+						  0, NULL, NULL, read_due_index_jobs, schedule) != NULL)
+			schedule->index_job_index = 0;
 	}
 }
 
 void
 scheduler_main(Datum arg)
 {
-	uint64		seen_index = 0;
-	int64		next_us = 0;	/* look then, whatever the log does */
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "pg_quorum scheduler", ALLOCSET_SMALL_SIZES);
+	Schedule	schedule = {0};
 
-	begin_worker(NULL);
+	jobworker_begin();
 	version_await_verdict();
-	SetConfigOption("search_path", "pg_catalog, pg_temp", PGC_SUSET, PGC_S_OVERRIDE);
 	for (;;)
 	{
 		uint64		index = node_applied_index();
-		int64		now_us = node_monotonic_us();
-		Due			due = {.next_ms = -1};
-		int			sqlstate;
+		bool		leads = node_is_leader() && node_apply_is_ready();
+		bool		merges_wait;
 
-		if (node_is_member() && node_apply_is_ready())
-			merge_worker_iteration(index);
-
-		if (!node_is_leader() || !node_apply_is_ready())
+		MemoryContextSwitchTo(context);
+		if (job_slots_reap())
 		{
-			seen_index = 0;
-			jobworker_wait(IDLE_MS);
-			continue;
+			schedule.saga_index = 0;
+			schedule.index_job_us = 0;
 		}
-		if (index != seen_index || (next_us != 0 && now_us >= next_us))
+		schedule_index_jobs(&schedule, index);
+		if (leads)
 		{
-			if (!scheduler_run("SELECT * FROM quorum._due_jobs()", 0, NULL, NULL, start_workers, &due, &sqlstate) || due.more)
-				due.next_ms = RETRY_MS;
-			seen_index = index;
-			next_us = due.next_ms < 0 ? 0 : now_us + due.next_ms * 1000;
+			schedule_sagas(&schedule, index);
+			schedule_housekeeping(&schedule);
 		}
-		jobworker_wait(POLL_MS);
+		else
+		{
+			job_slots_set_due(&saga_jobs, NIL);
+			schedule.saga_index = 0;
+		}
+		merges_wait = node_is_member() && node_apply_is_ready() && !merge_worker_iteration(index);
+		jobworker_wait(job_slots_assign(merges_wait) || leads ? POLL_MS : IDLE_MS);
+		MemoryContextReset(context);
 	}
 }
 
@@ -252,12 +263,6 @@ scheduler_register(void)
 
 /* ---------- the worker of a role ---------- */
 
-static void
-keep_flag(void *arg)
-{
-	*(bool *) arg = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1)[0] == 't';
-}
-
 /* The name of a saga, copied out of SPI's memory; NULL: nothing is due. */
 static void
 keep_name(void *arg)
@@ -270,57 +275,61 @@ keep_name(void *arg)
 }
 
 /*
- * An error that escapes the step is either transient or comes from its COMMIT.
- * Count the latter as a failed attempt, or it would be retried forever.
+ * An error that escapes the step may be a conflict, or the cluster's fault.
+ * Count any other as a failed attempt, or it would be retried forever.
  */
 static void
 run_step(char *saga)
 {
 	Oid			types[] = {TEXTOID, TEXTOID};
 	Datum		values[] = {CStringGetTextDatum(saga), (Datum) 0};
-	int			sqlstate;
+	ErrorData  *error = scheduler_run("SELECT quorum._run_saga_step($1)", 1, types, values, NULL, NULL);
 
-	if (scheduler_run("SELECT quorum._run_saga_step($1)", 1, types, values, NULL, NULL, &sqlstate))
+	frame_reset_session();
+	if (error == NULL)
 		return;
-	if (sqlstate == ERRCODE_T_R_SERIALIZATION_FAILURE || sqlstate == ERRCODE_T_R_DEADLOCK_DETECTED)
-		return;
-	jobworker_wait(RETRY_MS);
-	if (sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || sqlstate == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
-		return;					/* the cluster's fault, not the step's */
-	values[1] = CStringGetTextDatum(psprintf("canceled, or COMMIT failed: SQLSTATE %s", unpack_sql_state(sqlstate)));
-	(void) scheduler_run("SELECT quorum._saga_failed($1, $2)", 2, types, values, NULL, NULL, &sqlstate);
+	if (!error_is_raised_by_code(error))
+	{
+		if (error->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE || error->sqlerrcode == ERRCODE_T_R_DEADLOCK_DETECTED)
+			return;
+		if (error->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || error->sqlerrcode == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
+		{
+			jobworker_wait(RETRY_MS);
+			return;
+		}
+	}
+	values[1] = CStringGetTextDatum(psprintf("%s (%s)", error->message, unpack_sql_state(error->sqlerrcode)));
+	if (scheduler_run("SELECT quorum._saga_failed($1, $2)", 2, types, values, NULL, NULL) != NULL)
+		jobworker_wait(RETRY_MS);
 }
 
+/* Unless others wait for a slot, it stays for its whole turn: more may become due. */
 void
-scheduler_job_main(Datum arg)
+scheduler_job_main(Datum others_wait)
 {
-	int64		idle_since_us = node_monotonic_us();
+	const char *role = MyBgworkerEntry->bgw_extra;
+	int64		end_us;
 
-	begin_worker(MyBgworkerEntry->bgw_extra[0] ? MyBgworkerEntry->bgw_extra : NULL);
-	if (MyBgworkerEntry->bgw_extra[0] == '\0')
+	if (role[0] == '\0')
 	{
-		bool		more = true;
-		int			sqlstate;
-
-		while (more && scheduler_run("SELECT quorum._housekeeping()", 0, NULL, NULL, keep_flag, &more, &sqlstate))
-			CHECK_FOR_INTERRUPTS();
+		jobworker_begin();
+		do_housekeeping();
 		proc_exit(0);
 	}
-	while (node_is_leader() && node_monotonic_us() - idle_since_us < LINGER_MS * 1000)
+	jobworker_begin_as(role, FRAME_ROLE);
+	end_us = node_monotonic_us() + JOBWORKER_TURN_US;
+	while (node_is_leader() && node_monotonic_us() < end_us)
 	{
 		char	   *saga = NULL;
-		int			sqlstate;
 
-		if (!scheduler_run("SELECT quorum._due_saga()", 0, NULL, NULL, keep_name, &saga, &sqlstate))
+		if (scheduler_run("SELECT quorum._due_saga()", 0, NULL, NULL, keep_name, &saga) != NULL)
 			break;
-		if (saga == NULL)
-		{
+		if (saga != NULL)
+			run_step(saga);
+		else if (DatumGetBool(others_wait))
+			break;
+		else
 			jobworker_wait(POLL_MS / 4);
-			continue;
-		}
-		run_step(saga);
-		pfree(saga);
-		idle_since_us = node_monotonic_us();
 	}
 	proc_exit(0);
 }

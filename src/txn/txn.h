@@ -4,7 +4,8 @@
  *		Transactions beyond one log entry: sagas, two-phase commit with other
  *		servers. Public header of src/txn.
  *
- *	scheduler.c		on the leader, runs what is due in the background
+ *	scheduler.c		runs what is due in the background
+ *	job_slots.c		shares background workers among roles
  *	two_phase.c		other servers' parts of the current transaction
  *
  * Everything else is SQL: sqlsrc/70_saga.sql, 72_two_phase.sql.
@@ -20,6 +21,12 @@
 
 extern void scheduler_register(void);
 
+extern Size job_slots_shmem_size(void);
+extern void job_slots_shmem_init(void);
+
+/* For how long jobs have lacked a slot of max_worker_processes; 0 if they do not. */
+extern uint32 job_slots_shortage_s(void);
+
 /* ---------- two_phase.c: called at the end of a transaction ---------- */
 
 /* Before the proposal; may throw. */
@@ -32,6 +39,6 @@ extern void two_phase_end_subxact(int nest_level, bool is_commit);
 
 /* entry points of background workers */
 extern PGDLLEXPORT void scheduler_main(Datum arg);
-extern PGDLLEXPORT void scheduler_job_main(Datum arg);
+extern PGDLLEXPORT void scheduler_job_main(Datum others_wait);
 
 #endif							/* PGQ_TXN_H */

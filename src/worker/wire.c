@@ -68,6 +68,7 @@ static const MessageField ping_fields[] = {
 	INT_FIELD(WirePing, idle),
 	INT_FIELD(WirePing, report.catalog_version),
 	INT_FIELD(WirePing, report.cluster_version),
+	INT_FIELD(WirePing, report.worker_shortage_s),
 };
 
 static const MessageField pong_fields[] = {

@@ -42,6 +42,10 @@ add_server("mute $_", '127.0.0.1', $mute->sockport) for 1 .. 20;
 add_server('second', '127.0.0.1,crm.test', $mute->sockport . ',' . $crm->port);
 my $soon = "SET statement_timeout = '200ms';";
 
+# for the resolver, which lets it age first
+my $gid = $one->safe_psql($db, 'SELECT quorum.prepare_gid()');
+$crm->safe_psql('postgres', "BEGIN; INSERT INTO credit VALUES (2); PREPARE TRANSACTION '$gid/x'");
+
 # --- names ---
 
 is($one->safe_psql($db, on('The CRM')), 1, 'a name is resolved');
@@ -82,8 +86,6 @@ $_->quit for $session, $large, $committing;
 
 # --- the resolver ---
 
-my $gid = $one->safe_psql($db, 'SELECT quorum.prepare_gid()');
-$crm->safe_psql('postgres', "BEGIN; INSERT INTO credit VALUES (2); PREPARE TRANSACTION '$gid/x'");
 $c->ddl(join ';', map { qq(ALTER SERVER "$_" OPTIONS (SET connect_timeout '600'); CREATE USER MAPPING FOR quorum_admin SERVER "$_") }
 	  'The CRM', map { "mute $_" } 1 .. 20);
 $c->comes_to_be($crm, 'SELECT array_agg(id), (SELECT count(*) FROM pg_prepared_xacts) FROM credit', '{2}|0',

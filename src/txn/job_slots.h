@@ -1,0 +1,36 @@
+/*-------------------------------------------------------------------------
+ *
+ * job_slots.h
+ *		Sharing background workers among the roles that have jobs.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_JOB_SLOTS_H
+#define PGQ_JOB_SLOTS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* Its workers find the role's name in bgw_extra. Their argument says whether others wait. */
+typedef struct JobKind
+{
+	const char *name;
+	const char *function;
+} JobKind;
+
+/* ---------- in the scheduler ---------- */
+
+/* Forget the workers that have exited; true if there were any. */
+extern bool job_slots_reap(void);
+
+/* These roles, and no others, have jobs of that kind now. */
+extern void job_slots_set_due(const JobKind *kind, List *role_names);
+
+/*
+ * Start and evict workers. own_work_waits: one of the extension's own has found
+ * no slot. Returns true if any role is left waiting.
+ */
+extern bool job_slots_assign(bool own_work_waits);
+
+#endif							/* PGQ_JOB_SLOTS_H */

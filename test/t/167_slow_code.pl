@@ -1,0 +1,129 @@
+# Functions of one role that are slow, or raise what looks like a passing fault, in the
+# workers that all roles share: index expressions, statements, index jobs, merge functions.
+#
+# Set-up: quorum.max_evaluation_time, so that it is soon reached.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 2, conf => "quorum.max_evaluation_time = '500ms'\n")->found;
+my ($one, $two) = $c->nodes;
+my $ann = 'SET SESSION AUTHORIZATION ann;';
+my $bob = 'SET SESSION AUTHORIZATION bob;';
+
+sub run { return $_[0]->safe_psql($db, $_[1]); }
+
+# act() misbehaves on the second member only, but for "slow".
+$c->ddl(sprintf q(CREATE ROLE ann; CREATE ROLE bob; GRANT ALL ON SCHEMA public TO PUBLIC;
+	CREATE TABLE other (id serial PRIMARY KEY); CREATE TABLE released (id int PRIMARY KEY); GRANT SELECT ON other, released TO PUBLIC;
+	%s
+	CREATE FUNCTION wait_stubbornly() RETURNS void LANGUAGE plpgsql AS $$ BEGIN
+		WHILE NOT EXISTS (TABLE public.released) LOOP
+			BEGIN PERFORM pg_sleep(0.2); EXCEPTION WHEN query_canceled OR OTHERS THEN NULL; END;
+		END LOOP; END $$;
+	CREATE FUNCTION act(what text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN
+		IF what = 'slow' THEN
+			PERFORM pg_sleep(0.7);
+		ELSIF what = 'nothing' OR current_setting('port') <> '%d' THEN
+			NULL;
+		ELSIF what = 'endless' THEN
+			LOOP BEGIN PERFORM public.wait_stubbornly(); RETURN what; EXCEPTION WHEN query_canceled THEN NULL; END; END LOOP;
+		ELSIF what = 'sluggish' THEN
+			PERFORM pg_sleep(0.05);
+		ELSE
+			RAISE USING ERRCODE = what;
+		END IF;
+		RETURN what; END $$), $ann, $two->port);
+
+# --- index expressions ---
+
+my @codes = qw(XX000 40001 40P01 53100 55P03 57014 58030);
+$c->ddl($ann . join '', map { qq(CREATE TABLE "$_" (id serial PRIMARY KEY, v text); CREATE INDEX "i$_" ON "$_" (act(v));) }
+	  @codes, qw(slow endless sluggish));
+
+sub valid { return run($two, qq(SELECT indisvalid FROM pg_index WHERE indexrelid = '"i$_[0]"'::regclass)); }
+
+# In a way that is not applied ahead, where the origin would wait for it.
+sub insert
+{
+	my ($what, $rows) = @_;
+
+	$c->settle;
+	run($one, qq(SET quorum.apply_ahead_size = -1; $ann INSERT INTO "$what" (v) SELECT '$what' FROM generate_series(1, $rows)));
+	$c->settle;
+}
+
+for my $code (@codes)
+{
+	insert($code, 2);
+	is(valid($code), 'f', "$code of an index expression costs the index, and the member goes on");
+}
+insert('endless', 200);
+is(valid('endless'), 'f', 'so does an expression that catches every cancel, and only once');
+insert('sluggish', 100);
+is(valid('sluggish'), 'f', 'the time of all rows counts together');
+$c->tables_equal([qw(endless sluggish "XX000")], 'the rows are there');
+run($one, q(UPDATE sluggish SET v = 'nothing'));
+$c->settle;
+run($two, 'REINDEX INDEX isluggish');
+run($one, q(INSERT INTO sluggish (v) VALUES ('nothing')));
+$c->settle;
+is(valid('sluggish'), 't', 'an index that was rebuilt is maintained again');
+
+$c->ddl(qq($ann CREATE TABLE constant (id serial PRIMARY KEY, v text);
+	CREATE FUNCTION fixed() RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN ''x''; END';
+	CREATE INDEX iconstant ON constant ((v || fixed())) WHERE v <> fixed();
+	CREATE OR REPLACE FUNCTION fixed() RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public.act(''XX000''); END'));
+$two->restart;					# forgets the result
+insert('constant', 2);
+is(valid('constant'), 'f', 'a function without arguments, which is called when the index is opened, costs no more');
+
+run($one, "$ann INSERT INTO slow (v) VALUES ('slow')");
+$c->settle;
+is(valid('slow') . run($two, 'SELECT count(*) FROM slow'), 't1', 'one row that was slow at its origin is applied ahead, without a limit');
+
+# --- statements ---
+
+$c->ddl("$ann CREATE TABLE plain (v text PRIMARY KEY); INSERT INTO plain VALUES ('40001')");
+$c->fails_with($one, "$ann CREATE INDEX ON plain (act(v))", '38000', undef,
+	'what a function raises on another member is an objection, whatever its code');
+
+# --- index jobs ---
+
+$c->ddl(qq($ann CREATE TABLE mode (v text PRIMARY KEY); INSERT INTO mode VALUES ('nothing');
+	CREATE MATERIALIZED VIEW stuck AS SELECT act(v) FROM mode; GRANT SELECT ON stuck TO bob;
+	$bob CREATE MATERIALIZED VIEW own AS SELECT count(*) FROM other; CREATE MATERIALIZED VIEW derived AS TABLE stuck));
+$c->wait_until('the views are filled', sub { run($two, 'SELECT count(*) FROM quorum.index_job') == 0 });
+run($one, "INSERT INTO other DEFAULT VALUES; UPDATE mode SET v = 'endless'; $ann REFRESH MATERIALIZED VIEW stuck;
+	$bob REFRESH MATERIALIZED VIEW derived; REFRESH MATERIALIZED VIEW own");
+$c->comes_to_be($two, 'TABLE own', 1, "a refresh that never ends does not hold up another role's");
+$c->comes_to_be($two, 'SELECT array_agg(index_name ORDER BY job_id) FROM quorum.index_job', '{stuck,derived}', 'unless that reads it');
+run($one, 'INSERT INTO released VALUES (1)');
+$c->comes_to_be($two, 'TABLE derived', 'endless', 'and then gets its result');
+run($one, 'DELETE FROM released');
+
+# --- merge functions: the second member loses each conflict, and calls them ---
+
+for my $table ([ 'ann', 'anns' ], [ 'bob', 'bobs' ])
+{
+	my ($role, $name) = @$table;
+
+	$c->ddl(qq(CREATE TABLE $name (id int PRIMARY KEY, v text); SELECT quorum.remove_table('$name');
+		SELECT quorum.add_table('$name', asynchronous => true); ALTER TABLE $name OWNER TO $role;
+		CREATE FUNCTION merge_$name(base $name, kept $name, lost $name) RETURNS $name LANGUAGE sql AS 'SELECT (\$3).id, public.act((\$3).v) || ''!''';
+		ALTER FUNCTION merge_$name OWNER TO $role; SELECT quorum.set_merge_function('$name', 'merge_$name')));
+}
+my @holders = map { $c->hold_changes($_) } $c->nodes;
+run($two, q(INSERT INTO anns VALUES (1, '40001'); INSERT INTO anns SELECT i, 'endless' FROM generate_series(2, 20) i;
+	INSERT INTO bobs VALUES (1, 'nothing')));
+run($one, q(INSERT INTO anns SELECT i, 'x' FROM generate_series(1, 20) i; INSERT INTO bobs VALUES (1, 'x')));
+$_->quit for @holders;
+$c->comes_to_be($one, 'SELECT v FROM bobs', 'nothing!', "merge functions that raise 40001 or never end do not hold up another role's");
+$c->comes_to_be($one, q(SELECT count(*) FILTER (WHERE reason ~ '40001'), bool_or(reason ~ 'took more than') FROM quorum.conflicts), '1|t',
+	'their conflicts say why');
+
+done_testing();
