@@ -1,5 +1,7 @@
 # A backlog of bulk changes is applied by several processes (src/apply_worker/apply_parallel.c), and
 # runs of inserts in bulk. An index function holds up row 1 for as long as a file exists.
+#
+# Set-up: quorum.max_evaluation_time, so that the test alone decides how long the function waits.
 use strict;
 use warnings;
 
@@ -8,7 +10,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3)->found;
+my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_evaluation_time = 0\n")->found;
 my $origin = $c->wait_for_leader;
 my ($late) = $c->others($origin);
 my $hold = $late->data_dir . '/hold';
