@@ -396,14 +396,30 @@ FROM (SELECT DISTINCT relid FROM quorum._tablesync_relation WHERE relkind = 'S')
 GRANT SELECT ON quorum.sequence_claim TO PUBLIC;
 COMMENT ON VIEW quorum.sequence_claim IS 'old name; use last_value of pg_sequences';
 
+-- The apply worker waits a moment for this transaction's locks, instead of aborting it at once.
+CREATE FUNCTION quorum._spare_transaction() RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_spare_transaction' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
 -- Table quorum.idempotency cannot get a column, since members of 1.0 exchange its rows with ours.
 -- So it moves behind a view, which takes over its name and its privileges (tables_storage_of).
 DO $$
 DECLARE
 	item record;
+	saved_timeout text := current_setting('lock_timeout');
 BEGIN
 	IF to_regclass('quorum._idempotency') IS NULL THEN
-		ALTER TABLE quorum.idempotency RENAME TO _idempotency;
+		-- An update runs under load. It must not queue for long: the sessions that it waits for
+		-- may wait for the apply worker, which would wait behind it.
+		PERFORM quorum._spare_transaction(), set_config('lock_timeout', '50ms', true);
+		LOOP
+			BEGIN
+				ALTER TABLE quorum.idempotency RENAME TO _idempotency;
+				EXIT;
+			EXCEPTION WHEN lock_not_available THEN
+				PERFORM pg_sleep(0.05);
+			END;
+		END LOOP;
+		PERFORM set_config('lock_timeout', saved_timeout, true);
 		CREATE VIEW quorum.idempotency AS SELECT *, xact_id AS token FROM quorum._idempotency;
 		COMMENT ON COLUMN quorum.idempotency.token IS 'old name; use xact_id';
 		FOR item IN SELECT a.* FROM pg_class c, aclexplode(c.relacl) a

@@ -45,6 +45,7 @@
 
 #include <signal.h>
 
+#include "fmgr.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
@@ -83,6 +84,8 @@ typedef struct ConflictSlot
 	pg_atomic_uint64 signalled_us;
 	pg_atomic_uint32 in_statement;	/* a cancel would fail a running statement */
 	pg_atomic_uint32 signalling;	/* the Raft worker is about to send SIGINT */
+	pg_atomic_uint64 spared;	/* its transaction has asked for time; the
+								 * process writes it */
 
 	/* decided transaction asked to release its lock on the relation below */
 	pg_atomic_uint64 releases;
@@ -96,6 +99,8 @@ typedef struct ConflictShared
 	pg_atomic_uint64 sparing_since_us;	/* conflict_spare_writers; 0: not */
 	ConflictSlot slots[FLEXIBLE_ARRAY_MEMBER];	/* MaxBackends */
 } ConflictShared;
+
+PG_FUNCTION_INFO_V1(quorum_spare_transaction);
 
 int			quorum_max_apply_delay_ms = 30000;
 
@@ -131,6 +136,7 @@ conflict_shmem_init(void)
 		pg_atomic_init_u64(&shared->slots[i].signalled_us, 0);
 		pg_atomic_init_u32(&shared->slots[i].in_statement, 0);
 		pg_atomic_init_u32(&shared->slots[i].signalling, 0);
+		pg_atomic_init_u64(&shared->slots[i].spared, 0);
 		pg_atomic_init_u64(&shared->slots[i].releases, 0);
 		pg_atomic_init_u32(&shared->slots[i].release_relid, InvalidOid);
 	}
@@ -288,6 +294,17 @@ conflict_lock_sparing(Oid relid, LOCKMODE mode)
 	conflict_spare_writers(false);
 }
 
+/* _spare_transaction() - see is_spared(). */
+Datum
+quorum_spare_transaction(PG_FUNCTION_ARGS)
+{
+	ConflictSlot *slot = my_slot();
+
+	if (slot != NULL)
+		pg_atomic_write_u64(&slot->spared, compat_proc_vxid(MyProc));
+	PG_RETURN_VOID();
+}
+
 void
 conflict_raise_if_victim(void)
 {
@@ -403,13 +420,20 @@ ask_for_release(PGPROC *proc, const LOCKTAG *wanted)
  * So do all transactions while the apply worker locks an asynchronous table.
  * Their applications need not know how to retry, so waiting sessions only
  * shorten that grace period.
+ *
+ * An update of the extension that locks one of our replicated tables asks for
+ * the short period. It could never commit under a steady load otherwise.
  */
 static bool
 is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
 {
 	int64		limit_us = quorum_max_apply_delay_ms * INT64CONST(1000);
 	int64		since_us = pg_atomic_read_u64(&shared->sparing_since_us);
+	int			procno = compat_proc_procno(proc);
 
+	if (busy_us < SPARED_GRACE_US && procno < MaxBackends &&
+		pg_atomic_read_u64(&shared->slots[procno].spared) == compat_proc_vxid(proc))
+		return true;
 	if (since_us != 0 && now_us - since_us < (node_anyone_waits() ? Min(limit_us, SPARED_GRACE_US) : limit_us))
 		return true;
 	return !TransactionIdIsValid(proc->xid) && !node_anyone_waits() && busy_us < limit_us;

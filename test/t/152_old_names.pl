@@ -229,20 +229,27 @@ SKIP:
 	$c->fails_with($new, q(SELECT quorum.latch_create('early', 1)), '0A000', qr/"m1"/, 'a latch waits for version 1.1');
 	is(as_app($new, q(SELECT quorum.semaphore_acquire('pool', 1, quorum.lease_open('10 min')) > 0)), 't', 'a semaphore does not');
 
-	# A table sync takes a follower for its source.
+	# A table sync takes a follower for its source, unless that seems to lag. Then another server tries.
 	for my $case ([ $bin, $old, $new, '1.0 from 1.1' ], [ $ENV{PGQ_BIN}, $new, $old, '1.1 from 1.0' ])
 	{
 		my ($own_bin, $leader, $source, $what) = @$case;
-		my $node = $c->add_node(install_path => dirname($own_bin));
+		my ($from, $copied, $verified) = ('');
 
 		$leader->safe_psql($db, q(SELECT quorum.transfer_leadership(node_name) FROM quorum.status WHERE role <> 'leader'));
-		$node->start;
-		$node->safe_psql($db, 'CREATE EXTENSION pg_quorum');
-		$c->join_node($node, $source);
-		is($node->safe_psql($db, "$keys; SELECT source FROM quorum.join_progress"), "a,b\n" . $source->name, "a table sync of $what has the keys");
-		is($node->safe_psql($db, 'SELECT count(*), bool_and(same) FROM quorum.verify()'), '3|t', "verify after $what");
-		$node->safe_psql($db, 'SELECT quorum.leave_cluster()');
-		$node->stop;
+		for (my $tries = 0; $from ne $source->name && $tries < 10; $tries++)
+		{
+			my $node = $c->add_node(install_path => dirname($own_bin));
+
+			$node->start;
+			$node->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+			$c->join_node($node, $source);
+			($from, $copied, $verified) = split /\n/, $node->safe_psql($db,
+				"SELECT source FROM quorum.join_progress; $keys; SELECT count(*), bool_and(same) FROM quorum.verify()");
+			$node->safe_psql($db, 'SELECT quorum.leave_cluster()');
+			$node->stop;
+		}
+		is("$from $copied", $source->name . ' a,b', "a table sync of $what has the keys");
+		is($verified, '3|t', "verify after $what");
 	}
 
 	$old->safe_psql($db, 'SELECT quorum.leave_cluster()');
@@ -250,5 +257,34 @@ SKIP:
 	$new->safe_psql($db, 'SELECT quorum.leave_cluster()');
 	is($new->safe_psql($db, "SELECT ($keys), count(*) FROM quorum.latches"), '|0', 'keys and latches end with their cluster');
 }
+
+# --- the update moves the table of keys behind its view, while both members write keys ---
+
+$_->stop('immediate') for $c->alive;
+$c = QuorumCluster->new(nodes => 2, prefix => 'u');
+($n1, $n2) = $c->nodes;
+$c->restart($c->nodes);
+$_->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.0')) for $c->nodes;
+$n1->safe_psql($db, 'SELECT quorum.create_cluster()');
+$c->join_node($n2);
+$c->ddl('SELECT quorum.add_database(); CREATE ROLE app; CREATE TABLE t (id uuid PRIMARY KEY); CREATE TABLE done ()');
+$c->ddl(q(CREATE PROCEDURE write_keys() LANGUAGE plpgsql AS $$
+	BEGIN
+		WHILE NOT EXISTS (TABLE done) LOOP
+			PERFORM set_config('quorum.idempotency_key', gen_random_uuid()::text, true);
+			INSERT INTO t VALUES (gen_random_uuid());
+			COMMIT;
+		END LOOP;
+	END $$;
+	GRANT SELECT ON quorum.idempotency TO app));
+my @writers = map { $c->session($_) } $c->nodes, $c->nodes;
+$_->query_until(qr/sent/, "\\echo sent\nCALL write_keys();\n") for @writers;
+$c->wait_until('keys are written', sub { $c->ask($n2, 'SELECT count(*) > 20 FROM t') eq 't' });
+is($_->psql($db, 'ALTER EXTENSION pg_quorum UPDATE'), 0, 'updated at the first attempt on ' . $_->name) for $c->nodes;
+$n1->safe_psql($db, 'INSERT INTO done DEFAULT VALUES');
+is_deeply([ map { finish($_) } @writers ], [ ('00000') x 4 ], 'without a failed commit');
+$c->settle;
+is(as_app($_, 'SELECT count(token) FROM quorum.idempotency'), $n1->safe_psql($db, 'SELECT count(*) FROM t'),
+	'all keys are there, for a role that could read them before, on ' . $_->name) for $c->nodes;
 
 done_testing();
