@@ -4,11 +4,10 @@
  *		The HTTP worker: health checks for load balancers, metrics, a status
  *		page.
  *
- * The worker is single-threaded, and waits on its latch and on libmicrohttpd's
- * epoll descriptor. /ready and /leader read only shared memory, so they answer
- * even when the database cannot. All other paths call quorum._http(path), as
- * pg_monitor in a read-only transaction. That has a timeout, since it blocks
- * other requests.
+ * A thread serves the connections, and answers /ready and /leader from shared
+ * memory (http_server.c). For all other paths the process calls
+ * quorum._http(path), as pg_monitor in a read-only transaction. That has a
+ * timeout, since other such requests wait for it.
  *
  * There is no authentication, and nothing can be changed through it.
  *
@@ -19,7 +18,6 @@
 #include <netdb.h>
 
 #include "access/xact.h"
-#include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_type.h"
@@ -36,9 +34,9 @@
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
 
-#include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "monitor/http_server.h"
 #include "monitor/microhttpd.h"
 #include "monitor/monitor.h"
 #include "session/session.h"
@@ -46,9 +44,6 @@
 #define RESTART_S			5
 #define QUERY_MS			5000
 #define LOCK_WAIT			"1s"
-#define CONNECTIONS			64
-#define CONNECTION_IDLE_S	10
-#define IDLE_MAX_MS			60000
 
 PGDLLEXPORT void monitor_http_main(Datum arg);
 
@@ -92,50 +87,13 @@ monitor_register_worker(void)
 
 #ifdef HTTP_CAN_BE_BUILT
 
-typedef struct HttpAnswer
-{
-	unsigned int status;
-	char	   *type;
-	char	   *body;
-} HttpAnswer;
-
-/* ---------- answers from shared memory ---------- */
-
 static HttpAnswer
 http_plain(unsigned int status, const char *body)
 {
 	return (HttpAnswer)
 	{
-		status, "text/plain; charset=utf-8", psprintf("%s\n", body)
+		status, HTTP_PLAIN_TEXT, psprintf("%s\n", body)
 	};
-}
-
-/* Why this member cannot serve reads and writes, or NULL if it can. */
-static const char *
-http_not_ready(void)
-{
-	if (RecoveryInProgress())
-		return "this server is a standby";
-	if (!node_is_member())
-		return "this server is not a member of a cluster";
-	if (!node_apply_is_ready() || pg_atomic_read_u32(&node_shared->tablesync_wanted) != 0)
-		return "this member's tables are not up to date yet";
-	if (node_stopped_index() != 0)
-		return "this member cannot apply the log";
-	if (pg_atomic_read_u32(&node_shared->has_quorum) == 0)
-		return "this member does not reach a majority";
-	return NULL;
-}
-
-static HttpAnswer
-http_ready(bool leader)
-{
-	const char *why = http_not_ready();
-
-	if (why == NULL && leader && !node_is_leader())
-		why = "this member does not lead";
-	return why != NULL ? http_plain(MHD_HTTP_SERVICE_UNAVAILABLE, why) :
-		http_plain(MHD_HTTP_OK, leader ? "leader" : "ready");
 }
 
 /* ---------- answers from SQL ---------- */
@@ -197,70 +155,18 @@ http_ask_database(const char *path)
 	return answer;
 }
 
-/* ---------- requests ---------- */
-
-static enum MHD_Result
-http_send(struct MHD_Connection *connection, const HttpAnswer *answer)
-{
-	static const char *const headers[][2] = {
-		{"Cache-Control", "no-store"},
-		{"X-Content-Type-Options", "nosniff"},
-		{"X-Frame-Options", "DENY"},
-		{"Content-Security-Policy",
-		"default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'"},
-	};
-	struct MHD_Response *response;
-	enum MHD_Result sent;
-
-	response = http_lib.MHD_create_response_from_buffer(strlen(answer->body), answer->body, MHD_RESPMEM_MUST_COPY);
-	if (response == NULL)
-		return MHD_NO;
-	(void) http_lib.MHD_add_response_header(response, "Content-Type", answer->type);
-	for (int i = 0; i < lengthof(headers); i++)
-		(void) http_lib.MHD_add_response_header(response, headers[i][0], headers[i][1]);
-	sent = http_lib.MHD_queue_response(connection, answer->status, response);
-	http_lib.MHD_destroy_response(response);
-	return sent;
-}
-
-static enum MHD_Result
-http_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
-			 const char *version, const char *upload, size_t *upload_size, void **state)
-{
-	MemoryContext context;
-	MemoryContext old;
-	HttpAnswer	answer;
-	enum MHD_Result sent;
-
-	context = AllocSetContextCreate(TopMemoryContext, "pg_quorum http request", ALLOCSET_DEFAULT_SIZES);
-	old = MemoryContextSwitchTo(context);
-	/* OPTIONS is what HAProxy sends by default */
-	if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0 && strcmp(method, "OPTIONS") != 0)
-		answer = http_plain(MHD_HTTP_METHOD_NOT_ALLOWED, "only GET");
-	else if (strcmp(url, "/ready") == 0)
-		answer = http_ready(false);
-	else if (strcmp(url, "/leader") == 0)
-		answer = http_ready(true);
-	else
-		answer = http_ask_database(url);
-	sent = http_send(connection, &answer);
-	MemoryContextSwitchTo(old);
-	MemoryContextDelete(context);
-	return sent;
-}
-
 /* ---------- the process ---------- */
 
-static struct MHD_Daemon *
+static int
 http_listen(void)
 {
-	struct MHD_Daemon *server;
 	struct addrinfo hints = {.ai_socktype = SOCK_STREAM,.ai_flags = AI_PASSIVE};
 	struct addrinfo *found = NULL;
 	char		host[NODE_ADDRESS_LEN];
 	char		service[16];
 	int			port;
 	int			failed;
+	int			requests;
 
 	(void) node_parse_address(http_address, host, sizeof(host), &port);
 	snprintf(service, sizeof(service), "%d", port);
@@ -270,49 +176,40 @@ http_listen(void)
 				(errcode(ERRCODE_CONFIG_FILE_ERROR),
 				 errmsg("quorum.http_address \"%s\" cannot be found: %s", http_address, gai_strerror(failed))));
 	errno = 0;
-	server = http_lib.MHD_start_daemon(MHD_USE_EPOLL | (found->ai_family == AF_INET6 ? MHD_USE_IPv6 : 0),
-									   (uint16_t) port, NULL, NULL, http_request, NULL,
-									   MHD_OPTION_SOCK_ADDR, found->ai_addr,
-									   MHD_OPTION_CONNECTION_LIMIT, (unsigned int) CONNECTIONS,
-									   MHD_OPTION_CONNECTION_TIMEOUT, (unsigned int) CONNECTION_IDLE_S,
-									   MHD_OPTION_END);
-	if (server == NULL)
+	requests = http_server_start(found);
+	if (requests < 0)
 		ereport(FATAL,
 				(errcode_for_socket_access(),
 				 errmsg("could not listen on quorum.http_address \"%s\": %m", http_address)));
 	freeaddrinfo(found);
-	return server;
-}
-
-static long
-http_idle_ms(struct MHD_Daemon *server)
-{
-	MHD_UNSIGNED_LONG_LONG timeout_ms;
-
-	if (http_lib.MHD_get_timeout(server, &timeout_ms) != MHD_YES)
-		return IDLE_MAX_MS;
-	return (long) Min(timeout_ms, IDLE_MAX_MS);
+	return requests;
 }
 
 static void
 http_serve(void)
 {
-	struct MHD_Daemon *server = http_listen();
-	WaitEventSet *set = compat_create_wait_event_set(3);
-	WaitEvent	event;
+	int			requests = http_listen();
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "pg_quorum http request", ALLOCSET_DEFAULT_SIZES);
 
-	AddWaitEventToSet(set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);
-	AddWaitEventToSet(set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
-	AddWaitEventToSet(set, WL_SOCKET_READABLE,
-					  http_lib.MHD_get_daemon_info(server, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd, NULL, NULL);
 	ereport(LOG, (errmsg("pg_quorum: health checks, metrics and status page at http://%s/", http_address)));
+	MemoryContextSwitchTo(context);
 	for (;;)
 	{
-		(void) WaitEventSetWait(set, http_idle_ms(server), &event, 1, PG_WAIT_EXTENSION);
-		ResetLatch(MyLatch);
+		char		path[HTTP_PATH_LEN];
+
 		CHECK_FOR_INTERRUPTS();
 		(void) jobworker_reload_config();
-		(void) http_lib.MHD_run(server);
+		if (http_server_next(path))
+		{
+			HttpAnswer	answer = http_ask_database(path);
+
+			http_server_answer(path, &answer);
+			MemoryContextReset(context);
+			continue;
+		}
+		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_EXIT_ON_PM_DEATH, requests, -1,
+								 PG_WAIT_EXTENSION);
+		ResetLatch(MyLatch);
 	}
 }
 

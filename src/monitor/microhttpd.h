@@ -15,7 +15,7 @@
 #include <microhttpd.h>
 
 #define HTTP_FUNCTIONS(F) \
-	F(MHD_start_daemon) F(MHD_stop_daemon) F(MHD_get_daemon_info) F(MHD_run) F(MHD_get_timeout) \
+	F(MHD_start_daemon) F(MHD_get_connection_info) F(MHD_suspend_connection) F(MHD_resume_connection) \
 	F(MHD_create_response_from_buffer) F(MHD_add_response_header) F(MHD_queue_response) F(MHD_destroy_response)
 
 /* Each is called as http_lib.MHD_...() */
