@@ -40,6 +40,7 @@
 #include "capture/capture.h"
 #include "capture/session.h"
 #include "capture/writeset_build.h"
+#include "lib/replace_calls.h"
 #include "session/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_pg_notify);
@@ -91,6 +92,7 @@ notify_issued(const char *channel, const char *payload)
 Datum
 quorum_pg_notify(PG_FUNCTION_ARGS)
 {
+	replace_calls_check_privilege(fcinfo);
 	(void) pg_notify(fcinfo);
 	notify_issued(text_to_cstring(PG_GETARG_TEXT_PP(0)),
 				  PG_ARGISNULL(1) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(1)));

@@ -12,15 +12,18 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_collation.h"
 #include "catalog/pg_language.h"
+#include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "compat.h"
 #include "lib/replace_calls.h"
 
 /* Substrings that indicate such a call in the source of an SQL function. */
@@ -56,6 +59,27 @@ static const Oid replaced[] = {
 	F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT4_INT4,
 };
 
+/* The function with the same name and arguments in that schema, if it has that language. */
+static Oid
+namesake(Oid function, Oid schema, Oid language)
+{
+	HeapTuple	given = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+	HeapTuple	tuple;
+	Oid			found = InvalidOid;
+
+	if (!HeapTupleIsValid(given))
+		return InvalidOid;
+	tuple = SearchSysCache3(PROCNAMEARGSNSP, CStringGetDatum(NameStr(((Form_pg_proc) GETSTRUCT(given))->proname)),
+							PointerGetDatum(&((Form_pg_proc) GETSTRUCT(given))->proargtypes), ObjectIdGetDatum(schema));
+	ReleaseSysCache(given);
+	if (!HeapTupleIsValid(tuple))
+		return InvalidOid;
+	if (((Form_pg_proc) GETSTRUCT(tuple))->prolang == language)
+		found = ((Form_pg_proc) GETSTRUCT(tuple))->oid;
+	ReleaseSysCache(tuple);
+	return found;
+}
+
 /*
  * See replace_calls.h. The caller needs no privileges on the schema; and it must be a
  * function of ours, which only superusers can create.
@@ -63,28 +87,24 @@ static const Oid replaced[] = {
 Oid
 replace_calls_of(Oid function)
 {
-	HeapTuple	theirs;
-	HeapTuple	tuple;
-	Oid			ours = InvalidOid;
-	int			i = 0;
+	for (int i = 0; i < lengthof(replaced); i++)
+		if (replaced[i] == function)
+			return namesake(function, get_namespace_oid("quorum", true), ClanguageId);
+	return InvalidOid;
+}
 
-	while (i < lengthof(replaced) && replaced[i] != function)
-		i++;
-	if (i == lengthof(replaced))
-		return InvalidOid;
-	theirs = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
-	if (!HeapTupleIsValid(theirs))
-		return InvalidOid;
-	tuple = SearchSysCache3(PROCNAMEARGSNSP, CStringGetDatum(NameStr(((Form_pg_proc) GETSTRUCT(theirs))->proname)),
-							PointerGetDatum(&((Form_pg_proc) GETSTRUCT(theirs))->proargtypes),
-							ObjectIdGetDatum(get_namespace_oid("quorum", true)));
-	ReleaseSysCache(theirs);
-	if (!HeapTupleIsValid(tuple))
-		return InvalidOid;
-	if (((Form_pg_proc) GETSTRUCT(tuple))->prolang == ClanguageId)
-		ours = ((Form_pg_proc) GETSTRUCT(tuple))->oid;
-	ReleaseSysCache(tuple);
-	return ours;
+/* Not while planning: a plan can outlive a REVOKE, and be run by another role. */
+void
+replace_calls_check_privilege(FunctionCallInfo fcinfo)
+{
+	Oid			original;
+
+	if (fcinfo->flinfo->fn_extra != NULL)
+		return;
+	original = namesake(fcinfo->flinfo->fn_oid, PG_CATALOG_NAMESPACE, INTERNALlanguageId);
+	if (OidIsValid(original) && !compat_may_execute(original))
+		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_FUNCTION, get_func_name(original));
+	fcinfo->flinfo->fn_extra = fcinfo->flinfo;	/* anything but NULL */
 }
 
 /*

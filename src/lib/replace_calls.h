@@ -20,6 +20,7 @@
 
 #include "postgres.h"
 
+#include "fmgr.h"
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 
@@ -37,6 +38,12 @@ extern PlannedStmt *replace_calls_in_arguments(PlannedStmt *pstmt);
 
 /* The replacement for this function, or InvalidOid. */
 extern Oid	replace_calls_of(Oid function);
+
+/*
+ * Every replacement calls this first: ERROR unless the current role may execute
+ * the original. Uses fn_extra, so as to check once in a statement.
+ */
+extern void replace_calls_check_privilege(FunctionCallInfo fcinfo);
 
 /*
  * True if this SQL function must not be inlined, because that would hide calls

@@ -26,6 +26,7 @@
 
 #include "apply/apply.h"
 #include "capture/capture.h"
+#include "lib/replace_calls.h"
 #include "lock/lock_sql.h"
 
 #define HOW_TRY		0x1
@@ -160,6 +161,7 @@ lock_pg_release(FunctionCallInfo fcinfo, int how)
 	PG_FUNCTION_INFO_V1(quorum_pg_ ## name); \
 	Datum quorum_pg_ ## name(PG_FUNCTION_ARGS) \
 	{ \
+		replace_calls_check_privilege(fcinfo); \
 		return call; \
 	}
 
@@ -179,6 +181,7 @@ PG_FUNCTION_INFO_V1(quorum_pg_advisory_unlock_all);
 Datum
 quorum_pg_advisory_unlock_all(PG_FUNCTION_ARGS)
 {
+	replace_calls_check_privilege(fcinfo);
 	LockReleaseSession(USER_LOCKMETHOD);
 	if (lock_local_count() > 0)
 		lock_unlock_all(LOCKS_PG_ADVISORY);

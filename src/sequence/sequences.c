@@ -42,6 +42,7 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "capture/capture.h"
+#include "lib/replace_calls.h"
 #include "tables/tables.h"
 #include "sequence/sequence_blocks.h"
 #include "sequence/sequences.h"
@@ -240,8 +241,12 @@ Datum
 quorum_nextval(PG_FUNCTION_ARGS)
 {
 	Oid			seq = PG_GETARG_OID(0);
-	int64		value = next_value(seq, PG_GET_COLLATION() != C_COLLATION_OID);
+	bool		needs_privileges = PG_GET_COLLATION() != C_COLLATION_OID;
+	int64		value;
 
+	if (needs_privileges)
+		replace_calls_check_privilege(fcinfo);
+	value = next_value(seq, needs_privileges);
 	sequences_remember(seq, value);
 	last_used = seq;
 	PG_RETURN_INT64(value);
@@ -292,6 +297,7 @@ quorum_setval(PG_FUNCTION_ARGS)
 	int64		value = PG_GETARG_INT64(1);
 	bool		is_called = PG_NARGS() < 3 || PG_GETARG_BOOL(2);
 
+	replace_calls_check_privilege(fcinfo);
 	set_value(seq, value, is_called);
 	if (is_called)
 		sequences_remember(seq, value);
@@ -313,6 +319,7 @@ quorum_currval(PG_FUNCTION_ARGS)
 {
 	Oid			seq = PG_GETARG_OID(0);
 
+	replace_calls_check_privilege(fcinfo);
 	if (!known_sequence(seq)->has_value || !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(seq)))
 		return currval_oid(fcinfo); /* which reports it */
 	PG_RETURN_INT64(current_value(seq));
@@ -321,6 +328,7 @@ quorum_currval(PG_FUNCTION_ARGS)
 Datum
 quorum_lastval(PG_FUNCTION_ARGS)
 {
+	replace_calls_check_privilege(fcinfo);
 	if (!OidIsValid(last_used) || !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(last_used)))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
