@@ -4,7 +4,7 @@
  *		Transactions that span other PostgreSQL servers: two-phase commit whose
  *		decision is this transaction's own log entry.
  *
- * quorum.execute_on() opens one remote transaction per foreign server. At
+ * quorum.execute_on() opens one remote transaction per user mapping. At
  * PRE_COMMIT all of them are prepared, under a gid that contains this
  * transaction's id, and only then is the transaction proposed. What follows
  * needs no coordinator:
@@ -63,6 +63,7 @@ PG_FUNCTION_INFO_V1(quorum_query_servers);
 /* A server in which this transaction has a part. In TopTransactionContext. */
 typedef struct Participant
 {
+	Oid			mapping;		/* the user mapping that it is connected by */
 	char	   *server;
 	Remote	   *conn;
 	int			level;			/* savepoints up to this nesting level are set
@@ -230,14 +231,13 @@ run_bounded(Remote *conn, const char *sql)
 /* ---------- one server's part ---------- */
 
 static Participant *
-begin_on(const char *server_name)
+begin_on(const char *server_name, Oid mapping)
 {
 	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
 	Participant *p = palloc0_object(Participant);
 	PGresult   *result;
 
-	node_require_member();
-	compat_check_server_usage(GetForeignServerByName(server_name, false)->serverid, server_name);
+	p->mapping = mapping;
 	p->server = pstrdup(server_name);
 	p->conn = start_connecting(server_name, GetUserId(), GetUserId());
 	PG_TRY();
@@ -270,19 +270,28 @@ begin_on(const char *server_name)
 	return p;
 }
 
+/* The current role can change within a transaction, so its rights are checked at each call. */
 static Participant *
 participant_for(const char *server_name)
 {
+	Oid			server;
+	UserMapping *mapping;
 	ListCell   *lc;
 
+	node_require_member();
+	server = GetForeignServerByName(server_name, false)->serverid;
+	compat_check_server_usage(server, server_name);
+	mapping = GetUserMapping(GetUserId(), server);
 	foreach(lc, participants)
 	{
 		Participant *p = lfirst(lc);
 
-		if (strcmp(p->server, server_name) == 0)
-			return p;
+		if (p->mapping != mapping->umid)
+			continue;
+		require_password(GetUserId(), has_password(mapping->options) && PQconnectionUsedPassword(p->conn->pg), server_name);
+		return p;
 	}
-	return begin_on(server_name);
+	return begin_on(server_name, mapping->umid);
 }
 
 /* Savepoints are set where a statement follows them, as postgres_fdw does. */
