@@ -316,11 +316,11 @@ GRANT SELECT ON quorum.leases TO quorum_admin;
 
 -- What is left of the quotas: in all, where role is NULL, and of each role.
 CREATE VIEW quorum.lock_usage AS
-SELECT r.rolname AS role, count(*) FILTER (WHERE NOT u.is_lease) AS locks, count(*) FILTER (WHERE u.is_lease) AS leases,
-	current_setting(CASE WHEN grouping(u.role) = 1 THEN 'quorum.max_locks' ELSE 'quorum.max_locks_per_role' END)::bigint AS quota
+SELECT s.role, count(*) FILTER (WHERE NOT u.is_lease) AS locks, count(*) FILTER (WHERE u.is_lease) AS leases,
+	current_setting(CASE WHEN grouping(s.role) = 1 THEN 'quorum.max_locks' ELSE 'quorum.max_locks_per_role' END)::bigint AS quota
 FROM (SELECT role, false AS is_lease FROM quorum.lock_grant UNION ALL SELECT role, true FROM quorum.lock_lease) u
-LEFT JOIN pg_roles r ON hashtextextended(r.rolname::text COLLATE "C", 0) = u.role
-GROUP BY GROUPING SETS ((), (u.role, r.rolname));
+LEFT JOIN quorum._tags s ON s.hash = u.role
+GROUP BY GROUPING SETS ((), (s.role)) HAVING s.role IS NOT NULL OR grouping(s.role) = 1;
 GRANT SELECT ON quorum.lock_usage TO PUBLIC;
 
 -- What this session may rely on: how long its locks are certainly its own (NULL:

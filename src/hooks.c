@@ -529,6 +529,7 @@ run_utility(Utility *u)
 		call_next_utility_hook(u);
 		if (begins_transaction(stmt))
 			refused_often_begin();
+		role_objects_check_local(stmt);
 	}
 	else if (replication_is_applying())
 		run_applied_statement(u);

@@ -629,7 +629,10 @@ ddl_done(DdlPlan *plan)
 	{
 		ddl_send(plan);
 		indexjob_follow(plan->job_objects);
+		role_objects_follow(plan->pstmt->utilityStmt);
 	}
+	if (plan->kind == DDL_LOCAL)
+		role_objects_check_local(plan->pstmt->utilityStmt);
 	async_tables_replay(plan->rewound);
 	if (plan->refreshes)
 		send_refresh(((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->relation,

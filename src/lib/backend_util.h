@@ -12,8 +12,13 @@
 
 #include "catalog/namespace.h"
 #include "datatype/timestamp.h"
+#include "miscadmin.h"
+#include "utils/acl.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
+#include "utils/rls.h"
+
+#include "compat.h"
 
 static inline Interval *
 interval_from_us(int64 us)
@@ -31,6 +36,20 @@ relid_by_name(const char *schema, const char *name)
 	Oid			namespace_id = get_namespace_oid(schema, true);
 
 	return OidIsValid(namespace_id) ? get_relname_relid(name, namespace_id) : InvalidOid;
+}
+
+/*
+ * Could the current role SELECT every value of the table? Only then may it be
+ * shown any. In SQL: quorum._may_read().
+ */
+static inline bool
+may_read_table(Oid relid)
+{
+	Oid			schema = get_rel_namespace(relid);
+
+	return OidIsValid(schema) && compat_may_use_schema(schema) &&
+		pg_class_aclcheck(relid, GetUserId(), ACL_SELECT) == ACLCHECK_OK &&
+		check_enable_rls(relid, InvalidOid, true) != RLS_ENABLED;
 }
 
 static inline bool

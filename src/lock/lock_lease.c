@@ -20,6 +20,7 @@
 #include "utils/uuid.h"
 
 #include "lib/backend_util.h"
+#include "ddl/ddl.h"
 #include "lock/lock_sql.h"
 #include "lock/lock_tables.h"
 #include "session/session.h"
@@ -280,7 +281,7 @@ owner_of_token(const LockKey *key, uint64 token)
 		(void) heap_getattr(tuple, Anum_grant_lease, RelationGetDescr(rel), &isnull);
 		if (isnull)
 			owner = OWNER_SESSION;
-		else if (role == 0 || role == lock_own_role())
+		else if (role == 0 || role_has_tag(GetUserNameFromId(GetOuterUserId(), false), role))
 			owner = OWNER_LEASE;
 		else
 			owner = OWNER_LEASE_OF_OTHERS;

@@ -12,13 +12,13 @@
  */
 #include "postgres.h"
 
-#include "common/hashfn.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
 #include "utils/wait_event.h"
 
 #include "compat.h"
+#include "ddl/ddl.h"
 #include "lock/lock_internal.h"
 #include "lock/lock_sql.h"
 
@@ -121,9 +121,7 @@ lock_session_register(void)
 uint64
 lock_own_role(void)
 {
-	const char *name = GetUserNameFromId(GetOuterUserId(), false);
-
-	return hash_bytes_extended((const unsigned char *) name, strlen(name), 0);
+	return role_tag_hash(role_tag(GetUserNameFromId(GetOuterUserId(), false)));
 }
 
 void
