@@ -67,6 +67,7 @@ static ExecutorStart_hook_type prev_executor_start = NULL;
 static ExecutorRun_hook_type prev_executor_run = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
 static object_access_hook_type prev_object_access = NULL;
+static emit_log_hook_type prev_emit_log = NULL;
 static const PQcommMethods *prev_comm_methods = NULL;
 
 const DdlCallbacks ddl_callbacks = {
@@ -822,6 +823,17 @@ client_flush(void)
 	return result;
 }
 
+/* ---------- the server log ---------- */
+
+static void
+emit_log(ErrorData *edata)
+{
+	/* Must come first: another hook may write the message elsewhere. */
+	log_secrets_hide(edata, replication_is_applying());
+	if (prev_emit_log)
+		prev_emit_log(edata);
+}
+
 /* ---------- invalidation ---------- */
 
 static void
@@ -871,6 +883,7 @@ hooks_install(void)
 	INSTALL(ExecutorRun_hook, prev_executor_run, executor_run);
 	INSTALL(ProcessUtility_hook, prev_process_utility, process_utility);
 	INSTALL(object_access_hook, prev_object_access, object_access);
+	INSTALL(emit_log_hook, prev_emit_log, emit_log);
 	readonly_install();
 	RegisterXactCallback(xact_event, NULL);
 	RegisterSubXactCallback(subxact_event, NULL);

@@ -215,33 +215,50 @@ is_newer_token(const char *token)
 	return strncmp(token, "pgq", 3) == 0 && strtol(token + 3, &end, 10) > 1 && *end == '-';
 }
 
+/* Split a token into the secret, as hex, and the ticket. False if it is malformed. */
+static bool
+parse_token(const char *token, char **secret, NodeTicket *ticket)
+{
+	static const char digits[] = "0123456789abcdef";
+	const char *rest;
+
+	if (strncmp(token, NODE_TOKEN_PREFIX, strlen(NODE_TOKEN_PREFIX)) != 0)
+		return false;
+	token += strlen(NODE_TOKEN_PREFIX);
+	rest = token + strspn(token, digits);
+	*secret = pnstrdup(token, rest - token);
+	if (*rest == '-' && strspn(rest + 1, digits) == 2 * sizeof(NodeTicket))
+		rest += 1 + 2 * hex_decode(rest + 1, 2 * sizeof(NodeTicket), (char *) ticket);
+	return *rest == '\0' && strlen(*secret) % 2 == 0;
+}
+
 /*
- * Build a join request: the replace flag (one byte), the NUL-terminated
- * address, and the secret from the join token.
+ * Build a join request: the replace flag (one byte), the join token's ticket,
+ * the NUL-terminated address, and the token's secret.
  */
 static void
 join_request(NodeRequestKind kind, const char *address, const char *token, bool replace,
 			 NodeAnswer *answer)
 {
-	bool		known = token == NULL || strncmp(token, NODE_TOKEN_PREFIX, strlen(NODE_TOKEN_PREFIX)) == 0;
-	const char *hex = token && known ? token + strlen(NODE_TOKEN_PREFIX) : "";
-	Size		address_len = strlen(address) + 1;
+	NodeTicket	ticket = {0};
+	char	   *hex = "";
 	char	   *message;
-	Size		len;
+	Size		len = 1 + sizeof(ticket) + strlen(address) + 1;
 
-	if (!known && is_newer_token(token))
+	if (token != NULL && is_newer_token(token))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("the token was " WRITTEN_BY_NEWER),
 				 errhint(NEWER_HINT)));
-	if (!known || strlen(hex) % 2 != 0 || strspn(hex, "0123456789abcdef") != strlen(hex))
+	if (token != NULL && !parse_token(token, &hex, &ticket))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("this is not a token from quorum.join_token()")));
-	message = palloc(1 + address_len + strlen(hex) / 2);
+	message = palloc(len + strlen(hex) / 2);
 	message[0] = replace ? 1 : 0;
-	memcpy(message + 1, address, address_len);
-	len = 1 + address_len + hex_decode(hex, strlen(hex), message + 1 + address_len);
+	memcpy(message + 1, &ticket, sizeof(ticket));
+	memcpy(message + 1 + sizeof(ticket), address, strlen(address) + 1);
+	len += hex_decode(hex, strlen(hex), message + len);
 	cluster_request(kind, message, len, answer);
 	explicit_bzero(message, len);
 	pfree(message);

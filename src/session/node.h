@@ -172,6 +172,13 @@ extern bool node_takes_writes(void);
  * A hash of the other members that have stopped applying; 0 if there are none.
  */
 extern uint32 node_peers_stopped(void);
+
+/*
+ * A member's detail or stopped_reason as the current role may see it; palloc'ed.
+ * An error of the apply worker can quote any row.
+ */
+extern char *node_visible_detail(const char *detail);
+
 extern char *node_describe_stopped_peers(void); /* palloc'ed; names, entries
 												 * and reasons */
 extern uint32 node_id(void);	/* 0 before there is a cluster */
@@ -494,6 +501,25 @@ extern bool node_sql_role_due(char password[NODE_SQL_PASSWORD_LEN], uint32 *vers
 extern void node_sql_role_done(uint32 version);
 extern void node_sql_own_password(char password[NODE_SQL_PASSWORD_LEN]);
 
+/* What lets a removed member join again (worker/readmission.c). Zero until one was removed. */
+typedef struct NodeTicket
+{
+	uint32		removals;		/* how many members were removed before it */
+	uint8		random[16];
+} NodeTicket;
+
+/* For whom the members' authority has signed the certificate of an SQL port. Sent to other members. */
+typedef enum NodeSqlCertificate
+{
+	SQL_CERTIFICATE_UNKNOWN = 0,	/* a member of 1.0 does not say */
+	SQL_CERTIFICATE_FOREIGN,	/* for neither of these, or it has not */
+	SQL_CERTIFICATE_OF_HOST,	/* of the member's quorum.address */
+	SQL_CERTIFICATE_OF_NAME		/* the member's quorum.node_name */
+} NodeSqlCertificate;
+
+/* Our setting quorum.NAME, or else PostgreSQL's setting NAME; "" if neither is set. */
+extern const char *node_ssl_setting(const char *name);
+
 /* How a member's SQL port is reached. */
 typedef struct NodeSqlAddress
 {
@@ -504,6 +530,7 @@ typedef struct NodeSqlAddress
 	uint32		port;
 	char		password[NODE_SQL_PASSWORD_LEN];	/* of role quorum_member
 													 * there */
+	NodeSqlCertificate certificate;
 } NodeSqlAddress;
 
 /* All other members, palloc'ed; port 0 where it is not known or the member not reachable. */

@@ -11,6 +11,7 @@
 
 #include "postgres.h"
 
+#include "session/log_secrets.h"
 #include "session/member_conn.h"
 #include "session/member_role.h"
 #include "session/node.h"

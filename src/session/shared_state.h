@@ -266,18 +266,21 @@ typedef struct NodeShared
 	pg_atomic_uint64 payload_bytes; /* of large payloads in DSA, in all slots */
 
 	/*
-	 * Password of the quorum_member role (sql_role.c). sql_key is generated
-	 * at server start. The Raft worker stores the password under status_lock
+	 * Password of the quorum_member role (sql_role.c). sql_key is the Raft
+	 * worker's, and sql_key_is_stale says that a member which knows it was
+	 * removed. The Raft worker stores the password under status_lock
 	 * and then increments the "wanted" version; the apply worker stores the
 	 * "set" version after altering the role.
 	 */
 	uint8		sql_key[NODE_SQL_KEY_LEN];
+	bool		sql_key_is_stale;
 	char		sql_password[NODE_SQL_PASSWORD_LEN];
 	pg_atomic_uint32 sql_role_wanted;
 	pg_atomic_uint32 sql_role_set;
 
-	/* protects the two below */
+	/* protects the three below */
 	LWLock	   *status_lock;
+	NodeTicket	ticket;			/* written by the Raft worker */
 	NodeStatus	status;
 	char		apply_detail[NODE_DETAIL_LEN];
 
@@ -301,7 +304,10 @@ node_slot_bytes(const volatile NodeSlot *slot)
 extern bool node_parse_address(const char *address, char *host, Size host_size, int *port);
 extern bool node_is_loopback(const char *host);
 
-/* Prefix of the result of quorum.join_token(); the secret as hex follows, if there is one. */
+/*
+ * Prefix of the result of quorum.join_token(). The secret as hex follows, if
+ * there is one; and once a member was removed, "-" and the ticket as hex.
+ */
 #define NODE_TOKEN_PREFIX	"pgq1-"
 
 /* sql_role.c: the Raft worker's side */

@@ -119,8 +119,7 @@ node_shmem_init(bool is_copy)
 	pg_atomic_init_u32(&node_shared->stack_head, NODE_STACK_END);
 	pg_atomic_init_u32(&node_shared->sql_role_wanted, 0);
 	pg_atomic_init_u32(&node_shared->sql_role_set, 0);
-	if (!pg_strong_random(node_shared->sql_key, sizeof(node_shared->sql_key)))
-		ereport(FATAL, (errmsg("could not generate random bytes")));
+	node_shared->sql_key_is_stale = true;	/* there is none yet */
 	pg_atomic_init_u64(&node_shared->payload_bytes, 0);
 	ConditionVariableInit(&node_shared->status_cv);
 
@@ -302,7 +301,7 @@ node_require_applying(void)
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("replicated tables of this member are read-only, since it cannot apply entry " UINT64_FORMAT " of the log",
 					index),
-			 reason[0] ? errdetail("The apply worker %s.", reason) : 0,
+			 reason[0] ? errdetail("The apply worker %s.", node_visible_detail(reason)) : 0,
 			 errhint("Use another member. %s",
 					 format_hint(reason, "An administrator can remove the cause, or call quorum.skip_entry here."))));
 }

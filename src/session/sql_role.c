@@ -65,4 +65,5 @@ void
 node_sql_role_done(uint32 version)
 {
 	pg_atomic_write_u32(&node_shared->sql_role_set, version);
+	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
 }

@@ -24,6 +24,18 @@
 
 /* ---------- handshake ---------- */
 
+static HsLocal
+local_of(const Conn *conn)
+{
+	const Transport *tp = conn->tp;
+	bool		old = conn->by_old_secret && tp->old_secret_len > 0;
+	HsLocal		local = {
+		&tp->self, tp->incarnation_id, old ? tp->old_secret : tp->secret, old ? tp->old_secret_len : tp->secret_len
+	};
+
+	return local;
+}
+
 /* Handshake bytes. What does not fit the socket now will follow. */
 static bool
 send_raw(Conn *conn)
@@ -131,21 +143,47 @@ ask_caller(Conn *conn, char *detail)
 	return refusal;
 }
 
+/*
+ * One step of the handshake. While there are two secrets, the acceptor takes a
+ * proof of either, and answers with the same. The initiator proves first and
+ * cannot know which one its peer has, so it alternates between attempts.
+ */
+static HsResult
+shake_step(Conn *conn, const Frame *frame)
+{
+	Handshake	before = conn->hs;
+	HsLocal		local = local_of(conn);
+	HsResult	result = tp_hs_input(&conn->hs, &local, frame, &conn->raw);
+
+	if (conn->hs.refusal != TP_REFUSED_SECRET || conn->tp->old_secret_len == 0)
+		return result;
+	if (conn->incoming && result == HS_REFUSED)
+	{
+		conn->hs = before;
+		conn->by_old_secret = true;
+		local = local_of(conn);
+		return tp_hs_input(&conn->hs, &local, frame, &conn->raw);
+	}
+	if (conn->peer != NULL)
+		conn->peer->try_old_secret = !conn->by_old_secret;
+	return result;
+}
+
 static void
 conn_shake(Conn *conn, const Frame *frame)
 {
-	HsLocal		local = tp_local(conn->tp);
-	HsResult	result = tp_hs_input(&conn->hs, &local, frame, &conn->raw);
+	HsResult	result = shake_step(conn, frame);
 	char		detail[TP_TEXT_LEN];
 
 	if (result == HS_ASK)
 	{
 		TpRefusal	refusal = ask_caller(conn, detail);
+		HsLocal		local;
 
 		/* The caller may have closed us, or changed what local points to. */
 		if (conn->state == CONN_CLOSED)
 			return;
-		local = tp_local(conn->tp);
+		local = local_of(conn);
 		result = tp_hs_decide(&conn->hs, &local, refusal, detail, &conn->raw);
 	}
 
@@ -178,9 +216,12 @@ conn_shake(Conn *conn, const Frame *frame)
 void
 tp_input_start(Conn *conn)
 {
-	HsLocal		local = tp_local(conn->tp);
 	Handshake  *hs = &conn->hs;
+	HsLocal		local;
 	int			status;
+
+	conn->by_old_secret = conn->peer != NULL && conn->peer->try_old_secret;
+	local = local_of(conn);
 
 	/* purpose and target were left there by tp_conn_dial */
 	if (!tp_hs_init(hs, &local, !conn->incoming, conn->loopback || conn->stream.tls != NULL,
@@ -389,12 +430,4 @@ tp_input_space(void *owner, uv_buf_t *buf)
 	}
 	*buf = uv_buf_init((char *) conn->in + conn->in_end,
 					   (unsigned int) (conn->in_size - conn->in_end));
-}
-
-HsLocal
-tp_local(const Transport *tp)
-{
-	HsLocal		local = {&tp->self, tp->incarnation_id, tp->secret, tp->secret_len};
-
-	return local;
 }

@@ -74,6 +74,7 @@ struct Conn
 	bool		incoming;
 	bool		loopback;
 	bool		proven;			/* by a secret */
+	bool		by_old_secret;	/* the handshake uses tp->old_secret */
 	bool		wants_writable; /* tp_send said full */
 	bool		writing_batch;
 	bool		refused_by_us;
@@ -131,7 +132,6 @@ extern void tp_conn_set_timer(Conn *conn, int timeout_ms);
 
 /* ---------- input (input.c) ---------- */
 
-extern HsLocal tp_local(const Transport *tp);
 extern void tp_input_start(Conn *conn);
 extern void tp_input_space(void *owner, uv_buf_t *buf);
 extern void tp_input_read(void *owner, ssize_t nread);
@@ -153,6 +153,7 @@ struct Peer
 	uv_timer_t	timer;			/* next dial */
 	int			backoff_ms;
 	bool		down_reported;	/* since a connection last came up */
+	bool		try_old_secret; /* flips whenever it refuses a secret */
 	bool		blocked_in;
 	bool		blocked_out;
 	uint64_t	incarnation_id; /* of its run that last connected to us ... */
@@ -260,6 +261,8 @@ struct Transport
 	uint64_t	incarnation_id;
 	uint8_t		secret[TP_SECRET_MAX_BYTES];
 	size_t		secret_len;
+	uint8_t		old_secret[TP_SECRET_MAX_BYTES];
+	size_t		old_secret_len; /* 0: the secret is not being replaced */
 	TpTls	   *tls;			/* NULL: plain connections */
 
 	Conn	   *conns;

@@ -129,6 +129,76 @@ fill_context(SSL_CTX *ctx, const char *cert, const char *key, const char *ca, ch
 	return false;
 }
 
+static int
+pass_missing_crl(int ok, X509_STORE_CTX *context)
+{
+	return ok || X509_STORE_CTX_get_error(context) == X509_V_ERR_UNABLE_TO_GET_CRL;
+}
+
+bool
+tp_tls_load_crls(TpTls *tls, const char *file, const char *dir, bool complete, char *error)
+{
+	X509_STORE *store = SSL_CTX_get_cert_store(tls->ctx);
+	X509_LOOKUP *lookup;
+
+	if (file[0] == '\0' && dir[0] == '\0')
+		return true;
+	ERR_clear_error();
+	if (file[0] != '\0' &&
+		((lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file())) == NULL ||
+		 X509_load_crl_file(lookup, file, X509_FILETYPE_PEM) <= 0))
+		snprintf(error, TP_TEXT_LEN, "could not load revocation list file \"%.120s\": %s", file, tls_why());
+	else if (dir[0] != '\0' && (access(dir, R_OK | X_OK) != 0 || X509_STORE_load_locations(store, NULL, dir) != 1))
+		snprintf(error, TP_TEXT_LEN, "could not use revocation list directory \"%.120s\": %s", dir, strerror(errno));
+	else
+	{
+		(void) X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
+		if (!complete)
+			X509_STORE_set_verify_cb(store, pass_missing_crl);
+		return true;
+	}
+	return false;
+}
+
+/* X509_V_OK, or why a server with this certificate is not accepted. */
+static int
+verify_certificate(const TpTls *tls, X509 *cert, STACK_OF(X509) * chain)
+{
+	X509_STORE_CTX *context = X509_STORE_CTX_new();
+	int			result = X509_V_ERR_UNSPECIFIED;
+
+	if (context != NULL && cert != NULL &&
+		X509_STORE_CTX_init(context, SSL_CTX_get_cert_store(tls->ctx), cert, chain) == 1 &&
+		X509_STORE_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) == 1)
+		result = X509_verify_cert(context) == 1 ? X509_V_OK : X509_STORE_CTX_get_error(context);
+	X509_STORE_CTX_free(context);
+	ERR_clear_error();
+	return result;
+}
+
+static bool
+is_for_host(X509 *cert, const char *host)
+{
+	return X509_check_host(cert, host, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1 ||
+		X509_check_ip_asc(cert, host, 0) == 1;
+}
+
+bool
+tp_tls_vouches_for(const TpTls *tls, const char *cert_file, const char *host)
+{
+	SSL_CTX    *ctx = SSL_CTX_new(TLS_method());
+	STACK_OF(X509) * chain = NULL;
+	bool		vouches = false;
+
+	if (ctx != NULL && SSL_CTX_use_certificate_chain_file(ctx, cert_file) == 1 &&
+		SSL_CTX_get0_chain_certs(ctx, &chain) == 1)
+		vouches = verify_certificate(tls, SSL_CTX_get0_certificate(ctx), chain) == X509_V_OK &&
+			is_for_host(SSL_CTX_get0_certificate(ctx), host);
+	SSL_CTX_free(ctx);
+	ERR_clear_error();
+	return vouches;
+}
+
 int64_t
 tp_tls_expires(const TpTls *tls)
 {
@@ -366,12 +436,20 @@ tp_tls_peer_is(const TpTlsSession *session, const char *name)
 
 	ERR_clear_error();
 	if (cert != NULL && name[0] != '\0')
-		is = common_name_is(cert, name) ||
-			X509_check_host(cert, name, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1 ||
-			X509_check_ip_asc(cert, name, 0) == 1;
+		is = common_name_is(cert, name) || is_for_host(cert, name);
 	X509_free(cert);
 	ERR_clear_error();
 	return is;
+}
+
+bool
+tp_tls_peer_is_revoked(const TpTlsSession *session, const TpTls *tls)
+{
+	X509	   *cert = SSL_get1_peer_certificate(session->ssl);
+	int			result = verify_certificate(tls, cert, SSL_get_peer_cert_chain(session->ssl));
+
+	X509_free(cert);
+	return result == X509_V_ERR_CERT_REVOKED;
 }
 
 void

@@ -48,6 +48,9 @@ extern bool tp_tls_put(TpTlsSession *session, const uint8_t *bytes, size_t len);
 extern size_t tp_tls_pending(TpTlsSession *session, const uint8_t **bytes);
 extern void tp_tls_sent(TpTlsSession *session);
 
+/* Do the lists of tls revoke what the other side has shown in this session? */
+extern bool tp_tls_peer_is_revoked(const TpTlsSession *session, const TpTls *tls);
+
 /* TLS_DONE: the handshake is over. */
 extern TlsResult tp_tls_shake(TpTlsSession *session);
 extern bool tp_tls_is_open(const TpTlsSession *session);

@@ -247,6 +247,16 @@ tp_set_secret(Transport *tp, const uint8_t *secret, size_t len)
 }
 
 void
+tp_set_old_secret(Transport *tp, const uint8_t *secret, size_t len)
+{
+	TP_ASSERT(len <= TP_SECRET_MAX_BYTES);
+	OPENSSL_cleanse(tp->old_secret, sizeof(tp->old_secret));
+	if (len > 0)
+		memcpy(tp->old_secret, secret, len);
+	tp->old_secret_len = len;
+}
+
+void
 tp_set_tls(Transport *tp, TpTls *tls)
 {
 	tp_tls_drop(tp->tls);
@@ -255,4 +265,8 @@ tp_set_tls(Transport *tp, TpTls *tls)
 		if ((conn->stream.tls != NULL) != (tls != NULL))
 			tp_conn_break(conn, tls != NULL ? "TLS is required from now on" :
 						  "TLS is not used any more");
+		else if (tls != NULL && !tp_tls_is_open(conn->stream.tls))
+			tp_conn_break(conn, "the certificates were reloaded during the handshake");
+		else if (tls != NULL && tp_tls_peer_is_revoked(conn->stream.tls, tls))
+			tp_conn_break(conn, "the other side's certificate is revoked");
 }

@@ -247,6 +247,12 @@ extern void tp_set_identity(Transport *tp, const TpIdentity *self);
  */
 extern void tp_set_secret(Transport *tp, const uint8_t *secret, size_t len);
 
+/*
+ * While the secret is being replaced: one more that peers may prove, and that
+ * is tried on a peer which refuses the first. len 0: none.
+ */
+extern void tp_set_old_secret(Transport *tp, const uint8_t *secret, size_t len);
+
 typedef enum TpSecretStatus
 {
 	TP_SECRET_OK = 0,
@@ -273,6 +279,15 @@ extern TpTls *tp_tls_load(const char *cert_file, const char *key_file, const cha
 						  char *error);
 extern void tp_tls_drop(TpTls *tls);
 
+/*
+ * Refuse certificates that the lists in a file or a directory revoke; "" for
+ * none. complete: and those whose authority has no list. False: see error.
+ */
+extern bool tp_tls_load_crls(TpTls *tls, const char *file, const char *dir, bool complete, char *error);
+
+/* Has the CA signed the certificate in this file, and for this host name or address? */
+extern bool tp_tls_vouches_for(const TpTls *tls, const char *cert_file, const char *host);
+
 /* When the certificate expires, in seconds since 1970; 0: not known. */
 extern int64_t tp_tls_expires(const TpTls *tls);
 
@@ -280,7 +295,7 @@ extern int64_t tp_tls_expires(const TpTls *tls);
  * From now on every connection uses TLS, and accepts as a member only a peer that
  * presents a certificate for its node name, its host or its address. NULL: none
  * does. Connections of the other kind are dropped; those that use TLS already
- * stay. The transport owns it.
+ * stay, unless their peer's certificate is revoked. The transport owns it.
  */
 extern void tp_set_tls(Transport *tp, TpTls *tls);
 

@@ -57,6 +57,8 @@ typedef struct JoinOp
 	int64		deadline_us;
 	uint8		secret[TP_SECRET_MAX_BYTES];	/* from the join token */
 	Size		secret_len;		/* 0 if there is none */
+	NodeTicket	ticket;			/* from the join token, too */
+	uint32		former_id;
 
 	/* the last answer */
 	bool		answered;
@@ -261,6 +263,7 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	fsync_fname(NODE_DIRECTORY, true);
 	(void) rmtree(NEW_LOG_DIRECTORY, true);
 	credentials_remove();
+	readmission_forget();
 	node_tablesync_mark_remove();
 	former_member_forget();
 	for (int i = 0; i < lengthof(files); i++)
@@ -294,12 +297,14 @@ join_end(Worker *w)
 		worker_open(w);
 }
 
-/* data: replace flag (one byte), NUL-terminated address, optional secret. */
+/* data: replace flag (one byte), ticket, NUL-terminated address, optional secret. */
 static void
 join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len, bool probe)
 {
 	JoinOp	   *op;
-	Size		address_len = len > 1 ? strnlen(data + 1, len - 1) : 0;
+	const Size	head = 1 + sizeof(NodeTicket);
+	Size		address_len = len > head ? strnlen(data + head, len - head) : 0;
+	FormerMember former;
 	char		error[TP_TEXT_LEN];
 
 	if (w->state == WORKER_ALONE && pg_atomic_read_u64(&node_shared->applied_index) != 0)
@@ -312,14 +317,14 @@ join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size
 		return;
 	op = calloc(1, sizeof(JoinOp));
 	if (op == NULL || address_len == 0 || address_len >= sizeof(op->seed) ||
-		address_len + 2 > len || len - address_len - 2 > sizeof(op->secret))
+		head + address_len + 1 > len || len - head - address_len - 1 > sizeof(op->secret))
 	{
 		free(op);
 		answer_request(w, procno, xact_id, ERRCODE_INVALID_PARAMETER_VALUE, "invalid address or token");
 		return;
 	}
-	op->secret_len = len - address_len - 2;
-	memcpy(op->secret, data + 1 + address_len + 1, op->secret_len);
+	op->secret_len = len - head - address_len - 1;
+	memcpy(op->secret, data + head + address_len + 1, op->secret_len);
 	if (!credentials_offer(w, op->secret, op->secret_len, error))
 	{
 		free(op);
@@ -330,10 +335,12 @@ join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size
 	op->xact_id = xact_id;
 	op->probe = probe;
 	op->replace = data[0] != 0;
-	memcpy(op->seed, data + 1, address_len);
+	memcpy(&op->ticket, data + 1, sizeof(op->ticket));
+	memcpy(op->seed, data + head, address_len);
 	strlcpy(op->address, op->seed, sizeof(op->address));
 	op->deadline_us = w->now_us + PATIENCE_US;
 	op->was_member = w->state == WORKER_HALTED;
+	op->former_id = op->was_member && former_member_read(&former) ? former.id : 0;
 	memcpy(op->former_cluster, w->cluster_id, sizeof(op->former_cluster));
 	w->join = op;
 	w->id = 0;
@@ -387,6 +394,8 @@ join_ask(Worker *w, JoinOp *op)
 	join.catalog_version = published_catalog_version();
 	join.replace = op->replace;
 	join.probe = op->probe;
+	join.former_id = op->former_id;
+	join.ticket = op->ticket;
 	memcpy(join.instance, w->instance, sizeof(join.instance));
 	strlcpy(join.name, quorum_node_name, sizeof(join.name));
 	strlcpy(join.address, quorum_address, sizeof(join.address));
@@ -452,7 +461,7 @@ join_probed(Worker *w, JoinOp *op, const WireJoinReply *reply)
 
 	memset(&sql, 0, sizeof(sql));
 	strlcpy(sql.name, reply->name, sizeof(sql.name));
-	tablesync_sql_address(op->address, reply->socket_dir, reply->sql_port, reply->sql_key, &sql);
+	tablesync_sql_address(op->address, reply->socket_dir, reply->sql_port, &reply->sql_login, &sql);
 	LWLockAcquire(node_shared->status_lock, LW_EXCLUSIVE);
 	node_shared->probed = sql;
 	LWLockRelease(node_shared->status_lock);
@@ -584,6 +593,13 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 	{
 		reply.sqlstate = ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION;
 		strlcpy(reply.message, "a server can join under its own name only", sizeof(reply.message));
+	}
+	else if (!readmission_allows(w, join))
+	{
+		reply.sqlstate = ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION;
+		snprintf(reply.message, sizeof(reply.message),
+				 "server \"%s\" was removed from the cluster; to join again it needs a new token from quorum.join_token()",
+				 join->name);
 	}
 	else if (join->probe != 0 && join->replace == 0 && is_taken(w, join))
 	{

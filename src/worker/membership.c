@@ -26,6 +26,7 @@
 #define ADMIN_PATIENCE_US	INT64CONST(50000000)
 #define ADMIN_TRY_AGAIN		(-1)
 #define ANNOUNCE_US			INT64CONST(1000000)
+#define REPLACE_SILENCE_US	(3 * WORKER_PING_US)
 #define PROMOTE_MAX_LAG		1000	/* entries not yet in the learner's tables */
 
 /* ---------- answers ---------- */
@@ -315,6 +316,26 @@ lead_remove(Worker *w, AdminOp *op)
 	(void) propose_conf(w, op, &target);
 }
 
+/*
+ * Is the member that op would replace gone? A connection can outlive its
+ * server, so we wait until the member is either heard or silent for long. Ends
+ * the op if it is heard.
+ */
+static bool
+is_gone(Worker *w, AdminOp *op, uint32 id)
+{
+	TpPeerStats stats;
+
+	if (!tp_peer_stats(w->tp, id, &stats) || !stats.incoming ||
+		w->now_us - stats.last_contact_us > REPLACE_SILENCE_US)
+		return true;
+	if (stats.last_contact_us > op->deadline_us - ADMIN_PATIENCE_US)
+		admin_finish(w, op, ERRCODE_OBJECT_IN_USE,
+					 "member \"%s\" cannot be replaced: it is running and reachable; stop it, or call quorum.remove_member",
+					 op->name);
+	return false;
+}
+
 static void
 lead_add(Worker *w, AdminOp *op)
 {
@@ -344,6 +365,8 @@ lead_add(Worker *w, AdminOp *op)
 					 "member \"%s\" cannot be replaced: it is the last voting member", op->name);
 		return;
 	}
+	if (m != NULL && !is_gone(w, op, m->id))
+		return;
 	if (m != NULL)
 		drop_member(&target, m->id);
 	if (target.nmembers >= NODE_MAX_MEMBERS)
@@ -763,7 +786,7 @@ join_introduce(const Worker *w, WireJoinReply *reply)
 {
 	strlcpy(reply->name, quorum_node_name, sizeof(reply->name));
 	reply->sql_port = PostPortNumber;
-	memcpy(reply->sql_key, node_shared->sql_key, sizeof(reply->sql_key));
+	reply->sql_login = w->sql_login;
 	tablesync_socket_dir(reply->socket_dir, sizeof(reply->socket_dir));
 	memcpy(reply->cluster_id, w->cluster_id, sizeof(reply->cluster_id));
 }

@@ -423,6 +423,7 @@ worker_open(Worker *w)
 	force_show(w);
 	clock_set_node(w->id);
 	worker_set_identity(w);
+	readmission_load();
 	peer_sync(w);
 	worker_listen(w);
 	status_progress(w);

@@ -196,6 +196,7 @@ keep_peer(Worker *w, const RaftMember *m)
 		peer->id = m->id;
 	}
 	peer->gone_us = 0;
+	peer->name_hash = readmission_name_hash(m->name);
 	if (!tp_peer_add(w->tp, m->id, m->address))
 		ereport(LOG, (errmsg("member %u has an address that cannot be used: \"%s\"",
 							 m->id, m->address)));
@@ -228,9 +229,14 @@ peer_sync(Worker *w)
 			ids[nids++] = peer->id;
 		else if (raft_conf_find(confs[1], peer->id) == NULL && peer->gone_us == 0 &&
 				 raft_conf_find(confs[0], w->id) != NULL)
+		{
 			peer->gone_us = w->now_us;
+			node_shared->sql_key_is_stale = true;
+			readmission_note_removed(peer);
+		}
 	}
 	clock_set_peers(ids, nids);
+	readmission_renew_ticket(w);
 }
 
 /*

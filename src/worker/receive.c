@@ -100,8 +100,13 @@ send_ping(Worker *w, PeerInfo *peer)
 	ping.recovering = w->recovering ? 1 : 0;
 	strlcpy(ping.version, library_version_text(), sizeof(ping.version));
 	ping.tablesync_index = pg_atomic_read_u64(&node_shared->tablesync_hold);
-	ping.sql_port = node_sql_role_ready() ? PostPortNumber : 0;
-	memcpy(ping.sql_key, node_shared->sql_key, sizeof(ping.sql_key));
+	/* a removed member stays connected for a while, to learn of its removal */
+	if (peer->gone_us == 0)
+	{
+		ping.sql_port = node_sql_role_ready() ? PostPortNumber : 0;
+		ping.sql_login = w->sql_login;
+		readmission_fill_ping(&ping);
+	}
 	tablesync_socket_dir(ping.socket_dir, sizeof(ping.socket_dir));
 	ping.stopped_index = w->stopped_index;
 	strlcpy(ping.stopped_reason, w->stopped_reason, sizeof(ping.stopped_reason));
@@ -114,10 +119,12 @@ send_ping(Worker *w, PeerInfo *peer)
 void
 peer_ping(Worker *w)
 {
+	uint32		sql_role_set = pg_atomic_read_u32(&node_shared->sql_role_set);
 	const RaftMember *self;
 
-	if (w->now_us < w->ping_us)
+	if (w->now_us < w->ping_us && w->sql_role_sent == sql_role_set)
 		return;
+	w->sql_role_sent = sql_role_set;
 	status_report(w);
 	self = raft_conf_find(raft_conf(w->raft), w->id);
 	/* the leader waits for a learner's tables */
@@ -179,10 +186,11 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 	peer->reported_applied = ping.applied_index;
 	peer->incarnation = ping.incarnation;
 	peer->tablesync_index = ping.tablesync_index;
-	if (peer->sql_port != ping.sql_port || memcmp(peer->sql_key, ping.sql_key, NODE_SQL_KEY_LEN) != 0)
+	if (peer->sql_port != ping.sql_port || memcmp(&peer->sql_login, &ping.sql_login, sizeof(WireSqlLogin)) != 0)
 		w->status_dirty = true;
 	peer->sql_port = ping.sql_port;
-	memcpy(peer->sql_key, ping.sql_key, NODE_SQL_KEY_LEN);
+	peer->sql_login = ping.sql_login;
+	readmission_take_ping(peer, &ping);
 	ping.socket_dir[sizeof(ping.socket_dir) - 1] = '\0';
 	strlcpy(peer->socket_dir, ping.socket_dir, sizeof(peer->socket_dir));
 	ping.stopped_reason[sizeof(ping.stopped_reason) - 1] = '\0';

@@ -60,14 +60,15 @@ tablesync_socket_dir(char *dir, Size size)
 
 /* How the member with that Raft address and these announcements is reached. */
 void
-tablesync_sql_address(const char *address, const char *socket_dir, uint32 port, const uint8 *key,
+tablesync_sql_address(const char *address, const char *socket_dir, uint32 port, const WireSqlLogin *login,
 					  NodeSqlAddress *sql)
 {
 	char		host[NODE_ADDRESS_LEN];
 	int			raft_port;
 
 	sql->port = port;
-	credentials_sql_password(key, sql->password);
+	sql->certificate = (NodeSqlCertificate) login->certificate;
+	credentials_sql_password(login, sql->password);
 	if (!node_parse_address(address, host, sizeof(host), &raft_port))
 		sql->host[0] = '\0';
 	else if (node_is_loopback(host) && socket_dir[0] != '\0')

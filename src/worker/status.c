@@ -150,7 +150,7 @@ fill_member(Worker *w, const RaftMember *m, NodeMemberStatus *to)
 		tablesync_socket_dir(socket_dir, sizeof(socket_dir));
 		strlcpy(to->sql.name, m->name, sizeof(to->sql.name));
 		tablesync_sql_address(m->address, socket_dir, node_sql_role_ready() ? PostPortNumber : 0,
-							  node_shared->sql_key, &to->sql);
+							  &w->sql_login, &to->sql);
 		return;
 	}
 	if (tp_peer_stats(w->tp, m->id, &stats))
@@ -180,7 +180,7 @@ fill_member(Worker *w, const RaftMember *m, NodeMemberStatus *to)
 		strlcpy(to->stopped_reason, peer->stopped_reason, sizeof(to->stopped_reason));
 		strlcpy(to->version, peer->version, sizeof(to->version));
 		strlcpy(to->sql.name, m->name, sizeof(to->sql.name));
-		tablesync_sql_address(m->address, peer->socket_dir, peer->sql_port, peer->sql_key, &to->sql);
+		tablesync_sql_address(m->address, peer->socket_dir, peer->sql_port, &peer->sql_login, &to->sql);
 	}
 }
 

@@ -47,7 +47,7 @@ static const MessageField ping_fields[] = {
 	TEXT_FIELD(WirePing, version),
 	INT_FIELD(WirePing, tablesync_index),
 	INT_FIELD(WirePing, sql_port),
-	BYTES_FIELD(WirePing, sql_key),
+	BYTES_FIELD(WirePing, sql_login.key),
 	TEXT_FIELD(WirePing, socket_dir),
 	INT_FIELD(WirePing, stopped_index),
 	TEXT_FIELD(WirePing, stopped_reason),
@@ -69,6 +69,12 @@ static const MessageField ping_fields[] = {
 	INT_FIELD(WirePing, report.catalog_version),
 	INT_FIELD(WirePing, report.cluster_version),
 	INT_FIELD(WirePing, report.worker_shortage_s),
+	BYTES_FIELD(WirePing, sql_login.mask),
+	BYTES_FIELD(WirePing, sql_login.check),
+	INT_FIELD(WirePing, sql_login.certificate),
+	INT_FIELD(WirePing, ticket.removals),
+	BYTES_FIELD(WirePing, ticket.random),
+	BYTES_FIELD(WirePing, removed),
 };
 
 static const MessageField pong_fields[] = {
@@ -122,6 +128,9 @@ static const MessageField join_fields[] = {
 	TEXT_FIELD(WireJoin, name),
 	TEXT_FIELD(WireJoin, address),
 	INT_FIELD(WireJoin, catalog_version),
+	INT_FIELD(WireJoin, former_id),
+	INT_FIELD(WireJoin, ticket.removals),
+	BYTES_FIELD(WireJoin, ticket.random),
 };
 
 static const MessageField join_reply_fields[] = {
@@ -133,8 +142,11 @@ static const MessageField join_reply_fields[] = {
 	INT_FIELD(WireJoinReply, conf_index),
 	TEXT_FIELD(WireJoinReply, name),
 	INT_FIELD(WireJoinReply, sql_port),
-	BYTES_FIELD(WireJoinReply, sql_key),
+	BYTES_FIELD(WireJoinReply, sql_login.key),
 	TEXT_FIELD(WireJoinReply, socket_dir),
+	BYTES_FIELD(WireJoinReply, sql_login.mask),
+	BYTES_FIELD(WireJoinReply, sql_login.check),
+	INT_FIELD(WireJoinReply, sql_login.certificate),
 };
 
 static const MessageFormat formats[] = {

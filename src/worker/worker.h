@@ -105,6 +105,24 @@ typedef struct WireVerdict
 	char		message[NODE_MESSAGE_LEN];	/* sent up to its end */
 } WireVerdict;
 
+/* What other members need to log in to the sender's SQL port (credentials.c). */
+typedef struct WireSqlLogin
+{
+	uint8		key[NODE_SQL_KEY_LEN];
+	uint8		mask[NODE_SQL_KEY_LEN]; /* zero unless it has two secrets */
+	uint8		check[8];		/* of the password */
+	uint32		certificate;	/* NodeSqlCertificate */
+} WireSqlLogin;
+
+#define WIRE_REMOVED_MAX	32
+
+/* The members that were removed last (readmission.c); id 0: none. Also a file's content. */
+typedef struct WireRemoved
+{
+	uint32		ids[WIRE_REMOVED_MAX];
+	uint32		name_hashes[WIRE_REMOVED_MAX];
+} WireRemoved;
+
 typedef struct WirePing
 {
 	int64		sent_us;		/* sender's monotonic clock */
@@ -120,12 +138,14 @@ typedef struct WirePing
 	uint64		tablesync_index;	/* the sender is loading a table sync of
 									 * this entry; 0 no */
 	uint32		sql_port;		/* 0: members cannot log in yet */
-	uint8		sql_key[NODE_SQL_KEY_LEN];	/* credentials.c */
+	WireSqlLogin sql_login;
 	char		socket_dir[WIRE_SOCKET_DIR_LEN];
 	uint64		stopped_index;	/* the sender cannot apply this entry; 0 */
 	char		stopped_reason[NODE_REASON_LEN];
 	NodeReport	report;
 	uint32		idle;			/* the sender has no clients (pacing.c) */
+	NodeTicket	ticket;
+	WireRemoved removed;
 } WirePing;
 
 typedef struct WirePong
@@ -208,6 +228,8 @@ typedef struct WireJoin
 	uint8		instance[RAFT_INSTANCE_LEN];
 	char		name[NODE_NAME_LEN];
 	char		address[NODE_ADDRESS_LEN];
+	uint32		former_id;		/* if its data directory was a member's */
+	NodeTicket	ticket;			/* from the token */
 } WireJoin;
 
 #define WIRE_JOIN_VERSION 3
@@ -230,7 +252,7 @@ typedef struct WireJoinReply
 	/* the responding member: */
 	char		name[NODE_NAME_LEN];
 	uint32		sql_port;
-	uint8		sql_key[NODE_SQL_KEY_LEN];
+	WireSqlLogin sql_login;
 	char		socket_dir[WIRE_SOCKET_DIR_LEN];
 	/* sqlstate 0: an encoded RaftConf follows */
 } WireJoinReply;
@@ -392,13 +414,15 @@ typedef struct PeerInfo
 	uint64		tablesync_index;	/* it is loading a table sync of this
 									 * entry; 0 no */
 	uint32		sql_port;
-	uint8		sql_key[NODE_SQL_KEY_LEN];
+	WireSqlLogin sql_login;
 	char		socket_dir[WIRE_SOCKET_DIR_LEN];
 	uint64		stopped_index;	/* it cannot apply this entry; 0 */
 	char		stopped_reason[NODE_REASON_LEN];
 	uint32		incarnation;
 	bool		heard;			/* a ping came since we started */
 	bool		says_removed;
+	uint32		name_hash;		/* this and the next: see readmission.c */
+	NodeTicket	ticket;
 	int64		gone_us;		/* when it left the configuration */
 
 	/* subscriptions to applied indexes (applied.c) */
@@ -600,6 +624,8 @@ struct Worker
 	int64		ping_us;
 	int64		report_us;		/* the next one is due */
 	NodeReport	report;			/* this member's own */
+	WireSqlLogin sql_login;		/* ours */
+	uint32		sql_role_sent;	/* the password's version that peers know */
 	uint64		certificate_expires;	/* seconds since 1970; 0: none */
 	LagHistory	lag;
 
@@ -648,6 +674,16 @@ extern void worker_listen(Worker *w);
 extern void worker_configure(Worker *w);
 extern RlogStatus worker_save_conf(Worker *w);
 
+/* readmission.c */
+extern uint32 readmission_name_hash(const char *name);
+extern void readmission_load(void);
+extern void readmission_forget(void);
+extern void readmission_note_removed(const PeerInfo *peer);
+extern void readmission_renew_ticket(Worker *w);
+extern void readmission_fill_ping(WirePing *ping);
+extern void readmission_take_ping(PeerInfo *peer, const WirePing *ping);
+extern bool readmission_allows(Worker *w, const WireJoin *join);
+
 /* credentials.c; error: TP_TEXT_LEN */
 extern bool credentials_load(Worker *w, char *error);
 extern bool credentials_reload(Worker *w, char *error);
@@ -655,7 +691,7 @@ extern void credentials_remove(void);
 extern bool credentials_create(Worker *w, char *error);
 extern bool credentials_offer(Worker *w, const uint8 *token, size_t token_len, char *error);
 extern bool credentials_keep(const uint8 *token, size_t token_len, char *error);
-extern void credentials_sql_password(const uint8 *key, char *password);
+extern void credentials_sql_password(const WireSqlLogin *login, char *password);
 
 /* ready.c */
 extern void ready_process(Worker *w);
@@ -853,7 +889,7 @@ extern void io_wait(Worker *w);
 /* sql_address.c */
 extern void tablesync_socket_dir(char *dir, Size size);
 extern void tablesync_sql_address(const char *address, const char *socket_dir, uint32 port,
-								  const uint8 *key, NodeSqlAddress *sql);
+								  const WireSqlLogin *login, NodeSqlAddress *sql);
 
 /* pending.c */
 extern Pending *pending_find(const Worker *w, RaftXactId xact_id);

@@ -1,0 +1,16 @@
+/*-------------------------------------------------------------------------
+ *
+ * log_secrets.h
+ *		Keeping join tokens and passwords out of the server log.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_LOG_SECRETS_H
+#define PGQ_LOG_SECRETS_H
+
+#include "postgres.h"
+
+/* For emit_log_hook. applying: this process runs another member's statements. */
+extern void log_secrets_hide(ErrorData *edata, bool applying);
+
+#endif							/* PGQ_LOG_SECRETS_H */

@@ -1,0 +1,110 @@
+# Under TLS: revocation lists count on the peer port, and SQL connections between members verify whom they reach.
+#
+# Set-up: quorum.ssl, quorum.ssl_cert_file, quorum.ssl_key_file and listen_addresses, for TLS on both ports.
+# Set-up: ssl, ssl_ca_file, ssl_cert_file, ssl_key_file, ssl_crl_file and ssl_crl_dir, which are the subject.
+use strict;
+use warnings;
+
+use File::Copy;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $dir = PostgreSQL::Test::Utils::tempdir_short();
+
+sub openssl { run_log([ 'openssl', @_ ]) or die "openssl @_ failed\n"; }
+
+# FILE.crt and FILE.key, signed by the authority or by itself.
+sub certificate
+{
+	my ($file, $name, $by_itself, @more) = @_;
+
+	openssl(qw(req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90), '-subj', "/CN=$name",
+		'-keyout', "$dir/$file.key", '-out', "$dir/$file.crt",
+		$by_itself ? () : ('-CA', "$dir/ca.crt", '-CAkey', "$dir/ca.key"), @more);
+	chmod 0600, "$dir/$file.key";
+}
+
+# Writes ca.crl, which revokes these certificates and those of earlier calls.
+sub revoke
+{
+	my @ca = ('ca', '-config', "$dir/ca.cnf", '-cert', "$dir/ca.crt", '-keyfile', "$dir/ca.key");
+
+	openssl(@ca, '-revoke', "$dir/$_.crt") for @_;
+	openssl(@ca, '-gencrl', '-out', "$dir/ca.crl");
+}
+
+append_to_file("$dir/index", '');
+append_to_file("$dir/ca.cnf", "[ca]\ndefault_ca = it\n[it]\ndatabase = $dir/index\ndefault_md = sha256\ndefault_crl_days = 90\n");
+certificate('ca', 'ca', 1);
+certificate('n1', 'n1', 0, '-addext', 'subjectAltName = DNS:n1, IP:127.0.0.1');
+certificate($_, $_) for 'n2', 'n3';
+certificate('foreign', 'n3', 1);
+revoke();
+
+my $c = QuorumCluster->new(nodes => 0, conf => qq(
+listen_addresses = '127.0.0.1'
+quorum.ssl = require
+ssl = on
+ssl_ca_file = '$dir/ca.crt'
+));
+$c->add_node(conf => "ssl_cert_file = '$dir/$_.crt'\nssl_key_file = '$dir/$_.key'\n") for qw(n1 n2 n3);
+my ($n1, $n2, $n3) = $c->nodes;
+$n1->append_conf('postgresql.conf', "ssl_crl_file = '$dir/ca.crl'\n");
+$c->found;
+$c->ddl('CREATE TABLE t (id serial PRIMARY KEY)');
+
+# --- SQL connections ---
+
+my $asked = q(SELECT coalesce(same::text, detail) FROM quorum.verify('t') WHERE node_name = 'n3');
+sub answer_is
+{
+	my ($pattern, $what) = @_;
+	my $got;
+
+	QuorumCluster::poll(sub { ($got = join ' ', $c->try_sql($n1, $asked)) =~ $pattern });
+	like($got, $pattern, $what);
+}
+
+is($n2->safe_psql($db, q(SELECT count(*) FROM quorum.verify('t') WHERE same)), 3, 'certificates for a host or a node name are accepted');
+
+copy("$dir/n3.$_", "$dir/own.$_") or die "copy: $!" for 'crt', 'key';
+chmod 0600, "$dir/own.key";
+$n3->append_conf('postgresql.conf', qq(
+quorum.ssl_cert_file = '$dir/own.crt'
+quorum.ssl_key_file = '$dir/own.key'
+ssl_cert_file = '$dir/n2.crt'
+ssl_key_file = '$dir/n2.key'
+));
+$n3->reload;
+answer_is(qr/channel binding/, "a server with another member's certificate, which asks for no password, is not believed");
+$n3->append_conf('postgresql.conf', "ssl_cert_file = '$dir/foreign.crt'\nssl_key_file = '$dir/foreign.key'\n");
+unlink $n3->data_dir . '/pg_hba.conf';
+$n3->append_conf('pg_hba.conf', "local all all trust\nhost all all 127.0.0.1/32 password\n");
+$n3->reload;
+answer_is(qr/channel binding required but not supported by server's authentication request|requirement .* failed/,
+	'one with a foreign certificate gets no password');
+unlink $n3->data_dir . '/pg_hba.conf';
+$n3->append_conf('pg_hba.conf', "local all all trust\nhost all all 127.0.0.1/32 scram-sha-256\n");
+$n3->reload;
+answer_is(qr/\btrue\b/, 'but can prove by SCRAM that it is the member');
+
+# --- revocation ---
+
+my $reached = q(SELECT reachable FROM quorum.members WHERE node_name = 'n3');
+revoke('n3');
+$n1->reload;
+$c->comes_to_be($n1, $reached, 'f', 'ssl_crl_file: a reload ends the connections of a revoked member');
+ok($c->log_matches($n1, qr/certificate is not accepted: certificate revoked/), 'and new ones are refused');
+is($n2->safe_psql($db, $reached), 't', 'a member without the list still accepts it');
+
+mkdir "$dir/lists";
+copy("$dir/ca.crl", "$dir/lists") or die "copy: $!";
+openssl('rehash', "$dir/lists");
+$n2->append_conf('postgresql.conf', "ssl_crl_dir = '$dir/lists'\n");
+$n2->reload;
+$c->comes_to_be($n2, $reached, 'f', 'ssl_crl_dir does the same');
+$c->comes_to_be($n2, 'INSERT INTO t DEFAULT VALUES RETURNING true', 't', 'the others go on');
+
+done_testing();
