@@ -13,10 +13,17 @@ CREATE TABLE quorum.difference (
 );
 REVOKE ALL ON quorum.difference FROM PUBLIC;
 
+-- Could the current role SELECT every value of the table? Only then may a view show it any.
+CREATE FUNCTION quorum._may_read(rel oid) RETURNS boolean
+LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+	SELECT has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(oid, 'SELECT') AND NOT row_security_active(oid)
+	FROM pg_class WHERE oid = rel
+$$;
+
 -- keys are data of the table
 CREATE VIEW quorum.differences AS
 SELECT r.relid::regclass AS rel, d.node_name, d.node_id, d.log_index,
-	CASE WHEN has_table_privilege(r.relid, 'SELECT') THEN d.key_ranges END AS key_ranges, d.skipped
+	CASE WHEN quorum._may_read(r.relid) THEN d.key_ranges END AS key_ranges, d.skipped
 FROM quorum.difference d JOIN quorum.replicated_table r USING (table_id)
 WHERE r.relid IS NOT NULL;
 GRANT SELECT ON quorum.differences TO PUBLIC;

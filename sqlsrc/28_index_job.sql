@@ -15,6 +15,14 @@ CREATE TABLE quorum.index_job (
 REVOKE ALL ON quorum.index_job FROM PUBLIC;
 GRANT SELECT ON quorum.index_job TO PUBLIC;
 
+-- An error can quote whatever the owner of the table or materialized view may read.
+ALTER TABLE quorum.index_job ENABLE ROW LEVEL SECURITY;
+CREATE POLICY errors_for_owner ON quorum.index_job USING (last_error IS NULL OR EXISTS (
+	SELECT FROM jsonb_to_recordset(depends_on) AS d(type text, object_names text[])
+		JOIN pg_namespace n ON n.nspname = d.object_names[1]
+		JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = d.object_names[2]
+	WHERE d.type IN ('table', 'materialized view') AND pg_has_role(c.relowner, 'USAGE')));
+
 -- part of the log, refused outside the apply worker
 CREATE FUNCTION quorum._index_job(schema_name text, index_name text, statement text, depends_on text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_index_job' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;

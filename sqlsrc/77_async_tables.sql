@@ -168,11 +168,13 @@ CREATE VIEW quorum.conflicts WITH (security_barrier) AS
 SELECT c.id, c.at, r.relid::regclass::text AS table_name, c.key, c.kind, c.kept, c.lost, c.base,
 	k.node_name AS kept_node, l.node_name AS lost_node, c.kept_timestamp, c.lost_timestamp,
 	c.resolved OR EXISTS (SELECT FROM quorum.async_change p WHERE p.row_id = -c.id AND position('"resolved" : true' IN p.data) > 0) AS resolved,
-	c.reason
+	-- a merge function's error can quote whatever the table's owner may read
+	CASE WHEN c.reason ^@ 'merge function failed' AND NOT pg_has_role((SELECT relowner FROM pg_class WHERE oid = r.relid), 'USAGE')
+		THEN 'merge function failed' ELSE c.reason END AS reason
 FROM quorum.async_conflict c JOIN quorum.replicated_table r ON r.table_id = c.row_id >> 32
 LEFT JOIN quorum._members() k ON k.node_id = quorum.hlc_node(c.kept_timestamp)
 LEFT JOIN quorum._members() l ON l.node_id = quorum.hlc_node(c.lost_timestamp)
-WHERE has_table_privilege(r.relid, 'SELECT') AND NOT row_security_active(r.relid);
+WHERE quorum._may_read(r.relid);
 GRANT SELECT ON quorum.conflicts TO PUBLIC;
 
 -- Marks it resolved on all members. The row itself is corrected by an ordinary UPDATE.

@@ -33,3 +33,5 @@ BEGIN
 	ALTER TABLE quorum._idempotency RENAME TO idempotency;
 END
 $$;
+
+ALTER TABLE quorum.index_job DISABLE ROW LEVEL SECURITY;

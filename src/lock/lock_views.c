@@ -24,7 +24,6 @@
 #include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
-#include "utils/rls.h"
 #include "utils/timestamp.h"
 #include "utils/tuplestore.h"
 #include "utils/uuid.h"
@@ -82,10 +81,9 @@ shown_key(uint8 key_type, Datum key)
 	name = TextDatumGetCString(key);
 	relid = tables_oid_of((uint32) strtoul(name, &row, 10));
 	if (!OidIsValid(relid) || get_rel_name(relid) == NULL)
-		return key;
+		return CStringGetTextDatum(pnstrdup(name, row - name));
 	name = DatumGetCString(DirectFunctionCall1(regclassout, ObjectIdGetDatum(relid)));
-	if (*row == '/' && pg_class_aclcheck(relid, GetUserId(), ACL_SELECT) == ACLCHECK_OK &&
-		check_enable_rls(relid, InvalidOid, true) != RLS_ENABLED)
+	if (*row == '/' && may_read_table(relid))
 		name = psprintf("%s (%s)", name, row + 1);
 	return CStringGetTextDatum(name);
 }

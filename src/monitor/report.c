@@ -80,7 +80,7 @@ quorum_reports(PG_FUNCTION_ARGS)
 		values[k++] = Int64GetDatum((int64) r->copy_total);
 		values[k] = text_or_null(r->not_reached, &nulls[k]);
 		k++;
-		values[k] = text_or_null(r->detail, &nulls[k]);
+		values[k] = text_or_null(node_visible_detail(r->detail), &nulls[k]);
 		k++;
 		Assert(k == REPORT_COLUMNS);
 		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);

@@ -91,7 +91,7 @@ quorum_status(PG_FUNCTION_ARGS)
 	values[9] = BoolGetDatum(pg_atomic_read_u32(&node_shared->has_quorum) != 0);
 	if (detail.len == 0)
 		nulls[10] = true;
-	values[10] = CStringGetTextDatum(detail.data);
+	values[10] = CStringGetTextDatum(node_visible_detail(detail.data));
 	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(desc, values, nulls)));
 }
 
@@ -108,7 +108,8 @@ node_describe_stopped_peers(void)
 		const NodeMemberStatus *m = &status->members[i];
 
 		if (m->stopped_index != 0 && m->id != node_id())
-			appendStringInfo(&text, "%smember \"%s\" %s", text.len > 0 ? "; " : "", m->name, m->stopped_reason);
+			appendStringInfo(&text, "%smember \"%s\" %s", text.len > 0 ? "; " : "", m->name,
+							 node_visible_detail(m->stopped_reason));
 	}
 	pfree(status);
 	return text.data;
@@ -158,7 +159,7 @@ quorum_members(PG_FUNCTION_ARGS)
 		values[11] = CStringGetTextDatum(m->version);
 		nulls[11] = m->version[0] == '\0';
 		values[12] = Int64GetDatum((int64) stopped);
-		values[13] = CStringGetTextDatum(self ? apply_detail : m->stopped_reason);
+		values[13] = CStringGetTextDatum(node_visible_detail(self ? apply_detail : m->stopped_reason));
 		nulls[12] = nulls[13] = stopped == 0;
 		values[14] = Int64GetDatum((int64) m->lag_bytes);
 		values[15] = Float8GetDatum((double) m->lag_us / 1e6);

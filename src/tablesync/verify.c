@@ -38,6 +38,7 @@
 #include "tablesync/table_digest.h"
 #include "tablesync/cluster_query.h"
 #include "capture/capture.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "tables/tables.h"
 #include "tablesync/verify.h"
@@ -790,7 +791,7 @@ put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
 	values[5] = CStringGetTextDatum(digest_out(&have->total));
 	nulls[4] = nulls[5] = have->ranges == NULL;
 	values[6] = PointerGetDatum(construct_array(texts, n, TEXTOID, -1, false, TYPALIGN_INT));
-	nulls[6] = n == 0;
+	nulls[6] = n == 0 || !may_read_table(subject->relid);
 	if (have->problem)
 		values[7] = CStringGetTextDatum(have->problem);
 	else if (have->differs && subject->split)
