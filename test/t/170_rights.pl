@@ -141,7 +141,7 @@ for my $path ('/health', '/cluster')
 
 	ok($seen =~ /stopped at entry/ && $seen !~ /hush/, "so does $path");
 }
-my $write = q(SET ROLE app; INSERT INTO counted (n) VALUES (2));
+my $write = q(SET ROLE app; INSERT INTO wage VALUES ('more'));
 my $messages = ($c->try_sql($n1, $write))[2] . ($c->try_sql($n3, $write))[2];
 ok($messages =~ /WARNING.*stopped at entry.*ERROR.*stopped at entry/s && $messages !~ /hush/, 'and the messages of their transactions') or diag($messages);
 

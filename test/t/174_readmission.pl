@@ -1,6 +1,7 @@
 # A removed member needs a new token, and neither tokens nor passwords reach a server log.
 #
 # Set-up: replicate_ddl = off, to make a statement fail on one member.
+# Set-up: quorum.node_name, for servers that take the name of another.
 use strict;
 use warnings;
 
