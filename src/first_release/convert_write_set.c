@@ -37,11 +37,17 @@ typedef struct OldCommand
 	const char *name;
 	const char *query;			/* of the arguments a, b, ...; empty: nothing
 								 * is done; NULL: no equivalent */
-	const char *arguments;
+	const char *arguments;		/* NULL: the call stays as it is */
 } OldCommand;
 
-/* Commands that are not listed have kept their name and arguments. */
+/* Commands that are not listed have kept their name, arguments and role. */
 static const OldCommand old_commands[] = {
+	/* These ran as the transaction's role, which may not call them any more. */
+	{"_add_table", CALL_PREFIX},
+	{"_remove_table", CALL_PREFIX},
+	{"_add_schema", CALL_PREFIX},
+	{"_remove_schema", CALL_PREFIX},
+
 	/* questions whose askers have ended */
 	{"_inquire", ""},
 	{"_answer", ""},
@@ -98,6 +104,34 @@ find_old_command(const char *statement, const char **arguments)
 	return NULL;
 }
 
+/*
+ * Is this a list of constants in parentheses, and nothing else? Called like
+ * that by a user, a command would have been refused at the origin. Any other
+ * text may be the user's own, and must not run with the apply worker's rights.
+ */
+static bool
+are_constants(const char *arguments)
+{
+	const char *at = arguments + 1;
+
+	for (; *at != ')'; at++)
+	{
+		if (*at == '\'')
+		{
+			bool		has_escapes = at[-1] == 'E' && (at[-2] == ' ' || at[-2] == '(');
+
+			/* quote_literal() doubles quotes and backslashes */
+			for (at++; *at != '\'' || *++at == '\''; at++)
+				if (*at == '\0' || (*at == '\\' && (!has_escapes || *++at != '\\')))
+					return false;
+			at--;
+		}
+		else if (*at == '\0' || strchr("0123456789, -Etruefals", *at) == NULL || (*at == '-' && at[1] == '-'))
+			return false;
+	}
+	return at[1] == '\0';
+}
+
 /* Returns the number of records written, or -1 if there is no equivalent. */
 static int
 convert_statement(OldBytes *from, StringInfo to)
@@ -105,16 +139,18 @@ convert_statement(OldBytes *from, StringInfo to)
 	const char *start = from->at;
 	const OldCommand *command;
 	const char *arguments;
+	OldBytes	role = old_string(from);
 	OldBytes	text;
+	char	   *statement;
 
-	(void) old_string(from);	/* role */
 	(void) old_string(from);	/* search_path */
 	for (uint64 n = 2 * old_varint(from); n > 0; n--)
 		(void) old_string(from);
 	text = old_string(from);
 
-	command = find_old_command(pnstrdup(text.at, old_left(&text)), &arguments);
-	if (command == NULL)
+	statement = pnstrdup(text.at, old_left(&text));
+	command = find_old_command(statement, &arguments);
+	if (command == NULL || (old_left(&role) > 0 && !are_constants(arguments)))
 	{
 		appendStringInfoChar(to, 'X');
 		appendStringInfoChar(to, false);
@@ -125,7 +161,9 @@ convert_statement(OldBytes *from, StringInfo to)
 		return -1;
 	if (command->query[0] == '\0')
 		return 0;
-	put_own_statement(to, psprintf("%s FROM (VALUES %s) arguments (%s)", command->query, arguments, command->arguments));
+	if (command->arguments != NULL)
+		statement = psprintf("%s FROM (VALUES %s) arguments (%s)", command->query, arguments, command->arguments);
+	put_own_statement(to, statement);
 	return 1;
 }
 
