@@ -106,7 +106,7 @@ report_left_out(Oid relid)
 	if (written == NULL)
 		written = hash_create("pg_quorum tables left out", 16, &ctl, HASH_ELEM | HASH_BLOBS);
 	(void) hash_search(written, &relid, HASH_ENTER, &found);
-	if (!found && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE &&
+	if (!found && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE && !keys_is_asynchronous(relid) &&
 		!tables_is_own_namespace(get_rel_namespace(relid)) && ddl_callbacks.is_whole_database())
 		ereport(NOTICE,
 				(errmsg("table \"%s\" is not replicated, so its rows change on this server only", get_rel_name(relid))));

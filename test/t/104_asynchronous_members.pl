@@ -9,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_apply_delay = 1min\n");
+my $c = QuorumCluster->new(nodes => 3);
 my ($n1, $n2, $n3) = $c->nodes;
 
 $c->found;
@@ -52,9 +52,9 @@ sub end_writers
 # --- a member joins from one that has unsent changes ---
 
 my @writers = begin_writers($c->nodes);
-my $n4 = $c->add_node(init => [ allows_streaming => 1 ]);
+my $n4 = $c->add_node;
 $n4->start;
-$c->only_on($n4, 'CREATE EXTENSION pg_quorum');
+$n4->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 $c->join_node($n4);
 push @writers, begin_writers($n4);
 end_writers(@writers);
@@ -126,8 +126,8 @@ $c->fails_with($n3, 'ALTER TABLE page ADD UNIQUE (id, note)', '0A000', qr/unique
 
 # --- a table changes its kind, there and back, while it is written ---
 
-$n1->safe_psql($db, q(CREATE TABLE hits (id int PRIMARY KEY, n quorum.counter); INSERT INTO hits VALUES (1, 0); SELECT quorum.add_table('hits');
-	CREATE TABLE done (); SELECT quorum.add_table('done')));
+$n1->safe_psql($db, q(CREATE TABLE hits (id int PRIMARY KEY, n quorum.counter); INSERT INTO hits VALUES (1, 0);
+	CREATE TABLE done ()));
 $c->settle;
 my $hits = $n1->basedir . '/hits.sql';
 append_to_file($hits, "SELECT 1 / (1 - count(*)) FROM done;\nUPDATE hits SET n = n + 1;\n\\sleep 5 ms\n");
