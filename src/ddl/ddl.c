@@ -409,6 +409,9 @@ is_for_cluster(Node *stmt)
 		return true;
 	if (IsA(stmt, DropStmt) && leave_drops_extension((DropStmt *) stmt))
 		return false;
+	/* It exists already; IF NOT EXISTS is what prepares any server for a join. */
+	if (IsA(stmt, CreateExtensionStmt) && strcmp(((CreateExtensionStmt *) stmt)->extname, "pg_quorum") == 0)
+		return false;
 	if (version_fits())
 		return true;
 

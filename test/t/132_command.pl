@@ -1,4 +1,6 @@
 # pg_quorum, the shell command, does what an administrator does with it.
+#
+# Set-up: quorum.database, since the command has to find it, and to create it.
 use strict;
 use warnings;
 
@@ -7,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB = 'shop';
-my $c = QuorumCluster->new(nodes => 2, conf => "wal_level = replica\nmax_wal_senders = 4\nquorum.database = shop\n");
+my $c = QuorumCluster->new(nodes => 2, conf => "quorum.database = shop\n");
 my ($n1, $n2) = $c->nodes;
 
 # (exit code, output, what it has run)
@@ -43,7 +45,7 @@ is($code, 0, 'a server joins') or diag($err);
 is($n2->safe_psql($db, 'SHOW server_encoding'), 'LATIN1', 'the database was created like the original');
 like($out, qr/n2 +\| follower/, 'and is in the table of members');
 unlike($err, qr/pgq1-/, 'its token is not shown');
-$n1->safe_psql($db, q(SELECT quorum.add_table('t'); INSERT INTO t VALUES (1)));
+$n1->safe_psql($db, q(SELECT quorum.add_database(); INSERT INTO t VALUES (1)));
 
 ($code, $out) = command($n2, 'status', '-o', 'json', '-q');
 is($n1->safe_psql($db, "SELECT jsonb_array_length((\$\$$out\$\$::jsonb)->'members')"), '2', 'status as JSON');
