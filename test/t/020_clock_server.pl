@@ -85,7 +85,7 @@ for my $round (1 .. 4)
 		open STDOUT, '>', $file or die;
 		open STDERR, '>', '/dev/null' or die;
 		exec 'psql', '-X', '-At', '-F', ' ', '-d', $node->connstr($db), '-c',
-			q(SELECT hlc_now(), next_id(), lamport_tick('crash') FROM generate_series(1, 100000000)),
+			q(SELECT hlc_now(), next_id(), lamport_tick('crash') FROM (SELECT generate_series(1, 100000000)) g),
 			'-v', 'FETCH_COUNT=100';
 	}
 	$c->wait_until('stamps are coming', sub { -s $file && -s $file > 200_000 });
