@@ -13,8 +13,7 @@ use strict;
 use warnings;
 
 chdir(shift // '') or die "usage: setup.pl TEST\n";
-my %unconverted = map { ("t/$_" => 1) } 'x', split ' ', `cat perl/unconverted`;
-my @files = grep { !$unconverted{$_} } glob 't/*.pl';
+my @files = glob 't/*.pl';
 my $failed = 0;
 
 # The words that the "Set-up:" lines of a file with this code have to hold.
@@ -24,7 +23,8 @@ sub departures
 	my %found;
 
 	$found{add_database} = 1 if $code =~ /\badd_database\s*=>\s*0/;
-	$found{replicate_ddl} = 1 if $code =~ /->(?:everywhere|only_on)\b|replicate_ddl\s*(?:=|TO)\s*'?off/i;
+	$found{add_database} = 1 if $code =~ /\bcreate_cluster\(/ && $code !~ /->found\b|\badd_database\(/;
+	$found{replicate_ddl} = 1 if $code =~ /->only_on\b|replicate_ddl\s*(?:=|TO)\s*'?off/i;
 	foreach my $conf ($code =~ /(?:\bconf\s*=>|\$\w*conf\s*\.?=)(.*?);$/gims)
 	{
 		$found{$_} = 1 for $conf =~ /(?:^\s*|["'(]|\\n)([a-z][\w.]*) ?= ?[^>~\s]/gm;

@@ -49,24 +49,6 @@ log_line_prefix = '%m [%p] %b %a '
 log_statement = none
 );
 
-# The files named in "unconverted" still rely on these settings, and add their tables one by one.
-my $UNCONVERTED = grep { $0 =~ m{(?:^|/)\Q$_\E$} } split /\n/, slurp_file(__FILE__ =~ s/QuorumCluster\.pm$/unconverted/r);
-$BASE_CONF = q(
-shared_preload_libraries = 'pg_quorum'
-quorum.database = 'postgres'
-quorum.heartbeat_interval = '50ms'
-quorum.election_timeout = '500ms'
-quorum.max_apply_delay = 0
-max_connections = 80
-restart_after_crash = on
-max_worker_processes = 16
-max_prepared_transactions = 5
-shared_buffers = '32MB'
-log_line_prefix = '%m [%p] %b %a '
-log_statement = none
-restart_after_crash = on
-) if $UNCONVERTED;
-
 # nodes => how many; conf => text for all; prefix => of the names; faults => 1
 # for servers whose disk and clock can be made to fail (fault, no_fault)
 sub new
@@ -194,7 +176,7 @@ sub found
 	$self->wait_until('the first member leads',
 		sub { $self->ask($first, 'SELECT role FROM quorum.status') eq 'leader' });
 	$self->join_node($_) for @rest;
-	$self->ddl('SELECT quorum.add_database()') if $args{add_database} // !$UNCONVERTED;
+	$self->ddl('SELECT quorum.add_database()') if $args{add_database} // 1;
 	return $self;
 }
 
@@ -231,14 +213,6 @@ sub only_on
 	local $ENV{PGOPTIONS} = ($ENV{PGOPTIONS} // '') . ' -c quorum.replicate_ddl=off';
 
 	return $node->safe_psql($DB, $sql);
-}
-
-# On every live server, each for itself.
-sub everywhere
-{
-	my ($self, $sql) = @_;
-
-	$self->only_on($_, $sql) for $self->alive;
 }
 
 sub add_tables

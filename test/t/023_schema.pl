@@ -1,6 +1,8 @@
 # Schema statements travel in the log, in their place between the rows; tables
 # with rows, odd types and triggers that change more rows are the same on all
 # servers.
+#
+# Set-up: replicate_ddl = off, to give one member another definition of a table.
 use strict;
 use warnings;
 
@@ -26,7 +28,7 @@ sub step
 }
 
 $c->found;
-$c->everywhere(q(
+$c->ddl(q(
 	CREATE TYPE mood AS ENUM ('sad', 'ok', 'happy');
 	CREATE TYPE pair AS (a int, m mood, t timestamptz);
 	CREATE DOMAIN posint AS int CHECK (value > 0);
@@ -45,21 +47,22 @@ $c->everywhere(q(
 	END $$;
 	CREATE TRIGGER zz AFTER UPDATE OF v ON bumped FOR EACH ROW EXECUTE FUNCTION bump();
 	CREATE TRIGGER " first" AFTER INSERT ON bumped FOR EACH ROW EXECUTE FUNCTION bump();
-	CREATE TABLE full_of_rows (id int PRIMARY KEY, t text);
+	CREATE SCHEMA own;
+	SELECT quorum.add_database(except_schemas => '{own}');
+	CREATE TABLE own.full_of_rows (id int PRIMARY KEY, t text);
 	CREATE TABLE cut (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
 	CREATE TABLE cut_1 PARTITION OF cut FOR VALUES FROM (0) TO (10);
 	CREATE ROLE app LOGIN;
 	GRANT ALL ON SCHEMA public TO app;
 ));
 @tables = qw(by_mood odd bumped cut);
-$c->add_tables(@tables);
 
 # --- rows of unusual kinds ---
 
 step('a key of an enum type', q(INSERT INTO by_mood VALUES ('sad', 1), ('happy', 2);
 	UPDATE by_mood SET v = 3 WHERE m = 'sad'; UPDATE by_mood SET m = 'ok' WHERE m = 'happy'; DELETE FROM by_mood WHERE m = 'sad';));
 step('text forms do not depend on settings', q~SET datestyle = 'german'; SET intervalstyle = 'iso_8601'; SET search_path = pg_catalog;
-	INSERT INTO public.odd VALUES ('n', row(1, 'ok', '02.01.2026 03:04:05+01'), '{sad,ok}', 5, 'public.by_mood', 'Abc', 1, NULL,
+	INSERT INTO public.odd VALUES ('n', row(1, 'ok', '02.01.2026 03:04:05+01'), '{sad,ok}', 5, 'public.bumped', 'Abc', 1, NULL,
 	'[2026-01-01,2026-02-01)'), ('m', NULL, '{}', 6, 'pg_class', 'abc', 0, 2, 'empty');~);
 step('expression, partial and NULLS NOT DISTINCT indexes', q(UPDATE odd SET u = u || 'x', y = 9 WHERE id = 'n';
 	UPDATE odd SET x = 5 WHERE id = 'm'; UPDATE odd SET ms = NULL;));
@@ -70,11 +73,11 @@ is($c->node(3)->safe_psql($db, 'SELECT string_agg(v || ' . "'/'" . ' || w, '  . 
 
 # --- a table with rows ---
 
-$c->node(2)->safe_psql($db, q(INSERT INTO full_of_rows SELECT g, 'row ' || g FROM generate_series(1, 3000) g));
-$c->node(2)->safe_psql($db, q(SELECT quorum.add_table('full_of_rows')));
-push @tables, 'full_of_rows';
-step('rows that were there come along', q(INSERT INTO full_of_rows VALUES (0, 'later')));
-is($c->node(1)->safe_psql($db, 'SELECT count(*) FROM full_of_rows'), '3001', 'all of them');
+$c->node(2)->safe_psql($db, q(INSERT INTO own.full_of_rows SELECT g, 'row ' || g FROM generate_series(1, 3000) g));
+$c->node(2)->safe_psql($db, q(SELECT quorum.add_table('own.full_of_rows')));
+push @tables, 'own.full_of_rows';
+step('rows that were there come along', q(INSERT INTO own.full_of_rows VALUES (0, 'later')));
+is($c->node(1)->safe_psql($db, 'SELECT count(*) FROM own.full_of_rows'), '3001', 'all of them');
 
 # --- statements ---
 
@@ -89,20 +92,20 @@ is($c->node($_)->safe_psql($db, q(SELECT obj_description('bumped'::regclass), ha
 	count(*) FROM pg_indexes WHERE tablename = 'bumped')), 'hello|t|3', "they are on n$_") for 1 .. 3;
 step('execute_ddl', q(SELECT quorum.execute_ddl('CREATE TABLE fresh (id int PRIMARY KEY, s serial); CREATE VIEW fv AS SELECT * FROM fresh')));
 push @tables, 'fresh';
-step('a table that execute_ddl made', q(SELECT quorum.add_table('fresh'); INSERT INTO fresh VALUES (1), (2);));
+step('a table that execute_ddl made', q(INSERT INTO fresh VALUES (1), (2);));
 $tables[-1] = 'fresher';
 step('RENAME', q(ALTER TABLE fresh RENAME TO fresher; INSERT INTO fresher VALUES (3);));
 $tables[-1] = 'moved.fresher';
 step('SET SCHEMA', q(SELECT quorum.execute_ddl('CREATE SCHEMA moved; ALTER TABLE fresher SET SCHEMA moved'); INSERT INTO moved.fresher VALUES (4);));
 step('TRUNCATE RESTART IDENTITY', q(TRUNCATE moved.fresher RESTART IDENTITY; INSERT INTO moved.fresher VALUES (9);));
-step('a partition more', q(CREATE TABLE cut_2 PARTITION OF cut FOR VALUES FROM (10) TO (20); INSERT INTO cut VALUES (1, 1), (11, 1);));
-push @tables, 'cut_2';
-step('TRUNCATE of a partition', q(TRUNCATE cut_2; INSERT INTO cut_2 VALUES (12, 2);));
+step('a partition more', q(CREATE TABLE own.cut_2 PARTITION OF cut FOR VALUES FROM (10) TO (20); INSERT INTO cut VALUES (1, 1), (11, 1);));
+push @tables, 'own.cut_2';
+step('TRUNCATE of a partition', q(TRUNCATE own.cut_2; INSERT INTO own.cut_2 VALUES (12, 2);));
 pop @tables;
-step('DETACH', q(ALTER TABLE cut DETACH PARTITION cut_2;));
-$c->node(1)->safe_psql($db, 'INSERT INTO cut_2 VALUES (13, 3)');
+step('DETACH', q(ALTER TABLE cut DETACH PARTITION own.cut_2;));
+$c->node(1)->safe_psql($db, 'INSERT INTO own.cut_2 VALUES (13, 3)');
 $c->settle;
-is($c->node(2)->safe_psql($db, 'SELECT count(*) FROM cut_2'), '1', 'what is detached is ordinary');
+is($c->node(2)->safe_psql($db, 'SELECT count(*) FROM own.cut_2'), '1', 'what is detached is ordinary');
 step('as another role, with another search_path', q(SELECT quorum.execute_ddl('CREATE SCHEMA theirs AUTHORIZATION app');
 	SET ROLE app; SET search_path = theirs; SELECT quorum.execute_ddl('CREATE TABLE of_app (id int PRIMARY KEY)');));
 is($c->node($_)->safe_psql($db, q(SELECT schemaname, tableowner FROM pg_tables WHERE tablename = 'of_app')), 'theirs|app',
@@ -113,24 +116,23 @@ step('DROP', q(DROP TABLE by_mood;));
 is($c->node($_)->safe_psql($db, q(SELECT to_regclass('by_mood') IS NULL,
 	count(*) FROM quorum.tables WHERE table_name = 'by_mood')), 't|0', "it is gone from n$_") for 1 .. 3;
 push @tables, 'everywhere';
-step('replicate_ddl = all', q(SET quorum.replicate_ddl = 'all'; BEGIN; CREATE TABLE everywhere (id int PRIMARY KEY);
-	SELECT quorum.add_table('everywhere'); INSERT INTO everywhere VALUES (1); COMMIT;));
+step('replicate_ddl = all', q(SET quorum.replicate_ddl = 'all'; BEGIN; CREATE TABLE everywhere (id int PRIMARY KEY); INSERT INTO everywhere VALUES (1); COMMIT;));
 
 # --- a member where a statement cannot run stops, says why, and goes on ---
 
-$c->only_on($c->node(3), q(CREATE TABLE only_two (id int PRIMARY KEY, v text)));
-$c->only_on($c->node($_), q(CREATE TABLE only_two (id int PRIMARY KEY, v int))) for 1, 2;
-$c->fails_with($c->node(1), q(SELECT quorum.add_table('only_two')), '55000', qr/defined differently on member "n3"/,
+$c->only_on($c->node(3), q(CREATE TABLE own.only_two (id int PRIMARY KEY, v text)));
+$c->only_on($c->node($_), q(CREATE TABLE own.only_two (id int PRIMARY KEY, v int))) for 1, 2;
+$c->fails_with($c->node(1), q(SELECT quorum.add_table('own.only_two')), '55000', qr/defined differently on member "n3"/,
 	'a table that is different elsewhere is not added');
 $c->node(3)->stop('fast');
 $c->wait_for_leader($c->node(1), $c->node(2));
-$c->node(1)->safe_psql($db, q(SELECT quorum.add_table('only_two')));
+$c->node(1)->safe_psql($db, q(SELECT quorum.add_table('own.only_two')));
 $c->restart($c->node(3));
 $c->wait_until('the member whose table differs says so', sub {
 	$c->ask($c->node(3), 'SELECT detail FROM quorum.status') =~ /only_two.*defined differently/ });
-is(($c->try_sql($c->node(2), 'INSERT INTO only_two VALUES (1, 1)'))[0], '', 'the others go on');
-$c->only_on($c->node(3), q(ALTER TABLE only_two ALTER v TYPE int USING v::int));
-push @tables, 'only_two';
+is(($c->try_sql($c->node(2), 'INSERT INTO own.only_two VALUES (1, 1)'))[0], '', 'the others go on');
+$c->only_on($c->node(3), q(ALTER TABLE own.only_two ALTER v TYPE int USING v::int));
+push @tables, 'own.only_two';
 $c->settle;
 $c->tables_equal(\@tables, 'it goes on once the cause is removed');
 

@@ -45,9 +45,8 @@ plan skip_all => "this build of PostgreSQL cannot be relocated (conda's)"
 my $c = QuorumCluster->new(nodes => 3);
 
 $c->found;
-$c->everywhere('CREATE TABLE t (id text PRIMARY KEY, filler text)');
-$c->everywhere($QuorumCluster::LOAD_SCHEMA);
-$c->add_tables('t', 'load');
+$c->ddl('CREATE TABLE t (id text PRIMARY KEY, filler text)');
+$c->ddl($QuorumCluster::LOAD_SCHEMA);
 
 # Every kind of message, between members of both versions.
 sub everything_works
