@@ -104,6 +104,7 @@ idempotency_requested(void)
 
 /* ---------- the claim ---------- */
 
+/* A key with an empty role belongs to every role. */
 static bool
 insert_row(Datum role, Datum key)
 {
@@ -114,7 +115,8 @@ insert_row(Datum role, Datum key)
 	values[1] = key;
 	values[2] = CStringGetTextDatum(node_xact_id_out(commit_xact_id()));
 	internal_sql_run("INSERT INTO quorum.idempotency (role, key, xact_id, committed_at) "
-					 "VALUES ($1, $2, $3, clock_timestamp()) ON CONFLICT (role, key) DO NOTHING",
+					 "SELECT $1, $2, $3, clock_timestamp() WHERE NOT EXISTS "
+					 "(SELECT FROM quorum.idempotency WHERE role = '' AND key = $2) ON CONFLICT (role, key) DO NOTHING",
 					 3, types, values, NULL, SPI_OK_INSERT);
 	return SPI_processed == 1;
 }
@@ -130,7 +132,7 @@ find_row(Datum role, Datum key)
 	const char *code;
 	RaftXactId	xact_id;
 
-	internal_sql_run("SELECT xact_id, committed_at FROM quorum.idempotency WHERE role = $1 AND key = $2",
+	internal_sql_run("SELECT xact_id, committed_at FROM quorum.idempotency WHERE role IN ($1, '') AND key = $2",
 					 2, types, values, NULL, SPI_OK_SELECT);
 	if (SPI_processed == 0)
 		return false;
