@@ -107,4 +107,15 @@ $n2->reload;
 $c->comes_to_be($n2, $reached, 'f', 'ssl_crl_dir does the same');
 $c->comes_to_be($n2, 'INSERT INTO t DEFAULT VALUES RETURNING true', 't', 'the others go on');
 
+# --- a certificate does not bring a removed member back ---
+
+$n1->safe_psql($db, q(SELECT quorum.remove_member('n3')));
+certificate('own', 'n3');
+$n3->restart;
+$c->wait_until('it knows', sub { $c->ask($n3, 'SELECT role FROM quorum.status') eq 'removed' });
+$c->fails_with($n3, sprintf(q(SELECT quorum.join_cluster('%s')), $c->address($n1)), '28000', qr/needs a new token/,
+	'a removed member with a good certificate is refused');
+$c->join_node($n3);
+is($n1->safe_psql($db, 'SELECT count(*) FROM quorum.members WHERE is_voter'), 3, 'until it has a token');
+
 done_testing();
