@@ -23,6 +23,22 @@ SELECT tag, hashtextextended(tag::text COLLATE "C", 0) AS hash, role
 FROM (SELECT tag, role FROM quorum._retired_tag UNION ALL SELECT quorum._role_tag(rolname), rolname FROM pg_roles) s;
 GRANT SELECT ON quorum._tags TO PUBLIC;
 
+-- The role that owns what has this tag; NULL: that was dropped.
+CREATE FUNCTION quorum._tag_owner(tag name) RETURNS name
+LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	owner name;
+BEGIN
+	SELECT t.role INTO owner FROM quorum._retired_tag t WHERE t.tag = $1;
+	IF FOUND THEN
+		RETURN owner;
+	ELSIF starts_with($1, 'pg_') THEN
+		SELECT t.role INTO owner FROM quorum._tags t WHERE t.tag = $1;
+	END IF;
+	RETURN coalesce(owner, $1);
+END
+$$;
+
 -- Part of the log: what has a tag of this role now belongs to the heir, or is dropped.
 CREATE FUNCTION quorum._pass_tags(role name, heir name) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$

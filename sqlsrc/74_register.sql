@@ -9,7 +9,7 @@ CREATE TABLE quorum.register (
 	name text COLLATE "C",
 	promised quorum.hlc NOT NULL,	-- no ballot below it is accepted any more
 	accepted quorum.hlc,			-- the ballot at which value was accepted; NULL: none yet
-	owner name NOT NULL,			-- the role that has set it first; until then, that has asked for a promise
+	owner name NOT NULL,			-- the tag (38_role_tag.sql) of the role that has set it first; until then, that has asked for a promise
 	value jsonb,
 	version bigint NOT NULL DEFAULT 0,	-- 0: never set, or deleted
 	ops jsonb NOT NULL DEFAULT '{}',	-- the last 16 operations: which version each of them made
@@ -40,8 +40,9 @@ REVOKE ALL ON quorum.register_config FROM PUBLIC;
 SELECT quorum._replicate_own_table('quorum.register_config', 4);
 
 CREATE VIEW quorum.registers AS
-SELECT name, owner, value, version, hlc_physical(accepted) AS accepted_at
-FROM quorum.register WHERE node_id = (SELECT s.node_id FROM quorum.status s) AND version > 0;
+SELECT name, role AS owner, value, version, hlc_physical(accepted) AS accepted_at
+FROM quorum.register, quorum._tag_owner(owner) role
+WHERE node_id = (SELECT s.node_id FROM quorum.status s) AND version > 0 AND role IS NOT NULL;
 
 --
 -- The acceptor. Called on each voter over a connection of its own, in a transaction
@@ -71,14 +72,15 @@ CREATE FUNCTION quorum._register_excess(name text, caller name) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE
 		WHEN in_all >= 10000 OR mine >= 1000 AND limited THEN
-			format('There are %s, of 10000, and %s of role "%s", of 1000.', in_all, mine, caller)
+			format('There are %s, of 10000, and %s of role "%s", of 1000.', in_all, mine, quorum._tag_owner(caller))
 		WHEN all_rows >= 100000 OR my_rows >= 10000 AND limited THEN
 			'Deleted registers take room until all members have confirmed the deletion.' END
 	FROM (
-		SELECT count(*) FILTER (WHERE counts) AS in_all, count(*) FILTER (WHERE counts AND owner = caller) AS mine,
-			count(*) AS all_rows, count(*) FILTER (WHERE owner = caller) AS my_rows,
-			(SELECT rolsuper FROM pg_roles WHERE rolname = caller) IS NOT TRUE AS limited
-		FROM quorum.register r, LATERAL (SELECT version > 0 OR accepted IS NULL OR accepted OPERATOR(quorum.<) promised) c(counts)
+		SELECT count(*) FILTER (WHERE counts) AS in_all, count(*) FILTER (WHERE counts AND is_mine) AS mine,
+			count(*) AS all_rows, count(*) FILTER (WHERE is_mine) AS my_rows,
+			(SELECT rolsuper FROM pg_roles WHERE rolname = (SELECT quorum._tag_owner(caller))) IS NOT TRUE AS limited
+		FROM quorum.register r, LATERAL (SELECT version > 0 OR accepted IS NULL OR accepted OPERATOR(quorum.<) promised,
+			owner = caller OR owner IN (SELECT tag FROM quorum._retired_tag WHERE role = (SELECT quorum._tag_owner(caller)))) c(counts, is_mine)
 		WHERE node_id = (SELECT node_id FROM quorum.status) AND r.name <> $1
 			AND NOT EXISTS (SELECT FROM quorum.register x
 				WHERE x.node_id = (SELECT node_id FROM quorum.status) AND x.name = $1 AND x.version > 0)) usage
@@ -195,10 +197,23 @@ $$;
 CREATE FUNCTION quorum._register_check_owner(name text, owner name, caller name) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+	owner := quorum._tag_owner(owner);
+	caller := quorum._tag_owner(caller);
 	IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname IN (owner, 'quorum_admin') AND pg_has_role(caller, oid, 'USAGE')) THEN
 		RAISE insufficient_privilege USING MESSAGE = format('permission denied for register "%s"', name),
 			DETAIL = format('It belongs to role "%s".', owner);
 	END IF;
+END
+$$;
+
+-- An acceptor's state as it counts: a register that DROP OWNED has dropped is a deleted one.
+CREATE FUNCTION quorum._register_unless_dropped(state jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF EXISTS (SELECT FROM quorum._retired_tag WHERE tag = (state->>'owner')::name AND role IS NULL) THEN
+		RETURN state || '{"value": null, "version": 0, "ops": {}}';
+	END IF;
+	RETURN state;
 END
 $$;
 
@@ -239,8 +254,9 @@ BEGIN
 			answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_read(%L, %s)', name, config.version),
 				config.old_voters, config.new_voters);
 			IF answer.granted AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
-				value := nullif(answer.states[1]->'value', 'null'); version := answer.states[1]->'version';
-				applied := change AND coalesce(answer.states[1]->'ops' ? op, false);
+				best := quorum._register_unless_dropped(answer.states[1]);
+				value := nullif(best->'value', 'null'); version := best->'version';
+				applied := change AND coalesce(best->'ops' ? op, false);
 				IF NOT change OR version = 0 THEN	-- or there is nothing to delete
 					RETURN;
 				END IF;
@@ -252,6 +268,7 @@ BEGIN
 		IF answer.granted THEN
 			-- what was accepted last may have been chosen, and has to stay
 			SELECT s INTO best FROM unnest(answer.states) s ORDER BY (s->>'accepted')::quorum.hlc DESC NULLS LAST LIMIT 1;
+			best := quorum._register_unless_dropped(best);
 			value := nullif(best->'value', 'null'); version := best->'version'; ops := best->'ops';
 			owner := CASE WHEN version > 0 THEN best->>'owner' ELSE caller END;
 			IF change THEN

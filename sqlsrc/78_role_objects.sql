@@ -5,7 +5,6 @@ CREATE FUNCTION quorum._row_names_role() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_row_names_role' LANGUAGE C;
 
 CREATE TRIGGER names_role AFTER INSERT ON quorum.saga FOR EACH ROW EXECUTE FUNCTION quorum._row_names_role('owner');
-CREATE TRIGGER names_role AFTER INSERT ON quorum.idempotency FOR EACH ROW EXECUTE FUNCTION quorum._row_names_role('role');
 
 -- The tags of all registers. This member may lack some, but a majority has the newest version of each.
 CREATE FUNCTION quorum._register_tags() RETURNS SETOF name

@@ -11,7 +11,7 @@ BEGIN
 	WHERE state IN ('running', 'compensating') AND next_try < 'infinity' GROUP BY owner
 	UNION ALL
 	SELECT '', 0 WHERE EXISTS (SELECT FROM pg_user_mappings WHERE usename = 'quorum_admin')
-		OR EXISTS (SELECT FROM quorum.register_config);
+		OR EXISTS (SELECT FROM quorum.register_config) OR EXISTS (SELECT FROM quorum._dropped_leases);
 END
 $$;
 
@@ -21,11 +21,16 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	-- first, so that no trouble with registers keeps it from running
 	PERFORM quorum.resolve_prepared_xacts(min_age => '10 s');
+	PERFORM quorum.lease_close(lease) FROM quorum._dropped_leases;
 	IF NOT EXISTS (SELECT FROM quorum.register_config) THEN
 		RETURN false;
 	ELSIF quorum._register_reconfigure() THEN
 		RETURN true;
 	END IF;
+	-- those that DROP OWNED has dropped are read as deleted, and so written back
+	PERFORM quorum._register_operate(name, NULL, NULL, NULL, false, owner, 'rewrite')
+	FROM quorum.register JOIN quorum.status USING (node_id)
+	WHERE version > 0 AND owner IN (SELECT tag FROM quorum._retired_tag t WHERE t.role IS NULL);
 	PERFORM quorum._register_purge();
 	RETURN false;
 END

@@ -50,6 +50,7 @@
 #include "consistency/write.h"
 #include "session/session.h"
 #include "capture/capture.h"
+#include "ddl/ddl.h"
 #include "lib/internal_sql.h"
 
 #define MAX_KEY_BYTES	255
@@ -174,7 +175,10 @@ make_claim(void)
 	claim_level = GetCurrentTransactionNestLevel();
 	internal_sql_end(&saved);
 	if (claim == CLAIM_MADE)
+	{
+		role_objects_add(NameStr(role));
 		role_quota_charge(QUOTA_IDEMPOTENCY_KEYS, NameStr(role), 1, false);
+	}
 }
 
 static void

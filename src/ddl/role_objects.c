@@ -60,27 +60,31 @@ add_role_key(const char *role, bool exclusive, uint64 snapshot_index)
 					 writeset_origin(get_role_oid(role, true), AuthIdRelationId, KEY_OBJECT));
 }
 
-/* AFTER INSERT trigger; its argument is the column with the role's name. */
-Datum
-quorum_row_names_role(PG_FUNCTION_ARGS)
+void
+role_objects_add(const char *role)
 {
-	const TriggerData *trigger = (TriggerData *) fcinfo->context;
 	uint64		snapshot_index = node_snapshot_index();
-	TupleDesc	desc;
-	char	   *role;
 
-	if (!CALLED_AS_TRIGGER(fcinfo) || trigger->tg_trigger->tgnargs != 1)
-		elog(ERROR, "not called as a trigger with one argument");
-	if (!writeset_has_records())
-		return PointerGetDatum(NULL);
-	desc = RelationGetDescr(trigger->tg_relation);
-	role = SPI_getvalue(trigger->tg_trigtuple, desc, SPI_fnumber(desc, trigger->tg_trigger->tgargs[0]));
 	AcceptInvalidationMessages();
 	if (!OidIsValid(get_role_oid(role, true)))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("role \"%s\" was concurrently renamed or dropped", role)));
 	add_role_key(role, false, snapshot_index);
+}
+
+/* AFTER INSERT trigger; its argument is the column with the role's name. */
+Datum
+quorum_row_names_role(PG_FUNCTION_ARGS)
+{
+	const TriggerData *trigger = (TriggerData *) fcinfo->context;
+	TupleDesc	desc;
+
+	if (!CALLED_AS_TRIGGER(fcinfo) || trigger->tg_trigger->tgnargs != 1)
+		elog(ERROR, "not called as a trigger with one argument");
+	desc = RelationGetDescr(trigger->tg_relation);
+	if (writeset_has_records())
+		role_objects_add(SPI_getvalue(trigger->tg_trigtuple, desc, SPI_fnumber(desc, trigger->tg_trigger->tgargs[0])));
 	return PointerGetDatum(NULL);
 }
 

@@ -25,6 +25,9 @@ extern bool role_has_tag(const char *role, uint64 hash);
 
 /* ---------- role_objects.c ---------- */
 
+/* This transaction has inserted a row for the role, and must not outlast its name. */
+extern void role_objects_add(const char *role);
+
 /* After a statement that goes into the log: the objects follow their role. */
 extern void role_objects_follow(Node *stmt);
 

@@ -24,6 +24,7 @@
 #include "utils/builtins.h"
 #include "utils/jsonb.h"
 
+#include "ddl/ddl.h"
 #include "lib/internal_sql.h"
 #include "session/session.h"
 
@@ -169,7 +170,7 @@ register_operate(FunctionCallInfo fcinfo, RegisterAction action, int expected, i
 	SavedRole	saved;
 
 	node_require_member();
-	namestrcpy(&caller, GetUserNameFromId(GetUserId(), false));
+	namestrcpy(&caller, role_tag(GetUserNameFromId(GetUserId(), false)));
 	for (int i = 0; i < lengthof(from); i++)
 	{
 		if (from[i] < 0 || PG_ARGISNULL(from[i]))
