@@ -19,6 +19,7 @@
 #include "catalog/objectaddress.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
+#include "commands/event_trigger.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "storage/lock.h"
@@ -309,10 +310,16 @@ has_superusers_rights(void)
 	return superuser() || (!InSecurityRestrictedOperation() && superuser_arg(GetAuthenticatedUserId()));
 }
 
+/* An event trigger is a superuser's choice, and fires for our own statements and at login too. */
 static Oid
-role_to_run_as(Oid function, Oid owner)
+role_to_run_as(FunctionCallInfo fcinfo)
 {
-	if (has_superusers_rights() && !is_behind_door())
+	Oid			function = fcinfo->flinfo->fn_oid;
+	Oid			owner = guarded_owner(function);
+
+	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && superuser())
+		return owner;
+	if (has_superusers_rights() && !is_behind_door() && !CALLED_AS_EVENT_TRIGGER(fcinfo))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("pg_quorum does not run function %s with the rights of a superuser", format_procedure(function)),
@@ -341,13 +348,12 @@ static Datum
 call_guarded(PG_FUNCTION_ARGS)
 {
 	bool		outermost = !has_security_flag(SECURITY_GUARDED_CALL);
-	Oid			function = fcinfo->flinfo->fn_oid;
 	SavedRole	saved;
 	Oid			role;
 	GuardedCall call = {fcinfo};
 
 	fcinfo->flinfo->fn_addr = intercepted;
-	role = role_to_run_as(function, guarded_owner(function));
+	role = role_to_run_as(fcinfo);
 	if (outermost)
 		ncreated = 0;
 	code_has_run = true;
