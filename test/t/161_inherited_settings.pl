@@ -1,0 +1,108 @@
+# The owner of the database, who is no superuser, gives it settings that would stop any program.
+# The extension's processes and its sessions on other members do not inherit them.
+#
+# Set-up: synchronous_standby_names, naming a standby that is never there.
+use strict;
+use warnings;
+
+use IPC::Run;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+
+# The database's value, and the one by which this test's own sessions override it.
+my %settings = (
+	role => [qw(app none)],
+	search_path => [qw(nowhere public)],
+	default_transaction_read_only => [qw(on off)],
+	default_transaction_isolation => [ 'serializable', 'read\ committed' ],
+	statement_timeout => [qw(1 0)],
+	lock_timeout => [qw(1 0)],
+	idle_session_timeout => [qw(1 0)],
+	idle_in_transaction_session_timeout => [qw(1 0)],
+	local_preload_libraries => [ 'missing', '' ],
+	exit_on_error => [qw(on off)],
+	client_encoding => [qw(LATIN1 UTF8)],
+	standard_conforming_strings => [qw(off on)],
+	array_nulls => [qw(off on)],
+	transform_null_equals => [qw(on off)],
+	quote_all_identifiers => [qw(on off)],
+	DateStyle => [qw(German ISO)],
+	synchronous_commit => [qw(remote_apply local)],
+	'quorum.idempotency_key' => [ 'once', '' ],
+	'quorum.read_consistency' => [qw(strong eventual)],
+	'quorum.commit_timeout' => [qw(1 30000)]);
+$ENV{PGOPTIONS} = join ' ', map { "-c $_=$settings{$_}[1]" } sort keys %settings;
+
+# Servers get their environment from the test.
+sub start
+{
+	my ($c, @nodes) = @_;
+
+	delete local $ENV{PGOPTIONS};
+	$c->restart(@nodes);
+}
+
+my $c = QuorumCluster->new(nodes => 0, conf => "synchronous_standby_names = 'absent'\n");
+my ($n1, $n2, $n3) = map { $c->add_node(init => [ extra => [qw(--encoding UTF8 --locale C)] ]) } 1 .. 3;
+
+start($c, $n1, $n2, $n3);
+$_->safe_psql($db, 'CREATE EXTENSION pg_quorum') for $c->nodes;
+$n1->safe_psql($db, 'SELECT quorum.create_cluster()');
+$c->wait_for_leader($n1);
+$c->join_node($n2);
+$n1->safe_psql($db, qq(
+	SELECT quorum.add_database();
+	CREATE ROLE app LOGIN;
+	ALTER DATABASE $db OWNER TO app;
+	SET ROLE app;
+	CREATE TABLE t (id int PRIMARY KEY, body text DEFAULT U&'\\20ac\\\\', days date[] DEFAULT '{2026-01-02,NULL}');
+	CREATE FUNCTION step(ctx jsonb) RETURNS jsonb LANGUAGE sql RETURN to_jsonb(current_user);
+	INSERT INTO t VALUES (1);) . join '', map { "ALTER DATABASE $db SET $_ = '$settings{$_}[0]';" } sort keys %settings);
+$c->settle($n1, $n2);
+
+$_->stop('fast') for $n1, $n2;
+start($c, $n1, $n2);
+$c->wait_for_leader($n1, $n2);
+$_->safe_psql($db, 'INSERT INTO t VALUES (' . $_->port . ')') for $n1, $n2;
+$c->settle($n1, $n2);
+$c->tables_equal('t', 'restarted members apply the log', $n1, $n2);
+
+$c->join_node($n3);
+$c->settle;
+$c->tables_equal('t', 'a server joins');
+
+$n1->safe_psql($db, $_) for 'ALTER TABLE t ADD n int CHECK (n > 0)', q(CREATE INDEX CONCURRENTLY ON t (id) WHERE days <> '{NULL}'),
+  'SET quorum.apply_ahead_size = 0; UPDATE t SET n = 1';
+$c->settle;
+$c->comes_to_be($_, 'SELECT count(*) FROM quorum.index_job', 0, $_->name . ' builds an index') for $n2, $n3;
+$c->schemas_equal('schema statements are tried and applied');
+
+$c->behind_the_back($n2, 'DELETE FROM t WHERE id = 1');
+like($n1->safe_psql($db, q(SELECT * FROM quorum.verify('t'))), qr/t\|n2/, 'verify finds a difference');
+$n1->safe_psql($db, q(SELECT quorum.resync_table('t', 'n1', 'n2')));
+$c->tables_equal('t', 'it is repaired');
+
+$n1->safe_psql($db, q(SELECT quorum.register_set('r', '1')));
+is($n2->safe_psql($db, q(SELECT value FROM quorum.register_get('r'))), 1, 'registers work');
+
+$n1->safe_psql($db, q(CREATE TABLE a (id int PRIMARY KEY, day date); SELECT quorum.add_table('a', asynchronous => true);
+	INSERT INTO a VALUES (1, '2026-01-02')));
+$c->comes_to_be($n3, 'SELECT day FROM a', '2026-01-02', 'changes of asynchronous tables are merged');
+
+# A saga runs with its owner's settings, as far as they let it be that owner's and commit.
+$n1->safe_psql($db, qq(ALTER DATABASE $db RESET quorum.commit_timeout; ALTER DATABASE $db RESET lock_timeout; ALTER DATABASE $db RESET statement_timeout;
+	CREATE ROLE clerk LOGIN IN ROLE app; SET ROLE clerk; SELECT quorum.start_saga('s', '{step, step}')));
+$c->comes_to_be($n1, q(SELECT string_agg(result::text, ' ') FROM quorum.saga_step), '"clerk" "clerk"', 'a saga runs as its owner');
+
+# An administrator's shell gets the database's settings, but for those that the command depends on.
+$n1->safe_psql($db, join '', map { "ALTER DATABASE $db RESET $_;" } grep { !/^(role|search_path)$/ } keys %settings);
+{
+	delete local $ENV{PGOPTIONS};
+	IPC::Run::run([ 'pg_quorum', '-h', $n1->host, '-p', $n1->port, '-d', $db, 'switchover' ], '>', \my $out, '2>', \my $err);
+	is($? >> 8, 0, 'the shell command keeps the role that has logged in') or diag($err);
+}
+
+done_testing();
