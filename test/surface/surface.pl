@@ -60,7 +60,7 @@ sub read_http
 {
 	my $sql = source('sqlsrc/*.sql');
 
-	public map { "route $_" } $sql =~ m{\bpath = '(/[\w/]*)'}g, source('src/monitor/*.c') =~ m{\burl, "(/[\w/]*)"}g;
+	public map { "route $_" } $sql =~ m{\bpath = '(/[\w/]*)'}g, source('src/monitor/*.c') =~ m{\bstrcmp\(\w+, "(/[\w/]*)"}g;
 	while ($sql =~ /SELECT '(\w+)', '(gauge|counter|histogram|summary)', (?:NULL|'(?:[^']|'')*'),\s+(?:'([^']*)'|(label)\b)?/g)
 	{
 		public "metric pg_quorum_$1 $2" . ($3 ? " {$3}" : $4 ? ' {member}' : '');
