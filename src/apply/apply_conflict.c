@@ -47,6 +47,7 @@
 
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
@@ -57,6 +58,7 @@
 #include "apply/apply.h"
 #include "clock/clock.h"
 #include "compat.h"
+#include "lib/background_job.h"
 #include "session/session.h"
 #include "apply/apply_conflict.h"
 
@@ -429,6 +431,7 @@ is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
 {
 	int64		limit_us = quorum_max_apply_delay_ms * INT64CONST(1000);
 	int64		since_us = pg_atomic_read_u64(&shared->sparing_since_us);
+	const char *type;
 	int			procno = compat_proc_procno(proc);
 
 	if (busy_us < SPARED_GRACE_US && procno < MaxBackends &&
@@ -436,7 +439,12 @@ is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
 		return true;
 	if (since_us != 0 && now_us - since_us < (node_anyone_waits() ? Min(limit_us, SPARED_GRACE_US) : limit_us))
 		return true;
-	return !TransactionIdIsValid(proc->xid) && !node_anyone_waits() && busy_us < limit_us;
+	if (TransactionIdIsValid(proc->xid) || node_anyone_waits() || busy_us >= limit_us)
+		return false;
+
+	/* An index job has no transaction id while it waits, but is no report: it starts again. */
+	type = GetBackgroundWorkerTypeByPid(proc->pid);
+	return type == NULL || strcmp(type, INDEX_WORKER_TYPE) != 0;
 }
 
 static void

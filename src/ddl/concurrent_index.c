@@ -235,7 +235,7 @@ is_waiting(void)
 
 static JobWorker job_worker = {
 	.function = "indexjob_main",
-	.name = "pg_quorum index worker",
+	.name = INDEX_WORKER_TYPE,
 	.restart_s = RETRY_MS / 1000,
 	.is_waiting = is_waiting,
 	.due = true,

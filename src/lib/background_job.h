@@ -21,6 +21,9 @@
 
 #include "lib/process_frame.h"
 
+/* Started by the apply worker and by the scheduler. */
+#define INDEX_WORKER_TYPE	"pg_quorum index worker"
+
 typedef struct JobWorker
 {
 	const char *function;		/* its entry point, in this library */

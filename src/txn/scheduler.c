@@ -49,7 +49,7 @@
 #define HOUSEKEEPING_MS	5000
 
 static const JobKind saga_jobs = {"pg_quorum jobs", "scheduler_job_main"};
-static const JobKind index_jobs = {"pg_quorum index worker", "indexjob_main"};
+static const JobKind index_jobs = {INDEX_WORKER_TYPE, "indexjob_main"};
 
 /* ---------- what both kinds of workers do ---------- */
 
