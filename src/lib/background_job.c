@@ -134,7 +134,7 @@ jobworker_iteration(JobWorker *job)
 }
 
 void
-jobworker_begin_as(const char *role, FrameKind kind)
+jobworker_begin_as(const char *role, ProcessFrame kind)
 {
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGINT, StatementCancelHandler);

@@ -72,6 +72,6 @@ extern void jobworker_wait(long timeout_ms);
 
 /* In the worker: signals, the frame and the database. */
 extern void jobworker_begin(void);
-extern void jobworker_begin_as(const char *role, FrameKind kind);
+extern void jobworker_begin_as(const char *role, ProcessFrame kind);
 
 #endif							/* PGQ_JOBWORKER_H */

@@ -33,7 +33,7 @@
 #define MEMBER_PREFIX	"pg_quorum "
 
 bool		frame_active = false;
-FrameKind	frame_kind = FRAME_OWN;
+ProcessFrame frame_kind = FRAME_OWN;
 
 static const char *const inherited[] = {
 	/* They decide what work costs, and where it is stored. */
@@ -125,7 +125,7 @@ is_listed(const char *name, const char *const names[], int nnames)
 }
 
 static bool
-must_be_pinned(const struct config_generic *setting, FrameKind kind)
+must_be_pinned(const struct config_generic *setting, ProcessFrame kind)
 {
 	/*
 	 * What RESET ALL spares belongs to a transaction or to the login.
@@ -173,7 +173,7 @@ pin(const char *const settings[][2], int nsettings)
 }
 
 static void
-frame_begin(FrameKind kind)
+frame_begin(ProcessFrame kind)
 {
 	int			nsettings;
 	struct config_generic **settings = compat_get_guc_variables(&nsettings);
@@ -191,7 +191,7 @@ frame_begin(FrameKind kind)
 }
 
 void
-frame_connect(const char *role, FrameKind kind)
+frame_connect(const char *role, ProcessFrame kind)
 {
 	frame_begin(kind);
 	BackgroundWorkerInitializeConnection(GetConfigOption("quorum.database", false, false), role, 0);

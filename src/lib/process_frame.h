@@ -23,23 +23,23 @@ struct Port;
 /* With pg_temp left out, it would be searched first. */
 #define SAFE_SEARCH_PATH "pg_catalog, pg_temp"
 
-typedef enum FrameKind
+typedef enum ProcessFrame
 {
 	FRAME_OWN,					/* does the extension's own work */
 	FRAME_QUERIES,				/* also stores results of users' queries, which
 								 * must look as in a session */
 	FRAME_ROLE,					/* stands in for a session of its role, and
 								 * inherits what that would */
-} FrameKind;
+} ProcessFrame;
 
 /* Is this a process of the extension, or a parallel worker of one? */
 extern bool frame_active;
-extern FrameKind frame_kind;
+extern ProcessFrame frame_kind;
 
 extern void frame_define_settings(void);
 
 /* In a background worker. A NULL role is the bootstrap superuser. */
-extern void frame_connect(const char *role, FrameKind kind);
+extern void frame_connect(const char *role, ProcessFrame kind);
 
 /* After authentication: frames the session if it is another member's. */
 extern void frame_client_authenticated(const struct Port *port, const char *member_role);
