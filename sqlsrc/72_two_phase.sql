@@ -20,6 +20,11 @@ CREATE FUNCTION quorum._query_servers(servers name[], sql text, OUT server name,
 AS 'MODULE_PATHNAME', 'quorum_query_servers' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._query_servers(name[], text) FROM PUBLIC;
 
+-- The prefix has shown that the transaction is ours. So its id goes without the code, which
+-- would not be recognized once its role has been renamed or dropped.
+CREATE FUNCTION quorum._gid_xact_id(gid text) RETURNS text LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
+RETURN regexp_replace(split_part(gid, '/', 3), '^([0-9]+-[0-9]+-[0-9]+)-[0-9a-f]{16}$', '\1');
+
 -- The servers that are queried. Their answers can abort transactions, so the right to create a
 -- foreign server must not be enough to add one.
 CREATE FUNCTION quorum._resolved_servers() RETURNS SETOF name
@@ -54,7 +59,7 @@ BEGIN
 				detail := 'belongs to another cluster';
 			ELSE
 				BEGIN
-					status := quorum.xact_status(split_part(gid, '/', 3));
+					status := quorum.xact_status(quorum._gid_xact_id(gid));
 				EXCEPTION WHEN OTHERS THEN
 					detail := SQLERRM;
 				END;
@@ -88,7 +93,7 @@ BEGIN
 	FOR x IN SELECT * FROM quorum._prepared_xacts(server) p
 		WHERE p.status IS NOT NULL AND p.prepared <= clock_timestamp() - min_age LOOP
 		CONTINUE WHEN x.server = ANY (silent);
-		command := CASE quorum.xact_status(split_part(x.gid, '/', 3), decide => true)
+		command := CASE quorum.xact_status(quorum._gid_xact_id(x.gid), decide => true)
 			WHEN 'committed' THEN 'COMMIT' WHEN 'aborted' THEN 'ROLLBACK' END;
 		CONTINUE WHEN command IS NULL;
 		BEGIN
