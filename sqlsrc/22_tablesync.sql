@@ -29,6 +29,7 @@ GROUP BY c.oid;
 REVOKE ALL ON quorum._state_table FROM PUBLIC;
 
 -- The tables of an initial table sync in progress, and which are done. Server-local.
+-- A row with a negative unit lists in `columns` the objects that one of its transactions has created.
 CREATE TABLE quorum._tablesync_table (
 	unit integer PRIMARY KEY,
 	relid oid NOT NULL,
@@ -103,7 +104,13 @@ BEGIN
 			AND d.refclassid = 'pg_class'::regclass AND d.deptype IN ('a', 'i')
 			AND d.refobjid NOT IN (SELECT relid FROM quorum._tablesync_relation))
 	LOOP
-		EXECUTE 'SELECT last_value, is_called FROM ' || sequence INTO last_value, is_called;
+		-- The rollback releases the sequence's lock; all of them may not fit the lock table.
+		BEGIN
+			EXECUTE 'SELECT last_value, is_called FROM ' || sequence INTO last_value, is_called;
+			RAISE raise_exception;
+		EXCEPTION WHEN raise_exception THEN
+			NULL;
+		END;
 		RETURN NEXT;
 	END LOOP;
 END

@@ -376,6 +376,13 @@ compat_lock_queue_move_head(LOCK *lock, PGPROC *waiter)
 #endif
 }
 
+/* 17: LockHeldByMe() can look for stronger modes */
+#if PG_VERSION_NUM >= 170000
+#define compat_lock_held_by_me(tag, mode) LockHeldByMe(tag, mode, false)
+#else
+#define compat_lock_held_by_me(tag, mode) LockHeldByMe(tag, mode)
+#endif
+
 /* 18: ExecutorRun without execute_once (3eea7a0c97) */
 #if PG_VERSION_NUM >= 180000
 #define COMPAT_EXECUTE_ONCE_PARAM

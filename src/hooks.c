@@ -78,7 +78,6 @@ const DdlCallbacks ddl_callbacks = {
 	.is_whole_database = schema_is_whole_database,
 	.put_own_statement = ddl_put_own_statement,
 	.remove_table = table_command_remove_here,
-	.table_definition = table_command_definition,
 };
 
 /* ---------- shared memory ---------- */
@@ -605,6 +604,7 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
 	sequences_object_access(access, class_id, object_id);
+	tablesync_object_access(access, class_id, object_id, sub_id, arg);
 }
 
 /* ---------- transactions ---------- */

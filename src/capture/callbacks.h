@@ -76,7 +76,6 @@ typedef struct DdlCallbacks
 	bool		(*is_whole_database) (void);
 	void		(*put_own_statement) (const char *text);
 	void		(*remove_table) (uint32 table_id);
-	char	   *(*table_definition) (Oid relid);
 } DdlCallbacks;
 
 extern const DdlCallbacks ddl_callbacks;

@@ -296,7 +296,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)
 	tablesync_source_open(&source, &sql);
 	LockRelationOid(relid, RowExclusiveLock);
 	tablesync_source_begin(&source, least);
-	check_source_definition(&source, table_id, ddl_callbacks.table_definition(relid));
+	check_source_definition(&source, table_id, tablesync_describe_here("quorum._table_definition", relid));
 
 	internal_sql_begin(&saved);
 	(void) set_config_option("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);

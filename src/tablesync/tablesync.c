@@ -9,8 +9,7 @@
  * triggers. That takes many transactions. Until the last one commits, the
  * applied index is 0 and the marker file (session/tablesync_state.c) exists,
  * so the loaded data is invalid; after a crash or error we start over with a
- * new snapshot. quorum._tablesync_table lists what the previous attempt
- * created, which we drop first.
+ * new snapshot, once what the attempt created is gone (tablesync_undo.c).
  *
  * The last transaction sets the replication origin to the sync's index, like
  * any entry's commit. The Raft worker then continues the log from there and
@@ -54,6 +53,7 @@
 #define RETRY_FIRST_MS		200
 #define RETRY_LAST_MS		10000
 #define DONE_RETRY_MS		100
+#define STATEMENTS_PER_XACT	16
 
 static int	failures = 0;		/* in a row */
 
@@ -119,41 +119,6 @@ use_fresh(const char *schema, const char *name, void *arg)
 	return r == NULL ? TABLESYNC_ALSO : r->here ? TABLESYNC_COMPLETE : TABLESYNC_CREATE;
 }
 
-/*
- * Drop the tables that a previous attempt created, and empty those it reused.
- */
-static void
-clean_up_previous_attempt(void)
-{
-	char	   *created;
-	char	   *filled;
-
-	tablesync_begin();
-	created = internal_sql_get_result("SELECT string_agg(DISTINCT coalesce(p.root, c.oid::regclass)::text, ', ') "
-									  "FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid "
-									  "LEFT JOIN LATERAL (SELECT pg_partition_root(c.oid) AS root) p ON true WHERE t.created");
-	if (created)
-		(void) internal_sql_get_result(psprintf("DROP TABLE %s CASCADE", created)); /* views come again */
-	filled = internal_sql_get_result("SELECT string_agg(c.oid::regclass::text, ', ') "
-									 "FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid WHERE NOT t.created");
-	if (filled)
-	{
-		ErrorData  *edata = tablesync_run_statement(psprintf("TRUNCATE %s", filled), false);
-
-		if (edata && edata->sqlerrcode != ERRCODE_FEATURE_NOT_SUPPORTED)
-			ReThrowError(edata);
-		if (edata)				/* a local table refers to one of them */
-			edata = tablesync_run_statement("DO $$ DECLARE t regclass; BEGIN "
-											"FOR t IN SELECT relid FROM quorum._tablesync_table WHERE NOT created LOOP "
-											"EXECUTE format('DELETE FROM %s', t); END LOOP; END $$", false);
-		if (edata)
-			ReThrowError(edata);
-	}
-	tablesync_guard_drop_all();
-	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
-	tablesync_end();
-}
-
 static bool
 was_here(const TablesyncSource *source, const TablesyncUnit *unit)
 {
@@ -211,24 +176,59 @@ show_totals(const TablesyncSource *source)
 	SpinLockRelease(&tablesync_shared->mutex);
 }
 
+/* Cancels sessions that block us (apply_conflict.c). */
+static void
+undo_attempt(uint64 index)
+{
+	node_apply_busy(index);
+	tablesync_undo();
+	node_apply_busy(0);
+}
+
+/*
+ * Indexes, constraints and triggers, in transactions that fit the lock table.
+ * An object is committed only with the owner that it is to have.
+ */
+static void
+complete_tables(TablesyncSource *source, List *statements)
+{
+	List	   *batch = NIL;
+	ListCell   *lc;
+
+	foreach(lc, statements)
+	{
+		ListCell   *next = lnext(statements, lc);
+
+		batch = lappend(batch, lfirst(lc));
+		if (next != NULL &&
+			(list_length(batch) < STATEMENTS_PER_XACT || ((TablesyncStatement *) lfirst(next))->target == NULL))
+			continue;
+		tablesync_begin();
+		tablesync_run_statements(batch, true, use_fresh, source);
+		tablesync_created_list();
+		tablesync_end();
+		batch = NIL;
+	}
+}
+
 static void
 load_fresh(TablesyncSource *source)
 {
 	List	   *before;
 	List	   *after;
 
-	/* Cancel sessions that block us (apply_conflict.c). */
-	node_apply_busy(source->point.index);
-	clean_up_previous_attempt();
-	node_apply_busy(0);
+	undo_attempt(source->point.index);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
 	before = tablesync_dump(source->conninfo, "pre-data", source->snapshot, NIL);
 	after = tablesync_dump(source->conninfo, "post-data", source->snapshot, NIL);
 	tablesync_begin();
 	tablesync_check(source);
+	tablesync_created_begin();
+	tablesync_add_extensions(source, &before, &after);
 	tablesync_copy_roles(source);
 	tablesync_run_statements(before, false, use_fresh, source);
 	note_units(source);
+	tablesync_created_list();
 	tablesync_guard_tables(source, true);
 	tablesync_end();
 
@@ -241,10 +241,9 @@ load_fresh(TablesyncSource *source)
 	source->conn = NULL;
 
 	tablesync_show_phase(TABLESYNC_INDEXES);
-	tablesync_begin();
 	node_apply_busy(source->point.index);
-	tablesync_run_statements(after, true, use_fresh, source);
-	CommandCounterIncrement();
+	complete_tables(source, after);
+	tablesync_begin();
 	tablesync_note_replacing(); /* Older snapshots could see a partial state. */
 	tablesync_guard_tables(source, false);
 	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
@@ -305,6 +304,7 @@ tablesync_load(const NodeSqlAddress *sql, uint64 least)
 		load_fresh(&source);
 	else
 		tablesync_replace(&source);
+	tablesync_created_end();
 	tablesync_guard_over();
 	tablesync_show_phase(TABLESYNC_LOG);
 }
@@ -328,6 +328,26 @@ report_failure(const ErrorData *edata)
 			 edata->detail ? errdetail_internal("%s", edata->detail) : 0,
 			 edata->hint ? errhint("%s", edata->hint) : 0,
 			 edata->context ? errcontext("%s", edata->context) : 0));
+}
+
+/* If this fails as well, the next attempt begins with it, and reports why. */
+static void
+clean_up_after_failure(const TablesyncCallbacks *callbacks)
+{
+	uint64		least;
+
+	if (node_applied_index() != 0 || !node_tablesync_wanted(&least))
+		return;
+	PG_TRY();
+	{
+		undo_attempt(Max(least, 1));
+	}
+	PG_CATCH();
+	{
+		FreeErrorData(callbacks->clean_up_after_error());
+		node_apply_busy(0);
+	}
+	PG_END_TRY();
 }
 
 bool
@@ -359,6 +379,7 @@ tablesync_iteration(const TablesyncCallbacks *callbacks)
 		ErrorData  *edata = callbacks->clean_up_after_error();
 
 		node_apply_busy(0);
+		tablesync_created_end();
 		tablesync_copy_stop();
 		member_disconnect_all();
 		node_tablesync_over();
@@ -367,6 +388,8 @@ tablesync_iteration(const TablesyncCallbacks *callbacks)
 		good = false;
 	}
 	PG_END_TRY();
+	if (!good)
+		clean_up_after_failure(callbacks);
 	MemoryContextSwitchTo(TopMemoryContext);
 	MemoryContextReset(tablesync_context);
 	if (good)

@@ -11,6 +11,7 @@
 
 #include "postgres.h"
 
+#include "catalog/objectaccess.h"
 #include "utils/snapshot.h"
 
 #include "tablesync/cluster_query.h"
@@ -57,6 +58,10 @@ extern void tablesync_copy_abandon(void);
  * back.
  */
 extern ErrorData *tablesync_run_statement(const char *text, bool trial);
+
+/* ---------- tablesync_created.c ---------- */
+
+extern void tablesync_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg);
 
 /* ---------- tablesync.c ---------- */
 

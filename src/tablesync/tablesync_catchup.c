@@ -21,7 +21,6 @@
  */
 #include "postgres.h"
 
-#include "access/multixact.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
@@ -64,12 +63,8 @@ typedef struct Swap
 static bool
 is_same(const TablesyncRelation *root, Oid relid)
 {
-	char	   *fingerprint;
-
-	if (!OidIsValid(relid) || relid_by_name(root->schema, root->name) != relid)
-		return false;
-	fingerprint = internal_sql_get_result(psprintf("SELECT quorum._table_fingerprint(%u)", relid));
-	return fingerprint != NULL && strcmp(fingerprint, root->fingerprint) == 0;
+	return OidIsValid(relid) && relid_by_name(root->schema, root->name) == relid &&
+		strcmp(tablesync_describe_here("quorum._table_fingerprint", relid), root->fingerprint) == 0;
 }
 
 /* Tables whose foreign keys prevent dropping those in the list. */
@@ -212,11 +207,12 @@ swap_heaps(Replacement *plan)
 
 		conflict_note_table(get_rel_name(swap->old_heap));
 		LockRelationOid(swap->old_heap, AccessExclusiveLock);
+		LockRelationOid(swap->new_heap, AccessExclusiveLock);
 		user_code_begin_for(&saved, user_code_owner_of(swap->old_heap));
-		finish_heap_swap(swap->old_heap, swap->new_heap, false, false, false, true,
-						 RecentXmin, ReadNextMultiXactId(), RELPERSISTENCE_PERMANENT);
+		tablesync_swap_heap(swap->old_heap, swap->new_heap);
 		user_code_end(&saved);
 		CommandCounterIncrement();
+		tablesync_unlock_created();
 	}
 }
 
@@ -307,6 +303,7 @@ load_units(Replacement *plan, bool recreate)
 		else
 			load_new_heap(plan, unit);
 		pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
+		tablesync_unlock_created();
 	}
 }
 
@@ -322,6 +319,8 @@ tablesync_replace(TablesyncSource *source)
 	before = tablesync_dump(source->conninfo, "pre-data", source->snapshot, source->excluded);
 	after = tablesync_dump(source->conninfo, "post-data", source->snapshot, source->excluded);
 	tablesync_begin();
+	tablesync_created_begin();
+	tablesync_add_extensions(source, &before, &after);
 	tablesync_copy_roles(source);
 	make_plan(&plan, &to_drop);
 	node_apply_busy(source->point.index);

@@ -6,13 +6,15 @@
  * The joining session runs these checks before the server becomes a member,
  * and the apply worker repeats them. An existing table of the same name is
  * reused if it has the same definition and is empty. Otherwise it is an error;
- * we never merge rows.
+ * we never merge rows. The rows of an extension's table are taken for those of
+ * its script, and replaced.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
@@ -28,10 +30,11 @@
 #include "lib/internal_sql.h"
 
 static void
-check_table(const TablesyncRelation *r, Oid relid)
+check_table(const TablesyncSource *source, const TablesyncRelation *r, Oid relid)
 {
 	char	   *name = quote_qualified_identifier(r->schema, r->name);
 	char	   *definition;
+	char	   *wanted;
 
 	if (get_rel_relkind(relid) != r->relkind)
 		ereport(ERROR,
@@ -43,14 +46,17 @@ check_table(const TablesyncRelation *r, Oid relid)
 				(errcode(ERRCODE_DUPLICATE_TABLE),
 				 errmsg("table \"%s\" on this server is left from a cluster that it was a member of", name),
 				 errhint("Drop it here; its rows come with the table sync.")));
-	definition = internal_sql_get_result(psprintf("SELECT quorum._table_definition(%u)", relid));
-	if (definition == NULL || strcmp(definition, r->definition) != 0)
+	definition = tablesync_describe_here("quorum._table_definition", relid);
+	wanted = member_value(member_query(source->conn, psprintf("SELECT coalesce(quorum._table_definition(%s), '')",
+															  quote_literal_cstr(name))), 0, 0);
+	if (strcmp(definition, wanted) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_TABLE),
 				 errmsg("table \"%s\" of this server is defined differently in the cluster", name),
-				 errdetail("Here: %s; in the cluster: %s.", definition ? definition : "", r->definition),
+				 errdetail("Here: %s; in the cluster: %s.", definition, wanted),
 				 errhint("Rename or drop it here.")));
-	if (internal_sql_get_result(psprintf("SELECT 1 FROM %s LIMIT 1", name)) != NULL)
+	if (!OidIsValid(getExtensionOfObject(RelationRelationId, relid)) &&
+		internal_sql_get_result(psprintf("SELECT 1 FROM %s LIMIT 1", name)) != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_TABLE),
 				 errmsg("table \"%s\" of this server has rows", name),
@@ -112,7 +118,7 @@ check_version(const TablesyncSource *source)
 				 errhint("Upgrade this server, or join through a member that is not newer.")));
 }
 
-/* Those that types and operator classes of the tables come from. */
+/* Those that the tables, their types and their operator classes come from. */
 static void
 check_extensions(const TablesyncSource *source)
 {
@@ -121,6 +127,7 @@ check_extensions(const TablesyncSource *source)
 									"SELECT 'pg_type'::regclass, coalesce(nullif(t.typelem, 0), t.oid) FROM quorum._tablesync_relation r "
 									"JOIN pg_attribute a ON a.attrelid = r.relid AND a.attnum > 0 AND NOT a.attisdropped "
 									"JOIN pg_type t ON t.oid = a.atttypid "
+									"UNION ALL SELECT 'pg_class'::regclass, relid FROM quorum._tablesync_relation "
 									"UNION ALL SELECT 'pg_opclass'::regclass, unnest(i.indclass) FROM quorum._tablesync_relation r "
 									"JOIN pg_index i ON i.indrelid = r.relid) used(class, id) "
 									"JOIN pg_depend d ON d.classid = used.class AND d.objid = used.id AND d.deptype = 'e' "
@@ -163,7 +170,7 @@ tablesync_check(TablesyncSource *source)
 		if (!r->here || tablesync_guard_active(relid))
 			continue;			/* what is left of a former attempt goes first */
 		if (r->is_root)
-			check_table(r, relid);
+			check_table(source, r, relid);
 		else if (root && !root->here && (r->relkind != RELKIND_SEQUENCE || r->owner_table))
 			ereport(ERROR,
 					(errcode(ERRCODE_DUPLICATE_TABLE),

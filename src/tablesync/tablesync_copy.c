@@ -177,6 +177,9 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 
 	foreach(lc, unit->columns)
 		names = lappend(names, makeString(lfirst(lc)));
+
+	/* The rollback releases the locks there, which would add up over all tables. */
+	(void) member_query(conn, "SAVEPOINT copy");
 	/* COPY of a table rejects generated columns, so use a query. */
 	result = member_exec(conn, psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT%s",
 										tablesync_column_list(unit->columns),
@@ -212,6 +215,7 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	if (PQresultStatus(result) != PGRES_COMMAND_OK)
 		member_remote_error(conn, result, "could not copy rows");
 	PQclear(result);
+	(void) member_query(conn, "ROLLBACK TO copy; RELEASE copy");
 	/* messages are rows, but for the ends of the binary form */
 	pg_atomic_fetch_add_u64(&tablesync_shared->rows, rows - copy_messages);
 	table_close(rel, NoLock);

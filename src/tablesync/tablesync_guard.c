@@ -185,6 +185,7 @@ tablesync_guard_tables(const TablesyncSource *source, bool on)
 													"ALTER TABLE ONLY %s ENABLE ALWAYS TRIGGER \"" GUARD_TRIGGER "\"", name, name));
 		else
 			(void) internal_sql_get_result(psprintf("DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s", name));
+		tablesync_unlock_created();
 	}
 }
 

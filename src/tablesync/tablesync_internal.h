@@ -7,6 +7,10 @@
  *	tablesync_source.c	SQL functions that the source member runs
  *	tablesync_snapshot.c	the log index of a snapshot
  *	tablesync_schema.c	pg_dump's statements: parse, filter, run
+ *	tablesync_extension.c	what pg_dump leaves out about extensions
+ *	tablesync_index.c	indexes that cannot be built from the rows
+ *	tablesync_created.c	what an attempt has created
+ *	tablesync_undo.c	removing that after a failure
  *	tablesync_copy.c	rows, table by table, in several workers
  *	tablesync_catchup.c	a member that has tables: all of them in one transaction
  *	tablesync_guard.c	denying access to tables that are being loaded
@@ -155,7 +159,11 @@ typedef struct TablesyncStatement
 	Node	   *stmt;
 	RangeVar   *target;			/* the relation that it is about, or NULL */
 	const RoleSpec *next_owner; /* of the next OWNER TO in the script, or NULL */
+	bool		may_exist;		/* what it creates, and that is no error */
 } TablesyncStatement;
+
+/* The statements of a script that are to be run. Changes the text. */
+extern List *tablesync_parse(char *script);
 
 /* The type that it makes; NULL: none. */
 extern TypeName *tablesync_made_type(const TablesyncStatement *statement);
@@ -184,6 +192,29 @@ typedef enum TablesyncUse
 typedef TablesyncUse (*TablesyncUseFn) (const char *schema, const char *name, void *arg);
 extern void tablesync_run_statements(List *statements, bool has_rows, TablesyncUseFn use, void *arg);
 
+/* ---------- tablesync_extension.c ---------- */
+
+extern void tablesync_add_extensions(const TablesyncSource *source, List **before, List **after);
+
+/* ---------- tablesync_index.c ---------- */
+
+extern bool tablesync_builds_index(const TablesyncStatement *statement);
+extern bool tablesync_force_index(const TablesyncStatement *statement, const ErrorData *cause);
+extern void tablesync_swap_heap(Oid relid, Oid new_heap);
+
+/* ---------- tablesync_created.c ---------- */
+
+/* Between these, objects that this process creates are noted. */
+extern void tablesync_created_begin(void);
+extern void tablesync_created_end(void);
+
+extern void tablesync_created_list(void);
+extern void tablesync_unlock_created(void);
+
+/* ---------- tablesync_undo.c ---------- */
+
+extern void tablesync_undo(void);
+
 /* ---------- tablesync_source.c: queries to the source ---------- */
 
 typedef struct TablesyncRelation
@@ -194,8 +225,7 @@ typedef struct TablesyncRelation
 	char		relkind;
 	bool		is_root;
 	/* roots */
-	char	   *definition;
-	char	   *fingerprint;
+	char	   *fingerprint;	/* NULL in an initial sync */
 	bool		here;			/* in this server, before anything is done
 								 * (tablesync_check) */
 	char	   *owner_table;	/* of a sequence, or NULL */
@@ -224,6 +254,7 @@ extern void tablesync_source_begin(TablesyncSource *source, uint64 least);
 /* table_id: of which replicated table; 0: of all. */
 extern List *tablesync_source_units(const TablesyncSource *source, uint32 table_id);
 extern void tablesync_source_describe(TablesyncSource *source);
+extern char *tablesync_describe_here(const char *function, Oid relid);
 extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name);
 
 /* ---------- tablesync_check.c ---------- */

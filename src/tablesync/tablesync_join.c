@@ -34,7 +34,7 @@
 #define POLL_MS			20
 #define NOTICE_US		INT64CONST(2000000)
 #define PATIENCE_US		INT64CONST(60000000)	/* without progress */
-#define MAX_SAME_FAILURES	5
+#define MAX_FAILURES	5
 
 PG_FUNCTION_INFO_V1(quorum_join_cluster);
 
@@ -141,6 +141,25 @@ tablesync_join_report(const TablesyncProgress *p)
 	}
 }
 
+/*
+ * Tell the caller that an attempt has failed. Causes differ with the source,
+ * and a later one may follow from the first, so we count them all alike.
+ */
+static void
+report_failure(int failures, const char *first, const char *latest)
+{
+	if (failures < MAX_FAILURES)
+		ereport(WARNING,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the copy begins again: %s", latest)));
+	else
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the copy keeps failing: %s", first),
+				 strcmp(first, latest) != 0 ? errdetail("The latest attempt failed with: %s", latest) : 0,
+				 errhint("It continues in the background, and succeeds once that is corrected; see quorum.status and quorum.join_progress.")));
+}
+
 /* Wait until this server is a voter, as long as there is progress. */
 static void
 wait_until_voter(void)
@@ -149,8 +168,8 @@ wait_until_voter(void)
 	int64		last_report_us = last_moved_us;
 	uint64		last_sum = 0;
 	char		detail[NODE_DETAIL_LEN];
-	char		failure[NODE_DETAIL_LEN] = "";
-	int			same_failures = 0;
+	char	   *first_cause = NULL;
+	int			failures = 0;
 	uint32		reported_attempts = 0;
 
 	while (!node_joined(detail))
@@ -163,16 +182,12 @@ wait_until_voter(void)
 		sum = p.bytes + p.rows + p.tables_done + p.phase + node_applied_index();
 		if (strncmp(detail, TABLESYNC_FAILED, strlen(TABLESYNC_FAILED)) == 0 && p.attempts != reported_attempts)
 		{
+			const char *cause = detail + strlen(TABLESYNC_FAILED);
+
 			reported_attempts = p.attempts;
-			same_failures = strcmp(detail, failure) == 0 ? same_failures + 1 : 1;
-			strlcpy(failure, detail, sizeof(failure));
-			ereport(same_failures < MAX_SAME_FAILURES ? WARNING : ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 same_failures < MAX_SAME_FAILURES ?
-					 errmsg("the copy begins again: %s", detail + strlen(TABLESYNC_FAILED)) :
-					 errmsg("the copy keeps failing: %s", detail + strlen(TABLESYNC_FAILED)),
-					 same_failures < MAX_SAME_FAILURES ? 0 :
-					 errhint("It continues in the background, and succeeds once that is corrected; see quorum.status and quorum.join_progress.")));
+			if (first_cause == NULL)
+				first_cause = pstrdup(cause);
+			report_failure(++failures, first_cause, cause);
 		}
 		if (sum != last_sum || p.phase == TABLESYNC_INDEXES)
 			last_moved_us = now_us;
@@ -216,6 +231,10 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 		token = NULL;
 	if (token != NULL)
 		error_context_stack = &hider;
+
+	/* As in pg_restore: the copy takes as long as it takes, and this limit would end the session. */
+	if (GetConfigOption("transaction_timeout", true, false) != NULL)
+		(void) set_config_option("transaction_timeout", "0", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
 	if (node_has_no_cluster() && node_applied_index() != 0 && !internal_sql_has_rows(tables_catalog_oid()))
 	{
 		replorigin_advance(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), 0, InvalidXLogRecPtr, true, true);

@@ -29,6 +29,7 @@
 #include "nodes/makefuncs.h"
 #include "parser/parse_type.h"
 #include "parser/parser.h"
+#include "parser/scanner.h"
 #include "storage/fd.h"
 #include "storage/latch.h"
 #include "tcop/tcopprot.h"
@@ -216,38 +217,29 @@ run_pg_dump(const char *command, const char *password)
 
 /* ---------- reading its script ---------- */
 
-/* Each line that is this one. */
-static void
-blank_lines(char *script, const char *line)
+/* The first backslash outside of literals, names and comments; NULL if there is none. */
+static char *
+find_psql_command(char *script)
 {
-	char	   *searched = psprintf("\n%s", line);
+	core_yy_extra_type extra;
+	core_yyscan_t scanner = scanner_init(script, &extra, &ScanKeywords, ScanKeywordTokens);
+	core_YYSTYPE value;
+	YYLTYPE		location;
+	int			token;
 
-	for (char *at = strstr(script, searched); at != NULL; at = strstr(at + 1, searched))
-		memset(at + 1, ' ', strlen(line));
-	pfree(searched);
+	do
+		token = core_yylex(&value, &location, scanner);
+	while (token != 0 && token != '\\');
+	scanner_finish(scanner);
+	return token != 0 ? script + location : NULL;
 }
 
-/*
- * Blank out psql meta-commands: \connect, and the \restrict and \unrestrict
- * lines of newer pg_dump versions. The latter contain a random key, so they
- * cannot match any other line.
- */
+/* Blank out the commands for psql: \connect, \encoding, \restrict and so on. */
 static void
-blank_psql_lines(char *script, bool connects)
+blank_psql_lines(char *script)
 {
-	char	   *connect = connects ? strstr(script, "\n\\connect ") : NULL;
-	char	   *begin = strstr(script, "\n\\restrict ");
-
-	if (connect != NULL)
-		blank_lines(script, pnstrdup(connect + 1, strcspn(connect + 1, "\n")));
-	if (begin != NULL)
-	{
-		const char *word = begin + strlen("\n\\restrict ");
-
-		word = pnstrdup(word, strcspn(word, "\n"));
-		blank_lines(script, psprintf("\\restrict %s", word));
-		blank_lines(script, psprintf("\\unrestrict %s", word));
-	}
+	while ((script = find_psql_command(script)) != NULL)
+		memset(script, ' ', strcspn(script, "\n"));
 }
 
 static RangeVar *
@@ -299,6 +291,8 @@ target_of(Node *stmt)
 		case T_AlterTableStmt:
 			return ((AlterTableStmt *) stmt)->objtype == OBJECT_TYPE ? NULL :
 				((AlterTableStmt *) stmt)->relation;
+		case T_DeleteStmt:
+			return ((DeleteStmt *) stmt)->relation;
 		case T_CreateTrigStmt:
 			return ((CreateTrigStmt *) stmt)->relation;
 		case T_RuleStmt:
@@ -407,16 +401,13 @@ new_owner_of(Node *stmt)
 }
 
 List *
-tablesync_dump(const char *conninfo, const char *section, const char *snapshot, List *excluded)
+tablesync_parse(char *script)
 {
-	char	   *password;
-	char	   *shown = member_conninfo_public(conninfo, &password);
-	char	   *script = run_pg_dump(dump_command(shown, section, snapshot, excluded), password);
 	List	   *statements = NIL;
 	int			owned = 0;
 	ListCell   *lc;
 
-	blank_psql_lines(script, excluded == NIL && strcmp(section, "pre-data") == 0);
+	blank_psql_lines(script);
 	foreach(lc, raw_parser(script, RAW_PARSE_DEFAULT))
 	{
 		RawStmt    *raw = lfirst_node(RawStmt, lc);
@@ -433,6 +424,15 @@ tablesync_dump(const char *conninfo, const char *section, const char *snapshot, 
 			((TablesyncStatement *) list_nth(statements, owned++))->next_owner = new_owner_of(raw->stmt);
 	}
 	return statements;
+}
+
+List *
+tablesync_dump(const char *conninfo, const char *section, const char *snapshot, List *excluded)
+{
+	char	   *password;
+	char	   *shown = member_conninfo_public(conninfo, &password);
+
+	return tablesync_parse(run_pg_dump(dump_command(shown, section, snapshot, excluded), password));
 }
 
 TypeName *
@@ -557,13 +557,21 @@ already_exists(int sqlstate)
 		sqlstate == ERRCODE_DUPLICATE_FUNCTION || sqlstate == ERRCODE_DUPLICATE_SCHEMA;
 }
 
-/* Of a table that is here: indexes and triggers, nothing that would change it. */
+/* A second primary key has an error code of its own. */
+static bool
+was_there(const TablesyncStatement *statement, const ErrorData *edata)
+{
+	return statement->may_exist &&
+		(already_exists(edata->sqlerrcode) || edata->sqlerrcode == ERRCODE_INVALID_TABLE_DEFINITION);
+}
+
+/* Of a table that is here: indexes, triggers and rows, nothing that would change its definition. */
 static bool
 tablesync_schema_completes(Node *stmt)
 {
 	ListCell   *lc;
 
-	if (IsA(stmt, IndexStmt) || IsA(stmt, CreateTrigStmt) || IsA(stmt, CreateStatsStmt))
+	if (IsA(stmt, IndexStmt) || IsA(stmt, CreateTrigStmt) || IsA(stmt, CreateStatsStmt) || IsA(stmt, DeleteStmt))
 		return true;
 	if (!IsA(stmt, AlterTableStmt))
 		return false;
@@ -591,6 +599,7 @@ use_of_index(const RangeVar *name, TablesyncUseFn use, void *arg, TablesyncUse o
 void
 tablesync_run_statements(List *statements, bool has_rows, TablesyncUseFn use, void *arg)
 {
+	const char *first_skipped = NULL;
 	ListCell   *lc;
 
 	hide_checks(has_rows);
@@ -601,6 +610,8 @@ tablesync_run_statements(List *statements, bool has_rows, TablesyncUseFn use, vo
 		TablesyncUse what = TABLESYNC_CREATE;
 
 		CHECK_FOR_INTERRUPTS();
+		if (!has_rows)
+			tablesync_unlock_created();
 		if (statement->target != NULL)
 			what = use(statement->target->schemaname ? statement->target->schemaname : "",
 					   statement->target->relname, arg);
@@ -609,11 +620,20 @@ tablesync_run_statements(List *statements, bool has_rows, TablesyncUseFn use, vo
 		if (what == TABLESYNC_LEAVE || (what == TABLESYNC_COMPLETE && !tablesync_schema_completes(statement->stmt)))
 			continue;
 		edata = run_dumped_statement(statement, what, has_rows);
-		if (edata == NULL)
+		if (edata == NULL || was_there(statement, edata))
+			continue;
+
+		/* Lack of memory, say, is no reason to leave anything out. */
+		if (error_is_transient(edata->sqlerrcode) && ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_INTERNAL_ERROR &&
+			edata->sqlerrcode != ERRCODE_UNDEFINED_FILE)
+			ReThrowError(edata);
+		if (has_rows && !already_exists(edata->sqlerrcode) && tablesync_force_index(statement, edata))
 			continue;
 		if (statement->target == NULL || what != TABLESYNC_CREATE)
 		{
 			/* whatever needs it fails by itself */
+			if (!already_exists(edata->sqlerrcode) && first_skipped == NULL)
+				first_skipped = pstrdup(edata->message);
 			if (!already_exists(edata->sqlerrcode))
 				ereport(LOG,
 						(errcode(edata->sqlerrcode),
@@ -627,7 +647,8 @@ tablesync_run_statements(List *statements, bool has_rows, TablesyncUseFn use, vo
 				 errmsg("could not copy the schema of table \"%s.%s\": %s",
 						statement->target->schemaname ? statement->target->schemaname : "",
 						statement->target->relname, edata->message),
-				 edata->detail ? errdetail_internal("%s", edata->detail) : 0,
+				 edata->detail ? errdetail_internal("%s", edata->detail) :
+				 first_skipped ? errdetail("An earlier statement had failed: %s.", first_skipped) : 0,
 				 edata->hint ? errhint("%s", edata->hint) : 0,
 				 errcontext("statement \"%s\"", statement->text)));
 	}
@@ -675,7 +696,7 @@ tablesync_copy_roles(TablesyncSource *source)
 	appendStringInfo(&command, " --roles-only --no-password%s 2>%s",
 					 member_value(may, 0, 0)[0] == 't' ? "" : " --no-role-passwords", DUMP_ERROR_FILE);
 	script = run_pg_dump(command.data, password);
-	blank_psql_lines(script, false);
+	blank_psql_lines(script);
 	foreach(lc, raw_parser(script, RAW_PARSE_DEFAULT))
 	{
 		RawStmt    *raw = lfirst_node(RawStmt, lc);

@@ -25,7 +25,9 @@
 #include "utils/uuid.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "session/session.h"
+#include "tablesync/table_digest.h"
 #include "tablesync/tablesync.h"
 #include "tablesync/tablesync_internal.h"
 
@@ -103,8 +105,13 @@ tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql)
 	require_cluster_version();
 	memset(source, 0, sizeof(*source));
 	source->sql = *sql;
-	source->conninfo = member_conninfo(sql);
+	/* Nothing here converts text, whatever quorum.copy_conninfo says. */
+	source->conninfo = psprintf("%s client_encoding=%s", member_conninfo(sql), GetDatabaseEncodingName());
 	source->conn = member_connect_to(source->conninfo, sql->name, sql->password);
+
+	/* A member of version 1.0 leaves these to its configuration. Not every major has both. */
+	(void) member_query(source->conn, "SELECT set_config(name, '0', false) FROM pg_settings "
+						"WHERE name IN ('transaction_timeout', 'quote_all_identifiers')");
 
 	/* is it the server that it should be? */
 	rows = member_query(source->conn,
@@ -179,13 +186,14 @@ tablesync_source_begin(TablesyncSource *source, uint64 least)
 static void
 describe_relations(TablesyncSource *source)
 {
+	/* Fingerprints are costly, and only a member that has tables compares them. */
 	MemberRows *rows = member_query(source->conn,
-									"SELECT r.table_id, r.schema_name, r.relation_name, r.relkind, r.relid = r.root, "
-									"CASE WHEN r.relid = r.root THEN quorum._table_definition(r.relid) END, "
-									"CASE WHEN r.relid = r.root THEN quorum._table_fingerprint(r.relid) END, "
-									"o.relname "
-									"FROM quorum._tablesync_relation r LEFT JOIN pg_class o ON o.oid = r.owner_relid "
-									"ORDER BY r.table_id, r.relid <> r.root, r.relid");
+									psprintf("SELECT r.table_id, r.schema_name, r.relation_name, r.relkind, r.relid = r.root, "
+											 "CASE WHEN r.relid = r.root AND %s THEN quorum._table_fingerprint(r.relid) END, "
+											 "o.relname "
+											 "FROM quorum._tablesync_relation r LEFT JOIN pg_class o ON o.oid = r.owner_relid "
+											 "ORDER BY r.table_id, r.relid <> r.root, r.relid",
+											 node_applied_index() != 0 ? "true" : "false"));
 
 	for (int i = 0; i < rows->n; i++)
 	{
@@ -196,9 +204,8 @@ describe_relations(TablesyncSource *source)
 		r->name = member_value(rows, i, 2);
 		r->relkind = member_value(rows, i, 3)[0];
 		r->is_root = member_value(rows, i, 4)[0] == 't';
-		r->definition = member_value(rows, i, 5);
-		r->fingerprint = member_value(rows, i, 6);
-		r->owner_table = member_value(rows, i, 7);
+		r->fingerprint = member_value(rows, i, 5);
+		r->owner_table = member_value(rows, i, 6);
 		source->relations = lappend(source->relations, r);
 	}
 }
@@ -271,4 +278,23 @@ tablesync_source_describe(TablesyncSource *source)
 	source->units = tablesync_source_units(source, 0);
 	describe_excluded(source);
 	source->sequences = member_query(source->conn, "SELECT * FROM quorum._sequence_positions()");
+}
+
+/*
+ * The result of a function that describes a table, for comparison with the
+ * source's. Constants in it are printed as in a member's connection.
+ */
+char *
+tablesync_describe_here(const char *function, Oid relid)
+{
+	int			nest_level = NewGUCNestLevel();
+	char	   *description;
+
+	digest_fix_settings();
+	set_nested_option("lc_monetary", "C");
+	set_nested_option("quote_all_identifiers", "off");
+	set_nested_option("standard_conforming_strings", "on");
+	description = internal_sql_get_result(psprintf("SELECT coalesce(%s(%u), '')", function, relid));
+	AtEOXact_GUC(true, nest_level);
+	return description;
 }

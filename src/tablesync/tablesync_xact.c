@@ -58,7 +58,7 @@ tablesync_check_complete(const TablesyncSource *source)
 		relid = get_relname_relid(r->name, get_namespace_oid(r->schema, false));
 		rel = relation_open(relid, AccessShareLock);
 		id = tables_id_of(rel);
-		relation_close(rel, NoLock);
+		relation_close(rel, AccessShareLock);
 		if (id != r->table_id || tables_oid_of(r->table_id) != relid)
 			ereport(ERROR,
 					(errcode(ERRCODE_INTERNAL_ERROR),
@@ -72,10 +72,13 @@ static void
 tablesync_set_sequences(const TablesyncSource *source)
 {
 	for (int i = 0; i < source->sequences->n; i++)
+	{
 		(void) internal_sql_get_result(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
 												member_value(source->sequences, i, 1),
 												member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
 												quote_literal_cstr(member_value(source->sequences, i, 0))));
+		tablesync_unlock_created();
+	}
 	sequence_blocks_drop(InvalidOid);	/* claimed before, elsewhere in the
 										 * log */
 }

@@ -1,0 +1,213 @@
+# Whatever a cluster holds, and whatever the settings of either side, an empty server can join:
+# a join copies and does not judge. An attempt that fails leaves nothing, and says why.
+#
+# Set-up: quorum.database, for a name that pg_dump has to quote.
+# Set-up: client_encoding, timezone, datestyle, intervalstyle, to differ between the servers.
+# Set-up: quote_all_identifiers, array_nulls, xmloption, to differ as well.
+# Set-up: max_locks_per_transaction, max_connections, for a small lock table.
+# Set-up: quorum.max_log_size, so that a member falls behind the log.
+# Set-up: replicate_ddl = off, for what only one member has.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB = 'shop-prod';
+my $c = QuorumCluster->new(nodes => 0, conf => "quorum.database = '$db'\nquorum.max_log_size = '16MB'\n");
+
+# The test's own sessions print alike on all servers.
+$ENV{PGCLIENTENCODING} = 'UTF8';
+my $plain = $ENV{PGOPTIONS} = '-c timezone=UTC -c datestyle=ISO -c intervalstyle=postgres -c quote_all_identifiers=off';
+
+sub new_server
+{
+	my ($conf) = @_;
+	my $node = $c->add_node(conf => $conf, init => [ extra => [ '--encoding=UTF8', '--locale=C' ] ]);
+
+	$node->start;
+	$node->safe_psql('postgres', qq(CREATE DATABASE "$db"));
+	$node->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+	$node->restart;
+	return $node;
+}
+
+my $one = new_server("timezone = 'Europe/Berlin'\nclient_encoding = LATIN9\ndatestyle = 'German'\n");
+my $has_timeout = $one->safe_psql($db, q(SELECT count(*) FROM pg_settings WHERE name = 'transaction_timeout'));
+
+$one->safe_psql($db, <<'SQL');
+	CREATE ROLE cook;
+	CREATE TYPE course AS ENUM ('entrée', 'dessert');
+	CREATE TYPE portion AS (name text, cooked interval, price money, tags text[], note xml);
+	CREATE TABLE dish (name text PRIMARY KEY DEFAULT 'crème', course course);
+	CREATE TABLE "mené" (id int PRIMARY KEY, portion portion);
+	INSERT INTO dish VALUES ('crème', 'entrée');
+	INSERT INTO "mené" VALUES (1, ('brûlée', '-1 day +2 hours', 12.5, '{NULL,"NULL"}', 'no <b>document</b>'));
+	ALTER TABLE dish OWNER TO cook;
+	CREATE VIEW dishes AS SELECT name FROM dish;
+	CREATE FUNCTION script() RETURNS text LANGUAGE sql AS $$SELECT '
+\encoding SQL_ASCII
+\connect -reuse-previous=on "dbname=''shop-prod''"
+'$$;
+	ALTER DATABASE "shop-prod" SET work_mem = '5MB';
+
+	CREATE TABLE parent (id int PRIMARY KEY);
+	CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES parent, place int UNIQUE DEFERRABLE);
+	CREATE TABLE event (at timestamptz PRIMARY KEY, parent int REFERENCES parent) PARTITION BY RANGE (at);
+	CREATE TABLE event_2024 PARTITION OF event FOR VALUES FROM ('2024-01-01 00:00+01') TO ('2025-01-01 00:00+01');
+	CREATE VIEW events AS SELECT * FROM event;
+	CREATE TABLE no_partitions (id int PRIMARY KEY) PARTITION BY LIST (id);
+
+	CREATE FUNCTION day_of(timestamptz) RETURNS date LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1::date; END';
+	CREATE FUNCTION per_hour(timestamptz) RETURNS int LANGUAGE plpgsql IMMUTABLE AS
+		'BEGIN RETURN 24 / extract(hour FROM $1)::int; END';
+	CREATE TABLE visit (id int PRIMARY KEY, at timestamptz);
+	CREATE UNIQUE INDEX one_a_day ON visit (day_of(at));
+	CREATE INDEX by_hour ON visit (per_hour(at));
+	CREATE TABLE shift (id int PRIMARY KEY, at timestamptz CHECK (extract(hour FROM at) = 15));
+	INSERT INTO visit VALUES (1, '2024-03-01 15:00+00'), (2, '2024-03-02 10:00+00');
+	INSERT INTO shift VALUES (1, '2024-03-01 15:00+00');
+	CREATE TABLE filler (id int PRIMARY KEY, body text);
+SQL
+$one->safe_psql($db, 'SELECT quorum.create_cluster()');
+$c->wait_for_leader;
+$c->ddl(q(
+	SELECT quorum.add_database();
+	SET session_replication_role = replica;
+	INSERT INTO child VALUES (1, 404, 7), (2, 404, 7);
+	INSERT INTO event VALUES ('2024-06-01 12:00+00', 404);
+	RESET session_replication_role;
+	CREATE EXTENSION furnished VERSION '2';
+	DELETE FROM unit WHERE name = 'ell';
+	INSERT INTO unit (name, symbol) VALUES ('inch', 'in');
+	CREATE UNIQUE INDEX ON unit (symbol);
+	GRANT SELECT ON unit TO cook;
+	CREATE TABLE measure (id int PRIMARY KEY, symbol text REFERENCES unit (symbol));
+));
+my @tables = ('dish', '"mené"', qw(child event visit shift unit factor));
+
+sub invalid_indexes
+{
+	return $_[0]->safe_psql($db, q(SELECT string_agg(indexrelid::regclass::text, ' ' ORDER BY indexrelid::regclass::text)
+		FROM pg_index WHERE NOT indisvalid));
+}
+
+# --- a server whose every setting differs ---
+
+my $two = new_server(
+	"timezone = 'Asia/Tokyo'\nclient_encoding = LATIN1\ndatestyle = 'SQL, DMY'\nintervalstyle = sql_standard\n" .
+	  "quote_all_identifiers = on\narray_nulls = off\nxmloption = document\n");
+
+# It has one of the tables, which is compared with the cluster's.
+$two->safe_psql($db, q(
+	CREATE TABLE parent (id int PRIMARY KEY);
+	CREATE TABLE event (at timestamptz PRIMARY KEY, parent int REFERENCES parent) PARTITION BY RANGE (at);
+	CREATE TABLE event_2024 PARTITION OF event FOR VALUES FROM ('2024-01-01 00:00+01') TO ('2025-01-01 00:00+01');
+));
+my $join = $c->join_sql($one);
+if ($has_timeout)
+{
+	$_->safe_psql($db, q(ALTER SYSTEM SET transaction_timeout = '200ms'; SELECT pg_reload_conf())) for $one, $two;
+	$plain = "$plain -c transaction_timeout=0";
+}
+{
+	delete local $ENV{PGOPTIONS};
+	my ($state, undef, $err) = $c->try_sql($two, $join);
+
+	is($state, '', 'it joins') or die $err;
+}
+$ENV{PGOPTIONS} = $plain;
+$c->settle;
+is($two->safe_psql($db, 'SELECT attempts FROM quorum.join_progress'), '1', 'at the first attempt');
+is($two->safe_psql($db, 'SELECT name, course, (portion).name FROM dish, "mené"'), 'crème|entrée|brûlée', 'text is as it was');
+$c->tables_equal(\@tables, 'so are all rows');
+is($two->safe_psql($db, 'SELECT script()'), $one->safe_psql($db, 'SELECT script()'), 'and a text that looks like commands of psql');
+is($two->safe_psql($db, 'SHOW work_mem'), '5MB', 'the settings of the database have come');
+is($two->safe_psql($db, 'SELECT count(*) FROM pg_constraint WHERE NOT convalidated'), '0', 'constraints are valid, as at the source');
+$c->fails_with($two, 'INSERT INTO child VALUES (3, 404, 8)', '23503', undef, 'and hold for new rows');
+
+is(invalid_indexes($two), 'by_hour one_a_day', 'indexes that cannot be built here are invalid');
+like(slurp_file($two->logfile), qr/WARNING:  index "$_" is marked invalid on this member/, "with a warning: $_") for qw(by_hour one_a_day);
+$c->fails_with($two, q(INSERT INTO visit VALUES (3, '2024-03-02 11:00+00')), '23505', undef, 'the unique one still refuses duplicates');
+
+is($two->safe_psql($db, q(SELECT extversion FROM pg_extension WHERE extname = 'furnished')), '2', 'an extension has the version of the cluster');
+$two->safe_psql($db, q(INSERT INTO unit (name) VALUES ('yard'); DELETE FROM factor WHERE unit = 2));
+$c->settle;
+$c->tables_equal([qw(unit factor)], 'and its tables are replicated');
+
+# --- repair ---
+
+for my $table ('dish', '"mené"', 'event')
+{
+	my ($state, undef, $err) = $c->try_sql($two, qq(SELECT quorum.resync_table('$table', 'n1')));
+
+	is($state, '', "repair of $table") or diag($err);
+}
+$c->settle;
+$c->tables_equal(\@tables, 'changes nothing');
+
+$c->ddl('DELETE FROM visit WHERE id = 1');
+$c->only_on($two, 'REINDEX TABLE visit');
+$c->schemas_equal('after REINDEX the schemas are equal');
+
+# --- attempts that fail, from alternating sources ---
+
+my $three = new_server("timezone = 'Asia/Tokyo'\nclient_encoding = LATIN1\nmax_locks_per_transaction = 10\nmax_connections = 10\n");
+my $objects = q(SELECT (SELECT count(*) FROM pg_class) || ' ' || (SELECT count(*) FROM pg_type) || ' ' ||
+	(SELECT count(*) FROM pg_proc) || ' ' || (SELECT count(*) FROM pg_extension) || ' ' || (SELECT count(*) FROM pg_authid WHERE rolname <> 'quorum_member') || ' ' ||
+	(SELECT count(*) FROM pg_trigger) || ' ' || (SELECT count(*) FROM quorum.replicated_table));
+
+$three->safe_psql($db, q(
+	CREATE TABLE filler (id int PRIMARY KEY, body text);
+	CREATE TABLE obstacle ();
+	CREATE FUNCTION obstruct() RETURNS event_trigger LANGUAGE plpgsql AS $$
+	BEGIN
+		IF EXISTS (SELECT FROM public.obstacle) AND tg_tag = 'ALTER TABLE' AND
+			EXISTS (SELECT FROM pg_constraint WHERE conrelid = to_regclass('public.measure') AND contype = 'f') THEN
+			RAISE 'obstructed in attempt %', (SELECT attempts FROM quorum.join_progress);
+		END IF;
+	END $$;
+	CREATE EVENT TRIGGER obstruct ON ddl_command_end EXECUTE FUNCTION obstruct();
+	ALTER EVENT TRIGGER obstruct ENABLE ALWAYS;
+	INSERT INTO obstacle DEFAULT VALUES;
+));
+my $before = $three->safe_psql($db, $objects);
+my ($state, undef, $err) = $c->try_sql($three, $join);
+is($state, '55000', 'the call gives up, although no two errors read the same');
+like($err, qr/ERROR:  55000: the copy keeps failing: [^\n]*obstructed in attempt 1\b/, 'with the first cause');
+$c->comes_to_be($three, $objects, $before, 'a failed attempt leaves nothing behind');
+
+# --- many tables, and a small lock table ---
+
+$three->stop;
+$c->ddl(q(ALTER TYPE course ADD VALUE 'soupe';) . join '', map {
+	"BEGIN;\n" . join('', map { "CREATE TABLE many_$_ (id serial PRIMARY KEY, v text);\n" } $_ * 50 + 1 .. $_ * 50 + 50) . "COMMIT;\n"
+} 0 .. 9);
+$c->ddl(q(INSERT INTO many_500 (v) VALUES ('crème')));
+$three->start;
+$three->safe_psql($db, 'DELETE FROM obstacle');
+$c->wait_until('it joins once the cause is gone', sub { $c->ask($three, 'SELECT role FROM quorum.status') eq 'follower' }, 180);
+unlike(slurp_file($three->logfile), qr/out of shared memory/, '500 tables fit a small lock table');
+$c->only_on($three, 'DROP EVENT TRIGGER obstruct; DROP FUNCTION obstruct; DROP TABLE obstacle');
+$c->settle;
+$c->tables_equal([ @tables, 'many_500' ], 'all rows have come');
+$c->schemas_equal('and the schema of the last attempt');
+is($one->safe_psql($db, q(BEGIN; SELECT count(*) > 500 FROM quorum._sequence_positions();
+	SELECT count(*) < 50 FROM pg_locks WHERE pid = pg_backend_pid())), "t\nt", 'a source does not keep its sequences locked');
+
+# --- catching up ---
+
+$two->stop;
+$one->safe_psql($db, q(INSERT INTO dish VALUES ('pâté', 'entrée'); INSERT INTO visit VALUES (1, '2024-03-01 15:00+00')));
+$one->safe_psql($db, 'CREATE EXTENSION scripted');
+my %missed = map { $_ => 1 } map { glob $_->data_dir . '/pg_quorum/log/log-*' } $one, $three;
+$one->safe_psql($db, q(INSERT INTO filler SELECT i, repeat(md5(i::text), 32) FROM generate_series(1, 4096) i; TRUNCATE filler;) x 12);
+$c->wait_until('the log is cut', sub { !grep { -e } keys %missed });
+$two->start;
+$c->wait_until('it catches up', sub { $c->ask($two, 'SELECT phase FROM quorum.join_progress') eq 'done' }, 180);
+$c->settle;
+$c->tables_equal([ @tables, qw(config history) ], 'a member that fell behind has the same rows');
+is(invalid_indexes($two), 'by_hour', 'and an index whose function fails there is invalid');
+
+done_testing();
