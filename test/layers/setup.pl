@@ -40,7 +40,7 @@ foreach my $file (@files)
 	my @missing = grep { $declared !~ /\b\Q$_\E\b/ } departures($text =~ s/^\s*#.*$//gmr);
 
 	print "  test/$file: no line \"# Set-up: $_, REASON\"\n" for @missing;
-	$failed++ if @missing;
+	$failed = 1 if @missing;
 }
-printf "set-up: %d passed, %d failed\n", @files - $failed, $failed;
+printf "set-up: %d passed, %d failed\n", 1 - $failed, $failed;
 exit($failed ? 1 : 0);
