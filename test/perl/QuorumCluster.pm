@@ -31,6 +31,13 @@ use Time::HiRes qw(usleep clock_gettime CLOCK_MONOTONIC);
 our $DB = 'postgres';
 our $PATIENCE_S = 60;
 
+# PostgreSQL's modules bail out when a server does not start. That is to end this
+# file only, while prove would drop all others.
+{
+	no warnings 'redefine';
+	*Test::Builder::BAIL_OUT = sub { croak $_[1] };
+}
+
 # Of what PostgreSQL::Test::Cluster sets, logging stays, and fsync = off: no test
 # cuts the power, and the log of pg_quorum is synced regardless.
 my $BASE_CONF = q(
