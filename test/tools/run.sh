@@ -211,7 +211,7 @@ run_tap()
 {
 	copy_tests
 	# 044 needs other majors: majors.sh names it.
-	[ $# -gt 0 ] || set -- $(cd "$repo" && { cat test/longest.list; ls test/t/*.pl; } | awk '!/^#|044_majors/ && !seen[$0]++')
+	[ $# -gt 0 ] || set -- $(cd "$repo" && ls -U $(grep -v '^#' test/longest.list) test/t/*.pl | awk '!/044_majors/ && !seen[$0]++')
 	cd "$work/run/test"
 	(make_part tools tools && cp "$built"/* .)
 	(make_part fault tools && cp -r "$built" fault-tools)
