@@ -19,6 +19,7 @@
 #include "executor/spi.h"
 #include "optimizer/optimizer.h"
 #include "rewrite/rewriteHandler.h"
+#include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -51,7 +52,7 @@ merge_try(void (*function) (void *arg), void *arg)
 	ErrorData  *edata;
 
 	/* Sessions, and the apply worker's schema statements, have their own limits. */
-	if (IsBackgroundWorker && !replication_is_applying())
+	if (MyBackendType == B_BG_WORKER && !replication_is_applying())
 		code_limit_set(quorum_max_evaluation_time_ms);
 	edata = subxact_try(function, arg);
 	if (edata == NULL)
