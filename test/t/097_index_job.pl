@@ -111,6 +111,8 @@ compare(@cases);
 
 # --- it goes on at the member that has the job ---
 
+# The session that holds up the index worker would be waited for like a report.
+$_->safe_psql($db, 'ALTER SYSTEM SET quorum.max_apply_delay = 0; SELECT pg_reload_conf()') for $c->nodes;
 set_up(@cases);
 alternate($_->[0], split /;/, $_->[2] =~ s/^BEGIN;|COMMIT$//gr, 2) for @cases;
 compare(@cases);
