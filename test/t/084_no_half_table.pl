@@ -175,6 +175,7 @@ $c->fails_with($new, 'SELECT count(*) FROM big', '55000', qr/is being loaded.*HI
 $new->restart;
 $c->fails_with($new, 'SELECT count(*) FROM there', '55000', qr/is being loaded/, 'after a restart, too');
 $c->comes_to_be($new, 'SELECT role FROM quorum.status', 'removed', 'it is still removed');
+$join = $c->join_sql($one);		# with a new token
 $session = start_joining();
 $c->wait_until('all but one again', sub { is_held() && $c->ask($new, 'SELECT role FROM quorum.status') eq 'learner' });
 
