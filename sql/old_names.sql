@@ -46,6 +46,11 @@ RESET ROLE;
 -- columns
 --
 SELECT token = :'first' AS token, token = xact_id AS same FROM quorum.idempotency WHERE key = 'old names';
+COPY quorum.idempotency (key) TO STDOUT;
+BEGIN;
+TRUNCATE quorum.idempotency;
+SELECT count(*) FROM quorum.idempotency;
+ROLLBACK;
 DELETE FROM quorum.idempotency WHERE token = :'first' RETURNING key;
 SELECT (sessions_doomed, outcome_unknown, turn_waits, turn_wait_ms, raft_longest_turn_ms) =
 	(sessions_canceled, status_unknown, commit_order_waits, commit_order_wait_ms, raft_max_loop_ms) AS same

@@ -576,6 +576,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	{
 		u.pstmt = sequences_before_utility(replace_calls_in_arguments(pstmt));
 		ddl_utility_depth = nesting + 1;
+		u.pstmt = tables_redirect_to_storage(u.pstmt);
 		run_utility(&u);
 		ddl_utility_depth = nesting;
 		sequences_after_utility(stmt);

@@ -17,6 +17,7 @@
 
 #include "postgres.h"
 
+#include "nodes/plannodes.h"
 #include "utils/rel.h"
 
 #define CAPTURE_TRIGGER			"!pg_quorum_capture"
@@ -64,6 +65,9 @@ extern Oid	tables_oid_of(uint32 table_id);
  * the table for such a view, and the argument for a table.
  */
 extern Oid	tables_storage_of(Oid relid);
+
+/* The statement, or a copy of it that names the table instead of such a view. */
+extern PlannedStmt *tables_redirect_to_storage(PlannedStmt *pstmt);
 
 /* The inverse, whatever triggers the relation has; 0: none. Takes linear time. */
 extern uint32 tables_registered_id(Oid relid);
