@@ -328,15 +328,14 @@ remote_reason(const Remote *remote)
 
 /* ---------- statements ---------- */
 
-/* Does the server respond to a new connection? A refusal is a response. */
-static bool
-remote_is_alive(const Remote *remote)
+bool
+remote_is_alive(const char *conninfo)
 {
-	Remote	   *probe = remote_start(remote->attempt);
+	Remote	   *probe = remote_start(conninfo);
 	int64		deadline_us;
 
 	/* Generously, since a busy server is about to lose a statement by it. */
-	probe->deadline_us += remote->timeout_us;
+	probe->deadline_us += probe->timeout_us;
 	deadline_us = probe->deadline_us;
 	PG_TRY();
 	{
@@ -391,7 +390,7 @@ remote_receive(Remote *remote, int64 deadline_us)
 		if (node_monotonic_us() >= probe_us && alive)
 		{
 			/* In any case, look once more: the answer may have come meanwhile. */
-			alive = remote_is_alive(remote);
+			alive = remote_is_alive(remote->attempt);
 			probe_us = node_monotonic_us() + (alive ? remote->timeout_us : 0);
 		}
 	}

@@ -66,6 +66,9 @@ extern void remote_advance(Remote *remote, bool ready);
 /* Otherwise: wait until all are connected or have failed, as the rest does at deadline_us. */
 extern void remote_connect(Remote **remotes, int count, int64 deadline_us);
 
+/* Does that server respond to a new connection? A refusal is a response. */
+extern bool remote_is_alive(const char *conninfo);
+
 /* Why connecting or a statement has failed without an answer of the other server. */
 extern char *remote_reason(const Remote *remote);
 

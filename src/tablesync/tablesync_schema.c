@@ -18,6 +18,7 @@
 #include "postgres.h"
 
 #include <fcntl.h>
+#include <signal.h>
 #include <unistd.h>
 
 #include "access/xact.h"
@@ -31,6 +32,7 @@
 #include "parser/parser.h"
 #include "parser/scanner.h"
 #include "storage/fd.h"
+#include "storage/ipc.h"
 #include "storage/latch.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
@@ -46,6 +48,7 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "lib/backend_util.h"
+#include "lib/remote.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "lib/user_text.h"
@@ -54,6 +57,7 @@
 #include "tablesync/tablesync_internal.h"
 
 #define DUMP_ERROR_FILE		NODE_DIRECTORY "/dump.err"
+#define DUMP_PROBE_MS	10000
 #define MAX_COMMAND			120000	/* bytes; the kernel's limit of one
 									 * argument is 128 KB */
 
@@ -150,11 +154,13 @@ first_error_line(void)
 	return pstrdup(buf);
 }
 
+/* pg_dump has no limit for a source that has stopped responding. */
 static char *
-read_all(FILE *stream)
+read_all(FILE *stream, const char *conninfo)
 {
 	StringInfoData text;
 	int			fd = fileno(stream);
+	int64		probed_us = node_monotonic_us();
 
 	initStringInfo(&text);
 	if (fcntl(fd, F_SETFL, O_NONBLOCK) < 0)
@@ -177,28 +183,62 @@ read_all(FILE *stream)
 
 		if (errno != EAGAIN && errno != EINTR)
 			ereport(ERROR, (errcode_for_file_access(), errmsg("could not read from pg_dump: %m")));
-		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_EXIT_ON_PM_DEATH,
-								 fd, -1L, PG_WAIT_EXTENSION);
+		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+								 fd, DUMP_PROBE_MS, PG_WAIT_EXTENSION);
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
+		if (node_monotonic_us() - probed_us < DUMP_PROBE_MS * INT64CONST(1000))
+			continue;
+		if (!remote_is_alive(conninfo))
+			ereport(ERROR,
+					(errcode(ERRCODE_CONNECTION_FAILURE),
+					 errmsg("pg_dump could not read the schema of the source member"),
+					 errdetail("That server has stopped responding.")));
+		probed_us = node_monotonic_us();
 	}
 }
 
+/* The first line of the output, read past the stream's buffer. 0 if there is none. */
+static pid_t
+read_pid(FILE *stream)
+{
+	pid_t		pid = 0;
+	char		digit;
+
+	while (read(fileno(stream), &digit, 1) == 1 && digit != '\n')
+		pid = pid * 10 + (digit - '0');
+	return pid;
+}
+
+/* Closing the pipe waits for the program, and cannot be canceled. */
+static void
+end_pg_dump(int code, Datum pid)
+{
+	if (DatumGetInt32(pid) > 0)
+		(void) kill(DatumGetInt32(pid), SIGKILL);
+}
+
 static char *
-run_pg_dump(const char *command, const char *password)
+run_pg_dump(const char *command, const char *conninfo, const char *password)
 {
 	FILE	   *stream;
-	char	   *text;
+	pid_t		pid;
+	char	   *volatile text;
 	int			status;
 
 	/* Other users can see a process's arguments, but not its environment. */
 	if (password != NULL)
 		setenv("PGPASSWORD", password, 1);
-	stream = OpenPipeStream(command, "r");
+	stream = OpenPipeStream(psprintf("echo $$; exec %s", command), "r");
 	unsetenv("PGPASSWORD");
 	if (stream == NULL)
 		ereport(ERROR, (errcode_for_file_access(), errmsg("could not run pg_dump: %m")));
-	text = read_all(stream);
+	pid = read_pid(stream);
+	PG_ENSURE_ERROR_CLEANUP(end_pg_dump, Int32GetDatum(pid));
+	{
+		text = read_all(stream, conninfo);
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(end_pg_dump, Int32GetDatum(pid));
 
 	status = ClosePipeStream(stream);
 	if (status != 0)
@@ -432,7 +472,7 @@ tablesync_dump(const char *conninfo, const char *section, const char *snapshot, 
 	char	   *password;
 	char	   *shown = member_conninfo_public(conninfo, &password);
 
-	return tablesync_parse(run_pg_dump(dump_command(shown, section, snapshot, excluded), password));
+	return tablesync_parse(run_pg_dump(dump_command(shown, section, snapshot, excluded), conninfo, password));
 }
 
 TypeName *
@@ -695,7 +735,7 @@ tablesync_copy_roles(TablesyncSource *source)
 	append_argument(&command, psprintf("--database=%s", quorum_database));
 	appendStringInfo(&command, " --roles-only --no-password%s 2>%s",
 					 member_value(may, 0, 0)[0] == 't' ? "" : " --no-role-passwords", DUMP_ERROR_FILE);
-	script = run_pg_dump(command.data, password);
+	script = run_pg_dump(command.data, source->conninfo, password);
 	blank_psql_lines(script);
 	foreach(lc, raw_parser(script, RAW_PARSE_DEFAULT))
 	{
