@@ -9,7 +9,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $db = $QuorumCluster::DB = 'Shop_DB';
+my $db = $QuorumCluster::DB = 'Shop DB-1';
 my $c = QuorumCluster->new(nodes => 1, prefix => 'Node-', conf => "quorum.database = '$db'\n");
 my $one = $c->node(1);
 my $two = $c->add_node(conf => "quorum.node_name = 'Node B-2''s'\n");
