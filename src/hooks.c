@@ -574,7 +574,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	conflict_statement_begins();
 	PG_TRY();
 	{
-		u.pstmt = sequences_before_utility(replace_calls_in_arguments(pstmt));
+		u.pstmt = sequences_before_utility(replace_calls_in_arguments(ddl_place_own_extension(pstmt)));
 		ddl_utility_depth = nesting + 1;
 		u.pstmt = tables_redirect_to_storage(u.pstmt);
 		run_utility(&u);

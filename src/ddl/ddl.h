@@ -189,4 +189,7 @@ extern void truncate_forget(void);
 extern bool truncate_is_running(void);
 extern void truncate_note_done(void);	/* before an AFTER trigger */
 
+/* own_extension.c */
+extern PlannedStmt *ddl_place_own_extension(PlannedStmt *pstmt);
+
 #endif							/* PGQ_DDL_H */

@@ -291,7 +291,7 @@ my $catalog = q(
 	UNION ALL SELECT extversion || extnamespace::regnamespace FROM pg_extension WHERE extname = 'pg_quorum'
 	UNION ALL SELECT nspname FROM pg_namespace WHERE nspname ~ '^quorum'
 	UNION ALL SELECT count(*)::text FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace ORDER BY 1);
-my @fresh = split /\n/, $n1->safe_psql('postgres', "CREATE EXTENSION pg_quorum; SET search_path = ''; $catalog");
+my @fresh = split /\n/, $n1->safe_psql('postgres', "SET search_path = ''; CREATE EXTENSION pg_quorum; $catalog");
 is_deeply([ split /\n/, $n2->safe_psql($_, "SET search_path = ''; $catalog") ], \@fresh, "the extension in database $_ equals a fresh one")
   for $DB, 'postgres';
 
