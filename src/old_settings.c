@@ -74,14 +74,14 @@ pass_on(const struct config_int *from, struct config_int *to, int value, Setting
 	if (origin != NULL && !origin->was_assigned)
 	{
 		origin->was_assigned = true;
-		to->gen.source = origin->source;
+		compat_set_guc_source(&to->gen, origin->source);
 		if (origin->source <= PGC_S_OVERRIDE)
 			to->reset_val = value;
 	}
 	else if (value == from->reset_val)
-		to->gen.source = Max(from->gen.reset_source, to->gen.reset_source);
+		compat_set_guc_source(&to->gen, Max(from->gen.reset_source, to->gen.reset_source));
 	else
-		to->gen.source = PGC_S_SESSION; /* restored by a transaction's end */
+		compat_set_guc_source(&to->gen, PGC_S_SESSION); /* restored by a transaction's end */
 	to->gen.scontext = to->gen.context;
 }
 
