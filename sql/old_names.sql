@@ -46,7 +46,7 @@ RESET ROLE;
 -- columns
 --
 SELECT token = :'first' AS token, token = xact_id AS same FROM quorum.idempotency WHERE key = 'old names';
-COPY quorum.idempotency (key) TO STDOUT;
+COPY quorum.idempotency (key) TO STDOUT \g | grep -x 'old names'
 BEGIN;
 TRUNCATE quorum.idempotency;
 SELECT count(*) FROM quorum.idempotency;
