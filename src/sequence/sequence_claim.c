@@ -239,8 +239,10 @@ sequence_claim(Relation rel)
 	{
 		uint64		index = 0;
 
+		node_require_applying();
 		granted = sequence_claim_one(rel, true, &index);
-		(void) node_wait_applied(index, 0);
+		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
+			node_require_applying();
 	} while (!granted);
 	sequence_blocks_note_wait(node_monotonic_us() - begun_us);
 }

@@ -20,6 +20,7 @@
 #include "utils/uuid.h"
 
 #include "compat.h"
+#include "lib/small_file.h"
 #include "lib/format.h"
 #include "session/shared_state.h"
 
@@ -320,8 +321,12 @@ void
 node_leave(void)
 {
 	NodeAnswer	answer;
+	uint32		id = node_id();
 
 	cluster_request(NODE_REQ_REMOVE, quorum_node_name, strlen(quorum_node_name), &answer);
+
+	/* Without the file it only needs a new token to return (worker/readmission.c). */
+	(void) small_file_write(NODE_LEFT_FILE, NODE_LEFT_MAGIC, &id, sizeof(id));
 }
 
 void

@@ -53,6 +53,8 @@
 #define NODE_DIRECTORY		"pg_quorum"
 #define NODE_LOG_DIRECTORY	"pg_quorum/log"
 #define NODE_TABLESYNC_FILE		"pg_quorum/tablesync"
+#define NODE_LEFT_FILE		"left"	/* a small file: the id with which this server has left by itself */
+#define NODE_LEFT_MAGIC		"PGQLEFT1"
 #define NODE_INLINE_SIZE	2048
 #define NODE_DSA_INITIAL	(1024 * 1024)
 #define NODE_STACK_END		UINT32_MAX

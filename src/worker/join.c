@@ -395,6 +395,7 @@ join_ask(Worker *w, JoinOp *op)
 	join.replace = op->replace;
 	join.probe = op->probe;
 	join.former_id = op->former_id;
+	join.has_left = readmission_has_left(op->former_id);
 	join.ticket = op->ticket;
 	memcpy(join.instance, w->instance, sizeof(join.instance));
 	strlcpy(join.name, quorum_node_name, sizeof(join.name));

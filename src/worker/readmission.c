@@ -8,7 +8,9 @@
  * the configuration loses a member, and tells it to the remaining ones.
  * quorum.join_token() includes it. A server that was removed, or that has the
  * name of one, must show a present ticket of any member. Other servers need
- * none, so their tokens do not expire.
+ * none, so their tokens do not expire. Nor does one that has left by itself. We
+ * take its word for that: a person who controls its files could as well give it
+ * another name.
  *
  * The ticket is in shared memory, under status_lock; a restart draws another.
  * The names of the last removed members are in file pg_quorum/removed_names,
@@ -58,6 +60,7 @@ void
 readmission_forget(void)
 {
 	(void) unlink(SMALL_FILE_DIRECTORY "/" NAMES_FILE);
+	(void) unlink(SMALL_FILE_DIRECTORY "/" NODE_LEFT_FILE);
 	memset(&removed, 0, sizeof(removed));
 }
 
@@ -136,6 +139,15 @@ readmission_take_ping(PeerInfo *peer, const WirePing *ping)
 
 /* ---------- a server that wants to join ---------- */
 
+/* On that server: did it leave by itself when it had this id? */
+bool
+readmission_has_left(uint32 former_id)
+{
+	uint32		id;
+
+	return small_file_get(NODE_LEFT_FILE, NODE_LEFT_MAGIC, &id, sizeof(id)) && id == former_id;
+}
+
 static bool
 was_removed(const RaftConf *conf, const WireJoin *join)
 {
@@ -169,6 +181,6 @@ is_present_ticket(Worker *w, const NodeTicket *ticket)
 bool
 readmission_allows(Worker *w, const WireJoin *join)
 {
-	return published_cluster_version() < PGQ_V1_1 || !was_removed(raft_conf(w->raft), join) ||
+	return published_cluster_version() < PGQ_V1_1 || join->has_left != 0 || !was_removed(raft_conf(w->raft), join) ||
 		is_present_ticket(w, &join->ticket);
 }

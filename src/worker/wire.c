@@ -131,6 +131,7 @@ static const MessageField join_fields[] = {
 	INT_FIELD(WireJoin, former_id),
 	INT_FIELD(WireJoin, ticket.removals),
 	BYTES_FIELD(WireJoin, ticket.random),
+	INT_FIELD(WireJoin, has_left),
 };
 
 static const MessageField join_reply_fields[] = {

@@ -229,6 +229,7 @@ typedef struct WireJoin
 	char		name[NODE_NAME_LEN];
 	char		address[NODE_ADDRESS_LEN];
 	uint32		former_id;		/* if its data directory was a member's */
+	uint32		has_left;		/* by leave_cluster() */
 	NodeTicket	ticket;			/* from the token */
 } WireJoin;
 
@@ -682,6 +683,7 @@ extern void readmission_note_removed(const PeerInfo *peer);
 extern void readmission_renew_ticket(Worker *w);
 extern void readmission_fill_ping(WirePing *ping);
 extern void readmission_take_ping(PeerInfo *peer, const WirePing *ping);
+extern bool readmission_has_left(uint32 former_id);
 extern bool readmission_allows(Worker *w, const WireJoin *join);
 
 /* credentials.c; error: TP_TEXT_LEN */

@@ -59,8 +59,7 @@ isnt($one->safe_psql($db, q(SELECT rolpassword FROM pg_authid WHERE rolname = 'q
 	'a start makes a new password');
 $three->safe_psql($db, 'SELECT quorum.leave_cluster()');
 $c->wait_until('it knows', sub { $c->ask($three, 'SELECT role FROM quorum.status') eq 'removed' });
-is(($c->try_sql($three, "SELECT quorum.join_cluster('$address')"))[0], '28000', 'who was a member needs a new token');
-$c->join_node($three);
+is(($c->try_sql($three, "SELECT quorum.join_cluster('$address')"))[0], '', 'who was a member needs no token');
 $c->settle;
 $c->tables_equal('t', 'and has the rows');
 

@@ -14,7 +14,7 @@ my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_apply_delay = 100ms\n
 my ($origin, undef, $away) = $c->found->nodes;
 
 $c->ddl(q(CREATE TABLE t (id int PRIMARY KEY); CREATE UNLOGGED TABLE u (v int); CREATE UNLOGGED TABLE gone (v int);
-	CREATE ROLE kim LOGIN; CREATE ROLE lee; CREATE DOMAIN amount AS int; CREATE UNLOGGED TABLE amounts (a amount);
+	CREATE ROLE kim LOGIN; CREATE ROLE lee; CREATE SEQUENCE free; CREATE DOMAIN amount AS int; CREATE UNLOGGED TABLE amounts (a amount);
 	CREATE FUNCTION f() RETURNS int RETURN 1; CREATE VIEW v AS SELECT 1 AS one));
 
 # Statement, what only the member has, its reason to stop, the repair, and what is true afterwards.
@@ -40,6 +40,7 @@ foreach my $case (@cases)
 
 	$c->comes_to_be($origin, "SELECT node_name FROM quorum.health WHERE state = 'critical' AND strpos(detail, '$reason') > 0", 'n3',
 		"it stops at $statement");
+	$c->fails_with($away, q(SELECT nextval('free')), '25006', undef, 'a sequence does not wait for it') if $case == $cases[0];
 	$c->only_on($away, $repair);
 }
 $c->settle;
