@@ -288,7 +288,7 @@ replay_row(RowPass *pass, RowChanges *row)
 	 * row.
 	 */
 	if (pass->nrows == 1)
-		(void) merge_try(write_shown_row, pass);
+		(void) merge_try(pass->table, write_shown_row, pass);
 	else
 		write_shown_row(pass);
 }
@@ -440,7 +440,7 @@ try_rows(MergeTable *table, RowAction action, RowChanges *rows, int nrows)
 	MemoryContext caller = MemoryContextSwitchTo(context);
 	int			nconflicts = table->entry ? table->entry->nconflicts : 0;
 	RowPass		pass = {table, action, rows, nrows};
-	const char *error = merge_try(run_pass, &pass);
+	const char *error = merge_try(table, run_pass, &pass);
 
 	MemoryContextSwitchTo(caller);
 	if (error && table->entry)

@@ -46,8 +46,20 @@ typedef struct ChangeConversion
 	MergeChange *to;
 } ChangeConversion;
 
+/*
+ * Other members may have been faster, and have the row. Going on is safe only
+ * once the log says that this member may differ; without a quorum we throw, and
+ * the batch is merged again later.
+ */
+static void
+mark_as_different(const MergeTable *table)
+{
+	(void) logentry_submit(psprintf("SELECT quorum._mark(" UINT64_FORMAT ", '{}', '{}', '{%u}', '{%u}', ARRAY[%s], ARRAY['{true}'])",
+									node_applied_index(), table->table_id, node_id(), quote_literal_cstr(quorum_node_name)), false);
+}
+
 const char *
-merge_try(void (*function) (void *arg), void *arg)
+merge_try(const MergeTable *table, void (*function) (void *arg), void *arg)
 {
 	ErrorData  *edata;
 
@@ -57,6 +69,8 @@ merge_try(void (*function) (void *arg), void *arg)
 	edata = subxact_try(function, arg);
 	if (edata == NULL)
 		return NULL;
+	if (!replication_is_applying() && code_limit_was_reached())
+		mark_as_different(table);
 
 	/*
 	 * The primary key is the only unique index, and the row was not there
@@ -173,7 +187,7 @@ validate_merged_row(void *table, MergeValues values)
 {
 	RowCheck	check = {table, values};
 
-	return merge_try(run_row_check, &check) == NULL ? check.values : NULL;
+	return merge_try(table, run_row_check, &check) == NULL ? check.values : NULL;
 }
 
 /*
@@ -238,7 +252,7 @@ merge_table_decode(MergeTable *table, const AsyncChange *from, MergeChange *to)
 	{
 		ChangeConversion conversion = {table, from, to};
 
-		return merge_try(convert_change, &conversion);
+		return merge_try(table, convert_change, &conversion);
 	}
 	read_change(table, from, to, NULL);
 	return NULL;

@@ -97,7 +97,7 @@ extern void merge_table_write_row(MergeTable *table, MergeValues locked, MergeVa
  * Runs the function in a subtransaction. Returns the message of an error that the
  * data has caused, or NULL; transient errors are thrown.
  */
-extern const char *merge_try(void (*function) (void *arg), void *arg);
+extern const char *merge_try(const MergeTable *table, void (*function) (void *arg), void *arg);
 
 /* merge_types.c */
 extern void merge_types_install(MergeRules *rules);

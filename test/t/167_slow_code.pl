@@ -126,4 +126,18 @@ $c->comes_to_be($one, 'SELECT v FROM bobs', 'nothing!', "merge functions that ra
 $c->comes_to_be($one, q(SELECT count(*) FILTER (WHERE reason ~ '40001'), bool_or(reason ~ 'took more than') FROM quorum.conflicts), '1|t',
 	'their conflicts say why');
 
+# --- a constraint that never ends, on one member ---
+
+$c->ddl(q(CREATE TABLE checked (id int PRIMARY KEY, v text CHECK (act(v) IS NOT NULL), w int); SELECT quorum.remove_table('checked');
+	SELECT quorum.add_table('checked', asynchronous => true); ALTER TABLE checked OWNER TO ann));
+run($one, q(INSERT INTO checked VALUES (1, 'nothing', 0)));
+$c->comes_to_be($two, 'SELECT w FROM checked', 0, 'both members have the row');
+@holders = map { $c->hold_changes($_) } $c->nodes;
+run($two, q(UPDATE checked SET w = 1));
+run($one, q(UPDATE checked SET v = 'endless'; INSERT INTO bobs VALUES (2, 'after')));
+$_->quit for @holders;
+$c->comes_to_be($two, 'SELECT v FROM bobs WHERE id = 2', 'after', "a constraint that never ends does not hold up another role's merge");
+$c->comes_to_be($one, q(SELECT node_name FROM quorum.health WHERE check_name = 'differences' AND state = 'critical' AND detail ~ 'checked'),
+	$two->name, 'the member that has given up on the row says that it differs');
+
 done_testing();
