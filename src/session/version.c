@@ -26,6 +26,7 @@
 #include "utils/syscache.h"
 #include "utils/wait_event.h"
 
+#include "lib/backend_util.h"
 #include "session/shared_state.h"
 
 #define VERDICT_POLL_MS		2
@@ -127,8 +128,13 @@ read_catalog(void)
 			catalog.verdict = VERSION_UNKNOWN;
 		else if (catalog.version > library_version())
 			catalog.verdict = VERSION_NEWER;
-		/* The first release calls itself 1.0 as well, but lies in schema quorum. */
-		else if (((Form_pg_extension) GETSTRUCT(tuple))->extnamespace != PG_CATALOG_NAMESPACE)
+
+		/*
+		 * The first release calls itself 1.0 as well. It has a table of its own,
+		 * and lies outside pg_catalog until its conversion is complete.
+		 */
+		else if (((Form_pg_extension) GETSTRUCT(tuple))->extnamespace != PG_CATALOG_NAMESPACE ||
+				 OidIsValid(relid_by_name("quorum", "_image_table")))
 			catalog.verdict = VERSION_UNCONVERTED;
 	}
 	systable_endscan(scan);

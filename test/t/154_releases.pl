@@ -303,7 +303,7 @@ sub start_unconverted
 	my $node = $c->add_node(install_path => dirname($bin_of{$commit}));
 
 	$node->start;
-	$node->safe_psql($db, q(CREATE EXTENSION pg_quorum; SELECT quorum.create_cluster();
+	$node->safe_psql($db, q(CREATE EXTENSION pg_quorum SCHEMA pg_catalog; SELECT quorum.create_cluster();
 		CREATE TABLE t (id int PRIMARY KEY, at quorum.hlc); SELECT quorum.add_table('t'); INSERT INTO t VALUES (1, quorum.hlc_now());
 		SELECT quorum.advisory_lock('kept', quorum.lease_open('1 h'))));
 	my $rows = $node->safe_psql($db, 'TABLE t');
