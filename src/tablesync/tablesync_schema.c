@@ -199,7 +199,7 @@ read_all(FILE *stream, const char *conninfo)
 }
 
 /* The first line of the output, read past the stream's buffer. 0 if there is none. */
-static pid_t
+static pg_noinline pid_t
 read_pid(FILE *stream)
 {
 	pid_t		pid = 0;
