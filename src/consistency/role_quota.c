@@ -71,7 +71,7 @@ typedef struct QuotaShared
 
 static QuotaShared *quotas = NULL;
 
-static int	max_keys = 1000000;
+static int	max_keys = 10000000;
 static int	max_saga_kb = 256 * 1024;
 
 void
