@@ -11,6 +11,8 @@
 
 #include "postgres.h"
 
+#include "access/xlogdefs.h"
+
 #include "entry/entry.h"
 #include "log/rlog.h"
 #include "session/session.h"
@@ -36,6 +38,13 @@ extern void parallel_plan(uint64 first, WsRecord *scratch);
 /* False: unreadable, or not for a parallel worker. Valid until the next call. */
 extern bool parallel_read_entry(uint64 index, RlogRecord *entry);
 extern void parallel_close_reader(void);
+
+/* ---------- apply_start.c ---------- */
+
+extern bool apply_extension_exists(void);
+
+/* Waits until entries can be applied, and returns the applied index and the origin that records it. */
+extern uint64 apply_find_start(RepOriginId *origin_id);
 
 /* ---------- cluster_version.c ---------- */
 
