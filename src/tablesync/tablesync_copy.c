@@ -161,6 +161,23 @@ copy_read_row(CopyFromState state, ApplyBulk *bulk)
 	return found;
 }
 
+/*
+ * A rewritten table looks empty to an older snapshot, and the source's table is
+ * not locked before its turn. So compare the storage that the snapshot knows
+ * with the present one, while the copy's lock is still held.
+ */
+static void
+check_not_rewritten(PGconn *conn, const TablesyncUnit *unit)
+{
+	const char *name = quote_qualified_identifier(unit->schema, unit->name);
+
+	if (member_query(conn, psprintf("SELECT FROM pg_class WHERE oid = %s::regclass AND relfilenode = coalesce(pg_relation_filenode(oid), 0)",
+									quote_literal_cstr(name)))->n == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("table %s was rewritten at the source after the table sync began", name)));
+}
+
 void
 tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 {
@@ -215,6 +232,7 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	if (PQresultStatus(result) != PGRES_COMMAND_OK)
 		member_remote_error(conn, result, "could not copy rows");
 	PQclear(result);
+	check_not_rewritten(conn, unit);
 	(void) member_query(conn, "ROLLBACK TO copy; RELEASE copy");
 	/* messages are rows, but for the ends of the binary form */
 	pg_atomic_fetch_add_u64(&tablesync_shared->rows, rows - copy_messages);

@@ -1,0 +1,37 @@
+# A table that is rewritten between a table sync's snapshot and its copy does not arrive empty.
+use strict;
+use warnings;
+
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 1)->found;
+my $source = $c->node(1);
+
+$c->ddl('CREATE TABLE t (id int PRIMARY KEY, cents int); INSERT INTO t SELECT g, 5 FROM generate_series(1, 100) g');
+
+# The new server stands still at its first CREATE TABLE: after the dumps, before the rows.
+my $late = $c->add_node;
+
+$late->start;
+$late->safe_psql($db, q(CREATE EXTENSION pg_quorum;
+	CREATE FUNCTION stall() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_catalog.pg_advisory_xact_lock_shared(1); END';
+	CREATE EVENT TRIGGER stall ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION stall();
+	ALTER EVENT TRIGGER stall ENABLE ALWAYS));
+my ($holder, $joiner) = map { $c->session($late) } 1, 2;
+
+$holder->query('SELECT pg_advisory_lock(1)');
+$joiner->query_until(qr/begun/, "\\echo begun\n" . $c->join_sql($source) . ";\n");
+$c->wait_until('the table sync stands still', sub { $c->ask($late, q(SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted)) eq '1' });
+$source->safe_psql($db, 'ALTER TABLE t ALTER cents TYPE int USING cents * 100');
+$holder->quit;
+$joiner->query('SELECT');
+$joiner->quit;
+$c->settle;
+
+is($late->safe_psql($db, 'SELECT count(*), sum(cents) FROM t'), '100|50000', 'the table has its rows, changed once');
+ok($late->log_contains(qr/rewritten at the source/), 'because the table sync began again');
+
+$_->stop('immediate') for $c->nodes;
+done_testing();
