@@ -449,6 +449,16 @@ two_phase_end_subxact(int nest_level, bool is_commit)
 
 /* ---------- for the resolver (sqlsrc/72_two_phase.sql) ---------- */
 
+/*
+ * Overrides what the owner of the other database can set for it. Only a superuser
+ * drops the role: any other login may need it to finish what that role has prepared.
+ */
+#define RESOLVER_SETTINGS \
+	"SET statement_timeout = 0; SET lock_timeout = 0; SET default_transaction_isolation = 'read committed'; " \
+	"SET transaction_isolation = 'read committed'; " \
+	"SELECT pg_catalog.set_config('role', 'none', false) FROM pg_catalog.pg_roles " \
+	"WHERE rolname OPERATOR(pg_catalog.=) SESSION_USER AND rolsuper"
+
 /* One query on one server, with quorum_admin's user mapping. */
 typedef struct ServerQuery
 {
@@ -471,11 +481,21 @@ query_connect(void *arg)
 }
 
 static void
-query_send(void *arg)
+query_send_settings(void *arg)
 {
 	ServerQuery *q = arg;
 
 	require_connected(q->server, q->conn, q->owner);
+	if (!PQsendQuery(q->conn->pg, RESOLVER_SETTINGS))
+		report_result(q->server, q->conn, NULL);
+}
+
+static void
+query_send(void *arg)
+{
+	ServerQuery *q = arg;
+
+	PQclear(check_result(q->server, q->conn, remote_result(q->conn, q->deadline_us)));
 	if (!PQsendQuery(q->conn->pg, q->sql))
 		report_result(q->server, q->conn, NULL);
 }
@@ -538,6 +558,7 @@ queries_run(ServerQuery *queries, int count)
 			if (queries[i].conn != NULL)
 				conns[nconns++] = queries[i].conn;
 		remote_connect(conns, nconns, node_monotonic_us() + SHORT_TIMEOUT_US);
+		queries_step(queries, count, query_send_settings);
 		queries_step(queries, count, query_send);
 		queries_step(queries, count, query_receive);
 	}

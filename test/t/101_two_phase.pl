@@ -108,11 +108,12 @@ is($one->safe_psql($db, q(SELECT count(*) FROM quorum.prepared_xacts WHERE serve
 $c->fails_with($one, q(SELECT quorum.resolve_prepared_xacts('fake')), '42704', qr/fake/, 'nor by name');
 $c->fails_with($one, q(SET ROLE bob; SELECT quorum.execute_on('fake', 'SELECT 1')), '2F003', qr/password is required/, 'an empty password is none');
 
-# two resolvers at the same time, in both databases
+# two resolvers at the same time, in both databases, whatever the owner of one has set for it
+$crm->safe_psql('postgres', 'CREATE ROLE tenant; ALTER DATABASE second SET role = tenant');
 for my $i (1 .. 8)
 {
 	my $id = $two->safe_psql($db, 'BEGIN; UPDATE account SET amount = amount WHERE id = 2; SELECT quorum.prepare_gid(); ' . ($i % 2 ? 'COMMIT' : 'ROLLBACK'));
-	$crm->safe_psql($i > 4 ? 'second' : 'postgres', "BEGIN; INSERT INTO credit VALUES (10 + $i, 0); PREPARE TRANSACTION '$id/$i'");
+	$crm->safe_psql($i > 4 ? 'second' : 'postgres', "SET ROLE NONE; BEGIN; INSERT INTO credit VALUES (10 + $i, 0); PREPARE TRANSACTION '$id/$i'");
 }
 my @out = ('', '');
 my @resolvers = map { IPC::Run::start([ 'psql', '-XqAt', '-d', ($one, $two)[$_]->connstr($db), '-c', 'SELECT quorum.resolve_prepared_xacts()' ],
@@ -120,6 +121,7 @@ my @resolvers = map { IPC::Run::start([ 'psql', '-XqAt', '-d', ($one, $two)[$_]-
 $_->finish for @resolvers;
 is($out[0] + $out[1], 8, 'two resolvers finish each transaction once') or diag("@out");
 is($crm->safe_psql('postgres', $prepared), '0', 'and all of them');
+$crm->safe_psql('postgres', 'ALTER DATABASE second RESET role');
 is(join(' ', map { $crm->safe_psql($_, 'DELETE FROM credit WHERE id > 10 RETURNING id') } 'postgres', 'second') =~ s/\s+/ /gr, '11 13 15 17', 'as the log says');
 
 # canceled while COMMIT waits for a majority: whatever comes of it, both halves agree
