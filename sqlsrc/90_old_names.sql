@@ -13,8 +13,10 @@ RETURN coalesce(quorum.current_xact_id_if_assigned(), quorum.last_xact_id());
 COMMENT ON FUNCTION quorum.transaction_token() IS 'old name; use quorum.current_xact_id or quorum.last_xact_id';
 
 -- The second argument has no name, or "replace => true" would match both functions.
-CREATE FUNCTION quorum.join_cluster(address text, boolean) RETURNS void LANGUAGE sql VOLATILE STRICT
-RETURN quorum.join_cluster(address, NULL, $2);
+-- The body is a string: pg_upgrade cannot restore a parsed one that uses such an argument.
+CREATE FUNCTION quorum.join_cluster(address text, boolean) RETURNS void
+LANGUAGE sql VOLATILE STRICT SET search_path = pg_catalog, pg_temp
+AS 'SELECT quorum.join_cluster($1, NULL, $2)';
 COMMENT ON FUNCTION quorum.join_cluster(text, boolean) IS 'old form; use quorum.join_cluster(address, token, replace)';
 
 -- Functions cannot differ in the names of their arguments alone, so these take other string
