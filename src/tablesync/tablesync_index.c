@@ -156,7 +156,12 @@ static void
 swap(void *arg)
 {
 	const Oid  *heaps = arg;
+	Relation	new_heap = table_open(heaps[1], NoLock);
 
+	/* finish_heap_swap() expects the lock that creating the TOAST table took. */
+	if (OidIsValid(new_heap->rd_rel->reltoastrelid))
+		LockRelationOid(new_heap->rd_rel->reltoastrelid, AccessExclusiveLock);
+	table_close(new_heap, NoLock);
 	finish_heap_swap(heaps[0], heaps[1], false, false, false, true,
 					 RecentXmin, ReadNextMultiXactId(), RELPERSISTENCE_PERMANENT);
 }
