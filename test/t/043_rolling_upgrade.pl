@@ -23,7 +23,7 @@ sub next_version
 
 	system_or_bail('mkdir', '-p', map { "$next$_" } $dir{bindir}, $dir{pkglibdir}, $dir{sharedir});
 	system_or_bail('chmod', '-R', 'a+rX', $next);
-	system_or_bail('cp', "$dir{bindir}/postgres", "$dir{bindir}/pg_ctl", "$dir{bindir}/pg_config", "$next$dir{bindir}/");
+	system_or_bail('cp', glob("$dir{bindir}/postgres*"), "$dir{bindir}/pg_ctl", "$dir{bindir}/pg_config", "$next$dir{bindir}/");
 	system_or_bail('cp', '-rs', "$dir{pkglibdir}/.", "$next$dir{pkglibdir}/");
 	system_or_bail('cp', '-rs', "$dir{sharedir}/.", "$next$dir{sharedir}/");
 	system_or_bail('sed', '-i', "/^default_version/s/$old/$new/", "$next$dir{sharedir}/extension/pg_quorum.control");
