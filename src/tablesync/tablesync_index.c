@@ -20,6 +20,7 @@
 #include "access/genam.h"
 #include "access/multixact.h"
 #include "access/table.h"
+#include "access/toast_internals.h"
 #include "access/xact.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
@@ -158,9 +159,9 @@ swap(void *arg)
 	const Oid  *heaps = arg;
 	Relation	new_heap = table_open(heaps[1], NoLock);
 
-	/* finish_heap_swap() expects the lock that creating the TOAST table took. */
+	/* finish_heap_swap() expects the TOAST table and its index to be locked. */
 	if (OidIsValid(new_heap->rd_rel->reltoastrelid))
-		LockRelationOid(new_heap->rd_rel->reltoastrelid, AccessExclusiveLock);
+		(void) toast_get_valid_index(new_heap->rd_rel->reltoastrelid, AccessExclusiveLock);
 	table_close(new_heap, NoLock);
 	finish_heap_swap(heaps[0], heaps[1], false, false, false, true,
 					 RecentXmin, ReadNextMultiXactId(), RELPERSISTENCE_PERMANENT);
