@@ -15,6 +15,7 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
+#include "utils/varlena.h"
 
 #include "apply/apply.h"
 #include "lib/background_job.h"
@@ -73,6 +74,10 @@ tablesync_set_sequences(const TablesyncSource *source)
 {
 	for (int i = 0; i < source->sequences->n; i++)
 	{
+		List	   *name = textToQualifiedNameList(cstring_to_text(member_value(source->sequences, i, 0)));
+
+		/* setval() locks once in a transaction, and that lock may be released by now. */
+		(void) RangeVarGetRelid(makeRangeVarFromNameList(name), RowExclusiveLock, true);
 		(void) internal_sql_get_result(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
 												member_value(source->sequences, i, 1),
 												member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
