@@ -29,7 +29,7 @@ extern pgsocket name_lookup_socket(const NameLookup *lookup);
  */
 extern List *name_lookup_finish(NameLookup *lookup, const char **reason);
 
-/* The caller waits no longer. Never throws. */
+/* Give up a lookup without waiting for its answer. Never throws. */
 extern void name_lookup_abandon(NameLookup *lookup);
 
 #endif							/* PGQ_NAME_LOOKUP_H */
