@@ -8,7 +8,7 @@
 #	make demo-asynchronous	writes without a majority, and their merge
 #	make cluster		three servers left running; make cluster-stop ends them
 #	make check-crash ROUNDS=100	random crash points under load
-#	make check-fault, check-fault-hour	histories under faults (doc/testing-faults.md)
+#	make check-fault, check-fault-hour	histories under faults (doc/internals/testing-faults.md)
 #	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers
 #	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18, and check-upgrade
 #	make check-page		the status page in headless Chromium
@@ -133,7 +133,8 @@ OBJS = $(patsubst %.c,%.o,$(call ours,src/*.c src/*/*.c))
 $(shell mkdir -p $(sort $(dir $(OBJS))))
 DATA = $(call ours,sqlsrc/released/* src/first_release/*.sql)
 ifneq ($(wildcard $(here)README.md),)	# the tests build without
-DOCS = $(call ours,README.md CHANGELOG.md doc/*.md doc/*.png contrib/monitoring/*)
+DOCS = $(call ours,README.md CHANGELOG.md contrib/monitoring/*)
+MANUAL = $(call ours,doc/*.md doc/*/*)
 endif
 LAST_RELEASE := $(shell ls $(here)sqlsrc/released | sed -n 's/^pg_quorum--\([0-9.]*\)\.sql$$/\1/p' | sort -V | tail -n 1)
 INSTALL_SQL = pg_quorum--$(PGQ_VERSION).sql
@@ -178,6 +179,20 @@ PGXS := $(shell $(PG_CONFIG) --pgxs)
 include $(PGXS)
 # a folder of our own: other extensions have a README, too
 docmoduledir := extension/pg_quorum
+
+# PGXS would put all pages into one folder, and so break their links.
+.PHONY: install-manual uninstall-manual
+install: install-manual
+uninstall: uninstall-manual
+
+install-manual:
+	@for page in $(MANUAL); do \
+		folder='$(DESTDIR)$(docdir)/$(docmoduledir)'/$$(dirname $$page); \
+		$(MKDIR_P) "$$folder" && $(INSTALL_DATA) $(here)$$page "$$folder" || exit; \
+	done
+
+uninstall-manual:
+	rm -f $(addprefix '$(DESTDIR)$(docdir)/$(docmoduledir)'/,$(MANUAL))
 
 src/session/version.o: $(here)pg_quorum.control
 

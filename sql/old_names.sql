@@ -1,4 +1,4 @@
--- A program that uses the names of earlier releases (doc/old-names.md)
+-- A program that uses the names of earlier releases (doc/reference/old-names.md)
 \set VERBOSITY terse
 \pset format unaligned
 \pset null (null)

@@ -66,7 +66,7 @@ $$;
 CREATE FUNCTION quorum.add_table(rel regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_table' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
--- asynchronous: written without a quorum (doc/asynchronous.md)
+-- asynchronous: written without a quorum (doc/using/asynchronous.md)
 CREATE FUNCTION quorum.add_table(rel regclass, asynchronous boolean) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_table_kind' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 

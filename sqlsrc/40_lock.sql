@@ -1,4 +1,4 @@
--- Advisory locks, leases, fencing (doc/locks.md)
+-- Advisory locks, leases, fencing (doc/using/locks.md)
 
 --
 -- State. Changed only by entries of the log, so that it is the same on all

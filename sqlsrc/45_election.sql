@@ -1,4 +1,4 @@
--- Elections: on top of the locks (doc/locks.md)
+-- Elections: on top of the locks (doc/using/locks.md)
 
 -- The values published by elected leaders. Changed by entries of the log only.
 CREATE TABLE quorum.election_value (

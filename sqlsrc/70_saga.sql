@@ -1,5 +1,5 @@
 -- Sagas: steps that each commit by themselves, undone in reverse order when one
--- of them fails permanently (doc/sagas.md)
+-- of them fails permanently (doc/using/sagas.md)
 --
 -- A step's effects and its check mark are one transaction, and every such
 -- transaction updates the saga's row. So certification makes a step count exactly

@@ -1,4 +1,4 @@
--- Transactions over this cluster and other PostgreSQL servers (doc/two-phase-commit.md)
+-- Transactions over this cluster and other PostgreSQL servers (doc/using/two-phase-commit.md)
 
 -- The gid for PREPARE TRANSACTION on another server, for work that must commit if and only if
 -- this transaction does. '/' and anything else may be appended.

@@ -1,4 +1,4 @@
--- Asynchronous tables: options, conflicts and status (doc/asynchronous.md)
+-- Asynchronous tables: options, conflicts and status (doc/using/asynchronous.md)
 
 -- Types that carry their merge method
 CREATE DOMAIN quorum.counter AS bigint;

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * old_settings.c
- *		Names that settings had in earlier releases (doc/old-names.md).
+ *		Names that settings had in earlier releases (doc/reference/old-names.md).
  *
  * PostgreSQL has no aliases for an extension's settings. So an old name is a
  * setting of its own that shares its successor's variable, and either name

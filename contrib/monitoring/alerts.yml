@@ -1,5 +1,5 @@
 # Alert rules for Prometheus: rule_files in its configuration. Scrape /metrics of
-# quorum.http_address of every member, with job="pg_quorum" (doc/monitoring.md).
+# quorum.http_address of every member, with job="pg_quorum" (doc/operating/monitoring.md).
 #
 # Each member reports on all of them; max by (member) makes one alert of it, and it comes
 # even when the member that is in trouble cannot be asked.

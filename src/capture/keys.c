@@ -2,7 +2,7 @@
  *
  * keys.c
  *		Computes the certification keys of rows and tables
- *		(doc/architecture.md).
+ *		(doc/internals/architecture.md).
  *
  * A table has three kinds of keys. They mirror PostgreSQL's table locks, so
  * that sessions which can run concurrently on one member do not conflict:

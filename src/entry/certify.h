@@ -9,7 +9,7 @@
  * older half is dropped and `floor` rises. A key whose snapshot index is below
  * the floor cannot be certified, and is refused.
  *
- * The rule (doc/architecture.md): an exclusive use conflicts with any use
+ * The rule (doc/internals/architecture.md): an exclusive use conflicts with any use
  * above its snapshot index, and a shared use with any exclusive one. After log
  * truncation, keys of the removed entries count as used just before the
  * truncation point. That can only cause a brief false conflict. Transaction

@@ -5,7 +5,7 @@
  *
  * Data that is intact but has a version, kind or flag that we do not know was
  * written by a newer version. It is never treated as damage: nothing is cut,
- * replaced or skipped. doc/formats.md lists the formats.
+ * replaced or skipped. doc/internals/formats.md lists the formats.
  *
  * The reason why a member has stopped reaches sessions and other members as
  * text, so the wording is an interface. quorum.health looks for it, too.

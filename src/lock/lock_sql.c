@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * lock_sql.c
- *		SQL functions that acquire and release locks (doc/locks.md).
+ *		SQL functions that acquire and release locks (doc/using/locks.md).
  *
  * One C function for each name and type of key; what differs between them is
  * in the flags. Acquiring returns the fencing token, or NULL if a

@@ -4,7 +4,7 @@
  *		Handling a leader's appends, heartbeats and table sync offers.
  *
  * Breaking one of these three rules is the usual cause of data loss in Raft
- * implementations (P-numbers refer to doc/raft-pitfalls.md): the commit index
+ * implementations (P-numbers refer to doc/internals/raft-pitfalls.md): the commit index
  * never goes above what this very message matched (P-12); the log is cut only
  * at the first conflicting entry (P-13); only what this very message matched
  * is acknowledged (P-15).

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * settings.c
- *		Settings of the Raft worker, log and transport (see doc/reference.md).
+ *		Settings of the Raft worker, log and transport (see doc/reference/README.md).
  *
  *-------------------------------------------------------------------------
  */

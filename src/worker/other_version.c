@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * other_version.c
- *		Files and messages of other versions of pg_quorum (doc/formats.md).
+ *		Files and messages of other versions of pg_quorum (doc/internals/formats.md).
  *
  * One such file keeps the member out of its cluster, before anything is
  * written. Files whose names we do not know are ignored, so that a version can

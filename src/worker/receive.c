@@ -211,7 +211,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 	/*
 	 * The peer has less than it acknowledged to us, so it is an old copy. The
 	 * core's progress never goes back within a term (P-14 in
-	 * doc/raft-pitfalls.md), so a new leader must catch it up. That is
+	 * doc/internals/raft-pitfalls.md), so a new leader must catch it up. That is
 	 * unnecessary if the peer detected the loss itself, since its core has
 	 * then informed ours.
 	 */

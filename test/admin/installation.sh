@@ -1,5 +1,5 @@
 #!/bin/bash
-# installation.sh - follow doc/installation.md on Debian's PostgreSQL with the
+# installation.sh - follow doc/operating/installation.md on Debian's PostgreSQL with the
 # installed package (package.sh deb), then fail over, upgrade and clone.
 #
 # Commands and configuration are read from the page. A machine is a network
@@ -53,7 +53,7 @@ on()
 block()
 {
 	awk -v text="$1" '/^```/ { if (inside && index(lines, text)) { printf "%s", lines; found = 1; exit }
-		inside = !inside; lines = ""; next } { lines = lines $0 "\n" } END { exit !found }' "$repo/doc/installation.md"
+		inside = !inside; lines = ""; next } { lines = lines $0 "\n" } END { exit !found }' "$repo/doc/operating/installation.md"
 }
 
 sql()

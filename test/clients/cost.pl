@@ -1,4 +1,4 @@
-# For doc/applications.md: what writing on all three members costs, and how
+# For doc/using/applications.md: what writing on all three members costs, and how
 # often a read on another member misses a write. SECONDS_EACH: 5 by default.
 use strict;
 use warnings;

@@ -1,5 +1,5 @@
 # The connection strings and the configurations of HAProxy and PgBouncer, read from
-# doc/applications.md with only the addresses changed: writes go to one member, move to the
+# doc/using/applications.md with only the addresses changed: writes go to one member, move to the
 # next when it is killed, and return with it. No acknowledged write is lost.
 use strict;
 use warnings;
@@ -19,7 +19,7 @@ $c->add_node(conf => "quorum.http_address = '127.0.0.1:$port{\"http$_\"}'\n") fo
 $c->found;
 $c->ddl(q(CREATE TABLE t (id serial PRIMARY KEY, member text DEFAULT current_setting('quorum.node_name'))));
 
-my $doc = slurp_file("$FindBin::Bin/../../doc/applications.md");
+my $doc = slurp_file("$FindBin::Bin/../../doc/using/applications.md");
 $doc =~ s/(10\.0\.0\.(\d):5432 check)/$1 port $port{"http$2"}/g;
 $doc =~ s/10\.0\.0\.(\d)(?::5432)?/'127.0.0.1:' . $c->node($1)->port/ge;
 $doc =~ s/bind :(\d+)/bind 127.0.0.1:$port{$1}/g;
@@ -31,7 +31,7 @@ sub example
 {
 	my ($start) = @_;
 
-	$doc =~ /^(    \Q$start\E.*?\n)\n\S/ms or die "doc/applications.md has no example \"$start\"";
+	$doc =~ /^(    \Q$start\E.*?\n)\n\S/ms or die "doc/using/applications.md has no example \"$start\"";
 	return "$1" =~ s/^    //mgr;
 }
 

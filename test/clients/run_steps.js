@@ -18,7 +18,7 @@ exports.until = async (condition) => {
 		await sleep(50);
 };
 
-// Connections to each member, set as doc/applications.md says for work on all of them.
+// Connections to each member, set as doc/using/applications.md says for work on all of them.
 exports.members = process.env.CLIENT_PORTS.split(' ').map((port) => ({
 	port: Number(port),
 	options: '-c quorum.row_locks=cluster -c quorum.read_consistency=strong',

@@ -2,7 +2,7 @@
 #
 # layers.pl SRC - does every file include only what its layer may know?
 #
-# One check a folder of src. The table in doc/architecture.md says the same in words.
+# One check a folder of src. The table in doc/internals/architecture.md says the same in words.
 #
 use strict;
 use warnings;

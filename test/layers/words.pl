@@ -1,14 +1,14 @@
 #!/usr/bin/perl
 #
-# words.pl ROOT - no word that doc/glossary.md has retired, in code or documentation.
+# words.pl ROOT - no word that doc/internals/glossary.md has retired, in code or documentation.
 #
 use strict;
 use warnings;
 
 chdir(shift // '') or die "usage: words.pl ROOT\n";
-open my $glossary, '<', 'doc/glossary.md' or die "doc/glossary.md: $!\n";
+open my $glossary, '<', 'doc/internals/glossary.md' or die "doc/internals/glossary.md: $!\n";
 my $retired = join '|', map { /`([\w ]+)`/g } map { /\|([^|]*)\|$/ } <$glossary>;
-my @files = grep { !/glossary|old.names|old_settings/ } glob 'README.md doc/*.md sqlsrc/*.sql src/*.[ch] src/*/*.{c,h,md}';
+my @files = grep { !/glossary|old.names|old_settings/ } glob 'README.md doc/*.md doc/*/*.md sqlsrc/*.sql src/*.[ch] src/*/*.{c,h,md}';
 my $failed = 0;
 
 foreach my $file (@files)
@@ -18,7 +18,7 @@ foreach my $file (@files)
 
 	$text =~ s/\s*\n[\s*]*/ /g;
 	next unless "$file $text" =~ /(?<![a-z])($retired)s?(?![a-z])/i;
-	print "  $file: \"$1\"; see doc/glossary.md\n";
+	print "  $file: \"$1\"; see doc/internals/glossary.md\n";
 	$failed = 1;
 }
 printf "words: %d passed, %d failed\n", 1 - $failed, $failed;

@@ -1,5 +1,5 @@
 # FaultRun - clients on all nodes of a cluster, faults all the while, and what
-# the checkers make of the history (test/fault, doc/testing-faults.md).
+# the checkers make of the history (test/fault, doc/internals/testing-faults.md).
 #
 #	my $f = FaultRun->new(nodes => 3);
 #	$f->run(workload => 'append', faults => [ 'kill', 'partition' ], seconds => 20, seed => 7);
@@ -65,7 +65,7 @@ my %CHECKERS = (
 # SQLSTATEs that a client may meet under faults. Whatever else comes is a defect.
 my $EXPECTED = qr/^(?:40001|40003|40P01|55000|55P03|57014|57P0[123]|25P02|23514|08\w{3}|lost|Q0001)$/;
 
-# There are leases that end while they are used. A ballot needs the clock, which stops on a full disk (doc/clocks.md).
+# There are leases that end while they are used. A ballot needs the clock, which stops on a full disk (doc/using/clocks.md).
 my %EXPECTED_TOO = (lease => '22023', election => '22023', register => '58030');
 
 # Those of a run that names none; lease and election by name.

@@ -49,7 +49,7 @@ $c->ddl('CREATE TABLE t (id serial PRIMARY KEY, v text)');
 write_t($one, 'first');
 $c->settle;
 
-# --- a clone, by the command of doc/members.md ---
+# --- a clone, by the command of doc/operating/members.md ---
 
 my $clone = PostgreSQL::Test::Utils::tempdir_short() . '/new';
 my $port = PostgreSQL::Test::Cluster::get_free_port();

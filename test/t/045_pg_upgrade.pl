@@ -1,4 +1,4 @@
-# pg_upgrade as doc/backup.md describes it: one member is upgraded and starts a new
+# pg_upgrade as doc/operating/backup.md describes it: one member is upgraded and starts a new
 # cluster, which another server joins. The target is the newest major of PGQ_MAJORS
 # (see 044_majors.pl), or else the same major.
 #

@@ -1,5 +1,5 @@
 # Names of earlier releases where they need several members, a restart or a configuration
-# file (doc/old-names.md). sql/old_names.sql has the rest.
+# file (doc/reference/old-names.md). sql/old_names.sql has the rest.
 #
 # Set-up: quorum.outcome_retention, quorum.ddl_gate_timeout and quorum.sequence_stride are the subject.
 # Set-up: quorum.secret_file, since the old form of join_cluster has no token.
