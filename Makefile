@@ -57,7 +57,7 @@ demo demo-asynchronous cluster cluster-stop:
 	@test/tools/cluster.sh $@
 
 check-crash:
-	@ROUNDS=$(or $(ROUNDS),100) test/tools/run.sh tap test/t/003_crash.pl
+	@ROUNDS=$(or $(ROUNDS),100) test/tools/run.sh tap test/t/raft/003_crash.pl
 
 check-fault:
 	@RUNS=$(RUNS) test/fault/run.sh '$(WORKLOAD)' '$(FAULT)' $(or $(SECONDS),30) $(SEED)
@@ -78,13 +78,13 @@ check-majors:
 
 check-page:
 	@command -v chromium >/dev/null || bash -c '. test/tools/lib.sh; install_packages chromium'
-	@PGQ_PAGE=1 test/tools/run.sh tap test/t/131_http.pl
+	@PGQ_PAGE=1 test/tools/run.sh tap test/t/admin/131_http.pl
 
 check-upgrade:
 	@test/tools/majors.sh upgrade
 
 check-company:
-	@COMPANY_MB=$(or $(MB),350) PG_TEST_TIMEOUT_DEFAULT=1800 test/tools/run.sh tap test/t/036_company.pl
+	@COMPANY_MB=$(or $(MB),350) PG_TEST_TIMEOUT_DEFAULT=1800 test/tools/run.sh tap test/t/admin/036_company.pl
 
 check-monitoring:
 	@command -v prometheus >/dev/null || bash -c '. test/tools/lib.sh; install_packages prometheus'
@@ -101,7 +101,7 @@ check-clients:
 
 check-random:
 	@RANDOM_SECONDS=$(or $(SECONDS),600) RANDOM_SHRINK=$(or $(SHRINK),120) $(if $(SEED),PGQ_SEED=$(SEED)) VERBOSE=1 \
-		test/tools/run.sh tap test/t/095_random.pl
+		test/tools/run.sh tap test/t/random/095_random.pl
 
 check-scenarios:
 	@$(MAKE) -s -C test/scenario check $(if $(FILES),FILES='$(abspath $(FILES))')
@@ -220,7 +220,7 @@ exports.map: $(OBJS)
 	  nm $(OBJS) | sed -n 's/.* T pg_finfo_\(.*\)/ pg_finfo_\1; \1;/p'; echo ' local: *; };'; } > $@
 
 # The same, but with the next version number and a field more in every message
-# between members: test/t/043_rolling_upgrade.pl.
+# between members: test/t/upgrade/043_rolling_upgrade.pl.
 NEXT_OBJS = src/lib/message.o src/session/version.o
 NEXT_VERSION = $(shell echo $(PGQ_VERSION) | awk -F. '{ print $$1 "." $$2 + 1 }')
 

@@ -40,7 +40,7 @@ test_in_stage()
 	find "$PGQ_STAGE" -not -type d -name 'pg_quorum*' -delete
 	DESTDIR=$PGQ_STAGE MAKEFLAGS=-j${JOBS:-2} quietly "$@"
 	check_installed "$PGQ_STAGE"
-	"$repo/test/tools/run.sh" tap test/t/132_command.pl
+	"$repo/test/tools/run.sh" tap test/t/admin/132_command.pl
 }
 
 require_packages unzip

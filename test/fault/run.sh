@@ -19,4 +19,4 @@ export FAULT_WORKLOADS=${1:-append,row,set,bank,pair,lock,register,saga,two-phas
 [ -z "${LEVELS:-}" ] || export FAULT_LEVELS=$LEVELS
 [ -z "${CONF:-}" ] || export FAULT_CONF=$CONF
 export VERBOSE=${VERBOSE:-1}
-exec "$(dirname "$0")/../tools/run.sh" tap test/t/090_fault_short.pl
+exec "$(dirname "$0")/../tools/run.sh" tap test/t/random/090_fault_short.pl

@@ -43,7 +43,7 @@ if (@ARGV)
 	exit 0;
 }
 my %numbered;
-foreach my $test (glob "$src/../test/t/*.pl")
+foreach my $test (glob "$src/../test/t/*.pl $src/../test/t/*/*.pl")
 {
 	push @wrong, "$test: its number is already used" if $test =~ m{/(\d+)_[^/]*$} && $numbered{$1}++;
 }

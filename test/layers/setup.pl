@@ -13,7 +13,7 @@ use strict;
 use warnings;
 
 chdir(shift // '') or die "usage: setup.pl TEST\n";
-my @files = glob 't/*.pl';
+my @files = glob 't/*.pl t/*/*.pl';
 my $failed = 0;
 
 # The words that the "Set-up:" lines of a file with this code have to hold.

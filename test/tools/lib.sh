@@ -165,3 +165,18 @@ new_work_dir()
 	chown "$server_user" "$dir"
 	echo "$dir"
 }
+
+# The TAP files that the arguments name, relative to test/: a file by its path or its name alone, or a folder.
+tap_files()
+{
+	local what
+
+	for what; do
+		what=${what##*test/}
+		if [ -e "$repo/test/$what" ]; then
+			(cd "$repo/test" && find "$what" -name '*.pl' | sort)
+		else
+			(cd "$repo/test" && find t -name "${what##*/}")
+		fi
+	done
+}

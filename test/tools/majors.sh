@@ -49,7 +49,7 @@ for major in ${MAJORS:-16 17 18}; do
 done
 
 if [ -n "$newer" ]; then
-	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/044_majors.pl test/t/045_pg_upgrade.pl | sed "s/^/major upgrade, /" || status=1
+	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/upgrade/044_majors.pl test/t/upgrade/045_pg_upgrade.pl | sed "s/^/major upgrade, /" || status=1
 else
 	echo "major upgrade: no PostgreSQL newer than $default"
 	[ "$mode" = all ] || status=1

@@ -3,7 +3,7 @@
 # tests, or some files of it, on a private staged server (stage.sh).
 #
 #	test/tools/run.sh regress sql/status.sql
-#	test/tools/run.sh tap test/t/001_statements.pl
+#	test/tools/run.sh tap test/t/commit/001_statements.pl
 #	test/tools/run.sh surface --append	list what is public and not listed yet
 #
 # Prints one line, "LAYER: N passed, N failed", which counts test cases, and on failure
@@ -209,13 +209,19 @@ run_prove()
 
 run_tap()
 {
+	local file
+
 	copy_tests
 	# 044 needs other majors: majors.sh names it.
-	[ $# -gt 0 ] || set -- $(cd "$repo" && ls -U $(grep -v '^#' test/longest.list) test/t/*.pl | awk '!/044_majors/ && !seen[$0]++')
+	[ $# -gt 0 ] || set -- $(tap_files $(grep -v '^#' "$repo/test/longest.list") test/t/ | awk '!/044_majors/ && !seen[$0]++')
+	for file; do
+		[ -n "$(tap_files "$file")" ] || die "no test $file"
+	done
+	set -- $(tap_files "$@")
 	cd "$work/run/test"
 	(make_part tools tools && cp "$built"/* .)
 	(make_part fault tools && cp -r "$built" fault-tools)
-	if (cd "$repo/test/t" && grep -qs PGQ_RELEASES "${@##*/}"); then
+	if grep -qs PGQ_RELEASES "$@"; then
 		PGQ_RELEASES=$("$repo/test/tools/release.sh" "$stage/releases")
 		export PGQ_RELEASES
 	fi
@@ -229,8 +235,7 @@ run_tap()
 		TESTLOGDIR="$work/run/test/state/tmp_check/log" PGQ_TEST_DIR="$work/run/test" \
 		PGQ_LOAD="$work/run/test/load" PGQ_FAULT_LIBRARY="$work/run/test/faults.so" \
 		PGQ_FAULT_TOOLS="$work/run/test/fault-tools" \
-		prove -v --timer -j "${TAP_JOBS:-1}" -I "$pgxs_tests/perl" -I "$work/run/test/perl" \
-		$(for file; do case $file in *test/*) echo "${file##*test/}" ;; *) echo "t/${file##*/}" ;; esac; done)
+		prove -v --timer -j "${TAP_JOBS:-1}" -I "$pgxs_tests/perl" -I "$work/run/test/perl" "$@"
 }
 
 start_server()

@@ -5,8 +5,6 @@
 use strict;
 use warnings;
 
-use FindBin;
-use lib "$FindBin::RealBin/../perl";
 use File::Copy;
 use IO::Socket::INET;
 use QuorumCluster;
