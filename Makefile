@@ -129,7 +129,7 @@ else
 
 EXTENSION = pg_quorum
 MODULE_big = pg_quorum
-OBJS = $(patsubst %.c,%.o,$(call ours,src/*.c src/*/*.c))
+OBJS = $(patsubst %.c,%.o,$(call ours,src/*.c src/*/*.c src/*/*/*.c src/*/*/*/*.c))
 $(shell mkdir -p $(sort $(dir $(OBJS))))
 DATA = $(call ours,sqlsrc/released/* src/first_release/*.sql)
 ifneq ($(wildcard $(here)README.md),)	# the tests build without
@@ -194,12 +194,15 @@ install-manual:
 uninstall-manual:
 	rm -f $(addprefix '$(DESTDIR)$(docdir)/$(docmoduledir)'/,$(MANUAL))
 
-src/session/version.o: $(here)pg_quorum.control
+src/node/version.o: $(here)pg_quorum.control
 
 .PHONY: scripts
 scripts: $(DATA_built)
 
-$(INSTALL_SQL): $(sort $(wildcard $(here)sqlsrc/*.sql))
+# Each folder has its part of the script; the numbers in the names give the order.
+SQL_PARTS := $(wildcard $(addprefix $(here),$(addsuffix /[0-9][0-9]_*.sql,sqlsrc src/* src/*/* src/*/*/*)))
+
+$(INSTALL_SQL): $(foreach name,$(sort $(notdir $(SQL_PARTS))),$(filter %/$(name),$(SQL_PARTS)))
 	cat $^ > $@
 
 RELEASED_SQL = $(here)sqlsrc/released/pg_quorum--$(LAST_RELEASE).sql
@@ -221,7 +224,7 @@ exports.map: $(OBJS)
 
 # The same, but with the next version number and a field more in every message
 # between members: test/t/upgrade/043_rolling_upgrade.pl.
-NEXT_OBJS = src/lib/message.o src/session/version.o
+NEXT_OBJS = src/lib/message.o src/node/version.o
 NEXT_VERSION = $(shell echo $(PGQ_VERSION) | awk -F. '{ print $$1 "." $$2 + 1 }')
 
 %.next.o: %.o

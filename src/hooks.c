@@ -37,25 +37,25 @@
 #include "utils/resowner.h"
 #include "utils/syscache.h"
 
-#include "apply_worker/apply_worker.h"
+#include "apply/apply_worker.h"
 #include "apply/apply.h"
-#include "capture/capture.h"
+#include "rows/capture.h"
 #include "lib/client_socket.h"
-#include "session/session.h"
-#include "tables/tables.h"
-#include "clock/clock.h"
+#include "node/session.h"
+#include "rows/tables.h"
+#include "node/clock/clock.h"
 #include "compat.h"
-#include "consistency/consistency.h"
+#include "features/consistency/consistency.h"
 #include "ddl/ddl.h"
 #include "hooks.h"
 #include "lib/process_frame.h"
 #include "lib/replace_calls.h"
 #include "lib/user_code.h"
-#include "lock/lock.h"
-#include "sequence/sequence.h"
-#include "tablesync/tablesync.h"
-#include "txn/txn.h"
-#include "worker/worker.h"
+#include "features/lock/lock.h"
+#include "features/sequence/sequence.h"
+#include "membership/tablesync.h"
+#include "features/two_phase/txn.h"
+#include "node/raft_worker/worker.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
@@ -791,7 +791,7 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 
 	/*
 	 * This may wait briefly, so it must run after the NOTIFY queue lock is
-	 * released (see capture/notify.c).
+	 * released (see rows/notify.c).
 	 */
 	lock_transaction_end();
 	write_locks_released(is_commit);

@@ -19,7 +19,7 @@
 #include "apply/apply_ahead.h"
 #include "apply/apply_bulk.h"
 #include "apply/apply_conflict.h"
-#include "apply/packed_value.h"
+#include "rows/packed_value.h"
 #include "entry/entry.h"
 
 /* Zeroed at server start and crash restart. Written by the apply worker. */

@@ -13,7 +13,7 @@
 
 #include "storage/proc.h"
 
-#include "session/session.h"
+#include "node/session.h"
 
 /* ---------- apply_handover.c ---------- */
 

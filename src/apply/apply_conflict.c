@@ -56,10 +56,10 @@
 #include "utils/memutils.h"
 
 #include "apply/apply.h"
-#include "clock/clock.h"
+#include "node/clock/clock.h"
 #include "compat.h"
 #include "lib/background_job.h"
-#include "session/session.h"
+#include "node/session.h"
 #include "apply/apply_conflict.h"
 
 #define SIGNAL_INTERVAL_US		INT64CONST(20000)	/* between two wake-ups of

@@ -38,7 +38,7 @@
 #include "compat.h"
 #include "apply/apply_conflict.h"
 #include "lib/client_socket.h"
-#include "session/session.h"
+#include "node/session.h"
 
 static int	nesting = 0;
 

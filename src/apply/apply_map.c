@@ -33,7 +33,7 @@
 #include "apply/apply_map.h"
 #include "apply/apply_conflict.h"
 #include "lib/unreadable.h"
-#include "tables/tables.h"
+#include "rows/tables.h"
 #include "lib/user_code.h"
 
 /* A partition that the entry has named. */

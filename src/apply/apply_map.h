@@ -19,7 +19,7 @@
 #include "nodes/execnodes.h"
 #include "utils/rel.h"
 
-#include "apply/packed_value.h"
+#include "rows/packed_value.h"
 #include "entry/entry.h"
 
 /* In the order of the log's columns: those of the root, for a partition. */

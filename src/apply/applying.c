@@ -3,7 +3,7 @@
  * applying.c
  *		Process-local apply state, and the apply worker's shared memory.
  *
- * This is separate from src/apply_worker so that lower layers can ask whether
+ * This is separate from src/apply so that lower layers can ask whether
  * they are applying the log without depending on the worker.
  *
  *-------------------------------------------------------------------------
@@ -19,7 +19,7 @@
 
 #include "apply/apply.h"
 #include "lib/process_frame.h"
-#include "session/session.h"
+#include "node/session.h"
 
 ApplyShared *apply_shared = NULL;
 bool		apply_rows_are_checked = false;

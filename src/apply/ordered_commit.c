@@ -31,7 +31,7 @@
 
 #include "apply/apply.h"
 #include "compat.h"
-#include "session/session.h"
+#include "node/session.h"
 
 static RepOriginId cached_origin = InvalidRepOriginId;
 static uint64 armed_index = 0;

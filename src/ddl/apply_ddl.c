@@ -50,10 +50,10 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_trial.h"
-#include "capture/capture.h"
+#include "rows/capture.h"
 #include "lib/unreadable.h"
-#include "tablesync/tablesync.h"
-#include "tables/tables.h"
+#include "membership/tablesync.h"
+#include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 

@@ -28,7 +28,7 @@
  *
  * The apply worker starts one index worker on demand. So that a long job holds up
  * only its own role, the scheduler adds one for each other owner whose jobs wait
- * (txn/scheduler.c). During a job a worker holds two session locks: one for the
+ * (features/jobs/scheduler.c). During a job a worker holds two session locks: one for the
  * owner, which keeps other workers off its jobs, and one on quorum.index_job,
  * which tells the apply worker whom to cancel. The table is this server's own.
  *
@@ -67,14 +67,14 @@
 
 #include "compat.h"
 #include "lib/subxact.h"
-#include "session/session.h"
+#include "node/session.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/concurrent_index.h"
 #include "lib/background_job.h"
-#include "capture/capture.h"
+#include "rows/capture.h"
 #include "lib/internal_sql.h"
 #include "lib/user_text.h"
-#include "tables/tables.h"
+#include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_do_index_job);
 

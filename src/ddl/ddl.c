@@ -48,9 +48,9 @@
 
 #include "apply/apply.h"
 #include "compat.h"
-#include "session/session.h"
-#include "capture/capture.h"
-#include "ddl/async_tables.h"
+#include "node/session.h"
+#include "rows/capture.h"
+#include "features/async/async_tables.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
@@ -58,7 +58,7 @@
 #include "ddl/ddl_trial.h"
 #include "ddl/concurrent_index.h"
 #include "ddl/schema_commands.h"
-#include "tables/tables.h"
+#include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_execute_ddl);
 

@@ -16,9 +16,9 @@
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 
-#include "tables/tables.h"
+#include "rows/tables.h"
 #include "ddl/ddl_internal.h"
-#include "session/session.h"
+#include "node/session.h"
 
 void
 ddl_refuse(const char *message, const char *hint)

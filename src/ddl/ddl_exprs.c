@@ -31,8 +31,8 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
-#include "capture/capture.h"
-#include "tables/tables.h"
+#include "rows/capture.h"
+#include "rows/tables.h"
 #include "compat.h"
 #include "ddl/ddl_internal.h"
 

@@ -32,13 +32,13 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "session/session.h"
+#include "node/session.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
-#include "tablesync/tablesync.h"
-#include "capture/capture.h"
-#include "tables/tables.h"
+#include "membership/tablesync.h"
+#include "rows/capture.h"
+#include "rows/tables.h"
 
 /* Numbers of dropped tables, in TopTransactionContext. */
 static List *dropped = NIL;

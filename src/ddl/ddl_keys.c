@@ -72,11 +72,11 @@
 #include "utils/syscache.h"
 #include "utils/varlena.h"
 
-#include "capture/capture.h"
-#include "tables/tables.h"
+#include "rows/capture.h"
+#include "rows/tables.h"
 #include "compat.h"
 #include "lib/commit_queue.h"
-#include "session/session.h"
+#include "node/session.h"
 #include "ddl/ddl_internal.h"
 
 /*

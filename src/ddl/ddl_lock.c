@@ -8,7 +8,7 @@
  * server between its start and its place in the log. Where other servers write
  * without pause it would starve. So before the statement takes its locks, the
  * session acquires a DDL lock: an entry of its own with the other members'
- * keys of each table (capture/keys.c), exclusive, which always passes
+ * keys of each table (rows/keys.c), exclusive, which always passes
  * certification.
  *
  *	- A transaction of another server that wrote the table before this entry was applied there
@@ -56,11 +56,11 @@
 #include "utils/wait_event.h"
 
 #include "apply/apply.h"
-#include "capture/capture.h"
+#include "rows/capture.h"
 #include "compat.h"
-#include "session/session.h"
+#include "node/session.h"
 #include "ddl/ddl_lock_internal.h"
-#include "tables/tables.h"
+#include "rows/tables.h"
 #include "entry/entry.h"
 
 #define LOCKED_POLL_MS	100

@@ -18,7 +18,7 @@
  * On the server of the session itself the apply worker locks nothing: writers
  * there are not refused, and the session waits for them.
  *
- * An ahead session of the lock's owner (apply_worker/apply_ahead.c) needs the
+ * An ahead session of the lock's owner (apply/apply_ahead.c) needs the
  * table itself. It queues for the same table locks; the apply worker moves it
  * to the head of the queue and unlocks, so that no writer gets in between. A
  * common lock group would be simpler, but would let the apply worker drop or
@@ -45,9 +45,9 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "lib/unreadable.h"
-#include "session/session.h"
+#include "node/session.h"
 #include "ddl/ddl_lock_internal.h"
-#include "tables/tables.h"
+#include "rows/tables.h"
 
 #define TABLE_LOCK			ExclusiveLock
 #define SEND_PATIENCE_US	INT64CONST(50000)

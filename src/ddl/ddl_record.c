@@ -21,7 +21,7 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
-#include "capture/capture.h"
+#include "rows/capture.h"
 #include "ddl/ddl_internal.h"
 #include "entry/entry.h"
 #include "lib/backend_util.h"

@@ -37,9 +37,9 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
-#include "capture/capture.h"
+#include "rows/capture.h"
 #include "ddl/ddl.h"
-#include "tables/tables.h"
+#include "rows/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
 

@@ -37,9 +37,9 @@
 #include "utils/syscache.h"
 
 #include "ddl/ddl_internal.h"
-#include "tablesync/tablesync.h"
+#include "membership/tablesync.h"
 #include "ddl/schema_commands.h"
-#include "tables/tables.h"
+#include "rows/tables.h"
 
 /* The table that an index, a sequence or a table itself belongs to. */
 static Oid

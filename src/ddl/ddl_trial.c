@@ -71,14 +71,14 @@
 #include "apply/apply.h"
 #include "lib/subxact.h"
 #include "lib/unreadable.h"
-#include "tables/tables.h"
-#include "capture/capture.h"
+#include "rows/tables.h"
+#include "rows/capture.h"
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
 #include "entry/entry.h"
 #include "lib/bytes.h"
-#include "session/session.h"
+#include "node/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_try_statements);
 

@@ -13,7 +13,7 @@
 
 #include "nodes/plannodes.h"
 
-#include "session/session.h"
+#include "node/session.h"
 
 /* ---------- origin ---------- */
 

@@ -39,14 +39,14 @@
 #include "utils/snapmgr.h"
 
 #include "apply/apply.h"
-#include "capture/capture.h"
+#include "rows/capture.h"
 #include "compat.h"
 #include "ddl/concurrent_index.h"
 #include "ddl/ddl_internal.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
-#include "session/session.h"
-#include "tables/tables.h"
+#include "node/session.h"
+#include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_finish_index_jobs);
 

@@ -31,12 +31,12 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "capture/capture.h"
-#include "tables/tables.h"
+#include "rows/capture.h"
+#include "rows/tables.h"
 #include "ddl/ddl.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
-#include "session/session.h"
+#include "node/session.h"
 
 static List *candidates = NIL;
 

@@ -39,13 +39,13 @@
 
 #include "apply/apply.h"
 #include "compat.h"
-#include "session/session.h"
-#include "capture/capture.h"
+#include "node/session.h"
+#include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
 #include "ddl/schema_commands.h"
-#include "tables/tables.h"
+#include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_database);
 PG_FUNCTION_INFO_V1(quorum_do_add_database);

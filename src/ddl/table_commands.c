@@ -8,7 +8,7 @@
  * quorum.replicated_table are never deleted, so numbers are never reused.
  *
  * The rows that a small table has here follow the statement in the same entry
- * as inserts; those of a larger one are staged (capture/existing_rows.c). The
+ * as inserts; those of a larger one are staged (rows/existing_rows.c). The
  * other members require an empty table of the same definition: they are
  * checked beforehand (cluster_query.h), and a mismatch is an error here. Only
  * a member that is unreachable, or changes its table concurrently, may fail
@@ -52,16 +52,16 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "lib/backend_util.h"
-#include "session/session.h"
-#include "capture/capture.h"
-#include "ddl/async_tables.h"
+#include "node/session.h"
+#include "rows/capture.h"
+#include "features/async/async_tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
 #include "ddl/ddl_lock.h"
-#include "tablesync/tablesync.h"
+#include "membership/tablesync.h"
 #include "lib/internal_sql.h"
-#include "sequence/sequence.h"
-#include "tables/tables.h"
+#include "features/sequence/sequence.h"
+#include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_table);
 PG_FUNCTION_INFO_V1(quorum_remove_table);

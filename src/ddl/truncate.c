@@ -24,13 +24,13 @@
 #include "utils/memutils.h"
 
 #include "apply/apply.h"
-#include "session/session.h"
-#include "capture/capture.h"
+#include "node/session.h"
+#include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_lock.h"
-#include "tables/tables.h"
-#include "sequence/sequence.h"
+#include "rows/tables.h"
+#include "features/sequence/sequence.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture_truncate);
 

@@ -9,7 +9,7 @@
  *	header, 24 bytes
  *		u8	version			1
  *		u8	kind			WS_KIND_TRANSACTION; WS_KIND_LOCK: records as in
- *							lock/lock_payload.h, header and keys as here
+ *							features/lock/machine/lock_payload.h, header and keys as here
  *		u16 flags			WS_FLAG_*
  *		u32 nkeys
  *		u32 nrecords
@@ -41,12 +41,12 @@
  *			varint n, n x varint table_id: a DDL lock (ddl_lock.c)
  *		'N' string channel, string payload: a notification
  *		'B' u8 late, u64 number, u64 seen, varint length, bytes: a batch of changes of
- *			asynchronous tables (multileader/async_entry.c)
+ *			asynchronous tables (features/async/async_entry.c)
  *		string: varint length, bytes
  *		tuple:	varint natts (live columns in attnum order), then for each
  *				'n' null | 'u' unchanged, not sent | 'b' varint len, bytes
  *				(the type's in-memory form, only for built-in types whose form
- *				holds no OID; or in parts, apply/packed_value.c) | 't' varint len, text form
+ *				holds no OID; or in parts, rows/packed_value.c) | 't' varint len, text form
  *		in-memory form: by value, typlen bytes, low byte first; fixed length by
  *			reference, typlen bytes; varlena, the bytes after the header of the
  *			detoasted, uncompressed value (the reader makes a new header)
@@ -80,7 +80,7 @@
 									 * all before is visible */
 #define WS_FLAG_NO_OWN_ROWS	2	/* a hint: no record has WS_ROW_OWN */
 #define WS_FLAG_PIECE			4	/* continues earlier pieces; never in the
-									 * log (capture/stream.c) */
+									 * log (rows/stream.c) */
 #define WS_FLAG_BARRIER			128 /* conflicts with every key whose snapshot
 									 * index is below the entry */
 #define WS_HEADER_SIZE			24

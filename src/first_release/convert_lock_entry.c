@@ -3,7 +3,7 @@
  * convert_lock_entry.c
  *		Translating a lock entry of the first release.
  *
- * It differs from lock/lock_payload.h in that
+ * It differs from features/lock/machine/lock_payload.h in that
  *
  *	- owners and leases have no role, and a grant has no number of wanted keys;
  *	- each item of a grant has u32 weight and u32 limit after its mode;
@@ -22,7 +22,7 @@
 
 #include "first_release/first_release.h"
 #include "lib/internal_sql.h"
-#include "lock/lock.h"
+#include "features/lock/lock.h"
 
 #define OLD_KEY_SEMAPHORE	3
 #define OLD_KEY_ELECTION	4

@@ -23,7 +23,7 @@
 
 #include "utils/builtins.h"
 
-#include "capture/capture.h"
+#include "rows/capture.h"
 #include "first_release/first_release.h"
 
 /* In hexadecimal, it has to fit into a statement and into an entry. */

@@ -22,11 +22,11 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
-#include "capture/capture.h"
+#include "rows/capture.h"
 #include "compat.h"
 #include "first_release/first_release.h"
 #include "lib/internal_sql.h"
-#include "tables/tables.h"
+#include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(first_release_replay_rows);
 

@@ -22,7 +22,7 @@ sub code
 	return $text;
 }
 
-foreach my $file (glob "$src/*.c $src/*/*.c")
+foreach my $file (glob "$src/{,*/,*/*/,*/*/*/}*.c")
 {
 	my $text = code($file);
 	my $name = $file =~ s{^\Q$src\E/}{}r;

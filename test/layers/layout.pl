@@ -12,7 +12,7 @@ my $src = shift or die "usage: layout.pl SRC [--typedefs]\n";
 my $list = ($0 =~ s{[^/]*$}{}r) . 'typedefs.list';
 my (%types, @wrong);
 
-foreach my $file (glob "$src/*.[ch] $src/*/*.[ch]")
+foreach my $file (glob "$src/{,*/,*/*/,*/*/*/}*.[ch]")
 {
 	open my $in, '<', $file or die "$file: $!\n";
 	my @lines = <$in>;

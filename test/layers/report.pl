@@ -11,12 +11,12 @@ my $src = shift or die "usage: report.pl SRC [FOLDER...]\n";
 my @columns = qw(lines comments functions assertions);
 my %sum;
 
-foreach my $file (glob "$src/*.[ch] $src/*/*.[ch]")
+foreach my $file (glob "$src/{,*/,*/*/,*/*/*/}*.[ch]")
 {
 	open my $in, '<', $file or die "$file: $!\n";
 	my $text = do { local $/; <$in> };
 
-	foreach my $row ($file =~ m{^\Q$src\E/(\w+)/} ? "$1" : '.', '(all)')
+	foreach my $row ($file =~ m{^\Q$src\E/((?:features/)?\w+)/} ? "$1" : '.', '(all)')
 	{
 		$sum{$row}{lines} += $text =~ tr/\n//;
 		$sum{$row}{comments} += 1 + tr/\n// for $text =~ m{/\*.*?\*/}gs;
@@ -34,6 +34,6 @@ if (@ARGV)
 	printf "assertions: %d passed, %d failed\n", 1 - $failed, $failed;
 	exit $failed;
 }
-my $format = "%-12s" . " %10s" x @columns . "\n";
+my $format = "%-22s" . " %10s" x @columns . "\n";
 printf $format, '', @columns;
 printf $format, $_, @{ $sum{$_} }{@columns} for sort keys %sum;

@@ -1,4 +1,4 @@
-# Tests of the plain C part of src/lock: lock entries and the lock state machine.
+# Tests of the plain C part of src/features/lock: lock entries and the lock state machine.
 # Nothing is built inside the work tree: objects go to $(BUILD).
 #
 #	make check			tests, gcc -O2; SEEDS=n, SEED=n for the random ones
@@ -22,10 +22,10 @@ WARN = -Wall -Wextra -Werror -Wmissing-prototypes -Wpointer-arith -Wvla -Wshadow
 BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -I$(src) -I$(here) $(WARN)
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
-lib := $(addprefix $(src)/lock/,lock_payload.c locktable.c lockstate.c lockqueue.c locktime.c lockstate_io.c lockquota.c) \
+lib := $(addprefix $(src)/features/lock/machine/,lock_payload.c locktable.c lockstate.c lockqueue.c locktime.c lockstate_io.c lockquota.c) \
 	$(src)/entry/writeset_read.c
 tests := $(here)main.c $(here)entries.c $(here)model.c $(here)../tools/cases.c $(wildcard $(here)test_*.c)
-headers := $(wildcard $(src)/lock/lockstate*.h) $(src)/lock/lock_payload.h $(wildcard $(here)*.h)
+headers := $(wildcard $(src)/features/lock/machine/lockstate*.h) $(src)/features/lock/machine/lock_payload.h $(wildcard $(here)*.h)
 
 all: $(BUILD)/tests
 

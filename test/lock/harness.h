@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lock/lockstate.h"
+#include "features/lock/machine/lockstate.h"
 
 #include "../tools/cases.h"
 

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * main.c
- *		Runs the tests of the plain C part of src/lock.
+ *		Runs the tests of the plain C part of src/features/lock.
  *
  *-------------------------------------------------------------------------
  */

@@ -13,14 +13,14 @@ compile = gcc -std=gnu11 -g -O1 -I$(src) $(here)histories.c $(src)/lib/hlc.c
 check: $(BUILD)/histories
 	$(BUILD)/histories $(SEEDS)
 
-$(BUILD)/histories: $(here)histories.c $(src)/multileader/merge.c $(src)/lib/hlc.c $(wildcard $(src)/*/*.h)
+$(BUILD)/histories: $(here)histories.c $(src)/features/async/merge.c $(src)/lib/hlc.c $(wildcard $(src)/lib/*.h $(src)/features/async/*.h)
 	@mkdir -p $(BUILD)
-	$(compile) -Wall -Wextra -Wno-unused-parameter -Werror $(src)/multileader/merge.c -o $@
+	$(compile) -Wall -Wextra -Wno-unused-parameter -Werror $(src)/features/async/merge.c -o $@
 
 mutants:
 	@mkdir -p $(BUILD)
 	@while read -r edit; do \
-		sed "$$edit" $(src)/multileader/merge.c >$(BUILD)/mutant.c && \
+		sed "$$edit" $(src)/features/async/merge.c >$(BUILD)/mutant.c && \
 		$(compile) $(BUILD)/mutant.c -o $(BUILD)/mutant && \
 		! $(BUILD)/mutant 1000 >/dev/null || { echo "survived: $$edit"; exit 1; }; \
 	done <$(here)mutants.sed; echo "$$(wc -l <$(here)mutants.sed) mutants of the merge caught"

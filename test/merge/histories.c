@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * histories.c
- *		histories SEEDS - src/multileader/merge.c against a model.
+ *		histories SEEDS - src/features/async/merge.c against a model.
  *
  * Members with skewed clocks write rows, go offline, send batches (repeatedly), join,
  * catch up from a copy, and return after their removal. Every merge that this takes
@@ -18,7 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "multileader/merge.h"
+#include "features/async/merge.h"
 
 enum
 {

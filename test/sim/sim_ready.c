@@ -4,7 +4,7 @@
  *		What the Raft worker does: inputs to the core, its output to log,
  *		network and database, one round of log I/O at a time.
  *
- * It follows src/worker/ready.c and log_io.c in the order of effects:
+ * It follows src/node/raft_worker/ready.c and log_io.c in the order of effects:
  * messages at once, then reset, truncation, entries and hard state to the log,
  * what must wait into the batch. Every message and every change of a file is a
  * point where the process may die.

@@ -73,7 +73,7 @@ build_extension()
 	mkdir -p "$build/tree/src" "$build/tree/sqlsrc"
 	sync_tree "$from" "$build/tree"
 	# A file that went away leaves no newer prerequisite behind.
-	(cd "$build/tree" && echo src/*.c src/*/*.c sqlsrc/*.sql) >"$build/files.new"
+	(cd "$build/tree" && find src sqlsrc -name '*.c' -o -name '*.sql' | sort) >"$build/files.new"
 	if ! cmp -s "$build/files.new" "$build/files"; then
 		rm -f "$build/tree"/*.so "$build/tree"/pg_quorum--*.sql
 		mv "$build/files.new" "$build/files"

@@ -33,7 +33,7 @@ my $scratch = tempdir(CLEANUP => 1);
 
 delete @ENV{qw(MAKEFLAGS MAKELEVEL MFLAGS)};
 mkdir "$scratch/tree";
-system('cp', '-r', qw(Makefile META.json CHANGELOG.md debian sqlsrc), glob('*.control'), "$scratch/tree") == 0 or die;
+system('cp', '-r', qw(Makefile META.json CHANGELOG.md debian sqlsrc src), glob('*.control'), "$scratch/tree") == 0 or die;
 system('install', '-D', 'test/releases', "$scratch/tree/test/releases") == 0 or die;
 chdir "$scratch/tree" or die;
 run('git init && git add . && git -c user.name=test -c user.email=test@localhost commit -m release && make scripts') or die slurp('../output');

@@ -1,0 +1,132 @@
+/*-------------------------------------------------------------------------
+ *
+ * apply_parallel.c
+ *		Distributes a backlog of bulk changes over parallel apply workers.
+ *
+ * A small transaction costs its session ten times what it costs the apply
+ * worker. A bulk change costs both about the same, so a few sessions can
+ * outrun one process.
+ *
+ * When the apply worker falls behind on such entries it plans a group:
+ * consecutive committed entries that only change rows. It keeps the first
+ * large one. Each further large entry goes to an idle parallel worker, if its
+ * keys conflict with no earlier entry of the group. That worker acts as an
+ * ahead session does (apply_ahead.c): it commits when the apply worker reaches
+ * the entry, and after any failure the apply worker applies the entry itself.
+ * This also covers the dependencies that have no key, such as on a new row of
+ * a table without one.
+ *
+ * State is private to the process; what is shared is in apply_handover.c.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "apply/apply_worker.h"
+#include "apply/apply.h"
+#include "rows/capture.h"
+#include "lib/background_job.h"
+
+#define LARGE_BYTES		(16 * 1024)
+#define MIN_BACKLOG		16		/* entries */
+#define GROUP_ENTRIES	64
+#define GROUP_BYTES		(16 * 1024 * 1024)
+
+static RlogReader *reader = NULL;	/* runs ahead of the apply worker's own */
+static uint64 planned_index = 0;	/* end of the last group */
+
+bool
+parallel_read_entry(uint64 index, RlogRecord *entry)
+{
+	char		error[RLOG_ERROR_LEN];
+
+	if (reader == NULL && rlog_reader_open(rlog_env_posix(), node_log_dir(), &reader, error) != RLOG_OK)
+		return false;
+	return rlog_reader_peek(reader, index, node_commit_index(), entry, error) == RLOG_OK &&
+		entry->type == RAFT_ENTRY_DATA && entry->len <= GROUP_BYTES &&
+		rlog_reader_get(reader, index, node_commit_index(), entry, error) == RLOG_OK;
+}
+
+void
+parallel_close_reader(void)
+{
+	if (reader != NULL)
+		rlog_reader_close(reader);
+	reader = NULL;
+	planned_index = 0;
+}
+
+static bool
+always_wanted(void)
+{
+	return true;
+}
+
+/* They exit when idle. Without a free slot of max_worker_processes there are fewer. */
+static void
+start_parallel_workers(void)
+{
+	static JobWorker workers[MAX_PARALLEL_APPLY_WORKERS];
+
+	for (int i = 0; i < quorum_max_parallel_apply_workers; i++)
+	{
+		if (workers[i].name == NULL)
+			workers[i] = (JobWorker)
+		{
+			"parallel_apply_main", "pg_quorum parallel apply worker", BGW_NEVER_RESTART, always_wanted, true
+		};
+		jobworker_iteration(&workers[i]);
+	}
+}
+
+/* Leaves a copy of the entry's keys in *keys. False: it does more than change rows. */
+static bool
+read_keys(const RlogRecord *entry, WsRecord *scratch, WsReader *keys)
+{
+	WsReader	rd;
+
+	if (!ws_read_open(&rd, entry->data, entry->len) || rd.kind != WS_KIND_TRANSACTION || (rd.flags & WS_FLAG_ALONE) != 0)
+		return false;
+	*keys = rd;
+	keys->data = memcpy(palloc(rd.pos), rd.data, rd.pos);
+	while (ws_read_record(&rd, scratch))
+		if (strchr("MPIUD", scratch->type) == NULL)
+			return false;
+	return rd.error == NULL;
+}
+
+bool
+parallel_is_wanted(const RlogRecord *entry)
+{
+	return entry->len >= LARGE_BYTES && entry->index > planned_index && quorum_max_parallel_apply_workers > 0 &&
+		node_commit_index() >= entry->index + MIN_BACKLOG;
+}
+
+void
+parallel_plan(uint64 first, WsRecord *scratch)
+{
+	WsReader	group[GROUP_ENTRIES];
+	uint64		last = node_apply_run_end(first, first + GROUP_ENTRIES - 1);
+	Size		bytes = 0;
+	int			nlarge = 0;
+
+	start_parallel_workers();
+	for (int n = 0; first + n <= last && nlarge <= quorum_max_parallel_apply_workers && bytes < GROUP_BYTES; n++)
+	{
+		RlogRecord	entry;
+		RaftXactId	xact_id;
+		bool		depends = false;
+
+		planned_index = first + n;
+		if (!parallel_read_entry(first + n, &entry) || !read_keys(&entry, scratch, &group[n]))
+			return;
+		bytes += entry.len;
+		if (entry.len < LARGE_BYTES || nlarge++ == 0)
+			continue;
+		for (int i = 0; i < n && !depends; i++)
+			depends = ws_keys_conflict(&group[i], &group[n]);
+		memcpy(&xact_id, entry.xact_id, sizeof(xact_id));
+		if (!depends && !handover_assign(xact_id, entry.index))
+			return;
+	}
+}

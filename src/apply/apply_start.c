@@ -1,0 +1,211 @@
+/*-------------------------------------------------------------------------
+ *
+ * apply_start.c
+ *		What the apply worker needs before its first entry: an extension of a
+ *		version that it can run, and the index that the tables have reached.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <time.h>
+#include <unistd.h>
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "commands/extension.h"
+#include "replication/origin.h"
+#include "storage/ipc.h"
+#include "utils/snapmgr.h"
+
+#include "apply/apply.h"
+#include "apply/apply_worker.h"
+#include "lib/background_job.h"
+#include "lib/internal_sql.h"
+#include "rows/tables.h"
+#include "membership/tablesync.h"
+
+#define WAIT_EXTENSION_MS	200
+#define WAIT_PROGRESS_MS	2000
+#define INDEX_EPOCH_S		1577836800	/* 2020-01-01 */
+#define ENTRIES_PER_S		10000	/* indexes have 44 bits (writeset_build.c) */
+
+static RepOriginId origin = InvalidRepOriginId;
+
+bool
+apply_extension_exists(void)
+{
+	bool		exists;
+
+	StartTransactionCommand();
+	exists = OidIsValid(get_extension_oid("pg_quorum", true));
+	CommitTransactionCommand();
+	return exists;
+}
+
+/*
+ * DROP EXTENSION leaves the objects that an extension cannot own. They are dropped when
+ * this process starts, so also after a crash; the origin shows that it is still to do.
+ */
+static void
+clean_up_after_extension(void)
+{
+	static const char *const statements[] = {"DROP ROLE IF EXISTS quorum_member", "DROP ROLE IF EXISTS quorum_admin"};
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (replorigin_by_name(REPLICATION_ORIGIN_NAME, true) != InvalidRepOriginId && node_has_no_cluster())
+	{
+		for (int i = 0; i < lengthof(statements); i++)
+		{
+			ErrorData  *edata = tablesync_run_statement(statements[i], false);
+
+			if (edata != NULL)
+				ereport(LOG, (errmsg("pg_quorum: a role stays behind: %s", edata->message)));
+		}
+		replorigin_drop_by_name(REPLICATION_ORIGIN_NAME, true, false);
+		node_forget_progress();
+	}
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
+/* Exit, not to be started again, if this library cannot run the catalog. */
+static void
+compare_versions(void)
+{
+	VersionVerdict verdict = cluster_version_read();
+
+	version_publish_verdict(verdict);
+	if (verdict == VERSION_FITS)
+		return;
+	node_apply_not_ready(NULL);
+	proc_exit(0);
+}
+
+static void
+wait_for_extension(void)
+{
+	bool		said = false;
+
+	while (!apply_extension_exists())
+	{
+		if (!said)
+		{
+			char		reason[NODE_DETAIL_LEN];
+
+			snprintf(reason, sizeof(reason), "extension pg_quorum is missing in database \"%s\" (quorum.database)",
+					 quorum_database);
+			node_apply_not_ready(reason);
+			clean_up_after_extension();
+			if (node_is_member())
+				ereport(LOG,
+						(errmsg("pg_quorum: extension pg_quorum is missing in database \"%s\"",
+								quorum_database),
+						 errhint("Create it there, or change quorum.database.")));
+			said = true;
+		}
+		jobworker_wait(WAIT_EXTENSION_MS);
+	}
+	if (said)
+	{
+		node_apply_detail(NULL);
+		compare_versions();
+	}
+}
+
+/*
+ * Determine the applied index when there is no log. Replicated tables can then
+ * only have come through pg_upgrade, which keeps neither log nor origin. Log
+ * indexes serve as fencing tokens, so the new log must start above every index
+ * of the old one. We derive such an index from the current time, which is safe
+ * if the cluster averaged fewer than ENTRIES_PER_S entries per second.
+ */
+static uint64
+progress_without_log(uint64 progress)
+{
+	uint64		begins = 0;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (internal_sql_has_rows(tables_catalog_oid()))
+		begins = progress != 0 ? progress : (uint64) (time(NULL) - INDEX_EPOCH_S) * ENTRIES_PER_S;
+	if (begins == 0)			/* log indexes will be used again */
+		(void) internal_sql_get_result("DELETE FROM quorum.xact_status_log");
+	PopActiveSnapshot();
+	if (begins != progress)
+	{
+		replorigin_advance(origin, begins, InvalidXLogRecPtr, true, true);
+		XLogFlush(XactLastRecEnd);
+	}
+	CommitTransactionCommand();
+	return begins;
+}
+
+/*
+ * Do the tables show entries of the log, although the origin does not? It was
+ * dropped then, and applying from the start would repeat them.
+ */
+static bool
+progress_is_lost(void)
+{
+	bool		is_lost;
+
+	jobworker_start_xact();
+	origin = replorigin_by_name(REPLICATION_ORIGIN_NAME, true);
+	is_lost = (origin == InvalidRepOriginId || replorigin_get_progress(origin, false) == 0) &&
+		access(node_log_dir(), F_OK) == 0 && !node_tablesync_is_marked() &&
+		(published_cluster_version() > PGQ_V1_0 || internal_sql_has_rows(tables_catalog_oid()));
+	jobworker_commit_xact();
+	return is_lost;
+}
+
+static void
+wait_for_progress(void)
+{
+	const char *reason = "does not know which entries its tables have: replication origin \"" REPLICATION_ORIGIN_NAME "\" is missing or empty";
+
+	if (!progress_is_lost())
+		return;
+	node_apply_stopped(1, reason);
+	ereport(WARNING,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("pg_quorum: the apply worker %s", reason),
+			 errhint("Give this server a new data directory, and let it join with replace => true.")));
+	while (progress_is_lost())
+		jobworker_wait(WAIT_PROGRESS_MS);
+	node_apply_stopped(0, NULL);
+}
+
+/* Return the index up to which the local tables reflect the log. */
+static uint64
+find_progress(void)
+{
+	char	   *log_dir = node_log_dir();
+	uint64		progress;
+
+	StartTransactionCommand();
+	origin = replorigin_by_name(REPLICATION_ORIGIN_NAME, true);
+	if (origin == InvalidRepOriginId)
+		origin = replorigin_create(REPLICATION_ORIGIN_NAME);
+	CommitTransactionCommand();
+
+	progress = replorigin_get_progress(origin, false);
+	if (access(log_dir, F_OK) != 0 && pg_atomic_read_u32(&apply_shared->announced) == 0)
+		progress = progress_without_log(progress);
+	pfree(log_dir);
+	return progress;
+}
+
+uint64
+apply_find_start(RepOriginId *origin_id)
+{
+	uint64		progress;
+
+	compare_versions();
+	wait_for_extension();
+	wait_for_progress();
+	progress = find_progress();
+	*origin_id = origin;
+	return progress;
+}

@@ -1,0 +1,63 @@
+/*-------------------------------------------------------------------------
+ *
+ * apply_worker.h
+ *		The public header of src/apply: all that other folders may use.
+ *		See README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_APPLY_WORKER_H
+#define PGQ_APPLY_WORKER_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+
+#include "entry/entry.h"
+#include "log/rlog.h"
+#include "node/session.h"
+
+/* ---------- apply_ahead.c ---------- */
+
+/* At the origin, with the sealed write set. ERROR if a member objects to a statement. */
+extern void ahead_before_proposal(const NodePart *parts, int nparts);
+
+/* In an ahead session: waits for the entry's place in commit order, or throws. */
+extern void ahead_pre_commit(void);
+
+extern PGDLLEXPORT void parallel_apply_main(Datum arg);
+
+/* ---------- apply_parallel.c ---------- */
+
+/* Should a group begin with this entry? Its header is enough. */
+extern bool parallel_is_wanted(const RlogRecord *entry);
+
+/* All entries before `first` must be committed here. */
+extern void parallel_plan(uint64 first, WsRecord *scratch);
+
+/* False: unreadable, or not for a parallel worker. Valid until the next call. */
+extern bool parallel_read_entry(uint64 index, RlogRecord *entry);
+extern void parallel_close_reader(void);
+
+/* ---------- apply_start.c ---------- */
+
+extern bool apply_extension_exists(void);
+
+/* Waits until entries can be applied, and returns the applied index and the origin that records it. */
+extern uint64 apply_find_start(RepOriginId *origin_id);
+
+/* ---------- cluster_version.c ---------- */
+
+extern VersionVerdict cluster_version_read(void);
+extern long cluster_version_work(void);
+
+/* ---------- apply_worker.c ---------- */
+
+/* For apply_ahead.c: a write set that has no entry yet, in the current transaction; its commit. */
+extern void apply_undecided(RaftXactId xact_id, const void *data, Size len);
+extern void apply_undecided_commit(uint64 index, TimestampTz commit_time);
+
+/* the apply worker's entry point */
+extern PGDLLEXPORT void replication_apply_main(Datum arg);
+
+#endif							/* PGQ_APPLY_WORKER_H */

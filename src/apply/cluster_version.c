@@ -1,0 +1,111 @@
+/*-------------------------------------------------------------------------
+ *
+ * cluster_version.c
+ *		Raising the cluster's version (node/version.h), in the apply worker.
+ *
+ * When all members, learners included, report a version above the cluster's,
+ * the leader appends a call of quorum._raise_version(). The version is thus a
+ * row of quorum._version like any other replicated state: it changes at the
+ * same log index everywhere, and a table sync copies it. The call is
+ * idempotent, so it is simply sent again until it has been applied.
+ *
+ * A member that goes back to an earlier version while the last one is updated
+ * may lose the race. It then stops at that entry until it is updated again.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "utils/builtins.h"
+
+#include "apply/apply_worker.h"
+#include "rows/capture.h"
+#include "lib/background_job.h"
+#include "lib/internal_sql.h"
+
+#define CATALOG_POLL_MS		200
+
+/* Longer than it takes a member to notice a change of its catalog, and to report it. */
+#define AGREEMENT_US		INT64CONST(2000000)
+
+PG_FUNCTION_INFO_V1(quorum_version_raised);
+
+/* Publish the versions of catalog and cluster, as the database has them. */
+VersionVerdict
+cluster_version_read(void)
+{
+	NodeVersions *versions = &node_shared->versions;
+	VersionVerdict verdict;
+	uint32		cluster = PGQ_V1_0;
+
+	jobworker_start_xact();
+	verdict = version_read_catalog();
+	if (verdict == VERSION_FITS && published_catalog_version() >= PGQ_V1_1)
+		cluster = version_parse(internal_sql_get_result("SELECT coalesce((TABLE quorum._version), '1.0')"));
+	jobworker_commit_xact();
+	pg_atomic_write_u32(&versions->cluster, cluster);
+	return verdict;
+}
+
+static void
+raise_when_agreed(void)
+{
+	static int64 due_us = 0;
+	uint32		version = node_is_leader() ? members_version(0, NULL) : 0;
+	int64		now_us = node_monotonic_us();
+	char		statement[64];
+
+	if (version <= published_cluster_version())
+	{
+		due_us = 0;
+		return;
+	}
+	if (due_us == 0)
+		due_us = now_us + (node_is_alone() ? 0 : AGREEMENT_US);
+	if (now_us < due_us)
+		return;
+	due_us = now_us + AGREEMENT_US;
+	snprintf(statement, sizeof(statement), "SELECT quorum._raise_version('" VERSION_FORMAT "')", VERSION_ARGS(version));
+	logentry_send_certified(statement, 0, PG_INT64_MAX);
+}
+
+/*
+ * Once in each iteration of the main loop, outside a transaction. Returns the
+ * milliseconds until it should be called again.
+ */
+long
+cluster_version_work(void)
+{
+	static int64 read_us = 0;
+	bool		is_stale = pg_atomic_read_u32(&node_shared->versions.cluster_is_stale) != 0;
+
+	/* Nothing can change before another library is loaded. */
+	if (!is_stale && published_cluster_version() == library_version())
+		return LONG_MAX;
+	if (is_stale || node_monotonic_us() >= read_us)
+	{
+		(void) cluster_version_read();
+		if (is_stale)
+			pg_atomic_write_u32(&node_shared->versions.cluster_is_stale, 0);
+		read_us = node_monotonic_us() + CATALOG_POLL_MS * INT64CONST(1000);
+		raise_when_agreed();
+	}
+	return CATALOG_POLL_MS;
+}
+
+/*
+ * quorum._version_raised(version text). The entry is committed in the log, so
+ * sessions may rely on it before our transaction ends: whatever they propose
+ * comes after it.
+ */
+Datum
+quorum_version_raised(PG_FUNCTION_ARGS)
+{
+	char	   *version = text_to_cstring(PG_GETARG_TEXT_PP(0));
+
+	logentry_require_applying("_version_raised");
+	pg_atomic_write_u32(&node_shared->versions.cluster, version_parse(version));
+	ereport(LOG, (errmsg("pg_quorum: the cluster's version is now %s", version)));
+	PG_RETURN_VOID();
+}

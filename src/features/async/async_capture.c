@@ -1,0 +1,119 @@
+/*-------------------------------------------------------------------------
+ *
+ * async_capture.c
+ *		Records changes of asynchronous tables, in the transaction that makes
+ *		them.
+ *
+ * Savepoints, rollback and crashes thus need no special handling. The merge
+ * worker (src/features/async) sends what is committed.
+ *
+ * Invariant: the timestamps of a row's changes are in the order in which the
+ * changes were made. Between transactions the row lock ensures that. Within
+ * one, a nested statement can change a row before the outer statement's AFTER
+ * trigger for that row has fired; its changes are then given new timestamps.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/xact.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "features/async/async_change.h"
+#include "rows/capture.h"
+#include "rows/tables.h"
+#include "node/session.h"
+
+#define LATE_WAIT_MS	2000
+
+/* The highest command of this transaction whose changes are recorded. */
+static CommandId highest_command;
+static FullTransactionId highest_command_xid;
+
+/* Changes of this row from command "later" on were made after this one. */
+static void
+record_change(RelPlan *plan, const char *key, const char **old_values, const char **new_values,
+			  CommandId command, CommandId later)
+{
+	int64		row_id = async_row_id(plan->table_id, key);
+
+	if (!FullTransactionIdEquals(highest_command_xid, GetTopFullTransactionId()) || command > highest_command)
+	{
+		highest_command_xid = GetTopFullTransactionId();
+		highest_command = command;
+	}
+	async_change_record(row_id, command, plan->layout, key, old_values, new_values);
+	if (later <= highest_command)
+		async_changes_postpone(row_id, later);
+}
+
+/* The command of this transaction that has updated or deleted the tuple, if any. */
+static CommandId
+superseded_by(TupleTableSlot *slot)
+{
+	HeapTupleHeader tuple = ExecFetchSlotHeapTuple(slot, false, NULL)->t_data;
+
+	if ((tuple->t_infomask & HEAP_XMAX_INVALID) || HEAP_XMAX_IS_LOCKED_ONLY(tuple->t_infomask) ||
+		!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(tuple)))
+		return InvalidCommandId;
+	return HeapTupleHeaderGetCmax(tuple);
+}
+
+/* Called in the trigger's per-tuple memory context. */
+void
+async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command)
+{
+	const char **old_values = old_row ? row_image_values(plan->layout, old_row) : NULL;
+	const char **new_values = new_row ? row_image_values(plan->layout, new_row) : NULL;
+	const char *old_key = old_row ? row_image_key(plan->layout, old_values) : NULL;
+	const char *new_key = new_row ? row_image_key(plan->layout, new_values) : NULL;
+
+	if (!node_is_member())
+		node_require_member();
+
+	/* Rows are merged by key, so a key change is a delete plus an insert. */
+	if (old_row && (new_row == NULL || strcmp(old_key, new_key) != 0))
+	{
+		record_change(plan, old_key, old_values, NULL, command, command + 1);
+		old_values = NULL;
+	}
+	if (new_row)
+		record_change(plan, new_key, old_values, new_values, command, superseded_by(new_row));
+}
+
+static bool
+has_unmerged_changes(uint32 table_id, Snapshot snapshot)
+{
+	return async_row_exists("async_change_row", ASYNC_FIRST_ROW_ID(table_id), ASYNC_LAST_ROW_ID(table_id), snapshot);
+}
+
+/*
+ * A table that has just become synchronous does not show this member's unsent
+ * changes until they have been through the log. An UPDATE or DELETE would miss
+ * rows that the application has written, so it has to be retried.
+ */
+void
+async_check_late_changes(Oid relid, Snapshot snapshot)
+{
+	Relation	rel = relation_open(relid, NoLock);
+	RelPlan    *plan = keys_plan(rel);
+	uint32		table_id = plan->table_id;
+
+	if (!plan->no_late_changes && table_id < TABLES_FIRST_OWN_ID &&
+		(has_unmerged_changes(table_id, snapshot) || has_unmerged_changes(table_id, SnapshotSelf)))
+	{
+		for (int ms = 0; ms < LATE_WAIT_MS && has_unmerged_changes(table_id, SnapshotSelf); ms += ASYNC_POLL_MS)
+			node_pause(ASYNC_POLL_MS);
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access to table \"%s\", which has just become synchronous",
+						RelationGetRelationName(rel)),
+				 errdetail("Asynchronous changes of this member were not merged when the statement began."),
+				 errhint("The transaction might succeed if retried.")));
+	}
+	plan->no_late_changes = true;
+	relation_close(rel, NoLock);
+}

@@ -1,0 +1,327 @@
+/*-------------------------------------------------------------------------
+ *
+ * async_change.c
+ *		Storage of changes to asynchronous tables; see async_change.h.
+ *
+ * Every write to an asynchronous table passes through here on every member, so
+ * we access quorum.async_change directly rather than through the executor.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/heapam.h"
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "common/hashfn.h"
+#include "utils/fmgroids.h"
+#include "utils/fmgrprotos.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+#include "utils/xid8.h"
+
+#include "features/async/async_change.h"
+#include "rows/session.h"
+#include "lib/own_table.h"
+#include "rows/tables.h"
+#include "node/clock/clock.h"
+#include "compat.h"
+#include "lib/bytes.h"
+#include "node/session.h"
+
+#define CHANGE_HEADER_SIZE	24
+#define CHECK_SIZE_BYTES	(32 * 1024) /* bytes a session writes between
+										 * checks */
+
+/*
+ * Zero padding after the changes, so that parsing truncated input terminates.
+ */
+#define PARSE_PADDING		(CHANGE_HEADER_SIZE + 8)
+
+/* ---------- scans ---------- */
+
+Oid
+async_relation_oid(const char *name)
+{
+	return get_relname_relid(name, get_rel_namespace(tables_catalog_oid()));
+}
+
+void
+async_scan_begin(AsyncScan *scan, const char *index, bool ranged, Snapshot snapshot)
+{
+	Oid			index_oid = async_relation_oid(index);
+
+	scan->heap = own_table_check(table_open(IndexGetRelation(index_oid, false), AccessShareLock));
+	scan->index = index_open(index_oid, AccessShareLock);
+	scan->scan = compat_index_beginscan(scan->heap, scan->index, snapshot, ranged ? 2 : 0);
+	scan->slot = table_slot_create(scan->heap, NULL);
+	if (!ranged)
+		index_rescan(scan->scan, NULL, 0, NULL, 0);
+}
+
+void
+async_scan_range(AsyncScan *scan, int64 low, int64 high)
+{
+	MemoryContext caller = MemoryContextSwitchTo(scan->slot->tts_mcxt);
+	ScanKeyData keys[2];
+
+	ScanKeyInit(&keys[0], 1, BTGreaterEqualStrategyNumber, F_INT8GE, Int64GetDatum(low));
+	ScanKeyInit(&keys[1], 1, BTLessEqualStrategyNumber, F_INT8LE, Int64GetDatum(high));
+	index_rescan(scan->scan, keys, 2, NULL, 0);
+	MemoryContextSwitchTo(caller);
+}
+
+bool
+async_scan_next(AsyncScan *scan)
+{
+	/*
+	 * The index allocates state as it goes, which must last as long as the
+	 * scan.
+	 */
+	MemoryContext caller = MemoryContextSwitchTo(scan->slot->tts_mcxt);
+	bool		found = index_getnext_slot(scan->scan, ForwardScanDirection, scan->slot);
+
+	MemoryContextSwitchTo(caller);
+	CHECK_FOR_INTERRUPTS();
+	if (found)
+		slot_getallattrs(scan->slot);
+	return found;
+}
+
+void
+async_scan_end(AsyncScan *scan)
+{
+	ExecDropSingleTupleTableSlot(scan->slot);
+	index_endscan(scan->scan);
+	index_close(scan->index, AccessShareLock);
+	table_close(scan->heap, AccessShareLock);
+}
+
+bool
+async_row_exists(const char *index, int64 low, int64 high, Snapshot snapshot)
+{
+	AsyncScan	scan;
+	bool		found;
+
+	async_scan_begin(&scan, index, true, snapshot);
+	async_scan_range(&scan, low, high);
+	found = async_scan_next(&scan);
+	async_scan_end(&scan);
+	return found;
+}
+
+bool
+async_is_merged(uint64 index, Snapshot snapshot)
+{
+	return !async_row_exists("async_batch_pkey", 0, index, snapshot);
+}
+
+bool
+async_wait_merged(uint64 index, int64 deadline_us)
+{
+	while (!async_is_merged(index, SnapshotSelf))
+	{
+		if (deadline_us != 0 && node_monotonic_us() >= deadline_us)
+			return false;
+		node_pause(ASYNC_POLL_MS);
+	}
+	return true;
+}
+
+/* ---------- reading ---------- */
+
+int64
+async_row_id(uint32 table_id, const char *key)
+{
+	return ASYNC_FIRST_ROW_ID(table_id) | hash_bytes((const unsigned char *) key, strlen(key));
+}
+
+static const char *
+skip_image(const char *image)
+{
+	const char *name;
+	const char *value;
+
+	while (row_image_next(&image, &name, &value))
+		;
+	return image;
+}
+
+AsyncChange *
+async_changes_parse(Datum data, int *count)
+{
+	bytea	   *bytes = DatumGetByteaPP(data);
+	Size		size = VARSIZE_ANY_EXHDR(bytes);
+	const char *next = memcpy(palloc0(size + PARSE_PADDING), VARDATA_ANY(bytes), size);
+	const char *end = next + size;
+	int			room = 1;
+	AsyncChange *changes = palloc_array(AsyncChange, room);
+
+	for (*count = 0; next < end; (*count)++)
+	{
+		AsyncChange *change;
+
+		if (*count == room)
+			changes = repalloc_array(changes, AsyncChange, room *= 2);
+		change = &changes[*count];
+		change->timestamp = (HlcTimestamp)
+		{
+			(int64) get_u64(next), get_u32(next + 8), get_u32(next + 12)
+		};
+		change->table_id = get_u32(next + 16);
+		change->schema = get_u32(next + 20);
+		change->key = next + CHANGE_HEADER_SIZE;
+		change->old_image = change->key + strlen(change->key) + 1;
+		change->new_image = skip_image(change->old_image);
+		next = skip_image(change->new_image);
+	}
+	if (next != end)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("a change of an asynchronous table is truncated")));
+	return changes;
+}
+
+/* ---------- writing ---------- */
+
+int64
+async_changes_size(void)
+{
+	return DatumGetInt64(DirectFunctionCall1(pg_table_size, ObjectIdGetDatum(async_relation_oid("async_change")))) / 1024;
+}
+
+/* The merge worker truncates the table when it has sent a large backlog. */
+static void
+check_limits(Size change_size)
+{
+	static Size unchecked = CHECK_SIZE_BYTES;
+
+	if (change_size / 1024 > quorum_max_transaction_size_kb)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("row of an asynchronous table is too large for a log entry"),
+				 errhint("The limit is quorum.max_transaction_size.")));
+	unchecked += change_size;
+	if (unchecked < CHECK_SIZE_BYTES)
+		return;
+	if (async_changes_size() >= quorum_max_unsent_kb)
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+				 errmsg("too many changes to asynchronous tables are waiting to be sent"),
+				 errdetail("This member has reached quorum.max_unsent."),
+				 errhint("quorum.async_status shows them; they are sent when a majority of the members is reachable.")));
+	unchecked = 0;
+}
+
+static void
+index_change(Relation heap, HeapTuple tuple, const char *name, Datum first, Datum second)
+{
+	Relation	index = index_open(async_relation_oid(name), RowExclusiveLock);
+	Datum		values[] = {first, second};
+	bool		nulls[] = {false, false};
+
+	(void) index_insert(index, values, nulls, &tuple->t_self, heap, UNIQUE_CHECK_NO, false, NULL);
+	index_close(index, NoLock);
+}
+
+/* Inserts a row of quorum.async_change, or updates the one at "replaced". */
+static void
+store_change(Datum *values, ItemPointer replaced)
+{
+	Relation	heap = own_table_check(table_open(async_relation_oid("async_change"), RowExclusiveLock));
+	bool		nulls[Natts_change] = {[Anum_change_log_row - 1] = values[Anum_change_log_row - 1] == 0};
+	HeapTuple	tuple = own_table_form_tuple(heap, Natts_change, values, nulls);
+	Datum		timestamp = values[Anum_change_timestamp - 1];
+
+	if (replaced)
+		compat_simple_heap_update(heap, replaced, tuple);
+	else
+		simple_heap_insert(heap, tuple);
+	if (!HeapTupleIsHeapOnly(tuple))
+	{
+		index_change(heap, tuple, "async_change_timestamp", timestamp, 0);
+		index_change(heap, tuple, "async_change_row", values[Anum_change_row_id - 1], timestamp);
+		if (DatumGetBool(values[Anum_change_follows - 1]))
+			index_change(heap, tuple, "async_change_xid", values[Anum_change_xid - 1], timestamp);
+	}
+	table_close(heap, NoLock);
+}
+
+/* Gives the change its timestamp. */
+static void
+insert_change(int64 row_id, CommandId command, bytea *data)
+{
+	static FullTransactionId previous_xid;
+	FullTransactionId xid = GetTopFullTransactionId();
+	HlcTimestamp timestamp = clock_next();
+	Datum		values[Natts_change] = {
+		[Anum_change_timestamp - 1] = HlcPGetDatum(&timestamp),
+		[Anum_change_row_id - 1] = Int64GetDatum(row_id),
+		[Anum_change_xid - 1] = FullTransactionIdGetDatum(xid),
+		[Anum_change_command - 1] = CommandIdGetDatum(command),
+		[Anum_change_follows - 1] = BoolGetDatum(FullTransactionIdEquals(xid, previous_xid)),
+		[Anum_change_data - 1] = PointerGetDatum(data),
+	};
+
+	put_u32(put_u32(put_u64(VARDATA(data), timestamp.physical_us), timestamp.logical), timestamp.node);
+	store_change(values, NULL);
+	previous_xid = xid;
+}
+
+void
+async_change_record(int64 row_id, CommandId command, const ImageLayout *layout, const char *key,
+					const char **old_values, const char **new_values)
+{
+	StringInfoData data;
+
+	initStringInfo(&data);
+	appendStringInfoSpaces(&data, VARHDRSZ + CHANGE_HEADER_SIZE);
+	put_u32(VARDATA(data.data) + 16, layout ? row_id >> 32 : 0);
+	put_u32(VARDATA(data.data) + 20, layout ? layout->schema : 0);
+	appendBinaryStringInfo(&data, key, strlen(key) + 1);
+	(void) row_image_write(&data, layout, old_values, NULL);
+	if (row_image_write(&data, layout, new_values, old_values) == 0 && new_values != NULL)
+		return;
+	SET_VARSIZE(data.data, data.len);
+	if (layout)
+		check_limits(data.len);
+	insert_change(row_id, command, (bytea *) data.data);
+}
+
+void
+async_changes_postpone(int64 row_id, CommandId from)
+{
+	Snapshot	snapshot;
+	AsyncScan	scan;
+
+	/*
+	 * The snapshot sees all changes so far, but not the copies that are made
+	 * here.
+	 */
+	CommandCounterIncrement();
+	snapshot = RegisterSnapshot(GetTransactionSnapshot());
+	async_scan_begin(&scan, "async_change_row", true, snapshot);
+	async_scan_range(&scan, row_id, row_id);
+	while (async_scan_next(&scan))
+	{
+		FullTransactionId xid = DatumGetFullTransactionId(async_scan_value(&scan, Anum_change_xid));
+		CommandId	command = DatumGetCommandId(async_scan_value(&scan, Anum_change_command));
+
+		if (!FullTransactionIdEquals(xid, GetTopFullTransactionId()) || command < from)
+			continue;
+		insert_change(row_id, command, DatumGetByteaPCopy(async_scan_value(&scan, Anum_change_data)));
+		simple_heap_delete(scan.heap, &scan.slot->tts_tid);
+	}
+	async_scan_end(&scan);
+	UnregisterSnapshot(snapshot);
+}
+
+void
+async_change_set_log_row(AsyncScan *scan, bytea *image)
+{
+	Datum		values[Natts_change];
+
+	memcpy(values, scan->slot->tts_values, sizeof(values));
+	values[Anum_change_log_row - 1] = PointerGetDatum(image);
+	store_change(values, &scan->slot->tts_tid);
+}

@@ -1,0 +1,119 @@
+/*-------------------------------------------------------------------------
+ *
+ * async_change.h
+ *		Changes of asynchronous tables: their format, and quorum.async_change,
+ *		where they wait until they are merged.
+ *
+ * A change, in column "data" and in a batch (little-endian):
+ *
+ *	i64 physical, u32 logical, u32 node		its timestamp
+ *	u32 table id	0 for a command, whose JSON text takes the place of the key
+ *	u32 schema		ImageLayout.schema when it was written
+ *	key				zero-terminated (row_image.h)
+ *	old image		all columns; none for INSERT
+ *	new image		the columns that differ from the old ones; none for DELETE
+ *
+ * A batch is the concatenation of its changes, in any order.
+ *
+ * Sessions insert into quorum.async_change while they hold the lock on the row
+ * that they changed. Committed changes are updated and deleted only by the
+ * holder of the merge lock (src/features/async/README.md). It is an ordinary
+ * logged table: after a crash it agrees with the rows.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_ASYNC_CHANGE_H
+#define PGQ_ASYNC_CHANGE_H
+
+#include "postgres.h"
+
+#include "access/genam.h"
+
+#include "features/async/row_image.h"
+#include "node/clock/clock.h"
+
+/* Columns of quorum.async_change (src/features/async/76_async.sql). */
+enum
+{
+	Anum_change_timestamp = 1,
+	Anum_change_row_id,
+	Anum_change_xid,
+	Anum_change_command,
+	Anum_change_follows,
+	Anum_change_data,
+	Anum_change_log_row,
+	Natts_change = Anum_change_log_row
+};
+
+typedef struct AsyncChange
+{
+	HlcTimestamp timestamp;
+	uint32		table_id;
+	uint32		schema;
+	const char *key;
+	const char *old_image;
+	const char *new_image;
+} AsyncChange;
+
+/* A scan of one of the extension's tables in the order of an index. */
+typedef struct AsyncScan
+{
+	Relation	heap;
+	Relation	index;
+	IndexScanDesc scan;
+	TupleTableSlot *slot;		/* the current row, deformed */
+} AsyncScan;
+
+#define async_scan_value(scan, attnum)	((scan)->slot->tts_values[(attnum) - 1])
+#define async_scan_isnull(scan, attnum) ((scan)->slot->tts_isnull[(attnum) - 1])
+
+/* A table or index in the extension's schema. */
+extern Oid	async_relation_oid(const char *name);
+
+/* If ranged, the index begins with a bigint, and async_scan_range() starts each pass. */
+extern void async_scan_begin(AsyncScan *scan, const char *index, bool ranged, Snapshot snapshot);
+extern void async_scan_range(AsyncScan *scan, int64 low, int64 high);
+extern bool async_scan_next(AsyncScan *scan);
+extern void async_scan_end(AsyncScan *scan);
+
+/* Does the snapshot see a row in this range of the index? */
+extern bool async_row_exists(const char *index, int64 low, int64 high, Snapshot snapshot);
+
+/*
+ * Are all batches up to this index merged? Checks the snapshot, or waits until
+ * the deadline (0 for none).
+ */
+extern bool async_is_merged(uint64 index, Snapshot snapshot);
+extern bool async_wait_merged(uint64 index, int64 deadline_us);
+
+#define ASYNC_POLL_MS	5
+
+/* Table id in the high bits, key hash in the low bits. Not unique per key. */
+extern int64 async_row_id(uint32 table_id, const char *key);
+
+#define ASYNC_FIRST_ROW_ID(table_id)	((int64) ((uint64) (table_id) << 32))
+#define ASYNC_LAST_ROW_ID(table_id)		(ASYNC_FIRST_ROW_ID(table_id) | PG_UINT32_MAX)
+
+/* Parses a bytea of changes, of which it makes a copy. ERROR if it is malformed. */
+extern AsyncChange *async_changes_parse(Datum data, int *count);
+
+/*
+ * Inserts a change with a new timestamp. layout and the values are NULL for a
+ * command. An UPDATE that has changed no value is ignored.
+ */
+extern void async_change_record(int64 row_id, CommandId command, const ImageLayout *layout, const char *key,
+								const char **old_values, const char **new_values);
+
+/*
+ * Reorder this transaction's changes to a row, from that command on, after all
+ * others.
+ */
+extern void async_changes_postpone(int64 row_id, CommandId from);
+
+/* Replaces the scan's current change with one that has this log_row. */
+extern void async_change_set_log_row(AsyncScan *scan, bytea *image);
+
+/* In kB, as quorum.max_unsent counts it. */
+extern int64 async_changes_size(void);
+
+#endif							/* PGQ_ASYNC_CHANGE_H */

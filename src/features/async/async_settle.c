@@ -1,0 +1,354 @@
+/*-------------------------------------------------------------------------
+ *
+ * async_settle.c
+ *		Schema changes of asynchronous tables, and the apply worker's part in
+ *		them.
+ *
+ * A schema statement must find the same rows on every member, and all members
+ * must merge a batch under the same schema. So each member, the origin in its
+ * session and the others in the apply worker,
+ *
+ *	- merges every batch that is in the log ("settles"),
+ *	- rewinds its own pending changes,
+ *	- runs the statement, and
+ *	- replays the pending changes under the new schema.
+ *
+ * A batch that enters the log in between makes certification refuse the schema
+ * change, whose keys have the snapshot index from before the merge.
+ *
+ * Open transactions of other members are not aborted. The origin waits for the
+ * long ones before it takes the DDL lock, which delays no other session; the
+ * apply workers wait for the rest.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/multixact.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_type.h"
+#include "commands/cluster.h"
+#include "executor/spi.h"
+#include "parser/parse_type.h"
+#include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+
+#include "apply/apply.h"
+#include "rows/capture.h"
+#include "rows/tables.h"
+#include "compat.h"
+#include "features/async/async_tables.h"
+#include "ddl/ddl_lock.h"
+#include "lib/internal_sql.h"
+#include "node/session.h"
+
+PG_FUNCTION_INFO_V1(quorum_async_settle);
+
+#define FLUSH_QUERY		"SELECT quorum.wait_sent('2 s')"
+#define FLUSH_WAIT_MS	3000
+#define SHORT_XACT_MS	500		/* younger transactions are left to the apply
+								 * workers */
+#define ASK_WAIT_MS		1000
+#define ASK_AGAIN_MS	100
+
+/* The transaction that holds the merge lock, if it is the current one. */
+static LocalTransactionId settled_in = InvalidLocalTransactionId;
+
+/* Runs a query with one argument; returns its first column, as integers. */
+static List *
+query_ids(const char *query, int64 argument)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	Oid			type = INT8OID;
+	Datum		value = Int64GetDatum(argument);
+	List	   *ids = NIL;
+	SavedRole	saved;
+
+	internal_sql_begin(&saved);
+	internal_sql_run(query, 1, &type, &value, NULL, SPI_OK_SELECT);
+	MemoryContextSwitchTo(caller);
+	for (uint64 row = 0; row < SPI_processed; row++)
+		ids = lappend_int(ids, atoi(internal_sql_text(row, 1)));
+	internal_sql_end(&saved);
+	CommandCounterIncrement();
+	return ids;
+}
+
+void
+async_tables_settle(void)
+{
+	conflict_spare_writers(true);
+	(void) query_ids("SELECT quorum._async_merge_all()", 0);
+	conflict_spare_writers(false);
+}
+
+Datum
+quorum_async_settle(PG_FUNCTION_ARGS)
+{
+	async_tables_settle();
+	PG_RETURN_VOID();
+}
+
+/* Rewrites the table with its visible rows only, as ALTER TABLE does. */
+static void
+purge_dead_rows(Oid relid)
+{
+	Relation	rel = table_open(relid, AccessExclusiveLock);
+	Oid			new_oid = make_new_heap(relid, rel->rd_rel->reltablespace, rel->rd_rel->relam,
+										RELPERSISTENCE_PERMANENT, AccessExclusiveLock);
+	Relation	new_heap = table_open(new_oid, AccessExclusiveLock);
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	TableScanDesc scan = table_beginscan(rel, snapshot, 0, NULL);
+	TupleTableSlot *row = table_slot_create(rel, NULL);
+	TupleTableSlot *copy = MakeSingleTupleTableSlot(RelationGetDescr(new_heap), &TTSOpsVirtual);
+
+	while (table_scan_getnextslot(scan, ForwardScanDirection, row))
+		simple_table_tuple_insert(new_heap, ExecCopySlot(copy, row));
+	ExecDropSingleTupleTableSlot(copy);
+	ExecDropSingleTupleTableSlot(row);
+	table_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	table_close(new_heap, NoLock);
+	table_close(rel, NoLock);
+	finish_heap_swap(relid, new_oid, false, false, true, true, RecentXmin, ReadNextMultiXactId(), RELPERSISTENCE_PERMANENT);
+	CommandCounterIncrement();
+}
+
+void
+async_tables_rewind(const List *table_ids)
+{
+	const ListCell *lc;
+
+	/* Writers first: the merge could deadlock with them. */
+	foreach(lc, table_ids)
+		conflict_lock_sparing(tables_oid_of(lfirst_int(lc)), ExclusiveLock);
+	if (table_ids != NIL)
+		async_tables_settle();
+	foreach(lc, table_ids)
+	{
+		(void) query_ids("SELECT quorum._async_rewind($1::int)", lfirst_int(lc));
+
+		/*
+		 * An index build also reads the row versions that were just rewound,
+		 * and can fail on them. That is rare, so they are purged only when
+		 * the entry is retried.
+		 */
+		if (node_stopped_index() != 0)
+			purge_dead_rows(tables_oid_of(lfirst_int(lc)));
+	}
+}
+
+void
+async_tables_replay(const List *table_ids)
+{
+	const ListCell *lc;
+
+	foreach(lc, table_ids)
+		(void) query_ids("SELECT quorum._async_replay($1::int)", lfirst_int(lc));
+}
+
+/* ---------- at the origin ---------- */
+
+/* The type whose values or constraints the statement changes, if the current role may. */
+static Oid
+altered_type(Node *stmt)
+{
+	const RangeVar *composite = NULL;
+	List	   *name = NIL;
+	Oid			type;
+
+	if (IsA(stmt, AlterEnumStmt) && ((AlterEnumStmt *) stmt)->oldVal != NULL)
+		name = ((AlterEnumStmt *) stmt)->typeName;
+	else if (IsA(stmt, AlterDomainStmt))
+		name = ((AlterDomainStmt *) stmt)->typeName;
+	else if (IsA(stmt, AlterTableStmt) && ((AlterTableStmt *) stmt)->objtype == OBJECT_TYPE)
+		composite = ((AlterTableStmt *) stmt)->relation;
+	else
+		return InvalidOid;
+	if (composite && composite->schemaname)
+		name = list_make1(makeString(composite->schemaname));
+	if (composite)
+		name = lappend(name, makeString(composite->relname));
+	type = LookupTypeNameOid(NULL, makeTypeNameFromNameList(name), true);
+	return OidIsValid(type) && compat_owns_type(type, GetUserId()) ? type : InvalidOid;
+}
+
+/*
+ * Waits until no reachable member has a long transaction that holds a conflicting lock on the
+ * table. What counts as long grows with the wait, so that overlapping ones cannot starve us.
+ */
+static void
+wait_for_other_members(uint32 table_id, LOCKMODE mode)
+{
+	int64		begun_us = node_monotonic_us();
+	int			limit_ms = LockTimeout > 0 ? LockTimeout : quorum_ddl_lock_timeout_ms;
+
+	while (limit_ms > 0)
+	{
+		int			waited_ms = (node_monotonic_us() - begun_us) / 1000;
+		int			n;
+		MemberAnswer *answers = member_query_all(NIL, psprintf("SELECT quorum._async_lock_holder(%u, %s, '%d ms')", table_id,
+															   mode == AccessExclusiveLock ? "true" : "false",
+															   Max(SHORT_XACT_MS, waited_ms / 2)), ASK_WAIT_MS, &n);
+
+		while (n > 0 && (answers[n - 1].rows == NULL || member_value(answers[n - 1].rows, 0, 0) == NULL))
+			n--;
+		if (n == 0)
+			return;
+		if (waited_ms >= limit_ms)
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("could not obtain lock on asynchronous table \"%s\"", get_rel_name(tables_oid_of(table_id))),
+					 errdetail("Process %s of member \"%s\" uses it in an open transaction.",
+							   member_value(answers[n - 1].rows, 0, 0), answers[n - 1].node_name),
+					 errhint("Retry when that transaction has ended, or raise lock_timeout.")));
+		node_pause(ASK_AGAIN_MS);
+	}
+}
+
+/*
+ * Gives the reachable members a moment to send what they have written, so that
+ * "UPDATE, then SET NOT NULL" works. Correctness does not depend on it.
+ */
+static void
+flush_members(void)
+{
+	int			nanswers;
+
+	if (settled_in == compat_proc_lxid(MyProc))
+		return;					/* this transaction keeps them from merging */
+	(void) member_query_all(NIL, FLUSH_QUERY, FLUSH_WAIT_MS, &nanswers);
+	(void) query_ids(FLUSH_QUERY, 0);
+	settled_in = compat_proc_lxid(MyProc);
+}
+
+List *
+async_tables_lock(Node *stmt, List *relids, LOCKMODE mode)
+{
+	Oid			type = stmt ? altered_type(stmt) : InvalidOid;
+	List	   *table_ids = NIL;
+	ListCell   *lc;
+
+	if (stmt != NULL && !ddl_is_permitted(stmt, relids))
+		return NIL;
+	if (OidIsValid(type))
+		table_ids = query_ids("SELECT quorum._async_tables_using($1::oid)", type);
+	foreach(lc, relids)
+	{
+		if (tables_is_asynchronous_oid(lfirst_oid(lc)))
+			table_ids = list_append_unique_int(table_ids, tables_id_of_oid(lfirst_oid(lc)));
+	}
+	if (table_ids == NIL)
+		return NIL;
+	if (IsolationUsesXactSnapshot())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("the schema of an asynchronous table can only be changed under READ COMMITTED"),
+				 errdetail("Changes from other members must be merged first.")));
+
+	foreach(lc, table_ids)
+		wait_for_other_members(lfirst_int(lc), mode);
+	flush_members();
+	relids = list_copy(relids);
+	foreach(lc, table_ids)
+		relids = list_append_unique_oid(relids, tables_oid_of(lfirst_int(lc)));
+	ddl_lock_acquire_asynchronous(relids, mode);
+	foreach(lc, table_ids)		/* no upgrade later, as in ddl_lock_apply.c */
+		LockRelationOid(tables_oid_of(lfirst_int(lc)), Max(mode, ExclusiveLock));
+	keys_add_catalog(true);		/* stands for the merge lock */
+	foreach(lc, table_ids)
+		keys_add_table_id(lfirst_int(lc), tables_oid_of(lfirst_int(lc)));
+	return table_ids;
+}
+
+void
+async_table_check(Oid relid)
+{
+	SavedRole	saved;
+	Oid			types[] = {OIDOID};
+	Datum		values[] = {ObjectIdGetDatum(relid)};
+
+	if (!tables_is_asynchronous_oid(relid))
+		return;
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT problem, hint FROM quorum._async_obstacle($1) LIMIT 1", 1, types, values, NULL, SPI_OK_SELECT);
+	if (SPI_processed > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("table \"%s\" cannot be asynchronous: %s", get_rel_name(relid), internal_sql_text(0, 1)),
+				 errhint("%s", internal_sql_text(0, 2))));
+	internal_sql_end(&saved);
+}
+
+/* ---------- on every member ---------- */
+
+static void
+rename_column(const RangeVar *table, const char *name, const char *new_name)
+{
+	Oid			types[] = {OIDOID, TEXTOID, TEXTOID};
+	Datum		values[] = {ObjectIdGetDatum(RangeVarGetRelid(table, NoLock, true)), CStringGetTextDatum(name),
+	CStringGetTextDatum(new_name)};
+	SavedRole	saved;
+
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT quorum._async_rename_column($1, $2, nullif($3, ''))", 3, types, values, NULL, SPI_OK_SELECT);
+	internal_sql_end(&saved);
+}
+
+void
+async_tables_note_columns(Node *stmt)
+{
+	ListCell   *lc;
+
+	if (IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_COLUMN)
+		rename_column(((RenameStmt *) stmt)->relation, ((RenameStmt *) stmt)->subname, ((RenameStmt *) stmt)->newname);
+	else if (IsA(stmt, AlterTableStmt))
+		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+	{
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_DropColumn)
+			rename_column(((AlterTableStmt *) stmt)->relation, lfirst_node(AlterTableCmd, lc)->name, "");
+	}
+}
+
+/* ---------- in the apply worker ---------- */
+
+List *
+async_tables_of_entry(const WsReader *rd)
+{
+	List	   *table_ids = query_ids("SELECT table_id FROM quorum.replicated_table WHERE asynchronous AND relid IS NOT NULL", 0);
+	ListCell   *lc;
+
+	foreach(lc, table_ids)
+	{
+		uint64		table_key = keys_seed(lfirst_int(lc), 'T');
+		bool		exclusive = false;
+
+		for (uint32 i = 0; i < rd->nkeys && !exclusive; i++)
+			exclusive = ws_read_key(rd, i).key == table_key && ws_read_key(rd, i).exclusive;
+		if (!exclusive)
+			table_ids = foreach_delete_current(table_ids, lc);
+	}
+	return table_ids;
+}
+
+void
+async_batch_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp)
+{
+	Oid			types[] = {INT8OID, InvalidOid, INT8OID, INT8OID, INT8OID, BYTEAOID};
+	Datum		values[] = {Int64GetDatum(index), PointerGetDatum(&timestamp), Int64GetDatum(node),
+		Int64GetDatum(rec->batch_number), Int64GetDatum(rec->batch_seen),
+	PointerGetDatum(cstring_to_text_with_len(rec->chunk.data, rec->chunk.len))};
+	SavedRole	saved;
+
+	internal_sql_begin(&saved);
+	types[1] = LookupTypeNameOid(NULL, makeTypeNameFromNameList(list_make2(makeString("quorum"), makeString("hlc"))), false);
+	internal_sql_run("INSERT INTO quorum.async_batch VALUES ($1, $2, $3, $4, $5, $6)",
+					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
+	internal_sql_end(&saved);
+	if (rec->batch_late)
+		async_tables_settle();
+}

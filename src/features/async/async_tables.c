@@ -1,0 +1,199 @@
+/*-------------------------------------------------------------------------
+ *
+ * async_tables.c
+ *		Table commands of asynchronous tables: quorum.add_table with its second
+ *		argument, merge methods, conflicts.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "rows/capture.h"
+#include "rows/tables.h"
+#include "features/async/async_tables.h"
+#include "ddl/ddl.h"
+#include "ddl/ddl_lock.h"
+#include "ddl/table_commands.h"
+#include "lib/internal_sql.h"
+#include "node/session.h"
+
+PG_FUNCTION_INFO_V1(quorum_add_table_kind);
+PG_FUNCTION_INFO_V1(quorum_do_set_asynchronous);
+PG_FUNCTION_INFO_V1(quorum_set_merge);
+PG_FUNCTION_INFO_V1(quorum_set_merge_function);
+PG_FUNCTION_INFO_V1(quorum_resolve_conflict);
+
+/* ---------- table commands ---------- */
+
+/*
+ * A synchronous table shows the log rows only. Changes that are still pending arrive
+ * in late batches (features/async/async_entry.c). since NULL: now; it is returned.
+ */
+static char *
+set_here(uint32 table_id, bool asynchronous, const char *since)
+{
+	Oid			types[] = {INT4OID, BOOLOID, TEXTOID};
+	Datum		values[] = {Int32GetDatum(table_id), BoolGetDatum(asynchronous), CStringGetTextDatum(since ? since : "")};
+	Relation	rel;
+	SavedRole	saved;
+	char	   *result;
+
+	if (!asynchronous)
+		async_tables_rewind(list_make1_int(table_id));
+	rel = relation_open(tables_oid_of(table_id), ShareRowExclusiveLock);
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT quorum._async_set_kind($1, $2, nullif($3, '')::quorum.hlc)", 3, types, values, NULL, SPI_OK_SELECT);
+	result = MemoryContextStrdup(CurTransactionContext, internal_sql_text(0, 1));
+	internal_sql_end(&saved);
+	rel = table_command_make_triggers(table_id, rel, asynchronous);
+	relation_close(rel, NoLock);
+	tables_forget_caches();
+	CommandCounterIncrement();
+	if (since == NULL)
+		async_table_check(tables_oid_of(table_id));
+	if (asynchronous)
+		async_tables_replay(list_make1_int(table_id));
+	return result;
+}
+
+static void
+set_asynchronous(Oid relid, bool asynchronous)
+{
+	uint32		table_id = tables_id_of_oid(relid);
+
+	indexjob_finish_table(relid);	/* all members merge with the same indexes */
+	mixed_replicated_change();
+	(void) async_tables_lock(NULL, list_make1_oid(relid), ExclusiveLock);
+	ddl_lock_acquire(NULL, list_make1_oid(relid));
+	LockRelationOid(relid, ExclusiveLock);
+	keys_add_catalog(false);
+	keys_add_table_id(table_id, relid);
+	ddl_put_own_statement(psprintf("SELECT quorum._set_asynchronous(%u, %s, '%s')", table_id,
+								   asynchronous ? "true" : "false", set_here(table_id, asynchronous, NULL)));
+}
+
+/* add_table(rel, asynchronous) - one that is replicated already changes sides. */
+Datum
+quorum_add_table_kind(PG_FUNCTION_ARGS)
+{
+	Oid			relid = PG_GETARG_OID(0);
+	bool		asynchronous = PG_GETARG_BOOL(1);
+
+	table_command_check_permission(relid);
+	if (tables_id_of_oid(relid) == 0 || tables_is_asynchronous_oid(relid) == asynchronous)
+		table_command_add_table(relid);
+	if (tables_is_asynchronous_oid(relid) != asynchronous)
+		set_asynchronous(relid, asynchronous);
+	PG_RETURN_VOID();
+}
+
+/* _set_asynchronous(table_id, asynchronous, since) - on the other members, in the apply worker */
+Datum
+quorum_do_set_asynchronous(PG_FUNCTION_ARGS)
+{
+	logentry_require_applying("_set_asynchronous");
+	indexjob_finish_table(tables_oid_of((uint32) PG_GETARG_INT32(0)));
+	(void) set_here((uint32) PG_GETARG_INT32(0), PG_GETARG_BOOL(1), text_to_cstring(PG_GETARG_TEXT_PP(2)));
+	PG_RETURN_VOID();
+}
+
+/* ---------- merge methods and conflicts: privileges are checked here, the rest is SQL ---------- */
+
+/*
+ * Options take effect between two batches, at the same place on every member. The
+ * query checks its three arguments and returns the statement that all of them run.
+ */
+static void
+set_option(const char *query, Oid *types, Datum *values)
+{
+	Oid			relid = DatumGetObjectId(values[0]);
+	SavedRole	saved;
+	char	   *statement;
+
+	node_require_member();
+	table_command_check_permission(relid);
+	if (!tables_is_asynchronous_oid(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("table \"%s\" is not asynchronous", get_rel_name(relid)),
+				 errhint("Use quorum.add_table with asynchronous => true.")));
+	internal_sql_begin(&saved);
+	internal_sql_run(query, 3, types, values, NULL, SPI_OK_SELECT);
+	statement = MemoryContextStrdup(CurTransactionContext, psprintf("SELECT quorum._async_settle(); %s", internal_sql_text(0, 1)));
+	internal_sql_end(&saved);
+
+	(void) async_tables_lock(NULL, list_make1_oid(relid), ExclusiveLock);
+	internal_sql_begin(&saved);
+	internal_sql_execute(statement);
+	internal_sql_end(&saved);
+	ddl_put_own_statement(statement);
+}
+
+/* set_merge(rel, column, method) */
+Datum
+quorum_set_merge(PG_FUNCTION_ARGS)
+{
+	Oid			types[] = {REGCLASSOID, NAMEOID, TEXTOID};
+	Datum		values[] = {PG_GETARG_DATUM(0), PG_GETARG_DATUM(1), PG_GETARG_DATUM(2)};
+
+	set_option("SELECT quorum._async_set_merge($1, $2, $3)", types, values);
+	PG_RETURN_VOID();
+}
+
+/* set_merge_function(rel, function) - NULL removes it */
+Datum
+quorum_set_merge_function(PG_FUNCTION_ARGS)
+{
+	Oid			types[] = {REGCLASSOID, OIDOID, TEXTOID};
+	Datum		values[] = {PG_GETARG_DATUM(0), PG_ARGISNULL(1) ? ObjectIdGetDatum(InvalidOid) : PG_GETARG_DATUM(1),
+	CStringGetTextDatum(namespace_search_path)};
+
+	if (PG_ARGISNULL(0))
+		PG_RETURN_NULL();
+	set_option("SELECT quorum._async_set_merge_function($1, $2, $3)", types, values);
+	PG_RETURN_VOID();
+}
+
+/* resolve_conflict(id) - for roles that may correct the row */
+Datum
+quorum_resolve_conflict(PG_FUNCTION_ARGS)
+{
+	Oid			types[] = {INT8OID};
+	Datum		values[] = {PG_GETARG_DATUM(0)};
+	char	   *text;
+	Oid			relid;
+	SavedRole	saved;
+
+	node_require_member();
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT r.relid FROM quorum.async_conflict c JOIN quorum.replicated_table r ON r.table_id = c.row_id >> 32 "
+					 "WHERE c.id = $1 AND r.relid IS NOT NULL", 1, types, values, NULL, SPI_OK_SELECT);
+	text = internal_sql_text(0, 1);
+	relid = text ? (Oid) strtoul(text, NULL, 10) : InvalidOid;
+
+	internal_sql_end(&saved);
+	if (!OidIsValid(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("conflict " INT64_FORMAT " does not exist", PG_GETARG_INT64(0)),
+				 errhint("quorum.conflicts lists them.")));
+	if (pg_class_aclcheck(relid, GetUserId(), ACL_UPDATE) != ACLCHECK_OK)
+		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_TABLE, get_rel_name(relid));
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT quorum._async_resolve($1, true)", 1, types, values, NULL, SPI_OK_SELECT);
+	internal_sql_end(&saved);
+	PG_RETURN_VOID();
+}

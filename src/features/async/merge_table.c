@@ -1,0 +1,463 @@
+/*-------------------------------------------------------------------------
+ *
+ * merge_table.c
+ *		Reads, checks and writes the rows of an asynchronous table for the
+ *		merge.
+ *
+ * A row that some member has stored under the current schema is copied without
+ * evaluating constraints again. Only two kinds of rows are validated: those
+ * that a merge has produced, and those written before a schema change. Every
+ * member validates the same rows, under the same schema and settings.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "catalog/pg_type.h"
+#include "executor/nodeModifyTable.h"
+#include "executor/spi.h"
+#include "optimizer/optimizer.h"
+#include "rewrite/rewriteHandler.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+
+#include "rows/tables.h"
+#include "apply/apply.h"
+#include "node/clock/clock.h"
+#include "compat.h"
+#include "lib/code_limit.h"
+#include "lib/subxact.h"
+#include "features/async/merge_table.h"
+
+/* Arguments and results of functions that run under merge_try(). */
+typedef struct RowCheck
+{
+	MergeTable *table;
+	MergeValues values;
+} RowCheck;
+
+typedef struct ChangeConversion
+{
+	MergeTable *table;
+	const AsyncChange *from;
+	MergeChange *to;
+} ChangeConversion;
+
+/*
+ * Other members may have been faster, and have the row. Going on is safe only
+ * once the log says that this member may differ; without a quorum we throw, and
+ * the batch is merged again later.
+ */
+static void
+mark_as_different(const MergeTable *table)
+{
+	(void) logentry_submit(psprintf("SELECT quorum._mark(" UINT64_FORMAT ", '{}', '{}', '{%u}', '{%u}', ARRAY[%s], ARRAY['{true}'])",
+									node_applied_index(), table->table_id, node_id(), quote_literal_cstr(quorum_node_name)), false);
+}
+
+const char *
+merge_try(const MergeTable *table, void (*function) (void *arg), void *arg)
+{
+	ErrorData  *edata;
+
+	/* Sessions, and the apply worker's schema statements, have their own limits. */
+	if (MyBackendType == B_BG_WORKER && !replication_is_applying())
+		code_limit_set(quorum_max_evaluation_time_ms);
+	edata = subxact_try(function, arg);
+	if (edata == NULL)
+		return NULL;
+	if (!replication_is_applying() && code_limit_was_reached())
+		mark_as_different(table);
+
+	/*
+	 * The primary key is the only unique index, and the row was not there
+	 * when we looked.
+	 */
+	if (edata->sqlerrcode == ERRCODE_UNIQUE_VIOLATION)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not merge a change due to a concurrent insert")));
+	return edata->message;
+}
+
+/* ---------- from text to tuples ---------- */
+
+int
+merge_table_column(const MergeTable *table, const char *name, int guess)
+{
+	int			n = table->layout->ncolumns;
+	ListCell   *lc;
+
+	for (int i = guess; i < guess + n; i++)
+		if (strcmp(table->layout->columns[i % n].name, name) == 0)
+			return i % n;
+	for (int i = 0; i < n; i++)
+		foreach(lc, table->columns[i].former_names)
+	{
+		if (strcmp(lfirst(lc), name) == 0)
+			return i;
+	}
+	return -1;
+}
+
+MergeValues
+merge_table_read_image(const MergeTable *table, const char *image, MergeValues others)
+{
+	MergeValues values;
+	const char *name;
+	const char *value;
+	int			column = -1;
+
+	if (*image == '\0')
+		return NULL;
+	values = palloc0_array(const char *, table->layout->ncolumns);
+	if (others)
+		memcpy(values, others, table->layout->ncolumns * sizeof(char *));
+	while (row_image_next(&image, &name, &value))
+		if ((column = merge_table_column(table, name, column + 1)) >= 0)
+			values[column] = value;
+	return values;
+}
+
+/* Fills new_slot. Values that the locked row has already keep their TOAST pointers. */
+static TupleTableSlot *
+form_row(MergeTable *table, MergeValues values, MergeValues locked)
+{
+	TupleTableSlot *slot = ExecStoreAllNullTuple(table->new_slot);
+
+	ResetPerTupleExprContext(table->estate);
+	for (int i = 0; i < table->layout->ncolumns; i++)
+	{
+		int			at = table->layout->columns[i].attnum - 1;
+
+		if (values[i] == NULL)
+			continue;
+		slot->tts_isnull[at] = false;
+		if (locked && locked[i] && strcmp(locked[i], values[i]) == 0)
+			slot->tts_values[at] = table->old_slot->tts_values[at];
+		else
+			slot->tts_values[at] = merge_table_input(table, i, values[i]);
+	}
+	return slot;
+}
+
+static void
+compute_generated(MergeTable *table)
+{
+	TupleConstr *constr = RelationGetDescr(table->rel)->constr;
+
+	if (constr && constr->has_generated_stored)
+		ExecComputeStoredGenerated(table->target, table->estate, table->new_slot, CMD_INSERT);
+}
+
+/* ---------- validation ---------- */
+
+/* Returns the values as the table would store them. ERROR if it would not. */
+static MergeValues
+check_values(MergeTable *table, MergeValues values)
+{
+	TupleTableSlot *slot = form_row(table, values, NULL);
+
+	for (int i = 0; i < table->layout->ncolumns; i++)
+	{
+		MergeColumn *column = &table->columns[i];
+
+		if (column->type != column->att->atttypid)
+			domain_check(slot->tts_values[column->att->attnum - 1], values[i] == NULL, column->att->atttypid,
+						 &column->domain_cache, table->estate->es_query_cxt);
+	}
+	compute_generated(table);
+	ExecConstraints(table->target, slot, table->estate);
+	return row_image_values(table->layout, slot);
+}
+
+static void
+run_row_check(void *arg)
+{
+	RowCheck   *check = arg;
+
+	check->values = check_values(check->table, check->values);
+}
+
+static MergeValues
+validate_merged_row(void *table, MergeValues values)
+{
+	RowCheck	check = {table, values};
+
+	return merge_try(table, run_row_check, &check) == NULL ? check.values : NULL;
+}
+
+/*
+ * Defaults of the columns that were added after the image was made. A volatile
+ * one would differ between members, and gives NULL.
+ */
+static MergeValues
+missing_values(MergeTable *table, const char *image)
+{
+	TupleTableSlot *slot = ExecStoreAllNullTuple(table->new_slot);
+	Bitmapset  *present = NULL;
+	const char *name;
+	const char *value;
+	int			column = -1;
+
+	while (row_image_next(&image, &name, &value))
+		if ((column = merge_table_column(table, name, column + 1)) >= 0)
+			present = bms_add_member(present, column);
+	for (int i = 0; i < table->layout->ncolumns; i++)
+	{
+		int			at = table->layout->columns[i].attnum - 1;
+		Expr	   *expr = bms_is_member(i, present) ? NULL : (Expr *) build_column_default(table->rel, at + 1);
+
+		if (expr && !contain_volatile_functions((Node *) expr))
+			slot->tts_values[at] = ExecEvalExpr(ExecInitExpr(expression_planner(expr), NULL),
+												GetPerTupleExprContext(table->estate), &slot->tts_isnull[at]);
+	}
+	return row_image_values(table->layout, slot);
+}
+
+static void
+read_change(MergeTable *table, const AsyncChange *from, MergeChange *to, MergeValues missing)
+{
+	to->old_values = merge_table_read_image(table, from->old_image, missing);
+	to->new_values = merge_table_read_image(table, from->new_image, to->old_values ? to->old_values : missing);
+}
+
+static void
+convert_change(void *arg)
+{
+	ChangeConversion *conversion = arg;
+	MergeTable *table = conversion->table;
+	const AsyncChange *from = conversion->from;
+	MergeChange *to = conversion->to;
+
+	read_change(table, from, to, missing_values(table, *from->old_image ? from->old_image : from->new_image));
+	if (to->old_values)
+		to->old_values = row_image_values(table->layout, form_row(table, to->old_values, NULL));
+	if (to->new_values)
+		to->new_values = check_values(table, to->new_values);
+	if (strcmp(from->key, row_image_key(table->layout, to->new_values ? to->new_values : to->old_values)) != 0)
+		ereport(ERROR, (errcode(ERRCODE_DATATYPE_MISMATCH), errmsg("the primary key has changed")));
+}
+
+const char *
+merge_table_decode(MergeTable *table, const AsyncChange *from, MergeChange *to)
+{
+	to->timestamp = from->timestamp;
+	/* Synchronous writes leave no timestamps. */
+	to->stale = !table->asynchronous || hlc_compare(from->timestamp, table->since) < 0;
+	if (from->schema != table->layout->schema)
+	{
+		ChangeConversion conversion = {table, from, to};
+
+		return merge_try(table, convert_change, &conversion);
+	}
+	read_change(table, from, to, NULL);
+	return NULL;
+}
+
+/* ---------- the heap ---------- */
+
+/* A dirty snapshot could miss a row that is being updated, so this uses MVCC. */
+static bool
+find_row(MergeTable *table, ItemPointer tid)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	IndexScanDesc scan = compat_index_beginscan(table->rel, table->primary_key, snapshot, table->layout->nkeys);
+	bool		found;
+
+	index_rescan(scan, table->scan_keys, table->layout->nkeys, NULL, 0);
+	found = index_getnext_slot(scan, ForwardScanDirection, table->old_slot);
+	*tid = table->old_slot->tts_tid;
+	ExecClearTuple(table->old_slot);
+	index_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	return found;
+}
+
+MergeValues
+merge_table_lock_row(MergeTable *table, const char *key)
+{
+	const char *rest = key;
+	ItemPointerData tid;
+
+	for (int k = 0; k < table->layout->nkeys; k++)
+	{
+		char	   *value = row_image_next_key_value(&rest);
+
+		if (value == NULL)
+			return NULL;		/* from before the primary key was changed */
+		table->scan_keys[k].sk_argument = merge_table_input(table, table->layout->keys[k], value);
+	}
+	while (find_row(table, &tid))
+	{
+		TM_FailureData failure;
+		TM_Result	result = table_tuple_lock(table->rel, &tid, GetActiveSnapshot(), table->old_slot,
+											  GetCurrentCommandId(false), LockTupleNoKeyExclusive, LockWaitBlock,
+											  TUPLE_LOCK_FLAG_FIND_LAST_VERSION, &failure);
+		MergeValues values;
+
+		if (result == TM_Deleted)
+			continue;
+		if (result != TM_Ok)
+			elog(ERROR, "unexpected table_tuple_lock status: %u", result);
+		ExecMaterializeSlot(table->old_slot);
+		table->old_slot->tts_tid = tid;
+		values = row_image_values(table->layout, table->old_slot);
+		if (strcmp(key, row_image_key(table->layout, values)) == 0)
+			return values;
+		if (!failure.traversed)
+			break;				/* as above */
+	}
+	return NULL;
+}
+
+void
+merge_table_write_row(MergeTable *table, MergeValues locked, MergeValues values)
+{
+	bool		indexes = true;
+	bool		only_summarizing = false;
+
+	if (merge_values_equal(&table->rules, locked, values))
+		return;
+	if (values == NULL)
+	{
+		simple_table_tuple_delete(table->rel, &table->old_slot->tts_tid, GetActiveSnapshot());
+		return;
+	}
+	(void) form_row(table, values, locked);
+	compute_generated(table);
+	if (locked == NULL)
+		simple_table_tuple_insert(table->rel, table->new_slot);
+	else if (compat_table_tuple_update(table->rel, table->old_slot, table->new_slot, GetCurrentCommandId(true),
+									   GetActiveSnapshot(), &indexes, &only_summarizing) != TM_Ok)
+		elog(ERROR, "locked row was concurrently updated");
+	if (indexes)
+		(void) compat_insert_index_tuples(table->target, table->new_slot, table->estate, only_summarizing);
+}
+
+/* ---------- opening ---------- */
+
+static void
+describe_columns(MergeTable *table)
+{
+	table->layout = row_image_layout(table->rel);
+	table->columns = palloc0_array(MergeColumn, table->layout->ncolumns);
+	for (int i = 0; i < table->layout->ncolumns; i++)
+	{
+		MergeColumn *column = &table->columns[i];
+		Oid			input;
+
+		column->att = TupleDescAttr(table->new_slot->tts_tupleDescriptor, table->layout->columns[i].attnum - 1);
+		column->typmod = column->att->atttypmod;
+		column->type = getBaseTypeAndTypmod(column->att->atttypid, &column->typmod);
+		getTypeInputInfo(column->type, &input, &column->ioparam);
+		fmgr_info(input, &column->input);
+	}
+	table->rules.ncolumns = table->layout->ncolumns;
+	table->rules.methods = palloc0_array(MergeMethod, table->layout->ncolumns);
+	table->rules.arg = table;
+	table->rules.validate = validate_merged_row;
+	merge_types_install(&table->rules);
+}
+
+static void
+read_options(MergeTable *table)
+{
+	MemoryContext context = CurrentMemoryContext;
+	Oid			type = INT4OID;
+	Datum		id = Int32GetDatum(table->table_id);
+	SavedRole	saved;
+	bool		isnull;
+
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT since::quorum.hlc, merge_function, CASE WHEN NOT asynchronous THEN "
+					 "(SELECT problem FROM quorum._async_obstacle(relid) LIMIT 1) END "
+					 "FROM quorum.async_table JOIN quorum.replicated_table USING (table_id) WHERE table_id = $1",
+					 1, &type, &id, NULL, SPI_OK_SELECT);
+	if (SPI_processed != 1)
+		elog(ERROR, "table %u has never been asynchronous", table->table_id);
+	MemoryContextSwitchTo(context);
+	table->since = *DatumGetHlcP(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
+	table->has_function = internal_sql_text(0, 2) != NULL;
+	table->obstacle = internal_sql_text(0, 3);
+
+	internal_sql_run("SELECT column_name, method, former FROM quorum.async_column "
+					 "LEFT JOIN unnest(former_names) former ON true WHERE table_id = $1",
+					 1, &type, &id, NULL, SPI_OK_SELECT);
+	MemoryContextSwitchTo(context);
+	for (int i = 0; i < table->layout->ncolumns; i++)
+		table->rules.methods[i] = merge_type_method(table->columns[i].att->atttypid, NULL);
+	for (uint64 row = 0; row < SPI_processed; row++)
+	{
+		int			i = merge_table_column(table, internal_sql_text(row, 1), 0);
+
+		if (i < 0)
+			continue;
+		table->rules.methods[i] = merge_type_method(table->columns[i].att->atttypid, internal_sql_text(row, 2));
+		if (internal_sql_text(row, 3))
+			table->columns[i].former_names = lappend(table->columns[i].former_names, internal_sql_text(row, 3));
+	}
+	internal_sql_end(&saved);
+}
+
+static void
+open_primary_key(MergeTable *table)
+{
+	Relation	index = index_open(compat_primary_key_index(table->rel), RowExclusiveLock);
+
+	for (int k = 0; k < table->layout->nkeys; k++)
+	{
+		Oid			equal = get_opfamily_member(index->rd_opfamily[k], index->rd_opcintype[k], index->rd_opcintype[k],
+												BTEqualStrategyNumber);
+
+		ScanKeyInit(&table->scan_keys[k], k + 1, BTEqualStrategyNumber, get_opcode(equal), (Datum) 0);
+		table->scan_keys[k].sk_collation = index->rd_indcollation[k];
+	}
+	table->primary_key = index;
+}
+
+MergeTable *
+merge_table_open(uint32 table_id, LOCKMODE lockmode)
+{
+	Oid			relid = tables_oid_of(table_id);
+	MergeTable *table = palloc0_object(MergeTable);
+	TupleDesc	desc;
+
+	if (!OidIsValid(relid) || (table->rel = try_table_open(relid, lockmode)) == NULL)
+		return NULL;
+	table->table_id = table_id;
+	table->asynchronous = tables_is_asynchronous(table->rel);
+	desc = CreateTupleDescCopyConstr(RelationGetDescr(table->rel));
+	table->old_slot = MakeSingleTupleTableSlot(desc, table_slot_callbacks(table->rel));
+	table->new_slot = MakeSingleTupleTableSlot(desc, &TTSOpsVirtual);
+	describe_columns(table);
+	read_options(table);
+
+	/* Opening the indexes already evaluates their constant expressions. */
+	user_code_begin(&table->caller, table->rel->rd_rel->relowner);
+	row_image_fix_settings();
+	table->estate = CreateExecutorState();
+	table->target = makeNode(ResultRelInfo);
+	InitResultRelInfo(table->target, table->rel, 0, NULL, 0);
+	ExecOpenIndices(table->target, false);
+	if (table->obstacle == NULL)
+		open_primary_key(table);
+	return table;
+}
+
+void
+merge_table_close(MergeTable *table)
+{
+	if (table->primary_key)
+		index_close(table->primary_key, NoLock);
+	ExecCloseIndices(table->target);
+	ExecDropSingleTupleTableSlot(table->old_slot);
+	ExecDropSingleTupleTableSlot(table->new_slot);
+	FreeExecutorState(table->estate);
+	user_code_end(&table->caller);
+	table_close(table->rel, NoLock);
+	CommandCounterIncrement();
+}

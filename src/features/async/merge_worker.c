@@ -1,0 +1,389 @@
+/*-------------------------------------------------------------------------
+ *
+ * merge_worker.c
+ *		The background worker that merges and sends changes of asynchronous
+ *		tables and calls merge functions. Its steps are in src/features/async/76_async.sql.
+ *
+ * Each step is one transaction, and all state is in tables: an error or a crash
+ * costs one attempt.
+ *
+ * In a deadlock with a session the merge must be the victim. Its
+ * deadlock_timeout is the shorter one, and its lock_timeout ends a wait before
+ * a session that closes the cycle later runs its own check. A batch locks many
+ * rows and could lose every time, so the attempt after a deadlock locks the
+ * tables instead.
+ *
+ * Merge functions hold up merging, and each other. So the tables' owners take
+ * turns: the functions of one rest after a while, after an error, and for nine
+ * times as long as a slow call has taken.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/pg_type.h"
+#include "commands/vacuum.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "parser/parser.h"
+#include "pgstat.h"
+#include "postmaster/interrupt.h"
+#include "storage/ipc.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "rows/capture.h"
+#include "compat.h"
+#include "lib/background_job.h"
+#include "lib/format.h"
+#include "lib/code_limit.h"
+#include "lib/internal_sql.h"
+#include "features/async/merge_worker.h"
+#include "node/session.h"
+
+PG_FUNCTION_INFO_V1(quorum_async_run_as_owner);
+
+#define CLEANUP_US		INT64CONST(2000000)
+#define CATCH_UP_US		INT64CONST(200000)
+#define REST_MIN_MS		10
+#define REST_MAX_MS		100
+#define RETRY_MS		1000	/* after an unexpected error */
+#define FUNCTION_MS		10000	/* limit for one call of a merge function */
+#define STEPS_PER_ROUND 16		/* of one kind, so that the others are not
+								 * starved */
+#define VACUUM_CHANGES	50000
+#define RESTART_S		1
+#define TURN_US			INT64CONST(500000)	/* of one owner's merge functions */
+#define TURN_REST_US	(2 * REST_MAX_MS * INT64CONST(1000))
+
+/* The result of a step that has failed, or returned NULL. */
+#define NO_RESULT		(-1)
+
+static int	step_sqlstate;		/* of the last step; 0 if it succeeded */
+static int64 unvacuumed = 0;	/* changes sent since quorum.async_change was
+								 * vacuumed */
+
+/* An owner of tables whose merge functions were called; in TopMemoryContext. */
+typedef struct MergeTurn
+{
+	Oid			owner;
+	int64		used_us;		/* since its last rest */
+	int64		rests_until_us;
+} MergeTurn;
+
+static List *turns = NIL;
+static MergeTurn *current_turn = NULL;	/* of the last step, if it got that far */
+
+/* ---------- in the scheduler ---------- */
+
+static bool
+is_needed(void)
+{
+	return jobworker_execute("SELECT WHERE quorum._async_in_use()");
+}
+
+static JobWorker job_worker = {
+	.function = "merge_worker_main",
+	.name = "pg_quorum merge worker",
+	.restart_s = RESTART_S,
+	.is_waiting = is_needed,
+};
+
+bool
+merge_worker_iteration(uint64 applied_index)
+{
+	static uint64 seen_index = 0;
+
+	job_worker.due |= applied_index != seen_index;
+	seen_index = applied_index;
+	return jobworker_iteration(&job_worker);
+}
+
+/* ---------- steps ---------- */
+
+static int64
+run_query(const char *query, int64 argument)
+{
+	Oid			type = INT8OID;
+	Datum		value = Int64GetDatum(argument);
+	SavedRole	saved;
+	int64		result;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	internal_sql_begin(&saved);
+	internal_sql_run(query, 1, &type, &value, NULL, SPI_OK_SELECT);
+	result = internal_sql_text(0, 1) ? strtoi64(internal_sql_text(0, 1), NULL, 10) : NO_RESULT;
+	internal_sql_end(&saved);
+	PopActiveSnapshot();
+	return result;
+}
+
+/*
+ * Autovacuum comes too rarely for a queue: scans step over dead entries, and
+ * quorum.max_unsent counts them. Truncation blocks writers briefly, so it is done
+ * only near that limit.
+ */
+static int64
+run_vacuum(const char *table, int64 dead_rows)
+{
+	bool		truncate = async_changes_size() > quorum_max_unsent_kb / 2;
+	List	   *parsed;
+
+	if (!truncate && dead_rows < VACUUM_CHANGES)
+		return dead_rows;
+	MemoryContextReset(PortalContext);
+	MemoryContextSwitchTo(PortalContext);	/* VACUUM has transactions of its
+											 * own */
+	parsed = raw_parser(psprintf("VACUUM (SKIP_LOCKED, PARALLEL 0, INDEX_CLEANUP on, TRUNCATE %d) %s", truncate, table),
+						RAW_PARSE_DEFAULT);
+	ExecVacuum(make_parsestate(NULL), castNode(VacuumStmt, linitial_node(RawStmt, parsed)->stmt), true);
+	return truncate;			/* an old snapshot may have prevented it:
+								 * check again */
+}
+
+static int64
+run_step(int64 (*step) (const char *text, int64 argument), const char *text, int64 argument)
+{
+	volatile int64 result;
+
+	step_sqlstate = 0;
+	PG_TRY();
+	{
+		SetCurrentStatementStartTimestamp();
+		StartTransactionCommand();
+		result = step(text, argument);
+		CommitTransactionCommand();
+	}
+	PG_CATCH();
+	{
+		int			category = ERRCODE_TO_CATEGORY(geterrcode());
+		bool		expected = category == ERRCODE_TRANSACTION_ROLLBACK || category == ERRCODE_OPERATOR_INTERVENTION ||
+			category == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
+		ErrorData  *edata;
+
+		step_sqlstate = geterrcode();
+		result = NO_RESULT;
+		if (!expected)
+			EmitErrorReport();
+		edata = jobworker_catch(TopMemoryContext);
+		/* This lasts until the server is restarted with another version. */
+		if (format_says_newer(edata->message))
+			node_apply_detail(edata->message);
+		FreeErrorData(edata);
+		if (!expected)
+			pg_usleep(RETRY_MS * 1000L);
+	}
+	PG_END_TRY();
+	return result;
+}
+
+/* Returns how many batches were merged. */
+static int
+merge_batches(void)
+{
+	static const char query[] = "SELECT quorum._async_merge_next(lock_tables => $1 = 1)::int";
+	int			merged;
+
+	for (merged = 0; merged < STEPS_PER_ROUND; merged++)
+	{
+		int64		result = run_step(run_query, query, false);
+
+		if (ERRCODE_TO_CATEGORY(step_sqlstate) == ERRCODE_TRANSACTION_ROLLBACK)
+			result = run_step(run_query, query, true);
+		if (result != 1)
+			break;
+	}
+	return merged;
+}
+
+/*
+ * The data directory may be a copy, or that of a former member, and its pending
+ * changes may be in the log already. So nothing is sent before the log is merged.
+ */
+static bool
+may_send(void)
+{
+	static uint32 checked_id = 0;
+	static uint64 read_index = 0;
+	uint32		id = node_id();
+
+	if (checked_id == id)
+		return true;
+	if (read_index == 0 && !node_read_index(node_monotonic_us() + CATCH_UP_US, &read_index))
+		read_index = 0;
+	else if (node_wait_applied(read_index, node_monotonic_us() + CATCH_UP_US) &&
+			 run_step(run_query, "SELECT quorum._async_adopt($1)::int", read_index) == 1)
+	{
+		checked_id = id;
+		read_index = 0;
+	}
+	return checked_id == id;
+}
+
+/* Returns the number of changes in the batch, and whether more are waiting. */
+static int64
+send_batch(bool *backlog)
+{
+	static int64 submitted_index = 0;
+	int64		count;
+
+	if (submitted_index > (int64) node_applied_index() && submitted_index <= (int64) node_known_commit_index())
+		return 0;
+	count = run_step(run_query, "SELECT quorum._async_prepare_batch($1)", node_id());
+	if (count <= 0)
+		return 0;
+
+	/* After a crash the same number must not be given to other changes. */
+	XLogFlush(XactLastCommitEnd);
+	submitted_index = run_step(run_query, "SELECT quorum._async_submit(batch, coalesce(seen, 0), table_ids, changes) "
+							   "FROM quorum.async_sending WHERE node_id = $1", node_id());
+	if (submitted_index == NO_RESULT)
+		return 0;
+	*backlog = run_step(run_query, "SELECT 1 FROM quorum.async_sending WHERE node_id = $1 AND seen IS NULL", node_id()) == 1;
+	(void) node_wait_applied(submitted_index, node_monotonic_us() + CATCH_UP_US);
+	unvacuumed += count;
+	return count;
+}
+
+static MergeTurn *
+turn_of(Oid owner)
+{
+	MemoryContext old;
+	MergeTurn  *turn;
+	ListCell   *lc;
+
+	foreach(lc, turns)
+		if (((MergeTurn *) lfirst(lc))->owner == owner)
+			return lfirst(lc);
+	old = MemoryContextSwitchTo(TopMemoryContext);
+	turn = palloc0_object(MergeTurn);
+	turn->owner = owner;
+	turns = lappend(turns, turn);
+	MemoryContextSwitchTo(old);
+	return turn;
+}
+
+/* The step for quorum._async_call_next(), with the owners whose functions rest. */
+static int64
+run_call(const char *query, int64 member)
+{
+	StringInfoData resting;
+	const char *called;
+	ListCell   *lc;
+
+	initStringInfo(&resting);
+	foreach(lc, turns)
+		if (((MergeTurn *) lfirst(lc))->rests_until_us > node_monotonic_us())
+			appendStringInfo(&resting, "%s%u", resting.len > 0 ? "," : "", ((MergeTurn *) lfirst(lc))->owner);
+	if (resting.len == 0 || !catalog_version_at_least(PGQ_V1_1))
+		return run_query(query, member);
+	PushActiveSnapshot(GetTransactionSnapshot());
+	called = internal_sql_get_result(psprintf("SELECT quorum._async_call_next(" INT64_FORMAT ", '{%s}')", member, resting.data));
+	PopActiveSnapshot();
+	return called[0] == 't';
+}
+
+/* False: there was none to call, or the call has to be repeated. */
+static bool
+call_merge_function(void)
+{
+	int64		begun_us = node_monotonic_us();
+	bool		called;
+	int64		took_us;
+
+	current_turn = NULL;
+	called = run_step(run_call, "SELECT quorum._async_call_next($1)::int", node_id()) == 1;
+	if (current_turn == NULL)
+		return called;
+	took_us = node_monotonic_us() - begun_us;
+	current_turn->used_us += took_us;
+	if (current_turn->used_us > TURN_US || !called)
+	{
+		current_turn->used_us = 0;
+		current_turn->rests_until_us = node_monotonic_us() + (called && took_us > 2 * TURN_US ? 9 * took_us : TURN_REST_US);
+	}
+	return called;
+}
+
+/* One round of all steps. Returns how long to rest. */
+static long
+run_round(long last_rest_ms)
+{
+	bool		backlog = false;
+	int64		sent = may_send() ? send_batch(&backlog) : 0;
+	int			merged = merge_batches();
+	int			called = 0;
+
+	while (called < STEPS_PER_ROUND && call_merge_function())
+		called++;
+	if (called > 0)
+		frame_reset_session();
+	if (backlog || merged == STEPS_PER_ROUND || called > 0)
+		return 0;
+
+	/* A batch has a fixed cost, so resting longer under load saves CPU time. */
+	return Min(sent > 0 ? REST_MIN_MS + sent : Max(2 * last_rest_ms, REST_MIN_MS), REST_MAX_MS);
+}
+
+void
+merge_worker_main(Datum arg)
+{
+	static const char *const settings[][2] = {
+		{"deadlock_timeout", "10ms"},
+		{"lock_timeout", "100ms"},
+		{"synchronous_commit", "off"},
+		{"quorum.commit_timeout", "3s"},
+	};
+	int64		cleaned_us = node_monotonic_us();
+	long		rest_ms = 0;
+
+	jobworker_begin();
+	frame_fix_settings(settings, lengthof(settings));
+	PortalContext = AllocSetContextCreate(TopMemoryContext, "merge worker vacuum", ALLOCSET_DEFAULT_SIZES);
+	for (;;)
+	{
+		/* A server that is joining has only some of its tables. */
+		bool		ready = node_is_member() && node_applied_index() > 0;
+
+		rest_ms = ready ? run_round(rest_ms) : REST_MAX_MS;
+		if (node_monotonic_us() - cleaned_us > CLEANUP_US)
+		{
+			if (!is_needed())
+				proc_exit(0);
+			if (ready)
+				(void) run_step(run_query, "SELECT quorum._async_cleanup($1)", node_id());
+			if (rest_ms > 0 && unvacuumed != 0)
+				unvacuumed = run_step(run_vacuum, "quorum.async_change", unvacuumed);
+			cleaned_us = node_monotonic_us();
+		}
+		pgstat_report_stat(false);
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+		node_pause(rest_ms);
+		(void) jobworker_reload_config();
+	}
+}
+
+static void
+execute_statement(void *statement)
+{
+	internal_sql_execute(statement);
+}
+
+/* _async_run_as_owner(rel, statement) - for merge functions, with a time limit */
+Datum
+quorum_async_run_as_owner(PG_FUNCTION_ARGS)
+{
+	SavedRole	saved;
+
+	current_turn = turn_of(user_code_owner_of(PG_GETARG_OID(0)));
+	internal_sql_begin_as(&saved, current_turn->owner);
+	code_limit_set(FUNCTION_MS);
+	code_limit_run(execute_statement, text_to_cstring(PG_GETARG_TEXT_PP(1)), false);
+	internal_sql_end(&saved);
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,209 @@
+/*-------------------------------------------------------------------------
+ *
+ * maintenance.c
+ *		The maintenance worker: periodic work that has to wait for the disk.
+ *
+ * It renews the clocks' persisted bounds, appends to the transaction status
+ * log (src/features/consistency/55_xact_status.sql), enforces quorum.xact_status_retention and
+ * deletes staged rows (rows/existing_rows.c). A long statement here cannot
+ * endanger the clocks: a tick that reaches its bound renews it.
+ *
+ * The Raft log is truncated only up to the archived index, which is published
+ * after the WAL of a batch is flushed. All state is in tables, so a crash
+ * loses nothing.
+ *
+ * The clocks also work without a cluster and without quorum.database. The
+ * worker therefore connects only when this server has become a member.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "postmaster/interrupt.h"
+#include "tcop/tcopprot.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "node/clock/clock.h"
+#include "features/consistency/xact_status_sql.h"
+#include "lib/background_job.h"
+#include "lib/internal_sql.h"
+#include "node/session.h"
+
+#define BATCH_ENTRIES	65536
+#define BATCH_KEYS		1000
+#define RESTART_S		1
+#define RETRY_US		(2 * USECS_PER_SEC)
+#define MIN_EXPIRE_US	(USECS_PER_SEC / 2)
+#define MAX_EXPIRE_US	(10 * USECS_PER_MINUTE)
+
+/* Table sync and leave_cluster() empty the table; no concurrent batch may survive that. */
+#define LOCK_STATUS_LOG	"LOCK quorum.xact_status_log IN SHARE ROW EXCLUSIVE MODE; "
+
+static void
+maintenance_connect(void)
+{
+	static const char *const settings[][2] = {
+		{"quorum.commit_timeout", "10s"},
+		{"lock_timeout", "500ms"},
+	};
+
+	jobworker_begin();
+	frame_fix_settings(settings, lengthof(settings));
+}
+
+/* Run statements in one transaction; the last returns a number. Returns an error message, or NULL. */
+static const char *
+maintenance_run(const char *sql, uint64 *result)
+{
+	MemoryContext context = CurrentMemoryContext;
+	const char *volatile error = NULL;
+
+	PG_TRY();
+	{
+		SavedRole	saved;
+
+		jobworker_start_xact();
+		pgstat_report_activity(STATE_RUNNING, sql);
+		internal_sql_begin(&saved);
+		internal_sql_execute(sql);
+		*result = strtou64(internal_sql_text(0, 1), NULL, 10);
+		internal_sql_end(&saved);
+		jobworker_commit_xact();
+	}
+	PG_CATCH();
+	{
+		error = jobworker_catch(context)->message;
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+	pgstat_report_stat(false);
+	pgstat_report_activity(STATE_IDLE, NULL);
+	return error;
+}
+
+/* Append a batch if one is full or wanted. True: there may be more. */
+static bool
+maintenance_archive(int64 now_us)
+{
+	static int64 retry_us = 0;
+	static int64 next_log_us = 0;
+	uint64		archived = node_archived_index();
+	uint64		applied = node_applied_index();
+	uint64		end;
+	const char *error;
+
+	if (now_us < retry_us || applied <= archived ||
+		(applied - archived < BATCH_ENTRIES && node_archive_wanted() <= archived))
+		return false;
+	error = maintenance_run(psprintf(LOCK_STATUS_LOG "INSERT INTO quorum.xact_status_log "
+									 "SELECT * FROM quorum._xact_status_tail(" UINT64_FORMAT "); "
+									 "SELECT quorum._xact_status_end()",
+									 Min(applied, Max(archived, node_log_first_index()) + BATCH_ENTRIES)), &end);
+	if (error == NULL)
+	{
+		node_set_archived_index(end);
+		return end > archived;
+	}
+	retry_us = now_us + RETRY_US;
+	if (now_us >= next_log_us)
+	{
+		next_log_us = now_us + USECS_PER_MINUTE;
+		ereport(LOG,
+				(errmsg("pg_quorum: could not write the transaction status log: %s", error),
+				 errdetail("The Raft log is not truncated until this succeeds.")));
+	}
+	return false;
+}
+
+/*
+ * Idempotency keys are deleted by a replicated transaction, so that they expire at the same
+ * log index everywhere. Failures (no quorum, a conflict) are left to the next round. True:
+ * there may be more.
+ */
+static bool
+maintenance_expire(void)
+{
+	char	   *before = psprintf("now() - interval '%d s'", quorum_xact_status_retention_s);
+	uint64		count;
+
+	(void) maintenance_run(psprintf(LOCK_STATUS_LOG "SELECT 0 FROM quorum._xact_status_expire(%s)", before), &count);
+	return node_is_leader() &&
+		maintenance_run(psprintf("WITH expired AS (DELETE FROM quorum.idempotency WHERE (role, key) IN ("
+								 "SELECT role, key FROM quorum.idempotency WHERE committed_at < %s "
+								 "ORDER BY committed_at LIMIT %d) RETURNING 1) SELECT count(*) FROM expired",
+								 before, BATCH_KEYS), &count) == NULL && count == BATCH_KEYS;
+}
+
+/* Runs no query while there are no staged rows and the log is idle. True: there may be more. */
+static bool
+maintenance_expire_staged_rows(int64 now_us)
+{
+	static uint64 empty_at_index = 0;
+	static int64 next_us = 0;
+	uint64		applied = node_applied_index();
+	uint64		count = 1;
+
+	if (applied == empty_at_index || now_us < next_us)
+		return false;
+	(void) maintenance_run("SELECT EXISTS (TABLE quorum.staged_rows)::int", &count);
+	if (count == 0)
+		empty_at_index = applied;
+	else if (maintenance_run(psprintf("SELECT quorum._expire_staged_rows(%u)", node_id()), &count) == NULL && count > 0)
+		return true;
+	next_us = now_us + MIN_EXPIRE_US;
+	return false;
+}
+
+void
+maintenance_main(Datum arg)
+{
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "pg_quorum maintenance", ALLOCSET_SMALL_SIZES);
+	int64		expire_us = 0;
+
+	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	pqsignal(SIGTERM, die);
+	BackgroundWorkerUnblockSignals();
+	version_await_verdict();
+	node_maintenance_ready();
+
+	for (;;)
+	{
+		long		sleep_ms = clock_maintain();
+		int64		now_us = node_monotonic_us();
+		uint64		least;
+
+		if (jobworker_reload_config())
+			expire_us = 0;
+		if (node_is_member() && node_apply_is_ready() && !node_tablesync_wanted(&least))
+		{
+			if (!OidIsValid(MyDatabaseId))
+				maintenance_connect();
+			MemoryContextReset(context);
+			MemoryContextSwitchTo(context);
+			if (maintenance_archive(now_us) || maintenance_expire_staged_rows(now_us))
+				sleep_ms = 0;
+			if (now_us >= expire_us && maintenance_expire())
+				sleep_ms = 0;
+			else if (now_us >= expire_us)
+				expire_us = now_us + Max(Min(quorum_xact_status_retention_s * USECS_PER_SEC / 10, MAX_EXPIRE_US),
+										 MIN_EXPIRE_US);
+		}
+		else
+			node_set_archived_index(0); /* the table may be replaced */
+		node_pause(sleep_ms);
+	}
+}
+
+void
+maintenance_register_worker(void)
+{
+	BackgroundWorker worker;
+
+	jobworker_describe(&worker, "pg_quorum maintenance", "maintenance_main", RESTART_S);
+	RegisterBackgroundWorker(&worker);
+}

@@ -1,0 +1,334 @@
+/*-------------------------------------------------------------------------
+ *
+ * read_hooks.c
+ *		Enforcing quorum.read_consistency for each statement.
+ *
+ * Every query, however nested, passes through ExecutorStart after taking its
+ * snapshot but before reading anything. There it waits for its level, and gets
+ * a newer snapshot if necessary (read_snapshot.c). COPY of a table is handled
+ * in the utility hook.
+ *
+ * Under REPEATABLE READ and SERIALIZABLE we must wait before the transaction's
+ * snapshot is taken: at BEGIN, and again if a setting changes before the first
+ * query. A query that finds that the snapshot was taken too early fails with
+ * 40001. Stable functions likewise use their caller's snapshot, so we remember
+ * per snapshot which level it reached. Foreign key checks count as part of
+ * their statement.
+ *
+ * With eventual consistency the cost is one comparison per query.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "commands/defrem.h"
+#include "executor/executor.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "tcop/utility.h"
+#include "utils/lsyscache.h"
+#include "tcop/pquery.h"
+#include "utils/portal.h"
+#include "utils/snapmgr.h"
+
+#include "compat.h"
+#include "features/consistency/read.h"
+#include "features/consistency/token.h"
+#include "node/session.h"
+#include "rows/capture.h"
+#include "lib/process_frame.h"
+#include "rows/tables.h"
+#include "membership/tablesync.h"
+
+#define KNOWN_MAX	8
+
+/* What queries that may be running have reached, by their snapshot. */
+typedef struct Known
+{
+	Snapshot	snapshot;
+	ReadReached reached;
+} Known;
+
+static Known known[KNOWN_MAX];
+static int	nknown = 0;			/* entries in use */
+static int	next_known = 0;
+
+/* The transaction's snapshot: what was reached before it was taken. */
+static ReadReached transaction_reached;
+static uint32 transaction_lxid = 0; /* of which transaction that is; 0 none */
+
+/* Even an eventual read waits for what this member had before its start (node/starting.h). */
+static bool
+may_have_to_wait(void)
+{
+	return quorum_read_consistency != READ_EVENTUAL || (node_is_replaying() && !frame_active);
+}
+
+/* ---------- what was reached ---------- */
+
+/*
+ * A snapshot's address may be reused once it is freed, so a new query at a
+ * known address invalidates what we remembered.
+ */
+static void
+read_hooks_forget(Snapshot snapshot)
+{
+	for (int i = 0; i < nknown; i++)
+		if (known[i].snapshot == snapshot)
+			known[i].snapshot = NULL;
+}
+
+static void
+forget_all(void)
+{
+	nknown = next_known = 0;
+}
+
+static void
+read_hooks_remember(Snapshot snapshot, const ReadReached *reached)
+{
+	read_hooks_forget(snapshot);
+	known[next_known].snapshot = snapshot;
+	known[next_known].reached = *reached;
+	next_known = (next_known + 1) % KNOWN_MAX;
+	nknown = Max(nknown, next_known == 0 ? KNOWN_MAX : next_known);
+}
+
+static const ReadReached *
+find_known(Snapshot snapshot)
+{
+	for (int i = 0; i < nknown; i++)
+		if (known[i].snapshot == snapshot)
+			return &known[i].reached;
+	return NULL;
+}
+
+/* ---------- queries ---------- */
+
+/* What the transaction's snapshot shows goes into the token, once. */
+static void
+note_transaction_seen(Snapshot snapshot)
+{
+	static uint32 noted_lxid = 0;
+
+	if (noted_lxid == compat_proc_lxid(MyProc))
+		return;
+	token_saw(replication_snapshot_index(snapshot));
+	noted_lxid = compat_proc_lxid(MyProc);
+}
+
+/* The transaction's snapshot exists, or this query has just had it taken. */
+static void
+serve_in_transaction(Snapshot snapshot, ReadLevel level)
+{
+	ReadReached reached;
+
+	if (transaction_lxid == compat_proc_lxid(MyProc) &&
+		read_still_good(level, &transaction_reached, snapshot))
+	{
+		reached = transaction_reached;
+		reached.level = level;
+		reached.waited_us = 0;
+	}
+	else
+	{
+		read_reach(level, &reached);
+		if (!read_snapshot_holds(snapshot, reached.index))
+			read_report_too_old(level, reached.index);
+		transaction_reached = reached;
+		transaction_lxid = compat_proc_lxid(MyProc);
+	}
+	read_note(&reached);
+	if (level == READ_CAUSAL)
+		note_transaction_seen(snapshot);
+}
+
+/* Handle a query whose snapshot cannot be replaced. */
+static void
+serve_fixed(QueryDesc *query, ReadLevel level)
+{
+	const ReadReached *before = find_known(query->snapshot);
+	ReadReached reached;
+
+	if (before != NULL && read_still_good(level, before, query->snapshot))
+		return;
+	read_reach(level, &reached);
+	if (!read_snapshot_holds(query->snapshot, reached.index))
+		read_report_too_old(level, reached.index);
+	read_hooks_remember(query->snapshot, &reached);
+	read_note(&reached);
+}
+
+static void
+read_hooks_serve(QueryDesc *query, ReadLevel level)
+{
+	ReadReached reached;
+
+	if (!read_may_replace(query))
+	{
+		if (IsolationUsesXactSnapshot())
+			serve_in_transaction(query->snapshot, level);
+		else
+			serve_fixed(query, level);
+		/* a snapshot that has to stay is only held to the session's token */
+		if (!read_reach_merged(query->plannedstmt->relationOids, level == READ_STRONG ? READ_CAUSAL : level, query->snapshot))
+			read_report_too_old(level, token_required(1));
+		return;
+	}
+	read_reach(level, &reached);
+	reached.index = Max(reached.index, node_snapshot_index());
+	if (!read_snapshot_holds(query->snapshot, reached.index))
+		read_replace_snapshot(query);
+	if (!read_reach_merged(query->plannedstmt->relationOids, level, query->snapshot))
+		read_replace_snapshot(query);
+	read_hooks_remember(query->snapshot, &reached);
+	read_note(&reached);
+	if (level == READ_CAUSAL)
+		token_saw(node_snapshot_index());
+}
+
+void
+read_before_query(QueryDesc *query, int eflags)
+{
+	/* nothing else refers to it: it is not one that a running query has */
+	if (unlikely(nknown > 0) && query->snapshot != InvalidSnapshot &&
+		query->snapshot->regd_count <= 1)
+		read_hooks_forget(query->snapshot);
+	if (unlikely(may_have_to_wait()) &&
+		(eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
+		read_level_applies() && !InNoForceRLSOperation() &&
+		query->snapshot != InvalidSnapshot && read_has_to_wait(query->plannedstmt) &&
+		(quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(query->plannedstmt)))
+		read_hooks_serve(query, (ReadLevel) quorum_read_consistency);
+}
+
+/* ---------- utility commands ---------- */
+
+/*
+ * The transaction's snapshot is still to be taken: now is the time to wait. Also
+ * where another level or token was set since.
+ */
+static void
+prepare_transaction_snapshot(void)
+{
+	ReadReached reached;
+	ReadLevel	level = (ReadLevel) quorum_read_consistency;
+
+	if (!may_have_to_wait() || !IsTransactionBlock() ||
+		IsAbortedTransactionBlockState() || !IsolationUsesXactSnapshot() ||
+		HaveRegisteredOrActiveSnapshot() || !read_level_applies())
+		return;
+	if (transaction_lxid == compat_proc_lxid(MyProc) &&
+		(level == READ_STRONG || level == READ_BOUNDED) &&
+		read_still_good(level, &transaction_reached, InvalidSnapshot))
+		return;
+	read_reach(level, &reached);
+	reached.index = Max(reached.index, node_snapshot_index());
+	transaction_reached = reached;
+	transaction_lxid = compat_proc_lxid(MyProc);
+}
+
+static bool
+begins_or_sets(const Node *stmt)
+{
+	return IsA(stmt, VariableSetStmt) ||
+		((const TransactionStmt *) stmt)->kind == TRANS_STMT_BEGIN ||
+		((const TransactionStmt *) stmt)->kind == TRANS_STMT_START;
+}
+
+static bool
+is_monitoring(const RangeVar *name)
+{
+	Oid			relid = RangeVarGetRelid(name, NoLock, true);
+
+	return OidIsValid(relid) && tables_is_own_namespace(get_rel_namespace(relid));
+}
+
+static void
+serve_copy_merged(const CopyStmt *stmt, ReadLevel level)
+{
+	if (!read_reach_merged(list_make1_oid(RangeVarGetRelid(stmt->relation, NoLock, true)), level, GetActiveSnapshot()) &&
+		!read_replace_utility_snapshot())
+		read_report_too_old(level, token_required(1));
+}
+
+/* COPY table TO: scans with the active snapshot, without the executor. */
+static void
+serve_copy(const CopyStmt *stmt)
+{
+	ReadLevel	level = (ReadLevel) quorum_read_consistency;
+	ReadReached reached;
+
+	if (stmt->is_from || stmt->relation == NULL || !read_level_applies() ||
+		!ActiveSnapshotSet() || is_monitoring(stmt->relation))
+		return;
+	if (IsolationUsesXactSnapshot())
+	{
+		serve_in_transaction(GetActiveSnapshot(), level);
+		serve_copy_merged(stmt, level);
+		return;
+	}
+	read_reach(level, &reached);
+	reached.index = Max(reached.index, node_snapshot_index());
+	if (!read_snapshot_holds(GetActiveSnapshot(), reached.index) &&
+		!read_replace_utility_snapshot())
+		read_report_too_old(level, reached.index);
+	serve_copy_merged(stmt, level);
+	read_note(&reached);
+	if (level == READ_CAUSAL)
+		token_saw(node_snapshot_index());
+}
+
+static bool
+is_analyze(const ExplainStmt *stmt)
+{
+	ListCell   *lc;
+	bool		analyze = false;
+
+	foreach(lc, stmt->options)
+	{
+		DefElem    *option = lfirst_node(DefElem, lc);
+
+		if (strcmp(option->defname, "analyze") == 0)
+			analyze = defGetBoolean(option);
+	}
+	return analyze;
+}
+
+/* Also sets read_utility_portal; the caller puts it back. */
+DestReceiver *
+read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *dest)
+{
+	if (context == PROCESS_UTILITY_TOPLEVEL && nknown > 0)
+		forget_all();			/* no query is running */
+	switch (nodeTag(stmt))
+	{
+		case T_CopyStmt:
+			if (may_have_to_wait())
+				serve_copy((CopyStmt *) stmt);
+			break;
+		case T_ExecuteStmt:
+		case T_DeclareCursorStmt:
+			/* these open another portal, with this one's snapshot */
+			if (may_have_to_wait())
+				read_utility_portal = ActivePortal;
+			break;
+		case T_ExplainStmt:
+			if (is_analyze((ExplainStmt *) stmt) && read_level_applies() && node_is_member())
+				return read_explain_begin(dest, ((ExplainStmt *) stmt)->options);
+			break;
+		default:
+			break;
+	}
+	return dest;
+}
+
+void
+read_after_utility(Node *stmt, ProcessUtilityContext context)
+{
+	if ((IsA(stmt, TransactionStmt) || IsA(stmt, VariableSetStmt)) &&
+		context == PROCESS_UTILITY_TOPLEVEL && begins_or_sets(stmt))
+		prepare_transaction_snapshot();
+}

@@ -1,0 +1,141 @@
+/*-------------------------------------------------------------------------
+ *
+ * read_reads.c
+ *		Deciding which statements read levels apply to.
+ *
+ * Some statements must answer at once whatever the state of the cluster: those
+ * that read nothing (SELECT now()), those that use only temporary tables, and
+ * monitoring queries. The latter use schema quorum or the statistics views,
+ * and otherwise at most system catalogs.
+ *
+ * A plan lists its relations, but only hashes of the user-defined functions it
+ * depends on. A statement without relations may read through such a function,
+ * so we inspect a few simple plan shapes to identify them.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/namespace.h"
+#include "catalog/pg_namespace.h"
+#include "nodes/nodeFuncs.h"
+#include "nodes/plannodes.h"
+#include "access/transam.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "features/consistency/read.h"
+#include "rows/capture.h"
+#include "rows/tables.h"
+
+static bool
+is_foreign_function(Oid function, void *context)
+{
+	return function >= FirstNormalObjectId &&
+		!tables_is_own_namespace(get_func_namespace(function));
+}
+
+static bool
+calls_others(Node *node, void *context)
+{
+	if (node == NULL)
+		return false;
+	if (check_functions_in_node(node, is_foreign_function, context))
+		return true;
+	return expression_tree_walker(node, calls_others, context);
+}
+
+static bool
+depends_on_functions(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->invalItems)
+	{
+		if (lfirst_node(PlanInvalItem, lc)->cacheId == PROCOID)
+			return true;
+	}
+	return false;
+}
+
+/* Could a function in it read something? */
+static bool
+may_read_by_function(const PlannedStmt *stmt)
+{
+	Plan	   *plan = stmt->planTree;
+	ListCell   *lc;
+
+	if (!depends_on_functions(stmt))
+		return false;
+	if (plan == NULL || stmt->subplans != NIL || plan->lefttree != NULL ||
+		plan->righttree != NULL || plan->initPlan != NIL)
+		return true;
+	if (calls_others((Node *) plan->targetlist, NULL) || calls_others((Node *) plan->qual, NULL))
+		return true;
+	if (IsA(plan, Result))
+		return calls_others(((Result *) plan)->resconstantqual, NULL);
+	if (IsA(plan, FunctionScan))
+	{
+		foreach(lc, ((FunctionScan *) plan)->functions)
+		{
+			if (calls_others(((RangeTblFunction *) lfirst(lc))->funcexpr, NULL))
+				return true;
+		}
+		return false;
+	}
+	return !IsA(plan, ProjectSet);
+}
+
+/* pg_stat_activity, similar views, and those that show locks. */
+static bool
+is_system_monitor(Oid relid)
+{
+	char	   *name = get_rel_name(relid);
+	bool		is = name != NULL && (strncmp(name, "pg_stat_", 8) == 0 ||
+									  strncmp(name, "pg_statio_", 10) == 0 ||
+									  strcmp(name, "pg_locks") == 0 ||
+									  strcmp(name, "pg_settings") == 0);
+
+	if (name != NULL)
+		pfree(name);
+	return is;
+}
+
+bool
+read_has_to_wait(const PlannedStmt *stmt)
+{
+	bool		monitoring = false;
+	bool		temporary = true;
+	ListCell   *lc;
+
+	if (stmt->commandType == CMD_UTILITY)
+		return false;
+	if (stmt->relationOids == NIL)
+		return may_read_by_function(stmt);
+	foreach(lc, stmt->relationOids)
+	{
+		Oid			namespace_id = get_rel_namespace(lfirst_oid(lc));
+
+		if (isTempNamespace(namespace_id))
+			continue;
+		temporary = false;
+		if (tables_is_own_namespace(namespace_id))
+			monitoring = true;
+		else if (namespace_id != PG_CATALOG_NAMESPACE)
+			return true;
+		else if (!monitoring)
+			monitoring = is_system_monitor(lfirst_oid(lc));
+	}
+	return temporary ? depends_on_functions(stmt) : !monitoring;
+}
+
+bool
+read_may_see_replicated(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->relationOids)
+		if (tables_id_of_oid(lfirst_oid(lc)) != 0)
+			return true;
+	return depends_on_functions(stmt);
+}

@@ -1,0 +1,194 @@
+/*-------------------------------------------------------------------------
+ *
+ * token_key.c
+ *		The key that authenticates causal tokens. See token.h.
+ *
+ * It is a row of quorum.token_key, which only superusers may read, and gets
+ * there by an entry of the log (quorum._set_token_key). It never changes, so
+ * each process reads it once. The apply worker applies that entry on every
+ * member, so a session can create the key in the middle of a transaction.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "apply/apply.h"
+#include "rows/capture.h"
+#include "compat.h"
+#include "features/consistency/token.h"
+#include "lib/own_table.h"
+#include "node/session.h"
+#include "entry/entry.h"
+#include "lib/internal_sql.h"
+
+#define KEY_TABLE		"token_key"
+#define Anum_token_key	2
+#define MAKE_PATIENCE_US	INT64CONST(5000000)
+
+PG_FUNCTION_INFO_V1(quorum_set_token_key);
+
+static uint8 key[TOKEN_KEY_LEN];
+static bool known = false;
+static Oid	table_oid = InvalidOid;
+
+void
+token_key_relation_invalidated(Oid relid)
+{
+	if (OidIsValid(relid) && relid != table_oid)
+		return;
+	known = false;
+	table_oid = InvalidOid;
+}
+
+static Oid
+find_table(void)
+{
+	if (!OidIsValid(table_oid))
+	{
+		Oid			namespace_id = get_namespace_oid("quorum", true);
+
+		if (OidIsValid(namespace_id))
+			table_oid = get_relname_relid(KEY_TABLE, namespace_id);
+	}
+	return table_oid;
+}
+
+const uint8 *
+token_key_cached(void)
+{
+	return known ? key : NULL;
+}
+
+/*
+ * With a snapshot of its own: whatever the isolation level, the key counts from
+ * the moment it is committed.
+ */
+static bool
+read_table(void)
+{
+	Relation	rel = try_relation_open(table_oid, AccessShareLock);
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		found = false;
+
+	if (rel == NULL)
+		return false;
+	scan = systable_beginscan(own_table_check(rel), InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		bool		isnull;
+		Datum		value = heap_getattr(tuple, Anum_token_key, RelationGetDescr(rel), &isnull);
+		bytea	   *bytes = isnull ? NULL : DatumGetByteaPP(value);
+
+		if (bytes == NULL || VARSIZE_ANY_EXHDR(bytes) != TOKEN_KEY_LEN)
+			continue;
+		memcpy(key, VARDATA_ANY(bytes), TOKEN_KEY_LEN);
+		found = true;
+	}
+	systable_endscan(scan);
+	relation_close(rel, AccessShareLock);
+	return found;
+}
+
+const uint8 *
+token_key_load(void)
+{
+	pg_uuid_t	cluster;
+
+	if (known)
+		return key;
+	if (!IsTransactionState() || !node_cluster_id(&cluster) || !OidIsValid(find_table()))
+		return NULL;
+	if (!read_table())
+		return NULL;
+	known = true;
+	return key;
+}
+
+/* ---------- making it ---------- */
+
+/* An entry of one statement and no keys, to be run by the apply worker (writeset.h). */
+static NodePart
+build_entry(StringInfo to)
+{
+	uint8		fresh[TOKEN_KEY_LEN];
+	char		statement[64 + 2 * TOKEN_KEY_LEN];
+	char	   *at;
+
+	if (!pg_strong_random(fresh, sizeof(fresh)))
+		ereport(ERROR,
+				(errcode(ERRCODE_INTERNAL_ERROR),
+				 errmsg("could not get random bytes for the key of causal tokens")));
+	at = statement + sprintf(statement, "SELECT quorum._set_token_key('");
+	for (int i = 0; i < TOKEN_KEY_LEN; i++)
+		at += sprintf(at, "%02x", fresh[i]);
+	strcpy(at, "')");
+
+	initStringInfo(to);
+	ws_put_header(to, 0, 0, 0);
+	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
+	explicit_bzero(fresh, sizeof(fresh));
+	explicit_bzero(statement, sizeof(statement));
+	return (NodePart)
+	{
+		to->data, to->len
+	};
+}
+
+const uint8 *
+token_key_make(void)
+{
+	StringInfoData entry;
+	NodePart	part;
+	NodeAnswer	answer;
+	const uint8 *have = token_key_load();
+
+	if (have != NULL || !node_is_member() || !OidIsValid(find_table()))
+		return have;
+	part = build_entry(&entry);
+	if (node_submit(node_next_xact_id(), &part, 1, conflict_is_victim, &answer) == NODE_COMMITTED)
+		(void) node_wait_applied(answer.index, node_monotonic_us() + MAKE_PATIENCE_US);
+	explicit_bzero(entry.data, entry.len);
+	CHECK_FOR_INTERRUPTS();
+	AcceptInvalidationMessages();
+	return token_key_load();
+}
+
+/* ---------- in the apply worker ---------- */
+
+Datum
+quorum_set_token_key(PG_FUNCTION_ARGS)
+{
+	Oid			types[] = {TEXTOID};
+	Datum		values[] = {PG_GETARG_DATUM(0)};
+	SavedRole	saved;
+
+	if (!replication_is_applying())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("quorum.%s is part of the log and cannot be called", "_set_token_key")));
+	internal_sql_begin(&saved);
+	/* keep an existing key: members that made one at the same time agree */
+	internal_sql_run("INSERT INTO quorum.token_key (id, key) VALUES (1, decode($1, 'hex')) ON CONFLICT DO NOTHING",
+					 1, types, values, NULL, SPI_OK_INSERT);
+	internal_sql_end(&saved);
+	if (OidIsValid(find_table()))
+		CacheInvalidateRelcacheByRelid(table_oid);
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,28 @@
+/*-------------------------------------------------------------------------
+ *
+ * xact_status_sql.h
+ *		Statuses of transactions, towards pg_quorum.c.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_XACT_STATUS_SQL_H
+#define PGQ_XACT_STATUS_SQL_H
+
+#include "postgres.h"
+
+#include "node/session.h"
+
+extern int	quorum_xact_status_retention_s;
+
+extern void xact_status_define_settings(void);
+
+/* xact_id_owner.c */
+extern void xact_id_code(RaftXactId xact_id, char code[NODE_XACT_CODE_LEN]);
+extern bool xact_id_may_abort(RaftXactId xact_id, const char *code);
+extern bool xact_id_may_be_foreign(RaftXactId xact_id, const char *code);
+
+/* maintenance.c */
+extern void maintenance_register_worker(void);
+extern PGDLLEXPORT void maintenance_main(Datum arg);
+
+#endif							/* PGQ_XACT_STATUS_SQL_H */

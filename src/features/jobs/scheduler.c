@@ -1,0 +1,335 @@
+/*-------------------------------------------------------------------------
+ *
+ * scheduler.c
+ *		The scheduler for saga steps, index jobs and housekeeping.
+ *
+ * While its member is leader, the scheduler asks quorum._due_jobs which roles
+ * have saga steps due, and has a background worker started for each
+ * (job_slots.c). That worker connects as the role, so saga code runs with
+ * exactly the role's privileges and settings. It runs one statement per
+ * transaction. On every member, roles whose index jobs wait behind those of
+ * another get a worker in the same way (ddl/concurrent_index.c).
+ *
+ * Housekeeping (quorum._housekeeping) runs as superuser every HOUSEKEEPING_MS.
+ * It resolves prepared transactions on other servers and looks after registers.
+ * It has a worker of its own, under the empty role name, since it may wait for
+ * those servers. If no slot is free, the scheduler does it itself.
+ *
+ * The scheduler is stateless: jobs are in replicated tables, and a step counts
+ * only when its transaction commits. A crash, or two members that both believe
+ * they are leader, costs only an attempt. No query runs while the log is idle
+ * and no job is due.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "postmaster/bgworker.h"
+#include "storage/ipc.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+#include "catalog/pg_type.h"
+
+#include "features/async/multileader.h"
+#include "node/session.h"
+#include "features/jobs/job_slots.h"
+#include "features/two_phase/txn.h"
+#include "lib/background_job.h"
+#include "lib/code_limit.h"
+
+#define POLL_MS			200		/* at the applied index, while this member
+								 * leads */
+#define IDLE_MS			2000	/* otherwise */
+#define RETRY_MS		1000	/* after an error */
+#define RESTART_S		5
+#define HOUSEKEEPING_MS	5000
+
+static const JobKind saga_jobs = {"pg_quorum jobs", "scheduler_job_main"};
+static const JobKind index_jobs = {INDEX_WORKER_TYPE, "indexjob_main"};
+
+/* ---------- what both kinds of workers do ---------- */
+
+/*
+ * One query in a transaction of its own; the callback reads the result in SPI's
+ * memory. Returns the error, which is in the server's log then, or NULL.
+ */
+static ErrorData *
+scheduler_run(const char *sql, int nargs, Oid *types, Datum *values, void (*result) (void *arg), void *arg)
+{
+	MemoryContext old = CurrentMemoryContext;
+	ErrorData  *volatile error = NULL;
+
+	PG_TRY();
+	{
+		jobworker_start_xact();
+		SPI_connect();
+		pgstat_report_activity(STATE_RUNNING, sql);
+		SPI_execute_with_args(sql, nargs, types, values, NULL, false, 0);
+		if (result)
+			result(arg);
+		SPI_finish();
+		jobworker_commit_xact();
+	}
+	PG_CATCH();
+	{
+		EmitErrorReport();
+		error = jobworker_catch(old);
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(old);
+	pgstat_report_stat(false);
+	pgstat_report_activity(STATE_IDLE, NULL);
+	return error;
+}
+
+static void
+keep_flag(void *arg)
+{
+	*(bool *) arg = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1)[0] == 't';
+}
+
+static void
+do_housekeeping(void)
+{
+	bool		more = true;
+
+	while (more && scheduler_run("SELECT quorum._housekeeping()", 0, NULL, NULL, keep_flag, &more) == NULL)
+		CHECK_FOR_INTERRUPTS();
+}
+
+/* ---------- the scheduler ---------- */
+
+/* What the last queries have found. Times are on the monotonic clock. */
+typedef struct Schedule
+{
+	uint64		saga_index;		/* the applied index then; 0: ask again */
+	int64		next_saga_us;	/* when the next step is due; 0: none */
+	bool		has_housekeeping;
+	int64		housekeeping_us;	/* not before */
+	BackgroundWorkerHandle *housekeeper;
+	uint64		index_job_index;	/* like saga_index */
+	int64		index_job_us;	/* do not ask before */
+} Schedule;
+
+/* Rows: role, milliseconds until its next job is due. */
+static void
+read_due_sagas(void *arg)
+{
+	Schedule   *schedule = arg;
+	List	   *roles = NIL;
+
+	schedule->has_housekeeping = false;
+	schedule->next_saga_us = 0;
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		char	   *role = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1);
+		int64		in_ms = strtoll(SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2), NULL, 10);
+		int64		due_us = node_monotonic_us() + Min(in_ms, INT_MAX) * 1000;
+
+		if (role[0] == '\0')
+			schedule->has_housekeeping = true;
+		else if (in_ms <= 0)
+			roles = lappend(roles, role);
+		else if (schedule->next_saga_us == 0 || due_us < schedule->next_saga_us)
+			schedule->next_saga_us = due_us;
+	}
+	job_slots_set_due(&saga_jobs, roles);
+}
+
+static void
+schedule_sagas(Schedule *schedule, uint64 index)
+{
+	if (index == schedule->saga_index && (schedule->next_saga_us == 0 || node_monotonic_us() < schedule->next_saga_us))
+		return;
+	schedule->saga_index = index;
+
+	/* Housekeeping must go on while an administrator has locked the sagas. */
+	if (scheduler_run("SET LOCAL lock_timeout = '1s'; SELECT * FROM quorum._due_jobs()", 0, NULL, NULL, read_due_sagas, schedule) != NULL)
+	{
+		schedule->has_housekeeping = true;
+		schedule->next_saga_us = node_monotonic_us() + RETRY_MS * INT64CONST(1000);
+	}
+}
+
+static void
+schedule_housekeeping(Schedule *schedule)
+{
+	BackgroundWorker worker;
+	pid_t		pid;
+
+	if (!schedule->has_housekeeping || node_monotonic_us() < schedule->housekeeping_us)
+		return;
+	if (schedule->housekeeper != NULL)
+	{
+		if (GetBackgroundWorkerPid(schedule->housekeeper, &pid) != BGWH_STOPPED)
+			return;
+		pfree(schedule->housekeeper);
+		schedule->housekeeper = NULL;
+	}
+	jobworker_describe(&worker, saga_jobs.name, saga_jobs.function, BGW_NEVER_RESTART);
+	strlcat(worker.bgw_name, " of the cluster", BGW_MAXLEN);
+	if (!jobworker_start(&worker, &schedule->housekeeper))
+		do_housekeeping();
+	schedule->housekeeping_us = node_monotonic_us() + HOUSEKEEPING_MS * INT64CONST(1000);
+}
+
+/* Rows: the owners of jobs that could start, and a null if there are others. */
+static void
+read_due_index_jobs(void *arg)
+{
+	List	   *roles = NIL;
+
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		char	   *role = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1);
+
+		if (role != NULL)
+			roles = lappend(roles, role);
+		((Schedule *) arg)->index_job_index = 0;
+	}
+	job_slots_set_due(&index_jobs, roles);
+}
+
+static void
+schedule_index_jobs(Schedule *schedule, uint64 index)
+{
+	uint64		least;
+
+	if (!node_is_member() || !node_apply_is_ready() || node_tablesync_wanted(&least) || !catalog_version_at_least(PGQ_V1_1))
+	{
+		job_slots_set_due(&index_jobs, NIL);
+		schedule->index_job_index = 0;
+	}
+	else if (index != schedule->index_job_index && node_monotonic_us() >= schedule->index_job_us)
+	{
+		schedule->index_job_index = index;
+		schedule->index_job_us = node_monotonic_us() + IDLE_MS * INT64CONST(1000);
+		if (scheduler_run("SET LOCAL lock_timeout = '1s'; SELECT DISTINCT pg_get_userbyid(owner) "
+						  "FROM quorum.index_job LEFT JOIN quorum._startable_index_jobs() USING (job_id)",
+						  0, NULL, NULL, read_due_index_jobs, schedule) != NULL)
+			schedule->index_job_index = 0;
+	}
+}
+
+void
+scheduler_main(Datum arg)
+{
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "pg_quorum scheduler", ALLOCSET_SMALL_SIZES);
+	Schedule	schedule = {0};
+
+	jobworker_begin();
+	version_await_verdict();
+	for (;;)
+	{
+		uint64		index = node_applied_index();
+		bool		leads = node_is_leader() && node_apply_is_ready();
+		bool		merges_wait;
+
+		MemoryContextSwitchTo(context);
+		if (job_slots_reap())
+		{
+			schedule.saga_index = 0;
+			schedule.index_job_us = 0;
+		}
+		schedule_index_jobs(&schedule, index);
+		if (leads)
+		{
+			schedule_sagas(&schedule, index);
+			schedule_housekeeping(&schedule);
+		}
+		else
+		{
+			job_slots_set_due(&saga_jobs, NIL);
+			schedule.saga_index = 0;
+		}
+		merges_wait = node_is_member() && node_apply_is_ready() && !merge_worker_iteration(index);
+		jobworker_wait(job_slots_assign(merges_wait) || leads ? POLL_MS : IDLE_MS);
+		MemoryContextReset(context);
+	}
+}
+
+void
+scheduler_register(void)
+{
+	BackgroundWorker worker;
+
+	jobworker_describe(&worker, "pg_quorum scheduler", "scheduler_main", RESTART_S);
+	RegisterBackgroundWorker(&worker);
+}
+
+/* ---------- the worker of a role ---------- */
+
+/* The name of a saga, copied out of SPI's memory; NULL: nothing is due. */
+static void
+keep_name(void *arg)
+{
+	char	  **name = arg;
+	char	   *value = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
+
+	if (value)
+		*name = MemoryContextStrdup(TopMemoryContext, value);
+}
+
+/*
+ * An error that escapes the step may be a conflict, or the cluster's fault.
+ * Count any other as a failed attempt, or it would be retried forever.
+ */
+static void
+run_step(char *saga)
+{
+	Oid			types[] = {TEXTOID, TEXTOID};
+	Datum		values[] = {CStringGetTextDatum(saga), (Datum) 0};
+	ErrorData  *error = scheduler_run("SELECT quorum._run_saga_step($1)", 1, types, values, NULL, NULL);
+
+	frame_reset_session();
+	if (error == NULL)
+		return;
+	if (!error_is_raised_by_code(error))
+	{
+		if (error->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE || error->sqlerrcode == ERRCODE_T_R_DEADLOCK_DETECTED)
+			return;
+		if (error->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || error->sqlerrcode == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
+		{
+			jobworker_wait(RETRY_MS);
+			return;
+		}
+	}
+	values[1] = CStringGetTextDatum(psprintf("%s (%s)", error->message, unpack_sql_state(error->sqlerrcode)));
+	if (scheduler_run("SELECT quorum._saga_failed($1, $2)", 2, types, values, NULL, NULL) != NULL)
+		jobworker_wait(RETRY_MS);
+}
+
+/* Unless others wait for a slot, it stays for its whole turn: more may become due. */
+void
+scheduler_job_main(Datum others_wait)
+{
+	const char *role = MyBgworkerEntry->bgw_extra;
+	int64		end_us;
+
+	if (role[0] == '\0')
+	{
+		jobworker_begin();
+		do_housekeeping();
+		proc_exit(0);
+	}
+	jobworker_begin_as(role, FRAME_ROLE);
+	end_us = node_monotonic_us() + JOBWORKER_TURN_US;
+	while (node_is_leader() && node_monotonic_us() < end_us)
+	{
+		char	   *saga = NULL;
+
+		if (scheduler_run("SELECT quorum._due_saga()", 0, NULL, NULL, keep_name, &saga) != NULL)
+			break;
+		if (saga != NULL)
+			run_step(saga);
+		else if (DatumGetBool(others_wait))
+			break;
+		else
+			jobworker_wait(POLL_MS / 4);
+	}
+	proc_exit(0);
+}

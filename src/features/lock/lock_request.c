@@ -1,0 +1,392 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_request.c
+ *		The session's side of lock requests (see lock.h).
+ *
+ * A request is a proposal in the mailbox slot, whose entry the apply worker
+ * applies. Unlike a commit, it can be abandoned at any time: the session adds
+ * the request's counter to its list of abandoned ones and frees the slot, and
+ * the Raft worker withdraws the request or releases its grant.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/proc.h"
+#include "utils/wait_event.h"
+
+#include "compat.h"
+#include "ddl/ddl.h"
+#include "features/lock/lock_internal.h"
+#include "features/lock/sql/lock_sql.h"
+
+/* Counter of the request to abandon at exit, or 0. */
+static uint64 waiting_counter = 0;
+static bool exit_registered = false;
+
+/* ---------- the session ---------- */
+
+static inline LockSession *
+my_session(void)
+{
+	return &lock_shared->sessions[compat_my_procno()];
+}
+
+/* Returns false if the list is full. */
+static bool
+set_abandoned(uint64 counter)
+{
+	LockSession *session = my_session();
+
+	for (int i = 0; i < LOCK_ABANDONED; i++)
+	{
+		uint64		zero = 0;
+
+		if (pg_atomic_compare_exchange_u64(&session->abandoned[i], &zero, counter))
+		{
+			pg_atomic_fetch_add_u32(&lock_shared->abandoned, 1);
+			return true;
+		}
+	}
+	return false;
+}
+
+bool
+lock_abandon(RaftXactId request)
+{
+	bool		set = set_abandoned(request.counter);
+
+	lock_request_cleanup();
+	return set;
+}
+
+/* Abandon the request; the Raft worker withdraws it, or releases its grant. */
+static void
+lock_request_leave(void)
+{
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
+	bool		refused;
+
+	if (waiting_counter == 0)
+		return;
+
+	/*
+	 * A request that was never taken, or was refused, needs no cleanup. If
+	 * the list is full, the worker still notices that we have left the slot.
+	 */
+	refused = node_withdraw_post(slot) ||
+		(node_answered(slot) && slot->answer.verdict != NODE_COMMITTED);
+	if (!refused)
+		(void) set_abandoned(waiting_counter);
+	waiting_counter = 0;
+	node_commit_order_abandon();
+	if (!refused)
+		lock_request_cleanup();
+}
+
+static void
+at_exit(int code, Datum arg)
+{
+	lock_request_leave();
+	pg_atomic_write_u64(&my_session()->number, 0);
+	lock_request_cleanup();
+}
+
+uint64
+lock_session_register(void)
+{
+	LockSession *session;
+
+	node_require_member();
+	session = my_session();
+	if (!exit_registered)
+	{
+		before_shmem_exit(at_exit, (Datum) 0);
+		exit_registered = true;
+		/* Clear any number left by this PGPROC's previous user. */
+		pg_atomic_write_u64(&session->number, 0);
+	}
+	if (pg_atomic_read_u64(&session->number) == 0)
+		pg_atomic_write_u64(&session->number,
+							pg_atomic_fetch_add_u64(&lock_shared->session_counter, 1) + 1);
+	return pg_atomic_read_u64(&session->number);
+}
+
+/*
+ * The session's role or SET ROLE. A SECURITY DEFINER function thus locks and
+ * unlocks on behalf of its caller.
+ */
+uint64
+lock_own_role(void)
+{
+	return role_tag_hash(role_tag(GetUserNameFromId(GetOuterUserId(), false)));
+}
+
+void
+lock_own_owner(LkOwner *owner)
+{
+	memset(owner, 0, sizeof(*owner));
+	owner->kind = LK_OWNER_SESSION;
+	owner->session = lock_session_register();
+	owner->node = node_id();
+	owner->incarnation = pg_atomic_read_u32(&node_shared->incarnation);
+	owner->pid = (uint32) MyProcPid;
+	owner->role = lock_own_role();
+}
+
+/* ---------- answers ---------- */
+
+static LockResult
+result_of_refusal(LkRefusal refusal)
+{
+	switch (refusal)
+	{
+		case LK_REFUSED_TAKEN:
+			return LOCK_TAKEN;
+		case LK_REFUSED_NOT_HELD:
+			return LOCK_NOT_HELD;
+		case LK_REFUSED_NO_LEASE:
+			return LOCK_NO_LEASE;
+		case LK_REFUSED_LEASE_EXISTS:
+			return LOCK_LEASE_EXISTS;
+		case LK_REFUSED_DEADLOCK:
+			return LOCK_DEADLOCK;
+		case LK_REFUSED_TOO_MANY:
+		case LK_REFUSED_TOO_MANY_OF_ROLE:
+			return LOCK_TOO_MANY;
+		case LK_REFUSED_OLD_START:
+		case LK_REFUSED_MALFORMED:
+			break;
+	}
+	return LOCK_REFUSED;
+}
+
+static LockResult
+take_answer(const NodeAnswer *from, NodeVerdict verdict, LockAnswer *answer)
+{
+	strlcpy(answer->message, from->message, sizeof(answer->message));
+	switch (verdict)
+	{
+		case NODE_COMMITTED:
+			answer->index = from->index;
+			answer->rows_index = from->rows_index;
+			answer->token = from->conflict_index != 0 ? from->conflict_index : from->index;
+			answer->timestamp_us = from->timestamp.physical_us;
+			return answer->result = LOCK_GRANTED;
+		case NODE_REFUSED:
+			answer->conflict_node = from->conflict_node;
+			return answer->result = result_of_refusal((LkRefusal) from->conflict_key);
+		case NODE_UNAVAILABLE:
+		case NODE_NO_ROOM:
+			return answer->result = LOCK_NO_QUORUM;
+		case NODE_NOT_MEMBER:
+			return answer->result = LOCK_NOT_MEMBER;
+		case NODE_UNKNOWN:
+			return answer->result = LOCK_UNKNOWN;
+		case NODE_WITHDRAWN:
+		case NODE_TOO_LARGE:
+		case NODE_APPLY_CONFLICT:
+			break;
+	}
+	return answer->result = LOCK_REFUSED;
+}
+
+static char *
+lock_request_build(const LkRecord *rec, const LkItem *items, Size *len)
+{
+	Size		bound = lk_write_bound(rec, items);
+	char	   *payload = palloc(bound);
+
+	*len = lk_write(payload, bound, rec, items);
+	if (*len == 0)
+		elog(ERROR, "lock entry with arguments out of bounds");
+	return payload;
+}
+
+/* ---------- a grant ---------- */
+
+typedef struct Wait
+{
+	NodeSlot   *slot;
+	int64		begun_us;
+	int64		wait_us;		/* as in lock_request() */
+	int64		patience_us;	/* time for a leader to see it; 0 for no limit */
+	int64		check_us;		/* when to look for a deadlock, and how long
+								 * after the last time */
+	int64		check_after_us;
+} Wait;
+
+static void
+begin_wait(Wait *wait, NodeSlot *slot, int64 wait_us)
+{
+	int64		election_us = (int64) Max(quorum_election_timeout_ms,
+										  3 * quorum_heartbeat_interval_ms) * 1000;
+
+	wait->slot = slot;
+	wait->begun_us = node_monotonic_us();
+	wait->wait_us = wait_us;
+	wait->patience_us = (int64) quorum_commit_timeout_ms * 1000;
+	wait->check_after_us = (int64) DeadlockTimeout * 1000;
+	wait->check_us = wait->begun_us + wait->check_after_us;
+	if (wait_us >= 0 && wait->patience_us == 0)
+		/* a leader that is lost is replaced within that time, if it can be */
+		wait->patience_us = Max(wait_us, 4 * election_us);
+}
+
+/*
+ * The result if the wait ends now; else 0, with the time remaining in
+ * *left_us.
+ */
+static LockResult
+check_wait_timeout(const Wait *wait, int64 *left_us)
+{
+	int64		waited_us = node_monotonic_us() - wait->begun_us;
+
+	*left_us = PG_INT64_MAX;
+	if (*(volatile bool *) &wait->slot->parked)
+	{
+		if (wait->wait_us < 0)
+			return 0;
+		*left_us = wait->wait_us - waited_us;
+		return *left_us <= 0 ? LOCK_TIMED_OUT : 0;
+	}
+	if (wait->patience_us == 0)
+		return 0;
+	*left_us = wait->patience_us - waited_us;
+	if (*left_us <= 0)
+		return LOCK_NO_QUORUM;
+	/* a leader may be about to say that it is parked: then the wait counts */
+	if (wait->wait_us > 0)
+		*left_us = Min(*left_us, Max(wait->wait_us - waited_us, 50 * 1000));
+	return 0;
+}
+
+static LockResult
+wait_for_grant(Wait *wait)
+{
+	while (!node_answered(wait->slot))
+	{
+		int64		left_us;
+		LockResult	result = check_wait_timeout(wait, &left_us);
+
+		if (result != 0 && !node_answered(wait->slot))
+			return result;
+		if (node_monotonic_us() >= wait->check_us)
+		{
+			lock_check_deadlock();
+			wait->check_after_us *= 2;
+			wait->check_us = node_monotonic_us() + wait->check_after_us;
+		}
+		left_us = Min(left_us, wait->check_us - node_monotonic_us());
+		(void) node_sleep_until(node_monotonic_us() + left_us, QUORUM_WAIT_LOCK);
+		CHECK_FOR_INTERRUPTS();
+	}
+	return 0;
+}
+
+LockResult
+lock_request(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answer)
+{
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
+	NodePart	part;
+	RaftXactId	xact_id;
+	Wait		wait;
+	volatile LockResult result = 0;
+	NodeAnswer	verdict;
+
+	memset(answer, 0, sizeof(*answer));
+	if (!node_is_member())
+		return answer->result = LOCK_NOT_MEMBER;
+	node_require_joined();
+	Assert(rec->op == LK_OP_GRANT);
+	rec->lease_ms = (uint32) quorum_lease_timeout_ms;
+	rec->flags = wait_us != 0 ? 0 : rec->wanted != 0 ? LK_TRY | LK_FREE : LK_TRY;
+	if (rec->deadlock_ms == 0)
+		rec->deadlock_ms = (uint32) DeadlockTimeout;
+	part.data = lock_request_build(rec, items, &part.len);
+	xact_id = answer->request = node_next_xact_id();
+	begin_wait(&wait, slot, wait_us);
+
+	node_post(NODE_REQ_PROPOSE, xact_id, &part, 1, part.len, true);
+	waiting_counter = xact_id.counter;
+	PG_TRY();
+	{
+		result = wait_for_grant(&wait);
+	}
+	PG_CATCH();
+	{
+		lock_request_leave();
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+
+	if (result != 0)
+	{
+		lock_request_leave();
+		pfree((void *) part.data);
+		return answer->result = result;
+	}
+	waiting_counter = 0;
+	verdict = slot->answer;
+	if ((rec->flags & LK_FREE) && verdict.verdict == NODE_COMMITTED)
+	{
+		answer->granted = verdict.conflict_index;
+		verdict.conflict_index = 0;
+	}
+	node_commit_order_abandon();	/* frees the slot and the payload */
+	pfree((void *) part.data);
+	return take_answer(&verdict, verdict.verdict, answer);
+}
+
+/* ---------- everything else ---------- */
+
+LockResult
+lock_submit(const LkRecord *rec, const LkItem *items, LockAnswer *answer)
+{
+	NodePart	part;
+	NodeAnswer	node_answer;
+	NodeVerdict verdict;
+
+	memset(answer, 0, sizeof(*answer));
+	memset(&node_answer, 0, sizeof(node_answer));
+	if (!node_is_member())
+		return answer->result = LOCK_NOT_MEMBER;
+	part.data = lock_request_build(rec, items, &part.len);
+	answer->request = node_next_xact_id();
+	verdict = node_submit(answer->request, &part, 1, NULL, &node_answer);
+	pfree((void *) part.data);
+	if (verdict == NODE_WITHDRAWN)
+	{
+		CHECK_FOR_INTERRUPTS();
+		/* the cancel was taken back meanwhile: as if it had been served */
+		ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED),
+						errmsg("canceling statement due to user request")));
+	}
+	return take_answer(&node_answer, verdict, answer);
+}
+
+LockResult
+lock_renew_lease(const uint8 *id, int64 timeout_us, int64 *left_us)
+{
+	NodeAnswer	answer;
+	int			sqlstate = 0;
+	NodeVerdict verdict;
+
+	*left_us = 0;
+	if (!node_is_member())
+		return LOCK_NOT_MEMBER;
+	verdict = node_request(NODE_REQ_LEASE_RENEW, id, LK_UUID_LEN,
+						   (int) Min(Max(timeout_us / 1000, 1), INT_MAX), &answer, &sqlstate);
+	switch (verdict)
+	{
+		case NODE_COMMITTED:
+			*left_us = (int64) answer.index;
+			return LOCK_GRANTED;
+		case NODE_REFUSED:
+			return LOCK_NO_LEASE;
+		default:
+			return LOCK_NO_QUORUM;
+	}
+}

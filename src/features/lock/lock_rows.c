@@ -1,0 +1,101 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_rows.c
+ *		Cluster-wide row locks (quorum.row_locks; see rows/row_window.c).
+ *
+ * These are transaction-level locks. One that is already held is neither
+ * requested again nor verified: if it was lost with the server lease,
+ * certification still prevents conflicting changes.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "rows/capture.h"
+#include "features/lock/lock.h"
+#include "features/lock/sql/lock_sql.h"
+
+static LockKey
+key_of(const char *name)
+{
+	LockKey		key;
+
+	memset(&key, 0, sizeof(key));
+	key.type = LK_KEY_ROW;
+	key.len = (uint16) strlen(name);
+	key.data = name;
+	return key;
+}
+
+static bool
+is_held(const LockKey *key, bool shared)
+{
+	LockName	name = {key->type, true, key->len, key->data};
+	const LocalLock *lock = lock_local_find(&name);
+
+	if ((lock == NULL || lock->token == 0) && shared)
+	{
+		name.exclusive = false;
+		lock = lock_local_find(&name);
+	}
+	return lock != NULL && lock->token != 0;
+}
+
+static bool
+take_all(const char *const *names, int n, bool shared, bool nowait)
+{
+	LockKey    *keys = palloc(n * sizeof(LockKey));
+	uint64	   *tokens = palloc(n * sizeof(uint64));
+	int			nkeys = 0;
+	bool		taken;
+
+	for (int i = 0; i < n; i++)
+	{
+		keys[nkeys] = key_of(names[i]);
+		if (!is_held(&keys[nkeys], shared))
+			nkeys++;
+	}
+	taken = nkeys == 0 || lock_acquire(keys, nkeys, shared ? LK_SHARED : LK_EXCLUSIVE, LOCK_SCOPE_XACT,
+									   nowait ? 0 : -1, tokens);
+	pfree(keys);
+	pfree(tokens);
+	return taken;
+}
+
+static int
+take_free(const char *const *names, int n, int wanted, bool shared, bool *taken)
+{
+	LockKey    *keys = palloc(n * sizeof(LockKey));
+	int			nkeys = 0;
+	int			done;
+
+	/* up to the first one that is held, or comes twice */
+	for (; nkeys < n; nkeys++)
+	{
+		bool		twice = false;
+
+		for (int i = 0; i < nkeys && !twice; i++)
+			twice = strcmp(names[i], names[nkeys]) == 0;
+		keys[nkeys] = key_of(names[nkeys]);
+		if (twice || is_held(&keys[nkeys], shared))
+			break;
+	}
+	if (nkeys == 0)
+	{
+		taken[0] = true;
+		done = 1;
+	}
+	else
+		done = lock_acquire_free(keys, nkeys, wanted, shared ? LK_SHARED : LK_EXCLUSIVE, taken);
+	pfree(keys);
+	return done;
+}
+
+void
+lock_rows_install(void)
+{
+	row_lock_callbacks = (RowLockCallbacks)
+	{
+		.take_all = take_all,.take_free = take_free
+	};
+}

@@ -1,0 +1,630 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_session.c
+ *		Acquiring and releasing this session's locks.
+ *
+ * The rules are those of pg_advisory_lock(). Locks are reentrant.
+ * Session-level locks survive commit and abort; transaction-level locks are
+ * released at end of transaction or on rollback to an earlier savepoint.
+ *
+ * The release is allocated before the request (LocalLock.drop), so that it
+ * cannot fail, even during abort. At end of transaction we post it once the
+ * commit is visible, and wait briefly with interrupts held, so that a client
+ * that hears of the commit finds the lock free. We do not wait for it to be
+ * applied here, which our own locks could prevent.
+ *
+ * A grant can be revoked without the session noticing, so we check the lock
+ * table before relying on one. If the grant is not applied here yet, neither
+ * is any revocation, which would come later in the log.
+ *
+ * A new holder must see everything that the previous holder wrote. That
+ * requires applying the earlier entries that change rows, but not the grant
+ * itself or other lock entries. quorum.locks waits for those separately
+ * (lock_settle).
+ *
+ * The Raft worker releases the locks of sessions that have exited (lock.h).
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "storage/ipc.h"
+#include "storage/lock.h"
+#include "storage/proc.h"
+#include "tcop/utility.h"
+#include "utils/timeout.h"
+
+#include "features/lock/lock.h"
+#include "features/lock/lock_internal.h"
+#include "features/lock/sql/lock_sql.h"
+#include "features/lock/lock_tables.h"
+#include "node/session.h"
+
+/* At end of transaction, how long to wait for each release. */
+#define RELEASE_WAIT_US		INT64CONST(1000000)
+
+/* quorum.locks waits this long for the entries reported to local sessions. */
+#define SETTLE_US			INT64CONST(2000000)
+
+/*
+ * A server's first lock starts its lease, and the first renewal confirms it
+ * shortly after. Wait this long before reporting the lease as unsafe.
+ */
+#define SAFE_WAIT_US		INT64CONST(500000)
+
+/* How long to wait for a leader if no other timeout applies. */
+#define NO_QUORUM_MS		10000
+
+/*
+ * Backpressure: how far the tables may lag behind a grant before the session
+ * waits. Otherwise locks could be granted faster than their entries are
+ * applied, and commits would queue behind thousands of them.
+ */
+#define GRANT_LAG_MAX		64
+
+/* ---------- what the tables say ---------- */
+
+static bool
+is_in_table(uint8 type, const char *key, Size len, uint64 token)
+{
+	Relation	rel = lock_table_open(LOCK_GRANT, AccessShareLock);
+	SysScanDesc scan = lock_scan_token(rel, LOCK_GRANT, type,
+									   PointerGetDatum(lock_key_to_text(type, key, len)), token);
+	bool		found = HeapTupleIsValid(systable_getnext(scan));
+
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	return found;
+}
+
+bool
+lock_is_held(const LocalLock *lock)
+{
+	return node_applied_index() < lock->index ||
+		is_in_table(lock->name.type, lock->name.key, lock->name.len, lock->token);
+}
+
+/* ---------- requests ---------- */
+
+static void
+arm_lock_timeout(bool on)
+{
+	if (LockTimeout <= 0)
+		return;
+	if (on)
+		enable_timeout_after(LOCK_TIMEOUT, LockTimeout);
+	else
+		disable_timeout(LOCK_TIMEOUT, true);
+}
+
+LockResult
+lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answer)
+{
+	int			saved = quorum_commit_timeout_ms;
+
+	rec->op = LK_OP_GRANT;
+	rec->deadlock_ms = (uint32) DeadlockTimeout;
+	rec->max_hold_ms = (uint32) quorum_lock_max_hold_ms;
+	rec->delay_ms = (uint32) Min(quorum_lock_delay_ms, (int64) quorum_max_lease_time_s * 1000);
+
+	if (saved == 0 && wait_us < 0)
+		quorum_commit_timeout_ms = NO_QUORUM_MS;
+	arm_lock_timeout(wait_us != 0);
+	PG_TRY();
+	{
+		(void) lock_request(rec, items, wait_us, answer);
+	}
+	PG_FINALLY();
+	{
+		arm_lock_timeout(false);
+		quorum_commit_timeout_ms = saved;
+	}
+	PG_END_TRY();
+	return answer->result;
+}
+
+static LockName
+name_of(const LockKey *key, uint8 mode)
+{
+	LockName	name = {key->type, mode == LK_EXCLUSIVE, key->len, key->data};
+
+	return name;
+}
+
+/* What is given back has no other use for its entry. */
+static void
+post_release(LocalLock *lock, bool want_wait)
+{
+	dsa_pointer drop = lock->drop;
+	uint64		token = lock->token;
+
+	lock_holds_set(lock->name.type, lock->name.key, lock->name.len, token, 0);
+	lock_local_forget(lock);
+	if (DsaPointerIsValid(drop))
+		lock_drop_post(drop, token, want_wait);
+}
+
+static void
+forget_lost(LocalLock *lock)
+{
+	dsa_pointer drop = lock->drop;
+
+	lock_holds_set(lock->name.type, lock->name.key, lock->name.len, lock->token, 0);
+	lock_local_forget(lock);
+	if (DsaPointerIsValid(drop))
+		lock_drop_cancel(drop);
+}
+
+/*
+ * Find a lock that this session still holds, as far as this member knows. If
+ * it was revoked, forget it with a warning and return NULL.
+ */
+static LocalLock *
+find_held(const LockName *name, const LockKey *key)
+{
+	LocalLock  *lock = lock_local_find(name);
+
+	if (lock == NULL || lock->token == 0)
+		return NULL;
+	if (lock_is_held(lock))
+		return lock;
+	ereport(WARNING,
+			(errcode(ERRCODE_WARNING),
+			 errmsg("lock \"%s\" was taken away from this session", lock_show_key(key)),
+			 errdetail("Token " UINT64_FORMAT " is not valid any more.", lock->token)));
+	forget_lost(lock);
+	return NULL;
+}
+
+static void
+lock_session_note(const LockName *name, const LockKey *key, uint64 token, LockScope scope)
+{
+	LocalLock  *lock = lock_local_note(name, token, scope);
+	int64		count = lock->session_holds + lock->xact_holds;
+
+	if (count > 1)
+		lock_holds_set(name->type, name->key, name->len, token, count);
+}
+
+bool
+lock_wait_safe(int64 patience_us)
+{
+	int64		deadline_us = node_monotonic_us() + patience_us;
+
+	while (lock_safe_us() <= 0)
+	{
+		if (node_monotonic_us() >= deadline_us)
+			return false;
+		node_pause(1L);
+	}
+	return true;
+}
+
+/* Do not rely on a lock if the server lease may have expired. */
+static void
+check_safe(const LockKey *key)
+{
+	if (!lock_wait_safe(SAFE_WAIT_US))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("lock \"%s\" may be lost", lock_show_key(key)),
+				 errdetail("This server has not been able to renew its lease in time."),
+				 errhint("Retry when quorum.status shows has_quorum.")));
+}
+
+/* Keys of one request that this session does not hold yet, each once. */
+typedef struct Wanted
+{
+	int			count;
+	int		   *at;				/* places in the caller's keys */
+	LkItem	   *items;
+	dsa_pointer *drops;
+} Wanted;
+
+static void
+lock_session_want(Wanted *wanted, const LockKey *key, int at, uint8 mode)
+{
+	LkItem	   *item = &wanted->items[wanted->count];
+	LockName	name = name_of(key, mode);
+
+	lock_local_reserve(&name);
+	memset(item, 0, sizeof(*item));
+	item->key_type = key->type;
+	item->mode = mode;
+	item->len = key->len;
+	item->key = key->data;
+	wanted->at[wanted->count] = at;
+	wanted->drops[wanted->count] = lock_drop_prepare(key->type, key->data, key->len);
+	wanted->count++;
+}
+
+static void
+lock_session_unwant(Wanted *wanted, const LockKey *keys, uint8 mode)
+{
+	for (int i = 0; i < wanted->count; i++)
+	{
+		LockName	name = name_of(&keys[wanted->at[i]], mode);
+		LocalLock  *lock = lock_local_find(&name);
+
+		lock_drop_cancel(wanted->drops[i]);
+		if (lock != NULL && lock->token == 0)
+			lock_local_forget(lock);
+	}
+}
+
+static bool
+is_wanted(const Wanted *wanted, const LockKey *keys, const LockKey *key)
+{
+	for (int i = 0; i < wanted->count; i++)
+	{
+		const LockKey *other = &keys[wanted->at[i]];
+
+		if (other->len == key->len && memcmp(other->data, key->data, key->len) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Record all granted keys before anything can fail. */
+static void
+note_granted(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope,
+			 const LockAnswer *answer)
+{
+	for (int i = 0; i < wanted->count; i++)
+	{
+		const LockKey *key = &keys[wanted->at[i]];
+		LockName	name = name_of(key, mode);
+		LocalLock  *lock = lock_local_find(&name);
+
+		lock->drop = wanted->drops[i];
+		lock->index = answer->index;
+		lock_session_note(&name, key, answer->token, scope);
+	}
+}
+
+/* Wait until the previous holder's writes are visible. */
+static void
+await_rows(const LockAnswer *answer)
+{
+	uint64		index = answer->rows_index;
+
+	lock_settles_at(answer->index);
+	if (answer->index > GRANT_LAG_MAX)
+		index = Max(index, answer->index - GRANT_LAG_MAX);
+	(void) node_wait_applied(index, 0);
+}
+
+/* Likewise, but release the lock on failure. */
+static void
+await_rows_or_release(Wanted *wanted, const LockKey *keys, uint8 mode, const LockAnswer *answer)
+{
+	PG_TRY();
+	{
+		await_rows(answer);
+	}
+	PG_CATCH();
+	{
+		for (int i = 0; i < wanted->count; i++)
+		{
+			LockName	name = name_of(&keys[wanted->at[i]], mode);
+			LocalLock  *lock = lock_local_find(&name);
+
+			if (lock != NULL)
+				post_release(lock, false);
+		}
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
+/* Of a request with LK_FREE: what was not granted is not wanted any more. */
+static void
+keep_granted(Wanted *wanted, const LockKey *keys, uint8 mode, uint64 granted)
+{
+	int			at[LK_MAX_FREE];
+	dsa_pointer drops[LK_MAX_FREE];
+	Wanted		rest = {.at = at,.drops = drops};
+	int			kept = 0;
+
+	for (int i = 0; i < wanted->count; i++)
+	{
+		Wanted	   *to = (granted & (UINT64CONST(1) << i)) != 0 ? wanted : &rest;
+		int			place = to == wanted ? kept++ : rest.count++;
+
+		to->at[place] = wanted->at[i];
+		to->drops[place] = wanted->drops[i];
+	}
+	wanted->count = kept;
+	lock_session_unwant(&rest, keys, mode);
+}
+
+/* at_most 0: all keys, or none. */
+static bool
+lock_session_request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope, int64 wait_us, int at_most)
+{
+	LockAnswer	answer;
+	LkRecord	rec;
+
+	memset(&rec, 0, sizeof(rec));
+	lock_own_owner(&rec.owner);
+	rec.nitems = (uint16) wanted->count;
+	rec.wanted = (uint16) at_most;
+	PG_TRY();
+	{
+		if (lock_request_with_timeout(&rec, wanted->items, wait_us, &answer) != LOCK_GRANTED)
+			lock_check_result(&answer);
+	}
+	PG_CATCH();
+	{
+		lock_session_unwant(wanted, keys, mode);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	if (answer.result != LOCK_GRANTED)
+	{
+		lock_session_unwant(wanted, keys, mode);
+		return false;
+	}
+	if (at_most > 0)
+		keep_granted(wanted, keys, mode, answer.granted);
+	note_granted(wanted, keys, mode, scope, &answer);
+	await_rows_or_release(wanted, keys, mode, &answer);
+	return true;
+}
+
+bool
+lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope, int64 wait_us,
+			 uint64 *tokens)
+{
+	Wanted		wanted = {0};
+
+	lock_require_cluster();
+	(void) lock_session_register();
+	lock_local_make_room(nkeys);
+	wanted.at = palloc(nkeys * sizeof(int));
+	wanted.items = palloc(nkeys * sizeof(LkItem));
+	wanted.drops = palloc(nkeys * sizeof(dsa_pointer));
+
+	PG_TRY();
+	{
+		for (int i = 0; i < nkeys; i++)
+		{
+			LockName	name = name_of(&keys[i], mode);
+
+			/*
+			 * Check again: a loss may become visible only once the lease is
+			 * confirmed.
+			 */
+			if (find_held(&name, &keys[i]) != NULL)
+				check_safe(&keys[i]);
+			if (find_held(&name, &keys[i]) == NULL && !is_wanted(&wanted, keys, &keys[i]))
+				lock_session_want(&wanted, &keys[i], i, mode);
+		}
+	}
+	PG_CATCH();
+	{
+		lock_session_unwant(&wanted, keys, mode);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	if (wanted.count > 0 && !lock_session_request(&wanted, keys, mode, scope, wait_us, 0))
+		return false;
+
+	for (int i = 0, next = 0; i < nkeys; i++)
+	{
+		LockName	name = name_of(&keys[i], mode);
+		LocalLock  *lock = lock_local_find(&name);
+
+		tokens[i] = lock->token;
+		if (next < wanted.count && wanted.at[next] == i)
+			next++;				/* counted when it was granted */
+		else
+		{
+			lock_local_reserve(&name);
+			lock_session_note(&name, &keys[i], lock->token, scope);
+		}
+	}
+	return true;
+}
+
+static void
+want_each(Wanted *wanted, const LockKey *keys, int nkeys, uint8 mode)
+{
+	PG_TRY();
+	{
+		for (int i = 0; i < nkeys; i++)
+			lock_session_want(wanted, &keys[i], i, mode);
+	}
+	PG_CATCH();
+	{
+		lock_session_unwant(wanted, keys, mode);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
+int
+lock_acquire_free(const LockKey *keys, int nkeys, int at_most, uint8 mode, bool *taken)
+{
+	Wanted		wanted = {0};
+
+	Assert(nkeys <= LK_MAX_FREE);
+	lock_require_cluster();
+	(void) lock_session_register();
+	lock_local_make_room(nkeys);
+	wanted.at = palloc(nkeys * sizeof(int));
+	wanted.items = palloc(nkeys * sizeof(LkItem));
+	wanted.drops = palloc(nkeys * sizeof(dsa_pointer));
+	memset(taken, 0, nkeys * sizeof(bool));
+	want_each(&wanted, keys, nkeys, mode);
+	if (!lock_session_request(&wanted, keys, mode, LOCK_SCOPE_XACT, 0, at_most))
+		return nkeys;
+	for (int i = 0; i < wanted.count; i++)
+		taken[wanted.at[i]] = true;
+	/* those after the last one were not examined */
+	return wanted.count == at_most ? wanted.at[wanted.count - 1] + 1 : nkeys;
+}
+
+/* ---------- releases ---------- */
+
+void
+lock_settles_at(uint64 index)
+{
+	pg_atomic_uint64 *newest = &lock_shared->settles_at;
+	uint64		old = pg_atomic_read_u64(newest);
+
+	while (old < index && !pg_atomic_compare_exchange_u64(newest, &old, index))
+		;
+}
+
+void
+lock_settle(void)
+{
+	uint64		index = pg_atomic_read_u64(&lock_shared->settles_at);
+
+	if (index > node_applied_index())
+		(void) node_wait_applied(index, node_monotonic_us() + SETTLE_US);
+}
+
+/*
+ * Remove one hold, releasing the lock if it was the last. Processes
+ * interrupts.
+ */
+static void
+lock_session_unhold(LocalLock *lock)
+{
+	dsa_pointer drop = lock->drop;
+	uint64		index;
+
+	(void) lock_local_unhold(lock);
+	if (lock->session_holds > 0 || lock->xact_holds > 0)
+	{
+		lock_holds_set(lock->name.type, lock->name.key, lock->name.len, lock->token,
+					   lock->session_holds + lock->xact_holds);
+		return;
+	}
+	post_release(lock, true);
+	index = lock_drop_wait(drop, node_monotonic_us() + RELEASE_WAIT_US, true);
+	lock_settles_at(index);
+}
+
+bool
+lock_unlock(const LockKey *key, uint8 mode, uint64 token)
+{
+	LockName	name = name_of(key, mode);
+	LocalLock  *lock;
+
+	lock_require_cluster();
+	lock = find_held(&name, key);
+	if (lock == NULL || lock->session_holds == 0 || (token != 0 && lock->token != token))
+	{
+		ereport(WARNING,
+				(errcode(ERRCODE_WARNING),
+				 errmsg("you don't own a lock of type %s on \"%s\"", lk_mode_name(mode),
+						lock_show_key(key)),
+				 lock != NULL && token == 0 ?
+				 errdetail("It is a transaction-level lock, and is released at the end of the transaction.") : 0));
+		return false;
+	}
+	lock_session_unhold(lock);
+	return true;
+}
+
+static void
+post_for_wait(LocalLock *lock)
+{
+	lock_drop_post(lock->drop, lock->token, true);
+}
+
+/*
+ * Release all locks that have no holds left. We post them all and then wait,
+ * with interrupts held so that no lock is left half released. An exiting
+ * process skips this; the Raft worker releases its locks.
+ */
+static void
+release_unheld(void)
+{
+	int64		deadline_us;
+	bool		wait = !proc_exit_inprogress;
+	uint64		index;
+	LocalLock  *lock;
+
+	if (!lock_local_any_release())
+		return;					/* as at the end of almost every transaction */
+	deadline_us = node_monotonic_us() + RELEASE_WAIT_US;
+	if (wait)
+		lock_local_each_release(post_for_wait);
+	while ((lock = lock_local_next_release()) != NULL)
+	{
+		dsa_pointer drop = lock->drop;
+
+		if (!wait)
+		{
+			post_release(lock, false);
+			continue;
+		}
+		lock->drop = InvalidDsaPointer;
+		post_release(lock, false);	/* it is on its way */
+		index = lock_drop_wait(drop, deadline_us, false);
+		lock_settles_at(index);
+
+		/*
+		 * Thousands of releases take several entries; keep waiting while they
+		 * progress.
+		 */
+		if (index != 0)
+			deadline_us = node_monotonic_us() + RELEASE_WAIT_US;
+	}
+}
+
+void
+lock_unlock_all(uint32 key_types)
+{
+	lock_local_drop_session_holds(key_types);
+	release_unheld();
+}
+
+/* ---------- the ends of transactions and sessions ---------- */
+
+void
+lock_transaction_end(void)
+{
+	lock_local_end_level(1, false);
+	release_unheld();
+}
+
+void
+lock_pre_prepare(void)
+{
+	if (lock_local_any_xact())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot PREPARE a transaction that holds locks of the cluster"),
+				 errhint("Use quorum.advisory_lock, whose locks are the session's.")));
+}
+
+void
+lock_subcommit(int nest_level)
+{
+	lock_local_end_level(nest_level, true);
+}
+
+void
+lock_subabort(int nest_level)
+{
+	lock_local_end_level(nest_level, false);
+	release_unheld();
+}
+
+void
+lock_after_utility(Node *stmt)
+{
+	if (IsA(stmt, DiscardStmt) && castNode(DiscardStmt, stmt)->target == DISCARD_ALL &&
+		lock_local_count() > 0)
+		lock_unlock_all(LOCKS_ALL);
+}

@@ -1,0 +1,913 @@
+/*-------------------------------------------------------------------------
+ *
+ * lockqueue.c
+ *		Leader-only lock state: grant decisions, wait queues, deadlock
+ *		detection.
+ *
+ * Each key has a FIFO queue, and a request waits in the queue of every key it
+ * wants. It can be granted when, for each key, it is compatible with the
+ * holders, no lock delay is in effect, and no conflicting request is ahead of
+ * it. Only keys on the dirty list are reexamined, from the front of the queue
+ * to the first request that blocks all others.
+ *
+ * In the waits-for graph, a request has an edge to each conflicting holder
+ * that is itself waiting, and to the conflicting requests ahead of it, back to
+ * the nearest exclusive one (which in turn waits for everything before it). A
+ * session requesting on behalf of a lease is blocked too, so its own locks
+ * count.
+ *
+ * We search from a request once it has waited for its deadlock_timeout. The
+ * last request to join a cycle thus finds it. Searches are repeated at
+ * increasing intervals, in case reordering a queue completes a cycle later.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "features/lock/machine/lockstate_internal.h"
+
+#define CHECK_MAX_US	INT64_C(60000000)
+#define KEY_SHOWN		40		/* bytes of a key in a message */
+#define PATH_SHOWN		32		/* members of a cycle, at most */
+
+/* ---------- the table of waiters ---------- */
+
+static uint32_t
+xact_id_hash(RaftXactId xact_id)
+{
+	uint64_t	h = xact_id.counter * UINT64_C(0x9e3779b97f4a7c15);
+
+	h ^= ((uint64_t) xact_id.node << 32 | xact_id.incarnation) * UINT64_C(0xc2b2ae3d27d4eb4f);
+	h ^= h >> 29;
+	return (uint32_t) (h >> 7);
+}
+
+LkWaiter *
+lks_find_waiter(const LkState *ls, RaftXactId xact_id)
+{
+	LkWaiter   *w = ls->waiter_table[xact_id_hash(xact_id) & ls->waiter_mask];
+
+	while (w != NULL && !raft_xact_id_equal(w->xact_id, xact_id))
+		w = w->chain;
+	return w;
+}
+
+static void
+grow_waiters(LkState *ls)
+{
+	uint32_t	mask = 2 * ls->waiter_mask + 1;
+	LkWaiter  **bigger = calloc((size_t) mask + 1, sizeof(LkWaiter *));
+
+	if (bigger == NULL)
+		return;
+	for (uint32_t i = 0; i <= ls->waiter_mask; i++)
+		while (ls->waiter_table[i] != NULL)
+		{
+			LkWaiter   *w = ls->waiter_table[i];
+			uint32_t	b = xact_id_hash(w->xact_id) & mask;
+
+			ls->waiter_table[i] = w->chain;
+			w->chain = bigger[b];
+			bigger[b] = w;
+		}
+	free(ls->waiter_table);
+	ls->waiter_table = bigger;
+	ls->waiter_mask = mask;
+}
+
+static void
+mark_keys_dirty(LkState *ls, LkWaiter *w)
+{
+	for (uint32_t i = 0; i < w->nwaits; i++)
+		lks_mark_dirty(ls, w->waits[i].key);
+}
+
+/* Unlink and free a waiter, and return its data. */
+static void *
+remove_waiter(LkState *ls, LkWaiter *w)
+{
+	LkWaiter  **at = &ls->waiter_table[xact_id_hash(w->xact_id) & ls->waiter_mask];
+	void	   *data = w->data;
+
+	while (*at != w)
+		at = &(*at)->chain;
+	*at = w->chain;
+	link_remove(&w->link);
+	link_remove(&w->by_owner);
+	if (w->session != NULL)
+	{
+		link_remove(&w->by_session);
+		lks_owner_unref(ls, w->session);
+	}
+	lks_owner_unref(ls, w->owner);
+	mark_keys_dirty(ls, w);
+	ls->nwaits -= w->nwaits;
+	lks_use(ls, w->requester.role, -(int32_t) w->nwaits);
+	for (uint32_t i = 0; i < w->nwaits; i++)
+	{
+		link_remove(&w->waits[i].by_key);
+		if (link_alone(&w->waits[i].key->waits))
+		{
+			link_remove(&w->waits[i].key->dirty);
+			link_remove(&w->waits[i].key->waited);
+		}
+		lks_key_unref(ls, w->waits[i].key);
+	}
+	ls->nwaiters--;
+	free(w);
+	return data;
+}
+
+/* ---------- queue order ---------- */
+
+/* Would these two exclude each other? */
+static inline bool
+modes_conflict(uint8_t a, uint8_t b)
+{
+	return !(a == LK_SHARED && b == LK_SHARED);
+}
+
+/* Does owner hold a lock on this key that blocks this wait? */
+static bool
+waits_for_owner(const LkWait *wait, const LkKey *key, const LkOwner *owner)
+{
+	if (lk_owner_equal(&wait->waiter->owner->id, owner))
+		return false;
+	foreach_link(at, &key->holders)
+	{
+		const LkGrant *g = container(LkGrant, by_key, at);
+
+		if (lk_owner_equal(&g->info.owner, owner) && modes_conflict(wait->mode, g->info.mode))
+			return true;
+	}
+	return false;
+}
+
+static bool
+holds_any(const LkKey *key, const LkOwnerRec *owner)
+{
+	foreach_link(at, &key->holders)
+	{
+		if (container(LkGrant, by_key, at)->owner == owner)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Find the queue element to insert a request before; normally the list head,
+ * meaning the tail. A request that already waited under a previous leader goes
+ * ahead of younger ones. One whose owner holds the key goes ahead of those
+ * waiting for that owner.
+ */
+static Link *
+queue_position(const LkState *ls, const LkKey *key, const LkOwner *owner, int64_t since_us)
+{
+	const Link *place = &key->waits;
+	const LkOwnerRec *rec;
+
+	while (place->prev != &key->waits &&
+		   container(LkWait, by_key, place->prev)->waiter->since_us > since_us)
+		place = place->prev;
+	rec = lks_find_owner(ls, owner);
+	if (rec != NULL && rec->ngrants > 0 && holds_any(key, rec))
+		for (const Link *at = key->waits.next; at != place; at = at->next)
+			if (waits_for_owner(container(LkWait, by_key, at), key, owner))
+				return (Link *) at;
+	return (Link *) place;
+}
+
+/* Must a request before `place` in the queue be granted first? */
+static bool
+has_waiter_ahead(const LkKey *key, const Link *place, const LkOwner *owner, uint8_t mode)
+{
+	for (const Link *at = place->prev; at != &key->waits; at = at->prev)
+	{
+		const LkWait *other = container(LkWait, by_key, at);
+
+		if (!other->waiter->suspended && modes_conflict(mode, other->mode) &&
+			!lk_owner_equal(&other->waiter->owner->id, owner))
+			return true;
+	}
+	return false;
+}
+
+static bool
+blocked_by_delay(const LkKey *key, int64_t now_us)
+{
+	return !link_alone(&key->delayed) && now_us < key->delayed_until_us;
+}
+
+static bool
+is_grantable(const LkWaiter *w, int64_t now_us)
+{
+	const LkOwner *owner = &w->owner->id;
+
+	if (w->suspended)
+		return false;
+	for (uint32_t i = 0; i < w->nwaits; i++)
+	{
+		const LkWait *wait = &w->waits[i];
+
+		if (!lks_fits_holders(wait->key, owner, wait->mode) ||
+			blocked_by_delay(wait->key, now_us) ||
+			has_waiter_ahead(wait->key, &wait->by_key, owner, wait->mode))
+			return false;
+	}
+	return true;
+}
+
+/* ---------- certifying ---------- */
+
+static LkDecision
+lockqueue_refuse(LkVerdict *verdict, LkRefusal refusal, uint64_t depends)
+{
+	verdict->verdict = LK_DECIDED_REFUSE;
+	verdict->refusal = refusal;
+	verdict->depends = depends;
+	return LK_DECIDED_REFUSE;
+}
+
+static bool
+is_old_start(const LkState *ls, uint32_t node, uint32_t incarnation)
+{
+	for (int i = 0; i < ls->nfloors; i++)
+		if (ls->floors[i].node == node && incarnation < ls->floors[i].incarnation)
+			return true;
+	return false;
+}
+
+/* What blocks the request at this key. False: nothing. */
+static bool
+find_blocker(const LkState *ls, const LkItem *item, const LkOwner *owner, int64_t now_us,
+			 int64_t since_us, LkVerdict *verdict)
+{
+	const LkKey *key = lks_find_key(ls, item->key_type, item->key, item->len);
+
+	if (key == NULL)
+		return false;
+	if (!lks_fits_holders(key, owner, item->mode))
+	{
+		const LkGrant *g = container(LkGrant, by_key, key->holders.next);
+
+		foreach_link(at, &key->holders)
+		{
+			g = container(LkGrant, by_key, at);
+			if (!lk_owner_equal(&g->info.owner, owner))
+				break;
+		}
+		verdict->token = g->info.token;
+		verdict->node = g->info.owner.node;
+		verdict->depends = g->info.token;
+		return true;
+	}
+	return blocked_by_delay(key, now_us) ||
+		has_waiter_ahead(key, queue_position(ls, key, owner, since_us), owner, item->mode);
+}
+
+/* For LK_FREE; a delay counts until lk_tick() has ended it. */
+bool
+lks_is_free(const LkState *ls, const LkItem *item, const LkOwner *owner)
+{
+	LkVerdict	ignored;
+
+	return !find_blocker(ls, item, owner, 0, INT64_MAX, &ignored);
+}
+
+static void
+certify_free(const LkState *ls, LkReader *rd, LkVerdict *verdict)
+{
+	LkItem		item;
+
+	while (lk_read_item(rd, &item))
+		if (item.mode != 0 && lks_is_free(ls, &item, &rd->rec.owner))
+			return;
+	lockqueue_refuse(verdict, LK_REFUSED_TAKEN, 0);
+}
+
+static void
+certify_grant(const LkState *ls, LkReader *rd, uint32_t from, int64_t now_us, LkVerdict *verdict)
+{
+	const LkOwner *owner = &rd->rec.owner;
+	LkItem		item;
+	LkRefusal	refusal;
+
+	if (owner->node != from || (rd->rec.flags & LK_AGAIN))
+	{
+		lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
+		return;
+	}
+	if (lks_over_quota(ls, owner->role, (rd->rec.flags & LK_FREE) ? rd->rec.wanted : rd->rec.nitems, &refusal))
+	{
+		lockqueue_refuse(verdict, refusal, 0);
+		return;
+	}
+	if (is_old_start(ls, owner->node, owner->incarnation))
+	{
+		lockqueue_refuse(verdict, LK_REFUSED_OLD_START, 0);
+		return;
+	}
+	if (owner->kind == LK_OWNER_LEASE)
+	{
+		LkOwnerRec *rec = lks_find_owner(ls, owner);
+
+		if (rec == NULL || rec->lease == NULL)
+		{
+			lockqueue_refuse(verdict, LK_REFUSED_NO_LEASE, ls->last_index);
+			return;
+		}
+	}
+	if (rd->rec.flags & LK_FREE)
+	{
+		certify_free(ls, rd, verdict);
+		return;
+	}
+	while (lk_read_item(rd, &item))
+	{
+		if (verdict->verdict == LK_DECIDED_APPEND &&
+			find_blocker(ls, &item, owner, now_us, now_us, verdict))
+		{
+			verdict->verdict = LK_DECIDED_WAIT;
+			if (rd->rec.flags & LK_TRY)
+				lockqueue_refuse(verdict, LK_REFUSED_TAKEN, verdict->depends);
+		}
+	}
+}
+
+static void
+certify_releases(const LkState *ls, LkReader *rd, LkVerdict *verdict)
+{
+	LkItem		item;
+
+	while (lk_read_item(rd, &item))
+	{
+		const LkKey *key = lks_find_key(ls, item.key_type, item.key, item.len);
+
+		if (key != NULL && lks_find_grant(key, item.token) != NULL)
+			return;
+	}
+	lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+}
+
+static void
+certify_session(const LkState *ls, const LkRecord *rec, LkVerdict *verdict)
+{
+	LkOwner		id;
+	LkOwnerRec *owner;
+
+	memset(&id, 0, sizeof(id));
+	id.kind = LK_OWNER_SESSION;
+	id.node = rec->node;
+	id.incarnation = rec->incarnation;
+	id.session = rec->session;
+	owner = lks_find_owner(ls, &id);
+	if (owner != NULL)
+		foreach_link(at, &owner->grants)
+	{
+		if (container(LkGrant, by_owner, at)->info.token <= rec->last_token)
+			return;
+	}
+	lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+}
+
+static bool
+lease_is_open(const LkState *ls, const uint8_t *id)
+{
+	LkLeaseInfo info;
+
+	return lk_find_lease(ls, id, &info);
+}
+
+void
+lk_certify(const LkState *ls, uint32_t from, const void *payload, size_t len,
+		   int64_t now_us, LkVerdict *verdict)
+{
+	LkReader	rd;
+	LkKey	   *key;
+	LkRefusal	refusal;
+
+	memset(verdict, 0, sizeof(*verdict));
+	verdict->verdict = LK_DECIDED_APPEND;
+	if (!lk_read_open(&rd, payload, len))
+	{
+		lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
+		return;
+	}
+	switch ((LkOp) rd.rec.op)
+	{
+		case LK_OP_GRANT:
+			certify_grant(ls, &rd, from, now_us, verdict);
+			break;
+		case LK_OP_RELEASE:
+			certify_releases(ls, &rd, verdict);
+			break;
+		case LK_OP_RELEASE_SESSION:
+			if (rd.rec.node != from)
+				lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
+			else
+				certify_session(ls, &rd.rec, verdict);
+			break;
+		case LK_OP_RELEASE_NODE:
+			if (rd.rec.node != from)
+				lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
+			else if (!lk_holds_from_before(ls, rd.rec.node, rd.rec.incarnation))
+				lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+			break;
+		case LK_OP_LEASE_OPEN:
+			if (lease_is_open(ls, rd.rec.lease))
+				lockqueue_refuse(verdict, LK_REFUSED_LEASE_EXISTS, ls->last_index);
+			else if (lks_over_quota(ls, rd.rec.opener, 1, &refusal))
+				lockqueue_refuse(verdict, refusal, 0);
+			break;
+		case LK_OP_LEASE_CLOSE:
+			if (!lease_is_open(ls, rd.rec.lease))
+				lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+			break;
+		case LK_OP_BREAK:
+			key = lks_find_key(ls, rd.rec.broken.key_type, rd.rec.broken.key, rd.rec.broken.len);
+			if (key == NULL || link_alone(&key->holders))
+				lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+			break;
+		case LK_OP_EXPIRE_NODE:
+		case LK_OP_EXPIRE_HOLD:
+		case LK_OP_LEASE_EXPIRE:
+			lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
+			break;
+	}
+}
+
+/* ---------- the queue ---------- */
+
+static bool
+is_down(const LkState *ls, uint32_t node)
+{
+	for (int i = 0; i < ls->ndown; i++)
+		if (ls->down[i] == node)
+			return true;
+	return false;
+}
+
+static void
+insert_by_age(LkState *ls, LkWaiter *w)
+{
+	Link	   *place = &ls->waiters;
+
+	while (place->prev != &ls->waiters &&
+		   container(LkWaiter, link, place->prev)->since_us > w->since_us)
+		place = place->prev;
+	link_before(place, &w->link);
+}
+
+bool
+lk_wait(LkState *ls, uint32_t from, RaftXactId xact_id, const void *payload, size_t len,
+		int64_t age_us, int64_t now_us, void *data)
+{
+	LkReader	rd;
+	LkItem		item;
+	LkWaiter   *w;
+	LkOwner		session;
+	uint32_t	b;
+
+	assert(lks_find_waiter(ls, xact_id) == NULL);
+	if (!lk_read_open(&rd, payload, len) || rd.rec.op != LK_OP_GRANT)
+		return false;
+	w = calloc(1, sizeof(LkWaiter) + rd.rec.nitems * sizeof(LkWait));
+	if (w == NULL)
+		return false;
+	w->xact_id = xact_id;
+	w->from = from;
+	w->requester = rd.rec.owner;
+	w->data = data;
+	w->since_us = now_us - (age_us > 0 ? age_us : 0);
+	w->refreshed_us = now_us;
+	w->suspended = is_down(ls, from);
+	w->check_interval_us = (int64_t) rd.rec.deadlock_ms * 1000;
+	w->check_us = rd.rec.deadlock_ms > 0 ? now_us + w->check_interval_us : INT64_MAX;
+	link_init(&w->link);
+	link_init(&w->by_owner);
+	link_init(&w->by_session);
+
+	session = rd.rec.owner;
+	session.kind = LK_OWNER_SESSION;
+	memset(session.lease, 0, LK_UUID_LEN);
+	w->owner = lks_get_owner(ls, &rd.rec.owner);
+	if (rd.rec.owner.kind == LK_OWNER_LEASE)
+		w->session = lks_get_owner(ls, &session);
+	if (w->owner == NULL || (rd.rec.owner.kind == LK_OWNER_LEASE && w->session == NULL))
+		goto no_memory;
+
+	while (lk_read_item(&rd, &item))
+	{
+		LkKey	   *key = lks_get_key(ls, item.key_type, item.key, item.len);
+		LkWait	   *wait = &w->waits[w->nwaits];
+
+		if (key == NULL)
+			goto no_memory;
+		*wait = (LkWait)
+		{
+			.waiter = w,.key = key,.mode = item.mode
+		};
+		w->nwaits++;
+		link_before(queue_position(ls, key, &w->owner->id, w->since_us), &wait->by_key);
+		if (link_alone(&key->waited))
+			link_before(&ls->waited, &key->waited);
+	}
+	link_before(&w->owner->waiters, &w->by_owner);
+	if (w->session != NULL)
+		link_before(&w->session->asking, &w->by_session);
+	insert_by_age(ls, w);
+	if (ls->nwaiters > ls->waiter_mask)
+		grow_waiters(ls);
+	b = xact_id_hash(xact_id) & ls->waiter_mask;
+	w->chain = ls->waiter_table[b];
+	ls->waiter_table[b] = w;
+	ls->nwaiters++;
+	ls->nwaits += w->nwaits;
+	lks_use(ls, w->requester.role, (int32_t) w->nwaits);
+	if (w->check_us < ls->check_us)
+		ls->check_us = w->check_us;
+
+	/* it may have become grantable between the verdict and now */
+	mark_keys_dirty(ls, w);
+	return true;
+
+no_memory:
+	for (uint32_t i = 0; i < w->nwaits; i++)
+	{
+		link_remove(&w->waits[i].by_key);
+		if (link_alone(&w->waits[i].key->waits))
+			link_remove(&w->waits[i].key->waited);
+		lks_key_unref(ls, w->waits[i].key);
+	}
+	if (w->owner != NULL)
+		lks_owner_unref(ls, w->owner);
+	if (w->session != NULL)
+		lks_owner_unref(ls, w->session);
+	free(w);
+	return false;
+}
+
+bool
+lk_refresh(LkState *ls, RaftXactId xact_id, int64_t now_us)
+{
+	LkWaiter   *w = lks_find_waiter(ls, xact_id);
+
+	if (w == NULL)
+		return false;
+	w->refreshed_us = now_us;
+	return true;
+}
+
+void *
+lk_withdraw(LkState *ls, RaftXactId xact_id)
+{
+	LkWaiter   *w = lks_find_waiter(ls, xact_id);
+
+	return w == NULL ? NULL : remove_waiter(ls, w);
+}
+
+/* The first grantable request in this queue. */
+static LkWaiter *
+first_grantable(LkKey *key, int64_t now_us)
+{
+	foreach_link(at, &key->waits)
+	{
+		LkWait	   *wait = container(LkWait, by_key, at);
+
+		if (is_grantable(wait->waiter, now_us))
+			return wait->waiter;
+		if (wait->waiter->suspended || wait->mode == LK_SHARED)
+			continue;
+
+		/*
+		 * Everything behind this request must wait, except those of the same
+		 * owner.
+		 */
+		foreach_link(o, &wait->waiter->owner->waiters)
+		{
+			LkWaiter   *other = container(LkWaiter, by_owner, o);
+
+			for (uint32_t i = 0; i < other->nwaits; i++)
+				if (other->waits[i].key == key && is_grantable(other, now_us))
+					return other;
+		}
+		return NULL;
+	}
+	return NULL;
+}
+
+void *
+lk_take_grantable(LkState *ls, int64_t now_us, RaftXactId *xact_id, uint32_t *from, int64_t *age_us)
+{
+	lks_end_delays(ls, now_us);
+	while (!link_alone(&ls->dirty))
+	{
+		LkKey	   *key = container(LkKey, dirty, ls->dirty.next);
+		LkWaiter   *w = first_grantable(key, now_us);
+
+		if (w == NULL)
+		{
+			link_remove(&key->dirty);
+			continue;
+		}
+		*xact_id = w->xact_id;
+		*from = w->from;
+		*age_us = now_us - w->since_us;
+		return remove_waiter(ls, w);
+	}
+	return NULL;
+}
+
+void *
+lk_take_stale(LkState *ls, int64_t before_us, RaftXactId *xact_id)
+{
+	foreach_link(at, &ls->waiters)
+	{
+		LkWaiter   *w = container(LkWaiter, link, at);
+
+		if (w->refreshed_us < before_us)
+		{
+			*xact_id = w->xact_id;
+			return remove_waiter(ls, w);
+		}
+	}
+	return NULL;
+}
+
+void
+lk_member_up(LkState *ls, uint32_t node, bool up)
+{
+	bool		was_down = is_down(ls, node);
+
+	if (was_down != up)
+		return;
+	if (up)
+	{
+		for (int i = 0; i < ls->ndown; i++)
+			if (ls->down[i] == node)
+				ls->down[i--] = ls->down[--ls->ndown];
+	}
+	else if (ls->ndown < LK_MAX_DOWN)
+		ls->down[ls->ndown++] = node;
+	foreach_link(at, &ls->waiters)
+	{
+		LkWaiter   *w = container(LkWaiter, link, at);
+
+		if (w->from == node)
+		{
+			w->suspended = !up;
+			mark_keys_dirty(ls, w);
+		}
+	}
+}
+
+void
+lk_each_waiter(const LkState *ls, LkWaiterFn fn, void *arg)
+{
+	foreach_link(k, &ls->waited)
+	{
+		const LkKey *key = container(LkKey, waited, k);
+		uint32_t	position = 0;
+
+		foreach_link(at, &key->waits)
+		{
+			const LkWait *wait = container(LkWait, by_key, at);
+			LkWaiterInfo info;
+
+			memset(&info, 0, sizeof(info));
+			info.request = wait->waiter->xact_id;
+			info.owner = wait->waiter->requester;
+			info.key_type = key->type;
+			info.mode = wait->mode;
+			info.len = key->len;
+			info.key = key->key;
+			info.position = ++position;
+			info.since_us = wait->waiter->since_us;
+			fn(arg, &info);
+		}
+	}
+}
+
+/* ---------- deadlocks ---------- */
+
+typedef struct Search
+{
+	LkState    *ls;
+	LkWaiter   *start;
+	LkWaiter   *head;			/* to be looked at */
+	LkWaiter   *tail;
+	bool		found;
+} Search;
+
+/* `from` waits, at `wait`, for `to`. */
+static void
+add_edge(Search *search, LkWaiter *from, LkWait *wait, LkWaiter *to)
+{
+	if (search->found)
+		return;
+	if (to == search->start)
+	{
+		search->found = true;
+		to->parent = from;
+		to->parent_wait = wait;
+		return;
+	}
+	if (to->visit == search->ls->visit)
+		return;
+	to->visit = search->ls->visit;
+	to->parent = from;
+	to->parent_wait = wait;
+	to->visit_next = NULL;
+	if (search->tail != NULL)
+		search->tail->visit_next = to;
+	else
+		search->head = to;
+	search->tail = to;
+}
+
+/* All requests that keep this owner waiting. */
+static void
+add_owner(Search *search, LkWaiter *from, LkWait *wait, LkOwnerRec *owner)
+{
+	foreach_link(at, &owner->waiters)
+		add_edge(search, from, wait, container(LkWaiter, by_owner, at));
+	foreach_link(at, &owner->asking)
+		add_edge(search, from, wait, container(LkWaiter, by_session, at));
+}
+
+static void
+add_holders(Search *search, LkWaiter *w, LkWait *wait)
+{
+	foreach_link(at, &wait->key->holders)
+	{
+		LkGrant    *g = container(LkGrant, by_key, at);
+
+		if (g->owner != w->owner && modes_conflict(wait->mode, g->info.mode))
+			add_owner(search, w, wait, g->owner);
+	}
+}
+
+static void
+add_those_ahead(Search *search, LkWaiter *w, LkWait *wait)
+{
+	for (Link *at = wait->by_key.prev; at != &wait->key->waits; at = at->prev)
+	{
+		LkWait	   *other = container(LkWait, by_key, at);
+
+		if (other->waiter->suspended || other->waiter->owner == w->owner ||
+			!modes_conflict(wait->mode, other->mode))
+			continue;
+		add_edge(search, w, wait, other->waiter);
+		if (other->mode != LK_SHARED)
+			return;
+	}
+}
+
+/* Breadth-first, to find the shortest cycle. */
+static bool
+is_in_cycle(LkState *ls, LkWaiter *start)
+{
+	Search		search = {ls, start, NULL, NULL, false};
+	LkWaiter   *w = start;
+
+	ls->visit++;
+	start->visit = ls->visit;
+	start->visit_next = NULL;
+	for (;;)
+	{
+		for (uint32_t i = 0; i < w->nwaits && !search.found; i++)
+		{
+			add_holders(&search, w, &w->waits[i]);
+			add_those_ahead(&search, w, &w->waits[i]);
+		}
+		if (search.found)
+			return true;
+		w = search.head;
+		if (w == NULL)
+			return false;
+		search.head = w->visit_next;
+		if (search.head == NULL)
+			search.tail = NULL;
+	}
+}
+
+/* A key in text form; at most KEY_SHOWN bytes of it. */
+static void
+show_key(const LkKey *key, char *out, size_t size)
+{
+	size_t		n = key->len;
+
+	if (key->type == LK_KEY_BIGINT)
+	{
+		snprintf(out, size, "%" PRId64, lk_bigint_value(key->key));
+		return;
+	}
+	if (n > KEY_SHOWN)
+	{
+		n = KEY_SHOWN;
+		/* not in the middle of a character */
+		while (n > 0 && ((uint8_t) key->key[n] & 0xc0) == 0x80)
+			n--;
+	}
+	snprintf(out, size, "\"%.*s%s\"", (int) n, key->key, n < key->len ? "..." : "");
+}
+
+/* Describe the cycle, truncating between members if it does not fit. */
+static void
+describe_cycle(LkWaiter *start, LkNodeNameFn node_name, void *arg, char *message, size_t size)
+{
+	LkWaiter   *path[PATH_SHOWN];
+	size_t		n = 0;
+	size_t		used = 0;
+
+	/* parents lead backwards: from the start to its waiter, and so on */
+	for (LkWaiter *w = start->parent;; w = w->parent)
+	{
+		if (n < PATH_SHOWN)
+			path[n] = w;
+		n++;
+		if (w == start)
+			break;
+	}
+	message[0] = '\0';
+	for (size_t i = 0; i < n; i++)
+	{
+		/* path[n - 1] is the start: it waits for path[n - 2], and so on */
+		LkWaiter   *w = n - 1 - i < PATH_SHOWN ? path[n - 1 - i] : NULL;
+		LkWaiter   *next = i + 1 < n ? (n - 2 - i < PATH_SHOWN ? path[n - 2 - i] : NULL) : start;
+		char		key[KEY_SHOWN + 8];
+		char		line[256];
+		int			len;
+
+		if (w == NULL || next == NULL)
+			continue;
+		show_key(next->parent_wait->key, key, sizeof(key));
+		len = snprintf(line, sizeof(line), "%sprocess %u on %s waits for %s lock %s%s",
+					   used > 0 ? "; " : "", w->requester.pid, node_name(arg, w->requester.node),
+					   lk_mode_name(next->parent_wait->mode), key,
+					   w->requester.kind == LK_OWNER_LEASE ? " for a lease" : "");
+		if (len < 0 || used + (size_t) len + 5 > size)
+		{
+			if (used + 5 <= size)
+				snprintf(message + used, size - used, " ...");
+			return;
+		}
+		memcpy(message + used, line, (size_t) len + 1);
+		used += (size_t) len;
+	}
+}
+
+static LkWaiter *
+youngest_in_cycle(LkWaiter *start)
+{
+	LkWaiter   *youngest = start;
+
+	for (LkWaiter *w = start->parent; w != start; w = w->parent)
+		if (w->since_us > youngest->since_us ||
+			(w->since_us == youngest->since_us && w->xact_id.counter > youngest->xact_id.counter))
+			youngest = w;
+	return youngest;
+}
+
+void *
+lk_take_deadlocked(LkState *ls, int64_t now_us, LkNodeNameFn node_name, void *arg,
+				   RaftXactId *xact_id, uint32_t *from, char *message, size_t size)
+{
+	if (now_us < ls->check_us)
+		return NULL;
+	ls->check_us = INT64_MAX;
+	foreach_link(at, &ls->waiters)
+	{
+		LkWaiter   *w = container(LkWaiter, link, at);
+
+		if (w->check_us <= now_us)
+		{
+			w->check_interval_us = 2 * w->check_interval_us < CHECK_MAX_US ?
+				2 * w->check_interval_us : CHECK_MAX_US;
+			if (is_in_cycle(ls, w))
+			{
+				LkWaiter   *victim = youngest_in_cycle(w);
+
+				describe_cycle(w, node_name, arg, message, size);
+				*xact_id = victim->xact_id;
+				*from = victim->from;
+				ls->check_us = now_us;	/* there may be more */
+				return remove_waiter(ls, victim);
+			}
+			w->check_us = now_us + w->check_interval_us;
+		}
+		if (w->check_us < ls->check_us)
+			ls->check_us = w->check_us;
+	}
+	return NULL;
+}
+
+int64_t
+lk_deadlock_check_us(const LkState *ls)
+{
+	return ls->check_us;
+}

@@ -1,0 +1,90 @@
+/*-------------------------------------------------------------------------
+ *
+ * lockquota.c
+ *		Quotas on grants, leases and waits, in total and per role.
+ *
+ * Every member keeps all of these in memory and in tables, so they must be
+ * bounded. The leader refuses requests over quota; entries already in the log
+ * are always accepted. Roles are identified by a hash of their name, so
+ * colliding roles share a quota. If a counter cannot be allocated, that role
+ * goes uncounted rather than failing.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include <assert.h>
+#include <stdlib.h>
+
+#include "features/lock/machine/lockstate_internal.h"
+
+void
+lks_use(LkState *ls, uint64_t role, int32_t change)
+{
+	LkRole	  **at = &ls->roles[role % LK_ROLE_BUCKETS];
+	LkRole	   *r;
+
+	while (*at != NULL && (*at)->role != role)
+		at = &(*at)->chain;
+	if (*at == NULL)
+	{
+		if (change <= 0 || (r = calloc(1, sizeof(LkRole))) == NULL)
+			return;
+		r->role = role;
+		*at = r;
+	}
+	r = *at;
+	if (change < 0 && r->used <= (uint32_t) -change)
+	{
+		*at = r->chain;
+		free(r);
+		return;
+	}
+	r->used += (uint32_t) change;
+}
+
+uint32_t
+lk_used_by_role(const LkState *ls, uint64_t role)
+{
+	const LkRole *r = ls->roles[role % LK_ROLE_BUCKETS];
+
+	while (r != NULL && r->role != role)
+		r = r->chain;
+	return r != NULL ? r->used : 0;
+}
+
+void
+lk_set_quotas(LkState *ls, uint32_t all, uint32_t of_role)
+{
+	ls->quota = all;
+	ls->role_quota = of_role;
+}
+
+bool
+lks_over_quota(const LkState *ls, uint64_t role, uint32_t more, LkRefusal *refusal)
+{
+	uint64_t	used = (uint64_t) ls->ngrants + ls->nleases + ls->nwaits;
+
+	if (ls->quota != 0 && used + more > ls->quota)
+	{
+		*refusal = LK_REFUSED_TOO_MANY;
+		return true;
+	}
+	if (ls->role_quota != 0 && (uint64_t) lk_used_by_role(ls, role) + more > ls->role_quota)
+	{
+		*refusal = LK_REFUSED_TOO_MANY_OF_ROLE;
+		return true;
+	}
+	return false;
+}
+
+void
+lks_forget_roles(LkState *ls)
+{
+	for (int i = 0; i < LK_ROLE_BUCKETS; i++)
+		while (ls->roles[i] != NULL)
+		{
+			LkRole	   *r = ls->roles[i];
+
+			ls->roles[i] = r->chain;
+			free(r);
+		}
+}

@@ -1,0 +1,398 @@
+/*-------------------------------------------------------------------------
+ *
+ * locktime.c
+ *		Timeouts in the lock state: leases, maximum hold times and lock delays.
+ *
+ * All times are monotonic microseconds of one process. Nothing expires by
+ * itself; the leader appends an entry. It counts from when it received a
+ * renewal and the holder counts from when it sent it, so the holder always
+ * stops first. A leader that was stalled extends every lease by that time
+ * (lk_shift), since renewals may be waiting in its sockets.
+ *
+ * Expirations are found by a full scan, at most every SCAN_US. due_us is a
+ * lower bound for the next one, so renewals need not update it.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "features/lock/machine/lockstate_internal.h"
+
+#define SCAN_US			INT64_C(20000)
+#define HOLDS_AT_ONCE	64
+
+/* ---------- lock delays ---------- */
+
+void
+lk_tick(LkState *ls, int64_t now_us)
+{
+	lks_end_delays(ls, now_us);
+}
+
+/* ---------- leadership ---------- */
+
+void
+lk_lead(LkState *ls, int64_t now_us)
+{
+	ls->leading = true;
+	foreach_link(at, &ls->nodes)
+		container(LkNode, link, at)->renewed_us = now_us;
+	foreach_link(at, &ls->leases)
+		container(LkLease, link, at)->renewed_us = now_us;
+	ls->due_us = now_us;
+	ls->scanned_us = 0;
+}
+
+void
+lk_follow(LkState *ls, void (*drop) (void *arg, void *data), void *arg)
+{
+	ls->leading = false;
+	while (!link_alone(&ls->waiters))
+	{
+		LkWaiter   *w = container(LkWaiter, link, ls->waiters.prev);
+		void	   *data = lk_withdraw(ls, w->xact_id);
+
+		if (drop != NULL)
+			drop(arg, data);
+	}
+	ls->ndown = 0;
+	ls->check_us = INT64_MAX;
+}
+
+void
+lk_shift(LkState *ls, int64_t gap_us)
+{
+	foreach_link(at, &ls->nodes)
+		container(LkNode, link, at)->renewed_us += gap_us;
+	foreach_link(at, &ls->leases)
+		container(LkLease, link, at)->renewed_us += gap_us;
+}
+
+/* ---------- renewal ---------- */
+
+void
+lk_renew_node(LkState *ls, uint32_t node, uint32_t incarnation, uint32_t lease_ms, int64_t now_us)
+{
+	foreach_link(at, &ls->nodes)
+	{
+		LkNode	   *n = container(LkNode, link, at);
+
+		if (n->node != node || n->incarnation != incarnation)
+			continue;
+		if (n->renewed_us < now_us)
+			n->renewed_us = now_us;
+		if (n->lease_ms < lease_ms)
+			n->lease_ms = lease_ms;
+	}
+}
+
+bool
+lk_renew_lease(LkState *ls, const uint8_t *id, int64_t now_us, uint32_t *ttl_ms)
+{
+	LkLease    *lease = lks_find_lease(ls, id);
+
+	if (lease == NULL)
+		return false;
+	if (lease->renewed_us < now_us)
+		lease->renewed_us = now_us;
+	*ttl_ms = lease->info.ttl_ms;
+	return true;
+}
+
+int64_t
+lk_lease_left_us(const LkState *ls, const uint8_t *id, int64_t now_us)
+{
+	LkLease    *lease = lks_find_lease(ls, id);
+	int64_t		left_us;
+
+	if (lease == NULL || !ls->leading)
+		return -1;
+	left_us = lease->renewed_us + (int64_t) lease->info.ttl_ms * 1000 - now_us;
+	return left_us > 0 ? left_us : 0;
+}
+
+/* ---------- entries that the leader makes ---------- */
+
+static uint8_t *
+write_entry(const LkRecord *rec, const LkItem *items, size_t *len)
+{
+	size_t		bound = lk_write_bound(rec, items);
+	uint8_t    *buf = malloc(bound);
+
+	if (buf == NULL)
+		return NULL;
+	*len = lk_write(buf, bound, rec, items);
+	if (*len == 0)
+	{
+		free(buf);
+		return NULL;
+	}
+	return buf;
+}
+
+typedef struct Delays
+{
+	LkItem	   *items;
+	uint32_t	n;
+} Delays;
+
+static void
+add_delay(Delays *delays, const LkGrant *g)
+{
+	LkItem	   *item;
+
+	if (g->info.delay_ms == 0 || delays->n == LK_MAX_ITEMS)
+		return;
+	item = &delays->items[delays->n++];
+	memset(item, 0, sizeof(*item));
+	item->key_type = g->key->type;
+	item->key = g->key->key;
+	item->len = g->key->len;
+	item->delay_ms = g->info.delay_ms;
+}
+
+static void
+add_delays_of(Delays *delays, const LkOwnerRec *owner)
+{
+	foreach_link(at, &owner->grants)
+		add_delay(delays, container(LkGrant, by_owner, at));
+}
+
+static void
+add_delays_of_node(const LkState *ls, Delays *delays, uint32_t node, uint32_t incarnation, bool this_start)
+{
+	foreach_link(at, &ls->nodes)
+	{
+		LkNode	   *n = container(LkNode, link, at);
+
+		if (n->node != node || n->incarnation > incarnation || (n->incarnation == incarnation && !this_start))
+			continue;
+		foreach_link(o, &n->owners)
+			add_delays_of(delays, container(LkOwnerRec, by_node, o));
+	}
+}
+
+static uint8_t *
+expire_node(const LkState *ls, const LkNode *n, size_t *len)
+{
+	LkRecord	rec = {.op = LK_OP_EXPIRE_NODE,.node = n->node,.incarnation = n->incarnation};
+	Delays		delays = {malloc(LK_MAX_ITEMS * sizeof(LkItem)), 0};
+	uint8_t    *entry = NULL;
+
+	if (delays.items != NULL)
+	{
+		add_delays_of_node(ls, &delays, n->node, n->incarnation, true);
+		rec.ndelays = (uint16_t) delays.n;
+		entry = write_entry(&rec, delays.items, len);
+	}
+	free(delays.items);
+	return entry;
+}
+
+static uint8_t *
+expire_lease(const LkLease *lease, size_t *len)
+{
+	LkRecord	rec = {.op = LK_OP_LEASE_EXPIRE};
+	Delays		delays = {malloc(LK_MAX_ITEMS * sizeof(LkItem)), 0};
+	uint8_t    *entry = NULL;
+
+	memcpy(rec.lease, lease->info.id, LK_UUID_LEN);
+	if (delays.items != NULL)
+	{
+		add_delays_of(&delays, lease->owner);
+		rec.ndelays = (uint16_t) delays.n;
+		entry = write_entry(&rec, delays.items, len);
+	}
+	free(delays.items);
+	return entry;
+}
+
+static bool
+hold_is_over(const LkGrant *g, int64_t now_us)
+{
+	return now_us > g->seen_us + (int64_t) g->info.max_hold_ms * 1000;
+}
+
+static uint8_t *
+expire_holds(const LkState *ls, int64_t now_us, size_t *len)
+{
+	LkItem		items[2 * HOLDS_AT_ONCE];
+	LkItem		delay_items[HOLDS_AT_ONCE];
+	Delays		delays = {delay_items, 0};
+	LkRecord	rec = {.op = LK_OP_EXPIRE_HOLD,.reason = LK_HOLD_EXPIRED};
+
+	foreach_link(at, &ls->timed)
+	{
+		const LkGrant *g = container(LkGrant, timed, at);
+
+		if (rec.nitems == HOLDS_AT_ONCE)
+			break;
+		if (!hold_is_over(g, now_us))
+			continue;
+		items[rec.nitems++] = (LkItem)
+		{
+			.key_type = g->key->type,.key = g->key->key,
+				.len = g->key->len,.token = g->info.token,.whole = true
+		};
+		add_delay(&delays, g);
+	}
+	memcpy(items + rec.nitems, delay_items, delays.n * sizeof(LkItem));
+	rec.ndelays = (uint16_t) delays.n;
+	return write_entry(&rec, items, len);
+}
+
+uint8_t *
+lk_expiry(LkState *ls, int64_t now_us, size_t *len)
+{
+	int64_t		due_us = INT64_MAX;
+
+	if (!ls->leading || now_us < ls->due_us ||
+		(ls->scanned_us != 0 && now_us < ls->scanned_us + SCAN_US))
+		return NULL;
+	foreach_link(at, &ls->nodes)
+	{
+		LkNode	   *n = container(LkNode, link, at);
+		int64_t		end_us = n->renewed_us + (int64_t) n->lease_ms * 1000;
+
+		if (now_us > end_us)
+			return expire_node(ls, n, len);
+		due_us = end_us + 1 < due_us ? end_us + 1 : due_us;
+	}
+	foreach_link(at, &ls->leases)
+	{
+		LkLease    *lease = container(LkLease, link, at);
+		int64_t		end_us = lease->renewed_us + (int64_t) lease->info.ttl_ms * 1000;
+
+		if (now_us > end_us)
+			return expire_lease(lease, len);
+		due_us = end_us + 1 < due_us ? end_us + 1 : due_us;
+	}
+	foreach_link(at, &ls->timed)
+	{
+		const LkGrant *g = container(LkGrant, timed, at);
+		int64_t		end_us = g->seen_us + (int64_t) g->info.max_hold_ms * 1000;
+
+		if (now_us > end_us)
+			return expire_holds(ls, now_us, len);
+		due_us = end_us + 1 < due_us ? end_us + 1 : due_us;
+	}
+	ls->due_us = due_us;
+	ls->scanned_us = now_us;
+	return NULL;
+}
+
+int64_t
+lk_deadline(const LkState *ls)
+{
+	int64_t		deadline_us = INT64_MAX;
+
+	if (ls->leading && ls->due_us != INT64_MAX)
+	{
+		deadline_us = ls->due_us;
+		if (ls->scanned_us != 0 && deadline_us < ls->scanned_us + SCAN_US)
+			deadline_us = ls->scanned_us + SCAN_US;
+	}
+	foreach_link(at, &ls->delayed)
+	{
+		const LkKey *key = container(LkKey, delayed, at);
+
+		if (key->delayed_until_us < deadline_us)
+			deadline_us = key->delayed_until_us;
+	}
+	return deadline_us;
+}
+
+/* ---------- a payload as it is to be appended ---------- */
+
+/* Does its lease hold all of this already? */
+static bool
+holds_all(const LkState *ls, LkReader rd)
+{
+	LkOwnerRec *owner = lks_find_owner(ls, &rd.rec.owner);
+	LkItem		item;
+
+	if (owner == NULL || rd.rec.owner.kind != LK_OWNER_LEASE)
+		return false;
+	while (lk_read_item(&rd, &item))
+	{
+		LkKey	   *key = lks_find_key(ls, item.key_type, item.key, item.len);
+
+		if (key == NULL || lks_find_held(owner, key, item.mode) == NULL)
+			return false;
+	}
+	return true;
+}
+
+/* Of a grant: the same with LK_AGAIN. */
+static uint8_t *
+grant_again(LkReader *rd, size_t *len)
+{
+	LkItem	   *items = malloc(rd->rec.nitems * sizeof(LkItem));
+	uint8_t    *entry = NULL;
+
+	if (items == NULL)
+		return NULL;
+	for (uint32_t i = 0; i < rd->rec.nitems; i++)
+		(void) lk_read_item(rd, &items[i]);
+	rd->rec.flags |= LK_AGAIN;
+	entry = write_entry(&rd->rec, items, len);
+	free(items);
+	return entry;
+}
+
+/* The first keys that are free stay, as many as are wanted. */
+static uint8_t *
+grant_free(const LkState *ls, LkReader *rd, size_t *len)
+{
+	LkItem		items[LK_MAX_FREE];
+	uint32_t	left = rd->rec.wanted;
+
+	for (uint32_t i = 0; i < rd->rec.nitems; i++)
+	{
+		(void) lk_read_item(rd, &items[i]);
+		if (left > 0 && items[i].mode != 0 && lks_is_free(ls, &items[i], &rd->rec.owner))
+			left--;
+		else
+			items[i].mode = 0;
+	}
+	return write_entry(&rd->rec, items, len);
+}
+
+uint8_t *
+lk_final_payload(const LkState *ls, const void *payload, size_t *len)
+{
+	LkReader	rd;
+	Delays		delays;
+	LkKey	   *key;
+	uint8_t    *entry;
+	bool		opened = lk_read_open(&rd, payload, *len);
+
+	*len = 0;
+	if (!opened)
+		return NULL;
+	if (rd.rec.op == LK_OP_GRANT && (rd.rec.flags & LK_FREE))
+		return grant_free(ls, &rd, len);
+	if (rd.rec.op == LK_OP_GRANT)
+		return holds_all(ls, rd) ? grant_again(&rd, len) : NULL;
+	if (rd.rec.op != LK_OP_RELEASE_NODE && rd.rec.op != LK_OP_BREAK)
+		return NULL;
+
+	delays.items = malloc(LK_MAX_ITEMS * sizeof(LkItem));
+	delays.n = 0;
+	if (delays.items == NULL)
+		return NULL;			/* without delays, then */
+	if (rd.rec.op == LK_OP_RELEASE_NODE)
+		add_delays_of_node(ls, &delays, rd.rec.node, rd.rec.incarnation, false);
+	else
+	{
+		key = lks_find_key(ls, rd.rec.broken.key_type, rd.rec.broken.key, rd.rec.broken.len);
+		if (key != NULL)
+			foreach_link(at, &key->holders)
+				add_delay(&delays, container(LkGrant, by_key, at));
+	}
+	rd.rec.ndelays = (uint16_t) delays.n;
+	entry = write_entry(&rd.rec, delays.items, len);
+	free(delays.items);
+	return entry;
+}

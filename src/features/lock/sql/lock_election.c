@@ -1,0 +1,119 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_election.c
+ *		C support for elections (src/features/lock/sql/45_election.sql).
+ *
+ * An election is an exclusive lock with its own key type; the holder is the
+ * leader. Every member's apply worker announces changes with NOTIFY. The
+ * notification only signals a change; the state is in quorum.locks.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "commands/async.h"
+#include "common/md5.h"
+#include "fmgr.h"
+#include "lib/stringinfo.h"
+#include "utils/builtins.h"
+#include "utils/json.h"
+
+#include "features/lock/sql/lock_election.h"
+#include "features/lock/sql/lock_sql.h"
+#include "features/lock/lock_tables.h"
+
+#define CHANNEL_PREFIX "quorum_election_"
+
+PG_FUNCTION_INFO_V1(quorum_election_channel);
+PG_FUNCTION_INFO_V1(quorum_election_notify);
+PG_FUNCTION_INFO_V1(quorum_election_acquire);
+PG_FUNCTION_INFO_V1(quorum_election_release);
+
+/* The name itself where it fits into an identifier, else a hash of it. */
+static char *
+channel_of(Datum name)
+{
+	char	   *shown = TextDatumGetCString(name);
+	char		hash[33];
+	const char *error = NULL;
+
+	if (strlen(shown) + strlen(CHANNEL_PREFIX) < NAMEDATALEN)
+		return psprintf(CHANNEL_PREFIX "%s", shown);
+	if (!pg_md5_hash(shown, strlen(shown), hash, &error))
+		elog(ERROR, "could not compute a hash: %s", error);
+	return psprintf(CHANNEL_PREFIX "%s", hash);
+}
+
+void
+election_notify(Datum name, uint64 token)
+{
+	StringInfoData payload;
+
+	initStringInfo(&payload);
+	appendStringInfoString(&payload, "{\"election\":");
+	escape_json(&payload, TextDatumGetCString(name));
+	if (token != 0)
+		appendStringInfo(&payload, ",\"token\":" UINT64_FORMAT "}", token);
+	else
+		appendStringInfoString(&payload, ",\"token\":null}");
+	Async_Notify(channel_of(name), payload.data);
+}
+
+/* election_channel(name) - where to LISTEN. */
+Datum
+quorum_election_channel(PG_FUNCTION_ARGS)
+{
+	LockKey		key;
+
+	lock_get_key(fcinfo, 0, LK_KEY_ELECTION, &key);
+	PG_RETURN_TEXT_P(cstring_to_text(channel_of(PG_GETARG_DATUM(0))));
+}
+
+/* _election_notify(name, token) - the same for what the leader says of itself. */
+Datum
+quorum_election_notify(PG_FUNCTION_ARGS)
+{
+	election_notify(PG_GETARG_DATUM(0), (uint64) PG_GETARG_INT64(1));
+	PG_RETURN_VOID();
+}
+
+/* ---------- elections ---------- */
+
+/* _election_acquire(name, wait, lease) - wait NULL: until elected. The token. */
+Datum
+quorum_election_acquire(PG_FUNCTION_ARGS)
+{
+	LockKey		key;
+	int64		wait_us;
+	uint64		token;
+	bool		acquired;
+
+	lock_require_cluster();
+	lock_get_key(fcinfo, 0, LK_KEY_ELECTION, &key);
+	wait_us = PG_ARGISNULL(1) ? -1 : lock_get_wait(fcinfo, 1);
+	if (PG_ARGISNULL(2))
+		acquired = lock_acquire(&key, 1, LK_EXCLUSIVE, LOCK_SCOPE_SESSION, wait_us, &token);
+	else
+		acquired = lock_acquire_for_lease(&key, 1, LK_EXCLUSIVE, PG_GETARG_UUID_P(2), wait_us, &token);
+	if (!acquired)
+		PG_RETURN_NULL();
+	PG_RETURN_INT64((int64) token);
+}
+
+/* election_resign(name [, token]) - with a token: what a lease leads. */
+Datum
+quorum_election_release(PG_FUNCTION_ARGS)
+{
+	LockKey		key;
+
+	lock_require_cluster();
+	lock_get_key(fcinfo, 0, LK_KEY_ELECTION, &key);
+	if (PG_NARGS() > 1)
+	{
+		uint64		token = lock_get_token(fcinfo, 1);
+
+		if (lock_local_by_token(key.type, key.data, key.len, token) == NULL)
+			PG_RETURN_BOOL(lock_release_token(&key, token));
+	}
+	PG_RETURN_BOOL(lock_unlock(&key, LK_EXCLUSIVE, 0));
+}

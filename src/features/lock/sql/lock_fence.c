@@ -1,0 +1,228 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_fence.c
+ *		quorum.check_fence(): commit only if a fencing token is still valid.
+ *
+ * We first check the lock tables, and fail at once if the token is stale. If
+ * it is valid at applied index N, we add the lock's keys to the write set,
+ * shared, with snapshot index N. Grants use those keys exclusively, so
+ * certification refuses the transaction exactly if a conflicting grant is
+ * ordered between N and the transaction. This relies only on log order, not on
+ * clocks, so it also stops a holder that was paused beyond the end of its
+ * lease.
+ *
+ * A transaction that checks a fence is proposed even if it changes no
+ * replicated table (rows/commit.c), so changes to local tables are
+ * protected too.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "fmgr.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+
+#include "features/lock/lock.h"
+#include "features/lock/sql/lock_sql.h"
+#include "features/lock/lock_tables.h"
+#include "node/session.h"
+#include "rows/capture.h"
+
+PG_FUNCTION_INFO_V1(quorum_check_fence_text);
+PG_FUNCTION_INFO_V1(quorum_check_fence_int8);
+PG_FUNCTION_INFO_V1(quorum_check_fence_election);
+
+typedef struct Fence
+{
+	char	   *key;			/* as shown */
+	uint64		token;
+} Fence;
+
+static Fence *fences = NULL;
+static uint32 nfences = 0;
+static uint32 fences_size = 0;
+static uint64 serial = 0;		/* of the write set they belong to */
+
+/* ---------- what the tables say ---------- */
+
+typedef struct Standing
+{
+	bool		found;			/* a grant of this key and token */
+	bool		exclusive;
+	uint64		newest;			/* of any mode, 0: none known */
+	uint64		newest_exclusive;
+} Standing;
+
+static void
+scan_grants(LockTable table, const LockKey *key, uint64 token, Standing *standing)
+{
+	Relation	rel = lock_table_open(table, AccessShareLock);
+	TupleDesc	desc = RelationGetDescr(rel);
+	SysScanDesc scan = lock_scan_key(rel, table, key->type,
+									 PointerGetDatum(lock_key_to_text(key->type, key->data, key->len)));
+	HeapTuple	tuple;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		uint64		other = (uint64) lock_row_int(tuple, Anum_token, desc);
+		bool		exclusive = lock_row_int(tuple, Anum_mode, desc) == LK_EXCLUSIVE;
+
+		if (other == token)
+		{
+			standing->found = true;
+			standing->exclusive |= exclusive;
+		}
+		standing->newest = Max(standing->newest, other);
+		if (exclusive)
+			standing->newest_exclusive = Max(standing->newest_exclusive, other);
+	}
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+}
+
+static _Noreturn void
+report_stale(const char *key, uint64 token, uint64 newer)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_QUORUM_STALE_TOKEN),
+			 errmsg("fencing token " UINT64_FORMAT " of lock \"%s\" is stale", token, key),
+			 errdetail("The lock was granted again, with token " UINT64_FORMAT ".", newer),
+			 errhint("Acquire the lock again.")));
+}
+
+static _Noreturn void
+report_unknown(const char *key, uint64 token)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_QUORUM_STALE_TOKEN),
+			 errmsg("fencing token " INT64_FORMAT " of lock \"%s\" is not valid", (int64) token, key),
+			 errdetail("The lock was never granted with it, or it was released too long ago to be remembered."),
+			 errhint("Acquire the lock again.")));
+}
+
+/* ---------- the write set ---------- */
+
+bool
+lock_fence_is_used(void)
+{
+	return nfences > 0 && writeset_has_keys() && serial == writeset_serial();
+}
+
+/* Numbers begin with 1. */
+static uint32
+lock_fence_remember(const char *key, uint64 token)
+{
+	MemoryContext context = writeset_context();
+	Fence	   *fence;
+
+	if (serial != writeset_serial())
+	{
+		serial = writeset_serial();
+		fences = NULL;
+		nfences = fences_size = 0;
+	}
+	if (nfences == fences_size)
+	{
+		fences_size = Max(fences_size * 2, 4);
+		fences = fences ? repalloc(fences, fences_size * sizeof(Fence)) :
+			MemoryContextAlloc(context, fences_size * sizeof(Fence));
+	}
+	fence = &fences[nfences++];
+	fence->key = MemoryContextStrdup(context, key);
+	fence->token = token;
+	return nfences;
+}
+
+void
+lock_fence_check_refused(const NodeAnswer *answer)
+{
+	Oid			number;
+	Oid			none;
+	KeyKind		kind;
+
+	if (answer->verdict != NODE_REFUSED || answer->conflict_key == 0 ||
+		!writeset_find_key(answer->conflict_key, &number, &none, &kind) || kind != KEY_FENCE)
+		return;
+	if (number == 0 || number > nfences)
+		elog(ERROR, "fence %u of the transaction is not known", number);
+	report_stale(fences[number - 1].key, fences[number - 1].token, answer->conflict_index);
+}
+
+static void
+add_keys(const LockKey *key, const char *shown, uint64 token, bool exclusive, uint64 snapshot_index)
+{
+	uint32		origin = writeset_origin((Oid) lock_fence_remember(shown, token), InvalidOid, KEY_FENCE);
+	uint64		a;
+	uint64		b;
+
+	lk_fence_keys(key->type, key->data, key->len, &a, &b);
+	writeset_add_key(a, false, snapshot_index, origin);
+	if (exclusive)
+		writeset_add_key(b, false, snapshot_index, origin);
+}
+
+static Datum
+check_fence(FunctionCallInfo fcinfo, uint8 key_type)
+{
+	LockKey		key;
+	char	   *shown;
+	uint64		token;
+	uint64		snapshot_index;
+	Standing	standing = {0};
+
+	lock_require_cluster();
+	lock_get_key(fcinfo, 0, key_type, &key);
+	token = lock_get_token(fcinfo, 1);
+	shown = lock_show_key(&key);
+	if (!lock_wait_for_token(token))
+		report_unknown(shown, token);
+
+	/*
+	 * a later grant to a session of this server is known at once, not at
+	 * COMMIT only
+	 */
+	lock_settle();
+
+	/*
+	 * Read the snapshot index first, so that the scans see at least that
+	 * much.
+	 */
+	snapshot_index = node_applied_index();
+	scan_grants(LOCK_GRANT, &key, token, &standing);
+	scan_grants(LOCK_MEMORY, &key, token, &standing);
+	if (!standing.found)
+	{
+		if (standing.newest > token)
+			report_stale(shown, token, standing.newest);
+		report_unknown(shown, token);
+	}
+	if (standing.exclusive && standing.newest > token)
+		report_stale(shown, token, standing.newest);
+	if (!standing.exclusive && standing.newest_exclusive > token)
+		report_stale(shown, token, standing.newest_exclusive);
+	add_keys(&key, shown, token, standing.exclusive, snapshot_index);
+	PG_RETURN_VOID();
+}
+
+/* check_fence(key, token) - Q0001 now or at COMMIT when the token is stale. */
+Datum
+quorum_check_fence_text(PG_FUNCTION_ARGS)
+{
+	return check_fence(fcinfo, LK_KEY_TEXT);
+}
+
+Datum
+quorum_check_fence_int8(PG_FUNCTION_ARGS)
+{
+	return check_fence(fcinfo, LK_KEY_BIGINT);
+}
+
+/* election_check_fence(name, token) - the same for the token of a leader. */
+Datum
+quorum_check_fence_election(PG_FUNCTION_ARGS)
+{
+	return check_fence(fcinfo, LK_KEY_ELECTION);
+}

@@ -1,0 +1,151 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_holds.c
+ *		Hold counts of reentrant locks, for quorum.locks.hold_count.
+ *
+ * A shared hash table, protected by its own lock, has an entry for each grant
+ * that a session holds more than once. That session maintains the entry, and
+ * removes it when the count drops to one or at exit. If the table is full, the
+ * count is merely not shown.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/lwlock.h"
+#include "storage/shmem.h"
+#include "utils/hsearch.h"
+
+#include "features/lock/lock.h"
+#include "features/lock/sql/lock_sql.h"
+
+#define HOLDS_MAX	4096
+#define HOLDS_TRANCHE "pg_quorum lock holds"
+
+typedef struct HoldKey
+{
+	uint64		token;
+	uint64		name;			/* hash of the key */
+} HoldKey;
+
+typedef struct Hold
+{
+	HoldKey		key;
+	int64		count;
+	int			pid;			/* of the session */
+} Hold;
+
+typedef struct HoldsShared
+{
+	LWLock		lock;
+} HoldsShared;
+
+static HoldsShared *shared = NULL;
+static HTAB *holds = NULL;
+static int64 mine = 0;			/* entries of this session */
+static bool exit_registered = false;
+
+Size
+lock_holds_shmem_size(void)
+{
+	return add_size(MAXALIGN(sizeof(HoldsShared)), hash_estimate_size(HOLDS_MAX, sizeof(Hold)));
+}
+
+void
+lock_holds_shmem_init(void)
+{
+	HASHCTL		ctl;
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum lock holds", sizeof(HoldsShared), &found);
+	if (!found)
+		LWLockInitialize(&shared->lock, LWLockNewTrancheId());
+	LWLockRegisterTranche(shared->lock.tranche, HOLDS_TRANCHE);
+	memset(&ctl, 0, sizeof(ctl));
+	ctl.keysize = sizeof(HoldKey);
+	ctl.entrysize = sizeof(Hold);
+	holds = ShmemInitHash("pg_quorum lock hold counts", HOLDS_MAX, HOLDS_MAX, &ctl,
+						  HASH_ELEM | HASH_BLOBS);
+}
+
+static HoldKey
+make_key(uint8 type, const char *key, Size len, uint64 token)
+{
+	HoldKey		made;
+
+	memset(&made, 0, sizeof(made));
+	made.token = token;
+	made.name = hash_bytes_extended((const unsigned char *) key, (int) len, type);
+	return made;
+}
+
+static void
+at_exit(int code, Datum arg)
+{
+	HASH_SEQ_STATUS scan;
+	Hold	   *hold;
+
+	if (mine == 0)
+		return;
+	LWLockAcquire(&shared->lock, LW_EXCLUSIVE);
+	hash_seq_init(&scan, holds);
+	while ((hold = hash_seq_search(&scan)) != NULL)
+		if (hold->pid == MyProcPid)
+			(void) hash_search(holds, &hold->key, HASH_REMOVE, NULL);
+	LWLockRelease(&shared->lock);
+	mine = 0;
+}
+
+/* Set the count. Counts of one or zero are implied, and not stored. */
+void
+lock_holds_set(uint8 type, const char *key, Size len, uint64 token, int64 count)
+{
+	HoldKey		wanted = make_key(type, key, len, token);
+	bool		found = false;
+
+	if (count <= 1 && mine == 0)
+		return;
+	if (!exit_registered)
+	{
+		before_shmem_exit(at_exit, (Datum) 0);
+		exit_registered = true;
+	}
+	LWLockAcquire(&shared->lock, LW_EXCLUSIVE);
+	if (count <= 1)
+	{
+		(void) hash_search(holds, &wanted, HASH_REMOVE, &found);
+		mine -= found;
+	}
+	else
+	{
+		Hold	   *hold = hash_search(holds, &wanted, HASH_ENTER_NULL, &found);
+
+		if (hold != NULL)
+		{
+			*hold = (Hold)
+			{
+				wanted, count, MyProcPid
+			};
+			mine += !found;
+		}
+	}
+	LWLockRelease(&shared->lock);
+}
+
+int64
+lock_holds_get(uint8 type, const char *key, Size len, uint64 token)
+{
+	HoldKey		wanted = make_key(type, key, len, token);
+	const Hold *hold;
+	int64		count = 1;
+
+	LWLockAcquire(&shared->lock, LW_SHARED);
+	hold = hash_search(holds, &wanted, HASH_FIND, NULL);
+	if (hold != NULL)
+		count = hold->count;
+	LWLockRelease(&shared->lock);
+	return count;
+}

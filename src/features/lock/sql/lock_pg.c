@@ -1,0 +1,189 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_pg.c
+ *		Cluster-wide versions of PostgreSQL's advisory lock functions.
+ *
+ * The planner hook replaces calls to pg_advisory_lock() and related functions
+ * with these (lib/replace_calls.h). We take both a cluster-wide lock and
+ * PostgreSQL's local one. The latter excludes sessions that have
+ * quorum.cluster_advisory_locks off, and appears in pg_locks.
+ *
+ * When waiting, we request the cluster-wide lock first, because the leader
+ * must know all waiters to detect deadlocks. When trying, we take the local
+ * lock first, so that a lock held by a local session costs no message.
+ *
+ * Unlocking releases whatever the session holds, regardless of the current
+ * setting.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/lock.h"
+#include "utils/builtins.h"
+
+#include "apply/apply.h"
+#include "rows/capture.h"
+#include "lib/replace_calls.h"
+#include "features/lock/sql/lock_sql.h"
+
+#define HOW_TRY		0x1
+#define HOW_SHARED	0x2
+#define HOW_XACT	0x4
+
+bool		quorum_cluster_advisory_locks = true;
+
+/* Both names of one lock, from one bigint or two integers, which are different keys. */
+typedef struct AdvisoryLock
+{
+	LOCKTAG		tag;
+	LOCKMODE	lockmode;
+	uint8		mode;
+	LockKey		key;
+	char text[	32];
+} AdvisoryLock;
+
+static void
+get_lock(FunctionCallInfo fcinfo, int how, AdvisoryLock *lock)
+{
+	memset(lock, 0, sizeof(*lock));
+	if (PG_NARGS() == 1)
+	{
+		uint64		key = (uint64) PG_GETARG_INT64(0);
+
+		SET_LOCKTAG_ADVISORY(lock->tag, MyDatabaseId, (uint32) (key >> 32), (uint32) key, 1);
+		snprintf(lock->text, sizeof(lock->text), INT64_FORMAT, (int64) key);
+	}
+	else
+	{
+		SET_LOCKTAG_ADVISORY(lock->tag, MyDatabaseId, PG_GETARG_INT32(0), PG_GETARG_INT32(1), 2);
+		snprintf(lock->text, sizeof(lock->text), "%d, %d", PG_GETARG_INT32(0), PG_GETARG_INT32(1));
+	}
+	lock->lockmode = (how & HOW_SHARED) ? ShareLock : ExclusiveLock;
+	lock->mode = (how & HOW_SHARED) ? LK_SHARED : LK_EXCLUSIVE;
+	lock->key.type = LK_KEY_PG_ADVISORY;
+	lock->key.data = lock->text;
+	lock->key.len = (uint16) strlen(lock->text);
+}
+
+static bool
+counts_in_cluster(void)
+{
+	return quorum_cluster_advisory_locks && !replication_is_applying() && session_in_quorum_database() &&
+		(node_in_cluster() || node_is_removed());
+}
+
+static bool
+try_lock(const AdvisoryLock *lock, bool session)
+{
+	LockScope	scope = session ? LOCK_SCOPE_SESSION : LOCK_SCOPE_XACT;
+	volatile bool acquired = false;
+	uint64		token;
+
+	if (LockAcquire(&lock->tag, lock->lockmode, session, true) == LOCKACQUIRE_NOT_AVAIL)
+		return false;
+	if (!counts_in_cluster())
+		return true;
+	PG_TRY();
+	{
+		acquired = lock_acquire(&lock->key, 1, lock->mode, scope, 0, &token);
+	}
+	PG_FINALLY();
+	{
+		if (!acquired)
+			(void) LockRelease(&lock->tag, lock->lockmode, session);
+	}
+	PG_END_TRY();
+	return acquired;
+}
+
+static void
+wait_for_lock(const AdvisoryLock *lock, bool session)
+{
+	uint64		token;
+
+	if (!counts_in_cluster())
+	{
+		(void) LockAcquire(&lock->tag, lock->lockmode, session, false);
+		return;
+	}
+	(void) lock_acquire(&lock->key, 1, lock->mode, session ? LOCK_SCOPE_SESSION : LOCK_SCOPE_XACT, -1, &token);
+	if (LockAcquire(&lock->tag, lock->lockmode, session, true) != LOCKACQUIRE_NOT_AVAIL)
+		return;
+	/* its holder here has the setting off, or is about to end its transaction */
+	PG_TRY();
+	{
+		(void) LockAcquire(&lock->tag, lock->lockmode, session, false);
+	}
+	PG_CATCH();
+	{
+		if (session)
+			(void) lock_unlock(&lock->key, lock->mode, 0);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
+static Datum
+lock_pg_acquire(FunctionCallInfo fcinfo, int how)
+{
+	AdvisoryLock lock;
+	bool		session = (how & HOW_XACT) == 0;
+
+	get_lock(fcinfo, how, &lock);
+	if (how & HOW_TRY)
+		PG_RETURN_BOOL(try_lock(&lock, session));
+	wait_for_lock(&lock, session);
+	PG_RETURN_VOID();
+}
+
+static Datum
+lock_pg_release(FunctionCallInfo fcinfo, int how)
+{
+	AdvisoryLock lock;
+	LockName	name;
+	LocalLock  *held;
+
+	get_lock(fcinfo, how, &lock);
+	if (!LockRelease(&lock.tag, lock.lockmode, true))	/* which warns */
+		PG_RETURN_BOOL(false);
+	name = (LockName)
+	{
+		lock.key.type, lock.mode == LK_EXCLUSIVE, lock.key.len, lock.key.data
+	};
+	held = lock_local_find(&name);
+	PG_RETURN_BOOL(held == NULL || held->session_holds == 0 || lock_unlock(&lock.key, lock.mode, 0));
+}
+
+#define ADVISORY(name, call) \
+	PG_FUNCTION_INFO_V1(quorum_pg_ ## name); \
+	Datum quorum_pg_ ## name(PG_FUNCTION_ARGS) \
+	{ \
+		replace_calls_check_privilege(fcinfo); \
+		return call; \
+	}
+
+ADVISORY(advisory_lock, lock_pg_acquire(fcinfo, 0))
+ADVISORY(advisory_lock_shared, lock_pg_acquire(fcinfo, HOW_SHARED))
+ADVISORY(try_advisory_lock, lock_pg_acquire(fcinfo, HOW_TRY))
+ADVISORY(try_advisory_lock_shared, lock_pg_acquire(fcinfo, HOW_TRY | HOW_SHARED))
+ADVISORY(advisory_xact_lock, lock_pg_acquire(fcinfo, HOW_XACT))
+ADVISORY(advisory_xact_lock_shared, lock_pg_acquire(fcinfo, HOW_XACT | HOW_SHARED))
+ADVISORY(try_advisory_xact_lock, lock_pg_acquire(fcinfo, HOW_XACT | HOW_TRY))
+ADVISORY(try_advisory_xact_lock_shared, lock_pg_acquire(fcinfo, HOW_XACT | HOW_TRY | HOW_SHARED))
+ADVISORY(advisory_unlock, lock_pg_release(fcinfo, 0))
+ADVISORY(advisory_unlock_shared, lock_pg_release(fcinfo, HOW_SHARED))
+
+PG_FUNCTION_INFO_V1(quorum_pg_advisory_unlock_all);
+
+Datum
+quorum_pg_advisory_unlock_all(PG_FUNCTION_ARGS)
+{
+	replace_calls_check_privilege(fcinfo);
+	LockReleaseSession(USER_LOCKMETHOD);
+	if (lock_local_count() > 0)
+		lock_unlock_all(LOCKS_PG_ADVISORY);
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,141 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_sql.h
+ *		Declarations shared by the backend side of the lock service.
+ *
+ *	lock_sql.c		functions that acquire and release
+ *	lock_session.c	this session's locks, from the request to the release; the
+ *					ends of transactions and sessions
+ *	lock_pg.c		pg_advisory_lock() and its family
+ *	lock_rows.c		quorum.row_locks = cluster
+ *	lock_deadlock.c	cycles that PostgreSQL's locks are part of
+ *	lock_local.c	the counts behind them
+ *	lock_lease.c	leases and what is held under them; break_lock
+ *	lock_args.c		arguments and errors
+ *	lock_views.c	quorum.locks and the like
+ *	lock_election.c	elections
+ *	lock_holds.c	counts above one, for other sessions to see
+ *	lock_fence.c	check_fence
+ *	lock_fence_table.c	fence_table's trigger
+ *	lock_statement.c	statements as entries of their own
+ *	lock_tables.c, lock_apply.c		the tables, and the apply worker's part
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_LOCK_SQL_H
+#define PGQ_LOCK_SQL_H
+
+#include "postgres.h"
+
+#include "datatype/timestamp.h"
+#include "fmgr.h"
+#include "nodes/nodes.h"
+#include "utils/uuid.h"
+
+#include "features/lock/lock.h"
+#include "features/lock/lock_local.h"
+
+#define ERRCODE_QUORUM_STALE_TOKEN MAKE_SQLSTATE('Q','0','0','0','1')
+
+/* ---------- lock_args.c ---------- */
+
+/* A key that was given: the bytes are the caller's for the call. */
+typedef struct LockKey
+{
+	uint8		type;
+	uint16		len;
+	const char *data;
+	char		number[8];
+} LockKey;
+
+extern void lock_require_cluster(void);
+extern void lock_get_key(FunctionCallInfo fcinfo, int argno, uint8 type, LockKey *key);
+extern void lock_text_key(text *given, uint8 type, LockKey *key);
+extern int64 lock_get_time(FunctionCallInfo fcinfo, int argno, const char *what);
+extern int64 lock_get_wait(FunctionCallInfo fcinfo, int argno);
+extern uint64 lock_get_token(FunctionCallInfo fcinfo, int argno);
+extern pg_uuid_t *lock_get_lease(FunctionCallInfo fcinfo, int argno);
+extern int64 lock_interval_us(const Interval *interval);
+extern char *lock_show_key(const LockKey *key); /* for messages */
+
+/* Everything but LOCK_GRANTED, TAKEN, TIMED_OUT and NOT_HELD is an error. */
+extern void lock_check_result(const LockAnswer *answer);
+
+/* Of node_submit(). */
+extern void lock_check_verdict(const NodeAnswer *answer, RaftXactId xact_id);
+
+/*
+ * Wait until the entry is applied here. It is already committed, so any error
+ * meanwhile is reported as 40003.
+ */
+extern void lock_wait_effect(uint64 index);
+
+extern int	quorum_lock_max_hold_ms;
+extern int	quorum_lock_delay_ms;
+extern int	quorum_max_lease_time_s;
+extern bool quorum_cluster_advisory_locks;
+
+/* ---------- lock_deadlock.c ---------- */
+
+/* While this session waits for a lock; throws if it must give up. */
+extern void lock_check_deadlock(void);
+
+/* ---------- lock_session.c ---------- */
+
+/*
+ * Acquire for this session. False: not within wait_us (-1: no bound). All keys
+ * or none; tokens: one per key.
+ */
+extern bool lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope,
+						 int64 wait_us, uint64 *tokens);
+
+/*
+ * For the transaction, the first `wanted` keys that no session holds, at once; none of them is held here, and there
+ * are LK_MAX_FREE at most. Returns how many were looked at; taken: of these, which it got.
+ */
+extern int	lock_acquire_free(const LockKey *keys, int nkeys, int wanted, uint8 mode, bool *taken);
+
+/* Remove one hold. Warns and returns false if not held. Token 0 matches any. */
+extern bool lock_unlock(const LockKey *key, uint8 mode, uint64 token);
+
+/* What the session holds, of these types of key. */
+#define LOCKS_PG_ADVISORY	(1u << LK_KEY_PG_ADVISORY)
+#define LOCKS_ALL			(~0u)
+extern void lock_unlock_all(uint32 key_types);
+
+/* Waits until this server's lease is certainly valid; false on timeout. */
+extern bool lock_wait_safe(int64 patience_us);
+
+/* The answer to a request, with lock_timeout and a bound where there is no quorum. */
+extern LockResult lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answer);
+
+/* True when the tables still have this session's grant, or cannot know of it yet. */
+extern bool lock_is_held(const LocalLock *lock);
+
+/*
+ * A session was notified of a grant or release at that entry. lock_settle()
+ * waits, for a moment, until the newest of them is applied here: after it the
+ * tables show everything reported to local sessions so far.
+ */
+extern void lock_settles_at(uint64 index);
+extern void lock_settle(void);
+
+/* ---------- lock_lease.c ---------- */
+
+extern bool lock_acquire_for_lease(const LockKey *keys, int nkeys, uint8 mode, const pg_uuid_t *lease,
+								   int64 wait_us, uint64 *tokens);
+extern bool lock_release_token(const LockKey *key, uint64 token);
+
+/*
+ * Wait until a token's entry is applied here. Returns false if it is beyond
+ * the cluster's log. Raises an error if we cannot tell, since a lagging member
+ * must not reject a valid token.
+ */
+extern bool lock_wait_for_token(uint64 token);
+
+/* ---------- lock_holds.c ---------- */
+
+extern void lock_holds_set(uint8 type, const char *key, Size len, uint64 token, int64 count);
+extern int64 lock_holds_get(uint8 type, const char *key, Size len, uint64 token);
+
+#endif							/* PGQ_LOCK_SQL_H */

@@ -1,0 +1,60 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_statement.c
+ *		SQL access to internal statements that run as log entries of their own.
+ *
+ * Every member's apply worker, including ours, runs the statement at the same
+ * log position. The entries have no keys, so they never conflict. They are not
+ * part of the caller's transaction, and survive its rollback.
+ *
+ * The statements call functions that run only in the apply worker
+ * (quorum._in_log), and must not fail there.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "lib/stringinfo.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+
+#include "apply/apply.h"
+#include "features/lock/sql/lock_sql.h"
+#include "node/session.h"
+#include "rows/capture.h"
+
+PG_FUNCTION_INFO_V1(quorum_submit_statement);
+PG_FUNCTION_INFO_V1(quorum_in_log);
+
+/*
+ * _submit_statement(sql) - returns when it was run here; the token of the entry.
+ */
+Datum
+quorum_submit_statement(PG_FUNCTION_ARGS)
+{
+	char	   *sql = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	RaftXactId	xact_id;
+	StringInfoData payload;
+	NodePart	part;
+	NodeAnswer	answer;
+
+	lock_require_cluster();
+	xact_id = node_next_xact_id();
+	initStringInfo(&payload);
+	ws_put_header(&payload, 0, 0, 0);
+	ws_put_statement(&payload, "", "pg_catalog, pg_temp", sql);
+	part.data = payload.data;
+	part.len = payload.len;
+	(void) node_submit(xact_id, &part, 1, conflict_is_victim, &answer);
+	lock_check_verdict(&answer, xact_id);
+	lock_wait_effect(answer.index);
+	PG_RETURN_TEXT_P(cstring_to_text(node_xact_id_out(xact_id)));
+}
+
+/* _in_log() - is this the apply worker, running a log entry? */
+Datum
+quorum_in_log(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_BOOL(replication_is_applying());
+}

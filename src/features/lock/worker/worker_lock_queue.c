@@ -1,0 +1,312 @@
+/*-------------------------------------------------------------------------
+ *
+ * worker_lock_queue.c
+ *		Lock waiters, for quorum.locks: this member's own requests and the
+ *		leader's report of the others', put into shared memory (lock.h).
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "utils/memutils.h"
+
+#include "features/lock/worker/worker_lock.h"
+
+#define PUBLISH_US		INT64CONST(50000)
+#define SHOW_AFTER_US	INT64CONST(30000)	/* a request that is not parked
+											 * may be about to be granted */
+#define QUEUE_OLD_US	INT64CONST(3000000) /* ignore a leader's report older
+											 * than this */
+
+/* ---------- between members ---------- */
+
+static const MessageField head_fields[] = {
+	INT_FIELD(LockQueueHead, nleases),
+	INT_FIELD(LockQueueHead, nrows),
+};
+
+static const MessageField lease_fields[] = {
+	BYTES_FIELD(LockQueueLease, id),
+	INT_FIELD(LockQueueLease, left_us),
+};
+
+static const MessageField row_fields[] = {
+	XACT_ID_FIELDS(LockQueueRow, request),
+	INT_FIELD(LockQueueRow, node),
+	INT_FIELD(LockQueueRow, pid),
+	INT_FIELD(LockQueueRow, position),
+	INT_FIELD(LockQueueRow, owner_kind),
+	INT_FIELD(LockQueueRow, key_type),
+	INT_FIELD(LockQueueRow, mode),
+	INT_FIELD(LockQueueRow, len),
+	INT_FIELD(LockQueueRow, waited_us),
+	BYTES_FIELD(LockQueueRow, lease),
+};
+
+static const MessageFormat head_format = MESSAGE_FORMAT(LockQueueHead, head_fields);
+static const MessageFormat lease_format = MESSAGE_FORMAT(LockQueueLease, lease_fields);
+static const MessageFormat row_format = MESSAGE_FORMAT(LockQueueRow, row_fields);
+
+Size
+lock_queue_encode(const char *queue, uint8 *out)
+{
+	const char *at = queue + sizeof(LockQueueHead);
+	uint8	   *to = out;
+	LockQueueHead head;
+
+	memcpy(&head, queue, sizeof(head));
+	to += message_encode(&head_format, &head, to);
+	for (uint32 i = 0; i < head.nleases; i++, at += sizeof(LockQueueLease))
+		to += message_encode(&lease_format, at, to);
+	for (uint32 i = 0; i < head.nrows; i++)
+	{
+		LockQueueRow row;
+
+		memcpy(&row, at, sizeof(row));
+		to += message_encode(&row_format, &row, to);
+		memcpy(to, at + sizeof(row), row.len);
+		to += row.len;
+		at += sizeof(row) + row.len;
+	}
+	return to - out;
+}
+
+/* Every row and lease takes more than a sixteenth of its size on the wire. */
+char *
+lock_queue_decode(const uint8 *data, Size len)
+{
+	const uint8 *end = data + len;
+	Size		cap = sizeof(LockQueueHead) + 16 * len;
+	char	   *queue = malloc(cap);
+	char	   *to = queue;
+	LockQueueHead head;
+
+	if (queue == NULL || (data = message_decode(&head_format, data, len, &head)) == NULL)
+		goto malformed;
+	memcpy(to, &head, sizeof(head));
+	to += sizeof(head);
+	for (uint32 i = 0; i < head.nleases; i++, to += sizeof(LockQueueLease))
+	{
+		LockQueueLease lease;
+
+		if (queue + cap - to < sizeof(lease) ||
+			(data = message_decode(&lease_format, data, end - data, &lease)) == NULL)
+			goto malformed;
+		memcpy(to, &lease, sizeof(lease));
+	}
+	for (uint32 i = 0; i < head.nrows; i++)
+	{
+		LockQueueRow row;
+
+		if ((data = message_decode(&row_format, data, end - data, &row)) == NULL ||
+			end - data < row.len || queue + cap - to < sizeof(row) + row.len)
+			goto malformed;
+		memcpy(to, &row, sizeof(row));
+		memcpy(to + sizeof(row), data, row.len);
+		to += sizeof(row) + row.len;
+		data += row.len;
+	}
+	return queue;
+
+malformed:
+	free(queue);
+	return NULL;
+}
+
+/* ---------- what views see ---------- */
+
+typedef struct Rows
+{
+	char	   *data;
+	Size		len;
+	Size		cap;
+	LockQueueHead head;
+} Rows;
+
+static void
+add_bytes(Rows *rows, const void *data, Size len)
+{
+	if (rows->len + len > rows->cap)
+	{
+		Size		cap = Max(2 * rows->cap, rows->len + len + 1024);
+		char	   *bigger = realloc(rows->data, cap);
+
+		if (bigger == NULL)
+			lock_out_of_memory();
+		rows->data = bigger;
+		rows->cap = cap;
+	}
+	memcpy(rows->data + rows->len, data, len);
+	rows->len += len;
+}
+
+/* No more than there is room for. */
+static void
+add_row(Rows *rows, const LockQueueRow *row, const char *key)
+{
+	if (rows->len + sizeof(*row) + row->len > LOCK_QUEUE_MAX)
+		return;
+	add_bytes(rows, row, sizeof(*row));
+	add_bytes(rows, key, row->len);
+	rows->head.nrows++;
+}
+
+/* The leader's last report, or NULL if it is too old. */
+static const char *
+leaders_queue(const Worker *w, LockQueueHead *head)
+{
+	if (locks.queue == NULL || w->now_us - locks.queue_us > QUEUE_OLD_US)
+		return NULL;
+	memcpy(head, locks.queue, sizeof(*head));
+	return locks.queue + sizeof(*head);
+}
+
+/* What the leader says of leases ... */
+static void
+add_leases(Worker *w, Rows *rows)
+{
+	LockQueueHead head;
+	const char *at = leaders_queue(w, &head);
+
+	if (at == NULL)
+		return;
+	for (uint32 i = 0; i < head.nleases; i++)
+	{
+		LockQueueLease lease;
+
+		memcpy(&lease, at, sizeof(lease));
+		at += sizeof(lease);
+		lease.left_us = Max(lease.left_us - (w->now_us - locks.queue_us), 0);
+		add_bytes(rows, &lease, sizeof(lease));
+		rows->head.nleases++;
+	}
+}
+
+/* ... and of the waiters on other members. */
+static void
+add_others(Worker *w, Rows *rows)
+{
+	LockQueueHead head;
+	const char *at = leaders_queue(w, &head);
+
+	if (at == NULL)
+		return;
+	at += head.nleases * sizeof(LockQueueLease);
+	for (uint32 i = 0; i < head.nrows; i++)
+	{
+		LockQueueRow row;
+
+		memcpy(&row, at, sizeof(row));
+		at += sizeof(row);
+		if (row.node != w->id)
+		{
+			row.waited_us += w->now_us - locks.queue_us;
+			add_row(rows, &row, at);
+		}
+		at += row.len;
+	}
+}
+
+/* Where the leader has this request in the line of this key; 0: it does not say. */
+static uint32
+position_of(RaftXactId request, const LkItem *item)
+{
+	LockQueueHead head;
+	const char *at = locks.queue;
+
+	if (at == NULL)
+		return 0;
+	memcpy(&head, at, sizeof(head));
+	at += sizeof(head) + head.nleases * sizeof(LockQueueLease);
+	for (uint32 i = 0; i < head.nrows; i++)
+	{
+		LockQueueRow row;
+
+		memcpy(&row, at, sizeof(row));
+		at += sizeof(row);
+		if (raft_xact_id_equal(row.request, request) && row.key_type == item->key_type &&
+			row.len == item->len && memcmp(at, item->key, row.len) == 0)
+			return row.position;
+		at += row.len;
+	}
+	return 0;
+}
+
+/* Our own, from what is pursued here. */
+static void
+add_own(Worker *w, Rows *rows, const dlist_head *list)
+{
+	dlist_iter	iter;
+
+	dlist_foreach(iter, unconstify(dlist_head *, list))
+	{
+		Pending    *p = dlist_container(Pending, link, iter.cur);
+		LkReader	rd;
+		LkItem		item;
+
+		if (!lock_is_request(p) || p->withdrawn || p->procno < 0 ||
+			(p->state != PENDING_PARKED && w->now_us - p->taken_us < SHOW_AFTER_US) ||
+			!lk_read_open(&rd, p->data->data, p->data->len))
+			continue;
+		while (lk_read_item(&rd, &item))
+		{
+			LockQueueRow row;
+
+			memset(&row, 0, sizeof(row));
+			row.request = p->xact_id;
+			row.node = rd.rec.owner.node;
+			row.pid = rd.rec.owner.pid;
+			row.position = p->state == PENDING_PARKED ? position_of(p->xact_id, &item) : 0;
+			row.owner_kind = rd.rec.owner.kind;
+			memcpy(row.lease, rd.rec.owner.lease, LK_UUID_LEN);
+			row.key_type = item.key_type;
+			row.mode = item.mode;
+			row.len = item.len;
+			row.waited_us = w->now_us - p->taken_us;
+			add_row(rows, &row, item.key);
+		}
+	}
+}
+
+void
+lock_queue_publish(Worker *w)
+{
+	Rows		rows;
+
+	if ((!locks.publish_wanted && locks.waiting == 0 && !locks.published_any) ||
+		w->now_us < locks.publish_us)
+		return;
+	locks.publish_us = w->now_us + PUBLISH_US;
+	locks.publish_wanted = false;
+	memset(&rows, 0, sizeof(rows));
+	add_bytes(&rows, &rows.head, sizeof(rows.head));
+	add_leases(w, &rows);
+	add_own(w, &rows, &w->parked);
+	add_own(w, &rows, &w->sent);
+	add_own(w, &rows, &w->queued);
+	add_others(w, &rows);
+	memcpy(rows.data, &rows.head, sizeof(rows.head));
+
+	/* Never wait for this lock: a session holding it may be stopped. */
+	if (LWLockConditionalAcquire(lock_shared->lock, LW_EXCLUSIVE))
+	{
+		locks.published_any = rows.head.nrows > 0 || rows.head.nleases > 0;
+		memcpy(lock_shared->queue, rows.data, rows.len);
+		lock_shared->queue_len = locks.published_any ? rows.len : 0;
+		lock_shared->queue_us = w->now_us;
+		LWLockRelease(lock_shared->lock);
+	}
+	else
+		locks.publish_wanted = true;
+	free(rows.data);
+}
+
+void
+lock_out_of_memory(void)
+{
+	ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory"),
+					errdetail("The lock state could not be kept.")));
+	pg_unreachable();
+}

@@ -1,0 +1,23 @@
+/*-------------------------------------------------------------------------
+ *
+ * monitor.h
+ *		Public header of src/features/monitor: health reports, waits and the HTTP
+ *		worker.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_MONITOR_H
+#define PGQ_MONITOR_H
+
+#include "postgres.h"
+
+#include "node/session.h"
+
+/* report.c: for node_fill_report */
+extern void monitor_fill_report(NodeReport *report);
+
+/* http.c */
+extern void monitor_define_settings(void);
+extern void monitor_register_worker(void);
+
+#endif							/* PGQ_MONITOR_H */

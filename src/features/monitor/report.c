@@ -1,0 +1,104 @@
+/*-------------------------------------------------------------------------
+ *
+ * report.c
+ *		Members' status reports, for quorum.health and the metrics.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "funcapi.h"
+#include "utils/builtins.h"
+#include "utils/timestamp.h"
+
+#include "node/session.h"
+#include "features/monitor/monitor.h"
+#include "membership/tablesync.h"
+#include "features/two_phase/txn.h"
+
+#define REPORT_COLUMNS	15
+
+PG_FUNCTION_INFO_V1(quorum_reports);
+PG_FUNCTION_INFO_V1(quorum_worker_shortage);
+
+/* In the Raft worker (node/report.h). */
+void
+monitor_fill_report(NodeReport *report)
+{
+	report->commits = stats_get(STAT_COMMITS);
+	report->conflicts = stats_get(STAT_REFUSED) + stats_get(STAT_ABORTED_BY_APPLY);
+	report->worker_shortage_s = job_slots_shortage_s();
+	tablesync_progress_brief(report->copy_phase, sizeof(report->copy_phase),
+							 &report->copied_bytes, &report->copy_total);
+}
+
+static Datum
+text_or_null(const char *text, bool *is_null)
+{
+	*is_null = text[0] == '\0';
+
+	return *is_null ? (Datum) 0 : CStringGetTextDatum(text);
+}
+
+/* A row for each member that reports. */
+Datum
+quorum_reports(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+
+	node_require_loaded();
+	InitMaterializedSRF(fcinfo, 0);
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	*status = node_shared->status;
+	LWLockRelease(node_shared->status_lock);
+
+	for (int i = 0; i < status->nmembers; i++)
+	{
+		const NodeReport *r = &status->members[i].report;
+		Datum		values[REPORT_COLUMNS];
+		bool		nulls[REPORT_COLUMNS] = {false};
+		int			k = 0;
+
+		if (r->server_version == 0)
+			continue;
+		values[k++] = Int64GetDatum((int64) status->members[i].id);
+		values[k++] = Int32GetDatum((int32) r->server_version);
+		values[k++] = BoolGetDatum(r->sends_clear_text != 0);
+		values[k++] = BoolGetDatum(r->clock_fenced != 0);
+		values[k++] = Float8GetDatum((double) r->clock_offset_us / 1e6);
+		values[k++] = Int64GetDatum((int64) r->disk_free);
+		values[k++] = Int64GetDatum((int64) r->disk_size);
+		nulls[k] = r->certificate_expires == 0;
+		values[k++] = TimestampTzGetDatum(time_t_to_timestamptz((pg_time_t) r->certificate_expires));
+		values[k++] = Int64GetDatum((int64) r->commits);
+		values[k++] = Int64GetDatum((int64) r->conflicts);
+		values[k] = text_or_null(r->copy_phase, &nulls[k]);
+		k++;
+		values[k++] = Int64GetDatum((int64) r->copied_bytes);
+		values[k++] = Int64GetDatum((int64) r->copy_total);
+		values[k] = text_or_null(r->not_reached, &nulls[k]);
+		k++;
+		values[k] = text_or_null(node_visible_detail(r->detail), &nulls[k]);
+		k++;
+		Assert(k == REPORT_COLUMNS);
+		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+	}
+	return (Datum) 0;
+}
+
+/* _worker_shortage(node_id) - in seconds, as that member reports it */
+Datum
+quorum_worker_shortage(PG_FUNCTION_ARGS)
+{
+	uint32		seconds = 0;
+
+	node_require_loaded();
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < node_shared->status.nmembers; i++)
+		if (node_shared->status.members[i].id == PG_GETARG_INT64(0))
+			seconds = node_shared->status.members[i].report.worker_shortage_s;
+	LWLockRelease(node_shared->status_lock);
+	PG_RETURN_INT64(seconds);
+}

@@ -1,0 +1,75 @@
+/*-------------------------------------------------------------------------
+ *
+ * waits.c
+ *		quorum.waits: which sessions of this server wait for the cluster, and
+ *		for what.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "utils/builtins.h"
+
+#include "compat.h"
+#include "node/session.h"
+
+PG_FUNCTION_INFO_V1(quorum_waits);
+PG_FUNCTION_INFO_V1(quorum_apply_pid);
+
+static const char *const waits_for[QUORUM_WAITS] = {
+	[QUORUM_WAIT_COMMIT] = "a majority of the members, to store the transaction's entry",
+	[QUORUM_WAIT_APPLY] = "an entry of the log, to be applied here",
+	[QUORUM_WAIT_MEMBERS_APPLY] = "other members, to apply the transaction (quorum.write_consistency)",
+	[QUORUM_WAIT_READ_INDEX] = "the leader, to say how far a strong read has to see",
+	[QUORUM_WAIT_LOCK] = "a lock or row lock of the cluster that another session holds",
+	[QUORUM_WAIT_DDL_LOCK] = "a schema change of another transaction, which holds the table's DDL lock",
+};
+
+/* A row for each process that waits now: read without locks, as pg_stat_activity does. */
+Datum
+quorum_waits(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
+
+	node_require_loaded();
+	InitMaterializedSRF(fcinfo, 0);
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		const volatile PGPROC *proc = &ProcGlobal->allProcs[i];
+		QuorumWait	wait = node_wait_of_event(proc->wait_event_info);
+		int			pid = proc->pid;
+		Datum		values[3];
+		bool		nulls[3] = {false};
+
+		if (wait == QUORUM_WAIT_OTHER || pid == 0)
+			continue;
+		values[0] = Int32GetDatum(pid);
+		values[1] = CStringGetTextDatum(quorum_wait_names[wait]);
+		values[2] = CStringGetTextDatum(waits_for[wait]);
+
+		/*
+		 * a session is not woken when its entry is decided, only when it is
+		 * next
+		 */
+		if (wait == QUORUM_WAIT_COMMIT && node_wait_state(i) == NODE_WAIT_COMMIT_ORDER)
+		{
+			values[1] = CStringGetTextDatum("QuorumCommitOrder");
+			values[2] = CStringGetTextDatum("earlier entries of the log, to be committed here");
+		}
+		else if (wait == QUORUM_WAIT_COMMIT)
+			values[1] = CStringGetTextDatum("QuorumMajority");
+		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+	}
+	return (Datum) 0;
+}
+
+Datum
+quorum_apply_pid(PG_FUNCTION_ARGS)
+{
+	node_require_loaded();
+	PG_RETURN_INT32(node_apply_pid());
+}

@@ -1,0 +1,250 @@
+/*-------------------------------------------------------------------------
+ *
+ * register.c
+ *		Questions to the acceptors of Paxos registers (src/features/register/74_register.sql,
+ *		doc/using/registers.md).
+ *
+ * Each acceptor answers over an SQL connection of its own, this member's too:
+ * a promise counts once it is on disk, so it needs a transaction that ends
+ * before the caller's does.
+ *
+ * What users call is in C as well, for the sake of one argument: which role
+ * calls.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/jsonb.h"
+
+#include "ddl/ddl.h"
+#include "lib/internal_sql.h"
+#include "node/session.h"
+
+PG_FUNCTION_INFO_V1(quorum_register_get);
+PG_FUNCTION_INFO_V1(quorum_register_set);
+PG_FUNCTION_INFO_V1(quorum_register_cas);
+PG_FUNCTION_INFO_V1(quorum_register_delete);
+PG_FUNCTION_INFO_V1(quorum_ask_acceptors);
+PG_FUNCTION_INFO_V1(quorum_query_self);
+
+#define ROUND_TIMEOUT_MS	1000
+
+/* The sets of node ids of which majorities have to say yes. */
+typedef struct Voters
+{
+	ArrayType  *sets[2];
+} Voters;
+
+/* Columns of an answer. */
+enum
+{
+	COLUMN_OK,
+	COLUMN_NODE_ID,
+	COLUMN_STATE
+};
+
+/* An acceptor that knows no voters yet, or is no member any more, answers with NULLs. */
+static bool
+acceptor_agreed(const MemberAnswer *answer)
+{
+	return answer->rows != NULL && answer->rows->n == 1 &&
+		member_value(answer->rows, 0, COLUMN_NODE_ID) != NULL && member_value(answer->rows, 0, COLUMN_OK) != NULL &&
+		strcmp(member_value(answer->rows, 0, COLUMN_OK), "t") == 0;
+}
+
+static bool
+is_in(ArrayType *set, int64 node_id)
+{
+	const int64 *ids = (const int64 *) ARR_DATA_PTR(set);
+
+	for (int i = 0; i < ArrayGetNItems(ARR_NDIM(set), ARR_DIMS(set)); i++)
+		if (ids[i] == node_id)
+			return true;
+	return false;
+}
+
+static bool
+is_granted(const MemberAnswer *answers, int n, void *arg)
+{
+	const Voters *voters = arg;
+
+	for (int s = 0; s < lengthof(voters->sets); s++)
+	{
+		int			yes = 0;
+
+		for (int i = 0; i < n; i++)
+			if (acceptor_agreed(&answers[i]) &&
+				is_in(voters->sets[s], strtoll(member_value(answers[i].rows, 0, COLUMN_NODE_ID), NULL, 10)))
+				yes++;
+		if (yes <= ArrayGetNItems(ARR_NDIM(voters->sets[s]), ARR_DIMS(voters->sets[s])) / 2)
+			return false;
+	}
+	return true;
+}
+
+/* Among the acceptors that agreed. */
+static Datum
+states_of(const MemberAnswer *answers, int n)
+{
+	ArrayBuildState *states = initArrayResult(JSONBOID, CurrentMemoryContext, false);
+
+	for (int i = 0; i < n; i++)
+	{
+		char	   *state = acceptor_agreed(&answers[i]) ? member_value(answers[i].rows, 0, COLUMN_STATE) : NULL;
+
+		if (state)
+			states = accumArrayResult(states, DirectFunctionCall1(jsonb_in, CStringGetDatum(state)),
+									  false, JSONBOID, CurrentMemoryContext);
+	}
+	return makeArrayResult(states, CurrentMemoryContext);
+}
+
+Datum
+quorum_ask_acceptors(PG_FUNCTION_ARGS)
+{
+	char	   *question = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	Voters		voters = {{PG_GETARG_ARRAYTYPE_P(1), PG_GETARG_ARRAYTYPE_P(2)}};
+	Datum		values[2];
+	bool		nulls[2] = {false, false};
+	TupleDesc	desc;
+	MemberAnswer *answers;
+	int			n;
+
+	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
+		elog(ERROR, "return type must be a row type");
+	answers = member_query_until(psprintf("SET synchronous_commit = local; %s", question),
+								 ROUND_TIMEOUT_MS, is_granted, &voters, &n);
+	values[0] = BoolGetDatum(is_granted(answers, n, &voters));
+	values[1] = states_of(answers, n);
+	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls)));
+}
+
+/* A statement in a transaction of its own, on this server. */
+Datum
+quorum_query_self(PG_FUNCTION_ARGS)
+{
+	PGconn	   *conn = member_connect_self();
+
+	(void) member_query(conn, text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	member_release(conn);
+	PG_RETURN_VOID();
+}
+
+/* ---------- what users call ---------- */
+
+typedef enum RegisterAction
+{
+	REGISTER_READ,
+	REGISTER_WRITE,
+	REGISTER_DELETE
+} RegisterAction;
+
+/* The columns of quorum._register_operate(). */
+typedef struct Operated
+{
+	Datum		values[3];		/* applied, value, version */
+	bool		nulls[3];
+} Operated;
+
+/*
+ * On behalf of the current role. The arguments name, expected version, new value and
+ * operation by their numbers in fcinfo; -1: null.
+ */
+static Operated
+register_operate(FunctionCallInfo fcinfo, RegisterAction action, int expected, int new_value, int op)
+{
+	static Oid	types[] = {TEXTOID, INT8OID, JSONBOID, TEXTOID, BOOLOID, NAMEOID};
+	int			from[] = {0, expected, new_value, op};
+	NameData	caller;
+	Datum		args[] = {0, 0, 0, 0, BoolGetDatum(action != REGISTER_READ), NameGetDatum(&caller)};
+	char		nulls[] = "nnnn  ";
+	Operated	result;
+	SavedRole	saved;
+
+	node_require_member();
+	namestrcpy(&caller, role_tag(GetUserNameFromId(GetUserId(), false)));
+	for (int i = 0; i < lengthof(from); i++)
+	{
+		if (from[i] < 0 || PG_ARGISNULL(from[i]))
+			continue;
+		args[i] = PG_GETARG_DATUM(from[i]);
+		nulls[i] = ' ';
+	}
+	internal_sql_begin(&saved);
+	if (action == REGISTER_WRITE && !PG_ARGISNULL(0))
+	{
+		Oid			quota_types[] = {TEXTOID, NAMEOID};
+		Datum		quota_args[] = {args[0], NameGetDatum(&caller)};
+
+		internal_sql_read_latest("SELECT quorum._register_check_quota($1, $2)", 2, quota_types, quota_args);
+	}
+	internal_sql_run(action == REGISTER_DELETE ?
+					 "SELECT * FROM quorum._register_operate($1, $2, $3, $4, $5, $6, 'delete')" :
+					 "SELECT * FROM quorum._register_operate($1, $2, $3, $4, $5, $6)",
+					 lengthof(types), types, args, nulls, SPI_OK_SELECT);
+	for (int i = 0; i < lengthof(result.values); i++)
+	{
+		result.values[i] = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, i + 1, &result.nulls[i]);
+		if (i == 1 && !result.nulls[i])
+			result.values[i] = SPI_datumTransfer(result.values[i], false, -1);
+	}
+	internal_sql_end(&saved);
+	return result;
+}
+
+static Datum
+make_row(FunctionCallInfo fcinfo, Datum *values, bool *nulls)
+{
+	TupleDesc	desc;
+
+	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
+		elog(ERROR, "return type must be a row type");
+	return HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls));
+}
+
+/* register_get(name) */
+Datum
+quorum_register_get(PG_FUNCTION_ARGS)
+{
+	Operated	result = register_operate(fcinfo, REGISTER_READ, -1, -1, -1);
+
+	PG_RETURN_DATUM(make_row(fcinfo, result.values + 1, result.nulls + 1));
+}
+
+/* register_set(name, value) */
+Datum
+quorum_register_set(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_DATUM(register_operate(fcinfo, REGISTER_WRITE, -1, 1, -1).values[2]);
+}
+
+/* register_cas(name, expected_version, new_value, op); no version: 0 */
+Datum
+quorum_register_cas(PG_FUNCTION_ARGS)
+{
+	Operated	result;
+
+	if (PG_ARGISNULL(1))
+	{
+		fcinfo->args[1].value = Int64GetDatum(0);
+		fcinfo->args[1].isnull = false;
+	}
+	result = register_operate(fcinfo, REGISTER_WRITE, 1, 2, 3);
+	PG_RETURN_DATUM(make_row(fcinfo, result.values, result.nulls));
+}
+
+/* register_delete(name, expected_version, op) */
+Datum
+quorum_register_delete(PG_FUNCTION_ARGS)
+{
+	cluster_version_require(PGQ_V1_1, "quorum.register_delete");
+	PG_RETURN_DATUM(register_operate(fcinfo, REGISTER_DELETE, 1, -1, 2).values[0]);
+}

@@ -1,0 +1,278 @@
+/*-------------------------------------------------------------------------
+ *
+ * role_objects.c
+ *		Sagas, idempotency keys, registers and leases as objects of their role.
+ *
+ * They are not in pg_shdepend, so we do for them what it does for a table:
+ * they follow RENAME and REASSIGN OWNED, go with DROP OWNED, and prevent DROP
+ * ROLE. We act once PostgreSQL has checked the statement's privileges.
+ *
+ * Sagas and keys are rows of replicated tables, which the statement's
+ * transaction rewrites. Registers and leases change outside of transactions;
+ * for them it retires the role's tag (role_tag.c), on each member at its
+ * place in the log. Housekeeping then closes the leases that were dropped.
+ *
+ * Certification stands in for PostgreSQL's lock on the role: a transaction that
+ * inserts such a row has a shared key for the role's name, and these statements
+ * have an exclusive one.
+ *
+ * A statement that does not go into the log cannot change what all members
+ * share, so it is refused if it would leave objects without their role.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/pg_authid.h"
+#include "catalog/pg_type.h"
+#include "commands/trigger.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/inval.h"
+#include "utils/rel.h"
+
+#include "apply/apply.h"
+#include "rows/capture.h"
+#include "ddl/ddl.h"
+#include "lib/internal_sql.h"
+#include "node/session.h"
+
+/* Owns the sagas and keys of roles that were dropped unnoticed. No role can have this name. */
+#define DROPPED_ROLE		"pg_dropped_role"
+
+PG_FUNCTION_INFO_V1(quorum_row_names_role);
+
+/* A statement from the log was checked at its origin. */
+static bool
+is_in_charge(void)
+{
+	return MyBackendType == B_BACKEND && node_is_member() && !replication_is_applying() &&
+		(session_in_quorum_database() ? cluster_version_at_least(PGQ_V1_1) : published_cluster_version() >= PGQ_V1_1);
+}
+
+static void
+add_role_key(const char *role, bool exclusive, uint64 snapshot_index)
+{
+	writeset_add_key(keys_mix(keys_seed(0, 'R'), role_tag_hash(role)), exclusive, snapshot_index,
+					 writeset_origin(get_role_oid(role, true), AuthIdRelationId, KEY_OBJECT));
+}
+
+void
+role_objects_add(const char *role)
+{
+	uint64		snapshot_index = node_snapshot_index();
+
+	AcceptInvalidationMessages();
+	if (!OidIsValid(get_role_oid(role, true)))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("role \"%s\" was concurrently renamed or dropped", role)));
+	add_role_key(role, false, snapshot_index);
+}
+
+/* AFTER INSERT trigger; its argument is the column with the role's name. */
+Datum
+quorum_row_names_role(PG_FUNCTION_ARGS)
+{
+	const TriggerData *trigger = (TriggerData *) fcinfo->context;
+	TupleDesc	desc;
+
+	if (!CALLED_AS_TRIGGER(fcinfo) || trigger->tg_trigger->tgnargs != 1)
+		elog(ERROR, "not called as a trigger with one argument");
+	desc = RelationGetDescr(trigger->tg_relation);
+	if (writeset_has_records())
+		role_objects_add(SPI_getvalue(trigger->tg_trigtuple, desc, SPI_fnumber(desc, trigger->tg_trigger->tgargs[0])));
+	return PointerGetDatum(NULL);
+}
+
+/* ---------- what a role owns ---------- */
+
+/* The first value of a query that sees what is committed now; NULL if there is none. */
+static char *
+query_latest(const char *sql)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	SavedRole	saved;
+	char	   *value;
+
+	internal_sql_begin(&saved);
+	internal_sql_read_latest(sql, 0, NULL, NULL);
+	value = internal_sql_text(0, 1);
+	if (value != NULL)
+		value = MemoryContextStrdup(caller, value);
+	internal_sql_end(&saved);
+	return value;
+}
+
+static bool
+owns_any(const char *role, bool tagged)
+{
+	return query_latest(psprintf("SELECT kind FROM quorum._role_objects(%s, %s)",
+								 quote_literal_cstr(role), tagged ? "true" : "false")) != NULL;
+}
+
+static void
+asking_context(void *arg)
+{
+	errcontext("asking database \"%s\" what role \"%s\" owns there; the statement can be run in that database instead",
+			   quorum_database, (const char *) arg);
+}
+
+/* For an error's detail; NULL if the role owns nothing. */
+static char *
+describe_objects(const char *role)
+{
+	char	   *sql = psprintf("SELECT quorum._describe_role_objects(%s)", quote_literal_cstr(role));
+	ErrorContextCallback context = {error_context_stack, asking_context, unconstify(char *, role)};
+	PGconn	   *conn;
+	char	   *objects;
+
+	if (session_in_quorum_database())
+		return query_latest(sql);
+	error_context_stack = &context;
+	conn = member_connect_self();
+	objects = member_value(member_query(conn, sql), 0, 0);
+	member_disconnect(conn);
+	error_context_stack = context.previous;
+	return objects;
+}
+
+/* ---------- statements that are refused ---------- */
+
+void
+role_objects_check_drop(Oid role, bool replicated)
+{
+	char	   *name;
+	char	   *objects;
+
+	if (!is_in_charge())
+		return;
+	name = GetUserNameFromId(role, false);
+	if (replicated)
+		add_role_key(name, true, node_snapshot_index());
+	objects = describe_objects(name);
+	if (objects != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+				 errmsg("role \"%s\" cannot be dropped because some objects depend on it", name),
+				 errdetail_internal("%s", objects),
+				 errhint("Use REASSIGN OWNED or DROP OWNED in database \"%s\", with quorum.replicate_ddl set to \"all\".",
+						 quorum_database)));
+}
+
+void
+role_objects_check_local(Node *stmt)
+{
+	char	   *objects;
+
+	if (!IsA(stmt, RenameStmt) || ((RenameStmt *) stmt)->renameType != OBJECT_ROLE || !is_in_charge())
+		return;
+	objects = describe_objects(((RenameStmt *) stmt)->subname);
+	if (objects != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+				 errmsg("role \"%s\" cannot be renamed on this server alone", ((RenameStmt *) stmt)->subname),
+				 errdetail_internal("%s", objects),
+				 errhint("Rename it in database \"%s\", with quorum.replicate_ddl set to \"all\".", quorum_database)));
+}
+
+/* ---------- statements that objects follow ---------- */
+
+/* "quorum.function(role, heir)". Without an heir the objects are dropped. */
+static char *
+call_with(const char *function, const char *role, const char *heir)
+{
+	return psprintf("SELECT quorum.%s(%s, %s)", function, quote_literal_cstr(role), heir ? quote_literal_cstr(heir) : "NULL");
+}
+
+static void
+pass_rows(const char *role, const char *heir)
+{
+	add_role_key(role, true, node_snapshot_index());
+	if (heir != NULL)
+		add_role_key(heir, false, node_snapshot_index());
+	if (!owns_any(role, false))
+		return;
+	(void) internal_sql_get_result(call_with("_pass_rows", role, heir));
+	if (owns_any(role, false))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("role \"%s\" has objects that are newer than this transaction's snapshot", role),
+				 errhint("The transaction might succeed if retried.")));
+}
+
+/* After pass_rows(), which has the keys. */
+static void
+pass_tags(const char *role, const char *heir)
+{
+	char	   *call = call_with("_pass_tags", role, heir);
+
+	(void) internal_sql_get_result(call);
+	ddl_put_own_statement(call);
+}
+
+/*
+ * A name gets a new role. What is still stored under it is that of a former
+ * role, dropped under version 1.0 or on a server that was no member.
+ */
+static void
+clear_name(const char *name)
+{
+	pass_rows(name, DROPPED_ROLE);
+	if (owns_any(name, true))
+		pass_tags(name, DROPPED_ROLE);
+}
+
+/* The lock service counts by tag, so any role could renew its own quota with these statements. */
+static void
+check_quota_stays(const char *role, const char *heir)
+{
+	if (!has_createrole_privilege(GetUserId()) && query_latest(call_with("_locks_would_stay", role, heir))[0] == 't')
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("role \"%s\" holds locks of the cluster", role),
+				 errhint("Release them first, or run the statement as a role with CREATEROLE.")));
+}
+
+static void
+pass_owned(List *roles, const char *heir)
+{
+	ListCell   *lc;
+
+	foreach(lc, roles)
+	{
+		char	   *role = get_rolespec_name(lfirst_node(RoleSpec, lc));
+
+		if (heir != NULL && strcmp(role, heir) == 0)
+			continue;
+		pass_rows(role, heir);
+		if (!owns_any(role, true))
+			continue;
+		check_quota_stays(role, heir);
+		pass_tags(role, heir);
+	}
+}
+
+void
+role_objects_follow(Node *stmt)
+{
+	if (IsA(stmt, CreateRoleStmt) && is_in_charge())
+		clear_name(((CreateRoleStmt *) stmt)->role);
+	else if (IsA(stmt, DropOwnedStmt) && is_in_charge())
+		pass_owned(((DropOwnedStmt *) stmt)->roles, NULL);
+	else if (IsA(stmt, ReassignOwnedStmt) && is_in_charge())
+		pass_owned(((ReassignOwnedStmt *) stmt)->roles, get_rolespec_name(((ReassignOwnedStmt *) stmt)->newrole));
+	else if (IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_ROLE && is_in_charge())
+	{
+		const RenameStmt *rename = (RenameStmt *) stmt;
+
+		clear_name(rename->newname);
+		pass_rows(rename->subname, rename->newname);
+
+		/* Even if it owns nothing: a register may be on its way. */
+		pass_tags(rename->subname, rename->newname);
+	}
+}

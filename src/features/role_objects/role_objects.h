@@ -1,0 +1,40 @@
+/*-------------------------------------------------------------------------
+ *
+ * role_objects.h
+ *		Sagas, idempotency keys, registers and leases as objects of their role.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_ROLE_OBJECTS_H
+#define PGQ_ROLE_OBJECTS_H
+
+#include "postgres.h"
+
+#include "nodes/nodes.h"
+
+/* ---------- role_tag.c; see src/features/role_objects/38_role_tag.sql ---------- */
+
+/* What the role of this name marks its registers and locks with. */
+extern const char *role_tag(const char *role);
+
+/* The form in which locks have a tag. */
+extern uint64 role_tag_hash(const char *tag);
+
+/* Does what has a tag with this hash belong to the role of this name? */
+extern bool role_has_tag(const char *role, uint64 hash);
+
+/* ---------- role_objects.c ---------- */
+
+/* This transaction has inserted a row for the role, and must not outlast its name. */
+extern void role_objects_add(const char *role);
+
+/* After a statement that goes into the log: the objects follow their role. */
+extern void role_objects_follow(Node *stmt);
+
+/* After one that does not, in any database: ERROR if it has renamed an owner. */
+extern void role_objects_check_local(Node *stmt);
+
+/* From the object access hook, in any database: ERROR if the role owns any. */
+extern void role_objects_check_drop(Oid role, bool replicated);
+
+#endif							/* PGQ_ROLE_OBJECTS_H */

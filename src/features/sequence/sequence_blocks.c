@@ -1,0 +1,219 @@
+/*-------------------------------------------------------------------------
+ *
+ * sequence_blocks.c
+ *		Blocks of sequence values allocated to this member; see
+ *		sequence_blocks.h.
+ *
+ * Block sizes adapt to demand. The first claim is for one value. Each later
+ * one is sized to last WAITS times the duration of a claim (BUSY_US for large
+ * blocks), but at most doubles. A rarely used sequence thus has no gaps on any
+ * member, and a busy one rarely waits. A member never wastes more values than
+ * it has just used.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "common/hashfn.h"
+#include "storage/shmem.h"
+#include "storage/spin.h"
+
+#include "features/sequence/sequence_blocks.h"
+#include "node/session.h"
+
+#define BUCKETS			512
+#define PLACES			8		/* of a bucket; the one claimed longest ago
+								 * makes room */
+#define MAX_COUNT		65536
+#define WAITS			20
+#define BUSY_COUNT		32		/* from this size on, a block is to last ... */
+#define BUSY_US			INT64CONST(1000000) /* ... at least so long */
+#define AHEAD_COUNT		8		/* smaller blocks are not claimed ahead of
+								 * time */
+
+typedef struct Place
+{
+	SequenceBlock block;		/* what is left of it; seq 0: free */
+	SequenceBlock next;			/* count 0: none */
+	uint32		claimed;		/* values of the newest claim */
+	int64		claimed_us;
+} Place;
+
+typedef struct Bucket
+{
+	slock_t		mutex;			/* for all of the bucket */
+	Place		places[PLACES];
+} Bucket;
+
+typedef struct SharedBlocks
+{
+	pg_atomic_uint64 wait_us;	/* for the last claim that was waited for */
+	pg_atomic_uint32 ahead_seq; /* the last claim ahead of time; a hint, any
+								 * session writes */
+	pg_atomic_uint64 ahead_sent_us;
+	Bucket		buckets[BUCKETS];
+} SharedBlocks;
+
+static SharedBlocks *shared = NULL;
+
+Size
+sequence_blocks_shmem_size(void)
+{
+	return MAXALIGN(sizeof(SharedBlocks));
+}
+
+void
+sequence_blocks_shmem_init(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum sequences", sequence_blocks_shmem_size(), &found);
+	if (found)
+		return;
+	memset(shared, 0, sequence_blocks_shmem_size());
+	pg_atomic_init_u64(&shared->wait_us, 0);
+	pg_atomic_init_u32(&shared->ahead_seq, InvalidOid);
+	pg_atomic_init_u64(&shared->ahead_sent_us, 0);
+	for (int i = 0; i < BUCKETS; i++)
+		SpinLockInit(&shared->buckets[i].mutex);
+}
+
+/* The sequence's place, with its bucket locked. NULL: it has none. */
+static Place *
+lock_place(Oid seq, Bucket **bucket)
+{
+	*bucket = &shared->buckets[murmurhash32(seq) % BUCKETS];
+	SpinLockAcquire(&(*bucket)->mutex);
+	for (int i = 0; i < PLACES; i++)
+		if ((*bucket)->places[i].block.seq == seq)
+			return &(*bucket)->places[i];
+	return NULL;
+}
+
+bool
+sequence_blocks_take(Oid seq, Oid storage, int64 *value, bool *nearly_empty)
+{
+	Bucket	   *bucket;
+	Place	   *place = lock_place(seq, &bucket);
+	bool		taken = false;
+
+	*nearly_empty = false;
+	if (place && place->block.count == 0 && place->next.count > 0)
+	{
+		place->block = place->next;
+		place->next.count = 0;
+	}
+	if (place && place->block.count > 0 && place->block.storage == storage)
+	{
+		*value = place->block.first;
+		place->block.first = (int64) ((uint64) place->block.first + (uint64) place->block.increment);
+		place->block.count--;
+		*nearly_empty = place->next.count == 0 && place->claimed >= AHEAD_COUNT &&
+			place->block.count == place->claimed / 4;
+		taken = true;
+	}
+	SpinLockRelease(&bucket->mutex);
+	return taken;
+}
+
+uint32
+sequence_blocks_next_count(Oid seq)
+{
+	int64		now_us = node_monotonic_us();
+	Bucket	   *bucket;
+	Place	   *place = lock_place(seq, &bucket);
+	int64		count = 1;
+
+	if (place)
+	{
+		int64		lasts_us = WAITS * (int64) pg_atomic_read_u64(&shared->wait_us);
+
+		if (place->claimed >= BUSY_COUNT)
+			lasts_us = Max(lasts_us, BUSY_US);
+		count = (int64) place->claimed * lasts_us / Max(now_us - place->claimed_us, 1);
+		count = Max(Min(count, (int64) place->claimed * 2), 1);
+	}
+	SpinLockRelease(&bucket->mutex);
+	return (uint32) Min(count, MAX_COUNT);
+}
+
+bool
+sequence_blocks_added_since(Oid seq, int64 since_us)
+{
+	Bucket	   *bucket;
+	Place	   *place = lock_place(seq, &bucket);
+	bool		added = place != NULL && place->claimed_us >= since_us;
+
+	SpinLockRelease(&bucket->mutex);
+	return added;
+}
+
+void
+sequence_blocks_note_ahead(Oid seq)
+{
+	pg_atomic_write_u32(&shared->ahead_seq, seq);
+	pg_atomic_write_u64(&shared->ahead_sent_us, (uint64) node_monotonic_us());
+}
+
+Oid
+sequence_blocks_last_ahead(int64 *sent_us)
+{
+	*sent_us = (int64) pg_atomic_read_u64(&shared->ahead_sent_us);
+	return pg_atomic_read_u32(&shared->ahead_seq);
+}
+
+void
+sequence_blocks_note_wait(int64 wait_us)
+{
+	pg_atomic_write_u64(&shared->wait_us, (uint64) wait_us);
+}
+
+void
+sequence_blocks_add(const SequenceBlock *block)
+{
+	int64		now_us = node_monotonic_us();
+	Bucket	   *bucket;
+	Place	   *place = lock_place(block->seq, &bucket);
+
+	if (place == NULL)
+	{
+		place = &bucket->places[0];
+		for (int i = 1; i < PLACES && place->block.seq != InvalidOid; i++)
+			if (bucket->places[i].block.seq == InvalidOid || bucket->places[i].claimed_us < place->claimed_us)
+				place = &bucket->places[i];
+		place->block.count = place->next.count = 0;
+	}
+	if (place->block.count > 0 && place->block.storage == block->storage)
+		place->next = *block;
+	else
+	{
+		place->block = *block;
+		place->next.count = 0;
+	}
+	place->claimed = block->count;
+	place->claimed_us = now_us;
+	SpinLockRelease(&bucket->mutex);
+}
+
+void
+sequence_blocks_drop(Oid seq)
+{
+	Bucket	   *bucket;
+	Place	   *place;
+
+	if (!OidIsValid(seq))
+	{
+		for (int i = 0; i < BUCKETS; i++)
+		{
+			bucket = &shared->buckets[i];
+			SpinLockAcquire(&bucket->mutex);
+			memset(bucket->places, 0, sizeof(bucket->places));
+			SpinLockRelease(&bucket->mutex);
+		}
+		return;
+	}
+	place = lock_place(seq, &bucket);
+	if (place)
+		place->block.count = place->next.count = 0;
+	SpinLockRelease(&bucket->mutex);
+}

@@ -1,0 +1,381 @@
+/*-------------------------------------------------------------------------
+ *
+ * sequence_calls.c
+ *		Values of sequences that PostgreSQL draws without asking the planner.
+ *
+ * Calls of nextval() and related functions become calls of ours when a query is planned
+ * (lib/replace_calls.h). What is left:
+ *	- defaults that COPY fills in: COPY is run from here, with expressions of ours;
+ *	- ALTER TABLE for existing rows: calls in DEFAULT and USING are replaced in the
+ *	  statement. Not for ordinary tables, which each member fills by itself: there only
+ *	  sequences that the transaction has created are allowed, as for serial;
+ *	- a few others (CHECK constraints, the client's fast path): refused.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/sysattr.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_type.h"
+#include "commands/copy.h"
+#include "commands/copyfrom_internal.h"
+#include "commands/defrem.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "nodes/nodeFuncs.h"
+#include "optimizer/optimizer.h"
+#include "parser/parse_coerce.h"
+#include "parser/parse_collate.h"
+#include "parser/parse_expr.h"
+#include "parser/parse_relation.h"
+#include "rewrite/rewriteHandler.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/rls.h"
+
+#include "rows/capture.h"
+#include "compat.h"
+#include "rows/tables.h"
+#include "lib/internal_sql.h"
+#include "lib/replace_calls.h"
+#include "features/sequence/sequences.h"
+#include "features/sequence/sequences_internal.h"
+
+static const Oid functions[] = {F_NEXTVAL, F_SETVAL_REGCLASS_INT8, F_SETVAL_REGCLASS_INT8_BOOL, F_CURRVAL, F_LASTVAL};
+
+static bool altering_table = false;
+static bool drawn_unseen = false;	/* by ALTER TABLE */
+static bool beginning_copy = false; /* calls are prepared, and replaced before
+									 * they are made */
+
+/* ---------- before a statement ---------- */
+
+/* Replaces calls in a new column's default. Returns the subcommand that stores it as written, if needed. */
+static List *
+replace_in_default(ColumnDef *column)
+{
+	ListCell   *lc;
+
+	foreach(lc, column->constraints)
+	{
+		Constraint *constraint = lfirst_node(Constraint, lc);
+		AlterTableCmd *restore;
+
+		if (constraint->contype != CONSTR_DEFAULT)
+			continue;
+		restore = makeNode(AlterTableCmd);
+		restore->subtype = AT_ColumnDefault;
+		restore->name = column->colname;
+		restore->def = copyObject(constraint->raw_expr);
+		replace_calls_in_raw_expression(constraint->raw_expr);
+		if (!equal(restore->def, constraint->raw_expr))
+			return list_make1(restore);
+	}
+	return NIL;
+}
+
+/* The other members get the rows from this server, or do not have the table. */
+static bool
+is_filled_here_only(Oid relid)
+{
+	return tables_id_of_oid(relid) != 0 || ddl_callbacks.will_be_replicated(relid) ||
+		isAnyTempNamespace(get_rel_namespace(relid));
+}
+
+static void
+replace_in_alter_table(AlterTableStmt *stmt)
+{
+	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+	List	   *restores = NIL;
+	ListCell   *lc;
+
+	if (!OidIsValid(relid) || !is_filled_here_only(relid))
+		return;
+	foreach(lc, stmt->cmds)
+	{
+		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
+		ColumnDef  *column = (ColumnDef *) cmd->def;
+
+		if (cmd->subtype == AT_AlterColumnType)
+			replace_calls_in_raw_expression(column->raw_default);
+		else if (cmd->subtype == AT_AddColumn && !(cmd->missing_ok && get_attnum(relid, column->colname) > 0))
+			restores = list_concat(restores, replace_in_default(column));
+	}
+	stmt->cmds = list_concat(restores, stmt->cmds);
+}
+
+PlannedStmt *
+sequences_before_utility(PlannedStmt *pstmt)
+{
+	Node	   *stmt = pstmt->utilityStmt;
+
+	if ((IsA(stmt, TruncateStmt) || GetCommandLogLevel(stmt) == LOGSTMT_DDL) && sequences_session())
+		sequence_await_claim_ahead();
+	if (!IsA(stmt, AlterTableStmt))
+		return pstmt;
+	altering_table = true;
+	if (sequences_session())
+	{
+		pstmt = copyObject(pstmt);
+		replace_in_alter_table(castNode(AlterTableStmt, pstmt->utilityStmt));
+	}
+	return pstmt;
+}
+
+void
+sequences_utility_failed(void)
+{
+	altering_table = drawn_unseen = beginning_copy = false;
+}
+
+/* ---------- calls that were not replaced ---------- */
+
+void
+sequences_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	if (access == OAT_DROP && class_id == RelationRelationId && get_rel_relkind(object_id) == RELKIND_SEQUENCE &&
+		get_rel_persistence(object_id) == RELPERSISTENCE_PERMANENT && sequences_session())
+	{
+		Relation	rel = relation_open(object_id, NoLock);
+
+		sequence_add_key(rel);
+		relation_close(rel, NoLock);
+	}
+	if (access != OAT_FUNCTION_EXECUTE)
+		return;
+	for (int i = 0; i < lengthof(functions); i++)
+	{
+		if (object_id != functions[i] || beginning_copy || !sequences_session())
+			continue;
+		if (altering_table)
+		{
+			drawn_unseen = true;
+			return;
+		}
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("%s() cannot be called here", get_func_name(object_id)),
+				 errdetail("Sequences are shared by all members, but a call in this context would bypass the cluster."),
+				 errhint("Call quorum.%s(), which takes the same arguments, or call %s() in a query.",
+						 get_func_name(object_id), get_func_name(object_id))));
+	}
+}
+
+/* ---------- ALTER TABLE, ALTER SEQUENCE, DISCARD ---------- */
+
+static void
+check_sequence(Oid seq, Oid table)
+{
+	Relation	rel = try_relation_open(seq, AccessShareLock);
+
+	if (rel == NULL)
+		return;
+	if (sequences_is_new(rel))
+		sequences_note(seq);
+	else if (OidIsValid(table) && drawn_unseen && sequences_is_shared(rel))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("ALTER TABLE cannot fill rows of table \"%s\" from sequence \"%s\"",
+						get_rel_name(table), RelationGetRelationName(rel)),
+				 errdetail("Other members can use the sequence concurrently."),
+				 errhint("Add the column without a default, fill it with UPDATE, then set the default.")));
+	relation_close(rel, NoLock);
+}
+
+/* Those that the default of a new column draws from. */
+static void
+check_column(Oid relid, const char *column)
+{
+	SavedRole	saved;
+	Oid			types[] = {OIDOID, INT2OID};
+	Datum		values[] = {ObjectIdGetDatum(relid), Int16GetDatum(get_attnum(relid, column))};
+
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT p.refobjid FROM pg_attrdef d JOIN pg_depend p ON p.classid = 'pg_attrdef'::regclass "
+					 "AND p.objid = d.oid AND p.refclassid = 'pg_class'::regclass JOIN pg_class s ON s.oid = p.refobjid "
+					 "WHERE d.adrelid = $1 AND d.adnum = $2 AND s.relkind = 'S'", 2, types, values, NULL, SPI_OK_SELECT);
+	for (uint64 i = 0; i < SPI_processed; i++)
+		check_sequence((Oid) strtoul(internal_sql_text(i, 1), NULL, 10), relid);
+	internal_sql_end(&saved);
+}
+
+static void
+check_table(Oid relid, const AlterTableStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, getOwnedSequences(relid))
+		check_sequence(lfirst_oid(lc), InvalidOid);
+	if (!drawn_unseen || is_filled_here_only(relid))
+		return;
+	foreach(lc, stmt->cmds)
+	{
+		const AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
+
+		if (cmd->subtype == AT_AddColumn)
+			check_column(relid, castNode(ColumnDef, cmd->def)->colname);
+	}
+}
+
+void
+sequences_after_utility(Node *stmt)
+{
+	Oid			relid;
+
+	if (IsA(stmt, DiscardStmt) && castNode(DiscardStmt, stmt)->target != DISCARD_PLANS &&
+		castNode(DiscardStmt, stmt)->target != DISCARD_TEMP)
+		sequences_discard();
+	if (!(IsA(stmt, AlterTableStmt) || IsA(stmt, AlterSeqStmt)) || !sequences_session())
+	{
+		altering_table = altering_table && !IsA(stmt, AlterTableStmt);
+		return;
+	}
+	CommandCounterIncrement();
+	relid = RangeVarGetRelid(IsA(stmt, AlterSeqStmt) ? castNode(AlterSeqStmt, stmt)->sequence :
+							 castNode(AlterTableStmt, stmt)->relation, NoLock, true);
+	if (OidIsValid(relid) && IsA(stmt, AlterSeqStmt))
+		check_sequence(relid, InvalidOid);
+	else if (OidIsValid(relid))
+		check_table(relid, castNode(AlterTableStmt, stmt));
+	if (IsA(stmt, AlterTableStmt))
+		altering_table = drawn_unseen = false;
+}
+
+/* ---------- COPY ---------- */
+
+static bool
+has_default_option(const CopyStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->options)
+	{
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "default") == 0)
+			return true;
+	}
+	return false;
+}
+
+static bool
+finds_call(Node *node, void *context)
+{
+	if (node == NULL)
+		return false;
+	if (IsA(node, NextValueExpr) || (IsA(node, FuncExpr) && OidIsValid(replace_calls_of(((FuncExpr *) node)->funcid))))
+		return true;
+	return expression_tree_walker(node, finds_call, context);
+}
+
+/* Are there columns that this COPY fills from a sequence? */
+static bool
+needs_sequence(Relation rel, const CopyStmt *stmt)
+{
+	TupleDesc	desc = RelationGetDescr(rel);
+	List	   *given = has_default_option(stmt) ? NIL : CopyGetAttnums(desc, rel, stmt->attlist);
+
+	for (AttrNumber i = 1; i <= desc->natts; i++)
+	{
+		Form_pg_attribute column = TupleDescAttr(desc, i - 1);
+
+		if (column->attisdropped || column->attgenerated || list_member_int(given, i))
+			continue;
+		if (finds_call(build_column_default(rel, i), NULL))
+			return true;
+	}
+	return false;
+}
+
+/* As PostgreSQL: generated columns are not computed yet when rows are chosen. */
+static void
+check_where(Relation rel, Node *clause)
+{
+	Bitmapset  *used = NULL;
+
+	pull_varattnos(clause, 1, &used);
+	for (AttrNumber i = 1; i <= RelationGetNumberOfAttributes(rel); i++)
+		if (TupleDescAttr(RelationGetDescr(rel), i - 1)->attgenerated &&
+			(bms_is_member(i - FirstLowInvalidHeapAttributeNumber, used) ||
+			 bms_is_member(0 - FirstLowInvalidHeapAttributeNumber, used)))
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_COLUMN_REFERENCE),
+					 errmsg("generated columns are not supported in COPY FROM WHERE conditions")));
+}
+
+static Node *
+where_clause(ParseState *pstate, Relation rel, ParseNamespaceItem *item, Node *clause)
+{
+	if (clause == NULL)
+		return NULL;
+	addNSItemToQuery(pstate, item, false, true, true);
+	clause = coerce_to_boolean(pstate, transformExpr(pstate, clause, EXPR_KIND_COPY_WHERE), "WHERE");
+	assign_expr_collations(pstate, clause);
+	check_where(rel, clause);
+	clause = eval_const_expressions(NULL, clause);
+	return (Node *) make_ands_implicit(canonicalize_qual((Expr *) clause, false));
+}
+
+/* What PostgreSQL refuses is left to it: row-level security, files. */
+static bool
+is_plain(Relation rel, const CopyStmt *stmt)
+{
+	Oid			role = stmt->is_program ? ROLE_PG_EXECUTE_SERVER_PROGRAM : ROLE_PG_READ_SERVER_FILES;
+
+	return (stmt->filename == NULL || has_privs_of_role(GetUserId(), role)) &&
+		check_enable_rls(RelationGetRelid(rel), InvalidOid, true) != RLS_ENABLED;
+}
+
+static uint64
+copy_rows(ParseState *pstate, Relation rel, const CopyStmt *stmt)
+{
+	ParseNamespaceItem *item = addRangeTableEntryForRelation(pstate, rel, RowExclusiveLock, NULL, false, false);
+	Node	   *where = where_clause(pstate, rel, item, copyObject(stmt->whereClause));
+	CopyFromState copy;
+	uint64		rows;
+
+	compat_check_insert_rights(pstate, item, CopyGetAttnums(RelationGetDescr(rel), rel, stmt->attlist));
+	PreventCommandIfReadOnly("COPY FROM");
+	beginning_copy = true;
+	copy = BeginCopyFrom(pstate, rel, where, stmt->filename, stmt->is_program, NULL, stmt->attlist, stmt->options);
+	beginning_copy = false;
+	for (int i = 0; i < compat_copy_defaults(copy); i++)
+		if (copy->defexprs[i])
+			copy->defexprs[i] = ExecInitExpr((Expr *) replace_calls_in_expression(copyObject((Node *) copy->defexprs[i]->expr)), NULL);
+	rows = CopyFrom(copy);
+	EndCopyFrom(copy);
+	return rows;
+}
+
+bool
+sequences_copy(PlannedStmt *pstmt, const char *query, QueryEnvironment *env, QueryCompletion *qc)
+{
+	const CopyStmt *stmt = castNode(CopyStmt, pstmt->utilityStmt);
+	ParseState *pstate;
+	Relation	rel;
+	uint64		rows;
+
+	if (!stmt->is_from || !sequences_session())
+		return false;
+	rel = table_openrv(stmt->relation, RowExclusiveLock);
+	if (!needs_sequence(rel, stmt) || !is_plain(rel, stmt))
+	{
+		table_close(rel, NoLock);
+		return false;
+	}
+	pstate = make_parsestate(NULL);
+	pstate->p_sourcetext = query;
+	pstate->p_queryEnv = env;
+	rows = copy_rows(pstate, rel, stmt);
+	free_parsestate(pstate);
+	table_close(rel, NoLock);
+	if (qc)
+		SetQueryCompletion(qc, CMDTAG_COPY, rows);
+	return true;
+}

@@ -1,0 +1,449 @@
+/*-------------------------------------------------------------------------
+ *
+ * sequence_claim.c
+ *		Log entries that advance sequences.
+ *
+ * PostgreSQL's own sequence relation says on each member how far the cluster
+ * has claimed the values; only entries of the log move it:
+ *
+ *	_claim_sequence		a block for one member, after all earlier blocks
+ *	_set_sequence		setval(), and where a transaction leaves a sequence that it has
+ *						created or restarted
+ *
+ * A claim names its values. They are unique if no other entry has moved the
+ * sequence since it was read, so claims are certified: each has an exclusive
+ * key of the sequence, with the index that was applied before the relation was
+ * read. A refused claim is repeated. Entries have absolute values, so a member
+ * that applies them again after a crash, with a relation that has lost its
+ * last changes or not, ends where the others are.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_sequence.h"
+#include "common/hashfn.h"
+#include "commands/sequence.h"
+#include "fmgr.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/fmgrprotos.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+#include "utils/varlena.h"
+
+#include "apply/apply.h"
+#include "rows/capture.h"
+#include "compat.h"
+#include "lib/internal_sql.h"
+#include "features/sequence/sequence_blocks.h"
+#include "features/sequence/sequences.h"
+#include "features/sequence/sequences_internal.h"
+#include "node/session.h"
+
+PG_FUNCTION_INFO_V1(quorum_do_claim_sequence);
+PG_FUNCTION_INFO_V1(quorum_do_set_sequence);
+
+#define BLOCKS_OF_RANGE	64		/* a block is at most this part of a
+								 * sequence's values */
+#define AHEAD_WAIT_US	INT64CONST(2000000) /* a claim that has not arrived by
+											 * then was refused */
+
+typedef struct Position
+{
+	int64		last_value;
+	bool		is_called;
+} Position;
+
+/* What the apply worker's transaction has done, for its commit; count 0: void. */
+static List *applied = NIL;
+
+/* ---------- where a sequence stands ---------- */
+
+static void
+read_position(Relation rel, Position *at)
+{
+	TupleTableSlot *slot = table_slot_create(rel, NULL);
+	TableScanDesc scan = table_beginscan(rel, SnapshotAny, 0, NULL);
+	bool		isnull;
+
+	if (!table_scan_getnextslot(scan, ForwardScanDirection, slot))
+		elog(ERROR, "sequence \"%s\" is empty", RelationGetRelationName(rel));
+	at->last_value = DatumGetInt64(slot_getattr(slot, SEQ_COL_LASTVAL, &isnull));
+	at->is_called = DatumGetBool(slot_getattr(slot, SEQ_COL_CALLED, &isnull));
+	table_endscan(scan);
+	ExecDropSingleTupleTableSlot(slot);
+}
+
+static void
+set_here(Oid seq, int64 value, bool is_called)
+{
+	(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(seq), Int64GetDatum(value), BoolGetDatum(is_called));
+}
+
+static FormData_pg_sequence
+definition_of(Oid seq)
+{
+	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(seq));
+	FormData_pg_sequence form;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for sequence %u", seq);
+	form = *(Form_pg_sequence) GETSTRUCT(tuple);
+	ReleaseSysCache(tuple);
+	return form;
+}
+
+/*
+ * The values behind the position, up to `count`. False: there are none, and the sequence
+ * does not cycle. Differences are unsigned: the range may be that of all integers.
+ */
+static bool
+next_values(const FormData_pg_sequence *form, const Position *at, uint32 count, SequenceBlock *block)
+{
+	bool		up = form->seqincrement > 0;
+	uint64		step = up ? (uint64) form->seqincrement : -(uint64) form->seqincrement;
+	uint64		range = ((uint64) form->seqmax - (uint64) form->seqmin) / step;
+	uint64		left;
+
+#define DISTANCE(from) (up ? (uint64) form->seqmax - (uint64) (from) : (uint64) (from) - (uint64) form->seqmin)
+
+	block->increment = form->seqincrement;
+	block->first = at->last_value;
+	if (at->is_called && DISTANCE(at->last_value) >= step)
+		block->first += form->seqincrement;
+	else if (at->is_called)
+	{
+		if (!form->seqcycle)
+			return false;
+		block->first = up ? form->seqmin : form->seqmax;
+	}
+	left = DISTANCE(block->first) / step;
+	count = (uint32) Min((uint64) count, range / BLOCKS_OF_RANGE + 1);
+	block->count = (uint32) Min((uint64) count - 1, left) + 1;
+	return true;
+#undef DISTANCE
+}
+
+/* ---------- sessions: claims ---------- */
+
+static char *
+name_of(Relation rel)
+{
+	return quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)), RelationGetRelationName(rel));
+}
+
+/* A copy of an object's catalog row without this transaction's changes. NULL: it is new. */
+static HeapTuple
+committed_row(Oid catalog_id, Oid object)
+{
+	Relation	catalog = table_open(catalog_id, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	PushCopiedSnapshot(GetCatalogSnapshot(catalog_id));
+	GetActiveSnapshot()->curcid = FirstCommandId;
+	ScanKeyInit(&key, get_object_attnum_oid(catalog_id), BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(catalog, get_object_oid_index(catalog_id), true, GetActiveSnapshot(), 1, &key);
+	tuple = heap_copytuple(systable_getnext(scan));
+	systable_endscan(scan);
+	PopActiveSnapshot();
+	table_close(catalog, AccessShareLock);
+	return tuple;
+}
+
+/* Its name for the apply workers until this transaction, which may have renamed it or its schema, commits. */
+static char *
+committed_name_of(Relation rel)
+{
+	HeapTuple	tuple = committed_row(RelationRelationId, RelationGetRelid(rel));
+	Form_pg_class form;
+
+	if (tuple == NULL)
+		return name_of(rel);
+	form = (Form_pg_class) GETSTRUCT(tuple);
+	tuple = committed_row(NamespaceRelationId, form->relnamespace);
+	if (tuple == NULL)
+		elog(ERROR, "could not find schema %u", form->relnamespace);
+	return quote_qualified_identifier(NameStr(((Form_pg_namespace) GETSTRUCT(tuple))->nspname), NameStr(form->relname));
+}
+
+static uint64
+key_of(const char *name)
+{
+	return keys_mix(keys_seed(0, 'N'), hash_bytes_extended((const unsigned char *) name, strlen(name), 0));
+}
+
+static void
+report_exhausted(Relation rel, const FormData_pg_sequence *form)
+{
+	bool		up = form->seqincrement > 0;
+
+	ereport(ERROR,
+			(errcode(ERRCODE_SEQUENCE_GENERATOR_LIMIT_EXCEEDED),
+			 errmsg(up ? "nextval: reached maximum value of sequence \"%s\" (%lld)" :
+					"nextval: reached minimum value of sequence \"%s\" (%lld)",
+					RelationGetRelationName(rel), (long long) (up ? form->seqmax : form->seqmin))));
+}
+
+/* False: refused, or not known; *index: the entry to wait for. */
+static bool
+sequence_claim_one(Relation rel, bool wait, uint64 *index)
+{
+	FormData_pg_sequence form = definition_of(RelationGetRelid(rel));
+	uint64		snapshot_index = node_applied_index();	/* before the relation
+														 * is read */
+	char	   *name = committed_name_of(rel);
+	Position	at;
+	SequenceBlock block;
+	char	   *statement;
+
+	read_position(rel, &at);
+	if (!next_values(&form, &at, sequence_blocks_next_count(RelationGetRelid(rel)), &block))
+	{
+		if (wait)
+			report_exhausted(rel, &form);
+		return false;
+	}
+	statement = psprintf("SELECT quorum._claim_sequence(%s, %u, %u, " INT64_FORMAT ", " INT64_FORMAT ", %u)",
+						 quote_literal_cstr(name), node_id(), node_incarnation(),
+						 block.first, block.increment, block.count);
+	if (wait)
+		return logentry_submit_certified(statement, key_of(name), snapshot_index, index);
+	sequence_blocks_note_ahead(RelationGetRelid(rel));
+	logentry_send_certified(statement, key_of(name), snapshot_index);
+	return false;
+}
+
+void
+sequence_claim(Relation rel)
+{
+	bool		granted;
+	int64		begun_us = node_monotonic_us();
+
+	do
+	{
+		uint64		index = 0;
+
+		node_require_applying();
+		granted = sequence_claim_one(rel, true, &index);
+		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
+			node_require_applying();
+	} while (!granted);
+	sequence_blocks_note_wait(node_monotonic_us() - begun_us);
+}
+
+void
+sequence_claim_ahead(Relation rel)
+{
+	(void) sequence_claim_one(rel, false, NULL);
+}
+
+void
+sequence_await_claim_ahead(void)
+{
+	int64		ahead_sent_us;
+	Oid			ahead_seq = sequence_blocks_last_ahead(&ahead_sent_us);
+
+	while (OidIsValid(ahead_seq))
+	{
+		uint64		index = node_applied_index();	/* first: a block is added
+													 * before its index */
+		int64		deadline_us = ahead_sent_us + AHEAD_WAIT_US;
+
+		if (sequence_blocks_added_since(ahead_seq, ahead_sent_us) || node_monotonic_us() >= deadline_us)
+			ahead_seq = InvalidOid;
+		else
+			(void) node_wait_applied(index + 1, deadline_us);
+	}
+}
+
+static char *
+set_statement(const char *name, int64 value, bool is_called)
+{
+	return psprintf("SELECT quorum._set_sequence(%s, " INT64_FORMAT ", %s)",
+					quote_literal_cstr(name), value, is_called ? "true" : "false");
+}
+
+void
+sequence_set(Relation rel, int64 value, bool is_called)
+{
+	char	   *name = committed_name_of(rel);
+
+	(void) node_wait_applied(logentry_submit_key(set_statement(name, value, is_called), key_of(name)), 0);
+}
+
+void
+sequence_renew_storage(Relation rel)
+{
+	Position	at;
+	SavedRole	saved;
+
+	read_position(rel, &at);
+	ResetSequence(RelationGetRelid(rel));
+	CommandCounterIncrement();
+	internal_sql_begin(&saved); /* nextval() needs fewer privileges than
+								 * setval() */
+	set_here(RelationGetRelid(rel), at.last_value, at.is_called);
+	internal_sql_end(&saved);
+}
+
+/*
+ * This transaction has a lock against the apply worker's entries, so nothing has moved
+ * the sequence up to the index that is applied now.
+ */
+void
+sequence_add_key(Relation rel)
+{
+	writeset_add_key(key_of(committed_name_of(rel)), true, node_applied_index(),
+					 writeset_origin(RelationGetRelid(rel), RelationRelationId, KEY_OBJECT));
+}
+
+void
+sequence_publish(Relation rel)
+{
+	Position	at;
+
+	sequence_add_key(rel);
+	read_position(rel, &at);
+	/* otherwise CREATE has said it */
+	if (rel->rd_createSubid == InvalidSubTransactionId || at.is_called ||
+		at.last_value != definition_of(RelationGetRelid(rel)).seqstart)
+		ddl_callbacks.put_own_statement(set_statement(name_of(rel), at.last_value, at.is_called));
+}
+
+/* ---------- the apply worker ---------- */
+
+static void
+note_applied(const SequenceBlock *block)
+{
+	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
+	SequenceBlock *copy = palloc(sizeof(SequenceBlock));
+
+	*copy = *block;
+	applied = lappend(applied, copy);
+	MemoryContextSwitchTo(old);
+}
+
+/* The sequence that an entry is about, if it is here and this value is one of its. */
+static Oid
+sequence_of_entry(text *name, int64 value)
+{
+	Oid			seq = RangeVarGetRelid(makeRangeVarFromNameList(textToQualifiedNameList(name)), NoLock, true);
+	FormData_pg_sequence form;
+
+	if (!OidIsValid(seq) || get_rel_relkind(seq) != RELKIND_SEQUENCE)
+		return InvalidOid;
+	form = definition_of(seq);
+	return value >= form.seqmin && value <= form.seqmax ? seq : InvalidOid;
+}
+
+static Oid
+storage_of(Oid seq)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(seq));
+	Oid			storage = ((Form_pg_class) GETSTRUCT(tuple))->relfilenode;
+
+	ReleaseSysCache(tuple);
+	return storage;
+}
+
+/*
+ * Has this member's sequence handed out values beyond this one? It may have
+ * been each member's own before, and a claim must not take it back to values
+ * that are in this member's tables.
+ */
+static bool
+is_past(Oid seq, int64 value)
+{
+	FormData_pg_sequence form = definition_of(seq);
+	Relation	rel = relation_open(seq, RowExclusiveLock);
+	Position	at;
+
+	read_position(rel, &at);
+	relation_close(rel, NoLock);
+	return !form.seqcycle && (form.seqincrement > 0 ? at.last_value > value : at.last_value < value);
+}
+
+/* _claim_sequence(sequence text, node, incarnation, first, increment, count) */
+Datum
+quorum_do_claim_sequence(PG_FUNCTION_ARGS)
+{
+	SequenceBlock block = {.first = PG_GETARG_INT64(3),.increment = PG_GETARG_INT64(4),.count = PG_GETARG_INT64(5)};
+	int64		last = block.first + (int64) (block.count - 1) * block.increment;
+
+	logentry_require_applying("_claim_sequence");
+	block.seq = sequence_of_entry(PG_GETARG_TEXT_PP(0), last);
+	if (!OidIsValid(block.seq))
+		PG_RETURN_VOID();		/* dropped or altered meanwhile */
+	if (!is_past(block.seq, last))
+		set_here(block.seq, last, true);
+	block.storage = storage_of(block.seq);
+	if (PG_GETARG_INT64(1) == node_id() && PG_GETARG_INT64(2) == node_incarnation())
+		note_applied(&block);
+	PG_RETURN_VOID();
+}
+
+/* _set_sequence(sequence text, value, is_called) */
+Datum
+quorum_do_set_sequence(PG_FUNCTION_ARGS)
+{
+	SequenceBlock none = {.seq = InvalidOid};
+
+	logentry_require_applying("_set_sequence");
+	none.seq = sequence_of_entry(PG_GETARG_TEXT_PP(0), PG_GETARG_INT64(1));
+
+	/*
+	 * a trial is rolled back, which does not take back what it does to a
+	 * sequence
+	 */
+	if (!OidIsValid(none.seq) || replication_in_trial())
+		PG_RETURN_VOID();
+	if (handover_is_registered())
+	{
+		/*
+		 * an ahead session may be, too: new storage makes the change
+		 * transactional
+		 */
+		LockRelationOid(none.seq, ShareRowExclusiveLock);
+		ResetSequence(none.seq);
+		CommandCounterIncrement();
+	}
+	set_here(none.seq, PG_GETARG_INT64(1), PG_GETARG_BOOL(2));
+	note_applied(&none);
+	PG_RETURN_VOID();
+}
+
+void
+sequence_claims_end(bool is_commit)
+{
+	ListCell   *lc;
+
+	if (!is_commit)
+		applied = NIL;
+
+	foreach(lc, applied)
+	{
+		const SequenceBlock *block = lfirst(lc);
+
+		if (block->count > 0)
+			sequence_blocks_add(block);
+		else
+			sequence_blocks_drop(block->seq);
+	}
+	applied = NIL;
+}

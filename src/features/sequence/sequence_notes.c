@@ -1,0 +1,55 @@
+/*-------------------------------------------------------------------------
+ *
+ * sequence_notes.c
+ *		Sequences whose state the commit must replicate.
+ *
+ * A separate file, so that its callers do not depend on sequences.c. Private to
+ * the process, in TopTransactionContext.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/dependency.h"
+#include "nodes/pg_list.h"
+#include "storage/lmgr.h"
+#include "utils/memutils.h"
+
+#include "features/sequence/sequences.h"
+#include "features/sequence/sequences_internal.h"
+
+static List *noted = NIL;
+
+void
+sequences_note(Oid seq)
+{
+	MemoryContext old;
+
+	if (noted != NIL && llast_oid(noted) == seq)
+		return;
+	old = MemoryContextSwitchTo(TopTransactionContext);
+	noted = list_append_unique_oid(noted, seq);
+	MemoryContextSwitchTo(old);
+}
+
+/* See sequences.h. The lock keeps out the session that draws values without the log, until then. */
+void
+sequences_note_table(Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, getOwnedSequences(relid))
+	{
+		LockRelationOid(lfirst_oid(lc), ShareRowExclusiveLock);
+		sequences_note(lfirst_oid(lc));
+	}
+}
+
+List *
+sequences_take_noted(void)
+{
+	List	   *all = noted;
+
+	noted = NIL;
+	return all;
+}

@@ -1,0 +1,366 @@
+/*-------------------------------------------------------------------------
+ *
+ * sequences.c
+ *		Cluster-wide nextval(), setval(), currval() and lastval().
+ *
+ * All sequences in the database are cluster-wide, except temporary and
+ * unlogged ones and those owned by tables that are not replicated. The log
+ * allocates blocks of values to members (sequence_claim.c), and sessions draw
+ * from them in shared memory (sequence_blocks.c), so most calls need no round
+ * trip.
+ *
+ * A sequence that this transaction created or restarted has storage that no
+ * other session can see. We use PostgreSQL's own functions on it, and
+ * replicate its state at commit. If the transaction has merely locked a
+ * sequence (RENAME, OWNER TO, add_table), the apply worker could not apply a
+ * claim, so we give it new storage too.
+ *
+ * See lib/replace_calls.h and sequence_calls.c for how calls get here.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/xact.h"
+#include "catalog/catalog.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_collation.h"
+#include "catalog/pg_sequence.h"
+#include "commands/sequence.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "tcop/utility.h"
+#include "utils/acl.h"
+#include "utils/fmgrprotos.h"
+#include "utils/hsearch.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "apply/apply.h"
+#include "compat.h"
+#include "rows/capture.h"
+#include "lib/replace_calls.h"
+#include "rows/tables.h"
+#include "features/sequence/sequence_blocks.h"
+#include "features/sequence/sequences.h"
+#include "features/sequence/sequences_internal.h"
+#include "node/session.h"
+
+PG_FUNCTION_INFO_V1(quorum_nextval);
+PG_FUNCTION_INFO_V1(quorum_setval);
+PG_FUNCTION_INFO_V1(quorum_currval);
+PG_FUNCTION_INFO_V1(quorum_lastval);
+
+/* What this process knows of a sequence. */
+typedef struct KnownSequence
+{
+	Oid			seq;			/* hash key */
+	bool		valid;			/* the next two are right */
+	bool		shared;
+	Oid			table;			/* that owns it; InvalidOid: none */
+	bool		has_value;
+	int64		value;			/* currval() */
+} KnownSequence;
+
+static HTAB *known = NULL;
+static Oid	last_used = InvalidOid;
+
+/* ---------- which ones ---------- */
+
+bool
+sequences_session(void)
+{
+	return !replication_is_applying() && session_in_quorum_database() && OidIsValid(tables_catalog_oid()) &&
+		(node_in_cluster() || node_is_removed());
+}
+
+static KnownSequence *
+known_sequence(Oid seq)
+{
+	HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(KnownSequence)};
+	KnownSequence *s;
+	bool		found;
+
+	if (known == NULL)
+		known = hash_create("pg_quorum sequences", 64, &ctl, HASH_ELEM | HASH_BLOBS);
+	s = hash_search(known, &seq, HASH_ENTER, &found);
+	if (!found)
+		s->valid = s->has_value = false;
+	return s;
+}
+
+/* InvalidOid: any. */
+void
+sequences_relation_invalidated(Oid relid)
+{
+	HASH_SEQ_STATUS scan;
+	KnownSequence *s;
+
+	if (known == NULL)
+		return;
+	hash_seq_init(&scan, known);
+	while ((s = hash_seq_search(&scan)) != NULL)
+		if (!OidIsValid(relid) || s->seq == relid || s->table == relid)
+			s->valid = false;
+}
+
+void
+sequences_discard(void)
+{
+	HASH_SEQ_STATUS scan;
+	KnownSequence *s;
+
+	last_used = InvalidOid;
+	if (known == NULL)
+		return;
+	hash_seq_init(&scan, known);
+	while ((s = hash_seq_search(&scan)) != NULL)
+		s->has_value = false;
+}
+
+bool
+sequences_is_shared(Relation rel)
+{
+	Oid			seq = RelationGetRelid(rel);
+	KnownSequence *s = known_sequence(seq);
+	Oid			table = InvalidOid;
+	bool		shared = false;
+	int32		column;
+
+	if (s->valid)
+		return s->shared;
+	if (rel->rd_rel->relkind == RELKIND_SEQUENCE && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT &&
+		!IsCatalogRelation(rel) && !tables_is_own_namespace(RelationGetNamespace(rel)))
+		shared = (!sequenceIsOwned(seq, DEPENDENCY_AUTO, &table, &column) &&
+				  !sequenceIsOwned(seq, DEPENDENCY_INTERNAL, &table, &column)) ||
+			tables_id_of_oid(table) != 0;
+	s->shared = shared;
+	s->table = table;
+	s->valid = true;
+	return shared;
+}
+
+bool
+sequences_is_new(Relation rel)
+{
+	return rel->rd_createSubid != InvalidSubTransactionId || compat_has_new_storage(rel);
+}
+
+/* ---------- values ---------- */
+
+/* Does this transaction hold a lock that the apply worker's setval() would wait for? */
+static bool
+blocks_apply_worker(Relation rel)
+{
+	return CheckRelationLockedByMe(rel, ShareLock, true);
+}
+
+/* One session claims at a time; the waiters then use its block. */
+static bool
+claim_and_take(Relation rel, int64 *value, bool *nearly_empty)
+{
+	Oid			seq = RelationGetRelid(rel);
+	Oid			storage = rel->rd_rel->relfilenode;
+	bool		taken;
+
+	LockDatabaseObject(RelationRelationId, seq, 1, ExclusiveLock);
+	taken = sequence_blocks_take(seq, storage, value, nearly_empty);
+	if (!taken)
+	{
+		sequence_claim(rel);
+		taken = sequence_blocks_take(seq, storage, value, nearly_empty);
+	}
+	UnlockDatabaseObject(RelationRelationId, seq, 1, ExclusiveLock);
+	return taken;
+}
+
+/* Of the caller on this sequence; where it has none PostgreSQL's own function reports it. */
+static bool
+is_allowed(Oid seq, AclMode mode)
+{
+	return pg_class_aclcheck(seq, GetUserId(), mode) == ACLCHECK_OK;
+}
+
+static int64
+next_value(Oid seq, bool check_rights)
+{
+	Relation	rel;
+	int64		value;
+	bool		nearly_empty;
+
+	if (!sequences_session())
+		return nextval_internal(seq, check_rights);
+	rel = relation_open(seq, RowExclusiveLock);
+	if (!sequences_is_shared(rel) || sequences_is_new(rel) ||
+		(check_rights && !is_allowed(seq, ACL_USAGE | ACL_UPDATE)))
+	{
+		if (sequences_is_new(rel))
+			sequences_note(seq);
+		relation_close(rel, NoLock);
+		return nextval_internal(seq, check_rights);
+	}
+	PreventCommandIfReadOnly("nextval()");
+	PreventCommandIfParallelMode("nextval()");
+	node_require_member();
+	while (!sequence_blocks_take(seq, rel->rd_rel->relfilenode, &value, &nearly_empty))
+	{
+		if (blocks_apply_worker(rel))
+		{
+			sequence_renew_storage(rel);
+			sequences_note(seq);
+			value = nextval_internal(seq, check_rights);
+			break;
+		}
+		if (claim_and_take(rel, &value, &nearly_empty))
+			break;
+		CHECK_FOR_INTERRUPTS();
+	}
+	if (nearly_empty && !blocks_apply_worker(rel))
+		sequence_claim_ahead(rel);
+	relation_close(rel, NoLock);
+	return value;
+}
+
+static void
+sequences_remember(Oid seq, int64 value)
+{
+	KnownSequence *s = known_sequence(seq);
+
+	s->has_value = true;
+	s->value = value;
+}
+
+/*
+ * Identity columns need no privilege on their sequence. The planner hook marks
+ * such calls with a collation, which a user's call on regclass cannot have.
+ */
+Datum
+quorum_nextval(PG_FUNCTION_ARGS)
+{
+	Oid			seq = PG_GETARG_OID(0);
+	bool		needs_privileges = PG_GET_COLLATION() != C_COLLATION_OID;
+	int64		value;
+
+	if (needs_privileges)
+		replace_calls_check_privilege(fcinfo);
+	value = next_value(seq, needs_privileges);
+	sequences_remember(seq, value);
+	last_used = seq;
+	PG_RETURN_INT64(value);
+}
+
+static void
+set_value(Oid seq, int64 value, bool is_called)
+{
+	Relation	rel = NULL;
+	HeapTuple	tuple;
+	bool		good = false;
+
+	if (sequences_session())
+		rel = relation_open(seq, RowExclusiveLock);
+	if (rel && sequences_is_shared(rel) && !sequences_is_new(rel) && is_allowed(seq, ACL_UPDATE))
+	{
+		tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(seq));
+		good = HeapTupleIsValid(tuple) && value >= ((Form_pg_sequence) GETSTRUCT(tuple))->seqmin &&
+			value <= ((Form_pg_sequence) GETSTRUCT(tuple))->seqmax;
+		if (HeapTupleIsValid(tuple))
+			ReleaseSysCache(tuple);
+	}
+	if (good)
+	{
+		PreventCommandIfReadOnly("setval()");
+		PreventCommandIfParallelMode("setval()");
+		node_require_member();
+		if (blocks_apply_worker(rel))
+			sequence_renew_storage(rel);
+	}
+	if (good && !sequences_is_new(rel))
+		sequence_set(rel, value, is_called);
+	else
+	{
+		if (rel && sequences_is_new(rel))
+			sequences_note(seq);
+		(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(seq), Int64GetDatum(value), BoolGetDatum(is_called));
+	}
+	if (rel)
+		relation_close(rel, NoLock);
+}
+
+/* setval(sequence, value [, is_called]) */
+Datum
+quorum_setval(PG_FUNCTION_ARGS)
+{
+	Oid			seq = PG_GETARG_OID(0);
+	int64		value = PG_GETARG_INT64(1);
+	bool		is_called = PG_NARGS() < 3 || PG_GETARG_BOOL(2);
+
+	replace_calls_check_privilege(fcinfo);
+	set_value(seq, value, is_called);
+	if (is_called)
+		sequences_remember(seq, value);
+	PG_RETURN_INT64(value);
+}
+
+static int64
+current_value(Oid seq)
+{
+	if (!is_allowed(seq, ACL_SELECT | ACL_USAGE))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("permission denied for sequence %s", get_rel_name(seq))));
+	return known_sequence(seq)->value;
+}
+
+Datum
+quorum_currval(PG_FUNCTION_ARGS)
+{
+	Oid			seq = PG_GETARG_OID(0);
+
+	replace_calls_check_privilege(fcinfo);
+	if (!known_sequence(seq)->has_value || !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(seq)))
+		return currval_oid(fcinfo); /* which reports it */
+	PG_RETURN_INT64(current_value(seq));
+}
+
+Datum
+quorum_lastval(PG_FUNCTION_ARGS)
+{
+	replace_calls_check_privilege(fcinfo);
+	if (!OidIsValid(last_used) || !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(last_used)))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("lastval is not yet defined in this session")));
+	PG_RETURN_INT64(current_value(last_used));
+}
+
+/* ---------- transactions ---------- */
+
+void
+sequences_before_commit(void)
+{
+	List	   *all = sequences_take_noted();
+	ListCell   *lc;
+
+	if (!writeset_has_records() || !sequences_session())
+		return;
+	foreach(lc, all)
+	{
+		Relation	rel = try_relation_open(lfirst_oid(lc), ShareRowExclusiveLock);
+
+		if (rel == NULL)
+			continue;
+		if (sequences_is_shared(rel))
+			sequence_publish(rel);
+		relation_close(rel, NoLock);
+	}
+}
+
+void
+sequences_transaction_end(bool is_commit)
+{
+	sequence_claims_end(is_commit);
+	(void) sequences_take_noted();
+}

@@ -1,0 +1,615 @@
+/*-------------------------------------------------------------------------
+ *
+ * two_phase.c
+ *		Transactions that span other PostgreSQL servers: two-phase commit whose
+ *		decision is this transaction's own log entry.
+ *
+ * quorum.execute_on() opens one remote transaction per user mapping. At
+ * PRE_COMMIT all of them are prepared, under a gid that contains this
+ * transaction's id, and only then is the transaction proposed. What follows
+ * needs no coordinator:
+ *
+ *	- the entry is committed: COMMIT PREPARED, by this session if it lives, or else
+ *	  by the resolver of whichever member leads (quorum.resolve_prepared_xacts);
+ *	- it was refused: ROLLBACK PREPARED, the same way;
+ *	- undecided: quorum.xact_status(id, decide => true) settles it permanently,
+ *	  since a transaction that has not reached the log by then is refused later.
+ *
+ * So a remote transaction that is prepared waits for the cluster's majority,
+ * and never for a particular server.
+ *
+ * Asking for this transaction's id, which the gid needs, makes it propose an
+ * entry even where nothing replicated was changed; otherwise nothing would
+ * record the decision.
+ *
+ * State is private to the process and ends with the transaction. A crash
+ * leaves prepared transactions on other servers, which the resolver finds by
+ * their gid.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "commands/defrem.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "foreign/foreign.h"
+#include "funcapi.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "utils/acl.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+#include "utils/resowner.h"
+#include "utils/uuid.h"
+
+#include "compat.h"
+#include "lib/internal_sql.h"
+#include "node/remote/remote.h"
+#include "lib/subxact.h"
+#include "node/session.h"
+#include "features/two_phase/txn.h"
+
+/* For what takes no time there: ending a transaction, and the resolver's questions. */
+#define SHORT_TIMEOUT_US	INT64CONST(5000000)
+
+PG_FUNCTION_INFO_V1(quorum_execute_on);
+PG_FUNCTION_INFO_V1(quorum_query_server);
+PG_FUNCTION_INFO_V1(quorum_query_servers);
+
+/* A server in which this transaction has a part. In TopTransactionContext. */
+typedef struct Participant
+{
+	Oid			mapping;		/* the user mapping that it is connected by */
+	char	   *server;
+	Remote	   *conn;
+	int			level;			/* savepoints up to this nesting level are set
+								 * there */
+	char	   *gid;			/* NULL: not prepared */
+} Participant;
+
+/* What the log says of the current transaction. */
+static enum
+{
+	ABORTED,					/* or not proposed yet */
+	UNKNOWN,					/* proposed; the log knows, or will */
+	COMMITTED
+}			decision = ABORTED;
+
+static List *participants = NIL;
+static char *gid = NULL;		/* of this transaction, without the
+								 * participant's number */
+
+/* ---------- connections ---------- */
+
+static bool
+is_libpq_option(const PQconninfoOption *known, const char *name)
+{
+	for (; known->keyword; known++)
+		if (strcmp(known->keyword, name) == 0)
+			return strcmp(name, "client_encoding") != 0 && !strchr(known->dispchar, 'D');
+	return false;
+}
+
+/* For an empty one libpq would look into the .pgpass file of this server's user. */
+static bool
+has_password(List *options)
+{
+	ListCell   *lc;
+
+	foreach(lc, options)
+	{
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "password") == 0)
+			return defGetString(lfirst_node(DefElem, lc))[0] != '\0';
+	}
+	return false;
+}
+
+/* Options that are the wrapper's own (fetch_size, ...) mean nothing to libpq. */
+static void
+add_options(StringInfo conninfo, List *options)
+{
+	static PQconninfoOption *known = NULL;
+	ListCell   *lc;
+
+	if (known == NULL && (known = PQconndefaults()) == NULL)
+		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+	foreach(lc, options)
+	{
+		DefElem    *option = lfirst_node(DefElem, lc);
+
+		if (is_libpq_option(known, option->defname) && defGetString(option)[0] != '\0')
+			conninfo_append(conninfo, option->defname, defGetString(option));
+	}
+}
+
+/*
+ * As in dblink, only superusers may rely on the server's own identity (peer
+ * authentication, or the postgres user's .pgpass).
+ */
+static void
+require_password(Oid userid, bool used, const char *server)
+{
+	if (!superuser_arg(userid) && !used)
+		ereport(ERROR,
+				(errcode(ERRCODE_S_R_E_PROHIBITED_SQL_STATEMENT_ATTEMPTED),
+				 errmsg("password is required"),
+				 errdetail("Server \"%s\" must ask a non-superuser for a password.", server),
+				 errhint("Put it into the user mapping, and require it in the server's pg_hba.conf.")));
+}
+
+/*
+ * Begin to connect with the user mapping of this role; trusted is whose rights count
+ * for what this server can do without a password. Closed by the caller, errors included.
+ */
+static Remote *
+start_connecting(const char *server_name, Oid userid, Oid trusted)
+{
+	ForeignServer *server = GetForeignServerByName(server_name, false);
+	UserMapping *mapping = GetUserMapping(userid, server->serverid);
+	StringInfoData conninfo;
+
+	require_password(trusted, has_password(mapping->options), server_name);
+	initStringInfo(&conninfo);
+	add_options(&conninfo, server->options);
+	add_options(&conninfo, mapping->options);
+	conninfo_append(&conninfo, "client_encoding", GetDatabaseEncodingName());
+	conninfo_append(&conninfo, "fallback_application_name", "pg_quorum");
+	return remote_start(conninfo.data);
+}
+
+static void
+require_connected(const char *server_name, const Remote *conn, Oid trusted)
+{
+	if (conn->state != REMOTE_CONNECTED)
+		ereport(ERROR,
+				(errcode(ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
+				 errmsg("could not connect to server \"%s\"", server_name),
+				 errdetail_internal("%s", remote_reason(conn))));
+	require_password(trusted, PQconnectionUsedPassword(conn->pg), server_name);
+}
+
+/* Throws what the other side says, with its SQLSTATE. */
+static _Noreturn void
+report_result(const char *server, const Remote *conn, PGresult *result)
+{
+	const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+	const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
+	const char *detail = PQresultErrorField(result, PG_DIAG_MESSAGE_DETAIL);
+	const char *hint = PQresultErrorField(result, PG_DIAG_MESSAGE_HINT);
+	int			code = state ? MAKE_SQLSTATE(state[0], state[1], state[2], state[3], state[4]) :
+		ERRCODE_CONNECTION_FAILURE;
+
+	message = message ? pstrdup(message) : remote_reason(conn);
+	detail = detail ? pstrdup(detail) : NULL;
+	hint = hint ? pstrdup(hint) : NULL;
+	PQclear(result);
+	ereport(ERROR,
+			(errcode(code),
+			 errmsg_internal("%s", message),
+			 detail ? errdetail_internal("%s", detail) : 0,
+			 hint ? errhint("%s", hint) : 0,
+			 errcontext("on server \"%s\"", server)));
+}
+
+static PGresult *
+check_result(const char *server, const Remote *conn, PGresult *result)
+{
+	if (PQresultStatus(result) != PGRES_COMMAND_OK && PQresultStatus(result) != PGRES_TUPLES_OK)
+		report_result(server, conn, result);
+	return result;
+}
+
+static PGresult *
+two_phase_run(const char *server, Remote *conn, const char *sql)
+{
+	return check_result(server, conn, remote_exec(conn, sql, REMOTE_WHILE_ALIVE));
+}
+
+/* The same where nothing may throw: the end of a transaction. False: not known to be done. */
+static bool
+run_bounded(Remote *conn, const char *sql)
+{
+	PGresult   *result;
+	const char *state;
+	bool		good;
+
+	HOLD_INTERRUPTS();
+	result = remote_exec(conn, sql, node_monotonic_us() + SHORT_TIMEOUT_US);
+	RESUME_INTERRUPTS();
+	state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+
+	/* 42704: the resolver was faster */
+	good = PQresultStatus(result) == PGRES_COMMAND_OK || (state && strcmp(state, "42704") == 0);
+	PQclear(result);
+	return good;
+}
+
+/* ---------- one server's part ---------- */
+
+static Participant *
+begin_on(const char *server_name, Oid mapping)
+{
+	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
+	Participant *p = palloc0_object(Participant);
+	PGresult   *result;
+
+	p->mapping = mapping;
+	p->server = pstrdup(server_name);
+	p->conn = start_connecting(server_name, GetUserId(), GetUserId());
+	PG_TRY();
+	{
+		remote_connect(&p->conn, 1, REMOTE_WHILE_ALIVE);
+		require_connected(server_name, p->conn, GetUserId());
+		participants = lappend(participants, p);
+	}
+	PG_CATCH();
+	{
+		remote_close(p->conn);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(old);
+	result = two_phase_run(p->server, p->conn, "SHOW max_prepared_transactions");
+	if (strcmp(PQgetvalue(result, 0, 0), "0") == 0)
+	{
+		PQclear(result);
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("server \"%s\" cannot take part in a transaction of several servers", p->server),
+				 errdetail("max_prepared_transactions is 0 there."),
+				 errhint("Set it to the number of connections there, and restart that server.")));
+	}
+	PQclear(result);
+	PQclear(two_phase_run(p->server, p->conn, IsolationUsesXactSnapshot() ?
+						  "START TRANSACTION ISOLATION LEVEL REPEATABLE READ" : "START TRANSACTION"));
+	p->level = 1;
+	return p;
+}
+
+/* The current role can change within a transaction, so its rights are checked at each call. */
+static Participant *
+participant_for(const char *server_name)
+{
+	Oid			server;
+	UserMapping *mapping;
+	ListCell   *lc;
+
+	node_require_member();
+	server = GetForeignServerByName(server_name, false)->serverid;
+	compat_check_server_usage(server, server_name);
+	mapping = GetUserMapping(GetUserId(), server);
+	foreach(lc, participants)
+	{
+		Participant *p = lfirst(lc);
+
+		if (p->mapping != mapping->umid)
+			continue;
+		require_password(GetUserId(), has_password(mapping->options) && PQconnectionUsedPassword(p->conn->pg), server_name);
+		return p;
+	}
+	return begin_on(server_name, mapping->umid);
+}
+
+/* Savepoints are set where a statement follows them, as postgres_fdw does. */
+static void
+follow_savepoints(Participant *p)
+{
+	for (; p->level < GetCurrentTransactionNestLevel(); p->level++)
+		PQclear(two_phase_run(p->server, p->conn, psprintf("SAVEPOINT s%d", p->level + 1)));
+}
+
+/* Of the whole transaction: its log entry is the decision, so it gets one now. */
+static void
+assign_gid(void)
+{
+	SavedRole	saved;
+
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT quorum.prepare_gid()", 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	gid = MemoryContextStrdup(TopTransactionContext, internal_sql_text(0, 1));
+	internal_sql_end(&saved);
+}
+
+/*
+ * execute_on(server, sql) - run there, as part of this transaction; returns how many
+ * rows it has changed or returned.
+ */
+Datum
+quorum_execute_on(PG_FUNCTION_ARGS)
+{
+	char	   *server = NameStr(*PG_GETARG_NAME(0));
+	char	   *sql = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	Participant *p = participant_for(server);
+	PGresult   *result;
+	int64		rows;
+
+	if (gid == NULL)
+		assign_gid();
+	follow_savepoints(p);
+	result = two_phase_run(p->server, p->conn, sql);
+	rows = PQcmdTuples(result)[0] ? strtoll(PQcmdTuples(result), NULL, 10) : PQntuples(result);
+	PQclear(result);
+	if (PQtransactionStatus(p->conn->pg) != PQTRANS_INTRANS)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_TRANSACTION_TERMINATION),
+				 errmsg("the statement has ended the transaction on server \"%s\"", p->server),
+				 errhint("It is committed with this server's own.")));
+	PG_RETURN_INT64(rows);
+}
+
+/* ---------- the end of the transaction ---------- */
+
+/*
+ * Before the proposal. An error aborts the transaction: what is prepared by then
+ * is rolled back in two_phase_end().
+ */
+void
+two_phase_prepare(void)
+{
+	/* statement_timeout does not cover a COMMIT. */
+	int64		deadline_us = participants == NIL || quorum_commit_timeout_ms == 0 ? REMOTE_WHILE_ALIVE :
+		node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000);
+	ListCell   *lc;
+
+	foreach(lc, participants)
+	{
+		Participant *p = lfirst(lc);
+		char	   *mine = MemoryContextStrdup(TopTransactionContext,
+											   psprintf("%s/%d", gid, foreach_current_index(lc)));
+		PGresult   *result;
+		bool		prepared;
+
+		p->gid = mine;			/* from here on it may exist there */
+		result = check_result(p->server, p->conn,
+							  remote_exec(p->conn, psprintf("PREPARE TRANSACTION '%s'", mine), deadline_us));
+
+		/*
+		 * a transaction that has failed there is rolled back, without an
+		 * error
+		 */
+		prepared = strcmp(PQcmdStatus(result), "PREPARE TRANSACTION") == 0;
+		PQclear(result);
+		if (!prepared)
+			ereport(ERROR,
+					(errcode(ERRCODE_TRANSACTION_ROLLBACK),
+					 errmsg("the transaction has failed on server \"%s\"", p->server)));
+	}
+	decision = UNKNOWN;
+}
+
+void
+two_phase_decided(NodeVerdict verdict)
+{
+	decision = verdict == NODE_COMMITTED ? COMMITTED : verdict == NODE_UNKNOWN ? UNKNOWN : ABORTED;
+}
+
+/*
+ * Once this transaction's locks are gone: the apply worker may need them, and must not wait
+ * for another server.
+ */
+void
+two_phase_end(void)
+{
+	ResourceOwner owner = CurrentResourceOwner;
+	ListCell   *lc;
+
+	CurrentResourceOwner = NULL;	/* it is being released, and takes nothing
+									 * any more */
+	foreach(lc, participants)
+	{
+		Participant *p = lfirst(lc);
+		char		sql[256];
+
+		if (p->gid != NULL && decision != UNKNOWN)
+		{
+			snprintf(sql, sizeof(sql), "%s PREPARED '%s'", decision == COMMITTED ? "COMMIT" : "ROLLBACK", p->gid);
+			if (!run_bounded(p->conn, sql))
+				ereport(decision == COMMITTED ? WARNING : LOG,
+						(errmsg("the transaction's part on server \"%s\" will be finished later", p->server),
+						 errdetail("%s was not answered there. The cluster's leader repeats it.", sql)));
+		}
+		remote_close(p->conn);
+	}
+	CurrentResourceOwner = owner;
+	participants = NIL;			/* its memory goes with the transaction */
+	gid = NULL;
+	decision = ABORTED;
+}
+
+/* A savepoint was rolled back to, or released. */
+void
+two_phase_end_subxact(int nest_level, bool is_commit)
+{
+	ListCell   *lc;
+
+	foreach(lc, participants)
+	{
+		Participant *p = lfirst(lc);
+		char		sql[64];
+
+		if (p->level < nest_level)
+			continue;
+		if (is_commit)
+			snprintf(sql, sizeof(sql), "RELEASE SAVEPOINT s%d", nest_level);
+		else
+			snprintf(sql, sizeof(sql), "ROLLBACK TO SAVEPOINT s%d; RELEASE SAVEPOINT s%d", nest_level, nest_level);
+
+		/*
+		 * where that fails, the remote transaction is lost, and PREPARE says
+		 * so
+		 */
+		(void) run_bounded(p->conn, sql);
+		p->level = nest_level - 1;
+	}
+}
+
+/* ---------- for the resolver (src/features/two_phase/72_two_phase.sql) ---------- */
+
+/*
+ * Overrides what the owner of the other database can set for it. Only a superuser
+ * drops the role: any other login may need it to finish what that role has prepared.
+ */
+#define RESOLVER_SETTINGS \
+	"SET statement_timeout = 0; SET lock_timeout = 0; SET default_transaction_isolation = 'read committed'; " \
+	"SET transaction_isolation = 'read committed'; " \
+	"SELECT pg_catalog.set_config('role', 'none', false) FROM pg_catalog.pg_roles " \
+	"WHERE rolname OPERATOR(pg_catalog.=) SESSION_USER AND rolsuper"
+
+/* One query on one server, with quorum_admin's user mapping. */
+typedef struct ServerQuery
+{
+	char	   *server;
+	const char *sql;
+	Oid			owner;			/* of the server */
+	Remote	   *conn;
+	int64		deadline_us;
+	text	   *answer;			/* first column of the first row, or NULL */
+	ErrorData  *error;
+} ServerQuery;
+
+static void
+query_connect(void *arg)
+{
+	ServerQuery *q = arg;
+
+	q->owner = GetForeignServerByName(q->server, false)->owner;
+	q->conn = start_connecting(q->server, get_role_oid("quorum_admin", false), q->owner);
+}
+
+static void
+query_send_settings(void *arg)
+{
+	ServerQuery *q = arg;
+
+	require_connected(q->server, q->conn, q->owner);
+	if (!PQsendQuery(q->conn->pg, RESOLVER_SETTINGS))
+		report_result(q->server, q->conn, NULL);
+}
+
+static void
+query_send(void *arg)
+{
+	ServerQuery *q = arg;
+
+	PQclear(check_result(q->server, q->conn, remote_result(q->conn, q->deadline_us)));
+	if (!PQsendQuery(q->conn->pg, q->sql))
+		report_result(q->server, q->conn, NULL);
+}
+
+static void
+query_receive(void *arg)
+{
+	ServerQuery *q = arg;
+	PGresult   *result = check_result(q->server, q->conn, remote_result(q->conn, q->deadline_us));
+
+	if (PQntuples(result) > 0 && !PQgetisnull(result, 0, 0))
+		q->answer = cstring_to_text(PQgetvalue(result, 0, 0));
+	PQclear(result);
+}
+
+/* One step of each query that has not failed. Whatever error a server causes is its own. */
+static void
+queries_step(ServerQuery *queries, int count, void (*step) (void *arg))
+{
+	int64		deadline_us = node_monotonic_us() + SHORT_TIMEOUT_US;
+
+	for (int i = 0; i < count; i++)
+	{
+		Subxact		subxact;
+
+		if (queries[i].error != NULL)
+			continue;
+		queries[i].deadline_us = deadline_us;
+		subxact_begin(&subxact);
+		PG_TRY();
+		{
+			step(&queries[i]);
+			subxact_end(&subxact, true);
+		}
+		PG_CATCH();
+		{
+			ErrorData  *edata = subxact_catch(&subxact);
+
+			/* A cancel is ours, unless the other server has merely reported one. */
+			if (edata->sqlerrcode == ERRCODE_QUERY_CANCELED && strcmp(edata->funcname, "report_result") != 0)
+				ReThrowError(edata);
+			queries[i].error = edata;
+		}
+		PG_END_TRY();
+	}
+}
+
+/* All at the same time, so that silent servers together cost one timeout. */
+static void
+queries_run(ServerQuery *queries, int count)
+{
+	Remote	  **conns = palloc_array(Remote *, count);
+
+	PG_TRY();
+	{
+		int			nconns = 0;
+
+		queries_step(queries, count, query_connect);
+		for (int i = 0; i < count; i++)
+			if (queries[i].conn != NULL)
+				conns[nconns++] = queries[i].conn;
+		remote_connect(conns, nconns, node_monotonic_us() + SHORT_TIMEOUT_US);
+		queries_step(queries, count, query_send_settings);
+		queries_step(queries, count, query_send);
+		queries_step(queries, count, query_receive);
+	}
+	PG_FINALLY();
+	{
+		for (int i = 0; i < count; i++)
+			if (queries[i].conn != NULL)
+				remote_close(queries[i].conn);
+	}
+	PG_END_TRY();
+}
+
+/* _query_server(server, sql) - the answer; an error there is raised here */
+Datum
+quorum_query_server(PG_FUNCTION_ARGS)
+{
+	ServerQuery query = {.server = NameStr(*PG_GETARG_NAME(0)),.sql = text_to_cstring(PG_GETARG_TEXT_PP(1))};
+
+	queries_run(&query, 1);
+	if (query.error != NULL)
+		ReThrowError(query.error);
+	if (query.answer == NULL)
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(query.answer);
+}
+
+/* _query_servers(servers, sql) - a row for each: server, answer, error */
+Datum
+quorum_query_servers(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
+	ServerQuery *queries;
+	Datum	   *servers;
+	int			count;
+
+	InitMaterializedSRF(fcinfo, 0);
+	deconstruct_array(PG_GETARG_ARRAYTYPE_P(0), NAMEOID, NAMEDATALEN, false, TYPALIGN_CHAR, &servers, NULL, &count);
+	queries = palloc0_array(ServerQuery, count);
+	for (int i = 0; i < count; i++)
+	{
+		queries[i].server = NameStr(*DatumGetName(servers[i]));
+		queries[i].sql = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	}
+	queries_run(queries, count);
+	for (int i = 0; i < count; i++)
+	{
+		const ErrorData *error = queries[i].error;
+		Datum		values[] = {servers[i], PointerGetDatum(queries[i].answer), error ? CStringGetTextDatum(error->message) : 0};
+		bool		nulls[] = {false, queries[i].answer == NULL, error == NULL};
+
+		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+	}
+	return (Datum) 0;
+}

@@ -1,0 +1,418 @@
+/*-------------------------------------------------------------------------
+ *
+ * cluster.c
+ *		SQL functions that create and administer the cluster.
+ *
+ * Each posts a request to the Raft worker and waits for it to take effect.
+ * quorum.join_cluster also needs a table sync, so it is in
+ * membership/tablesync_join.c.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+#include "commands/dbcommands.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "replication/origin.h"
+#include "utils/builtins.h"
+#include "utils/uuid.h"
+
+#include "compat.h"
+#include "lib/small_file.h"
+#include "lib/format.h"
+#include "node/shared_state.h"
+
+#define CLUSTER_REQUEST_TIMEOUT_MS	60000
+#define FORCE_PATIENCE_US	INT64CONST(2000000)
+
+PG_FUNCTION_INFO_V1(quorum_create_cluster);
+PG_FUNCTION_INFO_V1(quorum_remove_member);
+PG_FUNCTION_INFO_V1(quorum_transfer_leadership);
+PG_FUNCTION_INFO_V1(quorum_force_new_cluster);
+
+static void
+require_quorum_database(void)
+{
+	char	   *here;
+
+	node_require_loaded();
+	here = get_database_name(MyDatabaseId);
+	if (here == NULL || strcmp(here, quorum_database) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("database \"%s\" does not take part in the cluster",
+						here ? here : ""),
+				 errhint("Connect to database \"%s\", or change quorum.database and restart.",
+						 quorum_database)));
+	version_require_fit();
+
+	/* The extension may be newer than what the apply worker has seen. */
+	(void) version_read_catalog();
+}
+
+/* Post a request, and raise an error if the worker reports one. */
+static void
+cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer)
+{
+	int			sqlstate;
+
+	version_require_fit();
+	switch (node_request(kind, data, len, CLUSTER_REQUEST_TIMEOUT_MS, answer, &sqlstate))
+	{
+		case NODE_UNAVAILABLE:
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the Raft worker did not take the request"),
+					 errhint("See the server log and column detail of quorum.status.")));
+			break;
+		case NODE_UNKNOWN:
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+					 errmsg("no answer to the request within %d s",
+							CLUSTER_REQUEST_TIMEOUT_MS / 1000),
+					 errhint("It may still take effect; see quorum.status and quorum.members.")));
+			break;
+		default:
+			break;
+	}
+	if (sqlstate != 0)
+		ereport(ERROR,
+				(errcode(sqlstate), errmsg("%s", answer->message),
+				 sqlstate == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION ?
+				 errhint("SELECT quorum.join_token() on a member returns what is needed here: "
+						 "quorum.join_cluster(address, token).") :
+				 format_says_newer(answer->message) ? errhint(NEWER_HINT) : 0));
+}
+
+/*
+ * Poll the published status until cond() holds. For requests that take effect
+ * some time after they are answered.
+ */
+static void
+wait_for_status(bool (*cond) (const NodeStatus *status), const char *what)
+{
+	int64		deadline_us = node_monotonic_us() +
+		(int64) CLUSTER_REQUEST_TIMEOUT_MS * 1000;
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	char		detail[NODE_DETAIL_LEN];
+
+	for (;;)
+	{
+		LWLockAcquire(node_shared->status_lock, LW_SHARED);
+		*status = node_shared->status;
+		strlcpy(detail, node_shared->apply_detail, sizeof(detail));
+		LWLockRelease(node_shared->status_lock);
+		if (cond(status))
+			break;
+		if (node_monotonic_us() > deadline_us)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("gave up waiting until %s", what),
+					 detail[0] ? errdetail("%s", detail) :
+					 status->detail[0] ? errdetail("%s", status->detail) : 0,
+					 errhint("It continues in the background; see quorum.status.")));
+		node_pause(10L);
+	}
+	pfree(status);
+}
+
+static bool
+status_leads(const NodeStatus *status)
+{
+	return strcmp(status->role, "leader") == 0 &&
+		pg_atomic_read_u32(&node_shared->has_quorum) != 0;
+}
+
+static bool
+status_knows_applied_index(const NodeStatus *status)
+{
+	return pg_atomic_read_u32(&node_shared->apply_ready) != 0;
+}
+
+static bool
+status_has_version(const NodeStatus *status)
+{
+	return pg_atomic_read_u32(&node_shared->versions.cluster_is_stale) == 0 &&
+		published_cluster_version() >= published_catalog_version();
+}
+
+static bool
+status_is_voter(const NodeStatus *status)
+{
+	uint32		self = node_id();
+
+	for (int i = 0; i < status->nmembers; i++)
+		if (status->members[i].id == self && self != 0)
+			return !status->members[i].is_learner &&
+				strcmp(status->role, "learner") != 0;
+	return false;
+}
+
+/*
+ * Persist the applied index before starting a log that continues from it. The
+ * replication origin can lag, because no-op entries do not advance it.
+ */
+static void
+save_applied_index(void)
+{
+	if (node_applied_index() == 0)
+		return;
+	replorigin_advance(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), node_applied_index(),
+					   InvalidXLogRecPtr, false, true);
+	XLogFlush(XactLastRecEnd);
+}
+
+static Datum
+cluster_id(void)
+{
+	pg_uuid_t  *id = palloc(sizeof(pg_uuid_t));
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	*id = node_shared->status.cluster_id;
+	LWLockRelease(node_shared->status_lock);
+	return UUIDPGetDatum(id);
+}
+
+Datum
+quorum_create_cluster(PG_FUNCTION_ARGS)
+{
+	NodeAnswer	answer;
+
+	require_quorum_database();
+	if (node_has_no_cluster())
+		save_applied_index();
+	cluster_request(NODE_REQ_CREATE, NULL, 0, &answer);
+	wait_for_status(status_leads, "the new cluster has a leader");
+
+	/* It has our version from the start, unless we have yet to commit the extension. */
+	pg_atomic_write_u32(&node_shared->versions.cluster_is_stale, 1);
+	node_wake_apply();
+	if (!version_catalog_is_uncommitted())
+		wait_for_status(status_has_version, "the new cluster has a version");
+	PG_RETURN_DATUM(cluster_id());
+}
+
+static void
+check_address(const char *address)
+{
+	char		host[NODE_ADDRESS_LEN];
+	int			port;
+
+	if (!node_parse_address(address, host, sizeof(host), &port))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid address \"%s\"", address),
+				 errdetail("An address has the form host:port, with a port from 1 to 65535.")));
+}
+
+/* A join token of version N begins with "pgqN-". */
+static bool
+is_newer_token(const char *token)
+{
+	char	   *end;
+
+	return strncmp(token, "pgq", 3) == 0 && strtol(token + 3, &end, 10) > 1 && *end == '-';
+}
+
+/* Split a token into the secret, as hex, and the ticket. False if it is malformed. */
+static bool
+parse_token(const char *token, char **secret, NodeTicket *ticket)
+{
+	static const char digits[] = "0123456789abcdef";
+	const char *rest;
+
+	if (strncmp(token, NODE_TOKEN_PREFIX, strlen(NODE_TOKEN_PREFIX)) != 0)
+		return false;
+	token += strlen(NODE_TOKEN_PREFIX);
+	rest = token + strspn(token, digits);
+	*secret = pnstrdup(token, rest - token);
+	if (*rest == '-' && strspn(rest + 1, digits) == 2 * sizeof(NodeTicket))
+		rest += 1 + 2 * hex_decode(rest + 1, 2 * sizeof(NodeTicket), (char *) ticket);
+	return *rest == '\0' && strlen(*secret) % 2 == 0;
+}
+
+/*
+ * Build a join request: the replace flag (one byte), the join token's ticket,
+ * the NUL-terminated address, and the token's secret.
+ */
+static void
+join_request(NodeRequestKind kind, const char *address, const char *token, bool replace,
+			 NodeAnswer *answer)
+{
+	NodeTicket	ticket = {0};
+	char	   *hex = "";
+	char	   *message;
+	Size		len = 1 + sizeof(ticket) + strlen(address) + 1;
+
+	if (token != NULL && is_newer_token(token))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the token was " WRITTEN_BY_NEWER),
+				 errhint(NEWER_HINT)));
+	if (token != NULL && !parse_token(token, &hex, &ticket))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("this is not a token from quorum.join_token()")));
+	message = palloc(len + strlen(hex) / 2);
+	message[0] = replace ? 1 : 0;
+	memcpy(message + 1, &ticket, sizeof(ticket));
+	memcpy(message + 1 + sizeof(ticket), address, strlen(address) + 1);
+	len += hex_decode(hex, strlen(hex), message + len);
+	cluster_request(kind, message, len, answer);
+	explicit_bzero(message, len);
+	pfree(message);
+}
+
+/* See node.h. */
+void
+node_join_probe(const char *address, const char *token, bool replace, NodeSqlAddress *sql)
+{
+	NodeAnswer	answer;
+
+	require_quorum_database();
+	check_address(address);
+	join_request(NODE_REQ_PROBE, address, token, replace, &answer);
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	*sql = node_shared->probed;
+	LWLockRelease(node_shared->status_lock);
+}
+
+void
+node_join(const char *address, const char *token, bool replace)
+{
+	NodeAnswer	answer;
+
+	join_request(NODE_REQ_JOIN, address, token, replace, &answer);
+}
+
+bool
+node_joined(char *detail)
+{
+	bool		voter;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	voter = status_is_voter(&node_shared->status);
+	strlcpy(detail, node_shared->apply_detail[0] != '\0' ? node_shared->apply_detail :
+			node_shared->status.detail, NODE_DETAIL_LEN);
+	LWLockRelease(node_shared->status_lock);
+
+	/*
+	 * the leader may promote us before the Raft worker has ended the table
+	 * sync
+	 */
+	return voter && pg_atomic_read_u32(&node_shared->tablesync_wanted) == 0;
+}
+
+Datum
+quorum_remove_member(PG_FUNCTION_ARGS)
+{
+	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	NodeAnswer	answer;
+
+	node_require_member();
+	cluster_request(NODE_REQ_REMOVE, name, strlen(name), &answer);
+	PG_RETURN_VOID();
+}
+
+/* See node.h. */
+void
+node_leave(void)
+{
+	NodeAnswer	answer;
+	uint32		id = node_id();
+
+	cluster_request(NODE_REQ_REMOVE, quorum_node_name, strlen(quorum_node_name), &answer);
+
+	/* Without the file it only needs a new token to return (node/raft_worker/readmission.c). */
+	(void) small_file_write(NODE_LEFT_FILE, NODE_LEFT_MAGIC, &id, sizeof(id));
+}
+
+void
+node_dissolve(void)
+{
+	NodeAnswer	answer;
+
+	cluster_request(NODE_REQ_DISSOLVE, NULL, 0, &answer);
+}
+
+Datum
+quorum_transfer_leadership(PG_FUNCTION_ARGS)
+{
+	char	   *name = PG_ARGISNULL(0) ? pstrdup("") :
+		text_to_cstring(PG_GETARG_TEXT_PP(0));
+	NodeAnswer	answer;
+
+	node_require_member();
+	cluster_request(NODE_REQ_TRANSFER, name, strlen(name), &answer);
+	PG_RETURN_VOID();
+}
+
+/*
+ * Require that quorum has been lost for several election timeouts, so that an
+ * election or a restart is not mistaken for a permanent loss.
+ */
+static void
+require_no_quorum(void)
+{
+	int64		until_us = node_monotonic_us() +
+		Max(FORCE_PATIENCE_US, 4 * (int64) quorum_election_timeout_ms * 1000);
+
+	while (node_monotonic_us() < until_us)
+	{
+		if (pg_atomic_read_u32(&node_shared->has_quorum) != 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the cluster has a quorum"),
+					 errhint("Use quorum.remove_member to remove lost members.")));
+		node_pause(20L);
+	}
+}
+
+static char *
+cluster_id_text(void)
+{
+	return DatumGetCString(DirectFunctionCall1(uuid_out, cluster_id()));
+}
+
+/*
+ * quorum.force_new_cluster(): continue as a new single-member cluster, and
+ * return its id. For use when the majority is permanently lost, or this server
+ * is a copy of a member. After pg_upgrade there is no log, so the cluster is
+ * created from the existing tables (see progress_without_log()).
+ */
+Datum
+quorum_force_new_cluster(PG_FUNCTION_ARGS)
+{
+	NodeAnswer	answer;
+	char	   *old_id;
+	char	   *new_id;
+
+	if (!superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be superuser to force a new cluster")));
+	require_quorum_database();
+	if (node_has_no_cluster())
+		wait_for_status(status_knows_applied_index, "the apply worker has started");
+	if (node_has_no_cluster() && node_applied_index() != 0)
+		return quorum_create_cluster(fcinfo);
+	if (!node_has_former_tables())
+	{
+		node_require_member();
+		require_no_quorum();
+	}
+	old_id = cluster_id_text();
+	save_applied_index();
+	cluster_request(NODE_REQ_FORCE, NULL, 0, &answer);
+	wait_for_status(status_leads, "this member leads");
+	new_id = cluster_id_text();
+	ereport(WARNING,
+			(errmsg("this member continues alone, as cluster %s", new_id),
+			 errdetail("What the majority of cluster %s had committed and this member had not received is lost. "
+					   "Members of that cluster are refused from now on.", old_id),
+			 errhint("Make sure that no client reaches them any more. "
+					 "New servers, or theirs with a new data directory, join with quorum.join_cluster.")));
+	PG_RETURN_DATUM(DirectFunctionCall1(uuid_in, CStringGetDatum(new_id)));
+}

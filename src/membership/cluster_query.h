@@ -1,0 +1,30 @@
+/*-------------------------------------------------------------------------
+ *
+ * cluster_query.h
+ *		Running one query on all members as of the same log index.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_CLUSTER_QUERY_H
+#define PGQ_CLUSTER_QUERY_H
+
+#include "postgres.h"
+
+#include "node/session.h"
+
+/*
+ * Run a query, which returns rows of one text column, as superuser on every
+ * member. Each sees exactly the entries below *index. The listed tables are
+ * locked against rewrites before any later entry is applied (see
+ * cluster_query_locked). Returns one answer per member; an unreachable or
+ * lagging member delays the others only briefly.
+ */
+extern MemberAnswer *cluster_query(const char *query, List *table_ids, uint64 *index, int *nanswers);
+
+/*
+ * For use inside the query: was this table locked in time, and at which index?
+ */
+extern bool cluster_query_locked(uint32 table_id);
+extern uint64 cluster_query_index(void);
+
+#endif							/* PGQ_CLUSTER_QUERY_H */

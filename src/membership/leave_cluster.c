@@ -1,0 +1,142 @@
+/*-------------------------------------------------------------------------
+ *
+ * leave_cluster.c
+ *		quorum.leave_cluster() and DROP EXTENSION.
+ *
+ * If other members remain, leaving is a membership change, and our tables stay
+ * as read-only copies. The last member dissolves the cluster instead: its
+ * tables become ordinary ones in the calling transaction, and the log is
+ * removed. If that transaction does not commit, the tables are left read-only
+ * and without a cluster; repeating the call fixes that.
+ *
+ * DROP EXTENSION does the same on a removed member or a copy of a member. The
+ * apply worker drops the roles and the replication origin after the commit.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/heapam.h"
+#include "access/xact.h"
+#include "commands/extension.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+
+#include "rows/tables.h"
+#include "ddl/ddl_internal.h"
+#include "ddl/table_commands.h"
+#include "lib/internal_sql.h"
+#include "node/session.h"
+
+PG_FUNCTION_INFO_V1(quorum_leave_cluster);
+
+static void
+release_tables(void)
+{
+	SavedRole	saved;
+	uint32	   *ids;
+	uint64		n;
+
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT table_id::text FROM quorum.replicated_table WHERE relid IS NOT NULL ORDER BY table_id",
+					 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	n = SPI_processed;
+	ids = palloc_array(uint32, n + 1);
+	for (uint64 i = 0; i < n; i++)
+		ids[i] = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
+	for (uint64 i = 0; i < n; i++)
+		table_command_remove_here(ids[i]);
+	internal_sql_end(&saved);
+}
+
+/* Fires no triggers: a captured change could not be committed without the log. */
+static void
+delete_all_rows(Oid relid)
+{
+	Relation	rel = table_open(relid, ExclusiveLock);
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	TableScanDesc scan = table_beginscan(rel, snapshot, 0, NULL);
+	HeapTuple	tuple;
+
+	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
+		simple_heap_delete(rel, &tuple->t_self);
+	table_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	table_close(rel, NoLock);
+}
+
+/* Empty the extension's tables that log entries maintain. */
+static void
+clear_cluster_state(void)
+{
+	SavedRole	saved;
+
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT rel::oid::text FROM quorum._state_table", 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	for (uint64 i = 0; i < SPI_processed; i++)
+		delete_all_rows(tables_storage_of(atooid(internal_sql_text(i, 1))));
+	CommandCounterIncrement();
+	internal_sql_end(&saved);
+	tables_forget_caches();
+}
+
+static void
+refuse_drop_on_member(void)
+{
+	if (!node_has_no_cluster() && !node_has_former_tables())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("cannot drop extension pg_quorum while this server is a member of a cluster"),
+				 errhint("Call quorum.leave_cluster first.")));
+}
+
+bool
+leave_drops_extension(const DropStmt *stmt)
+{
+	return stmt->removeType == OBJECT_EXTENSION && list_member(stmt->objects, makeString("pg_quorum"));
+}
+
+void
+leave_before_drop(const DropStmt *stmt)
+{
+	if (!leave_drops_extension(stmt))
+		return;
+	refuse_drop_on_member();
+	if (superuser())			/* other roles must not lock the tables */
+		release_tables();
+}
+
+void
+leave_extension_dropped(Oid extension_id)
+{
+	if (extension_id != get_extension_oid("pg_quorum", true))
+		return;
+	refuse_drop_on_member();
+	if (node_has_former_tables())
+		node_dissolve();
+}
+
+Datum
+quorum_leave_cluster(PG_FUNCTION_ARGS)
+{
+	bool		has_left = node_has_no_cluster();
+
+	if (!has_left)
+		node_require_member();
+	if (!node_is_alone())
+	{
+		node_leave();
+		PG_RETURN_VOID();
+	}
+	if (!has_left)
+		(void) node_wait_applied(node_known_commit_index(), 0); /* the log is about to
+																 * go */
+	release_tables();
+	clear_cluster_state();
+	if (!has_left)
+		node_dissolve();
+	PG_RETURN_VOID();
+}

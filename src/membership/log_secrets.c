@@ -1,0 +1,135 @@
+/*-------------------------------------------------------------------------
+ *
+ * log_secrets.c
+ *		Keeping join tokens and passwords out of the server log.
+ *
+ * A token is an argument of a function call, so log_statement, a syntax error
+ * or a slow call would write it. We overwrite it in every message.
+ *
+ * Passwords are in quorum.copy_conninfo, and in statements that this server
+ * runs on behalf of other members (CREATE USER MAPPING). There we cut the text
+ * where a password may begin. We leave the statements of clients as PostgreSQL
+ * logs them; otherwise a role could hide its statements from an audit.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "tcop/tcopprot.h"
+#include "utils/guc.h"
+
+#include "membership/log_secrets.h"
+#include "node/shared_state.h"
+
+#define PASSWORD	"password"
+
+/* In place. True if there was one. */
+static bool
+hide_tokens(char *str)
+{
+	bool		found = false;
+
+	while ((str = strstr(str, NODE_TOKEN_PREFIX)) != NULL)
+	{
+		Size		len;
+
+		str += strlen(NODE_TOKEN_PREFIX);
+		len = strspn(str, "0123456789abcdef-");
+		memset(str, '*', len);
+		found |= len > 0;
+	}
+	return found;
+}
+
+/* Does a value follow, as in SQL or a connection string? Not so in "password is required". */
+static bool
+begins_value(const char *str)
+{
+	return (*str != '\0' && strchr("='$/-", *str) != NULL) ||
+		pg_strncasecmp(str, "e'", 2) == 0 || pg_strncasecmp(str, "u&", 2) == 0;
+}
+
+/*
+ * In place. We cut instead of looking for its end: quotes may be nested. A
+ * bytea may be a statement on trial, and have one in it.
+ */
+static bool
+hide_password(char *str)
+{
+	for (; *str != '\0'; str++)
+	{
+		char	   *value;
+
+		if (strncmp(str, "'\\x", 3) == 0)
+		{
+			strlcpy(str, "...", strlen(str) + 1);
+			return true;
+		}
+		if (pg_strncasecmp(str, PASSWORD, strlen(PASSWORD)) != 0)
+			continue;
+		value = str + strlen(PASSWORD);
+		value += strspn(value, "\" \t\r\n\f");
+		if (begins_value(value))
+		{
+			strlcpy(value, "...", strlen(value) + 1);
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Reads no catalog: there may be no transaction, or a failed one. */
+static bool
+is_privileged(void)
+{
+	return MyProcPort == NULL || strcmp(GetConfigOption("is_superuser", false, false), "on") == 0;
+}
+
+static bool
+works_for_cluster(void)
+{
+	if (MyBgworkerEntry != NULL)
+		return strcmp(MyBgworkerEntry->bgw_library_name, "pg_quorum") == 0;
+
+	/* another member's connection */
+	return application_name != NULL && strncmp(application_name, "pg_quorum", strlen("pg_quorum")) == 0 && is_privileged();
+}
+
+static bool
+hide_secrets(char *str, bool ours)
+{
+	bool		found;
+
+	if (str == NULL)
+		return false;
+	found = hide_tokens(str);
+	if (ours || (strstr(str, "copy_conninfo") != NULL && is_privileged()))
+		found |= hide_password(str);
+	return found;
+}
+
+void
+log_secrets_hide(ErrorData *edata, bool applying)
+{
+	char	   *fields[] = {edata->message, edata->detail, edata->detail_log, edata->hint, edata->context, edata->internalquery};
+	bool		ours = applying || works_for_cluster();
+	const char *detail = edata->detail_log != NULL ? edata->detail_log : edata->detail;
+	char	   *statement;
+
+	for (int i = 0; i < lengthof(fields); i++)
+		(void) hide_secrets(fields[i], ours);
+
+	/* The statement is not ours to change, so log a copy in its place. */
+	if (debug_query_string == NULL || edata->hide_stmt ||
+		(edata->elevel < log_min_error_statement && edata->elevel != LOG))
+		return;
+	statement = pstrdup(debug_query_string);
+	if (hide_secrets(statement, ours))
+	{
+		edata->hide_stmt = true;
+		edata->detail_log = psprintf("%s%sStatement: %s", detail ? detail : "", detail ? "\n" : "", statement);
+	}
+	pfree(statement);
+}

@@ -1,0 +1,725 @@
+/*-------------------------------------------------------------------------
+ *
+ * repair.c
+ *		quorum.resync_table(): repairing a table from another member's copy.
+ *
+ * A log entry (quorum._resync) names the table, the target and the source. It
+ * carries the table's exclusive key, so no session on the target can hold a
+ * lock on the table while waiting to commit after it. Other members ignore the
+ * entry. The target's apply worker, in the entry's transaction,
+ *
+ * - opens a transaction on the source with a snapshot at least as recent as
+ *   its own applied index;
+ * - copies the source's rows into a temporary table;
+ * - deletes the rows that differ and inserts those that are missing.
+ *
+ * The source keeps applying, so its snapshot may be at a later index, leaving
+ * the repaired table ahead of the others. quorum.resync_state, a local table,
+ * records that index, and the apply worker skips this table's changes up to
+ * there. All of this commits atomically with the entry.
+ *
+ * Applying pauses on the target during the copy. On failure the repair is
+ * rolled back, the error is recorded and the entry counts as applied, so a
+ * failed repair never stops a member.
+ *
+ * A member that has stopped applying would never reach such an entry. There
+ * the session asks the apply worker directly (ResyncShared), which repairs the
+ * table at its current position.
+ *
+ * Afterwards a cluster query fetches the result and all members' digests.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "pgstat.h"
+#include "storage/lmgr.h"
+#include "storage/shmem.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/resowner.h"
+#include "utils/snapmgr.h"
+
+#include "rows/capture.h"
+#include "compat.h"
+#include "lib/background_job.h"
+#include "lib/subxact.h"
+#include "node/session.h"
+#include "membership/tablesync_internal.h"
+#include "lib/internal_sql.h"
+#include "membership/repair.h"
+#include "rows/tables.h"
+#include "membership/verify.h"
+
+PG_FUNCTION_INFO_V1(quorum_resync_table);
+PG_FUNCTION_INFO_V1(quorum_do_resync);
+
+#define FIND_PATIENCE_US	INT64CONST(5000000) /* until it can be reached */
+#define SOURCE_PAUSE_MS		50
+#define LOCK_TIMEOUT		"10s"	/* local sessions that hold rows */
+#define HERE_PATIENCE_US	INT64CONST(60000000)	/* until the apply worker
+													 * takes a request */
+#define MESSAGE_LEN			512
+
+/* ---------- a request of a session here, where the log does not get to ---------- */
+
+typedef enum HereState
+{
+	HERE_NONE,
+	HERE_REQUESTED,				/* session */
+	HERE_WORKING,				/* apply worker */
+	HERE_DONE					/* set by the apply worker; the session resets
+								 * it */
+} HereState;
+
+/*
+ * A direct repair request, protected by the mutex. There is one at a time; a
+ * session that exits withdraws its request unless it was already taken.
+ */
+typedef struct ResyncShared
+{
+	slock_t		mutex;
+	HereState	state;
+	uint64		request;		/* a counter, so that a session cannot take
+								 * another's answer */
+	uint32		table_id;
+	uint32		source;
+	bool		stopped;
+	char		message[MESSAGE_LEN];
+} ResyncShared;
+
+static ResyncShared *shared = NULL;
+
+Size
+repair_shmem_size(void)
+{
+	return MAXALIGN(sizeof(ResyncShared));
+}
+
+void
+repair_shmem_init(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum resync", repair_shmem_size(), &found);
+	if (found)
+		return;
+	memset(shared, 0, sizeof(*shared));
+	SpinLockInit(&shared->mutex);
+}
+
+void
+repair_note_stopped(bool stopped)
+{
+	SpinLockAcquire(&shared->mutex);
+	shared->stopped = stopped;
+	SpinLockRelease(&shared->mutex);
+}
+
+/* ---------- tables that are ahead ---------- */
+
+typedef struct Ahead
+{
+	uint32		table_id;
+	uint64		until;			/* entries up to here are in the table */
+} Ahead;
+
+/* private to the apply worker; few, and mostly none */
+static Ahead *ahead = NULL;
+static int	nahead = 0;
+
+static void
+read_ahead(void)
+{
+	SavedRole	saved;
+	MemoryContext old;
+
+	internal_sql_begin(&saved);
+	internal_sql_run(psprintf("SELECT table_id, ahead_until FROM quorum.resync_state WHERE ahead_until > " UINT64_FORMAT,
+							  node_applied_index()), 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	old = MemoryContextSwitchTo(TopMemoryContext);
+	if (ahead)
+		pfree(ahead);
+	ahead = palloc_array(Ahead, SPI_processed + 1);
+	nahead = (int) SPI_processed;
+	MemoryContextSwitchTo(old);
+	for (int i = 0; i < nahead; i++)
+	{
+		ahead[i].table_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
+		ahead[i].until = strtoull(internal_sql_text(i, 2), NULL, 10);
+	}
+	internal_sql_end(&saved);
+}
+
+void
+repair_load(void)
+{
+	jobworker_start_xact();
+	read_ahead();
+	jobworker_commit_xact();
+}
+
+/*
+ * Remove obsolete state, which would be misread after joining another cluster.
+ */
+void
+repair_tidy(void)
+{
+	for (int i = 0; i < nahead; i++)
+		if (ahead[i].until > node_applied_index())
+			return;
+	if (nahead > 0)
+		(void) jobworker_execute("UPDATE quorum.resync_state SET ahead_until = 0");
+	nahead = 0;
+}
+
+bool
+repair_covers_any(uint64 index)
+{
+	for (int i = 0; i < nahead; i++)
+		if (index <= ahead[i].until)
+			return true;
+	return false;
+}
+
+bool
+repair_covers(uint32 table_id, uint64 index)
+{
+	for (int i = 0; i < nahead; i++)
+		if (ahead[i].table_id == table_id && index <= ahead[i].until)
+			return true;
+	return false;
+}
+
+static void
+repair_remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *message)
+{
+	SavedRole	saved;
+	Oid			types[] = {INT4OID, INT8OID, INT8OID, BOOLOID, TEXTOID};
+	Datum		values[] = {Int32GetDatum((int32) table_id), Int64GetDatum((int64) index),
+	Int64GetDatum((int64) until), BoolGetDatum(good), CStringGetTextDatum(message)};
+
+	internal_sql_begin(&saved);
+	/* a failed try leaves what an earlier one has done */
+	internal_sql_run("INSERT INTO quorum.resync_state AS s (table_id, log_index, ahead_until, good, message) "
+					 "VALUES ($1, $2, $3, $4, $5) ON CONFLICT (table_id) DO UPDATE SET log_index = $2, good = $4, message = $5, "
+					 "ahead_until = CASE WHEN $4 THEN $3 ELSE s.ahead_until END",
+					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
+	CommandCounterIncrement();
+	internal_sql_end(&saved);
+	read_ahead();
+}
+
+/* ---------- the repair ---------- */
+
+static bool
+is_reachable(uint32 node, NodeSqlAddress *sql)
+{
+	int			n;
+	NodeTablesyncSource *sources = node_tablesync_sources(&n);
+	bool		found = false;
+
+	for (int i = 0; i < n && !found; i++)
+	{
+		found = sources[i].id == node;
+		if (found)
+			*sql = sources[i].sql;
+	}
+	pfree(sources);
+	return found;
+}
+
+/* It may just have been started, as we may have. */
+static void
+find_source(uint32 node, NodeSqlAddress *sql)
+{
+	int64		deadline_us = node_monotonic_us() + FIND_PATIENCE_US;
+
+	while (!is_reachable(node, sql))
+	{
+		if (node_monotonic_us() > deadline_us)
+			ereport(ERROR,
+					(errcode(ERRCODE_CONNECTION_FAILURE),
+					 errmsg("source member %u cannot be reached", node)));
+		node_pause(SOURCE_PAUSE_MS);
+	}
+}
+
+/* ERROR unless the source defines the table as this member does. */
+static void
+check_source_definition(TablesyncSource *source, uint32 table_id, const char *definition)
+{
+	MemberRows *rows = member_query(source->conn,
+									psprintf("SELECT quorum._table_definition(c.oid) FROM quorum.replicated_table r "
+											 "JOIN pg_class c ON c.oid = r.relid WHERE r.table_id = %u", table_id));
+
+	if (rows->n != 1)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("member \"%s\" has no such table", source->sql.name)));
+	if (member_value(rows, 0, 0) == NULL || strcmp(member_value(rows, 0, 0), definition) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the table is defined differently on member \"%s\"", source->sql.name),
+				 errhint("A schema change may be in progress; try again.")));
+}
+
+/*
+ * Copy the table from member `node` as of index `least` or later, and return
+ * the actual index in *until. Returns a description of the changes.
+ */
+static char *
+repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)
+{
+	Oid			relid = tables_oid_of(table_id);
+	NodeSqlAddress sql;
+	TablesyncSource source;
+	uint64		deleted;
+	uint64		inserted;
+	SavedRole	saved;
+
+	if (!OidIsValid(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("the table is missing on this member")));
+	find_source(node, &sql);
+	tablesync_source_open(&source, &sql);
+	LockRelationOid(relid, RowExclusiveLock);
+	tablesync_source_begin(&source, least);
+	check_source_definition(&source, table_id, tablesync_describe_here("quorum._table_definition", relid));
+
+	internal_sql_begin(&saved);
+	(void) set_config_option("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	repair_rows(&source, table_id, &deleted, &inserted);
+	*until = source.point.index;
+	member_disconnect(source.conn);
+	internal_sql_end(&saved);
+	return psprintf(UINT64_FORMAT " rows deleted, " UINT64_FORMAT " inserted, as member \"%s\" had them at entry " UINT64_FORMAT,
+					deleted, inserted, sql.name, *until);
+}
+
+/*
+ * Likewise, but roll back on error and describe it in message. Call in a
+ * transaction, after entry `index`.
+ */
+static bool
+try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
+{
+	Subxact		subxact;
+	volatile bool good = false;
+	uint64	   *until = palloc0_object(uint64);
+
+	subxact_begin(&subxact);
+	PG_TRY();
+	{
+		strlcpy(message, repair_table(table_id, node, index, until), MESSAGE_LEN);
+		subxact_end(&subxact, true);
+		good = true;
+	}
+	PG_CATCH();
+	{
+		ErrorData  *edata;
+
+		if (ProcDiePending)
+			PG_RE_THROW();
+		edata = subxact_catch(&subxact);
+		member_disconnect_all();
+		QueryCancelPending = false;
+		snprintf(message, MESSAGE_LEN, "%s%s%s", edata->message, edata->detail ? ": " : "",
+				 edata->detail ? edata->detail : "");
+		FreeErrorData(edata);
+	}
+	PG_END_TRY();
+	/* a failed try leaves the table, and what is applied to it, as they are */
+	repair_remember(table_id, index, good ? *until : 0, good, message);
+	ereport(LOG,
+			((good ?
+			  errmsg("pg_quorum: replicated table \"%s\" was repaired: %s",
+					 get_rel_name(tables_oid_of(table_id)), message) :
+			  errmsg("pg_quorum: replicated table \"%s\" could not be repaired: %s",
+					 get_rel_name(tables_oid_of(table_id)), message)),
+			 errhidecontext(true)));
+	return good;
+}
+
+/*
+ * _resync(table_id, target, source) - part of the log.
+ */
+Datum
+quorum_do_resync(PG_FUNCTION_ARGS)
+{
+	char		message[MESSAGE_LEN];
+
+	logentry_require_applying("_resync");
+	if ((uint32) PG_GETARG_INT64(1) == node_id())
+		(void) try_repair((uint32) PG_GETARG_INT32(0), (uint32) PG_GETARG_INT64(2),
+						  logentry_current_index() - 1, message);
+	PG_RETURN_VOID();
+}
+
+/* ---------- where the log does not get to ---------- */
+
+bool
+repair_wanted_here(void)
+{
+	bool		wanted;
+
+	SpinLockAcquire(&shared->mutex);
+	wanted = shared->stopped && shared->state == HERE_REQUESTED;
+	SpinLockRelease(&shared->mutex);
+	return wanted;
+}
+
+static void
+finish_local_repair(uint64 request, const char *message)
+{
+	SpinLockAcquire(&shared->mutex);
+	if (shared->state == HERE_WORKING && shared->request == request)
+	{
+		strlcpy(shared->message, message, sizeof(shared->message));
+		shared->state = HERE_DONE;
+	}
+	SpinLockRelease(&shared->mutex);
+}
+
+void
+repair_requested_here(void)
+{
+	volatile uint32 table_id = 0;
+	volatile uint32 source = 0;
+	volatile uint64 request = 0;
+	char		message[MESSAGE_LEN];
+	bool		good;
+
+	SpinLockAcquire(&shared->mutex);
+	if (shared->state == HERE_REQUESTED)
+	{
+		shared->state = HERE_WORKING;
+		table_id = shared->table_id;
+		source = shared->source;
+		request = shared->request;
+	}
+	SpinLockRelease(&shared->mutex);
+	if (table_id == 0)
+		return;
+	PG_TRY();
+	{
+		jobworker_start_xact();
+		good = try_repair(table_id, source, node_applied_index(), message);
+		jobworker_commit_xact();
+		finish_local_repair(request, good ? "" : message);
+	}
+	PG_CATCH();
+	{
+		finish_local_repair(request, "the apply worker failed; see the server log");
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
+static bool
+is_stopped_here(void)
+{
+	bool		stopped;
+
+	SpinLockAcquire(&shared->mutex);
+	stopped = shared->stopped;
+	SpinLockRelease(&shared->mutex);
+	return stopped;
+}
+
+static uint64
+request_local_repair(uint32 table_id, uint32 source)
+{
+	volatile uint64 request = 0;
+
+	SpinLockAcquire(&shared->mutex);
+	if (shared->state == HERE_NONE || shared->state == HERE_DONE)
+	{
+		shared->state = HERE_REQUESTED;
+		shared->table_id = table_id;
+		shared->source = source;
+		request = ++shared->request;
+	}
+	SpinLockRelease(&shared->mutex);
+	if (request == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("another table of this member is being repaired")));
+	return request;
+}
+
+/* True when it is answered; the state afterwards is another request's. */
+static bool
+poll_local_repair(uint64 request, HereState *state, char *message)
+{
+	bool		done = false;
+
+	SpinLockAcquire(&shared->mutex);
+	*state = shared->request == request ? shared->state : HERE_NONE;
+	if (*state == HERE_DONE)
+	{
+		memcpy(message, shared->message, MESSAGE_LEN);
+		shared->state = HERE_NONE;
+		done = true;
+	}
+	SpinLockRelease(&shared->mutex);
+	return done;
+}
+
+static void
+withdraw_local_repair(uint64 request)
+{
+	SpinLockAcquire(&shared->mutex);
+	if (shared->request == request && shared->state == HERE_REQUESTED)
+		shared->state = HERE_NONE;
+	SpinLockRelease(&shared->mutex);
+}
+
+static void
+repair_here(uint32 table_id, uint32 source)
+{
+	uint64		request = request_local_repair(table_id, source);
+	int64		deadline_us = node_monotonic_us() + HERE_PATIENCE_US;
+	char		message[MESSAGE_LEN];
+	HereState	state;
+
+	PG_TRY();
+	{
+		while (!poll_local_repair(request, &state, message))
+		{
+			if (state == HERE_NONE || (state == HERE_REQUESTED && node_monotonic_us() > deadline_us))
+				ereport(ERROR,
+						(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						 errmsg("the apply worker did not take the request"),
+						 errhint("See column detail of quorum.status.")));
+			node_pause(20L);
+		}
+	}
+	PG_CATCH();
+	{
+		withdraw_local_repair(request);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	if (message[0] != '\0')
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the table could not be repaired on this member"),
+				 errdetail("%s", message)));
+}
+
+/* ---------- resync_table ---------- */
+
+typedef struct RepairMember
+{
+	uint32		node_id;
+	char	   *name;
+	bool		reachable;
+	bool		marked;
+	bool		stopped;		/* at an entry that it cannot apply */
+	uint64		applied;
+} RepairMember;
+
+static List *
+find_members(uint32 table_id)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *parties = NIL;
+	SavedRole	saved;
+
+	internal_sql_begin(&saved);
+	internal_sql_read_latest(psprintf("SELECT m.node_id, m.node_name, m.reachable, coalesce(m.applied_index, 0), d.node_id IS NOT NULL, "
+									  "m.stopped_index IS NOT NULL "
+									  "FROM quorum._members() m LEFT JOIN quorum.difference d ON d.node_id = m.node_id AND d.table_id = %u "
+									  "ORDER BY 4 DESC, 1", table_id), 0, NULL, NULL);
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		MemoryContext old = MemoryContextSwitchTo(caller);
+		RepairMember *party = palloc_object(RepairMember);
+
+		party->node_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
+		party->name = pstrdup(internal_sql_text(i, 2));
+		party->reachable = internal_sql_text(i, 3)[0] == 't';
+		party->applied = strtoull(internal_sql_text(i, 4), NULL, 10);
+		party->marked = internal_sql_text(i, 5)[0] == 't';
+		party->stopped = internal_sql_text(i, 6)[0] == 't';
+		parties = lappend(parties, party);
+		MemoryContextSwitchTo(old);
+	}
+	internal_sql_end(&saved);
+	return parties;
+}
+
+static RepairMember *
+member_named(List *parties, const char *name)
+{
+	ListCell   *lc;
+
+	foreach(lc, parties)
+	{
+		if (strcmp(((RepairMember *) lfirst(lc))->name, name) == 0)
+			return lfirst(lc);
+	}
+	ereport(ERROR,
+			(errcode(ERRCODE_UNDEFINED_OBJECT),
+			 errmsg("there is no member named \"%s\"", name)));
+}
+
+/*
+ * Choose the source: the named member, or else one that is not marked as
+ * differing and has not stopped applying. A stopped member lacks acknowledged
+ * writes even if it agrees with the majority.
+ */
+static RepairMember *
+choose_source(List *parties, const char *name, const char *target)
+{
+	bool		any = false;
+	RepairMember *best = NULL;
+	ListCell   *lc;
+
+	if (name)
+	{
+		best = member_named(parties, name);
+		if (best->stopped)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("member \"%s\" cannot be the source: it does not apply the log", best->name),
+					 errhint("Take them from a member that does, see quorum.members.")));
+		return best;
+	}
+	foreach(lc, parties)
+	{
+		RepairMember *party = lfirst(lc);
+
+		any |= party->marked || party->stopped;
+		if (best == NULL && !party->marked && !party->stopped && party->reachable && (target == NULL || strcmp(party->name, target) != 0))
+			best = party;
+	}
+	if (!any || best == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("it is not known which member has the right rows"),
+				 errhint("Compare them with quorum.verify, or name the member: quorum.resync_table(rel, source => ...).")));
+	return best;
+}
+
+/* The targets: the named member, else those that are marked, else this one. */
+static List *
+choose_targets(List *parties, const char *name, const RepairMember *source)
+{
+	List	   *targets = NIL;
+	ListCell   *lc;
+
+	if (name)
+		targets = list_make1(member_named(parties, name));
+	else
+	{
+		foreach(lc, parties)
+		{
+			if (((RepairMember *) lfirst(lc))->marked && lfirst(lc) != source)
+				targets = lappend(targets, lfirst(lc));
+		}
+		if (targets == NIL)
+			targets = list_make1(member_named(parties, quorum_node_name));
+	}
+	foreach(lc, targets)
+	{
+		RepairMember *party = lfirst(lc);
+
+		if (party == source)
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					 errmsg("member \"%s\" cannot be its own source", party->name)));
+		if (!party->reachable)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("member \"%s\" cannot be reached", party->name)));
+	}
+	return targets;
+}
+
+/* With the exclusive key of the table, above every use of it so far. */
+static uint64
+put_in_log(uint32 table_id, const RepairMember *target, const RepairMember *source)
+{
+	return logentry_submit_key(psprintf("SELECT quorum._resync(%u, %u, %u)", table_id,
+										target->node_id, source->node_id),
+							   keys_seed(table_id, 'T'));
+}
+
+static char *
+optional_text(FunctionCallInfo fcinfo, int n)
+{
+	return PG_ARGISNULL(n) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(n));
+}
+
+/*
+ * resync_table(rel, source, target) - the table's rows on that member (those that
+ * are marked, else this one) become those of member `source`.
+ */
+Datum
+quorum_resync_table(PG_FUNCTION_ARGS)
+{
+	Oid			relid;
+	uint32		table_id;
+	char	   *from = optional_text(fcinfo, 1);
+	char	   *member = optional_text(fcinfo, 2);
+	List	   *parties;
+	RepairMember *source;
+	List	   *targets;
+	ListCell   *lc;
+
+	if (PG_ARGISNULL(0))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("the table must not be null")));
+	relid = PG_GETARG_OID(0);
+	node_require_member();
+	if (!session_in_quorum_database())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
+	table_id = verify_table_id(relid);
+	if (tables_is_asynchronous_oid(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("asynchronous table \"%s\" cannot be replaced by another member's", get_rel_name(relid)),
+				 errdetail("What this member has written and not sent yet would be lost."),
+				 errhint("Rejoin the member to the cluster.")));
+	parties = find_members(table_id);
+	source = choose_source(parties, from, member);
+	targets = choose_targets(parties, member, source);
+
+	if (is_stopped_here())
+	{
+		/*
+		 * the log continues elsewhere: what can be repaired from here is this
+		 * member
+		 */
+		if (list_length(targets) != 1 || strcmp(((RepairMember *) linitial(targets))->name, quorum_node_name) != 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this member has stopped applying the log"),
+					 errhint("Call quorum.resync_table on another member, or for this one.")));
+		repair_here(table_id, source->node_id);
+		PG_RETURN_VOID();
+	}
+	foreach(lc, targets)
+	{
+		const RepairMember *target = lfirst(lc);
+
+		verify_repaired(relid, put_in_log(table_id, target, source), target->node_id, target->name);
+	}
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,218 @@
+/*-------------------------------------------------------------------------
+ *
+ * repair_rows.c
+ *		Making a table's rows equal to another member's (see repair.c).
+ *
+ * For each table or partition we copy the source's rows into a temporary
+ * table, delete local rows that differ, and insert the missing ones. Correct
+ * rows are not touched. We bypass the executor, which would fire triggers and
+ * reevaluate constraints, generated columns and partition bounds.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_inherits.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "apply/apply.h"
+#include "rows/tables.h"
+#include "lib/internal_sql.h"
+#include "membership/tablesync_internal.h"
+
+#define STAGE		"pg_quorum_resync"
+#define FETCH_ROWS	1000
+
+/* ---------- SQL ---------- */
+
+static char *
+qualified_list(const char *alias, List *columns)
+{
+	StringInfoData text;
+	ListCell   *lc;
+
+	initStringInfo(&text);
+	foreach(lc, columns)
+		appendStringInfo(&text, "%s%s.%s", text.len > 0 ? ", " : "", alias, quote_identifier(lfirst(lc)));
+	return text.data;
+}
+
+/* Without a key, rows cannot be matched, so all are replaced. */
+static char *
+same_key(Relation rel)
+{
+	Oid			identity = tables_identity_index(rel);
+	Relation	index;
+	StringInfoData text;
+
+	if (!OidIsValid(identity))
+		return "false";
+	index = index_open(identity, AccessShareLock);
+	initStringInfo(&text);
+	for (int i = 0; i < index->rd_index->indnkeyatts; i++)
+	{
+		const char *name = quote_identifier(get_attname(RelationGetRelid(rel),
+														index->rd_index->indkey.values[i], false));
+
+		appendStringInfo(&text, "%st.%s = s.%s", i > 0 ? " AND " : "", name, name);
+	}
+	index_close(index, AccessShareLock);
+	return text.data;
+}
+
+/* The table is the owner's, so that its types' code runs as that role. */
+static void
+create_stage(const char *name, const TablesyncUnit *unit, Oid owner)
+{
+	Oid			user;
+	int			context;
+
+	/*
+	 * no code of users runs, and a restricted operation may not make
+	 * temporary tables
+	 */
+	GetUserIdAndSecContext(&user, &context);
+	SetUserIdAndSecContext(user, context & ~SECURITY_RESTRICTED_OPERATION);
+	internal_sql_run(psprintf("CREATE TEMP TABLE " STAGE " AS SELECT %s FROM %s WITH NO DATA",
+							  tablesync_column_list(unit->columns), name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	SetUserIdAndSecContext(user, context);
+	internal_sql_run(psprintf("ALTER TABLE pg_temp." STAGE " OWNER TO %s", quote_identifier(GetUserNameFromId(owner, false))),
+					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	CommandCounterIncrement();
+}
+
+/* ---------- rows ---------- */
+
+static uint64
+delete_rows(Relation rel, const char *query)
+{
+	Portal		portal = SPI_cursor_open_with_args(NULL, query, 0, NULL, NULL, NULL, false, 0);
+	uint64		n = 0;
+
+	for (;;)
+	{
+		SPI_cursor_fetch(portal, true, FETCH_ROWS);
+		if (SPI_processed == 0)
+			break;
+		for (uint64 i = 0; i < SPI_processed; i++)
+		{
+			bool		isnull;
+			Datum		tid = SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &isnull);
+
+			simple_table_tuple_delete(rel, (ItemPointer) DatumGetPointer(tid), GetActiveSnapshot());
+		}
+		n += SPI_processed;
+		SPI_freetuptable(SPI_tuptable);
+		CHECK_FOR_INTERRUPTS();
+	}
+	SPI_cursor_close(portal);
+	return n;
+}
+
+static void
+store_row(ApplyBulk *bulk, Relation rel, List *columns, HeapTuple tuple, TupleDesc desc)
+{
+	MemoryContext values;
+	TupleTableSlot *row = apply_bulk_row(bulk, &values);
+	MemoryContext old = MemoryContextSwitchTo(values);
+	int			i = 0;
+	ListCell   *lc;
+
+	tuple = heap_copytuple(tuple);
+	memset(row->tts_isnull, true, sizeof(bool) * RelationGetNumberOfAttributes(rel));
+	foreach(lc, columns)
+	{
+		AttrNumber	attnum = get_attnum(RelationGetRelid(rel), lfirst(lc));
+
+		row->tts_values[attnum - 1] = heap_getattr(tuple, ++i, desc, &row->tts_isnull[attnum - 1]);
+	}
+	MemoryContextSwitchTo(old);
+	apply_bulk_store(bulk);
+}
+
+static uint64
+store_rows(Relation rel, List *columns, const char *query)
+{
+	Portal		portal = SPI_cursor_open_with_args(NULL, query, 0, NULL, NULL, NULL, false, 0);
+	ApplyBulk  *bulk = apply_bulk_begin(rel);
+
+	for (;;)
+	{
+		SPI_cursor_fetch(portal, true, FETCH_ROWS);
+		if (SPI_processed == 0)
+			break;
+		for (uint64 i = 0; i < SPI_processed; i++)
+			store_row(bulk, rel, columns, SPI_tuptable->vals[i], SPI_tuptable->tupdesc);
+		SPI_freetuptable(SPI_tuptable);
+		CHECK_FOR_INTERRUPTS();
+	}
+	SPI_cursor_close(portal);
+	return apply_bulk_end(bulk);
+}
+
+/* ---------- a table ---------- */
+
+static void
+repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, uint64 *deleted, uint64 *inserted)
+{
+	Relation	rel = table_open(relid, RowExclusiveLock);
+	char	   *name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)),
+												  RelationGetRelationName(rel));
+	List	   *columns = unit->columns;
+	char	   *key = same_key(rel);
+	Oid			owner = rel->rd_rel->relowner;
+	SavedRole	saved;
+
+	create_stage(name, unit, owner);
+	user_code_begin(&saved, owner);
+	tablesync_copy_rows(source->conn, unit, RangeVarGetRelid(makeRangeVar("pg_temp", STAGE, -1), NoLock, false));
+	CommandCounterIncrement();
+	internal_sql_run("ANALYZE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	*deleted += delete_rows(rel, psprintf("SELECT t.ctid FROM ONLY %s t WHERE NOT EXISTS "
+										  "(SELECT 1 FROM pg_temp." STAGE " s WHERE %s AND ROW(%s)::record *= ROW(%s)::record)",
+										  name, key, qualified_list("s", columns), qualified_list("t", columns)));
+	CommandCounterIncrement();
+	*inserted += store_rows(rel, columns, psprintf("SELECT %s FROM pg_temp." STAGE " s "
+												   "WHERE NOT EXISTS (SELECT 1 FROM ONLY %s t WHERE %s)",
+												   qualified_list("s", columns), name, key));
+	user_code_end(&saved);
+	CommandCounterIncrement();
+	internal_sql_run("DROP TABLE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	CommandCounterIncrement();
+	table_close(rel, NoLock);
+}
+
+void
+repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *inserted)
+{
+	Oid			root = tables_oid_of(table_id);
+	List	   *tree = find_all_inheritors(root, RowExclusiveLock, NULL);
+	ListCell   *lc;
+
+	*deleted = *inserted = 0;
+	foreach(lc, tablesync_source_units(source, table_id))
+	{
+		const TablesyncUnit *unit = lfirst(lc);
+		Oid			relid = get_rel_relkind(root) != RELKIND_PARTITIONED_TABLE ? root :
+			get_relname_relid(unit->name, get_namespace_oid(unit->schema, false));
+
+		if (!list_member_oid(tree, relid))
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_TABLE),
+					 errmsg("partition \"%s.%s\" is missing on this member", unit->schema, unit->name)));
+		repair_relation(source, relid, unit, deleted, inserted);
+	}
+}

@@ -1,0 +1,337 @@
+/*-------------------------------------------------------------------------
+ *
+ * skip_entry.c
+ *		quorum.skip_entry(): the last resort for an entry that cannot be
+ *		applied.
+ *
+ * The decision is itself a log entry, quorum._skip_entry(index, node, ...). An
+ * apply worker that has stopped at `index` reads ahead to find it, and then
+ * treats `index` as a no-op. The decision thus survives crashes, reaches
+ * members that are down, and works even if every member has stopped at the
+ * same entry.
+ *
+ * When the decision is later applied in log order, all members mark the
+ * affected tables as differing on the members that skipped
+ * (quorum.difference). Until the mark is cleared, those members have no vote
+ * in quorum.verify() and are not used as a repair source.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+
+#include "apply/apply.h"
+#include "rows/capture.h"
+#include "lib/format.h"
+#include "node/session.h"
+#include "entry/entry.h"
+#include "lib/internal_sql.h"
+#include "log/rlog.h"
+#include "membership/skip_entry.h"
+
+PG_FUNCTION_INFO_V1(quorum_skip_entry);
+PG_FUNCTION_INFO_V1(quorum_do_skip_entry);
+
+#define SEARCH_ENTRIES	5000	/* in one call */
+#define SKIP_WAIT_US	INT64CONST(30000000)
+
+/* ---------- reading the log ---------- */
+
+/* Arrays for any record; in TopMemoryContext, made once. */
+static WsRecord *
+record_buffer(void)
+{
+	static WsRecord *record = NULL;
+	MemoryContext old;
+
+	if (record == NULL)
+	{
+		old = MemoryContextSwitchTo(TopMemoryContext);
+		record = apply_make_record();
+		MemoryContextSwitchTo(old);
+	}
+	return record;
+}
+
+static RlogReader *
+open_log(void)
+{
+	RlogReader *reader = NULL;
+	char		error[RLOG_ERROR_LEN] = "";
+	char	   *dir = node_log_dir();
+
+	if (rlog_reader_open(rlog_env_posix(), dir, &reader, error) != RLOG_OK)
+		reader = NULL;
+	pfree(dir);
+	return reader;
+}
+
+/* Does this entry tell this member to skip entry `index`? */
+static bool
+orders_skip(const RlogRecord *entry, uint64 index)
+{
+	WsRecord   *record = record_buffer();
+	WsReader	rd;
+	char		buf[128];
+	unsigned long long which;
+	unsigned int node;
+
+	if (entry->type != RAFT_ENTRY_DATA || !ws_stands_alone(entry->data, entry->len) ||
+		!ws_read_open(&rd, entry->data, entry->len) || rd.kind != WS_KIND_TRANSACTION ||
+		!ws_read_record(&rd, record) || record->type != 'X' || record->role.len != 0)
+		return false;
+	strlcpy(buf, record->statement.data, Min(sizeof(buf), record->statement.len + 1));
+	return sscanf(buf, "SELECT quorum._skip_entry(%llu, %u,", &which, &node) == 2 &&
+		which == index && (node == 0 || node == node_id());
+}
+
+bool
+skip_is_ordered(uint64 index)
+{
+	/* of the entry in question; searched up to here */
+	static uint64 about = 0;
+	static uint64 searched;
+	static bool ordered;
+	static RlogReader *reader = NULL;
+	uint64		last = node_known_commit_index();
+	RlogRecord	entry;
+	char		error[RLOG_ERROR_LEN];
+
+	if (about != index)
+	{
+		about = index;
+		searched = index;
+		ordered = false;
+	}
+	for (int i = 0; i < SEARCH_ENTRIES && !ordered && searched < last; i++)
+	{
+		if (reader == NULL && (reader = open_log()) == NULL)
+			return false;
+		/* committed, but maybe not here yet */
+		if (rlog_reader_get(reader, searched + 1, last, &entry, error) != RLOG_OK)
+		{
+			rlog_reader_close(reader);
+			reader = NULL;
+			break;
+		}
+		ordered = orders_skip(&entry, index);
+		searched++;
+	}
+	return ordered;
+}
+
+/* ---------- what the entry had changed ---------- */
+
+/* Does it carry the key of the whole table, as schema changes do? */
+static bool
+excludes_table(const WsReader *rd, uint32 table_id)
+{
+	uint64		key = keys_seed(table_id, 'T');
+
+	for (uint32_t i = 0; i < rd->nkeys; i++)
+		if (ws_read_key(rd, i).key == key)
+			return ws_read_key(rd, i).exclusive;
+	return false;
+}
+
+static List *
+tables_of_statement(const WsReader *rd, List *ids)
+{
+	SavedRole	saved;
+	MemoryContext caller = CurrentMemoryContext;
+
+	internal_sql_begin(&saved);
+	internal_sql_read_latest("SELECT table_id FROM quorum.replicated_table", 0, NULL, NULL);
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		uint32		table_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
+		MemoryContext old = MemoryContextSwitchTo(caller);
+
+		if (excludes_table(rd, table_id))
+			ids = list_append_unique_int(ids, (int) table_id);
+		MemoryContextSwitchTo(old);
+	}
+	internal_sql_end(&saved);
+	return ids;
+}
+
+/* The numbers of the tables that it changes, as an array's elements. */
+static char *
+tables_of(WsReader *rd)
+{
+	WsRecord   *record = record_buffer();
+	List	   *ids = NIL;
+	StringInfoData text;
+	ListCell   *lc;
+
+	while (ws_read_record(rd, record))
+	{
+		switch (record->type)
+		{
+			case 'I':
+			case 'U':
+			case 'D':
+				if (ids == NIL || llast_int(ids) != (int) record->table_id)
+					ids = list_append_unique_int(ids, (int) record->table_id);
+				break;
+			case 'T':
+				for (uint32_t i = 0; i < record->ntables; i++)
+					ids = list_append_unique_int(ids, (int) record->table_ids[i]);
+				break;
+			case 'X':
+				ids = tables_of_statement(rd, ids);
+				break;
+			default:
+				break;
+		}
+	}
+	initStringInfo(&text);
+	foreach(lc, ids)
+		appendStringInfo(&text, "%s%d", text.len > 0 ? ", " : "", lfirst_int(lc));
+	return text.data;
+}
+
+static char *
+read_changed_tables(uint64 index, bool everywhere)
+{
+	RlogReader *reader = open_log();
+	char		error[RLOG_ERROR_LEN] = "";
+	char	   *tables = NULL;
+	RlogRecord	entry;
+	WsReader	rd;
+
+	if (reader == NULL || rlog_reader_get(reader, index, node_known_commit_index(), &entry, error) != RLOG_OK)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("could not read entry " UINT64_FORMAT " of the log", index),
+				 error[0] ? errdetail("%s.", error) : 0));
+	if (entry.type == RAFT_ENTRY_DATA && ws_read_open(&rd, entry.data, entry.len) &&
+		rd.kind == WS_KIND_TRANSACTION)
+		tables = tables_of(&rd);
+	rlog_reader_close(reader);
+	if (tables == NULL && !everywhere)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("entry " UINT64_FORMAT " is not a transaction, and all members must agree on it", index),
+				 errhint("Use quorum.skip_entry(..., everywhere => true).")));
+	return tables ? tables : "";
+}
+
+/* ---------- quorum.skip_entry ---------- */
+
+static void
+require_stopped_at(uint64 index)
+{
+	uint64		stopped = node_stopped_index();
+
+	if (stopped == index)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 stopped == 0 ? errmsg("this member is applying the log, so there is nothing to skip") :
+			 errmsg("this member is stopped at entry " UINT64_FORMAT " of the log, not at " UINT64_FORMAT, stopped, index),
+			 errhint("Call it on a member that quorum.members shows with this stopped_index.")));
+}
+
+/* A member of the right version can apply such an entry, so nothing need be lost. */
+static void
+refuse_if_newer(uint64 index)
+{
+	bool		newer;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	newer = format_says_newer(node_shared->apply_detail);
+	LWLockRelease(node_shared->status_lock);
+	if (newer)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("entry " UINT64_FORMAT " of the log was " WRITTEN_BY_NEWER, index),
+				 errdetail("It can be skipped only with everywhere => true, in case no version can apply it."),
+				 errhint(NEWER_HINT)));
+}
+
+/* Members that have not applied it: this one, or all of those. Two arrays' elements. */
+static void
+members_without(uint64 index, bool everywhere, StringInfo ids, StringInfo names)
+{
+	SavedRole	saved;
+
+	internal_sql_begin(&saved);
+	internal_sql_read_latest(psprintf("SELECT node_id, quote_literal(node_name) FROM quorum._members() WHERE node_id = %u OR "
+									  "(%s AND coalesce(applied_index, 0) < " UINT64_FORMAT ")",
+									  node_id(), everywhere ? "true" : "false", index), 0, NULL, NULL);
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		appendStringInfo(ids, "%s%s", i > 0 ? ", " : "", internal_sql_text(i, 1));
+		appendStringInfo(names, "%s%s", i > 0 ? ", " : "", internal_sql_text(i, 2));
+	}
+	internal_sql_end(&saved);
+}
+
+/*
+ * quorum.skip_entry(index, reason, everywhere): skip the entry at which the
+ * apply worker has stopped, here or on every member stopped there.
+ */
+Datum
+quorum_skip_entry(PG_FUNCTION_ARGS)
+{
+	uint64		index = (uint64) PG_GETARG_INT64(0);
+	char	   *reason = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	bool		everywhere = PG_GETARG_BOOL(2);
+	StringInfoData ids;
+	StringInfoData names;
+	char	   *tables;
+
+	if (!superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be superuser to skip an entry of the log")));
+	node_require_member();
+	require_stopped_at(index);
+	if (!everywhere)
+		refuse_if_newer(index);
+	tables = read_changed_tables(index, everywhere);
+	initStringInfo(&ids);
+	initStringInfo(&names);
+	members_without(index, everywhere, &ids, &names);
+	(void) logentry_submit(psprintf("SELECT quorum._skip_entry(" UINT64_FORMAT ", %u, %s, ARRAY[%s]::int[], "
+									"ARRAY[%s]::bigint[], ARRAY[%s]::text[])",
+									index, everywhere ? 0 : node_id(), quote_literal_cstr(reason),
+									tables, ids.data, names.data), true);
+	if (!node_wait_applied(index, node_monotonic_us() + SKIP_WAIT_US))
+		ereport(WARNING,
+				(errmsg("the entry has not been skipped yet"),
+				 errhint("It will be skipped shortly; see quorum.members.")));
+	PG_RETURN_VOID();
+}
+
+/*
+ * _skip_entry(index, node, reason, tables, nodes, names) - part of the log.
+ */
+Datum
+quorum_do_skip_entry(PG_FUNCTION_ARGS)
+{
+	Oid			types[] = {INT8OID, TEXTOID, INT4ARRAYOID, INT8ARRAYOID, TEXTARRAYOID};
+	Datum		values[] = {PG_GETARG_DATUM(0), PG_GETARG_DATUM(2), PG_GETARG_DATUM(3),
+	PG_GETARG_DATUM(4), PG_GETARG_DATUM(5)};
+	SavedRole	saved;
+
+	logentry_require_applying("_skip_entry");
+	internal_sql_begin(&saved);
+	internal_sql_run("INSERT INTO quorum.difference (table_id, node_id, node_name, log_index, key_ranges, skipped) "
+					 "SELECT t, n, m, $1, '{true}', $2 FROM unnest($3) t, unnest($4, $5) AS d (n, m) "
+					 "ON CONFLICT (table_id, node_id) DO UPDATE SET skipped = excluded.skipped",
+					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
+	internal_sql_end(&saved);
+	ereport(LOG,
+			(errmsg("pg_quorum: entry " UINT64_FORMAT " of the log was skipped by an administrator: %s",
+					(uint64) PG_GETARG_INT64(0), TextDatumGetCString(PG_GETARG_DATUM(2))),
+			 errhidecontext(true)));
+	PG_RETURN_VOID();
+}

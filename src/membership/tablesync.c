@@ -1,0 +1,403 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync.c
+ *		Table sync: copying all replicated tables from another member at one
+ *		log index.
+ *
+ * This runs in the apply worker. A joining server loads the schema, then the
+ * rows, several tables in parallel, and then indexes, constraints and
+ * triggers. That takes many transactions. Until the last one commits, the
+ * applied index is 0 and the marker file (node/tablesync_state.c) exists,
+ * so the loaded data is invalid; after a crash or error we start over with a
+ * new snapshot, once what the attempt created is gone (tablesync_undo.c).
+ *
+ * The last transaction sets the replication origin to the sync's index, like
+ * any entry's commit. The Raft worker then continues the log from there and
+ * removes the marker.
+ *
+ * A member that has merely fallen behind keeps serving reads; see
+ * tablesync_catchup.c.
+ *
+ * We retry until the sync succeeds or is no longer needed, each time with the
+ * next suitable source. quorum.status shows the last failure.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "replication/origin.h"
+#include "storage/latch.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
+
+#include "node/clock/clock.h"
+#include "compat.h"
+#include "membership/tablesync.h"
+#include "membership/tablesync_internal.h"
+#include "membership/tablesync_stale.h"
+#include "rows/tables.h"
+
+#define SOURCE_WAIT_MS		100
+#define RETRY_FIRST_MS		200
+#define RETRY_LAST_MS		10000
+#define DONE_RETRY_MS		100
+#define STATEMENTS_PER_XACT	16
+
+static int	failures = 0;		/* in a row */
+
+/* ---------- the last transaction ---------- */
+
+static void
+notify_raft_worker(const NodeTablesyncPoint *point)
+{
+	/* Flush the tables' commit before the log changes. */
+	(void) replorigin_get_progress(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), true);
+	node_tablesync_done(point);
+}
+
+/*
+ * At startup, finish an interrupted table sync. If the marker says that it
+ * reached its last transaction and the origin shows that this committed, only
+ * the Raft worker's part remains. Otherwise the marker causes a new sync.
+ */
+void
+tablesync_resume(const TablesyncCallbacks *callbacks)
+{
+	NodeTablesyncPoint point;
+
+	if (!node_tablesync_was_loaded(&point))
+		return;
+	if (point.index != node_applied_index())
+	{
+		free(point.conf);
+		return;
+	}
+	for (bool done = false; !done;)
+	{
+		volatile bool good = true;
+
+		PG_TRY();
+		{
+			StartTransactionCommand();
+			notify_raft_worker(&point);
+			CommitTransactionCommand();
+		}
+		PG_CATCH();
+		{
+			/* it is not running yet */
+			FreeErrorData(callbacks->clean_up_after_error());
+			good = false;
+		}
+		PG_END_TRY();
+		done = good;
+		if (!good)
+			callbacks->pause_ms(DONE_RETRY_MS);
+	}
+	free(point.conf);
+	tablesync_guard_over();
+}
+
+/* ---------- a server that has nothing yet ---------- */
+
+static TablesyncUse
+use_fresh(const char *schema, const char *name, void *arg)
+{
+	const TablesyncRelation *r = tablesync_source_relation(arg, schema, name);
+
+	return r == NULL ? TABLESYNC_ALSO : r->here ? TABLESYNC_COMPLETE : TABLESYNC_CREATE;
+}
+
+static bool
+was_here(const TablesyncSource *source, const TablesyncUnit *unit)
+{
+	const TablesyncRelation *r = tablesync_source_relation(source, unit->schema, unit->name);
+
+	return r != NULL && r->here;
+}
+
+static char *
+array_literal(List *names)
+{
+	StringInfoData text;
+	ListCell   *lc;
+
+	initStringInfo(&text);
+	appendStringInfoString(&text, "ARRAY[");
+	foreach(lc, names)
+		appendStringInfo(&text, "%s%s", foreach_current_index(lc) > 0 ? ", " : "",
+						 quote_literal_cstr(lfirst(lc)));
+	appendStringInfoString(&text, "]::text[]");
+	return text.data;
+}
+
+static void
+note_units(TablesyncSource *source)
+{
+	ListCell   *lc;
+
+	foreach(lc, source->units)
+	{
+		TablesyncUnit *unit = lfirst(lc);
+
+		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
+												UINT64_FORMAT ", %s)",
+												foreach_current_index(lc),
+												quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)),
+												quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name),
+												array_literal(unit->columns), unit->binary ? "true" : "false",
+												unit->bytes, was_here(source, unit) ? "false" : "true"));
+	}
+}
+
+static void
+show_totals(const TablesyncSource *source)
+{
+	uint64		bytes = 0;
+	ListCell   *lc;
+
+	foreach(lc, source->units)
+		bytes += ((TablesyncUnit *) lfirst(lc))->bytes;
+	SpinLockAcquire(&tablesync_shared->mutex);
+	tablesync_shared->entry = source->point.index;
+	tablesync_shared->tables_total = list_length(source->units);
+	tablesync_shared->bytes_total = bytes;
+	SpinLockRelease(&tablesync_shared->mutex);
+}
+
+/* Cancels sessions that block us (apply_conflict.c). */
+static void
+undo_attempt(uint64 index)
+{
+	node_apply_busy(index);
+	tablesync_undo();
+	node_apply_busy(0);
+}
+
+/*
+ * Indexes, constraints and triggers, in transactions that fit the lock table.
+ * An object is committed only with the owner that it is to have.
+ */
+static void
+complete_tables(TablesyncSource *source, List *statements)
+{
+	List	   *batch = NIL;
+	ListCell   *lc;
+
+	foreach(lc, statements)
+	{
+		ListCell   *next = lnext(statements, lc);
+
+		batch = lappend(batch, lfirst(lc));
+		if (next != NULL &&
+			(list_length(batch) < STATEMENTS_PER_XACT || ((TablesyncStatement *) lfirst(next))->target == NULL))
+			continue;
+		tablesync_begin();
+		tablesync_run_statements(batch, true, use_fresh, source);
+		tablesync_created_list();
+		tablesync_end();
+		batch = NIL;
+	}
+}
+
+static void
+load_fresh(TablesyncSource *source)
+{
+	List	   *before;
+	List	   *after;
+
+	undo_attempt(source->point.index);
+	tablesync_show_phase(TABLESYNC_SCHEMA);
+	before = tablesync_dump(source->conninfo, "pre-data", source->snapshot, NIL);
+	after = tablesync_dump(source->conninfo, "post-data", source->snapshot, NIL);
+	tablesync_begin();
+	tablesync_check(source);
+	tablesync_created_begin();
+	tablesync_add_extensions(source, &before, &after);
+	tablesync_copy_roles(source);
+	tablesync_run_statements(before, false, use_fresh, source);
+	note_units(source);
+	tablesync_created_list();
+	tablesync_guard_tables(source, true);
+	tablesync_end();
+
+	tablesync_show_phase(TABLESYNC_DATA);
+	tablesync_copy_all(source->conn, source->conninfo, source->snapshot);
+	tablesync_begin();
+	tablesync_load_state(source);
+	tablesync_end();
+	member_disconnect(source->conn);
+	source->conn = NULL;
+
+	tablesync_show_phase(TABLESYNC_INDEXES);
+	node_apply_busy(source->point.index);
+	complete_tables(source, after);
+	tablesync_begin();
+	tablesync_note_replacing(); /* Older snapshots could see a partial state. */
+	tablesync_guard_tables(source, false);
+	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
+	tablesync_commit(source);
+}
+
+/* ---------- choosing, trying, failing ---------- */
+
+/* The next member, round-robin, that has applied enough. False: none now. */
+static bool
+choose_source(uint64 least, NodeSqlAddress *sql)
+{
+	int			n;
+	NodeTablesyncSource *sources = node_tablesync_sources(&n);
+	int			good = 0;
+
+	for (int i = 0; i < n; i++)
+		if (sources[i].applied_index >= least)
+			sources[good++] = sources[i];
+	if (good > 0)
+		*sql = sources[failures % good].sql;
+	pfree(sources);
+	return good > 0;
+}
+
+static void
+tablesync_load(const NodeSqlAddress *sql, uint64 least)
+{
+	TablesyncSource source;
+
+	SpinLockAcquire(&tablesync_shared->mutex);
+	tablesync_shared->attempts++;
+	tablesync_shared->begun_us = node_monotonic_us();
+	strlcpy(tablesync_shared->source, sql->name, sizeof(tablesync_shared->source));
+	SpinLockRelease(&tablesync_shared->mutex);
+	tablesync_show_phase(TABLESYNC_CONNECT);
+
+	tablesync_begin();			/* for the name of this server's superuser */
+	tablesync_source_open(&source, sql);
+	tablesync_end();
+	if (tablesync_adopt(&source))
+	{
+		member_disconnect(source.conn);
+		tablesync_guard_over();
+		tablesync_show_phase(TABLESYNC_LOG);
+		return;
+	}
+	tablesync_source_begin(&source, least);
+	tablesync_begin();
+	tablesync_source_describe(&source);
+	tablesync_end();
+	show_totals(&source);
+	node_tablesync_begun(&source.point);
+	ereport(LOG,
+			(errmsg("pg_quorum: starting table sync at entry " UINT64_FORMAT " from member \"%s\"",
+					source.point.index, sql->name)));
+	if (node_applied_index() == 0)
+		load_fresh(&source);
+	else
+		tablesync_replace(&source);
+	tablesync_created_end();
+	tablesync_guard_over();
+	tablesync_show_phase(TABLESYNC_LOG);
+}
+
+static void
+report_failure(const ErrorData *edata)
+{
+	static char last[NODE_DETAIL_LEN];
+	char		reason[NODE_DETAIL_LEN];
+
+	failures++;
+	snprintf(reason, sizeof(reason), TABLESYNC_FAILED "%s%s%s", edata->message,
+			 edata->detail ? ". " : "", edata->detail ? edata->detail : "");
+	node_apply_detail(reason);
+	if (failures > 1 && strcmp(reason, last) == 0)
+		return;
+	strlcpy(last, reason, sizeof(last));
+	ereport(LOG,
+			(errcode(edata->sqlerrcode),
+			 errmsg("pg_quorum: table sync failed: %s", edata->message),
+			 edata->detail ? errdetail_internal("%s", edata->detail) : 0,
+			 edata->hint ? errhint("%s", edata->hint) : 0,
+			 edata->context ? errcontext("%s", edata->context) : 0));
+}
+
+/* If this fails as well, the next attempt begins with it, and reports why. */
+static void
+clean_up_after_failure(const TablesyncCallbacks *callbacks)
+{
+	uint64		least;
+
+	if (node_applied_index() != 0 || !node_tablesync_wanted(&least))
+		return;
+	PG_TRY();
+	{
+		undo_attempt(Max(least, 1));
+	}
+	PG_CATCH();
+	{
+		FreeErrorData(callbacks->clean_up_after_error());
+		node_apply_busy(0);
+	}
+	PG_END_TRY();
+}
+
+bool
+tablesync_iteration(const TablesyncCallbacks *callbacks)
+{
+	uint64		least;
+	NodeSqlAddress sql;
+	volatile bool good = true;
+
+	if (!node_tablesync_wanted(&least))
+		return false;
+	if (tablesync_context == NULL)
+		tablesync_context = AllocSetContextCreate(TopMemoryContext, "tablesync", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(tablesync_context);
+	if (!choose_source(least, &sql))
+	{
+		node_apply_detail("no source for a table sync is reachable now");
+		callbacks->pause_ms(SOURCE_WAIT_MS);
+		return true;
+	}
+	pgstat_report_activity(STATE_RUNNING, "table sync");
+	node_apply_detail(failures == 0 ? "table sync is in progress" : NULL);
+	PG_TRY();
+	{
+		tablesync_load(&sql, least);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *edata = callbacks->clean_up_after_error();
+
+		node_apply_busy(0);
+		tablesync_created_end();
+		tablesync_copy_stop();
+		member_disconnect_all();
+		node_tablesync_over();
+		report_failure(edata);
+		FreeErrorData(edata);
+		good = false;
+	}
+	PG_END_TRY();
+	if (!good)
+		clean_up_after_failure(callbacks);
+	MemoryContextSwitchTo(TopMemoryContext);
+	MemoryContextReset(tablesync_context);
+	if (good)
+	{
+		failures = 0;
+		node_apply_detail(NULL);
+	}
+	else
+		callbacks->pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 10), RETRY_LAST_MS));
+	return true;
+}

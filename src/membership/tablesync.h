@@ -1,0 +1,77 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync.h
+ *		The public header of src/membership: all that other folders may use. See
+ *		README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_TABLESYNC_H
+#define PGQ_TABLESYNC_H
+
+#include "postgres.h"
+
+#include "catalog/objectaccess.h"
+#include "utils/snapshot.h"
+
+#include "membership/cluster_query.h"
+#include "membership/repair.h"
+#include "membership/skip_entry.h"
+#include "membership/tablesync_guard.h"
+#include "membership/tablesync_stale.h"
+
+/* What a table sync needs of the apply worker, in which it runs. */
+typedef struct TablesyncCallbacks
+{
+	ErrorData  *(*clean_up_after_error) (void); /* in a PG_CATCH block */
+	void		(*pause_ms) (int64 duration_ms);
+} TablesyncCallbacks;
+
+/* ---------- tablesync_snapshot.c ---------- */
+
+/*
+ * The log index of a snapshot: it sees exactly the entries up to this one
+ * (tablesync_snapshot.c). Raises 40001 if the snapshot is too old to tell.
+ */
+extern uint64 replication_snapshot_index(Snapshot snapshot);
+
+/* ---------- tablesync_progress.c ---------- */
+
+extern Size tablesync_shmem_size(void);
+extern void tablesync_shmem_init(void);
+
+/* For the member's report; an empty phase: no tables are being copied. Does not throw. */
+extern void tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes, uint64 *bytes_total);
+
+/* ---------- tablesync_join.c ---------- */
+
+extern void tablesync_define_settings(void);
+
+/* ---------- tablesync_copy.c ---------- */
+
+extern void tablesync_copy_abandon(void);
+
+/* ---------- tablesync_schema.c ---------- */
+
+/*
+ * Run in a subtransaction and return its error, or NULL. A trial always rolls
+ * back.
+ */
+extern ErrorData *tablesync_run_statement(const char *text, bool trial);
+
+/* ---------- tablesync_created.c ---------- */
+
+extern void tablesync_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg);
+
+/* ---------- tablesync.c ---------- */
+
+/*
+ * In the apply worker: run a table sync if one is needed, else return false.
+ * Throws only FATAL.
+ */
+extern bool tablesync_iteration(const TablesyncCallbacks *callbacks);
+
+/* At its start: a table sync that was loaded just before a crash. */
+extern void tablesync_resume(const TablesyncCallbacks *callbacks);
+
+#endif							/* PGQ_TABLESYNC_H */

@@ -1,0 +1,299 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_internal.h
+ *		Declarations shared by the files of src/membership.
+ *
+ *	tablesync.c		main loop of a sync, in the apply worker
+ *	tablesync_source.c	SQL functions that the source member runs
+ *	tablesync_snapshot.c	the log index of a snapshot
+ *	tablesync_schema.c	pg_dump's statements: parse, filter, run
+ *	tablesync_extension.c	what pg_dump leaves out about extensions
+ *	tablesync_index.c	indexes that cannot be built from the rows
+ *	tablesync_created.c	what an attempt has created
+ *	tablesync_undo.c	removing that after a failure
+ *	tablesync_copy.c	rows, table by table, in several workers
+ *	tablesync_catchup.c	a member that has tables: all of them in one transaction
+ *	tablesync_guard.c	denying access to tables that are being loaded
+ *	tablesync_stale.c	rejecting snapshots from before a sync
+ *	tablesync_adopt.c	a server that joins with tables of the cluster
+ *	tablesync_state.c	the extension's own tables, and sequences
+ *	tablesync_check.c	obstacles, reported before anything is done
+ *	tablesync_join.c	quorum.join_cluster
+ *	tablesync_progress.c	shared memory, quorum.join_progress
+ *	tablesync_xact.c	local transactions
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_TABLESYNC_INTERNAL_H
+#define PGQ_TABLESYNC_INTERNAL_H
+
+#include "postgres.h"
+
+#include "nodes/parsenodes.h"
+#include "nodes/pg_list.h"
+#include "port/atomics.h"
+#include "storage/s_lock.h"
+#include "utils/rel.h"
+
+#include "lib/internal_sql.h"
+#include "node/session.h"
+#include "membership/tablesync.h"
+
+#define TABLESYNC_CONNINFO_LEN	4096
+#define TABLESYNC_NAME_LEN		(2 * NAMEDATALEN + 8)
+
+/* ---------- shared memory (tablesync_progress.c) ---------- */
+
+typedef enum TablesyncPhaseShown
+{
+	TABLESYNC_IDLE = 0,			/* none since this server started */
+	TABLESYNC_CONNECT,
+	TABLESYNC_SCHEMA,
+	TABLESYNC_DATA,
+	TABLESYNC_INDEXES,
+	TABLESYNC_LOG				/* in the tables; the log follows */
+} TablesyncPhaseShown;
+
+/*
+ * Zero at the server's start. The apply worker writes, its copy workers add to
+ * the counters and leave their error; sessions read. The counters are atomic,
+ * the rest is under the mutex. A crash starts with nothing: the tables and the
+ * mark (node/tablesync_state.c) say how far it had come.
+ */
+typedef struct TablesyncShared
+{
+	slock_t		mutex;
+	TablesyncPhaseShown phase;
+	uint64		entry;
+	uint32		attempts;
+	int64		begun_us;
+	int64		copy_begun_us;
+	int64		copy_ended_us;
+	uint32		tables_total;
+	uint64		bytes_total;
+	char		source[NODE_NAME_LEN];
+	char		table[TABLESYNC_NAME_LEN];
+	pg_atomic_uint32 tables_done;
+	pg_atomic_uint64 bytes;
+	pg_atomic_uint64 rows;
+	pg_atomic_uint32 guarded;	/* tablesync_guard.c */
+	pg_atomic_uint64 replaced_xid;	/* tablesync_stale.c; 0: none since server
+									 * start */
+
+	/* for copy workers, of this attempt only */
+	pg_atomic_uint32 attempt;	/* 0: stop */
+	char		conninfo[TABLESYNC_CONNINFO_LEN];
+	char		snapshot[64];
+	int			error_sqlstate; /* 0 none: the first that a worker met */
+	char		error[NODE_DETAIL_LEN];
+} TablesyncShared;
+
+extern TablesyncShared *tablesync_shared;
+
+extern int	quorum_copy_workers;
+
+/* How quorum.status.detail begins while an attempt has failed. */
+#define TABLESYNC_FAILED	"table sync failed: "
+
+extern void tablesync_show_phase(TablesyncPhaseShown phase);
+extern void tablesync_show_table(const char *schema, const char *name);
+
+typedef struct TablesyncProgress
+{
+	TablesyncPhaseShown phase;
+	const char *phase_name;
+	char		source[NODE_NAME_LEN];
+	char		table[TABLESYNC_NAME_LEN];
+	uint64		entry;
+	uint32		attempts;
+	uint32		tables_done;
+	uint32		tables_total;
+	uint64		bytes;
+	uint64		bytes_total;
+	uint64		rows;
+	int64		elapsed_us;
+	uint64		rate;			/* bytes a second; 0 not known */
+	int64		remaining_us;	/* of the copying; -1 not known */
+} TablesyncProgress;
+
+extern void tablesync_get_progress(TablesyncProgress *p);
+
+/* How far it is, as a sentence; NULL: none has been begun. */
+extern char *tablesync_progress_text(void);
+
+/* ---------- tablesync_copy.c ---------- */
+
+/* A table or partition that holds rows, as the source has it. */
+typedef struct TablesyncUnit
+{
+	uint32		table_id;
+	char	   *schema;
+	char	   *name;
+	List	   *columns;		/* of char *; the stored ones */
+	bool		binary;
+	uint64		bytes;
+} TablesyncUnit;
+
+/*
+ * Copy the rows visible to the connection's snapshot into relation `into`.
+ * Initial sync, catch-up and repair all use this, and differ only in the
+ * target (README.md).
+ */
+extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
+extern List *tablesync_text_array(const char *literal); /* of char * */
+extern char *tablesync_column_list(List *columns);
+
+/* Rows of quorum._tablesync_table, all of them; `holder` must stay alive meanwhile. */
+extern void tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot);
+extern void tablesync_copy_stop(void);
+
+extern PGDLLEXPORT void tablesync_copy_main(Datum arg);
+
+/* ---------- tablesync_schema.c ---------- */
+
+typedef struct TablesyncSource TablesyncSource;
+
+typedef struct TablesyncStatement
+{
+	char	   *text;
+	Node	   *stmt;
+	RangeVar   *target;			/* the relation that it is about, or NULL */
+	const RoleSpec *next_owner; /* of the next OWNER TO in the script, or NULL */
+	bool		may_exist;		/* what it creates, and that is no error */
+} TablesyncStatement;
+
+/* The statements of a script that are to be run. Changes the text. */
+extern List *tablesync_parse(char *script);
+
+/* The type that it makes; NULL: none. */
+extern TypeName *tablesync_made_type(const TablesyncStatement *statement);
+
+/*
+ * section: "pre-data" or "post-data"; snapshot NULL: now. excluded: quoted names of
+ * relations to leave out; NIL: all of the database, with its own settings.
+ */
+extern List *tablesync_dump(const char *conninfo, const char *section, const char *snapshot,
+							List *excluded);
+extern void tablesync_check_programs(void);
+
+/* Creates missing roles as on the source: attributes, passwords, settings, memberships. */
+extern void tablesync_copy_roles(TablesyncSource *source);
+
+/* What to do with statements about that relation. */
+typedef enum TablesyncUse
+{
+	TABLESYNC_CREATE,			/* run them; errors are fatal to the sync */
+	TABLESYNC_COMPLETE,			/* it exists; add only indexes and triggers */
+	TABLESYNC_ALSO,				/* not replicated; run them and only log
+								 * errors */
+	TABLESYNC_LEAVE				/* skip them */
+} TablesyncUse;
+
+typedef TablesyncUse (*TablesyncUseFn) (const char *schema, const char *name, void *arg);
+extern void tablesync_run_statements(List *statements, bool has_rows, TablesyncUseFn use, void *arg);
+
+/* ---------- tablesync_extension.c ---------- */
+
+extern void tablesync_add_extensions(const TablesyncSource *source, List **before, List **after);
+
+/* ---------- tablesync_index.c ---------- */
+
+extern bool tablesync_builds_index(const TablesyncStatement *statement);
+extern bool tablesync_force_index(const TablesyncStatement *statement, const ErrorData *cause);
+extern void tablesync_swap_heap(Oid relid, Oid new_heap);
+
+/* ---------- tablesync_created.c ---------- */
+
+/* Between these, objects that this process creates are noted. */
+extern void tablesync_created_begin(void);
+extern void tablesync_created_end(void);
+
+extern void tablesync_created_list(void);
+extern void tablesync_unlock_created(void);
+
+/* ---------- tablesync_undo.c ---------- */
+
+extern void tablesync_undo(void);
+
+/* ---------- tablesync_source.c: queries to the source ---------- */
+
+typedef struct TablesyncRelation
+{
+	uint32		table_id;
+	char	   *schema;
+	char	   *name;
+	char		relkind;
+	bool		is_root;
+	/* roots */
+	char	   *fingerprint;	/* NULL in an initial sync */
+	bool		here;			/* in this server, before anything is done
+								 * (tablesync_check) */
+	char	   *owner_table;	/* of a sequence, or NULL */
+} TablesyncRelation;
+
+struct TablesyncSource
+{
+	NodeSqlAddress sql;
+	char	   *conninfo;
+	PGconn	   *conn;			/* in its transaction, if begun */
+	char	   *snapshot;
+	NodeTablesyncPoint point;
+	List	   *relations;		/* of TablesyncRelation */
+	List	   *units;			/* of TablesyncUnit, largest first */
+	List	   *excluded;		/* of char *, quoted */
+	MemberRows *sequences;		/* name, last_value, is_called */
+	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up
+								 * to point */
+};
+
+extern void tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql);
+
+/* Take the snapshot that all further queries see, at entry `least` or later. */
+extern void tablesync_source_begin(TablesyncSource *source, uint64 least);
+
+/* table_id: of which replicated table; 0: of all. */
+extern List *tablesync_source_units(const TablesyncSource *source, uint32 table_id);
+extern void tablesync_source_describe(TablesyncSource *source);
+extern char *tablesync_describe_here(const char *function, Oid relid);
+extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name);
+
+/* ---------- tablesync_check.c ---------- */
+
+/* ERROR when the source's tables cannot come into this server, which is joining. */
+extern void tablesync_check(TablesyncSource *source);
+
+/* ---------- tablesync_guard.c ---------- */
+
+extern void tablesync_guard_tables(const TablesyncSource *source, bool on);
+extern void tablesync_guard_drop_all(void);
+extern void tablesync_guard_over(void);
+
+/* ---------- tablesync_state.c ---------- */
+
+extern void tablesync_load_state(const TablesyncSource *source);
+
+/* ---------- tablesync_adopt.c ---------- */
+
+extern bool tablesync_adopt(TablesyncSource *source);
+
+/* ---------- tablesync_catchup.c ---------- */
+
+extern void tablesync_replace(TablesyncSource *source);
+
+/* ---------- tablesync_xact.c ---------- */
+
+extern MemoryContext tablesync_context; /* reset after each attempt */
+
+/* A transaction of the apply worker's, with a snapshot, in the table sync's memory. */
+extern void tablesync_begin(void);
+extern void tablesync_end(void);
+
+/* The last transaction: its commit sets the applied index to that entry. */
+extern void tablesync_commit(const TablesyncSource *source);
+
+/* ---------- repair_rows.c ---------- */
+
+/* The table's rows become those that the source's snapshot shows; with SPI connected. */
+extern void repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *inserted);
+
+#endif							/* PGQ_TABLESYNC_INTERNAL_H */

@@ -1,0 +1,757 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_schema.c
+ *		Copying the schema of replicated tables with pg_dump.
+ *
+ * We run this server's pg_dump against the source under the sync's snapshot,
+ * as a child process read through a nonblocking pipe. Its script is split by
+ * the parser and run statement by statement, each in a subtransaction. Errors
+ * for objects other than relations (types, functions, extensions) are
+ * tolerated, since they may already exist or not be needed. If a replicated
+ * table does need one, its own statement fails, and that is an error.
+ *
+ * The script needs a superuser, but most of it is users' text (lib/user_text.h).
+ * Constraints are not validated: the source has done that for the same rows.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <fcntl.h>
+#include <signal.h>
+#include <unistd.h>
+
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "parser/parse_type.h"
+#include "parser/parser.h"
+#include "parser/scanner.h"
+#include "storage/fd.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "tcop/tcopprot.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/resowner.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+#include "utils/wait_event.h"
+
+#include "apply/apply.h"
+#include "compat.h"
+#include "lib/backend_util.h"
+#include "node/remote/remote.h"
+#include "lib/subxact.h"
+#include "lib/user_code.h"
+#include "lib/user_text.h"
+#include "node/session.h"
+#include "membership/tablesync.h"
+#include "membership/tablesync_internal.h"
+
+#define DUMP_ERROR_FILE		NODE_DIRECTORY "/dump.err"
+#define DUMP_PROBE_MS	10000
+#define MAX_COMMAND			120000	/* bytes; the kernel's limit of one
+									 * argument is 128 KB */
+
+/* ---------- running pg_dump ---------- */
+
+static void
+append_argument(StringInfo command, const char *argument)
+{
+	appendStringInfoString(command, " '");
+	for (const char *c = argument; *c; c++)
+	{
+		if (*c == '\'')
+			appendStringInfoString(command, "'\\''");
+		else
+			appendStringInfoChar(command, *c);
+	}
+	appendStringInfoChar(command, '\'');
+}
+
+static char *
+program_path(const char *program)
+{
+	char	   *path = pstrdup(my_exec_path);
+	char	   *slash = strrchr(path, '/');
+
+	if (slash == NULL)
+		elog(ERROR, "the server does not know where its binaries are");
+	*slash = '\0';
+	path = psprintf("%s/%s", path, program);
+	if (access(path, X_OK) != 0)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not execute \"%s\": %m", path),
+				 errdetail("pg_dump and pg_dumpall are needed to copy the schema and roles."),
+				 errhint("Install the client programs of this PostgreSQL version beside the server.")));
+	return path;
+}
+
+void
+tablesync_check_programs(void)
+{
+	(void) program_path("pg_dump");
+	(void) program_path("pg_dumpall");
+}
+
+static char *
+dump_command(const char *conninfo, const char *section, const char *snapshot, List *excluded)
+{
+	StringInfoData command;
+	Size		bare;
+	ListCell   *lc;
+
+	initStringInfo(&command);
+	append_argument(&command, program_path("pg_dump"));
+	append_argument(&command, psprintf("--dbname=%s", conninfo));
+	append_argument(&command, psprintf("--section=%s", section));
+	if (snapshot)
+		append_argument(&command, psprintf("--snapshot=%s", snapshot));
+	appendStringInfoString(&command, " --no-password --no-tablespaces --no-subscriptions"
+						   " --exclude-schema=quorum --lock-wait-timeout=60000");
+	/* settings, owner and privileges of the database come before all else */
+	if (excluded == NIL && strcmp(section, "pre-data") == 0)
+		appendStringInfoString(&command, " --create");
+	bare = command.len;
+	foreach(lc, excluded)
+	{
+		append_argument(&command, psprintf("--exclude-table=%s", (char *) lfirst(lc)));
+		if (command.len > MAX_COMMAND)
+		{
+			/* Too long: dump all relations, and skip their statements later. */
+			command.len = bare;
+			command.data[bare] = '\0';
+			break;
+		}
+	}
+	appendStringInfo(&command, " 2>%s", DUMP_ERROR_FILE);
+	return command.data;
+}
+
+static char *
+first_error_line(void)
+{
+	char		buf[NODE_DETAIL_LEN * 2];
+	int			fd = open(DUMP_ERROR_FILE, O_RDONLY);
+	ssize_t		len = fd >= 0 ? read(fd, buf, sizeof(buf) - 1) : 0;
+
+	if (fd >= 0)
+		close(fd);
+	buf[Max(len, 0)] = '\0';
+
+	while (len > 0 && buf[len - 1] == '\n')
+		buf[--len] = '\0';
+
+	return pstrdup(buf);
+}
+
+/* pg_dump has no limit for a source that has stopped responding. */
+static char *
+read_all(FILE *stream, const char *conninfo)
+{
+	StringInfoData text;
+	int			fd = fileno(stream);
+	int64		probed_us = node_monotonic_us();
+
+	initStringInfo(&text);
+	if (fcntl(fd, F_SETFL, O_NONBLOCK) < 0)
+		elog(ERROR, "could not set pipe to nonblocking mode: %m");
+	for (;;)
+	{
+		ssize_t		len;
+
+		enlargeStringInfo(&text, 65536);
+		len = read(fd, text.data + text.len, 65536);
+		if (len > 0)
+		{
+			text.		len += len;
+			text.		data[text.len] = '\0';
+
+			continue;
+		}
+		if (len == 0)
+			return text.data;
+
+		if (errno != EAGAIN && errno != EINTR)
+			ereport(ERROR, (errcode_for_file_access(), errmsg("could not read from pg_dump: %m")));
+		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+								 fd, DUMP_PROBE_MS, PG_WAIT_EXTENSION);
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+		if (node_monotonic_us() - probed_us < DUMP_PROBE_MS * INT64CONST(1000))
+			continue;
+		if (!remote_is_alive(conninfo))
+			ereport(ERROR,
+					(errcode(ERRCODE_CONNECTION_FAILURE),
+					 errmsg("pg_dump could not read the schema of the source member"),
+					 errdetail("That server has stopped responding.")));
+		probed_us = node_monotonic_us();
+	}
+}
+
+/* The first line of the output, read past the stream's buffer. 0 if there is none. */
+static pg_noinline pid_t
+read_pid(FILE *stream)
+{
+	pid_t		pid = 0;
+	char		digit;
+
+	while (read(fileno(stream), &digit, 1) == 1 && digit != '\n')
+		pid = pid * 10 + (digit - '0');
+	return pid;
+}
+
+/* Closing the pipe waits for the program, and cannot be canceled. */
+static void
+end_pg_dump(int code, Datum pid)
+{
+	if (DatumGetInt32(pid) > 0)
+		(void) kill(DatumGetInt32(pid), SIGKILL);
+}
+
+static char *
+run_pg_dump(const char *command, const char *conninfo, const char *password)
+{
+	FILE	   *stream;
+	pid_t		pid;
+	char	   *volatile text;
+	int			status;
+
+	/* Other users can see a process's arguments, but not its environment. */
+	if (password != NULL)
+		setenv("PGPASSWORD", password, 1);
+	stream = OpenPipeStream(psprintf("echo $$; exec %s", command), "r");
+	unsetenv("PGPASSWORD");
+	if (stream == NULL)
+		ereport(ERROR, (errcode_for_file_access(), errmsg("could not run pg_dump: %m")));
+	pid = read_pid(stream);
+	PG_ENSURE_ERROR_CLEANUP(end_pg_dump, Int32GetDatum(pid));
+	{
+		text = read_all(stream, conninfo);
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(end_pg_dump, Int32GetDatum(pid));
+
+	status = ClosePipeStream(stream);
+	if (status != 0)
+	{
+		char	   *complaint = first_error_line();
+
+		ereport(ERROR,
+				(errcode(strstr(complaint, "onnection") != NULL ? ERRCODE_CONNECTION_FAILURE :
+						 ERRCODE_EXTERNAL_ROUTINE_EXCEPTION),
+				 errmsg("pg_dump could not read the schema of the source member"),
+				 errdetail_internal("%s", complaint[0] ? complaint : wait_result_to_str(status))));
+	}
+	(void) unlink(DUMP_ERROR_FILE);
+	return text;
+}
+
+/* ---------- reading its script ---------- */
+
+/* The first backslash outside of literals, names and comments; NULL if there is none. */
+static char *
+find_psql_command(char *script)
+{
+	core_yy_extra_type extra;
+	core_yyscan_t scanner = scanner_init(script, &extra, &ScanKeywords, ScanKeywordTokens);
+	core_YYSTYPE value;
+	YYLTYPE		location;
+	int			token;
+
+	do
+		token = core_yylex(&value, &location, scanner);
+	while (token != 0 && token != '\\');
+	scanner_finish(scanner);
+	return token != 0 ? script + location : NULL;
+}
+
+/* Blank out the commands for psql: \connect, \encoding, \restrict and so on. */
+static void
+blank_psql_lines(char *script)
+{
+	while ((script = find_psql_command(script)) != NULL)
+		memset(script, ' ', strcspn(script, "\n"));
+}
+
+static RangeVar *
+range_var_of_names(List *names, int drop)
+{
+	names = list_truncate(list_copy(names), list_length(names) - drop);
+	return names == NIL ? NULL : makeRangeVarFromNameList(names);
+}
+
+/* The relation that a COMMENT, GRANT ... is about. */
+static RangeVar *
+target_of_object(ObjectType type, Node *object)
+{
+	switch (type)
+	{
+		case OBJECT_TABLE:
+		case OBJECT_SEQUENCE:
+		case OBJECT_VIEW:
+		case OBJECT_MATVIEW:
+		case OBJECT_FOREIGN_TABLE:
+		case OBJECT_INDEX:
+			return range_var_of_names((List *) object, 0);
+		case OBJECT_COLUMN:
+		case OBJECT_TABCONSTRAINT:
+		case OBJECT_TRIGGER:
+		case OBJECT_RULE:
+		case OBJECT_POLICY:
+			return range_var_of_names((List *) object, 1);
+		default:
+			return NULL;
+	}
+}
+
+/* The relation that the statement is about, if any. */
+static RangeVar *
+target_of(Node *stmt)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_CreateStmt:
+		case T_CreateForeignTableStmt:
+			return ((CreateStmt *) stmt)->relation;
+		case T_CreateSeqStmt:
+			return ((CreateSeqStmt *) stmt)->sequence;
+		case T_AlterSeqStmt:
+			return ((AlterSeqStmt *) stmt)->sequence;
+		case T_IndexStmt:
+			return ((IndexStmt *) stmt)->relation;
+		case T_AlterTableStmt:
+			return ((AlterTableStmt *) stmt)->objtype == OBJECT_TYPE ? NULL :
+				((AlterTableStmt *) stmt)->relation;
+		case T_DeleteStmt:
+			return ((DeleteStmt *) stmt)->relation;
+		case T_CreateTrigStmt:
+			return ((CreateTrigStmt *) stmt)->relation;
+		case T_RuleStmt:
+			return ((RuleStmt *) stmt)->relation;
+		case T_ViewStmt:
+			return ((ViewStmt *) stmt)->view;
+		case T_CreateTableAsStmt:
+			return ((CreateTableAsStmt *) stmt)->into->rel;
+		case T_RefreshMatViewStmt:
+			return ((RefreshMatViewStmt *) stmt)->relation;
+		case T_CreatePolicyStmt:
+			return ((CreatePolicyStmt *) stmt)->table;
+		case T_CreateStatsStmt:
+			{
+				List	   *from = ((CreateStatsStmt *) stmt)->relations;
+
+				return from != NIL && IsA(linitial(from), RangeVar) ? linitial(from) : NULL;
+			}
+		case T_CommentStmt:
+			return target_of_object(((CommentStmt *) stmt)->objtype, ((CommentStmt *) stmt)->object);
+		case T_SecLabelStmt:
+			return target_of_object(((SecLabelStmt *) stmt)->objtype, ((SecLabelStmt *) stmt)->object);
+		case T_GrantStmt:
+			{
+				GrantStmt  *grant = (GrantStmt *) stmt;
+
+				if (grant->targtype == ACL_TARGET_OBJECT && grant->objects != NIL &&
+					(grant->objtype == OBJECT_TABLE || grant->objtype == OBJECT_SEQUENCE))
+					return linitial(grant->objects);
+				return NULL;
+			}
+		default:
+			return NULL;
+	}
+}
+
+/*
+ * Recent minor versions of PostgreSQL keep a number of their own among a column's options. A
+ * pg_dump that does not know of it writes it out, and its server refuses it.
+ */
+static bool
+is_servers_own_option(Node *stmt)
+{
+	AlterTableCmd *cmd;
+	List	   *options;
+
+	if (!IsA(stmt, AlterTableStmt) || list_length(castNode(AlterTableStmt, stmt)->cmds) != 1)
+		return false;
+	cmd = linitial_node(AlterTableCmd, castNode(AlterTableStmt, stmt)->cmds);
+	if (cmd->subtype != AT_SetOptions)
+		return false;
+	options = castNode(List, cmd->def);
+	return list_length(options) == 1 && strcmp(linitial_node(DefElem, options)->defname, "pg_attver") == 0;
+}
+
+static bool
+is_of_interest(Node *stmt)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_VariableSetStmt:
+			/* a table's access method; all else is about the script's reading */
+			return strcmp(((VariableSetStmt *) stmt)->name, "default_table_access_method") == 0;
+		case T_SelectStmt:
+		case T_CreateSubscriptionStmt:
+		case T_CreatedbStmt:
+			return false;
+		case T_CreateExtensionStmt:
+			return strcmp(((CreateExtensionStmt *) stmt)->extname, "pg_quorum") != 0;
+		case T_CommentStmt:
+			return ((CommentStmt *) stmt)->objtype != OBJECT_EXTENSION;
+		default:
+			return !is_servers_own_option(stmt);
+	}
+}
+
+/* Replace an existing function, since the source's version may be newer. */
+static char *
+statement_text(const char *script, const RawStmt *raw)
+{
+	int			len = raw->stmt_len > 0 ? raw->stmt_len : (int) strlen(script + raw->stmt_location);
+	char	   *text = pnstrdup(script + raw->stmt_location, len);
+	char	   *create;
+
+	if (!IsA(raw->stmt, CreateFunctionStmt) || ((CreateFunctionStmt *) raw->stmt)->replace)
+		return text;
+
+	/*
+	 * from PostgreSQL 18 on, the text does not include the comment that
+	 * precedes it
+	 */
+	create = strstr(psprintf("\n%s", text), "\nCREATE ");
+	return create == NULL ? text :
+				psprintf("CREATE OR REPLACE %s", create + strlen("\nCREATE "));
+}
+
+/* The role of ALTER ... OWNER TO; NULL for other statements. */
+static const RoleSpec *
+new_owner_of(Node *stmt)
+{
+	AlterTableCmd *cmd = IsA(stmt, AlterTableStmt) ? linitial(((AlterTableStmt *) stmt)->cmds) : NULL;
+
+	if (IsA(stmt, AlterOwnerStmt))
+		return ((AlterOwnerStmt *) stmt)->newowner;
+	return cmd != NULL && cmd->subtype == AT_ChangeOwner ? cmd->newowner : NULL;
+}
+
+List *
+tablesync_parse(char *script)
+{
+	List	   *statements = NIL;
+	int			owned = 0;
+	ListCell   *lc;
+
+	blank_psql_lines(script);
+	foreach(lc, raw_parser(script, RAW_PARSE_DEFAULT))
+	{
+		RawStmt    *raw = lfirst_node(RawStmt, lc);
+		TablesyncStatement *statement;
+
+		if (!is_of_interest(raw->stmt))
+			continue;
+		statement = palloc0(sizeof(TablesyncStatement));
+		statement->text = statement_text(script, raw);
+		statement->stmt = raw->stmt;
+		statement->target = target_of(raw->stmt);
+		statements = lappend(statements, statement);
+		while (owned < list_length(statements) && new_owner_of(raw->stmt) != NULL)
+			((TablesyncStatement *) list_nth(statements, owned++))->next_owner = new_owner_of(raw->stmt);
+	}
+	return statements;
+}
+
+List *
+tablesync_dump(const char *conninfo, const char *section, const char *snapshot, List *excluded)
+{
+	char	   *password;
+	char	   *shown = member_conninfo_public(conninfo, &password);
+
+	return tablesync_parse(run_pg_dump(dump_command(shown, section, snapshot, excluded), conninfo, password));
+}
+
+TypeName *
+tablesync_made_type(const TablesyncStatement *statement)
+{
+	switch (nodeTag(statement->stmt))
+	{
+		case T_CreateEnumStmt:
+			return makeTypeNameFromNameList(((CreateEnumStmt *) statement->stmt)->typeName);
+		case T_CreateDomainStmt:
+			return makeTypeNameFromNameList(((CreateDomainStmt *) statement->stmt)->domainname);
+		case T_CreateRangeStmt:
+			return makeTypeNameFromNameList(((CreateRangeStmt *) statement->stmt)->typeName);
+		case T_CompositeTypeStmt:
+			{
+				const RangeVar *name = ((CompositeTypeStmt *) statement->stmt)->typevar;
+
+				return makeTypeNameFromNameList(name->schemaname ?
+												list_make2(makeString(name->schemaname), makeString(name->relname)) :
+												list_make1(makeString(name->relname)));
+			}
+		default:
+			return NULL;
+	}
+}
+
+/* ---------- running it ---------- */
+
+static ErrorData *
+run_statement_for(Oid owner, const char *text, bool trial)
+{
+	Subxact		subxact;
+	ErrorData  *volatile edata = NULL;
+
+	subxact_begin(&subxact);
+	PG_TRY();
+	{
+		SavedRole	saved;
+		int			result;
+
+		user_code_begin_for(&saved, owner);
+		if (SPI_connect() != SPI_OK_CONNECT)
+			elog(ERROR, "SPI_connect failed");
+		result = SPI_execute(text, false, 0);
+		if (result < 0)
+			elog(ERROR, "could not run \"%s\": %s", text, SPI_result_code_string(result));
+		SPI_finish();
+		user_code_end(&saved);
+		subxact_end(&subxact, !trial);
+	}
+	PG_CATCH();
+	{
+		edata = subxact_catch(&subxact);
+	}
+	PG_END_TRY();
+	return edata;
+}
+
+ErrorData *
+tablesync_run_statement(const char *text, bool trial)
+{
+	return run_statement_for(BOOTSTRAP_SUPERUSERID, text, trial);
+}
+
+/* Whose object the statement creates or changes. pg_dump names the owner right after creating it. */
+static Oid
+owner_of(const TablesyncStatement *statement)
+{
+	Oid			relid = statement->target ? RangeVarGetRelid(statement->target, NoLock, true) : InvalidOid;
+
+	if (OidIsValid(relid))
+		return user_code_owner_of(relid);
+	if (IsA(statement->stmt, AlterDomainStmt))
+	{
+		TypeName   *name = makeTypeNameFromNameList(((AlterDomainStmt *) statement->stmt)->typeName);
+
+		return GetSysCacheOid1(TYPEOID, Anum_pg_type_typowner, ObjectIdGetDatum(LookupTypeNameOid(NULL, name, true)));
+	}
+	return statement->next_owner ? get_rolespec_oid(statement->next_owner, true) : InvalidOid;
+}
+
+/* Functions in an index may rely on the checks of domains, but not before there are rows. */
+static void
+hide_checks(bool has_rows)
+{
+	if (has_rows)
+		user_text_hide_checks();
+	else
+		user_text_hide_all_checks();
+}
+
+static ErrorData *
+run_dumped_statement(const TablesyncStatement *statement, TablesyncUse what, bool has_rows)
+{
+	Node	   *stmt = statement->stmt;
+	ErrorData  *edata;
+
+	/* It is meant for the statements that follow, and the door would take it back. */
+	if (IsA(stmt, VariableSetStmt))
+	{
+		(void) set_config_option(((VariableSetStmt *) stmt)->name, ExtractSetVariableArgs((VariableSetStmt *) stmt),
+								 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, LOG, false);
+		return NULL;
+	}
+
+	/* A table that is not replicated may have been here before, with rows. */
+	apply_rows_are_checked = what != TABLESYNC_ALSO;
+	edata = run_statement_for(owner_of(statement), statement->text, false);
+	apply_rows_are_checked = false;
+
+	/* The constraints of a new domain are a user's from its OWNER TO on. */
+	if (IsA(stmt, AlterDomainStmt) ||
+		(IsA(stmt, AlterOwnerStmt) && ((AlterOwnerStmt *) stmt)->objectType == OBJECT_DOMAIN))
+		hide_checks(has_rows);
+	return edata;
+}
+
+static bool
+already_exists(int sqlstate)
+{
+	return sqlstate == ERRCODE_DUPLICATE_OBJECT || sqlstate == ERRCODE_DUPLICATE_TABLE ||
+		sqlstate == ERRCODE_DUPLICATE_FUNCTION || sqlstate == ERRCODE_DUPLICATE_SCHEMA;
+}
+
+/* A second primary key has an error code of its own. */
+static bool
+was_there(const TablesyncStatement *statement, const ErrorData *edata)
+{
+	return statement->may_exist &&
+		(already_exists(edata->sqlerrcode) || edata->sqlerrcode == ERRCODE_INVALID_TABLE_DEFINITION);
+}
+
+/* Of a table that is here: indexes, triggers and rows, nothing that would change its definition. */
+static bool
+tablesync_schema_completes(Node *stmt)
+{
+	ListCell   *lc;
+
+	if (IsA(stmt, IndexStmt) || IsA(stmt, CreateTrigStmt) || IsA(stmt, CreateStatsStmt) || IsA(stmt, DeleteStmt))
+		return true;
+	if (!IsA(stmt, AlterTableStmt))
+		return false;
+	foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+	{
+		if (((AlterTableCmd *) lfirst(lc))->subtype != AT_EnableAlwaysTrig)
+			return false;
+	}
+	return true;
+}
+
+/* An index is its table's. */
+static TablesyncUse
+use_of_index(const RangeVar *name, TablesyncUseFn use, void *arg, TablesyncUse other)
+{
+	Oid			relid = RangeVarGetRelid(name, NoLock, true);
+	char		kind = OidIsValid(relid) ? get_rel_relkind(relid) : '\0';
+
+	if (kind != RELKIND_INDEX && kind != RELKIND_PARTITIONED_INDEX)
+		return other;
+	relid = IndexGetRelation(relid, false);
+	return use(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid), arg);
+}
+
+void
+tablesync_run_statements(List *statements, bool has_rows, TablesyncUseFn use, void *arg)
+{
+	const char *first_skipped = NULL;
+	ListCell   *lc;
+
+	hide_checks(has_rows);
+	foreach(lc, statements)
+	{
+		TablesyncStatement *statement = lfirst(lc);
+		ErrorData  *edata;
+		TablesyncUse what = TABLESYNC_CREATE;
+
+		CHECK_FOR_INTERRUPTS();
+		if (!has_rows)
+			tablesync_unlock_created();
+		if (statement->target != NULL)
+			what = use(statement->target->schemaname ? statement->target->schemaname : "",
+					   statement->target->relname, arg);
+		if (what == TABLESYNC_LEAVE || what == TABLESYNC_ALSO)
+			what = use_of_index(statement->target, use, arg, what);
+		if (what == TABLESYNC_LEAVE || (what == TABLESYNC_COMPLETE && !tablesync_schema_completes(statement->stmt)))
+			continue;
+		edata = run_dumped_statement(statement, what, has_rows);
+		if (edata == NULL || was_there(statement, edata))
+			continue;
+
+		/* Lack of memory, say, is no reason to leave anything out. */
+		if (error_is_transient(edata->sqlerrcode) && ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_INTERNAL_ERROR &&
+			edata->sqlerrcode != ERRCODE_UNDEFINED_FILE)
+			ReThrowError(edata);
+		if (has_rows && !already_exists(edata->sqlerrcode) && tablesync_force_index(statement, edata))
+			continue;
+		if (statement->target == NULL || what != TABLESYNC_CREATE)
+		{
+			/* whatever needs it fails by itself */
+			if (!already_exists(edata->sqlerrcode) && first_skipped == NULL)
+				first_skipped = pstrdup(edata->message);
+			if (!already_exists(edata->sqlerrcode))
+				ereport(LOG,
+						(errcode(edata->sqlerrcode),
+						 errmsg("pg_quorum: a statement of the cluster's schema was skipped: %s", edata->message),
+						 errdetail_internal("%s", statement->text)));
+			FreeErrorData(edata);
+			continue;
+		}
+		ereport(ERROR,
+				(errcode(edata->sqlerrcode),
+				 errmsg("could not copy the schema of table \"%s.%s\": %s",
+						statement->target->schemaname ? statement->target->schemaname : "",
+						statement->target->relname, edata->message),
+				 edata->detail ? errdetail_internal("%s", edata->detail) :
+				 first_skipped ? errdetail("An earlier statement had failed: %s.", first_skipped) : 0,
+				 edata->hint ? errhint("%s", edata->hint) : 0,
+				 errcontext("statement \"%s\"", statement->text)));
+	}
+	user_text_show_checks();
+}
+
+/* ---------- roles ---------- */
+
+/* The role that the statement of pg_dumpall is about; NULL for others. */
+static const char *
+role_of(Node *stmt)
+{
+	const RoleSpec *role = NULL;
+
+	if (IsA(stmt, CreateRoleStmt))
+		return ((CreateRoleStmt *) stmt)->role;
+	if (IsA(stmt, CommentStmt) && ((CommentStmt *) stmt)->objtype == OBJECT_ROLE)
+		return strVal(((CommentStmt *) stmt)->object);
+	if (IsA(stmt, AlterRoleStmt))
+		role = ((AlterRoleStmt *) stmt)->role;
+	else if (IsA(stmt, AlterRoleSetStmt))
+		role = ((AlterRoleSetStmt *) stmt)->role;
+	return role != NULL && role->roletype == ROLESPEC_CSTRING ? role->rolename : NULL;
+}
+
+/*
+ * Existing roles are left unchanged, including their passwords: they may be
+ * the administrator's choice, and the superuser has the same name everywhere.
+ */
+void
+tablesync_copy_roles(TablesyncSource *source)
+{
+	char	   *password;
+	char	   *shown = member_conninfo_public(source->conninfo, &password);
+	MemberRows *may = member_query(source->conn, "SELECT has_table_privilege('pg_authid', 'SELECT')");
+	StringInfoData command;
+	char	   *script;
+	List	   *known = NIL;
+	ListCell   *lc;
+
+	initStringInfo(&command);
+	append_argument(&command, program_path("pg_dumpall"));
+	append_argument(&command, psprintf("--dbname=%s", shown));
+	append_argument(&command, psprintf("--database=%s", quorum_database));
+	appendStringInfo(&command, " --roles-only --no-password%s 2>%s",
+					 member_value(may, 0, 0)[0] == 't' ? "" : " --no-role-passwords", DUMP_ERROR_FILE);
+	script = run_pg_dump(command.data, source->conninfo, password);
+	blank_psql_lines(script);
+	foreach(lc, raw_parser(script, RAW_PARSE_DEFAULT))
+	{
+		RawStmt    *raw = lfirst_node(RawStmt, lc);
+		const char *role = role_of(raw->stmt);
+		ErrorData  *edata;
+
+		if (IsA(raw->stmt, CreateRoleStmt) && OidIsValid(get_role_oid(role, true)))
+			known = lappend(known, (char *) role);
+		if (role != NULL ? list_member_cstring(known, role) : !IsA(raw->stmt, GrantRoleStmt) && !IsA(raw->stmt, GrantStmt))
+			continue;
+		edata = tablesync_run_statement(statement_text(script, raw), false);
+		/* without the statement: there may be a password in it */
+		if (edata != NULL)
+			ereport(LOG,
+					(errcode(edata->sqlerrcode),
+					 errmsg("pg_quorum: could not copy a role from the cluster: %s", edata->message)));
+	}
+}

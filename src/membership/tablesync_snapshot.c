@@ -1,0 +1,84 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_snapshot.c
+ *		Determining the log index of a snapshot.
+ *
+ * Entries become visible strictly in log order (node/commit_order.c), so a
+ * snapshot sees a prefix of the log, ending at the last entry whose
+ * transaction it sees. Each entry's xid is announced before its commit record
+ * and remembered for the last NODE_COMMIT_ORDER_RING entries
+ * (node_commit_xid). No locking or waiting is needed.
+ *
+ * We include any no-op entries that follow, such as membership changes, so
+ * that a table sync at that index needs no outdated configuration. Within a
+ * batch, only the last entry has a transaction.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "fmgr.h"
+#include "utils/snapmgr.h"
+
+#include "node/session.h"
+#include "membership/tablesync.h"
+
+PG_FUNCTION_INFO_V1(quorum_snapshot_index);
+
+/* A transaction this many xids old is complete in every possible snapshot. */
+#define LONG_AGO	INT64CONST(1000000000)
+
+/* Is the transaction committed as far as the snapshot is concerned? */
+static bool
+is_visible(FullTransactionId full, Snapshot snapshot, uint64 next)
+{
+	TransactionId xid = XidFromFullTransactionId(full);
+
+	if ((int64) (next - U64FromFullTransactionId(full)) > LONG_AGO)
+		return true;
+	/* An announced transaction may still have aborted. */
+	return !XidInMVCCSnapshot(xid, snapshot) && TransactionIdDidCommit(xid);
+}
+
+/* Advance over following entries that are known to be no-ops. */
+static uint64
+include_empty_entries(uint64 index)
+{
+	while (node_commit_is_empty(index + 1))
+		index++;
+	return index;
+}
+
+uint64
+replication_snapshot_index(Snapshot snapshot)
+{
+	uint64		start = node_start_index();
+	uint64		highest = node_committing_index();
+	uint64		next = U64FromFullTransactionId(ReadNextFullTransactionId());
+
+	Assert(IsMVCCSnapshot(snapshot));
+	for (uint64 i = highest; i > start; i--)
+	{
+		FullTransactionId xid;
+
+		if (highest - i >= NODE_COMMIT_ORDER_RING)
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					 errmsg("this transaction's snapshot is too old to determine its log index"),
+					 errhint("Begin a new transaction.")));
+		if (node_commit_xid(i, &xid) && is_visible(xid, snapshot, next))
+			return include_empty_entries(i);
+	}
+	return include_empty_entries(start);
+}
+
+/*
+ * _snapshot_index() - the log index of the current snapshot.
+ */
+Datum
+quorum_snapshot_index(PG_FUNCTION_ARGS)
+{
+	node_require_loaded();
+	PG_RETURN_INT64((int64) replication_snapshot_index(GetActiveSnapshot()));
+}

@@ -1,0 +1,108 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_xact.c
+ *		The local transactions of a table sync; the last one sets the applied
+ *		index.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "replication/origin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+#include "utils/varlena.h"
+
+#include "apply/apply.h"
+#include "lib/background_job.h"
+#include "rows/tables.h"
+#include "features/sequence/sequence.h"
+#include "membership/tablesync_internal.h"
+
+MemoryContext tablesync_context = NULL;
+
+void
+tablesync_begin(void)
+{
+	jobworker_start_xact();
+	MemoryContextSwitchTo(tablesync_context);
+}
+
+void
+tablesync_end(void)
+{
+	jobworker_commit_xact();
+	MemoryContextSwitchTo(tablesync_context);
+}
+
+/*
+ * Check that every table has its trigger and its quorum.replicated_table row.
+ */
+static void
+tablesync_check_complete(const TablesyncSource *source)
+{
+	ListCell   *lc;
+
+	foreach(lc, source->relations)
+	{
+		const TablesyncRelation *r = lfirst(lc);
+		Oid			relid;
+		Relation	rel;
+		uint32		id;
+
+		if (!r->is_root)
+			continue;
+		relid = get_relname_relid(r->name, get_namespace_oid(r->schema, false));
+		rel = relation_open(relid, AccessShareLock);
+		id = tables_id_of(rel);
+		relation_close(rel, AccessShareLock);
+		if (id != r->table_id || tables_oid_of(r->table_id) != relid)
+			ereport(ERROR,
+					(errcode(ERRCODE_INTERNAL_ERROR),
+					 errmsg("table \"%s.%s\" did not become replicated table number %u",
+							r->schema, r->name, r->table_id)));
+	}
+}
+
+/* Set sequences to the source's values; later entries advance them. */
+static void
+tablesync_set_sequences(const TablesyncSource *source)
+{
+	for (int i = 0; i < source->sequences->n; i++)
+	{
+		List	   *name = textToQualifiedNameList(cstring_to_text(member_value(source->sequences, i, 0)));
+
+		/* setval() locks once in a transaction, and that lock may be released by now. */
+		(void) RangeVarGetRelid(makeRangeVarFromNameList(name), RowExclusiveLock, true);
+		(void) internal_sql_get_result(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
+												member_value(source->sequences, i, 1),
+												member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
+												quote_literal_cstr(member_value(source->sequences, i, 0))));
+		tablesync_unlock_created();
+	}
+	sequence_blocks_drop(InvalidOid);	/* claimed before, elsewhere in the
+										 * log */
+}
+
+void
+tablesync_commit(const TablesyncSource *source)
+{
+	const NodeTablesyncPoint *point = &source->point;
+	RepOriginId origin = ordercommit_origin();
+
+	tablesync_set_sequences(source);
+	tablesync_check_complete(source);
+	(void) internal_sql_get_result("SELECT quorum._async_after_sync()");
+	tables_forget_caches();
+	node_tablesync_loaded(point);
+	ordercommit_arm(point->index, GetCurrentTimestamp());
+	jobworker_commit_xact();
+	MemoryContextSwitchTo(tablesync_context);
+	(void) replorigin_get_progress(origin, true);
+	node_tablesync_done(point);
+	node_apply_busy(0);
+}

@@ -1,0 +1,474 @@
+/*-------------------------------------------------------------------------
+ *
+ * mailbox.c
+ *		The session's side of the mailbox: post, wait, withdraw.
+ *
+ * See shared_state.h for slot states and their transitions. Invariant: a
+ * session never reports "canceled" or "no quorum" for a proposal that may
+ * still commit. Those errors are raised only if the proposal was withdrawn
+ * before the Raft worker took it.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
+
+#include "compat.h"
+#include "node/shared_state.h"
+
+#define CANCEL_PATIENCE_US	INT64CONST(1000000)
+
+/* From node_reserve_payload(), until it is posted or released. */
+static dsa_pointer reserved = InvalidDsaPointer;
+
+static void
+push_on_stack(uint32 procno)
+{
+	NodeSlot   *slot = &node_shared->slots[procno];
+	uint32		head;
+
+	/* Already on the stack from a withdrawn post; the worker will see it. */
+	if (pg_atomic_exchange_u32(&slot->queued, 1) != 0)
+		return;
+	head = pg_atomic_read_u32(&node_shared->stack_head);
+	do
+	{
+		pg_atomic_write_u32(&slot->next, head);
+	} while (!pg_atomic_compare_exchange_u32(&node_shared->stack_head, &head, procno));
+}
+
+/*
+ * Total size of a role's large in-flight write sets. Read without locks, so it
+ * may be slightly stale.
+ */
+static uint64
+bytes_of_role(Oid role)
+{
+	uint64		bytes = 0;
+
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		const volatile NodeSlot *slot = &node_shared->slots[i];
+
+		if (slot->role == role)
+			bytes += node_slot_bytes(slot);
+	}
+	return bytes;
+}
+
+static bool
+mailbox_exceeds(uint64 used, Size len, int limit_mb, const char *setting, char message[NODE_MESSAGE_LEN])
+{
+	if (used == 0 || used + len <= (uint64) limit_mb * 1024 * 1024)
+		return false;
+	snprintf(message, NODE_MESSAGE_LEN, "%s is %d MB; " UINT64_FORMAT " MB are in flight, and this one has %zu MB.",
+			 setting, limit_mb, used >> 20, len >> 20);
+	return true;
+}
+
+/*
+ * Admission control for large write sets. If every session had one of
+ * quorum.max_transaction_size in flight they would not fit in memory, and one
+ * role must not starve the others. A lone write set is always admitted.
+ * Concurrent callers can each overshoot the limits by one write set, which is
+ * harmless.
+ */
+static bool
+has_room(Size len, char message[NODE_MESSAGE_LEN])
+{
+	uint64		used = pg_atomic_read_u64(&node_shared->payload_bytes);
+
+	if (len <= NODE_INLINE_SIZE || mailbox_exceeds(used, len, quorum_max_write_sets_mb, "quorum.max_write_sets", message))
+		return len <= NODE_INLINE_SIZE;
+	return !mailbox_exceeds(used, len, quorum_max_write_sets_per_role_mb, "quorum.max_write_sets_per_role", message) ||
+		!mailbox_exceeds(bytes_of_role(GetSessionUserId()), len, quorum_max_write_sets_per_role_mb,
+						 "quorum.max_write_sets_per_role", message);
+}
+
+static void
+set_reserved(dsa_pointer payload, Size len)
+{
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
+
+	pg_atomic_fetch_add_u64(&node_shared->payload_bytes, (int64) len - (int64) slot->reserved_len);
+	SpinLockAcquire(&slot->mutex);
+	slot->role = GetSessionUserId();
+	slot->reserved_len = len;
+	SpinLockRelease(&slot->mutex);
+	reserved = payload;
+}
+
+static bool
+is_reserved(const NodePart *parts)
+{
+	return DsaPointerIsValid(reserved) && parts[0].data == dsa_get_address(node_dsa(), reserved);
+}
+
+char *
+node_reserve_payload(Size len)
+{
+	char		message[NODE_MESSAGE_LEN];
+
+	Assert(!DsaPointerIsValid(reserved));
+	if (len <= NODE_INLINE_SIZE || len > NODE_MAX_PAYLOAD || !has_room(len, message))
+		return NULL;
+	set_reserved(dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE), len);
+	return dsa_get_address(node_dsa(), reserved);
+}
+
+void
+node_release_reserved_payload(void)
+{
+	if (!DsaPointerIsValid(reserved))
+		return;
+	dsa_free(node_dsa(), reserved);
+	set_reserved(InvalidDsaPointer, 0);
+}
+
+void
+node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int nparts, Size len,
+		  bool apply_worker_commits)
+{
+	uint32		procno = compat_my_procno();
+	NodeSlot   *slot = &node_shared->slots[procno];
+	dsa_pointer large = InvalidDsaPointer;
+	char	   *dest = slot->small;
+	int64		posted_us = node_monotonic_us();
+	bool		others;
+
+	Assert(slot->state == SLOT_FREE);
+	if (len > NODE_INLINE_SIZE)
+	{
+		if (is_reserved(parts))
+		{
+			large = reserved;
+			set_reserved(InvalidDsaPointer, 0);
+		}
+		else
+			large = dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE);
+		pg_atomic_fetch_add_u64(&node_shared->payload_bytes, len);
+		dest = dsa_get_address(node_dsa(), large);
+	}
+	for (int i = 0; i < nparts; i++)
+	{
+		if (parts[i].len > 0 && dest != parts[i].data)
+			memcpy(dest, parts[i].data, parts[i].len);
+		dest += parts[i].len;
+	}
+	NODE_ASSERT(len > NODE_INLINE_SIZE || dest == slot->small + len);
+
+	SpinLockAcquire(&slot->mutex);
+	slot->kind = kind;
+	slot->apply_worker_commits = apply_worker_commits;
+	slot->xact_id = xact_id;
+	slot->len = len;
+	slot->role = GetSessionUserId();
+	slot->large = large;
+	slot->sqlstate = 0;
+	slot->answer.verdict = 0;
+	slot->parked = false;
+	slot->posted_us = posted_us;
+	slot->state = SLOT_POSTED;
+	SpinLockRelease(&slot->mutex);
+
+	pg_memory_barrier();
+	push_on_stack(procno);
+
+	/*
+	 * Only proposals that commit in order are batched; others are due at
+	 * once.
+	 */
+	others = node_gather(kind == NODE_REQ_PROPOSE && !apply_worker_commits);
+	if (node_round_is_due())
+		node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
+	if (others)
+		node_shorten_slice();
+}
+
+/* Withdraw the post, unless the worker has already taken it. */
+bool
+node_withdraw_post(NodeSlot *slot)
+{
+	bool		done = false;
+
+	SpinLockAcquire(&slot->mutex);
+	if (slot->state == SLOT_POSTED)
+	{
+		slot->state = SLOT_ANSWERED;	/* the caller frees it */
+		done = true;
+	}
+	SpinLockRelease(&slot->mutex);
+	return done;
+}
+
+static void
+release_payload(NodeSlot *slot)
+{
+	dsa_pointer large = slot->large;
+
+	if (DsaPointerIsValid(large))
+	{
+		slot->large = InvalidDsaPointer;
+		dsa_free(node_dsa(), large);
+		pg_atomic_fetch_sub_u64(&node_shared->payload_bytes, slot->len);
+	}
+}
+
+bool
+node_answered(const NodeSlot *slot)
+{
+	NodeSlotState state = *(volatile const NodeSlotState *) &slot->state;
+
+	return state == SLOT_ANSWERED || state == SLOT_DECIDED;
+}
+
+/*
+ * A joining server cannot propose until its initial table sync is done. That
+ * can take arbitrarily long, so sessions fail instead of waiting. (They do
+ * wait on a member that is merely catching up by table sync.)
+ */
+void
+node_require_joined(void)
+{
+	if (pg_atomic_read_u32(&node_shared->tablesync_wanted) != 2)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this server is still loading the cluster's tables"),
+			 errdetail("It takes part as soon as they are complete."),
+			 errhint("See quorum.join_progress, or use another member.")));
+}
+
+static NodeVerdict
+mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool apply_worker_commits,
+				bool (*must_abort) (void), NodeAnswer *answer)
+{
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
+	Size		len = 0;
+	int64		deadline_us = 0;
+	bool		in_doubt = false;
+	bool		canceled = false;
+	uint64		least;
+
+	memset(answer, 0, sizeof(*answer));
+	if (!node_is_member())
+		return answer->verdict = NODE_NOT_MEMBER;
+	for (int i = 0; i < nparts; i++)
+		len += parts[i].len;
+	if (len > NODE_MAX_PAYLOAD)
+		return answer->verdict = NODE_TOO_LARGE;
+	node_require_joined();
+	if (!is_reserved(parts) && !has_room(len, answer->message))
+		return answer->verdict = NODE_NO_ROOM;
+	if (quorum_commit_timeout_ms > 0)
+		deadline_us = node_monotonic_us() + (int64) quorum_commit_timeout_ms * 1000;
+
+	node_post(NODE_REQ_PROPOSE, xact_id, parts, nparts, len, apply_worker_commits);
+
+	while (!node_answered(slot))
+	{
+		NodeVerdict taken_back = 0;
+
+		if (ProcDiePending)
+			taken_back = NODE_UNAVAILABLE;
+		else if (must_abort && must_abort())
+			taken_back = NODE_APPLY_CONFLICT;
+		else if (QueryCancelPending)
+			taken_back = NODE_WITHDRAWN;
+
+		if (taken_back != 0 && node_withdraw_post(slot))
+		{
+			answer->verdict = taken_back;
+			break;
+		}
+		if (ProcDiePending)
+			in_doubt = true;
+		else if (taken_back == NODE_APPLY_CONFLICT && node_tablesync_wanted(&least))
+		{
+			/*
+			 * Deadlock: table sync waits for our locks, and the verdict for
+			 * table sync.
+			 */
+			in_doubt = true;
+			strlcpy(answer->message, "this member's tables are being replaced by a table sync",
+					sizeof(answer->message));
+		}
+		else if (InterruptPending)
+		{
+			/*
+			 * Process barriers and catchup interrupts, but leave a cancel
+			 * pending.
+			 */
+			HOLD_CANCEL_INTERRUPTS();
+			CHECK_FOR_INTERRUPTS();
+			RESUME_CANCEL_INTERRUPTS();
+		}
+		if (taken_back == NODE_WITHDRAWN && !canceled)
+		{
+			/* Too late to withdraw; the verdict is usually imminent. */
+			canceled = true;
+			deadline_us = node_monotonic_us() + CANCEL_PATIENCE_US;
+		}
+
+		if (!in_doubt && !node_sleep_until(deadline_us, QUORUM_WAIT_COMMIT))
+		{
+			if (node_withdraw_post(slot))
+			{
+				answer->verdict = NODE_UNAVAILABLE;
+				break;
+			}
+			in_doubt = true;
+		}
+		if (in_doubt && !node_answered(slot))
+		{
+			/*
+			 * The worker keeps proposing it; if it commits, the apply worker
+			 * applies it.
+			 */
+			answer->verdict = NODE_UNKNOWN;
+			node_commit_order_abandon();
+			return answer->verdict;
+		}
+	}
+
+	release_payload(slot);
+	if (answer->verdict == 0)
+		*answer = slot->answer;
+	Assert(answer->verdict != 0);
+	Assert(answer->verdict != NODE_COMMITTED || answer->index != 0);
+	if (answer->verdict != NODE_COMMITTED || apply_worker_commits)
+	{
+		SpinLockAcquire(&slot->mutex);
+		slot->state = SLOT_FREE;
+		SpinLockRelease(&slot->mutex);
+	}
+	return answer->verdict;
+}
+
+NodeVerdict
+node_propose(RaftXactId xact_id, const NodePart *parts, int nparts,
+			 bool (*must_abort) (void), NodeAnswer *answer)
+{
+	return mailbox_propose(xact_id, parts, nparts, false, must_abort, answer);
+}
+
+NodeVerdict
+node_submit(RaftXactId xact_id, const NodePart *parts, int nparts,
+			bool (*must_abort) (void), NodeAnswer *answer)
+{
+	return mailbox_propose(xact_id, parts, nparts, true, must_abort, answer);
+}
+
+bool
+node_send_off(RaftXactId xact_id, const NodePart *parts, int nparts, int64 patience_us)
+{
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
+	int64		deadline_us = node_monotonic_us() + patience_us;
+	NodeSlotState state;
+	Size		len = 0;
+
+	if (!node_is_member())
+		return false;
+	for (int i = 0; i < nparts; i++)
+		len += parts[i].len;
+	node_post(NODE_REQ_PROPOSE, xact_id, parts, nparts, len, true);
+	for (;;)
+	{
+		state = *(volatile const NodeSlotState *) &slot->state;
+		if (state != SLOT_POSTED && state != SLOT_TAKING)
+			break;
+		if (node_monotonic_us() > deadline_us)
+			break;
+		pg_usleep(200);			/* the worker does not set our latch on taking
+								 * it */
+	}
+	/* If it was taken the worker keeps proposing it; otherwise withdraw it. */
+	if (state == SLOT_POSTED && !node_withdraw_post(slot))
+		state = SLOT_TAKEN;
+	node_commit_order_abandon();
+	return state != SLOT_POSTED;
+}
+
+/*
+ * Send the worker a request other than a proposal (create, join, ...).
+ * Interrupts are processed normally. The caller reports the returned SQLSTATE
+ * with answer->message.
+ */
+NodeVerdict
+node_request(NodeRequestKind kind, const void *data, Size len, int timeout_ms,
+			 NodeAnswer *answer, int *sqlstate)
+{
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
+	NodePart	part = {data, len};
+	RaftXactId	xact_id = {0};
+	int64		deadline_us = timeout_ms > 0 ?
+		node_monotonic_us() + (int64) timeout_ms * 1000 : 0;
+
+	/* Use node 0, so that this id can never match an entry in the log. */
+	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
+	memset(answer, 0, sizeof(*answer));
+	*sqlstate = 0;
+
+	PG_TRY();
+	{
+		node_post(kind, xact_id, &part, 1, len, false);
+		while (!node_answered(slot))
+		{
+			if (!node_sleep_until(deadline_us, QUORUM_WAIT_OTHER))
+			{
+				answer->verdict = node_withdraw_post(slot) ? NODE_UNAVAILABLE : NODE_UNKNOWN;
+				break;
+			}
+			CHECK_FOR_INTERRUPTS();
+		}
+	}
+	PG_CATCH();
+	{
+		node_commit_order_abandon();
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+
+	if (answer->verdict == 0)
+	{
+		*answer = slot->answer;
+		*sqlstate = slot->sqlstate;
+	}
+	node_commit_order_abandon();	/* frees the slot and the payload */
+	return answer->verdict;
+}
+
+NodeVerdict
+node_request_held(NodeRequestKind kind, const void *data, Size len, int64 deadline_us,
+				  bool *interrupted, NodeAnswer *answer)
+{
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
+	NodePart	part = {data, len};
+	RaftXactId	xact_id = {0};
+
+	Assert(len <= NODE_INLINE_SIZE);	/* nothing is allocated */
+	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
+	memset(answer, 0, sizeof(*answer));
+	*interrupted = false;
+
+	node_post(kind, xact_id, &part, 1, len, false);
+	while (!node_answered(slot))
+	{
+		if (ProcDiePending || QueryCancelPending)
+			*interrupted = true;
+		if (*interrupted ||
+			!node_sleep_until(deadline_us, kind == NODE_REQ_APPLIED ? QUORUM_WAIT_MEMBERS_APPLY : QUORUM_WAIT_OTHER))
+		{
+			answer->verdict = node_withdraw_post(slot) ? NODE_UNAVAILABLE : NODE_UNKNOWN;
+			break;
+		}
+	}
+	if (answer->verdict == 0)
+		*answer = slot->answer;
+	node_commit_order_abandon();
+	return answer->verdict;
+}

@@ -1,0 +1,294 @@
+/*-------------------------------------------------------------------------
+ *
+ * applied.c
+ *		Tracking which members have applied an entry
+ *		(quorum.write_consistency).
+ *
+ * The waiting session has already committed, so this member counts. Pings come
+ * only once a second, so we ask the other members to report when they have
+ * applied the entry. A peer keeps one subscription per member, a range of
+ * indexes to report progress in; concurrent commits just extend the range, and
+ * so share messages.
+ *
+ * The peer checks its applied_index in every loop iteration, and the process
+ * that applies a subscribed entry wakes its Raft worker
+ * (NodeShared.applied_wanted). The worker stores that and then reads
+ * applied_index, and the committer does the reverse, each with a barrier in
+ * between. So no wakeup is lost, and without waiters a commit pays one read.
+ *
+ * We wait for the voters of the latest configuration: a member removed
+ * meanwhile no longer counts, and a learner does not count yet.
+ *
+ * A report is valid only for the connection it arrived on, since a peer that
+ * crashed may have to apply its last entries again. Requests are repeated
+ * periodically because a full queue can drop them.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "node/raft_worker/worker.h"
+
+#define ASK_AGAIN_US	INT64CONST(500000)
+
+/* ---------- subscriptions of other members ---------- */
+
+void
+applied_ask(Worker *w, uint32 from, const uint8 *data, Size len)
+{
+	PeerInfo   *peer = peer_find(w, from);
+	WireAppliedAsk ask;
+
+	if (len != sizeof(ask) || peer == NULL)
+		return;
+	memcpy(&ask, data, sizeof(ask));
+	if (ask.upto == 0 || ask.from > ask.upto)
+		return;
+	w->napplied_wants++;
+	peer->wants_from = ask.from;
+	peer->wants_upto = ask.upto;
+	peer->wants_reported = 0;
+}
+
+/* Notify subscribers, and find the next index to report. */
+static uint64
+applied_send(Worker *w, uint64 applied)
+{
+	uint64		next = PG_UINT64_MAX;
+
+	w->napplied_wants = 0;
+	for (int i = 0; i < w->npeers; i++)
+	{
+		PeerInfo   *peer = &w->peers[i];
+
+		if (peer->wants_upto == 0)
+			continue;
+		if (applied >= peer->wants_from && applied > peer->wants_reported)
+		{
+			WireApplied wire;
+
+			wire.index = applied;
+			(void) peer_send(w, peer->id, WIRE_APPLIED, &wire, sizeof(wire));
+			peer->wants_reported = applied;
+		}
+		if (applied >= peer->wants_upto)
+		{
+			peer->wants_upto = 0;
+			continue;
+		}
+		w->napplied_wants++;
+		next = Min(next, Max(peer->wants_from, peer->wants_reported + 1));
+	}
+	return next;
+}
+
+static void
+applied_serve(Worker *w)
+{
+	uint64		applied;
+	uint64		next;
+
+	do
+	{
+		applied = pg_atomic_read_u64(&node_shared->applied_index);
+		next = applied_send(w, applied);
+		pg_atomic_write_u64(&node_shared->applied_wanted, next);
+		pg_memory_barrier();
+	} while (pg_atomic_read_u64(&node_shared->applied_index) >= next);
+}
+
+/* ---------- our subscriptions ---------- */
+
+/* The connection changed, so forget what was reported over it. */
+void
+applied_peer_changed(PeerInfo *peer)
+{
+	peer->reported_applied = 0;
+	peer->request_upto = 0;
+}
+
+void
+applied_reported(Worker *w, uint32 from, const uint8 *data, Size len)
+{
+	PeerInfo   *peer = peer_find(w, from);
+	WireApplied wire;
+
+	if (len != sizeof(wire) || peer == NULL)
+		return;
+	memcpy(&wire, data, sizeof(wire));
+	peer->has_applied = true;
+	peer->applied_index = wire.index;
+	peer->applied_us = w->now_us;
+	peer->reported_applied = wire.index;
+}
+
+static bool
+has_applied(Worker *w, const RaftMember *m, uint64 index)
+{
+	PeerInfo   *peer;
+
+	if (m->id == w->id)
+		return true;			/* the session comes from its own commit */
+	peer = peer_find(w, m->id);
+	return peer != NULL && peer->reported_applied >= index;
+}
+
+static bool
+is_reached(Worker *w, const NodeAppliedRequest *request)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+	int			voters = 0;
+	int			have = 0;
+
+	for (int i = 0; i < conf->nmembers; i++)
+	{
+		PeerInfo   *peer = peer_find(w, conf->members[i].id);
+
+		if (!conf->members[i].voter || (request->voters == NODE_VOTERS_CONNECTED && (peer == NULL || !peer->up)))
+			continue;
+		voters++;
+		if (has_applied(w, &conf->members[i], request->index))
+			have++;
+	}
+	return request->voters == NODE_VOTERS_MAJORITY ? 2 * have > voters : have == voters;
+}
+
+static void
+name_missing(Worker *w, uint64 index, char *names)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+	Size		len = 0;
+
+	names[0] = '\0';
+	for (int i = 0; i < conf->nmembers; i++)
+	{
+		const RaftMember *m = &conf->members[i];
+
+		if (!m->voter || has_applied(w, m, index))
+			continue;
+		if (len + strlen(m->name) + 8 > NODE_DETAIL_LEN)
+		{
+			strlcpy(names + len, ", ...", NODE_DETAIL_LEN - len);
+			break;
+		}
+		len += snprintf(names + len, NODE_DETAIL_LEN - len, "%s\"%s\"", len > 0 ? ", " : "", m->name);
+	}
+}
+
+static void
+applied_answer(int procno, RaftXactId xact_id, NodeApplied xact_status, const char *message)
+{
+	NodeAnswer	reply;
+
+	memset(&reply, 0, sizeof(reply));
+	reply.verdict = NODE_COMMITTED;
+	reply.index = xact_status;
+	strlcpy(reply.message, message, sizeof(reply.message));
+	node_answer_slot(procno, xact_id, &reply, 0);
+}
+
+static void
+applied_finish(AppliedOp *op, NodeApplied xact_status, const char *message)
+{
+	applied_answer(op->procno, op->slot_xact_id, xact_status, message);
+	dlist_delete(&op->link);
+	free(op);
+}
+
+void
+applied_drop(Worker *w, const char *why)
+{
+	while (!dlist_is_empty(&w->applied))
+		applied_finish(dlist_head_element(AppliedOp, link, &w->applied), NODE_APPLIED_HALTED, why);
+	w->napplied_wants = 0;		/* the peers go, too */
+	pg_atomic_write_u64(&node_shared->applied_wanted, PG_UINT64_MAX);
+}
+
+void
+applied_begin(Worker *w, int procno, RaftXactId slot_xact_id, const char *data, Size len)
+{
+	AppliedOp  *op = calloc(1, sizeof(AppliedOp));
+
+	if (op == NULL || len != sizeof(op->request) || w->state != WORKER_RUNNING)
+	{
+		free(op);
+		applied_answer(procno, slot_xact_id, NODE_APPLIED_HALTED,
+					   w->state == WORKER_RUNNING ? "out of memory" :
+					   "this server takes no part in its cluster any more");
+		return;
+	}
+	op->procno = procno;
+	op->slot_xact_id = slot_xact_id;
+	memcpy(&op->request, data, len);
+	dlist_push_tail(&w->applied, &op->link);
+}
+
+/* Ask every peer that a session waits for. */
+static void
+ask_peers(Worker *w, bool again)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+
+	for (int i = 0; i < conf->nmembers; i++)
+	{
+		PeerInfo   *peer = peer_find(w, conf->members[i].id);
+		WireAppliedAsk ask = {PG_UINT64_MAX, 0};
+		dlist_iter	iter;
+
+		if (!conf->members[i].voter || peer == NULL || !peer->up)
+			continue;
+		dlist_foreach(iter, &w->applied)
+		{
+			uint64		index = dlist_container(AppliedOp, link, iter.cur)->request.index;
+
+			if (index > peer->reported_applied)
+			{
+				ask.from = Min(ask.from, index);
+				ask.upto = Max(ask.upto, index);
+			}
+		}
+		if (ask.upto == 0 || (ask.upto <= peer->request_upto && !again))
+			continue;
+		if (peer_send(w, peer->id, WIRE_APPLIED_ASK, &ask, sizeof(ask)))
+			peer->request_upto = Max(peer->request_upto, ask.upto);
+	}
+}
+
+void
+applied_run(Worker *w)
+{
+	dlist_mutable_iter iter;
+	int64		first_deadline_us = PG_INT64_MAX;
+	bool		again;
+
+	if (w->napplied_wants > 0)
+		applied_serve(w);
+	if (dlist_is_empty(&w->applied))
+		return;
+
+	dlist_foreach_modify(iter, &w->applied)
+	{
+		AppliedOp  *op = dlist_container(AppliedOp, link, iter.cur);
+		char		names[NODE_DETAIL_LEN];
+
+		if (is_reached(w, &op->request))
+			applied_finish(op, NODE_APPLIED, "");
+		else if (op->request.deadline_us != 0 && w->now_us >= op->request.deadline_us)
+		{
+			name_missing(w, op->request.index, names);
+			applied_finish(op, NODE_APPLIED_LATE, names);
+		}
+		else if (op->request.deadline_us != 0)
+			first_deadline_us = Min(first_deadline_us, op->request.deadline_us);
+	}
+	if (dlist_is_empty(&w->applied))
+	{
+		w->applied_us = 0;
+		return;
+	}
+	again = w->applied_us != 0 && w->now_us >= w->applied_us;
+	ask_peers(w, again);
+	if (again || w->applied_us == 0)
+		w->applied_us = w->now_us + ASK_AGAIN_US;
+	w->applied_us = Min(w->applied_us, first_deadline_us);
+}

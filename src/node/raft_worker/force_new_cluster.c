@@ -1,0 +1,230 @@
+/*-------------------------------------------------------------------------
+ *
+ * force_new_cluster.c
+ *		quorum.force_new_cluster(): continuing as a new single-member cluster.
+ *
+ * This is for a permanently lost majority, or a server that is a copy of a
+ * member (a restored backup or a promoted standby).
+ *
+ * One atomic write of the log's metadata (rlog_force) sets a new cluster id
+ * and a configuration, as of the last entry, in which we are the only voter.
+ * Everything in our log then counts as committed, even beyond our commit
+ * index, because a client may have received an acknowledgement for it. A crash
+ * leaves either the old state, and the call can be repeated, or the new one.
+ *
+ * On a copy or a removed server we trust only the tables, which WAL replay has
+ * taken beyond the log or to a recovery target. The log is first reset to
+ * their applied index (rlog_reset).
+ *
+ * The new cluster id fences off the old members: the handshake rejects
+ * connections between different clusters in either direction (handshake.c).
+ *
+ * The file pg_quorum/forced holds the new cluster id and a message that
+ * quorum.status shows while we are alone. It is written before the metadata,
+ * and ignored unless the log has the same id. It is purely informational.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "common/file_utils.h"
+#include "miscadmin.h"
+#include "utils/timestamp.h"
+
+#include "lib/small_file.h"
+#include "node/raft_worker/worker.h"
+
+#define CLUSTER_ID_LEN	16
+
+static void
+id_out(const uint8 *id, char *out)
+{
+	for (int i = 0; i < CLUSTER_ID_LEN; i++)
+		out += sprintf(out, "%s%02x", i == 4 || i == 6 || i == 8 || i == 10 ? "-" : "", id[i]);
+}
+
+/* Do enough voters answer to make a majority with this member? */
+static bool
+majority_is_up(Worker *w)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+	int			voters = 0;
+	int			up = 0;
+
+	for (uint32 i = 0; i < conf->nmembers; i++)
+	{
+		const RaftMember *m = &conf->members[i];
+
+		if (!m->voter && !m->voter_outgoing)
+			continue;
+		voters++;
+		up += m->id == w->id || peer_is_up(w, m->id);
+	}
+	return 2 * up > voters;
+}
+
+/*
+ * Make a configuration with this member as sole voter, under its current name
+ * and address.
+ */
+static RaftBuf *
+make_conf(const Worker *w, const Rlog *log)
+{
+	const uint64_t *later;
+	uint64_t	index;
+	size_t		len;
+	const void *saved = rlog_conf(log, &len, &index);
+	RaftConf	old;
+	RaftConf	conf;
+
+	memset(&conf, 0, sizeof(conf));
+	conf.next_id = w->id + 1;
+	/* Each configuration after the saved one may have assigned a member id. */
+	if (saved != NULL && raft_conf_decode(saved, len, &old))
+		conf.next_id = Max(conf.next_id, old.next_id + rlog_watched(log, &later));
+	conf.nmembers = 1;
+	conf.members[0].id = w->id;
+	conf.members[0].voter = true;
+	memcpy(conf.members[0].instance, rlog_identity(log)->instance_id, RAFT_INSTANCE_LEN);
+	strlcpy(conf.members[0].name, quorum_node_name, sizeof(conf.members[0].name));
+	strlcpy(conf.members[0].address, quorum_address, sizeof(conf.members[0].address));
+	return raft_conf_encode(&conf);
+}
+
+/*
+ * If tables_count, the new log begins after `last`, the tables' applied index.
+ */
+static RlogStatus
+change_log(const Worker *w, Rlog *log, const uint8 *cluster_id, bool tables_count, uint64 last, char *error)
+{
+	RaftBuf    *conf = make_conf(w, log);
+	RlogStatus	status = RLOG_OK;
+	RlogIo	   *io;
+	uint64_t	term;
+	uint64_t	commit;
+	uint32_t	vote;
+	const char *text = NULL;
+
+	if (conf == NULL)
+		return RLOG_NO_MEMORY;
+	rlog_hard_state(log, &term, &vote, &commit);
+	if (tables_count)
+		status = rlog_reset(log, last, last == 0 ? 0 : term);
+	if (status == RLOG_OK)
+		status = rlog_force(log, cluster_id, conf->data, conf->len);
+	if (status == RLOG_OK && (io = rlog_io_begin(log)) != NULL)
+	{
+		rlog_io_run(io);
+		status = rlog_io_done(log, io);
+	}
+	if (status != RLOG_OK && rlog_health(log, &text) != RLOG_OK && text !=NULL)
+		strlcpy(error, text, RLOG_ERROR_LEN);
+	raft_buf_unref(conf);
+	return status;
+}
+
+static bool
+force_log(const Worker *w, const uint8 *cluster_id, bool tables_count, uint64 last, char *error)
+{
+	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
+	char		notice[RLOG_ERROR_LEN];
+	uint64_t	damaged;
+	RlogStatus	status;
+	Rlog	   *log;
+
+	strlcpy(error, "out of memory", RLOG_ERROR_LEN);
+	status = rlog_open(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, notice, error);
+	if (status == RLOG_DAMAGED && tables_count) /* A copy of the log may be
+												 * torn. */
+		status = rlog_salvage(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, &damaged, notice, error);
+	if (status != RLOG_OK)
+		return false;
+	status = change_log(w, log, cluster_id, tables_count, last, error);
+	rlog_close(log);
+	return status == RLOG_OK;
+}
+
+/* last: the entry that the new cluster begins behind. */
+static bool
+may_force(Worker *w, int procno, RaftXactId xact_id, uint64 *last, bool *tables_count)
+{
+	bool		ready = pg_atomic_read_u32(&node_shared->apply_ready) != 0;
+	uint64		applied = pg_atomic_read_u64(&node_shared->applied_index);
+
+	*tables_count = w->state != WORKER_RUNNING || applied > rlog_last_index(w->log);
+	*last = *tables_count ? applied : rlog_last_index(w->log);
+	if (w->state != WORKER_RUNNING && !w->may_join_again)
+		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					   "this server takes no part in a cluster%s%s", w->detail[0] ? ": " : "", w->detail);
+	else if (w->state != WORKER_RUNNING && (!ready || applied < pg_atomic_read_u64(&node_shared->commit_index)))
+		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					   "this server still applies entries of its log: try again");
+	else if (w->state == WORKER_RUNNING && (raft_has_quorum(w->raft, w->now_us) || majority_is_up(w)))
+		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					   "a majority of the members can be reached");
+	else if (w->needs_tablesync || node_tablesync_is_marked())
+		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					   "this member's tables are incomplete: %s", w->detail);
+	else
+		return true;
+	return false;
+}
+
+/*
+ * Handle the request; the session has checked that quorum was lost for a
+ * while. Blocks the worker for a few writes, as creating a cluster does.
+ */
+void
+force_begin(Worker *w, int procno, RaftXactId xact_id)
+{
+	uint64		last;
+	bool		tables_count;
+	ForcedFile	file;
+	char		old_id[64];
+	char		new_id[64];
+	char		error[RLOG_ERROR_LEN];
+
+	if (!may_force(w, procno, xact_id, &last, &tables_count))
+		return;
+	memset(&file, 0, sizeof(file));
+	if (!pg_strong_random(file.cluster_id, sizeof(file.cluster_id)))
+	{
+		answer_request(w, procno, xact_id, ERRCODE_INTERNAL_ERROR, "could not get random bytes");
+		return;
+	}
+	file.cluster_id[6] = (file.cluster_id[6] & 0x0f) | 0x40;
+	file.cluster_id[8] = (file.cluster_id[8] & 0x3f) | 0x80;
+	id_out(w->cluster_id, old_id);
+	id_out(file.cluster_id, new_id);
+	snprintf(file.detail, sizeof(file.detail),
+			 "continues alone after entry " UINT64_FORMAT " of cluster %s (quorum.force_new_cluster)",
+			 last, old_id);
+	if (!small_file_write(FORCED_FILE, FORCED_MAGIC, &file, sizeof(file)))
+	{
+		answer_request(w, procno, xact_id, ERRCODE_IO_ERROR, "could not write file \"%s/%s\": %s",
+					   SMALL_FILE_DIRECTORY, FORCED_FILE, strerror(errno));
+		return;
+	}
+	ereport(LOG,
+			(errmsg("this member is forced to continue alone as cluster %s", new_id),
+			 errdetail("It was a member of cluster %s; everything up to entry " UINT64_FORMAT
+					   " in its %s counts as committed. Members of that cluster are refused from now on.",
+					   old_id, last, tables_count ? "tables" : "log")));
+	worker_close(w);
+	if (!force_log(w, file.cluster_id, tables_count, last, error))
+	{
+		ereport(LOG, (errmsg("it could not be forced: %s", error)));
+		worker_open(w);
+		answer_request(w, procno, xact_id, ERRCODE_IO_ERROR, "the log could not be changed: %s", error);
+		return;
+	}
+	former_member_forget();
+	(void) unlink(WORKER_REMOVED_FILE);
+	worker_open(w);
+	if (w->state == WORKER_RUNNING)
+		answer_request(w, procno, xact_id, 0, "%s", "");
+	else
+		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, "%s", w->detail);
+}

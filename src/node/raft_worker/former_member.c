@@ -1,0 +1,160 @@
+/*-------------------------------------------------------------------------
+ *
+ * former_member.c
+ *		Rejoining with existing tables, for a former member or a copy of one.
+ *
+ *		pg_quorum/member		whose data directory this is (FormerMember), so that a
+ *								copy is known even where the copied log is torn. Written
+ *								by a member that runs, and by the postmaster of a copy
+ *		pg_quorum/instance.new	the new identity; written once, durable before any session
+ *								is notified of it, so that a server that asks again after
+ *								a crash is recognised as the one that was added
+ *		pg_quorum/log.new		the new log, complete before the next step
+ *		pg_quorum/log.old		renamed from log. This is the commit point;
+ *								the remaining steps are idempotent
+ *								and redone after a crash (former_member_finish):
+ *									log.new -> log, removed goes, instance.new ->
+ *									instance, log.old goes
+ *
+ * former_member_finish() runs in the Raft worker, and in the postmaster when
+ * shared memory is made: before any process checks whether there is a log.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "access/xlog.h"
+#include "common/file_perm.h"
+#include "storage/fd.h"
+
+#include "lib/small_file.h"
+#include "node/raft_worker/worker.h"
+
+#define INSTANCE_PATH		SMALL_FILE_DIRECTORY "/" INSTANCE_FILE
+#define NEW_INSTANCE_PATH	SMALL_FILE_DIRECTORY "/" INSTANCE_NEW_FILE
+#define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
+#define OLD_LOG_DIRECTORY	NODE_DIRECTORY "/log.old"
+
+static bool
+former_path_exists(const char *path)
+{
+	return access(path, F_OK) == 0;
+}
+
+/* ---------- whose data directory this is ---------- */
+
+bool
+former_member_read(FormerMember *member)
+{
+	if (!small_file_get(MEMBER_FILE, MEMBER_MAGIC, member, sizeof(*member)))
+		return false;
+	member->name[sizeof(member->name) - 1] = '\0';
+	return true;
+}
+
+/*
+ * Is this data directory a backup, a standby or rewound? Then its log was not
+ * copied atomically with its tables, and the original may have voted since.
+ * The postmaster calls this before recovery removes the evidence; the result
+ * is persisted.
+ */
+bool
+former_member_note_copy(void)
+{
+	static const char *const signs[] = {BACKUP_LABEL_FILE, STANDBY_SIGNAL_FILE, RECOVERY_SIGNAL_FILE};
+	FormerMember member;
+
+	if (small_file_check(MEMBER_FILE, MEMBER_MAGIC, sizeof(member)) == SMALL_FILE_NEWER)
+		return former_path_exists(STANDBY_SIGNAL_FILE);
+	if (!former_member_read(&member))
+		return false;
+	for (int i = 0; i < lengthof(signs) && !member.is_copy; i++)
+		if (former_path_exists(signs[i]))
+		{
+			member.is_copy = true;
+			if (!small_file_write(MEMBER_FILE, MEMBER_MAGIC, &member, sizeof(member)))
+				ereport(FATAL, (errmsg("could not note that this data directory is a copy of another member's")));
+		}
+	return member.is_copy;
+}
+
+void
+former_member_forget(void)
+{
+	(void) unlink(SMALL_FILE_DIRECTORY "/" MEMBER_FILE);
+}
+
+void
+former_member_write(const Worker *w)
+{
+	FormerMember member;
+	FormerMember old;
+
+	memset(&member, 0, sizeof(member));
+	member.id = w->id;
+	memcpy(member.cluster_id, w->cluster_id, sizeof(member.cluster_id));
+	strlcpy(member.name, quorum_node_name, sizeof(member.name));
+	if (former_member_read(&old) && memcmp(&old, &member, sizeof(member)) == 0)
+		return;
+	(void) small_file_write(MEMBER_FILE, MEMBER_MAGIC, &member, sizeof(member));
+}
+
+/* ---------- the new identity ---------- */
+
+bool
+instance_get(const char *name, uint8 *instance, char *error)
+{
+	if (small_file_get(name, INSTANCE_MAGIC, instance, RAFT_INSTANCE_LEN))
+		return true;
+	if (!pg_strong_random(instance, RAFT_INSTANCE_LEN))
+		strlcpy(error, "could not get random bytes", NODE_DETAIL_LEN);
+	else if (!small_file_write(name, INSTANCE_MAGIC, instance, RAFT_INSTANCE_LEN))
+		snprintf(error, NODE_DETAIL_LEN, "could not write file \"%s/%s\": %s", SMALL_FILE_DIRECTORY, name,
+				 strerror(errno));
+	else
+		return true;
+	return false;
+}
+
+/* ---------- the change ---------- */
+
+void
+former_member_finish(void)
+{
+	if (!former_path_exists(OLD_LOG_DIRECTORY))
+		return;
+	if (!former_path_exists(NODE_LOG_DIRECTORY) && rename(NEW_LOG_DIRECTORY, NODE_LOG_DIRECTORY) != 0)
+	{
+		ereport(LOG,
+				(errcode_for_file_access(),
+				 errmsg("could not rename \"%s\" to \"%s\": %m", NEW_LOG_DIRECTORY, NODE_LOG_DIRECTORY)));
+		return;
+	}
+	if (unlink(WORKER_REMOVED_FILE) != 0 && errno != ENOENT)
+		ereport(LOG,
+				(errcode_for_file_access(),
+				 errmsg("could not remove file \"%s\": %m", WORKER_REMOVED_FILE)));
+	former_member_forget();
+	if (former_path_exists(NEW_INSTANCE_PATH) && rename(NEW_INSTANCE_PATH, INSTANCE_PATH) != 0)
+		ereport(LOG,
+				(errcode_for_file_access(),
+				 errmsg("could not rename \"%s\" to \"%s\": %m", NEW_INSTANCE_PATH, INSTANCE_PATH)));
+	fsync_fname(NODE_DIRECTORY, true);
+	if (!rmtree(OLD_LOG_DIRECTORY, true))
+		ereport(LOG, (errmsg("could not remove directory \"%s\"", OLD_LOG_DIRECTORY)));
+}
+
+/* Replace the old log with the completed new one. Sets errno on failure. */
+bool
+former_member_swap(void)
+{
+	if (rename(NODE_LOG_DIRECTORY, OLD_LOG_DIRECTORY) != 0)
+		return false;
+	fsync_fname(NODE_DIRECTORY, true);
+	former_member_finish();
+	return former_path_exists(NODE_LOG_DIRECTORY);
+}

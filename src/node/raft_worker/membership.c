@@ -1,0 +1,792 @@
+/*-------------------------------------------------------------------------
+ *
+ * membership.c
+ *		Membership changes and leadership transfer.
+ *
+ * An AdminOp comes from a local session, another member (WIRE_ADMIN), a
+ * joining server, or the worker itself, and is retried until it completes.
+ * Each loop iteration advances every op by one step: the leader proposes the
+ * change and waits, and other members ask the leader. A leader change restarts
+ * the step, so all steps must be idempotent.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "common/file_perm.h"
+#include "miscadmin.h"
+#include "postmaster/postmaster.h"
+#include "storage/fd.h"
+
+#include "node/raft_worker/worker.h"
+
+#define ADMIN_PATIENCE_US	INT64CONST(50000000)
+#define ADMIN_TRY_AGAIN		(-1)
+#define ANNOUNCE_US			INT64CONST(1000000)
+#define REPLACE_SILENCE_US	(3 * WORKER_PING_US)
+#define PROMOTE_MAX_LAG		1000	/* entries not yet in the learner's tables */
+
+/* ---------- answers ---------- */
+
+static void
+op_free(AdminOp *op)
+{
+	dlist_delete(&op->link);
+	free(op);
+}
+
+static void
+reply_to_joiner(Worker *w, AdminOp *op, int sqlstate, const char *message)
+{
+	WireJoinReply reply;
+	RaftBuf    *conf = NULL;
+	uint8	   *bytes;
+	Size		len;
+
+	memset(&reply, 0, sizeof(reply));
+	reply.sqlstate = sqlstate;
+	strlcpy(reply.message, message, sizeof(reply.message));
+	if (sqlstate == 0)
+	{
+		const RaftConf *now = raft_conf(w->raft);
+
+		join_introduce(w, &reply);
+		reply.conf_index = now->index;
+		for (int i = 0; i < now->nmembers; i++)
+			if (memcmp(now->members[i].instance, op->instance, RAFT_INSTANCE_LEN) == 0)
+				reply.id = now->members[i].id;
+		memcpy(reply.cluster_id, w->cluster_id, sizeof(reply.cluster_id));
+		conf = raft_conf_encode(now);
+		if (conf == NULL)
+			return;				/* the requester will retry */
+	}
+	else if (sqlstate == ADMIN_TRY_AGAIN && w->raft != NULL)
+	{
+		const RaftMember *leader = raft_conf_find(raft_conf(w->raft), raft_leader(w->raft));
+
+		if (leader != NULL && leader->id != w->id)
+			strlcpy(reply.address, leader->address, sizeof(reply.address));
+	}
+	bytes = malloc(WIRE_MAX_FIELDS + (conf != NULL ? conf->len : 0));
+	if (bytes != NULL)
+	{
+		len = wire_encode(WIRE_JOIN_REPLY, &reply, bytes);
+		if (conf != NULL)
+		{
+			memcpy(bytes + len, conf->data, conf->len);
+			len += conf->len;
+		}
+		(void) tp_reply(w->tp, op->request, WIRE_JOIN_REPLY, bytes, len);
+		free(bytes);
+	}
+	raft_buf_unref(conf);
+}
+
+/* The op has come to its end. */
+static void admin_finish(Worker *w, AdminOp *op, int sqlstate, const char *fmt,...) pg_attribute_printf(4, 5);
+
+static void
+admin_finish(Worker *w, AdminOp *op, int sqlstate, const char *fmt,...)
+{
+	char		message[NODE_DETAIL_LEN];
+	va_list		args;
+
+	va_start(args, fmt);
+	vsnprintf(message, sizeof(message), fmt, args);
+	va_end(args);
+	switch (op->origin)
+	{
+		case ADMIN_FROM_SESSION:
+			answer_slot_va(op->procno, op->slot_xact_id, sqlstate, message);
+			break;
+		case ADMIN_FROM_MEMBER:
+			{
+				WireAdminReply reply;
+
+				memset(&reply, 0, sizeof(reply));
+				reply.id = op->member_op;
+				reply.sqlstate = sqlstate;
+				strlcpy(reply.message, message, sizeof(reply.message));
+				(void) peer_send(w, op->member, WIRE_ADMIN_REPLY, &reply, sizeof(reply));
+				break;
+			}
+		case ADMIN_FROM_REQUEST:
+			reply_to_joiner(w, op, sqlstate, message);
+			break;
+		case ADMIN_FROM_SELF:
+			if (sqlstate > 0)
+				ereport(LOG, (errmsg("%s", message)));
+			break;
+	}
+	op_free(op);
+}
+
+/* ---------- where ops come from ---------- */
+
+static AdminOp *
+new_op(Worker *w, AdminKind kind, AdminOrigin origin)
+{
+	AdminOp    *op = calloc(1, sizeof(AdminOp));
+
+	if (op == NULL)
+		return NULL;
+	op->kind = kind;
+	op->origin = origin;
+	op->id = ++w->next_op;
+	op->deadline_us = w->now_us + ADMIN_PATIENCE_US;
+	dlist_push_tail(&w->admin, &op->link);
+	return op;
+}
+
+void
+admin_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kind,
+			  const char *data, Size len)
+{
+	AdminOp    *op;
+
+	if (w->state != WORKER_RUNNING)
+	{
+		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					   "this server takes no part in a cluster%s%s",
+					   w->detail[0] ? ": " : "", w->detail);
+		return;
+	}
+	op = new_op(w, kind == NODE_REQ_REMOVE ? ADMIN_REMOVE : ADMIN_TRANSFER, ADMIN_FROM_SESSION);
+	if (op == NULL || len >= sizeof(op->name))
+	{
+		if (op != NULL)
+			op_free(op);
+		answer_request(w, procno, xact_id, ERRCODE_UNDEFINED_OBJECT,
+					   "there is no member of that name");
+		return;
+	}
+	op->procno = procno;
+	op->slot_xact_id = xact_id;
+	memcpy(op->name, data, len);
+}
+
+void
+admin_message(Worker *w, uint32 from, const uint8 *data, Size len)
+{
+	WireAdmin	wire;
+	AdminOp    *op;
+	const RaftMember *self;
+
+	if (len != sizeof(wire))
+		return;
+	memcpy(&wire, data, sizeof(wire));
+	wire.name[sizeof(wire.name) - 1] = wire.address[sizeof(wire.address) - 1] = '\0';
+	if (wire.kind > ADMIN_PROMOTE)
+		other_version_heard(w, from);
+	if (wire.kind != ADMIN_REMOVE && wire.kind != ADMIN_TRANSFER && wire.kind != ADMIN_ADDRESS)
+		return;
+	self = raft_conf_find(raft_conf(w->raft), from);
+	if (wire.kind == ADMIN_ADDRESS && (self == NULL || strcmp(self->name, wire.name) != 0 ||
+									   !tp_address_valid(wire.address)))
+		return;					/* a member may announce only its own address */
+	op = new_op(w, wire.kind, ADMIN_FROM_MEMBER);
+	if (op == NULL)
+		return;
+	op->member = from;
+	op->member_op = wire.id;
+	strlcpy(op->name, wire.name, sizeof(op->name));
+	strlcpy(op->address, wire.address, sizeof(op->address));
+}
+
+void
+admin_add(Worker *w, uint64 request, const WireJoin *join)
+{
+	AdminOp    *op = new_op(w, ADMIN_ADD, ADMIN_FROM_REQUEST);
+
+	if (op == NULL)
+		return;
+	op->request = request;
+	op->replace = join->replace != 0;
+	memcpy(op->instance, join->instance, sizeof(op->instance));
+	strlcpy(op->name, join->name, sizeof(op->name));
+	strlcpy(op->address, join->address, sizeof(op->address));
+}
+
+/* ---------- on the leader ---------- */
+
+static RaftMember *
+by_name(const RaftConf *conf, const char *name)
+{
+	for (uint32 i = 0; i < conf->nmembers; i++)
+		if (strcmp(conf->members[i].name, name) == 0)
+			return (RaftMember *) &conf->members[i];
+	return NULL;
+}
+
+static int
+count_voters(const RaftConf *conf)
+{
+	int			n = 0;
+
+	for (uint32 i = 0; i < conf->nmembers; i++)
+		n += conf->members[i].voter;
+	return n;
+}
+
+static void
+drop_member(RaftConf *conf, uint32 id)
+{
+	uint32		n = 0;
+
+	for (uint32 i = 0; i < conf->nmembers; i++)
+		if (conf->members[i].id != id)
+			conf->members[n++] = conf->members[i];
+	memset(&conf->members[n], 0, (RAFT_MAX_MEMBERS - n) * sizeof(RaftMember));
+	conf->nmembers = n;
+}
+
+/*
+ * Propose *target. RAFT_OK: op->conf_index is its entry. RAFT_INVALID has ended
+ * the op; anything else is tried again in a later iteration.
+ */
+static RaftStatus
+propose_conf(Worker *w, AdminOp *op, const RaftConf *target)
+{
+	RaftXactId	none = {0};
+	HlcTimestamp timestamp;
+	uint64_t	index;
+	RaftStatus	status;
+
+	if (w->clock_fenced || w->health != RLOG_OK || clock_now(&timestamp) != CLOCK_OK)
+		return RAFT_BUSY;
+	status = raft_propose_conf(w->raft, target, from_hlc(timestamp), none, &index);
+	if (status == RAFT_OK && op != NULL)
+	{
+		op->conf_index = index;
+		op->conf_term = raft_term(w->raft);
+		op->tried = true;
+	}
+	else if (status == RAFT_INVALID && op != NULL)
+		admin_finish(w, op, ERRCODE_INTERNAL_ERROR, "the change of membership is not possible");
+	return status;
+}
+
+/*
+ * Check on a change that was already proposed. Returns true if that is all
+ * there is to do for now.
+ */
+static bool
+change_in_progress(Worker *w, AdminOp *op)
+{
+	const RaftConf *committed = raft_committed_conf(w->raft);
+
+	if (op->conf_index == 0)
+		return false;
+	if (op->conf_term != raft_term(w->raft))
+	{
+		op->conf_index = 0;		/* outcome unknown; start over */
+		return false;
+	}
+	if (committed->index >= op->conf_index && !committed->joint)
+		admin_finish(w, op, 0, "%s", "");
+	return true;
+}
+
+static void
+lead_remove(Worker *w, AdminOp *op)
+{
+	RaftConf	target = *raft_conf(w->raft);
+	const RaftMember *m = by_name(&target, op->name);
+
+	if (change_in_progress(w, op))
+		return;
+	if (m == NULL)
+	{
+		if (op->tried && raft_conf(w->raft)->index <= raft_commit_index(w->raft))
+			admin_finish(w, op, 0, "%s", "");
+		else if (!op->tried)
+			admin_finish(w, op, ERRCODE_UNDEFINED_OBJECT, "there is no member named \"%s\"", op->name);
+		return;
+	}
+	if (m->voter && count_voters(&target) == 1)
+	{
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					 "the last voting member cannot be removed");
+		return;
+	}
+	drop_member(&target, m->id);
+	(void) propose_conf(w, op, &target);
+}
+
+/*
+ * Is the member that op would replace gone? A connection can outlive its
+ * server, so we wait until the member is either heard or silent for long. Ends
+ * the op if it is heard.
+ */
+static bool
+is_gone(Worker *w, AdminOp *op, uint32 id)
+{
+	TpPeerStats stats;
+
+	if (!tp_peer_stats(w->tp, id, &stats) || !stats.incoming ||
+		w->now_us - stats.last_contact_us > REPLACE_SILENCE_US)
+		return true;
+	if (stats.last_contact_us > op->deadline_us - ADMIN_PATIENCE_US)
+		admin_finish(w, op, ERRCODE_OBJECT_IN_USE,
+					 "member \"%s\" cannot be replaced: it is running and reachable; stop it, or call quorum.remove_member",
+					 op->name);
+	return false;
+}
+
+static void
+lead_add(Worker *w, AdminOp *op)
+{
+	RaftConf	target = *raft_conf(w->raft);
+	RaftMember *m;
+
+	if (change_in_progress(w, op))
+		return;
+	m = by_name(&target, op->name);
+	if (m != NULL && memcmp(m->instance, op->instance, RAFT_INSTANCE_LEN) == 0)
+	{
+		/* a retry: the first reply was lost */
+		if (raft_conf(w->raft)->index <= raft_commit_index(w->raft))
+			admin_finish(w, op, 0, "%s", "");
+		return;
+	}
+	if (m != NULL && !op->replace)
+	{
+		admin_finish(w, op, ERRCODE_DUPLICATE_OBJECT,
+					 JOIN_NAME_IS_TAKEN, op->name);
+		return;
+	}
+	if (m != NULL && (m->id == w->id || (m->voter && count_voters(&target) == 1)))
+	{
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					 m->id == w->id ? "member \"%s\" cannot be replaced now: it leads the cluster" :
+					 "member \"%s\" cannot be replaced: it is the last voting member", op->name);
+		return;
+	}
+	if (m != NULL && !is_gone(w, op, m->id))
+		return;
+	if (m != NULL)
+		drop_member(&target, m->id);
+	if (target.nmembers >= NODE_MAX_MEMBERS)
+	{
+		admin_finish(w, op, ERRCODE_PROGRAM_LIMIT_EXCEEDED,
+					 "the cluster has %d members, which is the limit", NODE_MAX_MEMBERS);
+		return;
+	}
+
+	/* ids grow: the newest comes last */
+	m = &target.members[target.nmembers++];
+	memset(m, 0, sizeof(*m));
+	m->id = target.next_id++;
+	m->learner = true;
+	memcpy(m->instance, op->instance, RAFT_INSTANCE_LEN);
+	strlcpy(m->name, op->name, sizeof(m->name));
+	strlcpy(m->address, op->address, sizeof(m->address));
+	(void) propose_conf(w, op, &target);
+}
+
+static void
+lead_address(Worker *w, AdminOp *op)
+{
+	RaftConf	target = *raft_conf(w->raft);
+	RaftMember *m = by_name(&target, op->name);
+
+	if (change_in_progress(w, op))
+		return;
+	if (m == NULL || strcmp(m->address, op->address) == 0)
+	{
+		admin_finish(w, op, 0, "%s", "");
+		return;
+	}
+	strlcpy(m->address, op->address, sizeof(m->address));
+	(void) propose_conf(w, op, &target);
+}
+
+static void
+lead_transfer(Worker *w, AdminOp *op)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+	const RaftMember *m = NULL;
+	uint64		best_match = 0;
+
+	if (op->target != 0)
+	{
+		if (raft_transferee(w->raft) != op->target)
+			admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						 "the member did not take over leadership in time");
+		return;
+	}
+	if (op->name[0] != '\0')
+	{
+		m = by_name(conf, op->name);
+		if (m == NULL)
+		{
+			admin_finish(w, op, ERRCODE_UNDEFINED_OBJECT, "there is no member named \"%s\"", op->name);
+			return;
+		}
+		if (m->id == w->id)
+		{
+			admin_finish(w, op, 0, "%s", "");
+			return;
+		}
+	}
+	else
+		for (uint32 i = 0; i < conf->nmembers; i++)
+		{
+			RaftPeerStatus peer;
+
+			if (conf->members[i].voter &&
+				raft_peer_status(w->raft, conf->members[i].id, &peer) &&
+				peer.recent_active && (m == NULL || peer.match > best_match))
+			{
+				m = &conf->members[i];
+				best_match = peer.match;
+			}
+		}
+	if (m == NULL || !m->voter)
+	{
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					 m == NULL ? "there is no other voting member that could lead" :
+					 "a learner cannot lead");
+		return;
+	}
+	if (raft_transferee(w->raft) != RAFT_NONE)
+		return;					/* wait for the change in progress */
+	switch (raft_transfer(w->raft, m->id, w->now_us))
+	{
+		case RAFT_OK:
+			op->target = m->id;
+			break;
+		default:
+			admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						 "leadership cannot be handed over now");
+			break;
+	}
+}
+
+/*
+ * Promote learners whose log and tables have both caught up. One that cannot
+ * apply the log remains a learner.
+ */
+static void
+promote_learners(Worker *w)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+
+	if (conf->joint || conf->index > raft_commit_index(w->raft))
+		return;
+	for (uint32 i = 0; i < conf->nmembers; i++)
+	{
+		const RaftMember *m = &conf->members[i];
+		PeerInfo   *peer;
+		RaftConf	target;
+
+		if (!m->learner || !raft_caught_up(w->raft, m->id))
+			continue;
+		peer = peer_find(w, m->id);
+		if (peer == NULL || !peer->has_applied || peer->applied_index < conf->index ||
+			peer->applied_index + PROMOTE_MAX_LAG < raft_commit_index(w->raft))
+			continue;
+		target = *conf;
+		target.members[i].learner = false;
+		target.members[i].voter = true;
+		(void) propose_conf(w, NULL, &target);
+		return;
+	}
+}
+
+/* Would the currently active voters of `target` form a majority? */
+static bool
+others_have_majority(Worker *w, const RaftConf *target)
+{
+	int			voters = 0;
+	int			active = 0;
+
+	for (uint32 i = 0; i < target->nmembers; i++)
+	{
+		uint32		id = target->members[i].id;
+		PeerInfo   *peer = peer_find(w, id);
+		RaftPeerStatus status;
+
+		if (!target->members[i].voter)
+			continue;
+		voters++;
+		active += id == w->id || (peer != NULL && peer->tablesync_index == 0 &&
+								  raft_peer_status(w->raft, id, &status) && status.recent_active);
+	}
+	return voters >= 2 && active > voters / 2;
+}
+
+/*
+ * Demote a voter whose table sync outlasts the log.
+ *
+ * A voter acknowledges nothing during a table sync, so we must retain the log
+ * from the sync's index on. If more than quorum.max_log_size is written
+ * meanwhile, the sync is useless, and so would the next one be. A learner
+ * receives the log from the start of its sync (need_tablesync.c), so we demote
+ * the member and promote it when it has caught up. That does not reduce
+ * availability, as it was not acknowledging anyway.
+ */
+static void
+demote_outlasted(Worker *w)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+
+	if (conf->joint || conf->index > raft_commit_index(w->raft))
+		return;
+	for (uint32 i = 0; i < conf->nmembers; i++)
+	{
+		const RaftMember *m = &conf->members[i];
+		PeerInfo   *peer = peer_find(w, m->id);
+		RaftConf	target;
+
+		if (!m->voter || m->id == w->id || peer == NULL || !peer->up ||
+			!tablesync_outlasts_log(w, peer))
+			continue;
+		target = *conf;
+		target.members[i].learner = true;
+		target.members[i].voter = false;
+		if (!others_have_majority(w, &target) || propose_conf(w, NULL, &target) != RAFT_OK)
+			continue;
+		ereport(LOG,
+				(errmsg("member \"%s\" is demoted to learner: more than quorum.max_log_size was written during its table sync",
+						m->name),
+				 errdetail("It votes again when it has caught up.")));
+		return;
+	}
+}
+
+/* ---------- elsewhere ---------- */
+
+void
+admin_reply(Worker *w, uint32 from, const uint8 *data, Size len)
+{
+	WireAdminReply reply;
+	dlist_mutable_iter iter;
+
+	if (len != sizeof(reply))
+		return;
+	memcpy(&reply, data, sizeof(reply));
+	reply.message[sizeof(reply.message) - 1] = '\0';
+	dlist_foreach_modify(iter, &w->admin)
+	{
+		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
+
+		if (op->id != reply.id || op->request_term == 0)
+			continue;
+		if (reply.sqlstate == ADMIN_TRY_AGAIN)
+			op->request_term = 0;
+		else if (op->kind == ADMIN_REMOVE && op->repeated && reply.sqlstate == ERRCODE_UNDEFINED_OBJECT)
+			admin_finish(w, op, 0, "%s", "");	/* removed by the previous
+												 * leader */
+		else
+			admin_finish(w, op, reply.sqlstate, "%s", reply.message);
+		return;
+	}
+}
+
+static void
+ask_leader(Worker *w, AdminOp *op)
+{
+	uint32		leader = raft_leader(w->raft);
+	WireAdmin	wire;
+
+	if (op->kind == ADMIN_TRANSFER && op->tried && leader != RAFT_NONE)
+	{
+		/* the leader has changed since the request: is it the desired one? */
+		const RaftMember *m = raft_conf_find(raft_conf(w->raft), leader);
+
+		if (op->target != leader && (op->name[0] == '\0' || (m && strcmp(m->name, op->name) == 0)))
+		{
+			admin_finish(w, op, 0, "%s", "");
+			return;
+		}
+	}
+	if (leader == RAFT_NONE || op->request_term == raft_term(w->raft) || !peer_is_up(w, leader))
+		return;
+	memset(&wire, 0, sizeof(wire));
+	wire.id = op->id;
+	wire.kind = op->kind;
+	strlcpy(wire.name, op->name, sizeof(wire.name));
+	strlcpy(wire.address, op->address, sizeof(wire.address));
+	if (peer_send(w, leader, WIRE_ADMIN, &wire, sizeof(wire)))
+	{
+		op->request_term = raft_term(w->raft);
+		op->target = leader;
+		op->repeated = op->tried;
+
+		/* the removal of an unknown name must fail, however often it is sent */
+		if (op->kind != ADMIN_REMOVE || by_name(raft_conf(w->raft), op->name) != NULL)
+			op->tried = true;
+	}
+}
+
+static void
+admin_step(Worker *w, AdminOp *op)
+{
+	if (w->now_us >= op->deadline_us)
+	{
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					 "the cluster did not answer in time (is there a leader and a majority?)");
+		return;
+	}
+	if (worker_leads(w))
+	{
+		if (op->origin != ADMIN_FROM_MEMBER && op->request_term != 0)
+		{
+			/* We became leader meanwhile, so handle it ourselves. */
+			if (op->kind == ADMIN_TRANSFER && op->name[0] == '\0')
+			{
+				admin_finish(w, op, 0, "%s", "");	/* we are the target */
+				return;
+			}
+			op->request_term = 0;
+			op->target = 0;
+		}
+		if (!worker_leader_ready(w))
+			return;
+		switch (op->kind)
+		{
+			case ADMIN_ADD:
+				lead_add(w, op);
+				break;
+			case ADMIN_REMOVE:
+				lead_remove(w, op);
+				break;
+			case ADMIN_ADDRESS:
+				lead_address(w, op);
+				break;
+			case ADMIN_TRANSFER:
+				lead_transfer(w, op);
+				break;
+			case ADMIN_PROMOTE:
+				break;
+		}
+		return;
+	}
+
+	/* a transfer that began here has made another member leader */
+	if (op->kind == ADMIN_TRANSFER && op->request_term == 0 && op->target != 0)
+	{
+		if (raft_leader(w->raft) == RAFT_NONE)
+			return;
+		if (raft_leader(w->raft) == op->target)
+			admin_finish(w, op, 0, "%s", "");
+		else
+			admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						 "another member took over leadership");
+		return;
+	}
+	if (op->origin == ADMIN_FROM_MEMBER || op->origin == ADMIN_FROM_REQUEST)
+	{
+		admin_finish(w, op, ADMIN_TRY_AGAIN, "%s", "");
+		return;
+	}
+	ask_leader(w, op);
+}
+
+/*
+ * Our configured address differs from the one in the cluster's configuration.
+ * The leader cannot reach us, so we do not know who it is: notify all
+ * candidates until the configuration is updated.
+ */
+void
+admin_announce_address(Worker *w)
+{
+	const RaftMember *self = raft_conf_find(raft_conf(w->raft), w->id);
+	WireAdmin	wire;
+
+	if (self == NULL || !w->listening || strcmp(self->address, quorum_address) == 0 ||
+		w->now_us < w->announce_us)
+		return;
+	if (w->announce_us == 0)
+		ereport(LOG,
+				(errmsg("address of this member changes from \"%s\" to \"%s\"",
+						self->address, quorum_address)));
+	w->announce_us = w->now_us + ANNOUNCE_US;
+	if (worker_leads(w))
+	{
+		AdminOp    *op = new_op(w, ADMIN_ADDRESS, ADMIN_FROM_SELF);
+
+		if (op == NULL)
+			return;
+		strlcpy(op->name, self->name, sizeof(op->name));
+		strlcpy(op->address, quorum_address, sizeof(op->address));
+		return;
+	}
+	memset(&wire, 0, sizeof(wire));
+	wire.kind = ADMIN_ADDRESS;
+	strlcpy(wire.name, self->name, sizeof(wire.name));
+	strlcpy(wire.address, quorum_address, sizeof(wire.address));
+	for (int i = 0; i < w->npeers; i++)
+		if (w->peers[i].up)
+			(void) peer_send(w, w->peers[i].id, WIRE_ADMIN, &wire, sizeof(wire));
+}
+
+void
+admin_run(Worker *w)
+{
+	dlist_mutable_iter iter;
+
+	dlist_foreach_modify(iter, &w->admin)
+		admin_step(w, dlist_container(AdminOp, link, iter.cur));
+	if (worker_leader_ready(w) && raft_transferee(w->raft) == RAFT_NONE)
+	{
+		promote_learners(w);
+		demote_outlasted(w);
+	}
+}
+
+/* This member stops running: fail the requests that wait for it. */
+void
+admin_drop(Worker *w)
+{
+	dlist_mutable_iter iter;
+
+	dlist_foreach_modify(iter, &w->admin)
+	{
+		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
+
+		if (op->origin == ADMIN_FROM_SESSION)
+			answer_slot_va(op->procno, op->slot_xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						   "this server takes no part in its cluster any more");
+		op_free(op);
+	}
+	dlist_foreach_modify(iter, &w->xact_status)
+	{
+		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
+
+		if (op->procno >= 0)
+			answer_slot_va(op->procno, op->slot_xact_id, 0, "unknown");
+		dlist_delete(&op->link);
+		free(op);
+	}
+}
+
+/* This member was removed: the requests for that have succeeded. */
+void
+admin_confirm_removal(Worker *w)
+{
+	dlist_mutable_iter iter;
+
+	dlist_foreach_modify(iter, &w->admin)
+	{
+		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
+
+		if (op->kind == ADMIN_REMOVE && op->tried)
+			admin_finish(w, op, 0, "%s", "");
+	}
+}
+
+/* The responding member and its SQL port. */
+void
+join_introduce(const Worker *w, WireJoinReply *reply)
+{
+	strlcpy(reply->name, quorum_node_name, sizeof(reply->name));
+	reply->sql_port = PostPortNumber;
+	reply->sql_login = w->sql_login;
+	tablesync_socket_dir(reply->socket_dir, sizeof(reply->socket_dir));
+	memcpy(reply->cluster_id, w->cluster_id, sizeof(reply->cluster_id));
+}

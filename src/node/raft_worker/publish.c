@@ -1,0 +1,238 @@
+/*-------------------------------------------------------------------------
+ *
+ * publish.c
+ *		Publishing commits to their owners (node/commit_order.c), watching
+ *		for a blocked apply worker, and truncating the log.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+
+#include "node/raft_worker/worker.h"
+
+#define WATCH_US			INT64CONST(2000)
+#define WATCH_LONG_US		INT64CONST(10000)
+#define KEEP_BYTES			UINT64CONST(67108864)	/* log retained even if
+													 * not needed */
+#define WATCH_SHORT_FOR_US	INT64CONST(100000)
+
+/*
+ * Record the owner of each committed entry, then publish. Bounded by the ring;
+ * what does not fit follows when the tables have caught up (w->ring_limited).
+ */
+static void
+publish_owners(Worker *w)
+{
+	uint64		published,
+				applied,
+				limit;
+
+	w->ring_limited = false;
+	if (pg_atomic_read_u32(&node_shared->apply_ready) == 0 || w->needs_tablesync)
+		return;
+	published = pg_atomic_read_u64(&node_shared->commit_index);
+	if (w->committed <= published)
+		return;
+	applied = pg_atomic_read_u64(&node_shared->applied_index);
+	NODE_ASSERT(applied >= published || published - applied <= NODE_COMMIT_ORDER_RING);
+	limit = Min(w->committed, applied + NODE_COMMIT_ORDER_RING);
+	w->ring_limited = limit < w->committed;
+	if (limit <= published)
+		return;
+
+	for (uint64 i = published + 1; i <= limit; i++)
+	{
+		Pending    *p = dlist_is_empty(&w->appended) ? NULL :
+			dlist_head_element(Pending, link, &w->appended);
+		bool		given = false;
+
+		while (p != NULL && p->index < i)
+		{
+			/* A previous worker already published it, with its owner. */
+			if (p->procno < 0 || p->withdrawn)
+				pending_notify(w, p, PROPOSAL_COMMITTED, p->index);
+			pending_free(w, p);
+			p = dlist_is_empty(&w->appended) ? NULL :
+				dlist_head_element(Pending, link, &w->appended);
+		}
+		if (p != NULL && p->index == i)
+		{
+			bool		there = false;
+
+			if (p->procno >= 0)
+				given = node_commit_order_give(p->procno, p->xact_id, i, p->rows_index, p->timestamp,
+											   p->result, &there);
+			if (!there)
+				pending_notify(w, p, PROPOSAL_COMMITTED, i);
+			pending_free(w, p);
+		}
+		if (!given)
+		{
+			pg_atomic_write_u32(&node_shared->owner[i % NODE_COMMIT_ORDER_RING], 0);
+			w->watched_index = i;
+		}
+	}
+	node_publish_commit(published + 1, limit);
+	if (w->unwoken_index == 0)
+		w->unwoken_index = published + 1;
+}
+
+void
+publish_commits(Worker *w)
+{
+	publish_owners(w);
+	if (w->unwoken_index == 0 || pacing_apply_can_wait(w))
+		return;
+	node_wake_next_owner(w->unwoken_index);
+	w->unwoken_index = 0;
+}
+
+/*
+ * Check that the tables match the log, once the apply worker has reported
+ * their index. Returns false if w is halted.
+ */
+bool
+check_applied(Worker *w)
+{
+	uint64		applied;
+
+	if (pg_atomic_read_u32(&node_shared->apply_ready) == 0)
+		return true;
+	applied = pg_atomic_read_u64(&node_shared->applied_index);
+	if (applied > rlog_last_index(w->log) &&
+		(w->recovering || w->tablesync_marked || pg_atomic_read_u64(&node_shared->tablesync_hold) != 0))
+		;						/* being repaired by log_recovery.c or
+								 * need_tablesync.c */
+	else if (applied > rlog_last_index(w->log))
+	{
+		worker_halt(w, "fenced", 0,
+					"entries up to " UINT64_FORMAT " were applied here, but the log ends with "
+					UINT64_FORMAT ": log and data directory do not belong together",
+					applied, (uint64) rlog_last_index(w->log));
+		w->may_join_again = true;
+	}
+	else
+		tablesync_review(w);
+	return w->state == WORKER_RUNNING;
+}
+
+/*
+ * While published entries are unapplied, check whether a local session blocks
+ * the apply worker, and schedule the next check.
+ */
+void
+watch_apply(Worker *w)
+{
+	uint64		busy = pg_atomic_read_u64(&node_shared->apply_busy_index);
+	int64		busy_us;
+
+	if (busy == 0 && pg_atomic_read_u64(&node_shared->commit_index) <=
+		pg_atomic_read_u64(&node_shared->applied_index))
+	{
+		w->watch_us = 0;
+		w->lag_since_us = 0;
+		return;
+	}
+	if (w->lag_since_us == 0)
+		w->lag_since_us = w->now_us;
+	if (busy != 0)
+	{
+		pg_read_barrier();
+		busy_us = node_monotonic_us() -
+			(int64) pg_atomic_read_u64(&node_shared->apply_busy_since_us);
+		if (busy_us >= WATCH_US && w->now_us >= w->watch_us)
+			node_apply_watch((int) pg_atomic_read_u32(&node_shared->apply_pid), busy, busy_us);
+		else if (w->watch_us > w->now_us)
+			return;
+		w->watch_us = w->now_us + WATCH_US;
+		return;
+	}
+
+	/*
+	 * A short timeout makes each sleep dearer, as the kernel has to program
+	 * the hardware timer. Entries that sessions commit need none.
+	 */
+	if (w->watched_index > node_applied_index() && w->now_us - w->lag_since_us < WATCH_SHORT_FOR_US)
+		w->watch_us = w->now_us + WATCH_US;
+	else
+		w->watch_us = w->now_us + WATCH_LONG_US;
+}
+
+/*
+ * The lowest entry needed by a member in table sync, or UINT64_MAX. The log's
+ * size limit still applies.
+ */
+static uint64
+needed_for_tablesync(const Worker *w)
+{
+	uint64		keep = PG_UINT64_MAX;
+
+	for (int i = 0; i < w->npeers; i++)
+		if (w->peers[i].tablesync_index > 0 && !tablesync_outlasts_log(w, &w->peers[i]))
+			keep = Min(keep, w->peers[i].tablesync_index + 1);
+	return keep;
+}
+
+/*
+ * Truncate entries that are flushed to our tables and that every member has.
+ * We keep enough to rebuild recent transaction ids and keys at startup. Beyond
+ * quorum.max_log_size, lagging members no longer hold the log back.
+ */
+void
+truncate_log(Worker *w)
+{
+	uint64		keep = pg_atomic_read_u64(&node_shared->flushed_index) + 1;
+	uint64		bytes = rlog_bytes(w->log);
+	uint64		limit = (uint64) quorum_max_log_size_mb * 1024 * 1024;
+	uint64		spare = Min(KEEP_BYTES, limit / 2);
+	bool		large = bytes > limit;
+	uint64		before = rlog_first_index(w->log);
+
+	if (bytes <= spare || rlog_last_index(w->log) < before)
+		return;
+
+	/* a start reads transaction ids and keys from what is left */
+	keep = Min(keep, rlog_tail_index(w->log, spare));
+	keep = Min(keep, w->committed + 1);
+	keep = Min(keep, pg_atomic_read_u64(&node_shared->commit_index) + 1);
+	keep = Min(keep, needed_for_tablesync(w));
+	if (!large)
+	{
+		const RaftConf *conf = raft_conf(w->raft);
+
+		for (int i = 0; i < conf->nmembers; i++)
+		{
+			PeerInfo   *peer;
+			RaftPeerStatus status;
+			uint64		has = 0;
+
+			if (conf->members[i].id == w->id)
+				continue;
+			if (raft_peer_status(w->raft, conf->members[i].id, &status))
+				has = status.match;
+			else if ((peer = peer_find(w, conf->members[i].id)) != NULL)
+				has = peer->known_index;
+			peer = peer_find(w, conf->members[i].id);
+			if (peer != NULL)
+				has = Max(has, peer->tablesync_index);
+			keep = Min(keep, has + 1);
+		}
+	}
+
+	/* Transaction statuses must be archived first (xact_status_wait.c). */
+	if (keep > pg_atomic_read_u64(&node_shared->archived_index) + 1)
+	{
+		node_want_archived(keep - 1);
+		keep = pg_atomic_read_u64(&node_shared->archived_index) + 1;
+	}
+	if (keep <= before)
+		return;
+	(void) rlog_truncate_prefix(w->log, keep);
+	if (rlog_first_index(w->log) > before)
+	{
+		raft_compacted(w->raft, rlog_first_index(w->log));
+		w->batch.writes = true;
+	}
+}

@@ -1,0 +1,186 @@
+/*-------------------------------------------------------------------------
+ *
+ * readmission.c
+ *		A removed member joins again only with a token made after its removal.
+ *
+ * It still has the secret or its certificate, so these cannot tell it from a
+ * server that is welcome. Therefore each member draws a random ticket whenever
+ * the configuration loses a member, and tells it to the remaining ones.
+ * quorum.join_token() includes it. A server that was removed, or that has the
+ * name of one, must show a present ticket of any member. Other servers need
+ * none, so their tokens do not expire. Nor does one that has left by itself. We
+ * take its word for that: a person who controls its files could as well give it
+ * another name.
+ *
+ * The ticket is in shared memory, under status_lock; a restart draws another.
+ * The names of the last removed members are in file pg_quorum/removed_names,
+ * as hashes. Pings carry them, so that members which were down or joined later
+ * learn them, too. A crash before the file is written is mended the same way.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <openssl/crypto.h>
+#include <unistd.h>
+
+#include "lib/crc32c.h"
+#include "lib/small_file.h"
+#include "node/raft_worker/worker.h"
+
+#define NAMES_FILE		"removed_names"
+#define NAMES_MAGIC		"PGQRMNAM"
+
+/* Raft worker only. */
+static WireRemoved removed;
+
+/* Ids are never reused, so this only grows. */
+static uint32
+count_removals(const RaftConf *conf)
+{
+	return conf->next_id - 1 - conf->nmembers;
+}
+
+uint32
+readmission_name_hash(const char *name)
+{
+	return pgq_crc32c_finish(pgq_crc32c_add(pgq_crc32c_start(), name, strlen(name)));
+}
+
+/* ---------- who was removed ---------- */
+
+void
+readmission_load(void)
+{
+	if (!small_file_get(NAMES_FILE, NAMES_MAGIC, &removed, sizeof(removed)))
+		memset(&removed, 0, sizeof(removed));
+}
+
+void
+readmission_forget(void)
+{
+	(void) unlink(SMALL_FILE_DIRECTORY "/" NAMES_FILE);
+	(void) unlink(SMALL_FILE_DIRECTORY "/" NODE_LEFT_FILE);
+	memset(&removed, 0, sizeof(removed));
+}
+
+/* Keeps the names with the highest ids, so that all members' lists converge. True if it is new. */
+static bool
+add_name(uint32 id, uint32 name_hash)
+{
+	int			place = 0;
+
+	for (int i = 0; i < WIRE_REMOVED_MAX; i++)
+	{
+		if (removed.ids[i] != 0 && removed.name_hashes[i] == name_hash)
+		{
+			place = i;
+			break;
+		}
+		if (removed.ids[i] < removed.ids[place])
+			place = i;
+	}
+	if (removed.ids[place] >= id)
+		return false;
+	removed.ids[place] = id;
+	removed.name_hashes[place] = name_hash;
+	return true;
+}
+
+static void
+save_names(void)
+{
+	(void) small_file_write(NAMES_FILE, NAMES_MAGIC, &removed, sizeof(removed));
+}
+
+void
+readmission_note_removed(const PeerInfo *peer)
+{
+	if (add_name(peer->id, peer->name_hash))
+		save_names();
+}
+
+/* ---------- tickets ---------- */
+
+/* After the configuration has changed. */
+void
+readmission_renew_ticket(Worker *w)
+{
+	NodeTicket	ticket = {.removals = count_removals(raft_conf(w->raft))};
+
+	if (ticket.removals == node_shared->ticket.removals)
+		return;
+	if (!pg_strong_random(ticket.random, sizeof(ticket.random)))
+		ereport(FATAL, (errmsg("could not generate random bytes")));
+	LWLockAcquire(node_shared->status_lock, LW_EXCLUSIVE);
+	node_shared->ticket = ticket;
+	LWLockRelease(node_shared->status_lock);
+	w->ping_us = 0;
+}
+
+void
+readmission_fill_ping(WirePing *ping)
+{
+	ping->ticket = node_shared->ticket;
+	ping->removed = removed;
+}
+
+void
+readmission_take_ping(PeerInfo *peer, const WirePing *ping)
+{
+	bool		changed = false;
+
+	peer->ticket = ping->ticket;
+	for (int i = 0; i < WIRE_REMOVED_MAX; i++)
+		changed |= add_name(ping->removed.ids[i], ping->removed.name_hashes[i]);
+	if (changed)
+		save_names();
+}
+
+/* ---------- a server that wants to join ---------- */
+
+/* On that server: did it leave by itself when it had this id? */
+bool
+readmission_has_left(uint32 former_id)
+{
+	uint32		id;
+
+	return small_file_get(NODE_LEFT_FILE, NODE_LEFT_MAGIC, &id, sizeof(id)) && id == former_id;
+}
+
+static bool
+was_removed(const RaftConf *conf, const WireJoin *join)
+{
+	uint32		name_hash = readmission_name_hash(join->name);
+	bool		has_name = false;
+
+	for (int i = 0; i < WIRE_REMOVED_MAX; i++)
+		has_name |= removed.ids[i] != 0 && removed.name_hashes[i] == name_hash;
+	for (uint32 i = 0; i < conf->nmembers; i++)
+	{
+		if (memcmp(conf->members[i].instance, join->instance, RAFT_INSTANCE_LEN) == 0)
+			return false;		/* it was added, and asks again */
+		if (strcmp(conf->members[i].name, join->name) == 0)
+			has_name = false;	/* another has taken it since */
+	}
+	return has_name ||
+		(join->former_id != 0 && join->former_id < conf->next_id && raft_conf_find(conf, join->former_id) == NULL);
+}
+
+static bool
+is_present_ticket(Worker *w, const NodeTicket *ticket)
+{
+	bool		found = CRYPTO_memcmp(ticket, &node_shared->ticket, sizeof(NodeTicket)) == 0;
+
+	for (int i = 0; i < w->npeers; i++)
+		found |= w->peers[i].gone_us == 0 && CRYPTO_memcmp(ticket, &w->peers[i].ticket, sizeof(NodeTicket)) == 0;
+	return found && ticket->removals >= count_removals(raft_conf(w->raft));
+}
+
+/* Members of 1.0 neither make tickets nor show them. */
+bool
+readmission_allows(Worker *w, const WireJoin *join)
+{
+	return published_cluster_version() < PGQ_V1_1 || join->has_left != 0 || !was_removed(raft_conf(w->raft), join) ||
+		is_present_ticket(w, &join->ticket);
+}

@@ -1,0 +1,624 @@
+/*-------------------------------------------------------------------------
+ *
+ * receive.c
+ *		Transport callbacks, and the pings that members exchange.
+ *
+ * Callbacks never throw or block. They pass messages to the core, or queue
+ * them for later in the same loop iteration.
+ *
+ * A ping shows that its sender is alive, even if it is not the leader, and
+ * carries its applied index, its wall clock (clock_peer_sample), and how much
+ * committed log it knows the receiver to have had. The latter detects a data
+ * directory restored from an old copy. If a peer reports that we once had more
+ * than our log holds, we have lost acknowledged entries, and neither vote nor
+ * campaign until they are back.
+ *
+ * We must learn this before casting a vote. So a member starts out non-voting,
+ * until it has heard from every other voter and the apply worker has reported
+ * the tables' index (check_applied), or for at most one election timeout.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "postmaster/postmaster.h"
+
+#include "node/raft_worker/worker.h"
+
+#define KEEP_MIN_BYTES	(Size) (256 * 1024) /* larger messages are not copied */
+#define GONE_US			INT64CONST(20000000)
+
+static bool
+is_zero(const uint8 *bytes, Size len)
+{
+	for (Size i = 0; i < len; i++)
+		if (bytes[i] != 0)
+			return false;
+	return true;
+}
+
+static void
+review_nonvoting(Worker *w)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+	bool		all = pg_atomic_read_u32(&node_shared->apply_ready) != 0;
+
+	if (w->nonvoting_until != 0 && w->committed >= w->nonvoting_until && !w->recovering)
+	{
+		ereport(LOG, (errmsg("this member has recovered the entries that it had forgotten, and votes again")));
+		w->nonvoting_until = 0;
+		worker_set_detail(w, "");
+	}
+	if (w->nonvoting_until_us == 0)
+		return;
+	for (int i = 0; i < conf->nmembers && all; i++)
+	{
+		PeerInfo   *peer = peer_find(w, conf->members[i].id);
+
+		if (conf->members[i].voter && conf->members[i].id != w->id &&
+			(peer == NULL || !peer->heard))
+			all = false;
+	}
+	if (all || w->now_us >= w->nonvoting_until_us)
+		w->nonvoting_until_us = 0;
+}
+
+static void
+check_own_history(Worker *w, uint64 known_index)
+{
+	uint64		last = rlog_last_index(w->log);
+	char		detail[NODE_DETAIL_LEN];
+
+	if (known_index <= last || known_index <= w->nonvoting_until)
+		return;
+	if (w->nonvoting_until == 0 && !w->recovering)
+	{
+		snprintf(detail, sizeof(detail),
+				 "this member has forgotten entries up to " UINT64_FORMAT " that it had acknowledged; it does not vote until it has them again",
+				 known_index);
+		ereport(LOG,
+				(errmsg("%s", detail),
+				 errhint("Has the data directory been restored from an old copy?")));
+		worker_set_detail(w, detail);
+	}
+	w->nonvoting_until = known_index;
+}
+
+static void
+send_ping(Worker *w, PeerInfo *peer)
+{
+	WirePing	ping;
+
+	memset(&ping, 0, sizeof(ping));
+	ping.sent_us = node_monotonic_us();
+	ping.wall_us = clock_wall_us();
+	ping.applied_index = pg_atomic_read_u64(&node_shared->applied_index);
+	ping.committed_index = w->committed;
+	ping.last_index = rlog_durable_index(w->log);
+	ping.known_index = peer->known_index;
+	ping.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
+	ping.recovering = w->recovering ? 1 : 0;
+	strlcpy(ping.version, library_version_text(), sizeof(ping.version));
+	ping.tablesync_index = pg_atomic_read_u64(&node_shared->tablesync_hold);
+	/* a removed member stays connected for a while, to learn of its removal */
+	if (peer->gone_us == 0)
+	{
+		ping.sql_port = node_sql_role_ready() ? PostPortNumber : 0;
+		ping.sql_login = w->sql_login;
+		readmission_fill_ping(&ping);
+	}
+	tablesync_socket_dir(ping.socket_dir, sizeof(ping.socket_dir));
+	ping.stopped_index = w->stopped_index;
+	strlcpy(ping.stopped_reason, w->stopped_reason, sizeof(ping.stopped_reason));
+	ping.report = w->report;
+	ping.idle = w->pacing.reported_idle = w->pacing.idle;
+	(void) peer_send(w, peer->id, WIRE_PING, &ping, sizeof(ping));
+}
+
+/* Ping all members periodically. */
+void
+peer_ping(Worker *w)
+{
+	uint32		sql_role_set = pg_atomic_read_u32(&node_shared->sql_role_set);
+	const RaftMember *self;
+
+	if (w->now_us < w->ping_us && w->sql_role_sent == sql_role_set)
+		return;
+	w->sql_role_sent = sql_role_set;
+	status_report(w);
+	self = raft_conf_find(raft_conf(w->raft), w->id);
+	/* the leader waits for a learner's tables */
+	w->ping_us = w->now_us + (self == NULL || self->learner ? WORKER_PING_US / 10 : WORKER_PING_US);
+	for (int i = 0; i < w->npeers; i++)
+	{
+		PeerInfo   *peer = &w->peers[i];
+		RaftPeerStatus status;
+
+		/* the leader knows at first hand what a peer has acknowledged */
+		if (raft_peer_status(w->raft, peer->id, &status))
+			peer->known_index = Max(peer->known_index, Min(status.match, w->committed));
+		if (peer->up)
+			send_ping(w, peer);
+	}
+	w->status_dirty = true;		/* last_contact and the like */
+}
+
+/* A peer has stopped or resumed applying: this server's log and sessions report it. */
+static void
+peer_report_stopped(Worker *w, const PeerInfo *peer)
+{
+	const RaftMember *m = raft_conf_find(raft_conf(w->raft), peer->id);
+
+	w->status_dirty = true;
+	if (m == NULL)
+		return;
+	if (peer->stopped_index != 0)
+		ereport(WARNING,
+				(errmsg("member \"%s\" cannot apply entry " UINT64_FORMAT " of the log and has stopped there",
+						m->name, peer->stopped_index),
+				 errdetail("%s", peer->stopped_reason)));
+	else
+		ereport(LOG, (errmsg("member \"%s\" applies the log again", m->name)));
+}
+
+static void
+on_ping(Worker *w, uint32 from, const WirePing *message)
+{
+	PeerInfo   *peer = peer_find(w, from);
+	RaftPeerStatus status;
+	WirePing	ping = *message;
+	WirePong	pong;
+
+	if (peer == NULL)
+		return;
+	pong.sent_us = ping.sent_us;
+	pong.wall_us = clock_wall_us();
+	pong.clock_us = clock_reached_us();
+	(void) peer_send(w, from, WIRE_PONG, &pong, sizeof(pong));
+
+	if (!peer->has_applied || peer->applied_index != ping.applied_index)
+		w->status_dirty = true;
+	peer->has_applied = true;
+	peer->applied_index = ping.applied_index;
+	peer->applied_us = w->now_us;
+	peer->report = ping.report;
+	peer->idle = ping.idle != 0;
+	peer->reported_applied = ping.applied_index;
+	peer->incarnation = ping.incarnation;
+	peer->tablesync_index = ping.tablesync_index;
+	if (peer->sql_port != ping.sql_port || memcmp(&peer->sql_login, &ping.sql_login, sizeof(WireSqlLogin)) != 0)
+		w->status_dirty = true;
+	peer->sql_port = ping.sql_port;
+	peer->sql_login = ping.sql_login;
+	readmission_take_ping(peer, &ping);
+	ping.socket_dir[sizeof(ping.socket_dir) - 1] = '\0';
+	strlcpy(peer->socket_dir, ping.socket_dir, sizeof(peer->socket_dir));
+	ping.stopped_reason[sizeof(ping.stopped_reason) - 1] = '\0';
+	strlcpy(peer->stopped_reason, ping.stopped_reason, sizeof(peer->stopped_reason));
+	if (peer->stopped_index != ping.stopped_index)
+	{
+		peer->stopped_index = ping.stopped_index;
+		peer_report_stopped(w, peer);
+	}
+	ping.version[sizeof(ping.version) - 1] = '\0';
+	strlcpy(peer->version, ping.version, sizeof(peer->version));
+	peer->library_version = version_parse(ping.version);
+
+	/* Trust its commit index only as far as its log goes. */
+	if (ping.committed_index <= ping.last_index)
+		peer->known_index = Max(peer->known_index, ping.committed_index);
+
+	/*
+	 * The peer has less than it acknowledged to us, so it is an old copy. The
+	 * core's progress never goes back within a term (P-14 in
+	 * doc/internals/raft-pitfalls.md), so a new leader must catch it up. That is
+	 * unnecessary if the peer detected the loss itself, since its core has
+	 * then informed ours.
+	 */
+	if (worker_leads(w) && !ping.recovering && raft_peer_status(w->raft, from, &status) &&
+		ping.last_index < Min(status.match, w->committed) &&
+		raft_transferee(w->raft) == RAFT_NONE)
+	{
+		ereport(LOG,
+				(errmsg("member %u has forgotten entries that it had acknowledged; transferring leadership",
+						from)));
+		peer->known_index = Max(peer->known_index, Min(status.match, w->committed));
+		worker_hand_over(w, from);
+	}
+	if (!peer->heard)
+	{
+		peer->heard = true;
+		/* send it what we know of it immediately */
+		send_ping(w, peer);
+	}
+	check_own_history(w, ping.known_index);
+	review_nonvoting(w);
+}
+
+static void
+on_pong(Worker *w, uint32 from, const WirePong *message)
+{
+	HlcTimestamp remote = {0};
+
+	remote.physical_us = message->wall_us;
+	remote.node = from;
+	clock_peer_sample(from, remote, node_monotonic_us() - message->sent_us, message->clock_us);
+}
+
+static void
+cb_log(void *user, TpLogLevel level, const char *text)
+{
+	ereport(level == TP_LOG_DEBUG ? DEBUG1 : LOG, (errmsg("%s", text)));
+}
+
+static uint64_t
+cb_entropy(void *user)
+{
+	return worker_entropy(user);
+}
+
+static TpRefusal
+cb_accept_peer(void *user, const TpIdentity *who, TpPurpose purpose, const char *address,
+			   char *detail)
+{
+	Worker	   *w = user;
+	const RaftMember *m;
+
+	if (purpose == TP_PURPOSE_JOIN)
+		return TP_ACCEPT;
+	if (w->raft == NULL)
+		return TP_REFUSED_NOT_READY;
+	m = raft_conf_find(raft_conf(w->raft), who->member_id);
+	if (m == NULL)
+		m = raft_conf_find(raft_committed_conf(w->raft), who->member_id);
+	if (m == NULL)
+	{
+		/*
+		 * Ids are never reused. A higher id means that our configuration is
+		 * stale.
+		 */
+		if (who->member_id < raft_committed_conf(w->raft)->next_id)
+			return TP_REFUSED_REMOVED;
+		return TP_ACCEPT;
+	}
+	if (!is_zero(m->instance, sizeof(m->instance)) &&
+		memcmp(m->instance, who->instance_id, sizeof(m->instance)) != 0)
+	{
+		snprintf(detail, TP_TEXT_LEN, "member %u is another server", who->member_id);
+		return TP_REFUSED_INSTANCE;
+	}
+
+	/*
+	 * A certificate vouches for a name; it must not claim another member's
+	 * id.
+	 */
+	if (strcmp(m->name, who->name) != 0)
+	{
+		snprintf(detail, TP_TEXT_LEN, "member %u has another name", who->member_id);
+		return TP_REFUSED_NAME;
+	}
+	return TP_ACCEPT;
+}
+
+static void
+cb_peer_up(void *user, uint32_t id)
+{
+	Worker	   *w = user;
+	PeerInfo   *peer = peer_find(w, id);
+
+	if (peer == NULL || w->raft == NULL)
+		return;
+	peer->up = true;
+	peer->full = peer->held = false;
+	peer->says_removed = false;
+	applied_peer_changed(peer);
+	w->status_dirty = true;
+	raft_peer_up(w->raft, id, node_monotonic_us());
+	send_ping(w, peer);
+	if (raft_leader(w->raft) == id)
+		w->retry_us = 0;
+}
+
+static void
+cb_peer_down(void *user, uint32_t id, bool was_established, const char *why)
+{
+	Worker	   *w = user;
+	PeerInfo   *peer = peer_find(w, id);
+	TpPeerStats stats;
+
+	if (peer == NULL || w->raft == NULL)
+		return;
+	if (format_says_newer(why))
+		other_version_heard(w, id);
+	if (!tp_peer_stats(w->tp, id, &stats) || stats.state != TP_PEER_UP)
+		peer->up = false;
+	if (!was_established)
+		return;
+	applied_peer_changed(peer);
+	w->status_dirty = true;
+	if (raft_leader(w->raft) == id)
+		pending_requeue(w);		/* a verdict may have been lost */
+	if (worker_leads(w) || (worker_may_campaign(w) && w->stopped_index == 0))
+		raft_peer_down(w->raft, id, node_monotonic_us());
+}
+
+static void
+cb_peer_refused(void *user, uint32_t id, TpRefusal why, const char *detail)
+{
+	Worker	   *w = user;
+	PeerInfo   *peer = peer_find(w, id);
+
+	if (peer != NULL && why == TP_REFUSED_REMOVED)
+		peer->says_removed = true;
+	/* We speak the first protocol version, so the other side is the newer. */
+	if (peer != NULL && why == TP_REFUSED_VERSION && w->raft != NULL)
+		other_version_heard(w, id);
+	if (peer != NULL && why == TP_REFUSED_CLUSTER && w->raft != NULL)
+	{
+		const RaftMember *m = raft_conf_find(raft_conf(w->raft), id);
+		char		buf[NODE_DETAIL_LEN];
+
+		snprintf(buf, sizeof(buf),
+				 "member \"%s\" belongs to another cluster now (was quorum.force_new_cluster called there?) and has no part in this one",
+				 m != NULL ? m->name : "");
+		worker_set_detail(w, buf);
+	}
+}
+
+static void
+cb_writable(void *user, uint32_t id)
+{
+	Worker	   *w = user;
+	PeerInfo   *peer = peer_find(w, id);
+
+	if (peer != NULL)
+		peer->full = peer->held = false;
+	if (w->raft != NULL)
+		raft_peer_paused(w->raft, id, false);
+}
+
+/*
+ * Take ownership of a large message, so that it outlives its callback without
+ * a copy. Returns NULL if it is too small or we are out of memory.
+ */
+static RaftBuf *
+keep_message(TpMessage *msg)
+{
+	uint8_t    *heap;
+	RaftBuf    *buf;
+
+	if (msg->heap == NULL || msg->len < KEEP_MIN_BYTES)
+		return NULL;
+	heap = tp_message_steal(msg);
+	buf = raft_buf_take(heap, msg->len);
+	if (buf == NULL)
+		msg->heap = heap;		/* given back */
+	return buf;
+}
+
+static bool
+decode_raft(TpMessage *tp_msg, RaftMsg *msg)
+{
+	RaftBuf    *buf = keep_message(tp_msg);
+	bool		ok;
+
+	if (buf == NULL)
+		return raft_msg_decode(tp_msg->data, tp_msg->len, msg);
+	ok = raft_msg_decode_buf(buf, msg);
+	raft_buf_unref(buf);
+	return ok;
+}
+
+static void
+on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
+{
+	RaftMsg		msg;
+
+	if (raft_msg_is_newer(tp_msg->data, tp_msg->len))
+	{
+		other_version_heard(w, from);
+		return;
+	}
+	if (!decode_raft(tp_msg, &msg))
+	{
+		ereport(LOG, (errmsg("member %u sent a malformed message", from)));
+		return;
+	}
+
+	/*
+	 * A message's timestamp is at least that of any entry in it. Ignore
+	 * senders whose clock is out of bounds.
+	 */
+	if (msg.from != from ||
+		clock_observe(to_hlc(msg.timestamp), from, NULL) == CLOCK_TOO_FAR_AHEAD ||
+		(msg.type == RAFT_MSG_TIMEOUT_NOW && !worker_may_campaign(w)) ||
+		((msg.type == RAFT_MSG_VOTE || msg.type == RAFT_MSG_PREVOTE) && worker_is_nonvoting(w)))
+	{
+		raft_msg_free(&msg);
+		return;
+	}
+
+	/*
+	 * The leader caps this commit index at what we acknowledged, so if it
+	 * exceeds our log we have lost entries. The core would stop permanently,
+	 * but committed entries can be fetched again, and it asks for them once
+	 * it knows of the loss.
+	 */
+	if (msg.type == RAFT_MSG_HEARTBEAT && msg.commit > raft_last_index(w->raft) &&
+		!raft_is_recovering(w->raft))
+	{
+		check_own_history(w, msg.commit);
+		raft_msg_free(&msg);
+		return;
+	}
+	(void) raft_recv(w->raft, &msg, node_monotonic_us());
+}
+
+/* Logged once for each type: a newer version may send an unknown one all the time. */
+static void
+report_dropped_message(uint32 from, uint8 type)
+{
+	static bool reported[PG_UINT8_MAX + 1];
+
+	ereport(reported[type] ? DEBUG1 : LOG,
+			(errmsg("a message of type %u from member %u cannot be understood", type, from),
+			 wire_format(type) == NULL ? errdetail("This version of pg_quorum has no such message type.") : 0));
+	reported[type] = true;
+}
+
+static void
+on_forward(Worker *w, uint32 from, TpMessage *msg)
+{
+	WireForward forward;
+	const uint8 *payload = message_decode(wire_format(WIRE_FORWARD), msg->data, msg->len, &forward);
+	Size		head = payload - msg->data;
+	RaftBuf    *kept;
+
+	if (payload == NULL)
+	{
+		report_dropped_message(from, msg->type);
+		return;
+	}
+	kept = keep_message(msg);
+	remote_forward(w, from, &forward, msg->data + head, msg->len - head, kept);
+	raft_buf_unref(kept);
+}
+
+/*
+ * A member whose library has gone back below the cluster's version would misread
+ * the log, and write entries by the old rules. It gets no majority.
+ */
+static bool
+is_outdated(Worker *w, uint32 id)
+{
+	const PeerInfo *peer = peer_find(w, id);
+
+	return peer != NULL && peer->library_version != 0 && peer->library_version < published_cluster_version();
+}
+
+static void
+cb_message(void *user, uint32_t from, TpMessage *msg)
+{
+	Worker	   *w = user;
+	const MessageFormat *format = wire_format(msg->type);
+	union
+	{
+		uint64		alignment;
+		uint8		bytes[WIRE_MAX_FIELDS];
+	}			message;
+	const uint8 *rest;
+
+	if (w->raft == NULL || (msg->type != WIRE_PING && is_outdated(w, from)))
+		return;
+	if (msg->type == WIRE_RAFT)
+	{
+		on_raft(w, from, msg);
+		return;
+	}
+	if (msg->type == WIRE_FORWARD)
+	{
+		on_forward(w, from, msg);
+		return;
+	}
+	if (format == NULL)
+		other_version_heard(w, from);
+	rest = format != NULL ? message_decode(format, msg->data, msg->len, message.bytes) : NULL;
+	if (rest == NULL)
+	{
+		report_dropped_message(from, msg->type);
+		return;
+	}
+	switch ((WireType) msg->type)
+	{
+		case WIRE_VERDICT:
+			propose_verdict(w, from, message.bytes, format->size);
+			break;
+		case WIRE_PING:
+			on_ping(w, from, (const WirePing *) message.bytes);
+			break;
+		case WIRE_PONG:
+			on_pong(w, from, (const WirePong *) message.bytes);
+			break;
+		case WIRE_ADMIN:
+			admin_message(w, from, message.bytes, format->size);
+			break;
+		case WIRE_ADMIN_REPLY:
+			admin_reply(w, from, message.bytes, format->size);
+			break;
+		case WIRE_ASK:
+			xact_status_ask(w, from, message.bytes, format->size);
+			break;
+		case WIRE_ANSWER:
+			xact_status_answer(w, from, message.bytes, format->size);
+			break;
+		case WIRE_APPLIED_ASK:
+			applied_ask(w, from, message.bytes, format->size);
+			break;
+		case WIRE_APPLIED:
+			applied_reported(w, from, message.bytes, format->size);
+			break;
+		case WIRE_WITHDRAW:
+			remote_withdraw(w, from, message.bytes, format->size);
+			break;
+		default:
+			kinds_message(w, msg->type, from, message.bytes, rest, msg->data + msg->len - rest);
+			break;
+	}
+}
+
+static void
+cb_request(void *user, uint64_t request, const TpIdentity *who, TpMessage *msg)
+{
+	WireJoin	join;
+
+	if (msg->type == WIRE_JOIN && message_decode(wire_format(WIRE_JOIN), msg->data, msg->len, &join) != NULL)
+		join_request(user, request, who->name, &join);
+}
+
+bool
+peer_create_transport(Worker *w)
+{
+	TpConfig	config;
+	TpCallbacks callbacks = {
+		.log = cb_log,
+		.entropy = cb_entropy,
+		.accept_peer = cb_accept_peer,
+		.peer_up = cb_peer_up,
+		.peer_down = cb_peer_down,
+		.peer_refused = cb_peer_refused,
+		.message = cb_message,
+		.writable = cb_writable,
+		.request = cb_request,
+	};
+
+	tp_config_default(&config);
+	config.max_message_bytes = NODE_MAX_PAYLOAD + 64 * 1024;
+	w->tp = tp_create(&w->loop, &config, &callbacks, w);
+	return w->tp != NULL;
+}
+
+void
+peer_maintain(Worker *w)
+{
+	const RaftMember *self = raft_conf_find(raft_conf(w->raft), w->id);
+
+	for (int i = 0; i < w->npeers; i++)
+	{
+		PeerInfo   *peer = &w->peers[i];
+
+		if (peer->gone_us != 0 && w->now_us - peer->gone_us > GONE_US)
+		{
+			tp_peer_remove(w->tp, peer->id);
+			w->peers[i--] = w->peers[--w->npeers];
+			continue;
+		}
+		/* the others have it from their committed configuration */
+		if (peer->says_removed && self != NULL)
+		{
+			worker_halt_removed(w);
+			return;
+		}
+	}
+	review_nonvoting(w);
+	other_version_maintain(w);
+}

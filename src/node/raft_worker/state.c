@@ -1,0 +1,71 @@
+/*-------------------------------------------------------------------------
+ *
+ * state.c
+ *		Small accessors and reporting functions used throughout the Raft
+ *		worker.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "node/raft_worker/worker.h"
+
+uint64
+worker_entropy(Worker *w)
+{
+	return splitmix_next(&w->entropy);
+}
+
+void
+worker_set_detail(Worker *w, const char *detail)
+{
+	if (detail[0] == '\0')
+		detail = w->default_detail;
+	if (strcmp(w->detail, detail) == 0)
+		return;
+	strlcpy(w->detail, detail, sizeof(w->detail));
+	w->status_dirty = true;
+	w->status_us = 0;
+}
+
+bool
+worker_leads(const Worker *w)
+{
+	return w->raft != NULL && raft_role(w->raft) == RAFT_LEADER;
+}
+
+/* Are we leader, with every possibly committed entry in our log (propose.c)? */
+bool
+worker_leader_ready(const Worker *w)
+{
+	uint64		commit;
+
+	if (!worker_leads(w))
+		return false;
+	commit = raft_commit_index(w->raft);
+	return commit > 0 && raft_term_at(w->raft, commit) == raft_term(w->raft);
+}
+
+void
+answer_slot_va(int procno, RaftXactId xact_id, int sqlstate, const char *message)
+{
+	NodeAnswer	answer;
+
+	memset(&answer, 0, sizeof(answer));
+	answer.verdict = sqlstate == 0 ? NODE_COMMITTED : NODE_REFUSED;
+	strlcpy(answer.message, message, sizeof(answer.message));
+	node_answer_slot(procno, xact_id, &answer, sqlstate);
+}
+
+/* The final answer to a session's request. sqlstate 0: done. */
+void
+answer_request(Worker *w, int procno, RaftXactId xact_id, int sqlstate, const char *fmt,...)
+{
+	char		message[NODE_DETAIL_LEN];
+	va_list		args;
+
+	va_start(args, fmt);
+	vsnprintf(message, sizeof(message), fmt, args);
+	va_end(args);
+	answer_slot_va(procno, xact_id, sqlstate, message);
+}

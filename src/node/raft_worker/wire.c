@@ -1,0 +1,190 @@
+/*-------------------------------------------------------------------------
+ *
+ * wire.c
+ *		Wire formats of the messages in worker.h (see lib/message.h).
+ *
+ * Messages are encoded and decoded at the boundary, so the rest of the worker
+ * deals only with structs. A new field must be added at the end of its table,
+ * wherever it is in the struct.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "node/raft_worker/worker.h"
+
+static const MessageField forward_fields[] = {
+	INT_FIELD(WireForward, term),
+	XACT_ID_FIELDS(WireForward, xact_id),
+	TIMESTAMP_FIELDS(WireForward, timestamp),
+	INT_FIELD(WireForward, age_us),
+};
+
+static const MessageField withdraw_fields[] = {
+	INT_FIELD(WireWithdraw, term),
+	XACT_ID_FIELDS(WireWithdraw, xact_id),
+};
+
+static const MessageField verdict_fields[] = {
+	INT_FIELD(WireVerdict, term),
+	XACT_ID_FIELDS(WireVerdict, xact_id),
+	INT_FIELD(WireVerdict, verdict),
+	INT_FIELD(WireVerdict, conflict_node),
+	INT_FIELD(WireVerdict, conflict_key),
+	INT_FIELD(WireVerdict, conflict_index),
+	TEXT_FIELD(WireVerdict, message),
+};
+
+static const MessageField ping_fields[] = {
+	INT_FIELD(WirePing, sent_us),
+	INT_FIELD(WirePing, wall_us),
+	INT_FIELD(WirePing, applied_index),
+	INT_FIELD(WirePing, committed_index),
+	INT_FIELD(WirePing, last_index),
+	INT_FIELD(WirePing, known_index),
+	INT_FIELD(WirePing, incarnation),
+	INT_FIELD(WirePing, recovering),
+	TEXT_FIELD(WirePing, version),
+	INT_FIELD(WirePing, tablesync_index),
+	INT_FIELD(WirePing, sql_port),
+	BYTES_FIELD(WirePing, sql_login.key),
+	TEXT_FIELD(WirePing, socket_dir),
+	INT_FIELD(WirePing, stopped_index),
+	TEXT_FIELD(WirePing, stopped_reason),
+	INT_FIELD(WirePing, report.server_version),
+	INT_FIELD(WirePing, report.sends_clear_text),
+	INT_FIELD(WirePing, report.clock_fenced),
+	INT_FIELD(WirePing, report.clock_offset_us),
+	INT_FIELD(WirePing, report.disk_free),
+	INT_FIELD(WirePing, report.disk_size),
+	INT_FIELD(WirePing, report.certificate_expires),
+	INT_FIELD(WirePing, report.commits),
+	INT_FIELD(WirePing, report.conflicts),
+	INT_FIELD(WirePing, report.copied_bytes),
+	INT_FIELD(WirePing, report.copy_total),
+	TEXT_FIELD(WirePing, report.copy_phase),
+	TEXT_FIELD(WirePing, report.not_reached),
+	TEXT_FIELD(WirePing, report.detail),
+	INT_FIELD(WirePing, idle),
+	INT_FIELD(WirePing, report.catalog_version),
+	INT_FIELD(WirePing, report.cluster_version),
+	INT_FIELD(WirePing, report.worker_shortage_s),
+	BYTES_FIELD(WirePing, sql_login.mask),
+	BYTES_FIELD(WirePing, sql_login.check),
+	INT_FIELD(WirePing, sql_login.certificate),
+	INT_FIELD(WirePing, ticket.removals),
+	BYTES_FIELD(WirePing, ticket.random),
+	BYTES_FIELD(WirePing, removed),
+};
+
+static const MessageField pong_fields[] = {
+	INT_FIELD(WirePong, sent_us),
+	INT_FIELD(WirePong, wall_us),
+	INT_FIELD(WirePong, clock_us),
+};
+
+static const MessageField admin_fields[] = {
+	INT_FIELD(WireAdmin, id),
+	INT_FIELD(WireAdmin, kind),
+	TEXT_FIELD(WireAdmin, name),
+	TEXT_FIELD(WireAdmin, address),
+};
+
+static const MessageField admin_reply_fields[] = {
+	INT_FIELD(WireAdminReply, id),
+	INT_FIELD(WireAdminReply, sqlstate),
+	TEXT_FIELD(WireAdminReply, message),
+};
+
+static const MessageField ask_fields[] = {
+	INT_FIELD(WireAsk, id),
+	XACT_ID_FIELDS(WireAsk, xact_id),
+	INT_FIELD(WireAsk, origin),
+	INT_FIELD(WireAsk, decide),
+	INT_FIELD(WireAsk, absent_upto),
+	INT_FIELD(WireAsk, may_abort),
+};
+
+static const MessageField answer_fields[] = {
+	INT_FIELD(WireAnswer, id),
+	INT_FIELD(WireAnswer, xact_status),
+	TEXT_FIELD(WireAnswer, role),
+};
+
+static const MessageField applied_ask_fields[] = {
+	INT_FIELD(WireAppliedAsk, from),
+	INT_FIELD(WireAppliedAsk, upto),
+};
+
+static const MessageField applied_fields[] = {
+	INT_FIELD(WireApplied, index),
+};
+
+static const MessageField join_fields[] = {
+	INT_FIELD(WireJoin, version),
+	INT_FIELD(WireJoin, probe),
+	INT_FIELD(WireJoin, replace),
+	BYTES_FIELD(WireJoin, instance),
+	TEXT_FIELD(WireJoin, name),
+	TEXT_FIELD(WireJoin, address),
+	INT_FIELD(WireJoin, catalog_version),
+	INT_FIELD(WireJoin, former_id),
+	INT_FIELD(WireJoin, ticket.removals),
+	BYTES_FIELD(WireJoin, ticket.random),
+	INT_FIELD(WireJoin, has_left),
+};
+
+static const MessageField join_reply_fields[] = {
+	INT_FIELD(WireJoinReply, sqlstate),
+	INT_FIELD(WireJoinReply, id),
+	BYTES_FIELD(WireJoinReply, cluster_id),
+	TEXT_FIELD(WireJoinReply, address),
+	TEXT_FIELD(WireJoinReply, message),
+	INT_FIELD(WireJoinReply, conf_index),
+	TEXT_FIELD(WireJoinReply, name),
+	INT_FIELD(WireJoinReply, sql_port),
+	BYTES_FIELD(WireJoinReply, sql_login.key),
+	TEXT_FIELD(WireJoinReply, socket_dir),
+	BYTES_FIELD(WireJoinReply, sql_login.mask),
+	BYTES_FIELD(WireJoinReply, sql_login.check),
+	INT_FIELD(WireJoinReply, sql_login.certificate),
+};
+
+static const MessageFormat formats[] = {
+	[WIRE_FORWARD] = MESSAGE_FORMAT(WireForward, forward_fields),
+	[WIRE_VERDICT] = MESSAGE_FORMAT(WireVerdict, verdict_fields),
+	[WIRE_PING] = MESSAGE_FORMAT(WirePing, ping_fields),
+	[WIRE_PONG] = MESSAGE_FORMAT(WirePong, pong_fields),
+	[WIRE_ADMIN] = MESSAGE_FORMAT(WireAdmin, admin_fields),
+	[WIRE_ADMIN_REPLY] = MESSAGE_FORMAT(WireAdminReply, admin_reply_fields),
+	[WIRE_ASK] = MESSAGE_FORMAT(WireAsk, ask_fields),
+	[WIRE_ANSWER] = MESSAGE_FORMAT(WireAnswer, answer_fields),
+	[WIRE_APPLIED_ASK] = MESSAGE_FORMAT(WireAppliedAsk, applied_ask_fields),
+	[WIRE_APPLIED] = MESSAGE_FORMAT(WireApplied, applied_fields),
+	[WIRE_WITHDRAW] = MESSAGE_FORMAT(WireWithdraw, withdraw_fields),
+	[WIRE_JOIN] = MESSAGE_FORMAT(WireJoin, join_fields),
+	[WIRE_JOIN_REPLY] = MESSAGE_FORMAT(WireJoinReply, join_reply_fields),
+};
+
+const MessageFormat *
+wire_format(uint8 type)
+{
+	return type < lengthof(formats) && formats[type].fields != NULL ? &formats[type] : kinds_format(type);
+}
+
+void
+wire_check(void)
+{
+	for (int i = 0; i < lengthof(formats); i++)
+		if (formats[i].fields != NULL && !message_format_is_complete(&formats[i]))
+			elog(FATAL, "format of message %d lacks a field", i);
+}
+
+Size
+wire_encode(uint8 type, const void *message, uint8 *out)
+{
+	const MessageFormat *format = wire_format(type);
+
+	Assert(format != NULL && message_bound(format) <= WIRE_MAX_FIELDS);
+	return message_encode(format, message, out);
+}

@@ -1,0 +1,379 @@
+/*-------------------------------------------------------------------------
+ *
+ * xact_status.c
+ *		The Raft worker's side of quorum.xact_status().
+ *
+ * "committed" can be read from the log. "aborted" must be made final, because
+ * a proposal that is in no log may still be in flight:
+ *
+ * 1. We ask the transaction's origin. While it is still proposing the
+ * transaction, or a session has it open, the status is "in progress". Only the
+ * transaction's own role may force an open one to abort (`decide`); the
+ * calling session checks that. The same applies if the origin does not answer
+ * (may_abort).
+ *
+ * 2. Otherwise the leader appends an abort marker, a NOOP entry with the
+ * transaction id. Once that commits, all future leaders have it and none will
+ * append the transaction (propose.c).
+ *
+ * The in-memory map covers only recent transaction ids. Older ones are in the
+ * transaction status log, which the session searches first, since the worker
+ * must never wait for a table. The session passes the index up to which the id
+ * is absent, and the leader decides only if that reaches the start of its map.
+ *
+ * Markers are kept in memory and rebuilt from the log at startup. A marker may
+ * be truncated away while its transaction is still open and idle. That
+ * transaction still cannot commit: it locked something before its id was
+ * exposed, and snapshot indexes below the start of the log are refused.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+
+#include "node/raft_worker/worker.h"
+
+#define PATIENCE_US		INT64CONST(30000000)
+#define ASK_AGAIN_US	INT64CONST(30000)
+#define ORIGIN_WAIT_US	INT64CONST(2000000)
+#define MAX_MARKERS		100000	/* any session can create markers; beyond
+								 * this, answer "unknown" */
+
+/* ---------- what can be said here ---------- */
+
+/* From this member's log alone; 0: nothing. */
+static XactStatus
+from_log(Worker *w, RaftXactId xact_id)
+{
+	uint64		index = transaction_find(xact_id);
+
+	if (index != 0)
+		return index <= raft_commit_index(w->raft) ? XACT_STATUS_COMMITTED : XACT_STATUS_IN_PROGRESS;
+	index = abort_marker_index(xact_id);
+	if (index != 0 && index <= raft_commit_index(w->raft))
+		return XACT_STATUS_ABORTED;
+	return 0;
+}
+
+/* Does a session have it open, before COMMIT? Whose is it? */
+static bool
+open_in_session(RaftXactId xact_id, char *role)
+{
+	bool		found = false;
+
+	if (xact_id.incarnation != pg_atomic_read_u32(&node_shared->incarnation))
+		return false;
+	for (int i = 0; i < MaxBackends && !found; i++)
+	{
+		NodeSlot   *slot = &node_shared->slots[i];
+
+		if (*(volatile uint64 *) &slot->open_counter != xact_id.counter)
+			continue;
+		SpinLockAcquire(&slot->mutex);
+		found = slot->open_counter == xact_id.counter;
+		if (found)
+			memcpy(role, slot->open_role, NAMEDATALEN);
+		SpinLockRelease(&slot->mutex);
+	}
+	return found;
+}
+
+/* As the transaction's origin: is it still in progress here? */
+static XactStatus
+as_origin(Worker *w, RaftXactId xact_id, bool decide, char *role)
+{
+	uint32		incarnation = pg_atomic_read_u32(&node_shared->incarnation);
+
+	if (pending_find(w, xact_id) != NULL)
+		return XACT_STATUS_IN_PROGRESS;
+	for (int i = 0; i < w->nposted; i++)
+	{
+		NodeSlot   *slot = &node_shared->slots[w->posted[i]];
+		bool		same;
+
+		SpinLockAcquire(&slot->mutex);
+		same = slot->state == SLOT_POSTED && raft_xact_id_equal(slot->xact_id, xact_id);
+		SpinLockRelease(&slot->mutex);
+		if (same)
+			return XACT_STATUS_IN_PROGRESS;
+	}
+	if (!decide && open_in_session(xact_id, role))
+		return XACT_STATUS_IN_PROGRESS;
+	/* never assigned */
+	if (xact_id.incarnation > incarnation ||
+		(xact_id.incarnation == incarnation && xact_id.counter > pg_atomic_read_u64(&node_shared->xact_id_counter)))
+		return XACT_STATUS_UNKNOWN;
+	return XACT_STATUS_NOT_HERE;
+}
+
+/* As the leader: the final status, or NOT_HERE: not yet. */
+static XactStatus
+as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
+{
+	XactStatus	xact_status = from_log(w, xact_id);
+	HlcTimestamp timestamp;
+	uint64_t	index;
+	dlist_iter	iter;
+
+	if (!worker_leader_ready(w))
+		return XACT_STATUS_NOT_HERE;
+	if (xact_status != 0)
+		return xact_status;
+	dlist_foreach(iter, &w->remote)
+	{
+		if (raft_xact_id_equal(dlist_container(RemoteProposal, link, iter.cur)->xact_id, xact_id))
+			return XACT_STATUS_IN_PROGRESS;
+	}
+	if (xact_status_is_aborted(w, xact_id))
+		return XACT_STATUS_NOT_HERE;	/* as soon as it is committed */
+	if (absent_upto + 1 < transaction_ids_floor())
+		return XACT_STATUS_EVIDENCE;
+	if (!may_abort)
+		return XACT_STATUS_IN_PROGRESS;
+	if (abort_marker_count() >= MAX_MARKERS)
+		return XACT_STATUS_UNKNOWN;
+	if (!w->clock_fenced && w->health == RLOG_OK && clock_now(&timestamp) == CLOCK_OK &&
+		raft_propose(w->raft, RAFT_ENTRY_NOOP, from_hlc(timestamp), xact_id, NULL, &index) == RAFT_OK)
+	{
+		if (w->fed_from == 0)
+			w->fed_from = index;
+		w->fed_to = index;
+		xact_status_note_marker(w, xact_id, index);
+	}
+	return XACT_STATUS_NOT_HERE;
+}
+
+/* ---------- queries of other members ---------- */
+
+void
+xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len)
+{
+	WireAsk		ask;
+	WireAnswer	answer;
+	XactStatusOp *op;
+
+	if (len != sizeof(ask))
+		return;
+	memcpy(&ask, data, sizeof(ask));
+	if (ask.origin == QUERY_AS_ORIGIN)
+	{
+		memset(&answer, 0, sizeof(answer));
+		answer.id = ask.id;
+		answer.xact_status = from_log(w, ask.xact_id);
+		if (answer.xact_status == 0)
+			answer.xact_status = as_origin(w, ask.xact_id, ask.decide != 0, answer.role);
+		(void) peer_send(w, from, WIRE_ANSWER, &answer, sizeof(answer));
+		return;
+	}
+
+	/* not inside a callback: it may propose */
+	op = calloc(1, sizeof(XactStatusOp));
+	if (op == NULL)
+		return;
+	op->procno = -1;
+	op->request_member = from;
+	op->id = ask.id;
+	op->xact_id = ask.xact_id;
+	op->absent_upto = ask.absent_upto;
+	op->may_abort = ask.may_abort != 0;
+	dlist_push_tail(&w->xact_status, &op->link);
+}
+
+/* ---------- queries of sessions ---------- */
+
+/* The final answer to a session. */
+static void
+answer_session(Worker *w, int procno, RaftXactId slot_xact_id, XactStatus xact_status, const char *role)
+{
+	NodeAnswer	answer;
+
+	memset(&answer, 0, sizeof(answer));
+	answer.verdict = NODE_COMMITTED;
+	answer.index = xact_status;
+	strlcpy(answer.message, role, sizeof(answer.message));
+	node_answer_slot(procno, slot_xact_id, &answer, 0);
+}
+
+static void
+xact_status_finish(Worker *w, XactStatusOp *op, XactStatus xact_status)
+{
+	if (op->procno >= 0)
+		answer_session(w, op->procno, op->slot_xact_id, xact_status, op->role);
+	else
+	{
+		WireAnswer	answer;
+
+		memset(&answer, 0, sizeof(answer));
+		answer.id = op->id;
+		answer.xact_status = xact_status;
+		(void) peer_send(w, op->request_member, WIRE_ANSWER, &answer, sizeof(answer));
+	}
+	dlist_delete(&op->link);
+	free(op);
+}
+
+void
+xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXactStatusRequest *request)
+{
+	RaftXactId	xact_id = request->xact_id;
+	XactStatusOp *op = calloc(1, sizeof(XactStatusOp));
+
+	if (op == NULL || w->state != WORKER_RUNNING)
+	{
+		free(op);
+		answer_session(w, procno, slot_xact_id, XACT_STATUS_UNKNOWN, "");
+		return;
+	}
+	/* Member ids are assigned in sequence; this one does not exist yet. */
+	if (xact_id.node >= raft_committed_conf(w->raft)->next_id)
+	{
+		free(op);
+		answer_request(w, procno, slot_xact_id, ERRCODE_INVALID_PARAMETER_VALUE,
+					   "no member of this cluster has assigned this transaction id");
+		return;
+	}
+	op->looked = request->looked;
+	op->decide = request->decide;
+	op->may_abort = request->may_abort;
+	op->absent_upto = request->absent_upto;
+	op->procno = procno;
+	op->slot_xact_id = slot_xact_id;
+	op->xact_id = xact_id;
+	op->id = ++w->next_op;
+	op->deadline_us = w->now_us + PATIENCE_US;
+	dlist_push_tail(&w->xact_status, &op->link);
+}
+
+void
+xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size len)
+{
+	WireAnswer	answer;
+	dlist_mutable_iter iter;
+
+	if (len != sizeof(answer))
+		return;
+	memcpy(&answer, data, sizeof(answer));
+	dlist_foreach_modify(iter, &w->xact_status)
+	{
+		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
+
+		if (op->procno < 0 || op->id != answer.id || op->request_member != from)
+			continue;
+		if (answer.xact_status == XACT_STATUS_NOT_HERE)
+		{
+			if (!op->origin_done)
+			{
+				op->origin_done = true;
+				op->may_abort = true;
+				op->request_us = 0;
+			}
+			op->request_member = 0;
+		}
+		else
+		{
+			strlcpy(op->role, answer.role, sizeof(op->role));
+			xact_status_finish(w, op, answer.xact_status);
+		}
+		return;
+	}
+}
+
+static void
+xact_status_ask_one(Worker *w, XactStatusOp *op, uint32 whom, QueryAs as)
+{
+	WireAsk		wire;
+
+	memset(&wire, 0, sizeof(wire));
+	wire.id = op->id;
+	wire.xact_id = op->xact_id;
+	wire.origin = as;
+	wire.decide = op->decide;
+	wire.may_abort = op->may_abort;
+	wire.absent_upto = op->absent_upto;
+	if (peer_send(w, whom, WIRE_ASK, &wire, sizeof(wire)))
+	{
+		op->request_member = whom;
+		op->request_us = w->now_us;
+	}
+}
+
+static void
+xact_status_step(Worker *w, XactStatusOp *op)
+{
+	XactStatus	xact_status;
+	uint32		leader;
+
+	if (op->procno < 0)
+	{
+		xact_status_finish(w, op, as_leader(w, op->xact_id, op->absent_upto, op->may_abort));
+		return;
+	}
+	xact_status = from_log(w, op->xact_id);
+	if (xact_status != 0)
+	{
+		xact_status_finish(w, op, xact_status);
+		return;
+	}
+	if (!op->looked && transaction_ids_floor() > 1)
+	{
+		xact_status_finish(w, op, XACT_STATUS_EVIDENCE);
+		return;
+	}
+	if (w->now_us >= op->deadline_us)
+	{
+		xact_status_finish(w, op, XACT_STATUS_UNKNOWN);
+		return;
+	}
+	if (!op->origin_done)
+	{
+		if (op->xact_id.node == w->id)
+		{
+			xact_status = as_origin(w, op->xact_id, op->decide, op->role);
+			if (xact_status != XACT_STATUS_NOT_HERE)
+			{
+				xact_status_finish(w, op, xact_status);
+				return;
+			}
+			op->origin_done = true;
+			op->may_abort = true;
+		}
+		else if (!peer_is_up(w, op->xact_id.node) ||
+				 (op->request_us != 0 && w->now_us - op->request_us > ORIGIN_WAIT_US))
+		{
+			op->origin_done = true;
+			/* a server that was removed cannot have anything committed */
+			op->may_abort |= raft_conf_find(raft_committed_conf(w->raft), op->xact_id.node) == NULL;
+		}
+		else if (op->request_us == 0)
+		{
+			xact_status_ask_one(w, op, op->xact_id.node, QUERY_AS_ORIGIN);
+			return;
+		}
+		else
+			return;
+		op->request_us = 0;
+		op->request_member = 0;
+	}
+
+	if (worker_leads(w))
+	{
+		xact_status = as_leader(w, op->xact_id, op->absent_upto, op->may_abort);
+		if (xact_status != XACT_STATUS_NOT_HERE)
+			xact_status_finish(w, op, xact_status);
+		return;
+	}
+	leader = raft_leader(w->raft);
+	if (leader != RAFT_NONE && peer_is_up(w, leader) &&
+		w->now_us - op->request_us > (op->request_member != 0 ? ORIGIN_WAIT_US : ASK_AGAIN_US))
+		xact_status_ask_one(w, op, leader, QUERY_AS_LEADER);
+}
+
+void
+xact_status_run(Worker *w)
+{
+	dlist_mutable_iter iter;
+
+	dlist_foreach_modify(iter, &w->xact_status)
+		xact_status_step(w, dlist_container(XactStatusOp, link, iter.cur));
+}

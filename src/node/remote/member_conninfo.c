@@ -1,0 +1,167 @@
+/*-------------------------------------------------------------------------
+ *
+ * member_conninfo.c
+ *		Connection strings for SQL connections between members.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <arpa/inet.h>
+
+#include "catalog/pg_authid.h"
+#include "libpq/pqcomm.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "utils/guc.h"
+
+#include "node/remote/remote.h"
+#include "node/remote/member_conn.h"
+#include "node/remote/member_role.h"
+
+char	   *quorum_copy_conninfo = NULL;
+
+const char *
+node_ssl_setting(const char *name)
+{
+	char		own[NAMEDATALEN];
+	const char *value;
+
+	snprintf(own, sizeof(own), "quorum.%s", name);
+	value = GetConfigOption(own, true, false);
+	if (value == NULL || value[0] == '\0')
+		value = GetConfigOption(name, true, false);
+	return value != NULL ? value : "";
+}
+
+/* Does quorum.copy_conninfo set one of these keywords, which end with NULL? */
+static bool
+is_configured(const char *const *keywords)
+{
+	PQconninfoOption *options = PQconninfoParse(quorum_copy_conninfo ? quorum_copy_conninfo : "", NULL);
+	bool		found = false;
+
+	for (PQconninfoOption *o = options; o != NULL && o->keyword != NULL; o++)
+		for (const char *const *keyword = keywords; o->val != NULL && *keyword != NULL; keyword++)
+			found |= strcmp(o->keyword, *keyword) == 0;
+	PQconninfoFree(options);
+	return found;
+}
+
+static bool
+has_own_credentials(void)
+{
+	static const char *const keywords[] = {"user", "password", "passfile", NULL};
+
+	return is_configured(keywords);
+}
+
+static bool
+is_numeric_host(const char *host)
+{
+	struct in6_addr address;
+
+	return inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1;
+}
+
+/*
+ * Require TLS, and that the other end of it is this member, before a password
+ * is sent. Its certificate shows that if the members' authority has signed it.
+ * Otherwise SCRAM does, with channel binding: only the member has the verifier.
+ */
+static void
+append_tls(StringInfo to, const NodeSqlAddress *sql)
+{
+	static const char *const own_route[] = {"host", "hostaddr", "port", "sslmode", NULL};
+	bool		by_name = sql->certificate == SQL_CERTIFICATE_OF_NAME && is_numeric_host(sql->host);
+
+	conninfo_append(to, "sslmode", "require");
+	if (sql->certificate == SQL_CERTIFICATE_UNKNOWN || is_configured(own_route))
+		return;
+	conninfo_append(to, "gssencmode", "disable");	/* or it would replace TLS */
+	if (!by_name && sql->certificate != SQL_CERTIFICATE_OF_HOST)
+	{
+		conninfo_append(to, "channel_binding", "require");
+		return;
+	}
+	if (by_name)
+	{
+		conninfo_append(to, "hostaddr", sql->host);
+		conninfo_append(to, "host", sql->name);
+	}
+	conninfo_append(to, "sslmode", "verify-full");
+	conninfo_append(to, "sslrootcert", node_ssl_setting("ssl_ca_file"));
+
+	/* libpq needs a list from each authority, which ours may not have. */
+	if (quorum_ssl_ca_file == NULL || quorum_ssl_ca_file[0] == '\0')
+	{
+		conninfo_append(to, "sslcrl", node_ssl_setting("ssl_crl_file"));
+		conninfo_append(to, "sslcrldir", node_ssl_setting("ssl_crl_dir"));
+	}
+}
+
+/*
+ * Build the connection string for a member.
+ *
+ * Members log in as quorum_member with a password that only members can derive
+ * (node/raft_worker/credentials.c). The exception is a Unix socket, used when the server
+ * does not listen on loopback: there pg_hba.conf usually requires a role named
+ * after the operating system user.
+ *
+ * If the Raft transport uses TLS, so does this connection. Of a keyword's
+ * values the last one counts, so quorum.copy_conninfo overrides all of this.
+ */
+char *
+member_conninfo_with(const NodeSqlAddress *sql, const char *options)
+{
+	bool		by_socket = is_unixsock_path(sql->host);
+	StringInfoData text;
+
+	initStringInfo(&text);
+	conninfo_append(&text, "host", sql->host);
+	appendStringInfo(&text, "port='%u' ", sql->port);
+	conninfo_append(&text, "dbname", quorum_database);
+	if (has_own_credentials() || by_socket)
+		conninfo_append(&text, "user", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false));
+	else
+	{
+		conninfo_append(&text, "user", MEMBER_ROLE);
+		conninfo_append(&text, "password", sql->password);
+
+		/* With libpq 16, never send a cleartext password to an impostor. */
+		if (PQlibVersion() >= 160000)
+			conninfo_append(&text, "require_auth", "!password,!md5");
+	}
+	conninfo_append(&text, "application_name", "pg_quorum table sync");
+	conninfo_append(&text, "client_encoding", GetDatabaseEncodingName());
+	conninfo_append(&text, "options", options);
+	appendStringInfoString(&text, "connect_timeout='10' keepalives='1' keepalives_idle='10' "
+						   "keepalives_interval='5' keepalives_count='3' tcp_user_timeout='30000' ");
+	if (quorum_ssl == QUORUM_SSL_REQUIRE && !by_socket)
+		append_tls(&text, sql);
+	appendStringInfoString(&text, quorum_copy_conninfo ? quorum_copy_conninfo : "");
+	return text.data;
+}
+
+char *
+member_conninfo_public(const char *conninfo, char **password)
+{
+	PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
+	StringInfoData text;
+
+	if (options == NULL)
+		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+	*password = NULL;
+	initStringInfo(&text);
+	for (PQconninfoOption *o = options; o->keyword != NULL; o++)
+	{
+		if (o->val == NULL)
+			continue;
+		if (strcmp(o->keyword, "password") == 0)
+			*password = pstrdup(o->val);
+		else
+			conninfo_append(&text, o->keyword, o->val);
+	}
+	PQconninfoFree(options);
+	return text.data;
+}

@@ -1,0 +1,87 @@
+/*-------------------------------------------------------------------------
+ *
+ * member_role.c
+ *		Management of the quorum_member role.
+ *
+ * The role is a superuser, because members read all of each other's tables,
+ * run schema statements as their authors, and read password verifiers. This
+ * grants nothing new: anyone who holds the cluster secret can already append
+ * log entries. The password changes at every server start, is known only to
+ * members, and is stored as a SCRAM verifier.
+ *
+ * Each member creates the role locally; it is not replicated. Setting the
+ * password is idempotent, so it is simply repeated after a crash.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
+#include "fmgr.h"
+#include "libpq/crypt.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+
+#include "executor/spi.h"
+#include "lib/background_job.h"
+#include "lib/internal_sql.h"
+#include "node/remote/member_role.h"
+#include "node/node.h"
+
+PG_FUNCTION_INFO_V1(quorum_member_proof);
+
+void
+member_role_work(void)
+{
+	char		password[NODE_SQL_PASSWORD_LEN];
+	uint32		version;
+	SavedRole	saved;
+	bool		exists;
+
+	if (!node_sql_role_due(password, &version))
+		return;
+	jobworker_start_xact();
+	exists = OidIsValid(get_role_oid(MEMBER_ROLE, true));
+	internal_sql_begin(&saved);
+	internal_sql_run(psprintf("%s ROLE " MEMBER_ROLE " %s PASSWORD %s",
+							  exists ? "ALTER" : "CREATE", exists ? "" : "LOGIN SUPERUSER",
+							  quote_literal_cstr(encrypt_password(PASSWORD_TYPE_SCRAM_SHA_256, MEMBER_ROLE, password))),
+					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_end(&saved);
+	jobworker_commit_xact();
+	explicit_bzero(password, sizeof(password));
+	node_sql_role_done(version);
+}
+
+char *
+member_proof(const char *password, const char *nonce)
+{
+	char	   *text = psprintf("pg_quorum member %s", nonce);
+	uint8		mac[EVP_MAX_MD_SIZE];
+	unsigned int len = 0;
+	char	   *proof;
+
+	if (HMAC(EVP_sha256(), password, (int) strlen(password), (const uint8 *) text, strlen(text),
+			 mac, &len) == NULL)
+		ereport(ERROR, (errmsg("could not compute a keyed hash")));
+	proof = palloc0(2 * len + 1);
+	(void) hex_encode((const char *) mac, len, proof);
+	return proof;
+}
+
+/* _member_proof(nonce) - proves to a client that this server is a member. */
+Datum
+quorum_member_proof(PG_FUNCTION_ARGS)
+{
+	char	   *nonce = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	char		password[NODE_SQL_PASSWORD_LEN];
+
+	node_require_loaded();
+	node_sql_own_password(password);
+	PG_RETURN_TEXT_P(cstring_to_text(member_proof(password, nonce)));
+}

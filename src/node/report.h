@@ -1,0 +1,49 @@
+/*-------------------------------------------------------------------------
+ *
+ * report.h
+ *		The status report that each member sends to all others once a second.
+ *
+ * It lets quorum.health give the same answer on every member without waiting.
+ * The Raft worker sends the report with its ping (node/raft_worker/wire.c) and publishes
+ * received reports under status_lock. Fields that the sender's version does
+ * not have are zero, as is everything before the first ping.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_REPORT_H
+#define PGQ_REPORT_H
+
+#include "postgres.h"
+
+#define REPORT_TEXT_LEN		160
+
+typedef struct NodeReport
+{
+	uint32		server_version; /* server_version_num; 0: the member does not
+								 * report */
+	uint32		catalog_version;	/* see version.h */
+	uint32		cluster_version;
+	uint32		sends_clear_text;	/* non-loopback address without TLS */
+	uint32		clock_fenced;
+	int64		clock_offset_us;	/* median of the other clocks minus its
+									 * own */
+	uint64		disk_free;		/* bytes, on its fullest file system */
+	uint64		disk_size;
+	uint64		certificate_expires;	/* seconds since 1970; 0: none in use */
+	uint64		commits;		/* by local sessions since server start */
+	uint64		conflicts;		/* refused, or aborted by an apply conflict */
+	uint32		worker_shortage_s;	/* for how long jobs have lacked a slot */
+	uint64		copied_bytes;	/* progress of a running table sync */
+	uint64		copy_total;
+	char		copy_phase[16]; /* empty if no table sync is running */
+	char		not_reached[REPORT_TEXT_LEN];	/* members it cannot reach */
+	char		detail[REPORT_TEXT_LEN];	/* quorum.status.detail */
+} NodeReport;
+
+/*
+ * Fills in what layers above the Raft worker know. Called there once a second: must not
+ * throw or block. Set while shared_preload_libraries are loaded.
+ */
+extern void (*node_fill_report) (NodeReport *report);
+
+#endif							/* PGQ_REPORT_H */

@@ -1,0 +1,408 @@
+/*-------------------------------------------------------------------------
+ *
+ * shared_state.h
+ *		Layout of the memory shared by sessions and the Raft worker.
+ *
+ * Locking is described in node.h. Details of a mailbox slot:
+ *
+ *	FREE      -> POSTED     session, under mutex; then pushed on the stack
+ *	POSTED    -> FREE       session (withdraw), under mutex
+ *	POSTED    -> TAKING     worker, under mutex: payload is being copied
+ *	TAKING    -> TAKEN      worker, under mutex: the session may free the payload
+ *	TAKEN     -> FREE       session gives up (orphan): the worker still handles the
+ *							proposal; the apply worker gets its entry
+ *	TAKEN     -> DECIDED    worker, under mutex: owner[index] is the session
+ *	TAKEN     -> ANSWERED   worker, under mutex: refused, or a request's answer, or
+ *							committed with apply_worker_commits set
+ *	DECIDED   -> FREE       session: committed, or abandoned its entry
+ *	ANSWERED  -> FREE       session
+ *
+ * The worker detects slot reuse by the transaction id, which changes with
+ * every post.
+ *
+ * The stack (head, NodeSlot.next) is a Treiber stack that is popped whole, so
+ * it has no ABA problem; `queued` keeps a slot from being pushed twice.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_SHARED_STATE_H
+#define PGQ_SHARED_STATE_H
+
+#include "node/node.h"
+
+#include "storage/condition_variable.h"
+#include "storage/lwlock.h"
+#include "utils/dsa.h"
+
+#include "log/rlog.h"
+#include "node/report.h"
+#include "node/starting.h"
+#include "node/version.h"
+#include "node/wait_events.h"
+
+/*
+ * For cheap invariants of a hand-over between processes; on in production builds. A violation
+ * would apply an entry twice or never, and a restart rebuilds all shared state from the log.
+ */
+#define NODE_ASSERT(condition) \
+	do { \
+		if (unlikely(!(condition))) \
+			elog(PANIC, "pg_quorum: assertion \"%s\" failed in %s", #condition, __func__); \
+	} while (0)
+
+#define NODE_DIRECTORY		"pg_quorum"
+#define NODE_LOG_DIRECTORY	"pg_quorum/log"
+#define NODE_TABLESYNC_FILE		"pg_quorum/tablesync"
+#define NODE_LEFT_FILE		"left"	/* a small file: the id with which this server has left by itself */
+#define NODE_LEFT_MAGIC		"PGQLEFT1"
+#define NODE_INLINE_SIZE	2048
+#define NODE_DSA_INITIAL	(1024 * 1024)
+#define NODE_STACK_END		UINT32_MAX
+
+/* Upper bound of one entry's payload; above any quorum.max_transaction_size */
+#define NODE_MAX_PAYLOAD	(Size) (1024 * 1024 * 1024 - 64 * 1024)
+
+typedef enum NodeSlotState
+{
+	SLOT_FREE = 0,
+	SLOT_POSTED,
+	SLOT_TAKING,
+	SLOT_TAKEN,
+	SLOT_DECIDED,
+	SLOT_ANSWERED
+} NodeSlotState;
+
+typedef enum NodeRequestKind
+{
+	NODE_REQ_PROPOSE = 1,
+	NODE_REQ_CREATE,
+	NODE_REQ_JOIN,
+	NODE_REQ_REMOVE,
+	NODE_REQ_TRANSFER,
+	NODE_REQ_XACT_STATUS,
+	NODE_REQ_FORCE,
+	NODE_REQ_APPLIED,			/* NodeAppliedRequest */
+	NODE_REQ_DISSOLVE,			/* the only member leaves */
+	NODE_REQ_PROBE,				/* identify the server at that address */
+	NODE_REQ_TABLESYNC_AT,		/* source: term and configuration of an entry */
+	NODE_REQ_TABLESYNC_BEGUN,	/* receiver: a table sync of that entry is
+								 * being loaded */
+	NODE_REQ_TABLESYNC_DONE,	/* receiver: it is in the tables, durably */
+	NODE_REQ_LEASE_RENEW = 20	/* payload: lease id; answer.index:
+								 * microseconds left */
+} NodeRequestKind;
+
+typedef struct NodeSlot
+{
+	slock_t		mutex;
+	NodeSlotState state;
+	NodeRequestKind kind;
+	pg_atomic_uint32 queued;
+	pg_atomic_uint32 next;
+	pg_atomic_uint32 on_futex;	/* set by the session, cleared by either side
+								 * (node_sleep_until) */
+	bool		apply_worker_commits;	/* node_submit(): the session does not
+										 * commit it */
+	bool		parked;			/* queued on the leader; set by the Raft
+								 * worker */
+	int64		posted_us;		/* node_monotonic_us() */
+	RaftXactId	xact_id;
+	uint64		open_counter;	/* id of the session's open transaction; 0
+								 * none. Session, under mutex */
+	char		open_role[NAMEDATALEN]; /* role that owns that transaction */
+	Size		len;
+	Oid			role;			/* login role, for the quota */
+	dsa_pointer large;			/* InvalidDsaPointer: payload is in small[] */
+	Size		reserved_len;	/* of a payload that is not posted yet, for
+								 * the quota. Session, under mutex */
+	NodeAnswer	answer;
+	int			sqlstate;		/* for requests: 0 on success */
+	uint64		wait_index;		/* index awaited, or 0; under wait_lock */
+	uint32		wait_prev;		/* list links (procnos); under wait_lock */
+	uint32		wait_next;
+	char		small[NODE_INLINE_SIZE];
+} NodeSlot;
+
+typedef enum NodeMembership
+{
+	NODE_NONE = 0,				/* no cluster here yet */
+	NODE_STARTING,				/* log exists but is not open yet */
+	NODE_MEMBER,
+	NODE_REMOVED,
+	NODE_FENCED
+} NodeMembership;
+
+typedef struct NodeMemberStatus
+{
+	char		name[NODE_NAME_LEN];
+	char		address[NODE_ADDRESS_LEN];
+	char		version[32];
+	uint32		id;
+	bool		is_learner;
+	bool		is_leader;
+	bool		reachable;
+	bool		has_match;		/* known on the leader only */
+	uint64		match_index;
+	bool		has_applied;
+	uint64		applied_index;
+	uint64		stopped_index;	/* entry it cannot apply, or 0 */
+	char		stopped_reason[NODE_REASON_LEN];
+	TimestampTz last_contact;	/* 0: never */
+	uint64		lag_bytes;		/* bytes committed but not applied there */
+	int64		lag_us;			/* since when */
+	NodeReport	report;
+	NodeSqlAddress sql;			/* port 0: not known */
+} NodeMemberStatus;
+
+typedef struct NodeStatus
+{
+	pg_uuid_t	cluster_id;
+	char		role[16];
+	char		leader[NODE_NAME_LEN];	/* empty: none known */
+	char		detail[NODE_DETAIL_LEN];
+	int			nmembers;
+	NodeMemberStatus members[NODE_MAX_MEMBERS];
+} NodeStatus;
+
+/* An entry's local transaction; index is written last, and 0 while it changes. */
+typedef struct NodeCommit
+{
+	pg_atomic_uint64 index;
+	pg_atomic_uint64 first;		/* the transaction is that of entries
+								 * first..index */
+	pg_atomic_uint64 xid;		/* FullTransactionId */
+} NodeCommit;
+
+typedef struct NodeShared
+{
+	/* identity: Raft worker writes, anyone reads */
+	pg_atomic_uint32 membership;	/* NodeMembership */
+	pg_atomic_uint32 id;
+	pg_atomic_uint32 is_leader;
+	pg_atomic_uint32 incarnation;	/* 0 until the worker has incremented it */
+	pg_atomic_uint64 xact_id_counter;
+
+	NodeVersions versions;
+	NodeReplay	replay;
+
+	/* progress */
+	pg_atomic_uint64 commit_index;
+	pg_atomic_uint64 applied_index;
+	pg_atomic_uint64 flushed_index; /* apply worker writes */
+	pg_atomic_uint64 suspect_index; /* apply worker sets, Raft worker clears */
+	pg_atomic_uint64 committing_index;	/* written by the next committer; 0
+										 * none */
+	pg_atomic_uint32 committing_xid;
+	pg_atomic_uint32 owner[NODE_COMMIT_ORDER_RING];
+
+	/*
+	 * which transaction committed an entry here (node_commit_xid): written by
+	 * the next committer
+	 */
+	pg_atomic_uint64 start_index;	/* applied index at server start */
+	NodeCommit	commits[NODE_COMMIT_ORDER_RING];
+
+	/* sessions waiting for entries to be applied (wait.c) */
+	LWLock	   *wait_lock;
+	pg_atomic_uint64 wait_least;	/* lowest awaited index; UINT64_MAX if
+									 * none */
+	uint32		wait_head;
+
+	/*
+	 * Raft worker writes: notify a peer as soon as this much is applied here;
+	 * UINT64_MAX: none (applied.c)
+	 */
+	pg_atomic_uint64 applied_wanted;
+
+	/* the core's view, for quorum.status: Raft worker writes */
+	pg_atomic_uint64 max_loop_us;	/* survives a restart of the worker */
+	pg_atomic_uint64 raft_term;
+	pg_atomic_uint64 raft_commit;	/* may be ahead of commit_index */
+	pg_atomic_uint64 raft_last;
+	pg_atomic_uint32 client_seen;	/* set by sessions, cleared by the Raft
+									 * worker (pacing.c) */
+	pg_atomic_uint64 gathered;	/* proposals since the last round; likewise */
+	pg_atomic_uint64 gather_index;	/* last entry while gathering a batch,
+									 * else 0 */
+	pg_atomic_uint32 has_quorum;
+	pg_atomic_uint64 quorum_lost_us;	/* monotonic; 0: never had one */
+	pg_atomic_uint32 peers_stopped; /* other members that have stopped
+									 * applying: a hash of ids and indexes; 0
+									 * none */
+
+	/*
+	 * Table syncs. tablesync_wanted and tablesync_least (the tables must be
+	 * replaced by a table sync, of an entry not below): Raft worker.
+	 * tablesync_hold (index of the table sync in progress; 0 none; the others
+	 * keep their log from there on): apply worker. The rest: Raft worker,
+	 * under status_lock.
+	 */
+	pg_atomic_uint32 tablesync_wanted;
+	pg_atomic_uint64 tablesync_least;
+	pg_atomic_uint64 tablesync_hold;
+	NodeSqlAddress probed;		/* answer to NODE_REQ_PROBE */
+	uint64		tablesync_conf_index;	/* newest committed configuration,
+										 * encoded */
+	uint32		tablesync_conf_len;
+	char		tablesync_conf[RLOG_MAX_CONF];
+	/* the transaction status log (xact_status_wait.c) */
+	pg_atomic_uint64 log_first; /* first index of the log; set by the Raft
+								 * worker */
+	pg_atomic_uint64 archived_index;	/* maintenance worker writes:
+										 * transaction ids up to here are
+										 * archived */
+	pg_atomic_uint64 archive_wanted;	/* raised by processes waiting for
+										 * archival */
+	pg_atomic_uint32 maintenance_proc;
+
+	/* workers' latches by procno + 1; 0 not running */
+	pg_atomic_uint32 raft_proc;
+	pg_atomic_uint32 apply_proc;
+	pg_atomic_uint32 apply_pid;
+	pg_atomic_uint32 apply_ready;
+	pg_atomic_uint64 stopped_index; /* entry that cannot be applied, or 0 */
+	pg_atomic_uint64 apply_busy_index;
+	pg_atomic_uint64 apply_busy_since_us;	/* monotonic */
+
+	pg_atomic_uint32 stack_head;
+	pg_atomic_uint64 payload_bytes; /* of large payloads in DSA, in all slots */
+
+	/*
+	 * Password of the quorum_member role (sql_role.c). sql_key is the Raft
+	 * worker's, and sql_key_is_stale says that a member which knows it was
+	 * removed. The Raft worker stores the password under status_lock
+	 * and then increments the "wanted" version; the apply worker stores the
+	 * "set" version after altering the role.
+	 */
+	uint8		sql_key[NODE_SQL_KEY_LEN];
+	bool		sql_key_is_stale;
+	char		sql_password[NODE_SQL_PASSWORD_LEN];
+	pg_atomic_uint32 sql_role_wanted;
+	pg_atomic_uint32 sql_role_set;
+
+	/* protects the three below */
+	LWLock	   *status_lock;
+	NodeTicket	ticket;			/* written by the Raft worker */
+	NodeStatus	status;
+	char		apply_detail[NODE_DETAIL_LEN];
+
+	ConditionVariable status_cv;	/* broadcast when status changed */
+
+	/* What is allocated in it is aligned no better than it is itself. */
+	_Alignas(MAXIMUM_ALIGNOF) char dsa_space[NODE_DSA_INITIAL];
+	NodeSlot	slots[FLEXIBLE_ARRAY_MEMBER];	/* MaxBackends of them */
+} NodeShared;
+
+extern NodeShared *node_shared;
+
+/* The memory that a slot's large payloads take. */
+static inline Size
+node_slot_bytes(const volatile NodeSlot *slot)
+{
+	return slot->reserved_len + (DsaPointerIsValid(slot->large) ? slot->len : 0);
+}
+
+/* address.c */
+extern bool node_parse_address(const char *address, char *host, Size host_size, int *port);
+extern bool node_is_loopback(const char *host);
+
+/*
+ * Prefix of the result of quorum.join_token(). The secret as hex follows, if
+ * there is one; and once a member was removed, "-" and the ticket as hex.
+ */
+#define NODE_TOKEN_PREFIX	"pgq1-"
+
+/* sql_role.c: the Raft worker's side */
+extern void node_sql_role_want(const char *password);
+extern bool node_sql_role_ready(void);
+
+/* tablesync_state.c: the marker file of a pending table sync */
+typedef enum TablesyncPhase
+{
+	TABLESYNC_WANTED = 1,		/* needs a sync at point.index or later */
+	TABLESYNC_LOADED			/* synced to point, if origin progress agrees */
+} TablesyncPhase;
+
+extern bool node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point, char *error);
+extern bool node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point, char *error);
+extern void node_tablesync_mark_remove(void);
+
+/* shmem.c */
+extern dsa_area *node_dsa(void);
+
+/* sleep.c */
+extern bool node_sleep_until(int64 deadline_us, QuorumWait why);
+extern void node_shorten_slice(void);
+
+/* wait.c: call after advancing applied_index */
+extern void node_wake_waiters(uint64 applied);
+
+/*
+ * mailbox.c: building blocks of a request. node_post() can throw only before
+ * posting; node_withdraw_post() succeeds only if the worker has not taken the
+ * post. node_commit_order_abandon() releases the slot from any state.
+ */
+extern void node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int nparts,
+					  Size len, bool apply_worker_commits);
+extern bool node_withdraw_post(NodeSlot *slot);
+extern bool node_answered(const NodeSlot *slot);
+
+extern NodeVerdict node_request(NodeRequestKind kind, const void *data, Size len,
+								int timeout_ms, NodeAnswer *answer, int *sqlstate);
+
+/*
+ * Like node_request(), for callers that hold interrupts and must not throw.
+ * Returns NODE_UNAVAILABLE or NODE_UNKNOWN at deadline_us (0 for none), or as
+ * soon as a cancel or termination is pending, which also sets *interrupted.
+ */
+extern NodeVerdict node_request_held(NodeRequestKind kind, const void *data, Size len,
+									 int64 deadline_us, bool *interrupted,
+									 NodeAnswer *answer);
+
+/* Payload of NODE_REQ_XACT_STATUS. */
+typedef struct NodeXactStatusRequest
+{
+	RaftXactId	xact_id;
+	uint64		absent_upto;	/* not in the status log up to this index */
+	bool		looked;			/* the local status log was searched */
+	bool		decide;			/* abort it, if its session has not proposed
+								 * it yet */
+	bool		may_abort;		/* also abort it if its origin is unreachable */
+} NodeXactStatusRequest;
+
+/* Payload of NODE_REQ_APPLIED. */
+typedef struct NodeAppliedRequest
+{
+	uint64		index;
+	NodeVoters	voters;
+	int64		deadline_us;	/* 0: none */
+} NodeAppliedRequest;
+
+/* commit_order.c, the worker's side */
+extern void node_publish_commit(uint64 first, uint64 last);
+extern void node_wake_next_owner(uint64 first);
+extern bool node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows_index, RaftTimestamp timestamp,
+								   uint64 detail, bool *there);
+extern void node_answer_slot(int procno, RaftXactId xact_id, const NodeAnswer *answer, int sqlstate);
+
+/*
+ * Count a proposal for the next round, which becomes due at once unless the
+ * proposal can wait. Returns true if others were counted before it.
+ */
+static inline bool
+node_gather(bool can_wait)
+{
+	return pg_atomic_fetch_add_u64(&node_shared->gathered, can_wait ? 1 : PG_UINT32_MAX) > 0;
+}
+
+/* Group commit (node/raft_worker/pacing.c): do twice as many proposals wait as there are entries ahead? */
+static inline bool
+node_round_is_due(void)
+{
+	uint64		gathered = pg_atomic_read_u64(&node_shared->gathered);
+
+	return gathered > 0 &&
+		pg_atomic_read_u64(&node_shared->applied_index) + gathered / 2 >= pg_atomic_read_u64(&node_shared->gather_index);
+}
+
+#endif							/* PGQ_SHARED_STATE_H */

@@ -1,0 +1,611 @@
+/*-------------------------------------------------------------------------
+ *
+ * shmem.c
+ *		Shared memory of sessions and the Raft worker: initialization, lock-
+ *		free accessors, and the DSA for payloads too large for a mailbox slot.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <time.h>
+#include <unistd.h>
+
+#include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "storage/ipc.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
+#include "storage/shmem.h"
+#include "utils/memutils.h"
+
+#include "compat.h"
+#include "lib/background_job.h"
+#include "lib/format.h"
+#include "node/readindex.h"
+
+/* After this many election timeouts, loss of quorum is not just an election. */
+#define NO_QUORUM_TIMEOUTS	4
+
+#define NODE_TRANCHE "pg_quorum_node"
+
+NodeShared *node_shared = NULL;
+void		(*node_apply_watch) (int apply_pid, uint64 index, int64 busy_us) = NULL;
+void		(*node_xact_id_code) (RaftXactId xact_id, char code[NODE_XACT_CODE_LEN]) = NULL;
+void		(*node_fill_report) (NodeReport *report) = NULL;
+
+static dsa_area *attached_area = NULL;
+
+Size
+node_shmem_size(void)
+{
+	RequestNamedLWLockTranche(NODE_TRANCHE, 3);
+	return add_size(node_reads_shmem_size(),
+					add_size(offsetof(NodeShared, slots),
+							 mul_size(MaxBackends, sizeof(NodeSlot))));
+}
+
+void
+node_shmem_init(bool is_copy)
+{
+	bool		found;
+	LWLockPadded *locks;
+	dsa_area   *area;
+
+	attached_area = NULL;
+	node_wait_events_init();
+	node_reads_shmem_init();
+	node_shared = ShmemInitStruct("pg_quorum node",
+								  add_size(offsetof(NodeShared, slots),
+										   mul_size(MaxBackends, sizeof(NodeSlot))),
+								  &found);
+	if (found)
+		return;
+
+	memset(node_shared, 0, offsetof(NodeShared, slots));
+	locks = GetNamedLWLockTranche(NODE_TRANCHE);
+	node_shared->status_lock = &locks[0].lock;
+	node_shared->wait_lock = &locks[2].lock;
+	pg_atomic_init_u64(&node_shared->wait_least, PG_UINT64_MAX);
+	node_shared->wait_head = NODE_STACK_END;
+	pg_atomic_init_u32(&node_shared->membership,
+					   access(NODE_LOG_DIRECTORY, F_OK) != 0 ? NODE_NONE : is_copy ? NODE_FENCED : NODE_STARTING);
+	pg_atomic_init_u64(&node_shared->replay.last_index, 0);
+	pg_atomic_init_u64(&node_shared->replay.opened_us, 0);
+	version_shmem_init(&node_shared->versions);
+	pg_atomic_init_u32(&node_shared->id, 0);
+	pg_atomic_init_u32(&node_shared->is_leader, 0);
+	pg_atomic_init_u32(&node_shared->incarnation, 0);
+	pg_atomic_init_u64(&node_shared->xact_id_counter, 0);
+	pg_atomic_init_u64(&node_shared->commit_index, 0);
+	pg_atomic_init_u64(&node_shared->applied_index, 0);
+	pg_atomic_init_u64(&node_shared->flushed_index, 0);
+	pg_atomic_init_u64(&node_shared->suspect_index, 0);
+	pg_atomic_init_u64(&node_shared->committing_index, 0);
+	pg_atomic_init_u32(&node_shared->committing_xid, 0);
+	pg_atomic_init_u64(&node_shared->start_index, 0);
+	for (int i = 0; i < NODE_COMMIT_ORDER_RING; i++)
+	{
+		pg_atomic_init_u32(&node_shared->owner[i], 0);
+		pg_atomic_init_u64(&node_shared->commits[i].index, 0);
+		pg_atomic_init_u64(&node_shared->commits[i].first, 0);
+		pg_atomic_init_u64(&node_shared->commits[i].xid, 0);
+	}
+	pg_atomic_init_u64(&node_shared->applied_wanted, PG_UINT64_MAX);
+	pg_atomic_init_u32(&node_shared->tablesync_wanted, 0);
+	pg_atomic_init_u64(&node_shared->tablesync_least, 0);
+	pg_atomic_init_u64(&node_shared->tablesync_hold, 0);
+	pg_atomic_init_u64(&node_shared->log_first, 0);
+	pg_atomic_init_u64(&node_shared->archived_index, 0);
+	pg_atomic_init_u64(&node_shared->archive_wanted, 0);
+	pg_atomic_init_u32(&node_shared->maintenance_proc, 0);
+	pg_atomic_init_u64(&node_shared->max_loop_us, 0);
+	pg_atomic_init_u64(&node_shared->raft_term, 0);
+	pg_atomic_init_u64(&node_shared->raft_commit, 0);
+	pg_atomic_init_u64(&node_shared->raft_last, 0);
+	pg_atomic_init_u32(&node_shared->client_seen, 0);
+	pg_atomic_init_u64(&node_shared->gathered, 0);
+	pg_atomic_init_u64(&node_shared->gather_index, 0);
+	pg_atomic_init_u32(&node_shared->has_quorum, 0);
+	pg_atomic_init_u64(&node_shared->quorum_lost_us, 0);
+	pg_atomic_init_u32(&node_shared->peers_stopped, 0);
+	pg_atomic_init_u64(&node_shared->stopped_index, 0);
+	pg_atomic_init_u32(&node_shared->raft_proc, 0);
+	pg_atomic_init_u32(&node_shared->apply_proc, 0);
+	pg_atomic_init_u32(&node_shared->apply_pid, 0);
+	pg_atomic_init_u32(&node_shared->apply_ready, 0);
+	pg_atomic_init_u64(&node_shared->apply_busy_index, 0);
+	pg_atomic_init_u64(&node_shared->apply_busy_since_us, 0);
+	pg_atomic_init_u32(&node_shared->stack_head, NODE_STACK_END);
+	pg_atomic_init_u32(&node_shared->sql_role_wanted, 0);
+	pg_atomic_init_u32(&node_shared->sql_role_set, 0);
+	node_shared->sql_key_is_stale = true;	/* there is none yet */
+	pg_atomic_init_u64(&node_shared->payload_bytes, 0);
+	ConditionVariableInit(&node_shared->status_cv);
+
+	/*
+	 * the initial state, until the worker sets it; on a standby the worker
+	 * never runs
+	 */
+	if (pg_atomic_read_u32(&node_shared->membership) == NODE_FENCED)
+	{
+		strlcpy(node_shared->status.role, "stopped", sizeof(node_shared->status.role));
+		strlcpy(node_shared->status.detail, "this server is a standby of a member, or is still in recovery",
+				sizeof(node_shared->status.detail));
+	}
+	else if (pg_atomic_read_u32(&node_shared->membership) == NODE_STARTING)
+	{
+		strlcpy(node_shared->status.role, "follower", sizeof(node_shared->status.role));
+		strlcpy(node_shared->status.detail, "the Raft worker is starting",
+				sizeof(node_shared->status.detail));
+	}
+	else
+		strlcpy(node_shared->status.role, "stopped", sizeof(node_shared->status.role));
+
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		NodeSlot   *slot = &node_shared->slots[i];
+
+		SpinLockInit(&slot->mutex);
+		slot->state = SLOT_FREE;
+		slot->large = InvalidDsaPointer;
+		slot->reserved_len = 0;
+		slot->apply_worker_commits = false;
+		slot->parked = false;
+		slot->wait_index = 0;
+		slot->open_counter = 0;
+		pg_atomic_init_u32(&slot->queued, 0);
+		pg_atomic_init_u32(&slot->on_futex, 0);
+		pg_atomic_init_u32(&slot->next, NODE_STACK_END);
+	}
+
+	area = dsa_create_in_place(node_shared->dsa_space, NODE_DSA_INITIAL,
+							   locks[1].lock.tranche, NULL);
+	dsa_pin(area);
+	dsa_detach(area);
+}
+
+/* Attach once per process, until it exits. */
+dsa_area *
+node_dsa(void)
+{
+	if (attached_area == NULL)
+	{
+		MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
+
+		attached_area = dsa_attach_in_place(node_shared->dsa_space, NULL);
+		dsa_pin_mapping(attached_area);
+		MemoryContextSwitchTo(old);
+	}
+	return attached_area;
+}
+
+void
+node_register_workers(void)
+{
+	BackgroundWorker worker;
+
+	/* It connects to no database, only so that pg_stat_activity shows it. */
+	jobworker_describe(&worker, "pg_quorum raft worker", "node_raft_main", 1);
+	RegisterBackgroundWorker(&worker);
+	jobworker_describe(&worker, "pg_quorum apply worker", "replication_apply_main", 1);
+	RegisterBackgroundWorker(&worker);
+}
+
+bool
+node_is_loaded(void)
+{
+	return node_shared != NULL;
+}
+
+void
+node_require_loaded(void)
+{
+	if (node_shared == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pg_quorum must be loaded via shared_preload_libraries"),
+				 errhint("Add pg_quorum to shared_preload_libraries and restart the server.")));
+}
+
+/* Wait for the Raft worker to open the log after server start. */
+void
+node_await_start(void)
+{
+	int64		deadline_us = node_monotonic_us() + (int64) 30 * 1000 * 1000;
+
+	while (pg_atomic_read_u32(&node_shared->membership) == NODE_STARTING &&
+		   node_monotonic_us() < deadline_us)
+	{
+		node_pause(10L);
+	}
+}
+
+bool
+node_has_no_cluster(void)
+{
+	node_require_loaded();
+	node_await_start();
+	return pg_atomic_read_u32(&node_shared->membership) == NODE_NONE;
+}
+
+void
+node_report_no_quorum(const char *detail, const char *otherwise)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the cluster has no quorum"),
+			 errdetail("%s", detail[0] ? detail : otherwise),
+			 errhint("Nothing was changed. Retry when quorum.status shows has_quorum.")));
+}
+
+void
+node_require_member(void)
+{
+	node_require_loaded();
+	node_await_start();
+	switch ((NodeMembership) pg_atomic_read_u32(&node_shared->membership))
+	{
+		case NODE_MEMBER:
+			return;
+		case NODE_REMOVED:
+			ereport(ERROR,
+					(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+					 errmsg("this server was removed from its cluster"),
+					 errhint("It can become a member again with quorum.join_cluster.")));
+		case NODE_FENCED:
+			version_require_fit();
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this member is fenced"),
+					 errhint("See column detail of quorum.status.")));
+		case NODE_STARTING:
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the Raft worker of this member has not started"),
+					 errhint("See the server log and column detail of quorum.status.")));
+		case NODE_NONE:
+			version_require_fit();
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this server is not part of a cluster"),
+					 errhint("Call quorum.create_cluster or quorum.join_cluster first.")));
+	}
+}
+
+bool
+node_is_member(void)
+{
+	return node_shared != NULL &&
+		pg_atomic_read_u32(&node_shared->membership) == NODE_MEMBER;
+}
+
+uint64
+node_stopped_index(void)
+{
+	return node_shared ? pg_atomic_read_u64(&node_shared->stopped_index) : 0;
+}
+
+void
+node_require_applying(void)
+{
+	char		reason[NODE_DETAIL_LEN];
+	uint64		index = node_stopped_index();
+
+	if (index == 0)
+		return;
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	strlcpy(reason, node_shared->apply_detail, sizeof(reason));
+	LWLockRelease(node_shared->status_lock);
+	ereport(ERROR,
+			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+			 errmsg("replicated tables of this member are read-only, since it cannot apply entry " UINT64_FORMAT " of the log",
+					index),
+			 reason[0] ? errdetail("The apply worker %s.", node_visible_detail(reason)) : 0,
+			 errhint("Use another member. %s",
+					 format_hint(reason, "An administrator can remove the cause, or call quorum.skip_entry here."))));
+}
+
+bool
+node_takes_writes(void)
+{
+	switch ((NodeMembership) pg_atomic_read_u32(&node_shared->membership))
+	{
+		case NODE_NONE:
+			return true;		/* no tables are replicated */
+		case NODE_STARTING:
+		case NODE_REMOVED:
+		case NODE_FENCED:
+			return false;
+		case NODE_MEMBER:
+			break;
+	}
+	if (node_stopped_index() != 0)
+		return false;
+
+	/* Elections are short, and COMMIT waits them out. */
+	return pg_atomic_read_u32(&node_shared->has_quorum) != 0 ||
+		node_monotonic_us() - (int64) pg_atomic_read_u64(&node_shared->quorum_lost_us) <
+		NO_QUORUM_TIMEOUTS * (int64) quorum_election_timeout_ms * 1000;
+}
+
+uint32
+node_peers_stopped(void)
+{
+	return node_shared ? pg_atomic_read_u32(&node_shared->peers_stopped) : 0;
+}
+
+bool
+node_has_former_tables(void)
+{
+	NodeMembership membership = node_shared ? pg_atomic_read_u32(&node_shared->membership) : NODE_NONE;
+
+	return membership == NODE_REMOVED || membership == NODE_FENCED;
+}
+
+bool
+node_is_removed(void)
+{
+	return node_shared != NULL &&
+		pg_atomic_read_u32(&node_shared->membership) == NODE_REMOVED;
+}
+
+uint32
+node_id(void)
+{
+	return node_shared ? pg_atomic_read_u32(&node_shared->id) : 0;
+}
+
+uint32
+node_incarnation(void)
+{
+	return node_shared ? pg_atomic_read_u32(&node_shared->incarnation) : 0;
+}
+
+/* Read first, so that sessions rarely write the cache line. */
+void
+node_note_client(void)
+{
+	if (MyBackendType == B_BACKEND && pg_atomic_read_u32(&node_shared->client_seen) == 0)
+		pg_atomic_write_u32(&node_shared->client_seen, 1);
+}
+
+bool
+node_is_leader(void)
+{
+	return node_shared != NULL && pg_atomic_read_u32(&node_shared->is_leader) != 0;
+}
+
+bool
+node_is_alone(void)
+{
+	bool		alone;
+
+	if (node_shared == NULL)
+		return true;
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	alone = node_shared->status.nmembers <= 1;
+	LWLockRelease(node_shared->status_lock);
+	return alone;
+}
+
+int
+node_member_major(const char *name)
+{
+	const NodeStatus *status = &node_shared->status;
+	uint32		version = COMPAT_SERVER_VERSION;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < status->nmembers; i++)
+		if (strcmp(status->members[i].name, name) == 0 && status->members[i].report.server_version != 0)
+			version = status->members[i].report.server_version;
+	LWLockRelease(node_shared->status_lock);
+	return version / 10000;
+}
+
+int
+node_other_members(uint32 ids[NODE_MAX_MEMBERS])
+{
+	int			n = 0;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < node_shared->status.nmembers; i++)
+		if (node_shared->status.members[i].id != node_id())
+			ids[n++] = node_shared->status.members[i].id;
+	LWLockRelease(node_shared->status_lock);
+	return n;
+}
+
+uint64
+node_applied_index(void)
+{
+	return node_shared ? pg_atomic_read_u64(&node_shared->applied_index) : 0;
+}
+
+uint64
+node_max_loop_us(void)
+{
+	return pg_atomic_read_u64(&node_shared->max_loop_us);
+}
+
+uint64
+node_commit_index(void)
+{
+	return node_shared ? pg_atomic_read_u64(&node_shared->commit_index) : 0;
+}
+
+uint64
+node_known_commit_index(void)
+{
+	return node_shared ? Max(pg_atomic_read_u64(&node_shared->raft_commit),
+							 pg_atomic_read_u64(&node_shared->applied_index)) : 0;
+}
+
+bool
+node_cluster_id(pg_uuid_t *id)
+{
+	static const pg_uuid_t none;
+
+	if (!node_is_member())
+		return false;
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	*id = node_shared->status.cluster_id;
+	LWLockRelease(node_shared->status_lock);
+	return memcmp(id, &none, sizeof(none)) != 0;
+}
+
+/*
+ * See node.h. A commit becomes visible (ProcArrayEndTransaction) a moment
+ * before applied_index counts it (XACT_EVENT_COMMIT). The process that locks a row in
+ * that moment has seen the entry and must have it in its snapshot index.
+ */
+uint64
+node_snapshot_index(void)
+{
+	for (int spins = 0;; spins++)
+	{
+		uint64		applied = pg_atomic_read_u64(&node_shared->applied_index);
+		uint64		committing;
+		TransactionId xid;
+
+		pg_read_barrier();
+		committing = pg_atomic_read_u64(&node_shared->committing_index);
+		if (committing <= applied)
+			return applied;
+		pg_read_barrier();
+		xid = pg_atomic_read_u32(&node_shared->committing_xid);
+		if (!TransactionIdIsValid(xid) || TransactionIdIsInProgress(xid))
+		{
+			/* Retry if the pair changed while we read it. */
+			pg_read_barrier();
+			if (pg_atomic_read_u64(&node_shared->committing_index) == committing &&
+				pg_atomic_read_u32(&node_shared->committing_xid) == xid &&
+				pg_atomic_read_u64(&node_shared->applied_index) == applied)
+				return applied;
+			continue;
+		}
+		/* Visible but not yet counted; this lasts only a few instructions. */
+		if (spins < 100)
+			pg_spin_delay();
+		else
+			pg_usleep(20);
+	}
+}
+
+RaftXactId
+node_next_xact_id(void)
+{
+	RaftXactId	xact_id = {0};
+
+	node_require_member();
+	xact_id.node = pg_atomic_read_u32(&node_shared->id);
+	xact_id.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
+	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
+	return xact_id;
+}
+
+/*
+ * Publish the id of this session's open transaction, or 0 when it ends. While
+ * published, its status is "in progress" (node/raft_worker/xact_status.c).
+ */
+void
+node_set_open(uint64 counter, const char *role)
+{
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
+
+	SpinLockAcquire(&slot->mutex);
+	slot->open_counter = counter;
+	if (counter != 0)
+		strlcpy(slot->open_role, role, sizeof(slot->open_role));
+	SpinLockRelease(&slot->mutex);
+}
+
+char *
+node_xact_id_out(RaftXactId xact_id)
+{
+	char		code[NODE_XACT_CODE_LEN] = "";
+
+	if (node_xact_id_code != NULL)
+		node_xact_id_code(xact_id, code);
+	return psprintf("%u-%u-" UINT64_FORMAT "%s%s", xact_id.node, xact_id.incarnation, (uint64) xact_id.counter,
+					code[0] ? "-" : "", code);
+}
+
+/*
+ * Parse a transaction id. *code points into the text, and is empty if absent.
+ */
+bool
+node_xact_id_in(const char *text, RaftXactId *xact_id, const char **code)
+{
+	unsigned long long parts[3];
+	const char *c = text;
+
+	for (int i = 0; i < 3; i++)
+	{
+		char	   *end;
+
+		if (*c < '0' || *c > '9')
+			return false;
+		errno = 0;
+		parts[i] = strtoull(c, &end, 10);
+		if (errno != 0 || (i < 2 && parts[i] > UINT32_MAX) || (*end != '-' && (i < 2 || *end != '\0')))
+			return false;
+		c = end + (*end == '-');
+	}
+	*code = c;
+	if (c[0] == '\0' ? c[-1] == '-' : strspn(c, "0123456789abcdef") != NODE_XACT_CODE_LEN - 1 || c[NODE_XACT_CODE_LEN - 1] != '\0')
+		return false;
+	xact_id->node = (uint32) parts[0];
+	xact_id->incarnation = (uint32) parts[1];
+	xact_id->counter = parts[2];
+	return xact_id->node != 0 && xact_id->incarnation != 0 && xact_id->counter != 0;
+}
+
+char *
+node_log_dir(void)
+{
+	return psprintf("%s/%s", DataDir, NODE_LOG_DIRECTORY);
+}
+
+Size
+node_reads_shmem_size(void)
+{
+	return add_size(offsetof(NodeReads, slots), mul_size(MaxBackends, sizeof(ReadSlot)));
+}
+
+void
+node_reads_shmem_init(void)
+{
+	bool		found;
+
+	node_reads = ShmemInitStruct("pg_quorum reads", node_reads_shmem_size(), &found);
+	if (found)
+		return;
+	pg_atomic_init_u64(&node_reads->last_ticket, 0);
+	pg_atomic_init_u64(&node_reads->wake_at, 0);
+	pg_atomic_init_u64(&node_reads->begun, 0);
+	pg_atomic_init_u64(&node_reads->done_index, 0);
+	pg_atomic_init_u64(&node_reads->done_ticket, 0);
+	pg_atomic_init_u32(&node_reads->done_count, 0);
+	pg_atomic_init_u32(&node_reads->any_on_latch, 0);
+	pg_atomic_init_u64(&node_reads->fresh_index, 0);
+	pg_atomic_init_u64(&node_reads->fresh_us, 0);
+	pg_atomic_init_u64(&node_reads->lease_until_us, 0);
+	pg_atomic_init_u64(&node_reads->demand_us, 0);
+	pg_atomic_init_u64(&node_reads->demand_staleness_us, 0);
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		pg_atomic_init_u64(&node_reads->slots[i].ticket, 0);
+		pg_atomic_init_u32(&node_reads->slots[i].on_latch, 0);
+	}
+}
+
+bool
+node_tablesync_wanted(uint64 *least)
+{
+	if (node_shared == NULL || pg_atomic_read_u32(&node_shared->tablesync_wanted) == 0)
+		return false;
+	pg_read_barrier();
+	*least = pg_atomic_read_u64(&node_shared->tablesync_least);
+	return true;
+}

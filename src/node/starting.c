@@ -1,0 +1,109 @@
+/*-------------------------------------------------------------------------
+ *
+ * starting.c
+ *		See starting.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+
+#include "node/shared_state.h"
+
+#define ADMIT_PATIENCE_US	(2 * USECS_PER_SEC)
+#define POLL_MS				5
+
+/* How many election timeouts reads wait for a leader to commit the end of the log. */
+#define DOUBT_TIMEOUTS		4
+
+static NodeMembership
+membership(void)
+{
+	return (NodeMembership) pg_atomic_read_u32(&node_shared->membership);
+}
+
+bool
+node_in_cluster(void)
+{
+	if (node_shared == NULL)
+		return false;
+	if (likely(membership() == NODE_MEMBER))
+		return true;
+	if (RecoveryInProgress())
+		return false;
+	node_await_start();
+	return membership() != NODE_NONE && membership() != NODE_REMOVED;
+}
+
+void
+node_log_opened(uint64 last_index)
+{
+	pg_atomic_write_u64(&node_shared->replay.last_index, last_index);
+	pg_atomic_write_u64(&node_shared->replay.opened_us, (uint64) node_monotonic_us());
+	pg_write_barrier();
+}
+
+/*
+ * The log learns of a commit only with its next write, so its last entries may
+ * have been acknowledged although it does not say so. A leader settles that.
+ * Without one the tables must stay readable, so we soon make do with what the
+ * log knows.
+ */
+static uint64
+replay_end(void)
+{
+	uint64		end = Min(pg_atomic_read_u64(&node_shared->replay.last_index), pg_atomic_read_u64(&node_shared->raft_last));
+	int64		open_us = node_monotonic_us() - (int64) pg_atomic_read_u64(&node_shared->replay.opened_us);
+
+	if (open_us > DOUBT_TIMEOUTS * (int64) quorum_election_timeout_ms * 1000)
+		return Min(end, node_known_commit_index());
+	return end;
+}
+
+bool
+node_is_replaying(void)
+{
+	static bool is_over = false;
+	uint64		least;
+
+	if (likely(is_over) || node_shared == NULL)
+		return false;
+	if (membership() == NODE_STARTING)
+		return !RecoveryInProgress();
+	pg_read_barrier();
+
+	/* A member that says that it cannot apply the log serves what it has. */
+	is_over = membership() != NODE_MEMBER || node_stopped_index() != 0 || node_tablesync_wanted(&least) ||
+		node_applied_index() >= replay_end();
+	return !is_over;
+}
+
+bool
+node_await_replay(int64 deadline_us)
+{
+	while (node_is_replaying())
+	{
+		int64		now_us = node_monotonic_us();
+
+		if (deadline_us != 0 && now_us >= deadline_us)
+			return false;
+		if (membership() == NODE_STARTING)
+			node_pause(POLL_MS);
+		else
+			(void) node_wait_applied(replay_end(), now_us + POLL_MS * INT64CONST(1000));
+	}
+	return true;
+}
+
+/*
+ * The replay also brings back tables and functions, whose names are looked up
+ * before a read could wait. It is usually short. A long one must not keep
+ * administrators from looking at it.
+ */
+void
+node_admit_client(const char *database)
+{
+	if (strcmp(database, quorum_database) == 0)
+		(void) node_await_replay(node_monotonic_us() + ADMIT_PATIENCE_US);
+}

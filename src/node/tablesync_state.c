@@ -1,0 +1,326 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_state.c
+ *		Table sync requests to the Raft worker, and the marker file that
+ *		records a pending table sync.
+ *
+ * The mark
+ *		pg_quorum/tablesync		written by rename and fsync, so it is whole or not there:
+ *			offset	size
+ *			0		4		magic "PQI1"
+ *			4		4		phase (TablesyncPhase)
+ *			8		8		index
+ *			16		8		term
+ *			24		8		index of the configuration
+ *			32		4		length of the configuration
+ *			36		4		CRC-32C of all that comes before it and of the rest
+ *			40				configuration (raft_conf_encode)
+ *		Integers are in this machine's byte order: the file is local.
+ *
+ * Who writes it, and what a crash leaves
+ *		Raft worker		WANTED, before a joining server's log is made: from then on
+ *						its tables are not what the log begins with.
+ *		apply worker	LOADED, before the transaction that ends the loading commits.
+ *						The replication origin's progress, part of that commit, says
+ *						after a crash whether it did.
+ *		Raft worker		removes it, once the log begins at the tables' index.
+ * While it is there nothing is applied from the log.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "miscadmin.h"
+#include "storage/fd.h"
+
+#include "lib/small_file.h"
+#include "log/rlog.h"
+#include "node/shared_state.h"
+
+#define TABLESYNC_FILE			"tablesync"
+#define TABLESYNC_MAGIC			"PGQTSYNC"
+#define TABLESYNC_REQUEST_MS	60000
+
+typedef struct TablesyncFile
+{
+	uint32		phase;
+	uint32		conf_len;
+	uint64		index;
+	uint64		term;
+	uint64		conf_index;
+	char		conf[RLOG_MAX_CONF];	/* only the used part is written */
+} TablesyncFile;
+
+/* ---------- the mark: nothing here throws ---------- */
+
+/* Durable on success. On failure, fills error (NODE_DETAIL_LEN bytes). */
+bool
+node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point, char *error)
+{
+	TablesyncFile *file = calloc(1, sizeof(TablesyncFile));
+	bool		good;
+
+	if (file == NULL)
+	{
+		strlcpy(error, "out of memory", NODE_DETAIL_LEN);
+		return false;
+	}
+	Assert(point->conf_len <= sizeof(file->conf));
+	file->phase = phase;
+	file->index = point->index;
+	file->term = point->term;
+	file->conf_index = point->conf_index;
+	file->conf_len = point->conf_len;
+	if (point->conf_len > 0)
+		memcpy(file->conf, point->conf, point->conf_len);
+	good = small_file_write(TABLESYNC_FILE, TABLESYNC_MAGIC, file, offsetof(TablesyncFile, conf) + file->conf_len);
+	if (!good)
+		snprintf(error, NODE_DETAIL_LEN, "could not write file \"%s\": %s", NODE_TABLESYNC_FILE, strerror(errno));
+	free(file);
+	return good;
+}
+
+/*
+ * Returns false if the file is missing (error is empty) or unreadable.
+ * point->conf is malloc'd, or NULL.
+ */
+bool
+node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point, char *error)
+{
+	TablesyncFile *file = calloc(1, sizeof(TablesyncFile));
+	Size		len = 0;
+	SmallFileResult result = SMALL_FILE_DAMAGED;
+
+	error[0] = '\0';
+	memset(point, 0, sizeof(*point));
+	if (file != NULL)
+		result = small_file_read(TABLESYNC_FILE, TABLESYNC_MAGIC, file, sizeof(TablesyncFile), &len);
+	if (result == SMALL_FILE_OK && file->phase > TABLESYNC_LOADED)
+		result = SMALL_FILE_NEWER;
+	if (result == SMALL_FILE_OK && len >= offsetof(TablesyncFile, conf) &&
+		len == offsetof(TablesyncFile, conf) + file->conf_len &&
+		(file->phase == TABLESYNC_WANTED || file->phase == TABLESYNC_LOADED) &&
+		(point->conf = malloc(file->conf_len + 1)) != NULL)
+	{
+		*phase = file->phase;
+		point->index = file->index;
+		point->term = file->term;
+		point->conf_index = file->conf_index;
+		point->conf_len = file->conf_len;
+		memcpy(point->conf, file->conf, file->conf_len);
+	}
+	else if (result != SMALL_FILE_ABSENT &&
+			 !small_file_describe_version(TABLESYNC_FILE, result, error, NODE_DETAIL_LEN))
+		snprintf(error, NODE_DETAIL_LEN, "could not read file \"%s\": it is damaged", NODE_TABLESYNC_FILE);
+	free(file);
+	return point->conf != NULL;
+}
+
+void
+node_tablesync_mark_remove(void)
+{
+	if (unlink(NODE_TABLESYNC_FILE) != 0)
+	{
+		if (errno != ENOENT)
+			ereport(LOG,
+					(errcode_for_file_access(),
+					 errmsg("could not remove file \"%s\": %m", NODE_TABLESYNC_FILE)));
+		return;
+	}
+	fsync_fname(NODE_DIRECTORY, true);
+}
+
+/* Does this server wait for a table sync? As stored on disk; for shared memory initialization. */
+bool
+node_tablesync_is_marked(void)
+{
+	return access(NODE_TABLESYNC_FILE, F_OK) == 0;
+}
+
+/* ---------- the required index and the sources ---------- */
+
+/* May existing tables be kept instead of copied? Only when joining. */
+bool
+node_tablesync_may_adopt(void)
+{
+	return pg_atomic_read_u32(&node_shared->tablesync_wanted) == 2;
+}
+
+/* Forget what was published from the previous log. */
+void
+node_tablesync_adopted(void)
+{
+	pg_atomic_write_u64(&node_shared->commit_index, pg_atomic_read_u64(&node_shared->applied_index));
+}
+
+/* Prefer followers, since the leader is busier; then the most advanced. */
+static int
+compare_sources(const void *a, const void *b)
+{
+	const NodeTablesyncSource *x = a;
+	const NodeTablesyncSource *y = b;
+
+	if (x->is_leader != y->is_leader)
+		return x->is_leader ? 1 : -1;
+	if (x->applied_index != y->applied_index)
+		return x->applied_index > y->applied_index ? -1 : 1;
+	return x->id < y->id ? -1 : 1;
+}
+
+NodeTablesyncSource *
+node_tablesync_sources(int *count)
+{
+	NodeTablesyncSource *sources = palloc(sizeof(NodeTablesyncSource) * NODE_MAX_MEMBERS);
+	int			n = 0;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < node_shared->status.nmembers; i++)
+	{
+		const NodeMemberStatus *m = &node_shared->status.members[i];
+
+		if (m->id == node_id() || m->is_learner || !m->reachable || !m->has_applied ||
+			m->sql.port == 0)
+			continue;
+		sources[n].sql = m->sql;
+		sources[n].id = m->id;
+		sources[n].is_leader = m->is_leader;
+		sources[n].applied_index = m->applied_index;
+		n++;
+	}
+	LWLockRelease(node_shared->status_lock);
+	qsort(sources, n, sizeof(NodeTablesyncSource), compare_sources);
+	*count = n;
+	return sources;
+}
+
+NodeSqlAddress *
+node_sql_addresses(bool with_self, int *count)
+{
+	NodeSqlAddress *all = palloc(sizeof(NodeSqlAddress) * NODE_MAX_MEMBERS);
+	int			n = 0;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < node_shared->status.nmembers; i++)
+	{
+		const NodeMemberStatus *m = &node_shared->status.members[i];
+
+		if (m->id == node_id() && !with_self)
+			continue;
+		all[n] = m->sql;
+		all[n].id = m->id;
+		strlcpy(all[n].name, m->name, sizeof(all[n].name));
+		if (!m->reachable)
+			all[n].port = 0;
+		n++;
+	}
+	LWLockRelease(node_shared->status_lock);
+	*count = n;
+	return all;
+}
+
+/* ---------- the source ---------- */
+
+static void
+tablesync_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer)
+{
+	int			sqlstate;
+	NodeVerdict verdict = node_request(kind, data, len, TABLESYNC_REQUEST_MS, answer, &sqlstate);
+
+	if (verdict == NODE_UNAVAILABLE || verdict == NODE_UNKNOWN)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the Raft worker did not answer"),
+				 errhint("See the server log and column detail of quorum.status.")));
+	if (sqlstate != 0)
+		ereport(ERROR, (errcode(sqlstate), errmsg("%s", answer->message)));
+}
+
+void
+node_tablesync_position(uint64 index, NodeTablesyncPoint *point)
+{
+	NodeAnswer	answer;
+
+	memset(point, 0, sizeof(*point));
+	tablesync_request(NODE_REQ_TABLESYNC_AT, &index, sizeof(index), &answer);
+	point->index = index;
+	point->term = answer.index;
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	point->conf_index = node_shared->tablesync_conf_index;
+	point->conf_len = node_shared->tablesync_conf_len;
+	point->conf = palloc(point->conf_len + 1);
+	memcpy(point->conf, node_shared->tablesync_conf, point->conf_len);
+	LWLockRelease(node_shared->status_lock);
+	if (point->term == 0 || point->conf_index > index || point->conf_len == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("cannot serve a table sync at entry " UINT64_FORMAT, index),
+				 errdetail(point->term == 0 ? "That entry is not in this member's log." :
+						   "The membership was changed after it."),
+				 errhint("Begin a new transaction.")));
+}
+
+uint64
+node_tablesync_term(uint64 index)
+{
+	NodeAnswer	answer;
+
+	tablesync_request(NODE_REQ_TABLESYNC_AT, &index, sizeof(index), &answer);
+	return answer.index;
+}
+
+/* ---------- the receiver ---------- */
+
+static void
+send_point(NodeRequestKind kind, const NodeTablesyncPoint *point)
+{
+	Size		len = 3 * sizeof(uint64) + point->conf_len;
+	char	   *data = palloc(len);
+	NodeAnswer	answer;
+
+	memcpy(data, &point->index, sizeof(uint64));
+	memcpy(data + sizeof(uint64), &point->term, sizeof(uint64));
+	memcpy(data + 2 * sizeof(uint64), &point->conf_index, sizeof(uint64));
+	if (point->conf_len > 0)
+		memcpy(data + 3 * sizeof(uint64), point->conf, point->conf_len);
+	tablesync_request(kind, data, len, &answer);
+	pfree(data);
+}
+
+void
+node_tablesync_begun(const NodeTablesyncPoint *point)
+{
+	pg_atomic_write_u64(&node_shared->tablesync_hold, point->index);
+	send_point(NODE_REQ_TABLESYNC_BEGUN, point);
+}
+
+void
+node_tablesync_loaded(const NodeTablesyncPoint *point)
+{
+	char		error[NODE_DETAIL_LEN];
+
+	if (!node_tablesync_mark_write(TABLESYNC_LOADED, point, error))
+		ereport(ERROR, (errcode(ERRCODE_IO_ERROR), errmsg("%s", error)));
+}
+
+void
+node_tablesync_done(const NodeTablesyncPoint *point)
+{
+	send_point(NODE_REQ_TABLESYNC_DONE, point);
+}
+
+void
+node_tablesync_over(void)
+{
+	pg_atomic_write_u64(&node_shared->tablesync_hold, 0);
+}
+
+bool
+node_tablesync_was_loaded(NodeTablesyncPoint *point)
+{
+	TablesyncPhase phase;
+	char		error[NODE_DETAIL_LEN];
+
+	return node_tablesync_mark_read(&phase, point, error) && phase == TABLESYNC_LOADED;
+}

@@ -1,0 +1,103 @@
+/*-------------------------------------------------------------------------
+ *
+ * version.h
+ *		The versions of the library, of the catalog and of the cluster.
+ *
+ * The library runs on the catalog (pg_extension.extversion) of its own version
+ * and of every earlier one since 1.0. A member's version is that of its catalog.
+ * The cluster's version is the lowest of its members, once a log entry has
+ * raised it (apply/cluster_version.c). It never falls. So
+ *
+ *		cluster <= catalog <= library
+ *
+ * and whatever other members must understand is used only from the cluster's
+ * version on that introduced it.
+ *
+ * The apply worker compares library and catalog when the server starts. The
+ * other workers wait for its verdict, and all of them exit if it is negative.
+ *
+ * Shared state is NodeShared.versions, all atomics. The apply worker publishes
+ * there what it reads in the database; a session that creates or joins a
+ * cluster publishes the catalog's version. After a crash both are read again.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_VERSION_H
+#define PGQ_VERSION_H
+
+#include "postgres.h"
+
+#include "port/atomics.h"
+
+/* Version MAJOR.MINOR as the number 100 * MAJOR + MINOR; 0 if unknown. */
+#define PGQ_V1_0	100
+#define PGQ_V1_1	101
+
+#define VERSION_FORMAT			"%u.%u"
+#define VERSION_ARGS(version)	(uint32) (version) / 100, (uint32) (version) % 100
+
+typedef enum VersionVerdict
+{
+	VERSION_UNCHECKED = 0,
+	VERSION_FITS,				/* or there is no catalog */
+	VERSION_NEWER,				/* the catalog is newer than the library */
+	VERSION_UNCONVERTED,		/* it is of the release before 1.0 */
+	VERSION_UNKNOWN				/* it is of no release */
+} VersionVerdict;
+
+typedef struct NodeVersions
+{
+	pg_atomic_uint32 verdict;	/* VersionVerdict */
+	pg_atomic_uint32 catalog;
+	pg_atomic_uint32 cluster;
+	pg_atomic_uint32 cluster_is_stale;	/* a session wants it read again */
+} NodeVersions;
+
+/* ---------- for features ---------- */
+
+/* Without a cluster, these two go by the catalog. The second raises 0A000. */
+extern bool cluster_version_at_least(uint32 version);
+extern void cluster_version_require(uint32 version, const char *feature);
+
+extern bool catalog_version_at_least(uint32 version);
+
+/* ---------- the numbers ---------- */
+
+extern uint32 version_parse(const char *text);
+extern const char *library_version_text(void);
+extern uint32 library_version(void);
+
+/* As last published. They do not wait. */
+extern uint32 published_catalog_version(void);
+extern uint32 published_cluster_version(void);
+
+/*
+ * The version that all members have; 0 if one cannot be reached. *behind, if
+ * not NULL, gets a palloc'd description of those below `wanted`.
+ */
+extern uint32 members_version(uint32 wanted, char **behind);
+
+/* ---------- comparing library and catalog ---------- */
+
+extern void version_define_settings(void);
+extern void version_shmem_init(NodeVersions *versions);
+
+/* In a transaction. The first publishes the catalog's version. */
+extern VersionVerdict version_read_catalog(void);
+extern bool version_catalog_is_uncommitted(void);
+extern void version_publish_verdict(VersionVerdict verdict);
+
+/* First in each worker that starts with the server; exits if it must not run. */
+extern void version_await_verdict(void);
+
+/* What the administrator should do about this server's versions, or "". */
+extern const char *version_advice(void);
+
+/* False if no worker runs because of the verdict; the second then raises 55000. */
+extern bool version_fits(void);
+extern void version_require_fit(void);
+
+/* The same before a function of ours is called that the catalog may declare differently. */
+extern void version_check_function(Oid function);
+
+#endif							/* PGQ_VERSION_H */

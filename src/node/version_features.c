@@ -1,0 +1,107 @@
+/*-------------------------------------------------------------------------
+ *
+ * version_features.c
+ *		Features that wait for the cluster's version. See version.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "lib/stringinfo.h"
+#include "utils/builtins.h"
+
+#include "node/shared_state.h"
+
+PG_FUNCTION_INFO_V1(quorum_require_version);
+
+/* 0 if it is not known. */
+static uint32
+member_version(const NodeMemberStatus *member)
+{
+	if (member->id == node_id())
+		return published_catalog_version();
+	if (!member->reachable)
+		return 0;
+	/* 1.0 does not report its catalog. */
+	return version_parse(member->version) == PGQ_V1_0 ? PGQ_V1_0 : member->report.catalog_version;
+}
+
+uint32
+members_version(uint32 wanted, char **behind)
+{
+	const NodeStatus *status = &node_shared->status;
+	uint32		lowest = published_catalog_version();
+	StringInfoData text;
+
+	if (behind != NULL)
+		initStringInfo(&text);
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	if (status->nmembers == 0)
+		lowest = 0;
+	for (int i = 0; i < status->nmembers; i++)
+	{
+		const NodeMemberStatus *member = &status->members[i];
+		uint32		version = member_version(member);
+
+		lowest = Min(lowest, version);
+		if (behind == NULL || version >= wanted)
+			continue;
+		appendStringInfo(&text, "%sMember \"%s\" ", text.len > 0 ? " " : "", member->name);
+		if (version == 0)
+			appendStringInfoString(&text, "cannot be reached.");
+		else
+			appendStringInfo(&text, "has version " VERSION_FORMAT ".", VERSION_ARGS(version));
+	}
+	LWLockRelease(node_shared->status_lock);
+	if (behind != NULL)
+		*behind = text.data;
+	return lowest;
+}
+
+bool
+cluster_version_at_least(uint32 version)
+{
+	if (node_shared != NULL && published_cluster_version() >= version)
+		return true;
+	if (node_shared == NULL || node_has_no_cluster())
+		return catalog_version_at_least(version);
+	/* We may have waited for the start of this member. */
+	return published_cluster_version() >= version;
+}
+
+void
+cluster_version_require(uint32 version, const char *feature)
+{
+	char	   *behind = NULL;
+
+	if (cluster_version_at_least(version))
+		return;
+	if (node_shared != NULL)
+	{
+		version_require_fit();
+		(void) members_version(version, &behind);
+	}
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("%s requires version " VERSION_FORMAT " of pg_quorum on all members", feature, VERSION_ARGS(version)),
+			 behind != NULL && behind[0] != '\0' ? errdetail_internal("%s", behind) : 0,
+			 errhint("Run \"pg_quorum upgrade\" on each member that is behind, or remove it. "
+					 "A few seconds after the last one, quorum.cluster_version() rises.")));
+}
+
+/* quorum.require_version(version text, feature text) */
+Datum
+quorum_require_version(PG_FUNCTION_ARGS)
+{
+	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	uint32		version = version_parse(name);
+
+	if (version == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid version \"%s\"", name),
+				 errdetail("A version has the form MAJOR.MINOR, such as \"%s\".", library_version_text())));
+	cluster_version_require(version, text_to_cstring(PG_GETARG_TEXT_PP(1)));
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,174 @@
+/*-------------------------------------------------------------------------
+ *
+ * capture.c
+ *		The AFTER ROW trigger on every replicated table.
+ *
+ * Each table has one ENABLE ALWAYS trigger, which PostgreSQL clones to
+ * partitions. Its argument is the table's number; a second argument marks an
+ * asynchronous table (async_capture.c). Its name sorts before those of foreign
+ * key triggers, which the snapshot indexes of keys depend on (keys.c). The
+ * order of records does not depend on when it fires (writeset_build.c).
+ *
+ * If the library is not preloaded, the trigger finds no shared memory and
+ * raises an error, so a replicated table can never be changed without the
+ * cluster's knowledge. On a table that is not registered as replicated, as
+ * after restoring a dump, it does nothing.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "commands/trigger.h"
+#include "executor/tuptable.h"
+#include "miscadmin.h"
+#include "replication/origin.h"
+#include "utils/lsyscache.h"
+
+#include "apply/apply.h"
+#include "node/session.h"
+#include "rows/capture.h"
+#include "rows/keys.h"
+#include "rows/row_encode.h"
+#include "rows/session.h"
+#include "rows/tables.h"
+
+PG_FUNCTION_INFO_V1(quorum_capture);
+
+/* Check that this session may write to the relation now. */
+void
+capture_prepare(RelPlan *plan)
+{
+	if (!node_is_member())
+		node_require_member();
+	node_require_applying();
+	if (!session_in_quorum_database())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("table \"%s\" is a replicated table of another database",
+						get_rel_name(plan->relid)),
+				 errdetail("Only database \"%s\" takes part in the cluster (quorum.database).",
+						   quorum_database)));
+	if (replorigin_session_origin != InvalidRepOriginId)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("replicated table \"%s\" cannot be written by a session with a replication origin",
+						get_rel_name(plan->relid)),
+				 errdetail("The commit record has room for one origin, and it carries the index of the log entry."),
+				 errhint("Subscriptions cannot write replicated tables; elsewhere use pg_replication_origin_session_reset() first.")));
+}
+
+/*
+ * The command that inserted (or deleted) this tuple. This gives the true order
+ * of changes, which can differ from the order in which triggers fire.
+ */
+static CommandId
+command_of(TupleTableSlot *slot, bool ended)
+{
+	HeapTuple	tuple;
+	bool		must_free;
+	CommandId	cid;
+
+	if (!TTS_IS_BUFFERTUPLE(slot))
+		return GetCurrentCommandId(false);
+	tuple = ExecFetchSlotHeapTuple(slot, false, &must_free);
+	if (ended)
+	{
+		if (!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(tuple->t_data)))
+			return GetCurrentCommandId(false);
+		cid = HeapTupleHeaderGetCmax(tuple->t_data);
+	}
+	else
+	{
+		if (!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data)))
+			return GetCurrentCommandId(false);
+		cid = HeapTupleHeaderGetCmin(tuple->t_data);
+	}
+	if (must_free)
+		heap_freetuple(tuple);
+	return cid;
+}
+
+/* The command of this transaction that inserted the row, if any. */
+static CommandId
+made_by(TupleTableSlot *slot)
+{
+	HeapTupleHeader header;
+
+	if (!TTS_IS_BUFFERTUPLE(slot))
+		return InvalidCommandId;
+	header = ((BufferHeapTupleTableSlot *) slot)->base.tuple->t_data;
+	return TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(header)) ?
+		HeapTupleHeaderGetCmin(header) : InvalidCommandId;
+}
+
+void
+capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
+{
+	RelPlan    *plan;
+	uint64		snapshot_index;
+	CommandId	cid;
+	bool		copied;
+
+	if (replication_is_applying())
+		return;
+
+	/* without shared memory caches are not invalidated */
+	if (!node_is_loaded() && tables_id_of(rel) == 0)
+		return;
+	node_require_loaded();
+	plan = keys_plan(rel);
+	cid = new_row ? command_of(new_row, false) : command_of(old_row, true);
+	if (plan->asynchronous)
+		async_capture(plan, old_row, new_row, cid);
+	if (plan->kind != REL_REPLICATED)
+		return;
+	capture_prepare(plan);
+	mixed_replicated_change();
+	copied = ddl_callbacks.will_be_copied(plan->table_id, old_row && rowcodec_identity_dangles(plan, old_row));
+
+	snapshot_index = node_snapshot_index();
+	if (old_row == NULL)
+	{
+		keys_add_insert(plan, new_row, snapshot_index);
+		if (!copied)
+			rowcodec_insert(plan, new_row, cid);
+	}
+	else if (new_row != NULL)
+	{
+		bool		send_old = keys_add_update(plan, old_row, new_row, snapshot_index);
+
+		if (!copied)
+			rowcodec_update(plan, old_row, new_row, send_old, made_by(old_row), cid);
+	}
+	else
+	{
+		keys_add_delete(plan, old_row, snapshot_index);
+		if (!copied)
+			rowcodec_delete(plan, old_row, made_by(old_row), cid);
+	}
+	stream_row_captured();
+}
+
+Datum
+quorum_capture(PG_FUNCTION_ARGS)
+{
+	TriggerData *trigger = (TriggerData *) fcinfo->context;
+
+	if (!CALLED_AS_TRIGGER(fcinfo) ||
+		!TRIGGER_FIRED_AFTER(trigger->tg_event) ||
+		!TRIGGER_FIRED_FOR_ROW(trigger->tg_event) ||
+		strcmp(trigger->tg_trigger->tgname, CAPTURE_TRIGGER) != 0)	/* a second one would
+																	 * capture rows twice */
+		ereport(ERROR,
+				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
+				 errmsg("quorum.capture() is the row trigger of replicated tables"),
+				 errhint("Use quorum.add_table.")));
+	if (TRIGGER_FIRED_BY_INSERT(trigger->tg_event))
+		capture_row(trigger->tg_relation, NULL, trigger->tg_trigslot);
+	else
+		capture_row(trigger->tg_relation, trigger->tg_trigslot,
+					TRIGGER_FIRED_BY_UPDATE(trigger->tg_event) ? trigger->tg_newslot : NULL);
+	return PointerGetDatum(NULL);
+}

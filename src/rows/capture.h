@@ -1,0 +1,117 @@
+/*-------------------------------------------------------------------------
+ *
+ * capture.h
+ *		Public header of src/rows, which turns a transaction's changes and
+ *		row locks into a write set. See README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_CAPTURE_H
+#define PGQ_CAPTURE_H
+
+#include "postgres.h"
+
+#include "executor/execdesc.h"
+#include "nodes/parsenodes.h"
+#include "utils/rel.h"
+
+#include "features/async/async_change.h"
+#include "rows/callbacks.h"
+#include "rows/internal_entry.h"
+#include "rows/keys.h"
+#include "rows/row_encode.h"
+#include "rows/row_window.h"
+#include "rows/session.h"
+#include "rows/writeset_build.h"
+#include "rows/writeset_put.h"
+#include "entry/entry.h"
+
+/* capture.c */
+extern void capture_prepare(RelPlan *plan);
+
+/* What the trigger does. old_row is NULL for an INSERT, new_row for a DELETE. */
+extern void capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row);
+
+/* copy_from.c: around COPY FROM. The first may replace the statement; its result is for the second. */
+extern CommandId copy_from_begin(PlannedStmt **pstmt, RelKind kind);
+extern void copy_from_end(CommandId command);
+
+/* stream.c */
+#define AHEAD_APPLICATION_NAME "pg_quorum apply ahead"
+
+/*
+ * Each piece follows a message of this size: the origin's applied index (u64),
+ * the length of the piece (u64), and whether it is the last one (u8).
+ */
+#define STREAM_PREFIX_SIZE 17
+
+extern void stream_row_captured(void);
+
+/*
+ * Send the rest of the sealed write set. Returns true if no member needs it
+ * again. Otherwise *remaining names those that do; NIL means all.
+ */
+extern bool stream_finish(const NodePart *parts, int timeout_ms, List **remaining);
+extern void stream_forget(void);
+
+/* existing_rows.c */
+extern void capture_existing_rows(Relation rel);
+extern bool staged_rows_needed(Oid relid);	/* too large for
+											 * capture_existing_rows()? */
+extern char *staged_rows_capture(Relation rel, int *chunks);
+extern void staged_rows_apply(Datum id, int chunks, uint32 table_id);
+
+/* async_capture.c; the second one before a statement changes a synchronous table */
+extern void async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command);
+extern void async_check_late_changes(Oid relid, Snapshot snapshot);
+
+/* rowlocks.c */
+extern void rowlocks_watch(QueryDesc *query);
+extern void rowlocks_watch_changes(QueryDesc *query);	/* rowlocks_modify.c */
+extern void rowlocks_take_ddl_locks(const LockStmt *stmt);
+extern void rowlocks_lock_table(const LockStmt *stmt);
+
+/* notify.c */
+extern void notify_issued(const char *channel, const char *payload);
+extern void notify_before_proposal(void);
+extern void notify_subcommit(int nest_level);
+extern void notify_subabort(int nest_level);
+extern void notify_forget(void);
+extern void notify_apply(const WsRecord *record);
+
+/* mixed.c */
+/* refused_often.c */
+extern void refused_often_note(bool in_log, bool in_favour_of_another);
+extern void refused_often_begin(void);
+extern void refused_often_statement(const PlannedStmt *stmt);
+
+extern void mixed_replicated_change(void);
+extern void mixed_check_target(Oid relid, RelKind kind);
+extern void mixed_local_ddl(const char *what);
+extern void mixed_check_query(QueryDesc *query, int eflags);
+extern bool mixed_has_replicated_change(void);
+extern bool mixed_has_ordinary_change(void);
+extern void mixed_reset(void);
+extern void mixed_subcommit(int nest_level);
+extern void mixed_subabort(int nest_level);
+
+/* ---------- release_lock.c ---------- */
+
+/*
+ * Like conflict_is_victim(), for a decided transaction waiting to commit. It
+ * first tries releasing its read locks instead of aborting (release_lock.c).
+ */
+extern bool conflict_decided_must_abort(void);
+extern void release_read_locks(Oid relid);
+
+/* ---------- keyplan.c ---------- */
+
+extern uint64 keys_mix(uint64 a, uint64 b);
+extern uint64 keys_seed(uint32 table_id, char space);
+
+/* ---------- settings.c ---------- */
+
+extern int	quorum_ddl_lock_timeout_ms;
+extern int	quorum_max_ddl_lock_timeout_ms;
+
+#endif							/* PGQ_CAPTURE_H */

@@ -1,0 +1,150 @@
+/*-------------------------------------------------------------------------
+ *
+ * internal_entry.c
+ *		Log entries for internal statements; see internal_entry.h.
+ *
+ * The payload is a write set with one 'X' record, an empty role and at most
+ * one key. A key whose snapshot index lies in the future is never refused.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "lib/stringinfo.h"
+#include "miscadmin.h"
+
+#include "apply/apply.h"
+#include "node/session.h"
+#include "rows/internal_entry.h"
+#include "entry/entry.h"
+#include "rows/writeset_put.h"
+
+#define SEND_PATIENCE_US	INT64CONST(10000)
+
+/* key 0: none. */
+static void
+put_payload(StringInfo to, const char *statement, bool alone, uint64 key, uint64 snapshot_index)
+{
+	initStringInfo(to);
+	ws_put_header(to, alone ? WS_FLAG_ALONE : 0, key != 0 ? 1 : 0, snapshot_index);
+	if (key != 0)
+	{
+		ws_put_fixed(to, key, 8);
+		ws_put_fixed(to, 1, 4); /* at the header's index, exclusive */
+	}
+	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
+}
+
+void
+logentry_report_failure(const NodeAnswer *answer)
+{
+	switch (answer->verdict)
+	{
+		case NODE_APPLY_CONFLICT:
+			conflict_raise_if_victim();
+		case NODE_WITHDRAWN:
+			CHECK_FOR_INTERRUPTS();
+			ereport(ERROR,
+					(errcode(ERRCODE_QUERY_CANCELED),
+					 errmsg("canceling statement due to user request")));
+		case NODE_TOO_LARGE:
+			ereport(ERROR,
+					(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+					 errmsg("the request is too large for one log entry")));
+		case NODE_NOT_MEMBER:
+			node_require_member();
+			/* FALLTHROUGH */
+		default:
+			node_report_no_quorum(answer->message, "No leader took the request in time.");
+	}
+}
+
+/* Returns false if refused, with the conflicting entry in *index. */
+static bool
+internal_entry_submit(const char *statement, bool alone, uint64 key, uint64 snapshot_index, uint64 *index)
+{
+	StringInfoData payload;
+	NodePart	part;
+	NodeAnswer	answer;
+	RaftXactId	xact_id;
+
+	node_require_member();
+	put_payload(&payload, statement, alone, key, snapshot_index);
+	part.data = payload.data;
+	part.len = payload.len;
+	xact_id = node_next_xact_id();
+	(void) node_submit(xact_id, &part, 1, conflict_is_victim, &answer);
+	pfree(payload.data);
+	switch (answer.verdict)
+	{
+		case NODE_COMMITTED:
+			*index = answer.index;
+			return true;
+		case NODE_REFUSED:
+			*index = answer.conflict_index;
+			return false;
+		case NODE_UNKNOWN:
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+					 errmsg("it is not known whether the cluster took the request"),
+					 answer.message[0] ? errdetail("%s", answer.message) : 0,
+					 errhint("Check it later with SELECT quorum.xact_status('%s').",
+							 node_xact_id_out(xact_id))));
+		default:
+			logentry_report_failure(&answer);
+	}
+}
+
+void
+logentry_require_applying(const char *function)
+{
+	if (!replication_is_applying())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("quorum.%s is part of the log and cannot be called", function)));
+}
+
+uint64
+logentry_submit(const char *statement, bool alone)
+{
+	uint64		index;
+
+	(void) internal_entry_submit(statement, alone, 0, PG_INT64_MAX, &index);
+	return index;
+}
+
+uint64
+logentry_submit_key(const char *statement, uint64 key)
+{
+	uint64		index;
+
+	(void) internal_entry_submit(statement, true, key, PG_INT64_MAX, &index);
+	return index;
+}
+
+bool
+logentry_submit_certified(const char *statement, uint64 key, uint64 snapshot_index, uint64 *index)
+{
+	return internal_entry_submit(statement, false, key, snapshot_index, index);
+}
+
+void
+logentry_send_certified(const char *statement, uint64 key, uint64 snapshot_index)
+{
+	StringInfoData payload;
+	NodePart	part;
+
+	put_payload(&payload, statement, false, key, snapshot_index);
+	part.data = payload.data;
+	part.len = payload.len;
+	(void) node_send_off(node_next_xact_id(), &part, 1, SEND_PATIENCE_US);
+	pfree(payload.data);
+}
+
+/* It is next in commit order: everything below is applied. */
+uint64
+logentry_current_index(void)
+{
+	Assert(replication_is_applying());
+	return node_applied_index() + 1;
+}

@@ -1,0 +1,742 @@
+/*-------------------------------------------------------------------------
+ *
+ * keyplan.c
+ *		Builds and caches the RelPlan of a relation (see keys.h).
+ *
+ * The cache is process-local and keyed by relation OID. Relcache invalidation
+ * is sufficient, since it covers triggers, columns, indexes and REPLICA
+ * IDENTITY, and a plan refers only to its own table, its indexes and its
+ * partition root.
+ *
+ * Hashes must be the same on all members and consistent with the index's
+ * equality, so we take the function from a hash operator family that contains
+ * the index's equality operator. Values that are local OIDs (enums, regclass
+ * and similar) are hashed in text form. If neither works, the column is left
+ * out of the key (in a primary key, all rows share one), which causes false
+ * conflicts but never misses one.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/attmap.h"
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/transam.h"
+#include "catalog/catalog.h"
+#include "catalog/partition.h"
+#include "catalog/pg_amop.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_collation.h"
+#include "catalog/pg_index.h"
+#include "catalog/pg_am.h"
+#include "catalog/pg_type.h"
+#include "common/hashfn.h"
+#include "commands/trigger.h"
+#include "miscadmin.h"
+#include "nodes/nodeFuncs.h"
+#include "optimizer/optimizer.h"
+#include "parser/parse_coerce.h"
+#include "utils/builtins.h"
+#include "utils/catcache.h"
+#include "utils/fmgroids.h"
+#include "utils/guc.h"
+#include "utils/hsearch.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/relcache.h"
+#include "utils/ruleutils.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+#include "utils/typcache.h"
+
+#include "rows/capture.h"
+#include "compat.h"
+#include "rows/keys.h"
+#include "rows/keys_internal.h"
+#include "features/async/row_image.h"
+#include "lib/backend_util.h"
+#include "rows/tables.h"
+#include "lib/process_frame.h"
+#include "lib/user_code.h"
+
+static HTAB *plans = NULL;
+
+/* ---------- hashing methods ---------- */
+
+bool
+keys_names_objects(Oid type)
+{
+	bool		found = false;
+	TupleDesc	desc;
+
+	check_stack_depth();
+	switch (get_typtype(type))
+	{
+		case TYPTYPE_BASE:
+			return value_is_object_name(type) || TypeCategory(type) == TYPCATEGORY_INTERNAL ?
+				type != CHAROID : keys_names_objects(get_element_type(type));
+		case TYPTYPE_DOMAIN:
+			return keys_names_objects(getBaseType(type));
+		case TYPTYPE_RANGE:
+			return keys_names_objects(get_range_subtype(type));
+		case TYPTYPE_MULTIRANGE:
+			return keys_names_objects(get_multirange_range(type));
+		case TYPTYPE_COMPOSITE:
+			desc = lookup_rowtype_tupdesc(type, -1);
+			for (int i = 0; i < desc->natts; i++)
+				found |= keys_names_objects(TupleDescAttr(desc, i)->atttypid);
+			ReleaseTupleDesc(desc);
+			return found;
+		default:
+			return false;
+	}
+}
+
+/* Do the type's components allow using its own hash function? */
+static HashMethod
+contents_method(Oid type)
+{
+	Oid			part;
+
+	check_stack_depth();
+	type = getBaseType(type);
+	if (value_is_object_name(type) || get_typtype(type) == TYPTYPE_ENUM)
+		return HASH_TEXT;
+	part = get_element_type(type);
+	if (OidIsValid(part))
+		return contents_method(part);
+	switch (get_typtype(type))
+	{
+		case TYPTYPE_RANGE:
+			part = get_range_subtype(type);
+			return contents_method(part) == HASH_EXTENDED ? HASH_EXTENDED : HASH_NONE;
+		case TYPTYPE_MULTIRANGE:
+			part = get_multirange_range(type);
+			return contents_method(part) == HASH_EXTENDED ? HASH_EXTENDED : HASH_NONE;
+		case TYPTYPE_COMPOSITE:
+			{
+				TupleDesc	desc = lookup_rowtype_tupdesc(type, -1);
+				HashMethod	method = HASH_EXTENDED;
+
+				for (int i = 0; i < desc->natts; i++)
+					if (!TupleDescAttr(desc, i)->attisdropped &&
+						contents_method(TupleDescAttr(desc, i)->atttypid) != HASH_EXTENDED)
+						method = HASH_NONE;
+				ReleaseTupleDesc(desc);
+				return method;
+			}
+		default:
+			return HASH_EXTENDED;
+	}
+}
+
+bool
+keys_hashes_alike(Oid type)
+{
+	return contents_method(type) == HASH_EXTENDED;
+}
+
+/*
+ * The hash function that goes with an equality operator, of the operator's
+ * own left input type.
+ */
+static HashMethod
+hash_function_of(Oid equality, FmgrInfo *function, MemoryContext context)
+{
+	HashMethod	method = HASH_NONE;
+	CatCList   *list = SearchSysCacheList1(AMOPOPID, ObjectIdGetDatum(equality));
+
+	for (int i = 0; i < list->n_members && method == HASH_NONE; i++)
+	{
+		Form_pg_amop amop = (Form_pg_amop) GETSTRUCT(&list->members[i]->tuple);
+		Oid			proc;
+
+		if (amop->amopmethod != HASH_AM_OID || amop->amopstrategy != 1 ||
+			amop->amoplefttype != amop->amoprighttype)
+			continue;
+		proc = get_opfamily_proc(amop->amopfamily, amop->amoplefttype,
+								 amop->amoplefttype, 2);
+		if (OidIsValid(proc))
+			method = HASH_EXTENDED;
+		else
+		{
+			proc = get_opfamily_proc(amop->amopfamily, amop->amoplefttype,
+									 amop->amoplefttype, 1);
+			if (OidIsValid(proc))
+				method = HASH_PLAIN;
+		}
+		if (method != HASH_NONE)
+			fmgr_info_cxt(proc, function, context);
+	}
+	ReleaseSysCacheList(list);
+	return method;
+}
+
+/* Not the type that the index stores, which differs for name and in GiST. */
+static Oid
+indexed_type(Relation rel, Relation index, int i)
+{
+	const int16 *attnums = index->rd_index->indkey.values;
+	int			nexpressions = 0;
+
+	if (attnums[i] > 0)
+		return TupleDescAttr(RelationGetDescr(rel), attnums[i] - 1)->atttypid;
+	for (int c = 0; c < i; c++)
+		nexpressions += attnums[c] == 0;
+	return exprType(list_nth(RelationGetIndexExpressions(index), nexpressions));
+}
+
+/* The operator by which two values in column number `i` of an index collide, if any. */
+static Oid
+collision_operator(Relation index, int i)
+{
+	Oid		   *operators;
+	Oid		   *procs;
+	uint16	   *strategies;
+
+	if (index->rd_index->indisexclusion)
+	{
+		RelationGetExclusionInfo(index, &operators, &procs, &strategies);
+		return operators[i];
+	}
+	if (index->rd_rel->relam != BTREE_AM_OID)
+		return InvalidOid;
+	return get_opfamily_member(index->rd_opfamily[i], index->rd_opcintype[i], index->rd_opcintype[i], BTEqualStrategyNumber);
+}
+
+/* Column number `i` of an index. */
+static void
+plan_key_column(KeyColumn *column, Relation rel, Relation index, int i, MemoryContext context)
+{
+	Oid			type = indexed_type(rel, index, i);
+	HashMethod	contents = contents_method(type);
+	Oid			output;
+	bool		varlena;
+
+	column->attnum = index->rd_index->indkey.values[i];
+	column->collation = index->rd_indcollation[i];
+	column->method = hash_function_of(collision_operator(index, i), &column->function, context);
+	if (column->method == HASH_NONE || contents == HASH_NONE)
+		column->method = HASH_NONE;
+	else if (contents == HASH_TEXT)
+	{
+		getTypeOutputInfo(type, &output, &varlena);
+		fmgr_info_cxt(output, &column->function, context);
+		column->method = HASH_TEXT;
+	}
+
+	/*
+	 * the function of arrays, ranges and records fails if their elements have
+	 * none
+	 */
+	else if (get_typtype(index->rd_opcintype[i]) == TYPTYPE_PSEUDO &&
+			 !OidIsValid(lookup_type_cache(getBaseType(type), TYPECACHE_HASH_EXTENDED_PROC)->hash_extended_proc))
+		column->method = HASH_NONE;
+}
+
+/* ---------- columns ---------- */
+
+static void
+plan_send_columns(RelPlan *plan, Relation rel, Relation root)
+{
+	TupleDesc	desc = RelationGetDescr(root);
+	AttrMap    *map = NULL;
+
+	if (RelationGetRelid(rel) != RelationGetRelid(root))
+		map = compat_build_attrmap_by_name(RelationGetDescr(rel), desc);
+	plan->send = palloc0(sizeof(SendColumn) * desc->natts);
+	for (int i = 0; i < desc->natts; i++)
+	{
+		Form_pg_attribute att = TupleDescAttr(desc, i);
+		SendColumn *column;
+
+		if (att->attisdropped)
+			continue;
+		column = &plan->send[plan->natts++];
+		column->attnum = map ? map->attnums[i] : i + 1;
+		column->typlen = att->attlen;
+		column->typbyval = att->attbyval;
+		column->type = att->atttypid;
+		column->form = value_form(att->atttypid);
+		if (column->form != VALUE_IN_MEMORY)
+		{
+			Oid			output;
+			bool		varlena;
+
+			getTypeOutputInfo(att->atttypid, &output, &varlena);
+			fmgr_info_cxt(output, &column->output, plan->context);
+			plan->text_columns = true;
+			column->names_objects = keys_names_objects(att->atttypid);
+			if (contents_method(att->atttypid) != HASH_EXTENDED ||
+				get_typtype(getBaseType(att->atttypid)) == TYPTYPE_COMPOSITE)
+				plan->named_objects = true;
+		}
+	}
+	if (map)
+		free_attrmap(map);
+}
+
+/* ---------- keys ---------- */
+
+static uint64
+hash_text(const char *text, uint64 seed)
+{
+	return hash_bytes_extended((const unsigned char *) text, strlen(text), seed);
+}
+
+uint64
+keys_mix(uint64 a, uint64 b)
+{
+	uint64		h = a ^ (b + UINT64CONST(0x9e3779b97f4a7c15) + (a << 12) + (a >> 4));
+
+	h ^= h >> 33;
+	h *= UINT64CONST(0xff51afd7ed558ccd);
+	h ^= h >> 33;
+	h *= UINT64CONST(0xc4ceb9fe1a85ec53);
+	h ^= h >> 33;
+	return h;
+}
+
+uint64
+keys_seed(uint32 table_id, char space)
+{
+	return keys_mix(hash_bytes_uint32_extended(table_id, 0x7067), (uint64) space);
+}
+
+int
+keys_fix_names(void)
+{
+	int			nest_level = NewGUCNestLevel();
+
+	set_nested_option("search_path", SAFE_SEARCH_PATH);
+	set_nested_option("quote_all_identifiers", "off");
+	return nest_level;
+}
+
+/* The same for constants, too. */
+static int
+fix_deparse_settings(void)
+{
+	int			nest_level = keys_fix_names();
+
+	set_nested_option("bytea_output", "hex");
+	set_nested_option("DateStyle", "ISO, YMD");
+	set_nested_option("extra_float_digits", "3");
+	set_nested_option("IntervalStyle", "postgres");
+	set_nested_option("lc_monetary", "C");
+	set_nested_option("standard_conforming_strings", "on");
+	set_nested_option("TimeZone", "UTC");
+	return nest_level;
+}
+
+/*
+ * Identify an index by its definition. Its OID differs between members, and
+ * its name may.
+ */
+static uint64
+index_seed(uint32 table_id, Relation index)
+{
+	uint64		seed = keys_seed(table_id, index->rd_index->indisexclusion ? 'X' : 'U');
+	int			nest_level = fix_deparse_settings();
+	char	   *columns = pg_get_indexdef_columns(RelationGetRelid(index), false);
+	bool		isnull;
+	Datum		predicate;
+
+	seed = hash_text(columns, seed);
+	pfree(columns);
+	predicate = SysCacheGetAttr(INDEXRELID, index->rd_indextuple,
+								Anum_pg_index_indpred, &isnull);
+	if (!isnull)
+	{
+		Datum		condition = DirectFunctionCall2(pg_get_expr, predicate,
+													ObjectIdGetDatum(index->rd_index->indrelid));
+
+		seed = hash_text(TextDatumGetCString(condition), keys_mix(seed, 'P'));
+	}
+	AtEOXact_GUC(true, nest_level);
+	return seed;
+}
+
+static void
+add_attnums(List **attnums, Node *expression)
+{
+	Bitmapset  *found = NULL;
+	int			member = -1;
+
+	pull_varattnos(expression, 1, &found);
+	while ((member = bms_next_member(found, member)) >= 0)
+	{
+		int			attnum = member + FirstLowInvalidHeapAttributeNumber;
+
+		if (attnum == 0)		/* the whole row: anything may matter */
+			*attnums = list_append_unique_int(*attnums, 0);
+		else if (attnum > 0)
+			*attnums = list_append_unique_int(*attnums, attnum);
+	}
+	bms_free(found);
+}
+
+static void
+plan_unique(RelPlan *plan, Relation rel, Relation index)
+{
+	UniqueKey  *unique = &plan->uniques[plan->nuniques++];
+	List	   *expressions = RelationGetIndexExpressions(index);
+	List	   *predicate = RelationGetIndexPredicate(index);
+	List	   *attnums = NIL;
+	ListCell   *lc;
+	int			i = 0;
+
+	unique->indexid = RelationGetRelid(index);
+	unique->seed = index_seed(plan->table_id, index);
+	unique->nulls_distinct = !index->rd_index->indnullsnotdistinct;
+	unique->computed = expressions != NIL || predicate != NIL;
+	unique->user_code = user_code_is_called(expressions) || user_code_is_called(predicate);
+	unique->only_tried = !index->rd_index->indisunique && !index->rd_index->indisexclusion;
+	unique->ncolumns = IndexRelationGetNumberOfKeyAttributes(index);
+	unique->columns = palloc0(sizeof(KeyColumn) * unique->ncolumns);
+	for (i = 0; i < unique->ncolumns; i++)
+	{
+		plan_key_column(&unique->columns[i], rel, index, i, plan->context);
+		if (unique->columns[i].method == HASH_NONE)
+			unique->inexact = true;
+		if (unique->columns[i].attnum > 0)
+			attnums = list_append_unique_int(attnums, unique->columns[i].attnum);
+	}
+	add_attnums(&attnums, (Node *) expressions);
+	add_attnums(&attnums, (Node *) predicate);
+	unique->nattnums = list_length(attnums);
+	unique->attnums = palloc(sizeof(AttrNumber) * Max(unique->nattnums, 1));
+	i = 0;
+	foreach(lc, attnums)
+		unique->attnums[i++] = (AttrNumber) lfirst_int(lc);
+	list_free(attnums);
+}
+
+static void
+plan_identity(RelPlan *plan, Relation rel, Relation index)
+{
+	plan->identity_index = RelationGetRelid(index);
+	plan->has_primary_key = index->rd_index->indisprimary;
+	plan->nidentity = IndexRelationGetNumberOfKeyAttributes(index);
+	plan->identity = palloc0(sizeof(KeyColumn) * plan->nidentity);
+	for (int i = 0; i < plan->nidentity; i++)
+	{
+		plan_key_column(&plan->identity[i], rel, index, i, plan->context);
+		if (plan->identity[i].method == HASH_NONE)
+			plan->coarse = true;
+		for (int c = 0; c < plan->natts; c++)
+			if (plan->send[c].attnum == plan->identity[i].attnum)
+				plan->send[c].is_key = true;
+	}
+}
+
+/*
+ * Rows that the apply worker cannot tell apart (apply_find.c) must have the same hash. Columns
+ * whose text form depends on settings are left out, which only makes the key coarser.
+ */
+static void
+plan_whole_row(RelPlan *plan, Relation rel)
+{
+	plan->keyless = true;
+	plan->identity = palloc0_array(KeyColumn, plan->natts + 1);
+	for (int i = 0; i < plan->natts; i++)
+	{
+		SendColumn *send = &plan->send[i];
+		KeyColumn  *column = &plan->identity[plan->nidentity];
+
+		send->is_key = true;
+		if (send->form != VALUE_IN_MEMORY && send->output.fn_oid != F_ENUM_OUT)
+			continue;
+		column->attnum = send->attnum;
+		column->method = send->form == VALUE_IN_MEMORY ? HASH_IMAGE : HASH_TEXT;
+		column->function = send->output;
+		plan->nidentity++;
+	}
+
+	/*
+	 * Foreign key locks must survive updates of other columns; this hash does
+	 * not.
+	 */
+	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
+		if (RI_FKey_trigger_type(rel->trigdesc->triggers[i].tgfoid) == RI_TRIGGER_PK)
+			plan->coarse = true;
+}
+
+static void
+plan_key_attnums(RelPlan *plan, Relation rel)
+{
+	Bitmapset  *columns = RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY);
+	int			member = -1;
+
+	/* the identity's columns are always among them */
+	for (int i = 0; i < plan->nidentity; i++)
+		columns = bms_add_member(columns, plan->identity[i].attnum -
+								 FirstLowInvalidHeapAttributeNumber);
+	plan->key_attnums = palloc(sizeof(AttrNumber) * Max(bms_num_members(columns), 1));
+	while ((member = bms_next_member(columns, member)) >= 0)
+	{
+		int			attnum = member + FirstLowInvalidHeapAttributeNumber;
+
+		if (attnum > 0)
+			plan->key_attnums[plan->nkey_attnums++] = attnum;
+	}
+	bms_free(columns);
+}
+
+static void
+plan_indexes(RelPlan *plan, Relation rel)
+{
+	List	   *indexes = RelationGetIndexList(rel);
+	Oid			identity = tables_identity_index(rel);
+	ListCell   *lc;
+
+	plan->uniques = palloc0(sizeof(UniqueKey) * Max(list_length(indexes), 1));
+	foreach(lc, indexes)
+	{
+		Relation	index = index_open(lfirst_oid(lc), AccessShareLock);
+
+		for (int i = 0; index->rd_rel->relam == BTREE_AM_OID && i < index->rd_index->indnatts; i++)
+			for (int c = 0; c < plan->natts; c++)
+				plan->send[c].in_btree |= plan->send[c].attnum == index->rd_index->indkey.values[i];
+		if (lfirst_oid(lc) == identity)
+			plan_identity(plan, rel, index);
+		else if (index->rd_index->indisready &&
+				 (index->rd_index->indisunique || index->rd_index->indisexclusion ||
+				  user_code_is_called(RelationGetIndexExpressions(index)) ||
+				  user_code_is_called(RelationGetIndexPredicate(index))))
+			plan_unique(plan, rel, index);
+		index_close(index, AccessShareLock);
+	}
+	list_free(indexes);
+	if (plan->nidentity == 0)
+		plan_whole_row(plan, rel);
+	plan_key_attnums(plan, rel);
+}
+
+/* The top of a partition tree. */
+static Oid
+root_of(Relation rel)
+{
+	List	   *ancestors;
+	Oid			root = RelationGetRelid(rel);
+
+	if (!rel->rd_rel->relispartition)
+		return root;
+	ancestors = get_partition_ancestors(root);
+	for (int i = 0; i < list_length(ancestors); i++)
+		root = list_nth_oid(ancestors, i);
+	list_free(ancestors);
+	return root;
+}
+
+static void
+plan_replicated(RelPlan *plan, Relation rel)
+{
+	MemoryContext old = MemoryContextSwitchTo(plan->context);
+	Oid			root_id = root_of(rel);
+	Relation	root = rel;
+	SavedRole	saved;
+	bool		needs_snapshot = !ActiveSnapshotSet();
+
+	if (root_id != RelationGetRelid(rel))
+		root = relation_open(root_id, AccessShareLock);
+
+	/*
+	 * Reading the definition of an index calls the immutable functions in it.
+	 * They need a snapshot, which COMMIT and LOCK TABLE lack; the latter must
+	 * not take the transaction's.
+	 */
+	if (needs_snapshot)
+		PushCopiedSnapshot(GetCatalogSnapshot(RelationRelationId));
+	user_code_begin(&saved, rel->rd_rel->relowner);
+	plan->table_key = keys_seed(plan->table_id, 'T');
+	plan->lockers_key = keys_seed(plan->table_id, 'K');
+	plan->row_seed = keys_seed(plan->table_id, 'R');
+	plan->identity_seed = keys_seed(plan->table_id, 'I');
+	plan->is_leaf = root != rel;
+	plan_send_columns(plan, rel, root);
+	plan_indexes(plan, rel);
+	user_code_end(&saved);
+	if (needs_snapshot)
+		PopActiveSnapshot();
+
+	if (root != rel)
+		relation_close(root, AccessShareLock);
+	plan->unique_origins = palloc0(sizeof(uint32) * Max(plan->nuniques, 1));
+	MemoryContextSwitchTo(old);
+}
+
+static RelKind
+keyplan_classify(Relation rel, uint32 table_id)
+{
+	if (table_id != 0)
+		return REL_REPLICATED;
+	if (rel->rd_rel->relkind == RELKIND_FOREIGN_TABLE)
+		return REL_ORDINARY;
+	if (rel->rd_rel->relkind != RELKIND_RELATION &&
+		rel->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
+		return REL_FREE;
+	if (rel->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT ||
+		IsCatalogRelation(rel) || IsToastRelation(rel) ||
+		tables_is_own_namespace(RelationGetNamespace(rel)))
+		return REL_FREE;
+	return REL_ORDINARY;
+}
+
+/* ---------- the cache ---------- */
+
+void
+keys_relation_invalidated(Oid relid)
+{
+	HASH_SEQ_STATUS all;
+	RelPlan    *plan;
+
+	if (plans == NULL)
+		return;
+	if (OidIsValid(relid))
+	{
+		plan = hash_search(plans, &relid, HASH_FIND, NULL);
+		if (plan)
+			plan->valid = false;
+
+		/*
+		 * A partition's plan takes its root's number from
+		 * quorum.replicated_table.
+		 */
+		if (relid != tables_catalog_oid_cached())
+			return;
+	}
+	hash_seq_init(&all, plans);
+	while ((plan = hash_seq_search(&all)) != NULL)
+		plan->valid = false;
+}
+
+static RelPlan *
+keyplan_enter(Oid relid)
+{
+	bool		found;
+	RelPlan    *plan;
+
+	if (plans == NULL)
+	{
+		HASHCTL		ctl;
+
+		memset(&ctl, 0, sizeof(ctl));
+		ctl.keysize = sizeof(Oid);
+		ctl.entrysize = sizeof(RelPlan);
+		ctl.hcxt = TopMemoryContext;
+		plans = hash_create("pg_quorum relations", 64, &ctl,
+							HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	}
+	plan = hash_search(plans, &relid, HASH_ENTER, &found);
+	if (found && plan->context)
+		MemoryContextDelete(plan->context);
+	memset(plan, 0, sizeof(*plan));
+	plan->relid = relid;
+	return plan;
+}
+
+RelPlan *
+keys_plan(Relation rel)
+{
+	static RelPlan *recent = NULL;	/* entries are never removed */
+	Oid			relid = RelationGetRelid(rel);
+	RelPlan    *plan;
+	RelPlan		made;
+
+	if (plans && (recent == NULL || recent->relid != relid))
+		recent = hash_search(plans, &relid, HASH_FIND, NULL);
+	plan = recent;
+	if (plan && plan->valid)
+		return plan;
+
+	/*
+	 * Build in a local variable, since catalog lookups can process
+	 * invalidations. We hold a lock on the relation, so what we read is
+	 * consistent.
+	 */
+	memset(&made, 0, sizeof(made));
+	made.table_id = tables_id_of(rel);
+	made.asynchronous = made.table_id != 0 && tables_is_asynchronous(rel);
+	made.kind = keyplan_classify(rel, made.asynchronous ? 0 : made.table_id);
+	if (made.table_id != 0)
+	{
+		made.context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum relation",
+											 ALLOCSET_SMALL_SIZES);
+		if (made.asynchronous)
+		{
+			MemoryContext caller = MemoryContextSwitchTo(made.context);
+
+			made.layout = row_image_layout(rel);
+			MemoryContextSwitchTo(caller);
+		}
+		else
+			plan_replicated(&made, rel);
+		MemoryContextSetParent(made.context, CacheMemoryContext);
+	}
+	plan = keyplan_enter(relid);
+	made.relid = relid;
+	made.valid = true;
+	*plan = made;
+	return plan;
+}
+
+RelPlan *
+keys_plan_of_new(Relation rel)
+{
+	RelPlan    *plan = palloc0_object(RelPlan);
+
+	plan->relid = RelationGetRelid(rel);
+	plan->kind = REL_REPLICATED;
+	plan->context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum relation", ALLOCSET_SMALL_SIZES);
+	plan_replicated(plan, rel);
+	return plan;
+}
+
+void
+keys_forget_plan_of_new(RelPlan *plan)
+{
+	MemoryContextDelete(plan->context);
+	pfree(plan);
+}
+
+static RelKind
+rel_kind(Oid relid, LOCKMODE lock)
+{
+	RelPlan    *plan = plans ? hash_search(plans, &relid, HASH_FIND, NULL) : NULL;
+	Relation	rel;
+	RelKind		kind;
+
+	if (plan && plan->valid)
+		return plan->kind;
+	if (relid < FirstNormalObjectId)
+		return REL_FREE;
+	rel = try_relation_open(relid, lock);
+	if (rel == NULL)
+		return REL_FREE;
+	kind = keys_plan(rel)->kind;
+	relation_close(rel, lock);
+	return kind;
+}
+
+RelKind
+keys_rel_kind(Oid relid)
+{
+	return rel_kind(relid, NoLock);
+}
+
+bool
+keys_is_asynchronous(Oid relid)
+{
+	return rel_kind(relid, AccessShareLock) == REL_ORDINARY &&
+		((RelPlan *) hash_search(plans, &relid, HASH_FIND, NULL))->asynchronous;
+}
+
+RelKind
+keys_rel_kind_locking(Oid relid)
+{
+	return rel_kind(relid, AccessShareLock);
+}

@@ -1,0 +1,576 @@
+/*-------------------------------------------------------------------------
+ *
+ * keys.c
+ *		Computes the certification keys of rows and tables
+ *		(doc/internals/architecture.md).
+ *
+ * A table has three kinds of keys. They mirror PostgreSQL's table locks, so
+ * that sessions which can run concurrently on one member do not conflict:
+ *
+ * - table key: shared by writers, exclusive for schema changes.
+ * - lockers' key: shared by transactions that lock rows, exclusive for schema
+ *   changes that block them (CREATE INDEX, for example, does not).
+ * - member keys: one per member, shared by all of the above. A DDL lock takes
+ *   the other members' keys exclusively (ddl/ddl_lock.c).
+ *
+ * A key's snapshot index is node_snapshot_index(), read after the row is
+ * locked and before anything is concluded from the row. That is why our
+ * trigger must fire before foreign key triggers. The apply worker inserts a
+ * child row without locking its parent, so a child that arrives while the
+ * parent is being deleted must either be above the snapshot index of the
+ * parent's identity key, or be visible to the foreign key check. A later
+ * snapshot index would let an orphan through.
+ *
+ * It need not be read immediately after locking: while we hold the row lock,
+ * no conflicting entry can be applied here. A session that waited for
+ * another's commit has that commit in its snapshot index, because
+ * node_snapshot_index() waits for it to be counted.
+ *
+ * REPEATABLE READ needs no lower snapshot index. A change applied between the
+ * snapshot and the lock makes PostgreSQL itself raise 40001, and a change not
+ * yet applied is above the snapshot index. Using the transaction's snapshot
+ * instead would refuse transactions that a single server accepts.
+ *
+ * Inexact keys
+ * ------------
+ *	Overlap cannot be hashed, nor can some types. The key of such an index value is made of
+ *	the other columns (the room of a booking, but not its time), so it also stands for values
+ *	that do not collide. The index itself tells them apart: the apply worker waits for a local
+ *	transaction with a value that does (apply_index.c). So these keys take their snapshot index
+ *	at COMMIT, after local transactions with the same key have committed. Only transactions of
+ *	different members that commit at the same time conflict needlessly.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/relation.h"
+#include "catalog/index.h"
+#include "catalog/pg_type.h"
+#include "common/hashfn.h"
+#include "executor/executor.h"
+#include "miscadmin.h"
+#include "utils/datum.h"
+#include "utils/fmgroids.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+
+#include "rows/capture.h"
+#include "compat.h"
+#include "node/session.h"
+#include "rows/keys.h"
+#include "rows/keys_internal.h"
+#include "rows/writeset_build.h"
+#include "lib/commit_queue.h"
+#include "lib/monotonic.h"
+#include "lib/user_code.h"
+
+#define QUEUES_PER_INDEX	16	/* the lock table is small */
+
+/* Initialize a plan's per-transaction state on first use. */
+static inline void
+enter_transaction(RelPlan *plan)
+{
+	uint64		serial = writeset_serial();
+
+	if (plan->serial == serial)
+		return;
+	plan->serial = serial;
+	plan->table_origin = 0;
+	plan->row_origin = 0;
+	plan->identity_origin = 0;
+	plan->estate = NULL;
+	for (int i = 0; i < plan->nuniques; i++)
+	{
+		plan->unique_origins[i] = 0;
+		plan->uniques[i].info = NULL;
+	}
+}
+
+static inline uint32
+keys_origin(uint32 *known, Oid relid, Oid indexid, KeyKind kind)
+{
+	if (*known == 0)
+		*known = writeset_origin(relid, indexid, kind);
+	return *known;
+}
+
+uint64
+keys_of_member(uint64 table_key, uint32 member)
+{
+	return keys_mix(table_key, member);
+}
+
+/* Origins are numbered per write set; a savepoint does not take them back. */
+static void
+add_table_key(RelPlan *plan, uint64 key, bool exclusive, uint64 snapshot_index)
+{
+	uint32		of = keys_origin(&plan->table_origin, plan->relid, InvalidOid, KEY_TABLE);
+
+	writeset_add_key(key, exclusive, snapshot_index, of);
+	writeset_add_key(keys_of_member(plan->table_key, node_id()), false, snapshot_index, of);
+}
+
+void
+keys_add_table(RelPlan *plan, bool exclusive, uint64 snapshot_index)
+{
+	enter_transaction(plan);
+	add_table_key(plan, plan->table_key, exclusive, snapshot_index);
+	if (exclusive)
+		add_table_key(plan, plan->lockers_key, true, snapshot_index);
+}
+
+static uint64
+hash_value(KeyColumn *column, Datum value, uint64 seed)
+{
+	uint64		hash = 0;
+
+	switch (column->method)
+	{
+		case HASH_EXTENDED:
+			hash = DatumGetUInt64(FunctionCall2Coll(&column->function, column->collation,
+													value, Int64GetDatum((int64) seed)));
+			break;
+		case HASH_PLAIN:
+			hash = DatumGetUInt32(FunctionCall1Coll(&column->function, column->collation, value));
+			break;
+		case HASH_TEXT:
+			{
+				int			nest_level = column->function.fn_oid == F_ENUM_OUT ? 0 : keys_fix_names();
+				char	   *text = OutputFunctionCall(&column->function, value);
+
+				if (nest_level != 0)
+					AtEOXact_GUC(true, nest_level);
+				hash = hash_bytes_extended((const unsigned char *) text, strlen(text), seed);
+				pfree(text);
+				break;
+			}
+		case HASH_IMAGE:
+		case HASH_NONE:
+			Assert(false);
+	}
+	return keys_mix(seed, hash);
+}
+
+static uint64
+hash_image(Datum value, Form_pg_attribute att)
+{
+	if (!att->attbyval)
+		return datum_image_hash(value, false, att->attlen);
+
+	/*
+	 * the upper bits of a short value depend on whether it was computed or
+	 * read
+	 */
+	return (uint64) value & (PG_UINT64_MAX >> (64 - 8 * att->attlen));
+}
+
+static uint64
+identity_hash(RelPlan *plan, TupleTableSlot *slot)
+{
+	uint64		hash = UINT64CONST(0x70675f71756f7275);
+
+	for (int i = 0; i < plan->nidentity; i++)
+	{
+		bool		isnull;
+		Datum		value = slot_getattr(slot, plan->identity[i].attnum, &isnull);
+		Form_pg_attribute att = TupleDescAttr(slot->tts_tupleDescriptor, plan->identity[i].attnum - 1);
+
+		if (isnull)
+			hash = keys_mix(hash, 0);
+		else if (plan->identity[i].method == HASH_IMAGE)
+			hash = keys_mix(hash, hash_image(value, att));
+		else
+			hash = hash_value(&plan->identity[i], value, hash);
+	}
+	return hash;
+}
+
+typedef enum Use
+{
+	USE_NONE,
+	USE_SHARED,
+	USE_EXCLUSIVE
+} Use;
+
+static void
+add_row_keys(RelPlan *plan, uint64 table_key, TupleTableSlot *slot, Use row, Use identity, uint64 snapshot_index)
+{
+	uint64		hash;
+
+	add_table_key(plan, table_key, plan->coarse && (row == USE_EXCLUSIVE || identity == USE_EXCLUSIVE), snapshot_index);
+	if (plan->coarse)
+		return;
+	hash = identity_hash(plan, slot);
+
+	/*
+	 * every use of a row has its identity key, so an exclusive one implies
+	 * the row key
+	 */
+	if (row != USE_NONE && identity != USE_EXCLUSIVE)
+		writeset_add_key(keys_mix(plan->row_seed, hash), row == USE_EXCLUSIVE, snapshot_index,
+						 keys_origin(&plan->row_origin, plan->relid, plan->identity_index, KEY_ROW));
+	writeset_add_key(keys_mix(plan->identity_seed, hash), identity == USE_EXCLUSIVE, snapshot_index,
+					 keys_origin(&plan->identity_origin, plan->relid, plan->identity_index, KEY_IDENTITY));
+}
+
+void
+keys_add_lock(RelPlan *plan, TupleTableSlot *slot, LockTupleMode mode, uint64 snapshot_index)
+{
+	/*
+	 * any other identity can change without a lock that excludes this
+	 * transaction
+	 */
+	uint64		table_key = plan->has_primary_key && !plan->coarse ? plan->lockers_key : plan->table_key;
+
+	enter_transaction(plan);
+	switch (mode)
+	{
+		case LockTupleKeyShare:
+			add_row_keys(plan, table_key, slot, USE_NONE, USE_SHARED, snapshot_index);
+			break;
+		case LockTupleShare:
+			add_row_keys(plan, table_key, slot, USE_SHARED, USE_SHARED, snapshot_index);
+			break;
+		case LockTupleNoKeyExclusive:
+			add_row_keys(plan, table_key, slot, USE_EXCLUSIVE, USE_SHARED, snapshot_index);
+			break;
+		case LockTupleExclusive:
+			add_row_keys(plan, table_key, slot, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
+			break;
+	}
+}
+
+void
+keys_row_name(RelPlan *plan, TupleTableSlot *row, char name[KEYS_ROW_NAME_LEN])
+{
+	AttrNumber	column = plan->nidentity == 1 ? plan->identity[0].attnum : 0;
+	Datum		value = 0;
+	bool		isnull = true;
+
+	if (plan->coarse || plan->keyless)
+	{
+		snprintf(name, KEYS_ROW_NAME_LEN, "%u", plan->table_id);
+		return;
+	}
+	if (column > 0)
+		value = slot_getattr(row, column, &isnull);
+	switch (isnull ? InvalidOid : TupleDescAttr(row->tts_tupleDescriptor, column - 1)->atttypid)
+	{
+		case INT2OID:
+			snprintf(name, KEYS_ROW_NAME_LEN, "%u/%d", plan->table_id, DatumGetInt16(value));
+			break;
+		case INT4OID:
+			snprintf(name, KEYS_ROW_NAME_LEN, "%u/%d", plan->table_id, DatumGetInt32(value));
+			break;
+		case INT8OID:
+			snprintf(name, KEYS_ROW_NAME_LEN, "%u/" INT64_FORMAT, plan->table_id, DatumGetInt64(value));
+			break;
+		default:
+			snprintf(name, KEYS_ROW_NAME_LEN, "%u/#" UINT64_FORMAT, plan->table_id, identity_hash(plan, row));
+			break;
+	}
+}
+
+/* ---------- further unique indexes ---------- */
+
+static EState *
+expressions_of(RelPlan *plan, UniqueKey *unique)
+{
+	MemoryContext old;
+
+	if (plan->estate == NULL)
+	{
+		old = MemoryContextSwitchTo(writeset_context());
+		plan->estate = CreateExecutorState();
+		MemoryContextSwitchTo(old);
+	}
+	if (unique->info == NULL)
+	{
+		Relation	index = index_open(unique->indexid, AccessShareLock);
+
+		old = MemoryContextSwitchTo(plan->estate->es_query_cxt);
+		unique->info = BuildIndexInfo(index);
+		unique->info->ii_PredicateState = ExecPrepareQual(unique->info->ii_Predicate, plan->estate);
+		MemoryContextSwitchTo(old);
+		index_close(index, AccessShareLock);
+	}
+	return plan->estate;
+}
+
+/* Evaluate as apply_index.c will, so that any failure happens here first. */
+static bool
+computed_values(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, Datum *values, bool *isnull)
+{
+	EState	   *estate;
+	ExprContext *econtext;
+	SavedRole	saved;
+	Relation	rel = NULL;
+	int64		begun_us = node_monotonic_us();
+	bool		wanted;
+
+	if (unique->user_code)
+	{
+		rel = relation_open(plan->relid, NoLock);
+		user_code_begin(&saved, rel->rd_rel->relowner);
+	}
+	estate = expressions_of(plan, unique);
+	econtext = GetPerTupleExprContext(estate);
+	econtext->ecxt_scantuple = slot;
+	wanted = ExecQual(unique->info->ii_PredicateState, econtext);
+	if (wanted)
+		FormIndexDatum(unique->info, slot, estate, values, isnull);
+	if (rel)
+	{
+		user_code_end(&saved);
+		relation_close(rel, NoLock);
+	}
+	writeset_contents.evaluation_us += node_monotonic_us() - begun_us;
+	return wanted;
+}
+
+/* The key's hash of this row; false: the row has no entry that could collide. */
+static bool
+unique_hash(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, uint64 *hash)
+{
+	Datum		values[INDEX_MAX_KEYS];
+	bool		isnull[INDEX_MAX_KEYS];
+
+	if (unique->computed)
+	{
+		if (!computed_values(plan, unique, slot, values, isnull) || unique->only_tried)
+			return false;
+	}
+	else
+		for (int i = 0; i < unique->ncolumns; i++)
+			values[i] = slot_getattr(slot, unique->columns[i].attnum, &isnull[i]);
+
+	*hash = unique->seed;
+	for (int i = 0; i < unique->ncolumns; i++)
+	{
+		if (isnull[i])
+		{
+			if (unique->nulls_distinct)
+				return false;
+			*hash = keys_mix(*hash, 0);
+		}
+		else if (unique->columns[i].method != HASH_NONE)
+			*hash = hash_value(&unique->columns[i], values[i], *hash);
+	}
+	return true;
+}
+
+static bool
+same_image(TupleTableSlot *a, TupleTableSlot *b, AttrNumber attnum)
+{
+	bool		null_a;
+	bool		null_b;
+	Datum		value_a = slot_getattr(a, attnum, &null_a);
+	Datum		value_b = slot_getattr(b, attnum, &null_b);
+	Form_pg_attribute att = TupleDescAttr(a->tts_tupleDescriptor, attnum - 1);
+
+	if (null_a || null_b)
+		return null_a == null_b;
+	return datum_image_eq(value_a, value_b, att->attbyval, att->attlen);
+}
+
+static bool
+same_images(TupleTableSlot *a, TupleTableSlot *b, const AttrNumber *attnums, int n)
+{
+	for (int i = 0; i < n; i++)
+	{
+		if (attnums[i] == 0)	/* the whole row */
+			return false;
+		if (!same_image(a, b, attnums[i]))
+			return false;
+	}
+	return true;
+}
+
+static void
+add_unique_key(RelPlan *plan, int i, uint64 hash, uint64 snapshot_index)
+{
+	UniqueKey  *unique = &plan->uniques[i];
+
+	writeset_add_key(hash, true, snapshot_index,
+					 keys_origin(&plan->unique_origins[i], plan->relid, unique->indexid,
+								 unique->inexact ? KEY_INEXACT : KEY_UNIQUE));
+	if (unique->inexact)
+	{
+		MemoryContext old = MemoryContextSwitchTo(writeset_context());
+
+		writeset_contents.queues = list_append_unique_oid(writeset_contents.queues,
+														  (uint32) (unique->seed + hash % QUEUES_PER_INDEX));
+		MemoryContextSwitchTo(old);
+	}
+}
+
+void
+keys_before_commit(void)
+{
+	ListCell   *lc;
+
+	if (writeset_contents.queues == NIL)
+		return;
+	list_sort(writeset_contents.queues, list_oid_cmp);	/* no deadlock */
+	foreach(lc, writeset_contents.queues)
+		if (!commit_queue_enter(QUEUE_OF_INDEX_VALUES, lfirst_oid(lc), quorum_commit_timeout_ms))
+		break;
+	writeset_advance_keys(KEY_INEXACT, node_snapshot_index());
+}
+
+static void
+forget_expressions(RelPlan *plan)
+{
+	if (plan->estate)
+		ResetPerTupleExprContext(plan->estate);
+}
+
+/* Add keys for unique values that appear or disappear. */
+static void
+add_unique_keys(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, uint64 snapshot_index)
+{
+	for (int i = 0; i < plan->nuniques; i++)
+	{
+		UniqueKey  *unique = &plan->uniques[i];
+		uint64		old_hash = 0;
+		uint64		new_hash = 0;
+		bool		had = false;
+		bool		has = false;
+
+		if (old_row && new_row &&
+			same_images(old_row, new_row, unique->attnums, unique->nattnums))
+			continue;
+		if (old_row && !unique->only_tried)
+			had = unique_hash(plan, unique, old_row, &old_hash);
+		if (new_row)
+			has = unique_hash(plan, unique, new_row, &new_hash);
+		if (had && has && old_hash == new_hash && !unique->inexact)
+			continue;
+		/* Under an inexact key, only added values matter. */
+		if (had && !unique->inexact)
+			add_unique_key(plan, i, old_hash, snapshot_index);
+		if (has)
+			add_unique_key(plan, i, new_hash, snapshot_index);
+	}
+	forget_expressions(plan);
+}
+
+void
+keys_try_row(RelPlan *plan, TupleTableSlot *row)
+{
+	Datum		values[INDEX_MAX_KEYS];
+	bool		isnull[INDEX_MAX_KEYS];
+
+	enter_transaction(plan);
+	for (int i = 0; i < plan->nuniques; i++)
+		if (plan->uniques[i].user_code)
+			(void) computed_values(plan, &plan->uniques[i], row, values, isnull);
+	forget_expressions(plan);
+}
+
+/* ---------- rows ---------- */
+
+void
+keys_add_insert(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
+{
+	enter_transaction(plan);
+
+	/*
+	 * nothing can conflict with a row that only unique indexes distinguish
+	 * from others
+	 */
+	if (plan->keyless)
+		add_table_key(plan, plan->table_key, false, snapshot_index);
+	else
+		add_row_keys(plan, plan->table_key, row, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
+	if (plan->nuniques > 0)
+		add_unique_keys(plan, NULL, row, snapshot_index);
+}
+
+void
+keys_add_delete(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
+{
+	enter_transaction(plan);
+	add_row_keys(plan, plan->table_key, row, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
+	if (plan->nuniques > 0)
+		add_unique_keys(plan, row, NULL, snapshot_index);
+}
+
+bool
+keys_add_update(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, uint64 snapshot_index)
+{
+	bool		identity_changed = false;
+	bool		key_changed = !same_images(old_row, new_row,
+										   plan->key_attnums, plan->nkey_attnums);
+
+	enter_transaction(plan);
+	if (key_changed)
+		for (int i = 0; i < plan->nidentity && !identity_changed; i++)
+			identity_changed = !same_image(old_row, new_row, plan->identity[i].attnum);
+
+	add_row_keys(plan, plan->table_key, old_row, USE_EXCLUSIVE,
+				 key_changed ? USE_EXCLUSIVE : USE_SHARED, snapshot_index);
+	if (identity_changed && !plan->keyless)
+		add_row_keys(plan, plan->table_key, new_row, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
+	if (plan->nuniques > 0)
+		add_unique_keys(plan, old_row, new_row, snapshot_index);
+	return identity_changed || plan->keyless;
+}
+
+/* ---------- schema ---------- */
+
+void
+keys_add_catalog(bool exclusive)
+{
+	writeset_add_key(keys_seed(0, 'C'), exclusive, node_snapshot_index(),
+					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+}
+
+/*
+ * A name change uses a future snapshot index: it conflicts with others but is
+ * never refused itself.
+ */
+void
+keys_add_names(bool changes)
+{
+	writeset_add_key(keys_seed(0, 'N'), changes, node_snapshot_index() + (changes ? KEYS_ABOVE_ALL : 0),
+					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+}
+
+static void
+add_key_of_table(uint32 table_id, Oid relid, char space, bool exclusive)
+{
+	uint64		snapshot_index = node_snapshot_index();
+	uint32		of = writeset_origin(relid, InvalidOid, KEY_TABLE);
+
+	writeset_add_key(keys_seed(table_id, space), exclusive, snapshot_index, of);
+	writeset_add_key(keys_of_member(keys_seed(table_id, 'T'), node_id()), false, snapshot_index, of);
+}
+
+void
+keys_add_table_id(uint32 table_id, Oid relid)
+{
+	add_key_of_table(table_id, relid, 'T', true);
+	add_key_of_table(table_id, relid, 'K', true);
+}
+
+void
+keys_add_table_as_locked(uint32 table_id, Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	if (compat_lock_held_by_me(&tag, ExclusiveLock) || compat_lock_held_by_me(&tag, AccessExclusiveLock))
+		keys_add_table_id(table_id, relid);
+	else
+		add_key_of_table(table_id, relid, 'T', true);
+}
+
+void
+keys_add_table_light(uint32 table_id, Oid relid)
+{
+	add_key_of_table(table_id, relid, 'T', false);
+	add_key_of_table(table_id, relid, 'L', true);
+}

@@ -1,0 +1,245 @@
+/*-------------------------------------------------------------------------
+ *
+ * mixed.c
+ *		Transactions that change both replicated and ordinary tables.
+ *
+ * A replicated transaction does not wait for its local WAL flush, because the
+ * Raft log makes it durable. After a crash the log restores only the
+ * replicated half, which would break atomicity. So a transaction that also
+ * changes an ordinary permanent table, or runs a schema statement that is not
+ * replicated, is refused unless quorum.mixed_transactions allows it. Temporary
+ * and unlogged tables are exempt, since a crash empties them anyway.
+ *
+ * Foreign tables count as ordinary tables: postgres_fdw commits remotely in
+ * PRE_COMMIT, before the cluster has decided, and a refusal cannot undo that.
+ *
+ * The check is made at statement start, so a statement counts even if it
+ * affects no rows. We track the lowest nesting level at which each kind of
+ * change was seen.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/catalog.h"
+#include "catalog/pg_attribute.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_enum.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_statistic.h"
+#include "catalog/pg_statistic_ext_data.h"
+#include "catalog/pg_trigger.h"
+#include "catalog/pg_type.h"
+#include "commands/extension.h"
+#include "executor/executor.h"
+#include "nodes/plannodes.h"
+#include "parser/parsetree.h"
+#include "utils/lsyscache.h"
+
+#include "rows/callbacks.h"
+#include "node/session.h"
+#include "rows/capture.h"
+#include "rows/session.h"
+#include "rows/keys_internal.h"
+#include "rows/tables.h"
+
+static int	replicated_level = 0;	/* 0: none seen */
+static int	other_level = 0;
+static char other_what[2 * NAMEDATALEN + 32];
+static bool other_is_foreign = false;
+static bool other_is_asynchronous = false;
+static bool warned = false;
+
+static void
+mixed_report_error(void)
+{
+	if (quorum_mixed_transactions == QUORUM_MIXED_ALLOW || warned)
+		return;
+	warned = quorum_mixed_transactions == QUORUM_MIXED_WARN;
+	ereport(quorum_mixed_transactions == QUORUM_MIXED_WARN ? WARNING : ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("a transaction cannot change both replicated tables and %s", other_what),
+			 errdetail("%s", other_is_foreign ?
+					   "The foreign server would keep its part when the cluster refuses the transaction." :
+					   "After a crash of this server only the replicated changes would be recovered."),
+			 other_is_asynchronous ? errhint("Use two transactions.") :
+			 errhint("Use two transactions, add the table to the cluster with quorum.add_table, "
+					 "run schema changes through quorum.execute_ddl, "
+					 "or set quorum.mixed_transactions to \"allow\".")));
+}
+
+static void
+mixed_note(int *level)
+{
+	int			now = GetCurrentTransactionNestLevel();
+
+	if (*level == 0 || now < *level)
+		*level = now;
+}
+
+void
+mixed_replicated_change(void)
+{
+	mixed_note(&replicated_level);
+	if (other_level != 0)
+		mixed_report_error();
+}
+
+bool
+mixed_has_replicated_change(void)
+{
+	return replicated_level != 0;
+}
+
+/*
+ * If the whole database is replicated, warn once about writing to a table that
+ * is not.
+ */
+static void
+report_left_out(Oid relid)
+{
+	static HTAB *written = NULL;
+	HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(Oid)};
+	bool		found;
+
+	if (written == NULL)
+		written = hash_create("pg_quorum tables left out", 16, &ctl, HASH_ELEM | HASH_BLOBS);
+	(void) hash_search(written, &relid, HASH_ENTER, &found);
+	if (!found && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE && !keys_is_asynchronous(relid) &&
+		!tables_is_own_namespace(get_rel_namespace(relid)) && ddl_callbacks.is_whole_database())
+		ereport(NOTICE,
+				(errmsg("table \"%s\" is not replicated, so its rows change on this server only", get_rel_name(relid))));
+}
+
+static void
+ordinary_change(Oid relid)
+{
+	if (ddl_callbacks.will_be_replicated(relid))
+	{
+		mixed_replicated_change();
+		return;
+	}
+	if (other_level == 0)
+	{
+		other_is_foreign = get_rel_relkind(relid) == RELKIND_FOREIGN_TABLE;
+		other_is_asynchronous = !other_is_foreign && keys_is_asynchronous(relid);
+		snprintf(other_what, sizeof(other_what), "%s table \"%s\"",
+				 other_is_foreign ? "foreign" : other_is_asynchronous ? "asynchronous" : "ordinary", get_rel_name(relid));
+	}
+	mixed_note(&other_level);
+	if (replicated_level != 0)
+		mixed_report_error();
+	report_left_out(relid);
+}
+
+/*
+ * Nothing captures a direct change of a system catalog. It is refused where members that differ
+ * could not store each other's rows, or would not send them. Scripts of extensions run on all members.
+ */
+static void
+catalog_change(Oid relid)
+{
+	bool		stops_members = relid == AttributeRelationId || relid == EnumRelationId || relid == InheritsRelationId ||
+		relid == TriggerRelationId || relid == TypeRelationId;
+
+	if (creating_extension || quorum_replicate_ddl == QUORUM_DDL_OFF || !node_in_cluster() || node_is_alone() ||
+		relid == StatisticRelationId || relid == StatisticExtDataRelationId)
+		return;
+	ereport(stops_members ? ERROR : WARNING,
+			(errcode(stops_members ? ERRCODE_FEATURE_NOT_SUPPORTED : ERRCODE_WARNING),
+			 errmsg("direct changes of system catalog \"%s\" are not replicated", get_rel_name(relid)),
+			 errhint("Use a schema statement, or set quorum.replicate_ddl to \"off\" and make the change on each member.")));
+}
+
+void
+mixed_check_target(Oid relid, RelKind kind)
+{
+	switch (kind)
+	{
+		case REL_ORDINARY:
+			ordinary_change(relid);
+			break;
+		case REL_REPLICATED:
+			/* fail now rather than with the first row */
+			if (!node_is_member())
+				node_require_member();
+			break;
+		case REL_FREE:
+			if (IsCatalogRelationOid(relid))
+				catalog_change(relid);
+			else if (get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
+				report_left_out(relid);
+			break;
+	}
+}
+
+void
+mixed_local_ddl(const char *what)
+{
+	if (other_level == 0)
+	{
+		other_is_foreign = false;
+		snprintf(other_what, sizeof(other_what), "the schema of this server alone (%s)", what);
+	}
+	mixed_note(&other_level);
+	if (replicated_level != 0)
+		mixed_report_error();
+}
+
+/* After ExecutorStart, which has locked the tables. */
+void
+mixed_check_query(QueryDesc *query, int eflags)
+{
+	const PlannedStmt *stmt = query->plannedstmt;
+	ListCell   *lc;
+
+	if (eflags & EXEC_FLAG_EXPLAIN_ONLY)
+		return;
+	foreach(lc, stmt->resultRelations)
+	{
+		Oid			relid = rt_fetch(lfirst_int(lc), stmt->rtable)->relid;
+		RelKind		kind = keys_rel_kind(relid);
+
+		mixed_check_target(relid, kind);
+		if (kind == REL_REPLICATED)
+			async_check_late_changes(relid, query->snapshot);
+	}
+}
+
+bool
+mixed_has_ordinary_change(void)
+{
+	return other_level != 0;
+}
+
+void
+mixed_reset(void)
+{
+	replicated_level = 0;
+	other_level = 0;
+	warned = false;
+}
+
+static void
+end_level(int *level, int nest_level, bool keep)
+{
+	if (*level == nest_level && keep)
+		*level = nest_level - 1;
+	else if (*level >= nest_level)
+		*level = 0;
+}
+
+void
+mixed_subcommit(int nest_level)
+{
+	end_level(&replicated_level, nest_level, true);
+	end_level(&other_level, nest_level, true);
+}
+
+void
+mixed_subabort(int nest_level)
+{
+	end_level(&replicated_level, nest_level, false);
+	end_level(&other_level, nest_level, false);
+}

@@ -1,0 +1,339 @@
+/*-------------------------------------------------------------------------
+ *
+ * packed_value.c
+ *		Arrays, composites and ranges of user-defined types, part by part.
+ *
+ * Their in-memory form holds OIDs. Their text depends on settings, and
+ * PostgreSQL cannot read back all that it writes: the smallest interval, a
+ * time zone of 20 hours, some XML. Their binary send format has both faults.
+ * So each part travels as a column of its type would. No constraint of a
+ * domain is evaluated on the way.
+ *
+ * Integers are 32 bits, high byte first:
+ *
+ *		in memory	length, bytes
+ *		text		string with a terminating zero
+ *		array		ndim, ndim x (length, lower bound), a part for each element
+ *		composite	number of live attributes, a part for each
+ *		range		u8 empty, then for each bound: u8 inclusive, a part (null: infinite)
+ *		multirange	number of ranges, ranges
+ *		part		u8 isnull, and the value unless it is null
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/transam.h"
+#include "catalog/pg_type.h"
+#include "funcapi.h"
+#include "libpq/pqformat.h"
+#include "miscadmin.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/multirangetypes.h"
+#include "utils/rangetypes.h"
+#include "utils/typcache.h"
+
+#include "rows/packed_value.h"
+
+bool
+value_is_object_name(Oid type)
+{
+	switch (type)
+	{
+		case ACLITEMOID:
+		case REGPROCOID:
+		case REGPROCEDUREOID:
+		case REGOPEROID:
+		case REGOPERATOROID:
+		case REGCLASSOID:
+		case REGCOLLATIONOID:
+		case REGTYPEOID:
+		case REGROLEOID:
+		case REGNAMESPACEOID:
+		case REGCONFIGOID:
+		case REGDICTIONARYOID:
+			return true;
+		default:
+			return false;
+	}
+}
+
+ValueForm
+value_form(Oid type)
+{
+	Oid			element;
+	char		typtype;
+
+	type = getBaseType(type);
+	element = get_element_type(type);
+	typtype = get_typtype(type);
+	if (OidIsValid(element))
+		return type < FirstGenbkiObjectId && value_form(element) == VALUE_IN_MEMORY ? VALUE_IN_MEMORY : VALUE_PACKED;
+	if (typtype == TYPTYPE_COMPOSITE)
+		return VALUE_PACKED;
+	if (type < FirstGenbkiObjectId)
+		return value_is_object_name(type) || typtype == TYPTYPE_PSEUDO ? VALUE_TEXT : VALUE_IN_MEMORY;
+	return typtype == TYPTYPE_RANGE || typtype == TYPTYPE_MULTIRANGE ? VALUE_PACKED : VALUE_TEXT;
+}
+
+static int
+count_live_attributes(TupleDesc desc)
+{
+	int			n = 0;
+
+	for (int i = 0; i < desc->natts; i++)
+		n += !TupleDescAttr(desc, i)->attisdropped;
+	return n;
+}
+
+/* ---------- at the origin ---------- */
+
+static void
+pack_part(StringInfo to, Oid type, Datum value, bool isnull)
+{
+	pq_sendbyte(to, isnull);
+	if (!isnull)
+		value_pack(to, type, value);
+}
+
+static void
+pack_array(StringInfo to, ArrayType *array)
+{
+	ArrayIterator elements = array_create_iterator(array, 0, NULL);
+	Datum		value;
+	bool		isnull;
+
+	pq_sendint32(to, ARR_NDIM(array));
+	for (int i = 0; i < ARR_NDIM(array); i++)
+	{
+		pq_sendint32(to, ARR_DIMS(array)[i]);
+		pq_sendint32(to, ARR_LBOUND(array)[i]);
+	}
+	while (array_iterate(elements, &value, &isnull))
+		pack_part(to, ARR_ELEMTYPE(array), value, isnull);
+	array_free_iterator(elements);
+}
+
+static void
+pack_composite(StringInfo to, Oid type, HeapTupleHeader header)
+{
+	HeapTupleData tuple = {.t_len = HeapTupleHeaderGetDatumLength(header),.t_data = header};
+	TupleDesc	desc = lookup_rowtype_tupdesc(type, -1);
+	Datum	   *values = palloc_array(Datum, desc->natts);
+	bool	   *isnull = palloc_array(bool, desc->natts);
+
+	heap_deform_tuple(&tuple, desc, values, isnull);
+	pq_sendint32(to, count_live_attributes(desc));
+	for (int i = 0; i < desc->natts; i++)
+		if (!TupleDescAttr(desc, i)->attisdropped)
+			pack_part(to, TupleDescAttr(desc, i)->atttypid, values[i], isnull[i]);
+	ReleaseTupleDesc(desc);
+}
+
+static void
+pack_range(StringInfo to, const RangeType *range)
+{
+	TypeCacheEntry *type = lookup_type_cache(RangeTypeGetOid(range), TYPECACHE_RANGE_INFO);
+	RangeBound	bounds[2];
+	bool		empty;
+
+	range_deserialize(type, range, &bounds[0], &bounds[1], &empty);
+	pq_sendbyte(to, empty);
+	for (int i = 0; i < lengthof(bounds) && !empty; i++)
+	{
+		pq_sendbyte(to, bounds[i].inclusive);
+		pack_part(to, type->rngelemtype->type_id, bounds[i].val, bounds[i].infinite);
+	}
+}
+
+static void
+pack_multirange(StringInfo to, const MultirangeType *multirange)
+{
+	TypeCacheEntry *type = lookup_type_cache(MultirangeTypeGetOid(multirange), TYPECACHE_MULTIRANGE_INFO);
+
+	pq_sendint32(to, multirange->rangeCount);
+	for (uint32 i = 0; i < multirange->rangeCount; i++)
+		pack_range(to, multirange_get_range(type->rngtype, multirange, i));
+}
+
+static void
+pack_in_memory(StringInfo to, const TypeCacheEntry *type, Datum value)
+{
+	Datum		scratch;
+	Size		len;
+	const char *bytes;
+
+	if (type->typlen == -1)
+		value = PointerGetDatum(PG_DETOAST_DATUM_PACKED(value));
+	bytes = value_to_bytes(value, type->typlen, type->typbyval, &scratch, &len);
+	pq_sendint32(to, (uint32) len);
+	pq_sendbytes(to, bytes, (int) len);
+}
+
+static void
+pack_text(StringInfo to, Oid type, Datum value)
+{
+	Oid			output;
+	bool		varlena;
+	char	   *text;
+
+	getTypeOutputInfo(type, &output, &varlena);
+	text = OidOutputFunctionCall(output, value);
+
+	pq_sendbytes(to, text, (int) strlen(text) + 1);
+}
+
+void
+value_pack(StringInfo to, Oid type, Datum value)
+{
+	const TypeCacheEntry *base = lookup_type_cache(getBaseType(type), 0);
+	ValueForm	form = value_form(base->type_id);
+
+	check_stack_depth();
+	if (form == VALUE_IN_MEMORY)
+		pack_in_memory(to, base, value);
+	else if (form == VALUE_TEXT)
+		pack_text(to, base->type_id, value);
+	else if (base->typtype == TYPTYPE_COMPOSITE)
+		pack_composite(to, base->type_id, DatumGetHeapTupleHeader(value));
+	else if (base->typtype == TYPTYPE_RANGE)
+		pack_range(to, DatumGetRangeTypeP(value));
+	else if (base->typtype == TYPTYPE_MULTIRANGE)
+		pack_multirange(to, DatumGetMultirangeTypeP(value));
+	else
+		pack_array(to, DatumGetArrayTypeP(value));
+}
+
+/* ---------- on the other members ---------- */
+
+static void
+unpack_require(bool condition, Oid type)
+{
+	if (!condition)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATATYPE_MISMATCH),
+				 errmsg("the log has a value that does not suit type %s of this member", format_type_be(type)),
+				 errhint("Types must be defined alike on all members.")));
+}
+
+static Datum
+unpack_part(StringInfo from, Oid type, bool *isnull)
+{
+	*isnull = pq_getmsgbyte(from);
+	return *isnull ? (Datum) 0 : value_unpack(from, type);
+}
+
+static Datum
+unpack_array(StringInfo from, Oid type)
+{
+	const TypeCacheEntry *element = lookup_type_cache(get_element_type(type), 0);
+	uint32		ndim = pq_getmsgint(from, 4);
+	int			dims[MAXDIM];
+	int			lower_bounds[MAXDIM];
+	int			n;
+	Datum	   *values;
+	bool	   *isnull;
+
+	unpack_require(ndim <= MAXDIM, type);
+	for (uint32 i = 0; i < ndim; i++)
+	{
+		dims[i] = (int) pq_getmsgint(from, 4);
+		lower_bounds[i] = (int) pq_getmsgint(from, 4);
+	}
+	n = ArrayGetNItems((int) ndim, dims);
+	values = palloc_array(Datum, n);
+	isnull = palloc_array(bool, n);
+	for (int i = 0; i < n; i++)
+		values[i] = unpack_part(from, element->type_id, &isnull[i]);
+	return PointerGetDatum(construct_md_array(values, isnull, (int) ndim, dims, lower_bounds,
+											  element->type_id, element->typlen, element->typbyval, element->typalign));
+}
+
+static Datum
+unpack_composite(StringInfo from, Oid type)
+{
+	TupleDesc	desc = lookup_rowtype_tupdesc(type, -1);
+	Datum	   *values = palloc0_array(Datum, desc->natts);
+	bool	   *isnull = palloc_array(bool, desc->natts);
+	Datum		result;
+
+	unpack_require((int) pq_getmsgint(from, 4) == count_live_attributes(desc), type);
+	for (int i = 0; i < desc->natts; i++)
+	{
+		isnull[i] = true;
+		if (!TupleDescAttr(desc, i)->attisdropped)
+			values[i] = unpack_part(from, TupleDescAttr(desc, i)->atttypid, &isnull[i]);
+	}
+	result = HeapTupleGetDatum(heap_form_tuple(desc, values, isnull));
+	ReleaseTupleDesc(desc);
+	return result;
+}
+
+static RangeType *
+unpack_range(StringInfo from, Oid type)
+{
+	TypeCacheEntry *range = lookup_type_cache(type, TYPECACHE_RANGE_INFO);
+	RangeBound	bounds[2] = {{.lower = true}, {.lower = false}};
+	bool		empty = pq_getmsgbyte(from);
+
+	for (int i = 0; i < lengthof(bounds) && !empty; i++)
+	{
+		bounds[i].inclusive = pq_getmsgbyte(from);
+		bounds[i].val = unpack_part(from, range->rngelemtype->type_id, &bounds[i].infinite);
+	}
+	return compat_range_serialize(range, &bounds[0], &bounds[1], empty);
+}
+
+static Datum
+unpack_multirange(StringInfo from, Oid type)
+{
+	TypeCacheEntry *range = lookup_type_cache(type, TYPECACHE_MULTIRANGE_INFO)->rngtype;
+	uint32		n = pq_getmsgint(from, 4);
+	RangeType **ranges = palloc_array(RangeType *, n);
+
+	for (uint32 i = 0; i < n; i++)
+		ranges[i] = unpack_range(from, range->type_id);
+	return PointerGetDatum(make_multirange(type, range, (int32) n, ranges));
+}
+
+static Datum
+unpack_in_memory(StringInfo from, const TypeCacheEntry *type)
+{
+	int			len = (int) pq_getmsgint(from, 4);
+
+	unpack_require(type->typlen < 0 || len == type->typlen, type->type_id);
+	return value_from_bytes(pq_getmsgbytes(from, len), len, type->typlen, type->typbyval);
+}
+
+static Datum
+unpack_text(StringInfo from, Oid type)
+{
+	Oid			input;
+	Oid			ioparam;
+
+	getTypeInputInfo(type, &input, &ioparam);
+	return OidInputFunctionCall(input, pstrdup(pq_getmsgrawstring(from)), ioparam, -1);
+}
+
+Datum
+value_unpack(StringInfo from, Oid type)
+{
+	const TypeCacheEntry *base = lookup_type_cache(getBaseType(type), 0);
+	ValueForm	form = value_form(base->type_id);
+
+	check_stack_depth();
+	if (form == VALUE_IN_MEMORY)
+		return unpack_in_memory(from, base);
+	if (form == VALUE_TEXT)
+		return unpack_text(from, base->type_id);
+	if (base->typtype == TYPTYPE_COMPOSITE)
+		return unpack_composite(from, base->type_id);
+	if (base->typtype == TYPTYPE_RANGE)
+		return PointerGetDatum(unpack_range(from, base->type_id));
+	if (base->typtype == TYPTYPE_MULTIRANGE)
+		return unpack_multirange(from, base->type_id);
+	return unpack_array(from, base->type_id);
+}

@@ -1,0 +1,132 @@
+/*-------------------------------------------------------------------------
+ *
+ * release_lock.c
+ *		Releasing relation locks that a decided transaction no longer needs.
+ *
+ * PostgreSQL holds the lock on a table that was read until end of transaction.
+ * Reads have no certification key, so an earlier entry may need that table
+ * exclusively while we wait to commit after that entry: a deadlock. We can
+ * safely release the lock, since portals are closed, deferred triggers have
+ * run and the proposal is decided.
+ *
+ * We keep the lock if rows were written or locked, because it prevents a table
+ * rewrite from losing them. On a replicated table such a transaction has the
+ * table's key, so a conflicting earlier entry would have caused a refusal.
+ *
+ * Locks are released only at the Raft worker's request (apply_conflict.c).
+ * Doing it before every proposal would slow all transactions for a rare case.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "catalog/index.h"
+#include "catalog/pg_class.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "storage/lock.h"
+#include "utils/rel.h"
+#include "utils/resowner.h"
+
+#include "apply/apply.h"
+#include "rows/capture.h"
+#include "compat.h"
+#include "rows/keys_internal.h"
+#include "rows/tables.h"
+#include "rows/writeset_build.h"
+#include "node/session.h"
+
+/* The strongest mode in which this process holds the relation's lock. */
+static LOCKMODE
+strongest_held(const LOCKTAG *tag)
+{
+	LOCKMODE	mode = AccessExclusiveLock;
+
+	while (mode > NoLock && !compat_lock_held_by_me(tag, mode))
+		mode--;
+	return mode;
+}
+
+static bool
+may_have_changed(Oid relid, LOCKMODE held)
+{
+	Relation	rel = try_relation_open(relid, NoLock);
+	Oid			table = relid;
+	bool		changed = false;
+	uint32		table_id;
+	Oid			found;
+	KeyKind		kind;
+
+	if (rel == NULL)
+		return false;
+	switch (rel->rd_rel->relkind)
+	{
+		case RELKIND_INDEX:
+			/* its table is locked, too, unless it is being dropped */
+			table = rel->rd_index->indrelid;
+			/* FALLTHROUGH */
+		case RELKIND_RELATION:
+		case RELKIND_MATVIEW:
+			if (table != relid)
+			{
+				relation_close(rel, NoLock);
+				rel = try_relation_open(table, NoLock);
+				if (rel == NULL)
+					return false;
+			}
+			table_id = tables_id_of(rel);
+			if (table_id == 0)
+				changed = held > AccessShareLock;
+			else
+				changed = writeset_find_key(keys_of_member(keys_seed(table_id, 'T'), node_id()), &found, &found, &kind);
+			break;
+		default:				/* without rows of its own */
+			break;
+	}
+	relation_close(rel, NoLock);
+	return changed;
+}
+
+/* Reassign all locks to the transaction; closed portals may still own some. */
+static void
+gather_locks(ResourceOwner owner)
+{
+	for (ResourceOwner child = compat_first_child(owner); child; child = compat_next_child(child))
+	{
+		Assert(ResourceOwnerGetParent(child) == owner);
+		gather_locks(child);
+		CurrentResourceOwner = child;
+		LockReassignCurrentOwner(NULL, 0);
+	}
+}
+
+void
+release_read_locks(Oid relid)
+{
+	ResourceOwner saved = CurrentResourceOwner;
+	LOCKTAG		tag;
+	LOCKMODE	held;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	held = strongest_held(&tag);
+	/* stronger ones come from schema changes and LOCK TABLE, which have keys */
+	if (held == NoLock || held > RowExclusiveLock || may_have_changed(relid, held))
+		return;
+	gather_locks(TopTransactionResourceOwner);
+	CurrentResourceOwner = TopTransactionResourceOwner;
+	for (LOCKMODE mode = held; mode > NoLock; mode--)
+		while (compat_lock_held_by_me(&tag, mode) && LockRelease(&tag, mode, false))
+			;
+	CurrentResourceOwner = saved;
+}
+
+bool
+conflict_decided_must_abort(void)
+{
+	Oid			relid = conflict_take_release_request();
+
+	if (OidIsValid(relid))
+		release_read_locks(relid);
+	return conflict_is_victim();
+}

@@ -1,0 +1,299 @@
+/*-------------------------------------------------------------------------
+ *
+ * rowlocks_modify.c
+ *		Keys for rows that UPDATE, DELETE, MERGE or ON CONFLICT locked but did
+ *		not change.
+ *
+ * This happens when a row fails the recheck after a concurrent update, when a
+ * BEFORE trigger returns NULL, or when ON CONFLICT DO UPDATE ... WHERE is
+ * false. The row stays locked and would block the apply worker, so it needs
+ * keys, but no AFTER trigger fires for it.
+ *
+ * We wrap the input of the ModifyTable node. If the processed-row count has
+ * not increased when the next row is fetched, the previous row was not
+ * changed; we look up its latest version and add keys if this transaction has
+ * locked it. Changed rows thus cost one comparison. Nodes in a WITH clause do
+ * not count rows, so there every row is looked up. ON CONFLICT exposes the
+ * conflicting row only to its own expressions, so we wrap one of those too.
+ *
+ * With quorum.row_locks = cluster, candidates come through a RowWindow, except
+ * for INSERT.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/transam.h"
+#include "access/xact.h"
+#include "executor/executor.h"
+#include "executor/nodeModifyTable.h"
+#include "nodes/execnodes.h"
+#include "nodes/nodeFuncs.h"
+#include "nodes/plannodes.h"
+#include "parser/parsetree.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "node/session.h"
+#include "rows/capture.h"
+#include "rows/keys.h"
+#include "rows/row_window.h"
+
+/* A ModifyTable node that is watched; in the query's memory. */
+typedef struct Modified
+{
+	struct Modified *next;
+	ModifyTableState *node;
+	ExecProcNodeMtd input;		/* of its outer plan */
+	RowWindow  *window;			/* or NULL */
+	TupleTableSlot *candidate;	/* what the input returned last, or NULL */
+	uint64		processed;		/* by the query, before that */
+
+	/* ON CONFLICT DO UPDATE: the expression, and the row it saw since then */
+	ExprState  *expression;
+	ExprStateEvalFunc evaluate;
+	Oid			existing_relid;
+	ItemPointerData existing;
+	MemoryContextCallback at_end;
+} Modified;
+
+static Modified *modified = NULL;
+
+static void
+rowlocks_modify_unwatch(void *arg)
+{
+	for (Modified **at = &modified; *at; at = &(*at)->next)
+	{
+		if (*at == arg)
+		{
+			*at = (*at)->next;
+			return;
+		}
+	}
+}
+
+/*
+ * The newest version of the row at tid goes into the slot, if this transaction has
+ * locked and not changed it.
+ */
+static bool
+find_locked(Relation rel, ItemPointer tid, TupleTableSlot *slot)
+{
+	while (table_tuple_fetch_row_version(rel, tid, SnapshotAny, slot))
+	{
+		HeapTupleHeader tuple = ExecFetchSlotHeapTuple(slot, false, NULL)->t_data;
+		TransactionId changed_by;
+
+		if (tuple->t_infomask & HEAP_XMAX_INVALID)
+			return false;
+		if (HEAP_XMAX_IS_LOCKED_ONLY(tuple->t_infomask))
+			return (tuple->t_infomask & HEAP_XMAX_IS_MULTI) != 0 ||
+				TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmax(tuple));
+		changed_by = HeapTupleHeaderGetUpdateXid(tuple);
+		if (TransactionIdIsCurrentTransactionId(changed_by))
+			return false;
+		if (!TransactionIdDidCommit(changed_by))
+			return (tuple->t_infomask & HEAP_XMAX_IS_MULTI) != 0;
+		if (HeapTupleHeaderIndicatesMovedPartitions(tuple) ||
+			ItemPointerEquals(&tuple->t_ctid, tid))
+			return false;
+		*tid = tuple->t_ctid;
+	}
+	return false;
+}
+
+static void
+note_locked(Relation rel, ItemPointer tid, LockTupleMode mode)
+{
+	RelPlan    *plan = keys_plan(rel);
+	TupleTableSlot *slot;
+
+	if (plan->kind != REL_REPLICATED)
+		return;
+	slot = table_slot_create(rel, NULL);
+	if (find_locked(rel, tid, slot))
+		keys_add_lock(plan, slot, mode, node_snapshot_index());
+	ExecDropSingleTupleTableSlot(slot);
+}
+
+static LockTupleMode
+lock_mode(ModifyTableState *node, ResultRelInfo *result)
+{
+	return node->operation == CMD_DELETE || node->operation == CMD_MERGE ?
+		LockTupleExclusive : ExecUpdateLockMode(node->ps.state, result);
+}
+
+/* The table and row that a candidate names; NULL: none. */
+static ResultRelInfo *
+row_of(ModifyTableState *node, TupleTableSlot *candidate, ItemPointer tid)
+{
+	ResultRelInfo *result = node->resultRelInfo;
+	Datum		value;
+	bool		isnull;
+
+	if (AttributeNumberIsValid(node->mt_resultOidAttno))
+	{
+		value = ExecGetJunkAttribute(candidate, node->mt_resultOidAttno, &isnull);
+		result = isnull ? NULL : ExecLookupResultRelByOid(node, DatumGetObjectId(value), true, false);
+	}
+	if (result == NULL || result->ri_RelationDesc->rd_rel->relkind != RELKIND_RELATION ||
+		!AttributeNumberIsValid(result->ri_RowIdAttNo))
+		return NULL;
+	value = ExecGetJunkAttribute(candidate, result->ri_RowIdAttNo, &isnull);
+	if (isnull)
+		return NULL;
+	*tid = *(ItemPointer) DatumGetPointer(value);
+	return result;
+}
+
+static void
+note_candidate(Modified *watch)
+{
+	ItemPointerData tid;
+	ResultRelInfo *result = row_of(watch->node, watch->candidate, &tid);
+
+	if (result != NULL)
+		note_locked(result->ri_RelationDesc, &tid, lock_mode(watch->node, result));
+}
+
+/* For its RowWindow. */
+static void
+row_to_lock(RowWindow *window, void *node, TupleTableSlot *candidate)
+{
+	ItemPointerData tid;
+	ResultRelInfo *result = row_of(node, candidate, &tid);
+
+	if (result != NULL)
+		row_window_add(window, result->ri_RelationDesc, &tid, false, LockWaitBlock);
+}
+
+static void
+note_existing(Modified *watch)
+{
+	Relation	rel = table_open(watch->existing_relid, NoLock);
+
+	note_locked(rel, &watch->existing, ExecUpdateLockMode(watch->node->ps.state, watch->node->resultRelInfo));
+	table_close(rel, NoLock);
+}
+
+static TupleTableSlot *
+next_candidate(PlanState *state)
+{
+	Modified   *watch = modified;
+	EState	   *estate = state->state;
+
+	while (outerPlanState(&watch->node->ps) != state)
+		watch = watch->next;
+	if (watch->candidate != NULL &&
+		(estate->es_processed == watch->processed || !watch->node->canSetTag))
+	{
+		if (watch->node->operation != CMD_INSERT)
+			note_candidate(watch);
+		else if (OidIsValid(watch->existing_relid))
+			note_existing(watch);
+	}
+	watch->existing_relid = InvalidOid;
+	watch->candidate = watch->window ? row_window_next(watch->window) : watch->input(state);
+	if (TupIsNull(watch->candidate))
+		watch->candidate = NULL;
+	watch->processed = estate->es_processed;
+	return watch->candidate;
+}
+
+/* The first evaluation replaces evalfunc. */
+static Datum
+evaluate_and_note(ExprState *expression, ExprContext *context, bool *isnull)
+{
+	Modified   *watch = modified;
+	Datum		result;
+
+	while (watch->expression != expression)
+		watch = watch->next;
+	watch->existing_relid = context->ecxt_scantuple->tts_tableOid;
+	watch->existing = context->ecxt_scantuple->tts_tid;
+	expression->evalfunc = watch->evaluate;
+	result = expression->evalfunc(expression, context, isnull);
+	watch->evaluate = expression->evalfunc;
+	expression->evalfunc = evaluate_and_note;
+	return result;
+}
+
+static void
+watch_node(ModifyTableState *node)
+{
+	MemoryContext context = node->ps.state->es_query_cxt;
+	PlanState  *input = outerPlanState(&node->ps);
+	OnConflictSetState *conflict = node->resultRelInfo->ri_onConflict;
+	Modified   *watch;
+
+	if (node->operation == CMD_INSERT &&
+		((ModifyTable *) node->ps.plan)->onConflictAction != ONCONFLICT_UPDATE)
+		return;
+	watch = MemoryContextAllocZero(context, sizeof(Modified));
+	watch->node = node;
+	watch->input = input->ExecProcNodeReal;
+	if (node->operation != CMD_INSERT && row_window_is_wanted())
+		watch->window = row_window_create(input, watch->input, node, row_to_lock, LockWaitBlock, true, NULL);
+	input->ExecProcNodeReal = next_candidate;
+	if (node->operation == CMD_INSERT)
+	{
+		watch->expression = conflict->oc_WhereClause ? conflict->oc_WhereClause :
+			&conflict->oc_ProjInfo->pi_state;
+		watch->evaluate = watch->expression->evalfunc;
+		watch->expression->evalfunc = evaluate_and_note;
+	}
+	watch->next = modified;
+	watch->at_end.func = rowlocks_modify_unwatch;
+	watch->at_end.arg = watch;
+	MemoryContextRegisterResetCallback(context, &watch->at_end);
+	modified = watch;
+}
+
+static bool
+is_watched(const ModifyTableState *node)
+{
+	for (Modified *at = modified; at; at = at->next)
+		if (at->node == node)
+			return true;
+	return false;
+}
+
+static bool
+find_nodes(PlanState *state, void *context)
+{
+	if (state == NULL)
+		return false;
+	if (IsA(state, ModifyTableState) && !is_watched((ModifyTableState *) state))
+		watch_node((ModifyTableState *) state);
+	return planstate_tree_walker(state, find_nodes, context);
+}
+
+static bool
+changes_replicated_table(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->resultRelations)
+	{
+		if (keys_rel_kind(rt_fetch(lfirst_int(lc), stmt->rtable)->relid) == REL_REPLICATED)
+			return true;
+	}
+	return false;
+}
+
+/* After ExecutorStart, and after rowlocks_watch(), which wraps below this. */
+void
+rowlocks_watch_changes(QueryDesc *query)
+{
+	ListCell   *lc;
+
+	if (!changes_replicated_table(query->plannedstmt))
+		return;
+	/* those of WITH clauses are not reached from the top */
+	foreach(lc, query->estate->es_auxmodifytables)
+		(void) find_nodes(lfirst(lc), NULL);
+	(void) find_nodes(query->planstate, NULL);
+}

@@ -1,0 +1,392 @@
+/*-------------------------------------------------------------------------
+ *
+ * tables.c
+ *		Mapping between replicated relations and their cluster-wide numbers.
+ *
+ * Each process caches the number-to-OID map and the OIDs of our own catalog
+ * objects. Both caches are reset by a relcache invalidation of
+ * quorum.replicated_table. Changing its rows does not send one, so
+ * table_commands.c does so explicitly.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/partition.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_index.h"
+#include "commands/trigger.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "compat.h"
+#include "lib/own_table.h"
+#include "rows/tables.h"
+
+/* Columns of quorum.replicated_table (src/rows/20_tables.sql). */
+#define Anum_table_id	1
+#define Anum_relid		2
+
+static Oid	catalog_oid = InvalidOid;
+static Oid	namespace_oid = InvalidOid;
+
+/* The extension's own replicated tables, by number from TABLES_FIRST_OWN_ID on. */
+static const char *const own_names[] = {"idempotency", "saga", "saga_step", "register_config", "staged_rows"};
+static Oid	own_oids[lengthof(own_names)];
+static HTAB *numbers = NULL;
+
+typedef struct NumberEntry
+{
+	uint32		table_id;
+	Oid			relid;
+} NumberEntry;
+
+static void
+drop_numbers(void)
+{
+	if (numbers)
+		hash_destroy(numbers);
+	numbers = NULL;
+}
+
+void
+tables_relation_invalidated(Oid relid)
+{
+	if (OidIsValid(relid) && relid != catalog_oid)
+		return;
+	drop_numbers();
+	catalog_oid = InvalidOid;
+	namespace_oid = InvalidOid;
+	memset(own_oids, 0, sizeof(own_oids));
+}
+
+Oid
+tables_catalog_oid_cached(void)
+{
+	return catalog_oid;
+}
+
+Oid
+tables_catalog_oid(void)
+{
+	if (!OidIsValid(catalog_oid))
+	{
+		namespace_oid = get_namespace_oid("quorum", true);
+		if (OidIsValid(namespace_oid))
+			catalog_oid = get_relname_relid("replicated_table", namespace_oid);
+	}
+	return catalog_oid;
+}
+
+bool
+tables_is_own_namespace(Oid namespace_id)
+{
+	(void) tables_catalog_oid();
+	return OidIsValid(namespace_oid) && namespace_id == namespace_oid;
+}
+
+Oid
+tables_storage_of(Oid relid)
+{
+	if (get_rel_relkind(relid) != RELKIND_VIEW)
+		return relid;
+	return get_relname_relid(psprintf("_%s", get_rel_name(relid)), get_rel_namespace(relid));
+}
+
+void
+tables_forget_caches(void)
+{
+	if (OidIsValid(tables_catalog_oid()))
+		CacheInvalidateRelcacheByRelid(catalog_oid);
+}
+
+/* ---------- by relation ---------- */
+
+static bool
+is_capture_function(Oid function)
+{
+	char	   *name = get_func_name(function);
+	bool		ours = name != NULL && strcmp(name, "capture") == 0 &&
+		tables_is_own_namespace(get_func_namespace(function));
+
+	if (name)
+		pfree(name);
+	return ours;
+}
+
+/* Is the number registered for this table or for its partition root? */
+static bool
+is_registered(uint32 table_id, Relation rel)
+{
+	Oid			known = tables_oid_of(table_id);
+	List	   *ancestors;
+	bool		above;
+
+	if (!OidIsValid(known))
+		return false;
+	if (known == RelationGetRelid(rel))
+		return true;
+	if (!rel->rd_rel->relispartition)
+		return false;
+	ancestors = get_partition_ancestors(RelationGetRelid(rel));
+	above = ancestors != NIL && llast_oid(ancestors) == known;
+	list_free(ancestors);
+	return above;
+}
+
+bool
+tables_has_triggers(Relation rel)
+{
+	const TriggerDesc *triggers = rel->trigdesc;
+
+	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
+		if (strcmp(triggers->triggers[i].tgname, CAPTURE_TRIGGER) == 0 ||
+			strcmp(triggers->triggers[i].tgname, CAPTURE_TRUNCATE_TRIGGER) == 0)
+			return true;
+	return false;
+}
+
+uint32
+tables_id_of(Relation rel)
+{
+	const TriggerDesc *triggers = rel->trigdesc;
+
+	if (triggers == NULL)
+		return 0;
+	for (int i = 0; i < triggers->numtriggers; i++)
+	{
+		const Trigger *trigger = &triggers->triggers[i];
+
+		/* names are sorted, and ours comes early */
+		if (strcmp(trigger->tgname, CAPTURE_TRIGGER) == 0 && trigger->tgnargs >= 1 &&
+			is_capture_function(trigger->tgfoid))
+		{
+			uint32		table_id = (uint32) strtoul(trigger->tgargs[0], NULL, 10);
+
+			return is_registered(table_id, rel) ? table_id : 0;
+		}
+	}
+	return 0;
+}
+
+bool
+tables_is_asynchronous(Relation rel)
+{
+	const TriggerDesc *triggers = rel->trigdesc;
+
+	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
+		if (strcmp(triggers->triggers[i].tgname, CAPTURE_TRIGGER) == 0)
+			return triggers->triggers[i].tgnargs == 2 && tables_id_of(rel) != 0;
+	return false;
+}
+
+bool
+tables_is_asynchronous_oid(Oid relid)
+{
+	Relation	rel = try_relation_open(relid, AccessShareLock);
+	bool		answer = rel != NULL && tables_is_asynchronous(rel);
+
+	if (rel)
+		relation_close(rel, AccessShareLock);
+	return answer;
+}
+
+uint32
+tables_id_of_oid(Oid relid)
+{
+	Relation	rel = try_relation_open(relid, AccessShareLock);
+	uint32		id = 0;
+
+	if (rel)
+	{
+		if (!tables_is_own_namespace(RelationGetNamespace(rel)))
+			id = tables_id_of(rel);
+		relation_close(rel, AccessShareLock);
+	}
+	return id;
+}
+
+/*
+ * Can this index identify rows? It must be immediate, on plain NOT NULL
+ * columns.
+ */
+static bool
+identifies_rows(Relation rel, Relation index)
+{
+	Form_pg_index form = index->rd_index;
+
+	if (!form->indisunique || !form->indimmediate || !form->indislive ||
+		!heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL))
+		return false;
+	for (int i = 0; i < form->indnkeyatts; i++)
+		if (form->indkey.values[i] <= 0 ||
+			!TupleDescAttr(RelationGetDescr(rel), form->indkey.values[i] - 1)->attnotnull)
+			return false;
+	return true;
+}
+
+static bool
+comes_first(Relation index, Relation other)
+{
+	Form_pg_index a = index->rd_index;
+	Form_pg_index b = other->rd_index;
+
+	if (a->indnkeyatts != b->indnkeyatts)
+		return a->indnkeyatts < b->indnkeyatts;
+	for (int i = 0; i < a->indnkeyatts; i++)
+		if (a->indkey.values[i] != b->indkey.values[i])
+			return a->indkey.values[i] < b->indkey.values[i];
+	return strcmp(RelationGetRelationName(index), RelationGetRelationName(other)) < 0;
+}
+
+/*
+ * Choose a unique index as the row identity.
+ *
+ * All members must make the same choice at each log index, or they would use
+ * different keys for the same row. Constraints are created and dropped by log
+ * entries, so we can choose among them by their definitions. A plain index
+ * built CONCURRENTLY may exist on only some members, so it is used only if it
+ * is the sole candidate. A member that lacks it, or has a second one, falls
+ * back to the table's key, which conflicts with all writers.
+ */
+static Oid
+unique_identity(Relation rel)
+{
+	List	   *indexes = RelationGetIndexList(rel);
+	Relation	constraint = NULL;
+	Oid			plain = InvalidOid;
+	int			nplain = 0;
+	Oid			chosen;
+	ListCell   *lc;
+
+	foreach(lc, indexes)
+	{
+		Relation	index = index_open(lfirst_oid(lc), AccessShareLock);
+
+		if (identifies_rows(rel, index))
+		{
+			if (!OidIsValid(get_index_constraint(lfirst_oid(lc))))
+			{
+				nplain++;
+				plain = index->rd_index->indisvalid ? lfirst_oid(lc) : InvalidOid;
+			}
+			else if (constraint == NULL || comes_first(index, constraint))
+			{
+				if (constraint)
+					index_close(constraint, AccessShareLock);
+				constraint = index;
+				continue;
+			}
+		}
+		index_close(index, AccessShareLock);
+	}
+	list_free(indexes);
+	if (constraint == NULL)
+		return nplain == 1 ? plain : InvalidOid;
+	chosen = RelationGetRelid(constraint);
+	index_close(constraint, AccessShareLock);
+	return chosen;
+}
+
+Oid
+tables_identity_index(Relation rel)
+{
+	Oid			primary = compat_primary_key_index(rel);
+
+	if (OidIsValid(primary))
+		return primary;
+	if (rel->rd_rel->relreplident == REPLICA_IDENTITY_INDEX &&
+		OidIsValid(RelationGetReplicaIndex(rel)))
+		return RelationGetReplicaIndex(rel);
+	return unique_identity(rel);
+}
+
+/* ---------- by number ---------- */
+
+static void
+load_numbers(void)
+{
+	HASHCTL		ctl;
+	Relation	catalog;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	HTAB	   *fresh;
+
+	memset(&ctl, 0, sizeof(ctl));
+	ctl.keysize = sizeof(uint32);
+	ctl.entrysize = sizeof(NumberEntry);
+	ctl.hcxt = TopMemoryContext;
+
+	/* Opening the table processes invalidations, so we read current data. */
+	catalog = own_table_check(table_open(catalog_oid, AccessShareLock));
+	fresh = hash_create("pg_quorum table numbers", 64, &ctl,
+						HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		bool		isnull;
+		uint32		id = DatumGetUInt32(heap_getattr(tuple, Anum_table_id,
+													 RelationGetDescr(catalog), &isnull));
+		Oid			relid = DatumGetObjectId(heap_getattr(tuple, Anum_relid,
+														  RelationGetDescr(catalog), &isnull));
+
+		if (!isnull)
+			((NumberEntry *) hash_search(fresh, &id, HASH_ENTER, NULL))->relid = relid;
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	drop_numbers();
+	numbers = fresh;
+}
+
+Oid
+tables_oid_of(uint32 table_id)
+{
+	NumberEntry *entry;
+
+	if (!OidIsValid(tables_catalog_oid()))
+		return InvalidOid;
+	if (table_id >= TABLES_FIRST_OWN_ID)
+	{
+		uint32		i = table_id - TABLES_FIRST_OWN_ID;
+
+		if (i >= lengthof(own_names))
+			return InvalidOid;
+		if (!OidIsValid(own_oids[i]))
+			own_oids[i] = tables_storage_of(get_relname_relid(own_names[i], namespace_oid));
+		return own_oids[i];
+	}
+	if (numbers == NULL)
+		load_numbers();
+	entry = hash_search(numbers, &table_id, HASH_FIND, NULL);
+	return entry ? entry->relid : InvalidOid;
+}
+
+uint32
+tables_registered_id(Oid relid)
+{
+	HASH_SEQ_STATUS all;
+	NumberEntry *entry;
+	uint32		table_id = 0;
+
+	if (numbers == NULL)
+		load_numbers();
+	hash_seq_init(&all, numbers);
+	while ((entry = hash_seq_search(&all)) != NULL)
+		if (entry->relid == relid)
+			table_id = entry->table_id;
+	return table_id;
+}

@@ -1,0 +1,136 @@
+/*-------------------------------------------------------------------------
+ *
+ * writeset_build.h
+ *		Building the write set of this process's current transaction.
+ *
+ * Everything is private to the process. The caller brackets a record:
+ *
+ *	writeset_begin(cid); writeset_put_*(...); writeset_end();
+ *
+ * An error inside the bracket is harmless: it ends the (sub)transaction, which
+ * drops whatever was written since its start.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_WRITESET_BUILD_H
+#define PGQ_WRITESET_BUILD_H
+
+#include "postgres.h"
+
+#include "node/session.h"
+
+/* ---------- records ---------- */
+
+extern void writeset_begin(CommandId cid);
+extern void writeset_put_byte(uint8 value);
+extern void writeset_put_varint(uint64 value);
+extern void writeset_put_bytes(const void *data, Size len);
+extern void writeset_put_string(const char *text);	/* varint length, bytes */
+extern void writeset_put_value(char kind, const void *data, Size len);	/* kind, then the same */
+extern void writeset_end(void);
+
+/*
+ * A counter that changes whenever the next record might not follow the
+ * previous one in the final entry. Records must then repeat any context they
+ * rely on.
+ */
+extern uint64 writeset_stretch(void);
+
+/*
+ * Redirect encoded rows (row_encode.h) to a separate buffer, until
+ * writeset_divert_end() or the end of the (sub)transaction.
+ */
+extern void writeset_divert(void);
+extern const char *writeset_diverted(Size *len, uint32 *nrecords);
+extern void writeset_divert_empty(void);
+extern void writeset_divert_end(void);
+
+/* ---------- pieces, for stream.c ---------- */
+
+/* Are there more than min_len bytes of new records, in their final order so far? */
+extern bool writeset_has_piece(Size min_len);
+
+/* Hand out those records. They stay valid until the next one is begun. */
+extern void writeset_take_piece(NodePart *records, uint32 *nrecords);
+
+/*
+ * Reduce the sealed records to those that have not been handed out. False if
+ * they do not begin with the earlier pieces.
+ */
+extern bool writeset_last_piece(NodePart *records, uint32 *nrecords);
+
+/* ---------- keys ---------- */
+
+/* What a key stands for, to name it when it conflicts. */
+typedef enum KeyKind
+{
+	KEY_TABLE,
+	KEY_ROW,
+	KEY_IDENTITY,
+	KEY_UNIQUE,
+	KEY_INEXACT,				/* stands for many values of an index (keys.c) */
+	KEY_CATALOG,
+	KEY_OBJECT,					/* relid: OID of any catalog object; indexid:
+								 * its class */
+	KEY_FENCE					/* relid: number of the fence (lock_fence.c) */
+} KeyKind;
+
+/* Number of this transaction for (relation, index, kind); 0 when there are too many. */
+extern uint32 writeset_origin(Oid relid, Oid indexid, KeyKind kind);
+extern void writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origin);
+
+/* Gives all keys of that kind a later snapshot index. */
+extern void writeset_advance_keys(KeyKind kind, uint64 snapshot_index);
+
+/* The same for the keys that were added between two values of writeset_key_count(). */
+extern void writeset_advance_key_range(uint32 first, uint32 end, uint64 snapshot_index);
+
+/* Counts transactions that built something here; caches compare with it. */
+extern uint64 writeset_serial(void);
+
+/* For what lives as long as the write set. */
+extern MemoryContext writeset_context(void);
+
+/* ---------- the transaction ---------- */
+
+/* Set by the writers of records; a rolled-back savepoint does not clear them. */
+typedef struct WritesetContents
+{
+	bool		statements;
+	bool		truncates;
+	bool		nested_statements;	/* issued while another statement was
+									 * running */
+	bool		table_scans;	/* by statements: slow, or may fail on another
+								 * member */
+	bool		ordinary_scans; /* of tables whose rows are each member's own */
+	bool		text_values;	/* or names of partitions */
+	bool		own_rows;		/* changes rows that the transaction inserted */
+	bool		long_values;	/* values that fit only when compressed */
+	bool		object_names;	/* values that name catalog objects */
+	int64		evaluation_us;	/* spent on index expressions of its rows */
+	List	   *queues;			/* ids for keys_before_commit() */
+} WritesetContents;
+
+extern WritesetContents writeset_contents;
+
+extern bool writeset_has_records(void);
+extern bool writeset_has_keys(void);
+extern uint32 writeset_key_count(void); /* may include duplicates */
+
+/* Payload, in at most WRITESET_PARTS parts; lives until writeset_reset(). */
+#define WRITESET_PARTS 2
+extern int	writeset_seal(NodePart *parts);
+
+/* What a key of the sealed set stands for; false: not ours. */
+extern bool writeset_find_key(uint64 key, Oid *relid, Oid *indexid, KeyKind *kind);
+
+/* When there is nothing to seal: rolled-back savepoints may have spilled. */
+extern void writeset_close_file(void);
+
+extern void writeset_reset(void);	/* end of the transaction */
+
+/* Sub-transaction ends; called while it is still the current one. */
+extern void writeset_subcommit(int nest_level);
+extern void writeset_subabort(int nest_level);
+
+#endif							/* PGQ_WRITESET_BUILD_H */

@@ -1,0 +1,68 @@
+/*-------------------------------------------------------------------------
+ *
+ * writeset_put.c
+ *		See writeset_put.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "entry/entry.h"
+#include "rows/writeset_put.h"
+#include "lib/bytes.h"
+
+void
+ws_put_varint(StringInfo to, uint64 value)
+{
+	uint8		bytes[BYTES_MAX_VARINT];
+
+	appendBinaryStringInfo(to, (char *) bytes, put_varint(bytes, value) - bytes);
+}
+
+void
+ws_put_fixed(StringInfo to, uint64 value, int bytes)
+{
+	char		out[sizeof(value)];
+
+	put_int(out, value, bytes);
+	appendBinaryStringInfo(to, out, bytes);
+}
+
+void
+ws_put_string(StringInfo to, const char *text)
+{
+	ws_put_varint(to, strlen(text));
+	appendStringInfoString(to, text);
+}
+
+void
+ws_encode_header(uint8 *to, uint16 flags, uint32 nkeys, uint32 nrecords, uint64 max_snapshot_index)
+{
+	*to++ = WS_VERSION;
+	*to++ = WS_KIND_TRANSACTION;
+	to = put_int(to, flags, 2);
+	to = put_u32(to, nkeys);
+	to = put_u32(to, nrecords);
+	to = put_u32(to, 0);
+	put_u64(to, max_snapshot_index);
+}
+
+void
+ws_put_header(StringInfo to, uint16 flags, uint32 nkeys, uint64 snapshot_index)
+{
+	uint8		header[WS_HEADER_SIZE];
+
+	ws_encode_header(header, flags, nkeys, 1, snapshot_index);
+	appendBinaryStringInfo(to, (char *) header, sizeof(header));
+}
+
+void
+ws_put_statement(StringInfo to, const char *role, const char *search_path, const char *statement)
+{
+	appendStringInfoCharMacro(to, 'X');
+	appendStringInfoCharMacro(to, '\0');	/* must not fail */
+	ws_put_string(to, role);
+	ws_put_string(to, search_path);
+	ws_put_varint(to, 0);		/* settings */
+	ws_put_string(to, statement);
+}
