@@ -68,7 +68,7 @@ AS 'MODULE_PATHNAME', 'quorum_try_statements' LANGUAGE C VOLATILE STRICT PARALLE
 REVOKE ALL ON FUNCTION quorum._try_statements(bigint, bytea) FROM PUBLIC;
 
 -- Applies the write set of another member's transaction that is not decided yet, and
--- commits when its entry is next in the log (src/apply_worker/apply_ahead.c).
+-- commits when its entry is next in the log (src/apply/apply_ahead.c).
 CREATE FUNCTION quorum._apply_ahead(node bigint, incarnation bigint, counter bigint, applied_index bigint,
 	try_rows boolean) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_apply_ahead' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;

@@ -75,7 +75,7 @@ REVOKE ALL ON FUNCTION quorum._range_digests(regclass, text[]) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._verify_table(integer, text[]) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.verify(regclass) TO quorum_admin;
 
--- The last resort if an entry cannot be applied (src/tablesync/skip_entry.c)
+-- The last resort if an entry cannot be applied (src/membership/skip_entry.c)
 CREATE FUNCTION quorum.skip_entry(index bigint, reason text, everywhere boolean DEFAULT false) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_skip_entry' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum.skip_entry(bigint, text, boolean) FROM PUBLIC;

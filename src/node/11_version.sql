@@ -1,4 +1,4 @@
--- The cluster's version: the lowest of its members (src/session/version.h)
+-- The cluster's version: the lowest of its members (src/node/version.h)
 
 -- No row stands for 1.0.
 CREATE TABLE quorum._version (version text NOT NULL);
@@ -36,7 +36,7 @@ COMMENT ON FUNCTION quorum.require_version(text, text) IS 'raises 0A000, and nam
 CREATE FUNCTION quorum._version_raised(version text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_version_raised' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
--- The log's command (src/apply_worker/cluster_version.c).
+-- The log's command (src/apply/cluster_version.c).
 CREATE FUNCTION quorum._raise_version(new_version text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

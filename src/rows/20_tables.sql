@@ -17,14 +17,14 @@ GRANT SELECT ON quorum.replicated_table TO PUBLIC;
 CREATE FUNCTION quorum.capture() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_capture' LANGUAGE C;
 
--- The WHERE clause of COPY FROM (src/capture/copy_from.c). If it were volatile, COPY would insert row by row.
+-- The WHERE clause of COPY FROM (src/rows/copy_from.c). If it were volatile, COPY would insert row by row.
 CREATE FUNCTION quorum.capture_copied_rows() RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_capture_copied_rows' LANGUAGE C STABLE PARALLEL UNSAFE;
 
 CREATE FUNCTION quorum.capture_truncate() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_capture_truncate' LANGUAGE C;
 
--- The extension's own replicated tables have numbers of their own (src/tables/tables.c).
+-- The extension's own replicated tables have numbers of their own (src/rows/tables.c).
 -- Only this script calls it, and its last part drops it.
 CREATE FUNCTION quorum._replicate_own_table(rel regclass, number bigint) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN

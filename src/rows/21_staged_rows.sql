@@ -1,4 +1,4 @@
--- Row records that are too many for one entry (src/capture/existing_rows.c, which knows the columns).
+-- Row records that are too many for one entry (src/rows/existing_rows.c, which knows the columns).
 CREATE TABLE quorum.staged_rows (
 	staging_id text COLLATE "C",
 	chunk integer,

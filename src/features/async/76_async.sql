@@ -1,7 +1,7 @@
--- Asynchronous tables: sending and merging (src/multileader/README.md). What happens once
+-- Asynchronous tables: sending and merging (src/features/async/README.md). What happens once
 -- per batch is here, what happens once per row is in C. 77_async_tables.sql has what users call.
 
--- This member's pending changes (src/capture/async_change.h, which knows columns and indexes).
+-- This member's pending changes (src/features/async/async_change.h, which knows columns and indexes).
 CREATE TABLE quorum.async_change (
 	"timestamp" quorum.hlc NOT NULL,
 	row_id bigint NOT NULL,			-- table id and hash of the key; for a command 0, or minus a conflict's id

@@ -6,7 +6,7 @@ CREATE DOMAIN quorum.amount AS numeric;
 CREATE DOMAIN quorum.tags AS text[];
 
 --
--- Schema changes (src/ddl/async_settle.c, async_tables.c)
+-- Schema changes (src/features/async/async_settle.c, async_tables.c)
 --
 
 -- What a table must not have, or merging could not keep it

@@ -1,5 +1,5 @@
 -- Clocks: the types hlc, lamport and vclock, the server's own clock, ids
--- What each function does is said where it is defined, in src/clock.
+-- What each function does is said where it is defined, in src/features/clock.
 
 --
 -- hlc: hybrid logical clock timestamps

@@ -1,4 +1,4 @@
--- Background jobs (src/txn/scheduler.c)
+-- Background jobs (src/features/jobs/scheduler.c)
 
 -- When the next job of each role is due, in ms from now. The empty role: housekeeping, if
 -- there may be any; the scheduler knows when. PL/pgSQL keeps the plan for its frequent calls.

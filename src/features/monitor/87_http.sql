@@ -1,4 +1,4 @@
--- What quorum.http_address serves (src/monitor/http.c)
+-- What quorum.http_address serves (src/features/monitor/http.c)
 
 CREATE VIEW quorum.metrics AS
 WITH s AS MATERIALIZED (SELECT * FROM quorum._status()),

@@ -1,4 +1,4 @@
--- Whose registers and locks are (src/ddl/role_objects.c)
+-- Whose registers and locks are (src/features/role_objects/role_objects.c)
 --
 -- OIDs differ between members, so what a role stores carries a name. That of a register or a
 -- lock cannot be rewritten in a transaction. It is therefore a tag, which stays while its role

@@ -1,4 +1,4 @@
--- Sagas, idempotency keys, registers and leases as objects of their role (src/ddl/role_objects.c)
+-- Sagas, idempotency keys, registers and leases as objects of their role (src/features/role_objects/role_objects.c)
 
 -- A row that names a role conflicts with a concurrent statement that renames or drops the role.
 CREATE FUNCTION quorum._row_names_role() RETURNS trigger

@@ -1,4 +1,4 @@
--- What roles store in the extension's tables (src/consistency/role_quota.c)
+-- What roles store in the extension's tables (src/features/role_objects/role_quota.c)
 
 CREATE FUNCTION quorum._saga_quota() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_saga_quota' LANGUAGE C;

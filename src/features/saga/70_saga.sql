@@ -307,7 +307,7 @@ BEGIN
 END
 $$;
 
--- The background worker's question (src/txn/scheduler.c): which saga of its role is due?
+-- The background worker's question (src/features/jobs/scheduler.c): which saga of its role is due?
 CREATE FUNCTION quorum._due_saga() RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT name FROM quorum.saga

@@ -2,7 +2,7 @@
 
 --
 -- State. Changed only by entries of the log, so that it is the same on all
--- members (src/lock/lock_apply.c).
+-- members (src/features/lock/lock_apply.c).
 --
 
 -- One row per held grant. token: index of the entry. node_id, incarnation and
