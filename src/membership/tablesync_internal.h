@@ -6,6 +6,7 @@
  *	tablesync.c		main loop of a sync, in the apply worker
  *	tablesync_source.c	SQL functions that the source member runs
  *	tablesync_snapshot.c	the log index of a snapshot
+ *	tablesync_dump.c	running pg_dump
  *	tablesync_schema.c	pg_dump's statements: parse, filter, run
  *	tablesync_extension.c	what pg_dump leaves out about extensions
  *	tablesync_index.c	indexes that cannot be built from the rows
@@ -149,9 +150,15 @@ extern void tablesync_copy_stop(void);
 
 extern PGDLLEXPORT void tablesync_copy_main(Datum arg);
 
-/* ---------- tablesync_schema.c ---------- */
+/* ---------- tablesync_dump.c ---------- */
 
 typedef struct TablesyncSource TablesyncSource;
+
+extern void tablesync_check_programs(void);
+extern char *tablesync_dump_section(const char *conninfo, const char *section, const char *snapshot, List *excluded);
+extern char *tablesync_dump_roles(const TablesyncSource *source);
+
+/* ---------- tablesync_schema.c ---------- */
 
 typedef struct TablesyncStatement
 {
@@ -174,7 +181,6 @@ extern TypeName *tablesync_made_type(const TablesyncStatement *statement);
  */
 extern List *tablesync_dump(const char *conninfo, const char *section, const char *snapshot,
 							List *excluded);
-extern void tablesync_check_programs(void);
 
 /* Creates missing roles as on the source: attributes, passwords, settings, memberships. */
 extern void tablesync_copy_roles(TablesyncSource *source);
