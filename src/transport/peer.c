@@ -85,7 +85,7 @@ dial_failed(Peer *peer, const char *why)
 }
 
 static void
-dial_refused(Peer *peer, TpRefusal refusal, const char *detail, const char *why)
+dial_refused(Peer *peer, TpRefusal refusal, bool by_us, const char *detail, const char *why)
 {
 	Transport  *tp = peer->tp;
 
@@ -94,7 +94,7 @@ dial_refused(Peer *peer, TpRefusal refusal, const char *detail, const char *why)
 	back_off(peer);
 	tp_log(tp, TP_LOG_WARNING, "no connection to member %u at %s: %s", peer->id,
 		   peer->address, why);
-	tp->callbacks.peer_refused(tp->user, peer->id, refusal, detail);
+	tp->callbacks.peer_refused(tp->user, peer->id, refusal, by_us, detail);
 }
 
 /*
@@ -125,7 +125,7 @@ dial_next_address(Peer *peer, const char *why)
 		}
 	}
 	if (why == tp_refusal_text(TP_REFUSED_LOOPBACK))
-		dial_refused(peer, TP_REFUSED_LOOPBACK, "", why);
+		dial_refused(peer, TP_REFUSED_LOOPBACK, true, "", why);
 	else
 		dial_failed(peer, why);
 }
@@ -297,7 +297,7 @@ tp_peer_conn_lost(Peer *peer, Conn *conn, bool was_up, const char *why)
 		report_lost(peer, why);
 	}
 	else if (conn->hs.state == HS_FAILED && conn->hs.refusal != TP_REFUSED_PROTOCOL)
-		dial_refused(peer, conn->hs.refusal, conn->hs.detail, why);
+		dial_refused(peer, conn->hs.refusal, conn->refused_by_us, conn->hs.detail, why);
 	else
 		dial_next_address(peer, why);
 }

@@ -178,11 +178,12 @@ typedef struct TpCallbacks
 							  const char *why);
 
 	/*
-	 * An outgoing handshake was refused by either side. We retry at the
+	 * An outgoing handshake was refused by either side: by_us, and the reason
+	 * is about the other member; else it is about this one. We retry at the
 	 * maximum backoff, since an administrator may fix the cause.
 	 */
 	void		(*peer_refused) (void *user, uint32_t member_id, TpRefusal why,
-								 const char *detail);
+								 bool by_us, const char *detail);
 
 	/* May be called before peer_up: the two directions are independent. */
 	void		(*message) (void *user, uint32_t member_id, TpMessage *msg);

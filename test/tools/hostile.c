@@ -93,9 +93,9 @@ on_down(void *user, uint32_t id, bool was_established, const char *why)
 }
 
 static void
-on_refused(void *user, uint32_t id, TpRefusal why, const char *detail)
+on_refused(void *user, uint32_t id, TpRefusal why, bool by_us, const char *detail)
 {
-	(void) user, (void) id;
+	(void) user, (void) id, (void) by_us;
 	fprintf(stderr, "refused: %s (%s)\n", tp_refusal_text(why), detail);
 }
 

@@ -147,11 +147,12 @@ on_down(void *user, uint32_t id, bool was_established, const char *why)
 }
 
 static void
-on_refused(void *user, uint32_t id, TpRefusal why, const char *detail)
+on_refused(void *user, uint32_t id, TpRefusal why, bool by_us, const char *detail)
 {
 	(void) user;
 	(void) id;
 	(void) why;
+	(void) by_us;
 	(void) detail;
 }
 

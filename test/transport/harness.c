@@ -119,12 +119,13 @@ on_down(void *user, uint32_t member_id, bool was_established, const char *why)
 }
 
 static void
-on_refused(void *user, uint32_t member_id, TpRefusal why, const char *detail)
+on_refused(void *user, uint32_t member_id, TpRefusal why, bool by_us, const char *detail)
 {
 	Node	   *node = user;
 
 	(void) member_id;
 	node->refusals++;
+	node->refused_by_us = by_us;
 	node->refusal = why;
 	snprintf(node->refusal_detail, sizeof(node->refusal_detail), "%s", detail);
 }

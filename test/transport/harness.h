@@ -48,6 +48,7 @@ typedef struct Node
 	int			refusals;
 	int			writables;
 	TpRefusal	refusal;
+	bool		refused_by_us;
 	char		refusal_detail[TP_TEXT_LEN];
 	char		down_why[TP_TEXT_LEN];
 

@@ -162,6 +162,7 @@ test_new_instance(void)
 	CHECK(tp_peer_add(b->tp, 1, node_address(a)));
 	WAIT_FOR(b->refusals > 0 && a->refusals > 0);
 	CHECK(b->refusal == TP_REFUSED_INSTANCE && a->refusal == TP_REFUSED_INSTANCE);
+	CHECK(a->refused_by_us && !b->refused_by_us);
 	CHECK(node_logged(a, "this member id belongs to another data directory"));
 	CHECK(node_logged(b, "this member id belongs to another data directory"));
 	CHECK(node_stats(a, b).state != TP_PEER_UP && node_stats(b, a).state != TP_PEER_UP);

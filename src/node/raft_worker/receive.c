@@ -343,12 +343,12 @@ cb_peer_down(void *user, uint32_t id, bool was_established, const char *why)
 }
 
 static void
-cb_peer_refused(void *user, uint32_t id, TpRefusal why, const char *detail)
+cb_peer_refused(void *user, uint32_t id, TpRefusal why, bool by_us, const char *detail)
 {
 	Worker	   *w = user;
 	PeerInfo   *peer = peer_find(w, id);
 
-	if (peer != NULL && why == TP_REFUSED_REMOVED)
+	if (peer != NULL && why == TP_REFUSED_REMOVED && !by_us)
 		peer->says_removed = true;
 	/* We speak the first protocol version, so the other side is the newer. */
 	if (peer != NULL && why == TP_REFUSED_VERSION && w->raft != NULL)
