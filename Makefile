@@ -4,6 +4,7 @@
 #	make check [FILES=...]	all tests; needs no running server
 #	make quick		three minutes of them, for use between commits
 #	make lint [FILES=...]	clang-tidy and shellcheck, on the files that are new since 1.0
+#	make reference		write doc/reference from the COMMENTs and settings
 #	make demo		three servers, writes on each, the leader killed
 #	make demo-asynchronous	writes without a majority, and their merge
 #	make cluster		three servers left running; make cluster-stop ends them
@@ -38,7 +39,7 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick
+OWN_SETUP += check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
 .PHONY: $(OWN_SETUP)
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
@@ -49,6 +50,9 @@ check:
 # with a few seeds of the simulation and one second of each fuzzer
 quick:
 	@CHECK_SEEDS=8 CHECK_SECONDS=0 SECONDS_EACH=1 test/check $$(grep -v '^#' test/quick.list)
+
+reference:
+	@test/tools/run.sh surface --write
 
 lint:
 	@test/lint/run.sh $(FILES)

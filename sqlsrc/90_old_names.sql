@@ -57,6 +57,10 @@ INSERT INTO quorum._added_table VALUES ('quorum.latch', '1.1');
 CREATE VIEW quorum.latches AS SELECT name, initial, remaining, created_at FROM quorum.latch;
 GRANT SELECT ON quorum.latches TO PUBLIC;
 COMMENT ON VIEW quorum.latches IS 'old feature; use a counter in a replicated table';
+COMMENT ON COLUMN quorum.latches.name IS 'name of the latch';
+COMMENT ON COLUMN quorum.latches.initial IS 'its count when it was created';
+COMMENT ON COLUMN quorum.latches.remaining IS 'what is left to count down';
+COMMENT ON COLUMN quorum.latches.created_at IS 'when it was created';
 
 -- Run by the apply worker of each member, so it must not fail whatever the latch's state.
 CREATE FUNCTION quorum._latch_change(action text, name text, n bigint, call_id text, at timestamptz) RETURNS void
@@ -397,6 +401,10 @@ SELECT relid, 0 AS slot, NULL::bigint AS member,
 FROM (SELECT DISTINCT relid FROM quorum._tablesync_relation WHERE relkind = 'S') s;
 GRANT SELECT ON quorum.sequence_claim TO PUBLIC;
 COMMENT ON VIEW quorum.sequence_claim IS 'old name; use last_value of pg_sequences';
+COMMENT ON COLUMN quorum.sequence_claim.relid IS 'OID of the sequence';
+COMMENT ON COLUMN quorum.sequence_claim.slot IS 'always 0';
+COMMENT ON COLUMN quorum.sequence_claim.member IS 'always NULL';
+COMMENT ON COLUMN quorum.sequence_claim.claimed IS 'how far the cluster has claimed its values';
 
 -- The apply worker waits a moment for this transaction's locks, instead of aborting it at once.
 CREATE FUNCTION quorum._spare_transaction() RETURNS void
@@ -423,6 +431,11 @@ BEGIN
 		END LOOP;
 		PERFORM set_config('lock_timeout', saved_timeout, true);
 		CREATE VIEW quorum.idempotency AS SELECT *, xact_id AS token FROM quorum._idempotency;
+		COMMENT ON VIEW quorum.idempotency IS 'idempotency keys of committed transactions';
+		COMMENT ON COLUMN quorum.idempotency.role IS 'the role whose key it is';
+		COMMENT ON COLUMN quorum.idempotency.key IS 'the key';
+		COMMENT ON COLUMN quorum.idempotency.xact_id IS 'the transaction that used it';
+		COMMENT ON COLUMN quorum.idempotency.committed_at IS 'when that committed';
 		COMMENT ON COLUMN quorum.idempotency.token IS 'old name; use xact_id';
 		FOR item IN SELECT a.* FROM pg_class c, aclexplode(c.relacl) a
 			WHERE c.oid = 'quorum._idempotency'::regclass AND a.grantee <> c.relowner

@@ -118,8 +118,7 @@ sub replacing
 # A routine whose arguments change goes first, since its successor may have the same types.
 my @obsolete = reverse grep { $_->{object} && !$has_object{ $_->{object} } && !$gone{ $_->{name} } } @$from;
 my %commented = map { $_->{plain} =~ /^COMMENT ON (.*?) IS /s ? ($1 => 1) : () } @$to;
-my %obsolete = map { $_->{name} => 1 } @obsolete;
-my @uncommented = grep { !$commented{$_} && !grep { $obsolete{$_} || $gone{$_} } /\bquorum\.\w+/g }
+my @uncommented = grep { !$commented{$_} && !grep { $gone{$_} } /\bquorum\.\w+/g }
   map { $_->{plain} =~ /^COMMENT ON (.*?) IS /s } @$from;
 
 print "$_\n\n" for

@@ -4,6 +4,8 @@
 CREATE TABLE quorum.replicated_schema (
 	schema_name text PRIMARY KEY
 );
+COMMENT ON TABLE quorum.replicated_schema IS 'schemas that were given to add_schema()';
+COMMENT ON COLUMN quorum.replicated_schema.schema_name IS 'name of the schema';
 REVOKE ALL ON quorum.replicated_schema FROM PUBLIC;
 GRANT SELECT ON quorum.replicated_schema TO PUBLIC;
 
@@ -12,42 +14,56 @@ GRANT SELECT ON quorum.replicated_schema TO PUBLIC;
 CREATE TABLE quorum.replicated_database (
 	except_schemas name[] NOT NULL
 );
+COMMENT ON TABLE quorum.replicated_database IS 'one row after add_database()';
+COMMENT ON COLUMN quorum.replicated_database.except_schemas IS 'the schemas that are left out';
 CREATE UNIQUE INDEX ON quorum.replicated_database ((true));
 REVOKE ALL ON quorum.replicated_database FROM PUBLIC;
 GRANT SELECT ON quorum.replicated_database TO PUBLIC;
 
 CREATE FUNCTION quorum.add_database(except_schemas name[] DEFAULT '{}') RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_database' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.add_database(name[]) IS
+	'replicates every table of the database, now and later. For its owner, as a member of quorum_admin';
 
 CREATE FUNCTION quorum._add_database(except_schemas name[]) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_add_database' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 CREATE FUNCTION quorum.add_schema(name name) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_schema' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.add_schema(name) IS
+	'replicates every table of the schema, now and later. For its owner, as a member of quorum_admin';
 
 CREATE FUNCTION quorum.remove_schema(name name) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_remove_schema' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.remove_schema(name) IS
+	'ends add_schema() for later tables; those that are replicated stay so';
 
 -- Replacements for PostgreSQL's sequence functions. For a cluster-wide sequence, each member
 -- draws values from blocks allocated through the log.
 CREATE FUNCTION quorum.nextval(sequence regclass) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_nextval' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.nextval(regclass) IS 'replaces nextval(): no two members draw the same value';
 
 CREATE FUNCTION quorum.setval(sequence regclass, value bigint) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_setval' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.setval(regclass, bigint) IS 'replaces setval(): takes effect on all members';
 
 CREATE FUNCTION quorum.setval(sequence regclass, value bigint, is_called boolean) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_setval' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.setval(regclass, bigint, boolean) IS 'replaces setval(): takes effect on all members';
 
 CREATE FUNCTION quorum.currval(sequence regclass) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_currval' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.currval(regclass) IS 'replaces currval()';
 
 CREATE FUNCTION quorum.lastval() RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_lastval' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.lastval() IS 'replaces lastval()';
 
 -- Replacement for pg_notify(): also notifies on every other member at commit.
 CREATE FUNCTION quorum.pg_notify(channel text, payload text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_notify' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_notify(text, text) IS 'replaces pg_notify(): reaches the listeners on all members';
 
 CREATE FUNCTION quorum._claim_sequence(sequence text, node bigint, incarnation bigint, first bigint, increment bigint, count bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_claim_sequence' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;

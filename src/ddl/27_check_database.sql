@@ -171,6 +171,8 @@ BEGIN
 	END IF;
 END
 $$;
+COMMENT ON FUNCTION quorum.check_database() IS
+	'what prevents replicating this database or will surprise, and how to fix it; severity is error, warning or info';
 
 REVOKE ALL ON FUNCTION quorum.check_database(), quorum._check_tables(), quorum._check_settings() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.check_database(), quorum._check_tables(), quorum._check_settings() TO quorum_admin;

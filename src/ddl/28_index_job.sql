@@ -12,6 +12,15 @@ CREATE TABLE quorum.index_job (
 	last_error text,
 	depends_on jsonb NOT NULL		-- results of pg_identify_object_as_address
 );
+COMMENT ON TABLE quorum.index_job IS
+	'indexes that this member has yet to build or drop, and materialized views that it has yet to refresh';
+COMMENT ON COLUMN quorum.index_job.job_id IS 'number of the job';
+COMMENT ON COLUMN quorum.index_job.schema_name IS 'schema of the index or view';
+COMMENT ON COLUMN quorum.index_job.index_name IS 'its name';
+COMMENT ON COLUMN quorum.index_job.statement IS 'what is to be run';
+COMMENT ON COLUMN quorum.index_job.attempts IS 'attempts that have failed';
+COMMENT ON COLUMN quorum.index_job.last_error IS 'error of the last one; only the table''s owner sees such a job';
+COMMENT ON COLUMN quorum.index_job.depends_on IS 'the objects that the statement needs';
 REVOKE ALL ON quorum.index_job FROM PUBLIC;
 GRANT SELECT ON quorum.index_job TO PUBLIC;
 

@@ -2,10 +2,13 @@
 
 CREATE FUNCTION quorum.create_cluster() RETURNS uuid
 AS 'MODULE_PATHNAME', 'quorum_create_cluster' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.create_cluster() IS
+	'makes this server the first member of a new cluster, and returns the cluster''s id';
 
 -- The token that admits a new server. Keep it out of logs: its holder can become a member.
 CREATE FUNCTION quorum.join_token() RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_join_token' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+COMMENT ON FUNCTION quorum.join_token() IS 'the secret that admits a new server; its holder can become a member';
 REVOKE ALL ON FUNCTION quorum.join_token() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.join_token() TO quorum_admin;
 
@@ -17,12 +20,17 @@ GRANT EXECUTE ON FUNCTION quorum._member_proof(text) TO quorum_admin;
 
 CREATE FUNCTION quorum.remove_member(name text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_remove_member' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.remove_member(text) IS 'removes a member, running or not; returns when that is committed';
 
 CREATE FUNCTION quorum.leave_cluster() RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_leave_cluster' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.leave_cluster() IS
+	'removes this member. The last one dissolves the cluster, and its tables become ordinary ones';
 
 CREATE FUNCTION quorum.transfer_leadership(name text DEFAULT NULL) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_transfer_leadership' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.transfer_leadership(text) IS
+	'makes that member the leader, by default the most up-to-date one; returns when it leads';
 
 REVOKE ALL ON FUNCTION quorum.create_cluster() FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum.remove_member(text) FROM PUBLIC;
@@ -35,6 +43,9 @@ GRANT EXECUTE ON FUNCTION quorum.transfer_leadership(text) TO quorum_admin;
 
 CREATE FUNCTION quorum.xact_status(id text, decide boolean DEFAULT false) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_xact_status' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.xact_status(text, boolean) IS
+	'committed, aborted, in progress or unknown. decide: abort it if it has not reached COMMIT, which its role and '
+	'quorum_admin may do';
 
 CREATE FUNCTION quorum._status(
 	OUT cluster_id uuid, OUT node_name text, OUT node_id bigint, OUT role text,
@@ -43,6 +54,20 @@ CREATE FUNCTION quorum._status(
 AS 'MODULE_PATHNAME', 'quorum_status' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
 CREATE VIEW quorum.status AS SELECT * FROM quorum._status();
+COMMENT ON VIEW quorum.status IS 'one row: this member and its view of the cluster';
+COMMENT ON COLUMN quorum.status.cluster_id IS 'id of the cluster; NULL without one';
+COMMENT ON COLUMN quorum.status.node_name IS 'name of this member';
+COMMENT ON COLUMN quorum.status.node_id IS 'its number in the cluster';
+COMMENT ON COLUMN quorum.status.role IS
+	'leader, follower, candidate, learner, removed, fenced, stopped, or standby on a physical standby';
+COMMENT ON COLUMN quorum.status.leader IS 'name of the leader, if one is known';
+COMMENT ON COLUMN quorum.status.term IS 'Raft term; it grows with each election';
+COMMENT ON COLUMN quorum.status.commit_index IS 'newest entry that is known to be committed';
+COMMENT ON COLUMN quorum.status.applied_index IS 'newest entry that this member''s tables contain';
+COMMENT ON COLUMN quorum.status.last_index IS 'newest entry in this member''s log';
+COMMENT ON COLUMN quorum.status.has_quorum IS 'whether this member is in contact with a majority';
+COMMENT ON COLUMN quorum.status.detail IS
+	'why it takes no part or does not apply the log, or which of its tables differ; NULL if all is well';
 
 CREATE FUNCTION quorum._members(
 	OUT node_name text, OUT node_id bigint, OUT address text, OUT role text,
@@ -56,6 +81,23 @@ AS 'MODULE_PATHNAME', 'quorum_members' LANGUAGE C VOLATILE STRICT PARALLEL RESTR
 ROWS 5;	-- the default of 1000 would have joins of it compiled by JIT
 
 CREATE VIEW quorum.members AS SELECT * FROM quorum._members();
+COMMENT ON VIEW quorum.members IS 'the members, as this one sees them';
+COMMENT ON COLUMN quorum.members.node_name IS 'name of the member';
+COMMENT ON COLUMN quorum.members.node_id IS 'its number, which is never reused';
+COMMENT ON COLUMN quorum.members.address IS 'its quorum.address';
+COMMENT ON COLUMN quorum.members.role IS 'its role in Raft';
+COMMENT ON COLUMN quorum.members.is_voter IS 'false for a learner';
+COMMENT ON COLUMN quorum.members.reachable IS 'whether this member is in contact with it';
+COMMENT ON COLUMN quorum.members.last_contact IS 'when it was last heard from';
+COMMENT ON COLUMN quorum.members.match_index IS 'newest entry that is known to be in its log; on the leader only';
+COMMENT ON COLUMN quorum.members.lag_entries IS 'entries that its log lacks; on the leader only';
+COMMENT ON COLUMN quorum.members.lag_applied IS 'committed entries that it has not applied; on the leader only';
+COMMENT ON COLUMN quorum.members.applied_index IS 'newest entry that its tables contain';
+COMMENT ON COLUMN quorum.members.version IS 'version of its pg_quorum library';
+COMMENT ON COLUMN quorum.members.stopped_index IS 'the entry that it cannot apply; NULL while it applies the log';
+COMMENT ON COLUMN quorum.members.stopped_reason IS 'why it cannot';
+COMMENT ON COLUMN quorum.members.lag_bytes IS 'size of the committed entries that it has not applied';
+COMMENT ON COLUMN quorum.members.lag_seconds IS 'how far its tables are behind the log, to a tenth of a second';
 
 -- Large write sets of transactions that are being committed on this member: in all, where
 -- role is NULL, and of each role.
@@ -67,5 +109,11 @@ SELECT r.rolname AS role, count(w.role) AS write_sets, coalesce(sum(w.bytes), 0)
 	pg_size_bytes(current_setting(CASE WHEN grouping(w.role) = 1 THEN 'quorum.max_write_sets' ELSE 'quorum.max_write_sets_per_role' END)) AS quota
 FROM quorum._write_sets() w LEFT JOIN pg_roles r ON r.oid = w.role
 GROUP BY GROUPING SETS ((), (w.role, r.rolname));
+COMMENT ON VIEW quorum.write_set_usage IS 'memory of large write sets that are being committed on this member';
+COMMENT ON COLUMN quorum.write_set_usage.role IS 'the role; NULL for the total';
+COMMENT ON COLUMN quorum.write_set_usage.write_sets IS 'their number';
+COMMENT ON COLUMN quorum.write_set_usage.bytes IS 'their size';
+COMMENT ON COLUMN quorum.write_set_usage.quota IS
+	'quorum.max_write_sets_per_role, or quorum.max_write_sets for the total';
 
 GRANT SELECT ON quorum.status, quorum.members, quorum.write_set_usage TO PUBLIC;

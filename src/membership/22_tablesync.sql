@@ -3,6 +3,10 @@
 
 CREATE FUNCTION quorum.join_cluster(address text, token text DEFAULT NULL, replace boolean DEFAULT false) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_join_cluster' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.join_cluster(text, text, boolean) IS
+	'on the new server: joins the cluster of the member at that address, copies schema and rows, and returns when '
+	'this server votes. No token is needed where quorum.secret_file or a certificate admits it. replace: take the '
+	'place of an unreachable member of the same name';
 REVOKE ALL ON FUNCTION quorum.join_cluster(text, text, boolean) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean) TO quorum_admin;
 
@@ -221,6 +225,21 @@ SELECT phase, source, entry, current_table AS table_name, tables_done, tables_to
 	bytes_done AS bytes, bytes_total, rows_done AS rows, bytes_per_second AS rate,
 	elapsed, remaining AS estimated_time, attempts
 FROM quorum._join_progress();
+COMMENT ON VIEW quorum.join_progress IS
+	'this server''s current or last table sync; no row if it has had none since its start';
+COMMENT ON COLUMN quorum.join_progress.phase IS 'connect, schema, data, indexes, log or done';
+COMMENT ON COLUMN quorum.join_progress.source IS 'the member that is copied from';
+COMMENT ON COLUMN quorum.join_progress.entry IS 'log index of the copy';
+COMMENT ON COLUMN quorum.join_progress.table_name IS 'a table that is being copied';
+COMMENT ON COLUMN quorum.join_progress.tables_done IS 'tables copied; each partition counts as one';
+COMMENT ON COLUMN quorum.join_progress.tables_total IS 'tables to copy';
+COMMENT ON COLUMN quorum.join_progress.bytes IS 'bytes received';
+COMMENT ON COLUMN quorum.join_progress.bytes_total IS 'size of the tables at the source, as an estimate of the total';
+COMMENT ON COLUMN quorum.join_progress.rows IS 'rows received';
+COMMENT ON COLUMN quorum.join_progress.rate IS 'bytes per second';
+COMMENT ON COLUMN quorum.join_progress.elapsed IS 'time since this attempt began';
+COMMENT ON COLUMN quorum.join_progress.estimated_time IS 'time until all rows are copied';
+COMMENT ON COLUMN quorum.join_progress.attempts IS 'attempts since the server started';
 GRANT SELECT ON quorum.join_progress TO PUBLIC;
 
 -- The term of an entry, for a server that joins with its tables at that index.

@@ -11,6 +11,7 @@ CREATE TABLE quorum.difference (
 	skipped text,	-- why: an entry was skipped there (quorum.skip_entry)
 	PRIMARY KEY (table_id, node_id)
 );
+COMMENT ON TABLE quorum.difference IS 'internal: the marks behind quorum.differences';
 REVOKE ALL ON quorum.difference FROM PUBLIC;
 
 -- Could the current role SELECT every value of the table? Only then may a view show it any.
@@ -26,12 +27,22 @@ SELECT r.relid::regclass AS rel, d.node_name, d.node_id, d.log_index,
 	CASE WHEN quorum._may_read(r.relid) THEN d.key_ranges END AS key_ranges, d.skipped
 FROM quorum.difference d JOIN quorum.replicated_table r USING (table_id)
 WHERE r.relid IS NOT NULL;
+COMMENT ON VIEW quorum.differences IS
+	'tables of members that differ from the majority''s, until verify() finds them equal';
+COMMENT ON COLUMN quorum.differences.rel IS 'the table';
+COMMENT ON COLUMN quorum.differences.node_name IS 'the member on which it differs';
+COMMENT ON COLUMN quorum.differences.node_id IS 'number of that member';
+COMMENT ON COLUMN quorum.differences.log_index IS 'the entry at which it differed';
+COMMENT ON COLUMN quorum.differences.key_ranges IS
+	'where it differs, as conditions on the key; NULL unless you may read the whole table';
+COMMENT ON COLUMN quorum.differences.skipped IS 'the reason given to skip_entry(), if that is the cause';
 GRANT SELECT ON quorum.differences TO PUBLIC;
 
 -- A marked member shows it where administrators look first.
 CREATE OR REPLACE VIEW quorum.members AS
 SELECT m.*, EXISTS (SELECT FROM quorum.differences d WHERE d.node_id = m.node_id) AS differs
 FROM quorum._members() m;
+COMMENT ON COLUMN quorum.members.differs IS 'whether quorum.differences has a table of this member';
 
 CREATE OR REPLACE VIEW quorum.status AS
 SELECT s.cluster_id, s.node_name, s.node_id, s.role, s.leader, s.term, s.commit_index, s.applied_index,
@@ -69,6 +80,8 @@ CREATE FUNCTION quorum.verify(rel regclass DEFAULT NULL,
 	OUT digest text, OUT key_ranges text[], OUT detail text)
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_verify' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.verify(regclass) IS
+	'compares a replicated table, by default all of them, on all members at one log index, and marks what differs';
 
 REVOKE ALL ON FUNCTION quorum.verify(regclass) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._range_digests(regclass, text[]) FROM PUBLIC;
@@ -78,6 +91,8 @@ GRANT EXECUTE ON FUNCTION quorum.verify(regclass) TO quorum_admin;
 -- The last resort if an entry cannot be applied (src/membership/skip_entry.c)
 CREATE FUNCTION quorum.skip_entry(index bigint, reason text, everywhere boolean DEFAULT false) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_skip_entry' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.skip_entry(bigint, text, boolean) IS
+	'on a member that cannot apply this entry: skips it there, or on all members that have stopped at it';
 REVOKE ALL ON FUNCTION quorum.skip_entry(bigint, text, boolean) FROM PUBLIC;
 
 CREATE FUNCTION quorum._skip_entry(index bigint, node_id bigint, reason text, tables integer[],
@@ -98,6 +113,7 @@ CREATE TABLE quorum.resync_state (
 	good boolean NOT NULL,
 	message text NOT NULL
 );
+COMMENT ON TABLE quorum.resync_state IS 'internal: results of repairs on this member';
 REVOKE ALL ON quorum.resync_state FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum.resync_state');
 
@@ -106,5 +122,7 @@ AS 'MODULE_PATHNAME', 'quorum_do_resync' LANGUAGE C VOLATILE STRICT PARALLEL UNS
 
 CREATE FUNCTION quorum.resync_table(rel regclass, source text DEFAULT NULL, target text DEFAULT NULL) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_resync_table' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.resync_table(regclass, text, text) IS
+	'replaces the table''s rows on member target by those of member source; by default as quorum.differences says';
 REVOKE ALL ON FUNCTION quorum.resync_table(regclass, text, text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.resync_table(regclass, text, text) TO quorum_admin;

@@ -11,18 +11,28 @@ CREATE TABLE quorum.replicated_table (
 	removed_at timestamptz,
 	asynchronous boolean NOT NULL DEFAULT false
 );
+COMMENT ON TABLE quorum.replicated_table IS 'tables that are or were replicated; quorum.tables has the present ones';
+COMMENT ON COLUMN quorum.replicated_table.table_id IS 'number of the table, the same on all members and never reused';
+COMMENT ON COLUMN quorum.replicated_table.relid IS 'its OID on this member; NULL once it was dropped or removed';
+COMMENT ON COLUMN quorum.replicated_table.schema_name IS 'its schema';
+COMMENT ON COLUMN quorum.replicated_table.table_name IS 'its name';
+COMMENT ON COLUMN quorum.replicated_table.removed_at IS 'when it was dropped or removed';
+COMMENT ON COLUMN quorum.replicated_table.asynchronous IS 'whether it is an asynchronous table';
 REVOKE ALL ON quorum.replicated_table FROM PUBLIC;
 GRANT SELECT ON quorum.replicated_table TO PUBLIC;
 
 CREATE FUNCTION quorum.capture() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_capture' LANGUAGE C;
+COMMENT ON FUNCTION quorum.capture() IS 'trigger that records changed rows of a replicated table';
 
 -- The WHERE clause of COPY FROM (src/rows/copy_from.c). If it were volatile, COPY would insert row by row.
 CREATE FUNCTION quorum.capture_copied_rows() RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_capture_copied_rows' LANGUAGE C STABLE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.capture_copied_rows() IS 'part of the capture of COPY FROM; not for calls by users';
 
 CREATE FUNCTION quorum.capture_truncate() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_capture_truncate' LANGUAGE C;
+COMMENT ON FUNCTION quorum.capture_truncate() IS 'trigger that records TRUNCATE of a replicated table';
 
 -- The extension's own replicated tables have numbers of their own (src/rows/tables.c).
 -- Only this script calls it, and its last part drops it.
@@ -65,13 +75,19 @@ $$;
 
 CREATE FUNCTION quorum.add_table(rel regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_table' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.add_table(regclass) IS
+	'replicates a table with its rows and partitions. For its owner, as a member of quorum_admin';
 
 -- asynchronous: written without a quorum (doc/using/asynchronous.md)
 CREATE FUNCTION quorum.add_table(rel regclass, asynchronous boolean) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_table_kind' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.add_table(regclass, boolean) IS
+	'replicates a table, or changes its kind; an asynchronous one is written without a majority, and merged';
 
 CREATE FUNCTION quorum.remove_table(rel regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_remove_table' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.remove_table(regclass) IS
+	'ends the replication of a table; it stays on every member as an ordinary one';
 
 -- parts of the log, refused outside the apply worker
 CREATE FUNCTION quorum._add_table(table_id integer, schema_name text, table_name text, definition text,
@@ -133,13 +149,18 @@ REVOKE ALL ON FUNCTION quorum._extension_statement(oid) FROM PUBLIC;
 
 CREATE FUNCTION quorum.execute_ddl(sql text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_execute_ddl' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.execute_ddl(text) IS
+	'runs a schema statement and replicates it, whatever quorum.replicate_ddl says';
 
 CREATE FUNCTION quorum.current_xact_id() RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_current_xact_id' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.current_xact_id() IS 'id of the current transaction, assigned now if it has none';
 CREATE FUNCTION quorum.current_xact_id_if_assigned() RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_current_xact_id_if_assigned' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.current_xact_id_if_assigned() IS 'id of the current transaction; NULL if it has none yet';
 CREATE FUNCTION quorum.last_xact_id() RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_last_xact_id' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.last_xact_id() IS 'id of this session''s last replicated transaction';
 
 CREATE VIEW quorum.tables AS
 SELECT r.table_id, n.nspname AS schema_name, c.relname AS table_name, c.oid::regclass AS rel,
@@ -147,11 +168,21 @@ SELECT r.table_id, n.nspname AS schema_name, c.relname AS table_name, c.oid::reg
 FROM quorum.replicated_table r
 JOIN pg_class c ON c.oid = r.relid
 JOIN pg_namespace n ON n.oid = c.relnamespace;
+COMMENT ON VIEW quorum.tables IS 'the replicated tables';
+COMMENT ON COLUMN quorum.tables.table_id IS 'number of the table, the same on all members';
+COMMENT ON COLUMN quorum.tables.schema_name IS 'its schema';
+COMMENT ON COLUMN quorum.tables.table_name IS 'its name';
+COMMENT ON COLUMN quorum.tables.rel IS 'the table on this member';
+COMMENT ON COLUMN quorum.tables.owner IS 'its owner';
+COMMENT ON COLUMN quorum.tables.is_partitioned IS 'whether it is partitioned';
+COMMENT ON COLUMN quorum.tables.is_asynchronous IS 'whether it is written without a majority, and merged';
 GRANT SELECT ON quorum.tables TO PUBLIC;
 
 -- Rows of one table as one value: equal on two members exactly when the rows are.
 CREATE FUNCTION quorum.table_digest(rel regclass) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_table_digest' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.table_digest(regclass) IS
+	'digest of the table''s rows on this server; equal on two members if their rows are';
 
 CREATE FUNCTION quorum._stat_replication(
 	OUT commits bigint, OUT proposed_bytes bigint, OUT refused bigint,
@@ -188,4 +219,36 @@ SELECT commits,
 	max_loop_us::float8 / 1000 AS raft_max_loop_ms,
 	since
 FROM quorum._stat_replication();
+COMMENT ON VIEW quorum.stat_replication IS 'one row: counters of this server since its start';
+COMMENT ON COLUMN quorum.stat_replication.commits IS 'replicated transactions that its sessions have committed';
+COMMENT ON COLUMN quorum.stat_replication.conflicts IS 'transactions that certification has refused (40001)';
+COMMENT ON COLUMN quorum.stat_replication.conflicts_too_old IS
+	'of those, the ones whose snapshot index was too old to be checked';
+COMMENT ON COLUMN quorum.stat_replication.aborted_for_apply IS
+	'transactions that an apply conflict has aborted (40001)';
+COMMENT ON COLUMN quorum.stat_replication.sessions_canceled IS
+	'sessions that were canceled because they blocked the apply worker';
+COMMENT ON COLUMN quorum.stat_replication.status_unknown IS 'commits that ended with 40003';
+COMMENT ON COLUMN quorum.stat_replication.unavailable IS 'commits that failed for lack of a majority (55000)';
+COMMENT ON COLUMN quorum.stat_replication.withdrawn IS 'commits that were canceled before the cluster had taken them';
+COMMENT ON COLUMN quorum.stat_replication.defects IS
+	'transactions that an apply conflict aborted here although the log had committed them; should stay 0';
+COMMENT ON COLUMN quorum.stat_replication.proposed_bytes IS 'size of the write sets of its sessions';
+COMMENT ON COLUMN quorum.stat_replication.verdict_wait_ms IS
+	'time that commits have waited for the cluster''s verdict';
+COMMENT ON COLUMN quorum.stat_replication.commit_order_waits IS
+	'commits that had to wait for earlier entries to commit here';
+COMMENT ON COLUMN quorum.stat_replication.commit_order_wait_ms IS 'time of those waits';
+COMMENT ON COLUMN quorum.stat_replication.applied_entries IS 'entries applied from the log';
+COMMENT ON COLUMN quorum.stat_replication.applied_in_parallel IS 'entries that parallel apply workers have committed';
+COMMENT ON COLUMN quorum.stat_replication.applied_rows IS 'rows applied from the log';
+COMMENT ON COLUMN quorum.stat_replication.applied_statements IS 'statements applied from the log';
+COMMENT ON COLUMN quorum.stat_replication.applied_bytes IS 'size of the applied entries';
+COMMENT ON COLUMN quorum.stat_replication.apply_commits IS 'local transactions in which entries were applied';
+COMMENT ON COLUMN quorum.stat_replication.apply_busy_ms IS 'time spent applying';
+COMMENT ON COLUMN quorum.stat_replication.apply_entries_per_busy_second IS
+	'applied_entries for each second of that time';
+COMMENT ON COLUMN quorum.stat_replication.raft_max_loop_ms IS
+	'longest loop iteration of the Raft worker; heartbeats are on time while it is far below quorum.election_timeout';
+COMMENT ON COLUMN quorum.stat_replication.since IS 'when counting began';
 GRANT SELECT ON quorum.stat_replication TO PUBLIC;

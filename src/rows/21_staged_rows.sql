@@ -13,6 +13,7 @@ CREATE TABLE quorum.staged_rows (
 	records bytea NOT NULL,
 	PRIMARY KEY (staging_id, chunk, attempt)
 );
+COMMENT ON TABLE quorum.staged_rows IS 'internal: rows of large tables on their way to the other members';
 ALTER TABLE quorum.staged_rows ALTER records SET STORAGE EXTERNAL;
 SELECT quorum._replicate_own_table('quorum.staged_rows', 5);
 REVOKE ALL ON quorum.staged_rows FROM PUBLIC;
@@ -37,4 +38,13 @@ SELECT schema_name, table_name, coalesce(m.node_name, node_id::text) AS node_nam
 	sum(record_count) AS rows, sum(length(records)) AS bytes, bytes_total, started_at
 FROM quorum.staged_rows LEFT JOIN quorum._members() m USING (node_id)
 GROUP BY staging_id, 1, 2, 3, bytes_total, started_at;
+COMMENT ON VIEW quorum.add_table_progress IS 'large tables whose rows add_table() is copying';
+COMMENT ON COLUMN quorum.add_table_progress.schema_name IS 'schema of the table';
+COMMENT ON COLUMN quorum.add_table_progress.table_name IS 'its name';
+COMMENT ON COLUMN quorum.add_table_progress.node_name IS 'the member on which add_table() was called';
+COMMENT ON COLUMN quorum.add_table_progress.phase IS 'copying, or ended while the staged rows are being deleted';
+COMMENT ON COLUMN quorum.add_table_progress.rows IS 'rows copied';
+COMMENT ON COLUMN quorum.add_table_progress.bytes IS 'their size';
+COMMENT ON COLUMN quorum.add_table_progress.bytes_total IS 'size of the table when the copy began';
+COMMENT ON COLUMN quorum.add_table_progress.started_at IS 'when it began';
 GRANT SELECT ON quorum.add_table_progress TO PUBLIC;

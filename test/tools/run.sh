@@ -5,6 +5,7 @@
 #	test/tools/run.sh regress sql/status.sql
 #	test/tools/run.sh tap test/t/commit/001_statements.pl
 #	test/tools/run.sh surface --append	list what is public and not listed yet
+#	test/tools/run.sh surface --write	write doc/reference (make reference)
 #
 # Prints one line, "LAYER: N passed, N failed", which counts test cases, and on failure
 # what failed and where everything is kept. A failed assertion or a sanitizer's report
@@ -93,8 +94,8 @@ copy_tests()
 	local part
 
 	mkdir "$work/run"
-	for part in contrib doc sql expected specs test; do
-		[ ! -d "$repo/$part" ] || cp -r "$repo/$part" "$work/run/"
+	for part in README.md contrib doc sql expected specs test; do
+		[ ! -e "$repo/$part" ] || cp -r "$repo/$part" "$work/run/"
 	done
 	chmod -R a+rX "$work/run"
 	chown -R "$server_user" "$work/run"
@@ -269,16 +270,27 @@ run_pgtap()
 	as_server "$bin/pg_ctl" -D "$work/run/data" -m fast -w stop >>"$log" 2>&1 || failed=$((failed + 1))
 }
 
-# Is everything in test/surface/public.list there, and everything public listed?
+# Is everything in test/surface/public.list there, and everything public listed and in the reference?
 run_surface()
 {
+	local psql=("$bin/psql" -X -q -A -t -h "$work/run" -d postgres -v ON_ERROR_STOP=1)
+	local errcodes append= write=
+
+	case "$*" in
+		'') ;;
+		--append) append=$1 ;;
+		--write) write=$1 ;;
+		*) die "layer surface takes --append or --write" ;;
+	esac
+	errcodes=$("$pg_config" --sharedir)/errcodes.txt
 	copy_tests
 	cd "$work/run"
 	start_server
-	as_server "$bin/psql" -X -q -A -t -h "$work/run" -d postgres -v ON_ERROR_STOP=1 \
-		-c 'CREATE EXTENSION pg_quorum' -f test/surface/catalog.sql >"$work/catalog"
+	as_server "${psql[@]}" -c 'CREATE EXTENSION pg_quorum' -f test/surface/catalog.sql >"$work/catalog"
+	as_server "${psql[@]}" -f test/surface/reference.sql >"$work/reference"
 	as_server "$bin/pg_ctl" -D "$work/run/data" -m fast -w stop >>"$log" 2>&1
-	perl "$repo/test/surface/surface.pl" "$repo" "$("$pg_config" --sharedir)/errcodes.txt" "$@" <"$work/catalog" >>"$log"
+	perl "$repo/test/surface/surface.pl" "$repo" "$errcodes" $append <"$work/catalog" >>"$log"
+	perl "$repo/test/surface/reference.pl" "$repo" "$errcodes" $write <"$work/reference" >>"$log"
 	read -r passed failed < <(count_tap_cases)
 }
 

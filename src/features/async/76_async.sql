@@ -11,12 +11,14 @@ CREATE TABLE quorum.async_change (
 	data bytea NOT NULL,
 	log_row bytea					-- in a row's first change, once that differs from the change's old row
 );
+COMMENT ON TABLE quorum.async_change IS 'internal: this member''s pending changes of asynchronous tables';
 CREATE INDEX async_change_timestamp ON quorum.async_change ("timestamp");
 CREATE INDEX async_change_row ON quorum.async_change (row_id, "timestamp");
 CREATE INDEX async_change_xid ON quorum.async_change (xid, "timestamp") WHERE follows;
 
 -- The same while table sync replaces that table.
 CREATE TABLE quorum.async_own (LIKE quorum.async_change);
+COMMENT ON TABLE quorum.async_own IS 'internal: those changes, set aside during a table sync';
 
 -- The batch that this member submits until it is merged here. Flushed before it is sent.
 CREATE TABLE quorum.async_sending (
@@ -28,6 +30,7 @@ CREATE TABLE quorum.async_sending (
 	timestamps quorum.hlc[] NOT NULL,
 	changes bytea NOT NULL
 );
+COMMENT ON TABLE quorum.async_sending IS 'internal: the batch of changes that this member is sending';
 INSERT INTO quorum._local_table VALUES ('quorum.async_own'), ('quorum.async_sending');
 
 -- Batches that the apply worker has filed and that are not merged yet.
@@ -39,6 +42,7 @@ CREATE TABLE quorum.async_batch (
 	seen bigint NOT NULL,
 	changes bytea NOT NULL
 );
+COMMENT ON TABLE quorum.async_batch IS 'internal: batches of changes that are not merged yet';
 
 -- One row. Its row lock is the merge lock.
 CREATE TABLE quorum.async_progress (
@@ -47,6 +51,7 @@ CREATE TABLE quorum.async_progress (
 	forgotten bigint NOT NULL,		-- timestamps up to this one are removed
 	forgotten_at timestamptz NOT NULL
 );
+COMMENT ON TABLE quorum.async_progress IS 'internal: how far this member has merged';
 INSERT INTO quorum.async_progress VALUES (0, 0, 0, '-infinity');
 
 CREATE TABLE quorum.async_member (
@@ -55,6 +60,7 @@ CREATE TABLE quorum.async_member (
 	sent_at quorum.hlc NOT NULL,	-- the timestamp of that batch's entry
 	seen bigint NOT NULL			-- the changes in its later batches have seen this entry
 );
+COMMENT ON TABLE quorum.async_member IS 'internal: the last merged batch of each member';
 
 -- Timestamps and tombstones of rows that some member may not have seen (merge_batch.c).
 CREATE TABLE quorum.async_row (
@@ -64,6 +70,7 @@ CREATE TABLE quorum.async_row (
 	key text NOT NULL,
 	written bytea NOT NULL
 ) WITH (fillfactor = 70);
+COMMENT ON TABLE quorum.async_row IS 'internal: timestamps and tombstones of rows of asynchronous tables';
 CREATE INDEX async_row_id ON quorum.async_row (row_id);
 
 -- Tables that are or have been asynchronous.
@@ -73,6 +80,7 @@ CREATE TABLE quorum.async_table (
 	merge_function text,
 	search_path text				-- under which that runs
 );
+COMMENT ON TABLE quorum.async_table IS 'internal: merge functions of asynchronous tables';
 
 CREATE TABLE quorum.async_column (
 	table_id integer,
@@ -81,6 +89,7 @@ CREATE TABLE quorum.async_column (
 	former_names text[],			-- which pending changes may still use
 	PRIMARY KEY (table_id, column_name)
 );
+COMMENT ON TABLE quorum.async_column IS 'internal: merge methods and former names of their columns';
 
 -- Inserted by merge_conflict.c.
 CREATE TABLE quorum.async_conflict (
@@ -96,6 +105,7 @@ CREATE TABLE quorum.async_conflict (
 	kept_timestamp quorum.hlc, lost_timestamp quorum.hlc,
 	reason text
 );
+COMMENT ON TABLE quorum.async_conflict IS 'internal: the rows behind quorum.conflicts';
 CREATE INDEX async_conflict_id ON quorum.async_conflict (id);
 CREATE INDEX async_conflict_row ON quorum.async_conflict (row_id, resolved);
 CREATE INDEX async_conflict_call ON quorum.async_conflict (call_on, id);

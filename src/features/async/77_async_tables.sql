@@ -2,8 +2,11 @@
 
 -- Types that carry their merge method
 CREATE DOMAIN quorum.counter AS bigint;
+COMMENT ON DOMAIN quorum.counter IS 'bigint whose concurrent increments add up in an asynchronous table';
 CREATE DOMAIN quorum.amount AS numeric;
+COMMENT ON DOMAIN quorum.amount IS 'numeric whose concurrent increments add up in an asynchronous table';
 CREATE DOMAIN quorum.tags AS text[];
+COMMENT ON DOMAIN quorum.tags IS 'text array that an asynchronous table merges as a set';
 
 --
 -- Schema changes (src/features/async/async_settle.c, async_tables.c)
@@ -102,6 +105,8 @@ $$;
 
 CREATE FUNCTION quorum.set_merge(rel regclass, column_name name, method text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_set_merge' LANGUAGE C STRICT;
+COMMENT ON FUNCTION quorum.set_merge(regclass, name, text) IS
+	'sets how a column of an asynchronous table is merged: latest, counter, set, greatest or least';
 
 CREATE FUNCTION quorum._async_method_fits(type oid, method text) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_async_method_fits' LANGUAGE C STABLE STRICT;
@@ -138,6 +143,8 @@ $$;
 
 CREATE FUNCTION quorum.set_merge_function(rel regclass, merge_function regproc) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_set_merge_function' LANGUAGE C;
+COMMENT ON FUNCTION quorum.set_merge_function(regclass, regproc) IS
+	'sets the function (base, kept, lost) that resolves conflicts of an asynchronous table; NULL removes it';
 
 CREATE FUNCTION quorum._async_set_merge_function(rel regclass, merge_function oid, path text) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -175,11 +182,29 @@ FROM quorum.async_conflict c JOIN quorum.replicated_table r ON r.table_id = c.ro
 LEFT JOIN quorum._members() k ON k.node_id = quorum.hlc_node(c.kept_timestamp)
 LEFT JOIN quorum._members() l ON l.node_id = quorum.hlc_node(c.lost_timestamp)
 WHERE quorum._may_read(r.relid);
+COMMENT ON VIEW quorum.conflicts IS
+	'concurrent changes of asynchronous tables in which a value was lost; the same on all members';
+COMMENT ON COLUMN quorum.conflicts.id IS 'number for resolve_conflict()';
+COMMENT ON COLUMN quorum.conflicts.at IS 'when the conflict arose';
+COMMENT ON COLUMN quorum.conflicts.table_name IS 'the table';
+COMMENT ON COLUMN quorum.conflicts.key IS 'primary key of the row';
+COMMENT ON COLUMN quorum.conflicts.kind IS
+	'insert_exists, update_origin_differs, update_deleted, delete_origin_differs or rejected';
+COMMENT ON COLUMN quorum.conflicts.kept IS 'the values that stayed; NULL if that side deleted the row';
+COMMENT ON COLUMN quorum.conflicts.lost IS 'the values that were lost; NULL if that side deleted the row';
+COMMENT ON COLUMN quorum.conflicts.base IS 'the values from which the second writer started';
+COMMENT ON COLUMN quorum.conflicts.kept_node IS 'the member whose write stayed';
+COMMENT ON COLUMN quorum.conflicts.lost_node IS 'the member whose write was lost';
+COMMENT ON COLUMN quorum.conflicts.kept_timestamp IS 'timestamp of the write that stayed';
+COMMENT ON COLUMN quorum.conflicts.lost_timestamp IS 'timestamp of the write that was lost';
+COMMENT ON COLUMN quorum.conflicts.resolved IS 'whether resolve_conflict() or a merge function has dealt with it';
+COMMENT ON COLUMN quorum.conflicts.reason IS 'why the change was rejected, or the merge function failed';
 GRANT SELECT ON quorum.conflicts TO PUBLIC;
 
 -- Marks it resolved on all members. The row itself is corrected by an ordinary UPDATE.
 CREATE FUNCTION quorum.resolve_conflict(id bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_resolve_conflict' LANGUAGE C STRICT;
+COMMENT ON FUNCTION quorum.resolve_conflict(bigint) IS 'marks a row of quorum.conflicts as resolved, on all members';
 
 -- What waits to be sent from this member, and whom timestamps and tombstones are kept for.
 CREATE VIEW quorum.async_status AS
@@ -189,8 +214,21 @@ FROM quorum._members() m LEFT JOIN quorum.async_member a USING (node_id) CROSS J
 LEFT JOIN (SELECT count(*) AS unsent, coalesce(sum(octet_length(data)), 0) AS unsent_bytes, quorum.hlc_physical(quorum.min(x.timestamp)) AS oldest_unsent
 	FROM quorum.async_change x WHERE row_id <> 0) c ON m.node_id = s.node_id
 LEFT JOIN (SELECT count(*) AS to_merge FROM quorum.async_batch) b ON m.node_id = s.node_id;
+COMMENT ON VIEW quorum.async_status IS 'progress of asynchronous tables, a row for each member';
+COMMENT ON COLUMN quorum.async_status.node_name IS 'name of the member';
+COMMENT ON COLUMN quorum.async_status.unsent IS 'changes that wait to be sent; for this member only';
+COMMENT ON COLUMN quorum.async_status.unsent_bytes IS 'their size';
+COMMENT ON COLUMN quorum.async_status.oldest_unsent IS 'time of the oldest one';
+COMMENT ON COLUMN quorum.async_status.to_merge IS
+	'batches that have arrived and are not merged yet; for this member only';
+COMMENT ON COLUMN quorum.async_status.seen IS 'the log index that the member is known to have seen';
+COMMENT ON COLUMN quorum.async_status.holds_back IS
+	'whether timestamps and tombstones are kept because it has not seen the latest changes';
 GRANT SELECT ON quorum.async_status TO PUBLIC;
 
 -- True when everything that was written here before is in the log; moves the causal token there.
 CREATE FUNCTION quorum.wait_sent(timeout interval DEFAULT '5 s') RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_wait_sent' LANGUAGE C STRICT;
+COMMENT ON FUNCTION quorum.wait_sent(interval) IS
+	'waits until this member''s changes of asynchronous tables are in the log, and moves the causal token there; '
+	'false after timeout';

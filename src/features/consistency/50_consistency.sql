@@ -6,6 +6,7 @@ CREATE TABLE quorum.token_key (
 	id integer PRIMARY KEY CHECK (id = 1),
 	key bytea NOT NULL
 );
+COMMENT ON TABLE quorum.token_key IS 'internal: the key that authenticates causal tokens';
 REVOKE ALL ON quorum.token_key FROM PUBLIC;
 
 -- part of the log, refused outside the apply worker
@@ -15,11 +16,17 @@ REVOKE ALL ON FUNCTION quorum._set_token_key(text) FROM PUBLIC;
 
 CREATE FUNCTION quorum.current_token() RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_current_token' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.current_token() IS 'the session''s causal token, as in quorum.causal_token';
 
 CREATE FUNCTION quorum.wait_for(token text, timeout interval DEFAULT NULL) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_wait_for' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.wait_for(text, interval) IS
+	'waits until this server has applied all that a causal token stands for; false after timeout, by default '
+	'quorum.read_timeout';
 
 CREATE FUNCTION quorum.read_info()
 RETURNS TABLE (level text, served_index bigint, known_commit_index bigint,
 	staleness interval, waited interval, node_name text)
 AS 'MODULE_PATHNAME', 'quorum_read_info' LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 1;
+COMMENT ON FUNCTION quorum.read_info() IS
+	'level, log index, greatest possible age and wait of the session''s last statement that had a read level';

@@ -17,6 +17,8 @@ REVOKE ALL ON quorum.idempotency FROM PUBLIC;
 -- Is this transaction, or was this session's last one, a duplicate?
 CREATE FUNCTION quorum.transaction_was_duplicate() RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_transaction_was_duplicate' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.transaction_was_duplicate() IS
+	'true if the current or last transaction had no effect, since its idempotency key had committed before';
 
 -- The transaction status log: which transactions were committed by entries that may have
 -- left the Raft log. A batch of entries has one row for each node and incarnation; node 0
@@ -32,6 +34,7 @@ CREATE TABLE quorum.xact_status_log (
 	counters int8multirange,			-- the committed ones; NULL: expired
 	newest timestamptz NOT NULL
 );
+COMMENT ON TABLE quorum.xact_status_log IS 'internal: statuses of transactions whose entries have left the Raft log';
 REVOKE ALL ON quorum.xact_status_log FROM PUBLIC;
 
 -- Consecutive committed entries of the Raft log, as far as this member has them: one row

@@ -138,6 +138,11 @@ SELECT check_name, node_name, state, detail,
 FROM checks ORDER BY rank, node_name;
 GRANT SELECT ON quorum.health TO PUBLIC;
 COMMENT ON VIEW quorum.health IS 'one row a check: ok, warning or critical, and what to do';
+COMMENT ON COLUMN quorum.health.check_name IS 'what was checked';
+COMMENT ON COLUMN quorum.health.node_name IS 'the member concerned; NULL for the whole cluster';
+COMMENT ON COLUMN quorum.health.state IS 'ok, warning or critical';
+COMMENT ON COLUMN quorum.health.detail IS 'what was found';
+COMMENT ON COLUMN quorum.health.hint IS 'what to do; NULL if the state is ok';
 
 CREATE FUNCTION quorum._waits(OUT pid integer, OUT wait_event text, OUT waits_for text)
 RETURNS SETOF record
@@ -159,3 +164,11 @@ FROM (
 ) w LEFT JOIN pg_stat_activity a USING (pid);
 GRANT SELECT ON quorum.waits TO PUBLIC;
 COMMENT ON VIEW quorum.waits IS 'sessions of this server that wait for the cluster, and for what';
+COMMENT ON COLUMN quorum.waits.pid IS 'process of the session';
+COMMENT ON COLUMN quorum.waits.usename IS 'its user';
+COMMENT ON COLUMN quorum.waits.application_name IS 'its application';
+COMMENT ON COLUMN quorum.waits.wait_event IS
+	'name of the wait, such as QuorumMajority, QuorumCommitOrder, QuorumDdlLock or QuorumLock';
+COMMENT ON COLUMN quorum.waits.waits_for IS 'the same in words';
+COMMENT ON COLUMN quorum.waits.xact_start IS 'when its transaction began';
+COMMENT ON COLUMN quorum.waits.query IS 'its statement';

@@ -45,6 +45,11 @@ FROM (
 WHERE value IS NOT NULL;
 GRANT SELECT ON quorum.metrics TO PUBLIC;
 COMMENT ON VIEW quorum.metrics IS 'what /metrics of quorum.http_address serves';
+COMMENT ON COLUMN quorum.metrics.name IS 'name of the metric';
+COMMENT ON COLUMN quorum.metrics.type IS 'gauge or counter';
+COMMENT ON COLUMN quorum.metrics.help IS 'its description, in the first row of each metric';
+COMMENT ON COLUMN quorum.metrics.labels IS 'labels, in the syntax of Prometheus';
+COMMENT ON COLUMN quorum.metrics.value IS 'the value';
 
 -- For the status page, and pg_quorum -o json
 CREATE FUNCTION quorum._cluster() RETURNS jsonb LANGUAGE sql VOLATILE

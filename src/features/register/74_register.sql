@@ -15,6 +15,7 @@ CREATE TABLE quorum.register (
 	ops jsonb NOT NULL DEFAULT '{}',	-- the last 16 operations: which version each of them made
 	PRIMARY KEY (node_id, name)
 );
+COMMENT ON TABLE quorum.register IS 'internal: what this member has promised and accepted for each register';
 REVOKE ALL ON quorum.register FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum.register');
 
@@ -23,6 +24,7 @@ CREATE TABLE quorum.register_floor (
 	node_id bigint PRIMARY KEY,
 	promised timestamptz NOT NULL	-- no earlier ballot is accepted any more
 );
+COMMENT ON TABLE quorum.register_floor IS 'internal: this member''s promise for all registers at once';
 REVOKE ALL ON quorum.register_floor FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum.register_floor');
 
@@ -36,6 +38,7 @@ CREATE TABLE quorum.register_config (
 	old_voters bigint[] NOT NULL,
 	new_voters bigint[] NOT NULL
 );
+COMMENT ON TABLE quorum.register_config IS 'internal: the members whose majority decides on registers';
 REVOKE ALL ON quorum.register_config FROM PUBLIC;
 SELECT quorum._replicate_own_table('quorum.register_config', 4);
 
@@ -43,6 +46,12 @@ CREATE VIEW quorum.registers AS
 SELECT name, role AS owner, value, version, hlc_physical(accepted) AS accepted_at
 FROM quorum.register, quorum._tag_owner(owner) role
 WHERE node_id = (SELECT s.node_id FROM quorum.status s) AND version > 0 AND role IS NOT NULL;
+COMMENT ON VIEW quorum.registers IS 'registers as this member has last accepted them, which may be out of date';
+COMMENT ON COLUMN quorum.registers.name IS 'name of the register';
+COMMENT ON COLUMN quorum.registers.owner IS 'the role that set it first';
+COMMENT ON COLUMN quorum.registers.value IS 'its value';
+COMMENT ON COLUMN quorum.registers.version IS 'its version, from 1';
+COMMENT ON COLUMN quorum.registers.accepted_at IS 'time of the ballot that wrote it';
 
 --
 -- The acceptor. Called on each voter over a connection of its own, in a transaction
@@ -425,18 +434,25 @@ $$;
 -- linearizable
 CREATE FUNCTION quorum.register_get(name text, OUT value jsonb, OUT version bigint)
 AS 'MODULE_PATHNAME', 'quorum_register_get' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.register_get(text) IS 'linearizable read of a register; version 0 if there is none';
 
 CREATE FUNCTION quorum.register_set(name text, value jsonb) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_register_set' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.register_set(text, jsonb) IS 'sets a register, and returns its new version';
 
 -- compare and set. The same op again counts once.
 CREATE FUNCTION quorum.register_cas(name text, expected_version bigint, new_value jsonb, op text DEFAULT NULL,
 	OUT applied boolean, OUT value jsonb, OUT version bigint)
 AS 'MODULE_PATHNAME', 'quorum_register_cas' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.register_cas(text, bigint, jsonb, text) IS
+	'sets a register if it has the expected version, 0 to create it; returns what is there now. A repeated op '
+	'counts once';
 
 -- false: there is none, or not of that version
 CREATE FUNCTION quorum.register_delete(name text, expected_version bigint DEFAULT NULL, op text DEFAULT NULL) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_register_delete' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.register_delete(text, bigint, text) IS
+	'deletes a register; false if there is none, or not of the expected version';
 
 REVOKE ALL ON FUNCTION quorum._register_is_recent(bigint, quorum.hlc), quorum._register_excess(text, name),
 	quorum._register_raise_floor(timestamptz), quorum._register_forget(text[], timestamptz), quorum._register_purge() FROM PUBLIC;

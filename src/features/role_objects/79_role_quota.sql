@@ -25,3 +25,6 @@ GROUP BY role, resource
 HAVING role IN (SELECT rolname FROM pg_roles WHERE pg_has_role(oid, 'MEMBER')) OR pg_has_role('quorum_admin', 'MEMBER');
 GRANT SELECT ON quorum.storage_usage TO PUBLIC;
 COMMENT ON VIEW quorum.storage_usage IS 'what counts against the quotas of a role';
+COMMENT ON COLUMN quorum.storage_usage.role IS 'the role';
+COMMENT ON COLUMN quorum.storage_usage.resource IS 'idempotency keys or saga bytes';
+COMMENT ON COLUMN quorum.storage_usage.used IS 'how many';

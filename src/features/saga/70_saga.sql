@@ -20,6 +20,14 @@ CREATE TABLE quorum.saga (
 	next_try timestamptz NOT NULL DEFAULT now(),
 	error text
 );
+COMMENT ON TABLE quorum.saga IS 'the state of sagas; DELETE removes one that is not needed any more';
+COMMENT ON COLUMN quorum.saga.name IS 'name of the saga';
+COMMENT ON COLUMN quorum.saga.owner IS 'the role as which its steps run';
+COMMENT ON COLUMN quorum.saga.input IS 'the value given to start_saga()';
+COMMENT ON COLUMN quorum.saga.state IS 'running, compensating, done, compensated or stuck';
+COMMENT ON COLUMN quorum.saga.attempts IS 'failed attempts of the current step';
+COMMENT ON COLUMN quorum.saga.next_try IS 'when the next attempt is due';
+COMMENT ON COLUMN quorum.saga.error IS 'the last error';
 
 CREATE INDEX saga_due ON quorum.saga (next_try) WHERE state IN ('running', 'compensating');
 
@@ -33,6 +41,14 @@ CREATE TABLE quorum.saga_step (
 	note text,			-- why it was skipped
 	PRIMARY KEY (saga, step)
 );
+COMMENT ON TABLE quorum.saga_step IS 'the steps of sagas';
+COMMENT ON COLUMN quorum.saga_step.saga IS 'name of the saga';
+COMMENT ON COLUMN quorum.saga_step.step IS 'number of the step, from 1';
+COMMENT ON COLUMN quorum.saga_step.action IS 'its function; NULL if it is done outside the database';
+COMMENT ON COLUMN quorum.saga_step.undo IS 'the function that undoes it';
+COMMENT ON COLUMN quorum.saga_step.state IS 'new, begun, done, undone or skipped';
+COMMENT ON COLUMN quorum.saga_step.result IS 'what it has returned';
+COMMENT ON COLUMN quorum.saga_step.note IS 'the reason given to skip_step()';
 
 SELECT quorum._replicate_own_table('quorum.saga', 2), quorum._replicate_own_table('quorum.saga_step', 3);
 
@@ -59,6 +75,14 @@ LEFT JOIN LATERAL (
 	WHERE x.saga = s.name AND (s.state = 'running' AND x.state IN ('new', 'begun')
 		OR s.state IN ('compensating', 'stuck') AND x.state IN ('begun', 'done'))
 	ORDER BY CASE s.state WHEN 'running' THEN x.step ELSE -x.step END LIMIT 1) t ON true;
+COMMENT ON VIEW quorum.sagas IS 'the sagas that the current role may manage, each with its current step';
+COMMENT ON COLUMN quorum.sagas.name IS 'name of the saga';
+COMMENT ON COLUMN quorum.sagas.owner IS 'the role as which its steps run';
+COMMENT ON COLUMN quorum.sagas.state IS 'running, compensating, done, compensated or stuck';
+COMMENT ON COLUMN quorum.sagas.step IS 'the step that is to be done or undone next';
+COMMENT ON COLUMN quorum.sagas.attempts IS 'its failed attempts';
+COMMENT ON COLUMN quorum.sagas.next_try IS 'when the next attempt is due';
+COMMENT ON COLUMN quorum.sagas.error IS 'the last error';
 GRANT SELECT ON quorum.sagas TO PUBLIC;
 
 -- The name that stays right under any search_path, of a function that can be a step.
@@ -110,6 +134,8 @@ $$;
 CREATE FUNCTION quorum.start_saga(name text, steps text[], undo text[] DEFAULT '{}', input jsonb DEFAULT NULL)
 RETURNS boolean LANGUAGE sql
 RETURN quorum._start_saga(name, input, steps::regproc[], undo::regproc[]);
+COMMENT ON FUNCTION quorum.start_saga(text, text[], text[], jsonb) IS
+	'starts a saga with these functions for its steps and their undoing; false if the role has one of that name';
 
 -- The saga's row, locked: whatever changes a saga does this first, so two of them never interleave.
 CREATE FUNCTION quorum._saga_for_update(saga text) RETURNS quorum.saga
@@ -227,6 +253,8 @@ BEGIN
 	END LOOP;
 END
 $$;
+COMMENT ON PROCEDURE quorum.run_saga(text) IS
+	'runs a saga in this session, until it ends, has to wait, or a step fails';
 
 -- The step that an external worker has done, or failed to do.
 CREATE FUNCTION quorum._outside_step(saga text, step integer) RETURNS boolean
@@ -257,6 +285,8 @@ BEGIN
 	END IF;
 END
 $$;
+COMMENT ON FUNCTION quorum.finish_step(text, integer, jsonb) IS
+	'reports that a step which is done outside the database has succeeded';
 
 CREATE FUNCTION quorum.fail_step(saga text, step integer, error text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -266,6 +296,8 @@ BEGIN
 	END IF;
 END
 $$;
+COMMENT ON FUNCTION quorum.fail_step(text, integer, text) IS
+	'reports a failed attempt of a step that is done outside the database';
 
 CREATE FUNCTION quorum.cancel_saga(name text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -280,6 +312,7 @@ BEGIN
 	WHERE x.name = s.name AND x.state = 'running';
 END
 $$;
+COMMENT ON FUNCTION quorum.cancel_saga(text) IS 'makes a running saga undo its steps';
 
 CREATE FUNCTION quorum.retry_saga(name text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -291,6 +324,7 @@ BEGIN
 	WHERE x.name = s.name AND x.state IN ('running', 'compensating', 'stuck');
 END
 $$;
+COMMENT ON FUNCTION quorum.retry_saga(text) IS 'retries the current step now; a stuck saga goes on';
 
 -- The current step, or its undoing, counts as done although it was not.
 CREATE FUNCTION quorum.skip_step(saga text, step integer, reason text) RETURNS void
@@ -306,6 +340,7 @@ BEGIN
 	PERFORM quorum._saga_advance(saga, step, 'skipped', NULL, reason);
 END
 $$;
+COMMENT ON FUNCTION quorum.skip_step(text, integer, text) IS 'counts the current step, or its undoing, as done';
 
 -- The background worker's question (src/features/jobs/scheduler.c): which saga of its role is due?
 CREATE FUNCTION quorum._due_saga() RETURNS text

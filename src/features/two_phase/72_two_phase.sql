@@ -7,9 +7,14 @@ RETURN format('quorum/%s/', (SELECT cluster_id FROM quorum.status));
 
 CREATE FUNCTION quorum.prepare_gid() RETURNS text LANGUAGE sql VOLATILE
 RETURN quorum._gid_prefix() || quorum.current_xact_id();
+COMMENT ON FUNCTION quorum.prepare_gid() IS
+	'name for PREPARE TRANSACTION on another server, for work that commits if and only if this transaction does; a '
+	'slash and any text may be appended';
 
 CREATE FUNCTION quorum.execute_on(server name, sql text) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_execute_on' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.execute_on(name, text) IS
+	'runs SQL on a foreign server as part of this transaction, and returns the number of rows';
 
 CREATE FUNCTION quorum._query_server(server name, sql text) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_query_server' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
@@ -73,6 +78,16 @@ REVOKE ALL ON FUNCTION quorum._prepared_xacts(name) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum._prepared_xacts(name) TO quorum_admin;
 
 CREATE VIEW quorum.prepared_xacts AS SELECT * FROM quorum._prepared_xacts();
+COMMENT ON VIEW quorum.prepared_xacts IS
+	'what clusters have prepared on the foreign servers for which quorum_admin has a user mapping';
+COMMENT ON COLUMN quorum.prepared_xacts.server IS 'the foreign server';
+COMMENT ON COLUMN quorum.prepared_xacts.gid IS 'name of the prepared transaction';
+COMMENT ON COLUMN quorum.prepared_xacts.owner IS 'the role that prepared it there';
+COMMENT ON COLUMN quorum.prepared_xacts.database IS 'its database there';
+COMMENT ON COLUMN quorum.prepared_xacts.prepared IS 'when it was prepared';
+COMMENT ON COLUMN quorum.prepared_xacts.status IS 'what xact_status() says of it';
+COMMENT ON COLUMN quorum.prepared_xacts.detail IS
+	'why there is no status: the server does not answer, or it belongs to another cluster';
 GRANT SELECT ON quorum.prepared_xacts TO quorum_admin;
 
 -- Finishes what is prepared there as the log says; returns how many. Where the transaction has
@@ -110,5 +125,7 @@ BEGIN
 	RETURN done;
 END
 $$;
+COMMENT ON FUNCTION quorum.resolve_prepared_xacts(name, interval) IS
+	'commits or rolls back what is prepared on foreign servers, as the log says; returns how many';
 REVOKE ALL ON FUNCTION quorum.resolve_prepared_xacts(name, interval) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.resolve_prepared_xacts(name, interval) TO quorum_admin;

@@ -29,6 +29,7 @@ CREATE TABLE quorum.lock_grant (
 	role bigint NOT NULL,	-- hash of the name of the role that asked
 	PRIMARY KEY (key, key_type, token)
 ) WITH (fillfactor = 50);
+COMMENT ON TABLE quorum.lock_grant IS 'internal: locks that are held';
 
 -- Released grants, for check_fence. Kept until a later grant conflicts with them, for at most
 -- a day, and only the most recent ones.
@@ -41,6 +42,7 @@ CREATE TABLE quorum.lock_memory (
 	released_at timestamptz NOT NULL,
 	PRIMARY KEY (key, key_type, token)
 );
+COMMENT ON TABLE quorum.lock_memory IS 'internal: released locks, for check_fence()';
 CREATE INDEX lock_memory_released ON quorum.lock_memory (released);
 
 CREATE TABLE quorum.lock_lease (
@@ -54,6 +56,7 @@ CREATE TABLE quorum.lock_lease (
 	name text COLLATE "C",
 	role bigint NOT NULL
 );
+COMMENT ON TABLE quorum.lock_lease IS 'internal: open leases';
 
 -- The most recently revoked locks.
 CREATE TABLE quorum.lock_loss (
@@ -72,6 +75,7 @@ CREATE TABLE quorum.lock_loss (
 	reason text COLLATE "C",
 	PRIMARY KEY (index, n)
 );
+COMMENT ON TABLE quorum.lock_loss IS 'internal: the rows behind quorum.lock_history';
 
 REVOKE ALL ON quorum.lock_grant, quorum.lock_memory, quorum.lock_lease, quorum.lock_loss FROM PUBLIC;
 
@@ -83,82 +87,148 @@ REVOKE ALL ON quorum.lock_grant, quorum.lock_memory, quorum.lock_lease, quorum.l
 
 CREATE FUNCTION quorum.advisory_lock(key text) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_lock_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_lock(text) IS
+	'waits for an exclusive lock of the session, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_lock(key text, wait interval DEFAULT '0') RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_lock_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_lock(text, interval) IS
+	'as advisory_lock(), but NULL if not acquired within wait';
 CREATE FUNCTION quorum.advisory_lock_shared(key text) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_lock_shared_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_lock_shared(text) IS
+	'waits for a shared lock of the session, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_lock_shared(key text, wait interval DEFAULT '0') RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_lock_shared_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_lock_shared(text, interval) IS
+	'as advisory_lock_shared(), but NULL if not acquired within wait';
 CREATE FUNCTION quorum.advisory_lock(key bigint) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_lock_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_lock(bigint) IS
+	'waits for an exclusive lock of the session, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_lock(key bigint, wait interval DEFAULT '0') RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_lock_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_lock(bigint, interval) IS
+	'as advisory_lock(), but NULL if not acquired within wait';
 CREATE FUNCTION quorum.advisory_lock_shared(key bigint) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_lock_shared_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_lock_shared(bigint) IS
+	'waits for a shared lock of the session, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_lock_shared(key bigint, wait interval DEFAULT '0') RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_lock_shared_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_lock_shared(bigint, interval) IS
+	'as advisory_lock_shared(), but NULL if not acquired within wait';
 
 -- of the transaction: until it ends, or the savepoint before it is rolled back
 
 CREATE FUNCTION quorum.advisory_xact_lock(key text) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_xact_lock_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_xact_lock(text) IS
+	'waits for an exclusive lock that ends with the transaction, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_xact_lock(key text, wait interval DEFAULT '0') RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_xact_lock_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_xact_lock(text, interval) IS
+	'as advisory_xact_lock(), but NULL if not acquired within wait';
 CREATE FUNCTION quorum.advisory_xact_lock_shared(key text) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_xact_lock_shared_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_xact_lock_shared(text) IS
+	'waits for a shared lock that ends with the transaction, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_xact_lock_shared(key text, wait interval DEFAULT '0') RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_xact_lock_shared_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_xact_lock_shared(text, interval) IS
+	'as advisory_xact_lock_shared(), but NULL if not acquired within wait';
 CREATE FUNCTION quorum.advisory_xact_lock(key bigint) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_xact_lock_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_xact_lock(bigint) IS
+	'waits for an exclusive lock that ends with the transaction, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_xact_lock(key bigint, wait interval DEFAULT '0') RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_xact_lock_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_xact_lock(bigint, interval) IS
+	'as advisory_xact_lock(), but NULL if not acquired within wait';
 CREATE FUNCTION quorum.advisory_xact_lock_shared(key bigint) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_xact_lock_shared_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_xact_lock_shared(bigint) IS
+	'waits for a shared lock that ends with the transaction, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_xact_lock_shared(key bigint, wait interval DEFAULT '0') RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_xact_lock_shared_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_xact_lock_shared(bigint, interval) IS
+	'as advisory_xact_lock_shared(), but NULL if not acquired within wait';
 
 -- of a lease: until unlocked by token, or the lease ends
 
 CREATE FUNCTION quorum.advisory_lock(key text, lease uuid) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_lock_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_lock(text, uuid) IS
+	'waits for an exclusive lock under a lease, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_lock(key text, wait interval, lease uuid) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_lock_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_lock(text, interval, uuid) IS
+	'as advisory_lock(), but NULL if not acquired within wait';
 CREATE FUNCTION quorum.advisory_lock_shared(key text, lease uuid) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_lock_shared_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_lock_shared(text, uuid) IS
+	'waits for a shared lock under a lease, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_lock_shared(key text, wait interval, lease uuid) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_lock_shared_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_lock_shared(text, interval, uuid) IS
+	'as advisory_lock_shared(), but NULL if not acquired within wait';
 CREATE FUNCTION quorum.advisory_lock(key bigint, lease uuid) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_lock_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_lock(bigint, uuid) IS
+	'waits for an exclusive lock under a lease, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_lock(key bigint, wait interval, lease uuid) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_lock_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_lock(bigint, interval, uuid) IS
+	'as advisory_lock(), but NULL if not acquired within wait';
 CREATE FUNCTION quorum.advisory_lock_shared(key bigint, lease uuid) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_advisory_lock_shared_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_lock_shared(bigint, uuid) IS
+	'waits for a shared lock under a lease, and returns its fencing token';
 CREATE FUNCTION quorum.try_advisory_lock_shared(key bigint, wait interval, lease uuid) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_try_advisory_lock_shared_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.try_advisory_lock_shared(bigint, interval, uuid) IS
+	'as advisory_lock_shared(), but NULL if not acquired within wait';
 
 -- several at once: all or none
 
 CREATE FUNCTION quorum.advisory_lock_many(keys text[]) RETURNS bigint[]
 AS 'MODULE_PATHNAME', 'quorum_advisory_lock_many' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_lock_many(text[]) IS
+	'waits for exclusive locks on all keys at once, and returns a fencing token for each';
 CREATE FUNCTION quorum.advisory_lock_many(keys text[], lease uuid) RETURNS bigint[]
 AS 'MODULE_PATHNAME', 'quorum_advisory_lock_many' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_lock_many(text[], uuid) IS
+	'waits for exclusive locks on all keys at once, and returns a fencing token for each';
 
 -- releasing
 
 CREATE FUNCTION quorum.advisory_unlock(key text) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_advisory_unlock_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_unlock(text) IS
+	'releases an exclusive lock of the session; false if it holds none';
 CREATE FUNCTION quorum.advisory_unlock_shared(key text) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_advisory_unlock_shared_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_unlock_shared(text) IS
+	'releases a shared lock of the session; false if it holds none';
 CREATE FUNCTION quorum.advisory_unlock_token(key text, token bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_advisory_unlock_token_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_unlock_token(text, bigint) IS
+	'releases the lock if it is held with this token; otherwise false';
 CREATE FUNCTION quorum.advisory_unlock(key bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_advisory_unlock_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_unlock(bigint) IS
+	'releases an exclusive lock of the session; false if it holds none';
 CREATE FUNCTION quorum.advisory_unlock_shared(key bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_advisory_unlock_shared_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_unlock_shared(bigint) IS
+	'releases a shared lock of the session; false if it holds none';
 CREATE FUNCTION quorum.advisory_unlock_token(key bigint, token bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_advisory_unlock_token_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_unlock_token(bigint, bigint) IS
+	'releases the lock if it is held with this token; otherwise false';
 CREATE FUNCTION quorum.advisory_unlock_all() RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_advisory_unlock_all' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.advisory_unlock_all() IS
+	'releases all locks of the session, but not those of its transaction';
 
 --
 -- Replacements for pg_advisory_lock() and related functions (quorum.cluster_advisory_locks)
@@ -166,60 +236,106 @@ AS 'MODULE_PATHNAME', 'quorum_advisory_unlock_all' LANGUAGE C VOLATILE PARALLEL 
 
 CREATE FUNCTION quorum.pg_advisory_lock(bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_lock' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_lock(bigint) IS 'replaces pg_advisory_lock(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_lock(integer, integer) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_lock' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_lock(integer, integer) IS
+	'replaces pg_advisory_lock(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_lock_shared(bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_lock_shared' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_lock_shared(bigint) IS
+	'replaces pg_advisory_lock_shared(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_lock_shared(integer, integer) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_lock_shared' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_lock_shared(integer, integer) IS
+	'replaces pg_advisory_lock_shared(): applies on all members';
 CREATE FUNCTION quorum.pg_try_advisory_lock(bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_try_advisory_lock' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_try_advisory_lock(bigint) IS 'replaces pg_try_advisory_lock(): applies on all members';
 CREATE FUNCTION quorum.pg_try_advisory_lock(integer, integer) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_try_advisory_lock' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_try_advisory_lock(integer, integer) IS
+	'replaces pg_try_advisory_lock(): applies on all members';
 CREATE FUNCTION quorum.pg_try_advisory_lock_shared(bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_try_advisory_lock_shared' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_try_advisory_lock_shared(bigint) IS
+	'replaces pg_try_advisory_lock_shared(): applies on all members';
 CREATE FUNCTION quorum.pg_try_advisory_lock_shared(integer, integer) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_try_advisory_lock_shared' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_try_advisory_lock_shared(integer, integer) IS
+	'replaces pg_try_advisory_lock_shared(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_xact_lock(bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_xact_lock' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_xact_lock(bigint) IS
+	'replaces pg_advisory_xact_lock(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_xact_lock(integer, integer) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_xact_lock' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_xact_lock(integer, integer) IS
+	'replaces pg_advisory_xact_lock(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_xact_lock_shared(bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_xact_lock_shared' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_xact_lock_shared(bigint) IS
+	'replaces pg_advisory_xact_lock_shared(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_xact_lock_shared(integer, integer) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_xact_lock_shared' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_xact_lock_shared(integer, integer) IS
+	'replaces pg_advisory_xact_lock_shared(): applies on all members';
 CREATE FUNCTION quorum.pg_try_advisory_xact_lock(bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_try_advisory_xact_lock' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_try_advisory_xact_lock(bigint) IS
+	'replaces pg_try_advisory_xact_lock(): applies on all members';
 CREATE FUNCTION quorum.pg_try_advisory_xact_lock(integer, integer) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_try_advisory_xact_lock' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_try_advisory_xact_lock(integer, integer) IS
+	'replaces pg_try_advisory_xact_lock(): applies on all members';
 CREATE FUNCTION quorum.pg_try_advisory_xact_lock_shared(bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_try_advisory_xact_lock_shared' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_try_advisory_xact_lock_shared(bigint) IS
+	'replaces pg_try_advisory_xact_lock_shared(): applies on all members';
 CREATE FUNCTION quorum.pg_try_advisory_xact_lock_shared(integer, integer) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_try_advisory_xact_lock_shared' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_try_advisory_xact_lock_shared(integer, integer) IS
+	'replaces pg_try_advisory_xact_lock_shared(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_unlock(bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_unlock' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_unlock(bigint) IS 'replaces pg_advisory_unlock(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_unlock(integer, integer) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_unlock' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_unlock(integer, integer) IS
+	'replaces pg_advisory_unlock(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_unlock_shared(bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_unlock_shared' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_unlock_shared(bigint) IS
+	'replaces pg_advisory_unlock_shared(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_unlock_shared(integer, integer) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_unlock_shared' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_unlock_shared(integer, integer) IS
+	'replaces pg_advisory_unlock_shared(): applies on all members';
 CREATE FUNCTION quorum.pg_advisory_unlock_all() RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_advisory_unlock_all' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_advisory_unlock_all() IS 'replaces pg_advisory_unlock_all(): applies on all members';
 
 -- fencing
 
 CREATE FUNCTION quorum.check_fence(key text, token bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_check_fence_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.check_fence(text, bigint) IS
+	'lets this transaction commit only if no conflicting lock was granted after the token (Q0001)';
 CREATE FUNCTION quorum.check_fence(key bigint, token bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_check_fence_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.check_fence(bigint, bigint) IS
+	'lets this transaction commit only if no conflicting lock was granted after the token (Q0001)';
 
 -- administration
 
 CREATE FUNCTION quorum.break_lock(key text, reason text) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_break_lock_text' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.break_lock(text, text) IS
+	'takes a lock from its holders; quorum.lock_history keeps the reason';
 CREATE FUNCTION quorum.break_lock(key bigint, reason text) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_break_lock_int8' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.break_lock(bigint, text) IS
+	'takes a lock from its holders; quorum.lock_history keeps the reason';
 
 REVOKE ALL ON FUNCTION quorum.break_lock(text, text) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum.break_lock(bigint, text) FROM PUBLIC;
@@ -232,10 +348,15 @@ GRANT EXECUTE ON FUNCTION quorum.break_lock(bigint, text) TO quorum_admin;
 
 CREATE FUNCTION quorum.lease_open(ttl interval, name text DEFAULT NULL) RETURNS uuid
 AS 'MODULE_PATHNAME', 'quorum_lease_open' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.lease_open(interval, text) IS
+	'opens a lease, under which any connection can hold locks, and returns its id';
 CREATE FUNCTION quorum.lease_renew(lease uuid) RETURNS interval
 AS 'MODULE_PATHNAME', 'quorum_lease_renew' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.lease_renew(uuid) IS
+	'restarts a lease''s time to live; returns for how long it is valid, counted from before the call';
 CREATE FUNCTION quorum.lease_close(lease uuid) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_lease_close' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.lease_close(uuid) IS 'ends a lease, and releases its locks';
 
 --
 -- What there is
@@ -284,6 +405,22 @@ SELECT l.key_type, l.key, l.mode, l.granted, m.node_name, l.pid, l.lease, l.toke
 	l.acquired_at, l.expires_in, l.queue_position, l.waited
 FROM quorum._locks() l LEFT JOIN quorum._members() m ON m.node_id = l.node_id;
 COMMENT ON VIEW quorum.locks IS 'locks of the cluster that are held, and who waits for them';
+COMMENT ON COLUMN quorum.locks.key_type IS 'text, bigint, election, pg_advisory, row or semaphore';
+COMMENT ON COLUMN quorum.locks.key IS 'the lock''s key';
+COMMENT ON COLUMN quorum.locks.mode IS 'exclusive, shared or permit';
+COMMENT ON COLUMN quorum.locks.granted IS 'false for a request that waits';
+COMMENT ON COLUMN quorum.locks.node_name IS 'member of the session that asked';
+COMMENT ON COLUMN quorum.locks.pid IS 'process of that session';
+COMMENT ON COLUMN quorum.locks.lease IS 'the lease under which it is held; shown to quorum_admin only';
+COMMENT ON COLUMN quorum.locks.token IS 'the fencing token';
+COMMENT ON COLUMN quorum.locks.hold_count IS
+	'how often it is held; for a session''s lock known on its own server only';
+COMMENT ON COLUMN quorum.locks.acquired_at IS 'when it was granted';
+COMMENT ON COLUMN quorum.locks.expires_in IS
+	'time left without a renewal; for a session''s lock known on its own server only';
+COMMENT ON COLUMN quorum.locks.queue_position IS
+	'place of a request in the queue, as the leader reported it within the last second';
+COMMENT ON COLUMN quorum.locks.waited IS 'how long the request has waited';
 
 CREATE FUNCTION quorum._leases(
 	OUT lease uuid, OUT name text, OUT ttl interval, OUT expires_in interval, OUT node_id bigint,
@@ -295,6 +432,13 @@ CREATE VIEW quorum.leases AS
 SELECT l.lease, l.name, l.ttl, l.expires_in, m.node_name, l.pid, l.opened_at
 FROM quorum._leases() l LEFT JOIN quorum._members() m ON m.node_id = l.node_id;
 COMMENT ON VIEW quorum.leases IS 'leases that are open, and by whom they were opened';
+COMMENT ON COLUMN quorum.leases.lease IS 'id of the lease';
+COMMENT ON COLUMN quorum.leases.name IS 'the name given to lease_open()';
+COMMENT ON COLUMN quorum.leases.ttl IS 'its time to live';
+COMMENT ON COLUMN quorum.leases.expires_in IS 'time left without a renewal';
+COMMENT ON COLUMN quorum.leases.node_name IS 'member of the session that opened it';
+COMMENT ON COLUMN quorum.leases.pid IS 'process of that session';
+COMMENT ON COLUMN quorum.leases.opened_at IS 'when it was opened';
 
 CREATE FUNCTION quorum._lock_history(
 	OUT key_type text, OUT key text, OUT mode text, OUT token bigint, OUT node_id bigint,
@@ -308,6 +452,19 @@ SELECT h.key_type, h.key, h.mode, h.token, m.node_name, h.pid, h.lease, h.cause,
 	h.lost_at, h.index
 FROM quorum._lock_history() h LEFT JOIN quorum._members() m ON m.node_id = h.node_id;
 COMMENT ON VIEW quorum.lock_history IS 'locks that were taken away from their holders';
+COMMENT ON COLUMN quorum.lock_history.key_type IS 'as in quorum.locks';
+COMMENT ON COLUMN quorum.lock_history.key IS 'the lock''s key';
+COMMENT ON COLUMN quorum.lock_history.mode IS 'the mode in which it was held';
+COMMENT ON COLUMN quorum.lock_history.token IS 'its fencing token';
+COMMENT ON COLUMN quorum.lock_history.node_name IS 'member of the holder';
+COMMENT ON COLUMN quorum.lock_history.pid IS 'process of the holder';
+COMMENT ON COLUMN quorum.lock_history.lease IS 'the lease under which it was held';
+COMMENT ON COLUMN quorum.lock_history.cause IS
+	'why it was taken away, such as lease expired, server restarted, hold time over or broken';
+COMMENT ON COLUMN quorum.lock_history.role IS 'the role that called break_lock()';
+COMMENT ON COLUMN quorum.lock_history.reason IS 'the reason given to break_lock()';
+COMMENT ON COLUMN quorum.lock_history.lost_at IS 'when it was taken away';
+COMMENT ON COLUMN quorum.lock_history.index IS 'the log entry that did it';
 
 REVOKE ALL ON FUNCTION quorum._leases() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum._leases() TO quorum_admin;
@@ -321,16 +478,24 @@ SELECT s.role, count(*) FILTER (WHERE NOT u.is_lease) AS locks, count(*) FILTER 
 FROM (SELECT role, false AS is_lease FROM quorum.lock_grant UNION ALL SELECT role, true FROM quorum.lock_lease) u
 LEFT JOIN quorum._tags s ON s.hash = u.role
 GROUP BY GROUPING SETS ((), (s.role)) HAVING s.role IS NOT NULL OR grouping(s.role) = 1;
+COMMENT ON VIEW quorum.lock_usage IS 'locks and leases that count against the quotas';
+COMMENT ON COLUMN quorum.lock_usage.role IS 'the role; NULL for the total';
+COMMENT ON COLUMN quorum.lock_usage.locks IS 'locks that are held';
+COMMENT ON COLUMN quorum.lock_usage.leases IS 'leases that are open';
+COMMENT ON COLUMN quorum.lock_usage.quota IS 'quorum.max_locks_per_role, or quorum.max_locks for the total';
 GRANT SELECT ON quorum.lock_usage TO PUBLIC;
 
 -- What this session may rely on: how long its locks are certainly its own (NULL:
 -- it holds none), and which of them were taken away.
 CREATE FUNCTION quorum.lock_safe_time() RETURNS interval
 AS 'MODULE_PATHNAME', 'quorum_lock_safe_time' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.lock_safe_time() IS
+	'for how long this session''s locks are certainly its own; NULL if it holds none';
 
 CREATE FUNCTION quorum.lost_locks(OUT key_type text, OUT key text, OUT mode text, OUT token bigint)
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_lost_locks' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.lost_locks() IS 'locks that were taken away from this session';
 
 --
 -- Fencing by the rows themselves
@@ -338,6 +503,7 @@ AS 'MODULE_PATHNAME', 'quorum_lost_locks' LANGUAGE C VOLATILE STRICT PARALLEL UN
 
 CREATE FUNCTION quorum.fence_row() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_fence_row' LANGUAGE C;
+COMMENT ON FUNCTION quorum.fence_row() IS 'trigger that fence_table() puts on a table';
 -- a role that may put it on a table may use quorum.fence_table()
 REVOKE ALL ON FUNCTION quorum.fence_row() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.fence_row() TO quorum_admin;
@@ -415,6 +581,9 @@ BEGIN
 		rel_schema, rel_name, memory_id, token_column, key_expression));
 END
 $fence$;
+COMMENT ON FUNCTION quorum.fence_table(regclass, text, name) IS
+	'makes the table refuse a row whose token is older than one seen for its resource (Q0001). For its owner, as a '
+	'member of quorum_admin';
 
 CREATE FUNCTION quorum.unfence_table(rel regclass) RETURNS void
 LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $fence$
@@ -431,3 +600,4 @@ BEGIN
 	END IF;
 END
 $fence$;
+COMMENT ON FUNCTION quorum.unfence_table(regclass) IS 'undoes fence_table(), and forgets the tokens that were seen';

@@ -6,6 +6,7 @@ CREATE TABLE quorum.election_value (
 	token bigint NOT NULL,
 	value text NOT NULL
 );
+COMMENT ON TABLE quorum.election_value IS 'internal: values that elected leaders have published';
 REVOKE ALL ON quorum.election_value FROM PUBLIC;
 
 CREATE FUNCTION quorum._submit_statement(sql text) RETURNS text
@@ -22,6 +23,8 @@ REVOKE ALL ON FUNCTION quorum._election_notify(text, bigint) FROM PUBLIC;
 -- The channel on which changes of this election are reported: LISTEN there.
 CREATE FUNCTION quorum.election_channel(name text) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_election_channel' LANGUAGE C IMMUTABLE PARALLEL SAFE;
+COMMENT ON FUNCTION quorum.election_channel(text) IS
+	'the NOTIFY channel on which changes of an election are reported';
 
 CREATE FUNCTION quorum.election_leader(name text,
 	OUT token bigint, OUT value text, OUT node_name text, OUT pid integer, OUT elected_at timestamptz)
@@ -31,6 +34,7 @@ LANGUAGE sql VOLATILE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_t
 	LEFT JOIN quorum.election_value v ON v.name = l.key AND v.token = l.token
 	WHERE l.key_type = 'election' AND l.key = election_leader.name AND l.granted
 $$;
+COMMENT ON FUNCTION quorum.election_leader(text) IS 'who leads an election, and the value that it has published';
 
 -- run by the apply worker of each member
 CREATE FUNCTION quorum._election_value(name text, token bigint, value text) RETURNS void
@@ -90,15 +94,22 @@ EXCEPTION WHEN OTHERS OR query_canceled THEN
 	RAISE;
 END
 $$;
+COMMENT ON FUNCTION quorum.election_campaign(text, text, interval, uuid) IS
+	'waits to be elected, publishes the value, and returns the fencing token; NULL if not elected within wait';
 
 CREATE FUNCTION quorum.election_resign(name text) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_election_release' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.election_resign(text) IS 'ends this session''s leadership';
 CREATE FUNCTION quorum.election_resign(name text, token bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_election_release' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.election_resign(text, bigint) IS
+	'ends the leadership that has this token, as under a lease';
 
 -- As check_fence: this transaction commits only if no candidate was elected since.
 CREATE FUNCTION quorum.election_check_fence(name text, token bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_check_fence_election' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.election_check_fence(text, bigint) IS
+	'lets this transaction commit only if no candidate was elected after the token (Q0001)';
 
 -- LISTEN for changes; returns the channel.
 CREATE FUNCTION quorum.election_observe(name text) RETURNS text
@@ -108,3 +119,4 @@ BEGIN
 	RETURN quorum.election_channel(name);
 END
 $$;
+COMMENT ON FUNCTION quorum.election_observe(text) IS 'LISTENs for changes of an election, and returns the channel';
