@@ -24,8 +24,6 @@
  */
 #include "postgres.h"
 
-#include <sched.h>
-
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "commands/dbcommands.h"
@@ -61,7 +59,6 @@
 
 #define BATCH_ENTRIES		256
 #define BATCH_BYTES			(Size) (1024 * 1024)
-#define YIELD_ENTRIES		8
 #define FLUSH_INTERVAL_MS	2000
 #define RETRY_FIRST_MS		5
 #define RETRY_LAST_MS		5000
@@ -393,18 +390,6 @@ apply_entry(uint64 index, Batch *batch)
 
 /* ---------- one transaction ---------- */
 
-/*
- * The batches of an idle member (node/raft_worker/pacing.c) take milliseconds. A process
- * that is woken on our processor could wait for all of that time, and commits
- * with it. So let others run, unless we lag or a session is waiting for us.
- */
-static void
-yield_if_unhurried(uint64 index)
-{
-	if (node_commit_index() - index < 2 * BATCH_ENTRIES && !node_anyone_waits())
-		(void) sched_yield();
-}
-
 static void
 apply_batch(uint64 first, uint64 last, Batch *batch)
 {
@@ -416,8 +401,6 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 	for (uint64 index = first; index <= last && !batch->closed; index++)
 	{
 		apply_entry(index, batch);
-		if ((index - first + 1) % YIELD_ENTRIES == 0)
-			yield_if_unhurried(index);
 		if (batch->bytes >= BATCH_BYTES)
 			batch->closed = true;
 	}

@@ -138,7 +138,6 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	dsa_pointer large = InvalidDsaPointer;
 	char	   *dest = slot->small;
 	int64		posted_us = node_monotonic_us();
-	bool		others;
 
 	Assert(slot->state == SLOT_FREE);
 	if (len > NODE_INLINE_SIZE)
@@ -182,11 +181,9 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	 * Only proposals that commit in order are batched; others are due at
 	 * once.
 	 */
-	others = node_gather(kind == NODE_REQ_PROPOSE && !apply_worker_commits);
+	node_gather(kind == NODE_REQ_PROPOSE && !apply_worker_commits);
 	if (node_round_is_due())
 		node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
-	if (others)
-		node_shorten_slice();
 }
 
 /* Withdraw the post, unless the worker has already taken it. */

@@ -481,7 +481,7 @@ extern char *node_log_dir(void);
 /* Wake the apply worker. */
 extern void node_wake_apply(void);
 
-/* SetLatch() that also reaches a session waiting on its futex (sleep.c). 0: no process. */
+/* SetLatch() by process number. 0: no process. */
 extern void node_wake_proc(uint32 procno_plus_one);
 
 /* The apply worker's pid; 0 if it has never started. */

@@ -99,8 +99,6 @@ typedef struct NodeSlot
 	NodeRequestKind kind;
 	pg_atomic_uint32 queued;
 	pg_atomic_uint32 next;
-	pg_atomic_uint32 on_futex;	/* set by the session, cleared by either side
-								 * (node_sleep_until) */
 	bool		apply_worker_commits;	/* node_submit(): the session does not
 										 * commit it */
 	bool		parked;			/* queued on the leader; set by the Raft
@@ -332,7 +330,6 @@ extern dsa_area *node_dsa(void);
 
 /* sleep.c */
 extern bool node_sleep_until(int64 deadline_us, QuorumWait why);
-extern void node_shorten_slice(void);
 
 /* wait.c: call after advancing applied_index */
 extern void node_wake_waiters(uint64 applied);
@@ -387,12 +384,12 @@ extern void node_answer_slot(int procno, RaftXactId xact_id, const NodeAnswer *a
 
 /*
  * Count a proposal for the next round, which becomes due at once unless the
- * proposal can wait. Returns true if others were counted before it.
+ * proposal can wait.
  */
-static inline bool
+static inline void
 node_gather(bool can_wait)
 {
-	return pg_atomic_fetch_add_u64(&node_shared->gathered, can_wait ? 1 : PG_UINT32_MAX) > 0;
+	(void) pg_atomic_fetch_add_u64(&node_shared->gathered, can_wait ? 1 : PG_UINT32_MAX);
 }
 
 /* Group commit (node/raft_worker/pacing.c): do twice as many proposals wait as there are entries ahead? */

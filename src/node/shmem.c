@@ -155,7 +155,6 @@ node_shmem_init(bool is_copy)
 		slot->wait_index = 0;
 		slot->open_counter = 0;
 		pg_atomic_init_u32(&slot->queued, 0);
-		pg_atomic_init_u32(&slot->on_futex, 0);
 		pg_atomic_init_u32(&slot->next, NODE_STACK_END);
 	}
 

@@ -371,7 +371,6 @@ node_raft_main(Datum arg)
 	version_await_verdict();
 	before_shmem_exit(on_exit_worker, (Datum) 0);
 
-	node_shorten_slice();
 	worker_start(w);
 	set = compat_create_wait_event_set(3);
 	AddWaitEventToSet(set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);

@@ -46,23 +46,6 @@ sub has_acknowledged
 	is(scalar(grep { $operations->{$_}{verdict} eq 'A' && !$there{$_} } keys %$operations), 0, $what);
 }
 
-# See node_shorten_slice().
-sub slice_of { return PostgreSQL::Test::Utils::slurp_file("/proc/$_[0]/sched") =~ /^se\.slice\D+(\d+)/m ? $1 : 0; }
-
-sub has_short_slice
-{
-	my $pids = $leader->safe_psql($db, "SELECT pid FROM pg_stat_activity WHERE backend_type ~ '$_[0]'");
-
-	return scalar grep { eval { slice_of($_) == slice_of($$) / 2 } } split /\n/, $pids;
-}
-
-SKIP:
-{
-	skip 'time slices need Linux 6.12', 2 unless eval { slice_of($$) } && sprintf('%03d%03d', `uname -r` =~ /(\d+)\.(\d+)/) >= 6012;
-	ok(has_short_slice('raft worker'), 'the Raft worker has a short time slice');
-	ok(QuorumCluster::poll(sub { has_short_slice('client backend') }), 'and so have sessions that commit together');
-}
-
 for my $follower (@followers)
 {
 	commits_go_on('with idle followers');
