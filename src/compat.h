@@ -128,15 +128,6 @@ compat_create_wait_event_set(int nevents)
 #endif
 }
 
-/* 16: heaprel argument; 17: no snapshot argument */
-#if PG_VERSION_NUM >= 170000
-#define compat_bt_search_for_insert(index, heap, key, buf) _bt_search(index, heap, key, buf, BT_WRITE)
-#elif PG_VERSION_NUM >= 160000
-#define compat_bt_search_for_insert(index, heap, key, buf) _bt_search(index, heap, key, buf, BT_WRITE, NULL)
-#else
-#define compat_bt_search_for_insert(index, heap, key, buf) _bt_search(index, key, buf, BT_WRITE, NULL)
-#endif
-
 /* 16: missing_ok argument (ad86d159b6) */
 #if PG_VERSION_NUM >= 160000
 #define compat_build_attrmap_by_name(in, out) build_attrmap_by_name(in, out, false)

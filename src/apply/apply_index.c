@@ -52,9 +52,6 @@
 #include "lib/user_code.h"
 #include "lib/subxact.h"
 
-/* Shorter runs of keys are added faster one by one. */
-#define MIN_RUN_ROWS	16
-
 static Oid	evaluating = InvalidOid;	/* the index; stays set after an error */
 static Oid	evaluating_file = InvalidOid;
 static Oid	opening = InvalidOid;	/* likewise, the table whose indexes are opened */
@@ -483,30 +480,6 @@ apply_index_row(ApplyRel *rel, TupleTableSlot *row, TupleTableSlot *old, bool on
 	ResetPerTupleExprContext(rel->estate);
 }
 
-/* Add rows to index number i in runs, as long as that pays off. Returns how many were added. */
-static int
-index_add_runs(ApplyRel *rel, int i, TupleTableSlot **rows, int nrows)
-{
-	Relation	index = rel->info->ri_IndexRelationDescs[i];
-	IndexInfo  *info = rel->info->ri_IndexRelationInfo[i];
-	int			done = 0;
-
-	if (index->rd_rel->relam != BTREE_AM_OID || !info->ii_ReadyForInserts || info->ii_Expressions != NIL ||
-		info->ii_Predicate != NIL || info->ii_ExclusionOps || list_member_oid(failed_indexes, RelationGetRelid(index)))
-		return 0;
-
-	/* The first run may be short just because its page was nearly full. */
-	for (int runs = 0; nrows - done >= MIN_RUN_ROWS && done >= (runs - 1) * MIN_RUN_ROWS; runs++)
-	{
-		evaluating = index->rd_index->indisunique ? InvalidOid : RelationGetRelid(index);
-		done += apply_btree_insert_run(index, rel->rel, rows + done, nrows - done);
-		evaluating = InvalidOid;
-		if (done < nrows)
-			index_add_row(rel, i, rows[done++], NULL);
-	}
-	return done;
-}
-
 void
 apply_index_rows(ApplyRel *rel, TupleTableSlot **rows, int nrows)
 {
@@ -515,7 +488,7 @@ apply_index_rows(ApplyRel *rel, TupleTableSlot **rows, int nrows)
 	user_code_begin(&saved, rel->rel->rd_rel->relowner);
 	for (int i = 0; i < rel->info->ri_NumIndices; i++)
 	{
-		for (int k = index_add_runs(rel, i, rows, nrows); k < nrows; k++)
+		for (int k = 0; k < nrows; k++)
 		{
 			index_add_row(rel, i, rows[k], NULL);
 			ResetPerTupleExprContext(rel->estate);

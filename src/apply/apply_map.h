@@ -90,15 +90,6 @@ extern void apply_map_key(ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *s
 /* "(a, b) = (1, x)" of the columns that were sent, for messages. */
 extern char *apply_map_describe_key(ApplyRel *rel, const WsTuple *tuple);
 
-/* ---------- apply_btree.c ---------- */
-
-/*
- * Add the leading rows to a B-tree on plain columns, as far as their keys are
- * adjacent in one leaf page. Returns their number, which may be zero. In a
- * unique index, none of them has a duplicate.
- */
-extern int	apply_btree_insert_run(Relation index, Relation heap, TupleTableSlot **rows, int nrows);
-
 /* ---------- apply_bulk.c ---------- */
 
 /* As apply_bulk_begin() and apply_bulk_end(), for a relation that stays open. */

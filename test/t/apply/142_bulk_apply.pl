@@ -1,17 +1,18 @@
-# Members add runs of adjacent keys to a B-tree leaf at once (src/apply/apply_btree.c),
-# and find adjacent rows without the index (apply_find.c).
+# Members store long runs of inserts in bulk (apply_bulk.c), and find adjacent rows
+# without the index (apply_find.c).
 #
 # Set-up: autovacuum, which would remove dead keys that have to stay.
-# Set-up: wal_consistency_checking, so that recovery checks the pages that members write.
+# Set-up: wal_consistency_checking, so that a standby checks the pages that a member writes.
 use strict;
 use warnings;
 
+use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "autovacuum = off\nwal_consistency_checking = generic\n");
+my $c = QuorumCluster->new(nodes => 3, conf => "autovacuum = off\n");
 my ($origin, $other) = $c->nodes;
 
 $c->found;
@@ -62,7 +63,7 @@ $c->restart($other);
 indexes_are_sound('after crash recovery');
 $c->tables_equal('t', 'the rows are the same');
 
-# --- a run ends at the key of a local transaction ---
+# --- a local transaction has a key in the run ---
 
 for my $key (200100, 300999)
 {
@@ -76,21 +77,40 @@ for my $key (200100, 300999)
 	$local->quit;
 }
 
-# --- one WAL record for many keys ---
+# --- a physical standby arrives at the same pages ---
 
-$other->safe_psql($db, "ALTER SYSTEM SET wal_consistency_checking = ''");
-$other->reload;
-my $lsn = $other->lsn('insert');
-$origin->safe_psql($db, 'INSERT INTO narrow SELECT generate_series(1, 500000)');
+sub check_pages
+{
+	my ($value) = @_;
+
+	$other->safe_psql($db, "ALTER SYSTEM SET wal_consistency_checking = '$value'; SELECT pg_reload_conf()");
+	$c->wait_until('the setting is loaded', sub { $other->safe_psql($db, 'SHOW wal_consistency_checking') eq $value });
+}
+
 $c->settle;
-cmp_ok($c->ask($other, "SELECT (pg_current_wal_insert_lsn() - '$lsn') / 500000"), '<', 64,
-	'a row takes less WAL than one B-tree insert record');
+$other->backup('base');
+my $standby = PostgreSQL::Test::Cluster->new('standby');
+$standby->init_from_backup($other, 'base', has_streaming => 1);
+$standby->start;
+$origin->safe_psql($db, 'INSERT INTO narrow SELECT generate_series(-9, 0); DELETE FROM narrow');
+$c->settle;
+$other->wait_for_catchup($standby, 'replay', $other->lsn('insert'));
+
+# A scan marks the keys as dead, which WAL does not record.
+$other->safe_psql($db, 'SET enable_seqscan = off; SET enable_bitmapscan = off; SELECT * FROM narrow ORDER BY id');
+check_pages('all');
+$origin->safe_psql($db, 'INSERT INTO narrow SELECT generate_series(1, 1500)');
+$c->settle;
+check_pages('');
+$c->comes_to_be($standby, 'SELECT count(*) FROM narrow', 1500, 'a standby that checks each page replays a bulk insert');
+$standby->stop;
 
 # --- adjacent rows ---
 
 my $STATS = "FROM pg_stat_user_tables WHERE relname = 'narrow'";
+$origin->safe_psql($db, 'INSERT INTO narrow SELECT generate_series(1501, 50000)');
 $origin->safe_psql($db, 'UPDATE narrow SET id = -id WHERE id <= 5000; DELETE FROM narrow WHERE id BETWEEN 5001 AND 10000 AND id % 50 <> 0');
-$c->wait_until('statistics are reported', sub { $c->ask($other, "SELECT n_tup_del $STATS") eq '4900' });
+$c->wait_until('statistics are reported', sub { $c->ask($other, "SELECT n_tup_del $STATS") eq '4910' });
 cmp_ok($c->ask($other, "SELECT idx_scan $STATS"), '<', 1000, 'most rows are found without an index scan');
 $c->settle;
 $c->tables_equal('narrow', 'rows in between are left alone');
