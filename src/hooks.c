@@ -345,7 +345,6 @@ static void
 run_copy(Utility *u)
 {
 	const CopyStmt *stmt = castNode(CopyStmt, u->pstmt->utilityStmt);
-	CommandId	command = InvalidCommandId;
 
 	if (stmt->relation == NULL)
 	{
@@ -355,18 +354,15 @@ run_copy(Utility *u)
 	tablesync_guard_check_copy(stmt->relation);
 	if (stmt->is_from)
 	{
-		RelKind		kind = check_target(stmt->relation);
-
+		(void) check_target(stmt->relation);
 		if (idempotency_skips_target(stmt->relation))
 		{
 			u->pstmt = idempotency_copy_nothing(u->pstmt);
 			call_next_utility_hook(u);
 			return;
 		}
-		command = copy_from_begin(&u->pstmt, kind);
 	}
 	call_next_utility_hook(u);
-	copy_from_end(command);
 	tablesync_check_snapshot();
 }
 

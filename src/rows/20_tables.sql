@@ -25,7 +25,7 @@ CREATE FUNCTION quorum.capture() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_capture' LANGUAGE C;
 COMMENT ON FUNCTION quorum.capture() IS 'trigger that records changed rows of a replicated table';
 
--- The WHERE clause of COPY FROM (src/rows/copy_from.c). If it were volatile, COPY would insert row by row.
+-- Part of version 1.0; always true.
 CREATE FUNCTION quorum.capture_copied_rows() RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_capture_copied_rows' LANGUAGE C STABLE PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.capture_copied_rows() IS 'part of the capture of COPY FROM; not for calls by users';

@@ -35,6 +35,7 @@
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture);
+PG_FUNCTION_INFO_V1(quorum_capture_copied_rows);
 
 /* Check that this session may write to the relation now. */
 void
@@ -103,7 +104,8 @@ made_by(TupleTableSlot *slot)
 		HeapTupleHeaderGetCmin(header) : InvalidCommandId;
 }
 
-void
+/* old_row is NULL for an INSERT, new_row for a DELETE. */
+static void
 capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 {
 	RelPlan    *plan;
@@ -171,4 +173,11 @@ quorum_capture(PG_FUNCTION_ARGS)
 		capture_row(trigger->tg_relation, trigger->tg_trigslot,
 					TRIGGER_FIRED_BY_UPDATE(trigger->tg_event) ? trigger->tg_newslot : NULL);
 	return PointerGetDatum(NULL);
+}
+
+/* capture_copied_rows() - part of version 1.0, without effect */
+Datum
+quorum_capture_copied_rows(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_BOOL(true);
 }

@@ -29,13 +29,6 @@
 /* capture.c */
 extern void capture_prepare(RelPlan *plan);
 
-/* What the trigger does. old_row is NULL for an INSERT, new_row for a DELETE. */
-extern void capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row);
-
-/* copy_from.c: around COPY FROM. The first may replace the statement; its result is for the second. */
-extern CommandId copy_from_begin(PlannedStmt **pstmt, RelKind kind);
-extern void copy_from_end(CommandId command);
-
 /* stream.c */
 #define AHEAD_APPLICATION_NAME "pg_quorum apply ahead"
 

@@ -538,15 +538,6 @@ advance_key(BuildKey *k, uint64 snapshot_index)
 }
 
 void
-writeset_advance_key_range(uint32 first, uint32 end, uint64 snapshot_index)
-{
-	Assert(end <= nkeys);
-	for (uint32 i = first; i < end; i++)
-		if (key_snapshot_index(&keys[i]) < snapshot_index)
-			advance_key(&keys[i], snapshot_index);
-}
-
-void
 writeset_advance_keys(KeyKind kind, uint64 snapshot_index)
 {
 	for (uint32 i = 0; i < nkeys; i++)

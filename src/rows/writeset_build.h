@@ -82,9 +82,6 @@ extern void writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, 
 /* Gives all keys of that kind a later snapshot index. */
 extern void writeset_advance_keys(KeyKind kind, uint64 snapshot_index);
 
-/* The same for the keys that were added between two values of writeset_key_count(). */
-extern void writeset_advance_key_range(uint32 first, uint32 end, uint64 snapshot_index);
-
 /* Counts transactions that built something here; caches compare with it. */
 extern uint64 writeset_serial(void);
 

@@ -2,7 +2,6 @@
 # (src/capture/stream.c). Whatever happens to the stream, the members end up equal.
 #
 # Set-up: quorum.apply_ahead_size, so that some thousand rows are streamed.
-# Set-up: replicate_ddl = off, to revoke privileges at the origin alone.
 use strict;
 use warnings;
 
@@ -120,18 +119,20 @@ $c->restart($origin);
 ends_as($xid, 'aborted', 'the origin crashes');
 $session = $c->session($origin);
 
-# --- COPY is captured while it runs (src/capture/copy_from.c) ---
+# --- COPY ---
 
 sub while_copying
 {
 	my ($target, $meanwhile) = @_;
-	my $in = "COPY $target FROM STDIN;\n" . join '', map { "$_\n" } 3000000 .. 3050000;
+	my $in = "BEGIN; COPY $target FROM STDIN;\n" . join '', map { "$_\n" } 3000000 .. 3050000;
 	my $copy = IPC::Run::start([ 'psql', '-Xq', $origin->connstr($db) ], '<', \$in, '>', \my $out, '2>', \my $err);
 
 	$copy->pump while length $in;
-	my $xid = streamed();
 	$meanwhile->() if $meanwhile;
 	$in = "\\.\n";
+	$copy->pump while length $in;
+	my $xid = streamed();
+	$in = "COMMIT;\n";
 	$copy->finish;
 	is($err, '', "COPY $target");
 	ends_as($xid, 'committed', "COPY $target");
@@ -139,7 +140,7 @@ sub while_copying
 
 while_copying($_) for 't (n)', 'parted (id)';
 
-# Other triggers still fire at the end, so rows may refer to later ones.
+# Rows may refer to later ones.
 $origin->safe_psql($db, 'CREATE TABLE chain (id int PRIMARY KEY, next int GENERATED ALWAYS AS (least(id + 1, 3050000)) STORED REFERENCES chain)');
 while_copying('chain (id)');
 
@@ -150,14 +151,6 @@ while_copying('t (id)', sub {
 		  . join('', map { "INSERT INTO many SELECT $_ * 360000 + generate_series(1, 360000);" } 1 .. 5) . 'DROP TABLE many');
 });
 like($c->error_of($session, 'COMMIT'), qr/40001.*older than the changes that the leader still tracks/s, 'unlike an INSERT of that time');
-
-$origin->safe_psql($db, 'CREATE ROLE loader; GRANT INSERT ON t TO loader');
-for my $revoke ('EXECUTE ON FUNCTION quorum.capture_copied_rows', 'USAGE ON SCHEMA quorum')
-{
-	$c->only_on($origin, "REVOKE $revoke FROM PUBLIC");
-	is(($c->try_sql($origin, "SET ROLE loader; COPY t (id) FROM STDIN;\n@{[ -++$next ]}\n\\.\n"))[2], '', "COPY without $revoke");
-	$c->only_on($origin, "GRANT $revoke TO PUBLIC");
-}
 
 unlike(slurp_file($_->logfile), qr/could not apply entry|PANIC|TRAP:|leak|was terminated by signal (6|11)/, $_->name . ' never stopped')
   for $c->nodes;
