@@ -195,20 +195,6 @@ compat_table_tuple_update(Relation rel, TupleTableSlot *old, TupleTableSlot *row
 	ExecInsertIndexTuples(target, slot, estate, false, false, NULL, NIL)
 #endif
 
-/*
- * Sets what now(), CURRENT_DATE and 'today' mean. PostgreSQL lets parallel workers take
- * over their leader's times, and asserts that it is one.
- */
-static inline void
-compat_set_start_timestamps(TimestampTz transaction_time, TimestampTz statement_time)
-{
-	int			saved = ParallelWorkerNumber;
-
-	ParallelWorkerNumber = 0;
-	SetParallelStartTimestamps(transaction_time, statement_time);
-	ParallelWorkerNumber = saved;
-}
-
 /* 18: where to count instrumentation (0fbceae841) */
 #if PG_VERSION_NUM >= 180000
 #define compat_index_beginscan(rel, index, snapshot, nkeys) \

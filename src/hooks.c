@@ -39,8 +39,9 @@
 
 #include "apply/apply_worker.h"
 #include "apply/apply.h"
+#include "pg/idle_client.h"
 #include "rows/capture.h"
-#include "lib/client_socket.h"
+#include "pg/client_socket.h"
 #include "node/session.h"
 #include "rows/tables.h"
 #include "node/clock/clock.h"
@@ -68,7 +69,6 @@ static ExecutorRun_hook_type prev_executor_run = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
 static object_access_hook_type prev_object_access = NULL;
 static emit_log_hook_type prev_emit_log = NULL;
-static const PQcommMethods *prev_comm_methods = NULL;
 
 const DdlCallbacks ddl_callbacks = {
 	.lock_tables = ddl_lock_acquire,
@@ -795,31 +795,6 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 	two_phase_end();
 }
 
-/* ---------- messages to the client ---------- */
-
-/* The last message was ReadyForQuery in a transaction block, and is not flushed yet. */
-static bool becomes_idle_in_transaction = false;
-
-static int
-client_putmessage(char type, const char *data, size_t len)
-{
-	becomes_idle_in_transaction = type == 'Z' && data[0] != 'I';
-	return prev_comm_methods->putmessage(type, data, len);
-}
-
-static int
-client_flush(void)
-{
-	bool		idle = becomes_idle_in_transaction;
-	int			result;
-
-	becomes_idle_in_transaction = false;
-	result = prev_comm_methods->flush();
-	if (idle && result == 0)
-		conflict_wait_for_client();
-	return result;
-}
-
 /* ---------- the server log ---------- */
 
 static void
@@ -864,12 +839,7 @@ hooks_install_invalidation(void)
 void
 hooks_install(void)
 {
-	static PQcommMethods comm_methods;
-
-	comm_methods = *PqCommMethods;
-	comm_methods.putmessage = client_putmessage;
-	comm_methods.flush = client_flush;
-	INSTALL(PqCommMethods, prev_comm_methods, &comm_methods);
+	idle_client_install(conflict_idle_wakeup);
 	INSTALL(shmem_request_hook, prev_shmem_request, shmem_request);
 	INSTALL(shmem_startup_hook, prev_shmem_startup, shmem_startup);
 	INSTALL(ClientAuthentication_hook, prev_client_authentication, client_authentication);

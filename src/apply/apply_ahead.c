@@ -60,7 +60,7 @@
 #include "ddl/ddl.h"
 #include "lib/background_job.h"
 #include "lib/bytes.h"
-#include "lib/client_socket.h"
+#include "pg/client_socket.h"
 #include "lib/subxact.h"
 #include "node/session.h"
 

@@ -66,8 +66,7 @@ extern void conflict_after_utility(Node *stmt);
 extern void conflict_before_run(void);	/* inside the statement; throws if it
 										 * must not continue */
 extern void conflict_watch_errors(void);	/* outside of PG_TRY blocks */
-extern void conflict_wait_for_client(void); /* after ReadyForQuery, in a
-											 * transaction block */
+extern void conflict_idle_wakeup(void); /* for pg/idle_client.h */
 
 extern _Noreturn void conflict_raise(uint64 index, const char *table);
 

@@ -29,7 +29,6 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/proc.h"
-#include "storage/sinval.h"
 #include "tcop/utility.h"
 #include "utils/backend_status.h"
 #include "utils/elog.h"
@@ -37,7 +36,6 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "apply/apply_conflict.h"
-#include "lib/client_socket.h"
 #include "node/session.h"
 
 static int	nesting = 0;
@@ -193,52 +191,9 @@ roll_back_idle(void)
 	pgstat_report_activity(STATE_IDLEINTRANSACTION_ABORTED, NULL);
 }
 
-/* Could there be input that polling the socket does not show? GSSAPI's buffer cannot be inspected. */
-static bool
-client_input_may_be_buffered(void)
-{
-#ifdef USE_OPENSSL
-	if (MyProcPort->ssl_in_use && SSL_pending(MyProcPort->ssl) > 0)
-		return true;
-#endif
-	return pq_buffer_has_data() || (MyBEEntry->st_gss && MyBEEntry->st_gssstatus->gss_enc);
-}
-
-/*
- * Waits in place of secure_read(), which calls no hook, and reads nothing. Only PostgresMain()
- * and ReadyForQuery() are on the stack, so the transaction can be rolled back safely.
- *
- * Interrupts are served as in ProcessClientReadInterrupt(). A cancel stays pending, and the main
- * loop discards it. Recovery conflicts of a standby need the main loop's own wait.
- */
 void
-conflict_wait_for_client(void)
+conflict_idle_wakeup(void)
 {
-	WaitEvent	event;
-
-	if (MyBackendType != B_BACKEND || RecoveryInProgress() || client_input_may_be_buffered())
-		return;
-
-	/*
-	 * The failed subtransaction may have had the lock. If not, the latch is
-	 * set again.
-	 */
-	if (IsAbortedTransactionBlockState())
-		ResetLatch(MyLatch);
-	HOLD_CANCEL_INTERRUPTS();
-	for (;;)
-	{
-		CheckClientConnectionPending = false;
-		CHECK_FOR_INTERRUPTS();
-		if (catchupInterruptPending)
-			ProcessCatchupInterrupt();
-		ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, NULL);
-		(void) WaitEventSetWait(FeBeWaitSet, -1, &event, 1, WAIT_EVENT_CLIENT_READ);
-		if ((event.events & WL_LATCH_SET) == 0)
-			break;				/* input, end of file or postmaster death */
-		ResetLatch(MyLatch);
-		if (conflict_is_victim())
-			roll_back_idle();
-	}
-	RESUME_CANCEL_INTERRUPTS();
+	if (conflict_is_victim())
+		roll_back_idle();
 }

@@ -52,6 +52,7 @@
 #include "lib/unreadable.h"
 #include "node/session.h"
 #include "ddl/ddl.h"
+#include "pg/lock_group.h"
 #include "rows/capture.h"
 #include "membership/tablesync.h"
 #include "rows/tables.h"
@@ -754,8 +755,7 @@ replication_apply_main(Datum arg)
 	before_shmem_exit(at_exit, (Datum) 0);
 
 	connect_to_database();
-	BecomeLockGroupLeader();	/* for trials of schema statements
-								 * (ddl/ddl_trial.c) */
+	lock_group_lead();			/* for trials of schema statements */
 	replication_begin_applying();
 	prepare_reading();
 	pgstat_report_activity(STATE_IDLE, NULL);

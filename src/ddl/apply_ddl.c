@@ -50,6 +50,8 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_trial.h"
+#include "pg/hidden_triggers.h"
+#include "pg/start_time.h"
 #include "rows/capture.h"
 #include "lib/unreadable.h"
 #include "membership/tablesync.h"
@@ -111,8 +113,7 @@ add_tree(TruncateList *list, Oid relid)
 /*
  * Hide a table's triggers from TRUNCATE. They have already fired at the
  * origin, and ENABLE ALWAYS triggers would fire again with this worker's
- * privileges. This also hides its foreign keys. The relcache entry is rebuilt
- * when the table is next opened.
+ * privileges.
  */
 static void
 hide_triggers(List *rels)
@@ -120,14 +121,7 @@ hide_triggers(List *rels)
 	ListCell   *lc;
 
 	foreach(lc, rels)
-	{
-		Relation	rel = lfirst(lc);
-
-		FreeTriggerDesc(rel->trigdesc);
-		rel->trigdesc = NULL;
-		rel->rd_rel->relhastriggers = false;
-		rel->rd_isvalid = false;
-	}
+		hidden_triggers_begin(lfirst(lc));
 }
 
 static void
@@ -353,7 +347,7 @@ apply_statement(WsRecord *rec)
 			session_user = get_role_oid(value, false);
 	}
 	set_for_statement("search_path", zero_terminated(rec->search_path));
-	compat_set_start_timestamps(transaction_time, statement_time);
+	start_time_set(transaction_time, statement_time);
 	apply_in_user_statement = !own;
 	apply_rows_are_checked = !own && !rec->may_fail;
 	PG_TRY();
@@ -375,7 +369,7 @@ apply_statement(WsRecord *rec)
 		SetUserIdAndSecContext(saved.user, saved.sec_context);
 		if (session_user != saved_session_user)
 			SetSessionAuthorization(saved_session_user, superuser_arg(saved_session_user));
-		compat_set_start_timestamps(saved_time, saved_statement_time);
+		start_time_set(saved_time, saved_statement_time);
 	}
 	PG_END_TRY();
 	apply_in_user_statement = false;

@@ -47,6 +47,7 @@
 #include "lib/unreadable.h"
 #include "node/session.h"
 #include "ddl/ddl_lock_internal.h"
+#include "pg/lock_queue.h"
 #include "rows/tables.h"
 
 #define TABLE_LOCK			ExclusiveLock
@@ -147,26 +148,6 @@ ddl_lock_take_over(RaftXactId owner)
 	return any;
 }
 
-/* If the process waits for this relation, makes it the first waiter, as the deadlock detector may. */
-static bool
-promote_waiter(PGPROC *proc, Oid relid)
-{
-	LOCKTAG		tag;
-	LWLock	   *partition;
-	LOCK	   *awaited;
-	bool		waits;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	partition = LockHashPartitionLock(LockTagHashCode(&tag));
-	LWLockAcquire(partition, LW_EXCLUSIVE);
-	awaited = *(LOCK *volatile *) &proc->waitLock;
-	waits = awaited != NULL && memcmp(&awaited->tag, &tag, sizeof(tag)) == 0;
-	if (waits)
-		compat_lock_queue_move_head(awaited, proc);
-	LWLockRelease(partition);
-	return waits;
-}
-
 bool
 ddl_lock_hand_over(void)
 {
@@ -184,7 +165,7 @@ ddl_lock_hand_over(void)
 		{
 			LockRelId	id = lock_id(lfirst_oid(lc));
 
-			if (!promote_waiter(proc, id.relId))
+			if (!lock_queue_promote(proc, id.relId))
 				continue;
 			UnlockRelationIdForSession(&id, locks[i].mode);
 			locks[i].locked = foreach_delete_current(locks[i].locked, lc);

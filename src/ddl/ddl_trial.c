@@ -71,6 +71,7 @@
 #include "apply/apply.h"
 #include "lib/subxact.h"
 #include "lib/unreadable.h"
+#include "pg/lock_group.h"
 #include "rows/tables.h"
 #include "rows/capture.h"
 #include "compat.h"
@@ -402,16 +403,13 @@ ddltrial_without_rows(PlannedStmt *pstmt, const char *query)
 static void
 join_apply_worker(void)
 {
-	int			pid = node_apply_pid();
-	PGPROC	   *apply_worker = pid != 0 ? BackendPidGetProc(pid) : NULL;
+	LockGroupResult result = lock_group_join(node_apply_pid());
 
-	if (apply_worker != NULL && MyProc->lockGroupLeader == apply_worker)
-		return;
-	if (MyProc->lockGroupLeader != NULL)
+	if (result == LOCK_GROUP_IN_ANOTHER)
 		ereport(FATAL,
 				(errcode(ERRCODE_ADMIN_SHUTDOWN),
 				 errmsg("the apply worker has been restarted")));
-	if (apply_worker == NULL || !BecomeLockGroupMember(apply_worker, pid))
+	if (result == LOCK_GROUP_NO_LEADER)
 		ereport(ERROR,
 				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 				 errmsg("this member applies nothing at the moment")));

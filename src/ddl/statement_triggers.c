@@ -24,9 +24,10 @@
 #include "utils/lsyscache.h"
 
 #include "ddl/ddl_internal.h"
+#include "pg/call_wrapper.h"
 
-/* Between statement_triggers_intercept() and the call, which follows at once. */
-static PGFunction intercepted = NULL;
+static Datum call_trigger(PG_FUNCTION_ARGS);
+static CallWrapper wrapper = {call_trigger};
 
 bool
 statement_triggers_watch(Oid function)
@@ -55,7 +56,7 @@ call_event_trigger(DdlPlan *plan, FunctionCallInfo fcinfo)
 static Datum
 call_trigger(PG_FUNCTION_ARGS)
 {
-	fcinfo->flinfo->fn_addr = intercepted;
+	call_wrapper_take_off(&wrapper, fcinfo);
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_running != NULL && ddl_running->depth == ddl_utility_depth)
 		return call_event_trigger(ddl_running, fcinfo);
 	if (CALLED_AS_TRIGGER(fcinfo) && TRIGGER_FIRED_BY_TRUNCATE(((TriggerData *) fcinfo->context)->tg_event) &&
@@ -67,6 +68,5 @@ call_trigger(PG_FUNCTION_ARGS)
 void
 statement_triggers_intercept(FmgrInfo *function)
 {
-	intercepted = function->fn_addr;
-	function->fn_addr = call_trigger;
+	call_wrapper_put_on(&wrapper, function);
 }

@@ -23,7 +23,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
-#include "lib/client_socket.h"
+#include "pg/client_socket.h"
 #include "lib/process_frame.h"
 
 /* A setting, because parallel workers are given those of their leader. */

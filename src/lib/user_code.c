@@ -34,6 +34,7 @@
 #include "lib/code_limit.h"
 #include "lib/process_frame.h"
 #include "lib/user_code.h"
+#include "pg/call_wrapper.h"
 
 /* Flags of the security context, far above PostgreSQL's own. */
 #define SECURITY_BEHIND_DOOR	0x10000
@@ -46,8 +47,8 @@
 /* The role of user_code_begin_for(). There are no settings of type oid. */
 static int	acting_for = InvalidOid;
 
-/* Between user_code_guard() and the call, which follows at once. */
-static PGFunction intercepted = NULL;
+static Datum call_guarded(PG_FUNCTION_ARGS);
+static CallWrapper wrapper = {call_guarded};
 
 /* What the outermost guarded call has created; in TopTransactionContext. */
 static ObjectAddress *created = NULL;
@@ -352,7 +353,7 @@ call_guarded(PG_FUNCTION_ARGS)
 	Oid			role;
 	GuardedCall call = {fcinfo};
 
-	fcinfo->flinfo->fn_addr = intercepted;
+	call_wrapper_take_off(&wrapper, fcinfo);
 	role = role_to_run_as(fcinfo);
 	if (outermost)
 		ncreated = 0;
@@ -366,11 +367,6 @@ call_guarded(PG_FUNCTION_ARGS)
 	return call.result;
 }
 
-/*
- * Points this one call at call_guarded(). The hook's own event for the end of
- * a call comes too late: after PostgreSQL has undone SET clauses and SECURITY
- * DEFINER, which enclose what we change.
- */
 void
 user_code_guard(FmgrInfo *function)
 {
@@ -380,6 +376,5 @@ user_code_guard(FmgrInfo *function)
 	/* It is confined already, or the whole process is its role's. */
 	if (!has_superusers_rights() && (has_security_flag(SECURITY_GUARDED_CALL) || frame_kind == FRAME_ROLE))
 		return;
-	intercepted = function->fn_addr;
-	function->fn_addr = call_guarded;
+	call_wrapper_put_on(&wrapper, function);
 }

@@ -10,7 +10,7 @@ use warnings;
 my $src = shift or die "usage: layers.pl SRC\n";
 
 # From the bottom up. A folder may include the public header of those before it.
-my @order = (qw(lib raft log entry transport pg node rows apply ddl membership),
+my @order = (qw(pg lib raft log entry transport node rows apply ddl membership),
 	(map { "features/$_" } qw(sequence clock lock consistency async role_objects two_phase saga register jobs monitor)),
 	'first_release');
 my %level = map { $order[$_] => $_ } 0 .. $#order;

@@ -27,6 +27,7 @@
 #include "lib/own_table.h"
 #include "features/async/merge_table.h"
 #include "node/session.h"
+#include "pg/start_time.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_merge_batch);
 PG_FUNCTION_INFO_V1(quorum_async_rewind);
@@ -542,7 +543,7 @@ quorum_async_merge_batch(PG_FUNCTION_ARGS)
 	 * now() in a CHECK constraint or a default must be the same on all
 	 * members.
 	 */
-	compat_set_start_timestamps(entry.timestamp.physical_us, entry.timestamp.physical_us);
+	start_time_set(entry.timestamp.physical_us, entry.timestamp.physical_us);
 	PG_TRY();
 	{
 		for (int first = 0, end = 0; first < count; first = end)
@@ -556,7 +557,7 @@ quorum_async_merge_batch(PG_FUNCTION_ARGS)
 	}
 	PG_FINALLY();
 	{
-		compat_set_start_timestamps(transaction_start, statement_start);
+		start_time_set(transaction_start, statement_start);
 	}
 	PG_END_TRY();
 	if (count == 0 || changes[count - 1].table_id == 0)

@@ -32,7 +32,7 @@
 #include "compat.h"
 #include "features/consistency/read.h"
 #include "features/consistency/token.h"
-#include "lib/client_socket.h"
+#include "pg/client_socket.h"
 #include "lib/format.h"
 #include "node/session.h"
 

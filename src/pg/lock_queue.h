@@ -1,0 +1,21 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_queue.h
+ *		Passing a relation lock to a chosen waiter.
+ *
+ * The lock manager grants in the order of arrival. We reorder a lock's wait
+ * queue under its partition lock, as the deadlock detector does.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_PG_LOCK_QUEUE_H
+#define PGQ_PG_LOCK_QUEUE_H
+
+#include "postgres.h"
+
+#include "storage/proc.h"
+
+/* If the process waits for this relation of our database, makes it the first waiter. */
+extern bool lock_queue_promote(PGPROC *proc, Oid relid);
+
+#endif							/* PGQ_PG_LOCK_QUEUE_H */
