@@ -536,7 +536,8 @@ run_utility(Utility *u)
 	else if (IsA(stmt, LockStmt))
 	{
 		ddlkeys_note_utility();
-		rowlocks_take_ddl_locks(castNode(LockStmt, stmt));
+		rowlocks_protect_own_tables(castNode(LockStmt, stmt));
+		ddl_lock_for(stmt);
 		call_next_utility_hook(u);
 		rowlocks_lock_table(castNode(LockStmt, stmt));
 		tablesync_check_snapshot();

@@ -157,6 +157,13 @@ is_local_statement(Node *stmt)
 	}
 }
 
+static void
+lock_tables(DdlPlan *plan)
+{
+	ddl_reach(plan, plan->pstmt->utilityStmt);
+	ddl_lock_acquire_reached(plan->pstmt->utilityStmt, plan->relids, plan->reached);
+}
+
 /* ---------- tables that change sides ---------- */
 
 /*
@@ -227,7 +234,7 @@ table_that_joins(Node *stmt)
  * replicated no more.
  */
 static void
-leave_as_tables(const AlterTableStmt *stmt)
+leave_as_tables(DdlPlan *plan, const AlterTableStmt *stmt)
 {
 	ListCell   *lc;
 
@@ -239,7 +246,9 @@ leave_as_tables(const AlterTableStmt *stmt)
 		if (command->subtype == AT_AttachPartition && IsA(command->def, PartitionCmd))
 		{
 			relid = RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, true);
-			if (is_ordinary(relid) && table_command_rows_are_equal(relid))
+			if (OidIsValid(relid) && tables_id_of_oid(relid) != 0)
+				lock_tables(plan);	/* while it has its number */
+			else if (is_ordinary(relid) && table_command_rows_are_equal(relid))
 				table_command_add_replacing(relid);
 			else if (is_ordinary(relid) || (OidIsValid(relid) && newtables_will_be_replicated(relid)))
 				table_command_add(relid);
@@ -250,6 +259,7 @@ leave_as_tables(const AlterTableStmt *stmt)
 			/* PostgreSQL accepts it for a partitioned table, and does nothing */
 			if (get_rel_relkind(relid) != RELKIND_RELATION)
 				continue;
+			lock_tables(plan);
 			ereport(NOTICE,
 					(errmsg("table \"%s\" is not replicated any more, since it becomes unlogged", stmt->relation->relname)));
 		}
@@ -522,11 +532,11 @@ ddl_examine(PlannedStmt *pstmt, const char *query, bool is_top_level, DdlPlan *p
 		ddl_search(&search, stmt);
 	}
 	if (IsA(stmt, AlterTableStmt) && plan->replicated)
-		leave_as_tables((AlterTableStmt *) stmt);
+		leave_as_tables(plan, (AlterTableStmt *) stmt);
 	if (!plan->light)
 	{
 		plan->rewound = async_tables_lock(stmt, plan->relids, ddl_statement_lock_mode(stmt));
-		ddl_lock_acquire(stmt, plan->relids);
+		lock_tables(plan);
 		/* a statement of an event trigger finds them rewound already */
 		for (DdlPlan *outer = plan->outer; outer != NULL; outer = outer->outer)
 			plan->rewound = list_difference_int(plan->rewound, outer->rewound);

@@ -64,6 +64,7 @@ typedef struct DdlPlan
 
 	List	   *relids;			/* replicated tables it names, locked */
 	List	   *table_ids;		/* their numbers, in the same order */
+	List	   *reached;		/* others that it locks (ddl_reach.c) */
 	List	   *rewound;		/* ids of asynchronous tables (async_settle.c) */
 	List	   *named;			/* other permanent relations that it names */
 	List	   *missing_schemas;	/* of the search path, before it ran */
@@ -177,6 +178,9 @@ extern PlannedStmt *apply_adapt_statement(PlannedStmt *pstmt);	/* NULL: done */
 extern void apply_statement_done(Node *stmt);	/* as it was adapted */
 extern bool apply_skips_query(const char *text);
 extern bool apply_needs_no_restrictions(Node *stmt);
+
+/* Before TRUNCATE and LOCK TABLE: the DDL locks of all that they will lock. */
+extern void ddl_lock_for(Node *stmt);
 
 /* ---------- truncate.c ---------- */
 

@@ -43,6 +43,18 @@ typedef struct DdlSearch
 
 extern void ddl_search(DdlSearch *search, Node *stmt);
 
+/* The tables that it locks besides those. */
+extern void ddl_reach(DdlPlan *plan, Node *stmt);
+
+/* ---------- ddl_reach.c: these add to plan->reached ---------- */
+
+extern void ddl_reach_table(DdlPlan *plan, Oid relid);
+extern void ddl_reach_children(DdlPlan *plan, Oid relid);
+extern void ddl_reach_dropped(DdlPlan *plan, Oid class_id, Oid object_id, int sub_id, DropBehavior behavior);
+extern void ddl_reach_owned(DdlPlan *plan, List *roles, bool drops, DropBehavior behavior);
+extern void ddl_reach_foreign_keys(DdlPlan *plan, Oid relid, AttrNumber attnum);
+extern void ddl_reach_locked(DdlPlan *plan, Oid relid, bool children);
+
 /* ---------- ddl_exprs.c ---------- */
 
 /*

@@ -458,7 +458,7 @@ lock_other_members(DdlLockAction action, Node *stmt, List *relids)
 	if (node_is_alone() || list_length(locked_ids) >= DDL_LOCKS_MAX)
 		return;
 	ids = tables_to_lock(relids);
-	if (ids == NIL || (stmt != NULL && !(ddl_is_permitted(stmt, relids) && wait_for_local_writers(stmt, relids))))
+	if (ids == NIL || (stmt != NULL && !wait_for_local_writers(stmt, relids)))
 		return;
 
 	xact_id = commit_xact_id();
@@ -489,10 +489,6 @@ admits_writers(Node *stmt, Oid relid)
 {
 	switch (nodeTag(stmt))
 	{
-		case T_LockStmt:
-			if (((LockStmt *) stmt)->nowait)
-				return false;
-			break;
 		case T_AlterEnumStmt:
 		case T_AlterSeqStmt:
 		case T_AlterOwnerStmt:
@@ -514,39 +510,79 @@ admits_writers(Node *stmt, Oid relid)
 
 /* Such writers would conflict with the statement's exclusive key, so they wait instead. */
 static void
-lock_out_local_writers(Node *stmt, List *relids)
+lock_out_local_writers(Oid relid)
 {
+	uint32		id = tables_id_of_oid(relid);
+	Oid			root = id ? tables_oid_of(id) : InvalidOid;
+
+	if (!OidIsValid(root))
+		return;
+	LockRelationOid(root, ShareRowExclusiveLock);
+	if (get_rel_relkind(root) == RELKIND_PARTITIONED_TABLE)
+		(void) find_all_inheritors(root, ShareRowExclusiveLock, NULL);
+}
+
+static List *
+synchronous_of(List *relids)
+{
+	List	   *synchronous = NIL;
 	ListCell   *lc;
 
 	foreach(lc, relids)
 	{
-		uint32		id = tables_id_of_oid(lfirst_oid(lc));
-		Oid			root = id ? tables_oid_of(id) : InvalidOid;
+		if (!tables_is_asynchronous_oid(lfirst_oid(lc)))
+			synchronous = lappend_oid(synchronous, lfirst_oid(lc));
+	}
+	return synchronous;
+}
 
-		if (!OidIsValid(root) || !admits_writers(stmt, lfirst_oid(lc)) || !ddl_is_permitted(stmt, relids))
-			continue;
-		LockRelationOid(root, ShareRowExclusiveLock);
-		if (get_rel_relkind(root) == RELKIND_PARTITIONED_TABLE)
-			(void) find_all_inheritors(root, ShareRowExclusiveLock, NULL);
+/* Is it a partition, and its table not among these? Then PostgreSQL admits writers of the other partitions. */
+static bool
+is_lone_partition(Oid relid, List *relids)
+{
+	ListCell   *lc;
+	uint32		id = tables_id_of_oid(relid);
+
+	foreach(lc, relids)
+	{
+		if (!get_rel_relispartition(lfirst_oid(lc)) && tables_id_of_oid(lfirst_oid(lc)) == id)
+			return false;
+	}
+	return get_rel_relispartition(relid);
+}
+
+void
+ddl_lock_acquire_reached(Node *stmt, List *relids, List *reached)
+{
+	List	   *all;
+	ListCell   *lc;
+
+	if (quorum_ddl_lock_timeout_ms == 0 || !node_is_member())
+		return;
+	relids = synchronous_of(relids);
+	reached = synchronous_of(list_difference_oid(reached, relids));
+	all = list_concat_copy(relids, reached);
+	if (stmt != NULL && !ddl_is_permitted(stmt, relids))
+		return;
+	lock_other_members(DDL_LOCK_ACQUIRE, stmt, all);
+	if (stmt == NULL || (IsA(stmt, LockStmt) && ((LockStmt *) stmt)->nowait))
+		return;
+	foreach(lc, relids)
+	{
+		if (admits_writers(stmt, lfirst_oid(lc)))
+			lock_out_local_writers(lfirst_oid(lc));
+	}
+	foreach(lc, reached)
+	{
+		if (is_lone_partition(lfirst_oid(lc), all))
+			lock_out_local_writers(lfirst_oid(lc));
 	}
 }
 
 void
 ddl_lock_acquire(Node *stmt, List *relids)
 {
-	List	   *synchronous = NIL;
-	ListCell   *lc;
-
-	if (quorum_ddl_lock_timeout_ms == 0 || !node_is_member())
-		return;
-	foreach(lc, relids)
-	{
-		if (!tables_is_asynchronous_oid(lfirst_oid(lc)))
-			synchronous = lappend_oid(synchronous, lfirst_oid(lc));
-	}
-	lock_other_members(DDL_LOCK_ACQUIRE, stmt, synchronous);
-	if (stmt != NULL)
-		lock_out_local_writers(stmt, synchronous);
+	ddl_lock_acquire_reached(stmt, relids, NIL);
 }
 
 void

@@ -35,6 +35,9 @@ extern void ddl_lock_shmem_init(void);
  */
 extern void ddl_lock_acquire(Node *stmt, List *relids);
 
+/* The same, and the tables that the statement locks without naming them. */
+extern void ddl_lock_acquire_reached(Node *stmt, List *relids, List *reached);
+
 /* The same with asynchronous tables, for a schema change that locks them in this mode. */
 extern void ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode);
 
@@ -49,6 +52,7 @@ extern void ddl_lock_transaction_end(bool in_log);
 
 /* ddl_rights.c: may the current role run the statement, as far as these tables are concerned? */
 extern bool ddl_is_permitted(Node *stmt, List *relids);
+extern bool ddl_may_refer_to(Oid relid, const RangeVar *own);
 
 /* ---------- the apply worker (ddl_lock_apply.c) ---------- */
 

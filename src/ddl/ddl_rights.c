@@ -35,8 +35,8 @@ has_privilege(Oid relid, AclMode mode)
 }
 
 /* A table that a foreign key of the statement refers to, and not its own one. */
-static bool
-may_refer_to(Oid relid, const RangeVar *own)
+bool
+ddl_may_refer_to(Oid relid, const RangeVar *own)
 {
 	if (own != NULL && RangeVarGetRelid(own, NoLock, true) == relid)
 		return false;
@@ -58,9 +58,9 @@ is_permitted_on(Node *stmt, Oid relid)
 		case T_CreateTrigStmt:
 			return has_privilege(relid, ACL_TRIGGER);
 		case T_AlterTableStmt:
-			return may_refer_to(relid, ((AlterTableStmt *) stmt)->relation);
+			return ddl_may_refer_to(relid, ((AlterTableStmt *) stmt)->relation);
 		case T_CreateStmt:
-			return ((CreateStmt *) stmt)->partbound == NULL && may_refer_to(relid, NULL);
+			return ((CreateStmt *) stmt)->partbound == NULL && ddl_may_refer_to(relid, NULL);
 		case T_DropStmt:
 			return owns_schema_of(relid);
 		case T_RenameStmt:

@@ -14,12 +14,15 @@
 
 #include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/relation.h"
 #include "access/table.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
+#include "catalog/heap.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_statistic_ext.h"
@@ -36,6 +39,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "membership/tablesync.h"
 #include "ddl/schema_commands.h"
@@ -328,7 +332,10 @@ search_rename(DdlSearch *search, const RenameStmt *stmt)
 	switch (stmt->renameType)
 	{
 		case OBJECT_TYPE:
-		case OBJECT_ATTRIBUTE:
+			break;
+		case OBJECT_ATTRIBUTE:	/* CASCADE renames the columns of typed tables */
+			if (stmt->behavior == DROP_CASCADE)
+				inspect_type_users(search, get_rel_type_id(RangeVarGetRelid(stmt->relation, NoLock, true)));
 			break;
 		case OBJECT_STATISTIC_EXT:
 			inspect_statistics(search, castNode(List, stmt->object));
@@ -567,4 +574,202 @@ ddl_search(DdlSearch *search, Node *stmt)
 	}
 	if (search->plan->relids != NIL)
 		search->plan->replicated = true;
+}
+
+/* ---------- tables that are locked without being named ---------- */
+
+/* The relation, if the current role may alter it. */
+static Oid
+owned_relation(const RangeVar *name)
+{
+	Oid			relid = name ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
+
+	return OidIsValid(relid) && compat_owns_relation(relid, GetUserId()) ? relid : InvalidOid;
+}
+
+/* The tables that new foreign keys refer to, also from a table that is not replicated yet. */
+static void
+reach_referenced(DdlPlan *plan, List *elements)
+{
+	ListCell   *lc;
+
+	foreach(lc, elements)
+	{
+		const Constraint *constraint = lfirst(lc);
+		Oid			target;
+
+		if (IsA(constraint, ColumnDef))
+			reach_referenced(plan, lfirst_node(ColumnDef, lc)->constraints);
+		if (!IsA(constraint, Constraint) || constraint->contype != CONSTR_FOREIGN)
+			continue;
+		target = RangeVarGetRelid(constraint->pktable, NoLock, true);
+		if (OidIsValid(target) && ddl_may_refer_to(target, NULL))
+			ddl_reach_table(plan, target);
+	}
+}
+
+static void
+reach_alter(DdlPlan *plan, const AlterTableStmt *stmt)
+{
+	Oid			relid = owned_relation(stmt->relation);
+	ListCell   *lc;
+	ListCell   *table;
+
+	if (!OidIsValid(relid))
+		return;
+	foreach(lc, stmt->cmds)
+	{
+		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+
+		if (command->subtype == AT_AddConstraint || command->subtype == AT_AddColumn)
+			reach_referenced(plan, list_make1(command->def));
+		else if (command->subtype == AT_DropConstraint)
+			ddl_reach_dropped(plan, ConstraintRelationId, get_relation_constraint_oid(relid, command->name, true), 0, command->behavior);
+		else if (command->subtype == AT_AttachPartition || command->subtype == AT_DetachPartition)
+		{
+			ddl_reach_foreign_keys(plan, relid, 0);
+			ddl_reach_table(plan, owned_relation(((PartitionCmd *) command->def)->name));
+		}
+		else if (command->subtype == AT_DropColumn || command->subtype == AT_AlterColumnType)
+			foreach(table, stmt->relation->inh ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+		{
+			AttrNumber	attnum = get_attnum(lfirst_oid(table), command->name);
+
+			if (attnum > 0 && command->subtype == AT_DropColumn)
+				ddl_reach_dropped(plan, RelationRelationId, lfirst_oid(table), attnum, command->behavior);
+			else if (attnum > 0)
+				ddl_reach_foreign_keys(plan, lfirst_oid(table), attnum);
+		}
+	}
+}
+
+static void
+reach_create(DdlPlan *plan, const CreateStmt *stmt)
+{
+	Oid			parent = stmt->partbound ? owned_relation(linitial(stmt->inhRelations)) : InvalidOid;
+
+	if (stmt->if_not_exists && OidIsValid(get_relname_relid(stmt->relation->relname, RangeVarGetCreationNamespace(stmt->relation))))
+		return;
+	reach_referenced(plan, stmt->tableElts);
+	ddl_reach_table(plan, parent);
+	if (OidIsValid(parent))
+		ddl_reach_foreign_keys(plan, parent, 0);
+}
+
+static bool
+is_relation_type(ObjectType type)
+{
+	return type == OBJECT_TABLE || type == OBJECT_INDEX || type == OBJECT_SEQUENCE || type == OBJECT_VIEW ||
+		type == OBJECT_MATVIEW || type == OBJECT_FOREIGN_TABLE;
+}
+
+static void
+reach_drop(DdlPlan *plan, const DropStmt *stmt)
+{
+	ListCell   *lc;
+
+	/* Without CASCADE, other objects take no part of a table along. */
+	if (stmt->behavior != DROP_CASCADE && stmt->removeType != OBJECT_TABLE && stmt->removeType != OBJECT_EXTENSION)
+		return;
+	foreach(lc, stmt->objects)
+	{
+		ObjectAddress object = {RelationRelationId, InvalidOid, 0};
+		Relation	rel = NULL;
+		Oid			schema;
+
+		if (is_relation_type(stmt->removeType))
+			object.objectId = RangeVarGetRelid(makeRangeVarFromNameList(lfirst(lc)), NoLock, true);
+		else
+			object = get_object_address(stmt->removeType, lfirst(lc), &rel, AccessShareLock, true);
+		if (!OidIsValid(object.objectId))
+			continue;
+		schema = get_object_namespace(&object);
+		if (OidIsValid(schema) && compat_owns_schema(schema, GetUserId()))
+			;
+		else if (object.classId != RelationRelationId)
+			check_object_ownership(GetUserId(), stmt->removeType, object, lfirst(lc), rel);
+		else if (!compat_owns_relation(object.objectId, GetUserId()))
+			return;
+
+		/* If we kept these locks, the statement's own could deadlock. */
+		if (rel != NULL)
+			relation_close(rel, AccessShareLock);
+		if (object.classId != RelationRelationId)
+			UnlockDatabaseObject(object.classId, object.objectId, 0, AccessShareLock);
+		ddl_reach_dropped(plan, object.classId, object.objectId, 0, stmt->behavior);
+	}
+}
+
+void
+ddl_reach(DdlPlan *plan, Node *stmt)
+{
+	ListCell   *lc;
+
+	switch (nodeTag(stmt))
+	{
+		case T_AlterTableStmt:
+			reach_alter(plan, (AlterTableStmt *) stmt);
+			break;
+		case T_CreateStmt:
+		case T_CreateForeignTableStmt:
+			reach_create(plan, (CreateStmt *) stmt);
+			break;
+		case T_CreateSchemaStmt:
+			foreach(lc, ((CreateSchemaStmt *) stmt)->schemaElts)
+			{
+				if (IsA(lfirst(lc), CreateStmt))
+					reach_referenced(plan, lfirst_node(CreateStmt, lc)->tableElts);
+			}
+			break;
+		case T_DropStmt:
+			reach_drop(plan, (DropStmt *) stmt);
+			break;
+		case T_DropOwnedStmt:
+			ddl_reach_owned(plan, ((DropOwnedStmt *) stmt)->roles, true, ((DropOwnedStmt *) stmt)->behavior);
+			break;
+		case T_ReassignOwnedStmt:
+			ddl_reach_owned(plan, ((ReassignOwnedStmt *) stmt)->roles, false, DROP_RESTRICT);
+			break;
+		case T_RenameStmt:
+			if (((RenameStmt *) stmt)->renameType == OBJECT_COLUMN || ((RenameStmt *) stmt)->renameType == OBJECT_TABCONSTRAINT)
+				ddl_reach_children(plan, owned_relation(((RenameStmt *) stmt)->relation));
+			break;
+		default:
+			break;
+	}
+}
+
+void
+ddl_lock_for(Node *stmt)
+{
+	DdlPlan		plan = {0};
+	List	   *emptied = NIL;
+	ListCell   *lc;
+	int			before;
+
+	if (IsA(stmt, LockStmt) && ((LockStmt *) stmt)->mode < ShareLock)
+		return;
+	foreach(lc, IsA(stmt, LockStmt) ? ((LockStmt *) stmt)->relations : ((TruncateStmt *) stmt)->relations)
+	{
+		Oid			relid = RangeVarGetRelid(lfirst_node(RangeVar, lc), NoLock, true);
+
+		if (!OidIsValid(relid))
+			continue;
+		plan.relids = list_append_unique_oid(plan.relids, relid);
+		if (IsA(stmt, LockStmt))
+			ddl_reach_locked(&plan, relid, lfirst_node(RangeVar, lc)->inh);
+		else if (lfirst_node(RangeVar, lc)->inh)
+		{
+			ddl_reach_children(&plan, relid);
+			emptied = list_concat_unique_oid(emptied, find_all_inheritors(relid, NoLock, NULL));
+		}
+	}
+	/* The tables that CASCADE adds need the privilege, unlike children. */
+	if (IsA(stmt, TruncateStmt) && ((TruncateStmt *) stmt)->behavior == DROP_CASCADE && plan.relids != NIL)
+		do
+		{
+			before = list_length(plan.relids);
+			plan.relids = list_concat_unique_oid(plan.relids, heap_truncate_find_FKs(list_union_oid(plan.relids, emptied)));
+		} while (list_length(plan.relids) > before);
+	ddl_lock_acquire_reached(stmt, plan.relids, plan.reached);
 }

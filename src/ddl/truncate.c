@@ -15,7 +15,6 @@
 
 #include "access/table.h"
 #include "access/xact.h"
-#include "catalog/heap.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "commands/trigger.h"
@@ -92,36 +91,12 @@ quorum_capture_truncate(PG_FUNCTION_ARGS)
 	return PointerGetDatum(NULL);
 }
 
-/* All that the statement will empty, those that refer to it included. */
-static void
-take_ddl_locks(const TruncateStmt *stmt)
-{
-	List	   *relids = NIL;
-	ListCell   *lc;
-	int			before;
-
-	foreach(lc, stmt->relations)
-	{
-		Oid			relid = RangeVarGetRelid(lfirst_node(RangeVar, lc), NoLock, true);
-
-		if (OidIsValid(relid))
-			relids = list_append_unique_oid(relids, relid);
-	}
-	do
-	{
-		before = list_length(relids);
-		if (stmt->behavior == DROP_CASCADE && relids != NIL)
-			relids = list_concat_unique_oid(relids, heap_truncate_find_FKs(relids));
-	} while (list_length(relids) > before);
-	ddl_lock_acquire((Node *) stmt, relids);
-}
-
 TruncateScope *
 truncate_begin(const TruncateStmt *stmt)
 {
 	TruncateScope *scope;
 
-	take_ddl_locks(stmt);
+	ddl_lock_for((Node *) stmt);
 	scope = palloc0(sizeof(TruncateScope));
 	scope->outer = current_scope;
 	scope->nest_level = GetCurrentTransactionNestLevel();

@@ -61,7 +61,7 @@ extern void async_check_late_changes(Oid relid, Snapshot snapshot);
 /* rowlocks.c */
 extern void rowlocks_watch(QueryDesc *query);
 extern void rowlocks_watch_changes(QueryDesc *query);	/* rowlocks_modify.c */
-extern void rowlocks_take_ddl_locks(const LockStmt *stmt);
+extern void rowlocks_protect_own_tables(const LockStmt *stmt);
 extern void rowlocks_lock_table(const LockStmt *stmt);
 
 /* notify.c */

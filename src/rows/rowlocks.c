@@ -307,8 +307,8 @@ find_own_table(Node *node, void *views)
  * The right to delete one's own rows of quorum.saga would include that to lock
  * the table against all other roles, directly or through a view.
  */
-static void
-protect_own_tables(const LockStmt *stmt)
+void
+rowlocks_protect_own_tables(const LockStmt *stmt)
 {
 	List	   *views = NIL;
 	ListCell   *lc;
@@ -328,28 +328,13 @@ protect_own_tables(const LockStmt *stmt)
 	}
 }
 
-/* Called before LOCK TABLE waits for its locks. */
-void
-rowlocks_take_ddl_locks(const LockStmt *stmt)
-{
-	List	   *relids = NIL;
-	ListCell   *lc;
-
-	protect_own_tables(stmt);
-	if (stmt->mode < ShareLock)
-		return;
-	foreach(lc, stmt->relations)
-		relids = lappend_oid(relids, RangeVarGetRelid(lfirst_node(RangeVar, lc), NoLock, true));
-	ddl_callbacks.lock_tables((Node *) stmt, relids);
-}
-
 /* After LOCK TABLE has got its locks. */
 void
 rowlocks_lock_table(const LockStmt *stmt)
 {
 	ListCell   *lc;
 
-	protect_own_tables(stmt);	/* a view may have changed meanwhile */
+	rowlocks_protect_own_tables(stmt);	/* a view may have changed meanwhile */
 
 	/* Weaker modes do not block writers. */
 	if (stmt->mode < ShareLock)

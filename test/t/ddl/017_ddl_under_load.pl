@@ -60,7 +60,10 @@ for my $i (1 .. 3)
 		"CREATE INDEX load_i$i ON load (node, part)",
 		"ALTER TABLE load_counter ALTER COLUMN v TYPE " . ($i % 2 ? 'numeric' : 'bigint'),
 		"BEGIN; LOCK TABLE load IN SHARE ROW EXCLUSIVE MODE; INSERT INTO load VALUES (-1, $i, 1, 1, 'n'); " .
-		"ALTER TABLE load ALTER extra$i DROP DEFAULT; COMMIT")
+		"ALTER TABLE load ALTER extra$i DROP DEFAULT; COMMIT",
+		'CREATE TABLE refers (a int CONSTRAINT fk REFERENCES load_counter, b int REFERENCES load_counter)',
+		'ALTER TABLE refers DROP CONSTRAINT fk',
+		'DROP TABLE refers')
 	{
 		my ($attempts, $seconds) = change($node, $sql);
 
