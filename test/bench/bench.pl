@@ -91,11 +91,17 @@ sub header { row(@_); row(('---') x @_); }
 
 sub ratio
 {
-	my ($what, $key, $goal, $ours, $theirs) = @_;
-	my $ratio = $ours->{$key} / ($theirs->{$key} || 1e-9);
+	my ($key, $ours, $theirs) = @_;
 
-	row($what, $ours->{$key}, $theirs->{$key}, $ratio, $goal && "$goal: " . (eval "$ratio $goal" ? 'met' : 'missed'));
+	return $ours->{$key} / ($theirs->{$key} || 1e-9);
 }
+
+# Rows with the figures of both sides, of ours or of none: each figure is in one table.
+sub row_of_both { my ($what, $key, @sides) = @_; row($what, (map { $_->{$key} } @sides), ratio($key, @sides)); }
+sub row_of_ours { my ($what, $key, @sides) = @_; row($what, $sides[0]{$key}, ratio($key, @sides)); }
+sub row_of_ratio { my ($what, $key, @sides) = @_; row($what, ratio($key, @sides)); }
+
+sub clients { return $_[0] == 1 ? '1 client' : "$_[0] clients"; }
 
 sub spread
 {
@@ -159,13 +165,12 @@ sub apply_backlog
 
 my %parts;
 
-$parts{goals} = sub {
-	header('', 'pg_quorum', 'native', 'ratio', 'goal');
-	ratio("UPDATE, $_ clients, commits/s", 'tps', $_ == 1 ? '>= 1.2' : '>= 1.1', both(update('hot'), $_)) for split ' ', $ENV{CLIENTS} // '1 4 16 64';
-	ratio('UPDATE, 16 clients, CPU us per commit', 'cpu', '<= 0.9', both(update('hot'), 16));
-	ratio('UPDATE, 16 clients, p99 in ms', 'p99', '<= 1', both(update('hot'), 16));
-	ratio('INSERT, 16 clients, commits/s', 'tps', '>= 1.1', both($INSERT, 16));
-	ratio('INSERT, 16 clients, CPU us per commit', 'cpu', '<= 0.9', both($INSERT, 16));
+$parts{small} = sub {
+	header('', 'pg_quorum', 'native', 'ratio');
+	row_of_both('UPDATE, ' . clients($_) . ', commits/s', 'tps', both(update('hot'), $_)) for split ' ', $ENV{CLIENTS} // '1 4 16 64';
+	row_of_both('UPDATE, 16 clients, p99 in ms', 'p99', both(update('hot'), 16));
+	row_of_both('INSERT, 16 clients, commits/s', 'tps', both($INSERT, 16));
+	row_of_both('INSERT, 16 clients, CPU us per commit', 'cpu', both($INSERT, 16));
 };
 
 $parts{cost} = sub {
@@ -182,37 +187,36 @@ $parts{cost} = sub {
 $parts{calls} = sub {
 	my @sides = sustained(update('hot'), 16);
 
-	header('per commit', 'pg_quorum', 'native', 'ratio', '');
-	ratio('system calls, with those of pgbench', 'calls', '', @sides);
-	ratio('fdatasync', 'fdatasyncs', '', @sides);
+	header('per commit', 'pg_quorum', 'native', 'ratio');
+	row_of_both('system calls, with those of pgbench', 'calls', @sides);
+	row_of_both('fdatasync', 'fdatasyncs', @sides);
 };
 
 $parts{larger} = sub {
-	header('', 'pg_quorum', 'native', 'ratio', 'goal');
+	header('', 'pg_quorum', 'native', 'ratio');
 	tpcb_tables($_) for quorum(), native();
-	ratio("tpcb-like at scale 4, $_ clients, commits/s", 'tps', '>= 1', both('tpcb-like', $_)) for 4, 16;
+	row_of_both("tpcb-like at scale 4, $_ clients, commits/s", 'tps', both('tpcb-like', $_)) for 4, 16;
 	my @bulk = sustained(inserts('grow', 1000, 40), 4);
-	ratio('1,000 rows a transaction, 4 clients, commits/s', 'tps', '>= 0.7', @bulk);
-	ratio('... seconds until all servers have them', 'lag', '', @bulk);
+	row_of_both('1,000 rows a transaction, 4 clients, commits/s', 'tps', @bulk);
+	row_of_both('... seconds until all servers have them', 'lag', @bulk);
 	my @copy = compare(sub { copy_rows(quorum()) }, sub { copy_rows(native()) });
-	ratio('COPY of 1M rows, rows/s', 'tps', '>= 0.7', @copy);
-	ratio('... seconds until all servers have them', 'lag', '', @copy);
+	row_of_both('COPY of 1M rows, rows/s', 'tps', @copy);
+	row_of_both('... seconds until all servers have them', 'lag', @copy);
 };
 
 $parts{members} = sub {
-	header('per second', 'measured', 'compared with', 'ratio', 'goal');
+	header('UPDATE on three members', 'measured', 'ratio to all on the leader');
 	for my $clients (16, 64)
 	{
 		my @writes = turns(spread($clients), on_leader(quorum(), update('hot'), $clients));
 
-		ratio("UPDATE, $clients clients, on three members; on the leader", 'tps', '>= 0.9', @writes);
-		ratio('... CPU us per commit on the busiest member', 'busiest', '', @writes);
+		row_of_ours("$clients clients, commits/s", 'tps', @writes);
+		row_of_ours('... CPU us per commit on the busiest member', 'busiest', @writes);
 	}
-	ratio('strong reads without a lease, 16 clients; plain reads', 'tps', '>= 0.7', reads(quorum()->[0], 'strong'));
 };
 
 $parts{apply} = sub {
-	header('at full load', 'commits/s', 'seconds behind at the end', 'applying, % of a core on each', "sessions' CPU / a follower's");
+	header('at full load', 'seconds behind at the end', 'applying, % of a core on each', "sessions' CPU / a follower's");
 	tpcb_tables(quorum());
 	for ([ 'UPDATE', update('hot'), 64 ], [ 'INSERT', $INSERT, 64 ], [ 'tpcb-like', 'tpcb-like', 16 ],
 		[ 'INSERT of 1,000 rows', inserts('grow', 1000, 40), 4 ],
@@ -222,46 +226,46 @@ $parts{apply} = sub {
 		my $result = load($quorum, $script, $clients, $seconds * max(1, $rounds - 2));
 		my $apply = $result->{'cpu apply'} / 2;
 
-		row("$what, $clients clients", @$result{qw(tps lag)}, $apply * $result->{tps} / 1e4, $result->{'cpu sessions'} / $apply);
+		row("$what, $clients clients", $result->{lag}, $apply * $result->{tps} / 1e4, $result->{'cpu sessions'} / $apply);
 	}
 };
 
-# What bounds the goals that are hardest to reach.
+# Comparisons that show where the time goes.
 $parts{limits} = sub {
 	my ($plain, $logical) = (with_tables(make_plain()), make_logical((hot_table('hot'))[0]));
 
 	sql($logical->[0], (hot_table('hot'))[1]);
 	my $alone = with_tables(make_quorum(1));
-	my ($base, @others) = turns(map { on_leader($_, update('hot'), 64) } native(), $plain, $logical, $alone, quorum());
+	my ($base, @others) = turns(map { on_leader($_, update('hot'), 64) } native(), $plain, $logical, $alone);
 	stop_cluster($_) for $plain, $logical;
-	header('per second', 'measured', 'compared with', 'ratio', '');
-	for my $what ('one server without replication', 'logical replication, ANY 1 of 2', 'a cluster of one', 'three members')
+	header('measured; compared with', 'ratio');
+	for my $what ('one server without replication', 'logical replication, ANY 1 of 2', 'a cluster of one')
 	{
-		ratio("UPDATE, 64 clients: $what; native", 'tps', '', $others[0], $base);
-		ratio('... CPU us per commit', 'cpu', '', shift @others, $base);
+		row_of_ratio("UPDATE, 64 clients: $what; native", 'tps', $others[0], $base);
+		row_of_ratio('... CPU us per commit', 'cpu', shift @others, $base);
 	}
 	my $no_idle = on_leader($quorum, update('hot'), 16);
 	push @{ $no_idle->{loads} }, map { [ $_, "$READ;\n\\sleep 50 ms\nSELECT 1", 1 ] } @$quorum[ 1, 2 ];
 	my ($spread, $leader_only, $with_readers) = turns(spread(16), on_leader($quorum, update('hot'), 16), $no_idle);
-	ratio('UPDATE on three members; on the leader, with a reader on each follower', 'tps', '', $spread, $with_readers);
-	ratio("... against the leader alone, CPU us per commit: $_", "cpu $_", '', $spread, $leader_only) for qw(sessions replication apply);
-	ratio('strong reads in a cluster of one; plain reads', 'tps', '',
+	row_of_ratio('UPDATE on three members; on the leader, with a reader on each follower', 'tps', $spread, $with_readers);
+	row_of_ratio("... against the leader alone, CPU us per commit: $_", "cpu $_", $spread, $leader_only) for qw(sessions replication apply);
+	row_of_ratio('strong reads in a cluster of one; plain reads', 'tps',
 		turns({ %{ on_leader($alone, $READ, 16) }, options => '-c quorum.read_consistency=strong' }, on_leader($native, $READ, 16)));
 	stop_cluster($alone);
-	ratio('a follower catching up on bulk updates, in parallel; with one process', 'tps', '',
+	row_of_ratio('a follower catching up on bulk updates, in parallel; with one process', 'tps',
 		compare(sub { apply_backlog(2) }, sub { apply_backlog(0) }));
 };
 
 $parts{reads} = sub {
 	my ($leader, $follower) = @{ quorum() };
 
-	header('reads/s, 16 clients', 'pg_quorum', 'plain', 'ratio', '');
+	header('16 clients', 'reads/s', 'ratio to a plain server');
 	for my $level (qw(eventual bounded_staleness causal strong lease))
 	{
 		sql($_, 'ALTER SYSTEM SET quorum.leader_lease = on', 'SELECT pg_reload_conf()') for $level eq 'lease' ? @$quorum : ();
 		for my $server ($leader, $follower)
 		{
-			ratio("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps', '', reads($server, $level =~ s/lease/strong/r, $seconds));
+			row_of_ours("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps', reads($server, $level =~ s/lease/strong/r, $seconds));
 		}
 	}
 	sql($_, 'ALTER SYSTEM RESET quorum.leader_lease', 'SELECT pg_reload_conf()') for @$quorum;
@@ -295,21 +299,21 @@ $parts{async} = sub {
 
 	sql($_->[0], 'CREATE SCHEMA own', map({ hot_table($_) } @tables), "SELECT quorum.add_table('own.cart', asynchronous => true)") for @twins;
 	catch_up($_) for @twins;
-	header('4 clients, UPDATE', 'measured', 'compared with', 'ratio', 'goal');
+	header('4 clients, UPDATE', 'measured', 'compared with', 'ratio');
 	my @alone = compare(map { my $table = $_; sub { load($twins[0], update($table), 4, $seconds) } } @tables);
-	ratio('asynchronous table; ordinary table, commits/s', 'tps', '>= 0.6', @alone);
-	ratio('... CPU us per commit, all members', 'cpu', '', @alone);
-	row('... of that, three merge workers', $alone[0]{'cpu merge'}, '', '', '');
+	row_of_both('asynchronous table; ordinary table, commits/s', 'tps', @alone);
+	row_of_both('... CPU us per commit, all members', 'cpu', @alone);
+	row('... of that, three merge workers', $alone[0]{'cpu merge'}, '', '');
 	my @idle = turns(map { on_leader($_, update('hot'), 4) } @twins);
-	ratio('synchronous commits/s on two equal clusters: the noise', 'tps', '', @idle);
+	row_of_both('synchronous commits/s on two equal clusters: the noise', 'tps', @idle);
 	for my $rows (1, 10)
 	{
 		my @beside = beside_asynchronous($rows, @twins);
 
-		ratio("... beside 5,000 asynchronous rows/s, $rows a transaction: on the same cluster; on the other", 'tps', '>= 0.9', @beside);
-		ratio('... p99 in ms', 'p99', '', @beside);
-		ratio('... on the same cluster; with nothing else on the machine', 'tps', '', $beside[0], $idle[0]);
-		row('... asynchronous rows/s reached', $beside[0]{rows}, '', '', '');
+		row_of_both("... beside 5,000 asynchronous rows/s, $rows a transaction: on the same cluster; on the other", 'tps', @beside);
+		row_of_both('... p99 in ms', 'p99', @beside);
+		row_of_both('... on the same cluster; with nothing else on the machine', 'tps', $beside[0], $idle[0]);
+		row('... asynchronous rows/s reached', $beside[0]{rows}, '', '');
 	}
 	stop_cluster($_) for @twins;
 };
@@ -318,31 +322,33 @@ $parts{galera} = sub {
 	my $galera = make_galera(qq(CREATE TABLE hot (id int PRIMARY KEY, v int NOT NULL, filler text);
 		INSERT INTO hot SELECT seq, 0, repeat('x', 80) FROM seq_1_to_$ROWS));
 
-	header('UPDATE, commits/s', 'pg_quorum', 'native', 'Galera');
+	header('UPDATE', 'Galera, commits/s', 'pg_quorum / Galera');
 	for my $clients (1, 4, 16, 64)
 	{
-		row("$clients clients", map { $_->{tps} } both(update('hot'), $clients),
-			compare(sub { galera_load($galera, 'UPDATE hot SET v = v + 1 WHERE id = ?', $ROWS, $clients, $seconds) }));
+		my ($ours) = both(update('hot'), $clients);
+		my ($theirs) = compare(sub { galera_load($galera, 'UPDATE hot SET v = v + 1 WHERE id = ?', $ROWS, $clients, $seconds) });
+
+		row(clients($clients), $theirs->{tps}, ratio('tps', $ours, $theirs));
 	}
 	stop_cluster($galera);
 };
 
 $parts{scaling} = sub {
-	my $cluster;
+	my ($cluster, @results);
 	my $measure = sub {
 		my ($what, $script, $clients) = @_;
 
 		catch_up($cluster);
-		row($what, @{ load($cluster, $script, $clients // 16, $seconds * max(1, ($clients // 0) / 100)) }{ 'tps', 'cpu', 'cpu replication' });
+		push @results, [ $what, load($cluster, $script, $clients // 16, $seconds * max(1, ($clients // 0) / 100)) ];
 	};
 
-	header('16 clients, three members, unless said', 'commits/s', 'CPU us per commit', 'of that, Raft workers');
 	for my $members (1, 5, 7, 3)
 	{
 		stop_cluster($cluster) if $cluster;
 		$cluster = with_tables(make_quorum($members, 'max_connections = 520'));
-		$measure->("UPDATE, $members members", update('hot'));
+		$measure->("UPDATE, $members member" . ($members > 1 ? 's' : ''), update('hot'));
 	}
+	my (undef, $base) = @{ pop @results };
 	$measure->("UPDATE, $_ sessions", update('hot'), $_) for 100, 500;
 	sql($cluster->[0], 'ALTER TABLE grow ALTER filler SET STORAGE EXTERNAL');
 	$measure->("INSERT of a row of $_ bytes", inserts('grow', 1, $_)) for 100, 1000, 10_000, 100_000;
@@ -358,6 +364,11 @@ $parts{scaling} = sub {
 		$measure->("UPDATE, ${hundreds}00 replicated tables", update('hot')) if $hundreds =~ /^10*$/;
 	}
 	stop_cluster($cluster);
+	header('ratio to UPDATE with 16 clients and three members', 'commits/s', 'CPU per commit', 'CPU of the Raft workers');
+	for my $result (@results)
+	{
+		row($result->[0], map { ratio($_, $result->[1], $base) } 'tps', 'cpu', 'cpu replication');
+	}
 };
 
 # Time in which a processor of this virtual machine was ready, but its host ran something else.

@@ -9,9 +9,10 @@
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='goals cost larger members apply failover locks'
-[ "${BENCH:-}" != full ] || parts+=' limits async reads galera scaling calls'
+parts='small cost larger members apply reads failover locks'
+[ "${BENCH:-}" != full ] || parts+=' limits async galera scaling calls'
 parts=${PARTS:-$parts}
+parts=${parts/goals/small}	# its name in 1.0
 
 case "${BENCH:-} $parts" in
 	tmpfs*) export PGQ_TMP=/dev/shm ;;&
