@@ -9,7 +9,7 @@
 #	make demo-asynchronous	writes without a majority, and their merge
 #	make cluster		three servers left running; make cluster-stop ends them
 #	make check-crash ROUNDS=100	random crash points under load
-#	make check-fault, check-fault-hour	histories under faults (doc/internals/testing-faults.md)
+#	make check-fault, check-fault-hour	histories under faults (doc/internals/testing.md)
 #	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers
 #	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18, and check-upgrade
 #	make check-page		the status page in headless Chromium

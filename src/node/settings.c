@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * settings.c
- *		Settings of the Raft worker, log and transport (see doc/reference/README.md).
+ *		Settings of the Raft worker, log and transport (see doc/reference/settings.md).
  *
  *-------------------------------------------------------------------------
  */

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * settings.c
- *		Settings of the session side (doc/reference/README.md).
+ *		Settings of the session side (doc/reference/settings.md).
  *
  *-------------------------------------------------------------------------
  */

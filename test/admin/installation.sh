@@ -61,9 +61,10 @@ sql()
 	on "$1" 'sudo -u postgres psql -XAtq -v ON_ERROR_STOP=1 shop' <<<"$2"
 }
 
+# application SQL [PORT]: by default HAProxy's port for writes
 application()
 {
-	on proxy "PGPASSWORD=... psql -XAtq -v ON_ERROR_STOP=1 -h ${address[proxy]} -U app shop" <<<"$1"
+	on proxy "PGPASSWORD='change me' psql -XAtq -v ON_ERROR_STOP=1 -h ${address[proxy]} -p ${2:-5000} -U app shop" <<<"$1"
 }
 
 # eventually WHAT PATTERN COMMAND...: polls until the output matches
@@ -118,14 +119,15 @@ while read -r line; do
 	statement=${line#*=# }
 	output=$(sql "${line%%=#*}" "${statement/pgq1-5f2c.../$token}")
 	[[ $output != pgq1-* ]] || token=$output
-done < <(block create_cluster)
+done < <(block create_cluster; block 'CREATE ROLE app')
 eventually 'pg_quorum is in the PATH, and shows three members' 'berlin.*madrid.*warsaw' on madrid 'sudo -u postgres pg_quorum status'
 
-{ cat /etc/haproxy/haproxy.cfg; block 'listen postgres'; } >haproxy.cfg
+{ cat /etc/haproxy/haproxy.cfg; block 'listen writes'; } >haproxy.cfg
 on proxy "mkdir /run/haproxy; haproxy -q -D -f $work/haproxy.cfg"
 for host in "${members[@]}"; do
-	eventually "HAProxy reaches $host" "^$host$" application 'SHOW quorum.node_name'
+	eventually "HAProxy reaches $host" "^$host$" application 'SHOW quorum.node_name' 5001
 done
+eventually 'and sends writes to berlin' '^berlin$' application 'SHOW quorum.node_name'
 application 'CREATE TABLE t (id serial PRIMARY KEY)'
 
 # --- life after the page ---

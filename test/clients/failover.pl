@@ -1,5 +1,5 @@
 # The connection strings and the configurations of HAProxy and PgBouncer, read from
-# doc/using/applications.md with only the addresses changed: writes go to one member, move to the
+# the manual with only the addresses changed: writes go to one member, move to the
 # next when it is killed, and return with it. No acknowledged write is lost.
 use strict;
 use warnings;
@@ -20,6 +20,7 @@ $c->found;
 $c->ddl(q(CREATE TABLE t (id serial PRIMARY KEY, member text DEFAULT current_setting('quorum.node_name'))));
 
 my $doc = slurp_file("$FindBin::Bin/../../doc/using/applications.md");
+$doc .= (slurp_file("$FindBin::Bin/../../doc/operating/installation.md") =~ /^(listen writes\n.*?)^```/ms)[0];
 $doc =~ s/(10\.0\.0\.(\d):5432 check)/$1 port $port{"http$2"}/g;
 $doc =~ s/10\.0\.0\.(\d)(?::5432)?/'127.0.0.1:' . $c->node($1)->port/ge;
 $doc =~ s/bind :(\d+)/bind 127.0.0.1:$port{$1}/g;
@@ -35,7 +36,7 @@ sub example
 	return "$1" =~ s/^    //mgr;
 }
 
-append_to_file("$dir/haproxy.cfg", example('listen writes'));
+append_to_file("$dir/haproxy.cfg", $doc =~ /^(listen writes\n.*)/ms);
 append_to_file("$dir/users", qq("$user" ""\n));
 append_to_file("$dir/pgbouncer.ini", example('[databases]')
 	  . "listen_addr = 127.0.0.1\nlisten_port = $port{pgbouncer}\nunix_socket_dir =\nauth_type = trust\nauth_file = $dir/users\n");

@@ -1,6 +1,6 @@
 #!/bin/bash
 # run.sh [CLIENT|failover|cost]... - third-party clients against a plain server and against
-# a cluster; all by default. See doc/internals/testing-clients.md.
+# a cluster; all by default. See doc/internals/testing.md.
 set -euo pipefail
 . "$(dirname "$0")/../tools/lib.sh"
 

@@ -1,7 +1,7 @@
 # Checkers, clients and links of the fault tests. Nothing is built inside the
 # work tree: objects go to $(BUILD).
 #
-#	make check			the checkers, on histories made by hand
+#	make check			the checkers, on the histories in t
 #	make check-asan		the same under AddressSanitizer and UBSan (clang)
 #	make tools			$(BUILD)/check, client (needs libpq), links
 #	make clean

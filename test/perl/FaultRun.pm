@@ -1,5 +1,5 @@
 # FaultRun - clients on all nodes of a cluster, faults all the while, and what
-# the checkers make of the history (test/fault, doc/internals/testing-faults.md).
+# the checkers make of the history (test/fault, doc/internals/testing.md).
 #
 #	my $f = FaultRun->new(nodes => 3);
 #	$f->run(workload => 'append', faults => [ 'kill', 'partition' ], seconds => 20, seed => 7);

@@ -6,7 +6,7 @@
 #	FAULT_NODES, FAULT_CLIENTS, FAULT_LEVELS, FAULT_CONF
 #	FAULT_LIE						reads are eventual, whatever they are called: must fail
 #	FAULT_RUNS						how often, with seeds that follow
-# (make check-fault; doc/internals/testing-faults.md)
+# (make check-fault; doc/internals/testing.md)
 use strict;
 use warnings;
 
