@@ -54,7 +54,7 @@ raise_when_agreed(void)
 	static int64 due_us = 0;
 	uint32		version = node_is_leader() ? members_version(0, NULL) : 0;
 	int64		now_us = node_monotonic_us();
-	char		statement[64];
+	char	   *statement;
 
 	if (version <= published_cluster_version())
 	{
@@ -66,8 +66,9 @@ raise_when_agreed(void)
 	if (now_us < due_us)
 		return;
 	due_us = now_us + AGREEMENT_US;
-	snprintf(statement, sizeof(statement), "SELECT quorum._raise_version('" VERSION_FORMAT "')", VERSION_ARGS(version));
+	statement = log_command(LOG_RAISE_VERSION, "'" VERSION_FORMAT "'", VERSION_ARGS(version));
 	logentry_send_certified(statement, 0, PG_INT64_MAX);
+	pfree(statement);
 }
 
 /*

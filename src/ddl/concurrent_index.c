@@ -102,9 +102,9 @@ dependencies_of(Oid relid)
 static char *
 job_call(const char *schema, const char *name, const char *statement, const char *depends_on)
 {
-	return psprintf("SELECT quorum._index_job(%s, %s, %s, %s)",
-					quote_literal_cstr(schema), quote_literal_cstr(name),
-					quote_literal_cstr(statement), quote_literal_cstr(depends_on));
+	return log_command(LOG_INDEX_JOB, "%s, %s, %s, %s",
+					   quote_literal_cstr(schema), quote_literal_cstr(name),
+					   quote_literal_cstr(statement), quote_literal_cstr(depends_on));
 }
 
 char *

@@ -390,24 +390,6 @@ wait_for_local_writers(Node *stmt, const List *relids)
 }
 
 static void
-report_verdict(const NodeAnswer *answer)
-{
-	switch (answer->verdict)
-	{
-		case NODE_COMMITTED:
-			break;
-		case NODE_APPLY_CONFLICT:
-			conflict_raise_if_victim();
-			break;
-		case NODE_NOT_MEMBER:
-			node_require_member();
-			/* FALLTHROUGH */
-		default:
-			node_report_no_quorum(answer->message, "The table could not be locked against writers on other servers.");
-	}
-}
-
-static void
 wait_applied(uint64 index, int64 deadline_us)
 {
 	if (node_wait_applied(index, deadline_us))
@@ -432,14 +414,16 @@ try_to_acquire(DdlLockAction action, const List *ids, RaftXactId xact_id, int64 
 
 	wait_until_released(ids, xact_id, deadline_us);
 	part = ddl_lock_payload(action, xact_id, ids, snapshot_index);
-	(void) node_submit(node_next_xact_id(), &part, 1, conflict_is_victim, &answer);
+	(void) propose(node_next_xact_id(), &part, 1,
+				   VERDICT(NODE_REFUSED) | VERDICT(NODE_UNKNOWN) | VERDICT(NODE_UNAVAILABLE), &answer);
 	if (answer.verdict == NODE_REFUSED)
 	{
 		wait_applied(answer.conflict_index, *deadline_us);
 		return false;
 	}
 	CHECK_FOR_INTERRUPTS();
-	report_verdict(&answer);
+	if (answer.verdict != NODE_COMMITTED)
+		node_report_no_quorum(answer.message, "The table could not be locked against writers on other servers.");
 	wait_applied(answer.index, *deadline_us);
 	return true;
 }

@@ -415,23 +415,6 @@ join_apply_worker(void)
 				 errmsg("this member applies nothing at the moment")));
 }
 
-/*
- * Internal statements that cannot be rolled back, would read rows, or cannot
- * fail.
- */
-static bool
-is_skipped_in_trial(const WsRecord *record)
-{
-	static const char *const texts[] = {"SELECT quorum._setval(", "SELECT quorum._add_table_staged(",
-	"SELECT quorum._truncate_partition(", "SELECT quorum._index_job("};
-
-	for (int i = 0; i < lengthof(texts); i++)
-		if (record->statement.len > strlen(texts[i]) &&
-			memcmp(record->statement.data, texts[i], strlen(texts[i])) == 0)
-			return true;
-	return false;
-}
-
 static void
 run_statements(const bytea *statements)
 {
@@ -443,7 +426,7 @@ run_statements(const bytea *statements)
 	{
 		if (record->type != 'X')
 			elog(ERROR, "record of type \"%c\" cannot be tried", record->type);
-		if (!is_skipped_in_trial(record))
+		if (record->role.len != 0 || log_command_is_tried(log_command_of(record->statement.data, record->statement.len, NULL)))
 			apply_statement(record);
 		CommandCounterIncrement();
 	}

@@ -349,7 +349,7 @@ finish_jobs_now(const char *ids)
 		return;
 	if (!replication_is_applying())
 	{
-		uint64		index = logentry_submit(psprintf("SELECT quorum._finish_index_jobs(%u, '%s')", node_id(), ids), true);
+		uint64		index = logentry_submit(log_command(LOG_FINISH_INDEX_JOBS, "%u, '%s'", node_id(), ids));
 
 		(void) node_wait_applied(index, 0);
 		AcceptInvalidationMessages();

@@ -253,7 +253,7 @@ quorum_add_schema(PG_FUNCTION_ARGS)
 	mixed_replicated_change();
 	note_schema(name);
 	keys_add_catalog(true);
-	ddl_put_own_statement(psprintf("SELECT quorum._add_schema(%s)", quote_literal_cstr(name)));
+	ddl_put_own_statement(log_command(LOG_ADD_SCHEMA, "%s", quote_literal_cstr(name)));
 	table_command_add_all(tables_of(schema, "r.relid IS NULL"));
 	PG_RETURN_VOID();
 }
@@ -341,8 +341,8 @@ quorum_add_database(PG_FUNCTION_ARGS)
 	mixed_replicated_change();
 	note_database(except);
 	keys_add_catalog(true);
-	ddl_put_own_statement(psprintf("SELECT quorum._add_database(%s)",
-								   quote_literal_cstr(OidOutputFunctionCall(F_ARRAY_OUT, except))));
+	ddl_put_own_statement(log_command(LOG_ADD_DATABASE, "%s",
+									  quote_literal_cstr(OidOutputFunctionCall(F_ARRAY_OUT, except))));
 	foreach(lc, replicated_schemas())
 	{
 		if (schema_is_replicated(lfirst_oid(lc)))
@@ -379,7 +379,7 @@ quorum_remove_schema(PG_FUNCTION_ARGS)
 	mixed_replicated_change();
 	schema_dropped(name);
 	keys_add_catalog(true);
-	ddl_put_own_statement(psprintf("SELECT quorum._remove_schema(%s)", quote_literal_cstr(name)));
+	ddl_put_own_statement(log_command(LOG_REMOVE_SCHEMA, "%s", quote_literal_cstr(name)));
 	PG_RETURN_VOID();
 }
 

@@ -548,7 +548,7 @@ add_checked_table(Oid relid, AddedRows where)
 	uint32		table_id;
 	char	   *staged = NULL;
 	int			chunks = 0;
-	StringInfoData statement;
+	char	   *statement;
 
 	if (where != ROWS_EVERYWHERE && staged_rows_needed(relid))
 	{
@@ -564,21 +564,17 @@ add_checked_table(Oid relid, AddedRows where)
 	register_table(table_id, rel);
 	sequences_note_table(relid);
 
-	initStringInfo(&statement);
-	appendStringInfo(&statement, "SELECT quorum.%s(%u, %s, %s, %s", staged ? "_add_table_staged" : "_add_table", table_id,
-					 quote_literal_cstr(get_namespace_name(RelationGetNamespace(rel))),
-					 quote_literal_cstr(RelationGetRelationName(rel)),
-					 quote_literal_cstr(definition));
-	if (staged)
-		appendStringInfo(&statement, ", %s, %d", quote_literal_cstr(staged), chunks);
-	else if (where == ROWS_EVERYWHERE || where == ROWS_REPLACED)
-		appendStringInfoString(&statement, ", true");
-	appendStringInfoChar(&statement, ')');
+	statement = log_command(staged ? LOG_ADD_TABLE_STAGED : LOG_ADD_TABLE, "%u, %s, %s, %s%s", table_id,
+							quote_literal_cstr(get_namespace_name(RelationGetNamespace(rel))),
+							quote_literal_cstr(RelationGetRelationName(rel)),
+							quote_literal_cstr(definition),
+							staged ? psprintf(", %s, %d", quote_literal_cstr(staged), chunks) :
+							where == ROWS_EVERYWHERE || where == ROWS_REPLACED ? ", true" : "");
 	keys_add_catalog(false);
 	keys_add_table_id(table_id, relid);
 	if (where == ROWS_REPLACED)
-		ddl_put_own_statement(psprintf("SELECT quorum._truncate_partition(%s, false)", quote_literal_cstr(qualified_name(rel))));
-	ddl_put_own_statement(statement.data);
+		ddl_put_own_statement(log_command(LOG_TRUNCATE_PARTITION, "%s, false", quote_literal_cstr(qualified_name(rel))));
+	ddl_put_own_statement(statement);
 	if (!staged && where != ROWS_EVERYWHERE)
 		capture_existing_rows(rel);
 	relation_close(rel, NoLock);
@@ -666,7 +662,7 @@ table_command_remove(Oid relid)
 	mixed_replicated_change();
 	keys_add_catalog(false);
 	keys_add_table_id(table_id, relid);
-	ddl_put_own_statement(psprintf("SELECT quorum._remove_table(%u)", table_id));
+	ddl_put_own_statement(log_command(LOG_REMOVE_TABLE, "%u", table_id));
 	table_command_remove_here(table_id);
 }
 

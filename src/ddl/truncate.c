@@ -154,10 +154,10 @@ put_partition(TruncateScope *scope, Oid relid)
 		keys_add_table(plan, true, node_snapshot_index());
 		if (ancestor_is_in_use(relid))
 			ddlrows_copy_at_commit(plan->table_id);
-		ddl_put_own_statement_at(psprintf("SELECT quorum._truncate_partition(%s, %s)",
-										  quote_literal_cstr(quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)),
+		ddl_put_own_statement_at(log_command(LOG_TRUNCATE_PARTITION, "%s, %s",
+											 quote_literal_cstr(quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)),
 																						RelationGetRelationName(rel))),
-										  scope->stmt->restart_seqs ? "true" : "false"),
+											 scope->stmt->restart_seqs ? "true" : "false"),
 								 scope->done_at);
 	}
 	table_close(rel, NoLock);

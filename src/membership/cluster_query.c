@@ -240,7 +240,7 @@ query_at_barrier(const char *query, List *table_ids, uint64 *index, int *nanswer
 	StringInfoData sql;
 	ListCell   *lc;
 
-	*index = logentry_submit(psprintf("SELECT quorum._cluster_query_barrier(" INT64_FORMAT ")", request), true);
+	*index = logentry_submit(log_command(LOG_CLUSTER_QUERY_BARRIER, INT64_FORMAT, request));
 	if (prepared == NIL)
 		return answers;
 	initStringInfo(&sql);

@@ -653,8 +653,8 @@ choose_targets(List *parties, const char *name, const RepairMember *source)
 static uint64
 put_in_log(uint32 table_id, const RepairMember *target, const RepairMember *source)
 {
-	return logentry_submit_key(psprintf("SELECT quorum._resync(%u, %u, %u)", table_id,
-										target->node_id, source->node_id),
+	return logentry_submit_key(log_command(LOG_RESYNC, "%u, %u, %u", table_id,
+										   target->node_id, source->node_id),
 							   keys_seed(table_id, 'T'));
 }
 

@@ -79,6 +79,7 @@ orders_skip(const RlogRecord *entry, uint64 index)
 	WsRecord   *record = record_buffer();
 	WsReader	rd;
 	char		buf[128];
+	size_t		at;
 	unsigned long long which;
 	unsigned int node;
 
@@ -86,8 +87,10 @@ orders_skip(const RlogRecord *entry, uint64 index)
 		!ws_read_open(&rd, entry->data, entry->len) || rd.kind != WS_KIND_TRANSACTION ||
 		!ws_read_record(&rd, record) || record->type != 'X' || record->role.len != 0)
 		return false;
-	strlcpy(buf, record->statement.data, Min(sizeof(buf), record->statement.len + 1));
-	return sscanf(buf, "SELECT quorum._skip_entry(%llu, %u,", &which, &node) == 2 &&
+	if (log_command_of(record->statement.data, record->statement.len, &at) != LOG_SKIP_ENTRY)
+		return false;
+	snprintf(buf, sizeof(buf), "%.*s", (int) (record->statement.len - at), record->statement.data + at);
+	return sscanf(buf, "%llu, %u,", &which, &node) == 2 &&
 		which == index && (node == 0 || node == node_id());
 }
 
@@ -300,10 +303,10 @@ quorum_skip_entry(PG_FUNCTION_ARGS)
 	initStringInfo(&ids);
 	initStringInfo(&names);
 	members_without(index, everywhere, &ids, &names);
-	(void) logentry_submit(psprintf("SELECT quorum._skip_entry(" UINT64_FORMAT ", %u, %s, ARRAY[%s]::int[], "
-									"ARRAY[%s]::bigint[], ARRAY[%s]::text[])",
-									index, everywhere ? 0 : node_id(), quote_literal_cstr(reason),
-									tables, ids.data, names.data), true);
+	(void) logentry_submit(log_command(LOG_SKIP_ENTRY, UINT64_FORMAT ", %u, %s, ARRAY[%s]::int[], "
+									   "ARRAY[%s]::bigint[], ARRAY[%s]::text[]",
+									   index, everywhere ? 0 : node_id(), quote_literal_cstr(reason),
+									   tables, ids.data, names.data));
 	if (!node_wait_applied(index, node_monotonic_us() + SKIP_WAIT_US))
 		ereport(WARNING,
 				(errmsg("the entry has not been skipped yet"),

@@ -657,10 +657,10 @@ mark_table(const Subject *subject)
 	}
 	if (targets.len == 0)
 		return 0;
-	return logentry_submit(psprintf("SELECT quorum._mark(" UINT64_FORMAT ", ARRAY[%u], ARRAY[%s]::bigint[], "
-									"ARRAY[%s]::int[], ARRAY[%s]::bigint[], ARRAY[%s]::text[], ARRAY[%s]::text[])",
-									subject->index, subject->table_id, targets.data, l.tables.data,
-									l.nodes.data, l.names.data, l.ranges.data), false);
+	return logentry_submit(log_command(LOG_MARK, UINT64_FORMAT ", ARRAY[%u], ARRAY[%s]::bigint[], "
+									   "ARRAY[%s]::int[], ARRAY[%s]::bigint[], ARRAY[%s]::text[], ARRAY[%s]::text[]",
+									   subject->index, subject->table_id, targets.data, l.tables.data,
+									   l.nodes.data, l.names.data, l.ranges.data));
 }
 
 static void

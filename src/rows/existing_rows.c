@@ -153,7 +153,8 @@ chunk_insert(RelPlan *plan, TupleTableSlot *row, bool may_retry)
 	writeset_divert_empty();
 	rowcodec_insert(plan, row, FirstCommandId);
 	parts[1].data = writeset_diverted(&parts[1].len, &nrecords);
-	(void) node_submit(node_next_xact_id(), parts, lengthof(parts), conflict_is_victim, &answer);
+	(void) propose(node_next_xact_id(), parts, lengthof(parts),
+				   VERDICT(NODE_UNKNOWN) | VERDICT(NODE_UNAVAILABLE) | VERDICT(NODE_NO_ROOM), &answer);
 	writeset_divert_empty();
 	if (answer.verdict == NODE_COMMITTED)
 	{
@@ -167,8 +168,8 @@ chunk_insert(RelPlan *plan, TupleTableSlot *row, bool may_retry)
 		}
 		return true;
 	}
-	if (!may_retry || (answer.verdict != NODE_UNKNOWN && answer.verdict != NODE_UNAVAILABLE && answer.verdict != NODE_NO_ROOM))
-		logentry_report_failure(&answer);
+	if (!may_retry)
+		node_report_no_quorum(answer.message, "No leader took the request in time.");
 	node_pause(RETRY_MS);
 	return false;
 }

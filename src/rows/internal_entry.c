@@ -23,10 +23,14 @@
 
 /* key 0: none. */
 static void
-put_payload(StringInfo to, const char *statement, bool alone, uint64 key, uint64 snapshot_index)
+put_payload(StringInfo to, const char *statement, uint64 key, uint64 snapshot_index)
 {
+	LogCommand	command = log_command_of(statement, strlen(statement), NULL);
+
+	if (command == LOG_NO_COMMAND)
+		elog(ERROR, "statement is no command of the log");
 	initStringInfo(to);
-	ws_put_header(to, alone ? WS_FLAG_ALONE : 0, key != 0 ? 1 : 0, snapshot_index);
+	ws_put_header(to, log_command_stands_alone(command) ? WS_FLAG_ALONE : 0, key != 0 ? 1 : 0, snapshot_index);
 	if (key != 0)
 	{
 		ws_put_fixed(to, key, 8);
@@ -35,18 +39,35 @@ put_payload(StringInfo to, const char *statement, bool alone, uint64 key, uint64
 	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
 }
 
-void
-logentry_report_failure(const NodeAnswer *answer)
+NodeVerdict
+propose(RaftXactId xact_id, const NodePart *parts, int nparts, uint32 handled, NodeAnswer *answer)
 {
-	switch (answer->verdict)
+	NodeVerdict verdict = node_submit(xact_id, parts, nparts, conflict_is_victim, answer);
+
+	if (verdict == NODE_COMMITTED || (handled & VERDICT(verdict)))
+		return verdict;
+	switch (verdict)
 	{
 		case NODE_APPLY_CONFLICT:
 			conflict_raise_if_victim();
+			/* FALLTHROUGH */
 		case NODE_WITHDRAWN:
 			CHECK_FOR_INTERRUPTS();
 			ereport(ERROR,
 					(errcode(ERRCODE_QUERY_CANCELED),
 					 errmsg("canceling statement due to user request")));
+		case NODE_REFUSED:
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					 errmsg("the cluster refused the request"),
+					 answer->message[0] ? errdetail("%s", answer->message) : 0));
+		case NODE_UNKNOWN:
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+					 errmsg("it is not known whether the cluster took the request"),
+					 answer->message[0] ? errdetail("%s", answer->message) : 0,
+					 errhint("Check it later with SELECT quorum.xact_status('%s').",
+							 node_xact_id_out(xact_id))));
 		case NODE_TOO_LARGE:
 			ereport(ERROR,
 					(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
@@ -59,40 +80,20 @@ logentry_report_failure(const NodeAnswer *answer)
 	}
 }
 
-/* Returns false if refused, with the conflicting entry in *index. */
-static bool
-internal_entry_submit(const char *statement, bool alone, uint64 key, uint64 snapshot_index, uint64 *index)
+NodeVerdict
+logentry_propose(RaftXactId xact_id, const char *statement, uint64 key, uint64 snapshot_index,
+				 uint32 handled, NodeAnswer *answer)
 {
 	StringInfoData payload;
 	NodePart	part;
-	NodeAnswer	answer;
-	RaftXactId	xact_id;
 
-	node_require_member();
-	put_payload(&payload, statement, alone, key, snapshot_index);
+	put_payload(&payload, statement, key, snapshot_index);
 	part.data = payload.data;
 	part.len = payload.len;
-	xact_id = node_next_xact_id();
-	(void) node_submit(xact_id, &part, 1, conflict_is_victim, &answer);
+	(void) propose(xact_id, &part, 1, handled, answer);
+	explicit_bzero(payload.data, payload.len);	/* it may hold a secret */
 	pfree(payload.data);
-	switch (answer.verdict)
-	{
-		case NODE_COMMITTED:
-			*index = answer.index;
-			return true;
-		case NODE_REFUSED:
-			*index = answer.conflict_index;
-			return false;
-		case NODE_UNKNOWN:
-			ereport(ERROR,
-					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-					 errmsg("it is not known whether the cluster took the request"),
-					 answer.message[0] ? errdetail("%s", answer.message) : 0,
-					 errhint("Check it later with SELECT quorum.xact_status('%s').",
-							 node_xact_id_out(xact_id))));
-		default:
-			logentry_report_failure(&answer);
-	}
+	return answer->verdict;
 }
 
 void
@@ -105,12 +106,9 @@ logentry_require_applying(const char *function)
 }
 
 uint64
-logentry_submit(const char *statement, bool alone)
+logentry_submit(const char *statement)
 {
-	uint64		index;
-
-	(void) internal_entry_submit(statement, alone, 0, PG_INT64_MAX, &index);
-	return index;
+	return logentry_submit_key(statement, 0);
 }
 
 uint64
@@ -118,14 +116,19 @@ logentry_submit_key(const char *statement, uint64 key)
 {
 	uint64		index;
 
-	(void) internal_entry_submit(statement, true, key, PG_INT64_MAX, &index);
+	(void) logentry_submit_certified(statement, key, PG_INT64_MAX, &index);
 	return index;
 }
 
 bool
 logentry_submit_certified(const char *statement, uint64 key, uint64 snapshot_index, uint64 *index)
 {
-	return internal_entry_submit(statement, false, key, snapshot_index, index);
+	NodeAnswer	answer;
+
+	node_require_member();
+	(void) logentry_propose(node_next_xact_id(), statement, key, snapshot_index, VERDICT(NODE_REFUSED), &answer);
+	*index = answer.verdict == NODE_COMMITTED ? answer.index : answer.conflict_index;
+	return answer.verdict == NODE_COMMITTED;
 }
 
 void
@@ -134,7 +137,7 @@ logentry_send_certified(const char *statement, uint64 key, uint64 snapshot_index
 	StringInfoData payload;
 	NodePart	part;
 
-	put_payload(&payload, statement, false, key, snapshot_index);
+	put_payload(&payload, statement, key, snapshot_index);
 	part.data = payload.data;
 	part.len = payload.len;
 	(void) node_send_off(node_next_xact_id(), &part, 1, SEND_PATIENCE_US);

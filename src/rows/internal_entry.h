@@ -13,37 +13,44 @@
 #include "postgres.h"
 
 #include "node/session.h"
+#include "rows/log_command.h"
+
+#define VERDICT(verdict)	(1U << (verdict))
+#define ANY_VERDICT			PG_UINT32_MAX
+
+/*
+ * Put an entry that is no part of the session's transaction into the log. Returns
+ * NODE_COMMITTED or one of the `handled` verdicts, and raises the error of any other.
+ */
+extern NodeVerdict propose(RaftXactId xact_id, const NodePart *parts, int nparts, uint32 handled,
+						   NodeAnswer *answer);
+
+/* Likewise for a statement of log_command(), with an exclusive key unless that is 0. */
+extern NodeVerdict logentry_propose(RaftXactId xact_id, const char *statement, uint64 key, uint64 snapshot_index,
+									uint32 handled, NodeAnswer *answer);
 
 /*
  * Append a statement to the log and return its index, without waiting for it
  * to be applied. Raises an error if it is not known to be in the log.
- *
- * Every member's apply worker, including ours, runs the statement as
- * superuser. It must call a function guarded by logentry_require_applying(),
- * and must not fail for member-local reasons. If `alone` is set, all earlier
- * entries are committed and visible when it runs.
  */
-extern uint64 logentry_submit(const char *statement, bool alone);
+extern uint64 logentry_submit(const char *statement);
 
 /*
- * Likewise, alone, with an exclusive key. This entry is never refused, but
+ * Likewise, with an exclusive key. This entry is never refused, but
  * concurrent transactions that use the key and are ordered after it are.
  */
 extern uint64 logentry_submit_key(const char *statement, uint64 key);
 
 /*
- * Likewise, not alone, certified as if the exclusive key had been read at
+ * Likewise, certified as if the exclusive key had been read at
  * snapshot_index. Returns false if refused, with the conflicting entry in
  * *index.
  */
 extern bool logentry_submit_certified(const char *statement, uint64 key, uint64 snapshot_index,
 									  uint64 *index);
 
-/* The same without waiting for the verdict. Does not throw. */
+/* The same without waiting for the verdict. */
 extern void logentry_send_certified(const char *statement, uint64 key, uint64 snapshot_index);
-
-/* The error for an entry that node_submit() could not put into the log. */
-extern _Noreturn void logentry_report_failure(const NodeAnswer *answer);
 
 /* For the functions that such statements call: ERROR outside the apply worker. */
 extern void logentry_require_applying(const char *function);

@@ -140,7 +140,7 @@ quorum_async_submit(PG_FUNCTION_ARGS)
 	{
 		VARDATA_ANY(changes), VARSIZE_ANY_EXHDR(changes)
 	};
-	if (node_submit(node_next_xact_id(), parts, lengthof(parts), conflict_is_victim, &answer) == NODE_COMMITTED)
+	if (propose(node_next_xact_id(), parts, lengthof(parts), ANY_VERDICT, &answer) == NODE_COMMITTED)
 		PG_RETURN_INT64(answer.index);
 	if (answer.verdict == NODE_TOO_LARGE || answer.verdict == NODE_NO_ROOM)
 		ereport(ERROR,

@@ -81,8 +81,8 @@ set_asynchronous(Oid relid, bool asynchronous)
 	LockRelationOid(relid, ExclusiveLock);
 	keys_add_catalog(false);
 	keys_add_table_id(table_id, relid);
-	ddl_put_own_statement(psprintf("SELECT quorum._set_asynchronous(%u, %s, '%s')", table_id,
-								   asynchronous ? "true" : "false", set_here(table_id, asynchronous, NULL)));
+	ddl_put_own_statement(log_command(LOG_SET_ASYNCHRONOUS, "%u, %s, '%s'", table_id,
+									  asynchronous ? "true" : "false", set_here(table_id, asynchronous, NULL)));
 }
 
 /* add_table(rel, asynchronous) - one that is replicated already changes sides. */
@@ -132,7 +132,7 @@ set_option(const char *query, Oid *types, Datum *values)
 				 errhint("Use quorum.add_table with asynchronous => true.")));
 	internal_sql_begin(&saved);
 	internal_sql_run(query, 3, types, values, NULL, SPI_OK_SELECT);
-	statement = MemoryContextStrdup(CurTransactionContext, psprintf("SELECT quorum._async_settle(); %s", internal_sql_text(0, 1)));
+	statement = MemoryContextStrdup(CurTransactionContext, psprintf("%s; %s", log_command(LOG_ASYNC_SETTLE, "%s", ""), internal_sql_text(0, 1)));
 	internal_sql_end(&saved);
 
 	(void) async_tables_lock(NULL, list_make1_oid(relid), ExclusiveLock);

@@ -54,8 +54,8 @@ typedef struct ChangeConversion
 static void
 mark_as_different(const MergeTable *table)
 {
-	(void) logentry_submit(psprintf("SELECT quorum._mark(" UINT64_FORMAT ", '{}', '{}', '{%u}', '{%u}', ARRAY[%s], ARRAY['{true}'])",
-									node_applied_index(), table->table_id, node_id(), quote_literal_cstr(quorum_node_name)), false);
+	(void) logentry_submit(log_command(LOG_MARK, UINT64_FORMAT ", '{}', '{}', '{%u}', '{%u}', ARRAY[%s], ARRAY['{true}']",
+									   node_applied_index(), table->table_id, node_id(), quote_literal_cstr(quorum_node_name)));
 }
 
 const char *

@@ -123,48 +123,38 @@ token_key_load(void)
 
 /* ---------- making it ---------- */
 
-/* An entry of one statement and no keys, to be run by the apply worker (writeset.h). */
-static NodePart
-build_entry(StringInfo to)
+/* The command that sets a new key. */
+static char *
+new_key_command(void)
 {
 	uint8		fresh[TOKEN_KEY_LEN];
-	char		statement[64 + 2 * TOKEN_KEY_LEN];
-	char	   *at;
+	char		hex[2 * TOKEN_KEY_LEN];
+	char	   *statement;
 
 	if (!pg_strong_random(fresh, sizeof(fresh)))
 		ereport(ERROR,
 				(errcode(ERRCODE_INTERNAL_ERROR),
 				 errmsg("could not get random bytes for the key of causal tokens")));
-	at = statement + sprintf(statement, "SELECT quorum._set_token_key('");
-	for (int i = 0; i < TOKEN_KEY_LEN; i++)
-		at += sprintf(at, "%02x", fresh[i]);
-	strcpy(at, "')");
-
-	initStringInfo(to);
-	ws_put_header(to, 0, 0, 0);
-	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
+	(void) hex_encode((const char *) fresh, sizeof(fresh), hex);
+	statement = log_command(LOG_SET_TOKEN_KEY, "'%.*s'", (int) sizeof(hex), hex);
 	explicit_bzero(fresh, sizeof(fresh));
-	explicit_bzero(statement, sizeof(statement));
-	return (NodePart)
-	{
-		to->data, to->len
-	};
+	explicit_bzero(hex, sizeof(hex));
+	return statement;
 }
 
 const uint8 *
 token_key_make(void)
 {
-	StringInfoData entry;
-	NodePart	part;
+	char	   *statement;
 	NodeAnswer	answer;
 	const uint8 *have = token_key_load();
 
 	if (have != NULL || !node_is_member() || !OidIsValid(find_table()))
 		return have;
-	part = build_entry(&entry);
-	if (node_submit(node_next_xact_id(), &part, 1, conflict_is_victim, &answer) == NODE_COMMITTED)
+	statement = new_key_command();
+	if (logentry_propose(node_next_xact_id(), statement, 0, 0, ANY_VERDICT, &answer) == NODE_COMMITTED)
 		(void) node_wait_applied(answer.index, node_monotonic_us() + MAKE_PATIENCE_US);
-	explicit_bzero(entry.data, entry.len);
+	explicit_bzero(statement, strlen(statement));
 	CHECK_FOR_INTERRUPTS();
 	AcceptInvalidationMessages();
 	return token_key_load();

@@ -219,9 +219,9 @@ sequence_claim_one(Relation rel, bool wait, uint64 *index)
 			report_exhausted(rel, &form);
 		return false;
 	}
-	statement = psprintf("SELECT quorum._claim_sequence(%s, %u, %u, " INT64_FORMAT ", " INT64_FORMAT ", %u)",
-						 quote_literal_cstr(name), node_id(), node_incarnation(),
-						 block.first, block.increment, block.count);
+	statement = log_command(LOG_CLAIM_SEQUENCE, "%s, %u, %u, " INT64_FORMAT ", " INT64_FORMAT ", %u",
+							quote_literal_cstr(name), node_id(), node_incarnation(),
+							block.first, block.increment, block.count);
 	if (wait)
 		return logentry_submit_certified(statement, key_of(name), snapshot_index, index);
 	sequence_blocks_note_ahead(RelationGetRelid(rel));
@@ -275,8 +275,8 @@ sequence_await_claim_ahead(void)
 static char *
 set_statement(const char *name, int64 value, bool is_called)
 {
-	return psprintf("SELECT quorum._set_sequence(%s, " INT64_FORMAT ", %s)",
-					quote_literal_cstr(name), value, is_called ? "true" : "false");
+	return log_command(LOG_SET_SEQUENCE, "%s, " INT64_FORMAT ", %s",
+					   quote_literal_cstr(name), value, is_called ? "true" : "false");
 }
 
 void

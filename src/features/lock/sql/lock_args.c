@@ -261,51 +261,6 @@ lock_check_result(const LockAnswer *answer)
 }
 
 void
-lock_check_verdict(const NodeAnswer *answer, RaftXactId xact_id)
-{
-	switch (answer->verdict)
-	{
-		case NODE_COMMITTED:
-			break;
-		case NODE_APPLY_CONFLICT:
-			conflict_raise_if_victim();
-			break;
-		case NODE_WITHDRAWN:
-			QueryCancelPending = false;
-			ereport(ERROR,
-					(errcode(ERRCODE_QUERY_CANCELED),
-					 errmsg("canceling statement due to user request")));
-			break;
-		case NODE_UNAVAILABLE:
-		case NODE_NO_ROOM:
-			node_report_no_quorum(answer->message, "No leader took the request in time.");
-			break;
-		case NODE_NOT_MEMBER:
-			report_not_member(answer->message);
-			break;
-		case NODE_REFUSED:
-			ereport(ERROR,
-					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					 errmsg("the cluster refused the request"),
-					 answer->message[0] ? errdetail("%s", answer->message) : 0));
-			break;
-		case NODE_TOO_LARGE:
-			ereport(ERROR,
-					(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-					 errmsg("the request is too large for one log entry")));
-			break;
-		case NODE_UNKNOWN:
-			ereport(ERROR,
-					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-					 errmsg("whether the request took effect is unknown"),
-					 answer->message[0] ? errdetail("%s", answer->message) : 0,
-					 errhint("Check it later with SELECT quorum.xact_status('%s').",
-							 node_xact_id_out(xact_id))));
-			break;
-	}
-}
-
-void
 lock_wait_effect(uint64 index)
 {
 	MemoryContext context = CurrentMemoryContext;

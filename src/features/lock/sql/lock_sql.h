@@ -61,9 +61,6 @@ extern char *lock_show_key(const LockKey *key); /* for messages */
 /* Everything but LOCK_GRANTED, TAKEN, TIMED_OUT and NOT_HELD is an error. */
 extern void lock_check_result(const LockAnswer *answer);
 
-/* Of node_submit(). */
-extern void lock_check_verdict(const NodeAnswer *answer, RaftXactId xact_id);
-
 /*
  * Wait until the entry is applied here. It is already committed, so any error
  * meanwhile is reported as 40003.

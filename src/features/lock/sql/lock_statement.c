@@ -15,7 +15,6 @@
 #include "postgres.h"
 
 #include "fmgr.h"
-#include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
@@ -35,19 +34,11 @@ quorum_submit_statement(PG_FUNCTION_ARGS)
 {
 	char	   *sql = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	RaftXactId	xact_id;
-	StringInfoData payload;
-	NodePart	part;
 	NodeAnswer	answer;
 
 	lock_require_cluster();
 	xact_id = node_next_xact_id();
-	initStringInfo(&payload);
-	ws_put_header(&payload, 0, 0, 0);
-	ws_put_statement(&payload, "", "pg_catalog, pg_temp", sql);
-	part.data = payload.data;
-	part.len = payload.len;
-	(void) node_submit(xact_id, &part, 1, conflict_is_victim, &answer);
-	lock_check_verdict(&answer, xact_id);
+	(void) logentry_propose(xact_id, sql, 0, 0, 0, &answer);
 	lock_wait_effect(answer.index);
 	PG_RETURN_TEXT_P(cstring_to_text(node_xact_id_out(xact_id)));
 }
