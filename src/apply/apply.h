@@ -18,7 +18,7 @@
 
 #include "apply/apply_ahead.h"
 #include "apply/apply_bulk.h"
-#include "apply/apply_conflict.h"
+#include "node/apply_conflict.h"
 #include "rows/packed_value.h"
 #include "entry/entry.h"
 

@@ -31,7 +31,7 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "apply/apply_map.h"
-#include "apply/apply_conflict.h"
+#include "node/apply_conflict.h"
 #include "lib/unreadable.h"
 #include "rows/tables.h"
 #include "lib/user_code.h"

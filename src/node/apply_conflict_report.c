@@ -35,7 +35,7 @@
 
 #include "apply/apply.h"
 #include "compat.h"
-#include "apply/apply_conflict.h"
+#include "node/apply_conflict.h"
 #include "node/session.h"
 
 static int	nesting = 0;

@@ -60,7 +60,7 @@
 #include "compat.h"
 #include "lib/background_job.h"
 #include "node/session.h"
-#include "apply/apply_conflict.h"
+#include "node/apply_conflict.h"
 
 #define SIGNAL_INTERVAL_US		INT64CONST(20000)	/* between two wake-ups of
 													 * one victim */
