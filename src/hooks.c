@@ -70,16 +70,6 @@ static ProcessUtility_hook_type prev_process_utility = NULL;
 static object_access_hook_type prev_object_access = NULL;
 static emit_log_hook_type prev_emit_log = NULL;
 
-const DdlCallbacks ddl_callbacks = {
-	.lock_tables = ddl_lock_acquire,
-	.before_proposal = ddltrial_before_proposal,
-	.will_be_replicated = newtables_will_be_replicated,
-	.will_be_copied = ddlrows_will_be_copied,
-	.is_whole_database = schema_is_whole_database,
-	.put_own_statement = ddl_put_own_statement,
-	.remove_table = table_command_remove_here,
-};
-
 /* ---------- shared memory ---------- */
 
 /* The initial shared state depends on the Raft worker's files. */

@@ -62,7 +62,6 @@ _PG_init(void)
 		return;
 
 	hooks_install();
-	node_apply_watch = conflict_apply_watch;
 	node_xact_id_code = xact_id_code;
 	node_fill_report = monitor_fill_report;
 	worker_register_kind(&transaction_entries);

@@ -81,24 +81,6 @@ extern void ordercommit_origin_invalidated(Datum arg, int cache, uint32 hash);
  */
 extern void ordercommit_arm(uint64 index, TimestampTz timestamp);
 
-/* ---------- apply_conflict.c ---------- */
-
-extern Size conflict_shmem_size(void);
-extern void conflict_shmem_init(void);
-
-/* node_apply_watch */
-extern void conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us);
-
-/*
- * Must the current transaction abort because it blocks the apply worker
- * (apply_conflict.c)? Sessions check while waiting and in PRE_COMMIT.
- */
-extern bool conflict_is_victim(void);
-
-/* Does any process wait for one of our locks? Leaks into the current context. */
-extern bool conflict_blocks_anyone(void);
-extern _Noreturn void conflict_raise_if_victim(void);	/* ereport 40001 */
-
 /* ---------- apply_rows.c ---------- */
 
 /*

@@ -101,7 +101,7 @@ stopped_entry_resolved(void)
  * Sleep for the full time despite latch wakeups, unless there is work that
  * could resolve the failure.
  */
-static void
+void
 apply_pause_ms(int64 duration_ms)
 {
 	int64		end_us = node_monotonic_us() + duration_ms * 1000;
@@ -496,7 +496,7 @@ report_success(void)
 }
 
 /* Abort the transaction and reset all apply state. Call in PG_CATCH. */
-static ErrorData *
+ErrorData *
 apply_clean_up_after_error(void)
 {
 	ErrorData  *edata;
@@ -564,8 +564,6 @@ apply_from(uint64 first)
 }
 
 /* ---------- what else there is to do ---------- */
-
-static const TablesyncCallbacks tablesync_callbacks = {apply_clean_up_after_error, apply_pause_ms};
 
 /* Publish how far WAL is flushed, which allows log truncation. */
 static void
@@ -665,7 +663,7 @@ main_loop(void)
 		wait = Min(wait, version_wait);
 		if (repair_wanted_here())
 			serve_repair_request();
-		if (tablesync_iteration(&tablesync_callbacks))
+		if (tablesync_iteration())
 		{
 			close_reader();		/* the log may be another one */
 			entry_callbacks.forget();	/* a table sync brings tables of its
@@ -771,7 +769,7 @@ replication_apply_main(Datum arg)
 	node_apply_ready(progress);
 	publish_flushed();
 	repair_load();
-	tablesync_resume(&tablesync_callbacks);
+	tablesync_resume();
 	main_loop();
 }
 

@@ -57,6 +57,10 @@ extern long cluster_version_work(void);
 extern void apply_undecided(RaftXactId xact_id, const void *data, Size len);
 extern void apply_undecided_commit(uint64 index, TimestampTz commit_time);
 
+/* For a table sync, which runs in the apply worker. The first belongs in a PG_CATCH block. */
+extern ErrorData *apply_clean_up_after_error(void);
+extern void apply_pause_ms(int64 duration_ms);
+
 /* the apply worker's entry point */
 extern PGDLLEXPORT void replication_apply_main(Datum arg);
 

@@ -42,6 +42,7 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "apply/apply_worker.h"
 #include "node/clock/clock.h"
 #include "compat.h"
 #include "membership/tablesync.h"
@@ -73,7 +74,7 @@ notify_raft_worker(const NodeTablesyncPoint *point)
  * the Raft worker's part remains. Otherwise the marker causes a new sync.
  */
 void
-tablesync_resume(const TablesyncCallbacks *callbacks)
+tablesync_resume(void)
 {
 	NodeTablesyncPoint point;
 
@@ -97,13 +98,13 @@ tablesync_resume(const TablesyncCallbacks *callbacks)
 		PG_CATCH();
 		{
 			/* it is not running yet */
-			FreeErrorData(callbacks->clean_up_after_error());
+			FreeErrorData(apply_clean_up_after_error());
 			good = false;
 		}
 		PG_END_TRY();
 		done = good;
 		if (!good)
-			callbacks->pause_ms(DONE_RETRY_MS);
+			apply_pause_ms(DONE_RETRY_MS);
 	}
 	free(point.conf);
 	tablesync_guard_over();
@@ -332,7 +333,7 @@ report_failure(const ErrorData *edata)
 
 /* If this fails as well, the next attempt begins with it, and reports why. */
 static void
-clean_up_after_failure(const TablesyncCallbacks *callbacks)
+clean_up_after_failure(void)
 {
 	uint64		least;
 
@@ -344,14 +345,14 @@ clean_up_after_failure(const TablesyncCallbacks *callbacks)
 	}
 	PG_CATCH();
 	{
-		FreeErrorData(callbacks->clean_up_after_error());
+		FreeErrorData(apply_clean_up_after_error());
 		node_apply_busy(0);
 	}
 	PG_END_TRY();
 }
 
 bool
-tablesync_iteration(const TablesyncCallbacks *callbacks)
+tablesync_iteration(void)
 {
 	uint64		least;
 	NodeSqlAddress sql;
@@ -365,7 +366,7 @@ tablesync_iteration(const TablesyncCallbacks *callbacks)
 	if (!choose_source(least, &sql))
 	{
 		node_apply_detail("no source for a table sync is reachable now");
-		callbacks->pause_ms(SOURCE_WAIT_MS);
+		apply_pause_ms(SOURCE_WAIT_MS);
 		return true;
 	}
 	pgstat_report_activity(STATE_RUNNING, "table sync");
@@ -376,7 +377,7 @@ tablesync_iteration(const TablesyncCallbacks *callbacks)
 	}
 	PG_CATCH();
 	{
-		ErrorData  *edata = callbacks->clean_up_after_error();
+		ErrorData  *edata = apply_clean_up_after_error();
 
 		node_apply_busy(0);
 		tablesync_created_end();
@@ -389,7 +390,7 @@ tablesync_iteration(const TablesyncCallbacks *callbacks)
 	}
 	PG_END_TRY();
 	if (!good)
-		clean_up_after_failure(callbacks);
+		clean_up_after_failure();
 	MemoryContextSwitchTo(TopMemoryContext);
 	MemoryContextReset(tablesync_context);
 	if (good)
@@ -398,6 +399,6 @@ tablesync_iteration(const TablesyncCallbacks *callbacks)
 		node_apply_detail(NULL);
 	}
 	else
-		callbacks->pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 10), RETRY_LAST_MS));
+		apply_pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 10), RETRY_LAST_MS));
 	return true;
 }

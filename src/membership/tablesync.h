@@ -20,13 +20,6 @@
 #include "membership/tablesync_guard.h"
 #include "membership/tablesync_stale.h"
 
-/* What a table sync needs of the apply worker, in which it runs. */
-typedef struct TablesyncCallbacks
-{
-	ErrorData  *(*clean_up_after_error) (void); /* in a PG_CATCH block */
-	void		(*pause_ms) (int64 duration_ms);
-} TablesyncCallbacks;
-
 /* ---------- tablesync_snapshot.c ---------- */
 
 /*
@@ -69,9 +62,9 @@ extern void tablesync_object_access(ObjectAccessType access, Oid class_id, Oid o
  * In the apply worker: run a table sync if one is needed, else return false.
  * Throws only FATAL.
  */
-extern bool tablesync_iteration(const TablesyncCallbacks *callbacks);
+extern bool tablesync_iteration(void);
 
 /* At its start: a table sync that was loaded just before a crash. */
-extern void tablesync_resume(const TablesyncCallbacks *callbacks);
+extern void tablesync_resume(void);
 
 #endif							/* PGQ_TABLESYNC_H */

@@ -34,6 +34,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "ddl/ddl.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "apply/apply.h"
@@ -126,7 +127,7 @@ release_former_tables(Replacement *plan, List **to_drop)
 		if (tablesync_source_relation(plan->source, get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)))
 			*to_drop = lappend_oid(*to_drop, relid);
 		else
-			ddl_callbacks.remove_table(id);
+			table_command_remove_here(id);
 	}
 }
 

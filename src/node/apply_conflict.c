@@ -55,7 +55,6 @@
 #include "storage/shmem.h"
 #include "utils/memutils.h"
 
-#include "apply/apply.h"
 #include "node/clock/clock.h"
 #include "compat.h"
 #include "lib/background_job.h"
@@ -544,7 +543,7 @@ conflict_blocks_anyone(void)
 	return false;
 }
 
-/* The node_apply_watch callback. Must neither throw nor block. */
+/* In the Raft worker. Must neither throw nor block. */
 void
 conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us)
 {

@@ -20,6 +20,25 @@ extern int	quorum_max_apply_delay_ms;
 #define CONFLICT_MESSAGE "transaction was aborted in favour of one that was ordered before it in the cluster"
 #define CONFLICT_HINT "The transaction might succeed if retried."
 
+extern Size conflict_shmem_size(void);
+extern void conflict_shmem_init(void);
+
+/*
+ * Called in the Raft worker every 2 ms while the apply worker has been busy with one
+ * entry for longer than that: cancels the sessions that block it. Must not throw or block.
+ */
+extern void conflict_apply_watch(int apply_pid, uint64 index, int64 busy_us);
+
+/*
+ * Must the current transaction abort because it blocks the apply worker
+ * (apply_conflict.c)? Sessions check while waiting and in PRE_COMMIT.
+ */
+extern bool conflict_is_victim(void);
+
+/* Does any process wait for one of our locks? Leaks into the current context. */
+extern bool conflict_blocks_anyone(void);
+extern _Noreturn void conflict_raise_if_victim(void);	/* ereport 40001 */
+
 /* Was the pending cancel or termination caused by an apply conflict? */
 extern bool conflict_cancelled_us(void);
 

@@ -33,7 +33,6 @@
 #include "utils/backend_status.h"
 #include "utils/elog.h"
 
-#include "apply/apply.h"
 #include "compat.h"
 #include "node/apply_conflict.h"
 #include "node/session.h"

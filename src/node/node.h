@@ -623,15 +623,6 @@ extern void node_dissolve(void);
 extern bool node_joined(char *detail);	/* else progress in detail
 										 * (NODE_DETAIL_LEN) */
 
-/* ---------- what the layer above hangs in ---------- */
-
-/*
- * Called in the Raft worker every 2 ms while the apply worker has been busy with one
- * entry for longer than that: cancels the sessions that block it. Must not throw or block. Set
- * while shared_preload_libraries are loaded.
- */
-extern void (*node_apply_watch) (int apply_pid, uint64 index, int64 busy_us);
-
 /* The code at the end of a transaction id's text, perhaps empty (features/consistency/xact_id_owner.c). */
 extern void (*node_xact_id_code) (RaftXactId xact_id, char code[NODE_XACT_CODE_LEN]);
 

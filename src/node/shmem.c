@@ -30,7 +30,6 @@
 #define NODE_TRANCHE "pg_quorum_node"
 
 NodeShared *node_shared = NULL;
-void		(*node_apply_watch) (int apply_pid, uint64 index, int64 busy_us) = NULL;
 void		(*node_xact_id_code) (RaftXactId xact_id, char code[NODE_XACT_CODE_LEN]) = NULL;
 void		(*node_fill_report) (NodeReport *report) = NULL;
 

@@ -66,19 +66,6 @@ typedef struct RowLockCallbacks
 	int			(*take_free) (const char *const *names, int n, int wanted, bool shared, bool *taken);
 } RowLockCallbacks;
 
-/* Calls into src/ddl from capture, sequences and table sync; set in hooks.c. */
-typedef struct DdlCallbacks
-{
-	void		(*lock_tables) (Node *stmt, List *relids);
-	void		(*before_proposal) (const NodePart *parts);
-	bool		(*will_be_replicated) (Oid relid);
-	bool		(*will_be_copied) (uint32 table_id, bool dangling);
-	bool		(*is_whole_database) (void);
-	void		(*put_own_statement) (const char *text);
-	void		(*remove_table) (uint32 table_id);
-} DdlCallbacks;
-
-extern const DdlCallbacks ddl_callbacks;
 extern EntryCallbacks entry_callbacks;
 extern RowLockCallbacks row_lock_callbacks;
 

@@ -27,6 +27,7 @@
 #include "utils/lsyscache.h"
 
 #include "apply/apply.h"
+#include "ddl/ddl.h"
 #include "node/session.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
@@ -128,7 +129,7 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 		return;
 	capture_prepare(plan);
 	mixed_replicated_change();
-	copied = ddl_callbacks.will_be_copied(plan->table_id, old_row && rowcodec_identity_dangles(plan, old_row));
+	copied = ddlrows_will_be_copied(plan->table_id, old_row && rowcodec_identity_dangles(plan, old_row));
 
 	snapshot_index = node_snapshot_index();
 	if (old_row == NULL)

@@ -46,6 +46,7 @@
 #include "utils/timestamp.h"
 
 #include "apply/apply.h"
+#include "ddl/ddl.h"
 #include "rows/callbacks.h"
 #include "node/clock/clock.h"
 #include "node/session.h"
@@ -273,7 +274,7 @@ commit_seal(NodePart *parts)
 {
 	int			nparts = writeset_seal(parts);
 
-	ddl_callbacks.before_proposal(parts);
+	ddltrial_before_proposal(parts);
 	return nparts;
 }
 

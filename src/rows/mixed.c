@@ -37,6 +37,7 @@
 #include "parser/parsetree.h"
 #include "utils/lsyscache.h"
 
+#include "ddl/ddl.h"
 #include "rows/callbacks.h"
 #include "node/session.h"
 #include "rows/capture.h"
@@ -107,7 +108,7 @@ report_left_out(Oid relid)
 		written = hash_create("pg_quorum tables left out", 16, &ctl, HASH_ELEM | HASH_BLOBS);
 	(void) hash_search(written, &relid, HASH_ENTER, &found);
 	if (!found && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE && !keys_is_asynchronous(relid) &&
-		!tables_is_own_namespace(get_rel_namespace(relid)) && ddl_callbacks.is_whole_database())
+		!tables_is_own_namespace(get_rel_namespace(relid)) && schema_is_whole_database())
 		ereport(NOTICE,
 				(errmsg("table \"%s\" is not replicated, so its rows change on this server only", get_rel_name(relid))));
 }
@@ -115,7 +116,7 @@ report_left_out(Oid relid)
 static void
 ordinary_change(Oid relid)
 {
-	if (ddl_callbacks.will_be_replicated(relid))
+	if (newtables_will_be_replicated(relid))
 	{
 		mixed_replicated_change();
 		return;

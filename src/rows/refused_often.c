@@ -30,6 +30,7 @@
 #include "utils/timestamp.h"
 
 #include "apply/apply.h"
+#include "ddl/ddl.h"
 #include "rows/callbacks.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
@@ -103,7 +104,7 @@ refused_often_begin(void)
 		return;
 	for (int i = 0; i < wanted.n; i++)
 		relids = lappend_oid(relids, wanted.relids[i]);
-	ddl_callbacks.lock_tables(NULL, relids);
+	ddl_lock_acquire(NULL, relids);
 }
 
 /* Before a statement that changes tables starts; it may be a transaction by itself. */
@@ -129,7 +130,7 @@ refused_often_statement(const PlannedStmt *stmt)
 	if (!is_plain)
 		return;
 	release_read_locks(relid);
-	ddl_callbacks.lock_tables(NULL, list_make1_oid(relid));
+	ddl_lock_acquire(NULL, list_make1_oid(relid));
 	LockRelationOid(relid, RowExclusiveLock);
 	if (!plan->valid)
 		ereport(ERROR,

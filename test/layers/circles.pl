@@ -3,7 +3,8 @@
 # circles.pl SRC - which files call one another in a circle?
 #
 # An arrow goes from a file to each one whose functions it names. Files that reach
-# each other both ways cannot be understood, tested or changed one at a time.
+# each other both ways cannot be understood, tested or changed one at a time. That
+# is allowed within a layer above the libraries, and nowhere else.
 #
 use strict;
 use warnings;
@@ -72,6 +73,16 @@ sub visit
 
 no warnings 'recursion';
 foreach my $file (sort keys %names) { visit($file) unless $number{$file}; }
+
+sub layer_of
+{
+	my ($file) = @_;
+
+	return 'replication' if $file =~ m{^(?:rows|apply|ddl|membership)/};
+	return $file =~ m{^(node|features/\w+)/} ? $1 : $file;
+}
+
+@circles = grep { my $first = layer_of($_->[0]); grep { layer_of($_) ne $first } @$_ } @circles;
 @circles = sort { @$b <=> @$a || $a->[0] cmp $b->[0] } @circles;
 
 foreach my $circle (@circles)

@@ -15,9 +15,12 @@ my @order = (qw(pg lib raft log entry transport node rows apply ddl membership),
 	'first_release');
 my %level = map { $order[$_] => $_ } 0 .. $#order;
 
+# These are one layer, and may include one another's public headers.
+$level{$_} = $level{rows} for qw(apply ddl membership);
+
 # FOLDER/FOLDER.h, and every header of lib and pg, which are collections of independent tools.
 my %public = map { $_ => 1 } qw(log/rlog.h node/session.h node/clock/clock.h node/raft_worker/worker.h
-  node/remote/remote.h rows/tables.h rows/capture.h apply/apply_worker.h membership/tablesync.h),
+  node/apply_conflict.h node/remote/remote.h rows/tables.h rows/capture.h apply/apply_worker.h membership/tablesync.h),
   map { m{(\w+)$} && "$_/$1.h" } @order;
 
 # Headers that are included against these rules.

@@ -41,6 +41,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rls.h"
 
+#include "ddl/ddl.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "rows/tables.h"
@@ -86,7 +87,7 @@ replace_in_default(ColumnDef *column)
 static bool
 is_filled_here_only(Oid relid)
 {
-	return tables_id_of_oid(relid) != 0 || ddl_callbacks.will_be_replicated(relid) ||
+	return tables_id_of_oid(relid) != 0 || newtables_will_be_replicated(relid) ||
 		isAnyTempNamespace(get_rel_namespace(relid));
 }
 

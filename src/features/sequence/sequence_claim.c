@@ -46,6 +46,7 @@
 #include "utils/varlena.h"
 
 #include "apply/apply.h"
+#include "ddl/ddl.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
@@ -323,7 +324,7 @@ sequence_publish(Relation rel)
 	/* otherwise CREATE has said it */
 	if (rel->rd_createSubid == InvalidSubTransactionId || at.is_called ||
 		at.last_value != definition_of(RelationGetRelid(rel)).seqstart)
-		ddl_callbacks.put_own_statement(set_statement(name_of(rel), at.last_value, at.is_called));
+		ddl_put_own_statement(set_statement(name_of(rel), at.last_value, at.is_called));
 }
 
 /* ---------- the apply worker ---------- */

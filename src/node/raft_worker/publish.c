@@ -10,6 +10,7 @@
 
 #include "miscadmin.h"
 
+#include "node/apply_conflict.h"
 #include "node/raft_worker/worker.h"
 
 #define WATCH_US			INT64CONST(2000)
@@ -143,7 +144,7 @@ watch_apply(Worker *w)
 		busy_us = node_monotonic_us() -
 			(int64) pg_atomic_read_u64(&node_shared->apply_busy_since_us);
 		if (busy_us >= WATCH_US && w->now_us >= w->watch_us)
-			node_apply_watch((int) pg_atomic_read_u32(&node_shared->apply_pid), busy, busy_us);
+			conflict_apply_watch((int) pg_atomic_read_u32(&node_shared->apply_pid), busy, busy_us);
 		else if (w->watch_us > w->now_us)
 			return;
 		w->watch_us = w->now_us + WATCH_US;
