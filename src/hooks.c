@@ -5,9 +5,10 @@
  *
  * Each hook, transaction callback and invalidation callback is installed once,
  * here, as a function that calls the interested modules in turn. Where the
- * order matters, a comment says why. A module that needs an event adds a call
- * to that function; it never installs a hook of its own, because the order
- * would then depend on the order of registration.
+ * order matters, a comment says why. A module of the kernel that needs an event
+ * adds a call to that function, and a feature sets a member of its Feature.
+ * Neither installs a hook of its own, because the order would then depend on
+ * the order of registration.
  *
  * The exception is before_shmem_exit callbacks, which stay with the state they
  * clean up.
@@ -39,6 +40,7 @@
 
 #include "apply/apply_worker.h"
 #include "apply/apply.h"
+#include "feature.h"
 #include "pg/idle_client.h"
 #include "rows/capture.h"
 #include "pg/client_socket.h"
@@ -46,16 +48,12 @@
 #include "rows/tables.h"
 #include "node/clock/clock.h"
 #include "compat.h"
-#include "features/consistency/consistency.h"
 #include "ddl/ddl.h"
 #include "hooks.h"
 #include "lib/process_frame.h"
 #include "lib/replace_calls.h"
 #include "lib/user_code.h"
-#include "features/lock/lock.h"
-#include "features/sequence/sequence.h"
 #include "membership/tablesync.h"
-#include "features/two_phase/txn.h"
 #include "node/raft_worker/worker.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;
@@ -91,14 +89,9 @@ static const struct
 	{conflict_shmem_size, conflict_shmem_init},
 	{apply_shmem_size, apply_shmem_init},
 	{handover_shmem_size, handover_shmem_init},
-	{sequence_blocks_shmem_size, sequence_blocks_shmem_init},
 	{ddl_lock_shmem_size, ddl_lock_shmem_init},
 	{tablesync_shmem_size, tablesync_shmem_init},
 	{clock_shmem_size, clock_shmem_init},
-	{lock_shmem_size, lock_shmem_init},
-	{lock_holds_shmem_size, lock_holds_shmem_init},
-	{role_quota_shmem_size, role_quota_shmem_init},
-	{job_slots_shmem_size, job_slots_shmem_init},
 };
 
 static void
@@ -108,6 +101,8 @@ shmem_request(void)
 		prev_shmem_request();
 	for (int i = 0; i < lengthof(shared_parts); i++)
 		RequestAddinShmemSpace(shared_parts[i].size());
+	foreach_feature(feature, shmem_size)
+		RequestAddinShmemSpace(feature->shmem_size());
 }
 
 static void
@@ -118,6 +113,7 @@ shmem_startup(void)
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
 	for (int i = 0; i < lengthof(shared_parts); i++)
 		shared_parts[i].init();
+	FEATURES_CALL(shmem_init);
 	LWLockRelease(AddinShmemInitLock);
 }
 
@@ -211,8 +207,8 @@ executor_start(QueryDesc *query, int eflags)
 	bool		no_effect;
 
 	node_note_client();
-	no_effect = stmt->resultRelations != NIL && idempotency_requested() && is_replicating_session() &&
-		idempotency_skips_query(query, eflags);
+	no_effect = stmt->resultRelations != NIL && (eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
+		is_replicating_session() && skipped_query(stmt);
 	if (!replication_is_applying())
 		tablesync_guard_check_query(stmt, eflags);
 
@@ -220,7 +216,7 @@ executor_start(QueryDesc *query, int eflags)
 		refused_often_statement(stmt);
 
 	/* Must come last: it may wait, and then takes a new snapshot. */
-	read_before_query(query, eflags);
+	FEATURES_CALL(before_query, query, eflags);
 
 	if (prev_executor_start)
 		prev_executor_start(query, eflags);
@@ -236,7 +232,7 @@ executor_start(QueryDesc *query, int eflags)
 	if ((stmt->resultRelations == NIL && stmt->rowMarks == NIL) || !is_replicating_session())
 		return;
 	if (no_effect)
-		idempotency_skip_changes(query);
+		skipped_change_nothing(query);
 	else if (stmt->resultRelations != NIL)
 		mixed_check_query(query, eflags);
 	if (stmt->rowMarks != NIL)
@@ -276,39 +272,15 @@ executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXEC
 
 /* ---------- utility statements ---------- */
 
-/* The arguments of ProcessUtility. */
-typedef struct Utility
-{
-	PlannedStmt *pstmt;
-	const char *query;
-	bool		read_only_tree;
-	ProcessUtilityContext context;
-	ParamListInfo params;
-	QueryEnvironment *env;
-	DestReceiver *dest;
-	QueryCompletion *qc;
-} Utility;
-
 /* The part of ddl_depth that counts users' statements rather than our own. */
 static int	user_ddl_depth = 0;
 
-/* Execute the statement at the session's read consistency level. */
 static void
 call_next_utility_hook(const Utility *u)
 {
 	Node	   *stmt = u->pstmt->utilityStmt;
-	Portal		portal = read_utility_portal;
-	DestReceiver *dest = read_before_utility(stmt, u->context, u->dest);
 
-	if (IsA(stmt, CopyStmt) && sequences_copy(u->pstmt, u->query, u->env, u->qc))
-		;						/* done */
-	else if (prev_process_utility)
-		prev_process_utility(u->pstmt, u->query, u->read_only_tree, u->context, u->params, u->env, dest, u->qc);
-	else
-		standard_ProcessUtility(u->pstmt, u->query, u->read_only_tree, u->context, u->params, u->env, dest, u->qc);
-	read_utility_portal = portal;
-	read_after_utility(stmt, u->context);
-	lock_after_utility(stmt);
+	utility_execute(u);
 	if (IsA(stmt, NotifyStmt))
 		notify_issued(castNode(NotifyStmt, stmt)->conditionname, castNode(NotifyStmt, stmt)->payload);
 }
@@ -345,9 +317,9 @@ run_copy(Utility *u)
 	if (stmt->is_from)
 	{
 		(void) check_target(stmt->relation);
-		if (idempotency_skips_target(stmt->relation))
+		if (skipped_tables(list_make1(stmt->relation)))
 		{
-			u->pstmt = idempotency_copy_nothing(u->pstmt);
+			u->pstmt = skipped_copy_nothing(u->pstmt);
 			call_next_utility_hook(u);
 			return;
 		}
@@ -366,7 +338,7 @@ run_truncate(const Utility *u)
 	/* Truncating an ordinary table counts as changing it. */
 	foreach(lc, stmt->relations)
 		(void) check_target(lfirst_node(RangeVar, lc));
-	if (idempotency_skips_truncate(stmt))
+	if (skipped_tables(stmt->relations))
 		return;
 	ddlkeys_note_utility();
 	scope = truncate_begin(stmt);
@@ -395,7 +367,7 @@ run_schema_statement(Utility *u)
 		return;
 	}
 	if (plan.kind != DDL_MAINTENANCE && plan.kind != DDL_CONCURRENTLY &&
-		idempotency_skips_schema(plan.replicated))
+		features_skip_schema(plan.replicated))
 		return;
 	known = plan.kind != DDL_LOCAL;
 	ddl_depth += known;
@@ -515,7 +487,7 @@ run_utility(Utility *u)
 		call_next_utility_hook(u);
 		if (begins_transaction(stmt))
 			refused_often_begin();
-		role_objects_check_local(stmt);
+		FEATURES_CALL(schema_event, SCHEMA_CHANGE_LOCAL, stmt);
 	}
 	else if (replication_is_applying())
 		run_applied_statement(u);
@@ -549,24 +521,24 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 				ProcessUtilityContext context, ParamListInfo params,
 				QueryEnvironment *env, DestReceiver *dest, QueryCompletion *qc)
 {
-	Utility		u = {pstmt, query, read_only_tree, context, params, env, dest, qc};
+	Utility		u = {pstmt, query, read_only_tree, context, params, env, dest, qc,
+	prev_process_utility ? prev_process_utility : standard_ProcessUtility};
 	Node	   *stmt = pstmt->utilityStmt;
 	const int	depth = ddl_depth;
 	const int	users = user_ddl_depth;
 	const int	nesting = ddl_utility_depth;
 	DdlPlan    *const running = ddl_running;
-	const Portal portal = read_utility_portal;
 
 	conflict_before_utility(stmt);
 	conflict_statement_begins();
 	PG_TRY();
 	{
-		u.pstmt = sequences_before_utility(replace_calls_in_arguments(ddl_place_own_extension(pstmt)));
+		u.pstmt = features_before_utility(replace_calls_in_arguments(ddl_place_own_extension(pstmt)));
 		ddl_utility_depth = nesting + 1;
 		u.pstmt = tables_redirect_to_storage(u.pstmt);
 		run_utility(&u);
 		ddl_utility_depth = nesting;
-		sequences_after_utility(stmt);
+		FEATURES_CALL(after_utility, stmt, false);
 		conflict_statement_ends();
 	}
 	PG_CATCH();
@@ -575,8 +547,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 		user_ddl_depth = users;
 		ddl_utility_depth = nesting;
 		ddl_running = running;
-		read_utility_portal = portal;
-		sequences_utility_failed();
+		FEATURES_CALL(after_utility, stmt, true);
 		conflict_statement_fails();
 		PG_RE_THROW();
 	}
@@ -591,7 +562,7 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 		prev_object_access(access, class_id, object_id, sub_id, arg);
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
-	sequences_object_access(access, class_id, object_id);
+	FEATURES_CALL(object_access, access, class_id, object_id);
 	tablesync_object_access(access, class_id, object_id, sub_id, arg);
 }
 
@@ -610,6 +581,7 @@ pre_commit(void)
 	NodePart	parts[WRITESET_PARTS];
 	int			nparts;
 	NodeAnswer	answer;
+	bool		needs_entry;
 
 	readonly_pre_commit();
 	ahead_pre_commit();
@@ -617,7 +589,7 @@ pre_commit(void)
 		return;
 	ddlrows_before_commit();
 	newtables_before_commit();
-	sequences_before_commit();	/* includes sequences of new tables */
+	needs_entry = features_before_commit(); /* after new tables were added */
 	if (writeset_has_records())
 	{
 		ddlkeys_add_locked_tables(mixed_has_ordinary_change());
@@ -626,30 +598,17 @@ pre_commit(void)
 	if (writeset_contents.object_names)
 		keys_add_names(false);
 	notify_before_proposal();	/* must add the last records */
-	if (!commit_has_to_propose(lock_fence_is_used()))
+	if (!commit_has_to_propose(needs_entry))
 		return;
 
-	/* Load the causal token's key now; after commit we cannot read tables. */
-	token_before_propose();
-
+	FEATURES_CALL(before_seal);
 	nparts = commit_seal(parts);
 	ahead_before_proposal(parts, nparts);
-
-	/*
-	 * Prepare the remote participants first, so that they can be committed
-	 * even if this session dies after the proposal.
-	 */
-	two_phase_prepare();
+	FEATURES_CALL(before_proposal);
 	commit_propose(parts, nparts, &answer);
-	two_phase_decided(answer.verdict);
-	lock_fence_check_refused(&answer);	/* not retryable, unlike 40001 */
+	FEATURES_CALL(decided, &answer);
+	FEATURES_CALL(report_verdict, &answer);
 	commit_report_verdict(&answer);
-
-	/*
-	 * Record this before the local commit: the entry stands even if that
-	 * fails.
-	 */
-	token_entry_decided(answer.index, answer.timestamp);
 	commit_decided(&answer);
 }
 
@@ -664,7 +623,6 @@ forget_transaction(void)
 	ddlguard_forget();
 	ddlrows_forget();
 	newtables_forget();
-	idempotency_forget();
 	commit_forget();
 	user_code_transaction_end();
 }
@@ -675,20 +633,15 @@ after_commit(void)
 	uint64		index;
 
 	/* Must precede the wakeup of sessions waiting for these entries. */
-	sequences_transaction_end(true);
+	FEATURES_CALL(transaction_end, true);
 
 	/* As early as possible: the owner of the next entry is waiting. */
 	ordercommit_committed();
 	index = commit_committed();
-	if (index != 0)
-		write_level_committed(index);
 	ddl_lock_transaction_end(index != 0);
 	refused_often_note(index != 0, false);
-	idempotency_committed(index != 0);
+	FEATURES_CALL(committed, index);
 	forget_transaction();
-
-	/* Must come last, to report a token that includes all of the above. */
-	token_committed();
 	conflict_watch_errors();
 }
 
@@ -697,11 +650,10 @@ after_abort(void)
 {
 	/* Must come first: the apply worker may be waiting for our entry. */
 	ordercommit_aborted();
-	sequences_transaction_end(false);
+	FEATURES_CALL(transaction_end, false);
 	refused_often_note(false, commit_lost_conflict());
 	ddl_lock_transaction_end(false);
 	forget_transaction();
-	token_aborted();
 	conflict_watch_errors();
 }
 
@@ -715,7 +667,7 @@ xact_event(XactEvent event, void *arg)
 			break;
 		case XACT_EVENT_PRE_PREPARE:
 			commit_pre_prepare();
-			lock_pre_prepare();
+			FEATURES_CALL(before_prepare);
 			break;
 		case XACT_EVENT_COMMIT:
 			after_commit();
@@ -725,7 +677,7 @@ xact_event(XactEvent event, void *arg)
 			break;
 		case XACT_EVENT_PREPARE:
 			ddl_lock_transaction_end(false);
-			sequences_transaction_end(false);
+			FEATURES_CALL(transaction_end, false);
 			forget_transaction();
 			break;
 		default:
@@ -744,19 +696,15 @@ subxact_event(SubXactEvent event, SubTransactionId mine, SubTransactionId parent
 			writeset_subcommit(level);
 			mixed_subcommit(level);
 			notify_subcommit(level);
-			idempotency_subcommit(level);
-			lock_subcommit(level);
-			two_phase_end_subxact(level, true);
+			FEATURES_CALL(subtransaction_end, level, true);
 			break;
 		case SUBXACT_EVENT_ABORT_SUB:
 			writeset_subabort(level);
 			mixed_subabort(level);
 			notify_subabort(level);
-			idempotency_subabort(level);
 			truncate_subabort(level);
 			ddlguard_forget();
-			lock_subabort(level);
-			two_phase_end_subxact(level, false);
+			FEATURES_CALL(subtransaction_end, level, false);
 			break;
 		default:
 			break;
@@ -780,10 +728,8 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 	 * This may wait briefly, so it must run after the NOTIFY queue lock is
 	 * released (see rows/notify.c).
 	 */
-	lock_transaction_end();
-	write_locks_released(is_commit);
+	FEATURES_CALL(locks_released, is_commit);
 	commit_locks_released(is_commit);
-	two_phase_end();
 }
 
 /* ---------- the server log ---------- */
@@ -805,14 +751,13 @@ relation_invalidated(Datum arg, Oid relid)
 	/* Must precede tables.c, whose cached catalog OID it compares with. */
 	keys_relation_invalidated(relid);
 	tables_relation_invalidated(relid);
-	sequences_relation_invalidated(relid);
-	token_key_relation_invalidated(relid);
+	FEATURES_CALL(relation_invalidated, relid);
 }
 
 static void
 sequence_invalidated(Datum arg, int cache, uint32 hash)
 {
-	sequences_relation_invalidated(InvalidOid);
+	FEATURES_CALL(sequence_invalidated);
 }
 
 /* ---------- installation ---------- */

@@ -16,15 +16,12 @@
 #include "utils/guc.h"
 
 #include "apply/apply.h"
+#include "feature.h"
 #include "node/clock/clock.h"
-#include "features/consistency/consistency.h"
 #include "lib/process_frame.h"
 #include "lib/user_code.h"
-#include "features/lock/lock.h"
-#include "features/monitor/monitor.h"
 #include "node/session.h"
 #include "membership/tablesync.h"
-#include "features/two_phase/txn.h"
 #include "node/raft_worker/worker.h"
 #include "rows/capture.h"
 #include "hooks.h"
@@ -44,14 +41,7 @@ _PG_init(void)
 	session_define_settings();
 	tablesync_define_settings();
 	clock_define_settings();
-	lock_define_settings();
-	write_define_settings();
-	idempotency_define_settings();
-	role_quota_define_settings();
-	read_define_settings();
-	xact_status_define_settings();
-	lock_define_session_settings();
-	monitor_define_settings();
+	FEATURES_CALL(define_settings);
 	old_settings_define();
 	MarkGUCPrefixReserved("quorum");
 
@@ -62,14 +52,7 @@ _PG_init(void)
 		return;
 
 	hooks_install();
-	node_xact_id_code = xact_id_code;
-	node_fill_report = monitor_fill_report;
-	worker_register_kind(&transaction_entries);
-	worker_register_kind(&lock_entries);
-	lock_apply_install();
-	lock_rows_install();
+	kinds_register();
 	node_register_workers();
-	maintenance_register_worker();
-	scheduler_register();
-	monitor_register_worker();
+	FEATURES_CALL(register_workers);
 }

@@ -44,12 +44,14 @@
 
 #include "apply/apply_worker.h"
 #include "apply/apply.h"
+#include "feature.h"
 #include "node/clock/clock.h"
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/code_limit.h"
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
+#include "node/raft_worker/entry_kind.h"
 #include "node/session.h"
 #include "ddl/ddl.h"
 #include "pg/lock_group.h"
@@ -69,8 +71,6 @@
 #define QUIET_TEMP_CONFLICTS	5	/* of one entry, before it counts as a
 									 * stop */
 #define REPEAT_LOG_US		INT64CONST(60000000)
-
-EntryCallbacks entry_callbacks;
 
 /* failures of the current entry */
 static int	failures = 0;
@@ -217,11 +217,11 @@ statement_duration_ms(RaftTimestamp committed)
 static void
 apply_schema_record(const WsReader *rd)
 {
-	List	   *async_ids = record->role.len > 0 ? async_tables_of_entry(rd) : NIL;
+	List	   *async_ids = record->role.len > 0 ? features_tables_of_entry(rd) : NIL;
 
-	async_tables_rewind(async_ids);
+	FEATURES_CALL(rewind_tables, async_ids);
 	apply_statement(record);
-	async_tables_replay(async_ids);
+	FEATURES_CALL(replay_tables, async_ids);
 }
 
 static void
@@ -247,13 +247,11 @@ apply_data(const RlogRecord *entry, Batch *batch)
 		batch->closed = true;
 		return;
 	}
-	if (entry_callbacks.is_theirs(entry->data, entry->len))
+	if (kinds_apply(entry->index, xact_id, batch->timestamp, entry->data, entry->len))
 	{
-		entry_callbacks.apply(entry->index, xact_id, batch->timestamp, entry->data, entry->len);
 		batch->has_effect = true;
 		return;
 	}
-	entry_callbacks.flush();
 	if (!ws_read_open(&rd, entry->data, entry->len))
 		report_unreadable_entry(entry->index, rd.error, rd.newer);
 	limit_evaluation(0);
@@ -279,11 +277,6 @@ apply_data(const RlogRecord *entry, Batch *batch)
 				batch->closed = true;
 				batch->statements++;
 				break;
-			case 'B':
-				apply_rows_end();
-				async_batch_apply(record, entry->index, xact_id.node, batch->timestamp);
-				batch->closed = true;
-				break;
 			case 'G':
 				ddl_lock_apply_record(record);
 				batch->closed = true;
@@ -296,13 +289,21 @@ apply_data(const RlogRecord *entry, Batch *batch)
 				 */
 				batch->closed = true;
 				break;
-			default:
+			case 'I':
+			case 'U':
+			case 'D':
 				if (repair_covers(record->table_id, entry->index))
 					continue;
 				if (quorum_debug_apply_fails[0] != '\0')
 					fail_for_test(record->table_id);
 				apply_rows_record(record);
 				batch->rows++;
+				break;
+			default:
+				apply_rows_end();
+				if (!features_apply_record(record, entry->index, xact_id.node, batch->timestamp))
+					report_unreadable_entry(entry->index, "record is of an unknown type", true);
+				batch->closed = true;
 				break;
 		}
 		CommandCounterIncrement();
@@ -405,7 +406,7 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 		if (batch->bytes >= BATCH_BYTES)
 			batch->closed = true;
 	}
-	entry_callbacks.flush();
+	kinds_flush();
 	apply_rows_end();
 	PopActiveSnapshot();
 	if (batch->has_effect)
@@ -506,7 +507,7 @@ apply_clean_up_after_error(void)
 	ddl_lock_aborted();
 	conflict_spare_writers(false);
 	apply_rows_forget();
-	entry_callbacks.forget();
+	kinds_forget();
 	apply_in_user_statement = false;
 	ddl_depth = 0;
 	RESUME_INTERRUPTS();
@@ -621,7 +622,7 @@ hand_over_state(uint64 applied_index)
 
 		PG_TRY();
 		{
-			entry_callbacks.hand_over(applied_index);
+			kinds_hand_over(applied_index);
 			done = true;
 		}
 		PG_CATCH();
@@ -666,13 +667,12 @@ main_loop(void)
 		if (tablesync_iteration())
 		{
 			close_reader();		/* the log may be another one */
-			entry_callbacks.forget();	/* a table sync brings tables of its
-										 * own */
+			kinds_forget();		/* a table sync brings tables of its own */
 			indexjob_recheck();
 			(void) cluster_version_read();
 			continue;
 		}
-		if (entry_callbacks.hand_over_wanted())
+		if (kinds_want_hand_over())
 			hand_over_state(node_applied_index());
 		indexjob_work();
 		if (!quorum_debug_apply_hold && node_apply_next(&first))

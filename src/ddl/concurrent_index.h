@@ -13,6 +13,7 @@
 
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
+#include "storage/lockdefs.h"
 #include "tcop/utility.h"
 
 /* The state before the statement ran; outlives transactions. */

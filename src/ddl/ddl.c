@@ -48,9 +48,9 @@
 
 #include "apply/apply.h"
 #include "compat.h"
+#include "feature.h"
 #include "node/session.h"
 #include "rows/capture.h"
-#include "features/async/async_tables.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
@@ -535,12 +535,12 @@ ddl_examine(PlannedStmt *pstmt, const char *query, bool is_top_level, DdlPlan *p
 		leave_as_tables(plan, (AlterTableStmt *) stmt);
 	if (!plan->light)
 	{
-		plan->rewound = async_tables_lock(stmt, plan->relids, ddl_statement_lock_mode(stmt));
+		plan->rewound = features_lock_tables(stmt, plan->relids, ddl_statement_lock_mode(stmt));
 		lock_tables(plan);
 		/* a statement of an event trigger finds them rewound already */
 		for (DdlPlan *outer = plan->outer; outer != NULL; outer = outer->outer)
 			plan->rewound = list_difference_int(plan->rewound, outer->rewound);
-		async_tables_rewind(plan->rewound);
+		FEATURES_CALL(rewind_tables, plan->rewound);
 	}
 	if (IsA(stmt, DropStmt))
 		plan->dropped_temporary = find_temporary((DropStmt *) stmt);
@@ -603,7 +603,7 @@ send_statement(DdlPlan *plan)
 	forboth(id, plan->table_ids, relid, plan->relids)
 	{
 		keys_check_table(lfirst_oid(relid));
-		async_table_check(lfirst_oid(relid));
+		FEATURES_CALL(table_event, TABLE_ALTERED, lfirst_oid(relid));
 		if (plan->light)
 			keys_add_table_light((uint32) lfirst_int(id), lfirst_oid(relid));
 		else
@@ -642,11 +642,11 @@ ddl_done(DdlPlan *plan)
 	{
 		ddl_send(plan);
 		indexjob_follow(plan->job_objects);
-		role_objects_follow(plan->pstmt->utilityStmt);
+		FEATURES_CALL(schema_event, SCHEMA_CHANGE_SENT, plan->pstmt->utilityStmt);
 	}
 	if (plan->kind == DDL_LOCAL)
-		role_objects_check_local(plan->pstmt->utilityStmt);
-	async_tables_replay(plan->rewound);
+		FEATURES_CALL(schema_event, SCHEMA_CHANGE_LOCAL, plan->pstmt->utilityStmt);
+	FEATURES_CALL(replay_tables, plan->rewound);
 	if (plan->refreshes)
 		send_refresh(((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->relation,
 					 ((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->concurrent,
@@ -680,7 +680,7 @@ ddl_note_catalog(Node *stmt)
 {
 	ListCell   *lc;
 
-	async_tables_note_columns(stmt);
+	FEATURES_CALL(schema_event, SCHEMA_CHANGED, stmt);
 	if (IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_SCHEMA)
 		schema_renamed(((RenameStmt *) stmt)->subname, ((RenameStmt *) stmt)->newname);
 	else if (IsA(stmt, DropStmt) && ((DropStmt *) stmt)->removeType == OBJECT_SCHEMA)

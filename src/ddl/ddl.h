@@ -17,11 +17,9 @@
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 
-#include "features/async/async_tables.h"
 #include "ddl/concurrent_index.h"
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
-#include "features/role_objects/role_objects.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
 

@@ -148,8 +148,6 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 		ddl_running->calls_functions = true;
 	if (access != OAT_DROP && access != OAT_POST_ALTER && access != OAT_POST_CREATE)
 		return;
-	if (access == OAT_DROP && class_id == AuthIdRelationId)
-		role_objects_check_drop(object_id, ddl_running != NULL);
 	if (!node_is_loaded() || !IsTransactionState() || !session_in_quorum_database())
 		return;
 	if (class_id == LargeObjectRelationId && access == OAT_POST_CREATE && schema_is_whole_database())

@@ -51,16 +51,15 @@
 
 #include "apply/apply.h"
 #include "compat.h"
+#include "feature.h"
 #include "lib/backend_util.h"
 #include "node/session.h"
 #include "rows/capture.h"
-#include "features/async/async_tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
 #include "ddl/ddl_lock.h"
 #include "membership/tablesync.h"
 #include "lib/internal_sql.h"
-#include "features/sequence/sequence.h"
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_table);
@@ -562,7 +561,7 @@ add_checked_table(Oid relid, AddedRows where)
 	table_id = next_table_id();
 	rel = table_command_make_triggers(table_id, drop_leftover_triggers(rel), false);
 	register_table(table_id, rel);
-	sequences_note_table(relid);
+	FEATURES_CALL(table_event, TABLE_ADDED, relid);
 
 	statement = log_command(staged ? LOG_ADD_TABLE_STAGED : LOG_ADD_TABLE, "%u, %s, %s, %s%s", table_id,
 							quote_literal_cstr(get_namespace_name(RelationGetNamespace(rel))),
@@ -678,8 +677,8 @@ quorum_remove_table(PG_FUNCTION_ARGS)
 
 	check_here();
 	table_command_check_permission(relid);
-	if (async_tables_lock(NULL, list_make1_oid(relid), AccessExclusiveLock) != NIL)
-		async_tables_settle();
+	(void) features_lock_tables(NULL, list_make1_oid(relid), AccessExclusiveLock);
+	FEATURES_CALL(table_event, TABLE_REMOVING, relid);
 	ddl_lock_acquire(NULL, list_make1_oid(relid));
 	rel = relation_open(relid, ShareRowExclusiveLock);
 	table_id = tables_is_own_namespace(RelationGetNamespace(rel)) ? 0 : tables_id_of(rel);
@@ -799,8 +798,8 @@ Datum
 quorum_do_remove_table(PG_FUNCTION_ARGS)
 {
 	require_applying("_remove_table");
-	if (OidIsValid(tables_oid_of(PG_GETARG_INT32(0))) && tables_is_asynchronous_oid(tables_oid_of(PG_GETARG_INT32(0))))
-		async_tables_settle();
+	if (OidIsValid(tables_oid_of(PG_GETARG_INT32(0))))
+		FEATURES_CALL(table_event, TABLE_REMOVING, tables_oid_of(PG_GETARG_INT32(0)));
 	table_command_remove_here((uint32) PG_GETARG_INT32(0));
 	PG_RETURN_VOID();
 }

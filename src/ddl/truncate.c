@@ -23,13 +23,13 @@
 #include "utils/memutils.h"
 
 #include "apply/apply.h"
+#include "feature.h"
 #include "node/session.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_lock.h"
 #include "rows/tables.h"
-#include "features/sequence/sequence.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture_truncate);
 
@@ -174,7 +174,7 @@ truncate_end(TruncateScope *scope)
 		ddl_put_truncate(scope->numbers, scope->stmt->restart_seqs, scope->done_at);
 	if (scope->stmt->restart_seqs)
 		foreach(lc, scope->numbers)
-			sequences_note_table(tables_oid_of((uint32) lfirst_int(lc)));
+			FEATURES_CALL(table_event, TABLE_RESTARTED, tables_oid_of((uint32) lfirst_int(lc)));
 	foreach(lc, scope->stmt->relations)
 	{
 		Oid			relid = RangeVarGetRelid(lfirst_node(RangeVar, lc), NoLock, true);

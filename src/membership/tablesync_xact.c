@@ -18,9 +18,9 @@
 #include "utils/varlena.h"
 
 #include "apply/apply.h"
+#include "feature.h"
 #include "lib/background_job.h"
 #include "rows/tables.h"
-#include "features/sequence/sequence.h"
 #include "membership/tablesync_internal.h"
 
 MemoryContext tablesync_context = NULL;
@@ -84,8 +84,7 @@ tablesync_set_sequences(const TablesyncSource *source)
 												quote_literal_cstr(member_value(source->sequences, i, 0))));
 		tablesync_unlock_created();
 	}
-	sequence_blocks_drop(InvalidOid);	/* claimed before, elsewhere in the
-										 * log */
+	FEATURES_CALL(table_event, TABLES_SYNCED, InvalidOid);
 }
 
 void

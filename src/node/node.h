@@ -245,7 +245,7 @@ extern void node_set_open(uint64 counter, const char *role);
 
 /*
  * Format a transaction id as palloc'd text. It ends with a code that
- * identifies the owning role (node_xact_id_code).
+ * identifies the owning role (Feature.xact_id_code).
  */
 #define NODE_XACT_CODE_LEN	17
 extern char *node_xact_id_out(RaftXactId xact_id);
@@ -622,8 +622,5 @@ extern void node_leave(void);
 extern void node_dissolve(void);
 extern bool node_joined(char *detail);	/* else progress in detail
 										 * (NODE_DETAIL_LEN) */
-
-/* The code at the end of a transaction id's text, perhaps empty (features/consistency/xact_id_owner.c). */
-extern void (*node_xact_id_code) (RaftXactId xact_id, char code[NODE_XACT_CODE_LEN]);
 
 #endif							/* PGQ_NODE_H */

@@ -40,10 +40,4 @@ typedef struct NodeReport
 	char		detail[REPORT_TEXT_LEN];	/* quorum.status.detail */
 } NodeReport;
 
-/*
- * Fills in what layers above the Raft worker know. Called there once a second: must not
- * throw or block. Set while shared_preload_libraries are loaded.
- */
-extern void (*node_fill_report) (NodeReport *report);
-
 #endif							/* PGQ_REPORT_H */

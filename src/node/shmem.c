@@ -20,6 +20,7 @@
 #include "utils/memutils.h"
 
 #include "compat.h"
+#include "feature.h"
 #include "lib/background_job.h"
 #include "lib/format.h"
 #include "node/readindex.h"
@@ -30,8 +31,6 @@
 #define NODE_TRANCHE "pg_quorum_node"
 
 NodeShared *node_shared = NULL;
-void		(*node_xact_id_code) (RaftXactId xact_id, char code[NODE_XACT_CODE_LEN]) = NULL;
-void		(*node_fill_report) (NodeReport *report) = NULL;
 
 static dsa_area *attached_area = NULL;
 
@@ -523,8 +522,7 @@ node_xact_id_out(RaftXactId xact_id)
 {
 	char		code[NODE_XACT_CODE_LEN] = "";
 
-	if (node_xact_id_code != NULL)
-		node_xact_id_code(xact_id, code);
+	FEATURES_CALL(xact_id_code, xact_id, code);
 	return psprintf("%u-%u-" UINT64_FORMAT "%s%s", xact_id.node, xact_id.incarnation, (uint64) xact_id.counter,
 					code[0] ? "-" : "", code);
 }

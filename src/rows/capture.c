@@ -28,6 +28,7 @@
 
 #include "apply/apply.h"
 #include "ddl/ddl.h"
+#include "feature.h"
 #include "node/session.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
@@ -124,7 +125,7 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	plan = keys_plan(rel);
 	cid = new_row ? command_of(new_row, false) : command_of(old_row, true);
 	if (plan->asynchronous)
-		async_capture(plan, old_row, new_row, cid);
+		FEATURES_CALL(capture_row, plan, old_row, new_row, cid);
 	if (plan->kind != REL_REPLICATED)
 		return;
 	capture_prepare(plan);

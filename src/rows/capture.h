@@ -15,8 +15,6 @@
 #include "nodes/parsenodes.h"
 #include "utils/rel.h"
 
-#include "features/async/async_change.h"
-#include "rows/callbacks.h"
 #include "rows/internal_entry.h"
 #include "rows/keys.h"
 #include "rows/row_encode.h"
@@ -54,9 +52,15 @@ extern bool staged_rows_needed(Oid relid);	/* too large for
 extern char *staged_rows_capture(Relation rel, int *chunks);
 extern void staged_rows_apply(Datum id, int chunks, uint32 table_id);
 
-/* async_capture.c; the second one before a statement changes a synchronous table */
-extern void async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command);
-extern void async_check_late_changes(Oid relid, Snapshot snapshot);
+/* skipped.c: is a change to these tables to have no effect? May throw. */
+extern bool skipped_query(const PlannedStmt *stmt);
+extern bool skipped_tables(const List *names);
+
+/* After ExecutorStart: let the plan find no row to change. */
+extern void skipped_change_nothing(QueryDesc *query);
+
+/* The same COPY, which reads its input to the end and stores none of it. */
+extern PlannedStmt *skipped_copy_nothing(PlannedStmt *pstmt);
 
 /* rowlocks.c */
 extern void rowlocks_watch(QueryDesc *query);

@@ -47,7 +47,6 @@
 
 #include "apply/apply.h"
 #include "ddl/ddl.h"
-#include "rows/callbacks.h"
 #include "node/clock/clock.h"
 #include "node/session.h"
 #include "rows/capture.h"

@@ -56,7 +56,6 @@
 #include "compat.h"
 #include "rows/keys.h"
 #include "rows/keys_internal.h"
-#include "features/async/row_image.h"
 #include "lib/backend_util.h"
 #include "rows/tables.h"
 #include "lib/process_frame.h"
@@ -666,14 +665,7 @@ keys_plan(Relation rel)
 	{
 		made.context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum relation",
 											 ALLOCSET_SMALL_SIZES);
-		if (made.asynchronous)
-		{
-			MemoryContext caller = MemoryContextSwitchTo(made.context);
-
-			made.layout = row_image_layout(rel);
-			MemoryContextSwitchTo(caller);
-		}
-		else
+		if (!made.asynchronous)
 			plan_replicated(&made, rel);
 		MemoryContextSetParent(made.context, CacheMemoryContext);
 	}

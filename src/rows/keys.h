@@ -87,7 +87,7 @@ typedef struct RelPlan
 	RelKind		kind;
 	bool		asynchronous;	/* replicated, but REL_ORDINARY to sessions;
 								 * table_id is set */
-	struct ImageLayout *layout; /* of an asynchronous table */
+	struct ImageLayout *layout; /* of an asynchronous table; set at its first change */
 	MemoryContext context;
 
 	/* the rest is for REL_REPLICATED only */

@@ -38,7 +38,7 @@
 #include "utils/lsyscache.h"
 
 #include "ddl/ddl.h"
-#include "rows/callbacks.h"
+#include "feature.h"
 #include "node/session.h"
 #include "rows/capture.h"
 #include "rows/session.h"
@@ -204,7 +204,7 @@ mixed_check_query(QueryDesc *query, int eflags)
 
 		mixed_check_target(relid, kind);
 		if (kind == REL_REPLICATED)
-			async_check_late_changes(relid, query->snapshot);
+			FEATURES_CALL(before_table_change, relid, query->snapshot);
 	}
 }
 

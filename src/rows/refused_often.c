@@ -31,7 +31,6 @@
 
 #include "apply/apply.h"
 #include "ddl/ddl.h"
-#include "rows/callbacks.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
 #include "rows/session.h"

@@ -35,7 +35,7 @@
 #include "utils/snapmgr.h"
 
 #include "apply/apply.h"
-#include "rows/callbacks.h"
+#include "feature.h"
 #include "rows/keys.h"
 #include "rows/row_window.h"
 #include "rows/session.h"
@@ -71,7 +71,6 @@ struct RowWindow
 	Candidate	candidates[MAX_ROWS];
 };
 
-RowLockCallbacks row_lock_callbacks;
 uint64		row_window_fetch_count = 0;
 
 bool
@@ -122,11 +121,11 @@ lock_by_itself(RowWindow *w, Relation rel, const char *name, bool shared, LockWa
 	{
 		if (w->adding->taken)
 		{
-			(void) row_lock_callbacks.take_free(&name, 1, 1, shared, &taken);
+			(void) features_lock_free_rows(&name, 1, 1, shared, &taken);
 			w->adding->taken = taken;
 		}
 	}
-	else if (!row_lock_callbacks.take_all(&name, 1, shared, policy == LockWaitError))
+	else if (!features_lock_rows(&name, 1, shared, policy == LockWaitError))
 		refuse_nowait(rel);
 }
 
@@ -185,11 +184,11 @@ lock_candidates(RowWindow *w, int wanted)
 	done = n;
 	if (n > 0 && w->policy == LockWaitSkip)
 	{
-		done = row_lock_callbacks.take_free(names, n, wanted, w->shared, taken);
+		done = features_lock_free_rows(names, n, wanted, w->shared, taken);
 		for (int i = 0; i < done; i++)
 			w->candidates[places[i]].taken = taken[i];
 	}
-	else if (n > 0 && !row_lock_callbacks.take_all(names, n, w->shared, w->policy == LockWaitError))
+	else if (n > 0 && !features_lock_rows(names, n, w->shared, w->policy == LockWaitError))
 		refuse_nowait(NULL);
 	w->tried = done < n ? places[done] : w->count;
 }

@@ -35,7 +35,6 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "rows/callbacks.h"
 #include "node/session.h"
 #include "rows/capture.h"
 #include "rows/keys.h"

@@ -20,7 +20,7 @@ sub code
 	open my $in, '<', $file or die "$file: $!\n";
 	my $text = do { local $/; <$in> };
 	$text =~ s{/\*.*?\*/|"(?:\\.|[^"\\])*"|^\s*#[^\n]*}{ }gms;
-	return $text;
+	return $text =~ s/\b(?:FEATURES_CALL\(|foreach_\w+\(\w+, )\w+//gr;	# members of structs
 }
 
 foreach my $file (glob "$src/{,*/,*/*/,*/*/*/}*.c")

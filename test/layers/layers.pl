@@ -11,7 +11,7 @@ my $src = shift or die "usage: layers.pl SRC\n";
 
 # From the bottom up. A folder may include the public header of those before it.
 my @order = (qw(pg lib raft log entry transport node rows apply ddl membership),
-	(map { "features/$_" } qw(sequence clock lock consistency async role_objects two_phase saga register jobs monitor)),
+	(map { "features/$_" } qw(role_objects clock lock async consistency sequence two_phase jobs monitor saga register)),
 	'first_release');
 my %level = map { $order[$_] => $_ } 0 .. $#order;
 
@@ -20,7 +20,7 @@ $level{$_} = $level{rows} for qw(apply ddl membership);
 
 # FOLDER/FOLDER.h, and every header of lib and pg, which are collections of independent tools.
 my %public = map { $_ => 1 } qw(log/rlog.h node/session.h node/clock/clock.h node/raft_worker/worker.h
-  node/apply_conflict.h node/remote/remote.h rows/tables.h rows/capture.h apply/apply_worker.h membership/tablesync.h),
+  node/apply_conflict.h node/raft_worker/entry_kind.h rows/keys.h node/remote/remote.h rows/tables.h rows/capture.h apply/apply_worker.h membership/tablesync.h),
   map { m{(\w+)$} && "$_/$1.h" } @order;
 
 # Headers that are included against these rules.

@@ -62,14 +62,30 @@ superseded_by(TupleTableSlot *slot)
 	return HeapTupleHeaderGetCmax(tuple);
 }
 
+static ImageLayout *
+layout_of(RelPlan *plan)
+{
+	if (plan->layout == NULL)
+	{
+		Relation	rel = relation_open(plan->relid, NoLock);
+		MemoryContext caller = MemoryContextSwitchTo(plan->context);
+
+		plan->layout = row_image_layout(rel);
+		MemoryContextSwitchTo(caller);
+		relation_close(rel, NoLock);
+	}
+	return plan->layout;
+}
+
 /* Called in the trigger's per-tuple memory context. */
 void
 async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command)
 {
-	const char **old_values = old_row ? row_image_values(plan->layout, old_row) : NULL;
-	const char **new_values = new_row ? row_image_values(plan->layout, new_row) : NULL;
-	const char *old_key = old_row ? row_image_key(plan->layout, old_values) : NULL;
-	const char *new_key = new_row ? row_image_key(plan->layout, new_values) : NULL;
+	ImageLayout *layout = layout_of(plan);
+	const char **old_values = old_row ? row_image_values(layout, old_row) : NULL;
+	const char **new_values = new_row ? row_image_values(layout, new_row) : NULL;
+	const char *old_key = old_row ? row_image_key(layout, old_values) : NULL;
+	const char *new_key = new_row ? row_image_key(layout, new_values) : NULL;
 
 	if (!node_is_member())
 		node_require_member();

@@ -325,3 +325,18 @@ async_change_set_log_row(AsyncScan *scan, bytea *image)
 	values[Anum_change_log_row - 1] = PointerGetDatum(image);
 	store_change(values, &scan->slot->tts_tid);
 }
+
+/* The merge worker's own commands, which have row id 0, do not count. */
+bool
+async_has_pending_change(HlcTimestamp before)
+{
+	AsyncScan	scan;
+	bool		found = false;
+
+	async_scan_begin(&scan, "async_change_timestamp", false, SnapshotSelf);
+	while (!found && async_scan_next(&scan) &&
+		   hlc_compare(*DatumGetHlcP(async_scan_value(&scan, Anum_change_timestamp)), before) < 0)
+		found = DatumGetInt64(async_scan_value(&scan, Anum_change_row_id)) != 0;
+	async_scan_end(&scan);
+	return found;
+}

@@ -29,8 +29,10 @@
 
 #include "access/genam.h"
 
+#include "features/async/async.h"
 #include "features/async/row_image.h"
 #include "node/clock/clock.h"
+#include "rows/keys.h"
 
 /* Columns of quorum.async_change (src/features/async/76_async.sql). */
 enum
@@ -79,14 +81,6 @@ extern void async_scan_end(AsyncScan *scan);
 /* Does the snapshot see a row in this range of the index? */
 extern bool async_row_exists(const char *index, int64 low, int64 high, Snapshot snapshot);
 
-/*
- * Are all batches up to this index merged? Checks the snapshot, or waits until
- * the deadline (0 for none).
- */
-extern bool async_is_merged(uint64 index, Snapshot snapshot);
-extern bool async_wait_merged(uint64 index, int64 deadline_us);
-
-#define ASYNC_POLL_MS	5
 
 /* Table id in the high bits, key hash in the low bits. Not unique per key. */
 extern int64 async_row_id(uint32 table_id, const char *key);
@@ -115,5 +109,9 @@ extern void async_change_set_log_row(AsyncScan *scan, bytea *image);
 
 /* In kB, as quorum.max_unsent counts it. */
 extern int64 async_changes_size(void);
+
+/* async_capture.c; the second one before a statement changes a synchronous table */
+extern void async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command);
+extern void async_check_late_changes(Oid relid, Snapshot snapshot);
 
 #endif							/* PGQ_ASYNC_CHANGE_H */

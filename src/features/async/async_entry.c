@@ -29,6 +29,7 @@
 #include "utils/inval.h"
 
 #include "apply/apply.h"
+#include "features/async/async_change.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
 #include "compat.h"

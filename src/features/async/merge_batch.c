@@ -22,6 +22,7 @@
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
 
+#include "features/async/async_change.h"
 #include "node/clock/clock.h"
 #include "compat.h"
 #include "lib/own_table.h"

@@ -19,6 +19,7 @@
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
+#include "features/async/async_change.h"
 #include "node/clock/clock.h"
 #include "lib/own_table.h"
 #include "features/async/merge_table.h"

@@ -24,6 +24,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "features/async/async_change.h"
 #include "rows/tables.h"
 #include "apply/apply.h"
 #include "node/clock/clock.h"

@@ -13,6 +13,7 @@
 
 #include "nodes/execnodes.h"
 
+#include "features/async/async_change.h"
 #include "rows/capture.h"
 #include "lib/internal_sql.h"
 #include "features/async/merge.h"

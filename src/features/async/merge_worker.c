@@ -36,16 +36,19 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "features/async/async_change.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/format.h"
 #include "lib/code_limit.h"
 #include "lib/internal_sql.h"
-#include "features/async/merge_worker.h"
+#include "features/async/async.h"
 #include "node/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_run_as_owner);
+
+extern PGDLLEXPORT void merge_worker_main(Datum arg);
 
 #define CLEANUP_US		INT64CONST(2000000)
 #define CATCH_UP_US		INT64CONST(200000)

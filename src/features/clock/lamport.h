@@ -44,4 +44,9 @@ extern bool lamport_counter_drop(const char *name);
 /* Copies up to LAMPORT_MAX_COUNTERS; how many. */
 extern int	lamport_counter_list(LamportCounter *counters);
 
+extern Size lamport_shmem_size(void);
+extern void lamport_shmem_init(void);
+extern void lamport_renew_ahead(void);
+extern bool lamport_file_is_of_other_version(char *reason, Size size);
+
 #endif							/* PGQ_LAMPORT_H */

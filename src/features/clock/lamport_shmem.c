@@ -25,12 +25,14 @@
  */
 #include "postgres.h"
 
-#include "node/clock/clock_internal.h"
+#include "node/clock/clock.h"
 #include "lib/small_file.h"
 #include "features/clock/lamport.h"
 #include "lib/unreadable.h"
 #include "miscadmin.h"
+#include "port/atomics.h"
 #include "storage/ipc.h"
+#include "storage/lwlock.h"
 #include "storage/shmem.h"
 #include "utils/acl.h"
 #include "utils/hsearch.h"

@@ -45,6 +45,7 @@
 #include "utils/rel.h"
 
 #include "features/consistency/idempotency.h"
+#include "features/role_objects/role_objects.h"
 #include "features/role_objects/role_quota.h"
 #include "features/consistency/token.h"
 #include "features/consistency/write.h"
@@ -96,7 +97,7 @@ idempotency_define_settings(void)
 							   PGC_USERSET, 0, check_key, NULL, NULL);
 }
 
-bool
+static bool
 idempotency_requested(void)
 {
 	return !claiming &&
@@ -216,100 +217,15 @@ idempotency_skips(RelKind kind)
 /* ---------- statements ---------- */
 
 bool
-idempotency_skips_query(QueryDesc *query, int eflags)
+idempotency_skips_table(Oid relid)
 {
-	const PlannedStmt *stmt = query->plannedstmt;
-	bool		skip = false;
-	ListCell   *lc;
-
-	if (eflags & EXEC_FLAG_EXPLAIN_ONLY)
-		return false;
-	foreach(lc, stmt->resultRelations)
-	{
-		if (idempotency_skips(keys_rel_kind_locking(rt_fetch(lfirst_int(lc), stmt->rtable)->relid)))
-			skip = true;
-	}
-	return skip;
-}
-
-static TupleTableSlot *
-no_row(PlanState *state)
-{
-	return NULL;
-}
-
-static void
-skip_node(PlanState *state)
-{
-	ModifyTableState *node = castNode(ModifyTableState, state);
-
-	/*
-	 * one statement's tables are of one kind, but for partitions, which
-	 * follow
-	 */
-	if (node->mt_nrels > 0 &&
-		keys_rel_kind(RelationGetRelid(node->resultRelInfo[0].ri_RelationDesc)) != REL_FREE)
-		ExecSetExecProcNode(state, no_row);
-}
-
-/*
- * The main statement's node is the top of the plan; those of writable WITH
- * clauses are run to their end by ExecutorFinish, from a list.
- */
-void
-idempotency_skip_changes(QueryDesc *query)
-{
-	ListCell   *lc;
-
-	if (IsA(query->planstate, ModifyTableState))
-		skip_node(query->planstate);
-	foreach(lc, query->estate->es_auxmodifytables)
-		skip_node(lfirst(lc));
-}
-
-bool
-idempotency_skips_target(const RangeVar *target)
-{
-	Oid			relid;
-
-	if (!idempotency_requested())
-		return false;
-	relid = RangeVarGetRelid(target, NoLock, true);
-	return OidIsValid(relid) && idempotency_skips(keys_rel_kind_locking(relid));
-}
-
-bool
-idempotency_skips_truncate(const TruncateStmt *stmt)
-{
-	bool		skip = false;
-	ListCell   *lc;
-
-	foreach(lc, stmt->relations)
-	{
-		if (idempotency_skips_target(lfirst_node(RangeVar, lc)))
-			skip = true;
-	}
-	return skip;
+	return idempotency_requested() && idempotency_skips(keys_rel_kind_locking(relid));
 }
 
 bool
 idempotency_skips_schema(bool replicated)
 {
 	return idempotency_requested() && idempotency_skips(replicated ? REL_REPLICATED : REL_ORDINARY);
-}
-
-PlannedStmt *
-idempotency_copy_nothing(PlannedStmt *pstmt)
-{
-	PlannedStmt *copy = copyObject(pstmt);
-	CopyStmt   *stmt = castNode(CopyStmt, copy->utilityStmt);
-	A_Const    *no = makeNode(A_Const);
-
-	no->val.boolval.type = T_Boolean;
-	no->val.boolval.boolval = false;
-	no->location = -1;
-	stmt->whereClause = (Node *) no;
-	return copy;
 }
 
 /* ---------- ends ---------- */

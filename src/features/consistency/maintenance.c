@@ -28,6 +28,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "feature.h"
 #include "node/clock/clock.h"
 #include "features/consistency/xact_status_sql.h"
 #include "lib/background_job.h"
@@ -177,6 +178,7 @@ maintenance_main(Datum arg)
 		int64		now_us = node_monotonic_us();
 		uint64		least;
 
+		FEATURES_CALL(maintain);
 		if (jobworker_reload_config())
 			expire_us = 0;
 		if (node_is_member() && node_apply_is_ready() && !node_tablesync_wanted(&least))

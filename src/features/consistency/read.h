@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * read.h
- *		Read levels: what the files of the read side share, and what
- *		pg_quorum.c calls.
+ *		Read levels: what the files of the read side share.
  *
  *	read_hooks.c	where a statement meets its level (executor, utility commands)
  *	read_level.c	settings, and the wait that each level asks for
@@ -55,11 +54,11 @@ typedef struct ReadReached
 								 * not known */
 } ReadReached;
 
-/* ---------- pg_quorum.c ---------- */
+/* ---------- settings ---------- */
 
 extern void read_define_settings(void);
 
-/* ---------- read_hooks.c, for hooks.c ---------- */
+/* ---------- read_hooks.c ---------- */
 
 extern void read_before_query(QueryDesc *query, int eflags);
 extern DestReceiver *read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *dest);

@@ -17,6 +17,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "features/async/async.h"
 #include "rows/capture.h"
 #include "node/clock/clock.h"
 #include "features/consistency/read.h"
@@ -49,21 +50,6 @@ read_reach_merged(const List *relids, ReadLevel level, Snapshot snapshot)
 	return false;
 }
 
-/* The merge worker's own commands, which have row id 0, do not count. */
-static bool
-has_pending_change(HlcTimestamp before)
-{
-	AsyncScan	scan;
-	bool		found = false;
-
-	async_scan_begin(&scan, "async_change_timestamp", false, SnapshotSelf);
-	while (!found && async_scan_next(&scan) &&
-		   hlc_compare(*DatumGetHlcP(async_scan_value(&scan, Anum_change_timestamp)), before) < 0)
-		found = DatumGetInt64(async_scan_value(&scan, Anum_change_row_id)) != 0;
-	async_scan_end(&scan);
-	return found;
-}
-
 /*
  * wait_sent(timeout) - is everything that this member has written so far in the log?
  */
@@ -75,7 +61,7 @@ quorum_wait_sent(PG_FUNCTION_ARGS)
 
 	node_require_member();
 	now = clock_next();
-	while (has_pending_change(now))
+	while (async_has_pending_change(now))
 	{
 		if (node_monotonic_us() >= deadline_us)
 			PG_RETURN_BOOL(false);

@@ -27,6 +27,7 @@
 #include "utils/timestamp.h"
 
 #include "apply/apply.h"
+#include "features/async/async.h"
 #include "rows/capture.h"
 #include "node/clock/clock.h"
 #include "compat.h"

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * write.h
- *		Write levels (quorum.write_consistency), towards hooks.c and
- *		pg_quorum.c.
+ *		Write levels (quorum.write_consistency).
  *
  *-------------------------------------------------------------------------
  */

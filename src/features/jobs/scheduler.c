@@ -34,12 +34,15 @@
 #include "utils/memutils.h"
 #include "catalog/pg_type.h"
 
-#include "features/async/multileader.h"
+#include "feature.h"
+#include "features/async/async.h"
 #include "node/session.h"
 #include "features/jobs/job_slots.h"
-#include "features/two_phase/txn.h"
 #include "lib/background_job.h"
 #include "lib/code_limit.h"
+
+extern PGDLLEXPORT void scheduler_main(Datum arg);
+extern PGDLLEXPORT void scheduler_job_main(Datum others_wait);
 
 #define POLL_MS			200		/* at the applied index, while this member
 								 * leads */
@@ -252,7 +255,7 @@ scheduler_main(Datum arg)
 	}
 }
 
-void
+static void
 scheduler_register(void)
 {
 	BackgroundWorker worker;
@@ -333,3 +336,16 @@ scheduler_job_main(Datum others_wait)
 	}
 	proc_exit(0);
 }
+
+static void
+fill_report(NodeReport *report)
+{
+	report->worker_shortage_s = job_slots_shortage_s();
+}
+
+const Feature jobs_feature = {
+	.shmem_size = job_slots_shmem_size,
+	.shmem_init = job_slots_shmem_init,
+	.register_workers = scheduler_register,
+	.fill_report = fill_report,
+};

@@ -58,7 +58,7 @@
 #include "features/lock/machine/lockstate.h"
 #include "node/session.h"
 
-/* ---------- settings and start-up (called by pg_quorum.c) ---------- */
+/* ---------- settings and start-up (lock_feature.c) ---------- */
 
 extern int	quorum_lease_timeout_ms;	/* quorum.lease_timeout */
 
@@ -239,11 +239,12 @@ extern void lock_subabort(int nest_level);
 
 /* ---------- lock_apply.c ---------- */
 
-extern void lock_apply_install(void);
+extern const struct EntryApplier lock_applier;
 
 /* ---------- lock_rows.c ---------- */
 
-extern void lock_rows_install(void);
+extern bool lock_rows_take_all(const char *const *names, int n, bool shared, bool nowait);
+extern int	lock_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken);
 
 /* ---------- lock_args.c ---------- */
 

@@ -39,6 +39,7 @@
 #include "features/lock/sql/lock_election.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
+#include "node/raft_worker/entry_kind.h"
 #include "node/session.h"
 #include "rows/capture.h"
 
@@ -675,16 +676,10 @@ lock_apply_forget(void)
 	loss_rows = -1;
 }
 
-void
-lock_apply_install(void)
-{
-	entry_callbacks = (EntryCallbacks)
-	{
-		.is_theirs = lk_is_lock,
-			.apply = apply_entry,
-			.flush = insert_deferred_rows,
-			.forget = lock_apply_forget,
-			.hand_over = hand_over,
-			.hand_over_wanted = lock_hand_over_wanted,
-	};
-}
+const EntryApplier lock_applier = {
+	.apply = apply_entry,
+	.flush = insert_deferred_rows,
+	.forget = lock_apply_forget,
+	.hand_over = hand_over,
+	.hand_over_wanted = lock_hand_over_wanted,
+};

@@ -21,6 +21,7 @@
 #include "ddl/ddl.h"
 #include "features/lock/lock_internal.h"
 #include "features/lock/sql/lock_sql.h"
+#include "features/role_objects/role_objects.h"
 
 /* Counter of the request to abandon at exit, or 0. */
 static uint64 waiting_counter = 0;

@@ -41,8 +41,8 @@ is_held(const LockKey *key, bool shared)
 	return lock != NULL && lock->token != 0;
 }
 
-static bool
-take_all(const char *const *names, int n, bool shared, bool nowait)
+bool
+lock_rows_take_all(const char *const *names, int n, bool shared, bool nowait)
 {
 	LockKey    *keys = palloc(n * sizeof(LockKey));
 	uint64	   *tokens = palloc(n * sizeof(uint64));
@@ -62,8 +62,8 @@ take_all(const char *const *names, int n, bool shared, bool nowait)
 	return taken;
 }
 
-static int
-take_free(const char *const *names, int n, int wanted, bool shared, bool *taken)
+int
+lock_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken)
 {
 	LockKey    *keys = palloc(n * sizeof(LockKey));
 	int			nkeys = 0;
@@ -89,13 +89,4 @@ take_free(const char *const *names, int n, int wanted, bool shared, bool *taken)
 		done = lock_acquire_free(keys, nkeys, wanted, shared ? LK_SHARED : LK_EXCLUSIVE, taken);
 	pfree(keys);
 	return done;
-}
-
-void
-lock_rows_install(void)
-{
-	row_lock_callbacks = (RowLockCallbacks)
-	{
-		.take_all = take_all,.take_free = take_free
-	};
 }

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * monitor.h
- *		Public header of src/features/monitor: health reports, waits and the HTTP
- *		worker.
+ *		Health reports, waits and the HTTP worker.
  *
  *-------------------------------------------------------------------------
  */
@@ -13,7 +12,7 @@
 
 #include "node/session.h"
 
-/* report.c: for node_fill_report */
+/* report.c */
 extern void monitor_fill_report(NodeReport *report);
 
 /* http.c */

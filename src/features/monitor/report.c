@@ -15,7 +15,6 @@
 #include "node/session.h"
 #include "features/monitor/monitor.h"
 #include "membership/tablesync.h"
-#include "features/two_phase/txn.h"
 
 #define REPORT_COLUMNS	15
 
@@ -28,7 +27,6 @@ monitor_fill_report(NodeReport *report)
 {
 	report->commits = stats_get(STAT_COMMITS);
 	report->conflicts = stats_get(STAT_REFUSED) + stats_get(STAT_ABORTED_BY_APPLY);
-	report->worker_shortage_s = job_slots_shortage_s();
 	tablesync_progress_brief(report->copy_phase, sizeof(report->copy_phase),
 							 &report->copied_bytes, &report->copy_total);
 }

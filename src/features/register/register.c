@@ -25,6 +25,7 @@
 #include "utils/jsonb.h"
 
 #include "ddl/ddl.h"
+#include "features/role_objects/role_objects.h"
 #include "lib/internal_sql.h"
 #include "node/session.h"
 

@@ -35,6 +35,7 @@
 #include "utils/rel.h"
 
 #include "apply/apply.h"
+#include "features/role_objects/role_objects.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "lib/internal_sql.h"

@@ -21,7 +21,7 @@
  */
 extern void sequences_note_table(Oid relid);
 
-/* ---------- hooks.c: sequence_calls.c ---------- */
+/* ---------- sequence_calls.c ---------- */
 
 extern void sequences_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
 
@@ -33,7 +33,7 @@ extern void sequences_after_utility(Node *stmt);
 /* COPY FROM where columns are filled from sequences. False: not done, none are. */
 extern bool sequences_copy(PlannedStmt *pstmt, const char *query, QueryEnvironment *env, QueryCompletion *qc);
 
-/* ---------- hooks.c: transactions and caches ---------- */
+/* ---------- transactions and caches ---------- */
 
 extern void sequences_before_commit(void);	/* may throw */
 extern void sequences_transaction_end(bool is_commit);

@@ -47,11 +47,11 @@
 #include "utils/uuid.h"
 
 #include "compat.h"
+#include "feature.h"
 #include "lib/internal_sql.h"
 #include "node/remote/remote.h"
 #include "lib/subxact.h"
 #include "node/session.h"
-#include "features/two_phase/txn.h"
 
 /* For what takes no time there: ending a transaction, and the resolver's questions. */
 #define SHORT_TIMEOUT_US	INT64CONST(5000000)
@@ -347,7 +347,7 @@ quorum_execute_on(PG_FUNCTION_ARGS)
  * Before the proposal. An error aborts the transaction: what is prepared by then
  * is rolled back in two_phase_end().
  */
-void
+static void
 two_phase_prepare(void)
 {
 	/* statement_timeout does not cover a COMMIT. */
@@ -381,18 +381,18 @@ two_phase_prepare(void)
 	decision = UNKNOWN;
 }
 
-void
-two_phase_decided(NodeVerdict verdict)
+static void
+two_phase_decided(const NodeAnswer *answer)
 {
-	decision = verdict == NODE_COMMITTED ? COMMITTED : verdict == NODE_UNKNOWN ? UNKNOWN : ABORTED;
+	decision = answer->verdict == NODE_COMMITTED ? COMMITTED : answer->verdict == NODE_UNKNOWN ? UNKNOWN : ABORTED;
 }
 
 /*
  * Once this transaction's locks are gone: the apply worker may need them, and must not wait
  * for another server.
  */
-void
-two_phase_end(void)
+static void
+two_phase_end(bool is_commit)
 {
 	ResourceOwner owner = CurrentResourceOwner;
 	ListCell   *lc;
@@ -421,7 +421,7 @@ two_phase_end(void)
 }
 
 /* A savepoint was rolled back to, or released. */
-void
+static void
 two_phase_end_subxact(int nest_level, bool is_commit)
 {
 	ListCell   *lc;
@@ -613,3 +613,11 @@ quorum_query_servers(PG_FUNCTION_ARGS)
 	}
 	return (Datum) 0;
 }
+
+/* The other servers prepare first, so that they can be committed even if this session dies after the proposal. */
+const Feature two_phase_feature = {
+	.before_proposal = two_phase_prepare,
+	.decided = two_phase_decided,
+	.subtransaction_end = two_phase_end_subxact,
+	.locks_released = two_phase_end,
+};

@@ -130,9 +130,6 @@ extern ClockShared *clock_shared;
 
 extern int64 clock_max_offset_us(void);
 
-/* ERROR 55000 with a HINT unless the shared clock exists. */
-extern void clock_require_loaded(void);
-
 /*
  * Ensure that word may be handed out and the bound is more than left_us
  * ahead of it. False: could not write.
@@ -167,12 +164,6 @@ extern int64 clock_id_time_us(int64 id);
 extern void clock_check_wall(bool wait);
 extern void clock_count_jump(int64 shift_us);
 extern void clock_update_fence(void);
-
-/* ---------- lamport_shmem.c ---------- */
-
-extern Size lamport_shmem_size(void);
-extern void lamport_shmem_init(void);
-extern void lamport_renew_ahead(void);
 
 /* ---------- clock_maintain.c ---------- */
 

@@ -65,6 +65,5 @@ clock_maintain(void)
 	clock_check_wall(true);
 	if (in_use)
 		renew_ahead();
-	lamport_renew_ahead();
 	return in_use ? CLOCK_ACTIVE_SLEEP_MS : CLOCK_IDLE_SLEEP_MS;
 }

@@ -132,8 +132,10 @@ extern int64 clock_offset_us(void);
 /* Remember the leader's timestamp of this session's commit: transaction_hlc(). */
 extern void clock_set_transaction_timestamp(HlcTimestamp timestamp);
 
-/* Was the file of the clock, or of the Lamport counters, written by another version? */
+/* ERROR 55000 with a HINT unless the shared clock exists. */
+extern void clock_require_loaded(void);
+
+/* Was the file of the clock written by another version? */
 extern bool clock_file_is_of_other_version(char *reason, Size size);
-extern bool lamport_file_is_of_other_version(char *reason, Size size);
 
 #endif							/* PGQ_CLOCK_SHMEM_H */

@@ -18,7 +18,7 @@
 Size
 clock_shmem_size(void)
 {
-	return add_size(MAXALIGN(sizeof(ClockShared)), lamport_shmem_size());
+	return MAXALIGN(sizeof(ClockShared));
 }
 
 /*
@@ -115,5 +115,4 @@ clock_shmem_init(void)
 			on_shmem_exit(write_final_bound, (Datum) 0);
 	}
 	LWLockRegisterTranche(shared->persist_lock.tranche, "pg_quorum_clock");
-	lamport_shmem_init();
 }

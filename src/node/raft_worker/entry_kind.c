@@ -11,6 +11,7 @@
 
 #include "miscadmin.h"
 
+#include "feature.h"
 #include "node/raft_worker/entry_kind.h"
 
 #define MAX_KINDS 8
@@ -22,13 +23,24 @@ static int	nkinds = 0;
 	for (int at_ = 0; at_ < nkinds; at_++) \
 		if ((kind = kinds[at_])->function != NULL)
 
+#define foreach_applier(kind, function) \
+	foreach_kind(kind, applier) \
+		if (kind->applier->function != NULL)
+
 void
-worker_register_kind(const EntryKind *kind)
+kinds_register(void)
 {
 	Assert(process_shared_preload_libraries_in_progress);
-	Assert(nkinds < MAX_KINDS);
-	Assert(kind->message_type == 0 || (kind->message != NULL && kind->message_format != NULL));
-	kinds[nkinds++] = kind;
+	kinds[nkinds++] = &transaction_entries;
+	foreach_feature(feature, entry_kind)
+	{
+		const EntryKind *kind = feature->entry_kind;
+
+		Assert(nkinds < MAX_KINDS);
+		Assert(kind->is_mine != NULL && kind->applier != NULL && kind->applier->apply != NULL);
+		Assert(kind->message_type == 0 || (kind->message != NULL && kind->message_format != NULL));
+		kinds[nkinds++] = kind;
+	}
 }
 
 const EntryKind *
@@ -195,4 +207,65 @@ kinds_reads(Worker *w, const RaftRead *reads, size_t n)
 
 	foreach_kind(kind, reads)
 		kind->reads(w, reads, n);
+}
+
+/* ---------- in the apply worker ---------- */
+
+static void
+flush_others(const EntryKind *except)
+{
+	const EntryKind *kind;
+
+	foreach_applier(kind, flush)
+	{
+		if (kind != except)
+			kind->applier->flush();
+	}
+}
+
+bool
+kinds_apply(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const void *data, Size len)
+{
+	const EntryKind *kind = kind_of(data, len);
+
+	flush_others(kind);
+	if (kind->applier == NULL)
+		return false;
+	kind->applier->apply(index, xact_id, timestamp, data, len);
+	return true;
+}
+
+void
+kinds_flush(void)
+{
+	flush_others(NULL);
+}
+
+void
+kinds_forget(void)
+{
+	const EntryKind *kind;
+
+	foreach_applier(kind, forget)
+		kind->applier->forget();
+}
+
+void
+kinds_hand_over(uint64 applied_index)
+{
+	const EntryKind *kind;
+
+	foreach_applier(kind, hand_over)
+		kind->applier->hand_over(applied_index);
+}
+
+bool
+kinds_want_hand_over(void)
+{
+	const EntryKind *kind;
+	bool		wanted = false;
+
+	foreach_applier(kind, hand_over_wanted)
+		wanted |= kind->applier->hand_over_wanted();
+	return wanted;
 }

@@ -5,11 +5,10 @@
  *
  * The worker replicates entries without interpreting them. An entry's kind
  * knows what it contains, whether it may be appended, and what its effects
- * are. Transactions (transactions.c) and locks (src/features/lock) are such kinds. They
- * are registered during preloading; the worker refers only to transactions by
- * name.
+ * are. Transactions (transactions.c) are the kernel's kind; a feature
+ * registers another as Feature.entry_kind.
  *
- * Every callback is optional. All run in the Raft worker, so they must not
+ * Every callback of an EntryKind is optional. All run in the Raft worker, so they must not
  * ereport(ERROR), which would longjmp out of uv_run(); must not block, which
  * would stall heartbeats; and must do bounded work per loop iteration.
  *
@@ -59,6 +58,26 @@ typedef enum ProposalEvent
 	PROPOSAL_FREED
 } ProposalEvent;
 
+/* A kind's side in the apply worker. Only apply is required; all may throw but forget. */
+typedef struct EntryApplier
+{
+	/* Called in the batch's transaction. If it throws, forget follows. */
+	void		(*apply) (uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const void *data, Size len);
+
+	/* Before an entry of another kind, and before the commit: write what apply has deferred. */
+	void		(*flush) (void);
+
+	/* Discard cached state: the transaction aborted, or the tables were replaced. */
+	void		(*forget) (void);
+
+	/*
+	 * Pass the state at applied_index to the Raft worker, outside a transaction:
+	 * when the apply worker starts, and whenever one of the kinds wants it.
+	 */
+	void		(*hand_over) (uint64 applied_index);
+	bool		(*hand_over_wanted) (void);
+} EntryApplier;
+
 typedef struct EntryKind
 {
 	/* Is this payload of our kind? NULL claims all that no other kind does. */
@@ -69,6 +88,9 @@ typedef struct EntryKind
 	 * entries.
 	 */
 	bool		changes_no_rows;
+
+	/* NULL for transactions, whose write sets the apply worker reads itself. */
+	const EntryApplier *applier;
 
 	/*
 	 * Certify a proposal; called on a leader that has committed an entry in
@@ -134,7 +156,16 @@ typedef struct EntryKind
 } EntryKind;
 
 /* While shared_preload_libraries are loaded. */
-extern void worker_register_kind(const EntryKind *kind);
+extern void kinds_register(void);
+
+/* ---------- for the apply worker ---------- */
+
+/* False: the entry is a write set. Other kinds have been flushed in either case. */
+extern bool kinds_apply(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const void *data, Size len);
+extern void kinds_flush(void);
+extern void kinds_forget(void);
+extern void kinds_hand_over(uint64 applied_index);
+extern bool kinds_want_hand_over(void);
 
 /* ---------- for the worker: calls all kinds that want to know ---------- */
 

@@ -14,6 +14,7 @@
  */
 #include "postgres.h"
 
+#include "feature.h"
 #include "lib/small_file.h"
 #include "node/raft_worker/worker.h"
 
@@ -33,13 +34,17 @@ bool
 other_version_has_file(char *reason)
 {
 	reason[0] = '\0';
+	foreach_feature(feature, has_file_of_other_version)
+	{
+		if (feature->has_file_of_other_version(reason, NODE_DETAIL_LEN))
+			return true;
+	}
 	return is_of_other_version(INCARNATION_FILE, INCARNATION_MAGIC, sizeof(uint32), reason) ||
 		is_of_other_version(MEMBER_FILE, MEMBER_MAGIC, sizeof(FormerMember), reason) ||
 		is_of_other_version(INSTANCE_FILE, INSTANCE_MAGIC, RAFT_INSTANCE_LEN, reason) ||
 		is_of_other_version(INSTANCE_NEW_FILE, INSTANCE_MAGIC, RAFT_INSTANCE_LEN, reason) ||
 		is_of_other_version(FORCED_FILE, FORCED_MAGIC, sizeof(ForcedFile), reason) ||
-		clock_file_is_of_other_version(reason, NODE_DETAIL_LEN) ||
-		lamport_file_is_of_other_version(reason, NODE_DETAIL_LEN);
+		clock_file_is_of_other_version(reason, NODE_DETAIL_LEN);
 }
 
 /* This member has sent something that only a newer version knows. */

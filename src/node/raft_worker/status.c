@@ -19,6 +19,7 @@
 #include "utils/timestamp.h"
 
 #include "compat.h"
+#include "feature.h"
 #include "lib/small_file.h"
 #include "node/raft_worker/worker.h"
 
@@ -110,8 +111,7 @@ status_report(Worker *w)
 	report->clock_fenced = clock_is_fenced(NULL, 0);
 	report->clock_offset_us = clock_offset_us();
 	report_disk(report);
-	if (node_fill_report != NULL)
-		node_fill_report(report);
+	FEATURES_CALL(fill_report, report);
 	for (int i = 0; i < conf->nmembers && len < sizeof(report->not_reached) - 1; i++)
 		if (conf->members[i].id != w->id && !peer_is_up(w, conf->members[i].id))
 			len += snprintf(report->not_reached + len, sizeof(report->not_reached) - len, "%s%s",

@@ -19,6 +19,7 @@
 #include "utils/timestamp.h"
 #include "utils/uuid.h"
 
+#include "features/role_objects/role_objects.h"
 #include "lib/backend_util.h"
 #include "ddl/ddl.h"
 #include "features/lock/sql/lock_sql.h"

@@ -482,6 +482,7 @@ lock_kind_message(Worker *w, uint32 from, const void *data, const uint8 *rest, S
 const EntryKind lock_entries = {
 	.is_mine = lk_is_lock,
 	.changes_no_rows = true,
+	.applier = &lock_applier,
 	.certify = lock_kind_certify,
 	.appended = lock_kind_appended,
 	.restarted = lock_kind_restarted,

@@ -1,0 +1,123 @@
+/*-------------------------------------------------------------------------
+ *
+ * feature.c
+ *		Calls of features whose results have to be combined (feature.h).
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "entry/entry.h"
+#include "feature.h"
+
+void
+utility_execute(const Utility *u)
+{
+	Utility		rest = *u;
+
+	while (features[rest.next_feature] != NULL)
+	{
+		const Feature *feature = features[rest.next_feature++];
+
+		if (feature->execute_utility != NULL)
+		{
+			feature->execute_utility(&rest);
+			return;
+		}
+	}
+	u->next_hook(u->pstmt, u->query, u->read_only_tree, u->context, u->params, u->env, u->dest, u->qc);
+}
+
+/* False if no feature has records of this type. */
+bool
+features_apply_record(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp)
+{
+	foreach_feature(feature, apply_record)
+	{
+		if (feature->record_type == rec->type)
+		{
+			feature->apply_record(rec, index, node, timestamp);
+			return true;
+		}
+	}
+	return false;
+}
+
+bool
+features_skip_table(Oid relid)
+{
+	bool		skip = false;
+
+	foreach_feature(feature, skips_table)
+		skip |= feature->skips_table(relid);
+	return skip;
+}
+
+bool
+features_skip_schema(bool replicated)
+{
+	bool		skip = false;
+
+	foreach_feature(feature, skips_schema)
+		skip |= feature->skips_schema(replicated);
+	return skip;
+}
+
+PlannedStmt *
+features_before_utility(PlannedStmt *pstmt)
+{
+	foreach_feature(feature, before_utility)
+		pstmt = feature->before_utility(pstmt);
+	return pstmt;
+}
+
+/* Row locks are those of the first feature that offers them. */
+static const Feature *
+row_locker(void)
+{
+	foreach_feature(feature, lock_rows)
+		return feature;
+	elog(ERROR, "this build has no cluster-wide row locks");
+}
+
+bool
+features_lock_rows(const char *const *names, int n, bool shared, bool nowait)
+{
+	return row_locker()->lock_rows(names, n, shared, nowait);
+}
+
+int
+features_lock_free_rows(const char *const *names, int n, int wanted, bool shared, bool *taken)
+{
+	return row_locker()->lock_free_rows(names, n, wanted, shared, taken);
+}
+
+List *
+features_lock_tables(Node *stmt, List *relids, LOCKMODE mode)
+{
+	List	   *table_ids = NIL;
+
+	foreach_feature(feature, lock_tables)
+		table_ids = list_concat(table_ids, feature->lock_tables(stmt, relids, mode));
+	return table_ids;
+}
+
+List *
+features_tables_of_entry(const WsReader *rd)
+{
+	List	   *table_ids = NIL;
+
+	foreach_feature(feature, tables_of_entry)
+		table_ids = list_concat(table_ids, feature->tables_of_entry(rd));
+	return table_ids;
+}
+
+bool
+features_before_commit(void)
+{
+	bool		needs_entry = false;
+
+	foreach_feature(feature, before_commit)
+		needs_entry |= feature->before_commit();
+	return needs_entry;
+}

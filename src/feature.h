@@ -1,0 +1,213 @@
+/*-------------------------------------------------------------------------
+ *
+ * feature.h
+ *		What a feature registers: all that the kernel knows of it.
+ *
+ * A feature is a folder of src/features with one constant Feature, which is
+ * named in the list in features/features.c. Every member is optional. The
+ * kernel calls a member of all features that have it, in the order of the list.
+ * A callback may throw unless its comment says otherwise.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_FEATURE_H
+#define PGQ_FEATURE_H
+
+#include "postgres.h"
+
+#include "catalog/objectaccess.h"
+#include "executor/execdesc.h"
+#include "storage/lockdefs.h"
+#include "tcop/utility.h"
+
+#include "raft/raft.h"
+
+struct EntryKind;
+struct Feature;
+struct NodeAnswer;
+struct NodeReport;
+struct RelPlan;
+struct WsReader;
+struct WsRecord;
+
+/* The arguments of ProcessUtility. */
+typedef struct Utility
+{
+	PlannedStmt *pstmt;
+	const char *query;
+	bool		read_only_tree;
+	ProcessUtilityContext context;
+	ParamListInfo params;
+	QueryEnvironment *env;
+	DestReceiver *dest;
+	QueryCompletion *qc;
+
+	/* for utility_execute() */
+	ProcessUtility_hook_type next_hook;
+	int			next_feature;
+} Utility;
+
+typedef enum TableEvent
+{
+	TABLE_ADDED,				/* at the origin: replicated from the commit on */
+	TABLE_RESTARTED,			/* at the origin: TRUNCATE ... RESTART IDENTITY */
+	TABLE_ALTERED,				/* at the origin; an ERROR refuses the change */
+	TABLE_REMOVING,				/* on each member: about to become ordinary */
+	TABLES_SYNCED				/* all were replaced by a table sync; no relid */
+} TableEvent;
+
+typedef enum SchemaEvent
+{
+	SCHEMA_CHANGED,				/* on each member where the statement has run */
+	SCHEMA_CHANGE_SENT,			/* at the origin: it goes into the log */
+	SCHEMA_CHANGE_LOCAL			/* it does not; in any database */
+} SchemaEvent;
+
+/* The most row locks that are asked for in one call. */
+#define ROW_LOCKS_AT_ONCE 64
+
+typedef struct Feature
+{
+	/* ---------- start-up ---------- */
+
+	/* The only one that is also called if the library is not preloaded. */
+	void		(*define_settings) (void);
+	Size		(*shmem_size) (void);
+	void		(*shmem_init) (void);
+	void		(*register_workers) (void);
+
+	/* ---------- the log ---------- */
+
+	/* Entries of its own, with their apply side (node/raft_worker/entry_kind.h). */
+	const struct EntryKind *entry_kind;
+
+	/* Records of its own within write sets, which end the apply worker's batch. */
+	char		record_type;
+	void		(*apply_record) (const struct WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp);
+
+	/* ---------- statements ---------- */
+
+	/* Just before ExecutorStart. It may wait, and then replace the snapshot. */
+	void		(*before_query) (QueryDesc *query, int eflags);
+
+	/* True: a session's change to this table, or to the schema, is to have no effect. */
+	bool		(*skips_table) (Oid relid);
+	bool		(*skips_schema) (bool replicated);
+
+	/* A query with this snapshot is about to change a synchronous table. */
+	void		(*before_table_change) (Oid relid, Snapshot snapshot);
+
+	/*
+	 * Around all that we do about a utility statement. The first may return a
+	 * changed copy. The second is called from PG_CATCH if the statement failed.
+	 */
+	PlannedStmt *(*before_utility) (PlannedStmt *pstmt);
+	void		(*after_utility) (Node *stmt, bool failed);
+
+	/* Executes a utility statement, mostly by way of utility_execute(). */
+	void		(*execute_utility) (const Utility *u);
+
+	void		(*object_access) (ObjectAccessType access, Oid class_id, Oid object_id);
+	void		(*table_event) (TableEvent event, Oid relid);
+	void		(*schema_event) (SchemaEvent event, Node *stmt);
+
+	/* InvalidOid: all relations. */
+	void		(*relation_invalidated) (Oid relid);
+	void		(*sequence_invalidated) (void);
+
+	/*
+	 * Cluster-wide row locks, by names from keys_row_name(), held until the end
+	 * of the transaction. A new holder sees all that the previous one committed.
+	 * The first takes all, or returns false if one is busy and nowait is set. The
+	 * second takes the first `wanted` free ones; it returns the number of names
+	 * examined (at least 1) and sets taken[] for those.
+	 */
+	bool		(*lock_rows) (const char *const *names, int n, bool shared, bool nowait);
+	int			(*lock_free_rows) (const char *const *names, int n, int wanted, bool shared, bool *taken);
+
+	/* ---------- tables whose changes are not certified ---------- */
+
+	/* In place of the write set. old_row is NULL for an INSERT, new_row for a DELETE. */
+	void		(*capture_row) (struct RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command);
+
+	/*
+	 * A schema statement must see such tables as the log has them. These return
+	 * the ids of those that it affects: at the origin, where it locks them in
+	 * this mode (stmt NULL: privileges were checked), and in the apply worker.
+	 * Their pending changes are set aside while the statement runs.
+	 */
+	List	   *(*lock_tables) (Node *stmt, List *relids, LOCKMODE mode);
+	List	   *(*tables_of_entry) (const struct WsReader *rd);
+	void		(*rewind_tables) (const List *table_ids);
+	void		(*replay_tables) (const List *table_ids);
+
+	/* ---------- a session's transaction, in the order of events ---------- */
+
+	/* May add records. True: it needs an entry even if it has none. */
+	bool		(*before_commit) (void);
+
+	/* It will be proposed: before the write set is sealed, and just before it is posted. */
+	void		(*before_seal) (void);
+	void		(*before_proposal) (void);
+
+	/* The verdict. Only the second may throw, an error that is more exact than the kernel's. */
+	void		(*decided) (const struct NodeAnswer *answer);
+	void		(*report_verdict) (const struct NodeAnswer *answer);
+	void		(*before_prepare) (void);
+
+	/* ---------- the end of any transaction; these must not throw ---------- */
+
+	void		(*subtransaction_end) (int nest_level, bool is_commit);
+
+	/* On commit, before those who wait for its entries are woken. PREPARE counts as an abort. */
+	void		(*transaction_end) (bool is_commit);
+
+	/* Its entry, if index is not 0, is visible and counted as applied. */
+	void		(*committed) (uint64 index);
+
+	/* May wait. Called more than once for a transaction. */
+	void		(*locks_released) (bool is_commit);
+
+	/* ---------- the member ---------- */
+
+	/* In the Raft worker, where they must not throw. The first is called once a second. */
+	void		(*fill_report) (struct NodeReport *report);
+	bool		(*has_file_of_other_version) (char *reason, Size size);
+
+	/* In the maintenance worker, outside a transaction; may wait for the disk. */
+	void		(*maintain) (void);
+
+	/* The code at the end of a transaction id's text, of NODE_XACT_CODE_LEN bytes. */
+	void		(*xact_id_code) (RaftXactId xact_id, char *code);
+} Feature;
+
+/* The list (features/features.c). It ends with NULL. */
+extern const Feature *const features[];
+
+/* Each feature that has this member, in the order of the list. */
+#define foreach_feature(feature, member) \
+	for (const Feature *const *at_ = features, *feature; ((feature) = *at_) != NULL; at_++) \
+		if ((feature)->member != NULL)
+
+#define FEATURES_CALL(member, ...) \
+	do { \
+		foreach_feature(feature_, member) \
+			feature_->member(__VA_ARGS__); \
+	} while (0)
+
+/* ---------- feature.c: the members that have a result ---------- */
+
+/* Passes the statement to the next feature that takes part, and finally to PostgreSQL. */
+extern void utility_execute(const Utility *u);
+
+extern bool features_apply_record(const struct WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp);
+extern bool features_skip_table(Oid relid);
+extern bool features_skip_schema(bool replicated);
+extern PlannedStmt *features_before_utility(PlannedStmt *pstmt);
+extern bool features_lock_rows(const char *const *names, int n, bool shared, bool nowait);
+extern int	features_lock_free_rows(const char *const *names, int n, int wanted, bool shared, bool *taken);
+extern List *features_lock_tables(Node *stmt, List *relids, LOCKMODE mode);
+extern List *features_tables_of_entry(const struct WsReader *rd);
+extern bool features_before_commit(void);
+
+#endif							/* PGQ_FEATURE_H */

@@ -1,0 +1,35 @@
+/*-------------------------------------------------------------------------
+ *
+ * async.h
+ *		What other features use of asynchronous tables. See README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_ASYNC_H
+#define PGQ_ASYNC_H
+
+#include "postgres.h"
+
+#include "utils/snapshot.h"
+
+#include "lib/hlc.h"
+
+#define ASYNC_POLL_MS	5
+
+/*
+ * Are all batches up to this index merged? Checks the snapshot, or waits until
+ * the deadline (0 for none).
+ */
+extern bool async_is_merged(uint64 index, Snapshot snapshot);
+extern bool async_wait_merged(uint64 index, int64 deadline_us);
+
+/* Has this member a change from before that time that is not in the log yet? */
+extern bool async_has_pending_change(HlcTimestamp before);
+
+/*
+ * In the scheduler, in each iteration of its loop and outside a transaction: starts the
+ * worker where there are asynchronous tables. They come and go with entries of the log.
+ */
+extern bool merge_worker_iteration(uint64 applied_index);	/* false: no slot */
+
+#endif							/* PGQ_ASYNC_H */

@@ -1,0 +1,100 @@
+/*-------------------------------------------------------------------------
+ *
+ * consistency_feature.c
+ *		What read and write levels, tokens and transaction statuses register (feature.h).
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "feature.h"
+#include "features/consistency/idempotency.h"
+#include "features/consistency/read.h"
+#include "features/consistency/token.h"
+#include "features/consistency/write.h"
+#include "features/consistency/xact_status_sql.h"
+
+static void
+define_settings(void)
+{
+	read_define_settings();
+	write_define_settings();
+	idempotency_define_settings();
+	xact_status_define_settings();
+}
+
+static void
+execute_utility(const Utility *u)
+{
+	Node	   *stmt = u->pstmt->utilityStmt;
+	Portal		outer = read_utility_portal;
+
+	PG_TRY();
+	{
+		Utility		served = *u;
+
+		served.dest = read_before_utility(stmt, u->context, u->dest);
+		utility_execute(&served);
+	}
+	PG_FINALLY();
+	{
+		read_utility_portal = outer;
+	}
+	PG_END_TRY();
+	read_after_utility(stmt, u->context);
+}
+
+/* The entry stands even if the local commit fails. */
+static void
+decided(const NodeAnswer *answer)
+{
+	if (answer->verdict == NODE_COMMITTED)
+		token_entry_decided(answer->index, answer->timestamp);
+}
+
+static void
+subtransaction_end(int nest_level, bool is_commit)
+{
+	if (is_commit)
+		idempotency_subcommit(nest_level);
+	else
+		idempotency_subabort(nest_level);
+}
+
+static void
+transaction_end(bool is_commit)
+{
+	if (is_commit)
+		return;
+	idempotency_forget();
+	token_aborted();
+}
+
+static void
+committed(uint64 index)
+{
+	if (index != 0)
+		write_level_committed(index);
+	idempotency_committed(index != 0);
+	idempotency_forget();
+
+	/* Must come last, to report a token that includes all of the above. */
+	token_committed();
+}
+
+const Feature consistency_feature = {
+	.define_settings = define_settings,
+	.register_workers = maintenance_register_worker,
+	.before_query = read_before_query,
+	.skips_table = idempotency_skips_table,
+	.skips_schema = idempotency_skips_schema,
+	.execute_utility = execute_utility,
+	.relation_invalidated = token_key_relation_invalidated,
+	.before_seal = token_before_propose,
+	.decided = decided,
+	.subtransaction_end = subtransaction_end,
+	.transaction_end = transaction_end,
+	.committed = committed,
+	.locks_released = write_locks_released,
+	.xact_id_code = xact_id_code,
+};

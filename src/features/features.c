@@ -1,0 +1,37 @@
+/*-------------------------------------------------------------------------
+ *
+ * features.c
+ *		The list of features.
+ *
+ * Its order is that of the calls, and that of the layers: a feature may include
+ * the public headers of those before it. Sagas and registers are SQL functions
+ * only, and have nothing to register.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "feature.h"
+
+extern const Feature role_objects_feature;
+extern const Feature clock_feature;
+extern const Feature lock_feature;
+extern const Feature async_feature;
+extern const Feature consistency_feature;
+extern const Feature sequence_feature;
+extern const Feature two_phase_feature;
+extern const Feature jobs_feature;
+extern const Feature monitor_feature;
+
+const Feature *const features[] = {
+	&role_objects_feature,
+	&clock_feature,
+	&lock_feature,
+	&async_feature,
+	&consistency_feature,		/* reads wait before sequence executes a COPY */
+	&sequence_feature,
+	&two_phase_feature,			/* waits for other servers, after locks are released */
+	&jobs_feature,
+	&monitor_feature,
+	NULL
+};

@@ -1,0 +1,64 @@
+/*-------------------------------------------------------------------------
+ *
+ * sequence_feature.c
+ *		What cluster-wide sequences register (feature.h).
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "feature.h"
+#include "features/sequence/sequence_blocks.h"
+#include "features/sequence/sequences.h"
+
+static void
+after_utility(Node *stmt, bool failed)
+{
+	if (failed)
+		sequences_utility_failed();
+	else
+		sequences_after_utility(stmt);
+}
+
+static void
+execute_utility(const Utility *u)
+{
+	if (!IsA(u->pstmt->utilityStmt, CopyStmt) || !sequences_copy(u->pstmt, u->query, u->env, u->qc))
+		utility_execute(u);
+}
+
+static void
+table_event(TableEvent event, Oid relid)
+{
+	if (event == TABLE_ADDED || event == TABLE_RESTARTED)
+		sequences_note_table(relid);
+	else if (event == TABLES_SYNCED)
+		sequence_blocks_drop(InvalidOid);	/* claimed before, elsewhere in the log */
+}
+
+static void
+sequence_invalidated(void)
+{
+	sequences_relation_invalidated(InvalidOid);
+}
+
+static bool
+before_commit(void)
+{
+	sequences_before_commit();
+	return false;
+}
+
+const Feature sequence_feature = {
+	.shmem_size = sequence_blocks_shmem_size,
+	.shmem_init = sequence_blocks_shmem_init,
+	.before_utility = sequences_before_utility,
+	.after_utility = after_utility,
+	.execute_utility = execute_utility,
+	.object_access = sequences_object_access,
+	.table_event = table_event,
+	.relation_invalidated = sequences_relation_invalidated,
+	.sequence_invalidated = sequence_invalidated,
+	.before_commit = before_commit,
+	.transaction_end = sequences_transaction_end,
+};
