@@ -7,23 +7,6 @@
  */
 #include "harness.h"
 
-#include <stdarg.h>
-#include <stdio.h>
-
-bool
-check_with_text(bool cond, const char *file, int line, const char *what,...)
-{
-	va_list		args;
-	char		text[512];
-
-	if (cond)
-		return true;
-	va_start(args, what);
-	vsnprintf(text, sizeof(text), what, args);
-	va_end(args);
-	return check_at(false, file, line, text);
-}
-
 uint64_t
 next_random(uint64_t *seed)
 {

@@ -13,10 +13,7 @@
 
 #include "../tools/cases.h"
 
-/* One check; what says which one failed. Returns cond. */
-#define check(cond, ...) check_with_text((cond), __FILE__, __LINE__, __VA_ARGS__)
-extern bool check_with_text(bool cond, const char *file, int line, const char *what,...)
-			__attribute__((format(printf, 4, 5)));
+#define check CHECK_THAT
 
 /* splitmix64: the same numbers for the same seed everywhere. */
 extern uint64_t next_random(uint64_t *seed);

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * harness.h
- *		What the tests of the lock state share: checks, entries, the naive model.
+ *		What the tests of the lock state share: entries, the naive model.
  *
  *-------------------------------------------------------------------------
  */
@@ -16,18 +16,6 @@
 #include "features/lock/machine/lockstate.h"
 
 #include "../tools/cases.h"
-
-/* Where going on makes no sense: ends the program. */
-#define MUST(condition, ...) \
-	do { \
-		if (!(condition)) \
-		{ \
-			printf("%s:%d: %s: ", __FILE__, __LINE__, #condition); \
-			printf(__VA_ARGS__); \
-			printf("\n"); \
-			exit(1); \
-		} \
-	} while (0)
 
 /* ---------- entries (entries.c) ---------- */
 

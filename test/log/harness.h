@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * harness.h
- *		What the tests of the log share: checks, and small words for the API.
+ *		What the tests of the log share: small words for the API.
  *
  *-------------------------------------------------------------------------
  */
@@ -15,40 +15,10 @@
 #include "disk_env.h"
 #include "log/rlog.h"
 
+#include "../tools/cases.h"
+
 #define DIR_NAME	"log"
 #define SEGMENT		4096
-
-extern const char *current_test;
-extern int	checks_failed;
-
-#define CHECK(condition) \
-	do { \
-		if (!(condition)) \
-		{ \
-			printf("FAILED %s at %s:%d: %s\n", current_test, __FILE__, __LINE__, #condition); \
-			checks_failed++; \
-		} \
-	} while (0)
-
-#define CHECK_EQ(a, b) \
-	do { \
-		long long	a_ = (long long) (a); \
-		long long	b_ = (long long) (b); \
-		if (a_ != b_) \
-		{ \
-			printf("FAILED %s at %s:%d: %s is %lld, not %lld\n", current_test, __FILE__, \
-				   __LINE__, #a, a_, b_); \
-			checks_failed++; \
-		} \
-	} while (0)
-
-typedef struct Test
-{
-	const char *name;
-	void		(*run) (void);
-} Test;
-
-#define TEST(name) {#name, name}
 
 extern const Test tests_basic[];
 extern const Test tests_crash[];

@@ -148,7 +148,7 @@ run_workload(Run *r, uint64_t seed, int64_t die_after)
 	CHECK_EQ(make_log(r->de), RLOG_OK);
 	r->log = open_log(r->de);
 	r->de->die_after = die_after;
-	while (r->ncalls < MAX_OPS - 60 && !r->de->dead && checks_failed == 0)
+	while (r->ncalls < MAX_OPS - 60 && !r->de->dead && !case_has_failed())
 	{
 		int			before;
 		RlogIo	   *io;
@@ -219,7 +219,7 @@ crash_everywhere(bool keep_cache)
 	{
 		bool		died = true;
 
-		for (int64_t at = 0; died && checks_failed == 0; at++)
+		for (int64_t at = 0; died && !case_has_failed(); at++)
 		{
 			run_workload(&r, seed, at);
 			died = r.de->dead;

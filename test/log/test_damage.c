@@ -131,9 +131,9 @@ P32_every_byte_of_the_segments(void)
 	}
 	disk_env_free(sample);
 	CHECK(n > 2);
-	for (int f = 0; f < n && checks_failed == 0; f++)
+	for (int f = 0; f < n && !case_has_failed(); f++)
 	{
-		for (size_t at = 0; at < sizes[f] && checks_failed == 0; at += at < 400 ? 1 : 7)
+		for (size_t at = 0; at < sizes[f] && !case_has_failed(); at += at < 400 ? 1 : 7)
 		{
 			DiskEnv    *de = disk_env_new(21);
 
@@ -149,7 +149,7 @@ P32_every_byte_of_the_segments(void)
 static void
 P32_sectors_gone(void)
 {
-	for (size_t at = 0; at < SEGMENT && checks_failed == 0; at += 512)
+	for (size_t at = 0; at < SEGMENT && !case_has_failed(); at += 512)
 	{
 		DiskEnv    *de = disk_env_new(22);
 		SimInode   *inode;
@@ -167,7 +167,7 @@ P32_sectors_gone(void)
 static void
 misdirected_write(void)
 {
-	for (uint64_t seed = 1; seed <= 40 && checks_failed == 0; seed++)
+	for (uint64_t seed = 1; seed <= 40 && !case_has_failed(); seed++)
 	{
 		DiskEnv    *de = disk_env_new(seed);
 		Rlog	   *log;
@@ -202,7 +202,7 @@ every_byte_of_the_metadata(void)
 		places[n++] = 4096 + at;
 		places[n++] = 69632 + at;
 	}
-	for (int i = 0; i < n && checks_failed == 0; i++)
+	for (int i = 0; i < n && !case_has_failed(); i++)
 	{
 		DiskEnv    *de = disk_env_new(23);
 		uint64_t	term,
@@ -246,7 +246,7 @@ P34_metadata_lost(void)
 static void
 segment_file_missing(void)
 {
-	for (int which = 1; which <= 4 && checks_failed == 0; which++)
+	for (int which = 1; which <= 4 && !case_has_failed(); which++)
 	{
 		DiskEnv    *de = disk_env_new(25);
 		char		name[64];

@@ -7,8 +7,6 @@
  */
 #include "harness.h"
 
-const char *current_test = "";
-int			checks_failed = 0;
 char		last_notice[RLOG_ERROR_LEN];
 char		last_error[RLOG_ERROR_LEN];
 
@@ -113,25 +111,7 @@ open_reader(DiskEnv *de)
 int
 main(int argc, char **argv)
 {
-	const Test *const all[] = {tests_basic, tests_crash, tests_damage, tests_newer};
-	int			passed = 0,
-				failed = 0;
+	const Test *const all[] = {tests_basic, tests_crash, tests_damage, tests_newer, NULL};
 
-	for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
-	{
-		for (const Test *test = all[i]; test->name != NULL; test++)
-		{
-			if (argc > 1 && strstr(test->name, argv[1]) == NULL)
-				continue;
-			current_test = test->name;
-			checks_failed = 0;
-			test->run();
-			if (checks_failed > 0)
-				failed++;
-			else
-				passed++;
-		}
-	}
-	printf("%d passed, %d failed\n", passed, failed);
-	return failed > 0;
+	return run_tests(argc, argv, all, NULL, NULL);
 }

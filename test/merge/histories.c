@@ -20,6 +20,8 @@
 
 #include "features/async/merge.h"
 
+#include "../tools/cases.h"
+
 enum
 {
 	A, B, COUNTER, SET, HIGH, LOW, COLUMNS
@@ -528,20 +530,18 @@ int
 main(int argc, char **argv)
 {
 	int			seeds = argc > 1 ? atoi(argv[1]) : 1000;
-	int			failed = 0;
 
 	for (mistake = CORRECT; mistake < MISTAKES; mistake++)
 	{
 		int			seed = 1;
 
+		begin(mistake == CORRECT ? "members converge" : "a mistake in the model is caught");
 		while (seed <= seeds && run_history(seed))
 			seed++;
-		if (mistake == CORRECT && failure)
-			printf("seed %d: %s\n", seed, failure);
-		else if (mistake != CORRECT && !failure)
-			printf("mistake %d was not caught\n", mistake);
-		failed += (mistake == CORRECT) == (failure != NULL);
+		if (mistake == CORRECT)
+			CHECK_THAT(failure == NULL, "seed %d: %s", seed, failure);
+		else
+			CHECK_THAT(failure != NULL, "mistake %d was not caught", mistake);
 	}
-	printf("%d passed, %d failed\n", MISTAKES - failed, failed);
-	return failed > 0;
+	return report_cases();
 }

@@ -33,6 +33,9 @@
 
 #include "raft/raft.h"
 
+#define CHECKS_ARE_FATAL
+#include "../tools/cases.h"
+
 #define MAX_NODES	9
 #define T_US		INT64_C(1000000)	/* election timeout */
 #define HB_US		INT64_C(100000)
@@ -142,34 +145,6 @@ extern bool quorum_oracle;		/* off where a test wipes a disk */
 
 extern Ids	ids_of(const int *list);
 extern bool ids_have(Ids ids, uint32_t id);
-
-/* ---------- tests ---------- */
-
-typedef struct Test
-{
-	const char *name;
-	void		(*run) (void);
-} Test;
-
-#define TEST(name) {#name, name}
-
-extern void fail_at(const char *file, int line, const char *format,...)
-			__attribute__((format(printf, 3, 4), noreturn));
-extern void trace(const char *format,...) __attribute__((format(printf, 1, 2)));
-
-#define CHECK(condition) \
-	do { \
-		if (!(condition)) \
-			fail_at(__FILE__, __LINE__, "%s", #condition); \
-	} while (0)
-
-#define CHECK_EQ(a, b) \
-	do { \
-		long long	a_ = (long long) (a); \
-		long long	b_ = (long long) (b); \
-		if (a_ != b_) \
-			fail_at(__FILE__, __LINE__, "%s is %lld, not %s = %lld", #a, a_, #b, b_); \
-	} while (0)
 
 /* ---------- nodes ---------- */
 

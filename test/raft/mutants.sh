@@ -31,8 +31,8 @@ while IFS='|' read -r name file edit; do
 		continue
 	fi
 	objects=()
-	for o in "$BUILD"/gcc/*.o; do
-		[ "$o" = "$BUILD/gcc/${file%.c}.o" ] || objects+=("$o")
+	for o in "$BUILD"/gcc/*/*/*.o; do
+		[ "$o" = "$BUILD/gcc/src/raft/${file%.c}.o" ] || objects+=("$o")
 	done
 	gcc -o "$work/tests" "$work/$name.o" "${objects[@]}" || exit 2
 	own=${name%%-*}

@@ -19,8 +19,6 @@
 
 #include <ctype.h>
 #include <stdarg.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #define MAX_WORDS 64
 
@@ -33,44 +31,8 @@ typedef struct Line
 	int			at;				/* next word to be read */
 } Line;
 
-#define TRACE_LINES 200
-
 static Line line;
 static int	lines_run;
-static char trace_lines[TRACE_LINES][300];
-static unsigned long ntrace;
-
-/* ---------- what the harness wants of whoever uses it ---------- */
-
-void
-trace(const char *format,...)
-{
-	va_list		args;
-
-	va_start(args, format);
-	vsnprintf(trace_lines[ntrace++ % TRACE_LINES], sizeof(trace_lines[0]), format, args);
-	va_end(args);
-}
-
-/* file and number are those of the check; the story's line is what people want. */
-void
-fail_at(const char *file, int number, const char *format,...)
-{
-	va_list		args;
-	unsigned long first = ntrace > TRACE_LINES ? ntrace - TRACE_LINES : 0;
-
-	for (unsigned long i = first; i < ntrace; i++)
-		printf("    %s\n", trace_lines[i % TRACE_LINES]);
-	printf("%s:%d: ", line.file, line.number);
-	va_start(args, format);
-	vprintf(format, args);
-	va_end(args);
-	if (file != line.file)
-		printf("   (%s:%d)", file, number);
-	printf("\n");
-	fflush(NULL);
-	_exit(1);
-}
 
 static void __attribute__((noreturn, format(printf, 1, 2)))
 bad(const char *format,...)
@@ -940,8 +902,9 @@ split_line(char *text)
 }
 
 static void
-run_file(const char *path)
+run_file(const void *arg)
 {
+	const char *path = arg;
 	FILE	   *file = fopen(path, "r");
 	char		text[4096];
 
@@ -969,31 +932,7 @@ run_file(const char *path)
 int
 main(int argc, char **argv)
 {
-	int			passed = 0,
-				failed = 0;
-
 	for (int i = 1; i < argc; i++)
-	{
-		pid_t		pid;
-		int			status;
-
-		fflush(NULL);
-		pid = fork();
-		if (pid == 0)
-		{
-			run_file(argv[i]);
-			fflush(NULL);
-			_exit(0);
-		}
-		if (pid > 0 && waitpid(pid, &status, 0) == pid && WIFEXITED(status) &&
-			WEXITSTATUS(status) == 0)
-		{
-			passed++;
-			continue;
-		}
-		failed++;
-		printf("not ok %s\n", argv[i]);
-	}
-	printf("%d passed, %d failed\n", passed, failed);
-	return failed > 0;
+		(void) run_apart(argv[i], run_file, argv[i]);
+	return report_cases();
 }
