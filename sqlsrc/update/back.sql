@@ -15,6 +15,7 @@ $$;
 
 DELETE FROM quorum._local_table WHERE rel = 'quorum._added_table'::regclass;
 DELETE FROM quorum._local_table WHERE rel = 'quorum.register_floor'::regclass;
+DELETE FROM quorum._local_table WHERE rel = 'quorum._catch_up'::regclass;
 
 -- 90_old_names.sql
 DROP VIEW quorum.stat_replication, quorum.join_progress;

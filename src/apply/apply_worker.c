@@ -59,6 +59,7 @@
 #include "membership/tablesync.h"
 #include "rows/tables.h"
 #include "log/rlog.h"
+#include "rows/schema_log.h"
 
 #define BATCH_ENTRIES		256
 #define BATCH_BYTES			(Size) (1024 * 1024)
@@ -235,6 +236,8 @@ static void
 apply_data(const RlogRecord *entry, Batch *batch)
 {
 	WsReader	rd;
+	WsReader	whole;
+	bool		has_statements = false;
 	RaftXactId	xact_id;
 
 	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
@@ -242,6 +245,9 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	replication_note_entry(xact_id.node);
 	if (entry->index == skipped_index)
 	{
+		/* The other members have run its statements, and so must one that catches up from here. */
+		if (ws_read_open(&rd, entry->data, entry->len) && rd.kind == WS_KIND_TRANSACTION)
+			schema_log_note(rd, xact_id.node);
 		ddl_lock_entry_applied(xact_id);
 		batch->has_effect = true;	/* the origin must advance regardless */
 		batch->closed = true;
@@ -254,6 +260,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	}
 	if (!ws_read_open(&rd, entry->data, entry->len))
 		report_unreadable_entry(entry->index, rd.error, rd.newer);
+	whole = rd;
 	limit_evaluation(0);
 	apply_rows_entry(&rd);
 	while (ws_read_record(&rd, record))
@@ -273,6 +280,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 			case 'X':
 				apply_rows_end();
 				limit_evaluation(statement_duration_ms(batch->timestamp));
+				has_statements |= schema_log_keeps(record);
 				apply_schema_record(&rd);
 				batch->closed = true;
 				batch->statements++;
@@ -312,6 +320,8 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	}
 	if (rd.error)
 		report_unreadable_entry(entry->index, rd.error, rd.newer);
+	if (has_statements)
+		schema_log_note(whole, xact_id.node);
 	apply_rows_entry_done();
 	ddl_lock_entry_applied(xact_id);
 	batch->has_effect = true;
@@ -566,6 +576,20 @@ apply_from(uint64 first)
 
 /* ---------- what else there is to do ---------- */
 
+void
+apply_missed_statements(uint64 index, uint32 origin_node, TimestampTz committed, const void *data, Size len)
+{
+	RlogRecord	entry = {.index = index,.data = data,.len = len};
+	RaftXactId	xact_id = {.node = origin_node};
+	RaftTimestamp timestamp = {.physical_us = committed};
+	Batch		batch = {0};
+
+	memcpy(entry.xact_id, &xact_id, sizeof(xact_id));
+	memcpy(entry.timestamp, &timestamp, sizeof(timestamp));
+	apply_data(&entry, &batch);
+	apply_rows_end();
+}
+
 /* Publish how far WAL is flushed, which allows log truncation. */
 static void
 publish_flushed(void)
@@ -652,6 +676,7 @@ main_loop(void)
 	for (;;)
 	{
 		uint64		first;
+		uint64		least;
 		int64		now_us;
 		long		wait;
 		long		version_wait;
@@ -670,6 +695,8 @@ main_loop(void)
 			kinds_forget();		/* a table sync brings tables of its own */
 			indexjob_recheck();
 			(void) cluster_version_read();
+			if (!node_tablesync_wanted(&least))
+				report_success();	/* an entry that has failed is behind us */
 			continue;
 		}
 		if (kinds_want_hand_over())

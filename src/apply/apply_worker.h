@@ -57,6 +57,9 @@ extern long cluster_version_work(void);
 extern void apply_undecided(RaftXactId xact_id, const void *data, Size len);
 extern void apply_undecided_commit(uint64 index, TimestampTz commit_time);
 
+/* A row of quorum._schema_log, in the current transaction of a table sync. */
+extern void apply_missed_statements(uint64 index, uint32 origin_node, TimestampTz committed, const void *data, Size len);
+
 /* For a table sync, which runs in the apply worker. The first belongs in a PG_CATCH block. */
 extern ErrorData *apply_clean_up_after_error(void);
 extern void apply_pause_ms(int64 duration_ms);

@@ -32,6 +32,7 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "node/session.h"
+#include "rows/schema_log.h"
 
 static RepOriginId cached_origin = InvalidRepOriginId;
 static uint64 armed_index = 0;
@@ -163,6 +164,7 @@ ordercommit_arm(uint64 index, TimestampTz timestamp)
 				 errmsg("replication origin \"%s\" does not exist", REPLICATION_ORIGIN_NAME),
 				 errdetail("It records which entries of the log are applied on this server."),
 				 errhint("Restart this server: the apply worker creates it.")));
+	schema_log_store(index, timestamp);
 	if (!exit_registered)
 	{
 		on_shmem_exit(at_exit, (Datum) 0);

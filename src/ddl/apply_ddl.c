@@ -56,6 +56,7 @@
 #include "lib/unreadable.h"
 #include "membership/tablesync.h"
 #include "rows/tables.h"
+#include "rows/schema_log.h"
 
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 
@@ -574,6 +575,8 @@ adapt_alter(AlterTableStmt *stmt)
 				adapt_constraint(lfirst(constraint));
 		else if (command->subtype == AT_ValidateConstraint && apply_rows_are_checked)
 			mark_table_validated(stmt->relation, command->name);
+		else if (command->subtype == AT_DetachPartition && tables_id_of_oid(RangeVarGetRelid(stmt->relation, NoLock, true)) != 0)
+			schema_log_note_release(RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, true));
 		else if (command->subtype == AT_SetTableSpace && !OidIsValid(get_tablespace_oid(command->name, true)))
 			stmt->cmds = foreach_delete_current(stmt->cmds, lc);
 	}
@@ -583,6 +586,33 @@ adapt_alter(AlterTableStmt *stmt)
 	 * the user
 	 */
 	stmt->cmds = list_concat(defaults, stmt->cmds);
+}
+
+/* Our value may lie outside of new bounds. The table sync sets it afterwards, unless the sequence is this member's own. */
+static void
+adapt_stale_sequence(AlterSeqStmt *stmt)
+{
+	Oid			relid = RangeVarGetRelid(stmt->sequence, NoLock, true);
+	Oid			table;
+	int32		column;
+	bool		has_bounds = false;
+	ListCell   *lc;
+
+	if (!OidIsValid(relid) || get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT)
+		return;
+	foreach(lc, stmt->options)
+	{
+		const char *name = lfirst_node(DefElem, lc)->defname;
+
+		if (strcmp(name, "restart") == 0)
+			return;
+		has_bounds |= strcmp(name, "minvalue") == 0 || strcmp(name, "maxvalue") == 0 || strcmp(name, "as") == 0;
+	}
+	if ((sequenceIsOwned(relid, DEPENDENCY_AUTO, &table, &column) || sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &table, &column)) &&
+		tables_id_of_oid(table) == 0)
+		return;
+	if (has_bounds)
+		stmt->options = lappend(stmt->options, makeDefElem("restart", NULL, -1));
 }
 
 /*
@@ -605,6 +635,10 @@ apply_adapt_statement(PlannedStmt *pstmt)
 		case T_AlterDomainStmt:
 			if (apply_rows_are_checked && !adapt_domain((AlterDomainStmt *) stmt))
 				return NULL;
+			break;
+		case T_AlterSeqStmt:
+			if (schema_log_is_replaying())
+				adapt_stale_sequence((AlterSeqStmt *) stmt);
 			break;
 		case T_CreateStmt:
 			adapt_tablespace(&((CreateStmt *) stmt)->tablespacename);

@@ -61,6 +61,7 @@
 #include "membership/tablesync.h"
 #include "lib/internal_sql.h"
 #include "rows/tables.h"
+#include "rows/schema_log.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_table);
 PG_FUNCTION_INFO_V1(quorum_remove_table);
@@ -773,7 +774,7 @@ quorum_do_add_table(PG_FUNCTION_ARGS)
 		check_empty(rel);
 	rel = drop_leftover_triggers(rel);
 	register_table(table_id, rel);
-	if (staged)
+	if (staged && !schema_log_is_replaying())
 		staged_rows_apply(PG_GETARG_DATUM(4), PG_GETARG_INT32(5), table_id);
 	rel = table_command_make_triggers(table_id, rel, false);
 	relation_close(rel, NoLock);
@@ -788,6 +789,7 @@ table_command_remove_here(uint32 table_id)
 
 	if (rel)
 	{
+		schema_log_note_release(relid);
 		rel = drop_triggers(rel);
 		relation_close(rel, NoLock);
 	}

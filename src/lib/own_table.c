@@ -45,6 +45,7 @@ static const TableShape shapes[] = {
 		{INT8OID, TIMESTAMPTZOID, INT8OID, JSONBOID, TEXTOID, BOOLOID, INT8OID, JSONBOID,
 	JSONBOID, JSONBOID, JSONBOID, HLC_COLUMN, HLC_COLUMN, TEXTOID}},
 	{"replicated_table", false, {INT4OID, OIDOID}},
+	{"_schema_log", true, {INT8OID, TIMESTAMPTZOID, INT8OID, BYTEAOID}},
 	{"token_key", false, {INT4OID, BYTEAOID}},
 };
 

@@ -18,13 +18,17 @@
  * records that index, and the apply worker skips this table's changes up to
  * there. All of this commits atomically with the entry.
  *
+ * A schema statement must not run on rows that already reflect it. So the table
+ * is never ahead of one that concerns it: such a repair fails.
+ *
  * Applying pauses on the target during the copy. On failure the repair is
  * rolled back, the error is recorded and the entry counts as applied, so a
  * failed repair never stops a member.
  *
  * A member that has stopped applying would never reach such an entry. There
  * the session asks the apply worker directly (ResyncShared), which repairs the
- * table at its current position.
+ * table at its current position. If schema statements lie between that and the
+ * source, the whole member catches up by a table sync instead.
  *
  * Afterwards a cluster query fetches the result and all members' digests.
  *
@@ -60,6 +64,7 @@
 #include "membership/repair.h"
 #include "rows/tables.h"
 #include "membership/verify.h"
+#include "membership/log_search.h"
 
 PG_FUNCTION_INFO_V1(quorum_resync_table);
 PG_FUNCTION_INFO_V1(quorum_do_resync);
@@ -274,16 +279,33 @@ check_source_definition(TablesyncSource *source, uint32 table_id, const char *de
 				 errhint("A schema change may be in progress; try again.")));
 }
 
+/* A table sync would bring all of its tables. */
+static void
+check_source_is_sound(TablesyncSource *source, uint32 table_id, uint32 node)
+{
+	MemberRows *rows = member_query(source->conn,
+									psprintf("SELECT rel FROM quorum.difference JOIN quorum.tables USING (table_id) "
+											 "WHERE node_id = %u AND table_id <> %u", node, table_id));
+
+	if (rows->n > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("all tables have to be copied, but table %s differs on member \"%s\"", member_value(rows, 0, 0), source->sql.name),
+				 errdetail("Repair that first, or name another source.")));
+}
+
 /*
  * Copy the table from member `node` as of index `least` or later, and return
- * the actual index in *until. Returns a description of the changes.
+ * the actual index in *until. Returns a description of the changes, or NULL if
+ * may_sync and a table sync has been ordered.
  */
 static char *
-repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)
+repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *until)
 {
 	Oid			relid = tables_oid_of(table_id);
 	NodeSqlAddress sql;
 	TablesyncSource source;
+	uint64		statement;
 	uint64		deleted;
 	uint64		inserted;
 	SavedRole	saved;
@@ -296,6 +318,19 @@ repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)
 	tablesync_source_open(&source, &sql);
 	LockRelationOid(relid, RowExclusiveLock);
 	tablesync_source_begin(&source, least);
+	statement = log_search_statement(least + 1, source.point.index, may_sync ? 0 : table_id);
+	if (statement != 0 && may_sync)
+	{
+		check_source_is_sound(&source, table_id, node);
+		tablesync_order(&source, node);
+		member_disconnect(source.conn);
+		return NULL;
+	}
+	if (statement != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("member \"%s\" has already changed the table's schema, in entry " UINT64_FORMAT, sql.name, statement),
+				 errdetail("Try again when this member has applied that entry. If it cannot, replace the member.")));
 	check_source_definition(&source, table_id, tablesync_describe_here("quorum._table_definition", relid));
 
 	internal_sql_begin(&saved);
@@ -313,7 +348,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, uint64 *until)
  * transaction, after entry `index`.
  */
 static bool
-try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
+try_repair(uint32 table_id, uint32 node, uint64 index, bool may_sync, char *message)
 {
 	Subxact		subxact;
 	volatile bool good = false;
@@ -322,7 +357,9 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
 	subxact_begin(&subxact);
 	PG_TRY();
 	{
-		strlcpy(message, repair_table(table_id, node, index, until), MESSAGE_LEN);
+		const char *changes = repair_table(table_id, node, index, may_sync, until);
+
+		strlcpy(message, changes != NULL ? changes : "", MESSAGE_LEN);
 		subxact_end(&subxact, true);
 		good = true;
 	}
@@ -340,6 +377,8 @@ try_repair(uint32 table_id, uint32 node, uint64 index, char *message)
 		FreeErrorData(edata);
 	}
 	PG_END_TRY();
+	if (good && message[0] == '\0')
+		return true;			/* the table sync follows */
 	/* a failed try leaves the table, and what is applied to it, as they are */
 	repair_remember(table_id, index, good ? *until : 0, good, message);
 	ereport(LOG,
@@ -363,7 +402,7 @@ quorum_do_resync(PG_FUNCTION_ARGS)
 	logentry_require_applying("_resync");
 	if ((uint32) PG_GETARG_INT64(1) == node_id())
 		(void) try_repair((uint32) PG_GETARG_INT32(0), (uint32) PG_GETARG_INT64(2),
-						  logentry_current_index() - 1, message);
+						  logentry_current_index() - 1, false, message);
 	PG_RETURN_VOID();
 }
 
@@ -415,7 +454,7 @@ repair_requested_here(void)
 	PG_TRY();
 	{
 		jobworker_start_xact();
-		good = try_repair(table_id, source, node_applied_index(), message);
+		good = try_repair(table_id, source, node_applied_index(), cluster_version_at_least(PGQ_V1_1), message);
 		jobworker_commit_xact();
 		finish_local_repair(request, good ? "" : message);
 	}
@@ -517,6 +556,23 @@ repair_here(uint32 table_id, uint32 source)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the table could not be repaired on this member"),
 				 errdetail("%s", message)));
+}
+
+/* If the repair has turned into one. */
+static void
+wait_for_table_sync(void)
+{
+	uint64		least;
+
+	while (node_tablesync_wanted(&least))
+	{
+		if (pg_atomic_read_u32(&tablesync_shared->is_stuck) != 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the table sync that is to repair this member keeps failing"),
+					 errhint("It continues in the background; quorum.health says why it fails.")));
+		node_pause(20L);
+	}
 }
 
 /* ---------- resync_table ---------- */
@@ -713,6 +769,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 					 errmsg("this member has stopped applying the log"),
 					 errhint("Call quorum.resync_table on another member, or for this one.")));
 		repair_here(table_id, source->node_id);
+		wait_for_table_sync();
 		PG_RETURN_VOID();
 	}
 	foreach(lc, targets)

@@ -24,7 +24,6 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
-#include "utils/memutils.h"
 
 #include "apply/apply.h"
 #include "rows/capture.h"
@@ -34,6 +33,7 @@
 #include "lib/internal_sql.h"
 #include "log/rlog.h"
 #include "membership/skip_entry.h"
+#include "membership/log_search.h"
 
 PG_FUNCTION_INFO_V1(quorum_skip_entry);
 PG_FUNCTION_INFO_V1(quorum_do_skip_entry);
@@ -43,40 +43,11 @@ PG_FUNCTION_INFO_V1(quorum_do_skip_entry);
 
 /* ---------- reading the log ---------- */
 
-/* Arrays for any record; in TopMemoryContext, made once. */
-static WsRecord *
-record_buffer(void)
-{
-	static WsRecord *record = NULL;
-	MemoryContext old;
-
-	if (record == NULL)
-	{
-		old = MemoryContextSwitchTo(TopMemoryContext);
-		record = apply_make_record();
-		MemoryContextSwitchTo(old);
-	}
-	return record;
-}
-
-static RlogReader *
-open_log(void)
-{
-	RlogReader *reader = NULL;
-	char		error[RLOG_ERROR_LEN] = "";
-	char	   *dir = node_log_dir();
-
-	if (rlog_reader_open(rlog_env_posix(), dir, &reader, error) != RLOG_OK)
-		reader = NULL;
-	pfree(dir);
-	return reader;
-}
-
 /* Does this entry tell this member to skip entry `index`? */
 static bool
 orders_skip(const RlogRecord *entry, uint64 index)
 {
-	WsRecord   *record = record_buffer();
+	WsRecord   *record = log_search_record();
 	WsReader	rd;
 	char		buf[128];
 	size_t		at;
@@ -114,7 +85,7 @@ skip_is_ordered(uint64 index)
 	}
 	for (int i = 0; i < SEARCH_ENTRIES && !ordered && searched < last; i++)
 	{
-		if (reader == NULL && (reader = open_log()) == NULL)
+		if (reader == NULL && (reader = log_search_open()) == NULL)
 			return false;
 		/* committed, but maybe not here yet */
 		if (rlog_reader_get(reader, searched + 1, last, &entry, error) != RLOG_OK)
@@ -131,18 +102,6 @@ skip_is_ordered(uint64 index)
 
 /* ---------- what the entry had changed ---------- */
 
-/* Does it carry the key of the whole table, as schema changes do? */
-static bool
-excludes_table(const WsReader *rd, uint32 table_id)
-{
-	uint64		key = keys_seed(table_id, 'T');
-
-	for (uint32_t i = 0; i < rd->nkeys; i++)
-		if (ws_read_key(rd, i).key == key)
-			return ws_read_key(rd, i).exclusive;
-	return false;
-}
-
 static List *
 tables_of_statement(const WsReader *rd, List *ids)
 {
@@ -156,7 +115,7 @@ tables_of_statement(const WsReader *rd, List *ids)
 		uint32		table_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
 		MemoryContext old = MemoryContextSwitchTo(caller);
 
-		if (excludes_table(rd, table_id))
+		if (log_search_excludes_table(rd, table_id))
 			ids = list_append_unique_int(ids, (int) table_id);
 		MemoryContextSwitchTo(old);
 	}
@@ -168,7 +127,7 @@ tables_of_statement(const WsReader *rd, List *ids)
 static char *
 tables_of(WsReader *rd)
 {
-	WsRecord   *record = record_buffer();
+	WsRecord   *record = log_search_record();
 	List	   *ids = NIL;
 	StringInfoData text;
 	ListCell   *lc;
@@ -203,7 +162,7 @@ tables_of(WsReader *rd)
 static char *
 read_changed_tables(uint64 index, bool everywhere)
 {
-	RlogReader *reader = open_log();
+	RlogReader *reader = log_search_open();
 	char		error[RLOG_ERROR_LEN] = "";
 	char	   *tables = NULL;
 	RlogRecord	entry;
@@ -331,6 +290,9 @@ quorum_do_skip_entry(PG_FUNCTION_ARGS)
 					 "SELECT t, n, m, $1, '{true}', $2 FROM unnest($3) t, unnest($4, $5) AS d (n, m) "
 					 "ON CONFLICT (table_id, node_id) DO UPDATE SET skipped = excluded.skipped",
 					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
+	if (PG_GETARG_INT64(1) == 0 && catalog_version_at_least(PGQ_V1_1))
+		internal_sql_run("UPDATE quorum._schema_log SET statements = '' WHERE entry = $1 AND statements IS NOT NULL",
+						 1, types, values, NULL, SPI_OK_UPDATE);
 	internal_sql_end(&saved);
 	ereport(LOG,
 			(errmsg("pg_quorum: entry " UINT64_FORMAT " of the log was skipped by an administrator: %s",

@@ -15,8 +15,7 @@
  * any entry's commit. The Raft worker then continues the log from there and
  * removes the marker.
  *
- * A member that has merely fallen behind keeps serving reads; see
- * tablesync_catchup.c.
+ * For a member that has tables already, see tablesync_catchup.c.
  *
  * We retry until the sync succeeds or is no longer needed, each time with the
  * next suitable source. quorum.status shows the last failure.
@@ -49,14 +48,18 @@
 #include "membership/tablesync_internal.h"
 #include "membership/tablesync_stale.h"
 #include "rows/tables.h"
+#include "ddl/ddl.h"
+#include "lib/subxact.h"
 
 #define SOURCE_WAIT_MS		100
 #define RETRY_FIRST_MS		200
 #define RETRY_LAST_MS		10000
+#define PATIENCE_FAILURES	8	/* some 25 s */
 #define DONE_RETRY_MS		100
 #define STATEMENTS_PER_XACT	16
 
 static int	failures = 0;		/* in a row */
+static uint32 preferred_source = 0; /* of a repair */
 
 /* ---------- the last transaction ---------- */
 
@@ -253,6 +256,14 @@ load_fresh(TablesyncSource *source)
 
 /* ---------- choosing, trying, failing ---------- */
 
+void
+tablesync_order(const TablesyncSource *source, uint32 node)
+{
+	Assert(source->point.index > node_applied_index());
+	node_tablesync_require(&source->point);
+	preferred_source = node;
+}
+
 /* The next member, round-robin, that has applied enough. False: none now. */
 static bool
 choose_source(uint64 least, NodeSqlAddress *sql)
@@ -266,6 +277,9 @@ choose_source(uint64 least, NodeSqlAddress *sql)
 			sources[good++] = sources[i];
 	if (good > 0)
 		*sql = sources[failures % good].sql;
+	for (int i = 0; i < good; i++)
+		if (sources[i].id == preferred_source)
+			*sql = sources[i].sql;
 	pfree(sources);
 	return good > 0;
 }
@@ -285,7 +299,7 @@ tablesync_load(const NodeSqlAddress *sql, uint64 least)
 	tablesync_begin();			/* for the name of this server's superuser */
 	tablesync_source_open(&source, sql);
 	tablesync_end();
-	if (tablesync_adopt(&source))
+	if (preferred_source == 0 && tablesync_adopt(&source))
 	{
 		member_disconnect(source.conn);
 		tablesync_guard_over();
@@ -304,10 +318,25 @@ tablesync_load(const NodeSqlAddress *sql, uint64 least)
 	if (node_applied_index() == 0)
 		load_fresh(&source);
 	else
-		tablesync_replace(&source);
+		tablesync_catch_up(&source);
 	tablesync_created_end();
 	tablesync_guard_over();
 	tablesync_show_phase(TABLESYNC_LOG);
+}
+
+/* A member that cannot catch up is stopped, as one that cannot apply an entry, and does not serve. */
+static void
+set_stuck(const char *reason)
+{
+	if (pg_atomic_exchange_u32(&tablesync_shared->is_stuck, reason != NULL) != 0 || reason != NULL)
+		node_apply_stopped(reason != NULL ? node_applied_index() + 1 : 0, reason);
+}
+
+static bool
+may_pass(int sqlstate)
+{
+	return failures < PATIENCE_FAILURES &&
+		(error_is_transient(sqlstate) || ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_CONNECTION_EXCEPTION);
 }
 
 static void
@@ -320,6 +349,8 @@ report_failure(const ErrorData *edata)
 	snprintf(reason, sizeof(reason), TABLESYNC_FAILED "%s%s%s", edata->message,
 			 edata->detail ? ". " : "", edata->detail ? edata->detail : "");
 	node_apply_detail(reason);
+	if (node_applied_index() != 0 && !may_pass(edata->sqlerrcode))
+		set_stuck(reason);
 	if (failures > 1 && strcmp(reason, last) == 0)
 		return;
 	strlcpy(last, reason, sizeof(last));
@@ -359,7 +390,11 @@ tablesync_iteration(void)
 	volatile bool good = true;
 
 	if (!node_tablesync_wanted(&least))
+	{
+		failures = 0;
+		set_stuck(NULL);
 		return false;
+	}
 	if (tablesync_context == NULL)
 		tablesync_context = AllocSetContextCreate(TopMemoryContext, "tablesync", ALLOCSET_DEFAULT_SIZES);
 	MemoryContextSwitchTo(tablesync_context);
@@ -370,7 +405,8 @@ tablesync_iteration(void)
 		return true;
 	}
 	pgstat_report_activity(STATE_RUNNING, "table sync");
-	node_apply_detail(failures == 0 ? "table sync is in progress" : NULL);
+	if (node_stopped_index() == 0)
+		node_apply_detail(failures == 0 ? "table sync is in progress" : NULL);
 	PG_TRY();
 	{
 		tablesync_load(&sql, least);
@@ -384,6 +420,7 @@ tablesync_iteration(void)
 		tablesync_copy_stop();
 		member_disconnect_all();
 		node_tablesync_over();
+		(void) temp_conflict_resolve(edata);
 		report_failure(edata);
 		FreeErrorData(edata);
 		good = false;
@@ -396,6 +433,8 @@ tablesync_iteration(void)
 	if (good)
 	{
 		failures = 0;
+		preferred_source = 0;
+		set_stuck(NULL);
 		node_apply_detail(NULL);
 	}
 	else

@@ -38,9 +38,15 @@ tablesync_adopt(TablesyncSource *source)
 {
 	NodeTablesyncPoint point = {.index = node_applied_index()};
 	MemberRows *rows;
+	bool		is_closed;
 
 	if (point.index == 0 || !node_tablesync_may_adopt())
 		return false;
+	tablesync_begin();
+	is_closed = tablesync_is_closed();
+	tablesync_end();
+	if (is_closed)
+		return false;			/* its tables are at no entry */
 
 	/* its log may begin further up, from a former attempt with a table sync */
 	if (point.index + 1 < node_log_first_index())

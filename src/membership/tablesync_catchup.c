@@ -1,57 +1,49 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_catchup.c
- *		Table sync for a member that has fallen behind the other members' logs.
+ *		Table sync for a member that has tables: it has fallen behind the other
+ *		members' logs, or is being repaired.
  *
- * Its tables are old but consistent, and stay readable. The whole sync is
- * therefore one transaction: readers see the old state or the new, never a
- * mixture, and a crash or error leaves the old state.
+ * We replay the schema statements that it has missed (tablesync_replay.c), load
+ * each table's rows into a new heap and swap that in, as CLUSTER does, and
+ * compare the schema with the source's.
  *
- * If a table has the same definition as at the source
- * (quorum._table_fingerprint), we load its rows into a new heap and swap it in
- * at the end, as CLUSTER does. Readers are locked out only for the swap and
- * the index rebuild.
+ * Without missed statements all of that is one transaction, if it fits the lock
+ * table. Readers then see the old state or the new, and a crash leaves the old.
  *
- * If we missed schema changes, the table is dropped and recreated from the
- * source's dump, as are tables with foreign keys to it; these stay locked from
- * then on. We never drop an object that is not replicated, so a dependent
- * local view, for example, blocks the sync until it is removed.
+ * Otherwise we first close the tables (tablesync_guard.c), since the states in
+ * between are none that the log has had. The marker file is written before
+ * that commits. After a crash or error the member thus stays closed and applies
+ * nothing, until an attempt has reached its last transaction.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_index.h"
 #include "commands/cluster.h"
 #include "miscadmin.h"
-#include "nodes/makefuncs.h"
-#include "parser/parse_type.h"
+#include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
-#include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
-#include "ddl/ddl.h"
-#include "rows/capture.h"
-#include "compat.h"
 #include "apply/apply.h"
 #include "lib/backend_util.h"
 #include "lib/user_code.h"
-#include "membership/tablesync.h"
 #include "membership/tablesync_internal.h"
-#include "membership/tablesync_stale.h"
 #include "rows/tables.h"
 
-/* What happens to a replicated table. */
-typedef struct Replacement
-{
-	const TablesyncSource *source;
-	List	   *recreate;		/* numbers of tables to be made (again) */
-	List	   *swaps;			/* of Swap */
-} Replacement;
+#define LOCKS_PER_TABLE		8	/* two heaps with TOAST and types; without indexes */
+#define TABLES_PER_XACT		8	/* when closed */
+
+/* Up to this size, adding to indexes is cheaper than creating a heap and rebuilding them. */
+#define LOAD_IN_PLACE_BYTES	(256 * 1024)
 
 typedef struct Swap
 {
@@ -59,149 +51,179 @@ typedef struct Swap
 	Oid			new_heap;
 } Swap;
 
-/* ---------- what is to be done ---------- */
+/* ---------- when the missed statements are not to be had ---------- */
 
+/* The first replicated table that is not defined as at the source; NULL if there is none. */
+static char *
+differing_table(const TablesyncSource *source)
+{
+	MemberRows *rows = member_query(source->conn,
+									"SELECT table_id, format('%I.%I', schema_name, table_name), quorum._table_fingerprint(rel) "
+									"FROM quorum.tables");
+	StringInfoData ids;
+
+	initStringInfo(&ids);
+	for (int i = 0; i < rows->n; i++)
+	{
+		Oid			relid = tables_oid_of((uint32) strtoul(member_value(rows, i, 0), NULL, 10));
+
+		if (!OidIsValid(relid) || strcmp(tablesync_describe_here("quorum._table_fingerprint", relid), member_value(rows, i, 2)) != 0)
+			return psprintf("table %s", member_value(rows, i, 1));
+		appendStringInfo(&ids, ",%s", member_value(rows, i, 0));
+	}
+	return internal_sql_get_result(psprintf("SELECT 'table ' || rel FROM quorum.tables WHERE table_id <> ALL ('{0%s}') LIMIT 1", ids.data));
+}
+
+/* Rows alone will do only if the statements have changed nothing. */
+static void
+require_same_schema(const TablesyncSource *source, TablesyncMissed missed)
+{
+	char	   *object = differing_table(source);
+
+	if (object != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 missed == MISSED_NEVER_KEPT ? errmsg("this member has missed schema changes, which version 1.0 does not keep") :
+				 missed == MISSED_PRUNED ? errmsg("this member has missed more schema changes than quorum.max_schema_log_size keeps") :
+				 errmsg("this member has had schema changes that member \"%s\" has not", source->sql.name),
+				 errdetail("It has to be replaced: %s differs.", object),
+				 errhint("Give this server a new data directory, and let it join with replace => true.")));
+}
+
+/* ---------- closing ---------- */
+
+/* Half of it: sessions go on meanwhile. */
 static bool
-is_same(const TablesyncRelation *root, Oid relid)
+fits_lock_table(const TablesyncSource *source)
 {
-	return OidIsValid(relid) && relid_by_name(root->schema, root->name) == relid &&
-		strcmp(tablesync_describe_here("quorum._table_fingerprint", relid), root->fingerprint) == 0;
+	int64		indexes = strtoi64(internal_sql_get_result(psprintf("SELECT count(*) FROM pg_index WHERE indrelid >= %u",
+																	FirstNormalObjectId)), NULL, 10);
+
+	return (int64) list_length(source->units) * LOCKS_PER_TABLE + indexes < (int64) max_locks_per_xact * MaxBackends / 2;
 }
 
-/* Tables whose foreign keys prevent dropping those in the list. */
+/* Ends the transaction. */
 static void
-add_referencing(Replacement *plan)
+close_tables(const TablesyncSource *source)
 {
-	for (bool more = true; more;)
-	{
-		ListCell   *lc;
-
-		more = false;
-		foreach(lc, plan->source->relations)
-		{
-			const TablesyncRelation *root = lfirst(lc);
-			Oid			relid;
-			ListCell   *target;
-
-			if (!root->is_root || list_member_int(plan->recreate, (int) root->table_id))
-				continue;
-			relid = tables_oid_of(root->table_id);
-			foreach(target, plan->recreate)
-			{
-				Oid			dropped = tables_oid_of((uint32) lfirst_int(target));
-
-				if (OidIsValid(dropped) && OidIsValid(relid) &&
-					internal_sql_get_result(psprintf("SELECT 1 FROM pg_constraint WHERE contype = 'f' "
-													 "AND conrelid = %u AND confrelid = %u LIMIT 1", relid, dropped)))
-				{
-					plan->recreate = lappend_int(plan->recreate, (int) root->table_id);
-					more = true;
-					break;
-				}
-			}
-		}
-	}
+	node_tablesync_require(&source->point);
+	Assert(node_tablesync_is_marked());
+	/* Leave the merge worker nothing that it could write into them. */
+	(void) internal_sql_get_result("SELECT quorum._async_settle()");
+	tablesync_guard_close();
+	tablesync_end();
 }
 
-/* Replicated here, and not there: dropped or removed from the cluster meanwhile. */
+/* ---------- rows ---------- */
+
+/* quorum._sequence_positions() leaves out those of a table that is not replicated. */
 static void
-release_former_tables(Replacement *plan, List **to_drop)
+copy_owned_sequences(const TablesyncSource *source, const char *table)
 {
-	char	   *list = internal_sql_get_result("SELECT array_agg(table_id::text) FROM quorum.replicated_table r "
-											   "JOIN pg_class c ON c.oid = r.relid");
-	ListCell   *lc;
+	MemberRows *rows = member_query(source->conn,
+									psprintf("SELECT objid::regclass, pg_sequence_last_value(objid) "
+											 "FROM pg_depend JOIN pg_sequence ON seqrelid = objid WHERE deptype IN ('a', 'i') "
+											 "AND (classid, refclassid, refobjid) = ('pg_class'::regclass, 'pg_class'::regclass, %s::regclass)",
+											 quote_literal_cstr(table)));
 
-	if (list == NULL)
-		return;
-	foreach(lc, tablesync_text_array(list))
+	for (int i = 0; i < rows->n; i++)
 	{
-		uint32		id = (uint32) strtoul(lfirst(lc), NULL, 10);
-		Oid			relid = tables_oid_of(id);
-		bool		known = false;
-		ListCell   *other;
-
-		foreach(other, plan->source->relations)
-			known |= ((TablesyncRelation *) lfirst(other))->table_id == id;
-		if (known || !OidIsValid(relid))
-			continue;
-		if (tablesync_source_relation(plan->source, get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)))
-			*to_drop = lappend_oid(*to_drop, relid);
-		else
-			table_command_remove_here(id);
+		if (member_value(rows, i, 1) != NULL)
+			(void) internal_sql_get_result(psprintf("SELECT setval(to_regclass(%s), %s)",
+													quote_literal_cstr(member_value(rows, i, 0)), member_value(rows, i, 1)));
 	}
-}
-
-static void
-make_plan(Replacement *plan, List **to_drop)
-{
-	ListCell   *lc;
-
-	foreach(lc, plan->source->relations)
-	{
-		const TablesyncRelation *root = lfirst(lc);
-		Oid			relid;
-		Oid			here;
-
-		if (!root->is_root)
-			continue;
-		relid = tables_oid_of(root->table_id);
-		here = relid_by_name(root->schema, root->name);
-		if (OidIsValid(here) && tables_id_of_oid(here) == 0)
-			ereport(ERROR,
-					(errcode(ERRCODE_DUPLICATE_TABLE),
-					 errmsg("\"%s.%s\" exists on this server and is not replicated, in the cluster it is a replicated table",
-							root->schema, root->name),
-					 errhint("Rename or drop it here.")));
-		if (!is_same(root, relid))
-			plan->recreate = lappend_int(plan->recreate, (int) root->table_id);
-	}
-	add_referencing(plan);
-	foreach(lc, plan->recreate)
-	{
-		Oid			relid = tables_oid_of((uint32) lfirst_int(lc));
-
-		if (OidIsValid(relid))
-			*to_drop = lappend_oid(*to_drop, relid);
-	}
-	release_former_tables(plan, to_drop);
-}
-
-/* ---------- tables that are as they were ---------- */
-
-/* Its rows into a new heap. */
-static void
-load_new_heap(Replacement *plan, const TablesyncUnit *unit)
-{
-	Oid			relid = relid_by_name(unit->schema, unit->name);
-	Relation	rel = table_open(relid, AccessShareLock);
-	Swap	   *swap = palloc(sizeof(Swap));
-
-	swap->old_heap = relid;
-	swap->new_heap = make_new_heap(relid, rel->rd_rel->reltablespace, rel->rd_rel->relam,
-								   rel->rd_rel->relpersistence, AccessShareLock);
-	table_close(rel, NoLock);
-	CommandCounterIncrement();
-	tablesync_copy_rows(plan->source->conn, unit, swap->new_heap);
-	plan->swaps = lappend(plan->swaps, swap);
 }
 
 /*
- * Asynchronous tables are being written. A writer that waited for quorum.async_change while
- * it holds its table would be aborted when that is swapped, so it has to wait for the table.
+ * A table that was removed or detached meanwhile keeps the rows that it had at
+ * that time. We never had those; the source's are the nearest thing.
  */
-static void
-lock_asynchronous_table(Oid relid)
+static List *
+released_units(TablesyncSource *source)
 {
-	if (tables_is_asynchronous_oid(relid))
-		conflict_lock_sparing(relid, AccessExclusiveLock);
+	List	   *units = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tablesync_text_array(internal_sql_get_result("SELECT ARRAY(SELECT relid FROM quorum._catch_up "
+															 "JOIN pg_class ON oid = relid WHERE relkind = 'r')")))
+	{
+		Oid			relid = atooid(lfirst(lc));
+		TablesyncUnit *unit = palloc0_object(TablesyncUnit);
+		char	   *name;
+
+		if (tables_id_of_oid(relid) != 0)
+			continue;
+		unit->schema = get_namespace_name(get_rel_namespace(relid));
+		unit->name = get_rel_name(relid);
+		unit->bytes = PG_INT64_MAX;
+		unit->columns = tablesync_text_array(internal_sql_get_result(psprintf("SELECT ARRAY(SELECT attname FROM pg_attribute "
+																			  "WHERE attrelid = %u AND attnum > 0 AND NOT attisdropped "
+																			  "AND attgenerated <> 'v' ORDER BY attnum)", relid)));
+		name = quote_qualified_identifier(unit->schema, unit->name);
+		if (member_query(source->conn, psprintf("SELECT WHERE to_regclass(%s) IS NOT NULL", quote_literal_cstr(name)))->n == 0)
+			continue;			/* dropped there by hand */
+		units = lappend(units, unit);
+		copy_owned_sequences(source, name);
+	}
+	return units;
+}
+
+/* An index that calls functions may fail, which only tablesync_swap_heap() can deal with. */
+static bool
+can_load_in_place(Relation rel, const TablesyncUnit *unit)
+{
+	bool		can = unit->bytes <= LOAD_IN_PLACE_BYTES && RelationGetNumberOfBlocks(rel) == 0;
+	ListCell   *lc;
+
+	foreach(lc, RelationGetIndexList(rel))
+	{
+		HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(lfirst_oid(lc)));
+
+		if (!HeapTupleIsValid(tuple))
+			return false;
+		can = can && heap_attisnull(tuple, Anum_pg_index_indexprs, NULL) && heap_attisnull(tuple, Anum_pg_index_indpred, NULL);
+		ReleaseSysCache(tuple);
+	}
+	return can;
+}
+
+/* Returns the list, with the swap that is still to be done. */
+static List *
+load_unit(const TablesyncSource *source, const TablesyncUnit *unit, bool closed, List *swaps)
+{
+	Oid			relid = relid_by_name(unit->schema, unit->name);
+	Oid			into = relid;
+	Relation	rel;
+
+	if (get_rel_relkind(relid) != RELKIND_RELATION || tables_id_of_oid(relid) != unit->table_id)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("replicated table %s is missing on this member", quote_qualified_identifier(unit->schema, unit->name))));
+	tablesync_show_table(unit->schema, unit->name);
+	rel = table_open(relid, AccessShareLock);
+	if (!closed || !can_load_in_place(rel, unit))
+	{
+		Swap	   *swap = palloc_object(Swap);
+
+		swap->old_heap = relid;
+		swap->new_heap = into = make_new_heap(relid, rel->rd_rel->reltablespace, rel->rd_rel->relam,
+											  rel->rd_rel->relpersistence, AccessShareLock);
+		swaps = lappend(swaps, swap);
+	}
+	table_close(rel, NoLock);
+	CommandCounterIncrement();
+	tablesync_copy_rows(source->conn, unit, into);
+	if (unit->table_id != 0)
+		pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
+	return swaps;
 }
 
 static void
-swap_heaps(Replacement *plan)
+swap_heaps(List *swaps)
 {
 	ListCell   *lc;
 
-	foreach(lc, plan->swaps)
+	foreach(lc, swaps)
 	{
 		Swap	   *swap = lfirst(lc);
 		SavedRole	saved;
@@ -213,143 +235,96 @@ swap_heaps(Replacement *plan)
 		tablesync_swap_heap(swap->old_heap, swap->new_heap);
 		user_code_end(&saved);
 		CommandCounterIncrement();
-		tablesync_unlock_created();
 	}
 }
 
-/* ---------- tables that are made again ---------- */
-
-/*
- * Drop them in one statement, to handle mutual references. We first do this as
- * a trial and roll back, rather than failing after hours of copying.
- */
-static void
-drop_tables(List *relids, bool trial)
+/* In a transaction; another one may be open afterwards. Returns its swaps. */
+static List *
+load_units(TablesyncSource *source, bool closed)
 {
-	StringInfoData sql;
-	ErrorData  *edata;
+	List	   *swaps = NIL;
 	ListCell   *lc;
 
-	if (relids == NIL)
-		return;
-	initStringInfo(&sql);
-	foreach(lc, relids)
+	foreach(lc, closed ? list_concat_copy(source->units, released_units(source)) : source->units)
 	{
-		Oid			relid = lfirst_oid(lc);
-
-		lock_asynchronous_table(relid);
-		appendStringInfo(&sql, "%s%s", sql.len > 0 ? ", " : "DROP TABLE ",
-						 quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)),
-													get_rel_name(relid)));
-	}
-	edata = tablesync_run_statement(sql.data, trial);
-	if (edata && edata->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST)
-		ereport(ERROR,
-				(errcode(edata->sqlerrcode),
-				 errmsg("tables whose schema was changed in the cluster cannot be recreated here, because other objects depend on them"),
-				 edata->detail ? errdetail_internal("%s", edata->detail) : 0,
-				 errhint("Drop what depends on them on this server, and create it again when this member has caught up.")));
-	if (edata)
-		ReThrowError(edata);
-	CommandCounterIncrement();
-}
-
-/*
- * Drop types that nothing else uses, since their definitions may have changed.
- */
-static void
-drop_unused_types(List *statements)
-{
-	ListCell   *lc;
-
-	foreach(lc, statements)
-	{
-		TypeName   *name = tablesync_made_type(lfirst(lc));
-		Oid			type = name ? LookupTypeNameOid(NULL, name, true) : InvalidOid;
-		ErrorData  *edata;
-
-		if (!OidIsValid(type))
+		swaps = load_unit(source, lfirst(lc), closed, swaps);
+		if (!closed || (foreach_current_index(lc) + 1) % TABLES_PER_XACT != 0)
 			continue;
-		edata = tablesync_run_statement(psprintf("DROP TYPE %s", format_type_be_qualified(type)), false);
-		if (edata)
-			FreeErrorData(edata);
+		swap_heaps(swaps);
+		swaps = NIL;
+		tablesync_end_unflushed();
+		tablesync_begin();
+		Assert(tablesync_is_closed());
 	}
-}
-
-static TablesyncUse
-use_recreated(const char *schema, const char *name, void *arg)
-{
-	const Replacement *plan = arg;
-	const TablesyncRelation *r = tablesync_source_relation(plan->source, schema, name);
-
-	return r && list_member_int(plan->recreate, (int) r->table_id) ? TABLESYNC_CREATE : TABLESYNC_LEAVE;
+	return swaps;
 }
 
 /* ---------- all of it ---------- */
 
+/*
+ * Asynchronous tables are being written. A writer that waited for quorum.async_change while
+ * it holds its table would be aborted when that is swapped, so it has to wait for the table.
+ */
 static void
-load_units(Replacement *plan, bool recreate)
+lock_asynchronous_tables(List *swaps)
 {
 	ListCell   *lc;
 
-	foreach(lc, plan->source->units)
+	foreach(lc, swaps)
 	{
-		const TablesyncUnit *unit = lfirst(lc);
+		Oid			relid = ((Swap *) lfirst(lc))->old_heap;
 
-		if (list_member_int(plan->recreate, (int) unit->table_id) != recreate)
-			continue;
-		tablesync_show_table(unit->schema, unit->name);
-		if (recreate)
-			tablesync_copy_rows(plan->source->conn, unit, relid_by_name(unit->schema, unit->name));
-		else
-			load_new_heap(plan, unit);
-		pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
-		tablesync_unlock_created();
+		if (tables_is_asynchronous_oid(relid))
+			conflict_lock_sparing(relid, AccessExclusiveLock);
 	}
 }
 
-void
-tablesync_replace(TablesyncSource *source)
+/* The last transaction. */
+static void
+finish_catch_up(TablesyncSource *source, List *swaps, bool closed)
 {
-	Replacement plan = {.source = source};
-	List	   *to_drop = NIL;
-	List	   *before;
-	List	   *after;
-
-	tablesync_show_phase(TABLESYNC_SCHEMA);
-	before = tablesync_dump(source->conninfo, "pre-data", source->snapshot, source->excluded);
-	after = tablesync_dump(source->conninfo, "post-data", source->snapshot, source->excluded);
-	tablesync_begin();
-	tablesync_created_begin();
-	tablesync_add_extensions(source, &before, &after);
-	tablesync_copy_roles(source);
-	make_plan(&plan, &to_drop);
-	node_apply_busy(source->point.index);
-	drop_tables(to_drop, true);
-	node_apply_busy(0);
-
-	tablesync_show_phase(TABLESYNC_DATA);
-	load_units(&plan, false);
-
-	/* From here on, cancel sessions that block us (apply_conflict.c). */
-	node_apply_busy(source->point.index);
 	tablesync_note_replacing();
-	drop_tables(to_drop, false);
-	if (plan.recreate != NIL)
-		drop_unused_types(before);
-	tablesync_run_statements(before, false, use_recreated, &plan);
-	CommandCounterIncrement();
-	load_units(&plan, true);
-	for (int i = 0; i < list_length(plan.swaps); i++)
-		lock_asynchronous_table(((Swap *) list_nth(plan.swaps, i))->old_heap);
+	lock_asynchronous_tables(swaps);
 	(void) internal_sql_get_result("SELECT quorum._async_before_sync()");
 	tablesync_load_state(source);
 	member_disconnect(source->conn);
 	source->conn = NULL;
 
 	tablesync_show_phase(TABLESYNC_INDEXES);
-	tablesync_run_statements(after, true, use_recreated, &plan);
-	CommandCounterIncrement();
-	swap_heaps(&plan);
+	swap_heaps(swaps);
+	/* No table is ahead of the others now (repair.c). */
+	(void) internal_sql_get_result("UPDATE quorum.resync_state SET ahead_until = 0");
+	if (closed)
+		(void) internal_sql_get_result("DELETE FROM quorum._catch_up");
 	tablesync_commit(source);
+	repair_load();
+}
+
+void
+tablesync_catch_up(TablesyncSource *source)
+{
+	TablesyncMissed missed;
+	List	   *swaps;
+	bool		closed;
+
+	Assert(node_applied_index() != 0);
+	tablesync_show_phase(TABLESYNC_SCHEMA);
+	tablesync_begin();
+	missed = tablesync_find_missed(source);
+	if (missed != MISSED_NONE && missed != MISSED_SOME)
+		require_same_schema(source, missed);
+	closed = missed == MISSED_SOME || tablesync_is_closed() || (catalog_version_at_least(PGQ_V1_1) && !fits_lock_table(source));
+	if (closed)
+	{
+		/* Cancel sessions that block us (apply_conflict.c). */
+		node_apply_busy(source->point.index);
+		close_tables(source);
+		if (missed == MISSED_SOME)
+			tablesync_replay(source);
+		tablesync_begin();
+	}
+	tablesync_show_phase(TABLESYNC_DATA);
+	swaps = load_units(source, closed);
+	node_apply_busy(source->point.index);
+	finish_catch_up(source, swaps, closed);
 }

@@ -1,11 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_guard.c
- *		Denying access to tables that a joining server is still loading.
+ *		Denying access to tables that a table sync is still loading.
  *
- * Each such table has a guard trigger, from the transaction that creates or
- * adopts it to the one that completes the sync. The state is thus in the
- * catalog, and survives crashes and the end of membership.
+ * On a joining server each such table has a guard trigger, from the transaction
+ * that creates or adopts it to the one that completes the sync. A catch-up closes
+ * all replicated tables at once, by a row in quorum._catch_up. The state is thus
+ * in the database, and survives crashes and the end of membership.
  *
  * The trigger itself rejects writes. Reads are rejected at statement start:
  * queries in ExecutorStart, COPY and schema statements in the utility hook,
@@ -36,6 +37,8 @@
 #include "node/session.h"
 #include "membership/tablesync_guard.h"
 #include "membership/tablesync_internal.h"
+#include "lib/backend_util.h"
+#include "rows/tables.h"
 
 #define GUARD_TRIGGER	"!pg_quorum_loading"
 
@@ -46,7 +49,8 @@ PG_FUNCTION_INFO_V1(quorum_loading);
 static bool
 may_be_any(void)
 {
-	return tablesync_shared != NULL && pg_atomic_read_u32(&tablesync_shared->guarded) != 0;
+	return tablesync_shared != NULL &&
+		(pg_atomic_read_u32(&tablesync_shared->guarded) != 0 || pg_atomic_read_u32(&tablesync_shared->is_stuck) != 0);
 }
 
 static bool
@@ -79,6 +83,29 @@ tablesync_guard_active(Oid relid)
 	return stands;
 }
 
+bool
+tablesync_is_closed(void)
+{
+	Oid			relid = relid_by_name("quorum", "_catch_up");
+
+	return OidIsValid(relid) && internal_sql_has_rows(relid);
+}
+
+/* The extension's own tables change only in the last transaction, and show what is going on. */
+static bool
+is_unusable(Oid relid)
+{
+	uint32		table_id;
+
+	if (!may_be_any())
+		return false;
+	if (tablesync_guard_active(relid))
+		return true;
+	table_id = tables_id_of_oid(relid);
+	return table_id != 0 && table_id < TABLES_FIRST_OWN_ID &&
+		(pg_atomic_read_u32(&tablesync_shared->is_stuck) != 0 || tablesync_is_closed());
+}
+
 /* ---------- errors ---------- */
 
 static _Noreturn void
@@ -86,12 +113,17 @@ tablesync_guard_refuse(const char *table, const char *what)
 {
 	char	   *progress = tablesync_progress_text();
 
+	if (pg_atomic_read_u32(&tablesync_shared->is_stuck) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("table \"%s\" cannot be %s, because this member cannot catch up with the cluster", table, what),
+				 errhint("Use another member; quorum.health says why.")));
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("table \"%s\" is being loaded with the cluster's rows", table),
 			 progress ? errdetail_internal("%s", progress) : 0,
 			 node_is_member() ?
-			 errhint("It can be %s once this server has joined; see quorum.join_progress.", what) :
+			 errhint("It can be %s once the table sync is complete; see quorum.join_progress.", what) :
 			 errhint("Call quorum.join_cluster to have it loaded, or drop it; see quorum.status.")));
 }
 
@@ -122,7 +154,7 @@ tablesync_guard_check_query(const PlannedStmt *plan, int eflags)
 	{
 		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
 
-		if (rte->rtekind == RTE_RELATION && tablesync_guard_active(rte->relid))
+		if (rte->rtekind == RTE_RELATION && is_unusable(rte->relid))
 			tablesync_guard_refuse(get_rel_name(rte->relid), "used");
 	}
 }
@@ -136,7 +168,7 @@ tablesync_guard_check_copy(const RangeVar *name)
 {
 	Oid			relid = may_be_any() ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
 
-	if (OidIsValid(relid) && tablesync_guard_active(relid))
+	if (OidIsValid(relid) && is_unusable(relid))
 		tablesync_guard_refuse(get_rel_name(relid), "used");
 }
 
@@ -155,7 +187,7 @@ tablesync_guard_check_schema(Oid relid)
 void
 tablesync_guard_check_read(Oid relid)
 {
-	if (tablesync_guard_active(relid))
+	if (is_unusable(relid))
 		tablesync_guard_refuse(get_rel_name(relid), "used");
 }
 
@@ -187,6 +219,13 @@ tablesync_guard_tables(const TablesyncSource *source, bool on)
 			(void) internal_sql_get_result(psprintf("DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s", name));
 		tablesync_unlock_created();
 	}
+}
+
+void
+tablesync_guard_close(void)
+{
+	(void) pg_atomic_exchange_u32(&tablesync_shared->guarded, 1);	/* a barrier */
+	(void) internal_sql_get_result("INSERT INTO quorum._catch_up VALUES (0) ON CONFLICT DO NOTHING");
 }
 
 /* What is left of a former attempt. */

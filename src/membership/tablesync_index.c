@@ -164,7 +164,7 @@ swap(void *arg)
 		(void) toast_get_valid_index(new_heap->rd_rel->reltoastrelid, AccessExclusiveLock);
 	table_close(new_heap, NoLock);
 	finish_heap_swap(heaps[0], heaps[1], false, false, false, true,
-					 RecentXmin, ReadNextMultiXactId(), RELPERSISTENCE_PERMANENT);
+					 RecentXmin, ReadNextMultiXactId(), get_rel_persistence(heaps[0]));
 }
 
 static void

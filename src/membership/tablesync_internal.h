@@ -13,7 +13,8 @@
  *	tablesync_created.c	what an attempt has created
  *	tablesync_undo.c	removing that after a failure
  *	tablesync_copy.c	rows, table by table, in several workers
- *	tablesync_catchup.c	a member that has tables: all of them in one transaction
+ *	tablesync_catchup.c	a member that has tables
+ *	tablesync_replay.c	the schema statements that it has missed
  *	tablesync_guard.c	denying access to tables that are being loaded
  *	tablesync_stale.c	rejecting snapshots from before a sync
  *	tablesync_adopt.c	a server that joins with tables of the cluster
@@ -78,6 +79,7 @@ typedef struct TablesyncShared
 	pg_atomic_uint64 bytes;
 	pg_atomic_uint64 rows;
 	pg_atomic_uint32 guarded;	/* tablesync_guard.c */
+	pg_atomic_uint32 is_stuck;	/* a catch-up keeps failing */
 	pg_atomic_uint64 replaced_xid;	/* tablesync_stale.c; 0: none since server
 									 * start */
 
@@ -231,7 +233,6 @@ typedef struct TablesyncRelation
 	char		relkind;
 	bool		is_root;
 	/* roots */
-	char	   *fingerprint;	/* NULL in an initial sync */
 	bool		here;			/* in this server, before anything is done
 								 * (tablesync_check) */
 	char	   *owner_table;	/* of a sequence, or NULL */
@@ -246,7 +247,6 @@ struct TablesyncSource
 	NodeTablesyncPoint point;
 	List	   *relations;		/* of TablesyncRelation */
 	List	   *units;			/* of TablesyncUnit, largest first */
-	List	   *excluded;		/* of char *, quoted */
 	MemberRows *sequences;		/* name, last_value, is_called */
 	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up
 								 * to point */
@@ -263,6 +263,11 @@ extern void tablesync_source_describe(TablesyncSource *source);
 extern char *tablesync_describe_here(const char *function, Oid relid);
 extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name);
 
+/* ---------- tablesync.c ---------- */
+
+/* Have this member catch up to that source's entry at least, from that node if possible. */
+extern void tablesync_order(const TablesyncSource *source, uint32 node);
+
 /* ---------- tablesync_check.c ---------- */
 
 /* ERROR when the source's tables cannot come into this server, which is joining. */
@@ -274,6 +279,10 @@ extern void tablesync_guard_tables(const TablesyncSource *source, bool on);
 extern void tablesync_guard_drop_all(void);
 extern void tablesync_guard_over(void);
 
+/* All replicated tables at once, from this transaction's commit until quorum._catch_up is emptied. */
+extern void tablesync_guard_close(void);
+extern bool tablesync_is_closed(void);
+
 /* ---------- tablesync_state.c ---------- */
 
 extern void tablesync_load_state(const TablesyncSource *source);
@@ -284,7 +293,22 @@ extern bool tablesync_adopt(TablesyncSource *source);
 
 /* ---------- tablesync_catchup.c ---------- */
 
-extern void tablesync_replace(TablesyncSource *source);
+extern void tablesync_catch_up(TablesyncSource *source);
+
+/* ---------- tablesync_replay.c ---------- */
+
+/* The schema statements between this member's state and the source's. */
+typedef enum TablesyncMissed
+{
+	MISSED_NONE,
+	MISSED_SOME,				/* and the source has them */
+	MISSED_PRUNED,
+	MISSED_NEVER_KEPT,			/* our state is one of version 1.0 */
+	MISSED_DIVERGED				/* the source has not had our last one */
+} TablesyncMissed;
+
+extern TablesyncMissed tablesync_find_missed(const TablesyncSource *source);
+extern void tablesync_replay(const TablesyncSource *source);
 
 /* ---------- tablesync_xact.c ---------- */
 
@@ -293,6 +317,7 @@ extern MemoryContext tablesync_context; /* reset after each attempt */
 /* A transaction of the apply worker's, with a snapshot, in the table sync's memory. */
 extern void tablesync_begin(void);
 extern void tablesync_end(void);
+extern void tablesync_end_unflushed(void);	/* a crash may take it back */
 
 /* The last transaction: its commit sets the applied index to that entry. */
 extern void tablesync_commit(const TablesyncSource *source);

@@ -39,6 +39,7 @@
 PG_FUNCTION_INFO_V1(quorum_join_cluster);
 
 int			quorum_copy_workers = 2;
+static int	quorum_max_schema_log_size_kb = 256 * 1024;	/* read in SQL */
 
 /* ---------- settings and shared memory ---------- */
 
@@ -79,6 +80,11 @@ tablesync_define_settings(void)
 							"Tables that are copied at a time when this server joins.",
 							NULL, &quorum_copy_workers, 2, 0, 16,
 							PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_schema_log_size",
+							"Size of the schema statements that are kept for members that fall behind the log.",
+							"A member that has missed more has to be replaced.",
+							&quorum_max_schema_log_size_kb, 256 * 1024, 1, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_KB, NULL, NULL, NULL);
 }
 
 /* ---------- joining ---------- */

@@ -42,6 +42,7 @@ tablesync_shmem_init(void)
 	pg_atomic_init_u64(&tablesync_shared->bytes, 0);
 	pg_atomic_init_u64(&tablesync_shared->rows, 0);
 	pg_atomic_init_u32(&tablesync_shared->guarded, node_tablesync_is_marked() ? 1 : 0);
+	pg_atomic_init_u32(&tablesync_shared->is_stuck, 0);
 	pg_atomic_init_u64(&tablesync_shared->replaced_xid, 0);
 	pg_atomic_init_u32(&tablesync_shared->attempt, 0);
 }

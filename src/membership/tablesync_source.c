@@ -186,14 +186,10 @@ tablesync_source_begin(TablesyncSource *source, uint64 least)
 static void
 describe_relations(TablesyncSource *source)
 {
-	/* Fingerprints are costly, and only a member that has tables compares them. */
 	MemberRows *rows = member_query(source->conn,
-									psprintf("SELECT r.table_id, r.schema_name, r.relation_name, r.relkind, r.relid = r.root, "
-											 "CASE WHEN r.relid = r.root AND %s THEN quorum._table_fingerprint(r.relid) END, "
-											 "o.relname "
-											 "FROM quorum._tablesync_relation r LEFT JOIN pg_class o ON o.oid = r.owner_relid "
-											 "ORDER BY r.table_id, r.relid <> r.root, r.relid",
-											 node_applied_index() != 0 ? "true" : "false"));
+									"SELECT r.table_id, r.schema_name, r.relation_name, r.relkind, r.relid = r.root, o.relname "
+									"FROM quorum._tablesync_relation r LEFT JOIN pg_class o ON o.oid = r.owner_relid "
+									"ORDER BY r.table_id, r.relid <> r.root, r.relid");
 
 	for (int i = 0; i < rows->n; i++)
 	{
@@ -204,8 +200,7 @@ describe_relations(TablesyncSource *source)
 		r->name = member_value(rows, i, 2);
 		r->relkind = member_value(rows, i, 3)[0];
 		r->is_root = member_value(rows, i, 4)[0] == 't';
-		r->fingerprint = member_value(rows, i, 5);
-		r->owner_table = member_value(rows, i, 6);
+		r->owner_table = member_value(rows, i, 5);
 		source->relations = lappend(source->relations, r);
 	}
 }
@@ -250,22 +245,6 @@ tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 	return units;
 }
 
-/* Build pg_dump patterns for the relations to exclude. */
-static void
-describe_excluded(TablesyncSource *source)
-{
-	MemberRows *rows = member_query(source->conn,
-									"SELECT '\"' || replace(n.nspname, '\"', '\"\"') || '\".\"' || replace(c.relname, '\"', '\"\"') || '\"' "
-									"FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace "
-									"WHERE c.relkind IN ('r', 'p', 'S', 'v', 'm', 'f') AND c.relpersistence <> 't' "
-									"AND n.nspname !~ '^pg_' AND n.nspname NOT IN ('information_schema', 'quorum') "
-									"AND NOT EXISTS (SELECT FROM quorum._tablesync_relation r WHERE r.relid = c.oid) "
-									"AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e')");
-
-	for (int i = 0; i < rows->n; i++)
-		source->excluded = lappend(source->excluded, member_value(rows, i, 0));
-}
-
 /* What it has; as of the table sync, if that was begun. */
 void
 tablesync_source_describe(TablesyncSource *source)
@@ -276,7 +255,6 @@ tablesync_source_describe(TablesyncSource *source)
 															 source->point.index)), 0, 0);
 	describe_relations(source);
 	source->units = tablesync_source_units(source, 0);
-	describe_excluded(source);
 	source->sequences = member_query(source->conn, "SELECT * FROM quorum._sequence_positions()");
 }
 

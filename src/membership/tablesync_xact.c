@@ -11,13 +11,17 @@
 #include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "miscadmin.h"
 #include "replication/origin.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 #include "utils/varlena.h"
 
 #include "apply/apply.h"
+#include "compat.h"
 #include "feature.h"
 #include "lib/background_job.h"
 #include "rows/tables.h"
@@ -37,6 +41,13 @@ tablesync_end(void)
 {
 	jobworker_commit_xact();
 	MemoryContextSwitchTo(tablesync_context);
+}
+
+void
+tablesync_end_unflushed(void)
+{
+	(void) set_config_option("synchronous_commit", "off", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+	tablesync_end();
 }
 
 /*
@@ -68,6 +79,15 @@ tablesync_check_complete(const TablesyncSource *source)
 	}
 }
 
+static bool
+holds_row_exclusive(Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	return compat_lock_held_by_me(&tag, RowExclusiveLock);
+}
+
 /* Set sequences to the source's values; later entries advance them. */
 static void
 tablesync_set_sequences(const TablesyncSource *source)
@@ -75,14 +95,16 @@ tablesync_set_sequences(const TablesyncSource *source)
 	for (int i = 0; i < source->sequences->n; i++)
 	{
 		List	   *name = textToQualifiedNameList(cstring_to_text(member_value(source->sequences, i, 0)));
+		Oid			relid = RangeVarGetRelid(makeRangeVarFromNameList(name), RowExclusiveLock, true);
 
-		/* setval() locks once in a transaction, and that lock may be released by now. */
-		(void) RangeVarGetRelid(makeRangeVarFromNameList(name), RowExclusiveLock, true);
 		(void) internal_sql_get_result(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
 												member_value(source->sequences, i, 1),
 												member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
 												quote_literal_cstr(member_value(source->sequences, i, 0))));
-		tablesync_unlock_created();
+
+		/* Ours and that of setval(), which is not transactional. All of them may not fit the lock table. */
+		while (OidIsValid(relid) && holds_row_exclusive(relid))
+			UnlockRelationOid(relid, RowExclusiveLock);
 	}
 	FEATURES_CALL(table_event, TABLES_SYNCED, InvalidOid);
 }
@@ -97,11 +119,14 @@ tablesync_commit(const TablesyncSource *source)
 	tablesync_check_complete(source);
 	(void) internal_sql_get_result("SELECT quorum._async_after_sync()");
 	tables_forget_caches();
+	Assert(!tablesync_is_closed());
 	node_tablesync_loaded(point);
 	ordercommit_arm(point->index, GetCurrentTimestamp());
 	jobworker_commit_xact();
 	MemoryContextSwitchTo(tablesync_context);
 	(void) replorigin_get_progress(origin, true);
+	Assert(replorigin_get_progress(origin, false) >= point->index);
 	node_tablesync_done(point);
+	Assert(node_applied_index() >= point->index);
 	node_apply_busy(0);
 }

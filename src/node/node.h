@@ -592,6 +592,7 @@ extern void node_tablesync_position(uint64 index, NodeTablesyncPoint *point);
  * the tables and applying has resumed.
  */
 extern void node_tablesync_begun(const NodeTablesyncPoint *point);
+extern void node_tablesync_require(const NodeTablesyncPoint *point);	/* or a later one; durable */
 extern void node_tablesync_loaded(const NodeTablesyncPoint *point);
 extern void node_tablesync_done(const NodeTablesyncPoint *point);
 extern void node_tablesync_over(void);	/* finished or abandoned */

@@ -88,6 +88,7 @@ typedef enum NodeRequestKind
 	NODE_REQ_TABLESYNC_BEGUN,	/* receiver: a table sync of that entry is
 								 * being loaded */
 	NODE_REQ_TABLESYNC_DONE,	/* receiver: it is in the tables, durably */
+	NODE_REQ_TABLESYNC_REQUIRE, /* receiver: only a table sync can follow */
 	NODE_REQ_LEASE_RENEW = 20	/* payload: lease id; answer.index:
 								 * microseconds left */
 } NodeRequestKind;

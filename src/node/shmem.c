@@ -317,7 +317,7 @@ node_takes_writes(void)
 		case NODE_MEMBER:
 			break;
 	}
-	if (node_stopped_index() != 0)
+	if (node_stopped_index() != 0 || pg_atomic_read_u32(&node_shared->tablesync_wanted) == 2)
 		return false;
 
 	/* Elections are short, and COMMIT waits them out. */

@@ -19,7 +19,8 @@
  *
  * Who writes it, and what a crash leaves
  *		Raft worker		WANTED, before a joining server's log is made: from then on
- *						its tables are not what the log begins with.
+ *						its tables are not what the log begins with. Likewise before
+ *						a catch-up commits a part of its work.
  *		apply worker	LOADED, before the transaction that ends the loading commits.
  *						The replication origin's progress, part of that commit, says
  *						after a crash whether it did.
@@ -293,6 +294,14 @@ node_tablesync_begun(const NodeTablesyncPoint *point)
 {
 	pg_atomic_write_u64(&node_shared->tablesync_hold, point->index);
 	send_point(NODE_REQ_TABLESYNC_BEGUN, point);
+}
+
+void
+node_tablesync_require(const NodeTablesyncPoint *point)
+{
+	NodeAnswer	answer;
+
+	tablesync_request(NODE_REQ_TABLESYNC_REQUIRE, &point->index, sizeof(point->index), &answer);
 }
 
 void

@@ -54,6 +54,8 @@
 #include "rows/session.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
+#include "lib/bytes.h"
+#include "rows/schema_log.h"
 
 /*
  * How long a refused transaction waits for the conflicting entry to be
@@ -273,6 +275,13 @@ commit_seal(NodePart *parts)
 {
 	int			nparts = writeset_seal(parts);
 
+	if (writeset_contents.statements)
+	{
+		WsReader	records = {.data = parts[1].data,.len = parts[1].len,.kind = WS_KIND_TRANSACTION};
+
+		records.nrecords = get_u32((const uint8 *) parts[0].data + 8);
+		schema_log_note(records, node_id());
+	}
 	ddltrial_before_proposal(parts);
 	return nparts;
 }

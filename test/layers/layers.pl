@@ -20,7 +20,7 @@ $level{$_} = $level{rows} for qw(apply ddl membership);
 
 # FOLDER/FOLDER.h, and every header of lib and pg, which are collections of independent tools.
 my %public = map { $_ => 1 } qw(log/rlog.h node/session.h node/clock/clock.h node/raft_worker/worker.h
-  node/apply_conflict.h node/raft_worker/entry_kind.h rows/keys.h node/remote/remote.h rows/tables.h rows/capture.h apply/apply_worker.h membership/tablesync.h),
+  node/apply_conflict.h node/raft_worker/entry_kind.h rows/keys.h rows/schema_log.h node/remote/remote.h rows/tables.h rows/capture.h apply/apply_worker.h membership/tablesync.h),
   map { m{(\w+)$} && "$_/$1.h" } @order;
 
 # Headers that are included against these rules.

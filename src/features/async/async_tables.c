@@ -29,6 +29,7 @@
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
 #include "node/session.h"
+#include "rows/schema_log.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_table_kind);
 PG_FUNCTION_INFO_V1(quorum_do_set_asynchronous);
@@ -51,7 +52,7 @@ set_here(uint32 table_id, bool asynchronous, const char *since)
 	SavedRole	saved;
 	char	   *result;
 
-	if (!asynchronous)
+	if (!asynchronous && !schema_log_is_replaying())
 		async_tables_rewind(list_make1_int(table_id));
 	rel = relation_open(tables_oid_of(table_id), ShareRowExclusiveLock);
 	internal_sql_begin(&saved);
@@ -64,7 +65,7 @@ set_here(uint32 table_id, bool asynchronous, const char *since)
 	CommandCounterIncrement();
 	if (since == NULL)
 		async_table_check(tables_oid_of(table_id));
-	if (asynchronous)
+	if (asynchronous && !schema_log_is_replaying())
 		async_tables_replay(list_make1_int(table_id));
 	return result;
 }

@@ -4,7 +4,8 @@
  *		The maintenance worker: periodic work that has to wait for the disk.
  *
  * It renews the clocks' persisted bounds, appends to the transaction status
- * log (src/features/consistency/55_xact_status.sql), enforces quorum.xact_status_retention and
+ * log (src/features/consistency/55_xact_status.sql), enforces
+ * quorum.xact_status_retention and quorum.max_schema_log_size, and
  * deletes staged rows (rows/existing_rows.c). A long statement here cannot
  * endanger the clocks: a tick that reaches its bound renews it.
  *
@@ -133,6 +134,8 @@ maintenance_expire(void)
 	uint64		count;
 
 	(void) maintenance_run(psprintf(LOCK_STATUS_LOG "SELECT 0 FROM quorum._xact_status_expire(%s)", before), &count);
+	if (catalog_version_at_least(PGQ_V1_1))
+		(void) maintenance_run("SELECT quorum._prune_schema_log()", &count);
 	return node_is_leader() &&
 		maintenance_run(psprintf("WITH expired AS (DELETE FROM quorum.idempotency WHERE (role, key) IN ("
 								 "SELECT role, key FROM quorum.idempotency WHERE committed_at < %s "

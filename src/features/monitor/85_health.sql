@@ -56,14 +56,17 @@ WITH s AS MATERIALIZED (
 				pg_size_pretty(copied_bytes), pg_size_pretty(copy_total))
 			WHEN lag_seconds > 0 THEN format('%s s behind, %s', round(lag_seconds::numeric, 1), pg_size_pretty(lag_bytes))
 			ELSE 'none' END,
-		CASE WHEN copy_phase IS NOT NULL THEN 'It catches up by itself; see quorum.join_progress there.'
+		CASE WHEN stopped_index IS NOT NULL THEN 'See the check "apply".'
+			WHEN copy_phase IS NOT NULL THEN 'It catches up by itself; see quorum.join_progress there.'
 			ELSE 'Look there for load, a slow disk, and long transactions that lock replicated tables. Past quorum.max_log_size it gets its tables copied again.' END
 	FROM m WHERE reachable AND lag_seconds IS NOT NULL
 	UNION ALL
 	SELECT 4, 'apply', node_name,
 		CASE WHEN stopped_index IS NOT NULL THEN 'critical' ELSE 'ok' END,
 		CASE WHEN stopped_index IS NOT NULL THEN format('stopped at entry %s: %s', stopped_index, stopped_reason) ELSE 'the log is being applied' END,
-		'Remove the cause there, and it goes on by itself; or pass the entry over with quorum.skip_entry().'
+		CASE WHEN stopped_reason LIKE 'table sync failed%' THEN
+				'It cannot catch up, and does not serve. Remove the cause there if you can. Otherwise give it a new data directory, and call quorum.join_cluster() with replace => true.'
+			ELSE 'Remove the cause there, and it goes on by itself; or pass the entry over with quorum.skip_entry().' END
 	FROM m WHERE reachable
 	UNION ALL
 	SELECT 5, 'clock', node_name,

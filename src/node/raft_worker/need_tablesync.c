@@ -6,8 +6,8 @@
  * The apply worker performs the sync (membership/tablesync.c). One is needed
  * when
  *
- * - the server has just joined, as recorded by the marker file
- *   (node/tablesync_state.c);
+ * - the server has just joined, or is in the middle of a catch-up, as recorded
+ *   by the marker file (node/tablesync_state.c);
  * - the leader's log no longer reaches back to ours; or
  * - our own log no longer reaches back to our tables.
  *
@@ -160,6 +160,30 @@ tablesync_install(Worker *w, uint64 index, uint64 term, const RaftConf *conf)
 	return raft_installed(w->raft, index, term, conf, w->now_us);
 }
 
+static bool
+is_learner(const Worker *w)
+{
+	const RaftMember *self = raft_conf_find(raft_committed_conf(w->raft), w->id);
+	const RaftMember *now = raft_conf_find(raft_conf(w->raft), w->id);
+
+	return self != NULL && self->learner && now != NULL && now->learner;
+}
+
+/* From now on, and after a crash, only a table sync at this entry or a later one will do. */
+static bool
+mark_wanted(Worker *w, uint64 index, char *error)
+{
+	NodeTablesyncPoint wanted = {.index = index};
+
+	if (!node_tablesync_mark_write(TABLESYNC_WANTED, &wanted, error))
+		return false;
+	w->tablesync_marked = true;
+	w->tablesync_least = index;
+	tablesync_review(w);
+	Assert(w->needs_tablesync);
+	return true;
+}
+
 /*
  * Restart the log at the sync's index before the rows have arrived. This is
  * safe if the sync's configuration, which is committed, has us as a learner: a
@@ -170,32 +194,16 @@ static void
 begin_log_early(Worker *w, uint64 index, uint64 term, const RaftConf *conf)
 {
 	const RaftMember *self = raft_conf_find(conf, w->id);
-	NodeTablesyncPoint wanted = {.index = index};
 	char		error[NODE_DETAIL_LEN];
 
-	if (!w->tablesync_marked)
+	if ((self == NULL || !self->learner || conf->joint) && !(w->tablesync_marked && is_learner(w)))
+		return;
+	if (!w->tablesync_marked && !mark_wanted(w, index, error))
 	{
-		if (self == NULL || !self->learner || conf->joint)
-			return;
-		if (!node_tablesync_mark_write(TABLESYNC_WANTED, &wanted, error))
-		{
-			ereport(LOG, (errmsg("%s", error)));
-			return;
-		}
-		w->tablesync_marked = true;
-		w->tablesync_least = index;
-		tablesync_review(w);
+		ereport(LOG, (errmsg("%s", error)));
+		return;
 	}
 	(void) tablesync_install(w, index, term, conf);
-}
-
-static bool
-is_learner(const Worker *w)
-{
-	const RaftMember *self = raft_conf_find(raft_committed_conf(w->raft), w->id);
-	const RaftMember *now = raft_conf_find(raft_conf(w->raft), w->id);
-
-	return self != NULL && self->learner && now != NULL && now->learner;
 }
 
 void
@@ -220,6 +228,14 @@ tablesync_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kin
 		return;
 	}
 	memcpy(&index, data, sizeof(uint64));
+	if (kind == NODE_REQ_TABLESYNC_REQUIRE)
+	{
+		char		error[NODE_DETAIL_LEN] = "";
+		bool		marked = mark_wanted(w, index, error);
+
+		answer_request(w, procno, xact_id, marked ? 0 : ERRCODE_IO_ERROR, "%s", error);
+		return;
+	}
 	memcpy(&term, data + sizeof(uint64), sizeof(uint64));
 	memcpy(&conf_index, data + 2 * sizeof(uint64), sizeof(uint64));
 	if (len == 3 * sizeof(uint64))
@@ -247,8 +263,7 @@ tablesync_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kin
 	if (kind == NODE_REQ_TABLESYNC_BEGUN)
 	{
 		w->ping_us = 0;			/* let the others know what to keep */
-		if (is_learner(w) || !w->tablesync_marked)
-			begin_log_early(w, index, term, &conf);
+		begin_log_early(w, index, term, &conf);
 		answer_request(w, procno, xact_id, 0, "%s", "");
 		return;
 	}

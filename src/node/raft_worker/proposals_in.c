@@ -201,6 +201,7 @@ take_request(Worker *w, int procno)
 		case NODE_REQ_TABLESYNC_AT:
 		case NODE_REQ_TABLESYNC_BEGUN:
 		case NODE_REQ_TABLESYNC_DONE:
+		case NODE_REQ_TABLESYNC_REQUIRE:
 			tablesync_request(w, procno, xact_id, kind, (const char *) buf->data, buf->len);
 			break;
 		case NODE_REQ_PROPOSE:

@@ -164,12 +164,16 @@ check_apply_stopped(Worker *w)
 {
 	uint64		index = pg_atomic_read_u64(&node_shared->stopped_index);
 
-	if (index != w->stopped_index)
+	/* The reason can change at the same entry. */
+	if (index != 0)
 	{
-		w->stopped_index = index;
 		LWLockAcquire(node_shared->status_lock, LW_SHARED);
 		strlcpy(w->stopped_reason, node_shared->apply_detail, sizeof(w->stopped_reason));
 		LWLockRelease(node_shared->status_lock);
+	}
+	if (index != w->stopped_index)
+	{
+		w->stopped_index = index;
 		w->ping_us = w->now_us;
 		w->status_dirty = true;
 	}

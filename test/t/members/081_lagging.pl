@@ -145,14 +145,8 @@ $one->safe_psql($db, $_) for
   q(INSERT INTO later (c, o) SELECT '{red,green}', min(id) FROM orders);
 @tables = qw(filler orders items pieces later);
 $c->restart($late);
-# a view of its own hangs on one of them: nothing that is not ours is dropped
-$c->wait_until('the view is named', sub {
-	$c->ask($late, 'SELECT detail FROM quorum.status') =~ /cannot be recreated here.*over_orders depends on/s });
-is($c->ask($late, q(SELECT count(*) FROM over_orders WHERE note = 'here')), '20', 'it is there, with the old rows');
-# the table sync is tried again and again, and takes the view's lock then
-$c->wait_until('the view is dropped', sub {
-	($c->try_sql($late, 'SET quorum.replicate_ddl = off; DROP VIEW IF EXISTS over_orders'))[0] eq '' });
-$c->wait_until('with the view gone the table sync comes', sub { table_syncs_of($late) == 3 });
+$c->wait_until('a table sync comes again', sub { table_syncs_of($late) == 3 });
+is($c->ask($late, q(SELECT count(*) FROM over_orders WHERE note = 'here')), '20', 'its own view on a changed table is still there');
 $c->settle;
 $c->tables_equal(\@tables, 'all tables are equal after schema changes');
 for my $table (@tables)
@@ -160,8 +154,8 @@ for my $table (@tables)
 	is($late->safe_psql($db, "SELECT quorum._table_fingerprint('$table')"),
 		$one->safe_psql($db, "SELECT quorum._table_fingerprint('$table')"), "$table: the same definition");
 }
-is($late->safe_psql($db, q(SELECT to_regclass('load_counter') IS NULL OR NOT EXISTS (SELECT FROM quorum.tables WHERE table_name = 'load_counter'))),
-	't', 'a dropped table is replicated no more');
+is($late->safe_psql($db, q(SELECT to_regclass('load_counter') IS NULL)), 't', 'a dropped table is gone');
+is($late->safe_psql($db, 'SELECT count(*) FROM load'), $one->safe_psql($db, 'SELECT count(*) FROM load'), 'a removed one has its rows');
 $late->safe_psql($db, q(INSERT INTO later (c) VALUES ('{red}'), (NULL)));
 $c->settle;
 $c->tables_equal(\@tables, 'equal after writes there');

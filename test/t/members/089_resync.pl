@@ -93,6 +93,23 @@ $c->tables_equal(\@tables, 'it goes on, and all are equal');
 $c->comes_to_be($three, q(SELECT coalesce(detail, 'nothing') FROM quorum.status), 'nothing', 'nothing in its status');
 is($one->safe_psql($db, 'SELECT bool_and(same) FROM quorum.verify()'), 't', 'says quorum.verify, too');
 
+# --- the same, with schema statements between it and the source ---
+
+$c->ddl(q(CREATE TABLE price (id int PRIMARY KEY, cents bigint); INSERT INTO price VALUES (1, 5), (2, 6)));
+for my $change ('ALTER TABLE price ALTER cents TYPE bigint USING cents * 100', 'ALTER TABLE price ADD note text; CREATE ROLE later')
+{
+	$c->behind_the_back($three, 'DELETE FROM price WHERE id = 2');
+	$one->safe_psql($db, 'UPDATE price SET cents = cents + 1 WHERE id = 2');
+	$c->wait_until('it has stopped', sub { $c->ask($three, 'SELECT detail FROM quorum.status') =~ /row to be updated is missing/ });
+	$one->safe_psql($db, $change);
+	resync($three, q('price', 'n1'), $change);
+	is($c->ask($three, 'SELECT cents FROM price WHERE id = 1'), '500', 'no statement runs on rows that reflect it');
+	$c->comes_to_be($one, 'SELECT count(stopped_index) FROM quorum.members', '0', 'it is not stopped any more');
+	$c->settle;
+	$c->tables_equal([ @tables, 'price' ], 'all are equal');
+}
+$c->schemas_equal('and so are their schemas');
+
 # --- what goes wrong is undone, and stops nobody ---
 
 $c->behind_the_back($two, q(UPDATE t SET v = 'wrong' WHERE id = 5));

@@ -1,0 +1,158 @@
+/*-------------------------------------------------------------------------
+ *
+ * schema_log.c
+ *		See schema_log.h.
+ *
+ * A row holds a write set without keys and rows: the entry's statements, and
+ * the truncations between them.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_inherits.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "apply/apply.h"
+#include "lib/backend_util.h"
+#include "lib/internal_sql.h"
+#include "lib/own_table.h"
+#include "node/session.h"
+#include "rows/schema_log.h"
+#include "rows/writeset_put.h"
+
+/* In TopTransactionContext, and gone with it. */
+typedef struct NotedStatements
+{
+	MemoryContextCallback forget;
+	StringInfoData value;		/* a bytea, its headers still blank */
+	uint32		nrecords;
+	uint32		origin;
+	bool		is_replay;
+	List	   *released;
+} NotedStatements;
+
+static NotedStatements *noted = NULL;
+
+static void
+forget_noted(void *arg)
+{
+	noted = NULL;
+}
+
+static void
+begin_noting(void)
+{
+	MemoryContext old;
+
+	if (noted != NULL)
+		return;
+	old = MemoryContextSwitchTo(TopTransactionContext);
+	noted = palloc0_object(NotedStatements);
+	noted->forget.func = forget_noted;
+	MemoryContextRegisterResetCallback(TopTransactionContext, &noted->forget);
+	initStringInfo(&noted->value);
+	appendStringInfoSpaces(&noted->value, VARHDRSZ + WS_HEADER_SIZE);
+	MemoryContextSwitchTo(old);
+}
+
+/* Commands have no settings. They change only what a table sync copies. */
+bool
+schema_log_keeps(const WsRecord *record)
+{
+	return record->type == 'X' && record->nsettings > 0;
+}
+
+void
+schema_log_note(WsReader reader, uint32 origin)
+{
+	WsRecord   *record = apply_make_record();
+
+	for (size_t start = reader.pos; ws_read_record(&reader, record); start = reader.pos)
+	{
+		if (schema_log_keeps(record))
+			begin_noting();
+		else if (record->type != 'T' || noted == NULL)
+			continue;
+		appendBinaryStringInfo(&noted->value, (const char *) reader.data + start, (int) (reader.pos - start));
+		noted->nrecords++;
+		noted->origin = origin;
+	}
+}
+
+/*
+ * The published version runs ahead of the entry that raises it. The table does
+ * not, and all earlier entries are committed by now.
+ */
+static bool
+is_kept_by_all(void)
+{
+	return catalog_version_at_least(PGQ_V1_1) && internal_sql_has_rows(relid_by_name("quorum", "_version"));
+}
+
+/* Without the executor: in a session, the transaction is decided already. */
+void
+schema_log_store(uint64 index, TimestampTz committed)
+{
+	Datum		values[4];
+	bool		nulls[lengthof(values)] = {false};
+	Relation	rel;
+
+	if (noted == NULL || noted->nrecords == 0 || !is_kept_by_all())
+		return;
+	SET_VARSIZE(noted->value.data, noted->value.len);
+	ws_encode_header((uint8 *) VARDATA(noted->value.data), 0, 0, noted->nrecords, 0);
+	values[0] = Int64GetDatum((int64) index);
+	values[1] = TimestampTzGetDatum(committed);
+	values[2] = Int64GetDatum(noted->origin);
+	values[3] = PointerGetDatum(noted->value.data);
+
+	PushActiveSnapshot(GetLatestSnapshot());	/* for TOAST */
+	rel = own_table_check(table_open(relid_by_name("quorum", "_schema_log"), RowExclusiveLock));
+	CatalogTupleInsert(rel, own_table_form_tuple(rel, lengthof(values), values, nulls));
+	table_close(rel, NoLock);
+	PopActiveSnapshot();
+	noted->nrecords = 0;
+}
+
+/* ---------- during a replay ---------- */
+
+/* Until the end of the transaction. */
+void
+schema_log_begin_replay(void)
+{
+	Assert(noted == NULL);
+	begin_noting();
+	noted->is_replay = true;
+}
+
+bool
+schema_log_is_replaying(void)
+{
+	return noted != NULL && noted->is_replay;
+}
+
+void
+schema_log_note_release(Oid relid)
+{
+	MemoryContext old;
+
+	if (!schema_log_is_replaying() || !OidIsValid(relid))
+		return;
+	old = MemoryContextSwitchTo(TopTransactionContext);
+	noted->released = list_concat(noted->released, find_all_inheritors(relid, NoLock, NULL));
+	MemoryContextSwitchTo(old);
+}
+
+List *
+schema_log_released(void)
+{
+	Assert(schema_log_is_replaying());
+	return noted->released;
+}

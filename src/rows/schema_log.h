@@ -1,0 +1,45 @@
+/*-------------------------------------------------------------------------
+ *
+ * schema_log.h
+ *		The schema statements of committed entries, kept beyond the Raft log.
+ *
+ * A member that finds the log truncated replays them to catch up
+ * (membership/tablesync_replay.c). Each member stores them in
+ * quorum._schema_log, in the very transaction that commits the entry there. So
+ * the table says which statements a database reflects, after any crash and in
+ * any snapshot.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_SCHEMA_LOG_H
+#define PGQ_SCHEMA_LOG_H
+
+#include "postgres.h"
+
+#include "datatype/timestamp.h"
+#include "nodes/pg_list.h"
+
+#include "entry/entry.h"
+
+/* Is this a statement of a transaction, rather than a command that is an entry by itself? */
+extern bool schema_log_keeps(const WsRecord *record);
+
+/* This transaction applies the remaining records of the reader, which member `origin` has written. */
+extern void schema_log_note(WsReader reader, uint32 origin);
+
+/* It commits as this entry. Does nothing unless statements were noted. */
+extern void schema_log_store(uint64 index, TimestampTz committed);
+
+/* ---------- during a replay ---------- */
+
+/* The replicated tables are empty then, and their sequences out of date. */
+extern bool schema_log_is_replaying(void);
+extern void schema_log_begin_replay(void);
+
+/* The rows of this table or partition cease to be replicated. */
+extern void schema_log_note_release(Oid relid);
+
+/* The OIDs noted since the replay began. */
+extern List *schema_log_released(void);
+
+#endif							/* PGQ_SCHEMA_LOG_H */
