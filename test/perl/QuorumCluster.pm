@@ -23,6 +23,7 @@ use strict;
 use warnings;
 
 use Carp;
+use PlainQuery;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -237,6 +238,8 @@ sub ask
 	my ($self, $node, $sql) = @_;
 
 	return '' unless defined $node;
+	my $rows = PlainQuery::rows($node, $DB, $sql, 15);
+	return $rows if defined $rows;
 	my ($status, $out) = $node->psql($DB, $sql, timeout => 15, timed_out => \my $late);
 
 	return (defined $status && $status == 0 && defined $out) ? $out : '';
