@@ -396,6 +396,7 @@ run_repair_statement(Utility *u)
 	call_next_utility_hook(u);
 	ddl_depth--;
 	ddlguard_forget_dropped_tables();
+	origin_note_local();
 }
 
 static bool
@@ -529,6 +530,8 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	const int	nesting = ddl_utility_depth;
 	DdlPlan    *const running = ddl_running;
 
+	if (nesting == 0)
+		origin_forget();
 	conflict_before_utility(stmt);
 	conflict_statement_begins();
 	PG_TRY();
@@ -563,6 +566,7 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
 	FEATURES_CALL(object_access, access, class_id, object_id);
+	origin_object_access(access, class_id, object_id, sub_id);
 	tablesync_object_access(access, class_id, object_id, sub_id, arg);
 }
 

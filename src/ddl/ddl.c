@@ -645,7 +645,10 @@ ddl_done(DdlPlan *plan)
 		FEATURES_CALL(schema_event, SCHEMA_CHANGE_SENT, plan->pstmt->utilityStmt);
 	}
 	if (plan->kind == DDL_LOCAL)
+	{
 		FEATURES_CALL(schema_event, SCHEMA_CHANGE_LOCAL, plan->pstmt->utilityStmt);
+		origin_note_local();
+	}
 	FEATURES_CALL(replay_tables, plan->rewound);
 	if (plan->refreshes)
 		send_refresh(((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->relation,
@@ -680,6 +683,7 @@ ddl_note_catalog(Node *stmt)
 {
 	ListCell   *lc;
 
+	origin_note_replicated(stmt);
 	FEATURES_CALL(schema_event, SCHEMA_CHANGED, stmt);
 	if (IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_SCHEMA)
 		schema_renamed(((RenameStmt *) stmt)->subname, ((RenameStmt *) stmt)->newname);

@@ -20,6 +20,7 @@
 #include "ddl/concurrent_index.h"
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
+#include "ddl/object_origin.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
 

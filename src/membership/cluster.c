@@ -20,6 +20,7 @@
 #include "utils/uuid.h"
 
 #include "compat.h"
+#include "ddl/ddl.h"
 #include "lib/small_file.h"
 #include "lib/format.h"
 #include "node/shared_state.h"
@@ -182,7 +183,10 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 
 	require_quorum_database();
 	if (node_has_no_cluster())
+	{
+		origin_note_existing("founder");
 		save_applied_index();
+	}
 	cluster_request(NODE_REQ_CREATE, NULL, 0, &answer);
 	wait_for_status(status_leads, "the new cluster has a leader");
 

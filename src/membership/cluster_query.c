@@ -210,14 +210,14 @@ quorum_cluster_query_run(PG_FUNCTION_ARGS)
 
 /* Step 1. A member that has just started needs a moment until it accepts connections. */
 static MemberAnswer *
-prepare_members(int64 request, int *nanswers, List **prepared)
+prepare_members(List *node_names, int64 request, int *nanswers, List **prepared)
 {
 	int64		deadline_us = node_monotonic_us() + UNREACHABLE_US;
 	char	   *sql = psprintf("SELECT quorum._cluster_query_prepare(" INT64_FORMAT ")", request);
 
 	for (;;)
 	{
-		MemberAnswer *answers = member_query_cluster(APPLICATION_NAME, NIL, sql, PREPARE_TIMEOUT_MS, nanswers);
+		MemberAnswer *answers = member_query_cluster(APPLICATION_NAME, node_names, sql, PREPARE_TIMEOUT_MS, nanswers);
 
 		*prepared = NIL;
 		for (int i = 0; i < *nanswers; i++)
@@ -230,11 +230,11 @@ prepare_members(int64 request, int *nanswers, List **prepared)
 }
 
 static MemberAnswer *
-query_at_barrier(const char *query, List *table_ids, uint64 *index, int *nanswers)
+query_at_barrier(List *node_names, const char *query, List *table_ids, int timeout_ms, uint64 *index, int *nanswers)
 {
 	int64		request = pg_prng_int64(&pg_global_prng_state);
 	List	   *prepared;
-	MemberAnswer *answers = prepare_members(request, nanswers, &prepared);
+	MemberAnswer *answers = prepare_members(node_names, request, nanswers, &prepared);
 	MemberAnswer *results;
 	int			nresults;
 	StringInfoData sql;
@@ -249,7 +249,7 @@ query_at_barrier(const char *query, List *table_ids, uint64 *index, int *nanswer
 	foreach(lc, table_ids)
 		appendStringInfo(&sql, "%s%d", foreach_current_index(lc) > 0 ? "," : "", lfirst_int(lc));
 	appendStringInfo(&sql, "}', %s)", quote_literal_cstr(query));
-	results = member_query_cluster(APPLICATION_NAME, prepared, sql.data, RUN_TIMEOUT_MS, &nresults);
+	results = member_query_cluster(APPLICATION_NAME, prepared, sql.data, timeout_ms, &nresults);
 	for (int i = 0; i < *nanswers; i++)
 	{
 		if (answers[i].rows != NULL)
@@ -265,12 +265,18 @@ query_at_barrier(const char *query, List *table_ids, uint64 *index, int *nanswer
 MemberAnswer *
 cluster_query(const char *query, List *table_ids, uint64 *index, int *nanswers)
 {
+	return cluster_query_among(NIL, query, table_ids, RUN_TIMEOUT_MS, index, nanswers);
+}
+
+MemberAnswer *
+cluster_query_among(List *node_names, const char *query, List *table_ids, int timeout_ms, uint64 *index, int *nanswers)
+{
 	MemberAnswer *answers;
 
 	node_require_member();
 	PG_TRY();
 	{
-		answers = query_at_barrier(query, table_ids, index, nanswers);
+		answers = query_at_barrier(node_names, query, table_ids, timeout_ms, index, nanswers);
 	}
 	PG_CATCH();
 	{

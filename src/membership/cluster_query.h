@@ -21,6 +21,10 @@
  */
 extern MemberAnswer *cluster_query(const char *query, List *table_ids, uint64 *index, int *nanswers);
 
+/* Likewise on the named members only (NIL: all), which get that long to run it. */
+extern MemberAnswer *cluster_query_among(List *node_names, const char *query, List *table_ids, int timeout_ms,
+										 uint64 *index, int *nanswers);
+
 /*
  * For use inside the query: was this table locked in time, and at which index?
  */

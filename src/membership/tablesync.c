@@ -44,6 +44,7 @@
 #include "apply/apply_worker.h"
 #include "node/clock/clock.h"
 #include "compat.h"
+#include "ddl/ddl.h"
 #include "membership/tablesync.h"
 #include "membership/tablesync_internal.h"
 #include "membership/tablesync_stale.h"
@@ -227,6 +228,7 @@ load_fresh(TablesyncSource *source)
 	after = tablesync_dump(source->conninfo, "post-data", source->snapshot, NIL);
 	tablesync_begin();
 	tablesync_check(source);
+	origin_note_existing("local");
 	tablesync_created_begin();
 	tablesync_add_extensions(source, &before, &after);
 	tablesync_copy_roles(source);
@@ -251,6 +253,7 @@ load_fresh(TablesyncSource *source)
 	tablesync_note_replacing(); /* Older snapshots could see a partial state. */
 	tablesync_guard_tables(source, false);
 	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
+	schema_check_sync(source);
 	tablesync_commit(source);
 }
 

@@ -248,6 +248,7 @@ struct TablesyncSource
 	List	   *relations;		/* of TablesyncRelation */
 	List	   *units;			/* of TablesyncUnit, largest first */
 	MemberRows *sequences;		/* name, last_value, is_called */
+	char	   *schema;			/* quorum._schema_listing(), or NULL */
 	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up
 								 * to point */
 };
@@ -272,6 +273,13 @@ extern void tablesync_order(const TablesyncSource *source, uint32 node);
 
 /* ERROR when the source's tables cannot come into this server, which is joining. */
 extern void tablesync_check(TablesyncSource *source);
+
+/* ---------- schema_check.c ---------- */
+
+extern char *schema_check_fetch(const TablesyncSource *source);
+
+/* In the last transaction: ERROR, naming the objects, unless this server has those of the source. */
+extern void schema_check_sync(const TablesyncSource *source);
 
 /* ---------- tablesync_guard.c ---------- */
 

@@ -85,6 +85,11 @@ tablesync_define_settings(void)
 							"A member that has missed more has to be replaced.",
 							&quorum_max_schema_log_size_kb, 256 * 1024, 1, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_KB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.schema_check_interval",
+							"Time between two comparisons of the members' schemas.",
+							"The leader's value counts. Comparisons that take long are made less often; 0 turns them off.",
+							&quorum_schema_check_interval_s, 60, 0, INT_MAX / 1000,
+							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
 }
 
 /* ---------- joining ---------- */

@@ -253,6 +253,8 @@ tablesync_source_describe(TablesyncSource *source)
 	source->status_tail = member_value(member_query(source->conn,
 													psprintf("SELECT ARRAY(SELECT quorum._xact_status_tail(" UINT64_FORMAT "))",
 															 source->point.index)), 0, 0);
+	if (source->snapshot != NULL)
+		source->schema = schema_check_fetch(source);
 	describe_relations(source);
 	source->units = tablesync_source_units(source, 0);
 	source->sequences = member_query(source->conn, "SELECT * FROM quorum._sequence_positions()");

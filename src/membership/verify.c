@@ -41,6 +41,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "rows/tables.h"
+#include "membership/schema_check.h"
 #include "membership/verify.h"
 
 PG_FUNCTION_INFO_V1(quorum_verify);
@@ -802,7 +803,7 @@ put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
 }
 
 /*
- * verify(rel) - one row a table and member.
+ * verify(rel) - one row a table and member, and one for each other object that differs.
  */
 Datum
 quorum_verify(PG_FUNCTION_ARGS)
@@ -842,6 +843,8 @@ quorum_verify(PG_FUNCTION_ARGS)
 		if (differs || marked)
 			last = Max(last, mark_table(subject));
 	}
+	if (!OidIsValid(only))
+		schema_check_verify((ReturnSetInfo *) fcinfo->resultinfo);
 	/* so that the caller sees the marks; they are in the log in any case */
 	(void) node_wait_applied(last, node_monotonic_us() + MARK_WAIT_US);
 	return (Datum) 0;

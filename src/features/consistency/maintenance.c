@@ -5,7 +5,7 @@
  *
  * It renews the clocks' persisted bounds, appends to the transaction status
  * log (src/features/consistency/55_xact_status.sql), enforces
- * quorum.xact_status_retention and quorum.max_schema_log_size, and
+ * quorum.xact_status_retention and quorum.max_schema_log_size, compares schemas, and
  * deletes staged rows (rows/existing_rows.c). A long statement here cannot
  * endanger the clocks: a tick that reaches its bound renews it.
  *
@@ -34,6 +34,7 @@
 #include "features/consistency/xact_status_sql.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "membership/tablesync.h"
 #include "node/session.h"
 
 #define BATCH_ENTRIES	65536
@@ -163,6 +164,22 @@ maintenance_expire_staged_rows(int64 now_us)
 	return false;
 }
 
+/* A check that fails, for lack of a quorum say, is left to the next round. */
+static void
+maintenance_check_schemas(void)
+{
+	const char *sql = schema_check_due();
+	const char *error;
+	uint64		count;
+
+	if (sql == NULL)
+		return;
+	error = maintenance_run(sql, &count);
+	if (error != NULL)
+		ereport(LOG, (errmsg("pg_quorum: could not compare the members' schemas: %s", error)));
+	schema_check_done();
+}
+
 void
 maintenance_main(Datum arg)
 {
@@ -197,6 +214,7 @@ maintenance_main(Datum arg)
 			else if (now_us >= expire_us)
 				expire_us = now_us + Max(Min(quorum_xact_status_retention_s * USECS_PER_SEC / 10, MAX_EXPIRE_US),
 										 MIN_EXPIRE_US);
+			maintenance_check_schemas();
 		}
 		else
 			node_set_archived_index(0); /* the table may be replaced */

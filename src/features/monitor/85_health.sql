@@ -127,6 +127,15 @@ WITH s AS MATERIALIZED (
 	FROM m LEFT JOIN quorum.differences d ON d.node_id = m.node_id
 	GROUP BY m.node_name
 	UNION ALL
+	SELECT 9, 'schema', node_name, 'critical',
+		array_to_string((array_agg(object || ' ' || problem ORDER BY object))[:10], ', ') ||
+			CASE WHEN count(*) > 10 THEN format(', and %s more', count(*) - 10) ELSE '' END,
+		CASE WHEN bool_and(object ^@ 'version of ') THEN
+			'Give all members the same version of the C library or ICU; then REINDEX and REFRESH VERSION where it has changed.'
+			ELSE 'quorum.verify() lists all. Correct them on that member with quorum.replicate_ddl = off, or replace the member.' END
+	FROM m JOIN quorum._schema_difference USING (node_id)
+	GROUP BY node_name
+	UNION ALL
 	SELECT 10, 'workers', node_name, 'warning', format('background jobs have lacked a worker slot for %s s', seconds),
 		'Raise max_worker_processes there, and restart it; quorum.check_database() says how many are needed.'
 	FROM m, quorum._worker_shortage(node_id) seconds WHERE reachable AND seconds >= 5

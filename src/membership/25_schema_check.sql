@@ -1,0 +1,154 @@
+-- Comparing the members' schemas (schema_check.c)
+
+-- What the last comparison has found. The member that made it sends it to all others. Server-local.
+CREATE TABLE quorum._schema_difference (
+	node_id bigint NOT NULL,
+	object text NOT NULL,
+	problem text NOT NULL
+);
+REVOKE ALL ON quorum._schema_difference FROM PUBLIC;
+GRANT SELECT ON quorum._schema_difference TO PUBLIC;
+INSERT INTO quorum._local_table VALUES ('quorum._schema_difference');
+
+-- For each object, the members that do not have what most have. "seen" is what they have instead.
+CREATE FUNCTION quorum._compare_listings(node_ids bigint[], listings json[],
+	OUT node_id bigint, OUT object text, OUT problem text, OUT seen text, OUT tolerated boolean) RETURNS SETOF record
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '64MB' SET enable_nestloop = off AS $$
+	WITH member AS MATERIALIZED (
+		SELECT node_id, l.* FROM unnest(node_ids, listings) u(node_id, listing),
+			json_to_record(listing) l(major integer, has_jobs boolean, objects json)
+	), have AS MATERIALIZED (
+		SELECT node_id, o.* FROM member, json_to_recordset(objects) o(object text, origin text, tolerated boolean, digest text, exact text)
+	), suspect AS MATERIALIZED (
+		SELECT object, bool_or(origin = 'cluster') AS required, bool_or(tolerated) AS tolerated FROM have GROUP BY object
+		HAVING count(*) < cardinality(node_ids) OR min(digest) <> max(digest) OR min(exact) <> max(exact)
+	), vote AS (
+		SELECT node_id, object, s.tolerated, major, digest, exact
+		FROM suspect s CROSS JOIN member LEFT JOIN have h USING (node_id, object)
+		WHERE CASE WHEN has_jobs AND object ^@ 'index ' THEN false
+			WHEN h.origin IS NULL THEN required
+			ELSE digest IS NOT NULL AND (required OR h.origin = 'unknown') END
+	), counted AS (
+		SELECT *, 2 * count(*) OVER (PARTITION BY object, digest) <= count(*) OVER (PARTITION BY object) AS outvoted,
+			2 * count(*) OVER (PARTITION BY object, digest, major, exact) <= count(*) OVER (PARTITION BY object, digest, major) AS inexact,
+			2 * count(digest) OVER (PARTITION BY object) <= count(*) OVER (PARTITION BY object) AS is_extra
+		FROM vote
+	)
+	SELECT node_id, object, CASE WHEN digest IS NULL THEN 'is missing' WHEN is_extra THEN 'is missing on other members' ELSE 'differs' END,
+		concat(digest, exact), tolerated OR NOT outvoted
+	FROM counted WHERE outvoted OR inexact
+$$;
+
+-- Replaces what is known about these members.
+CREATE FUNCTION quorum._note_differences(node_ids bigint[], findings quorum._schema_difference[]) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	f record;
+BEGIN
+	LOCK quorum._schema_difference IN EXCLUSIVE MODE;
+	FOR f IN
+		SELECT * FROM unnest(findings) WHERE node_id = (SELECT node_id FROM quorum._status())
+		EXCEPT TABLE quorum._schema_difference ORDER BY 2 LIMIT 100
+	LOOP
+		RAISE LOG 'pg_quorum: the schema of this member is not the cluster''s: % %', f.object, f.problem;
+	END LOOP;
+	DELETE FROM quorum._schema_difference WHERE node_id = ANY (node_ids) OR node_id NOT IN (SELECT node_id FROM quorum._members());
+	INSERT INTO quorum._schema_difference SELECT * FROM unnest(findings);
+END
+$$;
+
+-- The first value of a query on each of these members, or why there is none.
+CREATE FUNCTION quorum._ask_members(node_names text[], query text, at_one_index boolean,
+	OUT node_id bigint, OUT node_name text, OUT log_index bigint, OUT answer text, OUT failure text) RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'quorum_ask_members' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 5;
+
+-- Compares the members that apply the log and have our version. Returns the differences, and a row
+-- without an object for each member that failed to answer.
+--
+-- The first round takes the members where they are, and is normally the only one. If they seem to
+-- differ, they are asked at one log index. PostgreSQL prints definitions from the newest catalogs
+-- whatever the snapshot, so a difference counts only if it is the same in two such rounds.
+CREATE FUNCTION quorum._compare_schemas(OUT node_name text, OUT log_index bigint, OUT object text, OUT problem text) RETURNS SETOF record
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+#variable_conflict use_column
+DECLARE
+	names text[] := ARRAY(SELECT node_name FROM quorum._members() LEFT JOIN quorum._reports() USING (node_id)
+		WHERE reachable AND version = quorum._catalog_version() AND stopped_index IS NULL AND copy_phase IS NULL);
+	asked record;
+	found_now text[];
+	found_before text[];
+	findings quorum._schema_difference[];
+BEGIN
+	IF cardinality(names) < 2 THEN
+		RETURN;
+	END IF;
+	FOR round IN 1..3 LOOP
+		SELECT array_agg(node_id) FILTER (WHERE failure IS NULL) AS ids, array_agg(answer::json) FILTER (WHERE failure IS NULL) AS listings,
+			max(log_index) AS log_index, json_object_agg(node_name, failure) FILTER (WHERE failure IS NOT NULL) AS failures
+		INTO asked FROM quorum._ask_members(names, 'SELECT quorum._schema_listing()', round > 1);
+
+		SELECT coalesce(array_agg(d::text), '{}'), coalesce(array_agg((node_id, object, problem)::quorum._schema_difference), '{}')
+		INTO found_now, findings FROM quorum._compare_listings(asked.ids, asked.listings) d
+		WHERE round < 3 OR d::text IN (SELECT unnest(found_before));
+		found_before := found_now;
+		EXIT WHEN NOT EXISTS (SELECT * FROM unnest(findings) EXCEPT TABLE quorum._schema_difference);
+	END LOOP;
+
+	IF cardinality(asked.ids) > 1 AND
+		(findings <> '{}' OR EXISTS (SELECT FROM unnest(asked.listings) l WHERE (l ->> 'has_findings')::boolean)) THEN
+		PERFORM quorum._ask_members(names, format('SELECT quorum._note_differences(%L, %L)', asked.ids, findings), false);
+	END IF;
+	RETURN QUERY SELECT node_name, asked.log_index, object, problem FROM unnest(findings) JOIN quorum._members() USING (node_id)
+		UNION ALL SELECT key, NULL, NULL, value FROM json_each_text(asked.failures) ORDER BY 3, 1;
+END
+$$;
+
+-- At the end of a table sync: raises an error unless this server has what its source has. The
+-- copies get the origins that they have there. What this server had before stays its own if it differs.
+CREATE FUNCTION quorum._check_sync(source json) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '64MB' SET enable_nestloop = off AS $$
+DECLARE
+	here json := quorum._schema_listing();
+	me bigint := (SELECT node_id FROM quorum._status());
+	mine record;
+	findings quorum._schema_difference[];
+	fatal text[];
+BEGIN
+	SELECT array_agg(classid) FILTER (WHERE changes) AS classids, array_agg(objid) FILTER (WHERE changes) AS objids,
+		array_agg(mark) FILTER (WHERE changes) AS marks, json_agg(o) AS objects INTO mine
+	FROM (
+		SELECT h.classid, h.objid, object, h.tolerated, h.digest, h.exact, s.mark,
+			CASE WHEN is_copy THEN s.origin ELSE h.origin END AS origin,
+			is_copy AND h.classid <> 0 AND s.mark IS DISTINCT FROM h.mark AS changes
+		FROM json_to_recordset(here -> 'objects')
+			h(classid oid, objid oid, object text, origin text, mark text, tolerated boolean, digest text, exact text)
+		LEFT JOIN json_to_recordset(source -> 'objects') s(object text, origin text, mark text, digest text) USING (object),
+		LATERAL (SELECT s.origin IS NOT NULL AND (NOT h.tolerated OR h.mark IS DISTINCT FROM 'local' AND h.classid <> 0
+			OR h.digest = s.digest AND h.classid <> 'pg_authid'::regclass) IS TRUE) c(is_copy)
+	) o;
+	PERFORM quorum._set_origins(mine.classids, mine.objids, mine.marks);
+
+	SELECT array_agg((node_id, object, problem)::quorum._schema_difference),
+		array_agg(object || ' ' || problem ORDER BY object) FILTER (WHERE NOT tolerated) INTO findings, fatal
+	FROM quorum._compare_listings(ARRAY[me, 0], ARRAY[
+		json_build_object('major', here -> 'major', 'has_jobs', here -> 'has_jobs', 'objects', mine.objects), source])
+	WHERE node_id = me;
+	IF fatal IS NOT NULL THEN
+		RAISE object_not_in_prerequisite_state USING
+			MESSAGE = 'the schema of this server is not the cluster''s: ' || fatal[1],
+			DETAIL = CASE WHEN cardinality(fatal) = 1 THEN 'Nothing else differs.'
+				ELSE format('%s more: %s.', cardinality(fatal) - 1, array_to_string(fatal[2:10], ', ')) END,
+			HINT = 'The server log names statements that have failed. Correct the object here with quorum.replicate_ddl = off.';
+	END IF;
+	PERFORM quorum._note_differences(ARRAY[me], findings);
+END
+$$;
+
+-- An update from 1.0: nothing says how the objects of a member were made.
+DO $$
+BEGIN
+	IF EXISTS (TABLE quorum.replicated_table) AND NOT EXISTS (TABLE quorum._object_origin) THEN
+		PERFORM quorum._add_origins('unknown');
+	END IF;
+END
+$$;

@@ -1,0 +1,201 @@
+/*-------------------------------------------------------------------------
+ *
+ * schema_check.c
+ *		Checking that all members have the same objects.
+ *
+ * Each member lists its objects with their digests (23_schema_objects.sql),
+ * and the listings are compared in SQL (25_schema_check.sql). That happens
+ *
+ *	- at the end of a table sync, against the source's snapshot. A difference
+ *	  fails the attempt, so the member does not serve;
+ *	- in quorum.verify() and periodically, among all members. Differences are
+ *	  sent to each of them, and show in quorum.health.
+ *
+ * The leader makes the periodic check. A member that is known to differ makes
+ * its own more often, so that its finding goes soon after the repair. Nothing
+ * enters the log while the members agree.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "executor/spi.h"
+#include "funcapi.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+
+#include "compat.h"
+#include "lib/internal_sql.h"
+#include "membership/cluster_query.h"
+#include "membership/schema_check.h"
+#include "membership/tablesync_internal.h"
+
+PG_FUNCTION_INFO_V1(quorum_ask_members);
+
+#define APPLICATION_NAME	"pg_quorum schema check"
+#define ANSWER_TIMEOUT_MS	60000
+#define RECHECK_US			(5 * USECS_PER_SEC)
+#define REST_FACTOR			30	/* times as long as the last check took */
+#define RECHECK_REST_FACTOR	5
+#define MAX_INTERVALS		5
+#define VERIFY_COLUMNS		8
+
+typedef struct CheckSchedule
+{
+	int64		ended_us;
+	int64		took_us;
+} CheckSchedule;
+
+int			quorum_schema_check_interval_s = 60;
+
+/* In the maintenance worker. */
+static CheckSchedule regular;
+static CheckSchedule recheck;
+static CheckSchedule *running = NULL;
+static int64 began_us = 0;
+
+static Datum
+text_or_null(const char *value, bool *is_null)
+{
+	*is_null = value == NULL;
+	return *is_null ? (Datum) 0 : CStringGetTextDatum(value);
+}
+
+/*
+ * _ask_members(node_names, query, at_one_index)
+ */
+Datum
+quorum_ask_members(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
+	ArrayIterator iterator = array_create_iterator(PG_GETARG_ARRAYTYPE_P(0), 0, NULL);
+	char	   *query = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	List	   *names = NIL;
+	Datum		name;
+	bool		isnull;
+	uint64		index = 0;
+	MemberAnswer *answers;
+	int			nanswers;
+
+	node_require_member();
+	InitMaterializedSRF(fcinfo, 0);
+	while (array_iterate(iterator, &name, &isnull))
+		if (!isnull)
+			names = lappend(names, TextDatumGetCString(name));
+	if (PG_GETARG_BOOL(2))
+		answers = cluster_query_among(names, query, NIL, ANSWER_TIMEOUT_MS, &index, &nanswers);
+	else
+	{
+		answers = member_query_cluster(APPLICATION_NAME, names, query, ANSWER_TIMEOUT_MS, &nanswers);
+		member_disconnect_named(APPLICATION_NAME);
+	}
+	for (int i = 0; i < nanswers; i++)
+	{
+		const MemberRows *rows = answers[i].rows;
+		Datum		values[5];
+		bool		nulls[5] = {false};
+
+		values[0] = Int64GetDatum(answers[i].node_id);
+		values[1] = CStringGetTextDatum(answers[i].node_name);
+		values[2] = Int64GetDatum((int64) index);
+		nulls[2] = index == 0;
+		values[3] = text_or_null(rows != NULL && rows->n > 0 ? member_value(rows, 0, 0) : NULL, &nulls[3]);
+		values[4] = text_or_null(rows == NULL ? answers[i].message : NULL, &nulls[4]);
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	}
+	return (Datum) 0;
+}
+
+/* ---------- quorum.verify() ---------- */
+
+/* There is no digest in these rows: one of a password or an option would help to guess it. */
+void
+schema_check_verify(ReturnSetInfo *result)
+{
+	SavedRole	saved;
+	const char *first = NULL;
+
+	if (!catalog_version_at_least(PGQ_V1_1))
+		return;
+	internal_sql_begin(&saved);
+	internal_sql_execute("SELECT coalesce(object, 'schema'), node_name, CASE WHEN object IS NOT NULL THEN false END, "
+						 "log_index, NULL::bigint, NULL::text, NULL::text[], concat(object || ' ', problem) "
+						 "FROM quorum._compare_schemas()");
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		Datum		values[VERIFY_COLUMNS];
+		bool		nulls[VERIFY_COLUMNS];
+
+		heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, values, nulls);
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		if (first == NULL && !nulls[2])
+			first = psprintf("On member \"%s\", %s.", internal_sql_text(i, 2), internal_sql_text(i, VERIFY_COLUMNS));
+	}
+	if (first != NULL)
+		ereport(WARNING,
+				(errmsg("the schema is not the same on all members"),
+				 errdetail_internal("%s", first),
+				 errhint("See quorum.health.")));
+	internal_sql_end(&saved);
+}
+
+/* ---------- periodically ---------- */
+
+/* A check that takes long is made less often, within limits. */
+static bool
+is_due(const CheckSchedule *schedule, int64 pause_us, int rest_factor)
+{
+	int64		rest_us = Min(rest_factor * schedule->took_us, MAX_INTERVALS * quorum_schema_check_interval_s * USECS_PER_SEC);
+
+	return node_monotonic_us() >= schedule->ended_us + Max(pause_us, rest_us);
+}
+
+const char *
+schema_check_due(void)
+{
+	int64		interval_us = quorum_schema_check_interval_s * USECS_PER_SEC;
+
+	began_us = node_monotonic_us();
+	if (regular.ended_us == 0)
+		regular.ended_us = recheck.ended_us = began_us;
+	if (interval_us == 0 || !catalog_version_at_least(PGQ_V1_1))
+		return NULL;
+	if (node_is_leader() && is_due(&regular, interval_us, REST_FACTOR))
+	{
+		running = &regular;
+		return "SELECT count(*) FROM quorum._compare_schemas()";
+	}
+	if (!is_due(&recheck, Min(interval_us, RECHECK_US), RECHECK_REST_FACTOR))
+		return NULL;
+	running = &recheck;
+	return "SELECT count(*) FROM quorum._compare_schemas() "
+		"WHERE EXISTS (SELECT FROM quorum._schema_difference JOIN quorum._status() USING (node_id))";
+}
+
+void
+schema_check_done(void)
+{
+	running->ended_us = node_monotonic_us();
+	running->took_us = running->ended_us - began_us;
+}
+
+/* ---------- after a table sync ---------- */
+
+/* NULL if either side has version 1.0. */
+char *
+schema_check_fetch(const TablesyncSource *source)
+{
+	if (!catalog_version_at_least(PGQ_V1_1) ||
+		member_value(member_query(source->conn, "SELECT to_regproc('quorum._schema_listing')"), 0, 0) == NULL)
+		return NULL;
+	return member_value(member_query(source->conn, "SELECT quorum._schema_listing()"), 0, 0);
+}
+
+void
+schema_check_sync(const TablesyncSource *source)
+{
+	if (source->schema != NULL)
+		(void) internal_sql_get_result(psprintf("SELECT quorum._check_sync(%s)", quote_literal_cstr(source->schema)));
+	else if (catalog_version_at_least(PGQ_V1_1))
+		(void) internal_sql_get_result("SELECT quorum._add_origins('unknown')");
+}

@@ -1,0 +1,27 @@
+/*-------------------------------------------------------------------------
+ *
+ * schema_check.h
+ *		Checking that all members have the same objects.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_SCHEMA_CHECK_H
+#define PGQ_SCHEMA_CHECK_H
+
+#include "postgres.h"
+
+#include "nodes/execnodes.h"
+
+extern int	quorum_schema_check_interval_s;
+
+/* Compare the members now, and add what differs to the result of quorum.verify(). */
+extern void schema_check_verify(ReturnSetInfo *result);
+
+/*
+ * For the maintenance worker: the query to run if a check is due, else NULL. It returns
+ * one number. schema_check_done() schedules the next one.
+ */
+extern const char *schema_check_due(void);
+extern void schema_check_done(void);
+
+#endif							/* PGQ_SCHEMA_CHECK_H */
