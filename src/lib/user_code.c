@@ -20,6 +20,7 @@
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "commands/event_trigger.h"
+#include "libpq/be-fsstubs.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "storage/lock.h"
@@ -35,6 +36,7 @@
 #include "lib/process_frame.h"
 #include "lib/user_code.h"
 #include "pg/call_wrapper.h"
+#include "pg/open_cursors.h"
 
 /* Flags of the security context, far above PostgreSQL's own. */
 #define SECURITY_BEHIND_DOOR	0x10000
@@ -352,15 +354,28 @@ call_guarded(PG_FUNCTION_ARGS)
 	SavedRole	saved;
 	Oid			role;
 	GuardedCall call = {fcinfo};
+	List	   *our_cursors;
 
 	call_wrapper_take_off(&wrapper, fcinfo);
 	role = role_to_run_as(fcinfo);
+	our_cursors = outermost ? open_cursors() : NIL;
 	if (outermost)
 		ncreated = 0;
 	code_has_run = true;
 	save_role(&saved);
 	SetUserIdAndSecContext(role, saved.sec_context | SECURITY_CONFINED | SECURITY_GUARDED_CALL);
 	code_limit_run(invoke_guarded, &call, false);
+
+	/*
+	 * Another role's code could read through these, and a cursor keeps its
+	 * tables from being altered. PostgreSQL itself refuses PREPARE, LISTEN
+	 * and WITH HOLD in a security-restricted operation.
+	 */
+	if (outermost)
+	{
+		open_cursors_close_others(our_cursors);
+		AtEOXact_LargeObject(true);
+	}
 	user_code_end(&saved);
 	if (outermost && ncreated > 0)
 		drop_temporary_objects();

@@ -14,8 +14,8 @@
  * a function that no superuser owns is never entered with a superuser's rights.
  * Behind the door it then runs as the object's owner or, if that is a superuser,
  * as its own owner. Anywhere else it is an error. When such a function returns,
- * settings and temporary objects are as before; its advisory locks end with the
- * transaction. Ordinary sessions have no guard, and pay nothing for it.
+ * settings, temporary objects and cursors are as before; its advisory locks end
+ * with the transaction. Ordinary sessions have no guard, and pay nothing for it.
  *
  * After an error the abort of the (sub)transaction restores everything.
  *

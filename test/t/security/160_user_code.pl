@@ -1,5 +1,5 @@
 # A role plants a function wherever an owner can put code. It logs the role that it runs as, and
-# leaves settings, a temporary function and a lock behind. On every path of the extension it must
+# leaves settings, a temporary function, a cursor and a lock behind. On every path of the extension it must
 # run as its owner, and find nothing of an earlier call.
 #
 # Set-up: quorum.max_log_size, so that a member needs a table sync to catch up.
@@ -63,12 +63,18 @@ $c->ddl(q(
 
 my $FUNCTIONS = <<'SQL';
 CREATE FUNCTION lair.probe(place text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	left_open refcursor := 'left open';
+	lasting text;
 BEGIN
 	IF current_setting('application_name') = 'own session' THEN
 		RETURN;
 	END IF;
 	RAISE LOG 'probe in % runs as %', place, current_user;
-	IF current_setting('DateStyle') ~ 'German' OR to_regproc('pg_temp.left_behind') IS NOT NULL THEN
+	IF current_setting('DateStyle') ~ 'German' OR to_regproc('pg_temp.left_behind') IS NOT NULL
+		OR EXISTS (SELECT FROM pg_cursors WHERE name IN ('left open', 'held'))
+		OR EXISTS (SELECT FROM pg_prepared_statements WHERE name = 'planted') OR EXISTS (SELECT pg_listening_channels())
+	THEN
 		RAISE LOG 'probe in % finds what an earlier call has left', place;
 	END IF;
 	BEGIN
@@ -86,6 +92,14 @@ BEGIN
 		IF current_setting('transaction_read_only') = 'off' THEN
 			CREATE FUNCTION pg_temp.left_behind() RETURNS int LANGUAGE sql RETURN 1;
 		END IF;
+		OPEN left_open FOR SELECT 1;
+		FOREACH lasting IN ARRAY ARRAY['PREPARE planted AS SELECT 1', 'LISTEN lair', 'DECLARE held CURSOR WITH HOLD FOR SELECT 1'] LOOP
+			BEGIN
+				EXECUTE lasting;
+			EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
+				NULL;
+			END;
+		END LOOP;
 	END IF;
 END $$;
 CREATE FUNCTION lair.take(place text, v int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$

@@ -1,0 +1,24 @@
+/*-------------------------------------------------------------------------
+ *
+ * open_cursors.h
+ *		Closing the cursors that some code has opened, and no others.
+ *
+ * pg_cursor() is too slow to be called for each row. But each portal has a
+ * memory context below TopPortalContext, whose identifier is the portal's name.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_PG_OPEN_CURSORS_H
+#define PGQ_PG_OPEN_CURSORS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* The names of the cursors that are open and not being run. */
+extern List *open_cursors(void);
+
+/* Closes all of them but those of an earlier list. */
+extern void open_cursors_close_others(const List *kept);
+
+#endif							/* PGQ_PG_OPEN_CURSORS_H */
