@@ -5,10 +5,13 @@
  *
  * A counter in a table would make all transactions of a role conflict, and
  * counting its rows each time would be too slow. So each server remembers its
- * last count, and adds what its own sessions have stored since. It counts
- * again when that has reached a hundredth of the limit, and before it refuses
- * anything. What other members store meanwhile is thus missed, up to that
- * hundredth for each, and so are their open transactions.
+ * last count, and adds what its own sessions have stored since, and the most
+ * that can have arrived through the log. It counts again when that sum passes
+ * the limit. Only transactions that run on other members at the same time are
+ * missed.
+ *
+ * A table sync and REASSIGN OWNED are not added up. So it also counts again
+ * whenever its own sessions have stored a hundredth of the limit.
  *
  * A count uses the latest snapshot, whatever the isolation level, and includes
  * what the open transactions of this server have announced.
@@ -37,6 +40,7 @@
 #include "compat.h"
 #include "features/role_objects/role_quota.h"
 #include "lib/internal_sql.h"
+#include "node/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_saga_quota);
 
@@ -51,7 +55,9 @@ typedef struct QuotaCount
 {
 	Oid			role;
 	int64		counted;
-	int64		since;			/* stored by this server's sessions */
+	int64		stored;			/* by this server's sessions; only grows */
+	int64		stored_before;	/* the count began at this value of it */
+	int64		arrived_before; /* and at this one of quota_arrived() */
 } QuotaCount;
 
 /* What a backend has stored in its transaction; void once that has ended. */
@@ -132,6 +138,15 @@ quota_count(QuotaKind kind, Oid role, const char *role_name)
 	return used;
 }
 
+/* Grows by at least what other members have stored for any role. An entry has one key at most. */
+static int64
+quota_arrived(QuotaKind kind)
+{
+	if (kind == QUOTA_IDEMPOTENCY_KEYS)
+		return (int64) node_applied_index();
+	return (int64) (stats_get(STAT_APPLIED_BYTES) + SAGA_ROW_BYTES * stats_get(STAT_APPLIED_ROWS));
+}
+
 static _Noreturn void
 quota_report_exceeded(QuotaKind kind, const char *role, int64 used)
 {
@@ -157,7 +172,9 @@ role_quota_charge(QuotaKind kind, const char *role, int64 amount, bool overdraft
 	TransactionId xid = GetTopTransactionId();
 	QuotaCount *count = &quotas->counts[role_id % REMEMBERED][kind];
 	QuotaOpen  *open = &quotas->open[compat_my_procno()][kind];
-	bool		fits;
+	int64		arrived = quota_arrived(kind);
+	QuotaCount	last;
+	int64		since;
 	int64		used;
 
 	if (limit < 0 || !OidIsValid(role_id) || superuser_arg(role_id))
@@ -166,15 +183,17 @@ role_quota_charge(QuotaKind kind, const char *role, int64 amount, bool overdraft
 	if (open->xid != xid || open->role != role_id)
 		*open = (QuotaOpen) {xid, role_id, 0};
 	open->amount += amount;
-	count->since += amount;
-	fits = count->role == role_id && count->since <= limit / COUNTS_PER_LIMIT && count->counted + count->since <= limit;
+	count->stored += amount;
+	last = *count;
 	SpinLockRelease(&quotas->mutex);
-	if (fits)
+	since = last.stored - last.stored_before;
+	if (last.role == role_id && since <= limit / COUNTS_PER_LIMIT &&
+		last.counted + since + arrived - last.arrived_before <= limit)
 		return;
 
 	used = quota_count(kind, role_id, role);
 	SpinLockAcquire(&quotas->mutex);
-	*count = (QuotaCount) {role_id, used, 0};
+	*count = (QuotaCount) {role_id, used, count->stored, last.stored, arrived};
 	if (used > limit)
 		open->amount -= amount;
 	SpinLockRelease(&quotas->mutex);

@@ -74,6 +74,16 @@ is(as_bob($one, keyed('k1')), '', 'a duplicate is still recognized');
 is(($c->try_sql($one, $ann . keyed('k6')))[0], '', 'another role has a quota of its own');
 is(run($one, "$bob SELECT * FROM quorum.storage_usage"), 'bob|idempotency keys|5', 'a role sees its own usage');
 
+# A hundredth of this limit is several keys. Those of another member count all the same.
+my $limited = 'SET quorum.max_idempotency_keys_per_role = 1000; SET SESSION AUTHORIZATION "Ann O\'Neil-Smith";';
+run($one, $ann . keyed('k7'));
+run($two, q(INSERT INTO quorum.idempotency SELECT 'Ann O''Neil-Smith', i, '', now() FROM generate_series(3, 990) i));
+$c->settle;
+run($three, $limited . keyed('k8'));
+run($two, $limited . join '', map { keyed("m$_") } 1 .. 9);
+$c->settle;
+is(($c->try_sql($three, $limited . keyed('k9')))[0], '53400', 'the limit is not passed by writing on several members');
+
 # --- sagas ---
 
 my $noise = q(to_jsonb((SELECT string_agg(md5(i::text), '') FROM generate_series(1, %d) i)));
@@ -89,6 +99,12 @@ is(as_bob($one, sprintf "SELECT quorum.finish_step('fits', 1, $noise)", 100), ''
 is(as_bob($one, saga('fits', 200)), '', 'starting it again is no error');
 is(as_bob($one, saga('next')), '53400', 'starting another one is');
 is(as_bob($one, 'DELETE FROM quorum.saga; ' . saga('next')), '', 'until some are deleted');
+
+my $roomy = "SET quorum.max_saga_size_per_role = '100kB'; $bob";
+run($one, $roomy . saga('counted', 50));
+run($two, "SET quorum.max_saga_size_per_role = -1; $bob" . saga('elsewhere', 4000));
+$c->settle;
+is(($c->try_sql($one, $roomy . saga('tiny')))[0], '53400', 'what another member has stored counts at once');
 
 run($one, $ann . q(CREATE FUNCTION "Sales dept-1"."Do it"(jsonb) RETURNS jsonb LANGUAGE sql RETURN to_jsonb(current_user);
 	SELECT quorum.start_saga('A b-c', ARRAY['"Sales dept-1"."Do it"'])));
