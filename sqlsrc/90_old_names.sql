@@ -48,7 +48,8 @@ CREATE TABLE quorum.latch (
 	initial bigint NOT NULL,
 	remaining bigint NOT NULL,
 	created_by text COLLATE "C" NOT NULL,	-- identifies the call that made it
-	created_at timestamptz NOT NULL
+	created_at timestamptz NOT NULL,
+	role name								-- whose quota it uses
 );
 REVOKE ALL ON quorum.latch FROM PUBLIC;
 COMMENT ON TABLE quorum.latch IS 'old feature; use a counter in a replicated table';
@@ -63,7 +64,8 @@ COMMENT ON COLUMN quorum.latches.remaining IS 'what is left to count down';
 COMMENT ON COLUMN quorum.latches.created_at IS 'when it was created';
 
 -- Run by the apply worker of each member, so it must not fail whatever the latch's state.
-CREATE FUNCTION quorum._latch_change(action text, name text, n bigint, call_id text, at timestamptz) RETURNS void
+CREATE FUNCTION quorum._latch_change(action text, name text, n bigint, call_id text, at timestamptz,
+	creator name DEFAULT NULL, quota bigint DEFAULT NULL, role_quota bigint DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	IF NOT quorum._in_log() THEN
@@ -71,7 +73,8 @@ BEGIN
 	END IF;
 	CASE action
 		WHEN 'create' THEN
-			INSERT INTO quorum.latch VALUES ($2, n, n, call_id, at) ON CONFLICT DO NOTHING;
+			INSERT INTO quorum.latch SELECT $2, n, n, call_id, at, creator FROM quorum.latch l
+			HAVING (count(*) >= quota OR count(*) FILTER (WHERE l.role = creator) >= role_quota) IS NOT TRUE ON CONFLICT DO NOTHING;
 		WHEN 'count' THEN
 			UPDATE quorum.latch l SET remaining = greatest(l.remaining - n, 0) WHERE l.name = $2;
 		WHEN 'drop' THEN
@@ -101,6 +104,8 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	call_id text := gen_random_uuid();
 	quota bigint := nullif(current_setting('quorum.max_locks'), '0');
+	role_quota bigint := nullif(current_setting('quorum.max_locks_per_role'), '0');
+	creator name := coalesce(nullif(current_setting('role'), 'none'), session_user);
 BEGIN
 	IF name IS NULL THEN
 		RAISE null_value_not_allowed USING MESSAGE = 'name of a latch must not be null';
@@ -114,18 +119,21 @@ BEGIN
 	PERFORM quorum.require_version('1.1', 'a latch');
 	IF action <> 'create' THEN
 		PERFORM quorum._latch_remaining(name);
-	ELSIF (SELECT count(*) FROM quorum.latch l WHERE l.name <> $2) >= quota THEN
-		RAISE configuration_limit_exceeded USING MESSAGE = 'too many latches',
-			DETAIL = format('quorum.max_locks allows %s.', quota), HINT = 'Drop some with quorum.latch_drop.';
 	END IF;
-	PERFORM quorum._submit_statement(format('SELECT quorum._latch_change(%L, %L, %s, %L, %L)',
-		action, name, n, call_id, to_json(clock_timestamp()) #>> '{}'));	-- the same in every DateStyle
+	PERFORM quorum._submit_statement(format('SELECT quorum._latch_change(%L, %L, %s, %L, %L, %L, %L, %L)',
+		action, name, n, call_id, to_json(clock_timestamp()) #>> '{}',	-- the same in every DateStyle
+		creator, quota, role_quota));
 	BEGIN
 		SELECT l.remaining, l.created_by = call_id INTO remaining, created FROM quorum.latch l WHERE l.name = $2;
 	EXCEPTION WHEN OTHERS OR query_canceled THEN
 		RAISE statement_completion_unknown USING DETAIL = SQLERRM, HINT = 'Do not repeat it.',
 			MESSAGE = format('the request for latch "%s" took effect, but its result is unknown', name);
 	END;
+	-- Under an older snapshot the latch may merely be invisible.
+	IF action = 'create' AND remaining IS NULL AND (SELECT count(*) >= quota OR count(*) FILTER (WHERE l.role = creator) >= role_quota FROM quorum.latch l) THEN
+		RAISE configuration_limit_exceeded USING MESSAGE = 'too many latches', HINT = 'Drop some with quorum.latch_drop.',
+			DETAIL = format('quorum.max_locks allows %s, and quorum.max_locks_per_role %s.', coalesce(quota, 0), coalesce(role_quota, 0));
+	END IF;
 END
 $$;
 

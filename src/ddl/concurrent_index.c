@@ -251,6 +251,15 @@ indexjob_add(Datum *values)
 	internal_sql_begin(&saved);
 
 	/*
+	 * Refreshes must not pile up behind one that never ends. The new one
+	 * stands for those that are far from being begun.
+	 */
+	internal_sql_run("DELETE FROM quorum.index_job WHERE job_id IN (SELECT job_id FROM quorum.index_job WHERE job_id IN ("
+					 "SELECT job_id FROM quorum.index_job WHERE (schema_name, index_name) = ($1, $2) AND $3 ^@ 'REFRESH' "
+					 "AND statement = $3 ORDER BY job_id OFFSET 9) FOR UPDATE SKIP LOCKED)",
+					 3, types, values, NULL, SPI_OK_DELETE);
+
+	/*
 	 * by the clock, since trials and transactions applied ahead add jobs at
 	 * the same time
 	 */

@@ -161,6 +161,9 @@ BEGIN
 		UPDATE async_progress SET forgotten = greatest(forgotten, (request->'forget')::bigint), forgotten_at = now();
 	ELSIF request ? 'expire' THEN
 		DELETE FROM async_conflict WHERE at < (request->>'expire')::timestamptz;
+	ELSIF request ? 'trim' THEN
+		DELETE FROM async_conflict WHERE row_id >> 32 IN (SELECT jsonb_array_elements(request->'trim')::bigint)
+			AND (NOT resolved, id) <= ((request->'open')::boolean, (request->'id')::bigint);
 	ELSIF request ? 'conflict' THEN
 		UPDATE async_conflict SET resolved = resolved OR (request->'resolved')::boolean, reason = coalesce(request->>'reason', reason),
 			call_on = NULL, arguments = NULL
@@ -310,6 +313,34 @@ BEGIN
 	IF (SELECT at FROM async_conflict ORDER BY id LIMIT 1) < expired THEN
 		PERFORM _async_put_command(0, json_build_object('expire', expired)::text);
 	END IF;
+END
+$$;
+
+-- What counts against quorum.max_conflict_size_per_role. Those of dropped tables have no owner.
+CREATE VIEW quorum._async_conflict_sizes AS
+SELECT id, resolved, row_id >> 32 AS table_id, relowner AS owner,
+	100 + pg_column_size(key) + coalesce(pg_column_size(arguments), 0) + coalesce(pg_column_size(reason), 0)
+		+ coalesce(pg_column_size(kept), 0) + coalesce(pg_column_size(lost), 0) + coalesce(pg_column_size(base), 0) AS bytes
+FROM quorum.async_conflict LEFT JOIN quorum.replicated_table r ON r.table_id = row_id >> 32 LEFT JOIN pg_class c ON c.oid = relid;
+
+-- The leader orders the removal of what exceeds an owner's limit: the oldest conflicts, resolved ones
+-- first. Returns a hash of what it has looked at, and does nothing while that is the same.
+CREATE FUNCTION quorum._async_trim_conflicts(checked bigint) RETURNS bigint
+LANGUAGE plpgsql SET search_path = pg_catalog, quorum, pg_temp AS $$
+DECLARE
+	quota bigint := 1024 * (SELECT nullif(setting::bigint, -1) FROM pg_settings WHERE name = 'quorum.max_conflict_size_per_role');
+	state bigint := hashtext(concat_ws(' ', quota, (SELECT max(id) FROM async_conflict)));
+BEGIN
+	IF state = checked OR (pg_total_relation_size('async_conflict') > quota) IS NOT TRUE OR (SELECT role FROM status) <> 'leader'
+		OR NOT _version_at_least('1.1') OR EXISTS (SELECT FROM async_change WHERE row_id = 0)
+	THEN
+		RETURN checked;
+	END IF;
+	PERFORM _async_put_command(0, json_build_object('trim', array_agg(DISTINCT table_id), 'open', bool_or(NOT resolved),
+		'id', coalesce(max(id) FILTER (WHERE NOT resolved), max(id)))::text)
+	FROM (SELECT *, sum(bytes) OVER (PARTITION BY owner ORDER BY resolved, id DESC) AS with_newer FROM _async_conflict_sizes) c
+	WHERE with_newer > quota GROUP BY owner;
+	RETURN state;
 END
 $$;
 

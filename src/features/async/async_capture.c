@@ -23,6 +23,7 @@
 #include "utils/snapmgr.h"
 
 #include "features/async/async_change.h"
+#include "features/async/async_quota.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
 #include "node/session.h"
@@ -45,7 +46,7 @@ record_change(RelPlan *plan, const char *key, const char **old_values, const cha
 		highest_command_xid = GetTopFullTransactionId();
 		highest_command = command;
 	}
-	async_change_record(row_id, command, plan->layout, key, old_values, new_values);
+	async_quota_charge(plan->relid, async_change_record(row_id, command, plan->layout, key, old_values, new_values));
 	if (later <= highest_command)
 		async_changes_postpone(row_id, later);
 }

@@ -268,7 +268,7 @@ insert_change(int64 row_id, CommandId command, bytea *data)
 	previous_xid = xid;
 }
 
-void
+Size
 async_change_record(int64 row_id, CommandId command, const ImageLayout *layout, const char *key,
 					const char **old_values, const char **new_values)
 {
@@ -281,11 +281,12 @@ async_change_record(int64 row_id, CommandId command, const ImageLayout *layout, 
 	appendBinaryStringInfo(&data, key, strlen(key) + 1);
 	(void) row_image_write(&data, layout, old_values, NULL);
 	if (row_image_write(&data, layout, new_values, old_values) == 0 && new_values != NULL)
-		return;
+		return 0;
 	SET_VARSIZE(data.data, data.len);
 	if (layout)
 		check_limits(data.len);
 	insert_change(row_id, command, (bytea *) data.data);
+	return data.len;
 }
 
 void

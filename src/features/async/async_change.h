@@ -93,9 +93,9 @@ extern AsyncChange *async_changes_parse(Datum data, int *count);
 
 /*
  * Inserts a change with a new timestamp. layout and the values are NULL for a
- * command. An UPDATE that has changed no value is ignored.
+ * command. An UPDATE that has changed no value is ignored. Returns its size.
  */
-extern void async_change_record(int64 row_id, CommandId command, const ImageLayout *layout, const char *key,
+extern Size async_change_record(int64 row_id, CommandId command, const ImageLayout *layout, const char *key,
 								const char **old_values, const char **new_values);
 
 /*

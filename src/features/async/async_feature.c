@@ -9,6 +9,7 @@
 
 #include "feature.h"
 #include "features/async/async_change.h"
+#include "features/async/async_quota.h"
 #include "features/async/async_tables.h"
 #include "rows/tables.h"
 
@@ -29,6 +30,7 @@ schema_event(SchemaEvent event, Node *stmt)
 }
 
 const Feature async_feature = {
+	.define_settings = async_quota_define_settings,
 	.record_type = 'B',
 	.apply_record = async_batch_apply,
 	.before_table_change = async_check_late_changes,

@@ -194,7 +194,12 @@ quorum_resolve_conflict(PG_FUNCTION_ARGS)
 	if (pg_class_aclcheck(relid, GetUserId(), ACL_UPDATE) != ACLCHECK_OK)
 		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_TABLE, get_rel_name(relid));
 	internal_sql_begin(&saved);
-	internal_sql_run("SELECT quorum._async_resolve($1, true)", 1, types, values, NULL, SPI_OK_SELECT);
+
+	/* Once is enough: each command is stored until it is merged. */
+	internal_sql_run("SELECT quorum._async_resolve(id, true) FROM quorum.async_conflict c WHERE id = $1 AND NOT resolved "
+					 "AND NOT EXISTS (SELECT FROM quorum.async_change p "
+					 "WHERE p.row_id = -c.id AND position('\"resolved\" : true' IN p.data) > 0)",
+					 1, types, values, NULL, SPI_OK_SELECT);
 	internal_sql_end(&saved);
 	PG_RETURN_VOID();
 }

@@ -312,6 +312,20 @@ call_merge_function(void)
 	return called;
 }
 
+/* This reads all conflicts, so it may take a tenth of our time at most. */
+static void
+trim_conflicts(void)
+{
+	static int64 checked = 0;
+	static int64 due_us = 0;
+	int64		begun_us = node_monotonic_us();
+
+	if (begun_us < due_us || !catalog_version_at_least(PGQ_V1_1))
+		return;
+	checked = run_step(run_query, "SELECT quorum._async_trim_conflicts($1)", checked);
+	due_us = begun_us + 10 * (node_monotonic_us() - begun_us);
+}
+
 /* One round of all steps. Returns how long to rest. */
 static long
 run_round(long last_rest_ms)
@@ -358,7 +372,10 @@ merge_worker_main(Datum arg)
 			if (!is_needed())
 				proc_exit(0);
 			if (ready)
+			{
+				trim_conflicts();
 				(void) run_step(run_query, "SELECT quorum._async_cleanup($1)", node_id());
+			}
 			if (rest_ms > 0 && unvacuumed != 0)
 				unvacuumed = run_step(run_vacuum, "quorum.async_change", unvacuumed);
 			cleaned_us = node_monotonic_us();

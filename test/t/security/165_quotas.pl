@@ -1,5 +1,7 @@
 # What one role can store or lock in the extension's tables: quotas at every isolation
 # level, deleting registers, and names that need quoting.
+#
+# Set-up: quorum.max_conflict_size_per_role and quorum.max_locks_per_role, so that they are soon reached.
 use strict;
 use warnings;
 
@@ -51,7 +53,9 @@ is(run($two, q(SELECT sum(version) FROM generate_series(1, 10) i, quorum.registe
 is(run($one, "$bob SELECT quorum.register_set('new1', '2')"), 2, 'registers that exist can be set');
 is(run($one, "$bob SELECT quorum.register_delete('new1'); SELECT quorum.register_set('newer', '1')"), "t\n1", 'deleting makes room');
 
-# Only the other acceptors know of these.
+# Only the other acceptors know of these. Each may have missed one of the writes above.
+run($_, q(INSERT INTO quorum.register (node_id, name, promised, accepted, owner, version)
+	SELECT node_id, 'more' || i, b, b, 'bob', 1 FROM quorum.status, quorum.hlc_now() b, generate_series(1, 3) i)) for $two, $three;
 run($one, q(DELETE FROM quorum.register WHERE name = 'many1'));
 $c->fails_with($one, "$bob SELECT quorum.register_set('newest', '1')", '54000', qr/too many/, 'the acceptors count, too');
 
@@ -110,6 +114,61 @@ run($one, $ann . q(CREATE FUNCTION "Sales dept-1"."Do it"(jsonb) RETURNS jsonb L
 	SELECT quorum.start_saga('A b-c', ARRAY['"Sales dept-1"."Do it"'])));
 $c->comes_to_be($one, q(SELECT result FROM quorum.saga_step WHERE saga = 'A b-c'), q("Ann O'Neil-Smith"),
 	'schema, function, saga and role may have any name');
+
+# --- asynchronous tables count for their owner ---
+
+for ([ 'anns', q("Ann O'Neil-Smith") ], [ 'bobs', 'bob' ])
+{
+	$c->ddl(qq(CREATE TABLE $_->[0] (id int PRIMARY KEY, v text); SELECT quorum.add_table('$_->[0]', asynchronous => true);
+		ALTER TABLE $_->[0] OWNER TO $_->[1]));
+}
+my $small = "SET quorum.max_async_size_per_role = '100kB';";
+sub fill { return "INSERT INTO $_[0] SELECT i, repeat(md5(random()::text), 10) FROM generate_series($_[1]) i;"; }
+sub used { return run($one, "SELECT sum(used) FROM quorum.storage_usage WHERE role = 'bob' AND resource = '$_[0] bytes'") || 0; }
+
+my @holders = map { $c->hold_changes($_) } $one, $two;
+$open = $c->session($one);
+$open->query_safe("$small $bob BEGIN; " . fill('bobs', '1, 150'));
+$c->fails_with($one, "$small $bob" . fill('bobs', '151, 300'), '53400', qr/role "bob".*max_async_size_per_role/s,
+	'unsent changes have a limit, and those of open transactions count');
+$open->query_safe('COMMIT');
+$open->quit;
+cmp_ok(used('asynchronous'), '>', 150 * 320, 'the view shows them');
+is(($c->try_sql($one, "$small $ann" . fill('anns', '1, 150')))[0], '', "they leave another role's tables writable");
+run($two, fill('anns', '1, 3') . fill('bobs', '1, 150'));
+$three->stop;
+$c->wait_for_leader;
+$_->quit for @holders;
+$c->merged;
+run($one, fill('bobs', '1000, 2000'));
+$c->merged;
+$c->fails_with($one, "$small $bob" . fill('bobs', '0, 0'), '53400', undef, 'timestamps that are kept for a member count, too');
+$c->restart($three);
+$c->comes_to_be($one, "$small $bob INSERT INTO bobs VALUES (0) RETURNING id", 0, 'until it has seen the changes');
+
+my $holder = $c->hold_changes($one);
+run($one, "$bob SELECT quorum.resolve_conflict(id) FROM generate_series(1, 5), (SELECT max(id) AS id FROM quorum.conflicts) c");
+is(run($one, 'SELECT count(*) FROM quorum.async_change WHERE row_id < 0'), 1, 'a conflict that is resolved many times is stored once');
+$holder->quit;
+$c->merged;
+
+my $newest = run($one, q(SELECT max(id) FROM quorum.conflicts WHERE table_name = 'bobs' AND NOT resolved));
+run($_, q(ALTER SYSTEM SET quorum.max_conflict_size_per_role = '20kB'; SELECT pg_reload_conf())) for $c->nodes;
+ok(QuorumCluster::poll(sub { used('conflict') <= 20 * 1024 }), 'conflicts are cut down to their limit');
+cmp_ok(used('conflict'), '>', 18 * 1024, 'and no further');
+$c->merged;
+is(run($three, q(SELECT max(id), bool_or(resolved) FROM quorum.conflicts WHERE table_name = 'bobs')), "$newest|f", 'the newest open ones stay');
+is(run($three, q(SELECT count(*) FROM quorum.conflicts WHERE table_name = 'anns')), 3, 'and so do those of another role');
+$c->tables_equal(['quorum.conflicts'], 'on all members alike');
+
+# --- latches ---
+
+run($one, q(ALTER SYSTEM SET quorum.max_locks_per_role = 3; SELECT pg_reload_conf()));
+$c->comes_to_be($one, 'SHOW quorum.max_locks_per_role', 3, 'a role may have three latches');
+sub latches { return "SELECT quorum.latch_create('$_[0]' || i, 1) FROM generate_series(1, $_[1]) i"; }
+run($one, "$bob $frozen" . latches('b', 5));
+$c->fails_with($one, $bob . latches('c', 1), '53400', qr/too many latches/, 'a further one is refused');
+is(run($one, "$ann" . latches('a', 1) . '; SELECT count(*) FROM quorum.latches'), "t\n4", 'the limit is for each role, and holds under one snapshot');
 
 # --- LOCK TABLE ---
 

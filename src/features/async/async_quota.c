@@ -1,0 +1,162 @@
+/*-------------------------------------------------------------------------
+ *
+ * async_quota.c
+ *		The limit on what is kept for the asynchronous tables of one owner.
+ *
+ * That is unsent changes, which pile up without a majority, and timestamps, which
+ * do while a member is down. Neither can be discarded, so writes are refused.
+ * Conflicts can be: see quorum._async_trim_conflicts().
+ *
+ * Nothing is counted while all owners together are below the limit. Above it a
+ * session counts, open transactions included, whenever it has written another
+ * hundredth of the limit. All state is local to the process.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/detoast.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "utils/fmgrprotos.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "features/async/async_change.h"
+#include "features/async/async_quota.h"
+#include "lib/internal_sql.h"
+
+#define COUNTS_PER_LIMIT	100
+
+/* For a row, besides its values; the same as in quorum.storage_usage. */
+#define ROW_BYTES			100
+
+/* What this session may write to an owner's tables before it looks again. */
+typedef struct AsyncCredit
+{
+	Oid			owner;
+	int64		bytes;
+} AsyncCredit;
+
+static List *credits = NIL;		/* in TopMemoryContext */
+
+static int	max_size_kb = 5 * 1024 * 1024;
+static int	max_conflict_size_kb = 1024 * 1024; /* read in SQL */
+
+static void
+forget_credits(int new_limit, void *extra)
+{
+	ListCell   *lc;
+
+	foreach(lc, credits)
+		((AsyncCredit *) lfirst(lc))->bytes = 0;
+}
+
+void
+async_quota_define_settings(void)
+{
+	DefineCustomIntVariable("quorum.max_async_size_per_role",
+							"Maximum size of the unsent changes and timestamps of one owner's asynchronous tables; -1 means no limit.",
+							"Beyond it, only superusers can write to these tables.",
+							&max_size_kb, max_size_kb, -1, INT_MAX, PGC_SUSET, GUC_UNIT_KB, NULL, forget_credits, NULL);
+	DefineCustomIntVariable("quorum.max_conflict_size_per_role",
+							"Maximum size of the conflicts that are kept for one owner's asynchronous tables; -1 means no limit.",
+							"Beyond it the oldest are removed, resolved ones first. The leader's value counts.",
+							&max_conflict_size_kb, max_conflict_size_kb, -1, INT_MAX, PGC_SIGHUP, GUC_UNIT_KB, NULL, NULL, NULL);
+}
+
+static AsyncCredit *
+credit_of(Oid owner)
+{
+	MemoryContext old;
+	AsyncCredit *credit;
+	ListCell   *lc;
+
+	foreach(lc, credits)
+		if (((AsyncCredit *) lfirst(lc))->owner == owner)
+			return lfirst(lc);
+	old = MemoryContextSwitchTo(TopMemoryContext);
+	credit = palloc0_object(AsyncCredit);
+	credit->owner = owner;
+	credits = lappend(credits, credit);
+	MemoryContextSwitchTo(old);
+	return credit;
+}
+
+static int64
+size_on_disk(const char *table)
+{
+	return DatumGetInt64(DirectFunctionCall1(pg_total_relation_size, ObjectIdGetDatum(async_relation_oid(table))));
+}
+
+/* Of one table's rows in that index. */
+static int64
+size_in(const char *index, uint32 table_id)
+{
+	SnapshotData dirty;
+	AsyncScan	scan;
+	int64		bytes = 0;
+
+	InitDirtySnapshot(dirty);
+	async_scan_begin(&scan, index, true, &dirty);
+	async_scan_range(&scan, ASYNC_FIRST_ROW_ID(table_id), ASYNC_LAST_ROW_ID(table_id));
+	while (async_scan_next(&scan))
+	{
+		TupleDesc	desc = scan.slot->tts_tupleDescriptor;
+
+		bytes += ROW_BYTES;
+		for (int attnum = 1; attnum <= desc->natts; attnum++)
+			if (TupleDescAttr(desc, attnum - 1)->attlen == -1 && !async_scan_isnull(&scan, attnum))
+				bytes += (int64) toast_datum_size(async_scan_value(&scan, attnum));
+	}
+	async_scan_end(&scan);
+	return bytes;
+}
+
+static int64
+size_of_owner(Oid owner)
+{
+	Oid			type = OIDOID;
+	Datum		value = ObjectIdGetDatum(owner);
+	int64		bytes = 0;
+	SavedRole	saved;
+
+	internal_sql_begin(&saved);
+	internal_sql_read_latest("SELECT table_id FROM quorum.replicated_table JOIN pg_class c ON c.oid = relid "
+							 "WHERE asynchronous AND relowner = $1", 1, &type, &value);
+	for (int i = 0; i < SPI_processed; i++)
+	{
+		uint32		table_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
+
+		bytes += size_in("async_change_row", table_id) + size_in("async_row_id", table_id);
+	}
+	internal_sql_end(&saved);
+	return bytes;
+}
+
+void
+async_quota_charge(Oid relid, Size change_size)
+{
+	const int64 limit = max_size_kb * INT64CONST(1024);
+	AsyncCredit *credit;
+	int64		used;
+
+	if (limit < 0 || superuser())
+		return;
+	credit = credit_of(user_code_owner_of(relid));
+	credit->bytes -= (int64) change_size + ROW_BYTES;
+	if (credit->bytes >= 0)
+		return;
+	used = size_on_disk("async_change") + size_on_disk("async_row");
+	if (used > limit)
+		used = size_of_owner(credit->owner);
+	if (used > limit)
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+				 errmsg("too much is kept for the asynchronous tables of role \"%s\"", GetUserNameFromId(credit->owner, false)),
+				 errdetail("Their unsent changes and timestamps have reached quorum.max_async_size_per_role, which is %d kB.", max_size_kb),
+				 errhint("They are removed when all members have seen the changes; quorum.async_status shows which one has not.")));
+	credit->bytes = limit / COUNTS_PER_LIMIT;
+}
