@@ -2,7 +2,7 @@
 # is silent, a port that accepts and says nothing, and a server that is paused.
 #
 # Set-up: listen_addresses, so that a host name leads to the server.
-# Set-up: quorum.copy_conninfo, so that members connect by that name.
+# Set-up: quorum.copy_conninfo, so that members connect by that name, or give up soon.
 use strict;
 use warnings;
 
@@ -91,5 +91,60 @@ $c->ddl(join ';', map { qq(ALTER SERVER "$_" OPTIONS (SET connect_timeout '600')
 $c->comes_to_be($crm, 'SELECT array_agg(id), (SELECT count(*) FROM pg_prepared_xacts) FROM credit', '{2}|0',
 	'twenty mute servers do not keep the resolver from another one');
 $c->fails_with($one, "$soon TABLE quorum.prepared_xacts", '57014', qr/statement timeout/, 'its questions can be canceled');
+
+# --- the source of a table sync ---
+
+$c->ddl(join ';', map { qq(DROP SERVER "mute $_" CASCADE) } 1 .. 20);
+$c->ddl(q(CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t SELECT 1, string_agg(md5(i::text), '') FROM generate_series(1, 300) i));
+my $toast = $one->safe_psql($db, q(SELECT reltoastrelid::regclass FROM pg_class WHERE relname = 't'));
+my $new = $c->add_node(conf => "quorum.copy_conninfo = 'connect_timeout=2'\n");
+my $join = $c->join_sql($one);
+$c->restart($new);
+$new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+
+# Only pg_dump reads this catalog, and only COPY the TOAST table.
+my ($holds_dump, $holds_copy, $joining) = map { $c->session($_) } $one, $one, $new;
+sub source_waits_in
+{
+	my ($query, $not_pid) = @_;
+	my $pid;
+
+	$c->wait_until("the source runs $query", sub {
+		$pid = $c->ask($one, "SELECT max(pid) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '$query' AND pid <> @{[ $not_pid // 0 ]}");
+	});
+	return $pid;
+}
+
+sub dump_is_running { return scalar grep { (readlink("/proc/$_/exe") // '') =~ /pg_dump$/ } $c->pids($new); }
+
+$holds_dump->query_safe('BEGIN; LOCK pg_init_privs');
+$pid = $joining->query('SELECT pg_backend_pid()');
+$joining->query_until(qr/begun/, "\\echo begun\n$join;\n");
+my $dump = source_waits_in('pg_init_privs');
+$c->pause($one);
+$new->safe_psql($db, "SELECT pg_cancel_backend($pid)");
+ok($c->log_matches($new, qr/ERROR: +canceling statement due to user request/), 'join_cluster() can be canceled while its source is paused');
+ok($c->log_matches($new, qr/pg_dump could not read the schema.*stopped responding/s), 'the wait for pg_dump has a limit');
+ok(!dump_is_running(), 'and the program is ended');
+$c->resume($one);
+
+$dump = source_waits_in('pg_init_privs', $dump);
+$c->pause($one);
+ok(dump_is_running() && $new->stop('fast'), 'a server shuts down while pg_dump waits');
+ok(!dump_is_running(), 'and leaves no process');
+$c->resume($one);
+$one->safe_psql($db, q(SELECT pg_terminate_backend(pid, 100000) FROM pg_stat_activity WHERE wait_event_type = 'Lock'));
+$c->restart($new);
+
+source_waits_in('pg_init_privs');
+$holds_copy->query_safe("BEGIN; REINDEX TABLE $toast");
+$holds_dump->quit;
+source_waits_in('^COPY');
+$c->pause($one);
+ok($c->log_matches($new, qr/neither the statement nor a new connection/), 'the wait for rows has a limit, too');
+$c->resume($one);
+$holds_copy->quit;
+$c->comes_to_be($one, 'SELECT count(*) FROM quorum.members WHERE is_voter', 2, 'the server joins when its source is back');
+$c->tables_equal('t', 'with its rows');
 
 done_testing();

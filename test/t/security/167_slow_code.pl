@@ -102,6 +102,8 @@ run($one, "INSERT INTO other DEFAULT VALUES; UPDATE mode SET v = 'endless'; $ann
 	$bob REFRESH MATERIALIZED VIEW derived; REFRESH MATERIALIZED VIEW own");
 $c->comes_to_be($two, 'TABLE own', 1, "a refresh that never ends does not hold up another role's");
 $c->comes_to_be($two, 'SELECT array_agg(index_name ORDER BY job_id) FROM quorum.index_job', '{stuck,derived}', 'unless that reads it');
+$c->ddl($ann . 'REFRESH MATERIALIZED VIEW stuck;' x 12);
+is(run($two, q(SELECT count(*) FROM quorum.index_job WHERE index_name = 'stuck')), 10, 'further refreshes do not pile up behind it');
 run($one, 'INSERT INTO released VALUES (1)');
 $c->comes_to_be($two, 'TABLE derived', 'endless', 'and then gets its result');
 run($one, 'DELETE FROM released');
@@ -139,5 +141,11 @@ $_->quit for @holders;
 $c->comes_to_be($two, 'SELECT v FROM bobs WHERE id = 2', 'after', "a constraint that never ends does not hold up another role's merge");
 $c->comes_to_be($one, q(SELECT node_name FROM quorum.health WHERE check_name = 'differences' AND state = 'critical' AND detail ~ 'checked'),
 	$two->name, 'the member that has given up on the row says that it differs');
+
+# --- a statement that is applied from the log, as by a member that was down ---
+
+$c->ddl("$ann CREATE TABLE unending (v text PRIMARY KEY); INSERT INTO unending VALUES ('endless')");
+run($one, "SET quorum.apply_ahead_size = -1; $ann ALTER TABLE unending ADD EXCLUDE (act(v) WITH =)");
+$c->comes_to_be($two, q(SELECT detail ~ 'took more than' FROM quorum.status), 't', "a statement's function cannot keep the apply worker for ever");
 
 done_testing();

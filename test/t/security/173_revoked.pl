@@ -79,6 +79,11 @@ ssl_key_file = '$dir/n2.key'
 ));
 $n3->reload;
 answer_is(qr/channel binding/, "a server with another member's certificate, which asks for no password, is not believed");
+
+# With the wrong key PostgreSQL keeps the former certificate, while the member announces this one.
+$n3->append_conf('postgresql.conf', "ssl_cert_file = '$dir/n3.crt'\n");
+$n3->reload;
+answer_is(qr/certificate for "n2" does not match host name "n3"/, 'nor is one that shows another certificate than the member has announced');
 $n3->append_conf('postgresql.conf', "ssl_cert_file = '$dir/foreign.crt'\nssl_key_file = '$dir/foreign.key'\n");
 unlink $n3->data_dir . '/pg_hba.conf';
 $n3->append_conf('pg_hba.conf', "local all all trust\nhost all all 127.0.0.1/32 password\n");
