@@ -82,21 +82,6 @@ typedef int ProcNumber;
 #endif
 
 /*
- * Children of a resource owner. Its struct is private to resowner.c, but has begun
- * with these three since 8.0, and nothing else leads to the locks of a portal that
- * was closed by COMMIT.
- */
-typedef struct CompatResourceOwner
-{
-	ResourceOwner parent;
-	ResourceOwner firstchild;
-	ResourceOwner nextchild;
-} CompatResourceOwner;
-
-#define compat_first_child(owner) (((const CompatResourceOwner *) (owner))->firstchild)
-#define compat_next_child(owner) (((const CompatResourceOwner *) (owner))->nextchild)
-
-/*
  * Before 17, each asynchronous commit wakes the WAL writer while a full page is unflushed,
  * although it then finds that no flush is due. This is the pointer that the commit uses.
  */

@@ -43,7 +43,6 @@
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "fmgr.h"
-#include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/ipc.h"
@@ -55,6 +54,7 @@
 
 #include "apply/apply_worker.h"
 #include "apply/apply.h"
+#include "pg/copy_in.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "ddl/ddl.h"
@@ -267,10 +267,9 @@ static void
 ahead_read_message(StringInfo message)
 {
 	static int64 next_check_us = 0;
-	unsigned char type;
-	int			got;
+	CopyInResult result;
 
-	for (;;)
+	do
 	{
 		CHECK_FOR_INTERRUPTS();
 		if (node_monotonic_us() >= next_check_us)
@@ -284,17 +283,10 @@ ahead_read_message(StringInfo message)
 			MemoryContextDelete(scratch);
 			next_check_us = node_monotonic_us() + WAITERS_POLL_MS * 1000;
 		}
-		pq_startmsgread();
-		if ((got = pq_getbyte_if_available(&type)) != 0)
-			break;
-		pq_endmsgread();
-		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-								 MyProcPort->sock, WAITERS_POLL_MS, WAIT_EVENT_CLIENT_READ);
-		ResetLatch(MyLatch);
-	}
+	} while ((result = copy_in_read(message, WAITERS_POLL_MS)) == COPY_IN_NOTHING);
 
 	/* The origin has rolled back or given up on us, which is not worth a message. */
-	if (got == EOF || type != 'd' || pq_getmessage(message, PQ_LARGE_MESSAGE_LIMIT) != 0)
+	if (result == COPY_IN_ENDED)
 		proc_exit(0);
 }
 
@@ -309,13 +301,7 @@ quorum_apply_ahead_stream(PG_FUNCTION_ARGS)
 	StringInfoData piece;
 	bool		last = false;
 
-	/* CopyInResponse: binary, no columns */
-	pq_beginmessage(&message, 'G');
-	pq_sendbyte(&message, 1);
-	pq_sendint16(&message, 0);
-	pq_endmessage(&message);
-	pq_flush();
-
+	copy_in_begin();
 	initStringInfo(&message);
 	initStringInfo(&piece);
 	old = MemoryContextSwitchTo(piece_context);

@@ -10,14 +10,13 @@
 #include "access/heapam.h"
 #include "access/tableam.h"
 #include "access/xact.h"
-#include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/typcache.h"
 
 #include "apply/apply.h"
 #include "compat.h"
 #include "apply/apply_bulk.h"
 #include "apply/apply_map.h"
+#include "pg/unchecked_input.h"
 
 /* Rows that go into the table together, with one WAL record for each page. */
 #define BATCH_ROWS	200
@@ -36,37 +35,6 @@ struct ApplyBulk
 	uint64		rows;
 };
 
-/* The domains anywhere within a type, added to a list. */
-static List *
-find_domains(Oid type, List *found)
-{
-	check_stack_depth();
-	if (OidIsValid(get_element_type(type)))
-		return find_domains(get_element_type(type), found);
-	switch (get_typtype(type))
-	{
-		case TYPTYPE_DOMAIN:
-			found = lappend(found, lookup_type_cache(type, 0));
-			return find_domains(getBaseType(type), found);
-		case TYPTYPE_RANGE:
-			return find_domains(get_range_subtype(type), found);
-		case TYPTYPE_MULTIRANGE:
-			return find_domains(get_multirange_range(type), found);
-		case TYPTYPE_COMPOSITE:
-			{
-				TupleDesc	desc = lookup_rowtype_tupdesc(type, -1);
-
-				for (int i = 0; i < desc->natts; i++)
-					if (!TupleDescAttr(desc, i)->attisdropped)
-						found = find_domains(TupleDescAttr(desc, i)->atttypid, found);
-				ReleaseTupleDesc(desc);
-				return found;
-			}
-		default:
-			return found;
-	}
-}
-
 ApplyBulk *
 apply_bulk_open(ApplyRel *rel)
 {
@@ -84,11 +52,8 @@ ApplyBulk *
 apply_bulk_begin(Relation rel)
 {
 	ApplyBulk  *bulk = apply_bulk_open(apply_map_open(RelationGetRelid(rel)));
-	TupleDesc	desc = RelationGetDescr(rel);
 
-	for (int i = 0; i < desc->natts; i++)
-		if (!TupleDescAttr(desc, i)->attisdropped)
-			bulk->domains = find_domains(TupleDescAttr(desc, i)->atttypid, bulk->domains);
+	bulk->domains = unchecked_input_domains(rel);
 	return bulk;
 }
 
@@ -154,38 +119,8 @@ apply_bulk_end(ApplyBulk *bulk)
 	return rows;
 }
 
-Relation
-apply_bulk_plain_relation(Relation rel)
-{
-	Relation	plain = palloc(sizeof(RelationData));
-
-	*plain = *rel;
-	plain->rd_att = CreateTupleDescCopy(RelationGetDescr(rel));
-	for (int i = 0; i < plain->rd_att->natts; i++)
-	{
-		Form_pg_attribute att = TupleDescAttr(plain->rd_att, i);
-
-		if (!att->attisdropped)
-			att->atttypid = getBaseTypeAndTypmod(att->atttypid, &att->atttypmod);
-	}
-	return plain;
-}
-
-/*
- * Hide the domains' constraints in the type cache, until the next constraint
- * invalidation. That is safe because this process never checks values of its
- * own. Each time leaks a few hundred bytes of cached constraints.
- */
 void
 apply_bulk_ignore_domains(ApplyBulk *bulk)
 {
-	ListCell   *lc;
-
-	foreach(lc, bulk->domains)
-	{
-		TypeCacheEntry *domain = lfirst(lc);
-
-		(void) lookup_type_cache(domain->type_id, TYPECACHE_DOMAIN_CONSTR_INFO);
-		domain->domainData = NULL;
-	}
+	unchecked_input_ignore(bulk->domains);
 }

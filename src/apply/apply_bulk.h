@@ -39,12 +39,6 @@ extern void apply_bulk_store(ApplyBulk *bulk);
 extern uint64 apply_bulk_end(ApplyBulk *bulk);
 
 /*
- * A relation of the same columns for COPY's parser: without defaults, generated
- * columns and domains, whose values are taken unchanged.
- */
-extern Relation apply_bulk_plain_relation(Relation rel);
-
-/*
  * Disable the constraints of domains in composites and arrays for the next
  * row.
  */

@@ -24,7 +24,6 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
-#include "postmaster/walwriter.h"
 #include "replication/origin.h"
 #include "storage/ipc.h"
 #include "utils/memutils.h"
@@ -33,6 +32,7 @@
 #include "compat.h"
 #include "node/session.h"
 #include "rows/schema_log.h"
+#include "pg/walwriter.h"
 
 static RepOriginId cached_origin = InvalidRepOriginId;
 static uint64 armed_index = 0;
@@ -79,40 +79,10 @@ guard_callback(void *arg)
 	MemoryContextSwitchTo(old);
 }
 
-/*
- * Keeps this commit from waking the WAL writer in vain (compat.h), by pointing it at a
- * latch that is always set. The library is preloaded, so that latch has the same address
- * in every process, and commit order makes this the only process to swap the pointer.
- *
- * A wake-up matters only when the WAL writer hibernates, after 50 idle cycles. Each
- * process lets one through every 10 cycles, so none that matters is lost, not even
- * that of an unrelated commit.
- */
-static void
-suppress_walwriter_wakeup(bool mute)
-{
-	static Latch always_set = {.is_set = true};
-	static Latch *real = NULL;
-	static int64 woken_us = 0;
-	Latch	  **latch = compat_eager_walwriter_latch();
-
-	if (latch == NULL)
-		return;
-	if (*latch == &always_set)
-		*latch = real;
-	if (!mute)
-		return;
-	real = *latch;
-	if (node_monotonic_us() - woken_us > WalWriterDelay * INT64CONST(10000))
-		woken_us = node_monotonic_us();
-	else if (real != NULL)
-		*latch = &always_set;
-}
-
 static void
 ordered_commit_disarm(void)
 {
-	suppress_walwriter_wakeup(false);
+	walwriter_unmute();
 	synchronous_commit = saved_synchronous_commit;
 	replorigin_session_origin = InvalidRepOriginId;
 	replorigin_session_origin_lsn = InvalidXLogRecPtr;
@@ -179,7 +149,7 @@ ordercommit_arm(uint64 index, TimestampTz timestamp)
 	HOLD_INTERRUPTS();
 	saved_synchronous_commit = synchronous_commit;
 	synchronous_commit = SYNCHRONOUS_COMMIT_OFF;
-	suppress_walwriter_wakeup(true);
+	walwriter_mute(node_monotonic_us());
 	armed_index = index;
 	guard.callback = guard_callback;
 	guard.arg = NULL;

@@ -19,10 +19,10 @@
 #include "postmaster/bgworker.h"
 #include "tcop/utility.h"
 #include "utils/guc.h"
-#include "utils/guc_tables.h"
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "pg/built_in_settings.h"
 #include "pg/client_socket.h"
 #include "lib/process_frame.h"
 
@@ -125,36 +125,11 @@ is_listed(const char *name, const char *const names[], int nnames)
 }
 
 static bool
-must_be_pinned(const struct config_generic *setting, ProcessFrame kind)
+must_be_pinned(const char *name, ProcessFrame kind)
 {
-	/*
-	 * What RESET ALL spares belongs to a transaction or to the login.
-	 * Placeholders are the application's, and only its code reads them.
-	 */
-	if (setting->context != PGC_USERSET || (setting->flags & (GUC_NO_RESET_ALL | GUC_CUSTOM_PLACEHOLDER)) != 0)
+	if (kind == FRAME_QUERIES && is_listed(name, inherited_for_queries, lengthof(inherited_for_queries)))
 		return false;
-	if (kind == FRAME_QUERIES && is_listed(setting->name, inherited_for_queries, lengthof(inherited_for_queries)))
-		return false;
-	return !is_listed(setting->name, inherited, lengthof(inherited));
-}
-
-static const char *
-built_in_value(struct config_generic *setting)
-{
-	switch (setting->vartype)
-	{
-		case PGC_BOOL:
-			return ((struct config_bool *) setting)->boot_val ? "on" : "off";
-		case PGC_INT:
-			return psprintf("%d", ((struct config_int *) setting)->boot_val);
-		case PGC_REAL:
-			return psprintf("%.17g", ((struct config_real *) setting)->boot_val);
-		case PGC_ENUM:
-			return config_enum_lookup_by_value((struct config_enum *) setting, ((struct config_enum *) setting)->boot_val);
-		case PGC_STRING:
-			break;
-	}
-	return ((struct config_string *) setting)->boot_val ? ((struct config_string *) setting)->boot_val : "";
+	return !is_listed(name, inherited, lengthof(inherited));
 }
 
 /* The process has no user yet, whom set_config_option() would record for this source. */
@@ -175,8 +150,7 @@ pin(const char *const settings[][2], int nsettings)
 static void
 frame_begin(ProcessFrame kind)
 {
-	int			nsettings;
-	struct config_generic **settings = compat_get_guc_variables(&nsettings);
+	ListCell   *lc;
 
 	frame_kind = kind;
 	pin(fixed, lengthof(fixed));
@@ -184,9 +158,13 @@ frame_begin(ProcessFrame kind)
 		return;
 
 	/* Another extension may refuse its own built-in value; that is no reason to fail. */
-	for (int i = 0; i < nsettings; i++)
-		if (settings[i]->source < PGC_S_CLIENT && must_be_pinned(settings[i], kind))
-			pin_one(settings[i]->name, built_in_value(settings[i]), PGC_USERSET, DEBUG1);
+	foreach(lc, built_in_settings())
+	{
+		const BuiltInSetting *setting = lfirst(lc);
+
+		if (must_be_pinned(setting->name, kind))
+			pin_one(setting->name, setting->value, PGC_USERSET, DEBUG1);
+	}
 	pin(fixed_for_own_work, lengthof(fixed_for_own_work));
 }
 

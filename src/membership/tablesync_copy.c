@@ -44,6 +44,7 @@
 #include "membership/tablesync.h"
 #include "membership/tablesync_internal.h"
 #include "lib/background_job.h"
+#include "pg/unchecked_input.h"
 
 #define MAX_WORKERS			16
 #define RECONNECTS			20	/* in a row, without a table in between */
@@ -216,7 +217,7 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	 * everything.
 	 */
 	user_code_begin(&saved, rel->rd_rel->relowner);
-	state = BeginCopyFrom(make_parsestate(NULL), apply_bulk_plain_relation(rel), NULL, NULL, false,
+	state = BeginCopyFrom(make_parsestate(NULL), unchecked_input_relation(rel), NULL, NULL, false,
 						  copy_source, names, options);
 	bulk = apply_bulk_begin(rel);
 	while (copy_read_row(state, bulk))

@@ -25,28 +25,16 @@
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
-#include "storage/lock.h"
 #include "utils/rel.h"
-#include "utils/resowner.h"
 
 #include "apply/apply.h"
+#include "pg/early_unlock.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "rows/keys_internal.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
 #include "node/session.h"
-
-/* The strongest mode in which this process holds the relation's lock. */
-static LOCKMODE
-strongest_held(const LOCKTAG *tag)
-{
-	LOCKMODE	mode = AccessExclusiveLock;
-
-	while (mode > NoLock && !compat_lock_held_by_me(tag, mode))
-		mode--;
-	return mode;
-}
 
 static bool
 may_have_changed(Oid relid, LOCKMODE held)
@@ -88,37 +76,15 @@ may_have_changed(Oid relid, LOCKMODE held)
 	return changed;
 }
 
-/* Reassign all locks to the transaction; closed portals may still own some. */
-static void
-gather_locks(ResourceOwner owner)
-{
-	for (ResourceOwner child = compat_first_child(owner); child; child = compat_next_child(child))
-	{
-		Assert(ResourceOwnerGetParent(child) == owner);
-		gather_locks(child);
-		CurrentResourceOwner = child;
-		LockReassignCurrentOwner(NULL, 0);
-	}
-}
-
 void
 release_read_locks(Oid relid)
 {
-	ResourceOwner saved = CurrentResourceOwner;
-	LOCKTAG		tag;
-	LOCKMODE	held;
+	LOCKMODE	held = early_unlock_mode_held(relid);
 
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	held = strongest_held(&tag);
 	/* stronger ones come from schema changes and LOCK TABLE, which have keys */
 	if (held == NoLock || held > RowExclusiveLock || may_have_changed(relid, held))
 		return;
-	gather_locks(TopTransactionResourceOwner);
-	CurrentResourceOwner = TopTransactionResourceOwner;
-	for (LOCKMODE mode = held; mode > NoLock; mode--)
-		while (compat_lock_held_by_me(&tag, mode) && LockRelease(&tag, mode, false))
-			;
-	CurrentResourceOwner = saved;
+	early_unlock_relation(relid);
 }
 
 bool

@@ -16,9 +16,7 @@
  * first free ones. Further candidates are requested on demand, since a locked
  * candidate may fail the recheck.
  *
- * A rescanned node must not return rows that were read ahead earlier. There is
- * no hook for rescans, but PostgreSQL counts the loops of instrumented nodes,
- * so we give the input node an Instrumentation.
+ * A rescanned node must not return rows that were read ahead earlier.
  *
  * Locks are held until end of transaction. FOR KEY SHARE, as used by foreign
  * keys, is left to certification.
@@ -29,13 +27,13 @@
 
 #include "access/tableam.h"
 #include "executor/executor.h"
-#include "executor/instrument.h"
 #include "miscadmin.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "apply/apply.h"
 #include "feature.h"
+#include "pg/rescan_count.h"
 #include "rows/keys.h"
 #include "rows/row_window.h"
 #include "rows/session.h"
@@ -93,8 +91,7 @@ row_window_create(PlanState *input, ExecProcNodeMtd next, void *node, RowsOfCand
 	w->policy = policy;
 	w->single = single;
 	w->limit = limit;
-	if (input->instrument == NULL)
-		input->instrument = InstrAlloc(1, INSTRUMENT_ROWS, false);
+	rescan_count_begin(input);
 	MemoryContextSwitchTo(old);
 	return w;
 }
@@ -250,9 +247,9 @@ read_ahead(RowWindow *w, int size)
 TupleTableSlot *
 row_window_next(RowWindow *w)
 {
-	if (w->loops != w->input->instrument->nloops)
+	if (w->loops != rescan_count(w->input))
 	{
-		w->loops = w->input->instrument->nloops;
+		w->loops = rescan_count(w->input);
 		w->at = w->tried = w->count = 0;
 		w->ended = false;
 	}

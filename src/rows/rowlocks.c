@@ -36,6 +36,7 @@
 #include "utils/memutils.h"
 
 #include "node/session.h"
+#include "pg/plan_wrapper.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
 #include "rows/row_window.h"
@@ -203,7 +204,7 @@ watch_node(LockRowsState *node, LimitState *limit)
 	Watched    *watch = MemoryContextAllocZero(context, sizeof(Watched));
 
 	watch->node = node;
-	watch->input = input->ExecProcNodeReal;
+	watch->input = plan_wrapper_put_on_node(input, next_candidate);
 	watch->window = make_window(node, watch->input, limit);
 	watch->noted = true;		/* nothing in the slots yet */
 	watch->next = watched;
@@ -211,11 +212,7 @@ watch_node(LockRowsState *node, LimitState *limit)
 	watch->at_end.arg = watch;
 	MemoryContextRegisterResetCallback(context, &watch->at_end);
 	watched = watch;
-
-	/* the first execution replaces ExecProcNode, and leaves these alone */
-	lock_rows = node->ps.ExecProcNodeReal;
-	node->ps.ExecProcNodeReal = lock_rows_and_note;
-	input->ExecProcNodeReal = next_candidate;
+	lock_rows = plan_wrapper_put_on_node(&node->ps, lock_rows_and_note);
 }
 
 static bool
@@ -224,9 +221,9 @@ rowlocks_wrap(PlanState *state, void *context)
 	if (state == NULL)
 		return false;
 	if (IsA(state, LimitState) && IsA(outerPlanState(state), LockRowsState) &&
-		outerPlanState(state)->ExecProcNodeReal != lock_rows_and_note)
+		!plan_wrapper_is_on_node(outerPlanState(state), lock_rows_and_note))
 		watch_node((LockRowsState *) outerPlanState(state), (LimitState *) state);
-	if (IsA(state, LockRowsState) && state->ExecProcNodeReal != lock_rows_and_note)
+	if (IsA(state, LockRowsState) && !plan_wrapper_is_on_node(state, lock_rows_and_note))
 		watch_node((LockRowsState *) state, NULL);
 	return planstate_tree_walker(state, rowlocks_wrap, context);
 }

@@ -38,6 +38,7 @@
 #include "utils/snapmgr.h"
 
 #include "node/session.h"
+#include "pg/plan_wrapper.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
 #include "rows/row_window.h"
@@ -203,22 +204,16 @@ next_candidate(PlanState *state)
 	return watch->candidate;
 }
 
-/* The first evaluation replaces evalfunc. */
 static Datum
 evaluate_and_note(ExprState *expression, ExprContext *context, bool *isnull)
 {
 	Modified   *watch = modified;
-	Datum		result;
 
 	while (watch->expression != expression)
 		watch = watch->next;
 	watch->existing_relid = context->ecxt_scantuple->tts_tableOid;
 	watch->existing = context->ecxt_scantuple->tts_tid;
-	expression->evalfunc = watch->evaluate;
-	result = expression->evalfunc(expression, context, isnull);
-	watch->evaluate = expression->evalfunc;
-	expression->evalfunc = evaluate_and_note;
-	return result;
+	return plan_wrapper_evaluate(expression, &watch->evaluate, context, isnull);
 }
 
 static void
@@ -234,16 +229,14 @@ watch_node(ModifyTableState *node)
 		return;
 	watch = MemoryContextAllocZero(context, sizeof(Modified));
 	watch->node = node;
-	watch->input = input->ExecProcNodeReal;
+	watch->input = plan_wrapper_put_on_node(input, next_candidate);
 	if (node->operation != CMD_INSERT && row_window_is_wanted())
 		watch->window = row_window_create(input, watch->input, node, row_to_lock, LockWaitBlock, true, NULL);
-	input->ExecProcNodeReal = next_candidate;
 	if (node->operation == CMD_INSERT)
 	{
 		watch->expression = conflict->oc_WhereClause ? conflict->oc_WhereClause :
 			&conflict->oc_ProjInfo->pi_state;
-		watch->evaluate = watch->expression->evalfunc;
-		watch->expression->evalfunc = evaluate_and_note;
+		watch->evaluate = plan_wrapper_put_on_expression(watch->expression, evaluate_and_note);
 	}
 	watch->next = modified;
 	watch->at_end.func = rowlocks_modify_unwatch;

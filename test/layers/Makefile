@@ -10,6 +10,7 @@ check:
 	@perl $(here)circles.pl $(here)../../src
 	@perl $(here)layout.pl $(here)../../src
 	@perl $(here)commands.pl $(here)../../src
+	@perl $(here)private.pl $(here)../..
 	@perl $(here)words.pl $(here)../..
 	@perl $(here)manual.pl $(here)../..
 	@perl $(here)setup.pl $(here)..

@@ -86,13 +86,6 @@ extern bool read_still_good(ReadLevel level, const ReadReached *reached, Snapsho
 /* Is the entry, and all below, in the snapshot? The entry is applied here. */
 extern bool read_snapshot_holds(Snapshot snapshot, uint64 index);
 
-/* Can the query's snapshot be replaced by a newer one? Replace it. */
-extern bool read_may_replace(const QueryDesc *query);
-extern void read_replace_snapshot(QueryDesc *query);
-
-/* The same for the snapshot that a utility command will use; false: it is fixed. */
-extern bool read_replace_utility_snapshot(void);
-
 /* The portal of an EXECUTE or DECLARE CURSOR that is running; NULL: none. */
 extern Portal read_utility_portal;
 

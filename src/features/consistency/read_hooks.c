@@ -37,6 +37,7 @@
 #include "features/consistency/read.h"
 #include "features/consistency/token.h"
 #include "node/session.h"
+#include "pg/snapshot_swap.h"
 #include "rows/capture.h"
 #include "lib/process_frame.h"
 #include "rows/tables.h"
@@ -166,7 +167,7 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 {
 	ReadReached reached;
 
-	if (!read_may_replace(query))
+	if (!snapshot_swap_is_possible(query, read_utility_portal))
 	{
 		if (IsolationUsesXactSnapshot())
 			serve_in_transaction(query->snapshot, level);
@@ -180,9 +181,9 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 	read_reach(level, &reached);
 	reached.index = Max(reached.index, node_snapshot_index());
 	if (!read_snapshot_holds(query->snapshot, reached.index))
-		read_replace_snapshot(query);
+		snapshot_swap_query(query);
 	if (!read_reach_merged(query->plannedstmt->relationOids, level, query->snapshot))
-		read_replace_snapshot(query);
+		snapshot_swap_query(query);
 	read_hooks_remember(query->snapshot, &reached);
 	read_note(&reached);
 	if (level == READ_CAUSAL)
@@ -192,9 +193,7 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 void
 read_before_query(QueryDesc *query, int eflags)
 {
-	/* nothing else refers to it: it is not one that a running query has */
-	if (unlikely(nknown > 0) && query->snapshot != InvalidSnapshot &&
-		query->snapshot->regd_count <= 1)
+	if (unlikely(nknown > 0) && query->snapshot != InvalidSnapshot && !snapshot_is_shared(query))
 		read_hooks_forget(query->snapshot);
 	if (unlikely(may_have_to_wait()) &&
 		(eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
@@ -250,7 +249,7 @@ static void
 serve_copy_merged(const CopyStmt *stmt, ReadLevel level)
 {
 	if (!read_reach_merged(list_make1_oid(RangeVarGetRelid(stmt->relation, NoLock, true)), level, GetActiveSnapshot()) &&
-		!read_replace_utility_snapshot())
+		!snapshot_swap_utility())
 		read_report_too_old(level, token_required(1));
 }
 
@@ -273,7 +272,7 @@ serve_copy(const CopyStmt *stmt)
 	read_reach(level, &reached);
 	reached.index = Max(reached.index, node_snapshot_index());
 	if (!read_snapshot_holds(GetActiveSnapshot(), reached.index) &&
-		!read_replace_utility_snapshot())
+		!snapshot_swap_utility())
 		read_report_too_old(level, reached.index);
 	serve_copy_merged(stmt, level);
 	read_note(&reached);

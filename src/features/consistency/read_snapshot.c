@@ -1,24 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * read_snapshot.c
- *		Detecting and replacing snapshots that are too old for the read level.
+ *		Detecting snapshots that are too old for the read level.
  *
- * PostgreSQL takes a statement's snapshot before any hook runs, and thus
- * before we wait. Under READ COMMITTED we replace it afterwards, provided that
- * nothing else uses it:
- *
- * - it must be the active snapshot, and
- * - either the query's portal pushed it for this query, or only the snapshot
- *   stack and this query refer to it.
- *
- * We never touch the registered snapshot of an outer query, nor that of a
- * utility command's portal. Whatever pushed the old snapshot (SPI, SQL
- * functions, COPY, EXPLAIN, portals) simply pops the top of the stack, so it
- * pops the replacement.
- *
- * A snapshot that cannot be replaced may still be recent enough. Commits
- * become visible in log order, so if it sees an entry's transaction it sees
- * all earlier entries too.
+ * A snapshot that cannot be replaced (pg/snapshot_swap.h) may still be recent
+ * enough. Commits become visible in log order, so if it sees an entry's
+ * transaction it sees all earlier entries too.
  *
  *-------------------------------------------------------------------------
  */
@@ -26,7 +13,6 @@
 
 #include "access/transam.h"
 #include "access/xact.h"
-#include "tcop/pquery.h"
 #include "utils/portal.h"
 #include "utils/snapmgr.h"
 
@@ -83,66 +69,5 @@ read_snapshot_holds(Snapshot snapshot, uint64 index)
 	for (uint64 i = index - 1; i > node_start_index() && applied - i < NODE_COMMIT_ORDER_RING; i--)
 		if (node_commit_covers(i, &first, &xid))
 			return read_snapshot_sees(snapshot, xid);
-	return true;
-}
-
-/* The portal that runs this very query, and is just starting it. */
-static bool
-is_portals_own(const QueryDesc *query)
-{
-	return ActivePortal != NULL && ActivePortal->strategy == PORTAL_ONE_SELECT &&
-		ActivePortal->queryDesc == NULL &&
-		list_member_ptr(ActivePortal->stmts, query->plannedstmt);
-}
-
-bool
-read_may_replace(const QueryDesc *query)
-{
-	Snapshot	snapshot = query->snapshot;
-
-	if (IsolationUsesXactSnapshot() || query->crosscheck_snapshot != InvalidSnapshot ||
-		!ActiveSnapshotSet() || snapshot != GetActiveSnapshot())
-		return false;
-	if (is_portals_own(query))
-	{
-		/*
-		 * EXECUTE and DECLARE CURSOR lend their own, which reads nothing by
-		 * itself
-		 */
-		bool		held = read_utility_portal != NULL &&
-			read_utility_portal->holdSnapshot == snapshot;
-
-		return snapshot->regd_count == (held ? 2 : 1);
-	}
-	return snapshot->active_count == 1 && snapshot->regd_count == 1 &&
-		(ActivePortal == NULL || ActivePortal->portalSnapshot != snapshot);
-}
-
-void
-read_replace_snapshot(QueryDesc *query)
-{
-	UnregisterSnapshot(query->snapshot);
-	PopActiveSnapshot();
-	/* a copy of its own: the command counter in it may be moved */
-	PushCopiedSnapshot(GetTransactionSnapshot());
-	query->snapshot = RegisterSnapshot(GetActiveSnapshot());
-}
-
-bool
-read_replace_utility_snapshot(void)
-{
-	if (IsolationUsesXactSnapshot())
-		return false;
-	if (ActivePortal != NULL && ActivePortal->portalSnapshot == GetActiveSnapshot())
-	{
-		PopActiveSnapshot();
-		ActivePortal->portalSnapshot = NULL;
-		EnsurePortalSnapshotExists();
-		return true;
-	}
-	if (GetActiveSnapshot()->active_count != 1 || GetActiveSnapshot()->regd_count != 0)
-		return false;
-	PopActiveSnapshot();
-	PushCopiedSnapshot(GetTransactionSnapshot());
 	return true;
 }

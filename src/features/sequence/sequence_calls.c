@@ -24,7 +24,6 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
 #include "commands/copy.h"
-#include "commands/copyfrom_internal.h"
 #include "commands/defrem.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
@@ -42,6 +41,7 @@
 #include "utils/rls.h"
 
 #include "ddl/ddl.h"
+#include "pg/copy_defaults.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "rows/tables.h"
@@ -346,9 +346,7 @@ copy_rows(ParseState *pstate, Relation rel, const CopyStmt *stmt)
 	beginning_copy = true;
 	copy = BeginCopyFrom(pstate, rel, where, stmt->filename, stmt->is_program, NULL, stmt->attlist, stmt->options);
 	beginning_copy = false;
-	for (int i = 0; i < compat_copy_defaults(copy); i++)
-		if (copy->defexprs[i])
-			copy->defexprs[i] = ExecInitExpr((Expr *) replace_calls_in_expression(copyObject((Node *) copy->defexprs[i]->expr)), NULL);
+	copy_defaults_rewrite(copy, replace_calls_in_expression);
 	rows = CopyFrom(copy);
 	EndCopyFrom(copy);
 	return rows;

@@ -1,4 +1,4 @@
-# A session that is idle in a transaction waits for its client in conflict_wait_for_client().
+# A session that is idle in a transaction waits for its client in src/pg/idle_client.c.
 # It is rolled back there if it blocks the apply worker; otherwise it behaves as in PostgreSQL.
 #
 # Set-up: listen_addresses, ssl, ssl_cert_file and ssl_key_file, for a client that speaks TLS.

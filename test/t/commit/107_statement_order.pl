@@ -51,6 +51,7 @@ same_after('AFTER TRUNCATE fills the tables again', q(
 	CREATE FUNCTION refill() RETURNS trigger LANGUAGE plpgsql AS $$
 		BEGIN INSERT INTO seed VALUES (1); INSERT INTO part VALUES (1); RETURN NULL; END $$;
 	CREATE TRIGGER " first" AFTER TRUNCATE ON seed EXECUTE FUNCTION refill();
+	ALTER TABLE seed ENABLE ALWAYS TRIGGER " first";
 	TRUNCATE seed, part_1));
 same_after('a partition is truncated in the middle of an INSERT', q(
 	CREATE FUNCTION fresh() RETURNS int LANGUAGE sql AS 'TRUNCATE part_2; SELECT 2'; INSERT INTO part VALUES (fresh())));

@@ -56,6 +56,10 @@ for my $follower (@followers)
 	$c->resume($follower);
 }
 commits_go_on('with both again');
+
+# These commits do not wake the WAL writer (src/pg/walwriter.c), and nothing else flushes for them.
+my $lsn = $leader->lsn('insert');
+$c->comes_to_be($leader, "SELECT pg_current_wal_flush_lsn() >= '$lsn'", 't', 'their WAL is flushed all the same');
 $c->kill9($leader);
 $c->stop_load($load);
 $c->settle;

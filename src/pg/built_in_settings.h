@@ -1,0 +1,30 @@
+/*-------------------------------------------------------------------------
+ *
+ * built_in_settings.h
+ *		The built-in values of settings, before a process can read pg_settings.
+ *
+ * We walk the table that guc.c keeps for itself.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_PG_BUILT_IN_SETTINGS_H
+#define PGQ_PG_BUILT_IN_SETTINGS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+typedef struct BuiltInSetting
+{
+	const char *name;
+	const char *value;
+} BuiltInSetting;
+
+/*
+ * The settings that any role can change, and for which this process would take
+ * the value of its database or role. Left out are those of a transaction or of
+ * the login, and placeholders, which only the application's code reads.
+ */
+extern List *built_in_settings(void);
+
+#endif							/* PGQ_PG_BUILT_IN_SETTINGS_H */

@@ -1,0 +1,39 @@
+/*-------------------------------------------------------------------------
+ *
+ * snapshot_swap.h
+ *		Giving a statement a newer snapshot than the one that it began with.
+ *
+ * PostgreSQL takes a statement's snapshot before any hook runs, and thus
+ * before we wait. Under READ COMMITTED we replace it afterwards, provided that
+ * nothing else uses it:
+ *
+ * - it must be the active snapshot, and
+ * - either the query's portal pushed it for this query, or only the snapshot
+ *   stack and this query refer to it.
+ *
+ * We never touch the registered snapshot of an outer query, nor that of a
+ * utility command's portal. Whatever pushed the old snapshot (SPI, SQL
+ * functions, COPY, EXPLAIN, portals) simply pops the top of the stack, so it
+ * pops the replacement.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_PG_SNAPSHOT_SWAP_H
+#define PGQ_PG_SNAPSHOT_SWAP_H
+
+#include "postgres.h"
+
+#include "executor/execdesc.h"
+#include "utils/portal.h"
+
+/* Before ExecutorStart. utility_portal: that of a running EXECUTE or DECLARE CURSOR, or NULL. */
+extern bool snapshot_swap_is_possible(const QueryDesc *query, Portal utility_portal);
+extern void snapshot_swap_query(QueryDesc *query);
+
+/* Has anything else registered its snapshot, such as a running query? */
+extern bool snapshot_is_shared(const QueryDesc *query);
+
+/* snapshot_swap_query() for the snapshot that a utility command will use; false: it is fixed. */
+extern bool snapshot_swap_utility(void);
+
+#endif							/* PGQ_PG_SNAPSHOT_SWAP_H */

@@ -1,0 +1,90 @@
+/*-------------------------------------------------------------------------
+ *
+ * unchecked_input.c
+ *		See unchecked_input.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "miscadmin.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/typcache.h"
+
+#include "pg/unchecked_input.h"
+
+Relation
+unchecked_input_relation(Relation rel)
+{
+	Relation	plain = palloc(sizeof(RelationData));
+
+	*plain = *rel;
+	plain->rd_att = CreateTupleDescCopy(RelationGetDescr(rel));
+	for (int i = 0; i < plain->rd_att->natts; i++)
+	{
+		Form_pg_attribute att = TupleDescAttr(plain->rd_att, i);
+
+		if (!att->attisdropped)
+			att->atttypid = getBaseTypeAndTypmod(att->atttypid, &att->atttypmod);
+	}
+	return plain;
+}
+
+/* The domains anywhere within a type, added to a list. */
+static List *
+find_domains(Oid type, List *found)
+{
+	check_stack_depth();
+	if (OidIsValid(get_element_type(type)))
+		return find_domains(get_element_type(type), found);
+	switch (get_typtype(type))
+	{
+		case TYPTYPE_DOMAIN:
+			found = lappend(found, lookup_type_cache(type, 0));
+			return find_domains(getBaseType(type), found);
+		case TYPTYPE_RANGE:
+			return find_domains(get_range_subtype(type), found);
+		case TYPTYPE_MULTIRANGE:
+			return find_domains(get_multirange_range(type), found);
+		case TYPTYPE_COMPOSITE:
+			{
+				TupleDesc	desc = lookup_rowtype_tupdesc(type, -1);
+
+				for (int i = 0; i < desc->natts; i++)
+					if (!TupleDescAttr(desc, i)->attisdropped)
+						found = find_domains(TupleDescAttr(desc, i)->atttypid, found);
+				ReleaseTupleDesc(desc);
+				return found;
+			}
+		default:
+			return found;
+	}
+}
+
+List *
+unchecked_input_domains(Relation rel)
+{
+	TupleDesc	desc = RelationGetDescr(rel);
+	List	   *domains = NIL;
+
+	for (int i = 0; i < desc->natts; i++)
+		if (!TupleDescAttr(desc, i)->attisdropped)
+			domains = find_domains(TupleDescAttr(desc, i)->atttypid, domains);
+	return domains;
+}
+
+void
+unchecked_input_ignore(const List *domains)
+{
+	ListCell   *lc;
+
+	foreach(lc, domains)
+	{
+		TypeCacheEntry *domain = lfirst(lc);
+
+		(void) lookup_type_cache(domain->type_id, TYPECACHE_DOMAIN_CONSTR_INFO);
+		domain->domainData = NULL;
+	}
+}
