@@ -240,6 +240,7 @@ ahead_register(RaftXactId xact_id)
 {
 	bool		holds_ddl_locks;
 
+	Assert(replication_is_applying());
 	handover_register(xact_id);
 
 	/* A schema change waits for short queries. */
@@ -383,6 +384,7 @@ parallel_apply_entry(RaftXactId xact_id, uint64 index)
 	HandoverState state;
 	int64		deadline_us;
 
+	Assert(index > node_applied_index());	/* the apply worker waits for us */
 	StartTransactionCommand();
 	pgstat_report_activity(STATE_RUNNING, "applying an entry of the log");
 	(void) GetTopTransactionId();
@@ -399,6 +401,8 @@ parallel_apply_entry(RaftXactId xact_id, uint64 index)
 	apply_undecided_commit(index, commit_time);
 	stats_add(STAT_APPLIED_IN_PARALLEL, 1);
 	CommitTransactionCommand();
+	Assert(node_applied_index() >= index);
+	Assert(!handover_is_registered());
 }
 
 /* Returns when no entry has come for a while. */

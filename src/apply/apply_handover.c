@@ -127,6 +127,8 @@ handover_set_state(HandoverState state)
 void
 handover_locked(void)
 {
+	Assert(my_slot != NULL);
+	Assert(my_slot->state == HANDOVER_LOCKING); /* only we move it on from there */
 	handover_set_state(HANDOVER_APPLYING);
 }
 
@@ -135,11 +137,15 @@ handover_state(uint64 *index, TimestampTz *commit_time)
 {
 	HandoverState state;
 
+	Assert(my_slot != NULL);
+	Assert(my_slot->proc == MyProc);
 	SpinLockAcquire(&shared->mutex);
 	state = my_slot->state;
 	*index = my_slot->index;
 	*commit_time = my_slot->commit_time;
 	SpinLockRelease(&shared->mutex);
+	Assert(state == HANDOVER_APPLYING || state == HANDOVER_COMMIT || state == HANDOVER_CANCELED);
+	Assert(state != HANDOVER_COMMIT || *index != 0);
 	return state;
 }
 
@@ -165,6 +171,7 @@ handover_at_exit(int code, Datum arg)
 bool
 handover_offer(void)
 {
+	Assert(worker_slot == NULL);
 	on_shmem_exit(handover_at_exit, (Datum) 0);
 	SpinLockAcquire(&shared->mutex);
 	worker_slot = handover_slot_in(HANDOVER_FREE);
@@ -180,6 +187,7 @@ handover_offer(void)
 bool
 handover_take(RaftXactId *xact_id, uint64 *index)
 {
+	Assert(worker_slot != NULL);
 	Assert(my_slot == NULL);
 	SpinLockAcquire(&shared->mutex);
 	if (worker_slot->state != HANDOVER_IDLE)
@@ -198,6 +206,7 @@ handover_assign(RaftXactId xact_id, uint64 index)
 	HandoverSlot *slot;
 	PGPROC	   *proc = NULL;
 
+	Assert(index > node_applied_index() + 1);	/* we keep the next entry */
 	SpinLockAcquire(&shared->mutex);
 	slot = handover_slot_in(HANDOVER_IDLE);
 	if (slot != NULL && handover_slot_of(xact_id) == NULL)
@@ -234,6 +243,8 @@ handover_decide(RaftXactId xact_id, bool commit, uint64 index, TimestampTz commi
 	HandoverSlot *slot;
 	PGPROC	   *proc = NULL;
 
+	/* All earlier entries are committed here; this one too, if we are called again. */
+	Assert(index <= node_applied_index() + 1);
 	SpinLockAcquire(&shared->mutex);
 	slot = handover_slot_of(xact_id);
 	if (slot != NULL && slot->state == HANDOVER_APPLYING)

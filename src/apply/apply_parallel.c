@@ -110,6 +110,8 @@ parallel_plan(uint64 first, WsRecord *scratch)
 	Size		bytes = 0;
 	int			nlarge = 0;
 
+	Assert(first > planned_index);
+	Assert(last < first + GROUP_ENTRIES);
 	start_parallel_workers();
 	for (int n = 0; first + n <= last && nlarge <= quorum_max_parallel_apply_workers && bytes < GROUP_BYTES; n++)
 	{

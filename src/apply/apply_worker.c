@@ -240,6 +240,8 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	bool		has_statements = false;
 	RaftXactId	xact_id;
 
+	Assert(replication_is_applying());
+	Assert(IsTransactionState());
 	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
 	memcpy(&batch->timestamp, entry->timestamp, sizeof(batch->timestamp));
 	replication_note_entry(xact_id.node);
@@ -361,6 +363,7 @@ apply_entry(uint64 index, Batch *batch)
 	 */
 	if (node_applied_index() >= index)
 	{
+		Assert(batch->entries == 0);
 		batch->closed = batch->handed_over = true;
 		ddl_lock_entry_applied(xact_id);
 		indexjob_recheck();
@@ -395,6 +398,7 @@ apply_entry(uint64 index, Batch *batch)
 		default:
 			report_unreadable_entry(index, "entry is of an unknown type", entry.type > RAFT_ENTRY_CONF);
 	}
+	Assert(index == batch->first + batch->entries); /* none is left out */
 	batch->bytes += entry.len;
 	batch->entries++;
 	batch->last = index;
@@ -405,6 +409,8 @@ apply_entry(uint64 index, Batch *batch)
 static void
 apply_batch(uint64 first, uint64 last, Batch *batch)
 {
+	Assert(first <= last);
+	Assert(!IsTransactionOrTransactionBlock());
 	memset(batch, 0, sizeof(*batch));
 	batch->first = first;
 	StartTransactionCommand();
@@ -420,11 +426,17 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 	apply_rows_end();
 	PopActiveSnapshot();
 	if (batch->has_effect)
+	{
+		/* No session has committed an entry meanwhile. */
+		Assert(node_applied_index() + 1 == first);
+		Assert(batch->last >= first && batch->last <= last);
 		ordercommit_arm(batch->last, (TimestampTz) batch->timestamp.physical_us);
+	}
 	CommitTransactionCommand();
 	ddl_lock_committed();
 	if (!batch->has_effect && !batch->handed_over)
 		node_commit_order_passed(batch->first, batch->last);
+	Assert(node_applied_index() >= first);
 }
 
 static bool
@@ -811,6 +823,8 @@ apply_undecided(RaftXactId xact_id, const void *data, Size len)
 {
 	RlogRecord	entry = {.index = PG_UINT64_MAX,.data = data,.len = len};
 
+	/* Apply conflicts would spare a transaction without an id. */
+	Assert(TransactionIdIsValid(GetTopTransactionIdIfAny()));
 	memcpy(entry.xact_id, &xact_id, sizeof(xact_id));
 	if (!raft_xact_id_equal(xact_id, undecided_id))
 		memset(&undecided, 0, sizeof(undecided));
@@ -828,6 +842,9 @@ apply_undecided(RaftXactId xact_id, const void *data, Size len)
 void
 apply_undecided_commit(uint64 index, TimestampTz commit_time)
 {
+	Assert(handover_is_registered());
+	Assert(undecided.has_effect);
+	Assert(index == node_applied_index() + 1);
 	count_batch(&undecided);
 	ordercommit_arm(index, commit_time);
 }

@@ -107,6 +107,10 @@ ordercommit_committed(void)
 
 	if (index == 0)
 		return;
+
+	/* The commit record has the index. */
+	Assert(replorigin_session_origin != InvalidRepOriginId);
+	Assert(replorigin_session_origin_lsn == index);
 	ordered_commit_disarm();
 	RESUME_INTERRUPTS();
 	node_commit_order_done(index);
@@ -128,6 +132,8 @@ ordercommit_arm(uint64 index, TimestampTz timestamp)
 	TransactionId xid;
 
 	Assert(armed_index == 0);
+	Assert(!IsSubTransaction());
+	Assert(!replication_in_trial());
 	if (origin == InvalidRepOriginId)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
