@@ -77,7 +77,7 @@ check_old(int *value, void **extra, GucSource source)
 	return note_origin(extra, source);
 }
 
-/* A hook is not told which setting it is called for, so each needs its own. */
+/* A hook does not know which setting it is called for, so each needs its own. */
 #define RENAMED_SETTING(name) \
 	static RenamedSetting name; \
 	static bool name##_check(int *value, void **extra, GucSource source) \
