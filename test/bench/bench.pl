@@ -333,6 +333,91 @@ $parts{galera} = sub {
 	stop_cluster($galera);
 };
 
+# Four large tables with two indexes each, and many small ones.
+sub fill_database
+{
+	my ($server) = @_;
+	my $batches = max(1, ($ENV{SYNC_MB} // ($full ? 1000 : 100)) / 20);    # of 25,000 rows of 200 bytes, four times
+
+	for my $table (map { "large_$_" } 1 .. 4)
+	{
+		sql($server, "CREATE TABLE $table (id bigint PRIMARY KEY, a int, b text, c timestamptz)", "CREATE INDEX ON $table (a)",
+			map { "INSERT INTO $table SELECT i, i % 1000, repeat(md5(i::text), 4), now() FROM generate_series($_ * 25000 - 24999, $_ * 25000) i" }
+			  1 .. $batches);
+	}
+	sql($server, "CREATE TABLE small_$_ (id serial PRIMARY KEY, v text); INSERT INTO small_$_ (v) SELECT generate_series(1, 100)")
+	  for 1 .. $ENV{SYNC_TABLES} // 200;
+	sql($server, 'CREATE TABLE filler (body text)');
+}
+
+sub timed
+{
+	my ($code) = @_;
+	my $begun = time;
+
+	$code->();
+	return { seconds => time - $begun };
+}
+
+sub dump_and_restore
+{
+	my ($from) = @_;
+	my $to = make_plain();
+	my $result = timed(sub { run('bash', '-o', 'pipefail', '-c',
+		"pg_dump -p $from->{port} postgres | psql -Xq -v ON_ERROR_STOP=1 -p $to->[0]{port} postgres") });
+
+	stop_cluster($to);
+	return $result;
+}
+
+sub join_and_leave
+{
+	my ($member) = @_;
+	my $new = quorum_server($ENV{CONF});
+	my $token = sql($member, 'SELECT quorum.join_token()');
+	my $result = timed(sub { sql($new, "SELECT quorum.join_cluster('127.0.0.1:$member->{raft}', '$token')") });
+
+	sql($new, 'SELECT quorum.leave_cluster()');
+	stop_cluster([$new]);
+	return $result;
+}
+
+# From when the server is up again until it has all.
+sub fall_behind_and_catch_up
+{
+	my ($first, $second, $late) = @_;
+
+	run(qw(pg_ctl -m fast stop -D), $late->{data});
+	my @missed = map { glob "$_->{data}/pg_quorum/log/log-*" } $first, $second;
+	poll('the log is cut', sub {
+		sql($first, 'INSERT INTO filler SELECT repeat(md5(i::text), 32) FROM generate_series(1, 4096) i', 'TRUNCATE filler');
+		return !grep { -e } @missed;
+	});
+	sql($_, 'CHECKPOINT') for $first, $second;
+	run('pg_ctl', '-D', $late->{data}, '-l', "$late->{data}.log", 'start');
+	return timed(sub {
+		poll('the table sync is done', sub { sql($late, 'SELECT phase FROM quorum.join_progress') eq 'done' });
+		catch_up([ $first, $late ]);
+	});
+}
+
+$parts{sync} = sub {
+	my $cluster = make_quorum(3, "quorum.max_log_size = 16MB\n" . ($ENV{CONF} // ''));
+	my $plain = make_plain();
+
+	fill_database($_->[0]) for $cluster, $plain;
+	catch_up($cluster);
+	sql($_, 'VACUUM ANALYZE', 'CHECKPOINT') for @$cluster, @$plain;
+	my ($dump, $join, $catch_up) =
+	  compare(sub { dump_and_restore(@$plain) }, sub { join_and_leave(@$cluster) }, sub { fall_behind_and_catch_up(@$cluster) });
+
+	header('a database of ' . sql($plain->[0], 'SELECT pg_size_pretty(pg_database_size(current_database()))'), 'seconds', 'ratio');
+	row_of_ours('`pg_dump \| psql`', 'seconds', $dump, $dump);
+	row_of_ours('join', 'seconds', $join, $dump);
+	row_of_ours('catch-up', 'seconds', $catch_up, $dump);
+	stop_cluster($_) for $cluster, $plain;
+};
+
 $parts{scaling} = sub {
 	my ($cluster, @results);
 	my $measure = sub {

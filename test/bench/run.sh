@@ -5,11 +5,12 @@
 #	PARTS		some of those named below
 #	SECONDS_EACH	length of one measurement (2)
 #	ROUNDS		measurements of each side (3; full and failover: 5)
+#	SYNC_MB, SYNC_TABLES	the database of part sync (100, full: 1000; 200)
 #	CONF		more settings for the members
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='small cost larger members apply reads failover locks'
+parts='small cost larger members apply reads sync failover locks'
 [ "${BENCH:-}" != full ] || parts+=' limits async galera scaling calls'
 parts=${PARTS:-$parts}
 parts=${parts/goals/small}	# its name in 1.0
