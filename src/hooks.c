@@ -167,10 +167,7 @@ plan_query(Query *parse, const char *query_string, int cursor_options, ParamList
 		parse = replace_calls(parse);
 	if (OidIsValid(owner))
 		user_code_begin(&saved, owner);
-	if (prev_planner)
-		plan = prev_planner(parse, query_string, cursor_options, params);
-	else
-		plan = standard_planner(parse, query_string, cursor_options, params);
+	plan = tablesync_plan(prev_planner ? prev_planner : standard_planner, parse, query_string, cursor_options, params);
 	if (OidIsValid(owner))
 		user_code_end(&saved);
 	return plan;
@@ -268,6 +265,7 @@ executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXEC
 	}
 	PG_END_TRY();
 	row_window_fetch_count = outer_count;
+	tablesync_query_has_run(query, count);
 }
 
 /* ---------- utility statements ---------- */
@@ -498,6 +496,8 @@ run_utility(Utility *u)
 		run_truncate(u);
 	else if (IsA(stmt, LockStmt))
 	{
+		if (tablesync_skips_lock(castNode(LockStmt, stmt)))
+			return;
 		ddlkeys_note_utility();
 		rowlocks_protect_own_tables(castNode(LockStmt, stmt));
 		ddl_lock_for(stmt);

@@ -36,6 +36,7 @@ int			quorum_max_evaluation_time_ms = 5000;
 
 static int64 limit_us = 0;
 static int64 spent_us = 0;
+static bool for_each_call = false;
 static bool running = false;
 static TimeoutId timer = MAX_TIMEOUTS;
 
@@ -51,6 +52,14 @@ code_limit_set(int64 limit_ms)
 		return;
 	limit_us = limit_ms * 1000;
 	spent_us = 0;
+	for_each_call = false;
+}
+
+void
+code_limit_set_each(int64 limit_ms)
+{
+	code_limit_set(limit_ms);
+	for_each_call = !running;
 }
 
 bool
@@ -97,7 +106,7 @@ timer_stop(int64 begun_us)
 		QueryCancelPending = false;
 	if (spent_us > limit_us)
 		reached = true;
-	if (reached)
+	if (reached || for_each_call)
 		spent_us = 0;
 }
 
@@ -170,7 +179,7 @@ code_limit_run(void (*function) (void *arg), void *arg, bool blame_all)
 	}
 	if (failed)
 	{
-		blame_code(blame_all && limit_us > 0);
+		blame_code((blame_all || for_each_call) && limit_us > 0);
 		PG_RE_THROW();
 	}
 }

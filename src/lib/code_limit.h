@@ -20,6 +20,9 @@ extern int	quorum_max_evaluation_time_ms;
  */
 extern void code_limit_set(int64 limit_ms);
 
+/* Instead, each of the calls may take this long, and is to blame for all of its errors. */
+extern void code_limit_set_each(int64 limit_ms);
+
 /*
  * Runs users' code. When the time is up it fails with 54000, whatever it
  * catches. An error of its own never leaves with a SQLSTATE that would have

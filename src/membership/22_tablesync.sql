@@ -66,13 +66,13 @@ AS 'MODULE_PATHNAME', 'quorum_tablesync_begin' LANGUAGE C VOLATILE STRICT PARALL
 REVOKE ALL ON FUNCTION quorum._tablesync_begin() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum._tablesync_begin() TO quorum_admin;
 
--- Replicated tables and what belongs to them: partitions, sequences.
+-- Replicated tables and what belongs to them: partitions, sequences. pg_partition_tree() would lock them.
 CREATE VIEW quorum._tablesync_relation AS
-WITH member AS (
+WITH RECURSIVE member AS (
 	SELECT r.table_id, r.relid AS root, r.relid FROM quorum.replicated_table r WHERE r.relid IS NOT NULL
-	UNION
-	SELECT r.table_id, r.relid, p.relid FROM quorum.replicated_table r, pg_partition_tree(r.relid) p
-	WHERE r.relid IS NOT NULL
+	UNION ALL
+	SELECT m.table_id, m.root, i.inhrelid FROM member m JOIN pg_inherits i ON i.inhparent = m.relid
+	JOIN pg_class c ON c.oid = i.inhrelid AND c.relispartition
 )
 SELECT m.table_id, m.root::oid, c.oid AS relid, n.nspname AS schema_name, c.relname AS relation_name,
 	c.relkind, NULL::oid AS owner_relid, NULL::name AS owner_column

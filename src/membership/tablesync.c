@@ -116,14 +116,6 @@ tablesync_resume(void)
 
 /* ---------- a server that has nothing yet ---------- */
 
-static TablesyncUse
-use_fresh(const char *schema, const char *name, void *arg)
-{
-	const TablesyncRelation *r = tablesync_source_relation(arg, schema, name);
-
-	return r == NULL ? TABLESYNC_ALSO : r->here ? TABLESYNC_COMPLETE : TABLESYNC_CREATE;
-}
-
 static bool
 was_here(const TablesyncSource *source, const TablesyncUnit *unit)
 {
@@ -209,36 +201,60 @@ complete_tables(TablesyncSource *source, List *statements)
 			(list_length(batch) < STATEMENTS_PER_XACT || ((TablesyncStatement *) lfirst(next))->target == NULL))
 			continue;
 		tablesync_begin();
-		tablesync_run_statements(batch, true, use_fresh, source);
+		tablesync_run_statements(batch, true, source);
 		tablesync_created_list();
 		tablesync_end();
 		batch = NIL;
 	}
 }
 
+/* In the last transaction. */
+static void
+run_postponed(TablesyncSource *source, List *statements)
+{
+	List	   *postponed = NIL;
+	ListCell   *lc;
+
+	foreach(lc, statements)
+	{
+		TablesyncStatement *statement = lfirst(lc);
+
+		if (!statement->postponed)
+			continue;
+		statement->is_due = true;
+		postponed = lappend(postponed, statement);
+	}
+	tablesync_run_statements(postponed, true, source);
+}
+
 static void
 load_fresh(TablesyncSource *source)
 {
+	char	   *scripts[2];
+	List	   *roles;
 	List	   *before;
 	List	   *after;
+	List	   *jobs;
 
 	undo_attempt(source->point.index);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
-	before = tablesync_dump(source->conninfo, "pre-data", source->snapshot, NIL);
-	after = tablesync_dump(source->conninfo, "post-data", source->snapshot, NIL);
+	tablesync_dump(source, &scripts[0], &scripts[1]);
+	before = tablesync_parse(scripts[0]);
+	after = tablesync_parse(scripts[1]);
 	tablesync_begin();
 	tablesync_check(source);
 	origin_note_existing("local");
 	tablesync_created_begin();
-	tablesync_add_extensions(source, &before, &after);
-	tablesync_copy_roles(source);
-	tablesync_run_statements(before, false, use_fresh, source);
+	tablesync_add_omitted(source, &before, &after);
+	roles = tablesync_copy_roles(source);
+	tablesync_run_statements(before, false, source);
 	note_units(source);
 	tablesync_created_list();
 	tablesync_guard_tables(source, true);
 	tablesync_end();
 
 	tablesync_show_phase(TABLESYNC_DATA);
+	jobs = tablesync_copy_views(source);
 	tablesync_copy_all(source->conn, source->conninfo, source->snapshot);
 	tablesync_begin();
 	tablesync_load_state(source);
@@ -252,6 +268,9 @@ load_fresh(TablesyncSource *source)
 	tablesync_begin();
 	tablesync_note_replacing(); /* Older snapshots could see a partial state. */
 	tablesync_guard_tables(source, false);
+	run_postponed(source, list_concat(list_concat(roles, before), after));
+	for (int i = 0; i < list_length(jobs); i++)
+		(void) internal_sql_get_result(list_nth(jobs, i));
 	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
 	schema_check_sync(source);
 	tablesync_commit(source);

@@ -12,6 +12,8 @@
 #include "postgres.h"
 
 #include "catalog/objectaccess.h"
+#include "executor/execdesc.h"
+#include "optimizer/planner.h"
 #include "utils/snapshot.h"
 
 #include "membership/cluster_query.h"
@@ -40,6 +42,13 @@ extern void tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes
 /* ---------- tablesync_join.c ---------- */
 
 extern void tablesync_define_settings(void);
+
+/* ---------- tablesync_serve.c ---------- */
+
+extern bool tablesync_skips_lock(const LockStmt *stmt);
+extern void tablesync_query_has_run(const QueryDesc *query, uint64 count);
+extern PlannedStmt *tablesync_plan(planner_hook_type next, Query *query, const char *query_string, int cursor_options,
+								   ParamListInfo params);
 
 /* ---------- tablesync_copy.c ---------- */
 

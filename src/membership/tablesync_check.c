@@ -64,21 +64,6 @@ check_table(const TablesyncSource *source, const TablesyncRelation *r, Oid relid
 				 errhint("Empty, rename or drop it here.")));
 }
 
-static const TablesyncRelation *
-root_of(const TablesyncSource *source, const TablesyncRelation *r)
-{
-	ListCell   *lc;
-
-	foreach(lc, source->relations)
-	{
-		const TablesyncRelation *other = lfirst(lc);
-
-		if (other->is_root && other->table_id == r->table_id)
-			return other;
-	}
-	return NULL;
-}
-
 /*
  * With a different collation, partition bounds, CHECK constraints and key
  * ranges would select different rows. en_US.UTF-8 and en_US.utf8 count as
@@ -155,6 +140,7 @@ check_extensions(const TablesyncSource *source)
 void
 tablesync_check(TablesyncSource *source)
 {
+	const TablesyncRelation *root = NULL;
 	ListCell   *lc;
 
 	check_version(source);
@@ -164,8 +150,9 @@ tablesync_check(TablesyncSource *source)
 	{
 		TablesyncRelation *r = lfirst(lc);
 		Oid			relid = relid_by_name(r->schema, r->name);
-		const TablesyncRelation *root = root_of(source, r);
 
+		if (r->is_root)
+			root = r;
 		r->here = OidIsValid(relid);
 		if (!r->here || tablesync_guard_active(relid))
 			continue;			/* what is left of a former attempt goes first */

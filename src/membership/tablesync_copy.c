@@ -167,16 +167,11 @@ copy_read_row(CopyFromState state, ApplyBulk *bulk)
  * not locked before its turn. So compare the storage that the snapshot knows
  * with the present one, while the copy's lock is still held.
  */
-static void
-check_not_rewritten(PGconn *conn, const TablesyncUnit *unit)
+bool
+tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit)
 {
-	const char *name = quote_qualified_identifier(unit->schema, unit->name);
-
-	if (member_query(conn, psprintf("SELECT FROM pg_class WHERE oid = %s::regclass AND relfilenode = coalesce(pg_relation_filenode(oid), 0)",
-									quote_literal_cstr(name)))->n == 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("table %s was rewritten at the source after the table sync began", name)));
+	return member_query(conn, psprintf("SELECT FROM pg_class WHERE oid = %s::regclass AND relfilenode = coalesce(pg_relation_filenode(oid), 0)",
+									   quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name))))->n == 0;
 }
 
 void
@@ -233,7 +228,11 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	if (PQresultStatus(result) != PGRES_COMMAND_OK)
 		member_remote_error(conn, result, "could not copy rows");
 	PQclear(result);
-	check_not_rewritten(conn, unit);
+	if (tablesync_was_rewritten(conn, unit))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("table %s was rewritten at the source after the table sync began",
+						quote_qualified_identifier(unit->schema, unit->name))));
 	(void) member_query(conn, "ROLLBACK TO copy; RELEASE copy");
 	/* messages are rows, but for the ends of the binary form */
 	pg_atomic_fetch_add_u64(&tablesync_shared->rows, rows - copy_messages);
@@ -242,18 +241,21 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 
 /* ---------- one table ---------- */
 
-/* One table in one transaction. False: none is left. */
+/* One table in one transaction, the next after unit *last. False: none is left. */
 static bool
-copy_one_table(PGconn *conn)
+copy_one_table(PGconn *conn, int32 *last)
 {
+	Oid			type = INT4OID;
+	Datum		after = Int32GetDatum(*last);
 	SavedRole	saved;
 	bool		found;
 
 	jobworker_start_xact();
 	internal_sql_begin(&saved);
-	internal_sql_execute("UPDATE quorum._tablesync_table SET done = true WHERE unit = (SELECT unit FROM quorum._tablesync_table "
-						 "WHERE NOT done ORDER BY unit LIMIT 1 FOR UPDATE SKIP LOCKED) "
-						 "RETURNING relid, schema_name, table_name, columns, is_binary");
+	internal_sql_run("UPDATE quorum._tablesync_table SET done = true WHERE unit = (SELECT unit FROM quorum._tablesync_table "
+					 "WHERE unit > $1 AND NOT done ORDER BY unit LIMIT 1 FOR UPDATE SKIP LOCKED) "
+					 "RETURNING relid, schema_name, table_name, columns, is_binary, unit",
+					 1, &type, &after, NULL, SPI_OK_UPDATE_RETURNING);
 	found = SPI_processed > 0;
 	if (found)
 	{
@@ -264,6 +266,7 @@ copy_one_table(PGconn *conn)
 			.binary = internal_sql_text(0, 5)[0] == 't',
 		};
 
+		*last = pg_strtoint32(internal_sql_text(0, 6));
 		tablesync_show_table(unit.schema, unit.name);
 		pgstat_report_activity(STATE_RUNNING, psprintf("copying rows of %s.%s", unit.schema, unit.name));
 		tablesync_copy_rows(conn, &unit, atooid(internal_sql_text(0, 1)));
@@ -277,11 +280,11 @@ copy_one_table(PGconn *conn)
 
 /* ---------- a worker ---------- */
 
-static void
-import_snapshot(PGconn *conn, const char *snapshot)
+void
+tablesync_import_snapshot(PGconn *conn, const char *snapshot)
 {
-	(void) member_query(conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
-	(void) member_query(conn, psprintf("SET TRANSACTION SNAPSHOT %s", quote_literal_cstr(snapshot)));
+	(void) member_query(conn, psprintf("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT %s",
+									   quote_literal_cstr(snapshot)));
 }
 
 static bool
@@ -314,9 +317,11 @@ copy_tables(uint32 attempt, const char *conninfo, const char *snapshot, const ch
 
 	PG_TRY();
 	{
+		int32		last = -1;
+
 		conn = member_connect_to(conninfo, member, NULL);
-		import_snapshot(conn, snapshot);
-		while (pg_atomic_read_u32(&tablesync_shared->attempt) == attempt && copy_one_table(conn))
+		tablesync_import_snapshot(conn, snapshot);
+		while (pg_atomic_read_u32(&tablesync_shared->attempt) == attempt && copy_one_table(conn, &last))
 			*reconnects = 0;
 	}
 	PG_CATCH();

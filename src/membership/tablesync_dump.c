@@ -4,7 +4,8 @@
  *		Running pg_dump and pg_dumpall against the source of a table sync.
  *
  * They are this server's programs, and child processes that we read through a
- * nonblocking pipe.
+ * nonblocking pipe. pg_dump runs once, into an archive; pg_restore turns that
+ * into the scripts for before and after the rows.
  *
  *-------------------------------------------------------------------------
  */
@@ -23,10 +24,9 @@
 #include "membership/tablesync_internal.h"
 #include "node/remote/remote.h"
 
+#define DUMP_FILE			NODE_DIRECTORY "/dump"
 #define DUMP_ERROR_FILE		NODE_DIRECTORY "/dump.err"
 #define DUMP_PROBE_MS	10000
-#define MAX_COMMAND			120000	/* bytes; the kernel's limit of one
-									 * argument is 128 KB */
 
 static void
 append_argument(StringInfo command, const char *argument)
@@ -56,7 +56,7 @@ program_path(const char *program)
 		ereport(ERROR,
 				(errcode_for_file_access(),
 				 errmsg("could not execute \"%s\": %m", path),
-				 errdetail("pg_dump and pg_dumpall are needed to copy the schema and roles."),
+				 errdetail("pg_dump, pg_restore and pg_dumpall are needed to copy the schema and roles."),
 				 errhint("Install the client programs of this PostgreSQL version beside the server.")));
 	return path;
 }
@@ -65,41 +65,8 @@ void
 tablesync_check_programs(void)
 {
 	(void) program_path("pg_dump");
+	(void) program_path("pg_restore");
 	(void) program_path("pg_dumpall");
-}
-
-static char *
-dump_command(const char *conninfo, const char *section, const char *snapshot, List *excluded)
-{
-	StringInfoData command;
-	Size		bare;
-	ListCell   *lc;
-
-	initStringInfo(&command);
-	append_argument(&command, program_path("pg_dump"));
-	append_argument(&command, psprintf("--dbname=%s", conninfo));
-	append_argument(&command, psprintf("--section=%s", section));
-	if (snapshot)
-		append_argument(&command, psprintf("--snapshot=%s", snapshot));
-	appendStringInfoString(&command, " --no-password --no-tablespaces --no-subscriptions"
-						   " --exclude-schema=quorum --lock-wait-timeout=60000");
-	/* settings, owner and privileges of the database come before all else */
-	if (excluded == NIL && strcmp(section, "pre-data") == 0)
-		appendStringInfoString(&command, " --create");
-	bare = command.len;
-	foreach(lc, excluded)
-	{
-		append_argument(&command, psprintf("--exclude-table=%s", (char *) lfirst(lc)));
-		if (command.len > MAX_COMMAND)
-		{
-			/* Too long: dump all relations, and skip their statements later. */
-			command.len = bare;
-			command.data[bare] = '\0';
-			break;
-		}
-	}
-	appendStringInfo(&command, " 2>%s", DUMP_ERROR_FILE);
-	return command.data;
 }
 
 static char *
@@ -111,6 +78,7 @@ first_error_line(void)
 
 	if (fd >= 0)
 		close(fd);
+	(void) unlink(DUMP_ERROR_FILE);
 	buf[Max(len, 0)] = '\0';
 
 	while (len > 0 && buf[len - 1] == '\n')
@@ -194,7 +162,7 @@ run_pg_dump(const char *command, const char *conninfo, const char *password)
 	/* Other users can see a process's arguments, but not its environment. */
 	if (password != NULL)
 		setenv("PGPASSWORD", password, 1);
-	stream = OpenPipeStream(psprintf("echo $$; exec %s", command), "r");
+	stream = OpenPipeStream(psprintf("echo $$; exec %s 2>" DUMP_ERROR_FILE, command), "r");
 	unsetenv("PGPASSWORD");
 	if (stream == NULL)
 		ereport(ERROR, (errcode_for_file_access(), errmsg("could not run pg_dump: %m")));
@@ -220,28 +188,106 @@ run_pg_dump(const char *command, const char *conninfo, const char *password)
 	return text;
 }
 
-char *
-tablesync_dump_section(const char *conninfo, const char *section, const char *snapshot, List *excluded)
+/* With data, pg_dump 18 would lock all sequences in one query. */
+static void
+write_archive(const TablesyncSource *source)
 {
 	char	   *password;
-	char	   *shown = member_conninfo_public(conninfo, &password);
+	char	   *shown = member_conninfo_public(source->conninfo, &password);
+	StringInfoData command;
 
-	return run_pg_dump(dump_command(shown, section, snapshot, excluded), conninfo, password);
+	initStringInfo(&command);
+	append_argument(&command, program_path("pg_dump"));
+	append_argument(&command, psprintf("--dbname=%s application_name='" TABLESYNC_DUMP_NAME "'", shown));
+	append_argument(&command, psprintf("--snapshot=%s", source->snapshot));
+	appendStringInfoString(&command, " --schema-only --no-password --no-subscriptions --exclude-schema=quorum"
+						   " --lock-wait-timeout=60000 --format=custom --compress=0 --no-sync --file=" DUMP_FILE);
+	(void) run_pg_dump(command.data, source->conninfo, password);
 }
 
+static char *
+read_archive(const TablesyncSource *source, const char *options)
+{
+	StringInfoData command;
+
+	initStringInfo(&command);
+	append_argument(&command, program_path("pg_restore"));
+	appendStringInfo(&command, " %s --no-tablespaces --file=- " DUMP_FILE, options);
+	return run_pg_dump(command.data, source->conninfo, NULL);
+}
+
+/*
+ * pg_get_indexdef() and related functions read the present catalog, not the snapshot's. So
+ * all that they print must still exist under its name. A new connection has nothing cached.
+ */
+static void
+check_not_changed(const TablesyncSource *source)
+{
+	PGconn	   *conn = member_connect_to(source->conninfo, source->sql.name, NULL);
+	MemberRows *changed;
+
+	tablesync_import_snapshot(conn, source->snapshot);
+	changed = member_query(conn,
+						   "SELECT o.name FROM ("
+						   "SELECT xmax, tableoid, oid, 0, relnamespace, relname FROM pg_class "
+						   "UNION ALL SELECT a.xmax, c.tableoid, c.oid, attnum, relnamespace, attname "
+						   "FROM pg_attribute a JOIN pg_class c ON c.oid = attrelid WHERE attnum > 0 AND NOT attisdropped "
+						   "UNION ALL SELECT t.xmax, t.tableoid, t.oid, 0, relnamespace, tgname "
+						   "FROM pg_trigger t JOIN pg_class c ON c.oid = tgrelid "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, oid, nspname FROM pg_namespace "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, typnamespace, typname FROM pg_type WHERE typelem = 0 "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, pronamespace, proname FROM pg_proc "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, collnamespace, collname FROM pg_collation "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, opcnamespace, opcname FROM pg_opclass "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, stxnamespace, stxname FROM pg_statistic_ext"
+						   ") o(deleter, class, id, sub, schema, name) JOIN pg_namespace n ON n.oid = o.schema, "
+						   "pg_identify_object_as_address(class, id, sub) present "
+						   "WHERE deleter <> 0 AND id >= 16384 AND nspname !~ '^pg_' "
+						   "AND (present.object_names @> ARRAY[nspname, o.name]::text[] OR "
+						   "present.object_names = ARRAY[format('%I.%I', nspname, o.name)]) IS NOT TRUE LIMIT 1");
+	member_disconnect(conn);
+	if (changed->n > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("\"%s\" was renamed or dropped at the source after the table sync began", member_value(changed, 0, 0))));
+}
+
+void
+tablesync_dump(const TablesyncSource *source, char **before, char **after)
+{
+	PG_TRY();
+	{
+		write_archive(source);
+		check_not_changed(source);
+		*before = read_archive(source, "--section=pre-data --create");
+		*after = read_archive(source, "--section=post-data");
+	}
+	PG_FINALLY();
+	{
+		(void) unlink(DUMP_FILE);
+	}
+	PG_END_TRY();
+}
+
+/* pg_dumpall leaves out the memberships among predefined roles. */
 char *
 tablesync_dump_roles(const TablesyncSource *source)
 {
 	char	   *password;
 	char	   *shown = member_conninfo_public(source->conninfo, &password);
 	MemberRows *may = member_query(source->conn, "SELECT has_table_privilege('pg_authid', 'SELECT')");
+	MemberRows *grants = member_query(source->conn,
+									  "SELECT string_agg(format('GRANT %s TO %s%s;', roleid::regrole, member::regrole, "
+									  "CASE WHEN admin_option THEN ' WITH ADMIN OPTION' END), '') "
+									  "FROM pg_auth_members WHERE roleid::regrole::text ~ '^pg_' AND member::regrole::text ~ '^pg_'");
 	StringInfoData command;
 
 	initStringInfo(&command);
 	append_argument(&command, program_path("pg_dumpall"));
 	append_argument(&command, psprintf("--dbname=%s", shown));
 	append_argument(&command, psprintf("--database=%s", quorum_database));
-	appendStringInfo(&command, " --roles-only --no-password%s 2>%s",
-					 member_value(may, 0, 0)[0] == 't' ? "" : " --no-role-passwords", DUMP_ERROR_FILE);
-	return run_pg_dump(command.data, source->conninfo, password);
+	appendStringInfo(&command, " --roles-only --no-password%s",
+					 member_value(may, 0, 0)[0] == 't' ? "" : " --no-role-passwords");
+	return psprintf("%s%s", run_pg_dump(command.data, source->conninfo, password),
+					member_value(grants, 0, 0) ? member_value(grants, 0, 0) : "");
 }

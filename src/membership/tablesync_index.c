@@ -13,6 +13,9 @@
  * same keys as the others, but it is marked invalid unless it is sure to be
  * what they have.
  *
+ * PostgreSQL evaluates calls with constant arguments whenever it defines or
+ * opens an index. An empty one is made without that.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -23,15 +26,20 @@
 #include "access/toast_internals.h"
 #include "access/xact.h"
 #include "catalog/index.h"
+#include "catalog/indexing.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_constraint.h"
 #include "commands/cluster.h"
 #include "commands/defrem.h"
 #include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
 #include "parser/parse_utilcmd.h"
 #include "storage/lmgr.h"
+#include "utils/builtins.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "compat.h"
 #include "lib/subxact.h"
@@ -67,6 +75,23 @@ tablesync_builds_index(const TablesyncStatement *statement)
 		constraint->contype == CONSTR_EXCLUSION;
 }
 
+/* Does it build an index that has expressions or a predicate? */
+bool
+tablesync_index_computes(const TablesyncStatement *statement)
+{
+	const Constraint *constraint = constraint_of(statement->stmt);
+	ListCell   *lc;
+
+	if (!IsA(statement->stmt, IndexStmt))
+		return constraint != NULL && constraint->contype == CONSTR_EXCLUSION;
+	foreach(lc, castNode(IndexStmt, statement->stmt)->indexParams)
+	{
+		if (lfirst_node(IndexElem, lc)->expr != NULL)
+			return true;
+	}
+	return castNode(IndexStmt, statement->stmt)->whereClause != NULL;
+}
+
 static IndexStmt *
 transformed(const TablesyncStatement *statement, Oid relid)
 {
@@ -91,8 +116,8 @@ fill(const IndexBuild *build)
 {
 	Relation	table = table_open(build->relid, NoLock);
 	Relation	index = index_open(build->index, AccessExclusiveLock);
-	IndexInfo  *info = BuildIndexInfo(index);
-	bool		computes = info->ii_Expressions != NIL || info->ii_Predicate != NIL;
+	IndexInfo  *info = build->empty ? BuildDummyIndexInfo(index) : BuildIndexInfo(index);
+	bool		computes = info->ii_Expressions != NIL || !heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL);
 
 	/* Rows are found by a plain unique index, so this is damage at the source. */
 	if (!computes && info->ii_Unique && index->rd_index->indimmediate)
@@ -120,17 +145,91 @@ fill(const IndexBuild *build)
 
 /* ---------- a new index ---------- */
 
+/* Returns the expressions, and leaves null values of their types. */
+static List *
+take_expressions(IndexStmt *stmt)
+{
+	List	   *expressions = NIL;
+	ListCell   *lc;
+
+	foreach(lc, stmt->indexParams)
+	{
+		IndexElem  *column = lfirst(lc);
+		Node	   *bare = column->expr;
+
+		/* as in ComputeIndexAttrs() */
+		while (bare != NULL && IsA(bare, CollateExpr))
+			bare = (Node *) ((CollateExpr *) bare)->arg;
+		if (bare == NULL || (IsA(bare, Var) && ((Var *) bare)->varattno != InvalidAttrNumber))
+			continue;
+		expressions = lappend(expressions, bare);
+		column->expr = (Node *) makeNullConst(exprType(bare), exprTypmod(bare), exprCollation(column->expr));
+	}
+	return expressions;
+}
+
+/* Sets a column of pg_index, as index_create() would have. */
+static void
+store_expression(const IndexBuild *build, AttrNumber column, Node *expression)
+{
+	Relation	catalog = table_open(IndexRelationId, RowExclusiveLock);
+	HeapTuple	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(build->index));
+	ObjectAddress index = {RelationRelationId, build->index, 0};
+	int			number = column;
+	Datum		value = CStringGetTextDatum(nodeToString(expression));
+	bool		isnull = false;
+
+	tuple = heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), 1, &number, &value, &isnull);
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	table_close(catalog, RowExclusiveLock);
+	recordDependencyOnSingleRelExpr(&index, expression, build->relid, DEPENDENCY_NORMAL, DEPENDENCY_AUTO, false);
+	CommandCounterIncrement();
+}
+
+/*
+ * An index's cache entry that is in use is refreshed only in part, and one that is new in this
+ * transaction is kept. We need it with its new expressions.
+ */
+static void
+reload_index(Oid index)
+{
+	Relation	rel = index_open(index, NoLock);
+	HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
+	MemoryContext old = MemoryContextSwitchTo(CacheMemoryContext);
+
+	pfree(rel->rd_indextuple);
+	rel->rd_indextuple = heap_copytuple(tuple);
+	rel->rd_index = (Form_pg_index) GETSTRUCT(rel->rd_indextuple);
+	rel->rd_indexprs = rel->rd_indpred = NIL;
+	MemoryContextSwitchTo(old);
+	ReleaseSysCache(tuple);
+	index_close(rel, NoLock);
+}
+
 static void
 define_and_fill(void *arg)
 {
 	IndexBuild *build = arg;
 	SavedRole	saved;
+	IndexStmt  *stmt;
+	List	   *expressions;
+	Node	   *predicate;
 
 	user_code_begin_for(&saved, user_code_owner_of(build->relid));
 	LockRelationOid(build->relid, AccessExclusiveLock);
-	build->index = compat_define_index_unbuilt(build->relid, transformed(build->statement, build->relid)).objectId;
+	stmt = transformed(build->statement, build->relid);
+	expressions = take_expressions(stmt);
+	predicate = stmt->whereClause;
+	stmt->whereClause = NULL;
+	build->index = compat_define_index_unbuilt(build->relid, stmt).objectId;
 	CommandCounterIncrement();
-	fill(build);
+	if (expressions != NIL)
+		store_expression(build, Anum_pg_index_indexprs, (Node *) expressions);
+	if (predicate != NULL)
+		store_expression(build, Anum_pg_index_indpred, predicate);
+	reload_index(build->index);
+	if (get_rel_relkind(build->index) == RELKIND_INDEX)
+		fill(build);
 	user_code_end(&saved);
 }
 
@@ -139,16 +238,51 @@ bool
 tablesync_force_index(const TablesyncStatement *statement, const ErrorData *cause)
 {
 	IndexBuild	build = {.statement = statement,.cause = cause};
+	bool		duplicates = cause->sqlerrcode == ERRCODE_UNIQUE_VIOLATION || cause->sqlerrcode == ERRCODE_EXCLUSION_VIOLATION;
 
 	if (!tablesync_builds_index(statement))
 		return false;
 	build.relid = RangeVarGetRelid(statement->target, NoLock, true);
-	if (get_rel_relkind(build.relid) != RELKIND_RELATION)
+
+	/* Without ONLY, the partitions would get indexes on our null values. */
+	if (!OidIsValid(build.relid) || (get_rel_relkind(build.relid) == RELKIND_PARTITIONED_TABLE && statement->target->inh))
 		return false;
-	if (subxact_try(define_and_fill, &build) == NULL)
+	if ((duplicates || !tablesync_index_computes(statement)) && subxact_try(define_and_fill, &build) == NULL)
 		return true;
 	build.empty = true;
 	return subxact_try(define_and_fill, &build) == NULL;
+}
+
+/* ---------- statements about such an index ---------- */
+
+/*
+ * After ATTACH PARTITION of an index has failed, which evaluates its expressions, or
+ * CLUSTER ON, which refuses an invalid index. False for other statements.
+ */
+bool
+tablesync_force_on_index(const TablesyncStatement *statement)
+{
+	const AlterTableStmt *stmt = IsA(statement->stmt, AlterTableStmt) ? (AlterTableStmt *) statement->stmt : NULL;
+	const AlterTableCmd *cmd = stmt ? linitial(stmt->cmds) : NULL;
+	Oid			target = stmt ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
+	Oid			index;
+	Relation	rel;
+
+	if (OidIsValid(target) && cmd->subtype == AT_ClusterOn)
+		return internal_sql_get_result(psprintf("UPDATE pg_index SET indisclustered = true WHERE indexrelid = %u RETURNING 1",
+												get_relname_relid(cmd->name, get_rel_namespace(target)))) != NULL;
+	if (!OidIsValid(target) || cmd->subtype != AT_AttachPartition || stmt->objtype != OBJECT_INDEX)
+		return false;
+	index = RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, AccessExclusiveLock, true);
+	if (!OidIsValid(index) || get_rel_relispartition(index))
+		return false;
+	rel = index_open(index, NoLock);
+	IndexSetParentIndex(rel, target);
+	if (OidIsValid(get_index_constraint(target)))
+		ConstraintSetParentConstraint(get_index_constraint(index), get_index_constraint(target), rel->rd_index->indrelid);
+	index_close(rel, NoLock);
+	CommandCounterIncrement();
+	return true;
 }
 
 /* ---------- the indexes of a new heap ---------- */

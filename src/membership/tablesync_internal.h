@@ -5,12 +5,14 @@
  *
  *	tablesync.c		main loop of a sync, in the apply worker
  *	tablesync_source.c	SQL functions that the source member runs
+ *	tablesync_serve.c	the sessions that serve it there
  *	tablesync_snapshot.c	the log index of a snapshot
  *	tablesync_dump.c	running pg_dump
  *	tablesync_schema.c	pg_dump's statements: parse, filter, run
- *	tablesync_extension.c	what pg_dump leaves out about extensions
+ *	tablesync_omitted.c	what pg_dump leaves out
  *	tablesync_index.c	indexes that cannot be built from the rows
  *	tablesync_created.c	what an attempt has created
+ *	tablesync_postpone.c	statements that could not be undone
  *	tablesync_undo.c	removing that after a failure
  *	tablesync_copy.c	rows, table by table, in several workers
  *	tablesync_catchup.c	a member that has tables
@@ -43,6 +45,9 @@
 
 #define TABLESYNC_CONNINFO_LEN	4096
 #define TABLESYNC_NAME_LEN		(2 * NAMEDATALEN + 8)
+
+/* application_name of pg_dump */
+#define TABLESYNC_DUMP_NAME		"pg_quorum dump"
 
 /* ---------- shared memory (tablesync_progress.c) ---------- */
 
@@ -143,12 +148,14 @@ typedef struct TablesyncUnit
  * target (README.md).
  */
 extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
+extern bool tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit);
 extern List *tablesync_text_array(const char *literal); /* of char * */
 extern char *tablesync_column_list(List *columns);
 
 /* Rows of quorum._tablesync_table, all of them; `holder` must stay alive meanwhile. */
 extern void tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot);
 extern void tablesync_copy_stop(void);
+extern void tablesync_import_snapshot(PGconn *conn, const char *snapshot);
 
 extern PGDLLEXPORT void tablesync_copy_main(Datum arg);
 
@@ -157,7 +164,9 @@ extern PGDLLEXPORT void tablesync_copy_main(Datum arg);
 typedef struct TablesyncSource TablesyncSource;
 
 extern void tablesync_check_programs(void);
-extern char *tablesync_dump_section(const char *conninfo, const char *section, const char *snapshot, List *excluded);
+
+/* The scripts for before and after the rows. The first has the settings of the database. */
+extern void tablesync_dump(const TablesyncSource *source, char **before, char **after);
 extern char *tablesync_dump_roles(const TablesyncSource *source);
 
 /* ---------- tablesync_schema.c ---------- */
@@ -169,45 +178,37 @@ typedef struct TablesyncStatement
 	RangeVar   *target;			/* the relation that it is about, or NULL */
 	const RoleSpec *next_owner; /* of the next OWNER TO in the script, or NULL */
 	bool		may_exist;		/* what it creates, and that is no error */
+	bool		postponed;		/* see tablesync_postpone.c */
+	bool		is_due;			/* not to be postponed again */
 } TablesyncStatement;
 
 /* The statements of a script that are to be run. Changes the text. */
 extern List *tablesync_parse(char *script);
 
-/* The type that it makes; NULL: none. */
-extern TypeName *tablesync_made_type(const TablesyncStatement *statement);
-
 /*
- * section: "pre-data" or "post-data"; snapshot NULL: now. excluded: quoted names of
- * relations to leave out; NIL: all of the database, with its own settings.
+ * Creates missing roles as on the source: attributes, passwords, settings, memberships.
+ * Returns the statements that are postponed.
  */
-extern List *tablesync_dump(const char *conninfo, const char *section, const char *snapshot,
-							List *excluded);
+extern List *tablesync_copy_roles(TablesyncSource *source);
 
-/* Creates missing roles as on the source: attributes, passwords, settings, memberships. */
-extern void tablesync_copy_roles(TablesyncSource *source);
+/* Errors are fatal only for the source's replicated tables that were not here before; source may be NULL. */
+extern void tablesync_run_statements(List *statements, bool has_rows, const TablesyncSource *source);
 
-/* What to do with statements about that relation. */
-typedef enum TablesyncUse
-{
-	TABLESYNC_CREATE,			/* run them; errors are fatal to the sync */
-	TABLESYNC_COMPLETE,			/* it exists; add only indexes and triggers */
-	TABLESYNC_ALSO,				/* not replicated; run them and only log
-								 * errors */
-	TABLESYNC_LEAVE				/* skip them */
-} TablesyncUse;
+/* ---------- tablesync_postpone.c ---------- */
 
-typedef TablesyncUse (*TablesyncUseFn) (const char *schema, const char *name, void *arg);
-extern void tablesync_run_statements(List *statements, bool has_rows, TablesyncUseFn use, void *arg);
+extern bool tablesync_must_postpone(const TablesyncStatement *statement);
 
-/* ---------- tablesync_extension.c ---------- */
+/* ---------- tablesync_omitted.c ---------- */
 
-extern void tablesync_add_extensions(const TablesyncSource *source, List **before, List **after);
+extern void tablesync_add_omitted(const TablesyncSource *source, List **before, List **after);
+extern List *tablesync_copy_views(const TablesyncSource *source);
 
 /* ---------- tablesync_index.c ---------- */
 
 extern bool tablesync_builds_index(const TablesyncStatement *statement);
+extern bool tablesync_index_computes(const TablesyncStatement *statement);
 extern bool tablesync_force_index(const TablesyncStatement *statement, const ErrorData *cause);
+extern bool tablesync_force_on_index(const TablesyncStatement *statement);
 extern void tablesync_swap_heap(Oid relid, Oid new_heap);
 
 /* ---------- tablesync_created.c ---------- */
@@ -216,8 +217,10 @@ extern void tablesync_swap_heap(Oid relid, Oid new_heap);
 extern void tablesync_created_begin(void);
 extern void tablesync_created_end(void);
 
+extern bool tablesync_was_here(Oid class_id, Oid object_id);
 extern void tablesync_created_list(void);
 extern void tablesync_unlock_created(void);
+extern void tablesync_unlock_created_now(void);
 
 /* ---------- tablesync_undo.c ---------- */
 
@@ -246,6 +249,7 @@ struct TablesyncSource
 	char	   *snapshot;
 	NodeTablesyncPoint point;
 	List	   *relations;		/* of TablesyncRelation */
+	TablesyncRelation **by_name;	/* the same, sorted */
 	List	   *units;			/* of TablesyncUnit, largest first */
 	MemberRows *sequences;		/* name, last_value, is_called */
 	char	   *schema;			/* quorum._schema_listing(), or NULL */
@@ -260,6 +264,7 @@ extern void tablesync_source_begin(TablesyncSource *source, uint64 least);
 
 /* table_id: of which replicated table; 0: of all. */
 extern List *tablesync_source_units(const TablesyncSource *source, uint32 table_id);
+extern void tablesync_source_relations(TablesyncSource *source);
 extern void tablesync_source_describe(TablesyncSource *source);
 extern char *tablesync_describe_here(const char *function, Oid relid);
 extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name);

@@ -101,7 +101,7 @@ tablesync_join_check(const NodeSqlAddress *sql)
 
 	tablesync_check_programs();
 	tablesync_source_open(&source, sql);
-	tablesync_source_describe(&source);
+	tablesync_source_relations(&source);
 	tablesync_check(&source);
 }
 

@@ -3,11 +3,11 @@
  * tablesync_schema.c
  *		Copying the schema of replicated tables with pg_dump.
  *
- * The script of pg_dump (tablesync_dump.c) is split by
- * the parser and run statement by statement, each in a subtransaction. Errors
- * for objects other than relations (types, functions, extensions) are
- * tolerated, since they may already exist or not be needed. If a replicated
- * table does need one, its own statement fails, and that is an error.
+ * The script of pg_dump (tablesync_dump.c) is split by the parser and run
+ * statement by statement. Errors for objects other than relations (types,
+ * functions, extensions) are tolerated, since they may already exist or not be
+ * needed. If a replicated table does need one, its own statement fails, and that
+ * is an error.
  *
  * The script needs a superuser, but most of it is users' text (lib/user_text.h).
  * Constraints are not validated: the source has done that for the same rows.
@@ -39,12 +39,15 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "lib/backend_util.h"
+#include "lib/code_limit.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "lib/user_text.h"
 #include "node/session.h"
 #include "membership/tablesync.h"
 #include "membership/tablesync_internal.h"
+
+#define MAX_PER_SUBXACT		1024	/* statements */
 
 /* ---------- reading its script ---------- */
 
@@ -132,8 +135,6 @@ target_of(Node *stmt)
 			return ((ViewStmt *) stmt)->view;
 		case T_CreateTableAsStmt:
 			return ((CreateTableAsStmt *) stmt)->into->rel;
-		case T_RefreshMatViewStmt:
-			return ((RefreshMatViewStmt *) stmt)->relation;
 		case T_CreatePolicyStmt:
 			return ((CreatePolicyStmt *) stmt)->table;
 		case T_CreateStatsStmt:
@@ -194,7 +195,8 @@ is_of_interest(Node *stmt)
 		case T_CreateExtensionStmt:
 			return strcmp(((CreateExtensionStmt *) stmt)->extname, "pg_quorum") != 0;
 		case T_CommentStmt:
-			return ((CommentStmt *) stmt)->objtype != OBJECT_EXTENSION;
+			return ((CommentStmt *) stmt)->objtype != OBJECT_EXTENSION ||
+				strcmp(strVal(((CommentStmt *) stmt)->object), "pg_quorum") != 0;
 		default:
 			return !is_servers_own_option(stmt);
 	}
@@ -257,40 +259,26 @@ tablesync_parse(char *script)
 	return statements;
 }
 
-List *
-tablesync_dump(const char *conninfo, const char *section, const char *snapshot, List *excluded)
-{
-	return tablesync_parse(tablesync_dump_section(conninfo, section, snapshot, excluded));
-}
-
-TypeName *
-tablesync_made_type(const TablesyncStatement *statement)
-{
-	switch (nodeTag(statement->stmt))
-	{
-		case T_CreateEnumStmt:
-			return makeTypeNameFromNameList(((CreateEnumStmt *) statement->stmt)->typeName);
-		case T_CreateDomainStmt:
-			return makeTypeNameFromNameList(((CreateDomainStmt *) statement->stmt)->domainname);
-		case T_CreateRangeStmt:
-			return makeTypeNameFromNameList(((CreateRangeStmt *) statement->stmt)->typeName);
-		case T_CompositeTypeStmt:
-			{
-				const RangeVar *name = ((CompositeTypeStmt *) statement->stmt)->typevar;
-
-				return makeTypeNameFromNameList(name->schemaname ?
-												list_make2(makeString(name->schemaname), makeString(name->relname)) :
-												list_make1(makeString(name->relname)));
-			}
-		default:
-			return NULL;
-	}
-}
-
 /* ---------- running it ---------- */
 
-static ErrorData *
-run_statement_for(Oid owner, const char *text, bool trial)
+static void
+execute_for(Oid owner, const char *text)
+{
+	SavedRole	saved;
+	int			result;
+
+	user_code_begin_for(&saved, owner);
+	if (SPI_connect() != SPI_OK_CONNECT)
+		elog(ERROR, "SPI_connect failed");
+	result = SPI_execute(text, false, 0);
+	if (result < 0)
+		elog(ERROR, "could not run \"%s\": %s", text, SPI_result_code_string(result));
+	SPI_finish();
+	user_code_end(&saved);
+}
+
+ErrorData *
+tablesync_run_statement(const char *text, bool trial)
 {
 	Subxact		subxact;
 	ErrorData  *volatile edata = NULL;
@@ -298,17 +286,7 @@ run_statement_for(Oid owner, const char *text, bool trial)
 	subxact_begin(&subxact);
 	PG_TRY();
 	{
-		SavedRole	saved;
-		int			result;
-
-		user_code_begin_for(&saved, owner);
-		if (SPI_connect() != SPI_OK_CONNECT)
-			elog(ERROR, "SPI_connect failed");
-		result = SPI_execute(text, false, 0);
-		if (result < 0)
-			elog(ERROR, "could not run \"%s\": %s", text, SPI_result_code_string(result));
-		SPI_finish();
-		user_code_end(&saved);
+		execute_for(BOOTSTRAP_SUPERUSERID, text);
 		subxact_end(&subxact, !trial);
 	}
 	PG_CATCH();
@@ -317,12 +295,6 @@ run_statement_for(Oid owner, const char *text, bool trial)
 	}
 	PG_END_TRY();
 	return edata;
-}
-
-ErrorData *
-tablesync_run_statement(const char *text, bool trial)
-{
-	return run_statement_for(BOOTSTRAP_SUPERUSERID, text, trial);
 }
 
 /* Whose object the statement creates or changes. pg_dump names the owner right after creating it. */
@@ -352,32 +324,6 @@ hide_checks(bool has_rows)
 		user_text_hide_all_checks();
 }
 
-static ErrorData *
-run_dumped_statement(const TablesyncStatement *statement, TablesyncUse what, bool has_rows)
-{
-	Node	   *stmt = statement->stmt;
-	ErrorData  *edata;
-
-	/* It is meant for the statements that follow, and the door would take it back. */
-	if (IsA(stmt, VariableSetStmt))
-	{
-		(void) set_config_option(((VariableSetStmt *) stmt)->name, ExtractSetVariableArgs((VariableSetStmt *) stmt),
-								 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, LOG, false);
-		return NULL;
-	}
-
-	/* A table that is not replicated may have been here before, with rows. */
-	apply_rows_are_checked = what != TABLESYNC_ALSO;
-	edata = run_statement_for(owner_of(statement), statement->text, false);
-	apply_rows_are_checked = false;
-
-	/* The constraints of a new domain are a user's from its OWNER TO on. */
-	if (IsA(stmt, AlterDomainStmt) ||
-		(IsA(stmt, AlterOwnerStmt) && ((AlterOwnerStmt *) stmt)->objectType == OBJECT_DOMAIN))
-		hide_checks(has_rows);
-	return edata;
-}
-
 static bool
 already_exists(int sqlstate)
 {
@@ -389,97 +335,170 @@ already_exists(int sqlstate)
 static bool
 was_there(const TablesyncStatement *statement, const ErrorData *edata)
 {
-	return statement->may_exist &&
+	Oid			relid = statement->target ? RangeVarGetRelid(statement->target, NoLock, true) : InvalidOid;
+
+	return (statement->may_exist || tablesync_was_here(RelationRelationId, relid)) &&
 		(already_exists(edata->sqlerrcode) || edata->sqlerrcode == ERRCODE_INVALID_TABLE_DEFINITION);
 }
 
-/* Of a table that is here: indexes, triggers and rows, nothing that would change its definition. */
-static bool
-tablesync_schema_completes(Node *stmt)
+/* A list of statements, and how to run them. */
+typedef struct Script
 {
-	ListCell   *lc;
+	List	   *statements;
+	bool		has_rows;
+	const TablesyncSource *source;
+	const char *first_skipped;	/* the first error that was tolerated */
+} Script;
 
-	if (IsA(stmt, IndexStmt) || IsA(stmt, CreateTrigStmt) || IsA(stmt, CreateStatsStmt) || IsA(stmt, DeleteStmt))
-		return true;
-	if (!IsA(stmt, AlterTableStmt))
-		return false;
-	foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+/* The replicated relation that the statement is about, or NULL. An index is its table's. */
+static const TablesyncRelation *
+replicated_target(const Script *script, const TablesyncStatement *statement)
+{
+	const RangeVar *target = statement->target;
+	Oid			relid;
+
+	if (target == NULL || target->schemaname == NULL || script->source == NULL)
+		return NULL;
+	relid = RangeVarGetRelid(target, NoLock, true);
+	if (get_rel_relkind(relid) != RELKIND_INDEX && get_rel_relkind(relid) != RELKIND_PARTITIONED_INDEX)
+		return tablesync_source_relation(script->source, target->schemaname, target->relname);
+	return tablesync_source_relation(script->source, target->schemaname, get_rel_name(IndexGetRelation(relid, false)));
+}
+
+static void
+run_dumped_statement(const Script *script, const TablesyncStatement *statement)
+{
+	Node	   *stmt = statement->stmt;
+	int			nest_level;
+
+	/* It is meant for the statements that follow, and the door would take it back. */
+	if (IsA(stmt, VariableSetStmt))
 	{
-		if (((AlterTableCmd *) lfirst(lc))->subtype != AT_EnableAlwaysTrig)
-			return false;
+		(void) set_config_option(((VariableSetStmt *) stmt)->name, ExtractSetVariableArgs((VariableSetStmt *) stmt),
+								 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, LOG, false);
+		return;
 	}
-	return true;
+
+	/* The time limit for users' functions would not hold in parallel workers. */
+	nest_level = NewGUCNestLevel();
+	if (tablesync_index_computes(statement))
+		set_nested_option("max_parallel_maintenance_workers", "0");
+
+	/* A table that is not replicated may have been here before, with rows. */
+	apply_rows_are_checked = statement->target == NULL || replicated_target(script, statement) != NULL;
+	execute_for(owner_of(statement), statement->text);
+	AtEOXact_GUC(true, nest_level);
+
+	/* The constraints of a new domain are a user's from its OWNER TO on. */
+	if (IsA(stmt, AlterDomainStmt) ||
+		(IsA(stmt, AlterOwnerStmt) && ((AlterOwnerStmt *) stmt)->objectType == OBJECT_DOMAIN))
+		hide_checks(script->has_rows);
 }
 
-/* An index is its table's. */
-static TablesyncUse
-use_of_index(const RangeVar *name, TablesyncUseFn use, void *arg, TablesyncUse other)
+/* Runs that many statements in one subtransaction. Returns the error, or NULL. */
+static ErrorData *
+try_statements(const Script *script, int first, int count)
 {
-	Oid			relid = RangeVarGetRelid(name, NoLock, true);
-	char		kind = OidIsValid(relid) ? get_rel_relkind(relid) : '\0';
+	Subxact		subxact;
+	ErrorData  *volatile edata = NULL;
 
-	if (kind != RELKIND_INDEX && kind != RELKIND_PARTITIONED_INDEX)
-		return other;
-	relid = IndexGetRelation(relid, false);
-	return use(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid), arg);
-}
-
-void
-tablesync_run_statements(List *statements, bool has_rows, TablesyncUseFn use, void *arg)
-{
-	const char *first_skipped = NULL;
-	ListCell   *lc;
-
-	hide_checks(has_rows);
-	foreach(lc, statements)
+	if (!script->has_rows)
+		tablesync_unlock_created_now();
+	subxact_begin(&subxact);
+	PG_TRY();
 	{
-		TablesyncStatement *statement = lfirst(lc);
-		ErrorData  *edata;
-		TablesyncUse what = TABLESYNC_CREATE;
-
-		CHECK_FOR_INTERRUPTS();
-		if (!has_rows)
-			tablesync_unlock_created();
-		if (statement->target != NULL)
-			what = use(statement->target->schemaname ? statement->target->schemaname : "",
-					   statement->target->relname, arg);
-		if (what == TABLESYNC_LEAVE || what == TABLESYNC_ALSO)
-			what = use_of_index(statement->target, use, arg, what);
-		if (what == TABLESYNC_LEAVE || (what == TABLESYNC_COMPLETE && !tablesync_schema_completes(statement->stmt)))
-			continue;
-		edata = run_dumped_statement(statement, what, has_rows);
-		if (edata == NULL || was_there(statement, edata))
-			continue;
-
-		/* Lack of memory, say, is no reason to leave anything out. */
-		if (error_is_transient(edata->sqlerrcode) && ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_INTERNAL_ERROR &&
-			edata->sqlerrcode != ERRCODE_UNDEFINED_FILE)
-			ReThrowError(edata);
-		if (has_rows && !already_exists(edata->sqlerrcode) && tablesync_force_index(statement, edata))
-			continue;
-		if (statement->target == NULL || what != TABLESYNC_CREATE)
+		for (int i = first; i < first + count; i++)
 		{
-			/* whatever needs it fails by itself */
-			if (!already_exists(edata->sqlerrcode) && first_skipped == NULL)
-				first_skipped = pstrdup(edata->message);
-			if (!already_exists(edata->sqlerrcode))
-				ereport(LOG,
-						(errcode(edata->sqlerrcode),
-						 errmsg("pg_quorum: a statement of the cluster's schema was skipped: %s", edata->message),
-						 errdetail_internal("%s", statement->text)));
-			FreeErrorData(edata);
-			continue;
+			TablesyncStatement *statement = list_nth(script->statements, i);
+
+			if (!statement->is_due && tablesync_must_postpone(statement))
+				statement->postponed = true;
+			else
+				run_dumped_statement(script, statement);
+			if (!script->has_rows)
+				tablesync_unlock_created();
 		}
+		subxact_end(&subxact, true);
+	}
+	PG_CATCH();
+	{
+		edata = subxact_catch(&subxact);
+	}
+	PG_END_TRY();
+	apply_rows_are_checked = false;
+	return edata;
+}
+
+/* Returns if the table sync can go on. */
+static void
+statement_has_failed(Script *script, const TablesyncStatement *statement, ErrorData *edata)
+{
+	const TablesyncRelation *replicated = replicated_target(script, statement);
+
+	if (was_there(statement, edata))
+		return;
+
+	/* Lack of memory, say, is no reason to leave anything out. */
+	if (error_is_transient(edata->sqlerrcode) && !error_is_raised_by_code(edata) &&
+		ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_INTERNAL_ERROR && edata->sqlerrcode != ERRCODE_UNDEFINED_FILE)
+		ReThrowError(edata);
+	if (script->has_rows && !already_exists(edata->sqlerrcode) &&
+		(tablesync_force_index(statement, edata) || tablesync_force_on_index(statement)))
+		return;
+	if (replicated != NULL && !replicated->here)
 		ereport(ERROR,
 				(errcode(edata->sqlerrcode),
 				 errmsg("could not copy the schema of table \"%s.%s\": %s",
-						statement->target->schemaname ? statement->target->schemaname : "",
-						statement->target->relname, edata->message),
+						statement->target->schemaname, statement->target->relname, edata->message),
 				 edata->detail ? errdetail_internal("%s", edata->detail) :
-				 first_skipped ? errdetail("An earlier statement had failed: %s.", first_skipped) : 0,
+				 script->first_skipped ? errdetail("An earlier statement had failed: %s.", script->first_skipped) : 0,
 				 edata->hint ? errhint("%s", edata->hint) : 0,
 				 errcontext("statement \"%s\"", statement->text)));
+	if (already_exists(edata->sqlerrcode))
+		return;
+
+	/* Whatever needs it fails by itself. */
+	if (script->first_skipped == NULL)
+		script->first_skipped = pstrdup(edata->message);
+	ereport(LOG,
+			(errcode(edata->sqlerrcode),
+			 errmsg("pg_quorum: a statement of the cluster's schema was skipped: %s", edata->message),
+			 errdetail_internal("%s", statement->text)));
+}
+
+/*
+ * The end of a subtransaction takes time in proportion to the relations that its transaction has
+ * created. So cheap statements share one, the more of them the longer none has failed.
+ */
+void
+tablesync_run_statements(List *statements, bool has_rows, const TablesyncSource *source)
+{
+	Script		script = {statements, has_rows, source};
+	int			done = 0;
+	int			count = 1;
+
+	hide_checks(has_rows);
+	code_limit_set_each(quorum_max_evaluation_time_ms);
+	while (done < list_length(statements))
+	{
+		ErrorData  *edata;
+
+		CHECK_FOR_INTERRUPTS();
+		count = Min(count, list_length(statements) - done);
+		edata = try_statements(&script, done, count);
+		if (edata != NULL && count == 1)
+			statement_has_failed(&script, list_nth(statements, done), edata);
+
+		/* A cancel comes only once. */
+		else if (edata != NULL && ERRCODE_TO_CATEGORY(edata->sqlerrcode) == ERRCODE_OPERATOR_INTERVENTION)
+			ReThrowError(edata);
+		if (edata == NULL || count == 1)
+			done += count;
+		count = edata != NULL || has_rows ? 1 : Min(2 * count, MAX_PER_SUBXACT);
+		if (edata != NULL)
+			FreeErrorData(edata);
 	}
+	code_limit_set(0);
 	user_text_show_checks();
 }
 
@@ -506,11 +525,12 @@ role_of(Node *stmt)
  * Existing roles are left unchanged, including their passwords: they may be
  * the administrator's choice, and the superuser has the same name everywhere.
  */
-void
+List *
 tablesync_copy_roles(TablesyncSource *source)
 {
 	char	   *script = tablesync_dump_roles(source);
 	List	   *known = NIL;
+	List	   *postponed = NIL;
 	ListCell   *lc;
 
 	blank_psql_lines(script);
@@ -518,17 +538,27 @@ tablesync_copy_roles(TablesyncSource *source)
 	{
 		RawStmt    *raw = lfirst_node(RawStmt, lc);
 		const char *role = role_of(raw->stmt);
+		TablesyncStatement *statement = palloc0_object(TablesyncStatement);
 		ErrorData  *edata;
 
 		if (IsA(raw->stmt, CreateRoleStmt) && OidIsValid(get_role_oid(role, true)))
 			known = lappend(known, (char *) role);
 		if (role != NULL ? list_member_cstring(known, role) : !IsA(raw->stmt, GrantRoleStmt) && !IsA(raw->stmt, GrantStmt))
 			continue;
-		edata = tablesync_run_statement(statement_text(script, raw), false);
+		statement->text = statement_text(script, raw);
+		statement->stmt = raw->stmt;
+		statement->postponed = role == NULL && tablesync_must_postpone(statement);
+		if (statement->postponed)
+		{
+			postponed = lappend(postponed, statement);
+			continue;
+		}
+		edata = tablesync_run_statement(statement->text, false);
 		/* without the statement: there may be a password in it */
 		if (edata != NULL)
 			ereport(LOG,
 					(errcode(edata->sqlerrcode),
 					 errmsg("pg_quorum: could not copy a role from the cluster: %s", edata->message)));
 	}
+	return postponed;
 }

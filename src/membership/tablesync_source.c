@@ -183,14 +183,25 @@ tablesync_source_begin(TablesyncSource *source, uint64 least)
 	}
 }
 
-static void
-describe_relations(TablesyncSource *source)
+static int
+compare_relations(const void *a, const void *b)
+{
+	const TablesyncRelation *one = *(TablesyncRelation *const *) a;
+	const TablesyncRelation *other = *(TablesyncRelation *const *) b;
+	int			order = strcmp(one->name, other->name);
+
+	return order != 0 ? order : strcmp(one->schema, other->schema);
+}
+
+void
+tablesync_source_relations(TablesyncSource *source)
 {
 	MemberRows *rows = member_query(source->conn,
 									"SELECT r.table_id, r.schema_name, r.relation_name, r.relkind, r.relid = r.root, o.relname "
 									"FROM quorum._tablesync_relation r LEFT JOIN pg_class o ON o.oid = r.owner_relid "
 									"ORDER BY r.table_id, r.relid <> r.root, r.relid");
 
+	source->by_name = palloc_array(TablesyncRelation *, rows->n);
 	for (int i = 0; i < rows->n; i++)
 	{
 		TablesyncRelation *r = palloc0(sizeof(TablesyncRelation));
@@ -202,23 +213,21 @@ describe_relations(TablesyncSource *source)
 		r->is_root = member_value(rows, i, 4)[0] == 't';
 		r->owner_table = member_value(rows, i, 5);
 		source->relations = lappend(source->relations, r);
+		source->by_name[i] = r;
 	}
+	qsort(source->by_name, rows->n, sizeof(TablesyncRelation *), compare_relations);
 }
 
 /* NULL if the source has no such replicated relation. */
 const TablesyncRelation *
 tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name)
 {
-	ListCell   *lc;
+	const TablesyncRelation wanted = {.schema = unconstify(char *, schema),.name = unconstify(char *, name)};
+	const TablesyncRelation *key = &wanted;
+	TablesyncRelation **found = bsearch(&key, source->by_name, list_length(source->relations),
+										sizeof(TablesyncRelation *), compare_relations);
 
-	foreach(lc, source->relations)
-	{
-		const TablesyncRelation *r = lfirst(lc);
-
-		if (strcmp(r->name, name) == 0 && strcmp(r->schema, schema) == 0)
-			return r;
-	}
-	return NULL;
+	return found ? *found : NULL;
 }
 
 List *
@@ -245,7 +254,7 @@ tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 	return units;
 }
 
-/* What it has; as of the table sync, if that was begun. */
+/* What it has, as of the table sync. */
 void
 tablesync_source_describe(TablesyncSource *source)
 {
@@ -253,9 +262,8 @@ tablesync_source_describe(TablesyncSource *source)
 	source->status_tail = member_value(member_query(source->conn,
 													psprintf("SELECT ARRAY(SELECT quorum._xact_status_tail(" UINT64_FORMAT "))",
 															 source->point.index)), 0, 0);
-	if (source->snapshot != NULL)
-		source->schema = schema_check_fetch(source);
-	describe_relations(source);
+	source->schema = schema_check_fetch(source);
+	tablesync_source_relations(source);
 	source->units = tablesync_source_units(source, 0);
 	source->sequences = member_query(source->conn, "SELECT * FROM quorum._sequence_positions()");
 }

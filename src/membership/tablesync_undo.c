@@ -70,10 +70,15 @@ drop_object(void *arg)
 	user_code_end(&saved);
 }
 
-/* Each in a transaction of its own. What something else has come to depend on stays. */
+/*
+ * Each in a transaction of its own. What something else has come to depend on stays. A role
+ * that has granted a membership can go only after the member, hence the further rounds.
+ */
 static void
 drop_objects(List *objects, bool tables_and_views)
 {
+	List	   *left = NIL;
+	bool		dropped = false;
 	ListCell   *lc;
 
 	foreach(lc, objects)
@@ -82,9 +87,37 @@ drop_objects(List *objects, bool tables_and_views)
 
 		tablesync_begin();
 		if (is_table_or_view(object) == tables_and_views && getObjectDescription(object, true) != NULL)
-			(void) subxact_try(drop_object, object);
+		{
+			if (subxact_try(drop_object, object) == NULL)
+				dropped = true;
+			else
+				left = lappend(left, object);
+		}
 		tablesync_end();
 	}
+	if (dropped)
+		drop_objects(left, tables_and_views);
+}
+
+/* Oldest last, in case that one was replaced twice. */
+static void
+restore_functions(void)
+{
+	char	   *script = internal_sql_get_result("SELECT string_agg(table_name, '' ORDER BY unit) "
+												 "FROM quorum._tablesync_table WHERE unit < 0");
+
+	if (script != NULL)
+		tablesync_run_statements(tablesync_parse(script), false, NULL);
+}
+
+/* As in a new installation. Its tables become ordinary ones, whose triggers can be dropped. */
+static void
+clear_state(void)
+{
+	(void) internal_sql_get_result("DO $$ DECLARE t regclass; BEGIN "
+								   "FOR t IN SELECT rel FROM quorum._state_table LOOP EXECUTE format('DELETE FROM %s', t); END LOOP; "
+								   "INSERT INTO quorum.async_progress VALUES (0, 0, 0, '-infinity'); END $$");
+	tables_forget_caches();
 }
 
 /* The tables that were here before had no rows. */
@@ -114,16 +147,21 @@ tablesync_undo(void)
 	List	   *objects;
 	List	   *tables;
 
-	/* Newest first. Version 1.0 lists only the tables that it copies. */
 	tablesync_begin();
+	if (internal_sql_get_result("SELECT 1 FROM quorum._tablesync_table LIMIT 1") == NULL)
+	{
+		tablesync_guard_drop_all();
+		tablesync_end();
+		return;
+	}
+
+	/* Newest first. Version 1.0 lists only the tables that it copies. */
 	objects = objects_of("SELECT array_agg(object ORDER BY unit, n DESC) FROM quorum._tablesync_table, "
 						 "unnest(columns) WITH ORDINALITY o(object, n) WHERE unit < 0");
 	tables = objects_of("SELECT array_agg(c.tableoid || ' ' || coalesce(pg_partition_root(c.oid), c.oid)::oid) "
 						"FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid WHERE t.created");
-
-	/* From here on they are ordinary tables, whose triggers can be dropped. */
-	(void) internal_sql_get_result("DELETE FROM quorum.replicated_table WHERE EXISTS (TABLE quorum._tablesync_table)");
-	tables_forget_caches();
+	clear_state();
+	restore_functions();
 	tablesync_end();
 	drop_objects(list_concat_copy(objects, tables), true);
 

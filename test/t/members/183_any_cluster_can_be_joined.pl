@@ -10,6 +10,7 @@
 use strict;
 use warnings;
 
+use MemberDiff;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -57,6 +58,10 @@ $one->safe_psql($db, <<'SQL');
 	CREATE TABLE event (at timestamptz PRIMARY KEY, parent int REFERENCES parent) PARTITION BY RANGE (at);
 	CREATE TABLE event_2024 PARTITION OF event FOR VALUES FROM ('2024-01-01 00:00+01') TO ('2025-01-01 00:00+01');
 	CREATE VIEW events AS SELECT * FROM event;
+	CREATE TABLE drink (name text);
+	CREATE TABLE wine (year int) INHERITS (drink);
+	ALTER TABLE drink ADD note text COLLATE "C", ALTER note SET STORAGE EXTERNAL;
+	INSERT INTO wine VALUES ('red', 2020, 'dry');
 	CREATE TABLE no_partitions (id int PRIMARY KEY) PARTITION BY LIST (id);
 
 	CREATE FUNCTION day_of(timestamptz) RETURNS date LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1::date; END';
@@ -84,8 +89,32 @@ $c->ddl(q(
 	CREATE UNIQUE INDEX ON unit (symbol);
 	GRANT SELECT ON unit TO cook;
 	CREATE TABLE measure (id int PRIMARY KEY, symbol text REFERENCES unit (symbol));
+
+	CREATE ROLE chef;
+	GRANT pg_monitor TO chef WITH ADMIN OPTION;
+	SET ROLE chef;
+	GRANT pg_monitor TO cook;
+	RESET ROLE;
+	GRANT pg_read_all_stats TO pg_signal_backend;
+	GRANT SET ON PARAMETER log_statement TO chef;
+	ALTER DATABASE "shop-prod" OWNER TO chef;
+	ALTER DATABASE "shop-prod" CONNECTION LIMIT 90;
+	SET ROLE chef;
+	CREATE EXTENSION tcn;
+	COMMENT ON EXTENSION tcn IS 'of the chef';
+	RESET ROLE;
+	REVOKE TEMPORARY ON DATABASE "shop-prod" FROM PUBLIC;
+	COMMENT ON DATABASE "shop-prod" IS 'of the cluster';
+	ALTER ROLE CURRENT_USER IN DATABASE "shop-prod" SET lock_timeout = '1h';
+	ALTER SCHEMA public OWNER TO chef;
+	GRANT CREATE ON SCHEMA public TO cook;
+	COMMENT ON SCHEMA public IS 'of the cluster';
+	GRANT EXECUTE ON FUNCTION pg_stat_reset() TO cook;
+	ALTER DEFAULT PRIVILEGES GRANT USAGE ON TYPES TO cook;
+	GRANT SELECT ON filler TO cook;
+	COMMENT ON TABLE filler IS 'of the cluster';
 ));
-my @tables = ('dish', '"mené"', qw(child event visit shift unit factor));
+my @tables = ('dish', '"mené"', qw(wine child event visit shift unit factor));
 
 sub invalid_indexes
 {
@@ -132,6 +161,8 @@ like(slurp_file($two->logfile), qr/WARNING:  index "$_" is marked invalid on thi
 $c->fails_with($two, q(INSERT INTO visit VALUES (3, '2024-03-02 11:00+00')), '23505', undef, 'the unique one still refuses duplicates');
 
 is($two->safe_psql($db, q(SELECT extversion FROM pg_extension WHERE extname = 'furnished')), '2', 'an extension has the version of the cluster');
+is($two->safe_psql($db, q(SELECT extowner::regrole, refobjid::regrole FROM pg_extension JOIN pg_shdepend ON objid = oid WHERE extname = 'tcn')),
+	'chef|chef', 'and its owner');
 $two->safe_psql($db, q(INSERT INTO unit (name) VALUES ('yard'); DELETE FROM factor WHERE unit = 2));
 $c->settle;
 $c->tables_equal([qw(unit factor)], 'and its tables are replicated');
@@ -150,16 +181,29 @@ $c->tables_equal(\@tables, 'changes nothing');
 $c->ddl('DELETE FROM visit WHERE id = 1');
 $c->only_on($two, 'REINDEX TABLE visit');
 $c->schemas_equal('after REINDEX the schemas are equal');
+is(join("\n", MemberDiff->new($c)->schema), '', 'and so are the privileges and settings of what was there before');
 
 # --- attempts that fail, from alternating sources ---
 
-my $three = new_server("timezone = 'Asia/Tokyo'\nclient_encoding = LATIN1\nmax_locks_per_transaction = 10\nmax_connections = 10\n");
-my $objects = q(SELECT (SELECT count(*) FROM pg_class) || ' ' || (SELECT count(*) FROM pg_type) || ' ' ||
-	(SELECT count(*) FROM pg_proc) || ' ' || (SELECT count(*) FROM pg_extension) || ' ' || (SELECT count(*) FROM pg_authid WHERE rolname <> 'quorum_member') || ' ' ||
-	(SELECT count(*) FROM pg_trigger) || ' ' || (SELECT count(*) FROM quorum.replicated_table));
+my $three = new_server("timezone = 'Asia/Tokyo'\nclient_encoding = LATIN1\n");
+$three->append_conf('postgresql.conf', "max_locks_per_transaction = 10\nmax_connections = 10\n");
+$three->restart;
+
+# All that the server has, with the rows of the extension's tables. The role is the extension's own.
+sub contents
+{
+	my ($node) = @_;
+	my ($dump) = run_command([ 'pg_dumpall', '--schema-only', '-d', $node->connstr($db) ]);
+	my @state = split /\n/, $node->safe_psql($db, 'SELECT rel FROM quorum._state_table ORDER BY rel::text');
+
+	return join "\n", (grep { !/^\\(?:un)?restrict|quorum_member/ } split /\n/, $dump),
+	  $node->safe_psql($db, join ';', map { "SELECT '$_', count(*) FROM $_" } @state);
+}
 
 $three->safe_psql($db, q(
 	CREATE TABLE filler (id int PRIMARY KEY, body text);
+	CREATE FUNCTION day_of(timestamptz) RETURNS date LANGUAGE sql IMMUTABLE RETURN date '2000-01-01';
+	ALTER DEFAULT PRIVILEGES GRANT USAGE ON TYPES TO pg_monitor;
 	CREATE TABLE obstacle ();
 	CREATE FUNCTION obstruct() RETURNS event_trigger LANGUAGE plpgsql AS $$
 	BEGIN
@@ -172,11 +216,13 @@ $three->safe_psql($db, q(
 	ALTER EVENT TRIGGER obstruct ENABLE ALWAYS;
 	INSERT INTO obstacle DEFAULT VALUES;
 ));
-my $before = $three->safe_psql($db, $objects);
+my $before = contents($three);
 my ($state, undef, $err) = $c->try_sql($three, $join);
 is($state, '55000', 'the call gives up, although no two errors read the same');
 like($err, qr/ERROR:  55000: the copy keeps failing: [^\n]*obstructed in attempt 1\b/, 'with the first cause');
-$c->comes_to_be($three, $objects, $before, 'a failed attempt leaves nothing behind');
+my $after;
+QuorumCluster::poll(sub { ($after = eval { contents($three) } // $@) eq $before });
+is($after, $before, 'a failed attempt leaves nothing behind');
 
 # --- many tables, and a small lock table ---
 
@@ -189,7 +235,8 @@ $three->start;
 $three->safe_psql($db, 'DELETE FROM obstacle');
 $c->wait_until('it joins once the cause is gone', sub { $c->ask($three, 'SELECT role FROM quorum.status') eq 'follower' }, 180);
 unlike(slurp_file($three->logfile), qr/out of shared memory/, '500 tables fit a small lock table');
-$c->only_on($three, 'DROP EVENT TRIGGER obstruct; DROP FUNCTION obstruct; DROP TABLE obstacle');
+$c->only_on($three, 'DROP EVENT TRIGGER obstruct; DROP FUNCTION obstruct; DROP TABLE obstacle;'
+	  . 'ALTER DEFAULT PRIVILEGES REVOKE USAGE ON TYPES FROM pg_monitor');
 $c->settle;
 $c->tables_equal([ @tables, 'many_500' ], 'all rows have come');
 $c->schemas_equal('and the schema of the last attempt');

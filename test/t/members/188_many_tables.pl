@@ -1,0 +1,64 @@
+# A server joins a cluster that has more tables than either lock table has room for.
+#
+#	MANY_TABLES		so many, with the default lock tables (make check-many-tables);
+#					else a few hundred, with lock tables that are nearly full
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $tables = $ENV{MANY_TABLES} || 300;
+my $c = QuorumCluster->new(nodes => 1)->found;
+my $source = $c->node(1);
+
+# Takes all but 200 locks, until the session ends. In another database they are the server's own.
+sub fill_lock_table
+{
+	my ($node) = @_;
+	my $session = $node->background_psql('template1');
+
+	$session->query_safe(q(SET client_min_messages = error; DO $$ DECLARE n int := 0; BEGIN
+		BEGIN LOOP PERFORM pg_advisory_lock(n + 1); n := n + 1; END LOOP; EXCEPTION WHEN out_of_memory THEN END;
+		PERFORM pg_advisory_unlock(i) FROM generate_series(1, 200) i; END $$));
+	return $session;
+}
+
+# Each with a sequence, an index, a TOAST table and a view; and a tenth as many partitions.
+sub ten_tables
+{
+	my ($ten) = @_;
+
+	return "BEGIN;\n" . join('', map { "CREATE TABLE t$_ (id serial PRIMARY KEY, v text); CREATE VIEW v$_ AS TABLE t$_;\n" } $ten * 10 - 9 .. $ten * 10)
+	  . "INSERT INTO t${ten}0 (v) VALUES ('$ten');\n"
+	  . ($ten % 10 == 1 ? "CREATE TABLE p$ten (id int PRIMARY KEY) PARTITION BY LIST (id);\n" : '')
+	  . "CREATE TABLE part$ten PARTITION OF p@{[ $ten - ($ten - 1) % 10 ]} FOR VALUES IN ($ten);\nCOMMIT;\n";
+}
+
+my $begun = QuorumCluster::now();
+$c->ddl(join '', map { ten_tables($_) } 1 .. $tables / 10);
+note(sprintf 'creating: %.0f s', QuorumCluster::now() - $begun);
+
+my $new = $c->add_node;
+$new->start;
+$new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+my @fillers = $ENV{MANY_TABLES} ? () : map { fill_lock_table($_) } $c->nodes;
+
+$begun = QuorumCluster::now();
+my ($state, undef, $err) = $c->try_sql($new, $c->join_sql($source), timeout => 180 + $tables / 5);
+is($state, '', "it joins a cluster of $tables tables") or die $err;
+note(sprintf 'joining: %.0f s', QuorumCluster::now() - $begun);
+is($new->safe_psql($db, 'SELECT attempts FROM quorum.join_progress'), '1', 'at the first attempt');
+unlike(slurp_file($new->logfile), qr/WARNING:  (?!out of shared memory)/, 'without a warning');
+$_->quit for @fillers;
+
+my $counts = q(SELECT relkind, count(*) FROM pg_class WHERE relnamespace = 'public'::regnamespace GROUP BY 1 ORDER BY 1);
+is($new->safe_psql($db, $counts), $source->safe_psql($db, $counts), 'it has all relations');
+$new->safe_psql($db, "INSERT INTO t$tables (v) VALUES ('new'); INSERT INTO p1 VALUES (1)");
+$c->settle;
+$c->tables_equal([ 'v10', "v$tables", 'p1' ], 'and their rows');
+
+$_->stop('immediate') for $c->nodes;
+done_testing();
