@@ -20,6 +20,8 @@
 #	make check-postgres [SUITE=regress|isolation] [FILES=...]	PostgreSQL's own suites, all tables replicated
 #	make check-clients [CLIENTS="django knex"]	third-party clients, on a plain server and on a cluster
 #	make check-random SECONDS=600 [SEED=n]	random schemas and transactions, all members compared
+#	make check-model [SECONDS=600] [SEED=n] [MAJORS=...]	members that join, fall behind and are repaired, against a plain server
+#	make check-many-tables [TABLES=20000]	a table sync with the default lock table
 #	make check-scenarios [FILES=...]	stories about the consensus core
 #	make check-sim [SEEDS=n] [STEPS=n] [SEED=n]	simulation of core and log
 #	make check-mutants	deliberate bugs, each of which the tests must catch
@@ -39,7 +41,7 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
+OWN_SETUP += check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
 .PHONY: $(OWN_SETUP)
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
@@ -106,6 +108,12 @@ check-clients:
 check-random:
 	@RANDOM_SECONDS=$(or $(SECONDS),600) RANDOM_SHRINK=$(or $(SHRINK),120) $(if $(SEED),PGQ_SEED=$(SEED)) VERBOSE=1 \
 		test/tools/run.sh tap test/t/random/095_random.pl
+
+check-model:
+	@MODEL_SECONDS=$(or $(SECONDS),600) $(if $(SEED),PGQ_SEED=$(SEED)) test/tools/majors.sh model
+
+check-many-tables:
+	@MANY_TABLES=$(or $(TABLES),20000) test/tools/run.sh tap test/t/members/188_many_tables.pl
 
 check-scenarios:
 	@$(MAKE) -s -C test/scenario check $(if $(FILES),FILES='$(abspath $(FILES))')

@@ -14,7 +14,7 @@ use warnings;
 
 # Tables, their columns and types, and the other objects that statements name.
 our $CATALOG = <<'SQL';
-SELECT concat_ws('|', 'column', c.relname, c.relkind, quote_ident(a.attname), format_type(coalesce(nullif(t.typbasetype, 0), t.oid), NULL),
+SELECT concat_ws('|', 'column', quote_ident(c.relname), c.relkind, quote_ident(a.attname), format_type(coalesce(nullif(t.typbasetype, 0), t.oid), NULL),
 	a.attgenerated::text || a.attidentity::text, (SELECT string_agg(enumlabel, ',' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid))
 FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped JOIN pg_type t ON t.oid = a.atttypid
 WHERE c.relnamespace = 'public'::regnamespace AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p' ORDER BY c.relname, a.attnum;

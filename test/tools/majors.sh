@@ -1,7 +1,8 @@
 #!/bin/bash
-# majors.sh upgrade|all [FILE...] - tests with other major versions of PostgreSQL.
+# majors.sh upgrade|model|all [FILE...] - tests with other major versions of PostgreSQL.
 #
 #	upgrade	all majors in one cluster, and pg_upgrade (make check-upgrade)
+#	model	the model test, on those majors that can be had (make check-model)
 #	all		every suite that needs a server on each major, then the above; of the
 #			TAP tests only FILE..., if given (make check-majors)
 #
@@ -11,8 +12,8 @@ set -uo pipefail
 
 mode=${1:-}
 case $mode in
-	upgrade | all) shift ;;
-	*) die "usage: majors.sh upgrade|all [FILE...]" ;;
+	upgrade | model | all) shift ;;
+	*) die "usage: majors.sh upgrade|model|all [FILE...]" ;;
 esac
 tools=$repo/test/tools
 ensure_packages
@@ -41,14 +42,19 @@ status=0
 newer=
 for major in ${MAJORS:-16 17 18}; do
 	[ "$major" != "$default" ] || continue
-	pg_config=$("$tools/find-postgres.sh" "$major") || exit 1
+	if ! pg_config=$("$tools/find-postgres.sh" "$major"); then
+		[ "$mode" = model ] || exit 1
+		continue
+	fi
 	PG_CONFIG=$pg_config test_major "$major" "$@" | sed -u "s/^/PostgreSQL $major, /" || status=1
 	if [ "$major" -gt "$default" ] && [ -s "$stages/$major.bin" ]; then
 		newer+="$major=$(cat "$stages/$major.bin") "
 	fi
 done
 
-if [ -n "$newer" ]; then
+if [ "$mode" = model ]; then
+	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/random/189_model.pl || status=1
+elif [ -n "$newer" ]; then
 	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/upgrade/044_majors.pl test/t/upgrade/045_pg_upgrade.pl | sed "s/^/major upgrade, /" || status=1
 else
 	echo "major upgrade: no PostgreSQL newer than $default"

@@ -1,0 +1,265 @@
+# A member that serves holds what a plain server holds after the same statements, however it has
+# come by its state. The statements are random (RandomObjects.pm), and so is what happens to
+# the members meanwhile. After each step pg_dumpall is the judge (Model.pm).
+#
+#	MODEL_SECONDS	go on for so long; else each kind of step is taken once
+#	PGQ_SEED		the same statements and steps again; new ones where only the time is given
+#	PGQ_MAJORS		further majors for the members, as for 044_majors.pl
+# (make check-model)
+#
+# Set-up: quorum.max_log_size, so that a member falls behind the log.
+# Set-up: quorum.database, for an odd name.
+# Set-up: timezone, client_encoding, datestyle, intervalstyle, to differ between the servers.
+use strict;
+use warnings;
+
+use File::Basename;
+use IPC::Run;
+use List::Util qw(min shuffle);
+use Model;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use RandomObjects;
+use Test::More;
+
+BEGIN { *pick = \&RandomSql::pick; }
+
+my $seconds = $ENV{MODEL_SECONDS};
+my $seed = $ENV{PGQ_SEED} // ($seconds ? int(rand(2**21)) : 1);
+my @newer = map { dirname((split /=/)[1]) } split ' ', $ENV{PGQ_MAJORS} // '';
+my @init = (extra => [ '--encoding=UTF8', '--locale=C' ]);
+
+diag("seed $seed") if $seconds;
+srand($seed);
+my $db = $QuorumCluster::DB = pick('shop-prod', 'Shop Floor', 'postgres');
+my @paths = (undef, pick(undef, @newer), pick(@newer));
+my $c = QuorumCluster->new(nodes => 0, conf => "quorum.database = '$db'\nquorum.max_log_size = '16MB'\n");
+my $model = Model->new($c);
+my $sql = RandomObjects->new;
+my ($servers, $batches) = (0, 0);
+
+# The test's own sessions print alike on all servers.
+$ENV{PGCLIENTENCODING} = 'UTF8';
+$ENV{PGOPTIONS} = '-c timezone=UTC -c datestyle=ISO -c intervalstyle=postgres -c search_path=public';
+
+sub start_with_database
+{
+	my ($node) = @_;
+
+	$node->start;
+	$node->safe_psql('template1', qq(CREATE DATABASE "$db")) if $db ne 'postgres';
+}
+
+# Under the name of another, if that is given.
+sub new_server
+{
+	my ($path, $name) = @_;
+	my $conf = ("timezone = 'Asia/Tokyo'\ndatestyle = 'German'\n", '', "client_encoding = LATIN1\nintervalstyle = sql_standard\n")[ $servers % 3 ];
+	my $node = $c->add_node(name => 'n' . ++$servers, install_path => $path, init => \@init, conf => $conf);
+
+	$node->{member} = $name // $node->name;
+	$node->append_conf('postgresql.conf', "quorum.node_name = '$node->{member}'");
+	start_with_database($node);
+	$node->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+	$node->restart if $db ne 'postgres';
+	return $node;
+}
+
+sub oldest { return (sort { $a->pg_version->major <=> $b->pg_version->major } @_)[0]; }
+
+# These have applied what is committed, and done their jobs.
+sub wait_for_members
+{
+	my (@members) = @_;
+	my $index = 0;
+	my $ask = sub { $c->ask($_[0], "SELECT $_[1] FROM quorum.status WHERE role IN ('leader', 'follower') AND has_quorum") };
+
+	$c->wait_until('there is a leader', sub { ($index) = grep { $_ ne '' } map { $ask->($_, q(CASE role WHEN 'leader' THEN commit_index END)) } @members; $index });
+	for my $node (@members)
+	{
+		$c->wait_until($node->name . " serves entry $index",
+			sub { $ask->($node, "applied_index >= $index AND NOT EXISTS (TABLE quorum.index_job)") eq 't' }, 180);
+	}
+}
+
+# Random statements, on one of these members.
+sub work
+{
+	my ($count, @members) = @_;
+
+	wait_for_members(@members);
+	srand($seed * 1000 + ++$batches);
+	my $member = pick(@members);
+	my $changed = 1;
+
+	for (1 .. $count)
+	{
+		$sql->learn(join "\n", $model->ask(($model->plain)[0], $RandomObjects::CATALOG)) if $changed;
+		my $statement = $sql->statement;
+		my $instead = $statement =~ /^CREATE INDEX/ && rand() < 0.5 ? $statement =~ s/INDEX/INDEX CONCURRENTLY/r : undef;
+
+		$changed = $model->perform($member, $statement, $instead) && $statement !~ /^(?:INSERT|UPDATE|DELETE|GRANT|REVOKE|COMMENT)/;
+	}
+	return $member;
+}
+
+sub must
+{
+	my ($member, $statement) = @_;
+
+	$c->wait_until("it runs $statement", sub { $model->perform($member, $statement) });
+}
+
+# ---------- what happens to a member ----------
+
+sub stop_somehow
+{
+	my ($node) = @_;
+
+	rand() < 0.5 ? $c->kill9($node) : $node->stop('fast');
+}
+
+# A client connects as soon as the server lets it, and writes.
+sub start_under_client
+{
+	my ($node) = @_;
+	my $script = "CREATE TABLE IF NOT EXISTS model.waited_$batches (id int PRIMARY KEY); "
+	  . "INSERT INTO model.waited_$batches VALUES (1) ON CONFLICT DO NOTHING";
+	my $client = IPC::Run::start(
+		[ 'sh', '-c', 'until psql -XAtq -d "$0" -c "$1"; do sleep 0.02; done', $node->connstr($db), $script ],
+		'>&', \my $out, IPC::Run::timer(180));
+
+	$c->restart($node);
+	my $done = QuorumCluster::poll(sub { $client->pump_nb if $client->pumpable; !$client->pumpable }, 180);
+	$client->kill_kill;
+	$done or $c->wait_until('the client has written: ' . substr($out, -500), sub { 0 }, 0);
+	$model->follow($script);
+}
+
+sub cut_log
+{
+	my ($member, @members) = @_;
+	my @missed = map { glob $_->data_dir . '/pg_quorum/log/log-*' } @members;
+	my $fill = q(INSERT INTO model.filler SELECT repeat(md5(i::text), 32) FROM generate_series(1, 4096) i; TRUNCATE model.filler);
+
+	$c->wait_until('the log is cut', sub { $model->error_of($member, $fill); !grep { -e } @missed }, 180);
+}
+
+sub join_through
+{
+	my ($new, $via, %more) = @_;
+	my ($state, $err);
+
+	# The others may not have noticed yet that the one to be replaced is gone.
+	QuorumCluster::poll(sub { ($state, undef, $err) = $c->try_sql($new, $c->join_sql($via, %more), timeout => 180); $state ne '55006' });
+	die $new->name . " cannot join: $err" if $state ne '';
+}
+
+sub discard
+{
+	my ($node) = @_;
+
+	$c->remove_node($node);
+	$node->clean_node;
+}
+
+my %steps = (
+	'restarted' => sub {
+		my ($node, @others) = @_;
+
+		stop_somehow($node);
+		work(30, @others);
+		start_under_client($node);
+	},
+	'stopped past the log' => sub {
+		my ($node, @others) = @_;
+
+		stop_somehow($node);
+		cut_log(work(80, @others), @others);
+		work(10, @others);
+		start_under_client($node);
+		isnt($c->ask($node, 'SELECT phase FROM quorum.join_progress'), '', 'it has needed a table sync');
+	},
+	'wiped' => sub {
+		my ($node, @others) = @_;
+
+		$node->stop('immediate');
+		discard($node);
+		work(30, @others);
+		join_through(new_server($node->{_install_path}, $node->{member}), oldest(@others), replace => 1);
+	},
+	'succeeded by a new one' => sub {
+		my ($node, @others) = @_;
+
+		work(30, $node, @others);
+		join_through(new_server($node->{_install_path}), oldest(@others));
+		$node->safe_psql($db, 'SELECT quorum.leave_cluster()');
+		$node->stop('immediate');
+		discard($node);
+	},
+	'repaired' => sub {
+		my ($node, @others) = @_;
+
+		$c->behind_the_back($node, 'DELETE FROM model.ledger WHERE id = 1');
+		must($others[0], 'UPDATE model.ledger SET cents = cents % 1000 + 1');
+		$c->wait_until('it has stopped', sub { $c->ask($node, 'SELECT detail FROM quorum.status') =~ /stopped at entry/ });
+		must(work(30, @others), 'ALTER TABLE model.ledger ALTER cents TYPE bigint USING cents * 100');
+		$node->safe_psql($db, "SELECT quorum.resync_table('model.ledger', source => '$others[0]{member}')");
+	});
+
+sub is_right
+{
+	my ($what) = @_;
+
+	wait_for_members($c->nodes);
+	my @lines = $model->differences($c->nodes);
+
+	push @lines, map { "quorum.health: $_" } split /\n/, $c->node(1)->safe_psql($db, q(SELECT * FROM quorum.health WHERE state = 'critical'));
+	ok(!@lines, "$what: all members are as the plain server") and return 1;
+	diag(join "\n", "seed $seed", map { substr $_, 0, 600 } @lines[ 0 .. min($#lines, 19) ]);
+	return 0;
+}
+
+# ---------- the run ----------
+
+my %has_plain;
+for my $path (grep { !$has_plain{ $_ // '' }++ } @paths)
+{
+	my $plain = PostgreSQL::Test::Cluster->new('plain' . keys(%{ $model->{plain} }), install_path => $path);
+
+	$plain->init(@init);
+	start_with_database($plain);
+	$model->add($plain);
+}
+
+my $first = new_server($paths[0]);
+$first->safe_psql($db, 'SELECT quorum.create_cluster()');
+wait_for_members($first);
+$first->safe_psql($db, 'SELECT quorum.add_database()');
+must($first, $sql->begin_schema . q(CREATE SCHEMA model; CREATE TABLE model.filler (body text);
+	CREATE TABLE model.ledger (id int PRIMARY KEY, cents bigint); INSERT INTO model.ledger VALUES (1, 5), (2, 7)));
+work(150, $first);
+join_through(new_server($_), $first) for @paths[ 1, 2 ];
+
+my $good = is_right('joined');
+my $until = QuorumCluster::now() + ($seconds // 0);
+my @due;
+
+for (my $n = 1; $good && ($n <= keys %steps || QuorumCluster::now() < $until); $n++)
+{
+	srand($seed * 1000 - $n);
+	@due = shuffle sort keys %steps if !@due;
+	my ($step, $node, @others) = (shift @due, shuffle $c->nodes);
+
+	# An empty server cannot join a newer major.
+	($node, @others) = (@others, $node)
+	  if $step =~ /wiped|new one/ && $node->pg_version->major < oldest(@others)->pg_version->major;
+	note("step $n: " . $node->name . " is $step");
+	$steps{$step}->($node, @others);
+	$good = is_right("a member is $step");
+}
+note("$model->{performed} statements were performed, $model->{refused} refused");
+cmp_ok($model->{refused}, '<', $model->{performed} / 10, 'the cluster has run nearly all that the plain server can');
+
+$_->stop('immediate') for $c->alive, $model->plain;
+done_testing();
