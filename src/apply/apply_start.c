@@ -132,6 +132,8 @@ progress_without_log(uint64 progress)
 		begins = progress != 0 ? progress : (uint64) (time(NULL) - INDEX_EPOCH_S) * ENTRIES_PER_S;
 	if (begins == 0)			/* log indexes will be used again */
 		(void) internal_sql_get_result("DELETE FROM quorum.xact_status_log");
+	if (begins == 0 && catalog_version_at_least(PGQ_V1_1))
+		(void) internal_sql_get_result("DELETE FROM quorum._schema_log");
 	PopActiveSnapshot();
 	if (begins != progress)
 	{

@@ -306,6 +306,17 @@ choose_source(uint64 least, NodeSqlAddress *sql)
 	return good > 0;
 }
 
+/* For a while after a repair (repair.c), a member's tables are not all at one entry. */
+static void
+check_no_table_ahead(const TablesyncSource *source)
+{
+	if (member_query(source->conn, psprintf("SELECT FROM quorum.resync_state WHERE ahead_until > " UINT64_FORMAT,
+											source->point.index))->n > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("member \"%s\" has a repaired table that is still ahead of its others", source->sql.name)));
+}
+
 static void
 tablesync_load(const NodeSqlAddress *sql, uint64 least)
 {
@@ -329,6 +340,7 @@ tablesync_load(const NodeSqlAddress *sql, uint64 least)
 		return;
 	}
 	tablesync_source_begin(&source, least);
+	check_no_table_ahead(&source);
 	tablesync_begin();
 	tablesync_source_describe(&source);
 	tablesync_end();

@@ -53,40 +53,18 @@ typedef struct Swap
 
 /* ---------- when the missed statements are not to be had ---------- */
 
-/* The first replicated table that is not defined as at the source; NULL if there is none. */
-static char *
-differing_table(const TablesyncSource *source)
-{
-	MemberRows *rows = member_query(source->conn,
-									"SELECT table_id, format('%I.%I', schema_name, table_name), quorum._table_fingerprint(rel) "
-									"FROM quorum.tables");
-	StringInfoData ids;
-
-	initStringInfo(&ids);
-	for (int i = 0; i < rows->n; i++)
-	{
-		Oid			relid = tables_oid_of((uint32) strtoul(member_value(rows, i, 0), NULL, 10));
-
-		if (!OidIsValid(relid) || strcmp(tablesync_describe_here("quorum._table_fingerprint", relid), member_value(rows, i, 2)) != 0)
-			return psprintf("table %s", member_value(rows, i, 1));
-		appendStringInfo(&ids, ",%s", member_value(rows, i, 0));
-	}
-	return internal_sql_get_result(psprintf("SELECT 'table ' || rel FROM quorum.tables WHERE table_id <> ALL ('{0%s}') LIMIT 1", ids.data));
-}
-
-/* Rows alone will do only if the statements have changed nothing. */
 static void
-require_same_schema(const TablesyncSource *source, TablesyncMissed missed)
+require_statements(const TablesyncSource *source, TablesyncMissed missed)
 {
-	char	   *object = differing_table(source);
-
-	if (object != NULL)
+	if (missed == MISSED_NEVER_KEPT)
+		tablesync_require_unchanged(source);
+	else if (missed == MISSED_PRUNED || missed == MISSED_DIVERGED)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 missed == MISSED_NEVER_KEPT ? errmsg("this member has missed schema changes, which version 1.0 does not keep") :
-				 missed == MISSED_PRUNED ? errmsg("this member has missed more schema changes than quorum.max_schema_log_size keeps") :
+				 missed == MISSED_PRUNED ?
+				 errmsg("this member has missed more schema changes than quorum.max_schema_log_size keeps") :
 				 errmsg("this member has had schema changes that member \"%s\" has not", source->sql.name),
-				 errdetail("It has to be replaced: %s differs.", object),
+				 errdetail("It has to be replaced."),
 				 errhint("Give this server a new data directory, and let it join with replace => true.")));
 }
 
@@ -311,8 +289,8 @@ tablesync_catch_up(TablesyncSource *source)
 	tablesync_show_phase(TABLESYNC_SCHEMA);
 	tablesync_begin();
 	missed = tablesync_find_missed(source);
-	if (missed != MISSED_NONE && missed != MISSED_SOME)
-		require_same_schema(source, missed);
+	require_statements(source, missed);
+	source->skips_jobs = missed != MISSED_NEVER_KEPT;
 	closed = missed == MISSED_SOME || tablesync_is_closed() || (catalog_version_at_least(PGQ_V1_1) && !fits_lock_table(source));
 	if (closed)
 	{

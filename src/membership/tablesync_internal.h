@@ -17,6 +17,7 @@
  *	tablesync_copy.c	rows, table by table, in several workers
  *	tablesync_catchup.c	a member that has tables
  *	tablesync_replay.c	the schema statements that it has missed
+ *	tablesync_unchanged.c	making do without them under version 1.0
  *	tablesync_guard.c	denying access to tables that are being loaded
  *	tablesync_stale.c	rejecting snapshots from before a sync
  *	tablesync_adopt.c	a server that joins with tables of the cluster
@@ -251,6 +252,7 @@ struct TablesyncSource
 	List	   *relations;		/* of TablesyncRelation */
 	TablesyncRelation **by_name;	/* the same, sorted */
 	List	   *units;			/* of TablesyncUnit, largest first */
+	bool		skips_jobs;		/* our index jobs come from the statements that we replay */
 	MemberRows *sequences;		/* name, last_value, is_called */
 	char	   *schema;			/* quorum._schema_listing(), or NULL */
 	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up
@@ -266,6 +268,7 @@ extern void tablesync_source_begin(TablesyncSource *source, uint64 least);
 extern List *tablesync_source_units(const TablesyncSource *source, uint32 table_id);
 extern void tablesync_source_relations(TablesyncSource *source);
 extern void tablesync_source_describe(TablesyncSource *source);
+extern char *tablesync_query_here(const char *query);
 extern char *tablesync_describe_here(const char *function, Oid relid);
 extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name);
 
@@ -322,6 +325,10 @@ typedef enum TablesyncMissed
 
 extern TablesyncMissed tablesync_find_missed(const TablesyncSource *source);
 extern void tablesync_replay(const TablesyncSource *source);
+
+/* ---------- tablesync_unchanged.c ---------- */
+
+extern void tablesync_require_unchanged(const TablesyncSource *source);
 
 /* ---------- tablesync_xact.c ---------- */
 

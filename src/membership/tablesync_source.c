@@ -269,11 +269,11 @@ tablesync_source_describe(TablesyncSource *source)
 }
 
 /*
- * The result of a function that describes a table, for comparison with the
+ * The result of a query that describes objects, for comparison with the
  * source's. Constants in it are printed as in a member's connection.
  */
 char *
-tablesync_describe_here(const char *function, Oid relid)
+tablesync_query_here(const char *query)
 {
 	int			nest_level = NewGUCNestLevel();
 	char	   *description;
@@ -282,7 +282,13 @@ tablesync_describe_here(const char *function, Oid relid)
 	set_nested_option("lc_monetary", "C");
 	set_nested_option("quote_all_identifiers", "off");
 	set_nested_option("standard_conforming_strings", "on");
-	description = internal_sql_get_result(psprintf("SELECT coalesce(%s(%u), '')", function, relid));
+	description = internal_sql_get_result(query);
 	AtEOXact_GUC(true, nest_level);
 	return description;
+}
+
+char *
+tablesync_describe_here(const char *function, Oid relid)
+{
+	return tablesync_query_here(psprintf("SELECT coalesce(%s(%u), '')", function, relid));
 }

@@ -99,8 +99,7 @@ tablesync_load_state(const TablesyncSource *source)
 		List	   *columns = tablesync_text_array(member_value(tables, i, 2));
 		Oid			relid = relid_by_name("quorum", member_value(tables, i, 3));
 
-		/* A member that catches up has its own jobs, from the statements that it has replayed. */
-		if (node_applied_index() != 0 && strcmp(member_value(tables, i, 3), "index_job") == 0)
+		if (source->skips_jobs && strcmp(member_value(tables, i, 3), "index_job") == 0)
 			continue;
 		if (!OidIsValid(relid) || !has_columns(relid, columns))
 			report_other_version(psprintf("table %s of the source was " WRITTEN_BY_NEWER, table), NULL);

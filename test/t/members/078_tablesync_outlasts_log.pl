@@ -47,17 +47,18 @@ $c->settle;
 
 # Its first two table syncs wait, with their entry fixed, for as long as we say.
 $late->safe_psql($db, q(
-	ALTER FUNCTION quorum._table_fingerprint(regclass) RENAME TO _table_fingerprint_now;
 	CREATE TABLE hold (attempt int);
 	SELECT quorum.remove_table('hold');
 	INSERT INTO hold VALUES (1), (2);
-	CREATE FUNCTION quorum._table_fingerprint(rel regclass) RETURNS text LANGUAGE plpgsql AS $$
+	CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS $$
 	BEGIN
 		WHILE EXISTS (SELECT FROM public.hold WHERE attempt = (SELECT attempts FROM quorum.join_progress)) LOOP
 			PERFORM pg_sleep(0.02);
 		END LOOP;
-		RETURN quorum._table_fingerprint_now(rel);
+		RETURN NULL;
 	END $$;
+	CREATE TRIGGER hold BEFORE DELETE ON quorum.async_own EXECUTE FUNCTION hold();
+	ALTER TABLE quorum.async_own ENABLE ALWAYS TRIGGER hold;
 ));
 $late->stop('fast');
 write_round() for 1 .. 11;
@@ -68,7 +69,7 @@ sub loads
 {
 	my ($attempt) = @_;
 
-	return $c->ask($late, 'SELECT phase, attempts FROM quorum.join_progress') eq "schema|$attempt";
+	return $c->ask($late, 'SELECT phase, attempts FROM quorum.join_progress') eq "data|$attempt";
 }
 
 sub role_of_late { return $c->ask($one, q(SELECT role FROM quorum.members WHERE node_name = 'n3')); }

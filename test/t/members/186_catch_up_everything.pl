@@ -161,7 +161,7 @@ while_away(sub {
 });
 $late->start;
 $c->wait_until('the others know', sub { apply_health($one) =~ /^critical/ });
-like(apply_health($one), qr/missed more schema changes than quorum.max_schema_log_size keeps.*unseen/, 'a member behind them says so');
+like(apply_health($one), qr/missed more schema changes than quorum.max_schema_log_size keeps.*replace => true/, 'a member behind them says so');
 $c->fails_with($late, 'TABLE account', '55000', qr/cannot catch up/, 'and does not serve');
 
 done_testing();

@@ -171,17 +171,19 @@ sub upgrade
 # Keeps the member away until the others have cut their logs.
 sub force_table_sync
 {
-	my ($late, $what) = @_;
+	my ($late, $what, $missed_sql, $on_return) = @_;
 	my ($writer) = $c->others($late);
 	my @missed = map { glob $_->data_dir . '/pg_quorum/log/log-*' } $c->others($late);
 	my $offset = -s $late->logfile;
 
 	$late->stop;
+	$writer->safe_psql($db, $missed_sql) if $missed_sql;
 	$writer->safe_psql($db, "INSERT INTO filler SELECT repeat('x', 1000000); DELETE FROM filler;\n" x 12 . 'INSERT INTO filler VALUES (1)');
 	$c->wait_until('the log is cut', sub {
 		$writer->safe_psql($db, "INSERT INTO filler SELECT repeat('x', 500000); DELETE FROM filler WHERE length(body) > 1");
 		!grep { -e } @missed });
 	$late->start;
+	$on_return->() if $on_return;
 	members_agree($what);
 	ok($late->log_contains(qr/starting table sync/, $offset), 'by a table sync');
 }
@@ -229,6 +231,15 @@ sub rolling_upgrade
 	run_program($_, $kept) for $two, $three;
 	force_table_sync($three, 'a member of the old version catches up from the new');
 	check_everything($three, $kept, 'and has everything');
+
+	# Until the cluster's version has risen, nobody keeps the statements that a member misses.
+	my $revoke = 'REVOKE DELETE ON part FROM kim';
+	force_table_sync($two, 'a member of the new version catches up once its schema is the same', $revoke, sub {
+		$c->comes_to_be($one, q(SELECT node_name FROM quorum.health WHERE state = 'critical' AND detail ~ 'table public.part is not as on'),
+			$two->name, 'health names what a member has missed');
+		$c->fails_with($two, 'TABLE part', '55000', qr/cannot catch up/, 'and it does not serve');
+		$c->only_on($two, $revoke);
+	});
 	is($c->ask($one, 'SELECT bool_and(same) FROM quorum.verify()'), 't', 'members of both versions can be compared');
 	is($c->ask($one, 'SELECT quorum.cluster_version()'), $version, "the last member holds the cluster's version back");
 
