@@ -331,6 +331,11 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("member \"%s\" has already changed the table's schema, in entry " UINT64_FORMAT, sql.name, statement),
 				 errdetail("Try again when this member has applied that entry. If it cannot, replace the member.")));
+	if (may_sync)				/* the member is about to serve again */
+	{
+		source.schema = schema_check_fetch(&source);
+		schema_check_sync(&source);
+	}
 	check_source_definition(&source, table_id, tablesync_describe_here("quorum._table_definition", relid));
 
 	internal_sql_begin(&saved);
@@ -778,5 +783,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 
 		verify_repaired(relid, put_in_log(table_id, target, source), target->node_id, target->name);
 	}
+	if (catalog_version_at_least(PGQ_V1_1))
+		(void) internal_sql_get_result("SELECT count(*) FROM quorum._compare_schemas()");
 	PG_RETURN_VOID();
 }

@@ -60,6 +60,7 @@
 #define STATEMENTS_PER_XACT	16
 
 static int	failures = 0;		/* in a row */
+static int	last_sqlstate = 0;
 static uint32 preferred_source = 0; /* of a repair */
 
 /* ---------- the last transaction ---------- */
@@ -352,7 +353,7 @@ tablesync_load(const NodeSqlAddress *sql, uint64 least)
 	if (node_applied_index() == 0)
 		load_fresh(&source);
 	else
-		tablesync_catch_up(&source);
+		tablesync_catch_up(&source, failures > 0 && last_sqlstate == ERRCODE_OUT_OF_MEMORY);
 	tablesync_created_end();
 	tablesync_guard_over();
 	tablesync_show_phase(TABLESYNC_LOG);
@@ -380,6 +381,7 @@ report_failure(const ErrorData *edata)
 	char		reason[NODE_DETAIL_LEN];
 
 	failures++;
+	last_sqlstate = edata->sqlerrcode;
 	snprintf(reason, sizeof(reason), TABLESYNC_FAILED "%s%s%s", edata->message,
 			 edata->detail ? ". " : "", edata->detail ? edata->detail : "");
 	node_apply_detail(reason);

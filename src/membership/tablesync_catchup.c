@@ -4,9 +4,9 @@
  *		Table sync for a member that has tables: it has fallen behind the other
  *		members' logs, or is being repaired.
  *
- * We replay the schema statements that it has missed (tablesync_replay.c), load
- * each table's rows into a new heap and swap that in, as CLUSTER does, and
- * compare the schema with the source's.
+ * We replay the schema statements that it has missed (tablesync_replay.c), and
+ * compare the schema with the source's. Then we load each table's rows into a
+ * new heap and swap that in, as CLUSTER does.
  *
  * Without missed statements all of that is one transaction, if it fits the lock
  * table. Readers then see the old state or the new, and a crash leaves the old.
@@ -279,7 +279,7 @@ finish_catch_up(TablesyncSource *source, List *swaps, bool closed)
 }
 
 void
-tablesync_catch_up(TablesyncSource *source)
+tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 {
 	TablesyncMissed missed;
 	List	   *swaps;
@@ -291,7 +291,8 @@ tablesync_catch_up(TablesyncSource *source)
 	missed = tablesync_find_missed(source);
 	require_statements(source, missed);
 	source->skips_jobs = missed != MISSED_NEVER_KEPT;
-	closed = missed == MISSED_SOME || tablesync_is_closed() || (catalog_version_at_least(PGQ_V1_1) && !fits_lock_table(source));
+	closed = missed == MISSED_SOME || tablesync_is_closed() ||
+		(catalog_version_at_least(PGQ_V1_1) && (lacked_locks || !fits_lock_table(source)));
 	if (closed)
 	{
 		/* Cancel sessions that block us (apply_conflict.c). */
@@ -301,6 +302,7 @@ tablesync_catch_up(TablesyncSource *source)
 			tablesync_replay(source);
 		tablesync_begin();
 	}
+	schema_check_sync(source);
 	tablesync_show_phase(TABLESYNC_DATA);
 	swaps = load_units(source, closed);
 	node_apply_busy(source->point.index);

@@ -309,7 +309,8 @@ extern bool tablesync_adopt(TablesyncSource *source);
 
 /* ---------- tablesync_catchup.c ---------- */
 
-extern void tablesync_catch_up(TablesyncSource *source);
+/* lacked_locks: the last attempt has found the lock table full. */
+extern void tablesync_catch_up(TablesyncSource *source, bool lacked_locks);
 
 /* ---------- tablesync_replay.c ---------- */
 

@@ -592,6 +592,24 @@ sub restart
 	}
 }
 
+# Stops the member, runs the code, and has the others truncate their logs behind
+# that. The cluster needs a small quorum.max_log_size.
+sub leave_behind
+{
+	my ($self, $late, $code) = @_;
+	my @others = $self->others($late);
+
+	$self->ddl('CREATE TABLE IF NOT EXISTS log_filler (body text); ALTER TABLE log_filler ALTER body SET STORAGE EXTERNAL');
+	$late->stop;
+	$self->wait_for_leader;
+	my @missed = map { glob $_->data_dir . '/pg_quorum/log/log-*' } @others;
+	$code->();
+	$self->wait_until('the log is cut', sub {
+		$others[0]->safe_psql($DB, q(INSERT INTO log_filler SELECT repeat('x', 1000000); DELETE FROM log_filler;) x 4);
+		return !grep { -e } @missed;
+	});
+}
+
 # The cluster as it is now, to come back to.
 sub save
 {

@@ -16,21 +16,6 @@ my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_log_size = '16MB'\n")->found;
 my ($one, $two, $late) = $c->nodes;
 
-# Runs the code while the member is away, and cuts the log behind that.
-sub while_away
-{
-	my ($code) = @_;
-
-	$c->settle;
-	$late->stop;
-	$c->wait_for_leader;
-	my @missed = map { glob $_->data_dir . '/pg_quorum/log/log-*' } $one, $two;
-	$code->();
-	$c->wait_until('the log is cut', sub {
-		$one->safe_psql($db, q(INSERT INTO filler SELECT repeat('x', 1000000); DELETE FROM filler;) x 4);
-		!grep { -e } @missed });
-}
-
 sub dump_of
 {
 	my ($node) = @_;
@@ -45,8 +30,6 @@ sub apply_health
 }
 
 $c->ddl(q(
-	CREATE TABLE filler (body text);
-	ALTER TABLE filler ALTER body SET STORAGE EXTERNAL;
 	CREATE ROLE kim SUPERUSER LOGIN PASSWORD 'old'; CREATE ROLE gone LOGIN; CREATE ROLE staff; CREATE ROLE old_name; GRANT staff TO kim;
 	ALTER ROLE kim SET work_mem = '7MB';
 	CREATE TYPE mood AS ENUM ('low', 'high');
@@ -73,7 +56,7 @@ $c->only_on($late, q(CREATE VIEW own_view AS SELECT id FROM account; CREATE TYPE
 my $holder = $c->hold_changes($late);
 $late->safe_psql($db, 'UPDATE tally SET n = n + 1');
 
-while_away(sub {
+$c->leave_behind($late, sub {
 	eval { $holder->quit };
 	$one->safe_psql($db, q(
 		ALTER ROLE kim NOSUPERUSER PASSWORD 'new'; DROP ROLE gone; REVOKE staff FROM kim; ALTER ROLE old_name RENAME TO new_name;
@@ -126,7 +109,11 @@ $c->restart($one, $two);
 # --- and without the cause ---
 
 $c->wait_until('it has tried again', sub { apply_health($late) =~ /^critical/ });
-$c->only_on($late, 'ALTER TYPE colour RENAME TO own_colour');
+$c->only_on($late, 'ALTER FUNCTION stamp() COST 7; ALTER TYPE colour RENAME TO own_colour');
+$c->wait_until('it has got further', sub { apply_health($one) =~ /stamp/ });
+like(apply_health($one), qr/^critical.*schema of this server is not the cluster's: function public.stamp/, 'the result is compared');
+$c->fails_with($late, 'TABLE account', '55000', undef, 'before it serves');
+$c->only_on($late, 'ALTER FUNCTION stamp() COST 100');
 $c->wait_until('it catches up', sub { $c->ask($late, 'SELECT phase FROM quorum.join_progress') eq 'done' });
 $c->merged;
 $c->comes_to_be($_, 'SELECT count(*) FROM quorum.index_job', '0', $_->name . ' has done its jobs') for $c->nodes;
@@ -147,9 +134,21 @@ my $kept = q(SELECT count(*), sha256(string_agg(l::text, '' ORDER BY entry)::byt
 is($_->safe_psql($db, $kept), $one->safe_psql($db, $kept), $_->name . ' keeps the same statements') for $two, $late;
 $c->fails_with($one, 'SET ROLE kim; TABLE quorum._schema_log', '42501', undef, 'which others cannot read');
 
+# --- a statement that is skipped ---
+
+$c->only_on($late, 'CREATE TYPE shape AS (own int)');
+$late->stop;
+$one->safe_psql($db, q(CREATE TYPE shape AS ENUM ('round')));
+$late->start;
+$c->wait_until('it has stopped', sub { apply_health($late) =~ /^critical/ });
+$late->safe_psql($db, q(SELECT quorum.skip_entry(stopped_index, 'test') FROM quorum.members WHERE node_name = 'n3'));
+$c->settle;
+like($one->safe_psql($db, q(SELECT detail FROM quorum.health WHERE node_name = 'n3' AND state = 'critical')),
+	qr/was skipped|type public.shape/, 'a member that skips a statement is critical at once');
+
 # --- behind even the statements ---
 
-while_away(sub {
+$c->leave_behind($late, sub {
 	$one->safe_psql($db, 'CREATE TABLE unseen ();' . q(COMMENT ON TABLE unseen IS 'some text';) x 4);
 	$c->settle;
 	for my $node ($one, $two)
