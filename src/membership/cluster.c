@@ -22,11 +22,18 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "lib/small_file.h"
+#include "lib/backend_util.h"
 #include "lib/format.h"
+#include "lib/internal_sql.h"
+#include "membership/tablesync.h"
+#include "node/remote/member_conn.h"
 #include "node/shared_state.h"
 
 #define CLUSTER_REQUEST_TIMEOUT_MS	60000
 #define FORCE_PATIENCE_US	INT64CONST(2000000)
+#define REGISTERS_PATIENCE_US	INT64CONST(20000000)
+#define REGISTERS_MIN_ATTEMPTS	4	/* one step can outlast that patience */
+#define REGISTERS_STEP_MS		600000
 
 PG_FUNCTION_INFO_V1(quorum_create_cluster);
 PG_FUNCTION_INFO_V1(quorum_remove_member);
@@ -309,14 +316,57 @@ node_joined(char *detail)
 	return voter && pg_atomic_read_u32(&node_shared->tablesync_wanted) == 0;
 }
 
+/* See tablesync.h. */
+void
+registers_follow_voters(int elevel)
+{
+	int64		deadline_us = node_monotonic_us() + REGISTERS_PATIENCE_US;
+	Oid			config = relid_by_name("quorum", "register_config");
+	bool		in_use = OidIsValid(config) && internal_sql_has_rows(config);
+	int			attempts = 0;
+
+	/* Each step is a transaction. The leader takes the same ones, and may be first. */
+	while (in_use)
+	{
+		int			n;
+		MemberAnswer *step = member_query_cluster("pg_quorum query", list_make1(quorum_node_name),
+												  "SELECT quorum._register_reconfigure() OR old_voters <> new_voters "
+												  "FROM quorum.register_config", REGISTERS_STEP_MS, &n);
+		bool		answered = n == 1 && step->rows != NULL;
+
+		if (answered && (step->rows->n == 0 || strcmp(member_value(step->rows, 0, 0), "f") == 0))
+			return;
+		if (++attempts > REGISTERS_MIN_ATTEMPTS && node_monotonic_us() > deadline_us)
+		{
+			ereport(elevel,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("gave up waiting until the registers are carried over to the current voters"),
+					 n == 1 && !answered ? errdetail_internal("%s", step->message) : 0,
+					 errhint("It continues in the background, and needs half of the former voters; see quorum.members.")));
+			return;
+		}
+		node_pause(10L);
+	}
+}
+
+/*
+ * Registers survive one removal that they have not followed yet, but not two.
+ */
+static void
+request_removal(const char *name)
+{
+	NodeAnswer	answer;
+
+	if (pg_atomic_read_u32(&node_shared->has_quorum) != 0)
+		registers_follow_voters(WARNING);
+	cluster_request(NODE_REQ_REMOVE, name, strlen(name), &answer);
+}
+
 Datum
 quorum_remove_member(PG_FUNCTION_ARGS)
 {
-	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(0));
-	NodeAnswer	answer;
-
 	node_require_member();
-	cluster_request(NODE_REQ_REMOVE, name, strlen(name), &answer);
+	request_removal(text_to_cstring(PG_GETARG_TEXT_PP(0)));
 	PG_RETURN_VOID();
 }
 
@@ -324,10 +374,9 @@ quorum_remove_member(PG_FUNCTION_ARGS)
 void
 node_leave(void)
 {
-	NodeAnswer	answer;
 	uint32		id = node_id();
 
-	cluster_request(NODE_REQ_REMOVE, quorum_node_name, strlen(quorum_node_name), &answer);
+	request_removal(quorum_node_name);
 
 	/* Without the file it only needs a new token to return (node/raft_worker/readmission.c). */
 	(void) small_file_write(NODE_LEFT_FILE, NODE_LEFT_MAGIC, &id, sizeof(id));

@@ -256,6 +256,7 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 		check_first(&sql);
 	node_join(address, token, replace);
 	wait_until_voter();
+	registers_follow_voters(ERROR);
 	error_context_stack = hider.previous;
 	PG_RETURN_VOID();
 }

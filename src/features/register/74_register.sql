@@ -12,7 +12,7 @@ CREATE TABLE quorum.register (
 	owner name NOT NULL,			-- the tag (38_role_tag.sql) of the role that has set it first; until then, that has asked for a promise
 	value jsonb,
 	version bigint NOT NULL DEFAULT 0,	-- 0: never set, or deleted
-	ops jsonb NOT NULL DEFAULT '{}',	-- the last 16 operations: which version each of them made
+	ops jsonb NOT NULL DEFAULT '{}',	-- the last operations (73_register_ops.sql)
 	PRIMARY KEY (node_id, name)
 );
 COMMENT ON TABLE quorum.register IS 'internal: what this member has promised and accepted for each register';
@@ -29,7 +29,7 @@ REVOKE ALL ON quorum.register_floor FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum.register_floor');
 
 -- Whose majority counts: node_ids of the voters. While they change there are two sets, and
--- a round needs a majority of each. A replicated table, so all members pass through the
+-- a round needs a majority of the new one and half of the old one. A replicated table, so all members pass through the
 -- same versions; an acceptor takes part only in rounds of the version that it has applied.
 CREATE TABLE quorum.register_config (
 	id integer PRIMARY KEY DEFAULT 1 CHECK (id = 1),
@@ -164,7 +164,7 @@ $$;
 
 CREATE FUNCTION quorum._register_forget(names text[], before timestamptz, OUT ok boolean, OUT node_id bigint, OUT state jsonb)
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	DELETE FROM quorum.register WHERE name = ANY (names) AND version = 0 AND quorum.hlc_physical(promised) < before;
+	DELETE FROM quorum.register WHERE name = ANY (names) AND version = 0 AND quorum._register_is_obsolete(promised, ops, before);
 	SELECT true, node_id, NULL::jsonb FROM quorum.status
 $$;
 
@@ -172,8 +172,8 @@ $$;
 -- The proposer
 --
 
--- The same question to all voters; returns as soon as a majority of both sets has said
--- yes, or no session can any more. The rows of those who said yes; granted: a majority did.
+-- The same question to all voters; returns as soon as enough of both sets have said yes,
+-- or no session can any more. The rows of those who said yes; granted: there are enough.
 CREATE FUNCTION quorum._ask_acceptors(question text, old_voters bigint[], new_voters bigint[],
 	OUT granted boolean, OUT states jsonb[])
 AS 'MODULE_PATHNAME', 'quorum_ask_acceptors' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
@@ -242,7 +242,12 @@ DECLARE
 	owner name;
 	excess text;
 	question text;
-	in_doubt boolean := false;		-- a value of ours may have been accepted by some
+	past record;
+	value_hash bigint := jsonb_hash_extended(coalesce(new_value, 'null'), 0);
+	may_be_repeated boolean := op IS NOT NULL;
+	in_doubt boolean := false;		-- a value of ours may have been accepted by some,
+	doubt_n bigint;					-- first as this operation of the register,
+	doubt_version bigint;			-- and in place of this version
 	until timestamptz := clock_timestamp() + interval '10 s';
 	attempt integer := 0;
 BEGIN
@@ -253,7 +258,7 @@ BEGIN
 	ELSIF octet_length(new_value::text) > 65536 OR octet_length(op) > 1024 THEN
 		RAISE program_limit_exceeded USING MESSAGE = 'a register holds 64 kB at most, and the name of an operation has 1024 bytes';
 	ELSIF change THEN
-		op := coalesce(op, gen_random_uuid()::text);
+		op := coalesce(op, 'pg_' || gen_random_uuid());
 	END IF;
 	LOOP
 		config := quorum._register_config_now();
@@ -265,8 +270,15 @@ BEGIN
 			IF answer.granted AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
 				best := quorum._register_unless_dropped(answer.states[1]);
 				value := nullif(best->'value', 'null'); version := best->'version';
-				applied := change AND coalesce(best->'ops' ? op, false);
-				IF NOT change OR version = 0 THEN	-- or there is nothing to delete
+				applied := false;
+				IF NOT change THEN
+					RETURN;
+				ELSIF version = 0 THEN		-- there is nothing to delete
+					past := quorum._register_recall(best->'ops', op);
+					applied := past.n IS NOT NULL;
+					IF NOT applied AND may_be_repeated AND past.forgotten_version > coalesce(expected, 0) THEN
+						PERFORM quorum._register_report_forgotten(name, op);
+					END IF;
 					RETURN;
 				END IF;
 			END IF;
@@ -283,9 +295,21 @@ BEGIN
 			IF change THEN
 				PERFORM quorum._register_check_owner(name, owner, caller);
 			END IF;
-			applied := change AND ops ? op;
-			IF applied THEN
-				version := abs((ops->op)::bigint);		-- done by an earlier attempt
+			past := quorum._register_recall(ops, op);
+			applied := change AND past.n IS NOT NULL;
+			IF applied THEN		-- by an earlier attempt, whose value may have been replaced since
+				IF past.n < past.last_n AND special <> 'delete' THEN
+					IF past.value_hash <> value_hash THEN
+						RAISE invalid_parameter_value USING
+							MESSAGE = format('operation "%s" has set register "%s" to another value', op, name),
+							DETAIL = format('It has made version %s.', past.version),
+							HINT = 'Repeat an operation with the same arguments, and give a new one a new name.';
+					END IF;
+					value := nullif(new_value, 'null');
+				END IF;
+				version := past.version;
+			ELSIF past.forgotten_n >= doubt_n THEN
+				PERFORM quorum._register_report_forgotten(name, op);
 			ELSIF change AND version = coalesce(expected, version) AND (version > 0 OR special <> 'delete') THEN
 				IF version = 0 AND NOT in_doubt THEN
 					SELECT max(s->>'excess') INTO excess FROM unnest(answer.states) s;
@@ -295,12 +319,12 @@ BEGIN
 						name, ballot, config.version, owner, ops), quorum._register_everyone(), quorum._register_everyone());
 					PERFORM quorum._register_refuse(excess);
 				END IF;
+				doubt_n := least(doubt_n, past.last_n + 1); doubt_version := coalesce(doubt_version, version);
+				ops := quorum._register_remember(ops, op, past.last_n + 1, version + 1, value_hash);
 				applied := true; value := new_value; version := CASE special WHEN 'delete' THEN 0 ELSE version + 1 END;
-				-- Versions begin again after a deletion. Those before it are made negative, to be dropped first.
-				ops := (SELECT coalesce(jsonb_object_agg(k, CASE special WHEN 'delete' THEN -abs(v) ELSE v END), '{}') FROM (
-					SELECT k, v::bigint FROM jsonb_each(ops) AS e(k, v) ORDER BY v::bigint >= 0 DESC, abs(v::bigint) DESC LIMIT 15) e)
-					|| jsonb_build_object(op, version);
 				best := NULL;
+			ELSIF may_be_repeated AND past.forgotten_version > coalesce(expected, 0) THEN
+				PERFORM quorum._register_report_forgotten(name, op);
 			END IF;
 			-- nothing is new, and a majority has it already: chosen
 			IF best IS NOT NULL AND special <> 'rewrite' AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
@@ -322,7 +346,9 @@ BEGIN
 				RAISE EXCEPTION USING ERRCODE = 'statement_completion_unknown',
 					MESSAGE = format('whether register "%s" was changed is unknown', name),
 					DETAIL = 'No majority of the voting members has answered.',
-					HINT = format('Repeat it with op => %L: it counts once.', op);
+					HINT = CASE WHEN expected IS NULL AND special <> 'delete'
+						THEN format('Repeat it by quorum.register_cas, with expected_version => %s and op => %L: it counts once.', doubt_version, op)
+						ELSE format('Repeat it with op => %L: it counts once.', op) END;
 			END IF;
 			RAISE object_not_in_prerequisite_state USING MESSAGE = 'no majority of the voting members answers',
 				DETAIL = 'Nothing was changed.';
@@ -374,13 +400,15 @@ BEGIN
 		WHERE version = config.version;
 		RETURN true;
 	ELSIF config.old_voters <> config.new_voters THEN
+		-- once a round of this version has succeeded, none of the former can add a register
+		PERFORM quorum._register_operate(' ', NULL, NULL, NULL, false, current_user);
 		answer := quorum._ask_acceptors('SELECT true, node_id, jsonb_agg(name) FROM quorum.register RIGHT JOIN quorum.status USING (node_id) GROUP BY node_id',
 			config.old_voters, config.new_voters);
 		IF NOT answer.granted THEN
 			RETURN false;
 		END IF;
-		-- a read under both sets; the name ' ' shows that majorities have applied this version
-		FOR name IN SELECT DISTINCT n FROM unnest(answer.states || jsonb '[" "]') s, jsonb_array_elements_text(s) n WHERE n IS NOT NULL LOOP
+		-- a read under both sets
+		FOR name IN SELECT DISTINCT n FROM unnest(answer.states) s, jsonb_array_elements_text(s) n WHERE n IS NOT NULL LOOP
 			PERFORM quorum._register_operate(name, NULL, NULL, NULL, false, current_user);
 		END LOOP;
 		UPDATE quorum.register_config SET version = version + 1, old_voters = new_voters WHERE version = config.version;
@@ -407,7 +435,7 @@ DECLARE
 BEGIN
 	-- Rows that only other members have are rare, and looked for once a minute.
 	IF NOT quorum._version_at_least('1.1') OR extract(second FROM now()) > 5 AND
-			NOT EXISTS (SELECT FROM quorum.register WHERE version = 0 AND quorum.hlc_physical(promised) < before) THEN
+			NOT EXISTS (SELECT FROM quorum.register WHERE version = 0 AND quorum._register_is_obsolete(promised, ops, before)) THEN
 		RETURN;
 	END IF;
 	answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_raise_floor(%L)', before), everyone, everyone);
@@ -446,7 +474,7 @@ CREATE FUNCTION quorum.register_cas(name text, expected_version bigint, new_valu
 AS 'MODULE_PATHNAME', 'quorum_register_cas' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.register_cas(text, bigint, jsonb, text) IS
 	'sets a register if it has the expected version, 0 to create it; returns what is there now. A repeated op '
-	'counts once';
+	'counts once, and returns its own value and version';
 
 -- false: there is none, or not of that version
 CREATE FUNCTION quorum.register_delete(name text, expected_version bigint DEFAULT NULL, op text DEFAULT NULL) RETURNS boolean

@@ -38,7 +38,7 @@ PG_FUNCTION_INFO_V1(quorum_query_self);
 
 #define ROUND_TIMEOUT_MS	1000
 
-/* The sets of node ids of which majorities have to say yes. */
+/* The node ids of the old voters, and of the new ones. */
 typedef struct Voters
 {
 	ArrayType  *sets[2];
@@ -72,6 +72,10 @@ is_in(ArrayType *set, int64 node_id)
 	return false;
 }
 
+/*
+ * It takes a majority of the new voters. Half of the old ones share a member
+ * with any majority of theirs; so one of two can be removed.
+ */
 static bool
 is_granted(const MemberAnswer *answers, int n, void *arg)
 {
@@ -79,13 +83,14 @@ is_granted(const MemberAnswer *answers, int n, void *arg)
 
 	for (int s = 0; s < lengthof(voters->sets); s++)
 	{
+		int			voting = ArrayGetNItems(ARR_NDIM(voters->sets[s]), ARR_DIMS(voters->sets[s]));
 		int			yes = 0;
 
 		for (int i = 0; i < n; i++)
 			if (acceptor_agreed(&answers[i]) &&
 				is_in(voters->sets[s], strtoll(member_value(answers[i].rows, 0, COLUMN_NODE_ID), NULL, 10)))
 				yes++;
-		if (yes <= ArrayGetNItems(ARR_NDIM(voters->sets[s]), ARR_DIMS(voters->sets[s])) / 2)
+		if (yes < (s == 0 ? (voting + 1) / 2 : voting / 2 + 1))
 			return false;
 	}
 	return true;

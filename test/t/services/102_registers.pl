@@ -26,6 +26,36 @@ is(get($three, 'a'), '{"on": true}|1', 'and read on another at once');
 is($three->safe_psql($db, q(SELECT * FROM quorum.register_cas('a', 0, '1'))), 'f|{"on": true}|1', 'compare and set: another version');
 is($three->safe_psql($db, q(SELECT * FROM quorum.register_cas('a', 1, '2', op => 'x'))), 't|2|2', 'compare and set');
 is($one->safe_psql($db, q(SELECT * FROM quorum.register_cas('a', 1, '2', op => 'x'))), 't|2|2', 'the same operation counts once');
+
+# an operation that is repeated late gets its own answer, or an error
+sub cas { return $two->safe_psql($db, "SELECT * FROM quorum.register_cas('late', $_[0], '$_[1]', op => '$_[2]')"); }
+is(cas(0, 1, 'first'), 't|1|1', 'a named operation');
+$one->safe_psql($db, q(SELECT quorum.register_set('late', to_jsonb(-i)) FROM generate_series(2, 70) i));
+is(cas(0, 1, 'first'), 't|1|1', 'returns its own value and version after many other writes');
+is(cas(1, 1, 'never'), 'f|-70|70', 'and another one is known not to have been applied');
+$c->fails_with($two, q(SELECT quorum.register_cas('late', 0, '5', op => 'first')), '22023', qr/another value/, 'its name is not for another value');
+$c->fails_with($two, q(SELECT quorum.register_cas('late', 1, '5', op => 'pg_1')), '40003', qr/too often/, 'an unnamed one is forgotten by then');
+# as if 255 more had followed
+my ($ops) = grep { length } map { $_->safe_psql($db, q(SELECT ops FROM quorum.register WHERE name = 'late' AND version = 70)) } $c->nodes;
+my $ballot = $two->safe_psql($db, 'SELECT quorum.hlc_now()');
+$_->safe_psql($db, qq(SELECT FROM quorum.register_config, quorum._register_accept('late', '$ballot', version, current_user, '0', 325,
+	'$ops' || (SELECT jsonb_agg(jsonb_build_array(i, true, 'op' || i, i, NULL)) FROM generate_series(71, 325) i)))) for $c->nodes;
+is(cas(0, 1, 'first'), 't|1|1', '256 named operations are remembered');
+is(cas(325, 2, 'last'), 't|2|326', 'one more');
+$c->fails_with($two, q(SELECT quorum.register_cas('late', 0, '1', op => 'first')), '40003', qr/"first".*unknown.*HINT/s, 'then the answer is an error');
+is(cas(1, 1, 'never'), 'f|2|326', 'but not for versions that no forgotten operation has made');
+is($two->safe_psql($db, q(SELECT quorum.register_delete('late', op => 'end'))), 't', 'it is deleted');
+$_->safe_psql($db, q(SELECT quorum._register_forget('{late}', now() + interval '1 min'))) for $c->nodes;
+is(cas(325, 2, 'last'), 't|2|326', 'its operations outlast the removal of deleted registers');
+
+# as version 1.0 has left it: versions 5 to 20
+$_->safe_psql($db, q(INSERT INTO quorum.register SELECT node_id, 'old', b, b, current_user, '0', 20,
+		(SELECT jsonb_object_agg('op' || i, i) FROM generate_series(5, 20) i)
+	FROM quorum.status, (VALUES ('2026-01-01'::timestamptz::quorum.hlc)) v(b))) for $c->nodes;
+is($two->safe_psql($db, q(SELECT quorum.register_set('old', '1'); SELECT * FROM quorum.register_cas('old', 4, '7', op => 'op5'))),
+	"21\nt|7|5", 'operations of version 1.0 are remembered');
+$c->fails_with($two, q(SELECT quorum.register_cas('old', 3, '7', op => 'op4')), '40003', qr/too often/, 'and so is that it has forgotten some');
+
 $c->fails_with($one, q(SELECT quorum.register_set('', '1')), '22023', qr/bytes/, 'a name is needed');
 
 # increments from all members at the same time: none lost, none twice
@@ -100,15 +130,28 @@ $c->settle;
 my $four = $c->add_node;
 $c->restart($four);
 $four->safe_psql($db, 'CREATE EXTENSION pg_quorum');
-$c->join_node($four, $near);
-$c->settle;
+$four->safe_psql($db, $c->join_sql($near));
 my $config = 'SELECT cardinality(new_voters), old_voters = new_voters FROM quorum.register_config';
-$c->comes_to_be($four, $config, '4|t', 'the new member counts as a voter of registers');
+is($four->safe_psql($db, $config), '4|t', 'when the join returns, the new member counts as a voter of registers');
 cmp_ok(scalar(grep { $_->safe_psql($db, q(SELECT value FROM quorum.registers WHERE name = 'on two')) eq '7' } $c->nodes), '>=', 3,
 	'a majority of the four has what two had');
 $near->safe_psql($db, sprintf q(SELECT quorum.remove_member('%s')), $leader->name);
 $c->remove_node($leader);
 $c->comes_to_be($four, $config, '3|t', 'a removed member does not');
 is(get($four, 'a'), '2|2', 'values stay');
+
+# a member is replaced, and another one dies at once
+my $five = $c->add_node(name => 'replacement', conf => sprintf "quorum.node_name = '%s'\n", $far->name);
+$c->kill9($far);
+$c->remove_node($far);
+$c->restart($five);
+$five->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+$five->safe_psql($db, $c->join_sql($near, replace => 1));
+$c->kill9($four);
+is($five->safe_psql($db, q(SELECT quorum.register_set('a', '3'))), 3, 'registers have followed the replacement');
+
+# down to one member, without a pause
+$near->safe_psql($db, join ';', map { sprintf q(SELECT quorum.remove_member('%s')), $_->name } $four, $far);
+is(get($near, 'a'), '3|3', 'and two removals in a row');
 
 done_testing();
