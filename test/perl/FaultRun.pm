@@ -735,6 +735,7 @@ my %SCRIPTS = (
 				END $f$));
 		},
 		client => qq(BEGIN; CALL fault_write((random() * 19)::int); CALL fault_write((20 + random() * 19)::int); COMMIT; SELECT pg_sleep(0.03);\n) x 5,
+		rising => 'SELECT array_agg(n ORDER BY id) FROM fault_cart WHERE id < 20',
 		gather => sub {
 			my ($c) = @_;
 			my $rows = join '', map { "$_\n" } grep { length } map { $_->safe_psql($DB, 'COPY fault_written TO STDOUT') } $c->nodes;
@@ -759,6 +760,30 @@ my %SCRIPTS = (
 	},
 );
 
+# One session after the other reads an array of numbers, and writes nothing that would flush the WAL.
+sub start_reader
+{
+	my ($node, $query, $file) = @_;
+
+	return IPC::Run::start([ 'sh', '-c', 'while [ -e "$2.running" ]; do psql -XqAt -d "$1" -c "$3" -c "$3" -c "$3"; sleep 0.02; done', 'sh',
+		$node->connstr($DB), $file, $query ], '>', "$file." . $node->name, '2>>', "$file.err");
+}
+
+sub read_that_fell
+{
+	my ($node, $file) = @_;
+	my @reads = split /\n/, slurp_file("$file." . $node->name);
+
+	return 'nothing was read' unless @reads;
+	for my $i (1 .. $#reads)
+	{
+		my ($before, $after) = map { [/\d+/g] } @reads[ $i - 1, $i ];
+
+		return "$reads[$i - 1], then $reads[$i]" if grep { ($after->[$_] // -1) < $before->[$_] } 0 .. $#$before;
+	}
+	return '';
+}
+
 sub run_script
 {
 	my ($self, %args) = @_;
@@ -776,6 +801,8 @@ sub run_script
 	append_to_file("$file.running", '');
 	my @clients = map { IPC::Run::start([ 'sh', '-c', 'while [ -e "$2.running" ]; do psql -XqAt -d "$1" -f "$2" || sleep 0.1; done', 'sh',
 		$_->connstr($DB), $file ], '>', '/dev/null', '2>>', "$file.err") } ($c->nodes) x 2;
+	my @watched = $workload->{rising} ? $c->nodes : ();
+	push @clients, map { start_reader($_, $workload->{rising}, $file) } @watched;
 	$args{faults} = $workload->{faults} if $workload->{faults} && "@{ $args{faults} }" eq 'all';
 	$self->torment(QuorumCluster::now() + $args{seconds}, $self->faults_named(@{ $args{faults} }));
 	$self->mend;
@@ -787,6 +814,7 @@ sub run_script
 	$workload->{gather}->($c) if $workload->{gather};
 	$c->comes_to_be($c->node(1), $workload->{ended}, 't', "$what: everything ends");
 	my $good = is($c->node(1)->safe_psql($DB, $workload->{wrong}), '', "$what: nothing wrong");
+	$good = is(read_that_fell($_, $file), '', "$what: the reads of ${\ $_->name} never go back") && $good for @watched;
 	$c->settle;
 	$good = $c->tables_equal($workload->{tables}, "$what: all servers agree") && $good;
 	for my $node (@{ $self->{joined} })

@@ -459,6 +459,7 @@ LANGUAGE sql SET search_path = pg_catalog, quorum, pg_temp AS $$
 $$;
 
 -- Afterwards: the source's log rows, with those of our changes on top that the source has not merged.
+-- Nor need it have merged the batches that sessions here have seen, so that is done at once.
 CREATE FUNCTION quorum._async_after_sync() RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, quorum, pg_temp AS $$
 	SELECT _async_rewind(table_id) FROM _async_tables;
@@ -472,4 +473,5 @@ LANGUAGE sql SET search_path = pg_catalog, quorum, pg_temp AS $$
 	INSERT INTO async_change SELECT * FROM async_own;
 	DELETE FROM async_own;
 	SELECT _async_replay(table_id) FROM _async_tables;
+	SELECT _async_merge_all();
 $$;

@@ -5,7 +5,9 @@
  *		tables and calls merge functions. Its steps are in src/features/async/76_async.sql.
  *
  * Each step is one transaction, and all state is in tables: an error or a crash
- * costs one attempt.
+ * costs one attempt. Each is flushed before it is visible: after a crash, rows
+ * that sessions have seen must not go back, nor may the number of a batch be
+ * given to other changes.
  *
  * In a deadlock with a session the merge must be the victim. Its
  * deadlock_timeout is the shorter one, and its lock_timeout ends a wait before
@@ -22,7 +24,6 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "access/xlog.h"
 #include "catalog/pg_type.h"
 #include "commands/vacuum.h"
 #include "executor/spi.h"
@@ -239,9 +240,6 @@ send_batch(bool *backlog)
 	count = run_step(run_query, "SELECT quorum._async_prepare_batch($1)", node_id());
 	if (count <= 0)
 		return 0;
-
-	/* After a crash the same number must not be given to other changes. */
-	XLogFlush(XactLastCommitEnd);
 	submitted_index = run_step(run_query, "SELECT quorum._async_submit(batch, coalesce(seen, 0), table_ids, changes) "
 							   "FROM quorum.async_sending WHERE node_id = $1", node_id());
 	if (submitted_index == NO_RESULT)
@@ -352,7 +350,6 @@ merge_worker_main(Datum arg)
 	static const char *const settings[][2] = {
 		{"deadlock_timeout", "10ms"},
 		{"lock_timeout", "100ms"},
-		{"synchronous_commit", "off"},
 		{"quorum.commit_timeout", "3s"},
 	};
 	int64		cleaned_us = node_monotonic_us();
