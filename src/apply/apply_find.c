@@ -29,6 +29,7 @@
 #include "access/xact.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_index.h"
+#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
@@ -54,7 +55,8 @@ is_same_value(const ApplyColumn *column, Datum sent, Datum here)
 	if (datum_image_eq(sent, here, column->typbyval, column->typlen))
 		return true;
 	if (column->form == VALUE_IN_MEMORY)
-		return false;
+		return (column->type == FLOAT4OID || column->type == FLOAT8OID) &&
+			value_is_nan(sent, column->typlen) && value_is_nan(here, column->typlen);
 	getTypeOutputInfo(column->type, &output, &varlena);
 	return strcmp(OidOutputFunctionCall(output, sent), OidOutputFunctionCall(output, here)) == 0;
 }

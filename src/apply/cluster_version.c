@@ -23,6 +23,7 @@
 #include "rows/capture.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "rows/tables.h"
 
 #define CATALOG_POLL_MS		200
 
@@ -31,11 +32,21 @@
 
 PG_FUNCTION_INFO_V1(quorum_version_raised);
 
+/* The entry that has raised the version is at or below this index. */
+static void
+publish_cluster_version(uint32 version, uint64 index)
+{
+	if (version == published_cluster_version())
+		return;
+	pg_atomic_write_u64(&node_shared->versions.cluster_index, index);
+	pg_write_barrier();
+	pg_atomic_write_u32(&node_shared->versions.cluster, version);
+}
+
 /* Publish the versions of catalog and cluster, as the database has them. */
 VersionVerdict
 cluster_version_read(void)
 {
-	NodeVersions *versions = &node_shared->versions;
 	VersionVerdict verdict;
 	uint32		cluster = PGQ_V1_0;
 
@@ -44,7 +55,7 @@ cluster_version_read(void)
 	if (verdict == VERSION_FITS && published_catalog_version() >= PGQ_V1_1)
 		cluster = version_parse(internal_sql_get_result("SELECT coalesce((TABLE quorum._version), '1.0')"));
 	jobworker_commit_xact();
-	pg_atomic_write_u32(&versions->cluster, cluster);
+	publish_cluster_version(cluster, node_applied_index());
 	return verdict;
 }
 
@@ -67,7 +78,7 @@ raise_when_agreed(void)
 		return;
 	due_us = now_us + AGREEMENT_US;
 	statement = log_command(LOG_RAISE_VERSION, "'" VERSION_FORMAT "'", VERSION_ARGS(version));
-	logentry_send_certified(statement, 0, PG_INT64_MAX);
+	logentry_send_certified(statement, 0, 0, PG_INT64_MAX);
 	pfree(statement);
 }
 
@@ -106,7 +117,8 @@ quorum_version_raised(PG_FUNCTION_ARGS)
 	char	   *version = text_to_cstring(PG_GETARG_TEXT_PP(0));
 
 	logentry_require_applying("_version_raised");
-	pg_atomic_write_u32(&node_shared->versions.cluster, version_parse(version));
+	publish_cluster_version(version_parse(version), node_known_commit_index());
+	tables_forget_caches();		/* layouts of asynchronous tables go by it */
 	ereport(LOG, (errmsg("pg_quorum: the cluster's version is now %s", version)));
 	PG_RETURN_VOID();
 }

@@ -107,10 +107,19 @@ identity_of(const ObjectAddress *object)
 	}
 }
 
+/* Only for text that no major quotes, and to meet the keys of version 1.0. */
 static uint64
 key_of(Oid class_id, const char *identity)
 {
 	return keys_mix(keys_seed(0, 'O') ^ class_id, hash_bytes_extended((const unsigned char *) identity, strlen(identity), 0));
+}
+
+static void
+add_identity(Oid class_id, const char *identity, bool exclusive, uint64 snapshot_index, uint32 origin)
+{
+	writeset_add_key(keys_mix(keys_seed(0, 'O') ^ class_id, keys_hash_name(identity, 0)), exclusive, snapshot_index, origin);
+	if (keys_meet_version_1_0(snapshot_index))
+		writeset_add_key(key_of(class_id, identity), exclusive, snapshot_index, origin);
 }
 
 static void
@@ -123,8 +132,8 @@ add_object(const ObjectAddress *object, bool exclusive, uint64 snapshot_index)
 	/* named by OIDs, which are each member's own; the table has a key */
 	if (strncmp(identity, "pg_toast.", 9) == 0)
 		return;
-	writeset_add_key(key_of(object->classId, identity), exclusive, snapshot_index,
-					 writeset_origin(object->objectId, object->classId, KEY_OBJECT));
+	add_identity(object->classId, identity, exclusive, snapshot_index,
+				 writeset_origin(object->objectId, object->classId, KEY_OBJECT));
 	pfree(identity);
 }
 
@@ -155,8 +164,8 @@ add_absent(Oid class_id, List *prefixes, const char *name, uint64 start_index)
 	ListCell   *lc;
 
 	foreach(lc, prefixes)
-		writeset_add_key(key_of(class_id, psprintf("%s%s", (char *) lfirst(lc), name)), false, start_index,
-						 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+		add_identity(class_id, psprintf("%s%s", (char *) lfirst(lc), name), false, start_index,
+					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
 }
 
 /* Schemas of the search path that do not exist, quoted. */

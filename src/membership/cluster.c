@@ -26,7 +26,7 @@
 #include "lib/format.h"
 #include "lib/internal_sql.h"
 #include "membership/tablesync.h"
-#include "node/remote/member_conn.h"
+#include "node/session.h"
 #include "node/shared_state.h"
 
 #define CLUSTER_REQUEST_TIMEOUT_MS	60000

@@ -7,8 +7,9 @@
  * Text: rows:h1h2, where h1 and h2 are sums, modulo 2^64, of two 64-bit hashes
  * of each row. A sum does not depend on the order of rows, so no sort is
  * needed; rows that are the same count as often as they occur. Columns
- * enter in their text form under fixed settings. Meant to find differences,
- * not to withstand forgery.
+ * enter in their text form under fixed settings, and names of objects without
+ * the quotes, on which majors disagree. Meant to find differences, not to
+ * withstand forgery.
  *
  * Ranges are given by their bounds, keys in text form, ascending as the
  * identity index has them: range i holds what is not below bound i - 1 and
@@ -41,6 +42,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "rows/capture.h"
 #include "lib/backend_util.h"
 #include "membership/table_digest.h"
 #include "membership/tablesync_guard.h"
@@ -155,7 +157,7 @@ range_of(const Ranges *ranges, TupleTableSlot *slot, const AttrMap *map)
 /* ---------- rows ---------- */
 
 static void
-digest_row(Digest *digest, TupleTableSlot *slot, const int *columns, FmgrInfo *outputs, int ncolumns)
+digest_row(Digest *digest, TupleTableSlot *slot, const int *columns, FmgrInfo *outputs, const bool *unquoted, int ncolumns)
 {
 	StringInfoData text;
 
@@ -171,6 +173,8 @@ digest_row(Digest *digest, TupleTableSlot *slot, const int *columns, FmgrInfo *o
 			continue;
 		}
 		value = OutputFunctionCall(&outputs[i], slot->tts_values[columns[i]]);
+		if (unquoted[i])
+			value = keys_without_quotes(value);
 		appendStringInfo(&text, "%zu:", strlen(value));
 		appendStringInfoString(&text, value);
 	}
@@ -186,6 +190,7 @@ digest_relation(Digest *digests, const Ranges *ranges, Relation rel, Relation ro
 	TupleDesc	desc = RelationGetDescr(root);
 	int		   *columns = palloc(sizeof(int) * Max(desc->natts, 1));
 	FmgrInfo   *outputs = palloc(sizeof(FmgrInfo) * Max(desc->natts, 1));
+	bool	   *unquoted = palloc(sizeof(bool) * Max(desc->natts, 1));
 	int			ncolumns = 0;
 	AttrMap    *map = compat_build_attrmap_by_name(RelationGetDescr(rel), desc);
 	TupleTableSlot *slot = table_slot_create(rel, NULL);
@@ -202,6 +207,7 @@ digest_relation(Digest *digests, const Ranges *ranges, Relation rel, Relation ro
 			continue;
 		getTypeOutputInfo(TupleDescAttr(desc, i)->atttypid, &output, &varlena);
 		fmgr_info(output, &outputs[ncolumns]);
+		unquoted[ncolumns] = keys_names_objects(TupleDescAttr(desc, i)->atttypid) && cluster_version_at_least(PGQ_V1_1);
 		columns[ncolumns++] = map->attnums[i] - 1;
 	}
 	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
@@ -210,7 +216,7 @@ digest_relation(Digest *digests, const Ranges *ranges, Relation rel, Relation ro
 
 		CHECK_FOR_INTERRUPTS();
 		digest_row(&digests[ranges->nbounds > 0 ? range_of(ranges, slot, map) : 0],
-				   slot, columns, outputs, ncolumns);
+				   slot, columns, outputs, unquoted, ncolumns);
 		MemoryContextSwitchTo(old);
 		MemoryContextReset(per_row);
 	}
@@ -227,6 +233,8 @@ digest_fix_settings(void)
 	set_nested_option("TimeZone", "UTC");
 	set_nested_option("extra_float_digits", "3");
 	set_nested_option("bytea_output", "hex");
+	if (cluster_version_at_least(PGQ_V1_1))
+		set_nested_option("lc_monetary", "C");
 }
 
 /* As seen by the current snapshot, partitions included. bounds may be NULL. */

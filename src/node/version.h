@@ -50,6 +50,7 @@ typedef struct NodeVersions
 	pg_atomic_uint32 verdict;	/* VersionVerdict */
 	pg_atomic_uint32 catalog;
 	pg_atomic_uint32 cluster;
+	pg_atomic_uint64 cluster_index; /* it had that version at this log index */
 	pg_atomic_uint32 cluster_is_stale;	/* a session wants it read again */
 } NodeVersions;
 
@@ -60,6 +61,9 @@ extern bool cluster_version_at_least(uint32 version);
 extern void cluster_version_require(uint32 version, const char *feature);
 
 extern bool catalog_version_at_least(uint32 version);
+
+/* Does not wait. May also be false for a few entries after the one that raised it. */
+extern bool cluster_had_version_at(uint32 version, uint64 index);
 
 /* ---------- the numbers ---------- */
 

@@ -70,6 +70,15 @@ cluster_version_at_least(uint32 version)
 	return published_cluster_version() >= version;
 }
 
+bool
+cluster_had_version_at(uint32 version, uint64 index)
+{
+	if (published_cluster_version() < version)
+		return false;
+	pg_read_barrier();
+	return index >= pg_atomic_read_u64(&node_shared->versions.cluster_index);
+}
+
 void
 cluster_version_require(uint32 version, const char *feature)
 {

@@ -4,7 +4,7 @@
  *		Log entries for internal statements; see internal_entry.h.
  *
  * The payload is a write set with one 'X' record, an empty role and at most
- * one key. A key whose snapshot index lies in the future is never refused.
+ * two keys. A key whose snapshot index lies in the future is never refused.
  *
  *-------------------------------------------------------------------------
  */
@@ -23,17 +23,19 @@
 
 /* key 0: none. */
 static void
-put_payload(StringInfo to, const char *statement, uint64 key, uint64 snapshot_index)
+put_payload(StringInfo to, const char *statement, uint64 key, uint64 former_key, uint64 snapshot_index)
 {
 	LogCommand	command = log_command_of(statement, strlen(statement), NULL);
+	uint64		ascending[] = {Min(key, former_key), Max(key, former_key)};
+	int			nkeys = key == 0 ? 0 : former_key == 0 || former_key == key ? 1 : 2;
 
 	if (command == LOG_NO_COMMAND)
 		elog(ERROR, "statement is no command of the log");
 	initStringInfo(to);
-	ws_put_header(to, log_command_stands_alone(command) ? WS_FLAG_ALONE : 0, key != 0 ? 1 : 0, snapshot_index);
-	if (key != 0)
+	ws_put_header(to, log_command_stands_alone(command) ? WS_FLAG_ALONE : 0, nkeys, snapshot_index);
+	for (int i = lengthof(ascending) - nkeys; i < lengthof(ascending); i++)
 	{
-		ws_put_fixed(to, key, 8);
+		ws_put_fixed(to, ascending[i], 8);
 		ws_put_fixed(to, 1, 4); /* at the header's index, exclusive */
 	}
 	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
@@ -80,20 +82,26 @@ propose(RaftXactId xact_id, const NodePart *parts, int nparts, uint32 handled, N
 	}
 }
 
-NodeVerdict
-logentry_propose(RaftXactId xact_id, const char *statement, uint64 key, uint64 snapshot_index,
-				 uint32 handled, NodeAnswer *answer)
+static NodeVerdict
+propose_statement(RaftXactId xact_id, const char *statement, uint64 key, uint64 former_key, uint64 snapshot_index,
+				  uint32 handled, NodeAnswer *answer)
 {
 	StringInfoData payload;
 	NodePart	part;
 
-	put_payload(&payload, statement, key, snapshot_index);
+	put_payload(&payload, statement, key, former_key, snapshot_index);
 	part.data = payload.data;
 	part.len = payload.len;
 	(void) propose(xact_id, &part, 1, handled, answer);
 	explicit_bzero(payload.data, payload.len);	/* it may hold a secret */
 	pfree(payload.data);
 	return answer->verdict;
+}
+
+NodeVerdict
+logentry_propose(RaftXactId xact_id, const char *statement, uint32 handled, NodeAnswer *answer)
+{
+	return propose_statement(xact_id, statement, 0, 0, 0, handled, answer);
 }
 
 void
@@ -116,28 +124,28 @@ logentry_submit_key(const char *statement, uint64 key)
 {
 	uint64		index;
 
-	(void) logentry_submit_certified(statement, key, PG_INT64_MAX, &index);
+	(void) logentry_submit_certified(statement, key, 0, PG_INT64_MAX, &index);
 	return index;
 }
 
 bool
-logentry_submit_certified(const char *statement, uint64 key, uint64 snapshot_index, uint64 *index)
+logentry_submit_certified(const char *statement, uint64 key, uint64 former_key, uint64 snapshot_index, uint64 *index)
 {
 	NodeAnswer	answer;
 
 	node_require_member();
-	(void) logentry_propose(node_next_xact_id(), statement, key, snapshot_index, VERDICT(NODE_REFUSED), &answer);
+	(void) propose_statement(node_next_xact_id(), statement, key, former_key, snapshot_index, VERDICT(NODE_REFUSED), &answer);
 	*index = answer.verdict == NODE_COMMITTED ? answer.index : answer.conflict_index;
 	return answer.verdict == NODE_COMMITTED;
 }
 
 void
-logentry_send_certified(const char *statement, uint64 key, uint64 snapshot_index)
+logentry_send_certified(const char *statement, uint64 key, uint64 former_key, uint64 snapshot_index)
 {
 	StringInfoData payload;
 	NodePart	part;
 
-	put_payload(&payload, statement, key, snapshot_index);
+	put_payload(&payload, statement, key, former_key, snapshot_index);
 	part.data = payload.data;
 	part.len = payload.len;
 	(void) node_send_off(node_next_xact_id(), &part, 1, SEND_PATIENCE_US);

@@ -11,9 +11,15 @@
  * Hashes must be the same on all members and consistent with the index's
  * equality, so we take the function from a hash operator family that contains
  * the index's equality operator. Values that are local OIDs (enums, regclass
- * and similar) are hashed in text form. If neither works, the column is left
- * out of the key (in a primary key, all rows share one), which causes false
- * conflicts but never misses one.
+ * and similar) are hashed in text form. If neither works, or members may
+ * disagree on the result (key_portable.c), the column is left out of the key,
+ * which causes false conflicts but never misses one.
+ *
+ * Version 1.0 takes any hash function, and knows an index by its deparsed
+ * definition. Until the cluster has version 1.1 a transaction has the keys of
+ * both versions, so that it meets those of either. Only a key whose snapshot
+ * index is above the entry that raised the version does without: from there on
+ * the leader takes no entry from a member of 1.0.
  *
  *-------------------------------------------------------------------------
  */
@@ -174,6 +180,20 @@ hash_function_of(Oid equality, FmgrInfo *function, MemoryContext context)
 	return method;
 }
 
+static List *
+expressions_in(Relation index)
+{
+	return (List *) keys_stored_node(index, Anum_pg_index_indexprs);
+}
+
+static List *
+predicate_in(Relation index)
+{
+	Node	   *predicate = keys_stored_node(index, Anum_pg_index_indpred);
+
+	return predicate ? list_make1(predicate) : NIL;
+}
+
 /* Not the type that the index stores, which differs for name and in GiST. */
 static Oid
 indexed_type(Relation rel, Relation index, int i)
@@ -185,7 +205,7 @@ indexed_type(Relation rel, Relation index, int i)
 		return TupleDescAttr(RelationGetDescr(rel), attnums[i] - 1)->atttypid;
 	for (int c = 0; c < i; c++)
 		nexpressions += attnums[c] == 0;
-	return exprType(list_nth(RelationGetIndexExpressions(index), nexpressions));
+	return exprType(list_nth(expressions_in(index), nexpressions));
 }
 
 /* The operator by which two values in column number `i` of an index collide, if any. */
@@ -206,26 +226,34 @@ collision_operator(Relation index, int i)
 	return get_opfamily_member(index->rd_opfamily[i], index->rd_opcintype[i], index->rd_opcintype[i], BTEqualStrategyNumber);
 }
 
-/* Column number `i` of an index. */
 static void
-plan_key_column(KeyColumn *column, Relation rel, Relation index, int i, MemoryContext context)
+plan_text_form(RelPlan *plan, KeyColumn *column, Oid type)
 {
-	Oid			type = indexed_type(rel, index, i);
-	HashMethod	contents = contents_method(type);
+	char		category = TypeCategory(getBaseType(type));
 	Oid			output;
 	bool		varlena;
 
+	getTypeOutputInfo(type, &output, &varlena);
+	fmgr_info_cxt(output, &column->function, plan->context);
+	column->method = !plan->as_in_1_0 && keys_names_objects(type) ? HASH_NAME : HASH_TEXT;
+	column->needs_settings = category != TYPCATEGORY_ENUM && category != TYPCATEGORY_STRING;
+}
+
+/* Column number `i` of an index. */
+static void
+plan_key_column(RelPlan *plan, KeyColumn *column, Relation rel, Relation index, int i)
+{
+	Oid			type = indexed_type(rel, index, i);
+	HashMethod	contents = contents_method(type);
+
+	get_typlenbyval(type, &column->typlen, &column->typbyval);
 	column->attnum = index->rd_index->indkey.values[i];
 	column->collation = index->rd_indcollation[i];
-	column->method = hash_function_of(collision_operator(index, i), &column->function, context);
+	column->method = hash_function_of(collision_operator(index, i), &column->function, plan->context);
 	if (column->method == HASH_NONE || contents == HASH_NONE)
 		column->method = HASH_NONE;
 	else if (contents == HASH_TEXT)
-	{
-		getTypeOutputInfo(type, &output, &varlena);
-		fmgr_info_cxt(output, &column->function, context);
-		column->method = HASH_TEXT;
-	}
+		plan_text_form(plan, column, type);
 
 	/*
 	 * the function of arrays, ranges and records fails if their elements have
@@ -234,6 +262,8 @@ plan_key_column(KeyColumn *column, Relation rel, Relation index, int i, MemoryCo
 	else if (get_typtype(index->rd_opcintype[i]) == TYPTYPE_PSEUDO &&
 			 !OidIsValid(lookup_type_cache(getBaseType(type), TYPECACHE_HASH_EXTENDED_PROC)->hash_extended_proc))
 		column->method = HASH_NONE;
+	if (!plan->as_in_1_0)
+		column->method = keys_portable_method(column, type, index, i);
 }
 
 /* ---------- columns ---------- */
@@ -306,21 +336,12 @@ keys_seed(uint32 table_id, char space)
 }
 
 int
-keys_fix_names(void)
+keys_fix_settings(void)
 {
 	int			nest_level = NewGUCNestLevel();
 
 	set_nested_option("search_path", SAFE_SEARCH_PATH);
 	set_nested_option("quote_all_identifiers", "off");
-	return nest_level;
-}
-
-/* The same for constants, too. */
-static int
-fix_deparse_settings(void)
-{
-	int			nest_level = keys_fix_names();
-
 	set_nested_option("bytea_output", "hex");
 	set_nested_option("DateStyle", "ISO, YMD");
 	set_nested_option("extra_float_digits", "3");
@@ -331,15 +352,12 @@ fix_deparse_settings(void)
 	return nest_level;
 }
 
-/*
- * Identify an index by its definition. Its OID differs between members, and
- * its name may.
- */
+/* Version 1.0 identifies an index by its definition. */
 static uint64
-index_seed(uint32 table_id, Relation index)
+deparsed_seed(uint32 table_id, Relation index)
 {
 	uint64		seed = keys_seed(table_id, index->rd_index->indisexclusion ? 'X' : 'U');
-	int			nest_level = fix_deparse_settings();
+	int			nest_level = keys_fix_settings();
 	char	   *columns = pg_get_indexdef_columns(RelationGetRelid(index), false);
 	bool		isnull;
 	Datum		predicate;
@@ -382,14 +400,14 @@ static void
 plan_unique(RelPlan *plan, Relation rel, Relation index)
 {
 	UniqueKey  *unique = &plan->uniques[plan->nuniques++];
-	List	   *expressions = RelationGetIndexExpressions(index);
-	List	   *predicate = RelationGetIndexPredicate(index);
+	List	   *expressions = expressions_in(index);
+	List	   *predicate = predicate_in(index);
 	List	   *attnums = NIL;
 	ListCell   *lc;
 	int			i = 0;
 
 	unique->indexid = RelationGetRelid(index);
-	unique->seed = index_seed(plan->table_id, index);
+	unique->seed = plan->as_in_1_0 ? deparsed_seed(plan->table_id, index) : keys_portable_seed(plan->table_id, rel, index);
 	unique->nulls_distinct = !index->rd_index->indnullsnotdistinct;
 	unique->computed = expressions != NIL || predicate != NIL;
 	unique->user_code = user_code_is_called(expressions) || user_code_is_called(predicate);
@@ -398,7 +416,7 @@ plan_unique(RelPlan *plan, Relation rel, Relation index)
 	unique->columns = palloc0(sizeof(KeyColumn) * unique->ncolumns);
 	for (i = 0; i < unique->ncolumns; i++)
 	{
-		plan_key_column(&unique->columns[i], rel, index, i, plan->context);
+		plan_key_column(plan, &unique->columns[i], rel, index, i);
 		if (unique->columns[i].method == HASH_NONE)
 			unique->inexact = true;
 		if (unique->columns[i].attnum > 0)
@@ -412,24 +430,42 @@ plan_unique(RelPlan *plan, Relation rel, Relation index)
 	foreach(lc, attnums)
 		unique->attnums[i++] = (AttrNumber) lfirst_int(lc);
 	list_free(attnums);
+
+	/* Such as those over two fields of one JSON column. */
+	for (UniqueKey *other = plan->uniques; other < unique && !plan->as_in_1_0; other++)
+		if (other->seed == unique->seed && unique->computed && !other->only_tried && !unique->only_tried)
+			other->inexact = unique->inexact = true;
 }
 
+/*
+ * If equal values of a column have no exact hash, a row is known by their text
+ * instead. The index then needs keys of its own against duplicates.
+ */
 static void
 plan_identity(RelPlan *plan, Relation rel, Relation index)
 {
+	bool		by_text = false;
+
 	plan->identity_index = RelationGetRelid(index);
 	plan->has_primary_key = index->rd_index->indisprimary;
 	plan->nidentity = IndexRelationGetNumberOfKeyAttributes(index);
 	plan->identity = palloc0(sizeof(KeyColumn) * plan->nidentity);
 	for (int i = 0; i < plan->nidentity; i++)
 	{
-		plan_key_column(&plan->identity[i], rel, index, i, plan->context);
-		if (plan->identity[i].method == HASH_NONE)
+		plan_key_column(plan, &plan->identity[i], rel, index, i);
+		if (plan->identity[i].method == HASH_NONE && plan->as_in_1_0)
 			plan->coarse = true;
+		else if (plan->identity[i].method == HASH_NONE || plan->identity[i].method == HASH_CITEXT)
+		{
+			plan_text_form(plan, &plan->identity[i], indexed_type(rel, index, i));
+			by_text = true;
+		}
 		for (int c = 0; c < plan->natts; c++)
 			if (plan->send[c].attnum == plan->identity[i].attnum)
 				plan->send[c].is_key = true;
 	}
+	if (by_text)
+		plan_unique(plan, rel, index);
 }
 
 /*
@@ -452,6 +488,10 @@ plan_whole_row(RelPlan *plan, Relation rel)
 		column->attnum = send->attnum;
 		column->method = send->form == VALUE_IN_MEMORY ? HASH_IMAGE : HASH_TEXT;
 		column->function = send->output;
+		column->typlen = send->typlen;
+		column->typbyval = send->typbyval;
+		if (!plan->as_in_1_0 && (getBaseType(send->type) == FLOAT4OID || getBaseType(send->type) == FLOAT8OID))
+			column->method = HASH_FLOAT_IMAGE;
 		plan->nidentity++;
 	}
 
@@ -504,8 +544,8 @@ plan_indexes(RelPlan *plan, Relation rel)
 			plan_identity(plan, rel, index);
 		else if (index->rd_index->indisready &&
 				 (index->rd_index->indisunique || index->rd_index->indisexclusion ||
-				  user_code_is_called(RelationGetIndexExpressions(index)) ||
-				  user_code_is_called(RelationGetIndexPredicate(index))))
+				  user_code_is_called(expressions_in(index)) ||
+				  user_code_is_called(predicate_in(index))))
 			plan_unique(plan, rel, index);
 		index_close(index, AccessShareLock);
 	}
@@ -544,9 +584,9 @@ plan_replicated(RelPlan *plan, Relation rel)
 		root = relation_open(root_id, AccessShareLock);
 
 	/*
-	 * Reading the definition of an index calls the immutable functions in it.
-	 * They need a snapshot, which COMMIT and LOCK TABLE lack; the latter must
-	 * not take the transaction's.
+	 * The definition of an index may be toasted, and its constants have users'
+	 * output functions. That needs a snapshot, which COMMIT and LOCK TABLE
+	 * lack; the latter must not take the transaction's.
 	 */
 	if (needs_snapshot)
 		PushCopiedSnapshot(GetCatalogSnapshot(RelationRelationId));
@@ -564,7 +604,6 @@ plan_replicated(RelPlan *plan, Relation rel)
 
 	if (root != rel)
 		relation_close(root, AccessShareLock);
-	plan->unique_origins = palloc0(sizeof(uint32) * Max(plan->nuniques, 1));
 	MemoryContextSwitchTo(old);
 }
 
@@ -674,6 +713,33 @@ keys_plan(Relation rel)
 	made.valid = true;
 	*plan = made;
 	return plan;
+}
+
+bool
+keys_meet_version_1_0(uint64 snapshot_index)
+{
+	return !cluster_had_version_at(PGQ_V1_1, snapshot_index);
+}
+
+RelPlan *
+keys_former_plan(RelPlan *plan, uint64 snapshot_index)
+{
+	if (plan->as_in_1_0 || !keys_meet_version_1_0(snapshot_index))
+		return NULL;
+	if (plan->former == NULL)
+	{
+		RelPlan    *former = MemoryContextAllocZero(plan->context, sizeof(RelPlan));
+		Relation	rel = relation_open(plan->relid, NoLock);
+
+		former->relid = plan->relid;
+		former->context = plan->context;
+		former->table_id = plan->table_id;
+		former->as_in_1_0 = true;
+		plan_replicated(former, rel);
+		relation_close(rel, NoLock);
+		plan->former = former;
+	}
+	return plan->former;
 }
 
 RelPlan *

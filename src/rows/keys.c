@@ -33,7 +33,7 @@
  *
  * Inexact keys
  * ------------
- *	Overlap cannot be hashed, nor can some types. The key of such an index value is made of
+ *	Overlap cannot be hashed, nor can some values (key_portable.c). The key of such an index value is made of
  *	the other columns (the room of a booking, but not its time), so it also stands for values
  *	that do not collide. The index itself tells them apart: the apply worker waits for a local
  *	transaction with a value that does (apply_index.c). So these keys take their snapshot index
@@ -83,7 +83,7 @@ enter_transaction(RelPlan *plan)
 	plan->estate = NULL;
 	for (int i = 0; i < plan->nuniques; i++)
 	{
-		plan->unique_origins[i] = 0;
+		memset(plan->uniques[i].origins, 0, sizeof(plan->uniques[i].origins));
 		plan->uniques[i].info = NULL;
 	}
 }
@@ -122,7 +122,38 @@ keys_add_table(RelPlan *plan, bool exclusive, uint64 snapshot_index)
 }
 
 static uint64
-hash_value(KeyColumn *column, Datum value, uint64 seed)
+hash_text_form(KeyColumn *column, Datum value, uint64 seed)
+{
+	int			nest_level = column->needs_settings ? keys_fix_settings() : 0;
+	char	   *text = OutputFunctionCall(&column->function, value);
+	uint64		hash;
+
+	if (nest_level != 0)
+		AtEOXact_GUC(true, nest_level);
+	if (column->method == HASH_NAME)
+		hash = keys_hash_name(text, seed);
+	else
+		hash = hash_bytes_extended((const unsigned char *) text, strlen(text), seed);
+	pfree(text);
+	return hash;
+}
+
+static uint64
+hash_image(const KeyColumn *column, Datum value)
+{
+	if (!column->typbyval)
+		return datum_image_hash(value, false, column->typlen);
+
+	/*
+	 * the upper bits of a short value depend on whether it was computed or
+	 * read
+	 */
+	return (uint64) value & (PG_UINT64_MAX >> (64 - 8 * column->typlen));
+}
+
+/* Sets *inexact if the hash also stands for other values. */
+static uint64
+hash_value(KeyColumn *column, Datum value, uint64 seed, bool *inexact)
 {
 	uint64		hash = 0;
 
@@ -136,17 +167,19 @@ hash_value(KeyColumn *column, Datum value, uint64 seed)
 			hash = DatumGetUInt32(FunctionCall1Coll(&column->function, column->collation, value));
 			break;
 		case HASH_TEXT:
-			{
-				int			nest_level = column->function.fn_oid == F_ENUM_OUT ? 0 : keys_fix_names();
-				char	   *text = OutputFunctionCall(&column->function, value);
-
-				if (nest_level != 0)
-					AtEOXact_GUC(true, nest_level);
-				hash = hash_bytes_extended((const unsigned char *) text, strlen(text), seed);
-				pfree(text);
-				break;
-			}
+		case HASH_NAME:
+			hash = hash_text_form(column, value, seed);
+			break;
 		case HASH_IMAGE:
+			hash = hash_image(column, value);
+			break;
+		case HASH_FLOAT_IMAGE:
+			hash = value_is_nan(value, column->typlen) ? PG_UINT64_MAX : hash_image(column, value);
+			break;
+		case HASH_CASE_MAPPED:
+		case HASH_CITEXT:
+			hash = keys_hash_case_mapped(value, column->method == HASH_CITEXT, seed, inexact);
+			break;
 		case HASH_NONE:
 			Assert(false);
 	}
@@ -154,36 +187,19 @@ hash_value(KeyColumn *column, Datum value, uint64 seed)
 }
 
 static uint64
-hash_image(Datum value, Form_pg_attribute att)
-{
-	if (!att->attbyval)
-		return datum_image_hash(value, false, att->attlen);
-
-	/*
-	 * the upper bits of a short value depend on whether it was computed or
-	 * read
-	 */
-	return (uint64) value & (PG_UINT64_MAX >> (64 - 8 * att->attlen));
-}
-
-static uint64
 identity_hash(RelPlan *plan, TupleTableSlot *slot)
 {
 	uint64		hash = UINT64CONST(0x70675f71756f7275);
+	bool		inexact = false;
 
 	for (int i = 0; i < plan->nidentity; i++)
 	{
 		bool		isnull;
 		Datum		value = slot_getattr(slot, plan->identity[i].attnum, &isnull);
-		Form_pg_attribute att = TupleDescAttr(slot->tts_tupleDescriptor, plan->identity[i].attnum - 1);
 
-		if (isnull)
-			hash = keys_mix(hash, 0);
-		else if (plan->identity[i].method == HASH_IMAGE)
-			hash = keys_mix(hash, hash_image(value, att));
-		else
-			hash = hash_value(&plan->identity[i], value, hash);
+		hash = isnull ? keys_mix(hash, 0) : hash_value(&plan->identity[i], value, hash, &inexact);
 	}
+	Assert(!inexact);
 	return hash;
 }
 
@@ -223,7 +239,10 @@ keys_add_lock(RelPlan *plan, TupleTableSlot *slot, LockTupleMode mode, uint64 sn
 	 * transaction
 	 */
 	uint64		table_key = plan->has_primary_key && !plan->coarse ? plan->lockers_key : plan->table_key;
+	RelPlan    *former = keys_former_plan(plan, snapshot_index);
 
+	if (former != NULL)
+		keys_add_lock(former, slot, mode, snapshot_index);
 	enter_transaction(plan);
 	switch (mode)
 	{
@@ -248,7 +267,11 @@ keys_row_name(RelPlan *plan, TupleTableSlot *row, char name[KEYS_ROW_NAME_LEN])
 	AttrNumber	column = plan->nidentity == 1 ? plan->identity[0].attnum : 0;
 	Datum		value = 0;
 	bool		isnull = true;
+	RelPlan    *former = keys_former_plan(plan, node_applied_index());
 
+	/* Where the two names of a row miss each other, certification does not. */
+	if (former != NULL)
+		plan = former;
 	if (plan->coarse || plan->keyless)
 	{
 		snprintf(name, KEYS_ROW_NAME_LEN, "%u", plan->table_id);
@@ -330,9 +353,15 @@ computed_values(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, Datum *v
 	return wanted;
 }
 
-/* The key's hash of this row; false: the row has no entry that could collide. */
+typedef struct UniqueValue
+{
+	uint64		hash;
+	bool		inexact;
+} UniqueValue;
+
+/* The key of this row; false: the row has no entry that could collide. */
 static bool
-unique_hash(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, uint64 *hash)
+unique_hash(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, UniqueValue *key)
 {
 	Datum		values[INDEX_MAX_KEYS];
 	bool		isnull[INDEX_MAX_KEYS];
@@ -346,17 +375,18 @@ unique_hash(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, uint64 *hash
 		for (int i = 0; i < unique->ncolumns; i++)
 			values[i] = slot_getattr(slot, unique->columns[i].attnum, &isnull[i]);
 
-	*hash = unique->seed;
+	key->hash = unique->seed;
+	key->inexact = unique->inexact;
 	for (int i = 0; i < unique->ncolumns; i++)
 	{
 		if (isnull[i])
 		{
 			if (unique->nulls_distinct)
 				return false;
-			*hash = keys_mix(*hash, 0);
+			key->hash = keys_mix(key->hash, 0);
 		}
 		else if (unique->columns[i].method != HASH_NONE)
-			*hash = hash_value(&unique->columns[i], values[i], *hash);
+			key->hash = hash_value(&unique->columns[i], values[i], key->hash, &key->inexact);
 	}
 	return true;
 }
@@ -389,19 +419,17 @@ same_images(TupleTableSlot *a, TupleTableSlot *b, const AttrNumber *attnums, int
 }
 
 static void
-add_unique_key(RelPlan *plan, int i, uint64 hash, uint64 snapshot_index)
+add_unique_key(RelPlan *plan, UniqueKey *unique, UniqueValue key, uint64 snapshot_index)
 {
-	UniqueKey  *unique = &plan->uniques[i];
-
-	writeset_add_key(hash, true, snapshot_index,
-					 keys_origin(&plan->unique_origins[i], plan->relid, unique->indexid,
-								 unique->inexact ? KEY_INEXACT : KEY_UNIQUE));
-	if (unique->inexact)
+	writeset_add_key(key.hash, true, snapshot_index,
+					 keys_origin(&unique->origins[key.inexact], plan->relid, unique->indexid,
+								 key.inexact ? KEY_INEXACT : KEY_UNIQUE));
+	if (key.inexact)
 	{
 		MemoryContext old = MemoryContextSwitchTo(writeset_context());
 
 		writeset_contents.queues = list_append_unique_oid(writeset_contents.queues,
-														  (uint32) (unique->seed + hash % QUEUES_PER_INDEX));
+														  (uint32) (unique->seed + key.hash % QUEUES_PER_INDEX));
 		MemoryContextSwitchTo(old);
 	}
 }
@@ -434,25 +462,27 @@ add_unique_keys(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 	for (int i = 0; i < plan->nuniques; i++)
 	{
 		UniqueKey  *unique = &plan->uniques[i];
-		uint64		old_hash = 0;
-		uint64		new_hash = 0;
+		UniqueValue old_key = {0};
+		UniqueValue new_key = {0};
 		bool		had = false;
 		bool		has = false;
 
+		if (unique->only_tried && plan->as_in_1_0)
+			continue;
 		if (old_row && new_row &&
 			same_images(old_row, new_row, unique->attnums, unique->nattnums))
 			continue;
 		if (old_row && !unique->only_tried)
-			had = unique_hash(plan, unique, old_row, &old_hash);
+			had = unique_hash(plan, unique, old_row, &old_key);
 		if (new_row)
-			has = unique_hash(plan, unique, new_row, &new_hash);
-		if (had && has && old_hash == new_hash && !unique->inexact)
+			has = unique_hash(plan, unique, new_row, &new_key);
+		if (had && has && old_key.hash == new_key.hash && !new_key.inexact)
 			continue;
 		/* Under an inexact key, only added values matter. */
-		if (had && !unique->inexact)
-			add_unique_key(plan, i, old_hash, snapshot_index);
+		if (had && !old_key.inexact)
+			add_unique_key(plan, unique, old_key, snapshot_index);
 		if (has)
-			add_unique_key(plan, i, new_hash, snapshot_index);
+			add_unique_key(plan, unique, new_key, snapshot_index);
 	}
 	forget_expressions(plan);
 }
@@ -475,6 +505,10 @@ keys_try_row(RelPlan *plan, TupleTableSlot *row)
 void
 keys_add_insert(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
 {
+	RelPlan    *former = keys_former_plan(plan, snapshot_index);
+
+	if (former != NULL)
+		keys_add_insert(former, row, snapshot_index);
 	enter_transaction(plan);
 
 	/*
@@ -492,6 +526,10 @@ keys_add_insert(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
 void
 keys_add_delete(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
 {
+	RelPlan    *former = keys_former_plan(plan, snapshot_index);
+
+	if (former != NULL)
+		keys_add_delete(former, row, snapshot_index);
 	enter_transaction(plan);
 	add_row_keys(plan, plan->table_key, row, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
 	if (plan->nuniques > 0)
@@ -504,7 +542,10 @@ keys_add_update(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 	bool		identity_changed = false;
 	bool		key_changed = !same_images(old_row, new_row,
 										   plan->key_attnums, plan->nkey_attnums);
+	RelPlan    *former = keys_former_plan(plan, snapshot_index);
 
+	if (former != NULL)
+		(void) keys_add_update(former, old_row, new_row, snapshot_index);
 	enter_transaction(plan);
 	if (key_changed)
 		for (int i = 0; i < plan->nidentity && !identity_changed; i++)

@@ -36,7 +36,11 @@ typedef enum HashMethod
 	HASH_EXTENDED,				/* the type's 64-bit function */
 	HASH_PLAIN,					/* its 32-bit one */
 	HASH_TEXT,					/* the text form: types whose value is an OID */
-	HASH_IMAGE					/* the bytes: columns of a table without a key */
+	HASH_NAME,					/* the same without quotes */
+	HASH_IMAGE,					/* the bytes: columns of a table without a key */
+	HASH_FLOAT_IMAGE,			/* the same, but there is only one NaN */
+	HASH_CASE_MAPPED,			/* the ASCII characters (key_portable.c) */
+	HASH_CITEXT					/* the same, of the lower case */
 } HashMethod;
 
 typedef struct KeyColumn
@@ -44,17 +48,20 @@ typedef struct KeyColumn
 	AttrNumber	attnum;			/* of the relation; 0 for an expression */
 	HashMethod	method;
 	Oid			collation;
-	FmgrInfo	function;		/* hash, or output for HASH_TEXT */
+	FmgrInfo	function;		/* hash, or output for the text form */
+	bool		needs_settings; /* ... which depends on them */
+	int16		typlen;
+	bool		typbyval;
 } KeyColumn;
 
-/* A further unique index or an exclusion constraint. */
+/* A unique index whose values the keys of rows do not cover, or an exclusion constraint. */
 typedef struct UniqueKey
 {
 	Oid			indexid;
 	uint64		seed;			/* names the table and the index on all
 								 * members */
 	bool		inexact;		/* some columns are left out of its keys
-								 * (HASH_NONE) */
+								 * (HASH_NONE), or its seed is another's too */
 	bool		nulls_distinct;
 	bool		computed;		/* has expressions or a predicate */
 	bool		user_code;		/* ... that call user-defined functions */
@@ -64,7 +71,10 @@ typedef struct UniqueKey
 	KeyColumn  *columns;
 	int			nattnums;		/* all columns that it references */
 	AttrNumber *attnums;
-	IndexInfo  *info;			/* computed only; per transaction */
+
+	/* per transaction */
+	IndexInfo  *info;			/* computed only */
+	uint32		origins[2];		/* of exact and of inexact keys */
 } UniqueKey;
 
 typedef struct SendColumn
@@ -91,6 +101,8 @@ typedef struct RelPlan
 	MemoryContext context;
 
 	/* the rest is for REL_REPLICATED only */
+	bool		as_in_1_0;		/* its keys are those of version 1.0 */
+	struct RelPlan *former;		/* such a plan of this table, once needed */
 	bool		no_late_changes;	/* checked by async_check_late_changes() */
 	uint32		table_id;
 	bool		is_leaf;		/* a partition */
@@ -123,7 +135,6 @@ typedef struct RelPlan
 	uint32		table_origin;
 	uint32		row_origin;
 	uint32		identity_origin;
-	uint32	   *unique_origins;
 	EState	   *estate;			/* for expressions and predicates */
 } RelPlan;
 
@@ -175,7 +186,17 @@ extern void keys_try_row(RelPlan *plan, TupleTableSlot *row);
 /* Of a transaction that will be proposed: waits for its place behind local ones with the same inexact keys. */
 extern void keys_before_commit(void);
 
-/* Do equal values of the type have one hash on all members? */
+/*
+ * Version 1.0 makes some keys differently. Must a key with this snapshot index
+ * be made in that way, too?
+ */
+extern bool keys_meet_version_1_0(uint64 snapshot_index);
+
+/* For names as PostgreSQL prints them: the same whichever of them it quotes. */
+extern char *keys_without_quotes(const char *name);
+extern uint64 keys_hash_name(const char *name, uint64 seed);
+
+/* Is the type free of OIDs, so that its hash function can be used on all members? */
 extern bool keys_hashes_alike(Oid type);
 
 /* table_check.c: raise an error if the table cannot be replicated. */

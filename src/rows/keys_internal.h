@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * keys_internal.h
- *		Declarations shared by keyplan.c, keys.c and table_check.c.
+ *		Declarations shared by keyplan.c, key_portable.c and keys.c.
  *
  *-------------------------------------------------------------------------
  */
@@ -10,7 +10,29 @@
 
 #include "postgres.h"
 
-/* Makes names of objects print alike in all sessions, until AtEOXact_GUC() with the result. */
-extern int	keys_fix_names(void);
+#include "rows/keys.h"
+
+/* Makes values and names print alike in all sessions, until AtEOXact_GUC() with the result. */
+extern int	keys_fix_settings(void);
+
+/* The plan for the keys of version 1.0, or NULL if they are not needed. */
+extern RelPlan *keys_former_plan(RelPlan *plan, uint64 snapshot_index);
+
+/* key_portable.c */
+
+/*
+ * The expressions or the predicate of an index as pg_index has them. The relcache
+ * simplifies them, which majors do differently, and which runs users' functions.
+ */
+extern Node *keys_stored_node(Relation index, AttrNumber column);
+
+/* Narrows the method that the catalogs give for column number `i` of an index. */
+extern HashMethod keys_portable_method(const KeyColumn *column, Oid type, Relation index, int i);
+
+/* Names the table and the index. Indexes with expressions may share one. */
+extern uint64 keys_portable_seed(uint32 table_id, Relation rel, Relation index);
+
+/* Sets *inexact if different texts can have this hash. */
+extern uint64 keys_hash_case_mapped(Datum value, bool to_lower, uint64 seed, bool *inexact);
 
 #endif							/* PGQ_KEYS_INTERNAL_H */

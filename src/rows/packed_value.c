@@ -23,6 +23,8 @@
  */
 #include "postgres.h"
 
+#include <math.h>
+
 #include "access/htup_details.h"
 #include "access/transam.h"
 #include "catalog/pg_type.h"
@@ -59,6 +61,12 @@ value_is_object_name(Oid type)
 		default:
 			return false;
 	}
+}
+
+bool
+value_is_nan(Datum value, int16 typlen)
+{
+	return typlen == sizeof(float4) ? isnan(DatumGetFloat4(value)) : isnan(DatumGetFloat8(value));
 }
 
 ValueForm

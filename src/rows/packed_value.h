@@ -30,6 +30,9 @@ extern ValueForm value_form(Oid type);
 /* regclass and similar types, aclitem: the value is or holds an OID, and its text is a name. */
 extern bool value_is_object_name(Oid type);
 
+/* Of a float4 or float8. The sign of a computed NaN depends on the processor. */
+extern bool value_is_nan(Datum value, int16 typlen);
+
 /* Any type. The second: ERROR if the bytes do not suit it. */
 extern void value_pack(StringInfo to, Oid type, Datum value);
 extern Datum value_unpack(StringInfo from, Oid type);

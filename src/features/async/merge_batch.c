@@ -494,6 +494,7 @@ merge_table_changes(MergeEntry *entry, AsyncChange *changes, int count, LOCKMODE
 		return false;
 	for (int i = 0; i < count; i++)
 	{
+		changes[i].key = merge_table_own_key(table, changes[i].key);
 		if (i == 0 || strcmp(changes[i].key, changes[i - 1].key) != 0)
 			rows[nrows++] = (RowChanges)
 		{

@@ -47,6 +47,12 @@ typedef struct ChangeConversion
 	MergeChange *to;
 } ChangeConversion;
 
+typedef struct KeyConversion
+{
+	MergeTable *table;
+	const char *key;
+} KeyConversion;
+
 /*
  * Other members may have been faster, and have the row. Going on is safe only
  * once the log says that this member may differ; without a quorum we throw, and
@@ -249,7 +255,7 @@ merge_table_decode(MergeTable *table, const AsyncChange *from, MergeChange *to)
 	to->timestamp = from->timestamp;
 	/* Synchronous writes leave no timestamps. */
 	to->stale = !table->asynchronous || hlc_compare(from->timestamp, table->since) < 0;
-	if (from->schema != table->layout->schema)
+	if (from->schema != table->layout->schema || table->layout->names_objects)
 	{
 		ChangeConversion conversion = {table, from, to};
 
@@ -257,6 +263,31 @@ merge_table_decode(MergeTable *table, const AsyncChange *from, MergeChange *to)
 	}
 	read_change(table, from, to, NULL);
 	return NULL;
+}
+
+static void
+convert_key(void *arg)
+{
+	KeyConversion *conversion = arg;
+	MergeTable *table = conversion->table;
+	const char *rest = conversion->key;
+	MergeValues values = palloc0_array(const char *, table->layout->ncolumns);
+
+	for (int k = 0; k < table->layout->nkeys; k++)
+		if ((values[table->layout->keys[k]] = row_image_next_key_value(&rest)) == NULL)
+			return;
+	if (*rest == '\0')
+		conversion->key = row_image_key(table->layout, row_image_values(table->layout, form_row(table, values, NULL)));
+}
+
+const char *
+merge_table_own_key(MergeTable *table, const char *key)
+{
+	KeyConversion conversion = {table, key};
+
+	if (table->layout->names_objects && merge_try(table, convert_key, &conversion) == NULL)
+		return conversion.key;
+	return key;
 }
 
 /* ---------- the heap ---------- */

@@ -25,6 +25,8 @@
 #include "features/async/row_image.h"
 #include "compat.h"
 #include "lib/backend_util.h"
+#include "node/session.h"
+#include "rows/keys.h"
 
 typedef struct TextForm
 {
@@ -112,6 +114,7 @@ row_image_layout(Relation rel)
 	TupleDesc	desc = RelationGetDescr(rel);
 	ImageLayout *layout = palloc0(offsetof(ImageLayout, columns) + desc->natts * sizeof(ImageColumn));
 	int			nest_level = NewGUCNestLevel();
+	bool		is_portable = published_cluster_version() >= PGQ_V1_1;
 
 	row_image_fix_settings();	/* for the names of types */
 	for (int i = 0; i < desc->natts; i++)
@@ -120,6 +123,7 @@ row_image_layout(Relation rel)
 		ImageColumn *column;
 		Oid			output;
 		bool		varlena;
+		char	   *type;
 
 		if (att->attisdropped || att->attgenerated)
 			continue;
@@ -130,7 +134,11 @@ row_image_layout(Relation rel)
 		fmgr_info(output, &column->output);
 		layout->needs_settings |= type_needs_settings(att->atttypid);
 		layout->schema = hash_text(layout->schema + att->attnotnull, column->name);
-		layout->schema = hash_text(layout->schema, format_type_with_typemod(att->atttypid, att->atttypmod));
+		layout->names_objects |= is_portable && keys_names_objects(att->atttypid);
+
+		/* A change whose hash is of the other version is merely validated again. */
+		type = format_type_with_typemod(att->atttypid, att->atttypmod);
+		layout->schema = hash_text(layout->schema, is_portable ? keys_without_quotes(type) : type);
 	}
 	/* The relcache sorts them by name. */
 	for (int i = 0; desc->constr && i < desc->constr->num_check; i++)

@@ -37,6 +37,8 @@ typedef struct ImageLayout
 								 * all members */
 	bool		needs_settings; /* text may depend on search_path or
 								 * lc_monetary */
+	bool		names_objects;	/* text may be quoted otherwise by another
+								 * major */
 	int			nkeys;
 	int			keys[INDEX_MAX_KEYS];	/* indexes into columns */
 	int			ncolumns;

@@ -152,7 +152,7 @@ token_key_make(void)
 	if (have != NULL || !node_is_member() || !OidIsValid(find_table()))
 		return have;
 	statement = new_key_command();
-	if (logentry_propose(node_next_xact_id(), statement, 0, 0, ANY_VERDICT, &answer) == NODE_COMMITTED)
+	if (logentry_propose(node_next_xact_id(), statement, ANY_VERDICT, &answer) == NODE_COMMITTED)
 		(void) node_wait_applied(answer.index, node_monotonic_us() + MAKE_PATIENCE_US);
 	explicit_bzero(statement, strlen(statement));
 	CHECK_FOR_INTERRUPTS();

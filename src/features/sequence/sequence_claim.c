@@ -186,6 +186,15 @@ committed_name_of(Relation rel)
 static uint64
 key_of(const char *name)
 {
+	return keys_mix(keys_seed(0, 'N'), keys_hash_name(name, 0));
+}
+
+/* The same as version 1.0 makes it, with the quotes; 0 if that is not needed. */
+static uint64
+former_key_of(const char *name, uint64 snapshot_index)
+{
+	if (!keys_meet_version_1_0(snapshot_index))
+		return 0;
 	return keys_mix(keys_seed(0, 'N'), hash_bytes_extended((const unsigned char *) name, strlen(name), 0));
 }
 
@@ -224,9 +233,9 @@ sequence_claim_one(Relation rel, bool wait, uint64 *index)
 							quote_literal_cstr(name), node_id(), node_incarnation(),
 							block.first, block.increment, block.count);
 	if (wait)
-		return logentry_submit_certified(statement, key_of(name), snapshot_index, index);
+		return logentry_submit_certified(statement, key_of(name), former_key_of(name, snapshot_index), snapshot_index, index);
 	sequence_blocks_note_ahead(RelationGetRelid(rel));
-	logentry_send_certified(statement, key_of(name), snapshot_index);
+	logentry_send_certified(statement, key_of(name), former_key_of(name, snapshot_index), snapshot_index);
 	return false;
 }
 
@@ -284,8 +293,11 @@ void
 sequence_set(Relation rel, int64 value, bool is_called)
 {
 	char	   *name = committed_name_of(rel);
+	uint64		index;
 
-	(void) node_wait_applied(logentry_submit_key(set_statement(name, value, is_called), key_of(name)), 0);
+	(void) logentry_submit_certified(set_statement(name, value, is_called), key_of(name),
+									 former_key_of(name, node_applied_index()), PG_INT64_MAX, &index);
+	(void) node_wait_applied(index, 0);
 }
 
 void
@@ -310,8 +322,14 @@ sequence_renew_storage(Relation rel)
 void
 sequence_add_key(Relation rel)
 {
-	writeset_add_key(key_of(committed_name_of(rel)), true, node_applied_index(),
-					 writeset_origin(RelationGetRelid(rel), RelationRelationId, KEY_OBJECT));
+	char	   *name = committed_name_of(rel);
+	uint64		snapshot_index = node_applied_index();
+	uint64		former_key = former_key_of(name, snapshot_index);
+	uint32		origin = writeset_origin(RelationGetRelid(rel), RelationRelationId, KEY_OBJECT);
+
+	writeset_add_key(key_of(name), true, snapshot_index, origin);
+	if (former_key != 0)
+		writeset_add_key(former_key, true, snapshot_index, origin);
 }
 
 void

@@ -6,6 +6,7 @@ use warnings;
 
 use Company;
 use File::Basename;
+use KeyCases;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -15,7 +16,9 @@ plan skip_all => 'run by test/tools/majors.sh (make check-upgrade)'
 
 my $db = $QuorumCluster::DB;
 my %path = map { my ($major, $bin) = split /=/; ($major => dirname($bin)) } split ' ', $ENV{PGQ_MAJORS};
-my $c = QuorumCluster->new(nodes => 3);
+my @init = (init => [ extra => [ '--encoding=UTF8', '--locale=C' ] ]);
+my $c = QuorumCluster->new(nodes => 0);
+$c->add_node(@init) for 1 .. 3;
 my @old = $c->nodes;
 my @tables = qw(load load_counter kinds person);
 
@@ -59,7 +62,7 @@ sub everybody_writes
 sub add_major
 {
 	my ($major, $name) = @_;
-	my $node = $c->add_node(name => $name, install_path => $path{$major});
+	my $node = $c->add_node(name => $name, install_path => $path{$major}, @init);
 
 	$c->restart($node);
 	$node->safe_psql($db, 'CREATE EXTENSION pg_quorum');
@@ -99,6 +102,17 @@ $c->wait_until('all majors update the same rows', sub { $c->acknowledged($load) 
 $c->stop_load($load);
 is($old[0]->safe_psql($db, 'SELECT sum(v) = (SELECT count(*) FROM load WHERE part = 1) FROM load_counter'), 't', 'no update is lost between majors');
 
+# ... also of values, indexes and names that they hash or print differently
+$c->settle;
+QuorumCluster::poll(sub { ($c->try_sql($old[0], "BEGIN; $KeyCases::SCHEMA; COMMIT"))[0] eq '' }) or die 'no schema for keys';
+my $keys = KeyCases::all_keys($c, $old[0]);
+for my $node (@new)
+{
+	is_deeply(KeyCases::all_keys($c, $node), $keys, $node->name . ' makes the same keys');
+	KeyCases::rows_conflict($c, @$_) for [ $old[0], $node ], [ $node, $old[0] ];
+	KeyCases::changes_merge($c, @$_) for [ $old[0], $node ], [ $node, $old[0] ];
+}
+
 # what an older member could not follow is refused on the newer one, before it is decided
 my ($last) = (sort { $b <=> $a } keys %path);
 my ($state, undef, $err) = change_schema($new[-1], $last >= 18 ?
@@ -107,7 +121,7 @@ my ($state, undef, $err) = change_schema($new[-1], $last >= 18 ?
 isnt($state, '', 'a statement that PostgreSQL 15 does not know is refused');
 like($err, qr/member "\w+" cannot execute/i, 'and says who cannot follow');
 
-my $older = $c->add_node(name => 'older');
+my $older = $c->add_node(name => 'older', @init);
 $c->restart($older);
 $c->fails_with($older, 'CREATE EXTENSION pg_quorum; ' . $c->join_sql($new[-1]), '0A000', qr/runs a newer PostgreSQL.*HINT/s,
 	'an old server cannot join through a new one');

@@ -6,6 +6,7 @@ use strict;
 use warnings;
 
 use File::Basename;
+use KeyCases;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -47,6 +48,7 @@ sub store_everything
 		CREATE TABLE filler (body text);
 		ALTER TABLE filler ALTER body SET STORAGE EXTERNAL;
 		CREATE TABLE visits (page text PRIMARY KEY, n int NOT NULL);
+		CREATE TABLE "Login" (id serial PRIMARY KEY, name text UNIQUE);
 		CREATE TABLE job (name text PRIMARY KEY, token bigint);
 		CREATE VIEW watch AS SELECT count(*) AS checks FROM quorum.health, quorum.members;
 		CREATE FUNCTION step(ctx jsonb) RETURNS jsonb LANGUAGE sql
@@ -168,6 +170,14 @@ sub upgrade
 	is($node->safe_psql($db, "SELECT count(*) FROM load WHERE run = $load->{run} AND part = 1"), keys %$ops, 'and none is missing');
 }
 
+# The second member inserts a name before it has seen that the first has committed it.
+sub duplicate_is_refused
+{
+	my ($commit, $second, $name, $what) = @_;
+
+	is((KeyCases::unseen($c, $commit, $second, qq(INSERT INTO "Login" VALUES (0, '$name'))))[0], '40001', $what);
+}
+
 # Keeps the member away until the others have cut their logs.
 sub force_table_sync
 {
@@ -243,6 +253,16 @@ sub rolling_upgrade
 	is($c->ask($one, 'SELECT bool_and(same) FROM quorum.verify()'), 't', 'members of both versions can be compared');
 	is($c->ask($one, 'SELECT quorum.cluster_version()'), $version, "the last member holds the cluster's version back");
 
+	for my $pair ([ $one, $three ], [ $three, $one ])
+	{
+		my ($first, $second) = @$pair;
+
+		duplicate_is_refused(sub { $first->safe_psql($db, qq(INSERT INTO "Login" (name) VALUES ('${\ $first->name}'))) },
+			$second, $first->name, 'the keys of both versions meet on ' . $second->name);
+	}
+	my $spanning = $c->session($one);
+	$spanning->query_safe(q(BEGIN; INSERT INTO "Login" (name) VALUES ('before')));
+
 	# A backup of the old version, for later.
 	$three->stop;
 	$c->copy_dir($three->data_dir, $three->basedir . '/saved');
@@ -251,6 +271,9 @@ sub rolling_upgrade
 	upgrade($three, $new_bin, 'the last member is upgraded');
 	is($c->ask($_, 'SELECT quorum.cluster_version()'), $current, "the cluster's version has risen on " . $_->name) for $c->nodes;
 	$c->comes_to_be($two, q(SELECT state FROM quorum.health WHERE check_name = 'versions'), 'ok', 'health agrees');
+	duplicate_is_refused(sub { is($c->error_of($spanning, 'COMMIT'), '', 'a transaction from before that commits') },
+		$two, 'before', 'and its keys meet those that are made now');
+	$spanning->quit;
 
 	$c->kill9($_) for $c->nodes;
 	$c->restart($c->nodes);

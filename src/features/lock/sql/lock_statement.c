@@ -38,7 +38,7 @@ quorum_submit_statement(PG_FUNCTION_ARGS)
 
 	lock_require_cluster();
 	xact_id = node_next_xact_id();
-	(void) logentry_propose(xact_id, sql, 0, 0, 0, &answer);
+	(void) logentry_propose(xact_id, sql, 0, &answer);
 	lock_wait_effect(answer.index);
 	PG_RETURN_TEXT_P(cstring_to_text(node_xact_id_out(xact_id)));
 }
