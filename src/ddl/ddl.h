@@ -34,6 +34,11 @@ extern void ddl_put_statement(const char *text, bool may_fail);
 extern void ddl_put_own_statement(const char *text);
 extern void ddl_put_own_statement_at(const char *text, CommandId command);
 
+/* utility.c: the ProcessUtility hook passes on all statements that are not ignored. */
+struct Utility;
+extern bool ddl_ignores(Node *stmt);
+extern void ddl_run_utility(struct Utility *u);
+
 /* Classification of a utility statement (ddl.c). */
 typedef enum DdlKind
 {
