@@ -74,6 +74,13 @@ typedef int ProcNumber;
 #define compat_proc_vxid(proc) \
 	((uint64) (uint32) compat_proc_backend(proc) << 32 | compat_proc_lxid(proc))
 
+/* Subcommands of ALTER TABLE that not every major has get numbers that none uses. */
+#if PG_VERSION_NUM < 170000
+#define AT_SetExpression (AT_ReAddStatistics + 1)
+#elif PG_VERSION_NUM >= 180000
+#define AT_CheckNotNull (AT_ReAddStatistics + 1)
+#endif
+
 /* 17: orstronger argument */
 #if PG_VERSION_NUM >= 170000
 #define compat_lock_held_by_me(tag, mode) LockHeldByMe(tag, mode, false)

@@ -10,19 +10,14 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
-#include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_type.h"
 #include "commands/sequence.h"
-#include "commands/tablespace.h"
 #include "commands/tablecmds.h"
 #include "commands/trigger.h"
 #include "executor/spi.h"
@@ -31,16 +26,12 @@
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
-#include "parser/parse_type.h"
-#include "storage/bufmgr.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
-#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
-#include "utils/syscache.h"
 #include "utils/varlena.h"
 
 #include "apply/apply.h"
@@ -56,7 +47,6 @@
 #include "lib/unreadable.h"
 #include "membership/tablesync.h"
 #include "rows/tables.h"
-#include "rows/schema_log.h"
 
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 
@@ -377,170 +367,6 @@ apply_statement(WsRecord *rec)
 	user_code_end(&saved);
 }
 
-/* ---------- what is decided already ---------- */
-
-static void
-adapt_tablespace(char **name)
-{
-	if (*name != NULL && !OidIsValid(get_tablespace_oid(*name, true)))
-		*name = NULL;
-}
-
-/* The origin has checked the rows; some that they refer to may follow in the same entry. */
-static void
-adapt_constraint(Node *node)
-{
-	Constraint *constraint = (Constraint *) node;
-
-	if (!IsA(node, Constraint))
-		return;
-	adapt_tablespace(&constraint->indexspace);
-	if ((constraint->contype == CONSTR_FOREIGN || constraint->contype == CONSTR_CHECK) &&
-		!constraint->skip_validation && apply_rows_are_checked)
-	{
-		constraint->skip_validation = true;
-		constraint->initially_valid = true;
-	}
-}
-
-/* False: it is no check constraint, or one that children do not inherit. */
-static bool
-mark_validated(Oid constraint)
-{
-	HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint));
-	Form_pg_constraint form = HeapTupleIsValid(tuple) ? (Form_pg_constraint) GETSTRUCT(tuple) : NULL;
-	Relation	catalog;
-
-	if (form == NULL || form->contype != CONSTRAINT_CHECK)
-		return false;
-	catalog = table_open(ConstraintRelationId, RowExclusiveLock);
-	form->convalidated = true;
-	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
-	if (OidIsValid(form->conrelid))
-		CacheInvalidateRelcacheByRelid(form->conrelid);
-	table_close(catalog, RowExclusiveLock);
-	CommandCounterIncrement();
-	return !form->connoinherit;
-}
-
-/* Before VALIDATE CONSTRAINT, which then finds nothing to do. */
-static void
-mark_table_validated(const RangeVar *table, const char *name)
-{
-	Oid			relid = RangeVarGetRelid(table, ShareUpdateExclusiveLock, false);
-	ListCell   *lc;
-
-	foreach(lc, find_all_inheritors(relid, ShareUpdateExclusiveLock, NULL))
-	{
-		if (!mark_validated(get_relation_constraint_oid(lfirst_oid(lc), name, true)))
-			break;
-	}
-}
-
-static Oid
-domain_of(const AlterDomainStmt *stmt)
-{
-	return typenameTypeId(NULL, makeTypeNameFromNameList(stmt->typeName));
-}
-
-static Constraint *
-added_domain_check(const AlterDomainStmt *stmt)
-{
-	return stmt->subtype == 'C' && castNode(Constraint, stmt->def)->contype == CONSTR_CHECK ? (Constraint *) stmt->def : NULL;
-}
-
-/* A check is added as NOT VALID, and marked by apply_statement_done(). False: nothing is left to do. */
-static bool
-adapt_domain(AlterDomainStmt *stmt)
-{
-	Constraint *check = added_domain_check(stmt);
-
-	if (stmt->subtype == 'V')
-		return !mark_validated(get_domain_constraint_oid(domain_of(stmt), stmt->name, false));
-	if (check == NULL)
-		return true;
-	check->skip_validation = true;
-	/* as PostgreSQL would */
-	if (check->conname == NULL)
-		check->conname = ChooseConstraintName(strVal(llast(stmt->typeName)), NULL, "check",
-											  GetSysCacheOid1(TYPEOID, Anum_pg_type_typnamespace, ObjectIdGetDatum(domain_of(stmt))),
-											  NIL);
-	return true;
-}
-
-void
-apply_statement_done(Node *stmt)
-{
-	Constraint *check = IsA(stmt, AlterDomainStmt) ? added_domain_check((AlterDomainStmt *) stmt) : NULL;
-
-	if (check != NULL && check->skip_validation && check->initially_valid)
-		(void) mark_validated(get_domain_constraint_oid(domain_of((AlterDomainStmt *) stmt), check->conname, false));
-}
-
-/* The origin has emptied it, or a trial is going to. Children may have defaults of their own. */
-static bool
-is_empty_without_children(Oid relid)
-{
-	bool		empty = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE || find_inheritance_children(relid, NoLock) == NIL;
-	ListCell   *lc;
-
-	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
-	{
-		Relation	rel = table_open(lfirst_oid(lc), NoLock);
-
-		if (rel->rd_rel->relkind == RELKIND_RELATION && !replication_in_trial())
-			empty &= RelationGetNumberOfBlocks(rel) == 0;
-		table_close(rel, NoLock);
-	}
-	return empty;
-}
-
-/* Will ADD COLUMN IF NOT EXISTS find the column, or may it? */
-static bool
-column_exists_before(Oid relid, const AlterTableStmt *stmt, const AlterTableCmd *add)
-{
-	const char *name = castNode(ColumnDef, add->def)->colname;
-
-	for (int i = 0; list_nth(stmt->cmds, i) != add; i++)
-	{
-		const AlterTableCmd *earlier = list_nth_node(AlterTableCmd, stmt->cmds, i);
-
-		if (earlier->subtype == AT_AddColumn && strcmp(castNode(ColumnDef, earlier->def)->colname, name) == 0)
-			return true;
-	}
-	return get_attnum(relid, name) != InvalidAttrNumber;
-}
-
-/*
- * ADD COLUMN evaluates a stable default even if there is no row, and that may need the origin's
- * session, or write. SET DEFAULT does not. Returns that command, having taken the default away, or NULL.
- */
-static AlterTableCmd *
-split_off_default(const AlterTableStmt *stmt, const AlterTableCmd *add)
-{
-	ColumnDef  *column = castNode(ColumnDef, add->def);
-	Oid			relid = RangeVarGetRelid(stmt->relation, AccessExclusiveLock, true);
-	ListCell   *lc;
-
-	if (!OidIsValid(relid) || (add->missing_ok && column_exists_before(relid, stmt, add)))
-		return NULL;
-	foreach(lc, column->constraints)
-	{
-		Constraint *constraint = lfirst_node(Constraint, lc);
-		AlterTableCmd *set;
-
-		if (constraint->contype != CONSTR_DEFAULT || !is_empty_without_children(relid))
-			continue;
-		set = makeNode(AlterTableCmd);
-		set->subtype = AT_ColumnDefault;
-		set->name = column->colname;
-		set->def = constraint->raw_expr;
-		column->constraints = foreach_delete_current(column->constraints, lc);
-		return set;
-	}
-	return NULL;
-}
-
 /*
  * Is this the query by which PostgreSQL looks for rows that violate a foreign key
  * (RI_Initial_Check)? VALIDATE, ATTACH, DETACH and ALTER COLUMN TYPE run it, and the rows
@@ -552,126 +378,4 @@ apply_skips_query(const char *text)
 	static const char start[] = "SELECT fk.\"";
 
 	return apply_rows_are_checked && text !=NULL && strncmp(text, start, sizeof(start) - 1) == 0;
-}
-
-static void
-adapt_alter(AlterTableStmt *stmt)
-{
-	ListCell   *lc;
-	ListCell   *constraint;
-	List	   *defaults = NIL;
-
-	foreach(lc, stmt->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-		AlterTableCmd *set;
-
-		if (command->subtype == AT_AddColumn && apply_rows_are_checked && (set = split_off_default(stmt, command)) != NULL)
-			defaults = lappend(defaults, set);
-		if (command->subtype == AT_AddConstraint)
-			adapt_constraint(command->def);
-		else if (command->subtype == AT_AddColumn)
-			foreach(constraint, ((ColumnDef *) command->def)->constraints)
-				adapt_constraint(lfirst(constraint));
-		else if (command->subtype == AT_ValidateConstraint && apply_rows_are_checked)
-			mark_table_validated(stmt->relation, command->name);
-		else if (command->subtype == AT_DetachPartition && tables_id_of_oid(RangeVarGetRelid(stmt->relation, NoLock, true)) != 0)
-			schema_log_note_release(RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, true));
-		else if (command->subtype == AT_SetTableSpace && !OidIsValid(get_tablespace_oid(command->name, true)))
-			stmt->cmds = foreach_delete_current(stmt->cmds, lc);
-	}
-
-	/*
-	 * they run after ADD COLUMN in any case, and so before a SET DEFAULT of
-	 * the user
-	 */
-	stmt->cmds = list_concat(defaults, stmt->cmds);
-}
-
-/* Our value may lie outside of new bounds. The table sync sets it afterwards, unless the sequence is this member's own. */
-static void
-adapt_stale_sequence(AlterSeqStmt *stmt)
-{
-	Oid			relid = RangeVarGetRelid(stmt->sequence, NoLock, true);
-	Oid			table;
-	int32		column;
-	bool		has_bounds = false;
-	ListCell   *lc;
-
-	if (!OidIsValid(relid) || get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT)
-		return;
-	foreach(lc, stmt->options)
-	{
-		const char *name = lfirst_node(DefElem, lc)->defname;
-
-		if (strcmp(name, "restart") == 0)
-			return;
-		has_bounds |= strcmp(name, "minvalue") == 0 || strcmp(name, "maxvalue") == 0 || strcmp(name, "as") == 0;
-	}
-	if ((sequenceIsOwned(relid, DEPENDENCY_AUTO, &table, &column) || sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &table, &column)) &&
-		tables_id_of_oid(table) == 0)
-		return;
-	if (has_bounds)
-		stmt->options = lappend(stmt->options, makeDefElem("restart", NULL, -1));
-}
-
-/*
- * A statement of the log as this member runs it: what the origin has checked is not checked
- * again, tablespaces that are not here are left out, and a materialized view is filled by
- * a REFRESH of its own.
- */
-PlannedStmt *
-apply_adapt_statement(PlannedStmt *pstmt)
-{
-	Node	   *stmt;
-
-	pstmt = copyObject(pstmt);
-	stmt = pstmt->utilityStmt;
-	switch (nodeTag(stmt))
-	{
-		case T_AlterTableStmt:
-			adapt_alter((AlterTableStmt *) stmt);
-			break;
-		case T_AlterDomainStmt:
-			if (apply_rows_are_checked && !adapt_domain((AlterDomainStmt *) stmt))
-				return NULL;
-			break;
-		case T_AlterSeqStmt:
-			if (schema_log_is_replaying())
-				adapt_stale_sequence((AlterSeqStmt *) stmt);
-			break;
-		case T_CreateStmt:
-			adapt_tablespace(&((CreateStmt *) stmt)->tablespacename);
-			break;
-		case T_IndexStmt:
-			adapt_tablespace(&((IndexStmt *) stmt)->tableSpace);
-			break;
-		case T_CreateTableAsStmt:
-			adapt_tablespace(&((CreateTableAsStmt *) stmt)->into->tableSpaceName);
-			((CreateTableAsStmt *) stmt)->into->skipData = true;
-			break;
-		default:
-			break;
-	}
-	return pstmt;
-}
-
-/*
- * PostgreSQL refuses to store "SET role" for a function, role or database under the restrictions
- * of apply_statement(). True if the statement may do that, and is safe without them.
- */
-bool
-apply_needs_no_restrictions(Node *stmt)
-{
-	ListCell   *lc;
-
-	if (!IsA(stmt, CreateFunctionStmt))
-		return IsA(stmt, AlterFunctionStmt) || IsA(stmt, AlterRoleSetStmt) || IsA(stmt, AlterDatabaseSetStmt);
-	/* the analysis of an expression can run constraints of domains */
-	foreach(lc, ((CreateFunctionStmt *) stmt)->parameters)
-	{
-		if (lfirst_node(FunctionParameter, lc)->defexpr != NULL)
-			return superuser();
-	}
-	return ((CreateFunctionStmt *) stmt)->sql_body == NULL || superuser();
 }

@@ -85,13 +85,6 @@ PG_FUNCTION_INFO_V1(quorum_do_index_job);
 
 /* ---------- where it was issued ---------- */
 
-bool
-indexjob_is(Node *stmt)
-{
-	return (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->concurrent) ||
-		(IsA(stmt, DropStmt) && ((DropStmt *) stmt)->concurrent);
-}
-
 static char *
 dependencies_of(Oid relid)
 {
@@ -392,13 +385,17 @@ indexjob_execute(const char *statement, ProcessUtilityContext context)
 	Oid			table;
 
 	if (IsA(stmt, IndexStmt))
-		stmt = (Node *) indexjob_transform((IndexStmt *) stmt, statement,
-										   indexjob_is(stmt) ? ShareUpdateExclusiveLock : ShareLock, &table);
+	{
+		IndexStmt  *index = (IndexStmt *) stmt;
+
+		ddl_adapt_tablespace(&index->tableSpace);
+		stmt = (Node *) indexjob_transform(index, statement, index->concurrent ? ShareUpdateExclusiveLock : ShareLock, &table);
+	}
 	pstmt->commandType = CMD_UTILITY;
 	pstmt->canSetTag = true;
 	pstmt->utilityStmt = stmt;
 	pstmt->stmt_location = -1;
-	ProcessUtility(apply_adapt_statement(pstmt), statement, false, context, NULL, NULL, None_Receiver, NULL);
+	ProcessUtility(pstmt, statement, false, context, NULL, NULL, None_Receiver, NULL);
 }
 
 /* As the client of a session would send it: on its own, outside a transaction. */

@@ -26,25 +26,12 @@ typedef struct IndexJob
 	char	   *depends_on;		/* as in quorum.index_job */
 } IndexJob;
 
-/* Is it one of those? */
-extern bool indexjob_is(Node *stmt);
-
 /* Before: refuses what cannot be done that way. After: add the job to the write set. */
 extern IndexJob *indexjob_before(Node *stmt);
 extern void indexjob_after(Node *stmt, IndexJob *job);
 
 /* The statement of the log that has the other members refresh a materialized view. */
 extern char *indexjob_refresh_call(Oid view, bool concurrent, bool skip_data);
-
-/*
- * The apply worker, before it runs a schema statement: finishes the jobs that the statement
- * needs, and returns what is to be run. Call indexjob_follow() with *objects after the statement.
- */
-extern PlannedStmt *indexjob_settle(PlannedStmt *pstmt, const char *query, char **objects);
-extern void indexjob_follow(const char *objects);
-
-/* The same in a session; returns the objects. */
-extern char *indexjob_settle_at_origin(Node *stmt, const char *query);
 
 /* Finishes the jobs of one table; a session must not have locked it yet. */
 extern void indexjob_finish_table(Oid relid);

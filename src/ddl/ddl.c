@@ -1,7 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * ddl.c
- *		Deciding which schema statements are replicated, and how.
+ *		A schema statement at its origin: the steps before and after it runs.
+ *
+ * What a step does for each kind of statement is in the table of ddl_ops.c.
  *
  * A statement first runs locally, inside its transaction. It is then appended
  * to the write set as text (ddl_text.c), with its role, search_path and
@@ -27,27 +29,16 @@
  */
 #include "postgres.h"
 
-#include "access/relation.h"
 #include "access/xact.h"
 #include "access/xlog.h"
-#include "catalog/catalog.h"
-#include "catalog/namespace.h"
-#include "catalog/partition.h"
-#include "catalog/pg_class.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
-#include "nodes/makefuncs.h"
-#include "parser/parser.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
-#include "utils/acl.h"
 #include "utils/builtins.h"
-#include "utils/lsyscache.h"
-#include "utils/rel.h"
 
 #include "apply/apply.h"
-#include "compat.h"
 #include "feature.h"
 #include "node/session.h"
 #include "rows/capture.h"
@@ -57,7 +48,6 @@
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/concurrent_index.h"
-#include "ddl/schema_commands.h"
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_execute_ddl);
@@ -67,332 +57,7 @@ int			ddl_utility_depth = 0;
 bool		ddl_forced = false;
 DdlPlan    *ddl_running = NULL;
 
-/* ---------- what travels ---------- */
-
-/* CLUSTER ... USING marks the index, which is a change of the schema. */
-static bool
-marks_index(const ClusterStmt *stmt)
-{
-	Oid			relid = stmt->indexname ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
-	Oid			index = OidIsValid(relid) ? get_relname_relid(stmt->indexname, get_rel_namespace(relid)) : InvalidOid;
-
-	return quorum_replicate_ddl != QUORUM_DDL_OFF && get_rel_relkind(index) == RELKIND_INDEX &&
-		get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE && !IsCatalogRelationOid(relid) && !get_index_isclustered(index);
-}
-
-static bool
-is_maintenance(Node *stmt)
-{
-	switch (nodeTag(stmt))
-	{
-		case T_ClusterStmt:
-			return !marks_index((ClusterStmt *) stmt);
-		case T_VacuumStmt:
-		case T_ReindexStmt:
-		case T_RefreshMatViewStmt:
-			return true;
-		default:
-			return false;
-	}
-}
-
-static bool
-is_this_database(const char *name)
-{
-	return strcmp(name, quorum_database) == 0;
-}
-
-/* name: looked at for databases only. */
-static bool
-is_local_object(ObjectType type, Node *name)
-{
-	return type == OBJECT_TABLESPACE || type == OBJECT_SUBSCRIPTION ||
-		(type == OBJECT_DATABASE && (name == NULL || !is_this_database(strVal(name))));
-}
-
-/*
- * Does this statement affect only this server: other databases, tablespaces,
- * configuration or subscriptions?
- */
-static bool
-is_local_statement(Node *stmt)
-{
-	switch (nodeTag(stmt))
-	{
-		case T_AlterDatabaseStmt:
-			return !is_this_database(((AlterDatabaseStmt *) stmt)->dbname);
-		case T_AlterDatabaseSetStmt:
-			return !is_this_database(((AlterDatabaseSetStmt *) stmt)->dbname);
-		case T_AlterRoleSetStmt:
-			return ((AlterRoleSetStmt *) stmt)->database && !is_this_database(((AlterRoleSetStmt *) stmt)->database);
-		case T_RenameStmt:
-			return is_local_object(((RenameStmt *) stmt)->renameType, NULL);
-		case T_AlterOwnerStmt:
-			return is_local_object(((AlterOwnerStmt *) stmt)->objectType, ((AlterOwnerStmt *) stmt)->object);
-		case T_GrantStmt:
-			return is_local_object(((GrantStmt *) stmt)->objtype, NULL) &&
-				(((GrantStmt *) stmt)->objtype != OBJECT_DATABASE ||
-				 !list_member(((GrantStmt *) stmt)->objects, makeString(quorum_database)));
-		case T_CommentStmt:
-			return is_local_object(((CommentStmt *) stmt)->objtype, ((CommentStmt *) stmt)->object);
-		case T_SecLabelStmt:
-			return is_local_object(((SecLabelStmt *) stmt)->objtype, ((SecLabelStmt *) stmt)->object);
-		case T_AlterExtensionStmt:
-			/* members are upgraded one by one */
-			return strcmp(((AlterExtensionStmt *) stmt)->extname, "pg_quorum") == 0;
-		case T_AlterDatabaseRefreshCollStmt:
-		case T_CreatedbStmt:
-		case T_DropdbStmt:
-		case T_CreateTableSpaceStmt:
-		case T_DropTableSpaceStmt:
-		case T_AlterTableSpaceOptionsStmt:
-		case T_AlterSystemStmt:
-		case T_CreateSubscriptionStmt:
-		case T_AlterSubscriptionStmt:
-		case T_DropSubscriptionStmt:
-		case T_LoadStmt:
-			return true;
-		default:
-			return false;
-	}
-}
-
-static void
-lock_tables(DdlPlan *plan)
-{
-	ddl_reach(plan, plan->pstmt->utilityStmt);
-	ddl_lock_acquire_reached(plan->pstmt->utilityStmt, plan->relids, plan->reached);
-}
-
-/* ---------- tables that change sides ---------- */
-
-/*
- * If privileges are missing we do nothing in advance, and let the statement
- * fail.
- */
-static bool
-is_ordinary(Oid relid)
-{
-	return OidIsValid(relid) && compat_owns_relation(relid, GetUserId()) && tables_id_of_oid(relid) == 0 && !newtables_will_be_replicated(relid) &&
-		get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT &&
-		(get_rel_relkind(relid) == RELKIND_RELATION || get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE);
-}
-
-/* The new table that has to become replicated now, since it gets a replicated partition. */
-static Oid
-root_that_joins(const RangeVar *parent, const RangeVar *partition)
-{
-	Oid			root = RangeVarGetRelid(parent, NoLock, true);
-	Oid			relid = RangeVarGetRelid(partition, NoLock, true);
-
-	if (get_rel_relkind(root) != RELKIND_PARTITIONED_TABLE || !OidIsValid(relid) || get_rel_relispartition(relid) ||
-		tables_id_of_oid(root) != 0 || tables_id_of_oid(relid) == 0)
-		return InvalidOid;
-	while (get_rel_relispartition(root))
-		root = get_partition_parent(root, true);
-	if (!newtables_will_be_replicated(root))
-		ddl_refuse(psprintf("replicated table \"%s\" cannot be a partition of \"%s\", which is not replicated",
-							partition->relname, parent->relname),
-				   "Add the partitioned table with quorum.add_table first.");
-	return root;
-}
-
-/* A table that the statement makes one of a replicated schema, or the child or root of a replicated table. */
-static Oid
-table_that_joins(Node *stmt)
-{
-	ListCell   *lc;
-	Oid			relid = InvalidOid;
-
-	if (IsA(stmt, AlterObjectSchemaStmt) && ((AlterObjectSchemaStmt *) stmt)->objectType == OBJECT_TABLE)
-	{
-		Oid			schema = get_namespace_oid(((AlterObjectSchemaStmt *) stmt)->newschema, true);
-
-		if (OidIsValid(schema) && schema_is_replicated(schema))
-			relid = RangeVarGetRelid(((AlterObjectSchemaStmt *) stmt)->relation, NoLock, true);
-	}
-	else if (IsA(stmt, AlterTableStmt))
-		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-		Oid			parent;
-
-		if (command->subtype == AT_AttachPartition)
-			return root_that_joins(((AlterTableStmt *) stmt)->relation, ((PartitionCmd *) command->def)->name);
-		if (command->subtype != AT_AddInherit)
-			continue;
-		parent = RangeVarGetRelid((RangeVar *) command->def, NoLock, true);
-		if (OidIsValid(parent) && tables_id_of_oid(parent) != 0)
-			relid = RangeVarGetRelid(((AlterTableStmt *) stmt)->relation, NoLock, true);
-	}
-	return is_ordinary(relid) ? relid : InvalidOid;
-}
-
-/*
- * Before: a table that becomes a partition of a replicated one brings the same rows
- * along on all members, and loses its own number to that of its root. What becomes unlogged is
- * replicated no more.
- */
-static void
-leave_as_tables(DdlPlan *plan, const AlterTableStmt *stmt)
-{
-	ListCell   *lc;
-
-	foreach(lc, stmt->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-		Oid			relid = InvalidOid;
-
-		if (command->subtype == AT_AttachPartition && IsA(command->def, PartitionCmd))
-		{
-			relid = RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, true);
-			if (OidIsValid(relid) && tables_id_of_oid(relid) != 0)
-				lock_tables(plan);	/* while it has its number */
-			else if (is_ordinary(relid) && table_command_rows_are_equal(relid))
-				table_command_add_replacing(relid);
-			else if (is_ordinary(relid) || (OidIsValid(relid) && newtables_will_be_replicated(relid)))
-				table_command_add(relid);
-		}
-		else if (command->subtype == AT_SetUnLogged)
-		{
-			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
-			/* PostgreSQL accepts it for a partitioned table, and does nothing */
-			if (get_rel_relkind(relid) != RELKIND_RELATION)
-				continue;
-			lock_tables(plan);
-			ereport(NOTICE,
-					(errmsg("table \"%s\" is not replicated any more, since it becomes unlogged", stmt->relation->relname)));
-		}
-		if (OidIsValid(relid) && compat_owns_relation(relid, GetUserId()) && tables_id_of_oid(relid) != 0)
-			table_command_remove(relid);
-	}
-}
-
-/* After: detached partitions and tables that are logged again may belong to a replicated schema. */
-static void
-note_eligible_tables(const AlterTableStmt *stmt, bool replicated)
-{
-	ListCell   *lc;
-
-	foreach(lc, stmt->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-		Oid			relid = InvalidOid;
-
-		if (replicated && command->subtype == AT_DetachPartition && IsA(command->def, PartitionCmd))
-		{
-			relid = RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, true);
-			if (OidIsValid(relid) && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE &&
-				schema_is_replicated(get_rel_namespace(relid)))
-				table_command_add_same(relid);
-		}
-		else if (command->subtype == AT_SetLogged || (replicated && command->subtype == AT_AddInherit))
-		{
-			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
-			if (OidIsValid(relid))
-				newtables_note(relid);
-			if (command->subtype == AT_SetLogged && newtables_will_be_replicated(relid) && !get_rel_relispartition(relid))
-				table_command_add_replacing(relid);
-		}
-	}
-}
-
-/* ---------- CONCURRENTLY ---------- */
-
-static bool
-is_unique_index(const DropStmt *stmt)
-{
-	Oid			relid = RangeVarGetRelid(makeRangeVarFromNameList(linitial(stmt->objects)), NoLock, true);
-	Relation	index;
-	bool		unique;
-
-	if (!OidIsValid(relid) || get_rel_relkind(relid) != RELKIND_INDEX)
-		return false;
-	index = relation_open(relid, AccessShareLock);
-	unique = index->rd_index->indisunique;
-	relation_close(index, AccessShareLock);
-	return unique;
-}
-
-/*
- * All members have to enforce a unique index, and to route rows to a partition,
- * from the same place in the log on. So do they any index of an asynchronous table, since
- * a merge rejects the rows that it cannot take. These run without that keyword, on every member.
- *
- * Returns PostgreSQL's name for the command if the keyword was removed, else NULL.
- */
-static const char *
-drop_concurrently(Node *stmt, bool asynchronous)
-{
-	ListCell   *lc;
-
-	if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->concurrent && (asynchronous || ((IndexStmt *) stmt)->unique))
-	{
-		((IndexStmt *) stmt)->concurrent = false;
-		return "CREATE INDEX CONCURRENTLY";
-	}
-	if (IsA(stmt, DropStmt) && ((DropStmt *) stmt)->concurrent && (asynchronous || is_unique_index((DropStmt *) stmt)))
-	{
-		((DropStmt *) stmt)->concurrent = false;
-		return "DROP INDEX CONCURRENTLY";
-	}
-	if (IsA(stmt, AlterTableStmt))
-		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-	{
-		PartitionCmd *command = (PartitionCmd *) lfirst_node(AlterTableCmd, lc)->def;
-
-		if (lfirst_node(AlterTableCmd, lc)->subtype != AT_DetachPartition || !command->concurrent)
-			continue;
-		command->concurrent = false;
-		return "ALTER TABLE ... DETACH CONCURRENTLY";
-	}
-	return NULL;
-}
-
-static void
-make_plain(DdlPlan *plan, bool is_top_level)
-{
-	PlannedStmt *copy = copyObject(plan->pstmt);
-	bool		asynchronous = plan->relids != NIL && tables_is_asynchronous_oid(linitial_oid(plan->relids));
-	const char *command = drop_concurrently(copy->utilityStmt, asynchronous);
-
-	if (command == NULL)
-		return;
-	PreventInTransactionBlock(is_top_level, command);
-	plan->pstmt = copy;
-	ereport(NOTICE,
-			(errmsg("%s runs without CONCURRENTLY, since all members have to change at the same place in the log", plan->tag),
-			 errdetail("Writers of the table wait until it is done.")));
-}
-
 /* ---------- before ---------- */
-
-/* Some of what is dropped may be temporary: their places in the list. */
-static List *
-find_temporary(const DropStmt *stmt)
-{
-	List	   *places = NIL;
-	ListCell   *lc;
-
-	switch (stmt->removeType)
-	{
-		case OBJECT_TABLE:
-		case OBJECT_VIEW:
-		case OBJECT_SEQUENCE:
-		case OBJECT_INDEX:
-			break;
-		default:
-			return NIL;
-	}
-	foreach(lc, stmt->objects)
-	{
-		Oid			relid = RangeVarGetRelid(makeRangeVarFromNameList(lfirst(lc)), NoLock, true);
-
-		if (OidIsValid(relid) && get_rel_persistence(relid) == RELPERSISTENCE_TEMP)
-			places = lappend_int(places, foreach_current_index(lc));
-	}
-	return places;
-}
 
 /* What the statements around this one have changed comes before what it changes. */
 static void
@@ -402,27 +67,20 @@ send_outer(DdlPlan *outer)
 		return;
 	send_outer(outer->outer);
 	/* a function of a default or a query runs in the middle of its statement */
-	if (outer->kind == DDL_REPLICATED && !outer->unfinished && !outer->calls_functions)
+	if (outer->route == DDL_REPLICATED && !outer->unfinished && !outer->calls_functions)
 		ddl_send(outer);
 }
 
 /*
- * Does this statement concern the other members, although it names no replicated
+ * Does a statement concern the other members, although it names no replicated
  * table? Then a member that cannot act must refuse it.
  */
 static bool
-is_for_cluster(Node *stmt)
+is_for_cluster(void)
 {
-	if (is_local_statement(stmt) || !node_in_cluster())
+	if ((!ddl_forced && quorum_replicate_ddl != QUORUM_DDL_ALL) || !node_in_cluster())
 		return false;
-	if (node_is_member())
-		return true;
-	if (IsA(stmt, DropStmt) && leave_drops_extension((DropStmt *) stmt))
-		return false;
-	/* It exists already; IF NOT EXISTS is what prepares any server for a join. */
-	if (IsA(stmt, CreateExtensionStmt) && strcmp(((CreateExtensionStmt *) stmt)->extname, "pg_quorum") == 0)
-		return false;
-	if (version_fits())
+	if (node_is_member() || version_fits())
 		return true;
 
 	/* A catalog of another version does not say what is replicated. */
@@ -432,145 +90,139 @@ is_for_cluster(Node *stmt)
 	return false;
 }
 
-void
-ddl_examine(PlannedStmt *pstmt, const char *query, bool is_top_level, DdlPlan *plan)
+/*
+ * Some statements have to take effect at one place in the log, and lose the keyword. So do all on
+ * an asynchronous table, since a merge rejects the rows that an index cannot take.
+ */
+static void
+make_plain(DdlPlan *plan, bool is_top_level)
 {
-	Node	   *stmt = pstmt->utilityStmt;
-	DdlSearch	search = {plan, 0, 0, 0};
-	bool		all = ddl_forced || quorum_replicate_ddl == QUORUM_DDL_ALL;
-	Oid			joins;
+	PlannedStmt *copy = copyObject(plan->pstmt);
+	bool		asynchronous = plan->relids != NIL && tables_is_asynchronous_oid(linitial_oid(plan->relids));
+	const char *command = plan->ops->make_plain(copy->utilityStmt, asynchronous);
 
-	memset(plan, 0, sizeof(*plan));
-	plan->pstmt = pstmt;
-	if (IsA(stmt, ExplainStmt))
-	{
-		/* EXPLAIN ANALYZE CREATE TABLE AS creates the table */
-		plan->pstmt = copyObject(pstmt);
-		stmt = castNode(Query, ((ExplainStmt *) plan->pstmt->utilityStmt)->query)->utilityStmt;
-		plan->pstmt->utilityStmt = stmt;
-		if (IsA(stmt, ExecuteStmt) && node_in_cluster())
-			ddl_refuse("EXPLAIN ANALYZE of a prepared SELECT INTO cannot be replicated",
-					   "Use EXPLAIN ANALYZE CREATE TABLE ... AS EXECUTE.");
-		if (!IsA(stmt, CreateTableAsStmt))
-			return;
-	}
-	plan->query = query;
-	plan->outer = ddl_running;
-	plan->depth = ddl_utility_depth;
-	ddlkeys_note_utility();
-	if (IsA(stmt, DropStmt))
-		leave_before_drop((DropStmt *) stmt);
+	if (command == NULL)
+		return;
+	PreventInTransactionBlock(is_top_level, command);
+	plan->pstmt = copy;
+	plan->stmt = copy->utilityStmt;
+	plan->route = DDL_REPLICATED;
+	ereport(NOTICE,
+			(errmsg("%s runs without CONCURRENTLY, since all members have to change at the same place in the log", plan->tag),
+			 errdetail("Writers of the table wait until it is done.")));
+}
 
-	/*
-	 * VACUUM marks pages all-visible only if their commits are flushed, and
-	 * ours are asynchronous
-	 */
-	if (IsA(stmt, VacuumStmt) && node_is_member())
-		(void) replorigin_get_progress(ordercommit_origin(), true);
-	if (is_maintenance(stmt))
-	{
-		plan->kind = DDL_MAINTENANCE;
-		plan->refreshes = IsA(stmt, RefreshMatViewStmt) && all && is_for_cluster(stmt);
-		if (plan->refreshes)
-			node_require_member();
-		return;
-	}
-	if (GetCommandLogLevel(stmt) != LOGSTMT_DDL)
-		return;
-	plan->tag = GetCommandTagName(CreateCommandTag(stmt));
-	if (node_in_cluster() && node_is_member() && !XactReadOnly)
-		plan->job_objects = indexjob_settle_at_origin(stmt, ddl_text_as_written(plan));
-	ddl_search(&search, stmt);
-	if (search.temporary > 0 && search.permanent == 0)
-		return;
+static void
+search(DdlPlan *plan)
+{
+	if (plan->ops->relation != 0)
+		ddl_search_name(plan, *(RangeVar **) ((char *) plan->stmt + plan->ops->relation));
+	DDL_STEP(plan, search);
+	plan->replicated |= OidIsValid(plan->joins);
+}
 
-	joins = node_is_member() ? table_that_joins(stmt) : InvalidOid;
-	if (OidIsValid(joins))
-		plan->replicated = true;
-	if (!plan->replicated && (!all || !is_for_cluster(stmt)))
+/*
+ * The way in which the statement reaches the other members. Its row knows what the text says;
+ * the relations that it names, the settings and this member's state decide the rest.
+ */
+static DdlRoute
+choose_route(DdlPlan *plan)
+{
+	DdlRoute	route = plan->route;
+
+	if (route == DDL_MAINTENANCE || route == DDL_REFRESH)
+		return route == DDL_REFRESH && is_for_cluster() ? DDL_REFRESH : DDL_MAINTENANCE;
+	if (plan->temporary > 0 && plan->permanent == 0)
+		return DDL_NONE;
+	if (!plan->replicated && (route == DDL_LOCAL || !is_for_cluster()))
 	{
 		if (ddl_forced)
 			ddl_refuse(psprintf("%s cannot be replicated", plan->tag),
 					   "Run it on each server separately.");
-		plan->kind = DDL_LOCAL;
-		ddl_check_statement(stmt, false);
-		mixed_local_ddl(plan->tag);
-		return;
+		return DDL_LOCAL;
 	}
-	if (plan->replicated && quorum_replicate_ddl == QUORUM_DDL_OFF && !ddl_forced)
+	Assert(route == DDL_REPLICATED || route == DDL_CONCURRENTLY);
+	if (quorum_replicate_ddl == QUORUM_DDL_OFF && !ddl_forced)
 		ddl_refuse(psprintf("%s on a replicated table must go through the cluster", plan->tag),
 				   "Use quorum.execute_ddl, or set quorum.replicate_ddl to \"all\".");
+	return route;
+}
 
-	node_require_member();
-	if (IsA(stmt, GrantStmt) && search.temporary > 0)
-		ddl_refuse(psprintf("%s on both temporary and permanent relations cannot be replicated", plan->tag),
-				   "Use a separate statement for the temporary ones.");
-	if (IsA(stmt, CreateFunctionStmt))
-		ddl_check_signature((CreateFunctionStmt *) stmt);
-	ddl_check_statement(stmt, plan->replicated);
-	make_plain(plan, is_top_level);
-	stmt = plan->pstmt->utilityStmt;
-	if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->unique && plan->relids != NIL &&
-		tables_is_asynchronous_oid(linitial_oid(plan->relids)))
-		ddl_refuse("an asynchronous table cannot have a unique index besides its primary key",
-				   "Make the table synchronous first.");
-	if (indexjob_is(stmt))
-	{
-		if (IsA(stmt, IndexStmt))
-			ddltrial_before_job(ddl_text(plan));
-		plan->job = indexjob_before(stmt);
-		plan->kind = DDL_CONCURRENTLY;
+static void
+lock_tables(DdlPlan *plan)
+{
+	if (plan->light || !ddl_is_permitted(plan))
 		return;
-	}
+	plan->rewound = features_lock_tables(plan->stmt, plan->relids, plan->lockmode);
+	ddl_lock_statement(plan);
+	/* a statement of an event trigger finds them rewound already */
+	for (DdlPlan *outer = plan->outer; outer != NULL; outer = outer->outer)
+		plan->rewound = list_difference_int(plan->rewound, outer->rewound);
+	FEATURES_CALL(rewind_tables, plan->rewound);
+}
+
+/* Before a statement that goes into the log. */
+static void
+begin_replicated(DdlPlan *plan)
+{
 	if (plan->replicated)
 		mixed_replicated_change();
 	send_outer(plan->outer);
-	if (OidIsValid(joins))
+	if (OidIsValid(plan->joins))
 	{
 		/* as a replicated table it is changed on all members */
-		table_command_add(joins);
-		ddl_search(&search, stmt);
+		table_command_add(plan->joins);
+		search(plan);
 	}
-	if (IsA(stmt, AlterTableStmt) && plan->replicated)
-		leave_as_tables(plan, (AlterTableStmt *) stmt);
-	if (!plan->light)
-	{
-		plan->rewound = features_lock_tables(stmt, plan->relids, ddl_statement_lock_mode(stmt));
-		lock_tables(plan);
-		/* a statement of an event trigger finds them rewound already */
-		for (DdlPlan *outer = plan->outer; outer != NULL; outer = outer->outer)
-			plan->rewound = list_difference_int(plan->rewound, outer->rewound);
-		FEATURES_CALL(rewind_tables, plan->rewound);
-	}
-	if (IsA(stmt, DropStmt))
-		plan->dropped_temporary = find_temporary((DropStmt *) stmt);
-	if (IsA(stmt, AlterTableStmt))
-		ddlrows_before(plan);
-	/* PostgreSQL may set skipData while it runs the statement */
-	plan->fills_view = IsA(stmt, CreateTableAsStmt) && ((CreateTableAsStmt *) stmt)->objtype == OBJECT_MATVIEW &&
-		!((CreateTableAsStmt *) stmt)->into->skipData;
+	Assert(list_length(plan->relids) == list_length(plan->table_ids));
+	DDL_STEP(plan, prepare);
+	lock_tables(plan);
+	DDL_STEP(plan, before);
 	ddlkeys_begin(plan);
 	plan->issuer = ddl_issuer_now();
 	plan->wal_end = XactLastRecEnd;
-	plan->kind = DDL_REPLICATED;
+}
+
+void
+ddl_examine(DdlPlan *plan, bool is_top_level)
+{
+	Assert(!replication_is_applying());
+	Assert(plan->route >= DDL_MAINTENANCE);
+	plan->outer = ddl_running;
+	plan->depth = ddl_utility_depth;
+	plan->tag = GetCommandTagName(CreateCommandTag(plan->stmt));
+	ddlkeys_note_utility();
+	if (plan->route != DDL_MAINTENANCE && plan->route != DDL_REFRESH)
+	{
+		if (node_in_cluster() && node_is_member() && !XactReadOnly)
+			plan->job_objects = indexjob_settle_at_origin(plan);
+		search(plan);
+	}
+
+	plan->route = choose_route(plan);
+	if (plan->route == DDL_NONE)
+		return;
+	if (plan->route > DDL_LOCAL)
+		node_require_member();
+	DDL_STEP(plan, check);
+	if (plan->route > DDL_LOCAL && plan->ops->make_plain != NULL)
+		make_plain(plan, is_top_level);
+
+	if (plan->route == DDL_MAINTENANCE)
+		DDL_STEP(plan, prepare);
+	else if (plan->route == DDL_LOCAL)
+		mixed_local_ddl(plan->tag);
+	else if (plan->route == DDL_REPLICATED)
+		begin_replicated(plan);
+	else if (plan->route == DDL_CONCURRENTLY)
+	{
+		if (IsA(plan->stmt, IndexStmt))
+			ddltrial_before_job(ddl_text(plan));
+		plan->job = indexjob_before(plan->stmt);
+	}
 }
 
 /* ---------- after ---------- */
-
-/*
- * Have the other members refresh a materialized view from their own tables.
- * They use a background worker, since it may take long.
- */
-static void
-send_refresh(const RangeVar *name, bool concurrent, bool skip_data)
-{
-	Oid			view = RangeVarGetRelid(name, NoLock, true);
-
-	if (!OidIsValid(view))
-		return;
-	keys_add_catalog(false);
-	ddl_put_own_statement(indexjob_refresh_call(view, concurrent, skip_data));
-}
 
 /* One that becomes replicated when the transaction commits. */
 static bool
@@ -589,7 +241,6 @@ names_new_table(const DdlPlan *plan)
 static void
 send_statement(DdlPlan *plan)
 {
-	Node	   *stmt = plan->pstmt->utilityStmt;
 	char	   *text;
 	ListCell   *id;
 	ListCell   *relid;
@@ -612,21 +263,19 @@ send_statement(DdlPlan *plan)
 	ddlrows_empty(plan);
 	ddl_put_statement(text, !plan->replicated && !names_new_table(plan));
 	ddlguard_forget_dropped_tables();
-	ddl_note_catalog(stmt);
+	ddl_note_catalog(plan->stmt);
 	ddlrows_fill(plan);
-	ddlrows_note_scans(plan);
-	if (plan->fills_view)
-		send_refresh(((CreateTableAsStmt *) stmt)->into->rel, false, false);
 	if (plan->replicated && OidIsValid(plan->made))
 		table_command_check_partitions(plan->made);
-	if (IsA(stmt, AlterTableStmt))
-		note_eligible_tables((AlterTableStmt *) stmt, plan->replicated);
+	DDL_STEP(plan, sent);
 }
 
 /* A statement that changed nothing (IF EXISTS, IF NOT EXISTS) has written nothing either. */
 void
 ddl_send(DdlPlan *plan)
 {
+	Assert(plan->route == DDL_REPLICATED);
+	Assert(plan->issuer != NULL);
 	if (plan->sent || XactLastRecEnd == plan->wal_end)
 		return;
 	plan->sent = true;
@@ -636,62 +285,33 @@ ddl_send(DdlPlan *plan)
 void
 ddl_done(DdlPlan *plan)
 {
-	if (plan->kind == DDL_CONCURRENTLY)
-		indexjob_after(plan->pstmt->utilityStmt, plan->job);
-	if (plan->kind == DDL_REPLICATED)
+	Assert(ddl_running == plan->outer);
+	Assert(!plan->unfinished);
+	if (plan->route == DDL_CONCURRENTLY)
+		indexjob_after(plan->stmt, plan->job);
+	if (plan->route == DDL_REPLICATED)
 	{
 		ddl_send(plan);
 		indexjob_follow(plan->job_objects);
-		FEATURES_CALL(schema_event, SCHEMA_CHANGE_SENT, plan->pstmt->utilityStmt);
+		FEATURES_CALL(schema_event, SCHEMA_CHANGE_SENT, plan->stmt);
 	}
-	if (plan->kind == DDL_LOCAL)
+	if (plan->route == DDL_LOCAL)
 	{
-		FEATURES_CALL(schema_event, SCHEMA_CHANGE_LOCAL, plan->pstmt->utilityStmt);
+		FEATURES_CALL(schema_event, SCHEMA_CHANGE_LOCAL, plan->stmt);
 		origin_note_local();
 	}
 	FEATURES_CALL(replay_tables, plan->rewound);
-	if (plan->refreshes)
-		send_refresh(((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->relation,
-					 ((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->concurrent,
-					 ((RefreshMatViewStmt *) plan->pstmt->utilityStmt)->skipData);
-}
-
-/* All triggers at once are the user's; ours stay as they are. */
-static void
-keep_own_triggers(const AlterTableStmt *stmt)
-{
-	ListCell   *lc;
-
-	foreach(lc, stmt->cmds)
-	{
-		switch (lfirst_node(AlterTableCmd, lc)->subtype)
-		{
-			case AT_EnableTrigAll:
-			case AT_EnableTrigUser:
-			case AT_DisableTrigAll:
-			case AT_DisableTrigUser:
-				table_command_enable_triggers(RangeVarGetRelid(stmt->relation, NoLock, true));
-				return;
-			default:
-				break;
-		}
-	}
+	if (plan->route == DDL_REFRESH)
+		DDL_STEP(plan, sent);
 }
 
 void
 ddl_note_catalog(Node *stmt)
 {
-	ListCell   *lc;
-
 	origin_note_replicated(stmt);
 	FEATURES_CALL(schema_event, SCHEMA_CHANGED, stmt);
-	if (IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_SCHEMA)
-		schema_renamed(((RenameStmt *) stmt)->subname, ((RenameStmt *) stmt)->newname);
-	else if (IsA(stmt, DropStmt) && ((DropStmt *) stmt)->removeType == OBJECT_SCHEMA)
-		foreach(lc, ((DropStmt *) stmt)->objects)
-			schema_dropped(strVal(lfirst(lc)));
-	else if (IsA(stmt, AlterTableStmt) && ((AlterTableStmt *) stmt)->objtype == OBJECT_TABLE)
-		keep_own_triggers((AlterTableStmt *) stmt);
+	if (ddl_ops(stmt)->done != NULL)
+		ddl_ops(stmt)->done(stmt);
 }
 
 /* ---------- execute_ddl ---------- */
@@ -719,7 +339,7 @@ quorum_execute_ddl(PG_FUNCTION_ARGS)
 	{
 		Node	   *stmt = lfirst_node(RawStmt, lc)->stmt;
 
-		if (GetCommandLogLevel(stmt) != LOGSTMT_DDL || is_maintenance(stmt))
+		if (GetCommandLogLevel(stmt) != LOGSTMT_DDL || ddl_route(stmt) == DDL_MAINTENANCE || ddl_route(stmt) == DDL_REFRESH)
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("%s is not a schema statement that can be replicated",

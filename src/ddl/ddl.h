@@ -39,80 +39,8 @@ struct Utility;
 extern bool ddl_ignores(Node *stmt);
 extern void ddl_run_utility(struct Utility *u);
 
-/* Classification of a utility statement (ddl.c). */
-typedef enum DdlKind
-{
-	DDL_NONE,					/* not DDL, or only on temporary objects */
-	DDL_LOCAL,					/* changes the schema of this server alone */
-	DDL_REPLICATED,				/* goes into the log */
-	DDL_CONCURRENTLY,			/* run by each member separately, outside a
-								 * transaction */
-	DDL_MAINTENANCE				/* touches replicated tables, changes nothing
-								 * (REINDEX ...) */
-} DdlKind;
-
-typedef struct DdlPlan
-{
-	DdlKind		kind;
-	const char *tag;			/* the command's name, for messages */
-	PlannedStmt *pstmt;
-	const char *query;
-	struct DdlPlan *outer;		/* the statement that runs this one */
-	struct DdlIssuer *issuer;	/* role and settings before it ran */
-	int			depth;			/* ddl_utility_depth while it runs */
-	bool		unfinished;		/* a ddl_command_start or table_rewrite
-								 * trigger runs */
-	bool		commits_next;	/* it is done, and was its whole transaction */
-	bool		sent;			/* its record is written */
-	XLogRecPtr	wal_end;		/* of this process, before it ran */
-
-	List	   *relids;			/* replicated tables it names, locked */
-	List	   *table_ids;		/* their numbers, in the same order */
-	List	   *reached;		/* others that it locks (ddl_reach.c) */
-	List	   *rewound;		/* ids of asynchronous tables (async_settle.c) */
-	List	   *named;			/* other permanent relations that it names */
-	List	   *missing_schemas;	/* of the search path, before it ran */
-	bool		replicated;		/* affects replicated tables or schemas */
-	bool		light;			/* does not touch rows or block writers */
-	struct IndexJob *job;		/* DDL_CONCURRENTLY */
-	char	   *job_objects;	/* for indexjob_follow() */
-	bool		refreshes;		/* a materialized view, on all members */
-	bool		fills_view;		/* CREATE MATERIALIZED VIEW with data */
-	List	   *dropped_temporary;	/* places in the list of what DROP names */
-	bool		copies_temporary;	/* CREATE TABLE (LIKE ...) */
-
-	/* from the object access hook, while it runs */
-	uint64		start_index;	/* snapshot index before it ran */
-	Oid			made;			/* the first relation that it created */
-	List	   *changed;		/* of ObjectAddress: created and altered */
-	bool		has_keys;
-	bool		had_permanent;	/* among what it has altered or dropped */
-	bool		calls_functions;	/* of users, or not immutable */
-
-	/* rows that it has computed (ddl_rows.c) */
-	bool		computes_rows;
-	List	   *computed;		/* replicated tables that have them */
-	List	   *scripted;		/* relations that the script of an extension
-								 * has changed */
-} DdlPlan;
-
-/*
- * Is this a dump's statement about our own triggers? Those are managed by the
- * extension, so it is ignored.
- */
-extern bool ddl_is_about_own_trigger(Node *stmt);
-
-/* Before it runs: refuses what cannot be replicated. */
-extern void ddl_examine(PlannedStmt *pstmt, const char *query, bool is_top_level, DdlPlan *plan);
-
-/* After a statement, on every member: update our own catalog. */
-extern void ddl_note_catalog(Node *stmt);
-
-/* After it ran: the record and its keys. */
-extern void ddl_done(DdlPlan *plan);
-
 /* The innermost statement that is running and goes into the log; NULL: none. */
-extern DdlPlan *ddl_running;
+extern struct DdlPlan *ddl_running;
 
 /*
  * Greater than 0 while a statement known to the cluster is running, in a
@@ -178,13 +106,7 @@ extern bool temp_conflict_resolve(const ErrorData *cause);
 extern bool apply_in_user_statement;
 extern void apply_truncate(WsRecord *rec, uint64 index);
 extern void apply_statement(WsRecord *rec);
-extern PlannedStmt *apply_adapt_statement(PlannedStmt *pstmt);	/* NULL: done */
-extern void apply_statement_done(Node *stmt);	/* as it was adapted */
 extern bool apply_skips_query(const char *text);
-extern bool apply_needs_no_restrictions(Node *stmt);
-
-/* Before TRUNCATE and LOCK TABLE: the DDL locks of all that they will lock. */
-extern void ddl_lock_for(Node *stmt);
 
 /* ---------- truncate.c ---------- */
 

@@ -14,8 +14,18 @@
 #include "nodes/parsenodes.h"
 
 #include "ddl/ddl.h"
+#include "ddl/ddl_ops.h"
 
 /* ---------- ddl.c ---------- */
+
+/* Before it runs: settles plan->route, refuses what cannot be replicated, and takes DDL locks. */
+extern void ddl_examine(DdlPlan *plan, bool is_top_level);
+
+/* After it ran: the record and its keys. */
+extern void ddl_done(DdlPlan *plan);
+
+/* After a statement, on every member: update our own catalog. */
+extern void ddl_note_catalog(Node *stmt);
 
 /* The record of a statement that has done its work, and its keys. Idempotent. */
 extern void ddl_send(DdlPlan *plan);
@@ -32,19 +42,21 @@ extern void ddl_as_issuer(DdlPlan *plan, void (*work) (DdlPlan *plan));
 
 /* ---------- ddl_search.c ---------- */
 
-/* What a statement names. */
-typedef struct DdlSearch
-{
-	DdlPlan    *plan;			/* gets the replicated tables */
-	int			others;			/* relations that are not replicated */
-	int			permanent;		/* of any kind, not temporary */
-	int			temporary;
-} DdlSearch;
+extern void ddl_search_relation(DdlPlan *plan, Oid relid);
+extern void ddl_search_name(DdlPlan *plan, const RangeVar *name);
+extern void ddl_search_names(DdlPlan *plan, List *names);
+extern void ddl_search_object(DdlPlan *plan, ObjectType type, Node *object);
+extern void ddl_search_schema(DdlPlan *plan, const char *name);
+extern void ddl_search_if_replicated(DdlPlan *plan, Oid relid);
+extern void ddl_search_type_users(DdlPlan *plan, Oid type);
 
-extern void ddl_search(DdlSearch *search, Node *stmt);
+/* ---------- ddl_lock.c ---------- */
 
-/* The tables that it locks besides those. */
-extern void ddl_reach(DdlPlan *plan, Node *stmt);
+/* May the current role run the statement, as far as the tables that it names are concerned? */
+extern bool ddl_is_permitted(const DdlPlan *plan);
+
+/* If so, ddl_lock_acquire() for those and for the tables that it reaches. Idempotent. */
+extern void ddl_lock_statement(DdlPlan *plan);
 
 /* ---------- ddl_reach.c: these add to plan->reached ---------- */
 
@@ -82,15 +94,13 @@ extern bool leave_drops_extension(const DropStmt *stmt);
 extern void leave_before_drop(const DropStmt *stmt);
 extern void leave_extension_dropped(Oid extension_id);
 
-/* ---------- ddl_check.c ---------- */
-
-extern void ddl_check_statement(Node *stmt, bool replicated);
-extern void ddl_check_signature(const CreateFunctionStmt *stmt);
+/* ---------- refusals ---------- */
 
 /* A foreign key leads from an ordinary table to this replicated one. */
 extern void ddl_warn_of_edge(const char *target);
 
-extern void ddl_refuse(const char *message, const char *hint);
+#define ddl_refuse(message, hint) \
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("%s", message), errhint("%s", hint)))
 
 /* ---------- ddl_text.c ---------- */
 
@@ -100,6 +110,9 @@ extern void ddl_refuse(const char *message, const char *hint);
  */
 extern char *ddl_text(const DdlPlan *plan);
 extern char *ddl_text_as_written(const DdlPlan *plan);
+extern int	ddl_text_range(const DdlPlan *plan, int *len);
+extern char *ddl_text_with_current_value(char *text, int offset, const VariableSetStmt *set);
+extern char *ddl_text_with_bound(const DdlPlan *plan, Oid partition, const PartitionBoundSpec *bound);
 
 /* ---------- ddl_keys.c ---------- */
 
@@ -107,16 +120,20 @@ extern void ddlkeys_begin(DdlPlan *plan);
 extern void ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id, int sub_id);
 extern bool ddlkeys_only_temporary(const DdlPlan *plan);
 extern void ddlkeys_end(DdlPlan *plan);
+extern void ddlkeys_add_absent(const DdlPlan *plan, const RangeVar *name);
+extern void ddlkeys_add_copied(const DdlPlan *plan, Oid relid);
+extern void ddlkeys_add_granted_schemas(List *schemas, uint64 start_index); /* NIL: all */
+extern void ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names);
 extern void ddlkeys_add_index_table(Oid relid);
 
-/* ---------- ddl_rows.c: before the statement; around its record ---------- */
+/* ---------- ddl_rows.c ---------- */
 
-extern void ddlrows_before(DdlPlan *plan);
 extern bool ddlrows_note_script(Oid relid);
 extern void ddlrows_copy_at_commit(uint32 table_id);
 extern void ddlrows_empty(DdlPlan *plan);
 extern void ddlrows_fill(DdlPlan *plan);
-extern void ddlrows_note_scans(const DdlPlan *plan);
+extern void ddlrows_note_scan(const DdlPlan *plan);
+extern void ddlrows_note_ordinary_scan(const DdlPlan *plan);
 
 /* ---------- concurrent_index.c ---------- */
 
@@ -127,6 +144,20 @@ extern void ddlrows_note_scans(const DdlPlan *plan);
 extern void indexjob_add(Datum *values);
 extern Datum *indexjob_to_create(Oid index);
 extern bool indexjob_is_invalid_index(const char *schema, const char *name);
+
+/* ---------- index_job_settle.c ---------- */
+
+/*
+ * Before a schema statement, in the apply worker and in a session: finishes the jobs that it needs.
+ * Returns what to pass to indexjob_follow() after it. The first may change the statement.
+ */
+extern char *indexjob_settle(const DdlOps *ops, Node *stmt, const char *query);
+extern char *indexjob_settle_at_origin(const DdlPlan *plan);
+extern void indexjob_follow(const char *objects);
+
+/* ---------- statements/shared.c ---------- */
+
+extern void ddl_adapt_tablespace(char **name);
 
 /* ---------- ddl_skip.c ---------- */
 

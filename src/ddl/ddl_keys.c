@@ -209,33 +209,6 @@ add_hiding_objects(Oid class_id, Oid object_id, uint64 start_index)
 }
 
 /*
- * Add keys for objects that DROP IF EXISTS did not find. The statement is
- * replicated if it found any other.
- */
-static void
-add_skipped_objects(const DropStmt *stmt, uint64 start_index)
-{
-	ListCell   *lc;
-
-	if (!stmt->missing_ok || list_length(stmt->objects) < 2)
-		return;
-	/* the usual case deserves finer keys */
-	if (stmt->removeType != OBJECT_TABLE && stmt->removeType != OBJECT_VIEW)
-	{
-		keys_add_catalog(true);
-		return;
-	}
-	foreach(lc, stmt->objects)
-	{
-		RangeVar   *name = makeRangeVarFromNameList(lfirst(lc));
-
-		if (!OidIsValid(RangeVarGetRelid(name, NoLock, true)))
-			add_absent(RelationRelationId, name->schemaname ? list_make1("") : search_path_prefixes(),
-					   quote_qualified_identifier(name->schemaname, name->relname), start_index);
-	}
-}
-
-/*
  * Statements that set privileges for a whole schema ("" for all schemas)
  * conflict with those that create objects in it, but neither kind conflicts
  * with itself. So each kind takes its own key exclusively with a future
@@ -250,8 +223,8 @@ add_schema_contents(const char *schema, bool creates, uint64 start_index)
 	writeset_add_key(keys_mix(key, !creates), false, start_index, writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
 }
 
-static void
-add_granted_schemas(List *schemas, uint64 start_index)
+void
+ddlkeys_add_granted_schemas(List *schemas, uint64 start_index)
 {
 	ListCell   *lc;
 
@@ -281,36 +254,22 @@ add_grantable(const ObjectAddress *object, uint64 start_index)
 		add_schema_contents(name, true, start_index);
 }
 
-static List *
-default_privileges_schemas(const AlterDefaultPrivilegesStmt *stmt)
+/* A relation that the statement did not find. */
+void
+ddlkeys_add_absent(const DdlPlan *plan, const RangeVar *name)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->options)
-	{
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "schemas") == 0)
-			return (List *) lfirst_node(DefElem, lc)->arg;
-	}
-	return NIL;
+	add_absent(RelationRelationId, name->schemaname ? list_make1("") : search_path_prefixes(),
+			   quote_qualified_identifier(name->schemaname, name->relname), plan->start_index);
 }
 
-/* LIKE copies indexes and constraints, but records no dependency. */
-static void
-add_copied_tables(const CreateStmt *stmt, uint64 start_index)
+/* One whose definition it relies on, without a dependency. */
+void
+ddlkeys_add_copied(const DdlPlan *plan, Oid relid)
 {
-	ListCell   *lc;
+	ObjectAddress source = {RelationRelationId, relid, 0};
 
-	foreach(lc, stmt->tableElts)
-	{
-		Oid			relid = IsA(lfirst(lc), TableLikeClause) ?
-			RangeVarGetRelid(((TableLikeClause *) lfirst(lc))->relation, AccessShareLock, true) : InvalidOid;
-		ObjectAddress source = {RelationRelationId, relid, 0};
-
-		if (!OidIsValid(relid))
-			continue;
-		add_object(&source, false, node_snapshot_index());
-		add_hiding_objects(RelationRelationId, relid, start_index);
-	}
+	add_object(&source, false, node_snapshot_index());
+	add_hiding_objects(RelationRelationId, relid, plan->start_index);
 }
 
 /* ---------- temporary objects ---------- */
@@ -382,7 +341,6 @@ ddlkeys_only_temporary(const DdlPlan *plan)
 
 #define MAX_QUEUES			4	/* of one kind and statement: the lock table
 								 * is small */
-#define GRANT_QUEUE_MS		5000	/* the holder may go on for any time */
 
 /* When only the commit is left: indexes of one table are still built side by side. */
 static void
@@ -400,38 +358,18 @@ queue_for_relations(List *table_ids, List *others)
 		(void) commit_queue_enter(QUEUE_OF_RELATION, lfirst_oid(lc), LockTimeout);
 }
 
-/* The first change of a transaction that came in one message: it holds no lock that others need. */
-static bool
-begins_short_transaction(void)
-{
-	return !TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
-		(!IsTransactionBlock() || GetCurrentTransactionStartTimestamp() == GetCurrentStatementStartTimestamp());
-}
-
 /* ---------- before and during the statement ---------- */
 
 void
 ddlkeys_begin(DdlPlan *plan)
 {
-	Node	   *stmt = plan->pstmt->utilityStmt;
 	ListCell   *lc;
 
-	if ((IsA(stmt, GrantStmt) || IsA(stmt, AlterDefaultPrivilegesStmt)) && begins_short_transaction())
-		(void) commit_queue_enter(QUEUE_OF_GRANTS, 0, LockTimeout > 0 ? Min(LockTimeout, GRANT_QUEUE_MS) : GRANT_QUEUE_MS);
 	plan->start_index = node_snapshot_index();
 	plan->missing_schemas = missing_schemas();
 	foreach(lc, list_concat_copy(plan->relids, plan->named))
 		add_hiding_objects(RelationRelationId, lfirst_oid(lc), plan->start_index);
-	if (IsA(stmt, DropStmt))
-		add_skipped_objects((DropStmt *) stmt, plan->start_index);
-	else if (IsA(stmt, GrantStmt) && ((GrantStmt *) stmt)->targtype == ACL_TARGET_ALL_IN_SCHEMA)
-		add_granted_schemas(((GrantStmt *) stmt)->objects, plan->start_index);
-	else if (IsA(stmt, GrantStmt) && ((GrantStmt *) stmt)->objtype == OBJECT_SCHEMA && !((GrantStmt *) stmt)->is_grant)
-		add_granted_schemas(((GrantStmt *) stmt)->objects, plan->start_index);
-	else if (IsA(stmt, AlterDefaultPrivilegesStmt))
-		add_granted_schemas(default_privileges_schemas((AlterDefaultPrivilegesStmt *) stmt), plan->start_index);
-	else if (IsA(stmt, CreateStmt))
-		add_copied_tables((CreateStmt *) stmt, plan->start_index);
+	DDL_STEP(plan, keys);
 }
 
 /* From the object access hook, while the statement runs. */
@@ -561,31 +499,12 @@ add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicate
 	table_close(catalog, AccessShareLock);
 }
 
-/*
- * The objects of COMMENT and GRANT, which the hook does not report. Not of REVOKE:
- * a concurrent statement may need the privilege without depending on the object.
- */
-static void
-add_unreported_objects(DdlPlan *plan)
+/* Objects that the statement has changed without telling the hook. */
+void
+ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names)
 {
-	Node	   *stmt = plan->pstmt->utilityStmt;
-	const GrantStmt *grant = IsA(stmt, GrantStmt) ? (GrantStmt *) stmt : NULL;
-	ObjectType	type;
-	List	   *names;
 	ListCell   *lc;
 
-	if (IsA(stmt, CommentStmt))
-	{
-		type = ((CommentStmt *) stmt)->objtype;
-		names = list_make1(((CommentStmt *) stmt)->object);
-	}
-	else if (grant != NULL && grant->is_grant && grant->targtype == ACL_TARGET_OBJECT)
-	{
-		type = grant->objtype;
-		names = grant->objects;
-	}
-	else
-		return;
 	if (type != OBJECT_SCHEMA && type != OBJECT_FUNCTION && type != OBJECT_PROCEDURE && type != OBJECT_ROUTINE)
 		return;
 	foreach(lc, names)
@@ -628,7 +547,7 @@ ddlkeys_end(DdlPlan *plan)
 	if (plan->had_permanent)
 		keys_add_names(true);
 	if (plan->relids == NIL)
-		add_unreported_objects(plan);
+		DDL_STEP(plan, unreported);
 	keys_add_catalog(!plan->has_keys && plan->named == NIL && plan->relids == NIL);
 	foreach(lc, plan->changed)
 	{

@@ -44,9 +44,7 @@
 #include "postgres.h"
 
 #include "access/relation.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
-#include "commands/tablecmds.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
@@ -59,6 +57,7 @@
 #include "rows/capture.h"
 #include "compat.h"
 #include "node/session.h"
+#include "ddl/ddl_internal.h"
 #include "ddl/ddl_lock_internal.h"
 #include "rows/tables.h"
 #include "entry/entry.h"
@@ -338,35 +337,15 @@ wait_until_released(const List *ids, RaftXactId mine, int64 *deadline_us)
 	ConditionVariableCancelSleep();
 }
 
-LOCKMODE
-ddl_statement_lock_mode(Node *stmt)
-{
-	switch (nodeTag(stmt))
-	{
-		case T_LockStmt:
-			return ((LockStmt *) stmt)->mode;
-		case T_AlterTableStmt:
-			return AlterTableGetLockLevel(((AlterTableStmt *) stmt)->cmds);
-		case T_IndexStmt:
-			return ShareLock;
-		case T_CreateStmt:
-		case T_CreateTrigStmt:
-			return ShareRowExclusiveLock;
-		default:
-			return AccessExclusiveLock;
-	}
-}
-
 /*
  * Waits for the local transactions that the statement would wait for, before other members have to
  * wait too. Not by acquiring the table lock: the apply worker may need the table meanwhile.
  * False: NOWAIT, and the statement is going to fail.
  */
 static bool
-wait_for_local_writers(Node *stmt, const List *relids)
+wait_for_local_writers(const DdlPlan *plan, const List *relids)
 {
-	LOCKMODE	mode = Min(ddl_statement_lock_mode(stmt), ExclusiveLock);
-	bool		wait = !IsA(stmt, LockStmt) || !((LockStmt *) stmt)->nowait;
+	LOCKMODE	mode = Min(plan->lockmode, ExclusiveLock);
 	List	   *tables = NIL;
 	const ListCell *lc;
 
@@ -383,7 +362,7 @@ wait_for_local_writers(Node *stmt, const List *relids)
 
 		SET_LOCKTAG_RELATION(tag, MyDatabaseId, lfirst_oid(lc));
 		for (VirtualTransactionId *v = GetLockConflicts(&tag, mode, NULL); VirtualTransactionIdIsValid(*v); v++)
-			if (compat_vxid_is_client(*v) && !VirtualXactLock(*v, wait))
+			if (compat_vxid_is_client(*v) && !VirtualXactLock(*v, !plan->nowait))
 				return false;
 	}
 	return true;
@@ -428,8 +407,9 @@ try_to_acquire(DdlLockAction action, const List *ids, RaftXactId xact_id, int64 
 	return true;
 }
 
+/* plan NULL: not for a statement. */
 static void
-lock_other_members(DdlLockAction action, Node *stmt, List *relids)
+lock_other_members(DdlLockAction action, const DdlPlan *plan, List *relids)
 {
 	RaftXactId	xact_id;
 	List	   *ids;
@@ -442,11 +422,11 @@ lock_other_members(DdlLockAction action, Node *stmt, List *relids)
 	if (node_is_alone() || list_length(locked_ids) >= DDL_LOCKS_MAX)
 		return;
 	ids = tables_to_lock(relids);
-	if (ids == NIL || (stmt != NULL && !wait_for_local_writers(stmt, relids)))
+	if (ids == NIL || (plan != NULL && !wait_for_local_writers(plan, relids)))
 		return;
 
 	xact_id = commit_xact_id();
-	if (stmt != NULL && IsA(stmt, LockStmt) && ((LockStmt *) stmt)->nowait && is_locked(ids, xact_id, &holder))
+	if (plan != NULL && plan->nowait && is_locked(ids, xact_id, &holder))
 		return;
 	if (!enter_owner(xact_id))
 		return;
@@ -467,32 +447,7 @@ lock_other_members(DdlLockAction action, Node *stmt, List *relids)
 		;
 }
 
-/* Does PostgreSQL let writers of the table, or of its other partitions, run beside the statement? */
-static bool
-admits_writers(Node *stmt, Oid relid)
-{
-	switch (nodeTag(stmt))
-	{
-		case T_AlterEnumStmt:
-		case T_AlterSeqStmt:
-		case T_AlterOwnerStmt:
-			return true;
-		case T_RenameStmt:
-			if (((RenameStmt *) stmt)->relation == NULL ||
-				RangeVarGetRelid(((RenameStmt *) stmt)->relation, NoLock, true) != relid)
-				return true;	/* of its schema, an index or a sequence */
-			break;
-		case T_DropStmt:
-			if (((DropStmt *) stmt)->removeType == OBJECT_TABLE)
-				return false;	/* locks a partition's parent */
-			break;
-		default:
-			break;
-	}
-	return get_rel_relispartition(relid) || ddl_statement_lock_mode(stmt) < ShareLock;
-}
-
-/* Such writers would conflict with the statement's exclusive key, so they wait instead. */
+/* Writers that PostgreSQL would run beside the statement conflict with its exclusive key, so they wait instead. */
 static void
 lock_out_local_writers(Oid relid)
 {
@@ -535,38 +490,57 @@ is_lone_partition(Oid relid, List *relids)
 	return get_rel_relispartition(relid);
 }
 
-void
-ddl_lock_acquire_reached(Node *stmt, List *relids, List *reached)
+/*
+ * A DDL lock is taken before PostgreSQL checks the statement, so we first make the same privilege
+ * checks. If they fail we lock nothing, and PostgreSQL raises its usual error.
+ */
+bool
+ddl_is_permitted(const DdlPlan *plan)
 {
+	const DdlOps *ops = plan->ops;
+	ListCell   *lc;
+
+	foreach(lc, plan->relids)
+	{
+		Oid			relid = lfirst_oid(lc);
+
+		if (!compat_owns_relation(relid, GetUserId()) && !(ops->permits != NULL && ops->permits(plan->stmt, relid)) &&
+			!(ops->privilege != 0 && pg_class_aclcheck(relid, GetUserId(), ops->privilege) == ACLCHECK_OK))
+			return false;
+	}
+	return true;
+}
+
+void
+ddl_lock_statement(DdlPlan *plan)
+{
+	List	   *named;
 	List	   *all;
 	ListCell   *lc;
 
-	if (quorum_ddl_lock_timeout_ms == 0 || !node_is_member())
+	Assert(!plan->light);
+	Assert(!replication_is_applying());
+	if (quorum_ddl_lock_timeout_ms == 0 || !node_is_member() || !ddl_is_permitted(plan))
 		return;
-	relids = synchronous_of(relids);
-	reached = synchronous_of(list_difference_oid(reached, relids));
-	all = list_concat_copy(relids, reached);
-	if (stmt != NULL && !ddl_is_permitted(stmt, relids))
-		return;
-	lock_other_members(DDL_LOCK_ACQUIRE, stmt, all);
-	if (stmt == NULL || (IsA(stmt, LockStmt) && ((LockStmt *) stmt)->nowait))
-		return;
-	foreach(lc, relids)
+	DDL_STEP(plan, reach);
+	named = synchronous_of(plan->relids);
+	all = list_concat_unique_oid(list_copy(named), synchronous_of(plan->reached));
+	lock_other_members(DDL_LOCK_ACQUIRE, plan, all);
+	foreach(lc, plan->nowait ? NIL : all)
 	{
-		if (admits_writers(stmt, lfirst_oid(lc)))
-			lock_out_local_writers(lfirst_oid(lc));
-	}
-	foreach(lc, reached)
-	{
-		if (is_lone_partition(lfirst_oid(lc), all))
-			lock_out_local_writers(lfirst_oid(lc));
+		Oid			relid = lfirst_oid(lc);
+
+		if (foreach_current_index(lc) >= list_length(named) ? is_lone_partition(relid, all) :
+			plan->admits_writers || plan->lockmode < ShareLock || is_lone_partition(relid, plan->reached))
+			lock_out_local_writers(relid);
 	}
 }
 
 void
-ddl_lock_acquire(Node *stmt, List *relids)
+ddl_lock_acquire(List *relids)
 {
-	ddl_lock_acquire_reached(stmt, relids, NIL);
+	if (quorum_ddl_lock_timeout_ms != 0 && node_is_member())
+		lock_other_members(DDL_LOCK_ACQUIRE, NULL, synchronous_of(relids));
 }
 
 void

@@ -13,7 +13,6 @@
 #include "postgres.h"
 
 #include "nodes/pg_list.h"
-#include "nodes/parsenodes.h"
 #include "storage/lockdefs.h"
 
 #include "raft/raft.h"
@@ -29,30 +28,18 @@ extern void ddl_lock_shmem_init(void);
  * takes locks: no other session writes them until this transaction ends. Ordinary and
  * asynchronous tables among them are left out, and so are those that the transaction has
  * written or locked while another one holds their DDL lock.
- * Nothing is locked where the current role may not run the
- * statement, which then fails by itself (stmt NULL: privileges were checked). May
- * wait, may throw.
+ * The caller has checked privileges. May wait, may throw.
  */
-extern void ddl_lock_acquire(Node *stmt, List *relids);
-
-/* The same, and the tables that the statement locks without naming them. */
-extern void ddl_lock_acquire_reached(Node *stmt, List *relids, List *reached);
+extern void ddl_lock_acquire(List *relids);
 
 /* The same with asynchronous tables, for a schema change that locks them in this mode. */
 extern void ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode);
-
-/* The strongest table lock that the statement may take. */
-extern LOCKMODE ddl_statement_lock_mode(Node *stmt);
 
 /* On any of these tables, as far as the log is applied here? */
 extern bool ddl_lock_is_held(const List *table_ids);
 
 /* The transaction is over; committed with an entry in the log, or otherwise. */
 extern void ddl_lock_transaction_end(bool in_log);
-
-/* ddl_rights.c: may the current role run the statement, as far as these tables are concerned? */
-extern bool ddl_is_permitted(Node *stmt, List *relids);
-extern bool ddl_may_refer_to(Oid relid, const RangeVar *own);
 
 /* ---------- the apply worker (ddl_lock_apply.c) ---------- */
 

@@ -22,20 +22,16 @@
 #include "postgres.h"
 
 #include "access/relation.h"
-#include "access/table.h"
 #include "access/xact.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "commands/extension.h"
-#include "rewrite/rewriteHandler.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
-#include "utils/syscache.h"
 
 #include "rows/capture.h"
 #include "ddl/ddl.h"
@@ -172,110 +168,12 @@ ddlrows_forget(void)
 	copied_at_commit = NIL;
 }
 
-/* ---------- ALTER TABLE ---------- */
-
-/* ADD COLUMN and SET DEFAULT in one statement: the catalog will not show what filled the column. */
-static bool
-first_default_differs(const AlterTableStmt *stmt, Oid relid, const char *name)
-{
-	ListCell   *lc;
-	ListCell   *each;
-
-	foreach(lc, stmt->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-
-		if (command->subtype != AT_AddColumn || strcmp(((ColumnDef *) command->def)->colname, name) != 0)
-			continue;
-		foreach(each, ((ColumnDef *) command->def)->constraints)
-		{
-			if (lfirst_node(Constraint, each)->contype == CONSTR_DEFAULT)
-				return ddl_using_differs(relid, lfirst_node(Constraint, each)->raw_expr);
-		}
-	}
-	return false;
-}
-
-/* A new type validates the checks of its column again. One that held here need not hold later. */
-static bool
-check_differs(Oid relid)
-{
-	bool		differs = false;
-	ListCell   *lc;
-
-	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
-	{
-		Relation	rel = try_relation_open(lfirst_oid(lc), AccessShareLock);
-		TupleConstr *constr = rel ? RelationGetDescr(rel)->constr : NULL;
-
-		for (int i = 0; constr != NULL && i < constr->num_check; i++)
-			differs |= constr->check[i].ccvalid && ddl_expr_differs(stringToNode(constr->check[i].ccbin), false);
-		if (rel != NULL)
-			relation_close(rel, AccessShareLock);
-	}
-	return differs;
-}
-
-void
-ddlrows_before(DdlPlan *plan)
-{
-	const AlterTableStmt *stmt = (AlterTableStmt *) plan->pstmt->utilityStmt;
-	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
-	ListCell   *lc;
-
-	if (plan->relids == NIL || !OidIsValid(relid))
-		return;
-	foreach(lc, stmt->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-
-		if (command->subtype == AT_ColumnDefault && first_default_differs(stmt, relid, command->name))
-			plan->computes_rows = true;
-		if (command->subtype == AT_AlterColumnType &&
-			(ddl_cast_differs(get_atttype(relid, get_attnum(relid, command->name)), ((ColumnDef *) command->def)->typeName) ||
-			 ddl_using_differs(relid, ((ColumnDef *) command->def)->raw_default) ||
-			 (!tables_is_asynchronous_oid(relid) && check_differs(relid))))
-			plan->computes_rows = true;
-	}
-}
-
-/* Has the column a value for rows that were there which another server would not compute? */
-static bool
-column_differs(Relation rel, AttrNumber attnum)
-{
-	Form_pg_attribute att = TupleDescAttr(RelationGetDescr(rel), attnum - 1);
-
-	return att->attidentity != '\0' || (!tables_is_asynchronous(rel) && ddl_domain_differs(att->atttypid)) ||
-		ddl_expr_differs(build_column_default(rel, attnum), !tables_is_asynchronous(rel));
-}
-
-static void
-inspect_columns(DdlPlan *plan, const AlterTableStmt *stmt, Oid relid)
-{
-	Relation	rel = relation_open(relid, AccessShareLock);
-	ListCell   *lc;
-
-	foreach(lc, stmt->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-		AttrNumber	attnum;
-
-		if (command->subtype != AT_AddColumn)
-			continue;
-		attnum = get_attnum(relid, ((ColumnDef *) command->def)->colname);
-		if (attnum > 0 && column_differs(rel, attnum))
-			plan->computes_rows = true;
-	}
-	relation_close(rel, AccessShareLock);
-}
+/* ---------- around the record of a statement ---------- */
 
 /* After the statement, before its record. */
 void
 ddlrows_empty(DdlPlan *plan)
 {
-	const AlterTableStmt *stmt = (AlterTableStmt *) plan->pstmt->utilityStmt;
-	Oid			relid;
-	List	   *tables = NIL;
 	ListCell   *lc;
 
 	plan->scripted = replicated_roots(plan->scripted);
@@ -285,24 +183,8 @@ ddlrows_empty(DdlPlan *plan)
 			plan->scripted = foreach_delete_current(plan->scripted, lc);
 	}
 	plan->replicated |= plan->scripted != NIL;
-	if (!IsA(stmt, AlterTableStmt) || plan->relids == NIL || (stmt->objtype != OBJECT_TABLE && stmt->objtype != OBJECT_TYPE))
-		return;
-	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
-	if (!OidIsValid(relid))
-		return;
-	inspect_columns(plan, stmt, relid);
-	if (plan->computes_rows && tables_is_asynchronous_oid(relid))
-		ddl_refuse("the rows of an asynchronous table cannot be computed again by a schema change",
-				   "Add the column without a default, and fill it with an UPDATE.");
-	if (!plan->computes_rows)
-		return;
-	/* ALTER TYPE ... CASCADE changes typed tables */
-	foreach(lc, plan->relids)
-	{
-		if (GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(lfirst_oid(lc))) == get_rel_type_id(relid))
-			tables = list_concat(tables, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
-	}
-	plan->computed = replicated_roots(list_concat(tables, find_all_inheritors(relid, NoLock, NULL)));
+	if (plan->ops->computed != NULL)
+		plan->computed = replicated_roots(plan->ops->computed(plan));
 	empty_elsewhere(plan->computed);
 }
 
@@ -312,6 +194,8 @@ ddlrows_fill(DdlPlan *plan)
 {
 	fill_elsewhere(plan->computed);
 	replace_elsewhere(plan->scripted);
+	if (plan->scripted != NIL)
+		writeset_contents.table_scans = true;
 }
 
 /* ---------- rows that the other members read for themselves ---------- */
@@ -336,9 +220,9 @@ locked_blocks(Oid relid)
 	return blocks;
 }
 
-/* Does it reach a table that is not replicated, and may have rows on other members? */
-static bool
-reaches_ordinary_table(const DdlPlan *plan)
+/* The statement may scan a table that is not replicated, whose rows on other members differ. */
+void
+ddlrows_note_ordinary_scan(const DdlPlan *plan)
 {
 	ListCell   *named;
 	ListCell   *lc;
@@ -358,51 +242,22 @@ reaches_ordinary_table(const DdlPlan *plan)
 		foreach(lc, relkind == RELKIND_RELATION ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
 		{
 			if (tables_id_of_oid(lfirst_oid(lc)) == 0 && !newtables_will_be_replicated(lfirst_oid(lc)))
-				return true;
+				writeset_contents.ordinary_scans = true;
 		}
 	}
-	return false;
-}
-
-static bool
-may_build_index(Node *stmt)
-{
-	ListCell   *lc;
-
-	if (IsA(stmt, AlterTableStmt))
-		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-
-		if (command->subtype == AT_AlterColumnType ||
-			(command->subtype == AT_AddConstraint && (((Constraint *) command->def)->keys || ((Constraint *) command->def)->exclusions)))
-			return true;
-	}
-	return IsA(stmt, IndexStmt);
 }
 
 /*
- * After a statement that may scan, rewrite or index its table (a new partition scans the
- * default one). That is slow on a large table, and may fail on another member if
- * it calls functions that depend on the session, or builds indexes: that member may have others,
- * or store the values uncompressed.
+ * After a statement that may scan, rewrite or index its table. That is slow on a large table, and
+ * may fail on another member if it calls functions that depend on the session, or builds indexes:
+ * that member may have others, or store the values uncompressed.
  */
 void
-ddlrows_note_scans(const DdlPlan *plan)
+ddlrows_note_scan(const DdlPlan *plan)
 {
-	Node	   *stmt = plan->pstmt->utilityStmt;
-	uint64		blocks;
+	uint64		blocks = plan->relids == NIL || plan->light ? 0 : locked_blocks(linitial_oid(plan->relids));
 
-	/* ADD and VALIDATE CONSTRAINT and SET NOT NULL may scan a domain's tables */
-	if ((IsA(stmt, AlterDomainStmt) && strchr("CVO", ((AlterDomainStmt *) stmt)->subtype) != NULL) || plan->scripted != NIL)
-		writeset_contents.table_scans = true;
-	if ((IsA(stmt, AlterTableStmt) || IsA(stmt, IndexStmt)) && reaches_ordinary_table(plan))
-		writeset_contents.ordinary_scans = true;
-	if (plan->relids == NIL || plan->light ||
-		!(IsA(stmt, AlterTableStmt) || IsA(stmt, IndexStmt) || (IsA(stmt, CreateStmt) && ((CreateStmt *) stmt)->partbound)))
-		return;
-	blocks = locked_blocks(linitial_oid(plan->relids));
-	if (blocks > 0 && (plan->calls_functions || may_build_index(stmt) ||
+	if (blocks > 0 && (plan->calls_functions || plan->builds_index ||
 					   (int64) (blocks * (BLCKSZ / 1024)) >= quorum_apply_ahead_size_kb))
 		writeset_contents.table_scans = true;
 }

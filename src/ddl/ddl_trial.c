@@ -42,29 +42,17 @@
  */
 #include "postgres.h"
 
-#include "access/table.h"
 #include "access/xact.h"
-#include "catalog/heap.h"
-#include "catalog/index.h"
 #include "catalog/namespace.h"
-#include "catalog/partition.h"
-#include "catalog/pg_class.h"
-#include "catalog/pg_inherits.h"
-#include "commands/defrem.h"
-#include "commands/tablecmds.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
-#include "parser/parse_utilcmd.h"
-#include "storage/bufmgr.h"
-#include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
-#include "utils/lsyscache.h"
 #include "utils/resowner.h"
 #include "utils/timeout.h"
 
@@ -234,164 +222,6 @@ ddltrial_before_job(const char *statement)
 	initStringInfo(&record);
 	ws_put_statement(&record, GetUserNameFromId(GetUserId(), false), namespace_search_path, statement);
 	try_elsewhere(&record);
-}
-
-/* ---------- the member that tries: what would read rows ---------- */
-
-static void
-empty_relation(Relation rel)
-{
-	ReindexParams params = {0};
-	Oid			toast_id = rel->rd_rel->reltoastrelid;
-
-	if (rel->rd_rel->relkind != RELKIND_RELATION || RELATION_IS_OTHER_TEMP(rel) ||
-		RelationGetNumberOfBlocks(rel) == 0)
-		return;
-	compat_set_new_storage(rel);
-	if (OidIsValid(toast_id))
-	{
-		Relation	toast = table_open(toast_id, AccessExclusiveLock);
-
-		compat_set_new_storage(toast);
-		table_close(toast, NoLock);
-	}
-	compat_reindex_relation(RelationGetRelid(rel), REINDEX_REL_PROCESS_TOAST, &params);
-}
-
-/* A table and its partitions: new, empty storage until the rollback. */
-static void
-empty_table(Oid relid)
-{
-	ListCell   *lc;
-
-	if (!OidIsValid(relid))
-		return;
-	LockRelationOid(relid, ShareRowExclusiveLock);	/* find_all_inheritors()
-													 * locks only the others */
-	if (get_rel_relkind(relid) != RELKIND_RELATION && get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
-		return;
-	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
-	{
-		Relation	rel = table_open(lfirst_oid(lc), NoLock);
-
-		empty_relation(rel);
-		table_close(rel, NoLock);
-	}
-	CommandCounterIncrement();
-}
-
-/* Foreign keys to a column whose type changes are checked again. */
-static void
-empty_referring_tables(Oid relid)
-{
-	ListCell   *lc;
-
-	foreach(lc, heap_truncate_find_FKs(find_all_inheritors(relid, AccessExclusiveLock, NULL)))
-		empty_table(lfirst_oid(lc));
-}
-
-/* The partition's rows are checked, and those of the default one. */
-static void
-empty_for_attach(Oid parent, const PartitionCmd *command)
-{
-	empty_table(RangeVarGetRelid(command->name, AccessExclusiveLock, true));
-	if (get_rel_relkind(parent) == RELKIND_PARTITIONED_TABLE)
-		empty_table(get_default_partition_oid(parent));
-}
-
-static PlannedStmt *
-alter_without_rows(PlannedStmt *pstmt)
-{
-	AlterTableStmt *stmt = copyObject(castNode(AlterTableStmt, pstmt->utilityStmt));
-	LOCKMODE	lockmode = AlterTableGetLockLevel(stmt->cmds);
-	bool		reads_rows = lockmode > ShareRowExclusiveLock;
-	Oid			relid;
-	ListCell   *lc;
-
-	if (stmt->objtype != OBJECT_TABLE)
-		return pstmt;
-	relid = RangeVarGetRelid(stmt->relation, lockmode, true);
-	if (!OidIsValid(relid))
-		return pstmt;
-	foreach(lc, stmt->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-
-		if (command->subtype == AT_ValidateConstraint)
-			stmt->cmds = foreach_delete_current(stmt->cmds, lc);
-		else if (command->subtype == AT_AttachPartition && IsA(command->def, PartitionCmd))
-			empty_for_attach(relid, (PartitionCmd *) command->def);
-		else if (command->subtype == AT_AlterColumnType)
-			empty_referring_tables(relid);
-		else if (command->subtype == AT_AddConstraint)
-			reads_rows = true;
-	}
-	if (reads_rows)
-		empty_table(relid);
-	pstmt = copyObject(pstmt);
-	pstmt->utilityStmt = (Node *) stmt;
-	return pstmt;
-}
-
-static bool
-has_storage(Oid relid)
-{
-	Relation	rel;
-	bool		answer;
-
-	if (get_rel_relkind(relid) != RELKIND_RELATION)
-		return false;
-	rel = table_open(relid, NoLock);
-	answer = RelationGetNumberOfBlocks(rel) > 0;
-	table_close(rel, NoLock);
-	return answer;
-}
-
-/*
- * As ProcessUtilitySlow() does it, without the build. The planner would read an index
- * that has no first page, so it is invalid until ALTER TABLE needs it, which builds all
- * indexes of the table that it empties. False: small enough to be built.
- */
-static bool
-create_index_unbuilt(IndexStmt *stmt, const char *query)
-{
-	Oid			relid = RangeVarGetRelidExtended(stmt->relation, ShareLock, 0,
-												 RangeVarCallbackOwnsRelation, NULL);
-	bool		is_large = false;
-	ObjectAddress index;
-	ListCell   *lc;
-
-	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
-		is_large = has_storage(relid);
-	else
-		foreach(lc, find_all_inheritors(relid, ShareLock, NULL))
-			is_large = is_large || has_storage(lfirst_oid(lc));
-	if (!is_large)
-		return false;
-	index = compat_define_index_unbuilt(relid, transformIndexStmt(relid, copyObject(stmt), query));
-	CommandCounterIncrement();
-	if (OidIsValid(index.objectId)) /* else IF NOT EXISTS */
-		foreach(lc, find_all_inheritors(index.objectId, NoLock, NULL))
-			index_set_state_flags(lfirst_oid(lc), INDEX_DROP_CLEAR_VALID);
-	CommandCounterIncrement();
-	return true;
-}
-
-PlannedStmt *
-ddltrial_without_rows(PlannedStmt *pstmt, const char *query)
-{
-	Node	   *stmt = pstmt->utilityStmt;
-
-	Assert(replication_in_trial());
-	switch (nodeTag(stmt))
-	{
-		case T_IndexStmt:
-			return create_index_unbuilt((IndexStmt *) stmt, query) ? NULL : pstmt;
-		case T_AlterTableStmt:
-			return alter_without_rows(pstmt);
-		default:
-			return pstmt;
-	}
 }
 
 /* ---------- the member that tries ---------- */

@@ -11,11 +11,7 @@
 
 #include "postgres.h"
 
-#include "nodes/plannodes.h"
-
 #include "node/session.h"
-
-/* ---------- origin ---------- */
 
 /*
  * In PRE_COMMIT, with the sealed write set: ERROR with the first objection of a
@@ -32,13 +28,5 @@ extern void ddltrial_report_objection(const MemberAnswer *answer);
 
 /* Before a statement that each member runs by itself later: ERROR as above. */
 extern void ddltrial_before_job(const char *statement);
-
-/* ---------- a member that tries ---------- */
-
-/*
- * For the utility hook, in a trial: the statement in a form that reads no rows.
- * NULL: it is done.
- */
-extern PlannedStmt *ddltrial_without_rows(PlannedStmt *pstmt, const char *query);
 
 #endif							/* PGQ_DDL_TRIAL_H */

@@ -28,7 +28,6 @@
 #include "commands/defrem.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
-#include "parser/parse_type.h"
 #include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
 #include "utils/array.h"
@@ -51,26 +50,6 @@
 PG_FUNCTION_INFO_V1(quorum_finish_index_jobs);
 
 /* ---------- a job in the apply worker ---------- */
-
-/* What travels as a statement runs in the transaction of its entry. */
-static void
-drop_concurrently(Node *stmt)
-{
-	ListCell   *lc;
-
-	if (IsA(stmt, IndexStmt))
-		((IndexStmt *) stmt)->concurrent = false;
-	else if (IsA(stmt, DropStmt))
-		((DropStmt *) stmt)->concurrent = false;
-	else if (IsA(stmt, AlterTableStmt))
-		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-
-		if (command->subtype == AT_DetachPartition)
-			((PartitionCmd *) command->def)->concurrent = false;
-	}
-}
 
 /* An attempt that did not finish may have left one; the origin has no index of that name. */
 static void
@@ -147,99 +126,10 @@ run_here(const char *schema, const char *name, const char *statement)
 
 /* ---------- the jobs that a statement needs ---------- */
 
-/* What the statement gives another name or schema; NULL: nothing. */
-static const char *
-renamed_name(Node *stmt)
-{
-	Node	   *object;
-	RangeVar   *relation;
-
-	if (IsA(stmt, AlterEnumStmt))
-		return ((AlterEnumStmt *) stmt)->oldVal;
-	if (IsA(stmt, RenameStmt))
-	{
-		if (((RenameStmt *) stmt)->subname != NULL)
-			return ((RenameStmt *) stmt)->subname;
-		relation = ((RenameStmt *) stmt)->relation;
-		object = ((RenameStmt *) stmt)->object;
-	}
-	else if (IsA(stmt, AlterObjectSchemaStmt))
-	{
-		relation = ((AlterObjectSchemaStmt *) stmt)->relation;
-		object = ((AlterObjectSchemaStmt *) stmt)->object;
-	}
-	else
-		return NULL;
-	if (relation != NULL)
-		return relation->relname;
-	if (object != NULL && IsA(object, ObjectWithArgs))
-		object = (Node *) ((ObjectWithArgs *) object)->objname;
-	if (object != NULL && IsA(object, List))
-		object = llast((List *) object);
-	return object != NULL && IsA(object, String) ? strVal(object) : NULL;
-}
-
-static List *
-with_partitions(const RangeVar *name)
-{
-	Oid			relid = RangeVarGetRelid(name, NoLock, true);
-
-	return OidIsValid(relid) ? find_all_inheritors(relid, NoLock, NULL) : NIL;
-}
-
-/* The tables whose indexes the statement copies, or attaches to those of a partitioned table. */
-static List *
-uses_indexes_of(Node *stmt)
-{
-	List	   *tables = NIL;
-	ListCell   *lc;
-
-	if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->relation->inh)
-		return list_delete_first(with_partitions(((IndexStmt *) stmt)->relation));
-	if (IsA(stmt, CreateSchemaStmt))
-		foreach(lc, ((CreateSchemaStmt *) stmt)->schemaElts)
-			tables = list_concat(tables, uses_indexes_of(lfirst(lc)));
-	if (IsA(stmt, CreateStmt))
-		foreach(lc, ((CreateStmt *) stmt)->tableElts)
-	{
-		TableLikeClause *like = lfirst(lc);
-
-		if (IsA(like, TableLikeClause) && (like->options & CREATE_TABLE_LIKE_INDEXES))
-			tables = lappend_oid(tables, RangeVarGetRelid(like->relation, NoLock, true));
-	}
-	if (IsA(stmt, AlterTableStmt))
-		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-
-		if (command->subtype == AT_AttachPartition)
-			tables = list_concat(tables, with_partitions(((PartitionCmd *) command->def)->name));
-		/* the origin has to find out whether they take the new values */
-		if (command->subtype == AT_AlterColumnType && !replication_is_applying())
-			tables = list_concat(tables, with_partitions(((AlterTableStmt *) stmt)->relation));
-	}
-	return tables;
-}
-
 static bool
 is_drop_index(Node *stmt)
 {
 	return stmt != NULL && IsA(stmt, DropStmt) && ((DropStmt *) stmt)->removeType == OBJECT_INDEX;
-}
-
-/* Could an index that is still to be dropped make it fail? */
-static bool
-needs_indexes_dropped(Node *stmt)
-{
-	ListCell   *lc;
-
-	if (IsA(stmt, AlterTableStmt))
-		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-	{
-		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AlterColumnType)
-			return true;
-	}
-	return (IsA(stmt, DropStmt) && !is_drop_index(stmt)) || IsA(stmt, DropOwnedStmt) || IsA(stmt, AlterExtensionStmt);
 }
 
 /*
@@ -282,13 +172,12 @@ oid_array(List *oids)
 
 /* The ids of the jobs that the statement needs done, as an array literal; NULL if none. */
 static char *
-jobs_before(Node *stmt, const char *query, Oid owner)
+jobs_before(const IndexJobNeeds *needs, const char *query, Oid owner)
 {
 	MemoryContext caller = CurrentMemoryContext;
-	const char *renamed = renamed_name(stmt);
 	Oid			types[] = {TEXTOID, TEXTOID, OIDARRAYOID, BOOLOID, OIDOID};
-	Datum		values[] = {CStringGetTextDatum(query), CStringGetTextDatum(renamed ? renamed : ""),
-	oid_array(uses_indexes_of(stmt)), BoolGetDatum(needs_indexes_dropped(stmt)), ObjectIdGetDatum(owner)};
+	Datum		values[] = {CStringGetTextDatum(query), CStringGetTextDatum(needs->renamed ? needs->renamed : ""),
+	oid_array(needs->tables), BoolGetDatum(needs->drops), ObjectIdGetDatum(owner)};
 	SavedRole	saved;
 	char	   *ids;
 
@@ -407,28 +296,16 @@ objects_of_jobs(void)
 }
 
 char *
-indexjob_settle_at_origin(Node *stmt, const char *query)
+indexjob_settle_at_origin(const DdlPlan *plan)
 {
+	IndexJobNeeds needs = {0};
+
 	if (!has_jobs())
 		return NULL;
-	finish_jobs_now(jobs_before(stmt, query, GetUserId()));
+	if (plan->ops->jobs != NULL)
+		plan->ops->jobs(plan->stmt, &needs);
+	finish_jobs_now(jobs_before(&needs, ddl_text_as_written(plan), GetUserId()));
 	return objects_of_jobs();
-}
-
-/* A volatile default does not count: the table is empty then (ddl_rows.c). */
-static bool
-may_rebuild_indexes(const AlterTableCmd *command)
-{
-	ListCell   *lc;
-
-	if (command->subtype != AT_AddColumn)
-		return command->subtype == AT_AlterColumnType || command->subtype == AT_SetAccessMethod;
-	foreach(lc, ((ColumnDef *) command->def)->constraints)
-	{
-		if (lfirst_node(Constraint, lc)->contype == CONSTR_GENERATED)
-			return true;
-	}
-	return get_typtype(LookupTypeNameOid(NULL, ((ColumnDef *) command->def)->typeName, true)) == TYPTYPE_DOMAIN;
 }
 
 /*
@@ -436,19 +313,14 @@ may_rebuild_indexes(const AlterTableCmd *command)
  * They become jobs instead; what a failed build has left is just dropped.
  */
 static void
-defer_invalid_indexes(const AlterTableStmt *stmt)
+defer_invalid_indexes(const RangeVar *table)
 {
-	bool		rebuilds = false;
-	Oid			relid;
+	Oid			relid = RangeVarGetRelid(table, AccessExclusiveLock, true);
 	Datum		tables;
 	SavedRole	saved;
 	Oid			type = OIDARRAYOID;
 	SPITupleTable *indexes;
-	ListCell   *lc;
 
-	foreach(lc, stmt->cmds)
-		rebuilds |= may_rebuild_indexes(lfirst_node(AlterTableCmd, lc));
-	relid = rebuilds ? RangeVarGetRelid(stmt->relation, AccessExclusiveLock, true) : InvalidOid;
 	if (!OidIsValid(relid))
 		return;
 	tables = oid_array(find_all_inheritors(relid, AccessExclusiveLock, NULL));
@@ -470,19 +342,21 @@ defer_invalid_indexes(const AlterTableStmt *stmt)
 	internal_sql_end(&saved);
 }
 
-PlannedStmt *
-indexjob_settle(PlannedStmt *pstmt, const char *query, char **objects)
+char *
+indexjob_settle(const DdlOps *ops, Node *stmt, const char *query)
 {
-	PlannedStmt *applied = copyObject(pstmt);
-	Node	   *stmt = applied->utilityStmt;
 	Oid			table = IsA(stmt, IndexStmt) ? RangeVarGetRelid(((IndexStmt *) stmt)->relation, NoLock, true) : InvalidOid;
-	char	   *ids = has_jobs() ? jobs_before(stmt, query, BOOTSTRAP_SUPERUSERID) : NULL;
+	IndexJobNeeds needs = {0};
+	char	   *ids;
+	char	   *objects;
 
-	if (ids != NULL)
+	if (ops->jobs != NULL)
+		ops->jobs(stmt, &needs);
+	if (has_jobs() && (ids = jobs_before(&needs, query, BOOTSTRAP_SUPERUSERID)) != NULL)
 		finish_jobs(ids, stmt);
-	if (IsA(stmt, AlterTableStmt) && !replication_in_trial())
-		defer_invalid_indexes((AlterTableStmt *) stmt);
-	*objects = objects_of_jobs();
+	if (needs.rebuilt != NULL && !replication_in_trial())
+		defer_invalid_indexes(needs.rebuilt);
+	objects = objects_of_jobs();
 	if (OidIsValid(table) && ((IndexStmt *) stmt)->idxname)
 	{
 		SavedRole	saved;
@@ -493,8 +367,7 @@ indexjob_settle(PlannedStmt *pstmt, const char *query, char **objects)
 	}
 	if (is_drop_index(stmt))	/* it may never have been built */
 		((DropStmt *) stmt)->missing_ok = true;
-	drop_concurrently(stmt);
-	return applied;
+	return objects;
 }
 
 void

@@ -680,7 +680,7 @@ quorum_remove_table(PG_FUNCTION_ARGS)
 	table_command_check_permission(relid);
 	(void) features_lock_tables(NULL, list_make1_oid(relid), AccessExclusiveLock);
 	FEATURES_CALL(table_event, TABLE_REMOVING, relid);
-	ddl_lock_acquire(NULL, list_make1_oid(relid));
+	ddl_lock_acquire(list_make1_oid(relid));
 	rel = relation_open(relid, ShareRowExclusiveLock);
 	table_id = tables_is_own_namespace(RelationGetNamespace(rel)) ? 0 : tables_id_of(rel);
 	if (table_id == 0 || rel->rd_rel->relispartition)

@@ -28,7 +28,6 @@
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
-#include "ddl/ddl_lock.h"
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture_truncate);
@@ -94,10 +93,8 @@ quorum_capture_truncate(PG_FUNCTION_ARGS)
 TruncateScope *
 truncate_begin(const TruncateStmt *stmt)
 {
-	TruncateScope *scope;
+	TruncateScope *scope = palloc0(sizeof(TruncateScope));
 
-	ddl_lock_for((Node *) stmt);
-	scope = palloc0(sizeof(TruncateScope));
 	scope->outer = current_scope;
 	scope->nest_level = GetCurrentTransactionNestLevel();
 	scope->context = CurrentMemoryContext;

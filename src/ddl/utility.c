@@ -24,104 +24,68 @@
 /* The part of ddl_depth that counts users' statements rather than our own. */
 static int	user_ddl_depth = 0;
 
-/*
- * Check a table that a utility statement changes. We keep no lock on it: the
- * statement takes its own after checking privileges.
- */
-static RelKind
-check_target(const RangeVar *name)
+/* EXPLAIN ANALYZE is examined as the statement in it. */
+static void
+plan_explained(DdlPlan *plan)
 {
-	Oid			relid = RangeVarGetRelid(name, NoLock, true);
-	RelKind		kind;
+	PlannedStmt *pstmt = copyObject(plan->pstmt);
 
-	if (!OidIsValid(relid))
-		return REL_FREE;
-	kind = keys_rel_kind_locking(relid);
-	mixed_check_target(relid, kind);
-	return kind;
+	pstmt->utilityStmt = castNode(Query, castNode(ExplainStmt, pstmt->utilityStmt)->query)->utilityStmt;
+	if (IsA(pstmt->utilityStmt, ExecuteStmt) && node_in_cluster())
+		ddl_refuse("EXPLAIN ANALYZE of a prepared SELECT INTO cannot be replicated",
+				   "Use EXPLAIN ANALYZE CREATE TABLE ... AS EXECUTE.");
+	*plan = ddl_plan(pstmt, plan->query);
+	if (!IsA(plan->stmt, CreateTableAsStmt))
+		plan->route = DDL_NONE;
 }
 
-/* COPY of a table does not pass through ExecutorStart. */
-static void
-run_copy(Utility *u)
+/* Not for parts of a statement that is examined already, nor for our own DDL. */
+static bool
+needs_examining(const Utility *u)
 {
-	const CopyStmt *stmt = castNode(CopyStmt, u->pstmt->utilityStmt);
-
-	if (stmt->relation == NULL)
-	{
-		utility_execute(u);
-		return;
-	}
-	tablesync_guard_check_copy(stmt->relation);
-	if (stmt->is_from)
-	{
-		(void) check_target(stmt->relation);
-		if (skipped_tables(list_make1(stmt->relation)))
-		{
-			u->pstmt = skipped_copy_nothing(u->pstmt);
-			utility_execute(u);
-			return;
-		}
-	}
-	utility_execute(u);
-	tablesync_check_snapshot();
+	if (creating_extension)
+		return false;
+	return ddl_depth == 0 ||
+		(ddl_depth == user_ddl_depth && (u->context == PROCESS_UTILITY_QUERY || u->context == PROCESS_UTILITY_QUERY_NONATOMIC));
 }
 
 static void
-run_truncate(const Utility *u)
+run_schema_statement(DdlPlan *plan, Utility *u)
 {
-	TruncateStmt *stmt = castNode(TruncateStmt, u->pstmt->utilityStmt);
-	TruncateScope *scope;
-	ListCell   *lc;
-
-	/* Truncating an ordinary table counts as changing it. */
-	foreach(lc, stmt->relations)
-		(void) check_target(lfirst_node(RangeVar, lc));
-	if (skipped_tables(stmt->relations))
-		return;
-	ddlkeys_note_utility();
-	scope = truncate_begin(stmt);
-	utility_execute(u);
-	truncate_end(scope);
-}
-
-static void
-run_schema_statement(Utility *u)
-{
-	DdlPlan		plan;
+	bool		explained = IsA(plan->stmt, ExplainStmt);
 	bool		known;
 
-	if (ddl_depth == 0 && ddl_is_about_own_trigger(u->pstmt->utilityStmt))
+	if (plan->route == DDL_SKIPPED)
 		return;
-	memset(&plan, 0, sizeof(plan));
-	/* Skip subcommands of a statement already examined, and our own DDL. */
-	if (!creating_extension &&
-		(ddl_depth == 0 ||
-		 (ddl_depth == user_ddl_depth &&
-		  (u->context == PROCESS_UTILITY_QUERY || u->context == PROCESS_UTILITY_QUERY_NONATOMIC))))
-		ddl_examine(u->pstmt, u->query, u->context == PROCESS_UTILITY_TOPLEVEL, &plan);
-	if (plan.kind == DDL_NONE)
+	if (!needs_examining(u))
+		plan->route = DDL_NONE;
+	else if (explained)
+		plan_explained(plan);
+	if (plan->route != DDL_NONE)
+		ddl_examine(plan, u->context == PROCESS_UTILITY_TOPLEVEL);
+	if (plan->route == DDL_NONE)
 	{
 		utility_execute(u);
 		return;
 	}
-	if (plan.kind != DDL_MAINTENANCE && plan.kind != DDL_CONCURRENTLY &&
-		features_skip_schema(plan.replicated))
+	if ((plan->route == DDL_LOCAL || plan->route == DDL_REPLICATED) && features_skip_schema(plan->replicated))
 		return;
-	known = plan.kind != DDL_LOCAL;
+
+	known = plan->route != DDL_LOCAL;
 	ddl_depth += known;
 	user_ddl_depth += known;
-	if (plan.kind == DDL_REPLICATED)
-		ddl_running = &plan;
-	if (!IsA(u->pstmt->utilityStmt, ExplainStmt))
-		u->pstmt = plan.pstmt;
+	if (plan->route == DDL_REPLICATED)
+		ddl_running = plan;
+	if (!explained)
+		u->pstmt = plan->pstmt;
 	utility_execute(u);
-	ddl_running = plan.outer;
+	ddl_running = plan->outer;
 	ddl_depth -= known;
 	user_ddl_depth -= known;
-	plan.commits_next = u->context == PROCESS_UTILITY_TOPLEVEL && !IsTransactionBlock();
-	ddl_done(&plan);
-	writeset_contents.nested_statements |= plan.sent && u->context != PROCESS_UTILITY_TOPLEVEL;
+
+	plan->commits_next = u->context == PROCESS_UTILITY_TOPLEVEL && !IsTransactionBlock();
+	ddl_done(plan);
+	writeset_contents.nested_statements |= plan->sent && u->context != PROCESS_UTILITY_TOPLEVEL;
 }
 
 /*
@@ -143,100 +107,94 @@ run_repair_statement(Utility *u)
  * neither checked nor captured again.
  */
 static void
-run_applied_statement(Utility *u)
+run_applied_statement(const DdlOps *ops, Utility *u)
 {
+	bool		from_log = ddl_depth == 0;	/* not a part of one, nor an index
+											 * job */
+	bool		runs = true;
+	char	   *job_objects = NULL;
 	Oid			user;
 	int			restrictions;
-	char	   *job_objects = NULL;
+	Node	   *stmt;
 
+	Assert(ddl_running == NULL);
 	GetUserIdAndSecContext(&user, &restrictions);
-	u->pstmt = apply_adapt_statement(u->pstmt);
-	if (u->pstmt == NULL)
+	u->pstmt = copyObject(u->pstmt);
+	stmt = u->pstmt->utilityStmt;
+	if (ops->adapt != NULL && !ops->adapt(stmt))
 		return;
+
 	ddl_depth++;
-	if (ddl_depth == 1)			/* from the log, not from an index worker */
-		u->pstmt = indexjob_settle(u->pstmt, u->query, &job_objects);
+	if (from_log)
+		job_objects = indexjob_settle(ops, stmt, u->query);
+	if (from_log && ops->make_plain != NULL)
+		(void) ops->make_plain(stmt, true); /* it runs in the transaction of
+											 * its entry */
 	if (replication_in_trial())
-		u->pstmt = ddltrial_without_rows(u->pstmt, u->query);
-	else if (ddl_depth == 1 && indexjob_defer(u->pstmt, u->query))
-		u->pstmt = NULL;
-	if (u->pstmt != NULL && ddl_depth == 1 && apply_in_user_statement && apply_needs_no_restrictions(u->pstmt->utilityStmt))
+		runs = ops->trial == NULL || ops->trial(stmt, u->query);
+	else if (from_log)
+		runs = !indexjob_defer(u->pstmt, u->query);
+	if (from_log && apply_in_user_statement && ops->unrestricted != NULL && ops->unrestricted(stmt))
 		SetUserIdAndSecContext(user, 0);
-	if (u->pstmt != NULL)
+	if (runs)
 		utility_execute(u);
 
 	/* We added WITH NO DATA, but SPI still expects a row count. */
-	if (u->pstmt != NULL && u->qc != NULL && IsA(u->pstmt->utilityStmt, CreateTableAsStmt))
+	if (u->qc != NULL && IsA(stmt, CreateTableAsStmt))
 		SetQueryCompletion(u->qc, CMDTAG_SELECT, 0);
 	SetUserIdAndSecContext(user, restrictions);
 	indexjob_follow(job_objects);
 	ddl_depth--;
 	ddlguard_forget_dropped_tables();
-	if (u->pstmt == NULL)
-		return;
-	apply_statement_done(u->pstmt->utilityStmt);
-	ddl_note_catalog(u->pstmt->utilityStmt);
+	if (runs)
+		ddl_note_catalog(stmt);
 }
 
-/* Frequent statements that replication never needs to examine. */
+/* Frequent statements that replication never needs to examine. This reads no catalogs of ours. */
 bool
 ddl_ignores(Node *stmt)
 {
-	switch (nodeTag(stmt))
-	{
-		case T_ExplainStmt:
-			return GetCommandLogLevel(stmt) != LOGSTMT_DDL;
-		case T_TransactionStmt:
-		case T_VariableSetStmt:
-		case T_VariableShowStmt:
-		case T_FetchStmt:
-		case T_ClosePortalStmt:
-		case T_DeclareCursorStmt:
-		case T_PrepareStmt:
-		case T_ExecuteStmt:
-		case T_DeallocateStmt:
-		case T_DoStmt:
-		case T_CallStmt:
-		case T_ListenStmt:
-		case T_UnlistenStmt:
-		case T_NotifyStmt:
-		case T_CheckPointStmt:
-		case T_DiscardStmt:
-		case T_ConstraintsSetStmt:
-			return true;
-		default:
-			return false;
-	}
+	return ddl_ops(stmt)->route == DDL_NONE && ddl_route(stmt) == DDL_NONE;
+}
+
+/* We cannot tell what it would do to replicated tables, or whether the other members need it. */
+static void
+run_unknown_statement(Utility *u)
+{
+	if (node_in_cluster())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("pg_quorum does not know this kind of statement"),
+				 errdetail("It might make the members of the cluster differ."),
+				 errhint("Install a version of pg_quorum that supports it.")));
+	utility_execute(u);
 }
 
 static void
 run_statement(Utility *u)
 {
-	Node	   *stmt = u->pstmt->utilityStmt;
+	const DdlOps *ops = ddl_ops(u->pstmt->utilityStmt);
+	DdlPlan		plan;
 
 	if (replication_is_applying())
-		run_applied_statement(u);
-	else if (IsA(stmt, CopyStmt))
-		run_copy(u);
-	else if (IsA(stmt, TruncateStmt))
-		run_truncate(u);
-	else if (IsA(stmt, LockStmt))
 	{
-		if (tablesync_skips_lock(castNode(LockStmt, stmt)))
-			return;
-		ddlkeys_note_utility();
-		rowlocks_protect_own_tables(castNode(LockStmt, stmt));
-		ddl_lock_for(stmt);
-		utility_execute(u);
-		rowlocks_lock_table(castNode(LockStmt, stmt));
-		tablesync_check_snapshot();
+		run_applied_statement(ops, u);
+		return;
 	}
-	else if (u->context == PROCESS_UTILITY_SUBCOMMAND)
+	if (ops->route != DDL_ROWS && u->context == PROCESS_UTILITY_SUBCOMMAND)
+	{
 		utility_execute(u);
+		return;
+	}
+	plan = ddl_plan(u->pstmt, u->query);
+	if (plan.route == DDL_UNKNOWN)
+		run_unknown_statement(u);
+	else if (plan.route == DDL_ROWS)
+		ops->run(&plan, u);
 	else if (ddl_depth == 0 && node_stopped_index() != 0 && superuser())
 		run_repair_statement(u);
 	else
-		run_schema_statement(u);
+		run_schema_statement(&plan, u);
 }
 
 /* Statements nest. Their state is restored here on error, so that no step needs a PG_TRY block. */

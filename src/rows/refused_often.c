@@ -103,7 +103,7 @@ refused_often_begin(void)
 		return;
 	for (int i = 0; i < wanted.n; i++)
 		relids = lappend_oid(relids, wanted.relids[i]);
-	ddl_lock_acquire(NULL, relids);
+	ddl_lock_acquire(relids);
 }
 
 /* Before a statement that changes tables starts; it may be a transaction by itself. */
@@ -129,7 +129,7 @@ refused_often_statement(const PlannedStmt *stmt)
 	if (!is_plain)
 		return;
 	release_read_locks(relid);
-	ddl_lock_acquire(NULL, list_make1_oid(relid));
+	ddl_lock_acquire(list_make1_oid(relid));
 	LockRelationOid(relid, RowExclusiveLock);
 	if (!plan->valid)
 		ereport(ERROR,

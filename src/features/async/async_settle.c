@@ -233,8 +233,6 @@ async_tables_lock(Node *stmt, List *relids, LOCKMODE mode)
 	List	   *table_ids = NIL;
 	ListCell   *lc;
 
-	if (stmt != NULL && !ddl_is_permitted(stmt, relids))
-		return NIL;
 	if (OidIsValid(type))
 		table_ids = query_ids("SELECT quorum._async_tables_using($1::oid)", type);
 	foreach(lc, relids)

@@ -78,7 +78,7 @@ set_asynchronous(Oid relid, bool asynchronous)
 	indexjob_finish_table(relid);	/* all members merge with the same indexes */
 	mixed_replicated_change();
 	(void) async_tables_lock(NULL, list_make1_oid(relid), ExclusiveLock);
-	ddl_lock_acquire(NULL, list_make1_oid(relid));
+	ddl_lock_acquire(list_make1_oid(relid));
 	LockRelationOid(relid, ExclusiveLock);
 	keys_add_catalog(false);
 	keys_add_table_id(table_id, relid);

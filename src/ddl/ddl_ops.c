@@ -1,0 +1,258 @@
+/*-------------------------------------------------------------------------
+ *
+ * ddl_ops.c
+ *		The table of statements: one row for each kind of utility statement.
+ *
+ * A row says how the statement reaches the other members, what it names and
+ * locks, how it is checked and which keys it takes. ddl_ops.h describes the
+ * columns, and the steps are in statements/. A statement without a row is
+ * refused.
+ *
+ * A row that has only DDL_REPLICATED is sent as it was written, takes no DDL
+ * lock, and has the keys of the objects that PostgreSQL reports as changed.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "ddl/statements/statements.h"
+
+#define NAMES(type, field) .relation = offsetof(type, field)
+
+static bool
+always(Node *stmt)
+{
+	return true;
+}
+
+static char *
+no_text(const DdlPlan *plan)
+{
+	return NULL;
+}
+
+static void
+may_drop_anything(Node *stmt, IndexJobNeeds *needs)
+{
+	needs->drops = true;
+}
+
+static const DdlOps statements[] = {
+	/* tables and other relations */
+	[T_AlterTableStmt] = {
+		DDL_REPLICATED,.route_of = alter_table_route,
+		.jobs = alter_table_jobs,.search = alter_table_search,
+		.check = alter_table_check,.make_plain = alter_table_make_plain,.prepare = alter_table_prepare,
+		.permits = alter_table_permits,.reach = alter_table_reach,.before = alter_table_before,
+		.text = alter_table_text,.computed = alter_table_computed,.done = alter_table_done,.sent = alter_table_sent,
+		.adapt = alter_table_adapt,.trial = alter_table_trial,.skippable = alter_table_skippable,
+	},
+	[T_CreateStmt] = {
+		DDL_REPLICATED,
+		.jobs = create_table_jobs,.search = create_table_search,.check = create_table_check,
+		.lockmode = ShareRowExclusiveLock,.permits = create_table_permits,.reach = create_table_reach,
+		.keys = create_table_keys,.text = create_table_text,.sent = create_table_sent,.adapt = create_table_adapt,
+	},
+	[T_CreateForeignTableStmt] = {DDL_REPLICATED,.check = create_table_check,.reach = create_table_reach},
+	[T_CreateTableAsStmt] = {
+		DDL_REPLICATED,
+		.search = create_as_search,.text = create_as_text,.sent = create_as_sent,.adapt = create_as_adapt,
+	},
+	[T_ViewStmt] = {DDL_REPLICATED,.search = create_view_search},
+	[T_CreateSeqStmt] = {DDL_REPLICATED,.search = create_sequence_search},
+	[T_AlterSeqStmt] = {DDL_REPLICATED, NAMES(AlterSeqStmt, sequence),.admits_writers = true,.adapt = alter_sequence_adapt},
+	[T_CreateSchemaStmt] = {DDL_REPLICATED,.jobs = create_schema_jobs,.reach = create_schema_reach},
+	[T_AlterTableMoveAllStmt] = {DDL_REPLICATED,.text = no_text},	/* tablespaces differ */
+
+	/* parts of tables */
+	[T_IndexStmt] = {
+		DDL_REPLICATED,.route_of = create_index_route,
+		.jobs = create_index_jobs, NAMES(IndexStmt, relation),
+		.check = create_index_check,.make_plain = create_index_make_plain,.lockmode = ShareLock,
+		.text = create_index_text,.sent = create_index_sent,
+		.adapt = create_index_adapt,.trial = create_index_trial,.skippable = always,
+	},
+	[T_CreateTrigStmt] = {
+		DDL_REPLICATED,.route_of = create_trigger_route,
+		NAMES(CreateTrigStmt, relation),.lockmode = ShareRowExclusiveLock,.privilege = ACL_TRIGGER,
+		.skippable = always,
+	},
+	[T_RuleStmt] = {DDL_REPLICATED, NAMES(RuleStmt, relation),.skippable = always},
+	[T_CreatePolicyStmt] = {DDL_REPLICATED, NAMES(CreatePolicyStmt, table),.skippable = always},
+	[T_AlterPolicyStmt] = {DDL_REPLICATED, NAMES(AlterPolicyStmt, table),.skippable = always},
+	[T_CreateStatsStmt] = {DDL_REPLICATED,.search = create_statistics_search,.light = true,.skippable = always},
+	[T_AlterStatsStmt] = {DDL_REPLICATED,.search = alter_statistics_search,.light = true},
+
+	/* objects of any type */
+	[T_DropStmt] = {
+		DDL_REPLICATED,.route_of = drop_route,
+		.jobs = drop_jobs,.search = drop_search,.check = drop_check,.make_plain = drop_make_plain,
+		.permits = drop_permits,.reach = drop_reach,.keys = drop_keys,
+		.text = drop_text,.done = drop_done,.skippable = drop_skippable,
+	},
+	[T_RenameStmt] = {
+		DDL_REPLICATED,.route_of = rename_route,
+		.jobs = rename_jobs,.search = rename_search,.check = rename_check,
+		.permits = rename_permits,.reach = rename_reach,.done = rename_done,.skippable = rename_skippable,
+	},
+	[T_AlterObjectSchemaStmt] = {
+		DDL_REPLICATED,
+		.jobs = set_schema_jobs,.search = set_schema_search,.skippable = set_schema_skippable,
+	},
+	[T_AlterOwnerStmt] = {
+		DDL_REPLICATED,.route_of = owner_route,
+		.search = owner_search,.admits_writers = true,.permits = owner_permits,
+	},
+	[T_AlterObjectDependsStmt] = {DDL_REPLICATED, NAMES(AlterObjectDependsStmt, relation)},
+	[T_CommentStmt] = {
+		DDL_REPLICATED,.route_of = comment_route,
+		.search = comment_search,.light = true,.unreported = comment_unreported,.skippable = comment_skippable,
+	},
+	[T_SecLabelStmt] = {DDL_REPLICATED,.route_of = label_route,.search = label_search,.light = true},
+
+	/* roles and privileges */
+	[T_GrantStmt] = {
+		DDL_REPLICATED,.route_of = grant_route,
+		.search = grant_search,.check = grant_check,.prepare = grant_prepare,.light = true,
+		.keys = grant_keys,.unreported = grant_unreported,.skippable = grant_skippable,
+	},
+	[T_AlterDefaultPrivilegesStmt] = {DDL_REPLICATED,.prepare = grant_prepare,.keys = default_privileges_keys},
+	[T_CreateRoleStmt] = {DDL_REPLICATED,.text = create_role_text},
+	[T_AlterRoleStmt] = {DDL_REPLICATED,.text = alter_role_text},
+	[T_AlterRoleSetStmt] = {
+		DDL_REPLICATED,.route_of = role_setting_route,
+		.text = role_setting_text,.unrestricted = always,
+	},
+	[T_DropOwnedStmt] = {DDL_REPLICATED,.jobs = may_drop_anything,.reach = drop_owned_reach},
+	[T_ReassignOwnedStmt] = {DDL_REPLICATED,.reach = reassign_owned_reach},
+	[T_GrantRoleStmt] = {DDL_REPLICATED},
+	[T_DropRoleStmt] = {DDL_REPLICATED},
+
+	/* types and functions */
+	[T_AlterEnumStmt] = {DDL_REPLICATED,.jobs = alter_enum_jobs,.search = alter_enum_search,.admits_writers = true},
+	[T_AlterDomainStmt] = {
+		DDL_REPLICATED,
+		.search = alter_domain_search,.done = alter_domain_done,.sent = alter_domain_sent,.adapt = alter_domain_adapt,
+	},
+	[T_CreateFunctionStmt] = {
+		DDL_REPLICATED,
+		.check = create_function_check,.text = create_function_text,.unrestricted = create_function_unrestricted,
+	},
+	[T_AlterFunctionStmt] = {DDL_REPLICATED,.text = alter_function_text,.unrestricted = always},
+	[T_DefineStmt] = {DDL_REPLICATED},
+	[T_CompositeTypeStmt] = {DDL_REPLICATED},
+	[T_CreateEnumStmt] = {DDL_REPLICATED},
+	[T_CreateRangeStmt] = {DDL_REPLICATED},
+	[T_CreateDomainStmt] = {DDL_REPLICATED},
+	[T_AlterTypeStmt] = {DDL_REPLICATED},
+	[T_AlterOperatorStmt] = {DDL_REPLICATED},
+	[T_AlterCollationStmt] = {DDL_REPLICATED},
+	[T_CreateCastStmt] = {DDL_REPLICATED},
+	[T_CreateConversionStmt] = {DDL_REPLICATED},
+	[T_CreateTransformStmt] = {DDL_REPLICATED},
+	[T_CreateOpClassStmt] = {DDL_REPLICATED},
+	[T_CreateOpFamilyStmt] = {DDL_REPLICATED},
+	[T_AlterOpFamilyStmt] = {DDL_REPLICATED},
+	[T_CreateAmStmt] = {DDL_REPLICATED},
+	[T_CreatePLangStmt] = {DDL_REPLICATED},
+	[T_AlterTSDictionaryStmt] = {DDL_REPLICATED},
+	[T_AlterTSConfigurationStmt] = {DDL_REPLICATED},
+
+	/* extensions, foreign data, event triggers, publications */
+	[T_CreateExtensionStmt] = {DDL_REPLICATED,.route_of = create_extension_route,.text = create_extension_text},
+	[T_AlterExtensionStmt] = {DDL_REPLICATED,.route_of = alter_extension_route,.jobs = may_drop_anything},
+	[T_AlterExtensionContentsStmt] = {DDL_REPLICATED},
+	[T_CreateFdwStmt] = {DDL_REPLICATED},
+	[T_AlterFdwStmt] = {DDL_REPLICATED},
+	[T_CreateForeignServerStmt] = {DDL_REPLICATED},
+	[T_AlterForeignServerStmt] = {DDL_REPLICATED},
+	[T_CreateUserMappingStmt] = {DDL_REPLICATED},
+	[T_AlterUserMappingStmt] = {DDL_REPLICATED},
+	[T_DropUserMappingStmt] = {DDL_REPLICATED},
+	[T_ImportForeignSchemaStmt] = {DDL_REPLICATED},
+	[T_CreateEventTrigStmt] = {DDL_REPLICATED},
+	[T_AlterEventTrigStmt] = {DDL_REPLICATED},
+	[T_CreatePublicationStmt] = {DDL_REPLICATED},
+	[T_AlterPublicationStmt] = {DDL_REPLICATED},
+
+	/* databases, and what is each server's own */
+	[T_AlterDatabaseStmt] = {DDL_REPLICATED,.route_of = alter_database_route},
+	[T_AlterDatabaseSetStmt] = {
+		DDL_REPLICATED,.route_of = database_setting_route,
+		.text = database_setting_text,.unrestricted = always,
+	},
+	[T_AlterDatabaseRefreshCollStmt] = {DDL_LOCAL},
+	[T_CreatedbStmt] = {DDL_LOCAL},
+	[T_DropdbStmt] = {DDL_LOCAL},
+	[T_CreateTableSpaceStmt] = {DDL_LOCAL},
+	[T_AlterTableSpaceOptionsStmt] = {DDL_LOCAL},
+	[T_DropTableSpaceStmt] = {DDL_LOCAL},
+	[T_AlterSystemStmt] = {DDL_LOCAL},
+	[T_CreateSubscriptionStmt] = {DDL_LOCAL},
+	[T_AlterSubscriptionStmt] = {DDL_LOCAL},
+	[T_DropSubscriptionStmt] = {DDL_LOCAL},
+
+	/* maintenance */
+	[T_VacuumStmt] = {DDL_MAINTENANCE,.prepare = vacuum_prepare},
+	[T_ReindexStmt] = {DDL_MAINTENANCE},
+	[T_ClusterStmt] = {
+		DDL_MAINTENANCE,.route_of = cluster_route,
+		NAMES(ClusterStmt, relation),.text = cluster_text,
+	},
+	[T_RefreshMatViewStmt] = {DDL_REFRESH,.sent = refresh_sent},
+
+	/* rows */
+	[T_CopyStmt] = {DDL_ROWS,.run = copy_run},
+	[T_TruncateStmt] = {DDL_ROWS,.run = truncate_run,.privilege = ACL_TRUNCATE},
+	[T_LockStmt] = {DDL_ROWS,.run = lock_table_run,.privilege = COMPAT_ACL_LOCK_TABLE},
+
+	/* the session; statements that these run come here by themselves */
+	[T_ExplainStmt] = {DDL_NONE,.route_of = explain_route},
+	[T_TransactionStmt] = {DDL_NONE},
+	[T_VariableSetStmt] = {DDL_NONE},
+	[T_VariableShowStmt] = {DDL_NONE},
+	[T_ConstraintsSetStmt] = {DDL_NONE},
+	[T_DiscardStmt] = {DDL_NONE},
+	[T_DeclareCursorStmt] = {DDL_NONE},
+	[T_FetchStmt] = {DDL_NONE},
+	[T_ClosePortalStmt] = {DDL_NONE},
+	[T_PrepareStmt] = {DDL_NONE},
+	[T_ExecuteStmt] = {DDL_NONE},
+	[T_DeallocateStmt] = {DDL_NONE},
+	[T_DoStmt] = {DDL_NONE},
+	[T_CallStmt] = {DDL_NONE},
+	[T_ListenStmt] = {DDL_NONE},
+	[T_UnlistenStmt] = {DDL_NONE},
+	[T_NotifyStmt] = {DDL_NONE},
+	[T_CheckPointStmt] = {DDL_NONE},
+	[T_LoadStmt] = {DDL_NONE},
+};
+
+const DdlOps *
+ddl_ops(Node *stmt)
+{
+	static const DdlOps unknown = {DDL_UNKNOWN};
+
+	return (size_t) nodeTag(stmt) < lengthof(statements) ? &statements[nodeTag(stmt)] : &unknown;
+}
+
+DdlRoute
+ddl_route(Node *stmt)
+{
+	const DdlOps *ops = ddl_ops(stmt);
+
+	return ops->route_of != NULL ? ops->route_of(stmt) : ops->route;
+}
+
+DdlPlan
+ddl_plan(PlannedStmt *pstmt, const char *query)
+{
+	const DdlOps *ops = ddl_ops(pstmt->utilityStmt);
+	DdlPlan		plan = {.ops = ops,.pstmt = pstmt,.stmt = pstmt->utilityStmt,.query = query};
+
+	plan.route = ddl_route(plan.stmt);
+	plan.lockmode = ops->lockmode != NoLock ? ops->lockmode : AccessExclusiveLock;
+	plan.light = ops->light;
+	plan.admits_writers = ops->admits_writers;
+	return plan;
+}

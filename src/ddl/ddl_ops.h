@@ -1,0 +1,163 @@
+/*-------------------------------------------------------------------------
+ *
+ * ddl_ops.h
+ *		The columns of the table of statements (ddl_ops.c), and the plan that
+ *		their steps fill in.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_DDL_OPS_H
+#define PGQ_DDL_OPS_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+#include "nodes/parsenodes.h"
+#include "nodes/plannodes.h"
+
+struct Utility;
+
+/* How a statement reaches the other members. Those after DDL_LOCAL need a member. */
+typedef enum DdlRoute
+{
+	DDL_UNKNOWN = 0,			/* it has no row, and is refused */
+	DDL_NONE,					/* changes no schema, or only a temporary one */
+	DDL_SKIPPED,				/* a dump's statement about our own triggers */
+	DDL_ROWS,					/* as changes of rows, or as keys */
+	DDL_MAINTENANCE,			/* not at all: it changes no result */
+	DDL_LOCAL,					/* not at all: it is about this server */
+	DDL_REFRESH,				/* maintenance that each repeats in a job */
+	DDL_CONCURRENTLY,			/* as an index job, after it has finished here */
+	DDL_REPLICATED				/* as text in the transaction's write set */
+} DdlRoute;
+
+/* Which pending index jobs have to be done before a statement (index_job_settle.c). */
+typedef struct IndexJobNeeds
+{
+	const char *renamed;		/* those that mention this name */
+	List	   *tables;			/* those of these tables */
+	bool		drops;			/* all that drop an index */
+	const RangeVar *rebuilt;	/* it rebuilds the indexes of this table */
+} IndexJobNeeds;
+
+/* One statement at its origin, from its examination to its record. */
+typedef struct DdlPlan
+{
+	const struct DdlOps *ops;
+	DdlRoute	route;
+	const char *tag;			/* the command's name, for messages */
+	PlannedStmt *pstmt;
+	Node	   *stmt;			/* that of pstmt */
+	const char *query;
+	struct DdlPlan *outer;		/* the statement that runs this one */
+	struct DdlIssuer *issuer;	/* role and settings before it ran */
+	int			depth;			/* ddl_utility_depth while it runs */
+	bool		unfinished;		/* a ddl_command_start or table_rewrite
+								 * trigger runs */
+	bool		commits_next;	/* it is done, and was its whole transaction */
+	bool		sent;			/* its record is written */
+	XLogRecPtr	wal_end;		/* of this process, before it ran */
+
+	/* from the search */
+	List	   *relids;			/* replicated tables it names, locked */
+	List	   *table_ids;		/* their numbers, in the same order */
+	List	   *reached;		/* others that it locks (ddl_reach.c) */
+	List	   *rewound;		/* ids of asynchronous tables (async_settle.c) */
+	List	   *named;			/* other permanent relations that it names */
+	List	   *missing_schemas;	/* of the search path, before it ran */
+	bool		replicated;		/* affects replicated tables or schemas */
+	int			permanent;		/* relations that it names or creates */
+	int			temporary;
+	Oid			joins;			/* a table that it makes a replicated one */
+	LOCKMODE	lockmode;		/* these three begin as in DdlOps */
+	bool		light;
+	bool		admits_writers;
+	bool		nowait;
+	struct IndexJob *job;		/* DDL_CONCURRENTLY */
+	char	   *job_objects;	/* for indexjob_follow() */
+	bool		fills_view;		/* CREATE MATERIALIZED VIEW with data */
+	List	   *dropped_temporary;	/* places in the list of what DROP names */
+	bool		copies_temporary;	/* CREATE TABLE (LIKE ...) */
+
+	/* from the object access hook, while it runs */
+	uint64		start_index;	/* snapshot index before it ran */
+	Oid			made;			/* the first relation that it created */
+	List	   *changed;		/* of ObjectAddress: created and altered */
+	bool		has_keys;
+	bool		had_permanent;	/* among what it has altered or dropped */
+	bool		calls_functions;	/* of users, or not immutable */
+
+	/* rows that it has computed (ddl_rows.c) */
+	bool		builds_index;
+	bool		computes_rows;
+	List	   *computed;		/* replicated tables that have them */
+	List	   *scripted;		/* relations that the script of an extension
+								 * has changed */
+} DdlPlan;
+
+typedef void (*DdlStep) (DdlPlan *plan);
+
+/* A kind of statement. Only the route is required; the steps run in this order. */
+typedef struct DdlOps
+{
+	/* How it reaches the others; route_of() overrides that for one statement. */
+	DdlRoute	route;
+	DdlRoute	(*route_of) (Node *stmt);
+	void		(*run) (DdlPlan *plan, struct Utility *u);	/* all of DDL_ROWS */
+
+	/* Which index jobs it waits for. This step runs on every member. */
+	void		(*jobs) (Node *stmt, IndexJobNeeds *needs);
+
+	/* What it names: the offset of a RangeVar in the statement, or a step. */
+	size_t		relation;
+	DdlStep		search;
+
+	/* How it is checked. make_plain() removes CONCURRENTLY; it then returns the command's name. */
+	DdlStep		check;
+	const char *(*make_plain) (Node *stmt, bool always);
+	DdlStep		prepare;
+
+	/* What it locks, and who may besides a table's owner. */
+	LOCKMODE	lockmode;		/* the strongest; 0: ACCESS EXCLUSIVE */
+	bool		light;			/* leaves rows and writers alone: no DDL lock */
+	bool		admits_writers; /* PostgreSQL does, but our keys do not */
+	AclMode		privilege;
+	bool		(*permits) (Node *stmt, Oid relid);
+	DdlStep		reach;			/* the tables that it locks without naming
+								 * them */
+	DdlStep		before;			/* with the DDL locks held */
+
+	/* Its keys, besides those that ddl_keys.c finds: before it runs, and after. */
+	DdlStep		keys;
+	DdlStep		unreported;
+
+	/* What is sent. */
+	char	   *(*text) (const DdlPlan *plan);	/* NULL from it: nothing */
+	List	   *(*computed) (DdlPlan *plan);	/* tables whose rows follow */
+	void		(*done) (Node *stmt);	/* on every member: our own catalog */
+	DdlStep		sent;
+
+	/*
+	 * On the other members; the first two return false if nothing is left to
+	 * run. adapt() leaves out checks that the origin has made, and missing
+	 * tablespaces. trial() avoids reading rows. An unrestricted() statement
+	 * is safe without SECURITY_RESTRICTED_OPERATION, under which it could not
+	 * store "SET role". A skippable() one changes only existing tables
+	 * (ddl_skip.c).
+	 */
+	bool		(*adapt) (Node *stmt);
+	bool		(*trial) (Node *stmt, const char *query);
+	bool		(*unrestricted) (Node *stmt);
+	bool		(*skippable) (Node *stmt);
+} DdlOps;
+
+#define DDL_STEP(plan, step) ((plan)->ops->step != NULL ? (plan)->ops->step(plan) : (void) 0)
+
+/* Never NULL: an unknown statement has an empty row. */
+extern const DdlOps *ddl_ops(Node *stmt);
+extern DdlRoute ddl_route(Node *stmt);
+
+/* A plan that has what the statement's row says. */
+extern DdlPlan ddl_plan(PlannedStmt *pstmt, const char *query);
+
+#endif							/* PGQ_DDL_OPS_H */

@@ -1,0 +1,906 @@
+/*-------------------------------------------------------------------------
+ *
+ * alter_table.c
+ *		ALTER TABLE, and the same statement for indexes, views and composite types.
+ *
+ * The table at the end has a row for each subcommand, with the steps of DdlOps
+ * (ddl_ops.h). A step of the statement does what all subcommands share, and
+ * then runs that step of each.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/heap.h"
+#include "catalog/index.h"
+#include "catalog/partition.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_inherits.h"
+#include "commands/tablecmds.h"
+#include "commands/tablespace.h"
+#include "parser/parse_type.h"
+#include "rewrite/rewriteHandler.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
+#include "utils/syscache.h"
+
+#include "apply/apply.h"
+#include "ddl/statements/statements.h"
+#include "rows/capture.h"
+#include "rows/schema_log.h"
+
+typedef struct Alter
+{
+	DdlPlan    *plan;			/* NULL in the steps that have none */
+	AlterTableStmt *stmt;
+	Oid			relid;			/* invalid if there is no such relation */
+	IndexJobNeeds *needs;		/* in the step "jobs" */
+} Alter;
+
+typedef void (*AlterStep) (const Alter *alter, AlterTableCmd *command);
+
+typedef enum AlterKind
+{
+	ALTER_UNKNOWN = 0,
+	ALTER_LIGHT,				/* runs beside writers, and accepts the same
+								 * rows */
+	ALTER_LOCKING
+} AlterKind;
+
+typedef struct Subcommand
+{
+	AlterKind	kind;
+	AlterStep	search;
+	AlterStep	check;
+	AlterStep	prepare;
+	AlterStep	reach;
+	AlterStep	before;
+	AlterStep	computed;
+	AlterStep	sent;
+	AlterStep	done;
+	AlterStep	jobs;
+	AlterStep	adapt;
+	AlterStep	trial;
+} Subcommand;
+
+static const Subcommand *subcommand_of(const AlterTableCmd *command);
+
+/* A step may add subcommands to the statement, and remove them. */
+static void
+run_steps(Alter alter, size_t offset)
+{
+	ListCell   *lc;
+
+	foreach(lc, list_copy(alter.stmt->cmds))
+	{
+		AlterStep	step = *(const AlterStep *) ((const char *) subcommand_of(lfirst(lc)) + offset);
+
+		if (step == NULL)
+			continue;
+		alter.relid = ddl_relid(alter.stmt->relation);
+		step(&alter, lfirst_node(AlterTableCmd, lc));
+	}
+}
+
+#define RUN_STEPS(step, plan, stmt, needs) \
+	run_steps((Alter) {plan, castNode(AlterTableStmt, stmt), InvalidOid, needs}, offsetof(Subcommand, step))
+
+static void
+leave_out(const Alter *alter, AlterTableCmd *command)
+{
+	alter->stmt->cmds = list_delete_ptr(alter->stmt->cmds, command);
+}
+
+/* ---------- in the trial: tables without their rows ---------- */
+
+static void
+empty_relation(Relation rel)
+{
+	ReindexParams params = {0};
+	Oid			toast_id = rel->rd_rel->reltoastrelid;
+
+	if (rel->rd_rel->relkind != RELKIND_RELATION || RELATION_IS_OTHER_TEMP(rel) ||
+		RelationGetNumberOfBlocks(rel) == 0)
+		return;
+	compat_set_new_storage(rel);
+	if (OidIsValid(toast_id))
+	{
+		Relation	toast = table_open(toast_id, AccessExclusiveLock);
+
+		compat_set_new_storage(toast);
+		table_close(toast, NoLock);
+	}
+	compat_reindex_relation(RelationGetRelid(rel), REINDEX_REL_PROCESS_TOAST, &params);
+}
+
+/* A table and its partitions: new, empty storage until the rollback. */
+static void
+empty_table(Oid relid)
+{
+	ListCell   *lc;
+
+	if (!OidIsValid(relid))
+		return;
+	LockRelationOid(relid, ShareRowExclusiveLock);	/* find_all_inheritors()
+													 * locks only the others */
+	if (get_rel_relkind(relid) != RELKIND_RELATION && get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
+		return;
+	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
+	{
+		Relation	rel = table_open(lfirst_oid(lc), NoLock);
+
+		empty_relation(rel);
+		table_close(rel, NoLock);
+	}
+	CommandCounterIncrement();
+}
+
+/* ---------- ADD COLUMN, ADD CONSTRAINT ---------- */
+
+static void
+foreign_keys_search(const Alter *alter, AlterTableCmd *command)
+{
+	ddl_search_referenced(alter->plan, list_make1(command->def), alter->plan->relids != NIL);
+}
+
+static void
+foreign_keys_check(const Alter *alter, AlterTableCmd *command)
+{
+	/* those of a new table are checked at the commit */
+	if (alter->plan->replicated || !newtables_will_be_replicated(alter->relid))
+		ddl_check_referenced(list_make1(command->def), alter->plan->replicated);
+}
+
+static void
+foreign_keys_reach(const Alter *alter, AlterTableCmd *command)
+{
+	ddl_reach_referenced(alter->plan, list_make1(command->def));
+}
+
+/* Has the column a value for rows that were there which another server would not compute? */
+static void
+add_column_computed(const Alter *alter, AlterTableCmd *command)
+{
+	Relation	rel = relation_open(alter->relid, AccessShareLock);
+	AttrNumber	attnum = get_attnum(alter->relid, castNode(ColumnDef, command->def)->colname);
+	Form_pg_attribute att = attnum > 0 ? TupleDescAttr(RelationGetDescr(rel), attnum - 1) : NULL;
+	bool		strict = !tables_is_asynchronous(rel);
+
+	if (att != NULL && (att->attidentity != '\0' || (strict && ddl_domain_differs(att->atttypid)) ||
+						ddl_expr_differs(build_column_default(rel, attnum), strict)))
+		alter->plan->computes_rows = true;
+	relation_close(rel, AccessShareLock);
+}
+
+static void
+rewrites_jobs(const Alter *alter, AlterTableCmd *command)
+{
+	alter->needs->rebuilt = alter->stmt->relation;
+}
+
+static Constraint *
+constraint_of(const ColumnDef *column, ConstrType type)
+{
+	ListCell   *lc;
+
+	foreach(lc, column->constraints)
+	{
+		if (lfirst_node(Constraint, lc)->contype == type)
+			return lfirst(lc);
+	}
+	return NULL;
+}
+
+/* A volatile default does not count: the table is empty then (ddl_rows.c). */
+static void
+add_column_jobs(const Alter *alter, AlterTableCmd *command)
+{
+	const ColumnDef *column = castNode(ColumnDef, command->def);
+
+	if (constraint_of(column, CONSTR_GENERATED) != NULL || get_typtype(LookupTypeNameOid(NULL, column->typeName, true)) == TYPTYPE_DOMAIN)
+		rewrites_jobs(alter, command);
+}
+
+/* The first ADD COLUMN of this name in the statement, or NULL. */
+static AlterTableCmd *
+first_adding(const AlterTableStmt *stmt, const char *name)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->cmds)
+	{
+		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+
+		if (command->subtype == AT_AddColumn && strcmp(castNode(ColumnDef, command->def)->colname, name) == 0)
+			return command;
+	}
+	return NULL;
+}
+
+/* The origin has emptied it, or a trial is going to. Children may have defaults of their own. */
+static bool
+is_empty_without_children(Oid relid)
+{
+	bool		empty = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE || find_inheritance_children(relid, NoLock) == NIL;
+	ListCell   *lc;
+
+	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
+	{
+		Relation	rel = table_open(lfirst_oid(lc), NoLock);
+
+		if (rel->rd_rel->relkind == RELKIND_RELATION && !replication_in_trial())
+			empty &= RelationGetNumberOfBlocks(rel) == 0;
+		table_close(rel, NoLock);
+	}
+	return empty;
+}
+
+/*
+ * ADD COLUMN evaluates a stable default even if there is no row, and that may need the origin's
+ * session, or write. SET DEFAULT does not. It runs after ADD COLUMN wherever it stands, so it
+ * goes first, ahead of any SET DEFAULT of the user.
+ */
+static void
+split_off_default(AlterTableStmt *stmt, const AlterTableCmd *add)
+{
+	ColumnDef  *column = castNode(ColumnDef, add->def);
+	Oid			relid = RangeVarGetRelid(stmt->relation, AccessExclusiveLock, true);
+	Constraint *value = constraint_of(column, CONSTR_DEFAULT);
+	AlterTableCmd *set;
+
+	if (!OidIsValid(relid) || value == NULL)
+		return;
+	if (add->missing_ok && (first_adding(stmt, column->colname) != add || get_attnum(relid, column->colname) != InvalidAttrNumber))
+		return;
+	if (!is_empty_without_children(relid))
+		return;
+	set = makeNode(AlterTableCmd);
+	set->subtype = AT_ColumnDefault;
+	set->name = column->colname;
+	set->def = value->raw_expr;
+	column->constraints = list_delete_ptr(column->constraints, value);
+	stmt->cmds = lcons(set, stmt->cmds);
+}
+
+/* The origin has checked the rows; some that they refer to may follow in the same entry. */
+static void
+adapt_constraint(Node *node)
+{
+	Constraint *constraint = (Constraint *) node;
+
+	if (!IsA(node, Constraint))
+		return;
+	ddl_adapt_tablespace(&constraint->indexspace);
+	if ((constraint->contype == CONSTR_FOREIGN || constraint->contype == CONSTR_CHECK) &&
+		!constraint->skip_validation && apply_rows_are_checked)
+	{
+		constraint->skip_validation = true;
+		constraint->initially_valid = true;
+	}
+}
+
+static void
+add_column_adapt(const Alter *alter, AlterTableCmd *command)
+{
+	ListCell   *lc;
+
+	if (apply_rows_are_checked)
+		split_off_default(alter->stmt, command);
+	foreach(lc, castNode(ColumnDef, command->def)->constraints)
+		adapt_constraint(lfirst(lc));
+}
+
+static void
+add_constraint_before(const Alter *alter, AlterTableCmd *command)
+{
+	const Constraint *constraint = castNode(Constraint, command->def);
+
+	alter->plan->builds_index |= constraint->keys != NIL || constraint->exclusions != NIL;
+}
+
+static void
+add_constraint_adapt(const Alter *alter, AlterTableCmd *command)
+{
+	adapt_constraint(command->def);
+}
+
+static void
+add_constraint_trial(const Alter *alter, AlterTableCmd *command)
+{
+	empty_table(alter->relid);
+}
+
+/* ---------- ALTER COLUMN, DROP COLUMN ---------- */
+
+/* After ADD COLUMN in the same statement, the catalog will not show what filled the column. */
+static void
+set_default_before(const Alter *alter, AlterTableCmd *command)
+{
+	const AlterTableCmd *add = first_adding(alter->stmt, command->name);
+	const Constraint *value = add ? constraint_of(castNode(ColumnDef, add->def), CONSTR_DEFAULT) : NULL;
+
+	if (value != NULL && ddl_using_differs(alter->relid, value->raw_expr))
+		alter->plan->computes_rows = true;
+}
+
+static List *
+with_children(const Alter *alter)
+{
+	return alter->stmt->relation->inh ? find_all_inheritors(alter->relid, NoLock, NULL) : list_make1_oid(alter->relid);
+}
+
+/* The foreign keys of the column are dropped and added again. */
+static void
+column_type_reach(const Alter *alter, AlterTableCmd *command)
+{
+	ListCell   *lc;
+
+	foreach(lc, with_children(alter))
+	{
+		AttrNumber	attnum = get_attnum(lfirst_oid(lc), command->name);
+
+		if (attnum > 0)
+			ddl_reach_foreign_keys(alter->plan, lfirst_oid(lc), attnum);
+	}
+}
+
+/* A new type validates the checks of its column again. One that held here need not hold later. */
+static bool
+check_differs(Oid relid)
+{
+	bool		differs = false;
+	ListCell   *lc;
+
+	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	{
+		Relation	rel = try_relation_open(lfirst_oid(lc), AccessShareLock);
+		TupleConstr *constr = rel ? RelationGetDescr(rel)->constr : NULL;
+
+		for (int i = 0; constr != NULL && i < constr->num_check; i++)
+			differs |= constr->check[i].ccvalid && ddl_expr_differs(stringToNode(constr->check[i].ccbin), false);
+		if (rel != NULL)
+			relation_close(rel, AccessShareLock);
+	}
+	return differs;
+}
+
+static void
+column_type_before(const Alter *alter, AlterTableCmd *command)
+{
+	const ColumnDef *column = castNode(ColumnDef, command->def);
+	Oid			relid = alter->relid;
+
+	alter->plan->builds_index = true;
+	if (ddl_cast_differs(get_atttype(relid, get_attnum(relid, command->name)), column->typeName) ||
+		ddl_using_differs(relid, column->raw_default) || (!tables_is_asynchronous_oid(relid) && check_differs(relid)))
+		alter->plan->computes_rows = true;
+}
+
+static void
+column_type_jobs(const Alter *alter, AlterTableCmd *command)
+{
+	rewrites_jobs(alter, command);
+	alter->needs->drops = true;
+	/* the origin has to find out whether the indexes take the new values */
+	if (!replication_is_applying())
+		alter->needs->tables = list_concat(alter->needs->tables, ddl_with_children(alter->stmt->relation));
+}
+
+/* Foreign keys to the column are checked again. */
+static void
+column_type_trial(const Alter *alter, AlterTableCmd *command)
+{
+	ListCell   *lc;
+
+	foreach(lc, heap_truncate_find_FKs(find_all_inheritors(alter->relid, AccessExclusiveLock, NULL)))
+		empty_table(lfirst_oid(lc));
+}
+
+static void
+drop_column_reach(const Alter *alter, AlterTableCmd *command)
+{
+	ListCell   *lc;
+
+	foreach(lc, with_children(alter))
+	{
+		AttrNumber	attnum = get_attnum(lfirst_oid(lc), command->name);
+
+		if (attnum > 0)
+			ddl_reach_dropped(alter->plan, RelationRelationId, lfirst_oid(lc), attnum, command->behavior);
+	}
+}
+
+/* ---------- VALIDATE CONSTRAINT, DROP CONSTRAINT ---------- */
+
+/* The subcommand then finds nothing to do. */
+static void
+validate_adapt(const Alter *alter, AlterTableCmd *command)
+{
+	ListCell   *lc;
+
+	if (!apply_rows_are_checked)
+		return;
+	foreach(lc, find_all_inheritors(RangeVarGetRelid(alter->stmt->relation, ShareUpdateExclusiveLock, false), ShareUpdateExclusiveLock, NULL))
+	{
+		if (!ddl_mark_validated(get_relation_constraint_oid(lfirst_oid(lc), command->name, true)))
+			break;
+	}
+}
+
+static void
+drop_constraint_reach(const Alter *alter, AlterTableCmd *command)
+{
+	ddl_reach_dropped(alter->plan, ConstraintRelationId, get_relation_constraint_oid(alter->relid, command->name, true), 0,
+					  command->behavior);
+}
+
+/* ---------- triggers ---------- */
+
+static void
+trigger_check(const Alter *alter, AlterTableCmd *command)
+{
+	if (alter->plan->replicated)	/* other tables bring ours along from a
+									 * dump */
+		ddl_refuse_own_trigger(command->name);
+}
+
+/* All triggers at once are the user's; ours stay as they are. */
+static void
+all_triggers_done(const Alter *alter, AlterTableCmd *command)
+{
+	if (alter->stmt->objtype == OBJECT_TABLE)
+		table_command_enable_triggers(alter->relid);
+}
+
+/* ---------- SET LOGGED, SET UNLOGGED, SET TABLESPACE ---------- */
+
+/* The table loses its number, so its DDL lock has to come first. */
+static void
+stop_replicating(DdlPlan *plan, Oid relid)
+{
+	if (!OidIsValid(relid) || !compat_owns_relation(relid, GetUserId()) || tables_id_of_oid(relid) == 0)
+		return;
+	ddl_lock_statement(plan);
+	table_command_remove(relid);
+}
+
+static void
+set_logged_sent(const Alter *alter, AlterTableCmd *command)
+{
+	if (OidIsValid(alter->relid))
+		newtables_note(alter->relid);
+	if (newtables_will_be_replicated(alter->relid) && !get_rel_relispartition(alter->relid))
+		table_command_add_replacing(alter->relid);
+}
+
+static void
+set_unlogged_check(const Alter *alter, AlterTableCmd *command)
+{
+	if (alter->plan->replicated && get_rel_relispartition(alter->relid))
+		ddl_check_logged(alter->stmt->relation, true);
+}
+
+static void
+set_unlogged_prepare(const Alter *alter, AlterTableCmd *command)
+{
+	/* PostgreSQL accepts it for a partitioned table, and does nothing */
+	if (get_rel_relkind(alter->relid) != RELKIND_RELATION)
+		return;
+	ereport(NOTICE,
+			(errmsg("table \"%s\" is not replicated any more, since it becomes unlogged", alter->stmt->relation->relname)));
+	stop_replicating(alter->plan, alter->relid);
+}
+
+static void
+set_tablespace_adapt(const Alter *alter, AlterTableCmd *command)
+{
+	if (!OidIsValid(get_tablespace_oid(command->name, true)))
+		leave_out(alter, command);
+}
+
+/* ---------- INHERIT, ATTACH PARTITION, DETACH PARTITION ---------- */
+
+/* The child of a replicated table becomes one. */
+static void
+inherit_search(const Alter *alter, AlterTableCmd *command)
+{
+	Oid			parent = ddl_relid(castNode(RangeVar, command->def));
+
+	if (OidIsValid(parent) && node_is_member() && tables_id_of_oid(parent) != 0 && ddl_may_join(alter->relid))
+		alter->plan->joins = alter->relid;
+}
+
+static void
+inherit_check(const Alter *alter, AlterTableCmd *command)
+{
+	ddl_check_may_inherit(castNode(RangeVar, command->def));
+}
+
+static void
+inherit_sent(const Alter *alter, AlterTableCmd *command)
+{
+	if (alter->plan->replicated && OidIsValid(alter->relid))
+		newtables_note(alter->relid);
+}
+
+static RangeVar *
+partition_of(const AlterTableCmd *command)
+{
+	return castNode(PartitionCmd, command->def)->name;
+}
+
+/* A new table that gets a replicated partition has to become replicated now. */
+static void
+attach_search(const Alter *alter, AlterTableCmd *command)
+{
+	Oid			root = alter->relid;
+	Oid			partition = ddl_relid(partition_of(command));
+
+	if (!node_is_member() || alter->plan->permanent == 0 || get_rel_relkind(root) != RELKIND_PARTITIONED_TABLE ||
+		!OidIsValid(partition) || get_rel_relispartition(partition) || tables_id_of_oid(root) != 0 || tables_id_of_oid(partition) == 0)
+		return;
+	while (get_rel_relispartition(root))
+		root = get_partition_parent(root, true);
+	if (!newtables_will_be_replicated(root))
+		ddl_refuse(psprintf("replicated table \"%s\" cannot be a partition of \"%s\", which is not replicated",
+							partition_of(command)->relname, alter->stmt->relation->relname),
+				   "Add the partitioned table with quorum.add_table first.");
+	alter->plan->joins = root;
+}
+
+static void
+attach_check(const Alter *alter, AlterTableCmd *command)
+{
+	ddl_check_may_inherit(partition_of(command));
+	if (alter->plan->replicated)
+		ddl_check_logged(partition_of(command), false);
+}
+
+/* The partition brings the same rows along on all members, and loses its own number to that of its root. */
+static void
+attach_prepare(const Alter *alter, AlterTableCmd *command)
+{
+	Oid			partition = ddl_relid(partition_of(command));
+
+	if (ddl_may_join(partition) && table_command_rows_are_equal(partition))
+		table_command_add_replacing(partition);
+	else if (ddl_may_join(partition) || newtables_will_be_replicated(partition))
+		table_command_add(partition);
+	else
+	{
+		stop_replicating(alter->plan, partition);
+		return;
+	}
+	/* no other member knows it as a replicated table */
+	if (compat_owns_relation(partition, GetUserId()) && tables_id_of_oid(partition) != 0)
+		table_command_remove(partition);
+}
+
+/* The partition gets or loses its part of each foreign key from or to the table. */
+static void
+partition_reach(const Alter *alter, AlterTableCmd *command)
+{
+	ddl_reach_foreign_keys(alter->plan, alter->relid, 0);
+	ddl_reach_table(alter->plan, ddl_owned_relid(partition_of(command)));
+}
+
+static void
+attach_jobs(const Alter *alter, AlterTableCmd *command)
+{
+	alter->needs->tables = list_concat(alter->needs->tables, ddl_with_children(partition_of(command)));
+}
+
+/* The partition's rows are checked, and those of the default one. */
+static void
+attach_trial(const Alter *alter, AlterTableCmd *command)
+{
+	empty_table(RangeVarGetRelid(partition_of(command), AccessExclusiveLock, true));
+	if (get_rel_relkind(alter->relid) == RELKIND_PARTITIONED_TABLE)
+		empty_table(get_default_partition_oid(alter->relid));
+}
+
+/* In a replicated schema it stays replicated, as a table of its own. */
+static void
+detach_sent(const Alter *alter, AlterTableCmd *command)
+{
+	Oid			table = ddl_relid(partition_of(command));
+
+	if (alter->plan->replicated && OidIsValid(table) && get_rel_relkind(table) != RELKIND_FOREIGN_TABLE &&
+		schema_is_replicated(get_rel_namespace(table)))
+		table_command_add_same(table);
+}
+
+static void
+detach_adapt(const Alter *alter, AlterTableCmd *command)
+{
+	if (tables_id_of_oid(alter->relid) != 0)
+		schema_log_note_release(ddl_relid(partition_of(command)));
+}
+
+/* ---------- the subcommands ---------- */
+
+static const Subcommand subcommands[] = {
+	/* columns */
+	[AT_AddColumn] = {ALTER_LOCKING,
+		.search = foreign_keys_search,.check = foreign_keys_check,.reach = foreign_keys_reach,
+	.computed = add_column_computed,.jobs = add_column_jobs,.adapt = add_column_adapt},
+	[AT_AlterColumnType] = {ALTER_LOCKING,
+	.reach = column_type_reach,.before = column_type_before,.jobs = column_type_jobs,.trial = column_type_trial},
+	[AT_SetExpression] = {ALTER_LOCKING,.reach = column_type_reach,.jobs = rewrites_jobs,.trial = column_type_trial},
+	[AT_ColumnDefault] = {ALTER_LOCKING,.before = set_default_before},
+	[AT_DropColumn] = {ALTER_LOCKING,.reach = drop_column_reach},
+	[AT_SetNotNull] = {ALTER_LOCKING},
+	[AT_DropNotNull] = {ALTER_LOCKING},
+	[AT_DropExpression] = {ALTER_LOCKING},
+	[AT_AddIdentity] = {ALTER_LOCKING},
+	[AT_SetIdentity] = {ALTER_LOCKING},
+	[AT_DropIdentity] = {ALTER_LOCKING},
+	[AT_SetStorage] = {ALTER_LOCKING},
+	[AT_SetCompression] = {ALTER_LOCKING},
+	[AT_AlterColumnGenericOptions] = {ALTER_LOCKING},
+	[AT_SetStatistics] = {ALTER_LIGHT},
+	[AT_SetOptions] = {ALTER_LIGHT},
+	[AT_ResetOptions] = {ALTER_LIGHT},
+
+	/* constraints */
+	[AT_AddConstraint] = {ALTER_LOCKING,
+		.search = foreign_keys_search,.check = foreign_keys_check,.reach = foreign_keys_reach,
+	.before = add_constraint_before,.adapt = add_constraint_adapt,.trial = add_constraint_trial},
+	[AT_ValidateConstraint] = {ALTER_LIGHT,.adapt = validate_adapt,.trial = leave_out},
+	[AT_DropConstraint] = {ALTER_LOCKING,.reach = drop_constraint_reach},
+	[AT_AlterConstraint] = {ALTER_LOCKING},
+
+	/* parents and partitions */
+	[AT_AddInherit] = {ALTER_LOCKING,.search = inherit_search,.check = inherit_check,.sent = inherit_sent},
+	[AT_DropInherit] = {ALTER_LOCKING},
+	[AT_AttachPartition] = {ALTER_LOCKING,
+		.search = attach_search,.check = attach_check,.prepare = attach_prepare,.reach = partition_reach,
+	.jobs = attach_jobs,.trial = attach_trial},
+	[AT_DetachPartition] = {ALTER_LOCKING,.reach = partition_reach,.sent = detach_sent,.adapt = detach_adapt},
+	[AT_DetachPartitionFinalize] = {ALTER_LOCKING,.reach = partition_reach},
+
+	/* storage */
+	[AT_SetLogged] = {ALTER_LOCKING,.sent = set_logged_sent},
+	[AT_SetUnLogged] = {ALTER_LOCKING,.check = set_unlogged_check,.prepare = set_unlogged_prepare},
+	[AT_SetAccessMethod] = {ALTER_LOCKING,.jobs = rewrites_jobs},
+	[AT_SetTableSpace] = {ALTER_LOCKING,.adapt = set_tablespace_adapt},
+	[AT_SetRelOptions] = {ALTER_LIGHT},
+	[AT_ResetRelOptions] = {ALTER_LIGHT},
+	[AT_ClusterOn] = {ALTER_LIGHT},
+	[AT_DropCluster] = {ALTER_LIGHT},
+
+	/* triggers, rules and policies */
+	[AT_EnableTrig] = {ALTER_LOCKING,.check = trigger_check},
+	[AT_EnableAlwaysTrig] = {ALTER_LOCKING,.check = trigger_check},
+	[AT_EnableReplicaTrig] = {ALTER_LOCKING,.check = trigger_check},
+	[AT_DisableTrig] = {ALTER_LOCKING,.check = trigger_check},
+	[AT_EnableTrigAll] = {ALTER_LOCKING,.done = all_triggers_done},
+	[AT_EnableTrigUser] = {ALTER_LOCKING,.done = all_triggers_done},
+	[AT_DisableTrigAll] = {ALTER_LOCKING,.done = all_triggers_done},
+	[AT_DisableTrigUser] = {ALTER_LOCKING,.done = all_triggers_done},
+	[AT_EnableRule] = {ALTER_LOCKING},
+	[AT_EnableAlwaysRule] = {ALTER_LOCKING},
+	[AT_EnableReplicaRule] = {ALTER_LOCKING},
+	[AT_DisableRule] = {ALTER_LOCKING},
+	[AT_EnableRowSecurity] = {ALTER_LOCKING},
+	[AT_DisableRowSecurity] = {ALTER_LOCKING},
+	[AT_ForceRowSecurity] = {ALTER_LOCKING},
+	[AT_NoForceRowSecurity] = {ALTER_LOCKING},
+
+	/* the table as a whole */
+	[AT_ChangeOwner] = {ALTER_LOCKING},
+	[AT_AddOf] = {ALTER_LOCKING},
+	[AT_DropOf] = {ALTER_LOCKING},
+	[AT_ReplicaIdentity] = {ALTER_LOCKING},
+	[AT_GenericOptions] = {ALTER_LOCKING},
+	[AT_DropOids] = {ALTER_LOCKING},
+
+	/* PostgreSQL makes these for other statements */
+	[AT_AddColumnToView] = {ALTER_LOCKING},
+	[AT_CookedColumnDefault] = {ALTER_LOCKING},
+	[AT_CheckNotNull] = {ALTER_LOCKING},
+	[AT_AddIndex] = {ALTER_LOCKING},
+	[AT_AddIndexConstraint] = {ALTER_LOCKING},
+	[AT_ReplaceRelOptions] = {ALTER_LOCKING},
+};
+
+static const Subcommand *
+subcommand_of(const AlterTableCmd *command)
+{
+	static const Subcommand unknown = {ALTER_UNKNOWN};
+
+	return (size_t) command->subtype < lengthof(subcommands) ? &subcommands[command->subtype] : &unknown;
+}
+
+/* ---------- the statement: at its origin ---------- */
+
+/* ATTACH and DETACH PARTITION cannot be combined with others. */
+static AlterTableCmd *
+only_subcommand(const AlterTableStmt *stmt, AlterTableType type)
+{
+	return list_length(stmt->cmds) == 1 && linitial_node(AlterTableCmd, stmt->cmds)->subtype == type ? linitial(stmt->cmds) : NULL;
+}
+
+static bool
+has_subcommand(const AlterTableStmt *stmt, AlterKind kind)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->cmds)
+	{
+		if (subcommand_of(lfirst(lc))->kind == kind)
+			return true;
+	}
+	return false;
+}
+
+DdlRoute
+alter_table_route(Node *node)
+{
+	const AlterTableStmt *stmt = castNode(AlterTableStmt, node);
+	const AlterTableCmd *enable = only_subcommand(stmt, AT_EnableAlwaysTrig);
+
+	if (has_subcommand(stmt, ALTER_UNKNOWN))
+		return DDL_UNKNOWN;
+	return enable != NULL && ddl_is_own_trigger(enable->name, stmt->relation) ? DDL_SKIPPED : DDL_REPLICATED;
+}
+
+void
+alter_table_search(DdlPlan *plan)
+{
+	const AlterTableStmt *stmt = castNode(AlterTableStmt, plan->stmt);
+	Oid			relid;
+	ListCell   *lc;
+
+	plan->lockmode = AlterTableGetLockLevel(stmt->cmds);
+	plan->light = plan->lockmode == ShareUpdateExclusiveLock && !has_subcommand(stmt, ALTER_LOCKING);
+	if (stmt->objtype != OBJECT_TYPE)
+		ddl_search_name(plan, stmt->relation);
+
+	/* It changes the table's children, too, and the tables that store its row type. */
+	relid = ddl_relid(stmt->relation);
+	if (OidIsValid(relid) && plan->lockmode == AccessExclusiveLock)
+	{
+		if (stmt->relation->inh && get_rel_relkind(relid) == RELKIND_RELATION)
+			foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+				ddl_search_if_replicated(plan, lfirst_oid(lc));
+		ddl_search_type_users(plan, get_rel_type_id(relid));
+	}
+	RUN_STEPS(search, plan, plan->stmt, NULL);
+}
+
+void
+alter_table_check(DdlPlan *plan)
+{
+	RUN_STEPS(check, plan, plan->stmt, NULL);
+}
+
+/* All members have to route rows to a partition from the same place in the log on. */
+const char *
+alter_table_make_plain(Node *stmt, bool always)
+{
+	const AlterTableCmd *detach = only_subcommand(castNode(AlterTableStmt, stmt), AT_DetachPartition);
+
+	if (detach == NULL || !castNode(PartitionCmd, detach->def)->concurrent)
+		return NULL;
+	castNode(PartitionCmd, detach->def)->concurrent = false;
+	return "ALTER TABLE ... DETACH CONCURRENTLY";
+}
+
+void
+alter_table_prepare(DdlPlan *plan)
+{
+	if (plan->replicated)
+		RUN_STEPS(prepare, plan, plan->stmt, NULL);
+}
+
+/* A table that a foreign key of the statement refers to, and not its own one. */
+bool
+alter_table_permits(Node *stmt, Oid relid)
+{
+	return relid != ddl_relid(castNode(AlterTableStmt, stmt)->relation) && ddl_may_refer_to(relid);
+}
+
+void
+alter_table_reach(DdlPlan *plan)
+{
+	if (OidIsValid(ddl_owned_relid(castNode(AlterTableStmt, plan->stmt)->relation)))
+		RUN_STEPS(reach, plan, plan->stmt, NULL);
+}
+
+void
+alter_table_before(DdlPlan *plan)
+{
+	if (plan->relids != NIL && OidIsValid(ddl_relid(castNode(AlterTableStmt, plan->stmt)->relation)))
+		RUN_STEPS(before, plan, plan->stmt, NULL);
+}
+
+char *
+alter_table_text(const DdlPlan *plan)
+{
+	const AlterTableCmd *attach = only_subcommand(castNode(AlterTableStmt, plan->stmt), AT_AttachPartition);
+
+	if (attach == NULL)
+		return ddl_text_as_written(plan);
+	return ddl_text_with_bound(plan, ddl_relid(partition_of(attach)), castNode(PartitionCmd, attach->def)->bound);
+}
+
+List *
+alter_table_computed(DdlPlan *plan)
+{
+	const AlterTableStmt *stmt = castNode(AlterTableStmt, plan->stmt);
+	Oid			relid = ddl_relid(stmt->relation);
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	if (plan->relids == NIL || !OidIsValid(relid) || (stmt->objtype != OBJECT_TABLE && stmt->objtype != OBJECT_TYPE))
+		return NIL;
+	RUN_STEPS(computed, plan, plan->stmt, NULL);
+	if (!plan->computes_rows)
+		return NIL;
+	if (tables_is_asynchronous_oid(relid))
+		ddl_refuse("the rows of an asynchronous table cannot be computed again by a schema change",
+				   "Add the column without a default, and fill it with an UPDATE.");
+	/* ALTER TYPE ... CASCADE changes typed tables */
+	foreach(lc, plan->relids)
+	{
+		if (GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(lfirst_oid(lc))) == get_rel_type_id(relid))
+			tables = list_concat(tables, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
+	}
+	return list_concat(tables, find_all_inheritors(relid, NoLock, NULL));
+}
+
+void
+alter_table_sent(DdlPlan *plan)
+{
+	ddlrows_note_ordinary_scan(plan);
+	ddlrows_note_scan(plan);
+	RUN_STEPS(sent, plan, plan->stmt, NULL);
+}
+
+/* ---------- the statement: on every member ---------- */
+
+void
+alter_table_jobs(Node *stmt, IndexJobNeeds *needs)
+{
+	RUN_STEPS(jobs, NULL, stmt, needs);
+}
+
+void
+alter_table_done(Node *stmt)
+{
+	RUN_STEPS(done, NULL, stmt, NULL);
+}
+
+/* ---------- the statement: on the other members ---------- */
+
+bool
+alter_table_adapt(Node *stmt)
+{
+	RUN_STEPS(adapt, NULL, stmt, NULL);
+	return true;
+}
+
+bool
+alter_table_trial(Node *node, const char *query)
+{
+	const AlterTableStmt *stmt = castNode(AlterTableStmt, node);
+	LOCKMODE	lockmode = AlterTableGetLockLevel(stmt->cmds);
+	Oid			relid = stmt->objtype == OBJECT_TABLE ? RangeVarGetRelid(stmt->relation, lockmode, true) : InvalidOid;
+
+	if (!OidIsValid(relid))
+		return true;
+	RUN_STEPS(trial, NULL, node, NULL);
+	if (lockmode > ShareRowExclusiveLock)	/* it may read rows */
+		empty_table(relid);
+	return true;
+}
+
+bool
+alter_table_skippable(Node *stmt)
+{
+	return ddl_is_table_or_part(castNode(AlterTableStmt, stmt)->objtype);
+}

@@ -1,0 +1,298 @@
+/*-------------------------------------------------------------------------
+ *
+ * create_table.c
+ *		CREATE TABLE and other statements that create relations.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/dependency.h"
+
+#include "ddl/statements/statements.h"
+#include "lib/internal_sql.h"
+#include "rows/capture.h"
+#include "rows/schema_log.h"
+
+static void
+note_new(DdlPlan *plan, const RangeVar *name)
+{
+	if (name && (name->relpersistence == RELPERSISTENCE_TEMP ||
+				 (name->schemaname && strcmp(name->schemaname, "pg_temp") == 0)))
+		plan->temporary++;
+	else
+		plan->permanent++;
+}
+
+/* ---------- CREATE TABLE, CREATE FOREIGN TABLE ---------- */
+
+/* The relations of its LIKE clauses that have all of these options. */
+static List *
+copied_tables(const CreateStmt *stmt, bits32 options, LOCKMODE lockmode)
+{
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	foreach(lc, stmt->tableElts)
+	{
+		const TableLikeClause *like = lfirst(lc);
+		Oid			relid = IsA(like, TableLikeClause) && (like->options & options) == options ?
+			RangeVarGetRelid(like->relation, lockmode, true) : InvalidOid;
+
+		if (OidIsValid(relid))
+			relids = lappend_oid(relids, relid);
+	}
+	return relids;
+}
+
+/* A partition of a replicated table is one, and so is a table in a replicated schema. */
+void
+create_table_search(DdlPlan *plan)
+{
+	const CreateStmt *stmt = castNode(CreateStmt, plan->stmt);
+	ListCell   *lc;
+
+	if (stmt->relation->relpersistence == RELPERSISTENCE_TEMP)
+	{
+		plan->temporary++;
+		return;
+	}
+	plan->permanent++;
+	foreach(lc, copied_tables(stmt, 0, NoLock))
+		plan->copies_temporary |= get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_TEMP;
+	if (stmt->partbound)
+		ddl_search_names(plan, stmt->inhRelations);
+	else if (stmt->relation->relpersistence == RELPERSISTENCE_PERMANENT && schema_is_replicated_name(stmt->relation))
+		plan->replicated = true;
+	ddl_search_referenced(plan, stmt->tableElts, plan->replicated);
+}
+
+void
+create_table_check(DdlPlan *plan)
+{
+	const CreateStmt *stmt = (CreateStmt *) plan->stmt;
+	ListCell   *lc;
+
+	foreach(lc, stmt->inhRelations)
+		ddl_check_may_inherit(lfirst_node(RangeVar, lc));
+	if (IsA(stmt, CreateForeignTableStmt))
+		return;					/* PostgreSQL refuses its foreign keys */
+	ddl_check_referenced(stmt->tableElts, plan->replicated);
+	if (plan->replicated && stmt->partbound)
+		ddl_check_logged(stmt->relation, stmt->relation->relpersistence == RELPERSISTENCE_UNLOGGED);
+}
+
+bool
+create_table_permits(Node *stmt, Oid relid)
+{
+	return castNode(CreateStmt, stmt)->partbound == NULL && ddl_may_refer_to(relid);
+}
+
+/* A partition gets its part of each foreign key from or to its table. */
+void
+create_table_reach(DdlPlan *plan)
+{
+	const CreateStmt *stmt = (CreateStmt *) plan->stmt;
+	Oid			parent = stmt->partbound ? ddl_owned_relid(linitial(stmt->inhRelations)) : InvalidOid;
+
+	if (stmt->if_not_exists && OidIsValid(get_relname_relid(stmt->relation->relname, RangeVarGetCreationNamespace(stmt->relation))))
+		return;
+	ddl_reach_referenced(plan, stmt->tableElts);
+	ddl_reach_table(plan, parent);
+	if (OidIsValid(parent))
+		ddl_reach_foreign_keys(plan, parent, 0);
+}
+
+/* LIKE copies indexes and constraints, but records no dependency. */
+void
+create_table_keys(DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, copied_tables(castNode(CreateStmt, plan->stmt), 0, AccessShareLock))
+		ddlkeys_add_copied(plan, lfirst_oid(lc));
+}
+
+char *
+create_table_text(const DdlPlan *plan)
+{
+	if (plan->copies_temporary && OidIsValid(plan->made))
+		return internal_sql_call_text("quorum._table_statement", plan->made);
+	return ddl_text_with_bound(plan, plan->made, castNode(CreateStmt, plan->stmt)->partbound);
+}
+
+/* A new partition scans the default one. */
+void
+create_table_sent(DdlPlan *plan)
+{
+	if (castNode(CreateStmt, plan->stmt)->partbound)
+		ddlrows_note_scan(plan);
+}
+
+void
+create_table_jobs(Node *stmt, IndexJobNeeds *needs)
+{
+	needs->tables = list_concat(needs->tables, copied_tables(castNode(CreateStmt, stmt), CREATE_TABLE_LIKE_INDEXES, NoLock));
+}
+
+bool
+create_table_adapt(Node *stmt)
+{
+	ddl_adapt_tablespace(&castNode(CreateStmt, stmt)->tablespacename);
+	return true;
+}
+
+/* ---------- CREATE SCHEMA, with the statements in it ---------- */
+
+void
+create_schema_reach(DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, castNode(CreateSchemaStmt, plan->stmt)->schemaElts)
+	{
+		if (IsA(lfirst(lc), CreateStmt))
+			ddl_reach_referenced(plan, lfirst_node(CreateStmt, lc)->tableElts);
+	}
+}
+
+void
+create_schema_jobs(Node *stmt, IndexJobNeeds *needs)
+{
+	ListCell   *lc;
+
+	foreach(lc, castNode(CreateSchemaStmt, stmt)->schemaElts)
+	{
+		if (IsA(lfirst(lc), CreateStmt))
+			create_table_jobs(lfirst(lc), needs);
+		else if (IsA(lfirst(lc), IndexStmt))
+			create_index_jobs(lfirst(lc), needs);
+	}
+}
+
+/* ---------- CREATE TABLE AS, materialized views ---------- */
+
+/* EXPLAIN ANALYZE CREATE TABLE AS creates the table. */
+DdlRoute
+explain_route(Node *stmt)
+{
+	return GetCommandLogLevel(stmt) == LOGSTMT_DDL ? DDL_REPLICATED : DDL_NONE;
+}
+
+void
+create_as_search(DdlPlan *plan)
+{
+	const CreateTableAsStmt *stmt = castNode(CreateTableAsStmt, plan->stmt);
+
+	note_new(plan, stmt->into->rel);
+	if (plan->permanent > 0 && stmt->objtype == OBJECT_TABLE && schema_is_replicated_name(stmt->into->rel))
+		plan->replicated = true;
+	/* PostgreSQL may set skipData while it runs the statement */
+	plan->fills_view = stmt->objtype == OBJECT_MATVIEW && !stmt->into->skipData;
+}
+
+/* The table's columns are spelled out, and its rows follow at the commit. */
+char *
+create_as_text(const DdlPlan *plan)
+{
+	if (castNode(CreateTableAsStmt, plan->stmt)->objtype == OBJECT_TABLE && OidIsValid(plan->made))
+		return internal_sql_call_text("quorum._table_statement", plan->made);
+	return ddl_text_as_written(plan);
+}
+
+/*
+ * Have the other members refresh a materialized view from their own tables.
+ * They use a background worker, since it may take long.
+ */
+static void
+send_refresh(const RangeVar *name, bool concurrent, bool skip_data)
+{
+	Oid			view = ddl_relid(name);
+
+	if (!OidIsValid(view))
+		return;
+	keys_add_catalog(false);
+	ddl_put_own_statement(indexjob_refresh_call(view, concurrent, skip_data));
+}
+
+void
+create_as_sent(DdlPlan *plan)
+{
+	if (plan->fills_view)
+		send_refresh(castNode(CreateTableAsStmt, plan->stmt)->into->rel, false, false);
+}
+
+/* A materialized view is filled by a REFRESH of its own. */
+bool
+create_as_adapt(Node *stmt)
+{
+	ddl_adapt_tablespace(&castNode(CreateTableAsStmt, stmt)->into->tableSpaceName);
+	castNode(CreateTableAsStmt, stmt)->into->skipData = true;
+	return true;
+}
+
+void
+refresh_sent(DdlPlan *plan)
+{
+	const RefreshMatViewStmt *stmt = castNode(RefreshMatViewStmt, plan->stmt);
+
+	send_refresh(stmt->relation, stmt->concurrent, stmt->skipData);
+}
+
+/* ---------- views, sequences, triggers ---------- */
+
+void
+create_view_search(DdlPlan *plan)
+{
+	const ViewStmt *stmt = castNode(ViewStmt, plan->stmt);
+
+	note_new(plan, stmt->view);
+	if (stmt->replace && plan->permanent > 0)	/* it may add columns */
+		ddl_search_type_users(plan, get_rel_type_id(ddl_relid(stmt->view)));
+}
+
+void
+create_sequence_search(DdlPlan *plan)
+{
+	note_new(plan, castNode(CreateSeqStmt, plan->stmt)->sequence);
+}
+
+/*
+ * In a catch-up our value may lie outside of new bounds. The table sync sets it afterwards, unless
+ * the sequence is this member's own.
+ */
+bool
+alter_sequence_adapt(Node *node)
+{
+	AlterSeqStmt *stmt = castNode(AlterSeqStmt, node);
+	Oid			relid = schema_log_is_replaying() ? ddl_relid(stmt->sequence) : InvalidOid;
+	Oid			table;
+	int32		column;
+	bool		has_bounds = false;
+	ListCell   *lc;
+
+	if (!OidIsValid(relid) || get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT)
+		return true;
+	foreach(lc, stmt->options)
+	{
+		const char *name = lfirst_node(DefElem, lc)->defname;
+
+		if (strcmp(name, "restart") == 0)
+			return true;
+		has_bounds |= strcmp(name, "minvalue") == 0 || strcmp(name, "maxvalue") == 0 || strcmp(name, "as") == 0;
+	}
+	if ((sequenceIsOwned(relid, DEPENDENCY_AUTO, &table, &column) || sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &table, &column)) &&
+		tables_id_of_oid(table) == 0)
+		return true;
+	if (has_bounds)
+		stmt->options = lappend(stmt->options, makeDefElem("restart", NULL, -1));
+	return true;
+}
+
+DdlRoute
+create_trigger_route(Node *node)
+{
+	const CreateTrigStmt *stmt = castNode(CreateTrigStmt, node);
+
+	return ddl_is_own_trigger(stmt->trigname, stmt->relation) ? DDL_SKIPPED : DDL_REPLICATED;
+}

@@ -1,0 +1,242 @@
+/*-------------------------------------------------------------------------
+ *
+ * drop.c
+ *		DROP of objects of any type.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "catalog/objectaddress.h"
+#include "catalog/partition.h"
+#include "storage/lmgr.h"
+#include "utils/guc.h"
+
+#include "ddl/statements/statements.h"
+#include "rows/capture.h"
+
+static RangeVar *
+without_last(List *name)
+{
+	return makeRangeVarFromNameList(list_copy_head(name, list_length(name) - 1));
+}
+
+DdlRoute
+drop_route(Node *node)
+{
+	const DropStmt *stmt = castNode(DropStmt, node);
+
+	/* PostgreSQL, too, recognizes a restore by check_function_bodies */
+	if (stmt->removeType == OBJECT_TRIGGER && list_length(stmt->objects) == 1 && (stmt->missing_ok || !check_function_bodies) &&
+		ddl_is_own_trigger(strVal(llast(linitial(stmt->objects))), without_last(linitial(stmt->objects))))
+		return DDL_SKIPPED;
+	if (leave_drops_extension(stmt) && !node_is_member())
+		return DDL_LOCAL;
+	return stmt->concurrent ? DDL_CONCURRENTLY : DDL_REPLICATED;
+}
+
+/* Some of what is dropped may be temporary: their places in the list. */
+static List *
+find_temporary(const DropStmt *stmt)
+{
+	List	   *places = NIL;
+	ListCell   *lc;
+
+	switch (stmt->removeType)
+	{
+		case OBJECT_TABLE:
+		case OBJECT_VIEW:
+		case OBJECT_SEQUENCE:
+		case OBJECT_INDEX:
+			break;
+		default:
+			return NIL;
+	}
+	foreach(lc, stmt->objects)
+	{
+		Oid			relid = ddl_relid(makeRangeVarFromNameList(lfirst(lc)));
+
+		if (OidIsValid(relid) && get_rel_persistence(relid) == RELPERSISTENCE_TEMP)
+			places = lappend_int(places, foreach_current_index(lc));
+	}
+	return places;
+}
+
+void
+drop_search(DdlPlan *plan)
+{
+	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
+	ListCell   *lc;
+
+	leave_before_drop(stmt);
+	plan->light = stmt->removeType == OBJECT_STATISTIC_EXT;
+	foreach(lc, stmt->objects)
+		ddl_search_object(plan, stmt->removeType, lfirst(lc));
+	plan->dropped_temporary = find_temporary(stmt);
+}
+
+void
+drop_check(DdlPlan *plan)
+{
+	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
+	ListCell   *lc;
+
+	if (plan->replicated && stmt->removeType == OBJECT_TRIGGER)
+		foreach(lc, stmt->objects)
+			ddl_refuse_own_trigger(strVal(llast(lfirst(lc))));
+}
+
+static bool
+is_unique_index(const DropStmt *stmt)
+{
+	Oid			relid = ddl_relid(makeRangeVarFromNameList(linitial(stmt->objects)));
+	Relation	index;
+	bool		unique;
+
+	if (!OidIsValid(relid) || get_rel_relkind(relid) != RELKIND_INDEX)
+		return false;
+	index = relation_open(relid, AccessShareLock);
+	unique = index->rd_index->indisunique;
+	relation_close(index, AccessShareLock);
+	return unique;
+}
+
+/* All members have to enforce a unique index up to the same place in the log. */
+const char *
+drop_make_plain(Node *node, bool always)
+{
+	DropStmt   *stmt = castNode(DropStmt, node);
+
+	if (!stmt->concurrent || !(always || is_unique_index(stmt)))
+		return NULL;
+	stmt->concurrent = false;
+	return "DROP INDEX CONCURRENTLY";
+}
+
+bool
+drop_permits(Node *stmt, Oid relid)
+{
+	return compat_owns_schema(get_rel_namespace(relid), GetUserId());
+}
+
+static bool
+is_relation_type(ObjectType type)
+{
+	return type == OBJECT_TABLE || type == OBJECT_INDEX || type == OBJECT_SEQUENCE || type == OBJECT_VIEW ||
+		type == OBJECT_MATVIEW || type == OBJECT_FOREIGN_TABLE;
+}
+
+void
+drop_reach(DdlPlan *plan)
+{
+	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
+	ListCell   *lc;
+
+	/* Without CASCADE, other objects take no part of a table along. */
+	if (stmt->behavior != DROP_CASCADE && stmt->removeType != OBJECT_TABLE && stmt->removeType != OBJECT_EXTENSION)
+		return;
+	foreach(lc, stmt->objects)
+	{
+		ObjectAddress object = {RelationRelationId, InvalidOid, 0};
+		Relation	rel = NULL;
+		Oid			schema;
+
+		if (is_relation_type(stmt->removeType))
+			object.objectId = ddl_relid(makeRangeVarFromNameList(lfirst(lc)));
+		else
+			object = get_object_address(stmt->removeType, lfirst(lc), &rel, AccessShareLock, true);
+		if (!OidIsValid(object.objectId))
+			continue;
+		schema = get_object_namespace(&object);
+		if (!OidIsValid(schema) || !compat_owns_schema(schema, GetUserId()))
+		{
+			/* The first check throws the error that the statement would. */
+			if (object.classId != RelationRelationId)
+				check_object_ownership(GetUserId(), stmt->removeType, object, lfirst(lc), rel);
+			else if (!compat_owns_relation(object.objectId, GetUserId()))
+				return;
+		}
+
+		/* If we kept these locks, the statement's own could deadlock. */
+		if (rel != NULL)
+			relation_close(rel, AccessShareLock);
+		if (object.classId != RelationRelationId)
+			UnlockDatabaseObject(object.classId, object.objectId, 0, AccessShareLock);
+		else if (stmt->removeType == OBJECT_TABLE && get_rel_relispartition(object.objectId))
+			ddl_reach_table(plan, get_partition_parent(object.objectId, true));
+		ddl_reach_dropped(plan, object.classId, object.objectId, 0, stmt->behavior);
+	}
+}
+
+/*
+ * Add keys for objects that DROP IF EXISTS did not find. The statement is
+ * replicated if it found any other.
+ */
+void
+drop_keys(DdlPlan *plan)
+{
+	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
+	ListCell   *lc;
+
+	if (!stmt->missing_ok || list_length(stmt->objects) < 2)
+		return;
+	/* the usual case deserves finer keys */
+	if (stmt->removeType != OBJECT_TABLE && stmt->removeType != OBJECT_VIEW)
+	{
+		keys_add_catalog(true);
+		return;
+	}
+	foreach(lc, stmt->objects)
+	{
+		RangeVar   *name = makeRangeVarFromNameList(lfirst(lc));
+
+		if (!OidIsValid(ddl_relid(name)))
+			ddlkeys_add_absent(plan, name);
+	}
+}
+
+/* DROP of several relations, some of them temporary: the others. */
+char *
+drop_text(const DdlPlan *plan)
+{
+	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
+	StringInfoData text;
+	ListCell   *lc;
+	int			n = 0;
+
+	if (plan->dropped_temporary == NIL)
+		return ddl_text_as_written(plan);
+	initStringInfo(&text);
+	appendStringInfo(&text, "%s ", plan->tag);
+	foreach(lc, stmt->objects)
+	{
+		if (!list_member_int(plan->dropped_temporary, foreach_current_index(lc)))
+			appendStringInfo(&text, "%s%s", n++ > 0 ? ", " : "IF EXISTS ", NameListToQuotedString(lfirst(lc)));
+	}
+	appendStringInfoString(&text, stmt->behavior == DROP_CASCADE ? " CASCADE" : "");
+	return text.data;
+}
+
+void
+drop_jobs(Node *stmt, IndexJobNeeds *needs)
+{
+	needs->drops = castNode(DropStmt, stmt)->removeType != OBJECT_INDEX;
+}
+
+void
+drop_done(Node *stmt)
+{
+	ListCell   *lc;
+
+	if (castNode(DropStmt, stmt)->removeType == OBJECT_SCHEMA)
+		foreach(lc, castNode(DropStmt, stmt)->objects)
+			schema_dropped(strVal(lfirst(lc)));
+}
+
+/* With several objects, skipping would affect those that we have. */
+bool
+drop_skippable(Node *stmt)
+{
+	return ddl_is_table_or_part(castNode(DropStmt, stmt)->removeType) && list_length(castNode(DropStmt, stmt)->objects) == 1;
+}

@@ -1,0 +1,205 @@
+/*-------------------------------------------------------------------------
+ *
+ * index.c
+ *		CREATE INDEX, CREATE STATISTICS and maintenance.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/catalog.h"
+#include "catalog/index.h"
+#include "catalog/pg_inherits.h"
+#include "commands/defrem.h"
+#include "commands/tablecmds.h"
+#include "parser/parse_utilcmd.h"
+#include "storage/bufmgr.h"
+#include "utils/builtins.h"
+#include "utils/ruleutils.h"
+
+#include "apply/apply.h"
+#include "ddl/statements/statements.h"
+#include "rows/capture.h"
+
+/* ---------- CREATE INDEX ---------- */
+
+DdlRoute
+create_index_route(Node *stmt)
+{
+	return castNode(IndexStmt, stmt)->concurrent ? DDL_CONCURRENTLY : DDL_REPLICATED;
+}
+
+void
+create_index_check(DdlPlan *plan)
+{
+	if (castNode(IndexStmt, plan->stmt)->unique && plan->relids != NIL && tables_is_asynchronous_oid(linitial_oid(plan->relids)))
+		ddl_refuse("an asynchronous table cannot have a unique index besides its primary key",
+				   "Make the table synchronous first.");
+}
+
+/* All members have to enforce a unique index from the same place in the log on. */
+const char *
+create_index_make_plain(Node *node, bool always)
+{
+	IndexStmt  *stmt = castNode(IndexStmt, node);
+
+	if (!stmt->concurrent || !(always || stmt->unique))
+		return NULL;
+	stmt->concurrent = false;
+	return "CREATE INDEX CONCURRENTLY";
+}
+
+/*
+ * PostgreSQL takes an invalid index of a partition, left behind by CONCURRENTLY, for part of
+ * the new one. The other members have none: they would build it, and may fail as it has.
+ */
+static void
+check_parts_valid(const IndexStmt *stmt, Oid index)
+{
+	bool		valid = true;
+	ListCell   *lc;
+
+	if (OidIsValid(index) && stmt->relation->inh && get_rel_relkind(index) == RELKIND_PARTITIONED_INDEX)
+		foreach(lc, find_all_inheritors(index, NoLock, NULL))
+			valid &= get_rel_relkind(lfirst_oid(lc)) != RELKIND_INDEX || get_index_isvalid(lfirst_oid(lc));
+	if (!valid)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a partition has an invalid index that would become part of \"%s\"", get_rel_name(index)),
+				 errhint("Drop the invalid index first.")));
+}
+
+/* Another member might choose another name. */
+char *
+create_index_text(const DdlPlan *plan)
+{
+	const IndexStmt *stmt = castNode(IndexStmt, plan->stmt);
+
+	check_parts_valid(stmt, plan->made);
+	if (stmt->idxname == NULL && get_rel_relkind(plan->made) == RELKIND_INDEX)
+		return pg_get_indexdef_string(plan->made);
+	return ddl_text_as_written(plan);
+}
+
+void
+create_index_sent(DdlPlan *plan)
+{
+	plan->builds_index = true;
+	ddlrows_note_ordinary_scan(plan);
+	ddlrows_note_scan(plan);
+}
+
+/* Indexes of partitions become part of the new one. */
+void
+create_index_jobs(Node *stmt, IndexJobNeeds *needs)
+{
+	const RangeVar *table = castNode(IndexStmt, stmt)->relation;
+
+	if (table->inh)
+		needs->tables = list_concat(needs->tables, list_delete_first(ddl_with_children(table)));
+}
+
+bool
+create_index_adapt(Node *stmt)
+{
+	ddl_adapt_tablespace(&castNode(IndexStmt, stmt)->tableSpace);
+	return true;
+}
+
+static bool
+has_storage(Oid relid)
+{
+	Relation	rel;
+	bool		answer;
+
+	if (get_rel_relkind(relid) != RELKIND_RELATION)
+		return false;
+	rel = table_open(relid, NoLock);
+	answer = RelationGetNumberOfBlocks(rel) > 0;
+	table_close(rel, NoLock);
+	return answer;
+}
+
+/*
+ * As ProcessUtilitySlow() does it, without the build. The planner would read an index
+ * that has no first page, so it is invalid until ALTER TABLE needs it, which builds all
+ * indexes of the table that it empties. An index of an empty table is simply built.
+ */
+bool
+create_index_trial(Node *node, const char *query)
+{
+	IndexStmt  *stmt = castNode(IndexStmt, node);
+	Oid			relid = RangeVarGetRelidExtended(stmt->relation, ShareLock, 0,
+												 RangeVarCallbackOwnsRelation, NULL);
+	bool		is_large = false;
+	ObjectAddress index;
+	ListCell   *lc;
+
+	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
+		is_large = has_storage(relid);
+	else
+		foreach(lc, find_all_inheritors(relid, ShareLock, NULL))
+			is_large = is_large || has_storage(lfirst_oid(lc));
+	if (!is_large)
+		return true;
+	index = compat_define_index_unbuilt(relid, transformIndexStmt(relid, copyObject(stmt), query));
+	CommandCounterIncrement();
+	if (OidIsValid(index.objectId)) /* else IF NOT EXISTS */
+		foreach(lc, find_all_inheritors(index.objectId, NoLock, NULL))
+			index_set_state_flags(lfirst_oid(lc), INDEX_DROP_CLEAR_VALID);
+	CommandCounterIncrement();
+	return false;
+}
+
+/* ---------- extended statistics ---------- */
+
+void
+create_statistics_search(DdlPlan *plan)
+{
+	ddl_search_names(plan, castNode(CreateStatsStmt, plan->stmt)->relations);
+}
+
+void
+alter_statistics_search(DdlPlan *plan)
+{
+	ddl_search_object(plan, OBJECT_STATISTIC_EXT, (Node *) castNode(AlterStatsStmt, plan->stmt)->defnames);
+}
+
+/* ---------- CLUSTER, VACUUM ---------- */
+
+/* CLUSTER ... USING marks the index, which is a change of the schema. */
+static bool
+marks_index(const ClusterStmt *stmt)
+{
+	Oid			relid = stmt->indexname ? ddl_relid(stmt->relation) : InvalidOid;
+	Oid			index = OidIsValid(relid) ? get_relname_relid(stmt->indexname, get_rel_namespace(relid)) : InvalidOid;
+
+	return quorum_replicate_ddl != QUORUM_DDL_OFF && get_rel_relkind(index) == RELKIND_INDEX &&
+		get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE && !IsCatalogRelationOid(relid) && !get_index_isclustered(index);
+}
+
+DdlRoute
+cluster_route(Node *stmt)
+{
+	return marks_index(castNode(ClusterStmt, stmt)) ? DDL_REPLICATED : DDL_MAINTENANCE;
+}
+
+/* The order of rows is each server's own. */
+char *
+cluster_text(const DdlPlan *plan)
+{
+	const ClusterStmt *stmt = castNode(ClusterStmt, plan->stmt);
+
+	return psprintf("ALTER TABLE %s CLUSTER ON %s", quote_qualified_identifier(stmt->relation->schemaname, stmt->relation->relname),
+					quote_identifier(stmt->indexname));
+}
+
+/* VACUUM marks pages all-visible only if their commits are flushed, and ours are asynchronous. */
+void
+vacuum_prepare(DdlPlan *plan)
+{
+	if (node_is_member())
+		(void) replorigin_get_progress(ordercommit_origin(), true);
+}

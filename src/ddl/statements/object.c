@@ -1,0 +1,287 @@
+/*-------------------------------------------------------------------------
+ *
+ * object.c
+ *		RENAME, SET SCHEMA, OWNER TO, COMMENT and GRANT, on objects of any type.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "storage/proc.h"
+
+#include "ddl/statements/statements.h"
+#include "lib/commit_queue.h"
+
+#define GRANT_QUEUE_MS		5000	/* the holder may go on for any time */
+
+/* name: looked at for databases only. */
+static DdlRoute
+object_route(ObjectType type, Node *name)
+{
+	if (type == OBJECT_DATABASE)
+		return name != NULL ? ddl_database_route(strVal(name)) : DDL_LOCAL;
+	return type == OBJECT_TABLESPACE || type == OBJECT_SUBSCRIPTION ? DDL_LOCAL : DDL_REPLICATED;
+}
+
+/* The last part of an object's name, or NULL. */
+static const char *
+name_of(const RangeVar *relation, Node *object)
+{
+	if (relation != NULL)
+		return relation->relname;
+	if (object != NULL && IsA(object, ObjectWithArgs))
+		object = (Node *) ((ObjectWithArgs *) object)->objname;
+	if (object != NULL && IsA(object, List))
+		object = llast((List *) object);
+	return object != NULL && IsA(object, String) ? strVal(object) : NULL;
+}
+
+/* ---------- RENAME ---------- */
+
+DdlRoute
+rename_route(Node *stmt)
+{
+	return object_route(castNode(RenameStmt, stmt)->renameType, NULL);
+}
+
+void
+rename_search(DdlPlan *plan)
+{
+	const RenameStmt *stmt = castNode(RenameStmt, plan->stmt);
+
+	plan->light = stmt->renameType == OBJECT_STATISTIC_EXT;
+	if (stmt->renameType == OBJECT_STATISTIC_EXT)
+		ddl_search_object(plan, stmt->renameType, stmt->object);
+	else if (stmt->renameType == OBJECT_SCHEMA)
+		ddl_search_schema(plan, stmt->subname);
+	else if (stmt->renameType != OBJECT_ATTRIBUTE)
+		ddl_search_name(plan, stmt->relation);
+	else if (stmt->behavior == DROP_CASCADE)	/* the columns of typed tables */
+		ddl_search_type_users(plan, get_rel_type_id(ddl_relid(stmt->relation)));
+
+	/* of the table's schema, index or sequence */
+	plan->admits_writers = stmt->relation == NULL || !list_member_oid(plan->relids, ddl_relid(stmt->relation));
+}
+
+void
+rename_check(DdlPlan *plan)
+{
+	if (plan->replicated && castNode(RenameStmt, plan->stmt)->renameType == OBJECT_TRIGGER)
+		ddl_refuse_own_trigger(castNode(RenameStmt, plan->stmt)->subname);
+}
+
+bool
+rename_permits(Node *stmt, Oid relid)
+{
+	return castNode(RenameStmt, stmt)->renameType == OBJECT_SCHEMA && compat_owns_schema(get_rel_namespace(relid), GetUserId());
+}
+
+void
+rename_reach(DdlPlan *plan)
+{
+	const RenameStmt *stmt = castNode(RenameStmt, plan->stmt);
+
+	if (stmt->renameType == OBJECT_COLUMN || stmt->renameType == OBJECT_TABCONSTRAINT)
+		ddl_reach_children(plan, ddl_owned_relid(stmt->relation));
+}
+
+void
+rename_jobs(Node *node, IndexJobNeeds *needs)
+{
+	const RenameStmt *stmt = castNode(RenameStmt, node);
+
+	needs->renamed = stmt->subname ? stmt->subname : name_of(stmt->relation, stmt->object);
+}
+
+void
+rename_done(Node *node)
+{
+	const RenameStmt *stmt = castNode(RenameStmt, node);
+
+	if (stmt->renameType == OBJECT_SCHEMA)
+		schema_renamed(stmt->subname, stmt->newname);
+}
+
+bool
+rename_skippable(Node *stmt)
+{
+	return ddl_is_table_or_part(castNode(RenameStmt, stmt)->renameType);
+}
+
+/* ---------- SET SCHEMA ---------- */
+
+void
+set_schema_search(DdlPlan *plan)
+{
+	const AlterObjectSchemaStmt *stmt = castNode(AlterObjectSchemaStmt, plan->stmt);
+	Oid			schema = stmt->objectType == OBJECT_TABLE ? get_namespace_oid(stmt->newschema, true) : InvalidOid;
+
+	if (stmt->objectType == OBJECT_STATISTIC_EXT)
+		ddl_search_object(plan, stmt->objectType, stmt->object);
+	else
+		ddl_search_name(plan, stmt->relation);
+	if (OidIsValid(schema) && node_is_member() && schema_is_replicated(schema) && ddl_may_join(ddl_relid(stmt->relation)))
+		plan->joins = ddl_relid(stmt->relation);
+}
+
+void
+set_schema_jobs(Node *stmt, IndexJobNeeds *needs)
+{
+	needs->renamed = name_of(castNode(AlterObjectSchemaStmt, stmt)->relation, castNode(AlterObjectSchemaStmt, stmt)->object);
+}
+
+bool
+set_schema_skippable(Node *stmt)
+{
+	return ddl_is_table_or_part(castNode(AlterObjectSchemaStmt, stmt)->objectType);
+}
+
+/* ---------- OWNER TO; that of a relation is an ALTER TABLE ---------- */
+
+DdlRoute
+owner_route(Node *stmt)
+{
+	return object_route(castNode(AlterOwnerStmt, stmt)->objectType, castNode(AlterOwnerStmt, stmt)->object);
+}
+
+void
+owner_search(DdlPlan *plan)
+{
+	ddl_search_object(plan, castNode(AlterOwnerStmt, plan->stmt)->objectType, castNode(AlterOwnerStmt, plan->stmt)->object);
+}
+
+bool
+owner_permits(Node *stmt, Oid relid)
+{
+	return castNode(AlterOwnerStmt, stmt)->objectType == OBJECT_SCHEMA && compat_owns_schema(get_rel_namespace(relid), GetUserId());
+}
+
+/* ---------- COMMENT, SECURITY LABEL ---------- */
+
+DdlRoute
+comment_route(Node *stmt)
+{
+	return object_route(castNode(CommentStmt, stmt)->objtype, castNode(CommentStmt, stmt)->object);
+}
+
+void
+comment_search(DdlPlan *plan)
+{
+	ddl_search_object(plan, castNode(CommentStmt, plan->stmt)->objtype, castNode(CommentStmt, plan->stmt)->object);
+}
+
+void
+comment_unreported(DdlPlan *plan)
+{
+	ddlkeys_add_unreported(plan, castNode(CommentStmt, plan->stmt)->objtype, list_make1(castNode(CommentStmt, plan->stmt)->object));
+}
+
+bool
+comment_skippable(Node *stmt)
+{
+	return ddl_is_table_or_part(castNode(CommentStmt, stmt)->objtype);
+}
+
+DdlRoute
+label_route(Node *stmt)
+{
+	return object_route(castNode(SecLabelStmt, stmt)->objtype, castNode(SecLabelStmt, stmt)->object);
+}
+
+void
+label_search(DdlPlan *plan)
+{
+	ddl_search_object(plan, castNode(SecLabelStmt, plan->stmt)->objtype, castNode(SecLabelStmt, plan->stmt)->object);
+}
+
+/* ---------- GRANT, REVOKE, ALTER DEFAULT PRIVILEGES ---------- */
+
+DdlRoute
+grant_route(Node *node)
+{
+	const GrantStmt *stmt = castNode(GrantStmt, node);
+
+	if (stmt->objtype == OBJECT_DATABASE && list_member(stmt->objects, makeString(quorum_database)))
+		return DDL_REPLICATED;
+	return object_route(stmt->objtype, NULL);
+}
+
+void
+grant_search(DdlPlan *plan)
+{
+	const GrantStmt *stmt = castNode(GrantStmt, plan->stmt);
+	bool		relations = stmt->objtype == OBJECT_TABLE || stmt->objtype == OBJECT_SEQUENCE;
+	ListCell   *lc;
+
+	if (relations && stmt->targtype == ACL_TARGET_OBJECT)
+		ddl_search_names(plan, stmt->objects);
+	else if (relations || stmt->objtype == OBJECT_SCHEMA)
+		foreach(lc, stmt->objects)
+			ddl_search_schema(plan, strVal(lfirst(lc)));
+}
+
+void
+grant_check(DdlPlan *plan)
+{
+	if (plan->route == DDL_REPLICATED && plan->temporary > 0)
+		ddl_refuse(psprintf("%s on both temporary and permanent relations cannot be replicated", plan->tag),
+				   "Use a separate statement for the temporary ones.");
+}
+
+/* The first change of a transaction that came in one message: it holds no lock that others need. */
+static bool
+begins_short_transaction(void)
+{
+	return !TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
+		(!IsTransactionBlock() || GetCurrentTransactionStartTimestamp() == GetCurrentStatementStartTimestamp());
+}
+
+/* Those of one member wait for each other's commit, instead of being refused. */
+void
+grant_prepare(DdlPlan *plan)
+{
+	if (begins_short_transaction())
+		(void) commit_queue_enter(QUEUE_OF_GRANTS, 0, LockTimeout > 0 ? Min(LockTimeout, GRANT_QUEUE_MS) : GRANT_QUEUE_MS);
+}
+
+void
+grant_keys(DdlPlan *plan)
+{
+	const GrantStmt *stmt = castNode(GrantStmt, plan->stmt);
+
+	if (stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA || (stmt->objtype == OBJECT_SCHEMA && !stmt->is_grant))
+		ddlkeys_add_granted_schemas(stmt->objects, plan->start_index);
+}
+
+/* Not of REVOKE: a concurrent statement may need the privilege without depending on the object. */
+void
+grant_unreported(DdlPlan *plan)
+{
+	const GrantStmt *stmt = castNode(GrantStmt, plan->stmt);
+
+	if (stmt->is_grant && stmt->targtype == ACL_TARGET_OBJECT)
+		ddlkeys_add_unreported(plan, stmt->objtype, stmt->objects);
+}
+
+bool
+grant_skippable(Node *node)
+{
+	const GrantStmt *stmt = castNode(GrantStmt, node);
+
+	return stmt->objtype == OBJECT_TABLE && stmt->targtype == ACL_TARGET_OBJECT && list_length(stmt->objects) == 1;
+}
+
+void
+default_privileges_keys(DdlPlan *plan)
+{
+	List	   *schemas = NIL;
+	ListCell   *lc;
+
+	foreach(lc, castNode(AlterDefaultPrivilegesStmt, plan->stmt)->options)
+	{
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "schemas") == 0)
+			schemas = (List *) lfirst_node(DefElem, lc)->arg;
+	}
+	ddlkeys_add_granted_schemas(schemas, plan->start_index);
+}

@@ -1,0 +1,148 @@
+/*-------------------------------------------------------------------------
+ *
+ * role.c
+ *		Statements on roles and databases.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "catalog/pg_authid.h"
+#include "parser/scanner.h"
+#include "utils/builtins.h"
+#include "utils/syscache.h"
+
+#include "ddl/statements/statements.h"
+
+/* ---------- CREATE ROLE, ALTER ROLE: a password is sent as its verifier ---------- */
+
+static char *
+verifier_of(const char *role)
+{
+	HeapTuple	tuple = SearchSysCache1(AUTHNAME, CStringGetDatum(role));
+	bool		isnull = true;
+	Datum		value = (Datum) 0;
+	char	   *verifier;
+
+	if (HeapTupleIsValid(tuple))
+		value = SysCacheGetAttr(AUTHNAME, tuple, Anum_pg_authid_rolpassword, &isnull);
+	verifier = isnull ? NULL : TextDatumGetCString(value);
+	if (HeapTupleIsValid(tuple))
+		ReleaseSysCache(tuple);
+	return verifier;
+}
+
+static bool
+is_word(const char *text, const char *word)
+{
+	return pg_strncasecmp(text, word, strlen(word)) == 0;
+}
+
+/*
+ * The literal behind [ENCRYPTED] PASSWORD, which begins at `from`: its place in the
+ * text. The scanner knows all the ways to write one.
+ */
+static void
+find_literal(const char *text, int from, int *start, int *end)
+{
+	core_yy_extra_type extra;
+	core_yyscan_t scanner = scanner_init(text +from, &extra, &ScanKeywords, ScanKeywordTokens);
+	core_YYSTYPE value;
+	YYLTYPE		at = 0;
+	int			token;
+
+	extra.escape_string_warning = false;
+	do
+		token = core_yylex(&value, &at, scanner);
+	while (token != 0 && (is_word(text +from + at, "encrypted") || is_word(text +from + at, "password")));
+	*start = from + at;
+	token = core_yylex(&value, &at, scanner);
+	*end = token == 0 ? (int) strlen(text) : from + at;
+	scanner_finish(scanner);
+}
+
+static char *
+with_verifier(const DdlPlan *plan, const char *role, List *options)
+{
+	ListCell   *lc;
+	int			len;
+	int			start = ddl_text_range(plan, &len);
+
+	foreach(lc, options)
+	{
+		DefElem    *option = lfirst_node(DefElem, lc);
+		char	   *verifier = strcmp(option->defname, "password") == 0 ? verifier_of(role) : NULL;
+		int			from;
+		int			to;
+
+		if (verifier == NULL)
+			continue;
+		find_literal(pnstrdup(plan->query, start + len), option->location, &from, &to);
+		return psprintf("%s %s %s", pnstrdup(plan->query + start, from - start), quote_literal_cstr(verifier),
+						pnstrdup(plan->query + to, start + len - to));
+	}
+	return ddl_text_as_written(plan);
+}
+
+char *
+create_role_text(const DdlPlan *plan)
+{
+	const CreateRoleStmt *stmt = castNode(CreateRoleStmt, plan->stmt);
+
+	return with_verifier(plan, stmt->role, stmt->options);
+}
+
+char *
+alter_role_text(const DdlPlan *plan)
+{
+	const AlterRoleStmt *stmt = castNode(AlterRoleStmt, plan->stmt);
+
+	return with_verifier(plan, get_rolespec_name(stmt->role), stmt->options);
+}
+
+/* ---------- DROP OWNED, REASSIGN OWNED ---------- */
+
+void
+drop_owned_reach(DdlPlan *plan)
+{
+	ddl_reach_owned(plan, castNode(DropOwnedStmt, plan->stmt)->roles, true, castNode(DropOwnedStmt, plan->stmt)->behavior);
+}
+
+void
+reassign_owned_reach(DdlPlan *plan)
+{
+	ddl_reach_owned(plan, castNode(ReassignOwnedStmt, plan->stmt)->roles, false, DROP_RESTRICT);
+}
+
+/* ---------- ALTER ROLE ... SET, ALTER DATABASE ---------- */
+
+DdlRoute
+role_setting_route(Node *stmt)
+{
+	return ddl_database_route(castNode(AlterRoleSetStmt, stmt)->database);
+}
+
+char *
+role_setting_text(const DdlPlan *plan)
+{
+	return ddl_text_with_current_value(ddl_text_as_written(plan), 0, castNode(AlterRoleSetStmt, plan->stmt)->setstmt);
+}
+
+DdlRoute
+database_setting_route(Node *stmt)
+{
+	return ddl_database_route(castNode(AlterDatabaseSetStmt, stmt)->dbname);
+}
+
+char *
+database_setting_text(const DdlPlan *plan)
+{
+	return ddl_text_with_current_value(ddl_text_as_written(plan), 0, castNode(AlterDatabaseSetStmt, plan->stmt)->setstmt);
+}
+
+DdlRoute
+alter_database_route(Node *stmt)
+{
+	return ddl_database_route(castNode(AlterDatabaseStmt, stmt)->dbname);
+}

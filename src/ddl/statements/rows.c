@@ -1,0 +1,134 @@
+/*-------------------------------------------------------------------------
+ *
+ * rows.c
+ *		COPY, TRUNCATE and LOCK TABLE, which change rows or lock them.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/heap.h"
+#include "catalog/pg_inherits.h"
+
+#include "ddl/statements/statements.h"
+#include "feature.h"
+#include "membership/tablesync.h"
+#include "rows/capture.h"
+
+/*
+ * Check a table that a utility statement changes. We keep no lock on it: the
+ * statement takes its own after checking privileges.
+ */
+static RelKind
+check_target(const RangeVar *name)
+{
+	Oid			relid = ddl_relid(name);
+	RelKind		kind;
+
+	if (!OidIsValid(relid))
+		return REL_FREE;
+	kind = keys_rel_kind_locking(relid);
+	mixed_check_target(relid, kind);
+	return kind;
+}
+
+/* COPY of a table does not pass through ExecutorStart. */
+void
+copy_run(DdlPlan *plan, Utility *u)
+{
+	const CopyStmt *stmt = castNode(CopyStmt, u->pstmt->utilityStmt);
+
+	if (stmt->relation == NULL)
+	{
+		utility_execute(u);
+		return;
+	}
+	tablesync_guard_check_copy(stmt->relation);
+	if (stmt->is_from)
+	{
+		(void) check_target(stmt->relation);
+		if (skipped_tables(list_make1(stmt->relation)))
+		{
+			u->pstmt = skipped_copy_nothing(u->pstmt);
+			utility_execute(u);
+			return;
+		}
+	}
+	utility_execute(u);
+	tablesync_check_snapshot();
+}
+
+/* The tables that CASCADE adds need the privilege, unlike children. */
+static void
+truncate_search(DdlPlan *plan)
+{
+	const TruncateStmt *stmt = castNode(TruncateStmt, plan->stmt);
+	List	   *children = NIL;
+	ListCell   *lc;
+	int			before = 0;
+
+	foreach(lc, stmt->relations)
+	{
+		Oid			relid = ddl_relid(lfirst(lc));
+
+		if (!OidIsValid(relid))
+			continue;
+		plan->relids = list_append_unique_oid(plan->relids, relid);
+		if (!lfirst_node(RangeVar, lc)->inh)
+			continue;
+		ddl_reach_children(plan, relid);
+		children = list_concat(children, find_all_inheritors(relid, NoLock, NULL));
+	}
+	while (stmt->behavior == DROP_CASCADE && list_length(plan->relids) > before)
+	{
+		before = list_length(plan->relids);
+		plan->relids = list_concat_unique_oid(plan->relids, heap_truncate_find_FKs(list_concat_copy(plan->relids, children)));
+	}
+}
+
+void
+truncate_run(DdlPlan *plan, Utility *u)
+{
+	TruncateStmt *stmt = castNode(TruncateStmt, u->pstmt->utilityStmt);
+	TruncateScope *scope;
+	ListCell   *lc;
+
+	/* Truncating an ordinary table counts as changing it. */
+	foreach(lc, stmt->relations)
+		(void) check_target(lfirst_node(RangeVar, lc));
+	if (skipped_tables(stmt->relations))
+		return;
+	ddlkeys_note_utility();
+	truncate_search(plan);
+	ddl_lock_statement(plan);
+	scope = truncate_begin(stmt);
+	utility_execute(u);
+	truncate_end(scope);
+}
+
+void
+lock_table_run(DdlPlan *plan, Utility *u)
+{
+	const LockStmt *stmt = castNode(LockStmt, plan->stmt);
+	ListCell   *lc;
+
+	if (tablesync_skips_lock(stmt))
+		return;
+	ddlkeys_note_utility();
+	rowlocks_protect_own_tables(stmt);
+	plan->lockmode = stmt->mode;
+	plan->nowait = stmt->nowait;
+	foreach(lc, stmt->mode >= ShareLock ? stmt->relations : NIL)	/* else it admits
+																	 * writers */
+	{
+		Oid			relid = ddl_relid(lfirst(lc));
+
+		if (OidIsValid(relid))
+			plan->relids = lappend_oid(plan->relids, relid);
+		ddl_reach_locked(plan, relid, lfirst_node(RangeVar, lc)->inh);
+	}
+	ddl_lock_statement(plan);
+	utility_execute(u);
+	rowlocks_lock_table(stmt);
+	tablesync_check_snapshot();
+}

@@ -1,0 +1,216 @@
+/*-------------------------------------------------------------------------
+ *
+ * shared.c
+ *		Steps and checks that several kinds of statement have in common.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_inherits.h"
+#include "commands/tablespace.h"
+#include "utils/inval.h"
+#include "utils/syscache.h"
+
+#include "ddl/statements/statements.h"
+#include "membership/tablesync.h"
+
+/* ---------- names ---------- */
+
+/* The relation, if the current role may alter it. */
+Oid
+ddl_owned_relid(const RangeVar *name)
+{
+	Oid			relid = name ? ddl_relid(name) : InvalidOid;
+
+	return OidIsValid(relid) && compat_owns_relation(relid, GetUserId()) ? relid : InvalidOid;
+}
+
+List *
+ddl_with_children(const RangeVar *name)
+{
+	Oid			relid = ddl_relid(name);
+
+	return OidIsValid(relid) ? find_all_inheritors(relid, NoLock, NULL) : NIL;
+}
+
+/*
+ * An ordinary table that could become replicated. If privileges are missing we
+ * do nothing in advance, and let the statement fail.
+ */
+bool
+ddl_may_join(Oid relid)
+{
+	return OidIsValid(relid) && compat_owns_relation(relid, GetUserId()) && tables_id_of_oid(relid) == 0 && !newtables_will_be_replicated(relid) &&
+		get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT &&
+		(get_rel_relkind(relid) == RELKIND_RELATION || get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE);
+}
+
+bool
+ddl_is_table_or_part(ObjectType type)
+{
+	return type == OBJECT_TABLE || type == OBJECT_COLUMN || type == OBJECT_TABCONSTRAINT || type == OBJECT_INDEX ||
+		type == OBJECT_TRIGGER || type == OBJECT_RULE || type == OBJECT_POLICY;
+}
+
+/* name NULL: any database. */
+DdlRoute
+ddl_database_route(const char *name)
+{
+	return name == NULL || strcmp(name, quorum_database) == 0 ? DDL_REPLICATED : DDL_LOCAL;
+}
+
+/* ---------- our own triggers ---------- */
+
+static bool
+has_own_name(const char *trigger)
+{
+	return trigger && strncmp(trigger, "!pg_quorum_", 11) == 0;
+}
+
+/* A dump has statements about them, which are skipped. Our own statements are not. */
+bool
+ddl_is_own_trigger(const char *trigger, const RangeVar *table)
+{
+	return ddl_depth == 0 && has_own_name(trigger) && OidIsValid(ddl_relid(table)) && tables_id_of_oid(ddl_relid(table)) != 0;
+}
+
+void
+ddl_refuse_own_trigger(const char *name)
+{
+	if (has_own_name(name))
+		ddl_refuse(psprintf("trigger \"%s\" belongs to pg_quorum", name),
+				   "Use quorum.remove_table to make the table an ordinary one.");
+}
+
+/* ---------- parents and partitions ---------- */
+
+/* A crash empties it on one server alone. */
+void
+ddl_check_logged(const RangeVar *partition, bool unlogged)
+{
+	Oid			relid = ddl_relid(partition);
+
+	if (unlogged || (OidIsValid(relid) && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED))
+		ddl_refuse(psprintf("partition \"%s\" of a replicated table cannot be unlogged", partition->relname),
+				   "Use ALTER TABLE ... SET LOGGED, or leave out UNLOGGED.");
+}
+
+void
+ddl_check_may_inherit(const RangeVar *table)
+{
+	Oid			relid = ddl_relid(table);
+
+	if (OidIsValid(relid) && tables_is_asynchronous_oid(relid))
+		ddl_refuse(psprintf("asynchronous table \"%s\" cannot have parents or children", table->relname),
+				   "Make the table synchronous first.");
+}
+
+/* ---------- new foreign keys, among a list of columns and constraints ---------- */
+
+static List *
+referenced_tables(List *elements)
+{
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	foreach(lc, elements)
+	{
+		const Constraint *constraint = lfirst(lc);
+
+		if (IsA(constraint, ColumnDef))
+			tables = list_concat(tables, referenced_tables(lfirst_node(ColumnDef, lc)->constraints));
+		else if (IsA(constraint, Constraint) && constraint->contype == CONSTR_FOREIGN && OidIsValid(ddl_relid(constraint->pktable)))
+			tables = lappend_oid(tables, ddl_relid(constraint->pktable));
+	}
+	return tables;
+}
+
+/* Those of a replicated table count as naming the tables that they refer to. */
+void
+ddl_search_referenced(DdlPlan *plan, List *elements, bool replicated)
+{
+	ListCell   *lc;
+
+	foreach(lc, referenced_tables(elements))
+	{
+		tablesync_guard_check_schema(lfirst_oid(lc));
+		if (replicated && tables_id_of_oid(lfirst_oid(lc)) != 0)
+			ddl_search_relation(plan, lfirst_oid(lc));
+	}
+}
+
+/*
+ * From a replicated table they must lead to one that is, or that will be when the
+ * transaction commits. The other way round they hold here only.
+ */
+void
+ddl_check_referenced(List *elements, bool replicated)
+{
+	ListCell   *lc;
+
+	foreach(lc, referenced_tables(elements))
+	{
+		Oid			target = lfirst_oid(lc);
+
+		if (!replicated && tables_id_of_oid(target) != 0)
+			ddl_warn_of_edge(get_rel_name(target));
+		if (replicated && tables_id_of_oid(target) == 0 && !newtables_will_be_replicated(target))
+			ddl_refuse(psprintf("a replicated table cannot refer to table \"%s\", which is not replicated", get_rel_name(target)),
+					   "Add that table with quorum.add_table first.");
+	}
+}
+
+bool
+ddl_may_refer_to(Oid relid)
+{
+	return pg_class_aclcheck(relid, GetUserId(), ACL_REFERENCES) == ACLCHECK_OK ||
+		pg_attribute_aclcheck_all(relid, GetUserId(), ACL_REFERENCES, ACLMASK_ANY) == ACLCHECK_OK;
+}
+
+void
+ddl_reach_referenced(DdlPlan *plan, List *elements)
+{
+	ListCell   *lc;
+
+	foreach(lc, referenced_tables(elements))
+	{
+		if (ddl_may_refer_to(lfirst_oid(lc)))
+			ddl_reach_table(plan, lfirst_oid(lc));
+	}
+}
+
+/* ---------- on the other members ---------- */
+
+/* Tablespaces are each server's own. */
+void
+ddl_adapt_tablespace(char **name)
+{
+	if (*name != NULL && !OidIsValid(get_tablespace_oid(*name, true)))
+		*name = NULL;
+}
+
+/* False: it is no check constraint, or one that children do not inherit. */
+bool
+ddl_mark_validated(Oid constraint)
+{
+	HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint));
+	Form_pg_constraint form = HeapTupleIsValid(tuple) ? (Form_pg_constraint) GETSTRUCT(tuple) : NULL;
+	Relation	catalog;
+
+	if (form == NULL || form->contype != CONSTRAINT_CHECK)
+		return false;
+	catalog = table_open(ConstraintRelationId, RowExclusiveLock);
+	form->convalidated = true;
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	if (OidIsValid(form->conrelid))
+		CacheInvalidateRelcacheByRelid(form->conrelid);
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+	return !form->connoinherit;
+}

@@ -1,0 +1,208 @@
+/*-------------------------------------------------------------------------
+ *
+ * type.c
+ *		Changes of enums and domains, functions and extensions.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_type.h"
+#include "commands/extension.h"
+#include "parser/parse_type.h"
+#include "utils/syscache.h"
+
+#include "apply/apply.h"
+#include "ddl/statements/statements.h"
+#include "lib/internal_sql.h"
+#include "rows/capture.h"
+
+/* ---------- ALTER TYPE ... RENAME VALUE ---------- */
+
+static void
+search_type(DdlPlan *plan, List *name)
+{
+	ddl_search_type_users(plan, LookupTypeNameOid(NULL, makeTypeNameFromNameList(name), true));
+}
+
+void
+alter_enum_search(DdlPlan *plan)
+{
+	if (castNode(AlterEnumStmt, plan->stmt)->oldVal != NULL)
+		search_type(plan, castNode(AlterEnumStmt, plan->stmt)->typeName);
+}
+
+void
+alter_enum_jobs(Node *stmt, IndexJobNeeds *needs)
+{
+	needs->renamed = castNode(AlterEnumStmt, stmt)->oldVal;
+}
+
+/* ---------- ALTER DOMAIN ---------- */
+
+/* SET NOT NULL, VALIDATE, or a new constraint without NOT VALID. */
+static bool
+validates_rows(const AlterDomainStmt *stmt)
+{
+	return stmt->subtype == 'O' || stmt->subtype == 'V' ||
+		(stmt->subtype == 'C' && !castNode(Constraint, stmt->def)->skip_validation);
+}
+
+void
+alter_domain_search(DdlPlan *plan)
+{
+	if (validates_rows(castNode(AlterDomainStmt, plan->stmt)))
+		search_type(plan, castNode(AlterDomainStmt, plan->stmt)->typeName);
+}
+
+/* ADD and VALIDATE CONSTRAINT and SET NOT NULL may scan the domain's tables. */
+void
+alter_domain_sent(DdlPlan *plan)
+{
+	if (strchr("CVO", castNode(AlterDomainStmt, plan->stmt)->subtype) != NULL)
+		writeset_contents.table_scans = true;
+}
+
+static Oid
+domain_of(const AlterDomainStmt *stmt)
+{
+	return typenameTypeId(NULL, makeTypeNameFromNameList(stmt->typeName));
+}
+
+static Constraint *
+added_domain_check(const AlterDomainStmt *stmt)
+{
+	return stmt->subtype == 'C' && castNode(Constraint, stmt->def)->contype == CONSTR_CHECK ? (Constraint *) stmt->def : NULL;
+}
+
+/* A check is added as NOT VALID, and marked by alter_domain_done(). */
+bool
+alter_domain_adapt(Node *node)
+{
+	AlterDomainStmt *stmt = castNode(AlterDomainStmt, node);
+	Constraint *check = added_domain_check(stmt);
+
+	if (!apply_rows_are_checked)
+		return true;
+	if (stmt->subtype == 'V')
+		return !ddl_mark_validated(get_domain_constraint_oid(domain_of(stmt), stmt->name, false));
+	if (check == NULL)
+		return true;
+	check->skip_validation = true;
+	/* as PostgreSQL would */
+	if (check->conname == NULL)
+		check->conname = ChooseConstraintName(strVal(llast(stmt->typeName)), NULL, "check",
+											  GetSysCacheOid1(TYPEOID, Anum_pg_type_typnamespace, ObjectIdGetDatum(domain_of(stmt))),
+											  NIL);
+	return true;
+}
+
+void
+alter_domain_done(Node *node)
+{
+	const AlterDomainStmt *stmt = castNode(AlterDomainStmt, node);
+	const Constraint *check = added_domain_check(stmt);
+
+	if (check != NULL && check->skip_validation && check->initially_valid)
+		(void) ddl_mark_validated(get_domain_constraint_oid(domain_of(stmt), check->conname, false));
+}
+
+/* ---------- CREATE FUNCTION, ALTER FUNCTION ---------- */
+
+static void
+check_type_reference(const TypeName *type)
+{
+	RangeVar   *table;
+
+	if (type == NULL || !type->pct_type || list_length(type->names) < 2)
+		return;
+	table = makeRangeVarFromNameList(list_copy_head(type->names, list_length(type->names) - 1));
+	if (isAnyTempNamespace(get_rel_namespace(ddl_relid(table))))
+		ddl_refuse(psprintf("%%TYPE of temporary table \"%s\" cannot be replicated", table->relname),
+				   "Name the type itself.");
+}
+
+/*
+ * %TYPE records no dependency on its table. Other members would resolve the
+ * name to a permanent table that the temporary one hides, or fail.
+ */
+void
+create_function_check(DdlPlan *plan)
+{
+	const CreateFunctionStmt *stmt = castNode(CreateFunctionStmt, plan->stmt);
+	char	   *name;
+	ListCell   *lc;
+
+	if (plan->route == DDL_LOCAL || isTempNamespace(QualifiedNameGetCreationNamespace(stmt->funcname, &name)))
+		return;
+	check_type_reference(stmt->returnType);
+	foreach(lc, stmt->parameters)
+		check_type_reference(lfirst_node(FunctionParameter, lc)->argType);
+}
+
+static char *
+with_current_values(const DdlPlan *plan, List *options)
+{
+	char	   *text = ddl_text_as_written(plan);
+
+	/* backwards, so that locations stay valid */
+	for (int i = list_length(options) - 1; i >= 0; i--)
+	{
+		DefElem    *option = list_nth_node(DefElem, options, i);
+
+		if (strcmp(option->defname, "set") == 0)
+			text = ddl_text_with_current_value(text, option->location - Max(plan->pstmt->stmt_location, 0),
+											   castNode(VariableSetStmt, option->arg));
+	}
+	return text;
+}
+
+char *
+create_function_text(const DdlPlan *plan)
+{
+	return with_current_values(plan, castNode(CreateFunctionStmt, plan->stmt)->options);
+}
+
+/* The analysis of an expression can run constraints of domains. */
+bool
+create_function_unrestricted(Node *node)
+{
+	const CreateFunctionStmt *stmt = castNode(CreateFunctionStmt, node);
+	bool		has_expression = stmt->sql_body != NULL;
+	ListCell   *lc;
+
+	foreach(lc, stmt->parameters)
+		has_expression |= lfirst_node(FunctionParameter, lc)->defexpr != NULL;
+	return !has_expression || superuser();
+}
+
+char *
+alter_function_text(const DdlPlan *plan)
+{
+	return with_current_values(plan, castNode(AlterFunctionStmt, plan->stmt)->actions);
+}
+
+/* ---------- CREATE EXTENSION, ALTER EXTENSION ... UPDATE ---------- */
+
+/* Ours exists already; IF NOT EXISTS is what prepares any server for a join. */
+DdlRoute
+create_extension_route(Node *stmt)
+{
+	return strcmp(castNode(CreateExtensionStmt, stmt)->extname, "pg_quorum") == 0 && !node_is_member() ? DDL_LOCAL : DDL_REPLICATED;
+}
+
+/* With the version that was installed here. */
+char *
+create_extension_text(const DdlPlan *plan)
+{
+	return internal_sql_call_text("quorum._extension_statement",
+								  get_extension_oid(castNode(CreateExtensionStmt, plan->stmt)->extname, false));
+}
+
+/* Members are upgraded one by one. */
+DdlRoute
+alter_extension_route(Node *stmt)
+{
+	return strcmp(castNode(AlterExtensionStmt, stmt)->extname, "pg_quorum") == 0 ? DDL_LOCAL : DDL_REPLICATED;
+}
