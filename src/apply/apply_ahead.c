@@ -81,33 +81,55 @@ PG_FUNCTION_INFO_V1(quorum_apply_ahead_stream);
 
 /* ---------- origin ---------- */
 
+static Delivery
+choose_delivery(const NodePart *parts, int nparts)
+{
+	const WritesetContents *has = &writeset_contents;
+	Size		len = 0;
+
+	if (quorum_apply_ahead_size_kb < 0)
+		return DELIVERY_LOG;
+
+	/* A member may lack an object that a value names. */
+	if (has->object_names)
+		writeset_require(DELIVERY_CHECK_ROWS);
+
+	/*
+	 * A statement that a trigger runs is ordered after the row that fired it,
+	 * and may change its type or rename its partition.
+	 */
+	if (has->text_values && has->nested_statements)
+		writeset_require(DELIVERY_CHECK_ROWS);
+
+	/*
+	 * A statement that fails on a member's own rows is skipped, but what
+	 * follows may need it.
+	 */
+	if (has->ordinary_scans && mixed_has_replicated_change())
+		writeset_require(DELIVERY_CHECK_ROWS);
+
+	/* Later commits would wait while the apply worker is busy with it. */
+	for (int i = 0; i < nparts; i++)
+		len += parts[i].len;
+	if (len >= (Size) quorum_apply_ahead_size_kb * 1024 || has->evaluation_us >= SLOW_EVALUATION_US)
+		writeset_require(DELIVERY_AHEAD);
+
+	return has->delivery == DELIVERY_LOG || node_is_alone() ? DELIVERY_LOG : has->delivery;
+}
+
 void
 ahead_before_proposal(const NodePart *parts, int nparts)
 {
 	MemberUpload upload = {"SELECT quorum._apply_ahead_receive($1)", parts, nparts};
+	Delivery	delivery = choose_delivery(parts, nparts);
 	RaftXactId	xact_id;
 	MemberAnswer *answers;
 	int			nanswers;
 	List	   *members;
 	int64		took_ms;
 	int			timeout_ms;
-	Size		len = 0;
 
-	/*
-	 * A statement that a trigger runs is ordered after the row that fired it,
-	 * and may change its type or rename its partition. One that fails on a
-	 * member's own rows is skipped, but what follows may need it.
-	 */
-	bool		try_rows = writeset_contents.object_names || writeset_contents.long_values ||
-		(writeset_contents.text_values && writeset_contents.nested_statements) ||
-		(writeset_contents.ordinary_scans && mixed_has_replicated_change());
-	bool		is_trial = try_rows || writeset_contents.table_scans;
-
-	for (int i = 0; i < nparts; i++)
-		len += parts[i].len;
-	if (quorum_apply_ahead_size_kb < 0 ||
-		(len < (Size) quorum_apply_ahead_size_kb * 1024 && !is_trial &&
-		 writeset_contents.evaluation_us < SLOW_EVALUATION_US) || node_is_alone())
+	if (delivery == DELIVERY_LOG)
 		return;
 
 	took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());
@@ -118,9 +140,9 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	answers = member_start_all(AHEAD_APPLICATION_NAME, members,
 							   psprintf("SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT ", %s)",
 										xact_id.node, xact_id.incarnation, xact_id.counter, node_snapshot_index(),
-										try_rows ? "true" : "false"),
+										delivery == DELIVERY_CHECK_ROWS ? "true" : "false"),
 							   &upload, timeout_ms, &nanswers);
-	for (int i = 0; is_trial && i < nanswers; i++)
+	for (int i = 0; delivery >= DELIVERY_CHECK_STATEMENTS && i < nanswers; i++)
 	{
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))
 			continue;
@@ -129,7 +151,8 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 		 * A missing or duplicate row most likely means a conflicting earlier
 		 * entry.
 		 */
-		if (try_rows && (answers[i].sqlstate == ERRCODE_DATA_CORRUPTED || answers[i].sqlstate == ERRCODE_UNIQUE_VIOLATION))
+		if (delivery == DELIVERY_CHECK_ROWS &&
+			(answers[i].sqlstate == ERRCODE_DATA_CORRUPTED || answers[i].sqlstate == ERRCODE_UNIQUE_VIOLATION))
 		{
 			answers[i].sqlstate = ERRCODE_T_R_SERIALIZATION_FAILURE;
 			answers[i].hint = "The transaction might succeed if retried, unless the row's key names a dropped object.";

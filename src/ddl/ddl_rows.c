@@ -195,7 +195,7 @@ ddlrows_fill(DdlPlan *plan)
 	fill_elsewhere(plan->computed);
 	replace_elsewhere(plan->scripted);
 	if (plan->scripted != NIL)
-		writeset_contents.table_scans = true;
+		writeset_require(DELIVERY_CHECK_STATEMENTS);
 }
 
 /* ---------- rows that the other members read for themselves ---------- */
@@ -259,5 +259,5 @@ ddlrows_note_scan(const DdlPlan *plan)
 
 	if (blocks > 0 && (plan->calls_functions || plan->builds_index ||
 					   (int64) (blocks * (BLCKSZ / 1024)) >= quorum_apply_ahead_size_kb))
-		writeset_contents.table_scans = true;
+		writeset_require(DELIVERY_CHECK_STATEMENTS);
 }

@@ -192,7 +192,7 @@ try_elsewhere(const StringInfoData *records)
 		 */
 		if (answers[i].sqlstate != ERRCODE_CHECK_VIOLATION && answers[i].sqlstate != ERRCODE_NOT_NULL_VIOLATION)
 			ddltrial_report_objection(&answers[i]);
-		writeset_contents.table_scans = true;
+		writeset_require(DELIVERY_CHECK_STATEMENTS);
 	}
 	require_oldest_major(answers, nanswers);
 }

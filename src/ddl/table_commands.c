@@ -553,7 +553,7 @@ add_checked_table(Oid relid, AddedRows where)
 	if (where != ROWS_EVERYWHERE && staged_rows_needed(relid))
 	{
 		staged = staged_rows_capture(rel, &chunks);
-		writeset_contents.table_scans = true;
+		writeset_require(DELIVERY_CHECK_STATEMENTS);
 		if (where == ROWS_HERE)
 			check_others(rel);	/* that took a while */
 	}

@@ -196,7 +196,7 @@ put_columns(RelPlan *plan, TupleTableSlot *row, TupleTableSlot *old_row, bool on
 			continue;
 		}
 		if (fits_only_compressed(column, value, row->tts_tupleDescriptor))
-			writeset_contents.long_values = true;
+			writeset_require(DELIVERY_CHECK_ROWS);
 		if (column->form == VALUE_IN_MEMORY)
 			put_binary(column, value);
 		else if (column->form == VALUE_PACKED)

@@ -61,7 +61,7 @@ void
 alter_domain_sent(DdlPlan *plan)
 {
 	if (strchr("CVO", castNode(AlterDomainStmt, plan->stmt)->subtype) != NULL)
-		writeset_contents.table_scans = true;
+		writeset_require(DELIVERY_CHECK_STATEMENTS);
 }
 
 static Oid
