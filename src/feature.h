@@ -58,7 +58,6 @@ typedef enum TableEvent
 
 typedef enum SchemaEvent
 {
-	SCHEMA_CHANGED,				/* on each member where the statement has run */
 	SCHEMA_CHANGE_SENT,			/* at the origin: it goes into the log */
 	SCHEMA_CHANGE_LOCAL			/* it does not; in any database */
 } SchemaEvent;
@@ -111,6 +110,9 @@ typedef struct Feature
 	void		(*table_event) (TableEvent event, Oid relid);
 	void		(*schema_event) (SchemaEvent event, Node *stmt);
 
+	/* On each member. The new name of a dropped column is empty. */
+	void		(*column_renamed) (const RangeVar *table, const char *name, const char *new_name);
+
 	/* InvalidOid: all relations. */
 	void		(*relation_invalidated) (Oid relid);
 	void		(*sequence_invalidated) (void);
@@ -133,10 +135,10 @@ typedef struct Feature
 	/*
 	 * A schema statement must see such tables as the log has them. These return
 	 * the ids of those that it affects: at the origin, where it locks them in
-	 * this mode (stmt NULL: privileges were checked), and in the apply worker.
+	 * this mode (type: one that it changes, if any), and in the apply worker.
 	 * Their pending changes are set aside while the statement runs.
 	 */
-	List	   *(*lock_tables) (Node *stmt, List *relids, LOCKMODE mode);
+	List	   *(*lock_tables) (Oid type, List *relids, LOCKMODE mode);
 	List	   *(*tables_of_entry) (const struct WsReader *rd);
 	void		(*rewind_tables) (const List *table_ids);
 	void		(*replay_tables) (const List *table_ids);
@@ -206,7 +208,7 @@ extern bool features_skip_schema(bool replicated);
 extern PlannedStmt *features_before_utility(PlannedStmt *pstmt);
 extern bool features_lock_rows(const char *const *names, int n, bool shared, bool nowait);
 extern int	features_lock_free_rows(const char *const *names, int n, int wanted, bool shared, bool *taken);
-extern List *features_lock_tables(Node *stmt, List *relids, LOCKMODE mode);
+extern List *features_lock_tables(Oid type, List *relids, LOCKMODE mode);
 extern List *features_tables_of_entry(const struct WsReader *rd);
 extern bool features_before_commit(void);
 

@@ -39,6 +39,7 @@
 #include "utils/builtins.h"
 
 #include "apply/apply.h"
+#include "compat.h"
 #include "feature.h"
 #include "node/session.h"
 #include "rows/capture.h"
@@ -153,7 +154,9 @@ lock_tables(DdlPlan *plan)
 {
 	if (plan->light || !ddl_is_permitted(plan))
 		return;
-	plan->rewound = features_lock_tables(plan->stmt, plan->relids, plan->lockmode);
+	if (OidIsValid(plan->type) && !compat_owns_type(plan->type, GetUserId()))
+		plan->type = InvalidOid;
+	plan->rewound = features_lock_tables(plan->type, plan->relids, plan->lockmode);
 	ddl_lock_statement(plan);
 	/* a statement of an event trigger finds them rewound already */
 	for (DdlPlan *outer = plan->outer; outer != NULL; outer = outer->outer)
@@ -309,7 +312,6 @@ void
 ddl_note_catalog(Node *stmt)
 {
 	origin_note_replicated(stmt);
-	FEATURES_CALL(schema_event, SCHEMA_CHANGED, stmt);
 	if (ddl_ops(stmt)->done != NULL)
 		ddl_ops(stmt)->done(stmt);
 }

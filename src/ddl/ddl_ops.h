@@ -69,6 +69,7 @@ typedef struct DdlPlan
 	int			permanent;		/* relations that it names or creates */
 	int			temporary;
 	Oid			joins;			/* a table that it makes a replicated one */
+	Oid			type;			/* one whose values or constraints it changes */
 	LOCKMODE	lockmode;		/* these three begin as in DdlOps */
 	bool		light;
 	bool		admits_writers;

@@ -678,7 +678,7 @@ quorum_remove_table(PG_FUNCTION_ARGS)
 
 	check_here();
 	table_command_check_permission(relid);
-	(void) features_lock_tables(NULL, list_make1_oid(relid), AccessExclusiveLock);
+	(void) features_lock_tables(InvalidOid, list_make1_oid(relid), AccessExclusiveLock);
 	FEATURES_CALL(table_event, TABLE_REMOVING, relid);
 	ddl_lock_acquire(list_make1_oid(relid));
 	rel = relation_open(relid, ShareRowExclusiveLock);

@@ -29,6 +29,7 @@
 
 #include "apply/apply.h"
 #include "ddl/statements/statements.h"
+#include "feature.h"
 #include "rows/capture.h"
 #include "rows/schema_log.h"
 
@@ -413,6 +414,12 @@ drop_column_reach(const Alter *alter, AlterTableCmd *command)
 	}
 }
 
+static void
+drop_column_done(const Alter *alter, AlterTableCmd *command)
+{
+	FEATURES_CALL(column_renamed, alter->stmt->relation, command->name, "");
+}
+
 /* ---------- VALIDATE CONSTRAINT, DROP CONSTRAINT ---------- */
 
 /* The subcommand then finds nothing to do. */
@@ -631,7 +638,7 @@ static const Subcommand subcommands[] = {
 	.reach = column_type_reach,.before = column_type_before,.jobs = column_type_jobs,.trial = column_type_trial},
 	[AT_SetExpression] = {ALTER_LOCKING,.reach = column_type_reach,.jobs = rewrites_jobs,.trial = column_type_trial},
 	[AT_ColumnDefault] = {ALTER_LOCKING,.before = set_default_before},
-	[AT_DropColumn] = {ALTER_LOCKING,.reach = drop_column_reach},
+	[AT_DropColumn] = {ALTER_LOCKING,.reach = drop_column_reach,.done = drop_column_done},
 	[AT_SetNotNull] = {ALTER_LOCKING},
 	[AT_DropNotNull] = {ALTER_LOCKING},
 	[AT_DropExpression] = {ALTER_LOCKING},
@@ -757,7 +764,9 @@ alter_table_search(DdlPlan *plan)
 
 	plan->lockmode = AlterTableGetLockLevel(stmt->cmds);
 	plan->light = plan->lockmode == ShareUpdateExclusiveLock && !has_subcommand(stmt, ALTER_LOCKING);
-	if (stmt->objtype != OBJECT_TYPE)
+	if (stmt->objtype == OBJECT_TYPE)
+		plan->type = get_rel_type_id(ddl_relid(stmt->relation));
+	else
 		ddl_search_name(plan, stmt->relation);
 
 	/* It changes the table's children, too, and the tables that store its row type. */

@@ -11,6 +11,7 @@
 #include "storage/proc.h"
 
 #include "ddl/statements/statements.h"
+#include "feature.h"
 #include "lib/commit_queue.h"
 
 #define GRANT_QUEUE_MS		5000	/* the holder may go on for any time */
@@ -101,6 +102,8 @@ rename_done(Node *node)
 
 	if (stmt->renameType == OBJECT_SCHEMA)
 		schema_renamed(stmt->subname, stmt->newname);
+	else if (stmt->renameType == OBJECT_COLUMN)
+		FEATURES_CALL(column_renamed, stmt->relation, stmt->subname, stmt->newname);
 }
 
 bool

@@ -20,17 +20,14 @@
 
 /* ---------- ALTER TYPE ... RENAME VALUE ---------- */
 
-static void
-search_type(DdlPlan *plan, List *name)
-{
-	ddl_search_type_users(plan, LookupTypeNameOid(NULL, makeTypeNameFromNameList(name), true));
-}
-
 void
 alter_enum_search(DdlPlan *plan)
 {
-	if (castNode(AlterEnumStmt, plan->stmt)->oldVal != NULL)
-		search_type(plan, castNode(AlterEnumStmt, plan->stmt)->typeName);
+	const AlterEnumStmt *stmt = castNode(AlterEnumStmt, plan->stmt);
+
+	if (stmt->oldVal != NULL)
+		plan->type = LookupTypeNameOid(NULL, makeTypeNameFromNameList(stmt->typeName), true);
+	ddl_search_type_users(plan, plan->type);
 }
 
 void
@@ -52,8 +49,11 @@ validates_rows(const AlterDomainStmt *stmt)
 void
 alter_domain_search(DdlPlan *plan)
 {
-	if (validates_rows(castNode(AlterDomainStmt, plan->stmt)))
-		search_type(plan, castNode(AlterDomainStmt, plan->stmt)->typeName);
+	const AlterDomainStmt *stmt = castNode(AlterDomainStmt, plan->stmt);
+
+	plan->type = LookupTypeNameOid(NULL, makeTypeNameFromNameList(stmt->typeName), true);
+	if (validates_rows(stmt))
+		ddl_search_type_users(plan, plan->type);
 }
 
 /* ADD and VALIDATE CONSTRAINT and SET NOT NULL may scan the domain's tables. */

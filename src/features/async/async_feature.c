@@ -22,20 +22,13 @@ table_event(TableEvent event, Oid relid)
 		async_tables_settle();
 }
 
-static void
-schema_event(SchemaEvent event, Node *stmt)
-{
-	if (event == SCHEMA_CHANGED)
-		async_tables_note_columns(stmt);
-}
-
 const Feature async_feature = {
 	.define_settings = async_quota_define_settings,
 	.record_type = 'B',
 	.apply_record = async_batch_apply,
 	.before_table_change = async_check_late_changes,
 	.table_event = table_event,
-	.schema_event = schema_event,
+	.column_renamed = async_tables_rename_column,
 	.capture_row = async_capture,
 	.lock_tables = async_tables_lock,
 	.tables_of_entry = async_tables_of_entry,

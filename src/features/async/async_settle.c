@@ -153,30 +153,6 @@ async_tables_replay(const List *table_ids)
 
 /* ---------- at the origin ---------- */
 
-/* The type whose values or constraints the statement changes, if the current role may. */
-static Oid
-altered_type(Node *stmt)
-{
-	const RangeVar *composite = NULL;
-	List	   *name = NIL;
-	Oid			type;
-
-	if (IsA(stmt, AlterEnumStmt) && ((AlterEnumStmt *) stmt)->oldVal != NULL)
-		name = ((AlterEnumStmt *) stmt)->typeName;
-	else if (IsA(stmt, AlterDomainStmt))
-		name = ((AlterDomainStmt *) stmt)->typeName;
-	else if (IsA(stmt, AlterTableStmt) && ((AlterTableStmt *) stmt)->objtype == OBJECT_TYPE)
-		composite = ((AlterTableStmt *) stmt)->relation;
-	else
-		return InvalidOid;
-	if (composite && composite->schemaname)
-		name = list_make1(makeString(composite->schemaname));
-	if (composite)
-		name = lappend(name, makeString(composite->relname));
-	type = LookupTypeNameOid(NULL, makeTypeNameFromNameList(name), true);
-	return OidIsValid(type) && compat_owns_type(type, GetUserId()) ? type : InvalidOid;
-}
-
 /*
  * Waits until no reachable member has a long transaction that holds a conflicting lock on the
  * table. What counts as long grows with the wait, so that overlapping ones cannot starve us.
@@ -227,9 +203,8 @@ flush_members(void)
 }
 
 List *
-async_tables_lock(Node *stmt, List *relids, LOCKMODE mode)
+async_tables_lock(Oid type, List *relids, LOCKMODE mode)
 {
-	Oid			type = stmt ? altered_type(stmt) : InvalidOid;
 	List	   *table_ids = NIL;
 	ListCell   *lc;
 
@@ -284,8 +259,8 @@ async_table_check(Oid relid)
 
 /* ---------- on every member ---------- */
 
-static void
-rename_column(const RangeVar *table, const char *name, const char *new_name)
+void
+async_tables_rename_column(const RangeVar *table, const char *name, const char *new_name)
 {
 	Oid			types[] = {OIDOID, TEXTOID, TEXTOID};
 	Datum		values[] = {ObjectIdGetDatum(RangeVarGetRelid(table, NoLock, true)), CStringGetTextDatum(name),
@@ -295,21 +270,6 @@ rename_column(const RangeVar *table, const char *name, const char *new_name)
 	internal_sql_begin(&saved);
 	internal_sql_run("SELECT quorum._async_rename_column($1, $2, nullif($3, ''))", 3, types, values, NULL, SPI_OK_SELECT);
 	internal_sql_end(&saved);
-}
-
-void
-async_tables_note_columns(Node *stmt)
-{
-	ListCell   *lc;
-
-	if (IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_COLUMN)
-		rename_column(((RenameStmt *) stmt)->relation, ((RenameStmt *) stmt)->subname, ((RenameStmt *) stmt)->newname);
-	else if (IsA(stmt, AlterTableStmt))
-		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-	{
-		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_DropColumn)
-			rename_column(((AlterTableStmt *) stmt)->relation, lfirst_node(AlterTableCmd, lc)->name, "");
-	}
 }
 
 /* ---------- in the apply worker ---------- */

@@ -77,7 +77,7 @@ set_asynchronous(Oid relid, bool asynchronous)
 
 	indexjob_finish_table(relid);	/* all members merge with the same indexes */
 	mixed_replicated_change();
-	(void) async_tables_lock(NULL, list_make1_oid(relid), ExclusiveLock);
+	(void) async_tables_lock(InvalidOid, list_make1_oid(relid), ExclusiveLock);
 	ddl_lock_acquire(list_make1_oid(relid));
 	LockRelationOid(relid, ExclusiveLock);
 	keys_add_catalog(false);
@@ -136,7 +136,7 @@ set_option(const char *query, Oid *types, Datum *values)
 	statement = MemoryContextStrdup(CurTransactionContext, psprintf("%s; %s", log_command(LOG_ASYNC_SETTLE, "%s", ""), internal_sql_text(0, 1)));
 	internal_sql_end(&saved);
 
-	(void) async_tables_lock(NULL, list_make1_oid(relid), ExclusiveLock);
+	(void) async_tables_lock(InvalidOid, list_make1_oid(relid), ExclusiveLock);
 	internal_sql_begin(&saved);
 	internal_sql_execute(statement);
 	internal_sql_end(&saved);

@@ -11,6 +11,7 @@
 #include "postgres.h"
 
 #include "nodes/pg_list.h"
+#include "nodes/primnodes.h"
 
 #include "storage/lockdefs.h"
 
@@ -20,10 +21,10 @@
 extern void async_table_check(Oid relid);
 
 /*
- * Before a statement that changes these tables, locked in this mode (stmt NULL: privileges were
- * checked). Takes DDL locks and keys if it affects asynchronous tables, and returns their ids.
+ * Before a statement that changes these tables, locked in this mode, and this type if it is
+ * valid. Takes DDL locks and keys if it affects asynchronous tables, and returns their ids.
  */
-extern List *async_tables_lock(Node *stmt, List *relids, LOCKMODE mode);
+extern List *async_tables_lock(Oid type, List *relids, LOCKMODE mode);
 
 /* The same list in the apply worker. */
 extern List *async_tables_of_entry(const WsReader *rd);
@@ -35,8 +36,8 @@ extern void async_tables_settle(void);
 extern void async_tables_rewind(const List *table_ids);
 extern void async_tables_replay(const List *table_ids);
 
-/* After any schema statement: keeps track of renamed and dropped columns. */
-extern void async_tables_note_columns(Node *stmt);
+/* Keeps track of renamed and dropped columns. */
+extern void async_tables_rename_column(const RangeVar *table, const char *name, const char *new_name);
 
 /* Applies a 'B' record. */
 extern void async_batch_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp);
