@@ -11,6 +11,7 @@ check:
 	@perl $(here)layout.pl $(here)../../src
 	@perl $(here)commands.pl $(here)../../src
 	@perl $(here)private.pl $(here)../..
+	@perl $(here)statements.pl $(here)../../src $(or $(PG_CONFIG),pg_config)
 	@perl $(here)words.pl $(here)../..
 	@perl $(here)manual.pl $(here)../..
 	@perl $(here)setup.pl $(here)..

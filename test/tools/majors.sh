@@ -30,7 +30,8 @@ test_major()
 	shift
 	export PGQ_STAGE=$stages/$major
 	"$tools/stage.sh" "$PGQ_STAGE" >"$stages/$major.bin" || return 1
-	[ "$mode" = all ] || return 0
+	perl "$repo/test/layers/statements.pl" "$repo/src" "$PG_CONFIG" || status=1
+	[ "$mode" = all ] || return $status
 	for layer in regress isolation pgtap; do
 		"$tools/run.sh" "$layer" || status=1
 	done

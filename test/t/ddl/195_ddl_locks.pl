@@ -1,5 +1,6 @@
 # A statement's DDL locks are on the tables that PostgreSQL locks against writers, whether
-# it names them or not. A role that may not run it locks nothing.
+# it names them or not. A role that may not run it locks nothing. A statement
+# whose locks we do not know is refused.
 use strict;
 use warnings;
 
@@ -122,5 +123,11 @@ $session->query_safe("DO \$\$ BEGIN $_; RAISE 'permitted'; EXCEPTION WHEN insuff
 $c->settle;
 is(locked_by($other, 'pg_quorum apply worker'), '', 'statements that the role may not run lock nothing');
 $session->quit;
+
+$c->ddl(qq(
+	CREATE FUNCTION unknown_statement() RETURNS void AS '$ENV{PGQ_TEST_DIR}/unknown_statements.so' LANGUAGE c;
+	CREATE FUNCTION unknown_subcommand(text) RETURNS void AS '$ENV{PGQ_TEST_DIR}/unknown_statements.so' LANGUAGE c));
+$c->fails_with($origin, "SELECT $_", '0A000', qr/does not know this kind of statement/, "refused: $_")
+  for 'unknown_statement()', q(unknown_subcommand('parent'));
 
 done_testing();
