@@ -45,6 +45,7 @@
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "membership/tablesync_internal.h"
+#include "pg/index_reload.h"
 
 typedef struct IndexBuild
 {
@@ -186,26 +187,6 @@ store_expression(const IndexBuild *build, AttrNumber column, Node *expression)
 	CommandCounterIncrement();
 }
 
-/*
- * An index's cache entry that is in use is refreshed only in part, and one that is new in this
- * transaction is kept. We need it with its new expressions.
- */
-static void
-reload_index(Oid index)
-{
-	Relation	rel = index_open(index, NoLock);
-	HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
-	MemoryContext old = MemoryContextSwitchTo(CacheMemoryContext);
-
-	pfree(rel->rd_indextuple);
-	rel->rd_indextuple = heap_copytuple(tuple);
-	rel->rd_index = (Form_pg_index) GETSTRUCT(rel->rd_indextuple);
-	rel->rd_indexprs = rel->rd_indpred = NIL;
-	MemoryContextSwitchTo(old);
-	ReleaseSysCache(tuple);
-	index_close(rel, NoLock);
-}
-
 static void
 define_and_fill(void *arg)
 {
@@ -227,7 +208,7 @@ define_and_fill(void *arg)
 		store_expression(build, Anum_pg_index_indexprs, (Node *) expressions);
 	if (predicate != NULL)
 		store_expression(build, Anum_pg_index_indpred, predicate);
-	reload_index(build->index);
+	index_reload(build->index);
 	if (get_rel_relkind(build->index) == RELKIND_INDEX)
 		fill(build);
 	user_code_end(&saved);

@@ -27,6 +27,7 @@
 
 #include "lib/process_frame.h"
 #include "membership/tablesync_internal.h"
+#include "pg/hidden_indexes.h"
 
 /* ---------- locks of pg_dump ---------- */
 
@@ -79,33 +80,24 @@ scanned_table(const Query *query)
 	return constraint_exclusion == CONSTRAINT_EXCLUSION_ON ? InvalidOid : entry->relid;
 }
 
-/* get_relation_info_hook comes too late, so the planner sees a cache entry without them. */
 PlannedStmt *
 tablesync_plan(planner_hook_type next, Query *query, const char *query_string, int cursor_options, ParamListInfo params)
 {
 	Oid			relid = frame_active && frame_kind == FRAME_OWN ? scanned_table(query) : InvalidOid;
 	PlannedStmt *volatile plan = NULL;
-	Relation	rel;
-	bool		has_index;
+	HiddenIndexes hidden;
 
 	if (!OidIsValid(relid))
 		return next(query, query_string, cursor_options, params);
-	rel = relation_open(relid, AccessShareLock);
-	has_index = rel->rd_rel->relhasindex;
-	rel->rd_rel->relhasindex = false;
-	list_free(rel->rd_statlist);
-	rel->rd_statlist = NIL;
-	rel->rd_statvalid = true;
+	hidden_indexes_begin(&hidden, relid);
 	PG_TRY();
 	{
 		plan = next(query, query_string, cursor_options, params);
 	}
 	PG_FINALLY();
 	{
-		rel->rd_rel->relhasindex |= has_index;
-		rel->rd_statvalid = false;
+		hidden_indexes_end(&hidden);
 	}
 	PG_END_TRY();
-	relation_close(rel, AccessShareLock);
 	return plan;
 }

@@ -1,0 +1,28 @@
+/*-------------------------------------------------------------------------
+ *
+ * hidden_indexes.h
+ *		Planning a query as if a table had no indexes and no extended statistics.
+ *
+ * The planner evaluates their constant expressions before get_relation_info_hook
+ * is called. So we remove them from the relcache entry for a while.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_PG_HIDDEN_INDEXES_H
+#define PGQ_PG_HIDDEN_INDEXES_H
+
+#include "postgres.h"
+
+#include "utils/relcache.h"
+
+typedef struct HiddenIndexes
+{
+	Relation	rel;
+	bool		has_index;
+} HiddenIndexes;
+
+/* The second has to be called after an error, too. */
+extern void hidden_indexes_begin(HiddenIndexes *hidden, Oid relid);
+extern void hidden_indexes_end(const HiddenIndexes *hidden);
+
+#endif							/* PGQ_PG_HIDDEN_INDEXES_H */
