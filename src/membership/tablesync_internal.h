@@ -206,9 +206,6 @@ extern List *tablesync_copy_views(const TablesyncSource *source);
 
 /* ---------- tablesync_index.c ---------- */
 
-extern bool tablesync_builds_index(const TablesyncStatement *statement);
-extern bool tablesync_index_computes(const TablesyncStatement *statement);
-extern bool tablesync_force_index(const TablesyncStatement *statement, const ErrorData *cause);
 extern bool tablesync_force_on_index(const TablesyncStatement *statement);
 extern void tablesync_swap_heap(Oid relid, Oid new_heap);
 

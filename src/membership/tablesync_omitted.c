@@ -27,6 +27,7 @@
 #include "commands/matview.h"
 #include "utils/builtins.h"
 
+#include "apply/forced_index.h"
 #include "lib/backend_util.h"
 #include "membership/tablesync_internal.h"
 
@@ -188,7 +189,7 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 	{
 		TablesyncStatement *statement = lfirst(lc);
 
-		*after = tablesync_builds_index(statement) ? lcons(statement, *after) : lappend(*after, statement);
+		*after = statement_builds_index(statement->stmt) ? lcons(statement, *after) : lappend(*after, statement);
 	}
 	*after = list_concat(*after, statements_from(source, extension_owners));
 	*after = list_concat(*after, statements_from(source, invalid_indexes));

@@ -23,6 +23,7 @@
 #include "nodes/makefuncs.h"
 #include "utils/acl.h"
 
+#include "apply/forced_index.h"
 #include "membership/tablesync_internal.h"
 
 /* For an existing table, is this about an object of its own, or about the rows? */
@@ -34,7 +35,7 @@ adds_to_table(const TablesyncStatement *statement)
 	if (IsA(stmt, AlterTableStmt) &&
 		linitial_node(AlterTableCmd, ((AlterTableStmt *) stmt)->cmds)->subtype == AT_EnableAlwaysTrig)
 		return true;
-	return tablesync_builds_index(statement) || IsA(stmt, CreateTrigStmt) || IsA(stmt, CreateStatsStmt) ||
+	return statement_builds_index(statement->stmt) || IsA(stmt, CreateTrigStmt) || IsA(stmt, CreateStatsStmt) ||
 		IsA(stmt, DeleteStmt);
 }
 

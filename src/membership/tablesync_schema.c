@@ -37,6 +37,7 @@
 #include "utils/syscache.h"
 
 #include "apply/apply.h"
+#include "apply/forced_index.h"
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/code_limit.h"
@@ -381,7 +382,7 @@ run_dumped_statement(const Script *script, const TablesyncStatement *statement)
 
 	/* The time limit for users' functions would not hold in parallel workers. */
 	nest_level = NewGUCNestLevel();
-	if (tablesync_index_computes(statement))
+	if (statement_index_computes(statement->stmt))
 		set_nested_option("max_parallel_maintenance_workers", "0");
 
 	/* A table that is not replicated may have been here before, with rows. */
@@ -443,7 +444,7 @@ statement_has_failed(Script *script, const TablesyncStatement *statement, ErrorD
 		ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_INTERNAL_ERROR && edata->sqlerrcode != ERRCODE_UNDEFINED_FILE)
 		ReThrowError(edata);
 	if (script->has_rows && !already_exists(edata->sqlerrcode) &&
-		(tablesync_force_index(statement, edata) || tablesync_force_on_index(statement)))
+		(forced_index_create(statement->stmt, statement->target, edata) || tablesync_force_on_index(statement)))
 		return;
 	if (replicated != NULL && !replicated->here)
 		ereport(ERROR,

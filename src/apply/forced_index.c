@@ -1,0 +1,239 @@
+/*-------------------------------------------------------------------------
+ *
+ * forced_index.c
+ *		See forced_index.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "commands/defrem.h"
+#include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
+#include "parser/parse_utilcmd.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "apply/forced_index.h"
+#include "compat.h"
+#include "lib/subxact.h"
+#include "lib/user_code.h"
+#include "pg/index_reload.h"
+
+typedef struct IndexBuild
+{
+	Node	   *stmt;
+	const ErrorData *cause;		/* NULL if no build of it has failed */
+	Oid			relid;
+	Oid			index;
+	bool		empty;
+} IndexBuild;
+
+/* The statement's constraint, if it adds one. pg_dump adds one at a time. */
+static const Constraint *
+constraint_of(Node *stmt)
+{
+	AlterTableCmd *cmd = IsA(stmt, AlterTableStmt) ? linitial(((AlterTableStmt *) stmt)->cmds) : NULL;
+
+	return cmd != NULL && cmd->subtype == AT_AddConstraint ? castNode(Constraint, cmd->def) : NULL;
+}
+
+bool
+statement_builds_index(Node *stmt)
+{
+	const Constraint *constraint = constraint_of(stmt);
+
+	if (constraint == NULL)
+		return IsA(stmt, IndexStmt);
+	return constraint->contype == CONSTR_PRIMARY || constraint->contype == CONSTR_UNIQUE ||
+		constraint->contype == CONSTR_EXCLUSION;
+}
+
+bool
+statement_index_computes(Node *stmt)
+{
+	const Constraint *constraint = constraint_of(stmt);
+	ListCell   *lc;
+
+	if (!IsA(stmt, IndexStmt))
+		return constraint != NULL && constraint->contype == CONSTR_EXCLUSION;
+	foreach(lc, castNode(IndexStmt, stmt)->indexParams)
+	{
+		if (lfirst_node(IndexElem, lc)->expr != NULL)
+			return true;
+	}
+	return castNode(IndexStmt, stmt)->whereClause != NULL;
+}
+
+static IndexStmt *
+transformed(const Node *statement, Oid relid)
+{
+	Node	   *stmt = (Node *) copyObjectImpl(statement);
+	List	   *before;
+	List	   *after;
+	ListCell   *lc;
+
+	if (IsA(stmt, IndexStmt))
+		return transformIndexStmt(relid, (IndexStmt *) stmt, NULL);
+	foreach(lc, transformAlterTableStmt(relid, (AlterTableStmt *) stmt, NULL, &before, &after)->cmds)
+	{
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AddIndex)
+			return castNode(IndexStmt, lfirst_node(AlterTableCmd, lc)->def);
+	}
+	elog(ERROR, "statement creates no index");
+}
+
+/* The index has new storage. */
+static void
+fill(const IndexBuild *build)
+{
+	Relation	table = table_open(build->relid, NoLock);
+	Relation	index = index_open(build->index, AccessExclusiveLock);
+	IndexInfo  *info = build->empty ? BuildDummyIndexInfo(index) : BuildIndexInfo(index);
+	bool		computes = info->ii_Expressions != NIL || !heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL);
+
+	/* Rows are found by a plain unique index, so this is damage at the source. */
+	if (!computes && info->ii_Unique && index->rd_index->indimmediate)
+		ReThrowError(unconstify(ErrorData *, build->cause));
+	info->ii_Unique = false;
+	info->ii_ExclusionOps = NULL;
+	if (build->empty)
+		info->ii_Predicate = list_make1(makeBoolConst(false, false));
+	index_build(table, index, info, false, false);
+	CommandCounterIncrement();
+	if (build->cause != NULL && (computes || build->empty))
+	{
+		ereport(WARNING,
+				(errcode(build->cause->sqlerrcode),
+				 errmsg("index \"%s\" is marked invalid on this member: %s", RelationGetRelationName(index), build->cause->message),
+				 errdetail("It could not be built from the rows that the cluster has committed."),
+				 errhint("Correct the rows, or make the functions of the index depend on their arguments only. Then use REINDEX.")));
+		index_set_state_flags(build->index, INDEX_DROP_CLEAR_VALID);
+	}
+	CacheInvalidateRelcache(table);
+	CommandCounterIncrement();
+	index_close(index, NoLock);
+	table_close(table, NoLock);
+}
+
+/* ---------- a new index ---------- */
+
+/* Returns the expressions, and leaves null values of their types. */
+static List *
+take_expressions(IndexStmt *stmt)
+{
+	List	   *expressions = NIL;
+	ListCell   *lc;
+
+	foreach(lc, stmt->indexParams)
+	{
+		IndexElem  *column = lfirst(lc);
+		Node	   *bare = column->expr;
+
+		/* as in ComputeIndexAttrs() */
+		while (bare != NULL && IsA(bare, CollateExpr))
+			bare = (Node *) ((CollateExpr *) bare)->arg;
+		if (bare == NULL || (IsA(bare, Var) && ((Var *) bare)->varattno != InvalidAttrNumber))
+			continue;
+		expressions = lappend(expressions, bare);
+		column->expr = (Node *) makeNullConst(exprType(bare), exprTypmod(bare), exprCollation(column->expr));
+	}
+	return expressions;
+}
+
+/* Sets a column of pg_index, as index_create() would have. */
+static void
+store_expression(const IndexBuild *build, AttrNumber column, Node *expression)
+{
+	Relation	catalog = table_open(IndexRelationId, RowExclusiveLock);
+	HeapTuple	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(build->index));
+	ObjectAddress index = {RelationRelationId, build->index, 0};
+	int			number = column;
+	Datum		value = CStringGetTextDatum(nodeToString(expression));
+	bool		isnull = false;
+
+	tuple = heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), 1, &number, &value, &isnull);
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	table_close(catalog, RowExclusiveLock);
+	recordDependencyOnSingleRelExpr(&index, expression, build->relid, DEPENDENCY_NORMAL, DEPENDENCY_AUTO, false);
+	CommandCounterIncrement();
+}
+
+static void
+define_and_fill(void *arg)
+{
+	IndexBuild *build = arg;
+	SavedRole	saved;
+	IndexStmt  *stmt;
+	List	   *expressions;
+	Node	   *predicate;
+
+	user_code_begin_for(&saved, user_code_owner_of(build->relid));
+	LockRelationOid(build->relid, AccessExclusiveLock);
+	stmt = transformed(build->stmt, build->relid);
+	expressions = take_expressions(stmt);
+	predicate = stmt->whereClause;
+	stmt->whereClause = NULL;
+	build->index = compat_define_index_unbuilt(build->relid, stmt).objectId;
+	CommandCounterIncrement();
+	if (expressions != NIL)
+		store_expression(build, Anum_pg_index_indexprs, (Node *) expressions);
+	if (predicate != NULL)
+		store_expression(build, Anum_pg_index_indpred, predicate);
+	index_reload(build->index);
+	if (get_rel_relkind(build->index) == RELKIND_INDEX)
+		fill(build);
+	user_code_end(&saved);
+}
+
+bool
+forced_index_create(Node *stmt, const RangeVar *target, const ErrorData *cause)
+{
+	IndexBuild	build = {.stmt = stmt,.cause = cause};
+	bool		duplicates = cause->sqlerrcode == ERRCODE_UNIQUE_VIOLATION || cause->sqlerrcode == ERRCODE_EXCLUSION_VIOLATION;
+
+	if (!statement_builds_index(stmt))
+		return false;
+	build.relid = RangeVarGetRelid(target, NoLock, true);
+
+	/* Without ONLY, the partitions would get indexes on our null values. */
+	if (!OidIsValid(build.relid) || (get_rel_relkind(build.relid) == RELKIND_PARTITIONED_TABLE && target->inh))
+		return false;
+	if ((duplicates || !statement_index_computes(stmt)) && subxact_try(define_and_fill, &build) == NULL)
+		return true;
+	build.empty = true;
+	return subxact_try(define_and_fill, &build) == NULL;
+}
+
+/* ---------- an index that exists ---------- */
+
+static void
+refill(void *arg)
+{
+	const IndexBuild *build = arg;
+	Relation	index = index_open(build->index, AccessExclusiveLock);
+
+	compat_set_new_storage(index);
+	index_close(index, NoLock);
+	fill(build);
+}
+
+void
+forced_index_rebuild(Oid relid, Oid index)
+{
+	IndexBuild	build = {.relid = relid,.index = index};
+
+	build.cause = subxact_try(refill, &build);
+	build.empty = true;
+	if (build.cause != NULL)
+		refill(&build);
+}
