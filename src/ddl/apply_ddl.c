@@ -24,6 +24,7 @@
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "parser/parser.h"
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
 #include "utils/acl.h"
@@ -35,6 +36,7 @@
 #include "utils/varlena.h"
 
 #include "apply/apply.h"
+#include "apply/forced_index.h"
 #include "compat.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
@@ -262,6 +264,24 @@ run_if_possible(char *statement)
 				 errhint("It affects no replicated table. If it is needed, fix the cause and run it on this server.")));
 }
 
+/*
+ * It is too late to object. Functions that fail here must not stop the
+ * member: as for a row (apply_index.c), they cost their index.
+ */
+static void
+run_decided(char *statement)
+{
+	List	   *parsed = raw_parser(statement, RAW_PARSE_DEFAULT);
+	Node	   *stmt = list_length(parsed) == 1 ? linitial_node(RawStmt, parsed)->stmt : NULL;
+	ErrorData  *edata;
+
+	if (stmt == NULL || !IsA(stmt, IndexStmt) || !statement_index_computes(stmt))
+		apply_ddl_run(statement);
+	else if ((edata = subxact_try(apply_ddl_run, statement)) != NULL &&
+			 !forced_index_create(stmt, castNode(IndexStmt, stmt)->relation, edata))
+		ReThrowError(edata);
+}
+
 /* Does the error say that the statement itself names an object of ours that is not there? */
 static bool
 lacks_own_object(const ErrorData *edata, const char *statement)
@@ -351,6 +371,8 @@ apply_statement(WsRecord *rec)
 			run_if_possible(statement);
 		else if (own)
 			run_command(statement);
+		else if (MyProcPort == NULL)
+			run_decided(statement);
 		else
 			apply_ddl_run(statement);
 	}

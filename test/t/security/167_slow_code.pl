@@ -145,7 +145,13 @@ $c->comes_to_be($one, q(SELECT node_name FROM quorum.health WHERE check_name = '
 # --- a statement that is applied from the log, as by a member that was down ---
 
 $c->ddl("$ann CREATE TABLE unending (v text PRIMARY KEY); INSERT INTO unending VALUES ('endless')");
+$c->ddl("SET quorum.apply_ahead_size = -1; $ann CREATE INDEX iunending ON unending (act(v)); CREATE INDEX iplain ON plain (act(v))");
+is(valid('unending') . valid('plain'), 'ff', 'CREATE INDEX whose function never ends or fails costs the index, and the member goes on');
+$c->ddl('INSERT INTO released VALUES (1)');
+run($two, 'REINDEX INDEX iunending');
+is(valid('unending'), 't', 'REINDEX makes it usable');
+$c->ddl('DELETE FROM released');
 run($one, "SET quorum.apply_ahead_size = -1; $ann ALTER TABLE unending ADD EXCLUDE (act(v) WITH =)");
-$c->comes_to_be($two, q(SELECT detail ~ 'took more than' FROM quorum.status), 't', "a statement's function cannot keep the apply worker for ever");
+$c->comes_to_be($two, q(SELECT detail ~ 'took more than' FROM quorum.status), 't', "that of another statement cannot keep the apply worker for ever");
 
 done_testing();
