@@ -24,7 +24,7 @@ my %public = map { $_ => 1 } qw(log/rlog.h node/session.h node/clock/clock.h nod
   map { m{(\w+)$} && "$_/$1.h" } @order;
 
 # Headers that are included against these rules.
-my %excepted = map { $_ => 1 } qw(apply/apply.h ddl/ddl.h ddl/ddl_internal.h ddl/ddl_lock.h ddl/table_commands.h
+my %excepted = map { $_ => 1 } qw(apply/apply.h apply/forced_index.h ddl/ddl.h ddl/ddl_internal.h ddl/ddl_lock.h ddl/table_commands.h
   features/async/async_change.h features/async/async_tables.h features/async/multileader.h
   features/async/row_image.h features/consistency/read.h features/consistency/token.h
   features/role_objects/role_objects.h features/role_objects/role_quota.h features/sequence/sequence.h
