@@ -94,6 +94,9 @@ extern Portal read_utility_portal;
 /* Does the statement read anything that a level could be about? */
 extern bool read_has_to_wait(const PlannedStmt *stmt);
 
+/* Does it name no relation but those of pg_catalog? */
+extern bool read_sees_only_catalogs(const PlannedStmt *stmt);
+
 /* Does it name a replicated table, or call a function that may? */
 extern bool read_may_see_replicated(const PlannedStmt *stmt);
 

@@ -56,6 +56,9 @@ static Known known[KNOWN_MAX];
 static int	nknown = 0;			/* entries in use */
 static int	next_known = 0;
 
+/* Of the latest query that had not to wait, and may be running. */
+static Snapshot exempt_snapshot = NULL;
+
 /* The transaction's snapshot: what was reached before it was taken. */
 static ReadReached transaction_reached;
 static uint32 transaction_lxid = 0; /* of which transaction that is; 0 none */
@@ -76,6 +79,8 @@ may_have_to_wait(void)
 static void
 read_hooks_forget(Snapshot snapshot)
 {
+	if (exempt_snapshot == snapshot)
+		exempt_snapshot = NULL;
 	for (int i = 0; i < nknown; i++)
 		if (known[i].snapshot == snapshot)
 			known[i].snapshot = NULL;
@@ -193,13 +198,26 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 void
 read_before_query(QueryDesc *query, int eflags)
 {
-	if (unlikely(nknown > 0) && query->snapshot != InvalidSnapshot && !snapshot_is_shared(query))
-		read_hooks_forget(query->snapshot);
-	if (unlikely(may_have_to_wait()) &&
-		(eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
-		read_level_applies() && !InNoForceRLSOperation() &&
-		query->snapshot != InvalidSnapshot && read_has_to_wait(query->plannedstmt) &&
-		(quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(query->plannedstmt)))
+	Snapshot	snapshot = query->snapshot;
+
+	if (snapshot == InvalidSnapshot)
+		return;
+	if (unlikely(nknown > 0 || exempt_snapshot != NULL) && !snapshot_is_shared(query))
+		read_hooks_forget(snapshot);
+	if (likely(!may_have_to_wait()) || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0 ||
+		!read_level_applies() || InNoForceRLSOperation())
+		return;
+	if (!read_has_to_wait(query->plannedstmt))
+	{
+		if (!snapshot_is_shared(query))
+			exempt_snapshot = snapshot;
+		return;
+	}
+
+	/* Catalogs do not make such a query wait, nor do those that its stable functions read. */
+	if (snapshot == exempt_snapshot && read_sees_only_catalogs(query->plannedstmt))
+		return;
+	if (quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(query->plannedstmt))
 		read_hooks_serve(query, (ReadLevel) quorum_read_consistency);
 }
 

@@ -116,7 +116,8 @@ read_has_to_wait(const PlannedStmt *stmt)
 	{
 		Oid			namespace_id = get_rel_namespace(lfirst_oid(lc));
 
-		if (isTempNamespace(namespace_id))
+		/* The planner lists every constant of type oid, too. */
+		if (!OidIsValid(namespace_id) || isTempNamespace(namespace_id))
 			continue;
 		temporary = false;
 		if (tables_is_own_namespace(namespace_id))
@@ -127,6 +128,21 @@ read_has_to_wait(const PlannedStmt *stmt)
 			monitoring = is_system_monitor(lfirst_oid(lc));
 	}
 	return temporary ? depends_on_functions(stmt) : !monitoring;
+}
+
+bool
+read_sees_only_catalogs(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->relationOids)
+	{
+		Oid			namespace_id = get_rel_namespace(lfirst_oid(lc));
+
+		if (OidIsValid(namespace_id) && namespace_id != PG_CATALOG_NAMESPACE)
+			return false;
+	}
+	return true;
 }
 
 bool

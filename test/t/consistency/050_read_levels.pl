@@ -243,6 +243,9 @@ $follower->safe_psql($db, 'SET quorum.read_consistency = strong;
 	SELECT quorum.current_token(); SELECT now(); SELECT 1; SELECT count(*) FROM pg_stat_activity;
 	CREATE TEMP TABLE own (x int); INSERT INTO own VALUES (2); SELECT x FROM own WHERE x > 1');
 cmp_ok(QuorumCluster::now() - $begun, '<', 20, 'monitoring does not wait');
+is(($c->try_sql($follower, q(SET quorum.read_timeout = '100ms'; SET quorum.read_consistency = strong;
+	SELECT * FROM quorum.check_database(); SELECT quorum._step_function(NULL) FROM quorum.status)))[0], '',
+	'nor do the catalog queries of its stable functions');
 is($follower->safe_psql($db, 'SELECT v FROM r WHERE id = 1'), '0', 'eventual reads what is there');
 is($third->safe_psql($db, 'SET quorum.read_consistency = strong; SELECT v FROM r WHERE id = 1'), $value,
 	'another follower is not held up');
