@@ -51,6 +51,7 @@
 #include "lib/code_limit.h"
 #include "lib/user_code.h"
 #include "lib/subxact.h"
+#include "pg/unfolded_index.h"
 
 static Oid	evaluating = InvalidOid;	/* the index; stays set after an error */
 static Oid	evaluating_file = InvalidOid;
@@ -203,24 +204,6 @@ index_values(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isn
 	return r.result;
 }
 
-/* Fill a field of the index's cache entry from the catalog, as it is there. */
-static void
-cache_unfolded(Relation index, AttrNumber column, List **cached)
-{
-	bool		isnull;
-	Datum		source = SysCacheGetAttr(INDEXRELID, index->rd_indextuple, column, &isnull);
-	MemoryContext old;
-	Node	   *node;
-
-	if (isnull || *cached != NIL)
-		return;
-	node = stringToNode(TextDatumGetCString(source));
-	fix_opfuncids(node);
-	old = MemoryContextSwitchTo(index->rd_indexcxt);
-	*cached = copyObject(IsA(node, List) ? (List *) node : list_make1(node));
-	MemoryContextSwitchTo(old);
-}
-
 /*
  * Opening an index calls those of its functions whose arguments are constant.
  * Once that has failed, we put it off until the first row, where a failure
@@ -238,13 +221,7 @@ apply_index_open(ApplyRel *rel)
 	else
 		opening = relid;
 	foreach(lc, indexes)
-	{
-		Relation	index = index_open(lfirst_oid(lc), RowExclusiveLock);
-
-		cache_unfolded(index, Anum_pg_index_indexprs, &index->rd_indexprs);
-		cache_unfolded(index, Anum_pg_index_indpred, &index->rd_indpred);
-		index_close(index, NoLock);
-	}
+		unfolded_index_prepare(lfirst_oid(lc));
 	/* true: with the operators by which rows of other sessions are found */
 	ExecOpenIndices(rel->info, true);
 	opening = InvalidOid;

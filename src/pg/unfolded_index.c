@@ -1,0 +1,46 @@
+/*-------------------------------------------------------------------------
+ *
+ * unfolded_index.c
+ *		See unfolded_index.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
+#include "utils/builtins.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "pg/unfolded_index.h"
+
+/* Fill a field of the index's cache entry from the catalog, as it is there. */
+static void
+cache_unfolded(Relation index, AttrNumber column, List **cached)
+{
+	bool		isnull;
+	Datum		source = SysCacheGetAttr(INDEXRELID, index->rd_indextuple, column, &isnull);
+	MemoryContext old;
+	Node	   *node;
+
+	if (isnull || *cached != NIL)
+		return;
+	node = stringToNode(TextDatumGetCString(source));
+	fix_opfuncids(node);
+	old = MemoryContextSwitchTo(index->rd_indexcxt);
+	*cached = copyObject(IsA(node, List) ? (List *) node : list_make1(node));
+	MemoryContextSwitchTo(old);
+}
+
+void
+unfolded_index_prepare(Oid index_oid)
+{
+	Relation	index = index_open(index_oid, RowExclusiveLock);
+
+	cache_unfolded(index, Anum_pg_index_indexprs, &index->rd_indexprs);
+	cache_unfolded(index, Anum_pg_index_indpred, &index->rd_indpred);
+	index_close(index, NoLock);
+}
