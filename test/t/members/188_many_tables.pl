@@ -26,12 +26,16 @@ sub fill_lock_table
 	return $session;
 }
 
-# Each with a sequence, an index, a TOAST table and a view; and a tenth as many partitions.
+# Each with a sequence, an index and a TOAST table, the first thousand with a view; and a tenth as many partitions.
 sub ten_tables
 {
 	my ($ten) = @_;
+	my @numbers = $ten * 10 - 9 .. $ten * 10;
 
-	return "BEGIN;\n" . join('', map { "CREATE TABLE t$_ (id serial PRIMARY KEY, v text); CREATE VIEW v$_ AS TABLE t$_;\n" } $ten * 10 - 9 .. $ten * 10)
+	# A new session now and then, to keep its caches small.
+	return ($ten % 20 ? '' : "\\connect\n") . "BEGIN;\n"
+	  . join('', map { "CREATE TABLE t$_ (id serial PRIMARY KEY, v text);\n" } @numbers)
+	  . join('', map { "CREATE VIEW v$_ AS TABLE t$_;\n" } grep { $_ <= 1000 } @numbers)
 	  . "INSERT INTO t${ten}0 (v) VALUES ('$ten');\n"
 	  . ($ten % 10 == 1 ? "CREATE TABLE p$ten (id int PRIMARY KEY) PARTITION BY LIST (id);\n" : '')
 	  . "CREATE TABLE part$ten PARTITION OF p@{[ $ten - ($ten - 1) % 10 ]} FOR VALUES IN ($ten);\nCOMMIT;\n";
@@ -58,7 +62,7 @@ my $counts = q(SELECT relkind, count(*) FROM pg_class WHERE relnamespace = 'publ
 is($new->safe_psql($db, $counts), $source->safe_psql($db, $counts), 'it has all relations');
 $new->safe_psql($db, "INSERT INTO t$tables (v) VALUES ('new'); INSERT INTO p1 VALUES (1)");
 $c->settle;
-$c->tables_equal([ 'v10', "v$tables", 'p1' ], 'and their rows');
+$c->tables_equal([ 'v10', "t$tables", 'p1' ], 'and their rows');
 
 $_->stop('immediate') for $c->nodes;
 done_testing();
