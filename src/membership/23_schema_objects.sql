@@ -179,7 +179,7 @@ LANGUAGE sql STABLE AS $$
 	UNION ALL
 	-- The column that has the locale was renamed, and ICU locales are normalized from 16 on.
 	SELECT tableoid, oid, collnamespace, 0::oid, collowner, NULL, concat_ws('|', collprovider, collisdeterministic, collcollate, collctype), '',
-		(to_jsonb(c) - '{oid,collnamespace,collowner,collversion}'::text[])::text
+		(to_jsonb(c) - '{oid,collnamespace,collowner,collencoding,collversion}'::text[])::text
 	FROM pg_collation c WHERE oid >= 16384
 	UNION ALL
 	SELECT tableoid, oid, connamespace, 0::oid, conowner, NULL, concat_ws('|', conforencoding, contoencoding, conproc, condefault), '', ''
