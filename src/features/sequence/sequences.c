@@ -54,13 +54,15 @@ PG_FUNCTION_INFO_V1(quorum_setval);
 PG_FUNCTION_INFO_V1(quorum_currval);
 PG_FUNCTION_INFO_V1(quorum_lastval);
 
-/* What this process knows of a sequence. */
+/* What this process knows of a sequence. A table that owns one has an entry, too, for its count. */
 typedef struct KnownSequence
 {
 	Oid			seq;			/* hash key */
 	bool		valid;			/* the next two are right */
 	bool		shared;
 	Oid			table;			/* that owns it; InvalidOid: none */
+	uint64		invalidations;	/* of this relation */
+	uint64		table_invalidations;	/* of that table, when we looked */
 	bool		has_value;
 	int64		value;			/* currval() */
 } KnownSequence;
@@ -88,7 +90,7 @@ known_sequence(Oid seq)
 		known = hash_create("pg_quorum sequences", 64, &ctl, HASH_ELEM | HASH_BLOBS);
 	s = hash_search(known, &seq, HASH_ENTER, &found);
 	if (!found)
-		s->valid = s->has_value = false;
+		*s = (KnownSequence) {.seq = seq};
 	return s;
 }
 
@@ -101,10 +103,17 @@ sequences_relation_invalidated(Oid relid)
 
 	if (known == NULL)
 		return;
-	hash_seq_init(&scan, known);
-	while ((s = hash_seq_search(&scan)) != NULL)
-		if (!OidIsValid(relid) || s->seq == relid || s->table == relid)
+	if (!OidIsValid(relid))
+	{
+		hash_seq_init(&scan, known);
+		while ((s = hash_seq_search(&scan)) != NULL)
 			s->valid = false;
+	}
+	else if ((s = hash_search(known, &relid, HASH_FIND, NULL)) != NULL)
+	{
+		s->valid = false;
+		s->invalidations++;
+	}
 }
 
 void
@@ -130,7 +139,7 @@ sequences_is_shared(Relation rel)
 	bool		shared = false;
 	int32		column;
 
-	if (s->valid)
+	if (s->valid && s->table_invalidations == known_sequence(s->table)->invalidations)
 		return s->shared;
 	if (rel->rd_rel->relkind == RELKIND_SEQUENCE && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT &&
 		!IsCatalogRelation(rel) && !tables_is_own_namespace(RelationGetNamespace(rel)))
@@ -139,6 +148,7 @@ sequences_is_shared(Relation rel)
 			tables_id_of_oid(table) != 0;
 	s->shared = shared;
 	s->table = table;
+	s->table_invalidations = known_sequence(table)->invalidations;
 	s->valid = true;
 	return shared;
 }
