@@ -294,7 +294,9 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 	join_apply_worker();
 	if (VARSIZE_ANY_EXHDR(statements) == 0)
 		PG_RETURN_VOID();
-	if (!node_wait_applied(index, node_monotonic_us() + APPLY_WAIT_US))
+
+	/* A member that has stopped would hold up every schema statement of the cluster. */
+	if (!node_wait_applied(index, node_monotonic_us() + (node_stopped_index() != 0 ? 0 : APPLY_WAIT_US)))
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("this member has not applied the log in time")));
