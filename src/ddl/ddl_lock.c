@@ -526,13 +526,17 @@ ddl_lock_statement(DdlPlan *plan)
 	named = synchronous_of(plan->relids);
 	all = list_concat_unique_oid(list_copy(named), synchronous_of(plan->reached));
 	lock_other_members(DDL_LOCK_ACQUIRE, plan, all);
-	foreach(lc, plan->nowait ? NIL : all)
+	if (plan->nowait)
+		return;
+	foreach(lc, named)
 	{
-		Oid			relid = lfirst_oid(lc);
-
-		if (foreach_current_index(lc) >= list_length(named) ? is_lone_partition(relid, all) :
-			plan->admits_writers || plan->lockmode < ShareLock || is_lone_partition(relid, plan->reached))
-			lock_out_local_writers(relid);
+		if (plan->admits_writers || plan->lockmode < ShareLock || is_lone_partition(lfirst_oid(lc), plan->reached))
+			lock_out_local_writers(lfirst_oid(lc));
+	}
+	foreach(lc, list_difference_oid(all, named))
+	{
+		if (is_lone_partition(lfirst_oid(lc), all))
+			lock_out_local_writers(lfirst_oid(lc));
 	}
 }
 
