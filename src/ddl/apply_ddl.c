@@ -341,6 +341,8 @@ apply_statement(WsRecord *rec)
 	TimestampTz transaction_time = saved_time;
 	TimestampTz statement_time = saved_statement_time;
 
+	Assert(rec->type == 'X');
+	Assert(replication_is_applying());
 	conflict_note_table(NULL);
 	user_code_begin_for(&saved, own ? InvalidOid : role);
 	for (uint32 i = 0; i < rec->nsettings; i++)

@@ -290,6 +290,8 @@ ddl_done(DdlPlan *plan)
 {
 	Assert(ddl_running == plan->outer);
 	Assert(!plan->unfinished);
+	Assert((plan->job != NULL) == (plan->route == DDL_CONCURRENTLY));
+	Assert(plan->rewound == NIL || plan->route == DDL_REPLICATED);
 	if (plan->route == DDL_CONCURRENTLY)
 		indexjob_after(plan->stmt, plan->job);
 	if (plan->route == DDL_REPLICATED)

@@ -527,6 +527,7 @@ ddlkeys_end(DdlPlan *plan)
 	ObjectAddress session_role = {AuthIdRelationId, GetSessionUserId(), 0};
 	ListCell   *lc;
 
+	Assert(plan->sent);
 	if (plan->commits_next)
 		queue_for_relations(plan->table_ids, plan->named);
 	foreach(lc, plan->named)

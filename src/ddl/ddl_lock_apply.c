@@ -139,6 +139,8 @@ ddl_lock_take_over(RaftXactId owner)
 	DdlLockTable tables[DDL_LOCKS_MAX];
 	bool		any = false;
 
+	Assert(replication_is_applying());
+	Assert(nlocks == 0);		/* the apply worker has its own list */
 	SpinLockAcquire(&ddl_lock_shared->mutex);
 	memcpy(tables, ddl_lock_shared->tables, sizeof(tables));
 	SpinLockRelease(&ddl_lock_shared->mutex);
@@ -267,6 +269,8 @@ apply_acquire(uint32 table_id, RaftXactId owner, DdlLockAction action)
 void
 ddl_lock_apply_record(const WsRecord *rec)
 {
+	Assert(rec->type == 'G');
+	Assert(replication_is_applying());
 	switch (rec->ddl_lock_action)
 	{
 		case DDL_LOCK_ACQUIRE:

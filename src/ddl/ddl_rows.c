@@ -183,6 +183,7 @@ ddlrows_empty(DdlPlan *plan)
 			plan->scripted = foreach_delete_current(plan->scripted, lc);
 	}
 	plan->replicated |= plan->scripted != NIL;
+	Assert(plan->computed == NIL);
 	if (plan->ops->computed != NULL)
 		plan->computed = replicated_roots(plan->ops->computed(plan));
 	empty_elsewhere(plan->computed);

@@ -204,6 +204,7 @@ ddltrial_before_proposal(const NodePart *parts)
 	const uint8 *header = parts[0].data;
 	uint32		nrecords = get_u32(header + 8);
 
+	Assert(!replication_is_applying());
 	if (!writeset_contents.statements || node_is_alone())
 		return;
 	initStringInfo(&statements);
@@ -315,6 +316,7 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 	}
 	PG_END_TRY();
 	disable_timeout(STATEMENT_TIMEOUT, false);
+	Assert(ddl_depth == 0);
 	subxact_end(&subxact, false);
 	tables_forget_caches();
 	PG_RETURN_VOID();

@@ -350,6 +350,7 @@ indexjob_settle(const DdlOps *ops, Node *stmt, const char *query)
 	char	   *ids;
 	char	   *objects;
 
+	Assert(replication_is_applying());
 	if (ops->jobs != NULL)
 		ops->jobs(stmt, &needs);
 	if (has_jobs() && (ids = jobs_before(&needs, query, BOOTSTRAP_SUPERUSERID)) != NULL)
