@@ -72,8 +72,10 @@ CREATE FUNCTION short_lived(ctx jsonb) RETURNS jsonb LANGUAGE sql AS $$ SELECT N
 SELECT quorum.retry_saga('trip-5');
 CALL quorum.run_saga('trip-5');
 SELECT state, step FROM quorum.sagas WHERE name = 'trip-5';
+BEGIN;
 SELECT quorum.start_saga('trip-6', steps => ARRAY['short_lived', 'hotel'], undo => ARRAY['cancel_flight']);
 DROP FUNCTION short_lived;
+COMMIT;
 DO $$ BEGIN FOR i IN 1 .. 6 LOOP CALL quorum.run_saga('trip-6'); END LOOP; END $$;
 SELECT state, error FROM quorum.sagas WHERE name = 'trip-6';
 
