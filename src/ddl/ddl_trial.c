@@ -67,6 +67,7 @@
 #include "ddl/ddl_trial.h"
 #include "entry/entry.h"
 #include "lib/bytes.h"
+#include "membership/sql_probe.h"
 #include "node/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_try_statements);
@@ -181,6 +182,7 @@ try_elsewhere(const StringInfoData *records)
 	appendStringInfoString(&sql, "')");
 
 	answers = member_query_all_as("pg_quorum trial", NIL, sql.data, ANSWER_TIMEOUT_MS, &nanswers);
+	sql_probe_note(answers, nanswers);
 	for (int i = 0; i < nanswers; i++)
 	{
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))

@@ -55,6 +55,13 @@ LANGUAGE sql STABLE STRICT AS $$
 	FROM aclexplode(nullif(acl, '{}')) WHERE privilege_type <> 'MAINTAIN'
 $$;
 
+CREATE FUNCTION quorum._privilege_changes(was aclitem[], now aclitem[], OUT grantee oid, OUT change text) RETURNS SETOF record
+LANGUAGE sql STABLE AS $$
+	SELECT grantee, concat_ws(' ', privilege_type, max(side), bool_or(is_grantable))
+	FROM (SELECT 'revoked', * FROM aclexplode(nullif(was, '{}')) UNION ALL SELECT 'granted', * FROM aclexplode(nullif(now, '{}'))) p(side)
+	WHERE privilege_type <> 'MAINTAIN' GROUP BY grantee, privilege_type HAVING count(DISTINCT side) = 1
+$$;
+
 -- Options or settings in any order. Recent minor versions keep pg_attver among a column's options.
 CREATE FUNCTION quorum._options(options text[]) RETURNS text
 LANGUAGE sql IMMUTABLE STRICT AS $$
@@ -192,6 +199,13 @@ LANGUAGE sql STABLE AS $$
 	SELECT tableoid, oid, dictnamespace, 0::oid, dictowner, NULL, concat(quorum._object_name('pg_ts_template'::regclass, dicttemplate), dictinitoption), '', ''
 	FROM pg_ts_dict WHERE oid >= 16384
 	UNION ALL
+	SELECT tableoid, oid, prsnamespace, 0::oid, 0::oid, NULL, concat_ws('|', prsstart, prstoken, prsend, prsheadline, prslextype), '', ''
+	FROM pg_ts_parser WHERE oid >= 16384
+	UNION ALL
+	SELECT tableoid, oid, tmplnamespace, 0::oid, 0::oid, NULL, concat_ws('|', tmplinit, tmpllexize), '', '' FROM pg_ts_template WHERE oid >= 16384
+	UNION ALL
+	SELECT tableoid, oid, 0::oid, 0::oid, 0::oid, NULL, concat_ws('|', trffromsql, trftosql), '', '' FROM pg_transform
+	UNION ALL
 	SELECT tableoid, oid, 0::oid, 0::oid, lanowner, coalesce(lanacl, acldefault('l', lanowner)), concat(lanpltrusted, lanplcallfoid::regproc), '', ''
 	FROM pg_language WHERE oid >= 16384
 	UNION ALL
@@ -281,6 +295,10 @@ AS $$
 		SELECT DISTINCT atttypid, attcollation FROM pg_attribute
 		WHERE (attrelid IN (TABLE replicated) OR attrelid IN (SELECT indexrelid FROM pg_index WHERE indrelid IN (TABLE replicated)))
 			AND attnum > 0 AND NOT attisdropped
+	), of_extension AS MATERIALIZED (
+		SELECT d.classid, d.objid, extname FROM pg_depend d JOIN pg_extension e ON e.oid = refobjid WHERE deptype = 'e'
+	), whole AS (
+		SELECT CASE WHEN EXISTS (TABLE quorum.replicated_database) THEN 'cluster' ELSE 'local' END AS origin
 	), comments AS MATERIALIZED (
 		SELECT classoid, objoid, string_agg(line, E'\n' ORDER BY line COLLATE "C") AS lines FROM (
 			SELECT classoid, objoid, objsubid, description FROM pg_description WHERE objoid >= 16384 AND classoid <> 'pg_extension'::regclass
@@ -291,19 +309,19 @@ AS $$
 	), named AS MATERIALIZED (
 		SELECT o.*, quorum._object_name(o.classid, o.objid) AS object, o.rel IN (TABLE replicated) AS is_replicated,
 			o.rel IN (SELECT oid FROM pg_class WHERE relkind IN ('r', 'p')) AS is_of_table,
+			o.rel IN (SELECT e.objid FROM of_extension e WHERE e.classid = 'pg_class'::regclass) AS is_of_extension,
 			o.classid = 'pg_type'::regclass AND o.objid IN (
 				SELECT coalesce(nullif(typelem, 0), oid) FROM stored JOIN pg_type ON oid = atttypid) AS is_stored
 		-- OFFSET keeps the other conditions from being planned once for each catalog.
 		FROM (SELECT * FROM quorum._catalog_objects() WHERE namespace <> ALL ((SELECT quorum._system_namespaces())::oid[]) OFFSET 0) o
-		-- An extension or a range type stands for what it has made.
+		-- An extension or a range type stands for what it has made, except for replicated tables.
 		WHERE (o.classid, o.objid) NOT IN (
-				SELECT d.classid, d.objid FROM pg_depend d
-				WHERE deptype = 'e' OR (deptype = 'i' AND d.classid IN ('pg_proc'::regclass, 'pg_cast'::regclass))
-				UNION ALL
-				SELECT d.classid, d.objid FROM pg_depend d
-				WHERE refclassid = 'pg_type'::regclass AND refobjid IN (
-					SELECT t.oid FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE nspname ^@ 'pg_temp_'))
-			AND o.rel NOT IN (SELECT d.objid FROM pg_depend d WHERE deptype = 'e' AND d.classid = 'pg_class'::regclass)
+			SELECT e.classid, e.objid FROM of_extension e WHERE e.classid <> 'pg_class'::regclass OR e.objid NOT IN (TABLE replicated)
+			UNION ALL
+			SELECT d.classid, d.objid FROM pg_depend d
+			WHERE (deptype = 'i' AND d.classid IN ('pg_proc'::regclass, 'pg_cast'::regclass))
+				OR (refclassid = 'pg_type'::regclass AND refobjid IN (
+					SELECT t.oid FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE nspname ^@ 'pg_temp_')))
 	), marked AS (
 		SELECT n.*, coalesce(m.origin, i.origin) AS mark, CASE WHEN NOT is_replicated THEN t.origin END AS table_mark,
 			quorum._without_casts(printed) AS bare
@@ -311,7 +329,7 @@ AS $$
 		LEFT JOIN (SELECT name, min(origin) AS origin FROM quorum._object_origin GROUP BY name) m ON m.name = n.object
 		LEFT JOIN quorum._object_origin i ON (i.classid, i.objid) = (n.classid, n.objid)
 		LEFT JOIN quorum._object_origin t ON (t.classid, t.objid) = ('pg_class'::regclass, n.rel)
-		WHERE object IS NOT NULL
+		WHERE object IS NOT NULL AND (is_replicated OR NOT is_of_extension)
 	), objects AS MATERIALIZED (
 		SELECT m.classid, m.objid, object,
 			CASE WHEN is_replicated AND m.objid = rel THEN 'cluster'
@@ -327,9 +345,9 @@ AS $$
 							SELECT oid FROM pg_namespace JOIN quorum.replicated_database ON nspname = ANY (except_schemas)))
 					THEN 'cluster' ELSE 'local' END
 				ELSE coalesce(mark, table_mark, CASE m.classid WHEN 'pg_authid'::regclass THEN 'local' ELSE 'cluster' END) END AS origin,
-			mark, mark IS NOT DISTINCT FROM 'local' OR (is_of_table AND NOT is_replicated) AS tolerated,
-			md5(replace(concat_ws('|', pg_get_userbyid(nullif(owner, 0)), quorum._privileges(acl), facts, lines) ||
-				quorum._without_layout(bare), '"', '')) AS digest,
+			mark, mark IS NOT DISTINCT FROM 'local' OR (is_of_table AND NOT is_replicated) OR is_of_extension AS tolerated,
+			md5(replace(concat_ws('|', CASE WHEN NOT is_of_extension THEN concat(pg_get_userbyid(nullif(owner, 0)), '|', quorum._privileges(acl)) END,
+				facts, lines) || quorum._without_layout(bare), '"', '')) AS digest,
 			md5(nullif(m.exact || bare, '')) AS exact
 		FROM marked m LEFT JOIN comments ON (classoid, objoid) = (m.classid, m.objid)
 	), roles AS (
@@ -351,6 +369,22 @@ AS $$
 	WHERE coalesce(m.objid, r.objid) IS NOT NULL AND NOT options @> '{"inherit_option": false, "set_option": false}'
 		AND pg_get_userbyid(member) <> 'quorum_member'
 	GROUP BY member, roleid
+	UNION ALL
+	-- What has been granted and revoked on the objects of PostgreSQL and of extensions.
+	SELECT 0, 0, format('privileges of %s on %s', coalesce(r.object, 'PUBLIC'), quorum._object_name(g.classid, g.objid)),
+		coalesce(r.origin, (TABLE whole)), NULL, true, quorum._options(array_agg(DISTINCT change)), NULL
+	FROM (
+		SELECT tableoid, oid, pronamespace, proowner, proacl, acldefault('f', proowner) FROM pg_proc WHERE proacl IS NOT NULL
+		UNION ALL SELECT tableoid, oid, relnamespace, relowner, relacl, acldefault('r', relowner) FROM pg_class WHERE relacl IS NOT NULL
+	) g(classid, objid, namespace, owner, acl, standard)
+	LEFT JOIN pg_init_privs i ON (classoid, objoid, objsubid) = (g.classid, g.objid, 0)
+	CROSS JOIN quorum._privilege_changes(coalesce(initprivs, standard), acl) LEFT JOIN roles r ON r.objid = grantee
+	WHERE acl <> coalesce(initprivs, standard) AND grantee <> owner AND (grantee = 0 OR r.objid IS NOT NULL) AND (namespace = 'pg_catalog'::regnamespace
+		OR (g.classid, g.objid) IN (SELECT e.classid, e.objid FROM of_extension e WHERE extname <> 'pg_quorum'))
+	GROUP BY g.classid, g.objid, r.object, r.origin
+	UNION ALL
+	SELECT 0, 0, 'settings of all roles', (TABLE whole), NULL, true, md5(quorum._options(setconfig)), NULL
+	FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole = 0
 	UNION ALL
 	-- Both the version that the indexes were built with, and the library's.
 	SELECT 0, 0, 'version of ' || quorum._object_name(tableoid, oid), 'unknown', NULL, true,

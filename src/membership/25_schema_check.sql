@@ -62,8 +62,12 @@ CREATE FUNCTION quorum._ask_members(node_names text[], query text, at_one_index 
 	OUT node_id bigint, OUT node_name text, OUT log_index bigint, OUT answer text, OUT failure text) RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_ask_members' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 5;
 
--- Compares the members that apply the log and have our version. Returns the differences, and a row
--- without an object for each member that failed to answer.
+-- For the maintenance worker (sql_probe.c).
+CREATE FUNCTION quorum._probe_sql_ports() RETURNS integer
+AS 'MODULE_PATHNAME', 'quorum_probe_sql_ports' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+
+-- Compares the members that apply the log, have our version and are not in a table sync.
+-- Returns the differences, and a row without an object for each member that failed to answer.
 --
 -- The first round takes the members where they are, and is normally the only one. If they seem to
 -- differ, they are asked at one log index. PostgreSQL prints definitions from the newest catalogs
@@ -72,20 +76,22 @@ CREATE FUNCTION quorum._compare_schemas(OUT node_name text, OUT log_index bigint
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
 DECLARE
-	names text[] := ARRAY(SELECT node_name FROM quorum._members() LEFT JOIN quorum._reports() USING (node_id)
-		WHERE reachable AND version = quorum._catalog_version() AND stopped_index IS NULL AND copy_phase IS NULL);
+	names text[] := ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL);
+	answered text[];
+	failures jsonb := '{}';
 	asked record;
 	found_now text[];
 	found_before text[];
 	findings quorum._schema_difference[];
 BEGIN
-	IF cardinality(names) < 2 THEN
-		RETURN;
-	END IF;
 	FOR round IN 1..3 LOOP
-		SELECT array_agg(node_id) FILTER (WHERE failure IS NULL) AS ids, array_agg(answer::json) FILTER (WHERE failure IS NULL) AS listings,
-			max(log_index) AS log_index, json_object_agg(node_name, failure) FILTER (WHERE failure IS NOT NULL) AS failures
-		INTO asked FROM quorum._ask_members(names, 'SELECT quorum._schema_listing()', round > 1);
+		SELECT array_agg(node_id) FILTER (WHERE answer IS NOT NULL) AS ids, array_agg(node_name) FILTER (WHERE answer IS NOT NULL) AS names,
+			array_agg(answer::json) FILTER (WHERE answer IS NOT NULL) AS listings,
+			max(log_index) AS log_index, jsonb_object_agg(node_name, failure) FILTER (WHERE failure IS NOT NULL) AS failed
+		INTO asked FROM quorum._ask_members(coalesce(answered, names), $q$SELECT quorum._schema_listing()
+			WHERE NOT EXISTS (SELECT FROM quorum._join_progress() WHERE phase NOT IN ('log', 'done'))$q$, round > 1);
+		answered := coalesce(asked.names, '{}');
+		failures := failures || coalesce(asked.failed, '{}');
 
 		SELECT coalesce(array_agg(d::text), '{}'), coalesce(array_agg((node_id, object, problem)::quorum._schema_difference), '{}')
 		INTO found_now, findings FROM quorum._compare_listings(asked.ids, asked.listings) d
@@ -99,7 +105,7 @@ BEGIN
 		PERFORM quorum._ask_members(names, format('SELECT quorum._note_differences(%L, %L)', asked.ids, findings), false);
 	END IF;
 	RETURN QUERY SELECT node_name, asked.log_index, object, problem FROM unnest(findings) JOIN quorum._members() USING (node_id)
-		UNION ALL SELECT key, NULL, NULL, value FROM json_each_text(asked.failures) ORDER BY 3, 1;
+		UNION ALL SELECT key, NULL, NULL, value FROM jsonb_each_text(failures) ORDER BY 3, 1;
 END
 $$;
 
@@ -117,14 +123,17 @@ BEGIN
 	SELECT array_agg(classid) FILTER (WHERE changes) AS classids, array_agg(objid) FILTER (WHERE changes) AS objids,
 		array_agg(mark) FILTER (WHERE changes) AS marks, json_agg(o) AS objects INTO mine
 	FROM (
+		WITH h AS (SELECT * FROM json_to_recordset(here -> 'objects')
+			o(classid oid, objid oid, object text, origin text, mark text, tolerated boolean, digest text, exact text)
+		), s AS (SELECT * FROM json_to_recordset(source -> 'objects') o(object text, origin text, mark text, digest text))
 		SELECT h.classid, h.objid, object, h.tolerated, h.digest, h.exact, s.mark,
 			CASE WHEN is_copy THEN s.origin ELSE h.origin END AS origin,
 			is_copy AND h.classid <> 0 AND s.mark IS DISTINCT FROM h.mark AS changes
-		FROM json_to_recordset(here -> 'objects')
-			h(classid oid, objid oid, object text, origin text, mark text, tolerated boolean, digest text, exact text)
-		LEFT JOIN json_to_recordset(source -> 'objects') s(object text, origin text, mark text, digest text) USING (object),
-		LATERAL (SELECT s.origin IS NOT NULL AND (NOT h.tolerated OR h.mark IS DISTINCT FROM 'local' AND h.classid <> 0
-			OR h.digest = s.digest AND h.classid <> 'pg_authid'::regclass) IS TRUE) c(is_copy)
+		FROM h LEFT JOIN s USING (object),
+			LATERAL (SELECT CASE WHEN s.origin IS NULL THEN false
+				WHEN h.mark IS DISTINCT FROM 'local' AND (h.classid <> 0 OR NOT h.tolerated) THEN true
+				ELSE h.digest = s.digest AND 'password of ' || object NOT IN (
+					SELECT object FROM h JOIN s USING (object) WHERE h.classid = 0 AND h.digest <> s.digest) END IS TRUE) c(is_copy)
 	) o;
 	PERFORM quorum._set_origins(mine.classids, mine.objids, mine.marks);
 

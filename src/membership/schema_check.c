@@ -8,8 +8,8 @@
  *
  *	- at the end of a table sync, against the source's snapshot. A difference
  *	  fails the attempt, so the member does not serve;
- *	- in quorum.verify() and periodically, among all members. Differences are
- *	  sent to each of them, and show in quorum.health.
+ *	- in quorum.verify(), after a repair and periodically, among all members.
+ *	  Differences are sent to each of them, and show in quorum.health.
  *
  * The leader makes the periodic check. A member that is known to differ makes
  * its own more often, so that its finding goes soon after the repair. Nothing
@@ -28,6 +28,7 @@
 #include "lib/internal_sql.h"
 #include "membership/cluster_query.h"
 #include "membership/schema_check.h"
+#include "membership/sql_probe.h"
 #include "membership/tablesync_internal.h"
 
 PG_FUNCTION_INFO_V1(quorum_ask_members);
@@ -61,8 +62,25 @@ text_or_null(const char *value, bool *is_null)
 	return *is_null ? (Datum) 0 : CStringGetTextDatum(value);
 }
 
+static bool
+has_our_version(const char *name)
+{
+	bool		same = strcmp(name, quorum_node_name) == 0;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < node_shared->status.nmembers; i++)
+	{
+		const NodeMemberStatus *member = &node_shared->status.members[i];
+
+		same |= strcmp(member->name, name) == 0 && member->report.catalog_version == published_catalog_version();
+	}
+	LWLockRelease(node_shared->status_lock);
+	return same;
+}
+
 /*
- * _ask_members(node_names, query, at_one_index)
+ * _ask_members(node_names, query, at_one_index) - leaves out those of another version, whose
+ * digests mean something else. A single member is not asked.
  */
 Datum
 quorum_ask_members(PG_FUNCTION_ARGS)
@@ -80,8 +98,10 @@ quorum_ask_members(PG_FUNCTION_ARGS)
 	node_require_member();
 	InitMaterializedSRF(fcinfo, 0);
 	while (array_iterate(iterator, &name, &isnull))
-		if (!isnull)
+		if (!isnull && has_our_version(TextDatumGetCString(name)))
 			names = lappend(names, TextDatumGetCString(name));
+	if (list_length(names) < 2)
+		return (Datum) 0;
 	if (PG_GETARG_BOOL(2))
 		answers = cluster_query_among(names, query, NIL, ANSWER_TIMEOUT_MS, &index, &nanswers);
 	else
@@ -89,6 +109,7 @@ quorum_ask_members(PG_FUNCTION_ARGS)
 		answers = member_query_cluster(APPLICATION_NAME, names, query, ANSWER_TIMEOUT_MS, &nanswers);
 		member_disconnect_named(APPLICATION_NAME);
 	}
+	sql_probe_note(answers, nanswers);
 	for (int i = 0; i < nanswers; i++)
 	{
 		const MemberRows *rows = answers[i].rows;
@@ -127,7 +148,8 @@ schema_check_verify(ReturnSetInfo *result)
 		bool		nulls[VERIFY_COLUMNS];
 
 		heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, values, nulls);
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		if (result != NULL)
+			tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 		if (first == NULL && !nulls[2])
 			first = psprintf("On member \"%s\", %s.", internal_sql_text(i, 2), internal_sql_text(i, VERIFY_COLUMNS));
 	}

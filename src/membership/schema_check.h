@@ -14,7 +14,7 @@
 
 extern int	quorum_schema_check_interval_s;
 
-/* Compare the members now, and add what differs to the result of quorum.verify(). */
+/* Compare the members now, with a WARNING if they differ. result: that of quorum.verify(), or NULL. */
 extern void schema_check_verify(ReturnSetInfo *result);
 
 /*

@@ -920,4 +920,5 @@ verify_repaired(Oid relid, uint64 index, uint32 node, const char *name)
 		if (((Have *) lfirst(lc))->node_id == node)
 			report_repair(lfirst(lc));
 	}
+	schema_check_verify(NULL);
 }

@@ -16,6 +16,7 @@
 #include "postgres.h"
 
 #define REPORT_TEXT_LEN		160
+#define REPORT_FAILURE_LEN	320
 
 typedef struct NodeReport
 {
@@ -38,6 +39,8 @@ typedef struct NodeReport
 	char		copy_phase[16]; /* empty if no table sync is running */
 	char		not_reached[REPORT_TEXT_LEN];	/* members it cannot reach */
 	char		detail[REPORT_TEXT_LEN];	/* quorum.status.detail */
+	char		sql_failure[REPORT_FAILURE_LEN];	/* why it cannot connect to a
+													 * member's SQL port */
 } NodeReport;
 
 #endif							/* PGQ_REPORT_H */

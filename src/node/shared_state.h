@@ -279,11 +279,14 @@ typedef struct NodeShared
 	pg_atomic_uint32 sql_role_wanted;
 	pg_atomic_uint32 sql_role_set;
 
-	/* protects the three below */
+	/* protects the five below */
 	LWLock	   *status_lock;
 	NodeTicket	ticket;			/* written by the Raft worker */
 	NodeStatus	status;
 	char		apply_detail[NODE_DETAIL_LEN];
+	bool		sql_probe_wanted;	/* membership/sql_probe.c */
+	char		sql_failure[REPORT_FAILURE_LEN];	/* written by the maintenance
+													 * worker */
 
 	ConditionVariable status_cv;	/* broadcast when status changed */
 

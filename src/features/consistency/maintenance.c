@@ -35,6 +35,7 @@
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "membership/tablesync.h"
+#include "membership/sql_probe.h"
 #include "node/session.h"
 
 #define BATCH_ENTRIES	65536
@@ -180,6 +181,16 @@ maintenance_check_schemas(void)
 	schema_check_done();
 }
 
+static void
+maintenance_probe(void)
+{
+	const char *sql = sql_probe_due();
+	uint64		failures;
+
+	if (sql != NULL)
+		(void) maintenance_run(sql, &failures);
+}
+
 void
 maintenance_main(Datum arg)
 {
@@ -215,6 +226,7 @@ maintenance_main(Datum arg)
 				expire_us = now_us + Max(Min(quorum_xact_status_retention_s * USECS_PER_SEC / 10, MAX_EXPIRE_US),
 										 MIN_EXPIRE_US);
 			maintenance_check_schemas();
+			maintenance_probe();
 		}
 		else
 			node_set_archived_index(0); /* the table may be replaced */

@@ -13,6 +13,10 @@ AS 'MODULE_PATHNAME', 'quorum_reports' LANGUAGE C VOLATILE STRICT PARALLEL RESTR
 CREATE FUNCTION quorum._worker_shortage(node_id bigint) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_worker_shortage' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
+-- Why that member cannot connect to the SQL port of another one, or NULL.
+CREATE FUNCTION quorum._sql_failure(node_id bigint) RETURNS text
+AS 'MODULE_PATHNAME', 'quorum_sql_failure' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
 CREATE VIEW quorum.health AS
 WITH s AS MATERIALIZED (
 	SELECT *, role IN ('stopped', 'fenced', 'removed') AS is_out FROM quorum._status()
@@ -135,6 +139,10 @@ WITH s AS MATERIALIZED (
 			ELSE 'quorum.verify() lists all. Correct them on that member with quorum.replicate_ddl = off, or replace the member.' END
 	FROM m JOIN quorum._schema_difference USING (node_id)
 	GROUP BY node_name
+	UNION ALL
+	SELECT 9, 'trials', node_name, 'warning', 'its schema statements are not tried on every member: ' || failure,
+		'Members connect to each other as role quorum_member: see pg_hba.conf and ssl there, and quorum.ssl and quorum.copy_conninfo on this one.'
+	FROM m, quorum._sql_failure(node_id) failure WHERE reachable AND failure IS NOT NULL
 	UNION ALL
 	SELECT 10, 'workers', node_name, 'warning', format('background jobs have lacked a worker slot for %s s', seconds),
 		'Raise max_worker_processes there, and restart it; quorum.check_database() says how many are needed.'

@@ -14,12 +14,14 @@
 
 #include "node/session.h"
 #include "features/monitor/monitor.h"
+#include "membership/sql_probe.h"
 #include "membership/tablesync.h"
 
 #define REPORT_COLUMNS	15
 
 PG_FUNCTION_INFO_V1(quorum_reports);
 PG_FUNCTION_INFO_V1(quorum_worker_shortage);
+PG_FUNCTION_INFO_V1(quorum_sql_failure);
 
 /* In the Raft worker (node/report.h). */
 void
@@ -27,6 +29,7 @@ monitor_fill_report(NodeReport *report)
 {
 	report->commits = stats_get(STAT_COMMITS);
 	report->conflicts = stats_get(STAT_REFUSED) + stats_get(STAT_ABORTED_BY_APPLY);
+	sql_probe_fill_report(report);
 	tablesync_progress_brief(report->copy_phase, sizeof(report->copy_phase),
 							 &report->copied_bytes, &report->copy_total);
 }
@@ -99,4 +102,19 @@ quorum_worker_shortage(PG_FUNCTION_ARGS)
 			seconds = node_shared->status.members[i].report.worker_shortage_s;
 	LWLockRelease(node_shared->status_lock);
 	PG_RETURN_INT64(seconds);
+}
+
+/* _sql_failure(node_id) - why that member cannot connect to another one, or NULL */
+Datum
+quorum_sql_failure(PG_FUNCTION_ARGS)
+{
+	char		failure[REPORT_FAILURE_LEN] = "";
+
+	node_require_loaded();
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < node_shared->status.nmembers; i++)
+		if (node_shared->status.members[i].id == PG_GETARG_INT64(0))
+			strlcpy(failure, node_shared->status.members[i].report.sql_failure, sizeof(failure));
+	LWLockRelease(node_shared->status_lock);
+	return text_or_null(failure, &fcinfo->isnull);
 }

@@ -75,6 +75,7 @@ static const MessageField ping_fields[] = {
 	INT_FIELD(WirePing, ticket.removals),
 	BYTES_FIELD(WirePing, ticket.random),
 	BYTES_FIELD(WirePing, removed),
+	TEXT_FIELD(WirePing, report.sql_failure),
 };
 
 static const MessageField pong_fields[] = {

@@ -2,6 +2,8 @@
 # Set-up: replicate_ddl = off, to make the members differ.
 # Set-up: no add_database() at first, since objects from before it are local until then.
 # Set-up: quorum.schema_check_interval, to wait less for the periodic check.
+# Set-up: quorum.copy_conninfo, so that a trial cannot be made.
+# Set-up: timezone, datestyle, intervalstyle, bytea_output, quote_all_identifiers, to differ between the servers.
 use strict;
 use warnings;
 
@@ -17,6 +19,13 @@ sub differences
 {
 	return $n1->safe_psql($db, q(SET client_min_messages = error;
 		SELECT node_name || ': ' || detail FROM quorum.verify() WHERE same IS NOT TRUE ORDER BY table_name COLLATE "C", node_name));
+}
+
+sub configure
+{
+	my ($setting, @nodes) = @_;
+
+	$_->safe_psql($db, "ALTER SYSTEM SET $setting; SELECT pg_reload_conf()") for @nodes;
 }
 
 my $health = q(SELECT string_agg(concat_ws(' ', node_name, state, detail), '; ') FROM quorum.health WHERE check_name = 'schema');
@@ -59,6 +68,8 @@ my $schema = q{
 	GRANT UPDATE (n) ON t TO staff;
 	SET ROLE kim; GRANT SELECT ON v TO staff; RESET ROLE;
 	ALTER DEFAULT PRIVILEGES IN SCHEMA app GRANT SELECT ON TABLES TO staff;
+	GRANT EXECUTE ON FUNCTION pg_reload_conf TO staff;
+	REVOKE EXECUTE ON FUNCTION citext_hash FROM PUBLIC;
 	COMMENT ON COLUMN t.n IS 'a number'};
 
 $n3->append_conf('postgresql.conf', q(
@@ -133,6 +144,7 @@ my %changes = (
 	'membership of role kim in role staff is missing' => 'REVOKE staff FROM kim',
 	'password of role staff differs' => q(ALTER ROLE staff PASSWORD 'guess'),
 	'policy p on public.t differs' => q(UPDATE pg_policy SET polqual = NULL),
+	'privileges of PUBLIC on function public.citext_hash(public.citext) is missing' => 'GRANT EXECUTE ON FUNCTION citext_hash TO PUBLIC',
 	'role kim differs' => 'ALTER ROLE kim SUPERUSER',
 	'rule r on public.sums is missing' => 'DROP RULE r ON sums',
 	'schema app differs' => q(UPDATE pg_namespace SET nspowner = 'staff'::regrole WHERE nspname = 'app'),
@@ -146,11 +158,7 @@ my %changes = (
 	'view public.v differs' => 'REVOKE SELECT ON v FROM kim CASCADE');
 
 $c->ddl('CREATE ROLE leaver');
-for my $node ($c->nodes)
-{
-	$node->safe_psql($db, 'ALTER SYSTEM SET quorum.schema_check_interval = 1');
-	$node->reload;
-}
+configure('quorum.schema_check_interval = 1', $c->nodes);
 $c->only_on($_, 'DROP ROLE leaver') for $n1, $n3;
 $c->comes_to_be($_, $health, 'n2 critical role leaver is missing on other members', 'a missed DROP shows on ' . $_->name . ' unasked') for $c->nodes;
 ok($c->log_matches($n2, qr/schema of this member is not the cluster's: role leaver/), 'and in the log of its member');
@@ -159,7 +167,19 @@ $c->comes_to_be($_, $health, '', 'it goes from ' . $_->name . ' when it is mende
 
 $c->only_on($n3, join ";\n", map { $changes{$_} } sort keys %changes);
 is(differences(), join("\n", map { "n3: $_" } sort keys %changes), 'verify names each object that differs, on the member that is outvoted');
-like($c->ask($n2, $health), qr/^n3 critical collation public\.german differs, .*, and 12 more$/, 'health names the first of them');
+like($c->ask($n2, $health), qr/^n3 critical collation public\.german differs, .*, and 13 more$/, 'health names the first of them');
+
+# --- a trial that cannot be made ---
+
+my $trials = q(SELECT concat_ws(' ', node_name, state, detail ~ 'not tried.*"stranger" does not exist') FROM quorum.health WHERE check_name = 'trials');
+
+configure('quorum.schema_check_interval = 0', $c->nodes);
+configure(q(quorum.copy_conninfo = 'user=stranger'), $n1);
+$c->comes_to_be($n1, 'SHOW quorum.copy_conninfo', 'user=stranger', 'a member cannot log in on the others');
+$c->ddl('CREATE VIEW untried AS SELECT 1');
+$c->comes_to_be($n3, $trials, 'n1 warning t', 'health says that its trial could not be made, and why');
+configure(q(quorum.copy_conninfo = ''), $n1);
+$c->comes_to_be($n3, $trials, '', 'that goes when the cause does');
 
 # --- rights ---
 

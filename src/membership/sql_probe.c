@@ -1,0 +1,114 @@
+/*-------------------------------------------------------------------------
+ *
+ * sql_probe.c
+ *		Reporting that this member cannot connect to another one's SQL port.
+ *
+ * The trial of a schema statement and the comparison of schemas go on without
+ * a member that they cannot connect to. If the cause is pg_hba.conf or a TLS
+ * setting, they would do so forever. No error code tells that from a restart,
+ * so we try again: the maintenance worker probes until it gets through to all
+ * members that the Raft worker reaches. From the second failure on, the reason
+ * is in this member's report, and thus in quorum.health.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "mb/pg_wchar.h"
+
+#include "membership/sql_probe.h"
+
+PG_FUNCTION_INFO_V1(quorum_probe_sql_ports);
+
+#define APPLICATION_NAME	"pg_quorum probe"
+#define TIMEOUT_MS			3000
+#define LASTING_FAILURES	2
+#define MAX_PAUSE_S			10
+
+/* In the maintenance worker. */
+static int	failures = 0;		/* in a row */
+static int64 next_us = 0;
+
+static bool
+is_reachable(uint32 id)
+{
+	bool		reachable = false;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < node_shared->status.nmembers; i++)
+		reachable |= node_shared->status.members[i].id == id && node_shared->status.members[i].reachable;
+	LWLockRelease(node_shared->status_lock);
+	return reachable;
+}
+
+static const char *
+first_failure(const MemberAnswer *answers, int nanswers)
+{
+	for (int i = 0; i < nanswers; i++)
+		if (answers[i].rows == NULL && answers[i].sqlstate == ERRCODE_CONNECTION_FAILURE && is_reachable(answers[i].node_id))
+			return answers[i].message;
+	return NULL;
+}
+
+void
+sql_probe_note(const MemberAnswer *answers, int nanswers)
+{
+	if (first_failure(answers, nanswers) == NULL)
+		return;
+	LWLockAcquire(node_shared->status_lock, LW_EXCLUSIVE);
+	node_shared->sql_probe_wanted = true;
+	LWLockRelease(node_shared->status_lock);
+}
+
+const char *
+sql_probe_due(void)
+{
+	bool		wanted;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	wanted = node_shared->sql_probe_wanted;
+	LWLockRelease(node_shared->status_lock);
+	if (!wanted || node_monotonic_us() < next_us || !catalog_version_at_least(PGQ_V1_1))
+		return NULL;
+	return "SELECT quorum._probe_sql_ports()";
+}
+
+/*
+ * _probe_sql_ports() - the number of failures in a row
+ */
+Datum
+quorum_probe_sql_ports(PG_FUNCTION_ARGS)
+{
+	int			nanswers;
+	MemberAnswer *answers;
+	const char *failure;
+	const char *shown;
+
+	node_require_member();
+	answers = member_query_all_as(APPLICATION_NAME, NIL, "SELECT 1", TIMEOUT_MS, &nanswers);
+	member_disconnect_named(APPLICATION_NAME);
+	failure = first_failure(answers, nanswers);
+	shown = failure != NULL ? failure : "";
+	failures = failure != NULL ? failures + 1 : 0;
+	next_us = node_monotonic_us() + Min(failures, MAX_PAUSE_S) * USECS_PER_SEC;
+	if (failures == LASTING_FAILURES)
+		ereport(LOG,
+				(errmsg("pg_quorum: %s", failure),
+				 errdetail("Schema statements are not tried on that member.")));
+
+	LWLockAcquire(node_shared->status_lock, LW_EXCLUSIVE);
+	node_shared->sql_probe_wanted = failure != NULL;
+	if (failure == NULL || failures >= LASTING_FAILURES)
+		strlcpy(node_shared->sql_failure, shown, pg_mbcliplen(shown, (int) strlen(shown), REPORT_FAILURE_LEN - 1) + 1);
+	LWLockRelease(node_shared->status_lock);
+	PG_RETURN_INT32(failures);
+}
+
+void
+sql_probe_fill_report(NodeReport *report)
+{
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	strlcpy(report->sql_failure, node_shared->sql_failure, sizeof(report->sql_failure));
+	LWLockRelease(node_shared->status_lock);
+}
