@@ -113,7 +113,7 @@ check-model:
 	@MODEL_SECONDS=$(or $(SECONDS),600) $(if $(SEED),PGQ_SEED=$(SEED)) test/tools/majors.sh model
 
 check-many-tables:
-	@MANY_TABLES=$(or $(TABLES),20000) test/tools/run.sh tap test/t/members/188_many_tables.pl
+	@MANY_TABLES=$(or $(TABLES),20000) test/tools/run.sh tap test/t/members/187_catch_up_many_tables.pl test/t/members/188_many_tables.pl
 
 check-scenarios:
 	@$(MAKE) -s -C test/scenario check $(if $(FILES),FILES='$(abspath $(FILES))')
