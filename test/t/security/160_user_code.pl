@@ -318,7 +318,10 @@ path('catch-up', qr/apply worker/, sub {
 	});
 	$c->restart($late);
 	$c->settle;
-	is(scalar(() = slurp_file($late->logfile) =~ /has completed table sync/g), 2, 'it has had a second table sync');
+	my $syncs = sub { scalar(() = slurp_file($late->logfile) =~ /has completed table sync/g) };
+
+	QuorumCluster::poll(sub { $syncs->() >= 2 });
+	is($syncs->(), 2, 'it has had a second table sync');
 });
 
 $c->schemas_equal('all members have all objects');
