@@ -106,7 +106,7 @@ BEGIN
 		WHERE c.relkind = 'S' AND c.relpersistence = 'p' AND n.nspname <> 'quorum' AND NOT EXISTS (
 			SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid
 			AND d.refclassid = 'pg_class'::regclass AND d.deptype IN ('a', 'i')
-			AND d.refobjid NOT IN (SELECT relid FROM quorum._tablesync_relation))
+			AND NOT EXISTS (SELECT FROM quorum._tablesync_relation r WHERE r.relid = d.refobjid))
 	LOOP
 		-- The rollback releases the sequence's lock; all of them may not fit the lock table.
 		BEGIN

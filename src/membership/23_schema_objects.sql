@@ -288,9 +288,12 @@ SET jit = off SET work_mem = '64MB' SET max_parallel_workers_per_gather = 0 SET 
 SET TimeZone = 'UTC' SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits = 1 SET bytea_output = hex
 SET lc_monetary = 'C' SET quote_all_identifiers = off SET standard_conforming_strings = on
 AS $$
-	WITH RECURSIVE replicated(rel) AS (
+	WITH RECURSIVE tree(rel) AS (
 		SELECT relid FROM quorum.replicated_table WHERE relid IS NOT NULL
-		UNION SELECT inhrelid FROM replicated JOIN pg_inherits ON inhparent = rel
+		UNION SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = rel
+	), replicated AS MATERIALIZED (
+		-- The planner expects millions of rows from a recursion, and would not hash them for IN.
+		SELECT DISTINCT rel FROM tree
 	), stored AS MATERIALIZED (
 		SELECT DISTINCT atttypid, attcollation FROM pg_attribute
 		WHERE (attrelid IN (TABLE replicated) OR attrelid IN (SELECT indexrelid FROM pg_index WHERE indrelid IN (TABLE replicated)))

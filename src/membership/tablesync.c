@@ -436,7 +436,7 @@ tablesync_iteration(void)
 	MemoryContextSwitchTo(tablesync_context);
 	if (!choose_source(least, &sql))
 	{
-		node_apply_detail("no source for a table sync is reachable now");
+		node_apply_detail(TABLESYNC_NO_SOURCE);
 		apply_pause_ms(SOURCE_WAIT_MS);
 		return true;
 	}

@@ -103,6 +103,7 @@ extern int	quorum_copy_workers;
 
 /* How quorum.status.detail begins while an attempt has failed. */
 #define TABLESYNC_FAILED	"table sync failed: "
+#define TABLESYNC_NO_SOURCE	"no source for a table sync is reachable now"
 
 extern void tablesync_show_phase(TablesyncPhaseShown phase);
 extern void tablesync_show_table(const char *schema, const char *name);

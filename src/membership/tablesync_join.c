@@ -200,7 +200,11 @@ wait_until_voter(void)
 				first_cause = pstrdup(cause);
 			report_failure(++failures, first_cause, cause);
 		}
-		if (sum != last_sum || p.phase == TABLESYNC_INDEXES)
+
+		/* Some phases can take long without anything to count. */
+		if (sum != last_sum ||
+			((p.phase == TABLESYNC_CONNECT || p.phase == TABLESYNC_SCHEMA || p.phase == TABLESYNC_INDEXES) &&
+			 strstr(detail, TABLESYNC_NO_SOURCE) == NULL))
 			last_moved_us = now_us;
 		last_sum = sum;
 		if (now_us - last_report_us >= NOTICE_US)
