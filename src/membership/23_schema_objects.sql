@@ -27,9 +27,12 @@ END
 $$;
 
 -- Printed SQL without what a dump and restore change: casts move, and output columns get names.
+-- Releases also differ in a few noise words.
 CREATE FUNCTION quorum._without_casts(printed text) RETURNS text
 LANGUAGE sql IMMUTABLE AS $$
-	SELECT regexp_replace(printed, $re$(?x) ('[^']*') | \sAS\s("[^"]*"|[a-z_][a-z0-9_]*)
+	SELECT regexp_replace(CASE WHEN printed ~ '(UPDATE|INTO|DELETE FROM) '
+			THEN regexp_replace(printed, '((?:UPDATE|INTO|DELETE FROM) (?:ONLY )?(?:"[^"]*"|[^ "])+) AS ', '\1 ', 'g') ELSE printed END,
+		$re$(?x) ('[^']*') | \sON\s(TRUE|true)\M | \sNO\sINDENT | \sAS\s("[^"]*"|[a-z_][a-z0-9_]*)
 		| ::("[^"]*"|[a-z0-9_.])+ (\s(varying|precision|year|month|day|hour|minute|second|to)\M)*
 			(\([-0-9,]+\))? (\swith(out)?\stime\szone)? (\[\])* $re$, '\1', 'g')
 $$;
