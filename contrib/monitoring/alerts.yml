@@ -25,10 +25,10 @@ groups:
         annotations:
           summary: 'Member {{ $labels.member }} cannot apply the log; quorum.health says why'
       - alert: PgQuorumDifferences
-        expr: max by (member) (pg_quorum_health{check="differences"}) == 2
+        expr: max by (member) (pg_quorum_health{check=~"differences|schema"}) == 2
         labels: { severity: critical }
         annotations:
-          summary: 'Rows of member {{ $labels.member }} differ; see quorum.differences'
+          summary: 'Rows or objects of member {{ $labels.member }} differ; see quorum.health'
       - alert: PgQuorumLag
         expr: max by (member) (pg_quorum_member_lag_seconds) > 10
         for: 1m

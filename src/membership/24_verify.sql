@@ -81,7 +81,7 @@ CREATE FUNCTION quorum.verify(rel regclass DEFAULT NULL,
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_verify' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.verify(regclass) IS
-	'compares a replicated table, by default all of them, on all members at one log index, and marks what differs';
+	'compares a replicated table, by default all of them and the schema, on all members at one log index, and marks what differs';
 
 REVOKE ALL ON FUNCTION quorum.verify(regclass) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._range_digests(regclass, text[]) FROM PUBLIC;

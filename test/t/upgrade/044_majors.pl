@@ -94,6 +94,18 @@ $c->comes_to_be($old[0], q(SELECT state FROM quorum.health WHERE check_name = 'v
 my $definitions = 'SELECT rel::text, md5(quorum._table_fingerprint(rel)) FROM quorum.tables ORDER BY 1';
 is($_->safe_psql($db, $definitions), $old[0]->safe_psql($db, $definitions), $_->name . ' finds the table definitions equal') for @new;
 
+# Views, privileges and memberships are stored and printed differently.
+my $findings = q(SET client_min_messages = error; SELECT node_name, detail FROM quorum.verify() WHERE same IS NOT TRUE ORDER BY 1, 2);
+is((change_schema($old[0], q(
+	CREATE ROLE maker CREATEROLE; SET ROLE maker; CREATE ROLE made PASSWORD 'x'; RESET ROLE;
+	CREATE VIEW names AS SELECT name, 1 AS system_user, name::json AS json FROM person WHERE name IN ('a', 'b') GROUP BY name;
+	CREATE DOMAIN required AS int NOT NULL;
+	GRANT ALL ON person, names TO made)))[0], '', 'objects that majors describe differently');
+is($new[0]->safe_psql($db, $findings), '', 'are the same on all');
+$c->only_on($new[0], q(CREATE OR REPLACE VIEW names AS SELECT name, 2 AS "system_user", name::json AS "json" FROM person WHERE name IN ('a', 'b') GROUP BY name));
+is($old[0]->safe_psql($db, $findings), $new[0]->name . '|view public.names differs', 'while a difference is found');
+is((change_schema($old[0], 'DROP VIEW names'))[0], '', 'and dropped');
+
 # certification compares hashes that different majors have computed
 $old[0]->safe_psql($db, 'INSERT INTO load_counter SELECT g, 0 FROM generate_series(0, 3) g');
 $c->settle;
