@@ -36,11 +36,7 @@ _PG_init(void)
 {
 	frame_define_settings();
 	user_code_define_settings();
-	node_define_settings();
-	version_define_settings();
-	session_define_settings();
-	tablesync_define_settings();
-	clock_define_settings();
+	settings_define();
 	FEATURES_CALL(define_settings);
 	old_settings_define();
 	MarkGUCPrefixReserved("quorum");

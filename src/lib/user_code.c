@@ -67,11 +67,6 @@ user_code_define_settings(void)
 							&acting_for, InvalidOid, INT_MIN, INT_MAX, PGC_SUSET,
 							GUC_NO_SHOW_ALL | GUC_NO_RESET_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
 							NULL, NULL, NULL);
-	DefineCustomIntVariable("quorum.max_evaluation_time",
-							"Maximum time that users' functions may hold up a worker that serves all roles; 0 means no limit.",
-							"Counts for each entry of the log, and for each row that is merged.",
-							&quorum_max_evaluation_time_ms, quorum_max_evaluation_time_ms, 0, INT_MAX,
-							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 }
 
 static bool

@@ -47,8 +47,6 @@ typedef struct CheckSchedule
 	int64		took_us;
 } CheckSchedule;
 
-int			quorum_schema_check_interval_s = 60;
-
 /* In the maintenance worker. */
 static CheckSchedule regular;
 static CheckSchedule recheck;

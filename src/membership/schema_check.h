@@ -12,8 +12,6 @@
 
 #include "nodes/execnodes.h"
 
-extern int	quorum_schema_check_interval_s;
-
 /* Compare the members now, with a WARNING if they differ. result: that of quorum.verify(), or NULL. */
 extern void schema_check_verify(ReturnSetInfo *result);
 

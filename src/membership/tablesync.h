@@ -44,10 +44,6 @@ extern void tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes
 /* Returns once registers count the current voters only; reports at elevel if they cannot. */
 extern void registers_follow_voters(int elevel);
 
-/* ---------- tablesync_join.c ---------- */
-
-extern void tablesync_define_settings(void);
-
 /* ---------- tablesync_serve.c ---------- */
 
 extern bool tablesync_skips_lock(const LockStmt *stmt);

@@ -44,7 +44,7 @@
 #include "node/session.h"
 #include "membership/tablesync.h"
 
-#define TABLESYNC_CONNINFO_LEN	4096
+#define TABLESYNC_CONNINFO_LEN	(2 * MAX_COPY_CONNINFO_LEN)
 #define TABLESYNC_NAME_LEN		(2 * NAMEDATALEN + 8)
 
 /* application_name of pg_dump */
@@ -98,8 +98,6 @@ typedef struct TablesyncShared
 } TablesyncShared;
 
 extern TablesyncShared *tablesync_shared;
-
-extern int	quorum_copy_workers;
 
 /* How quorum.status.detail begins while an attempt has failed. */
 #define TABLESYNC_FAILED	"table sync failed: "

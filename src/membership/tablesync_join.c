@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_join.c
- *		quorum.join_cluster(), and the settings of table sync.
+ *		quorum.join_cluster().
  *
  * The calling session first checks over an SQL connection that a table sync
  * can succeed; only then does the server become a learner. The apply worker
@@ -37,60 +37,6 @@
 #define MAX_FAILURES	5
 
 PG_FUNCTION_INFO_V1(quorum_join_cluster);
-
-int			quorum_copy_workers = 2;
-static int	quorum_max_schema_log_size_kb = 256 * 1024;	/* read in SQL */
-
-/* ---------- settings and shared memory ---------- */
-
-static bool
-check_conninfo(char **newval, void **extra, GucSource source)
-{
-	char	   *error = NULL;
-	PQconninfoOption *options;
-
-	if (*newval == NULL || **newval == '\0')
-		return true;
-	if (strlen(*newval) > TABLESYNC_CONNINFO_LEN / 2)
-	{
-		GUC_check_errdetail("It is too long.");
-		return false;
-	}
-	options = PQconninfoParse(*newval, &error);
-	if (options == NULL)
-	{
-		GUC_check_errdetail("%s", error ? error : "out of memory");
-		PQfreemem(error);
-		return false;
-	}
-	PQconninfoFree(options);
-	return true;
-}
-
-void
-tablesync_define_settings(void)
-{
-	DefineCustomStringVariable("quorum.copy_conninfo",
-							   "Connection parameters for the SQL port of the source member.",
-							   "They override the parameters that members announce: "
-							   "user, passfile, sslmode, sslrootcert, host, port ...",
-							   &quorum_copy_conninfo, "",
-							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_conninfo, NULL, NULL);
-	DefineCustomIntVariable("quorum.copy_workers",
-							"Tables that are copied at a time when this server joins.",
-							NULL, &quorum_copy_workers, 2, 0, 16,
-							PGC_SIGHUP, 0, NULL, NULL, NULL);
-	DefineCustomIntVariable("quorum.max_schema_log_size",
-							"Size of the schema statements that are kept for members that fall behind the log.",
-							"A member that has missed more has to be replaced.",
-							&quorum_max_schema_log_size_kb, 256 * 1024, 1, INT_MAX,
-							PGC_SIGHUP, GUC_UNIT_KB, NULL, NULL, NULL);
-	DefineCustomIntVariable("quorum.schema_check_interval",
-							"Time between two comparisons of the members' schemas.",
-							"The leader's value counts. Comparisons that take long are made less often; 0 turns them off.",
-							&quorum_schema_check_interval_s, 60, 0, INT_MAX / 1000,
-							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
-}
 
 /* ---------- joining ---------- */
 

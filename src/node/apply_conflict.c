@@ -60,6 +60,7 @@
 #include "lib/background_job.h"
 #include "node/session.h"
 #include "node/apply_conflict.h"
+#include "settings.h"
 
 #define SIGNAL_INTERVAL_US		INT64CONST(20000)	/* between two wake-ups of
 													 * one victim */
@@ -102,8 +103,6 @@ typedef struct ConflictShared
 } ConflictShared;
 
 PG_FUNCTION_INFO_V1(quorum_spare_transaction);
-
-int			quorum_max_apply_delay_ms = 30000;
 
 static ConflictShared *shared = NULL;
 

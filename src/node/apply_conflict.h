@@ -13,8 +13,6 @@
 
 #include "storage/lockdefs.h"
 
-extern int	quorum_max_apply_delay_ms;
-
 #include "nodes/nodes.h"
 
 #define CONFLICT_MESSAGE "transaction was aborted in favour of one that was ordered before it in the cluster"

@@ -70,6 +70,7 @@
 
 #include "lib/monotonic.h"
 #include "raft/raft.h"
+#include "settings.h"
 
 #define NODE_COMMIT_ORDER_RING		16384	/* max. entries published but not
 											 * applied */
@@ -85,33 +86,17 @@
 #define NODE_REASON_LEN		160 /* why a member stopped applying */
 #define NODE_MESSAGE_LEN	1024	/* long enough to describe a deadlock */
 
-/* ---------- settings (settings.c) ---------- */
+/* ---------- addresses and join tokens ---------- */
 
-extern char *quorum_database;
-extern char *quorum_node_name;
-extern char *quorum_address;
-extern char *quorum_secret_file;
+/* address.c */
+extern bool node_parse_address(const char *address, char *host, Size host_size, int *port);
+extern bool node_is_loopback(const char *host);
 
-typedef enum QuorumSsl
-{
-	QUORUM_SSL_OFF,
-	QUORUM_SSL_REQUIRE
-} QuorumSsl;
-
-extern int	quorum_ssl;			/* QuorumSsl */
-extern char *quorum_ssl_cert_file;
-extern char *quorum_ssl_key_file;
-extern char *quorum_ssl_ca_file;
-extern int	quorum_heartbeat_interval_ms;
-extern int	quorum_election_timeout_ms;
-extern int	quorum_max_log_size_mb;
-extern int	quorum_max_write_sets_mb;
-extern int	quorum_max_write_sets_per_role_mb;
-extern int	quorum_commit_timeout_ms;
-extern int	quorum_idle_member_delay_ms;
-extern bool quorum_leader_lease;
-
-extern void node_define_settings(void);
+/*
+ * Prefix of the result of quorum.join_token(). The secret as hex follows, if
+ * there is one; and once a member was removed, "-" and the ticket as hex.
+ */
+#define NODE_TOKEN_PREFIX	"pgq1-"
 
 /* ---------- start-up (called by pg_quorum.c) ---------- */
 

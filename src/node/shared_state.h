@@ -304,16 +304,6 @@ node_slot_bytes(const volatile NodeSlot *slot)
 	return slot->reserved_len + (DsaPointerIsValid(slot->large) ? slot->len : 0);
 }
 
-/* address.c */
-extern bool node_parse_address(const char *address, char *host, Size host_size, int *port);
-extern bool node_is_loopback(const char *host);
-
-/*
- * Prefix of the result of quorum.join_token(). The secret as hex follows, if
- * there is one; and once a member was removed, "-" and the ticket as hex.
- */
-#define NODE_TOKEN_PREFIX	"pgq1-"
-
 /* sql_role.c: the Raft worker's side */
 extern void node_sql_role_want(const char *password);
 extern bool node_sql_role_ready(void);

@@ -31,8 +31,6 @@
 
 #define VERDICT_POLL_MS		2
 
-static char *version_setting;
-
 /* "MAJOR.MINOR" as a number; 0 for anything else. */
 uint32
 version_parse(const char *text)
@@ -75,15 +73,6 @@ static VersionVerdict
 published_verdict(void)
 {
 	return (VersionVerdict) pg_atomic_read_u32(&node_shared->versions.verdict);
-}
-
-void
-version_define_settings(void)
-{
-	DefineCustomStringVariable("quorum.version",
-							   "Shows the version of the loaded library.",
-							   NULL, &version_setting, PGQ_VERSION,
-							   PGC_INTERNAL, GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, NULL, NULL, NULL);
 }
 
 void

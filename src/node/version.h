@@ -83,7 +83,6 @@ extern uint32 members_version(uint32 wanted, char **behind);
 
 /* ---------- comparing library and catalog ---------- */
 
-extern void version_define_settings(void);
 extern void version_shmem_init(NodeVersions *versions);
 
 /* In a transaction. The first publishes the catalog's version. */

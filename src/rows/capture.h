@@ -106,9 +106,4 @@ extern void release_read_locks(Oid relid);
 extern uint64 keys_mix(uint64 a, uint64 b);
 extern uint64 keys_seed(uint32 table_id, char space);
 
-/* ---------- settings.c ---------- */
-
-extern int	quorum_ddl_lock_timeout_ms;
-extern int	quorum_max_ddl_lock_timeout_ms;
-
 #endif							/* PGQ_CAPTURE_H */

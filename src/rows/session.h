@@ -13,43 +13,6 @@
 #include "raft/raft.h"
 #include "node/session.h"
 
-/* settings.c */
-typedef enum QuorumMixed
-{
-	QUORUM_MIXED_ERROR,
-	QUORUM_MIXED_WARN,
-	QUORUM_MIXED_ALLOW
-} QuorumMixed;
-
-typedef enum QuorumDdl
-{
-	QUORUM_DDL_OFF,
-	QUORUM_DDL_REPLICATED,
-	QUORUM_DDL_ALL
-} QuorumDdl;
-
-typedef enum QuorumRowLocks
-{
-	QUORUM_ROW_LOCKS_CERTIFIED,
-	QUORUM_ROW_LOCKS_CLUSTER
-} QuorumRowLocks;
-
-extern int	quorum_row_locks;
-extern int	quorum_mixed_transactions;
-extern int	quorum_replicate_ddl;
-extern int	quorum_apply_ahead_size_kb;
-extern int	quorum_max_parallel_apply_workers;
-
-#define MAX_PARALLEL_APPLY_WORKERS 16
-
-extern int	quorum_max_transaction_size_kb;
-extern int	quorum_max_unsent_kb;
-extern bool quorum_debug_apply_hold;
-extern char *quorum_debug_apply_fails;
-extern bool quorum_debug_fail_decided;
-
-extern void session_define_settings(void);
-
 /* ---------- commit.c, in the order in which hooks.c calls it ---------- */
 
 /*
@@ -85,7 +48,5 @@ extern RaftXactId commit_xact_id(void);
 /* Mark the transaction as a no-op duplicate of xact_id. */
 extern void commit_duplicate_of(RaftXactId xact_id);
 
-/* True in the database that quorum.database names (cached). */
-extern bool session_in_quorum_database(void);
 
 #endif							/* PGQ_CAPTURE_SESSION_H */

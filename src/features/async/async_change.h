@@ -107,6 +107,8 @@ extern void async_changes_postpone(int64 row_id, CommandId from);
 /* Replaces the scan's current change with one that has this log_row. */
 extern void async_change_set_log_row(AsyncScan *scan, bytea *image);
 
+extern int	quorum_max_unsent_kb;
+
 /* In kB, as quorum.max_unsent counts it. */
 extern int64 async_changes_size(void);
 

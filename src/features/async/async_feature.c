@@ -7,11 +7,32 @@
  */
 #include "postgres.h"
 
+#include "utils/guc.h"
+
 #include "feature.h"
 #include "features/async/async_change.h"
 #include "features/async/async_quota.h"
 #include "features/async/async_tables.h"
 #include "rows/tables.h"
+
+int			quorum_max_unsent_kb = 10 * 1024 * 1024;
+static int	quorum_conflict_retention_s = 30 * SECS_PER_DAY;	/* read in SQL */
+
+static void
+define_settings(void)
+{
+	DefineCustomIntVariable("quorum.max_unsent",
+							"Maximum size of unsent changes to asynchronous tables on this server.",
+							"Beyond it, writes to asynchronous tables fail.", &quorum_max_unsent_kb,
+							10 * 1024 * 1024, 64, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_KB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.conflict_retention",
+							"How long conflicts of asynchronous tables are kept.",
+							"The leader's value counts.", &quorum_conflict_retention_s,
+							30 * SECS_PER_DAY, 1, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
+	async_quota_define_settings();
+}
 
 static void
 table_event(TableEvent event, Oid relid)
@@ -23,7 +44,7 @@ table_event(TableEvent event, Oid relid)
 }
 
 const Feature async_feature = {
-	.define_settings = async_quota_define_settings,
+	.define_settings = define_settings,
 	.record_type = 'B',
 	.apply_record = async_batch_apply,
 	.before_table_change = async_check_late_changes,

@@ -65,7 +65,6 @@ extern int	quorum_lease_timeout_ms;	/* quorum.lease_timeout */
 extern int	quorum_max_locks;
 extern int	quorum_max_locks_per_role;
 
-extern void lock_define_settings(void);
 extern Size lock_shmem_size(void);
 extern void lock_shmem_init(void);
 
@@ -245,10 +244,6 @@ extern const struct EntryApplier lock_applier;
 
 extern bool lock_rows_take_all(const char *const *names, int n, bool shared, bool nowait);
 extern int	lock_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken);
-
-/* ---------- lock_args.c ---------- */
-
-extern void lock_define_session_settings(void);
 
 /* ---------- lock_holds.c ---------- */
 

@@ -8,15 +8,61 @@
 #include "postgres.h"
 
 #include "storage/shmem.h"
+#include "utils/guc.h"
 
 #include "feature.h"
 #include "features/lock/lock.h"
+#include "features/lock/sql/lock_sql.h"
+
+int			quorum_lease_timeout_ms = 10000;
+int			quorum_max_locks = 100000;
+int			quorum_max_locks_per_role = 10000;
+int			quorum_lock_max_hold_ms = 0;
+int			quorum_lock_delay_ms = 0;
+int			quorum_max_lease_time_s = 24 * 3600;
 
 static void
 define_settings(void)
 {
-	lock_define_settings();
-	lock_define_session_settings();
+	DefineCustomIntVariable("quorum.lease_timeout",
+							"Time after which the leader revokes the locks of a server that it has not heard from.",
+							NULL,
+							&quorum_lease_timeout_ms,
+							10000, 1000, 3600 * 1000,
+							PGC_SIGHUP,
+							GUC_UNIT_MS,
+							NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_locks",
+							"Maximum number of locks, leases and waiting requests in the cluster; 0 means no limit.",
+							"Counts on the leader.",
+							&quorum_max_locks, 100000, 0, INT_MAX,
+							PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_locks_per_role",
+							"Maximum number of locks, leases and waiting requests of one role; 0 means no limit.",
+							"Counts on the leader.",
+							&quorum_max_locks_per_role, 10000, 0, INT_MAX,
+							PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomBoolVariable("quorum.cluster_advisory_locks",
+							 "Makes pg_advisory_lock() and related functions cluster-wide.",
+							 "If off, they apply only to the sessions of one server.",
+							 &quorum_cluster_advisory_locks, true,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.lock_max_hold",
+							"Longest time that a lock acquired from now on is held; 0 means no limit.",
+							"After that the cluster revokes the lock, whatever its session is doing.",
+							&quorum_lock_max_hold_ms, 0, 0, INT_MAX,
+							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.lock_delay",
+							"How long a lock stays unavailable after its holder has lost it; 0: no delay.",
+							"Counts for locks acquired from now on that are taken away from their "
+							"holder, not for those that are released.",
+							&quorum_lock_delay_ms, 0, 0, INT_MAX,
+							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_lease_time",
+							"Upper limit for a lease's time to live and for quorum.lock_delay.",
+							"This is how long a failed holder can block a lock.",
+							&quorum_max_lease_time_s, 24 * 3600, 1, 30 * 24 * 3600,
+							PGC_SUSET, GUC_UNIT_S, NULL, NULL, NULL);
 }
 
 static Size

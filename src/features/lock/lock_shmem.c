@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * lock_shmem.c
- *		The lock service's setting and shared memory; non-blocking queries; the
+ *		The lock service's shared memory; non-blocking queries; the
  *		hand-over from the apply worker to the Raft worker.
  *
  *-------------------------------------------------------------------------
@@ -19,34 +19,7 @@
 
 #define LOCK_TRANCHE "pg_quorum_lock"
 
-int			quorum_lease_timeout_ms = 10000;
-int			quorum_max_locks = 100000;
-int			quorum_max_locks_per_role = 10000;
-
 LockShared *lock_shared = NULL;
-
-void
-lock_define_settings(void)
-{
-	DefineCustomIntVariable("quorum.lease_timeout",
-							"Time after which the leader revokes the locks of a server that it has not heard from.",
-							NULL,
-							&quorum_lease_timeout_ms,
-							10000, 1000, 3600 * 1000,
-							PGC_SIGHUP,
-							GUC_UNIT_MS,
-							NULL, NULL, NULL);
-	DefineCustomIntVariable("quorum.max_locks",
-							"Maximum number of locks, leases and waiting requests in the cluster; 0 means no limit.",
-							"Counts on the leader.",
-							&quorum_max_locks, 100000, 0, INT_MAX,
-							PGC_SIGHUP, 0, NULL, NULL, NULL);
-	DefineCustomIntVariable("quorum.max_locks_per_role",
-							"Maximum number of locks, leases and waiting requests of one role; 0 means no limit.",
-							"Counts on the leader.",
-							&quorum_max_locks_per_role, 10000, 0, INT_MAX,
-							PGC_SIGHUP, 0, NULL, NULL, NULL);
-}
 
 Size
 lock_shmem_size(void)

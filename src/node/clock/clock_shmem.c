@@ -48,6 +48,7 @@
 #include "node/clock/clock_internal.h"
 #include "lib/small_file.h"
 #include "lib/unreadable.h"
+#include "settings.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/ipc.h"
@@ -57,26 +58,12 @@
 
 #define CLOCK_RETRY_US		INT64CONST(1000000)
 
-int			quorum_max_clock_offset_ms = 500;
 ClockShared *clock_shared = NULL;
 
 int64
 clock_max_offset_us(void)
 {
 	return (int64) quorum_max_clock_offset_ms * 1000;
-}
-
-void
-clock_define_settings(void)
-{
-	DefineCustomIntVariable("quorum.max_clock_offset",
-							"A peer or a timestamp further ahead of this server's clock is refused.",
-							"A member whose clock is off by more from the majority's "
-							"does not lead.",
-							&quorum_max_clock_offset_ms,
-							500, 1, 24 * 60 * 60 * 1000,
-							PGC_SIGHUP, GUC_UNIT_MS,
-							NULL, NULL, NULL);
 }
 
 int64

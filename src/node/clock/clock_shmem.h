@@ -30,12 +30,8 @@
 #include "lib/hlc.h"
 #include "lib/monotonic.h"
 
-/* quorum.max_clock_offset, milliseconds */
-extern int	quorum_max_clock_offset_ms;
-
 /* ---------- start-up (pg_quorum.c) ---------- */
 
-extern void clock_define_settings(void);
 extern Size clock_shmem_size(void);
 extern void clock_shmem_init(void); /* AddinShmemInitLock held */
 extern long clock_maintain(void);	/* returns when to call again, in ms */

@@ -144,8 +144,6 @@ extern MemberAnswer *member_query_until(const char *sql, int timeout_ms,
 
 /* ---------- for table sync: connections that outlive transactions ---------- */
 
-extern char *quorum_copy_conninfo;
-
 extern char *member_conninfo_with(const NodeSqlAddress *sql, const char *options);
 extern char *member_conninfo(const NodeSqlAddress *sql);
 

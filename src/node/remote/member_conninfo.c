@@ -19,8 +19,6 @@
 #include "node/remote/member_conn.h"
 #include "node/remote/member_role.h"
 
-char	   *quorum_copy_conninfo = NULL;
-
 const char *
 node_ssl_setting(const char *name)
 {

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * lock_args.c
- *		Arguments of the lock functions, their errors, and their settings.
+ *		Arguments of the lock functions, and their errors.
  *
  * A bad argument is refused before any request is sent to the cluster: 22004
  * for NULL, 22023 otherwise.
@@ -26,36 +26,6 @@
 #include "rows/capture.h"
 
 #define MAX_WAIT_DAYS	366
-
-int			quorum_lock_max_hold_ms = 0;
-int			quorum_lock_delay_ms = 0;
-int			quorum_max_lease_time_s = 24 * 3600;
-
-void
-lock_define_session_settings(void)
-{
-	DefineCustomBoolVariable("quorum.cluster_advisory_locks",
-							 "Makes pg_advisory_lock() and related functions cluster-wide.",
-							 "If off, they apply only to the sessions of one server.",
-							 &quorum_cluster_advisory_locks, true,
-							 PGC_USERSET, 0, NULL, NULL, NULL);
-	DefineCustomIntVariable("quorum.lock_max_hold",
-							"Longest time that a lock acquired from now on is held; 0 means no limit.",
-							"After that the cluster revokes the lock, whatever its session is doing.",
-							&quorum_lock_max_hold_ms, 0, 0, INT_MAX,
-							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
-	DefineCustomIntVariable("quorum.lock_delay",
-							"How long a lock stays unavailable after its holder has lost it; 0: no delay.",
-							"Counts for locks acquired from now on that are taken away from their "
-							"holder, not for those that are released.",
-							&quorum_lock_delay_ms, 0, 0, INT_MAX,
-							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
-	DefineCustomIntVariable("quorum.max_lease_time",
-							"Upper limit for a lease's time to live and for quorum.lock_delay.",
-							"This is how long a failed holder can block a lock.",
-							&quorum_max_lease_time_s, 24 * 3600, 1, 30 * 24 * 3600,
-							PGC_SUSET, GUC_UNIT_S, NULL, NULL, NULL);
-}
 
 void
 lock_require_cluster(void)

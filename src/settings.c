@@ -1,0 +1,406 @@
+/*-------------------------------------------------------------------------
+ *
+ * settings.c
+ *		The list of the kernel's settings.
+ *
+ * A feature defines its own through Feature.define_settings.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <limits.h>
+#include <unistd.h>
+
+#include "commands/dbcommands.h"
+#include "libpq-fe.h"
+#include "miscadmin.h"
+#include "utils/guc.h"
+
+#include "lib/code_limit.h"
+#include "node/node.h"
+
+char	   *quorum_database = NULL;
+char	   *quorum_node_name = NULL;
+char	   *quorum_address = NULL;
+char	   *quorum_secret_file = NULL;
+int			quorum_ssl = QUORUM_SSL_OFF;
+char	   *quorum_ssl_cert_file = NULL;
+char	   *quorum_ssl_key_file = NULL;
+char	   *quorum_ssl_ca_file = NULL;
+int			quorum_heartbeat_interval_ms = 100;
+int			quorum_election_timeout_ms = 1000;
+int			quorum_max_log_size_mb = 4096;
+int			quorum_max_write_sets_mb = 1024;
+int			quorum_max_write_sets_per_role_mb = 512;
+int			quorum_commit_timeout_ms = 30000;
+int			quorum_idle_member_delay_ms = 25;
+bool		quorum_leader_lease = false;
+int			quorum_ddl_lock_timeout_ms = 60000;
+int			quorum_max_ddl_lock_timeout_ms = 600000;
+int			quorum_row_locks = QUORUM_ROW_LOCKS_CERTIFIED;
+int			quorum_mixed_transactions = QUORUM_MIXED_ERROR;
+int			quorum_replicate_ddl = QUORUM_DDL_ALL;
+int			quorum_max_parallel_apply_workers = 2;
+int			quorum_apply_ahead_size_kb = 2 * 1024;
+int			quorum_max_transaction_size_kb = 128 * 1024;
+bool		quorum_debug_apply_hold = false;
+char	   *quorum_debug_apply_fails = "";
+bool		quorum_debug_fail_decided = false;
+int			quorum_max_clock_offset_ms = 500;
+int			quorum_max_apply_delay_ms = 30000;
+char	   *quorum_copy_conninfo = NULL;
+int			quorum_copy_workers = 2;
+int			quorum_schema_check_interval_s = 60;
+static int	quorum_max_schema_log_size_kb = 256 * 1024;	/* read in SQL */
+static char *version_setting;
+
+static const struct config_enum_entry ssl_options[] = {
+	{"off", QUORUM_SSL_OFF, false},
+	{"require", QUORUM_SSL_REQUIRE, false},
+	{NULL, 0, false}
+};
+
+static const struct config_enum_entry mixed_values[] = {
+	{"error", QUORUM_MIXED_ERROR, false},
+	{"warn", QUORUM_MIXED_WARN, false},
+	{"allow", QUORUM_MIXED_ALLOW, false},
+	{NULL, 0, false}
+};
+
+static const struct config_enum_entry row_locks_values[] = {
+	{"certified", QUORUM_ROW_LOCKS_CERTIFIED, false},
+	{"cluster", QUORUM_ROW_LOCKS_CLUSTER, false},
+	{NULL, 0, false}
+};
+
+static const struct config_enum_entry ddl_values[] = {
+	{"off", QUORUM_DDL_OFF, false},
+	{"replicated", QUORUM_DDL_REPLICATED, false},
+	{"all", QUORUM_DDL_ALL, false},
+	{NULL, 0, false}
+};
+
+/* Boot value of quorum.node_name; kept for the life of the process. */
+static char host_name[NODE_NAME_LEN];
+
+static bool
+check_node_name(char **newval, void **extra, GucSource source)
+{
+	size_t		len = strlen(*newval);
+
+	if (len == 0 || len >= NODE_NAME_LEN)
+	{
+		GUC_check_errdetail("A node name has 1 to %d bytes.", NODE_NAME_LEN - 1);
+		return false;
+	}
+	for (const char *c = *newval; *c; c++)
+	{
+		if ((unsigned char) *c < 0x20 || *c == 0x7f)
+		{
+			GUC_check_errdetail("A node name must not contain control characters.");
+			return false;
+		}
+	}
+	return true;
+}
+
+static bool
+check_address(char **newval, void **extra, GucSource source)
+{
+	char		host[NODE_ADDRESS_LEN];
+	int			port;
+
+	if (!node_parse_address(*newval, host, sizeof(host), &port))
+	{
+		GUC_check_errdetail("An address has the form host:port, with a port from 1 to 65535.");
+		return false;
+	}
+	return true;
+}
+
+static bool
+check_heartbeat(int *newval, void **extra, GucSource source)
+{
+	/*
+	 * The worker checks this against the election timeout, when both are
+	 * known.
+	 */
+	return *newval > 0;
+}
+
+/*
+ * Check only when we can report an error. Values from files and roles may be
+ * read before the upper bound is, so they are clamped at use instead.
+ */
+static bool
+check_ddl_lock_timeout(int *value, void **extra, GucSource source)
+{
+	if (source < PGC_S_SESSION || *value <= quorum_max_ddl_lock_timeout_ms)
+		return true;
+	GUC_check_errdetail("It must not exceed quorum.max_ddl_lock_timeout (%d ms).", quorum_max_ddl_lock_timeout_ms);
+	return false;
+}
+
+static bool
+check_conninfo(char **newval, void **extra, GucSource source)
+{
+	char	   *error = NULL;
+	PQconninfoOption *options;
+
+	if (*newval == NULL || **newval == '\0')
+		return true;
+	if (strlen(*newval) > MAX_COPY_CONNINFO_LEN)
+	{
+		GUC_check_errdetail("It is too long.");
+		return false;
+	}
+	options = PQconninfoParse(*newval, &error);
+	if (options == NULL)
+	{
+		GUC_check_errdetail("%s", error ? error : "out of memory");
+		PQfreemem(error);
+		return false;
+	}
+	PQconninfoFree(options);
+	return true;
+}
+
+/* Who this member is, and how members reach one another. */
+static void
+define_member(void)
+{
+	/* PGC_POSTMASTER variables can be defined only during preloading. */
+	GucContext	at_start = process_shared_preload_libraries_in_progress ?
+		PGC_POSTMASTER : PGC_SIGHUP;
+
+	if (gethostname(host_name, sizeof(host_name) - 1) != 0 || host_name[0] == '\0')
+		strlcpy(host_name, "localhost", sizeof(host_name));
+
+	DefineCustomStringVariable("quorum.version",
+							   "Shows the version of the loaded library.",
+							   NULL, &version_setting, PGQ_VERSION,
+							   PGC_INTERNAL, GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, NULL, NULL, NULL);
+	DefineCustomStringVariable("quorum.database",
+							   "The database whose tables take part in the cluster.",
+							   NULL, &quorum_database, "postgres",
+							   at_start, 0, NULL, NULL, NULL);
+	DefineCustomStringVariable("quorum.node_name",
+							   "Unique name of this member.",
+							   NULL, &quorum_node_name, host_name,
+							   at_start, 0, check_node_name, NULL, NULL);
+	DefineCustomStringVariable("quorum.address",
+							   "host:port on which this member listens and is reached by the others.",
+							   NULL, &quorum_address, "127.0.0.1:7432",
+							   at_start, 0, check_address, NULL, NULL);
+	DefineCustomStringVariable("quorum.secret_file",
+							   "File containing the shared secret that authenticates members.",
+							   "At least 16 bytes, owned by the server's user, mode 0600. "
+							   "Empty: pg_quorum/secret in the data directory, which quorum.create_cluster makes.",
+							   &quorum_secret_file, "",
+							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, NULL, NULL, NULL);
+	DefineCustomEnumVariable("quorum.ssl",
+							 "Whether members talk to each other over TLS.",
+							 "The same on all members. Each shows a certificate and checks the others'.",
+							 &quorum_ssl, QUORUM_SSL_OFF, ssl_options,
+							 PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomStringVariable("quorum.ssl_cert_file",
+							   "File with this member's certificate.",
+							   "Empty: that of ssl_cert_file.",
+							   &quorum_ssl_cert_file, "",
+							   PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomStringVariable("quorum.ssl_key_file",
+							   "File with the key of this member's certificate.",
+							   "Empty: that of ssl_key_file.",
+							   &quorum_ssl_key_file, "",
+							   PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomStringVariable("quorum.ssl_ca_file",
+							   "File with the certificates of the authority that signs members' certificates.",
+							   "Empty: that of ssl_ca_file.",
+							   &quorum_ssl_ca_file, "",
+							   PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomStringVariable("quorum.copy_conninfo",
+							   "Connection parameters for the SQL port of the source member.",
+							   "They override the parameters that members announce: "
+							   "user, passfile, sslmode, sslrootcert, host, port ...",
+							   &quorum_copy_conninfo, "",
+							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_conninfo, NULL, NULL);
+}
+
+/* Times, from the shortest to the longest. node/timeouts.h has those that follow from them. */
+static void
+define_times(void)
+{
+	DefineCustomIntVariable("quorum.idle_member_delay",
+							"How long entries are collected, under load, for a member without clients.",
+							"0 sends and applies each entry at once.",
+							&quorum_idle_member_delay_ms, 25, 0, 1000,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.heartbeat_interval",
+							"Time between two heartbeats of the leader.",
+							NULL, &quorum_heartbeat_interval_ms, 100, 5, 60000,
+							PGC_SIGHUP, GUC_UNIT_MS, check_heartbeat, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_clock_offset",
+							"A peer or a timestamp further ahead of this server's clock is refused.",
+							"A member whose clock is off by more from the majority's "
+							"does not lead.",
+							&quorum_max_clock_offset_ms,
+							500, 1, 24 * 60 * 60 * 1000,
+							PGC_SIGHUP, GUC_UNIT_MS,
+							NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.election_timeout",
+							"Time without a leader after which an election begins.",
+							"Chosen at random for each election from [T, 2T). "
+							"At least three heartbeat intervals are used.",
+							&quorum_election_timeout_ms, 1000, 20, 600000,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_evaluation_time",
+							"Maximum time that users' functions may hold up a worker that serves all roles; 0 means no limit.",
+							"Counts for each entry of the log, and for each row that is merged.",
+							&quorum_max_evaluation_time_ms, quorum_max_evaluation_time_ms, 0, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.commit_timeout",
+							"Maximum time COMMIT waits for the cluster's verdict; 0 means no limit.",
+							NULL, &quorum_commit_timeout_ms, 30000, 0, INT_MAX,
+							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_apply_delay",
+							"How long a transaction that only reads may hold up an entry of the log that needs its table.",
+							"Less while a session of this server waits for the entry.",
+							&quorum_max_apply_delay_ms, 30000, 0, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.schema_check_interval",
+							"Time between two comparisons of the members' schemas.",
+							"The leader's value counts. Comparisons that take long are made less often; 0 turns them off.",
+							&quorum_schema_check_interval_s, 60, 0, INT_MAX / 1000,
+							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.ddl_lock_timeout",
+							"How long a schema statement may keep writers of its tables waiting on the other servers.",
+							"After that they proceed, and the statement is refused if they commit first. 0: never keep them waiting.",
+							&quorum_ddl_lock_timeout_ms, 60000, 0, INT_MAX,
+							PGC_USERSET, GUC_UNIT_MS, check_ddl_lock_timeout, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_ddl_lock_timeout",
+							"Upper bound of quorum.ddl_lock_timeout.",
+							NULL, &quorum_max_ddl_lock_timeout_ms, 600000, 0, INT_MAX,
+							PGC_SUSET, GUC_UNIT_MS, NULL, NULL, NULL);
+}
+
+/* Limits on memory, disk and workers. */
+static void
+define_sizes(void)
+{
+	DefineCustomIntVariable("quorum.apply_ahead_size",
+							"Size of a write set or altered table from which other members apply a transaction before it is decided.",
+							"Its COMMIT takes longer, and delays no other one. -1: never.",
+							&quorum_apply_ahead_size_kb, 2 * 1024, -1, MAX_KILOBYTES,
+							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_transaction_size",
+							"Largest write set of one transaction.",
+							NULL, &quorum_max_transaction_size_kb,
+							128 * 1024, 64, 1000 * 1024,
+							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_write_sets_per_role",
+							"The same for the transactions of one role.",
+							NULL, &quorum_max_write_sets_per_role_mb, 512, 1, INT_MAX / 2,
+							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_write_sets",
+							"Maximum memory for write sets of transactions that are being committed at the same time.",
+							NULL, &quorum_max_write_sets_mb, 1024, 1, INT_MAX / 2,
+							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_log_size",
+							"Log kept for members that lag.",
+							NULL, &quorum_max_log_size_mb, 4096, 16, INT_MAX / 2,
+							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_schema_log_size",
+							"Size of the schema statements that are kept for members that fall behind the log.",
+							"A member that has missed more has to be replaced.",
+							&quorum_max_schema_log_size_kb, 256 * 1024, 1, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_KB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_parallel_apply_workers",
+							"Workers that help the apply worker with a backlog of bulk changes.",
+							"They are taken from max_worker_processes while they are needed.",
+							&quorum_max_parallel_apply_workers, 2, 0, MAX_PARALLEL_APPLY_WORKERS,
+							PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.copy_workers",
+							"Tables that are copied at a time when this server joins.",
+							NULL, &quorum_copy_workers, 2, 0, 16,
+							PGC_SIGHUP, 0, NULL, NULL, NULL);
+}
+
+/* What statements do. */
+static void
+define_behavior(void)
+{
+	DefineCustomEnumVariable("quorum.replicate_ddl",
+							 "Sets which schema statements are replicated.",
+							 "off: only quorum.execute_ddl; replicated: those on replicated tables; all: every one.",
+							 &quorum_replicate_ddl, QUORUM_DDL_ALL, ddl_values,
+							 PGC_SUSET, 0, NULL, NULL, NULL);
+	DefineCustomEnumVariable("quorum.mixed_transactions",
+							 "Transactions that change replicated and ordinary permanent tables.",
+							 "Only the replicated half of such a transaction is guaranteed to survive a crash.",
+							 &quorum_mixed_transactions, QUORUM_MIXED_ERROR, mixed_values,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomEnumVariable("quorum.row_locks",
+							 "Sets which sessions wait for row locks.",
+							 "certified: sessions of this server; the others' transactions conflict at COMMIT. cluster: sessions of all members.",
+							 &quorum_row_locks, QUORUM_ROW_LOCKS_CERTIFIED, row_locks_values,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomBoolVariable("quorum.leader_lease",
+							 "Strong reads on the leader without a round trip.",
+							 "Assumes that the members' monotonic clocks run at about the same rate.",
+							 &quorum_leader_lease, false,
+							 PGC_SIGHUP, 0, NULL, NULL, NULL);
+}
+
+/* For tests. */
+static void
+define_debugging(void)
+{
+	DefineCustomBoolVariable("quorum.debug_apply_hold",
+							 "For tests: the apply worker of this server applies nothing.",
+							 NULL, &quorum_debug_apply_hold, false,
+							 PGC_SIGHUP,
+							 GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE,
+							 NULL, NULL, NULL);
+	DefineCustomStringVariable("quorum.debug_apply_fails",
+							   "For tests: this server cannot apply changes of rows of the table with this name.",
+							   NULL, &quorum_debug_apply_fails, "",
+							   PGC_SIGHUP,
+							   GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE,
+							   NULL, NULL, NULL);
+	DefineCustomBoolVariable("quorum.debug_fail_decided",
+							 "For tests: transactions fail here after the cluster has committed them.",
+							 NULL, &quorum_debug_fail_decided, false,
+							 PGC_SUSET,
+							 GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE,
+							 NULL, NULL, NULL);
+}
+
+void
+settings_define(void)
+{
+	define_member();
+	define_times();
+	define_sizes();
+	define_behavior();
+	define_debugging();
+}
+
+bool
+session_in_quorum_database(void)
+{
+	static Oid	known = InvalidOid; /* a process never changes its database */
+	static bool answer = false;
+
+	if (MyDatabaseId != known)
+	{
+		char	   *name;
+
+		if (!OidIsValid(MyDatabaseId))
+			return false;
+		name = get_database_name(MyDatabaseId);
+		answer = name != NULL && strcmp(name, quorum_database) == 0;
+		known = MyDatabaseId;
+	}
+	return answer;
+}

@@ -1,0 +1,85 @@
+/*-------------------------------------------------------------------------
+ *
+ * settings.h
+ *		The kernel's settings (settings.c).
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_SETTINGS_H
+#define PGQ_SETTINGS_H
+
+#include "postgres.h"
+
+extern char *quorum_database;
+extern char *quorum_node_name;
+extern char *quorum_address;
+extern char *quorum_secret_file;
+
+typedef enum QuorumSsl
+{
+	QUORUM_SSL_OFF,
+	QUORUM_SSL_REQUIRE
+} QuorumSsl;
+
+extern int	quorum_ssl;			/* QuorumSsl */
+extern char *quorum_ssl_cert_file;
+extern char *quorum_ssl_key_file;
+extern char *quorum_ssl_ca_file;
+extern int	quorum_heartbeat_interval_ms;
+extern int	quorum_election_timeout_ms;
+extern int	quorum_max_log_size_mb;
+extern int	quorum_max_write_sets_mb;
+extern int	quorum_max_write_sets_per_role_mb;
+extern int	quorum_commit_timeout_ms;
+extern int	quorum_idle_member_delay_ms;
+extern bool quorum_leader_lease;
+
+typedef enum QuorumMixed
+{
+	QUORUM_MIXED_ERROR,
+	QUORUM_MIXED_WARN,
+	QUORUM_MIXED_ALLOW
+} QuorumMixed;
+
+typedef enum QuorumDdl
+{
+	QUORUM_DDL_OFF,
+	QUORUM_DDL_REPLICATED,
+	QUORUM_DDL_ALL
+} QuorumDdl;
+
+typedef enum QuorumRowLocks
+{
+	QUORUM_ROW_LOCKS_CERTIFIED,
+	QUORUM_ROW_LOCKS_CLUSTER
+} QuorumRowLocks;
+
+extern int	quorum_row_locks;
+extern int	quorum_mixed_transactions;
+extern int	quorum_replicate_ddl;
+extern int	quorum_apply_ahead_size_kb;
+extern int	quorum_max_parallel_apply_workers;
+
+#define MAX_PARALLEL_APPLY_WORKERS 16
+
+extern int	quorum_max_transaction_size_kb;
+extern bool quorum_debug_apply_hold;
+extern char *quorum_debug_apply_fails;
+extern bool quorum_debug_fail_decided;
+extern int	quorum_ddl_lock_timeout_ms;
+extern int	quorum_max_ddl_lock_timeout_ms;
+/* quorum.max_clock_offset, milliseconds */
+extern int	quorum_max_clock_offset_ms;
+extern int	quorum_max_apply_delay_ms;
+extern char *quorum_copy_conninfo;
+extern int	quorum_copy_workers;
+extern int	quorum_schema_check_interval_s;
+
+#define MAX_COPY_CONNINFO_LEN 2048
+
+extern void settings_define(void);
+
+/* True in the database that quorum.database names (cached). */
+extern bool session_in_quorum_database(void);
+
+#endif							/* PGQ_SETTINGS_H */
