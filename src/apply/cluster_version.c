@@ -17,6 +17,7 @@
 #include "postgres.h"
 
 #include "fmgr.h"
+#include "node/timeouts.h"
 #include "utils/builtins.h"
 
 #include "apply/apply_worker.h"
@@ -24,11 +25,6 @@
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "rows/tables.h"
-
-#define CATALOG_POLL_MS		200
-
-/* Longer than it takes a member to notice a change of its catalog, and to report it. */
-#define AGREEMENT_US		INT64CONST(2000000)
 
 PG_FUNCTION_INFO_V1(quorum_version_raised);
 

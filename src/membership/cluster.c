@@ -15,6 +15,7 @@
 #include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "node/timeouts.h"
 #include "replication/origin.h"
 #include "utils/builtins.h"
 #include "utils/uuid.h"
@@ -29,8 +30,6 @@
 #include "node/session.h"
 #include "node/shared_state.h"
 
-#define CLUSTER_REQUEST_TIMEOUT_MS	60000
-#define FORCE_PATIENCE_US	INT64CONST(2000000)
 #define REGISTERS_PATIENCE_US	INT64CONST(20000000)
 #define REGISTERS_MIN_ATTEMPTS	4	/* one step can outlast that patience */
 #define REGISTERS_STEP_MS		600000
@@ -410,7 +409,7 @@ static void
 require_no_quorum(void)
 {
 	int64		until_us = node_monotonic_us() +
-		Max(FORCE_PATIENCE_US, 4 * (int64) quorum_election_timeout_ms * 1000);
+		Max(FORCE_PATIENCE_US, NO_QUORUM_TIMEOUTS * (int64) quorum_election_timeout_ms * 1000);
 
 	while (node_monotonic_us() < until_us)
 	{

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "miscadmin.h"
+#include "node/timeouts.h"
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
@@ -24,9 +25,6 @@
 #include "lib/background_job.h"
 #include "lib/format.h"
 #include "node/readindex.h"
-
-/* After this many election timeouts, loss of quorum is not just an election. */
-#define NO_QUORUM_TIMEOUTS	4
 
 #define NODE_TRANCHE "pg_quorum_node"
 

@@ -8,14 +8,12 @@
 #include "postgres.h"
 
 #include "access/xlog.h"
+#include "node/timeouts.h"
 
 #include "node/shared_state.h"
 
 #define ADMIT_PATIENCE_US	(2 * USECS_PER_SEC)
 #define POLL_MS				5
-
-/* How many election timeouts reads wait for a leader to commit the end of the log. */
-#define DOUBT_TIMEOUTS		4
 
 static NodeMembership
 membership(void)

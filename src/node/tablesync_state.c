@@ -34,6 +34,7 @@
 #include <unistd.h>
 
 #include "miscadmin.h"
+#include "node/timeouts.h"
 #include "storage/fd.h"
 
 #include "lib/small_file.h"
@@ -42,7 +43,6 @@
 
 #define TABLESYNC_FILE			"tablesync"
 #define TABLESYNC_MAGIC			"PGQTSYNC"
-#define TABLESYNC_REQUEST_MS	60000
 
 typedef struct TablesyncFile
 {
@@ -227,7 +227,7 @@ static void
 tablesync_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer)
 {
 	int			sqlstate;
-	NodeVerdict verdict = node_request(kind, data, len, TABLESYNC_REQUEST_MS, answer, &sqlstate);
+	NodeVerdict verdict = node_request(kind, data, len, CLUSTER_REQUEST_TIMEOUT_MS, answer, &sqlstate);
 
 	if (verdict == NODE_UNAVAILABLE || verdict == NODE_UNKNOWN)
 		ereport(ERROR,

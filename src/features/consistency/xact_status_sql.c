@@ -18,6 +18,7 @@
 
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "node/timeouts.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -28,7 +29,6 @@
 #include "node/session.h"
 #include "log/rlog.h"
 
-#define PATIENCE_US		INT64CONST(30000000)
 #define LOOKUP_TIMEOUT_MS 10000
 
 PG_FUNCTION_INFO_V1(quorum_log_xact_ids);
@@ -240,7 +240,7 @@ check_may_decide(const char *id, const char *role)
 static NodeXactStatus
 decide_xact_status(const char *id, RaftXactId xact_id, bool may_abort)
 {
-	int64		deadline_us = node_monotonic_us() + PATIENCE_US;
+	int64		deadline_us = node_monotonic_us() + XACT_STATUS_PATIENCE_US;
 	char		role[NAMEDATALEN] = "";
 	NodeXactStatus xact_status = find_xact_status(xact_id, false, may_abort, role);
 

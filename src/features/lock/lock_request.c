@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "node/timeouts.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
 #include "utils/wait_event.h"
@@ -222,8 +223,7 @@ typedef struct Wait
 static void
 begin_wait(Wait *wait, NodeSlot *slot, int64 wait_us)
 {
-	int64		election_us = (int64) Max(quorum_election_timeout_ms,
-										  3 * quorum_heartbeat_interval_ms) * 1000;
+	int64		election_us = election_timeout_us();
 
 	wait->slot = slot;
 	wait->begun_us = node_monotonic_us();

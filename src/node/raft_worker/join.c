@@ -30,6 +30,7 @@
 
 #include "common/file_perm.h"
 #include "miscadmin.h"
+#include "node/timeouts.h"
 #include "postmaster/postmaster.h"
 #include "storage/fd.h"
 
@@ -37,9 +38,7 @@
 #include "node/raft_worker/worker.h"
 
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
-#define REQUEST_TIMEOUT_MS	15000
 #define RETRY_US			INT64CONST(200000)
-#define PATIENCE_US			INT64CONST(50000000)
 
 typedef struct JoinOp
 {
@@ -338,7 +337,7 @@ join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size
 	memcpy(&op->ticket, data + 1, sizeof(op->ticket));
 	memcpy(op->seed, data + head, address_len);
 	strlcpy(op->address, op->seed, sizeof(op->address));
-	op->deadline_us = w->now_us + PATIENCE_US;
+	op->deadline_us = w->now_us + ADMIN_PATIENCE_US;
 	op->was_member = w->state == WORKER_HALTED;
 	op->former_id = op->was_member && former_member_read(&former) ? former.id : 0;
 	memcpy(op->former_cluster, w->cluster_id, sizeof(op->former_cluster));
@@ -403,7 +402,7 @@ join_ask(Worker *w, JoinOp *op)
 	op->answered = false;
 	len = wire_encode(WIRE_JOIN, &join, fields);
 	op->waiting = tp_request(w->tp, op->address, WIRE_JOIN, fields, len,
-							 REQUEST_TIMEOUT_MS, on_join_reply, w);
+							 JOIN_REQUEST_TIMEOUT_MS, on_join_reply, w);
 	if (!op->waiting)
 	{
 		op->answered = true;

@@ -18,15 +18,14 @@
 
 #include "common/file_perm.h"
 #include "miscadmin.h"
+#include "node/timeouts.h"
 #include "postmaster/postmaster.h"
 #include "storage/fd.h"
 
 #include "node/raft_worker/worker.h"
 
-#define ADMIN_PATIENCE_US	INT64CONST(50000000)
 #define ADMIN_TRY_AGAIN		(-1)
 #define ANNOUNCE_US			INT64CONST(1000000)
-#define REPLACE_SILENCE_US	(3 * WORKER_PING_US)
 #define PROMOTE_MAX_LAG		1000	/* entries not yet in the learner's tables */
 
 /* ---------- answers ---------- */

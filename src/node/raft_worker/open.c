@@ -21,6 +21,7 @@
 
 #include "common/file_perm.h"
 #include "miscadmin.h"
+#include "node/timeouts.h"
 
 #include "compat.h"
 #include "node/raft_worker/worker.h"
@@ -35,7 +36,7 @@ core_config(RaftConfig *config)
 	raft_config_default(config);
 	config->heartbeat_interval_us = (int64) quorum_heartbeat_interval_ms * 1000;
 	config->election_timeout_us =
-		(int64) Max(quorum_election_timeout_ms, 3 * quorum_heartbeat_interval_ms) * 1000;
+		election_timeout_us();
 	config->lease_reads = quorum_leader_lease;
 }
 
@@ -413,7 +414,7 @@ worker_open(Worker *w)
 	for (int i = 0; i < raft_conf(w->raft)->nmembers; i++)
 		if (raft_conf(w->raft)->members[i].voter && raft_conf(w->raft)->members[i].id != w->id)
 			w->nonvoting_until_us = w->now_us +
-				(int64) Max(quorum_election_timeout_ms, 3 * quorum_heartbeat_interval_ms) * 1000;
+				election_timeout_us();
 	w->conf_dirty = true;
 	w->health = RLOG_OK;
 	w->announce_us = 0;

@@ -12,6 +12,7 @@
 
 #include "common/file_perm.h"
 #include "miscadmin.h"
+#include "node/timeouts.h"
 #include "postmaster/postmaster.h"
 #include "storage/fd.h"
 
@@ -19,8 +20,6 @@
 
 #define COPY_MAX_BYTES	(Size) 16384	/* larger messages are sent without a
 										 * copy */
-#define STOPPED_YIELDS	5		/* election timeouts that a stopped member
-								 * defers its campaign */
 
 PeerInfo *
 peer_find(Worker *w, uint32 id)

@@ -24,13 +24,13 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "node/timeouts.h"
 
 #include "compat.h"
 #include "node/raft_worker/worker.h"
 
 #define RETRY_US		INT64CONST(5000)
 #define APPLY_LAG_MAX	(NODE_COMMIT_ORDER_RING / 2)
-#define PARKED_REFRESH_US	INT64CONST(3000000)
 #define FORWARD_COPY_MAX	(64 * 1024)
 #define FORWARD_FIELDS		128 /* bytes of an encoded WireForward, at most */
 
@@ -555,8 +555,7 @@ propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len)
 static void
 resend_stale(Worker *w)
 {
-	int64		patience_us = 2 * (int64) Max(quorum_election_timeout_ms,
-											  3 * quorum_heartbeat_interval_ms) * 1000;
+	int64		patience_us = 2 * election_timeout_us();
 
 	while (!dlist_is_empty(&w->sent))
 	{

@@ -22,6 +22,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "node/timeouts.h"
 
 #include "node/session.h"
 #include "node/raft_worker/worker.h"
@@ -113,7 +114,7 @@ retry_batch(Worker *w)
 static int64
 patience_us(void)
 {
-	return (int64) Max(quorum_election_timeout_ms, 3 * quorum_heartbeat_interval_ms) * 2000;
+	return 2 * election_timeout_us();
 }
 
 /* When data of bounded age are to be refreshed next; 0: no session wants any. */

@@ -28,6 +28,7 @@
 
 #include "node/clock/clock.h"
 #include "lib/ilist.h"
+#include "node/timeouts.h"
 #include "log/rlog.h"
 #include "lib/message.h"
 #include "transport/transport.h"
@@ -38,7 +39,6 @@
 #define WORKER_REMOVED_NAME		"removed"
 #define WORKER_REMOVED_FILE		NODE_DIRECTORY "/" WORKER_REMOVED_NAME
 #define WORKER_PENDING_BUCKETS	1024
-#define WORKER_PING_US			INT64CONST(1000000)
 #define WORKER_FEED_ENTRIES		65536	/* read again at start */
 #define WORKER_REMOTE_MAX_BYTES	(Size) (256 * 1024 * 1024)
 

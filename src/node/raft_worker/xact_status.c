@@ -31,12 +31,11 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "node/timeouts.h"
 
 #include "node/raft_worker/worker.h"
 
-#define PATIENCE_US		INT64CONST(30000000)
 #define ASK_AGAIN_US	INT64CONST(30000)
-#define ORIGIN_WAIT_US	INT64CONST(2000000)
 #define MAX_MARKERS		100000	/* any session can create markers; beyond
 								 * this, answer "unknown" */
 
@@ -241,7 +240,7 @@ xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXact
 	op->slot_xact_id = slot_xact_id;
 	op->xact_id = xact_id;
 	op->id = ++w->next_op;
-	op->deadline_us = w->now_us + PATIENCE_US;
+	op->deadline_us = w->now_us + XACT_STATUS_PATIENCE_US;
 	dlist_push_tail(&w->xact_status, &op->link);
 }
 

@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "node/timeouts.h"
 
 #include "features/lock/worker/worker_lock.h"
 
@@ -22,8 +23,6 @@
 #define BROADCAST_US	INT64CONST(100000)
 #define BROADCAST_LEASES_US INT64CONST(1000000)
 #define BROADCAST_MAX	(Size) (64 * 1024)
-#define STALE_US		INT64CONST(10000000)	/* drop requests not repeated
-												 * for this long */
 #define CONFIRM_US		INT64CONST(2000000)
 #define READ_IDS		UINT64CONST(0x8000000000000000) /* of our reads
 														 * (RaftRead.id) */
@@ -89,7 +88,7 @@ lock_lead_check(Worker *w)
 	lk_lead(locks.ls, w->now_us);
 	locks.broadcast_us = 0;
 	locks.broadcast_any = true; /* Supersede the previous leader's report. */
-	locks.stale_us = w->now_us + STALE_US;
+	locks.stale_us = w->now_us + PARKED_STALE_US;
 }
 
 /* ---------- granting ---------- */
@@ -184,12 +183,12 @@ drop_stale(Worker *w)
 
 	if (w->now_us < locks.stale_us)
 		return;
-	locks.stale_us = w->now_us + STALE_US / 10;
+	locks.stale_us = w->now_us + PARKED_STALE_US / 10;
 
 	/* our own are not sent again */
 	dlist_foreach(iter, &w->parked)
 		(void) lk_refresh(locks.ls, dlist_container(Pending, link, iter.cur)->xact_id, w->now_us);
-	while ((data = lk_take_stale(locks.ls, w->now_us - STALE_US, &xact_id)) != NULL)
+	while ((data = lk_take_stale(locks.ls, w->now_us - PARKED_STALE_US, &xact_id)) != NULL)
 		raft_buf_unref(data);
 }
 
