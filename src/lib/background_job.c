@@ -22,6 +22,7 @@
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/sleep.h"
 
 void
 jobworker_describe(BackgroundWorker *worker, const char *name, const char *function, int restart_s)
@@ -95,9 +96,7 @@ jobworker_reload_config(void)
 void
 jobworker_wait(long timeout_ms)
 {
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms, PG_WAIT_EXTENSION);
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
+	node_pause(timeout_ms);
 	(void) jobworker_reload_config();
 }
 

@@ -41,6 +41,7 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
+#include "lib/sleep.h"
 #include "membership/tablesync.h"
 #include "membership/tablesync_internal.h"
 #include "lib/background_job.h"
@@ -432,9 +433,7 @@ tablesync_copy_stop(void)
 		TerminateBackgroundWorker(handles[i]);
 	while (running_workers() > 0)
 	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 10L,
-						 PG_WAIT_EXTENSION);
-		ResetLatch(MyLatch);
+		(void) node_sleep_until(node_monotonic_us() + 10000, QUORUM_WAIT_OTHER);
 	}
 	for (int i = 0; i < nhandles; i++)
 		pfree(handles[i]);
@@ -491,9 +490,7 @@ tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot)
 
 	while (running_workers() > 0)
 	{
-		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_SOCKET_READABLE | WL_EXIT_ON_PM_DEATH,
-								 PQsocket(holder), WATCH_MS, PG_WAIT_EXTENSION);
-		ResetLatch(MyLatch);
+		(void) node_sleep_on_socket(PQsocket(holder), WL_SOCKET_READABLE, WATCH_MS, PG_WAIT_EXTENSION);
 		CHECK_FOR_INTERRUPTS();
 		if (!member_is_connected(holder))
 			member_remote_error(holder, NULL, "the connection to the source member was lost");

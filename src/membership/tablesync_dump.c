@@ -21,6 +21,7 @@
 #include "storage/latch.h"
 #include "utils/wait_event.h"
 
+#include "lib/sleep.h"
 #include "membership/tablesync_internal.h"
 #include "node/remote/remote.h"
 
@@ -116,9 +117,7 @@ read_all(FILE *stream, const char *conninfo)
 
 		if (errno != EAGAIN && errno != EINTR)
 			ereport(ERROR, (errcode_for_file_access(), errmsg("could not read from pg_dump: %m")));
-		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-								 fd, DUMP_PROBE_MS, PG_WAIT_EXTENSION);
-		ResetLatch(MyLatch);
+		(void) node_sleep_on_socket(fd, WL_SOCKET_READABLE, DUMP_PROBE_MS, PG_WAIT_EXTENSION);
 		CHECK_FOR_INTERRUPTS();
 		if (node_monotonic_us() - probed_us < DUMP_PROBE_MS * INT64CONST(1000))
 			continue;

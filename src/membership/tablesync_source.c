@@ -178,8 +178,7 @@ tablesync_source_begin(TablesyncSource *source, uint64 least)
 					 errmsg("member \"%s\" is at entry " UINT64_FORMAT ", but entry " UINT64_FORMAT " or above is needed",
 							source->sql.name, source->point.index, least)));
 		(void) member_query(source->conn, "ROLLBACK");
-		pg_usleep(20000);
-		CHECK_FOR_INTERRUPTS();
+		node_pause(20);
 	}
 }
 

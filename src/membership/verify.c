@@ -765,8 +765,7 @@ verify_compare(List *subjects, bool repair_result)
 		now = next;
 		if (busy && now != NIL)
 		{
-			(void) WaitLatch(MyLatch, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, BUSY_PAUSE_MS, PG_WAIT_EXTENSION);
-			CHECK_FOR_INTERRUPTS();
+			node_pause(BUSY_PAUSE_MS);
 		}
 	}
 }
@@ -879,8 +878,7 @@ wait_for_member(uint32 node, const char *name, uint64 index)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("member \"%s\" cannot be reached", name),
 					 errdetail("It repairs the table when it comes to entry " UINT64_FORMAT " of the log.", index)));
-		(void) WaitLatch(MyLatch, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, BUSY_PAUSE_MS, PG_WAIT_EXTENSION);
-		CHECK_FOR_INTERRUPTS();
+		node_pause(BUSY_PAUSE_MS);
 	}
 }
 

@@ -233,7 +233,7 @@ conflict_forbid_cancel(void)
 	pg_atomic_write_u32(&slot->in_statement, 0);
 	pg_memory_barrier();
 	while (pg_atomic_read_u32(&slot->signalling) != 0)
-		pg_usleep(10);
+		node_nap(10);
 	if (QueryCancelPending && conflict_cancelled_us())
 		QueryCancelPending = false;
 }

@@ -357,7 +357,7 @@ node_commit_order_abandon(void)
 		if (slot->state != SLOT_TAKING)
 			break;
 		SpinLockRelease(&slot->mutex);
-		pg_usleep(100);			/* the worker is copying our payload */
+		node_nap(100);			/* the worker is copying our payload */
 	}
 	if (slot->state == SLOT_DECIDED)
 		index = slot->answer.index;

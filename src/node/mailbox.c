@@ -380,7 +380,7 @@ node_send_off(RaftXactId xact_id, const NodePart *parts, int nparts, int64 patie
 			break;
 		if (node_monotonic_us() > deadline_us)
 			break;
-		pg_usleep(200);			/* the worker does not set our latch on taking
+		node_nap(200);			/* the worker does not set our latch on taking
 								 * it */
 	}
 	/* If it was taken the worker keeps proposing it; otherwise withdraw it. */

@@ -61,6 +61,7 @@
 #include "postgres.h"
 
 #include "access/transam.h"
+#include "lib/sleep.h"
 #include "port/atomics.h"
 #include "storage/latch.h"
 #include "storage/s_lock.h"
@@ -281,10 +282,6 @@ extern bool node_send_off(RaftXactId xact_id, const NodePart *parts, int nparts,
  */
 extern bool node_wait_applied(uint64 index, int64 deadline_us);
 
-/* Sleep for ms or until the latch is set. Processes interrupts. */
-extern void node_pause(long ms);
-
-
 /* ---------- linearizable reads (readindex.c) ---------- */
 
 /*
@@ -465,9 +462,6 @@ extern char *node_log_dir(void);
 
 /* Wake the apply worker. */
 extern void node_wake_apply(void);
-
-/* SetLatch() by process number. 0: no process. */
-extern void node_wake_proc(uint32 procno_plus_one);
 
 /* The apply worker's pid; 0 if it has never started. */
 extern int	node_apply_pid(void);

@@ -21,6 +21,6 @@
 #include "node/starting.h"
 #include "node/stats.h"
 #include "node/version.h"
-#include "node/wait_events.h"
+#include "lib/wait_events.h"
 
 #endif							/* PGQ_SESSION_H */

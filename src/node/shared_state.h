@@ -30,7 +30,6 @@
 
 #include "node/node.h"
 
-#include "storage/condition_variable.h"
 #include "storage/lwlock.h"
 #include "utils/dsa.h"
 
@@ -38,7 +37,7 @@
 #include "node/report.h"
 #include "node/starting.h"
 #include "node/version.h"
-#include "node/wait_events.h"
+#include "lib/wait_events.h"
 
 /*
  * For cheap invariants of a hand-over between processes; on in production builds. A violation
@@ -288,8 +287,6 @@ typedef struct NodeShared
 	char		sql_failure[REPORT_FAILURE_LEN];	/* written by the maintenance
 													 * worker */
 
-	ConditionVariable status_cv;	/* broadcast when status changed */
-
 	/* What is allocated in it is aligned no better than it is itself. */
 	_Alignas(MAXIMUM_ALIGNOF) char dsa_space[NODE_DSA_INITIAL];
 	NodeSlot	slots[FLEXIBLE_ARRAY_MEMBER];	/* MaxBackends of them */
@@ -321,9 +318,6 @@ extern void node_tablesync_mark_remove(void);
 
 /* shmem.c */
 extern dsa_area *node_dsa(void);
-
-/* sleep.c */
-extern bool node_sleep_until(int64 deadline_us, QuorumWait why);
 
 /* wait.c: call after advancing applied_index */
 extern void node_wake_waiters(uint64 applied);

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "miscadmin.h"
+#include "lib/sleep.h"
 #include "node/timeouts.h"
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
@@ -117,7 +118,6 @@ node_shmem_init(bool is_copy)
 	pg_atomic_init_u32(&node_shared->sql_role_set, 0);
 	node_shared->sql_key_is_stale = true;	/* there is none yet */
 	pg_atomic_init_u64(&node_shared->payload_bytes, 0);
-	ConditionVariableInit(&node_shared->status_cv);
 
 	/*
 	 * the initial state, until the worker sets it; on a standby the worker
@@ -483,7 +483,7 @@ node_snapshot_index(void)
 		if (spins < 100)
 			pg_spin_delay();
 		else
-			pg_usleep(20);
+			node_nap(20);
 	}
 }
 

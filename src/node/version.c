@@ -228,10 +228,7 @@ version_await_verdict(void)
 {
 	while (published_verdict() == VERSION_UNCHECKED)
 	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-						 VERDICT_POLL_MS, PG_WAIT_EXTENSION);
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		node_pause(VERDICT_POLL_MS);
 		if (ShutdownRequestPending)
 			proc_exit(1);
 	}

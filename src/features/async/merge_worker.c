@@ -179,7 +179,7 @@ run_step(int64 (*step) (const char *text, int64 argument), const char *text, int
 			node_apply_detail(edata->message);
 		FreeErrorData(edata);
 		if (!expected)
-			pg_usleep(RETRY_MS * 1000L);
+			node_nap(RETRY_MS * 1000L);
 	}
 	PG_END_TRY();
 	return result;

@@ -207,9 +207,7 @@ http_serve(void)
 			MemoryContextReset(context);
 			continue;
 		}
-		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_EXIT_ON_PM_DEATH, requests, -1,
-								 PG_WAIT_EXTENSION);
-		ResetLatch(MyLatch);
+		(void) node_sleep_on_socket(requests, WL_SOCKET_READABLE, -1, PG_WAIT_EXTENSION);
 	}
 }
 

@@ -45,6 +45,7 @@
 
 #include <time.h>
 
+#include "lib/sleep.h"
 #include "node/clock/clock_internal.h"
 #include "lib/small_file.h"
 #include "lib/unreadable.h"
@@ -281,10 +282,7 @@ clock_wait_ready(void)
 {
 	while (clock_usable() == CLOCK_NOT_READY)
 	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-						 10, PG_WAIT_EXTENSION);
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		node_pause(10);
 	}
 }
 

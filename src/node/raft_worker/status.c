@@ -218,7 +218,6 @@ status_publish(Worker *w)
 		status->nmembers = 0;
 	LWLockRelease(node_shared->status_lock);
 	pg_atomic_write_u32(&node_shared->peers_stopped, stopped);
-	ConditionVariableBroadcast(&node_shared->status_cv);
 }
 
 /* At startup, report a forced cluster for as long as it has one member. */

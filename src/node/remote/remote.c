@@ -30,6 +30,7 @@
 
 #include "compat.h"
 #include "lib/monotonic.h"
+#include "lib/sleep.h"
 #include "node/remote/remote.h"
 
 #define DEFAULT_TIMEOUT_S	10
@@ -374,9 +375,8 @@ remote_receive(Remote *remote, int64 deadline_us)
 			deadline_us = Min(deadline_us, begun_us + GRACE_US);
 		if ((unsent = PQflush(remote->pg)) < 0 || PQsocket(remote->pg) < 0)
 			return false;
-		events = WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH | WL_SOCKET_READABLE |
-								   (unsent ? WL_SOCKET_WRITEABLE : 0),
-								   PQsocket(remote->pg), ms_until(Min(deadline_us, probe_us)), PG_WAIT_EXTENSION);
+		events = node_sleep_on_socket(PQsocket(remote->pg), WL_SOCKET_READABLE | (unsent ? WL_SOCKET_WRITEABLE : 0),
+									  ms_until(Min(deadline_us, probe_us)), PG_WAIT_EXTENSION);
 		if (events & WL_LATCH_SET)
 			ResetLatch(MyLatch);
 

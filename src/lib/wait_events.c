@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 #include "compat.h"
-#include "node/wait_events.h"
+#include "lib/wait_events.h"
 
 const char *const quorum_wait_names[QUORUM_WAITS] = {
 	[QUORUM_WAIT_COMMIT] = "QuorumCommit",

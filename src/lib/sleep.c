@@ -12,7 +12,7 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
-#include "node/shared_state.h"
+#include "lib/sleep.h"
 
 void
 node_wake_proc(uint32 procno_plus_one)
@@ -21,7 +21,6 @@ node_wake_proc(uint32 procno_plus_one)
 		SetLatch(&ProcGlobal->allProcs[procno_plus_one - 1].procLatch);
 }
 
-/* Sleep until the latch is set; false: deadline_us (0: none) has passed. */
 bool
 node_sleep_until(int64 deadline_us, QuorumWait why)
 {
@@ -47,4 +46,20 @@ node_pause(long ms)
 {
 	(void) node_sleep_until(node_monotonic_us() + ms * INT64CONST(1000), QUORUM_WAIT_OTHER);
 	CHECK_FOR_INTERRUPTS();
+}
+
+int
+node_sleep_on_socket(pgsocket sock, int events, long ms, uint32 wait_event)
+{
+	int			occurred = WaitLatchOrSocket(MyLatch, events | WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (ms >= 0 ? WL_TIMEOUT : 0),
+											 sock, ms, wait_event);
+
+	ResetLatch(MyLatch);
+	return occurred;
+}
+
+void
+node_nap(long us)
+{
+	pg_usleep(us);
 }
