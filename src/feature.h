@@ -20,7 +20,10 @@
 #include "storage/lockdefs.h"
 #include "tcop/utility.h"
 
+#include "node/node.h"
+#include "node/report.h"
 #include "raft/raft.h"
+#include "rows/keys.h"
 
 struct EntryKind;
 struct Feature;

@@ -36,15 +36,26 @@
 #include "utils/resowner.h"
 #include "utils/syscache.h"
 
+#include "apply/apply_ahead.h"
 #include "apply/apply_worker.h"
 #include "apply/apply.h"
 #include "feature.h"
+#include "membership/log_secrets.h"
+#include "membership/repair.h"
+#include "membership/tablesync_guard.h"
+#include "membership/tablesync_stale.h"
+#include "node/apply_conflict.h"
+#include "node/remote/member_role.h"
+#include "node/starting.h"
+#include "node/stats.h"
 #include "pg/idle_client.h"
 #include "rows/capture.h"
 #include "pg/client_socket.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "rows/row_window.h"
+#include "rows/session.h"
 #include "rows/tables.h"
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "hooks.h"
@@ -52,7 +63,7 @@
 #include "lib/replace_calls.h"
 #include "lib/user_code.h"
 #include "membership/tablesync.h"
-#include "node/raft_worker/worker.h"
+#include "rows/writeset_build.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
@@ -68,20 +79,12 @@ static emit_log_hook_type prev_emit_log = NULL;
 
 /* ---------- shared memory ---------- */
 
-/* The initial shared state depends on the Raft worker's files. */
-static void
-node_startup(void)
-{
-	former_member_finish();
-	node_shmem_init(former_member_note_copy());
-}
-
 static const struct
 {
 	Size		(*size) (void);
 	void		(*init) (void);
 }			shared_parts[] = {
-	{node_shmem_size, node_startup},
+	{node_shmem_size, node_shmem_init},
 	{stats_shmem_size, stats_shmem_init},
 	{repair_shmem_size, repair_shmem_init},
 	{conflict_shmem_size, conflict_shmem_init},

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * apply.h
- *		The public header of src/apply: all that other folders may use. See
- *		README.md.
+ *		Applying rows and committing entries, in any process.
  *
  *-------------------------------------------------------------------------
  */
@@ -16,10 +15,6 @@
 #include "port/atomics.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply_ahead.h"
-#include "apply/apply_bulk.h"
-#include "node/apply_conflict.h"
-#include "rows/packed_value.h"
 #include "entry/entry.h"
 
 /* Zeroed at server start and crash restart. Written by the apply worker. */

@@ -52,9 +52,12 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "apply/apply_ahead.h"
 #include "apply/apply_worker.h"
 #include "apply/apply.h"
 #include "pg/copy_in.h"
+#include "node/apply_conflict.h"
+#include "node/stats.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "ddl/ddl.h"
@@ -62,7 +65,9 @@
 #include "lib/bytes.h"
 #include "pg/client_socket.h"
 #include "lib/subxact.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "rows/session.h"
+#include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
 PG_FUNCTION_INFO_V1(quorum_apply_ahead_receive);

@@ -13,7 +13,7 @@
 
 #include "storage/proc.h"
 
-#include "node/session.h"
+#include "node/node.h"
 
 /* ---------- apply_handover.c ---------- */
 

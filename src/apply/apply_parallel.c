@@ -22,6 +22,7 @@
  */
 #include "postgres.h"
 
+#include "apply/apply_ahead.h"
 #include "apply/apply_worker.h"
 #include "apply/apply.h"
 #include "rows/capture.h"

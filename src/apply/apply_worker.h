@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * apply_worker.h
- *		The public header of src/apply: all that other folders may use.
- *		See README.md.
+ *		The apply worker, and the processes that apply on its behalf.
  *
  *-------------------------------------------------------------------------
  */
@@ -15,7 +14,8 @@
 
 #include "entry/entry.h"
 #include "log/rlog.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/version.h"
 
 /* ---------- apply_ahead.c ---------- */
 

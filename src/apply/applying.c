@@ -19,7 +19,7 @@
 
 #include "apply/apply.h"
 #include "lib/process_frame.h"
-#include "node/session.h"
+#include "node/node.h"
 
 ApplyShared *apply_shared = NULL;
 bool		apply_rows_are_checked = false;

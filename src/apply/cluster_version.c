@@ -25,19 +25,9 @@
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "rows/tables.h"
+#include "rows/internal_entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_version_raised);
-
-/* The entry that has raised the version is at or below this index. */
-static void
-publish_cluster_version(uint32 version, uint64 index)
-{
-	if (version == published_cluster_version())
-		return;
-	pg_atomic_write_u64(&node_shared->versions.cluster_index, index);
-	pg_write_barrier();
-	pg_atomic_write_u32(&node_shared->versions.cluster, version);
-}
 
 /* Publish the versions of catalog and cluster, as the database has them. */
 VersionVerdict
@@ -51,7 +41,7 @@ cluster_version_read(void)
 	if (verdict == VERSION_FITS && published_catalog_version() >= PGQ_V1_1)
 		cluster = version_parse(internal_sql_get_result("SELECT coalesce((TABLE quorum._version), '1.0')"));
 	jobworker_commit_xact();
-	publish_cluster_version(cluster, node_applied_index());
+	version_publish_cluster(cluster, node_applied_index());
 	return verdict;
 }
 
@@ -86,7 +76,7 @@ long
 cluster_version_work(void)
 {
 	static int64 read_us = 0;
-	bool		is_stale = pg_atomic_read_u32(&node_shared->versions.cluster_is_stale) != 0;
+	bool		is_stale = version_cluster_is_stale();
 
 	/* Nothing can change before another library is loaded. */
 	if (!is_stale && published_cluster_version() == library_version())
@@ -95,7 +85,7 @@ cluster_version_work(void)
 	{
 		(void) cluster_version_read();
 		if (is_stale)
-			pg_atomic_write_u32(&node_shared->versions.cluster_is_stale, 0);
+			version_mark_cluster_stale(false);
 		read_us = node_monotonic_us() + CATALOG_POLL_MS * INT64CONST(1000);
 		raise_when_agreed();
 	}
@@ -113,7 +103,7 @@ quorum_version_raised(PG_FUNCTION_ARGS)
 	char	   *version = text_to_cstring(PG_GETARG_TEXT_PP(0));
 
 	logentry_require_applying("_version_raised");
-	publish_cluster_version(version_parse(version), node_known_commit_index());
+	version_publish_cluster(version_parse(version), node_known_commit_index());
 	tables_forget_caches();		/* layouts of asynchronous tables go by it */
 	ereport(LOG, (errmsg("pg_quorum: the cluster's version is now %s", version)));
 	PG_RETURN_VOID();

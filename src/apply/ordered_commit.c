@@ -30,9 +30,9 @@
 
 #include "apply/apply.h"
 #include "compat.h"
-#include "node/session.h"
 #include "rows/schema_log.h"
 #include "pg/walwriter.h"
+#include "node/node.h"
 
 static RepOriginId cached_origin = InvalidRepOriginId;
 static uint64 armed_index = 0;

@@ -43,11 +43,14 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_trial.h"
+#include "membership/repair.h"
+#include "node/apply_conflict.h"
 #include "pg/hidden_triggers.h"
 #include "pg/start_time.h"
 #include "rows/capture.h"
 #include "lib/unreadable.h"
 #include "membership/tablesync.h"
+#include "rows/internal_entry.h"
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);

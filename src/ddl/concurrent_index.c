@@ -67,13 +67,15 @@
 
 #include "compat.h"
 #include "lib/subxact.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/concurrent_index.h"
 #include "lib/background_job.h"
+#include "node/version.h"
 #include "rows/capture.h"
 #include "lib/internal_sql.h"
 #include "lib/user_text.h"
+#include "rows/internal_entry.h"
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_do_index_job);

@@ -32,7 +32,9 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "node/session.h"
+#include "membership/leave_cluster.h"
+#include "membership/tablesync_guard.h"
+#include "node/node.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"

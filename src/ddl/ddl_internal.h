@@ -87,13 +87,6 @@ extern bool ddl_bound_differs(const PartitionBoundSpec *bound);
 extern bool ddl_using_differs(Oid relid, Node *raw);
 extern bool ddl_cast_differs(Oid from, const TypeName *to);
 
-/* ---------- leave_cluster.c ---------- */
-
-/* DROP EXTENSION pg_quorum: before the statement, and after its dependency checks. */
-extern bool leave_drops_extension(const DropStmt *stmt);
-extern void leave_before_drop(const DropStmt *stmt);
-extern void leave_extension_dropped(Oid extension_id);
-
 /* ---------- refusals ---------- */
 
 /* A foreign key leads from an ordinary table to this replicated one. */

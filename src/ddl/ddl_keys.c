@@ -76,8 +76,9 @@
 #include "rows/tables.h"
 #include "compat.h"
 #include "lib/commit_queue.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "ddl/ddl_internal.h"
+#include "rows/writeset_build.h"
 
 /*
  * The same on all members; NULL: missing. What is named by its types is not

@@ -56,11 +56,14 @@
 #include "apply/apply.h"
 #include "rows/capture.h"
 #include "compat.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_lock_internal.h"
+#include "rows/internal_entry.h"
+#include "rows/session.h"
 #include "rows/tables.h"
 #include "entry/entry.h"
+#include "rows/writeset_put.h"
 
 #define LOCKED_POLL_MS	100
 

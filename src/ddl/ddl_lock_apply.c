@@ -43,9 +43,11 @@
 #include "utils/memutils.h"
 
 #include "apply/apply.h"
+#include "apply/apply_ahead.h"
 #include "compat.h"
 #include "lib/unreadable.h"
-#include "node/session.h"
+#include "node/apply_conflict.h"
+#include "node/node.h"
 #include "ddl/ddl_lock_internal.h"
 #include "pg/lock_queue.h"
 #include "rows/tables.h"

@@ -14,7 +14,7 @@
 #include "storage/condition_variable.h"
 #include "storage/spin.h"
 
-#include "node/session.h"
+#include "node/node.h"
 #include "ddl/ddl_lock.h"
 
 #define DDL_LOCKS_MAX		64

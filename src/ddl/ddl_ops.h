@@ -15,6 +15,8 @@
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 
+#include "ddl/concurrent_index.h"
+
 struct Utility;
 
 /* How a statement reaches the other members. Those after DDL_LOCAL need a member. */

@@ -25,6 +25,7 @@
 #include "ddl/ddl_internal.h"
 #include "entry/entry.h"
 #include "lib/backend_util.h"
+#include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_statement_settings);
 

@@ -38,6 +38,7 @@
 #include "rows/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
+#include "rows/writeset_build.h"
 
 /* Numbers of the tables that are sent at the commit, in TopTransactionContext. Savepoints leave them. */
 static List *copied_at_commit = NIL;

@@ -34,6 +34,7 @@
 #include "ddl/ddl_internal.h"
 #include "membership/tablesync.h"
 #include "ddl/schema_commands.h"
+#include "membership/tablesync_guard.h"
 #include "rows/tables.h"
 
 /* The table that an index, a sequence or a table itself belongs to. */

@@ -60,6 +60,7 @@
 #include "lib/subxact.h"
 #include "lib/unreadable.h"
 #include "pg/lock_group.h"
+#include "rows/log_command.h"
 #include "rows/tables.h"
 #include "rows/capture.h"
 #include "compat.h"
@@ -68,7 +69,9 @@
 #include "entry/entry.h"
 #include "lib/bytes.h"
 #include "membership/sql_probe.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "rows/writeset_build.h"
+#include "rows/writeset_put.h"
 
 PG_FUNCTION_INFO_V1(quorum_try_statements);
 

@@ -11,7 +11,8 @@
 
 #include "postgres.h"
 
-#include "node/session.h"
+#include "node/node.h"
+#include "node/remote/member_conn.h"
 
 /*
  * In PRE_COMMIT, with the sealed write set: ERROR with the first objection of a

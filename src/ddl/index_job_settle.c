@@ -44,7 +44,8 @@
 #include "ddl/ddl_internal.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "rows/internal_entry.h"
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_finish_index_jobs);

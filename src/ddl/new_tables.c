@@ -36,7 +36,7 @@
 #include "ddl/ddl.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
-#include "node/session.h"
+#include "node/node.h"
 
 static List *candidates = NIL;
 

@@ -25,7 +25,9 @@
 #include "apply/apply.h"
 #include "ddl/object_origin.h"
 #include "lib/internal_sql.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/starting.h"
+#include "node/version.h"
 
 /* Class and OID in turn. CREATE INDEX CONCURRENTLY outlasts its transaction, so these must, too. */
 static List *created = NIL;

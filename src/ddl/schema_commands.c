@@ -39,12 +39,15 @@
 
 #include "apply/apply.h"
 #include "compat.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/starting.h"
+#include "node/version.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
 #include "ddl/schema_commands.h"
+#include "rows/internal_entry.h"
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_database);

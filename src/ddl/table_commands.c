@@ -53,15 +53,18 @@
 #include "compat.h"
 #include "feature.h"
 #include "lib/backend_util.h"
-#include "node/session.h"
+#include "membership/cluster_query.h"
+#include "node/node.h"
 #include "rows/capture.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
 #include "ddl/ddl_lock.h"
 #include "membership/tablesync.h"
 #include "lib/internal_sql.h"
+#include "rows/log_command.h"
 #include "rows/tables.h"
 #include "rows/schema_log.h"
+#include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_table);
 PG_FUNCTION_INFO_V1(quorum_remove_table);

@@ -24,10 +24,11 @@
 
 #include "apply/apply.h"
 #include "feature.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
+#include "rows/log_command.h"
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture_truncate);

@@ -17,9 +17,11 @@
 #include "ddl/ddl_internal.h"
 #include "feature.h"
 #include "membership/tablesync.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/starting.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
+#include "rows/writeset_build.h"
 
 /* The part of ddl_depth that counts users' statements rather than our own. */
 static int	user_ddl_depth = 0;

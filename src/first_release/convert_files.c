@@ -28,7 +28,7 @@
 #include "utils/builtins.h"
 
 #include "first_release/first_release.h"
-#include "node/session.h"
+#include "node/node.h"
 
 PG_FUNCTION_INFO_V1(first_release_stage_files);
 PG_FUNCTION_INFO_V1(first_release_install_files);

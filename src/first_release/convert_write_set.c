@@ -25,6 +25,7 @@
 
 #include "rows/capture.h"
 #include "first_release/first_release.h"
+#include "rows/writeset_put.h"
 
 /* In hexadecimal, it has to fit into a statement and into an entry. */
 #define MAX_WRITE_SET_BYTES		((Size) 256 * 1024 * 1024)

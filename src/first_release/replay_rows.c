@@ -26,6 +26,7 @@
 #include "compat.h"
 #include "first_release/first_release.h"
 #include "lib/internal_sql.h"
+#include "rows/internal_entry.h"
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(first_release_replay_rows);

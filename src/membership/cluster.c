@@ -15,6 +15,8 @@
 #include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "node/mailbox.h"
+#include "node/status.h"
 #include "node/timeouts.h"
 #include "replication/origin.h"
 #include "utils/builtins.h"
@@ -27,8 +29,9 @@
 #include "lib/format.h"
 #include "lib/internal_sql.h"
 #include "membership/tablesync.h"
-#include "node/session.h"
 #include "node/shared_state.h"
+#include "node/node.h"
+#include "node/version.h"
 
 #define REGISTERS_PATIENCE_US	INT64CONST(20000000)
 #define REGISTERS_MIN_ATTEMPTS	4	/* one step can outlast that patience */
@@ -102,15 +105,13 @@ wait_for_status(bool (*cond) (const NodeStatus *status), const char *what)
 {
 	int64		deadline_us = node_monotonic_us() +
 		(int64) CLUSTER_REQUEST_TIMEOUT_MS * 1000;
-	NodeStatus *status = palloc(sizeof(NodeStatus));
+	NodeStatus *status;
 	char		detail[NODE_DETAIL_LEN];
 
 	for (;;)
 	{
-		LWLockAcquire(node_shared->status_lock, LW_SHARED);
-		*status = node_shared->status;
-		strlcpy(detail, node_shared->apply_detail, sizeof(detail));
-		LWLockRelease(node_shared->status_lock);
+		status = node_status();
+		node_get_apply_detail(detail);
 		if (cond(status))
 			break;
 		if (node_monotonic_us() > deadline_us)
@@ -120,6 +121,7 @@ wait_for_status(bool (*cond) (const NodeStatus *status), const char *what)
 					 detail[0] ? errdetail("%s", detail) :
 					 status->detail[0] ? errdetail("%s", status->detail) : 0,
 					 errhint("It continues in the background; see quorum.status.")));
+		pfree(status);
 		node_pause(10L);
 	}
 	pfree(status);
@@ -129,19 +131,19 @@ static bool
 status_leads(const NodeStatus *status)
 {
 	return strcmp(status->role, "leader") == 0 &&
-		pg_atomic_read_u32(&node_shared->has_quorum) != 0;
+		node_has_quorum();
 }
 
 static bool
 status_knows_applied_index(const NodeStatus *status)
 {
-	return pg_atomic_read_u32(&node_shared->apply_ready) != 0;
+	return node_apply_is_ready();
 }
 
 static bool
 status_has_version(const NodeStatus *status)
 {
-	return pg_atomic_read_u32(&node_shared->versions.cluster_is_stale) == 0 &&
+	return !version_cluster_is_stale() &&
 		published_cluster_version() >= published_catalog_version();
 }
 
@@ -174,12 +176,7 @@ save_applied_index(void)
 static Datum
 cluster_id(void)
 {
-	pg_uuid_t  *id = palloc(sizeof(pg_uuid_t));
-
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	*id = node_shared->status.cluster_id;
-	LWLockRelease(node_shared->status_lock);
-	return UUIDPGetDatum(id);
+	return UUIDPGetDatum(&node_status()->cluster_id);
 }
 
 Datum
@@ -197,7 +194,7 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 	wait_for_status(status_leads, "the new cluster has a leader");
 
 	/* It has our version from the start, unless we have yet to commit the extension. */
-	pg_atomic_write_u32(&node_shared->versions.cluster_is_stale, 1);
+	version_mark_cluster_stale(true);
 	node_wake_apply();
 	if (!version_catalog_is_uncommitted())
 		wait_for_status(status_has_version, "the new cluster has a version");
@@ -284,9 +281,7 @@ node_join_probe(const char *address, const char *token, bool replace, NodeSqlAdd
 	require_quorum_database();
 	check_address(address);
 	join_request(NODE_REQ_PROBE, address, token, replace, &answer);
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	*sql = node_shared->probed;
-	LWLockRelease(node_shared->status_lock);
+	node_get_probed(sql);
 }
 
 void
@@ -300,19 +295,20 @@ node_join(const char *address, const char *token, bool replace)
 bool
 node_joined(char *detail)
 {
-	bool		voter;
+	NodeStatus *status = node_status();
+	bool		voter = status_is_voter(status);
+	uint64		least;
 
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	voter = status_is_voter(&node_shared->status);
-	strlcpy(detail, node_shared->apply_detail[0] != '\0' ? node_shared->apply_detail :
-			node_shared->status.detail, NODE_DETAIL_LEN);
-	LWLockRelease(node_shared->status_lock);
+	node_get_apply_detail(detail);
+	if (detail[0] == '\0')
+		strlcpy(detail, status->detail, NODE_DETAIL_LEN);
+	pfree(status);
 
 	/*
 	 * the leader may promote us before the Raft worker has ended the table
 	 * sync
 	 */
-	return voter && pg_atomic_read_u32(&node_shared->tablesync_wanted) == 0;
+	return voter && !node_tablesync_wanted(&least);
 }
 
 /* See tablesync.h. */
@@ -413,7 +409,7 @@ require_no_quorum(void)
 
 	while (node_monotonic_us() < until_us)
 	{
-		if (pg_atomic_read_u32(&node_shared->has_quorum) != 0)
+		if (node_has_quorum())
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the cluster has a quorum"),

@@ -36,11 +36,12 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "rows/internal_entry.h"
 #include "rows/tables.h"
 #include "compat.h"
 #include "rows/capture.h"
 #include "lib/internal_sql.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "membership/cluster_query.h"
 
 PG_FUNCTION_INFO_V1(quorum_cluster_query_prepare);

@@ -10,7 +10,8 @@
 
 #include "postgres.h"
 
-#include "node/session.h"
+#include "node/node.h"
+#include "node/remote/member_conn.h"
 
 /*
  * Run a query, which returns rows of one text column, as superuser on every

@@ -25,11 +25,12 @@
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
 
+#include "membership/leave_cluster.h"
 #include "rows/tables.h"
-#include "ddl/ddl_internal.h"
+#include "ddl/ddl.h"
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
-#include "node/session.h"
+#include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_leave_cluster);
 

@@ -12,7 +12,7 @@
 
 #include "apply/apply.h"
 #include "membership/log_search.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "rows/capture.h"
 #include "rows/schema_log.h"
 

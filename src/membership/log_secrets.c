@@ -21,7 +21,7 @@
 #include "utils/guc.h"
 
 #include "membership/log_secrets.h"
-#include "node/shared_state.h"
+#include "node/node.h"
 
 #define PASSWORD	"password"
 

@@ -29,6 +29,7 @@
 #include "utils/snapmgr.h"
 
 #include "apply/apply.h"
+#include "apply/apply_bulk.h"
 #include "rows/tables.h"
 #include "lib/internal_sql.h"
 #include "membership/tablesync_internal.h"

@@ -30,6 +30,7 @@
 #include "membership/schema_check.h"
 #include "membership/sql_probe.h"
 #include "membership/tablesync_internal.h"
+#include "node/version.h"
 
 PG_FUNCTION_INFO_V1(quorum_ask_members);
 

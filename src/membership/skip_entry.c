@@ -26,14 +26,17 @@
 #include "utils/builtins.h"
 
 #include "apply/apply.h"
+#include "node/status.h"
+#include "node/version.h"
 #include "rows/capture.h"
 #include "lib/format.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "entry/entry.h"
 #include "lib/internal_sql.h"
 #include "log/rlog.h"
 #include "membership/skip_entry.h"
 #include "membership/log_search.h"
+#include "rows/internal_entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_skip_entry);
 PG_FUNCTION_INFO_V1(quorum_do_skip_entry);
@@ -205,12 +208,10 @@ require_stopped_at(uint64 index)
 static void
 refuse_if_newer(uint64 index)
 {
-	bool		newer;
+	char		detail[NODE_DETAIL_LEN];
 
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	newer = format_says_newer(node_shared->apply_detail);
-	LWLockRelease(node_shared->status_lock);
-	if (newer)
+	node_get_apply_detail(detail);
+	if (format_says_newer(detail))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("entry " UINT64_FORMAT " of the log was " WRITTEN_BY_NEWER, index),

@@ -42,6 +42,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "node/version.h"
 #include "rows/capture.h"
 #include "lib/backend_util.h"
 #include "membership/table_digest.h"

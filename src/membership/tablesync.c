@@ -42,7 +42,7 @@
 #include "utils/wait_event.h"
 
 #include "apply/apply_worker.h"
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "membership/tablesync.h"

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync.h
- *		The public header of src/membership: all that other folders may use. See
- *		README.md.
+ *		What the apply worker, the hooks and monitoring need of a table sync.
  *
  *-------------------------------------------------------------------------
  */

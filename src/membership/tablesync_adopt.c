@@ -14,7 +14,7 @@
 
 #include "fmgr.h"
 
-#include "node/session.h"
+#include "node/node.h"
 #include "membership/tablesync_internal.h"
 
 PG_FUNCTION_INFO_V1(quorum_tablesync_term);

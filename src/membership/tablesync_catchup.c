@@ -33,6 +33,13 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "ddl/ddl.h"
+#include "membership/repair.h"
+#include "membership/tablesync_stale.h"
+#include "node/apply_conflict.h"
+#include "node/version.h"
+#include "rows/capture.h"
+#include "compat.h"
 #include "apply/apply.h"
 #include "lib/backend_util.h"
 #include "lib/user_code.h"

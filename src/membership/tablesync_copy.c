@@ -39,6 +39,7 @@
 #include "utils/wait_event.h"
 
 #include "apply/apply.h"
+#include "apply/apply_bulk.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
 #include "lib/sleep.h"

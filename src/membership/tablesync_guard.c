@@ -34,7 +34,7 @@
 #include "utils/rel.h"
 
 #include "apply/apply.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "membership/tablesync_guard.h"
 #include "membership/tablesync_internal.h"
 #include "lib/backend_util.h"

@@ -41,8 +41,9 @@
 #include "utils/rel.h"
 
 #include "lib/internal_sql.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "membership/tablesync.h"
+#include "node/remote/member_conn.h"
 
 #define TABLESYNC_CONNINFO_LEN	(2 * MAX_COPY_CONNINFO_LEN)
 #define TABLESYNC_NAME_LEN		(2 * NAMEDATALEN + 8)

@@ -23,7 +23,7 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "lib/subxact.h"
 #include "rows/tables.h"
 #include "compat.h"

@@ -44,7 +44,7 @@
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "lib/user_text.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "membership/tablesync.h"
 #include "membership/tablesync_internal.h"
 

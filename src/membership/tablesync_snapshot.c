@@ -21,7 +21,7 @@
 #include "fmgr.h"
 #include "utils/snapmgr.h"
 
-#include "node/session.h"
+#include "node/node.h"
 #include "membership/tablesync.h"
 
 PG_FUNCTION_INFO_V1(quorum_snapshot_index);

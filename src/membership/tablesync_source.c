@@ -26,10 +26,12 @@
 
 #include "compat.h"
 #include "lib/backend_util.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "membership/table_digest.h"
 #include "membership/tablesync.h"
 #include "membership/tablesync_internal.h"
+#include "node/status.h"
+#include "node/version.h"
 
 #define BEGIN_TIMEOUT_US (30 * USECS_PER_SEC)
 
@@ -58,9 +60,7 @@ quorum_tablesync_begin(PG_FUNCTION_ARGS)
 	conf = palloc(VARHDRSZ + point.conf_len);
 	SET_VARSIZE(conf, VARHDRSZ + point.conf_len);
 	memcpy(VARDATA(conf), point.conf, point.conf_len);
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	cluster = node_shared->status.cluster_id;
-	LWLockRelease(node_shared->status_lock);
+	cluster = node_status()->cluster_id;
 
 	values[0] = Int64GetDatum((int64) point.index);
 	values[1] = Int64GetDatum((int64) point.term);
@@ -84,12 +84,11 @@ to_uint64(const char *text)
 static void
 require_cluster_version(void)
 {
+	const NodeStatus *status = node_status();
 	uint32		cluster = 0;
 
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	for (int i = 0; i < node_shared->status.nmembers; i++)
-		cluster = Max(cluster, node_shared->status.members[i].report.cluster_version);
-	LWLockRelease(node_shared->status_lock);
+	for (int i = 0; i < status->nmembers; i++)
+		cluster = Max(cluster, status->members[i].report.cluster_version);
 	if (!catalog_version_at_least(cluster))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

@@ -55,11 +55,12 @@
 #include "storage/shmem.h"
 #include "utils/memutils.h"
 
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/background_job.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "node/apply_conflict.h"
+#include "node/stats.h"
 #include "settings.h"
 
 #define SIGNAL_INTERVAL_US		INT64CONST(20000)	/* between two wake-ups of

@@ -35,7 +35,8 @@
 
 #include "compat.h"
 #include "node/apply_conflict.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/stats.h"
 
 static int	nesting = 0;
 

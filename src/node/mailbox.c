@@ -469,3 +469,47 @@ node_request_held(NodeRequestKind kind, const void *data, Size len, int64 deadli
 	node_commit_order_abandon();
 	return answer->verdict;
 }
+
+/* ---------- for those who wait by themselves (mailbox.h) ---------- */
+
+bool
+node_post_withdraw(void)
+{
+	return node_withdraw_post(&node_shared->slots[compat_my_procno()]);
+}
+
+bool
+node_post_is_parked(void)
+{
+	return *(volatile bool *) &node_shared->slots[compat_my_procno()].parked;
+}
+
+const NodeAnswer *
+node_post_answer(void)
+{
+	const NodeSlot *slot = &node_shared->slots[compat_my_procno()];
+
+	return node_answered(slot) ? &slot->answer : NULL;
+}
+
+bool
+node_awaited_post(int procno, RaftXactId *xact_id)
+{
+	NodeSlot   *slot = &node_shared->slots[procno];
+	bool		waits;
+
+	/* most are not in use */
+	if (*(volatile NodeSlotState *) &slot->state != SLOT_TAKEN)
+		return false;
+	SpinLockAcquire(&slot->mutex);
+	waits = slot->state == SLOT_TAKEN;
+	*xact_id = slot->xact_id;
+	SpinLockRelease(&slot->mutex);
+	return waits;
+}
+
+void
+node_wake_raft(void)
+{
+	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
+}

@@ -11,38 +11,6 @@
  *	apply worker	reads committed entries straight from the log files
  *					(RlogReader) up to the published commit index.
  *
- * Shared state, who writes it, under what
- * ---------------------------------------
- *	NodeShared.commit_index		Raft worker only; atomic. Highest index that is
- *								committed AND durable in the local log AND whose
- *								owner has been recorded. What may be applied.
- *	NodeShared.applied_index	the next committer; atomic. Raised only after
- *								the entry's transaction is visible here.
- *	NodeShared.owner[]			ring indexed by log index: which process commits
- *								that entry here (procno + 1), or 0 for the apply
- *								worker. Written by the Raft worker before it
- *								publishes commit_index, changed to 0 by a session
- *								that gives its entry up. The ring is never lapped:
- *								commit_index <= applied_index + NODE_COMMIT_ORDER_RING.
- *	NodeShared.commits[]		ring indexed by log index: which transaction commits
- *								that entry here. Written by the next committer,
- *								before the commit record; read without a lock, an unchanged index shows
- *								that the pair is consistent.
- *	NodeShared.start_index		apply worker, once: what was applied at the start.
- *	NodeSlot					state and transaction id under its own spinlock.
- *	NodeShared.wait_*, NodeSlot.wait_*	sessions waiting for an entry to be applied: a list
- *								under NodeShared.wait_lock. Sessions link
- *								and unlink themselves; the process that raises applied_index wakes.
- *	NodeShared.flushed_index	apply worker only; atomic. Highest entry whose local
- *								commit is flushed: older log can be removed.
- *	NodeShared.suspect_index	apply worker sets, Raft worker clears; atomic. An
- *								entry that is damaged in the log's files, 0: none.
- *	status part					Raft worker, under NodeShared.status_lock.
- *
- * Crash: a backend or worker that dies by a signal takes the whole server
- * through a restart, so all of this is rebuilt from the log and from the
- * replication origin; nothing in shared memory outlives it.
- *
  * An entry in commit order
  * ------------------------
  *	node_propose()		-> verdict. On NODE_COMMITTED the session owns answer.index.
@@ -80,6 +48,10 @@
 #define NODE_ADDRESS_LEN	256
 #define NODE_DETAIL_LEN		256
 
+#define NODE_DIRECTORY		"pg_quorum"
+#define NODE_LEFT_FILE		"left"	/* a small file: the id with which this server has left by itself */
+#define NODE_LEFT_MAGIC		"PGQLEFT1"
+
 /* Name of the replication origin that carries the applied index. */
 #define REPLICATION_ORIGIN_NAME "pg_quorum"
 #define NODE_SQL_KEY_LEN	32
@@ -102,8 +74,7 @@ extern bool node_is_loopback(const char *host);
 /* ---------- start-up (called by pg_quorum.c) ---------- */
 
 extern Size node_shmem_size(void);
-extern void node_shmem_init(bool is_copy);	/* is_copy: cloned from another
-											 * member */
+extern void node_shmem_init(void);
 extern void node_register_workers(void);
 
 /* True when shared memory exists (loaded by shared_preload_libraries). */
@@ -130,15 +101,10 @@ extern _Noreturn void node_report_no_quorum(const char *detail, const char *othe
  */
 extern void node_require_joined(void);
 
-/* True if quorum.address is not a loopback address and TLS is off. */
-extern bool node_sends_clear_text(void);
-
 /* ---------- lock-free queries ---------- */
 
 extern uint64 node_applied_index(void);
 
-/* Duration of the Raft worker's longest loop iteration. */
-extern uint64 node_max_loop_us(void);
 extern uint64 node_commit_index(void);
 extern bool node_is_member(void);	/* created or joined, and not removed */
 extern bool node_is_removed(void);
@@ -173,6 +139,7 @@ extern uint32 node_incarnation(void);	/* number of server starts; 0 if not
 extern void node_note_client(void); /* mark this member as having active
 									 * clients */
 extern bool node_is_leader(void);
+extern bool node_has_quorum(void);
 extern bool node_is_alone(void);	/* no other member is known */
 extern int	node_member_major(const char *name);	/* its major version; ours
 													 * if unknown */
@@ -227,6 +194,7 @@ typedef struct NodePart
 
 /* Assign a new transaction id. Ids are never reused, even across restarts. */
 extern RaftXactId node_next_xact_id(void);
+extern RaftXactId node_fresh_xact_id(void); /* the same for the Raft worker; does not throw */
 extern void node_set_open(uint64 counter, const char *role);
 
 /*
@@ -471,15 +439,6 @@ extern void node_apply_busy(uint64 index);
 
 /* ---------- table syncs (tablesync_state.c; the Raft worker's side: need_tablesync.c) ---------- */
 
-/*
- * Password of the quorum_member role (sql_role.c). node_sql_role_due() returns
- * a password that needs to be set, and its version; pass that version to
- * node_sql_role_done().
- */
-extern bool node_sql_role_due(char password[NODE_SQL_PASSWORD_LEN], uint32 *version);
-extern void node_sql_role_done(uint32 version);
-extern void node_sql_own_password(char password[NODE_SQL_PASSWORD_LEN]);
-
 /* What lets a removed member join again (node/raft_worker/readmission.c). Zero until one was removed. */
 typedef struct NodeTicket
 {
@@ -495,9 +454,6 @@ typedef enum NodeSqlCertificate
 	SQL_CERTIFICATE_OF_HOST,	/* of the member's quorum.address */
 	SQL_CERTIFICATE_OF_NAME		/* the member's quorum.node_name */
 } NodeSqlCertificate;
-
-/* Our setting quorum.NAME, or else PostgreSQL's setting NAME; "" if neither is set. */
-extern const char *node_ssl_setting(const char *name);
 
 /* How a member's SQL port is reached. */
 typedef struct NodeSqlAddress

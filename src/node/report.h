@@ -15,6 +15,8 @@
 
 #include "postgres.h"
 
+#include "node/clock/clock_shmem.h"
+
 #define REPORT_TEXT_LEN		160
 #define REPORT_FAILURE_LEN	320
 

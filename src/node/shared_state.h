@@ -1,9 +1,43 @@
 /*-------------------------------------------------------------------------
  *
  * shared_state.h
- *		Layout of the memory shared by sessions and the Raft worker.
+ *		Layout of the memory shared by sessions and the Raft worker. Private
+ *		to src/node.
  *
- * Locking is described in node.h. Details of a mailbox slot:
+ * Shared state, who writes it, under what
+ * ---------------------------------------
+ *	NodeShared.commit_index		Raft worker only; atomic. Highest index that is
+ *								committed AND durable in the local log AND whose
+ *								owner has been recorded. What may be applied.
+ *	NodeShared.applied_index	the next committer; atomic. Raised only after
+ *								the entry's transaction is visible here.
+ *	NodeShared.owner[]			ring indexed by log index: which process commits
+ *								that entry here (procno + 1), or 0 for the apply
+ *								worker. Written by the Raft worker before it
+ *								publishes commit_index, changed to 0 by a session
+ *								that gives its entry up. The ring is never lapped:
+ *								commit_index <= applied_index + NODE_COMMIT_ORDER_RING.
+ *	NodeShared.commits[]		ring indexed by log index: which transaction commits
+ *								that entry here. Written by the next committer,
+ *								before the commit record; read without a lock, an unchanged index shows
+ *								that the pair is consistent.
+ *	NodeShared.start_index		apply worker, once: what was applied at the start.
+ *	NodeSlot					state and transaction id under its own spinlock.
+ *	NodeShared.wait_*, NodeSlot.wait_*	sessions waiting for an entry to be applied: a list
+ *								under NodeShared.wait_lock. Sessions link
+ *								and unlink themselves; the process that raises applied_index wakes.
+ *	NodeShared.flushed_index	apply worker only; atomic. Highest entry whose local
+ *								commit is flushed: older log can be removed.
+ *	NodeShared.suspect_index	apply worker sets, Raft worker clears; atomic. An
+ *								entry that is damaged in the log's files, 0: none.
+ *	status part					Raft worker, under NodeShared.status_lock.
+ *
+ * Crash: a backend or worker that dies by a signal takes the whole server
+ * through a restart, so all of this is rebuilt from the log and from the
+ * replication origin; nothing in shared memory outlives it.
+ *
+ * A mailbox slot
+ * --------------
  *
  *	FREE      -> POSTED     session, under mutex; then pushed on the stack
  *	POSTED    -> FREE       session (withdraw), under mutex
@@ -28,14 +62,15 @@
 #ifndef PGQ_SHARED_STATE_H
 #define PGQ_SHARED_STATE_H
 
+#include "node/mailbox.h"
 #include "node/node.h"
 
 #include "storage/lwlock.h"
 #include "utils/dsa.h"
 
 #include "log/rlog.h"
-#include "node/report.h"
 #include "node/starting.h"
+#include "node/status.h"
 #include "node/version.h"
 #include "lib/wait_events.h"
 
@@ -49,11 +84,8 @@
 			elog(PANIC, "pg_quorum: assertion \"%s\" failed in %s", #condition, __func__); \
 	} while (0)
 
-#define NODE_DIRECTORY		"pg_quorum"
 #define NODE_LOG_DIRECTORY	"pg_quorum/log"
 #define NODE_TABLESYNC_FILE		"pg_quorum/tablesync"
-#define NODE_LEFT_FILE		"left"	/* a small file: the id with which this server has left by itself */
-#define NODE_LEFT_MAGIC		"PGQLEFT1"
 #define NODE_INLINE_SIZE	2048
 #define NODE_DSA_INITIAL	(1024 * 1024)
 #define NODE_STACK_END		UINT32_MAX
@@ -70,27 +102,6 @@ typedef enum NodeSlotState
 	SLOT_DECIDED,
 	SLOT_ANSWERED
 } NodeSlotState;
-
-typedef enum NodeRequestKind
-{
-	NODE_REQ_PROPOSE = 1,
-	NODE_REQ_CREATE,
-	NODE_REQ_JOIN,
-	NODE_REQ_REMOVE,
-	NODE_REQ_TRANSFER,
-	NODE_REQ_XACT_STATUS,
-	NODE_REQ_FORCE,
-	NODE_REQ_APPLIED,			/* NodeAppliedRequest */
-	NODE_REQ_DISSOLVE,			/* the only member leaves */
-	NODE_REQ_PROBE,				/* identify the server at that address */
-	NODE_REQ_TABLESYNC_AT,		/* source: term and configuration of an entry */
-	NODE_REQ_TABLESYNC_BEGUN,	/* receiver: a table sync of that entry is
-								 * being loaded */
-	NODE_REQ_TABLESYNC_DONE,	/* receiver: it is in the tables, durably */
-	NODE_REQ_TABLESYNC_REQUIRE, /* receiver: only a table sync can follow */
-	NODE_REQ_LEASE_RENEW = 20	/* payload: lease id; answer.index:
-								 * microseconds left */
-} NodeRequestKind;
 
 typedef struct NodeSlot
 {
@@ -130,38 +141,6 @@ typedef enum NodeMembership
 	NODE_FENCED
 } NodeMembership;
 
-typedef struct NodeMemberStatus
-{
-	char		name[NODE_NAME_LEN];
-	char		address[NODE_ADDRESS_LEN];
-	char		version[32];
-	uint32		id;
-	bool		is_learner;
-	bool		is_leader;
-	bool		reachable;
-	bool		has_match;		/* known on the leader only */
-	uint64		match_index;
-	bool		has_applied;
-	uint64		applied_index;
-	uint64		stopped_index;	/* entry it cannot apply, or 0 */
-	char		stopped_reason[NODE_REASON_LEN];
-	TimestampTz last_contact;	/* 0: never */
-	uint64		lag_bytes;		/* bytes committed but not applied there */
-	int64		lag_us;			/* since when */
-	NodeReport	report;
-	NodeSqlAddress sql;			/* port 0: not known */
-} NodeMemberStatus;
-
-typedef struct NodeStatus
-{
-	pg_uuid_t	cluster_id;
-	char		role[16];
-	char		leader[NODE_NAME_LEN];	/* empty: none known */
-	char		detail[NODE_DETAIL_LEN];
-	int			nmembers;
-	NodeMemberStatus members[NODE_MAX_MEMBERS];
-} NodeStatus;
-
 /* An entry's local transaction; index is written last, and 0 while it changes. */
 typedef struct NodeCommit
 {
@@ -170,6 +149,21 @@ typedef struct NodeCommit
 								 * first..index */
 	pg_atomic_uint64 xid;		/* FullTransactionId */
 } NodeCommit;
+
+typedef struct NodeVersions
+{
+	pg_atomic_uint32 verdict;	/* VersionVerdict */
+	pg_atomic_uint32 catalog;
+	pg_atomic_uint32 cluster;
+	pg_atomic_uint64 cluster_index; /* it had that version at this log index */
+	pg_atomic_uint32 cluster_is_stale;	/* a session wants it read again */
+} NodeVersions;
+
+typedef struct NodeReplay
+{
+	pg_atomic_uint64 last_index;	/* the end of the log when it was opened */
+	pg_atomic_uint64 opened_us; /* monotonic */
+} NodeReplay;
 
 typedef struct NodeShared
 {
@@ -301,6 +295,24 @@ node_slot_bytes(const volatile NodeSlot *slot)
 	return slot->reserved_len + (DsaPointerIsValid(slot->large) ? slot->len : 0);
 }
 
+/* True if quorum.address is not a loopback address and TLS is off. */
+extern bool node_sends_clear_text(void);
+
+/* Duration of the Raft worker's longest loop iteration. */
+extern uint64 node_max_loop_us(void);
+
+/* Our setting quorum.NAME, or else PostgreSQL's setting NAME; "" if neither is set. */
+extern const char *node_ssl_setting(const char *name);
+
+/*
+ * Password of the quorum_member role (sql_role.c). node_sql_role_due() returns
+ * a password that needs to be set, and its version; pass that version to
+ * node_sql_role_done().
+ */
+extern bool node_sql_role_due(char password[NODE_SQL_PASSWORD_LEN], uint32 *version);
+extern void node_sql_role_done(uint32 version);
+extern void node_sql_own_password(char password[NODE_SQL_PASSWORD_LEN]);
+
 /* sql_role.c: the Raft worker's side */
 extern void node_sql_role_want(const char *password);
 extern bool node_sql_role_ready(void);
@@ -316,24 +328,15 @@ extern bool node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncP
 extern bool node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point, char *error);
 extern void node_tablesync_mark_remove(void);
 
-/* shmem.c */
-extern dsa_area *node_dsa(void);
+/* version.c */
+extern void version_shmem_init(NodeVersions *versions);
 
 /* wait.c: call after advancing applied_index */
 extern void node_wake_waiters(uint64 applied);
 
-/*
- * mailbox.c: building blocks of a request. node_post() can throw only before
- * posting; node_withdraw_post() succeeds only if the worker has not taken the
- * post. node_commit_order_abandon() releases the slot from any state.
- */
-extern void node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int nparts,
-					  Size len, bool apply_worker_commits);
+/* mailbox.c */
 extern bool node_withdraw_post(NodeSlot *slot);
 extern bool node_answered(const NodeSlot *slot);
-
-extern NodeVerdict node_request(NodeRequestKind kind, const void *data, Size len,
-								int timeout_ms, NodeAnswer *answer, int *sqlstate);
 
 /*
  * Like node_request(), for callers that hold interrupts and must not throw.
@@ -368,7 +371,6 @@ extern void node_publish_commit(uint64 first, uint64 last);
 extern void node_wake_next_owner(uint64 first);
 extern bool node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows_index, RaftTimestamp timestamp,
 								   uint64 detail, bool *there);
-extern void node_answer_slot(int procno, RaftXactId xact_id, const NodeAnswer *answer, int sqlstate);
 
 /*
  * Count a proposal for the next round, which becomes due at once unless the

@@ -13,6 +13,7 @@
 
 #include "miscadmin.h"
 #include "lib/sleep.h"
+#include "node/raft_worker/worker.h"
 #include "node/timeouts.h"
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
@@ -42,9 +43,18 @@ node_shmem_size(void)
 							 mul_size(MaxBackends, sizeof(NodeSlot))));
 }
 
-void
-node_shmem_init(bool is_copy)
+/* The initial state depends on the Raft worker's files. True: cloned from another member. */
+static bool
+starts_as_copy(void)
 {
+	former_member_finish();
+	return former_member_note_copy();
+}
+
+void
+node_shmem_init(void)
+{
+	bool		is_copy = starts_as_copy();
 	bool		found;
 	LWLockPadded *locks;
 	dsa_area   *area;
@@ -490,9 +500,15 @@ node_snapshot_index(void)
 RaftXactId
 node_next_xact_id(void)
 {
+	node_require_member();
+	return node_fresh_xact_id();
+}
+
+RaftXactId
+node_fresh_xact_id(void)
+{
 	RaftXactId	xact_id = {0};
 
-	node_require_member();
 	xact_id.node = pg_atomic_read_u32(&node_shared->id);
 	xact_id.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
 	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
@@ -602,4 +618,39 @@ node_tablesync_wanted(uint64 *least)
 	pg_read_barrier();
 	*least = pg_atomic_read_u64(&node_shared->tablesync_least);
 	return true;
+}
+
+bool
+node_has_quorum(void)
+{
+	return pg_atomic_read_u32(&node_shared->has_quorum) != 0;
+}
+
+/* ---------- status.h ---------- */
+
+NodeStatus *
+node_status(void)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	*status = node_shared->status;
+	LWLockRelease(node_shared->status_lock);
+	return status;
+}
+
+void
+node_get_apply_detail(char detail[NODE_DETAIL_LEN])
+{
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	strlcpy(detail, node_shared->apply_detail, NODE_DETAIL_LEN);
+	LWLockRelease(node_shared->status_lock);
+}
+
+void
+node_get_probed(NodeSqlAddress *sql)
+{
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	*sql = node_shared->probed;
+	LWLockRelease(node_shared->status_lock);
 }

@@ -28,14 +28,6 @@
 
 #include "postgres.h"
 
-#include "port/atomics.h"
-
-typedef struct NodeReplay
-{
-	pg_atomic_uint64 last_index;	/* the end of the log when it was opened */
-	pg_atomic_uint64 opened_us; /* monotonic */
-} NodeReplay;
-
 /* These two wait, with a limit, for the Raft worker to open the log. */
 extern void node_await_start(void);
 extern bool node_in_cluster(void);

@@ -15,6 +15,7 @@
 #include "utils/timestamp.h"
 
 #include "node/node.h"
+#include "node/shared_state.h"
 #include "node/stats.h"
 
 PG_FUNCTION_INFO_V1(quorum_stat_replication);

@@ -274,3 +274,26 @@ version_check_function(Oid function)
 	if (is_suspect && read_catalog().verdict == VERSION_UNCONVERTED)
 		report_misfit(ERROR, VERSION_UNCONVERTED, PGQ_V1_0);
 }
+
+void
+version_mark_cluster_stale(bool is_stale)
+{
+	pg_atomic_write_u32(&node_shared->versions.cluster_is_stale, is_stale);
+}
+
+bool
+version_cluster_is_stale(void)
+{
+	return pg_atomic_read_u32(&node_shared->versions.cluster_is_stale) != 0;
+}
+
+/* The entry that has raised the version is at or below this index. */
+void
+version_publish_cluster(uint32 version, uint64 index)
+{
+	if (version == published_cluster_version())
+		return;
+	pg_atomic_write_u64(&node_shared->versions.cluster_index, index);
+	pg_write_barrier();
+	pg_atomic_write_u32(&node_shared->versions.cluster, version);
+}

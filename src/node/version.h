@@ -27,8 +27,6 @@
 
 #include "postgres.h"
 
-#include "port/atomics.h"
-
 /* Version MAJOR.MINOR as the number 100 * MAJOR + MINOR; 0 if unknown. */
 #define PGQ_V1_0	100
 #define PGQ_V1_1	101
@@ -44,15 +42,6 @@ typedef enum VersionVerdict
 	VERSION_UNCONVERTED,		/* it is of the release before 1.0 */
 	VERSION_UNKNOWN				/* it is of no release */
 } VersionVerdict;
-
-typedef struct NodeVersions
-{
-	pg_atomic_uint32 verdict;	/* VersionVerdict */
-	pg_atomic_uint32 catalog;
-	pg_atomic_uint32 cluster;
-	pg_atomic_uint64 cluster_index; /* it had that version at this log index */
-	pg_atomic_uint32 cluster_is_stale;	/* a session wants it read again */
-} NodeVersions;
 
 /* ---------- for features ---------- */
 
@@ -83,12 +72,15 @@ extern uint32 members_version(uint32 wanted, char **behind);
 
 /* ---------- comparing library and catalog ---------- */
 
-extern void version_shmem_init(NodeVersions *versions);
-
 /* In a transaction. The first publishes the catalog's version. */
 extern VersionVerdict version_read_catalog(void);
 extern bool version_catalog_is_uncommitted(void);
 extern void version_publish_verdict(VersionVerdict verdict);
+
+/* The apply worker publishes the cluster's version; a session marks it stale to have it read again. */
+extern void version_publish_cluster(uint32 version, uint64 index);
+extern void version_mark_cluster_stale(bool is_stale);
+extern bool version_cluster_is_stale(void);
 
 /* First in each worker that starts with the server; exits if it must not run. */
 extern void version_await_verdict(void);

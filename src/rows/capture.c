@@ -29,7 +29,7 @@
 #include "apply/apply.h"
 #include "ddl/ddl.h"
 #include "feature.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
 #include "rows/row_encode.h"

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * capture.h
- *		Public header of src/rows, which turns a transaction's changes and
- *		row locks into a write set. See README.md.
+ *		Turning a transaction's changes and row locks into a write set.
  *
  *-------------------------------------------------------------------------
  */
@@ -15,14 +14,9 @@
 #include "nodes/parsenodes.h"
 #include "utils/rel.h"
 
-#include "rows/internal_entry.h"
-#include "rows/keys.h"
-#include "rows/row_encode.h"
-#include "rows/row_window.h"
-#include "rows/session.h"
-#include "rows/writeset_build.h"
-#include "rows/writeset_put.h"
 #include "entry/entry.h"
+#include "node/node.h"
+#include "rows/keys.h"
 
 /* capture.c */
 extern void capture_prepare(RelPlan *plan);

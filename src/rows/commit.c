@@ -47,8 +47,10 @@
 
 #include "apply/apply.h"
 #include "ddl/ddl.h"
-#include "node/clock/clock.h"
-#include "node/session.h"
+#include "node/apply_conflict.h"
+#include "node/clock/clock_shmem.h"
+#include "node/node.h"
+#include "node/stats.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
 #include "rows/session.h"

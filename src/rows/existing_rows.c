@@ -39,12 +39,17 @@
 #include "utils/timestamp.h"
 
 #include "apply/apply.h"
+#include "node/apply_conflict.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "rows/internal_entry.h"
+#include "rows/row_encode.h"
 #include "rows/tables.h"
+#include "rows/writeset_build.h"
+#include "rows/writeset_put.h"
 
 #define MAX_ENTRY_BYTES		((Size) quorum_max_transaction_size_kb * 1024)
 #define CHUNK_BYTES			Min(MAX_ENTRY_BYTES / 4, 1024 * 1024)

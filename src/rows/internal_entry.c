@@ -14,7 +14,8 @@
 #include "miscadmin.h"
 
 #include "apply/apply.h"
-#include "node/session.h"
+#include "node/apply_conflict.h"
+#include "node/node.h"
 #include "rows/internal_entry.h"
 #include "entry/entry.h"
 #include "rows/writeset_put.h"

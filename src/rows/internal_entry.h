@@ -12,7 +12,7 @@
 
 #include "postgres.h"
 
-#include "node/session.h"
+#include "node/node.h"
 #include "rows/log_command.h"
 
 #define VERDICT(verdict)	(1U << (verdict))

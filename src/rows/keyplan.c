@@ -58,6 +58,7 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "node/version.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "rows/keys.h"

@@ -58,7 +58,7 @@
 
 #include "rows/capture.h"
 #include "compat.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "rows/keys.h"
 #include "rows/keys_internal.h"
 #include "rows/writeset_build.h"

@@ -19,7 +19,8 @@
 #include "nodes/lockoptions.h"
 #include "utils/rel.h"
 
-#include "apply/apply.h"
+#include "entry/entry.h"
+#include "rows/packed_value.h"
 
 typedef enum RelKind
 {

@@ -39,7 +39,8 @@
 
 #include "ddl/ddl.h"
 #include "feature.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/starting.h"
 #include "rows/capture.h"
 #include "rows/session.h"
 #include "rows/keys_internal.h"

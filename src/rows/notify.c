@@ -37,11 +37,12 @@
 #include "utils/memutils.h"
 
 #include "apply/apply.h"
+#include "node/starting.h"
 #include "rows/capture.h"
 #include "rows/session.h"
 #include "rows/writeset_build.h"
 #include "lib/replace_calls.h"
-#include "node/session.h"
+#include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_pg_notify);
 

@@ -19,8 +19,9 @@
 #include "access/xact.h"
 #include "miscadmin.h"
 
-#include "node/session.h"
 #include "pg/read_only_display.h"
+#include "compat.h"
+#include "node/node.h"
 #include "rows/session.h"
 
 static bool in_database = false;	/* this session is in quorum.database */

@@ -29,12 +29,13 @@
 
 #include "apply/apply.h"
 #include "pg/early_unlock.h"
+#include "node/apply_conflict.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "rows/keys_internal.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
-#include "node/session.h"
+#include "node/node.h"
 
 static bool
 may_have_changed(Oid relid, LOCKMODE held)

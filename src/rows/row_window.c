@@ -34,10 +34,11 @@
 #include "apply/apply.h"
 #include "feature.h"
 #include "pg/rescan_count.h"
+#include "node/starting.h"
 #include "rows/keys.h"
 #include "rows/row_window.h"
 #include "rows/session.h"
-#include "node/session.h"
+#include "node/node.h"
 
 #define MAX_ROWS		ROW_LOCKS_AT_ONCE
 #define SKIP_AHEAD		32		/* candidates for the first free row */

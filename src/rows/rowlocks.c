@@ -35,8 +35,8 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "node/session.h"
 #include "pg/plan_wrapper.h"
+#include "node/node.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
 #include "rows/row_window.h"

@@ -37,8 +37,8 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "node/session.h"
 #include "pg/plan_wrapper.h"
+#include "node/node.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
 #include "rows/row_window.h"

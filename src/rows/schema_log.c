@@ -23,7 +23,8 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/version.h"
 #include "rows/schema_log.h"
 #include "rows/writeset_put.h"
 

@@ -11,7 +11,7 @@
 #include "postgres.h"
 
 #include "raft/raft.h"
-#include "node/session.h"
+#include "node/node.h"
 
 /* ---------- commit.c, in the order in which hooks.c calls it ---------- */
 

@@ -29,9 +29,13 @@
 #include "utils/fmgrprotos.h"
 #include "utils/timestamp.h"
 
+#include "node/remote/member_conn.h"
 #include "rows/capture.h"
 #include "lib/bytes.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "rows/session.h"
+#include "rows/writeset_build.h"
+#include "rows/writeset_put.h"
 
 /* A piece fits into a socket's buffer, so that we need not wait for the reader. */
 #define PIECE_BYTES		(Size) (64 * 1024)

@@ -17,7 +17,7 @@
 
 #include "postgres.h"
 
-#include "node/session.h"
+#include "node/node.h"
 
 /* ---------- records ---------- */
 

@@ -14,6 +14,7 @@
 #include "utils/guc.h"
 
 #include "ddl/statements/statements.h"
+#include "membership/leave_cluster.h"
 #include "rows/capture.h"
 
 static RangeVar *

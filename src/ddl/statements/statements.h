@@ -20,7 +20,7 @@
 
 #include "compat.h"
 #include "ddl/ddl_internal.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "rows/tables.h"
 
 /* As the statement will resolve the name, but without a lock. Invalid: there is none. */

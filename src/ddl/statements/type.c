@@ -17,6 +17,7 @@
 #include "ddl/statements/statements.h"
 #include "lib/internal_sql.h"
 #include "rows/capture.h"
+#include "rows/writeset_build.h"
 
 /* ---------- ALTER TYPE ... RENAME VALUE ---------- */
 

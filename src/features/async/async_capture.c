@@ -26,7 +26,7 @@
 #include "features/async/async_quota.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
-#include "node/session.h"
+#include "node/node.h"
 
 #define LATE_WAIT_MS	2000
 

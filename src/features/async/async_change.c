@@ -21,13 +21,14 @@
 #include "utils/xid8.h"
 
 #include "features/async/async_change.h"
+#include "node/clock/hlc_type.h"
 #include "rows/session.h"
 #include "lib/own_table.h"
 #include "rows/tables.h"
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/bytes.h"
-#include "node/session.h"
+#include "node/node.h"
 
 #define CHANGE_HEADER_SIZE	24
 #define CHECK_SIZE_BYTES	(32 * 1024) /* bytes a session writes between

@@ -31,7 +31,7 @@
 
 #include "features/async/async.h"
 #include "features/async/row_image.h"
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "rows/keys.h"
 
 /* Columns of quorum.async_change (src/features/async/76_async.sql). */

@@ -31,11 +31,13 @@
 #include "apply/apply.h"
 #include "features/async/async_change.h"
 #include "rows/capture.h"
+#include "rows/internal_entry.h"
 #include "rows/tables.h"
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "entry/entry.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "rows/writeset_put.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_submit);
 PG_FUNCTION_INFO_V1(quorum_async_put_command);

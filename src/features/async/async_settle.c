@@ -38,13 +38,15 @@
 #include "utils/snapmgr.h"
 
 #include "apply/apply.h"
+#include "node/apply_conflict.h"
+#include "node/remote/member_conn.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
 #include "compat.h"
 #include "features/async/async_tables.h"
 #include "ddl/ddl_lock.h"
 #include "lib/internal_sql.h"
-#include "node/session.h"
+#include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_settle);
 

@@ -22,14 +22,15 @@
 #include "utils/rel.h"
 
 #include "rows/capture.h"
+#include "rows/internal_entry.h"
 #include "rows/tables.h"
 #include "features/async/async_tables.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_lock.h"
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
-#include "node/session.h"
 #include "rows/schema_log.h"
+#include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_table_kind);
 PG_FUNCTION_INFO_V1(quorum_do_set_asynchronous);

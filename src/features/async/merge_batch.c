@@ -23,11 +23,12 @@
 #include "utils/snapmgr.h"
 
 #include "features/async/async_change.h"
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/own_table.h"
 #include "features/async/merge_table.h"
-#include "node/session.h"
+#include "node/clock/hlc_type.h"
+#include "node/node.h"
 #include "pg/start_time.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_merge_batch);

@@ -20,9 +20,10 @@
 #include "utils/timestamp.h"
 
 #include "features/async/async_change.h"
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "lib/own_table.h"
 #include "features/async/merge_table.h"
+#include "node/clock/hlc_type.h"
 
 /* More than the largest batch can cause (quorum._async_next_batch). */
 #define CONFLICTS_PER_ENTRY 1000000

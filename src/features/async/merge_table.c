@@ -25,9 +25,11 @@
 #include "utils/snapmgr.h"
 
 #include "features/async/async_change.h"
+#include "node/clock/hlc_type.h"
+#include "rows/internal_entry.h"
 #include "rows/tables.h"
 #include "apply/apply.h"
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/code_limit.h"
 #include "lib/subxact.h"

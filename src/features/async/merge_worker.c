@@ -38,6 +38,7 @@
 #include "utils/snapmgr.h"
 
 #include "features/async/async_change.h"
+#include "node/version.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "lib/background_job.h"
@@ -45,7 +46,7 @@
 #include "lib/code_limit.h"
 #include "lib/internal_sql.h"
 #include "features/async/async.h"
-#include "node/session.h"
+#include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_run_as_owner);
 

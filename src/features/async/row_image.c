@@ -25,7 +25,8 @@
 #include "features/async/row_image.h"
 #include "compat.h"
 #include "lib/backend_util.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/version.h"
 #include "rows/keys.h"
 
 typedef struct TextForm

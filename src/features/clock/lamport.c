@@ -10,7 +10,7 @@
  */
 #include "postgres.h"
 
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "features/clock/lamport.h"
 #include "features/clock/soft_input.h"
 #include "fmgr.h"

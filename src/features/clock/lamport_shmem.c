@@ -25,7 +25,7 @@
  */
 #include "postgres.h"
 
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "lib/small_file.h"
 #include "features/clock/lamport.h"
 #include "lib/unreadable.h"

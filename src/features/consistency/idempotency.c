@@ -49,10 +49,12 @@
 #include "features/role_objects/role_quota.h"
 #include "features/consistency/token.h"
 #include "features/consistency/write.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "lib/internal_sql.h"
+#include "rows/session.h"
+#include "rows/writeset_build.h"
 
 #define MAX_KEY_BYTES	255
 

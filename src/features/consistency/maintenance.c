@@ -30,13 +30,14 @@
 #include "utils/snapmgr.h"
 
 #include "feature.h"
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "features/consistency/xact_status_sql.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "membership/tablesync.h"
 #include "membership/sql_probe.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/version.h"
 
 #define BATCH_ENTRIES	65536
 #define BATCH_KEYS		1000

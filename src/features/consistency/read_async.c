@@ -19,10 +19,10 @@
 
 #include "features/async/async.h"
 #include "rows/capture.h"
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "features/consistency/read.h"
 #include "features/consistency/token.h"
-#include "node/session.h"
+#include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_wait_sent);
 

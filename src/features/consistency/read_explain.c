@@ -19,7 +19,7 @@
 #include "utils/builtins.h"
 
 #include "features/consistency/read.h"
-#include "node/session.h"
+#include "node/node.h"
 
 typedef struct ExplainReceiver
 {

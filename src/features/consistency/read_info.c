@@ -18,7 +18,7 @@
 
 #include "features/consistency/read.h"
 #include "lib/backend_util.h"
-#include "node/session.h"
+#include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_read_info);
 

@@ -28,7 +28,9 @@
 #include "compat.h"
 #include "features/consistency/read.h"
 #include "features/consistency/token.h"
-#include "node/session.h"
+#include "node/apply_conflict.h"
+#include "node/node.h"
+#include "node/starting.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
 

@@ -17,7 +17,7 @@
 #include "utils/snapmgr.h"
 
 #include "features/consistency/read.h"
-#include "node/session.h"
+#include "node/node.h"
 
 /* A transaction this many xids old is complete in every possible snapshot. */
 #define LONG_AGO	INT64CONST(1000000000)

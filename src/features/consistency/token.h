@@ -38,7 +38,7 @@
 
 #include "datatype/timestamp.h"
 
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "raft/raft.h"
 
 #define TOKEN_KEY_LEN		32

@@ -33,9 +33,10 @@
 #include "compat.h"
 #include "features/consistency/token.h"
 #include "lib/own_table.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "entry/entry.h"
 #include "lib/internal_sql.h"
+#include "rows/internal_entry.h"
 
 #define KEY_TABLE		"token_key"
 #define Anum_token_key	2

@@ -29,13 +29,13 @@
 #include "apply/apply.h"
 #include "features/async/async.h"
 #include "rows/capture.h"
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "features/consistency/read.h"
 #include "features/consistency/token.h"
 #include "pg/client_socket.h"
 #include "lib/format.h"
-#include "node/session.h"
+#include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_current_token);
 PG_FUNCTION_INFO_V1(quorum_wait_for);

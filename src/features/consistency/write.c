@@ -36,7 +36,8 @@
 #include "rows/capture.h"
 #include "features/consistency/read.h"
 #include "features/consistency/write.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "rows/writeset_build.h"
 
 #define SCHEMA_CHANGE_WAIT_US	INT64CONST(2000000)
 

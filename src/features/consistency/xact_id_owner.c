@@ -33,7 +33,7 @@
 
 #include "features/consistency/token.h"
 #include "features/consistency/xact_status_sql.h"
-#include "node/session.h"
+#include "node/node.h"
 
 static void
 make_code(RaftXactId xact_id, const char *role, const uint8 *key, char code[NODE_XACT_CODE_LEN])

@@ -18,6 +18,7 @@
 
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "node/remote/member_conn.h"
 #include "node/timeouts.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -26,7 +27,7 @@
 #include "compat.h"
 #include "features/consistency/xact_status_sql.h"
 #include "lib/internal_sql.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "log/rlog.h"
 
 #define LOOKUP_TIMEOUT_MS 10000

@@ -10,7 +10,7 @@
 
 #include "postgres.h"
 
-#include "node/session.h"
+#include "node/node.h"
 
 extern int	quorum_xact_status_retention_s;
 

@@ -33,7 +33,7 @@
 #include "lib/background_job.h"
 #include "lib/monotonic.h"
 #include "features/jobs/job_slots.h"
-#include "node/session.h"
+#include "node/node.h"
 
 #define MAX_WORKERS			8
 #define SLICE_US			INT64CONST(3000000)

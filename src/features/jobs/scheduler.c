@@ -36,10 +36,11 @@
 
 #include "feature.h"
 #include "features/async/async.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "features/jobs/job_slots.h"
 #include "lib/background_job.h"
 #include "lib/code_limit.h"
+#include "node/version.h"
 
 extern PGDLLEXPORT void scheduler_main(Datum arg);
 extern PGDLLEXPORT void scheduler_job_main(Datum others_wait);

@@ -52,11 +52,12 @@
 
 #include "postgres.h"
 
+#include "nodes/nodes.h"
 #include "utils/dsa.h"
 
 #include "features/lock/machine/lock_payload.h"
 #include "features/lock/machine/lockstate.h"
-#include "node/session.h"
+#include "node/node.h"
 
 /* ---------- settings and start-up (lock_feature.c) ---------- */
 

@@ -40,7 +40,7 @@
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
 #include "node/raft_worker/entry_kind.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "rows/capture.h"
 
 #define MEMORY_ROWS		16384

@@ -23,7 +23,7 @@
 
 #include "lib/internal_sql.h"
 #include "features/lock/sql/lock_sql.h"
-#include "node/session.h"
+#include "node/node.h"
 
 void
 lock_check_deadlock(void)

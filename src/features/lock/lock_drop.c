@@ -18,6 +18,7 @@
 
 #include "compat.h"
 #include "features/lock/lock_internal.h"
+#include "node/mailbox.h"
 
 #define POLL_US		INT64CONST(100000)	/* interval for checking the quorum */
 
@@ -108,7 +109,7 @@ lock_drop_post(dsa_pointer dp, uint64 token, bool want_wait)
 		drop->next = (dsa_pointer) head;
 		pg_write_barrier();
 	} while (!pg_atomic_compare_exchange_u64(&lock_shared->drops, &head, dp));
-	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
+	node_wake_raft();
 }
 
 static bool
@@ -117,7 +118,7 @@ wait_is_over(const LockDrop *drop, int64 deadline_us)
 	return pg_atomic_read_u32((pg_atomic_uint32 *) &drop->done) != 0 ||
 		(deadline_us != 0 && node_monotonic_us() >= deadline_us) ||
 		!node_is_member() ||
-		pg_atomic_read_u32(&node_shared->has_quorum) == 0;
+		!node_has_quorum();
 }
 
 uint64

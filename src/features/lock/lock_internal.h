@@ -14,7 +14,10 @@
 #define PGQ_LOCK_INTERNAL_H
 
 #include "features/lock/lock.h"
-#include "node/session.h"
+
+#include "port/atomics.h"
+#include "storage/lwlock.h"
+#include "node/node.h"
 
 #define LOCK_ABANDONED	8
 #define LOCK_QUEUE_MAX	(256 * 1024)	/* bytes of the queue that are shown */

@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "node/mailbox.h"
 #include "node/timeouts.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
@@ -68,7 +69,6 @@ lock_abandon(RaftXactId request)
 static void
 lock_request_leave(void)
 {
-	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
 	bool		refused;
 
 	if (waiting_counter == 0)
@@ -78,8 +78,8 @@ lock_request_leave(void)
 	 * A request that was never taken, or was refused, needs no cleanup. If
 	 * the list is full, the worker still notices that we have left the slot.
 	 */
-	refused = node_withdraw_post(slot) ||
-		(node_answered(slot) && slot->answer.verdict != NODE_COMMITTED);
+	refused = node_post_withdraw() ||
+		(node_post_answer() != NULL && node_post_answer()->verdict != NODE_COMMITTED);
 	if (!refused)
 		(void) set_abandoned(waiting_counter);
 	waiting_counter = 0;
@@ -133,7 +133,7 @@ lock_own_owner(LkOwner *owner)
 	owner->kind = LK_OWNER_SESSION;
 	owner->session = lock_session_register();
 	owner->node = node_id();
-	owner->incarnation = pg_atomic_read_u32(&node_shared->incarnation);
+	owner->incarnation = node_incarnation();
 	owner->pid = (uint32) MyProcPid;
 	owner->role = lock_own_role();
 }
@@ -211,7 +211,6 @@ lock_request_build(const LkRecord *rec, const LkItem *items, Size *len)
 
 typedef struct Wait
 {
-	NodeSlot   *slot;
 	int64		begun_us;
 	int64		wait_us;		/* as in lock_request() */
 	int64		patience_us;	/* time for a leader to see it; 0 for no limit */
@@ -221,11 +220,10 @@ typedef struct Wait
 } Wait;
 
 static void
-begin_wait(Wait *wait, NodeSlot *slot, int64 wait_us)
+begin_wait(Wait *wait, int64 wait_us)
 {
 	int64		election_us = election_timeout_us();
 
-	wait->slot = slot;
 	wait->begun_us = node_monotonic_us();
 	wait->wait_us = wait_us;
 	wait->patience_us = (int64) quorum_commit_timeout_ms * 1000;
@@ -246,7 +244,7 @@ check_wait_timeout(const Wait *wait, int64 *left_us)
 	int64		waited_us = node_monotonic_us() - wait->begun_us;
 
 	*left_us = PG_INT64_MAX;
-	if (*(volatile bool *) &wait->slot->parked)
+	if (node_post_is_parked())
 	{
 		if (wait->wait_us < 0)
 			return 0;
@@ -267,12 +265,12 @@ check_wait_timeout(const Wait *wait, int64 *left_us)
 static LockResult
 wait_for_grant(Wait *wait)
 {
-	while (!node_answered(wait->slot))
+	while (node_post_answer() == NULL)
 	{
 		int64		left_us;
 		LockResult	result = check_wait_timeout(wait, &left_us);
 
-		if (result != 0 && !node_answered(wait->slot))
+		if (result != 0 && node_post_answer() == NULL)
 			return result;
 		if (node_monotonic_us() >= wait->check_us)
 		{
@@ -290,7 +288,6 @@ wait_for_grant(Wait *wait)
 LockResult
 lock_request(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answer)
 {
-	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
 	NodePart	part;
 	RaftXactId	xact_id;
 	Wait		wait;
@@ -308,7 +305,7 @@ lock_request(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answ
 		rec->deadlock_ms = (uint32) DeadlockTimeout;
 	part.data = lock_request_build(rec, items, &part.len);
 	xact_id = answer->request = node_next_xact_id();
-	begin_wait(&wait, slot, wait_us);
+	begin_wait(&wait, wait_us);
 
 	node_post(NODE_REQ_PROPOSE, xact_id, &part, 1, part.len, true);
 	waiting_counter = xact_id.counter;
@@ -330,7 +327,7 @@ lock_request(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answ
 		return answer->result = result;
 	}
 	waiting_counter = 0;
-	verdict = slot->answer;
+	verdict = *node_post_answer();
 	if ((rec->flags & LK_FREE) && verdict.verdict == NODE_COMMITTED)
 	{
 		answer->granted = verdict.conflict_index;

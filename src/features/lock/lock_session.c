@@ -43,7 +43,7 @@
 #include "features/lock/lock_internal.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
-#include "node/session.h"
+#include "node/node.h"
 
 /* At end of transaction, how long to wait for each release. */
 #define RELEASE_WAIT_US		INT64CONST(1000000)

@@ -16,6 +16,7 @@
 #include "utils/guc.h"
 
 #include "features/lock/lock_internal.h"
+#include "node/mailbox.h"
 
 #define LOCK_TRANCHE "pg_quorum_lock"
 
@@ -66,7 +67,7 @@ lock_request_cleanup(void)
 {
 	pg_memory_barrier();
 	pg_atomic_exchange_u32(&lock_shared->attention, 1);
-	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
+	node_wake_raft();
 }
 
 /* ---------- queries ---------- */
@@ -108,15 +109,8 @@ waiting_requests(int *n)
 	*n = 0;
 	for (int i = 0; i < MaxBackends; i++)
 	{
-		NodeSlot   *slot = &node_shared->slots[i];
-
-		/* most are not in use */
-		if (*(volatile NodeSlotState *) &slot->state != SLOT_TAKEN)
-			continue;
-		SpinLockAcquire(&slot->mutex);
-		if (slot->state == SLOT_TAKEN)
-			requests[(*n)++] = slot->xact_id;
-		SpinLockRelease(&slot->mutex);
+		if (node_awaited_post(i, &requests[*n]))
+			(*n)++;
 	}
 	return requests;
 }
@@ -242,5 +236,5 @@ lock_hand_over(const LkState *ls, uint64 applied_index)
 	LWLockRelease(lock_shared->lock);
 	if (DsaPointerIsValid(old))
 		dsa_free(node_dsa(), old);
-	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
+	node_wake_raft();
 }

@@ -39,7 +39,8 @@
 #include "features/monitor/http_server.h"
 #include "features/monitor/microhttpd.h"
 #include "features/monitor/monitor.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/version.h"
 
 #define RESTART_S			5
 #define QUERY_MS			5000

@@ -24,7 +24,7 @@
 
 #include "features/monitor/http_server.h"
 #include "features/monitor/microhttpd.h"
-#include "node/session.h"
+#include "node/node.h"
 
 #ifdef HTTP_CAN_BE_BUILT
 
@@ -102,15 +102,17 @@ send_text(struct MHD_Connection *connection, unsigned int status, const char *bo
 static const char *
 why_not_ready(void)
 {
+	uint64		least;
+
 	if (RecoveryInProgress())	/* takes no lock */
 		return "this server is a standby\n";
 	if (!node_is_member())
 		return "this server is not a member of a cluster\n";
-	if (!node_apply_is_ready() || pg_atomic_read_u32(&node_shared->tablesync_wanted) != 0)
+	if (!node_apply_is_ready() || node_tablesync_wanted(&least))
 		return "this member's tables are not up to date yet\n";
 	if (node_stopped_index() != 0)
 		return "this member cannot apply the log\n";
-	if (pg_atomic_read_u32(&node_shared->has_quorum) == 0)
+	if (!node_has_quorum())
 		return "this member does not reach a majority\n";
 	return NULL;
 }

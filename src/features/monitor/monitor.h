@@ -10,7 +10,8 @@
 
 #include "postgres.h"
 
-#include "node/session.h"
+#include "node/node.h"
+#include "node/report.h"
 
 /* report.c */
 extern void monitor_fill_report(NodeReport *report);

@@ -12,10 +12,12 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
-#include "node/session.h"
+#include "node/node.h"
 #include "features/monitor/monitor.h"
 #include "membership/sql_probe.h"
 #include "membership/tablesync.h"
+#include "node/stats.h"
+#include "node/status.h"
 
 #define REPORT_COLUMNS	15
 
@@ -47,13 +49,11 @@ Datum
 quorum_reports(PG_FUNCTION_ARGS)
 {
 	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
-	NodeStatus *status = palloc(sizeof(NodeStatus));
+	const NodeStatus *status;
 
 	node_require_loaded();
 	InitMaterializedSRF(fcinfo, 0);
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	*status = node_shared->status;
-	LWLockRelease(node_shared->status_lock);
+	status = node_status();
 
 	for (int i = 0; i < status->nmembers; i++)
 	{
@@ -93,14 +93,15 @@ quorum_reports(PG_FUNCTION_ARGS)
 Datum
 quorum_worker_shortage(PG_FUNCTION_ARGS)
 {
+	NodeStatus *status;
 	uint32		seconds = 0;
 
 	node_require_loaded();
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	for (int i = 0; i < node_shared->status.nmembers; i++)
-		if (node_shared->status.members[i].id == PG_GETARG_INT64(0))
-			seconds = node_shared->status.members[i].report.worker_shortage_s;
-	LWLockRelease(node_shared->status_lock);
+	status = node_status();
+	for (int i = 0; i < status->nmembers; i++)
+		if (status->members[i].id == PG_GETARG_INT64(0))
+			seconds = status->members[i].report.worker_shortage_s;
+	pfree(status);
 	PG_RETURN_INT64(seconds);
 }
 

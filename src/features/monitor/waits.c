@@ -15,7 +15,7 @@
 #include "utils/builtins.h"
 
 #include "compat.h"
-#include "node/session.h"
+#include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_waits);
 PG_FUNCTION_INFO_V1(quorum_apply_pid);

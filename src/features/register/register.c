@@ -27,7 +27,8 @@
 #include "ddl/ddl.h"
 #include "features/role_objects/role_objects.h"
 #include "lib/internal_sql.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/version.h"
 
 PG_FUNCTION_INFO_V1(quorum_register_get);
 PG_FUNCTION_INFO_V1(quorum_register_set);

@@ -36,10 +36,13 @@
 
 #include "apply/apply.h"
 #include "features/role_objects/role_objects.h"
+#include "node/version.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "lib/internal_sql.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "rows/log_command.h"
+#include "rows/writeset_build.h"
 
 /* Owns the sagas and keys of roles that were dropped unnoticed. No role can have this name. */
 #define DROPPED_ROLE		"pg_dropped_role"

@@ -40,7 +40,8 @@
 #include "compat.h"
 #include "features/role_objects/role_quota.h"
 #include "lib/internal_sql.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "node/stats.h"
 
 PG_FUNCTION_INFO_V1(quorum_saga_quota);
 

@@ -19,7 +19,7 @@
 #include "storage/spin.h"
 
 #include "features/sequence/sequence_blocks.h"
-#include "node/session.h"
+#include "node/node.h"
 
 #define BUCKETS			512
 #define PLACES			8		/* of a bucket; the one claimed longest ago

@@ -46,6 +46,7 @@
 #include "utils/varlena.h"
 
 #include "apply/apply.h"
+#include "apply/apply_ahead.h"
 #include "ddl/ddl.h"
 #include "rows/capture.h"
 #include "compat.h"
@@ -53,7 +54,9 @@
 #include "features/sequence/sequence_blocks.h"
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "rows/internal_entry.h"
+#include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_do_claim_sequence);
 PG_FUNCTION_INFO_V1(quorum_do_set_sequence);

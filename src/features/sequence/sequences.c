@@ -41,13 +41,15 @@
 
 #include "apply/apply.h"
 #include "compat.h"
+#include "node/starting.h"
 #include "rows/capture.h"
 #include "lib/replace_calls.h"
 #include "rows/tables.h"
 #include "features/sequence/sequence_blocks.h"
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
-#include "node/session.h"
+#include "node/node.h"
+#include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_nextval);
 PG_FUNCTION_INFO_V1(quorum_setval);

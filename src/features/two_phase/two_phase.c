@@ -51,7 +51,7 @@
 #include "lib/internal_sql.h"
 #include "node/remote/remote.h"
 #include "lib/subxact.h"
-#include "node/session.h"
+#include "node/node.h"
 
 /* For what takes no time there: ending a transaction, and the resolver's questions. */
 #define SHORT_TIMEOUT_US	INT64CONST(5000000)

@@ -29,6 +29,7 @@
 
 #include "lib/hlc.h"
 #include "lib/monotonic.h"
+#include "node/node.h"
 
 /* ---------- start-up (pg_quorum.c) ---------- */
 

@@ -12,7 +12,7 @@
 #include "miscadmin.h"
 
 #include "feature.h"
-#include "node/raft_worker/entry_kind.h"
+#include "node/raft_worker/worker.h"
 
 #define MAX_KINDS 8
 

@@ -31,9 +31,12 @@
 
 #include "postgres.h"
 
+#include "lib/ilist.h"
+
 #include "entry/entry.h"
+#include "log/rlog.h"
 #include "raft/raft.h"
-#include "node/session.h"
+#include "node/node.h"
 
 typedef struct Worker Worker;
 typedef struct Pending Pending;
@@ -155,6 +158,78 @@ typedef struct EntryKind
 	void		(*reads) (Worker *w, const RaftRead *reads, size_t n);
 } EntryKind;
 
+/* ---------- what a kind may ask of the worker ---------- */
+
+typedef enum PendingState
+{
+	PENDING_QUEUED,				/* waiting for a leader */
+	PENDING_SENT,				/* forwarded in sent_term */
+	PENDING_PARKED,				/* kept by its kind, on the leader or here,
+								 * until it can be appended */
+	PENDING_APPENDED			/* in this member's log at index, not
+								 * committed */
+} PendingState;
+
+/*
+ * A proposal taken from a session. It is retried even if the session gives up.
+ */
+struct Pending
+{
+	dlist_node	link;			/* in queued, sent or parked (by time),
+								 * appended (by index) */
+	struct Pending *chain;
+	PendingState state;
+	int			procno;
+	RaftXactId	xact_id;
+	RaftBuf    *data;
+	uint64		index;
+	RaftTimestamp timestamp;
+	uint64		sent_term;
+	int64		sent_us;
+	uint64		waits_for;		/* refused once this entry is committed */
+	int64		taken_us;		/* when it was taken */
+
+	const EntryKind *kind;
+	bool		withdrawn;		/* abandoned by its session */
+	bool		exposed;		/* may be in a log somewhere */
+	uint64		result;			/* APPENDED: result of EntryKind.appended */
+	uint64		rows_index;		/* APPENDED: the last entry before it that may
+								 * change rows */
+	void	   *own;			/* private to a kind that made the proposal
+								 * itself (procno -1) */
+};
+
+extern uint32 worker_id(const Worker *w);
+extern int64 worker_now_us(const Worker *w);	/* monotonic, of this loop iteration */
+extern int64 worker_late_us(const Worker *w);	/* by how much this iteration is late */
+extern uint64 worker_committed(const Worker *w);
+extern bool worker_is_running(const Worker *w);
+extern Raft *worker_raft(const Worker *w);
+extern Rlog *worker_log(const Worker *w);
+extern RlogReader *worker_reader(const Worker *w);
+extern int	worker_npeers(const Worker *w);
+extern uint32 worker_peer_id(const Worker *w, int i);
+extern bool worker_peer_is_up(const Worker *w, int i);
+
+/* This member's proposals in that state, which is not PENDING_APPENDED. */
+extern dlist_head *worker_pending(Worker *w, PendingState state);
+
+extern bool worker_leader_ready(const Worker *w);
+extern bool propose_may_append(const Worker *w);
+extern ProposalVerdict propose_append(Worker *w, RaftXactId xact_id, RaftBuf *data);
+extern void propose_refuse(Worker *w, uint32 from, uint64 term, RaftXactId xact_id,
+						   const NodeAnswer *answer);
+extern void propose_withdraw(Worker *w, Pending *p);
+extern Pending *pending_find(const Worker *w, RaftXactId xact_id);
+extern Pending *pending_add(Worker *w, int procno, RaftXactId xact_id, RaftBuf *data);
+extern void pending_requeue(Worker *w);
+extern void other_version_heard(Worker *w, uint32 member);
+
+/* data: the type's struct, and what goes behind its fields. */
+extern bool peer_send(Worker *w, uint32 id, uint8 type, const void *data, Size len);
+
+/* ---------- start-up ---------- */
+
 /* While shared_preload_libraries are loaded. */
 extern void kinds_register(void);
 
@@ -166,45 +241,5 @@ extern void kinds_flush(void);
 extern void kinds_forget(void);
 extern void kinds_hand_over(uint64 applied_index);
 extern bool kinds_want_hand_over(void);
-
-/* ---------- for the worker: calls all kinds that want to know ---------- */
-
-extern const EntryKind *kind_of(const void *payload, Size len);
-extern uint64 kinds_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
-							 const void *payload, Size len, RaftBuf *buf);
-extern void kinds_restarted(Worker *w, uint64 first);
-extern void kinds_truncated(Worker *w, uint64 from);
-extern void kinds_committed(Worker *w);
-extern void kinds_closed(Worker *w);
-extern void kinds_withdraw(Worker *w, RaftXactId xact_id);
-extern void kinds_start(Worker *w);
-extern bool kinds_begin(Worker *w);
-extern void kinds_before(Worker *w);
-extern void kinds_after(Worker *w);
-extern int64 kinds_deadline(const Worker *w);
-extern void kinds_message(Worker *w, uint8 type, uint32 from, const void *message, const uint8 *rest, Size len);
-extern const struct MessageFormat *kinds_format(uint8 type);
-extern void kinds_request(Worker *w, uint32 request, int procno, RaftXactId xact_id, const char *data, Size len);
-extern void kinds_reads(Worker *w, const RaftRead *reads, size_t n);
-
-/* ---------- transactions.c ---------- */
-
-extern const EntryKind transaction_entries;
-
-/* The index under which a recent entry, of any kind, carries this id; 0: none known. */
-extern uint64 transaction_find(RaftXactId xact_id);
-
-/* Is a forwarded entry well-formed? Applies to all kinds. */
-typedef enum EntryForm
-{
-	ENTRY_MALFORMED,
-	ENTRY_WELL_FORMED,
-	ENTRY_UNFINISHED			/* continue in the next loop iteration */
-} EntryForm;
-
-extern EntryForm transaction_read_some(WsReader *rd);
-
-/* Ids of entries below may be forgotten already. */
-extern uint64 transaction_ids_floor(void);
 
 #endif							/* PGQ_ENTRY_KIND_H */

@@ -66,7 +66,7 @@ worker_tick_us(const Worker *w)
 /* ---------- sending ---------- */
 
 bool
-peer_send(Worker *w, uint32 id, WireType type, const void *data, Size len)
+peer_send(Worker *w, uint32 id, uint8 type, const void *data, Size len)
 {
 	Size		size = wire_format(type)->size;
 	uint8		fields[WIRE_MAX_FIELDS];

@@ -22,9 +22,10 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "node/readindex.h"
 #include "node/timeouts.h"
 
-#include "node/session.h"
+#include "node/node.h"
 #include "node/raft_worker/worker.h"
 
 #define RETRY_US		INT64CONST(10000)

@@ -29,8 +29,9 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "node/raft_worker/worker.h"
+#include "node/readindex.h"
 
 #define LEAVE_US		INT64CONST(400000)	/* for handing over at shutdown */
 #define APPLY_PATIENCE_US	INT64CONST(5000000)

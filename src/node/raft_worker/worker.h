@@ -22,12 +22,13 @@
 #define PGQ_NODE_WORKER_H
 
 #include "lib/splitmix.h"
-#include "node/session.h"
+#include "node/node.h"
 
 #include <uv.h>
 
-#include "node/clock/clock.h"
+#include "node/clock/clock_shmem.h"
 #include "lib/ilist.h"
+#include "node/shared_state.h"
 #include "node/timeouts.h"
 #include "log/rlog.h"
 #include "lib/message.h"
@@ -50,6 +51,14 @@
  */
 
 #define WIRE_SOCKET_DIR_LEN 128
+
+/* Is a forwarded entry well-formed? Applies to all kinds. */
+typedef enum EntryForm
+{
+	ENTRY_MALFORMED,
+	ENTRY_WELL_FORMED,
+	ENTRY_UNFINISHED			/* continue in the next loop iteration */
+} EntryForm;
 
 typedef enum WireType
 {
@@ -259,45 +268,6 @@ typedef struct WireJoinReply
 } WireJoinReply;
 
 /* ---------- proposals ---------- */
-
-typedef enum PendingState
-{
-	PENDING_QUEUED,				/* waiting for a leader */
-	PENDING_SENT,				/* forwarded in sent_term */
-	PENDING_PARKED,				/* kept by its kind, on the leader or here,
-								 * until it can be appended */
-	PENDING_APPENDED			/* in this member's log at index, not
-								 * committed */
-} PendingState;
-
-/*
- * A proposal taken from a session. It is retried even if the session gives up.
- */
-struct Pending
-{
-	dlist_node	link;			/* in queued, sent or parked (by time),
-								 * appended (by index) */
-	struct Pending *chain;
-	PendingState state;
-	int			procno;
-	RaftXactId	xact_id;
-	RaftBuf    *data;
-	uint64		index;
-	RaftTimestamp timestamp;
-	uint64		sent_term;
-	int64		sent_us;
-	uint64		waits_for;		/* refused once this entry is committed */
-	int64		taken_us;		/* when it was taken */
-
-	const EntryKind *kind;
-	bool		withdrawn;		/* abandoned by its session */
-	bool		exposed;		/* may be in a log somewhere */
-	uint64		result;			/* APPENDED: result of EntryKind.appended */
-	uint64		rows_index;		/* APPENDED: the last entry before it that may
-								 * change rows */
-	void	   *own;			/* private to a kind that made the proposal
-								 * itself (procno -1) */
-};
 
 /*
  * A large proposal being copied from its slot over several iterations. The
@@ -716,9 +686,6 @@ extern void remote_forward(Worker *w, uint32 from, const WireForward *forward,
 						   const uint8 *data, Size len, RaftBuf *kept);
 extern void propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len);
 extern bool propose_has_work(const Worker *w);
-extern void propose_withdraw(Worker *w, Pending *p);
-extern void propose_refuse(Worker *w, uint32 from, uint64 term, RaftXactId xact_id,
-						   const NodeAnswer *answer);
 extern void remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len);
 
 /* publish.c */
@@ -756,8 +723,6 @@ extern void peer_sync(Worker *w);
 extern PeerInfo *peer_find(Worker *w, uint32 id);
 extern bool peer_is_up(Worker *w, uint32 id);
 
-/* data: the type's struct, and what goes behind its fields. */
-extern bool peer_send(Worker *w, uint32 id, WireType type, const void *data, Size len);
 extern void peer_send_raft(Worker *w, RaftMsg *msg);
 extern bool worker_is_nonvoting(const Worker *w);
 extern bool worker_may_campaign(const Worker *w);
@@ -786,7 +751,6 @@ extern void join_request(Worker *w, uint64 request, const char *name, const Wire
 
 /* other_version.c; reason has NODE_DETAIL_LEN bytes */
 extern bool other_version_has_file(char *reason);
-extern void other_version_heard(Worker *w, uint32 member);
 extern void other_version_maintain(Worker *w);
 
 /* former_member.c */
@@ -870,7 +834,6 @@ extern void answer_slot_va(int procno, RaftXactId xact_id, int sqlstate, const c
 			pg_attribute_printf(4, 0);
 extern void answer_request(Worker *w, int procno, RaftXactId xact_id, int sqlstate, const char *fmt,...) pg_attribute_printf(5, 6);
 extern bool worker_leads(const Worker *w);
-extern bool worker_leader_ready(const Worker *w);
 extern void worker_set_detail(Worker *w, const char *detail);
 extern uint64 worker_entropy(Worker *w);
 
@@ -894,17 +857,14 @@ extern void tablesync_sql_address(const char *address, const char *socket_dir, u
 								  const WireSqlLogin *login, NodeSqlAddress *sql);
 
 /* pending.c */
-extern Pending *pending_find(const Worker *w, RaftXactId xact_id);
 
 /* Its kind is notified (entry_kind.h). */
 extern void pending_notify(Worker *w, Pending *p, ProposalEvent event, uint64 index);
-extern Pending *pending_add(Worker *w, int procno, RaftXactId xact_id, RaftBuf *data);
 extern void pending_free(Worker *w, Pending *p);
 extern void pending_set_state(Worker *w, Pending *p, PendingState state);
 extern void pending_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 							 uint64 result);
 extern void pending_truncated(Worker *w, uint64 from);
-extern void pending_requeue(Worker *w);
 extern void pending_forget_log(Worker *w);
 extern void pending_give_up(Worker *w, const char *why);
 extern void pending_jump(Worker *w, uint64 index);
@@ -912,8 +872,6 @@ extern void remote_free(Worker *w, RemoteProposal *rp);
 extern void remote_drop(Worker *w);
 
 /* append.c */
-extern bool propose_may_append(const Worker *w);
-extern ProposalVerdict propose_append(Worker *w, RaftXactId xact_id, RaftBuf *data);
 extern void ready_note_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 								uint8 type, const void *data, Size len, RaftBuf *buf);
 
@@ -935,5 +893,37 @@ extern int64 pacing_deadline(const Worker *w);
 extern bool pacing_apply_can_wait(const Worker *w);
 extern void pacing_begin(Worker *w);
 extern void pacing_pause_peers(Worker *w);
+
+/* ---------- entry_kind.c: calls all kinds that want to know ---------- */
+
+extern const EntryKind *kind_of(const void *payload, Size len);
+extern uint64 kinds_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
+							 const void *payload, Size len, RaftBuf *buf);
+extern void kinds_restarted(Worker *w, uint64 first);
+extern void kinds_truncated(Worker *w, uint64 from);
+extern void kinds_committed(Worker *w);
+extern void kinds_closed(Worker *w);
+extern void kinds_withdraw(Worker *w, RaftXactId xact_id);
+extern void kinds_start(Worker *w);
+extern bool kinds_begin(Worker *w);
+extern void kinds_before(Worker *w);
+extern void kinds_after(Worker *w);
+extern int64 kinds_deadline(const Worker *w);
+extern void kinds_message(Worker *w, uint8 type, uint32 from, const void *message, const uint8 *rest, Size len);
+extern const struct MessageFormat *kinds_format(uint8 type);
+extern void kinds_request(Worker *w, uint32 request, int procno, RaftXactId xact_id, const char *data, Size len);
+extern void kinds_reads(Worker *w, const RaftRead *reads, size_t n);
+
+/* ---------- transactions.c ---------- */
+
+extern const EntryKind transaction_entries;
+
+/* The index under which a recent entry, of any kind, carries this id; 0: none known. */
+extern uint64 transaction_find(RaftXactId xact_id);
+
+extern EntryForm transaction_read_some(WsReader *rd);
+
+/* Ids of entries below may be forgotten already. */
+extern uint64 transaction_ids_floor(void);
 
 #endif							/* PGQ_NODE_WORKER_H */

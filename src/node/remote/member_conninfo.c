@@ -18,6 +18,7 @@
 #include "node/remote/remote.h"
 #include "node/remote/member_conn.h"
 #include "node/remote/member_role.h"
+#include "node/shared_state.h"
 
 const char *
 node_ssl_setting(const char *name)

@@ -32,6 +32,7 @@
 #include "lib/internal_sql.h"
 #include "node/remote/member_role.h"
 #include "node/node.h"
+#include "node/shared_state.h"
 
 PG_FUNCTION_INFO_V1(quorum_member_proof);
 

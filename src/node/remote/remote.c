@@ -377,8 +377,6 @@ remote_receive(Remote *remote, int64 deadline_us)
 			return false;
 		events = node_sleep_on_socket(PQsocket(remote->pg), WL_SOCKET_READABLE | (unsent ? WL_SOCKET_WRITEABLE : 0),
 									  ms_until(Min(deadline_us, probe_us)), PG_WAIT_EXTENSION);
-		if (events & WL_LATCH_SET)
-			ResetLatch(MyLatch);
 
 		/* What has arrived is still read at the deadline, but not without end. */
 		if ((events & WL_SOCKET_MASK) && node_monotonic_us() - GRACE_US < deadline_us)

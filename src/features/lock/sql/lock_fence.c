@@ -28,8 +28,9 @@
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "rows/capture.h"
+#include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_check_fence_text);
 PG_FUNCTION_INFO_V1(quorum_check_fence_int8);

@@ -24,7 +24,7 @@
 #include "ddl/ddl.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
-#include "node/session.h"
+#include "node/node.h"
 
 #define MIN_TTL_US			(100 * INT64CONST(1000))
 #define RENEW_TIMEOUT_US	(10 * USECS_PER_SEC)

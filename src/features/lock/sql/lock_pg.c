@@ -25,6 +25,7 @@
 #include "utils/builtins.h"
 
 #include "apply/apply.h"
+#include "node/starting.h"
 #include "rows/capture.h"
 #include "lib/replace_calls.h"
 #include "features/lock/sql/lock_sql.h"

@@ -20,8 +20,9 @@
 
 #include "apply/apply.h"
 #include "features/lock/sql/lock_sql.h"
-#include "node/session.h"
+#include "node/node.h"
 #include "rows/capture.h"
+#include "rows/internal_entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_submit_statement);
 PG_FUNCTION_INFO_V1(quorum_in_log);

@@ -32,7 +32,7 @@
 #include "rows/tables.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
-#include "node/session.h"
+#include "node/node.h"
 
 #define SAFE_WAIT_US	INT64CONST(100000)
 
@@ -164,7 +164,7 @@ put_grant(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
 	Datum		lease = heap_getattr(tuple, Anum_grant_lease, desc, &isnull);
 	bool		of_lease = !isnull;
 	bool		here = lock_row_int(tuple, Anum_grant_node, desc) == node_id() &&
-		lock_row_int(tuple, Anum_grant_incarnation, desc) == pg_atomic_read_u32(&node_shared->incarnation);
+		lock_row_int(tuple, Anum_grant_incarnation, desc) == node_incarnation();
 	int64		left_us;
 
 	values[LOCKS_KEY_TYPE] = CStringGetTextDatum(lk_key_type_name(key_type));

@@ -25,6 +25,7 @@
 #include "storage/proc.h"
 
 #include "features/lock/worker/worker_lock.h"
+#include "node/mailbox.h"
 
 #define ASK_US			INT64CONST(1000000)
 #define FEED_AT_ONCE	4096
@@ -122,7 +123,7 @@ take_in(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, co
 {
 	Taken		taken = {w, index, 0};
 	LkStatus	status = lk_append(locks.ls, index, xact_id, timestamp.physical_us, data, len,
-								   w->now_us, on_effect, &taken);
+								   worker_now_us(w), on_effect, &taken);
 
 	if (status == LK_NO_MEMORY)
 		lock_out_of_memory();
@@ -186,7 +187,7 @@ lock_kind_truncated(Worker *w, uint64 from)
 		lock_kind_closed(w);
 	else if (locks.live)
 	{
-		lk_truncate(locks.ls, from, w->now_us);
+		lk_truncate(locks.ls, from, worker_now_us(w));
 		locks.loss_index = Min(locks.loss_index, from - 1);
 		locks.inspect_sessions = true;
 	}
@@ -207,7 +208,7 @@ static void
 lock_kind_committed(Worker *w)
 {
 	if (locks.live)
-		lk_commit(locks.ls, w->committed);
+		lk_commit(locks.ls, worker_committed(w));
 }
 
 /* ---------- the beginning ---------- */
@@ -215,12 +216,12 @@ lock_kind_committed(Worker *w)
 static void
 ask_for_handover(Worker *w)
 {
-	if (w->now_us < locks.ask_us)
+	if (worker_now_us(w) < locks.ask_us)
 		return;
-	locks.ask_us = w->now_us + ASK_US;
+	locks.ask_us = worker_now_us(w) + ASK_US;
 	pg_atomic_write_u32(&lock_shared->handover_wanted, 1);
 	pg_memory_barrier();
-	node_wake_proc(pg_atomic_read_u32(&node_shared->apply_proc));
+	node_wake_apply();
 }
 
 static void
@@ -238,14 +239,14 @@ take_handover(Worker *w)
 	index = lock_shared->handover_index;
 	good = DsaPointerIsValid(lock_shared->handover) &&
 		lk_load(locks.ls, dsa_get_address(node_dsa(), lock_shared->handover),
-				lock_shared->handover_len, w->now_us);
+				lock_shared->handover_len, worker_now_us(w));
 	LWLockRelease(lock_shared->lock);
 
 	/*
 	 * the tables are ahead of a log that was cut, or behind one that begins
 	 * later
 	 */
-	if (!good || index > rlog_last_index(w->log) || index + 1 < rlog_first_index(w->log))
+	if (!good || index > rlog_last_index(worker_log(w)) || index + 1 < rlog_first_index(worker_log(w)))
 	{
 		lk_free(locks.ls);
 		locks.ls = NULL;
@@ -271,7 +272,7 @@ feed_from_log(Worker *w)
 
 		if (n >= FEED_AT_ONCE)
 			return false;
-		if (rlog_reader_get(w->reader, locks.next, rlog_durable_index(w->log), &rec,
+		if (rlog_reader_get(worker_reader(w), locks.next, rlog_durable_index(worker_log(w)), &rec,
 							error) != RLOG_OK)
 		{
 			/* Truncated meanwhile, or damaged; retry with a newer handover. */
@@ -315,7 +316,7 @@ begin_state(Worker *w)
 	}
 	drop_backlog();
 	locks.live = true;
-	lk_commit(locks.ls, w->committed);
+	lk_commit(locks.ls, worker_committed(w));
 	lock_own_live(w);
 }
 
@@ -350,16 +351,16 @@ lock_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int
 	lock_lead_check(w);
 	if (!locks.live || !locks.leading)
 		return VERDICT_WAITS;
-	if (lk_refresh(locks.ls, xact_id, w->now_us))
+	if (lk_refresh(locks.ls, xact_id, worker_now_us(w)))
 		return VERDICT_PARKED;
 	lk_set_quotas(locks.ls, (uint32) quorum_max_locks, (uint32) quorum_max_locks_per_role);
-	lk_certify(locks.ls, from, data->data, data->len, w->now_us, &verdict);
+	lk_certify(locks.ls, from, data->data, data->len, worker_now_us(w), &verdict);
 	switch (verdict.verdict)
 	{
 		case LK_DECIDED_APPEND:
 			return lock_append_now(w, xact_id, data->data, data->len);
 		case LK_DECIDED_WAIT:
-			if (!lk_wait(locks.ls, from, xact_id, data->data, data->len, age_us, w->now_us,
+			if (!lk_wait(locks.ls, from, xact_id, data->data, data->len, age_us, worker_now_us(w),
 						 raft_buf_ref(data)))
 			{
 				raft_buf_unref(data);
@@ -376,7 +377,7 @@ lock_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int
 	/* what it was refused for must not be undone; but it may be over by then */
 	if (*waits_for == 0)
 		*waits_for = verdict.depends;
-	if (*waits_for > raft_commit_index(w->raft))
+	if (*waits_for > raft_commit_index(worker_raft(w)))
 		return VERDICT_WAITS;
 	return VERDICT_REFUSED;
 }
@@ -394,7 +395,7 @@ lock_kind_start(Worker *w)
 static void
 lock_kind_before(Worker *w)
 {
-	if (!locks.live && pg_atomic_read_u32(&node_shared->apply_ready) != 0)
+	if (!locks.live && node_apply_is_ready())
 		begin_state(w);
 	lock_own_begin(w);
 }
@@ -423,7 +424,7 @@ lock_kind_after(Worker *w)
 	lock_own_end(w);
 	if (locks.live)
 	{
-		lk_tick(locks.ls, w->now_us);
+		lk_tick(locks.ls, worker_now_us(w));
 		release_free_memory();
 	}
 }
@@ -439,8 +440,8 @@ lock_kind_deadline(const Worker *w)
 		deadline_us = Min(deadline_us, lock_lead_deadline(w));
 	}
 	else if (locks.ls != NULL)
-		deadline_us = w->now_us;	/* more to be read */
-	else if (pg_atomic_read_u32(&node_shared->apply_ready) != 0)
+		deadline_us = worker_now_us(w);	/* more to be read */
+	else if (node_apply_is_ready())
 		deadline_us = locks.ask_us;
 	return Min(deadline_us, lock_own_deadline(w));
 }

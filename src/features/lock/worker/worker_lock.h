@@ -27,7 +27,8 @@
 #define PGQ_WORKER_LOCK_H
 
 #include "features/lock/lock_internal.h"
-#include "node/raft_worker/worker.h"
+#include "lib/message.h"
+#include "node/raft_worker/entry_kind.h"
 
 #define WIRE_LOCK		20		/* EntryKind.message_type */
 
@@ -141,8 +142,6 @@ lock_is_request(const Pending *p)
 		(p->data->len == 0 || lk_op(p->data->data, p->data->len) == LK_OP_GRANT);
 }
 
-/* worker_lock_leader.c */
-extern RaftXactId lock_fresh_xact_id(Worker *w);
 extern ProposalVerdict lock_append_now(Worker *w, RaftXactId xact_id, const void *payload, Size len);
 extern void lock_lead_reads(Worker *w, const RaftRead *reads, size_t n);
 extern void lock_lead_check(Worker *w);

@@ -79,16 +79,16 @@ lock_lead_check(Worker *w)
 	/* An entry that we cannot read may have granted any lock. */
 	bool		leads = locks.live && worker_leader_ready(w) && locks.unread_index <= node_applied_index();
 
-	if (locks.leading && (!leads || locks.lead_term != raft_term(w->raft)))
+	if (locks.leading && (!leads || locks.lead_term != raft_term(worker_raft(w))))
 		lock_lead_drop(w);
 	if (!leads || locks.leading)
 		return;
 	locks.leading = true;
-	locks.lead_term = raft_term(w->raft);
-	lk_lead(locks.ls, w->now_us);
+	locks.lead_term = raft_term(worker_raft(w));
+	lk_lead(locks.ls, worker_now_us(w));
 	locks.broadcast_us = 0;
 	locks.broadcast_any = true; /* Supersede the previous leader's report. */
-	locks.stale_us = w->now_us + PARKED_STALE_US;
+	locks.stale_us = worker_now_us(w) + PARKED_STALE_US;
 }
 
 /* ---------- granting ---------- */
@@ -101,14 +101,14 @@ grant_parked(Worker *w)
 	int64		age_us;
 	RaftBuf    *data;
 
-	if (w->now_us < locks.retry_us || !propose_may_append(w))
+	if (worker_now_us(w) < locks.retry_us || !propose_may_append(w))
 		return;
-	while ((data = lk_take_grantable(locks.ls, w->now_us, &xact_id, &from, &age_us)) != NULL)
+	while ((data = lk_take_grantable(locks.ls, worker_now_us(w), &xact_id, &from, &age_us)) != NULL)
 	{
 		if (lock_append_now(w, xact_id, data->data, data->len) != VERDICT_APPENDED)
 		{
-			locks.retry_us = w->now_us + RETRY_US;
-			if (!lk_wait(locks.ls, from, xact_id, data->data, data->len, age_us, w->now_us, data))
+			locks.retry_us = worker_now_us(w) + RETRY_US;
+			if (!lk_wait(locks.ls, from, xact_id, data->data, data->len, age_us, worker_now_us(w), data))
 				ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
 			return;
 		}
@@ -122,7 +122,7 @@ static const char *
 node_name(void *arg, uint32 node)
 {
 	Worker	   *w = arg;
-	const RaftMember *m = raft_conf_find(raft_conf(w->raft), node);
+	const RaftMember *m = raft_conf_find(raft_conf(worker_raft(w)), node);
 
 	return m != NULL ? m->name : "an unknown server";
 }
@@ -136,7 +136,7 @@ break_deadlocks(Worker *w)
 	RaftBuf    *data;
 
 	memset(&answer, 0, sizeof(answer));
-	while ((data = lk_take_deadlocked(locks.ls, w->now_us, node_name, w, &xact_id, &from,
+	while ((data = lk_take_deadlocked(locks.ls, worker_now_us(w), node_name, w, &xact_id, &from,
 									  answer.message, sizeof(answer.message))) != NULL)
 	{
 		answer.verdict = NODE_REFUSED;
@@ -154,20 +154,20 @@ lock_lead_expire(Worker *w)
 	size_t		len;
 	uint8_t    *entry;
 
-	if (w->now_us < locks.retry_us || !propose_may_append(w))
+	if (worker_now_us(w) < locks.retry_us || !propose_may_append(w))
 		return;
-	while ((entry = lk_expiry(locks.ls, w->now_us, &len)) != NULL)
+	while ((entry = lk_expiry(locks.ls, worker_now_us(w), &len)) != NULL)
 	{
 		RaftBuf    *buf = raft_buf_new(entry, len);
 		ProposalVerdict verdict = VERDICT_RETRY;
 
 		free(entry);
 		if (buf != NULL)
-			verdict = propose_append(w, lock_fresh_xact_id(w), buf);
+			verdict = propose_append(w, node_fresh_xact_id(), buf);
 		raft_buf_unref(buf);
 		if (verdict != VERDICT_APPENDED)
 		{
-			locks.retry_us = w->now_us + RETRY_US;
+			locks.retry_us = worker_now_us(w) + RETRY_US;
 			return;
 		}
 	}
@@ -181,14 +181,14 @@ drop_stale(Worker *w)
 	RaftBuf    *data;
 	dlist_iter	iter;
 
-	if (w->now_us < locks.stale_us)
+	if (worker_now_us(w) < locks.stale_us)
 		return;
-	locks.stale_us = w->now_us + PARKED_STALE_US / 10;
+	locks.stale_us = worker_now_us(w) + PARKED_STALE_US / 10;
 
 	/* our own are not sent again */
-	dlist_foreach(iter, &w->parked)
-		(void) lk_refresh(locks.ls, dlist_container(Pending, link, iter.cur)->xact_id, w->now_us);
-	while ((data = lk_take_stale(locks.ls, w->now_us - PARKED_STALE_US, &xact_id)) != NULL)
+	dlist_foreach(iter, worker_pending(w, PENDING_PARKED))
+		(void) lk_refresh(locks.ls, dlist_container(Pending, link, iter.cur)->xact_id, worker_now_us(w));
+	while ((data = lk_take_stale(locks.ls, worker_now_us(w) - PARKED_STALE_US, &xact_id)) != NULL)
 		raft_buf_unref(data);
 }
 
@@ -215,7 +215,7 @@ lock_lead_renew(Worker *w, uint32 from, uint32 incarnation, uint32 lease_ms, uin
 	lock_lead_check(w);
 	if (!locks.leading)
 		return;
-	lk_renew_node(locks.ls, from, incarnation, lease_ms, w->now_us);
+	lk_renew_node(locks.ls, from, incarnation, lease_ms, worker_now_us(w));
 	want_confirmation(w, from, id, true, lease_ms);
 }
 
@@ -224,7 +224,7 @@ send_lease(Worker *w, uint32 to, uint64 id, uint32 ttl_ms)
 {
 	WireLock	wire;
 
-	if (to == w->id)
+	if (to == worker_id(w))
 	{
 		lock_own_lease_renewed(w, id, ttl_ms);
 		return;
@@ -244,7 +244,7 @@ lock_lead_lease_renew(Worker *w, uint32 from, const uint8 *lease, uint64 id)
 	lock_lead_check(w);
 	if (!locks.leading)
 		return;
-	if (lk_renew_lease(locks.ls, lease, w->now_us, &ttl_ms))
+	if (lk_renew_lease(locks.ls, lease, worker_now_us(w), &ttl_ms))
 		want_confirmation(w, from, id, false, ttl_ms);
 	else
 		send_lease(w, from, id, 0);
@@ -256,7 +256,7 @@ lock_lead_confirm(Worker *w)
 	if (locks.confirm_id != 0)
 	{
 		/* the core ends every read; but not while it is not ticked */
-		if (w->now_us - locks.confirm_us < CONFIRM_US)
+		if (worker_now_us(w) - locks.confirm_us < CONFIRM_US)
 			return;
 		drop_confirms(&locks.confirm_now);
 		locks.confirm_id = 0;
@@ -266,8 +266,8 @@ lock_lead_confirm(Worker *w)
 	while (!dlist_is_empty(&locks.confirm_next))
 		dlist_push_tail(&locks.confirm_now, dlist_pop_head_node(&locks.confirm_next));
 	locks.confirm_id = READ_IDS | ++locks.confirm_last;
-	locks.confirm_us = w->now_us;
-	raft_read_index(w->raft, locks.confirm_id, w->now_us);
+	locks.confirm_us = worker_now_us(w);
+	raft_read_index(worker_raft(w), locks.confirm_id, worker_now_us(w));
 }
 
 /* The core's answers to reads; others' are among them. */
@@ -288,7 +288,7 @@ lock_lead_reads(Worker *w, const RaftRead *reads, size_t n)
 				;				/* the request is retried */
 			else if (!c->server)
 				send_lease(w, c->to, c->id, c->ttl_ms);
-			else if (c->to == w->id)
+			else if (c->to == worker_id(w))
 				lock_own_renewed(w, c->id, c->loss_index);
 			else
 			{
@@ -403,13 +403,13 @@ lock_lead_broadcast(Worker *w)
 	Size		len;
 	int64		every_us;
 
-	if (w->now_us < locks.broadcast_us)
+	if (worker_now_us(w) < locks.broadcast_us)
 		return;
 	lk_counts(locks.ls, &counts);
 	if (counts.waiters == 0 && counts.leases == 0 && !locks.broadcast_any)
 		return;
 	every_us = counts.waiters > 0 ? BROADCAST_US : BROADCAST_LEASES_US;
-	locks.broadcast_us = w->now_us + every_us;
+	locks.broadcast_us = worker_now_us(w) + every_us;
 	locks.broadcast_any = counts.waiters > 0 || counts.leases > 0;
 
 	memset(&m, 0, sizeof(m));
@@ -417,7 +417,7 @@ lock_lead_broadcast(Worker *w)
 	m.data = malloc(m.cap);
 	if (m.data == NULL)
 		return;
-	m.now_us = w->now_us;
+	m.now_us = worker_now_us(w);
 	m.ls = locks.ls;
 	add_bytes(&m, &m.head, sizeof(m.head));
 	lk_each_lease(locks.ls, add_lease, &m);
@@ -435,10 +435,10 @@ lock_lead_broadcast(Worker *w)
 	}
 	memcpy(encoded, &wire, sizeof(wire));
 	len = lock_queue_encode(m.data, encoded + sizeof(wire));
-	for (int i = 0; i < w->npeers; i++)
-		if (w->peers[i].up)
-			(void) peer_send(w, w->peers[i].id, WIRE_LOCK, encoded, sizeof(wire) + len);
-	lock_own_message(w, w->id, &wire, encoded + sizeof(wire), len);
+	for (int i = 0; i < worker_npeers(w); i++)
+		if (worker_peer_is_up(w, i))
+			(void) peer_send(w, worker_peer_id(w, i), WIRE_LOCK, encoded, sizeof(wire) + len);
+	lock_own_message(w, worker_id(w), &wire, encoded + sizeof(wire), len);
 	free(encoded);
 	free(m.data);
 }
@@ -456,10 +456,10 @@ lock_lead_run(Worker *w)
 	 * We were stalled and renewals may be unread; no lease must expire for
 	 * that.
 	 */
-	if (w->late_us > LATE_US)
-		lk_shift(locks.ls, w->late_us);
-	for (int i = 0; i < w->npeers; i++)
-		lk_member_up(locks.ls, w->peers[i].id, w->peers[i].up);
+	if (worker_late_us(w) > LATE_US)
+		lk_shift(locks.ls, worker_late_us(w));
+	for (int i = 0; i < worker_npeers(w); i++)
+		lk_member_up(locks.ls, worker_peer_id(w, i), worker_peer_is_up(w, i));
 
 	/* before deadlocks: a request granted now is in no cycle */
 	grant_parked(w);
@@ -479,25 +479,13 @@ lock_lead_deadline(const Worker *w)
 	if (!locks.leading)
 		return INT64_MAX;
 	deadline_us = lk_deadlock_check_us(locks.ls);
-	if (w->now_us < locks.retry_us)
+	if (worker_now_us(w) < locks.retry_us)
 		deadline_us = Min(deadline_us, locks.retry_us);
 	if (locks.broadcast_any)
 		deadline_us = Min(deadline_us, locks.broadcast_us);
 	if (!dlist_is_empty(&locks.confirm_next) || locks.confirm_id != 0)
 		deadline_us = Min(deadline_us, locks.confirm_us + CONFIRM_US);
 	return deadline_us;
-}
-
-/* A transaction id of this start of the server, as node_next_xact_id() gives out. */
-RaftXactId
-lock_fresh_xact_id(Worker *w)
-{
-	RaftXactId	xact_id = {0};
-
-	xact_id.node = w->id;
-	xact_id.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
-	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
-	return xact_id;
 }
 
 /* Finalize the payload and append it. */

@@ -157,7 +157,7 @@ add_row(Rows *rows, const LockQueueRow *row, const char *key)
 static const char *
 leaders_queue(const Worker *w, LockQueueHead *head)
 {
-	if (locks.queue == NULL || w->now_us - locks.queue_us > QUEUE_OLD_US)
+	if (locks.queue == NULL || worker_now_us(w) - locks.queue_us > QUEUE_OLD_US)
 		return NULL;
 	memcpy(head, locks.queue, sizeof(*head));
 	return locks.queue + sizeof(*head);
@@ -178,7 +178,7 @@ add_leases(Worker *w, Rows *rows)
 
 		memcpy(&lease, at, sizeof(lease));
 		at += sizeof(lease);
-		lease.left_us = Max(lease.left_us - (w->now_us - locks.queue_us), 0);
+		lease.left_us = Max(lease.left_us - (worker_now_us(w) - locks.queue_us), 0);
 		add_bytes(rows, &lease, sizeof(lease));
 		rows->head.nleases++;
 	}
@@ -200,9 +200,9 @@ add_others(Worker *w, Rows *rows)
 
 		memcpy(&row, at, sizeof(row));
 		at += sizeof(row);
-		if (row.node != w->id)
+		if (row.node != worker_id(w))
 		{
-			row.waited_us += w->now_us - locks.queue_us;
+			row.waited_us += worker_now_us(w) - locks.queue_us;
 			add_row(rows, &row, at);
 		}
 		at += row.len;
@@ -247,7 +247,7 @@ add_own(Worker *w, Rows *rows, const dlist_head *list)
 		LkItem		item;
 
 		if (!lock_is_request(p) || p->withdrawn || p->procno < 0 ||
-			(p->state != PENDING_PARKED && w->now_us - p->taken_us < SHOW_AFTER_US) ||
+			(p->state != PENDING_PARKED && worker_now_us(w) - p->taken_us < SHOW_AFTER_US) ||
 			!lk_read_open(&rd, p->data->data, p->data->len))
 			continue;
 		while (lk_read_item(&rd, &item))
@@ -264,7 +264,7 @@ add_own(Worker *w, Rows *rows, const dlist_head *list)
 			row.key_type = item.key_type;
 			row.mode = item.mode;
 			row.len = item.len;
-			row.waited_us = w->now_us - p->taken_us;
+			row.waited_us = worker_now_us(w) - p->taken_us;
 			add_row(rows, &row, item.key);
 		}
 	}
@@ -276,16 +276,16 @@ lock_queue_publish(Worker *w)
 	Rows		rows;
 
 	if ((!locks.publish_wanted && locks.waiting == 0 && !locks.published_any) ||
-		w->now_us < locks.publish_us)
+		worker_now_us(w) < locks.publish_us)
 		return;
-	locks.publish_us = w->now_us + PUBLISH_US;
+	locks.publish_us = worker_now_us(w) + PUBLISH_US;
 	locks.publish_wanted = false;
 	memset(&rows, 0, sizeof(rows));
 	add_bytes(&rows, &rows.head, sizeof(rows.head));
 	add_leases(w, &rows);
-	add_own(w, &rows, &w->parked);
-	add_own(w, &rows, &w->sent);
-	add_own(w, &rows, &w->queued);
+	add_own(w, &rows, worker_pending(w, PENDING_PARKED));
+	add_own(w, &rows, worker_pending(w, PENDING_SENT));
+	add_own(w, &rows, worker_pending(w, PENDING_QUEUED));
 	add_others(w, &rows);
 	memcpy(rows.data, &rows.head, sizeof(rows.head));
 
@@ -295,7 +295,7 @@ lock_queue_publish(Worker *w)
 		locks.published_any = rows.head.nrows > 0 || rows.head.nleases > 0;
 		memcpy(lock_shared->queue, rows.data, rows.len);
 		lock_shared->queue_len = locks.published_any ? rows.len : 0;
-		lock_shared->queue_us = w->now_us;
+		lock_shared->queue_us = worker_now_us(w);
 		LWLockRelease(lock_shared->lock);
 	}
 	else

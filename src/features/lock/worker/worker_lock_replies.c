@@ -11,6 +11,7 @@
 #include "postgres.h"
 
 #include "features/lock/worker/worker_lock.h"
+#include "node/mailbox.h"
 
 /*
  * The confirmation takes effect: sessions look for their grants in the tables,
@@ -89,10 +90,10 @@ lock_own_message(Worker *w, uint32 from, const WireLock *wire, const uint8 *rest
 		default:
 			return;
 	}
-	if (from != raft_leader(w->raft) || (copy = lock_queue_decode(rest, len)) == NULL)
+	if (from != raft_leader(worker_raft(w)) || (copy = lock_queue_decode(rest, len)) == NULL)
 		return;
 	free(locks.queue);
 	locks.queue = copy;
-	locks.queue_us = w->now_us;
+	locks.queue_us = worker_now_us(w);
 	locks.publish_wanted = true;
 }

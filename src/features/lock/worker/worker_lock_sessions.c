@@ -29,6 +29,7 @@
 #include "utils/memutils.h"
 
 #include "features/lock/worker/worker_lock.h"
+#include "node/mailbox.h"
 
 #define DROPS_AT_ONCE	64
 #define ORPHAN_BIT		UINT64CONST(0x8000000000000000) /* of a transaction id's
@@ -139,7 +140,7 @@ propose_drops(Worker *w, const dsa_pointer *drops, int n)
 		drop->in_flight = true;
 	}
 	rec.nitems = (uint16_t) n;
-	own = propose_own(w, LOCK_OWN_DROPS, lock_fresh_xact_id(w), &rec, items, n);
+	own = propose_own(w, LOCK_OWN_DROPS, node_fresh_xact_id(), &rec, items, n);
 	memcpy(own->drops, drops, sizeof(dsa_pointer) * n);
 }
 
@@ -163,7 +164,7 @@ take_drops(Worker *w)
 		}
 		redo_drops = true;
 	}
-	if (!redo_drops || w->state != WORKER_RUNNING)
+	if (!redo_drops || !worker_is_running(w))
 		return;
 	redo_drops = false;
 
@@ -290,8 +291,8 @@ check_abandoned(Worker *w)
 {
 	FindGrant	find = {0};
 
-	find.request.node = w->id;
-	find.request.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
+	find.request.node = worker_id(w);
+	find.request.incarnation = node_incarnation();
 	for (int i = 0; i < MaxBackends; i++)
 		for (int k = 0; k < LOCK_ABANDONED; k++)
 		{
@@ -342,16 +343,11 @@ withdraw_left(Worker *w, dlist_head *list)
 	dlist_foreach_modify(iter, list)
 	{
 		Pending    *p = dlist_container(Pending, link, iter.cur);
-		NodeSlot   *slot;
-		bool		waits;
+		RaftXactId	awaited;
 
 		if (!lock_is_request(p) || p->procno < 0 || p->withdrawn)
 			continue;
-		slot = &node_shared->slots[p->procno];
-		SpinLockAcquire(&slot->mutex);
-		waits = slot->state == SLOT_TAKEN && raft_xact_id_equal(slot->xact_id, p->xact_id);
-		SpinLockRelease(&slot->mutex);
-		if (!waits)
+		if (!node_awaited_post(p->procno, &awaited) || !raft_xact_id_equal(awaited, p->xact_id))
 			propose_withdraw(w, p);
 	}
 }
@@ -362,9 +358,9 @@ find_ended_sessions(Worker *w)
 	if (pg_atomic_read_u32(&lock_shared->attention) == 0)
 		return;
 	pg_atomic_exchange_u32(&lock_shared->attention, 0);
-	withdraw_left(w, &w->parked);
-	withdraw_left(w, &w->sent);
-	withdraw_left(w, &w->queued);
+	withdraw_left(w, worker_pending(w, PENDING_PARKED));
+	withdraw_left(w, worker_pending(w, PENDING_SENT));
+	withdraw_left(w, worker_pending(w, PENDING_QUEUED));
 	locks.inspect_sessions = true;
 	locks.recheck_grants = true;
 	locks.publish_wanted = true;
@@ -397,14 +393,14 @@ compare_session(void *arg, uint32_t incarnation, uint64_t session, uint32_t gran
 	LkRecord	rec = {0};
 	uint64		number = session;
 
-	rec.node = w->id;
+	rec.node = worker_id(w);
 	if (incarnation < present->incarnation)
 	{
 		if (is_proposed(LOCK_OWN_NODE, 0))
 			return;
 		rec.op = LK_OP_RELEASE_NODE;
 		rec.incarnation = present->incarnation;
-		(void) propose_own(w, LOCK_OWN_NODE, lock_fresh_xact_id(w), &rec, NULL, 0);
+		(void) propose_own(w, LOCK_OWN_NODE, node_fresh_xact_id(), &rec, NULL, 0);
 		return;
 	}
 	if (incarnation > present->incarnation ||
@@ -415,14 +411,14 @@ compare_session(void *arg, uint32_t incarnation, uint64_t session, uint32_t gran
 	rec.incarnation = incarnation;
 	rec.session = session;
 	rec.last_token = PG_UINT64_MAX;
-	propose_own(w, LOCK_OWN_SESSION, lock_fresh_xact_id(w), &rec, NULL, 0)->session = session;
+	propose_own(w, LOCK_OWN_SESSION, node_fresh_xact_id(), &rec, NULL, 0)->session = session;
 }
 
 static void
 find_exited_sessions(Worker *w)
 {
 	static uint64 *numbers = NULL;
-	Present		present = {.w = w,.incarnation = pg_atomic_read_u32(&node_shared->incarnation)};
+	Present		present = {.w = w,.incarnation = node_incarnation()};
 
 	if (numbers == NULL)
 		numbers = MemoryContextAlloc(TopMemoryContext, sizeof(uint64) * MaxBackends);
@@ -435,7 +431,7 @@ find_exited_sessions(Worker *w)
 			numbers[present.n++] = number;
 	}
 	qsort(numbers, present.n, sizeof(uint64), compare_numbers);
-	lk_each_session(locks.ls, w->id, compare_session, &present);
+	lk_each_session(locks.ls, worker_id(w), compare_session, &present);
 }
 
 static bool
@@ -453,12 +449,12 @@ lock_own_effect(Worker *w, const LkEffect *effect)
 {
 	const LkGrantInfo *grant = effect->grant;
 
-	if (grant == NULL || grant->owner.node != w->id)
+	if (grant == NULL || grant->owner.node != worker_id(w))
 		return;
 	if (effect->kind == LK_GRANTED)
 	{
 		if (grant->owner.kind == LK_OWNER_SESSION &&
-			(grant->owner.incarnation != pg_atomic_read_u32(&node_shared->incarnation) ||
+			(grant->owner.incarnation != node_incarnation() ||
 			 !session_exists(grant->owner.session)))
 			locks.inspect_sessions = true;
 		if (is_abandoned(grant->request.counter))
@@ -540,7 +536,7 @@ lock_own_proposal(Worker *w, Pending *p, ProposalEvent event, uint64 index)
 bool
 lock_own_interest(const Worker *w)
 {
-	return locks.waiting > 0 || (locks.live && lk_session_grants(locks.ls, w->id) > 0);
+	return locks.waiting > 0 || (locks.live && lk_session_grants(locks.ls, worker_id(w)) > 0);
 }
 
 /*
@@ -553,34 +549,34 @@ lease_ms(const Worker *w)
 	uint32		least = (uint32) quorum_lease_timeout_ms;
 
 	if (locks.live)
-		least = Min(least, lk_least_lease_ms(locks.ls, w->id));
+		least = Min(least, lk_least_lease_ms(locks.ls, worker_id(w)));
 	return least;
 }
 
 static void
 lock_own_renew(Worker *w)
 {
-	uint32		leader = raft_leader(w->raft);
+	uint32		leader = raft_leader(worker_raft(w));
 	int64		every_us = (int64) quorum_lease_timeout_ms * 250;
-	uint32		incarnation = pg_atomic_read_u32(&node_shared->incarnation);
+	uint32		incarnation = node_incarnation();
 	WireLock	wire;
 
-	if (w->now_us < locks.renew_us || !lock_own_interest(w))
+	if (worker_now_us(w) < locks.renew_us || !lock_own_interest(w))
 		return;
-	if (locks.confirmed_us != 0 && w->now_us - locks.confirmed_us < every_us)
+	if (locks.confirmed_us != 0 && worker_now_us(w) - locks.confirmed_us < every_us)
 	{
 		locks.renew_us = locks.confirmed_us + every_us;
 		return;
 	}
-	locks.renew_us = w->now_us + RENEW_RETRY_US;
+	locks.renew_us = worker_now_us(w) + RENEW_RETRY_US;
 	if (leader == RAFT_NONE)
 		return;
 	locks.renew_id++;
-	locks.renew_sent_us[locks.renew_id % lengthof(locks.renew_sent_us)] = w->now_us;
+	locks.renew_sent_us[locks.renew_id % lengthof(locks.renew_sent_us)] = worker_now_us(w);
 	locks.renew_lease_ms[locks.renew_id % lengthof(locks.renew_sent_us)] = lease_ms(w);
-	if (leader == w->id)
+	if (leader == worker_id(w))
 	{
-		lock_lead_renew(w, w->id, incarnation, (uint32) quorum_lease_timeout_ms, locks.renew_id);
+		lock_lead_renew(w, worker_id(w), incarnation, (uint32) quorum_lease_timeout_ms, locks.renew_id);
 		return;
 	}
 	memset(&wire, 0, sizeof(wire));
@@ -609,7 +605,7 @@ lock_own_renewal(Worker *w, int procno, RaftXactId slot_xact_id, const char *dat
 	r->procno = procno;
 	r->slot_xact_id = slot_xact_id;
 	memcpy(r->lease, data, LK_UUID_LEN);
-	r->deadline_us = w->now_us + LEASE_PATIENCE_US;
+	r->deadline_us = worker_now_us(w) + LEASE_PATIENCE_US;
 	dlist_push_tail(&locks.renewals, &r->link);
 }
 
@@ -617,23 +613,23 @@ static void
 send_renewals(Worker *w)
 {
 	dlist_mutable_iter iter;
-	uint32		leader = w->raft != NULL ? raft_leader(w->raft) : RAFT_NONE;
+	uint32		leader = worker_raft(w) != NULL ? raft_leader(worker_raft(w)) : RAFT_NONE;
 
 	dlist_foreach_modify(iter, &locks.renewals)
 	{
 		LeaseRenewal *r = dlist_container(LeaseRenewal, link, iter.cur);
 
-		if (w->now_us >= r->deadline_us)
+		if (worker_now_us(w) >= r->deadline_us)
 		{
 			lock_own_end_renewal(r, NODE_UNAVAILABLE, 0);
 			continue;
 		}
-		if (leader == RAFT_NONE || (r->id != 0 && w->now_us - r->sent_us < LEASE_RETRY_US))
+		if (leader == RAFT_NONE || (r->id != 0 && worker_now_us(w) - r->sent_us < LEASE_RETRY_US))
 			continue;
 		r->id = ++locks.renewal_id;
-		r->sent_us = w->now_us;
-		if (leader == w->id)
-			lock_lead_lease_renew(w, w->id, r->lease, r->id);
+		r->sent_us = worker_now_us(w);
+		if (leader == worker_id(w))
+			lock_lead_lease_renew(w, worker_id(w), r->lease, r->id);
 		else
 		{
 			WireLock	wire;
@@ -655,8 +651,8 @@ lock_own_start(Worker *w)
 {
 	RaftXactId	xact_id = {0};
 
-	xact_id.node = pg_atomic_read_u32(&node_shared->id);
-	xact_id.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
+	xact_id.node = node_id();
+	xact_id.incarnation = node_incarnation();
 	for (dsa_pointer at = lock_shared->in_progress; DsaPointerIsValid(at); at = drop_at(at)->next)
 		drop_at(at)->in_flight = false;
 	redo_drops = true;
@@ -725,10 +721,10 @@ lock_own_deadline(const Worker *w)
 	if (locks.publish_wanted || locks.waiting > 0)
 		deadline_us = Min(deadline_us, locks.publish_us);
 	if (locks.confirmed_until_us != 0)
-		deadline_us = Min(deadline_us, w->now_us + CONFIRMED_RETRY_US);
+		deadline_us = Min(deadline_us, worker_now_us(w) + CONFIRMED_RETRY_US);
 	if (!dlist_is_empty(&locks.renewals))
-		deadline_us = Min(deadline_us, w->now_us + LEASE_RETRY_US);
+		deadline_us = Min(deadline_us, worker_now_us(w) + LEASE_RETRY_US);
 	if (locks.live && (locks.inspect_sessions || locks.recheck_grants))
-		deadline_us = w->now_us;
+		deadline_us = worker_now_us(w);
 	return deadline_us;
 }

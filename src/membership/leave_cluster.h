@@ -1,0 +1,20 @@
+/*-------------------------------------------------------------------------
+ *
+ * leave_cluster.h
+ *		Leaving the cluster by DROP EXTENSION.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_LEAVE_CLUSTER_H
+#define PGQ_LEAVE_CLUSTER_H
+
+#include "postgres.h"
+
+#include "nodes/parsenodes.h"
+
+/* DROP EXTENSION pg_quorum: before the statement, and after its dependency checks. */
+extern bool leave_drops_extension(const DropStmt *stmt);
+extern void leave_before_drop(const DropStmt *stmt);
+extern void leave_extension_dropped(Oid extension_id);
+
+#endif							/* PGQ_LEAVE_CLUSTER_H */

@@ -1,0 +1,57 @@
+/*-------------------------------------------------------------------------
+ *
+ * status.h
+ *		What the Raft worker has last published about the cluster.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_STATUS_H
+#define PGQ_STATUS_H
+
+#include "postgres.h"
+
+#include "node/node.h"
+#include "node/report.h"
+
+typedef struct NodeMemberStatus
+{
+	char		name[NODE_NAME_LEN];
+	char		address[NODE_ADDRESS_LEN];
+	char		version[32];
+	uint32		id;
+	bool		is_learner;
+	bool		is_leader;
+	bool		reachable;
+	bool		has_match;		/* known on the leader only */
+	uint64		match_index;
+	bool		has_applied;
+	uint64		applied_index;
+	uint64		stopped_index;	/* entry it cannot apply, or 0 */
+	char		stopped_reason[NODE_REASON_LEN];
+	TimestampTz last_contact;	/* 0: never */
+	uint64		lag_bytes;		/* bytes committed but not applied there */
+	int64		lag_us;			/* since when */
+	NodeReport	report;
+	NodeSqlAddress sql;			/* port 0: not known */
+} NodeMemberStatus;
+
+typedef struct NodeStatus
+{
+	pg_uuid_t	cluster_id;
+	char		role[16];
+	char		leader[NODE_NAME_LEN];	/* empty: none known */
+	char		detail[NODE_DETAIL_LEN];
+	int			nmembers;
+	NodeMemberStatus members[NODE_MAX_MEMBERS];
+} NodeStatus;
+
+/* A copy, palloc'ed. */
+extern NodeStatus *node_status(void);
+
+/* Why the apply worker does not apply; may be empty. */
+extern void node_get_apply_detail(char detail[NODE_DETAIL_LEN]);
+
+/* The answer to the last NODE_REQ_PROBE. */
+extern void node_get_probed(NodeSqlAddress *sql);
+
+#endif							/* PGQ_STATUS_H */
