@@ -2,90 +2,117 @@
 #
 # layers.pl SRC - does every file include only what its layer may know?
 #
-# One check a folder of src. The table in doc/internals/architecture.md says the same in words.
+# doc/internals/architecture.md says the same in words.
 #
 use strict;
 use warnings;
 
 my $src = shift or die "usage: layers.pl SRC\n";
 
-# From the bottom up. A folder may include the public header of those before it.
-my @order = (qw(pg lib raft log entry transport node rows apply ddl membership),
-	(map { "features/$_" } qw(role_objects clock lock async consistency sequence two_phase jobs monitor saga register)),
-	'first_release');
-my %level = map { $order[$_] => $_ } 0 .. $#order;
+sub slurp
+{
+	my ($file) = @_;
 
-# These are one layer, and may include one another's public headers.
-$level{$_} = $level{rows} for qw(apply ddl membership);
+	open my $in, '<', "$src/$file" or die "$src/$file: $!\n";
+	local $/;
+	return scalar <$in>;
+}
 
-# FOLDER/FOLDER.h, and every header of lib and pg, which are collections of independent tools.
-my %public = map { $_ => 1 } qw(log/rlog.h node/session.h node/clock/clock.h node/raft_worker/worker.h
-  node/apply_conflict.h node/raft_worker/entry_kind.h rows/keys.h rows/schema_log.h node/remote/remote.h rows/tables.h rows/capture.h apply/apply_worker.h membership/tablesync.h),
-  map { m{(\w+)$} && "$_/$1.h" } @order;
+sub below_src { return map { substr $_, length "$src/" } glob "$src/$_[0]"; }
 
-# Headers that are included against these rules.
-my %excepted = map { $_ => 1 } qw(apply/apply.h apply/forced_index.h ddl/ddl.h ddl/ddl_internal.h ddl/ddl_lock.h ddl/table_commands.h
-  features/async/async_change.h features/async/async_tables.h features/async/multileader.h
-  features/async/row_image.h features/consistency/read.h features/consistency/token.h
-  features/role_objects/role_objects.h features/role_objects/role_quota.h features/sequence/sequence.h
-  features/two_phase/txn.h membership/log_secrets.h membership/tablesync.h node/clock/clock_internal.h
-  node/clock/hlc_type.h node/shared_state.h rows/packed_value.h rows/session.h);
+# From the bottom up. The folders of one layer may use one another, and those of lower layers.
+# The files at the top of src call the whole kernel. Features come in the order of their list.
+my @listed = slurp('features/features.c') =~ /^\t&(\w+)_feature,/gm;
+my %is_listed = map { ("features/$_" => 1) } @listed;
+my @layers = (qw(pg lib raft log entry transport node), 'rows apply ddl membership', '.',
+	(map { "features/$_" } @listed), (grep { !$is_listed{$_} && -d "$src/$_" } below_src('features/*')),
+	'features', 'first_release');
+my %level = map { my $level = $_; map { $_ => $level } split ' ', $layers[$level] } 0 .. $#layers;
+
+# What other folders may include, besides FOLDER/FOLDER.h and all of pg and lib. The rest is private.
+my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), qw(
+  log/rlog.h entry/certify.h entry/writeset.h
+  node/apply_conflict.h node/mailbox.h node/report.h node/starting.h node/stats.h node/status.h
+  node/timeouts.h node/version.h node/clock/clock_shmem.h node/clock/hlc_type.h node/raft_worker/entry_kind.h
+  node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h
+  rows/capture.h rows/internal_entry.h rows/keys.h rows/log_command.h rows/packed_value.h rows/row_window.h
+  rows/schema_log.h rows/session.h rows/tables.h rows/writeset_build.h rows/writeset_put.h
+  apply/apply_ahead.h apply/apply_bulk.h apply/apply_worker.h
+  ddl/concurrent_index.h ddl/ddl_lock.h ddl/ddl_trial.h ddl/schema_commands.h ddl/table_commands.h
+  membership/cluster_query.h membership/leave_cluster.h membership/log_secrets.h membership/repair.h membership/skip_entry.h
+  membership/tablesync.h membership/tablesync_guard.h membership/tablesync_stale.h
+  features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h);
+
+# These are of no layer.
+my %for_all = map { $_ => 1 } qw(compat.h feature.h settings.h);
 
 # What plain C may use of lib.
 my %plain_lib = map { $_ => 1 } qw(lib/bytes.h lib/crc32c.h lib/format.h lib/hlc.h lib/splitmix.h);
 
-# These run in the simulator, too.
-my %plain_c = map { $_ => 1 } qw(raft log entry);
+# These run in the simulator or in unit tests, too.
+my $plain_c = qr{^(?:raft|log|entry|features/lock/machine)/};
 
 # SQL of the extension's own runs through lib/internal_sql.h. These run what others have written:
 my %runs_others_sql = map { $_ => 1 } (
 	'lib/internal_sql.c',
-	'ddl/ddl.c', 'ddl/apply_ddl.c',		# statements of users, as those users
+	'ddl/ddl.c', 'ddl/apply_ddl.c',				# statements of users, as those users
 	'membership/tablesync_schema.c',			# another member's dump, which sets roles itself
-	'membership/repair_rows.c',				# cursors, between internal_sql_switch_role() and internal_sql_restore_role()
-	'features/lock/sql/lock_fence_table.c',				# an expression of the table's owner, as who writes the row
-	'features/jobs/scheduler.c',						# connected as the role whose saga it is
+	'membership/repair_rows.c',					# cursors, between internal_sql_switch_role() and internal_sql_restore_role()
+	'features/lock/sql/lock_fence_table.c',		# an expression of the table's owner, as who writes the row
+	'features/jobs/scheduler.c',				# connected as the role whose saga it is
 );
 
-my $failed = 0;
+# What has one place: the code, the files that may have it, and the advice.
+my @one_place = (
+	[qr/\b(?:Register(?:Xact|SubXact|ResourceRelease)|CacheRegister\w+)Callback\(|^\s*\w+_hook\s*=/, qr{^hooks\.c},
+		'hooks and callbacks are installed in src/hooks.c'],
+	[qr/\bnode_shared\b/, qr{^node/}, 'the layout of shared memory is private to src/node'],
+	[qr/^\t.*\b(?:WaitLatch\w*|pg_usleep)\(/, qr{^(?:lib/sleep\.c|pg/)}, 'wait by lib/sleep.h'],
+	[qr/\bDefineCustom\w+\("/, qr{^(?:settings\.c|old_settings\.c|features/)}, "the kernel's settings are in src/settings.c"]);
 
-foreach my $dir (grep { !m{/features/$} } glob "$src/*/ $src/features/*/")
+sub folder_of { return $_[0] =~ m{^(features/\w+|\w+)/} ? $1 : '.'; }
+sub is_public { return $public{ $_[0] } || $for_all{ $_[0] } || $_[0] =~ m{^(?:pg|lib)/}; }
+
+# Why the file may not include this header of ours, if so.
+sub objection
 {
-	my ($folder) = $dir =~ m{((?:features/)?[^/]+)/$};
-	my @wrong;
+	my ($file, $header) = @_;
+	my ($own, $other) = (folder_of($file), folder_of($header));
 
-	die "src/$folder has no place in the order of $0\n" unless defined $level{$folder};
-	push @wrong, "it has no README.md" unless -e "${dir}README.md";
-	foreach my $file (glob "$dir\{,*/}*.[ch]")
-	{
-		open my $in, '<', $file or die "$file: $!\n";
-		my ($path) = $file =~ m{^\Q$src\E/(.*)};
-		while (my $line = <$in>)
-		{
-			push @wrong, "$file:$.: SPI without lib/internal_sql.h"
-			  if $line =~ /\bSPI_(?:execute|exec|prepare|cursor_open)\w*\(/ && !$runs_others_sql{$path};
-			push @wrong, "$file:$.: hooks and callbacks are installed in src/hooks.c"
-			  if $line =~ /\b(?:Register(?:Xact|SubXact|ResourceRelease)|CacheRegister\w+)Callback\(|^\s*\w+_hook\s*=/;
-			next unless $line =~ /^\s*#\s*include\s+["<]([^">]+)[">]/;
-			my $name = $1;
-			my ($other) = $name =~ m{^((?:features/)?[^/]+)/};
+	return 'is private, and this header is public' if is_public($file) && $file =~ /\.h$/ && !is_public($header);
+	return if $own eq $other || $for_all{$header};
+	return 'is not plain C' if $file =~ $plain_c && $other eq 'lib' && !$plain_lib{$header};
+	return 'is of a higher layer' if $level{$other} > $level{$own};
+	return is_public($header) ? undef : "is private (or missing from the list in $0)";
+}
 
-			push @wrong, "$file:$.: $name"
-			  if $plain_c{$folder} && $name =~ m{^(postgres|uv|c)\.h$|^(uv|time)\.h$|^sys/time};
-			# PostgreSQL has a storage/ and a replication/ of its own
-			next unless defined $other && -e "$src/$name" && $other ne $folder && !$excepted{$name};
-			push @wrong, "$file:$.: $name is of a higher layer" if $level{$other} > $level{$folder};
-			push @wrong, "$file:$.: $name is not a public header"
-			  unless $public{$name} || $plain_lib{$name} || ($other =~ /^(lib|pg)$/ && !$plain_c{$folder});
-		}
-		close $in;
-	}
-	if (@wrong)
+my @files = below_src('{,*/,*/*/,*/*/*/}*.[ch]');
+my %folders = map { folder_of($_) => 1 } @files;
+my @wrong = map { "src/$_ has no README.md" } grep { $_ ne '.' && !-e "$src/$_/README.md" } sort keys %level;
+
+defined $level{$_} or die "src/$_ has no place in the order of $0\n" for keys %folders;
+foreach my $file (@files)
+{
+	my $number = 0;
+
+	foreach my $line (split /\n/, slurp($file))
 	{
-		print "src/$folder uses what its layer may not know:\n", map { "  $_\n" } @wrong;
-		$failed = 1;
+		my $at = "src/$file:" . ++$number;
+
+		push @wrong, "$at: SPI without lib/internal_sql.h"
+		  if $line =~ /\bSPI_(?:execute|exec|prepare|cursor_open)\w*\(/ && !$runs_others_sql{$file};
+		push @wrong, map { "$at: $_->[2]" } grep { $line =~ $_->[0] && $file !~ $_->[1] } @one_place;
+		push @wrong, "$at: $1 is missing from features/features.c"
+		  if $line =~ /^const Feature (\w+)_feature\b/ && !$is_listed{"features/$1"};
+		my ($header) = $line =~ /^\s*#\s*include\s+["<]([^">]+)[">]/ or next;
+
+		push @wrong, "$at: $header is not plain C" if $file =~ $plain_c && $header =~ m{^(?:postgres|uv|c|time)\.h$|^sys/time};
+		my $why = -e "$src/$header" && objection($file, $header);
+
+		push @wrong, "$at: $header $why" if $why;
 	}
 }
 
-printf "layers: %d passed, %d failed\n", 1 - $failed, $failed;
-exit($failed ? 1 : 0);
+print map { "  $_\n" } @wrong;
+printf "layers: %d passed, %d failed\n", @wrong ? (0, 1) : (1, 0);
+exit(@wrong ? 1 : 0);
