@@ -12,7 +12,7 @@ use warnings;
 my $src = shift or die "usage: pointers.pl SRC\n";
 
 # Lower these when you can.
-my %allowed = (EntryApplier => 5, EntryKind => 12, Feature => 23);
+my %allowed = (EntryApplySide => 5, EntryKind => 12, Feature => 23);
 
 my (%code, %single);
 

@@ -239,7 +239,7 @@ extern void lock_subabort(int nest_level);
 
 /* ---------- lock_apply.c ---------- */
 
-extern const struct EntryApplier lock_applier;
+extern const struct EntryApplySide lock_apply_side;
 
 /* ---------- lock_rows.c ---------- */
 

@@ -676,7 +676,7 @@ lock_apply_forget(void)
 	loss_rows = -1;
 }
 
-const EntryApplier lock_applier = {
+const EntryApplySide lock_apply_side = {
 	.apply = apply_entry,
 	.flush = insert_deferred_rows,
 	.forget = lock_apply_forget,

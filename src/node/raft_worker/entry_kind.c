@@ -23,9 +23,9 @@ static int	nkinds = 0;
 	for (int at_ = 0; at_ < nkinds; at_++) \
 		if ((kind = kinds[at_])->function != NULL)
 
-#define foreach_applier(kind, function) \
-	foreach_kind(kind, applier) \
-		if (kind->applier->function != NULL)
+#define foreach_apply_side(kind, function) \
+	foreach_kind(kind, apply_side) \
+		if (kind->apply_side->function != NULL)
 
 void
 kinds_register(void)
@@ -37,7 +37,7 @@ kinds_register(void)
 		const EntryKind *kind = feature->entry_kind;
 
 		Assert(nkinds < MAX_KINDS);
-		Assert(kind->is_mine != NULL && kind->applier != NULL && kind->applier->apply != NULL);
+		Assert(kind->is_mine != NULL && kind->apply_side != NULL && kind->apply_side->apply != NULL);
 		Assert(kind->message_type == 0 || (kind->message != NULL && kind->message_format != NULL));
 		kinds[nkinds++] = kind;
 	}
@@ -216,10 +216,10 @@ flush_others(const EntryKind *except)
 {
 	const EntryKind *kind;
 
-	foreach_applier(kind, flush)
+	foreach_apply_side(kind, flush)
 	{
 		if (kind != except)
-			kind->applier->flush();
+			kind->apply_side->flush();
 	}
 }
 
@@ -229,9 +229,9 @@ kinds_apply(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const voi
 	const EntryKind *kind = kind_of(data, len);
 
 	flush_others(kind);
-	if (kind->applier == NULL)
+	if (kind->apply_side == NULL)
 		return false;
-	kind->applier->apply(index, xact_id, timestamp, data, len);
+	kind->apply_side->apply(index, xact_id, timestamp, data, len);
 	return true;
 }
 
@@ -246,8 +246,8 @@ kinds_forget(void)
 {
 	const EntryKind *kind;
 
-	foreach_applier(kind, forget)
-		kind->applier->forget();
+	foreach_apply_side(kind, forget)
+		kind->apply_side->forget();
 }
 
 void
@@ -255,8 +255,8 @@ kinds_hand_over(uint64 applied_index)
 {
 	const EntryKind *kind;
 
-	foreach_applier(kind, hand_over)
-		kind->applier->hand_over(applied_index);
+	foreach_apply_side(kind, hand_over)
+		kind->apply_side->hand_over(applied_index);
 }
 
 bool
@@ -265,7 +265,7 @@ kinds_want_hand_over(void)
 	const EntryKind *kind;
 	bool		wanted = false;
 
-	foreach_applier(kind, hand_over_wanted)
-		wanted |= kind->applier->hand_over_wanted();
+	foreach_apply_side(kind, hand_over_wanted)
+		wanted |= kind->apply_side->hand_over_wanted();
 	return wanted;
 }

@@ -62,7 +62,7 @@ typedef enum ProposalEvent
 } ProposalEvent;
 
 /* A kind's side in the apply worker. Only apply is required; all may throw but forget. */
-typedef struct EntryApplier
+typedef struct EntryApplySide
 {
 	/* Called in the batch's transaction. If it throws, forget follows. */
 	void		(*apply) (uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const void *data, Size len);
@@ -79,7 +79,7 @@ typedef struct EntryApplier
 	 */
 	void		(*hand_over) (uint64 applied_index);
 	bool		(*hand_over_wanted) (void);
-} EntryApplier;
+} EntryApplySide;
 
 typedef struct EntryKind
 {
@@ -93,7 +93,7 @@ typedef struct EntryKind
 	bool		changes_no_rows;
 
 	/* NULL for transactions, whose write sets the apply worker reads itself. */
-	const EntryApplier *applier;
+	const EntryApplySide *apply_side;
 
 	/*
 	 * Certify a proposal; called on a leader that has committed an entry in

@@ -483,7 +483,7 @@ lock_kind_message(Worker *w, uint32 from, const void *data, const uint8 *rest, S
 const EntryKind lock_entries = {
 	.is_mine = lk_is_lock,
 	.changes_no_rows = true,
-	.applier = &lock_applier,
+	.apply_side = &lock_apply_side,
 	.certify = lock_kind_certify,
 	.appended = lock_kind_appended,
 	.restarted = lock_kind_restarted,
