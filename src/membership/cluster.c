@@ -352,7 +352,7 @@ request_removal(const char *name)
 {
 	NodeAnswer	answer;
 
-	if (pg_atomic_read_u32(&node_shared->has_quorum) != 0)
+	if (node_has_quorum())
 		registers_follow_voters(WARNING);
 	cluster_request(NODE_REQ_REMOVE, name, strlen(name), &answer);
 }
