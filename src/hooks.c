@@ -39,6 +39,8 @@
 #include "apply/apply_ahead.h"
 #include "apply/apply_worker.h"
 #include "apply/apply.h"
+#include "ddl/ddl_lock.h"
+#include "ddl/object_origin.h"
 #include "feature.h"
 #include "membership/log_secrets.h"
 #include "membership/repair.h"

@@ -45,6 +45,8 @@
 #include "apply/apply_ahead.h"
 #include "apply/apply_worker.h"
 #include "apply/apply.h"
+#include "ddl/concurrent_index.h"
+#include "ddl/ddl_lock.h"
 #include "feature.h"
 #include "membership/repair.h"
 #include "membership/skip_entry.h"

@@ -40,6 +40,7 @@
 
 #include "apply/apply.h"
 #include "compat.h"
+#include "ddl/object_origin.h"
 #include "feature.h"
 #include "membership/leave_cluster.h"
 #include "node/node.h"

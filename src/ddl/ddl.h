@@ -16,13 +16,9 @@
 #include "fmgr.h"
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
+#include "storage/lockdefs.h"
 
-#include "ddl/concurrent_index.h"
-#include "ddl/ddl_lock.h"
-#include "ddl/ddl_trial.h"
-#include "ddl/object_origin.h"
-#include "ddl/schema_commands.h"
-#include "ddl/table_commands.h"
+#include "entry/entry.h"
 
 /*
  * Append an 'X' record. ddl_put_statement() records the text with the current

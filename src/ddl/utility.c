@@ -15,6 +15,7 @@
 
 #include "apply/apply.h"
 #include "ddl/ddl_internal.h"
+#include "ddl/object_origin.h"
 #include "feature.h"
 #include "membership/tablesync.h"
 #include "node/node.h"

@@ -15,6 +15,7 @@
 #include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "ddl/object_origin.h"
 #include "node/mailbox.h"
 #include "node/status.h"
 #include "node/timeouts.h"
@@ -29,7 +30,6 @@
 #include "lib/format.h"
 #include "lib/internal_sql.h"
 #include "membership/tablesync.h"
-#include "node/shared_state.h"
 #include "node/node.h"
 #include "node/version.h"
 

@@ -42,6 +42,7 @@
 #include "utils/wait_event.h"
 
 #include "apply/apply_worker.h"
+#include "ddl/object_origin.h"
 #include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "ddl/ddl.h"

@@ -17,7 +17,6 @@
 
 #include "membership/cluster_query.h"
 #include "membership/repair.h"
-#include "membership/schema_check.h"
 #include "membership/skip_entry.h"
 #include "membership/tablesync_guard.h"
 #include "membership/tablesync_stale.h"

@@ -47,6 +47,7 @@
 
 #include "apply/apply.h"
 #include "ddl/ddl.h"
+#include "ddl/ddl_trial.h"
 #include "node/apply_conflict.h"
 #include "node/clock/clock_shmem.h"
 #include "node/node.h"

@@ -38,6 +38,7 @@
 #include "utils/lsyscache.h"
 
 #include "ddl/ddl.h"
+#include "ddl/schema_commands.h"
 #include "feature.h"
 #include "node/node.h"
 #include "node/starting.h"

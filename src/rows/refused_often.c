@@ -31,6 +31,7 @@
 
 #include "apply/apply.h"
 #include "ddl/ddl.h"
+#include "ddl/ddl_lock.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
 #include "rows/session.h"

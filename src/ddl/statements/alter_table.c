@@ -28,7 +28,9 @@
 #include "utils/syscache.h"
 
 #include "apply/apply.h"
+#include "ddl/schema_commands.h"
 #include "ddl/statements/statements.h"
+#include "ddl/table_commands.h"
 #include "feature.h"
 #include "rows/capture.h"
 #include "rows/schema_log.h"

@@ -9,6 +9,7 @@
 
 #include "catalog/dependency.h"
 
+#include "ddl/schema_commands.h"
 #include "ddl/statements/statements.h"
 #include "lib/internal_sql.h"
 #include "rows/capture.h"

@@ -13,6 +13,7 @@
 #include "storage/lmgr.h"
 #include "utils/guc.h"
 
+#include "ddl/schema_commands.h"
 #include "ddl/statements/statements.h"
 #include "membership/leave_cluster.h"
 #include "rows/capture.h"

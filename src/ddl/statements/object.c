@@ -10,6 +10,7 @@
 #include "access/xact.h"
 #include "storage/proc.h"
 
+#include "ddl/schema_commands.h"
 #include "ddl/statements/statements.h"
 #include "feature.h"
 #include "lib/commit_queue.h"

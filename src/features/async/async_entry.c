@@ -29,6 +29,7 @@
 #include "utils/inval.h"
 
 #include "apply/apply.h"
+#include "ddl/ddl_lock.h"
 #include "features/async/async_change.h"
 #include "rows/capture.h"
 #include "rows/internal_entry.h"

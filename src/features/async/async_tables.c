@@ -21,6 +21,7 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
+#include "ddl/concurrent_index.h"
 #include "rows/capture.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"

@@ -30,6 +30,7 @@
 #include "utils/snapmgr.h"
 
 #include "feature.h"
+#include "membership/schema_check.h"
 #include "node/clock/clock_shmem.h"
 #include "features/consistency/xact_status_sql.h"
 #include "lib/background_job.h"

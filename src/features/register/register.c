@@ -28,6 +28,7 @@
 #include "features/role_objects/role_objects.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
+#include "node/remote/member_conn.h"
 #include "node/version.h"
 
 PG_FUNCTION_INFO_V1(quorum_register_get);

@@ -36,6 +36,7 @@
 
 #include "apply/apply.h"
 #include "features/role_objects/role_objects.h"
+#include "node/remote/member_conn.h"
 #include "node/version.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
