@@ -3,7 +3,7 @@
  * sleep.h
  *		The one way to wait.
  *
- * A process checks its condition, sleeps on its latch, and checks again; whoever
+ * A process checks its condition, sleeps on its latch, and checks again; the one that
  * makes the condition true sets that latch. Only those that watch several sockets
  * have a WaitEventSet of their own.
  *

@@ -1,4 +1,4 @@
-# A backlog of bulk changes is applied by several processes (src/apply_worker/apply_parallel.c), and
+# A backlog of bulk changes is applied by several processes (src/apply/apply_parallel.c), and
 # runs of inserts in bulk. An index function holds up row 1 for as long as a file exists.
 #
 # Set-up: quorum.max_evaluation_time, so that the test alone decides how long the function waits.

@@ -1,5 +1,5 @@
 # All clients on the leader: followers are idle, and one of them gets its entries late
-# (src/worker/pacing.c). That must cost neither progress nor an acknowledged commit.
+# (src/node/raft_worker/pacing.c). That must cost neither progress nor an acknowledged commit.
 #
 # Set-up: quorum.idle_member_delay, which is the subject.
 use strict;
