@@ -68,7 +68,7 @@
 #include "ddl/ddl_trial.h"
 #include "entry/entry.h"
 #include "lib/bytes.h"
-#include "membership/sql_probe.h"
+#include "node/remote/sql_probe.h"
 #include "node/node.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"

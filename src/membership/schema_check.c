@@ -28,8 +28,9 @@
 #include "lib/internal_sql.h"
 #include "membership/cluster_query.h"
 #include "membership/schema_check.h"
-#include "membership/sql_probe.h"
+#include "node/remote/sql_probe.h"
 #include "membership/tablesync_internal.h"
+#include "node/status.h"
 #include "node/version.h"
 
 PG_FUNCTION_INFO_V1(quorum_ask_members);
@@ -64,16 +65,16 @@ text_or_null(const char *value, bool *is_null)
 static bool
 has_our_version(const char *name)
 {
+	NodeStatus *status = node_status();
 	bool		same = strcmp(name, quorum_node_name) == 0;
 
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	for (int i = 0; i < node_shared->status.nmembers; i++)
+	for (int i = 0; i < status->nmembers; i++)
 	{
-		const NodeMemberStatus *member = &node_shared->status.members[i];
+		const NodeMemberStatus *member = &status->members[i];
 
 		same |= strcmp(member->name, name) == 0 && member->report.catalog_version == published_catalog_version();
 	}
-	LWLockRelease(node_shared->status_lock);
+	pfree(status);
 	return same;
 }
 

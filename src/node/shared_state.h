@@ -277,7 +277,7 @@ typedef struct NodeShared
 	NodeTicket	ticket;			/* written by the Raft worker */
 	NodeStatus	status;
 	char		apply_detail[NODE_DETAIL_LEN];
-	bool		sql_probe_wanted;	/* membership/sql_probe.c */
+	bool		sql_probe_wanted;	/* node/remote/sql_probe.c */
 	char		sql_failure[REPORT_FAILURE_LEN];	/* written by the maintenance
 													 * worker */
 

@@ -36,7 +36,7 @@
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "membership/tablesync.h"
-#include "membership/sql_probe.h"
+#include "node/remote/sql_probe.h"
 #include "node/node.h"
 #include "node/version.h"
 

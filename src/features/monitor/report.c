@@ -14,7 +14,7 @@
 
 #include "node/node.h"
 #include "features/monitor/monitor.h"
-#include "membership/sql_probe.h"
+#include "node/remote/sql_probe.h"
 #include "membership/tablesync.h"
 #include "node/stats.h"
 #include "node/status.h"
@@ -110,12 +110,13 @@ Datum
 quorum_sql_failure(PG_FUNCTION_ARGS)
 {
 	char		failure[REPORT_FAILURE_LEN] = "";
+	NodeStatus *status;
 
 	node_require_loaded();
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	for (int i = 0; i < node_shared->status.nmembers; i++)
-		if (node_shared->status.members[i].id == PG_GETARG_INT64(0))
-			strlcpy(failure, node_shared->status.members[i].report.sql_failure, sizeof(failure));
-	LWLockRelease(node_shared->status_lock);
+	status = node_status();
+	for (int i = 0; i < status->nmembers; i++)
+		if (status->members[i].id == PG_GETARG_INT64(0))
+			strlcpy(failure, status->members[i].report.sql_failure, sizeof(failure));
+	pfree(status);
 	return text_or_null(failure, &fcinfo->isnull);
 }

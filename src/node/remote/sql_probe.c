@@ -17,7 +17,9 @@
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
 
-#include "membership/sql_probe.h"
+#include "node/remote/sql_probe.h"
+#include "node/shared_state.h"
+#include "node/version.h"
 
 PG_FUNCTION_INFO_V1(quorum_probe_sql_ports);
 

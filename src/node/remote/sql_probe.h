@@ -10,7 +10,9 @@
 
 #include "postgres.h"
 
-#include "node/session.h"
+#include "node/node.h"
+#include "node/remote/member_conn.h"
+#include "node/report.h"
 
 /* For callers that go on without a member's answer: have failed connections looked into. */
 extern void sql_probe_note(const MemberAnswer *answers, int nanswers);
