@@ -7,6 +7,8 @@
 #	PGQ_SUITE		regress or isolation
 #	PGQ_FILES		only these files of it, separated by blanks
 #	PGQ_OUT			where outputs and differences of files that differ are put
+#
+# Set-up: max_worker_processes, since select_parallel needs four slots besides ours.
 use strict;
 use warnings;
 
@@ -38,7 +40,7 @@ my @BASE = $suite eq 'regress' ? qw(test_setup boolean char name varchar text in
 my $SETTINGS = join '', map { "ALTER DATABASE $db SET $_;\n" }
   q(lc_messages TO 'C'), q(lc_monetary TO 'C'), q(lc_numeric TO 'C'), q(lc_time TO 'C'), q(bytea_output TO 'hex'),
   q(timezone_abbreviations TO 'Default');
-my $CONF = "shared_buffers = '128MB'\nmax_prepared_transactions = 2\n";
+my $CONF = "shared_buffers = '128MB'\nmax_prepared_transactions = 2\nmax_worker_processes = 16\n";
 
 sub scheduled
 {
