@@ -299,7 +299,7 @@ define_sizes(void)
 							128 * 1024, 64, 1000 * 1024,
 							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_write_sets_per_role",
-							"The same for the transactions of one role.",
+							"Maximum memory for write sets of one role that are being committed at the same time.",
 							NULL, &quorum_max_write_sets_per_role_mb, 512, 1, INT_MAX / 2,
 							PGC_SIGHUP, GUC_UNIT_MB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_write_sets",
