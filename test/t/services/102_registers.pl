@@ -1,5 +1,7 @@
 # Paxos registers on three members: linearizable from anywhere, also without a leader,
 # over crashes of acceptors and changes of the voters.
+#
+# Set-up: quorum.node_name, for a server that replaces a member.
 use strict;
 use warnings;
 

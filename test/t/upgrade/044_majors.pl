@@ -1,6 +1,8 @@
 # A major upgrade without downtime: servers of newer majors join a running cluster and
 # replace its members one after the other, under load. test/tools/majors.sh stages the
 # other majors and names them: PGQ_MAJORS="17=/path/bin 18=/path/bin".
+#
+# Set-up: replicate_ddl = off, to make the members differ.
 use strict;
 use warnings;
 

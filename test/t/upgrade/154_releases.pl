@@ -2,6 +2,7 @@
 # other, under load. All that they stored is there afterwards, and their programs run.
 # The first release, which is upgraded with the cluster stopped, has 151.
 # Set-up: quorum.max_log_size, so that a member of either version needs a table sync.
+# Set-up: replicate_ddl = off, to make the members differ.
 use strict;
 use warnings;
 
