@@ -14,9 +14,10 @@ my $db = $QuorumCluster::DB;
 # In a schema whose name is a keyword from PostgreSQL 16 on.
 our $SCHEMA = q(
 	CREATE SCHEMA "system_user";
-	SET search_path = "system_user";
-	CREATE EXTENSION citext SCHEMA "system_user";
-	CREATE EXTENSION ltree SCHEMA "system_user";
+	SET search_path = "system_user", public;
+	CREATE EXTENSION IF NOT EXISTS citext SCHEMA public;
+	CREATE EXTENSION IF NOT EXISTS ltree SCHEMA public;
+	CREATE FUNCTION "json_query"() RETURNS int RETURN 1;
 	CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
 	CREATE TYPE "json_table" AS ENUM ('a', 'b');
 	CREATE TYPE blurred_pair AS (k text COLLATE nocase);
@@ -37,7 +38,7 @@ our $SCHEMA = q(
 	CREATE TABLE login (name citext PRIMARY KEY);
 	CREATE TABLE path (p ltree UNIQUE);
 	CREATE TABLE letter (c "char" PRIMARY KEY, cs "char"[] UNIQUE);
-	CREATE TABLE object (rel regclass PRIMARY KEY, types regtype[] UNIQUE);
+	CREATE TABLE object (rel regclass PRIMARY KEY, others regclass[] UNIQUE);
 	CREATE TABLE measured (f float8);
 	CREATE TABLE typed (b bool, by bytea, ch char(3), d date, f4 float4, f8 float8, net inet, i2 int2, i8 int8, iv interval,
 		j jsonb, mac macaddr, nm name, n numeric, o oid, lsn pg_lsn, t time, ts timestamp, tz timestamptz, ttz timetz, u uuid,
@@ -62,7 +63,7 @@ our @ROWS = (
 	[ login => q(('Kim')), q(('kIM')) ],
 	[ path => q(('a.b')), q(('a.b')) ],
 	[ letter => q(('\351', '{"\\\\351"}')), q(('\351', NULL)) ],
-	[ object => q(('doc', '{"\\"json_table\\""}')), q(('doc', NULL)) ],
+	[ object => q(('doc', '{doc,mail}')), q(('doc', NULL)) ],
 	[ typed => (q((true, '\xff', 'é', '2026-01-01', 'NaN', '-0', '::1', -1, -1, '1 day', '{"é": 1.0}', '00:11:22:33:44:ff', 'é', 1.50,
 		4000000000, '1/F', '12:00', '2026-01-01', '2026-01-01+00', '12:00+01', 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', 'é', '7',
 		'{1,NULL}', '[1.5,2]', '{[1,3]}', 'b', '2026-01-01 00:00:00+00/1@1'))) x 2 ],
@@ -70,7 +71,7 @@ our @ROWS = (
 
 my $markers = 0;
 
-sub in_schema { return qq(SET client_encoding = UTF8; SET search_path = "system_user"; $_[0]); }
+sub in_schema { return qq(SET client_encoding = UTF8; SET search_path = "system_user", public; $_[0]); }
 
 # Commits the statement, and reads the exclusive keys of its entry from the member's
 # log (src/entry/writeset.h). The marker is found in a notification.
@@ -102,7 +103,7 @@ sub all_keys
 	$c->settle;
 	$keys{ $_->[0] } = keys_of($node, "INSERT INTO $_->[0] VALUES $_->[1]; DELETE FROM $_->[0]") for @ROWS;
 	$keys{measured} = keys_of($node, q(INSERT INTO measured VALUES ('inf'::float8 - 'inf'), ('NaN'); DELETE FROM measured));
-	$keys{names} = keys_of($node, q(ALTER FUNCTION citext(boolean) COST 1; ALTER TYPE "json_table" OWNER TO CURRENT_USER));
+	$keys{names} = keys_of($node, q(ALTER FUNCTION "json_query"() COST 1; ALTER TYPE "json_table" OWNER TO CURRENT_USER));
 	$keys{sequence} = keys_of($node, q(ALTER SEQUENCE "merge_action" RESTART));
 	return \%keys;
 }
@@ -151,7 +152,8 @@ sub rows_conflict
 		$late, map { in_schema($_) } (map { "INSERT INTO $_->[0] VALUES $_->[2]" } @ROWS), @others);
 
 	is(shift @states, '40001', $late->name . ' after ' . $early->name . ": $_ is refused") for @what;
-	is($late->safe_psql($db, 'SELECT bool_and(same) FROM quorum.verify()'), 't', 'quorum.verify() finds the rows equal');
+	my $digests = in_schema(join ';', map { "SELECT quorum.table_digest('$_->[0]')" } @ROWS);
+	is($late->safe_psql($db, $digests), $early->safe_psql($db, $digests), 'the digests of their rows are equal');
 	$early->safe_psql($db, in_schema(join ';', (map { "DELETE FROM $_->[0]" } @ROWS)));
 }
 

@@ -117,8 +117,8 @@ $c->stop_load($load);
 is($old[0]->safe_psql($db, 'SELECT sum(v) = (SELECT count(*) FROM load WHERE part = 1) FROM load_counter'), 't', 'no update is lost between majors');
 
 # ... also of values, indexes and names that they hash or print differently
-$c->settle;
-QuorumCluster::poll(sub { ($c->try_sql($old[0], "BEGIN; $KeyCases::SCHEMA; COMMIT"))[0] eq '' }) or die 'no schema for keys';
+my ($failed, undef, $why) = change_schema($old[0], $KeyCases::SCHEMA);
+die $why if $failed ne '';
 my $keys = KeyCases::all_keys($c, $old[0]);
 for my $node (@new)
 {
