@@ -442,7 +442,7 @@ check_answer(Relation rel, const MemberAnswer *answer, const char *definition)
 				 errdetail("The rows of a new replicated table come from the member where quorum.add_table is called; "
 						   "rows of two members are never merged."),
 				 errhint("Empty the table there, or call quorum.add_table there and empty it here.")));
-	if (strncmp(state, "empty ", 6) != 0 || strcmp(state + 6, definition) != 0)
+	if (strncmp(state, "empty ", 6) != 0 || strcmp(keys_without_quotes(state + 6), keys_without_quotes(definition)) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table \"%s\" is defined differently on member \"%s\"", name, answer->node_name),
@@ -715,7 +715,7 @@ check_same_definition(Relation rel, const char *wanted)
 {
 	char	   *have = table_command_definition(RelationGetRelid(rel));
 
-	if (strcmp(have, wanted) != 0)
+	if (strcmp(keys_without_quotes(have), keys_without_quotes(wanted)) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table \"%s\" is defined differently on this server",

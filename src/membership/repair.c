@@ -274,7 +274,8 @@ check_source_definition(TablesyncSource *source, uint32 table_id, const char *de
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("member \"%s\" has no such table", source->sql.name)));
-	if (member_value(rows, 0, 0) == NULL || strcmp(member_value(rows, 0, 0), definition) != 0)
+	if (member_value(rows, 0, 0) == NULL ||
+		strcmp(keys_without_quotes(member_value(rows, 0, 0)), keys_without_quotes(definition)) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the table is defined differently on member \"%s\"", source->sql.name),

@@ -26,6 +26,7 @@
 #include "lib/backend_util.h"
 #include "membership/tablesync_guard.h"
 #include "membership/tablesync_internal.h"
+#include "rows/capture.h"
 #include "rows/tables.h"
 #include "lib/internal_sql.h"
 
@@ -49,7 +50,7 @@ check_table(const TablesyncSource *source, const TablesyncRelation *r, Oid relid
 	definition = tablesync_describe_here("quorum._table_definition", relid);
 	wanted = member_value(member_query(source->conn, psprintf("SELECT coalesce(quorum._table_definition(%s), '')",
 															  quote_literal_cstr(name))), 0, 0);
-	if (strcmp(definition, wanted) != 0)
+	if (strcmp(keys_without_quotes(definition), keys_without_quotes(wanted)) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_TABLE),
 				 errmsg("table \"%s\" of this server is defined differently in the cluster", name),

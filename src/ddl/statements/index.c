@@ -17,10 +17,12 @@
 #include "parser/parse_utilcmd.h"
 #include "storage/bufmgr.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/ruleutils.h"
 
 #include "apply/apply.h"
 #include "ddl/statements/statements.h"
+#include "lib/backend_util.h"
 #include "rows/capture.h"
 
 /* ---------- CREATE INDEX ---------- */
@@ -79,7 +81,16 @@ create_index_text(const DdlPlan *plan)
 
 	check_parts_valid(stmt, plan->made);
 	if (stmt->idxname == NULL && get_rel_relkind(plan->made) == RELKIND_INDEX)
-		return pg_get_indexdef_string(plan->made);
+	{
+		int			nest_level = NewGUCNestLevel();
+		char	   *definition;
+
+		/* A newer major may have more keywords. */
+		set_nested_option("quote_all_identifiers", "on");
+		definition = pg_get_indexdef_string(plan->made);
+		AtEOXact_GUC(true, nest_level);
+		return definition;
+	}
 	return ddl_text_as_written(plan);
 }
 
