@@ -67,7 +67,7 @@ sub new_object
 sub setting
 {
 	return pick("work_mem = '" . (5 + int_to(3)) . "MB'", "app.tenant = 'it''s " . int_to(9) . "'", qq(search_path = "\$user", "a b", public),
-		"timezone = 'Asia/Tokyo'", "datestyle = 'German'", "lock_timeout = '1h'", 'array_nulls = on', 'enable_seqscan = off');
+		"timezone = 'Asia/Tokyo'", "datestyle = 'German'", "lock_timeout = '1h'", 'array_nulls = on', 'random_page_cost = 2');
 }
 
 sub role_statement
