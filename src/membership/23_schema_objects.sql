@@ -68,7 +68,7 @@ $$;
 -- Options or settings in any order. Recent minor versions keep pg_attver among a column's options.
 CREATE FUNCTION quorum._options(options text[]) RETURNS text
 LANGUAGE sql IMMUTABLE STRICT AS $$
-	SELECT string_agg(o, ',' ORDER BY o COLLATE "C")
+	SELECT string_agg(o, ',' ORDER BY replace(o, '"', '') COLLATE "C")
 	FROM unnest(options) u, replace(u, ', ', ',') o WHERE NOT u ^@ 'pg_attver='
 $$;
 
@@ -155,8 +155,8 @@ LANGUAGE sql STABLE AS $$
 			WHEN 'e' THEN ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = t.oid ORDER BY enumsortorder)::text
 			WHEN 'r' THEN (SELECT concat_ws('|', rngsubtype::regtype, rngmultitypid::regtype, rngcollation::regcollation, rngcanonical,
 				rngsubdiff, quorum._object_name('pg_opclass'::regclass, rngsubopc)) FROM pg_range WHERE rngtypid = t.oid)
-			WHEN 'c' THEN ARRAY(SELECT concat_ws('|', attname, format_type(atttypid, atttypmod), attcollation::regcollation)
-				FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)::text END),
+			WHEN 'c' THEN (SELECT string_agg(concat_ws('|', attname, format_type(atttypid, atttypmod), attcollation::regcollation), ',' ORDER BY attnum)
+				FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0 AND NOT attisdropped) END),
 		CASE typtype WHEN 'd' THEN concat(pg_get_expr(typdefaultbin, 0, true),
 			(SELECT string_agg(' ' || conname || ' ' || pg_get_constraintdef(oid, true), '' ORDER BY conname)
 				FROM pg_constraint WHERE contypid = t.oid AND contype = 'c')) ELSE '' END, ''
@@ -166,7 +166,7 @@ LANGUAGE sql STABLE AS $$
 	UNION ALL
 	SELECT tableoid, p.oid, pronamespace, 0::oid, proowner, coalesce(proacl, acldefault('f', proowner)),
 		concat_ws('|', (SELECT lanname FROM pg_language WHERE oid = prolang), prokind, prosecdef, proleakproof, proisstrict, provolatile,
-			proparallel, procost, prorows, prosupport, proretset, prorettype::regtype, proallargtypes::regtype[]::text[], proargmodes,
+			proparallel, procost, prorows, prosupport, proretset, prorettype::regtype, array_to_string(proallargtypes::regtype[], ','), proargmodes,
 			proargnames, probin, md5(prosrc), quorum._options(proconfig),
 			(SELECT concat_ws('|', aggkind, aggtransfn, aggfinalfn, aggcombinefn, aggserialfn, aggdeserialfn, aggmtransfn, aggminvtransfn,
 				aggmfinalfn, aggsortop::regoperator, aggtranstype::regtype, agginitval, aggminitval) FROM pg_aggregate WHERE aggfnoid = p.oid)),

@@ -101,10 +101,13 @@ my $findings = q(SET client_min_messages = error; SELECT node_name, detail FROM 
 is((change_schema($old[0], q(
 	CREATE ROLE maker CREATEROLE; SET ROLE maker; CREATE ROLE made PASSWORD 'x'; RESET ROLE;
 	CREATE VIEW names AS SELECT name, 1 AS system_user, name::json AS json FROM person WHERE name IN ('a', 'b') GROUP BY name;
+	CREATE TYPE public.json_table AS ENUM (); CREATE TYPE holder AS (u public.json_table);
+	CREATE FUNCTION holds(OUT u public.json_table, OUT i int) LANGUAGE sql AS 'SELECT NULL::public.json_table, 1';
 	CREATE DOMAIN required AS int NOT NULL;
 	GRANT ALL ON person, names TO made)))[0], '', 'objects that majors describe differently');
 is($new[0]->safe_psql($db, $findings), '', 'are the same on all');
-$c->only_on($new[0], q(CREATE OR REPLACE VIEW names AS SELECT name, 2 AS "system_user", name::json AS "json" FROM person WHERE name IN ('a', 'b') GROUP BY name));
+$c->only_on($new[0], q(SET quorum.mixed_transactions = allow;
+	CREATE OR REPLACE VIEW names AS SELECT name, 2 AS "system_user", name::json AS "json" FROM person WHERE name IN ('a', 'b') GROUP BY name));
 is($old[0]->safe_psql($db, $findings), $new[0]->name . '|view public.names differs', 'while a difference is found');
 is((change_schema($old[0], 'DROP VIEW names'))[0], '', 'and dropped');
 
