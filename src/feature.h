@@ -191,7 +191,7 @@ extern const Feature *const features[];
 
 /* Each feature that has this member, in the order of the list. */
 #define foreach_feature(feature, member) \
-	for (const Feature *const *at_ = features, *feature; ((feature) = *at_) != NULL; at_++) \
+	for (const Feature *const *at_ = features, *feature; ((feature) = *at_) != NULL; at_++) /* NOLINT(bugprone-macro-parentheses): a declarator */ \
 		if ((feature)->member != NULL)
 
 #define FEATURES_CALL(member, ...) \
