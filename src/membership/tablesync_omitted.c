@@ -65,6 +65,12 @@ static const char *const extension_owners =
 "FROM e e(class, id, role_class, role_id), pg_database d WHERE datname = current_database()', extname, pg_get_userbyid(extowner)) "
 "FROM pg_extension WHERE extowner <> 10 AND extname <> 'pg_quorum'";
 
+/* ALTER ROLE ALL SET, in the stored form, whose lists need no quoting. Ours stay if we have any. */
+static const char *const settings_of_all_roles =
+"SELECT format('INSERT INTO pg_db_role_setting SELECT 0, 0, %L "
+"WHERE NOT EXISTS (SELECT FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole = 0)', setconfig) "
+"FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole = 0";
+
 /*
  * Not the remains of a failed CREATE INDEX CONCURRENTLY or REINDEX, which are the source's
  * own, nor those of its index worker, whose jobs are copied.
@@ -192,6 +198,7 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 		*after = statement_builds_index(statement->stmt) ? lcons(statement, *after) : lappend(*after, statement);
 	}
 	*after = list_concat(*after, statements_from(source, extension_owners));
+	*after = list_concat(*after, statements_from(source, settings_of_all_roles));
 	*after = list_concat(*after, statements_from(source, invalid_indexes));
 	*after = list_concat(*after, tablesync_parse(pstrdup(complete_indexes)));
 }

@@ -83,7 +83,7 @@ tablesync_must_postpone(const TablesyncStatement *statement)
 		case T_AlterDefaultPrivilegesStmt:
 		case T_AlterEventTrigStmt:
 		case T_AlterRoleSetStmt:
-		case T_InsertStmt:		/* the owner of an extension */
+		case T_InsertStmt:		/* into a catalog (tablesync_omitted.c) */
 			return true;
 		case T_AlterOwnerStmt:
 			return object_was_here(((AlterOwnerStmt *) stmt)->objectType, ((AlterOwnerStmt *) stmt)->object);

@@ -165,20 +165,38 @@ target_of(Node *stmt)
 /*
  * Recent minor versions of PostgreSQL keep a number of their own among a column's options. A
  * pg_dump that does not know of it writes it out, and its server refuses it.
+ *
+ * Overwrites that option in the script with blanks. False if there is no other.
  */
 static bool
-is_servers_own_option(Node *stmt)
+blank_servers_own_option(char *script, Node *stmt)
 {
 	AlterTableCmd *cmd;
 	List	   *options;
+	ListCell   *lc;
 
 	if (!IsA(stmt, AlterTableStmt) || list_length(castNode(AlterTableStmt, stmt)->cmds) != 1)
-		return false;
+		return true;
 	cmd = linitial_node(AlterTableCmd, castNode(AlterTableStmt, stmt)->cmds);
-	if (cmd->subtype != AT_SetOptions)
-		return false;
-	options = castNode(List, cmd->def);
-	return list_length(options) == 1 && strcmp(linitial_node(DefElem, options)->defname, "pg_attver") == 0;
+	options = cmd->subtype == AT_SetOptions ? castNode(List, cmd->def) : NIL;
+	foreach(lc, options)
+	{
+		char	   *from = script + lfirst_node(DefElem, lc)->location;
+		char	   *to = from + strcspn(from, ",)");
+
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "pg_attver") != 0)
+			continue;
+		if (list_length(options) == 1)
+			return false;
+		/* with one comma */
+		if (*to == ',')
+			to++;
+		else
+			while (*from != ',')
+				from--;
+		memset(from, ' ', to - from);
+	}
+	return true;
 }
 
 static bool
@@ -199,7 +217,7 @@ is_of_interest(Node *stmt)
 			return ((CommentStmt *) stmt)->objtype != OBJECT_EXTENSION ||
 				strcmp(strVal(((CommentStmt *) stmt)->object), "pg_quorum") != 0;
 		default:
-			return !is_servers_own_option(stmt);
+			return true;
 	}
 }
 
@@ -247,7 +265,7 @@ tablesync_parse(char *script)
 		RawStmt    *raw = lfirst_node(RawStmt, lc);
 		TablesyncStatement *statement;
 
-		if (!is_of_interest(raw->stmt))
+		if (!is_of_interest(raw->stmt) || !blank_servers_own_option(script, raw->stmt))
 			continue;
 		statement = palloc0(sizeof(TablesyncStatement));
 		statement->text = statement_text(script, raw);

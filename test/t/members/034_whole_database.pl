@@ -24,6 +24,7 @@ $one->safe_psql($db, q~
 	GRANT SET ON PARAMETER log_statement TO clerk;
 	COMMENT ON ROLE clerk IS 'front desk';
 	ALTER ROLE clerk IN DATABASE shop SET search_path = sales, public;
+	ALTER ROLE ALL SET search_path = public, "a, b";
 	ALTER DATABASE shop SET timezone = 'Asia/Tokyo';
 	REVOKE TEMPORARY ON DATABASE shop FROM PUBLIC;
 	CREATE EXTENSION citext;
@@ -31,7 +32,9 @@ $one->safe_psql($db, q~
 	ALTER DEFAULT PRIVILEGES IN SCHEMA sales GRANT SELECT ON TABLES TO clerk;
 	CREATE TABLE sales.item (id int PRIMARY KEY, name citext);
 	INSERT INTO sales.item SELECT i, 'item ' || i FROM generate_series(1, 100) i;
-	CREATE UNLOGGED TABLE sales.cache (id int PRIMARY KEY, v text);
+	CREATE UNLOGGED TABLE sales.cache (id int PRIMARY KEY, v varchar(9));
+	ALTER TABLE sales.cache ALTER id SET (n_distinct = -1), ALTER v SET (n_distinct = 100);
+	ALTER TABLE sales.cache ALTER v TYPE text;
 	CREATE VIEW sales.names AS SELECT name FROM sales.item;
 	CREATE MATERIALIZED VIEW sales.total AS SELECT count(*) AS n FROM sales.item;
 	CREATE UNIQUE INDEX ON sales.total (n);
@@ -65,6 +68,7 @@ my %same = (
 		SELECT relname || relkind::text || relpersistence::text || coalesce(relacl::text, '') AS o FROM pg_class WHERE relnamespace = 'sales'::regnamespace
 		UNION ALL SELECT proname FROM pg_proc WHERE pronamespace = 'sales'::regnamespace) x),
 	'a materialized view with its rows' => 'SELECT n FROM sales.total',
+	'options of columns' => q(SELECT o FROM pg_attribute, unnest(attoptions) o WHERE attrelid = 'sales.cache'::regclass AND o ~ '^n_' ORDER BY o),
 	'default privileges' => 'SELECT defaclacl FROM pg_default_acl',
 	'extensions' => q(SELECT string_agg(extname, ',' ORDER BY extname) FROM pg_extension),
 	'settings of database and roles' => q(SELECT string_agg(setconfig::text || coalesce(setrole::regrole::text, ''), ', ' ORDER BY setconfig::text) FROM pg_db_role_setting),
