@@ -246,8 +246,10 @@ LANGUAGE sql STABLE AS $$
 	SELECT tableoid, oid, 0::oid, 0::oid, 0::oid, NULL, extnamespace::regnamespace::text, '', extversion
 	FROM pg_extension WHERE extname NOT IN ('plpgsql', 'pg_quorum')
 	UNION ALL
+	-- The conversion of the first release sets three settings, on those members that have not configured them.
 	SELECT tableoid, d.oid, 0::oid, 0::oid, datdba, coalesce(datacl, acldefault('d', datdba)),
-		concat_ws('|', datconnlimit, (SELECT quorum._options(setconfig) FROM pg_db_role_setting WHERE setdatabase = d.oid AND setrole = 0)), '', ''
+		concat_ws('|', datconnlimit, quorum._options(ARRAY(SELECT s FROM pg_db_role_setting, unnest(setconfig) s
+			WHERE setdatabase = d.oid AND setrole = 0 AND s !~ '^quorum\.(commit_timeout|replicate_ddl|max_lease_time)='))), '', ''
 	FROM pg_database d WHERE datname = current_database()
 	UNION ALL
 	-- Each server has its own bootstrap superuser, and its own password for quorum_member.
