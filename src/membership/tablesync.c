@@ -185,6 +185,24 @@ undo_attempt(uint64 index)
 }
 
 /*
+ * A dump assumes that new objects get PostgreSQL's standard privileges. So this
+ * server's own default privileges get an unknown kind of object meanwhile, which
+ * no other transaction sees. Those of the cluster are postponed.
+ */
+static void
+create_objects(List *statements, bool has_rows, const TablesyncSource *source)
+{
+	static const char recode[] = "UPDATE pg_default_acl SET defaclobjtype = "
+		"translate(defaclobjtype::text, 'rSfTnL123456', '123456rSfTnL')::\"char\"";
+
+	(void) internal_sql_get_result(recode);
+	CommandCounterIncrement();
+	tablesync_run_statements(statements, has_rows, source);
+	(void) internal_sql_get_result(recode);
+	CommandCounterIncrement();
+}
+
+/*
  * Indexes, constraints and triggers, in transactions that fit the lock table.
  * An object is committed only with the owner that it is to have.
  */
@@ -203,7 +221,7 @@ complete_tables(TablesyncSource *source, List *statements)
 			(list_length(batch) < STATEMENTS_PER_XACT || ((TablesyncStatement *) lfirst(next))->target == NULL))
 			continue;
 		tablesync_begin();
-		tablesync_run_statements(batch, true, source);
+		create_objects(batch, true, source);
 		tablesync_created_list();
 		tablesync_end();
 		batch = NIL;
@@ -249,7 +267,7 @@ load_fresh(TablesyncSource *source)
 	tablesync_created_begin();
 	tablesync_add_omitted(source, &before, &after);
 	roles = tablesync_copy_roles(source);
-	tablesync_run_statements(before, false, source);
+	create_objects(before, false, source);
 	note_units(source);
 	tablesync_created_list();
 	tablesync_guard_tables(source, true);
