@@ -391,6 +391,11 @@ AS $$
 		OR (g.classid, g.objid) IN (SELECT e.classid, e.objid FROM of_extension e WHERE extname <> 'pg_quorum'))
 	GROUP BY g.classid, g.objid, r.object, r.origin
 	UNION ALL
+	SELECT 0, 0, format('privileges of %s on parameter %s', coalesce(r.object, 'PUBLIC'), parname),
+		coalesce(r.origin, (TABLE whole)), NULL, true, quorum._options(array_agg(DISTINCT change)), NULL
+	FROM pg_parameter_acl CROSS JOIN quorum._privilege_changes(NULL, paracl) LEFT JOIN roles r ON r.objid = grantee
+	WHERE grantee = 0 OR r.objid IS NOT NULL GROUP BY parname, r.object, r.origin
+	UNION ALL
 	SELECT 0, 0, 'settings of all roles', (TABLE whole), NULL, true, md5(quorum._options(setconfig)), NULL
 	FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole = 0
 	UNION ALL

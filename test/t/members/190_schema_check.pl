@@ -69,6 +69,7 @@ my $schema = q{
 	SET ROLE kim; GRANT SELECT ON v TO staff; RESET ROLE;
 	ALTER DEFAULT PRIVILEGES IN SCHEMA app GRANT SELECT ON TABLES TO staff;
 	GRANT EXECUTE ON FUNCTION pg_reload_conf TO staff;
+	GRANT SET ON PARAMETER log_statement TO staff;
 	REVOKE EXECUTE ON FUNCTION citext_hash FROM PUBLIC;
 	COMMENT ON COLUMN t.n IS 'a number'};
 
@@ -145,6 +146,7 @@ my %changes = (
 	'password of role staff differs' => q(ALTER ROLE staff PASSWORD 'guess'),
 	'policy p on public.t differs' => q(UPDATE pg_policy SET polqual = NULL),
 	'privileges of PUBLIC on function public.citext_hash(public.citext) is missing' => 'GRANT EXECUTE ON FUNCTION citext_hash TO PUBLIC',
+	'privileges of role staff on parameter log_statement is missing' => 'REVOKE SET ON PARAMETER log_statement FROM staff',
 	'role kim differs' => 'ALTER ROLE kim SUPERUSER',
 	'rule r on public.sums is missing' => 'DROP RULE r ON sums',
 	'schema app differs' => q(UPDATE pg_namespace SET nspowner = 'staff'::regrole WHERE nspname = 'app'),
@@ -167,7 +169,7 @@ $c->comes_to_be($_, $health, '', 'it goes from ' . $_->name . ' when it is mende
 
 $c->only_on($n3, join ";\n", map { $changes{$_} } sort keys %changes);
 is(differences(), join("\n", map { "n3: $_" } sort keys %changes), 'verify names each object that differs, on the member that is outvoted');
-like($c->ask($n2, $health), qr/^n3 critical collation public\.german differs, .*, and 13 more$/, 'health names the first of them');
+like($c->ask($n2, $health), qr/^n3 critical collation public\.german differs, .*, and 14 more$/, 'health names the first of them');
 
 # --- a trial that cannot be made ---
 
