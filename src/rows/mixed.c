@@ -40,6 +40,7 @@
 #include "ddl/ddl.h"
 #include "ddl/schema_commands.h"
 #include "feature.h"
+#include "lib/process_frame.h"
 #include "node/node.h"
 #include "node/starting.h"
 #include "rows/capture.h"
@@ -147,7 +148,7 @@ catalog_change(Oid relid)
 		relid == TriggerRelationId || relid == TypeRelationId;
 
 	if (creating_extension || quorum_replicate_ddl == QUORUM_DDL_OFF || !node_in_cluster() || node_is_alone() ||
-		relid == StatisticRelationId || relid == StatisticExtDataRelationId)
+		relid == StatisticRelationId || relid == StatisticExtDataRelationId || (frame_active && !stops_members))
 		return;
 	ereport(stops_members ? ERROR : WARNING,
 			(errcode(stops_members ? ERRCODE_FEATURE_NOT_SUPPORTED : ERRCODE_WARNING),
