@@ -3,6 +3,7 @@
 #
 # Set-up: listen_addresses, so that a host name leads to the server.
 # Set-up: quorum.copy_conninfo, so that members connect by that name, or give up soon.
+# Set-up: replicate_ddl = off, to make pg_dump wait on the source.
 use strict;
 use warnings;
 
@@ -102,7 +103,15 @@ my $join = $c->join_sql($one);
 $c->restart($new);
 $new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 
-# Only pg_dump reads this catalog, and only COPY the TOAST table.
+# By this function only pg_dump reads a catalog that the test locks. Only COPY reads the TOAST table.
+$c->only_on($one, q(
+	CREATE OR REPLACE FUNCTION pg_catalog.shobj_description(oid, name) RETURNS text LANGUAGE plpgsql AS $$
+	BEGIN
+		IF current_setting('application_name') = 'pg_quorum dump' THEN
+			PERFORM FROM pg_catalog.pg_largeobject;
+		END IF;
+		RETURN (SELECT description FROM pg_catalog.pg_shdescription WHERE objoid = $1);
+	END $$));
 my ($holds_dump, $holds_copy, $joining) = map { $c->session($_) } $one, $one, $new;
 sub source_waits_in
 {
@@ -117,10 +126,10 @@ sub source_waits_in
 
 sub dump_is_running { return scalar grep { (readlink("/proc/$_/exe") // '') =~ /pg_dump$/ } $c->pids($new); }
 
-$holds_dump->query_safe('BEGIN; LOCK pg_init_privs');
+$holds_dump->query_safe('BEGIN; LOCK pg_largeobject');
 $pid = $joining->query('SELECT pg_backend_pid()');
 $joining->query_until(qr/begun/, "\\echo begun\n$join;\n");
-my $dump = source_waits_in('pg_init_privs');
+my $dump = source_waits_in('shobj_description');
 $c->pause($one);
 $new->safe_psql($db, "SELECT pg_cancel_backend($pid)");
 ok($c->log_matches($new, qr/ERROR: +canceling statement due to user request/), 'join_cluster() can be canceled while its source is paused');
@@ -128,7 +137,7 @@ ok($c->log_matches($new, qr/pg_dump could not read the schema.*stopped respondin
 ok(!dump_is_running(), 'and the program is ended');
 $c->resume($one);
 
-$dump = source_waits_in('pg_init_privs', $dump);
+$dump = source_waits_in('shobj_description', $dump);
 $c->pause($one);
 ok(dump_is_running() && $new->stop('fast'), 'a server shuts down while pg_dump waits');
 ok(!dump_is_running(), 'and leaves no process');
@@ -136,7 +145,7 @@ $c->resume($one);
 $one->safe_psql($db, q(SELECT pg_terminate_backend(pid, 100000) FROM pg_stat_activity WHERE wait_event_type = 'Lock'));
 $c->restart($new);
 
-source_waits_in('pg_init_privs');
+source_waits_in('shobj_description');
 $holds_copy->query_safe("BEGIN; REINDEX TABLE $toast");
 $holds_dump->quit;
 source_waits_in('^COPY');
