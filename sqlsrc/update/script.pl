@@ -66,7 +66,7 @@ sub statements
 		next if $is_space && $text eq '';
 		$text .= $token;
 		$plain .= !$is_space ? $token : substr($plain, -1) eq ' ' ? '' : ' ';
-		next if $token ne ';';
+		next if $token ne ';' || $plain =~ /\bBEGIN ATOMIC\b/ && $plain !~ /; END;$/;
 
 		my ($kind, $name, $rest) = created_object($plain);
 

@@ -7,7 +7,7 @@
 -- What PostgreSQL prints for an object, or NULL if it is being changed. Printing can lock tables;
 -- the rollback releases them, since all of them may not fit the lock table.
 CREATE FUNCTION quorum._print(what text, id oid, expression pg_node_tree DEFAULT NULL) RETURNS text
-LANGUAGE plpgsql STABLE AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	printed text;
 BEGIN
@@ -29,48 +29,54 @@ $$;
 -- Printed SQL without what a dump and restore change: casts move, and output columns get names.
 -- Releases also differ in a few noise words.
 CREATE FUNCTION quorum._without_casts(printed text) RETURNS text
-LANGUAGE sql IMMUTABLE AS $$
+LANGUAGE sql IMMUTABLE
+BEGIN ATOMIC
 	SELECT regexp_replace(CASE WHEN printed ~ '(UPDATE|INTO|DELETE FROM) '
 			THEN regexp_replace(printed, '((?:UPDATE|INTO|DELETE FROM) (?:ONLY )?(?:"[^"]*"|[^ "])+) AS ', '\1 ', 'g') ELSE printed END,
 		$re$(?x) ('[^']*') | \sON\s(TRUE|true)\M | \sNO\sINDENT | \sAS\s("[^"]*"|[a-z_][a-z0-9_]*)
 		| ::("[^"]*"|[a-z0-9_.])+ (\s(varying|precision|year|month|day|hour|minute|second|to)\M)*
-			(\([-0-9,]+\))? (\swith(out)?\stime\szone)? (\[\])* $re$, '\1', 'g')
-$$;
+			(\([-0-9,]+\))? (\swith(out)?\stime\szone)? (\[\])* $re$, '\1', 'g');
+END;
 
 -- And without what majors print differently: qualifiers, parentheses and layout.
 CREATE FUNCTION quorum._without_layout(printed text) RETURNS text
-LANGUAGE sql IMMUTABLE AS $$
-	SELECT regexp_replace(printed, $re$('[^']*')|("[^"]*"|[a-z_][a-z0-9_]*)\.|[\s()]+$re$, '\1', 'g')
-$$;
+LANGUAGE sql IMMUTABLE
+BEGIN ATOMIC
+	SELECT regexp_replace(printed, $re$('[^']*')|("[^"]*"|[a-z_][a-z0-9_]*)\.|[\s()]+$re$, '\1', 'g');
+END;
 
 -- Each major has more keywords to quote, and more types that it names without their schema.
 CREATE FUNCTION quorum._object_name(classid oid, objid oid) RETURNS text
-LANGUAGE sql STABLE AS $$
+LANGUAGE sql STABLE
+BEGIN ATOMIC
 	SELECT type || ' ' || replace(regexp_replace(identity, '"([a-z_]+)"', '\1', 'g'), 'pg_catalog.', '')
-	FROM pg_identify_object(classid, objid, 0)
-$$;
+	FROM pg_identify_object(classid, objid, 0);
+END;
 
 -- Without grantors, which a dump may change, and without MAINTAIN, which ALL includes from 17 on.
 CREATE FUNCTION quorum._privileges(acl aclitem[]) RETURNS text
-LANGUAGE sql STABLE STRICT AS $$
+LANGUAGE sql STABLE STRICT
+BEGIN ATOMIC
 	SELECT string_agg(DISTINCT concat_ws(' ', CASE grantee WHEN 0 THEN '' ELSE pg_get_userbyid(grantee) END,
 		privilege_type, is_grantable) COLLATE "C", ',')
-	FROM aclexplode(nullif(acl, '{}')) WHERE privilege_type <> 'MAINTAIN'
-$$;
+	FROM aclexplode(nullif(acl, '{}')) WHERE privilege_type <> 'MAINTAIN';
+END;
 
 CREATE FUNCTION quorum._privilege_changes(was aclitem[], now aclitem[], OUT grantee oid, OUT change text) RETURNS SETOF record
-LANGUAGE sql STABLE AS $$
+LANGUAGE sql STABLE
+BEGIN ATOMIC
 	SELECT grantee, concat_ws(' ', privilege_type, max(side), bool_or(is_grantable))
 	FROM (SELECT 'revoked', * FROM aclexplode(nullif(was, '{}')) UNION ALL SELECT 'granted', * FROM aclexplode(nullif(now, '{}'))) p(side)
-	WHERE privilege_type <> 'MAINTAIN' GROUP BY grantee, privilege_type HAVING count(DISTINCT side) = 1
-$$;
+	WHERE privilege_type <> 'MAINTAIN' GROUP BY grantee, privilege_type HAVING count(DISTINCT side) = 1;
+END;
 
 -- Options or settings in any order. Recent minor versions keep pg_attver among a column's options.
 CREATE FUNCTION quorum._options(options text[]) RETURNS text
-LANGUAGE sql IMMUTABLE STRICT AS $$
+LANGUAGE sql IMMUTABLE STRICT
+BEGIN ATOMIC
 	SELECT string_agg(o, ',' ORDER BY replace(o, '"', '') COLLATE "C")
-	FROM unnest(options) u, replace(u, ', ', ',') o WHERE NOT u ^@ 'pg_attver='
-$$;
+	FROM unnest(options) u, replace(u, ', ', ',') o WHERE NOT u ^@ 'pg_attver=';
+END;
 
 -- One row for each object that a schema statement can create, and for some that initdb has made.
 --
@@ -83,7 +89,8 @@ $$;
 -- indexes and defaults are described without opening them.
 CREATE FUNCTION quorum._catalog_objects(OUT classid oid, OUT objid oid, OUT namespace oid, OUT rel oid,
 	OUT owner oid, OUT acl aclitem[], OUT facts text, OUT printed text, OUT exact text) RETURNS SETOF record
-LANGUAGE sql STABLE AS $$
+LANGUAGE sql STABLE
+BEGIN ATOMIC
 	SELECT tableoid, oid, oid, 0::oid, nspowner, coalesce(nspacl, acldefault('n', nspowner)), '', '', '' FROM pg_namespace
 	UNION ALL
 	-- A dump can change the order of the columns of an inheritance child.
@@ -257,18 +264,19 @@ LANGUAGE sql STABLE AS $$
 		concat_ws('|', rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication, rolbypassrls, rolconnlimit,
 			rolvaliduntil, quorum._options(rolconfig), '', (SELECT quorum._options(setconfig) FROM pg_db_role_setting
 				WHERE setrole = r.oid AND setdatabase = (SELECT oid FROM pg_database WHERE datname = current_database()))), '', ''
-	FROM pg_roles r WHERE r.oid >= 16384 AND rolname <> 'quorum_member'
-$$;
+	FROM pg_roles r WHERE r.oid >= 16384 AND rolname <> 'quorum_member';
+END;
 
 -- Those of PostgreSQL, of sessions and of this extension.
 CREATE FUNCTION quorum._system_namespaces() RETURNS oid[]
-LANGUAGE sql STABLE AS $$
-	SELECT array_agg(oid) FROM pg_namespace WHERE nspname ^@ 'pg_' OR nspname IN ('information_schema', 'quorum')
-$$;
+LANGUAGE sql STABLE
+BEGIN ATOMIC
+	SELECT array_agg(oid) FROM pg_namespace WHERE nspname ^@ 'pg_' OR nspname IN ('information_schema', 'quorum');
+END;
 
 -- The verifiers of passwords, for callers that could read them anyway.
 CREATE FUNCTION quorum._password_digests(OUT role oid, OUT digest text) RETURNS SETOF record
-LANGUAGE plpgsql STABLE AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	IF has_table_privilege('pg_authid', 'SELECT') THEN
 		RETURN QUERY SELECT oid, md5(concat(rolpassword)) FROM pg_authid;
