@@ -255,11 +255,9 @@ upgrade()
 	[ "$(ask "SELECT role = 'stopped' AND cluster_id IS NULL FROM quorum.status")" = f ] || return 0	# no cluster
 	await 'this server does not catch up; see quorum.status' 'SELECT has_quorum AND applied_index >= commit_index FROM quorum.status'
 	# After the last member, the cluster's version rises. An update that is still due elsewhere shows in health.
-	# Just after the start, this server has not heard from all others yet.
 	await "the cluster's version does not rise; see quorum.health" "SELECT quorum.cluster_version() = current_setting('quorum.version')
-		OR EXISTS (SELECT FROM quorum.members WHERE version <> current_setting('quorum.version'))
-		OR now() > pg_postmaster_start_time() + interval '10 s' AND (EXISTS (SELECT FROM quorum.members WHERE NOT reachable)
-			OR EXISTS (SELECT FROM quorum._reports() r, quorum.status s WHERE r.node_id <> s.node_id AND r.detail IS NOT NULL))"
+		OR EXISTS (SELECT FROM quorum.members WHERE NOT reachable OR version <> current_setting('quorum.version'))
+		OR EXISTS (SELECT FROM quorum._reports() r, quorum.status s WHERE r.node_id <> s.node_id AND r.detail IS NOT NULL)"
 	ask "SELECT 'The cluster''s version is ' || quorum.cluster_version() || '.'" >&2
 	status
 }

@@ -18,6 +18,7 @@
 #include "utils/guc.h"
 
 #include "lib/code_limit.h"
+#include "node/version.h"
 #include "node/node.h"
 
 char	   *quorum_database = NULL;
@@ -179,7 +180,7 @@ define_member(void)
 
 	DefineCustomStringVariable("quorum.version",
 							   "Shows the version of the loaded library.",
-							   NULL, &version_setting, PGQ_VERSION,
+							   NULL, &version_setting, library_version_text(),
 							   PGC_INTERNAL, GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.database",
 							   "The database whose tables take part in the cluster.",
