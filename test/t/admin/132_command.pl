@@ -49,8 +49,14 @@ $n1->safe_psql($db, q(SELECT quorum.add_database(); INSERT INTO t VALUES (1)));
 
 ($code, $out) = command($n2, 'status', '-o', 'json', '-q');
 is($n1->safe_psql($db, "SELECT jsonb_array_length((\$\$$out\$\$::jsonb)->'members')"), '2', 'status as JSON');
-($code, $out) = command($n2, 'check', '-o', 'json');
-my $state = $n2->safe_psql($db, q(SELECT max(CASE state WHEN 'critical' THEN 2 WHEN 'warning' THEN 1 ELSE 0 END) FROM quorum.health));
+
+# Health is still changing, as members' reports of the join arrive.
+my $state;
+QuorumCluster::poll(sub {
+	($code, $out) = command($n2, 'check', '-o', 'json');
+	$state = $n2->safe_psql($db, q(SELECT max(CASE state WHEN 'critical' THEN 2 WHEN 'warning' THEN 1 ELSE 0 END) FROM quorum.health));
+	return $code == $state;
+});
 is($code, $state, 'check ends with the worst state');
 ($code, $out) = command($n1, 'switchover', 'n2');
 like($out, qr/n2 +\| leader/, 'another member leads');
