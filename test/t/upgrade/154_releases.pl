@@ -105,6 +105,7 @@ sub check_everything
 }
 
 # Calls as an application of 1.0 makes them. Each run leaves a trace on all members.
+# Under strong reads, the start_saga() of 1.0 can fail with 40001.
 my $runs = 0;
 
 sub run_program
@@ -123,6 +124,7 @@ sub run_program
 		INSERT INTO event (what) VALUES ('$key') RETURNING at > ALL (SELECT at FROM event);
 		SELECT quorum.advisory_lock('$key') > $kept->{token}, pg_try_advisory_lock($runs), quorum.try_advisory_lock('kept') IS NULL;
 		SELECT quorum.register_set('$key', '1');
+		RESET quorum.read_consistency;
 		SELECT quorum.start_saga('$key', ARRAY['step'], ARRAY[NULL]);
 		NOTIFY news, '$key';)), "t\nt|t|t\n1\nt", 'the program runs on ' . $node->name);
 	$c->wait_until('its saga is done', sub { $c->ask($node, "SELECT state FROM quorum.sagas WHERE name = '$key'") eq 'done' });
