@@ -146,7 +146,7 @@ released_units(TablesyncSource *source)
 																			  "AND attgenerated <> 'v' ORDER BY attnum)", relid)));
 		name = quote_qualified_identifier(unit->schema, unit->name);
 		if (member_query(source->conn, psprintf("SELECT WHERE to_regclass(%s) IS NOT NULL", quote_literal_cstr(name)))->n == 0)
-			continue;			/* dropped there by hand */
+			continue;			/* dropped on the source alone */
 		units = lappend(units, unit);
 		copy_owned_sequences(source, name);
 	}
