@@ -57,6 +57,7 @@
 #include "lib/code_limit.h"
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
+#include "lib/wait_point.h"
 #include "node/raft_worker/entry_kind.h"
 #include "node/node.h"
 #include "ddl/ddl.h"
@@ -292,6 +293,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 				limit_evaluation(statement_duration_ms(batch->timestamp));
 				has_statements |= schema_log_keeps(record);
 				apply_schema_record(&rd);
+				WAIT_POINT_FOR("statement-applied", "%.*s", (int) record->statement.len, record->statement.data);
 				batch->closed = true;
 				batch->statements++;
 				break;
@@ -314,6 +316,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 					continue;
 				if (quorum_debug_apply_fails[0] != '\0')
 					fail_for_test(record->table_id);
+				WAIT_POINT_FOR("apply-row", "%s " UINT64_FORMAT, get_rel_name(tables_oid_of(record->table_id)), batch->rows + 1);
 				apply_rows_record(record);
 				batch->rows++;
 				break;

@@ -43,6 +43,7 @@
 #include "apply/apply.h"
 #include "lib/backend_util.h"
 #include "lib/user_code.h"
+#include "lib/wait_point.h"
 #include "membership/tablesync_internal.h"
 #include "rows/tables.h"
 
@@ -270,6 +271,7 @@ finish_catch_up(TablesyncSource *source, List *swaps, bool closed)
 {
 	tablesync_note_replacing();
 	lock_asynchronous_tables(swaps);
+	WAIT_POINT_FOR("catch-up-loaded", "attempt %d", (int) tablesync_shared->attempts);
 	(void) internal_sql_get_result("SELECT quorum._async_before_sync()");
 	tablesync_load_state(source);
 	member_disconnect(source->conn);

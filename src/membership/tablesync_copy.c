@@ -43,6 +43,7 @@
 #include "compat.h"
 #include "lib/internal_sql.h"
 #include "lib/sleep.h"
+#include "lib/wait_point.h"
 #include "membership/tablesync.h"
 #include "membership/tablesync_internal.h"
 #include "lib/background_job.h"
@@ -269,6 +270,7 @@ copy_one_table(PGconn *conn, int32 *last)
 		};
 
 		*last = pg_strtoint32(internal_sql_text(0, 6));
+		WAIT_POINT_FOR("join-table", "%s", unit.name);
 		tablesync_show_table(unit.schema, unit.name);
 		pgstat_report_activity(STATE_RUNNING, psprintf("copying rows of %s.%s", unit.schema, unit.name));
 		tablesync_copy_rows(conn, &unit, atooid(internal_sql_text(0, 1)));

@@ -30,6 +30,7 @@ check_installed()
 	done
 	! grep -e '-Werror ' "$work/log" || die "a user's build must not treat warnings as errors"
 	! grep -e -DUSE_ASSERT_CHECKING "$work/log" || die "a user's build must not have assertions"
+	! grep -e -DPGQ_WAIT_POINTS "$work/log" || die "a user's build must not have wait points"
 }
 
 # Runs the command, which installs into $DESTDIR, for a stage without the extension.

@@ -58,7 +58,8 @@ log_statement = none
 );
 
 # nodes => how many; conf => text for all; prefix => of the names; faults => 1
-# for servers whose disk and clock can be made to fail (fault, no_fault)
+# for servers whose disk and clock can be made to fail (fault, no_fault); wait_points => 1
+# for servers whose processes can be held (hold_at)
 sub new
 {
 	my ($class, %args) = @_;
@@ -66,6 +67,7 @@ sub new
 		prefix => $args{prefix} // 'n',
 		conf => $args{conf} // '',
 		faults => $args{faults},
+		wait_points => $args{wait_points},
 		nodes => [],
 		raft_port => {},
 		dead => {},
@@ -85,6 +87,7 @@ sub add_node
 	my $port = PostgreSQL::Test::Cluster::get_free_port();
 
 	$node->init(@{ $args{init} // [] });
+	mkdir $node->data_dir . '/wait_points', 0700 if $self->{wait_points};
 	$node->append_conf('postgresql.conf', $BASE_CONF . $self->{conf});
 	$node->append_conf('postgresql.conf',
 		"quorum.node_name = '$name'\nquorum.address = '127.0.0.1:$port'\n");
@@ -637,6 +640,45 @@ sub copy_dir
 	my ($self, $from, $to) = @_;
 
 	system('rm', '-rf', $to) == 0 && system('cp', '-a', $from, $to) == 0 or croak "could not copy $from to $to";
+}
+
+# --- wait points (src/lib/wait_point.h) ---
+
+# From now on, over restarts too, processes wait at that point. With a shell pattern, only those
+# whose "PROCESS: SUBJECT" matches. PROCESS is a worker's backend_type, or else application_name.
+sub hold_at
+{
+	my ($self, $node, $point, $pattern) = @_;
+	my $file = $node->data_dir . "/wait_points/$point";
+
+	$self->{wait_points} or croak 'this cluster needs wait_points => 1';
+	append_to_file("$file-new", $pattern // '*');
+	rename "$file-new", $file or croak "$file: $!";
+}
+
+# The pids that wait there now.
+sub held_at
+{
+	my ($self, $node, $point) = @_;
+
+	return grep { readlink "/proc/$_/cwd" } map { /(\d+)$/ } glob $node->data_dir . "/wait_points/$point.*";
+}
+
+# The pid of one, as soon as there is one.
+sub wait_held_at
+{
+	my ($self, $node, $point) = @_;
+
+	return $self->wait_until($node->name . " is held at $point", sub { ($self->held_at($node, $point))[0] });
+}
+
+# Returns when they have left.
+sub release_at
+{
+	my ($self, $node, $point) = @_;
+
+	unlink $node->data_dir . "/wait_points/$point";
+	$self->wait_until($node->name . " has left $point", sub { !$self->held_at($node, $point) });
 }
 
 # --- faults (test/tools/faults.c) ---

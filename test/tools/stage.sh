@@ -11,7 +11,7 @@
 #	PGQ_BUILD	to have a scratch directory of your own
 #	PGQ_REV		to build that commit instead of the work tree's files
 #	PG_CONFIG	to build for another server
-#	PGQ_CHECKS	assert: with our assertions, whatever the server (the default)
+#	PGQ_CHECKS	assert: with our assertions, whatever the server, and wait points (the default)
 #				sanitize: also with AddressSanitizer and UBSan
 #				none: as users build it (always so with PGQ_REV)
 set -euo pipefail
@@ -36,6 +36,8 @@ export COPT="${COPT:-} $flags"
 build=$(build_dir)/$("$pg_config" --version | tr -c 'A-Za-z0-9.\n' _)
 build+=-$({ "$pg_config" --configure; echo "$COPT"; } | cksum | cut -d' ' -f1)
 build+=${PGQ_REV:+-$(git -C "$repo" rev-parse --short "$PGQ_REV")}
+
+[ "$checks" = none ] || COPT+=' -DPGQ_WAIT_POINTS'
 
 parts=(Makefile pg_quorum.control sqlsrc src)
 next_format=next_format.so

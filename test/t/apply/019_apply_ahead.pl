@@ -1,10 +1,9 @@
 # A transaction that is slow to apply delays no commit on other tables: the other members
-# apply it before it is decided. "Slow" is an index function that waits, on one member,
-# for as long as a file exists.
+# apply it before it is decided. "Slow" is a wait point at the 500th row of the table,
+# or behind a statement about it.
 #
 # Set-up: quorum.apply_ahead_size, so that a thousand rows are a large transaction.
 # Set-up: deadlock_timeout, which bounds how long a member that applies ahead waits for a lock.
-# Set-up: quorum.max_evaluation_time, so that the test alone decides how long the function waits.
 use strict;
 use warnings;
 
@@ -15,20 +14,14 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.apply_ahead_size = '16kB'\ndeadlock_timeout = '10s'\nquorum.max_evaluation_time = 0\n");
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "quorum.apply_ahead_size = '16kB'\ndeadlock_timeout = '10s'\n");
 my ($origin, @others) = $c->nodes;
 my $other = $others[0];
 my $AHEAD = q(FROM pg_stat_activity WHERE application_name = 'pg_quorum apply ahead');
 
 $c->found;
 $origin->safe_psql($db, q(
-	CREATE FUNCTION slow(n bigint) RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$
-	BEGIN
-		WHILE n % 1000 = 500 AND (pg_stat_file('hold', true)).size IS NOT NULL LOOP
-			PERFORM pg_sleep(0.02);
-		END LOOP;
-		RETURN n;
-	END $$;
+	CREATE FUNCTION slow(n bigint) RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n; END';
 	CREATE TABLE large (id int PRIMARY KEY, n int);
 	CREATE INDEX ON large (slow(id));
 	CREATE TABLE small (id serial PRIMARY KEY)));
@@ -47,16 +40,19 @@ sub start_sql
 sub while_applying
 {
 	my ($sql, $meanwhile) = @_;
+	my ($point, $subject) = $sql =~ /INSERT/ ? ('apply-row', 'large 500') : ('statement-applied', '*large*');
 
 	$c->settle;
-	append_to_file($_->data_dir . '/hold', '') for @others;
+	$c->hold_at($_, $point, "*: $subject") for @others;
 	my $finish = start_sql($origin, $sql);
 	for my $node (@others)
 	{
-		$c->wait_until('it is being applied', sub { $c->ask($node, "SELECT 1 $AHEAD AND wait_event = 'PgSleep'") });
+		my $pid = $c->wait_held_at($node, $point);
+
+		$c->wait_until('it is being applied ahead', sub { $c->ask($node, "SELECT 1 $AHEAD AND pid = $pid") });
 	}
 	$meanwhile->();
-	unlink $_->data_dir . '/hold' for @others;
+	$c->release_at($_, $point) for @others;
 	return $finish->();
 }
 

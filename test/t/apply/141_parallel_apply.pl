@@ -1,7 +1,5 @@
 # A backlog of bulk changes is applied by several processes (src/apply/apply_parallel.c), and
-# runs of inserts in bulk. An index function holds up row 1 for as long as a file exists.
-#
-# Set-up: quorum.max_evaluation_time, so that the test alone decides how long the function waits.
+# runs of inserts in bulk.
 use strict;
 use warnings;
 
@@ -10,22 +8,15 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_evaluation_time = 0\n")->found;
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1)->found;
 my $origin = $c->wait_for_leader;
 my ($late) = $c->others($origin);
-my $hold = $late->data_dir . '/hold';
 my $WORKERS = q(FROM pg_stat_activity WHERE backend_type = 'pg_quorum parallel apply worker');
 
 $origin->safe_psql($db, q(
-	CREATE FUNCTION held(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
-	BEGIN
-		WHILE n = 1 AND (pg_stat_file('hold', true)).size IS NOT NULL LOOP
-			PERFORM pg_sleep(0.02);
-		END LOOP;
-		RETURN n;
-	END $$;
+	CREATE FUNCTION same(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n; END';
 	CREATE TABLE t (id int PRIMARY KEY, n int, filler text DEFAULT repeat('x', 400));
-	CREATE INDEX ON t (held(id));
+	CREATE INDEX ON t (same(id));
 	CREATE TABLE keyless (LIKE t INCLUDING DEFAULTS);
 	CREATE TABLE parts (LIKE t INCLUDING DEFAULTS, PRIMARY KEY (id)) PARTITION BY RANGE (id);
 	CREATE TABLE low PARTITION OF parts FOR VALUES FROM (0) TO (175);
@@ -33,6 +24,7 @@ $origin->safe_psql($db, q(
 
 sub fill { return "INSERT INTO $_[0] SELECT g, 0 FROM generate_series($_[1] * 50 + 1, $_[1] * 50 + 50) g"; }
 sub change { return "UPDATE $_[0] SET n = n + 1, filler = repeat(md5(filler), 13) WHERE (id - 1) / 50 = $_[1]"; }
+sub release { $c->release_at($late, 'apply-row'); }
 sub in_parallel { return $late->safe_psql($db, 'SELECT applied_in_parallel FROM quorum.stat_replication'); }
 
 sub hold_apply
@@ -72,9 +64,9 @@ sub start_workers
 sub workers_wait
 {
 	$c->wait_until('a parallel worker has an open transaction', sub {
-		unlink $hold;
+		release();
 		start_workers();
-		append_to_file($hold, '');
+		$c->hold_at($late, 'apply-row', 'pg_quorum apply worker: t 1');
 		backlog(map { fill('t', $_) } 0 .. 39);
 		return QuorumCluster::poll(sub { $c->ask($late, "SELECT count(backend_xid) $WORKERS") }, 2);
 	});
@@ -82,7 +74,7 @@ sub workers_wait
 
 workers_wait();
 is($c->ask($late, 'SELECT count(*) FROM t WHERE id <= 2000'), 0, 'no entry is visible before its predecessor');
-unlink $hold;
+release();
 all_equal('independent entries');
 
 backlog(map { change('t', int rand 3) } 1 .. 40);
@@ -97,7 +89,7 @@ all_equal('a schema change in between');
 backlog(q(INSERT INTO t SELECT g, NULL, (SELECT string_agg(md5(g || '/' || i), '') FROM generate_series(1, g % 200) i)
 	FROM generate_series(10001, 10450) g), 'BEGIN', fill('t', 300), change('t', 300), fill('t', 301), 'COMMIT');
 all_equal('bulk inserts with NULLs and TOAST, and rows that their transaction changes again');
-is($c->ask($late, 'SET enable_seqscan = off; SELECT count(*) FROM t WHERE held(id) > 10000'), 550, 'they are indexed');
+is($c->ask($late, 'SET enable_seqscan = off; SELECT count(*) FROM t WHERE same(id) > 10000'), 550, 'they are indexed');
 
 # The origin applies these one by one, because it reads the view in between.
 my @calls = qw(advisory_lock advisory_lock_shared advisory_xact_lock advisory_xact_lock_shared);
@@ -117,17 +109,17 @@ $session->quit;
 
 workers_wait();
 $late->safe_psql($db, "SELECT pg_terminate_backend(pid) $WORKERS");
-unlink $hold;
+release();
 all_equal('parallel workers are terminated');
 
 workers_wait();
 $late->safe_psql($db, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'));
-unlink $hold;
+release();
 all_equal('the apply worker is terminated');
 
 workers_wait();
 $c->kill9($late);
-unlink $hold;
+release();
 $c->restart($late);
 all_equal('the server is killed');
 

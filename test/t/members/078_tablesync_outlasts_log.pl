@@ -11,7 +11,7 @@ use Test::More;
 
 my $db = 'postgres';
 my $BOUND = 68 * 1024 * 1024;	# the setting, and three segments of 16 MB and what is being written
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_log_size = '16MB'\n");
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "quorum.max_log_size = '16MB'\n");
 
 sub log_bytes
 {
@@ -46,20 +46,7 @@ $one->safe_psql($db, q(INSERT INTO kept SELECT i, 'v' FROM generate_series(1, 10
 $c->settle;
 
 # Its first two table syncs wait, with their entry fixed, for as long as we say.
-$late->safe_psql($db, q(
-	CREATE TABLE hold (attempt int);
-	SELECT quorum.remove_table('hold');
-	INSERT INTO hold VALUES (1), (2);
-	CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS $$
-	BEGIN
-		WHILE EXISTS (SELECT FROM public.hold WHERE attempt = (SELECT attempts FROM quorum.join_progress)) LOOP
-			PERFORM pg_sleep(0.02);
-		END LOOP;
-		RETURN NULL;
-	END $$;
-	CREATE TRIGGER hold BEFORE DELETE ON quorum.async_own EXECUTE FUNCTION hold();
-	ALTER TABLE quorum.async_own ENABLE ALWAYS TRIGGER hold;
-));
+$c->hold_at($late, 'catch-up-loaded', '*: attempt [12]');
 $late->stop('fast');
 write_round() for 1 .. 11;
 bounded();
@@ -86,7 +73,7 @@ is($c->ask($one, 'SELECT has_quorum FROM quorum.status'), 't', 'the others go on
 
 # --- a learner: it takes the log that comes while it loads ---
 
-$late->safe_psql($db, 'DELETE FROM hold WHERE attempt = 1');
+$c->hold_at($late, 'catch-up-loaded', '*: attempt 2');
 $c->wait_until('that table sync was of no use, it loads another', sub { loads(2) });
 write_round() for 1 .. 14;
 bounded();
@@ -96,7 +83,7 @@ is($c->ask($late, 'SELECT count(*) FROM kept'), '1000', 'its tables can be read 
 $c->kill9($late);
 $c->restart($late);
 $c->wait_until('it loads again', sub { loads(1) || loads(2) || role_of_late() eq 'follower' });
-$late->safe_psql($db, 'DELETE FROM hold');
+$c->release_at($late, 'catch-up-loaded');
 $c->wait_until('it has caught up and votes', sub { role_of_late() eq 'follower' });
 is($c->ask($late, 'SELECT attempts FROM quorum.join_progress'), '1', 'with the first table sync of this life of the server');
 $c->settle;

@@ -9,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = 'postgres';
-my $c = QuorumCluster->new(nodes => 1);
+my $c = QuorumCluster->new(nodes => 1, wait_points => 1);
 
 $c->found;
 my $one = $c->node(1);
@@ -40,16 +40,8 @@ $new->safe_psql($db, q(
 	CREATE VIEW over_there AS SELECT * FROM there;
 	CREATE FUNCTION sums(name text) RETURNS bigint LANGUAGE plpgsql AS
 		$$ DECLARE n bigint; BEGIN EXECUTE format('SELECT count(*) FROM %I', name) INTO n; RETURN n; END $$;
-	CREATE TABLE hold (name text);
-	CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS $$
-	BEGIN
-		WHILE EXISTS (SELECT FROM public.hold WHERE name = NEW.table_name) LOOP PERFORM pg_sleep(0.02); END LOOP;
-		RETURN NEW;
-	END $$;
-	CREATE TRIGGER hold BEFORE UPDATE ON quorum._tablesync_table FOR EACH ROW EXECUTE FUNCTION hold();
-	ALTER TABLE quorum._tablesync_table ENABLE ALWAYS TRIGGER hold;
-	INSERT INTO hold VALUES ('held');
 ));
+$c->hold_at($new, 'join-table', '*: held');
 # a transaction from before that has read the empty table, and goes on
 my $early = $new->background_psql($db, on_error_stop => 0);
 is($early->query('BEGIN; SELECT count(*) FROM there;'), '0', 'it was an ordinary, empty table');
@@ -113,7 +105,7 @@ my %refused = (
 	'ALTER TABLE' => 'ALTER TABLE big ADD COLUMN more int',
 	'a new index' => 'CREATE INDEX ON big (body)',
 	'RENAME' => 'ALTER TABLE big RENAME TO small',
-	'a trigger' => 'CREATE TRIGGER t BEFORE INSERT ON big FOR EACH ROW EXECUTE FUNCTION hold()',
+	'a trigger' => 'CREATE TRIGGER t BEFORE INSERT ON big FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()',
 	'DROP TABLE' => 'DROP TABLE big',
 	'a foreign key added to it' => 'ALTER TABLE own ADD FOREIGN KEY (id) REFERENCES there',
 	'a foreign key to it' => 'CREATE TABLE child (id int REFERENCES there)',
@@ -183,7 +175,7 @@ $c->wait_until('all but one again', sub { is_held() && $c->ask($new, 'SELECT rol
 
 my $reader = $new->background_psql($db, on_error_stop => 0);
 $reader->query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM own;');
-$new->safe_psql($db, 'DELETE FROM hold');
+$c->release_at($new, 'join-table');
 $c->wait_until('it joins', \&has_joined);
 $reader->{stderr} = '';
 $reader->query('SELECT count(*) FROM held;');
