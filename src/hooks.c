@@ -52,6 +52,7 @@
 #include "node/stats.h"
 #include "pg/idle_client.h"
 #include "rows/capture.h"
+#include "rows/key_history.h"
 #include "pg/client_socket.h"
 #include "node/node.h"
 #include "rows/row_window.h"
@@ -90,6 +91,7 @@ static const struct
 	{stats_shmem_size, stats_shmem_init},
 	{repair_shmem_size, repair_shmem_init},
 	{conflict_shmem_size, conflict_shmem_init},
+	{key_history_shmem_size, key_history_shmem_init},
 	{apply_shmem_size, apply_shmem_init},
 	{handover_shmem_size, handover_shmem_init},
 	{ddl_lock_shmem_size, ddl_lock_shmem_init},
@@ -397,6 +399,7 @@ static void
 forget_transaction(void)
 {
 	writeset_reset();
+	key_history_release();
 	stream_forget();
 	mixed_reset();
 	notify_forget();

@@ -73,6 +73,7 @@
 #include "utils/varlena.h"
 
 #include "rows/capture.h"
+#include "rows/key_history.h"
 #include "rows/tables.h"
 #include "compat.h"
 #include "lib/commit_queue.h"
@@ -367,6 +368,7 @@ ddlkeys_begin(DdlPlan *plan)
 	ListCell   *lc;
 
 	plan->start_index = node_snapshot_index();
+	key_history_hold(plan->start_index);
 	plan->missing_schemas = missing_schemas();
 	foreach(lc, list_concat_copy(plan->relids, plan->named))
 		add_hiding_objects(RelationRelationId, lfirst_oid(lc), plan->start_index);

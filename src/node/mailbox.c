@@ -249,6 +249,7 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 	int64		deadline_us = 0;
 	bool		in_doubt = false;
 	bool		canceled = false;
+	bool		in_place = is_reserved(parts);
 	uint64		least;
 
 	memset(answer, 0, sizeof(*answer));
@@ -259,7 +260,7 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 	if (len > NODE_MAX_PAYLOAD)
 		return answer->verdict = NODE_TOO_LARGE;
 	node_require_joined();
-	if (!is_reserved(parts) && !has_room(len, answer->message))
+	if (!in_place && !has_room(len, answer->message))
 		return answer->verdict = NODE_NO_ROOM;
 	if (quorum_commit_timeout_ms > 0)
 		deadline_us = node_monotonic_us() + (int64) quorum_commit_timeout_ms * 1000;
@@ -332,9 +333,17 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 		}
 	}
 
-	release_payload(slot);
 	if (answer->verdict == 0)
 		*answer = slot->answer;
+
+	/* The caller's parts stay valid, since it may propose them again. */
+	if (in_place && answer->verdict == NODE_REFUSED)
+	{
+		set_reserved(slot->large, len);
+		slot->large = InvalidDsaPointer;
+		pg_atomic_fetch_sub_u64(&node_shared->payload_bytes, len);
+	}
+	release_payload(slot);
 	Assert(answer->verdict != 0);
 	Assert(answer->verdict != NODE_COMMITTED || answer->index != 0);
 	if (answer->verdict != NODE_COMMITTED || apply_worker_commits)

@@ -53,6 +53,7 @@
 #include "node/node.h"
 #include "node/stats.h"
 #include "rows/capture.h"
+#include "rows/key_history.h"
 #include "rows/keys.h"
 #include "rows/session.h"
 #include "rows/tables.h"
@@ -65,6 +66,8 @@
  * applied.
  */
 #define RETRY_WAIT_US	INT64CONST(500000)
+
+#define MAX_RECHECKS	10
 
 PG_FUNCTION_INFO_V1(quorum_current_xact_id);
 PG_FUNCTION_INFO_V1(quorum_current_xact_id_if_assigned);
@@ -289,6 +292,13 @@ commit_seal(NodePart *parts)
 	return nparts;
 }
 
+/* Refused only because the leader has forgotten the entries since a snapshot index? */
+static bool
+is_too_old(const NodeAnswer *answer)
+{
+	return answer->verdict == NODE_REFUSED && answer->conflict_key == 0 && answer->conflict_index != 0;
+}
+
 /*
  * Propose, holding off query cancel: only node_propose() can tell whether
  * reporting a cancel would be truthful. The hold ends at an error or in
@@ -310,6 +320,14 @@ commit_propose(const NodePart *parts, int nparts, NodeAnswer *answer)
 		has_last_xact_id = true;
 	}
 	(void) node_propose(xact_id, parts, nparts, conflict_is_victim, answer);
+
+	/* Again only if this member lags by all that the leader remembers. */
+	for (int i = 0; i < MAX_RECHECKS && is_too_old(answer); i++)
+	{
+		if (!key_history_recheck(unconstify(void *, parts[0].data), parts[0].len, answer->conflict_index, answer))
+			break;
+		(void) node_propose(xact_id, parts, nparts, conflict_is_victim, answer);
+	}
 	stats_add(STAT_PROPOSED_BYTES, bytes);
 	stats_add(STAT_VERDICT_WAIT_US, now_us() - begun);
 }

@@ -40,6 +40,7 @@
 #include "rows/session.h"
 #include "entry/entry.h"
 #include "lib/bytes.h"
+#include "rows/key_history.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
 
@@ -518,6 +519,7 @@ writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origi
 		key_snapshot_index(&keys[at]) <= snapshot_index)
 		return;
 	ensure_mark();
+	key_history_hold(snapshot_index);
 	if (nkeys == keys_size)
 		keys = writeset_grow(keys, &keys_size, 32, sizeof(BuildKey));
 	keys[nkeys].key = key;

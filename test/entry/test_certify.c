@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "entry/certify.h"
+#include "entry/recheck.h"
 
 #define MODEL_KEYS	8
 #define MODEL_LOG	4096
@@ -558,9 +559,78 @@ test_backlog(void)
 	cert_free(map);
 }
 
+/* Both modes of a key may be among them. */
+static WsReader
+keys_reader(Payload *p, const WsKey *keys, uint32_t nkeys)
+{
+	WsReader	rd;
+
+	put_header(p, keys, nkeys, 0);
+	CHECK(ws_read_open(&rd, p->data, p->len));
+	return rd;
+}
+
+/* Does an entry of the model in (from, to] conflict? */
+static bool
+recheck_range(const WsReader *keys, uint64_t from, uint64_t to)
+{
+	bool		conflicts = false;
+
+	for (uint64_t index = from + 1; index <= to && !conflicts; index++)
+	{
+		Payload		p = {0};
+		WsReader	entry = keys_reader(&p, model[index].keys, model[index].nkeys);
+		uint64_t	key;
+
+		conflicts = recheck_conflicts(keys, &entry, index, &key);
+		payload_free(&p);
+	}
+	return conflicts;
+}
+
+/* Rechecking a part of the log, and certifying the advanced keys, gives the verdict on the whole. */
+static void
+test_recheck(void)
+{
+	int			verdicts[2] = {0};
+
+	random_seed(1);
+	for (int round = 0; round < 3000; round++)
+	{
+		uint64_t	key_space = round % 2 ? 12 : 400;
+		WsKey		keys[MODEL_KEYS];
+		WsKey		advanced[MODEL_KEYS];
+		Payload		p = {0};
+		WsReader	rd;
+		uint32_t	n;
+		uint64_t	upto;
+		bool		refused;
+
+		for (model_last = 0; model_last < 12; model_last++)
+			model[model_last + 1].nkeys = random_keys(model[model_last + 1].keys, key_space, 0);
+		n = random_keys(keys, key_space, 0);
+		upto = random_u64() % (model_last + 1);
+		rd = keys_reader(&p, keys, n);
+		refused = n > 0 && recheck_range(&rd, recheck_lowest_snapshot(&rd), upto);
+		if (!refused)
+		{
+			recheck_advance(p.data, upto);
+			CHECK(ws_read_open(&rd, p.data, p.len) && recheck_lowest_snapshot(&rd) >= upto);
+			for (uint32_t i = 0; i < n; i++)
+				advanced[i] = ws_read_key(&rd, i);
+			refused = model_conflict(advanced, n) != 0;
+		}
+		CHECK(refused == (model_conflict(keys, n) != 0));
+		verdicts[refused]++;
+		payload_free(&p);
+	}
+	CHECK(verdicts[false] > 500 && verdicts[true] > 500);
+}
+
 void
 test_certify(void)
 {
+	CASE(test_recheck());
 	CASE(test_check_over_turns());
 	CASE(test_backlog());
 	CASE(test_rules());

@@ -10,7 +10,8 @@
  * endanger the clocks: a tick that reaches its bound renews it.
  *
  * The Raft log is truncated only up to the archived index, which is published
- * after the WAL of a batch is flushed. All state is in tables, so a crash
+ * after the WAL of a batch is flushed, and its keys are saved for old transactions
+ * (rows/key_history.c). All other state is in tables, so a crash
  * loses nothing.
  *
  * The clocks also work without a cluster and without quorum.database. The
@@ -39,6 +40,7 @@
 #include "node/remote/sql_probe.h"
 #include "node/node.h"
 #include "node/version.h"
+#include "rows/key_history.h"
 
 #define BATCH_ENTRIES	65536
 #define BATCH_KEYS		1000
@@ -112,6 +114,7 @@ maintenance_archive(int64 now_us)
 									 Min(applied, Max(archived, node_log_first_index()) + BATCH_ENTRIES)), &end);
 	if (error == NULL)
 	{
+		key_history_save(Max(archived + 1, node_log_first_index()), end);
 		node_set_archived_index(end);
 		return end > archived;
 	}
@@ -227,6 +230,7 @@ maintenance_main(Datum arg)
 			else if (now_us >= expire_us)
 				expire_us = now_us + Max(Min(quorum_xact_status_retention_s * USECS_PER_SEC / 10, MAX_EXPIRE_US),
 										 MIN_EXPIRE_US);
+			key_history_trim();
 			maintenance_check_schemas();
 			maintenance_probe();
 		}

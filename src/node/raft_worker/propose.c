@@ -27,6 +27,7 @@
 #include "node/timeouts.h"
 
 #include "compat.h"
+#include "entry/recheck.h"
 #include "node/raft_worker/worker.h"
 
 #define RETRY_US		INT64CONST(5000)
@@ -505,6 +506,20 @@ remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len)
 		send_state(w, from, wire.term, wire.xact_id, WIRE_VERDICT_WITHDRAWN);
 }
 
+/*
+ * A transaction that was too old is proposed again, with later snapshot indexes
+ * (rows/key_history.c), while a resent copy of the first attempt may still get a
+ * verdict. If that names an entry above those indexes, it holds for this attempt too.
+ */
+static bool
+is_for_earlier_attempt(const Pending *p, const WireVerdict *v)
+{
+	WsReader	keys;
+
+	return v->conflict_index != 0 && ws_read_open(&keys, p->data->data, p->data->len) &&
+		keys.kind == WS_KIND_TRANSACTION && keys.nkeys > 0 && v->conflict_index <= recheck_lowest_snapshot(&keys);
+}
+
 /* The leader's answer to a proposal that it did not append. */
 void
 propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len)
@@ -536,6 +551,8 @@ propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len)
 	}
 	if (v.verdict == NODE_REFUSED)
 	{
+		if (is_for_earlier_attempt(p, &v))
+			return;
 		memset(&answer, 0, sizeof(answer));
 		answer.verdict = NODE_REFUSED;
 		answer.conflict_key = v.conflict_key;

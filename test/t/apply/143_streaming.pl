@@ -150,7 +150,7 @@ while_copying('t (id)', sub {
 	$origin->safe_psql($db, 'CREATE TABLE many (id int PRIMARY KEY); '
 		  . join('', map { "INSERT INTO many SELECT $_ * 360000 + generate_series(1, 360000);" } 1 .. 5) . 'DROP TABLE many');
 });
-like($c->error_of($session, 'COMMIT'), qr/40001.*older than the changes that the leader still tracks/s, 'unlike an INSERT of that time');
+is($c->error_of($session, 'COMMIT'), '', 'and so does an INSERT of that time');
 
 unlike(slurp_file($_->logfile), qr/could not apply entry|PANIC|TRAP:|leak|was terminated by signal (6|11)/, $_->name . ' never stopped')
   for $c->nodes;

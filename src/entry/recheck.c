@@ -1,0 +1,97 @@
+/*-------------------------------------------------------------------------
+ *
+ * recheck.c
+ *		See recheck.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "entry/recheck.h"
+#include "lib/bytes.h"
+
+uint64_t
+recheck_lowest_snapshot(const WsReader *keys)
+{
+	uint64_t	lowest = UINT64_MAX;
+
+	for (uint32_t i = 0; i < keys->nkeys; i++)
+	{
+		WsKey		key = ws_read_key(keys, i);
+
+		if (key.snapshot_index < lowest)
+			lowest = key.snapshot_index;
+	}
+	return lowest;
+}
+
+static inline uint64_t
+key_at(const WsReader *rd, uint32_t i)
+{
+	return get_u64(rd->data + WS_HEADER_SIZE + (size_t) i * WS_KEY_SIZE);
+}
+
+/* The first place from `low` on whose key is not below this one. */
+static uint32_t
+place_of_key(const WsReader *rd, uint32_t low, uint64_t key)
+{
+	uint32_t	high = rd->nkeys;
+
+	while (low < high)
+	{
+		uint32_t	middle = low + (high - low) / 2;
+
+		if (key_at(rd, middle) < key)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+/* Each side skips to the other's next key, so a few keys cost little beside a million. */
+bool
+recheck_conflicts(const WsReader *keys, const WsReader *entry, uint64_t index, uint64_t *key)
+{
+	uint32_t	mine = 0;
+	uint32_t	theirs = 0;
+
+	while (mine < keys->nkeys && (theirs = place_of_key(entry, theirs, key_at(keys, mine))) < entry->nkeys)
+	{
+		WsKey		use = ws_read_key(keys, mine);
+
+		if (key_at(entry, theirs) != use.key)
+		{
+			mine = place_of_key(keys, mine, key_at(entry, theirs));
+			continue;
+		}
+
+		/* either side can have a key twice, shared and exclusive */
+		for (uint32_t i = theirs; i < entry->nkeys && key_at(entry, i) == use.key; i++)
+		{
+			if (index > use.snapshot_index && (use.exclusive || ws_read_key(entry, i).exclusive))
+			{
+				*key = use.key;
+				return true;
+			}
+		}
+		mine++;
+	}
+	return false;
+}
+
+void
+recheck_advance(uint8_t *head, uint64_t index)
+{
+	WsReader	old = {.data = head,.nkeys = get_u32(head + 4),.max_snapshot_index = get_u64(head + 16)};
+	uint64_t	highest = old.max_snapshot_index > index ? old.max_snapshot_index : index;
+
+	for (uint32_t i = 0; i < old.nkeys; i++)
+	{
+		WsKey		key = ws_read_key(&old, i);
+		uint64_t	delta = highest - (key.snapshot_index > index ? key.snapshot_index : index);
+
+		if (delta > WS_MAX_DELTA)
+			delta = WS_MAX_DELTA;
+		put_u32(head + WS_HEADER_SIZE + (size_t) i * WS_KEY_SIZE + 8, (uint32_t) delta << 1 | (key.exclusive ? 1 : 0));
+	}
+	put_u64(head + 16, highest);
+}

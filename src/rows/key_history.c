@@ -1,0 +1,429 @@
+/*-------------------------------------------------------------------------
+ *
+ * key_history.c
+ *		Certifying transactions that are older than the leader's map.
+ *
+ * The map (entry/certify.h) forgets, and the leader refuses a key whose
+ * snapshot index is below what it covers. The session then compares its keys
+ * with the entries since, by itself. If none conflicts, it advances its
+ * snapshot indexes and proposes again. The outcome is that of a map that never
+ * forgets, whichever member leads.
+ *
+ * That the transaction still holds its row locks would prove less. Other
+ * members' locks, such as that of a foreign key on its parent, leave keys but
+ * are not taken here. Nor is there a lock for a fencing token, or for a name
+ * that a schema statement did not find.
+ *
+ * The entries are read from this member's log. Before that is truncated, the
+ * maintenance worker copies their keys to temporary files, if an open
+ * transaction holds an index below them. So an old transaction costs disk
+ * space, as it does by holding back VACUUM, and no memory.
+ *
+ * A file is named FIRST-LAST after the entries that it covers, and appears
+ * complete, by rename. For each entry with keys it has a SavedEntry, the header
+ * of a write set, and the keys.
+ *
+ * Shared state is one held index for each process, which that process writes.
+ * A restart ends all transactions, and PostgreSQL removes the files.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "storage/proc.h"
+#include "storage/shmem.h"
+
+#include "compat.h"
+#include "entry/recheck.h"
+#include "lib/bytes.h"
+#include "log/rlog.h"
+#include "node/apply_conflict.h"
+#include "rows/key_history.h"
+#include "rows/writeset_put.h"
+
+#define TEMP_DIRECTORY		"base/pgsql_tmp"
+#define HISTORY_DIRECTORY	TEMP_DIRECTORY "/pgsql_tmp_quorum_keys"
+#define UNFINISHED_FILE		HISTORY_DIRECTORY "/unfinished"
+#define NOT_HELD			PG_UINT64_MAX
+#define POLL_MS				5
+
+typedef struct SavedEntry
+{
+	uint64		index;
+	uint32		node;
+	uint32		len;
+} SavedEntry;
+
+typedef struct HistoryFile
+{
+	uint64		first;
+	uint64		last;
+} HistoryFile;
+
+/* One transaction's way through the entries. */
+typedef struct Recheck
+{
+	WsReader	keys;
+	uint64		done;			/* no entry up to here conflicts */
+	NodeAnswer *answer;
+} Recheck;
+
+static pg_atomic_uint64 *held = NULL;	/* MaxBackends of them */
+static uint64 held_by_me = NOT_HELD;
+static bool may_have_files = true;	/* in the maintenance worker */
+
+Size
+key_history_shmem_size(void)
+{
+	return mul_size(MaxBackends, sizeof(pg_atomic_uint64));
+}
+
+void
+key_history_shmem_init(void)
+{
+	bool		found;
+
+	held = ShmemInitStruct("pg_quorum key history", key_history_shmem_size(), &found);
+	for (int i = 0; !found && i < MaxBackends; i++)
+		pg_atomic_init_u64(&held[i], NOT_HELD);
+}
+
+/* ---------- held indexes ---------- */
+
+static void
+set_held(uint64 index)
+{
+	held_by_me = index;
+	pg_atomic_write_u64(&held[compat_my_procno()], index);
+}
+
+void
+key_history_hold(uint64 snapshot_index)
+{
+	if (snapshot_index < held_by_me)
+		set_held(snapshot_index);
+}
+
+void
+key_history_release(void)
+{
+	if (held_by_me != NOT_HELD)
+		set_held(NOT_HELD);
+}
+
+static uint64
+lowest_held(void)
+{
+	uint64		lowest = NOT_HELD;
+
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		uint64		index = pg_atomic_read_u64(&held[i]);
+
+		lowest = Min(lowest, index);
+	}
+	return lowest;
+}
+
+/* ---------- the log and the files ---------- */
+
+static RlogReader *
+open_log_reader(void)
+{
+	char		error[RLOG_ERROR_LEN];
+	RlogReader *reader;
+
+	return rlog_reader_open(rlog_env_posix(), node_log_dir(), &reader, error) == RLOG_OK ? reader : NULL;
+}
+
+/* The keys of a committed entry, as the map sees them. False: it is not in the log. */
+static bool
+read_entry_keys(RlogReader *reader, uint64 index, uint64 limit, WsReader *keys, uint32 *node)
+{
+	char		error[RLOG_ERROR_LEN];
+	RlogRecord	entry;
+	RaftXactId	xact_id;
+
+	if (reader == NULL || rlog_reader_get(reader, index, limit, &entry, error) != RLOG_OK)
+		return false;
+	memcpy(&xact_id, entry.xact_id, sizeof(xact_id));
+	*node = xact_id.node;
+	if (entry.type != RAFT_ENTRY_DATA)
+		memset(keys, 0, sizeof(*keys));
+	else if (!ws_read_open(keys, entry.data, entry.len))
+		*keys = (WsReader) {.flags = WS_FLAG_BARRIER};
+	return true;
+}
+
+static char *
+history_path(const HistoryFile *file)
+{
+	return psprintf(HISTORY_DIRECTORY "/" UINT64_FORMAT "-" UINT64_FORMAT, file->first, file->last);
+}
+
+static int
+compare_history_files(const ListCell *a, const ListCell *b)
+{
+	uint64		left = ((const HistoryFile *) lfirst(a))->first;
+	uint64		right = ((const HistoryFile *) lfirst(b))->first;
+
+	return (left > right) - (left < right);
+}
+
+/* In log order. */
+static List *
+history_files(void)
+{
+	DIR		   *dir = AllocateDir(HISTORY_DIRECTORY);
+	List	   *files = NIL;
+	struct dirent *found;
+
+	if (dir == NULL)
+		return NIL;
+	while ((found = ReadDirExtended(dir, HISTORY_DIRECTORY, LOG)) != NULL)
+	{
+		char	   *end;
+		uint64		first = strtou64(found->d_name, &end, 10);
+		HistoryFile *file;
+
+		if (*end != '-')
+			continue;
+		file = palloc_object(HistoryFile);
+		file->first = first;
+		file->last = strtou64(end + 1, NULL, 10);
+		files = lappend(files, file);
+	}
+	FreeDir(dir);
+	list_sort(files, compare_history_files);
+	return files;
+}
+
+/* ---------- the maintenance worker ---------- */
+
+static bool
+write_entry_keys(FILE *out, uint64 index, uint32 node, const WsReader *keys)
+{
+	SavedEntry	saved = {index, node, WS_HEADER_SIZE + keys->nkeys * WS_KEY_SIZE};
+	uint8		header[WS_HEADER_SIZE];
+
+	if (keys->nkeys == 0 && (keys->flags & WS_FLAG_BARRIER) == 0)
+		return true;
+	ws_encode_header(header, keys->flags & WS_FLAG_BARRIER, keys->nkeys, 0, keys->max_snapshot_index);
+	return fwrite(&saved, sizeof(saved), 1, out) == 1 && fwrite(header, sizeof(header), 1, out) == 1 &&
+		(keys->nkeys == 0 || fwrite(keys->data + WS_HEADER_SIZE, WS_KEY_SIZE, keys->nkeys, out) == keys->nkeys);
+}
+
+/* False, with errno set: there is no such file afterwards. */
+static bool
+write_history_file(const HistoryFile *file)
+{
+	RlogReader *reader;
+	FILE	   *out;
+	bool		good = true;
+
+	(void) MakePGDirectory(TEMP_DIRECTORY);
+	(void) MakePGDirectory(HISTORY_DIRECTORY);
+	out = AllocateFile(UNFINISHED_FILE, PG_BINARY_W);
+	if (out == NULL)
+		return false;
+	reader = open_log_reader();
+	for (uint64 index = file->first; good && index <= file->last; index++)
+	{
+		WsReader	keys;
+		uint32		node;
+
+		errno = EIO;
+		good = read_entry_keys(reader, index, file->last, &keys, &node) && write_entry_keys(out, index, node, &keys);
+	}
+	if (reader != NULL)
+		rlog_reader_close(reader);
+	return FreeFile(out) == 0 && good && rename(UNFINISHED_FILE, history_path(file)) == 0;
+}
+
+/* Keeps the files that end above `above` and begin below `below`. */
+static void
+remove_history_files(uint64 above, uint64 below)
+{
+	ListCell   *lc;
+
+	if (!may_have_files)
+		return;
+	may_have_files = false;
+	foreach(lc, history_files())
+	{
+		const HistoryFile *file = lfirst(lc);
+
+		if (file->last > above && file->first < below)
+			may_have_files = true;
+		else
+			(void) unlink(history_path(file));
+	}
+	(void) unlink(UNFINISHED_FILE);
+}
+
+void
+key_history_save(uint64 first, uint64 last)
+{
+	uint64		lowest = lowest_held();
+	HistoryFile file = {.last = last};
+
+	/* Those from `first` on may be of a log that has been replaced. */
+	remove_history_files(lowest, first);
+	if (lowest >= last || first > last)
+		return;
+	file.first = Max(first, lowest + 1);
+	may_have_files = true;
+	if (!write_history_file(&file))
+		ereport(LOG,
+				(errcode_for_file_access(),
+				 errmsg("pg_quorum: could not save the keys of entries " UINT64_FORMAT " to " UINT64_FORMAT ": %m",
+						file.first, file.last),
+				 errdetail("Transactions that wrote before them may be refused at COMMIT.")));
+}
+
+void
+key_history_trim(void)
+{
+	if (may_have_files)
+		remove_history_files(lowest_held(), PG_UINT64_MAX);
+}
+
+/* ---------- sessions ---------- */
+
+/* The proposal holds off query cancel, and reports it as a verdict. */
+static bool
+recheck_may_continue(Recheck *recheck)
+{
+	CHECK_FOR_INTERRUPTS();
+	if (conflict_is_victim())
+		recheck->answer->verdict = NODE_APPLY_CONFLICT;
+	else if (QueryCancelPending)
+		recheck->answer->verdict = NODE_WITHDRAWN;
+	return recheck->answer->verdict == NODE_REFUSED;
+}
+
+/* False: the answer is final. */
+static bool
+recheck_entry(Recheck *recheck, uint64 index, uint32 node, const WsReader *entry)
+{
+	NodeAnswer *answer = recheck->answer;
+
+	if ((entry->flags & WS_FLAG_BARRIER) != 0 || recheck_conflicts(&recheck->keys, entry, index, &answer->conflict_key))
+	{
+		answer->conflict_index = index;
+		answer->conflict_node = node;
+		return false;
+	}
+	recheck->done = index;
+	return recheck_may_continue(recheck);
+}
+
+static bool
+recheck_file(Recheck *recheck, const HistoryFile *file)
+{
+	FILE	   *in = AllocateFile(history_path(file), PG_BINARY_R);
+	bool		good = true;
+	SavedEntry	saved;
+	size_t		got;
+
+	if (in == NULL)
+		return false;
+	while (good && (got = fread(&saved, 1, sizeof(saved), in)) > 0)
+	{
+		char	   *data = got == sizeof(saved) ? palloc(saved.len) : NULL;
+		WsReader	entry;
+
+		good = data != NULL && fread(data, saved.len, 1, in) == 1 && ws_read_open(&entry, data, saved.len) &&
+			(saved.index <= recheck->done || recheck_entry(recheck, saved.index, saved.node, &entry));
+		if (data != NULL)
+			pfree(data);
+	}
+	good = good && !ferror(in);
+	FreeFile(in);
+	if (good)
+		recheck->done = file->last;
+	return good;
+}
+
+/* As far as the files continue without a gap. */
+static bool
+recheck_files(Recheck *recheck)
+{
+	ListCell   *lc;
+
+	foreach(lc, history_files())
+	{
+		const HistoryFile *file = lfirst(lc);
+
+		if (file->first <= recheck->done + 1 && file->last > recheck->done && !recheck_file(recheck, file))
+			return false;
+	}
+	return true;
+}
+
+/* The log may be truncated meanwhile; the files then have grown. */
+static bool
+recheck_up_to(Recheck *recheck, RlogReader *reader, uint64 last)
+{
+	if (!recheck_files(recheck))
+		return false;
+	while (recheck->done < last)
+	{
+		uint64		index = recheck->done + 1;
+		WsReader	entry;
+		uint32		node;
+
+		if (read_entry_keys(reader, index, last, &entry, &node))
+		{
+			if (!recheck_entry(recheck, index, node, &entry))
+				return false;
+		}
+		else if (!recheck_files(recheck) || recheck->done < index)
+			return false;
+	}
+	return true;
+}
+
+bool
+key_history_recheck(uint8 *head, Size len, uint64 least, NodeAnswer *answer)
+{
+	Recheck		recheck = {.answer = answer};
+	int64		deadline_us = node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000);
+	RlogReader *reader;
+	volatile bool good;
+
+	/* Only header and keys are there, and the reader would ask for the records. */
+	recheck.keys = (WsReader) {.data = head,.nkeys = get_u32(head + 4),.max_snapshot_index = get_u64(head + 16)};
+	Assert(len >= WS_HEADER_SIZE + (Size) recheck.keys.nkeys * WS_KEY_SIZE);
+	recheck.done = recheck_lowest_snapshot(&recheck.keys);
+	*answer = (NodeAnswer) {.verdict = NODE_REFUSED,.conflict_index = Max(least, 1)};
+	if (recheck.keys.nkeys == 0)
+		return true;
+
+	while (node_commit_index() < least)
+	{
+		if (!recheck_may_continue(&recheck) || (quorum_commit_timeout_ms > 0 && node_monotonic_us() > deadline_us))
+			return false;
+		node_pause(POLL_MS);
+	}
+	reader = open_log_reader();
+	PG_TRY();
+	{
+		/* The second round takes what was committed during the first. */
+		good = recheck_up_to(&recheck, reader, node_commit_index());
+		good = good && recheck_up_to(&recheck, reader, node_commit_index());
+	}
+	PG_FINALLY();
+	{
+		if (reader != NULL)
+			rlog_reader_close(reader);
+	}
+	PG_END_TRY();
+	if (good)
+		recheck_advance(head, recheck.done);
+	return good;
+}
