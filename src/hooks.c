@@ -55,6 +55,7 @@
 #include "rows/key_history.h"
 #include "pg/client_socket.h"
 #include "node/node.h"
+#include "rows/delivery.h"
 #include "rows/row_window.h"
 #include "rows/session.h"
 #include "rows/tables.h"
@@ -378,7 +379,7 @@ pre_commit(void)
 		ddlkeys_add_locked_tables(mixed_has_ordinary_change());
 		keys_before_commit();	/* last of what waits for locks */
 	}
-	if (writeset_contents.object_names)
+	if (delivery_has(FACT_OBJECT_NAME))
 		keys_add_names(false);
 	notify_before_proposal();	/* must add the last records */
 	if (!commit_has_to_propose(needs_entry))

@@ -69,8 +69,8 @@
 #include "pg/client_socket.h"
 #include "lib/subxact.h"
 #include "node/node.h"
+#include "rows/delivery.h"
 #include "rows/session.h"
-#include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
 PG_FUNCTION_INFO_V1(quorum_apply_ahead_receive);
@@ -80,8 +80,6 @@ PG_FUNCTION_INFO_V1(quorum_apply_ahead_stream);
 #define READ_INDEX_US	INT64CONST(1000000)
 #define PATIENCE_MS		30000	/* each side's timeout, in addition to the
 								 * work */
-#define SLOW_EVALUATION_US INT64CONST(100000)	/* well above the cost of a
-												 * session */
 #define POLL_MS			20
 #define WAITERS_POLL_MS	100
 #define WORKER_WAIT_US	INT64CONST(5000000) /* of a parallel worker, for an
@@ -89,47 +87,12 @@ PG_FUNCTION_INFO_V1(quorum_apply_ahead_stream);
 
 /* ---------- origin ---------- */
 
-static Delivery
-choose_delivery(const NodePart *parts, int nparts)
-{
-	const WritesetContents *has = &writeset_contents;
-	Size		len = 0;
-
-	if (quorum_apply_ahead_size_kb < 0)
-		return DELIVERY_LOG;
-
-	/* A member may lack an object that a value names. */
-	if (has->object_names)
-		writeset_require(DELIVERY_CHECK_ROWS);
-
-	/*
-	 * A statement that a trigger runs is ordered after the row that fired it,
-	 * and may change its type or rename its partition.
-	 */
-	if (has->text_values && has->nested_statements)
-		writeset_require(DELIVERY_CHECK_ROWS);
-
-	/*
-	 * A statement that fails on a member's own rows is skipped, but what
-	 * follows may need it.
-	 */
-	if (has->ordinary_scans && mixed_has_replicated_change())
-		writeset_require(DELIVERY_CHECK_ROWS);
-
-	/* Later commits would wait while the apply worker is busy with it. */
-	for (int i = 0; i < nparts; i++)
-		len += parts[i].len;
-	if (len >= (Size) quorum_apply_ahead_size_kb * 1024 || has->evaluation_us >= SLOW_EVALUATION_US)
-		writeset_require(DELIVERY_AHEAD);
-
-	return has->delivery == DELIVERY_LOG || node_is_alone() ? DELIVERY_LOG : has->delivery;
-}
-
 void
 ahead_before_proposal(const NodePart *parts, int nparts)
 {
 	MemberUpload upload = {"SELECT quorum._apply_ahead_receive($1)", parts, nparts};
-	Delivery	delivery = choose_delivery(parts, nparts);
+	Size		bytes = 0;
+	Delivery	delivery;
 	RaftXactId	xact_id;
 	MemberAnswer *answers;
 	int			nanswers;
@@ -137,6 +100,9 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	int64		took_ms;
 	int			timeout_ms;
 
+	for (int i = 0; i < nparts; i++)
+		bytes += parts[i].len;
+	delivery = delivery_choose(bytes);
 	if (delivery == DELIVERY_LOG)
 		return;
 

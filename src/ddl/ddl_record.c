@@ -25,6 +25,7 @@
 #include "ddl/ddl_internal.h"
 #include "entry/entry.h"
 #include "lib/backend_util.h"
+#include "rows/delivery.h"
 #include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_statement_settings);
@@ -172,7 +173,7 @@ ddl_put_truncate(List *numbers, bool restart_identity, CommandId command)
 		writeset_put_varint((uint32) lfirst_int(lc));
 	writeset_put_byte(restart_identity ? 1 : 0);
 	writeset_end();
-	writeset_contents.truncates = true;
+	delivery_note(FACT_TRUNCATION);
 }
 
 /* _statement_settings() - names of the settings that travel with schema statements. */

@@ -35,10 +35,10 @@
 
 #include "rows/capture.h"
 #include "ddl/ddl.h"
+#include "rows/delivery.h"
 #include "rows/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
-#include "rows/writeset_build.h"
 
 /* Numbers of the tables that are sent at the commit, in TopTransactionContext. Savepoints leave them. */
 static List *copied_at_commit = NIL;
@@ -197,7 +197,7 @@ ddlrows_fill(DdlPlan *plan)
 	fill_elsewhere(plan->computed);
 	replace_elsewhere(plan->scripted);
 	if (plan->scripted != NIL)
-		writeset_require(DELIVERY_CHECK_STATEMENTS);
+		delivery_note(FACT_ROW_WORK);
 }
 
 /* ---------- rows that the other members read for themselves ---------- */
@@ -244,7 +244,7 @@ ddlrows_note_ordinary_scan(const DdlPlan *plan)
 		foreach(lc, relkind == RELKIND_RELATION ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
 		{
 			if (tables_id_of_oid(lfirst_oid(lc)) == 0 && !newtables_will_be_replicated(lfirst_oid(lc)))
-				writeset_contents.ordinary_scans = true;
+				delivery_note(FACT_ORDINARY_SCAN);
 		}
 	}
 }
@@ -261,5 +261,5 @@ ddlrows_note_scan(const DdlPlan *plan)
 
 	if (blocks > 0 && (plan->calls_functions || plan->builds_index ||
 					   (int64) (blocks * (BLCKSZ / 1024)) >= quorum_apply_ahead_size_kb))
-		writeset_require(DELIVERY_CHECK_STATEMENTS);
+		delivery_note(FACT_ROW_WORK);
 }

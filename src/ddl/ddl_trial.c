@@ -60,6 +60,7 @@
 #include "lib/subxact.h"
 #include "lib/unreadable.h"
 #include "pg/lock_group.h"
+#include "rows/delivery.h"
 #include "rows/log_command.h"
 #include "rows/tables.h"
 #include "rows/capture.h"
@@ -197,7 +198,7 @@ try_elsewhere(const StringInfoData *records)
 		 */
 		if (answers[i].sqlstate != ERRCODE_CHECK_VIOLATION && answers[i].sqlstate != ERRCODE_NOT_NULL_VIOLATION)
 			ddltrial_report_objection(&answers[i]);
-		writeset_require(DELIVERY_CHECK_STATEMENTS);
+		delivery_note(FACT_ROW_WORK);
 	}
 	require_oldest_major(answers, nanswers);
 }

@@ -61,10 +61,10 @@
 #include "ddl/ddl_lock.h"
 #include "membership/tablesync.h"
 #include "lib/internal_sql.h"
+#include "rows/delivery.h"
 #include "rows/log_command.h"
 #include "rows/tables.h"
 #include "rows/schema_log.h"
-#include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_table);
 PG_FUNCTION_INFO_V1(quorum_remove_table);
@@ -556,7 +556,7 @@ add_checked_table(Oid relid, AddedRows where)
 	if (where != ROWS_EVERYWHERE && staged_rows_needed(relid))
 	{
 		staged = staged_rows_capture(rel, &chunks);
-		writeset_require(DELIVERY_CHECK_STATEMENTS);
+		delivery_note(FACT_ROW_WORK);
 		if (where == ROWS_HERE)
 			check_others(rel);	/* that took a while */
 	}

@@ -21,8 +21,8 @@
 #include "node/node.h"
 #include "node/starting.h"
 #include "rows/capture.h"
+#include "rows/delivery.h"
 #include "rows/tables.h"
-#include "rows/writeset_build.h"
 
 /* The part of ddl_depth that counts users' statements rather than our own. */
 static int	user_ddl_depth = 0;
@@ -88,7 +88,8 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 
 	plan->commits_next = u->context == PROCESS_UTILITY_TOPLEVEL && !IsTransactionBlock();
 	ddl_done(plan);
-	writeset_contents.nested_statements |= plan->sent && u->context != PROCESS_UTILITY_TOPLEVEL;
+	if (plan->sent && u->context != PROCESS_UTILITY_TOPLEVEL)
+		delivery_note(FACT_NESTED_STATEMENT);
 }
 
 /*

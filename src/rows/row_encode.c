@@ -25,6 +25,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "rows/delivery.h"
 #include "rows/row_encode.h"
 #include "rows/writeset_build.h"
 #include "entry/entry.h"
@@ -111,8 +112,9 @@ put_packed(const SendColumn *column, Datum value)
 	 * not column->names_objects: ALTER TYPE leaves the plan of the table
 	 * valid
 	 */
-	writeset_contents.object_names |= keys_names_objects(column->type);
-	writeset_contents.text_values = true;
+	if (keys_names_objects(column->type))
+		delivery_note(FACT_OBJECT_NAME);
+	delivery_note(FACT_TEXT_VALUE);
 	writeset_put_value('b', packed.data, packed.len);
 	MemoryContextDelete(parts);
 }
@@ -124,8 +126,8 @@ put_text(SendColumn *column, Datum value)
 
 	/* all servers have the built-in text search configurations */
 	if (column->names_objects && (column->output.fn_oid != F_REGCONFIGOUT || DatumGetObjectId(value) >= FirstNormalObjectId))
-		writeset_contents.object_names = true;
-	writeset_contents.text_values = true;
+		delivery_note(FACT_OBJECT_NAME);
+	delivery_note(FACT_TEXT_VALUE);
 	writeset_put_value('t', text, strlen(text));
 	pfree(text);
 }
@@ -196,7 +198,7 @@ put_columns(RelPlan *plan, TupleTableSlot *row, TupleTableSlot *old_row, bool on
 			continue;
 		}
 		if (fits_only_compressed(column, value, row->tts_tupleDescriptor))
-			writeset_require(DELIVERY_CHECK_ROWS);
+			delivery_note(FACT_FITS_COMPRESSED);
 		if (column->form == VALUE_IN_MEMORY)
 			put_binary(column, value);
 		else if (column->form == VALUE_PACKED)
@@ -267,7 +269,7 @@ name_leaf(RelPlan *plan, CommandId cid)
 	writeset_put_string(name);
 	writeset_end();
 	plan->named_in = writeset_stretch();
-	writeset_contents.text_values = true;
+	delivery_note(FACT_TEXT_VALUE);
 	pfree(schema);
 	pfree(name);
 }

@@ -33,6 +33,7 @@
 #include "rows/capture.h"
 #include "lib/bytes.h"
 #include "node/node.h"
+#include "rows/delivery.h"
 #include "rows/session.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
@@ -79,7 +80,7 @@ stream_row_captured(void)
 
 	if (quorum_apply_ahead_size_kb < 0 || !writeset_has_piece(stream ? Min(threshold, PIECE_BYTES) : threshold))
 		return;
-	if (writeset_contents.statements || writeset_contents.truncates || node_is_alone())
+	if (!delivery_may_stream())
 		return;
 
 	/* Within a user's trigger, rows that sort earlier are yet to be captured. */

@@ -90,41 +90,17 @@ extern MemoryContext writeset_context(void);
 
 /* ---------- the transaction ---------- */
 
-/*
- * How a transaction reaches the other members; choose_delivery() in apply_ahead.c decides. Each way
- * includes those above it. Schema statements are tried before any of them (ddl_trial.c).
- */
-typedef enum Delivery
-{
-	DELIVERY_LOG = 0,			/* the apply worker applies its entry */
-	DELIVERY_AHEAD,				/* slow: applied before it is proposed */
-	DELIVERY_CHECK_STATEMENTS,	/* a statement that fails there aborts it */
-	DELIVERY_CHECK_ROWS			/* so does a row that cannot be stored */
-} Delivery;
-
 /* Set by the writers of records; a rolled-back savepoint does not clear them. */
 typedef struct WritesetContents
 {
-	Delivery	delivery;		/* the least that its records need */
+	uint32		facts;			/* private to delivery.c */
 	bool		statements;
-	bool		truncates;
-	bool		nested_statements;	/* issued while another statement was
-									 * running */
-	bool		ordinary_scans; /* of tables whose rows are each member's own */
-	bool		text_values;	/* or names of partitions */
 	bool		own_rows;		/* changes rows that the transaction inserted */
-	bool		object_names;	/* values that name catalog objects */
 	int64		evaluation_us;	/* spent on index expressions of its rows */
 	List	   *queues;			/* ids for keys_before_commit() */
 } WritesetContents;
 
 extern WritesetContents writeset_contents;
-
-static inline void
-writeset_require(Delivery delivery)
-{
-	writeset_contents.delivery = Max(writeset_contents.delivery, delivery);
-}
 
 extern bool writeset_has_records(void);
 extern bool writeset_has_keys(void);

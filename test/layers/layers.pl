@@ -35,7 +35,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), q
   node/apply_conflict.h node/mailbox.h node/report.h node/starting.h node/stats.h node/status.h
   node/timeouts.h node/version.h node/clock/clock_shmem.h node/clock/hlc_type.h node/raft_worker/entry_kind.h
   node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
-  rows/capture.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/row_window.h
+  rows/capture.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/row_window.h
   rows/schema_log.h rows/session.h rows/tables.h rows/writeset_build.h rows/writeset_put.h
   apply/apply_ahead.h apply/apply_bulk.h apply/apply_worker.h apply/forced_index.h
   ddl/concurrent_index.h ddl/ddl_lock.h ddl/ddl_trial.h ddl/object_origin.h ddl/schema_commands.h ddl/table_commands.h
@@ -66,6 +66,7 @@ my %runs_others_sql = map { $_ => 1 } (
 my @one_place = (
 	[qr/\b(?:Register(?:Xact|SubXact|ResourceRelease)|CacheRegister\w+)Callback\(|^\s*\w+_hook\s*=/, qr{^hooks\.c},
 		'hooks and callbacks are installed in src/hooks.c'],
+	[qr/\bwriteset_contents\.facts\b/, qr{^rows/delivery\.c}, 'only src/rows/delivery.c concludes how a transaction reaches the others'],
 	[qr/\bnode_shared\b/, qr{^node/}, 'the layout of shared memory is private to src/node'],
 	[qr/^\t.*\b(?:WaitLatch\w*|pg_usleep)\(/, qr{^(?:lib/sleep\.c|pg/)}, 'wait by lib/sleep.h'],
 	[qr/\bDefineCustom\w+\("/, qr{^(?:settings\.c|old_settings\.c|features/)}, "the kernel's settings are in src/settings.c"]);

@@ -17,7 +17,7 @@
 #include "ddl/statements/statements.h"
 #include "lib/internal_sql.h"
 #include "rows/capture.h"
-#include "rows/writeset_build.h"
+#include "rows/delivery.h"
 
 /* ---------- ALTER TYPE ... RENAME VALUE ---------- */
 
@@ -62,7 +62,7 @@ void
 alter_domain_sent(DdlPlan *plan)
 {
 	if (strchr("CVO", castNode(AlterDomainStmt, plan->stmt)->subtype) != NULL)
-		writeset_require(DELIVERY_CHECK_STATEMENTS);
+		delivery_note(FACT_ROW_WORK);
 }
 
 static Oid

@@ -1,0 +1,82 @@
+/*-------------------------------------------------------------------------
+ *
+ * delivery.c
+ *		See delivery.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "rows/capture.h"
+#include "rows/delivery.h"
+#include "rows/writeset_build.h"
+
+/* Well above the cost of an ahead session. */
+#define SLOW_EVALUATION_US INT64CONST(100000)
+
+/* The first rule whose facts are all true decides. */
+static const struct
+{
+	uint32		facts;
+	Delivery	delivery;
+}			rules[] = {
+	/* A member may lack the object, or store the value uncompressed. */
+	{FACT_OBJECT_NAME, DELIVERY_CHECK_ROWS},
+	{FACT_FITS_COMPRESSED, DELIVERY_CHECK_ROWS},
+
+	/*
+	 * A statement that a trigger runs is ordered after the row that fired it,
+	 * and may change its type or rename its partition.
+	 */
+	{FACT_TEXT_VALUE | FACT_NESTED_STATEMENT, DELIVERY_CHECK_ROWS},
+
+	/* A statement that fails on a member's own rows is skipped, but what follows may need it. */
+	{FACT_ORDINARY_SCAN | FACT_REPLICATED_CHANGE, DELIVERY_CHECK_ROWS},
+
+	/* The trial sees no rows. */
+	{FACT_ROW_WORK, DELIVERY_CHECK_STATEMENTS},
+
+	/* Later commits would wait while the apply worker is busy with it. */
+	{FACT_SLOW, DELIVERY_AHEAD},
+};
+
+void
+delivery_note(DeliveryFact fact)
+{
+	writeset_contents.facts |= fact;
+}
+
+bool
+delivery_has(DeliveryFact fact)
+{
+	return (writeset_contents.facts & fact) != 0;
+}
+
+static bool
+can_apply_ahead(void)
+{
+	return quorum_apply_ahead_size_kb >= 0 && !node_is_alone();
+}
+
+Delivery
+delivery_choose(Size bytes)
+{
+	uint32		facts = writeset_contents.facts;
+
+	if (mixed_has_replicated_change())
+		facts |= FACT_REPLICATED_CHANGE;
+	if (bytes >= (Size) quorum_apply_ahead_size_kb * 1024 || writeset_contents.evaluation_us >= SLOW_EVALUATION_US)
+		facts |= FACT_SLOW;
+	for (int i = 0; i < lengthof(rules); i++)
+	{
+		if ((facts & rules[i].facts) == rules[i].facts)
+			return can_apply_ahead() ? rules[i].delivery : DELIVERY_LOG;
+	}
+	return DELIVERY_LOG;
+}
+
+bool
+delivery_may_stream(void)
+{
+	return !writeset_contents.statements && !delivery_has(FACT_TRUNCATION) && can_apply_ahead();
+}

@@ -1,0 +1,53 @@
+/*-------------------------------------------------------------------------
+ *
+ * delivery.h
+ *		How a transaction reaches the other members.
+ *
+ * The writer of a record notes what is true of it. The rules of delivery.c
+ * alone draw conclusions.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_DELIVERY_H
+#define PGQ_DELIVERY_H
+
+#include "postgres.h"
+
+/* Each way includes those above it. Schema statements are tried before any of them (ddl_trial.c). */
+typedef enum Delivery
+{
+	DELIVERY_LOG,				/* the apply worker applies its entry */
+	DELIVERY_AHEAD,				/* it is applied before it is proposed */
+	DELIVERY_CHECK_STATEMENTS,	/* a statement that fails there aborts it */
+	DELIVERY_CHECK_ROWS			/* so does a row that cannot be stored */
+} Delivery;
+
+typedef enum DeliveryFact
+{
+	/* of a row */
+	FACT_TEXT_VALUE = 1 << 0,	/* or the name of a partition */
+	FACT_OBJECT_NAME = 1 << 1,	/* a value names a catalog object */
+	FACT_FITS_COMPRESSED = 1 << 2,	/* an index takes a value only so */
+
+	/* of a statement */
+	FACT_TRUNCATION = 1 << 3,
+	FACT_NESTED_STATEMENT = 1 << 4, /* issued while another one was running */
+	FACT_ROW_WORK = 1 << 5,		/* it reads or writes rows on each member */
+	FACT_ORDINARY_SCAN = 1 << 6,	/* rows that are each member's own */
+
+	/* delivery_choose() finds these itself */
+	FACT_REPLICATED_CHANGE = 1 << 7,
+	FACT_SLOW = 1 << 8
+} DeliveryFact;
+
+/* For the rest of the transaction; a rolled-back savepoint takes nothing back. */
+extern void delivery_note(DeliveryFact fact);
+extern bool delivery_has(DeliveryFact fact);
+
+/* For a write set of that size. */
+extern Delivery delivery_choose(Size bytes);
+
+/* May its rows be applied ahead while it is still running (stream.c)? */
+extern bool delivery_may_stream(void);
+
+#endif							/* PGQ_DELIVERY_H */
