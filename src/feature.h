@@ -27,6 +27,7 @@
 
 struct EntryKind;
 struct Feature;
+struct LogCommandInfo;
 struct NodeAnswer;
 struct NodeReport;
 struct RelPlan;
@@ -82,6 +83,9 @@ typedef struct Feature
 
 	/* Entries of its own, with their apply side (node/raft_worker/entry_kind.h). */
 	const struct EntryKind *entry_kind;
+
+	/* Its commands (rows/log_command.h). The list ends with NULL. */
+	const struct LogCommandInfo *const *log_commands;
 
 	/* Records of its own within write sets, which end the apply worker's batch. */
 	char		record_type;

@@ -261,9 +261,12 @@ run_statements(const bytea *statements)
 
 	while (rd.pos < rd.len && ws_read_record(&rd, record))
 	{
+		const LogCommandInfo *command;
+
 		if (record->type != 'X')
 			elog(ERROR, "record of type \"%c\" cannot be tried", record->type);
-		if (record->role.len != 0 || log_command_is_tried(log_command_of(record->statement.data, record->statement.len, NULL)))
+		command = record->role.len == 0 ? log_command_find(record->statement.data, record->statement.len) : NULL;
+		if (command == NULL || !command->untried)
 			apply_statement(record);
 		CommandCounterIncrement();
 	}

@@ -26,14 +26,14 @@
 static void
 put_payload(StringInfo to, const char *statement, uint64 key, uint64 former_key, uint64 snapshot_index)
 {
-	LogCommand	command = log_command_of(statement, strlen(statement), NULL);
+	const LogCommandInfo *command = log_command_find(statement, strlen(statement));
 	uint64		ascending[] = {Min(key, former_key), Max(key, former_key)};
 	int			nkeys = key == 0 ? 0 : former_key == 0 || former_key == key ? 1 : 2;
 
-	if (command == LOG_NO_COMMAND)
+	if (command == NULL)
 		elog(ERROR, "statement is no command of the log");
 	initStringInfo(to);
-	ws_put_header(to, log_command_stands_alone(command) ? WS_FLAG_ALONE : 0, nkeys, snapshot_index);
+	ws_put_header(to, command->stands_alone ? WS_FLAG_ALONE : 0, nkeys, snapshot_index);
 	for (int i = lengthof(ascending) - nkeys; i < lengthof(ascending); i++)
 	{
 		ws_put_fixed(to, ascending[i], 8);

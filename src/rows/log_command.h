@@ -8,10 +8,22 @@
  * the function must refuse other callers, and must not fail for reasons that
  * only one member has. Its name and arguments are part of the log's format.
  *
+ * The kernel's commands are in log_command.c. A feature defines its own, and
+ * lists them in Feature.log_commands.
+ *
  *-------------------------------------------------------------------------
  */
 #ifndef PGQ_LOG_COMMAND_H
 #define PGQ_LOG_COMMAND_H
+
+typedef struct LogCommandInfo
+{
+	const char *function;
+	bool		stands_alone;	/* needs all earlier entries committed and
+								 * visible */
+	bool		untried;		/* left out of the trial of a schema change:
+								 * it reads rows, or cannot be rolled back */
+} LogCommandInfo;
 
 typedef enum LogCommand
 {
@@ -19,40 +31,33 @@ typedef enum LogCommand
 	LOG_ADD_SCHEMA,
 	LOG_ADD_TABLE,
 	LOG_ADD_TABLE_STAGED,
-	LOG_ASYNC_SETTLE,
-	LOG_CLAIM_SEQUENCE,
 	LOG_CLUSTER_QUERY_BARRIER,
-	LOG_ELECTION_VALUE,
 	LOG_FINISH_INDEX_JOBS,
 	LOG_INDEX_JOB,
-	LOG_LATCH_CHANGE,
 	LOG_MARK,
-	LOG_PASS_TAGS,
 	LOG_RAISE_VERSION,
 	LOG_REMOVE_SCHEMA,
 	LOG_REMOVE_TABLE,
 	LOG_RESYNC,
-	LOG_SET_ASYNCHRONOUS,
-	LOG_SET_SEQUENCE,
-	LOG_SET_TOKEN_KEY,
 	LOG_SKIP_ENTRY,
 	LOG_TRUNCATE_PARTITION,
 	LOG_NO_COMMAND				/* last: any other text */
 } LogCommand;
 
+extern const LogCommandInfo kernel_commands[];
+
 /* The statement that calls it, palloc'd. The arguments are SQL: quote them. */
-extern char *log_command(LogCommand command, const char *arguments,...) pg_attribute_printf(2, 3);
+extern char *log_command_call(const LogCommandInfo *command, const char *arguments,...) pg_attribute_printf(2, 3);
+
+#define log_command(command, ...) log_command_call(&kernel_commands[command], __VA_ARGS__)
 
 /*
- * Which command is this statement, which need not end in a zero byte? Sets
+ * Which of the kernel's commands is this statement, which need not end in a zero byte? Sets
  * *arguments_at, unless NULL, to the offset behind the opening parenthesis.
  */
 extern LogCommand log_command_of(const char *statement, size_t len, size_t *arguments_at);
 
-/* Does it need all earlier entries committed and visible when it runs? */
-extern bool log_command_stands_alone(LogCommand command);
-
-/* Do the other members run it in the trial of a schema change? */
-extern bool log_command_is_tried(LogCommand command);
+/* The same among all commands. NULL: it is none. */
+extern const LogCommandInfo *log_command_find(const char *statement, size_t len);
 
 #endif							/* PGQ_LOG_COMMAND_H */

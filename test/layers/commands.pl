@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# commands.pl SRC - does each command of the log (log_command.c) name a function that the extension creates?
+# commands.pl SRC - does each command of the log (rows/log_command.h) name a function that the extension creates?
 #
 use strict;
 use warnings;
@@ -11,11 +11,11 @@ my $src = shift or die "usage: commands.pl SRC\n";
 my (@commands, %created);
 
 find(sub {
-	return unless /^\d+_.*\.sql$|^log_command\.c$/;
+	return unless /^\d+_.*\.sql$|\.c$/;
 	open my $in, '<', $_ or die "$File::Find::name: $!\n";
 	while (my $line = <$in>)
 	{
-		push @commands, $1 if $line =~ /^\t\[LOG_\w+\] = \{"(\w+)"/;
+		push @commands, $1 if $line =~ /(?:^\t\[LOG_\w+\]|\bLogCommandInfo \w+) = \{"(\w+)"/;
 		$created{$1} = 1 if $line =~ /^CREATE FUNCTION quorum\.(\w+)/;
 	}
 }, $src, "$src/../sqlsrc");

@@ -13,6 +13,7 @@
 #include "features/async/async_change.h"
 #include "features/async/async_quota.h"
 #include "features/async/async_tables.h"
+#include "rows/log_command.h"
 #include "rows/tables.h"
 
 int			quorum_max_unsent_kb = 10 * 1024 * 1024;
@@ -43,8 +44,14 @@ table_event(TableEvent event, Oid relid)
 		async_tables_settle();
 }
 
+const LogCommandInfo async_settle_command = {"_async_settle"};
+const LogCommandInfo set_asynchronous_command = {"_set_asynchronous"};
+
+static const LogCommandInfo *const log_commands[] = {&async_settle_command, &set_asynchronous_command, NULL};
+
 const Feature async_feature = {
 	.define_settings = define_settings,
+	.log_commands = log_commands,
 	.record_type = 'B',
 	.apply_record = async_batch_apply,
 	.before_table_change = async_check_late_changes,

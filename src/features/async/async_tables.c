@@ -84,7 +84,7 @@ set_asynchronous(Oid relid, bool asynchronous)
 	LockRelationOid(relid, ExclusiveLock);
 	keys_add_catalog(false);
 	keys_add_table_id(table_id, relid);
-	ddl_put_own_statement(log_command(LOG_SET_ASYNCHRONOUS, "%u, %s, '%s'", table_id,
+	ddl_put_own_statement(log_command_call(&set_asynchronous_command, "%u, %s, '%s'", table_id,
 									  asynchronous ? "true" : "false", set_here(table_id, asynchronous, NULL)));
 }
 
@@ -135,7 +135,7 @@ set_option(const char *query, Oid *types, Datum *values)
 				 errhint("Use quorum.add_table with asynchronous => true.")));
 	internal_sql_begin(&saved);
 	internal_sql_run(query, 3, types, values, NULL, SPI_OK_SELECT);
-	statement = MemoryContextStrdup(CurTransactionContext, psprintf("%s; %s", log_command(LOG_ASYNC_SETTLE, "%s", ""), internal_sql_text(0, 1)));
+	statement = MemoryContextStrdup(CurTransactionContext, psprintf("%s; %s", log_command_call(&async_settle_command, "%s", ""), internal_sql_text(0, 1)));
 	internal_sql_end(&saved);
 
 	(void) async_tables_lock(InvalidOid, list_make1_oid(relid), ExclusiveLock);

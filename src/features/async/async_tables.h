@@ -42,4 +42,8 @@ extern void async_tables_rename_column(const RangeVar *table, const char *name, 
 /* Applies a 'B' record. */
 extern void async_batch_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp);
 
+/* async_feature.c: commands of the log */
+extern const struct LogCommandInfo async_settle_command;
+extern const struct LogCommandInfo set_asynchronous_command;
+
 #endif							/* PGQ_ASYNC_TABLES_H */

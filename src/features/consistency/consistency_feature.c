@@ -13,6 +13,7 @@
 #include "features/consistency/token.h"
 #include "features/consistency/write.h"
 #include "features/consistency/xact_status_sql.h"
+#include "rows/log_command.h"
 
 static void
 define_settings(void)
@@ -82,9 +83,14 @@ committed(uint64 index)
 	token_committed();
 }
 
+const LogCommandInfo set_token_key_command = {"_set_token_key"};
+
+static const LogCommandInfo *const log_commands[] = {&set_token_key_command, NULL};
+
 const Feature consistency_feature = {
 	.define_settings = define_settings,
 	.register_workers = maintenance_register_worker,
+	.log_commands = log_commands,
 	.before_query = read_before_query,
 	.skips_table = idempotency_skips_table,
 	.skips_schema = idempotency_skips_schema,

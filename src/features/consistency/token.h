@@ -98,4 +98,7 @@ extern const char *token_current(void);
 /* ERROR if it is negative. */
 extern int64 token_timeout_us(const Interval *interval);
 
+/* consistency_feature.c: commands of the log */
+extern const struct LogCommandInfo set_token_key_command;
+
 #endif							/* PGQ_TOKEN_H */

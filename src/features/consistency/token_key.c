@@ -137,7 +137,7 @@ new_key_command(void)
 				(errcode(ERRCODE_INTERNAL_ERROR),
 				 errmsg("could not get random bytes for the key of causal tokens")));
 	(void) hex_encode((const char *) fresh, sizeof(fresh), hex);
-	statement = log_command(LOG_SET_TOKEN_KEY, "'%.*s'", (int) sizeof(hex), hex);
+	statement = log_command_call(&set_token_key_command, "'%.*s'", (int) sizeof(hex), hex);
 	explicit_bzero(fresh, sizeof(fresh));
 	explicit_bzero(hex, sizeof(hex));
 	return statement;

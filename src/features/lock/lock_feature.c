@@ -13,6 +13,7 @@
 #include "feature.h"
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
+#include "rows/log_command.h"
 
 int			quorum_lease_timeout_ms = 10000;
 int			quorum_max_locks = 100000;
@@ -100,11 +101,18 @@ locks_released(bool is_commit)
 	lock_transaction_end();
 }
 
+/* SQL functions send these, through quorum._submit_statement(). */
+static const LogCommandInfo election_value_command = {"_election_value"};
+static const LogCommandInfo latch_change_command = {"_latch_change"};
+
+static const LogCommandInfo *const log_commands[] = {&election_value_command, &latch_change_command, NULL};
+
 const Feature lock_feature = {
 	.define_settings = define_settings,
 	.shmem_size = shmem_size,
 	.shmem_init = shmem_init,
 	.entry_kind = &lock_entries,
+	.log_commands = log_commands,
 	.execute_utility = execute_utility,
 	.lock_rows = lock_rows_take_all,
 	.lock_free_rows = lock_rows_take_free,

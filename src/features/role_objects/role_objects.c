@@ -213,7 +213,7 @@ pass_rows(const char *role, const char *heir)
 static void
 pass_tags(const char *role, const char *heir)
 {
-	char	   *call = log_command(LOG_PASS_TAGS, "%s, %s", quote_literal_cstr(role), heir ? quote_literal_cstr(heir) : "NULL");
+	char	   *call = log_command_call(&pass_tags_command, "%s, %s", quote_literal_cstr(role), heir ? quote_literal_cstr(heir) : "NULL");
 
 	(void) internal_sql_get_result(call);
 	ddl_put_own_statement(call);

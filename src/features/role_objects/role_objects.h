@@ -37,4 +37,7 @@ extern void role_objects_check_local(Node *stmt);
 /* From the object access hook, in any database: ERROR if the role owns any. */
 extern void role_objects_check_drop(Oid role, bool replicated);
 
+/* role_objects_feature.c: commands of the log */
+extern const struct LogCommandInfo pass_tags_command;
+
 #endif							/* PGQ_ROLE_OBJECTS_H */

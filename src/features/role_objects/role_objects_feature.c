@@ -13,6 +13,7 @@
 #include "feature.h"
 #include "features/role_objects/role_objects.h"
 #include "features/role_objects/role_quota.h"
+#include "rows/log_command.h"
 
 static void
 object_access(ObjectAccessType access, Oid class_id, Oid object_id)
@@ -30,10 +31,15 @@ schema_event(SchemaEvent event, Node *stmt)
 		role_objects_check_local(stmt);
 }
 
+const LogCommandInfo pass_tags_command = {"_pass_tags"};
+
+static const LogCommandInfo *const log_commands[] = {&pass_tags_command, NULL};
+
 const Feature role_objects_feature = {
 	.define_settings = role_quota_define_settings,
 	.shmem_size = role_quota_shmem_size,
 	.shmem_init = role_quota_shmem_init,
+	.log_commands = log_commands,
 	.object_access = object_access,
 	.schema_event = schema_event,
 };

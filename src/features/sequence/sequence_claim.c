@@ -232,7 +232,7 @@ sequence_claim_one(Relation rel, bool wait, uint64 *index)
 			report_exhausted(rel, &form);
 		return false;
 	}
-	statement = log_command(LOG_CLAIM_SEQUENCE, "%s, %u, %u, " INT64_FORMAT ", " INT64_FORMAT ", %u",
+	statement = log_command_call(&claim_sequence_command, "%s, %u, %u, " INT64_FORMAT ", " INT64_FORMAT ", %u",
 							quote_literal_cstr(name), node_id(), node_incarnation(),
 							block.first, block.increment, block.count);
 	if (wait)
@@ -288,7 +288,7 @@ sequence_await_claim_ahead(void)
 static char *
 set_statement(const char *name, int64 value, bool is_called)
 {
-	return log_command(LOG_SET_SEQUENCE, "%s, " INT64_FORMAT ", %s",
+	return log_command_call(&set_sequence_command, "%s, " INT64_FORMAT ", %s",
 					   quote_literal_cstr(name), value, is_called ? "true" : "false");
 }
 

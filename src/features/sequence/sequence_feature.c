@@ -10,6 +10,8 @@
 #include "feature.h"
 #include "features/sequence/sequence_blocks.h"
 #include "features/sequence/sequences.h"
+#include "features/sequence/sequences_internal.h"
+#include "rows/log_command.h"
 
 static void
 after_utility(Node *stmt, bool failed)
@@ -49,9 +51,15 @@ before_commit(void)
 	return false;
 }
 
+const LogCommandInfo claim_sequence_command = {"_claim_sequence"};
+const LogCommandInfo set_sequence_command = {"_set_sequence",.stands_alone = true};
+
+static const LogCommandInfo *const log_commands[] = {&claim_sequence_command, &set_sequence_command, NULL};
+
 const Feature sequence_feature = {
 	.shmem_size = sequence_blocks_shmem_size,
 	.shmem_init = sequence_blocks_shmem_init,
+	.log_commands = log_commands,
 	.before_utility = sequences_before_utility,
 	.after_utility = after_utility,
 	.execute_utility = execute_utility,

@@ -62,4 +62,8 @@ extern void sequence_publish(Relation rel);
 /* The apply worker's transaction, before any session learns that its entries are applied. */
 extern void sequence_claims_end(bool is_commit);
 
+/* sequence_feature.c: commands of the log */
+extern const struct LogCommandInfo claim_sequence_command;
+extern const struct LogCommandInfo set_sequence_command;
+
 #endif							/* PGQ_SEQUENCES_INTERNAL_H */
