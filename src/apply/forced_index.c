@@ -16,7 +16,6 @@
 #include "commands/defrem.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
-#include "parser/parse_utilcmd.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/inval.h"
@@ -25,6 +24,7 @@
 
 #include "apply/forced_index.h"
 #include "compat.h"
+#include "ddl/statement_summary.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "pg/index_reload.h"
@@ -37,60 +37,6 @@ typedef struct IndexBuild
 	Oid			index;
 	bool		empty;
 } IndexBuild;
-
-/* The statement's constraint, if it adds one. pg_dump adds one at a time. */
-static const Constraint *
-constraint_of(Node *stmt)
-{
-	AlterTableCmd *cmd = IsA(stmt, AlterTableStmt) ? linitial(((AlterTableStmt *) stmt)->cmds) : NULL;
-
-	return cmd != NULL && cmd->subtype == AT_AddConstraint ? castNode(Constraint, cmd->def) : NULL;
-}
-
-bool
-statement_builds_index(Node *stmt)
-{
-	const Constraint *constraint = constraint_of(stmt);
-
-	if (constraint == NULL)
-		return IsA(stmt, IndexStmt);
-	return constraint->contype == CONSTR_PRIMARY || constraint->contype == CONSTR_UNIQUE ||
-		constraint->contype == CONSTR_EXCLUSION;
-}
-
-bool
-statement_index_computes(Node *stmt)
-{
-	const Constraint *constraint = constraint_of(stmt);
-	ListCell   *lc;
-
-	if (!IsA(stmt, IndexStmt))
-		return constraint != NULL && constraint->contype == CONSTR_EXCLUSION;
-	foreach(lc, castNode(IndexStmt, stmt)->indexParams)
-	{
-		if (lfirst_node(IndexElem, lc)->expr != NULL)
-			return true;
-	}
-	return castNode(IndexStmt, stmt)->whereClause != NULL;
-}
-
-static IndexStmt *
-transformed(const Node *statement, Oid relid)
-{
-	Node	   *stmt = (Node *) copyObjectImpl(statement);
-	List	   *before;
-	List	   *after;
-	ListCell   *lc;
-
-	if (IsA(stmt, IndexStmt))
-		return transformIndexStmt(relid, (IndexStmt *) stmt, NULL);
-	foreach(lc, transformAlterTableStmt(relid, (AlterTableStmt *) stmt, NULL, &before, &after)->cmds)
-	{
-		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AddIndex)
-			return castNode(IndexStmt, lfirst_node(AlterTableCmd, lc)->def);
-	}
-	elog(ERROR, "statement creates no index");
-}
 
 /* The index has new storage. */
 static void
@@ -179,7 +125,7 @@ define_and_fill(void *arg)
 
 	user_code_begin_for(&saved, user_code_owner_of(build->relid));
 	LockRelationOid(build->relid, AccessExclusiveLock);
-	stmt = transformed(build->stmt, build->relid);
+	stmt = ddl_index_of(build->stmt, build->relid);
 	expressions = take_expressions(stmt);
 	predicate = stmt->whereClause;
 	stmt->whereClause = NULL;
@@ -201,14 +147,14 @@ forced_index_create(Node *stmt, const RangeVar *target, const ErrorData *cause)
 	IndexBuild	build = {.stmt = stmt,.cause = cause};
 	bool		duplicates = cause->sqlerrcode == ERRCODE_UNIQUE_VIOLATION || cause->sqlerrcode == ERRCODE_EXCLUSION_VIOLATION;
 
-	if (!statement_builds_index(stmt))
+	if (!ddl_summarize(stmt).builds_index)
 		return false;
 	build.relid = RangeVarGetRelid(target, NoLock, true);
 
 	/* Without ONLY, the partitions would get indexes on our null values. */
 	if (!OidIsValid(build.relid) || (get_rel_relkind(build.relid) == RELKIND_PARTITIONED_TABLE && target->inh))
 		return false;
-	if ((duplicates || !statement_index_computes(stmt)) && subxact_try(define_and_fill, &build) == NULL)
+	if ((duplicates || !ddl_summarize(stmt).index_computes) && subxact_try(define_and_fill, &build) == NULL)
 		return true;
 	build.empty = true;
 	return subxact_try(define_and_fill, &build) == NULL;

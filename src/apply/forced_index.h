@@ -25,12 +25,6 @@
 
 #include "nodes/primnodes.h"
 
-/* Is it CREATE INDEX, or ALTER TABLE whose first command adds a constraint with an index? */
-extern bool statement_builds_index(Node *stmt);
-
-/* Does that index have expressions or a predicate? */
-extern bool statement_index_computes(Node *stmt);
-
 /* After the statement has failed for that cause. False if this is no remedy. */
 extern bool forced_index_create(Node *stmt, const RangeVar *target, const ErrorData *cause);
 

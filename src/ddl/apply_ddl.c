@@ -43,6 +43,7 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_trial.h"
+#include "ddl/statement_summary.h"
 #include "membership/repair.h"
 #include "node/apply_conflict.h"
 #include "pg/hidden_triggers.h"
@@ -278,7 +279,7 @@ run_decided(char *statement)
 	Node	   *stmt = list_length(parsed) == 1 ? linitial_node(RawStmt, parsed)->stmt : NULL;
 	ErrorData  *edata;
 
-	if (stmt == NULL || !IsA(stmt, IndexStmt) || !statement_index_computes(stmt))
+	if (stmt == NULL || !IsA(stmt, IndexStmt) || !ddl_summarize(stmt).index_computes)
 		apply_ddl_run(statement);
 	else if ((edata = subxact_try(apply_ddl_run, statement)) != NULL &&
 			 !forced_index_create(stmt, castNode(IndexStmt, stmt)->relation, edata))

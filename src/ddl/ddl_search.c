@@ -34,6 +34,7 @@
 #include "ddl/ddl_internal.h"
 #include "membership/tablesync.h"
 #include "ddl/schema_commands.h"
+#include "ddl/statement_summary.h"
 #include "membership/tablesync_guard.h"
 #include "rows/tables.h"
 
@@ -110,21 +111,6 @@ ddl_search_names(DdlPlan *plan, List *names)
 		if (IsA(lfirst(lc), RangeVar))
 			ddl_search_name(plan, lfirst_node(RangeVar, lc));
 	}
-}
-
-/* A qualified name as a list of strings, less its last `drop` parts. */
-static void
-inspect_list(DdlPlan *plan, Node *object, int drop)
-{
-	List	   *names;
-
-	if (object == NULL || !IsA(object, List))
-		return;
-	names = list_copy((List *) object);
-	if (list_length(names) <= drop)
-		return;
-	names = list_truncate(names, list_length(names) - drop);
-	ddl_search_name(plan, makeRangeVarFromNameList(names));
 }
 
 /* Extended statistics belong to a table. */
@@ -209,30 +195,10 @@ ddl_search_type_users(DdlPlan *plan, Oid type)
 void
 ddl_search_object(DdlPlan *plan, ObjectType type, Node *object)
 {
-	switch (type)
-	{
-		case OBJECT_TABLE:
-		case OBJECT_INDEX:
-		case OBJECT_SEQUENCE:
-		case OBJECT_VIEW:
-		case OBJECT_MATVIEW:
-		case OBJECT_FOREIGN_TABLE:
-			inspect_list(plan, object, 0);
-			break;
-		case OBJECT_COLUMN:
-		case OBJECT_TABCONSTRAINT:
-		case OBJECT_TRIGGER:
-		case OBJECT_RULE:
-		case OBJECT_POLICY:
-			inspect_list(plan, object, 1);
-			break;
-		case OBJECT_STATISTIC_EXT:
-			inspect_statistics(plan, castNode(List, object));
-			break;
-		case OBJECT_SCHEMA:
-			ddl_search_schema(plan, strVal(object));
-			break;
-		default:
-			break;
-	}
+	if (type == OBJECT_STATISTIC_EXT)
+		inspect_statistics(plan, castNode(List, object));
+	else if (type == OBJECT_SCHEMA)
+		ddl_search_schema(plan, strVal(object));
+	else
+		ddl_search_name(plan, ddl_relation_of_object(type, object));
 }

@@ -23,6 +23,7 @@
 #include "utils/syscache.h"
 
 #include "ddl/ddl_internal.h"
+#include "ddl/statement_summary.h"
 
 /* ---------- as it was written ---------- */
 
@@ -144,8 +145,8 @@ ddl_text(const DdlPlan *plan)
 	 * a view of a temporary table is one, too; ALTER TABLE makes indexes of
 	 * temporary children again
 	 */
-	if (!IsA(plan->stmt, AlterTableStmt) && OidIsValid(plan->made) && SearchSysCacheExists1(RELOID, ObjectIdGetDatum(plan->made)) &&
-		get_rel_persistence(plan->made) == RELPERSISTENCE_TEMP)
+	if (ddl_summarize(plan->stmt).altered == NULL && OidIsValid(plan->made) &&
+		SearchSysCacheExists1(RELOID, ObjectIdGetDatum(plan->made)) && get_rel_persistence(plan->made) == RELPERSISTENCE_TEMP)
 		return NULL;
 	return plan->ops->text ? plan->ops->text(plan) : ddl_text_as_written(plan);
 }

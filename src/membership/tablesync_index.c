@@ -26,6 +26,7 @@
 
 #include "apply/forced_index.h"
 #include "compat.h"
+#include "ddl/statement_summary.h"
 #include "lib/subxact.h"
 #include "membership/tablesync_internal.h"
 
@@ -38,18 +39,17 @@
 bool
 tablesync_force_on_index(const TablesyncStatement *statement)
 {
-	const AlterTableStmt *stmt = IsA(statement->stmt, AlterTableStmt) ? (AlterTableStmt *) statement->stmt : NULL;
-	const AlterTableCmd *cmd = stmt ? linitial(stmt->cmds) : NULL;
-	Oid			target = stmt ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
+	StatementSummary summary = ddl_summarize(statement->stmt);
+	Oid			target = summary.altered ? RangeVarGetRelid(summary.altered, NoLock, true) : InvalidOid;
 	Oid			index;
 	Relation	rel;
 
-	if (OidIsValid(target) && cmd->subtype == AT_ClusterOn)
+	if (OidIsValid(target) && summary.clusters_on != NULL)
 		return internal_sql_get_result(psprintf("UPDATE pg_index SET indisclustered = true WHERE indexrelid = %u RETURNING 1",
-												get_relname_relid(cmd->name, get_rel_namespace(target)))) != NULL;
-	if (!OidIsValid(target) || cmd->subtype != AT_AttachPartition || stmt->objtype != OBJECT_INDEX)
+												get_relname_relid(summary.clusters_on, get_rel_namespace(target)))) != NULL;
+	if (!OidIsValid(target) || summary.attached_index == NULL)
 		return false;
-	index = RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, AccessExclusiveLock, true);
+	index = RangeVarGetRelid(summary.attached_index, AccessExclusiveLock, true);
 	if (!OidIsValid(index) || get_rel_relispartition(index))
 		return false;
 	rel = index_open(index, NoLock);

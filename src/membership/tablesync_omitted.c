@@ -27,7 +27,7 @@
 #include "commands/matview.h"
 #include "utils/builtins.h"
 
-#include "apply/forced_index.h"
+#include "ddl/statement_summary.h"
 #include "lib/backend_util.h"
 #include "membership/tablesync_internal.h"
 
@@ -195,7 +195,7 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 	{
 		TablesyncStatement *statement = lfirst(lc);
 
-		*after = statement_builds_index(statement->stmt) ? lcons(statement, *after) : lappend(*after, statement);
+		*after = ddl_summarize(statement->stmt).builds_index ? lcons(statement, *after) : lappend(*after, statement);
 	}
 	*after = list_concat(*after, statements_from(source, extension_owners));
 	*after = list_concat(*after, statements_from(source, settings_of_all_roles));

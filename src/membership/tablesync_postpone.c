@@ -23,7 +23,7 @@
 #include "nodes/makefuncs.h"
 #include "utils/acl.h"
 
-#include "apply/forced_index.h"
+#include "ddl/statement_summary.h"
 #include "membership/tablesync_internal.h"
 
 /* For an existing table, is this about an object of its own, or about the rows? */
@@ -31,12 +31,10 @@ static bool
 adds_to_table(const TablesyncStatement *statement)
 {
 	Node	   *stmt = statement->stmt;
+	StatementSummary summary = ddl_summarize(stmt);
 
-	if (IsA(stmt, AlterTableStmt) &&
-		linitial_node(AlterTableCmd, ((AlterTableStmt *) stmt)->cmds)->subtype == AT_EnableAlwaysTrig)
-		return true;
-	return statement_builds_index(statement->stmt) || IsA(stmt, CreateTrigStmt) || IsA(stmt, CreateStatsStmt) ||
-		IsA(stmt, DeleteStmt);
+	return summary.enables_trigger_always || summary.builds_index || IsA(stmt, CreateTrigStmt) ||
+		IsA(stmt, CreateStatsStmt) || IsA(stmt, DeleteStmt);
 }
 
 static bool

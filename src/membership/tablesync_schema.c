@@ -47,6 +47,7 @@
 #include "node/node.h"
 #include "membership/tablesync.h"
 #include "membership/tablesync_internal.h"
+#include "ddl/statement_summary.h"
 
 #define MAX_PER_SUBXACT		1024	/* statements */
 
@@ -77,37 +78,6 @@ blank_psql_lines(char *script)
 		memset(script, ' ', strcspn(script, "\n"));
 }
 
-static RangeVar *
-range_var_of_names(List *names, int drop)
-{
-	names = list_truncate(list_copy(names), list_length(names) - drop);
-	return names == NIL ? NULL : makeRangeVarFromNameList(names);
-}
-
-/* The relation that a COMMENT, GRANT ... is about. */
-static RangeVar *
-target_of_object(ObjectType type, Node *object)
-{
-	switch (type)
-	{
-		case OBJECT_TABLE:
-		case OBJECT_SEQUENCE:
-		case OBJECT_VIEW:
-		case OBJECT_MATVIEW:
-		case OBJECT_FOREIGN_TABLE:
-		case OBJECT_INDEX:
-			return range_var_of_names((List *) object, 0);
-		case OBJECT_COLUMN:
-		case OBJECT_TABCONSTRAINT:
-		case OBJECT_TRIGGER:
-		case OBJECT_RULE:
-		case OBJECT_POLICY:
-			return range_var_of_names((List *) object, 1);
-		default:
-			return NULL;
-	}
-}
-
 /* The relation that the statement is about, if any. */
 static RangeVar *
 target_of(Node *stmt)
@@ -123,9 +93,6 @@ target_of(Node *stmt)
 			return ((AlterSeqStmt *) stmt)->sequence;
 		case T_IndexStmt:
 			return ((IndexStmt *) stmt)->relation;
-		case T_AlterTableStmt:
-			return ((AlterTableStmt *) stmt)->objtype == OBJECT_TYPE ? NULL :
-				((AlterTableStmt *) stmt)->relation;
 		case T_DeleteStmt:
 			return ((DeleteStmt *) stmt)->relation;
 		case T_CreateTrigStmt:
@@ -145,9 +112,9 @@ target_of(Node *stmt)
 				return from != NIL && IsA(linitial(from), RangeVar) ? linitial(from) : NULL;
 			}
 		case T_CommentStmt:
-			return target_of_object(((CommentStmt *) stmt)->objtype, ((CommentStmt *) stmt)->object);
+			return ddl_relation_of_object(((CommentStmt *) stmt)->objtype, ((CommentStmt *) stmt)->object);
 		case T_SecLabelStmt:
-			return target_of_object(((SecLabelStmt *) stmt)->objtype, ((SecLabelStmt *) stmt)->object);
+			return ddl_relation_of_object(((SecLabelStmt *) stmt)->objtype, ((SecLabelStmt *) stmt)->object);
 		case T_GrantStmt:
 			{
 				GrantStmt  *grant = (GrantStmt *) stmt;
@@ -158,7 +125,7 @@ target_of(Node *stmt)
 				return NULL;
 			}
 		default:
-			return NULL;
+			return ddl_summarize(stmt).alters_type ? NULL : ddl_summarize(stmt).altered;
 	}
 }
 
@@ -171,14 +138,9 @@ target_of(Node *stmt)
 static bool
 blank_servers_own_option(char *script, Node *stmt)
 {
-	AlterTableCmd *cmd;
-	List	   *options;
+	List	   *options = ddl_summarize(stmt).column_options;
 	ListCell   *lc;
 
-	if (!IsA(stmt, AlterTableStmt) || list_length(castNode(AlterTableStmt, stmt)->cmds) != 1)
-		return true;
-	cmd = linitial_node(AlterTableCmd, castNode(AlterTableStmt, stmt)->cmds);
-	options = cmd->subtype == AT_SetOptions ? castNode(List, cmd->def) : NIL;
 	foreach(lc, options)
 	{
 		char	   *from = script + lfirst_node(DefElem, lc)->location;
@@ -241,17 +203,6 @@ statement_text(const char *script, const RawStmt *raw)
 				psprintf("CREATE OR REPLACE %s", create + strlen("\nCREATE "));
 }
 
-/* The role of ALTER ... OWNER TO; NULL for other statements. */
-static const RoleSpec *
-new_owner_of(Node *stmt)
-{
-	AlterTableCmd *cmd = IsA(stmt, AlterTableStmt) ? linitial(((AlterTableStmt *) stmt)->cmds) : NULL;
-
-	if (IsA(stmt, AlterOwnerStmt))
-		return ((AlterOwnerStmt *) stmt)->newowner;
-	return cmd != NULL && cmd->subtype == AT_ChangeOwner ? cmd->newowner : NULL;
-}
-
 List *
 tablesync_parse(char *script)
 {
@@ -272,8 +223,8 @@ tablesync_parse(char *script)
 		statement->stmt = raw->stmt;
 		statement->target = target_of(raw->stmt);
 		statements = lappend(statements, statement);
-		while (owned < list_length(statements) && new_owner_of(raw->stmt) != NULL)
-			((TablesyncStatement *) list_nth(statements, owned++))->next_owner = new_owner_of(raw->stmt);
+		while (owned < list_length(statements) && ddl_summarize(raw->stmt).new_owner != NULL)
+			((TablesyncStatement *) list_nth(statements, owned++))->next_owner = ddl_summarize(raw->stmt).new_owner;
 	}
 	return statements;
 }
@@ -400,7 +351,7 @@ run_dumped_statement(const Script *script, const TablesyncStatement *statement)
 
 	/* The time limit for users' functions would not hold in parallel workers. */
 	nest_level = NewGUCNestLevel();
-	if (statement_index_computes(statement->stmt))
+	if (ddl_summarize(statement->stmt).index_computes)
 		set_nested_option("max_parallel_maintenance_workers", "0");
 
 	/* A table that is not replicated may have been here before, with rows. */

@@ -38,7 +38,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), q
   rows/capture.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/row_window.h
   rows/schema_log.h rows/session.h rows/tables.h rows/writeset_build.h rows/writeset_put.h
   apply/apply_ahead.h apply/apply_bulk.h apply/apply_worker.h apply/forced_index.h
-  ddl/concurrent_index.h ddl/ddl_lock.h ddl/ddl_trial.h ddl/object_origin.h ddl/schema_commands.h ddl/table_commands.h
+  ddl/concurrent_index.h ddl/ddl_lock.h ddl/ddl_trial.h ddl/object_origin.h ddl/schema_commands.h ddl/statement_summary.h ddl/table_commands.h
   membership/cluster_query.h membership/leave_cluster.h membership/log_secrets.h membership/repair.h membership/skip_entry.h
   membership/schema_check.h membership/tablesync.h membership/tablesync_guard.h membership/tablesync_stale.h
   features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h);
@@ -67,6 +67,8 @@ my @one_place = (
 	[qr/\b(?:Register(?:Xact|SubXact|ResourceRelease)|CacheRegister\w+)Callback\(|^\s*\w+_hook\s*=/, qr{^hooks\.c},
 		'hooks and callbacks are installed in src/hooks.c'],
 	[qr/\bwriteset_contents\.facts\b/, qr{^rows/delivery\.c}, 'only src/rows/delivery.c concludes how a transaction reaches the others'],
+	[qr/\b(?:(?:T_)?AlterTable(?:Stmt|Cmd)|AT_[A-Z][a-z]\w*)\b/, qr{^(?:ddl/statements/|ddl/ddl_ops\.c|compat\.h)},
+		'only src/ddl/statements takes ALTER TABLE apart; see ddl/statement_summary.h'],
 	[qr/\bnode_shared\b/, qr{^node/}, 'the layout of shared memory is private to src/node'],
 	[qr/^\t.*\b(?:WaitLatch\w*|pg_usleep)\(/, qr{^(?:lib/sleep\.c|pg/)}, 'wait by lib/sleep.h'],
 	[qr/\bDefineCustom\w+\("/, qr{^(?:settings\.c|old_settings\.c|features/)}, "the kernel's settings are in src/settings.c"]);

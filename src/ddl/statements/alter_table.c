@@ -184,8 +184,8 @@ rewrites_jobs(const Alter *alter, AlterTableCmd *command)
 	alter->needs->rebuilt = alter->stmt->relation;
 }
 
-static Constraint *
-constraint_of(const ColumnDef *column, ConstrType type)
+Constraint *
+ddl_column_constraint(const ColumnDef *column, ConstrType type)
 {
 	ListCell   *lc;
 
@@ -203,7 +203,7 @@ add_column_jobs(const Alter *alter, AlterTableCmd *command)
 {
 	const ColumnDef *column = castNode(ColumnDef, command->def);
 
-	if (constraint_of(column, CONSTR_GENERATED) != NULL || get_typtype(LookupTypeNameOid(NULL, column->typeName, true)) == TYPTYPE_DOMAIN)
+	if (ddl_column_constraint(column, CONSTR_GENERATED) != NULL || get_typtype(LookupTypeNameOid(NULL, column->typeName, true)) == TYPTYPE_DOMAIN)
 		rewrites_jobs(alter, command);
 }
 
@@ -241,6 +241,17 @@ is_empty_without_children(Oid relid)
 	return empty;
 }
 
+AlterTableCmd *
+ddl_set_default(char *column, Node *raw)
+{
+	AlterTableCmd *set = makeNode(AlterTableCmd);
+
+	set->subtype = AT_ColumnDefault;
+	set->name = column;
+	set->def = raw;
+	return set;
+}
+
 /*
  * ADD COLUMN evaluates a stable default even if there is no row, and that may need the origin's
  * session, or write. SET DEFAULT does not. It runs after ADD COLUMN wherever it stands, so it
@@ -251,8 +262,7 @@ split_off_default(AlterTableStmt *stmt, const AlterTableCmd *add)
 {
 	ColumnDef  *column = castNode(ColumnDef, add->def);
 	Oid			relid = RangeVarGetRelid(stmt->relation, AccessExclusiveLock, true);
-	Constraint *value = constraint_of(column, CONSTR_DEFAULT);
-	AlterTableCmd *set;
+	Constraint *value = ddl_column_constraint(column, CONSTR_DEFAULT);
 
 	if (!OidIsValid(relid) || value == NULL)
 		return;
@@ -260,12 +270,8 @@ split_off_default(AlterTableStmt *stmt, const AlterTableCmd *add)
 		return;
 	if (!is_empty_without_children(relid))
 		return;
-	set = makeNode(AlterTableCmd);
-	set->subtype = AT_ColumnDefault;
-	set->name = column->colname;
-	set->def = value->raw_expr;
 	column->constraints = list_delete_ptr(column->constraints, value);
-	stmt->cmds = lcons(set, stmt->cmds);
+	stmt->cmds = lcons(ddl_set_default(column->colname, value->raw_expr), stmt->cmds);
 }
 
 /* The origin has checked the rows; some that they refer to may follow in the same entry. */
@@ -323,7 +329,7 @@ static void
 set_default_before(const Alter *alter, AlterTableCmd *command)
 {
 	const AlterTableCmd *add = first_adding(alter->stmt, command->name);
-	const Constraint *value = add ? constraint_of(castNode(ColumnDef, add->def), CONSTR_DEFAULT) : NULL;
+	const Constraint *value = add ? ddl_column_constraint(castNode(ColumnDef, add->def), CONSTR_DEFAULT) : NULL;
 
 	if (value != NULL && ddl_using_differs(alter->relid, value->raw_expr))
 		alter->plan->computes_rows = true;

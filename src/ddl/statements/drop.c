@@ -14,15 +14,10 @@
 #include "utils/guc.h"
 
 #include "ddl/schema_commands.h"
+#include "ddl/statement_summary.h"
 #include "ddl/statements/statements.h"
 #include "membership/leave_cluster.h"
 #include "rows/capture.h"
-
-static RangeVar *
-without_last(List *name)
-{
-	return makeRangeVarFromNameList(list_copy_head(name, list_length(name) - 1));
-}
 
 DdlRoute
 drop_route(Node *node)
@@ -31,7 +26,7 @@ drop_route(Node *node)
 
 	/* PostgreSQL, too, recognizes a restore by check_function_bodies */
 	if (stmt->removeType == OBJECT_TRIGGER && list_length(stmt->objects) == 1 && (stmt->missing_ok || !check_function_bodies) &&
-		ddl_is_own_trigger(strVal(llast(linitial(stmt->objects))), without_last(linitial(stmt->objects))))
+		ddl_is_own_trigger(strVal(llast(linitial(stmt->objects))), ddl_relation_of_object(OBJECT_TRIGGER, linitial(stmt->objects))))
 		return DDL_SKIPPED;
 	if (leave_drops_extension(stmt) && !node_is_member())
 		return DDL_LOCAL;
@@ -122,13 +117,6 @@ drop_permits(Node *stmt, Oid relid)
 	return compat_owns_schema(get_rel_namespace(relid), GetUserId());
 }
 
-static bool
-is_relation_type(ObjectType type)
-{
-	return type == OBJECT_TABLE || type == OBJECT_INDEX || type == OBJECT_SEQUENCE || type == OBJECT_VIEW ||
-		type == OBJECT_MATVIEW || type == OBJECT_FOREIGN_TABLE;
-}
-
 void
 drop_reach(DdlPlan *plan)
 {
@@ -144,7 +132,7 @@ drop_reach(DdlPlan *plan)
 		Relation	rel = NULL;
 		Oid			schema;
 
-		if (is_relation_type(stmt->removeType))
+		if (ddl_is_relation_type(stmt->removeType))
 			object.objectId = ddl_relid(makeRangeVarFromNameList(lfirst(lc)));
 		else
 			object = get_object_address(stmt->removeType, lfirst(lc), &rel, AccessShareLock, true);

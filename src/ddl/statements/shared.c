@@ -52,6 +52,13 @@ ddl_may_join(Oid relid)
 }
 
 bool
+ddl_is_relation_type(ObjectType type)
+{
+	return type == OBJECT_TABLE || type == OBJECT_INDEX || type == OBJECT_SEQUENCE || type == OBJECT_VIEW ||
+		type == OBJECT_MATVIEW || type == OBJECT_FOREIGN_TABLE;
+}
+
+bool
 ddl_is_table_or_part(ObjectType type)
 {
 	return type == OBJECT_TABLE || type == OBJECT_COLUMN || type == OBJECT_TABCONSTRAINT || type == OBJECT_INDEX ||

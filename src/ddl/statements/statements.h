@@ -30,6 +30,7 @@
 extern Oid	ddl_owned_relid(const RangeVar *name);
 extern List *ddl_with_children(const RangeVar *name);
 extern bool ddl_may_join(Oid relid);
+extern bool ddl_is_relation_type(ObjectType type);
 extern bool ddl_is_table_or_part(ObjectType type);
 extern DdlRoute ddl_database_route(const char *name);
 extern bool ddl_is_own_trigger(const char *trigger, const RangeVar *table);
@@ -43,6 +44,8 @@ extern void ddl_reach_referenced(DdlPlan *plan, List *elements);
 extern bool ddl_mark_validated(Oid constraint);
 
 /* alter_table.c */
+extern Constraint *ddl_column_constraint(const ColumnDef *column, ConstrType type);
+extern AlterTableCmd *ddl_set_default(char *column, Node *raw);
 extern DdlRoute alter_table_route(Node *node);
 extern void alter_table_search(DdlPlan *plan);
 extern void alter_table_check(DdlPlan *plan);

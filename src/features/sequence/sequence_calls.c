@@ -41,6 +41,7 @@
 #include "utils/rls.h"
 
 #include "ddl/ddl.h"
+#include "ddl/statement_summary.h"
 #include "pg/copy_defaults.h"
 #include "rows/capture.h"
 #include "compat.h"
@@ -59,30 +60,6 @@ static bool beginning_copy = false; /* calls are prepared, and replaced before
 
 /* ---------- before a statement ---------- */
 
-/* Replaces calls in a new column's default. Returns the subcommand that stores it as written, if needed. */
-static List *
-replace_in_default(ColumnDef *column)
-{
-	ListCell   *lc;
-
-	foreach(lc, column->constraints)
-	{
-		Constraint *constraint = lfirst_node(Constraint, lc);
-		AlterTableCmd *restore;
-
-		if (constraint->contype != CONSTR_DEFAULT)
-			continue;
-		restore = makeNode(AlterTableCmd);
-		restore->subtype = AT_ColumnDefault;
-		restore->name = column->colname;
-		restore->def = copyObject(constraint->raw_expr);
-		replace_calls_in_raw_expression(constraint->raw_expr);
-		if (!equal(restore->def, constraint->raw_expr))
-			return list_make1(restore);
-	}
-	return NIL;
-}
-
 /* The other members get the rows from this server, or do not have the table. */
 static bool
 is_filled_here_only(Oid relid)
@@ -91,43 +68,24 @@ is_filled_here_only(Oid relid)
 		isAnyTempNamespace(get_rel_namespace(relid));
 }
 
-static void
-replace_in_alter_table(AlterTableStmt *stmt)
-{
-	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
-	List	   *restores = NIL;
-	ListCell   *lc;
-
-	if (!OidIsValid(relid) || !is_filled_here_only(relid))
-		return;
-	foreach(lc, stmt->cmds)
-	{
-		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
-		ColumnDef  *column = (ColumnDef *) cmd->def;
-
-		if (cmd->subtype == AT_AlterColumnType)
-			replace_calls_in_raw_expression(column->raw_default);
-		else if (cmd->subtype == AT_AddColumn && !(cmd->missing_ok && get_attnum(relid, column->colname) > 0))
-			restores = list_concat(restores, replace_in_default(column));
-	}
-	stmt->cmds = list_concat(restores, stmt->cmds);
-}
-
 PlannedStmt *
 sequences_before_utility(PlannedStmt *pstmt)
 {
 	Node	   *stmt = pstmt->utilityStmt;
+	const RangeVar *table = ddl_summarize(stmt).altered;
+	Oid			relid;
 
 	if ((IsA(stmt, TruncateStmt) || GetCommandLogLevel(stmt) == LOGSTMT_DDL) && sequences_session())
 		sequence_await_claim_ahead();
-	if (!IsA(stmt, AlterTableStmt))
+	if (table == NULL)
 		return pstmt;
 	altering_table = true;
-	if (sequences_session())
-	{
-		pstmt = copyObject(pstmt);
-		replace_in_alter_table(castNode(AlterTableStmt, pstmt->utilityStmt));
-	}
+	if (!sequences_session())
+		return pstmt;
+	pstmt = copyObject(pstmt);
+	relid = RangeVarGetRelid(table, NoLock, true);
+	if (OidIsValid(relid) && is_filled_here_only(relid))
+		ddl_rewrite_row_values(pstmt->utilityStmt, relid, replace_calls_in_raw_expression);
 	return pstmt;
 }
 
@@ -209,7 +167,7 @@ check_column(Oid relid, const char *column)
 }
 
 static void
-check_table(Oid relid, const AlterTableStmt *stmt)
+check_table(Oid relid, List *added_columns)
 {
 	ListCell   *lc;
 
@@ -217,36 +175,32 @@ check_table(Oid relid, const AlterTableStmt *stmt)
 		check_sequence(lfirst_oid(lc), InvalidOid);
 	if (!drawn_unseen || is_filled_here_only(relid))
 		return;
-	foreach(lc, stmt->cmds)
-	{
-		const AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
-
-		if (cmd->subtype == AT_AddColumn)
-			check_column(relid, castNode(ColumnDef, cmd->def)->colname);
-	}
+	foreach(lc, added_columns)
+		check_column(relid, lfirst(lc));
 }
 
 void
 sequences_after_utility(Node *stmt)
 {
+	StatementSummary summary = ddl_summarize(stmt);
+	const RangeVar *name = IsA(stmt, AlterSeqStmt) ? castNode(AlterSeqStmt, stmt)->sequence : summary.altered;
 	Oid			relid;
 
 	if (IsA(stmt, DiscardStmt) && castNode(DiscardStmt, stmt)->target != DISCARD_PLANS &&
 		castNode(DiscardStmt, stmt)->target != DISCARD_TEMP)
 		sequences_discard();
-	if (!(IsA(stmt, AlterTableStmt) || IsA(stmt, AlterSeqStmt)) || !sequences_session())
+	if (name == NULL || !sequences_session())
 	{
-		altering_table = altering_table && !IsA(stmt, AlterTableStmt);
+		altering_table = altering_table && summary.altered == NULL;
 		return;
 	}
 	CommandCounterIncrement();
-	relid = RangeVarGetRelid(IsA(stmt, AlterSeqStmt) ? castNode(AlterSeqStmt, stmt)->sequence :
-							 castNode(AlterTableStmt, stmt)->relation, NoLock, true);
+	relid = RangeVarGetRelid(name, NoLock, true);
 	if (OidIsValid(relid) && IsA(stmt, AlterSeqStmt))
 		check_sequence(relid, InvalidOid);
 	else if (OidIsValid(relid))
-		check_table(relid, castNode(AlterTableStmt, stmt));
-	if (IsA(stmt, AlterTableStmt))
+		check_table(relid, summary.added_columns);
+	if (summary.altered != NULL)
 		altering_table = drawn_unseen = false;
 }
 

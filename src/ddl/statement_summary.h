@@ -1,0 +1,50 @@
+/*-------------------------------------------------------------------------
+ *
+ * statement_summary.h
+ *		What other folders ask about a schema statement (statements/summary.c).
+ *
+ * They do not take ALTER TABLE apart themselves.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_STATEMENT_SUMMARY_H
+#define PGQ_STATEMENT_SUMMARY_H
+
+#include "postgres.h"
+
+#include "nodes/parsenodes.h"
+
+/* It points into the statement. What does not apply is zero. */
+typedef struct StatementSummary
+{
+	const RoleSpec *new_owner;
+	bool		builds_index;	/* CREATE INDEX, or a constraint with one */
+	bool		index_computes; /* which may have expressions or a predicate */
+
+	/* ALTER TABLE, and the same statement for other relations */
+	RangeVar   *altered;
+	bool		alters_type;
+	List	   *added_columns;	/* of char * */
+	List	   *column_options; /* of DefElem, if it only sets those of one
+								 * column */
+	const char *clusters_on;
+	RangeVar   *attached_index;
+	bool		enables_trigger_always;
+} StatementSummary;
+
+/* Reads no catalogs. */
+extern StatementSummary ddl_summarize(Node *stmt);
+
+/* The relation that a name in COMMENT, DROP and the like stands for or belongs to; NULL if none. */
+extern RangeVar *ddl_relation_of_object(ObjectType type, Node *object);
+
+/* The index of a statement that builds one on this table, analyzed. */
+extern IndexStmt *ddl_index_of(const Node *statement, Oid relid);
+
+/*
+ * Lets rewrite() change the raw expressions by which ALTER TABLE fills existing rows. A new
+ * column's default is still stored as written.
+ */
+extern void ddl_rewrite_row_values(Node *node, Oid relid, void (*rewrite) (Node *raw));
+
+#endif							/* PGQ_STATEMENT_SUMMARY_H */

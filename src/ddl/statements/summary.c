@@ -1,0 +1,133 @@
+/*-------------------------------------------------------------------------
+ *
+ * summary.c
+ *		See statement_summary.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "parser/parse_utilcmd.h"
+
+#include "ddl/statement_summary.h"
+#include "ddl/statements/statements.h"
+
+static void
+summarize_subcommand(StatementSummary *summary, const AlterTableStmt *stmt, const AlterTableCmd *command)
+{
+	ConstrType	type;
+
+	switch (command->subtype)
+	{
+		case AT_AddColumn:
+			summary->added_columns = lappend(summary->added_columns, castNode(ColumnDef, command->def)->colname);
+			break;
+		case AT_AddConstraint:
+			type = castNode(Constraint, command->def)->contype;
+			summary->builds_index |= type == CONSTR_PRIMARY || type == CONSTR_UNIQUE || type == CONSTR_EXCLUSION;
+			summary->index_computes |= type == CONSTR_EXCLUSION;
+			break;
+		case AT_AttachPartition:
+			if (stmt->objtype == OBJECT_INDEX)
+				summary->attached_index = castNode(PartitionCmd, command->def)->name;
+			break;
+		case AT_ChangeOwner:
+			summary->new_owner = command->newowner;
+			break;
+		case AT_ClusterOn:
+			summary->clusters_on = command->name;
+			break;
+		case AT_EnableAlwaysTrig:
+			summary->enables_trigger_always = true;
+			break;
+		case AT_SetOptions:
+			if (list_length(stmt->cmds) == 1)
+				summary->column_options = castNode(List, command->def);
+			break;
+		default:
+			break;
+	}
+}
+
+StatementSummary
+ddl_summarize(Node *stmt)
+{
+	StatementSummary summary = {0};
+	ListCell   *lc;
+
+	if (IsA(stmt, AlterOwnerStmt))
+		summary.new_owner = castNode(AlterOwnerStmt, stmt)->newowner;
+	else if (IsA(stmt, IndexStmt))
+	{
+		summary.builds_index = true;
+		summary.index_computes = castNode(IndexStmt, stmt)->whereClause != NULL;
+		foreach(lc, castNode(IndexStmt, stmt)->indexParams)
+			summary.index_computes |= lfirst_node(IndexElem, lc)->expr != NULL;
+	}
+	else if (IsA(stmt, AlterTableStmt))
+	{
+		const AlterTableStmt *alter = castNode(AlterTableStmt, stmt);
+
+		summary.altered = alter->relation;
+		summary.alters_type = alter->objtype == OBJECT_TYPE;
+		foreach(lc, alter->cmds)
+			summarize_subcommand(&summary, alter, lfirst_node(AlterTableCmd, lc));
+	}
+	return summary;
+}
+
+RangeVar *
+ddl_relation_of_object(ObjectType type, Node *object)
+{
+	List	   *names = (List *) object;
+
+	if (ddl_is_relation_type(type))
+		return makeRangeVarFromNameList(names);
+	if (ddl_is_table_or_part(type) && list_length(names) > 1)
+		return makeRangeVarFromNameList(list_copy_head(names, list_length(names) - 1));
+	return NULL;
+}
+
+IndexStmt *
+ddl_index_of(const Node *statement, Oid relid)
+{
+	Node	   *stmt = (Node *) copyObjectImpl(statement);
+	List	   *before;
+	List	   *after;
+	ListCell   *lc;
+
+	if (IsA(stmt, IndexStmt))
+		return transformIndexStmt(relid, castNode(IndexStmt, stmt), NULL);
+	foreach(lc, transformAlterTableStmt(relid, castNode(AlterTableStmt, stmt), NULL, &before, &after)->cmds)
+	{
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AddIndex)
+			return castNode(IndexStmt, lfirst_node(AlterTableCmd, lc)->def);
+	}
+	elog(ERROR, "statement creates no index");
+}
+
+void
+ddl_rewrite_row_values(Node *node, Oid relid, void (*rewrite) (Node *raw))
+{
+	AlterTableStmt *stmt = castNode(AlterTableStmt, node);
+	List	   *restores = NIL;
+	ListCell   *lc;
+
+	foreach(lc, stmt->cmds)
+	{
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+		const ColumnDef *column = (ColumnDef *) command->def;
+		const Constraint *value = command->subtype == AT_AddColumn ? ddl_column_constraint(column, CONSTR_DEFAULT) : NULL;
+		Node	   *written;
+
+		if (command->subtype == AT_AlterColumnType)
+			rewrite(column->raw_default);
+		if (value == NULL || (command->missing_ok && get_attnum(relid, column->colname) > 0))
+			continue;
+		written = copyObject(value->raw_expr);
+		rewrite(value->raw_expr);
+		if (!equal(written, value->raw_expr))
+			restores = lappend(restores, ddl_set_default(column->colname, written));
+	}
+	stmt->cmds = list_concat(restores, stmt->cmds);
+}
