@@ -14,9 +14,7 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
@@ -28,7 +26,6 @@
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
@@ -120,26 +117,11 @@ relation_dropped(Oid relid, int column, int flags)
 static void
 trigger_dropped(Oid trigger_id)
 {
-	Relation	triggers;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	Oid			relid = InvalidOid;
+	const FormData_pg_trigger *trigger = ddl_depth == 0 ? ddl_catalog_row(TriggerRelationId, TriggerOidIndexId, trigger_id) : NULL;
 
-	if (ddl_depth > 0)
-		return;
-	triggers = table_open(TriggerRelationId, AccessShareLock);
-	ScanKeyInit(&key, Anum_pg_trigger_oid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(trigger_id));
-	scan = systable_beginscan(triggers, TriggerOidIndexId, true, NULL, 1, &key);
-	tuple = systable_getnext(scan);
 	/* those of a foreign key go with the other table */
-	if (HeapTupleIsValid(tuple) && !((Form_pg_trigger) GETSTRUCT(tuple))->tgisinternal)
-		relid = ((Form_pg_trigger) GETSTRUCT(tuple))->tgrelid;
-	systable_endscan(scan);
-	table_close(triggers, AccessShareLock);
-	if (OidIsValid(relid) && tables_id_of_oid(relid) != 0)
-		ddl_guard_refuse(relid);
+	if (trigger != NULL && !trigger->tgisinternal && tables_id_of_oid(trigger->tgrelid) != 0)
+		ddl_guard_refuse(trigger->tgrelid);
 }
 
 void

@@ -40,6 +40,16 @@ typedef struct DdlIssuer DdlIssuer;
 extern DdlIssuer *ddl_issuer_now(void);
 extern void ddl_as_issuer(DdlPlan *plan, void (*work) (DdlPlan *plan));
 
+/* ---------- ddl_catalog.c: copies of rows, as Form_pg_* ---------- */
+
+/* Those with these OIDs in consecutive columns; the one whose first column is this OID, or NULL. */
+extern List *ddl_catalog_rows(Oid catalog_id, Oid index, AttrNumber first, int nkeys, const Oid *values);
+extern void *ddl_catalog_row(Oid catalog_id, Oid index, Oid object_id);
+
+/* Of pg_depend: what depends on the object (sub_id 0: or on any column), and what it depends on. */
+extern List *ddl_dependents(Oid class_id, Oid object_id, int sub_id);
+extern List *ddl_dependencies(Oid class_id, Oid object_id);
+
 /* ---------- ddl_search.c ---------- */
 
 extern void ddl_search_relation(DdlPlan *plan, Oid relid);
@@ -64,6 +74,7 @@ extern void ddl_reach_table(DdlPlan *plan, Oid relid);
 extern void ddl_reach_children(DdlPlan *plan, Oid relid);
 extern void ddl_reach_dropped(DdlPlan *plan, Oid class_id, Oid object_id, int sub_id, DropBehavior behavior);
 extern void ddl_reach_owned(DdlPlan *plan, List *roles, bool drops, DropBehavior behavior);
+extern void ddl_reach_foreign_key(DdlPlan *plan, Oid constraint);
 extern void ddl_reach_foreign_keys(DdlPlan *plan, Oid relid, AttrNumber attnum);
 extern void ddl_reach_locked(DdlPlan *plan, Oid relid, bool children);
 

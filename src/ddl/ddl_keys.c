@@ -32,10 +32,8 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/relation.h"
-#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
@@ -66,7 +64,6 @@
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/syscache.h"
@@ -276,25 +273,12 @@ ddlkeys_add_copied(const DdlPlan *plan, Oid relid)
 
 /* ---------- temporary objects ---------- */
 
-static SysScanDesc
-scan_dependencies(Relation catalog, const ObjectAddress *object, ScanKey key)
-{
-	ScanKeyInit(&key[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->classId));
-	ScanKeyInit(&key[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->objectId));
-	return systable_beginscan(catalog, DependDependerIndexId, true, NULL, 2, key);
-}
-
 static bool
 depends_on_temp_schema(Oid class_id, Oid object_id, ObjectAddresses *seen)
 {
-	ObjectAddress object;
-	Relation	catalog;
-	ScanKeyData key[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	bool		found = false;
+	ObjectAddress object = {class_id, object_id, 0};
+	ListCell   *lc;
 
-	ObjectAddressSet(object, class_id, object_id);
 	if (class_id == NamespaceRelationId)
 		return isTempOrTempToastNamespace(object_id);
 	if (class_id == RelationRelationId)
@@ -303,14 +287,12 @@ depends_on_temp_schema(Oid class_id, Oid object_id, ObjectAddresses *seen)
 		return false;
 	add_exact_object_address(&object, seen);
 	check_stack_depth();
-	catalog = table_open(DependRelationId, AccessShareLock);
-	scan = scan_dependencies(catalog, &object, key);
-	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
-		found = depends_on_temp_schema(((Form_pg_depend) GETSTRUCT(tuple))->refclassid,
-									   ((Form_pg_depend) GETSTRUCT(tuple))->refobjid, seen);
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return found;
+	foreach(lc, ddl_dependencies(class_id, object_id))
+	{
+		if (depends_on_temp_schema(((Form_pg_depend) lfirst(lc))->refclassid, ((Form_pg_depend) lfirst(lc))->refobjid, seen))
+			return true;
+	}
+	return false;
 }
 
 /* Will it be dropped when this session ends? A function that returns a temporary table's rows is. */
@@ -469,37 +451,23 @@ check_not_temporary(const FormData_pg_depend *dependency)
 			 errhint("Create that object in a permanent schema.")));
 }
 
-/* Rows of pg_depend and pg_shdepend begin alike, but for the database. */
 static void
 add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicated)
 {
-	Relation	catalog = table_open(DependRelationId, AccessShareLock);
-	ScanKeyData key[3];
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	Oid			here[] = {MyDatabaseId, object->classId, object->objectId};
+	ListCell   *lc;
 
-	scan = scan_dependencies(catalog, object, key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach(lc, ddl_dependencies(object->classId, object->objectId))
 	{
-		Form_pg_depend dependency = (Form_pg_depend) GETSTRUCT(tuple);
+		const FormData_pg_depend *dependency = lfirst(lc);
 
 		if (replicated)
 			check_not_temporary(dependency);
 		add_referenced(dependency->refclassid, dependency->refobjid,
 					   dependency->refclassid == RelationRelationId && excludes_relation(dependency), start_index);
 	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-
-	catalog = table_open(SharedDependRelationId, AccessShareLock);
-	ScanKeyInit(&key[0], Anum_pg_shdepend_dbid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(MyDatabaseId));
-	ScanKeyInit(&key[1], Anum_pg_shdepend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->classId));
-	ScanKeyInit(&key[2], Anum_pg_shdepend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->objectId));
-	scan = systable_beginscan(catalog, SharedDependDependerIndexId, true, NULL, 3, key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		add_referenced(((Form_pg_shdepend) GETSTRUCT(tuple))->refclassid, ((Form_pg_shdepend) GETSTRUCT(tuple))->refobjid, false, start_index);
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
+	foreach(lc, ddl_catalog_rows(SharedDependRelationId, SharedDependDependerIndexId, Anum_pg_shdepend_dbid, 3, here))
+		add_referenced(((Form_pg_shdepend) lfirst(lc))->refclassid, ((Form_pg_shdepend) lfirst(lc))->refobjid, false, start_index);
 }
 
 /* Objects that the statement has changed without telling the hook. */

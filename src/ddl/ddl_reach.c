@@ -16,10 +16,8 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/relation.h"
-#include "access/table.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
@@ -36,7 +34,6 @@
 #include "nodes/nodeFuncs.h"
 #include "rewrite/rewriteHandler.h"
 #include "storage/lmgr.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
@@ -63,55 +60,15 @@ ddl_reach_children(DdlPlan *plan, Oid relid)
 			ddl_reach_table(plan, lfirst_oid(lc));
 }
 
-/* ---------- catalogs ---------- */
-
-/* Copies of the object's rows in pg_depend: what depends on it, or else what it depends on. */
-static List *
-dependencies(const ObjectAddress *object, bool referenced)
-{
-	Relation	catalog = table_open(DependRelationId, AccessShareLock);
-	AttrNumber	first = referenced ? Anum_pg_depend_refclassid : Anum_pg_depend_classid;
-	List	   *rows = NIL;
-	ScanKeyData key[3];
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&key[0], first, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->classId));
-	ScanKeyInit(&key[1], first + 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->objectId));
-	ScanKeyInit(&key[2], first + 2, BTEqualStrategyNumber, F_INT4EQ, Int32GetDatum(object->objectSubId));
-	scan = systable_beginscan(catalog, referenced ? DependReferenceIndexId : DependDependerIndexId, true, NULL,
-							  object->objectSubId != 0 ? 3 : 2, key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		rows = lappend(rows, GETSTRUCT(heap_copytuple(tuple)));
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return rows;
-}
-
-/* A column of type oid in the object's catalog row. */
-static Oid
-oid_column(const ObjectAddress *object, Oid index, AttrNumber attnum)
-{
-	Relation	catalog = table_open(object->classId, AccessShareLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	Oid			value = InvalidOid;
-	bool		isnull;
-
-	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->objectId));
-	scan = systable_beginscan(catalog, index, true, NULL, 1, &key);
-	if (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		value = DatumGetObjectId(heap_getattr(tuple, attnum, RelationGetDescr(catalog), &isnull));
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return value;
-}
-
 /* The relation whose writers have to wait when the object is dropped, if any. */
 static Oid
 table_of_object(const ObjectAddress *object)
 {
+	const void *row;
+
+#define COLUMN_OF(index, form, column) \
+	((row = ddl_catalog_row(object->classId, index, object->objectId)) != NULL ? ((const form *) row)->column : InvalidOid)
+
 	switch (object->classId)
 	{
 		case RelationRelationId:
@@ -119,15 +76,15 @@ table_of_object(const ObjectAddress *object)
 				return IndexGetRelation(object->objectId, true);
 			return object->objectId;
 		case AttrDefaultRelationId:
-			return oid_column(object, AttrDefaultOidIndexId, Anum_pg_attrdef_adrelid);
+			return COLUMN_OF(AttrDefaultOidIndexId, FormData_pg_attrdef, adrelid);
 		case ConstraintRelationId:
-			return oid_column(object, ConstraintOidIndexId, Anum_pg_constraint_conrelid);
+			return COLUMN_OF(ConstraintOidIndexId, FormData_pg_constraint, conrelid);
 		case PolicyRelationId:
-			return oid_column(object, PolicyOidIndexId, Anum_pg_policy_polrelid);
+			return COLUMN_OF(PolicyOidIndexId, FormData_pg_policy, polrelid);
 		case RewriteRelationId:
-			return oid_column(object, RewriteOidIndexId, Anum_pg_rewrite_ev_class);
+			return COLUMN_OF(RewriteOidIndexId, FormData_pg_rewrite, ev_class);
 		case TriggerRelationId: /* a foreign key has some on both tables */
-			return oid_column(object, TriggerOidIndexId, Anum_pg_trigger_tgrelid);
+			return COLUMN_OF(TriggerOidIndexId, FormData_pg_trigger, tgrelid);
 		default:
 			return InvalidOid;
 	}
@@ -147,7 +104,7 @@ reach_dropped(DdlPlan *plan, Oid class_id, Oid object_id, int sub_id, DropBehavi
 	check_stack_depth();
 	add_exact_object_address(&object, seen);
 	ddl_reach_table(plan, table_of_object(&object));
-	foreach(lc, dependencies(&object, true))
+	foreach(lc, ddl_dependents(class_id, object_id, sub_id))
 	{
 		const FormData_pg_depend *row = lfirst(lc);
 
@@ -158,14 +115,13 @@ reach_dropped(DdlPlan *plan, Oid class_id, Oid object_id, int sub_id, DropBehavi
 		/* A part that is reached by CASCADE takes its whole along. */
 		if (row->deptype == DEPENDENCY_NORMAL)
 		{
-			ObjectAddress part = {row->classid, row->objid, row->objsubid};
 			ListCell   *each;
 
-			foreach(each, dependencies(&part, false))
+			foreach(each, ddl_dependencies(row->classid, row->objid))
 			{
 				const FormData_pg_depend *whole = lfirst(each);
 
-				if (whole->objsubid == part.objectSubId && (whole->deptype == DEPENDENCY_INTERNAL || whole->deptype == DEPENDENCY_EXTENSION))
+				if (whole->objsubid == row->objsubid && (whole->deptype == DEPENDENCY_INTERNAL || whole->deptype == DEPENDENCY_EXTENSION))
 					reach_dropped(plan, whole->refclassid, whole->refobjid, whole->refobjsubid, behavior, seen);
 			}
 		}
@@ -183,25 +139,19 @@ ddl_reach_dropped(DdlPlan *plan, Oid class_id, Oid object_id, int sub_id, DropBe
 void
 ddl_reach_owned(DdlPlan *plan, List *roles, bool drops, DropBehavior behavior)
 {
-	Relation	catalog = table_open(SharedDependRelationId, AccessShareLock);
 	ObjectAddresses *seen = new_object_addresses();
 	ListCell   *lc;
+	ListCell   *each;
 
 	foreach(lc, roles)
 	{
-		Oid			role = get_rolespec_oid(lfirst(lc), false);
-		ScanKeyData key[2];
-		SysScanDesc scan;
-		HeapTuple	tuple;
+		Oid			role[] = {AuthIdRelationId, get_rolespec_oid(lfirst(lc), false)};
 
-		if (!has_privs_of_role(GetUserId(), role))
+		if (!has_privs_of_role(GetUserId(), role[1]))
 			continue;
-		ScanKeyInit(&key[0], Anum_pg_shdepend_refclassid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(AuthIdRelationId));
-		ScanKeyInit(&key[1], Anum_pg_shdepend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(role));
-		scan = systable_beginscan(catalog, SharedDependReferenceIndexId, true, NULL, 2, key);
-		while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		foreach(each, ddl_catalog_rows(SharedDependRelationId, SharedDependReferenceIndexId, Anum_pg_shdepend_refclassid, 2, role))
 		{
-			Form_pg_shdepend row = (Form_pg_shdepend) GETSTRUCT(tuple);
+			const FormData_pg_shdepend *row = lfirst(each);
 
 			if (row->dbid != MyDatabaseId)
 				continue;
@@ -210,31 +160,33 @@ ddl_reach_owned(DdlPlan *plan, List *roles, bool drops, DropBehavior behavior)
 			else if (row->deptype == SHARED_DEPENDENCY_OWNER && row->classid == RelationRelationId)
 				ddl_reach_table(plan, row->objid);
 		}
-		systable_endscan(scan);
 	}
-	table_close(catalog, AccessShareLock);
 }
 
 /* ---------- foreign keys and views ---------- */
 
-/* Both tables of each foreign key from or to this column; 0: any column. */
+/* Both tables, if it is a foreign key. */
+void
+ddl_reach_foreign_key(DdlPlan *plan, Oid constraint)
+{
+	const FormData_pg_constraint *row = ddl_catalog_row(ConstraintRelationId, ConstraintOidIndexId, constraint);
+
+	if (row == NULL || row->contype != CONSTRAINT_FOREIGN)
+		return;
+	ddl_reach_table(plan, row->confrelid);
+	ddl_reach_table(plan, row->conrelid);
+}
+
+/* Those from or to this column; 0: any column. */
 void
 ddl_reach_foreign_keys(DdlPlan *plan, Oid relid, AttrNumber attnum)
 {
-	ObjectAddress column = {RelationRelationId, relid, attnum};
 	ListCell   *lc;
 
-	foreach(lc, dependencies(&column, true))
+	foreach(lc, ddl_dependents(RelationRelationId, relid, attnum))
 	{
-		const FormData_pg_depend *row = lfirst(lc);
-		ObjectAddress constraint = {row->classid, row->objid, 0};
-		Oid			target = row->classid == ConstraintRelationId ?
-			oid_column(&constraint, ConstraintOidIndexId, Anum_pg_constraint_confrelid) : InvalidOid;
-
-		if (!OidIsValid(target))
-			continue;
-		ddl_reach_table(plan, target);
-		ddl_reach_table(plan, table_of_object(&constraint));
+		if (((Form_pg_depend) lfirst(lc))->classid == ConstraintRelationId)
+			ddl_reach_foreign_key(plan, ((Form_pg_depend) lfirst(lc))->objid);
 	}
 }
 

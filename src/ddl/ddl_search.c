@@ -11,9 +11,7 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
@@ -27,7 +25,6 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -163,21 +160,14 @@ ddl_search_if_replicated(DdlPlan *plan, Oid relid)
 void
 ddl_search_type_users(DdlPlan *plan, Oid type)
 {
-	Relation	catalog;
-	ScanKeyData key[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	ListCell   *lc;
 
 	if (!OidIsValid(type))
 		return;
 	check_stack_depth();
-	catalog = table_open(DependRelationId, AccessShareLock);
-	ScanKeyInit(&key[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(TypeRelationId));
-	ScanKeyInit(&key[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(type));
-	scan = systable_beginscan(catalog, DependReferenceIndexId, true, NULL, 2, key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach(lc, ddl_dependents(TypeRelationId, type, 0))
 	{
-		Form_pg_depend user = (Form_pg_depend) GETSTRUCT(tuple);
+		const FormData_pg_depend *user = lfirst(lc);
 
 		if (user->classid == TypeRelationId && (get_typtype(user->objid) != TYPTYPE_DOMAIN ||
 												GetSysCacheOid1(TYPEOID, Anum_pg_type_typbasetype, ObjectIdGetDatum(user->objid)) == type))
@@ -187,8 +177,6 @@ ddl_search_type_users(DdlPlan *plan, Oid type)
 		if (user->classid == RelationRelationId)
 			ddl_search_if_replicated(plan, user->objid);
 	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
 }
 
 /* What DROP, COMMENT and SECURITY LABEL name. */

@@ -17,15 +17,12 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/relation.h"
-#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -34,6 +31,7 @@
 #include "rows/capture.h"
 #include "rows/tables.h"
 #include "ddl/ddl.h"
+#include "ddl/ddl_internal.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
 #include "node/node.h"
@@ -58,20 +56,15 @@ newtables_forget(void)
 static bool
 has_replicated_parent(Relation rel)
 {
-	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	bool		found = false;
+	Oid			relid = RelationGetRelid(rel);
+	ListCell   *lc;
 
-	ScanKeyInit(&key, Anum_pg_inherits_inhrelid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(RelationGetRelid(rel)));
-	scan = systable_beginscan(catalog, InheritsRelidSeqnoIndexId, true, NULL, 1, &key);
-	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
-		found = tables_id_of_oid(((Form_pg_inherits) GETSTRUCT(tuple))->inhparent) != 0;
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return found;
+	foreach(lc, ddl_catalog_rows(InheritsRelationId, InheritsRelidSeqnoIndexId, Anum_pg_inherits_inhrelid, 1, &relid))
+	{
+		if (tables_id_of_oid(((Form_pg_inherits) lfirst(lc))->inhparent) != 0)
+			return true;
+	}
+	return false;
 }
 
 /* Is it one that the commit adds? */
