@@ -401,4 +401,12 @@ compat_set_guc_source(struct config_generic *setting, GucSource source)
 	setting->source = source;
 }
 
+/* The foreign key that ALTER CONSTRAINT makes ENFORCED or NOT ENFORCED, or NULL. 18: these are new */
+#if PG_VERSION_NUM >= 180000
+#define compat_enforced_constraint(command) \
+	(castNode(ATAlterConstraint, (command)->def)->alterEnforceability ? castNode(ATAlterConstraint, (command)->def)->conname : NULL)
+#else
+#define compat_enforced_constraint(command) NULL
+#endif
+
 #endif							/* PGQ_COMPAT_H */

@@ -74,6 +74,7 @@ extern void ddl_reach_table(DdlPlan *plan, Oid relid);
 extern void ddl_reach_children(DdlPlan *plan, Oid relid);
 extern void ddl_reach_dropped(DdlPlan *plan, Oid class_id, Oid object_id, int sub_id, DropBehavior behavior);
 extern void ddl_reach_owned(DdlPlan *plan, List *roles, bool drops, DropBehavior behavior);
+extern void ddl_reach_extension(DdlPlan *plan, const char *name);
 extern void ddl_reach_foreign_key(DdlPlan *plan, Oid constraint);
 extern void ddl_reach_foreign_keys(DdlPlan *plan, Oid relid, AttrNumber attnum);
 extern void ddl_reach_locked(DdlPlan *plan, Oid relid, bool children);

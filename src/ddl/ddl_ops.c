@@ -97,7 +97,7 @@ static const DdlOps statements[] = {
 	},
 	[T_AlterObjectSchemaStmt] = {
 		DDL_REPLICATED,
-		.jobs = set_schema_jobs,.search = set_schema_search,.skippable = set_schema_skippable,
+		.jobs = set_schema_jobs,.search = set_schema_search,.reach = set_schema_reach,.skippable = set_schema_skippable,
 	},
 	[T_AlterOwnerStmt] = {
 		DDL_REPLICATED,.route_of = owner_route,
@@ -160,7 +160,10 @@ static const DdlOps statements[] = {
 
 	/* extensions, foreign data, event triggers, publications */
 	[T_CreateExtensionStmt] = {DDL_REPLICATED,.route_of = create_extension_route,.text = create_extension_text},
-	[T_AlterExtensionStmt] = {DDL_REPLICATED,.route_of = alter_extension_route,.jobs = may_drop_anything},
+	[T_AlterExtensionStmt] = {
+		DDL_REPLICATED,.route_of = alter_extension_route,
+		.jobs = may_drop_anything,.reach = alter_extension_reach,
+	},
 	[T_AlterExtensionContentsStmt] = {DDL_REPLICATED},
 	[T_CreateFdwStmt] = {DDL_REPLICATED},
 	[T_AlterFdwStmt] = {DDL_REPLICATED},

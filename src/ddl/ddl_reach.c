@@ -25,11 +25,13 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_depend.h"
+#include "catalog/pg_extension.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_policy.h"
 #include "catalog/pg_rewrite.h"
 #include "catalog/pg_shdepend.h"
 #include "catalog/pg_trigger.h"
+#include "commands/extension.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "rewrite/rewriteHandler.h"
@@ -160,6 +162,26 @@ ddl_reach_owned(DdlPlan *plan, List *roles, bool drops, DropBehavior behavior)
 			else if (row->deptype == SHARED_DEPENDENCY_OWNER && row->classid == RelationRelationId)
 				ddl_reach_table(plan, row->objid);
 		}
+	}
+}
+
+/* ---------- extensions ---------- */
+
+/* The tables that belong to it, if the current role may alter it. */
+void
+ddl_reach_extension(DdlPlan *plan, const char *name)
+{
+	const FormData_pg_extension *extension = ddl_catalog_row(ExtensionRelationId, ExtensionOidIndexId, get_extension_oid(name, true));
+	ListCell   *lc;
+
+	if (extension == NULL || !has_privs_of_role(GetUserId(), extension->extowner))
+		return;
+	foreach(lc, ddl_dependents(ExtensionRelationId, extension->oid, 0))
+	{
+		const FormData_pg_depend *row = lfirst(lc);
+
+		if (row->classid == RelationRelationId && row->deptype == DEPENDENCY_EXTENSION)
+			ddl_reach_table(plan, row->objid);
 	}
 }
 

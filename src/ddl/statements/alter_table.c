@@ -428,7 +428,7 @@ drop_column_done(const Alter *alter, AlterTableCmd *command)
 	FEATURES_CALL(column_renamed, alter->stmt->relation, command->name, "");
 }
 
-/* ---------- VALIDATE CONSTRAINT, DROP CONSTRAINT ---------- */
+/* ---------- VALIDATE CONSTRAINT, ALTER CONSTRAINT, DROP CONSTRAINT ---------- */
 
 /* The subcommand then finds nothing to do. */
 static void
@@ -443,6 +443,16 @@ validate_adapt(const Alter *alter, AlterTableCmd *command)
 		if (!ddl_mark_validated(get_relation_constraint_oid(lfirst_oid(lc), command->name, true)))
 			break;
 	}
+}
+
+/* ENFORCED creates the triggers on both tables, and NOT ENFORCED drops them. */
+static void
+alter_constraint_reach(const Alter *alter, AlterTableCmd *command)
+{
+	const char *name = compat_enforced_constraint(command);
+
+	if (name != NULL)
+		ddl_reach_foreign_key(alter->plan, get_relation_constraint_oid(alter->relid, name, true));
 }
 
 static void
@@ -666,7 +676,7 @@ static const Subcommand subcommands[] = {
 	.before = add_constraint_before,.adapt = add_constraint_adapt,.trial = add_constraint_trial},
 	[AT_ValidateConstraint] = {ALTER_LIGHT,.adapt = validate_adapt,.trial = leave_out},
 	[AT_DropConstraint] = {ALTER_LOCKING,.reach = drop_constraint_reach},
-	[AT_AlterConstraint] = {ALTER_LOCKING},
+	[AT_AlterConstraint] = {ALTER_LOCKING,.reach = alter_constraint_reach},
 
 	/* parents and partitions */
 	[AT_AddInherit] = {ALTER_LOCKING,.search = inherit_search,.check = inherit_check,.sent = inherit_sent},

@@ -130,6 +130,15 @@ set_schema_search(DdlPlan *plan)
 }
 
 void
+set_schema_reach(DdlPlan *plan)
+{
+	const AlterObjectSchemaStmt *stmt = castNode(AlterObjectSchemaStmt, plan->stmt);
+
+	if (stmt->objectType == OBJECT_EXTENSION)
+		ddl_reach_extension(plan, strVal(stmt->object));
+}
+
+void
 set_schema_jobs(Node *stmt, IndexJobNeeds *needs)
 {
 	needs->renamed = name_of(castNode(AlterObjectSchemaStmt, stmt)->relation, castNode(AlterObjectSchemaStmt, stmt)->object);

@@ -124,6 +124,7 @@ extern void rename_jobs(Node *node, IndexJobNeeds *needs);
 extern void rename_done(Node *node);
 extern bool rename_skippable(Node *stmt);
 extern void set_schema_search(DdlPlan *plan);
+extern void set_schema_reach(DdlPlan *plan);
 extern void set_schema_jobs(Node *stmt, IndexJobNeeds *needs);
 extern bool set_schema_skippable(Node *stmt);
 extern DdlRoute owner_route(Node *stmt);
@@ -174,5 +175,6 @@ extern char *alter_function_text(const DdlPlan *plan);
 extern DdlRoute create_extension_route(Node *stmt);
 extern char *create_extension_text(const DdlPlan *plan);
 extern DdlRoute alter_extension_route(Node *stmt);
+extern void alter_extension_reach(DdlPlan *plan);
 
 #endif							/* PGQ_DDL_STATEMENTS_H */

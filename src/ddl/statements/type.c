@@ -207,3 +207,10 @@ alter_extension_route(Node *stmt)
 {
 	return strcmp(castNode(AlterExtensionStmt, stmt)->extname, "pg_quorum") == 0 ? DDL_LOCAL : DDL_REPLICATED;
 }
+
+/* What the script will do is not known. Most likely it changes the extension's own tables. */
+void
+alter_extension_reach(DdlPlan *plan)
+{
+	ddl_reach_extension(plan, castNode(AlterExtensionStmt, plan->stmt)->extname);
+}

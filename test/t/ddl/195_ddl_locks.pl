@@ -20,6 +20,8 @@ $c->ddl(q(
 	CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 * 2';
 	CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
 	CREATE EXTENSION pg_trgm;
+	CREATE EXTENSION furnished;
+	CREATE EXTENSION scripted;
 	CREATE TABLE parent (id int PRIMARY KEY, u int, v int);
 	CREATE UNIQUE INDEX parent_u ON parent (u);
 	CREATE TABLE child (id int PRIMARY KEY, p int CONSTRAINT fk REFERENCES parent, v int);
@@ -87,6 +89,14 @@ locks('DROP TABLE parent CASCADE', 'by_index child parent');
 locks('CREATE TABLE fresh (p int); ALTER TABLE fresh ADD FOREIGN KEY (p) REFERENCES parent', 'parent');
 locks('CREATE SCHEMA fresh CREATE TABLE t (p int REFERENCES public.parent)', 'parent');
 locks('SET LOCAL ROLE keeper; DROP TABLE own.child', 'own.child target');
+locks('ALTER TABLE child ALTER CONSTRAINT fk DEFERRABLE', 'child');
+if ($c->ask($origin, 'SHOW server_version_num') >= 180000)
+{
+	locks('ALTER TABLE child ALTER CONSTRAINT fk NOT ENFORCED', 'child parent');
+	$c->ddl('ALTER TABLE child ALTER CONSTRAINT fk NOT ENFORCED');
+	locks('ALTER TABLE child ALTER CONSTRAINT fk ENFORCED', 'child parent');
+	$c->ddl('ALTER TABLE child ALTER CONSTRAINT fk ENFORCED');
+}
 
 # partitions and inheritance
 locks('CREATE TABLE part3 PARTITION OF parted FOR VALUES IN (3)', 'parted target to_parted');
@@ -109,6 +119,8 @@ locks('DROP TYPE mood CASCADE', 'with_type');
 locks('DROP SEQUENCE numbers CASCADE', 'with_default');
 locks('DROP FUNCTION twice, touch CASCADE', 'with_check with_trigger');
 locks('DROP EXTENSION pg_trgm CASCADE', 'with_index');
+locks('ALTER EXTENSION furnished SET SCHEMA own', 'factor unit');
+locks(q(ALTER EXTENSION scripted UPDATE TO '2'), 'config history untouched_rows');
 locks('ALTER TYPE pair RENAME ATTRIBUTE x TO y CASCADE', 'typed');
 locks('DROP SCHEMA own CASCADE', 'own.child target');
 locks('DROP OWNED BY keeper, reader', 'own.child target with_policy');
@@ -119,7 +131,8 @@ $session->query_safe('BEGIN; SET LOCAL ROLE stranger');
 $session->query_safe("DO \$\$ BEGIN $_; RAISE 'permitted'; EXCEPTION WHEN insufficient_privilege THEN END \$\$")
   for 'DROP TABLE child', 'DROP TYPE mood CASCADE', 'DROP SEQUENCE numbers CASCADE', 'DROP SCHEMA own CASCADE', 'DROP OWNED BY keeper',
   'REASSIGN OWNED BY keeper TO stranger', 'ALTER TABLE child DROP CONSTRAINT fk', 'ALTER TABLE base RENAME id TO other',
-  'CREATE TABLE fresh (p int REFERENCES parent)', 'TRUNCATE base', 'LOCK TABLE base', 'LOCK TABLE peek';
+  'CREATE TABLE fresh (p int REFERENCES parent)', 'TRUNCATE base', 'LOCK TABLE base', 'LOCK TABLE peek',
+  'ALTER EXTENSION furnished SET SCHEMA public', q(ALTER EXTENSION scripted UPDATE TO '2');
 $c->settle;
 is(locked_by($other, 'pg_quorum apply worker'), '', 'statements that the role may not run lock nothing');
 $session->quit;
