@@ -67,6 +67,7 @@
 
 #include "compat.h"
 #include "lib/subxact.h"
+#include "membership/tablesync_guard.h"
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/concurrent_index.h"
@@ -339,6 +340,10 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 		return false;
 	relid = RangeVarGetRelidExtended(stmt->relation, ShareLock, 0, RangeVarCallbackOwnsRelation, NULL);
 	if (!is_large_table(relid) || tables_is_asynchronous_oid(relid))
+		return false;
+
+	/* A joining server holds up nobody, and must not serve without its indexes. */
+	if (tablesync_guard_active(relid))
 		return false;
 
 	/* in the catalogs for as long as it takes to say what it is */
