@@ -69,6 +69,7 @@
 #include "lib/user_code.h"
 
 static HTAB *plans = NULL;
+static uint64 generation = 1;	/* of the plans that are valid */
 
 /* ---------- hashing methods ---------- */
 
@@ -630,7 +631,6 @@ keyplan_classify(Relation rel, uint32 table_id)
 void
 keys_relation_invalidated(Oid relid)
 {
-	HASH_SEQ_STATUS all;
 	RelPlan    *plan;
 
 	if (plans == NULL)
@@ -639,7 +639,7 @@ keys_relation_invalidated(Oid relid)
 	{
 		plan = hash_search(plans, &relid, HASH_FIND, NULL);
 		if (plan)
-			plan->valid = false;
+			plan->generation = 0;
 
 		/*
 		 * A partition's plan takes its root's number from
@@ -648,9 +648,13 @@ keys_relation_invalidated(Oid relid)
 		if (relid != tables_catalog_oid_cached())
 			return;
 	}
-	hash_seq_init(&all, plans);
-	while ((plan = hash_seq_search(&all)) != NULL)
-		plan->valid = false;
+	generation++;
+}
+
+bool
+keys_plan_is_valid(const RelPlan *plan)
+{
+	return plan->generation == generation;
 }
 
 static RelPlan *
@@ -689,7 +693,7 @@ keys_plan(Relation rel)
 	if (plans && (recent == NULL || recent->relid != relid))
 		recent = hash_search(plans, &relid, HASH_FIND, NULL);
 	plan = recent;
-	if (plan && plan->valid)
+	if (plan && keys_plan_is_valid(plan))
 		return plan;
 
 	/*
@@ -711,7 +715,7 @@ keys_plan(Relation rel)
 	}
 	plan = keyplan_enter(relid);
 	made.relid = relid;
-	made.valid = true;
+	made.generation = generation;
 	*plan = made;
 	return plan;
 }
@@ -769,7 +773,7 @@ rel_kind(Oid relid, LOCKMODE lock)
 	Relation	rel;
 	RelKind		kind;
 
-	if (plan && plan->valid)
+	if (plan && keys_plan_is_valid(plan))
 		return plan->kind;
 	if (relid < FirstNormalObjectId)
 		return REL_FREE;

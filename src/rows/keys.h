@@ -94,7 +94,7 @@ typedef struct SendColumn
 typedef struct RelPlan
 {
 	Oid			relid;			/* hash key */
-	bool		valid;
+	uint64		generation;		/* see keys_plan_is_valid() */
 	RelKind		kind;
 	bool		asynchronous;	/* replicated, but REL_ORDINARY to sessions;
 								 * table_id is set */
@@ -141,6 +141,7 @@ typedef struct RelPlan
 
 /* Never NULL. The relation must be open with some lock. */
 extern RelPlan *keys_plan(Relation rel);
+extern bool keys_plan_is_valid(const RelPlan *plan);
 
 /*
  * The same by OID; opens the relation only where nothing is cached. The

@@ -132,7 +132,7 @@ refused_often_statement(const PlannedStmt *stmt)
 	release_read_locks(relid);
 	ddl_lock_acquire(list_make1_oid(relid));
 	LockRelationOid(relid, RowExclusiveLock);
-	if (!plan->valid)
+	if (!keys_plan_is_valid(plan))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("the definition of a table was changed before the statement began"),

@@ -316,46 +316,34 @@ tables_identity_index(Relation rel)
 
 /* ---------- by number ---------- */
 
-static void
-load_numbers(void)
+/* Column `wanted` of the row of quorum.replicated_table that has this value in column `given`; 0 if there is none. */
+static uint32
+look_up(AttrNumber given, Datum value, AttrNumber wanted)
 {
-	HASHCTL		ctl;
-	Relation	catalog;
+	/* Opening the table processes invalidations, so we read current data. */
+	Relation	catalog = own_table_check(table_open(tables_catalog_oid(), AccessShareLock));
+	bool		by_id = given == Anum_table_id;
+	ScanKeyData key;
 	SysScanDesc scan;
 	HeapTuple	tuple;
-	HTAB	   *fresh;
+	Datum		found = (Datum) 0;
+	bool		isnull = true;
 
-	memset(&ctl, 0, sizeof(ctl));
-	ctl.keysize = sizeof(uint32);
-	ctl.entrysize = sizeof(NumberEntry);
-	ctl.hcxt = TopMemoryContext;
-
-	/* Opening the table processes invalidations, so we read current data. */
-	catalog = own_table_check(table_open(catalog_oid, AccessShareLock));
-	fresh = hash_create("pg_quorum table numbers", 64, &ctl,
-						HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		bool		isnull;
-		uint32		id = DatumGetUInt32(heap_getattr(tuple, Anum_table_id,
-													 RelationGetDescr(catalog), &isnull));
-		Oid			relid = DatumGetObjectId(heap_getattr(tuple, Anum_relid,
-														  RelationGetDescr(catalog), &isnull));
-
-		if (!isnull)
-			((NumberEntry *) hash_search(fresh, &id, HASH_ENTER, NULL))->relid = relid;
-	}
+	ScanKeyInit(&key, given, BTEqualStrategyNumber, by_id ? F_INT4EQ : F_OIDEQ, value);
+	scan = systable_beginscan(catalog, compat_primary_key_index(catalog), by_id, NULL, 1, &key);
+	tuple = systable_getnext(scan);
+	if (HeapTupleIsValid(tuple))
+		found = heap_getattr(tuple, wanted, RelationGetDescr(catalog), &isnull);
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
-	drop_numbers();
-	numbers = fresh;
+	return isnull ? 0 : DatumGetUInt32(found);
 }
 
 Oid
 tables_oid_of(uint32 table_id)
 {
 	NumberEntry *entry;
+	Oid			relid;
 
 	if (!OidIsValid(tables_catalog_oid()))
 		return InvalidOid;
@@ -369,24 +357,21 @@ tables_oid_of(uint32 table_id)
 			own_oids[i] = tables_storage_of(get_relname_relid(own_names[i], namespace_oid));
 		return own_oids[i];
 	}
+	if (numbers != NULL && (entry = hash_search(numbers, &table_id, HASH_FIND, NULL)) != NULL)
+		return entry->relid;
+	relid = look_up(Anum_table_id, UInt32GetDatum(table_id), Anum_relid);
 	if (numbers == NULL)
-		load_numbers();
-	entry = hash_search(numbers, &table_id, HASH_FIND, NULL);
-	return entry ? entry->relid : InvalidOid;
+	{
+		HASHCTL		ctl = {.keysize = sizeof(uint32),.entrysize = sizeof(NumberEntry),.hcxt = TopMemoryContext};
+
+		numbers = hash_create("pg_quorum table numbers", 64, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	}
+	((NumberEntry *) hash_search(numbers, &table_id, HASH_ENTER, NULL))->relid = relid;
+	return relid;
 }
 
 uint32
 tables_registered_id(Oid relid)
 {
-	HASH_SEQ_STATUS all;
-	NumberEntry *entry;
-	uint32		table_id = 0;
-
-	if (numbers == NULL)
-		load_numbers();
-	hash_seq_init(&all, numbers);
-	while ((entry = hash_seq_search(&all)) != NULL)
-		if (entry->relid == relid)
-			table_id = entry->table_id;
-	return table_id;
+	return look_up(Anum_relid, ObjectIdGetDatum(relid), Anum_table_id);
 }

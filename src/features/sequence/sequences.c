@@ -60,7 +60,7 @@ PG_FUNCTION_INFO_V1(quorum_lastval);
 typedef struct KnownSequence
 {
 	Oid			seq;			/* hash key */
-	bool		valid;			/* the next two are right */
+	uint64		generation;		/* if current, the next two are right */
 	bool		shared;
 	Oid			table;			/* that owns it; InvalidOid: none */
 	uint64		invalidations;	/* of this relation */
@@ -70,6 +70,7 @@ typedef struct KnownSequence
 } KnownSequence;
 
 static HTAB *known = NULL;
+static uint64 generation = 1;
 static Oid	last_used = InvalidOid;
 
 /* ---------- which ones ---------- */
@@ -100,20 +101,15 @@ known_sequence(Oid seq)
 void
 sequences_relation_invalidated(Oid relid)
 {
-	HASH_SEQ_STATUS scan;
 	KnownSequence *s;
 
 	if (known == NULL)
 		return;
 	if (!OidIsValid(relid))
-	{
-		hash_seq_init(&scan, known);
-		while ((s = hash_seq_search(&scan)) != NULL)
-			s->valid = false;
-	}
+		generation++;
 	else if ((s = hash_search(known, &relid, HASH_FIND, NULL)) != NULL)
 	{
-		s->valid = false;
+		s->generation = 0;
 		s->invalidations++;
 	}
 }
@@ -141,7 +137,7 @@ sequences_is_shared(Relation rel)
 	bool		shared = false;
 	int32		column;
 
-	if (s->valid && s->table_invalidations == known_sequence(s->table)->invalidations)
+	if (s->generation == generation && s->table_invalidations == known_sequence(s->table)->invalidations)
 		return s->shared;
 	if (rel->rd_rel->relkind == RELKIND_SEQUENCE && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT &&
 		!IsCatalogRelation(rel) && !tables_is_own_namespace(RelationGetNamespace(rel)))
@@ -151,7 +147,7 @@ sequences_is_shared(Relation rel)
 	s->shared = shared;
 	s->table = table;
 	s->table_invalidations = known_sequence(table)->invalidations;
-	s->valid = true;
+	s->generation = generation;
 	return shared;
 }
 
