@@ -7,6 +7,7 @@ use strict;
 use warnings;
 
 use MemberDiff;
+use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
@@ -35,6 +36,8 @@ $c->ddl(q(
 	ALTER TABLE stock_1 ADD CONSTRAINT apart EXCLUDE (abs(n) WITH =);
 	COMMENT ON CONSTRAINT apart ON stock_1 IS 'kept';
 	CREATE MATERIALIZED VIEW moods AS SELECT moody(1);
+	CREATE TABLE large AS SELECT g AS n, repeat('x', 1900) AS filler FROM generate_series(1, 4500) g;
+	CREATE INDEX of_large ON large (n);
 	CREATE TABLE pair (id int PRIMARY KEY, n int);
 	INSERT INTO pair VALUES (1, 2);
 	CREATE MATERIALIZED VIEW grouped AS SELECT id, n FROM pair GROUP BY id;
@@ -52,9 +55,11 @@ $new->start;
 $new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 my ($state, undef, $err) = $c->try_sql($new, $c->join_sql($source), timeout => 180);
 is($state, '', 'it joins') or die $err;
+is($c->ask($new, q(SELECT indisvalid FROM pg_index WHERE indexrelid = 'of_large'::regclass)), 't', 'with the index of a large table');
 $c->settle;
 is($new->safe_psql($db, 'TABLE moods'), '1', 'a materialized view has the rows of the source');
 $c->comes_to_be($new, 'TABLE grouped', '1|2', 'one that needs a primary key is filled afterwards');
+unlike(slurp_file($new->logfile), qr/CREATE INDEX CONCURRENTLY/, 'no index was left to the index worker');
 is($new->safe_psql($db, 'SELECT indexrelid::regclass::text FROM pg_index WHERE NOT indisvalid ORDER BY 1') =~ tr/\n/ /r,
 	'by_row endless_constant endless_row stock_1_expr_id_idx', 'the indexes with such functions are invalid, and no others');
 is($new->safe_psql($db, q(SELECT to_regclass('failed'))), '', 'the remains of a failed statement are not copied');
