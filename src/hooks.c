@@ -289,6 +289,7 @@ run_utility(Utility *u)
 {
 	Node	   *stmt = u->pstmt->utilityStmt;
 
+	ddl_check_server_statement(stmt);
 	if (ddl_ignores(stmt) || !extension_is_active())
 	{
 		utility_execute(u);
@@ -300,6 +301,7 @@ run_utility(Utility *u)
 	}
 	else
 		ddl_run_utility(u);
+	ddl_server_statement_done(stmt);
 }
 
 /* ProcessUtility hook. Utility statements nest. */

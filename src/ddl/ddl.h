@@ -33,6 +33,10 @@ extern void ddl_put_own_statement_at(const char *text, CommandId command);
 /* utility.c: the ProcessUtility hook passes on all statements that are not ignored. */
 struct Utility;
 extern bool ddl_ignores(Node *stmt);
+
+/* Before and after each utility statement, in any database (other_database.c). */
+extern void ddl_check_server_statement(Node *stmt);
+extern void ddl_server_statement_done(Node *stmt);
 extern void ddl_run_utility(struct Utility *u);
 
 /* The innermost statement that is running and goes into the log; NULL: none. */

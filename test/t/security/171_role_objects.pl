@@ -61,9 +61,9 @@ $c->fails_with($n1, 'DROP ROLE ann', '2BP01', $all, 'an owner cannot be dropped'
 for my $sql ('DROP ROLE ann', 'ALTER ROLE ann RENAME TO bea')
 {
 	$c->fails_with($n1, "SET quorum.replicate_ddl = off; $sql", '2BP01', $all, "not on one server: $sql");
-	like(($n1->psql('template1', $sql))[2], $all, "nor from another database: $sql");
+	like(($n1->psql('template1', "SET quorum.replicate_ddl = off; $sql"))[2], $all, "nor from another database: $sql");
 }
-is(($n1->psql('template1', 'CREATE ROLE here; ALTER ROLE here RENAME TO there; DROP ROLE there'))[2], '', 'a role without objects can');
+is(($n1->psql('template1', 'SET quorum.replicate_ddl = off; CREATE ROLE here; ALTER ROLE here RENAME TO there; DROP ROLE there'))[2], '', 'a role without objects can');
 
 # --- RENAME ---
 

@@ -1,0 +1,115 @@
+/*-------------------------------------------------------------------------
+ *
+ * other_database.c
+ *		Statements that concern the whole server.
+ *
+ * Roles and the replicated database itself can be changed from any database,
+ * but only sessions of quorum.database can make log entries. Elsewhere such a
+ * statement would count on one member alone, and is refused. Nothing here needs
+ * the extension's catalog.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+
+#include "ddl/ddl.h"
+#include "ddl/ddl_ops.h"
+#include "lib/internal_sql.h"
+#include "node/starting.h"
+#include "settings.h"
+
+static bool
+is_shared_type(ObjectType type)
+{
+	return type == OBJECT_ROLE || type == OBJECT_DATABASE || type == OBJECT_PARAMETER_ACL;
+}
+
+/* Does one of them own, or have rights on, the replicated database, a parameter or a role? */
+static bool
+has_shared_objects(List *roles)
+{
+	ListCell   *lc;
+
+	foreach(lc, roles)
+	{
+		if (internal_sql_get_result(psprintf("SELECT 1 FROM pg_shdepend WHERE dbid = 0 AND refobjid = %u AND "
+											 "classid <> 'pg_tablespace'::regclass AND classid <> 'pg_subscription'::regclass AND "
+											 "(classid <> 'pg_database'::regclass OR objid = (SELECT oid FROM pg_database WHERE datname = %s))",
+											 get_rolespec_oid(lfirst(lc), true), quote_literal_cstr(quorum_database))) != NULL)
+			return true;
+	}
+	return false;
+}
+
+static bool
+changes_shared_objects(Node *stmt)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_CreateRoleStmt:
+		case T_AlterRoleStmt:
+		case T_AlterRoleSetStmt:
+		case T_DropRoleStmt:
+		case T_GrantRoleStmt:
+		case T_AlterDatabaseStmt:
+		case T_AlterDatabaseSetStmt:
+			return true;
+		case T_RenameStmt:
+			return is_shared_type(castNode(RenameStmt, stmt)->renameType);
+		case T_AlterOwnerStmt:
+			return is_shared_type(castNode(AlterOwnerStmt, stmt)->objectType);
+		case T_CommentStmt:
+			return is_shared_type(castNode(CommentStmt, stmt)->objtype);
+		case T_SecLabelStmt:
+			return is_shared_type(castNode(SecLabelStmt, stmt)->objtype);
+		case T_GrantStmt:
+			return is_shared_type(castNode(GrantStmt, stmt)->objtype);
+		case T_DropOwnedStmt:
+			return has_shared_objects(castNode(DropOwnedStmt, stmt)->roles);
+		case T_ReassignOwnedStmt:
+			return has_shared_objects(castNode(ReassignOwnedStmt, stmt)->roles);
+		default:
+			return false;
+	}
+}
+
+static bool
+takes_database_away(Node *stmt)
+{
+	if (IsA(stmt, RenameStmt) && castNode(RenameStmt, stmt)->renameType == OBJECT_DATABASE)
+		return strcmp(castNode(RenameStmt, stmt)->subname, quorum_database) == 0;
+	return IsA(stmt, DropdbStmt) && strcmp(castNode(DropdbStmt, stmt)->dbname, quorum_database) == 0;
+}
+
+void
+ddl_check_server_statement(Node *stmt)
+{
+	if (takes_database_away(stmt) && node_in_cluster())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("database \"%s\" cannot be dropped or renamed while this server is a member of a cluster", quorum_database),
+				 errhint("Call quorum.leave_cluster() in that database first.")));
+	if (quorum_replicate_ddl != QUORUM_DDL_ALL || !IsTransactionState() || session_in_quorum_database())
+		return;
+	if (changes_shared_objects(stmt) && ddl_route(stmt) == DDL_REPLICATED && node_in_cluster())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("%s in this database would take effect on this member alone", GetCommandTagName(CreateCommandTag(stmt))),
+				 errdetail("Roles, and the properties of database \"%s\", are the same on all members.", quorum_database),
+				 errhint("Run it in database \"%s\", or SET quorum.replicate_ddl = off if it is meant for this server alone.",
+						 quorum_database)));
+}
+
+void
+ddl_server_statement_done(Node *stmt)
+{
+	if (IsA(stmt, CreatedbStmt) && quorum_replicate_ddl != QUORUM_DDL_OFF && node_in_cluster())
+		ereport(WARNING,
+				(errmsg("database \"%s\" exists on this server alone", castNode(CreatedbStmt, stmt)->dbname),
+				 errdetail("Only database \"%s\" is replicated.", quorum_database),
+				 errhint("For tables that all members are to have, use a schema in that database.")));
+}
