@@ -20,6 +20,7 @@ extern const Feature async_feature;
 extern const Feature consistency_feature;
 extern const Feature sequence_feature;
 extern const Feature two_phase_feature;
+extern const Feature standby_feature;
 extern const Feature jobs_feature;
 extern const Feature monitor_feature;
 
@@ -31,6 +32,7 @@ const Feature *const features[] = {
 	&consistency_feature,		/* reads wait before sequence executes a COPY */
 	&sequence_feature,
 	&two_phase_feature,			/* waits for other servers, after locks are released */
+	&standby_feature,			/* likewise, and perhaps for ever */
 	&jobs_feature,
 	&monitor_feature,
 	NULL

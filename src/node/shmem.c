@@ -8,6 +8,7 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include <time.h>
 #include <unistd.h>
 
@@ -248,6 +249,12 @@ void
 node_require_member(void)
 {
 	node_require_loaded();
+	if (unlikely(!node_is_member()) && RecoveryInProgress())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this server is a standby, and not a member of the cluster"),
+				 errdetail("It cannot tell how far it is behind, and takes no part in the cluster's locks and transactions."),
+				 errhint("Connect to a member. To read what the standby has, SET quorum.read_consistency = eventual.")));
 	node_await_start();
 	switch ((NodeMembership) pg_atomic_read_u32(&node_shared->membership))
 	{

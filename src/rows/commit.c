@@ -422,9 +422,10 @@ commit_decided(const NodeAnswer *answer)
 
 	/*
 	 * Changes to ordinary tables, fenced or not, exist only in our local WAL.
+	 * Later entries wait for us, so we must not wait for a standby here.
 	 */
 	if (!writeset_has_records() || mixed_has_ordinary_change())
-		synchronous_commit = synchronous;
+		synchronous_commit = Min(synchronous, SYNCHRONOUS_COMMIT_LOCAL_FLUSH);
 	RESUME_CANCEL_INTERRUPTS();
 }
 

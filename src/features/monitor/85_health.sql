@@ -147,6 +147,10 @@ WITH s AS MATERIALIZED (
 	SELECT 10, 'workers', node_name, 'warning', format('background jobs have lacked a worker slot for %s s', seconds),
 		'Raise max_worker_processes there, and restart it; quorum.check_database() says how many are needed.'
 	FROM m, quorum._worker_shortage(node_id) seconds WHERE reachable AND seconds >= 5
+	UNION ALL
+	SELECT 11, 'archive', node_name, 'warning', 'its WAL is not archived: it began as a copy of a member, and has that one''s archive_command',
+		'Give it an archive of its own, by another archive_command or archive_library, and restart it.'
+	FROM m WHERE reachable AND quorum._lacks_archive(node_id)
 )
 SELECT check_name, node_name, state, detail,
 	CASE WHEN state = 'ok' THEN NULL

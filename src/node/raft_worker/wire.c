@@ -76,6 +76,7 @@ static const MessageField ping_fields[] = {
 	BYTES_FIELD(WirePing, ticket.random),
 	BYTES_FIELD(WirePing, removed),
 	TEXT_FIELD(WirePing, report.sql_failure),
+	INT_FIELD(WirePing, report.lacks_archive),
 };
 
 static const MessageField pong_fields[] = {

@@ -1,0 +1,19 @@
+/*-------------------------------------------------------------------------
+ *
+ * standby_feature.c
+ *		What standbys and archives register (feature.h).
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "feature.h"
+#include "features/standby/standby.h"
+
+const Feature standby_feature = {
+	.register_workers = own_archive_check,	/* the archiver, in effect */
+	.committed = sync_standby_committed,
+	.locks_released = sync_standby_wait,
+	.fill_report = own_archive_report,
+	.maintain = own_archive_note,
+};
