@@ -342,7 +342,7 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 	if (!is_large_table(relid) || tables_is_asynchronous_oid(relid))
 		return false;
 
-	/* A joining server holds up nobody, and must not serve without its indexes. */
+	/* A joining server holds up no writer, and must not serve without its indexes. */
 	if (tablesync_guard_active(relid))
 		return false;
 

@@ -32,7 +32,7 @@ const Feature *const features[] = {
 	&consistency_feature,		/* reads wait before sequence executes a COPY */
 	&sequence_feature,
 	&two_phase_feature,			/* waits for other servers, after locks are released */
-	&standby_feature,			/* likewise, and perhaps for ever */
+	&standby_feature,			/* likewise, and without a time limit */
 	&jobs_feature,
 	&monitor_feature,
 	NULL

@@ -75,12 +75,16 @@ $standby->append_conf('postgresql.conf', "synchronous_standby_names = 'nobody'\n
 $standby->reload;
 $c->wait_until('the setting is read',
 	sub { $c->ask($standby, 'SHOW synchronous_standby_names') eq 'nobody' });
-write_works($standby, 'P48: with a standby that never comes');
+my $waiter = $c->session($standby);
+$waiter->query_until(qr/begun/, "\\echo begun\nINSERT INTO t VALUES (-1);\n");
+$c->comes_to_be($standby, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'), 1, 'P48: a client waits for a standby that never comes');
+$c->comes_to_be($c->node(1), 'SELECT id FROM t WHERE id < 0', -1, 'P48: its write has succeeded');
 write_works($c->node(1), 'P48: applied by that server, too');
 $c->settle;
 my $begun = QuorumCluster::now();
 $standby->stop('fast');
 cmp_ok(QuorumCluster::now() - $begun, '<', 40, 'P48: a fast shutdown ends');
+$waiter->{run}->kill_kill;
 $standby->append_conf('postgresql.conf', "synchronous_standby_names = ''\n");
 $c->restart($standby);
 $c->settle;
