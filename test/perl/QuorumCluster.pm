@@ -818,6 +818,45 @@ sub read_load
 	return \%op;
 }
 
+# What the client was told against what is there. Returns what is wrong.
+sub judge_load
+{
+	my ($self, $load, $ops, $node) = @_;
+	my %rows;
+	my @wrong;
+	my %asked;
+
+	for my $line (split /\n/, $node->safe_psql($DB, "
+		SELECT client || ' ' || n, string_agg(part::text, ',' ORDER BY part)
+		FROM load WHERE run = $load->{run} GROUP BY 1"))
+	{
+		my ($key, $parts) = split /\|/, $line;
+		$rows{$key} = $parts;
+		push @wrong, "$key: parts $parts" if $parts ne '1,2';
+		push @wrong, "$key: never asked for" unless $ops->{$key};
+	}
+	for my $key (keys %$ops)
+	{
+		my $op = $ops->{$key};
+		push @wrong, "$key: acknowledged, and lost" if $op->{verdict} eq 'A' && !$rows{$key};
+		push @wrong, "$key: refused with $op->{state}, and present"
+		  if $op->{verdict} eq 'R' && $rows{$key};
+		# the id of an unknown one tells the truth later
+		if ($op->{state} eq '40003' && ($op->{hint} // '') =~ /xact_status\('([^']+)'\)/)
+		{
+			my $outcome = $node->safe_psql($DB, "SELECT quorum.xact_status('$1')");
+			my $expected = $rows{$key} ? 'committed' : 'aborted|unknown';
+			push @wrong, "$key: outcome says $outcome" unless $outcome =~ /^(?:$expected)$/;
+		}
+		push @wrong, "$key: refused with $op->{state}"
+		  if $op->{verdict} eq 'R' && $op->{state} !~ /^(?:40001|55000|57P0[123]|25P02|lost|57014)$/;
+	}
+	my $sum = $node->safe_psql($DB, 'SELECT sum(v) FROM load_counter');
+	my $present = $node->safe_psql($DB, "SELECT count(DISTINCT (run, client, n)) FROM load");
+	push @wrong, "counters stand at $sum, and $present operations are present" if $sum != $present;
+	return @wrong;
+}
+
 sub acknowledged
 {
 	my ($self, $load) = @_;

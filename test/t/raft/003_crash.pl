@@ -27,46 +27,6 @@ $c->settle;
 my %seen = (A => 0, R => 0, U => 0);
 my $acknowledged_present = 0;
 
-# What the client was told against what is there. Returns what is wrong.
-sub judge
-{
-	my ($load, $ops, $node) = @_;
-	my %rows;
-	my @wrong;
-	my %asked;
-
-	for my $line (split /\n/, $node->safe_psql($db, "
-		SELECT client || ' ' || n, string_agg(part::text, ',' ORDER BY part)
-		FROM load WHERE run = $load->{run} GROUP BY 1"))
-	{
-		my ($key, $parts) = split /\|/, $line;
-		$rows{$key} = $parts;
-		push @wrong, "$key: parts $parts" if $parts ne '1,2';
-		push @wrong, "$key: never asked for" unless $ops->{$key};
-	}
-	for my $key (keys %$ops)
-	{
-		my $op = $ops->{$key};
-		$seen{ $op->{verdict} }++;
-		push @wrong, "$key: acknowledged, and lost" if $op->{verdict} eq 'A' && !$rows{$key};
-		push @wrong, "$key: refused with $op->{state}, and present"
-		  if $op->{verdict} eq 'R' && $rows{$key};
-		# the id of an unknown one tells the truth later
-		if ($op->{state} eq '40003' && ($op->{hint} // '') =~ /xact_status\('([^']+)'\)/)
-		{
-			my $outcome = $node->safe_psql($db, "SELECT quorum.xact_status('$1')");
-			my $expected = $rows{$key} ? 'committed' : 'aborted|unknown';
-			push @wrong, "$key: outcome says $outcome" unless $outcome =~ /^(?:$expected)$/;
-		}
-		push @wrong, "$key: refused with $op->{state}"
-		  if $op->{verdict} eq 'R' && $op->{state} !~ /^(?:40001|55000|57P0[123]|25P02|lost|57014)$/;
-	}
-	my $sum = $node->safe_psql($db, 'SELECT sum(v) FROM load_counter');
-	my $present = $node->safe_psql($db, "SELECT count(DISTINCT (run, client, n)) FROM load");
-	push @wrong, "counters stand at $sum, and $present operations are present" if $sum != $present;
-	return @wrong;
-}
-
 for my $round (1 .. $rounds)
 {
 	my $load = $c->start_load(clients => 6);
@@ -105,7 +65,8 @@ for my $round (1 .. $rounds)
 	my $ops = $c->stop_load($load);
 	$c->settle;
 
-	my @wrong = judge($load, $ops, $c->node(1 + int(rand(3))));
+	$seen{ $_->{verdict} }++ for values %$ops;
+	my @wrong = $c->judge_load($load, $ops, $c->node(1 + int(rand(3))));
 	is_deeply([ @wrong[ 0 .. ($#wrong > 9 ? 9 : $#wrong) ] ], [],
 		"round $round, $what killed: the record holds");
 	$c->tables_equal([ 'load', 'load_counter' ], "round $round: all servers agree");
