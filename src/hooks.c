@@ -54,6 +54,7 @@
 #include "rows/capture.h"
 #include "rows/key_history.h"
 #include "pg/client_socket.h"
+#include "node/flow_control.h"
 #include "node/node.h"
 #include "rows/delivery.h"
 #include "rows/row_window.h"
@@ -517,6 +518,7 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 	 */
 	FEATURES_CALL(locks_released, is_commit);
 	commit_locks_released(is_commit);
+	flow_control_locks_released(is_commit);
 }
 
 /* ---------- the server log ---------- */

@@ -36,6 +36,8 @@ int			quorum_max_write_sets_mb = 1024;
 int			quorum_max_write_sets_per_role_mb = 512;
 int			quorum_commit_timeout_ms = 30000;
 int			quorum_idle_member_delay_ms = 25;
+int			quorum_flow_control_lag_ms = 1000;
+int			quorum_max_member_lag_ms = 10000;
 bool		quorum_leader_lease = false;
 int			quorum_ddl_lock_timeout_ms = 60000;
 int			quorum_max_ddl_lock_timeout_ms = 600000;
@@ -254,6 +256,16 @@ define_times(void)
 							"Chosen at random for each election from [T, 2T). "
 							"At least three heartbeat intervals are used.",
 							&quorum_election_timeout_ms, 1000, 20, 600000,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.flow_control_lag",
+							"Backlog of the members that a majority needs from which writers on this server are slowed.",
+							"It is the time that they need to apply what is committed. 0: writers are never slowed.",
+							&quorum_flow_control_lag_ms, 1000, 0, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_member_lag",
+							"How far this member may be behind another one; 0 means no limit.",
+							"Beyond that it is not ready, takes no writes and does not lead.",
+							&quorum_max_member_lag_ms, 10000, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_evaluation_time",
 							"Maximum time that users' functions may hold up a worker that serves all roles; 0 means no limit.",

@@ -68,6 +68,7 @@
 #include "lib/bytes.h"
 #include "pg/client_socket.h"
 #include "lib/subxact.h"
+#include "node/flow_control.h"
 #include "node/node.h"
 #include "rows/delivery.h"
 #include "rows/session.h"
@@ -202,7 +203,7 @@ quorum_apply_ahead_receive(PG_FUNCTION_ARGS)
 static void
 ahead_catch_up(uint64 applied_index)
 {
-	if (!node_is_member() || node_stopped_index() != 0 ||
+	if (!node_is_member() || node_stopped_index() != 0 || node_is_behind() ||
 		!node_wait_applied(applied_index, node_monotonic_us() + CATCH_UP_US))
 		ahead_give_up("this member lags behind");
 	AcceptInvalidationMessages();

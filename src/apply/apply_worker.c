@@ -59,6 +59,7 @@
 #include "lib/unreadable.h"
 #include "lib/wait_point.h"
 #include "node/raft_worker/entry_kind.h"
+#include "node/flow_control.h"
 #include "node/node.h"
 #include "ddl/ddl.h"
 #include "node/remote/member_role.h"
@@ -72,6 +73,7 @@
 
 #define BATCH_ENTRIES		256
 #define BATCH_BYTES			(Size) (1024 * 1024)
+#define BATCH_US			INT64CONST(200000)
 #define FLUSH_INTERVAL_MS	2000
 #define RETRY_FIRST_MS		5
 #define RETRY_LAST_MS		5000
@@ -84,6 +86,9 @@
 
 /* failures of the current entry */
 static int	failures = 0;
+
+/* As many as fit BATCH_US, judging by the last batch: flow control has to see progress. */
+static uint64 batch_entries = BATCH_ENTRIES;
 
 static RepOriginId origin = InvalidRepOriginId;
 static uint64 flushed_index = 0;
@@ -561,7 +566,7 @@ static void
 apply_from(uint64 first)
 {
 	/* After a failure, apply one entry at a time to isolate the culprit. */
-	uint64		last = failures ? first : node_apply_run_end(first, first + BATCH_ENTRIES - 1);
+	uint64		last = failures ? first : node_apply_run_end(first, first + batch_entries - 1);
 	int64		begun_us = node_monotonic_us();
 	volatile bool good = true;
 	Batch		batch;
@@ -586,11 +591,17 @@ apply_from(uint64 first)
 	PG_END_TRY();
 	if (good)
 	{
+		int64		took_us = Max(node_monotonic_us() - begun_us, 1);
+
+		if (batch.entries == 1 && batch.statements > 0)
+			flow_control_note_statement(took_us);
+		else if (batch.entries > 0)
+			batch_entries = Min(batch.entries * BATCH_US / took_us + 1, BATCH_ENTRIES);
 		node_apply_busy(0);
 		report_success();
 		count_batch(&batch);
 		stats_add(STAT_APPLY_COMMITS, 1);
-		stats_add(STAT_APPLY_BUSY_US, node_monotonic_us() - begun_us);
+		stats_add(STAT_APPLY_BUSY_US, took_us);
 		return;
 	}
 	if (failures > 0)
@@ -705,6 +716,7 @@ main_loop(void)
 		long		version_wait;
 
 		CHECK_FOR_INTERRUPTS();
+		(void) jobworker_reload_config();	/* a backlog leaves no time to wait */
 		member_role_work();
 		wait = ddl_lock_work();
 		wait = Min(wait, FLUSH_INTERVAL_MS);

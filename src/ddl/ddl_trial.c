@@ -70,6 +70,7 @@
 #include "entry/entry.h"
 #include "lib/bytes.h"
 #include "node/remote/sql_probe.h"
+#include "node/flow_control.h"
 #include "node/node.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
@@ -305,8 +306,8 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 	if (VARSIZE_ANY_EXHDR(statements) == 0)
 		PG_RETURN_VOID();
 
-	/* A member that has stopped would hold up every schema statement of the cluster. */
-	if (!node_wait_applied(index, node_monotonic_us() + (node_stopped_index() != 0 ? 0 : APPLY_WAIT_US)))
+	/* A member that has stopped or is behind would hold up every schema statement of the cluster. */
+	if (!node_wait_applied(index, node_monotonic_us() + (node_stopped_index() != 0 || node_is_behind() ? 0 : APPLY_WAIT_US)))
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("this member has not applied the log in time")));

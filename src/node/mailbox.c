@@ -18,6 +18,7 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
+#include "node/flow_control.h"
 #include "node/shared_state.h"
 
 #define CANCEL_PATIENCE_US	INT64CONST(1000000)
@@ -346,6 +347,8 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 	release_payload(slot);
 	Assert(answer->verdict != 0);
 	Assert(answer->verdict != NODE_COMMITTED || answer->index != 0);
+	if (answer->verdict == NODE_COMMITTED)
+		flow_control_charge(answer->index, len);
 	if (answer->verdict != NODE_COMMITTED || apply_worker_commits)
 	{
 		SpinLockAcquire(&slot->mutex);

@@ -165,6 +165,18 @@ typedef struct NodeReplay
 	pg_atomic_uint64 opened_us; /* monotonic */
 } NodeReplay;
 
+/* Written by the Raft worker (slow_members.c), read by sessions (flow_control.c). */
+typedef struct NodeFlow
+{
+	pg_atomic_uint64 pause_ns_per_byte; /* 0: writers are not slowed */
+	pg_atomic_uint64 majority_applied;
+	pg_atomic_uint64 behind_until;	/* this member is behind while it has not
+									 * applied this entry */
+	pg_atomic_uint64 waited_us; /* sessions add their pauses */
+	pg_atomic_uint64 statements_us; /* the apply worker adds the time of
+									 * schema statements */
+} NodeFlow;
+
 typedef struct NodeShared
 {
 	/* identity: Raft worker writes, anyone reads */
@@ -176,6 +188,7 @@ typedef struct NodeShared
 
 	NodeVersions versions;
 	NodeReplay	replay;
+	NodeFlow	flow;
 
 	/* progress */
 	pg_atomic_uint64 commit_index;

@@ -14,6 +14,7 @@
 
 #include "miscadmin.h"
 #include "lib/sleep.h"
+#include "node/flow_control.h"
 #include "node/raft_worker/worker.h"
 #include "node/timeouts.h"
 #include "postmaster/bgworker.h"
@@ -80,6 +81,11 @@ node_shmem_init(void)
 					   access(NODE_LOG_DIRECTORY, F_OK) != 0 ? NODE_NONE : is_copy ? NODE_FENCED : NODE_STARTING);
 	pg_atomic_init_u64(&node_shared->replay.last_index, 0);
 	pg_atomic_init_u64(&node_shared->replay.opened_us, 0);
+	pg_atomic_init_u64(&node_shared->flow.pause_ns_per_byte, 0);
+	pg_atomic_init_u64(&node_shared->flow.majority_applied, 0);
+	pg_atomic_init_u64(&node_shared->flow.behind_until, 0);
+	pg_atomic_init_u64(&node_shared->flow.waited_us, 0);
+	pg_atomic_init_u64(&node_shared->flow.statements_us, 0);
 	version_shmem_init(&node_shared->versions);
 	pg_atomic_init_u32(&node_shared->id, 0);
 	pg_atomic_init_u32(&node_shared->is_leader, 0);
@@ -305,7 +311,10 @@ node_require_applying(void)
 	uint64		index = node_stopped_index();
 
 	if (index == 0)
+	{
+		node_require_not_behind();
 		return;
+	}
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
 	strlcpy(reason, node_shared->apply_detail, sizeof(reason));
 	LWLockRelease(node_shared->status_lock);
@@ -332,7 +341,7 @@ node_takes_writes(void)
 		case NODE_MEMBER:
 			break;
 	}
-	if (node_stopped_index() != 0 || pg_atomic_read_u32(&node_shared->tablesync_wanted) == 2)
+	if (node_stopped_index() != 0 || node_is_behind() || pg_atomic_read_u32(&node_shared->tablesync_wanted) == 2)
 		return false;
 
 	/* Elections are short, and COMMIT waits them out. */

@@ -32,8 +32,9 @@ election_timeout_us(void)
 /* How many election timeouts reads wait for a leader to commit the end of the log. */
 #define DOUBT_TIMEOUTS			4
 
-/* By how many a stopped member defers its campaign. */
+/* By how many a stopped member defers its campaign, and one that is behind. */
 #define STOPPED_YIELDS			5
+#define BEHIND_YIELDS			1
 
 /* ---------- what members learn from pings ---------- */
 

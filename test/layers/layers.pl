@@ -32,7 +32,7 @@ my %level = map { my $level = $_; map { $_ => $level } split ' ', $layers[$level
 # What other folders may include, besides FOLDER/FOLDER.h and all of pg and lib. The rest is private.
 my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), qw(
   log/rlog.h entry/certify.h entry/recheck.h entry/writeset.h
-  node/apply_conflict.h node/mailbox.h node/report.h node/starting.h node/stats.h node/status.h
+  node/apply_conflict.h node/flow_control.h node/mailbox.h node/report.h node/starting.h node/stats.h node/status.h
   node/timeouts.h node/version.h node/clock/clock_shmem.h node/clock/hlc_type.h node/raft_worker/entry_kind.h
   node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
   rows/capture.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/row_window.h

@@ -17,6 +17,10 @@ AS 'MODULE_PATHNAME', 'quorum_worker_shortage' LANGUAGE C VOLATILE STRICT PARALL
 CREATE FUNCTION quorum._sql_failure(node_id bigint) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_sql_failure' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
+-- Is that member out of service because of quorum.max_member_lag?
+CREATE FUNCTION quorum._is_behind(node_id bigint) RETURNS boolean
+AS 'MODULE_PATHNAME', 'quorum_is_behind' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
 CREATE VIEW quorum.health AS
 WITH s AS MATERIALIZED (
 	SELECT *, role IN ('stopped', 'fenced', 'removed') AS is_out FROM quorum._status()
@@ -55,15 +59,15 @@ WITH s AS MATERIALIZED (
 	FROM m
 	UNION ALL
 	SELECT 3, 'lag', node_name,
-		CASE WHEN lag_seconds > 60 THEN 'critical' WHEN lag_seconds > 10 OR copy_phase IS NOT NULL THEN 'warning' ELSE 'ok' END,
+		CASE WHEN is_behind OR lag_seconds > 60 THEN 'critical' WHEN lag_seconds > 10 OR copy_phase IS NOT NULL THEN 'warning' ELSE 'ok' END,
 		CASE WHEN copy_phase IS NOT NULL THEN format('tables are being copied to it: %s, %s of %s', copy_phase,
 				pg_size_pretty(copied_bytes), pg_size_pretty(copy_total))
 			WHEN lag_seconds > 0 THEN format('%s s behind, %s', round(lag_seconds::numeric, 1), pg_size_pretty(lag_bytes))
-			ELSE 'none' END,
+			ELSE 'none' END || CASE WHEN is_behind THEN '; takes no writes and does not lead (quorum.max_member_lag)' ELSE '' END,
 		CASE WHEN stopped_index IS NOT NULL THEN 'See the check "apply".'
 			WHEN copy_phase IS NOT NULL THEN 'It catches up by itself; see quorum.join_progress there.'
 			ELSE 'Look there for load, a slow disk, and long transactions that lock replicated tables. Past quorum.max_log_size it gets its tables copied again.' END
-	FROM m WHERE reachable AND lag_seconds IS NOT NULL
+	FROM m, quorum._is_behind(node_id) is_behind WHERE reachable AND lag_seconds IS NOT NULL
 	UNION ALL
 	SELECT 4, 'apply', node_name,
 		CASE WHEN stopped_index IS NOT NULL THEN 'critical' ELSE 'ok' END,

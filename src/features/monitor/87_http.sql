@@ -1,5 +1,9 @@
 -- What quorum.http_address serves (src/features/monitor/http.c)
 
+-- For how long flow control has paused the sessions of this server.
+CREATE FUNCTION quorum._flow_wait_us() RETURNS bigint
+AS 'MODULE_PATHNAME', 'quorum_flow_wait_us' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
 CREATE VIEW quorum.metrics AS
 WITH s AS MATERIALIZED (SELECT * FROM quorum._status()),
 r AS MATERIALIZED (SELECT * FROM quorum._stat_replication()),
@@ -21,6 +25,7 @@ FROM (
 	UNION ALL SELECT 'proposed_bytes_total', 'counter', 'write sets of sessions of this member', NULL, proposed_bytes FROM r
 	UNION ALL SELECT 'commit_wait_seconds_total', 'counter', 'time that COMMIT waited, by what for', 'wait="majority"', verdict_wait_us / 1e6 FROM r
 	UNION ALL SELECT 'commit_wait_seconds_total', 'counter', NULL, 'wait="commit order"', commit_order_wait_us / 1e6 FROM r
+	UNION ALL SELECT 'commit_wait_seconds_total', 'counter', NULL, 'wait="flow control"', quorum._flow_wait_us() / 1e6
 	UNION ALL SELECT 'applied_entries_total', 'counter', 'entries that the apply worker has applied', NULL, applied_entries FROM r
 	UNION ALL SELECT 'applied_rows_total', 'counter', 'rows that the apply worker has written', NULL, applied_rows FROM r
 	UNION ALL SELECT 'applied_bytes_total', 'counter', 'bytes of entries that the apply worker has applied', NULL, applied_bytes FROM r

@@ -24,6 +24,7 @@
 PG_FUNCTION_INFO_V1(quorum_reports);
 PG_FUNCTION_INFO_V1(quorum_worker_shortage);
 PG_FUNCTION_INFO_V1(quorum_sql_failure);
+PG_FUNCTION_INFO_V1(quorum_is_behind);
 
 /* In the Raft worker (node/report.h). */
 void
@@ -89,34 +90,39 @@ quorum_reports(PG_FUNCTION_ARGS)
 	return (Datum) 0;
 }
 
-/* _worker_shortage(node_id) - in seconds, as that member reports it */
-Datum
-quorum_worker_shortage(PG_FUNCTION_ARGS)
+/* What is known of the member with this id; all zero if there is none. */
+static NodeMemberStatus *
+member_status(int64 id)
 {
+	NodeMemberStatus *member = palloc0(sizeof(NodeMemberStatus));
 	NodeStatus *status;
-	uint32		seconds = 0;
 
 	node_require_loaded();
 	status = node_status();
 	for (int i = 0; i < status->nmembers; i++)
-		if (status->members[i].id == PG_GETARG_INT64(0))
-			seconds = status->members[i].report.worker_shortage_s;
+		if (status->members[i].id == id)
+			*member = status->members[i];
 	pfree(status);
-	PG_RETURN_INT64(seconds);
+	return member;
+}
+
+/* _worker_shortage(node_id) - in seconds, as that member reports it */
+Datum
+quorum_worker_shortage(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_INT64(member_status(PG_GETARG_INT64(0))->report.worker_shortage_s);
 }
 
 /* _sql_failure(node_id) - why that member cannot connect to another one, or NULL */
 Datum
 quorum_sql_failure(PG_FUNCTION_ARGS)
 {
-	char		failure[REPORT_FAILURE_LEN] = "";
-	NodeStatus *status;
+	return text_or_null(member_status(PG_GETARG_INT64(0))->report.sql_failure, &fcinfo->isnull);
+}
 
-	node_require_loaded();
-	status = node_status();
-	for (int i = 0; i < status->nmembers; i++)
-		if (status->members[i].id == PG_GETARG_INT64(0))
-			strlcpy(failure, status->members[i].report.sql_failure, sizeof(failure));
-	pfree(status);
-	return text_or_null(failure, &fcinfo->isnull);
+/* _is_behind(node_id) - is that member out of service for its lag? */
+Datum
+quorum_is_behind(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_BOOL(member_status(PG_GETARG_INT64(0))->is_behind);
 }

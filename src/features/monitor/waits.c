@@ -15,10 +15,12 @@
 #include "utils/builtins.h"
 
 #include "compat.h"
+#include "node/flow_control.h"
 #include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_waits);
 PG_FUNCTION_INFO_V1(quorum_apply_pid);
+PG_FUNCTION_INFO_V1(quorum_flow_wait_us);
 
 static const char *const waits_for[QUORUM_WAITS] = {
 	[QUORUM_WAIT_COMMIT] = "a majority of the members, to store the transaction's entry",
@@ -27,6 +29,7 @@ static const char *const waits_for[QUORUM_WAITS] = {
 	[QUORUM_WAIT_READ_INDEX] = "the leader, to say how far a strong read has to see",
 	[QUORUM_WAIT_LOCK] = "a lock or row lock of the cluster that another session holds",
 	[QUORUM_WAIT_DDL_LOCK] = "a schema change of another transaction, which holds the table's DDL lock",
+	[QUORUM_WAIT_FLOW_CONTROL] = "members that a majority needs, to work off their backlog (quorum.flow_control_lag)",
 };
 
 /* A row for each process that waits now: read without locks, as pg_stat_activity does. */
@@ -72,4 +75,11 @@ quorum_apply_pid(PG_FUNCTION_ARGS)
 {
 	node_require_loaded();
 	PG_RETURN_INT32(node_apply_pid());
+}
+
+Datum
+quorum_flow_wait_us(PG_FUNCTION_ARGS)
+{
+	node_require_loaded();
+	PG_RETURN_INT64((int64) flow_control_waited_us());
 }

@@ -144,7 +144,8 @@ is_reached(Worker *w, const NodeAppliedRequest *request)
 	{
 		PeerInfo   *peer = peer_find(w, conf->members[i].id);
 
-		if (!conf->members[i].voter || (request->voters == NODE_VOTERS_CONNECTED && (peer == NULL || !peer->up)))
+		if (!conf->members[i].voter ||
+			(request->voters == NODE_VOTERS_CONNECTED && (peer == NULL || !peer->up || peer->backlog.is_behind)))
 			continue;
 		voters++;
 		if (has_applied(w, &conf->members[i], request->index))

@@ -436,7 +436,7 @@ lead_transfer(Worker *w, AdminOp *op)
 		{
 			RaftPeerStatus peer;
 
-			if (conf->members[i].voter &&
+			if (conf->members[i].voter && !peer_is_unfit(w, conf->members[i].id) &&
 				raft_peer_status(w->raft, conf->members[i].id, &peer) &&
 				peer.recent_active && (m == NULL || peer.match > best_match))
 			{
@@ -449,6 +449,13 @@ lead_transfer(Worker *w, AdminOp *op)
 		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					 m == NULL ? "there is no other voting member that could lead" :
 					 "a learner cannot lead");
+		return;
+	}
+	if (peer_is_unfit(w, m->id))
+	{
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					 "member \"%s\" cannot lead: it has stopped applying, or is more than quorum.max_member_lag behind",
+					 m->name);
 		return;
 	}
 	if (raft_transferee(w->raft) != RAFT_NONE)
@@ -485,7 +492,7 @@ promote_learners(Worker *w)
 		if (!m->learner || !raft_caught_up(w->raft, m->id))
 			continue;
 		peer = peer_find(w, m->id);
-		if (peer == NULL || !peer->has_applied || peer->applied_index < conf->index ||
+		if (peer == NULL || !peer->has_applied || peer->applied_index < conf->index || peer->backlog.is_behind ||
 			peer->applied_index + PROMOTE_MAX_LAG < raft_commit_index(w->raft))
 			continue;
 		target = *conf;

@@ -135,6 +135,18 @@ is_spare(Worker *w, const PeerInfo *peer, uint64 match)
 	return ahead > raft_conf(w->raft)->nmembers / 2;
 }
 
+/* A member whose log is full (slow_members.c) gets nothing more, unless the majority needs it. */
+static bool
+is_cut_off(Worker *w, const PeerInfo *peer)
+{
+	RaftPeerStatus status;
+
+	if (!peer->backlog.log_is_full || !raft_peer_status(w->raft, peer->id, &status) || !status.replicating ||
+		!slow_members_may_hold(w, &status))
+		return false;
+	return !is_replicating_voter(w, peer, &status) || is_spare(w, peer, status.match);
+}
+
 /* On the leader, before the core decides what to send. */
 void
 pacing_pause_peers(Worker *w)
@@ -143,10 +155,10 @@ pacing_pause_peers(Worker *w)
 	{
 		RaftPeerStatus status;
 		bool		paced = w->pacing.busy && peer->idle && is_replicating_voter(w, peer, &status);
-		bool		hold;
+		bool		hold = is_cut_off(w, peer);
 
-		peer->spare = paced && is_spare(w, peer, status.match);
-		hold = paced && w->pacing.holding && (peer->spare || status.next > raft_last_index(w->raft));
+		peer->spare = hold || (paced && is_spare(w, peer, status.match));
+		hold |= paced && w->pacing.holding && (peer->spare || status.next > raft_last_index(w->raft));
 		if (hold != peer->held)
 			raft_peer_paused(w->raft, peer->id, hold || peer->full);
 		peer->held = hold;

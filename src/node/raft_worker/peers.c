@@ -54,13 +54,15 @@ worker_may_campaign(const Worker *w)
 
 /*
  * When the core needs its next tick. A member that has stopped applying delays
- * its campaign, so that it leads only if all members have stopped.
+ * its campaign, so that it leads only if all members have stopped. So does one
+ * that is behind, but briefly: its log may be the only one that can win.
  */
 int64
 worker_tick_us(const Worker *w)
 {
-	return w->stopped_index == 0 || worker_leads(w) ? w->deadline_us :
-		w->deadline_us + STOPPED_YIELDS * (int64) quorum_election_timeout_ms * 1000;
+	int			yields = w->stopped_index != 0 ? STOPPED_YIELDS : w->slow.own.is_behind ? BEHIND_YIELDS : 0;
+
+	return worker_leads(w) ? w->deadline_us : w->deadline_us + yields * (int64) quorum_election_timeout_ms * 1000;
 }
 
 /* ---------- sending ---------- */
@@ -169,12 +171,13 @@ peer_send_raft(Worker *w, RaftMsg *msg)
 		ereport(LOG, (errmsg("an entry of the log is too large to be sent to member %u", to)));
 }
 
+/* Would it give the lead away again? */
 bool
-peer_is_stopped(Worker *w, uint32 id)
+peer_is_unfit(Worker *w, uint32 id)
 {
 	PeerInfo   *peer = peer_find(w, id);
 
-	return peer != NULL && peer->stopped_index != 0;
+	return peer != NULL && (peer->stopped_index != 0 || peer->backlog.is_behind);
 }
 
 /* ---------- the set of peers ---------- */
@@ -253,7 +256,7 @@ worker_hand_over(Worker *w, uint32 except)
 		const RaftMember *m = &conf->members[i];
 		RaftPeerStatus peer;
 
-		if (m->voter && m->id != w->id && m->id != except && !peer_is_stopped(w, m->id) && raft_peer_status(w->raft, m->id, &peer) &&
+		if (m->voter && m->id != w->id && m->id != except && !peer_is_unfit(w, m->id) && raft_peer_status(w->raft, m->id, &peer) &&
 			peer.recent_active && peer.replicating && peer.match >= best_match)
 		{
 			best = m->id;

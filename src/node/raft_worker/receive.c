@@ -111,6 +111,7 @@ send_ping(Worker *w, PeerInfo *peer)
 	ping.stopped_index = w->stopped_index;
 	strlcpy(ping.stopped_reason, w->stopped_reason, sizeof(ping.stopped_reason));
 	ping.report = w->report;
+	ping.backlog = w->slow.own;
 	ping.idle = w->pacing.reported_idle = w->pacing.idle;
 	(void) peer_send(w, peer->id, WIRE_PING, &ping, sizeof(ping));
 }
@@ -174,6 +175,8 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 	pong.sent_us = ping.sent_us;
 	pong.wall_us = clock_wall_us();
 	pong.clock_us = clock_reached_us();
+	pong.lead_us = slow_members_lead_over(w, ping.applied_index);
+	pong.applied_index = node_applied_index();
 	(void) peer_send(w, from, WIRE_PONG, &pong, sizeof(pong));
 
 	if (!peer->has_applied || peer->applied_index != ping.applied_index)
@@ -182,6 +185,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 	peer->applied_index = ping.applied_index;
 	peer->applied_us = w->now_us;
 	peer->report = ping.report;
+	peer->backlog = ping.backlog;
 	peer->idle = ping.idle != 0;
 	peer->reported_applied = ping.applied_index;
 	peer->incarnation = ping.incarnation;
@@ -238,8 +242,14 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 static void
 on_pong(Worker *w, uint32 from, const WirePong *message)
 {
+	PeerInfo   *peer = peer_find(w, from);
 	HlcTimestamp remote = {0};
 
+	if (peer != NULL)
+	{
+		peer->lead_us = message->lead_us;
+		peer->lead_index = message->applied_index;
+	}
 	remote.physical_us = message->wall_us;
 	remote.node = from;
 	clock_peer_sample(from, remote, node_monotonic_us() - message->sent_us, message->clock_us);
@@ -338,7 +348,7 @@ cb_peer_down(void *user, uint32_t id, bool was_established, const char *why)
 	w->status_dirty = true;
 	if (raft_leader(w->raft) == id)
 		pending_requeue(w);		/* a verdict may have been lost */
-	if (worker_leads(w) || (worker_may_campaign(w) && w->stopped_index == 0))
+	if (worker_leads(w) || (worker_may_campaign(w) && w->stopped_index == 0 && !w->slow.own.is_behind))
 		raft_peer_down(w->raft, id, node_monotonic_us());
 }
 

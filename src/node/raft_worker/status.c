@@ -146,6 +146,7 @@ fill_member(Worker *w, const RaftMember *m, NodeMemberStatus *to)
 		to->has_match = worker_leads(w);
 		to->match_index = rlog_durable_index(w->log);
 		to->report = w->report;
+		to->is_behind = w->slow.own.is_behind;
 		lag_of(w, node_applied_index(), w->now_us, &to->lag_bytes, &to->lag_us);
 		tablesync_socket_dir(socket_dir, sizeof(socket_dir));
 		strlcpy(to->sql.name, m->name, sizeof(to->sql.name));
@@ -171,6 +172,7 @@ fill_member(Worker *w, const RaftMember *m, NodeMemberStatus *to)
 		to->has_applied = peer->has_applied;
 		to->applied_index = peer->applied_index;
 		to->report = peer->report;
+		to->is_behind = peer->backlog.is_behind;
 		/* what it says is a second old at most, unless it has fallen silent */
 		if (peer->has_applied)
 			lag_of(w, peer->applied_index,

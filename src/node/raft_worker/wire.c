@@ -77,12 +77,18 @@ static const MessageField ping_fields[] = {
 	BYTES_FIELD(WirePing, removed),
 	TEXT_FIELD(WirePing, report.sql_failure),
 	INT_FIELD(WirePing, report.lacks_archive),
+	INT_FIELD(WirePing, backlog.us),
+	INT_FIELD(WirePing, backlog.ns_per_byte),
+	INT_FIELD(WirePing, backlog.is_behind),
+	INT_FIELD(WirePing, backlog.log_is_full),
 };
 
 static const MessageField pong_fields[] = {
 	INT_FIELD(WirePong, sent_us),
 	INT_FIELD(WirePong, wall_us),
 	INT_FIELD(WirePong, clock_us),
+	INT_FIELD(WirePong, lead_us),
+	INT_FIELD(WirePong, applied_index),
 };
 
 static const MessageField admin_fields[] = {

@@ -208,6 +208,7 @@ worker_maintain(Worker *w)
 		peer_maintain(w);
 		check_apply_stopped(w);
 	}
+	slow_members_review(w);
 	if (w->state == WORKER_RUNNING && check_applied(w))
 	{
 		truncate_log(w);
@@ -219,9 +220,9 @@ worker_maintain(Worker *w)
 		if (!w->listening && w->now_us >= w->listen_retry_us)
 			worker_listen(w);
 
-		/* a fenced leader, or one without log space, hands over */
+		/* a leader that is fenced, behind or without log space hands over */
 		if (worker_leads(w) && raft_transferee(w->raft) == RAFT_NONE &&
-			(w->clock_fenced || w->health != RLOG_OK))
+			(w->clock_fenced || w->slow.own.is_behind || w->health != RLOG_OK))
 			worker_hand_over(w, RAFT_NONE);
 
 		/* a leader that has stopped applying cannot serve its sessions */

@@ -132,6 +132,15 @@ typedef struct WireRemoved
 	uint32		name_hashes[WIRE_REMOVED_MAX];
 } WireRemoved;
 
+/* How a member copes with the log (slow_members.c); all zero if it does. */
+typedef struct Backlog
+{
+	int64		us;				/* estimated time to apply what is committed */
+	uint64		ns_per_byte;	/* its speed */
+	uint32		is_behind;		/* past quorum.max_member_lag */
+	uint32		log_is_full;	/* of entries that it has not applied */
+} Backlog;
+
 typedef struct WirePing
 {
 	int64		sent_us;		/* sender's monotonic clock */
@@ -155,6 +164,7 @@ typedef struct WirePing
 	uint32		idle;			/* the sender has no clients (pacing.c) */
 	NodeTicket	ticket;
 	WireRemoved removed;
+	Backlog		backlog;
 } WirePing;
 
 typedef struct WirePong
@@ -162,6 +172,8 @@ typedef struct WirePong
 	int64		sent_us;		/* as in the ping */
 	int64		wall_us;
 	int64		clock_us;		/* clock_reached_us() */
+	int64		lead_us;		/* how far the ping's sender is behind us */
+	uint64		applied_index;
 } WirePong;
 
 typedef enum AdminKind
@@ -406,6 +418,9 @@ typedef struct PeerInfo
 	uint32		library_version;	/* the same as a number */
 	int64		applied_us;		/* when it reported applied_index */
 	NodeReport	report;
+	Backlog		backlog;
+	int64		lead_us;		/* how far we were behind it at our last ping */
+	uint64		lead_index;		/* its applied index then */
 
 	/* why entries are not sent to it at the moment */
 	bool		full;			/* the transport's queue is full */
@@ -456,6 +471,28 @@ typedef struct LagHistory
 	LagRing		fine;
 	LagRing		coarse;
 } LagHistory;
+
+/* ---------- slow_members.c ---------- */
+
+typedef struct ApplyWork
+{
+	double		us;
+	double		entries;
+	double		bytes;
+} ApplyWork;
+
+typedef struct SlowMembers
+{
+	Backlog		own;
+	uint64		was_committed;	/* at the last review */
+	ApplyWork	sampled;		/* totals when the last sample ended */
+	ApplyWork	recent;			/* moving sums of this backlog's samples */
+	int64		backlog_since_us;
+	int64		in_time_us;		/* when the lag was last within its limit */
+	int64		committing_us;	/* when commits last advanced, or had no need to */
+	uint64		stored_bytes;	/* what is left of the log that a learner has
+								 * stored during its table sync */
+} SlowMembers;
 
 /* ---------- writing the log ---------- */
 
@@ -599,6 +636,7 @@ struct Worker
 	uint32		sql_role_sent;	/* the password's version that peers know */
 	uint64		certificate_expires;	/* seconds since 1970; 0: none */
 	LagHistory	lag;
+	SlowMembers slow;
 
 	/* status */
 	uint32		shown_leader;	/* in the server's log */
@@ -727,7 +765,7 @@ extern void peer_send_raft(Worker *w, RaftMsg *msg);
 extern bool worker_is_nonvoting(const Worker *w);
 extern bool worker_may_campaign(const Worker *w);
 extern int64 worker_tick_us(const Worker *w);
-extern bool peer_is_stopped(Worker *w, uint32 id);
+extern bool peer_is_unfit(Worker *w, uint32 id);
 
 /* membership.c */
 extern void join_introduce(const Worker *w, WireJoinReply *reply);
@@ -821,6 +859,11 @@ extern void read_publish_lease(Worker *w);
 /* lag.c */
 extern void lag_note_appended(Worker *w, uint64 index, Size bytes);
 extern void lag_of(const Worker *w, uint64 applied, int64 at_us, uint64 *bytes, int64 *lag_us);
+
+/* slow_members.c */
+extern void slow_members_review(Worker *w);
+extern int64 slow_members_lead_over(const Worker *w, uint64 applied_index);
+extern bool slow_members_may_hold(const Worker *w, const RaftPeerStatus *status);
 
 /* status.c */
 extern void force_show(Worker *w);
