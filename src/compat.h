@@ -357,9 +357,11 @@ compat_lock_queue_move_head(LOCK *lock, PGPROC *waiter)
 #if PG_VERSION_NUM >= 180000
 #define COMPAT_EXECUTE_ONCE_PARAM
 #define COMPAT_EXECUTE_ONCE_ARG
+#define compat_portal_run(portal, count, dest, qc) PortalRun(portal, count, true, dest, dest, qc)
 #else
 #define COMPAT_EXECUTE_ONCE_PARAM , bool execute_once
 #define COMPAT_EXECUTE_ONCE_ARG , execute_once
+#define compat_portal_run(portal, count, dest, qc) PortalRun(portal, count, true, false, dest, dest, qc)
 #endif
 
 /* 16: object_aclcheck() for all kinds of objects (c727f511bd) */

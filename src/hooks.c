@@ -51,6 +51,7 @@
 #include "node/starting.h"
 #include "node/stats.h"
 #include "pg/idle_client.h"
+#include "replay/replay.h"
 #include "rows/capture.h"
 #include "rows/key_history.h"
 #include "pg/client_socket.h"
@@ -99,6 +100,7 @@ static const struct
 	{ddl_lock_shmem_size, ddl_lock_shmem_init},
 	{tablesync_shmem_size, tablesync_shmem_init},
 	{clock_shmem_size, clock_shmem_init},
+	{replay_shmem_size, replay_shmem_init},
 };
 
 static void
@@ -189,6 +191,7 @@ static bool
 needs_fmgr(Oid function)
 {
 	version_check_function(function);
+	replay_note_function(function);	/* triggers pass no other hook */
 	return (prev_needs_fmgr && prev_needs_fmgr(function)) || statement_triggers_watch(function) ||
 		user_code_is_guarded(function) || (session_in_quorum_database() && replace_calls_in_body(function));
 }
@@ -210,6 +213,7 @@ executor_start(QueryDesc *query, int eflags)
 	const PlannedStmt *stmt = query->plannedstmt;
 	bool		no_effect;
 
+	replay_before_start(stmt);
 	node_note_client();
 	no_effect = stmt->resultRelations != NIL && (eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
 		is_replicating_session() && skipped_query(stmt);
@@ -251,6 +255,7 @@ executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXEC
 {
 	const uint64 outer_count = row_window_fetch_count;
 
+	replay_before_run(count);
 	row_window_fetch_count = count;
 	conflict_statement_begins();
 	PG_TRY();
@@ -318,6 +323,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 
 	if (nesting == 0)
 		origin_forget();
+	replay_before_utility(stmt);
 	conflict_before_utility(stmt);
 	conflict_statement_begins();
 	PG_TRY();
@@ -346,6 +352,8 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 {
 	if (prev_object_access)
 		prev_object_access(access, class_id, object_id, sub_id, arg);
+	if (access == OAT_FUNCTION_EXECUTE)
+		replay_note_function(object_id);
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
 	FEATURES_CALL(object_access, access, class_id, object_id);
@@ -370,6 +378,7 @@ pre_commit(void)
 	NodeAnswer	answer;
 	bool		needs_entry;
 
+	replay_pre_commit();
 	readonly_pre_commit();
 	ahead_pre_commit();
 	if (replication_is_applying())
@@ -429,6 +438,7 @@ after_commit(void)
 	ddl_lock_transaction_end(index != 0);
 	refused_often_note(index != 0, false);
 	FEATURES_CALL(committed, index);
+	replay_transaction_end(true);
 	forget_transaction();
 	conflict_watch_errors();
 }
@@ -440,6 +450,7 @@ after_abort(void)
 	ordercommit_aborted();
 	FEATURES_CALL(transaction_end, false);
 	refused_often_note(false, commit_lost_conflict());
+	replay_transaction_end(false);
 	ddl_lock_transaction_end(false);
 	forget_transaction();
 	conflict_watch_errors();
@@ -464,6 +475,7 @@ xact_event(XactEvent event, void *arg)
 			after_abort();
 			break;
 		case XACT_EVENT_PREPARE:
+			replay_transaction_end(true);
 			ddl_lock_transaction_end(false);
 			FEATURES_CALL(transaction_end, false);
 			forget_transaction();
@@ -528,7 +540,9 @@ emit_log(ErrorData *edata)
 {
 	/* Must come first: another hook may write the message elsewhere. */
 	log_secrets_hide(edata, replication_is_applying());
-	if (prev_emit_log)
+	if (edata->elevel == ERROR && edata->output_to_client && replay_absorbs_error())
+		edata->output_to_server = false;
+	else if (prev_emit_log)
 		prev_emit_log(edata);
 }
 
@@ -565,6 +579,7 @@ void
 hooks_install(void)
 {
 	idle_client_install(conflict_idle_wakeup);
+	replay_install();
 	INSTALL(shmem_request_hook, prev_shmem_request, shmem_request);
 	INSTALL(shmem_startup_hook, prev_shmem_startup, shmem_startup);
 	INSTALL(ClientAuthentication_hook, prev_client_authentication, client_authentication);

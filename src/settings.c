@@ -42,6 +42,9 @@ bool		quorum_leader_lease = false;
 int			quorum_ddl_lock_timeout_ms = 60000;
 int			quorum_max_ddl_lock_timeout_ms = 600000;
 int			quorum_row_locks = QUORUM_ROW_LOCKS_CERTIFIED;
+int			quorum_replay = QUORUM_REPLAY_STATEMENT;
+int			quorum_max_replays = 100;
+int			quorum_max_replay_size_kb = 16 * 1024;
 int			quorum_mixed_transactions = QUORUM_MIXED_ERROR;
 int			quorum_replicate_ddl = QUORUM_DDL_ALL;
 int			quorum_max_parallel_apply_workers = 2;
@@ -74,6 +77,13 @@ static const struct config_enum_entry mixed_values[] = {
 static const struct config_enum_entry row_locks_values[] = {
 	{"certified", QUORUM_ROW_LOCKS_CERTIFIED, false},
 	{"cluster", QUORUM_ROW_LOCKS_CLUSTER, false},
+	{NULL, 0, false}
+};
+
+static const struct config_enum_entry replay_values[] = {
+	{"off", QUORUM_REPLAY_OFF, false},
+	{"statement", QUORUM_REPLAY_STATEMENT, false},
+	{"transaction", QUORUM_REPLAY_TRANSACTION, false},
 	{NULL, 0, false}
 };
 
@@ -358,6 +368,21 @@ define_behavior(void)
 							 "certified: sessions of this server; the others' transactions conflict at COMMIT. cluster: sessions of all members.",
 							 &quorum_row_locks, QUORUM_ROW_LOCKS_CERTIFIED, row_locks_values,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomEnumVariable("quorum.replay",
+							 "Sets which transactions the server runs again when they lose a conflict in the cluster.",
+							 "statement: those without BEGIN. transaction: blocks too, if the client's results stay the same.",
+							 &quorum_replay, QUORUM_REPLAY_STATEMENT, replay_values,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_replays",
+							"Maximum number of times that one transaction is run again.",
+							NULL,
+							&quorum_max_replays, 100, 1, INT_MAX,
+							PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_replay_size",
+							"Maximum memory for the statements of a transaction that may be run again.",
+							"A session holds back as much of the results that its client has not asked for yet.",
+							&quorum_max_replay_size_kb, 16 * 1024, 64, 512 * 1024,
+							PGC_USERSET, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomBoolVariable("quorum.leader_lease",
 							 "Strong reads on the leader without a round trip.",
 							 "Assumes that the members' monotonic clocks run at about the same rate.",

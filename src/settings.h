@@ -53,10 +53,22 @@ typedef enum QuorumDdl
 typedef enum QuorumRowLocks
 {
 	QUORUM_ROW_LOCKS_CERTIFIED,
-	QUORUM_ROW_LOCKS_CLUSTER
+	QUORUM_ROW_LOCKS_CLUSTER,
+	QUORUM_ROW_LOCKS_ADAPTIVE
 } QuorumRowLocks;
 
+/* Each includes the one before. */
+typedef enum QuorumReplay
+{
+	QUORUM_REPLAY_OFF,
+	QUORUM_REPLAY_STATEMENT,
+	QUORUM_REPLAY_TRANSACTION
+} QuorumReplay;
+
 extern int	quorum_row_locks;
+extern int	quorum_replay;
+extern int	quorum_max_replays;
+extern int	quorum_max_replay_size_kb;
 extern int	quorum_mixed_transactions;
 extern int	quorum_replicate_ddl;
 extern int	quorum_apply_ahead_size_kb;

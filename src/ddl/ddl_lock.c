@@ -56,6 +56,7 @@
 #include "apply/apply.h"
 #include "rows/capture.h"
 #include "compat.h"
+#include "node/apply_conflict.h"
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_lock_internal.h"
@@ -310,7 +311,7 @@ static void
 report_busy(void)
 {
 	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			(conflict_errcode(),
 			 errmsg("could not lock the table against writers of the whole cluster"),
 			 errdetail("Another transaction that changes the table's schema holds its DDL lock."),
 			 errhint("The transaction might succeed if retried.")));

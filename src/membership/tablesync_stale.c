@@ -26,6 +26,7 @@
 
 #include "membership/tablesync_internal.h"
 #include "membership/tablesync_stale.h"
+#include "node/apply_conflict.h"
 #include "rows/tables.h"
 
 #define FORGET_AFTER_XIDS	(UINT64CONST(1) << 30)	/* no snapshot lives that
@@ -57,7 +58,7 @@ static void
 tablesync_stale_report(void)
 {
 	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			(conflict_errcode(),
 			 errmsg("could not read replicated tables with a snapshot taken before they were replaced"),
 			 errdetail("This server's tables were replaced by a table sync meanwhile."),
 			 errhint("The transaction might succeed if retried.")));

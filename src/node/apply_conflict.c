@@ -107,6 +107,9 @@ PG_FUNCTION_INFO_V1(quorum_spare_transaction);
 
 static ConflictShared *shared = NULL;
 
+/* the victim's own: a signalled_us that no cancel stands for any more */
+static uint64 forgotten_us = 0;
+
 /* the Raft worker's own */
 static MemoryContext watch_context = NULL;
 static int64 prepared_logged_us = 0;
@@ -253,8 +256,29 @@ conflict_cancelled_us(void)
 	sent = pg_atomic_read_u64(&slot->signalled_us);
 
 	/* Ignore a signal time left by the slot's previous owner. */
-	return sent != 0 &&
+	return sent != 0 && sent != forgotten_us &&
 		node_monotonic_us() - (int64) sent < Min(CANCEL_GRACE_US, GetCurrentTimestamp() - MyStartTimestamp);
+}
+
+/*
+ * The victim has ended, and its session goes on without its client knowing. From
+ * now on a cancel is the client's: conflict_cancel() sends none for an ended
+ * transaction.
+ */
+uint64
+conflict_forget_signal(void)
+{
+	ConflictSlot *slot = my_slot();
+	uint64		sent;
+
+	if (slot == NULL)
+		return 0;
+	conflict_forbid_cancel();
+	sent = pg_atomic_read_u64(&slot->signalled_us);
+	if (sent == forgotten_us)
+		return 0;
+	forgotten_us = sent;
+	return pg_atomic_read_u64(&slot->index);
 }
 
 uint64
@@ -324,7 +348,7 @@ void
 conflict_raise(uint64 index, const char *table)
 {
 	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			(conflict_errcode(),
 			 errmsg("%s", CONFLICT_MESSAGE),
 			 conflict_errdetail(index, table),
 			 errhint("%s", CONFLICT_HINT)));
@@ -341,8 +365,8 @@ conflict_cancel(PGPROC *proc, int pid, ConflictSlot *slot, int64 victim_for_us)
 {
 	pg_atomic_write_u32(&slot->signalling, 1);
 	pg_memory_barrier();
-	if (pg_atomic_read_u32(&slot->in_statement) != 0 || proc->waitLock != NULL ||
-		victim_for_us > PLANNING_GRACE_US)
+	if (compat_proc_vxid(proc) == pg_atomic_read_u64(&slot->victim) &&
+		(pg_atomic_read_u32(&slot->in_statement) != 0 || proc->waitLock != NULL || victim_for_us > PLANNING_GRACE_US))
 		(void) kill(pid, SIGINT);
 	pg_memory_barrier();
 	pg_atomic_write_u32(&slot->signalling, 0);

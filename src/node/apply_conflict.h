@@ -72,6 +72,22 @@ extern void conflict_clear_victim(void);
 /* The relation whose lock this decided transaction is asked to release, or InvalidOid. */
 extern Oid	conflict_take_release_request(void);
 
+/* ---------- replays (src/replay) ---------- */
+
+/* In place of errcode(): 40001 for a transaction that is in no log, and may simply be run again. */
+extern int	conflict_errcode(void);
+
+/* Has such an error been raised since the last call? */
+extern bool conflict_was_raised(void);
+
+/* Was the transaction rolled back while idle, so that the current one only stands in for it? */
+extern bool conflict_is_rolled_back(void);
+extern void conflict_begin_stand_in(void);
+
+/* Outside a transaction: the last one's conflict is over. Returns the entry that it had blocked, or 0. */
+extern uint64 conflict_start_over(void);
+extern uint64 conflict_forget_signal(void);
+
 /* ---------- hooks.c ---------- */
 
 extern void conflict_statement_begins(void);

@@ -45,6 +45,24 @@ static bool rolled_back_idle = false;
 static uint64 rolled_back_for;
 static char rolled_back_table[NAMEDATALEN];
 
+static bool raised = false;
+
+int
+conflict_errcode(void)
+{
+	raised = true;
+	return errcode(ERRCODE_T_R_SERIALIZATION_FAILURE);
+}
+
+bool
+conflict_was_raised(void)
+{
+	bool		result = raised;
+
+	raised = false;
+	return result;
+}
+
 /* ---------- executing ---------- */
 
 void
@@ -152,7 +170,7 @@ convert_error(void *arg)
 	}
 	else
 		return;
-	errcode(ERRCODE_T_R_SERIALIZATION_FAILURE);
+	conflict_errcode();
 	errmsg("%s", CONFLICT_MESSAGE);
 	conflict_errdetail(index, table);
 	errhint("%s", CONFLICT_HINT);
@@ -171,29 +189,39 @@ conflict_watch_errors(void)
 
 /* ---------- idle in a transaction ---------- */
 
-static void
-roll_back_idle(void)
+bool
+conflict_is_rolled_back(void)
+{
+	return rolled_back_idle;
+}
+
+uint64
+conflict_start_over(void)
+{
+	rolled_back_idle = false;
+	return conflict_forget_signal();
+}
+
+/* Roll back everything, including savepoints, and start an empty transaction. */
+void
+conflict_begin_stand_in(void)
 {
 	rolled_back_for = conflict_winner();
 	strlcpy(rolled_back_table, conflict_table(), sizeof(rolled_back_table));
 	rolled_back_idle = true;
-	stats_add(STAT_ABORTED_BY_APPLY, 1);
-
-	/*
-	 * Roll back everything, including savepoints, and start an empty
-	 * transaction.
-	 */
 	AbortOutOfAnyTransaction();
 	StartTransactionCommand();
 	BeginTransactionBlock();
 	CommitTransactionCommand();
 	conflict_watch_errors();
-	pgstat_report_activity(STATE_IDLEINTRANSACTION_ABORTED, NULL);
 }
 
 void
 conflict_idle_wakeup(void)
 {
-	if (conflict_is_victim())
-		roll_back_idle();
+	if (!conflict_is_victim())
+		return;
+	stats_add(STAT_ABORTED_BY_APPLY, 1);
+	conflict_begin_stand_in();
+	pgstat_report_activity(STATE_IDLEINTRANSACTION_ABORTED, NULL);
 }

@@ -195,7 +195,7 @@ report_refused(const NodeAnswer *answer)
 	else
 		conflicting_index = answer->conflict_index;
 	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			(conflict_errcode(),
 			 errmsg("transaction conflicts with one that was ordered before it in the cluster"),
 			 detail ? errdetail("%s", detail) : 0,
 			 errhint("The transaction might succeed if retried.")));

@@ -32,6 +32,7 @@
 #include "apply/apply.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_lock.h"
+#include "node/apply_conflict.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
 #include "rows/session.h"
@@ -134,7 +135,7 @@ refused_often_statement(const PlannedStmt *stmt)
 	LockRelationOid(relid, RowExclusiveLock);
 	if (!keys_plan_is_valid(plan))
 		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				(conflict_errcode(),
 				 errmsg("the definition of a table was changed before the statement began"),
 				 errhint("The transaction might succeed if retried.")));
 }

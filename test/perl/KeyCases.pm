@@ -120,6 +120,7 @@ sub hold_apply
 sub unseen
 {
 	my ($c, $first, $late, @statements) = @_;
+	my $no_replay = q(SELECT set_config(name, 'off', false) FROM pg_settings WHERE name = 'quorum.replay');    # 1.0 has none
 
 	$c->settle;
 	hold_apply($c, $late, 'on');
@@ -127,7 +128,7 @@ sub unseen
 	my @runs = map {
 		my $run = { err => '' };
 
-		$run->{psql} = IPC::Run::start([ 'psql', '-XqAt', '-v', 'VERBOSITY=verbose', '-d', $late->connstr($db), '-c', $_ ],
+		$run->{psql} = IPC::Run::start([ 'psql', '-XqAt', '-v', 'VERBOSITY=verbose', '-d', $late->connstr($db), '-c', $no_replay, '-c', $_ ],
 			'>', \$run->{out}, '2>', \$run->{err});
 		$run;
 	} @statements;

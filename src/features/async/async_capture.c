@@ -26,6 +26,7 @@
 #include "features/async/async_quota.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
+#include "node/apply_conflict.h"
 #include "node/node.h"
 
 #define LATE_WAIT_MS	2000
@@ -125,7 +126,7 @@ async_check_late_changes(Oid relid, Snapshot snapshot)
 		for (int ms = 0; ms < LATE_WAIT_MS && has_unmerged_changes(table_id, SnapshotSelf); ms += ASYNC_POLL_MS)
 			node_pause(ASYNC_POLL_MS);
 		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				(conflict_errcode(),
 				 errmsg("could not serialize access to table \"%s\", which has just become synchronous",
 						RelationGetRelationName(rel)),
 				 errdetail("Asynchronous changes of this member were not merged when the statement began."),

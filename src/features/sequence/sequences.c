@@ -42,6 +42,7 @@
 #include "apply/apply.h"
 #include "compat.h"
 #include "node/starting.h"
+#include "replay/replay.h"
 #include "rows/capture.h"
 #include "lib/replace_calls.h"
 #include "rows/tables.h"
@@ -254,7 +255,11 @@ quorum_nextval(PG_FUNCTION_ARGS)
 
 	if (needs_privileges)
 		replace_calls_check_privilege(fcinfo);
-	value = next_value(seq, needs_privileges);
+	if (!replay_reuse_value(seq, &value))
+	{
+		value = next_value(seq, needs_privileges);
+		replay_note_value(seq, value);
+	}
 	sequences_remember(seq, value);
 	last_used = seq;
 	PG_RETURN_INT64(value);
@@ -330,6 +335,7 @@ quorum_currval(PG_FUNCTION_ARGS)
 	replace_calls_check_privilege(fcinfo);
 	if (!known_sequence(seq)->has_value || !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(seq)))
 		return currval_oid(fcinfo); /* which reports it */
+	replay_note_currval(seq);
 	PG_RETURN_INT64(current_value(seq));
 }
 
@@ -341,6 +347,7 @@ quorum_lastval(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("lastval is not yet defined in this session")));
+	replay_note_currval(InvalidOid);
 	PG_RETURN_INT64(current_value(last_used));
 }
 

@@ -205,6 +205,7 @@ sub while_executing
 	alive($what, $session, $pid);
 }
 
+$session->query('SET quorum.replay = off');
 while_executing('a statement',
 	'WITH u AS (UPDATE t SET v = -1 WHERE id = 8 RETURNING id) SELECT pg_sleep(60) FROM u;',
 	'UPDATE t SET v = 1 WHERE id = 8', qr/ERROR:\s+40001/);

@@ -93,7 +93,7 @@ $migration->quit;
 
 # --- what can happen between applying and the decision ---
 
-like(while_applying(rows_from(1000), sub { $other->safe_psql($db, 'INSERT INTO large VALUES (1999, 1999)') }),
+like(while_applying('SET quorum.replay = off; ' . rows_from(1000), sub { $other->safe_psql($db, 'INSERT INTO large VALUES (1999, 1999)') }),
 	qr/40001/, 'a conflicting transaction is first');
 all_equal('conflict');
 

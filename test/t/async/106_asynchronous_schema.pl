@@ -94,7 +94,7 @@ $holder = $c->hold_changes($n2);
 $n2->safe_psql($db, 'INSERT INTO dropped VALUES (2, 0)');
 $n1->safe_psql($db, $SYNC =~ s/@/dropped/r);
 $c->settle;
-$c->fails_with($n2, 'DELETE FROM dropped WHERE id = 2', '40001', qr/just become synchronous/, 'it is to be retried');
+$c->fails_with($n2, 'SET quorum.replay = off; DELETE FROM dropped WHERE id = 2', '40001', qr/just become synchronous/, 'it is to be retried');
 $holder->quit;
 $c->merged;
 is($n2->safe_psql($db, 'DELETE FROM dropped WHERE id = 2 RETURNING id'), 2, 'and then finds the row');

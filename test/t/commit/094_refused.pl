@@ -45,6 +45,7 @@ for my $wrap (0, 1)
 	my $session = $n1->background_psql($db, on_error_stop => 0);
 	my $tries = 0;
 	$session->query('\set VERBOSITY verbose');
+	$session->query('SET quorum.replay = off');
 	do
 	{
 		$tries++;

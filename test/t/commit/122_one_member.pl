@@ -39,7 +39,7 @@ sub conflict
 	$c->settle;
 	kill 'STOP', $applier;
 	$n1->safe_psql($db, $first);
-	my (undef, undef, $error) = $c->try_sql($n2, $second);
+	my (undef, undef, $error) = $c->try_sql($n2, "SET quorum.replay = off; $second");
 	kill 'CONT', $applier;
 	return $error;
 }

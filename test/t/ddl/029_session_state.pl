@@ -142,12 +142,12 @@ replicates('unique keys', q(CREATE TABLE named (rel regclass PRIMARY KEY); CREAT
 hold_apply('on');
 $n1->safe_psql($db, q(SET timezone = 'UTC'; SET quorum.apply_ahead_size = -1; INSERT INTO named VALUES ('t'); INSERT INTO dated VALUES (1, 1, now());
 	SELECT nextval('drawn')));
-like(($c->try_sql($n2, "SET quorum.commit_timeout = '20s'; SET quorum.apply_ahead_size = -1; $_"))[0], qr/40001|23505/, "conflicts: $_")
+like(($c->try_sql($n2, "SET quorum.replay = off; SET quorum.commit_timeout = '20s'; SET quorum.apply_ahead_size = -1; $_"))[0], qr/40001|23505/, "conflicts: $_")
   for q(SET search_path = ''; INSERT INTO public.named VALUES ('public.t')),
   q(SET timezone = 'Asia/Tokyo'; INSERT INTO dated VALUES (2, 1, now())),
   q(BEGIN; REINDEX TABLE named; INSERT INTO t VALUES (20, 20); COMMIT), 'DROP SEQUENCE drawn';
 $n1->safe_psql($db, q(ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'));
-like(($c->try_sql($n2, q(INSERT INTO moods VALUES ('{sad}'))))[0], qr/40001|22P02/, 'a row with a label that was renamed elsewhere');
+like(($c->try_sql($n2, q(SET quorum.replay = off; INSERT INTO moods VALUES ('{sad}'))))[0], qr/40001|22P02/, 'a row with a label that was renamed elsewhere');
 hold_apply('off');
 $c->settle;
 

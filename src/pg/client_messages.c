@@ -1,0 +1,137 @@
+/*-------------------------------------------------------------------------
+ *
+ * client_messages.c
+ *		See client_messages.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "miscadmin.h"
+
+#include "compat.h"
+#include "pg/client_messages.h"
+#include "pg/client_socket.h"
+
+#define RECEIVE_BUFFER_SIZE 8192	/* PQ_RECV_BUFFER_SIZE of pqcomm.c */
+
+static const PQcommMethods *prev_methods = NULL;
+
+void
+client_messages_install(int (*put) (char type, const char *data, size_t len), int (*flush) (void))
+{
+	static PQcommMethods methods;
+
+	prev_methods = PqCommMethods;
+	methods = *PqCommMethods;
+	methods.putmessage = put;
+	methods.flush = flush;
+	PqCommMethods = &methods;
+}
+
+int
+client_messages_put(char type, const char *data, size_t len)
+{
+	return prev_methods->putmessage(type, data, len);
+}
+
+int
+client_messages_flush(void)
+{
+	return prev_methods->flush();
+}
+
+int
+client_messages_peek(bool wait)
+{
+	int			type;
+
+	if (!wait && !pq_buffer_has_data())
+		return 0;
+	HOLD_CANCEL_INTERRUPTS();
+	pq_startmsgread();
+	type = pq_peekbyte();
+	pq_endmsgread();
+	RESUME_CANCEL_INTERRUPTS();
+	return type;
+}
+
+/* Fill the empty receive buffer with these bytes. They are decrypted already. */
+static void
+refill(const pgsocket *pair, const char *data, size_t len)
+{
+	Port	   *port = MyProcPort;
+	pgsocket	sock = port->sock;
+	bool		ssl_in_use = port->ssl_in_use;
+	void	   *gss = port->gss;
+	int			first;
+
+	if (send(pair[1], data, len, MSG_DONTWAIT) != (ssize_t) len)
+		ereport(FATAL,
+				(errcode_for_socket_access(),
+				 errmsg("could not put back the client's messages: %m")));
+	HOLD_INTERRUPTS();
+	port->sock = pair[0];
+	port->ssl_in_use = false;
+	port->gss = NULL;
+	first = pq_peekbyte();
+	port->sock = sock;
+	port->ssl_in_use = ssl_in_use;
+	port->gss = gss;
+	RESUME_INTERRUPTS();
+	if (first != (unsigned char) data[0])
+		ereport(FATAL,
+				(errcode(ERRCODE_CONNECTION_FAILURE),
+				 errmsg("could not read the client's messages again")));
+}
+
+bool
+client_messages_insert_sync(void)
+{
+	static const char sync[] = {'S', 0, 0, 0, 4};
+	char		data[sizeof(sync) + RECEIVE_BUFFER_SIZE];
+	size_t		len = sizeof(sync);
+	pgsocket	pair[2];
+	bool		fits;
+
+	if (pq_is_reading_msg() || socketpair(AF_UNIX, SOCK_STREAM, 0, pair) != 0)
+		return false;
+	memcpy(data, sync, sizeof(sync));
+	pq_startmsgread();
+	while (pq_buffer_has_data() && len < sizeof(data))
+		data[len++] = (char) pq_getbyte();
+	Assert(!pq_buffer_has_data());
+	fits = len <= RECEIVE_BUFFER_SIZE;
+	if (fits)
+		refill(pair, data, len);
+	else
+		refill(pair, data + sizeof(sync), len - sizeof(sync));
+	pq_endmsgread();
+	close(pair[0]);
+	close(pair[1]);
+	return fits;
+}
+
+void
+client_messages_skip_to_sync(void)
+{
+	StringInfoData message;
+	int			type;
+
+	initStringInfo(&message);
+	HOLD_CANCEL_INTERRUPTS();
+	while ((type = client_messages_peek(true)) != EOF && type != 'S' && type != 'X')
+	{
+		pq_startmsgread();
+		(void) pq_getbyte();
+		if (pq_getmessage(&message, PQ_LARGE_MESSAGE_LIMIT) != 0)
+			ereport(FATAL,
+					(errcode(ERRCODE_CONNECTION_FAILURE),
+					 errmsg("connection to client lost")));
+	}
+	RESUME_CANCEL_INTERRUPTS();
+	pfree(message.data);
+}

@@ -1,0 +1,320 @@
+/*-------------------------------------------------------------------------
+ *
+ * effects.c
+ *		What a rollback does not undo, and so forbids a replay.
+ *
+ * The lists here name what is known to be harmless. SQL and PL/pgSQL can do
+ * nothing but run statements and call functions, which we see in turn. A function
+ * in C is taken at its word if it is not volatile.
+ *
+ * Values of sequences are not rolled back either. A replay gets those of the
+ * earlier attempts, so that it returns the ids that the client has seen.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/transam.h"
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
+#include "miscadmin.h"
+#include "parser/parsetree.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "replay/replay_internal.h"
+#include "rows/capture.h"
+#include "rows/tables.h"
+
+/* Further values are drawn again, which matters only if the client has seen them. */
+#define MAX_VALUES	10000
+
+typedef struct DrawnValue
+{
+	Oid			seq;
+	bool		used;			/* by the current attempt */
+	int64		value;
+} DrawnValue;
+
+/* By their symbols. A final * stands for any ending. */
+static const char *const harmless_built_in[] = {
+	"drandom*", "int4random", "int8random", "numeric_random", "array_shuffle", "array_sample",
+	"gen_random_uuid", "uuidv7*", "clock_timestamp", "timeofday", "pg_sleep", "set_config_by_name",
+	"pg_notify", "RI_FKey_*", "tsm_*", "current_query", NULL
+};
+
+static const char *const harmless_own[] = {
+	"quorum_capture*", "quorum_nextval", "quorum_currval", "quorum_lastval", "quorum_pg_notify",
+	"quorum_hlc_now", "quorum_next_id", "quorum_check_fence_*", "quorum_fence_row",
+	"quorum_transaction_was_duplicate", "quorum_row_names_role", NULL
+};
+
+/* The client of a block may rely on holding such a lock all the time. */
+static const char *const transaction_locks[] = {
+	"quorum_pg_advisory_xact_lock*", "quorum_pg_try_advisory_xact_lock*",
+	"quorum_advisory_xact_lock*", "quorum_try_advisory_xact_lock*", NULL
+};
+
+static const char *const harmless_libraries[] = {
+	"plpgsql", "uuid-ossp", "pgcrypto", "moddatetime", "insert_username", "tsm_system_*", NULL
+};
+
+static bool
+is_watching(void)
+{
+	return MyBackendType == B_BACKEND && replay_phase != REPLAY_FAILED && !recording.forbidden;
+}
+
+/* ---------- functions ---------- */
+
+static bool
+is_listed(const char *name, const char *const *list)
+{
+	for (; *list != NULL; list++)
+	{
+		size_t		len = strlen(*list);
+
+		if ((*list)[len - 1] == '*' ? strncmp(name, *list, len - 1) == 0 : strcmp(name, *list) == 0)
+			return true;
+	}
+	return false;
+}
+
+static char *
+attribute_of(HeapTuple function, AttrNumber attnum)
+{
+	bool		isnull;
+	Datum		value = SysCacheGetAttr(PROCOID, function, attnum, &isnull);
+
+	return isnull ? pstrdup("") : TextDatumGetCString(value);
+}
+
+static bool
+volatile_code_is_harmless(HeapTuple function, bool built_in)
+{
+	char	   *symbol = attribute_of(function, Anum_pg_proc_prosrc);
+	char	   *path = attribute_of(function, Anum_pg_proc_probin);
+	const char *slash = strrchr(path, '/');
+	const char *library = slash != NULL ? slash + 1 : path;
+	bool		harmless;
+
+	if (built_in)
+		harmless = is_listed(symbol, harmless_built_in);
+	else if (strcmp(library, "pg_quorum") == 0)
+		harmless = is_listed(symbol, harmless_own) || (!recording.is_block && is_listed(symbol, transaction_locks));
+	else
+		harmless = is_listed(library, harmless_libraries);
+	pfree(symbol);
+	pfree(path);
+	return harmless;
+}
+
+static bool
+is_plpgsql(Oid language)
+{
+	HeapTuple	tuple = SearchSysCache1(LANGOID, ObjectIdGetDatum(language));
+	bool		found;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	found = strcmp(NameStr(((Form_pg_language) GETSTRUCT(tuple))->lanname), "plpgsql") == 0;
+	ReleaseSysCache(tuple);
+	return found;
+}
+
+static bool
+function_is_harmless(Oid function)
+{
+	HeapTuple	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+	Form_pg_proc form;
+	bool		harmless;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	form = (Form_pg_proc) GETSTRUCT(tuple);
+	if (form->prolang == INTERNALlanguageId || form->prolang == ClanguageId)
+		harmless = form->provolatile != PROVOLATILE_VOLATILE || form->prokind == PROKIND_AGGREGATE ||
+			volatile_code_is_harmless(tuple, form->prolang == INTERNALlanguageId);
+	else
+		harmless = form->prolang == SQLlanguageId || is_plpgsql(form->prolang);
+	ReleaseSysCache(tuple);
+	return harmless;
+}
+
+/* As internal_sql_begin() leaves it. Whether that is harmless was decided for its caller. */
+static bool
+runs_internal_sql(void)
+{
+	return InSecurityRestrictedOperation() && InNoForceRLSOperation() && GetUserId() == BOOTSTRAP_SUPERUSERID;
+}
+
+void
+replay_note_function(Oid function)
+{
+	static bool known_harmless[FirstGenbkiObjectId];
+	bool		built_in = function < FirstGenbkiObjectId;
+
+	if (!is_watching() || (built_in && known_harmless[function]) || !IsTransactionState() || runs_internal_sql())
+		return;
+	if (!function_is_harmless(function))
+		recording.forbidden = true;
+	else if (built_in)
+		known_harmless[function] = true;
+}
+
+/* ---------- statements ---------- */
+
+static bool
+may_reach_foreign_table(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->rtable)
+	{
+		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
+
+		if (rte->rtekind == RTE_RELATION && rte->relkind == RELKIND_FOREIGN_TABLE)
+			return true;
+	}
+
+	/* The plan does not name the partitions that rows are routed to. */
+	foreach(lc, stmt->resultRelations)
+	{
+		const RangeTblEntry *rte = rt_fetch(lfirst_int(lc), stmt->rtable);
+
+		if (rte->relkind == RELKIND_PARTITIONED_TABLE &&
+			(!session_in_quorum_database() || !OidIsValid(tables_catalog_oid()) || tables_id_of_oid(rte->relid) == 0))
+			return true;
+	}
+	return false;
+}
+
+void
+replay_before_start(const PlannedStmt *stmt)
+{
+	if (MyBackendType != B_BACKEND)
+		return;
+	recording_statement(NULL, 0);
+	if (is_watching() && may_reach_foreign_table(stmt))
+		recording.forbidden = true;
+}
+
+void
+replay_before_run(uint64 count)
+{
+	if (MyBackendType == B_BACKEND)
+		recording_statement(NULL, count);
+}
+
+static bool
+utility_is_harmless(Node *stmt)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_TransactionStmt:
+			return castNode(TransactionStmt, stmt)->gid == NULL;
+		case T_CallStmt:
+		case T_ConstraintsSetStmt:
+		case T_DoStmt:			/* its language's handler counts as a function */
+		case T_ExecuteStmt:
+		case T_LockStmt:
+		case T_NotifyStmt:
+		case T_VariableSetStmt:
+		case T_VariableShowStmt:
+			return true;
+		default:
+			return false;
+	}
+}
+
+void
+replay_before_utility(Node *stmt)
+{
+	if (MyBackendType != B_BACKEND)
+		return;
+	recording_statement(stmt, 0);
+	if (!utility_is_harmless(stmt))
+		recording.forbidden = true;
+	else if (IsA(stmt, TransactionStmt))
+	{
+		const TransactionStmt *command = castNode(TransactionStmt, stmt);
+
+		recording.is_block |= command->kind == TRANS_STMT_BEGIN || command->kind == TRANS_STMT_START;
+		if (command->chain)
+			recording_chain();
+	}
+}
+
+/* ---------- sequences ---------- */
+
+void
+effects_rewind(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, recording.values)
+		((DrawnValue *) lfirst(lc))->used = false;
+	recording.values_used = 0;
+}
+
+bool
+replay_reuse_value(Oid seq, int64 *value)
+{
+	if (replay_phase != REPLAY_RUNNING || recording.committed)
+		return false;
+	for (int i = recording.values_used; i < list_length(recording.values); i++)
+	{
+		DrawnValue *drawn = list_nth(recording.values, i);
+
+		if (drawn->used && i == recording.values_used)
+			recording.values_used++;
+		if (drawn->used || drawn->seq != seq)
+			continue;
+		drawn->used = true;
+		*value = drawn->value;
+		return true;
+	}
+	return false;
+}
+
+void
+replay_note_value(Oid seq, int64 value)
+{
+	MemoryContext old;
+	DrawnValue *drawn;
+
+	recording.forbidden |= recording.reads_old_value;
+	if (!is_watching() || list_length(recording.values) >= MAX_VALUES)
+		return;
+	old = MemoryContextSwitchTo(recording_context);
+	drawn = palloc(sizeof(DrawnValue));
+	*drawn = (DrawnValue) {.seq = seq,.used = true,.value = value};
+	recording.values = lappend(recording.values, drawn);
+	MemoryContextSwitchTo(old);
+}
+
+/* A value from before the transaction would be gone in a replay, if nextval() follows. */
+void
+replay_note_currval(Oid seq)
+{
+	bool		overwritten = false;
+	ListCell   *lc;
+
+	foreach(lc, recording.values)
+	{
+		const DrawnValue *drawn = lfirst(lc);
+
+		if (OidIsValid(seq) && drawn->seq != seq)
+			continue;
+		if (drawn->used)
+			return;
+		overwritten = true;
+	}
+	recording.differs |= overwritten && replay_phase == REPLAY_RUNNING;
+	recording.reads_old_value = true;
+}

@@ -1,0 +1,220 @@
+/*-------------------------------------------------------------------------
+ *
+ * record.c
+ *		Recording the statements of a client's transaction.
+ *
+ * We do not see the client's messages. A statement begins when one of our hooks
+ * is first called in its portal, and ends with CommandComplete. What does not
+ * fit that pattern makes the recording incomplete, and so forbids a replay: a
+ * statement that ends without having begun, a second Execute of one portal, a
+ * procedure that commits, an error that the client has seen.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "tcop/pquery.h"
+#include "tcop/tcopprot.h"
+#include "utils/memutils.h"
+
+#include "node/apply_conflict.h"
+#include "replay/replay_internal.h"
+#include "rows/capture.h"
+#include "settings.h"
+
+Recording	recording;
+ReplayPhase replay_phase = REPLAY_RECORDING;
+MemoryContext recording_context = NULL;
+
+/* The client's statement, recorded or not. These outlast a transaction. */
+static bool in_statement = false;
+static bool outlasts_transaction = false;
+static bool is_simple = false;
+static int	next_ordinal = 0;	/* within a simple query; -1: not known */
+static bool chains = false;		/* the next transaction has no BEGIN */
+
+void
+recording_clear(void)
+{
+	output_detach();
+	memset(&recording, 0, sizeof(recording));
+	MemoryContextReset(recording_context);
+}
+
+static bool
+mode_allows_replay(void)
+{
+	return quorum_replay >= (recording.is_block ? QUORUM_REPLAY_TRANSACTION : QUORUM_REPLAY_STATEMENT);
+}
+
+bool
+recording_is_replayable(void)
+{
+	return !recording.forbidden && recording.steps != NIL && mode_allows_replay();
+}
+
+uint32
+recording_shape(TupleDesc desc)
+{
+	uint32		hash = 0;
+
+	for (int i = 0; desc != NULL && i < desc->natts; i++)
+		hash = hash_combine(hash, TupleDescAttr(desc, i)->atttypid);
+	return hash;
+}
+
+static bool
+has_room(Size size)
+{
+	return MemoryContextMemAllocated(recording_context, false) + size <= (Size) quorum_max_replay_size_kb * 1024;
+}
+
+static void
+copy_binding(ReplayStep *step, Portal portal, uint64 count)
+{
+	step->portal_name = pstrdup(portal->name);
+	step->params = copyParamList(portal->portalParams);
+	step->shape = recording_shape(portal->tupDesc);
+	step->max_rows = portal->strategy == PORTAL_ONE_SELECT ? count : 0;
+	if (portal->tupDesc == NULL || portal->formats == NULL)
+		return;
+	step->nformats = portal->tupDesc->natts;
+	step->formats = palloc_array(int16, step->nformats);
+	memcpy(step->formats, portal->formats, step->nformats * sizeof(int16));
+}
+
+static bool
+add_step(Portal portal, uint64 count)
+{
+	const ReplayStep *last = recording.steps != NIL ? llast(recording.steps) : NULL;
+	bool		same_query = is_simple && last != NULL && next_ordinal > 0 && last->ordinal == next_ordinal - 1;
+	MemoryContext old;
+	ReplayStep *step;
+
+	if (!same_query && !has_room(strlen(portal->sourceText)))
+		return false;
+	old = MemoryContextSwitchTo(recording_context);
+	step = palloc0(sizeof(ReplayStep));
+	step->number = list_length(recording.steps);
+	step->source = same_query ? last->source : pstrdup(portal->sourceText);
+	step->started = GetCurrentStatementStartTimestamp();
+	step->ordinal = is_simple ? next_ordinal : -1;
+	if (!is_simple)
+		copy_binding(step, portal, count);
+	recording.began = GetCurrentTransactionStartTimestamp();
+	recording.steps = lappend(recording.steps, step);
+	recording.current = step;
+	MemoryContextSwitchTo(old);
+	return has_room(0);
+}
+
+static bool
+can_record(Portal portal, Node *utility)
+{
+	if (recording.forbidden || !portal->atStart || (is_simple && next_ordinal < 0) || conflict_is_rolled_back())
+		return false;
+	if (recording.steps == NIL && (!session_in_quorum_database() || TransactionIdIsValid(GetTopTransactionIdIfAny())))
+		return false;
+
+	/* It may be SET LOCAL quorum.replay. */
+	return mode_allows_replay() || (recording.is_block && utility != NULL && IsA(utility, VariableSetStmt));
+}
+
+/* Called for all queries and utility statements, of which the outermost one in the client's portal counts. */
+void
+recording_statement(Node *utility, uint64 count)
+{
+	Portal		portal = ActivePortal;
+
+	if (replay_phase != REPLAY_RECORDING)
+		return;
+	if (in_statement)
+	{
+		recording.forbidden |= outlasts_transaction;
+		return;
+	}
+	if (debug_query_string == NULL)
+	{
+		recording.committing = true;	/* a deferred trigger, at Sync */
+		return;
+	}
+	if (!PortalIsValid(portal) || portal->status != PORTAL_ACTIVE ||
+		(portal->sourceText != debug_query_string && strcmp(portal->sourceText, debug_query_string) != 0))
+		return;
+	in_statement = true;
+	is_simple = portal->cplan == NULL;
+	recording.committing = false;
+	if (!can_record(portal, utility) || !add_step(portal, count))
+		recording.forbidden = true;
+}
+
+/* The client's statement has failed, or its replay has ended. */
+void
+recording_interrupted(void)
+{
+	in_statement = outlasts_transaction = false;
+	recording.current = NULL;
+}
+
+void
+recording_resume_at(int ordinal)
+{
+	next_ordinal = ordinal;
+}
+
+/* At CommandComplete or PortalSuspended. */
+void
+recording_statement_done(bool suspended)
+{
+	ReplayStep *step = recording.current;
+
+	if (suspended && step != NULL)
+	{
+		step->max_rows = step->rows;
+
+		/* We would not know whether the client has closed it. */
+		recording.forbidden |= step->portal_name[0] != '\0';
+	}
+	if (replay_phase != REPLAY_RECORDING)
+		return;
+	if (!in_statement)
+	{
+		recording.forbidden = true;
+		next_ordinal = -1;
+	}
+	else if (is_simple && next_ordinal >= 0)
+		next_ordinal++;
+	recording_interrupted();
+}
+
+void
+recording_chain(void)
+{
+	chains = true;
+}
+
+void
+recording_transaction_end(void)
+{
+	recording_clear();
+	recording.forbidden = chains;
+	outlasts_transaction = in_statement;
+	chains = false;
+}
+
+/* At ReadyForQuery. */
+void
+recording_ready(char status)
+{
+	recording_interrupted();
+	next_ordinal = 0;
+	chains = false;
+	recording.committing = false;
+	if (status == 'I')
+		recording_clear();
+	else if (recording.steps == NIL)
+		recording.forbidden = true;
+}

@@ -1,0 +1,447 @@
+/*-------------------------------------------------------------------------
+ *
+ * replay.c
+ *		When a transaction is replayed, and what its client is spared.
+ *
+ * An error of the cluster takes its usual way through PostgreSQL's main loop,
+ * which aborts the transaction. We keep the message from the client, and replay
+ * at the ReadyForQuery that follows. If no attempt succeeds, the error is raised
+ * again there, and the client cannot tell that it is late.
+ *
+ * After an error in Execute, PostgreSQL discards messages up to Sync. To save the
+ * rest of a pipeline, we put a Sync of our own in front of it, and keep its
+ * ReadyForQuery from the client.
+ *
+ * A transaction that was rolled back while idle (node/apply_conflict_report.c) is
+ * replayed when the client's next message has arrived, before it is read: that
+ * message may depend on the transaction's settings.
+ *
+ * Nothing is done twice, because we only replay what is certain to be in no log.
+ *
+ * Shared memory holds only counters, which sessions increment.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "storage/proc.h"
+#include "storage/shmem.h"
+#include "tcop/tcopprot.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/portal.h"
+#include "utils/timeout.h"
+#include "utils/timestamp.h"
+
+#include "node/apply_conflict.h"
+#include "node/node.h"
+#include "pg/client_messages.h"
+#include "replay/replay_internal.h"
+#include "settings.h"
+
+/* How long a victim leaves its rows to the apply worker. */
+#define WINNER_WAIT_US	INT64CONST(1000000)
+
+PG_FUNCTION_INFO_V1(quorum_stat_replay);
+
+/* In the order of the columns of quorum.stat_replay. */
+typedef enum ReplayCounter
+{
+	REPLAY_ATTEMPTS,
+	REPLAY_SUCCEEDED,
+	REPLAY_DIFFERED,
+	REPLAY_GIVEN_UP,
+	REPLAY_NOT_POSSIBLE,
+	REPLAY_COUNTERS
+} ReplayCounter;
+
+typedef struct ReplayFailure
+{
+	ErrorData  *error;			/* NULL: it was rolled back while idle */
+	TimestampTz deadline;		/* of statement_timeout; 0: none */
+	bool		message_due;	/* the error is yet to come as a message */
+	bool		own_sync;		/* the next ReadyForQuery is for our Sync */
+} ReplayFailure;
+
+static pg_atomic_uint64 *counters = NULL;
+static ReplayFailure failure;
+static MemoryContext error_context = NULL;
+static bool skips_flush = false;
+
+Size
+replay_shmem_size(void)
+{
+	return REPLAY_COUNTERS * sizeof(pg_atomic_uint64);
+}
+
+void
+replay_shmem_init(void)
+{
+	bool		found;
+
+	counters = ShmemInitStruct("pg_quorum replay counters", replay_shmem_size(), &found);
+	for (int i = 0; i < REPLAY_COUNTERS && !found; i++)
+		pg_atomic_init_u64(&counters[i], 0);
+}
+
+static void
+count(ReplayCounter counter)
+{
+	pg_atomic_fetch_add_u64(&counters[counter], 1);
+}
+
+Datum
+quorum_stat_replay(PG_FUNCTION_ARGS)
+{
+	TupleDesc	desc;
+	Datum		values[REPLAY_COUNTERS];
+	bool		nulls[REPLAY_COUNTERS] = {0};
+
+	node_require_loaded();
+	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE || desc->natts != REPLAY_COUNTERS)
+		elog(ERROR, "unexpected result type of quorum._stat_replay");
+	for (int i = 0; i < REPLAY_COUNTERS; i++)
+		values[i] = Int64GetDatum((int64) pg_atomic_read_u64(&counters[i]));
+	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls)));
+}
+
+/* ---------- the failure ---------- */
+
+/* The error that is being handled. The copy lasts until the next failure. */
+static ErrorData *
+copy_error(void)
+{
+	MemoryContext old;
+	ErrorData  *error;
+
+	MemoryContextReset(error_context);
+	old = MemoryContextSwitchTo(error_context);
+	error = CopyErrorData();
+	MemoryContextSwitchTo(old);
+	return error;
+}
+
+/* A message that has failed before its execution is lost to us. */
+static bool
+can_resume(void)
+{
+	const ReplayStep *step = recording.current;
+
+	if (step == NULL)
+		return recording.committing && !recording.is_block;
+	if (step->ordinal >= 0 || client_messages_peek(false) == 'S')
+		return true;
+	failure.own_sync = client_messages_insert_sync();
+	return failure.own_sync;
+}
+
+bool
+replay_absorbs_error(void)
+{
+	ErrorData  *error;
+
+	if (failure.message_due)
+		return true;
+	if (MyBackendType != B_BACKEND || !conflict_was_raised() || geterrcode() != ERRCODE_T_R_SERIALIZATION_FAILURE ||
+		replay_phase != REPLAY_RECORDING)
+		return false;
+	error = copy_error();
+	if (error->elevel != ERROR || !recording_is_replayable() || !can_resume())
+	{
+		count(REPLAY_NOT_POSSIBLE);
+		return false;
+	}
+	failure.error = error;
+	failure.deadline = StatementTimeout <= 0 ? 0 :
+		TimestampTzPlusMilliseconds(GetCurrentStatementStartTimestamp(), StatementTimeout);
+	failure.message_due = true;
+	recording_interrupted();
+	replay_phase = REPLAY_FAILED;
+	return true;
+}
+
+void
+replay_pre_commit(void)
+{
+	recording.committing = true;
+}
+
+void
+replay_transaction_end(bool is_commit)
+{
+	if (MyBackendType != B_BACKEND || replay_phase == REPLAY_FAILED)
+		return;
+	if (replay_phase == REPLAY_RUNNING)
+	{
+		/* The steps are still in use. A procedure may go on in another transaction. */
+		recording.committed |= is_commit;
+		recording.forbidden = true;
+	}
+	else if (!is_commit && conflict_is_rolled_back() && recording_is_replayable() && recording.current == NULL)
+	{
+		memset(&failure, 0, sizeof(failure));
+		replay_phase = REPLAY_FAILED;
+	}
+	else
+		recording_transaction_end();
+}
+
+/* ---------- attempts ---------- */
+
+static void
+roll_back(void)
+{
+	replay_phase = REPLAY_FAILED;
+	HOLD_INTERRUPTS();
+	if (get_timeout_active(STATEMENT_TIMEOUT))
+		disable_timeout(STATEMENT_TIMEOUT, false);
+	debug_query_string = NULL;
+	AbortOutOfAnyTransaction();
+	PortalErrorCleanup();
+	MemoryContextSwitchTo(MessageContext);
+	RESUME_INTERRUPTS();
+	recording_interrupted();
+}
+
+static void
+begin_attempt(void)
+{
+	uint64		winner = conflict_start_over();
+
+	count(REPLAY_ATTEMPTS);
+	recording.attempts++;
+	recording.differs = recording.is_block = rerun_is_ahead_of_client = false;
+	output_rewind();
+	effects_rewind();
+	replay_phase = REPLAY_RUNNING;
+	(void) node_wait_applied(winner, node_monotonic_us() + WINNER_WAIT_US);
+}
+
+/*
+ * In PG_CATCH. An error of a statement that the client takes for done is one more
+ * way to differ. A cancel is reported as such, in the place of the first error.
+ */
+static ReplayCounter
+attempt_failed(void)
+{
+	int			code = geterrcode();
+	bool		refused = conflict_was_raised() && code == ERRCODE_T_R_SERIALIZATION_FAILURE;
+
+	if (failure.error != NULL && (recording.committed || (rerun_is_ahead_of_client && !refused)))
+	{
+		replay_phase = REPLAY_RECORDING;
+		recording.forbidden = true;
+		PG_RE_THROW();
+	}
+	if (failure.error != NULL && code == ERRCODE_QUERY_CANCELED)
+		failure.error = copy_error();
+	FlushErrorState();
+	return refused ? REPLAY_ATTEMPTS : code == ERRCODE_QUERY_CANCELED ? REPLAY_GIVEN_UP : REPLAY_DIFFERED;
+}
+
+/* What became of it; REPLAY_ATTEMPTS if it calls for another. */
+static ReplayCounter
+attempt(void)
+{
+	volatile ReplayCounter outcome;
+
+	PG_TRY();
+	{
+		begin_attempt();
+		outcome = rerun_steps(!failure.own_sync && !recording.has_rest, failure.deadline) ? REPLAY_SUCCEEDED : REPLAY_DIFFERED;
+		if (outcome != REPLAY_SUCCEEDED && recording.committed)
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_TRANSACTION_TERMINATION),
+					 errmsg("a procedure committed in a replay that gave other results"),
+					 errhint("Set quorum.replay to \"off\" for such pipelines.")));
+	}
+	PG_CATCH();
+	{
+		outcome = attempt_failed();
+	}
+	PG_END_TRY();
+	if (outcome != REPLAY_SUCCEEDED)
+		roll_back();
+	return outcome;
+}
+
+/* Leave the session as the first failure had left it. */
+static void
+give_up(ReplayCounter outcome, bool in_block)
+{
+	ErrorData  *error = failure.error;
+	int			attempts = recording.attempts;
+
+	if (in_block)
+		conflict_begin_stand_in();
+	output_restore();
+	recording_clear();
+	recording.forbidden = true;
+	replay_phase = REPLAY_RECORDING;
+	if (error == NULL)
+		return;
+	if (error->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE)
+		error->detail = psprintf("%s%s%s", error->detail ? error->detail : "", error->detail ? "\n" : "",
+								 outcome == REPLAY_DIFFERED ? "A replay did not give the results that the client has seen." :
+								 psprintf("Replays that were refused as well: %d.", attempts));
+	ReThrowError(error);
+}
+
+static void
+replay(void)
+{
+	const ReplayStep *last = llast(recording.steps);
+	int			rest = last->ordinal >= 0 && failure.error != NULL ? last->ordinal + 1 : 0;
+	const char *source = rest > 0 ? MemoryContextStrdup(MessageContext, last->source) : NULL;
+	bool		in_block = IsTransactionBlock();
+	ReplayCounter outcome = REPLAY_ATTEMPTS;
+
+	output_save();
+	roll_back();
+	recording.has_rest = rest > 0;
+	while (outcome == REPLAY_ATTEMPTS)
+		outcome = recording.forbidden || recording.attempts >= quorum_max_replays ? REPLAY_GIVEN_UP : attempt();
+	count(outcome);
+	if (outcome != REPLAY_SUCCEEDED)
+	{
+		give_up(outcome, in_block);
+		return;
+	}
+	replay_phase = REPLAY_RECORDING;
+	if (recording.committed)
+	{
+		recording_transaction_end();
+		recording.forbidden = IsTransactionOrTransactionBlock();
+		recording.left_open = recording.forbidden;
+	}
+	if (rest > 0)
+	{
+		recording.left_open = false;
+		recording_resume_at(rest);
+		rerun_rest(source, rest);
+	}
+}
+
+/* ---------- messages ---------- */
+
+/* The main loop takes the session for idle, and has said so. */
+static void
+while_not_idle(void (*work) (void))
+{
+	MemoryContext old = CurrentMemoryContext;
+	bool		in_transaction_timer = get_timeout_active(IDLE_IN_TRANSACTION_SESSION_TIMEOUT);
+	bool		session_timer = get_timeout_active(IDLE_SESSION_TIMEOUT);
+
+	disable_timeout(IDLE_IN_TRANSACTION_SESSION_TIMEOUT, true);
+	disable_timeout(IDLE_SESSION_TIMEOUT, true);
+	work();
+	MemoryContextSwitchTo(old);
+	if (failure.own_sync)
+		return;
+	pgstat_report_activity(IsTransactionOrTransactionBlock() ? STATE_IDLEINTRANSACTION : STATE_IDLE, NULL);
+	if (IsTransactionOrTransactionBlock() && in_transaction_timer)
+		enable_timeout_after(IDLE_IN_TRANSACTION_SESSION_TIMEOUT, IdleInTransactionSessionTimeout);
+	if (!IsTransactionOrTransactionBlock() && session_timer)
+		enable_timeout_after(IDLE_SESSION_TIMEOUT, IdleSessionTimeout);
+}
+
+static int
+ready_for_query(void)
+{
+	char		status;
+
+	if (replay_phase == REPLAY_FAILED)
+		while_not_idle(replay);
+	else if (failure.own_sync)
+		while_not_idle(client_messages_skip_to_sync);	/* the replay has ended in an error */
+	else if (recording.left_open)
+		while_not_idle(rerun_commit_left_open);
+	if (failure.own_sync)
+	{
+		failure.own_sync = false;
+		skips_flush = true;
+		return 0;
+	}
+	ReportChangedGUCOptions();
+	status = TransactionBlockStatusCode();
+	(void) conflict_was_raised();
+	recording_ready(status);
+	return output_release() != 0 ? EOF : client_messages_put('Z', &status, 1);
+}
+
+static int
+put_error(const char *data, size_t len)
+{
+	if (replay_absorbs_error())
+	{
+		failure.message_due = false;
+		return 0;
+	}
+
+	/* It is FATAL, or an interrupt between the failure and its replay. */
+	if (replay_phase != REPLAY_RECORDING)
+	{
+		replay_phase = REPLAY_RECORDING;
+		recording_clear();
+	}
+	recording.forbidden = true;
+	recording_interrupted();
+	return output_release() != 0 ? EOF : client_messages_put('E', data, len);
+}
+
+static int
+put_message(char type, const char *data, size_t len)
+{
+	int			result;
+
+	if (MyBackendType != B_BACKEND)
+		return client_messages_put(type, data, len);
+	if (type == 'Z')
+		return ready_for_query();
+	if (type == 'E')
+		return put_error(data, len);
+	result = output_put(type, data, len);
+	if (type == 'C' || type == 's')
+		recording_statement_done(type == 's');
+	return result;
+}
+
+static int
+flush(void)
+{
+	int			result;
+
+	if (skips_flush || replay_phase != REPLAY_RECORDING)
+	{
+		skips_flush = false;
+		return 0;
+	}
+	if (output_release() != 0)
+		return EOF;
+
+	/* In a transaction block, this returns when the client has sent something. */
+	result = client_messages_flush();
+	if (replay_phase == REPLAY_FAILED)
+	{
+		int			next = client_messages_peek(true);
+
+		if (next != EOF && next != 'X')
+			while_not_idle(replay);
+		else
+			replay_phase = REPLAY_RECORDING;
+	}
+	return result;
+}
+
+void
+replay_install(void)
+{
+	recording_context = AllocSetContextCreate(TopMemoryContext, "pg_quorum replay", ALLOCSET_DEFAULT_SIZES);
+	error_context = AllocSetContextCreate(TopMemoryContext, "pg_quorum replay error", ALLOCSET_SMALL_SIZES);
+	client_messages_install(put_message, flush);
+}

@@ -1,0 +1,46 @@
+/*-------------------------------------------------------------------------
+ *
+ * replay.h
+ *		Public header of src/replay: running a refused transaction again in its
+ *		session (quorum.replay).
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_REPLAY_H
+#define PGQ_REPLAY_H
+
+#include "postgres.h"
+
+#include "nodes/plannodes.h"
+
+/* ---------- hooks.c ---------- */
+
+extern Size replay_shmem_size(void);
+extern void replay_shmem_init(void);
+
+/* After idle_client_install(): what we send passes through its methods. */
+extern void replay_install(void);
+
+/* Before anything of a query can fail, at any depth. count: ExecutorRun's. */
+extern void replay_before_start(const PlannedStmt *stmt);
+extern void replay_before_run(uint64 count);
+extern void replay_before_utility(Node *stmt);
+
+/* The function may be called in this transaction. */
+extern void replay_note_function(Oid function);
+extern void replay_pre_commit(void);
+extern void replay_transaction_end(bool is_commit);
+
+/* While an ERROR is emitted. True: the client will not get it. */
+extern bool replay_absorbs_error(void);
+
+/* ---------- sequences ---------- */
+
+/* nextval(): a value that an earlier attempt has drawn, if there is one left. Otherwise note the new one. */
+extern bool replay_reuse_value(Oid seq, int64 *value);
+extern void replay_note_value(Oid seq, int64 value);
+
+/* currval(), or with InvalidOid lastval(). */
+extern void replay_note_currval(Oid seq);
+
+#endif							/* PGQ_REPLAY_H */

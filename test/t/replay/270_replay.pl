@@ -1,0 +1,244 @@
+# A transaction that loses a conflict is run again in its session (quorum.replay): the client gets
+# exactly the messages of a transaction that came later, or else those that it would get without replays.
+use strict;
+use warnings;
+
+use QuorumCluster;
+use Test::More;
+use WireClient;
+
+my $c = QuorumCluster->new(nodes => 2);
+my ($there, $here) = $c->nodes;
+
+$c->found;
+$c->ddl(q{
+	CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL DEFAULT 0 CHECK (v < 1000));
+	CREATE TABLE gate (id int PRIMARY KEY);
+	CREATE TABLE entry (id serial PRIMARY KEY, at timestamptz DEFAULT now(), note text);
+	CREATE SEQUENCE plain;
+	CREATE SCHEMA other;
+	CREATE TABLE other.hidden AS SELECT 42 AS answer;
+	INSERT INTO t SELECT generate_series(1, 3);
+	INSERT INTO gate VALUES (1);
+	CREATE FUNCTION loud(n int) RETURNS int LANGUAGE plpgsql AS $$ BEGIN RAISE NOTICE '%', n; RETURN 1; END $$;
+	CREATE FUNCTION outside() RETURNS int LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_stat_reset(); RETURN 1; END $$;
+	CREATE PROCEDURE twice() LANGUAGE plpgsql AS $$ BEGIN
+		UPDATE t SET v = v + 1 WHERE id = 2; COMMIT;
+		UPDATE t SET v = v + 1 WHERE id = 1; PERFORM FROM gate FOR UPDATE; END $$});
+
+my ($client, $keeper, $winner) = map { WireClient->new($_) } $here, $here, $there;
+my $ADD = 'UPDATE t SET v = v + 1 WHERE id = 1';
+my $SHOW = "$ADD RETURNING v";
+my $GATE = 'SELECT FROM gate FOR UPDATE';
+
+# One statement that changes the row and then waits at the gate.
+my $SLOW = "WITH changed AS ($SHOW) SELECT v, (SELECT id FROM gate WHERE v > 0 FOR UPDATE) FROM changed";
+
+sub counter { return $c->ask($here, "SELECT $_[0] FROM quorum.stat_replay"); }
+sub losses { return counter('attempts + not_possible'); }
+sub rows { $c->settle; return $c->ask($there, 'SELECT string_agg(v::text, $$ $$ ORDER BY id) FROM t'); }
+sub start { $client->run('RESET ALL'); $client->run("SET $_") for @_; $client->run('UPDATE t SET v = 0'); $c->settle; }
+sub win { $winner->run('UPDATE t SET v = v + ' . ($_[0] // 100) . ' WHERE id = 1') eq 'UPDATE_1 ready:I' or die; }
+
+sub hold_apply
+{
+	my ($value) = @_;
+
+	$keeper->run($_) for "ALTER SYSTEM SET quorum.debug_apply_hold = $value", 'SELECT pg_reload_conf()';
+	$c->wait_until('the setting is read', sub { $c->ask($here, 'SHOW quorum.debug_apply_hold') eq $value });
+}
+
+# The messages reach a member that has not applied the winner: certification refuses them.
+sub refused
+{
+	my ($messages, $amount) = @_;
+	my $before = losses();
+
+	hold_apply('on');
+	win($amount);
+	$client->post($messages);
+	$c->wait_until('it has lost', sub { losses() > $before });
+	hold_apply('off');
+	return $client->replies;
+}
+
+sub wait_at_gate
+{
+	$c->wait_until('it waits at the gate', sub { $c->ask($here, 'SELECT cardinality(pg_blocking_pids(' . $client->pid . '))') eq '1' });
+}
+
+# The winner arrives while the messages wait at the gate: the apply worker cancels them.
+sub canceled
+{
+	my ($messages, $amount, $in_replay) = @_;
+	my $before = losses();
+
+	$keeper->run("BEGIN; $GATE");
+	$client->post($messages);
+	wait_at_gate();
+	win($amount);
+	$c->wait_until('it has lost', sub { losses() > $before });
+	$c->settle;
+	my $replies = $in_replay && $in_replay->();
+	$keeper->run('ROLLBACK');
+	return $replies // $client->replies;
+}
+
+# The winner arrives while the client is idle in this block. Returns the replies before that.
+sub overtaken
+{
+	my $replies = join ' ', map { $client->run($_) } 'BEGIN', @_;
+
+	win();
+	$c->settle;
+	return $replies;
+}
+
+# --- without BEGIN, by default ---
+
+start();
+is(refused(simple($SHOW)), 'T [101] UPDATE_1 ready:I', 'refused: simple query');
+is(refused(bound("UPDATE t SET v = v + \$1 WHERE id = 1 RETURNING v", 5) . SYNC), '1 2 T [206] UPDATE_1 ready:I', 'refused: at Sync');
+$client->post(parse($SHOW, 'named'), SYNC)->replies;
+is(refused(bind_to('named', 1) . execute() . SYNC), '2 [' . pack('N', 307) . '] UPDATE_1 ready:I', 'refused: prepared, binary');
+is(refused(parse($SHOW) . bind_to('', 0) . execute(1) . SYNC), '1 2 [408] s ready:I', 'refused: with a row limit');
+is(refused(bound($SHOW) . bound($SHOW) . SYNC), '1 2 T [509] UPDATE_1 1 2 T [510] UPDATE_1 ready:I', 'refused: a batch');
+is(rows(), '510 0 0', 'each was done once');
+unlike(PostgreSQL::Test::Utils::slurp_file($here->logfile), qr/ERROR/, 'the server log has no error');
+
+start();
+is(canceled(simple($SLOW)), 'T [101|1] SELECT_1 ready:I', 'canceled: simple query');
+is(canceled(bound($SLOW) . SYNC), '1 2 T [202|1] SELECT_1 ready:I', 'canceled: Execute, then Sync');
+is(canceled(bound($SHOW) . bound($GATE) . bound($SHOW) . SYNC),
+	'1 2 T [303] UPDATE_1 1 2 T [] SELECT_1 1 2 T [304] UPDATE_1 ready:I', 'canceled: in the middle of a pipeline');
+is($client->post(bind_to('', 0), execute(), SYNC)->replies, '2 [305] UPDATE_1 ready:I', 'the unnamed statement is the last one');
+is(canceled(simple("$SHOW; $GATE; $SHOW; COMMIT; UPDATE t SET v = 1 WHERE id = 2")),
+	'T [406] UPDATE_1 T [] SELECT_1 T [407] UPDATE_1 notice:there is no transaction in progress COMMIT UPDATE_1 ready:I',
+	'canceled: in the middle of a query string');
+is(canceled(bound($SLOW) . FLUSH, undef, sub { $keeper->run('ROLLBACK'); $client->replies('C') }),
+	'1 2 T [508|1] SELECT_1', 'canceled: Execute, then Flush');
+is(rows(), '507 1 0', 'that is not committed');
+is($client->post(SYNC)->replies, 'ready:I', 'before its Sync');
+my $long = join '', map { bound('UPDATE t SET v = v + 1 WHERE id = 3') } 1 .. 500;
+is(canceled(bound($SLOW) . $long . SYNC), '1 2 T [609|1] SELECT_1' . ' 1 2 n UPDATE_1' x 500 . ' ready:I',
+	'canceled: before more messages than the server has read');
+is(rows(), '609 1 500', 'each was done once');
+
+start();
+is(refused(simple("UPDATE t SET v = v + loud(7) WHERE id = 1")), 'notice:7 UPDATE_1 ready:I', 'a notice is not repeated');
+my $listener = WireClient->new($there);
+$listener->run('LISTEN news; LISTEN last');
+refused(simple("$ADD RETURNING pg_notify('news', '')"));
+$client->run('NOTIFY last');
+is($listener->replies('A') . ' ' . $listener->replies('A'), 'notify:news notify:last', 'nor a notification');
+
+# --- what the replay finds ---
+
+start();
+is(refused(simple($SHOW), 999), 'error:23514 ready:I', 'a new error is reported');
+start();
+is(canceled(bound($SLOW) . bound('UPDATE t SET v = 1 WHERE id = 2') . SYNC, 999), '1 2 T error:23514 ready:I',
+	'and ends its pipeline');
+is(rows(), '999 0 0', 'of which nothing is done');
+start();
+is(canceled(bound($SHOW) . FLUSH . bound($GATE) . bound($ADD) . SYNC), '1 2 T [1] UPDATE_1 1 2 T error:40001 ready:I',
+	'a result that the client has seen must not change');
+like($client->{error}, qr/A replay did not give the results/, 'the error says so');
+is(rows(), '100 0 0', 'nothing of it is done');
+
+# --- limits ---
+
+start('quorum.replay = off');
+is(refused(simple($SHOW)), 'T [1] error:40001 ready:I', 'off');
+start('quorum.max_replays = 1');
+hold_apply('on');
+win();
+is($client->run($SHOW), 'T [1] error:40001 ready:I', 'quorum.max_replays');
+like($client->{error}, qr/refused as well: 1\./, 'the error has the number');
+hold_apply('off');
+start("quorum.max_replay_size = '64kB'");
+is(refused(simple("$ADD -- " . 'x' x 70_000)), 'error:40001 ready:I', 'quorum.max_replay_size');
+start();
+is(canceled(simple($SLOW), undef, sub { wait_at_gate(); $client->cancel; $client->replies }), 'error:57014 ready:I',
+	'a replay can be canceled');
+start("statement_timeout = '1s'");
+hold_apply('on');
+win();
+is($client->run($ADD), 'error:57014 ready:I', 'statement_timeout covers all attempts');
+hold_apply('off');
+
+# --- effects that a rollback does not undo ---
+
+foreach my $call ('outside()', 'quorum.current_xact_id()', "setval('plain', 5)", 'pg_advisory_lock(1), pg_advisory_unlock(1)')
+{
+	start();
+	like(canceled(simple("SELECT $call; $SLOW")), qr/SELECT_1 error:40001 ready:I$/, "no replay after $call");
+}
+start();
+is(refused(simple("PREPARE p AS SELECT; $ADD")), 'PREPARE error:40001 ready:I', 'nor after PREPARE');
+start();
+is(canceled(simple('CALL twice()')), 'error:40001 ready:I', 'nor in a procedure that has committed');
+is(rows(), '100 1 0', 'whose first part is done once');
+start();
+is($client->run("DO \$\$ BEGIN PERFORM nextval('plain'); RAISE serialization_failure; END \$\$") . $client->run("SELECT currval('plain')"),
+	'error:40001 ready:IT [6] SELECT_1 ready:I', "nor of an application's own 40001");
+
+# --- blocks ---
+
+my $BLOCKS = 'quorum.replay = transaction';
+
+start();
+overtaken($ADD);
+is($client->run('COMMIT'), 'error:40001 ready:I', 'by default a block is not replayed');
+
+start($BLOCKS);
+my $before = overtaken('SET LOCAL search_path = other, public', "INSERT INTO entry (note) VALUES ('once') RETURNING id, at", $ADD,
+	'SAVEPOINT s', 'UPDATE t SET v = 5 WHERE id = 2');
+is($client->post(bound('SELECT answer, v FROM hidden, t WHERE id = 1'), SYNC)->replies, '1 2 T [42|101] SELECT_1 ready:T',
+	'a block that was rolled back while idle goes on, with its settings');
+is($client->run('ROLLBACK TO s; COMMIT'), 'ROLLBACK COMMIT ready:I', 'and its savepoints');
+is(rows(), '101 0 0', 'it is done once');
+is('[' . $c->ask($there, 'SELECT id, at FROM entry') . ']', ($before =~ /(\[.*\])/)[0], 'with the id and time that it had returned');
+
+start($BLOCKS);
+$client->run('BEGIN');
+is(canceled(simple($SLOW)), 'T [101|1] SELECT_1 ready:T', 'a block that is canceled');
+$client->run('COMMIT');
+$c->settle;
+is(refused(simple("BEGIN; $SHOW; COMMIT")), 'BEGIN T [202] UPDATE_1 COMMIT ready:I', 'a block that is refused');
+is(refused(bound('BEGIN') . bound($ADD) . bound('COMMIT') . bound($SHOW) . SYNC),
+	'1 2 n BEGIN 1 2 n UPDATE_1 1 2 n COMMIT 1 2 T [304] UPDATE_1 ready:I', 'its COMMIT in the middle of a pipeline');
+is(rows(), '304 0 0', 'each was done once');
+
+start();
+overtaken("SET LOCAL $BLOCKS", $ADD);
+is($client->run('COMMIT'), 'COMMIT ready:I', 'SET LOCAL is early enough');
+
+foreach my $case (
+	[ 'has read the row', 'SELECT v FROM t WHERE id = 1 FOR UPDATE' ],
+	[ 'has got another notice', "$ADD RETURNING loud(v)" ],
+	[ 'has changed a number of rows that changes', "$ADD AND v = 0" ],
+	[ 'would get an error', 'UPDATE t SET v = v + 950 WHERE id = 1' ],
+	[ 'holds an advisory lock', 'SELECT pg_advisory_xact_lock(1)', $ADD ],
+	[ 'has a cursor', 'DECLARE c CURSOR FOR SELECT', $ADD ],
+	[ 'has seen an error', 'SAVEPOINT a', 'SELECT 1/0', 'ROLLBACK TO a', $ADD ],
+	[ 'has used an old currval()', "SELECT currval('entry_id_seq') > 0", 'INSERT INTO entry DEFAULT VALUES', $ADD ],
+	[ 'was chained', 'COMMIT AND CHAIN', $ADD ])
+{
+	my ($what, @statements) = @$case;
+
+	start($BLOCKS);
+	overtaken(@statements);
+	is($client->run('UPDATE t SET v = 1 WHERE id = 2') . ' ' . $client->run('ROLLBACK') . ' ' . rows(),
+		'error:40001 ready:E ROLLBACK ready:I 100 0 0', "a block that $what fails");
+}
+
+start($BLOCKS);
+$client->run($_) for 'BEGIN', $SHOW, 'SAVEPOINT s';
+is(canceled(simple($GATE)), 'T error:40001 ready:E', 'a replay that differs before a savepoint');
+is($client->run('ROLLBACK TO s'), 'error:40001 ready:E', 'cannot be resumed from there');
+is($client->run('ROLLBACK') . ' ' . rows(), 'ROLLBACK ready:I 100 0 0', 'and leaves nothing');
+
+is(counter('succeeded > 0 AND differed > 0 AND given_up > 0'), 't', 'quorum.stat_replay counts the outcomes');
+$c->tables_equal('t', 'at the end');
+done_testing();
