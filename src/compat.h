@@ -411,4 +411,28 @@ compat_set_guc_source(struct config_generic *setting, GucSource source)
 #define compat_enforced_constraint(command) NULL
 #endif
 
+/*
+ * 16: an invalidated slot has a cause. 18: acquiring one can be an error.
+ * These are macros, so that only their users include replication/slot.h.
+ */
+#if PG_VERSION_NUM >= 160000
+#define compat_slot_is_invalid(slot) ((slot)->data.invalidated != RS_INVAL_NONE)
+#define compat_slot_set_invalid(slot) ((slot)->data.invalidated = RS_INVAL_WAL_REMOVED, (slot)->data.restart_lsn = InvalidXLogRecPtr)
+#else
+#define compat_slot_is_invalid(slot) (XLogRecPtrIsInvalid((slot)->data.restart_lsn) && !XLogRecPtrIsInvalid((slot)->data.invalidated_at))
+#define compat_slot_set_invalid(slot) ((slot)->data.invalidated_at = (slot)->data.restart_lsn, (slot)->data.restart_lsn = InvalidXLogRecPtr)
+#endif
+#if PG_VERSION_NUM >= 180000
+#define compat_slot_acquire(name) ReplicationSlotAcquire(name, false, false)
+#else
+#define compat_slot_acquire(name) ReplicationSlotAcquire(name, false)
+#endif
+
+/* 17: a decoded change has plain HeapTuples, without ReorderBufferTupleBuf */
+#if PG_VERSION_NUM >= 170000
+#define compat_change_new_tuple(change) ((change)->data.tp.newtuple)
+#else
+#define compat_change_new_tuple(change) (&(change)->data.tp.newtuple->tuple)
+#endif
+
 #endif							/* PGQ_COMPAT_H */

@@ -57,6 +57,11 @@ typedef enum TableEvent
 	TABLE_RESTARTED,			/* at the origin: TRUNCATE ... RESTART IDENTITY */
 	TABLE_ALTERED,				/* at the origin; an ERROR refuses the change */
 	TABLE_REMOVING,				/* on each member: about to become ordinary */
+	TABLE_EMPTIED_ELSEWHERE,	/* at the origin: the other members truncate it */
+	TABLE_ROWS_SENT,			/* at the origin: they insert the rows that it has */
+	TABLE_REPAIRED,				/* on this member: it got another member's rows */
+	TABLES_MISS_ENTRY,			/* on this member: an entry is skipped; no relid */
+	TABLES_CLOSED,				/* a table sync will change them in steps; no relid */
 	TABLES_SYNCED				/* all were replaced by a table sync; no relid */
 } TableEvent;
 

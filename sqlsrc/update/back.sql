@@ -37,3 +37,16 @@ END
 $$;
 
 ALTER TABLE quorum.index_job DISABLE ROW LEVEL SECURITY;
+
+-- 82_feed.sql, 98_publications.sql
+DELETE FROM quorum._local_table WHERE rel IN ('quorum._feed_slot'::regclass, 'quorum._sent_row'::regclass);
+DO $$
+DECLARE
+	rel regclass;
+BEGIN
+	FOR rel IN SELECT oid FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'r' AND relreplident = 'f' LOOP
+		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY DEFAULT', rel);
+	END LOOP;
+	UPDATE pg_class SET relrewrite = 0 WHERE relrewrite = oid;
+END
+$$;

@@ -20,6 +20,7 @@
 
 #include "apply/apply.h"
 #include "apply/apply_worker.h"
+#include "apply/own_commit.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "rows/tables.h"
@@ -133,7 +134,7 @@ progress_without_log(uint64 progress)
 	if (begins == 0)			/* log indexes will be used again */
 		(void) internal_sql_get_result("DELETE FROM quorum.xact_status_log");
 	if (begins == 0 && catalog_version_at_least(PGQ_V1_1))
-		(void) internal_sql_get_result("DELETE FROM quorum._schema_log");
+		(void) internal_sql_get_result("DELETE FROM quorum._schema_log; DELETE FROM quorum._own_commit");
 	PopActiveSnapshot();
 	if (begins != progress)
 	{
@@ -193,6 +194,13 @@ find_progress(void)
 	CommitTransactionCommand();
 
 	progress = replorigin_get_progress(origin, false);
+	if (progress != 0 && pg_atomic_read_u32(&apply_shared->announced) == 0)
+	{
+		jobworker_start_xact();
+		progress = own_commit_progress(progress);
+		replorigin_advance(origin, progress, InvalidXLogRecPtr, false, false);
+		jobworker_commit_xact();
+	}
 	if (access(log_dir, F_OK) != 0 && pg_atomic_read_u32(&apply_shared->announced) == 0)
 		progress = progress_without_log(progress);
 	pfree(log_dir);

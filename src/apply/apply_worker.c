@@ -65,6 +65,7 @@
 #include "node/remote/member_role.h"
 #include "node/stats.h"
 #include "pg/lock_group.h"
+#include "pg/logical_slots.h"
 #include "rows/capture.h"
 #include "membership/tablesync.h"
 #include "rows/tables.h"
@@ -265,6 +266,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 		if (ws_read_open(&rd, entry->data, entry->len) && rd.kind == WS_KIND_TRANSACTION)
 			schema_log_note(rd, xact_id.node);
 		ddl_lock_entry_applied(xact_id);
+		FEATURES_CALL(table_event, TABLES_MISS_ENTRY, InvalidOid);
 		batch->has_effect = true;	/* the origin must advance regardless */
 		batch->closed = true;
 		return;
@@ -435,6 +437,8 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 	for (uint64 index = first; index <= last && !batch->closed; index++)
 	{
 		apply_entry(index, batch);
+		if (batch->rows > 0 && logical_slots_in_use())
+			batch->closed = true;	/* a consumer gets each entry by itself */
 		if (batch->bytes >= BATCH_BYTES)
 			batch->closed = true;
 	}

@@ -29,6 +29,7 @@
 #include "utils/memutils.h"
 
 #include "apply/apply.h"
+#include "apply/own_commit.h"
 #include "compat.h"
 #include "rows/schema_log.h"
 #include "pg/walwriter.h"
@@ -36,6 +37,7 @@
 
 static RepOriginId cached_origin = InvalidRepOriginId;
 static uint64 armed_index = 0;
+static bool index_is_in_table;	/* not in the commit record: own_commit.c */
 static int	saved_synchronous_commit;
 static ErrorContextCallback guard;
 static bool exit_registered = false;
@@ -109,8 +111,10 @@ ordercommit_committed(void)
 		return;
 
 	/* The commit record has the index. */
-	Assert(replorigin_session_origin != InvalidRepOriginId);
+	Assert(replorigin_session_origin != InvalidRepOriginId || index_is_in_table);
 	Assert(replorigin_session_origin_lsn == index);
+	if (index_is_in_table)
+		replorigin_session_advance(index, XactLastCommitEnd);
 	ordered_commit_disarm();
 	RESUME_INTERRUPTS();
 	node_commit_order_done(index);
@@ -149,6 +153,7 @@ ordercommit_arm(uint64 index, TimestampTz timestamp)
 
 	/* without a transaction id there would be no commit record */
 	xid = GetTopTransactionId();
+	index_is_in_table = own_commit_store(index, timestamp);
 	compat_replorigin_session_setup(origin);
 
 	/* nothing from here to the commit record waits or is interrupted */
@@ -163,6 +168,6 @@ ordercommit_arm(uint64 index, TimestampTz timestamp)
 	error_context_stack = &guard;
 	replorigin_session_origin_lsn = index;
 	replorigin_session_origin_timestamp = timestamp;
-	replorigin_session_origin = origin;
+	replorigin_session_origin = index_is_in_table ? InvalidRepOriginId : origin;
 	node_commit_order_committing(index, xid);
 }

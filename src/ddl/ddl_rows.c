@@ -36,6 +36,7 @@
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "rows/delivery.h"
+#include "feature.h"
 #include "rows/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
@@ -73,6 +74,7 @@ empty_elsewhere(List *roots)
 	/* a large table is added again, with staged rows */
 	foreach(lc, roots)
 	{
+		FEATURES_CALL(table_event, TABLE_EMPTIED_ELSEWHERE, lfirst_oid(lc));
 		if (staged_rows_needed(lfirst_oid(lc)))
 			table_command_remove(lfirst_oid(lc));
 	}
@@ -88,7 +90,10 @@ fill_elsewhere(List *roots)
 		Relation	rel = relation_open(lfirst_oid(lc), AccessShareLock);
 
 		if (tables_id_of(rel) != 0)
+		{
 			capture_existing_rows(rel);
+			FEATURES_CALL(table_event, TABLE_ROWS_SENT, lfirst_oid(lc));
+		}
 		relation_close(rel, NoLock);
 		if (tables_id_of_oid(lfirst_oid(lc)) == 0)
 			table_command_add_new(lfirst_oid(lc));

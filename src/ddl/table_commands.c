@@ -580,6 +580,8 @@ add_checked_table(Oid relid, AddedRows where)
 	ddl_put_own_statement(statement);
 	if (!staged && where != ROWS_EVERYWHERE)
 		capture_existing_rows(rel);
+	if (where != ROWS_EVERYWHERE)
+		FEATURES_CALL(table_event, TABLE_ROWS_SENT, relid);
 	relation_close(rel, NoLock);
 }
 
@@ -777,9 +779,9 @@ quorum_do_add_table(PG_FUNCTION_ARGS)
 		check_empty(rel);
 	rel = drop_leftover_triggers(rel);
 	register_table(table_id, rel);
+	rel = table_command_make_triggers(table_id, rel, false);	/* a feed goes by them */
 	if (staged && !schema_log_is_replaying())
 		staged_rows_apply(PG_GETARG_DATUM(4), PG_GETARG_INT32(5), table_id);
-	rel = table_command_make_triggers(table_id, rel, false);
 	relation_close(rel, NoLock);
 	PG_RETURN_VOID();
 }

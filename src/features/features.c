@@ -22,6 +22,7 @@ extern const Feature sequence_feature;
 extern const Feature two_phase_feature;
 extern const Feature standby_feature;
 extern const Feature jobs_feature;
+extern const Feature feed_feature;
 extern const Feature monitor_feature;
 
 const Feature *const features[] = {
@@ -34,6 +35,7 @@ const Feature *const features[] = {
 	&two_phase_feature,			/* waits for other servers, after locks are released */
 	&standby_feature,			/* likewise, and without a time limit */
 	&jobs_feature,
+	&feed_feature,
 	&monitor_feature,
 	NULL
 };

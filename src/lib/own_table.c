@@ -46,6 +46,8 @@ static const TableShape shapes[] = {
 	JSONBOID, JSONBOID, JSONBOID, HLC_COLUMN, HLC_COLUMN, TEXTOID}},
 	{"replicated_table", false, {INT4OID, OIDOID}},
 	{"_schema_log", true, {INT8OID, TIMESTAMPTZOID, INT8OID, BYTEAOID}},
+	{"_own_commit", true, {INT8OID, TIMESTAMPTZOID}},
+	{"_sent_row", true, {OIDOID, BYTEAOID}},
 	{"token_key", false, {INT4OID, BYTEAOID}},
 };
 

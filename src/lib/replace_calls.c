@@ -27,7 +27,8 @@
 #include "lib/replace_calls.h"
 
 /* Substrings that indicate such a call in the source of an SQL function. */
-static const char *const words[] = {"nextval", "setval", "currval", "lastval", "pg_notify", "pg_advisory", "pg_try_advisory"};
+static const char *const words[] = {"nextval", "setval", "currval", "lastval", "pg_notify", "pg_advisory", "pg_try_advisory",
+"pg_get_publication_tables"};
 
 static const Oid replaced[] = {
 	F_NEXTVAL,
@@ -36,6 +37,7 @@ static const Oid replaced[] = {
 	F_CURRVAL,
 	F_LASTVAL,
 	F_PG_NOTIFY,
+	F_PG_GET_PUBLICATION_TABLES,
 	F_PG_ADVISORY_LOCK_INT8,
 	F_PG_ADVISORY_LOCK_SHARED_INT8,
 	F_PG_TRY_ADVISORY_LOCK_INT8,

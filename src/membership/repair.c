@@ -57,6 +57,7 @@
 #include "node/version.h"
 #include "rows/capture.h"
 #include "compat.h"
+#include "feature.h"
 #include "lib/background_job.h"
 #include "lib/subxact.h"
 #include "node/node.h"
@@ -347,6 +348,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 	*until = source.point.index;
 	member_disconnect(source.conn);
 	internal_sql_end(&saved);
+	FEATURES_CALL(table_event, TABLE_REPAIRED, relid);
 	return psprintf(UINT64_FORMAT " rows deleted, " UINT64_FORMAT " inserted, as member \"%s\" had them at entry " UINT64_FORMAT,
 					deleted, inserted, sql.name, *until);
 }

@@ -34,6 +34,7 @@
 #include "utils/syscache.h"
 
 #include "ddl/ddl.h"
+#include "feature.h"
 #include "membership/repair.h"
 #include "membership/tablesync_stale.h"
 #include "node/apply_conflict.h"
@@ -96,6 +97,7 @@ close_tables(const TablesyncSource *source)
 	Assert(node_tablesync_is_marked());
 	/* Leave the merge worker nothing that it could write into them. */
 	(void) internal_sql_get_result("SELECT quorum._async_settle()");
+	FEATURES_CALL(table_event, TABLES_CLOSED, InvalidOid);
 	tablesync_guard_close();
 	tablesync_end();
 }

@@ -37,7 +37,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), q
   node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
   rows/capture.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/row_window.h
   rows/schema_log.h rows/session.h rows/tables.h rows/writeset_build.h rows/writeset_put.h
-  apply/apply_ahead.h apply/apply_bulk.h apply/apply_worker.h apply/forced_index.h
+  apply/apply_ahead.h apply/apply_bulk.h apply/apply_worker.h apply/forced_index.h apply/own_commit.h
   ddl/concurrent_index.h ddl/ddl_lock.h ddl/ddl_trial.h ddl/object_origin.h ddl/schema_commands.h ddl/statement_summary.h ddl/table_commands.h
   membership/cluster_query.h membership/leave_cluster.h membership/log_secrets.h membership/repair.h membership/skip_entry.h
   membership/schema_check.h membership/tablesync.h membership/tablesync_guard.h membership/tablesync_stale.h

@@ -114,14 +114,6 @@ CREATE INDEX async_conflict_call ON quorum.async_conflict (call_on, id);
 ALTER TABLE quorum.async_batch ALTER changes SET STORAGE EXTERNAL;
 ALTER TABLE quorum.async_sending ALTER changes SET STORAGE EXTERNAL, ALTER timestamps SET STORAGE EXTERNAL;
 
--- A publication FOR ALL TABLES must not make deleting from these tables fail.
-ALTER TABLE quorum.async_change REPLICA IDENTITY FULL;
-ALTER TABLE quorum.async_own REPLICA IDENTITY FULL;
-ALTER TABLE quorum.async_sending REPLICA IDENTITY FULL;
-ALTER TABLE quorum.async_progress REPLICA IDENTITY FULL;
-ALTER TABLE quorum.async_row REPLICA IDENTITY FULL;
-ALTER TABLE quorum.async_conflict REPLICA IDENTITY FULL;
-
 REVOKE ALL ON quorum.async_change, quorum.async_own, quorum.async_sending, quorum.async_batch, quorum.async_progress,
 	quorum.async_member, quorum.async_row, quorum.async_table, quorum.async_column, quorum.async_conflict FROM PUBLIC;
 

@@ -14,6 +14,7 @@
 # Set-up: no add_database(), since the README forms the cluster itself.
 # Set-up: quorum.node_name, as the examples have it.
 # Set-up: replicate_ddl = off, as the example of a failed trial has it.
+# Set-up: wal_level, for the example of a feed.
 use strict;
 use warnings;
 
@@ -23,7 +24,7 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $root = "$ENV{PGQ_TEST_DIR}/..";
-my $c = QuorumCluster->new(nodes => 0);
+my $c = QuorumCluster->new(nodes => 0, conf => "wal_level = logical\n");
 my (%server, %session, %placeholder, %was_run);
 my $previous = 'berlin';
 

@@ -1,0 +1,86 @@
+/*-------------------------------------------------------------------------
+ *
+ * feed.h
+ *		What the files of change capture share.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_FEED_H
+#define PGQ_FEED_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+#include "lib/stringinfo.h"
+#include "nodes/nodes.h"
+#include "utils/hsearch.h"
+#include "utils/tuplestore.h"
+
+/* How the names of the feeds' slots begin. */
+#define FEED_SLOT_PREFIX	"pg_quorum_feed_"
+
+/* See feed_sent_rows.c. */
+#define SENT_ROW_TABLE		"_sent_row"
+#define Anum_sent_row_relid	1
+#define Anum_sent_row_data	2
+
+/* The result of quorum.feed_changes(). */
+typedef enum FeedColumn
+{
+	FEED_LOG_INDEX,
+	FEED_COMMIT_TIME,
+	FEED_OPERATION,
+	FEED_SCHEMA,
+	FEED_TABLE,
+	FEED_OLD_ROW,
+	FEED_NEW_ROW,
+	FEED_COLUMNS
+} FeedColumn;
+
+/* One pass over a feed's slot. */
+typedef struct FeedRead
+{
+	char	   *publication;
+	XLogRecPtr	start;			/* earlier commits are not needed any more */
+	uint64		after;			/* the entries that are wanted, */
+	uint64		upto;			/* including this one */
+	int64		max_changes;	/* no further entry once there are as many */
+	Tuplestorestate *result;	/* NULL: they are only counted */
+	TupleDesc	desc;
+
+	/* set by feed_decode() */
+	int64		changes;
+	XLogRecPtr	quiet_until;	/* no commit before it has changes after
+								 * `after` */
+} FeedRead;
+
+/* ---------- feed_decode.c ---------- */
+
+/* The caller has acquired the slot. It is advanced to read->start. */
+extern void feed_decode(FeedRead *read);
+
+/* ---------- feed_message.c ---------- */
+
+/* For the relations that pgoutput has described, in the current memory context. */
+extern HTAB *feed_message_relations(void);
+
+/*
+ * Turns a message of pgoutput into rows, without FEED_LOG_INDEX and
+ * FEED_COMMIT_TIME, and returns their number. `to` may be NULL.
+ */
+extern int	feed_message_store(StringInfo message, HTAB *relations, Tuplestorestate *to, TupleDesc desc);
+
+/* ---------- feed_sent_rows.c ---------- */
+
+/* At the origin, for a table with its partitions: the other members empty it, or get all of its rows. */
+extern void feed_note_sent(Oid relid, bool emptied);
+
+/* ---------- feed_worker.c ---------- */
+
+extern void feed_maintain(void);
+
+/* ---------- publications.c ---------- */
+
+extern void publications_after_utility(Node *stmt, bool failed);
+
+#endif							/* PGQ_FEED_H */

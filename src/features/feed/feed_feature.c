@@ -1,0 +1,79 @@
+/*-------------------------------------------------------------------------
+ *
+ * feed_feature.c
+ *		What change capture registers (feature.h), and what becomes of slots when
+ *		this member's tables change other than by entries.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "catalog/pg_inherits.h"
+#include "utils/rel.h"
+
+#include "feature.h"
+#include "features/feed/feed.h"
+#include "lib/internal_sql.h"
+#include "node/version.h"
+#include "pg/logical_slots.h"
+
+/* The feed worker opens them again, from the index that the member has then. */
+static void
+close_feeds(void)
+{
+	if (catalog_version_at_least(PGQ_V1_1))
+		(void) internal_sql_get_result("LOCK quorum._feed_slot IN SHARE ROW EXCLUSIVE MODE; DELETE FROM quorum._feed_slot");
+}
+
+/* Does a decoded DELETE say which row it was? */
+static bool
+has_replica_identity(Oid relid)
+{
+	bool		has = true;
+	ListCell   *lc;
+
+	foreach(lc, find_all_inheritors(relid, AccessShareLock, NULL))
+	{
+		Relation	rel = table_open(lfirst_oid(lc), NoLock);
+
+		has &= rel->rd_rel->relkind != RELKIND_RELATION || rel->rd_rel->relreplident == REPLICA_IDENTITY_FULL ||
+			OidIsValid(RelationGetReplicaIndex(rel));
+		table_close(rel, NoLock);
+	}
+	return has;
+}
+
+static void
+table_event(TableEvent event, Oid relid)
+{
+	switch (event)
+	{
+		case TABLES_CLOSED:
+		case TABLES_SYNCED:
+			logical_slots_invalidate("A table sync replaces the rows of the replicated tables, which cannot be decoded.");
+			close_feeds();
+			break;
+		case TABLE_REPAIRED:
+			/* Otherwise a slot delivers the difference, as deletes and inserts. */
+			if (!has_replica_identity(relid))
+				logical_slots_invalidate("A table without a replica identity was repaired, which cannot be decoded.");
+			close_feeds();
+			break;
+		case TABLES_MISS_ENTRY:
+			close_feeds();
+			break;
+		case TABLE_EMPTIED_ELSEWHERE:
+		case TABLE_ROWS_SENT:
+			feed_note_sent(relid, event == TABLE_EMPTIED_ELSEWHERE);
+			break;
+		default:
+			break;
+	}
+}
+
+const Feature feed_feature = {
+	.after_utility = publications_after_utility,
+	.table_event = table_event,
+	.maintain = feed_maintain,
+};

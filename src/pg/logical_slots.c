@@ -1,0 +1,133 @@
+/*-------------------------------------------------------------------------
+ *
+ * logical_slots.c
+ *		See logical_slots.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "access/xlog.h"
+#include "miscadmin.h"
+#include "replication/slot.h"
+
+#include "compat.h"
+#include "pg/logical_slots.h"
+
+#define RELEASE_POLL_MS	100
+
+/* With the slot's mutex. */
+static bool
+decodes_this_database(const ReplicationSlot *slot)
+{
+	return slot->in_use && slot->data.database == MyDatabaseId && !compat_slot_is_invalid(slot);
+}
+
+bool
+logical_slots_in_use(void)
+{
+	bool		found = false;
+
+	if (!XLogLogicalInfoActive())
+		return false;
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	for (int i = 0; i < max_replication_slots && !found; i++)
+	{
+		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+
+		if (!slot->in_use)
+			continue;
+
+		/* A standby that decodes reports a catalog_xmin. */
+		SpinLockAcquire(&slot->mutex);
+		found = SlotIsPhysical(slot) ? TransactionIdIsValid(slot->data.catalog_xmin) : decodes_this_database(slot);
+		SpinLockRelease(&slot->mutex);
+	}
+	LWLockRelease(ReplicationSlotControlLock);
+	return found;
+}
+
+bool
+logical_slots_have_prefix(const char *prefix)
+{
+	bool		found = false;
+
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	for (int i = 0; i < max_replication_slots && !found; i++)
+	{
+		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+
+		found = slot->in_use && strncmp(NameStr(slot->data.name), prefix, strlen(prefix)) == 0;
+	}
+	LWLockRelease(ReplicationSlotControlLock);
+	return found;
+}
+
+/* False if it is not to be invalidated, or has gone meanwhile. */
+static bool
+take_slot(ReplicationSlot *slot)
+{
+	for (;;)
+	{
+		bool		wanted;
+		pid_t		user;
+
+		LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+		SpinLockAcquire(&slot->mutex);
+		wanted = decodes_this_database(slot);
+		user = slot->active_pid;
+		if (wanted && user == 0)
+		{
+			slot->active_pid = MyProcPid;
+			MyReplicationSlot = slot;
+		}
+		SpinLockRelease(&slot->mutex);
+		LWLockRelease(ReplicationSlotControlLock);
+		if (!wanted || user == 0)
+		{
+			ConditionVariableCancelSleep();
+			return wanted;
+		}
+		(void) kill(user, SIGTERM);
+		(void) ConditionVariableTimedSleep(&slot->active_cv, RELEASE_POLL_MS, WAIT_EVENT_REPLICATION_SLOT_DROP);
+	}
+}
+
+static void
+invalidate_my_slot(const char *reason)
+{
+	NameData	name = MyReplicationSlot->data.name;
+
+	SpinLockAcquire(&MyReplicationSlot->mutex);
+	compat_slot_set_invalid(MyReplicationSlot);
+	SpinLockRelease(&MyReplicationSlot->mutex);
+	ReplicationSlotMarkDirty();
+	PG_TRY();
+	{
+		ReplicationSlotSave();
+	}
+	PG_FINALLY();
+	{
+		ReplicationSlotRelease();
+	}
+	PG_END_TRY();
+	ReplicationSlotsComputeRequiredXmin(false);
+	ReplicationSlotsComputeRequiredLSN();
+	ereport(WARNING,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("pg_quorum: replication slot \"%s\" was invalidated", NameStr(name)),
+			 errdetail_internal("%s", reason),
+			 errhint("Its consumer has to copy the tables again, with a new slot. A consumer of a feed continues on another member."),
+			 errhidecontext(true)));
+}
+
+void
+logical_slots_invalidate(const char *reason)
+{
+	Assert(MyReplicationSlot == NULL);
+	for (int i = 0; i < max_replication_slots; i++)
+		if (take_slot(&ReplicationSlotCtl->replication_slots[i]))
+			invalidate_my_slot(reason);
+}

@@ -1,0 +1,30 @@
+/*-------------------------------------------------------------------------
+ *
+ * logical_slots.h
+ *		Finding and invalidating the logical replication slots of this database.
+ *
+ * PostgreSQL invalidates a slot only for reasons of its own, and exports no
+ * function for it. We do what InvalidatePossiblyObsoleteSlot() does, so the slot
+ * shows as "lost", as if its WAL had been removed. Dropping it would not do: some
+ * consumers create a missing slot again, and go on.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_PG_LOGICAL_SLOTS_H
+#define PGQ_PG_LOGICAL_SLOTS_H
+
+#include "postgres.h"
+
+/*
+ * May the current transaction be decoded, here or on a standby? If it has an
+ * xid, "false" holds until its end: a new slot waits for running transactions.
+ */
+extern bool logical_slots_in_use(void);
+
+/* Does any database have a slot whose name begins so, valid or not? */
+extern bool logical_slots_have_prefix(const char *prefix);
+
+/* Durable at once. Terminates the processes that use them; the reason goes into the server log. */
+extern void logical_slots_invalidate(const char *reason);
+
+#endif							/* PGQ_PG_LOGICAL_SLOTS_H */
