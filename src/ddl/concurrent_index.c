@@ -66,6 +66,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/subxact.h"
 #include "membership/tablesync_guard.h"
 #include "node/node.h"
@@ -237,64 +238,47 @@ static JobWorker job_worker = {
 	.due = true,
 };
 
-/* Schema, name of the index, statement, dependencies. */
-void
-indexjob_add(Datum *values)
+static void
+add_job(const char *schema, const char *name, const char *statement, const char *depends_on)
 {
-	SavedRole	saved;
-	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID, TEXTOID};
-
-	internal_sql_begin(&saved);
-
 	/*
 	 * Refreshes must not pile up behind one that never ends. The new one
 	 * stands for those that are far from being begun.
 	 */
-	internal_sql_run("DELETE FROM quorum.index_job WHERE job_id IN (SELECT job_id FROM quorum.index_job WHERE job_id IN ("
-					 "SELECT job_id FROM quorum.index_job WHERE (schema_name, index_name) = ($1, $2) AND $3 ^@ 'REFRESH' "
-					 "AND statement = $3 ORDER BY job_id OFFSET 9) FOR UPDATE SKIP LOCKED)",
-					 3, types, values, NULL, SPI_OK_DELETE);
+	(void) internal_sql_value("DELETE FROM quorum.index_job WHERE job_id IN (SELECT job_id FROM quorum.index_job WHERE job_id IN ("
+							  "SELECT job_id FROM quorum.index_job WHERE (schema_name, index_name) = ($1, $2) AND $3 ^@ 'REFRESH' "
+							  "AND statement = $3 ORDER BY job_id OFFSET 9) FOR UPDATE SKIP LOCKED)",
+							  SQL_TEXT(schema), SQL_TEXT(name), SQL_TEXT(statement));
 
 	/*
 	 * by the clock, since trials and transactions applied ahead add jobs at
 	 * the same time
 	 */
-	internal_sql_run("INSERT INTO quorum.index_job (job_id, schema_name, index_name, statement, depends_on) "
-					 "SELECT greatest(max(job_id) + 1, extract(epoch FROM clock_timestamp()) * 1000000), "
-					 "$1, $2, $3, $4::jsonb FROM quorum.index_job",
-					 4, types, values, NULL, SPI_OK_INSERT);
-	internal_sql_end(&saved);
+	(void) internal_sql_value("INSERT INTO quorum.index_job (job_id, schema_name, index_name, statement, depends_on) "
+							  "SELECT greatest(max(job_id) + 1, extract(epoch FROM clock_timestamp()) * 1000000), "
+							  "$1, $2, $3, $4::jsonb FROM quorum.index_job",
+							  SQL_TEXT(schema), SQL_TEXT(name), SQL_TEXT(statement), SQL_TEXT(depends_on));
 	job_worker.due = true;
 }
 
-/* For indexjob_add(). */
-Datum *
-indexjob_to_create(Oid index)
+void
+indexjob_add(Oid index)
 {
-	Datum	   *values = palloc_array(Datum, 4);
-
-	values[0] = CStringGetTextDatum(get_namespace_name(get_rel_namespace(index)));
-	values[1] = CStringGetTextDatum(get_rel_name(index));
-	values[2] = CStringGetTextDatum(creation_of(index));
-	values[3] = CStringGetTextDatum(dependencies_of(index));
-	return values;
+	add_job(get_namespace_name(get_rel_namespace(index)), get_rel_name(index), creation_of(index), dependencies_of(index));
 }
 
 Datum
 quorum_do_index_job(PG_FUNCTION_ARGS)
 {
-	SavedRole	saved;
-	Oid			types[] = {TEXTOID, TEXTOID};
-	Datum		values[] = {PG_GETARG_DATUM(0), PG_GETARG_DATUM(1), PG_GETARG_DATUM(2), PG_GETARG_DATUM(3)};
+	char	   *schema = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	char	   *statement = text_to_cstring(PG_GETARG_TEXT_PP(2));
 
 	logentry_require_applying("_index_job");
-	internal_sql_begin(&saved);
 	/* what was to be created first has gone where the statement was issued */
-	if (strncmp(text_to_cstring(PG_GETARG_TEXT_PP(2)), DROP_CONCURRENTLY, strlen(DROP_CONCURRENTLY)) == 0)
-		internal_sql_run("DELETE FROM quorum.index_job WHERE schema_name = $1 AND index_name = $2",
-						 2, types, values, NULL, SPI_OK_DELETE);
-	internal_sql_end(&saved);
-	indexjob_add(values);
+	if (strncmp(statement, DROP_CONCURRENTLY, strlen(DROP_CONCURRENTLY)) == 0)
+		(void) internal_sql_value("DELETE FROM quorum.index_job WHERE schema_name = $1 AND index_name = $2", SQL_TEXT(schema), SQL_TEXT(name));
+	add_job(schema, name, statement, text_to_cstring(PG_GETARG_TEXT_PP(3)));
 	PG_RETURN_VOID();
 }
 
@@ -332,7 +316,8 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 {
 	IndexStmt  *stmt = (IndexStmt *) pstmt->utilityStmt;
 	Subxact		subxact;
-	Datum	   *values = NULL;
+	IndexJob	job = {0};
+	char	   *statement = NULL;
 	Oid			relid;
 	Oid			index;
 
@@ -351,10 +336,13 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 	index = compat_define_index_unbuilt(relid, transformIndexStmt(relid, copyObject(stmt), query)).objectId;
 	CommandCounterIncrement();
 	if (OidIsValid(index))		/* else IF NOT EXISTS */
-		values = indexjob_to_create(index);
+	{
+		name_index(&job, index);
+		statement = creation_of(index);
+	}
 	subxact_end(&subxact, false);
-	if (values != NULL)
-		indexjob_add(values);
+	if (statement != NULL)
+		add_job(job.schema, job.name, statement, job.depends_on);
 	return true;
 }
 
@@ -488,8 +476,7 @@ next_job(Job *job, const char *role)
 bool
 indexjob_is_invalid_index(const char *schema, const char *name)
 {
-	Oid			schema_id = get_namespace_oid(schema, true);
-	Oid			relid = OidIsValid(schema_id) ? get_relname_relid(name, schema_id) : InvalidOid;
+	Oid			relid = relid_by_name(schema, name);
 	Relation	index;
 	bool		invalid;
 

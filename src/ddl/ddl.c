@@ -178,7 +178,7 @@ begin_replicated(DdlPlan *plan)
 	if (OidIsValid(plan->joins))
 	{
 		/* as a replicated table it is changed on all members */
-		table_command_add(plan->joins);
+		table_command_add(plan->joins, ROWS_HERE);
 		search(plan);
 	}
 	Assert(list_length(plan->relids) == list_length(plan->table_ids));

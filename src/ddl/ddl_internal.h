@@ -146,8 +146,7 @@ extern void ddlrows_note_ordinary_scan(const DdlPlan *plan);
 #define CREATE_CONCURRENTLY "CREATE INDEX CONCURRENTLY "
 #define DROP_CONCURRENTLY "DROP INDEX CONCURRENTLY "
 
-extern void indexjob_add(Datum *values);
-extern Datum *indexjob_to_create(Oid index);
+extern void indexjob_add(Oid index);	/* to create one like it */
 extern bool indexjob_is_invalid_index(const char *schema, const char *name);
 
 /* ---------- index_job_settle.c ---------- */

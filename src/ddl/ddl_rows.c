@@ -96,7 +96,7 @@ fill_elsewhere(List *roots)
 		}
 		relation_close(rel, NoLock);
 		if (tables_id_of_oid(lfirst_oid(lc)) == 0)
-			table_command_add_new(lfirst_oid(lc));
+			table_command_add(lfirst_oid(lc), ROWS_HERE_ONLY);
 	}
 }
 

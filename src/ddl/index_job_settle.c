@@ -175,20 +175,9 @@ oid_array(List *oids)
 static char *
 jobs_before(const IndexJobNeeds *needs, const char *query, Oid owner)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	Oid			types[] = {TEXTOID, TEXTOID, OIDARRAYOID, BOOLOID, OIDOID};
-	Datum		values[] = {CStringGetTextDatum(query), CStringGetTextDatum(needs->renamed ? needs->renamed : ""),
-	oid_array(needs->tables), BoolGetDatum(needs->drops), ObjectIdGetDatum(owner)};
-	SavedRole	saved;
-	char	   *ids;
-
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT quorum._index_jobs_before($1, nullif($2, ''), $3, $4, $5)", 5, types, values, NULL, SPI_OK_SELECT);
-	ids = internal_sql_text(0, 1);
-	if (ids != NULL)
-		ids = MemoryContextStrdup(caller, ids);
-	internal_sql_end(&saved);
-	return ids;
+	return internal_sql_value("SELECT quorum._index_jobs_before($1, nullif($2, ''), $3, $4, $5)",
+							  SQL_TEXT(query), SQL_TEXT(needs->renamed ? needs->renamed : ""),
+							  SQL_ARG(OIDARRAYOID, oid_array(needs->tables)), SQL_BOOL(needs->drops), SQL_OID(owner));
 }
 
 /* ---------- before and after the statement ---------- */
@@ -337,7 +326,7 @@ defer_invalid_indexes(const RangeVar *table)
 		Oid			index = atooid(SPI_getvalue(indexes->vals[i], indexes->tupdesc, 1));
 
 		if (SPI_getvalue(indexes->vals[i], indexes->tupdesc, 2)[0] == 't')
-			indexjob_add(indexjob_to_create(index));
+			indexjob_add(index);
 		drop_invalid_index(get_namespace_name(get_rel_namespace(index)), get_rel_name(index));
 	}
 	internal_sql_end(&saved);

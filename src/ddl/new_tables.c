@@ -123,6 +123,6 @@ newtables_before_commit(void)
 			note_left_out(rel);
 		relation_close(rel, NoLock);
 	}
-	table_command_add_all(due);
+	table_command_add_all(due, ROWS_HERE);
 	PopActiveSnapshot();
 }

@@ -28,7 +28,6 @@
 #include "catalog/pg_database.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
@@ -59,61 +58,25 @@ PG_FUNCTION_INFO_V1(quorum_do_remove_schema);
 
 /* ---------- our catalog ---------- */
 
-static bool
-has_row(const char *sql, const char *name)
-{
-	SavedRole	saved;
-	Oid			types[] = {TEXTOID};
-	Datum		values[] = {CStringGetTextDatum(name)};
-	bool		found;
-
-	internal_sql_begin(&saved);
-	internal_sql_run(sql, 1, types, values, NULL, SPI_OK_SELECT);
-	found = SPI_processed > 0;
-	internal_sql_end(&saved);
-	return found;
-}
-
-static bool
-is_known(const char *name)
-{
-	return has_row("SELECT 1 FROM quorum.replicated_schema WHERE schema_name = $1", name);
-}
-
-static void
-schema_commands_change(const char *sql, const char *a, const char *b, int expected)
-{
-	SavedRole	saved;
-	Oid			types[] = {TEXTOID, TEXTOID};
-	Datum		values[2];
-
-	values[0] = CStringGetTextDatum(a);
-	values[1] = CStringGetTextDatum(b ? b : "");
-	internal_sql_begin(&saved);
-	internal_sql_run(sql, b ? 2 : 1, types, values, NULL, expected);
-	internal_sql_end(&saved);
-	CommandCounterIncrement();
-}
-
 static void
 note_schema(const char *name)
 {
-	schema_commands_change("INSERT INTO quorum.replicated_schema (schema_name) VALUES ($1) ON CONFLICT DO NOTHING",
-						   name, NULL, SPI_OK_INSERT);
+	(void) internal_sql_value("INSERT INTO quorum.replicated_schema (schema_name) VALUES ($1) ON CONFLICT DO NOTHING", SQL_TEXT(name));
+	CommandCounterIncrement();
 }
 
 void
 schema_renamed(const char *from, const char *to)
 {
-	schema_commands_change("UPDATE quorum.replicated_schema SET schema_name = $2 WHERE schema_name = $1",
-						   from, to, SPI_OK_UPDATE);
+	(void) internal_sql_value("UPDATE quorum.replicated_schema SET schema_name = $2 WHERE schema_name = $1", SQL_TEXT(from), SQL_TEXT(to));
+	CommandCounterIncrement();
 }
 
 void
 schema_dropped(const char *name)
 {
-	schema_commands_change("DELETE FROM quorum.replicated_schema WHERE schema_name = $1",
-						   name, NULL, SPI_OK_DELETE);
+	(void) internal_sql_value("DELETE FROM quorum.replicated_schema WHERE schema_name = $1", SQL_TEXT(name));
+	CommandCounterIncrement();
 }
 
 /* ---------- what others ask ---------- */
@@ -139,15 +102,15 @@ schema_is_replicated(Oid schema)
 
 	return name != NULL && knows_schemas() &&
 		!is_system_schema(schema, name) &&
-		has_row("SELECT 1 FROM quorum.replicated_schema WHERE schema_name = $1 UNION ALL "
-				"SELECT 1 FROM quorum.replicated_database WHERE $1 <> ALL (except_schemas::text[])", name);
+		internal_sql_value("SELECT 1 FROM quorum.replicated_schema WHERE schema_name = $1 UNION ALL "
+						   "SELECT 1 FROM quorum.replicated_database WHERE $1 <> ALL (except_schemas::text[])", SQL_TEXT(name)) != NULL;
 }
 
 bool
 schema_is_whole_database(void)
 {
 	return knows_schemas() &&
-		has_row("SELECT 1 FROM quorum.replicated_database WHERE $1 = ''", "");
+		internal_sql_value("SELECT 1 FROM quorum.replicated_database WHERE $1", SQL_BOOL(true)) != NULL;
 }
 
 bool
@@ -167,80 +130,42 @@ schema_is_replicated_name(const RangeVar *name)
 	return OidIsValid(schema) && schema_is_replicated(schema);
 }
 
+/* Those that are replicated, or else those that could be. */
 static List *
-tables_of(Oid schema, const char *condition)
+tables_of(Oid schema, bool replicated)
 {
-	SavedRole	saved;
-	Oid			types[] = {OIDOID};
-	Datum		values[] = {ObjectIdGetDatum(schema)};
-	MemoryContext caller = CurrentMemoryContext;
-	List	   *result = NIL;
+	List	   *relids = NIL;
+	ListCell   *lc;
 
-	internal_sql_begin(&saved);
-	internal_sql_run(psprintf("SELECT c.oid FROM pg_class c LEFT JOIN quorum.replicated_table r ON r.relid = c.oid "
-							  "WHERE c.relnamespace = $1 AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p' "
-							  "AND NOT c.relispartition AND %s ORDER BY c.relname COLLATE \"C\"", condition),
-					 1, types, values, NULL, SPI_OK_SELECT);
-	for (uint64 i = 0; i < SPI_processed; i++)
-	{
-		bool		isnull;
-		Datum		relid = SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &isnull);
-		MemoryContext old = MemoryContextSwitchTo(caller);
-
-		result = lappend_oid(result, DatumGetObjectId(relid));
-		MemoryContextSwitchTo(old);
-	}
-	internal_sql_end(&saved);
-	return result;
+	foreach(lc, internal_sql_column("SELECT c.oid FROM pg_class c LEFT JOIN quorum.replicated_table r ON r.relid = c.oid "
+									"WHERE c.relnamespace = $1 AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p' "
+									"AND NOT c.relispartition AND (r.relid IS NOT NULL) = $2 ORDER BY c.relname COLLATE \"C\"",
+									SQL_OID(schema), SQL_BOOL(replicated)))
+		relids = lappend_oid(relids, atooid(lfirst(lc)));
+	return relids;
 }
 
 List *
 schema_replicated_tables(Oid schema)
 {
-	return knows_schemas() ?
-		tables_of(schema, "r.relid IS NOT NULL") : NIL;
+	return knows_schemas() ? tables_of(schema, true) : NIL;
 }
 
 /* ---------- here ---------- */
-
-static void
-check_here(void)
-{
-	node_require_member();
-	if (!session_in_quorum_database())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("only schemas of database \"%s\" can be replicated", quorum_database),
-				 errhint("Connect to that database, or change quorum.database.")));
-}
-
-static void
-check_admin(const char *owned)
-{
-	Oid			admin = get_role_oid("quorum_admin", true);
-
-	if (!OidIsValid(admin) || !has_privs_of_role(GetUserId(), admin))
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("permission denied to change which tables are replicated"),
-				 errhint("You must own the %s and be a member of role quorum_admin.", owned)));
-}
 
 static Oid
 check_schema(const char *name)
 {
 	Oid			schema = get_namespace_oid(name, false);
 
-	check_here();
+	table_command_check_here("schemas");
 	if (is_system_schema(schema, name))
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("system schema \"%s\" cannot be replicated", name)));
-	if (superuser())
-		return schema;
 	if (!compat_owns_schema(schema, GetUserId()))
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_SCHEMA, name);
-	check_admin("schema");
+	table_command_check_admin("schema");
 	return schema;
 }
 
@@ -257,45 +182,17 @@ quorum_add_schema(PG_FUNCTION_ARGS)
 	note_schema(name);
 	keys_add_catalog(true);
 	ddl_put_own_statement(log_command(LOG_ADD_SCHEMA, "%s", quote_literal_cstr(name)));
-	table_command_add_all(tables_of(schema, "r.relid IS NULL"));
+	table_command_add_all(tables_of(schema, false), ROWS_HERE);
 	PG_RETURN_VOID();
 }
 
 /* ---------- the whole database ---------- */
 
-static List *
-replicated_schemas(void)
-{
-	SavedRole	saved;
-	MemoryContext caller = CurrentMemoryContext;
-	List	   *schemas = NIL;
-
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT oid FROM pg_namespace ORDER BY nspname COLLATE \"C\"", 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	for (uint64 i = 0; i < SPI_processed; i++)
-	{
-		bool		isnull;
-		Oid			schema = DatumGetObjectId(SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &isnull));
-		MemoryContext old = MemoryContextSwitchTo(caller);
-
-		schemas = lappend_oid(schemas, schema);
-		MemoryContextSwitchTo(old);
-	}
-	internal_sql_end(&saved);
-	return schemas;
-}
-
 static void
 note_database(Datum except)
 {
-	SavedRole	saved;
-	Oid			types[] = {NAMEARRAYOID};
-	Datum		values[] = {except};
-
-	internal_sql_begin(&saved);
-	internal_sql_run("DELETE FROM quorum.replicated_database", 0, NULL, NULL, NULL, SPI_OK_DELETE);
-	internal_sql_run("INSERT INTO quorum.replicated_database VALUES ($1)", 1, types, values, NULL, SPI_OK_INSERT);
-	internal_sql_end(&saved);
+	(void) internal_sql_value("DELETE FROM quorum.replicated_database");
+	(void) internal_sql_value("INSERT INTO quorum.replicated_database VALUES ($1)", SQL_ARG(NAMEARRAYOID, except));
 	CommandCounterIncrement();
 }
 
@@ -303,24 +200,17 @@ note_database(Datum except)
 static void
 warn_of_left_out(void)
 {
-	SavedRole	saved;
-	char	   *names;
+	char	   *names = internal_sql_value("SELECT string_agg(c.oid::regclass::text, ', ' ORDER BY c.oid::regclass::text) FROM pg_class c "
+										   "JOIN pg_namespace n ON n.oid = c.relnamespace "
+										   "WHERE (c.relkind = 'f' OR c.relkind = 'r' AND c.relpersistence = 'u') AND nspname !~ '^pg_' AND nspname <> 'quorum'");
 
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT string_agg(c.oid::regclass::text, ', ' ORDER BY c.oid::regclass::text) FROM pg_class c "
-					 "JOIN pg_namespace n ON n.oid = c.relnamespace "
-					 "WHERE (c.relkind = 'f' OR c.relkind = 'r' AND c.relpersistence = 'u') AND nspname !~ '^pg_' AND nspname <> 'quorum'",
-					 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	names = internal_sql_text(0, 1);
 	if (names)
 		ereport(WARNING,
 				(errmsg("rows of unlogged and foreign tables are not replicated: %s", names)));
-	internal_sql_run("SELECT 1 FROM pg_largeobject_metadata LIMIT 1", 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	if (SPI_processed > 0)
+	if (internal_sql_value("SELECT 1 FROM pg_largeobject_metadata LIMIT 1") != NULL)
 		ereport(WARNING,
 				(errmsg("large objects of this database are not replicated"),
 				 errhint("Store their content in columns of type bytea.")));
-	internal_sql_end(&saved);
 }
 
 /*
@@ -334,24 +224,21 @@ quorum_add_database(PG_FUNCTION_ARGS)
 	List	   *tables = NIL;
 	ListCell   *lc;
 
-	check_here();
-	if (!superuser())
-	{
-		if (!compat_owns_database(MyDatabaseId, GetUserId()))
-			aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_DATABASE, quorum_database);
-		check_admin("database");
-	}
+	table_command_check_here("schemas");
+	if (!compat_owns_database(MyDatabaseId, GetUserId()))
+		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_DATABASE, quorum_database);
+	table_command_check_admin("database");
 	mixed_replicated_change();
 	note_database(except);
 	keys_add_catalog(true);
 	ddl_put_own_statement(log_command(LOG_ADD_DATABASE, "%s",
 									  quote_literal_cstr(OidOutputFunctionCall(F_ARRAY_OUT, except))));
-	foreach(lc, replicated_schemas())
+	foreach(lc, internal_sql_column("SELECT oid FROM pg_namespace ORDER BY nspname COLLATE \"C\""))
 	{
-		if (schema_is_replicated(lfirst_oid(lc)))
-			tables = list_concat(tables, tables_of(lfirst_oid(lc), "r.relid IS NULL"));
+		if (schema_is_replicated(atooid(lfirst(lc))))
+			tables = list_concat(tables, tables_of(atooid(lfirst(lc)), false));
 	}
-	table_command_add_all(tables);
+	table_command_add_all(tables, ROWS_HERE);
 	warn_of_left_out();
 	PG_RETURN_VOID();
 }
@@ -374,7 +261,7 @@ quorum_remove_schema(PG_FUNCTION_ARGS)
 	char	   *name = NameStr(*PG_GETARG_NAME(0));
 
 	(void) check_schema(name);
-	if (!is_known(name))
+	if (internal_sql_value("SELECT 1 FROM quorum.replicated_schema WHERE schema_name = $1", SQL_TEXT(name)) == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("schema \"%s\" is not a replicated schema", name),

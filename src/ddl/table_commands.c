@@ -84,24 +84,19 @@ PG_FUNCTION_INFO_V1(quorum_do_remove_table);
 static uint32
 next_table_id(void)
 {
-	SavedRole	saved;
 	uint32		id;
 	uint32		range = 1 << 16;
 
-	internal_sql_begin(&saved);
 	do
 	{
 		id = 1 + pg_prng_uint32(&pg_global_prng_state) % (range - 1);
 		range = Min(range + (range >> 4), 1 << 30);
-		internal_sql_run(psprintf("SELECT 1 FROM quorum.replicated_table WHERE table_id = %u", id),
-						 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	} while (SPI_processed > 0);
-	internal_sql_end(&saved);
+	} while (internal_sql_value("SELECT 1 FROM quorum.replicated_table WHERE table_id = $1", SQL_INT8(id)) != NULL);
 	return id;
 }
 
 /* What all members must agree on, one line an item. */
-char *
+static char *
 table_command_definition(Oid relid)
 {
 	return internal_sql_call_text("quorum._table_definition", relid);
@@ -110,18 +105,9 @@ table_command_definition(Oid relid)
 static void
 register_table(uint32 table_id, Relation rel)
 {
-	SavedRole	saved;
-	Oid			types[] = {INT8OID, OIDOID, TEXTOID, TEXTOID};
-	Datum		values[4];
-
-	internal_sql_begin(&saved);
-	values[0] = Int64GetDatum(table_id);
-	values[1] = ObjectIdGetDatum(RelationGetRelid(rel));
-	values[2] = CStringGetTextDatum(get_namespace_name(RelationGetNamespace(rel)));
-	values[3] = CStringGetTextDatum(RelationGetRelationName(rel));
-	internal_sql_run("INSERT INTO quorum.replicated_table (table_id, relid, schema_name, table_name) "
-					 "VALUES ($1::int, $2, $3, $4)", 4, types, values, NULL, SPI_OK_INSERT);
-	internal_sql_end(&saved);
+	(void) internal_sql_value("INSERT INTO quorum.replicated_table (table_id, relid, schema_name, table_name) VALUES ($1::int, $2, $3, $4)",
+							  SQL_INT8(table_id), SQL_OID(RelationGetRelid(rel)),
+							  SQL_TEXT(get_namespace_name(RelationGetNamespace(rel))), SQL_TEXT(RelationGetRelationName(rel)));
 	tables_forget_caches();
 	CommandCounterIncrement();
 }
@@ -129,14 +115,8 @@ register_table(uint32 table_id, Relation rel)
 void
 table_command_clear(uint32 table_id)
 {
-	SavedRole	saved;
-	Oid			types[] = {INT8OID};
-	Datum		values[] = {Int64GetDatum(table_id)};
-
-	internal_sql_begin(&saved);
-	internal_sql_run("UPDATE quorum.replicated_table SET relid = NULL, removed_at = now() WHERE table_id = $1::int",
-					 1, types, values, NULL, SPI_OK_UPDATE);
-	internal_sql_end(&saved);
+	(void) internal_sql_value("UPDATE quorum.replicated_table SET relid = NULL, removed_at = now() WHERE table_id = $1::int",
+							  SQL_INT8(table_id));
 	tables_forget_caches();
 	CommandCounterIncrement();
 }
@@ -252,19 +232,21 @@ table_command_enable_triggers(Oid relid)
 /* ---------- checks ---------- */
 
 void
-table_command_check_permission(Oid relid)
+table_command_check_admin(const char *owned)
 {
-	Oid			admin = get_role_oid("quorum_admin", true);
-
-	if (superuser())
-		return;
-	if (!compat_owns_relation(relid, GetUserId()))
-		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(relid));
-	if (!OidIsValid(admin) || !has_privs_of_role(GetUserId(), admin))
+	if (!is_quorum_admin())
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied to change which tables are replicated"),
-				 errhint("You must own the table and be a member of role quorum_admin.")));
+				 errhint("You must own the %s and be a member of role quorum_admin.", owned)));
+}
+
+void
+table_command_check_permission(Oid relid)
+{
+	if (!compat_owns_relation(relid, GetUserId()))
+		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(relid));
+	table_command_check_admin("table");
 }
 
 static void
@@ -353,14 +335,14 @@ check_foreign_keys(Relation rel, List *added)
 	}
 }
 
-static void
-check_here(void)
+void
+table_command_check_here(const char *objects)
 {
 	node_require_member();
 	if (!session_in_quorum_database())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("only tables of database \"%s\" can be replicated", quorum_database),
+				 errmsg("only %s of database \"%s\" can be replicated", objects, quorum_database),
 				 errhint("Connect to that database, or change quorum.database.")));
 }
 
@@ -368,24 +350,17 @@ check_here(void)
 static void
 check_not_referenced(Relation rel)
 {
-	SavedRole	saved;
-	Oid			types[] = {OIDOID};
-	Datum		values[] = {ObjectIdGetDatum(RelationGetRelid(rel))};
-	char	   *found;
+	char	   *found = internal_sql_value("SELECT r.schema_name || '.' || r.table_name FROM pg_catalog.pg_constraint c "
+										   "JOIN quorum.replicated_table r ON r.relid = c.conrelid "
+										   "WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 LIMIT 1",
+										   SQL_OID(RelationGetRelid(rel)));
 
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT r.schema_name || '.' || r.table_name FROM pg_catalog.pg_constraint c "
-					 "JOIN quorum.replicated_table r ON r.relid = c.conrelid "
-					 "WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 LIMIT 1",
-					 1, types, values, NULL, SPI_OK_SELECT);
-	found = internal_sql_text(0, 1);
 	if (found)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("replicated table \"%s\" has a foreign key to table \"%s\"",
 						found, RelationGetRelationName(rel)),
 				 errhint("Remove that table from the cluster first, or drop the foreign key.")));
-	internal_sql_end(&saved);
 }
 
 /* ---------- checking the other members ---------- */
@@ -472,22 +447,13 @@ check_others(Relation rel)
 
 /* Warn about foreign keys from ordinary tables, once the table is added. */
 static void
-warn_of_references(Relation rel)
+warn_of_references(Oid relid)
 {
-	SavedRole	saved;
-	Oid			types[] = {OIDOID};
-	Datum		values[] = {ObjectIdGetDatum(RelationGetRelid(rel))};
-	bool		found;
-
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT 1 FROM pg_catalog.pg_constraint c JOIN pg_catalog.pg_class r ON r.oid = c.conrelid "
-					 "WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 AND NOT r.relispartition "
-					 "AND NOT EXISTS (SELECT FROM quorum.replicated_table t WHERE t.relid = c.conrelid) LIMIT 1",
-					 1, types, values, NULL, SPI_OK_SELECT);
-	found = SPI_processed > 0;
-	internal_sql_end(&saved);
-	if (found)
-		ddl_warn_of_edge(RelationGetRelationName(rel));
+	if (internal_sql_value("SELECT 1 FROM pg_catalog.pg_constraint c JOIN pg_catalog.pg_class r ON r.oid = c.conrelid "
+						   "WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 AND NOT r.relispartition "
+						   "AND NOT EXISTS (SELECT FROM quorum.replicated_table t WHERE t.relid = c.conrelid) LIMIT 1",
+						   SQL_OID(relid)) != NULL)
+		ddl_warn_of_edge(get_rel_name(relid));
 }
 
 /* ---------- here ---------- */
@@ -495,18 +461,14 @@ warn_of_references(Relation rel)
 void
 table_command_add_table(Oid relid)
 {
-	Relation	rel;
-
-	check_here();
+	table_command_check_here("tables");
 	table_command_check_permission(relid);
 	/* writers are kept out later, maybe much later */
 	LockRelationOid(relid, ShareUpdateExclusiveLock);
 	table_command_check_permission(relid);	/* the owner may be another one
 											 * now */
-	table_command_add(relid);
-	rel = relation_open(relid, NoLock);
-	warn_of_references(rel);
-	relation_close(rel, NoLock);
+	table_command_add(relid, ROWS_HERE);
+	warn_of_references(relid);
 }
 
 /*
@@ -518,14 +480,6 @@ quorum_add_table(PG_FUNCTION_ARGS)
 	table_command_add_table(PG_GETARG_OID(0));
 	PG_RETURN_VOID();
 }
-
-typedef enum AddedRows
-{
-	ROWS_HERE,					/* check that the other members have none */
-	ROWS_HERE_ONLY,
-	ROWS_REPLACED,				/* the others empty their table first */
-	ROWS_EVERYWHERE				/* the same ones */
-} AddedRows;
 
 /* Keeps its lock, so the table's definition cannot change until add_checked_table(). */
 static void
@@ -589,8 +543,8 @@ add_checked_table(Oid relid, AddedRows where)
  * All tables are checked before any is copied. Their order does not matter,
  * since foreign keys are not evaluated when rows are applied.
  */
-static void
-add_tables(List *relids, AddedRows where)
+void
+table_command_add_all(List *relids, AddedRows where)
 {
 	ListCell   *lc;
 
@@ -601,33 +555,9 @@ add_tables(List *relids, AddedRows where)
 }
 
 void
-table_command_add_all(List *relids)
+table_command_add(Oid relid, AddedRows where)
 {
-	add_tables(relids, ROWS_HERE);
-}
-
-void
-table_command_add(Oid relid)
-{
-	add_tables(list_make1_oid(relid), ROWS_HERE);
-}
-
-void
-table_command_add_same(Oid relid)
-{
-	add_tables(list_make1_oid(relid), ROWS_EVERYWHERE);
-}
-
-void
-table_command_add_new(Oid relid)
-{
-	add_tables(list_make1_oid(relid), ROWS_HERE_ONLY);
-}
-
-void
-table_command_add_replacing(Oid relid)
-{
-	add_tables(list_make1_oid(relid), ROWS_REPLACED);
+	table_command_add_all(list_make1_oid(relid), where);
 }
 
 bool
@@ -639,7 +569,7 @@ table_command_rows_are_equal(Oid relid)
 	char		lagging[NODE_DETAIL_LEN];
 	MemberAnswer *answers;
 	int			nanswers;
-	SavedRole	saved;
+	char	   *digest;
 
 	relation_close(rel, NoLock);
 	if (!equal)
@@ -651,11 +581,9 @@ table_command_rows_are_equal(Oid relid)
 	 */
 	(void) node_wait_applied_elsewhere(node_applied_index(), NODE_VOTERS_ALL, node_monotonic_us() + CATCH_UP_US, lagging);
 	answers = member_query_all(NIL, query, quorum_max_ddl_lock_timeout_ms, &nanswers);
-	internal_sql_begin(&saved);
-	internal_sql_execute(query);
+	digest = internal_sql_value(query);
 	for (int i = 0; equal && i < nanswers; i++)
-		equal = answers[i].rows != NULL && strcmp(member_value(answers[i].rows, 0, 0), internal_sql_text(0, 1)) == 0;
-	internal_sql_end(&saved);
+		equal = answers[i].rows != NULL && strcmp(member_value(answers[i].rows, 0, 0), digest) == 0;
 	return equal;
 }
 
@@ -681,7 +609,7 @@ quorum_remove_table(PG_FUNCTION_ARGS)
 	Relation	rel;
 	uint32		table_id;
 
-	check_here();
+	table_command_check_here("tables");
 	table_command_check_permission(relid);
 	(void) features_lock_tables(InvalidOid, list_make1_oid(relid), AccessExclusiveLock);
 	FEATURES_CALL(table_event, TABLE_REMOVING, relid);

@@ -12,33 +12,27 @@
 
 #include "utils/rel.h"
 
-/* What all members must agree on, as text. */
-extern char *table_command_definition(Oid relid);
+/* Where the rows of a table are when it is added. */
+typedef enum AddedRows
+{
+	ROWS_HERE,					/* check that the other members have none */
+	ROWS_HERE_ONLY,				/* known to be so */
+	ROWS_REPLACED,				/* the others empty their table first */
+	ROWS_EVERYWHERE				/* the same ones, as in a former partition */
+} AddedRows;
 
 /*
  * What quorum.add_table does, without a privilege check: for tables of a
  * replicated schema, whose owner need not be allowed to change which tables are
  * replicated.
  */
-extern void table_command_add(Oid relid);
+extern void table_command_add(Oid relid, AddedRows where);
 
 /* The same for several tables, whose foreign keys may form cycles. */
-extern void table_command_add_all(List *relids);
+extern void table_command_add_all(List *relids, AddedRows where);
 
 /* The same for privileged callers: quorum.add_table itself. */
 extern void table_command_add_table(Oid relid);
-
-/*
- * Likewise, for a table whose rows already match everywhere, such as a former
- * partition.
- */
-extern void table_command_add_same(Oid relid);
-
-/* Likewise, for a table known to be empty on the other members. */
-extern void table_command_add_new(Oid relid);
-
-/* Likewise, replacing the other members' rows with ours. */
-extern void table_command_add_replacing(Oid relid);
 
 /*
  * Does this ordinary table have the same rows on all members, and at least
@@ -51,6 +45,10 @@ extern void table_command_remove(Oid relid);
 
 /* ERROR unless the current role may change whether and how the table is replicated. */
 extern void table_command_check_permission(Oid relid);
+
+/* Parts of such checks, for schemas too. The arguments go into the messages. */
+extern void table_command_check_here(const char *objects);
+extern void table_command_check_admin(const char *owned);
 
 /* ERROR where the table's partitioning means something else on each server. */
 extern void table_command_check_partitions(Oid relid);

@@ -52,6 +52,15 @@ may_read_table(Oid relid)
 		check_enable_rls(relid, InvalidOid, true) != RLS_ENABLED;
 }
 
+/* A superuser, or a member of quorum_admin. */
+static inline bool
+is_quorum_admin(void)
+{
+	Oid			admin = get_role_oid("quorum_admin", true);
+
+	return superuser() || (OidIsValid(admin) && has_privs_of_role(GetUserId(), admin));
+}
+
 static inline bool
 list_member_cstring(const List *strings, const char *string)
 {

@@ -31,10 +31,12 @@
 
 /* More statements than the extension has; what does not fit is planned each time. */
 #define MAX_KEPT	256
+#define MAX_ARGS	8
 
 typedef struct KeptPlan
 {
 	uint64		hash;			/* of the text */
+	char	   *sql;
 	SPIPlanPtr	plan;
 } KeptPlan;
 
@@ -122,13 +124,14 @@ plan_of(const char *sql, int nargs, Oid *types)
 
 	for (int i = 0; i < MAX_KEPT / 16 && place->hash != 0 && place->hash != hash; i++)
 		place = place == &kept[MAX_KEPT - 1] ? kept : place + 1;
-	if (place->hash == hash)
+	if (place->hash == hash && strcmp(place->sql, sql) == 0)
 		return place->plan;
 	plan = SPI_prepare(sql, nargs, types);
 	if (plan == NULL)
 		elog(ERROR, "could not prepare \"%s\": %s", sql, SPI_result_code_string(SPI_result));
 	if (place->hash == 0 && SPI_keepplan(plan) == 0)
 	{
+		place->sql = MemoryContextStrdup(TopMemoryContext, sql);
 		place->plan = plan;
 		place->hash = hash;
 	}
@@ -205,20 +208,41 @@ internal_sql_get_result(const char *sql)
 	return value;
 }
 
+List *
+internal_sql_column_with(const char *sql, const SqlArg *args)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	Oid			types[MAX_ARGS];
+	Datum		values[MAX_ARGS];
+	List	   *column = NIL;
+	SavedRole	saved;
+	int			n;
+	int			result;
+
+	for (n = 0; OidIsValid(args[n].type); n++)
+	{
+		Assert(n < MAX_ARGS);
+		types[n] = args[n].type;
+		values[n] = args[n].value;
+	}
+	internal_sql_begin(&saved);
+	if ((result = execute_plan(sql, n, types, values, NULL, false)) < 0)
+		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
+	MemoryContextSwitchTo(caller);
+	for (uint64 row = 0; SPI_tuptable != NULL && row < SPI_processed; row++)
+		column = lappend(column, internal_sql_text(row, 1));
+	internal_sql_end(&saved);
+	return column;
+}
+
+char *
+internal_sql_first(const List *column)
+{
+	return column != NIL ? linitial(column) : NULL;
+}
+
 char *
 internal_sql_call_text(const char *function, Oid object)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	Oid			type = OIDOID;
-	Datum		arg = ObjectIdGetDatum(object);
-	SavedRole	saved;
-	char	   *text;
-
-	internal_sql_begin(&saved);
-	internal_sql_run(psprintf("SELECT coalesce(%s($1), '')", function),
-					 1, &type, &arg, NULL, SPI_OK_SELECT);
-	text = MemoryContextStrdup(caller, internal_sql_text(0, 1));
-
-	internal_sql_end(&saved);
-	return text;
+	return internal_sql_value(psprintf("SELECT coalesce(%s($1), '')", function), SQL_OID(object));
 }

@@ -25,6 +25,10 @@
 
 #include "postgres.h"
 
+#include "catalog/pg_type_d.h"
+#include "nodes/pg_list.h"
+#include "utils/builtins.h"
+
 #include "lib/user_code.h"
 
 extern void internal_sql_begin(SavedRole *saved);
@@ -36,7 +40,8 @@ extern bool internal_sql_has_rows(Oid relid);
 
 /*
  * ERROR unless SPI's result is `expected` (SPI_OK_...). The plan of a statement that
- * has parameters is kept for the life of the process: its text must not vary.
+ * has parameters is kept for the life of the process, by its text: that must
+ * determine their types, and should not vary much.
  */
 extern void internal_sql_run(const char *sql, int nargs, Oid *types, Datum *values,
 							 const char *nulls, int expected);
@@ -58,6 +63,28 @@ extern char *internal_sql_text(uint64 row, int column);
  * search_path. The result's first value, or NULL.
  */
 extern char *internal_sql_get_result(const char *sql);
+
+typedef struct SqlArg
+{
+	Oid			type;
+	Datum		value;
+} SqlArg;
+
+#define SQL_ARG(type, datum)	{type, datum}
+#define SQL_BOOL(value)			{BOOLOID, BoolGetDatum(value)}
+#define SQL_INT8(value)			{INT8OID, Int64GetDatum(value)}
+#define SQL_OID(value)			{OIDOID, ObjectIdGetDatum(value)}
+#define SQL_TEXT(string)		{TEXTOID, CStringGetTextDatum(string)}
+
+/*
+ * One statement as superuser, with any SQL_...() as its parameters; it needs no internal_sql_begin().
+ * These return the first column as text, in the caller's memory: of all rows, or of the first (NULL if none).
+ */
+#define internal_sql_column(sql, ...) internal_sql_column_with(sql, (const SqlArg[]) {{0}, ##__VA_ARGS__, {0}} + 1)
+#define internal_sql_value(...) internal_sql_first(internal_sql_column(__VA_ARGS__))
+
+extern List *internal_sql_column_with(const char *sql, const SqlArg *args);
+extern char *internal_sql_first(const List *column);
 
 /* What a function such as pg_get_indexdef returns for that object; "" for NULL. Needs no internal_sql_begin(). */
 extern char *internal_sql_call_text(const char *function, Oid object);

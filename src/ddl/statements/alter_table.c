@@ -498,7 +498,7 @@ set_logged_sent(const Alter *alter, AlterTableCmd *command)
 	if (OidIsValid(alter->relid))
 		newtables_note(alter->relid);
 	if (newtables_will_be_replicated(alter->relid) && !get_rel_relispartition(alter->relid))
-		table_command_add_replacing(alter->relid);
+		table_command_add(alter->relid, ROWS_REPLACED);
 }
 
 static void
@@ -591,9 +591,9 @@ attach_prepare(const Alter *alter, AlterTableCmd *command)
 	Oid			partition = ddl_relid(partition_of(command));
 
 	if (ddl_may_join(partition) && table_command_rows_are_equal(partition))
-		table_command_add_replacing(partition);
+		table_command_add(partition, ROWS_REPLACED);
 	else if (ddl_may_join(partition) || newtables_will_be_replicated(partition))
-		table_command_add(partition);
+		table_command_add(partition, ROWS_HERE);
 	else
 	{
 		stop_replicating(alter->plan, partition);
@@ -635,7 +635,7 @@ detach_sent(const Alter *alter, AlterTableCmd *command)
 
 	if (alter->plan->replicated && OidIsValid(table) && get_rel_relkind(table) != RELKIND_FOREIGN_TABLE &&
 		schema_is_replicated(get_rel_namespace(table)))
-		table_command_add_same(table);
+		table_command_add(table, ROWS_EVERYWHERE);
 }
 
 static void

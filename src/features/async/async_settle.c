@@ -64,18 +64,11 @@ static LocalTransactionId settled_in = InvalidLocalTransactionId;
 static List *
 query_ids(const char *query, int64 argument)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	Oid			type = INT8OID;
-	Datum		value = Int64GetDatum(argument);
 	List	   *ids = NIL;
-	SavedRole	saved;
+	ListCell   *lc;
 
-	internal_sql_begin(&saved);
-	internal_sql_run(query, 1, &type, &value, NULL, SPI_OK_SELECT);
-	MemoryContextSwitchTo(caller);
-	for (uint64 row = 0; row < SPI_processed; row++)
-		ids = lappend_int(ids, atoi(internal_sql_text(row, 1)));
-	internal_sql_end(&saved);
+	foreach(lc, internal_sql_column(query, SQL_INT8(argument)))
+		ids = lappend_int(ids, atoi(lfirst(lc)));
 	CommandCounterIncrement();
 	return ids;
 }
@@ -264,14 +257,8 @@ async_table_check(Oid relid)
 void
 async_tables_rename_column(const RangeVar *table, const char *name, const char *new_name)
 {
-	Oid			types[] = {OIDOID, TEXTOID, TEXTOID};
-	Datum		values[] = {ObjectIdGetDatum(RangeVarGetRelid(table, NoLock, true)), CStringGetTextDatum(name),
-	CStringGetTextDatum(new_name)};
-	SavedRole	saved;
-
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT quorum._async_rename_column($1, $2, nullif($3, ''))", 3, types, values, NULL, SPI_OK_SELECT);
-	internal_sql_end(&saved);
+	(void) internal_sql_value("SELECT quorum._async_rename_column($1, $2, nullif($3, ''))",
+							  SQL_OID(RangeVarGetRelid(table, NoLock, true)), SQL_TEXT(name), SQL_TEXT(new_name));
 }
 
 /* ---------- in the apply worker ---------- */

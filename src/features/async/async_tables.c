@@ -11,7 +11,6 @@
 #include "access/relation.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
@@ -48,19 +47,14 @@ PG_FUNCTION_INFO_V1(quorum_resolve_conflict);
 static char *
 set_here(uint32 table_id, bool asynchronous, const char *since)
 {
-	Oid			types[] = {INT4OID, BOOLOID, TEXTOID};
-	Datum		values[] = {Int32GetDatum(table_id), BoolGetDatum(asynchronous), CStringGetTextDatum(since ? since : "")};
 	Relation	rel;
-	SavedRole	saved;
 	char	   *result;
 
 	if (!asynchronous && !schema_log_is_replaying())
 		async_tables_rewind(list_make1_int(table_id));
 	rel = relation_open(tables_oid_of(table_id), ShareRowExclusiveLock);
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT quorum._async_set_kind($1, $2, nullif($3, '')::quorum.hlc)", 3, types, values, NULL, SPI_OK_SELECT);
-	result = MemoryContextStrdup(CurTransactionContext, internal_sql_text(0, 1));
-	internal_sql_end(&saved);
+	result = internal_sql_value("SELECT quorum._async_set_kind($1::int, $2, nullif($3, '')::quorum.hlc)",
+								SQL_INT8(table_id), SQL_BOOL(asynchronous), SQL_TEXT(since ? since : ""));
 	rel = table_command_make_triggers(table_id, rel, asynchronous);
 	relation_close(rel, NoLock);
 	tables_forget_caches();
@@ -120,10 +114,8 @@ quorum_do_set_asynchronous(PG_FUNCTION_ARGS)
  * query checks its three arguments and returns the statement that all of them run.
  */
 static void
-set_option(const char *query, Oid *types, Datum *values)
+set_option(const char *query, Oid relid, SqlArg second, Datum third)
 {
-	Oid			relid = DatumGetObjectId(values[0]);
-	SavedRole	saved;
 	char	   *statement;
 
 	node_require_member();
@@ -133,15 +125,10 @@ set_option(const char *query, Oid *types, Datum *values)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table \"%s\" is not asynchronous", get_rel_name(relid)),
 				 errhint("Use quorum.add_table with asynchronous => true.")));
-	internal_sql_begin(&saved);
-	internal_sql_run(query, 3, types, values, NULL, SPI_OK_SELECT);
-	statement = MemoryContextStrdup(CurTransactionContext, psprintf("%s; %s", log_command_call(&async_settle_command, "%s", ""), internal_sql_text(0, 1)));
-	internal_sql_end(&saved);
-
+	statement = psprintf("%s; %s", log_command_call(&async_settle_command, "%s", ""),
+						 internal_sql_value(query, SQL_ARG(REGCLASSOID, ObjectIdGetDatum(relid)), second, SQL_ARG(TEXTOID, third)));
 	(void) async_tables_lock(InvalidOid, list_make1_oid(relid), ExclusiveLock);
-	internal_sql_begin(&saved);
-	internal_sql_execute(statement);
-	internal_sql_end(&saved);
+	(void) internal_sql_value(statement);
 	ddl_put_own_statement(statement);
 }
 
@@ -149,10 +136,9 @@ set_option(const char *query, Oid *types, Datum *values)
 Datum
 quorum_set_merge(PG_FUNCTION_ARGS)
 {
-	Oid			types[] = {REGCLASSOID, NAMEOID, TEXTOID};
-	Datum		values[] = {PG_GETARG_DATUM(0), PG_GETARG_DATUM(1), PG_GETARG_DATUM(2)};
+	SqlArg		column = SQL_ARG(NAMEOID, PG_GETARG_DATUM(1));
 
-	set_option("SELECT quorum._async_set_merge($1, $2, $3)", types, values);
+	set_option("SELECT quorum._async_set_merge($1, $2, $3)", PG_GETARG_OID(0), column, PG_GETARG_DATUM(2));
 	PG_RETURN_VOID();
 }
 
@@ -160,13 +146,11 @@ quorum_set_merge(PG_FUNCTION_ARGS)
 Datum
 quorum_set_merge_function(PG_FUNCTION_ARGS)
 {
-	Oid			types[] = {REGCLASSOID, OIDOID, TEXTOID};
-	Datum		values[] = {PG_GETARG_DATUM(0), PG_ARGISNULL(1) ? ObjectIdGetDatum(InvalidOid) : PG_GETARG_DATUM(1),
-	CStringGetTextDatum(namespace_search_path)};
+	SqlArg		function = SQL_OID(PG_ARGISNULL(1) ? InvalidOid : PG_GETARG_OID(1));
 
 	if (PG_ARGISNULL(0))
 		PG_RETURN_NULL();
-	set_option("SELECT quorum._async_set_merge_function($1, $2, $3)", types, values);
+	set_option("SELECT quorum._async_set_merge_function($1, $2, $3)", PG_GETARG_OID(0), function, CStringGetTextDatum(namespace_search_path));
 	PG_RETURN_VOID();
 }
 
@@ -174,20 +158,13 @@ quorum_set_merge_function(PG_FUNCTION_ARGS)
 Datum
 quorum_resolve_conflict(PG_FUNCTION_ARGS)
 {
-	Oid			types[] = {INT8OID};
-	Datum		values[] = {PG_GETARG_DATUM(0)};
-	char	   *text;
+	char	   *found;
 	Oid			relid;
-	SavedRole	saved;
 
 	node_require_member();
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT r.relid FROM quorum.async_conflict c JOIN quorum.replicated_table r ON r.table_id = c.row_id >> 32 "
-					 "WHERE c.id = $1 AND r.relid IS NOT NULL", 1, types, values, NULL, SPI_OK_SELECT);
-	text = internal_sql_text(0, 1);
-	relid = text ? (Oid) strtoul(text, NULL, 10) : InvalidOid;
-
-	internal_sql_end(&saved);
+	found = internal_sql_value("SELECT r.relid FROM quorum.async_conflict c JOIN quorum.replicated_table r ON r.table_id = c.row_id >> 32 "
+							   "WHERE c.id = $1 AND r.relid IS NOT NULL", SQL_INT8(PG_GETARG_INT64(0)));
+	relid = found ? atooid(found) : InvalidOid;
 	if (!OidIsValid(relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
@@ -195,13 +172,10 @@ quorum_resolve_conflict(PG_FUNCTION_ARGS)
 				 errhint("quorum.conflicts lists them.")));
 	if (pg_class_aclcheck(relid, GetUserId(), ACL_UPDATE) != ACLCHECK_OK)
 		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_TABLE, get_rel_name(relid));
-	internal_sql_begin(&saved);
 
 	/* Once is enough: each command is stored until it is merged. */
-	internal_sql_run("SELECT quorum._async_resolve(id, true) FROM quorum.async_conflict c WHERE id = $1 AND NOT resolved "
-					 "AND NOT EXISTS (SELECT FROM quorum.async_change p "
-					 "WHERE p.row_id = -c.id AND position('\"resolved\" : true' IN p.data) > 0)",
-					 1, types, values, NULL, SPI_OK_SELECT);
-	internal_sql_end(&saved);
+	(void) internal_sql_value("SELECT quorum._async_resolve(id, true) FROM quorum.async_conflict c WHERE id = $1 AND NOT resolved "
+							  "AND NOT EXISTS (SELECT FROM quorum.async_change p "
+							  "WHERE p.row_id = -c.id AND position('\"resolved\" : true' IN p.data) > 0)", SQL_INT8(PG_GETARG_INT64(0)));
 	PG_RETURN_VOID();
 }

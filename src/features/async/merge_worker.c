@@ -113,18 +113,12 @@ merge_worker_iteration(uint64 applied_index)
 static int64
 run_query(const char *query, int64 argument)
 {
-	Oid			type = INT8OID;
-	Datum		value = Int64GetDatum(argument);
-	SavedRole	saved;
-	int64		result;
+	char	   *result;
 
 	PushActiveSnapshot(GetTransactionSnapshot());
-	internal_sql_begin(&saved);
-	internal_sql_run(query, 1, &type, &value, NULL, SPI_OK_SELECT);
-	result = internal_sql_text(0, 1) ? strtoi64(internal_sql_text(0, 1), NULL, 10) : NO_RESULT;
-	internal_sql_end(&saved);
+	result = internal_sql_value(query, SQL_INT8(argument));
 	PopActiveSnapshot();
-	return result;
+	return result ? strtoi64(result, NULL, 10) : NO_RESULT;
 }
 
 /*

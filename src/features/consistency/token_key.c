@@ -166,19 +166,10 @@ token_key_make(void)
 Datum
 quorum_set_token_key(PG_FUNCTION_ARGS)
 {
-	Oid			types[] = {TEXTOID};
-	Datum		values[] = {PG_GETARG_DATUM(0)};
-	SavedRole	saved;
-
-	if (!replication_is_applying())
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("quorum.%s is part of the log and cannot be called", "_set_token_key")));
-	internal_sql_begin(&saved);
+	logentry_require_applying("_set_token_key");
 	/* keep an existing key: members that made one at the same time agree */
-	internal_sql_run("INSERT INTO quorum.token_key (id, key) VALUES (1, decode($1, 'hex')) ON CONFLICT DO NOTHING",
-					 1, types, values, NULL, SPI_OK_INSERT);
-	internal_sql_end(&saved);
+	(void) internal_sql_value("INSERT INTO quorum.token_key (id, key) VALUES (1, decode($1, 'hex')) ON CONFLICT DO NOTHING",
+							  SQL_ARG(TEXTOID, PG_GETARG_DATUM(0)));
 	if (OidIsValid(find_table()))
 		CacheInvalidateRelcacheByRelid(table_oid);
 	PG_RETURN_VOID();

@@ -34,6 +34,7 @@
 #include "features/consistency/token.h"
 #include "features/consistency/xact_status_sql.h"
 #include "node/node.h"
+#include "lib/backend_util.h"
 
 static void
 make_code(RaftXactId xact_id, const char *role, const uint8 *key, char code[NODE_XACT_CODE_LEN])
@@ -94,10 +95,7 @@ is_of_a_role(RaftXactId xact_id, const char *code, bool only_mine)
 bool
 xact_id_may_abort(RaftXactId xact_id, const char *code)
 {
-	Oid			admin = get_role_oid("quorum_admin", true);
-
-	return superuser() || (OidIsValid(admin) && has_privs_of_role(GetUserId(), admin)) ||
-		is_of_a_role(xact_id, code, true);
+	return is_quorum_admin() || is_of_a_role(xact_id, code, true);
 }
 
 /* Another cluster has another key. The id of a role that was renamed or dropped looks the same. */

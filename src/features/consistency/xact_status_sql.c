@@ -26,6 +26,7 @@
 
 #include "compat.h"
 #include "features/consistency/xact_status_sql.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
 #include "log/rlog.h"
@@ -222,10 +223,8 @@ static void
 check_may_decide(const char *id, const char *role)
 {
 	Oid			owner = get_role_oid(role, true);
-	Oid			admin = get_role_oid("quorum_admin", true);
 
-	if ((OidIsValid(owner) && has_privs_of_role(GetUserId(), owner)) ||
-		(OidIsValid(admin) && has_privs_of_role(GetUserId(), admin)))
+	if ((OidIsValid(owner) && has_privs_of_role(GetUserId(), owner)) || is_quorum_admin())
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),

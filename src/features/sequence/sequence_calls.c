@@ -153,17 +153,13 @@ check_sequence(Oid seq, Oid table)
 static void
 check_column(Oid relid, const char *column)
 {
-	SavedRole	saved;
-	Oid			types[] = {OIDOID, INT2OID};
-	Datum		values[] = {ObjectIdGetDatum(relid), Int16GetDatum(get_attnum(relid, column))};
+	ListCell   *lc;
 
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT p.refobjid FROM pg_attrdef d JOIN pg_depend p ON p.classid = 'pg_attrdef'::regclass "
-					 "AND p.objid = d.oid AND p.refclassid = 'pg_class'::regclass JOIN pg_class s ON s.oid = p.refobjid "
-					 "WHERE d.adrelid = $1 AND d.adnum = $2 AND s.relkind = 'S'", 2, types, values, NULL, SPI_OK_SELECT);
-	for (uint64 i = 0; i < SPI_processed; i++)
-		check_sequence((Oid) strtoul(internal_sql_text(i, 1), NULL, 10), relid);
-	internal_sql_end(&saved);
+	foreach(lc, internal_sql_column("SELECT p.refobjid FROM pg_attrdef d JOIN pg_depend p ON p.classid = 'pg_attrdef'::regclass "
+									"AND p.objid = d.oid AND p.refclassid = 'pg_class'::regclass JOIN pg_class s ON s.oid = p.refobjid "
+									"WHERE d.adrelid = $1 AND d.adnum = $2 AND s.relkind = 'S'",
+									SQL_OID(relid), SQL_INT8(get_attnum(relid, column))))
+		check_sequence(atooid(lfirst(lc)), relid);
 }
 
 static void

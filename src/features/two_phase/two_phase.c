@@ -302,18 +302,6 @@ follow_savepoints(Participant *p)
 		PQclear(two_phase_run(p->server, p->conn, psprintf("SAVEPOINT s%d", p->level + 1)));
 }
 
-/* Of the whole transaction: its log entry is the decision, so it gets one now. */
-static void
-assign_gid(void)
-{
-	SavedRole	saved;
-
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT quorum.prepare_gid()", 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	gid = MemoryContextStrdup(TopTransactionContext, internal_sql_text(0, 1));
-	internal_sql_end(&saved);
-}
-
 /*
  * execute_on(server, sql) - run there, as part of this transaction; returns how many
  * rows it has changed or returned.
@@ -328,7 +316,7 @@ quorum_execute_on(PG_FUNCTION_ARGS)
 	int64		rows;
 
 	if (gid == NULL)
-		assign_gid();
+		gid = MemoryContextStrdup(TopTransactionContext, internal_sql_value("SELECT quorum.prepare_gid()"));
 	follow_savepoints(p);
 	result = two_phase_run(p->server, p->conn, sql);
 	rows = PQcmdTuples(result)[0] ? strtoll(PQcmdTuples(result), NULL, 10) : PQntuples(result);
