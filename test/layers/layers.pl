@@ -58,7 +58,6 @@ my %runs_others_sql = map { $_ => 1 } (
 	'ddl/ddl.c', 'ddl/apply_ddl.c',				# statements of users, as those users
 	'membership/tablesync_schema.c',			# another member's dump, which sets roles itself
 	'membership/repair_rows.c',					# cursors, between internal_sql_switch_role() and internal_sql_restore_role()
-	'features/lock/sql/lock_fence_table.c',		# an expression of the table's owner, as who writes the row
 	'features/jobs/scheduler.c',				# connected as the role whose saga it is
 );
 

@@ -21,8 +21,6 @@
  * trigger's arguments, we accept only a memory table owned by the guarded
  * table's owner.
  *
- * Plans are cached per trigger; the plan cache handles invalidation.
- *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -35,7 +33,6 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
 
 #include "apply/apply.h"
@@ -51,119 +48,6 @@
 #define RAISE_ATTEMPTS	100
 
 PG_FUNCTION_INFO_V1(quorum_fence_row);
-
-typedef struct FencePlans
-{
-	Oid			trigger;		/* hash key */
-	Oid			memory;			/* what the plans were made for */
-	Oid			row_type;
-	char	   *expression;
-	SPIPlanPtr	resource;		/* NULL: to be made */
-	SPIPlanPtr	look;
-	SPIPlanPtr	share;
-	SPIPlanPtr	raise;
-	SPIPlanPtr	insert;
-} FencePlans;
-
-static HTAB *plans = NULL;
-
-static SPIPlanPtr
-make_plan(const char *sql, int nargs, Oid *types)
-{
-	SPIPlanPtr	plan = SPI_prepare(sql, nargs, types);
-
-	if (plan == NULL || SPI_keepplan(plan) != 0)
-		elog(ERROR, "could not prepare \"%s\": %s", sql, SPI_result_code_string(SPI_result));
-	return plan;
-}
-
-static void
-drop_plan(SPIPlanPtr *plan)
-{
-	if (*plan != NULL)
-		SPI_freeplan(*plan);
-	*plan = NULL;
-}
-
-static FencePlans *
-plans_of(const Trigger *trigger, Relation rel, Oid memory)
-{
-	FencePlans *p;
-	bool		found;
-
-	if (plans == NULL)
-	{
-		HASHCTL		ctl;
-
-		memset(&ctl, 0, sizeof(ctl));
-		ctl.keysize = sizeof(Oid);
-		ctl.entrysize = sizeof(FencePlans);
-		ctl.hcxt = TopMemoryContext;
-		plans = hash_create("pg_quorum fence plans", 16, &ctl,
-							HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	}
-	p = hash_search(plans, &trigger->tgoid, HASH_ENTER, &found);
-	if (!found)
-		memset((char *) p + sizeof(Oid), 0, sizeof(*p) - sizeof(Oid));
-	if (p->insert != NULL && p->memory == memory && p->row_type == rel->rd_rel->reltype &&
-		strcmp(p->expression, trigger->tgargs[ARG_EXPRESSION]) == 0)
-		return p;
-
-	drop_plan(&p->resource);
-	drop_plan(&p->look);
-	drop_plan(&p->share);
-	drop_plan(&p->raise);
-	drop_plan(&p->insert);
-	p->memory = memory;
-	p->row_type = rel->rd_rel->reltype;
-	if (p->expression)
-		pfree(p->expression);
-	p->expression = NULL;
-	p->expression = MemoryContextStrdup(TopMemoryContext, trigger->tgargs[ARG_EXPRESSION]);
-	return p;
-}
-
-static void
-fence_trigger_prepare(FencePlans *p, Relation rel, Relation memory, const char *token_column)
-{
-	Oid			row_args[] = {p->row_type};
-	Oid			args[] = {TEXTOID, INT8OID};
-	const char *name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(memory)),
-												  RelationGetRelationName(memory));
-
-	if (p->insert != NULL)
-		return;
-	p->resource = make_plan(psprintf("SELECT (%s)::pg_catalog.text, (%s)::pg_catalog.int8 FROM (SELECT ($1).*) AS %s",
-									 p->expression, quote_identifier(token_column),
-									 quote_identifier(RelationGetRelationName(rel))),
-							1, row_args);
-	p->look = make_plan(psprintf("SELECT token FROM %s WHERE resource = $1", name), 1, args);
-	p->share = make_plan(psprintf("SELECT token FROM %s WHERE resource = $1 FOR SHARE", name), 1, args);
-	p->raise = make_plan(psprintf("UPDATE %s SET token = $2 WHERE resource = $1 AND token < $2", name), 2, args);
-	p->insert = make_plan(psprintf("INSERT INTO %s (resource, token) VALUES ($1, $2) ON CONFLICT (resource) DO NOTHING", name),
-						  2, args);
-}
-
-static void
-fence_trigger_execute(SPIPlanPtr plan, Datum *values)
-{
-	int			result = SPI_execute_plan(plan, values, NULL, false, 0);
-
-	if (result < 0)
-		elog(ERROR, "unexpected result of a fence's statement: %s", SPI_result_code_string(result));
-}
-
-/* The token of the one row that was found; false: none was. */
-static bool
-found_token(int64 *token)
-{
-	bool		isnull;
-
-	if (SPI_processed == 0)
-		return false;
-	*token = DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
-	return true;
-}
 
 static void
 fence_trigger_refuse(Relation rel, Datum resource, int64 token, int64 seen)
@@ -182,38 +66,32 @@ fence_trigger_refuse(Relation rel, Datum resource, int64 token, int64 seen)
  * commit.
  */
 static void
-fence_trigger_pass(FencePlans *p, Relation rel, Datum resource, int64 token)
+fence_trigger_pass(Relation rel, Relation memory, Datum resource, int64 token)
 {
+	const char *name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(memory)), RelationGetRelationName(memory));
+	const char *look = psprintf("SELECT token FROM %s WHERE resource = $1", name);
+	Oid			types[] = {TEXTOID, INT8OID};
 	Datum		values[] = {resource, Int64GetDatum(token)};
 
 	for (int i = 0; i < RAISE_ATTEMPTS; i++)
 	{
 		int64		seen;
+		bool		isnull;
 
-		fence_trigger_execute(p->look, values);
-		if (!found_token(&seen))
-		{
-			fence_trigger_execute(p->insert, values);
-			if (SPI_processed > 0)
-				return;
-
-			/*
-			 * in REPEATABLE READ its row stays invisible, and this fails with
-			 * 40001
-			 */
-			continue;
-		}
-		if (token < seen)
+		internal_sql_run(look, 2, types, values, NULL, SPI_OK_SELECT);
+		seen = SPI_processed > 0 ? DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull)) : 0;
+		if (SPI_processed == 0) /* in REPEATABLE READ, an invisible row causes
+								 * 40001 */
+			internal_sql_run(psprintf("INSERT INTO %s (resource, token) VALUES ($1, $2) ON CONFLICT (resource) DO NOTHING", name),
+							 2, types, values, NULL, SPI_OK_INSERT);
+		else if (token < seen)
 			fence_trigger_refuse(rel, resource, token, seen);
-		if (token > seen)
-		{
-			fence_trigger_execute(p->raise, values);
-			if (SPI_processed > 0)
-				return;
-			continue;
-		}
-		fence_trigger_execute(p->share, values);
-		if (found_token(&seen) && seen == token)
+		else if (token > seen)
+			internal_sql_run(psprintf("UPDATE %s SET token = $2 WHERE resource = $1 AND token < $2", name),
+							 2, types, values, NULL, SPI_OK_UPDATE);
+		else
+			internal_sql_run(psprintf("%s AND token = $2 FOR SHARE", look), 2, types, values, NULL, SPI_OK_SELECT);
+		if (SPI_processed > 0)
 			return;
 	}
 	ereport(ERROR,
@@ -250,13 +128,18 @@ row_value(TriggerData *data)
 }
 
 static void
-fence_trigger_evaluate(FencePlans *p, TriggerData *data, Datum *resource, int64 *token)
+fence_trigger_evaluate(TriggerData *data, Datum *resource, int64 *token)
 {
-	Datum		row[] = {row_value(data)};
+	Oid			type = data->tg_relation->rd_rel->reltype;
+	Datum		row = row_value(data);
 	bool		no_resource;
 	bool		no_token;
 
-	fence_trigger_execute(p->resource, row);
+	/* The plan is kept by its text, so that names the parameter's type. */
+	internal_sql_run(psprintf("/* %u */ SELECT (%s)::pg_catalog.text, (%s)::pg_catalog.int8 FROM (SELECT ($1).*) AS %s",
+							  type, data->tg_trigger->tgargs[ARG_EXPRESSION], quote_identifier(data->tg_trigger->tgargs[ARG_TOKEN]),
+							  quote_identifier(RelationGetRelationName(data->tg_relation))),
+					 1, &type, &row, NULL, SPI_OK_SELECT);
 	*resource = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &no_resource);
 	*token = DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2, &no_token));
 	if (no_resource || no_token)
@@ -283,7 +166,6 @@ quorum_fence_row(PG_FUNCTION_ARGS)
 	Relation	rel;
 	Relation	memory;
 	Oid			memory_oid;
-	FencePlans *p;
 	SavedRole	writer;
 	SavedRole	owner;
 	Datum		resource;
@@ -310,11 +192,9 @@ quorum_fence_row(PG_FUNCTION_ARGS)
 				 errhint("Have the owner use quorum.unfence_table and quorum.fence_table.")));
 
 	internal_sql_begin_as(&writer, GetUserId());
-	p = plans_of(data->tg_trigger, rel, memory_oid);
-	fence_trigger_prepare(p, rel, memory, data->tg_trigger->tgargs[ARG_TOKEN]);
-	fence_trigger_evaluate(p, data, &resource, &token);
+	fence_trigger_evaluate(data, &resource, &token);
 	user_code_begin(&owner, memory->rd_rel->relowner);
-	fence_trigger_pass(p, rel, resource, token);
+	fence_trigger_pass(rel, memory, resource, token);
 	user_code_end(&owner);
 	internal_sql_end(&writer);
 	relation_close(memory, AccessShareLock);

@@ -42,18 +42,27 @@ PG_FUNCTION_INFO_V1(quorum_lock_history);
 PG_FUNCTION_INFO_V1(quorum_lock_safe_time);
 PG_FUNCTION_INFO_V1(quorum_lost_locks);
 
-static bool
-may_see_capabilities(void)
-{
-	Oid			admin = get_role_oid("quorum_admin", true);
-
-	return superuser() || (OidIsValid(admin) && has_privs_of_role(GetUserId(), admin));
-}
-
 static Datum
 interval_datum(int64 us)
 {
 	return IntervalPGetDatum(interval_from_us(us));
+}
+
+/* all: capabilities are shown. */
+typedef void (*PutRow) (ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all);
+
+static void
+put_rows(FunctionCallInfo fcinfo, LockTable table, PutRow put)
+{
+	bool		all = is_quorum_admin();
+	Relation	rel = lock_table_open(table, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
+	HeapTuple	tuple;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		put((ReturnSetInfo *) fcinfo->resultinfo, tuple, RelationGetDescr(rel), all);
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
 }
 
 /* ---------- quorum.locks ---------- */
@@ -227,11 +236,6 @@ put_waiter(ReturnSetInfo *result, const LockWaitRow *row, bool all)
 Datum
 quorum_locks(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-	bool		all = may_see_capabilities();
-	Relation	rel;
-	SysScanDesc scan;
-	HeapTuple	tuple;
 	LockWaitRow *waiters;
 	int			nwaiters;
 
@@ -240,97 +244,76 @@ quorum_locks(PG_FUNCTION_ARGS)
 	if (node_id() == 0)
 		return (Datum) 0;
 	lock_settle();
-	rel = lock_table_open(LOCK_GRANT, AccessShareLock);
-	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		put_grant(result, tuple, RelationGetDescr(rel), all);
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-
+	put_rows(fcinfo, LOCK_GRANT, put_grant);
 	waiters = lock_wait_rows(&nwaiters);
 	for (int i = 0; i < nwaiters; i++)
-		put_waiter(result, &waiters[i], all);
+		put_waiter((ReturnSetInfo *) fcinfo->resultinfo, &waiters[i], is_quorum_admin());
 	return (Datum) 0;
 }
 
 /* ---------- quorum.leases ---------- */
 
+static void
+put_lease(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
+{
+	Datum		values[7];
+	bool		nulls[7] = {false};
+	int64		left_us;
+
+	values[0] = heap_getattr(tuple, Anum_lease_id, desc, &nulls[0]);
+	values[1] = heap_getattr(tuple, Anum_lease_name, desc, &nulls[1]);
+	values[2] = interval_datum(lock_row_int(tuple, Anum_lease_ttl, desc) * 1000);
+	left_us = lease_left_us(tuple, desc);
+	nulls[3] = left_us < 0;
+	values[3] = nulls[3] ? (Datum) 0 : interval_datum(left_us);
+	values[4] = Int64GetDatum(lock_row_int(tuple, Anum_lease_node, desc));
+	values[5] = Int32GetDatum((int32) lock_row_int(tuple, Anum_lease_pid, desc));
+	values[6] = heap_getattr(tuple, Anum_lease_opened, desc, &nulls[6]);
+	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+}
+
 /* _leases() - for quorum_admin: the ids are capabilities. */
 Datum
 quorum_leases(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-	Relation	rel;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
 	InitMaterializedSRF(fcinfo, 0);
 	node_require_loaded();
-	rel = lock_table_open(LOCK_LEASE, AccessShareLock);
-	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		TupleDesc	desc = RelationGetDescr(rel);
-		Datum		values[7];
-		bool		nulls[7] = {false};
-		int64		left_us;
-
-		values[0] = heap_getattr(tuple, Anum_lease_id, desc, &nulls[0]);
-		values[1] = heap_getattr(tuple, Anum_lease_name, desc, &nulls[1]);
-		values[2] = interval_datum(lock_row_int(tuple, Anum_lease_ttl, desc) * 1000);
-		left_us = lease_left_us(tuple, desc);
-		nulls[3] = left_us < 0;
-		values[3] = nulls[3] ? (Datum) 0 : interval_datum(left_us);
-		values[4] = Int64GetDatum(lock_row_int(tuple, Anum_lease_node, desc));
-		values[5] = Int32GetDatum((int32) lock_row_int(tuple, Anum_lease_pid, desc));
-		values[6] = heap_getattr(tuple, Anum_lease_opened, desc, &nulls[6]);
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
-	}
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
+	put_rows(fcinfo, LOCK_LEASE, put_lease);
 	return (Datum) 0;
 }
 
 /* ---------- quorum.lock_history ---------- */
 
+static void
+put_loss(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
+{
+	Datum		values[12];
+	bool		nulls[12] = {false};
+
+	values[0] = CStringGetTextDatum(lk_key_type_name((uint8) lock_row_int(tuple, Anum_loss_key_type, desc)));
+	values[1] = shown_key((uint8) lock_row_int(tuple, Anum_loss_key_type, desc),
+						  heap_getattr(tuple, Anum_loss_key, desc, &nulls[1]));
+	values[2] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(tuple, Anum_loss_mode, desc)));
+	values[3] = Int64GetDatum(lock_row_int(tuple, Anum_loss_token, desc));
+	values[4] = Int64GetDatum(lock_row_int(tuple, Anum_loss_node, desc));
+	values[5] = Int32GetDatum((int32) lock_row_int(tuple, Anum_loss_pid, desc));
+	values[6] = heap_getattr(tuple, Anum_loss_lease, desc, &nulls[6]);
+	nulls[6] |= !all;
+	values[7] = CStringGetTextDatum(lk_reason_name((LkReason) lock_row_int(tuple, Anum_loss_cause, desc)));
+	values[8] = heap_getattr(tuple, Anum_loss_role, desc, &nulls[8]);
+	values[9] = heap_getattr(tuple, Anum_loss_reason, desc, &nulls[9]);
+	values[10] = heap_getattr(tuple, Anum_loss_at, desc, &nulls[10]);
+	values[11] = Int64GetDatum(lock_row_int(tuple, Anum_loss_index, desc));
+	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+}
+
 /* _lock_history() - locks that were taken from their holders. */
 Datum
 quorum_lock_history(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-	bool		all = may_see_capabilities();
-	Relation	rel;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
 	InitMaterializedSRF(fcinfo, 0);
 	node_require_loaded();
-	rel = lock_table_open(LOCK_LOSS, AccessShareLock);
-	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		TupleDesc	desc = RelationGetDescr(rel);
-		Datum		values[12];
-		bool		nulls[12] = {false};
-
-		values[0] = CStringGetTextDatum(lk_key_type_name((uint8) lock_row_int(tuple, Anum_loss_key_type, desc)));
-		values[1] = shown_key((uint8) lock_row_int(tuple, Anum_loss_key_type, desc),
-							  heap_getattr(tuple, Anum_loss_key, desc, &nulls[1]));
-		values[2] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(tuple, Anum_loss_mode, desc)));
-		values[3] = Int64GetDatum(lock_row_int(tuple, Anum_loss_token, desc));
-		values[4] = Int64GetDatum(lock_row_int(tuple, Anum_loss_node, desc));
-		values[5] = Int32GetDatum((int32) lock_row_int(tuple, Anum_loss_pid, desc));
-		values[6] = heap_getattr(tuple, Anum_loss_lease, desc, &nulls[6]);
-		nulls[6] |= !all;
-		values[7] = CStringGetTextDatum(lk_reason_name((LkReason) lock_row_int(tuple, Anum_loss_cause, desc)));
-		values[8] = heap_getattr(tuple, Anum_loss_role, desc, &nulls[8]);
-		values[9] = heap_getattr(tuple, Anum_loss_reason, desc, &nulls[9]);
-		values[10] = heap_getattr(tuple, Anum_loss_at, desc, &nulls[10]);
-		values[11] = Int64GetDatum(lock_row_int(tuple, Anum_loss_index, desc));
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
-	}
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
+	put_rows(fcinfo, LOCK_LOSS, put_loss);
 	return (Datum) 0;
 }
 
