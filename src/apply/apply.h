@@ -90,6 +90,17 @@ extern void apply_rows_entry_done(void);
 extern void apply_rows_end(void);
 extern void apply_rows_forget(void);
 
+/* Between the pieces of a transaction: the next takes a new snapshot, and finds the relations open. */
+extern void apply_rows_pause(void);
+
+/* After so many entries: would further ones be cheaper in another transaction? */
+extern bool apply_rows_want_commit(uint64 entries);
+
+/* ---------- apply_hints.c ---------- */
+
+/* Now and then, outside a transaction. */
+extern void apply_hints_expire(void);
+
 /* ---------- apply_index.c ---------- */
 
 /* After an error: an index could not take a row, and the next attempt will leave the row out. */

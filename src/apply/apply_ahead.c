@@ -170,7 +170,7 @@ ahead_apply(RaftXactId xact_id, bool try_rows, bool holds_ddl_locks)
 	subxact_begin(&subxact);
 	PG_TRY();
 	{
-		apply_undecided(xact_id, write_set.data, write_set.len);
+		apply_undecided(xact_id, write_set.data, write_set.len, false);
 		subxact_end(&subxact, true);
 		applied = true;
 	}
@@ -324,7 +324,7 @@ quorum_apply_ahead_stream(PG_FUNCTION_ARGS)
 		ahead_catch_up(applied_index);
 		if (last)
 			(void) ahead_register(xact_id);
-		apply_undecided(xact_id, piece.data, piece.len);
+		apply_undecided(xact_id, piece.data, piece.len, !last);
 		MemoryContextReset(piece_context);
 	}
 	MemoryContextSwitchTo(old);
@@ -388,7 +388,7 @@ parallel_apply_entry(RaftXactId xact_id, uint64 index)
 	(void) GetTopTransactionId();
 	if (!parallel_read_entry(index, &entry) || memcmp(entry.xact_id, &xact_id, sizeof(xact_id)) != 0)
 		ahead_give_up("its entry cannot be read");
-	apply_undecided(xact_id, entry.data, entry.len);
+	apply_undecided(xact_id, entry.data, entry.len, false);
 
 	deadline_us = node_monotonic_us() + WORKER_WAIT_US;
 	while ((state = handover_state(&index, &commit_time)) == HANDOVER_APPLYING &&

@@ -4,7 +4,8 @@
  *		Finding the row that an UPDATE or DELETE record refers to.
  *
  * We search by the columns that were sent: the row's identity, or all columns
- * if the table has none. Any suitable local index can be used.
+ * if the table has none. Where no unique index has just these columns,
+ * apply_search.c takes over.
  *
  * The snapshot sees all earlier entries and the current entry's changes so
  * far. Two rows with the same key can be visible at once, because changes are
@@ -14,14 +15,11 @@
  * and by which command. That cannot be resolved in a piece of a transaction
  * (rows/stream.c), so such a piece fails.
  *
- * Among rows that are equal in all columns, any will do.
- *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/genam.h"
-#include "access/heapam.h"
 #include "access/htup_details.h"
 #include "access/skey.h"
 #include "access/stratnum.h"
@@ -40,6 +38,8 @@
 #include "compat.h"
 #include "apply/apply_map.h"
 
+#define NEIGHBORS	4			/* line pointers that cost less than an index */
+
 /* ---------- comparing ---------- */
 
 /*
@@ -51,6 +51,8 @@ is_same_value(const ApplyColumn *column, Datum sent, Datum here)
 {
 	Oid			output;
 	bool		varlena;
+	char	   *texts[2];
+	bool		same;
 
 	if (datum_image_eq(sent, here, column->typbyval, column->typlen))
 		return true;
@@ -58,27 +60,40 @@ is_same_value(const ApplyColumn *column, Datum sent, Datum here)
 		return (column->type == FLOAT4OID || column->type == FLOAT8OID) &&
 			value_is_nan(sent, column->typlen) && value_is_nan(here, column->typlen);
 	getTypeOutputInfo(column->type, &output, &varlena);
-	return strcmp(OidOutputFunctionCall(output, sent), OidOutputFunctionCall(output, here)) == 0;
+	texts[0] = OidOutputFunctionCall(output, sent);
+	texts[1] = OidOutputFunctionCall(output, here);
+	same = strcmp(texts[0], texts[1]) == 0;
+	pfree(texts[0]);
+	pfree(texts[1]);
+	return same;
 }
 
-static bool
-is_same_row(const ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *row)
+/* Of those that were sent, the columns in that form or the others. */
+static inline bool
+has_same_columns(const ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *row, bool in_memory)
 {
-	slot_getallattrs(row);
 	for (int i = 0; i < rel->ncolumns; i++)
 	{
 		const ApplyColumn *column = &rel->columns[i];
 		int			at = column->attnum - 1;
-		bool		isnull = rel->key_slot->tts_isnull[at];
+		bool		isnull;
+		Datum		value;
 
-		if (tuple->cols[i].kind == 'u')
+		if (tuple->cols[i].kind == 'u' || (column->form == VALUE_IN_MEMORY) != in_memory)
 			continue;
-		if (isnull != row->tts_isnull[at])
-			return false;
-		if (!isnull && !is_same_value(column, rel->key_slot->tts_values[at], row->tts_values[at]))
+		value = slot_getattr(row, column->attnum, &isnull);
+		if (isnull != rel->key_slot->tts_isnull[at] ||
+			(!isnull && !is_same_value(column, rel->key_slot->tts_values[at], value)))
 			return false;
 	}
 	return true;
+}
+
+/* Most rows differ, and should show it before an output function is called. */
+bool
+apply_find_is_row(const ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *row)
+{
+	return has_same_columns(rel, tuple, row, true) && has_same_columns(rel, tuple, row, false);
 }
 
 static bool
@@ -103,129 +118,105 @@ is_version(const TupleTableSlot *row, const ApplyVersion *version, CommandId *ma
 
 /* ---------- by an index ---------- */
 
-typedef struct Lookup
+int
+apply_find_sent_keys(const ApplyRel *rel, Relation index)
 {
-	Relation	index;
-	int			nkeys;			/* leading columns that were sent */
-	bool		exact;			/* no two rows have the same, and no other
-								 * column was sent */
-} Lookup;
-
-static bool
-was_sent(const ApplyRel *rel, const WsTuple *tuple, AttrNumber attnum)
-{
-	for (int i = 0; i < rel->ncolumns; i++)
-		if (rel->columns[i].attnum == attnum)
-			return tuple->cols[i].kind != 'u';
-	return false;
-}
-
-static int
-count_sent(const WsTuple *tuple)
-{
+	const int16 *attnums = index->rd_index->indkey.values;
 	int			n = 0;
 
-	for (uint32 i = 0; i < tuple->natts; i++)
-		n += tuple->cols[i].kind != 'u' ? 1 : 0;
+	while (n < IndexRelationGetNumberOfKeyAttributes(index) && attnums[n] > 0 && rel->sent[attnums[n] - 1])
+		n++;
 	return n;
 }
 
-static Lookup
-choose_index(const ApplyRel *rel, const WsTuple *tuple)
+/* Scans allocate as they go on, and outlive the record. */
+void
+apply_find_start_probe(ApplyRel *rel, int i, int nkeys, const Datum *values, const bool *isnull, Snapshot snapshot)
 {
-	Lookup		best = {0};
-	int			nsent = count_sent(tuple);
+	Relation	index = rel->info->ri_IndexRelationDescs[i];
+	ApplyProbe *probe = &rel->probes[i];
+	StrategyNumber equal = index->rd_rel->relam == HASH_AM_OID ? HTEqualStrategyNumber : BTEqualStrategyNumber;
+	MemoryContext old = MemoryContextSwitchTo(rel->estate->es_query_cxt);
 
-	for (int i = 0; i < rel->info->ri_NumIndices && !best.exact; i++)
+	if (probe->scan != NULL && probe->scan->numberOfKeys != nkeys)
+	{
+		index_endscan(probe->scan);
+		probe->scan = NULL;
+	}
+	if (probe->scan == NULL)
+		probe->scan = compat_index_beginscan(rel->rel, index, snapshot, nkeys);
+	if (probe->keys == NULL)
+		probe->keys = palloc0_array(ScanKeyData, IndexRelationGetNumberOfKeyAttributes(index));
+	for (int k = 0; k < nkeys; k++)
+	{
+		if (probe->keys[k].sk_attno == 0)
+		{
+			Oid			type = index->rd_opcintype[k];
+			Oid			operator = get_opfamily_member(index->rd_opfamily[k], type, type, equal);
+
+			if (!OidIsValid(operator))
+				elog(ERROR, "index \"%s\" cannot identify rows", RelationGetRelationName(index));
+			ScanKeyEntryInitialize(&probe->keys[k], 0, k + 1, equal, type, index->rd_indcollation[k], get_opcode(operator), 0);
+		}
+		probe->keys[k].sk_flags = isnull[k] ? SK_ISNULL | SK_SEARCHNULL : 0;
+		probe->keys[k].sk_argument = values[k];
+	}
+	index_rescan(probe->scan, probe->keys, nkeys, NULL, 0);
+	MemoryContextSwitchTo(old);
+}
+
+/*
+ * The number of a unique index on just the columns that were sent, and their
+ * values; or -1. Any number of rows may have a NULL.
+ */
+static int
+identifying_index(const ApplyRel *rel, Datum *values, bool *isnull)
+{
+	for (int i = 0; i < rel->info->ri_NumIndices; i++)
 	{
 		Relation	index = rel->info->ri_IndexRelationDescs[i];
 		Form_pg_index form = index->rd_index;
-		int			n = 0;
+		bool		has_null = false;
 
-		if (index->rd_rel->relam != BTREE_AM_OID || !form->indisvalid ||
-			rel->info->ri_IndexRelationInfo[i]->ii_Predicate != NIL)
+		if (!form->indisunique || !form->indisvalid || index->rd_rel->relam != BTREE_AM_OID ||
+			rel->info->ri_IndexRelationInfo[i]->ii_Predicate != NIL ||
+			form->indnkeyatts != rel->nsent || apply_find_sent_keys(rel, index) != rel->nsent)
 			continue;
-		while (n < form->indnkeyatts && was_sent(rel, tuple, form->indkey.values[n]))
-			n++;
-		if (n <= best.nkeys && !(form->indisunique && n == form->indnkeyatts))
-			continue;
-		best.index = index;
-		best.nkeys = n;
-		best.exact = form->indisunique && n == form->indnkeyatts && n == nsent;
+		for (int k = 0; k < rel->nsent; k++)
+		{
+			values[k] = slot_getattr(rel->key_slot, form->indkey.values[k], &isnull[k]);
+			has_null |= isnull[k];
+		}
+		if (!has_null)
+			return i;
 	}
-	return best;
+	return -1;
 }
 
-static void
-make_scan_keys(const Lookup *lookup, TupleTableSlot *key, ScanKey keys)
-{
-	Relation	index = lookup->index;
-
-	for (int i = 0; i < lookup->nkeys; i++)
-	{
-		int			at = index->rd_index->indkey.values[i] - 1;
-		Oid			type = index->rd_opcintype[i];
-		Oid			operator = get_opfamily_member(index->rd_opfamily[i], type, type,
-												   BTEqualStrategyNumber);
-
-		if (!OidIsValid(operator))
-			elog(ERROR, "index \"%s\" cannot identify rows", RelationGetRelationName(index));
-		ScanKeyEntryInitialize(&keys[i], key->tts_isnull[at] ? SK_ISNULL | SK_SEARCHNULL : 0,
-							   i + 1, BTEqualStrategyNumber, type, index->rd_indcollation[i],
-							   get_opcode(operator), key->tts_values[at]);
-	}
-}
-
-/* Scans allocate as they go on, and outlive the record. */
 static bool
-next_by_index(ApplyRel *rel)
+next_by_index(ApplyRel *rel, IndexScanDesc scan)
 {
 	MemoryContext old = MemoryContextSwitchTo(rel->estate->es_query_cxt);
-	bool		found = index_getnext_slot(rel->index_scan, ForwardScanDirection, rel->found_slot);
+	bool		found = index_getnext_slot(scan, ForwardScanDirection, rel->found_slot);
 
 	MemoryContextSwitchTo(old);
 	return found;
 }
 
-static void
-start_index_scan(ApplyRel *rel, const Lookup *lookup, Snapshot snapshot)
-{
-	ScanKeyData keys[INDEX_MAX_KEYS];
-	MemoryContext old;
-
-	make_scan_keys(lookup, rel->key_slot, keys);
-	if (rel->index_scan && (rel->index_scan->indexRelation != lookup->index ||
-							rel->index_scan->numberOfKeys != lookup->nkeys))
-		apply_find_end(rel);
-	old = MemoryContextSwitchTo(rel->estate->es_query_cxt);
-	if (rel->index_scan == NULL)
-		rel->index_scan = compat_index_beginscan(rel->rel, lookup->index, snapshot, lookup->nkeys);
-	index_rescan(rel->index_scan, keys, lookup->nkeys, NULL, 0);
-	MemoryContextSwitchTo(old);
-}
-
 static bool
-find_by_index(ApplyRel *rel, const Lookup *lookup, const WsTuple *tuple,
-			  const ApplyVersion *version, Snapshot snapshot)
+find_by_index(ApplyRel *rel, IndexScanDesc scan, const ApplyVersion *version, Snapshot snapshot)
 {
 	TupleTableSlot *row = rel->found_slot;
 	ItemPointerData chosen;
 	CommandId	chosen_by = InvalidCommandId;
 	int			ncandidates = 0;
 
-	start_index_scan(rel, lookup, snapshot);
-	while (next_by_index(rel))
+	while (next_by_index(rel, scan))
 	{
 		CommandId	made_by = InvalidCommandId;
 		bool		meant;
 
 		CHECK_FOR_INTERRUPTS();
-		if (!lookup->exact)
-		{
-			if (is_same_row(rel, tuple, row))
-				return true;
-			continue;
-		}
 		if (version->unknown && ncandidates > 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_TRANSACTION_ROLLBACK),
@@ -249,72 +240,37 @@ find_by_index(ApplyRel *rel, const Lookup *lookup, const WsTuple *tuple,
 		table_tuple_fetch_row_version(rel->rel, &chosen, snapshot, row);
 }
 
+/* ---------- beside the last one ---------- */
+
 /*
  * Rows that one statement changes are often neighbors here, as they were at
- * the origin. Once two were, we try the next line pointer before the index. The
+ * the origin. Once two were, we try the next line pointers before the index. The
  * key is unique among the rows of earlier entries, so a match is the row.
  */
 static bool
-find_by_unique_key(ApplyRel *rel, const Lookup *lookup, const WsTuple *tuple,
-				   const ApplyVersion *version, Snapshot snapshot)
+find_neighbor(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, Snapshot snapshot)
 {
-	TupleTableSlot *row = rel->found_slot;
+	ItemPointerData tid = rel->found_last;
 	CommandId	made_by;
 
-	if (!(rel->in_sequence && table_tuple_fetch_row_version(rel->rel, &rel->successor, snapshot, row) &&
-		  is_same_row(rel, tuple, row) && is_version(row, version, &made_by)) &&
-		!find_by_index(rel, lookup, tuple, version, snapshot))
-		return false;
-	rel->in_sequence = ItemPointerIsValid(&rel->successor) && ItemPointerEquals(&row->tts_tid, &rel->successor);
-	ItemPointerSet(&rel->successor, ItemPointerGetBlockNumber(&row->tts_tid),
-				   OffsetNumberNext(ItemPointerGetOffsetNumber(&row->tts_tid)));
-	return true;
-}
-
-/* ---------- without one ---------- */
-
-/*
- * Rows changed by one statement are usually in the same physical order as at
- * the origin, so the scan resumes at the last match and wraps around once.
- */
-static bool
-next_by_scan(ApplyRel *rel, Snapshot snapshot)
-{
-	MemoryContext old = MemoryContextSwitchTo(rel->estate->es_query_cxt);
-	bool		found;
-
-	if (rel->scan == NULL)
-		rel->scan = table_beginscan_strat(rel->rel, snapshot, 0, NULL, true, false);
-	found = table_scan_getnextslot(rel->scan, ForwardScanDirection, rel->found_slot);
-	MemoryContextSwitchTo(old);
-	return found;
-}
-
-static bool
-find_by_scan(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot)
-{
-	bool		whole = rel->scan == NULL;
-
-	for (;;)
+	for (int i = 0; i < NEIGHBORS; i++)
 	{
-		while (next_by_scan(rel, snapshot))
-		{
-			CHECK_FOR_INTERRUPTS();
-
-			/*
-			 * Recheck visibility: the scan checks a page at a time, before
-			 * our changes.
-			 */
-			if (is_same_row(rel, tuple, rel->found_slot) &&
-				table_tuple_satisfies_snapshot(rel->rel, rel->found_slot, snapshot))
-				return true;
-		}
-		table_endscan(rel->scan);
-		rel->scan = NULL;
-		if (whole)
-			return false;
-		whole = true;
+		ItemPointerSetOffsetNumber(&tid, OffsetNumberNext(ItemPointerGetOffsetNumber(&tid)));
+		if (table_tuple_fetch_row_version(rel->rel, &tid, snapshot, rel->found_slot) &&
+			apply_find_is_row(rel, tuple, rel->found_slot) && is_version(rel->found_slot, version, &made_by))
+			return true;
 	}
+	return false;
+}
+
+static void
+note_found(ApplyRel *rel, ItemPointer tid)
+{
+	int			distance = ItemPointerGetOffsetNumber(tid) - ItemPointerGetOffsetNumberNoCheck(&rel->found_last);
+
+	rel->in_sequence = ItemPointerIsValid(&rel->found_last) && distance > 0 && distance <= NEIGHBORS &&
+		ItemPointerGetBlockNumber(tid) == ItemPointerGetBlockNumber(&rel->found_last);
+	rel->found_last = *tid;
 }
 
 /* ---------- entry points ---------- */
@@ -322,13 +278,34 @@ find_by_scan(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot)
 bool
 apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, Snapshot snapshot)
 {
-	Lookup		lookup;
+	Datum		values[INDEX_MAX_KEYS];
+	bool		isnull[INDEX_MAX_KEYS];
+	int			index;
 
 	apply_map_key(rel, tuple, rel->key_slot);
-	lookup = choose_index(rel, tuple);
-	if (lookup.exact && !version->own && !version->unknown && rel->rel->rd_tableam == GetHeapamTableAmRoutine())
-		return find_by_unique_key(rel, &lookup, tuple, version, snapshot);
-	if (lookup.nkeys > 0)
-		return find_by_index(rel, &lookup, tuple, version, snapshot);
-	return find_by_scan(rel, tuple, snapshot);
+	index = identifying_index(rel, values, isnull);
+	if (index < 0)
+		return apply_search_row(rel, tuple, snapshot);
+	if (!(rel->in_sequence && rel->is_heap && !version->own && find_neighbor(rel, tuple, version, snapshot)))
+	{
+		apply_find_start_probe(rel, index, rel->nsent, values, isnull, snapshot);
+		if (!find_by_index(rel, rel->probes[index].scan, version, snapshot))
+			return false;
+	}
+	note_found(rel, &rel->found_slot->tts_tid);
+	return true;
+}
+
+void
+apply_find_end(ApplyRel *rel)
+{
+	for (int i = 0; i < rel->info->ri_NumIndices; i++)
+	{
+		if (rel->probes[i].scan != NULL)
+			index_endscan(rel->probes[i].scan);
+		rel->probes[i].scan = NULL;
+	}
+	if (rel->scan != NULL)
+		table_endscan(rel->scan);
+	rel->scan = NULL;
 }

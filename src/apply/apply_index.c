@@ -194,9 +194,8 @@ try_step(void (*step) (void *arg), IndexRow *r)
 	evaluating = InvalidOid;
 }
 
-/* The row's values in index number i; false: the index leaves it out. */
-static bool
-index_values(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isnull)
+bool
+apply_index_values(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isnull)
 {
 	IndexRow	r = {rel, i, row, values, isnull};
 
@@ -254,7 +253,7 @@ has_same_values(ApplyRel *rel, int i, TupleTableSlot *row, const ScanKeyData *ke
 	Datum		values[INDEX_MAX_KEYS];
 	bool		isnull[INDEX_MAX_KEYS];
 
-	if (!index_values(rel, i, row, values, isnull))
+	if (!apply_index_values(rel, i, row, values, isnull))
 		return false;
 	for (int c = 0; c < nkeys; c++)
 		if (isnull[c] || !DatumGetBool(FunctionCall2Coll(unconstify(FmgrInfo *, &keys[c].sk_func), keys[c].sk_collation,
@@ -358,7 +357,7 @@ settle_doubt(const Doubt *doubt, Snapshot snapshot)
 
 	if (!table_tuple_fetch_row_version(rel->rel, &row, snapshot, rel->found_slot))
 		return;
-	if (index_values(rel, doubt->index, rel->found_slot, values, isnull) &&
+	if (apply_index_values(rel, doubt->index, rel->found_slot, values, isnull) &&
 		duplicate_scan_keys(index, info, values, isnull, keys) &&
 		search_duplicates(rel, doubt->index, keys, snapshot))
 		ereport(ERROR,
@@ -432,7 +431,7 @@ index_add_row(ApplyRel *rel, int i, TupleTableSlot *row, TupleTableSlot *old)
 	ScanKeyData keys[INDEX_MAX_KEYS];
 	IndexRow	r = {rel, i, row, values, isnull};
 
-	if (!info->ii_ReadyForInserts || !index_values(rel, i, row, values, isnull))
+	if (!info->ii_ReadyForInserts || !apply_index_values(rel, i, row, values, isnull))
 		return;
 	r.unchanged = old && is_unchanged(index, values, isnull, old);
 	/* the origin had a unique index, too, and rows are found by it */

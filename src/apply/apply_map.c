@@ -15,6 +15,7 @@
 #include "postgres.h"
 
 #include "access/genam.h"
+#include "access/heapam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
@@ -36,6 +37,8 @@
 #include "rows/tables.h"
 #include "lib/user_code.h"
 
+#define FEW_RELS	16			/* a hash table would cost more than it saves */
+
 /* A partition that the entry has named. */
 typedef struct Leaf
 {
@@ -45,8 +48,15 @@ typedef struct Leaf
 								 * apply_map_close() */
 } Leaf;
 
+typedef struct OpenRel
+{
+	Oid			relid;			/* hash key */
+	ApplyRel   *rel;
+} OpenRel;
+
 static MemoryContext map_context = NULL;	/* child of TopTransactionContext */
 static List *open_rels = NIL;
+static HTAB *open_by_oid = NULL;	/* those beyond the first FEW_RELS */
 static ApplyRel *recent = NULL; /* the most recent lookup */
 static uint32 recent_leaf = 0;
 static HTAB *leaves = NULL;		/* of the entry; child of TopMemoryContext */
@@ -109,20 +119,41 @@ open_table(Oid relid)
 }
 
 static ApplyRel *
+find_open(Oid relid)
+{
+	const OpenRel *found;
+
+	for (int i = 0; i < Min(list_length(open_rels), FEW_RELS); i++)
+		if (((ApplyRel *) list_nth(open_rels, i))->relid == relid)
+			return list_nth(open_rels, i);
+	found = open_by_oid ? hash_search(open_by_oid, &relid, HASH_FIND, NULL) : NULL;
+	return found ? found->rel : NULL;
+}
+
+static void
+note_open(ApplyRel *r)
+{
+	HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(OpenRel),.hcxt = map_context};
+
+	open_rels = lappend(open_rels, r);
+	if (list_length(open_rels) <= FEW_RELS)
+		return;
+	if (open_by_oid == NULL)
+		open_by_oid = hash_create("pg_quorum open relations", 256, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	((OpenRel *) hash_search(open_by_oid, &r->relid, HASH_ENTER, NULL))->rel = r;
+}
+
+static ApplyRel *
 open_rel(Oid relid, uint32 table_id, Oid root_id)
 {
 	MemoryContext old;
-	ApplyRel   *r;
-	ListCell   *lc;
+	ApplyRel   *r = find_open(relid);
 	Relation	rel;
 	Relation	root;
 	SavedRole	saved;
 
-	foreach(lc, open_rels)
-	{
-		if (((ApplyRel *) lfirst(lc))->relid == relid)
-			return lfirst(lc);
-	}
+	if (r != NULL)
+		return r;
 	conflict_note_table(get_rel_name(relid));
 	rel = open_table(relid);
 	root = relid == root_id ? rel : table_open(root_id, AccessShareLock);
@@ -135,6 +166,7 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 	r->relid = relid;
 	r->table_id = table_id;
 	r->is_leaf = root != rel;
+	r->is_heap = rel->rd_tableam == GetHeapamTableAmRoutine();
 	r->rel = rel;
 	describe_columns(r, root);
 	user_code_begin(&saved, rel->rd_rel->relowner);
@@ -144,7 +176,10 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 	r->new_slot = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsVirtual);
 	r->key_slot = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsVirtual);
 	r->found_slot = table_slot_create(rel, NULL);
-	open_rels = lcons(r, open_rels);
+	r->sent = palloc0_array(bool, RelationGetDescr(rel)->natts);
+	r->probes = palloc0_array(ApplyProbe, r->info->ri_NumIndices);
+	r->habit = r->is_heap ? apply_hints_habit_if_any(relid) : NULL;
+	note_open(r);
 	MemoryContextSwitchTo(old);
 	if (root != rel)
 		table_close(root, NoLock);
@@ -177,7 +212,9 @@ open_leaf(const WsRecord *rec)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("the log has a row of a partition that it does not name")));
-	if (leaf->rel)
+	if (leaf->rel == NULL)
+		leaf->rel = find_open(leaf->relid);
+	if (leaf->rel != NULL && leaf->rel->table_id == rec->table_id)
 		return leaf->rel;
 	root = table_of(rec->table_id);
 	ancestors = get_rel_relispartition(leaf->relid) ? get_partition_ancestors(leaf->relid) : NIL;
@@ -254,6 +291,21 @@ apply_map_forget_leaves(void)
 	recent = NULL;
 }
 
+int
+apply_map_count(void)
+{
+	return list_length(open_rels);
+}
+
+void
+apply_map_end_scans(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, open_rels)
+		apply_find_end(lfirst(lc));
+}
+
 void
 apply_map_close(void)
 {
@@ -276,6 +328,7 @@ apply_map_close(void)
 		MemoryContextDelete(map_context);
 	map_context = NULL;
 	open_rels = NIL;
+	open_by_oid = NULL;
 	recent = NULL;
 	if (leaves)
 	{
@@ -293,6 +346,7 @@ apply_map_forget(void)
 {
 	map_context = NULL;
 	open_rels = NIL;
+	open_by_oid = NULL;
 	apply_index_forget();
 	apply_map_forget_leaves();
 }
@@ -406,9 +460,15 @@ apply_map_key(ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *slot)
 {
 	check_shape(rel, tuple);
 	start_row(slot);
+	rel->nsent = 0;
 	for (int i = 0; i < rel->ncolumns; i++)
-		if (tuple->cols[i].kind != 'u')
-			set_column(rel, &rel->columns[i], &tuple->cols[i], slot);
+	{
+		rel->sent[rel->columns[i].attnum - 1] = tuple->cols[i].kind != 'u';
+		if (tuple->cols[i].kind == 'u')
+			continue;
+		set_column(rel, &rel->columns[i], &tuple->cols[i], slot);
+		rel->nsent++;
+	}
 	ExecStoreVirtualTuple(slot);
 }
 
@@ -440,15 +500,4 @@ apply_map_describe_key(ApplyRel *rel, const WsTuple *tuple)
 		appendStringInfo(&values, "%s%s", values.len ? ", " : "", text);
 	}
 	return psprintf("(%s) = (%s)", names.data, values.data);
-}
-
-void
-apply_find_end(ApplyRel *rel)
-{
-	if (rel->index_scan)
-		index_endscan(rel->index_scan);
-	if (rel->scan)
-		table_endscan(rel->scan);
-	rel->index_scan = NULL;
-	rel->scan = NULL;
 }

@@ -36,11 +36,31 @@ typedef struct ApplyColumn
 	FmgrInfo	input;			/* fn_oid invalid until needed */
 } ApplyColumn;
 
+/* The scan of an index for the row of one record after the other. */
+typedef struct ApplyProbe
+{
+	IndexScanDesc scan;
+	ScanKey		keys;
+} ApplyProbe;
+
+/* What searches in a table have shown (apply_search.c). It outlasts transactions. */
+typedef struct SearchHabit
+{
+	Oid			relid;			/* hash key */
+	int			winner;			/* the way that has found the last row */
+	BlockNumber found_in;
+	BlockNumber scanned_last;
+	uint64		blocks_scanned;
+	uint64		long_searches;	/* by an index */
+	bool		has_hints;
+} SearchHabit;
+
 typedef struct ApplyRel
 {
 	Oid			relid;
 	uint32		table_id;		/* that of the root, for a partition */
 	bool		is_leaf;
+	bool		is_heap;
 	Relation	rel;
 	EState	   *estate;			/* for index expressions */
 	ResultRelInfo *info;		/* the indexes */
@@ -52,11 +72,16 @@ typedef struct ApplyRel
 	TupleTableSlot *new_slot;	/* virtual */
 	TupleTableSlot *key_slot;	/* virtual */
 	TupleTableSlot *found_slot; /* of the table's kind */
-	IndexScanDesc index_scan;	/* apply_find.c's */
-	ItemPointerData successor;	/* of the row that was found last */
+	bool	   *sent;			/* which attributes key_slot has */
+	int			nsent;
+
+	/* for finding rows */
+	ApplyProbe *probes;			/* one for each index */
+	ItemPointerData found_last; /* by its key */
 	bool		in_sequence;	/* that row followed the one before */
-	TableScanDesc scan;			/* without a suitable index; continues where
-								 * it was */
+	TableScanDesc scan;			/* continues where it was */
+	BlockNumber nblocks;		/* it has at least these */
+	SearchHabit *habit;			/* NULL: never searched */
 } ApplyRel;
 
 /* The relation that the record names; ERROR when it is not here. */
@@ -70,6 +95,11 @@ extern void apply_map_name_leaf(const WsRecord *rec);
 
 /* Call for each new entry: partition numbers are local to an entry. */
 extern void apply_map_forget_leaves(void);
+
+extern int	apply_map_count(void);	/* open relations */
+
+/* End the scans of all, before their snapshot goes away. */
+extern void apply_map_end_scans(void);
 
 /* Close all; the locks stay until the transaction ends. */
 extern void apply_map_close(void);
@@ -115,9 +145,44 @@ typedef struct ApplyVersion
 extern bool apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version,
 						   Snapshot snapshot);
 
+/* Before the snapshot goes away. */
+extern void apply_find_end(ApplyRel *rel);
+
+/* For apply_search.c: has it the values of rel->key_slot, as far as they were sent? */
+extern bool apply_find_is_row(const ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *row);
+
+/* How many leading columns of the index were sent. */
+extern int	apply_find_sent_keys(const ApplyRel *rel, Relation index);
+
+/* Position rel->probes[i] before the entries that begin with these values. */
+extern void apply_find_start_probe(ApplyRel *rel, int i, int nkeys, const Datum *values, const bool *isnull,
+								   Snapshot snapshot);
+
+/* ---------- apply_search.c ---------- */
+
+/* As apply_find_row(), once rel->key_slot is filled. */
+extern bool apply_search_row(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot);
+
+/* A row was stored, which may be searched for later. */
+extern void apply_search_note_row(ApplyRel *rel, TupleTableSlot *row);
+
+/* ---------- apply_hints.c ---------- */
+
+/* Valid until the transaction ends. */
+extern SearchHabit *apply_hints_habit(Oid relid);
+extern SearchHabit *apply_hints_habit_if_any(Oid relid);
+
+extern void apply_hints_add(SearchHabit *habit, uint32 hash, ItemPointer tid);
+
+/* Remove and return one with this hash. Only for a table that has_hints. */
+extern bool apply_hints_take(uint32 hash, ItemPointer tid);
+
 /* ---------- apply_index.c ---------- */
 
 extern void apply_index_open(ApplyRel *rel);
+
+/* The row's values in index number i; false: the index leaves it out. */
+extern bool apply_index_values(ApplyRel *rel, int i, TupleTableSlot *row, Datum *values, bool *isnull);
 
 /*
  * Entries of a row that was stored, or updated when old is given. Uniqueness is
@@ -143,9 +208,5 @@ extern void apply_check_row(ApplyRel *rel, TupleTableSlot *row);
 #define apply_check_prepare(rel) ((void) 0)
 #define apply_check_row(rel, row) ((void) 0)
 #endif
-
-/* apply_map.c */
-/* Before the snapshot goes away. */
-extern void apply_find_end(ApplyRel *rel);
 
 #endif							/* PGQ_APPLY_MAP_H */

@@ -21,8 +21,10 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "storage/lock.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
@@ -33,6 +35,8 @@
 #include "lib/user_code.h"
 
 #define BULK_AFTER_ROWS 16
+#define MAX_REVISITS	32
+#define SHORT_BATCHES	1000
 
 static MemoryContext row_context = NULL;	/* reset after each record */
 
@@ -47,6 +51,9 @@ static bool bulk_allowed = false;
 static ApplyRel *run_rel = NULL;
 static int	run_rows = 0;
 static ApplyBulk *bulk = NULL;
+
+/* Changes of rows that an earlier entry of this transaction has made. */
+static uint64 revisits = 0;
 
 /* ---------- the commands of the entry ---------- */
 
@@ -71,7 +78,7 @@ apply_rows_entry(const WsReader *rd)
 {
 	is_piece = (rd->flags & WS_FLAG_PIECE) != 0;
 	bulk_allowed = is_piece || (rd->flags & WS_FLAG_NO_OWN_ROWS) != 0;
-	entry_start = GetCurrentCommandId(false);
+	entry_start = is_piece ? FirstCommandId : GetCurrentCommandId(false);
 	ncommands = 0;
 	apply_map_forget_leaves();
 }
@@ -128,13 +135,22 @@ current_snapshot(void)
 	return snapshot;
 }
 
+static bool
+is_own_row(TupleTableSlot *row)
+{
+	return TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(ExecFetchSlotHeapTuple(row, false, NULL)->t_data));
+}
+
 static void
 find_row(ApplyRel *rel, const WsRecord *rec, const char *what)
 {
 	ApplyVersion version = version_of(rec);
 
 	if (apply_find_row(rel, &rec->old_tuple, &version, current_snapshot()))
+	{
+		revisits += !rec->own && rel->is_heap && is_own_row(rel->found_slot);
 		return;
+	}
 	ereport(ERROR,
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("row to be %s is missing from table \"%s\"", what,
@@ -195,6 +211,7 @@ apply_insert(ApplyRel *rel, const WsRecord *rec)
 	apply_check_row(rel, rel->new_slot);
 	table_tuple_insert(rel->rel, rel->new_slot, GetCurrentCommandId(true), 0, NULL);
 	apply_index_row(rel, rel->new_slot, NULL, false);
+	apply_search_note_row(rel, rel->new_slot);
 }
 
 static void
@@ -220,6 +237,7 @@ apply_update(ApplyRel *rel, const WsRecord *rec)
 												current_snapshot(), &indexes, &only_summarizing));
 	if (indexes)
 		apply_index_row(rel, rel->new_slot, rel->found_slot, only_summarizing);
+	apply_search_note_row(rel, rel->new_slot);
 }
 
 void
@@ -275,14 +293,48 @@ apply_rows_entry_done(void)
 		apply_index_entry_done(current_snapshot());
 }
 
+/*
+ * No version of a row can be pruned before its transaction ends. Each change of
+ * a hot row would pass all the earlier ones, and push the row on to a new page.
+ * We notice that one entry late, so the next batches end an entry sooner.
+ *
+ * Nor must a batch need more locks than one transaction may expect.
+ */
+bool
+apply_rows_want_commit(uint64 entries)
+{
+	static uint64 short_entries = 0;
+	static int	short_batches = 0;
+
+	if (revisits >= MAX_REVISITS)
+	{
+		short_entries = entries - 1;
+		short_batches = SHORT_BATCHES;
+	}
+	if (short_batches > 0 && entries >= short_entries)
+	{
+		short_batches--;
+		return true;
+	}
+	return apply_map_count() >= max_locks_per_xact;
+}
+
 void
-apply_rows_end(void)
+apply_rows_pause(void)
 {
 	end_insert_run();
-	apply_map_close();
+	apply_map_end_scans();
 	if (snapshot)
 		UnregisterSnapshotFromOwner(snapshot, TopTransactionResourceOwner);
 	snapshot = NULL;
+}
+
+void
+apply_rows_end(void)
+{
+	apply_rows_pause();
+	apply_map_close();
+	revisits = 0;
 }
 
 void
@@ -291,6 +343,7 @@ apply_rows_forget(void)
 	apply_map_forget();
 	bulk = NULL;
 	bulk_allowed = false;
+	revisits = 0;
 	snapshot = NULL;
 	if (row_context)
 		MemoryContextReset(row_context);

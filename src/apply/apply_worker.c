@@ -439,7 +439,7 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 		apply_entry(index, batch);
 		if (batch->rows > 0 && logical_slots_in_use())
 			batch->closed = true;	/* a consumer gets each entry by itself */
-		if (batch->bytes >= BATCH_BYTES)
+		if (batch->bytes >= BATCH_BYTES || apply_rows_want_commit(batch->entries))
 			batch->closed = true;
 	}
 	kinds_flush();
@@ -754,6 +754,7 @@ main_loop(void)
 		{
 			publish_flushed();
 			repair_tidy();
+			apply_hints_expire();
 			parallel_close_reader();
 			if (!node_is_member() && !node_has_former_tables() && !apply_extension_exists())
 				proc_exit(1);	/* dropped: start again without cached state */
@@ -846,7 +847,7 @@ static Batch undecided;
 static RaftXactId undecided_id;
 
 void
-apply_undecided(RaftXactId xact_id, const void *data, Size len)
+apply_undecided(RaftXactId xact_id, const void *data, Size len, bool more_follows)
 {
 	RlogRecord	entry = {.index = PG_UINT64_MAX,.data = data,.len = len};
 
@@ -862,7 +863,10 @@ apply_undecided(RaftXactId xact_id, const void *data, Size len)
 		prepare_reading();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	apply_data(&entry, &undecided);
-	apply_rows_end();
+	if (more_follows)
+		apply_rows_pause();
+	else
+		apply_rows_end();
 	PopActiveSnapshot();
 }
 

@@ -54,7 +54,7 @@ extern long cluster_version_work(void);
 /* ---------- apply_worker.c ---------- */
 
 /* For apply_ahead.c: a write set that has no entry yet, in the current transaction; its commit. */
-extern void apply_undecided(RaftXactId xact_id, const void *data, Size len);
+extern void apply_undecided(RaftXactId xact_id, const void *data, Size len, bool more_follows);
 extern void apply_undecided_commit(uint64 index, TimestampTz commit_time);
 
 /* A row of quorum._schema_log, in the current transaction of a table sync. */

@@ -6,11 +6,12 @@
 #	SECONDS_EACH	length of one measurement (2)
 #	ROUNDS		measurements of each side (3; full and failover: 5)
 #	SYNC_MB, SYNC_TABLES	the database of part sync (100, full: 1000; 200)
+#	SHAPES		a pattern for the rows of part shapes
 #	CONF		more settings for the members
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='small cost larger members apply reads sync failover locks'
+parts='small cost larger members apply shapes reads sync failover locks'
 [ "${BENCH:-}" != full ] || parts+=' limits async galera scaling calls'
 parts=${PARTS:-$parts}
 parts=${parts/goals/small}	# its name in 1.0
@@ -23,7 +24,7 @@ case "${BENCH:-} $parts" in
 esac
 bench_begin bench bench.pl
 {
-	as_server env PATH="$bin:$PATH" PARTS="$(sed 's/locks//; s/calls//; s/failover//' <<<"$parts")" perl bench.pl
+	as_server env PATH="$bin:$PATH" PARTS="$(sed 's/locks//; s/calls//; s/failover//; s/shapes//' <<<"$parts")" perl bench.pl
 	# by itself: counting slows every system call down
 	if [[ $parts == *calls* && $EUID = 0 ]]; then
 		command -v perf >/dev/null || install_packages linux-perf >&2
@@ -40,6 +41,11 @@ bench_begin bench bench.pl
 	if [[ $parts == *locks* ]]; then
 		[ "${BENCH:-}" = full ] || export KINDS=${KINDS:-quorum quorum-leader redlock} SECONDS_EACH=${SECONDS_EACH:-1}
 		"$repo/test/bench/locks.sh"
+	fi
+	# last, since it fails if a ratio is too high
+	if [[ $parts == *shapes* ]]; then
+		install -m 644 "$repo/test/bench/shapes.pl" "$repo/test/perl/ApplyShapes.pm" .
+		as_server env PATH="$bin:$PATH" perl shapes.pl
 	fi
 } | tee results | grep --line-buffered -v '^<!--'
 [ "${BENCH:-}" != full ] ||
