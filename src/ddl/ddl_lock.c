@@ -204,7 +204,7 @@ lock_timeout_us(void)
 static DdlLockOwner *
 find_owner(RaftXactId xact_id)
 {
-	for (int i = 0; i < DDL_LOCKS_MAX; i++)
+	for (int i = 0; i < DDL_LOCK_MAX_OWNERS; i++)
 		if (ddl_lock_shared->owners[i].xact_id.node != 0 &&
 			raft_xact_id_equal(ddl_lock_shared->owners[i].xact_id, xact_id))
 			return &ddl_lock_shared->owners[i];
@@ -221,7 +221,7 @@ enter_owner(RaftXactId xact_id)
 
 	SpinLockAcquire(&ddl_lock_shared->mutex);
 	mine = find_owner(xact_id);
-	for (int i = 0; mine == NULL && free == NULL && i < DDL_LOCKS_MAX; i++)
+	for (int i = 0; mine == NULL && free == NULL && i < DDL_LOCK_MAX_OWNERS; i++)
 		if (ddl_lock_shared->owners[i].xact_id.node == 0)
 			free = &ddl_lock_shared->owners[i];
 	if (mine == NULL && free != NULL)
@@ -240,7 +240,7 @@ enter_owner(RaftXactId xact_id)
 static void
 release_own_tables(RaftXactId xact_id)
 {
-	for (int i = 0; i < DDL_LOCKS_MAX; i++)
+	for (int i = 0; i < ddl_lock_shared->ntables; i++)
 		if (ddl_lock_shared->tables[i].table_id != 0 &&
 			raft_xact_id_equal(ddl_lock_shared->tables[i].owner, xact_id))
 			ddl_lock_shared->tables[i].table_id = 0;
@@ -283,7 +283,7 @@ is_locked(const List *ids, RaftXactId mine, VirtualTransactionId *holder)
 
 	SetInvalidVirtualTransactionId(*holder);
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	for (int i = 0; i < DDL_LOCKS_MAX && !locked; i++)
+	for (int i = 0; i < ddl_lock_shared->ntables && !locked; i++)
 	{
 		const DdlLockTable *table = &ddl_lock_shared->tables[i];
 		const DdlLockOwner *owner;
@@ -422,10 +422,9 @@ lock_other_members(DdlLockAction action, const DdlPlan *plan, List *relids)
 	VirtualTransactionId holder;
 	MemoryContext old;
 
-	/* the apply workers would ignore more */
-	if (node_is_alone() || list_length(locked_ids) >= DDL_LOCKS_MAX)
+	if (node_is_alone())
 		return;
-	ids = tables_to_lock(relids);
+	ids = list_truncate(tables_to_lock(relids), DDL_LOCK_MAX_TABLES - list_length(locked_ids));
 	if (ids == NIL || (plan != NULL && !wait_for_local_writers(plan, relids)))
 		return;
 

@@ -69,7 +69,7 @@ typedef struct DdlLock
 	List	   *locked;			/* relations, in TopMemoryContext */
 } DdlLock;
 
-static DdlLock locks[DDL_LOCKS_MAX];
+static DdlLock locks[DDL_LOCK_MAX_TABLES];
 static int	nlocks = 0;
 
 /* ---------- table locks ---------- */
@@ -138,17 +138,20 @@ table_lock(DdlLock *lock)
 bool
 ddl_lock_take_over(RaftXactId owner)
 {
-	DdlLockTable tables[DDL_LOCKS_MAX];
+	DdlLockTable *tables = palloc_array(DdlLockTable, DDL_LOCK_MAX_TABLES);
+	int			ntables;
 	bool		any = false;
 
 	Assert(replication_is_applying());
 	Assert(nlocks == 0);		/* the apply worker has its own list */
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	memcpy(tables, ddl_lock_shared->tables, sizeof(tables));
+	ntables = ddl_lock_shared->ntables;
+	memcpy(tables, ddl_lock_shared->tables, ntables * sizeof(DdlLockTable));
 	SpinLockRelease(&ddl_lock_shared->mutex);
-	for (int i = 0; i < DDL_LOCKS_MAX; i++)
+	for (int i = 0; i < ntables; i++)
 		if (tables[i].table_id != 0 && raft_xact_id_equal(tables[i].owner, owner))
 			any |= table_lock_tree(tables[i].table_id, tables[i].mode) != NIL;
+	pfree(tables);
 	return any;
 }
 
@@ -197,17 +200,15 @@ ddl_lock_apply_publish(void)
 {
 	end_own();
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	for (int i = 0; i < DDL_LOCKS_MAX; i++)
+	ddl_lock_shared->ntables = nlocks;
+	for (int i = 0; i < nlocks; i++)
 	{
 		DdlLockTable *to = &ddl_lock_shared->tables[i];
 
-		to->table_id = i < nlocks ? locks[i].table_id : 0;
-		if (i < nlocks)
-		{
-			to->owner = locks[i].owner;
-			to->mode = locks[i].mode;
-			to->until_us = locks[i].until_us;
-		}
+		to->table_id = locks[i].table_id;
+		to->owner = locks[i].owner;
+		to->mode = locks[i].mode;
+		to->until_us = locks[i].until_us;
 	}
 	SpinLockRelease(&ddl_lock_shared->mutex);
 	ConditionVariableBroadcast(&ddl_lock_shared->released);
@@ -230,7 +231,7 @@ is_own(RaftXactId owner)
 	if (owner.node != node_id())
 		return false;
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	for (int i = 0; i < DDL_LOCKS_MAX; i++)
+	for (int i = 0; i < DDL_LOCK_MAX_OWNERS; i++)
 		own = own || raft_xact_id_equal(ddl_lock_shared->owners[i].xact_id, owner);
 	SpinLockRelease(&ddl_lock_shared->mutex);
 	return own;
@@ -252,7 +253,7 @@ apply_acquire(uint32 table_id, RaftXactId owner, DdlLockAction action)
 
 	if (lock != NULL)
 		table_unlock(lock);		/* of a transaction that has ended elsewhere */
-	else if (nlocks < DDL_LOCKS_MAX)
+	else if (nlocks < DDL_LOCK_MAX_TABLES)
 		lock = &locks[nlocks++];
 	else
 		return;
@@ -369,7 +370,7 @@ find_due(int64 now_us, DdlLockOwner *due)
 	bool		found = false;
 
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	for (int i = 0; i < DDL_LOCKS_MAX && !found; i++)
+	for (int i = 0; i < DDL_LOCK_MAX_OWNERS && !found; i++)
 	{
 		DdlLockOwner *owner = &ddl_lock_shared->owners[i];
 
@@ -389,7 +390,7 @@ static void
 note_sent(const DdlLockOwner *sent, int64 now_us)
 {
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	for (int i = 0; i < DDL_LOCKS_MAX; i++)
+	for (int i = 0; i < DDL_LOCK_MAX_OWNERS; i++)
 	{
 		DdlLockOwner *owner = &ddl_lock_shared->owners[i];
 
@@ -409,7 +410,7 @@ any_owner(void)
 	bool		any = false;
 
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	for (int i = 0; i < DDL_LOCKS_MAX; i++)
+	for (int i = 0; i < DDL_LOCK_MAX_OWNERS; i++)
 		any = any || ddl_lock_shared->owners[i].xact_id.node != 0;
 	SpinLockRelease(&ddl_lock_shared->mutex);
 	return any;

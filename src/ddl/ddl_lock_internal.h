@@ -17,7 +17,10 @@
 #include "node/node.h"
 #include "ddl/ddl_lock.h"
 
-#define DDL_LOCKS_MAX		64
+/* Beyond these, schema changes go without a DDL lock, and certification alone decides. */
+#define DDL_LOCK_MAX_OWNERS 64	/* on one server */
+#define DDL_LOCK_MAX_TABLES WS_MAX_TRUNCATE /* in the cluster; what fits one record */
+
 #define DDL_LOCK_LEASE_US	INT64CONST(5000000) /* without an entry from the
 												 * owner's server */
 #define DDL_LOCK_RENEW_US	INT64CONST(1000000)
@@ -60,8 +63,9 @@ typedef struct DdlLockTable
 typedef struct DdlLockShared
 {
 	slock_t		mutex;
-	DdlLockOwner owners[DDL_LOCKS_MAX];
-	DdlLockTable tables[DDL_LOCKS_MAX];
+	DdlLockOwner owners[DDL_LOCK_MAX_OWNERS];
+	int			ntables;		/* places in use, or freed by a session */
+	DdlLockTable tables[DDL_LOCK_MAX_TABLES];
 	ConditionVariable released;
 } DdlLockShared;
 

@@ -164,15 +164,19 @@ ddl_put_own_statement(const char *text)
 void
 ddl_put_truncate(List *numbers, bool restart_identity, CommandId command)
 {
-	ListCell   *lc;
+	/* Other members check no foreign keys, so the tables may be spread over several records. */
+	for (int first = 0; first < list_length(numbers); first += WS_MAX_TRUNCATE)
+	{
+		int			count = Min(list_length(numbers) - first, WS_MAX_TRUNCATE);
 
-	writeset_begin(command);
-	writeset_put_byte('T');
-	writeset_put_varint(list_length(numbers));
-	foreach(lc, numbers)
-		writeset_put_varint((uint32) lfirst_int(lc));
-	writeset_put_byte(restart_identity ? 1 : 0);
-	writeset_end();
+		writeset_begin(command);
+		writeset_put_byte('T');
+		writeset_put_varint(count);
+		for (int i = first; i < first + count; i++)
+			writeset_put_varint((uint32) list_nth_int(numbers, i));
+		writeset_put_byte(restart_identity ? 1 : 0);
+		writeset_end();
+	}
 	delivery_note(FACT_TRUNCATION);
 }
 

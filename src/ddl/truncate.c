@@ -5,9 +5,9 @@
  *
  * A statement trigger on each replicated table (on the root of a partitioned
  * one) notes that PostgreSQL has truncated it, CASCADE included. The statement
- * as a whole becomes one record, since tables that refer to each other can
- * only be emptied together. A partition that is truncated by its own name has
- * no number of its own: that travels as a statement.
+ * as a whole becomes one record, or several if it has very many tables. A
+ * partition that is truncated by its own name has no number of its own: that
+ * travels as a statement.
  *
  *-------------------------------------------------------------------------
  */

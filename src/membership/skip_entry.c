@@ -250,6 +250,8 @@ quorum_skip_entry(PG_FUNCTION_ARGS)
 	StringInfoData ids;
 	StringInfoData names;
 	char	   *tables;
+	char	   *order;
+	NodeAnswer	answer;
 
 	if (!superuser())
 		ereport(ERROR,
@@ -263,14 +265,15 @@ quorum_skip_entry(PG_FUNCTION_ARGS)
 	initStringInfo(&ids);
 	initStringInfo(&names);
 	members_without(index, everywhere, &ids, &names);
-	(void) logentry_submit(log_command(LOG_SKIP_ENTRY, UINT64_FORMAT ", %u, %s, ARRAY[%s]::int[], "
-									   "ARRAY[%s]::bigint[], ARRAY[%s]::text[]",
-									   index, everywhere ? 0 : node_id(), quote_literal_cstr(reason),
-									   tables, ids.data, names.data));
+	order = log_command(LOG_SKIP_ENTRY, UINT64_FORMAT ", %u, %s, ARRAY[%s]::int[], ARRAY[%s]::bigint[], ARRAY[%s]::text[]",
+						index, everywhere ? 0 : node_id(), quote_literal_cstr(reason), tables, ids.data, names.data);
+
+	/* The verdict arrives only when most of the backlog is applied, which may take any time. */
+	(void) logentry_propose(node_next_xact_id(), order, VERDICT(NODE_UNKNOWN), &answer);
 	if (!node_wait_applied(index, node_monotonic_us() + SKIP_WAIT_US))
 		ereport(WARNING,
 				(errmsg("the entry has not been skipped yet"),
-				 errhint("It will be skipped shortly; see quorum.members.")));
+				 errhint("It will be skipped once a majority has the order; see quorum.members.")));
 	PG_RETURN_VOID();
 }
 

@@ -100,8 +100,11 @@ abort_marker_index(RaftXactId xact_id)
 	return marker != NULL ? marker->index : 0;
 }
 
-int
-abort_marker_count(void)
+/* Are there fewer than `most`, apart from those that have left the log? */
+bool
+abort_markers_have_room(int most)
 {
-	return nmarkers;
+	if (nmarkers >= most)
+		drop_markers(0, node_log_first_index());
+	return nmarkers < most;
 }

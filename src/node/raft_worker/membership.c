@@ -27,6 +27,7 @@
 #define ADMIN_TRY_AGAIN		(-1)
 #define ANNOUNCE_US			INT64CONST(1000000)
 #define PROMOTE_MAX_LAG		1000	/* entries not yet in the learner's tables */
+#define PROMOTE_MAX_LAG_US	INT64CONST(200000)
 
 /* ---------- answers ---------- */
 
@@ -472,6 +473,17 @@ lead_transfer(Worker *w, AdminOp *op)
 	}
 }
 
+/* As of its last report. In a very busy cluster, many entries are a short time. */
+static bool
+has_nearly_all(const Worker *w, const PeerInfo *peer)
+{
+	uint64		bytes;
+	int64		lag_us;
+
+	lag_of(w, peer->applied_index, w->now_us, &bytes, &lag_us);
+	return peer->applied_index + PROMOTE_MAX_LAG >= raft_commit_index(w->raft) || (bytes > 0 && lag_us < PROMOTE_MAX_LAG_US);
+}
+
 /*
  * Promote learners whose log and tables have both caught up. One that cannot
  * apply the log remains a learner.
@@ -493,7 +505,7 @@ promote_learners(Worker *w)
 			continue;
 		peer = peer_find(w, m->id);
 		if (peer == NULL || !peer->has_applied || peer->applied_index < conf->index || peer->backlog.is_behind ||
-			peer->applied_index + PROMOTE_MAX_LAG < raft_commit_index(w->raft))
+			!has_nearly_all(w, peer))
 			continue;
 		target = *conf;
 		target.members[i].learner = false;

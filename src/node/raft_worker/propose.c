@@ -49,9 +49,11 @@ propose_may_take(const Worker *w)
 
 	/*
 	 * Backpressure: our tables lag, so do not let sessions get further ahead.
+	 * A member that has stopped takes no writes, but quorum.skip_entry() must
+	 * get through however much has been committed since.
 	 */
 	if (pg_atomic_read_u32(&node_shared->apply_ready) == 0 || w->needs_tablesync ||
-		w->ring_limited || lag > APPLY_LAG_MAX)
+		((w->ring_limited || lag > APPLY_LAG_MAX) && w->stopped_index == 0))
 		return false;
 	if (worker_leads(w))
 		return propose_may_append(w);
@@ -238,6 +240,19 @@ ask_to_resend(Worker *w, uint32 to, uint64 term, RaftXactId xact_id)
 }
 
 /*
+ * Could this be the repetition of an entry whose id we have forgotten? We would
+ * refuse what is committed. The origin finds out when it has our log that far.
+ */
+static bool
+may_be_forgotten(Worker *w, uint32 from, const WireForward *forward)
+{
+	RaftPeerStatus origin;
+
+	return forward->age_us > election_timeout_us() && raft_peer_status(w->raft, from, &origin) &&
+		origin.match + 1 < transaction_ids_floor();
+}
+
+/*
  * Queue a forwarded proposal for certification later in this iteration. kept
  * is the buffer that holds data, or NULL if data must be copied.
  */
@@ -253,7 +268,8 @@ remote_forward(Worker *w, uint32 from, const WireForward *forward, const uint8 *
 	 */
 	if (!worker_leads(w) || forward->term != raft_term(w->raft) ||
 		clock_observe(to_hlc(forward->timestamp), from, NULL) == CLOCK_TOO_FAR_AHEAD ||
-		w->remote_bytes + len > WORKER_REMOTE_MAX_BYTES ||
+		(w->remote_bytes > 0 && w->remote_bytes + len > WORKER_REMOTE_MAX_BYTES) ||
+		may_be_forgotten(w, from, forward) ||
 		(rp = calloc(1, sizeof(*rp))) == NULL)
 	{
 		ask_to_resend(w, from, forward->term, forward->xact_id);

@@ -923,7 +923,7 @@ extern void xact_status_note_marker(Worker *w, RaftXactId xact_id, uint64 index)
 extern void xact_status_truncated(Worker *w, uint64 from);
 extern bool xact_status_is_aborted(const Worker *w, RaftXactId xact_id);
 extern uint64 abort_marker_index(RaftXactId xact_id);
-extern int	abort_marker_count(void);
+extern bool abort_markers_have_room(int most);
 
 /* ---------- worker.c ---------- */
 

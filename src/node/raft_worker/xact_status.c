@@ -130,7 +130,7 @@ as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 		return XACT_STATUS_EVIDENCE;
 	if (!may_abort)
 		return XACT_STATUS_IN_PROGRESS;
-	if (abort_marker_count() >= MAX_MARKERS)
+	if (!abort_markers_have_room(MAX_MARKERS))
 		return XACT_STATUS_UNKNOWN;
 	if (!w->clock_fenced && w->health == RLOG_OK && clock_now(&timestamp) == CLOCK_OK &&
 		raft_propose(w->raft, RAFT_ENTRY_NOOP, from_hlc(timestamp), xact_id, NULL, &index) == RAFT_OK)

@@ -1,0 +1,91 @@
+# The limits of doc/limitations.md: the largest value passes, and the next one is refused.
+# And sizes that are no limits, although the code counts up to them.
+#
+#	LARGE=1		with the cases that take minutes (make check-limits)
+#
+# Set-up: max_locks_per_transaction, for thousands of tables in one statement.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $large = $ENV{LARGE};
+my $c = QuorumCluster->new(nodes => 2, conf => $large ? "max_locks_per_transaction = 512\n" : '');
+my ($n1, $n2) = $c->nodes;
+
+$c->found;
+$c->ddl('CREATE TABLE t (n int); CREATE TABLE other (n int)');
+
+# --- refusals: what, limit, SQLSTATE, statement ---
+
+for (
+	[ 'bytes of a lock key', 1024, '22023', q(SELECT quorum.advisory_xact_lock(repeat('x', %d))) ],
+	[ 'keys in one call', 1024, '54000', q(SELECT quorum.advisory_lock_many(array_agg(g::text)) FROM generate_series(1, %d) g) ],
+	[ 'days to wait for a lock', 366, '22023', q(SELECT quorum.try_advisory_xact_lock('a', '%d days')) ],
+	[ 'bytes of the name of a lease', 63, '22023', q(SELECT quorum.lease_close(quorum.lease_open('1 min', repeat('x', %d)))) ],
+	[ 'bytes of the value of a candidate', 8192, '54000', q(SELECT quorum.election_campaign('e', repeat('x', %d))) ],
+	[ 'bytes of the name of a register', 1024, '22023', q(SELECT quorum.register_set(repeat('x', %d), '1')) ],
+	[ 'bytes of the value of a register', 65536, '54000', q(SELECT quorum.register_set('r', to_jsonb(repeat('x', %d - 2)))) ],
+	[ 'bytes of an idempotency key', 255, '22023',
+		q(SELECT set_config('quorum.idempotency_key', repeat('x', %d), false); INSERT INTO t VALUES (1)) ],
+	[ 'bytes of the name of a Lamport counter', 63, '42622', q(SELECT quorum.lamport_tick(repeat('x', %d))) ],
+	[ 'bytes of a name in a vclock', 255, '22P02', q(SELECT ('{' || repeat('x', %d) || ':1}')::quorum.vclock) ],
+	[ 'nodes in a vclock', 65535, '54000',
+		q(SELECT ('{' || string_agg('n' || g || ':1', ',') || '}')::quorum.vclock IS NULL FROM generate_series(1, %d) g) ])
+{
+	my ($what, $limit, $sqlstate, $sql) = @$_;
+
+	is_deeply([ map { ($c->try_sql($n2, sprintf $sql, $_))[0] } $limit, $limit + 1 ], [ '', $sqlstate ], "$limit $what");
+}
+
+# --- many tables ---
+
+my $tables = $large ? 4100 : 70;
+my $all = join ', ', map { "m$_" } 1 .. $tables;
+
+$n1->safe_psql($db, "DO \$\$ BEGIN FOR i IN 1 .. $tables LOOP EXECUTE format('CREATE TABLE m%s (n int)', i);
+	IF i % 200 = 0 THEN COMMIT; END IF; END LOOP; END \$\$");
+$c->ddl("ALTER TABLE m1 ADD PRIMARY KEY (n); ALTER TABLE m$tables ADD FOREIGN KEY (n) REFERENCES m1;
+	INSERT INTO m1 VALUES (1); INSERT INTO m$tables VALUES (1)");
+
+for my $node ($n1, $n2)
+{
+	is(($c->try_sql($node, "TRUNCATE $all", timeout => 600))[0], '', "one TRUNCATE of $tables tables, on " . $node->name);
+	$c->settle;
+	is($c->ask($_, "SELECT count(*) FROM (TABLE m1 UNION ALL TABLE m$tables) m"), '0', 'empties them on ' . $_->name) for $c->nodes;
+	$c->ddl("INSERT INTO m1 VALUES (1); INSERT INTO m$tables VALUES (1)");
+}
+
+my $migration = $c->session($n1);
+$migration->query_safe(join '', 'BEGIN;', map { "ALTER TABLE m$_ ADD v int;" } 1 .. 69);
+$c->settle;
+my $writer = IPC::Run::start([ 'psql', '-Xq', '-d', $n2->connstr($db), '-c', 'INSERT INTO m69 VALUES (1)' ], '2>', \my $errors);
+$c->comes_to_be($n2, 'SELECT wait_event FROM quorum.waits', 'QuorumDdlLock', 'a writer waits for the last table of a long migration');
+is($c->error_of($migration, 'COMMIT'), '', 'which therefore commits');
+$migration->quit;
+$writer->finish;
+is($errors, '', 'and so does the writer');
+
+# --- a long backlog behind an entry that cannot be applied ---
+
+$n2->safe_psql($db, q(ALTER SYSTEM SET quorum.debug_apply_fails = 't'; SELECT pg_reload_conf()));
+my $stopped = $c->wait_until('n2 stops', sub {
+	$c->ask($n1, 'INSERT INTO t VALUES (2)');
+	return $c->ask($n2, 'SELECT max(stopped_index) FROM quorum.members');
+});
+my $entries = $large ? 20000 : 8300;
+command_ok([ qw(pgbench -n -c 10 -t), $entries / 10, '-f', do {
+	my $script = PostgreSQL::Test::Utils::tempdir() . '/insert.sql';
+	append_to_file($script, 'INSERT INTO other VALUES (1)');
+	$script;
+}, $n1->connstr($db) ], "$entries entries follow one that n2 cannot apply");
+$c->comes_to_be($n2, "SELECT commit_index - applied_index >= $entries FROM quorum.status", 't', 'n2 has them');
+is(($c->try_sql($n2, "SELECT quorum.skip_entry($stopped, 'a test')", timeout => 120))[0], '', 'quorum.skip_entry() gets through');
+$n2->safe_psql($db, 'ALTER SYSTEM RESET quorum.debug_apply_fails; SELECT pg_reload_conf()');
+$c->settle;
+$c->tables_equal('other', 'and n2 catches up');
+
+done_testing();
