@@ -9,6 +9,9 @@
 #	make demo-asynchronous	writes without a majority, and their merge
 #	make cluster		three servers left running; make cluster-stop ends them
 #	make check-crash ROUNDS=100	random crash points under load
+#	make check-power [ROUNDS=20]	power cuts under load; as root
+#	make check-soak [HOURS=3] [MINUTES=n]	steady load; memory, files and tables must not grow
+#	make check-limits	sizes that take minutes: thousands of tables in one statement, a long backlog
 #	make check-fault, check-fault-hour	histories under faults (doc/internals/testing.md)
 #	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers
 #	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18, and check-upgrade
@@ -41,6 +44,7 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
+OWN_SETUP += check-power check-soak check-limits
 OWN_SETUP += check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
 .PHONY: $(OWN_SETUP)
 
@@ -64,6 +68,16 @@ demo demo-asynchronous cluster cluster-stop:
 
 check-crash:
 	@ROUNDS=$(or $(ROUNDS),100) test/tools/run.sh tap test/t/raft/003_crash.pl
+
+check-power:
+	@test -x /usr/sbin/mkfs.ext4 || bash -c '. test/tools/lib.sh; install_packages e2fsprogs'
+	@ROUNDS=$(or $(ROUNDS),20) VERBOSE=1 unshare --mount perl test/power/disks.pl 3 test/tools/run.sh tap test/power/power_cut.pl
+
+check-soak:
+	@SOAK_HOURS=$(or $(HOURS),3) SOAK_MINUTES=$(MINUTES) SOAK_LEAK=$(LEAK) VERBOSE=1 test/tools/run.sh tap test/soak/soak.pl
+
+check-limits:
+	@LARGE=1 test/tools/run.sh tap test/t/commit/231_limits.pl
 
 check-fault:
 	@RUNS=$(RUNS) test/fault/run.sh '$(WORKLOAD)' '$(FAULT)' $(or $(SECONDS),30) $(SEED)
