@@ -26,6 +26,11 @@ RESET search_path;
 SELECT severity, object, problem, fix FROM quorum.check_database()
 WHERE object ~ 'checked|large|quorum.address|^roles|^sequences|isolation' ORDER BY severity, object, problem;
 
+-- SERIALIZABLE deserves a warning only where it does not hold across the members
+SET quorum.serializable = local;
+SELECT severity, object, problem, fix FROM quorum.check_database() WHERE object ~ 'isolation';
+RESET quorum.serializable;
+
 -- The fixes can be executed, and work
 SELECT fix FROM quorum.check_database() WHERE object ~ 'checked' ORDER BY fix \gexec
 SELECT severity, object FROM quorum.check_database() WHERE object ~ 'checked' AND severity <> 'info';

@@ -70,6 +70,7 @@
 #include "lib/user_code.h"
 #include "membership/tablesync.h"
 #include "rows/writeset_build.h"
+#include "serializable/serializable.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
@@ -237,7 +238,7 @@ executor_start(QueryDesc *query, int eflags)
 		tablesync_guard_check_query(stmt, eflags);
 		tablesync_check_query(stmt, query->snapshot);
 	}
-	if ((stmt->resultRelations == NIL && stmt->rowMarks == NIL) || !is_replicating_session())
+	if ((stmt->resultRelations == NIL && stmt->rowMarks == NIL && !IsolationIsSerializable()) || !is_replicating_session())
 		return;
 	if (no_effect)
 		skipped_change_nothing(query);
@@ -248,6 +249,8 @@ executor_start(QueryDesc *query, int eflags)
 	/* Must follow rowlocks_watch(), which wraps the lower plan nodes. */
 	if (stmt->resultRelations != NIL && !no_effect)
 		rowlocks_watch_changes(query);
+	if (IsolationIsSerializable())
+		serializable_query_started(query);
 }
 
 static void
@@ -296,6 +299,8 @@ run_utility(Utility *u)
 	Node	   *stmt = u->pstmt->utilityStmt;
 
 	ddl_check_server_statement(stmt);
+	if (IsolationIsSerializable() && IsA(stmt, CopyStmt) && is_replicating_session())
+		serializable_before_copy((CopyStmt *) stmt);
 	if (ddl_ignores(stmt) || !extension_is_active())
 	{
 		utility_execute(u);
@@ -357,6 +362,7 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
 	FEATURES_CALL(object_access, access, class_id, object_id);
+	serializable_object_access(access, class_id, object_id);
 	origin_object_access(access, class_id, object_id, sub_id);
 	tablesync_object_access(access, class_id, object_id, sub_id, arg);
 }
@@ -398,6 +404,7 @@ pre_commit(void)
 		return;
 
 	FEATURES_CALL(before_seal);
+	serializable_before_seal();
 	nparts = commit_seal(parts);
 	ahead_before_proposal(parts, nparts);
 	FEATURES_CALL(before_proposal);
@@ -413,6 +420,7 @@ forget_transaction(void)
 {
 	writeset_reset();
 	key_history_release();
+	serializable_forget();
 	stream_forget();
 	mixed_reset();
 	notify_forget();
@@ -503,6 +511,7 @@ subxact_event(SubXactEvent event, SubTransactionId mine, SubTransactionId parent
 			mixed_subabort(level);
 			notify_subabort(level);
 			truncate_subabort(level);
+			serializable_subabort(mine);
 			ddlguard_forget();
 			FEATURES_CALL(subtransaction_end, level, false);
 			break;

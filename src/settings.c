@@ -20,6 +20,7 @@
 #include "lib/code_limit.h"
 #include "node/version.h"
 #include "node/node.h"
+#include "serializable/serializable.h"
 
 char	   *quorum_database = NULL;
 char	   *quorum_node_name = NULL;
@@ -45,6 +46,7 @@ int			quorum_row_locks = QUORUM_ROW_LOCKS_CERTIFIED;
 int			quorum_replay = QUORUM_REPLAY_STATEMENT;
 int			quorum_max_replays = 100;
 int			quorum_max_replay_size_kb = 16 * 1024;
+int			quorum_serializable = SERIALIZABLE_CLUSTER;
 int			quorum_mixed_transactions = QUORUM_MIXED_ERROR;
 int			quorum_replicate_ddl = QUORUM_DDL_ALL;
 int			quorum_max_parallel_apply_workers = 2;
@@ -64,6 +66,12 @@ static char *version_setting;
 static const struct config_enum_entry ssl_options[] = {
 	{"off", QUORUM_SSL_OFF, false},
 	{"require", QUORUM_SSL_REQUIRE, false},
+	{NULL, 0, false}
+};
+
+static const struct config_enum_entry serializable_values[] = {
+	{"cluster", SERIALIZABLE_CLUSTER, false},
+	{"local", SERIALIZABLE_LOCAL, false},
 	{NULL, 0, false}
 };
 
@@ -358,6 +366,11 @@ define_behavior(void)
 							 "off: only quorum.execute_ddl; replicated: those on replicated tables; all: every one.",
 							 &quorum_replicate_ddl, QUORUM_DDL_ALL, ddl_values,
 							 PGC_SUSET, 0, NULL, NULL, NULL);
+	DefineCustomEnumVariable("quorum.serializable",
+							 "Sets among which sessions SERIALIZABLE holds.",
+							 "cluster: those of all members. local: those of this server. A transaction keeps the value that it had at its first query.",
+							 &quorum_serializable, SERIALIZABLE_CLUSTER, serializable_values,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.mixed_transactions",
 							 "Transactions that change replicated and ordinary permanent tables.",
 							 "Only the replicated half of such a transaction is guaranteed to survive a crash.",

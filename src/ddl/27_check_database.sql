@@ -144,9 +144,10 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WHERE current_setting('max_prepared_transactions') <> '0'
 	UNION ALL
 	SELECT 'warning', 'default_transaction_isolation', 'is serializable, which prevents write skew only among the sessions of one server',
-		'-- send those sessions to one member'
-	WHERE current_setting('default_transaction_isolation') = 'serializable'
-		OR EXISTS (SELECT FROM pg_db_role_setting WHERE 'default_transaction_isolation=serializable' = ANY (setconfig))
+		CASE WHEN quorum._version_at_least('1.1') THEN '-- set quorum.serializable to cluster' ELSE '-- update all members to version 1.1' END
+	WHERE (current_setting('default_transaction_isolation') = 'serializable'
+			OR EXISTS (SELECT FROM pg_db_role_setting WHERE 'default_transaction_isolation=serializable' = ANY (setconfig)))
+		AND (current_setting('quorum.serializable') = 'local' OR NOT quorum._version_at_least('1.1'))
 	UNION ALL
 	SELECT 'warning', 'max_worker_processes',
 		format('is %s, but %s are needed (%s); parallel queries take further ones', current_setting('max_worker_processes'), sum(workers),

@@ -47,6 +47,15 @@ place_of_key(const WsReader *rd, uint32_t low, uint64_t key)
 	return low;
 }
 
+uint64_t
+recheck_snapshot_of(const WsReader *keys, uint64_t key)
+{
+	uint32_t	place = place_of_key(keys, 0, key);
+
+	/* Of two uses, the shared one is first, and older. */
+	return place < keys->nkeys && key_at(keys, place) == key ? ws_read_key(keys, place).snapshot_index : 0;
+}
+
 /* Each side skips to the other's next key, so a few keys cost little beside a million. */
 bool
 recheck_conflicts(const WsReader *keys, const WsReader *entry, uint64_t index, uint64_t *key)
@@ -81,14 +90,25 @@ recheck_conflicts(const WsReader *keys, const WsReader *entry, uint64_t index, u
 void
 recheck_advance(uint8_t *head, uint64_t index)
 {
+	recheck_advance_some(head, index, NULL, 0);
+}
+
+void
+recheck_advance_some(uint8_t *head, uint64_t index, const uint64_t *keys, uint32_t nkeys)
+{
 	WsReader	old = {.data = head,.nkeys = get_u32(head + 4),.max_snapshot_index = get_u64(head + 16)};
 	uint64_t	highest = old.max_snapshot_index > index ? old.max_snapshot_index : index;
+	uint32_t	next = 0;
 
 	for (uint32_t i = 0; i < old.nkeys; i++)
 	{
 		WsKey		key = ws_read_key(&old, i);
-		uint64_t	delta = highest - (key.snapshot_index > index ? key.snapshot_index : index);
+		uint64_t	delta = highest - key.snapshot_index;
 
+		while (next < nkeys && keys[next] < key.key)
+			next++;
+		if (key.snapshot_index < index && (keys == NULL || (next < nkeys && keys[next] == key.key)))
+			delta = highest - index;
 		if (delta > WS_MAX_DELTA)
 			delta = WS_MAX_DELTA;
 		put_u32(head + WS_HEADER_SIZE + (size_t) i * WS_KEY_SIZE + 8, (uint32_t) delta << 1 | (key.exclusive ? 1 : 0));

@@ -28,6 +28,7 @@
  * (tablesync_snapshot.c). Raises 40001 if the snapshot is too old to tell.
  */
 extern uint64 replication_snapshot_index(Snapshot snapshot);
+extern uint64 replication_snapshot_index_or_zero(Snapshot snapshot);	/* if it is too old */
 
 /* ---------- tablesync_progress.c ---------- */
 

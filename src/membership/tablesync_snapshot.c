@@ -51,7 +51,7 @@ include_empty_entries(uint64 index)
 }
 
 uint64
-replication_snapshot_index(Snapshot snapshot)
+replication_snapshot_index_or_zero(Snapshot snapshot)
 {
 	uint64		start = node_start_index();
 	uint64		highest = node_committing_index();
@@ -63,14 +63,24 @@ replication_snapshot_index(Snapshot snapshot)
 		FullTransactionId xid;
 
 		if (highest - i >= NODE_COMMIT_ORDER_RING)
-			ereport(ERROR,
-					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					 errmsg("this transaction's snapshot is too old to determine its log index"),
-					 errhint("Begin a new transaction.")));
+			return 0;
 		if (node_commit_xid(i, &xid) && is_visible(xid, snapshot, next))
 			return include_empty_entries(i);
 	}
 	return include_empty_entries(start);
+}
+
+uint64
+replication_snapshot_index(Snapshot snapshot)
+{
+	uint64		index = replication_snapshot_index_or_zero(snapshot);
+
+	if (index == 0 && node_committing_index() >= NODE_COMMIT_ORDER_RING)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("this transaction's snapshot is too old to determine its log index"),
+				 errhint("Begin a new transaction.")));
+	return index;
 }
 
 /*

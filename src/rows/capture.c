@@ -35,6 +35,7 @@
 #include "rows/row_encode.h"
 #include "rows/session.h"
 #include "rows/tables.h"
+#include "serializable/serializable.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture);
 PG_FUNCTION_INFO_V1(quorum_capture_copied_rows);
@@ -152,6 +153,8 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 		if (!copied)
 			rowcodec_delete(plan, old_row, made_by(old_row), cid);
 	}
+	if (IsolationIsSerializable())
+		serializable_row_changed(rel, old_row, new_row);
 	stream_row_captured();
 }
 

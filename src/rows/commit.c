@@ -60,6 +60,7 @@
 #include "rows/writeset_build.h"
 #include "lib/bytes.h"
 #include "rows/schema_log.h"
+#include "serializable/serializable.h"
 
 /*
  * How long a refused transaction waits for the conflicting entry to be
@@ -145,6 +146,9 @@ name_conflict(const NodeAnswer *answer)
 		case KEY_TABLE:
 			what = psprintf("Table \"%s\"", name ? name : "?");
 			break;
+		case KEY_READ:
+			what = psprintf("What the transaction read from table \"%s\"", name ? name : "?");
+			break;
 		case KEY_CATALOG:
 			what = pstrdup("The schema of the database");
 			break;
@@ -171,7 +175,8 @@ name_conflict(const NodeAnswer *answer)
 			break;
 	}
 	initStringInfo(&text);
-	appendStringInfo(&text, "%s was used by log entry " UINT64_FORMAT, what, answer->conflict_index);
+	appendStringInfo(&text, "%s was %s by log entry " UINT64_FORMAT, what, kind == KEY_READ ? "changed" : "used",
+					 answer->conflict_index);
 	if (answer->conflict_node != 0)
 		appendStringInfo(&text, " of node %u", answer->conflict_node);
 	appendStringInfoString(&text, ", which this transaction has not seen.");
@@ -299,6 +304,18 @@ is_too_old(const NodeAnswer *answer)
 	return answer->verdict == NODE_REFUSED && answer->conflict_key == 0 && answer->conflict_index != 0;
 }
 
+/* Can it be proposed again, with later snapshot indexes? Otherwise *answer is final. */
+static bool
+refusal_is_lifted(const NodePart *head, NodeAnswer *answer, int *nrechecks)
+{
+	uint8	   *keys = unconstify(void *, head->data);
+
+	/* More than once only if this member lags by all that the leader remembers. */
+	if (is_too_old(answer) && (*nrechecks)++ < MAX_RECHECKS && key_history_recheck(keys, head->len, answer->conflict_index, answer))
+		return true;
+	return answer->verdict == NODE_REFUSED && serializable_recheck(keys, answer);
+}
+
 /*
  * Propose, holding off query cancel: only node_propose() can tell whether
  * reporting a cancel would be truthful. The hold ends at an error or in
@@ -310,6 +327,7 @@ commit_propose(const NodePart *parts, int nparts, NodeAnswer *answer)
 	RaftXactId	xact_id = commit_xact_id();
 	int64		begun = now_us();
 	Size		bytes = 0;
+	int			nrechecks = 0;
 
 	for (int i = 0; i < nparts; i++)
 		bytes += parts[i].len;
@@ -319,15 +337,9 @@ commit_propose(const NodePart *parts, int nparts, NodeAnswer *answer)
 		last_xact_id = xact_id;
 		has_last_xact_id = true;
 	}
-	(void) node_propose(xact_id, parts, nparts, conflict_is_victim, answer);
-
-	/* Again only if this member lags by all that the leader remembers. */
-	for (int i = 0; i < MAX_RECHECKS && is_too_old(answer); i++)
-	{
-		if (!key_history_recheck(unconstify(void *, parts[0].data), parts[0].len, answer->conflict_index, answer))
-			break;
+	do
 		(void) node_propose(xact_id, parts, nparts, conflict_is_victim, answer);
-	}
+	while (refusal_is_lifted(&parts[0], answer, &nrechecks));
 	stats_add(STAT_PROPOSED_BYTES, bytes);
 	stats_add(STAT_VERDICT_WAIT_US, now_us() - begun);
 }

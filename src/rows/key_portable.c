@@ -25,6 +25,7 @@
  */
 #include "postgres.h"
 
+#include "access/detoast.h"
 #include "access/htup_details.h"
 #include "access/sysattr.h"
 #include "access/transam.h"
@@ -46,6 +47,8 @@
 #include "rows/capture.h"
 #include "rows/keys_internal.h"
 #include "rows/tables.h"
+
+#define MAX_HASHED_BYTES	1024
 
 /* How far the value of an expression can differ between members. */
 typedef enum Variation
@@ -197,6 +200,35 @@ symbol_of(Oid function)
 	symbol = TextDatumGetCString(SysCacheGetAttr(PROCOID, tuple, Anum_pg_proc_prosrc, &isnull));
 	ReleaseSysCache(tuple);
 	return symbol;
+}
+
+/* ---------- values that queries compare ---------- */
+
+Oid
+keys_equality_family(Oid type)
+{
+	const TypeCacheEntry *entry = lookup_type_cache(type, TYPECACHE_HASH_OPFAMILY | TYPECACHE_HASH_EXTENDED_PROC);
+
+	if (!OidIsValid(entry->hash_extended_proc))
+		return InvalidOid;
+	if (type >= FirstNormalObjectId)
+		return begins_with(symbol_of(entry->hash_extended_proc), "citext_hash") ? entry->hash_opf : InvalidOid;
+	return type != JSONBOID && is_listed_type(type) ? entry->hash_opf : InvalidOid;
+}
+
+uint64
+keys_hash_equal(Oid type, Datum value)
+{
+	bool		inexact;
+
+	if (type >= FirstNormalObjectId)
+		return keys_hash_case_mapped(value, true, 0, &inexact);
+
+	/* Equal ones have the same length, and are not worth fetching. */
+	if ((type == TEXTOID || type == VARCHAROID || type == BYTEAOID) && toast_raw_datum_size(value) > MAX_HASHED_BYTES)
+		return toast_raw_datum_size(value);
+	return DatumGetUInt64(FunctionCall2Coll(&lookup_type_cache(type, TYPECACHE_HASH_EXTENDED_PROC_FINFO)->hash_extended_proc_finfo,
+											C_COLLATION_OID, value, Int64GetDatum(0)));
 }
 
 /* ---------- expressions ---------- */

@@ -117,8 +117,10 @@ keys_add_table(RelPlan *plan, bool exclusive, uint64 snapshot_index)
 {
 	enter_transaction(plan);
 	add_table_key(plan, plan->table_key, exclusive, snapshot_index);
-	if (exclusive)
-		add_table_key(plan, plan->lockers_key, true, snapshot_index);
+	if (!exclusive)
+		return;
+	add_table_key(plan, plan->lockers_key, true, snapshot_index);
+	keys_mark_table(plan->table_id, plan->relid);
 }
 
 static uint64
@@ -580,6 +582,19 @@ keys_add_names(bool changes)
 					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
 }
 
+uint64
+keys_of_whole_table(uint32 table_id)
+{
+	return keys_seed(table_id, 'A');
+}
+
+void
+keys_mark_table(uint32 table_id, Oid relid)
+{
+	writeset_add_key(keys_of_whole_table(table_id), true, node_snapshot_index() + KEYS_ABOVE_ALL,
+					 writeset_origin(relid, InvalidOid, KEY_MARK));
+}
+
 static void
 add_key_of_table(uint32 table_id, Oid relid, char space, bool exclusive)
 {
@@ -588,6 +603,7 @@ add_key_of_table(uint32 table_id, Oid relid, char space, bool exclusive)
 
 	writeset_add_key(keys_seed(table_id, space), exclusive, snapshot_index, of);
 	writeset_add_key(keys_of_member(keys_seed(table_id, 'T'), node_id()), false, snapshot_index, of);
+	keys_mark_table(table_id, relid);
 }
 
 void

@@ -130,6 +130,7 @@ typedef struct RelPlan
 	AttrNumber *key_attnums;
 	int			nuniques;
 	UniqueKey  *uniques;
+	struct RangePlan *ranges;	/* serializable/ranges.c, once needed */
 
 	/* per transaction (writeset_serial) */
 	uint64		serial;
@@ -198,6 +199,14 @@ extern bool keys_meet_version_1_0(uint64 snapshot_index);
 extern char *keys_without_quotes(const char *name);
 extern uint64 keys_hash_name(const char *name, uint64 seed);
 
+/*
+ * The hash operator family of a base type, if it is a scalar whose equal values
+ * have the same keys_hash_equal() on all members, whichever type of the family
+ * they are of. That holds under deterministic collations. Otherwise InvalidOid.
+ */
+extern Oid	keys_equality_family(Oid type);
+extern uint64 keys_hash_equal(Oid type, Datum value);
+
 /* Is the type free of OIDs, so that its hash function can be used on all members? */
 extern bool keys_hashes_alike(Oid type);
 
@@ -212,6 +221,13 @@ extern void keys_add_table_id(uint32 table_id, Oid relid);
 
 /* The same, but it conflicts with row locks only if this transaction's lock of the table does. */
 extern void keys_add_table_as_locked(uint32 table_id, Oid relid);
+
+/*
+ * The key that every SERIALIZABLE reader of a table has, and a mark on it: any
+ * row may have changed. The keys of schema changes include the mark.
+ */
+extern uint64 keys_of_whole_table(uint32 table_id);
+extern void keys_mark_table(uint32 table_id, Oid relid);
 
 /* The key that all of a member's transactions on a table have, shared. */
 extern uint64 keys_of_member(uint64 table_key, uint32 member);

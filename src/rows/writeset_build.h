@@ -69,6 +69,8 @@ typedef enum KeyKind
 	KEY_IDENTITY,
 	KEY_UNIQUE,
 	KEY_INEXACT,				/* stands for many values of an index (keys.c) */
+	KEY_READ,					/* of a SERIALIZABLE transaction */
+	KEY_MARK,					/* refuses readers, and is never refused */
 	KEY_CATALOG,
 	KEY_OBJECT,					/* relid: OID of any catalog object; indexid:
 								 * its class */

@@ -78,7 +78,7 @@ sub layer_of
 {
 	my ($file) = @_;
 
-	return 'replication' if $file =~ m{^(?:rows|apply|ddl|membership)/};
+	return 'replication' if $file =~ m{^(?:rows|apply|ddl|membership|serializable)/};
 	return $file =~ m{^(node|features/\w+)/} ? $1 : $file;
 }
 

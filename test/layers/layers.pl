@@ -24,7 +24,7 @@ sub below_src { return map { substr $_, length "$src/" } glob "$src/$_[0]"; }
 # The files at the top of src call the whole kernel. Features come in the order of their list.
 my @listed = slurp('features/features.c') =~ /^\t&(\w+)_feature,/gm;
 my %is_listed = map { ("features/$_" => 1) } @listed;
-my @layers = (qw(pg lib raft log entry transport node), 'rows apply ddl membership', 'replay', '.',
+my @layers = (qw(pg lib raft log entry transport node), 'rows apply ddl membership serializable', 'replay', '.',
 	(map { "features/$_" } @listed), (grep { !$is_listed{$_} && -d "$src/$_" } below_src('features/*')),
 	'features', 'first_release');
 my %level = map { my $level = $_; map { $_ => $level } split ' ', $layers[$level] } 0 .. $#layers;

@@ -108,7 +108,10 @@ sub found_cluster
 	# Specs order their sessions by advisory locks, and see waits in PostgreSQL's lock manager only.
 	my $advisory = $suite eq 'isolation' ? 'off' : 'on';
 
-	$c = QuorumCluster->new(nodes => 3, conf => "${CONF}quorum.database = '$db'\nquorum.cluster_advisory_locks = $advisory\n");
+	# The cluster refuses some transactions that one server commits; serializable.pl has those specs.
+	my $scope = $suite eq 'isolation' ? 'local' : 'cluster';
+
+	$c = QuorumCluster->new(nodes => 3, conf => "${CONF}quorum.serializable = $scope\nquorum.database = '$db'\nquorum.cluster_advisory_locks = $advisory\n");
 	for my $node ($c->nodes)
 	{
 		create_database($node);

@@ -523,8 +523,8 @@ remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len)
 }
 
 /*
- * A transaction that was too old is proposed again, with later snapshot indexes
- * (rows/key_history.c), while a resent copy of the first attempt may still get a
+ * A refused transaction may be proposed again, with later snapshot indexes
+ * (rows/commit.c), while a resent copy of the first attempt may still get a
  * verdict. If that names an entry above those indexes, it holds for this attempt too.
  */
 static bool
@@ -533,7 +533,8 @@ is_for_earlier_attempt(const Pending *p, const WireVerdict *v)
 	WsReader	keys;
 
 	return v->conflict_index != 0 && ws_read_open(&keys, p->data->data, p->data->len) &&
-		keys.kind == WS_KIND_TRANSACTION && keys.nkeys > 0 && v->conflict_index <= recheck_lowest_snapshot(&keys);
+		keys.kind == WS_KIND_TRANSACTION && keys.nkeys > 0 &&
+		v->conflict_index <= (v->conflict_key != 0 ? recheck_snapshot_of(&keys, v->conflict_key) : recheck_lowest_snapshot(&keys));
 }
 
 /* The leader's answer to a proposal that it did not append. */

@@ -1,0 +1,191 @@
+/*-------------------------------------------------------------------------
+ *
+ * conditions.c
+ *		Conditions of a scan in a form that outlives its query.
+ *
+ * Each part of a condition that refers to no column is replaced by a Param, and
+ * evaluated while the query runs. The rest is evaluated at COMMIT, perhaps under
+ * another role and other settings, so it may call only immutable built-in
+ * functions. A condition that does not fit is left out: the scan then stands for
+ * more rows than it has read.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "nodes/nodeFuncs.h"
+#include "optimizer/clauses.h"
+#include "optimizer/optimizer.h"
+#include "utils/lsyscache.h"
+
+#include "lib/user_code.h"
+#include "serializable/reads.h"
+
+typedef struct Template
+{
+	List	   *values;			/* of ScanValue */
+	List	   *operands;		/* evaluated whenever the condition is */
+	bool		for_index;
+	bool		in_pieces;
+	bool		failed;
+} Template;
+
+typedef struct Binding
+{
+	List	   *values;			/* of Const */
+	bool		failed;
+} Binding;
+
+/* Could evaluating it raise an error, or have an effect? */
+static bool
+may_fail(Node *node, void *context)
+{
+	if (node == NULL)
+		return false;
+	switch (nodeTag(node))
+	{
+		case T_Const:
+		case T_Param:
+			return false;
+		case T_FuncExpr:
+			if (!get_func_leakproof(((FuncExpr *) node)->funcid))
+				return true;
+			break;
+		case T_ArrayExpr:
+			if (((ArrayExpr *) node)->multidims)
+				return true;
+			break;
+		case T_List:
+		case T_RelabelType:
+			break;
+		default:
+			return true;
+	}
+	return expression_tree_walker(node, may_fail, context);
+}
+
+static Node *
+param_for(Node *expression, Template *template)
+{
+	ScanValue  *value = palloc0_object(ScanValue);
+	Param	   *param = makeNode(Param);
+
+	value->expression = (Expr *) expression;
+	if (template->for_index)
+		value->availability = AVAILABLE_WITH_SCAN;
+	else
+		value->availability = AVAILABLE_WITH_ROW;
+	if (!may_fail(expression, NULL))
+		value->availability = AVAILABLE_ALWAYS;
+	else if (!template->for_index && !list_member_ptr(template->operands, expression))
+		template->failed = true;
+	if (contain_volatile_functions(expression) || contain_subplans(expression) ||
+		(template->in_pieces && contain_mutable_functions(expression)))
+		template->failed = true;
+
+	param->paramkind = PARAM_EXTERN;
+	param->paramid = list_length(template->values);
+	param->paramtype = exprType(expression);
+	param->paramtypmod = exprTypmod(expression);
+	param->paramcollid = exprCollation(expression);
+	template->values = lappend(template->values, value);
+	return (Node *) param;
+}
+
+static Node *
+make_template(Node *node, void *context)
+{
+	Template   *template = context;
+
+	if (node == NULL || template->failed)
+		return NULL;
+	if (!IsA(node, List) && !contain_var_clause(node))
+		return param_for(node, template);
+	switch (nodeTag(node))
+	{
+		case T_Var:
+			template->failed = ((Var *) node)->varattno <= 0;
+			break;
+		case T_BooleanTest:
+		case T_BoolExpr:
+		case T_CoalesceExpr:
+		case T_DistinctExpr:
+		case T_FuncExpr:
+		case T_List:
+		case T_NullTest:
+		case T_OpExpr:
+		case T_RelabelType:
+		case T_RowCompareExpr:
+		case T_ScalarArrayOpExpr:
+			break;
+		default:
+			template->failed = true;
+			return NULL;
+	}
+	return expression_tree_mutator(node, make_template, context);
+}
+
+static Node *
+convert(Node *clause, List **values, Template template)
+{
+	Node	   *condition;
+	int			nvalues = list_length(*values);
+
+	template.values = *values;
+	condition = make_template(clause, &template);
+	if (!template.failed && !template.for_index)
+		template.failed = contain_mutable_functions(condition) || user_code_is_called(list_make1(condition));
+	*values = template.failed ? list_truncate(template.values, nvalues) : template.values;
+	return template.failed ? NULL : condition;
+}
+
+Node *
+conditions_for_index(Node *clause, List **values)
+{
+	Template	template = {.for_index = true};
+
+	return convert(clause, values, template);
+}
+
+Node *
+conditions_for_filter(Node *clause, List **values, bool in_pieces)
+{
+	Template	template = {.in_pieces = in_pieces};
+
+	if (IsA(clause, OpExpr))
+		template.operands = ((OpExpr *) clause)->args;
+	else if (IsA(clause, ScalarArrayOpExpr))
+		template.operands = ((ScalarArrayOpExpr *) clause)->args;
+	return convert(clause, values, template);
+}
+
+static Node *
+bind_values(Node *node, void *context)
+{
+	Binding    *binding = context;
+
+	if (node == NULL)
+		return NULL;
+	if (!IsA(node, Param))
+		return expression_tree_mutator(node, bind_values, context);
+	node = list_nth(binding->values, ((Param *) node)->paramid);
+	binding->failed |= node == NULL;
+	return node;
+}
+
+List *
+conditions_bind(const List *conditions, List *values)
+{
+	List	   *bound = NIL;
+	ListCell   *lc;
+
+	foreach(lc, conditions)
+	{
+		Binding		binding = {.values = values};
+		Node	   *condition = bind_values(lfirst(lc), &binding);
+
+		if (!binding.failed)
+			bound = lappend(bound, condition);
+	}
+	return bound;
+}

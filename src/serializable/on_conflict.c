@@ -1,0 +1,181 @@
+/*-------------------------------------------------------------------------
+ *
+ * on_conflict.c
+ *		What INSERT ... ON CONFLICT reads.
+ *
+ * A row that is inserted, or locked by DO UPDATE, has keys of its own. But DO
+ * NOTHING has read that a row exists, and so has DO UPDATE once its savepoint
+ * is rolled back. No scan is involved, and PostgreSQL does not show which row it
+ * was. So we wrap the node's input, and note the candidate's values in each
+ * arbiter index. Where a trigger or an expression decides them, the read stands
+ * for all rows. Only one that vanishes can make a difference.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_am.h"
+#include "executor/executor.h"
+#include "utils/lsyscache.h"
+
+#include "pg/plan_wrapper.h"
+#include "serializable/reads.h"
+
+typedef struct Arbiter
+{
+	Relation	index;
+	NotedScan  *scan;
+} Arbiter;
+
+/* A ModifyTable node that is watched; in the query's memory. */
+typedef struct Upsert
+{
+	struct Upsert *next;
+	ModifyTableState *node;
+	ExecProcNodeMtd input;		/* of its outer plan */
+	TupleTableSlot *candidate;	/* what the input returned last, or NULL */
+	uint64		processed;		/* by the query, before that */
+	List	   *arbiters;		/* of Arbiter */
+	MemoryContextCallback at_end;
+} Upsert;
+
+static Upsert *upserts = NULL;
+
+static NotedScan **
+scan_of_arbiter(Upsert *upsert, Relation index)
+{
+	MemoryContext old;
+	Arbiter    *arbiter;
+	ListCell   *lc;
+
+	foreach(lc, upsert->arbiters)
+	{
+		arbiter = lfirst(lc);
+		if (arbiter->index == index)
+			return &arbiter->scan;
+	}
+	old = MemoryContextSwitchTo(upsert->node->ps.state->es_query_cxt);
+	arbiter = palloc0_object(Arbiter);
+	arbiter->index = index;
+	upsert->arbiters = lappend(upsert->arbiters, arbiter);
+	MemoryContextSwitchTo(old);
+	return &arbiter->scan;
+}
+
+/* The candidate's values in the leading columns of the index, as far as they are those of the row. */
+static List *
+arbiter_values(const Upsert *upsert, const ResultRelInfo *target, Relation index)
+{
+	Oid			root = RelationGetRelid(upsert->node->rootResultRelInfo->ri_RelationDesc);
+	List	   *values = NIL;
+
+	if (index->rd_rel->relam != BTREE_AM_OID || index->rd_index->indnullsnotdistinct ||
+		(target->ri_TrigDesc != NULL && target->ri_TrigDesc->trig_insert_before_row))
+		return NIL;
+	for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(index); i++)
+	{
+		AttrNumber	attnum = index->rd_index->indkey.values[i];
+		Form_pg_attribute att = attnum > 0 ? TupleDescAttr(RelationGetDescr(target->ri_RelationDesc), attnum - 1) : NULL;
+
+		if (att == NULL || att->attgenerated)
+			break;
+		values = lappend(values, column_value(upsert->candidate, get_attnum(root, NameStr(att->attname))));
+	}
+	return values;
+}
+
+static void
+note_target(Upsert *upsert, const ResultRelInfo *target, bool has_read)
+{
+	Relation	rel = target->ri_RelationDesc;
+	const ModifyTable *plan = (const ModifyTable *) upsert->node->ps.plan;
+
+	if (rel->rd_rel->relkind != RELKIND_RELATION || reads_table_id(rel) == 0)
+		return;
+	reads_cover(RelationGetRelid(rel));
+	for (int i = 0; has_read && i < target->ri_NumIndices; i++)
+	{
+		Relation	index = target->ri_IndexRelationDescs[i];
+
+		if (target->ri_onConflictArbiterIndexes != NIL ? list_member_oid(target->ri_onConflictArbiterIndexes, RelationGetRelid(index)) :
+			index->rd_index->indisunique || index->rd_index->indisexclusion)
+			reads_add_lookup(scan_of_arbiter(upsert, index), rel, index, arbiter_values(upsert, target, index),
+							 plan->onConflictAction == ONCONFLICT_NOTHING ? columns_add_index(NULL, rel, index) : columns_all(rel),
+							 ROWS_VANISH);
+	}
+}
+
+/* The node is done with the candidate. It went to one of the partitions that rows were routed to. */
+static void
+note_candidate(Upsert *upsert)
+{
+	ModifyTableState *node = upsert->node;
+	EState	   *estate = node->ps.state;
+	MemoryContext old = MemoryContextSwitchTo(GetPerTupleMemoryContext(estate));
+	bool		has_read;
+	ListCell   *lc;
+
+	if (((ModifyTable *) node->ps.plan)->onConflictAction == ONCONFLICT_NOTHING)
+		has_read = !node->canSetTag || estate->es_processed == upsert->processed;
+	else
+		has_read = IsSubTransaction();
+	note_target(upsert, node->rootResultRelInfo, has_read);
+	foreach(lc, estate->es_tuple_routing_result_relations)
+	{
+		if (((ResultRelInfo *) lfirst(lc))->ri_RootResultRelInfo == node->rootResultRelInfo)
+			note_target(upsert, lfirst(lc), has_read);
+	}
+	MemoryContextSwitchTo(old);
+}
+
+static TupleTableSlot *
+next_to_insert(PlanState *input)
+{
+	Upsert	   *upsert = upserts;
+
+	while (outerPlanState(upsert->node) != input)
+		upsert = upsert->next;
+	if (!TupIsNull(upsert->candidate))
+		note_candidate(upsert);
+	upsert->candidate = upsert->input(input);
+	upsert->processed = input->state->es_processed;
+	return upsert->candidate;
+}
+
+static void
+forget_upsert(void *arg)
+{
+	Upsert	  **at = &upserts;
+
+	while (*at != arg)
+		at = &(*at)->next;
+	*at = (*at)->next;
+}
+
+static void
+watch_upsert(PlanState *node)
+{
+	Upsert	   *upsert;
+
+	if (node == NULL || !IsA(node, ModifyTableState) || ((ModifyTable *) node->plan)->onConflictAction == ONCONFLICT_NONE)
+		return;
+	upsert = MemoryContextAllocZero(node->state->es_query_cxt, sizeof(Upsert));
+	upsert->node = (ModifyTableState *) node;
+	upsert->input = plan_wrapper_put_on_node(outerPlanState(node), next_to_insert);
+	upsert->next = upserts;
+	upsert->at_end.func = forget_upsert;
+	upsert->at_end.arg = upsert;
+	MemoryContextRegisterResetCallback(node->state->es_query_cxt, &upsert->at_end);
+	upserts = upsert;
+}
+
+void
+on_conflict_watch(QueryDesc *query)
+{
+	ListCell   *lc;
+
+	watch_upsert(query->planstate);
+	foreach(lc, query->estate->es_subplanstates)
+		watch_upsert(lfirst(lc));
+}

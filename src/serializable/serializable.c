@@ -1,0 +1,301 @@
+/*-------------------------------------------------------------------------
+ *
+ * serializable.c
+ *		The course of a SERIALIZABLE transaction; README.md has the idea.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/transam.h"
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "miscadmin.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+
+#include "entry/recheck.h"
+#include "lib/monotonic.h"
+#include "membership/tablesync.h"
+#include "node/apply_conflict.h"
+#include "node/version.h"
+#include "pg/predicate_locks.h"
+#include "rows/capture.h"
+#include "rows/key_history.h"
+#include "rows/writeset_build.h"
+#include "serializable/reads.h"
+#include "serializable/serializable.h"
+
+/* On a table that changes faster than a proposal travels, they would never end. */
+#define MAX_RECHECKS	50
+
+/* For the entry that a refusal names. It may be lost with its leader. */
+#define APPLY_WAIT_US	INT64CONST(10000000)
+#define POLL_US			INT64CONST(5000)
+
+typedef struct Transaction
+{
+	bool		decided;		/* whether it takes part */
+	bool		takes_part;
+	bool		has_snapshot_index;
+	uint64		snapshot_index; /* 0: too old to tell */
+	bool		has_unseen_reads;	/* also of relations that have scans */
+	int			nrechecks;
+} Transaction;
+
+static Transaction current;
+
+static bool
+takes_part(void)
+{
+	Assert(IsolationIsSerializable());
+	if (!current.decided)
+	{
+		current.takes_part = quorum_serializable == SERIALIZABLE_CLUSTER && cluster_version_at_least(PGQ_V1_1);
+		current.decided = true;
+	}
+	return current.takes_part;
+}
+
+/* Early, since only recent commits are remembered. */
+static void
+find_snapshot_index(void)
+{
+	if (current.has_snapshot_index)
+		return;
+	current.snapshot_index = replication_snapshot_index_or_zero(GetTransactionSnapshot());
+	current.has_snapshot_index = true;
+	if (current.snapshot_index != 0)
+		key_history_hold(current.snapshot_index);
+}
+
+/* Does what is read now have to be noted? */
+static bool
+notes_reads(void)
+{
+	if (!FirstSnapshotSet || !takes_part())
+		return false;
+
+	/* It can still write if this is the setting of a function. */
+	if (XactReadOnly && !IsSubTransaction() && !writeset_has_records())
+	{
+		current.has_unseen_reads = true;
+		return false;
+	}
+	find_snapshot_index();
+	return true;
+}
+
+void
+serializable_forget(void)
+{
+	if (!current.decided)
+		return;
+	memset(&current, 0, sizeof(current));
+	reads_forget();
+}
+
+/* ---------- statements ---------- */
+
+void
+serializable_query_started(QueryDesc *query)
+{
+	if ((query->estate->es_top_eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || !notes_reads())
+		return;
+
+	/* Users' functions may run queries in the workers. */
+	if (query->plannedstmt->parallelModeNeeded && query->plannedstmt->invalItems != NIL)
+		current.has_unseen_reads = true;
+	scans_watch(query);
+	on_conflict_watch(query);
+}
+
+/* COPY table TO needs no executor. It is about to take the same lock. */
+void
+serializable_before_copy(const CopyStmt *copy)
+{
+	Relation	rel;
+
+	if (!notes_reads() || copy->is_from || copy->relation == NULL)
+		return;
+	rel = relation_openrv_extended(copy->relation, AccessShareLock, true);
+	if (rel == NULL)
+		return;
+	if (rel->rd_rel->relkind == RELKIND_RELATION && reads_table_id(rel) != 0)
+		reads_add_whole(rel, columns_all(rel), ROWS_ANY_CHANGE);
+	relation_close(rel, NoLock);
+}
+
+void
+serializable_row_changed(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
+{
+	uint32		table_id = takes_part() ? reads_table_id(rel) : 0;
+
+	if (table_id != 0)
+		ranges_mark(reads_table(table_id), rel, old_row, new_row);
+}
+
+/* Scans that began in this subtransaction or a later one cannot be repeated. */
+static void
+give_up_scans(SubTransactionId subxact)
+{
+	ListCell   *lc;
+
+	foreach(lc, used_tables)
+	{
+		UsedTable  *table = lfirst(lc);
+
+		if (table->read_keys.n > 0 && table->last_subxact >= subxact)
+			table->repeatable = false;
+	}
+}
+
+/* Their locks are released. */
+void
+serializable_subabort(SubTransactionId subxact)
+{
+	give_up_scans(subxact);
+}
+
+/* The transaction's own schema statements may change what its scans refer to. */
+void
+serializable_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	if (used_tables != NIL && class_id == RelationRelationId &&
+		(access == OAT_POST_ALTER || access == OAT_DROP || access == OAT_TRUNCATE) &&
+		!isAnyTempNamespace(get_rel_namespace(object_id)))
+		give_up_scans(TopSubTransactionId);
+}
+
+/* ---------- COMMIT ---------- */
+
+/* C code can read a table without the executor, but not without a predicate lock. */
+static void
+add_unnoted_reads(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, predicate_locks_relations())
+	{
+		Oid			relid = lfirst_oid(lc);
+		Relation	rel;
+
+		if (!reads_are_covered(relid) && get_rel_relkind(relid) == RELKIND_INDEX)
+			relid = IndexGetRelation(relid, true);
+		if (reads_are_covered(relid) && !current.has_unseen_reads)
+			continue;
+		rel = try_relation_open(relid, AccessShareLock);
+		if (rel == NULL)
+			continue;
+		if (reads_table_id(rel) != 0)
+			reads_add_unknown(reads_table_id(rel));
+		relation_close(rel, AccessShareLock);
+	}
+}
+
+/* The index up to which the table's scans are shown to give the same rows, or 0. */
+static uint64
+repeat_scans(const UsedTable *table)
+{
+	uint64		index = node_snapshot_index();	/* before the snapshot */
+
+	return table->repeatable && repeat_finds_the_same(table) ? index : 0;
+}
+
+static void
+add_keys(const KeyArray *array, const UsedTable *table, KeyKind kind, uint64 snapshot_index)
+{
+	uint32		origin = writeset_origin(table->relid, InvalidOid, kind);
+
+	for (int i = 0; i < array->n; i++)
+		writeset_add_key(array->keys[i], kind == KEY_MARK, snapshot_index, origin);
+}
+
+void
+serializable_before_seal(void)
+{
+	uint64		above_all;
+	ListCell   *lc;
+
+	if (!current.takes_part || !writeset_has_records() || !FirstSnapshotSet)
+		return;
+	find_snapshot_index();
+	add_unnoted_reads();
+	above_all = node_snapshot_index() + KEYS_ABOVE_ALL;
+	foreach(lc, used_tables)
+	{
+		UsedTable  *table = lfirst(lc);
+
+		if (table->running > 0)
+			reads_add_unknown(table->table_id);
+		if (table->read_keys.n > 0)
+			add_keys(&table->read_keys, table, KEY_READ, current.snapshot_index != 0 ? current.snapshot_index : repeat_scans(table));
+		if (table->marked_whole)
+			keys_mark_table(table->table_id, table->relid);
+		else
+			add_keys(&table->marks, table, KEY_MARK, above_all);
+	}
+}
+
+static int
+compare_keys(const void *a, const void *b)
+{
+	uint64		left = *(const uint64 *) a;
+	uint64		right = *(const uint64 *) b;
+
+	return (left > right) - (left < right);
+}
+
+/* Its keys are sorted afterwards. */
+static UsedTable *
+table_of_read_key(uint64 key)
+{
+	ListCell   *lc;
+
+	foreach(lc, used_tables)
+	{
+		KeyArray   *read = &((UsedTable *) lfirst(lc))->read_keys;
+
+		if (read->n == 0)
+			continue;
+		qsort(read->keys, read->n, sizeof(uint64), compare_keys);
+		if (bsearch(&key, read->keys, read->n, sizeof(uint64), compare_keys) != NULL)
+			return lfirst(lc);
+	}
+	return NULL;
+}
+
+/* We keep our locks meanwhile, and the entry may need one. */
+static bool
+wait_for_entry(uint64 index)
+{
+	int64		deadline_us = node_monotonic_us() + APPLY_WAIT_US;
+
+	while (!node_wait_applied(index, node_monotonic_us() + POLL_US))
+		if (conflict_is_victim() || QueryCancelPending || node_monotonic_us() > deadline_us)
+			return false;
+	return true;
+}
+
+bool
+serializable_recheck(uint8 *head, NodeAnswer *answer)
+{
+	UsedTable  *table = answer->conflict_key != 0 ? table_of_read_key(answer->conflict_key) : NULL;
+	uint64		index;
+
+	if (table == NULL || !table->repeatable || ++current.nrechecks > MAX_RECHECKS)
+		return false;
+
+	/* Entries that are committed by now would only cause the next refusal. */
+	index = wait_for_entry(Max(answer->conflict_index, node_commit_index())) ? repeat_scans(table) : 0;
+	if (QueryCancelPending && !conflict_is_victim())
+		answer->verdict = NODE_WITHDRAWN;
+	if (index == 0 || QueryCancelPending || conflict_is_victim())
+		return false;
+	elog(DEBUG1, "repeated the scans of table \"%s\" at log entry " UINT64_FORMAT, get_rel_name(table->relid), index);
+	recheck_advance_some(head, index, table->read_keys.keys, table->read_keys.n);
+	return true;
+}
