@@ -21,7 +21,7 @@
 #	make check-monitoring	alert rules and board against Prometheus
 #	make check-deb, check-vpath, check-pgxn	build, install and use HEAD that way
 #	make check-postgres [SUITE=regress|isolation] [FILES=...]	PostgreSQL's own suites, all tables replicated
-#	make check-clients [CLIENTS="django knex"]	third-party clients, on a plain server and on a cluster
+#	make check-clients [CLIENTS="django knex"] [DEAL=1]	third-party clients, on a plain server and on a cluster
 #	make check-random SECONDS=600 [SEED=n]	random schemas and transactions, all members compared
 #	make check-model [SECONDS=600] [SEED=n] [MAJORS=...]	members that join, fall behind and are repaired, against a plain server
 #	make check-many-tables [TABLES=20000]	a table sync with the default lock table

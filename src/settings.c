@@ -85,6 +85,7 @@ static const struct config_enum_entry mixed_values[] = {
 static const struct config_enum_entry row_locks_values[] = {
 	{"certified", QUORUM_ROW_LOCKS_CERTIFIED, false},
 	{"cluster", QUORUM_ROW_LOCKS_CLUSTER, false},
+	{"adaptive", QUORUM_ROW_LOCKS_ADAPTIVE, false},
 	{NULL, 0, false}
 };
 
@@ -378,7 +379,7 @@ define_behavior(void)
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.row_locks",
 							 "Sets which sessions wait for row locks.",
-							 "certified: sessions of this server; the others' transactions conflict at COMMIT. cluster: sessions of all members.",
+							 "certified: sessions of this server; the others' transactions conflict at COMMIT. cluster: sessions of all members. adaptive: the same, for rows that have had conflicts.",
 							 &quorum_row_locks, QUORUM_ROW_LOCKS_CERTIFIED, row_locks_values,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.replay",

@@ -454,6 +454,7 @@ is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
 {
 	int64		limit_us = quorum_max_apply_delay_ms * INT64CONST(1000);
 	int64		since_us = pg_atomic_read_u64(&shared->sparing_since_us);
+	const LOCK *awaited = *(LOCK *const volatile *) &proc->waitLock;
 	const char *type;
 	int			procno = compat_proc_procno(proc);
 
@@ -463,6 +464,10 @@ is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
 	if (since_us != 0 && now_us - since_us < (node_anyone_waits() ? Min(limit_us, SPARED_GRACE_US) : limit_us))
 		return true;
 	if (TransactionIdIsValid(proc->xid) || node_anyone_waits() || busy_us >= limit_us)
+		return false;
+
+	/* A writer may wait for its first row, and that for the apply worker's own transaction. */
+	if (awaited != NULL && (awaited->tag.locktag_type == LOCKTAG_TRANSACTION || awaited->tag.locktag_type == LOCKTAG_TUPLE))
 		return false;
 
 	/* An index job has no transaction id while it waits, but is no report: it starts again. */

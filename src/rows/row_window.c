@@ -19,7 +19,8 @@
  * A rescanned node must not return rows that were read ahead earlier.
  *
  * Locks are held until end of transaction. FOR KEY SHARE, as used by foreign
- * keys, is left to certification.
+ * keys, is left to certification. With quorum.row_locks = adaptive, so are the
+ * rows that the lock service finds cold.
  *
  *-------------------------------------------------------------------------
  */
@@ -35,6 +36,7 @@
 #include "feature.h"
 #include "pg/rescan_count.h"
 #include "node/starting.h"
+#include "node/version.h"
 #include "rows/keys.h"
 #include "rows/row_window.h"
 #include "rows/session.h"
@@ -75,7 +77,9 @@ uint64		row_window_fetch_count = 0;
 bool
 row_window_is_wanted(void)
 {
-	return quorum_row_locks == QUORUM_ROW_LOCKS_CLUSTER && !replication_is_applying() && node_in_cluster();
+	if (quorum_row_locks == QUORUM_ROW_LOCKS_CERTIFIED || replication_is_applying() || !node_in_cluster())
+		return false;
+	return quorum_row_locks == QUORUM_ROW_LOCKS_CLUSTER || cluster_version_at_least(PGQ_V1_1);
 }
 
 RowWindow *

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * row_window.h
- *		quorum.row_locks = cluster: take cluster-wide row locks before
- *		PostgreSQL's own.
+ *		quorum.row_locks = cluster or adaptive: take cluster-wide row locks
+ *		before PostgreSQL's own.
  *
  * A plan node that locks rows, LockRows or ModifyTable, gets its candidates
  * through a RowWindow. It reads some ahead and locks them in the cluster by

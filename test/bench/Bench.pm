@@ -14,13 +14,16 @@ use IO::Socket::INET;
 use List::Util qw(max shuffle sum0);
 use Time::HiRes qw(sleep time);
 
-our @EXPORT = qw(run sql poll median write_file quorum_server make_quorum make_native make_plain make_logical make_galera stop_cluster
+our @EXPORT = qw(run sql poll median read_file write_file quorum_server make_quorum make_native make_plain make_logical make_galera stop_cluster
   catch_up start_load finish_loads take_turns load galera_load);
 
 my $dir = getcwd();
 $ENV{PGHOST} = $dir;
 my $servers = 0;
 my $loads = 0;
+
+# With 1, clients do not retry, and the transactions that fail are counted.
+our $TRIES = 1000;
 
 sub run
 {
@@ -259,7 +262,7 @@ sub start_load
 	my $name = 'load' . ++$loads;
 
 	write_file("$name.sql", "$script;\n");
-	my $pid = open my $out, '-|', qw(pgbench -n -M prepared --max-tries=1000 -l --log-prefix), $name, '-p', $server->{port},
+	my $pid = open my $out, '-|', qw(pgbench -n -M prepared -l --log-prefix), $name, "--max-tries=$TRIES", '-p', $server->{port},
 	  '-c', $clients, '-T', $seconds, $script =~ / / ? ('-f', "$name.sql") : ('-b', $script), @options, 'postgres' or die $!;
 	return { out => $out, pid => $pid, log => "$name.$pid", ends => time + $seconds, server => $server, clients => $clients };
 }
@@ -288,7 +291,7 @@ sub evaluate
 		my $report = join '', readline $load->{out};
 		my @left = @windows;
 
-		close $load->{out} && $report !~ /failed transactions: [1-9]/ or die "pgbench failed: $report";
+		close $load->{out} && ($TRIES == 1 || $report !~ /failed transactions: [1-9]/) or die "pgbench failed: $report";
 		for (split /\n/, read_file($load->{log}))
 		{
 			my (undef, undef, $us, undef, $end_s, $end_us) = split ' ';
@@ -296,6 +299,7 @@ sub evaluate
 
 			shift @left while @left && $end >= $left[0]{to};
 			next if !@left || $end < $left[0]{from};
+			$result{failed}++, next if $us eq 'failed';
 			$count++;
 			push @latencies, $us if $end - $us / 1e6 >= $left[0]{from};
 		}
@@ -315,7 +319,7 @@ sub evaluate
 			$result{$_} += ($counters->[2] - $earlier->[2]) / $count for 'switches', "switches $counters->[0]";
 		}
 	}
-	return { %result, busiest => max(values %by_server), tps => $count / sum0(map { $_->{to} - $_->{from} } @windows),
+	return { %result, count => $count, busiest => max(values %by_server), tps => $count / sum0(map { $_->{to} - $_->{from} } @windows),
 		p99 => ((sort { $a <=> $b } @latencies)[ 0.99 * @latencies ] // 0) / 1000 };
 }
 

@@ -204,6 +204,62 @@ $parts{larger} = sub {
 	row_of_both('... seconds until all servers have them', 'lag', @copy);
 };
 
+# An application in the shape of TPC-C (order-entry/), whose 12 clients do not retry.
+$parts{orders} = sub {
+	my $script = join "\n", '\set wlo 1', '\set whi 12', '\set kind random(1, 100)', '\if :kind <= 45', read_file('order.sql'),
+	  '\elif :kind <= 88', read_file('pay.sql'), '\else', read_file('look.sql'), "\\endif\n";
+	my @sides = (
+		[ 'native replication', native(), 1 ],
+		[ 'one member', quorum(), 1 ],
+		[ 'three members', quorum(), 3 ],
+		[ '... `replay = transaction`', quorum(), 3, 'replay=transaction' ],
+		[ '... `row_locks = cluster`', quorum(), 3, 'row_locks=cluster' ],
+		[ '... `replay = transaction`, `row_locks = adaptive`', quorum(), 3, 'replay=transaction', 'row_locks=adaptive' ]);
+	my (%failed, %count);
+
+	local $Bench::TRIES = 1;
+	for my $cluster (quorum(), native())
+	{
+		sql($cluster->[0], '\i schema.sql', 'ANALYZE');
+		catch_up($cluster);
+		sql($_, 'ANALYZE') for $cluster == quorum() ? @$cluster : ();
+	}
+	my @results = compare(map {
+		my ($what, $cluster, $servers, @settings) = @$_;
+
+		sub {
+			local $ENV{PGOPTIONS} = join ' ', map { "-c quorum.$_" } @settings;
+			my $result = finish_loads($cluster, map { start_load($_, $script, 12 / $servers, 3 * $seconds) } @$cluster[ 0 .. $servers - 1 ]);
+
+			catch_up($cluster);
+			$failed{$what} += $result->{failed} // 0;
+			$count{$what} += $result->{count} + ($result->{failed} // 0);
+			return $result;
+		}
+	} @sides);
+
+	header('order entry, 12 clients', 'commits/s', 'ratio to native', 'refused, %', 'CPU us per commit');
+	for my $i (0 .. $#sides)
+	{
+		my $what = $sides[$i][0];
+
+		row($what, $results[$i]{tps}, ratio('tps', @results[ $i, 0 ]), 100 * $failed{$what} / $count{$what}, $results[$i]{cpu});
+	}
+};
+
+$parts{replay} = sub {
+	my $block = "${ID}BEGIN;\nSELECT v FROM hot WHERE id = :id;\nUPDATE hot SET v = v + 1 WHERE id = :id;\nCOMMIT";
+
+	header('without conflicts, 16 clients', 'commits/s', 'ratio to `replay = off`', 'ratio of CPU per commit');
+	for my $case ([ 'SELECT', $READ, 'statement' ], [ 'UPDATE', update('hot'), 'statement' ], [ 'a block of both', $block, 'transaction' ])
+	{
+		my ($what, $script, $mode) = @$case;
+		my @sides = turns(map { +{ %{ on_leader(quorum(), $script, 16) }, options => "-c quorum.replay=$_" } } $mode, 'off');
+
+		row("$what, `replay = $mode`", $sides[0]{tps}, map { ratio($_, @sides) } qw(tps cpu));
+	}
+};
+
 $parts{members} = sub {
 	header('UPDATE on three members', 'measured', 'ratio to all on the leader');
 	for my $clients (16, 64)

@@ -11,8 +11,8 @@
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='small cost larger members apply shapes reads sync failover locks'
-[ "${BENCH:-}" != full ] || parts+=' limits async galera scaling calls'
+parts='small cost larger members orders apply shapes reads sync failover locks'
+[ "${BENCH:-}" != full ] || parts+=' replay limits async galera scaling calls'
 parts=${PARTS:-$parts}
 parts=${parts/goals/small}	# its name in 1.0
 
@@ -23,6 +23,7 @@ case "${BENCH:-} $parts" in
 			install_packages mariadb-server galera-4 sysbench rsync lsof ;;
 esac
 bench_begin bench bench.pl
+install -m 644 "$repo"/test/bench/order-entry/*.sql .
 {
 	as_server env PATH="$bin:$PATH" PARTS="$(sed 's/locks//; s/calls//; s/failover//; s/shapes//' <<<"$parts")" perl bench.pl
 	# by itself: counting slows every system call down

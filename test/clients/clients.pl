@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use Dealer;
 use FindBin;
 use MemberDiff;
 use PostgreSQL::Test::Cluster;
@@ -14,6 +15,8 @@ use Test::More;
 my $db = $QuorumCluster::DB;
 my @init = (extra => [ '--encoding=UTF8', '--locale=C.UTF-8' ]);
 my $conf = "log_statement = none\ntimezone = 'UTC'\nmax_connections = 80\nshared_buffers = '64MB'\n";
+
+our $dealer;
 
 # Returns { passed => { name => 1 }, failed => { name => reason }, seconds }.
 sub run_client
@@ -26,6 +29,7 @@ sub run_client
 	local %ENV = ($nodes[0]->_get_env, HOME => $dir, PGDATABASE => $db, PGUSER => scalar getpwuid($<),
 		CLIENT_PORTS => join ' ', map { $_->port } @nodes);
 
+	$ENV{PGPORT} = $dealer->port if $dealer;
 	is(system("cd $dir && timeout 1h $FindBin::Bin/driver.sh $client run_client >$log 2>&1"), 0, "$client, $side: runs to its end")
 	  or diag(join "\n", QuorumCluster::tail_of($log, 20));
 	for (split /\n/, slurp_file($log))
@@ -58,6 +62,7 @@ sub on_cluster
 
 	$c->add_node(init => \@init) for 1 .. 3;
 	$c->found;
+	local $dealer = $ENV{DEAL} && Dealer->new($c);
 	my $result = run_client($client, 'cluster', reverse $c->nodes);
 
 	my $diff = MemberDiff->new($c);

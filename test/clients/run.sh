@@ -1,15 +1,21 @@
 #!/bin/bash
-# run.sh [CLIENT|failover|cost]... - third-party clients against a plain server and against
-# a cluster; all by default. See doc/internals/testing.md.
+# run.sh [CLIENT|failover|replay|cost]... - third-party clients against a plain server and against
+# a cluster; all by default. DEAL=1: with connections to all members in turn.
+# See doc/internals/testing.md.
 set -euo pipefail
 . "$(dirname "$0")/../tools/lib.sh"
 
 cd "$repo/test/clients"
-all="$(dirname -- */client.sh | xargs) failover cost"
+all="$(dirname -- */client.sh | xargs) failover replay cost"
 files=()
+[ -z "${DEAL:-}" ] || require_packages haproxy
 export CLIENTS= CLIENT_CACHE=$(cache_dir)/clients VERBOSE=${VERBOSE-1}
 for name in ${*:-$all}; do
 	case $name in
+		replay)
+			require_packages python3-psycopg
+			./driver.sh pg install_client >&2
+			;&
 		failover)
 			require_packages pgbouncer libpostgresql-jdbc-java
 			command -v javac >/dev/null || install_packages default-jdk-headless

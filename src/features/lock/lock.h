@@ -63,6 +63,7 @@
 
 extern int	quorum_lease_timeout_ms;	/* quorum.lease_timeout */
 
+extern int	quorum_hot_row_time_ms;
 extern int	quorum_max_locks;
 extern int	quorum_max_locks_per_role;
 
@@ -231,9 +232,10 @@ extern void lock_fence_check_refused(const NodeAnswer *answer);
 
 /* ---------- lock_session.c ---------- */
 
+extern void lock_arm_timeout(bool on);	/* lock_timeout */
 extern void lock_after_utility(Node *stmt);
 extern void lock_pre_prepare(void);
-extern void lock_transaction_end(void);
+extern void lock_transaction_end(bool wait);
 extern void lock_subcommit(int nest_level);
 extern void lock_subabort(int nest_level);
 
@@ -243,8 +245,21 @@ extern const struct EntryApplySide lock_apply_side;
 
 /* ---------- lock_rows.c ---------- */
 
+extern void lock_rows_before_seal(void);
+extern void lock_rows_transaction_end(bool is_commit);
 extern bool lock_rows_take_all(const char *const *names, int n, bool shared, bool nowait);
 extern int	lock_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken);
+
+/* ---------- hot/: the same for quorum.row_locks = adaptive ---------- */
+
+extern Size hot_rows_shmem_size(void);
+extern void hot_rows_shmem_init(void);
+extern bool hot_rows_take_all(const char *const *names, int n, bool shared, bool nowait);
+extern int	hot_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken);
+extern void hot_rows_release_with_entry(uint64 session, uint64 last_token);
+extern void hot_rows_note_verdict(const NodeAnswer *answer);
+extern void hot_rows_subtransaction_end(int nest_level, bool is_commit);
+extern void hot_rows_transaction_end(bool has_entry);
 
 /* ---------- lock_holds.c ---------- */
 

@@ -16,6 +16,7 @@
 #include "rows/log_command.h"
 
 int			quorum_lease_timeout_ms = 10000;
+int			quorum_hot_row_time_ms = 30000;
 int			quorum_max_locks = 100000;
 int			quorum_max_locks_per_role = 10000;
 int			quorum_lock_max_hold_ms = 0;
@@ -33,6 +34,11 @@ define_settings(void)
 							PGC_SIGHUP,
 							GUC_UNIT_MS,
 							NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.hot_row_time",
+							"How long after its last conflict between members a row is locked in the cluster.",
+							"Counts if quorum.row_locks is adaptive. A conflict that the lock has prevented counts too.",
+							&quorum_hot_row_time_ms, 30000, 1, INT_MAX,
+							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_locks",
 							"Maximum number of locks, leases and waiting requests in the cluster; 0 means no limit.",
 							"Counts on the leader.",
@@ -69,7 +75,7 @@ define_settings(void)
 static Size
 shmem_size(void)
 {
-	return add_size(lock_shmem_size(), lock_holds_shmem_size());
+	return add_size(add_size(lock_shmem_size(), lock_holds_shmem_size()), hot_rows_shmem_size());
 }
 
 static void
@@ -77,6 +83,7 @@ shmem_init(void)
 {
 	lock_shmem_init();
 	lock_holds_shmem_init();
+	hot_rows_shmem_init();
 }
 
 static void
@@ -86,19 +93,46 @@ execute_utility(const Utility *u)
 	lock_after_utility(u->pstmt->utilityStmt);
 }
 
+static bool
+lock_rows(const char *const *names, int n, bool shared, bool nowait)
+{
+	return (quorum_row_locks == QUORUM_ROW_LOCKS_ADAPTIVE ? hot_rows_take_all : lock_rows_take_all) (names, n, shared, nowait);
+}
+
+static int
+lock_free_rows(const char *const *names, int n, int wanted, bool shared, bool *taken)
+{
+	return (quorum_row_locks == QUORUM_ROW_LOCKS_ADAPTIVE ? hot_rows_take_free : lock_rows_take_free) (names, n, wanted, shared, taken);
+}
+
+static void
+report_verdict(const NodeAnswer *answer)
+{
+	hot_rows_note_verdict(answer);
+	lock_fence_check_refused(answer);
+}
+
+static void
+transaction_end(bool is_commit)
+{
+	if (!is_commit)
+		hot_rows_transaction_end(false);
+}
+
+static void
+committed(uint64 index)
+{
+	hot_rows_transaction_end(index != 0);
+}
+
 static void
 subtransaction_end(int nest_level, bool is_commit)
 {
+	hot_rows_subtransaction_end(nest_level, is_commit);
 	if (is_commit)
 		lock_subcommit(nest_level);
 	else
 		lock_subabort(nest_level);
-}
-
-static void
-locks_released(bool is_commit)
-{
-	lock_transaction_end();
 }
 
 /* SQL functions send these, through quorum._submit_statement(). */
@@ -114,11 +148,14 @@ const Feature lock_feature = {
 	.entry_kind = &lock_entries,
 	.log_commands = log_commands,
 	.execute_utility = execute_utility,
-	.lock_rows = lock_rows_take_all,
-	.lock_free_rows = lock_rows_take_free,
+	.lock_rows = lock_rows,
+	.lock_free_rows = lock_free_rows,
 	.before_commit = lock_fence_is_used,
-	.report_verdict = lock_fence_check_refused,
+	.before_seal = lock_rows_before_seal,
+	.report_verdict = report_verdict,
 	.before_prepare = lock_pre_prepare,
 	.subtransaction_end = subtransaction_end,
-	.locks_released = locks_released,
+	.transaction_end = transaction_end,
+	.committed = committed,
+	.locks_released = lock_rows_transaction_end,
 };

@@ -7,6 +7,10 @@
  * requested again nor verified: if it was lost with the server lease,
  * certification still prevents conflicting changes.
  *
+ * The leader appends their release, and the grants that this enables, together
+ * with the transaction's own entry. The session posts its usual releases too, in
+ * case the leader has changed, but does not wait for them to be refused.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -14,6 +18,9 @@
 #include "rows/capture.h"
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
+#include "node/version.h"
+
+static bool released_with_entry = false;
 
 static LockKey
 key_of(const char *name)
@@ -89,4 +96,37 @@ lock_rows_take_free(const char *const *names, int n, int wanted, bool shared, bo
 		done = lock_acquire_free(keys, nkeys, wanted, shared ? LK_SHARED : LK_EXCLUSIVE, taken);
 	pfree(keys);
 	return done;
+}
+
+/* The highest token; PG_UINT64_MAX if there is a lock that is not a row's. */
+static void
+find_last_token(LocalLock *lock, void *arg)
+{
+	uint64	   *last = arg;
+
+	*last = Max(*last, lock->name.type == LK_KEY_ROW ? lock->token : PG_UINT64_MAX);
+}
+
+void
+lock_rows_before_seal(void)
+{
+	uint64		last_token = 0;
+
+	if (lock_local_count() == 0 || !cluster_version_at_least(PGQ_V1_1))
+		return;
+	lock_local_each(find_last_token, &last_token);
+	released_with_entry = last_token != 0 && last_token != PG_UINT64_MAX;
+	if (released_with_entry)
+		hot_rows_release_with_entry(lock_session_register(), last_token);
+}
+
+void
+lock_rows_transaction_end(bool is_commit)
+{
+	bool		released = released_with_entry && is_commit;
+
+	released_with_entry = false;
+	if (released)
+		lock_settles_at(node_commit_index());
+	lock_transaction_end(!released);
 }

@@ -91,8 +91,8 @@ lock_is_held(const LocalLock *lock)
 
 /* ---------- requests ---------- */
 
-static void
-arm_lock_timeout(bool on)
+void
+lock_arm_timeout(bool on)
 {
 	if (LockTimeout <= 0)
 		return;
@@ -114,14 +114,14 @@ lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, Loc
 
 	if (saved == 0 && wait_us < 0)
 		quorum_commit_timeout_ms = NO_QUORUM_MS;
-	arm_lock_timeout(wait_us != 0);
+	lock_arm_timeout(wait_us != 0);
 	PG_TRY();
 	{
 		(void) lock_request(rec, items, wait_us, answer);
 	}
 	PG_FINALLY();
 	{
-		arm_lock_timeout(false);
+		lock_arm_timeout(false);
 		quorum_commit_timeout_ms = saved;
 	}
 	PG_END_TRY();
@@ -547,16 +547,16 @@ post_for_wait(LocalLock *lock)
  * process skips this; the Raft worker releases its locks.
  */
 static void
-release_unheld(void)
+release_unheld(bool wait)
 {
 	int64		deadline_us;
-	bool		wait = !proc_exit_inprogress;
 	uint64		index;
 	LocalLock  *lock;
 
 	if (!lock_local_any_release())
 		return;					/* as at the end of almost every transaction */
 	deadline_us = node_monotonic_us() + RELEASE_WAIT_US;
+	wait &= !proc_exit_inprogress;
 	if (wait)
 		lock_local_each_release(post_for_wait);
 	while ((lock = lock_local_next_release()) != NULL)
@@ -586,16 +586,16 @@ void
 lock_unlock_all(uint32 key_types)
 {
 	lock_local_drop_session_holds(key_types);
-	release_unheld();
+	release_unheld(true);
 }
 
 /* ---------- the ends of transactions and sessions ---------- */
 
 void
-lock_transaction_end(void)
+lock_transaction_end(bool wait)
 {
 	lock_local_end_level(1, false);
-	release_unheld();
+	release_unheld(wait);
 }
 
 void
@@ -618,7 +618,7 @@ void
 lock_subabort(int nest_level)
 {
 	lock_local_end_level(nest_level, false);
-	release_unheld();
+	release_unheld(true);
 }
 
 void

@@ -24,6 +24,7 @@
 #include "miscadmin.h"
 #include "storage/proc.h"
 
+#include "features/lock/hot/hot_rows.h"
 #include "features/lock/worker/worker_lock.h"
 #include "node/mailbox.h"
 
@@ -149,7 +150,10 @@ lock_kind_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp ti
 	uint64		granted;
 
 	if (!lk_is_lock(data, len))
+	{
+		hot_leader_appended(w, index, xact_id);
 		return 0;
+	}
 	if (locks.live)
 		token = take_in(w, index, xact_id, timestamp, data, len);
 	else
@@ -398,6 +402,7 @@ lock_kind_before(Worker *w)
 	if (!locks.live && node_apply_is_ready())
 		begin_state(w);
 	lock_own_begin(w);
+	hot_worker_run(w);
 }
 
 /* malloc() keeps the memory of many locks unless it is trimmed. */
@@ -420,6 +425,7 @@ release_free_memory(void)
 static void
 lock_kind_after(Worker *w)
 {
+	hot_leader_append_releases(w);
 	lock_lead_run(w);
 	lock_own_end(w);
 	if (locks.live)
@@ -443,6 +449,8 @@ lock_kind_deadline(const Worker *w)
 		deadline_us = worker_now_us(w);	/* more to be read */
 	else if (node_apply_is_ready())
 		deadline_us = locks.ask_us;
+	if (worker_is_running(w))
+		deadline_us = Min(deadline_us, hot_worker_deadline());
 	return Min(deadline_us, lock_own_deadline(w));
 }
 
@@ -473,6 +481,11 @@ lock_kind_message(Worker *w, uint32 from, const void *data, const uint8 *rest, S
 		case LOCK_LEASE_RENEWED:
 		case LOCK_QUEUE:
 			lock_own_message(w, from, wire, rest, len);
+			break;
+		case LOCK_ROWS_WANTED:
+		case LOCK_ROWS_GRANTED:
+		case LOCK_ROWS_HOT:
+			hot_worker_message(w, from, wire, rest, len);
 			break;
 		default:
 			other_version_heard(w, from);

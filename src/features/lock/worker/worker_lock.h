@@ -40,7 +40,10 @@ typedef enum WireLockKind
 	LOCK_LEASE_RENEW,			/* lease, id */
 	LOCK_LEASE_RENEWED,			/* id, lease_ms its time to live; 0: there is
 								 * no such lease */
-	LOCK_QUEUE					/* lock_queue_encode() follows */
+	LOCK_QUEUE,					/* lock_queue_encode() follows */
+	LOCK_ROWS_WANTED,			/* these three: hot/hot_worker.c */
+	LOCK_ROWS_GRANTED,
+	LOCK_ROWS_HOT
 } WireLockKind;
 
 typedef struct WireLock

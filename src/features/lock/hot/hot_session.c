@@ -1,0 +1,315 @@
+/*-------------------------------------------------------------------------
+ *
+ * hot_session.c
+ *		The session's side of adaptive row locks (hot_rows.h).
+ *
+ * The session remembers the first rows that its transaction locks. A conflict
+ * names only a table, so after a loss all those of that table become hot.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "utils/lsyscache.h"
+#include "utils/timeout.h"
+
+#include "compat.h"
+#include "features/lock/hot/hot_rows.h"
+#include "features/lock/lock_local.h"
+#include "node/apply_conflict.h"
+#include "node/mailbox.h"
+#include "rows/session.h"
+#include "rows/tables.h"
+#include "rows/writeset_build.h"
+
+/* Ends a deadlock that passes through something that neither we nor the leader see. */
+#define LONGEST_WAIT_US		INT64CONST(60000000)
+
+/* The previous holder's entry may be lost with its leader. */
+#define LONGEST_APPLY_US	INT64CONST(10000000)
+
+typedef struct UsedRow
+{
+	HotRow		row;
+	uint32		table_name;		/* hashed */
+	bool		partitioned;	/* a conflict has the partition's name */
+} UsedRow;
+
+/* of the current transaction */
+static UsedRow used[HOT_MAX_ROWS];
+static int	nused = 0;
+static uint64 winner_before = 0;	/* conflict_winner() at its first row */
+static uint32 refused_for = 0;	/* a table's name, or 0 */
+static HotRequest request;
+static int	levels[HOT_MAX_ROWS];	/* of the subtransactions that hold request.rows */
+
+static uint32
+hash_name(const char *name)
+{
+	return name != NULL ? string_hash(name, NAMEDATALEN) : 0;
+}
+
+/* False for a table without a key, whose rows have one name. */
+static bool
+row_of(const char *name, HotRow *row)
+{
+	char	   *end;
+
+	row->table_id = (uint32) strtoul(name, &end, 10);
+	row->key = hash_bytes_extended((const unsigned char *) name, (int) strlen(name), 0);
+	return *end == '/';
+}
+
+static void
+note_used(const HotRow *row)
+{
+	UsedRow    *next = &used[nused];
+
+	if (nused == HOT_MAX_ROWS)
+		return;
+	if (nused == 0)
+		winner_before = conflict_winner();
+	if (nused > 0 && next[-1].row.table_id == row->table_id)
+		*next = next[-1];
+	else
+	{
+		Oid			relid = tables_oid_of(row->table_id);
+
+		next->table_name = hash_name(get_rel_name(relid));
+		next->partitioned = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE;
+	}
+	next->row = *row;
+	nused++;
+}
+
+/* ---------- requests ---------- */
+
+static HotSlot *
+my_slot(void)
+{
+	return hot_slot(compat_my_procno());
+}
+
+static void
+post_request(bool wake)
+{
+	HotSlot    *slot = my_slot();
+
+	request.number = slot->request.number + 1;
+	request.procno = compat_my_procno();
+	request.applied = node_applied_index();
+	hot_slot_begin_change(slot);
+	memcpy(&slot->request, &request, offsetof(HotRequest, rows) + request.nrows * sizeof(HotRow));
+	hot_slot_end_change(slot, compat_my_procno());
+	if (wake)
+		node_wake_raft();
+}
+
+/* False: the row needs no lock, or cannot have one. */
+static bool
+want(const HotRow *row, int64 now_us)
+{
+	if (request.nrows == HOT_MAX_ROWS || !hot_is_hot(row, now_us))
+		return false;
+	for (int i = 0; i < request.nrows; i++)
+		if (request.rows[i].key == row->key)
+			return false;
+	levels[request.nrows] = GetCurrentTransactionNestLevel();
+	request.rows[request.nrows++] = *row;
+	return true;
+}
+
+/*
+ * Others may be waiting for us in a way that the leader does not know. If they are
+ * on this member, PostgreSQL's own row lock will show whether that is a deadlock.
+ */
+static bool
+may_be_in_deadlock(void)
+{
+	return lock_local_count() > 0 || conflict_blocks_anyone();
+}
+
+static bool
+wait_for_grant(HotGrant *grant)
+{
+	HotSlot    *slot = my_slot();
+	int64		begun_us = node_monotonic_us();
+
+	while (pg_atomic_read_u64(&slot->answered) != request.number)
+	{
+		int64		check_us = node_monotonic_us() + DeadlockTimeout * INT64CONST(1000);
+
+		while (pg_atomic_read_u64(&slot->answered) != request.number && node_has_quorum() &&
+			   node_sleep_until(check_us, QUORUM_WAIT_LOCK))
+			CHECK_FOR_INTERRUPTS();
+		if (pg_atomic_read_u64(&slot->answered) != request.number &&
+			(!node_has_quorum() || node_monotonic_us() - begun_us > LONGEST_WAIT_US || may_be_in_deadlock()))
+			return false;
+	}
+	pg_read_barrier();
+	*grant = slot->grant;
+	return true;
+}
+
+/* Ask for the rows from request.nheld on. Returns which of those the session may go on with, the first one lowest. */
+static uint64
+acquire(int at_most)
+{
+	int64		begun_us = node_monotonic_us();
+	int			first = (int) request.nheld;
+	int			end = (int) request.nrows;
+	HotGrant	grant;
+	bool		answered;
+
+	request.xact_id = commit_xact_id();
+	request.at_most = at_most;
+	post_request(true);
+	hot_count(HOT_REQUESTS, 1);
+
+	/* After an error, the end of the (sub)transaction withdraws the request. */
+	lock_arm_timeout(at_most == 0);
+	PG_TRY();
+	{
+		answered = wait_for_grant(&grant);
+	}
+	PG_FINALLY();
+	{
+		lock_arm_timeout(false);
+	}
+	PG_END_TRY();
+	if (!answered)
+	{
+		hot_count(HOT_GIVEN_UP, 1);
+		request.nheld = request.nrows;
+		post_request(true);
+		return PG_UINT64_MAX;
+	}
+	for (int i = first; i < end; i++)
+		if (at_most == 0 || (grant.rows >> i & 1) != 0)
+			request.rows[request.nheld++] = request.rows[i];
+	request.nrows = request.nheld;
+	(void) node_wait_applied(grant.index, node_monotonic_us() + LONGEST_APPLY_US);
+	hot_count(HOT_WAIT_US, node_monotonic_us() - begun_us);
+	return at_most == 0 ? PG_UINT64_MAX : grant.rows >> first;
+}
+
+/* As Feature.lock_rows. FOR SHARE is left to certification. */
+bool
+hot_rows_take_all(const char *const *names, int n, bool shared, bool nowait)
+{
+	int64		now_us = node_monotonic_us();
+	int			wanted = 0;
+
+	for (int i = 0; i < n && !shared; i++)
+	{
+		HotRow		row;
+
+		if (!row_of(names[i], &row))
+			continue;
+		note_used(&row);
+		wanted += want(&row, now_us);
+	}
+	return wanted == 0 || pg_popcount64(acquire(nowait ? wanted : 0)) >= wanted;
+}
+
+/* As Feature.lock_free_rows. */
+int
+hot_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken)
+{
+	int64		now_us = node_monotonic_us();
+	HotRow		row;
+	uint64		granted = 1;
+	int			count = 0;
+	int			done = 0;
+
+	/* up to the first one that needs no request */
+	while (count < n && !shared && row_of(names[count], &row) && want(&row, now_us))
+		count++;
+	if (count > 0)
+		granted = acquire(wanted);
+	do
+	{
+		taken[done] = (granted >> done & 1) != 0;
+		if (taken[done] && !shared && row_of(names[done], &row))
+			note_used(&row);
+		wanted -= taken[done];
+	} while (++done < count && wanted > 0);
+	return done;
+}
+
+/* ---------- the end of a transaction ---------- */
+
+/* The Raft worker reads this before it passes the proposal on. */
+void
+hot_rows_release_with_entry(uint64 session, uint64 last_token)
+{
+	request.xact_id = commit_xact_id();
+	request.session = session;
+	request.last_token = last_token;
+	post_request(false);
+}
+
+void
+hot_rows_note_verdict(const NodeAnswer *answer)
+{
+	Oid			relid;
+	Oid			indexid;
+	KeyKind		kind;
+
+	if (nused > 0 && answer->verdict == NODE_REFUSED && writeset_find_key(answer->conflict_key, &relid, &indexid, &kind) &&
+		(kind == KEY_ROW || kind == KEY_IDENTITY))
+		refused_for = hash_name(get_rel_name(relid));
+}
+
+static void
+report_loss(uint32 table_name)
+{
+	HotSlot    *slot = my_slot();
+	bool		named = false;
+
+	for (int i = 0; i < nused; i++)
+		named |= used[i].table_name == table_name;
+	hot_slot_begin_change(slot);
+	slot->losses++;
+	slot->nlost = 0;
+	for (int i = 0; i < nused; i++)
+		if (named ? used[i].table_name == table_name : used[i].partitioned)
+			slot->lost[slot->nlost++] = used[i].row;
+	hot_slot_end_change(slot, compat_my_procno());
+	node_wake_raft();
+}
+
+void
+hot_rows_transaction_end(bool has_entry)
+{
+	if (nused > 0 && !has_entry && (refused_for != 0 || conflict_winner() != winner_before))
+		report_loss(refused_for != 0 ? refused_for : hash_name(conflict_table()));
+	nused = 0;
+	refused_for = 0;
+	if (request.nrows == 0 && request.xact_id.counter == 0)
+		return;
+	if (has_entry)
+		my_slot()->committed = request.xact_id.counter;
+	request.nheld = request.nrows = 0;
+	request.session = 0;
+	post_request(!has_entry);
+	request.xact_id.counter = 0;
+}
+
+void
+hot_rows_subtransaction_end(int nest_level, bool is_commit)
+{
+	uint32		kept = request.nrows;
+
+	for (; kept > 0 && levels[kept - 1] >= nest_level; kept--)
+		levels[kept - 1] = nest_level - 1;
+	if (is_commit || kept == request.nrows)
+		return;
+	request.nheld = request.nrows = kept;
+	post_request(true);
+}
