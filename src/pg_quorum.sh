@@ -18,6 +18,9 @@ usage()
 	                            (--name and --address: its own)
 	  switchover [NAME]         another member, or that one, leads
 	  backup DIR                a base backup of this server, checked
+	  restore DUMP              restores an archive of pg_dump. On a member, with the sagas, registers,
+	                            fences and kinds of tables in it; in a database without the
+	                            extension, as ordinary tables and in one transaction
 	  upgrade                   after a new version was installed: restarts this server without
 	                            a leader being missed, and updates the extension
 	                            (--restart COMMAND: instead of pg_ctlcluster or pg_ctl).
@@ -207,6 +210,43 @@ backup()
 	run pg_verifybackup "$dir"
 }
 
+# What tables may use of the extension, in plain SQL.
+stand_ins="CREATE SCHEMA quorum; GRANT USAGE ON SCHEMA quorum TO PUBLIC;
+CREATE DOMAIN quorum.counter AS bigint; CREATE DOMAIN quorum.amount AS numeric; CREATE DOMAIN quorum.tags AS text[];
+CREATE DOMAIN quorum.hlc AS text; CREATE DOMAIN quorum.lamport AS text; CREATE DOMAIN quorum.vclock AS text;
+CREATE SEQUENCE quorum.id_counter MINVALUE 0 MAXVALUE 4194303 CYCLE; GRANT USAGE ON quorum.id_counter TO PUBLIC;
+CREATE FUNCTION quorum.next_id() RETURNS bigint
+RETURN (extract(epoch FROM clock_timestamp() - '2025-01-01 00:00+00') * 1000)::bigint << 22 | nextval('quorum.id_counter')"
+
+restore_without_extension()
+{
+	local dump=$1 list schema
+
+	list=$(pg_restore -l "$dump" | grep -Ev ' (EXTENSION( -)? pg_quorum|!pg_quorum_[a-z]+|quorum_fence|(DATA|ACL|SCHEMA) quorum) ')
+	schema=$(pg_restore -s -f - -L <(echo "$list") "$dump")
+	if grep -Eq '\bquorum\.(counter|amount|tags|hlc|lamport|vclock|next_id)\b' <<<"$schema" &&
+		[ "$(ask "SELECT to_regnamespace('quorum') IS NULL")" = t ]; then
+		sql plain "$stand_ins" -1 -f -
+	fi
+	run pg_restore "${server[@]}" "${database[@]}" -1 -L <(echo "$list") "$dump"
+}
+
+restore()
+{
+	local dump=${1:?usage: pg_quorum restore DUMP} has_extension
+
+	[ ${#database[@]} != 0 ] || database=(-d "$(ask 'SELECT current_database()')")
+	has_extension=$(ask "SELECT to_regclass('quorum.status') IS NOT NULL")
+	if [ "$has_extension" = f ]; then
+		restore_without_extension "$dump"
+		return
+	fi
+	[ "$(ask "SELECT cluster_id IS NOT NULL AND current_database() = current_setting('quorum.database') FROM quorum.status")" = t ] ||
+		die 'this database has the extension, but no cluster; call quorum.create_cluster() first, or use pg_restore'
+	run pg_restore "${server[@]}" "${database[@]}" -e "$dump"
+	sql plain 'SELECT quorum.finish_restore()' >/dev/null
+}
+
 restart_server()
 {
 	local dir log
@@ -277,7 +317,7 @@ case $command in
 		status
 		;;
 	upgrade) upgrade_first_release; choose_database; upgrade ;;
-	check | join | switchover) choose_database; "$command" "${words[@]:1}" ;;
+	check | join | switchover | restore) choose_database; "$command" "${words[@]:1}" ;;
 	clone | backup) "$command" "${words[@]:1}" ;;
 	'') usage; exit 64 ;;
 	*) die "unknown command $command; see pg_quorum --help" ;;

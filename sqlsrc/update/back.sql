@@ -50,3 +50,7 @@ BEGIN
 	UPDATE pg_class SET relrewrite = 0 WHERE relrewrite = oid;
 END
 $$;
+
+-- 83_dump.sql
+DELETE FROM quorum._local_table WHERE rel IN ('quorum.dump'::regclass, 'quorum._restored'::regclass);
+ALTER EXTENSION pg_quorum DROP TABLE quorum.dump;

@@ -48,6 +48,7 @@ static const TableShape shapes[] = {
 	{"_schema_log", true, {INT8OID, TIMESTAMPTZOID, INT8OID, BYTEAOID}},
 	{"_own_commit", true, {INT8OID, TIMESTAMPTZOID}},
 	{"_sent_row", true, {OIDOID, BYTEAOID}},
+	{"_token_base", false, {INT8OID}},
 	{"token_key", false, {INT4OID, BYTEAOID}},
 };
 

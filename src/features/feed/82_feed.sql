@@ -108,7 +108,9 @@ BEGIN
 			UPDATE quorum._feed_slot SET since = due.after, lsn = quiet.lsn, has_changes = quiet.has_changes
 			WHERE slot = due.slot AND since = due.since AND due.moves;
 			advanced := advanced OR FOUND;
-		EXCEPTION WHEN OTHERS THEN		-- one feed must not hold up the others
+		EXCEPTION WHEN invalid_parameter_value OR undefined_object THEN
+			NULL;				-- confirmed further or dropped meanwhile
+		WHEN OTHERS THEN		-- one feed must not hold up the others
 			RAISE LOG 'pg_quorum: could not advance feed "%": %', due.name, SQLERRM;
 		END;
 	END LOOP;

@@ -176,7 +176,7 @@ find_held(const LockName *name, const LockKey *key)
 	ereport(WARNING,
 			(errcode(ERRCODE_WARNING),
 			 errmsg("lock \"%s\" was taken away from this session", lock_show_key(key)),
-			 errdetail("Token " UINT64_FORMAT " is not valid any more.", lock->token)));
+			 errdetail("Token " INT64_FORMAT " is not valid any more.", lock_show_token(lock->token))));
 	forget_lost(lock);
 	return NULL;
 }

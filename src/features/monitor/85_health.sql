@@ -155,6 +155,15 @@ WITH s AS MATERIALIZED (
 	SELECT 11, 'archive', node_name, 'warning', 'its WAL is not archived: it began as a copy of a member, and has that one''s archive_command',
 		'Give it an archive of its own, by another archive_command or archive_library, and restart it.'
 	FROM m WHERE reachable AND quorum._lacks_archive(node_id)
+	UNION ALL
+	SELECT 11, 'feeds', s.node_name, 'warning', format('slot %s of a feed keeps %s of WAL', slot_name::text COLLATE "default", pg_size_pretty(bytes)),
+		'Its consumer does not confirm: see quorum.feeds. Start the consumer, or use quorum.drop_feed().'
+	FROM s, quorum._usable_feed_slot, LATERAL (SELECT CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn() - restart_lsn END) r(bytes)
+	WHERE bytes > pg_size_bytes(current_setting('max_wal_size'))
+	UNION ALL
+	SELECT 11, 'restore', s.node_name, 'warning', 'the sagas, registers, fences and kinds of tables of a restored dump are not in effect',
+		'Call quorum.finish_restore() on that member.'
+	FROM s WHERE EXISTS (TABLE quorum._restored)
 )
 SELECT check_name, node_name, state, detail,
 	CASE WHEN state = 'ok' THEN NULL

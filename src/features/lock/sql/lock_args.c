@@ -142,13 +142,13 @@ lock_get_wait(FunctionCallInfo fcinfo, int argno)
 	return lock_get_time(fcinfo, argno, "time to wait for a lock");
 }
 
-/* A token is a log index. A value that cannot be one is not an error here. */
+/* As a log index (lock_token.c). A value that cannot be one is not an error here. */
 uint64
 lock_get_token(FunctionCallInfo fcinfo, int argno)
 {
 	if (PG_ARGISNULL(argno))
 		refuse_null("fencing token");
-	return (uint64) PG_GETARG_INT64(argno);
+	return (uint64) PG_GETARG_INT64(argno) - lock_token_base();
 }
 
 pg_uuid_t *

@@ -53,7 +53,7 @@ election_notify(Datum name, uint64 token)
 	appendStringInfoString(&payload, "{\"election\":");
 	escape_json(&payload, TextDatumGetCString(name));
 	if (token != 0)
-		appendStringInfo(&payload, ",\"token\":" UINT64_FORMAT "}", token);
+		appendStringInfo(&payload, ",\"token\":" INT64_FORMAT "}", lock_show_token(token));
 	else
 		appendStringInfoString(&payload, ",\"token\":null}");
 	Async_Notify(channel_of(name), payload.data);
@@ -73,7 +73,7 @@ quorum_election_channel(PG_FUNCTION_ARGS)
 Datum
 quorum_election_notify(PG_FUNCTION_ARGS)
 {
-	election_notify(PG_GETARG_DATUM(0), (uint64) PG_GETARG_INT64(1));
+	election_notify(PG_GETARG_DATUM(0), lock_get_token(fcinfo, 1));
 	PG_RETURN_VOID();
 }
 
@@ -97,7 +97,7 @@ quorum_election_acquire(PG_FUNCTION_ARGS)
 		acquired = lock_acquire_for_lease(&key, 1, LK_EXCLUSIVE, PG_GETARG_UUID_P(2), wait_us, &token);
 	if (!acquired)
 		PG_RETURN_NULL();
-	PG_RETURN_INT64((int64) token);
+	PG_RETURN_INT64(lock_show_token(token));
 }
 
 /* election_resign(name [, token]) - with a token: what a lease leads. */

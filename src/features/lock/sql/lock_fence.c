@@ -89,8 +89,8 @@ report_stale(const char *key, uint64 token, uint64 newer)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_QUORUM_STALE_TOKEN),
-			 errmsg("fencing token " UINT64_FORMAT " of lock \"%s\" is stale", token, key),
-			 errdetail("The lock was granted again, with token " UINT64_FORMAT ".", newer),
+			 errmsg("fencing token " INT64_FORMAT " of lock \"%s\" is stale", lock_show_token(token), key),
+			 errdetail("The lock was granted again, with token " INT64_FORMAT ".", lock_show_token(newer)),
 			 errhint("Acquire the lock again.")));
 }
 
@@ -99,7 +99,7 @@ report_unknown(const char *key, uint64 token)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_QUORUM_STALE_TOKEN),
-			 errmsg("fencing token " INT64_FORMAT " of lock \"%s\" is not valid", (int64) token, key),
+			 errmsg("fencing token " INT64_FORMAT " of lock \"%s\" is not valid", lock_show_token(token), key),
 			 errdetail("The lock was never granted with it, or it was released too long ago to be remembered."),
 			 errhint("Acquire the lock again.")));
 }

@@ -242,7 +242,7 @@ lock_wait_for_token(uint64 token)
 	if (!node_read_index(node_monotonic_us() + TOKEN_TIMEOUT_US, &known))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("whether token " UINT64_FORMAT " is valid cannot be determined now", token),
+				 errmsg("whether token " INT64_FORMAT " is valid cannot be determined now", lock_show_token(token)),
 				 errdetail("This server has no contact with a majority of the cluster."),
 				 errhint("Retry when quorum.status shows has_quorum.")));
 	return token <= known && node_wait_applied(token, 0);
@@ -297,7 +297,7 @@ warn_not_released(const LockKey *key, uint64 token, const char *detail)
 {
 	ereport(WARNING,
 			(errcode(ERRCODE_WARNING),
-			 errmsg("token " INT64_FORMAT " does not hold lock \"%s\"", (int64) token, lock_show_key(key)),
+			 errmsg("token " INT64_FORMAT " does not hold lock \"%s\"", lock_show_token(token), lock_show_key(key)),
 			 detail ? errdetail("%s", detail) : 0));
 	return false;
 }

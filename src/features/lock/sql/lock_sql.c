@@ -45,7 +45,7 @@ lock_sql_acquire(FunctionCallInfo fcinfo, uint8 key_type, int how)
 								wait_us, &token);
 	if (!acquired)
 		PG_RETURN_NULL();
-	PG_RETURN_INT64((int64) token);
+	PG_RETURN_INT64(lock_show_token(token));
 }
 
 #define ACQUIRE(name, how) \
@@ -131,7 +131,7 @@ quorum_advisory_lock_many(PG_FUNCTION_ARGS)
 		(void) lock_acquire(keys, nkeys, LK_EXCLUSIVE, LOCK_SCOPE_SESSION, -1, tokens);
 	result = palloc(nkeys * sizeof(Datum));
 	for (int i = 0; i < nkeys; i++)
-		result[i] = Int64GetDatum((int64) tokens[i]);
+		result[i] = Int64GetDatum(lock_show_token(tokens[i]));
 	PG_RETURN_ARRAYTYPE_P(construct_array(result, nkeys, INT8OID, sizeof(int64),
 										  FLOAT8PASSBYVAL, TYPALIGN_DOUBLE));
 }

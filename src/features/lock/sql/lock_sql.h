@@ -37,6 +37,11 @@
 
 #define ERRCODE_QUORUM_STALE_TOKEN MAKE_SQLSTATE('Q','0','0','0','1')
 
+/* ---------- lock_token.c ---------- */
+
+extern uint64 lock_token_base(void);
+extern int64 lock_show_token(uint64 token);
+
 /* ---------- lock_args.c ---------- */
 
 /* A key that was given: the bytes are the caller's for the call. */

@@ -184,7 +184,7 @@ put_grant(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
 	values[LOCKS_PID] = Int32GetDatum((int32) lock_row_int(tuple, Anum_grant_pid, desc));
 	values[LOCKS_LEASE] = lease;
 	nulls[LOCKS_LEASE] = !of_lease || !all;
-	values[LOCKS_TOKEN] = Int64GetDatum((int64) token);
+	values[LOCKS_TOKEN] = Int64GetDatum(lock_show_token(token));
 	nulls[LOCKS_TOKEN] = of_lease && !all;
 	if (of_lease)
 		values[LOCKS_HOLD_COUNT] = Int64GetDatum(lock_row_int(tuple, Anum_grant_count, desc));
@@ -294,7 +294,7 @@ put_loss(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
 	values[1] = shown_key((uint8) lock_row_int(tuple, Anum_loss_key_type, desc),
 						  heap_getattr(tuple, Anum_loss_key, desc, &nulls[1]));
 	values[2] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(tuple, Anum_loss_mode, desc)));
-	values[3] = Int64GetDatum(lock_row_int(tuple, Anum_loss_token, desc));
+	values[3] = Int64GetDatum(lock_show_token((uint64) lock_row_int(tuple, Anum_loss_token, desc)));
 	values[4] = Int64GetDatum(lock_row_int(tuple, Anum_loss_node, desc));
 	values[5] = Int32GetDatum((int32) lock_row_int(tuple, Anum_loss_pid, desc));
 	values[6] = heap_getattr(tuple, Anum_loss_lease, desc, &nulls[6]);
@@ -365,7 +365,7 @@ put_if_lost(LocalLock *lock, void *arg)
 	values[0] = CStringGetTextDatum(lk_key_type_name(lock->name.type));
 	values[1] = PointerGetDatum(lock_key_to_text(lock->name.type, lock->name.key, lock->name.len));
 	values[2] = CStringGetTextDatum(lk_mode_name(lock->name.exclusive ? LK_EXCLUSIVE : LK_SHARED));
-	values[3] = Int64GetDatum((int64) lock->token);
+	values[3] = Int64GetDatum(lock_show_token(lock->token));
 	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 

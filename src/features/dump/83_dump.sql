@@ -1,0 +1,243 @@
+-- The state of a cluster in a dump, and from there into another cluster (doc/operating/backup.md)
+
+--
+-- Dumping
+--
+
+-- The newest value of each register: of a majority if one answers, and of this server.
+CREATE FUNCTION quorum._dumped_registers() RETURNS SETOF jsonb
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	config quorum.register_config := (SELECT c FROM quorum.register_config c);
+	granted boolean := false;
+	states jsonb[];
+BEGIN
+	IF config IS NULL THEN
+		RETURN;
+	END IF;
+	BEGIN
+		SELECT * INTO granted, states FROM quorum._ask_acceptors('SELECT true, s.node_id, (SELECT jsonb_agg(to_jsonb(r) - ''ops'') FROM quorum.register r
+			WHERE r.node_id = s.node_id) FROM quorum.status s', config.old_voters, config.new_voters);
+	EXCEPTION WHEN object_not_in_prerequisite_state THEN
+		NULL;		-- a standby, or a former member
+	END;
+	IF NOT granted THEN
+		RAISE WARNING USING MESSAGE = 'registers are dumped as this server has them, which may be out of date',
+			DETAIL = 'No majority of the voting members has answered.';
+	END IF;
+	RETURN QUERY
+	SELECT jsonb_build_object('name', name, 'owner', role, 'value', value, 'version', version)
+	FROM (
+		SELECT DISTINCT ON (name) * FROM (
+			SELECT r.* FROM unnest(states) s, jsonb_populate_recordset(NULL::quorum.register, s) r UNION ALL TABLE quorum.register) known
+		ORDER BY name, accepted DESC NULLS LAST) newest, quorum._tag_owner(owner) role
+	WHERE version > 0 AND role IS NOT NULL;
+END
+$$;
+
+-- No higher token was given out. Tokens can be in any column, and outside the database.
+CREATE FUNCTION quorum._last_token() RETURNS bigint
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT quorum._shown_token(greatest((SELECT max(entry) FROM quorum._own_commit),
+		(SELECT remote_lsn - '0/0' FROM pg_replication_origin_status WHERE external_id = 'pg_quorum')::bigint))
+$$;
+
+-- Restored rows that finish_restore() has yet to set up.
+CREATE TABLE quorum._restored (kind text NOT NULL, data jsonb NOT NULL);
+REVOKE ALL ON quorum._restored FROM PUBLIC;
+INSERT INTO quorum._local_table VALUES ('quorum._restored');
+
+CREATE FUNCTION quorum._dumped_state(OUT kind text, OUT data jsonb) RETURNS SETOF record
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT 'tokens', jsonb_build_object('last', last) FROM quorum._last_token() last WHERE last > 0
+	UNION ALL
+	SELECT 'database', to_jsonb(d) FROM quorum.replicated_database d
+	UNION ALL
+	SELECT 'schema', to_jsonb(s) FROM quorum.replicated_schema s
+	UNION ALL
+	SELECT 'table', jsonb_strip_nulls(jsonb_build_object('name', relid::regclass, 'asynchronous', asynchronous,
+		'merge_function', a.merge_function, 'search_path', a.search_path,
+		'merge_methods', (SELECT jsonb_object_agg(column_name, method) FROM quorum.async_column c WHERE c.table_id = a.table_id)))
+	FROM quorum.replicated_table r LEFT JOIN quorum.async_table a ON a.table_id = r.table_id AND asynchronous WHERE relid IS NOT NULL
+	UNION ALL
+	SELECT 'fence', jsonb_build_object('table', tgrelid::regclass, 'memory', memory)
+	FROM pg_trigger, quorum._fence_memory(tgrelid) memory WHERE tgname = 'quorum_fence' AND tgparentid = 0 AND memory IS NOT NULL
+	UNION ALL
+	SELECT 'register', * FROM quorum._dumped_registers()
+	UNION ALL
+	SELECT 'saga', jsonb_build_object('owner', owner, 'saga', s, 'steps', ARRAY(SELECT t FROM quorum.saga_step t WHERE saga = s.name ORDER BY step))
+	FROM quorum.saga s
+	UNION ALL
+	TABLE quorum._restored
+$$;
+
+-- Any role may dump, and gets the sagas that the policy of quorum.saga would show it.
+CREATE FUNCTION quorum.dumped_state(OUT kind text, OUT data jsonb) RETURNS SETOF record
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	caller pg_roles := (SELECT r FROM pg_roles r WHERE rolname = coalesce(nullif(current_setting('role'), 'none'), session_user));
+	restricted text := nullif(current_setting('restrict_nonsystem_relation_kind', true), '');
+BEGIN
+	-- pg_dump forbids views, which it could be made to read by other roles. Ours cannot be replaced.
+	PERFORM set_config('restrict_nonsystem_relation_kind', '', true) WHERE restricted IS NOT NULL;
+	RETURN QUERY SELECT * FROM quorum._dumped_state() s
+	WHERE s.kind <> 'saga' OR caller.rolbypassrls OR EXISTS (
+		SELECT FROM pg_roles WHERE rolname IN (s.data->>'owner', 'quorum_admin') AND pg_has_role(caller.oid, oid, 'MEMBER'))
+	ORDER BY 1, 2;
+	PERFORM set_config('restrict_nonsystem_relation_kind', restricted, true) WHERE restricted IS NOT NULL;
+END
+$$;
+COMMENT ON FUNCTION quorum.dumped_state() IS 'what pg_dump writes as the rows of quorum.dump';
+
+-- pg_dump appends the condition to its query. The table itself stays empty.
+CREATE TABLE quorum.dump (kind text NOT NULL, data jsonb NOT NULL);
+COMMENT ON TABLE quorum.dump IS 'internal: carries sagas, registers, fences and the kinds of tables through a dump';
+COMMENT ON COLUMN quorum.dump.kind IS 'tokens, database, schema, table, fence, register or saga';
+COMMENT ON COLUMN quorum.dump.data IS 'its description, by names';
+GRANT SELECT ON quorum.dump TO PUBLIC;
+INSERT INTO quorum._local_table VALUES ('quorum.dump');
+SELECT pg_catalog.pg_extension_config_dump('quorum.dump', 'UNION ALL SELECT * FROM quorum.dumped_state()');
+
+--
+-- Restoring
+--
+
+CREATE FUNCTION quorum._set_aside() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF NOT EXISTS (TABLE quorum._restored) THEN
+		RAISE WARNING USING MESSAGE = 'the sagas, registers, fences and kinds of tables in this dump are not in effect yet',
+			HINT = 'When the restore has ended and this server is a member of a cluster, call quorum.finish_restore().';
+	END IF;
+	INSERT INTO quorum._restored VALUES (NEW.*);
+	RETURN NULL;
+END
+$$;
+CREATE TRIGGER set_aside BEFORE INSERT ON quorum.dump FOR EACH ROW EXECUTE FUNCTION quorum._set_aside();
+
+-- Those that foreign keys refer to come first.
+CREATE FUNCTION quorum._restore_replicated_tables() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	missing regclass[];
+	ready regclass[];
+BEGIN
+	PERFORM quorum.add_database(except_schemas) FROM quorum._restored, jsonb_populate_record(NULL::quorum.replicated_database, data)
+	WHERE kind = 'database' AND NOT EXISTS (TABLE quorum.replicated_database) LIMIT 1;
+	PERFORM quorum.add_schema(nspname) FROM pg_namespace
+	WHERE nspname IN (SELECT data->>'schema_name' FROM quorum._restored WHERE kind = 'schema' EXCEPT TABLE quorum.replicated_schema);
+	LOOP
+		missing := ARRAY(SELECT rel FROM quorum._restored, to_regclass(data->>'name') rel WHERE kind = 'table' AND rel IS NOT NULL
+			EXCEPT SELECT rel FROM quorum.tables);
+		EXIT WHEN missing = '{}';
+		ready := ARRAY(SELECT rel FROM unnest(missing) rel WHERE NOT EXISTS (
+			SELECT FROM pg_constraint WHERE conrelid = rel AND confrelid <> rel AND confrelid = ANY (missing)));
+		PERFORM quorum.add_table(rel) FROM unnest(coalesce(nullif(ready, '{}'), missing)) rel;
+	END LOOP;
+END
+$$;
+
+CREATE FUNCTION quorum._restore_asynchronous(rel regclass, data jsonb) RETURNS void
+LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	merge_function regproc := to_regprocedure(format('%s(%2$s, %2$s, %2$s)', coalesce(data->>'merge_function', 'pg_catalog.none'), rel));
+BEGIN
+	PERFORM quorum.add_table(t.rel, asynchronous => true) FROM quorum.tables t WHERE t.rel = $1 AND NOT is_asynchronous;
+	PERFORM quorum.set_merge(rel, key, value) FROM jsonb_each_text(data->'merge_methods');
+	IF merge_function IS NOT NULL THEN
+		PERFORM quorum._set_merge_function_under(rel, merge_function, data->>'search_path');
+	END IF;
+END
+$$;
+
+-- set_merge_function() notes the caller's search_path, which may be another role's choice. Names here are bound already.
+CREATE FUNCTION quorum._set_merge_function_under(rel regclass, merge_function regproc, path text) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp
+BEGIN ATOMIC
+	SELECT set_config('search_path', path, true);
+	SELECT quorum.set_merge_function(rel, merge_function);
+	SELECT set_config('search_path', 'pg_catalog, pg_temp', true);
+END;
+
+-- Rows can have tokens from elsewhere. One that would leave no room above it is ignored.
+CREATE FUNCTION quorum._highest_token(memory regclass, OUT highest bigint)
+LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	EXECUTE format('SELECT max(token) FROM ONLY %s WHERE token < (1::bigint << 62)', memory) INTO highest;
+END
+$$;
+
+-- The restored trigger has the number that its memory had in the other cluster.
+CREATE FUNCTION quorum._restore_fence(rel regclass, memory regclass) RETURNS void
+LANGUAGE sql STRICT SET search_path = pg_catalog, pg_temp AS $$
+	SELECT quorum.execute_ddl(regexp_replace(regexp_replace(pg_get_triggerdef(oid), '^CREATE', 'CREATE OR REPLACE'),
+		' quorum\.fence_row\(''\d+''', format(' quorum.fence_row(%L', table_id)))
+	FROM pg_trigger, quorum.replicated_table
+	WHERE tgrelid = rel AND tgname = 'quorum_fence' AND relid = memory AND quorum._fence_memory(rel) IS DISTINCT FROM memory
+$$;
+
+-- One round of Paxos, so that the register keeps its version. One that this cluster has stays as it is.
+CREATE FUNCTION quorum._restore_register(data jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	config quorum.register_config := quorum._register_config_now();
+	ballot quorum.hlc := quorum.hlc_now();
+	tag name := quorum._role_tag(data->>'owner');
+	answer record := quorum._ask_acceptors(format('SELECT * FROM quorum._register_prepare(%L, %L, %s, %L)', data->>'name', ballot, config.version, tag),
+		config.old_voters, config.new_voters);
+BEGIN
+	IF answer.granted AND (SELECT s->>'version' FROM unnest(answer.states) s ORDER BY (s->>'accepted')::quorum.hlc DESC NULLS LAST LIMIT 1) = '0' THEN
+		answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_accept(%L, %L, %s, %L, %L, %s, ''{}'')',
+			data->>'name', ballot, config.version, tag, data->'value', (data->'version')::bigint), config.old_voters, config.new_voters);
+	ELSIF answer.granted THEN		-- what it has may be from an attempt of ours that only some accepted
+		PERFORM quorum.register_get(data->>'name');
+	END IF;
+	IF NOT answer.granted THEN
+		RAISE serialization_failure USING MESSAGE = format('could not restore register "%s"', data->>'name'),
+			DETAIL = 'No majority of the voting members has agreed.', HINT = 'Call quorum.finish_restore() again.';
+	END IF;
+END
+$$;
+
+CREATE FUNCTION quorum.finish_restore() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	unknown text := (SELECT min(kind) FROM quorum._restored
+		WHERE kind NOT IN ('tokens', 'database', 'schema', 'table', 'fence', 'register', 'saga'));
+	last_token bigint := greatest((SELECT max((data->'last')::bigint) FROM quorum._restored WHERE kind = 'tokens'),
+		(SELECT max(quorum._highest_token(to_regclass(data->>'memory'))) FROM quorum._restored WHERE kind = 'fence'));
+BEGIN
+	IF (SELECT cluster_id IS NULL FROM quorum.status) OR current_database() <> current_setting('quorum.database') THEN
+		RAISE object_not_in_prerequisite_state USING MESSAGE = 'this database is not part of a cluster',
+			HINT = 'Call quorum.create_cluster() first.';
+	ELSIF unknown IS NOT NULL THEN
+		RAISE feature_not_supported USING MESSAGE = 'the dump was written by a newer version of pg_quorum',
+			DETAIL = format('Its kind of state "%s" is unknown.', unknown), HINT = 'Install that version or a later one on all members.';
+	END IF;
+	PERFORM quorum.require_version('1.1', 'finish_restore()');
+
+	-- These two are no part of the transaction, and come before it holds any locks.
+	IF last_token > quorum._last_token() THEN
+		PERFORM quorum._submit_statement(format('SELECT quorum._raise_token_base(%s)', last_token));
+	END IF;
+	PERFORM quorum._restore_register(data) FROM quorum._restored WHERE kind = 'register';
+
+	PERFORM quorum._restore_replicated_tables();
+	PERFORM quorum._restore_asynchronous(to_regclass(data->>'name'), data) FROM quorum._restored WHERE kind = 'table' AND (data->'asynchronous')::boolean;
+	PERFORM quorum._restore_fence(to_regclass(data->>'table'), to_regclass(data->>'memory')) FROM quorum._restored WHERE kind = 'fence';
+	WITH added AS (
+		INSERT INTO quorum.saga SELECT s.* FROM quorum._restored, jsonb_populate_record(NULL::quorum.saga, data->'saga') s WHERE kind = 'saga'
+		ON CONFLICT DO NOTHING RETURNING name)
+	INSERT INTO quorum.saga_step SELECT s.* FROM quorum._restored, jsonb_populate_recordset(NULL::quorum.saga_step, data->'steps') s
+	WHERE kind = 'saga' AND s.saga IN (TABLE added) ON CONFLICT DO NOTHING;
+	DELETE FROM quorum._restored;
+END
+$$;
+COMMENT ON FUNCTION quorum.finish_restore() IS
+	'after a dump was restored on this member: sets up its replicated and asynchronous tables, fences, registers and sagas, '
+	'and makes fencing tokens go on above those of the dumped cluster. For superusers';
+
+REVOKE ALL ON FUNCTION quorum._dumped_registers(), quorum._last_token(), quorum._dumped_state(), quorum._set_aside(),
+	quorum._restore_replicated_tables(), quorum._restore_asynchronous(regclass, jsonb), quorum._set_merge_function_under(regclass, regproc, text),
+	quorum._highest_token(regclass), quorum._restore_fence(regclass, regclass), quorum._restore_register(jsonb),
+	quorum.finish_restore() FROM PUBLIC;

@@ -1,0 +1,51 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_token.c
+ *		Fencing tokens as users see them.
+ *
+ * Within the extension, a token is the log index of its grant. A cluster that has
+ * taken over the dump of another one must go on above the tokens of that one, so
+ * users get the index plus a base. The base is 0 otherwise.
+ *
+ * It rises only above all tokens so far. Those of locks that are held at that
+ * moment therefore become invalid, and never stand for another grant.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+
+#include "features/lock/sql/lock_sql.h"
+#include "lib/backend_util.h"
+#include "lib/own_table.h"
+
+uint64
+lock_token_base(void)
+{
+	Oid			relid = relid_by_name("quorum", "_token_base");
+	uint64		base = 0;
+	Relation	rel;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		isnull;
+
+	if (!OidIsValid(relid))
+		return 0;				/* the catalog of version 1.0 */
+	rel = own_table_check(table_open(relid, AccessShareLock));
+	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
+	tuple = systable_getnext(scan);
+	if (HeapTupleIsValid(tuple))
+		base = (uint64) DatumGetInt64(heap_getattr(tuple, 1, RelationGetDescr(rel), &isnull));
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	return base;
+}
+
+int64
+lock_show_token(uint64 token)
+{
+	return (int64) (token + lock_token_base());
+}
