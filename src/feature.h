@@ -59,7 +59,7 @@ typedef enum TableEvent
 	TABLE_REMOVING,				/* on each member: about to become ordinary */
 	TABLE_EMPTIED_ELSEWHERE,	/* at the origin: the other members truncate it */
 	TABLE_ROWS_SENT,			/* at the origin: they insert the rows that it has */
-	TABLE_REPAIRED,				/* on this member: it got another member's rows */
+	TABLE_REPAIRED,				/* on this member alone: its rows are replaced */
 	TABLES_MISS_ENTRY,			/* on this member: an entry is skipped; no relid */
 	TABLES_CLOSED,				/* a table sync will change them in steps; no relid */
 	TABLES_SYNCED				/* all were replaced by a table sync; no relid */

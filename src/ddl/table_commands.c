@@ -662,16 +662,10 @@ check_same_definition(Relation rel, const char *wanted)
 static void
 check_empty(Relation rel)
 {
-	SavedRole	saved;
-
-	if (replication_is_own_entry() || OidIsValid(getExtensionOfObject(RelationRelationId, RelationGetRelid(rel))))
-	{
-		internal_sql_begin_as(&saved, rel->rd_rel->relowner);
-		internal_sql_run(psprintf("DELETE FROM %s %s", rel->rd_rel->relkind == RELKIND_RELATION ? "ONLY" : "", qualified_name(rel)),
-						 0, NULL, NULL, NULL, SPI_OK_DELETE);
-		internal_sql_end(&saved);
-		CommandCounterIncrement();
-	}
+	if (OidIsValid(getExtensionOfObject(RelationRelationId, RelationGetRelid(rel))))
+		(void) internal_sql_delete_rows(RelationGetRelid(rel), RowExclusiveLock);
+	else if (replication_is_own_entry() && internal_sql_delete_rows(RelationGetRelid(rel), RowExclusiveLock))
+		FEATURES_CALL(table_event, TABLE_REPAIRED, RelationGetRelid(rel));
 	if (internal_sql_has_rows(RelationGetRelid(rel)))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

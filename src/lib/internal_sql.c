@@ -246,3 +246,34 @@ internal_sql_call_text(const char *function, Oid object)
 {
 	return internal_sql_value(psprintf("SELECT coalesce(%s($1), '')", function), SQL_OID(object));
 }
+
+bool
+internal_sql_delete_rows(Oid relid, LOCKMODE mode)
+{
+	bool		found = false;
+	ListCell   *lc;
+
+	foreach(lc, get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, mode, NULL) : list_make1_oid(relid))
+	{
+		Relation	rel = table_open(lfirst_oid(lc), mode);
+
+		if (rel->rd_rel->relkind == RELKIND_RELATION)
+		{
+			Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+			TupleTableSlot *row = table_slot_create(rel, NULL);
+			TableScanDesc scan = table_beginscan(rel, snapshot, 0, NULL);
+
+			while (table_scan_getnextslot(scan, ForwardScanDirection, row))
+			{
+				simple_table_tuple_delete(rel, &row->tts_tid, snapshot);
+				found = true;
+			}
+			table_endscan(scan);
+			ExecDropSingleTupleTableSlot(row);
+			UnregisterSnapshot(snapshot);
+		}
+		table_close(rel, NoLock);
+	}
+	CommandCounterIncrement();
+	return found;
+}

@@ -29,6 +29,8 @@
 #include "nodes/pg_list.h"
 #include "utils/builtins.h"
 
+#include "storage/lockdefs.h"
+
 #include "lib/user_code.h"
 
 extern void internal_sql_begin(SavedRole *saved);
@@ -37,6 +39,9 @@ extern void internal_sql_end(const SavedRole *saved);
 
 /* Is there a row that is visible now? Partitions count, inheritance children do not. Runs no user code. */
 extern bool internal_sql_has_rows(Oid relid);
+
+/* Deletes those rows; true if there were any. Unlike DELETE, it fires no trigger and needs no replica identity. */
+extern bool internal_sql_delete_rows(Oid relid, LOCKMODE mode);
 
 /*
  * ERROR unless SPI's result is `expected` (SPI_OK_...). The plan of a statement that

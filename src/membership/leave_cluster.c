@@ -16,14 +16,12 @@
  */
 #include "postgres.h"
 
-#include "access/heapam.h"
 #include "access/xact.h"
 #include "commands/extension.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
-#include "utils/snapmgr.h"
 
 #include "membership/leave_cluster.h"
 #include "rows/tables.h"
@@ -53,23 +51,7 @@ release_tables(void)
 	internal_sql_end(&saved);
 }
 
-/* Fires no triggers: a captured change could not be committed without the log. */
-static void
-delete_all_rows(Oid relid)
-{
-	Relation	rel = table_open(relid, ExclusiveLock);
-	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	TableScanDesc scan = table_beginscan(rel, snapshot, 0, NULL);
-	HeapTuple	tuple;
-
-	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
-		simple_heap_delete(rel, &tuple->t_self);
-	table_endscan(scan);
-	UnregisterSnapshot(snapshot);
-	table_close(rel, NoLock);
-}
-
-/* Empty the extension's tables that log entries maintain. */
+/* Empty the extension's tables that log entries maintain. A captured change could not be committed without the log. */
 static void
 clear_cluster_state(void)
 {
@@ -78,7 +60,7 @@ clear_cluster_state(void)
 	internal_sql_begin(&saved);
 	internal_sql_run("SELECT rel::oid::text FROM quorum._state_table", 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < SPI_processed; i++)
-		delete_all_rows(tables_storage_of(atooid(internal_sql_text(i, 1))));
+		(void) internal_sql_delete_rows(tables_storage_of(atooid(internal_sql_text(i, 1))), ExclusiveLock);
 	CommandCounterIncrement();
 	internal_sql_end(&saved);
 	tables_forget_caches();

@@ -25,6 +25,7 @@
 
 #include "features/feed/feed.h"
 #include "lib/backend_util.h"
+#include "lib/internal_sql.h"
 #include "lib/own_table.h"
 #include "pg/logical_slots.h"
 
@@ -60,23 +61,6 @@ write_rows(Relation to, Relation rel)
 	MemoryContextDelete(per_row);
 }
 
-static void
-delete_rows(Relation rel)
-{
-	Snapshot	snapshot;
-	TableScanDesc scan;
-	HeapTuple	tuple;
-
-	CommandCounterIncrement();
-	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	scan = table_beginscan(rel, snapshot, 0, NULL);
-	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
-		simple_heap_delete(rel, &tuple->t_self);
-	table_endscan(scan);
-	UnregisterSnapshot(snapshot);
-	CommandCounterIncrement();
-}
-
 void
 feed_note_sent(Oid relid, bool emptied)
 {
@@ -102,7 +86,8 @@ feed_note_sent(Oid relid, bool emptied)
 			write_rows(to, rel);
 		table_close(rel, NoLock);
 	}
-	delete_rows(to);
+	CommandCounterIncrement();
+	(void) internal_sql_delete_rows(RelationGetRelid(to), RowExclusiveLock);
 	table_close(to, NoLock);
 	PopActiveSnapshot();
 }

@@ -4,7 +4,7 @@
 # Set-up: wal_level, for logical decoding.
 # Set-up: quorum.max_log_size, so that the log is cut.
 # Set-up: shared_preload_libraries, for a subscriber without the extension.
-# Set-up: quorum.debug_apply_hold and quorum.debug_fail_decided, for a backlog and for a session that fails.
+# Set-up: quorum.debug_apply_hold and quorum.debug_fail_decided, for a backlog and for sessions that fail.
 use strict;
 use warnings;
 
@@ -101,6 +101,11 @@ is(lost_slots(), 'all_changes s', 'without a replica identity there is no differ
 is($plain->safe_psql($db, 'SELECT count(*) FROM keyless'), '20', 'and the subscriber has no duplicates');
 $plain->safe_psql($db, 'DROP SUBSCRIPTION s');
 $n3->safe_psql($db, q(SELECT pg_drop_replication_slot('all_changes')));
+
+# --- the member's own deletes need no replica identity ---
+
+is(($c->try_sql($n3, 'SET quorum.debug_fail_decided = on; CREATE TABLE late AS SELECT 1 AS v'))[0], '40003', 'CREATE TABLE fails after the decision');
+$c->comes_to_be($n3, q(SELECT count(*) FROM quorum.tables WHERE table_name = 'late'), '1', 'the apply worker creates the table, which has no key');
 
 # --- table sync ---
 

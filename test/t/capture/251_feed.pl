@@ -2,6 +2,7 @@
 # or says that it cannot.
 #
 # Set-up: wal_level, for logical decoding.
+# Set-up: max_wal_size, so that a feed holds more than that.
 # Set-up: quorum.max_log_size, so that the log is cut.
 use strict;
 use warnings;
@@ -177,6 +178,15 @@ $n4->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 $c->join_node($n4);
 has_gap($n4, $confirmed, 'n1, n2', 'a new member');
 
+# --- a consumer that has stopped ---
+
+$n4->safe_psql($db, q(ALTER SYSTEM SET max_wal_size = '32MB'; SELECT pg_reload_conf()));
+$n4->safe_psql($db, q(SELECT pg_logical_emit_message(true, 'filler', ''), pg_switch_wal();) x 4);
+$c->comes_to_be($n4, q(SELECT state FROM quorum.health, quorum.feeds WHERE check_name = 'feeds' AND name = 'all' AND detail ~ slot_name),
+	'warning', 'health warns of the WAL that it holds');
+$c->comes_to_be($n4, q(SELECT confirmed_flush_lsn > pg_current_wal_flush_lsn() - 16000000 FROM quorum.feeds JOIN pg_replication_slots USING (slot_name)
+	WHERE name = 'some'), 't', 'a feed without changes to confirm moves on by itself');
+
 # --- no slot stays behind ---
 
 $n4->safe_psql($db, 'SELECT quorum.leave_cluster()');
@@ -185,5 +195,14 @@ $c->remove_node($n4);
 $n2->safe_psql($db, as_role('consumer', 'SELECT quorum.drop_feed(name) FROM quorum.feeds'));
 $c->comes_to_be($_, q(SELECT count(*) FROM pg_replication_slots), '0', 'dropped feeds leave no slot on ' . $_->name) for $c->nodes;
 $c->comes_to_be($n1, q(SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ 'feed'), '0', 'and no worker');
+
+# --- a new log ---
+
+$n1->safe_psql($db, q(SELECT quorum.create_feed('old', 'Some, rows')));
+$_->stop for $n2, $n3;
+$c->poll_no_quorum($n1);
+is(changes($n1, "'old', " . $n1->safe_psql($db, 'SELECT quorum.snapshot_index()')), '', 'reading needs no majority');
+$n1->safe_psql($db, 'SELECT quorum.force_new_cluster()');
+$c->fails_with($n1, q(SELECT quorum.feed_changes('old')), '55000', qr/belongs to a former cluster/, 'a feed does not go on after force_new_cluster()');
 
 done_testing();
