@@ -150,7 +150,10 @@ output_release(void)
 		const char *data = held.data + at + sizeof(message);
 
 		size = read_message(&held, at, &message);
-		result = at < held.cursor ? client_messages_put(message.type, data, message.len) : send_message(&message, data);
+		if (at < held.cursor || (recording.forbidden && replay_phase == REPLAY_RECORDING))
+			result = client_messages_put(message.type, data, message.len);
+		else
+			result = send_message(&message, data);
 	}
 	empty(&held);
 	empty(&saved);
@@ -223,7 +226,8 @@ overflow(const HeldMessage *message, const char *data)
 	}
 
 	/* Spare a long report the hashing. */
-	if (!recording.is_block && !TransactionIdIsValid(GetTopTransactionIdIfAny()) && replay_phase == REPLAY_RECORDING)
+	if (replay_phase == REPLAY_RECORDING && message->type == 'D' && message->step == 0 &&
+		!TransactionIdIsValid(GetTopTransactionIdIfAny()))
 		recording.forbidden = true;
 	result = output_release();
 	return result != 0 ? result : send_message(message, data);

@@ -41,9 +41,11 @@ bool		rerun_is_ahead_of_client = false;
 
 static bool command_started = false;
 
+/* A (sub)transaction returns to the memory context that it began in, so that must outlast a replay. */
 static void
 start_command(void)
 {
+	MemoryContextSwitchTo(MessageContext);
 	if (!command_started)
 		StartTransactionCommand();
 	command_started = true;
@@ -55,6 +57,7 @@ finish_command(void)
 {
 	if (get_timeout_active(STATEMENT_TIMEOUT))
 		disable_timeout(STATEMENT_TIMEOUT, false);
+	MemoryContextSwitchTo(MessageContext);
 	if (command_started)
 		CommitTransactionCommand();
 	command_started = false;
@@ -232,7 +235,6 @@ rerun_steps(bool synced, TimestampTz deadline)
 	recording.left_open = command_started && !synced;
 	finish_command();
 	debug_query_string = NULL;
-	MemoryContextSwitchTo(MessageContext);
 	MemoryContextDelete(context);
 	return true;
 }

@@ -132,6 +132,19 @@ refused(simple("$ADD RETURNING pg_notify('news', '')"));
 $client->run('NOTIFY last');
 is($listener->replies('A') . ' ' . $listener->replies('A'), 'notify:news notify:last', 'nor a notification');
 
+start();
+my $idle = 'UPDATE t SET v = 1 WHERE id = 0';
+like(refused(bound($idle) x 400 . bound($SHOW) . SYNC), qr/UPDATE_0 1 2 T \[101\] UPDATE_1 ready:I$/, 'a batch whose first replies have left');
+my $MANY = "WITH changed AS ($SHOW) SELECT g, %s FROM changed, generate_series(1, 9000) g";
+like(refused(simple(sprintf $MANY, 'v')), qr/^T \[1\|202\] .* \[9000\|202\] SELECT_9000 ready:I$/, 'a long result is held back');
+start("quorum.max_replay_size = '64kB'");
+is(refused(simple(sprintf $MANY, 0)), join(' ', 'T', (map { "[$_|0]" } 1 .. 9000), 'SELECT_9000 ready:I'), 'or continued, if it begins the same');
+like(refused(simple(sprintf $MANY, 'v')), qr/\|102\] error:40001 ready:I$/, 'but not otherwise');
+is(rows(), '201 0 0', 'which changes nothing');
+
+start("default_transaction_isolation = serializable");
+is(refused(simple($SHOW)), 'T [101] UPDATE_1 ready:I', 'SERIALIZABLE');
+
 # --- what the replay finds ---
 
 start();
@@ -174,6 +187,11 @@ foreach my $call ('outside()', 'quorum.current_xact_id()', "setval('plain', 5)",
 	start();
 	like(canceled(simple("SELECT $call; $SLOW")), qr/SELECT_1 error:40001 ready:I$/, "no replay after $call");
 }
+$c->ddl('CREATE EXTENSION file_fdw; CREATE SERVER files FOREIGN DATA WRAPPER file_fdw');
+start();
+$client->run(q(CREATE FOREIGN TABLE program (line text) SERVER files OPTIONS (program 'echo')));
+$c->settle;
+is(refused(simple("$ADD AND EXISTS (TABLE program)")), 'error:40001 ready:I', 'nor after reading a foreign table');
 start();
 is(refused(simple("PREPARE p AS SELECT; $ADD")), 'PREPARE error:40001 ready:I', 'nor after PREPARE');
 start();

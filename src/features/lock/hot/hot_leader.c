@@ -289,9 +289,11 @@ hot_leader_appended(Worker *w, uint64 index, RaftXactId xact_id)
 void
 hot_leader_append_releases(Worker *w)
 {
-	while (!dlist_is_empty(&releases))
+	dlist_mutable_iter iter;
+
+	dlist_foreach_modify(iter, &releases)
 	{
-		HotOwner   *owner = dlist_container(HotOwner, in_heard, dlist_pop_head_node(&releases));
+		HotOwner   *owner = dlist_container(HotOwner, in_heard, iter.cur);
 		LkRecord	rec = {.op = LK_OP_RELEASE_SESSION,.session = owner->request.session,.last_token = owner->request.last_token};
 		Size		bound;
 		void	   *payload;
@@ -304,6 +306,7 @@ hot_leader_append_releases(Worker *w)
 		if (locks.leading)
 			(void) lock_append_now(w, node_fresh_xact_id(), payload, lk_write(payload, bound, &rec, NULL));
 		free(payload);
+		dlist_delete(&owner->in_heard);
 		free(owner);
 	}
 }
@@ -311,9 +314,11 @@ hot_leader_append_releases(Worker *w)
 int64
 hot_leader_expire(Worker *w)
 {
-	while (nfree > 0)
+	dlist_mutable_iter iter;
+
+	dlist_foreach_modify(iter, &free_locks)
 	{
-		HotLock    *lock = dlist_head_element(HotLock, in_free, &free_locks);
+		HotLock    *lock = dlist_container(HotLock, in_free, iter.cur);
 
 		if (nfree <= MAX_FREE_LOCKS && worker_now_us(w) - lock->freed_us < KEEP_FREE_US)
 			break;
@@ -322,9 +327,9 @@ hot_leader_expire(Worker *w)
 		nfree--;
 		free(lock);
 	}
-	while (!dlist_is_empty(&owners))
+	dlist_foreach_modify(iter, &owners)
 	{
-		HotOwner   *owner = dlist_head_element(HotOwner, in_heard, &owners);
+		HotOwner   *owner = dlist_container(HotOwner, in_heard, iter.cur);
 
 		if (worker_now_us(w) < owner->heard_us + HOT_SILENCE_US)
 			return owner->heard_us + HOT_SILENCE_US;
