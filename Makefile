@@ -25,6 +25,7 @@
 #	make check-random SECONDS=600 [SEED=n]	random schemas and transactions, all members compared
 #	make check-model [SECONDS=600] [SEED=n] [MAJORS=...]	members that join, fall behind and are repaired, against a plain server
 #	make check-many-tables [TABLES=20000]	a table sync with the default lock table
+#	make check-large [MEGABYTES=2048]	transactions of that size: memory, other commits, pg_restore
 #	make check-scenarios [FILES=...]	stories about the consensus core
 #	make check-sim [SEEDS=n] [STEPS=n] [SEED=n]	simulation of core and log
 #	make check-mutants	deliberate bugs, each of which the tests must catch
@@ -44,7 +45,7 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-power check-soak check-limits
+OWN_SETUP += check-power check-soak check-limits check-large
 OWN_SETUP += check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
 .PHONY: $(OWN_SETUP)
 
@@ -128,6 +129,9 @@ check-model:
 
 check-many-tables:
 	@MANY_TABLES=$(or $(TABLES),20000) test/tools/run.sh tap test/t/members/187_catch_up_many_tables.pl test/t/members/188_many_tables.pl
+
+check-large:
+	@LARGE_MEGABYTES=$(or $(MEGABYTES),2048) VERBOSE=1 test/tools/run.sh tap test/t/commit/212_large_sizes.pl
 
 check-scenarios:
 	@$(MAKE) -s -C test/scenario check $(if $(FILES),FILES='$(abspath $(FILES))')

@@ -54,6 +54,7 @@
 #include "replay/replay.h"
 #include "rows/capture.h"
 #include "rows/key_history.h"
+#include "rows/large_xact.h"
 #include "pg/client_socket.h"
 #include "node/flow_control.h"
 #include "node/node.h"
@@ -96,6 +97,8 @@ static const struct
 	{repair_shmem_size, repair_shmem_init},
 	{conflict_shmem_size, conflict_shmem_init},
 	{key_history_shmem_size, key_history_shmem_init},
+	{large_xact_shmem_size, large_xact_shmem_init},
+	{claim_shmem_size, claim_shmem_init},
 	{apply_shmem_size, apply_shmem_init},
 	{handover_shmem_size, handover_shmem_init},
 	{ddl_lock_shmem_size, ddl_lock_shmem_init},
@@ -240,6 +243,8 @@ executor_start(QueryDesc *query, int eflags)
 	}
 	if ((stmt->resultRelations == NIL && stmt->rowMarks == NIL && !IsolationIsSerializable()) || !is_replicating_session())
 		return;
+	if ((eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
+		claim_await_query(stmt);
 	if (no_effect)
 		skipped_change_nothing(query);
 	else if (stmt->resultRelations != NIL)
@@ -400,6 +405,7 @@ pre_commit(void)
 	if (delivery_has(FACT_OBJECT_NAME))
 		keys_add_names(false);
 	notify_before_proposal();	/* must add the last records */
+	large_xact_before_commit();
 	if (!commit_has_to_propose(needs_entry))
 		return;
 
@@ -407,6 +413,7 @@ pre_commit(void)
 	serializable_before_seal();
 	nparts = commit_seal(parts);
 	ahead_before_proposal(parts, nparts);
+	claim_before_proposal(parts);
 	FEATURES_CALL(before_proposal);
 	commit_propose(parts, nparts, &answer);
 	FEATURES_CALL(decided, &answer);
@@ -421,6 +428,7 @@ forget_transaction(void)
 	writeset_reset();
 	key_history_release();
 	serializable_forget();
+	large_xact_forget();
 	stream_forget();
 	mixed_reset();
 	notify_forget();
@@ -443,6 +451,7 @@ after_commit(void)
 	/* As early as possible: the owner of the next entry is waiting. */
 	ordercommit_committed();
 	index = commit_committed();
+	claim_transaction_end(index);
 	ddl_lock_transaction_end(index != 0);
 	refused_often_note(index != 0, false);
 	FEATURES_CALL(committed, index);
@@ -459,6 +468,7 @@ after_abort(void)
 	FEATURES_CALL(transaction_end, false);
 	refused_often_note(false, commit_lost_conflict());
 	replay_transaction_end(false);
+	claim_transaction_end(0);
 	ddl_lock_transaction_end(false);
 	forget_transaction();
 	conflict_watch_errors();
@@ -484,6 +494,7 @@ xact_event(XactEvent event, void *arg)
 			break;
 		case XACT_EVENT_PREPARE:
 			replay_transaction_end(true);
+			claim_transaction_end(0);
 			ddl_lock_transaction_end(false);
 			FEATURES_CALL(transaction_end, false);
 			forget_transaction();

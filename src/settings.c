@@ -17,6 +17,7 @@
 #include "miscadmin.h"
 #include "utils/guc.h"
 
+#include "compat.h"
 #include "lib/code_limit.h"
 #include "node/version.h"
 #include "node/node.h"
@@ -51,7 +52,9 @@ int			quorum_mixed_transactions = QUORUM_MIXED_ERROR;
 int			quorum_replicate_ddl = QUORUM_DDL_ALL;
 int			quorum_max_parallel_apply_workers = 2;
 int			quorum_apply_ahead_size_kb = 2 * 1024;
+int			quorum_max_entry_size_kb = 16 * 1024;
 int			quorum_max_transaction_size_kb = 128 * 1024;
+bool		quorum_max_transaction_size_is_set = false;
 bool		quorum_debug_apply_hold = false;
 char	   *quorum_debug_apply_fails = "";
 bool		quorum_debug_fail_decided = false;
@@ -162,6 +165,19 @@ check_ddl_lock_timeout(int *value, void **extra, GucSource source)
 		return true;
 	GUC_check_errdetail("It must not exceed quorum.max_ddl_lock_timeout (%d ms).", quorum_max_ddl_lock_timeout_ms);
 	return false;
+}
+
+/* There is an extra unless the value is the built-in default. */
+static bool
+check_transaction_size(int *value, void **extra, GucSource source)
+{
+	return source == PGC_S_DEFAULT || (*extra = compat_guc_malloc(1)) != NULL;
+}
+
+static void
+assign_transaction_size(int value, void *extra)
+{
+	quorum_max_transaction_size_is_set = extra != NULL;
 }
 
 static bool
@@ -325,11 +341,17 @@ define_sizes(void)
 							"Its COMMIT takes longer, and delays no other one. -1: never.",
 							&quorum_apply_ahead_size_kb, 2 * 1024, -1, MAX_KILOBYTES,
 							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
-	DefineCustomIntVariable("quorum.max_transaction_size",
-							"Largest write set of one transaction.",
-							NULL, &quorum_max_transaction_size_kb,
-							128 * 1024, 64, 1000 * 1024,
+	DefineCustomIntVariable("quorum.max_entry_size",
+							"Size of a transaction's rows above which they are sent in chunks, and of its keys above which it claims whole tables.",
+							NULL, &quorum_max_entry_size_kb,
+							16 * 1024, 64, 128 * 1024,
 							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_transaction_size",
+							"Largest write set of one transaction, if this is set.",
+							"The default limits transactions only while the cluster has version 1.0.",
+							&quorum_max_transaction_size_kb,
+							128 * 1024, 64, INT_MAX,
+							PGC_SUSET, GUC_UNIT_KB, check_transaction_size, assign_transaction_size, NULL);
 	DefineCustomIntVariable("quorum.max_write_sets_per_role",
 							"Maximum memory for write sets of one role that are being committed at the same time.",
 							NULL, &quorum_max_write_sets_per_role_mb, 512, 1, INT_MAX / 2,

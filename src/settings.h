@@ -76,7 +76,9 @@ extern int	quorum_max_parallel_apply_workers;
 
 #define MAX_PARALLEL_APPLY_WORKERS 16
 
+extern int	quorum_max_entry_size_kb;
 extern int	quorum_max_transaction_size_kb;
+extern bool quorum_max_transaction_size_is_set;
 extern bool quorum_debug_apply_hold;
 extern char *quorum_debug_apply_fails;
 extern bool quorum_debug_fail_decided;

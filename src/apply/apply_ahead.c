@@ -200,12 +200,21 @@ quorum_apply_ahead_receive(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
+/* With patience, we wait for as long as this member makes progress. */
 static void
-ahead_catch_up(uint64 applied_index)
+ahead_catch_up(uint64 applied_index, bool patience)
 {
-	if (!node_is_member() || node_stopped_index() != 0 || node_is_behind() ||
-		!node_wait_applied(applied_index, node_monotonic_us() + CATCH_UP_US))
-		ahead_give_up("this member lags behind");
+	for (;;)
+	{
+		uint64		before = node_applied_index();
+
+		if (!node_is_member() || node_stopped_index() != 0 || node_is_behind())
+			ahead_give_up("this member lags behind");
+		if (node_wait_applied(applied_index, node_monotonic_us() + CATCH_UP_US))
+			break;
+		if (!patience || node_applied_index() == before)
+			ahead_give_up("this member lags behind");
+	}
 	AcceptInvalidationMessages();
 }
 
@@ -232,14 +241,26 @@ ahead_begin(FunctionCallInfo fcinfo)
 	return xact_id;
 }
 
-/* Make the session known to the apply worker. Returns true if it holds DDL locks. */
+/*
+ * Catch up, and make the session known to the apply worker. Returns true if it
+ * holds DDL locks.
+ *
+ * The chunks of a large transaction may have left this member behind. We then
+ * register first, or the apply worker might go right on to the entry.
+ */
 static bool
-ahead_register(RaftXactId xact_id)
+ahead_register(RaftXactId xact_id, uint64 applied_index, const StringInfoData *data)
 {
+	WsReader	rd;
+	bool		large = ws_read_open(&rd, data->data, data->len) && (rd.flags & WS_FLAG_LARGE) != 0;
 	bool		holds_ddl_locks;
 
 	Assert(replication_is_applying());
-	handover_register(xact_id);
+	if (large)
+		handover_register(xact_id);
+	ahead_catch_up(applied_index, large);
+	if (!large)
+		handover_register(xact_id);
 
 	/* A schema change waits for short queries. */
 	ahead_set_lock_timeout((int64) DeadlockTimeout * 2);
@@ -256,8 +277,7 @@ quorum_apply_ahead(PG_FUNCTION_ARGS)
 {
 	RaftXactId	xact_id = ahead_begin(fcinfo);
 
-	ahead_catch_up((uint64) PG_GETARG_INT64(3));
-	ahead_apply(xact_id, PG_GETARG_BOOL(4), ahead_register(xact_id));
+	ahead_apply(xact_id, PG_GETARG_BOOL(4), ahead_register(xact_id, (uint64) PG_GETARG_INT64(3), &write_set));
 	PG_RETURN_VOID();
 }
 
@@ -321,9 +341,10 @@ quorum_apply_ahead_stream(PG_FUNCTION_ARGS)
 			ahead_read_message(&message);
 			appendBinaryStringInfo(&piece, message.data, message.len);
 		}
-		ahead_catch_up(applied_index);
 		if (last)
-			(void) ahead_register(xact_id);
+			(void) ahead_register(xact_id, applied_index, &piece);
+		else
+			ahead_catch_up(applied_index, false);
 		apply_undecided(xact_id, piece.data, piece.len, !last);
 		MemoryContextReset(piece_context);
 	}

@@ -68,6 +68,7 @@
 #include "pg/logical_slots.h"
 #include "rows/capture.h"
 #include "membership/tablesync.h"
+#include "rows/staged_rows.h"
 #include "rows/tables.h"
 #include "log/rlog.h"
 #include "rows/schema_log.h"
@@ -252,6 +253,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 {
 	WsReader	rd;
 	WsReader	whole;
+	WsReader	chunk = {0};
 	bool		has_statements = false;
 	RaftXactId	xact_id;
 
@@ -281,7 +283,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	whole = rd;
 	limit_evaluation(0);
 	apply_rows_entry(&rd);
-	while (ws_read_record(&rd, record))
+	while (staged_read_record(&rd, &chunk, record))
 	{
 		switch (record->type)
 		{

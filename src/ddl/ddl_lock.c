@@ -44,6 +44,7 @@
 #include "postgres.h"
 
 #include "access/relation.h"
+#include "access/xact.h"
 #include "catalog/pg_inherits.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
@@ -72,6 +73,9 @@ DdlLockShared *ddl_lock_shared = NULL;
 
 /* Of the current transaction, in TopTransactionContext. */
 static List *locked_ids = NIL;
+static bool has_claims = false;
+
+static bool is_locked(const List *ids, RaftXactId mine, VirtualTransactionId *holder);
 
 Size
 ddl_lock_shmem_size(void)
@@ -176,6 +180,8 @@ static List *
 tables_to_lock(List *relids)
 {
 	List	   *ids = NIL;
+	RaftXactId	mine = has_claims ? commit_xact_id() : (RaftXactId) {0};
+	VirtualTransactionId holder;
 	ListCell   *lc;
 
 	foreach(lc, relids)
@@ -186,7 +192,7 @@ tables_to_lock(List *relids)
 		if (!OidIsValid(root) || list_member_int(locked_ids, (int) id))
 			continue;
 		if ((!is_used_already(root) && !is_used_already(lfirst_oid(lc))) ||
-			!ddl_lock_is_held(list_make1_int((int) id)))
+			!is_locked(list_make1_int((int) id), mine, &holder))
 			ids = list_append_unique_int(ids, (int) id);
 	}
 	return ids;
@@ -252,8 +258,9 @@ ddl_lock_transaction_end(bool in_log)
 	RaftXactId	xact_id;
 	DdlLockOwner *owner;
 
-	if (locked_ids == NIL)
+	if (locked_ids == NIL && !has_claims)
 		return;
+	has_claims = false;
 	locked_ids = NIL;			/* its memory goes with the transaction */
 	xact_id = commit_xact_id();
 	SpinLockAcquire(&ddl_lock_shared->mutex);
@@ -555,4 +562,77 @@ ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode)
 {
 	if (quorum_ddl_lock_timeout_ms != 0 && node_is_member())
 		lock_other_members(mode == AccessExclusiveLock ? DDL_LOCK_ACQUIRE_ACCESS : DDL_LOCK_ACQUIRE, NULL, relids);
+}
+
+/* ---------- claims ---------- */
+
+uint64
+ddl_lock_try_claim(const List *table_ids)
+{
+	RaftXactId	xact_id = commit_xact_id();
+	NodePart	part = ddl_lock_payload(DDL_LOCK_CLAIM, xact_id, table_ids, node_applied_index());
+	NodeAnswer	answer;
+	DdlLockOwner *owner;
+
+	/* Without a slot the claim is not renewed, and certification alone protects the transaction. */
+	has_claims = true;
+	(void) enter_owner(xact_id);
+	SpinLockAcquire(&ddl_lock_shared->mutex);
+	if ((owner = find_owner(xact_id)) != NULL)
+		owner->deadline_us = PG_INT64_MAX;
+	SpinLockRelease(&ddl_lock_shared->mutex);
+
+	if (propose(node_next_xact_id(), &part, 1, VERDICT(NODE_REFUSED) | VERDICT(NODE_UNKNOWN), &answer) != NODE_UNKNOWN)
+		wait_applied(answer.verdict == NODE_COMMITTED ? answer.index : answer.conflict_index,
+					 node_monotonic_us() + USECS_PER_MINUTE);
+	CHECK_FOR_INTERRUPTS();
+	return answer.verdict == NODE_COMMITTED ? answer.index : 0;
+}
+
+bool
+ddl_lock_has_claims(void)
+{
+	return ((volatile DdlLockShared *) ddl_lock_shared)->nclaims > 0;
+}
+
+bool
+ddl_lock_is_claimed(uint32 table_id)
+{
+	int64		now_us = node_monotonic_us();
+	uint32		self = node_id();
+	bool		claimed = false;
+
+	SpinLockAcquire(&ddl_lock_shared->mutex);
+	for (int i = 0; i < ddl_lock_shared->ntables && table_id != 0 && !claimed; i++)
+	{
+		const DdlLockTable *table = &ddl_lock_shared->tables[i];
+
+		claimed = table->table_id == table_id && table->mode == NoLock && table->owner.node != self && table->until_us > now_us;
+	}
+	SpinLockRelease(&ddl_lock_shared->mutex);
+	return claimed;
+}
+
+/*
+ * No deadlock detector sees this wait. So a transaction that may hold row locks
+ * waits for a bounded time, and only briefly if it keeps other members waiting.
+ */
+void
+ddl_lock_await_claim(uint32 table_id)
+{
+	int64		begun_us = node_monotonic_us();
+	int64		limit_us = has_claims || locked_ids != NIL ? (int64) DeadlockTimeout * 2000 :
+		TransactionIdIsValid(GetTopTransactionIdIfAny()) ? lock_timeout_us() : PG_INT64_MAX;
+
+	while (ddl_lock_is_claimed(table_id) && node_monotonic_us() - begun_us < limit_us)
+	{
+		if (LockTimeout > 0 && node_monotonic_us() - begun_us > (int64) LockTimeout * 1000)
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("canceling statement due to lock timeout"),
+					 errdetail("A large transaction of another member has claimed table \"%s\".",
+							   get_rel_name(tables_oid_of(table_id)))));
+		(void) ConditionVariableTimedSleep(&ddl_lock_shared->released, LOCKED_POLL_MS, node_wait_event(QUORUM_WAIT_DDL_LOCK));
+	}
+	ConditionVariableCancelSleep();
 }

@@ -38,6 +38,17 @@ extern void ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode);
 /* On any of these tables, as far as the log is applied here? */
 extern bool ddl_lock_is_held(const List *table_ids);
 
+/*
+ * Claims (rows/claim.c) last as long as their transaction, and one member's do not
+ * exclude each other. Returns the index of the claim, applied here; 0: try again.
+ */
+extern uint64 ddl_lock_try_claim(const List *table_ids);
+
+/* These are about claims of other members. The wait may time out. */
+extern bool ddl_lock_has_claims(void);
+extern bool ddl_lock_is_claimed(uint32 table_id);
+extern void ddl_lock_await_claim(uint32 table_id);
+
 /* The transaction is over; committed with an entry in the log, or otherwise. */
 extern void ddl_lock_transaction_end(bool in_log);
 

@@ -118,7 +118,7 @@ table_lock(DdlLock *lock)
 	ListCell   *lc;
 	MemoryContext old;
 
-	if (lock->owner.node == node_id())
+	if (lock->owner.node == node_id() || lock->mode == NoLock)
 		return;
 	conflict_spare_writers(lock->asynchronous);
 	foreach(lc, table_lock_tree(lock->table_id, lock->mode))
@@ -149,7 +149,7 @@ ddl_lock_take_over(RaftXactId owner)
 	memcpy(tables, ddl_lock_shared->tables, ntables * sizeof(DdlLockTable));
 	SpinLockRelease(&ddl_lock_shared->mutex);
 	for (int i = 0; i < ntables; i++)
-		if (tables[i].table_id != 0 && raft_xact_id_equal(tables[i].owner, owner))
+		if (tables[i].table_id != 0 && tables[i].mode != NoLock && raft_xact_id_equal(tables[i].owner, owner))
 			any |= table_lock_tree(tables[i].table_id, tables[i].mode) != NIL;
 	pfree(tables);
 	return any;
@@ -165,7 +165,7 @@ ddl_lock_hand_over(void)
 		PGPROC	   *proc = NULL;
 		ListCell   *lc;
 
-		if (handover_find(locks[i].owner, &proc) != HANDOVER_LOCKING)
+		if (locks[i].mode == NoLock || handover_find(locks[i].owner, &proc) != HANDOVER_LOCKING)
 			continue;
 		wanted = true;
 		foreach(lc, locks[i].locked)
@@ -198,9 +198,14 @@ end_own(void)
 static void
 ddl_lock_apply_publish(void)
 {
+	int			nclaims = 0;
+
 	end_own();
+	for (int i = 0; i < nlocks; i++)
+		nclaims += locks[i].mode == NoLock && locks[i].owner.node != node_id() ? 1 : 0;
 	SpinLockAcquire(&ddl_lock_shared->mutex);
 	ddl_lock_shared->ntables = nlocks;
+	ddl_lock_shared->nclaims = nclaims;
 	for (int i = 0; i < nlocks; i++)
 	{
 		DdlLockTable *to = &ddl_lock_shared->tables[i];
@@ -241,7 +246,7 @@ static DdlLock *
 ddl_lock_apply_find(uint32 table_id)
 {
 	for (int i = 0; i < nlocks; i++)
-		if (locks[i].table_id == table_id)
+		if (locks[i].table_id == table_id && locks[i].mode != NoLock)
 			return &locks[i];
 	return NULL;
 }
@@ -269,6 +274,19 @@ apply_acquire(uint32 table_id, RaftXactId owner, DdlLockAction action)
 	lock->until_us = node_monotonic_us() + DDL_LOCK_LEASE_US;
 }
 
+/* Claims leave half of the slots to schema changes. */
+static void
+apply_claim(uint32 table_id, RaftXactId owner)
+{
+	if (nlocks >= DDL_LOCK_MAX_TABLES / 2)
+		return;
+	locks[nlocks++] = (DdlLock)
+	{
+		.table_id = table_id,.owner = owner,.mode = NoLock,.remote = !is_own(owner),
+		.until_us = node_monotonic_us() + DDL_LOCK_LEASE_US
+	};
+}
+
 void
 ddl_lock_apply_record(const WsRecord *rec)
 {
@@ -280,6 +298,10 @@ ddl_lock_apply_record(const WsRecord *rec)
 		case DDL_LOCK_ACQUIRE_ACCESS:
 			for (uint32 i = 0; i < rec->ntables; i++)
 				apply_acquire(rec->table_ids[i], rec->ddl_lock_owner, rec->ddl_lock_action);
+			break;
+		case DDL_LOCK_CLAIM:
+			for (uint32 i = 0; i < rec->ntables; i++)
+				apply_claim(rec->table_ids[i], rec->ddl_lock_owner);
 			break;
 		case DDL_LOCK_RENEW:
 			for (int i = 0; i < nlocks; i++)

@@ -30,8 +30,9 @@ typedef enum DdlLockAction
 	DDL_LOCK_ACQUIRE = 1,
 	DDL_LOCK_RENEW,
 	DDL_LOCK_RELEASE,
-	DDL_LOCK_ACQUIRE_ACCESS		/* also excludes readers of asynchronous
+	DDL_LOCK_ACQUIRE_ACCESS,	/* also excludes readers of asynchronous
 								 * tables */
+	DDL_LOCK_CLAIM				/* without a table lock (rows/claim.c) */
 } DdlLockAction;
 
 /* A transaction of this server that holds DDL locks. */
@@ -50,7 +51,7 @@ typedef struct DdlLockTable
 {
 	uint32		table_id;		/* 0: free */
 	RaftXactId	owner;
-	LOCKMODE	mode;
+	LOCKMODE	mode;			/* NoLock: a claim */
 	int64		until_us;
 } DdlLockTable;
 
@@ -66,6 +67,8 @@ typedef struct DdlLockShared
 	DdlLockOwner owners[DDL_LOCK_MAX_OWNERS];
 	int			ntables;		/* places in use, or freed by a session */
 	DdlLockTable tables[DDL_LOCK_MAX_TABLES];
+	int			nclaims;		/* of other members among tables; a hint
+								 * without the mutex */
 	ConditionVariable released;
 } DdlLockShared;
 

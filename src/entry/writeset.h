@@ -42,6 +42,11 @@
  *		'N' string channel, string payload: a notification
  *		'B' u8 late, u64 number, u64 seen, varint length, bytes: a batch of changes of
  *			asynchronous tables (features/async/async_entry.c)
+ *		'C' string staging id, varint first, varint last, varint n, n x varint table_id:
+ *			stands for the records in these chunks of quorum.staged_rows, which
+ *			change those tables and hold no 'C', 'T' or 'X' (rows/large_xact.c)
+ *		'L' u8 action, varint OID, varint page, varint length, bytes: a change of a
+ *			large object (features/large_object/large_object.h)
  *		string: varint length, bytes
  *		tuple:	varint natts (live columns in attnum order), then for each
  *				'n' null | 'u' unchanged, not sent | 'b' varint len, bytes
@@ -81,6 +86,7 @@
 #define WS_FLAG_NO_OWN_ROWS	2	/* a hint: no record has WS_ROW_OWN */
 #define WS_FLAG_PIECE			4	/* continues earlier pieces; never in the
 									 * log (rows/stream.c) */
+#define WS_FLAG_LARGE			8	/* has 'C' records, or has claimed tables */
 #define WS_FLAG_BARRIER			128 /* conflicts with every key whose snapshot
 									 * index is below the entry */
 #define WS_HEADER_SIZE			24
@@ -146,7 +152,7 @@ typedef struct WsTuple
 typedef struct WsRecord
 {
 	char		type;			/* 'M', 'P', 'I', 'U', 'D', 'T', 'X', 'G',
-								 * 'N', 'B' */
+								 * 'N', 'B', 'C', 'L' */
 	uint32_t	table_id;
 	uint32_t	leaf;
 	uint32_t	command;		/* 'M'; 'U', 'D': see own */
@@ -157,7 +163,7 @@ typedef struct WsRecord
 	/* 'P' */
 	WsString	leaf_schema;
 	WsString	leaf_name;
-	/* 'T', 'G' */
+	/* 'T', 'G', 'C' */
 	uint32_t	ntables;
 	uint32_t   *table_ids;		/* caller-owned array of WS_MAX_TRUNCATE */
 	bool		restart_identity;
@@ -180,6 +186,13 @@ typedef struct WsRecord
 	bool		batch_late;
 	uint64_t	batch_number;
 	uint64_t	batch_seen;
+	/* 'C'; chunk is the staging id */
+	uint32_t	first_chunk;
+	uint32_t	last_chunk;
+	/* 'L'; chunk has the bytes */
+	uint8_t		object_action;
+	uint32_t	object_id;
+	uint32_t	object_page;
 } WsRecord;
 
 /* Header and key array checked as a whole; false with rd->error set. */

@@ -36,7 +36,7 @@ ws_read_open(WsReader *rd, const void *data, size_t len)
 		return FAIL(rd, "write set has no version or no kind");
 	if (p[1] > WS_KIND_LOCK)
 		return UNKNOWN(rd, "write set is of an unknown kind");
-	if ((p[2] & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS | WS_FLAG_PIECE | WS_FLAG_BARRIER)) != 0 ||
+	if ((p[2] & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS | WS_FLAG_PIECE | WS_FLAG_LARGE | WS_FLAG_BARRIER)) != 0 ||
 		p[3] != 0 || get_u32(p + 12) != 0)
 		return UNKNOWN(rd, "write set has unknown flags");
 	rd->kind = p[1];
@@ -301,6 +301,28 @@ read_batch(WsReader *rd, WsRecord *rec)
 }
 
 static bool
+read_chunks(WsReader *rd, WsRecord *rec)
+{
+	if (!read_string(rd, &rec->chunk) || !read_varint(rd, &rec->first_chunk) || !read_varint(rd, &rec->last_chunk))
+		return false;
+	if (rec->first_chunk == 0 || rec->first_chunk > rec->last_chunk)
+		return FAIL(rd, "write set names no chunk");
+	return read_tables(rd, rec);
+}
+
+static bool
+read_large_object(WsReader *rd, WsRecord *rec)
+{
+	const uint8_t *data;
+
+	if (!read_u8(rd, &rec->object_action) || !read_varint(rd, &rec->object_id) ||
+		!read_varint(rd, &rec->object_page) || !read_bytes(rd, &data, &rec->chunk.len))
+		return false;
+	rec->chunk.data = (const char *) data;
+	return true;
+}
+
+static bool
 read_row_place(WsReader *rd, WsRecord *rec)
 {
 	return read_varint(rd, &rec->table_id) && read_varint(rd, &rec->leaf);
@@ -414,6 +436,14 @@ ws_read_record(WsReader *rd, WsRecord *rec)
 			break;
 		case 'B':
 			if (!read_batch(rd, rec))
+				return false;
+			break;
+		case 'C':
+			if (!read_chunks(rd, rec))
+				return false;
+			break;
+		case 'L':
+			if (!read_large_object(rd, rec))
 				return false;
 			break;
 		case 'N':

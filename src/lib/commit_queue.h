@@ -20,7 +20,8 @@ typedef enum CommitQueueKind
 	QUEUE_OF_GRANTS = 1,
 	QUEUE_OF_TABLE_ID,
 	QUEUE_OF_RELATION,
-	QUEUE_OF_INDEX_VALUES
+	QUEUE_OF_INDEX_VALUES,
+	QUEUE_OF_CLAIMS				/* rows/claim.c takes this lock itself */
 } CommitQueueKind;
 
 /* The lock is held until the transaction ends. False after the timeout (0: none); go on without it then. */

@@ -145,6 +145,7 @@ tables_of(WsReader *rd)
 				if (ids == NIL || llast_int(ids) != (int) record->table_id)
 					ids = list_append_unique_int(ids, (int) record->table_id);
 				break;
+			case 'C':
 			case 'T':
 				for (uint32_t i = 0; i < record->ntables; i++)
 					ids = list_append_unique_int(ids, (int) record->table_ids[i]);

@@ -23,9 +23,6 @@
 
 #define CANCEL_PATIENCE_US	INT64CONST(1000000)
 
-/* From node_reserve_payload(), until it is posted or released. */
-static dsa_pointer reserved = InvalidDsaPointer;
-
 static void
 push_on_stack(uint32 procno)
 {
@@ -90,46 +87,6 @@ has_room(Size len, char message[NODE_MESSAGE_LEN])
 						 "quorum.max_write_sets_per_role", message);
 }
 
-static void
-set_reserved(dsa_pointer payload, Size len)
-{
-	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
-
-	pg_atomic_fetch_add_u64(&node_shared->payload_bytes, (int64) len - (int64) slot->reserved_len);
-	SpinLockAcquire(&slot->mutex);
-	slot->role = GetSessionUserId();
-	slot->reserved_len = len;
-	SpinLockRelease(&slot->mutex);
-	reserved = payload;
-}
-
-static bool
-is_reserved(const NodePart *parts)
-{
-	return DsaPointerIsValid(reserved) && parts[0].data == dsa_get_address(node_dsa(), reserved);
-}
-
-char *
-node_reserve_payload(Size len)
-{
-	char		message[NODE_MESSAGE_LEN];
-
-	Assert(!DsaPointerIsValid(reserved));
-	if (len <= NODE_INLINE_SIZE || len > NODE_MAX_PAYLOAD || !has_room(len, message))
-		return NULL;
-	set_reserved(dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE), len);
-	return dsa_get_address(node_dsa(), reserved);
-}
-
-void
-node_release_reserved_payload(void)
-{
-	if (!DsaPointerIsValid(reserved))
-		return;
-	dsa_free(node_dsa(), reserved);
-	set_reserved(InvalidDsaPointer, 0);
-}
-
 void
 node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int nparts, Size len,
 		  bool apply_worker_commits)
@@ -143,19 +100,13 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	Assert(slot->state == SLOT_FREE);
 	if (len > NODE_INLINE_SIZE)
 	{
-		if (is_reserved(parts))
-		{
-			large = reserved;
-			set_reserved(InvalidDsaPointer, 0);
-		}
-		else
-			large = dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE);
+		large = dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE);
 		pg_atomic_fetch_add_u64(&node_shared->payload_bytes, len);
 		dest = dsa_get_address(node_dsa(), large);
 	}
 	for (int i = 0; i < nparts; i++)
 	{
-		if (parts[i].len > 0 && dest != parts[i].data)
+		if (parts[i].len > 0)
 			memcpy(dest, parts[i].data, parts[i].len);
 		dest += parts[i].len;
 	}
@@ -250,7 +201,6 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 	int64		deadline_us = 0;
 	bool		in_doubt = false;
 	bool		canceled = false;
-	bool		in_place = is_reserved(parts);
 	uint64		least;
 
 	memset(answer, 0, sizeof(*answer));
@@ -261,7 +211,7 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 	if (len > NODE_MAX_PAYLOAD)
 		return answer->verdict = NODE_TOO_LARGE;
 	node_require_joined();
-	if (!in_place && !has_room(len, answer->message))
+	if (!has_room(len, answer->message))
 		return answer->verdict = NODE_NO_ROOM;
 	if (quorum_commit_timeout_ms > 0)
 		deadline_us = node_monotonic_us() + (int64) quorum_commit_timeout_ms * 1000;
@@ -336,14 +286,6 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 
 	if (answer->verdict == 0)
 		*answer = slot->answer;
-
-	/* The caller's parts stay valid, since it may propose them again. */
-	if (in_place && answer->verdict == NODE_REFUSED)
-	{
-		set_reserved(slot->large, len);
-		slot->large = InvalidDsaPointer;
-		pg_atomic_fetch_sub_u64(&node_shared->payload_bytes, len);
-	}
 	release_payload(slot);
 	Assert(answer->verdict != 0);
 	Assert(answer->verdict != NODE_COMMITTED || answer->index != 0);

@@ -221,15 +221,6 @@ extern NodeVerdict node_propose(RaftXactId xact_id, const NodePart *parts, int n
 								bool (*must_abort) (void), NodeAnswer *answer);
 
 /*
- * Shared memory in which to build a large proposal, which then need not be
- * copied; NULL if the quotas leave no room. The parts must fill it in order. It
- * is freed with the proposal, or by node_release_reserved_payload() if there
- * was none. Each process can reserve one at a time.
- */
-extern char *node_reserve_payload(Size len);
-extern void node_release_reserved_payload(void);
-
-/*
  * Like node_propose(), but the apply worker applies the entry, on this member
  * too. For use in the middle of a transaction. On NODE_COMMITTED, answer.index
  * may not be applied here yet (see node_wait_applied). No cleanup is needed.

@@ -122,8 +122,6 @@ typedef struct NodeSlot
 	Size		len;
 	Oid			role;			/* login role, for the quota */
 	dsa_pointer large;			/* InvalidDsaPointer: payload is in small[] */
-	Size		reserved_len;	/* of a payload that is not posted yet, for
-								 * the quota. Session, under mutex */
 	NodeAnswer	answer;
 	int			sqlstate;		/* for requests: 0 on success */
 	uint64		wait_index;		/* index awaited, or 0; under wait_lock */
@@ -301,11 +299,11 @@ typedef struct NodeShared
 
 extern NodeShared *node_shared;
 
-/* The memory that a slot's large payloads take. */
+/* The memory that a slot's large payload takes. */
 static inline Size
 node_slot_bytes(const volatile NodeSlot *slot)
 {
-	return slot->reserved_len + (DsaPointerIsValid(slot->large) ? slot->len : 0);
+	return DsaPointerIsValid(slot->large) ? slot->len : 0;
 }
 
 /* True if quorum.address is not a loopback address and TLS is off. */

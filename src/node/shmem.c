@@ -162,7 +162,6 @@ node_shmem_init(void)
 		SpinLockInit(&slot->mutex);
 		slot->state = SLOT_FREE;
 		slot->large = InvalidDsaPointer;
-		slot->reserved_len = 0;
 		slot->apply_worker_commits = false;
 		slot->parked = false;
 		slot->wait_index = 0;

@@ -32,6 +32,7 @@
 #include "node/node.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
+#include "rows/large_xact.h"
 #include "rows/row_encode.h"
 #include "rows/session.h"
 #include "rows/tables.h"
@@ -130,6 +131,7 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	if (plan->kind != REL_REPLICATED)
 		return;
 	capture_prepare(plan);
+	claim_await(plan->relid);
 	mixed_replicated_change();
 	copied = ddlrows_will_be_copied(plan->table_id, old_row && rowcodec_identity_dangles(plan, old_row));
 
@@ -156,6 +158,7 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	if (IsolationIsSerializable())
 		serializable_row_changed(rel, old_row, new_row);
 	stream_row_captured();
+	claim_if_needed();
 }
 
 Datum

@@ -144,6 +144,7 @@ name_conflict(const NodeAnswer *answer)
 	switch (kind)
 	{
 		case KEY_TABLE:
+		case KEY_MEMBER:
 			what = psprintf("Table \"%s\"", name ? name : "?");
 			break;
 		case KEY_READ:

@@ -65,7 +65,8 @@ delivery_choose(Size bytes)
 
 	if (mixed_has_replicated_change())
 		facts |= FACT_REPLICATED_CHANGE;
-	if (bytes >= (Size) quorum_apply_ahead_size_kb * 1024 || writeset_contents.evaluation_us >= SLOW_EVALUATION_US)
+	if (bytes >= (Size) quorum_apply_ahead_size_kb * 1024 || writeset_contents.large ||
+		writeset_contents.evaluation_us >= SLOW_EVALUATION_US)
 		facts |= FACT_SLOW;
 	for (int i = 0; i < lengthof(rules); i++)
 	{

@@ -4,20 +4,13 @@
  *		Captures the rows that a table already has, as ordinary row records.
  *
  * Used when a table becomes replicated or is rewritten. The records of a small
- * table go into the write set. Those of a large one are staged: inserted in
- * chunks into the replicated table quorum.staged_rows, one entry each. The
- * transaction's own entry then names them, so the table still appears
- * atomically and its rows are on a majority's disk.
+ * table go into the write set. Those of a large one are staged (staged_rows.h).
  *
  * Writers continue while rows are staged. The first round captures one
  * snapshot, each further round the difference to a newer one, and only the
  * last blocks writers. The older snapshot stays registered, so its row
  * versions are not removed. A round's deletions precede its insertions, for
  * the sake of unique indexes.
- *
- * The maintenance worker deletes the chunks when their transaction has ended,
- * also after a crash. If that races with the transaction's proposal and wins,
- * certification refuses the transaction.
  *
  *-------------------------------------------------------------------------
  */
@@ -27,8 +20,6 @@
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
@@ -39,39 +30,31 @@
 #include "utils/timestamp.h"
 
 #include "apply/apply.h"
-#include "node/apply_conflict.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
 #include "node/node.h"
-#include "rows/internal_entry.h"
 #include "rows/row_encode.h"
-#include "rows/tables.h"
+#include "rows/staged_rows.h"
 #include "rows/writeset_build.h"
-#include "rows/writeset_put.h"
 
-#define MAX_ENTRY_BYTES		((Size) quorum_max_transaction_size_kb * 1024)
-#define CHUNK_BYTES			Min(MAX_ENTRY_BYTES / 4, 1024 * 1024)
+#define MAX_ENTRY_BYTES		((Size) Min(quorum_max_transaction_size_kb, 1000 * 1024) * 1024)
+#define CHUNK_BYTES			Min(MAX_ENTRY_BYTES / 4, STAGED_CHUNK_BYTES)
 #define SMALL_BYTES			Max(MAX_ENTRY_BYTES / 64, 2 * BLCKSZ)	/* compressed values
 																	 * grow */
 #define FEW_CHANGES			1000	/* worth blocking writers for */
 #define MAX_ROUNDS			10
-#define RETRY_MS			100
 #define NOTICE_EVERY_US		(10 * USECS_PER_SEC)
 
 typedef struct StagedRows
 {
-	char	   *id;
+	Staging		staging;
 	Relation	rel;
 	Snapshot	snapshot;		/* the state that the staged chunks represent */
-	int			chunks;
-	int			first_attempt;	/* the attempt that stored chunk 1 */
 	uint64		rows;
 	uint64		changed;		/* rows changed since the first round */
 	uint64		bytes;
-	uint64		bytes_total;
-	TimestampTz started_at;
 	int64		next_notice_us;
 } StagedRows;
 
@@ -116,98 +99,23 @@ pretty_bytes(uint64 bytes)
 
 /* ---------- chunks ---------- */
 
-/* A row of quorum.staged_rows, in the current memory context, and that table's plan. */
-static TupleTableSlot *
-chunk_row(const StagedRows *staged, int chunk, int attempt, uint32 nrecords, const bytea *records, RelPlan **plan)
-{
-	Relation	store = table_open(tables_oid_of(TABLES_STAGED_ROWS_ID), AccessShareLock);
-	TupleTableSlot *row = MakeSingleTupleTableSlot(CreateTupleDescCopy(RelationGetDescr(store)), &TTSOpsVirtual);
-	Datum		values[] = {
-		CStringGetTextDatum(staged->id), Int32GetDatum(chunk), Int32GetDatum(attempt),
-		Int64GetDatum(node_id()), TransactionIdGetDatum(GetTopTransactionId()),
-		CStringGetTextDatum(get_namespace_name(RelationGetNamespace(staged->rel))),
-		CStringGetTextDatum(RelationGetRelationName(staged->rel)),
-		Int64GetDatum(staged->bytes_total), TimestampTzGetDatum(staged->started_at),
-		Int32GetDatum(nrecords), PointerGetDatum(records)
-	};
-
-	if (RelationGetNumberOfAttributes(store) != lengthof(values))
-		elog(ERROR, "unexpected columns in quorum.staged_rows");
-	memcpy(row->tts_values, values, sizeof(values));
-	memset(row->tts_isnull, false, lengthof(values));
-	*plan = keys_plan(store);
-	table_close(store, NoLock);
-	return ExecStoreVirtualTuple(row);
-}
-
-/* Inserts the row by an entry of its own, and waits until that is applied here. False: try again. */
-static bool
-chunk_insert(RelPlan *plan, TupleTableSlot *row, bool may_retry)
-{
-	StringInfoData header;
-	NodePart	parts[2];
-	NodeAnswer	answer;
-	uint32		nrecords;
-
-	initStringInfo(&header);
-	ws_put_header(&header, 0, 0, 0);
-	parts[0] = (NodePart)
-	{
-		.data = header.data,.len = header.len
-	};
-	writeset_divert_empty();
-	rowcodec_insert(plan, row, FirstCommandId);
-	parts[1].data = writeset_diverted(&parts[1].len, &nrecords);
-	(void) propose(node_next_xact_id(), parts, lengthof(parts),
-				   VERDICT(NODE_UNKNOWN) | VERDICT(NODE_UNAVAILABLE) | VERDICT(NODE_NO_ROOM), &answer);
-	writeset_divert_empty();
-	if (answer.verdict == NODE_COMMITTED)
-	{
-		/* the apply worker may be waiting for one of our locks */
-		while (!node_wait_applied(answer.index, node_monotonic_us() + RETRY_MS * 1000))
-		{
-			CHECK_FOR_INTERRUPTS();
-			if (conflict_is_victim())
-				conflict_raise_if_victim();
-			node_require_member();
-		}
-		return true;
-	}
-	if (!may_retry)
-		node_report_no_quorum(answer.message, "No leader took the request in time.");
-	node_pause(RETRY_MS);
-	return false;
-}
-
-/* Stores the diverted records as a chunk, if they have min_bytes. Survives a change of the leader. */
+/* Stores the diverted records as a chunk, if they have min_bytes. */
 static void
 chunk_flush(StagedRows *staged, Size min_bytes)
 {
 	Size		len;
 	uint32		nrecords;
 	const char *data = writeset_diverted(&len, &nrecords);
-	bytea	   *records;
-	int64		deadline_us;
-	int			attempt = 0;
-	TupleTableSlot *row;
-	RelPlan    *plan;
 
 	if (len < min_bytes)
 		return;
-	if (len > MAX_ENTRY_BYTES)
+	if (len > MAX_ENTRY_BYTES && writeset_size_is_limited())
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("a row of table \"%s\" exceeds quorum.max_transaction_size (%d kB)",
 						RelationGetRelationName(staged->rel), quorum_max_transaction_size_kb),
 				 errhint("Let a superuser raise quorum.max_transaction_size.")));
-	records = cstring_to_text_with_len(data, (int) len);
-	deadline_us = node_monotonic_us() + USECS_PER_MINUTE;
-	do
-		row = chunk_row(staged, staged->chunks + 1, ++attempt, nrecords, records, &plan);
-	while (!chunk_insert(plan, row, node_monotonic_us() < deadline_us));
-	pfree(records);
-	if (++staged->chunks == 1)
-		staged->first_attempt = attempt;
+	staging_store(&staged->staging, data, len, nrecords);
 	staged->rows += nrecords;
 	staged->bytes += len;
 
@@ -216,7 +124,7 @@ chunk_flush(StagedRows *staged, Size min_bytes)
 	staged->next_notice_us = node_monotonic_us() + NOTICE_EVERY_US;
 	ereport(NOTICE,
 			(errmsg("table \"%s\": " UINT64_FORMAT " rows copied (%s; the table has %s)", RelationGetRelationName(staged->rel),
-					staged->rows, pretty_bytes(staged->bytes), pretty_bytes(staged->bytes_total))));
+					staged->rows, pretty_bytes(staged->bytes), pretty_bytes(staged->staging.bytes_total))));
 }
 
 /* ---------- scans ---------- */
@@ -322,31 +230,6 @@ staged_rows_round(StagedRows *staged)
 	return staged->rows - rows;
 }
 
-/* Makes this transaction conflict with the expiry of its chunks, which begins at the first. */
-static void
-staged_rows_protect(const StagedRows *staged)
-{
-	RelPlan    *plan;
-	TupleTableSlot *first = chunk_row(staged, 1, staged->first_attempt, 0, NULL, &plan);
-	Oid			types[] = {TEXTOID, INT4OID, INT4OID};
-	SavedRole	saved;
-
-	/*
-	 * the key first: a deletion that is not visible yet is above its snapshot
-	 * index
-	 */
-	keys_add_delete(plan, first, node_snapshot_index());
-	internal_sql_begin(&saved);
-	internal_sql_read_latest("SELECT FROM quorum.staged_rows WHERE (staging_id, chunk, attempt) = ($1, $2, $3)",
-							 3, types, first->tts_values);
-	if (SPI_processed == 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("the staged rows of table \"%s\" were deleted", RelationGetRelationName(staged->rel)),
-				 errhint("The transaction might succeed if retried.")));
-	internal_sql_end(&saved);
-}
-
 /* Stages all rows, and blocks writers from then on. Returns what staged_rows_apply() needs. */
 char *
 staged_rows_capture(Relation rel, int *chunks)
@@ -358,13 +241,11 @@ staged_rows_capture(Relation rel, int *chunks)
 	const char *threshold = GetConfigOption("old_snapshot_threshold", true, false);
 	uint64		previous = PG_UINT64_MAX;
 	StagedRows	staged = {
-		.id = node_xact_id_out(node_next_xact_id()),
 		.rel = rel,
-		.bytes_total = table_bytes(RelationGetRelid(rel)),
-		.started_at = GetCurrentTimestamp(),
 		.next_notice_us = node_monotonic_us() + NOTICE_EVERY_US,
 	};
 
+	staging_begin(&staged.staging, rel, table_bytes(RelationGetRelid(rel)));
 	(void) lock_with_partitions(rel, threshold && strcmp(threshold, "-1") != 0 ? ShareRowExclusiveLock : ShareUpdateExclusiveLock);
 	(void) staged_rows_round(&staged);
 	for (int round = 0; round < MAX_ROUNDS; round++)
@@ -378,24 +259,22 @@ staged_rows_capture(Relation rel, int *chunks)
 	(void) lock_with_partitions(rel, ShareRowExclusiveLock);
 	(void) staged_rows_round(&staged);
 	UnregisterSnapshot(staged.snapshot);
-	if (staged.chunks > 0)
-		staged_rows_protect(&staged);
+	staging_protect(&staged.staging);
 	ereport(NOTICE,
 			(errmsg("table \"%s\": " UINT64_FORMAT " rows (%s) copied to all members, " UINT64_FORMAT " of them changed meanwhile",
 					RelationGetRelationName(rel), staged.rows, pretty_bytes(staged.bytes), staged.changed)));
-	*chunks = staged.chunks;
-	return staged.id;
+	*chunks = staged.staging.chunks;
+	return staged.staging.id;
 }
 
 /* ---------- on the other members ---------- */
 
 /* A chunk has insertions or deletions, never both, so it is one command. */
 static void
-chunk_apply(const bytea *records, uint32 nrecords, uint32 table_id)
+chunk_apply(const StringInfoData *records, uint32 nrecords, uint32 table_id, WsRecord *record)
 {
-	WsReader	rd = {.data = (const uint8_t *) VARDATA_ANY(records),.len = VARSIZE_ANY_EXHDR(records),
+	WsReader	rd = {.data = (const uint8_t *) records->data,.len = records->len,
 	.kind = WS_KIND_TRANSACTION,.nrecords = nrecords};
-	WsRecord   *record = apply_make_record();
 
 	while (ws_read_record(&rd, record))
 	{
@@ -414,23 +293,14 @@ chunk_apply(const bytea *records, uint32 nrecords, uint32 table_id)
 void
 staged_rows_apply(Datum id, int chunks, uint32 table_id)
 {
+	WsRecord   *record = apply_make_record();
+	StringInfoData records;
+
+	initStringInfo(&records);
 	for (int i = 1; i <= chunks; i++)
 	{
-		Oid			types[] = {TEXTOID, INT4OID};
-		Datum		args[] = {id, Int32GetDatum(i)};
-		SavedRole	saved;
-		bool		isnull;
-
-		internal_sql_begin(&saved);
-		internal_sql_run("SELECT records::bytea, record_count FROM quorum.staged_rows WHERE staging_id = $1 AND chunk = $2 LIMIT 1",
-						 2, types, args, NULL, SPI_OK_SELECT);
-		if (SPI_processed == 0)
-			ereport(ERROR,
-					(errcode(ERRCODE_DATA_CORRUPTED),
-					 errmsg("chunk %d of %d of a new replicated table is missing in quorum.staged_rows", i, chunks),
-					 errhint("Rejoin this server to the cluster.")));
-		chunk_apply(DatumGetByteaPP(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull)),
-					pg_strtoint32(internal_sql_text(0, 2)), table_id);
-		internal_sql_end(&saved);
+		resetStringInfo(&records);
+		chunk_apply(&records, staging_fetch(id, i, &records), table_id, record);
 	}
+	pfree(records.data);
 }

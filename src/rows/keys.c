@@ -61,6 +61,7 @@
 #include "node/node.h"
 #include "rows/keys.h"
 #include "rows/keys_internal.h"
+#include "rows/large_xact.h"
 #include "rows/writeset_build.h"
 #include "lib/commit_queue.h"
 #include "lib/monotonic.h"
@@ -78,6 +79,7 @@ enter_transaction(RelPlan *plan)
 		return;
 	plan->serial = serial;
 	plan->table_origin = 0;
+	plan->member_origin = 0;
 	plan->row_origin = 0;
 	plan->identity_origin = 0;
 	plan->estate = NULL;
@@ -109,7 +111,8 @@ add_table_key(RelPlan *plan, uint64 key, bool exclusive, uint64 snapshot_index)
 	uint32		of = keys_origin(&plan->table_origin, plan->relid, InvalidOid, KEY_TABLE);
 
 	writeset_add_key(key, exclusive, snapshot_index, of);
-	writeset_add_key(keys_of_member(plan->table_key, node_id()), false, snapshot_index, of);
+	writeset_add_key(keys_of_member(plan->table_key, node_id()), false, snapshot_index,
+					 keys_origin(&plan->member_origin, plan->relid, InvalidOid, KEY_MEMBER));
 }
 
 void
@@ -218,7 +221,7 @@ add_row_keys(RelPlan *plan, uint64 table_key, TupleTableSlot *slot, Use row, Use
 	uint64		hash;
 
 	add_table_key(plan, table_key, plan->coarse && (row == USE_EXCLUSIVE || identity == USE_EXCLUSIVE), snapshot_index);
-	if (plan->coarse)
+	if (plan->coarse || claim_covers(plan->table_id))
 		return;
 	hash = identity_hash(plan, slot);
 
@@ -423,6 +426,8 @@ same_images(TupleTableSlot *a, TupleTableSlot *b, const AttrNumber *attnums, int
 static void
 add_unique_key(RelPlan *plan, UniqueKey *unique, UniqueValue key, uint64 snapshot_index)
 {
+	if (claim_covers(plan->table_id))
+		return;
 	writeset_add_key(key.hash, true, snapshot_index,
 					 keys_origin(&unique->origins[key.inexact], plan->relid, unique->indexid,
 								 key.inexact ? KEY_INEXACT : KEY_UNIQUE));

@@ -135,6 +135,7 @@ typedef struct RelPlan
 	/* per transaction (writeset_serial) */
 	uint64		serial;
 	uint32		table_origin;
+	uint32		member_origin;
 	uint32		row_origin;
 	uint32		identity_origin;
 	EState	   *estate;			/* for expressions and predicates */

@@ -39,6 +39,7 @@
 #include "node/node.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
+#include "rows/large_xact.h"
 #include "rows/row_window.h"
 
 /* The static ExecLockRows, the same for all nodes. */
@@ -119,6 +120,7 @@ note_locked(LockRowsState *node, bool returned)
 		if (!TupIsNull(slot))
 			keys_add_lock(plan, slot, lock_mode(mark->markType), snapshot_index);
 	}
+	claim_if_needed();
 }
 
 static TupleTableSlot *

@@ -63,7 +63,8 @@ stream_send(NodePart keys, NodePart records, uint32 nrecords, uint64 max_snapsho
 	MemoryContext old = MemoryContextSwitchTo(writeset_context());
 
 	*put_u64(put_u64(prefix, node_snapshot_index()), sizeof(header) + keys.len + records.len) = last;
-	ws_encode_header(header, WS_FLAG_PIECE, keys.len / WS_KEY_SIZE, nrecords, max_snapshot_index);
+	ws_encode_header(header, WS_FLAG_PIECE | (last && writeset_contents.large ? WS_FLAG_LARGE : 0),
+					 keys.len / WS_KEY_SIZE, nrecords, max_snapshot_index);
 	member_stream_send(stream, parts, lengthof(parts), last, timeout_ms);
 	MemoryContextSwitchTo(old);
 }

@@ -4,9 +4,9 @@
  *		Builds the write set (writeset.h) of the current transaction.
  *
  * Records go into one growing buffer, which is spilled to a temporary file
- * beyond SPILL_BYTES. Keys stay in memory, 16 bytes each. The memory context
- * is reset rather than deleted at end of transaction, so a small transaction
- * never calls malloc.
+ * beyond SPILL_BYTES. Keys stay in memory, 16 bytes each (see large_xact.h for
+ * what bounds them). The memory context is reset rather than deleted at end of
+ * transaction, so a small transaction never calls malloc.
  *
  * Savepoints: the first append at a nesting level pushes a mark with the
  * current lengths. Rollback truncates to the mark, and release passes it to
@@ -33,6 +33,7 @@
 #include "miscadmin.h"
 #include "port/pg_bitutils.h"
 #include "storage/fd.h"
+#include "utils/hsearch.h"
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 #include "utils/wait_event.h"
@@ -40,11 +41,15 @@
 #include "rows/session.h"
 #include "entry/entry.h"
 #include "lib/bytes.h"
+#include "node/version.h"
 #include "rows/key_history.h"
+#include "rows/large_xact.h"
+#include "rows/record_scan.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
 
-#define SPILL_BYTES		(Size) (8 * 1024 * 1024)
+#define SPILL_BYTES		((Size) Min(quorum_max_entry_size_kb, 8 * 1024) * 1024)
+#define MAX_RECORDS		PG_INT32_MAX	/* members need a command id for each */
 #define RECENT_KEYS		64		/* direct-mapped, to skip repeated uses */
 #define MANY_KEYS		256
 #define MAX_BUCKET_BITS	18
@@ -59,19 +64,6 @@ typedef struct BuildKey
 	uint64		packed;
 } BuildKey;
 
-typedef struct Run
-{
-	CommandId	cid;
-	uint64		start;			/* offset in the stream of records */
-} Run;
-
-typedef struct Origin
-{
-	Oid			relid;
-	Oid			indexid;
-	KeyKind		kind;
-} Origin;
-
 /* The lengths at the first append of a nesting level. */
 typedef struct Mark
 {
@@ -79,7 +71,7 @@ typedef struct Mark
 	uint64		bytes;
 	uint32		nrecords;
 	uint32		nkeys;
-	uint32		nruns;
+	CommandId	run_cid;
 } Mark;
 
 WritesetContents writeset_contents;
@@ -102,9 +94,7 @@ static uint32 recent[RECENT_KEYS];
 
 static uint64 stretch = 1;		/* see writeset_stretch(); never goes back */
 
-static Run *runs = NULL;
-static uint32 nruns = 0;
-static uint32 runs_size = 0;
+static CommandId run_cid = InvalidCommandId;	/* of the last run */
 
 /* The beginning of the records that has been handed out in pieces (stream.c). */
 static uint64 taken = 0;
@@ -113,7 +103,7 @@ static CommandId taken_cid = 0; /* of its last run */
 static bool taken_is_stale = false; /* rolled back, or no longer the beginning */
 static bool needs_sorting = false;
 
-static Origin *origins = NULL;
+static KeyOrigin *origins = NULL;
 static uint32 norigins = 0;
 static uint32 origins_size = 0;
 
@@ -196,11 +186,8 @@ writeset_reserve(Size more)
 
 /* The file belongs to the whole transaction, whatever savepoint we are in. */
 static void
-writeset_spill(void)
+writeset_spill(Size len)
 {
-	/* The records of the next piece stay in memory, unless they are all. */
-	Size		len = taken > spilled && !taken_is_stale ? taken - spilled : buffer_len;
-
 	if (file < 0)
 	{
 		ResourceOwner old_owner = CurrentResourceOwner;
@@ -230,6 +217,14 @@ writeset_spill(void)
 	spilled += len;
 	buffer_len -= len;
 	memmove(buffer, buffer + len, buffer_len);
+	large_xact_report_size(spilled + buffer_len);
+}
+
+/* Version 1.0 takes a transaction only as one entry. */
+bool
+writeset_size_is_limited(void)
+{
+	return quorum_max_transaction_size_is_set || !cluster_version_at_least(PGQ_V1_1);
 }
 
 static void
@@ -237,12 +232,16 @@ check_size(void)
 {
 	uint64		total = WS_HEADER_SIZE + (uint64) nkeys * WS_KEY_SIZE + spilled + buffer_len;
 
-	if (total > (uint64) quorum_max_transaction_size_kb * 1024)
+	if (total > (uint64) quorum_max_transaction_size_kb * 1024 && writeset_size_is_limited())
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("the write set of the transaction exceeds quorum.max_transaction_size (%d kB)",
 						quorum_max_transaction_size_kb),
 				 errhint("Change fewer rows in one transaction, or have a superuser raise quorum.max_transaction_size.")));
+	if (nrecords >= MAX_RECORDS)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("cannot change more than %d rows of replicated tables in one transaction", MAX_RECORDS)));
 }
 
 /* ---------- savepoints ---------- */
@@ -264,7 +263,7 @@ ensure_mark(void)
 	mark->bytes = spilled + buffer_len;
 	mark->nrecords = nrecords;
 	mark->nkeys = nkeys;
-	mark->nruns = nruns;
+	mark->run_cid = run_cid;
 }
 
 void
@@ -303,7 +302,7 @@ writeset_subabort(int nest_level)
 	}
 	nrecords = mark->nrecords;
 	nkeys = mark->nkeys;
-	nruns = mark->nruns;
+	run_cid = mark->run_cid;
 	stretch++;
 }
 
@@ -315,17 +314,15 @@ writeset_begin(CommandId cid)
 	if (diverted)
 		return;
 	ensure_mark();
+
+	/* The records of the next piece stay in memory, unless they are all. */
 	if (buffer_len > SPILL_BYTES)
-		writeset_spill();
-	if (nruns == 0 || runs[nruns - 1].cid != cid)
+		writeset_spill(taken > spilled && !taken_is_stale ? taken - spilled : buffer_len);
+	if (cid != run_cid)
 	{
-		needs_sorting |= nruns > 0 && cid < runs[nruns - 1].cid;
+		needs_sorting |= run_cid != InvalidCommandId && cid < run_cid;
 		taken_is_stale |= cid < taken_cid;
-		if (nruns == runs_size)
-			runs = writeset_grow(runs, &runs_size, 8, sizeof(Run));
-		runs[nruns].cid = cid;
-		runs[nruns].start = spilled + buffer_len;
-		nruns++;
+		run_cid = cid;
 		stretch++;
 		writeset_put_byte('M');
 		writeset_put_varint(cid);
@@ -412,7 +409,7 @@ writeset_take_piece(NodePart *records, uint32 *n)
 	*n = nrecords - taken_records;
 	taken = spilled + buffer_len;
 	taken_records = nrecords;
-	taken_cid = runs[nruns - 1].cid;
+	taken_cid = run_cid;
 	stretch++;
 }
 
@@ -425,6 +422,44 @@ writeset_last_piece(NodePart *records, uint32 *n)
 	records->len -= taken;
 	*n = nrecords - taken_records;
 	return true;
+}
+
+uint64
+writeset_taken_bytes(void)
+{
+	return taken;
+}
+
+/* ---------- all records ---------- */
+
+uint64
+writeset_record_bytes(void)
+{
+	return spilled + buffer_len;
+}
+
+RecordScan *
+writeset_scan_records(void)
+{
+	if (spilled == 0)
+		return record_scan_begin(buffer, file, buffer_len, needs_sorting);
+	writeset_spill(buffer_len);
+	return record_scan_begin(NULL, file, spilled, needs_sorting);
+}
+
+void
+writeset_replace_records(const StringInfoData *records, uint32 n, Size taken_bytes, uint32 n_taken)
+{
+	Assert(nmarks == 0);
+	writeset_close_file();
+	spilled = buffer_len = 0;
+	writeset_put_bytes(records->data, records->len);
+	nrecords = n;
+	needs_sorting = false;
+	run_cid = InvalidCommandId;
+	taken = taken_bytes;
+	taken_records = n_taken;
+	stretch++;
 }
 
 /* ---------- rows that go elsewhere ---------- */
@@ -500,7 +535,7 @@ writeset_origin(Oid relid, Oid indexid, KeyKind kind)
 	if (norigins >= MAX_ORIGINS)
 		return 0;
 	if (norigins == origins_size)
-		origins = writeset_grow(origins, &origins_size, 16, sizeof(Origin));
+		origins = writeset_grow(origins, &origins_size, 16, sizeof(KeyOrigin));
 	origins[norigins].relid = relid;
 	origins[norigins].indexid = indexid;
 	origins[norigins].kind = kind;
@@ -536,19 +571,97 @@ writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origi
 static inline void
 advance_key(BuildKey *k, uint64 snapshot_index)
 {
-	k->packed += (snapshot_index - key_snapshot_index(k)) << (ORIGIN_BITS + 1);
+	if (snapshot_index > key_snapshot_index(k))
+		k->packed += (snapshot_index - key_snapshot_index(k)) << (ORIGIN_BITS + 1);
+}
+
+static inline bool
+key_is_of_kind(const BuildKey *k, KeyKind kind)
+{
+	return key_origin(k) != 0 && origins[key_origin(k) - 1].kind == kind;
+}
+
+static inline bool
+key_is_chosen(const BuildKey *k, const bool *chosen)
+{
+	return key_origin(k) != 0 && chosen[key_origin(k) - 1];
 }
 
 void
 writeset_advance_keys(KeyKind kind, uint64 snapshot_index)
 {
 	for (uint32 i = 0; i < nkeys; i++)
-	{
-		uint32		origin = key_origin(&keys[i]);
-
-		if (origin != 0 && origins[origin - 1].kind == kind)
+		if (key_is_of_kind(&keys[i], kind))
 			advance_key(&keys[i], snapshot_index);
+}
+
+uint64
+writeset_lowest_snapshot(KeyKind kind)
+{
+	uint64		lowest = PG_UINT64_MAX;
+
+	for (uint32 i = 0; i < nkeys; i++)
+		if (key_is_of_kind(&keys[i], kind))
+			lowest = Min(lowest, key_snapshot_index(&keys[i]));
+	return lowest;
+}
+
+const KeyOrigin *
+writeset_origins(uint32 *n)
+{
+	*n = norigins;
+	return origins;
+}
+
+uint32 *
+writeset_count_keys(void)
+{
+	uint32	   *counts = palloc0_array(uint32, norigins + 1);
+
+	for (uint32 i = 0; i < nkeys; i++)
+		counts[key_origin(&keys[i])]++;
+	return counts + 1;
+}
+
+/* Does an earlier key of the table imply this one? `seen` has the strongest use of each so far. */
+static bool
+repeats_table_key(HTAB *seen, const BuildKey *k)
+{
+	BuildKey   *earlier;
+	bool		found;
+
+	if (!key_is_of_kind(k, KEY_TABLE) && !key_is_of_kind(k, KEY_MEMBER))
+		return false;
+	earlier = hash_search(seen, &k->key, HASH_ENTER, &found);
+	if (found && (key_exclusive(earlier) || !key_exclusive(k)) && key_snapshot_index(earlier) <= key_snapshot_index(k))
+		return true;
+	*earlier = *k;
+	return false;
+}
+
+/* The others keep their order, on which savepoints rely. */
+void
+writeset_drop_keys(const bool *chosen)
+{
+	HASHCTL		ctl = {.keysize = sizeof(uint64),.entrysize = sizeof(BuildKey),.hcxt = CurrentMemoryContext};
+	HTAB	   *seen = hash_create("pg_quorum table keys", 64, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	bool	   *drops = MemoryContextAllocHuge(CurrentMemoryContext, nkeys);
+	uint32		kept = 0;
+	int			mark = 0;
+
+	/* All that may fail comes first: a savepoint would go on with half of the work done. */
+	for (uint32 i = 0; i < nkeys; i++)
+		drops[i] = key_is_chosen(&keys[i], chosen) || repeats_table_key(seen, &keys[i]);
+	for (uint32 i = 0; i <= nkeys; i++)
+	{
+		while (mark < nmarks && marks[mark].nkeys == i)
+			marks[mark++].nkeys = kept;
+		if (i < nkeys && !drops[i])
+			keys[kept++] = keys[i];
 	}
+	nkeys = kept;
+	pfree(drops);
+	hash_destroy(seen);
 }
 
 /* ---------- the transaction ---------- */
@@ -586,91 +699,111 @@ compare_keys(const BuildKey *left, const BuildKey *right)
 
 /* Keys are hashes: one pass by their leading bits leaves small buckets to be sorted. */
 static void
-sort_many_keys(void)
+sort_many_keys(BuildKey *array, uint32 n)
 {
-	int			bits = Min(pg_leftmost_one_pos32(nkeys), MAX_BUCKET_BITS);
+	int			bits = Min(pg_leftmost_one_pos32(n), MAX_BUCKET_BITS);
 	uint32		nbuckets = 1u << bits;
-	uint32	   *bounds = MemoryContextAllocZero(context, (nbuckets + 1) * sizeof(uint32));
-	BuildKey   *sorted = MemoryContextAllocHuge(context, (Size) nkeys * sizeof(BuildKey));
+	uint32	   *bounds = palloc0_array(uint32, nbuckets + 1);
+	BuildKey   *unsorted = MemoryContextAllocHuge(CurrentMemoryContext, (Size) n * sizeof(BuildKey));
 
-	for (uint32 i = 0; i < nkeys; i++)
-		bounds[keys[i].key >> (64 - bits)]++;
+	memcpy(unsorted, array, (Size) n * sizeof(BuildKey));
+	for (uint32 i = 0; i < n; i++)
+		bounds[unsorted[i].key >> (64 - bits)]++;
 	for (uint32 b = 1; b <= nbuckets; b++)
 		bounds[b] += bounds[b - 1];
 	/* turns the end of each bucket into its start */
-	for (uint32 i = 0; i < nkeys; i++)
-		sorted[--bounds[keys[i].key >> (64 - bits)]] = keys[i];
+	for (uint32 i = 0; i < n; i++)
+		array[--bounds[unsorted[i].key >> (64 - bits)]] = unsorted[i];
 	for (uint32 b = 0; b < nbuckets; b++)
-		sort_keys(sorted + bounds[b], bounds[b + 1] - bounds[b]);
-	pfree(keys);
-	keys = sorted;
-	keys_size = nkeys;
+		sort_keys(array + bounds[b], bounds[b + 1] - bounds[b]);
+	pfree(unsorted);
+	pfree(bounds);
 }
 
-/* Sort; per key and mode only the earliest snapshot index, see the top of the file. */
-static void
-compact_keys(void)
+/* Sort; per key and mode only the earliest snapshot index, see the top of the file. Returns how many stay. */
+static uint32
+compact_keys(BuildKey *array, uint32 n)
 {
 	uint32		kept = 0;
 
-	if (nkeys >= MANY_KEYS)
-		sort_many_keys();
+	if (n >= MANY_KEYS)
+		sort_many_keys(array, n);
 	else
-		sort_keys(keys, nkeys);
-	for (uint32 i = 0; i < nkeys; i++)
+		sort_keys(array, n);
+	for (uint32 i = 0; i < n; i++)
 	{
-		BuildKey   *last = kept > 0 ? &keys[kept - 1] : NULL;
+		BuildKey   *last = kept > 0 ? &array[kept - 1] : NULL;
 
-		if (last != NULL && last->key == keys[i].key)
+		if (last != NULL && last->key == array[i].key)
 		{
-			if (key_exclusive(last) == key_exclusive(&keys[i]))
+			if (key_exclusive(last) == key_exclusive(&array[i]))
 				continue;
 
 			/*
 			 * A shared use is redundant unless it is older than the exclusive
 			 * one.
 			 */
-			if (key_snapshot_index(&keys[i]) <= key_snapshot_index(last))
+			if (key_snapshot_index(&array[i]) <= key_snapshot_index(last))
 			{
-				*last = keys[i];
+				*last = array[i];
 				continue;
 			}
 		}
-		keys[kept++] = keys[i];
+		array[kept++] = array[i];
 	}
-	nkeys = kept;
-	memset(recent, 0, sizeof(recent));
+	return kept;
 }
 
-static void
-seal_head(uint8 *to)
+static Size
+head_size(uint32 n)
 {
+	return WS_HEADER_SIZE + (Size) n * WS_KEY_SIZE;
+}
+
+static NodePart
+encode_head(uint8 *to, const BuildKey *array, uint32 n, uint32 records)
+{
+	NodePart	head = {to, head_size(n)};
 	uint64		max_snapshot_index = 0;
 
-	for (uint32 i = 0; i < nkeys; i++)
-		max_snapshot_index = Max(max_snapshot_index, key_snapshot_index(&keys[i]));
-	ws_encode_header(to, writeset_contents.own_rows ? 0 : WS_FLAG_NO_OWN_ROWS, nkeys, nrecords, max_snapshot_index);
+	for (uint32 i = 0; i < n; i++)
+		max_snapshot_index = Max(max_snapshot_index, key_snapshot_index(&array[i]));
+	ws_encode_header(to, (writeset_contents.own_rows ? 0 : WS_FLAG_NO_OWN_ROWS) | (writeset_contents.large ? WS_FLAG_LARGE : 0),
+					 n, records, max_snapshot_index);
 	to += WS_HEADER_SIZE;
-	for (uint32 i = 0; i < nkeys; i++)
+	for (uint32 i = 0; i < n; i++)
 	{
-		uint64		delta = max_snapshot_index - key_snapshot_index(&keys[i]);
+		uint64		delta = max_snapshot_index - key_snapshot_index(&array[i]);
 
 		if (delta >= WS_MAX_DELTA)
 			delta = WS_MAX_DELTA;
-		to = put_u64(to, keys[i].key);
-		to = put_u32(to, (uint32) delta << 1 | (key_exclusive(&keys[i]) ? 1 : 0));
+		to = put_u64(to, array[i].key);
+		to = put_u32(to, (uint32) delta << 1 | (key_exclusive(&array[i]) ? 1 : 0));
 	}
+	return head;
 }
 
-static int
-compare_runs(const void *a, const void *b)
+NodePart
+writeset_head_of(const bool *chosen)
 {
-	const Run  *left = a;
-	const Run  *right = b;
+	BuildKey   *some = MemoryContextAllocHuge(CurrentMemoryContext, (Size) nkeys * sizeof(BuildKey));
+	uint32		n = 0;
+	NodePart	head;
 
-	if (left->cid != right->cid)
-		return left->cid < right->cid ? -1 : 1;
-	return left->start < right->start ? -1 : left->start > right->start;
+	for (uint32 i = 0; i < nkeys; i++)
+		if (key_is_chosen(&keys[i], chosen))
+			some[n++] = keys[i];
+	n = compact_keys(some, n);
+	head = encode_head(MemoryContextAllocHuge(CurrentMemoryContext, head_size(n)), some, n, 0);
+	pfree(some);
+	return head;
+}
+
+NodePart
+writeset_seal_keys(void)
+{
+	nkeys = compact_keys(keys, nkeys);
+	return encode_head(MemoryContextAllocHuge(context, head_size(nkeys)), keys, nkeys, nrecords);
 }
 
 /* Before the commit, which warns of files left open. */
@@ -682,95 +815,33 @@ writeset_close_file(void)
 	file = -1;
 }
 
-/*
- * The whole stream in memory, in the order of the commands. A spilled one is
- * read into `all`, unless that is NULL.
- */
-static void
-seal_records(char *all, char **data)
+/* The whole stream in memory, in the order of the commands. */
+static const char *
+seal_records(void)
 {
-	Size		total = spilled + buffer_len;
+	RecordScan *scan;
+	NodePart	bytes;
+	char	   *all;
 
-	*data = buffer;
-	if (spilled > 0)
-	{
-		if (all == NULL)
-			all = MemoryContextAllocHuge(context, total);
-		for (uint64 done = 0; done < spilled;)
-		{
-			Size		piece = Min(spilled - done, SPILL_BYTES);
-
-			if (FileRead(file, all + done, piece, done, WAIT_EVENT_BUFFILE_READ) != piece)
-				ereport(ERROR,
-						(errcode_for_file_access(),
-						 errmsg("could not read back the temporary file of a write set: %m")));
-			done += piece;
-			CHECK_FOR_INTERRUPTS();
-		}
-		memcpy(all + spilled, buffer, buffer_len);
-		*data = all;
-	}
-	writeset_close_file();
-	if (needs_sorting)
-	{
-		char	   *sorted = MemoryContextAllocHuge(context, total);
-		char	   *to = sorted;
-		Run		   *ends = MemoryContextAllocHuge(context, (Size) nruns * sizeof(Run));
-
-		/*
-		 * end offsets by start offset: runs are in stream order before the
-		 * sort
-		 */
-		memcpy(ends, runs, (Size) nruns * sizeof(Run));
-		qsort(runs, nruns, sizeof(Run), compare_runs);
-		for (uint32 i = 0; i < nruns; i++)
-		{
-			uint32		low = 0;
-			uint32		high = nruns;
-			uint64		end;
-
-			/* the last run that starts here is the one with the bytes */
-			while (high - low > 1)
-			{
-				uint32		middle = low + (high - low) / 2;
-
-				if (ends[middle].start <= runs[i].start)
-					low = middle;
-				else
-					high = middle;
-			}
-			if (ends[low].cid != runs[i].cid)
-				continue;		/* an empty run, left by a savepoint */
-			end = low + 1 < nruns ? ends[low + 1].start : total;
-			memcpy(to, *data + runs[i].start, end - runs[i].start);
-			to += end - runs[i].start;
-		}
-		Assert(to == sorted + total);
-		if (*data != buffer)
-			pfree(*data);
-		*data = sorted;
-	}
+	if (spilled == 0 && !needs_sorting)
+		return buffer;
+	all = MemoryContextAllocHuge(context, spilled + buffer_len);
+	scan = writeset_scan_records();
+	for (char *to = all; record_scan_next(scan, &bytes) != NULL; to += bytes.len)
+		memcpy(to, bytes.data, bytes.len);
+	record_scan_end(scan);
+	return all;
 }
 
 int
 writeset_seal(NodePart *parts)
 {
-	char	   *head = NULL;
-	char	   *data;
-
 	if (!active)
 		writeset_activate();	/* nothing but the transaction's id */
-	compact_keys();
-	parts[0].len = WS_HEADER_SIZE + (Size) nkeys * WS_KEY_SIZE;
+	parts[0] = writeset_seal_keys();
+	parts[1].data = seal_records();
 	parts[1].len = spilled + buffer_len;
-	if (spilled > 0 && !needs_sorting)
-		head = node_reserve_payload(parts[0].len + parts[1].len);
-	seal_records(head ? head + parts[0].len : NULL, &data);
-	if (head == NULL)
-		head = MemoryContextAllocHuge(context, parts[0].len);
-	seal_head((uint8 *) head);
-	parts[0].data = head;
-	parts[1].data = data;
+	writeset_close_file();
 	return WRITESET_PARTS;
 }
 
@@ -809,7 +880,6 @@ writeset_reset(void)
 	active = false;
 	diverted = false;
 	kept_buffer = NULL;
-	node_release_reserved_payload();
 	/* on abort the file is closed with its resource owner */
 	file = -1;
 	buffer = NULL;
@@ -818,8 +888,7 @@ writeset_reset(void)
 	nrecords = 0;
 	keys = NULL;
 	nkeys = keys_size = 0;
-	runs = NULL;
-	nruns = runs_size = 0;
+	run_cid = InvalidCommandId;
 	taken = taken_records = taken_cid = 0;
 	taken_is_stale = needs_sorting = false;
 	origins = NULL;

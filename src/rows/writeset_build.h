@@ -17,6 +17,8 @@
 
 #include "postgres.h"
 
+#include "lib/stringinfo.h"
+
 #include "node/node.h"
 
 /* ---------- records ---------- */
@@ -59,12 +61,29 @@ extern void writeset_take_piece(NodePart *records, uint32 *nrecords);
  */
 extern bool writeset_last_piece(NodePart *records, uint32 *nrecords);
 
+/* The length of the pieces so far. */
+extern uint64 writeset_taken_bytes(void);
+
+/* ---------- all records, for large_xact.c ---------- */
+
+extern uint64 writeset_record_bytes(void);
+
+/* Does quorum.max_transaction_size apply? */
+extern bool writeset_size_is_limited(void);
+
+/* In their final order (record_scan.h). None may be added until the scan ends. */
+extern struct RecordScan *writeset_scan_records(void);
+
+/* At COMMIT. The first taken_bytes, of n_taken records, stand for the pieces so far. */
+extern void writeset_replace_records(const StringInfoData *records, uint32 n, Size taken_bytes, uint32 n_taken);
+
 /* ---------- keys ---------- */
 
 /* What a key stands for, to name it when it conflicts. */
 typedef enum KeyKind
 {
 	KEY_TABLE,
+	KEY_MEMBER,					/* keys_of_member() */
 	KEY_ROW,
 	KEY_IDENTITY,
 	KEY_UNIQUE,
@@ -77,12 +96,30 @@ typedef enum KeyKind
 	KEY_FENCE					/* relid: number of the fence (lock_fence.c) */
 } KeyKind;
 
+typedef struct KeyOrigin
+{
+	Oid			relid;
+	Oid			indexid;
+	KeyKind		kind;
+} KeyOrigin;
+
 /* Number of this transaction for (relation, index, kind); 0 when there are too many. */
 extern uint32 writeset_origin(Oid relid, Oid indexid, KeyKind kind);
 extern void writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origin);
 
 /* Gives all keys of that kind a later snapshot index. */
 extern void writeset_advance_keys(KeyKind kind, uint64 snapshot_index);
+extern uint64 writeset_lowest_snapshot(KeyKind kind);	/* PG_UINT64_MAX: no key */
+
+/* The origins so far. The arrays below have an element for each; results are palloc'd. */
+extern const KeyOrigin *writeset_origins(uint32 *n);
+extern uint32 *writeset_count_keys(void);
+
+/* A write set without records, with the keys of the chosen origins. */
+extern NodePart writeset_head_of(const bool *chosen);
+
+/* Drops the keys of the chosen origins, whatever savepoint is rolled back, and repetitions of the keys of tables. */
+extern void writeset_drop_keys(const bool *chosen);
 
 /* Counts transactions that built something here; caches compare with it. */
 extern uint64 writeset_serial(void);
@@ -98,6 +135,7 @@ typedef struct WritesetContents
 	uint32		facts;			/* private to delivery.c */
 	bool		statements;
 	bool		own_rows;		/* changes rows that the transaction inserted */
+	bool		large;			/* has staged records or claims (large_xact.h) */
 	int64		evaluation_us;	/* spent on index expressions of its rows */
 	List	   *queues;			/* ids for keys_before_commit() */
 } WritesetContents;
@@ -111,6 +149,9 @@ extern uint32 writeset_key_count(void); /* may include duplicates */
 /* Payload, in at most WRITESET_PARTS parts; lives until writeset_reset(). */
 #define WRITESET_PARTS 2
 extern int	writeset_seal(NodePart *parts);
+
+/* The first part again, after keys were added or advanced. */
+extern NodePart writeset_seal_keys(void);
 
 /* What a key of the sealed set stands for; false: not ours. */
 extern bool writeset_find_key(uint64 key, Oid *relid, Oid *indexid, KeyKind *kind);

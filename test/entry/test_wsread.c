@@ -456,7 +456,7 @@ test_newer(void)
 	}			changes[] = {
 		{0, WS_VERSION + 1, true},
 		{1, WS_KIND_LOCK + 1, true},
-		{2, 8, true},			/* flags */
+		{2, 64, true},			/* flags */
 		{3, 1, true},
 		{12, 1, true},			/* reserved */
 		{24, 'Z', true},		/* record type */

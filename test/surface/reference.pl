@@ -27,7 +27,7 @@ my @SUBJECTS = (
 	[ 'Read levels', 'using/consistency', qr/^(read_.*|max_staleness|leader_lease|(causal|current)_token|wait_for)$/ ],
 	[ 'Commits', 'using/transaction-status', qr/xact_(id|status)|^(commit|applied)_timeout|^write_consistency|^idempotency_key|was_duplicate/ ],
 	[ "Replacements of PostgreSQL's functions", 'using/applications', qr/^(pg_.*|(next|set|curr|last)val)$/ ],
-	[ 'Limits', 'operating/sizing', qr/^(max_(write_sets|transaction_size|parallel|apply|evaluation|idempotency|saga)|idle_member)/ ],
+	[ 'Limits', 'operating/sizing', qr/^(max_(write_sets|transaction_size|entry_size|parallel|apply|evaluation|idempotency|saga)|idle_member)/ ],
 	[ 'Locks, leases and elections', 'using/locks', qr/advisory|(?<!c)lock|lease|fence|^election_/ ],
 	[ 'Asynchronous tables', 'using/asynchronous', qr/^set_merge|conflict|sent$|async/ ],
 	[ 'Clocks and ids', 'using/clocks', qr/hlc|lamport|clock|^id_|^(next_id|max|min)$/ ],

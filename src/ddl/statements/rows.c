@@ -14,6 +14,7 @@
 #include "feature.h"
 #include "membership/tablesync.h"
 #include "rows/capture.h"
+#include "rows/large_xact.h"
 
 /*
  * Check a table that a utility statement changes. We keep no lock on it: the
@@ -46,7 +47,8 @@ copy_run(DdlPlan *plan, Utility *u)
 	tablesync_guard_check_copy(stmt->relation);
 	if (stmt->is_from)
 	{
-		(void) check_target(stmt->relation);
+		if (check_target(stmt->relation) == REL_REPLICATED)
+			claim_await(ddl_relid(stmt->relation));
 		if (skipped_tables(list_make1(stmt->relation)))
 		{
 			u->pstmt = skipped_copy_nothing(u->pstmt);

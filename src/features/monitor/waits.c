@@ -28,7 +28,7 @@ static const char *const waits_for[QUORUM_WAITS] = {
 	[QUORUM_WAIT_MEMBERS_APPLY] = "other members, to apply the transaction (quorum.write_consistency)",
 	[QUORUM_WAIT_READ_INDEX] = "the leader, to say how far a strong read has to see",
 	[QUORUM_WAIT_LOCK] = "a lock or row lock of the cluster that another session holds",
-	[QUORUM_WAIT_DDL_LOCK] = "a schema change of another transaction, which holds the table's DDL lock",
+	[QUORUM_WAIT_DDL_LOCK] = "a schema change or a large transaction, which holds the table's DDL lock",
 	[QUORUM_WAIT_FLOW_CONTROL] = "members that a majority needs, to work off their backlog (quorum.flow_control_lag)",
 };
 

@@ -1,0 +1,59 @@
+/*-------------------------------------------------------------------------
+ *
+ * large_xact.h
+ *		Transactions whose write set exceeds quorum.max_entry_size.
+ *
+ * Their records are staged (large_xact.c), and the keys of their largest tables
+ * are replaced by a claim of those tables (claim.c). Neither memory nor the size
+ * of an entry then grows with the number of rows.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_LARGE_XACT_H
+#define PGQ_LARGE_XACT_H
+
+#include "postgres.h"
+
+#include "nodes/plannodes.h"
+
+#include "entry/entry.h"
+#include "node/node.h"
+
+/* ---------- large_xact.c ---------- */
+
+extern Size large_xact_shmem_size(void);
+extern void large_xact_shmem_init(void);
+
+/* For quorum.transaction_progress. */
+extern void large_xact_report_size(uint64 bytes);
+extern void large_xact_report_claims(int tables);
+
+/* The write set has all its records: stage them if they are too many. */
+extern void large_xact_before_commit(void);
+extern void large_xact_forget(void);
+
+/* ---------- claim.c ---------- */
+
+extern Size claim_shmem_size(void);
+extern void claim_shmem_init(void);
+
+/* After keys of a row were added. May wait for the cluster, and may throw. */
+extern void claim_if_needed(void);
+
+/* Has this transaction claimed the table? Then its rows need no keys. */
+extern bool claim_covers(uint32 table_id);
+
+/* Wait while another member has claimed the table, or one that the query changes or locks. */
+extern void claim_await(Oid relid);
+extern void claim_await_query(const PlannedStmt *stmt);
+
+/* The last step before the proposal of any transaction. May replace parts[0]. */
+extern void claim_before_proposal(NodePart *parts);
+
+/* index is that of the transaction's entry, or 0. Must precede the release of locks. */
+extern void claim_transaction_end(uint64 index);
+
+/* The apply worker applies this record of one of this member's own entries. */
+extern void claim_note_own_record(const WsReader *rd, const WsRecord *record);
+
+#endif							/* PGQ_LARGE_XACT_H */
