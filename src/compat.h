@@ -109,6 +109,13 @@ compat_replorigin_session_setup(RepOriginId node)
 #endif
 }
 
+/* 17: ShmemVariableCache was renamed */
+#if PG_VERSION_NUM >= 170000
+#define compat_transam_variables TransamVariables
+#else
+#define compat_transam_variables ShmemVariableCache
+#endif
+
 /* 17: a resource owner instead of a memory context (50c67c2019) */
 static inline WaitEventSet *
 compat_create_wait_event_set(int nevents)

@@ -54,6 +54,7 @@
 #include "replay/replay.h"
 #include "rows/capture.h"
 #include "rows/key_history.h"
+#include "rows/large_object.h"
 #include "rows/large_xact.h"
 #include "pg/client_socket.h"
 #include "node/flow_control.h"
@@ -315,7 +316,7 @@ run_utility(Utility *u)
 			refused_often_begin();
 		FEATURES_CALL(schema_event, SCHEMA_CHANGE_LOCAL, stmt);
 	}
-	else
+	else if (replication_is_applying() || !large_object_run_utility(u))
 		ddl_run_utility(u);
 	ddl_server_statement_done(stmt);
 }
@@ -366,6 +367,7 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 		replay_note_function(object_id);
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
+	large_object_access(access, class_id, object_id);
 	FEATURES_CALL(object_access, access, class_id, object_id);
 	serializable_object_access(access, class_id, object_id);
 	origin_object_access(access, class_id, object_id, sub_id);
@@ -394,6 +396,7 @@ pre_commit(void)
 	ahead_pre_commit();
 	if (replication_is_applying())
 		return;
+	large_object_before_commit();
 	ddlrows_before_commit();
 	newtables_before_commit();
 	needs_entry = features_before_commit(); /* after new tables were added */
@@ -483,6 +486,7 @@ xact_event(XactEvent event, void *arg)
 			pre_commit();
 			break;
 		case XACT_EVENT_PRE_PREPARE:
+			large_object_before_commit();
 			commit_pre_prepare();
 			FEATURES_CALL(before_prepare);
 			break;

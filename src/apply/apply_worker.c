@@ -68,6 +68,7 @@
 #include "pg/logical_slots.h"
 #include "rows/capture.h"
 #include "membership/tablesync.h"
+#include "rows/large_object.h"
 #include "rows/staged_rows.h"
 #include "rows/tables.h"
 #include "log/rlog.h"
@@ -309,6 +310,9 @@ apply_data(const RlogRecord *entry, Batch *batch)
 			case 'G':
 				ddl_lock_apply_record(record);
 				batch->closed = true;
+				break;
+			case 'L':
+				large_object_apply(record);
 				break;
 			case 'N':
 				notify_apply(record);

@@ -71,9 +71,6 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	FROM pg_sequences WHERE NOT cycle AND abs(last_value::numeric - start_value) >
 		abs(CASE WHEN increment_by > 0 THEN max_value ELSE min_value END - last_value::numeric)
 	UNION ALL
-	SELECT 'error', count(*) || ' large objects', 'are not replicated', '-- move them to columns of type bytea (lo_get, lo_unlink)'
-	FROM pg_largeobject_metadata HAVING count(*) > 0
-	UNION ALL
 	SELECT 'info', 'extension ' || string_agg(extname, ', ' ORDER BY extname),
 		'has to be installed on each server; CREATE EXTENSION is run by itself', NULL
 	FROM pg_extension WHERE extname NOT IN ('plpgsql', 'pg_quorum') HAVING count(*) > 0

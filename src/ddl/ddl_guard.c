@@ -134,9 +134,8 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 		return;
 	if (!node_is_loaded() || !IsTransactionState() || !session_in_quorum_database())
 		return;
-	if (class_id == LargeObjectRelationId && access == OAT_POST_CREATE && schema_is_whole_database())
-		ddl_refuse("large objects are not replicated",
-				   "Store the content in a column of type bytea.");
+	if (class_id == LargeObjectRelationId)
+		return;					/* rows/large_object.c */
 	if (ddl_running != NULL)
 		note_change(access, class_id, object_id, sub_id);
 	if (access == OAT_POST_CREATE)

@@ -17,6 +17,7 @@
 
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_largeobject.h"
 #include "commands/extension.h"
 #include "nodes/parsenodes.h"
 #include "utils/acl.h"
@@ -38,7 +39,7 @@ origin_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int s
 {
 	MemoryContext old;
 
-	if (access != OAT_POST_CREATE || sub_id != 0 || replication_is_applying())
+	if (access != OAT_POST_CREATE || sub_id != 0 || class_id == LargeObjectRelationId || replication_is_applying())
 		return;
 	/* Our own scripts: the function that notes origins may not exist yet. */
 	if (creating_extension && CurrentExtensionObject == get_extension_oid("pg_quorum", true))

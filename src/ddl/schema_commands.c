@@ -41,6 +41,7 @@
 #include "node/node.h"
 #include "node/starting.h"
 #include "node/version.h"
+#include "rows/large_object.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/table_commands.h"
@@ -207,10 +208,6 @@ warn_of_left_out(void)
 	if (names)
 		ereport(WARNING,
 				(errmsg("rows of unlogged and foreign tables are not replicated: %s", names)));
-	if (internal_sql_value("SELECT 1 FROM pg_largeobject_metadata LIMIT 1") != NULL)
-		ereport(WARNING,
-				(errmsg("large objects of this database are not replicated"),
-				 errhint("Store their content in columns of type bytea.")));
 }
 
 /*
@@ -221,6 +218,7 @@ Datum
 quorum_add_database(PG_FUNCTION_ARGS)
 {
 	Datum		except = PG_GETARG_DATUM(0);
+	bool		was_whole = schema_is_whole_database();
 	List	   *tables = NIL;
 	ListCell   *lc;
 
@@ -239,6 +237,8 @@ quorum_add_database(PG_FUNCTION_ARGS)
 			tables = list_concat(tables, tables_of(atooid(lfirst(lc)), false));
 	}
 	table_command_add_all(tables, ROWS_HERE);
+	if (!was_whole)
+		large_object_database_added();
 	warn_of_left_out();
 	PG_RETURN_VOID();
 }

@@ -263,6 +263,7 @@ load_fresh(TablesyncSource *source)
 	after = tablesync_parse(scripts[1]);
 	tablesync_begin();
 	tablesync_check(source);
+	tablesync_note_own_large_objects();
 	origin_note_existing("local");
 	tablesync_created_begin();
 	tablesync_add_omitted(source, &before, &after);

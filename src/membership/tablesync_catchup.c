@@ -299,6 +299,7 @@ tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 	Assert(node_applied_index() != 0);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
 	tablesync_begin();
+	tablesync_note_own_large_objects();
 	missed = tablesync_find_missed(source);
 	require_statements(source, missed);
 	source->skips_jobs = missed != MISSED_NEVER_KEPT;

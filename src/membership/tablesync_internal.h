@@ -345,4 +345,13 @@ extern void tablesync_commit(const TablesyncSource *source);
 /* The table's rows become those that the source's snapshot shows; with SPI connected. */
 extern void repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *inserted);
 
+/* ---------- tablesync_large_objects.c; all in a transaction ---------- */
+
+/* Before anything is changed. */
+extern void tablesync_note_own_large_objects(void);
+extern void tablesync_drop_large_objects(void);
+
+/* After the extension's own tables. */
+extern void tablesync_load_large_objects(PGconn *conn);
+
 #endif							/* PGQ_TABLESYNC_INTERNAL_H */

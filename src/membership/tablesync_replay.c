@@ -71,6 +71,7 @@ empty_tables(void)
 	ListCell   *lc;
 
 	tablesync_begin();
+	tablesync_drop_large_objects();	/* they would keep their owners from being dropped */
 	names = tablesync_text_array(internal_sql_get_result("SELECT ARRAY(SELECT relid::regclass::text FROM ("
 														 "SELECT relid FROM quorum._tablesync_relation WHERE relkind = 'r' "
 														 "UNION TABLE quorum._catch_up) t WHERE pg_relation_size(relid) > 0)"));

@@ -118,4 +118,5 @@ tablesync_load_state(const TablesyncSource *source)
 											quote_literal_cstr(source->status_tail)));
 	tables_forget_caches();
 	CommandCounterIncrement();
+	tablesync_load_large_objects(conn);
 }

@@ -160,6 +160,7 @@ tablesync_undo(void)
 						 "unnest(columns) WITH ORDINALITY o(object, n) WHERE unit < 0");
 	tables = objects_of("SELECT array_agg(c.tableoid || ' ' || coalesce(pg_partition_root(c.oid), c.oid)::oid) "
 						"FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid WHERE t.created");
+	tablesync_drop_large_objects();
 	clear_state();
 	restore_functions();
 	tablesync_end();

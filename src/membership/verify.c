@@ -34,6 +34,7 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
+#include "node/version.h"
 #include "node/node.h"
 #include "membership/table_digest.h"
 #include "membership/cluster_query.h"
@@ -802,6 +803,28 @@ put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
 	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 
+static void
+verify_large_objects(ReturnSetInfo *result)
+{
+	SavedRole	saved;
+
+	if (!catalog_version_at_least(PGQ_V1_1))
+		return;
+	internal_sql_begin(&saved);
+	internal_sql_execute("SELECT * FROM quorum._compare_large_objects()");
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		const char *same = internal_sql_text(i, 3);
+
+		tuplestore_puttuple(result->setResult, SPI_tuptable->vals[i]);
+		if (same != NULL && same[0] == 'f')
+			ereport(WARNING,
+					(errmsg("the large objects of member \"%s\" are not those of the majority", internal_sql_text(i, 2)),
+					 errhint("Call quorum.resync_large_objects() on a member that has the right ones.")));
+	}
+	internal_sql_end(&saved);
+}
+
 /*
  * verify(rel) - one row a table and member, and one for each other object that differs.
  */
@@ -844,7 +867,10 @@ quorum_verify(PG_FUNCTION_ARGS)
 			last = Max(last, mark_table(subject));
 	}
 	if (!OidIsValid(only))
+	{
+		verify_large_objects((ReturnSetInfo *) fcinfo->resultinfo);
 		schema_check_verify((ReturnSetInfo *) fcinfo->resultinfo);
+	}
 	/* so that the caller sees the marks; they are in the log in any case */
 	(void) node_wait_applied(last, node_monotonic_us() + MARK_WAIT_US);
 	return (Datum) 0;

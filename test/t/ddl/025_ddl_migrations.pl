@@ -135,7 +135,7 @@ is(join(' ', $notices =~ /table "(\w+)" is not replicated/g), 'outside volatile'
 $c->fails_with($c->node(1), q(BEGIN; INSERT INTO day VALUES (1);
 	DO 'BEGIN DELETE FROM scratch.outside; EXCEPTION WHEN feature_not_supported THEN END'; DELETE FROM scratch.outside),
 	'0A000', qr/cannot change both/, 'a mixed transaction is refused again after the first error was caught');
-is(($c->try_sql($c->node(1), 'SELECT lo_create(0)'))[0], '0A000', 'large objects are refused');
+is(($c->try_sql($c->node(1), 'SELECT lo_create(0)'))[0], '', 'large objects are taken');
 is(($c->try_sql($c->node(1), q(CREATE UNLOGGED TABLE events_3 PARTITION OF events FOR VALUES FROM ('2026-03-01') TO ('2026-04-01'))))[0], '0A000', 'unlogged partitions are refused');
 is(($c->try_sql($c->node(1), 'CREATE TABLE hashed (s status) PARTITION BY HASH (s)'))[0], '0A000', 'partitions by the hash of an enum are refused');
 

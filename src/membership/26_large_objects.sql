@@ -1,0 +1,77 @@
+-- Large objects (src/rows/large_object.h): comparing and copying them
+
+-- Those that this server had before they were replicated. A table sync leaves them alone. Server-local.
+CREATE TABLE quorum._own_large_object (object oid PRIMARY KEY);
+REVOKE ALL ON quorum._own_large_object FROM PUBLIC;
+INSERT INTO quorum._local_table VALUES ('quorum._own_large_object');
+DO $$
+BEGIN
+	IF NOT EXISTS (TABLE quorum._version) THEN
+		INSERT INTO quorum._own_large_object SELECT oid FROM pg_catalog.pg_largeobject_metadata ON CONFLICT DO NOTHING;
+	END IF;
+END
+$$;
+
+-- The others, as large_object_define() takes them.
+CREATE VIEW quorum._large_object AS
+SELECT oid, pg_get_userbyid(lomowner) AS owner, coalesce(lomacl::text, '') AS privileges,
+	coalesce(obj_description(oid, 'pg_largeobject'), '') AS comment
+FROM pg_catalog.pg_largeobject_metadata m WHERE NOT EXISTS (SELECT FROM quorum._own_large_object WHERE object = m.oid);
+REVOKE ALL ON quorum._large_object FROM PUBLIC;
+
+-- Their number, and a digest of all of them. The superuser of initdb may have any name.
+CREATE FUNCTION quorum._large_object_digest() RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+	SELECT count(*) FILTER (WHERE is_object) || ' ' || md5(coalesce(sum(('x' || left(hash, 16))::bit(64)::bigint), 0)::text) FROM (
+		SELECT true, md5((oid, pg_get_userbyid(nullif(lomowner, 10)), lomacl, obj_description(oid, 'pg_largeobject'))::text)
+		FROM pg_largeobject_metadata
+		UNION ALL
+		SELECT false, md5(oidsend(loid) || int4send(pageno) || data) FROM pg_largeobject
+	) r(is_object, hash)
+$$;
+REVOKE ALL ON FUNCTION quorum._large_object_digest() FROM PUBLIC;
+
+-- Rows of quorum.verify(); none where no member has a large object.
+CREATE FUNCTION quorum._compare_large_objects(OUT table_name text, OUT node_name text, OUT same boolean, OUT log_index bigint,
+	OUT row_count bigint, OUT digest text, OUT key_ranges text[], OUT detail text) RETURNS SETOF record
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	WITH member AS MATERIALIZED (
+		SELECT ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL) AS names
+		FROM quorum.replicated_database, quorum._version
+	), holder AS MATERIALIZED (
+		SELECT names FROM member WHERE EXISTS (
+			SELECT FROM quorum._ask_members(names, 'SELECT 1 FROM pg_largeobject_metadata LIMIT 1', false) WHERE answer IS NOT NULL)
+	), vote AS (
+		SELECT a.*, CASE WHEN answer IS NOT NULL THEN 2 * count(*) OVER (PARTITION BY answer) > count(answer) OVER () END AS same
+		FROM holder, quorum._ask_members(names, 'SELECT quorum._large_object_digest()', true) a
+	)
+	SELECT 'large objects', node_name, same, log_index, split_part(answer, ' ', 1)::bigint, split_part(answer, ' ', 2), NULL::text[],
+		CASE WHEN NOT same THEN 'quorum.resync_large_objects() on a member that has the right ones repairs them' ELSE failure END
+	FROM vote ORDER BY 2
+$$;
+REVOKE ALL ON FUNCTION quorum._compare_large_objects() FROM PUBLIC;
+
+-- Before add_database() makes this member's large objects those of all.
+CREATE FUNCTION quorum._check_large_objects() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	other text := (
+		SELECT min(node_name) FROM quorum._ask_members(ARRAY(SELECT node_name FROM quorum._members() WHERE reachable),
+			'SELECT quorum._large_object_digest()', false)
+		WHERE node_id <> (SELECT node_id FROM quorum._status()) AND NOT answer ^@ '0 '
+			AND answer <> (SELECT quorum._large_object_digest()));
+BEGIN
+	IF other IS NOT NULL THEN
+		RAISE object_not_in_prerequisite_state USING
+			MESSAGE = format('member "%s" has other large objects than this one', other),
+			DETAIL = 'Large objects of two servers are never merged.',
+			HINT = 'Call quorum.add_database() on the member that has them, and remove those of the others with lo_unlink().';
+	END IF;
+END
+$$;
+REVOKE ALL ON FUNCTION quorum._check_large_objects() FROM PUBLIC;
+
+CREATE FUNCTION quorum.resync_large_objects() RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_resync_large_objects' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.resync_large_objects() IS 'replaces the large objects of all other members by those of this one. For superusers';
+REVOKE ALL ON FUNCTION quorum.resync_large_objects() FROM PUBLIC;

@@ -1,0 +1,56 @@
+/*-------------------------------------------------------------------------
+ *
+ * large_object.h
+ *		Large objects, which are replicated where the whole database is.
+ *
+ * They stay in PostgreSQL's catalogs, with the same OID on all members. A change
+ * is an 'L' record that says what the object has become, so none can fail for
+ * what a member has or lacks.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_LARGE_OBJECT_H
+#define PGQ_LARGE_OBJECT_H
+
+#include "postgres.h"
+
+#include "catalog/objectaccess.h"
+
+#include "entry/entry.h"
+#include "feature.h"
+
+/* Part of the log's format. */
+typedef enum LargeObjectAction
+{
+	LO_DEFINE = 1,				/* bytes: owner, privileges and comment as
+								 * text, each with a terminating zero */
+	LO_PAGE,					/* bytes: its data */
+	LO_EMPTY,					/* it has no pages */
+	LO_DROP,
+	LO_DROP_ALL
+} LargeObjectAction;
+
+/* ---------- at the origin (large_object.c) ---------- */
+
+extern void large_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
+
+/* True: the statement is about large objects, and has been executed and recorded. */
+extern bool large_object_run_utility(const Utility *u);
+
+/* Records the pages that the transaction has written. */
+extern void large_object_before_commit(void);
+
+/* quorum.add_database() has made the whole database replicated. */
+extern void large_object_database_added(void);
+
+/* ---------- storing them (large_object_store.c) ---------- */
+
+/* privileges and comment may be empty. */
+extern void large_object_define(Oid object, const char *owner, const char *privileges, const char *comment);
+extern void large_object_store_page(Oid object, int32 page, const char *data, Size len);
+
+/* With spare_own, those of quorum._own_large_object stay. Otherwise that list is emptied. */
+extern void large_object_drop_all(bool spare_own);
+extern void large_object_apply(const WsRecord *record);
+
+#endif							/* PGQ_LARGE_OBJECT_H */
