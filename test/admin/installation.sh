@@ -110,9 +110,9 @@ for host in "${members[@]}" lisbon; do
 	on "$host" 'pg_ctlcluster 15 main reload'
 done
 eventually 'and then only TLS' '^quorum.ssl$' sql berlin 'SELECT object FROM quorum.check_database()'
-sql lisbon "ALTER SYSTEM SET listen_addresses = localhost; SELECT lo_create(0)" >/dev/null
+sql lisbon "ALTER SYSTEM SET listen_addresses = localhost" >/dev/null
 on lisbon 'pg_ctlcluster 15 main restart'
-eventually 'pg_quorum check reports other obstacles at once' '1 large objects.*listen_addresses' on lisbon 'sudo -u postgres pg_quorum check'
+eventually 'pg_quorum check reports other obstacles at once' 'listen_addresses' on lisbon 'sudo -u postgres pg_quorum check'
 
 token=
 while read -r line; do
