@@ -254,7 +254,10 @@ executor_start(QueryDesc *query, int eflags)
 		rowlocks_watch(query);
 	/* Must follow rowlocks_watch(), which wraps the lower plan nodes. */
 	if (stmt->resultRelations != NIL && !no_effect)
+	{
 		rowlocks_watch_changes(query);
+		long_statement_watch(query, eflags);
+	}
 	if (IsolationIsSerializable())
 		serializable_query_started(query);
 }

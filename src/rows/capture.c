@@ -39,7 +39,6 @@
 #include "serializable/serializable.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture);
-PG_FUNCTION_INFO_V1(quorum_capture_copied_rows);
 
 /* Check that this session may write to the relation now. */
 void
@@ -181,11 +180,4 @@ quorum_capture(PG_FUNCTION_ARGS)
 		capture_row(trigger->tg_relation, trigger->tg_trigslot,
 					TRIGGER_FIRED_BY_UPDATE(trigger->tg_event) ? trigger->tg_newslot : NULL);
 	return PointerGetDatum(NULL);
-}
-
-/* capture_copied_rows() - part of version 1.0, without effect */
-Datum
-quorum_capture_copied_rows(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_BOOL(true);
 }

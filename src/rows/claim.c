@@ -136,7 +136,7 @@ refuse_if_claimed(uint32 table_id)
 void
 claim_await(Oid relid)
 {
-	uint32		table_id = ddl_lock_has_claims() ? tables_id_of_oid(relid) : 0;
+	uint32		table_id = ddl_lock_has_claims() && OidIsValid(relid) ? tables_id_of_oid(relid) : 0;
 	Oid			found;
 	KeyKind		kind;
 

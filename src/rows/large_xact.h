@@ -17,6 +17,7 @@
 #include "nodes/plannodes.h"
 
 #include "entry/entry.h"
+#include "feature.h"
 #include "node/node.h"
 
 /* ---------- large_xact.c ---------- */
@@ -31,6 +32,14 @@ extern void large_xact_report_claims(int tables);
 /* The write set has all its records: stage them if they are too many. */
 extern void large_xact_before_commit(void);
 extern void large_xact_forget(void);
+
+/* ---------- long_statement.c ---------- */
+
+/* After ExecutorStart, and after all else that wraps nodes of the plan. */
+extern void long_statement_watch(QueryDesc *query, int eflags);
+
+/* Executes a COPY FROM into this replicated table. */
+extern void long_statement_copy(Utility *u, Oid relid);
 
 /* ---------- claim.c ---------- */
 

@@ -38,6 +38,7 @@ void
 copy_run(DdlPlan *plan, Utility *u)
 {
 	const CopyStmt *stmt = castNode(CopyStmt, u->pstmt->utilityStmt);
+	Oid			replicated = InvalidOid;
 
 	if (stmt->relation == NULL)
 	{
@@ -48,7 +49,8 @@ copy_run(DdlPlan *plan, Utility *u)
 	if (stmt->is_from)
 	{
 		if (check_target(stmt->relation) == REL_REPLICATED)
-			claim_await(ddl_relid(stmt->relation));
+			replicated = ddl_relid(stmt->relation);
+		claim_await(replicated);
 		if (skipped_tables(list_make1(stmt->relation)))
 		{
 			u->pstmt = skipped_copy_nothing(u->pstmt);
@@ -56,7 +58,10 @@ copy_run(DdlPlan *plan, Utility *u)
 			return;
 		}
 	}
-	utility_execute(u);
+	if (OidIsValid(replicated))
+		long_statement_copy(u, replicated);
+	else
+		utility_execute(u);
 	tablesync_check_snapshot();
 }
 

@@ -98,7 +98,26 @@ commits('partitions, with statements in between',
 	'SELECT sum(extra) FROM parted', '16000');
 commits('one row that exceeds an entry', "INSERT INTO keyless SELECT 1, string_agg(md5(g::text), '') FROM generate_series(1, 10000) g",
 	'SELECT length(body) FROM keyless', '320000');
+commits('SERIALIZABLE, twice', 'BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE t SET n = n + 1; COMMIT; ' x 2, 'SELECT sum(n) FROM t', '24000');
 commits('without ahead sessions', 'BEGIN; SET LOCAL quorum.apply_ahead_size = -1; UPDATE t SET n = 2; COMMIT', 'SELECT sum(n) FROM t', '16000');
+
+# ---------- long statements ----------
+
+# The last row of each statement notes whether earlier ones were captured, and so not queued.
+$c->ddl(q(
+	CREATE FUNCTION captured(id int) RETURNS int LANGUAGE plpgsql STABLE AS
+		'BEGIN RETURN CASE id WHEN 8000 THEN (SELECT count(*) FROM quorum.transaction_progress) ELSE 0 END; END';
+	CREATE TABLE long (id int PRIMARY KEY, n int, parent int);
+	CREATE FUNCTION note_captured() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.n := captured(NEW.id); RETURN NEW; END';
+	CREATE TRIGGER note_captured BEFORE INSERT ON long FOR EACH ROW EXECUTE FUNCTION note_captured()));
+commits('COPY is captured while it runs', "COPY long (id) FROM PROGRAM 'seq 9000' WHERE id <= 8000", 'SELECT count(*), sum(n) FROM long', '8000|1');
+commits('so is INSERT', 'DELETE FROM long; INSERT INTO long SELECT generate_series(1, 8000)', 'SELECT sum(n) FROM long', '1');
+$c->ddl('ALTER TABLE long ADD FOREIGN KEY (parent) REFERENCES long');
+commits('and an UPDATE that leaves foreign keys alone', 'UPDATE long SET n = 2 * captured(id)', 'SELECT sum(n) FROM long', '2');
+commits('a foreign key is still checked at the end of the statement',
+	'DELETE FROM long; INSERT INTO long SELECT g, 0, 8000 FROM generate_series(1, 8000) g', 'SELECT count(*), sum(n) FROM long', '8000|0');
+
+# ---------- settings ----------
 
 $c->fails_with($origin, "SET quorum.max_transaction_size = '100kB'; " . rows(), '54000', qr/exceeds quorum.max_transaction_size/, 'a cap holds');
 $c->fails_with($origin, "SET ROLE plain; SET quorum.max_entry_size = '100MB'", '42501', undef, 'the size of entries is for superusers');
