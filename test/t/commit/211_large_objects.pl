@@ -69,6 +69,7 @@ $c->fails_with($one, 'DROP ROLE bob', '2BP01', undef, 'and so does the dependenc
 $c->fails_with($one, 'SET ROLE alice; SELECT quorum.resync_large_objects()', '42501', undef, 'a repair is for superusers');
 replicates($one, 'ALTER LARGE OBJECT 10 OWNER TO bob; REASSIGN OWNED BY bob TO carol; DROP OWNED BY bob; DROP ROLE bob', 'changes of the owner');
 
+$one->safe_psql($db, 'SET ROLE carol; SELECT lo_create(32)');
 my ($first, $second) = map { $c->session($_) } $one, $two;
 $_->query_safe('BEGIN; SELECT lo_create(0) FROM generate_series(1, 20)') for $first, $second;
 is($c->error_of($_, 'COMMIT'), '', 'members choose different OIDs at the same time') for $first, $second;
@@ -101,6 +102,7 @@ $c->join_node($joined, $one);
 is($c->ask($joined, q(SELECT encode(lo_get(50), 'escape'))), 'its own', 'a server that joins keeps its own object');
 replicates($joined, 'SELECT lo_unlink(50)', 'and has those of the cluster');
 
+replicates($one, 'GRANT SELECT ON LARGE OBJECT 20 TO PUBLIC', 'a privilege of PUBLIC');
 my $before = $c->ask($one, $ALL);
 $two->command_ok([ 'pg_dump', '-Fc', '-b', '-t', 'log_filler', '-f', "$dir/dump", $db ], 'pg_dump');
 $two->safe_psql($db, 'DROP TABLE log_filler; SELECT lo_unlink(oid) FROM pg_largeobject_metadata');
