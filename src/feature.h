@@ -125,9 +125,8 @@ typedef struct Feature
 	/* On each member. The new name of a dropped column is empty. */
 	void		(*column_renamed) (const RangeVar *table, const char *name, const char *new_name);
 
-	/* InvalidOid: all relations. */
+	/* InvalidOid: all relations. SequenceRelationId: the parameters of any sequence. */
 	void		(*relation_invalidated) (Oid relid);
-	void		(*sequence_invalidated) (void);
 
 	/*
 	 * Cluster-wide row locks, by names from keys_row_name(), held until the end

@@ -24,6 +24,7 @@
 #include "access/parallel.h"
 #include "access/xact.h"
 #include "catalog/objectaccess.h"
+#include "catalog/pg_sequence.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/plannodes.h"
@@ -587,7 +588,7 @@ relation_invalidated(Datum arg, Oid relid)
 static void
 sequence_invalidated(Datum arg, int cache, uint32 hash)
 {
-	FEATURES_CALL(sequence_invalidated);
+	FEATURES_CALL(relation_invalidated, SequenceRelationId);
 }
 
 /* ---------- installation ---------- */

@@ -38,12 +38,6 @@ table_event(TableEvent event, Oid relid)
 		sequence_blocks_drop(InvalidOid);	/* claimed before, elsewhere in the log */
 }
 
-static void
-sequence_invalidated(void)
-{
-	sequences_relation_invalidated(InvalidOid);
-}
-
 static bool
 before_commit(void)
 {
@@ -66,7 +60,6 @@ const Feature sequence_feature = {
 	.object_access = sequences_object_access,
 	.table_event = table_event,
 	.relation_invalidated = sequences_relation_invalidated,
-	.sequence_invalidated = sequence_invalidated,
 	.before_commit = before_commit,
 	.transaction_end = sequences_transaction_end,
 };

@@ -98,7 +98,7 @@ known_sequence(Oid seq)
 	return s;
 }
 
-/* InvalidOid: any. */
+/* InvalidOid or pg_sequence: any. */
 void
 sequences_relation_invalidated(Oid relid)
 {
@@ -106,7 +106,7 @@ sequences_relation_invalidated(Oid relid)
 
 	if (known == NULL)
 		return;
-	if (!OidIsValid(relid))
+	if (!OidIsValid(relid) || relid == SequenceRelationId)
 		generation++;
 	else if ((s = hash_search(known, &relid, HASH_FIND, NULL)) != NULL)
 	{

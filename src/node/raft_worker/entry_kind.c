@@ -123,17 +123,6 @@ kinds_start(Worker *w)
 		kind->start(w);
 }
 
-bool
-kinds_begin(Worker *w)
-{
-	const EntryKind *kind;
-	bool		more = false;
-
-	foreach_kind(kind, begin)
-		more |= kind->begin(w);
-	return more;
-}
-
 void
 kinds_before(Worker *w)
 {

@@ -129,13 +129,10 @@ typedef struct EntryKind
 
 	/*
 	 * `start` is called once, after recovering the proposals of a previous
-	 * worker and before reading the log. `begin` is called in every loop
-	 * iteration, and returns true if work remains for the next. `before` and
-	 * `after` bracket the certification of proposals while this member is
-	 * running.
+	 * worker and before reading the log. `before` and `after` bracket the
+	 * certification of proposals while this member is running.
 	 */
 	void		(*start) (Worker *w);
-	bool		(*begin) (Worker *w);
 	void		(*before) (Worker *w);
 	void		(*after) (Worker *w);
 

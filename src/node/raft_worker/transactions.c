@@ -42,8 +42,8 @@ transaction_kind_start(Worker *w)
 				 errdetail("The certification map could not be made.")));
 }
 
-static bool
-transaction_kind_begin(Worker *w)
+bool
+transactions_begin_iteration(Worker *w)
 {
 	return cert_begin_iteration(map, ITERATION_KEYS);
 }
@@ -142,5 +142,4 @@ const EntryKind transaction_entries = {
 	.restarted = transaction_kind_restarted,
 	.truncated = transaction_kind_truncated,
 	.start = transaction_kind_start,
-	.begin = transaction_kind_begin,
 };

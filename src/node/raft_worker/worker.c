@@ -253,7 +253,7 @@ worker_iterate(Worker *w)
 {
 	w->now_us = node_monotonic_us();
 	w->late_us = w->awake_us != 0 ? w->now_us - w->awake_us : 0;
-	w->unfinished = kinds_begin(w);
+	w->unfinished = transactions_begin_iteration(w);
 	mailbox_copy_some(w);
 	if (pacing_round_is_due(w))
 		mailbox_collect(w);

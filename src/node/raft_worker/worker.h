@@ -948,7 +948,6 @@ extern void kinds_committed(Worker *w);
 extern void kinds_closed(Worker *w);
 extern void kinds_withdraw(Worker *w, RaftXactId xact_id);
 extern void kinds_start(Worker *w);
-extern bool kinds_begin(Worker *w);
 extern void kinds_before(Worker *w);
 extern void kinds_after(Worker *w);
 extern int64 kinds_deadline(const Worker *w);
@@ -960,6 +959,9 @@ extern void kinds_reads(Worker *w, const RaftRead *reads, size_t n);
 /* ---------- transactions.c ---------- */
 
 extern const EntryKind transaction_entries;
+
+/* In every loop iteration. True: work remains for the next. */
+extern bool transactions_begin_iteration(Worker *w);
 
 /* The index under which a recent entry, of any kind, carries this id; 0: none known. */
 extern uint64 transaction_find(RaftXactId xact_id);
