@@ -62,6 +62,7 @@ typedef enum TableEvent
 	TABLE_REPAIRED,				/* on this member alone: its rows are replaced */
 	TABLES_MISS_ENTRY,			/* on this member: an entry is skipped; no relid */
 	TABLES_CLOSED,				/* a table sync will change them in steps; no relid */
+	TABLES_REPLACING,			/* a catch-up will now load ours; no relid */
 	TABLES_SYNCED				/* all were replaced by a table sync; no relid */
 } TableEvent;
 

@@ -35,6 +35,7 @@
 
 #include "ddl/ddl.h"
 #include "feature.h"
+#include "feature.h"
 #include "membership/repair.h"
 #include "membership/tablesync_stale.h"
 #include "node/apply_conflict.h"
@@ -95,8 +96,6 @@ close_tables(const TablesyncSource *source)
 {
 	node_tablesync_require(&source->point);
 	Assert(node_tablesync_is_marked());
-	/* Leave the merge worker nothing that it could write into them. */
-	(void) internal_sql_get_result("SELECT quorum._async_settle()");
 	FEATURES_CALL(table_event, TABLES_CLOSED, InvalidOid);
 	tablesync_guard_close();
 	tablesync_end();
@@ -274,7 +273,7 @@ finish_catch_up(TablesyncSource *source, List *swaps, bool closed)
 	tablesync_note_replacing();
 	lock_asynchronous_tables(swaps);
 	WAIT_POINT_FOR("catch-up-loaded", "attempt %d", (int) tablesync_shared->attempts);
-	(void) internal_sql_get_result("SELECT quorum._async_before_sync()");
+	FEATURES_CALL(table_event, TABLES_REPLACING, InvalidOid);
 	tablesync_load_state(source);
 	member_disconnect(source->conn);
 	source->conn = NULL;

@@ -117,7 +117,6 @@ tablesync_commit(const TablesyncSource *source)
 
 	tablesync_set_sequences(source);
 	tablesync_check_complete(source);
-	(void) internal_sql_get_result("SELECT quorum._async_after_sync()");
 	tables_forget_caches();
 	Assert(!tablesync_is_closed());
 	node_tablesync_loaded(point);

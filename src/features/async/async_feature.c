@@ -13,6 +13,7 @@
 #include "features/async/async_change.h"
 #include "features/async/async_quota.h"
 #include "features/async/async_tables.h"
+#include "lib/internal_sql.h"
 #include "rows/log_command.h"
 #include "rows/tables.h"
 
@@ -42,6 +43,12 @@ table_event(TableEvent event, Oid relid)
 		async_table_check(relid);
 	else if (event == TABLE_REMOVING && tables_is_asynchronous_oid(relid))
 		async_tables_settle();
+	else if (event == TABLES_CLOSED)	/* leave the merge worker nothing */
+		(void) internal_sql_get_result("SELECT quorum._async_settle()");
+	else if (event == TABLES_REPLACING)
+		(void) internal_sql_get_result("SELECT quorum._async_before_sync()");
+	else if (event == TABLES_SYNCED)
+		(void) internal_sql_get_result("SELECT quorum._async_after_sync()");
 }
 
 const LogCommandInfo async_settle_command = {"_async_settle"};
