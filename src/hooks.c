@@ -41,8 +41,10 @@
 #include "apply/apply_worker.h"
 #include "apply/apply.h"
 #include "ddl/ddl_lock.h"
+#include "ddl/ddl_trial.h"
 #include "ddl/object_origin.h"
 #include "feature.h"
+#include "membership/leave_cluster.h"
 #include "membership/log_secrets.h"
 #include "membership/repair.h"
 #include "membership/tablesync_guard.h"
@@ -372,6 +374,8 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
 	large_object_access(access, class_id, object_id);
+	if (access == OAT_DROP)
+		leave_object_dropped(class_id, object_id);
 	FEATURES_CALL(object_access, access, class_id, object_id);
 	serializable_object_access(access, class_id, object_id);
 	origin_object_access(access, class_id, object_id, sub_id);
@@ -419,6 +423,7 @@ pre_commit(void)
 	FEATURES_CALL(before_seal);
 	serializable_before_seal();
 	nparts = commit_seal(parts);
+	ddltrial_before_proposal(parts);
 	ahead_before_proposal(parts, nparts);
 	claim_before_proposal(parts);
 	FEATURES_CALL(before_proposal);

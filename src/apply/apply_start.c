@@ -23,8 +23,8 @@
 #include "apply/own_commit.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/subxact.h"
 #include "rows/tables.h"
-#include "membership/tablesync.h"
 
 #define WAIT_EXTENSION_MS	200
 #define WAIT_PROGRESS_MS	2000
@@ -44,6 +44,12 @@ apply_extension_exists(void)
 	return exists;
 }
 
+static void
+run_statement(void *sql)
+{
+	(void) internal_sql_get_result(sql);
+}
+
 /*
  * DROP EXTENSION leaves the objects that an extension cannot own. They are dropped when
  * this process starts, so also after a crash; the origin shows that it is still to do.
@@ -59,7 +65,7 @@ clean_up_after_extension(void)
 	{
 		for (int i = 0; i < lengthof(statements); i++)
 		{
-			ErrorData  *edata = tablesync_run_statement(statements[i], false);
+			ErrorData  *edata = subxact_try(run_statement, unconstify(char *, statements[i]));
 
 			if (edata != NULL)
 				ereport(LOG, (errmsg("pg_quorum: a role stays behind: %s", edata->message)));

@@ -42,7 +42,6 @@
 #include "compat.h"
 #include "ddl/object_origin.h"
 #include "feature.h"
-#include "membership/leave_cluster.h"
 #include "node/node.h"
 #include "node/starting.h"
 #include "node/version.h"

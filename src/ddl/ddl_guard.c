@@ -22,14 +22,12 @@
 #include "catalog/objectaccess.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_extension.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "membership/leave_cluster.h"
 #include "membership/tablesync_guard.h"
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
@@ -140,17 +138,14 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 		note_change(access, class_id, object_id, sub_id);
 	if (access == OAT_POST_CREATE)
 		return;
-	if (class_id != RelationRelationId && class_id != TriggerRelationId &&
-		class_id != ExtensionRelationId)
+	if (class_id != RelationRelationId && class_id != TriggerRelationId)
 		return;
 
 	if (access == OAT_DROP)
 	{
-		if (class_id == ExtensionRelationId)
-			leave_extension_dropped(object_id);
-		else if (!OidIsValid(tables_catalog_oid()))
+		if (!OidIsValid(tables_catalog_oid()))
 			return;
-		else if (class_id == RelationRelationId)
+		if (class_id == RelationRelationId)
 			relation_dropped(object_id, sub_id, ((ObjectAccessDrop *) arg)->dropflags);
 		else
 			trigger_dropped(object_id);

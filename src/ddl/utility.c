@@ -17,7 +17,6 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/object_origin.h"
 #include "feature.h"
-#include "membership/tablesync.h"
 #include "node/node.h"
 #include "node/starting.h"
 #include "rows/capture.h"

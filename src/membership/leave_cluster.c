@@ -29,6 +29,7 @@
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
+#include "catalog/pg_extension.h"
 
 PG_FUNCTION_INFO_V1(quorum_leave_cluster);
 
@@ -93,9 +94,9 @@ leave_before_drop(const DropStmt *stmt)
 }
 
 void
-leave_extension_dropped(Oid extension_id)
+leave_object_dropped(Oid class_id, Oid object_id)
 {
-	if (extension_id != get_extension_oid("pg_quorum", true))
+	if (class_id != ExtensionRelationId || !session_in_quorum_database() || object_id != get_extension_oid("pg_quorum", true))
 		return;
 	refuse_drop_on_member();
 	if (node_has_former_tables())

@@ -15,6 +15,6 @@
 /* DROP EXTENSION pg_quorum: before the statement, and after its dependency checks. */
 extern bool leave_drops_extension(const DropStmt *stmt);
 extern void leave_before_drop(const DropStmt *stmt);
-extern void leave_extension_dropped(Oid extension_id);
+extern void leave_object_dropped(Oid class_id, Oid object_id);
 
 #endif							/* PGQ_LEAVE_CLUSTER_H */

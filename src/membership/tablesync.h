@@ -56,11 +56,8 @@ extern void tablesync_copy_abandon(void);
 
 /* ---------- tablesync_schema.c ---------- */
 
-/*
- * Run in a subtransaction and return its error, or NULL. A trial always rolls
- * back.
- */
-extern ErrorData *tablesync_run_statement(const char *text, bool trial);
+/* Run in a subtransaction and return its error, or NULL. */
+extern ErrorData *tablesync_run_statement(const char *text);
 
 /* ---------- tablesync_created.c ---------- */
 

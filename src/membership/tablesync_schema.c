@@ -248,7 +248,7 @@ execute_for(Oid owner, const char *text)
 }
 
 ErrorData *
-tablesync_run_statement(const char *text, bool trial)
+tablesync_run_statement(const char *text)
 {
 	Subxact		subxact;
 	ErrorData  *volatile edata = NULL;
@@ -257,7 +257,7 @@ tablesync_run_statement(const char *text, bool trial)
 	PG_TRY();
 	{
 		execute_for(BOOTSTRAP_SUPERUSERID, text);
-		subxact_end(&subxact, !trial);
+		subxact_end(&subxact, true);
 	}
 	PG_CATCH();
 	{
@@ -523,7 +523,7 @@ tablesync_copy_roles(TablesyncSource *source)
 			postponed = lappend(postponed, statement);
 			continue;
 		}
-		edata = tablesync_run_statement(statement->text, false);
+		edata = tablesync_run_statement(statement->text);
 		/* without the statement: there may be a password in it */
 		if (edata != NULL)
 			ereport(LOG,

@@ -65,7 +65,7 @@ drop_object(void *arg)
 		drop = psprintf("DROP %s %s CASCADE", getObjectTypeDescription(object, false), getObjectIdentity(object, false));
 	else
 		performDeletion(object, DROP_RESTRICT, PERFORM_DELETION_QUIETLY);
-	if (drop != NULL && (edata = tablesync_run_statement(drop, false)) != NULL)
+	if (drop != NULL && (edata = tablesync_run_statement(drop)) != NULL)
 		ReThrowError(edata);
 	user_code_end(&saved);
 }
@@ -126,13 +126,13 @@ empty_reused_tables(void)
 {
 	char	   *filled = internal_sql_get_result("SELECT string_agg(c.oid::regclass::text, ', ') "
 												 "FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid");
-	ErrorData  *edata = filled ? tablesync_run_statement(psprintf("TRUNCATE %s", filled), false) : NULL;
+	ErrorData  *edata = filled ? tablesync_run_statement(psprintf("TRUNCATE %s", filled)) : NULL;
 
 	/* A local table refers to one of them. */
 	if (edata && edata->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED)
 		edata = tablesync_run_statement("DO $$ DECLARE t regclass; BEGIN "
 										"FOR t IN SELECT relid FROM quorum._tablesync_table JOIN pg_class ON oid = relid LOOP "
-										"EXECUTE format('DELETE FROM %s', t); END LOOP; END $$", false);
+										"EXECUTE format('DELETE FROM %s', t); END LOOP; END $$");
 	if (edata)
 		ReThrowError(edata);
 }

@@ -47,7 +47,6 @@
 
 #include "apply/apply.h"
 #include "ddl/ddl.h"
-#include "ddl/ddl_trial.h"
 #include "node/apply_conflict.h"
 #include "node/clock/clock_shmem.h"
 #include "node/node.h"
@@ -278,10 +277,7 @@ commit_report_verdict(const NodeAnswer *answer)
 static const char decided_detail[] =
 "The transaction is committed in the log, and applied here by the apply worker.";
 
-/*
- * Finish the write set and try its schema statements on the other members. May
- * throw.
- */
+/* Finish the write set. May throw. */
 int
 commit_seal(NodePart *parts)
 {
@@ -294,7 +290,6 @@ commit_seal(NodePart *parts)
 		records.nrecords = get_u32((const uint8 *) parts[0].data + 8);
 		schema_log_note(records, node_id());
 	}
-	ddltrial_before_proposal(parts);
 	return nparts;
 }
 
