@@ -16,6 +16,7 @@ $$;
 DELETE FROM quorum._local_table WHERE rel = 'quorum._added_table'::regclass;
 DELETE FROM quorum._local_table WHERE rel = 'quorum.register_floor'::regclass;
 DELETE FROM quorum._local_table WHERE rel = 'quorum._catch_up'::regclass;
+DELETE FROM quorum._local_table WHERE rel = 'quorum._own_large_object'::regclass;
 DELETE FROM quorum._local_table WHERE rel IN ('quorum._object_origin'::regclass, 'quorum._schema_difference'::regclass);
 
 -- 90_old_names.sql
