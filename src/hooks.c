@@ -311,8 +311,8 @@ run_utility(Utility *u)
 	Node	   *stmt = u->pstmt->utilityStmt;
 
 	ddl_check_server_statement(stmt);
-	if (IsolationIsSerializable() && IsA(stmt, CopyStmt) && is_replicating_session())
-		serializable_before_copy((CopyStmt *) stmt);
+	if (IsolationIsSerializable() && is_replicating_session())
+		serializable_before_utility(stmt);
 	if (ddl_ignores(stmt) || !extension_is_active())
 	{
 		utility_execute(u);
@@ -325,6 +325,7 @@ run_utility(Utility *u)
 	else if (replication_is_applying() || !large_object_run_utility(u))
 		ddl_run_utility(u);
 	ddl_server_statement_done(stmt);
+	serializable_after_utility(stmt);
 }
 
 /* ProcessUtility hook. Utility statements nest. */

@@ -14,6 +14,8 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "tcop/utility.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
@@ -43,6 +45,8 @@ typedef struct Transaction
 	bool		has_snapshot_index;
 	uint64		snapshot_index; /* 0: too old to tell */
 	bool		has_unseen_reads;	/* also of relations that have scans */
+	const Node *schema_statement;	/* the outermost one that is running */
+	SubTransactionId schema_subxact;
 	int			nrechecks;
 } Transaction;
 
@@ -76,7 +80,7 @@ find_snapshot_index(void)
 static bool
 notes_reads(void)
 {
-	if (!FirstSnapshotSet || !takes_part())
+	if (!FirstSnapshotSet || !takes_part() || current.schema_statement != NULL)
 		return false;
 
 	/* It can still write if this is the setting of a function. */
@@ -98,6 +102,33 @@ serializable_forget(void)
 	reads_forget();
 }
 
+/* C code can read a table without the executor, but not without a predicate lock. */
+static void
+add_unnoted_reads(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, predicate_locks_relations())
+	{
+		Oid			relid = lfirst_oid(lc);
+		Relation	rel;
+
+		if (!reads_are_covered(relid) && get_rel_relkind(relid) == RELKIND_INDEX)
+			relid = IndexGetRelation(relid, true);
+		if (reads_are_covered(relid) && !current.has_unseen_reads)
+			continue;
+		rel = try_relation_open(relid, AccessShareLock);
+		if (rel == NULL)
+			continue;
+
+		/* The rows that a schema statement has rewritten are read at COMMIT. */
+		if (reads_table_id(rel) != 0 &&
+			(current.has_unseen_reads || !writeset_contents.statements || !CheckRelationLockedByMe(rel, AccessExclusiveLock, false)))
+			reads_add_unknown(reads_table_id(rel));
+		relation_close(rel, AccessShareLock);
+	}
+}
+
 /* ---------- statements ---------- */
 
 void
@@ -114,8 +145,8 @@ serializable_query_started(QueryDesc *query)
 }
 
 /* COPY table TO needs no executor. It is about to take the same lock. */
-void
-serializable_before_copy(const CopyStmt *copy)
+static void
+note_copy(const CopyStmt *copy)
 {
 	Relation	rel;
 
@@ -127,6 +158,43 @@ serializable_before_copy(const CopyStmt *copy)
 	if (rel->rd_rel->relkind == RELKIND_RELATION && reads_table_id(rel) != 0)
 		reads_add_whole(rel, columns_all(rel), ROWS_ANY_CHANGE);
 	relation_close(rel, NoLock);
+}
+
+/*
+ * What these read, to check a constraint for instance, is of the latest rows, and
+ * their locks and keys keep it true. Noted with the transaction's snapshot, it would
+ * have them refused on any busy table.
+ */
+static bool
+is_schema_statement(Node *stmt)
+{
+	return !IsA(stmt, CreateTableAsStmt) && !IsA(stmt, ExplainStmt) && !IsA(stmt, ExecuteStmt) &&
+		GetCommandLogLevel(stmt) == LOGSTMT_DDL;
+}
+
+void
+serializable_before_utility(Node *stmt)
+{
+	if (IsA(stmt, CopyStmt))
+		note_copy((CopyStmt *) stmt);
+	else if (is_schema_statement(stmt) && notes_reads())
+	{
+		add_unnoted_reads();
+		current.schema_statement = stmt;
+		current.schema_subxact = GetCurrentSubTransactionId();
+	}
+}
+
+void
+serializable_after_utility(const Node *stmt)
+{
+	ListCell   *lc;
+
+	if (stmt != current.schema_statement)
+		return;
+	current.schema_statement = NULL;
+	foreach(lc, predicate_locks_relations())
+		reads_cover(lfirst_oid(lc));
 }
 
 void
@@ -158,6 +226,8 @@ void
 serializable_subabort(SubTransactionId subxact)
 {
 	give_up_scans(subxact);
+	if (current.schema_subxact >= subxact)
+		current.schema_statement = NULL;
 }
 
 /* The transaction's own schema statements may change what its scans refer to. */
@@ -171,30 +241,6 @@ serializable_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 }
 
 /* ---------- COMMIT ---------- */
-
-/* C code can read a table without the executor, but not without a predicate lock. */
-static void
-add_unnoted_reads(void)
-{
-	ListCell   *lc;
-
-	foreach(lc, predicate_locks_relations())
-	{
-		Oid			relid = lfirst_oid(lc);
-		Relation	rel;
-
-		if (!reads_are_covered(relid) && get_rel_relkind(relid) == RELKIND_INDEX)
-			relid = IndexGetRelation(relid, true);
-		if (reads_are_covered(relid) && !current.has_unseen_reads)
-			continue;
-		rel = try_relation_open(relid, AccessShareLock);
-		if (rel == NULL)
-			continue;
-		if (reads_table_id(rel) != 0)
-			reads_add_unknown(reads_table_id(rel));
-		relation_close(rel, AccessShareLock);
-	}
-}
 
 /* The index up to which the table's scans are shown to give the same rows, or 0. */
 static uint64

@@ -31,9 +31,10 @@ extern int	quorum_serializable;
  * that wrap the plan's nodes. old_row is NULL for an INSERT, new_row for a DELETE.
  */
 extern void serializable_query_started(QueryDesc *query);
-extern void serializable_before_copy(const CopyStmt *copy);
+extern void serializable_before_utility(Node *stmt);
 extern void serializable_row_changed(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row);
 
+extern void serializable_after_utility(const Node *stmt);
 extern void serializable_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
 extern void serializable_subabort(SubTransactionId subxact);
 

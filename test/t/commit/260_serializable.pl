@@ -196,6 +196,8 @@ my @with_any_plan = (
 	[ 'a change at another level', $point, undef, 'BEGIN ISOLATION LEVEL REPEATABLE READ; ' . set_v(1) . '; COMMIT' ],
 	[ 'a change that is local', $point, undef, 'BEGIN; SET LOCAL quorum.serializable = local; ' . set_v(1) . '; COMMIT' ],
 	[ 'a read that is local', "SET LOCAL quorum.serializable = local; $point", undef, set_v(1) ],
+	[ 'a read after a schema statement', [ 'SAVEPOINT s; ALTER TABLE watched ADD c int DEFAULT 1 / 0', "ROLLBACK TO s; $point" ], set_v(1) ],
+	[ 'a read before one', "$point; ALTER TABLE watched ALTER v DROP DEFAULT", set_v(1), set_v(2) ],
 	[ 'a schema change beside it', $point, undef, undef, q(COMMENT ON TABLE t IS 'rows') ],
 	[ 'a new partition', 'SELECT FROM part WHERE k = 3', 'BEGIN ISOLATION LEVEL READ COMMITTED; CREATE TABLE part3 (LIKE part);
 		ALTER TABLE part ATTACH PARTITION part3 FOR VALUES IN (3); COMMIT; INSERT INTO part VALUES (3, 1)' ],
@@ -264,6 +266,14 @@ is($neighbour->must("BEGIN ISOLATION LEVEL SERIALIZABLE; DELETE FROM queue WHERE
 $reader->must('ROLLBACK');
 $rival->must('DELETE FROM queue WHERE id = 10');
 is($neighbour->run('COMMIT')->{error}, '', 'and commits although the first is gone');
+
+for my $statement ('ALTER TABLE t ADD CHECK (v >= 0)', 'ALTER TABLE heap ADD FOREIGN KEY (a, b) REFERENCES t NOT VALID',
+	'ALTER TABLE heap VALIDATE CONSTRAINT heap_a_b_fkey', 'ALTER TABLE t ADD luck float8 DEFAULT random()')
+{
+	$reader->must('BEGIN; SELECT');
+	$rival->must(set_v(1) . '; INSERT INTO heap VALUES (1, 1)');
+	is($reader->run("$statement; COMMIT")->{error}, '', "rows that are newer than the snapshot do not refuse $statement");
+}
 
 # ---------- who pays ----------
 
