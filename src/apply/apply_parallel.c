@@ -127,7 +127,7 @@ parallel_plan(uint64 first, WsRecord *scratch)
 		if (entry.len < LARGE_BYTES || nlarge++ == 0)
 			continue;
 		for (int i = 0; i < n && !depends; i++)
-			depends = ws_keys_conflict(&group[i], &group[n]);
+			depends = ws_keys_conflict(&group[i], &group[n], first + n);
 		memcpy(&xact_id, entry.xact_id, sizeof(xact_id));
 		if (!depends && !handover_assign(xact_id, entry.index))
 			return;

@@ -202,8 +202,11 @@ extern bool ws_read_open(WsReader *rd, const void *data, size_t len);
 extern bool ws_stands_alone(const void *data, size_t len);
 extern WsKey ws_read_key(const WsReader *rd, uint32_t i);
 
-/* Do both have a key that is exclusive in at least one of them? */
-extern bool ws_keys_conflict(const WsReader *a, const WsReader *b);
+/*
+ * Do both have a key that is exclusive in at least one of them? Marks,
+ * whose snapshot index is above `index`, that of the later entry, do not count.
+ */
+extern bool ws_keys_conflict(const WsReader *a, const WsReader *b, uint64_t index);
 
 /* Next record; false at the end (error NULL) or when malformed (error set). */
 extern bool ws_read_record(WsReader *rd, WsRecord *rec);

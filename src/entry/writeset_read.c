@@ -94,7 +94,7 @@ ws_read_key(const WsReader *rd, uint32_t i)
 }
 
 bool
-ws_keys_conflict(const WsReader *a, const WsReader *b)
+ws_keys_conflict(const WsReader *a, const WsReader *b, uint64_t index)
 {
 	uint32_t	next = 0;		/* the first key of b that is not below a's */
 
@@ -102,11 +102,13 @@ ws_keys_conflict(const WsReader *a, const WsReader *b)
 	{
 		WsKey		key = ws_read_key(a, i);
 
+		if (key.snapshot_index > index)
+			continue;
 		while (next < b->nkeys && ws_read_key(b, next).key < key.key)
 			next++;
 		/* a key can be there twice, shared and exclusive */
 		for (uint32_t k = next; k < b->nkeys && ws_read_key(b, k).key == key.key; k++)
-			if (key.exclusive || ws_read_key(b, k).exclusive)
+			if ((key.exclusive || ws_read_key(b, k).exclusive) && ws_read_key(b, k).snapshot_index <= index)
 				return true;
 	}
 	return false;

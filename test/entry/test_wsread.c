@@ -424,6 +424,8 @@ test_keys_conflict(void)
 {
 	Payload		sets[16] = {0};
 	WsReader	readers[16];
+	Payload		marked = {0};
+	WsReader	marks;
 
 	for (int set = 0; set < 16; set++)
 	{
@@ -438,8 +440,16 @@ test_keys_conflict(void)
 	}
 	for (int a = 0; a < 16; a++)
 		for (int b = 0; b < 16; b++)
-			CHECK(ws_keys_conflict(&readers[a], &readers[b]) ==
+			CHECK(ws_keys_conflict(&readers[a], &readers[b], 1) ==
 				  (((a & 3) && (b & 3) && ((a | b) & 2)) || ((a & 12) && (b & 12) && ((a | b) & 8))));
+
+	/* a mark orders nothing */
+	put_header(&marked, &(WsKey) {.key = 0, .snapshot_index = 2, .exclusive = true}, 1, 0);
+	CHECK(ws_read_open(&marks, marked.data, marked.len));
+	CHECK(!ws_keys_conflict(&marks, &readers[15], 1));
+	CHECK(!ws_keys_conflict(&readers[15], &marks, 1));
+	CHECK(ws_keys_conflict(&marks, &readers[15], 2));
+	payload_free(&marked);
 	for (int set = 0; set < 16; set++)
 		payload_free(&sets[set]);
 }
