@@ -24,6 +24,11 @@
  * strong read, promises. Read committed transactions of several operations have
  * no one snapshot: their rw edges are left out.
  *
+ * Among serializable transactions no cycle at all is allowed:
+ *		G2			two rw next to each other: write skew, a phantom
+ * A read by a predicate is recorded as a read of every key that could match it,
+ * those without a row included.
+ *
  * To look for cycles without two rw in a row, every transaction is two
  * vertices: v0, come to by another edge, and v1, come to by rw, from which no
  * rw leads on. Real time is a chain of barriers in the order of the strong
@@ -43,7 +48,9 @@ enum
 	WR = 2,
 	RW = 4,
 	SO = 8,
-	RT = 16
+	RT = 16,
+	SERIAL = 32					/* in a mask: only serializable transactions,
+								 * and rw after rw too */
 };
 
 static const struct
@@ -265,6 +272,8 @@ follow(const Graph *g, int d, const Edge *e)
 {
 	if (!(e->kind & g->mask))
 		return -1;
+	if (g->mask & SERIAL)
+		return g->h->txns[e->to].isolation == ISO_SER ? 2 * e->to : -1;
 	if (e->kind == RW)
 		return d & 1 ? -1 : 2 * e->to + 1;
 	return 2 * e->to;
@@ -396,7 +405,7 @@ report(const Graph *g, int start, const int *cycle, int n)
 		kinds |= g->edges[cycle[i]].kind;
 		rw += g->edges[cycle[i]].kind == RW;
 	}
-	snprintf(name, sizeof(name), "%s%s", rw > 1 ? "long-fork" : rw ? "G-single" :
+	snprintf(name, sizeof(name), "%s%s", g->mask & SERIAL ? "G2" : rw > 1 ? "long-fork" : rw ? "G-single" :
 			 kinds & ~WW ? "G1c" : "G0",
 			 kinds & RT ? "-realtime" : kinds & SO ? "-session" : "");
 	anomaly(name, "a cycle of %d", n);
@@ -503,5 +512,5 @@ check_append(const History *h, const CheckOptions *o)
 	/* the plainest first: each of the later ones finds it again */
 	(void) (search(&g, WW) || search(&g, WW | WR) || search(&g, WW | WR | RW) ||
 			search(&g, WW | WR | SO) || search(&g, WW | WR | RW | SO) ||
-			search(&g, WW | WR | RW | SO | RT));
+			search(&g, WW | WR | RW | SO | RT) || search(&g, WW | WR | RW | SERIAL));
 }

@@ -315,6 +315,95 @@ append_final(Client *c, char *ops)
 	lists_final(c, ops, "SELECT k, v FROM fault_list ORDER BY k", keys_used(LIST_LENGTH));
 }
 
+/* ---------- serial ---------- */
+
+/* Lists are short, so that many appends insert a row. */
+#define ITEM_LENGTH		4
+#define GROUP_KEYS		3
+#define SERIAL_OPS		3
+
+/* Each has the group's number twice, and finds its rows: by another kind of key, or by none. */
+static const char *const group_predicates[] = {
+	"grp = %d AND %d >= 0",
+	"grp IN (%d::int8, -1 - %d)",
+	"tag = 'g' || %d AND %d >= 0",
+	"k BETWEEN 3 * %d AND 3 * %d + 2",
+	"(grp, k) IN (SELECT %d, 3 * %d + generate_series(0, 2))",
+};
+
+/* All keys of the group, or with `oldest` those up to the first that has a row. */
+static bool
+read_group(Client *c, int group, bool oldest, char *ops)
+{
+	char		predicate[120];
+	int			row = 0;
+	PGresult   *res;
+
+	snprintf(predicate, sizeof(predicate), group_predicates[random_below(c, sizeof(group_predicates) / sizeof(char *))], group, group);
+	res = run(c, false, "SELECT k, v FROM fault_item WHERE %s ORDER BY k%s", predicate, oldest ? " LIMIT 1" : "");
+	for (int key = group * GROUP_KEYS; res && key < (group + 1) * GROUP_KEYS && !(oldest && row > 0); key++)
+	{
+		bool		found = row < PQntuples(res) && atoi(PQgetvalue(res, row, 0)) == key;
+
+		add_list(ops, key, found ? PQgetvalue(res, row++, 1) : NULL);
+	}
+	PQclear(res);
+	return res != NULL;
+}
+
+static void
+serial_step(Client *c, char *ops)
+{
+	static const char *const avoided_plans[] = {"seqscan", "indexscan", "bitmapscan"};
+	ListOp		list[SERIAL_OPS] = {0};
+	int			n = 2 + random_below(c, SERIAL_OPS - 1);
+	char		token[80] = "";
+	bool		good;
+
+	for (int i = 0; i < n; i++)
+	{
+		list[i].append = i > 0 && random_below(c, 3) > 0;
+		list[i].key = slot_key(random_below(c, SLOTS), ITEM_LENGTH, list[i].append);
+		list[i].element = list[i].append ? new_value() : 0;
+	}
+	begin_record(c);
+	good = run_ok(c, false, "BEGIN ISOLATION LEVEL SERIALIZABLE") &&
+		run_ok(c, false, "SET LOCAL enable_%s = off", avoided_plans[random_below(c, 3)]);
+	for (int i = 0; good && i < n; i++)
+	{
+		int			group = list[i].key / GROUP_KEYS;
+
+		if (list[i].append)
+		{
+			add_op(ops, " a:%d:%d", list[i].key, list[i].element);
+			good = run_ok(c, false, "INSERT INTO fault_item VALUES (%d, %d, 'g%d', ARRAY[%d]) "
+						  "ON CONFLICT (grp, k) DO UPDATE SET v = fault_item.v || EXCLUDED.v",
+						  group, list[i].key, group, list[i].element);
+		}
+		else if (random_below(c, 8) == 0)
+			good = run_ok(c, false, "SAVEPOINT s") && read_group(c, group, false, ops) && run_ok(c, false, "ROLLBACK TO s");
+		else
+			good = read_group(c, group, random_below(c, 3) == 0, ops);
+	}
+	if (good && random_below(c, 4) == 0)
+		good = get_token(c, token, sizeof(token));
+	good = good && run_ok(c, true, "COMMIT");
+	if (!good && c->verdict == V_INFO)
+	{
+		resolve(c, token);
+		good = c->verdict == V_OK;
+	}
+	if (!good)
+		list_failed(list, n, ops);
+	end_record(c, "ser", ops);
+}
+
+static void
+serial_final(Client *c, char *ops)
+{
+	lists_final(c, ops, "SELECT k, v FROM fault_item ORDER BY k", keys_used(ITEM_LENGTH));
+}
+
 /* ---------- row, register ---------- */
 
 /* A register is a row of a table, or one of the extension's own (quorum.register_get ...). */
@@ -673,6 +762,7 @@ pair_final(Client *c, char *ops)
 
 static const Workload workloads[] = {
 	{"append", append_step, append_final},
+	{"serial", serial_step, serial_final},
 	{"row", row_step, row_final},
 	{"register", paxos_step, paxos_final},
 	{"set", set_step, set_final},

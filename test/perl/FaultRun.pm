@@ -35,6 +35,7 @@ lock_timeout = '10s'
 
 my $SCHEMA = q(
 	CREATE TABLE fault_list (k int PRIMARY KEY, v int[] NOT NULL);
+	CREATE TABLE fault_item (grp int, k int, tag text, v int[] NOT NULL, PRIMARY KEY (grp, k));
 	CREATE TABLE fault_register (k int PRIMARY KEY, v int NOT NULL);
 	CREATE TABLE fault_set (k int, e int, PRIMARY KEY (k, e));
 	CREATE TABLE fault_bank (id int PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0));
@@ -43,7 +44,7 @@ my $SCHEMA = q(
 	CREATE TABLE fault_job (id int PRIMARY KEY, resource text NOT NULL, token bigint NOT NULL);
 	CREATE TABLE fault_filler (round int, i int, body text, PRIMARY KEY (round, i));
 );
-my @TABLES = qw(fault_list fault_register fault_set fault_bank fault_guarded fault_pair fault_job fault_filler);
+my @TABLES = qw(fault_list fault_item fault_register fault_set fault_bank fault_guarded fault_pair fault_job fault_filler);
 # What the log changes beside them.
 my @OWN_TABLES = qw(fault_job_fence quorum.lock_grant quorum.lock_memory quorum.lock_lease quorum.lock_loss
   quorum.election_value);
@@ -52,6 +53,7 @@ my $ACCOUNTS = 8;
 # Which checkers judge a workload's history.
 my %CHECKERS = (
 	append => 'append,session,staleness',
+	serial => 'append,session,staleness',
 	row => 'register',
 	register => 'register',
 	set => 'set',
@@ -71,7 +73,7 @@ my %EXPECTED_TOO = (lease => '22023', election => '22023', register => '58030');
 # Those of a run that names none; lease and election by name.
 sub workloads
 {
-	return qw(append row set bank pair lock);
+	return qw(append serial row set bank pair lock);
 }
 
 sub new
@@ -287,6 +289,8 @@ sub change_schema
 		"ALTER TABLE $table ADD COLUMN IF NOT EXISTS more int DEFAULT 7",
 		"ALTER TABLE $table DROP COLUMN IF EXISTS more",
 		"CREATE INDEX IF NOT EXISTS ${table}_more ON $table (more)",
+		'CREATE INDEX CONCURRENTLY IF NOT EXISTS fault_item_tag ON fault_item (tag, k)',
+		'DROP INDEX CONCURRENTLY IF EXISTS fault_item_tag',
 		'CREATE INDEX IF NOT EXISTS fault_set_e ON fault_set (e)',
 		'DROP INDEX IF EXISTS fault_set_e');
 

@@ -1,7 +1,7 @@
 #!/bin/bash
 # run.sh [FILE...] - PostgreSQL's own suites with every table replicated on three
 # members (regress.pl), or some files of them.
-#	SUITE	regress, isolation; both when it is not set
+#	SUITE	regress, isolation, serializable (serializable.pl); all when it is not set
 #	OUT		keep outputs and differences of files that differ there
 #	PG_CONFIG, PGQ_STAGE, ...	as for test/tools/run.sh
 set -euo pipefail
@@ -28,7 +28,9 @@ chown -R "$server_user" "$work" "$PGQ_PLAIN"
 
 export PGQ_PG_TESTS=$work PGQ_OUT=${OUT:-} PGQ_FILES="$*" VERBOSE=${VERBOSE-1}
 status=0
-for suite in ${SUITE:-regress isolation}; do
-	PGQ_SUITE=$suite "$repo/test/tools/run.sh" tap test/postgres/regress.pl || status=1
+for suite in ${SUITE:-regress isolation serializable}; do
+	script=regress.pl
+	[ "$suite" != serializable ] || script=serializable.pl
+	PGQ_SUITE=$suite "$repo/test/tools/run.sh" tap "test/postgres/$script" || status=1
 done
 exit $status
