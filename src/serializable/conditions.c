@@ -13,6 +13,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_proc.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/clauses.h"
 #include "optimizer/optimizer.h"
@@ -25,7 +26,7 @@ typedef struct Template
 {
 	List	   *values;			/* of ScanValue */
 	List	   *operands;		/* evaluated whenever the condition is */
-	bool		for_index;
+	ScanKey		key;			/* NULL for a filter */
 	bool		in_pieces;
 	bool		failed;
 } Template;
@@ -48,7 +49,7 @@ may_fail(Node *node, void *context)
 		case T_Param:
 			return false;
 		case T_FuncExpr:
-			if (!get_func_leakproof(((FuncExpr *) node)->funcid))
+			if (!get_func_leakproof(((FuncExpr *) node)->funcid) || func_volatile(((FuncExpr *) node)->funcid) != PROVOLATILE_IMMUTABLE)
 				return true;
 			break;
 		case T_ArrayExpr:
@@ -69,18 +70,17 @@ param_for(Node *expression, Template *template)
 {
 	ScanValue  *value = palloc0_object(ScanValue);
 	Param	   *param = makeNode(Param);
+	bool		is_operand = list_member_ptr(template->operands, expression);
 
 	value->expression = (Expr *) expression;
-	if (template->for_index)
-		value->availability = AVAILABLE_WITH_SCAN;
-	else
-		value->availability = AVAILABLE_WITH_ROW;
+	value->availability = template->key ? AVAILABLE_WITH_SCAN : AVAILABLE_WITH_ROW;
 	if (!may_fail(expression, NULL))
 		value->availability = AVAILABLE_ALWAYS;
-	else if (!template->for_index && !list_member_ptr(template->operands, expression))
+	else if (template->key != NULL && is_operand)
+		value->key = template->key;
+	else if ((template->key == NULL && !is_operand) || contain_volatile_functions(expression) || contain_subplans(expression))
 		template->failed = true;
-	if (contain_volatile_functions(expression) || contain_subplans(expression) ||
-		(template->in_pieces && contain_mutable_functions(expression)))
+	if (template->in_pieces && contain_mutable_functions(expression))
 		template->failed = true;
 
 	param->paramkind = PARAM_EXTERN;
@@ -132,17 +132,21 @@ convert(Node *clause, List **values, Template template)
 	int			nvalues = list_length(*values);
 
 	template.values = *values;
+	if (IsA(clause, OpExpr))
+		template.operands = ((OpExpr *) clause)->args;
+	else if (IsA(clause, ScalarArrayOpExpr))
+		template.operands = ((ScalarArrayOpExpr *) clause)->args;
 	condition = make_template(clause, &template);
-	if (!template.failed && !template.for_index)
+	if (!template.failed && template.key == NULL)
 		template.failed = contain_mutable_functions(condition) || user_code_is_called(list_make1(condition));
 	*values = template.failed ? list_truncate(template.values, nvalues) : template.values;
 	return template.failed ? NULL : condition;
 }
 
 Node *
-conditions_for_index(Node *clause, List **values)
+conditions_for_index(Node *clause, List **values, ScanKey key)
 {
-	Template	template = {.for_index = true};
+	Template	template = {.key = key};
 
 	return convert(clause, values, template);
 }
@@ -152,10 +156,6 @@ conditions_for_filter(Node *clause, List **values, bool in_pieces)
 {
 	Template	template = {.in_pieces = in_pieces};
 
-	if (IsA(clause, OpExpr))
-		template.operands = ((OpExpr *) clause)->args;
-	else if (IsA(clause, ScalarArrayOpExpr))
-		template.operands = ((ScalarArrayOpExpr *) clause)->args;
 	return convert(clause, values, template);
 }
 

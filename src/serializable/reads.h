@@ -14,6 +14,7 @@
 #include "postgres.h"
 
 #include "access/sdir.h"
+#include "access/skey.h"
 #include "access/sysattr.h"
 #include "executor/execdesc.h"
 #include "nodes/bitmapset.h"
@@ -154,15 +155,16 @@ typedef struct ScanValue
 {
 	Expr	   *expression;
 	Availability availability;
+	ScanKey		key;			/* has its result, or NULL */
 	ExprState  *state;			/* set when it is first needed */
 } ScanValue;
 
 /*
  * A plan's condition for a NotedScan, or NULL if it cannot be repeated. It shares parts
  * with the plan. Appends to *values, a list of ScanValue. in_pieces: the client may run other
- * statements between two rows.
+ * statements between two rows. key: the one that the executor has made of the clause.
  */
-extern Node *conditions_for_index(Node *clause, List **values);
+extern Node *conditions_for_index(Node *clause, List **values, ScanKey key);
 extern Node *conditions_for_filter(Node *clause, List **values, bool in_pieces);
 
 /* The conditions with these Consts for their Params, but for those whose values are not known. */

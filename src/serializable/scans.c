@@ -114,6 +114,15 @@ scanned_index(PlanState *node, List **quals, ScanDirection *direction)
 	}
 }
 
+/* One for each of those conditions. */
+static ScanKey
+scan_keys(PlanState *node)
+{
+	return IsA(node, IndexScanState) ? ((IndexScanState *) node)->iss_ScanKeys :
+		IsA(node, IndexOnlyScanState) ? ((IndexOnlyScanState *) node)->ioss_ScanKeys :
+		castNode(BitmapIndexScanState, outerPlanState(node))->biss_ScanKeys;
+}
+
 static Node *
 replace_index_vars(Node *node, void *index_tlist)
 {
@@ -264,7 +273,8 @@ describe_scan(Watch *watch)
 
 	old = MemoryContextSwitchTo(watch->node->state->es_query_cxt);
 	foreach(lc, index ? index_quals : NIL)
-		index_conditions = lappend(index_conditions, conditions_for_index(lfirst(lc), &watch->values));
+		index_conditions = lappend(index_conditions,
+								   conditions_for_index(lfirst(lc), &watch->values, &scan_keys(watch->node)[foreach_current_index(lc)]));
 	foreach(lc, filter)
 	{
 		Node	   *condition = conditions_for_filter(lfirst(lc), &watch->values, row_window_fetch_count != 0);
@@ -312,16 +322,25 @@ evaluate(PlanState *node, ScanValue *value, Availability reached)
 
 	if (IsA(expression, Const))
 		return (Const *) expression;
-	if (value->availability > reached || has_pending_param(expression, reached == AVAILABLE_ALWAYS ? NULL : node->state))
+	if (value->availability > reached)
 		return NULL;
-	if (value->state == NULL)
+	if (value->key != NULL)
 	{
-		MemoryContext old = MemoryContextSwitchTo(node->state->es_query_cxt);
-
-		value->state = ExecInitExpr(value->expression, node);
-		MemoryContextSwitchTo(old);
+		datum = value->key->sk_argument;
+		isnull = (value->key->sk_flags & SK_ISNULL) != 0;
 	}
-	datum = ExecEvalExpr(value->state, node->ps_ExprContext, &isnull);
+	else
+	{
+		MemoryContext old;
+
+		if (has_pending_param(expression, reached == AVAILABLE_ALWAYS ? NULL : node->state))
+			return NULL;
+		old = MemoryContextSwitchTo(node->state->es_query_cxt);
+		if (value->state == NULL)
+			value->state = ExecInitExpr(value->expression, node);
+		MemoryContextSwitchTo(old);
+		datum = ExecEvalExpr(value->state, node->ps_ExprContext, &isnull);
+	}
 	get_typlenbyval(exprType(expression), &typlen, &typbyval);
 	return makeConst(exprType(expression), exprTypmod(expression), exprCollation(expression), typlen, datum, isnull, typbyval);
 }

@@ -163,6 +163,8 @@ my @with_any_plan = (
 	[ 'a setting that changes under a cursor', q(SET LOCAL app.grp = 1; DECLARE c CURSOR FOR SELECT v FROM t WHERE other + id = current_setting('app.grp')::int;
 		FETCH 1 c; SET LOCAL app.grp = 2; FETCH ALL c), set_v(2) ],
 	[ 'a nested loop', "$loops; $plans{index}; SET LOCAL enable_material = off; SELECT v FROM heap LEFT JOIN t ON w = 1 AND id = b + 3", 'INSERT INTO t VALUES (1, 5)', 'INSERT INTO t VALUES (1, 6)' ],
+	[ 'a subquery in an index condition', "$loops; $plans{index};
+		SELECT FROM heap o JOIN queue ON id = (SELECT o.a + 30)", 'INSERT INTO queue VALUES (32)', 'INSERT INTO queue VALUES (33)' ],
 	[ 'min()', "$plans{index}; SELECT min(id) FROM t WHERE w = 1", 'INSERT INTO t VALUES (1, 0)', undef, 'INSERT INTO t VALUES (1, 9)' ],
 	[ 'EXISTS', 'SELECT EXISTS (SELECT FROM heap WHERE a = 1)', 'DELETE FROM heap', undef, 'INSERT INTO heap VALUES (1)' ],
 	[ 'WITH', 'WITH RECURSIVE r(n) AS (SELECT 1 UNION SELECT b + 1 FROM r JOIN heap ON a = n) SELECT * FROM r', 'INSERT INTO heap VALUES (3, 3)' ],
