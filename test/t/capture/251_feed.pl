@@ -3,6 +3,7 @@
 #
 # Set-up: wal_level, for logical decoding.
 # Set-up: max_wal_size, so that a feed holds more than that.
+# Set-up: quorum.max_entry_size, so that a small transaction is sent in chunks.
 # Set-up: quorum.max_log_size, so that the log is cut.
 use strict;
 use warnings;
@@ -106,6 +107,15 @@ $c->settle;
 is($_->safe_psql($db, qq(SELECT count(*), count(DISTINCT log_index), count(w.id) FROM quorum.feed_changes('all', $before)
 		LEFT JOIN shop.wide w ON (id::text, v) = (new_row->>'id', new_row->>'v'))), '80|1|80', 'a large new table is one transaction, on ' . $_->name)
   for $n1, $n2;
+
+# --- a transaction whose rows travel in several entries ---
+
+$before = index_now();
+$n1->safe_psql($db, q(SET quorum.max_entry_size = '64kB'; BEGIN; INSERT INTO shop.u SELECT generate_series(1001, 13000), 0;
+	SAVEPOINT s; DELETE FROM shop.u; ROLLBACK TO s; UPDATE shop.u SET n = 1 WHERE id > 12000; COMMIT));
+cmp_ok(index_now(), '>', $before + 1, 'a large transaction takes several entries');
+is($_->safe_psql($db, qq(SELECT count(*), count(DISTINCT log_index) FROM quorum.feed_changes('all', $before, 1))), '13000|1',
+	'and is delivered as one, on ' . $_->name) for $n1, $n2;
 
 # --- rights and bad input ---
 
