@@ -77,6 +77,9 @@ static bool has_claims = false;
 
 static bool is_locked(const List *ids, RaftXactId mine, VirtualTransactionId *holder);
 
+/* The owner of the locks of a statement that spans transactions; node 0: none. */
+static RaftXactId statement_id;
+
 Size
 ddl_lock_shmem_size(void)
 {
@@ -548,6 +551,52 @@ ddl_lock_statement(DdlPlan *plan)
 		if (is_lone_partition(lfirst_oid(lc), all))
 			lock_out_local_writers(lfirst_oid(lc));
 	}
+}
+
+void
+ddl_lock_maintenance(const DdlPlan *plan, List *relids, bool commits)
+{
+	List	   *ids;
+	int64		deadline_us;
+	VirtualTransactionId holder;
+
+	relids = synchronous_of(relids);
+	if (quorum_ddl_lock_timeout_ms == 0 || node_is_alone())
+		return;
+	if (!commits)
+	{
+		lock_other_members(DDL_LOCK_ACQUIRE, plan, relids);
+		return;
+	}
+	ids = tables_to_lock(relids);
+	if (ids == NIL || !wait_for_local_writers(plan, relids) || (plan->nowait && is_locked(ids, statement_id, &holder)))
+		return;
+	statement_id = node_next_xact_id();
+	if (!enter_owner(statement_id))
+		return;
+
+	/* There is no one transaction that others could wait for. */
+	SpinLockAcquire(&ddl_lock_shared->mutex);
+	SetInvalidVirtualTransactionId(find_owner(statement_id)->vxid);
+	SpinLockRelease(&ddl_lock_shared->mutex);
+	deadline_us = node_monotonic_us() + lock_timeout_us();
+	while (!try_to_acquire(DDL_LOCK_ACQUIRE, ids, statement_id, &deadline_us))
+		;
+}
+
+void
+ddl_lock_statement_end(void)
+{
+	DdlLockOwner *owner;
+
+	if (statement_id.node == 0)
+		return;
+	SpinLockAcquire(&ddl_lock_shared->mutex);
+	if ((owner = find_owner(statement_id)) != NULL)
+		owner->ended = true;
+	SpinLockRelease(&ddl_lock_shared->mutex);
+	statement_id.node = 0;
+	node_wake_apply();
 }
 
 void

@@ -80,7 +80,10 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 		ddl_running = plan;
 	if (!explained)
 		u->pstmt = plan->pstmt;
-	utility_execute(u);
+	if (plan->route == DDL_MAINTENANCE && !IsA(plan->stmt, RefreshMatViewStmt))
+		maintenance_execute(plan, u);
+	else
+		utility_execute(u);
 	ddl_running = plan->outer;
 	ddl_depth -= known;
 	user_ddl_depth -= known;

@@ -28,6 +28,10 @@
  * locks whole tables and delays verdicts until it is done. Both kinds of
  * session are then aborted, with 40003 if their proposal is in flight.
  *
+ * Maintenance gets time (ddl/maintenance.c). While it only waits for its lock,
+ * the apply worker passes it in the queue: the session that it waits for may be
+ * waiting to commit after the entry.
+ *
  * Shared state is one lock-free ConflictSlot per process. The process writes
  * in_statement and clears marks; the Raft worker writes the rest. A mark holds
  * the victim's full virtual transaction id, so it cannot affect a later
@@ -61,6 +65,7 @@
 #include "node/node.h"
 #include "node/apply_conflict.h"
 #include "node/stats.h"
+#include "pg/lock_queue.h"
 #include "settings.h"
 
 #define SIGNAL_INTERVAL_US		INT64CONST(20000)	/* between two wake-ups of
@@ -77,6 +82,10 @@
 												 * may be */
 #define PREPARED_LOG_US		INT64CONST(60000000)
 
+#define EVERY_TRANSACTION	PG_UINT64_MAX
+#define MAINTENANCE_HINT \
+	"Name one table, and raise quorum.ddl_lock_timeout or quorum.max_apply_delay to the time that it takes."
+
 typedef struct ConflictSlot
 {
 	pg_atomic_uint64 victim;	/* compat_proc_vxid(); 0: none */
@@ -89,6 +98,8 @@ typedef struct ConflictSlot
 	pg_atomic_uint32 signalling;	/* the Raft worker is about to send SIGINT */
 	pg_atomic_uint64 spared;	/* its transaction has asked for time; the
 								 * process writes it */
+	pg_atomic_uint64 maintains; /* likewise; or EVERY_TRANSACTION */
+	pg_atomic_uint32 holds_up;	/* ... even while sessions wait */
 
 	/* decided transaction asked to release its lock on the relation below */
 	pg_atomic_uint64 releases;
@@ -141,6 +152,8 @@ conflict_shmem_init(void)
 		pg_atomic_init_u32(&shared->slots[i].in_statement, 0);
 		pg_atomic_init_u32(&shared->slots[i].signalling, 0);
 		pg_atomic_init_u64(&shared->slots[i].spared, 0);
+		pg_atomic_init_u64(&shared->slots[i].maintains, 0);
+		pg_atomic_init_u32(&shared->slots[i].holds_up, 0);
 		pg_atomic_init_u64(&shared->slots[i].releases, 0);
 		pg_atomic_init_u32(&shared->slots[i].release_relid, InvalidOid);
 	}
@@ -331,6 +344,20 @@ quorum_spare_transaction(PG_FUNCTION_ARGS)
 }
 
 void
+conflict_maintenance_begins(bool holds_up)
+{
+	pg_atomic_write_u32(&my_slot()->holds_up, holds_up);
+	pg_atomic_write_u64(&my_slot()->maintains, EVERY_TRANSACTION);
+}
+
+/* Its last transaction still has the locks. */
+void
+conflict_maintenance_ends(void)
+{
+	pg_atomic_write_u64(&my_slot()->maintains, compat_proc_vxid(MyProc));
+}
+
+void
 conflict_raise_if_victim(void)
 {
 	conflict_raise(conflict_winner(), conflict_table());
@@ -351,7 +378,7 @@ conflict_raise(uint64 index, const char *table)
 			(conflict_errcode(),
 			 errmsg("%s", CONFLICT_MESSAGE),
 			 conflict_errdetail(index, table),
-			 errhint("%s", CONFLICT_HINT)));
+			 errhint("%s", my_slot() != NULL && is_mine(&my_slot()->maintains) ? MAINTENANCE_HINT : CONFLICT_HINT)));
 }
 
 /* ---------- the Raft worker's side ---------- */
@@ -475,6 +502,47 @@ is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
 	return type == NULL || strcmp(type, INDEX_WORKER_TYPE) != 0;
 }
 
+static int	blockers_of(int waiter_pid, int **pids);
+
+/* Decided sessions may keep it from an index by having read that. */
+static void
+unblock_maintenance(PGPROC *proc)
+{
+	LOCK	   *lock = *(LOCK *volatile *) &proc->waitLock;
+	LOCKTAG		wanted;
+	int		   *pids;
+
+	if (lock == NULL)
+		return;
+	wanted = lock->tag;
+	for (int n = blockers_of(proc->pid, &pids); n > 0; n--)
+	{
+		PGPROC	   *blocker = BackendPidGetProc(pids[n - 1]);
+
+		if (blocker != NULL && node_wait_state(compat_proc_procno(blocker)) == NODE_WAIT_COMMIT_ORDER)
+			ask_for_release(blocker, &wanted);
+	}
+}
+
+/* True: the process runs maintenance, and is not to be canceled yet. Its row locks get no time. */
+static bool
+spare_maintenance(PGPROC *proc, const LOCKTAG *wanted, int64 busy_us)
+{
+	ConflictSlot *slot = &shared->slots[compat_proc_procno(proc)];
+	uint64		maintains = compat_proc_procno(proc) < MaxBackends ? pg_atomic_read_u64(&slot->maintains) : 0;
+	int64		limit_us = quorum_max_apply_delay_ms * INT64CONST(1000);
+
+	if (wanted->locktag_type != LOCKTAG_RELATION || maintains == 0 ||
+		(maintains != EVERY_TRANSACTION && maintains != compat_proc_vxid(proc)))
+		return false;
+	if (lock_queue_overtake(BackendPidGetProc(node_apply_pid()), proc))
+		return true;
+	unblock_maintenance(proc);
+	if (pg_atomic_read_u32(&slot->holds_up) == 0 && node_anyone_waits())
+		limit_us = Min(limit_us, SPARED_GRACE_US);
+	return busy_us < limit_us;
+}
+
 static void
 resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int64 now_us)
 {
@@ -503,7 +571,7 @@ resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int
 				return;
 			break;
 		case NODE_WAIT_NONE:
-			if (is_spared(proc, busy_us, now_us))
+			if (spare_maintenance(proc, wanted, busy_us) || is_spared(proc, busy_us, now_us))
 				return;
 			break;
 	}

@@ -60,6 +60,13 @@ extern void conflict_spare_writers(bool spare);
 extern void conflict_lock_sparing(Oid relid, LOCKMODE mode);
 
 /*
+ * Bracket a maintenance statement. The apply worker waits for its table locks up to
+ * quorum.max_apply_delay; unless holds_up, only briefly once sessions wait for that.
+ */
+extern void conflict_maintenance_begins(bool holds_up);
+extern void conflict_maintenance_ends(void);
+
+/*
  * Bracket each top-level statement. In between, an apply conflict may cancel
  * the statement, and the error is converted to 40001 at its end.
  */

@@ -31,3 +31,27 @@ lock_queue_promote(PGPROC *proc, Oid relid)
 	LWLockRelease(partition);
 	return waits;
 }
+
+bool
+lock_queue_overtake(PGPROC *proc, PGPROC *other)
+{
+	LOCK	   *awaited = proc ? *(LOCK *volatile *) &proc->waitLock : NULL;
+	LOCKTAG		tag;
+	LWLock	   *partition;
+	bool		both_wait;
+
+	if (awaited == NULL)
+		return false;
+	tag = awaited->tag;
+	partition = LockHashPartitionLock(LockTagHashCode(&tag));
+	LWLockAcquire(partition, LW_EXCLUSIVE);
+	both_wait = proc->waitLock == awaited && other->waitLock == awaited &&
+		memcmp(&awaited->tag, &tag, sizeof(tag)) == 0 && other->waitProcLock->holdMask == 0;
+	if (both_wait)
+	{
+		compat_lock_queue_move_head(awaited, proc);
+		ProcLockWakeup(GetLocksMethodTable(awaited), awaited);
+	}
+	LWLockRelease(partition);
+	return both_wait;
+}

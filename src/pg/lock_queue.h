@@ -18,4 +18,10 @@
 /* If the process waits for this relation of our database, makes it the first waiter. */
 extern bool lock_queue_promote(PGPROC *proc, Oid relid);
 
+/*
+ * If both wait for one lock, and the second holds none of it, makes `proc` the
+ * first waiter, and grants what can be granted then. proc may be NULL.
+ */
+extern bool lock_queue_overtake(PGPROC *proc, PGPROC *other);
+
 #endif							/* PGQ_PG_LOCK_QUEUE_H */

@@ -645,6 +645,21 @@ detach_adapt(const Alter *alter, AlterTableCmd *command)
 		schema_log_note_release(ddl_relid(partition_of(command)));
 }
 
+/* An index that this trial has defined is invalid only because it was not built. */
+static void
+cluster_on_trial(const Alter *alter, AlterTableCmd *command)
+{
+	Relation	index = try_relation_open(get_relname_relid(command->name, get_rel_namespace(alter->relid)), AccessShareLock);
+
+	if (index == NULL)
+		return;
+	if (index->rd_index != NULL && !index->rd_index->indisvalid && index->rd_index->indisready &&
+		index->rd_createSubid != InvalidSubTransactionId)
+		index_set_state_flags(RelationGetRelid(index), INDEX_CREATE_SET_VALID);
+	relation_close(index, NoLock);
+	CommandCounterIncrement();
+}
+
 /* ---------- the subcommands ---------- */
 
 static const Subcommand subcommands[] = {
@@ -694,7 +709,7 @@ static const Subcommand subcommands[] = {
 	[AT_SetTableSpace] = {ALTER_LOCKING,.adapt = set_tablespace_adapt},
 	[AT_SetRelOptions] = {ALTER_LIGHT},
 	[AT_ResetRelOptions] = {ALTER_LIGHT},
-	[AT_ClusterOn] = {ALTER_LIGHT},
+	[AT_ClusterOn] = {ALTER_LIGHT,.trial = cluster_on_trial},
 	[AT_DropCluster] = {ALTER_LIGHT},
 
 	/* triggers, rules and policies */

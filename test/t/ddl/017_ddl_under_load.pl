@@ -77,9 +77,8 @@ for my $i (1 .. 3)
 	{
 		my ($attempts) = change($c->node($i), $sql);
 
-		# it holds no DDL lock, so the log goes first: always against one without
-		# CONCURRENTLY, and now and then against one with it, for the moment of the swap
-		ok($sql !~ /CONCURRENTLY/ || $attempts <= 30, "n$i, $attempts attempts: $sql");
+		# with CONCURRENTLY the log waits only briefly, for the moment of the swap
+		cmp_ok($attempts, '<=', $sql =~ /CONCURRENTLY/ ? 30 : 1, "n$i, $attempts attempts: $sql");
 	}
 }
 my $before = $c->acknowledged($load);

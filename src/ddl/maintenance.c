@@ -1,0 +1,187 @@
+/*-------------------------------------------------------------------------
+ *
+ * maintenance.c
+ *		VACUUM, CLUSTER and REINDEX on a member while others write the table.
+ *
+ * These statements are this server's own, but their locks exclude the apply
+ * worker, which would cancel them. There are two ways out.
+ *
+ * The apply worker waits, for quorum.max_apply_delay. No other member notices,
+ * and it needs no majority. But all commits of this member wait too, so it is
+ * for small tables, and for roles that may hold up the server.
+ *
+ * Otherwise the statement takes the table's DDL lock. Its writers then wait on
+ * all members, as on one server, and no entry needs the table. Only statements
+ * that name their tables do: the others would close all tables for as long as
+ * it takes to process all.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_inherits.h"
+#include "commands/defrem.h"
+#include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "storage/ipc.h"
+#include "storage/lmgr.h"
+#include "utils/acl.h"
+#include "utils/lsyscache.h"
+
+#include "compat.h"
+#include "ddl/ddl_internal.h"
+#include "feature.h"
+#include "node/apply_conflict.h"
+#include "node/node.h"
+#include "rows/tables.h"
+
+/* What is read and written in about a second. */
+#define SMALL_BLOCKS	(64 * 1024 * 1024 / BLCKSZ)
+
+static bool
+has_option(List *options, const char *name)
+{
+	bool		set = false;
+	ListCell   *lc;
+
+	foreach(lc, options)
+	{
+		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0)
+			set = defGetBoolean(lfirst_node(DefElem, lc));
+	}
+	return set;
+}
+
+/* Does it exclude writers for more than a moment? *names are the relations that it names. */
+static bool
+excludes_writers(DdlPlan *plan, List **names)
+{
+	ListCell   *lc;
+
+	if (IsA(plan->stmt, ClusterStmt))
+	{
+		*names = list_make1(castNode(ClusterStmt, plan->stmt)->relation);
+		return true;
+	}
+	if (IsA(plan->stmt, ReindexStmt))
+	{
+		*names = list_make1(castNode(ReindexStmt, plan->stmt)->relation);
+		return !has_option(castNode(ReindexStmt, plan->stmt)->params, "concurrently");
+	}
+	foreach(lc, castNode(VacuumStmt, plan->stmt)->rels)
+		*names = lappend(*names, lfirst_node(VacuumRelation, lc)->relation);
+	plan->nowait = has_option(castNode(VacuumStmt, plan->stmt)->options, "skip_locked");
+	return has_option(castNode(VacuumStmt, plan->stmt)->options, "full");
+}
+
+/* Each index means a pass over the table. One that is locked counts as large. */
+static uint64
+blocks_to_process(Oid relid)
+{
+	Relation	rel;
+	uint64		blocks = 0;
+
+	if (!ConditionalLockRelationOid(relid, AccessShareLock))
+		return SMALL_BLOCKS;
+	rel = try_relation_open(relid, NoLock);
+	if (rel != NULL && RELKIND_HAS_TABLE_AM(rel->rd_rel->relkind))
+	{
+		blocks = (uint64) RelationGetNumberOfBlocks(rel) * (1 + list_length(RelationGetIndexList(rel)));
+		if (OidIsValid(rel->rd_rel->reltoastrelid))
+			blocks += blocks_to_process(rel->rd_rel->reltoastrelid);
+	}
+	if (rel != NULL)
+		relation_close(rel, NoLock);
+	UnlockRelationOid(relid, AccessShareLock);
+	return blocks;
+}
+
+/* A DDL lock closes all partitions, while the one that is named is often not written any more. */
+static bool
+apply_worker_can_wait_for(Oid relid)
+{
+	uint64		blocks = 0;
+	ListCell   *lc;
+
+	if (get_rel_relispartition(relid))
+		return true;
+	foreach(lc, get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+		blocks += blocks_to_process(lfirst_oid(lc));
+	return blocks < SMALL_BLOCKS;
+}
+
+static List *
+tables_to_close(List *names, bool may_hold_up)
+{
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	foreach(lc, names)
+	{
+		Oid			relid = lfirst(lc) != NULL ? RangeVarGetRelid(lfirst(lc), NoLock, true) : InvalidOid;
+
+		if (get_rel_relkind(relid) == RELKIND_INDEX || get_rel_relkind(relid) == RELKIND_PARTITIONED_INDEX)
+			relid = IndexGetRelation(relid, true);
+		if (OidIsValid(relid) && tables_id_of_oid(relid) != 0 && compat_owns_relation(relid, GetUserId()) &&
+			!(may_hold_up && apply_worker_can_wait_for(relid)))
+			relids = lappend_oid(relids, relid);
+	}
+	return relids;
+}
+
+static bool
+may_hold_up_server(void)
+{
+	Oid			admin = get_role_oid("quorum_admin", true);
+
+	return superuser() || (OidIsValid(admin) && has_privs_of_role(GetUserId(), admin));
+}
+
+/* Maintenance is also what repairs a member that is cut off or has stopped. */
+static bool
+can_take_ddl_locks(void)
+{
+	uint64		least;
+
+	return node_is_member() && node_has_quorum() && node_stopped_index() == 0 && !node_tablesync_wanted(&least) &&
+		!RecoveryInProgress();
+}
+
+static void
+end_maintenance(int code, Datum arg)
+{
+	ddl_lock_statement_end();
+	conflict_maintenance_ends();
+}
+
+void
+maintenance_execute(DdlPlan *plan, Utility *u)
+{
+	static bool exit_registered = false;
+	List	   *names = NIL;
+	bool		is_long = excludes_writers(plan, &names);
+	bool		may_hold_up = may_hold_up_server();
+
+	/* Not PG_ENSURE_ERROR_CLEANUP(): the statement may register such callbacks of its own. */
+	if (!exit_registered)
+		before_shmem_exit(end_maintenance, 0);
+	exit_registered = true;
+	PG_TRY();
+	{
+		if (is_long && can_take_ddl_locks())
+			ddl_lock_maintenance(plan, tables_to_close(names, may_hold_up),
+								 !IsInTransactionBlock(u->context == PROCESS_UTILITY_TOPLEVEL));
+		conflict_maintenance_begins(is_long && may_hold_up);
+		utility_execute(u);
+	}
+	PG_FINALLY();
+	{
+		end_maintenance(0, 0);
+	}
+	PG_END_TRY();
+}
