@@ -39,6 +39,7 @@
 #include "apply/apply_map.h"
 
 #define NEIGHBORS	4			/* line pointers that cost less than an index */
+#define HOT_VERSIONS	4
 
 /* ---------- comparing ---------- */
 
@@ -193,12 +194,18 @@ identifying_index(const ApplyRel *rel, Datum *values, bool *isnull)
 	return -1;
 }
 
+/* Counts the entries of versions that are gone. */
 static bool
-next_by_index(ApplyRel *rel, IndexScanDesc scan)
+next_by_index(ApplyRel *rel, IndexScanDesc scan, int *passed)
 {
 	MemoryContext old = MemoryContextSwitchTo(rel->estate->es_query_cxt);
-	bool		found = index_getnext_slot(scan, ForwardScanDirection, rel->found_slot);
+	bool		found = false;
 
+	while (!found && index_getnext_tid(scan, ForwardScanDirection) != NULL)
+	{
+		found = index_fetch_heap(scan, rel->found_slot);
+		*passed += !found;
+	}
 	MemoryContextSwitchTo(old);
 	return found;
 }
@@ -210,12 +217,14 @@ find_by_index(ApplyRel *rel, IndexScanDesc scan, const ApplyVersion *version, Sn
 	ItemPointerData chosen;
 	CommandId	chosen_by = InvalidCommandId;
 	int			ncandidates = 0;
+	int			passed = 0;
 
-	while (next_by_index(rel, scan))
+	while (next_by_index(rel, scan, &passed))
 	{
 		CommandId	made_by = InvalidCommandId;
 		bool		meant;
 
+		rel->found_is_hot = rel->is_heap && passed >= HOT_VERSIONS;
 		CHECK_FOR_INTERRUPTS();
 		if (version->unknown && ncandidates > 0)
 			ereport(ERROR,
@@ -273,6 +282,20 @@ note_found(ApplyRel *rel, ItemPointer tid)
 	rel->found_last = *tid;
 }
 
+/*
+ * While any snapshot of this member keeps the old versions of a hot row, such as
+ * that of a read which waits for us, the index leads past all of them. The origin
+ * may have had none. So the update of such a row leaves a hint to its new version.
+ */
+static bool
+find_hot_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, Snapshot snapshot)
+{
+	CommandId	made_by;
+
+	rel->found_is_hot = apply_search_by_hint(rel, tuple, snapshot) && is_version(rel->found_slot, version, &made_by);
+	return rel->found_is_hot;
+}
+
 /* ---------- entry points ---------- */
 
 bool
@@ -284,9 +307,11 @@ apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version,
 
 	apply_map_key(rel, tuple, rel->key_slot);
 	index = identifying_index(rel, values, isnull);
+	rel->found_is_hot = false;
 	if (index < 0)
 		return apply_search_row(rel, tuple, snapshot);
-	if (!(rel->in_sequence && rel->is_heap && !version->own && find_neighbor(rel, tuple, version, snapshot)))
+	if (version->own || !rel->is_heap ||
+		!(find_hot_row(rel, tuple, version, snapshot) || (rel->in_sequence && find_neighbor(rel, tuple, version, snapshot))))
 	{
 		apply_find_start_probe(rel, index, rel->nsent, values, isnull, snapshot);
 		if (!find_by_index(rel, rel->probes[index].scan, version, snapshot))

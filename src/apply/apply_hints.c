@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * apply_hints.c
- *		Where rows of tables without a key were seen: a hash of the row leads
- *		to its TID.
+ *		Where rows were seen that are slow to find: a hash of the row, or of its
+ *		key, leads to its TID.
  *
  * A hint is never trusted: apply_search.c fetches the row and compares it. So
  * nothing has to be invalidated, and hints outlast transactions. They are

@@ -118,6 +118,9 @@ insert_step(void *arg)
 	bool		unique = index->rd_index->indisunique;
 	bool		alone;
 
+	/* The old version has kept others from this value. The check would visit all versions. */
+	if (r->unchanged && index->rd_index->indimmediate && info->ii_Predicate == NIL)
+		unique = false;
 	alone = index_insert(index, r->values, r->isnull, &r->row->tts_tid, r->rel->rel,
 						 unique ? UNIQUE_CHECK_PARTIAL : UNIQUE_CHECK_NO, r->unchanged, info);
 	if (r->in_subxact)

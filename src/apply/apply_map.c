@@ -19,6 +19,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/toast_internals.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
@@ -33,6 +34,7 @@
 #include "compat.h"
 #include "apply/apply_map.h"
 #include "node/apply_conflict.h"
+#include "lib/bytes.h"
 #include "lib/unreadable.h"
 #include "rows/tables.h"
 #include "lib/user_code.h"
@@ -381,6 +383,22 @@ binary_value(ApplyRel *rel, const ApplyColumn *column, const WsColumn *from)
 }
 
 static Datum
+compressed_value(ApplyRel *rel, const ApplyColumn *column, const WsColumn *from)
+{
+	uint32		expanded = from->len > sizeof(uint32) ? get_u32(from->data) : 0;
+	Size		len = from->len - sizeof(uint32);
+	struct varlena *value;
+
+	if (column->typlen != -1 || expanded == 0 || expanded > MaxAllocSize - VARHDRSZ || len > expanded)
+		bad_column(rel, column, "It is not a compressed value of the column's type.");
+	value = palloc(VARHDRSZ_COMPRESSED + len);
+	SET_VARSIZE_COMPRESSED(value, VARHDRSZ_COMPRESSED + len);
+	TOAST_COMPRESS_SET_SIZE_AND_COMPRESS_METHOD(value, expanded, TOAST_PGLZ_COMPRESSION_ID);
+	memcpy((char *) value + VARHDRSZ_COMPRESSED, from->data + sizeof(uint32), len);
+	return PointerGetDatum(value);
+}
+
+static Datum
 text_value(ApplyRel *rel, ApplyColumn *column, const WsColumn *from)
 {
 	char	   *text = pnstrdup((const char *) from->data, from->len);
@@ -414,6 +432,8 @@ set_column(ApplyRel *rel, ApplyColumn *column, const WsColumn *from, TupleTableS
 	slot->tts_isnull[i] = false;
 	if (from->kind == 'b')
 		slot->tts_values[i] = binary_value(rel, column, from);
+	else if (from->kind == 'c')
+		slot->tts_values[i] = compressed_value(rel, column, from);
 	else if (from->kind == 't')
 		slot->tts_values[i] = text_value(rel, column, from);
 	else

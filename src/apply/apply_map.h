@@ -52,6 +52,7 @@ typedef struct SearchHabit
 	BlockNumber scanned_last;
 	uint64		blocks_scanned;
 	uint64		long_searches;	/* by an index */
+	bool		was_searched;	/* else only its hot rows have hints */
 	bool		has_hints;
 } SearchHabit;
 
@@ -79,6 +80,7 @@ typedef struct ApplyRel
 	ApplyProbe *probes;			/* one for each index */
 	ItemPointerData found_last; /* by its key */
 	bool		in_sequence;	/* that row followed the one before */
+	bool		found_is_hot;	/* it has many old versions */
 	TableScanDesc scan;			/* continues where it was */
 	BlockNumber nblocks;		/* it has at least these */
 	SearchHabit *habit;			/* NULL: never searched */
@@ -162,6 +164,9 @@ extern void apply_find_start_probe(ApplyRel *rel, int i, int nkeys, const Datum 
 
 /* As apply_find_row(), once rel->key_slot is filled. */
 extern bool apply_search_row(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot);
+
+/* Likewise, by a hint alone. */
+extern bool apply_search_by_hint(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot);
 
 /* A row was stored, which may be searched for later. */
 extern void apply_search_note_row(ApplyRel *rel, TupleTableSlot *row);

@@ -66,7 +66,10 @@ typedef struct RowSearch
 
 /* ---------- hints ---------- */
 
-/* Values that are assembled from parts need not have the image of the stored ones. */
+/*
+ * Of the columns that the last record has sent, or of all. Values that are
+ * assembled from parts need not have the image of the stored ones.
+ */
 static uint32
 hash_of_row(const ApplyRel *rel, TupleTableSlot *row)
 {
@@ -78,7 +81,8 @@ hash_of_row(const ApplyRel *rel, TupleTableSlot *row)
 		const ApplyColumn *column = &rel->columns[i];
 		Datum		value = row->tts_values[column->attnum - 1];
 
-		if (row->tts_isnull[column->attnum - 1] || column->form == VALUE_PACKED)
+		if (row->tts_isnull[column->attnum - 1] || column->form == VALUE_PACKED ||
+			(rel->nsent > 0 && !rel->sent[column->attnum - 1]))
 			hash = hash_combine(hash, 0);
 		else if (column->typbyval)
 			hash = hash_combine(hash, murmurhash32((uint32) value ^ (column->typlen == 8 ? murmurhash32((uint64) value >> 32) : 0)));
@@ -97,8 +101,11 @@ leave_hint(SearchHabit *habit, const ApplyRel *rel, TupleTableSlot *row)
 void
 apply_search_note_row(ApplyRel *rel, TupleTableSlot *row)
 {
-	if (rel->habit != NULL && rel->habit->has_hints)
+	if (rel->found_is_hot && rel->habit == NULL)
+		rel->habit = apply_hints_habit(rel->relid);
+	if (rel->found_is_hot || (rel->habit != NULL && rel->habit->was_searched && rel->habit->has_hints))
 		leave_hint(rel->habit, rel, row);
+	rel->found_is_hot = false;
 }
 
 /* Our lock keeps the table from shrinking. */
@@ -110,18 +117,20 @@ has_block(ApplyRel *rel, uint64 block)
 	return block < rel->nblocks;
 }
 
-static bool
-find_by_hint(RowSearch *search)
+bool
+apply_search_by_hint(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot)
 {
-	ApplyRel   *rel = search->rel;
-	uint32		hash = hash_of_row(rel, rel->key_slot);
+	uint32		hash;
 	ItemPointerData tid;
 
+	if (rel->habit == NULL || !rel->habit->has_hints)
+		return false;
+	hash = hash_of_row(rel, rel->key_slot);
 	while (apply_hints_take(hash, &tid))
 	{
 		if (has_block(rel, ItemPointerGetBlockNumber(&tid)) &&
-			table_tuple_fetch_row_version(rel->rel, &tid, search->snapshot, rel->found_slot) &&
-			apply_find_is_row(rel, search->tuple, rel->found_slot))
+			table_tuple_fetch_row_version(rel->rel, &tid, snapshot, rel->found_slot) &&
+			apply_find_is_row(rel, tuple, rel->found_slot))
 			return true;
 	}
 	return false;
@@ -309,7 +318,8 @@ apply_search_row(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot)
 	int			winner;
 
 	rel->habit = search.habit;
-	if (search.may_hint && search.habit->has_hints && find_by_hint(&search))
+	search.habit->was_searched = true;
+	if (search.may_hint && apply_search_by_hint(rel, tuple, snapshot))
 		return true;
 	ResetPerTupleExprContext(rel->estate);
 	search.ways = palloc0_array(Way, search.table_way + 1);

@@ -51,7 +51,8 @@
  *		tuple:	varint natts (live columns in attnum order), then for each
  *				'n' null | 'u' unchanged, not sent | 'b' varint len, bytes
  *				(the type's in-memory form, only for built-in types whose form
- *				holds no OID; or in parts, rows/packed_value.c) | 't' varint len, text form
+ *				holds no OID; or in parts, rows/packed_value.c) | 't' varint len, text form |
+ *				'c' varint len, u32 length of the in-memory form, that form compressed by pglz (1.1)
  *		in-memory form: by value, typlen bytes, low byte first; fixed length by
  *			reference, typlen bytes; varlena, the bytes after the header of the
  *			detoasted, uncompressed value (the reader makes a new header)
@@ -123,7 +124,7 @@ typedef struct WsReader
 
 typedef struct WsColumn
 {
-	char		kind;			/* 'n', 'u', 'b', 't' */
+	char		kind;			/* 'n', 'u', 'b', 'c', 't' */
 	const uint8_t *data;
 	uint32_t	len;
 } WsColumn;

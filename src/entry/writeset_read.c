@@ -208,6 +208,7 @@ read_tuple(WsReader *rd, WsTuple *tuple)
 			case 'u':
 				break;
 			case 'b':
+			case 'c':
 			case 't':
 				if (!read_bytes(rd, &col->data, &col->len))
 					return false;

@@ -14,6 +14,7 @@
 #include "postgres.h"
 
 #include "access/detoast.h"
+#include "access/toast_compression.h"
 #include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
@@ -26,12 +27,17 @@
 #include "utils/memutils.h"
 
 #include "rows/delivery.h"
+#include "lib/bytes.h"
+#include "node/version.h"
 #include "rows/row_encode.h"
 #include "rows/writeset_build.h"
 #include "entry/entry.h"
 
 /* Minimum inline size at which comparing with the old value pays off. */
 #define WORTH_COMPARING 128
+
+/* Beyond this, the size of an entry would say too little about the work that it causes. */
+#define MAX_EXPANSION	16
 
 /* ---------- settings that change text ---------- */
 
@@ -97,6 +103,33 @@ put_binary(const SendColumn *column, Datum value)
 		pfree(DatumGetPointer(plain));
 }
 
+/*
+ * We may have copied the value from another row, and compressing it again would
+ * cost the other members many times that. Every server has pglz. False: not sent.
+ */
+static bool
+put_compressed(const SendColumn *column, Datum value)
+{
+	struct varlena *stored = (struct varlena *) DatumGetPointer(value);
+	struct varlena *compressed;
+	Size		len;
+	uint8		expanded[4];
+
+	if (column->typlen != -1 || column->in_btree || toast_get_compression_id(stored) != TOAST_PGLZ_COMPRESSION_ID ||
+		toast_raw_datum_size(value) > MAX_EXPANSION * toast_datum_size(value) || !cluster_version_at_least(PGQ_V1_1))
+		return false;
+	compressed = detoast_external_attr(stored);
+	len = VARSIZE(compressed) - VARHDRSZ_COMPRESSED;
+	put_u32(expanded, VARDATA_COMPRESSED_GET_EXTSIZE(compressed));
+	writeset_put_byte('c');
+	writeset_put_varint(sizeof(expanded) + len);
+	writeset_put_bytes(expanded, sizeof(expanded));
+	writeset_put_bytes((char *) compressed + VARHDRSZ_COMPRESSED, len);
+	if (compressed != stored)
+		pfree(compressed);
+	return true;
+}
+
 static void
 put_packed(const SendColumn *column, Datum value)
 {
@@ -159,7 +192,7 @@ is_unchanged(const RelPlan *plan, const SendColumn *column, Datum value, TupleTa
 		memcmp(now, before, VARSIZE_ANY(now)) == 0;
 }
 
-/* Values are sent uncompressed; each member compresses by its own settings. */
+/* Such values are sent uncompressed; each member compresses by its own settings. */
 static bool
 fits_only_compressed(const SendColumn *column, Datum value, TupleDesc desc)
 {
@@ -199,6 +232,8 @@ put_columns(RelPlan *plan, TupleTableSlot *row, TupleTableSlot *old_row, bool on
 		}
 		if (fits_only_compressed(column, value, row->tts_tupleDescriptor))
 			delivery_note(FACT_FITS_COMPRESSED);
+		else if (column->form == VALUE_IN_MEMORY && !only_key && put_compressed(column, value))
+			continue;
 		if (column->form == VALUE_IN_MEMORY)
 			put_binary(column, value);
 		else if (column->form == VALUE_PACKED)

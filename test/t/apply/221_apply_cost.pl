@@ -76,6 +76,18 @@ for my $shape (@shapes)
 }
 $c->tables_equal([ map { "$_->{in}.t" } @shapes ], 'the members agree');
 
+# Compressing is work that a copy at the origin does not have.
+my ($compressed) = map { $_->{in} } grep { $_->{name} =~ /compressed/ } @shapes;
+my $SENT = 'SELECT proposed_bytes FROM quorum.stat_replication';
+my $sent = $origin->safe_psql($db, $SENT);
+run_in($compressed, q(CREATE TABLE keyless AS SELECT id, body, left(body, 5000) AS inline FROM t WHERE id > 0 LIMIT 0;
+	INSERT INTO keyless SELECT id, body, left(body, 5000) FROM t WHERE id > 0));
+cmp_ok($origin->safe_psql($db, $SENT) - $sent, '<', $origin->safe_psql($db, "SELECT sum(length(body)) FROM $compressed.keyless"),
+	'compressed values travel as they are stored');
+run_in($compressed, q(UPDATE keyless SET body = body || '.' WHERE id % 2 = 0; DELETE FROM keyless WHERE id % 3 = 0));
+$c->settle;
+$c->tables_equal("$compressed.keyless", 'and their rows are found again');
+
 # PostgreSQL does not count the versions of a row that it passes. They can be pruned when their transaction has ended.
 sub commits_for_backlog
 {
@@ -90,6 +102,18 @@ sub commits_for_backlog
 }
 cmp_ok(commits_for_backlog($_, 'UPDATE t SET v = v + 1;' x 40), '>=', 36, "$_: each entry has a transaction")
   for 'backlog: the same 100 rows', 'backlog: the same 100 rows, no key';
+
+# Unless a snapshot keeps them, which the origin does not have.
+my ($hot) = map { $_->{in} } grep { $_->{name} eq 'backlog: the same 100 rows' } @shapes;
+my $reader = $c->session($follower);
+wait_counted();
+my $read = count($follower, $READ, $hot);
+$reader->query_safe('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1;');
+run_in($hot, 'UPDATE t SET v = v + 1;' x 150);
+wait_counted();
+cmp_ok(count($follower, $READ, $hot) - $read, '<=', 15 * 150 * 100, 'hot rows are found behind any number of old versions');
+$reader->quit;
+$c->tables_equal("$hot.t", 'and changed');
 
 # Hints outlast transactions, and nothing tells them that rows have moved.
 my ($hinted) = map { $_->{in} } grep { $_->{name} =~ /GIN/ } @shapes;
