@@ -56,6 +56,7 @@ int			quorum_max_entry_size_kb = 16 * 1024;
 int			quorum_max_transaction_size_kb = 128 * 1024;
 bool		quorum_max_transaction_size_is_set = false;
 bool		quorum_debug_apply_hold = false;
+bool		quorum_debug_always_busy = false;
 char	   *quorum_debug_apply_fails = "";
 bool		quorum_debug_fail_decided = false;
 int			quorum_max_clock_offset_ms = 500;
@@ -433,6 +434,12 @@ define_debugging(void)
 	DefineCustomBoolVariable("quorum.debug_apply_hold",
 							 "For tests: the apply worker of this server applies nothing.",
 							 NULL, &quorum_debug_apply_hold, false,
+							 PGC_SIGHUP,
+							 GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE,
+							 NULL, NULL, NULL);
+	DefineCustomBoolVariable("quorum.debug_always_busy",
+							 "For tests: any load is heavy enough to apply in parallel and to delay idle members, which is logged.",
+							 NULL, &quorum_debug_always_busy, false,
 							 PGC_SIGHUP,
 							 GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE,
 							 NULL, NULL, NULL);

@@ -80,6 +80,7 @@ extern int	quorum_max_entry_size_kb;
 extern int	quorum_max_transaction_size_kb;
 extern bool quorum_max_transaction_size_is_set;
 extern bool quorum_debug_apply_hold;
+extern bool quorum_debug_always_busy;
 extern char *quorum_debug_apply_fails;
 extern bool quorum_debug_fail_decided;
 extern int	quorum_ddl_lock_timeout_ms;

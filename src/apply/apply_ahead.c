@@ -420,6 +420,8 @@ parallel_apply_entry(RaftXactId xact_id, uint64 index)
 	apply_undecided_commit(index, commit_time);
 	stats_add(STAT_APPLIED_IN_PARALLEL, 1);
 	CommitTransactionCommand();
+	if (quorum_debug_always_busy)
+		elog(LOG, "entry " UINT64_FORMAT " was applied in parallel", index);
 	Assert(node_applied_index() >= index);
 	Assert(!handover_is_registered());
 }

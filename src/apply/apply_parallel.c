@@ -28,8 +28,8 @@
 #include "rows/capture.h"
 #include "lib/background_job.h"
 
-#define LARGE_BYTES		(16 * 1024)
-#define MIN_BACKLOG		16		/* entries */
+#define LARGE_BYTES		(quorum_debug_always_busy ? 1 : 16 * 1024)
+#define MIN_BACKLOG		(quorum_debug_always_busy ? 1 : 16) /* entries */
 #define GROUP_ENTRIES	64
 #define GROUP_BYTES		(16 * 1024 * 1024)
 

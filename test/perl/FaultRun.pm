@@ -585,7 +585,7 @@ sub locks_left
 }
 
 # workload => name; faults => [...]; seconds => n; seed => n; clients => n;
-# levels => 'strong,...'. One test.
+# levels => 'strong,...'; idle => how many members get no clients. One test.
 sub run
 {
 	my ($self, %args) = @_;
@@ -606,12 +606,19 @@ sub run
 	$_->safe_psql($DB, 'DELETE FROM quorum.register') for $c->alive;
 	$c->settle;
 	# a server that is killed may show for a while what it showed before
+	my @served = $c->nodes;
+	for (1 .. $args{idle} // 0)
+	{
+		my $leader = $c->wait_for_leader;
+		my $idle = pick(grep { $_ != $leader } @served);
+		@served = grep { $_ != $idle } @served;
+	}
 	my $forgets = grep { /kill|crash|eio|tablesync/ } @faults;
 	$client{pid} = open2($client{out}, $client{in}, "$self->{tools}/client", '-w', $workload, '-o', $file,
 		$forgets ? () : '-a', $args{lie} ? '-e' : (),
 		'-c', $args{clients} // 2 * (my @n = $c->nodes), '-s', $seed,
 		'-l', $args{levels} // $self->levels($workload),
-		map { $_->name . '=' . $_->connstr($DB) } $c->nodes);
+		map { $_->name . '=' . $_->connstr($DB) } @served);
 	my $begin_us = now_us();
 	$self->torment(QuorumCluster::now() + $args{seconds}, @faults);
 	my $healed_us = now_us();
@@ -828,6 +835,29 @@ sub run_script
 		$c->remove_node($node);
 	}
 	return $good;
+}
+
+# Further runs, with a member that has no clients, until entries were applied in parallel and
+# held back from an idle member in one of them. Faults decide how soon that is.
+sub run_busy
+{
+	my ($self, %args) = @_;
+	my $c = $self->{cluster};
+	my @before = $c->busy_counts;
+	my ($parallel, $delays);
+
+	$c->always_busy('on');
+	for my $round (0 .. 9)
+	{
+		$self->run(%args, seed => $args{seed} + $round, idle => 1) or last;
+		my @now = $c->busy_counts;
+		($parallel, $delays) = map { $now[$_] - $before[$_] } 0, 1;
+		last if $parallel && $delays;
+	}
+	$c->always_busy('off');
+	cmp_ok($parallel // 0, '>', 0, 'entries were applied in parallel');
+	cmp_ok($delays // 0, '>', 0, 'entries were held back from an idle member');
+	diag("    $parallel entries in parallel, $delays delays of an idle member") if defined $parallel;
 }
 
 sub finish

@@ -732,6 +732,22 @@ sub log_matches
 	return poll(sub { slurp_file($node->logfile) =~ $pattern }, $bound_s);
 }
 
+# With this on, any load makes members apply in parallel, and leaders hold entries back from idle ones.
+sub always_busy
+{
+	my ($self, $value) = @_;
+
+	$_->safe_psql($DB, "ALTER SYSTEM SET quorum.debug_always_busy = $value; SELECT pg_reload_conf()") for $self->alive;
+}
+
+# How often that has happened so far: entries applied in parallel, and delays.
+sub busy_counts
+{
+	my $logs = join '', map { slurp_file($_->logfile) } $_[0]->nodes;
+
+	return map { scalar(() = $logs =~ /$_/g) } 'was applied in parallel', 'held back from idle member';
+}
+
 # --- load in the background (test/tools/load.c) ---
 
 our $LOAD_SCHEMA = q(

@@ -81,7 +81,8 @@ pacing_begin(Worker *w)
 	if (w->now_us - pacing->window_us >= WINDOW_US)
 	{
 		pacing->busy = quorum_idle_member_delay_ms > 0 &&
-			last_index >= pacing->window_index + BUSY_ENTRIES * ((w->now_us - pacing->window_us) / WINDOW_US);
+			last_index >= pacing->window_index +
+			(quorum_debug_always_busy ? 1 : BUSY_ENTRIES * ((w->now_us - pacing->window_us) / WINDOW_US));
 		pacing->only_locks = w->rows_index <= pacing->window_index;
 		pacing->window_us = w->now_us;
 		pacing->window_index = last_index;
@@ -159,6 +160,8 @@ pacing_pause_peers(Worker *w)
 
 		peer->spare = hold || (paced && is_spare(w, peer, status.match));
 		hold |= paced && w->pacing.holding && (peer->spare || status.next > raft_last_index(w->raft));
+		if (quorum_debug_always_busy && paced && hold && !peer->held)
+			elog(LOG, "entries are held back from idle member %u", peer->id);
 		if (hold != peer->held)
 			raft_peer_paused(w->raft, peer->id, hold || peer->full);
 		peer->held = hold;

@@ -1,5 +1,6 @@
 # Histories of clients on all nodes while servers are killed, stopped and cut
-# off, judged by the checkers of test/fault: some seconds of each workload.
+# off, judged by the checkers of test/fault: some seconds of each workload. With an odd
+# seed, and in a last run that leaves one member idle, any load counts as heavy.
 #
 #	FAULT_WORKLOADS, FAULT_FAULTS	names, separated by commas
 #	FAULT_SECONDS, PGQ_SEED			of one run
@@ -23,6 +24,7 @@ for my $i (1 .. $ENV{FAULT_RUNS} || 1)
 {
 	for my $workload (@workloads)
 	{
+		$f->{cluster}->always_busy($seed % 2 ? 'on' : 'off');
 		my $good = $f->run_script(workload => $workload, faults => \@faults, seconds => $seconds, seed => $seed);
 		$seed++, next if $good;
 		last if defined $good;
@@ -32,6 +34,8 @@ for my $i (1 .. $ENV{FAULT_RUNS} || 1)
 	}
 	last unless Test::More->builder->is_passing;
 }
+$f->run_busy(workload => 'append', faults => \@faults, seconds => $seconds, seed => $seed)
+  if Test::More->builder->is_passing && !$ENV{FAULT_LIE} && $f->{cluster}->nodes >= 3;
 $f->finish;
 
 done_testing();

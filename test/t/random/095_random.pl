@@ -138,6 +138,22 @@ sub round
 	return 1;
 }
 
+# Transactions on the schema that the last round has left, which one member gets as a backlog.
+sub backlog
+{
+	my $sql = RandomSql->new;
+	my $hold = sub { $c->node(3)->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $_[0]; SELECT pg_reload_conf()") };
+
+	$sql->learn(join "\n", @{ ($diff->ask_all("SET search_path = public;\n$RandomSql::CATALOG;\nSET search_path = '';"))[0] });
+	my $step = [ [ 1, join '', map { $sql->dml . ";\nINSERT INTO filler VALUES ($_);\n" } 1 .. 40 ] ];
+	$hold->('on');
+	my @outputs = perform($step);
+	$hold->('off');
+	my ($kind, @lines) = trouble('', @outputs) or return 1;
+	diag(join "\n", $kind, (map { substr $_, 0, 400 } @lines), text_of($step));
+	return 0;
+}
+
 my $until = QuorumCluster::now() + $seconds;
 while (QuorumCluster::now() < $until)
 {
@@ -146,6 +162,22 @@ while (QuorumCluster::now() < $until)
 	last if !$good && !$ENV{RANDOM_GO_ON};
 	$c->restore($saved) if !$good;
 	$seed++;
+}
+if (Test::More->builder->is_passing)
+{
+	my ($good, $backlogs) = (1, 0);
+
+	$c->ddl('CREATE TABLE filler (n int)');	# the round may have had no time for tables
+	$c->always_busy('on');
+	while ($good && $backlogs < 20 && ($backlogs < 2 || grep { !$_ } $c->busy_counts))
+	{
+		$good = backlog();
+		$backlogs++;
+	}
+	@count{ 'in parallel', 'delays' } = $c->busy_counts;
+	ok($good, 'backlogs: all members equal');
+	cmp_ok($count{'in parallel'}, '>', 0, 'entries were applied in parallel');
+	cmp_ok($count{delays}, '>', 0, 'entries were held back from an idle member');
 }
 diag(join ', ', map { "$_: $count{$_}" } sort keys %count);
 $_->stop('fast') for $c->alive;
