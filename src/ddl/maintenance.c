@@ -159,13 +159,22 @@ end_maintenance(int code, Datum arg)
 	conflict_maintenance_ends();
 }
 
+static pg_noinline void
+begin_maintenance(DdlPlan *plan, bool is_top_level)
+{
+	List	   *names = NIL;
+	bool		is_long = excludes_writers(plan, &names);
+	bool		may_hold_up = may_hold_up_server();
+
+	if (is_long && can_take_ddl_locks())
+		ddl_lock_maintenance(plan, tables_to_close(names, may_hold_up), !IsInTransactionBlock(is_top_level));
+	conflict_maintenance_begins(is_long && may_hold_up);
+}
+
 void
 maintenance_execute(DdlPlan *plan, Utility *u)
 {
 	static bool exit_registered = false;
-	List	   *names = NIL;
-	bool		is_long = excludes_writers(plan, &names);
-	bool		may_hold_up = may_hold_up_server();
 
 	/* Not PG_ENSURE_ERROR_CLEANUP(): the statement may register such callbacks of its own. */
 	if (!exit_registered)
@@ -173,10 +182,7 @@ maintenance_execute(DdlPlan *plan, Utility *u)
 	exit_registered = true;
 	PG_TRY();
 	{
-		if (is_long && can_take_ddl_locks())
-			ddl_lock_maintenance(plan, tables_to_close(names, may_hold_up),
-								 !IsInTransactionBlock(u->context == PROCESS_UTILITY_TOPLEVEL));
-		conflict_maintenance_begins(is_long && may_hold_up);
+		begin_maintenance(plan, u->context == PROCESS_UTILITY_TOPLEVEL);
 		utility_execute(u);
 	}
 	PG_FINALLY();
