@@ -98,6 +98,24 @@ typedef int ProcNumber;
 #define compat_eager_walwriter_latch() ((Latch **) NULL)
 #endif
 
+/* 18: logLockFailure argument; several groups of fast-path slots */
+#if PG_VERSION_NUM >= 180000
+#define compat_lock_acquire_local(tag, mode, local) LockAcquireExtended(tag, mode, false, false, true, local, false)
+#define compat_fast_path_groups() FastPathLockGroupsPerBackend
+#define compat_fast_path_bits(proc) ((proc)->fpLockBits)
+#else
+#define compat_lock_acquire_local(tag, mode, local) LockAcquireExtended(tag, mode, false, false, true, local)
+#define compat_fast_path_groups() 1
+#define compat_fast_path_bits(proc) (&(proc)->fpLockBits)
+#endif
+
+/* 16: the fields of PgStat_TableStatus lost their prefix */
+#if PG_VERSION_NUM >= 160000
+#define compat_table_status_relid(status) ((status)->id)
+#else
+#define compat_table_status_relid(status) ((status)->t_id)
+#endif
+
 /* 16: acquired_by argument (216a784829) */
 static inline void
 compat_replorigin_session_setup(RepOriginId node)

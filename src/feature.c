@@ -8,6 +8,9 @@
 #include "postgres.h"
 
 #include "entry/entry.h"
+#include "miscadmin.h"
+#include "storage/lwlock.h"
+
 #include "feature.h"
 
 void
@@ -120,4 +123,55 @@ features_before_commit(void)
 	foreach_feature(feature, before_commit)
 		needs_entry |= feature->before_commit();
 	return needs_entry;
+}
+
+/* The callbacks must not throw, but they use what other extensions can replace, such as the channel to the client. */
+static void
+report_late_error(MemoryContext context, uint32 holdoff_count)
+{
+	ErrorData  *edata;
+
+	InterruptHoldoffCount = holdoff_count;
+	LWLockReleaseAll();
+	MemoryContextSwitchTo(context);
+	edata = CopyErrorData();
+	FlushErrorState();
+	ereport(LOG_SERVER_ONLY,
+			(errcode(edata->sqlerrcode),
+			 errmsg("error after the end of a transaction was ignored: %s", edata->message)));
+	FreeErrorData(edata);
+}
+
+static void
+call_after_transaction(const Feature *feature, bool locks_are_released, bool is_commit, uint64 index)
+{
+	MemoryContext context = CurrentMemoryContext;
+	const uint32 holdoff_count = InterruptHoldoffCount;
+
+	PG_TRY();
+	{
+		if (locks_are_released)
+			feature->locks_released(is_commit);
+		else
+			feature->committed(index);
+	}
+	PG_CATCH();
+	{
+		report_late_error(context, holdoff_count);
+	}
+	PG_END_TRY();
+}
+
+void
+features_committed(uint64 index)
+{
+	foreach_feature(feature, committed)
+		call_after_transaction(feature, false, true, index);
+}
+
+void
+features_locks_released(bool is_commit)
+{
+	foreach_feature(feature, locks_released)
+		call_after_transaction(feature, true, is_commit, 0);
 }

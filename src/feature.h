@@ -224,4 +224,8 @@ extern List *features_lock_tables(Oid type, List *relids, LOCKMODE mode);
 extern List *features_tables_of_entry(const struct WsReader *rd);
 extern bool features_before_commit(void);
 
+/* An error after the commit record would be a PANIC. These log it, and go on. */
+extern void features_committed(uint64 index);
+extern void features_locks_released(bool is_commit);
+
 #endif							/* PGQ_FEATURE_H */

@@ -66,6 +66,8 @@
 #include "rows/row_window.h"
 #include "rows/session.h"
 #include "rows/tables.h"
+#include "rows/tally.h"
+#include "rows/uncaptured.h"
 #include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "ddl/ddl.h"
@@ -269,6 +271,7 @@ static void
 executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXECUTE_ONCE_PARAM)
 {
 	const uint64 outer_count = row_window_fetch_count;
+	const int64 deletions = uncaptured_before_run(query->plannedstmt);
 
 	replay_before_run(count);
 	row_window_fetch_count = count;
@@ -292,6 +295,7 @@ executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXEC
 	}
 	PG_END_TRY();
 	row_window_fetch_count = outer_count;
+	uncaptured_after_run(deletions);
 	tablesync_query_has_run(query, count);
 }
 
@@ -406,6 +410,7 @@ pre_commit(void)
 	if (replication_is_applying())
 		return;
 	large_object_before_commit();
+	uncaptured_collect();		/* before tables are added or sent whole */
 	ddlrows_before_commit();
 	newtables_before_commit();
 	needs_entry = features_before_commit(); /* after new tables were added */
@@ -444,6 +449,7 @@ forget_transaction(void)
 	large_xact_forget();
 	stream_forget();
 	mixed_reset();
+	uncaptured_forget();
 	notify_forget();
 	truncate_forget();
 	ddlguard_forget();
@@ -467,7 +473,7 @@ after_commit(void)
 	claim_transaction_end(index);
 	ddl_lock_transaction_end(index != 0);
 	refused_often_note(index != 0, false);
-	FEATURES_CALL(committed, index);
+	features_committed(index);
 	replay_transaction_end(true);
 	forget_transaction();
 	conflict_watch_errors();
@@ -497,6 +503,7 @@ xact_event(XactEvent event, void *arg)
 			break;
 		case XACT_EVENT_PRE_PREPARE:
 			large_object_before_commit();
+			uncaptured_collect();
 			commit_pre_prepare();
 			FEATURES_CALL(before_prepare);
 			break;
@@ -528,12 +535,14 @@ subxact_event(SubXactEvent event, SubTransactionId mine, SubTransactionId parent
 		case SUBXACT_EVENT_COMMIT_SUB:
 			writeset_subcommit(level);
 			mixed_subcommit(level);
+			tally_subcommit(level);
 			notify_subcommit(level);
 			FEATURES_CALL(subtransaction_end, level, true);
 			break;
 		case SUBXACT_EVENT_ABORT_SUB:
 			writeset_subabort(level);
 			mixed_subabort(level);
+			tally_subabort(level);
 			notify_subabort(level);
 			truncate_subabort(level);
 			serializable_subabort(mine);
@@ -562,7 +571,7 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 	 * This may wait briefly, so it must run after the NOTIFY queue lock is
 	 * released (see rows/notify.c).
 	 */
-	FEATURES_CALL(locks_released, is_commit);
+	features_locks_released(is_commit);
 	commit_locks_released(is_commit);
 	flow_control_locks_released(is_commit);
 }
@@ -626,6 +635,7 @@ hooks_install(void)
 	INSTALL(object_access_hook, prev_object_access, object_access);
 	INSTALL(emit_log_hook, prev_emit_log, emit_log);
 	readonly_install();
+	tuple_counts_install();
 	RegisterXactCallback(xact_event, NULL);
 	RegisterSubXactCallback(subxact_event, NULL);
 	RegisterResourceReleaseCallback(resources_released, NULL);

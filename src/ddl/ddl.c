@@ -53,6 +53,7 @@
 #include "ddl/ddl_trial.h"
 #include "ddl/concurrent_index.h"
 #include "rows/tables.h"
+#include "rows/uncaptured.h"
 
 PG_FUNCTION_INFO_V1(quorum_execute_ddl);
 
@@ -198,6 +199,7 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 	plan->depth = ddl_utility_depth;
 	plan->tag = GetCommandTagName(CreateCommandTag(plan->stmt));
 	ddlkeys_note_utility();
+	uncaptured_before_statement();
 	if (plan->route != DDL_MAINTENANCE && plan->route != DDL_REFRESH)
 	{
 		if (node_in_cluster() && node_is_member() && !XactReadOnly)
@@ -311,6 +313,7 @@ ddl_done(DdlPlan *plan)
 	FEATURES_CALL(replay_tables, plan->rewound);
 	if (plan->route == DDL_REFRESH)
 		DDL_STEP(plan, sent);
+	uncaptured_after_statement();
 }
 
 void

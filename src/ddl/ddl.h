@@ -17,6 +17,7 @@
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 #include "storage/lockdefs.h"
+#include "utils/relcache.h"
 
 #include "entry/entry.h"
 
@@ -82,6 +83,7 @@ extern void ddlrows_forget(void);
 
 /* The commit checks whether this relation is, or has to become, a usable replicated table. */
 extern void newtables_note(Oid relid);
+extern void newtables_note_without_statement(Oid relid);	/* the commit refuses it */
 extern bool newtables_will_be_replicated(Oid relid);
 extern void newtables_before_commit(void);	/* may throw */
 extern void newtables_forget(void);
@@ -114,6 +116,9 @@ extern bool apply_skips_query(const char *text);
 typedef struct TruncateScope TruncateScope;
 extern TruncateScope *truncate_begin(const TruncateStmt *stmt);
 extern void truncate_end(TruncateScope *scope);
+
+/* The record for one table or partition, by its name. */
+extern void truncate_send_relation(Relation rel, bool restart_identity, CommandId command);
 extern void truncate_subabort(int nest_level);
 extern void truncate_forget(void);
 extern bool truncate_is_running(void);

@@ -136,6 +136,9 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 		return;					/* rows/large_object.c */
 	if (ddl_running != NULL)
 		note_change(access, class_id, object_id, sub_id);
+	else if (access == OAT_POST_CREATE && class_id == RelationRelationId && sub_id == 0 && ddl_depth == 0 &&
+			 quorum_replicate_ddl == QUORUM_DDL_ALL && node_is_member())
+		newtables_note_without_statement(object_id);
 	if (access == OAT_POST_CREATE)
 		return;
 	if (class_id != RelationRelationId && class_id != TriggerRelationId)

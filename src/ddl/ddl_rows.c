@@ -40,6 +40,7 @@
 #include "rows/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
+#include "rows/uncaptured.h"
 
 /* Numbers of the tables that are sent at the commit, in TopTransactionContext. Savepoints leave them. */
 static List *copied_at_commit = NIL;
@@ -182,6 +183,8 @@ ddlrows_empty(DdlPlan *plan)
 {
 	ListCell   *lc;
 
+	if (IsA(plan->stmt, CreateExtensionStmt) || IsA(plan->stmt, AlterExtensionStmt))
+		plan->scripted = list_concat(plan->scripted, uncaptured_settle_all());
 	plan->scripted = replicated_roots(plan->scripted);
 	foreach(lc, plan->scripted)
 	{

@@ -37,6 +37,7 @@
 #include "node/node.h"
 
 static List *candidates = NIL;
+static List *without_statement = NIL;
 
 void
 newtables_note(Oid relid)
@@ -48,9 +49,18 @@ newtables_note(Oid relid)
 }
 
 void
+newtables_note_without_statement(Oid relid)
+{
+	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
+
+	without_statement = lappend_oid(without_statement, relid);
+	MemoryContextSwitchTo(old);
+}
+
+void
 newtables_forget(void)
 {
-	candidates = NIL;
+	candidates = without_statement = NIL;
 }
 
 static bool
@@ -100,6 +110,25 @@ note_left_out(Relation rel)
 				(errmsg("table \"%s\" is unlogged, so its rows are not replicated", RelationGetRelationName(rel))));
 }
 
+/* The other members would not have it, although its schema or parent says that they do. */
+static void
+refuse_if_due(Oid relid)
+{
+	Relation	rel = try_relation_open(relid, AccessShareLock);
+
+	if (rel == NULL)
+		return;
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (is_due(rel))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("table \"%s\" was created without a statement, and cannot be replicated", RelationGetRelationName(rel)),
+				 errdetail("A function in C has created it. It and its rows would exist on this server only."),
+				 errhint("Use CREATE TABLE, or set quorum.replicate_ddl to \"off\" for a table of this server alone.")));
+	PopActiveSnapshot();
+	relation_close(rel, NoLock);
+}
+
 void
 newtables_before_commit(void)
 {
@@ -107,6 +136,8 @@ newtables_before_commit(void)
 	List	   *due = NIL;
 	ListCell   *lc;
 
+	foreach(lc, without_statement)
+		refuse_if_due(lfirst_oid(lc));
 	if (relids == NIL)
 		return;
 	candidates = NIL;

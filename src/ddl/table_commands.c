@@ -65,6 +65,7 @@
 #include "rows/log_command.h"
 #include "rows/tables.h"
 #include "rows/schema_log.h"
+#include "rows/uncaptured.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_table);
 PG_FUNCTION_INFO_V1(quorum_remove_table);
@@ -537,6 +538,7 @@ add_checked_table(Oid relid, AddedRows where)
 	if (where != ROWS_EVERYWHERE)
 		FEATURES_CALL(table_event, TABLE_ROWS_SENT, relid);
 	relation_close(rel, NoLock);
+	uncaptured_settle_table(relid);
 }
 
 /*

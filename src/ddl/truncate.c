@@ -7,7 +7,8 @@
  * one) notes that PostgreSQL has truncated it, CASCADE included. The statement
  * as a whole becomes one record, or several if it has very many tables. A
  * partition that is truncated by its own name has no number of its own: that
- * travels as a statement.
+ * travels as a statement. So does each relation that is truncated without a
+ * statement, as by a subscription.
  *
  *-------------------------------------------------------------------------
  */
@@ -30,6 +31,7 @@
 #include "ddl/ddl_internal.h"
 #include "rows/log_command.h"
 #include "rows/tables.h"
+#include "rows/tally.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture_truncate);
 
@@ -46,6 +48,32 @@ struct TruncateScope
 };
 
 static TruncateScope *current_scope = NULL;
+
+static void
+refuse_if_asynchronous(const RelPlan *plan)
+{
+	if (plan->asynchronous)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("asynchronous table \"%s\" cannot be truncated", get_rel_name(plan->relid)),
+				 errdetail("The effect on rows written concurrently by other members would be undefined."),
+				 errhint("Use DELETE.")));
+}
+
+void
+truncate_send_relation(Relation rel, bool restart_identity, CommandId command)
+{
+	RelPlan    *plan = keys_plan(rel);
+	char	   *name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)), RelationGetRelationName(rel));
+
+	refuse_if_asynchronous(plan);
+	capture_prepare(plan);
+	mixed_replicated_change();
+	keys_add_table(plan, true, node_snapshot_index());
+	ddl_put_own_statement_at(log_command(LOG_TRUNCATE_PARTITION, "%s, %s", quote_literal_cstr(name), restart_identity ? "true" : "false"),
+							 command);
+	tally_truncation_sent(RelationGetRelid(rel));
+}
 
 Datum
 quorum_capture_truncate(PG_FUNCTION_ARGS)
@@ -64,12 +92,7 @@ quorum_capture_truncate(PG_FUNCTION_ARGS)
 		return PointerGetDatum(NULL);
 	node_require_loaded();
 	plan = keys_plan(trigger->tg_relation);
-	if (plan->asynchronous)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("asynchronous table \"%s\" cannot be truncated", get_rel_name(plan->relid)),
-				 errdetail("The effect on rows written concurrently by other members would be undefined."),
-				 errhint("Use DELETE.")));
+	refuse_if_asynchronous(plan);
 	if (plan->kind != REL_REPLICATED)
 		return PointerGetDatum(NULL);
 	capture_prepare(plan);
@@ -87,7 +110,11 @@ quorum_capture_truncate(PG_FUNCTION_ARGS)
 		MemoryContextSwitchTo(old);
 	}
 	else
-		ddl_put_truncate(list_make1_int((int) plan->table_id), false, GetCurrentCommandId(false));
+	{
+		/* uncaptured.c sends them, before their next row. The sequences may have been restarted. */
+		tally_truncations();
+		FEATURES_CALL(table_event, TABLE_RESTARTED, plan->relid);
+	}
 	return PointerGetDatum(NULL);
 }
 
@@ -119,6 +146,7 @@ truncate_note_done(void)
 		return;
 	current_scope->done_at = GetCurrentCommandId(true);
 	CommandCounterIncrement();
+	tally_truncations();
 }
 
 /* A statement that is routing rows may still put some into the partition, under its older command id. */
@@ -147,16 +175,9 @@ put_partition(TruncateScope *scope, Oid relid)
 
 	if (plan->kind == REL_REPLICATED && rel->rd_rel->relispartition && !ddlrows_note_script(relid))
 	{
-		capture_prepare(plan);
-		mixed_replicated_change();
-		keys_add_table(plan, true, node_snapshot_index());
 		if (ancestor_is_in_use(relid))
 			ddlrows_copy_at_commit(plan->table_id);
-		ddl_put_own_statement_at(log_command(LOG_TRUNCATE_PARTITION, "%s, %s",
-											 quote_literal_cstr(quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)),
-																						RelationGetRelationName(rel))),
-											 scope->stmt->restart_seqs ? "true" : "false"),
-								 scope->done_at);
+		truncate_send_relation(rel, scope->stmt->restart_seqs, scope->done_at);
 	}
 	table_close(rel, NoLock);
 }
@@ -170,6 +191,8 @@ truncate_end(TruncateScope *scope)
 	truncate_note_done();
 	if (scope->numbers != NIL)
 		ddl_put_truncate(scope->numbers, scope->stmt->restart_seqs, scope->done_at);
+	foreach(lc, scope->numbers)
+		tally_truncation_sent(tables_oid_of((uint32) lfirst_int(lc)));
 	if (scope->stmt->restart_seqs)
 		foreach(lc, scope->numbers)
 			FEATURES_CALL(table_event, TABLE_RESTARTED, tables_oid_of((uint32) lfirst_int(lc)));

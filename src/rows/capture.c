@@ -9,6 +9,8 @@
  * key triggers, which the snapshot indexes of keys depend on (keys.c). The
  * order of records does not depend on when it fires (writeset_build.c).
  *
+ * Changes that fire no trigger are found later, and also come here (uncaptured.c).
+ *
  * If the library is not preloaded, the trigger finds no shared memory and
  * raises an error, so a replicated table can never be changed without the
  * cluster's knowledge. On a table that is not registered as replicated, as
@@ -37,6 +39,8 @@
 #include "rows/session.h"
 #include "rows/tables.h"
 #include "serializable/serializable.h"
+#include "rows/tally.h"
+#include "rows/uncaptured.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture);
 
@@ -107,8 +111,7 @@ made_by(TupleTableSlot *slot)
 		HeapTupleHeaderGetCmin(header) : InvalidCommandId;
 }
 
-/* old_row is NULL for an INSERT, new_row for a DELETE. */
-static void
+void
 capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 {
 	RelPlan    *plan;
@@ -125,6 +128,9 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	node_require_loaded();
 	plan = keys_plan(rel);
 	cid = new_row ? command_of(new_row, false) : command_of(old_row, true);
+	if (plan->kind == REL_REPLICATED || plan->asynchronous)
+		uncaptured_before_row(rel, cid, old_row == NULL && made_by(new_row) == cid ? &new_row->tts_tid : NULL);
+	tally_add_command(tally_row(RelationGetRelid(rel), old_row != NULL, new_row != NULL), cid);
 	if (plan->asynchronous)
 		FEATURES_CALL(capture_row, plan, old_row, new_row, cid);
 	if (plan->kind != REL_REPLICATED)

@@ -21,6 +21,9 @@
 /* capture.c */
 extern void capture_prepare(RelPlan *plan);
 
+/* old_row is NULL for an INSERT, new_row for a DELETE. */
+extern void capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row);
+
 /* stream.c */
 #define AHEAD_APPLICATION_NAME "pg_quorum apply ahead"
 
@@ -78,6 +81,7 @@ extern void refused_often_statement(const PlannedStmt *stmt);
 
 extern void mixed_replicated_change(void);
 extern void mixed_check_target(Oid relid, RelKind kind);
+extern void mixed_found_change(Oid relid);
 extern void mixed_local_ddl(const char *what);
 extern void mixed_check_query(QueryDesc *query, int eflags);
 extern bool mixed_has_replicated_change(void);

@@ -14,13 +14,14 @@
  * PRE_COMMIT, before the cluster has decided, and a refusal cannot undo that.
  *
  * The check is made at statement start, so a statement counts even if it
- * affects no rows. We track the lowest nesting level at which each kind of
+ * affects no rows. What code in C changes is found later (uncaptured.c). We track the lowest nesting level at which each kind of
  * change was seen.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
+#include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/pg_attribute.h"
@@ -36,6 +37,7 @@
 #include "nodes/plannodes.h"
 #include "parser/parsetree.h"
 #include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
 
 #include "ddl/ddl.h"
 #include "ddl/schema_commands.h"
@@ -47,6 +49,7 @@
 #include "rows/session.h"
 #include "rows/keys_internal.h"
 #include "rows/tables.h"
+#include "rows/uncaptured.h"
 
 static int	replicated_level = 0;	/* 0: none seen */
 static int	other_level = 0;
@@ -134,7 +137,22 @@ ordinary_change(Oid relid)
 	mixed_note(&other_level);
 	if (replicated_level != 0)
 		mixed_report_error();
-	report_left_out(relid);
+}
+
+/* The heap has counted changes of this ordinary table. They may have come from no statement. */
+void
+mixed_found_change(Oid relid)
+{
+	Relation	rel;
+
+	if (other_level != 0)
+		return;
+	rel = relation_open(relid, AccessShareLock);
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (rel->rd_createSubid == InvalidSubTransactionId)
+		ordinary_change(relid);
+	PopActiveSnapshot();
+	relation_close(rel, NoLock);
 }
 
 /*
@@ -147,6 +165,9 @@ catalog_change(Oid relid)
 	bool		stops_members = relid == AttributeRelationId || relid == EnumRelationId || relid == InheritsRelationId ||
 		relid == TriggerRelationId || relid == TypeRelationId;
 
+	/* That is how a superuser takes the triggers out of the way. */
+	if (relid == TriggerRelationId && quorum_replicate_ddl == QUORUM_DDL_OFF)
+		uncaptured_allow();
 	if (creating_extension || quorum_replicate_ddl == QUORUM_DDL_OFF || !node_in_cluster() || node_is_alone() ||
 		relid == StatisticRelationId || relid == StatisticExtDataRelationId || (frame_active && !stops_members))
 		return;
@@ -163,6 +184,8 @@ mixed_check_target(Oid relid, RelKind kind)
 	{
 		case REL_ORDINARY:
 			ordinary_change(relid);
+			if (!newtables_will_be_replicated(relid))
+				report_left_out(relid);
 			break;
 		case REL_REPLICATED:
 			/* fail now rather than with the first row */

@@ -221,6 +221,7 @@ run_tap()
 	set -- $(tap_files "$@")
 	cd "$work/run/test"
 	(make_part tools tools && cp "$built"/* .)
+	cp tools/extensions/* "$("$bin/pg_config" --sharedir)/extension"
 	(make_part fault tools && cp -r "$built" fault-tools)
 	if grep -qs PGQ_RELEASES "$@"; then
 		PGQ_RELEASES=$("$repo/test/tools/release.sh" "$stage/releases")

@@ -34,6 +34,7 @@
 #include "lib/code_limit.h"
 #include "lib/subxact.h"
 #include "features/async/merge_table.h"
+#include "rows/tally.h"
 
 /* Arguments and results of functions that run under merge_try(). */
 typedef struct RowCheck
@@ -356,6 +357,7 @@ merge_table_write_row(MergeTable *table, MergeValues locked, MergeValues values)
 
 	if (merge_values_equal(&table->rules, locked, values))
 		return;
+	tally_add_command(tally_row(RelationGetRelid(table->rel), locked != NULL, values != NULL), GetCurrentCommandId(true));
 	if (values == NULL)
 	{
 		simple_table_tuple_delete(table->rel, &table->old_slot->tts_tid, GetActiveSnapshot());

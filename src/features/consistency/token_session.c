@@ -200,7 +200,7 @@ token_session_report(void)
 	const char *text = token_current();
 
 	report_due = false;
-	if (text[0] == '\0')
+	if (text[0] == '\0' || MyProcPort == NULL)	/* a worker's output may be redirected, but it has no client */
 		return;
 	if (whereToSendOutput == DestRemote && ActivePortal == NULL && !has_pending)
 	{

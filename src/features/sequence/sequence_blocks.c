@@ -24,6 +24,7 @@
 #define BUCKETS			512
 #define PLACES			8		/* of a bucket; the one claimed longest ago
 								 * makes room */
+#define MOVE_MARKS		4093
 #define MAX_COUNT		65536
 #define WAITS			20
 #define BUSY_COUNT		32		/* from this size on, a block is to last ... */
@@ -51,6 +52,8 @@ typedef struct SharedBlocks
 	pg_atomic_uint32 ahead_seq; /* the last claim ahead of time; a hint, any
 								 * session writes */
 	pg_atomic_uint64 ahead_sent_us;
+	pg_atomic_uint64 moves;
+	pg_atomic_uint64 last_move[MOVE_MARKS];
 	Bucket		buckets[BUCKETS];
 } SharedBlocks;
 
@@ -74,6 +77,9 @@ sequence_blocks_shmem_init(void)
 	pg_atomic_init_u64(&shared->wait_us, 0);
 	pg_atomic_init_u32(&shared->ahead_seq, InvalidOid);
 	pg_atomic_init_u64(&shared->ahead_sent_us, 0);
+	pg_atomic_init_u64(&shared->moves, 0);
+	for (int i = 0; i < MOVE_MARKS; i++)
+		pg_atomic_init_u64(&shared->last_move[i], 0);
 	for (int i = 0; i < BUCKETS; i++)
 		SpinLockInit(&shared->buckets[i].mutex);
 }
@@ -216,4 +222,23 @@ sequence_blocks_drop(Oid seq)
 	if (place)
 		place->block.count = place->next.count = 0;
 	SpinLockRelease(&bucket->mutex);
+}
+
+uint64
+sequence_blocks_moves(void)
+{
+	return pg_atomic_read_u64(&shared->moves);
+}
+
+void
+sequence_blocks_note_move(Oid seq)
+{
+	(void) pg_atomic_exchange_u64(&shared->last_move[seq % MOVE_MARKS], pg_atomic_add_fetch_u64(&shared->moves, 1));
+}
+
+bool
+sequence_blocks_moved_since(Oid seq, uint64 moves)
+{
+	pg_read_barrier();			/* after the caller has read the applied index */
+	return pg_atomic_read_u64(&shared->last_move[seq % MOVE_MARKS]) > moves;
 }

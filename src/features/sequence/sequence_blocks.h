@@ -47,6 +47,14 @@ extern Oid	sequence_blocks_last_ahead(int64 *sent_us);
 /* How long a session has waited for a claim. */
 extern void sequence_blocks_note_wait(int64 wait_us);
 
+/*
+ * Counts the entries that have moved a sequence, except this member's claims of values that it had drawn
+ * already. Atomics, written by the process that applies the entry. A few sequences share each mark.
+ */
+extern uint64 sequence_blocks_moves(void);
+extern void sequence_blocks_note_move(Oid seq);
+extern bool sequence_blocks_moved_since(Oid seq, uint64 moves);
+
 extern void sequence_blocks_add(const SequenceBlock *block);
 extern void sequence_blocks_drop(Oid seq);	/* InvalidOid: of all sequences */
 

@@ -70,7 +70,12 @@ typedef struct Position
 {
 	int64		last_value;
 	bool		is_called;
+	bool		maybe_set;		/* by setval(); nextval() leaves it so once in 33 calls */
 } Position;
+
+/* In place of the incarnation: the claim gives no block, its last value is in use already. */
+#define CLAIM_OF_DRAWN	(-1)
+#define CLAIM_OF_SET	(-2)
 
 /* What the apply worker's transaction has done, for its commit; count 0: void. */
 static List *applied = NIL;
@@ -88,6 +93,7 @@ read_position(Relation rel, Position *at)
 		elog(ERROR, "sequence \"%s\" is empty", RelationGetRelationName(rel));
 	at->last_value = DatumGetInt64(slot_getattr(slot, SEQ_COL_LASTVAL, &isnull));
 	at->is_called = DatumGetBool(slot_getattr(slot, SEQ_COL_CALLED, &isnull));
+	at->maybe_set = DatumGetInt64(slot_getattr(slot, SEQ_COL_LOG, &isnull)) == 0;
 	table_endscan(scan);
 	ExecDropSingleTupleTableSlot(slot);
 }
@@ -215,7 +221,7 @@ report_exhausted(Relation rel, const FormData_pg_sequence *form)
 
 /* False: refused, or not known; *index: the entry to wait for. */
 static bool
-sequence_claim_one(Relation rel, bool wait, uint64 *index)
+sequence_claim_one(Relation rel, bool wait, uint64 *index, bool *disturbed)
 {
 	FormData_pg_sequence form = definition_of(RelationGetRelid(rel));
 	uint64		snapshot_index = node_applied_index();	/* before the relation
@@ -225,6 +231,7 @@ sequence_claim_one(Relation rel, bool wait, uint64 *index)
 	SequenceBlock block;
 	char	   *statement;
 
+	*disturbed = sequence_direct_is_disturbed(RelationGetRelid(rel));
 	read_position(rel, &at);
 	if (!next_values(&form, &at, sequence_blocks_next_count(RelationGetRelid(rel)), &block))
 	{
@@ -246,6 +253,7 @@ void
 sequence_claim(Relation rel)
 {
 	bool		granted;
+	bool		disturbed;
 	int64		begun_us = node_monotonic_us();
 
 	do
@@ -253,17 +261,58 @@ sequence_claim(Relation rel)
 		uint64		index = 0;
 
 		node_require_applying();
-		granted = sequence_claim_one(rel, true, &index);
+		granted = sequence_claim_one(rel, true, &index, &disturbed);
 		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
 			node_require_applying();
 	} while (!granted);
+	if (!disturbed)
+		sequence_direct_covered(RelationGetRelid(rel));
 	sequence_blocks_note_wait(node_monotonic_us() - begun_us);
+}
+
+static void
+report_concurrent_use(Relation rel)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("could not serialize access to sequence \"%s\"", RelationGetRelationName(rel)),
+			 errdetail("A function in C has drawn from it directly, while the cluster gave out the same values."),
+			 errhint("The transaction might succeed if retried.")));
+}
+
+void
+sequence_claim_drawn(Relation rel)
+{
+	Oid			seq = RelationGetRelid(rel);
+	char	   *name = committed_name_of(rel);
+	bool		granted = false;
+
+	while (!granted)
+	{
+		uint64		snapshot_index = node_applied_index();	/* before the rest is read */
+		uint64		index = 0;
+		Position	at;
+
+		if (sequence_direct_is_disturbed(seq))
+			report_concurrent_use(rel);
+		if (CheckRelationLockedByMe(rel, ShareLock, true))
+			return;				/* the caller publishes it */
+		node_require_applying();
+		read_position(rel, &at);
+		granted = logentry_submit_certified(log_command_call(&claim_sequence_command, "%s, %u, %d, " INT64_FORMAT ", 1, 1", quote_literal_cstr(name),
+														node_id(), at.maybe_set ? CLAIM_OF_SET : CLAIM_OF_DRAWN, at.last_value),
+											key_of(name), former_key_of(name, snapshot_index), snapshot_index, &index);
+		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
+			node_require_applying();
+	}
 }
 
 void
 sequence_claim_ahead(Relation rel)
 {
-	(void) sequence_claim_one(rel, false, NULL);
+	bool		disturbed;
+
+	(void) sequence_claim_one(rel, false, NULL, &disturbed);
 }
 
 void
@@ -301,6 +350,7 @@ sequence_set(Relation rel, int64 value, bool is_called)
 	(void) logentry_submit_certified(set_statement(name, value, is_called), key_of(name),
 									 former_key_of(name, node_applied_index()), PG_INT64_MAX, &index);
 	(void) node_wait_applied(index, 0);
+	sequence_direct_covered(RelationGetRelid(rel));
 }
 
 void
@@ -385,7 +435,7 @@ storage_of(Oid seq)
 }
 
 /*
- * Has this member's sequence handed out values beyond this one? It may have
+ * Has this member's sequence handed out this value, or later ones? It may have
  * been each member's own before, and a claim must not take it back to values
  * that are in this member's tables.
  */
@@ -398,6 +448,8 @@ is_past(Oid seq, int64 value)
 
 	read_position(rel, &at);
 	relation_close(rel, NoLock);
+	if (at.last_value == value)
+		return at.is_called;
 	return !form.seqcycle && (form.seqincrement > 0 ? at.last_value > value : at.last_value < value);
 }
 
@@ -407,15 +459,21 @@ quorum_do_claim_sequence(PG_FUNCTION_ARGS)
 {
 	SequenceBlock block = {.first = PG_GETARG_INT64(3),.increment = PG_GETARG_INT64(4),.count = PG_GETARG_INT64(5)};
 	int64		last = block.first + (int64) (block.count - 1) * block.increment;
+	bool		is_own = PG_GETARG_INT64(1) == node_id();
+	int64		incarnation = PG_GETARG_INT64(2);
 
 	logentry_require_applying("_claim_sequence");
 	block.seq = sequence_of_entry(PG_GETARG_TEXT_PP(0), last);
 	if (!OidIsValid(block.seq))
 		PG_RETURN_VOID();		/* dropped or altered meanwhile */
-	if (!is_past(block.seq, last))
+	if (!is_past(block.seq, last) || (incarnation == CLAIM_OF_SET && !is_own))
 		set_here(block.seq, last, true);
+	if (!is_own || incarnation >= 0)
+		sequence_blocks_note_move(block.seq);
 	block.storage = storage_of(block.seq);
-	if (PG_GETARG_INT64(1) == node_id() && PG_GETARG_INT64(2) == node_incarnation())
+	if (incarnation == CLAIM_OF_SET)
+		block.count = 0;
+	if (incarnation == CLAIM_OF_SET || (is_own && incarnation == node_incarnation()))
 		note_applied(&block);
 	PG_RETURN_VOID();
 }
@@ -446,6 +504,7 @@ quorum_do_set_sequence(PG_FUNCTION_ARGS)
 		CommandCounterIncrement();
 	}
 	set_here(none.seq, PG_GETARG_INT64(1), PG_GETARG_BOOL(2));
+	sequence_blocks_note_move(none.seq);
 	note_applied(&none);
 	PG_RETURN_VOID();
 }

@@ -41,6 +41,7 @@ table_event(TableEvent event, Oid relid)
 static bool
 before_commit(void)
 {
+	sequence_direct_collect();
 	sequences_before_commit();
 	return false;
 }
@@ -50,16 +51,38 @@ const LogCommandInfo set_sequence_command = {"_set_sequence",.stands_alone = tru
 
 static const LogCommandInfo *const log_commands[] = {&claim_sequence_command, &set_sequence_command, NULL};
 
+static void
+before_query(QueryDesc *query, int eflags)
+{
+	sequence_direct_statement();
+}
+
+static PlannedStmt *
+before_utility(PlannedStmt *pstmt)
+{
+	sequence_direct_statement();
+	return sequences_before_utility(pstmt);
+}
+
+static void
+transaction_end(bool is_commit)
+{
+	sequences_transaction_end(is_commit);
+	sequence_direct_transaction_end();
+}
+
 const Feature sequence_feature = {
 	.shmem_size = sequence_blocks_shmem_size,
 	.shmem_init = sequence_blocks_shmem_init,
 	.log_commands = log_commands,
-	.before_utility = sequences_before_utility,
+	.before_query = before_query,
+	.before_utility = before_utility,
 	.after_utility = after_utility,
 	.execute_utility = execute_utility,
 	.object_access = sequences_object_access,
 	.table_event = table_event,
 	.relation_invalidated = sequences_relation_invalidated,
 	.before_commit = before_commit,
-	.transaction_end = sequences_transaction_end,
+	.before_prepare = sequence_direct_collect,
+	.transaction_end = transaction_end,
 };

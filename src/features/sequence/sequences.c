@@ -15,7 +15,8 @@
  * sequence (RENAME, OWNER TO, add_table), the apply worker could not apply a
  * claim, so we give it new storage too.
  *
- * See lib/replace_calls.h and sequence_calls.c for how calls get here.
+ * See lib/replace_calls.h and sequence_calls.c for how calls get here, and
+ * sequence_direct.c for those that do not.
  *
  *-------------------------------------------------------------------------
  */
@@ -50,6 +51,7 @@
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
 #include "node/node.h"
+#include "pg/held_locks.h"
 #include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_nextval);
@@ -68,6 +70,9 @@ typedef struct KnownSequence
 	uint64		table_invalidations;	/* of that table, when we looked */
 	bool		has_value;
 	int64		value;			/* currval() */
+	bool		has_native_value;
+	int64		native_value;	/* PostgreSQL's own, as far as we have dealt with it */
+	LocalTransactionId locked_in;	/* see open_sequence() */
 } KnownSequence;
 
 static HTAB *known = NULL;
@@ -160,6 +165,48 @@ sequences_is_new(Relation rel)
 
 /* ---------- values ---------- */
 
+/* Like PostgreSQL, we lock it once for the whole transaction. A second acquisition is thus not ours. */
+static Relation
+open_sequence(Oid seq)
+{
+	KnownSequence *s = known_sequence(seq);
+
+	if (s->locked_in != compat_proc_lxid(MyProc))
+	{
+		ResourceOwner owner = CurrentResourceOwner;
+
+		CurrentResourceOwner = TopTransactionResourceOwner;
+		LockRelationOid(seq, RowExclusiveLock);
+		CurrentResourceOwner = owner;
+		s->locked_in = compat_proc_lxid(MyProc);
+	}
+	return relation_open(seq, NoLock);
+}
+
+bool
+sequences_locked_by_other_code(Oid seq)
+{
+	return known_sequence(seq)->locked_in != compat_proc_lxid(MyProc) || held_locks_times_acquired(seq) > 1;
+}
+
+bool
+sequences_is_known_value(Oid seq, int64 value)
+{
+	const KnownSequence *s = known_sequence(seq);
+
+	return s->has_native_value && s->native_value == value;
+}
+
+int64
+sequences_know_value(Oid seq, int64 value)
+{
+	KnownSequence *s = known_sequence(seq);
+
+	s->has_native_value = true;
+	s->native_value = value;
+	return value;
+}
+
 /* Does this transaction hold a lock that the apply worker's setval() would wait for? */
 static bool
 blocks_apply_worker(Relation rel)
@@ -201,15 +248,15 @@ next_value(Oid seq, bool check_rights)
 	bool		nearly_empty;
 
 	if (!sequences_session())
-		return nextval_internal(seq, check_rights);
-	rel = relation_open(seq, RowExclusiveLock);
+		return sequences_know_value(seq, nextval_internal(seq, check_rights));
+	rel = open_sequence(seq);
 	if (!sequences_is_shared(rel) || sequences_is_new(rel) ||
 		(check_rights && !is_allowed(seq, ACL_USAGE | ACL_UPDATE)))
 	{
 		if (sequences_is_new(rel))
 			sequences_note(seq);
 		relation_close(rel, NoLock);
-		return nextval_internal(seq, check_rights);
+		return sequences_know_value(seq, nextval_internal(seq, check_rights));
 	}
 	PreventCommandIfReadOnly("nextval()");
 	PreventCommandIfParallelMode("nextval()");
@@ -220,7 +267,7 @@ next_value(Oid seq, bool check_rights)
 		{
 			sequence_renew_storage(rel);
 			sequences_note(seq);
-			value = nextval_internal(seq, check_rights);
+			value = sequences_know_value(seq, nextval_internal(seq, check_rights));
 			break;
 		}
 		if (claim_and_take(rel, &value, &nearly_empty))
@@ -273,7 +320,7 @@ set_value(Oid seq, int64 value, bool is_called)
 	bool		good = false;
 
 	if (sequences_session())
-		rel = relation_open(seq, RowExclusiveLock);
+		rel = open_sequence(seq);
 	if (rel && sequences_is_shared(rel) && !sequences_is_new(rel) && is_allowed(seq, ACL_UPDATE))
 	{
 		tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(seq));
@@ -297,6 +344,8 @@ set_value(Oid seq, int64 value, bool is_called)
 		if (rel && sequences_is_new(rel))
 			sequences_note(seq);
 		(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(seq), Int64GetDatum(value), BoolGetDatum(is_called));
+		if (is_called)
+			(void) sequences_know_value(seq, value);
 	}
 	if (rel)
 		relation_close(rel, NoLock);

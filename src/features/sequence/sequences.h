@@ -33,6 +33,12 @@ extern void sequences_after_utility(Node *stmt);
 /* COPY FROM where columns are filled from sequences. False: not done, none are. */
 extern bool sequences_copy(PlannedStmt *pstmt, const char *query, QueryEnvironment *env, QueryCompletion *qc);
 
+/* ---------- sequence_direct.c ---------- */
+
+extern void sequence_direct_statement(void);
+extern void sequence_direct_collect(void);	/* may throw */
+extern void sequence_direct_transaction_end(void);
+
 /* ---------- transactions and caches ---------- */
 
 extern void sequences_before_commit(void);	/* may throw */

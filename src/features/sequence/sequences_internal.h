@@ -27,6 +27,21 @@ extern bool sequences_is_new(Relation rel);
 /* As PostgreSQL's own of DISCARD. */
 extern void sequences_discard(void);
 
+/* The transaction has RowExclusiveLock on it. Did anything but our functions take that? */
+extern bool sequences_locked_by_other_code(Oid seq);
+
+/* PostgreSQL's own currval(), once it needs no further action. The second returns the value. */
+extern bool sequences_is_known_value(Oid seq, int64 value);
+extern int64 sequences_know_value(Oid seq, int64 value);
+
+/* ---------- sequence_direct.c ---------- */
+
+/* Has an entry moved it since this transaction may have drawn from it directly? */
+extern bool sequence_direct_is_disturbed(Oid seq);
+
+/* An entry of this session has covered all such values so far, and is applied. */
+extern void sequence_direct_covered(Oid seq);
+
 /* ---------- sequence_notes.c ---------- */
 
 /* This transaction's commit replicates its state. */
@@ -40,6 +55,12 @@ extern void sequence_claim(Relation rel);
 
 /* The same in the background. */
 extern void sequence_claim_ahead(Relation rel);
+
+/*
+ * Claims the values up to where it stands, which PostgreSQL's own nextval() has given out.
+ * Raises 40001 if they may have been given out twice.
+ */
+extern void sequence_claim_drawn(Relation rel);
 
 /*
  * Waits until this server's last such claim is applied. It would otherwise conflict with

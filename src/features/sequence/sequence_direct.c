@@ -1,0 +1,151 @@
+/*-------------------------------------------------------------------------
+ *
+ * sequence_direct.c
+ *		Values that code in C has drawn with PostgreSQL's own nextval().
+ *
+ * No hook sees such a call. It takes the values behind the sequence's position,
+ * which the cluster has not given out yet, and it leaves two traces: a lock on
+ * the sequence, and another currval(). The commit looks for them and claims
+ * those values, by an entry of its own. If another entry has moved the sequence
+ * during the transaction, they may have been given out twice, and it is refused.
+ *
+ * All state is process-local.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_sequence.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/fmgrprotos.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "features/sequence/sequence_blocks.h"
+#include "features/sequence/sequences.h"
+#include "features/sequence/sequences_internal.h"
+#include "lib/subxact.h"
+#include "node/node.h"
+#include "pg/held_locks.h"
+
+typedef struct CurrentValue
+{
+	Oid			seq;
+	int64		value;
+} CurrentValue;
+
+/* sequence_blocks_moves() at some time before this transaction's first draw. */
+static uint64 moves_before = 0;
+static bool in_transaction = false;
+
+/* A later value, for one sequence. */
+static Oid	covered_seq = InvalidOid;
+static uint64 covered_moves;
+
+/* A worker may draw before its first statement; a client cannot. */
+void
+sequence_direct_statement(void)
+{
+	if (!in_transaction && MyProcPort != NULL)
+		moves_before = sequence_blocks_moves();
+	in_transaction = true;
+}
+
+void
+sequence_direct_transaction_end(void)
+{
+	moves_before = sequence_blocks_moves();
+	in_transaction = false;
+	covered_seq = InvalidOid;
+}
+
+bool
+sequence_direct_is_disturbed(Oid seq)
+{
+	return sequence_blocks_moved_since(seq, seq == covered_seq ? covered_moves : moves_before);
+}
+
+void
+sequence_direct_covered(Oid seq)
+{
+	covered_seq = seq;
+	covered_moves = sequence_blocks_moves();
+}
+
+/* Throws if this session has none. The caller of an identity's sequence needs no privilege on it. */
+static void
+get_current_value(void *arg)
+{
+	CurrentValue *current = arg;
+	Oid			user;
+	int			context;
+
+	GetUserIdAndSecContext(&user, &context);
+	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, context | SECURITY_LOCAL_USERID_CHANGE);
+	current->value = DatumGetInt64(DirectFunctionCall1(currval_oid, ObjectIdGetDatum(current->seq)));
+	SetUserIdAndSecContext(user, context);
+}
+
+/* The session would keep values that were never claimed if this transaction failed. */
+static void
+refuse_if_cached(Relation rel)
+{
+	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(RelationGetRelid(rel)));
+	int64		cache = ((Form_pg_sequence) GETSTRUCT(tuple))->seqcache;
+
+	ReleaseSysCache(tuple);
+	if (cache > 1)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a function in C cannot draw from sequence \"%s\", which has a cache", RelationGetRelationName(rel)),
+				 errdetail("Other members might give out the cached values, too."),
+				 errhint("Use ALTER SEQUENCE ... CACHE 1.")));
+}
+
+static void
+collect_sequence(Relation rel)
+{
+	CurrentValue current = {.seq = RelationGetRelid(rel)};
+
+	if (sequences_is_new(rel))
+		sequences_note(current.seq);
+	if (subxact_try(get_current_value, &current) != NULL || sequences_is_known_value(current.seq, current.value))
+		return;					/* it was only read, as by pg_sequences */
+	(void) sequences_know_value(current.seq, current.value);
+	if (sequences_is_new(rel))
+		return;
+	refuse_if_cached(rel);
+	node_require_member();
+
+	/* Sessions of this member claim one at a time, as they do for a block. */
+	LockDatabaseObject(RelationRelationId, current.seq, 1, ExclusiveLock);
+	sequence_claim_drawn(rel);
+	UnlockDatabaseObject(RelationRelationId, current.seq, 1, ExclusiveLock);
+	if (CheckRelationLockedByMe(rel, ShareLock, true))
+		sequence_publish(rel);
+}
+
+void
+sequence_direct_collect(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, held_locks_row_exclusive())
+	{
+		Relation	rel;
+
+		if (get_rel_relkind(lfirst_oid(lc)) != RELKIND_SEQUENCE || !sequences_session() ||
+			!sequences_locked_by_other_code(lfirst_oid(lc)))
+			continue;
+		rel = relation_open(lfirst_oid(lc), NoLock);
+		if (sequences_is_shared(rel))
+			collect_sequence(rel);
+		relation_close(rel, NoLock);
+	}
+}

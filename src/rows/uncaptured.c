@@ -1,0 +1,575 @@
+/*-------------------------------------------------------------------------
+ *
+ * uncaptured.c
+ *		Finds and captures changes of replicated tables that fired no trigger.
+ *
+ * Code in C can call the heap directly. PostgreSQL counts those tuples like all
+ * others (pg/tuple_counts.h), so a commit compares its counts with those of the
+ * trigger (tally.h). That is all that an ordinary transaction pays.
+ *
+ * Where they differ, the pages that are not all-visible are searched for the
+ * transaction's tuples. They still have their command ids, so those of commands
+ * that the trigger has not seen are captured as it would have done, and sealing
+ * puts them in their place among the other records. Their keys are as good now
+ * as then, since the rows have been locked since (keys.c). Unless exactly the
+ * missing number is found, the transaction is refused.
+ *
+ * INSERT ... ON CONFLICT that loses a race counts an insertion and a deletion,
+ * and leaves no tuple. Searching a large table for them would be too slow, so
+ * deletions during such a statement excuse as many pairs.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/heapam.h"
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/tableam.h"
+#include "access/visibilitymap.h"
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/pg_inherits.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "storage/smgr.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "compat.h"
+#include "ddl/ddl.h"
+#include "feature.h"
+#include "node/starting.h"
+#include "rows/capture.h"
+#include "rows/session.h"
+#include "rows/tables.h"
+#include "rows/tally.h"
+#include "rows/uncaptured.h"
+
+/* Within one command they are captured in this order, which suits unique indexes. */
+typedef enum ChangeKind
+{
+	CHANGE_DELETE,
+	CHANGE_UPDATE,
+	CHANGE_INSERT
+} ChangeKind;
+
+typedef struct HeapChange
+{
+	CommandId	command;
+	ChangeKind	kind;
+	ItemPointerData old_tid;	/* invalid for an insertion */
+	ItemPointerData new_tid;	/* invalid for a deletion */
+} HeapChange;
+
+typedef struct HeapSearch
+{
+	const Tally *tally;
+	CommandId	from;			/* earlier commands do not count */
+	TupleCounts missing;
+	HeapChange *found;
+	Size		nfound;
+	Size		size;
+} HeapSearch;
+
+static bool allowed = false;
+static bool has_upserted = false;
+static int64 deleted_in_upserts = 0;
+
+/* As the last schema statement ended. */
+static XLogRecPtr statement_wal_end = InvalidXLogRecPtr;
+static CommandId statement_end = FirstCommandId;
+
+/* ---------- searching the heap ---------- */
+
+static int
+compare_commands(const void *a, const void *b)
+{
+	CommandId	left = *(const CommandId *) a;
+	CommandId	right = *(const CommandId *) b;
+
+	return (left > right) - (left < right);
+}
+
+static int
+compare_changes(const void *a, const void *b)
+{
+	const HeapChange *left = a;
+	const HeapChange *right = b;
+
+	if (left->command != right->command)
+		return compare_commands(&left->command, &right->command);
+	return (int) left->kind - (int) right->kind;
+}
+
+static void
+search_add(HeapSearch *search, HeapChange change)
+{
+	const Tally *tally = search->tally;
+
+	if (change.command < search->from ||
+		(tally->ncommands > 0 && bsearch(&change.command, tally->commands, tally->ncommands, sizeof(CommandId), compare_commands)))
+		return;
+	if (search->nfound == search->size)
+	{
+		search->size *= 2;
+		search->found = repalloc_huge(search->found, search->size * sizeof(HeapChange));
+	}
+	search->found[search->nfound++] = change;
+	search->missing.inserted -= change.kind == CHANGE_INSERT;
+	search->missing.updated -= change.kind == CHANGE_UPDATE;
+	search->missing.deleted -= change.kind == CHANGE_DELETE;
+}
+
+/* An update is found by its old version. */
+static void
+search_tuple(HeapSearch *search, HeapTupleHeader tuple, ItemPointerData tid)
+{
+	if ((tuple->t_infomask & HEAP_UPDATED) == 0 && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple)))
+	{
+		HeapChange	insertion = {HeapTupleHeaderGetCmin(tuple), CHANGE_INSERT,.new_tid = tid};
+
+		search_add(search, insertion);
+	}
+	if ((tuple->t_infomask & HEAP_XMAX_INVALID) == 0 && !HEAP_XMAX_IS_LOCKED_ONLY(tuple->t_infomask) &&
+		TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(tuple)))
+	{
+		HeapChange	change = {HeapTupleHeaderGetCmax(tuple), CHANGE_DELETE,.old_tid = tid};
+
+		if (!HeapTupleHeaderIndicatesMovedPartitions(tuple) && !ItemPointerEquals(&tuple->t_ctid, &tid))
+		{
+			change.kind = CHANGE_UPDATE;
+			change.new_tid = tuple->t_ctid;
+		}
+		search_add(search, change);
+	}
+}
+
+static void
+search_page(HeapSearch *search, Buffer buffer)
+{
+	Page		page = BufferGetPage(buffer);
+
+	for (OffsetNumber offset = FirstOffsetNumber; offset <= PageGetMaxOffsetNumber(page); offset++)
+	{
+		ItemId		item = PageGetItemId(page, offset);
+		ItemPointerData tid;
+
+		ItemPointerSet(&tid, BufferGetBlockNumber(buffer), offset);
+		if (ItemIdIsNormal(item))
+			search_tuple(search, (HeapTupleHeader) PageGetItem(page, item), tid);
+	}
+}
+
+static int64
+total(const TupleCounts *counts)
+{
+	return counts->inserted + counts->updated + counts->deleted;
+}
+
+static bool
+is_zero(const TupleCounts *counts)
+{
+	return counts->inserted == 0 && counts->updated == 0 && counts->deleted == 0;
+}
+
+/* Backwards from the page of our last insertion, until nothing is missing. */
+static void
+search_heap(HeapSearch *search, Relation rel)
+{
+	BlockNumber nblocks = RelationGetNumberOfBlocks(rel);
+	BlockNumber block = Min(RelationGetTargetBlock(rel), nblocks - 1);
+	BufferAccessStrategy strategy = GetAccessStrategy(BAS_BULKREAD);
+	Buffer		map = InvalidBuffer;
+
+	for (BlockNumber i = 0; i < nblocks && !is_zero(&search->missing); i++)
+	{
+		CHECK_FOR_INTERRUPTS();
+		if (!VM_ALL_VISIBLE(rel, block, &map))
+		{
+			Buffer		buffer = ReadBufferExtended(rel, MAIN_FORKNUM, block, RBM_NORMAL, strategy);
+
+			LockBuffer(buffer, BUFFER_LOCK_SHARE);
+			search_page(search, buffer);
+			UnlockReleaseBuffer(buffer);
+		}
+		block = (block == 0 ? nblocks : block) - 1;
+	}
+	if (BufferIsValid(map))
+		ReleaseBuffer(map);
+	FreeAccessStrategy(strategy);
+}
+
+/* ---------- rows ---------- */
+
+static TupleTableSlot *
+fetch_version(Relation rel, ItemPointer tid, TupleTableSlot *slot)
+{
+	if (!ItemPointerIsValid(tid))
+		return NULL;
+	if (!table_tuple_fetch_row_version(rel, tid, SnapshotAny, slot))
+		elog(ERROR, "could not fetch a changed row of table \"%s\"", RelationGetRelationName(rel));
+	return slot;
+}
+
+static void
+capture_found(HeapSearch *search, Relation rel)
+{
+	TupleTableSlot *old_row = table_slot_create(rel, NULL);
+	TupleTableSlot *new_row = table_slot_create(rel, NULL);
+	MemoryContext per_row = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum uncaptured row", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(per_row);
+
+	qsort(search->found, search->nfound, sizeof(HeapChange), compare_changes);
+	for (Size i = 0; i < search->nfound; i++)
+	{
+		CHECK_FOR_INTERRUPTS();
+		capture_row(rel, fetch_version(rel, &search->found[i].old_tid, old_row), fetch_version(rel, &search->found[i].new_tid, new_row));
+		MemoryContextReset(per_row);
+	}
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(per_row);
+	ExecDropSingleTupleTableSlot(old_row);
+	ExecDropSingleTupleTableSlot(new_row);
+}
+
+static void
+refuse_changes(Relation rel, const char *detail, const char *hint)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("replicated table \"%s\" was changed without firing triggers, and the change cannot be replicated",
+					RelationGetRelationName(rel)),
+			 errdetail("%s", detail),
+			 errhint("%s", hint)));
+}
+
+static bool
+are_lost_races(const TupleCounts *missing, int64 at_most)
+{
+	return missing->updated == 0 && missing->inserted == missing->deleted && missing->deleted >= 0 && missing->deleted <= at_most;
+}
+
+static void
+collect_rows(Relation rel, Tally *tally, const TupleCounts *counts)
+{
+	HeapSearch	search = {.tally = tally,.from = tally->state.settled,.size = 16};
+
+	search.missing.inserted = counts->inserted - tally->state.counts.inserted;
+	search.missing.updated = counts->updated - tally->state.counts.updated;
+	search.missing.deleted = counts->deleted - tally->state.counts.deleted;
+	if (are_lost_races(&search.missing, deleted_in_upserts))
+		return;
+	if (rel->rd_tableam != GetHeapamTableAmRoutine())
+	{
+		/* It need not count at all. */
+		if (total(&search.missing) > 0)
+			refuse_changes(rel, "Such changes can be found only in a heap.", "Change the table with SQL statements.");
+		return;
+	}
+
+	/* A statement that rewrites a table makes its tuples ours. */
+	if (compat_has_new_storage(rel))
+		search.from = Max(search.from, statement_end);
+	if (tally->ncommands > 0)
+		qsort(tally->commands, tally->ncommands, sizeof(CommandId), compare_commands);
+	search.found = palloc_array(HeapChange, search.size);
+	search_heap(&search, rel);
+	if (!are_lost_races(&search.missing, has_upserted ? PG_INT64_MAX : 0))
+		refuse_changes(rel, "The changed rows cannot be distinguished from others that the same statement has changed.",
+					   "Call the function that writes the table in a statement of its own.");
+	if (search.nfound > 0 && features_skip_table(RelationGetRelid(rel)))
+		refuse_changes(rel, "The transaction repeats an idempotency key, so it must have no effect.",
+					   "Do not retry: the first transaction with this key is committed.");
+	capture_found(&search, rel);
+	pfree(search.found);
+}
+
+/* ---------- truncation without a statement ---------- */
+
+static bool
+has_witness(Relation rel, const Tally *tally)
+{
+	const Witness *witness = &tally->state.witness;
+
+	/* A statement may have rewritten the table since. */
+	return ItemPointerIsValid(&witness->tid) && (witness->storage == rel->rd_rel->relfilenode || witness->command >= statement_end);
+}
+
+static bool
+witness_is_gone(Relation rel, const Tally *tally)
+{
+	const Witness *witness = &tally->state.witness;
+	HeapTupleData tuple = {.t_self = witness->tid};
+	Buffer		buffer;
+	bool		gone;
+
+	if (!has_witness(rel, tally))
+		return false;
+	if (ItemPointerGetBlockNumber(&witness->tid) >= RelationGetNumberOfBlocks(rel) || !heap_fetch(rel, SnapshotAny, &tuple, &buffer, false))
+		return true;
+	gone = !TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple.t_data)) ||
+		HeapTupleHeaderGetCmin(tuple.t_data) != witness->command;
+	ReleaseBuffer(buffer);
+	return gone;
+}
+
+static bool
+was_truncated_again(const Tally *tally)
+{
+	Relation	rel = ItemPointerIsValid(&tally->state.witness.tid) ? try_relation_open(tally->relid, AccessShareLock) : NULL;
+	bool		again = rel != NULL && witness_is_gone(rel, tally);
+
+	if (rel != NULL)
+		relation_close(rel, NoLock);
+	return again;
+}
+
+/*
+ * PostgreSQL's counts have also started again unless they exceed ours by `pending`. The
+ * record follows all that the write set has about the relation.
+ */
+static void
+collect_truncation(Relation rel, const TupleCounts *counts, int pending)
+{
+	Tally	   *tally = tally_for_update(RelationGetRelid(rel));
+	CommandId	command = Max(statement_end, tally->state.settled);
+
+	if (counts->truncated &&
+		(!tally->state.counts.truncated || total(counts) < total(&tally->state.counts) + pending || witness_is_gone(rel, tally)))
+		tally_truncated(RelationGetRelid(rel));
+	if (!tally->state.truncation_unsent)
+		return;
+	for (int i = 0; i < tally->ncommands; i++)
+		command = Max(command, tally->commands[i]);
+	truncate_send_relation(rel, false, command);
+}
+
+void
+uncaptured_before_row(Relation rel, CommandId command, ItemPointer inserted)
+{
+	Tally	   *tally;
+	TupleCounts counts;
+
+	if (!(compat_has_new_storage(rel) || rel->rd_createSubid != InvalidSubTransactionId) ||
+		truncate_is_running() || creating_extension)
+		return;
+	tally = tally_for_update(RelationGetRelid(rel));
+	if (tally->ncommands > 0 && tally->commands[tally->ncommands - 1] == command)
+		return;
+	counts = tuple_counts_of(rel);
+	collect_truncation(rel, &counts, 1);
+	if (counts.truncated && inserted != NULL && !has_witness(rel, tally))
+		tally->state.witness = (Witness) {*inserted, command, rel->rd_rel->relfilenode};
+}
+
+/* ---------- the transaction ---------- */
+
+static void
+settle(Oid relid, const TupleCounts *counts)
+{
+	TallyState *state = &tally_for_update(relid)->state;
+
+	CommandCounterIncrement();
+	state->counts = *counts;
+	state->settled = GetCurrentCommandId(false);
+	state->truncation_unsent = false;
+	if (was_truncated_again(tally_find(relid)))
+		ItemPointerSetInvalid(&state->witness.tid);
+}
+
+static void
+collect_relation(Oid relid, const TupleCounts *counts)
+{
+	Relation	rel = relation_open(relid, RowExclusiveLock);
+	Tally	   *tally = tally_for_update(relid);
+	int			ncommands = tally->ncommands;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (!ddlrows_will_be_copied(tables_id_of(rel), false))
+	{
+		collect_truncation(rel, counts, 0);
+		collect_rows(rel, tally, counts);
+	}
+	PopActiveSnapshot();
+
+	/* A savepoint that is rolled back would leave the commands. */
+	tally->ncommands = ncommands;
+	settle(relid, counts);
+	relation_close(rel, NoLock);
+}
+
+static bool
+is_checked(void)
+{
+	return TransactionIdIsValid(GetTopTransactionIdIfAny()) && !allowed && session_in_quorum_database() &&
+		(node_in_cluster() || node_is_removed()) && OidIsValid(tables_catalog_oid());
+}
+
+static bool
+is_tallied(Oid relid, const TupleCounts *counts)
+{
+	const Tally *tally = tally_find(relid);
+
+	if (tally == NULL)
+		return is_zero(counts) && !counts->truncated;
+	return counts->inserted == tally->state.counts.inserted && counts->updated == tally->state.counts.updated &&
+		counts->deleted == tally->state.counts.deleted && counts->truncated == tally->state.counts.truncated &&
+		!tally->state.truncation_unsent && !was_truncated_again(tally);
+}
+
+/* A statement is running on it, whose triggers may have yet to fire. */
+static bool
+is_in_use(Oid relid)
+{
+	Relation	rel = relation_open(relid, AccessShareLock);
+	bool		in_use = rel->rd_refcnt > 1;
+
+	relation_close(rel, NoLock);
+	return in_use;
+}
+
+/* The users' replicated tables whose counts differ. mixed.c learns of the ordinary ones. */
+static List *
+tables_with_differences(void)
+{
+	TupleCountScan scan = tuple_counts_begin();
+	List	   *relids = NIL;
+	Oid			relid;
+	TupleCounts counts;
+
+	while (tuple_counts_next(&scan, &relid, &counts))
+	{
+		RelKind		kind = relid < FirstNormalObjectId || is_tallied(relid, &counts) ? REL_FREE : keys_rel_kind_locking(relid);
+
+		if (kind == REL_ORDINARY && !is_zero(&counts))
+			mixed_found_change(relid);
+		if (kind != REL_FREE && tables_id_of_oid(relid) != 0)
+			relids = lappend_oid(relids, relid);
+	}
+	return relids;
+}
+
+static TupleCounts
+counts_of(Oid relid)
+{
+	Relation	rel = relation_open(relid, AccessShareLock);
+	TupleCounts counts = tuple_counts_of(rel);
+
+	relation_close(rel, NoLock);
+	return counts;
+}
+
+static void
+collect(bool statements_may_run)
+{
+	ListCell   *lc;
+
+	foreach(lc, is_checked() ? tables_with_differences() : NIL)
+	{
+		TupleCounts counts = counts_of(lfirst_oid(lc));
+
+		if (!statements_may_run || !is_in_use(lfirst_oid(lc)))
+			collect_relation(lfirst_oid(lc), &counts);
+	}
+}
+
+void
+uncaptured_collect(void)
+{
+	collect(false);
+}
+
+/* A restore runs many statements in a row, in a transaction that has changed many tables. */
+void
+uncaptured_before_statement(void)
+{
+	if (XactLastRecEnd != statement_wal_end || !XLogIsNeeded())
+		collect(true);
+}
+
+void
+uncaptured_after_statement(void)
+{
+	statement_wal_end = XactLastRecEnd;
+	statement_end = GetCurrentCommandId(false);
+}
+
+void
+uncaptured_settle_table(Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+	{
+		TupleCounts counts = counts_of(lfirst_oid(lc));
+
+		settle(lfirst_oid(lc), &counts);
+	}
+}
+
+List *
+uncaptured_settle_all(void)
+{
+	List	   *relids = is_checked() ? tables_with_differences() : NIL;
+	ListCell   *lc;
+
+	foreach(lc, relids)
+	{
+		if (is_in_use(lfirst_oid(lc)))
+			relids = foreach_delete_current(relids, lc);
+		else
+			uncaptured_settle_table(lfirst_oid(lc));
+	}
+	return relids;
+}
+
+void
+uncaptured_allow(void)
+{
+	allowed = true;
+}
+
+static int64
+count_deletions(void)
+{
+	TupleCountScan scan = tuple_counts_begin();
+	int64		deleted = 0;
+	Oid			relid;
+	TupleCounts counts;
+
+	while (tuple_counts_next(&scan, &relid, &counts))
+		deleted += counts.deleted;
+	return deleted;
+}
+
+int64
+uncaptured_before_run(const PlannedStmt *stmt)
+{
+	bool		upserts = IsA(stmt->planTree, ModifyTable) && castNode(ModifyTable, stmt->planTree)->onConflictAction != ONCONFLICT_NONE;
+	ListCell   *lc;
+
+	foreach(lc, stmt->hasModifyingCTE ? stmt->subplans : NIL)
+		upserts |= lfirst(lc) != NULL && IsA(lfirst(lc), ModifyTable) && lfirst_node(ModifyTable, lc)->onConflictAction != ONCONFLICT_NONE;
+	has_upserted |= upserts;
+	return upserts ? count_deletions() : -1;
+}
+
+void
+uncaptured_after_run(int64 before)
+{
+	if (before >= 0)
+		deleted_in_upserts += Max(count_deletions() - before, 0);
+}
+
+void
+uncaptured_forget(void)
+{
+	tally_forget();
+	allowed = has_upserted = false;
+	deleted_in_upserts = 0;
+	statement_wal_end = InvalidXLogRecPtr;
+	statement_end = FirstCommandId;
+}
