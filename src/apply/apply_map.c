@@ -38,6 +38,7 @@
 #include "lib/unreadable.h"
 #include "rows/tables.h"
 #include "lib/user_code.h"
+#include "ddl/other_extensions.h"
 
 #define FEW_RELS	16			/* a hash table would cost more than it saves */
 
@@ -158,6 +159,7 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 		return r;
 	conflict_note_table(get_rel_name(relid));
 	rel = open_table(relid);
+	extension_table_changes(rel);
 	root = relid == root_id ? rel : table_open(root_id, AccessShareLock);
 	if (map_context == NULL)
 		map_context = AllocSetContextCreate(TopTransactionContext,

@@ -1,6 +1,33 @@
 -- What prevents replicating this database, or will surprise. One
 -- result, instead of one error per attempt. Column fix is SQL, or an SQL comment.
 
+CREATE VIEW quorum._unsupported_extension (name, reason, instead) AS VALUES
+	('pgq', 'It divides events into batches by transaction ids and snapshots, which differ from member to member.',
+		'a table that consumers read with FOR UPDATE SKIP LOCKED'),
+	('timescaledb', 'It creates its chunks without statements, so they would exist on one member only.',
+		'partitioned tables, with pg_partman for their maintenance');
+GRANT SELECT ON quorum._unsupported_extension TO PUBLIC;
+
+-- Before CREATE EXTENSION, for those that it requires too.
+CREATE FUNCTION quorum._check_extension(extension name) RETURNS void
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	bad record;
+BEGIN
+	WITH RECURSIVE available AS MATERIALIZED (
+		SELECT DISTINCT name, unnest(requires) AS required FROM pg_available_extension_versions
+	), needed(name) AS (
+		SELECT extension COLLATE "C" UNION SELECT required FROM needed JOIN available USING (name)
+	)
+	SELECT u.* INTO bad FROM quorum._unsupported_extension u JOIN needed n ON n.name::text = u.name;
+	IF FOUND THEN
+		RAISE feature_not_supported USING MESSAGE = format('extension "%s" does not work in a cluster', bad.name), DETAIL = bad.reason,
+			HINT = format('Use %s, or install it in another database.', bad.instead);
+	END IF;
+END
+$$;
+REVOKE ALL ON FUNCTION quorum._check_extension(name) FROM PUBLIC;
+
 CREATE FUNCTION quorum._check_tables() RETURNS TABLE (severity text, object text, problem text, fix text)
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH relation AS (
@@ -75,11 +102,25 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		'has to be installed on each server; CREATE EXTENSION is run by itself', NULL
 	FROM pg_extension WHERE extname NOT IN ('plpgsql', 'pg_quorum') HAVING count(*) > 0
 	UNION ALL
+	SELECT 'error', 'extension ' || extname, 'does not work in a cluster. ' || reason, format('DROP EXTENSION %I -- and use %s', extname, instead)
+	FROM pg_extension JOIN quorum._unsupported_extension u ON u.name = extname
+	UNION ALL
+	SELECT 'warning', 'extension pg_cron', 'runs each job on every member', '-- see "Jobs that run once" in doc/using/neighbors.md'
+	FROM pg_extension WHERE extname = 'pg_cron'
+	UNION ALL
+	SELECT 'error', 'table cron.job_run_details', 'is replicated, so the members that start a job at the same time conflict',
+		'SELECT quorum.remove_table(''cron.job_run_details'')'
+	FROM quorum.tables WHERE (schema_name, table_name) = ('cron', 'job_run_details')
+	UNION ALL
 	SELECT 'info', 'publication ' || quote_ident(pubname), 'exists on every server, but its subscribers'' replication slots do not', NULL
 	FROM pg_publication
 	UNION ALL
 	SELECT 'warning', 'subscription ' || quote_ident(subname), 'stays on this server, and stops when this server does', NULL
 	FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database()
+	UNION ALL
+	SELECT 'error', 'subscription ' || quote_ident(subname), 'uses two_phase, but a transaction that writes replicated tables cannot be prepared',
+		'-- create it again without that option'
+	FROM pg_subscription s JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database() AND subtwophasestate <> 'd'
 	UNION ALL
 	SELECT 'info', 'database ' || quote_ident(datname), 'is not replicated: only one database of a server is', NULL
 	FROM pg_database WHERE NOT datistemplate AND datname NOT IN ('postgres', current_database())

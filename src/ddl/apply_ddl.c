@@ -53,6 +53,7 @@
 #include "membership/tablesync.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
+#include "ddl/other_extensions.h"
 
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 
@@ -344,6 +345,8 @@ apply_statement(WsRecord *rec)
 	const TimestampTz saved_statement_time = GetCurrentStatementStartTimestamp();
 	TimestampTz transaction_time = saved_time;
 	TimestampTz statement_time = saved_statement_time;
+	char	   *volatile script_settings = NULL;
+	char	   *volatile own_search_path = NULL;
 
 	Assert(rec->type == 'X');
 	Assert(replication_is_applying());
@@ -358,6 +361,8 @@ apply_statement(WsRecord *rec)
 			transaction_time = strtoi64(value, NULL, 10);
 		else if (strcmp(name, WS_STATEMENT_TIME) == 0)
 			statement_time = strtoi64(value, NULL, 10);
+		else if (strcmp(name, SCRIPT_SETTINGS) == 0)
+			script_settings = value;
 		else if (strcmp(name, "session_authorization") != 0)
 			set_for_statement(name, value);
 		else if (!own)
@@ -369,6 +374,8 @@ apply_statement(WsRecord *rec)
 	apply_rows_are_checked = !own && !rec->may_fail;
 	PG_TRY();
 	{
+		if (script_settings != NULL)
+			own_search_path = script_settings_begin(script_settings);
 		if (session_user != GetSessionUserId())
 			SetSessionAuthorization(session_user, superuser_arg(session_user));
 		SetUserIdAndSecContext(role, saved.sec_context | SECURITY_LOCAL_USERID_CHANGE |
@@ -389,6 +396,8 @@ apply_statement(WsRecord *rec)
 		if (session_user != saved_session_user)
 			SetSessionAuthorization(saved_session_user, superuser_arg(saved_session_user));
 		start_time_set(saved_time, saved_statement_time);
+		if (own_search_path != NULL)
+			script_settings_end(own_search_path);
 	}
 	PG_END_TRY();
 	apply_in_user_statement = false;

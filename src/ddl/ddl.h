@@ -28,6 +28,7 @@
  * records an internal call, to be run as superuser.
  */
 extern void ddl_put_statement(const char *text, bool may_fail);
+extern void ddl_put_script_statement(const char *text, bool may_fail);	/* with more settings */
 extern void ddl_put_own_statement(const char *text);
 extern void ddl_put_own_statement_at(const char *text, CommandId command);
 

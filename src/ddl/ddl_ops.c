@@ -159,9 +159,9 @@ static const DdlOps statements[] = {
 	[T_AlterTSConfigurationStmt] = {DDL_REPLICATED},
 
 	/* extensions, foreign data, event triggers, publications */
-	[T_CreateExtensionStmt] = {DDL_REPLICATED,.route_of = create_extension_route,.text = create_extension_text},
+	[T_CreateExtensionStmt] = {DDL_REPLICATED,.route_of = create_extension_route,.runs_script = true,.check = create_extension_check,.text = create_extension_text},
 	[T_AlterExtensionStmt] = {
-		DDL_REPLICATED,.route_of = alter_extension_route,
+		DDL_REPLICATED,.route_of = alter_extension_route,.runs_script = true,
 		.jobs = may_drop_anything,.reach = alter_extension_reach,
 	},
 	[T_AlterExtensionContentsStmt] = {DDL_REPLICATED},

@@ -124,6 +124,7 @@ typedef struct DdlOps
 	LOCKMODE	lockmode;		/* the strongest; 0: ACCESS EXCLUSIVE */
 	bool		light;			/* leaves rows and writers alone: no DDL lock */
 	bool		admits_writers; /* PostgreSQL does, but our keys do not */
+	bool		runs_script;	/* of an extension, on each member */
 	AclMode		privilege;
 	bool		(*permits) (Node *stmt, Oid relid);
 	DdlStep		reach;			/* the tables that it locks without naming

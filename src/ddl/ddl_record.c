@@ -27,6 +27,7 @@
 #include "lib/backend_util.h"
 #include "rows/delivery.h"
 #include "rows/writeset_build.h"
+#include "ddl/other_extensions.h"
 
 PG_FUNCTION_INFO_V1(quorum_statement_settings);
 
@@ -53,7 +54,7 @@ static const char *const sent_settings[] = {
 	"xmloption",
 };
 
-StaticAssertDecl(lengthof(sent_settings) + 3 <= WS_MAX_SETTINGS, "the reader bounds the number of settings");
+StaticAssertDecl(lengthof(sent_settings) + 4 <= WS_MAX_SETTINGS, "the reader bounds the number of settings");
 
 struct DdlIssuer
 {
@@ -114,9 +115,10 @@ put_setting(const char *name, const char *value)
 }
 
 static void
-put_record(const char *role, const char *search_path, const char *text, bool may_fail, CommandId command)
+put_record(const char *role, const char *search_path, const char *text, bool may_fail, CommandId command,
+		   const char *script_settings)
 {
-	int			nsettings = 3;
+	int			nsettings = script_settings != NULL ? 4 : 3;
 
 	for (int i = 0; i < lengthof(sent_settings); i++)
 		if (GetConfigOption(sent_settings[i], true, false) != NULL)
@@ -138,6 +140,8 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 		if (value != NULL)		/* this version has it */
 			put_setting(sent_settings[i], value);
 	}
+	if (script_settings != NULL)
+		put_setting(SCRIPT_SETTINGS, script_settings);
 	writeset_put_string(text);
 	writeset_end();
 	writeset_contents.statements = true;
@@ -146,13 +150,20 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 void
 ddl_put_statement(const char *text, bool may_fail)
 {
-	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false));
+	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false), NULL);
+}
+
+void
+ddl_put_script_statement(const char *text, bool may_fail)
+{
+	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false),
+			   script_settings_pack());
 }
 
 void
 ddl_put_own_statement_at(const char *text, CommandId command)
 {
-	put_record("", "pg_catalog, pg_temp", text, false, command);
+	put_record("", "pg_catalog, pg_temp", text, false, command, NULL);
 }
 
 void

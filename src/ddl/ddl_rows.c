@@ -183,7 +183,7 @@ ddlrows_empty(DdlPlan *plan)
 {
 	ListCell   *lc;
 
-	if (IsA(plan->stmt, CreateExtensionStmt) || IsA(plan->stmt, AlterExtensionStmt))
+	if (plan->ops->runs_script)
 		plan->scripted = list_concat(plan->scripted, uncaptured_settle_all());
 	plan->scripted = replicated_roots(plan->scripted);
 	foreach(lc, plan->scripted)

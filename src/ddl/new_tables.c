@@ -35,6 +35,7 @@
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
 #include "node/node.h"
+#include "ddl/other_extensions.h"
 
 static List *candidates = NIL;
 static List *without_statement = NIL;
@@ -83,7 +84,8 @@ is_due(Relation rel)
 {
 	return (rel->rd_rel->relkind == RELKIND_RELATION || rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE) &&
 		rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT && !rel->rd_rel->relispartition &&
-		tables_id_of(rel) == 0 && (schema_is_replicated(RelationGetNamespace(rel)) || has_replicated_parent(rel));
+		tables_id_of(rel) == 0 && (schema_is_replicated(RelationGetNamespace(rel)) || has_replicated_parent(rel)) &&
+		!extension_keeps_local(RelationGetRelid(rel));
 }
 
 bool

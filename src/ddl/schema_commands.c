@@ -49,6 +49,7 @@
 #include "ddl/schema_commands.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
+#include "ddl/other_extensions.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_database);
 PG_FUNCTION_INFO_V1(quorum_do_add_database);
@@ -142,7 +143,10 @@ tables_of(Oid schema, bool replicated)
 									"WHERE c.relnamespace = $1 AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p' "
 									"AND NOT c.relispartition AND (r.relid IS NOT NULL) = $2 ORDER BY c.relname COLLATE \"C\"",
 									SQL_OID(schema), SQL_BOOL(replicated)))
-		relids = lappend_oid(relids, atooid(lfirst(lc)));
+	{
+		if (!extension_keeps_local(atooid(lfirst(lc))))
+			relids = lappend_oid(relids, atooid(lfirst(lc)));
+	}
 	return relids;
 }
 

@@ -107,6 +107,9 @@ BEGIN
 			SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid
 			AND d.refclassid = 'pg_class'::regclass AND d.deptype IN ('a', 'i')
 			AND NOT EXISTS (SELECT FROM quorum._tablesync_relation r WHERE r.relid = d.refobjid))
+			-- as in extension_keeps_local()
+			AND ((n.nspname, c.relname) <> ('cron', 'runid_seq') OR NOT EXISTS (SELECT FROM pg_extension WHERE extname = 'pg_cron')
+				OR EXISTS (SELECT FROM quorum.tables WHERE (schema_name, table_name) = ('cron', 'job_run_details')))
 	LOOP
 		-- The rollback releases the sequence's lock; all of them may not fit the lock table.
 		BEGIN

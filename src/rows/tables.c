@@ -44,7 +44,8 @@ static Oid	catalog_oid = InvalidOid;
 static Oid	namespace_oid = InvalidOid;
 
 /* The extension's own replicated tables, by number from TABLES_FIRST_OWN_ID on. */
-static const char *const own_names[] = {"idempotency", "saga", "saga_step", "register_config", "staged_rows", "_feed"};
+static const char *const own_names[] = {"idempotency", "saga", "saga_step", "register_config", "staged_rows", "_feed",
+"_subscription_progress"};
 static Oid	own_oids[lengthof(own_names)];
 static HTAB *numbers = NULL;
 

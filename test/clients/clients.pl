@@ -1,6 +1,8 @@
 # Each client of $CLIENTS (driver.sh) has the same result, test by test, on a plain server
 # and on one member of a cluster whose whole database is replicated; and leaves the
-# members equal. The table at the end has both columns.
+# members equal, among them one that was down meanwhile and one that joins afterwards.
+# CLIENT/cluster.pl, if there is one, returns a function with further tests of the cluster.
+# The table at the end has both columns.
 use strict;
 use warnings;
 
@@ -42,13 +44,20 @@ sub run_client
 	return { passed => \%passed, failed => \%failed, seconds => time - $start };
 }
 
+sub settings_of
+{
+	my ($client, $libraries) = @_;
+
+	return $conf . `$FindBin::Bin/driver.sh $client server_settings '$libraries'`;
+}
+
 sub on_plain_server
 {
 	my ($client) = @_;
 	my $node = PostgreSQL::Test::Cluster->new("$client-plain");
 
 	$node->init(@init);
-	$node->append_conf('postgresql.conf', $conf);
+	$node->append_conf('postgresql.conf', settings_of($client, ''));
 	$node->start;
 	my $result = run_client($client, 'plain', ($node) x 3);
 	$node->stop('immediate');
@@ -58,12 +67,29 @@ sub on_plain_server
 sub on_cluster
 {
 	my ($client) = @_;
-	my $c = QuorumCluster->new(nodes => 0, prefix => "$client-", conf => $conf);
+	my $c = QuorumCluster->new(nodes => 0, prefix => "$client-",
+		conf => "max_worker_processes = 16\nquorum.max_log_size = '16MB'\n" . settings_of($client, 'pg_quorum,'));
+	my $more = "$FindBin::Bin/$client/cluster.pl";
+	my $result;
 
-	$c->add_node(init => \@init) for 1 .. 3;
+	$c->add_node(init => \@init) for 1 .. 4;
+	my $late = $c->node(4);
 	$c->found;
-	local $dealer = $ENV{DEAL} && Dealer->new($c);
-	my $result = run_client($client, 'cluster', reverse $c->nodes);
+	$c->leave_behind($late, sub {
+		$c->ddl('DROP TABLE log_filler');	# clients expect an empty database
+		local $dealer = $ENV{DEAL} && Dealer->new($c);
+		$result = run_client($client, 'cluster', reverse $c->alive);
+		$c->ddl('CREATE TABLE log_filler (body text); ALTER TABLE log_filler ALTER body SET STORAGE EXTERNAL');
+	});
+	$c->restart($late);
+	$c->settle;
+	like(slurp_file($late->logfile), qr/completed table sync.*completed table sync/s, "$client: a member catches up by a table sync");
+	(do $more or die "$more: $@$!")->($c) if -e $more;
+
+	my $new = $c->add_node(init => \@init);
+	$new->start;
+	$new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+	$c->join_node($new);
 
 	my $diff = MemberDiff->new($c);
 	my @differences;
@@ -71,6 +97,7 @@ sub on_cluster
 	# polled: indexes are built in the background
 	QuorumCluster::poll(sub { !(@differences = ($diff->rows, $diff->objects)) });
 	is(join("\n", @differences), '', "$client: the members are equal");
+	is($c->node(1)->safe_psql($db, 'SELECT * FROM quorum.verify() WHERE same IS NOT TRUE'), '', "$client: and verify() says so");
 	$_->stop('immediate') for $c->nodes;
 	return $result;
 }

@@ -1,11 +1,12 @@
 #!/bin/bash
-# driver.sh CLIENT install_client|run_client - calls that function of CLIENT/client.sh.
+# driver.sh CLIENT install_client|run_client|server_settings - calls that function of CLIENT/client.sh.
 #
 # install_client runs in $cache, outside the repository, and is idempotent.
 # run_client runs as the servers' user in an empty directory. libpq's variables name an
 # empty database; CLIENT_PORTS has the ports of all three members (of a plain server:
 # its port three times). It prints "ok NAME" or "not ok NAME # reason" for each test,
 # and fails only if it did not run to its end.
+# server_settings prints lines for postgresql.conf. Its argument has the libraries to preload first.
 set -euo pipefail
 . "$(dirname "$0")/../tools/lib.sh"
 
@@ -64,10 +65,15 @@ returns()
 	diff <(echo "$1") <(sql -c "$2")
 }
 
+server_settings()
+{
+	:
+}
+
 . "$here/client.sh"
 if [ "$2" = install_client ]; then
 	umask 022
 	mkdir -p "$cache"
 	cd "$cache"
 fi
-"$2"
+"${@:2}"

@@ -22,7 +22,7 @@ sub new
 	$c->ddl(join '', map { "ALTER DATABASE $QuorumCluster::DB SET quorum.$_;" } 'replay = transaction', 'row_locks = adaptive',
 		'read_consistency = strong');
 	append_to_file("$self->{dir}/conf", join "\n  ", 'listen members', "bind $sockets$self->{port}", 'balance roundrobin',
-		(map { "timeout $_ 1h" } qw(connect client server)), (map { 'server ' . $_->name . " $sockets" . $_->port } $c->nodes), "\n");
+		(map { "timeout $_ 1h" } qw(connect client server)), (map { 'server ' . $_->name . " $sockets" . $_->port } $c->alive), "\n");
 	$self->{proxy} = IPC::Run::start([ '/usr/sbin/haproxy', '-db', '-f', "$self->{dir}/conf" ]);
 	$c->wait_until('HAProxy listens', sub { -S $c->node(1)->host . "/.s.PGSQL.$self->{port}" });
 	return $self;

@@ -173,6 +173,7 @@ extern char *create_function_text(const DdlPlan *plan);
 extern bool create_function_unrestricted(Node *node);
 extern char *alter_function_text(const DdlPlan *plan);
 extern DdlRoute create_extension_route(Node *stmt);
+extern void create_extension_check(DdlPlan *plan);
 extern char *create_extension_text(const DdlPlan *plan);
 extern DdlRoute alter_extension_route(Node *stmt);
 extern void alter_extension_reach(DdlPlan *plan);

@@ -11,6 +11,7 @@
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "parser/parse_type.h"
+#include "utils/builtins.h"
 #include "utils/syscache.h"
 
 #include "apply/apply.h"
@@ -18,6 +19,7 @@
 #include "lib/internal_sql.h"
 #include "rows/capture.h"
 #include "rows/delivery.h"
+#include "node/version.h"
 
 /* ---------- ALTER TYPE ... RENAME VALUE ---------- */
 
@@ -191,6 +193,15 @@ DdlRoute
 create_extension_route(Node *stmt)
 {
 	return strcmp(castNode(CreateExtensionStmt, stmt)->extname, "pg_quorum") == 0 && !node_is_member() ? DDL_LOCAL : DDL_REPLICATED;
+}
+
+void
+create_extension_check(DdlPlan *plan)
+{
+	const CreateExtensionStmt *stmt = castNode(CreateExtensionStmt, plan->stmt);
+
+	if (plan->route == DDL_REPLICATED && catalog_version_at_least(PGQ_V1_1) && !OidIsValid(get_extension_oid(stmt->extname, true)))
+		(void) internal_sql_get_result(psprintf("SELECT quorum._check_extension(%s)", quote_literal_cstr(stmt->extname)));
 }
 
 /* With the version that was installed here. */

@@ -148,6 +148,12 @@ WITH s AS MATERIALIZED (
 		'Members connect to each other as role quorum_member: see pg_hba.conf and ssl there, and quorum.ssl and quorum.copy_conninfo on this one.'
 	FROM m, quorum._sql_failure(node_id) failure WHERE reachable AND failure IS NOT NULL
 	UNION ALL
+	SELECT 10, 'subscription', s.node_name, 'warning', format('subscription %I is enabled, but its workers fail', u.subname), 'The server log says why.'
+	FROM s, pg_subscription u JOIN pg_stat_subscription_stats e ON e.subid = u.oid
+	WHERE subenabled AND EXISTS (SELECT FROM pg_subscription_rel r WHERE srsubid = u.oid AND
+		CASE WHEN srsubstate = 'r' THEN apply_error_count ELSE apply_error_count + sync_error_count END > 0 AND
+		NOT EXISTS (SELECT FROM pg_stat_subscription w WHERE w.subid = u.oid AND w.pid IS NOT NULL AND (srsubstate = 'r' OR w.relid IS NOT NULL)))
+	UNION ALL
 	SELECT 10, 'workers', node_name, 'warning', format('background jobs have lacked a worker slot for %s s', seconds),
 		'Raise max_worker_processes there, and restart it; quorum.check_database() says how many are needed.'
 	FROM m, quorum._worker_shortage(node_id) seconds WHERE reachable AND seconds >= 5

@@ -33,6 +33,7 @@
 #include "parser/parse_collate.h"
 #include "parser/parse_expr.h"
 #include "parser/parse_relation.h"
+#include "replication/logicalworker.h"
 #include "rewrite/rewriteHandler.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -108,7 +109,7 @@ sequences_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 		sequence_add_key(rel);
 		relation_close(rel, NoLock);
 	}
-	if (access != OAT_FUNCTION_EXECUTE)
+	if (access != OAT_FUNCTION_EXECUTE || IsLogicalWorker())	/* its defaults are left to sequence_direct.c */
 		return;
 	for (int i = 0; i < lengthof(functions); i++)
 	{

@@ -53,6 +53,7 @@
 #include "node/node.h"
 #include "pg/held_locks.h"
 #include "rows/writeset_build.h"
+#include "ddl/other_extensions.h"
 
 PG_FUNCTION_INFO_V1(quorum_nextval);
 PG_FUNCTION_INFO_V1(quorum_setval);
@@ -146,7 +147,7 @@ sequences_is_shared(Relation rel)
 	if (s->generation == generation && s->table_invalidations == known_sequence(s->table)->invalidations)
 		return s->shared;
 	if (rel->rd_rel->relkind == RELKIND_SEQUENCE && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT &&
-		!IsCatalogRelation(rel) && !tables_is_own_namespace(RelationGetNamespace(rel)))
+		!IsCatalogRelation(rel) && !tables_is_own_namespace(RelationGetNamespace(rel)) && !extension_keeps_local(seq))
 		shared = (!sequenceIsOwned(seq, DEPENDENCY_AUTO, &table, &column) &&
 				  !sequenceIsOwned(seq, DEPENDENCY_INTERNAL, &table, &column)) ||
 			tables_id_of_oid(table) != 0;

@@ -1,2 +1,4 @@
 -- A script that writes from C.
-SELECT public.c_delete('job', 1), public.c_insert('job', 100, 'of version 2');
+CREATE FUNCTION add_job(regclass, int, text) RETURNS void AS 'neighbor', 'neighbor_insert' LANGUAGE c;
+CREATE FUNCTION remove_job(regclass, int, int) RETURNS void AS 'neighbor', 'neighbor_change' LANGUAGE c;
+SELECT remove_job('job', 1, NULL), add_job('job', 100, 'of version 2');

@@ -1,0 +1,34 @@
+/*-------------------------------------------------------------------------
+ *
+ * other_extensions.h
+ *		What the other extensions of the database need from replication.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_OTHER_EXTENSIONS_H
+#define PGQ_OTHER_EXTENSIONS_H
+
+#include "postgres.h"
+
+#include "utils/relcache.h"
+
+/* Among the settings of a statement that runs a script: a list of further ones. */
+#define SCRIPT_SETTINGS "script_settings"
+
+/* Its value for this session. NULL: some member would not understand it. */
+extern char *script_settings_pack(void);
+
+/*
+ * Sets them in the current nest level. The result is for script_settings_end(), which must
+ * be called before that level ends, also after an error.
+ */
+extern char *script_settings_begin(const char *packed);
+extern void script_settings_end(const char *own_search_path);
+
+/* Is it a table that its extension fills on each server, or that table's sequence? It is not replicated by itself. */
+extern bool extension_keeps_local(Oid relid);
+
+/* Rows of this table are about to be applied, which fires no trigger. */
+extern void extension_table_changes(Relation rel);
+
+#endif							/* PGQ_OTHER_EXTENSIONS_H */

@@ -1,0 +1,150 @@
+# A live database moves in as doc/operating/moving-in.md says: a member subscribes to a plain
+# server on which pgbench runs, is killed at the worst moments, and takes over. pgbench_history has
+# no key, so a change that arrived twice would show.
+use strict;
+use warnings;
+
+use IPC::Run;
+use PostgreSQL::Test::Cluster;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "wal_retrieve_retry_interval = '200ms'\nmax_worker_processes = 16\n")->found;
+my ($n1, $n2, $n3) = $c->nodes;
+my $source = PostgreSQL::Test::Cluster->new('source');
+
+$source->init(allows_streaming => 'logical');
+$source->append_conf('postgresql.conf', "log_statement = none\n");
+$source->start;
+$source->safe_psql($db, q(
+	CREATE TABLE account (id int PRIMARY KEY, balance bigint NOT NULL DEFAULT 0);
+	CREATE TABLE pgbench_history (id bigserial, account int, delta int);
+	CREATE TABLE p (id int PRIMARY KEY, v text) PARTITION BY RANGE (id);
+	CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (0) TO (10);
+	CREATE TABLE p2 PARTITION OF p FOR VALUES FROM (10) TO (20);
+	INSERT INTO account SELECT generate_series(1, 2000);
+	INSERT INTO pgbench_history (account, delta) VALUES (1, 0);
+	INSERT INTO p VALUES (1, 'a'), (11, 'k');
+	CREATE PUBLICATION moving FOR ALL TABLES));
+my @tables = qw(account pgbench_history p);
+my $script = PostgreSQL::Test::Utils::tempdir() . '/transfer.sql';
+append_to_file($script, q(\set id random(1, 2000)
+\set delta random(1, 99)
+BEGIN;
+UPDATE account SET balance = balance + :delta WHERE id = :id;
+INSERT INTO pgbench_history (account, delta) VALUES (:id, :delta);
+COMMIT;
+));
+
+sub pgbench { my $node = shift; return [ 'pgbench', '-n', '-c', 2, '-f', $script, @_, $node->connstr($db) . ' application_name=pgbench' ]; }
+sub history { return $c->ask($_[0], 'SELECT count(*) FROM pgbench_history') || 0; }
+
+sub caught_up
+{
+	my $lsn = $source->lsn('insert');
+
+	$c->wait_until('all tables are copied', sub { $c->ask($n2, q(SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel)) eq 't' });
+	$source->safe_psql($db, 'CHECKPOINT');
+	$c->wait_until('the subscription has caught up',
+		sub { $c->ask($source, "SELECT replay_lsn >= '$lsn' FROM pg_stat_replication WHERE application_name = 'moving'") eq 't' });
+	$c->settle;
+}
+
+sub same_as_source
+{
+	my ($what, @which) = @_;
+
+	caught_up();
+	$c->tables_equal(\@which, $what, $source, $c->alive);
+}
+
+# The subscriber dies while an entry of the held worker is in the log, and not committed locally.
+sub kill_after_decision
+{
+	$c->wait_held_at($n2, 'subscription-decided');
+	$c->kill9($n2);
+	$c->release_at($n2, 'subscription-decided');
+	$c->restart($n2);
+}
+
+my $load = IPC::Run::start(pgbench($source, '-R', 20, '-T', 3600), '>', \my $output, '2>&1');
+END { local $?; $load->kill_kill if $load; }
+
+$c->ddl((run_command([ 'pg_dump', '--schema-only', '--no-publications', $source->connstr($db) ]))[0]);
+my $subscribe = sprintf q(CREATE SUBSCRIPTION moving CONNECTION '%s' PUBLICATION moving), $source->connstr($db) =~ s/'/''/gr;
+$c->fails_with($n2, "$subscribe WITH (two_phase)", '0A000', qr/cannot use two_phase.*HINT/s, 'two_phase is refused');
+
+# --- kill -9 ---
+
+$c->hold_at($n2, 'subscription-decided', '*: pgbench_history');
+$n2->safe_psql($db, $subscribe);
+kill_after_decision();
+caught_up();
+pass('the copy is finished although its transaction has not committed locally');
+
+$c->hold_at($n2, 'subscription-decided', '*: main');
+kill_after_decision();
+caught_up();
+
+for my $whom (qw(subscriber leader))
+{
+	my $before = history($n3);
+
+	$c->wait_until('rows arrive', sub { history($n3) > $before + 5 });
+	my $victim = $whom eq 'leader' ? $c->wait_for_leader : $n2;
+	$c->kill9($victim);
+	$c->restart($victim);
+}
+
+# --- TRUNCATE ---
+
+$source->safe_psql($db, 'TRUNCATE p1');
+same_as_source('TRUNCATE of a partition', 'p');
+$source->safe_psql($db, q(BEGIN; INSERT INTO p VALUES (2, 'no'), (12, 'no'); TRUNCATE p2; INSERT INTO p VALUES (11, 'no'); TRUNCATE p;
+	INSERT INTO p VALUES (2, 'b'), (11, 'l'); UPDATE p SET id = 13 WHERE id = 2; COMMIT));
+same_as_source('several, among rows', 'p');
+
+# --- a table that comes later, with a column of the subscriber's own ---
+
+$source->safe_psql($db, 'CREATE TABLE later (v int); INSERT INTO later VALUES (1)');
+$c->ddl('CREATE TABLE later (v int, id serial PRIMARY KEY, other int GENERATED ALWAYS AS IDENTITY UNIQUE)');
+$n2->safe_psql($db, 'ALTER SUBSCRIPTION moving REFRESH PUBLICATION');
+caught_up();
+$source->safe_psql($db, 'INSERT INTO later VALUES (2)');
+caught_up();
+is($n1->safe_psql($db, q(INSERT INTO later VALUES (3); SELECT string_agg(concat(v, id, other), ' ' ORDER BY v) FROM later)), '111 222 333',
+	'defaults draw from the sequences of the cluster');
+
+# --- a conflict is reported ---
+
+my $health = q(SELECT state, detail FROM quorum.health WHERE check_name = 'subscription');
+is($c->ask($n2, $health), '', 'quorum.health has no objection');
+$c->ddl(q(INSERT INTO p VALUES (5, 'here')));
+$source->safe_psql($db, q(INSERT INTO p VALUES (5, 'there')));
+$c->comes_to_be($n2, $health, 'warning|subscription moving is enabled, but its workers fail', 'until the subscription is stuck');
+$c->ddl('DELETE FROM p WHERE id = 5');
+caught_up();
+
+# --- the cut-over ---
+
+my ($procedure) = slurp_file("$ENV{PGQ_TEST_DIR}/../doc/operating/moving-in.md") =~ /-c "(SELECT format\('SELECT setval.*?)"/s;
+
+$source->safe_psql($db, qq(ALTER DATABASE $db SET default_transaction_read_only = on;
+	SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE application_name = 'pgbench'));
+$load->finish;
+undef $load;
+same_as_source('each change has arrived exactly once', @tables);
+$n2->safe_psql($db, $source->safe_psql($db, $procedure));
+$n2->safe_psql($db, 'DROP SUBSCRIPTION moving');
+$c->settle;
+
+my $moved = history($n1);
+ok(run_log(pgbench($n1, '-t', 10)), 'pgbench goes on in the cluster');
+$c->settle;
+is($c->ask($n3, 'SELECT count(DISTINCT id), sum(delta) = (SELECT sum(balance) FROM account) FROM pgbench_history'), ($moved + 20) . '|t',
+	'with new ids, and balances that add up');
+is($c->ask($n1, 'SELECT count(*) FROM quorum.verify() WHERE same IS NOT TRUE'), 0, 'the members are equal');
+
+done_testing();
