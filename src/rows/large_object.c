@@ -31,7 +31,6 @@
 #include "catalog/pg_largeobject_metadata.h"
 #include "commands/comment.h"
 #include "miscadmin.h"
-#include "pgstat.h"
 #include "storage/bufmgr.h"
 #include "storage/smgr.h"
 #include "utils/acl.h"
@@ -47,6 +46,7 @@
 #include "lib/internal_sql.h"
 #include "node/version.h"
 #include "pg/oid_counter.h"
+#include "pg/tuple_counts.h"
 #include "rows/capture.h"
 #include "rows/delivery.h"
 #include "rows/large_object.h"
@@ -59,7 +59,7 @@ typedef struct PageSearch
 {
 	Relation	catalog;
 	TupleTableSlot *slot;
-	int64		left;			/* tuples to be found; negative: unknown */
+	int64		left;			/* tuples to be found */
 	bool		whole_objects;	/* pages may have been cut off */
 	HTAB	   *objects;		/* those found so far */
 } PageSearch;
@@ -261,17 +261,10 @@ large_object_run_utility(const Utility *u)
 static void
 count_written(PageSearch *search)
 {
-	search->left = -1;
-	search->whole_objects = true;
-	if (!pgstat_track_counts || !pgstat_should_count_relation(search->catalog))
-		return;
-	search->left = 0;
-	search->whole_objects = false;
-	for (const PgStat_TableXactStatus *level = search->catalog->pgstat_info->trans; level != NULL; level = level->upper)
-	{
-		search->left += level->tuples_inserted + level->tuples_updated;
-		search->whole_objects |= level->tuples_deleted > 0;
-	}
+	TupleCounts counts = tuple_counts_of(search->catalog);
+
+	search->left = counts.inserted + counts.updated;
+	search->whole_objects = counts.deleted > 0;
 }
 
 /* lo_truncate() always writes the last page, so its object is found as well. */

@@ -1,6 +1,9 @@
 # A live database moves in as doc/operating/moving-in.md says: a member subscribes to a plain
 # server on which pgbench runs, is killed at the worst moments, and takes over. pgbench_history has
 # no key, so a change that arrived twice would show.
+#
+# Set-up: wal_retrieve_retry_interval, so that a worker that has failed starts again soon.
+# Set-up: max_worker_processes, for the workers of the subscription.
 use strict;
 use warnings;
 
