@@ -26,11 +26,14 @@
 #include "utils/syscache.h"
 
 #include "ddl/other_extensions.h"
+#include "lib/internal_sql.h"
 #include "node/version.h"
 #include "pg/session_settings.h"
 #include "rows/tables.h"
 
 /* ---------- the settings of a script ---------- */
+
+static bool settings_are_set = false;
 
 /* The list is of strings in the form LENGTH:TEXT. The path comes first, then names and values. */
 static void
@@ -75,6 +78,20 @@ script_settings_pack(void)
 	return packed.data;
 }
 
+char *
+script_settings_substitute(void)
+{
+	StringInfoData packed;
+
+	if (settings_are_set)
+		return NULL;
+	initStringInfo(&packed);
+	pack_string(&packed, internal_sql_value("SELECT concat_ws(', ', '\"$user\", public', string_agg(DISTINCT quote_ident(nspname), ', ')) "
+											"FROM pg_extension JOIN pg_namespace n ON n.oid = extnamespace "
+											"WHERE nspname NOT IN ('pg_catalog', 'public', 'quorum')"));
+	return packed.data;
+}
+
 /* The caller has set the path itself, so this source changes only what RESET gives. */
 static void
 set_default_search_path(const char *path)
@@ -97,12 +114,14 @@ script_settings_begin(const char *packed)
 		(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG1, false);
 	}
 	set_default_search_path(search_path);
+	settings_are_set = true;
 	return own_search_path;
 }
 
 void
 script_settings_end(const char *own_search_path)
 {
+	settings_are_set = false;
 	set_default_search_path(own_search_path);
 }
 

@@ -18,6 +18,9 @@
 /* Its value for this session. NULL: some member would not understand it. */
 extern char *script_settings_pack(void);
 
+/* For a script that came without them, as in a join: a path that has all extensions. NULL: they are set. */
+extern char *script_settings_substitute(void);
+
 /*
  * Sets them in the current nest level. The result is for script_settings_end(), which must
  * be called before that level ends, also after an error.

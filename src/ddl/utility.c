@@ -16,6 +16,7 @@
 #include "apply/apply.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/object_origin.h"
+#include "ddl/other_extensions.h"
 #include "feature.h"
 #include "node/node.h"
 #include "node/starting.h"
@@ -108,6 +109,24 @@ run_repair_statement(Utility *u)
 	origin_note_local();
 }
 
+static void
+run_applied_script(Utility *u)
+{
+	char	   *settings = script_settings_substitute();
+	char	   *volatile own_search_path = settings != NULL ? script_settings_begin(settings) : NULL;
+
+	PG_TRY();
+	{
+		utility_execute(u);
+	}
+	PG_FINALLY();
+	{
+		if (own_search_path != NULL)
+			script_settings_end(own_search_path);
+	}
+	PG_END_TRY();
+}
+
 /*
  * Run a statement from the log. The cluster has already accepted it, so it is
  * neither checked nor captured again.
@@ -142,7 +161,9 @@ run_applied_statement(const DdlOps *ops, Utility *u)
 		runs = !indexjob_defer(u->pstmt, u->query);
 	if (from_log && apply_in_user_statement && ops->unrestricted != NULL && ops->unrestricted(stmt))
 		SetUserIdAndSecContext(user, 0);
-	if (runs)
+	if (runs && ops->runs_script)
+		run_applied_script(u);
+	else if (runs)
 		utility_execute(u);
 
 	/* We added WITH NO DATA, but SPI still expects a row count. */

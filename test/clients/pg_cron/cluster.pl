@@ -18,7 +18,7 @@ sub {
 		CREATE TABLE slow ();
 		SELECT cron.schedule('tick', '* * * * *', $$DO $job$ BEGIN IF first_run('tick') THEN
 			WHILE EXISTS (SELECT FROM slow) LOOP PERFORM pg_sleep(0.2); END LOOP;
-			INSERT INTO tick DEFAULT VALUES; END IF; END $job$$$)));
+			INSERT INTO tick DEFAULT VALUES; END IF; END $job$ $$)));
 	$c->wait_until($_->name . ' has run the job',
 		sub { $c->ask($_, q(SELECT count(*) > 0 FROM cron.job_run_details WHERE status = 'succeeded')) eq 't' }) for @members;
 	$c->ddl('INSERT INTO slow DEFAULT VALUES');
@@ -41,4 +41,7 @@ sub {
 	like($c->ask($survivor, $runs), qr/^(\d+)\|\1$/, 'pg_cron: no minute has two runs');
 	is($c->ask($survivor, q(SELECT string_agg(severity, ' ') FROM quorum.check_database() WHERE object ~ 'cron' AND severity <> 'info')), 'warning',
 		'pg_cron: check_database() points to the recipe');
+
+	# The log of runs is each server's own, and all tables are compared next.
+	$_->safe_psql($QuorumCluster::DB, 'DELETE FROM cron.job_run_details') for @members;
 };

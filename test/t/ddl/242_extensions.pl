@@ -52,6 +52,7 @@ $n4->start;
 $n4->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 $c->join_node($n4);
 $c->settle;
+like($c->ask($n4, 'SELECT neighbor.seen()'), qr/^"\$user", public\b/, 'a script has an ordinary default path in a join');
 is($c->ask($_, 'SHOW search_path'), "$path, neighbor", "the database's path on " . $_->name) for $c->nodes;
 is($c->ask($n1, 'SELECT count(*) FROM quorum.verify() WHERE same IS NOT TRUE'), 0, 'the members are equal');
 
