@@ -18,7 +18,7 @@ run_client()
 	export PGPORT=${ports[1]}
 	step 'a query on another member' returns '3|9' \
 		'SELECT count(ST_Transform(at, 990000)), sum(ST_Value(tile, 1, 1)) FROM place WHERE at && ST_MakeEnvelope(1.5, 1.5, 4.5, 4.5, 4326)'
-	step 'the search path' returns '"$user", public, topology' 'SHOW search_path'
+	step 'the search path' returns "\"\$user\", public, topology" 'SHOW search_path'
 	step 'a topology' sql -c "SELECT CreateTopology('roads')" -c "SELECT TopoGeo_AddLineString('roads', 'LINESTRING(0 0, 2 2)')"
 	export PGPORT=${ports[2]}
 	step 'edited on a third member' sql -c "SELECT TopoGeo_AddLineString('roads', 'LINESTRING(0 2, 2 0)')"
