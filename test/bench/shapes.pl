@@ -41,16 +41,16 @@ sub measure
 {
 	my ($shape, $size) = @_;
 
-	write_file('schema.sql', "BEGIN;\n" . $shape->{schema}->($size) . ";\nCOMMIT;\n");
-	write_file('work.sql', $shape->{work}->($size) . ";\n");
-	run(qw(psql -Xq -v ON_ERROR_STOP=1 -d postgres -f schema.sql -p), $origin->{port});
+	write_file('shape_schema.sql', "BEGIN;\n" . $shape->{schema}->($size) . ";\nCOMMIT;\n");
+	write_file('shape_work.sql', $shape->{work}->($size) . ";\n");
+	run(qw(psql -Xq -v ON_ERROR_STOP=1 -d postgres -f shape_schema.sql -p), $origin->{port});
 	catch_up($cluster);
 	poll('the indexes are built', sub { !grep { sql($_, 'SELECT count(*) FROM pg_index WHERE NOT indisvalid') } @$cluster });
 	sql($_, 'VACUUM ANALYZE t') for @$cluster;
 	hold_apply('on') if $shape->{backlog};
 
 	my @before = map { cpu_time($_) } @$cluster;
-	run(qw(psql -Xq -v ON_ERROR_STOP=1 -d postgres -f work.sql -p), $origin->{port});
+	run(qw(psql -Xq -v ON_ERROR_STOP=1 -d postgres -f shape_work.sql -p), $origin->{port});
 	hold_apply('off') if $shape->{backlog};
 	wait_applied();
 	my ($wrote, @applied) = map { cpu_time($cluster->[$_]) - $before[$_] } 0 .. $#$cluster;
