@@ -164,7 +164,7 @@ acquire(int at_most)
 	int			first = (int) request.nheld;
 	int			end = (int) request.nrows;
 	HotGrant	grant;
-	bool		answered;
+	volatile bool answered;
 
 	request.xact_id = commit_xact_id();
 	request.at_most = at_most;
