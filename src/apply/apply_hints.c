@@ -90,10 +90,16 @@ drop_hints(void)
 	}
 }
 
+static inline uint32 *
+bucket_of_hash(uint32 hash)
+{
+	return &buckets[(uint64) hash * hints_size >> 32];
+}
+
 static void
 link_hint(uint32 number)
 {
-	uint32	   *bucket = &buckets[hints[number].hash % hints_size];
+	uint32	   *bucket = bucket_of_hash(hints[number].hash);
 
 	hints[number].next = *bucket;
 	*bucket = number;
@@ -123,8 +129,11 @@ enlarge_hints(void)
 void
 apply_hints_add(SearchHabit *habit, uint32 hash, ItemPointer tid)
 {
-	uint32		number = hints_size > 0 ? buckets[hash % hints_size] : 0;
+	uint32		number;
 
+	if (hints_size == 0)
+		(void) enlarge_hints();
+	number = *bucket_of_hash(hash);
 	for (int depth = 0; number != 0 && depth < DUPLICATE_DEPTH; depth++, number = hints[number].next)
 		if (hints[number].hash == hash && ItemPointerEquals(&hints[number].tid, tid))
 			return;
@@ -143,7 +152,7 @@ apply_hints_add(SearchHabit *habit, uint32 hash, ItemPointer tid)
 bool
 apply_hints_take(uint32 hash, ItemPointer tid)
 {
-	uint32	   *link = &buckets[hash % hints_size];
+	uint32	   *link = bucket_of_hash(hash);
 	uint32		number;
 
 	while (*link != 0 && hints[*link].hash != hash)
