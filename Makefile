@@ -46,7 +46,7 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
 OWN_SETUP += check-power check-soak check-limits check-large
-OWN_SETUP += check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
+OWN_SETUP += check-forming check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
 .PHONY: $(OWN_SETUP)
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
@@ -126,6 +126,9 @@ check-random:
 
 check-model:
 	@MODEL_SECONDS=$(or $(SECONDS),600) $(if $(SEED),PGQ_SEED=$(SEED)) test/tools/majors.sh model
+
+check-forming:
+	@ROUNDS=$(or $(ROUNDS),50) test/tools/run.sh tap test/t/members/203_from_configuration.pl
 
 check-many-tables:
 	@MANY_TABLES=$(or $(TABLES),20000) test/tools/run.sh tap test/t/members/187_catch_up_many_tables.pl test/t/members/188_many_tables.pl

@@ -316,8 +316,10 @@ compat_check_insert_rights(ParseState *pstate, ParseNamespaceItem *item, List *c
 /* 16: settings' extra data in memory of their own (407b50f2d4) */
 #if PG_VERSION_NUM >= 160000
 #define compat_guc_malloc(size) guc_malloc(LOG, size)
+#define compat_guc_free(pointer) guc_free(pointer)
 #else
 #define compat_guc_malloc(size) malloc(size)
+#define compat_guc_free(pointer) free(pointer)
 #endif
 
 /* 16: the array is made for the caller */

@@ -17,6 +17,7 @@
 
 #include "apply/apply.h"
 #include "feature.h"
+#include "membership/setup.h"
 #include "node/clock/clock_shmem.h"
 #include "lib/process_frame.h"
 #include "lib/user_code.h"
@@ -34,12 +35,14 @@ void		_PG_init(void);
 void
 _PG_init(void)
 {
+	settings_note_given();
 	frame_define_settings();
 	user_code_define_settings();
 	settings_define();
 	FEATURES_CALL(define_settings);
 	old_settings_define();
 	MarkGUCPrefixReserved("quorum");
+	settings_settle();
 
 	hooks_install_invalidation();
 
@@ -50,5 +53,6 @@ _PG_init(void)
 	hooks_install();
 	kinds_register();
 	node_register_workers();
+	setup_register_workers();
 	FEATURES_CALL(register_workers);
 }

@@ -9,23 +9,29 @@
  */
 #include "postgres.h"
 
+#include <ctype.h>
 #include <limits.h>
 #include <unistd.h>
 
 #include "commands/dbcommands.h"
 #include "libpq-fe.h"
 #include "miscadmin.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/uuid.h"
 
 #include "compat.h"
 #include "lib/code_limit.h"
+#include "node/own_address.h"
 #include "node/version.h"
 #include "node/node.h"
 #include "serializable/serializable.h"
 
 char	   *quorum_database = NULL;
 char	   *quorum_node_name = NULL;
-char	   *quorum_address = NULL;
+const char *quorum_address = NULL;
+const char *quorum_listen_address = NULL;
+const uint8 *quorum_cluster_id = NULL;
 char	   *quorum_secret_file = NULL;
 int			quorum_ssl = QUORUM_SSL_OFF;
 char	   *quorum_ssl_cert_file = NULL;
@@ -66,10 +72,23 @@ int			quorum_copy_workers = 2;
 int			quorum_schema_check_interval_s = 60;
 static int	quorum_max_schema_log_size_kb = 256 * 1024;	/* read in SQL */
 static char *version_setting;
+static char *address_setting;
+static char *listen_setting;
+static char *peers_setting;
+static char *cluster_id_setting;
 
 static const struct config_enum_entry ssl_options[] = {
 	{"off", QUORUM_SSL_OFF, false},
 	{"require", QUORUM_SSL_REQUIRE, false},
+	{"on", QUORUM_SSL_REQUIRE, true},
+	{"true", QUORUM_SSL_REQUIRE, true},
+	{"yes", QUORUM_SSL_REQUIRE, true},
+	{"1", QUORUM_SSL_REQUIRE, true},
+	{"required", QUORUM_SSL_REQUIRE, true},
+	{"false", QUORUM_SSL_OFF, true},
+	{"no", QUORUM_SSL_OFF, true},
+	{"0", QUORUM_SSL_OFF, true},
+	{"disable", QUORUM_SSL_OFF, true},
 	{NULL, 0, false}
 };
 
@@ -134,15 +153,48 @@ check_node_name(char **newval, void **extra, GucSource source)
 static bool
 check_address(char **newval, void **extra, GucSource source)
 {
-	char		host[NODE_ADDRESS_LEN];
-	int			port;
+	return address_check_setting(newval, DEFAULT_PEER_PORT);
+}
 
-	if (!node_parse_address(*newval, host, sizeof(host), &port))
+/* Its default port is known only later, so it stays as it was written. */
+static bool
+check_listen_address(char **newval, void **extra, GucSource source)
+{
+	char		address[NODE_ADDRESS_LEN];
+
+	if (**newval == '\0' || address_normalize(*newval, DEFAULT_PEER_PORT, address))
+		return true;
+	GUC_check_errdetail("It must be a host, host:port, or empty.");
+	return false;
+}
+
+static bool
+check_cluster_id(char **newval, void **extra, GucSource source)
+{
+	char		digits[2 * UUID_LEN];
+	int			n = 0;
+	const char *c;
+
+	if (**newval == '\0')
+		return true;
+	for (c = *newval; *c == '-' || (isxdigit((unsigned char) *c) && n < sizeof(digits)); c++)
 	{
-		GUC_check_errdetail("An address has the form host:port, with a port from 1 to 65535.");
+		if (*c != '-')
+			digits[n++] = *c;
+	}
+	if (*c != '\0' || n != sizeof(digits))
+	{
+		GUC_check_errdetail("It must be a cluster_id from quorum.status, or empty.");
 		return false;
 	}
-	return true;
+	*extra = compat_guc_malloc(UUID_LEN);
+	return *extra != NULL && hex_decode(digits, sizeof(digits), *extra) == UUID_LEN;
+}
+
+static void
+assign_cluster_id(const char *newval, void *extra)
+{
+	quorum_cluster_id = extra;
 }
 
 static bool
@@ -230,11 +282,27 @@ define_member(void)
 							   at_start, 0, check_node_name, NULL, NULL);
 	DefineCustomStringVariable("quorum.address",
 							   "host:port on which this member listens and is reached by the others.",
-							   NULL, &quorum_address, "127.0.0.1:7432",
+							   "With quorum.peers, the default is the entry that has this host's name.",
+							   &address_setting, "127.0.0.1:7432",
 							   at_start, 0, check_address, NULL, NULL);
+	DefineCustomStringVariable("quorum.listen_address",
+							   "Where this member listens, if that is not quorum.address.",
+							   "A host, * for all IPv4 addresses, or host:port.",
+							   &listen_setting, "",
+							   at_start, 0, check_listen_address, NULL, NULL);
+	DefineCustomStringVariable("quorum.peers",
+							   "The addresses of the founding members, in the same order on all servers.",
+							   "A server without a cluster then creates or joins theirs by itself.",
+							   &peers_setting, "",
+							   at_start, 0, address_check_list, NULL, NULL);
+	DefineCustomStringVariable("quorum.cluster_id",
+							   "The only cluster that quorum.peers may lead to.",
+							   "If it is set, no new cluster is founded, even if all servers are empty.",
+							   &cluster_id_setting, "",
+							   PGC_SIGHUP, 0, check_cluster_id, assign_cluster_id, NULL);
 	DefineCustomStringVariable("quorum.secret_file",
 							   "File containing the shared secret that authenticates members.",
-							   "At least 16 bytes, owned by the server's user, mode 0600. "
+							   "At least 16 bytes; owned by the server's user with mode 0600, or by root with 0640. "
 							   "Empty: pg_quorum/secret in the data directory, which quorum.create_cluster makes.",
 							   &quorum_secret_file, "",
 							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, NULL, NULL, NULL);
@@ -484,4 +552,47 @@ session_in_quorum_database(void)
 		known = MyDatabaseId;
 	}
 	return answer;
+}
+
+/* ---------- values that were rejected ---------- */
+
+/* PostgreSQL only warns of a bad value, and uses the default. For these that would be unsafe. */
+static struct
+{
+	const char *name;
+	char	   *given;
+}			vital[] = {
+	{"quorum.address"}, {"quorum.node_name"}, {"quorum.listen_address"}, {"quorum.peers"}, {"quorum.cluster_id"},
+	{"quorum.ssl"}, {"quorum.copy_conninfo"}, {"quorum.http_address"}
+};
+
+static char rejected[NODE_DETAIL_LEN];
+
+void
+settings_note_given(void)
+{
+	for (int i = 0; i < lengthof(vital); i++)
+	{
+		const char *value = GetConfigOption(vital[i].name, true, false);
+
+		vital[i].given = value != NULL ? pstrdup(value) : NULL;
+	}
+}
+
+void
+settings_settle(void)
+{
+	for (int i = 0; i < lengthof(vital) && process_shared_preload_libraries_in_progress; i++)
+	{
+		if (vital[i].given != NULL &&
+			set_config_option(vital[i].name, vital[i].given, PGC_POSTMASTER, PGC_S_TEST, GUC_ACTION_SET, false, DEBUG5, false) == 0)
+			snprintf(rejected, sizeof(rejected), "the value of %s was rejected, see the server log: correct it, and restart the server", vital[i].name);
+	}
+	own_address_settle(host_name, vital[0].given != NULL, vital[1].given != NULL);
+}
+
+const char *
+settings_rejected(void)
+{
+	return rejected[0] != '\0' ? rejected : NULL;
 }

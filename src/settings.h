@@ -12,7 +12,9 @@
 
 extern char *quorum_database;
 extern char *quorum_node_name;
-extern char *quorum_address;
+extern const char *quorum_address;	/* as announced (node/own_address.h) */
+extern const char *quorum_listen_address;
+extern const uint8 *quorum_cluster_id;	/* NULL: any */
 extern char *quorum_secret_file;
 
 typedef enum QuorumSsl
@@ -95,6 +97,13 @@ extern int	quorum_schema_check_interval_s;
 #define MAX_COPY_CONNINFO_LEN 2048
 
 extern void settings_define(void);
+
+/* Before and after all settings are defined. */
+extern void settings_note_given(void);
+extern void settings_settle(void);
+
+/* Why this server must take no part in a cluster, or NULL. */
+extern const char *settings_rejected(void);
 
 /* True in the database that quorum.database names (cached). */
 extern bool session_in_quorum_database(void);

@@ -19,6 +19,7 @@
 #include "node/mailbox.h"
 #include "node/status.h"
 #include "node/timeouts.h"
+#include "parser/scansup.h"
 #include "replication/origin.h"
 #include "utils/builtins.h"
 #include "utils/uuid.h"
@@ -31,6 +32,7 @@
 #include "lib/internal_sql.h"
 #include "membership/tablesync.h"
 #include "node/node.h"
+#include "node/own_address.h"
 #include "node/version.h"
 
 #define REGISTERS_PATIENCE_US	INT64CONST(20000000)
@@ -93,6 +95,8 @@ cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *an
 				 sqlstate == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION ?
 				 errhint("SELECT quorum.join_token() on a member returns what is needed here: "
 						 "quorum.join_cluster(address, token).") :
+				 sqlstate == ERRCODE_CONNECTION_FAILURE ?
+				 errhint("Give the quorum.address of a running member. Its port, %d by default, is not the one for SQL.", DEFAULT_PEER_PORT) :
 				 format_says_newer(answer->message) ? errhint(NEWER_HINT) : 0));
 }
 
@@ -201,17 +205,32 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 	PG_RETURN_DATUM(cluster_id());
 }
 
-static void
-check_address(const char *address)
+static char *
+normal_address(const char *given)
 {
-	char		host[NODE_ADDRESS_LEN];
-	int			port;
+	char	   *address = palloc(NODE_ADDRESS_LEN);
 
-	if (!node_parse_address(address, host, sizeof(host), &port))
+	if (!address_normalize(given, DEFAULT_PEER_PORT, address) || address[0] == '*')
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("invalid address \"%s\"", address),
+				 errmsg("invalid address \"%s\"", given),
 				 errdetail("An address has the form host:port, with a port from 1 to 65535.")));
+	return address;
+}
+
+/* Without what copying and pasting adds: a byte order mark, and white space, also where a line was wrapped. */
+static char *
+clean_token(const char *given)
+{
+	char	   *token = palloc0(strlen(given) + 1);
+	int			len = 0;
+
+	for (const char *c = given + (strncmp(given, "\xef\xbb\xbf", 3) == 0 ? 3 : 0); *c != '\0'; c++)
+	{
+		if (!scanner_isspace(*c))
+			token[len++] = *c;
+	}
+	return token;
 }
 
 /* A join token of version N begins with "pgqN-". */
@@ -251,8 +270,12 @@ join_request(NodeRequestKind kind, const char *address, const char *token, bool 
 	NodeTicket	ticket = {0};
 	char	   *hex = "";
 	char	   *message;
-	Size		len = 1 + sizeof(ticket) + strlen(address) + 1;
+	Size		len;
 
+	address = normal_address(address);
+	len = 1 + sizeof(ticket) + strlen(address) + 1;
+	if (token != NULL)
+		token = clean_token(token);
 	if (token != NULL && is_newer_token(token))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
@@ -279,7 +302,6 @@ node_join_probe(const char *address, const char *token, bool replace, NodeSqlAdd
 	NodeAnswer	answer;
 
 	require_quorum_database();
-	check_address(address);
 	join_request(NODE_REQ_PROBE, address, token, replace, &answer);
 	node_get_probed(sql);
 }

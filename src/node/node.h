@@ -63,6 +63,9 @@
 
 /* address.c */
 extern bool node_parse_address(const char *address, char *host, Size host_size, int *port);
+
+/* Is this data directory that of a member with this name? Needs no shared memory. */
+extern bool node_had_name(const char *name);
 extern bool node_is_loopback(const char *host);
 
 /*

@@ -187,6 +187,11 @@ typedef struct NodeShared
 	NodeVersions versions;
 	NodeReplay	replay;
 	NodeFlow	flow;
+	struct
+	{
+		pg_atomic_uint32 decision;	/* the Raft worker's; the set-up worker takes it */
+		pg_atomic_uint32 founding;	/* a Founding; the set-up worker's */
+	}			formation;
 
 	/* progress */
 	pg_atomic_uint64 commit_index;

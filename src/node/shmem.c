@@ -28,6 +28,7 @@
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/format.h"
+#include "node/formation.h"
 #include "node/readindex.h"
 
 #define NODE_TRANCHE "pg_quorum_node"
@@ -135,6 +136,7 @@ node_shmem_init(void)
 	pg_atomic_init_u32(&node_shared->sql_role_set, 0);
 	node_shared->sql_key_is_stale = true;	/* there is none yet */
 	pg_atomic_init_u64(&node_shared->payload_bytes, 0);
+	formation_init();
 
 	/*
 	 * the initial state, until the worker sets it; on a standby the worker
@@ -286,6 +288,7 @@ node_require_member(void)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this server is not part of a cluster"),
+					 formation_is_due() ? errhint("It is to become so by quorum.peers; see column detail of quorum.status.") :
 					 errhint("Call quorum.create_cluster or quorum.join_cluster first.")));
 	}
 }
@@ -309,6 +312,7 @@ node_require_applying(void)
 	char		reason[NODE_DETAIL_LEN];
 	uint64		index = node_stopped_index();
 
+	formation_require_over();
 	if (index == 0)
 	{
 		node_require_not_behind();
@@ -332,7 +336,7 @@ node_takes_writes(void)
 	switch ((NodeMembership) pg_atomic_read_u32(&node_shared->membership))
 	{
 		case NODE_NONE:
-			return true;		/* no tables are replicated */
+			return !formation_is_due(); /* no tables are replicated */
 		case NODE_STARTING:
 		case NODE_REMOVED:
 		case NODE_FENCED:
@@ -340,6 +344,8 @@ node_takes_writes(void)
 		case NODE_MEMBER:
 			break;
 	}
+	if (formation_founding() != FOUNDING_OVER)
+		return false;
 	if (node_stopped_index() != 0 || node_is_behind() || pg_atomic_read_u32(&node_shared->tablesync_wanted) == 2)
 		return false;
 

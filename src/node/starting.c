@@ -10,6 +10,7 @@
 #include "access/xlog.h"
 #include "node/timeouts.h"
 
+#include "node/formation.h"
 #include "node/shared_state.h"
 
 #define ADMIT_PATIENCE_US	(2 * USECS_PER_SEC)
@@ -31,7 +32,7 @@ node_in_cluster(void)
 	if (RecoveryInProgress())
 		return false;
 	node_await_start();
-	return membership() != NODE_NONE && membership() != NODE_REMOVED;
+	return (membership() != NODE_NONE && membership() != NODE_REMOVED) || formation_is_due();
 }
 
 void

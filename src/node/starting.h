@@ -8,7 +8,8 @@
  *	no cluster			!node_in_cluster(). It behaves like any PostgreSQL.
  *	member				node_is_member().
  *	cannot act now		node_in_cluster() && !node_is_member(): it has not started
- *						in time, or is fenced or halted. What counts in the whole
+ *						in time, is fenced or halted, or has yet to find its
+ *						quorum.peers. What counts in the whole
  *						cluster raises 55000 (node_require_member), and never falls
  *						back to counting on this server.
  *

@@ -264,9 +264,10 @@ check_intro(const Handshake *hs, const HsLocal *local, const Intro *intro)
 
 	/*
 	 * A joining server may have no cluster; the server it contacts must be a
-	 * member.
+	 * member, unless neither is (TpConfig.listens_alone).
 	 */
-	if (!hs->initiator && id_is_zero(self->cluster_id))
+	if (!hs->initiator && id_is_zero(self->cluster_id) &&
+		!(intro->purpose == TP_PURPOSE_JOIN && id_is_zero(intro->who.cluster_id)))
 		return TP_REFUSED_NO_CLUSTER;
 	if (memcmp(intro->who.cluster_id, self->cluster_id, TP_ID_LEN) != 0 &&
 		!(intro->purpose == TP_PURPOSE_JOIN &&

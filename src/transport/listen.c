@@ -150,7 +150,7 @@ tp_listen(Transport *tp, const char *address, TpListenDone done)
 		done(tp->user, TP_LISTEN_BAD_ADDRESS, buf);
 		return;
 	}
-	if (!tp_in_cluster(tp))
+	if (!tp_in_cluster(tp) && !tp->config.listens_alone)
 	{
 		done(tp->user, TP_LISTEN_NO_IDENTITY, "this server is not part of a cluster");
 		return;

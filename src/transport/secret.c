@@ -35,18 +35,19 @@ check_file(int fd, const char *path, char *error)
 		snprintf(error, TP_TEXT_LEN, "secret file \"%.150s\" is not a regular file", path);
 		return TP_SECRET_NOT_A_FILE;
 	}
-	if (st.st_uid != geteuid())
+	/* as for the key of PostgreSQL's certificate */
+	if (st.st_uid != geteuid() && st.st_uid != 0)
 	{
 		snprintf(error, TP_TEXT_LEN,
-				 "secret file \"%.150s\" must be owned by the user that runs the server",
+				 "secret file \"%.150s\" must be owned by the user that runs the server, or by root",
 				 path);
 		return TP_SECRET_WRONG_OWNER;
 	}
-	if ((st.st_mode & (S_IRWXG | S_IRWXO)) != 0)
+	if ((st.st_mode & (st.st_uid == geteuid() ? S_IRWXG | S_IRWXO : S_IWGRP | S_IXGRP | S_IRWXO)) != 0)
 	{
 		snprintf(error, TP_TEXT_LEN,
-				 "secret file \"%.150s\" has group or world access; "
-				 "its permissions must be u=rw (0600) or less", path);
+				 "secret file \"%.130s\" has group or world access; "
+				 "its permissions must be u=rw (0600) or less, or 0640 if root owns it", path);
 		return TP_SECRET_WRONG_MODE;
 	}
 	return TP_SECRET_OK;

@@ -218,6 +218,8 @@ typedef struct TpConfig
 	int			max_tls_per_s;	/* handshakes with unknown peers, and as many
 								 * with members' addresses, default 50 */
 	int			max_requests;	/* join requests being served, default 16 */
+	bool		listens_alone;	/* without a cluster, too: for requests of
+								 * others that have none. Default false */
 } TpConfig;
 
 extern void tp_config_default(TpConfig *config);

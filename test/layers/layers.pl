@@ -32,7 +32,8 @@ my %level = map { my $level = $_; map { $_ => $level } split ' ', $layers[$level
 # What other folders may include, besides FOLDER/FOLDER.h and all of pg and lib. The rest is private.
 my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), qw(
   log/rlog.h entry/certify.h entry/recheck.h entry/writeset.h
-  node/apply_conflict.h node/flow_control.h node/mailbox.h node/report.h node/starting.h node/stats.h node/status.h
+  node/apply_conflict.h node/flow_control.h node/formation.h node/mailbox.h node/own_address.h
+  node/report.h node/starting.h node/stats.h node/status.h
   node/timeouts.h node/version.h node/clock/clock_shmem.h node/clock/hlc_type.h node/raft_worker/entry_kind.h
   node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
   rows/capture.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/row_window.h
@@ -40,7 +41,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), q
   apply/apply_ahead.h apply/apply_bulk.h apply/apply_worker.h apply/forced_index.h apply/own_commit.h
   ddl/concurrent_index.h ddl/ddl_lock.h ddl/ddl_trial.h ddl/object_origin.h ddl/other_extensions.h ddl/schema_commands.h ddl/statement_summary.h ddl/table_commands.h
   membership/cluster_query.h membership/leave_cluster.h membership/log_secrets.h membership/repair.h membership/skip_entry.h
-  membership/schema_check.h membership/tablesync.h membership/tablesync_guard.h membership/tablesync_stale.h
+  membership/schema_check.h membership/setup.h membership/tablesync.h membership/tablesync_guard.h membership/tablesync_stale.h
   features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h);
 
 # These are of no layer.

@@ -40,11 +40,14 @@
 #include "features/monitor/microhttpd.h"
 #include "features/monitor/monitor.h"
 #include "node/node.h"
+#include "node/own_address.h"
 #include "node/version.h"
 
 #define RESTART_S			5
 #define QUERY_MS			5000
 #define LOCK_WAIT			"1s"
+
+#define DEFAULT_HTTP_PORT	8008
 
 PGDLLEXPORT void monitor_http_main(Datum arg);
 
@@ -53,13 +56,7 @@ static char *http_address = NULL;
 static bool
 http_check_address(char **newval, void **extra, GucSource source)
 {
-	char		host[NODE_ADDRESS_LEN];
-	int			port;
-
-	if (*newval == NULL || **newval == '\0' || node_parse_address(*newval, host, sizeof(host), &port))
-		return true;
-	GUC_check_errdetail("It must be host:port, or empty.");
-	return false;
+	return *newval == NULL || **newval == '\0' || address_check_setting(newval, DEFAULT_HTTP_PORT);
 }
 
 void
@@ -67,7 +64,7 @@ monitor_define_settings(void)
 {
 	DefineCustomStringVariable("quorum.http_address",
 							   "Address (host:port) of health checks, metrics and the status page.",
-							   "Empty: none. Any client that can connect may read them.",
+							   "Empty: none. A port alone stands for all addresses. Any client that can connect may read them.",
 							   &http_address, "",
 							   process_shared_preload_libraries_in_progress ? PGC_POSTMASTER : PGC_SUSET,
 							   0, http_check_address, NULL, NULL);

@@ -25,6 +25,7 @@
 #include "features/monitor/http_server.h"
 #include "features/monitor/microhttpd.h"
 #include "node/flow_control.h"
+#include "node/formation.h"
 #include "node/node.h"
 
 #ifdef HTTP_CAN_BE_BUILT
@@ -115,6 +116,8 @@ why_not_ready(void)
 		return "this member cannot apply the log\n";
 	if (node_is_behind())
 		return "this member is more than quorum.max_member_lag behind\n";
+	if (formation_founding() != FOUNDING_OVER)
+		return "the cluster is being founded\n";
 	if (!node_has_quorum())
 		return "this member does not reach a majority\n";
 	return NULL;

@@ -50,6 +50,7 @@
 
 #define SECRET_NAME			"secret"
 #define SECRET_FILE			SMALL_FILE_DIRECTORY "/" SECRET_NAME
+#define BLANKS				" \t\r\n"
 #define OLD_SUFFIX			".old"
 #define NEW_SECRET_BYTES	16	/* written as hex */
 
@@ -164,6 +165,24 @@ use_secrets(Worker *w, const Secret *current, const Secret *old)
 	tp_set_old_secret(w->tp, old_secret.bytes, old_secret.len);
 }
 
+/* Drop what editors add: a byte order mark, and white space around it. True if there was any. */
+static bool
+trim_secret(Secret *given)
+{
+	size_t		from = given->len >= 3 && memcmp(given->bytes, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	size_t		to = given->len;
+
+	while (from < to && given->bytes[from] != '\0' && strchr(BLANKS, given->bytes[from]) != NULL)
+		from++;
+	while (from < to && given->bytes[to - 1] != '\0' && strchr(BLANKS, given->bytes[to - 1]) != NULL)
+		to--;
+	if (to - from == given->len || to - from < TP_SECRET_MIN_BYTES)
+		return false;
+	memmove(given->bytes, given->bytes + from, to - from);
+	given->len = to - from;
+	return true;
+}
+
 /* An old secret that cannot be read is no reason to stop this member. */
 static void
 read_old_secret(const char *path, Secret *old)
@@ -180,6 +199,7 @@ read_old_secret(const char *path, Secret *old)
 		ereport(LOG,
 				(errmsg("the old secret in file \"%s\" is accepted, too", old_path),
 				 errhint("When all members have the new one, remove the file and reload the configuration.")));
+	(void) trim_secret(old);
 }
 
 static bool
@@ -193,6 +213,11 @@ load_secret(Worker *w, char *error)
 	{
 		if (tp_read_secret_file(path, current.bytes, &current.len, error) != TP_SECRET_OK)
 			return false;
+
+		/* Version 1.0 takes the file as it is. */
+		old = current;
+		if (!trim_secret(&current))
+			old.len = 0;
 		read_old_secret(path, &old);
 	}
 	use_secrets(w, &current, &old);
@@ -402,20 +427,21 @@ Datum
 quorum_join_token(PG_FUNCTION_ARGS)
 {
 	const char *path = secret_path();
-	uint8		bytes[TP_SECRET_MAX_BYTES];
+	Secret		own = {.len = 0};
 	char		error[TP_TEXT_LEN];
-	size_t		len = 0;
 	NodeTicket	ticket;
 	char	   *token;
 
 	node_require_member();
-	if (path != NULL && tp_read_secret_file(path, bytes, &len, error) != TP_SECRET_OK)
+	if (path != NULL && tp_read_secret_file(path, own.bytes, &own.len, error) != TP_SECRET_OK)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("%s", error)));
+	if (cluster_version_at_least(PGQ_V1_1))
+		(void) trim_secret(&own);
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
 	ticket = node_shared->ticket;
 	LWLockRelease(node_shared->status_lock);
-	token = psprintf(NODE_TOKEN_PREFIX "%s", as_hex(bytes, len));
+	token = psprintf(NODE_TOKEN_PREFIX "%s", as_hex(own.bytes, own.len));
 	if (ticket.removals > 0 && cluster_version_at_least(PGQ_V1_1))
 		token = psprintf("%s-%s", token, as_hex(&ticket, sizeof(ticket)));
 	PG_RETURN_TEXT_P(cstring_to_text(token));

@@ -158,3 +158,12 @@ former_member_swap(void)
 	former_member_finish();
 	return former_path_exists(NODE_LOG_DIRECTORY);
 }
+
+/* See node.h. */
+bool
+node_had_name(const char *name)
+{
+	FormerMember member;
+
+	return former_member_read(&member) && strcmp(member.name, name) == 0;
+}

@@ -146,6 +146,8 @@ join_ready(Worker *w, int procno, RaftXactId xact_id)
 	else if (w->state == WORKER_HALTED && !w->may_join_again)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server is, or was, a member of a cluster: %s", w->detail);
+	else if (settings_rejected() != NULL)
+		answer_request(w, procno, xact_id, ERRCODE_CONFIG_FILE_ERROR, "%s", settings_rejected());
 	else if (w->join != NULL)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_IN_USE,
 					   "this server is already joining a cluster");
@@ -575,7 +577,9 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 
 	memset(&reply, 0, sizeof(reply));
 	reply.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
-	if (w->raft == NULL || w->leaving)
+	if (join->probe == WIRE_PROBE_STANDING)
+		discover_answer(w, &reply);
+	else if (w->raft == NULL || w->leaving)
 		strlcpy(reply.message, "the contacted server takes no part in a cluster now",
 				sizeof(reply.message));
 	else if (join->version != WIRE_JOIN_VERSION)

@@ -47,6 +47,7 @@ worker_configure(Worker *w)
 	RaftConfig	config;
 	char		error[TP_TEXT_LEN];
 
+	discover_configure();
 	if (w->state == WORKER_HALTED)
 	{
 		worker_open(w);
@@ -75,7 +76,7 @@ open_listened(void *user, TpListenStatus status, const char *error)
 	if (status == TP_LISTEN_OK)
 	{
 		if (w->listen_logged)
-			ereport(LOG, (errmsg("listening for members on \"%s\"", quorum_address)));
+			ereport(LOG, (errmsg("listening for members on \"%s\"", quorum_listen_address)));
 		if (w->listen_logged)
 			worker_set_detail(w, "");
 		w->listening = true;
@@ -88,8 +89,8 @@ open_listened(void *user, TpListenStatus status, const char *error)
 	{
 		char		detail[NODE_DETAIL_LEN];
 
-		snprintf(detail, sizeof(detail), "could not listen on quorum.address \"%s\": %.120s",
-				 quorum_address, error);
+		snprintf(detail, sizeof(detail), "could not listen on %s \"%s\": %.120s",
+				 strcmp(quorum_listen_address, quorum_address) == 0 ? "quorum.address" : "address", quorum_listen_address, error);
 		ereport(LOG,
 				(errmsg("%s", detail),
 				 errdetail("This member cannot be reached by the others; it keeps retrying.")));
@@ -102,7 +103,7 @@ void
 worker_listen(Worker *w)
 {
 	w->listen_retry_us = w->now_us + 10 * LISTEN_RETRY_US;
-	tp_listen(w->tp, quorum_address, open_listened);
+	tp_listen(w->tp, quorum_listen_address, open_listened);
 }
 
 /* ---------- what is on disk ---------- */
@@ -203,7 +204,7 @@ open_log(Worker *w, const char *idle_detail)
 	{
 		w->state = WORKER_ALONE;
 		w->retry_open_us = 0;
-		worker_set_detail(w, idle_detail);
+		worker_set_detail(w, settings_rejected() != NULL ? settings_rejected() : idle_detail);
 		pg_atomic_write_u32(&node_shared->membership, NODE_NONE);
 		return false;
 	}
@@ -369,6 +370,11 @@ worker_open(Worker *w)
 	if (other_version_has_file(reason) && file_exists(NODE_LOG_DIRECTORY))
 	{
 		worker_halt(w, "stopped", 0, "%s", reason);
+		return;
+	}
+	if (settings_rejected() != NULL && file_exists(NODE_LOG_DIRECTORY))
+	{
+		worker_halt(w, "stopped", 0, "%s", settings_rejected());
 		return;
 	}
 	if (is_copy(w) || !open_log(w, reason))

@@ -234,7 +234,7 @@ peer_sync(Worker *w)
 		{
 			peer->gone_us = w->now_us;
 			node_shared->sql_key_is_stale = true;
-			readmission_note_removed(peer);
+			readmission_note_removed(confs[1], peer);
 		}
 	}
 	clock_set_peers(ids, nids);

@@ -93,9 +93,13 @@ save_names(void)
 	(void) small_file_write(NAMES_FILE, NAMES_MAGIC, &removed, sizeof(removed));
 }
 
+/* Not the name of one that was replaced: that goes on in conf. */
 void
-readmission_note_removed(const PeerInfo *peer)
+readmission_note_removed(const RaftConf *conf, const PeerInfo *peer)
 {
+	for (uint32 i = 0; i < conf->nmembers; i++)
+		if (readmission_name_hash(conf->members[i].name) == peer->name_hash)
+			return;
 	if (add_name(peer->id, peer->name_hash))
 		save_names();
 }

@@ -23,6 +23,7 @@
 
 #include "postmaster/postmaster.h"
 
+#include "node/own_address.h"
 #include "node/raft_worker/worker.h"
 
 #define KEEP_MIN_BYTES	(Size) (256 * 1024) /* larger messages are not copied */
@@ -603,6 +604,7 @@ peer_create_transport(Worker *w)
 
 	tp_config_default(&config);
 	config.max_message_bytes = NODE_MAX_PAYLOAD + 64 * 1024;
+	config.listens_alone = quorum_peers.count > 0;
 	w->tp = tp_create(&w->loop, &config, &callbacks, w);
 	return w->tp != NULL;
 }

@@ -156,6 +156,8 @@ static const MessageField join_reply_fields[] = {
 	BYTES_FIELD(WireJoinReply, sql_login.mask),
 	BYTES_FIELD(WireJoinReply, sql_login.check),
 	INT_FIELD(WireJoinReply, sql_login.certificate),
+	INT_FIELD(WireJoinReply, standing),
+	INT_FIELD(WireJoinReply, list_checksum),
 };
 
 static const MessageFormat formats[] = {

@@ -29,6 +29,7 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
+#include "node/formation.h"
 #include "node/node.h"
 #include "node/raft_worker/worker.h"
 #include "node/readindex.h"
@@ -194,6 +195,8 @@ worker_maintain(Worker *w)
 	if (catchupInterruptPending)
 		ProcessCatchupInterrupt();
 	check_clock_fence(w);
+	if (w->state == WORKER_ALONE)
+		discover_run(w);
 	if (w->state == WORKER_RUNNING)
 	{
 		uint32		quorum = raft_has_quorum(w->raft, w->now_us) ? 1 : 0;
@@ -324,7 +327,7 @@ sleep_ms(Worker *w)
 	/* Large proposals are processed one piece per iteration. */
 	if (w->unfinished || w->taking.buf != NULL || propose_has_work(w))
 		return 0;
-	wake_us = Min(wake_us, w->maintain_us + (w->state == WORKER_RUNNING ? 0 : 800 * 1000));
+	wake_us = Min(wake_us, w->maintain_us + (w->state == WORKER_RUNNING || formation_is_due() ? 0 : 800 * 1000));
 	if (w->status_dirty)
 		wake_us = Min(wake_us, w->status_us);
 	if (w->leaving)

@@ -244,7 +244,7 @@ typedef struct WireJoin
 {
 	uint32		version;		/* WIRE_JOIN_VERSION */
 	uint32		catalog_version;	/* 0 from a server of 1.0 */
-	uint32		probe;			/* only identify yourself */
+	uint32		probe;			/* only identify yourself, or WIRE_PROBE_STANDING */
 	uint32		replace;
 	uint8		instance[RAFT_INSTANCE_LEN];
 	char		name[NODE_NAME_LEN];
@@ -255,6 +255,18 @@ typedef struct WireJoin
 } WireJoin;
 
 #define WIRE_JOIN_VERSION 3
+#define WIRE_PROBE_STANDING 2
+
+/* The answer to that probe (discover.c). Of version 1.0, only members answer. */
+typedef enum WireStanding
+{
+	STANDING_MEMBER = 0,
+	STANDING_FOUNDING = 1,		/* a member of a cluster that is being founded */
+	STANDING_NO_QUORUM = 2,		/* a member that cannot admit another */
+	STANDING_FORMER = 3,		/* it has the tables of a cluster, and no log */
+	STANDING_NEVER = 4,
+	STANDING_BUSY = 5			/* ask again */
+} WireStanding;
 
 /* %s: the name */
 #define JOIN_NAME_IS_TAKEN \
@@ -276,6 +288,8 @@ typedef struct WireJoinReply
 	uint32		sql_port;
 	WireSqlLogin sql_login;
 	char		socket_dir[WIRE_SOCKET_DIR_LEN];
+	uint32		standing;		/* a WireStanding */
+	uint32		list_checksum;	/* of its quorum.peers */
 	/* sqlstate 0: an encoded RaftConf follows */
 } WireJoinReply;
 
@@ -687,7 +701,7 @@ extern RlogStatus worker_save_conf(Worker *w);
 extern uint32 readmission_name_hash(const char *name);
 extern void readmission_load(void);
 extern void readmission_forget(void);
-extern void readmission_note_removed(const PeerInfo *peer);
+extern void readmission_note_removed(const RaftConf *conf, const PeerInfo *peer);
 extern void readmission_renew_ticket(Worker *w);
 extern void readmission_fill_ping(WirePing *ping);
 extern void readmission_take_ping(PeerInfo *peer, const WirePing *ping);
@@ -785,6 +799,11 @@ extern void join_begin(Worker *w, int procno, RaftXactId xact_id, const char *da
 extern void join_probe(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len);
 extern void join_dissolve(Worker *w, int procno, RaftXactId xact_id);
 extern void join_run(Worker *w);
+
+/* discover.c */
+extern void discover_run(Worker *w);
+extern void discover_configure(void);
+extern void discover_answer(Worker *w, WireJoinReply *reply);
 extern void join_request(Worker *w, uint64 request, const char *name, const WireJoin *join);
 
 /* other_version.c; reason has NODE_DETAIL_LEN bytes */

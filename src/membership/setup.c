@@ -1,0 +1,179 @@
+/*-------------------------------------------------------------------------
+ *
+ * setup.c
+ *		The set-up workers of a server with quorum.peers; see node/formation.h.
+ *
+ * One creates quorum.database, since a process cannot change its database. The
+ * other creates the extension there, and makes the calls that the Raft worker
+ * decides on. Each step can be repeated after a crash. Both end when the server
+ * is a member of a cluster that has been founded, and do nothing on a server that
+ * has ever had a log: a removed member or a restored backup needs a person.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "commands/dbcommands.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+
+#include "lib/background_job.h"
+#include "membership/setup.h"
+#include "node/formation.h"
+#include "node/node.h"
+#include "node/own_address.h"
+#include "node/status.h"
+#include "node/version.h"
+#include "settings.h"
+
+#define POLL_MS			100
+#define RETRY_MS		1000
+#define FOUNDER_ID		1
+
+PGDLLEXPORT void setup_database_main(Datum arg);
+PGDLLEXPORT void setup_member_main(Datum arg);
+
+void
+setup_register_workers(void)
+{
+	BackgroundWorker worker;
+
+	if (quorum_peers.count == 0)
+		return;
+	jobworker_describe(&worker, "pg_quorum database set-up", "setup_database_main", 1);
+	RegisterBackgroundWorker(&worker);
+	jobworker_describe(&worker, "pg_quorum member set-up", "setup_member_main", 1);
+	RegisterBackgroundWorker(&worker);
+}
+
+void
+setup_database_main(Datum arg)
+{
+	CreatedbStmt stmt = {.type = T_CreatedbStmt,.dbname = quorum_database};
+
+	/* Not in template1 for longer than it takes, since that keeps others from copying it. */
+	BackgroundWorkerUnblockSignals();
+	frame_require();
+	BackgroundWorkerInitializeConnection("template1", NULL, 0);
+	jobworker_start_xact();
+	if (!OidIsValid(get_database_oid(quorum_database, true)) && node_has_no_cluster())
+	{
+		(void) createdb(make_parsestate(NULL), &stmt);
+		ereport(LOG, (errmsg("pg_quorum: created database \"%s\"", quorum_database)));
+	}
+	jobworker_commit_xact();
+	proc_exit(0);
+}
+
+static int
+count_voters(void)
+{
+	NodeStatus *status = node_status();
+	int			voters = 0;
+
+	for (int i = 0; i < status->nmembers; i++)
+		voters += !status->members[i].is_learner;
+	pfree(status);
+	return voters;
+}
+
+static void
+become_member(void)
+{
+	int			peer;
+	FormationAction action = formation_take_decision(&peer);
+
+	if (action == FORMATION_WAIT)
+		return;
+	formation_set_founding(action == FORMATION_JOIN ? FOUNDING_OVER : FOUNDING_CLOSED);
+
+	/* The leader lets us replace a member of our name only if that is silent. */
+	(void) jobworker_execute(action == FORMATION_CREATE ? "SELECT quorum.create_cluster()" :
+							 psprintf("SELECT quorum.join_cluster(%s, replace => true)", quote_literal_cstr(quorum_peers.addresses[peer])));
+}
+
+static void
+finish_founding(void)
+{
+	if (!node_is_member() || !node_apply_is_ready())
+		return;
+	if (formation_founding() == FOUNDING_CLOSED)
+	{
+		/* Others join only after this, so it is still to do only if we are alone. */
+		if (node_id() == FOUNDER_ID && node_status()->nmembers == 1)
+			(void) jobworker_execute("SELECT quorum.add_database()");
+		formation_set_founding(FOUNDING_OPEN);
+	}
+	if (count_voters() > quorum_peers.count / 2)
+		formation_set_founding(FOUNDING_OVER);
+}
+
+/* Shown until the next step has succeeded, and logged once. */
+static void
+report_failure(const ErrorData *edata)
+{
+	static char last[NODE_DETAIL_LEN];
+	char		reason[NODE_DETAIL_LEN];
+
+	snprintf(reason, sizeof(reason), "the set-up by quorum.peers failed: %s", edata->message);
+	if (strcmp(reason, last) != 0)
+		ereport(LOG,
+				(errcode(edata->sqlerrcode),
+				 errmsg("pg_quorum: %s", reason),
+				 edata->detail ? errdetail_internal("%s", edata->detail) : 0,
+				 edata->hint ? errhint("%s", edata->hint) : 0));
+	strlcpy(last, reason, sizeof(last));
+	if (!node_is_member() || formation_founding() == FOUNDING_CLOSED)
+		node_apply_detail(reason);
+}
+
+/* False after an error. */
+static bool
+try_step(MemoryContext context)
+{
+	volatile bool good = true;
+
+	PG_TRY();
+	{
+		if (node_has_no_cluster())
+			become_member();
+		else
+			finish_founding();
+	}
+	PG_CATCH();
+	{
+		report_failure(jobworker_catch(context));
+		good = false;
+	}
+	PG_END_TRY();
+	return good;
+}
+
+void
+setup_member_main(Datum arg)
+{
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "pg_quorum set-up", ALLOCSET_DEFAULT_SIZES);
+	bool		has_failed = false;
+
+	jobworker_begin();
+	version_await_verdict();
+	if (node_has_no_cluster())
+		(void) jobworker_execute("CREATE EXTENSION IF NOT EXISTS pg_quorum");
+	while (node_has_no_cluster() || formation_founding() != FOUNDING_OVER)
+	{
+		bool		good;
+
+		MemoryContextSwitchTo(context);
+		good = try_step(context);
+		if (good && has_failed && node_is_member())
+			node_apply_detail(NULL);
+		has_failed = !good || (has_failed && !node_is_member());
+		MemoryContextSwitchTo(TopMemoryContext);
+		MemoryContextReset(context);
+		jobworker_wait(good ? POLL_MS : RETRY_MS);
+	}
+	proc_exit(0);
+}

@@ -1,0 +1,84 @@
+/*-------------------------------------------------------------------------
+ *
+ * formation.c
+ *		The state of becoming a member by quorum.peers; see formation.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "storage/fd.h"
+
+#include "lib/process_frame.h"
+#include "lib/small_file.h"
+#include "node/formation.h"
+#include "node/own_address.h"
+#include "node/shared_state.h"
+
+#define FOUNDING_FILE	"founding"
+#define FOUNDING_PATH	SMALL_FILE_DIRECTORY "/" FOUNDING_FILE
+#define ACTION_BITS		8
+
+void
+formation_init(void)
+{
+	/* Clearing the list is how an administrator goes on with fewer members. */
+	if (quorum_peers.count == 0)
+		(void) unlink(FOUNDING_PATH);
+	pg_atomic_init_u32(&node_shared->formation.decision, FORMATION_WAIT);
+	pg_atomic_init_u32(&node_shared->formation.founding, access(FOUNDING_PATH, F_OK) == 0 ? FOUNDING_CLOSED : FOUNDING_OVER);
+}
+
+bool
+formation_is_due(void)
+{
+	return quorum_peers.count > 0 && pg_atomic_read_u32(&node_shared->membership) == NODE_NONE;
+}
+
+void
+formation_decide(FormationAction action, int peer)
+{
+	pg_atomic_write_u32(&node_shared->formation.decision, (uint32) peer << ACTION_BITS | action);
+}
+
+FormationAction
+formation_take_decision(int *peer)
+{
+	uint32		decision = pg_atomic_exchange_u32(&node_shared->formation.decision, FORMATION_WAIT);
+
+	*peer = (int) (decision >> ACTION_BITS);
+	return (FormationAction) (decision & ((1 << ACTION_BITS) - 1));
+}
+
+Founding
+formation_founding(void)
+{
+	return (Founding) pg_atomic_read_u32(&node_shared->formation.founding);
+}
+
+void
+formation_set_founding(Founding founding)
+{
+	if ((founding == FOUNDING_OVER) != (formation_founding() == FOUNDING_OVER))
+	{
+		if (founding == FOUNDING_OVER)
+			(void) durable_unlink(FOUNDING_PATH, ERROR);
+		else if (!small_file_write(FOUNDING_FILE, NULL, "", 0))
+			ereport(ERROR, (errcode_for_file_access(), errmsg("could not write file \"%s\": %m", FOUNDING_PATH)));
+	}
+	pg_atomic_write_u32(&node_shared->formation.founding, founding);
+}
+
+void
+formation_require_over(void)
+{
+	if (likely(quorum_peers.count == 0) || formation_founding() == FOUNDING_OVER || frame_active)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+			 errmsg("the cluster takes no writes while it is being founded"),
+			 errdetail("Fewer than %d of the servers in quorum.peers vote so far.", quorum_peers.count / 2 + 1),
+			 errhint("Retry shortly. If it lasts, see quorum.status on the other servers.")));
+}

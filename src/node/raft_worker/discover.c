@@ -1,0 +1,231 @@
+/*-------------------------------------------------------------------------
+ *
+ * discover.c
+ *		Asking quorum.peers whether there is a cluster; see node/formation.h.
+ *
+ * A server without a cluster listens, too, and all servers answer one
+ * authenticated question: what is your standing, and what is your list? If one
+ * is a member, we join through it. Only the first of the list creates a cluster,
+ * and only if all others say that they have never been in one, and have the
+ * same list. Silence never counts: a member that is down, halted or cut off
+ * keeps wiped servers from founding a second cluster.
+ *
+ * Each peer is asked again shortly after it has answered or failed to. An answer
+ * counts only while it is fresh.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "node/formation.h"
+#include "node/own_address.h"
+#include "node/raft_worker/worker.h"
+#include "settings.h"
+
+#define ASK_AGAIN_US	INT64CONST(200000)
+#define ASK_TIMEOUT_MS	5000
+#define FRESH_US		INT64CONST(3000000)
+
+typedef struct Answer
+{
+	bool		is_asked;
+	int64		at_us;			/* 0: none yet */
+	bool		is_valid;		/* else `error` says why */
+	WireStanding standing;
+	uint32		list_checksum;
+	uint8		cluster_id[16];
+	char		error[TP_TEXT_LEN];
+} Answer;
+
+static Answer answers[NODE_MAX_MEMBERS];
+static bool has_credentials = false;
+
+/* ---------- answering ---------- */
+
+static WireStanding
+own_standing(Worker *w)
+{
+	if (w->state == WORKER_ALONE)
+		return w->join != NULL || !node_apply_is_ready() ? STANDING_BUSY :
+			node_applied_index() != 0 ? STANDING_FORMER : STANDING_NEVER;
+	if (w->state != WORKER_RUNNING || formation_founding() == FOUNDING_CLOSED)
+		return STANDING_BUSY;
+	if (!raft_has_quorum(w->raft, w->now_us))
+		return STANDING_NO_QUORUM;
+	return formation_founding() == FOUNDING_OPEN ? STANDING_FOUNDING : STANDING_MEMBER;
+}
+
+void
+discover_answer(Worker *w, WireJoinReply *reply)
+{
+	reply->sqlstate = 0;
+	reply->standing = own_standing(w);
+	reply->list_checksum = quorum_peers.checksum;
+	memcpy(reply->cluster_id, w->cluster_id, sizeof(reply->cluster_id));
+}
+
+/* ---------- asking ---------- */
+
+static void
+on_answer(void *arg, TpRefusal status, const char *error, TpMessage *msg)
+{
+	Answer	   *answer = arg;
+	WireJoinReply reply;
+
+	answer->is_asked = false;
+	answer->at_us = node_monotonic_us();
+	answer->is_valid = status == TP_ACCEPT && msg != NULL &&
+		message_decode(wire_format(WIRE_JOIN_REPLY), msg->data, msg->len, &reply) != NULL;
+	strlcpy(answer->error, error != NULL && error[0] != '\0' ? error : tp_refusal_text(status), sizeof(answer->error));
+	if (!answer->is_valid)
+		return;
+	answer->standing = (WireStanding) reply.standing;
+	answer->list_checksum = reply.list_checksum;
+	memcpy(answer->cluster_id, reply.cluster_id, sizeof(answer->cluster_id));
+}
+
+static void
+ask(Worker *w, int peer)
+{
+	WireJoin	question = {.version = WIRE_JOIN_VERSION,.probe = WIRE_PROBE_STANDING};
+	uint8		fields[WIRE_MAX_FIELDS];
+
+	strlcpy(question.name, quorum_node_name, sizeof(question.name));
+	answers[peer].is_asked = tp_request(w->tp, quorum_peers.addresses[peer], WIRE_JOIN, fields,
+										wire_encode(WIRE_JOIN, &question, fields), ASK_TIMEOUT_MS, on_answer, &answers[peer]);
+}
+
+/* ---------- deciding ---------- */
+
+static bool
+says(const Worker *w, int peer, WireStanding standing)
+{
+	return answers[peer].is_valid && w->now_us - answers[peer].at_us < FRESH_US && answers[peer].standing == standing;
+}
+
+static bool
+is_wanted_cluster(const uint8 *id)
+{
+	return quorum_cluster_id == NULL || memcmp(id, quorum_cluster_id, sizeof(answers[0].cluster_id)) == 0;
+}
+
+/* Why this peer keeps us from founding a cluster, or NULL. */
+static const char *
+objection_of(const Worker *w, int peer)
+{
+	if (says(w, peer, STANDING_NEVER))
+		return answers[peer].list_checksum == quorum_peers.checksum ? NULL : "has another quorum.peers";
+	if (says(w, peer, STANDING_NO_QUORUM))
+		return "is a member of a cluster that has no majority; bring its other members back, or call quorum.force_new_cluster() there";
+	if (says(w, peer, STANDING_FORMER))
+		return "has the tables of a former cluster; call quorum.force_new_cluster() there";
+	if (says(w, peer, STANDING_MEMBER) || says(w, peer, STANDING_FOUNDING))
+		return "is a member of a cluster other than quorum.cluster_id";
+	return answers[peer].is_valid || answers[peer].at_us == 0 ? "is not ready" : "does not answer";
+}
+
+/* Why no cluster can be founded here now; false if one can. A peer that has been in a cluster matters most. */
+static bool
+must_wait(Worker *w, char *reason)
+{
+	int			worst = -1;
+
+	for (int i = 0; i < quorum_peers.count; i++)
+	{
+		if (i != quorum_peers.own && objection_of(w, i) != NULL && (worst < 0 || (answers[i].is_valid && answers[i].standing != STANDING_BUSY)))
+			worst = i;
+	}
+	if (worst >= 0)
+		snprintf(reason, NODE_DETAIL_LEN, "waiting for a cluster: %.60s %s%s%.130s%s%.40s%s", quorum_peers.addresses[worst], objection_of(w, worst),
+				 answers[worst].is_valid || answers[worst].at_us == 0 ? "" : ": ", answers[worst].is_valid ? "" : answers[worst].error,
+				 quorum_peers.own < 0 ? "; quorum.address " : "", quorum_peers.own < 0 ? quorum_address : "",
+				 quorum_peers.own < 0 ? " is not in quorum.peers" : "");
+	else if (quorum_cluster_id != NULL)
+		strlcpy(reason, "waiting for a cluster: no peer is a member, and quorum.cluster_id forbids founding a new one", NODE_DETAIL_LEN);
+	else if (quorum_peers.own != 0)
+		snprintf(reason, NODE_DETAIL_LEN, "waiting for a cluster: %.100s is to found it", quorum_peers.addresses[0]);
+	else
+		return false;
+	return true;
+}
+
+static void
+decide(Worker *w)
+{
+	char		detail[NODE_DETAIL_LEN];
+	int			first = (int) (worker_entropy(w) % (uint64) quorum_peers.count);
+
+	/* Any member will do; if one fails us, the next attempt may take another. */
+	for (int i = 0; i < quorum_peers.count; i++)
+	{
+		int			peer = (first + i) % quorum_peers.count;
+
+		if ((says(w, peer, STANDING_MEMBER) || says(w, peer, STANDING_FOUNDING)) && is_wanted_cluster(answers[peer].cluster_id))
+		{
+			formation_decide(says(w, peer, STANDING_MEMBER) ? FORMATION_JOIN : FORMATION_JOIN_FOUNDING, peer);
+			worker_set_detail(w, "joining the cluster of quorum.peers");
+			return;
+		}
+	}
+	if (must_wait(w, detail))
+	{
+		formation_decide(FORMATION_WAIT, 0);
+		worker_set_detail(w, detail);
+		return;
+	}
+	formation_decide(FORMATION_CREATE, 0);
+	worker_set_detail(w, "founding the cluster of quorum.peers");
+}
+
+/* False: the detail says why this server cannot ask or answer. */
+static bool
+is_prepared(Worker *w)
+{
+	char		error[TP_TEXT_LEN];
+
+	if (settings_rejected() != NULL)
+		return false;
+	if (quorum_secret_file[0] == '\0' && quorum_ssl == QUORUM_SSL_OFF)
+	{
+		worker_set_detail(w, "quorum.peers needs quorum.secret_file or quorum.ssl, so that the servers can recognize each other");
+		return false;
+	}
+	if (!has_credentials && !credentials_load(w, error))
+	{
+		worker_set_detail(w, error);
+		return false;
+	}
+	has_credentials = true;
+	worker_set_identity(w);
+	if (!w->listening && w->now_us >= w->listen_retry_us)
+		worker_listen(w);
+	return w->listening;
+}
+
+void
+discover_configure(void)
+{
+	has_credentials = false;
+}
+
+/* Periodically, while the server has no log. */
+void
+discover_run(Worker *w)
+{
+	if (quorum_peers.count == 0 || w->join != NULL || !is_prepared(w) || own_standing(w) == STANDING_BUSY)
+	{
+		formation_decide(FORMATION_WAIT, 0);
+		return;
+	}
+	if (own_standing(w) == STANDING_FORMER)
+	{
+		worker_set_detail(w, "this server has the tables of a former cluster: quorum.force_new_cluster() makes them the beginning of a new one");
+		return;
+	}
+	for (int i = 0; i < quorum_peers.count; i++)
+	{
+		if (i != quorum_peers.own && !answers[i].is_asked && w->now_us - answers[i].at_us >= ASK_AGAIN_US)
+			ask(w, i);
+	}
+	decide(w);
+}

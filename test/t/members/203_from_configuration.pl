@@ -1,0 +1,186 @@
+# Servers with the same lines in their configuration form one cluster, whatever is killed
+# when. A wiped member replaces itself, and two wiped members found no other cluster.
+#
+#	ROUNDS		times that a cluster is formed under kills (make check-forming)
+#
+# Set-up: quorum.peers, quorum.secret_file, quorum.database, quorum.cluster_id, which are the subject.
+# Set-up: no add_database(), since the servers call it.
+# Set-up: quorum.http_address, to ask for readiness.
+# Set-up: quorum.copy_conninfo, to keep servers from joining.
+use strict;
+use warnings;
+
+use File::Path qw(rmtree);
+use HTTP::Tiny;
+use List::Util qw(shuffle uniq);
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB = 'shop';
+my $seed = $ENV{SEED} // int rand 1e6;
+my $secret = PostgreSQL::Test::Utils::tempdir . '/secret';
+my @ports = map { PostgreSQL::Test::Cluster::get_free_port() } 0 .. 3;
+my @addresses = map { "127.0.0.1:$_" } @ports;
+my $http = PostgreSQL::Test::Cluster::get_free_port();
+my $c = QuorumCluster->new(nodes => 0);
+my $made = 0;
+
+note("SEED=$seed");
+srand $seed;
+append_to_file($secret, "correct horse battery staple\n");
+chmod 0600, $secret;
+
+# An empty server for that entry of the list; number 3 is not in it.
+sub empty_server
+{
+	my ($entry, $more) = @_;
+	my $node = PostgreSQL::Test::Cluster->new('s' . ++$made);
+
+	$node->init;
+	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'pg_quorum'\nquorum.database = 'shop'\n"
+		  . "quorum.peers = '@{[ join ', ', @addresses[0 .. 2] ]}'\nquorum.secret_file = '$secret'\nquorum.address = '$addresses[$entry]'\n"
+		  . "restart_after_crash = on\nlog_statement = none\n" . ($more // ''));
+	$node->{_name} = $addresses[$entry];	# as it will call itself
+	push @{ $c->{nodes} }, $node;
+	return $node;
+}
+
+sub wipe
+{
+	for my $node (@_)
+	{
+		$node->stop('immediate');
+		$c->{nodes} = [ grep { $_ != $node } $c->nodes ];
+		rmtree($node->data_dir);
+	}
+}
+
+sub detail { return $c->ask($_[0], 'SELECT detail FROM quorum.status'); }
+sub cluster_of { return $c->ask($_[0], 'SELECT cluster_id FROM quorum.status'); }
+sub says { my ($node, $pattern, $what) = @_; QuorumCluster::poll(sub { detail($node) =~ $pattern }); like(detail($node), $pattern, $what); }
+sub readiness { return HTTP::Tiny->new(no_proxy => '127.0.0.1')->get("http://127.0.0.1:$http/ready")->{status}; }
+
+sub all_vote
+{
+	my ($what, @nodes) = @_;
+	my $votes = 'SELECT count(*) FILTER (WHERE is_voter AND reachable), count(*), current_setting(\'transaction_read_only\') FROM quorum.members';
+	my $n = @nodes;
+
+	$c->wait_until($what, sub { !grep { $c->ask($_, $votes) ne "$n|$n|off" } @nodes }, 180);
+	is(scalar(uniq map { cluster_of($_) } @nodes), 1, $what);
+}
+
+# --- in any order, and killed at any moment ---
+
+for my $round (1 .. $ENV{ROUNDS} // 1)
+{
+	my @nodes = map { empty_server($_) } 0 .. 2;
+	my @moments = (q(SELECT 1), q(SELECT 1 FROM quorum.status WHERE detail ~ 'founding|joining' OR cluster_id IS NOT NULL),
+		q(SELECT 1 FROM quorum.members), q(SELECT 1 FROM quorum.members OFFSET 1), q(SELECT 1 FROM quorum.members WHERE is_voter OFFSET 1));
+
+	$c->restart($_) for shuffle @nodes;
+	for my $moment (grep { rand() < 0.7 } @moments)
+	{
+		my $victim = $nodes[ rand @nodes ];
+
+		$c->wait_until("the moment has come: $moment", sub { grep { $c->ask($_, $moment) ne '' } @nodes }, 180);
+		$c->kill9($victim);
+		$c->restart($victim);
+	}
+	all_vote("round $round: three servers form one cluster", @nodes);
+	$c->ddl('CREATE TABLE t (id serial PRIMARY KEY); INSERT INTO t DEFAULT VALUES');
+	$c->tables_equal('t', "round $round: the whole database is replicated");
+	wipe(@nodes);
+}
+
+# --- founding, step by step ---
+
+my $first = empty_server(0, "quorum.http_address = '127.0.0.1:$http'\n");
+my $cannot_copy = "quorum.copy_conninfo = 'host=$secret'\n";
+my $second = empty_server(1, "quorum.peers = '$addresses[0], $addresses[1]'\n$cannot_copy");
+my $third = empty_server(2, $cannot_copy);
+$c->restart($first);
+says($first, qr/^waiting for a cluster: 127.0.0.1:\d+ does not answer: .*refused/, 'the first waits for all, and says so');
+$c->fails_with($first, $_, '55000', qr/quorum.peers/, "meanwhile: $_") for 'CREATE TABLE early ()', 'SELECT pg_advisory_lock(1)';
+$c->restart($second, $third);
+says($first, qr/$addresses[1] has another quorum.peers/, 'lists must agree');
+
+$second->append_conf('postgresql.conf', "quorum.peers = '@{[ join ',', @addresses[0 .. 2] ]}'\n");
+$second->restart;
+says($third, qr/set-up by quorum.peers failed: could not connect/, 'a server says why it cannot join');
+for my $when ('alone', 'after a restart')
+{
+	$c->wait_until('it leads', sub { $c->ask($first, 'SELECT has_quorum FROM quorum.status') eq 't' });
+	$c->fails_with($first, 'CREATE TABLE early ()', '25006', qr/being founded/, "$when, the founder takes no writes");
+	is(readiness(), 503, '... and is not ready');
+	$c->kill9($first);
+	$c->restart($first);
+}
+for my $node ($second, $third)
+{
+	$node->append_conf('postgresql.conf', "quorum.copy_conninfo = ''\n");
+	$node->reload;
+}
+all_vote('then they form it', $first, $second, $third);
+is(readiness(), 200, '... and it is ready');
+is($c->ask($third, 'SELECT node_name, detail FROM quorum.status'), "$addresses[2]|", 'servers of one host are named after their addresses');
+$c->comes_to_be($first, q(SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ 'set-up'), 0, 'the set-up workers end');
+my $cluster = cluster_of($first);
+$c->ddl('CREATE TABLE t (id serial PRIMARY KEY)');
+
+# --- a wiped member, and one more ---
+
+my $acknowledged = 0;
+wipe($first);
+$first = empty_server(0);
+$c->restart($first);
+$c->wait_until('it votes', sub {
+	$acknowledged++ if $c->ask($second, 'INSERT INTO t DEFAULT VALUES RETURNING 1') eq '1';
+	return $c->ask($first, 'SELECT is_voter FROM quorum.members JOIN quorum.status USING (node_id)') eq 't';
+}, 180);
+all_vote('the wiped first member replaces itself under load', $first, $second, $third);
+$c->settle;
+cmp_ok($c->ask($first, 'SELECT count(*) FROM t'), '>=', $acknowledged, '... and has all rows');
+
+my $fourth = empty_server(3);
+$c->restart($fourth);
+all_vote('a server that is not in the list joins', $first, $second, $third, $fourth);
+$first->safe_psql($db, "SELECT quorum.remove_member('$addresses[3]')");
+$c->wait_until('it knows', sub { detail($fourth) =~ /removed/ });
+$fourth->restart;
+says($fourth, qr/removed/, 'a removed member stays out');
+$c->comes_to_be($fourth, q(SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ 'set-up'), 0, '... and does not try to return');
+wipe($fourth);
+$c->restart($fourth = empty_server(3));
+says($fourth, qr/was removed from the cluster/, '... nor does it when it is wiped');
+wipe($fourth);
+
+# --- two wiped members ---
+
+wipe($first, $second);
+$c->poll_no_quorum($third);
+($first, $second) = map { empty_server($_) } 0, 1;
+$c->restart($first, $second);
+says($_, qr/$addresses[2] is a member of a cluster that has no majority/, 'two wiped members wait for the third') for $first, $second;
+$third->stop;
+says($_, qr/$addresses[2] does not answer/, '... also while it is down') for $first, $second;
+is(cluster_of($first) . cluster_of($second), '', '... and found no cluster');
+
+$first->append_conf('postgresql.conf', "quorum.cluster_id = '$cluster'\n");
+$first->reload;
+$c->wait_until('it is read', sub { $c->ask($first, 'SHOW quorum.cluster_id') eq $cluster });
+my $blank = empty_server(2);
+$c->restart($blank);
+says($first, qr/quorum.cluster_id forbids/, 'quorum.cluster_id keeps three empty servers from founding one');
+wipe($blank);
+$first->append_conf('postgresql.conf', "quorum.cluster_id = ''\n");
+$first->restart;
+
+$c->restart($third);
+$third->safe_psql($db, 'SELECT quorum.force_new_cluster()');
+all_vote('after force_new_cluster() they join by themselves', $first, $second, $third);
+cmp_ok($c->ask($second, 'SELECT count(*) FROM t'), '>=', $acknowledged, '... and have all rows');
+
+$_->stop('immediate') for $c->nodes;
+done_testing();
