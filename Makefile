@@ -248,7 +248,7 @@ $(BACK_SQL): $(here)sqlsrc/update/script.pl $(INSTALL_SQL) $(RELEASED_SQL) $(her
 
 # the shell command
 pg_quorum: src/pg_quorum.sh src/first_release/convert.sh
-	sed '/^# The Makefile inserts/r $(word 2,$^)' $< > $@ && chmod 755 $@
+	sed -e '/^# The Makefile inserts/r $(word 2,$^)' -e 's/@VERSION@/$(PGQ_VERSION)/' $< > $@ && chmod 755 $@
 
 # Only what PostgreSQL looks up by name is visible to other libraries in a backend.
 exports.map: $(OBJS)

@@ -14,6 +14,7 @@ usage()
 	                            exit code 0 ok, 1 warning, 2 critical
 	  join MEMBER               makes this server a member of MEMBER's cluster; creates the
 	                            database and the extension if they are missing
+	                            (--replace: in place of a lost member of its name)
 	  clone MEMBER DIR          copies MEMBER's data directory into DIR, for a new member
 	                            (--name and --address: its own)
 	  switchover [NAME]         another member, or that one, leads
@@ -30,24 +31,44 @@ usage()
 	MEMBER is a connection string: 'host=10.0.0.1 user=postgres dbname=shop'.
 
 	  -h HOST, -p PORT, -U USER, -d DATABASE    this server, as for psql; PGHOST ... count as well.
-	                                            The default database is quorum.database
+	                                            Also --host, --port, --username, --dbname, -W and
+	                                            --no-password. The default database is quorum.database
+	  --cluster VERSION/NAME                    that cluster of Debian's; by default PGCLUSTER or the only one
 	  -o json                                   members and checks as JSON
 	  -q                                        does not print what it runs
+	  -V, --version                             the version of this command
 	TEXT
+}
+
+# In connection strings and URIs.
+hide_passwords()
+{
+	sed -E "s/(password *= *)('([^'\\]|\\\\.)*'|([^ \\]|\\\\.)*)/\\1.../g; s|(://[^:/@ ]*):[^/ ]*@|\\1:...@|g" <<<"$*"
 }
 
 die()
 {
-	echo "pg_quorum: $*" >&2
+	hide_passwords "pg_quorum: $*" >&2
 	exit 64
 }
 
-output=table quiet='' watch='' name='' address='' restart='' directory=''
+output=table quiet='' watch='' name='' address='' restart='' directory='' replace=false cluster=${PGCLUSTER:-}
 server=() database=() words=()
 while [ $# -gt 0 ]; do
 	case $1 in
-		-h | -p | -U) server+=("$1" "${2:?needs a value}"); shift ;;
-		-d) database=(-d "${2:?needs a value}"); shift ;;
+		--*=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
+		-[hpUdoD]?*) set -- "${1:0:2}" "${1:2}" "${@:2}" ;;
+	esac
+	case $1 in
+		-h | --host) server+=(-h "${2:?needs a value}"); shift ;;
+		-p | --port) server+=(-p "${2:?needs a value}"); shift ;;
+		-U | --username) server+=(-U "${2:?needs a value}"); shift ;;
+		-W | --password) read -rsp 'Password: ' PGPASSWORD; echo >&2; export PGPASSWORD ;;
+		--no-password) server+=(--no-password) ;;
+		--cluster) cluster=${2:?needs a value}; shift ;;
+		--replace) replace=true ;;
+		-V | --version) echo 'pg_quorum @VERSION@'; exit 0 ;;
+		-d | --dbname) database=(-d "${2:?needs a value}"); shift ;;
 		-o) [ "${2:-}" = json ] || [ "${2:-}" = table ] || die "-o json or -o table"; output=$2; shift ;;
 		-D) directory=${2:?needs a value}; shift ;;
 		--name) name=${2:?}; shift ;;
@@ -62,6 +83,40 @@ while [ $# -gt 0 ]; do
 	shift
 done
 
+is_connection_string()
+{
+	[[ ${database[1]:-} == *=* || ${database[1]:-} =~ ^postgres(ql)?:// ]]
+}
+
+# As Debian's wrapper does for psql, which is not used here.
+choose_debian_cluster()
+{
+	local port=''
+
+	if [ -z "$cluster" ]; then
+		[[ " ${server[*]}" != *' -'[hp]' '* && -z ${PGHOST:-}${PGPORT:-}${PGSERVICE:-}${PGDATA:-}$directory ]] || return 0
+		! is_connection_string || return 0
+	fi
+	if command -v pg_lsclusters >/dev/null; then
+		port=$(pg_lsclusters -h | awk -v name="$cluster" '{ only = $3 } $1 "/" $2 == name { found = $3 }
+			END { print name ? found : NR == 1 ? only : "" }')
+	fi
+	[ -n "$port" ] || [ -z "$cluster" ] || die "there is no cluster $cluster; see pg_lsclusters"
+	[ -z "$port" ] || server=(-p "$port" "${server[@]}")
+}
+
+# in_database NAME: the value for -d that leads to this database of the same server
+in_database()
+{
+	if ! is_connection_string; then
+		echo "$1"
+	elif [[ ${database[1]} =~ ^postgres(ql)?:// ]]; then
+		[[ ${database[1]} == *\?* ]] && echo "${database[1]}&dbname=$1" || echo "${database[1]}?dbname=$1"
+	else
+		echo "${database[1]} dbname='$1'"
+	fi
+}
+
 # The programs of the installation that this file belongs to go before others.
 PATH=$(dirname "$(readlink -f "$0")"):$PATH
 # The owner of a database can set "role" there. The caller's own choice comes later, and wins.
@@ -69,12 +124,17 @@ export PGAPPNAME=pg_quorum PGOPTIONS="-c role=none ${PGOPTIONS:-} -c quorum.read
 
 say()
 {
-	[ -n "$quiet" ] || echo "+ $*" >&2
+	[ -n "$quiet" ] || hide_passwords "+ $*" >&2
 }
 
 run()
 {
-	say "$(printf '%q ' "$@")"
+	local word shown=''
+
+	for word; do
+		shown+=$(printf '%q ' "$(hide_passwords "$word")")
+	done
+	[ -n "$quiet" ] || echo "+ $shown" >&2
 	"$@"
 }
 
@@ -112,10 +172,13 @@ choose_database()
 {
 	local name
 
-	[ ${#database[@]} = 0 ] && [ -z "${PGDATABASE:-}" ] || return 0
+	[ -z "${PGDATABASE:-}" ] || return 0
+	if [ ${#database[@]} != 0 ]; then
+		is_connection_string && ! [[ ${database[1]} =~ (dbname|service)\ *=|://[^/]*/[^?] ]] || return 0
+	fi
 	# if this fails, the command that follows reports why
-	if name=$(ask 'SHOW quorum.database' -d postgres 2>/dev/null); then
-		database=(-d "$name")
+	if name=$(ask 'SHOW quorum.database' -d "$(in_database postgres)" 2>/dev/null); then
+		database=(-d "$(in_database "$name")")
 	fi
 }
 
@@ -161,7 +224,7 @@ create_database()
 				coalesce(j->>'datlocale', j->>'daticulocale'))
 			|| coalesce(' ICU_RULES ' || quote_literal(j->>'daticurules'), '')
 		FROM pg_database d, to_jsonb(d) j WHERE datname = current_database()")
-	sql plain "$statement" -d postgres
+	sql plain "$statement" -d "$(in_database postgres)"
 }
 
 join()
@@ -174,9 +237,9 @@ join()
 	create_database "$member"
 	# A copy has the extension, and refuses schema statements until it has joined.
 	[ "$(ask "SELECT to_regclass('quorum.status') IS NULL")" = f ] || sql plain 'CREATE EXTENSION IF NOT EXISTS pg_quorum'
-	say "SELECT quorum.join_cluster('$there', quorum.join_token() of that member)"
+	say "SELECT quorum.join_cluster('$there', quorum.join_token() of that member, $replace)"
 	# on standard input: the token is a secret
-	ask "SELECT quorum.join_cluster('$there', '$token')" >/dev/null
+	ask "SELECT quorum.join_cluster('$there', '$token', $replace)" >/dev/null
 	status
 }
 
@@ -189,7 +252,7 @@ clone()
 	run pg_basebackup -d "$member" -D "$dir" -X stream -c fast
 	say "quorum.node_name = '$name', quorum.address = '$address' in $dir/postgresql.auto.conf"
 	printf "quorum.node_name = '%s'\nquorum.address = '%s'\n" "$name" "$address" >>"$dir/postgresql.auto.conf"
-	echo "Check port and addresses in its configuration, start it, and: pg_quorum join '$member'"
+	hide_passwords "Check port and addresses in its configuration, start it, and: pg_quorum join '$member'"
 }
 
 switchover()
@@ -206,7 +269,8 @@ backup()
 {
 	local dir=${1:?usage: pg_quorum backup DIR}
 
-	run pg_basebackup "${server[@]}" -D "$dir" -X stream -c fast
+	is_connection_string || database=()
+	run pg_basebackup "${server[@]}" "${database[@]}" -D "$dir" -X stream -c fast
 	run pg_verifybackup "$dir"
 }
 
@@ -247,6 +311,15 @@ restore()
 	sql plain 'SELECT quorum.finish_restore()' >/dev/null
 }
 
+require_local_server()
+{
+	local dir
+
+	dir=$(ask 'SHOW data_directory')
+	[ "$(head -n 4 "$dir/postmaster.pid" 2>/dev/null)" = "$(ask "SELECT pg_read_file('postmaster.pid')" | sed -n 1,4p)" ] ||
+		die "run this command on the server's machine, as the owner of $dir; or give --restart COMMAND"
+}
+
 restart_server()
 {
 	local dir log
@@ -276,8 +349,10 @@ await()
 
 upgrade()
 {
-	local attempt safe
+	local attempt safe started
 
+	[ -n "$restart" ] || require_local_server
+	started=$(ask 'SELECT pg_postmaster_start_time()')
 	# with one or two voters no restart is without a pause
 	safe=$(ask "SELECT count(*) < 3 OR count(*) / 2 < count(*) FILTER (WHERE reachable AND node_name <> current_setting('quorum.node_name'))
 		FROM quorum.members WHERE is_voter")
@@ -287,6 +362,7 @@ upgrade()
 	fi
 	restart_server >/dev/null || die 'could not restart the server; --restart COMMAND says how to'
 	await 'this server does not come back; see its log' 'SELECT true'
+	[ "$(ask 'SELECT pg_postmaster_start_time()')" != "$started" ] || die 'the command has not restarted this server'
 	# Each member for itself, and first, since catching up may need it. The apply worker can cancel it.
 	for attempt in 1 2 3; do
 		sql plain 'ALTER EXTENSION pg_quorum UPDATE' && break
@@ -304,6 +380,7 @@ upgrade()
 
 # The Makefile inserts src/first_release/convert.sh here.
 
+choose_debian_cluster
 command=${words[0]:-}
 case $command in
 	status)

@@ -32,6 +32,7 @@ find_directory()
 		[ "${server[i]}" != -h ] || host=${server[i + 1]}
 		[ "${server[i]}" != -p ] || port=${server[i + 1]}
 	done
+	! is_connection_string && [ -z "${PGSERVICE:-}${PGHOSTADDR:-}" ] || return 0
 	[[ $host =~ ^(|/.*|localhost|127\..*|::1)$ ]] || return 0
 	if answers && { [ -n "$host$port" ] || [ -z "${PGDATA:-}" ] || [ -e "$PGDATA/postmaster.pid" ]; }; then
 		return 0
@@ -180,7 +181,7 @@ upgrade_first_release()
 	fi
 
 	choose_database
-	if [ "$(ask "SELECT $is_first_release")" = t ] || [ "$(ask "SELECT $is_first_release" -d "$(ask 'SHOW quorum.database')")" = t ]; then
+	if [ "$(ask "SELECT $is_first_release")" = t ] || [ "$(ask "SELECT $is_first_release" -d "$(in_database "$(ask 'SHOW quorum.database')")")" = t ]; then
 		convert_running_server
 		exit 0
 	fi

@@ -82,6 +82,20 @@ my $dir = PostgreSQL::Test::Utils::tempdir_short() . '/backup';
 is($code, 0, 'a backup is made and checked') or diag($err);
 ok(-e "$dir/backup_manifest", 'there it is');
 $c->comes_to_be($n2, 'SELECT count(*) FROM quorum.members WHERE reachable', 3, 'all members are up');
+
+# Only the words say which server is meant.
+sub bare_command { delete local @ENV{qw(PGHOST PGPORT PGDATABASE)}; return join '', run_command([ 'pg_quorum', @_ ]); }
+like(bare_command(@$_, 'status'), qr/n1 +\| follower/, "options as for psql: @{[ map { s/[\/\d].*//r } @$_ ]}")
+  for [ '-h' . $n1->host, '-p' . $n1->port ], [ '--host=' . $n1->host, '--port', $n1->port, '--no-password' ], [ '--dbname=' . member($n1) =~ s/ dbname.*//r ];
+is(bare_command('--version'), 'pg_quorum ' . $c->ask($n1, 'SHOW quorum.version'), '--version');
+$out = bare_command('-d', member($n2) . " password='open sesame'", 'backup', "$dir-2");
+like(slurp_file("$dir-2/postgresql.conf"), qr/node_name = 'n2'/, 'a backup is of the server that a connection string names');
+unlike($out . bare_command('clone', "postgres://kim:sesame\@/shop?host=$dir", "$dir-3", qw(--name x --address x)), qr/sesame/, 'no password is printed');
+like((command($n3, 'upgrade', '--restart', 'true'))[2], qr/has not restarted this server/, 'upgrade notices if another server is restarted');
+rename $n3->data_dir, $n3->data_dir . '.far' or die $!;
+like((command($n3, 'upgrade'))[2], qr/on the server's machine/, '... and refuses one whose directory is not here');
+rename $n3->data_dir . '.far', $n3->data_dir or die $!;
+
 ($code, $out, $err) = command($n2, 'upgrade');
 is($code, 0, 'the leader is upgraded') or diag($err);
 like($err, qr/transfer_leadership.*pg_ctl.*restart.*ALTER EXTENSION pg_quorum UPDATE/s, 'another one led meanwhile');
