@@ -70,7 +70,7 @@ static void
 on_answer(void *arg, TpRefusal status, const char *error, TpMessage *msg)
 {
 	Answer	   *answer = arg;
-	WireJoinReply reply;
+	WireJoinReply reply = {0};
 
 	answer->is_asked = false;
 	answer->at_us = node_monotonic_us();
