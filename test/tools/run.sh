@@ -179,7 +179,7 @@ check_server_logs()
 }
 
 # make_part PART TARGET: make in test/PART, in a directory that is kept between runs.
-# It is emptied when a source or header is not what it was built from: the times of
+# It is emptied when a source or header is not what and where it was built from: the times of
 # files say nothing across checkouts. Sets built; the caller's subshell holds the lock.
 make_part()
 {
@@ -191,7 +191,7 @@ make_part()
 	flock 9
 	sources=$("${make[@]}" -n -B | grep -oE '/[^ ]+\.c\b' | sort -u |
 		xargs -r gcc -MM -MG -I"$repo/src" -I"$repo/test/raft" -I"$repo/test/sim" | grep -oE '/[^ ]+\.[ch]\b' | sort -u) || true
-	sum=$({ find_pg_config; cat "$repo/test/$1/Makefile" $sources; } | cksum)
+	sum=$({ find_pg_config; echo "$repo"; cat "$repo/test/$1/Makefile" $sources; } | cksum)
 	[ "$sum" = "$(cat "$built.sum" 2>/dev/null)" ] || rm -rf "$built"
 	echo "$sum" >"$built.sum"
 	"${make[@]}"
