@@ -31,6 +31,7 @@
 #include "node/remote/member_conn.h"
 #include "node/remote/member_role.h"
 
+#define OWN_LOGIN_PATIENCE_US	INT64CONST(10000000)
 #define MAX_CONNECTIONS		(NODE_MAX_MEMBERS + 4)
 #define WHAT_MEMBER_SAYS	"another member reports"
 
@@ -748,15 +749,30 @@ connect_to_address(const NodeSqlAddress *address)
 					   CurrentResourceOwner);
 }
 
+/* Just after the member's start, its login may not have been announced yet. */
 PGconn *
 member_connect_self(void)
 {
-	int			n;
-	NodeSqlAddress *all = node_sql_addresses(true, &n);
+	int64		deadline_us = node_monotonic_us() + OWN_LOGIN_PATIENCE_US;
+	bool		is_listed = true;
 
-	for (int i = 0; i < n; i++)
-		if (strcmp(all[i].name, quorum_node_name) == 0)
-			return connect_to_address(&all[i]);
+	while (is_listed)
+	{
+		int			n;
+		NodeSqlAddress *all = node_sql_addresses(true, &n);
+
+		is_listed = false;
+		for (int i = 0; i < n; i++)
+		{
+			if (strcmp(all[i].name, quorum_node_name) != 0)
+				continue;
+			if (all[i].port != 0 || node_monotonic_us() > deadline_us)
+				return connect_to_address(&all[i]);
+			is_listed = true;
+		}
+		pfree(all);
+		node_pause(10L);
+	}
 	node_require_member();
 	elog(ERROR, "this server is not among the members");
 }
