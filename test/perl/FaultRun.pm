@@ -594,7 +594,7 @@ sub run
 	my $seed = $args{seed} // int(rand(2**31));
 	my @faults = $self->faults_named(@{ $args{faults} // ['all'] });
 	my $runs = ++$self->{runs};
-	my $file = "$PostgreSQL::Test::Utils::tmp_check/$workload-$runs.hist";
+	my $file = "$PostgreSQL::Test::Utils::tmp_check/$workload-$$-$runs.hist";
 	my $what = sprintf '%s under %s', $workload, join ' ', @{ $args{faults} // ['all'] };
 	my @wrong;
 	my %client = (buffer => '');
