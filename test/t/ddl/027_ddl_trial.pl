@@ -67,13 +67,14 @@ refused('the same CONCURRENTLY', [], '',
 refused('quorum.execute_ddl', [], '',
 	q(SELECT quorum.execute_ddl('CREATE TABLE t_taken (id int PRIMARY KEY)')), '42P07', qr/relation "t_taken" already exists/);
 
-# A spilled write set is in shared memory during the trial. The origin waits ten seconds for the paused member.
+# A write set takes shared memory only once it is proposed. The origin waits ten seconds for the paused member.
 my $USAGE = 'SELECT write_sets FROM quorum.write_set_usage WHERE role IS NULL';
 my $spilled = $c->session($second);
 $spilled->query(q(BEGIN; CREATE INDEX t_taken ON t (n); INSERT INTO t SELECT g, repeat('x', 1000) FROM generate_series(10001, 20000) g));
 $c->pause($first);
 $spilled->query_until(qr/sent/, "\\echo sent\nCOMMIT;\n");
-$c->comes_to_be($second, $USAGE, '1', 'a write set counts against the quota during its trial');
+$c->comes_to_be($second, qq(SELECT ($USAGE) FROM pg_stat_activity WHERE query = 'COMMIT;' AND state = 'active' AND wait_event_type = 'Extension'),
+	'0', 'a write set takes none of the quota during its trial');
 $c->resume($first);
 $spilled->query('SELECT');
 like($spilled->{stderr}, qr/relation "t_taken" already exists/, 'it is refused');

@@ -54,7 +54,7 @@ $c->no_fault($new, 'full');
 # --- no such cluster ---
 
 $c->fails_with($new, join_of($_), '22023', qr/invalid address.*DETAIL:/s, "address \"$_\"")
-  for '', 'nonsense', '127.0.0.1', '127.0.0.1:0', '127.0.0.1:99999';
+  for '', 'non sense', '7432', '127.0.0.1:0', '127.0.0.1:99999';
 $c->fails_with($new, join_of('127.0.0.1:1'), '08006', qr/could not join the cluster at "127.0.0.1:1"/, 'nobody there');
 my $silent = IO::Socket::INET->new(Listen => 5, LocalAddr => '127.0.0.1');
 $c->fails_with($new, join_of('127.0.0.1:' . $silent->sockport), '08006', qr/timed out/, 'somebody who says nothing');

@@ -96,7 +96,7 @@ $c->only_on($n2, 'CREATE OR REPLACE VIEW early AS SELECT 1 AS a');
 $c->ddl($schema);
 $c->only_on($n1, q(CREATE VIEW whoami AS SELECT 'n1' AS name; CREATE VIEW copied AS SELECT 1; CREATE ROLE only_here IN ROLE staff));
 $c->only_on($n2, q(CREATE VIEW whoami AS SELECT 'n2' AS name; CREATE FUNCTION mine() RETURNS int RETURN 1; ALTER FUNCTION mine RENAME TO renamed));
-$n2->safe_psql('template1', 'CREATE ROLE of_another_database; ALTER ROLE CURRENT_USER PASSWORD \'own\'');
+$n2->safe_psql('template1', 'SET quorum.replicate_ddl = off; CREATE ROLE of_another_database; ALTER ROLE CURRENT_USER PASSWORD \'own\'');
 
 # --- a join ---
 

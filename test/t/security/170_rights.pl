@@ -4,6 +4,7 @@
 # Set-up: quorum.http_address, for the health checks.
 # Set-up: quorum.debug_apply_fails, to stop a member.
 # Set-up: max_prepared_transactions, since n1 is also the other server of execute_on().
+# Set-up: replicate_ddl = off, for the roles of another database.
 use strict;
 use warnings;
 
@@ -61,7 +62,7 @@ $session->quit;
 # --- a connection belongs to a user mapping ---
 
 $n1->safe_psql($db, 'CREATE DATABASE crm');
-$n1->safe_psql('crm', q(CREATE ROLE crm_boss LOGIN PASSWORD 'b'; CREATE ROLE crm_clerk LOGIN PASSWORD 'c';
+$n1->safe_psql('crm', q(SET quorum.replicate_ddl = off; CREATE ROLE crm_boss LOGIN PASSWORD 'b'; CREATE ROLE crm_clerk LOGIN PASSWORD 'c';
 	CREATE TABLE visit (who name DEFAULT current_user); GRANT INSERT ON visit TO PUBLIC));
 $c->ddl(sprintf q(CREATE EXTENSION postgres_fdw;
 	CREATE SERVER crm FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname 'crm');
