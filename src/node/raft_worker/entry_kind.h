@@ -185,6 +185,7 @@ struct Pending
 	int64		sent_us;
 	uint64		waits_for;		/* refused once this entry is committed */
 	int64		taken_us;		/* when it was taken */
+	bool		was_forwarded;	/* to any leader */
 
 	const EntryKind *kind;
 	bool		withdrawn;		/* abandoned by its session */

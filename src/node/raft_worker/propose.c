@@ -248,8 +248,9 @@ may_be_forgotten(Worker *w, uint32 from, const WireForward *forward)
 {
 	RaftPeerStatus origin;
 
-	return forward->age_us > election_timeout_us() && raft_peer_status(w->raft, from, &origin) &&
-		origin.match + 1 < transaction_ids_floor();
+	/* Version 1.0 does not say whether it repeats. */
+	return (forward->is_repeated != 0 || forward->age_us > election_timeout_us()) &&
+		raft_peer_status(w->raft, from, &origin) && origin.match + 1 < transaction_ids_floor();
 }
 
 /*
@@ -421,6 +422,8 @@ propose_forward(Worker *w, Pending *p, uint32 leader)
 		message.term = raft_term(w->raft);
 		message.xact_id = p->xact_id;
 		message.age_us = w->now_us - p->taken_us;
+		message.is_repeated = p->was_forwarded;
+		p->was_forwarded = true;
 		clock_message_timestamp(&timestamp);
 		message.timestamp = from_hlc(timestamp);
 		Assert(message_bound(wire_format(WIRE_FORWARD)) <= FORWARD_FIELDS);

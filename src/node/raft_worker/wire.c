@@ -18,6 +18,7 @@ static const MessageField forward_fields[] = {
 	XACT_ID_FIELDS(WireForward, xact_id),
 	TIMESTAMP_FIELDS(WireForward, timestamp),
 	INT_FIELD(WireForward, age_us),
+	INT_FIELD(WireForward, is_repeated),
 };
 
 static const MessageField withdraw_fields[] = {

@@ -87,6 +87,7 @@ typedef struct WireForward
 	RaftXactId	xact_id;
 	RaftTimestamp timestamp;	/* the origin's clock: the entry's is larger */
 	int64		age_us;			/* time since the proposal was taken */
+	uint32		is_repeated;	/* it may have reached a leader before */
 } WireForward;
 
 /*
