@@ -260,7 +260,11 @@ tablesync_source_describe(TablesyncSource *source)
 	source->status_tail = member_value(member_query(source->conn,
 													psprintf("SELECT ARRAY(SELECT quorum._xact_status_tail(" UINT64_FORMAT "))",
 															 source->point.index)), 0, 0);
+
+	/* The rollback releases the locks on nearly all catalogs, and leaves the room to pg_dump. */
+	(void) member_query(source->conn, "SAVEPOINT describe");
 	source->schema = schema_check_fetch(source);
+	(void) member_query(source->conn, "ROLLBACK TO describe; RELEASE describe");
 	tablesync_source_relations(source);
 	source->units = tablesync_source_units(source, 0);
 	source->sequences = member_query(source->conn, "SELECT * FROM quorum._sequence_positions()");
