@@ -206,6 +206,7 @@ append_once(Client *c, char *ops)
 	{
 		if (attempt > 0 && !connected(c))
 		{
+			c->verdict = V_INFO;	/* connected() has begun a record of its own */
 			move(c);
 			continue;
 		}
