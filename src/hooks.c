@@ -37,9 +37,9 @@
 #include "utils/resowner.h"
 #include "utils/syscache.h"
 
-#include "apply/apply_ahead.h"
+#include "rows/store/apply_handover.h"
 #include "apply/apply_worker.h"
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/object_origin.h"
@@ -77,7 +77,7 @@
 #include "lib/user_code.h"
 #include "membership/tablesync.h"
 #include "rows/writeset_build.h"
-#include "serializable/serializable.h"
+#include "rows/serializable/serializable.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;

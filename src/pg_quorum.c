@@ -15,7 +15,7 @@
 #include "miscadmin.h"
 #include "utils/guc.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "feature.h"
 #include "membership/setup.h"
 #include "node/clock/clock_shmem.h"

@@ -25,7 +25,7 @@
 #include "node/own_address.h"
 #include "node/version.h"
 #include "node/node.h"
-#include "serializable/serializable.h"
+#include "rows/serializable/serializable.h"
 
 char	   *quorum_database = NULL;
 char	   *quorum_node_name = NULL;

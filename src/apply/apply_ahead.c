@@ -52,9 +52,9 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply_ahead.h"
+#include "rows/store/apply_handover.h"
 #include "apply/apply_worker.h"
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
 #include "node/remote/member_conn.h"

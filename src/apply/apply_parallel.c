@@ -22,9 +22,9 @@
  */
 #include "postgres.h"
 
-#include "apply/apply_ahead.h"
+#include "rows/store/apply_handover.h"
 #include "apply/apply_worker.h"
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "rows/capture.h"
 #include "lib/background_job.h"
 

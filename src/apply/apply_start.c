@@ -18,9 +18,9 @@
 #include "storage/ipc.h"
 #include "utils/snapmgr.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "apply/apply_worker.h"
-#include "apply/own_commit.h"
+#include "rows/store/own_commit.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"

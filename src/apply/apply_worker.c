@@ -42,9 +42,9 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply_ahead.h"
+#include "rows/store/apply_handover.h"
 #include "apply/apply_worker.h"
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "ddl/concurrent_index.h"
 #include "ddl/ddl_lock.h"
 #include "feature.h"

@@ -35,8 +35,8 @@
 #include "utils/snapmgr.h"
 #include "utils/varlena.h"
 
-#include "apply/apply.h"
-#include "apply/forced_index.h"
+#include "rows/store/apply.h"
+#include "ddl/forced_index.h"
 #include "compat.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"

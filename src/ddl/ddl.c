@@ -38,7 +38,7 @@
 #include "tcop/utility.h"
 #include "utils/builtins.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
 #include "ddl/object_origin.h"
 #include "feature.h"

@@ -33,7 +33,6 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
-#include "membership/tablesync.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
 

@@ -54,7 +54,7 @@
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "node/apply_conflict.h"

@@ -77,4 +77,12 @@ extern void ddl_lock_exit(void);
 /* Outside a transaction: what is due. Returns when to call again, in ms. */
 extern long ddl_lock_work(void);
 
+/* ---------- refused_often.c ---------- */
+
+struct PlannedStmt;
+
+extern void refused_often_note(bool in_log, bool in_favour_of_another);
+extern void refused_often_begin(void);
+extern void refused_often_statement(const struct PlannedStmt *stmt);
+
 #endif							/* PGQ_DDL_LOCK_H */

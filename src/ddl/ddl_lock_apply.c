@@ -42,8 +42,8 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "apply/apply.h"
-#include "apply/apply_ahead.h"
+#include "rows/store/apply.h"
+#include "rows/store/apply_handover.h"
 #include "compat.h"
 #include "lib/unreadable.h"
 #include "node/apply_conflict.h"

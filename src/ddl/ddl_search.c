@@ -29,7 +29,6 @@
 #include "utils/syscache.h"
 
 #include "ddl/ddl_internal.h"
-#include "membership/tablesync.h"
 #include "ddl/schema_commands.h"
 #include "ddl/statement_summary.h"
 #include "membership/tablesync_guard.h"

@@ -56,7 +56,7 @@
 #include "utils/resowner.h"
 #include "utils/timeout.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "lib/subxact.h"
 #include "lib/unreadable.h"
 #include "pg/lock_group.h"

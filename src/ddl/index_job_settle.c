@@ -37,7 +37,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "ddl/concurrent_index.h"

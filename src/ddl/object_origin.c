@@ -24,7 +24,7 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "ddl/object_origin.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"

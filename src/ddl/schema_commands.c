@@ -36,7 +36,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
 #include "node/node.h"
 #include "node/starting.h"

@@ -23,7 +23,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "feature.h"
 #include "node/node.h"
 #include "rows/capture.h"

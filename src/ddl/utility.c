@@ -13,7 +13,7 @@
 #include "miscadmin.h"
 #include "tcop/utility.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/object_origin.h"
 #include "ddl/other_extensions.h"

@@ -10,7 +10,7 @@
 #include "miscadmin.h"
 #include "utils/memutils.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "membership/log_search.h"
 #include "node/node.h"
 #include "rows/capture.h"

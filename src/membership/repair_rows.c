@@ -28,8 +28,8 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "apply/apply.h"
-#include "apply/apply_bulk.h"
+#include "rows/store/apply.h"
+#include "rows/store/apply_bulk.h"
 #include "rows/tables.h"
 #include "lib/internal_sql.h"
 #include "membership/tablesync_internal.h"

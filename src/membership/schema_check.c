@@ -26,7 +26,7 @@
 
 #include "compat.h"
 #include "lib/internal_sql.h"
-#include "membership/cluster_query.h"
+#include "rows/cluster_query.h"
 #include "membership/schema_check.h"
 #include "node/remote/sql_probe.h"
 #include "membership/tablesync_internal.h"

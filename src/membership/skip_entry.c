@@ -25,7 +25,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "node/status.h"
 #include "node/version.h"
 #include "rows/capture.h"

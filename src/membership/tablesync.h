@@ -15,20 +15,11 @@
 #include "optimizer/planner.h"
 #include "utils/snapshot.h"
 
-#include "membership/cluster_query.h"
+#include "rows/cluster_query.h"
 #include "membership/repair.h"
 #include "membership/skip_entry.h"
 #include "membership/tablesync_guard.h"
 #include "membership/tablesync_stale.h"
-
-/* ---------- tablesync_snapshot.c ---------- */
-
-/*
- * The log index of a snapshot: it sees exactly the entries up to this one
- * (tablesync_snapshot.c). Raises 40001 if the snapshot is too old to tell.
- */
-extern uint64 replication_snapshot_index(Snapshot snapshot);
-extern uint64 replication_snapshot_index_or_zero(Snapshot snapshot);	/* if it is too old */
 
 /* ---------- tablesync_progress.c ---------- */
 

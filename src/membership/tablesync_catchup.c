@@ -42,7 +42,7 @@
 #include "node/version.h"
 #include "rows/capture.h"
 #include "compat.h"
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "lib/backend_util.h"
 #include "lib/user_code.h"
 #include "lib/wait_point.h"

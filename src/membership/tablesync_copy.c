@@ -38,8 +38,8 @@
 #include "utils/snapmgr.h"
 #include "utils/wait_event.h"
 
-#include "apply/apply.h"
-#include "apply/apply_bulk.h"
+#include "rows/store/apply.h"
+#include "rows/store/apply_bulk.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
 #include "lib/sleep.h"

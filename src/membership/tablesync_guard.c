@@ -33,7 +33,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "node/node.h"
 #include "membership/tablesync_guard.h"
 #include "membership/tablesync_internal.h"

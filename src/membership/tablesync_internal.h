@@ -6,7 +6,6 @@
  *	tablesync.c		main loop of a sync, in the apply worker
  *	tablesync_source.c	SQL functions that the source member runs
  *	tablesync_serve.c	the sessions that serve it there
- *	tablesync_snapshot.c	the log index of a snapshot
  *	tablesync_dump.c	running pg_dump
  *	tablesync_schema.c	pg_dump's statements: parse, filter, run
  *	tablesync_omitted.c	what pg_dump leaves out

@@ -36,8 +36,8 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
-#include "apply/apply.h"
-#include "apply/forced_index.h"
+#include "rows/store/apply.h"
+#include "ddl/forced_index.h"
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/code_limit.h"

@@ -27,6 +27,7 @@
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "node/node.h"
+#include "node/snapshot_index.h"
 #include "membership/table_digest.h"
 #include "membership/tablesync.h"
 #include "membership/tablesync_internal.h"

@@ -20,7 +20,7 @@
 #include "utils/snapmgr.h"
 #include "utils/varlena.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
 #include "feature.h"
 #include "lib/background_job.h"

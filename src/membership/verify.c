@@ -37,7 +37,7 @@
 #include "node/version.h"
 #include "node/node.h"
 #include "membership/table_digest.h"
-#include "membership/cluster_query.h"
+#include "rows/cluster_query.h"
 #include "rows/capture.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"

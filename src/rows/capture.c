@@ -29,7 +29,7 @@
 #include "replication/origin.h"
 #include "utils/lsyscache.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "ddl/ddl.h"
 #include "feature.h"
 #include "node/node.h"
@@ -39,7 +39,7 @@
 #include "rows/row_encode.h"
 #include "rows/session.h"
 #include "rows/tables.h"
-#include "serializable/serializable.h"
+#include "rows/serializable/serializable.h"
 #include "rows/tally.h"
 #include "rows/uncaptured.h"
 

@@ -74,11 +74,6 @@ extern void notify_forget(void);
 extern void notify_apply(const WsRecord *record);
 
 /* mixed.c */
-/* refused_often.c */
-extern void refused_often_note(bool in_log, bool in_favour_of_another);
-extern void refused_often_begin(void);
-extern void refused_often_statement(const PlannedStmt *stmt);
-
 extern void mixed_replicated_change(void);
 extern void mixed_check_target(Oid relid, RelKind kind);
 extern void mixed_found_change(Oid relid);

@@ -45,8 +45,7 @@
 #include "utils/ruleutils.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply.h"
-#include "ddl/ddl.h"
+#include "rows/store/apply.h"
 #include "node/apply_conflict.h"
 #include "node/clock/clock_shmem.h"
 #include "node/node.h"
@@ -59,7 +58,7 @@
 #include "rows/writeset_build.h"
 #include "lib/bytes.h"
 #include "rows/schema_log.h"
-#include "serializable/serializable.h"
+#include "rows/serializable/serializable.h"
 
 /*
  * How long a refused transaction waits for the conflicting entry to be

@@ -29,7 +29,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "lib/internal_sql.h"

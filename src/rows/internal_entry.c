@@ -13,7 +13,7 @@
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "rows/internal_entry.h"

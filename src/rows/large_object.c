@@ -40,7 +40,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
 #include "ddl/schema_commands.h"
 #include "lib/internal_sql.h"

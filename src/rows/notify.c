@@ -36,7 +36,7 @@
 #include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "node/starting.h"
 #include "rows/capture.h"
 #include "rows/session.h"

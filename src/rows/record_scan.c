@@ -18,7 +18,7 @@
 #include "utils/tuplesort.h"
 #include "utils/wait_event.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
 #include "rows/record_scan.h"
 

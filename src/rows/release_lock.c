@@ -27,7 +27,7 @@
 #include "storage/lmgr.h"
 #include "utils/rel.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "pg/early_unlock.h"
 #include "node/apply_conflict.h"
 #include "rows/capture.h"

@@ -32,7 +32,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "feature.h"
 #include "pg/rescan_count.h"
 #include "node/starting.h"

@@ -19,7 +19,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"

@@ -17,7 +17,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
 #include "node/apply_conflict.h"

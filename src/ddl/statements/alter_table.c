@@ -27,7 +27,7 @@
 #include "storage/lmgr.h"
 #include "utils/syscache.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "ddl/schema_commands.h"
 #include "ddl/statements/statements.h"
 #include "ddl/table_commands.h"

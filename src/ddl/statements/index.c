@@ -20,7 +20,7 @@
 #include "utils/guc.h"
 #include "utils/ruleutils.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "ddl/statements/statements.h"
 #include "lib/backend_util.h"
 #include "rows/capture.h"

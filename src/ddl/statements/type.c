@@ -14,7 +14,7 @@
 #include "utils/builtins.h"
 #include "utils/syscache.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "ddl/statements/statements.h"
 #include "lib/internal_sql.h"
 #include "rows/capture.h"

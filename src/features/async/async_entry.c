@@ -28,7 +28,7 @@
 #include "utils/builtins.h"
 #include "utils/inval.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "ddl/ddl_lock.h"
 #include "features/async/async_change.h"
 #include "rows/capture.h"

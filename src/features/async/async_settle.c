@@ -37,7 +37,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "node/apply_conflict.h"
 #include "node/remote/member_conn.h"
 #include "rows/capture.h"

@@ -28,7 +28,7 @@
 #include "node/clock/hlc_type.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/code_limit.h"

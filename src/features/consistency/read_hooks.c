@@ -38,6 +38,7 @@
 #include "features/consistency/token.h"
 #include "pg/snapshot_swap.h"
 #include "node/node.h"
+#include "node/snapshot_index.h"
 #include "node/starting.h"
 #include "rows/capture.h"
 #include "lib/process_frame.h"

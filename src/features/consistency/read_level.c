@@ -24,7 +24,7 @@
 #include "miscadmin.h"
 #include "utils/guc.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
 #include "features/consistency/read.h"
 #include "features/consistency/token.h"

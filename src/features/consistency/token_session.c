@@ -26,7 +26,7 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "features/async/async.h"
 #include "rows/capture.h"
 #include "node/clock/clock_shmem.h"

@@ -8,7 +8,7 @@
  * a slot exists, and entries commit in log order. So the transactions of a slot are
  * the same on all members, and only their positions differ. The index is the
  * progress of our replication origin in the commit record, or else in a row of
- * quorum._own_commit (apply/own_commit.c). A transaction with neither is no entry.
+ * quorum._own_commit (rows/store/own_commit.c). A transaction with neither is no entry.
  *
  * The slots are pgoutput's, which knows what a publication means: column lists, row
  * filters, partitions. We wrap its callbacks to keep from it the tables whose changes
@@ -31,8 +31,8 @@
 #include "utils/inval.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply.h"
-#include "apply/own_commit.h"
+#include "rows/store/apply.h"
+#include "rows/store/own_commit.h"
 #include "compat.h"
 #include "features/feed/feed.h"
 #include "rows/tables.h"

@@ -18,7 +18,7 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "features/feed/feed.h"
 #include "lib/internal_sql.h"
 #include "lib/replace_calls.h"

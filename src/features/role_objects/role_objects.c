@@ -34,7 +34,7 @@
 #include "utils/inval.h"
 #include "utils/rel.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "features/role_objects/role_objects.h"
 #include "node/remote/member_conn.h"
 #include "node/version.h"

@@ -45,8 +45,8 @@
 #include "utils/syscache.h"
 #include "utils/varlena.h"
 
-#include "apply/apply.h"
-#include "apply/apply_ahead.h"
+#include "rows/store/apply.h"
+#include "rows/store/apply_handover.h"
 #include "ddl/ddl.h"
 #include "rows/capture.h"
 #include "compat.h"

@@ -1,4 +1,4 @@
-# SERIALIZABLE across members (src/serializable). A reader on one member reads, a rival on another
+# SERIALIZABLE across members (src/rows/serializable). A reader on one member reads, a rival on another
 # changes something and commits, and then the reader commits a write of its own. It must be refused if
 # its read would now give something else, and should not be otherwise.
 #

@@ -19,7 +19,7 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"

@@ -35,7 +35,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "lib/internal_sql.h"
 #include "features/lock/sql/lock_sql.h"
 #include "rows/tables.h"

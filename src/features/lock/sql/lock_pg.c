@@ -24,7 +24,7 @@
 #include "storage/lock.h"
 #include "utils/builtins.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "node/starting.h"
 #include "rows/capture.h"
 #include "lib/replace_calls.h"

@@ -18,7 +18,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "features/lock/sql/lock_sql.h"
 #include "node/node.h"
 #include "rows/capture.h"

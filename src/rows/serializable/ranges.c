@@ -38,7 +38,7 @@
 
 #include "compat.h"
 #include "rows/capture.h"
-#include "serializable/reads.h"
+#include "rows/serializable/reads.h"
 
 /* Of one table and transaction. Beyond them, keys stand for the whole table. */
 #define MAX_MARKS		8192

@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * tablesync_snapshot.c
+ * snapshot_index.c
  *		Determining the log index of a snapshot.
  *
  * Entries become visible strictly in log order (node/commit_order.c), so a
@@ -22,7 +22,7 @@
 #include "utils/snapmgr.h"
 
 #include "node/node.h"
-#include "membership/tablesync.h"
+#include "node/snapshot_index.h"
 
 PG_FUNCTION_INFO_V1(quorum_snapshot_index);
 

@@ -28,8 +28,8 @@
 #include "storage/ipc.h"
 #include "utils/memutils.h"
 
-#include "apply/apply.h"
-#include "apply/own_commit.h"
+#include "rows/store/apply.h"
+#include "rows/store/own_commit.h"
 #include "compat.h"
 #include "rows/schema_log.h"
 #include "pg/walwriter.h"

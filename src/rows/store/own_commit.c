@@ -21,8 +21,8 @@
 #include "replication/logicalworker.h"
 #include "replication/origin.h"
 
-#include "apply/apply.h"
-#include "apply/own_commit.h"
+#include "rows/store/apply.h"
+#include "rows/store/own_commit.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"

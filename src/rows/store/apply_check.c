@@ -20,8 +20,8 @@
 #include "utils/memutils.h"
 #include "utils/partcache.h"
 
-#include "apply/apply.h"
-#include "apply/apply_map.h"
+#include "rows/store/apply.h"
+#include "rows/store/apply_map.h"
 #include "lib/user_code.h"
 
 typedef struct RowCheck

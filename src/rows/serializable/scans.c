@@ -34,7 +34,7 @@
 #include "pg/rescan_count.h"
 #include "rows/keys.h"
 #include "rows/row_window.h"
-#include "serializable/reads.h"
+#include "rows/serializable/reads.h"
 
 /* A Sort that is read further counts as read to its end. */
 #define MAX_SORTED_ROWS	1000

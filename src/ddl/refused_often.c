@@ -29,7 +29,7 @@
 #include "storage/lmgr.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_lock.h"
 #include "node/apply_conflict.h"

@@ -20,7 +20,7 @@
 #include "utils/lsyscache.h"
 
 #include "pg/plan_wrapper.h"
-#include "serializable/reads.h"
+#include "rows/serializable/reads.h"
 
 typedef struct Arbiter
 {

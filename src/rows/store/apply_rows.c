@@ -28,10 +28,10 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
-#include "apply/apply_bulk.h"
-#include "apply/apply_map.h"
+#include "rows/store/apply_bulk.h"
+#include "rows/store/apply_map.h"
 #include "lib/user_code.h"
 
 #define BULK_AFTER_ROWS 16

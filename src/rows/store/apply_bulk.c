@@ -12,10 +12,10 @@
 #include "access/xact.h"
 #include "utils/memutils.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
-#include "apply/apply_bulk.h"
-#include "apply/apply_map.h"
+#include "rows/store/apply_bulk.h"
+#include "rows/store/apply_map.h"
 #include "pg/unchecked_input.h"
 
 /* Rows that go into the table together, with one WAL record for each page. */

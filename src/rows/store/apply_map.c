@@ -30,9 +30,9 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
-#include "apply/apply_map.h"
+#include "rows/store/apply_map.h"
 #include "node/apply_conflict.h"
 #include "lib/bytes.h"
 #include "lib/unreadable.h"

@@ -17,7 +17,7 @@
 #include "miscadmin.h"
 #include "storage/shmem.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "lib/process_frame.h"
 #include "node/node.h"
 

@@ -42,7 +42,7 @@
 #include "compat.h"
 #include "node/apply_conflict.h"
 #include "rows/capture.h"
-#include "serializable/reads.h"
+#include "rows/serializable/reads.h"
 
 /* A pass in which more versions differ is not followed further. */
 #define MAX_VERSIONS	100000

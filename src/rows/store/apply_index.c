@@ -45,9 +45,9 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
-#include "apply/apply_map.h"
+#include "rows/store/apply_map.h"
 #include "lib/code_limit.h"
 #include "lib/user_code.h"
 #include "lib/subxact.h"

@@ -29,7 +29,7 @@
 #include "storage/bufmgr.h"
 #include "utils/datum.h"
 
-#include "apply/apply_map.h"
+#include "rows/store/apply_map.h"
 #include "lib/user_code.h"
 
 #define SHORT_SEARCH	32		/* steps of the last winner alone */

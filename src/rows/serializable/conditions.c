@@ -20,7 +20,7 @@
 #include "utils/lsyscache.h"
 
 #include "lib/user_code.h"
-#include "serializable/reads.h"
+#include "rows/serializable/reads.h"
 
 typedef struct Template
 {

@@ -24,8 +24,8 @@
 #include "storage/shmem.h"
 #include "storage/spin.h"
 
-#include "apply/apply.h"
-#include "apply/apply_ahead.h"
+#include "rows/store/apply.h"
+#include "rows/store/apply_handover.h"
 
 #define HANDOVER_SLOTS 32
 

@@ -20,8 +20,8 @@
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 
-#include "apply/apply.h"
-#include "apply/apply_map.h"
+#include "rows/store/apply.h"
+#include "rows/store/apply_map.h"
 #include "lib/monotonic.h"
 
 #define FIRST_HINTS		1024

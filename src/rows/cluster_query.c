@@ -42,7 +42,7 @@
 #include "rows/capture.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
-#include "membership/cluster_query.h"
+#include "rows/cluster_query.h"
 
 PG_FUNCTION_INFO_V1(quorum_cluster_query_prepare);
 PG_FUNCTION_INFO_V1(quorum_cluster_query_barrier);

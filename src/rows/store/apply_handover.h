@@ -1,13 +1,13 @@
 /*-------------------------------------------------------------------------
  *
- * apply_ahead.h
- *		Slow transactions are applied on the other members before they are
- *		proposed. The design is in apply_ahead.c.
+ * apply_handover.h
+ *		The apply worker lets another process commit an entry. The design is
+ *		in apply/apply_ahead.c.
  *
  *-------------------------------------------------------------------------
  */
-#ifndef PGQ_APPLY_AHEAD_H
-#define PGQ_APPLY_AHEAD_H
+#ifndef PGQ_APPLY_HANDOVER_H
+#define PGQ_APPLY_HANDOVER_H
 
 #include "postgres.h"
 
@@ -54,4 +54,4 @@ extern HandoverState handover_find(RaftXactId xact_id, PGPROC **proc);
 /* Lets that session commit, or cancels it. Idempotent; false once the session has ended. */
 extern bool handover_decide(RaftXactId xact_id, bool commit, uint64 index, TimestampTz commit_time);
 
-#endif							/* PGQ_APPLY_AHEAD_H */
+#endif							/* PGQ_APPLY_HANDOVER_H */

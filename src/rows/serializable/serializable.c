@@ -21,15 +21,15 @@
 
 #include "entry/recheck.h"
 #include "lib/monotonic.h"
-#include "membership/tablesync.h"
+#include "node/snapshot_index.h"
 #include "node/apply_conflict.h"
 #include "node/version.h"
 #include "pg/predicate_locks.h"
 #include "rows/capture.h"
 #include "rows/key_history.h"
 #include "rows/writeset_build.h"
-#include "serializable/reads.h"
-#include "serializable/serializable.h"
+#include "rows/serializable/reads.h"
+#include "rows/serializable/serializable.h"
 
 /* On a table that changes faster than a proposal travels, they would never end. */
 #define MAX_RECHECKS	50

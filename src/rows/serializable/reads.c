@@ -22,7 +22,7 @@
 
 #include "rows/keys.h"
 #include "rows/tables.h"
-#include "serializable/reads.h"
+#include "rows/serializable/reads.h"
 
 List	   *used_tables = NIL;
 

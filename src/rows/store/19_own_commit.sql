@@ -1,4 +1,4 @@
--- Entries whose commit record has no replication origin (src/apply/own_commit.c, which knows the
+-- Entries whose commit record has no replication origin (src/rows/store/own_commit.c, which knows the
 -- columns). A table sync replaces the rows, since they may be of another log.
 CREATE TABLE quorum._own_commit (entry bigint NOT NULL, committed timestamptz NOT NULL);
 REVOKE ALL ON quorum._own_commit FROM PUBLIC;

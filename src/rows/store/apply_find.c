@@ -34,9 +34,9 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
-#include "apply/apply.h"
+#include "rows/store/apply.h"
 #include "compat.h"
-#include "apply/apply_map.h"
+#include "rows/store/apply_map.h"
 
 #define NEIGHBORS	4			/* line pointers that cost less than an index */
 #define HOT_VERSIONS	4
