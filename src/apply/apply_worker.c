@@ -248,6 +248,19 @@ report_unreadable_entry(uint64 index, const char *why, bool newer)
 	report_unreadable(psprintf("entry " UINT64_FORMAT " of the log", index), why, newer);
 }
 
+/* A repaired table has rows from after this TRUNCATE. */
+static WsRecord *
+without_repaired(WsRecord *truncate, uint64 index)
+{
+	uint32		kept = 0;
+
+	for (uint32 i = 0; i < truncate->ntables; i++)
+		if (!repair_covers(truncate->table_ids[i], index))
+			truncate->table_ids[kept++] = truncate->table_ids[i];
+	truncate->ntables = kept;
+	return truncate;
+}
+
 /* The caller checked the type. */
 static void
 apply_data(const RlogRecord *entry, Batch *batch)
@@ -294,7 +307,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 				continue;
 			case 'T':
 				apply_rows_end();
-				apply_truncate(record, entry->index);
+				apply_truncate(without_repaired(record, entry->index));
 				batch->closed = true;
 				batch->statements++;
 				break;

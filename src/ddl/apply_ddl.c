@@ -44,13 +44,11 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/statement_summary.h"
-#include "membership/repair.h"
 #include "node/apply_conflict.h"
 #include "pg/hidden_triggers.h"
 #include "pg/start_time.h"
 #include "rows/capture.h"
 #include "lib/unreadable.h"
-#include "membership/tablesync.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
 #include "ddl/other_extensions.h"
@@ -171,7 +169,7 @@ truncate_listed(TruncateList *list, bool restart_identity)
 
 /* All that the statement emptied there is named; nothing cascades here. */
 void
-apply_truncate(WsRecord *rec, uint64 index)
+apply_truncate(WsRecord *rec)
 {
 	TruncateList list = {0};
 
@@ -179,8 +177,6 @@ apply_truncate(WsRecord *rec, uint64 index)
 	{
 		Oid			relid = tables_oid_of(rec->table_ids[i]);
 
-		if (repair_covers(rec->table_ids[i], index))
-			continue;
 		if (!OidIsValid(relid))
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_TABLE),

@@ -107,7 +107,7 @@ extern bool temp_conflict_resolve(const ErrorData *cause);
 
 /* While apply_statement() runs a statement of a user; stays set if that fails. */
 extern bool apply_in_user_statement;
-extern void apply_truncate(WsRecord *rec, uint64 index);
+extern void apply_truncate(WsRecord *rec);
 extern void apply_statement(WsRecord *rec);
 extern bool apply_skips_query(const char *text);
 

@@ -141,34 +141,3 @@ extension_keeps_local(Oid relid)
 		return false;
 	return tables_id_of_oid(get_relname_relid("job_run_details", get_rel_namespace(relid))) == 0;
 }
-
-static bool
-is_foreign_c_function(Oid function)
-{
-	HeapTuple	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
-	Form_pg_proc form;
-	bool		answer;
-
-	if (!HeapTupleIsValid(tuple))
-		return false;
-	form = (Form_pg_proc) GETSTRUCT(tuple);
-	answer = form->prolang == ClanguageId && !tables_is_own_namespace(form->pronamespace);
-	ReleaseSysCache(tuple);
-	return answer;
-}
-
-/* An extension that caches its table has a trigger in C, which invalidates the relation. We do that in its place. */
-void
-extension_table_changes(Relation rel)
-{
-	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
-	{
-		const Trigger *trigger = &rel->trigdesc->triggers[i];
-
-		if (trigger->tgisinternal || !is_foreign_c_function(trigger->tgfoid))
-			continue;
-		if (OidIsValid(getExtensionOfObject(RelationRelationId, RelationGetRelid(rel))))
-			CacheInvalidateRelcache(rel);
-		return;
-	}
-}

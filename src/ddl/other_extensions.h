@@ -31,7 +31,4 @@ extern void script_settings_end(const char *own_search_path);
 /* Is it a table that its extension fills on each server, or that table's sequence? It is not replicated by itself. */
 extern bool extension_keeps_local(Oid relid);
 
-/* Rows of this table are about to be applied, which fires no trigger. */
-extern void extension_table_changes(Relation rel);
-
 #endif							/* PGQ_OTHER_EXTENSIONS_H */

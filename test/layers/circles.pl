@@ -6,11 +6,30 @@
 # each other both ways cannot be understood, tested or changed one at a time. That
 # is allowed within a layer above the libraries, and nowhere else.
 #
+# Within the layer of replication a folder calls only those before it. The exceptions are listed here.
+#
 use strict;
 use warnings;
 
 my $src = shift or die "usage: circles.pl SRC\n";
 my (%owner, %names, %arrows);
+
+my @replication = qw(rows ddl membership apply);
+my %may_be_called_from_below = map { $_ => 1 } (
+	# What this transaction's schema statements mean for its rows.
+	qw(ddlrows_will_be_copied newtables_will_be_replicated schema_is_whole_database truncate_is_running truncate_send_relation),
+
+	# A large transaction's claim is a DDL lock.
+	qw(ddl_lock_await_claim ddl_lock_has_claims ddl_lock_is_claimed ddl_lock_try_claim),
+
+	# Checks in the table of statements: a table that a sync loads, and DROP EXTENSION.
+	qw(tablesync_guard_active tablesync_guard_check_copy tablesync_guard_check_schema tablesync_check_snapshot tablesync_skips_lock),
+	qw(leave_before_drop leave_drops_extension),
+
+	# A table sync runs in the apply worker.
+	qw(apply_clean_up_after_error apply_missed_statements apply_pause_ms));
+my %rank = map { $replication[$_] => $_ } 0 .. $#replication;
+my %upward;
 
 # Without comments, strings and directives.
 sub code
@@ -41,7 +60,12 @@ foreach my $file (keys %names)
 	{
 		my $other = $owner{$function};
 
-		$arrows{$file}{$other} = $function if defined $other && $other ne $file;
+		next if !defined $other || $other eq $file;
+		$arrows{$file}{$other} = $function;
+
+		my ($from, $to) = map { $rank{s{/.*}{}r} } $file, $other;
+
+		$upward{$function} = $file if defined $from && defined $to && $to > $from;
 	}
 }
 
@@ -78,7 +102,7 @@ sub layer_of
 {
 	my ($file) = @_;
 
-	return 'replication' if $file =~ m{^(?:rows|apply|ddl|membership|serializable)/};
+	return 'replication' if defined $rank{ $file =~ s{/.*}{}r };
 	return $file =~ m{^(node|features/\w+)/} ? $1 : $file;
 }
 
@@ -93,6 +117,11 @@ foreach my $circle (@circles)
 		print "  $file calls $arrows{$file}{$_}() of $_\n" for grep { $arrows{$file}{$_} } @$circle;
 	}
 }
-my $failed = @circles ? 1 : 0;
-printf "circles: %d passed, %d failed\n", 1 - $failed, $failed;
+my @wrong = (
+	(map { "$upward{$_} calls $_() of $owner{$_}, a later folder" } grep { !$may_be_called_from_below{$_} } sort keys %upward),
+	(map { "$_() needs no exception any more" } grep { !$upward{$_} } sort keys %may_be_called_from_below));
+
+print map { "  $_\n" } @wrong;
+my $failed = !!@circles + !!@wrong;
+printf "circles: %d passed, %d failed\n", 2 - $failed, $failed;
 exit($failed ? 1 : 0);

@@ -21,14 +21,19 @@
 #include "access/tableam.h"
 #include "access/toast_internals.h"
 #include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "utils/hsearch.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/syscache.h"
 
 #include "rows/store/apply.h"
 #include "compat.h"
@@ -38,7 +43,6 @@
 #include "lib/unreadable.h"
 #include "rows/tables.h"
 #include "lib/user_code.h"
-#include "ddl/other_extensions.h"
 
 #define FEW_RELS	16			/* a hash table would cost more than it saves */
 
@@ -144,6 +148,37 @@ note_open(ApplyRel *r)
 	if (open_by_oid == NULL)
 		open_by_oid = hash_create("pg_quorum open relations", 256, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 	((OpenRel *) hash_search(open_by_oid, &r->relid, HASH_ENTER, NULL))->rel = r;
+}
+
+static bool
+is_foreign_c_function(Oid function)
+{
+	HeapTuple	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+	Form_pg_proc form;
+	bool		answer;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	form = (Form_pg_proc) GETSTRUCT(tuple);
+	answer = form->prolang == ClanguageId && !tables_is_own_namespace(form->pronamespace);
+	ReleaseSysCache(tuple);
+	return answer;
+}
+
+/* An extension that caches its table has a trigger in C, which invalidates the relation. We do that in its place. */
+static void
+extension_table_changes(Relation rel)
+{
+	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
+	{
+		const Trigger *trigger = &rel->trigdesc->triggers[i];
+
+		if (trigger->tgisinternal || !is_foreign_c_function(trigger->tgfoid))
+			continue;
+		if (OidIsValid(getExtensionOfObject(RelationRelationId, RelationGetRelid(rel))))
+			CacheInvalidateRelcache(rel);
+		return;
+	}
 }
 
 static ApplyRel *
