@@ -49,13 +49,9 @@ sync_tree()
 {
 	local from=$1 to=$2 file
 
-	while IFS= read -r -d '' file; do
-		if ! cmp -s "$from/$file" "$to/$file"; then
-			mkdir -p "$to/$(dirname "$file")"
-			cp "$from/$file" "$to/$file"
-		fi
-	done < <(cd "$from" && find "${parts[@]}" -type f \
-		\( -name '*.[ch]' -o -name '*.sql' -o -name '*.sh' -o -name '*.pl' -o -name Makefile -o -name '*.control' \) -print0)
+	(cd "$from" && find "${parts[@]}" -type f \
+		\( -name '*.[ch]' -o -name '*.sql' -o -name '*.sh' -o -name '*.pl' -o -name Makefile -o -name '*.control' \) -print0 |
+		perl -MFile::Compare -0nle 'BEGIN { $to = shift } print if compare($_, "$to/$_")' "$to" | xargs -0r cp --parents -t "$to")
 	while IFS= read -r -d '' file; do
 		[ -e "$from/$file" ] || rm -f "$to/$file" "${to:?}/${file%.c}".[od]
 	done < <(cd "$to" && find "${parts[@]}" -type f \
