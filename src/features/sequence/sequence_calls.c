@@ -5,7 +5,7 @@
  *
  * Calls of nextval() and related functions become calls of ours when a query is planned
  * (lib/replace_calls.h). What is left:
- *	- defaults that COPY fills in: COPY is run from here, with expressions of ours;
+ *	- defaults that COPY fills in: we run that COPY ourselves (rows/own_copy.h);
  *	- ALTER TABLE for existing rows: calls in DEFAULT and USING are replaced in the
  *	  statement. Not for ordinary tables, which each member fills by itself: there only
  *	  sequences that the transaction has created are allowed, as for serial;
@@ -16,11 +16,9 @@
 #include "postgres.h"
 
 #include "access/relation.h"
-#include "access/sysattr.h"
 #include "access/table.h"
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
 #include "commands/copy.h"
@@ -29,23 +27,18 @@
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
-#include "parser/parse_coerce.h"
-#include "parser/parse_collate.h"
-#include "parser/parse_expr.h"
-#include "parser/parse_relation.h"
 #include "replication/logicalworker.h"
 #include "rewrite/rewriteHandler.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
-#include "utils/rls.h"
 
 #include "ddl/ddl.h"
 #include "ddl/statement_summary.h"
-#include "pg/copy_defaults.h"
 #include "rows/capture.h"
 #include "compat.h"
+#include "rows/own_copy.h"
 #include "rows/tables.h"
 #include "lib/internal_sql.h"
 #include "lib/replace_calls.h"
@@ -56,8 +49,6 @@ static const Oid functions[] = {F_NEXTVAL, F_SETVAL_REGCLASS_INT8, F_SETVAL_REGC
 
 static bool altering_table = false;
 static bool drawn_unseen = false;	/* by ALTER TABLE */
-static bool beginning_copy = false; /* calls are prepared, and replaced before
-									 * they are made */
 
 /* ---------- before a statement ---------- */
 
@@ -93,7 +84,7 @@ sequences_before_utility(PlannedStmt *pstmt)
 void
 sequences_utility_failed(void)
 {
-	altering_table = drawn_unseen = beginning_copy = false;
+	altering_table = drawn_unseen = own_copy_is_beginning = false;
 }
 
 /* ---------- calls that were not replaced ---------- */
@@ -113,7 +104,7 @@ sequences_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 		return;
 	for (int i = 0; i < lengthof(functions); i++)
 	{
-		if (object_id != functions[i] || beginning_copy || !sequences_session())
+		if (object_id != functions[i] || own_copy_is_beginning || !sequences_session())
 			continue;
 		if (altering_table)
 		{
@@ -245,87 +236,17 @@ needs_sequence(Relation rel, const CopyStmt *stmt)
 	return false;
 }
 
-/* As PostgreSQL: generated columns are not computed yet when rows are chosen. */
-static void
-check_where(Relation rel, Node *clause)
-{
-	Bitmapset  *used = NULL;
-
-	pull_varattnos(clause, 1, &used);
-	for (AttrNumber i = 1; i <= RelationGetNumberOfAttributes(rel); i++)
-		if (TupleDescAttr(RelationGetDescr(rel), i - 1)->attgenerated &&
-			(bms_is_member(i - FirstLowInvalidHeapAttributeNumber, used) ||
-			 bms_is_member(0 - FirstLowInvalidHeapAttributeNumber, used)))
-			ereport(ERROR,
-					(errcode(ERRCODE_INVALID_COLUMN_REFERENCE),
-					 errmsg("generated columns are not supported in COPY FROM WHERE conditions")));
-}
-
-static Node *
-where_clause(ParseState *pstate, Relation rel, ParseNamespaceItem *item, Node *clause)
-{
-	if (clause == NULL)
-		return NULL;
-	addNSItemToQuery(pstate, item, false, true, true);
-	clause = coerce_to_boolean(pstate, transformExpr(pstate, clause, EXPR_KIND_COPY_WHERE), "WHERE");
-	assign_expr_collations(pstate, clause);
-	check_where(rel, clause);
-	clause = eval_const_expressions(NULL, clause);
-	return (Node *) make_ands_implicit(canonicalize_qual((Expr *) clause, false));
-}
-
-/* What PostgreSQL refuses is left to it: row-level security, files. */
-static bool
-is_plain(Relation rel, const CopyStmt *stmt)
-{
-	Oid			role = stmt->is_program ? ROLE_PG_EXECUTE_SERVER_PROGRAM : ROLE_PG_READ_SERVER_FILES;
-
-	return (stmt->filename == NULL || has_privs_of_role(GetUserId(), role)) &&
-		check_enable_rls(RelationGetRelid(rel), InvalidOid, true) != RLS_ENABLED;
-}
-
-static uint64
-copy_rows(ParseState *pstate, Relation rel, const CopyStmt *stmt)
-{
-	ParseNamespaceItem *item = addRangeTableEntryForRelation(pstate, rel, RowExclusiveLock, NULL, false, false);
-	Node	   *where = where_clause(pstate, rel, item, copyObject(stmt->whereClause));
-	CopyFromState copy;
-	uint64		rows;
-
-	compat_check_insert_rights(pstate, item, CopyGetAttnums(RelationGetDescr(rel), rel, stmt->attlist));
-	PreventCommandIfReadOnly("COPY FROM");
-	beginning_copy = true;
-	copy = BeginCopyFrom(pstate, rel, where, stmt->filename, stmt->is_program, NULL, stmt->attlist, stmt->options);
-	beginning_copy = false;
-	copy_defaults_rewrite(copy, replace_calls_in_expression);
-	rows = CopyFrom(copy);
-	EndCopyFrom(copy);
-	return rows;
-}
-
 bool
 sequences_copy(PlannedStmt *pstmt, const char *query, QueryEnvironment *env, QueryCompletion *qc)
 {
 	const CopyStmt *stmt = castNode(CopyStmt, pstmt->utilityStmt);
-	ParseState *pstate;
 	Relation	rel;
-	uint64		rows;
+	bool		needed;
 
 	if (!stmt->is_from || !sequences_session())
 		return false;
 	rel = table_openrv(stmt->relation, RowExclusiveLock);
-	if (!needs_sequence(rel, stmt) || !is_plain(rel, stmt))
-	{
-		table_close(rel, NoLock);
-		return false;
-	}
-	pstate = make_parsestate(NULL);
-	pstate->p_sourcetext = query;
-	pstate->p_queryEnv = env;
-	rows = copy_rows(pstate, rel, stmt);
-	free_parsestate(pstate);
+	needed = needs_sequence(rel, stmt);
 	table_close(rel, NoLock);
-	if (qc)
-		SetQueryCompletion(qc, CMDTAG_COPY, rows);
-	return true;
+	return needed && own_copy_run(pstmt, query, env, qc);
 }
