@@ -20,14 +20,18 @@ REVOKE ALL ON quorum.staged_rows FROM PUBLIC;
 
 -- For the maintenance worker: deletes some chunks of this member's ended transactions, and of
 -- former members. The order matters: staging_protect() protects only the first chunk.
+-- Later commits wait while an apply worker reads and deletes them, so it takes about a megabyte.
 CREATE FUNCTION quorum._expire_staged_rows(this_node bigint) RETURNS bigint
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	WITH expired AS (
 		DELETE FROM quorum.staged_rows WHERE (staging_id, chunk, attempt) IN (
-			SELECT staging_id, chunk, attempt FROM quorum.staged_rows
-			WHERE node_id = this_node AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_xid = xid)
-				OR node_id NOT IN (SELECT m.node_id FROM quorum._members() m)
-			ORDER BY 1, 2, 3 LIMIT 32)
+			SELECT staging_id, chunk, attempt FROM (
+				SELECT *, sum(bytes) OVER (ORDER BY staging_id, chunk, attempt) - bytes AS bytes_before FROM (
+					SELECT staging_id, chunk, attempt, length(records) AS bytes FROM quorum.staged_rows
+					WHERE node_id = this_node AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_xid = xid)
+						OR node_id NOT IN (SELECT m.node_id FROM quorum._members() m)
+					ORDER BY 1, 2, 3 LIMIT 32) ended) counted
+			WHERE bytes_before < 1024 * 1024)
 		RETURNING 1)
 	SELECT count(*) FROM expired
 $$;

@@ -32,6 +32,7 @@
 #include "rows/writeset_put.h"
 
 #define RETRY_MS	100
+#define PATIENCE_FACTOR	3
 
 /* ---------- at the origin ---------- */
 
@@ -44,6 +45,20 @@ staging_begin(Staging *staging, Relation rel, uint64 bytes_total)
 	staging->table_name = rel ? pstrdup(RelationGetRelationName(rel)) : "";
 	staging->bytes_total = bytes_total;
 	staging->started_at = GetCurrentTimestamp();
+}
+
+/*
+ * A member's commits wait behind its backlog of chunks, which flow control would
+ * let grow to a second or more. One that is slower than our patience falls behind.
+ */
+void
+staging_await_members(uint64 index, int64 begun_us)
+{
+	int64		now_us = node_monotonic_us();
+	char		missing[NODE_DETAIL_LEN];
+
+	(void) node_wait_applied_elsewhere(index, NODE_VOTERS_CONNECTED, now_us + PATIENCE_FACTOR * (now_us - begun_us), missing);
+	CHECK_FOR_INTERRUPTS();
 }
 
 /* A row of quorum.staged_rows, in the current memory context, and that table's plan. */
@@ -78,6 +93,7 @@ chunk_insert(RelPlan *plan, TupleTableSlot *row, bool may_retry)
 	NodePart	parts[2];
 	NodeAnswer	answer;
 	uint32		nrecords;
+	int64		begun_us = node_monotonic_us();
 
 	initStringInfo(&header);
 	ws_put_header(&header, 0, 0, 0);
@@ -101,6 +117,7 @@ chunk_insert(RelPlan *plan, TupleTableSlot *row, bool may_retry)
 				conflict_raise_if_victim();
 			node_require_member();
 		}
+		staging_await_members(answer.index, begun_us);
 		return true;
 	}
 	if (!may_retry)
@@ -173,8 +190,8 @@ staging_fetch(Datum id, int chunk, StringInfo to)
 	bool		isnull;
 
 	internal_sql_begin(&saved);
-	internal_sql_run("SELECT records::bytea, record_count FROM quorum.staged_rows WHERE staging_id = $1 AND chunk = $2 LIMIT 1",
-					 2, types, args, NULL, SPI_OK_SELECT);
+	internal_sql_read_latest("SELECT records::bytea, record_count FROM quorum.staged_rows WHERE staging_id = $1 AND chunk = $2 LIMIT 1",
+							 2, types, args);
 	if (SPI_processed == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),

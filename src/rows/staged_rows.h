@@ -48,6 +48,9 @@ extern void staging_begin(Staging *staging, Relation rel, uint64 bytes_total);
  */
 extern void staging_store(Staging *staging, const char *data, Size len, uint32 nrecords);
 
+/* After an entry that has stored or deleted chunks, and was begun at that time: lets the other members keep pace. */
+extern void staging_await_members(uint64 index, int64 begun_us);
+
 /* Makes this transaction conflict with the expiry of its chunks. */
 extern void staging_protect(const Staging *staging);
 

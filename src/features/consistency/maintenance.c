@@ -41,6 +41,7 @@
 #include "node/node.h"
 #include "node/version.h"
 #include "rows/key_history.h"
+#include "rows/staged_rows.h"
 
 #define BATCH_ENTRIES	65536
 #define BATCH_KEYS		1000
@@ -165,7 +166,10 @@ maintenance_expire_staged_rows(int64 now_us)
 	if (count == 0)
 		empty_at_index = applied;
 	else if (maintenance_run(psprintf("SELECT quorum._expire_staged_rows(%u)", node_id()), &count) == NULL && count > 0)
+	{
+		staging_await_members(node_applied_index(), now_us);
 		return true;
+	}
 	next_us = now_us + MIN_EXPIRE_US;
 	return false;
 }

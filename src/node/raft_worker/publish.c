@@ -15,6 +15,7 @@
 
 #define WATCH_US			INT64CONST(2000)
 #define WATCH_LONG_US		INT64CONST(10000)
+#define DROP_BYTES			UINT64CONST(33554432)
 #define KEEP_BYTES			UINT64CONST(67108864)	/* log retained even if
 													 * not needed */
 #define WATCH_SHORT_FOR_US	INT64CONST(100000)
@@ -230,6 +231,10 @@ truncate_log(Worker *w)
 	}
 	if (keep <= before)
 		return;
+
+	/* Appends wait while segments are removed, so a long stretch goes in several steps. */
+	while (!large && bytes - rlog_bytes_from(w->log, before + (keep - before) / 2) >= DROP_BYTES)
+		keep = before + (keep - before) / 2;
 	(void) rlog_truncate_prefix(w->log, keep);
 	if (rlog_first_index(w->log) > before)
 	{
