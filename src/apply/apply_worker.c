@@ -344,8 +344,9 @@ apply_data(const RlogRecord *entry, Batch *batch)
 					fail_for_test(record->table_id);
 				WAIT_POINT_FOR("apply-row", "%s " UINT64_FORMAT, get_rel_name(tables_oid_of(record->table_id)), batch->rows + 1);
 				apply_rows_record(record);
-				batch->rows++;
-				break;
+				if (++batch->rows % 256 == 0)
+					CHECK_FOR_INTERRUPTS();
+				continue;
 			default:
 				apply_rows_end();
 				if (!features_apply_record(record, entry->index, xact_id.node, batch->timestamp))
@@ -354,8 +355,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 				break;
 		}
 		CommandCounterIncrement();
-		if ((batch->rows & 0xff) == 0)
-			CHECK_FOR_INTERRUPTS();
+		CHECK_FOR_INTERRUPTS();
 	}
 	if (rd.error)
 		report_unreadable_entry(entry->index, rd.error, rd.newer);

@@ -236,10 +236,12 @@ find_by_index(ApplyRel *rel, IndexScanDesc scan, const ApplyVersion *version, Sn
 			return true;
 
 		/*
-		 * the first of one command's rows went first; a rewritten table has
-		 * none of it
+		 * The first of one command's rows went first; a rewritten table has
+		 * none of it. Only the entry's first duplicate can have the command
+		 * id of the row before it.
 		 */
-		if (ncandidates++ == 0 || (meant && made_by < chosen_by))
+		if (ncandidates++ == 0 ||
+			(meant && (made_by < chosen_by || (made_by == chosen_by && apply_index_is_first_doubt(rel, &chosen)))))
 		{
 			chosen = row->tts_tid;
 			chosen_by = meant ? made_by : InvalidCommandId;

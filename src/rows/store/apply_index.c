@@ -393,6 +393,14 @@ apply_index_has_doubts(void)
 	return doubts != NIL;
 }
 
+bool
+apply_index_is_first_doubt(const ApplyRel *rel, ItemPointer row)
+{
+	Doubt	   *first = doubts != NIL ? linitial(doubts) : NULL;
+
+	return first != NULL && first->rel == rel && ItemPointerEquals(&first->row, row);
+}
+
 void
 apply_index_forget(void)
 {

@@ -202,6 +202,7 @@ extern void apply_index_rows(ApplyRel *rel, TupleTableSlot **rows, int nrows);
 /* The entry is complete: ERROR if a unique value occurs twice. */
 extern void apply_index_entry_done(Snapshot snapshot);
 extern bool apply_index_has_doubts(void);
+extern bool apply_index_is_first_doubt(const ApplyRel *rel, ItemPointer row);
 extern void apply_index_forget(void);
 
 /* ---------- apply_check.c ---------- */

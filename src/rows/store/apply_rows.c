@@ -14,6 +14,10 @@
  * from the log. We retry in a new transaction, and if the error persists the
  * worker stops at that entry and reports it. An entry is never skipped.
  *
+ * The rows of one command share a command id, as they did at the origin. With one
+ * each, every row that is changed twice would take a combo command id, and memory.
+ * Our snapshot is one command ahead, so that it shows each change at once.
+ *
  * The routines called here may wait for a local session's lock;
  * apply_conflict.c keeps such waits short.
  *
@@ -44,8 +48,8 @@ static MemoryContext row_context = NULL;	/* reset after each record */
 static Snapshot snapshot = NULL;
 
 /*
- * A long run of inserts into one relation is stored in bulk, as COPY does. Its rows then share
- * command ids, so this is not for entries that look up rows of their own (apply_find.c).
+ * A long run of inserts into one relation is stored in bulk, as COPY does. Its rows may then get
+ * the id of a later command, so this is not for entries that look up rows of their own (apply_find.c).
  */
 static bool bulk_allowed = false;
 static ApplyRel *run_rel = NULL;
@@ -78,6 +82,8 @@ apply_rows_entry(const WsReader *rd)
 {
 	is_piece = (rd->flags & WS_FLAG_PIECE) != 0;
 	bulk_allowed = is_piece || (rd->flags & WS_FLAG_NO_OWN_ROWS) != 0;
+	if (!is_piece)
+		CommandCounterIncrement();
 	entry_start = is_piece ? FirstCommandId : GetCurrentCommandId(false);
 	ncommands = 0;
 	apply_map_forget_leaves();
@@ -94,6 +100,7 @@ start_command(uint32 origin)
 		commands = commands ? repalloc_huge(commands, sizeof(Command) * commands_size) :
 			MemoryContextAlloc(TopMemoryContext, sizeof(Command) * commands_size);
 	}
+	CommandCounterIncrement();
 	commands[ncommands].origin = origin;
 	commands[ncommands++].here = GetCurrentCommandId(false);
 }
@@ -131,14 +138,21 @@ current_snapshot(void)
 {
 	if (snapshot == NULL)
 		snapshot = RegisterSnapshotOnOwner(GetLatestSnapshot(), TopTransactionResourceOwner);
-	snapshot->curcid = GetCurrentCommandId(false);
+	snapshot->curcid = GetCurrentCommandId(false) + 1;
 	return snapshot;
 }
 
-static bool
-is_own_row(TupleTableSlot *row)
+/* PostgreSQL lets no command change a row that it has made. */
+static void
+note_found_row(TupleTableSlot *row, const WsRecord *rec)
 {
-	return TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(ExecFetchSlotHeapTuple(row, false, NULL)->t_data));
+	HeapTupleHeader header = ExecFetchSlotHeapTuple(row, false, NULL)->t_data;
+
+	if (!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(header)))
+		return;
+	revisits += !rec->own;
+	if (HeapTupleHeaderGetCmin(header) == GetCurrentCommandId(false))
+		CommandCounterIncrement();
 }
 
 static void
@@ -148,7 +162,8 @@ find_row(ApplyRel *rel, const WsRecord *rec, const char *what)
 
 	if (apply_find_row(rel, &rec->old_tuple, &version, current_snapshot()))
 	{
-		revisits += !rec->own && rel->is_heap && is_own_row(rel->found_slot);
+		if (rel->is_heap)
+			note_found_row(rel->found_slot, rec);
 		return;
 	}
 	ereport(ERROR,
@@ -179,10 +194,7 @@ static void
 end_insert_run(void)
 {
 	if (bulk != NULL)
-	{
 		(void) apply_bulk_close(bulk);
-		CommandCounterIncrement();
-	}
 	bulk = NULL;
 	run_rows = 0;
 }
@@ -276,6 +288,10 @@ apply_rows_record(WsRecord *rec)
 		else
 			elog(ERROR, "record of type %d is not a row change", rec->type);
 		user_code_end(&saved);
+
+		/* Rows with the same key have to be told apart by their command ids (apply_find.c). */
+		if (!rel->is_heap || apply_index_has_doubts())
+			CommandCounterIncrement();
 		ExecClearTuple(rel->new_slot);
 		ExecClearTuple(rel->key_slot);
 		ExecClearTuple(rel->found_slot);
@@ -334,6 +350,7 @@ apply_rows_end(void)
 {
 	apply_rows_pause();
 	apply_map_close();
+	CommandCounterIncrement();
 	revisits = 0;
 }
 
