@@ -59,8 +59,7 @@ int			quorum_replicate_ddl = QUORUM_DDL_ALL;
 int			quorum_max_parallel_apply_workers = 2;
 int			quorum_apply_ahead_size_kb = 2 * 1024;
 int			quorum_max_entry_size_kb = 16 * 1024;
-int			quorum_max_transaction_size_kb = 128 * 1024;
-bool		quorum_max_transaction_size_is_set = false;
+int			quorum_max_transaction_size_kb = TRANSACTION_SIZE_V1_0_KB;
 bool		quorum_debug_apply_hold = false;
 bool		quorum_debug_always_busy = false;
 char	   *quorum_debug_apply_fails = "";
@@ -220,17 +219,13 @@ check_ddl_lock_timeout(int *value, void **extra, GucSource source)
 	return false;
 }
 
-/* There is an extra unless the value is the built-in default. */
+/* The boot value is that of version 1.0, where a transaction had to fit into memory. */
 static bool
 check_transaction_size(int *value, void **extra, GucSource source)
 {
-	return source == PGC_S_DEFAULT || (*extra = compat_guc_malloc(1)) != NULL;
-}
-
-static void
-assign_transaction_size(int value, void *extra)
-{
-	quorum_max_transaction_size_is_set = extra != NULL;
+	if (source == PGC_S_DEFAULT)
+		*value = TRANSACTION_SIZE_UNLIMITED_KB;
+	return true;
 }
 
 static bool
@@ -416,11 +411,11 @@ define_sizes(void)
 							16 * 1024, 64, 128 * 1024,
 							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_transaction_size",
-							"Largest write set of one transaction, if this is set.",
-							"The default limits transactions only while the cluster has version 1.0.",
+							"Largest write set of one transaction.",
+							"The highest value means no limit, or 128MB while the cluster has version 1.0.",
 							&quorum_max_transaction_size_kb,
-							128 * 1024, 64, INT_MAX,
-							PGC_SUSET, GUC_UNIT_KB, check_transaction_size, assign_transaction_size, NULL);
+							TRANSACTION_SIZE_V1_0_KB, 64, TRANSACTION_SIZE_UNLIMITED_KB,
+							PGC_SUSET, GUC_UNIT_KB, check_transaction_size, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_write_sets_per_role",
 							"Maximum memory for write sets of one role that are being committed at the same time.",
 							NULL, &quorum_max_write_sets_per_role_mb, 512, 1, INT_MAX / 2,

@@ -10,6 +10,10 @@
 
 #include "postgres.h"
 
+/* Values of quorum.max_transaction_size. */
+#define TRANSACTION_SIZE_UNLIMITED_KB	PG_INT32_MAX
+#define TRANSACTION_SIZE_V1_0_KB		(128 * 1024)
+
 extern char *quorum_database;
 extern char *quorum_node_name;
 extern const char *quorum_address;	/* as announced (node/own_address.h) */
@@ -80,7 +84,6 @@ extern int	quorum_max_parallel_apply_workers;
 
 extern int	quorum_max_entry_size_kb;
 extern int	quorum_max_transaction_size_kb;
-extern bool quorum_max_transaction_size_is_set;
 extern bool quorum_debug_apply_hold;
 extern bool quorum_debug_always_busy;
 extern char *quorum_debug_apply_fails;

@@ -39,7 +39,7 @@
 #include "rows/staged_rows.h"
 #include "rows/writeset_build.h"
 
-#define MAX_ENTRY_BYTES		((Size) Min(quorum_max_transaction_size_kb, 1000 * 1024) * 1024)
+#define MAX_ENTRY_BYTES		((Size) Min(writeset_limit_kb(), 1000 * 1024) * 1024)
 #define CHUNK_BYTES			Min(MAX_ENTRY_BYTES / 4, STAGED_CHUNK_BYTES)
 #define SMALL_BYTES			Max(MAX_ENTRY_BYTES / 64, 2 * BLCKSZ)	/* compressed values
 																	 * grow */
@@ -109,11 +109,11 @@ chunk_flush(StagedRows *staged, Size min_bytes)
 
 	if (len < min_bytes)
 		return;
-	if (len > MAX_ENTRY_BYTES && writeset_size_is_limited())
+	if (writeset_exceeds_limit(len))
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("a row of table \"%s\" exceeds quorum.max_transaction_size (%d kB)",
-						RelationGetRelationName(staged->rel), quorum_max_transaction_size_kb),
+						RelationGetRelationName(staged->rel), writeset_limit_kb()),
 				 errhint("Let a superuser raise quorum.max_transaction_size.")));
 	staging_store(&staged->staging, data, len, nrecords);
 	staged->rows += nrecords;

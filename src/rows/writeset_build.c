@@ -222,21 +222,28 @@ writeset_spill(Size len)
 
 /* Version 1.0 takes a transaction only as one entry. */
 bool
-writeset_size_is_limited(void)
+writeset_exceeds_limit(uint64 bytes)
 {
-	return quorum_max_transaction_size_is_set || !cluster_version_at_least(PGQ_V1_1);
+	if (quorum_max_transaction_size_kb != TRANSACTION_SIZE_UNLIMITED_KB)
+		return bytes > (uint64) quorum_max_transaction_size_kb * 1024;
+	return bytes > (uint64) TRANSACTION_SIZE_V1_0_KB * 1024 && !cluster_version_at_least(PGQ_V1_1);
+}
+
+int
+writeset_limit_kb(void)
+{
+	return quorum_max_transaction_size_kb != TRANSACTION_SIZE_UNLIMITED_KB ? quorum_max_transaction_size_kb : TRANSACTION_SIZE_V1_0_KB;
 }
 
 static void
 check_size(void)
 {
-	uint64		total = WS_HEADER_SIZE + (uint64) nkeys * WS_KEY_SIZE + spilled + buffer_len;
-
-	if (total > (uint64) quorum_max_transaction_size_kb * 1024 && writeset_size_is_limited())
+	if (writeset_exceeds_limit(WS_HEADER_SIZE + (uint64) nkeys * WS_KEY_SIZE + spilled + buffer_len))
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("the write set of the transaction exceeds quorum.max_transaction_size (%d kB)",
-						quorum_max_transaction_size_kb),
+				 errmsg("the write set of the transaction exceeds quorum.max_transaction_size (%d kB)", writeset_limit_kb()),
+				 quorum_max_transaction_size_kb == TRANSACTION_SIZE_UNLIMITED_KB ?
+				 errdetail("That is its default until all members have version 1.1.") : 0,
 				 errhint("Change fewer rows in one transaction, or have a superuser raise quorum.max_transaction_size.")));
 	if (nrecords >= MAX_RECORDS)
 		ereport(ERROR,

@@ -68,8 +68,9 @@ extern uint64 writeset_taken_bytes(void);
 
 extern uint64 writeset_record_bytes(void);
 
-/* Does quorum.max_transaction_size apply? */
-extern bool writeset_size_is_limited(void);
+/* Does quorum.max_transaction_size refuse this size? If so, the second function has the limit. */
+extern bool writeset_exceeds_limit(uint64 bytes);
+extern int	writeset_limit_kb(void);
 
 /* In their final order (record_scan.h). None may be added until the scan ends. */
 extern struct RecordScan *writeset_scan_records(void);

@@ -110,7 +110,7 @@ sub setting_row
 {
 	my ($setting) = @_;
 	my %when = (postmaster => 'restart', sighup => 'reload', user => 'session', internal => 'read only');
-	my %varying = ('quorum.node_name' => 'the host name', 'quorum.version' => '');
+	my %varying = ('quorum.node_name' => 'the host name', 'quorum.version' => '', 'quorum.max_transaction_size' => 'the highest');
 	my ($default, $min, $max) = map { defined ? with_unit($_, $setting->{unit}) : undef } @$setting{qw(boot_val min_val max_val)};
 
 	return [

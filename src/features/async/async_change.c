@@ -25,6 +25,7 @@
 #include "rows/session.h"
 #include "lib/own_table.h"
 #include "rows/tables.h"
+#include "rows/writeset_build.h"
 #include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/bytes.h"
@@ -197,7 +198,7 @@ check_limits(Size change_size)
 {
 	static Size unchecked = CHECK_SIZE_BYTES;
 
-	if (change_size / 1024 > quorum_max_transaction_size_kb)
+	if (writeset_exceeds_limit(change_size))
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("row of an asynchronous table is too large for a log entry"),
