@@ -25,11 +25,13 @@ $$;
 CREATE VIEW quorum.differences AS
 SELECT r.relid::regclass AS rel, d.node_name, d.node_id, d.log_index,
 	CASE WHEN quorum._may_read(r.relid) THEN d.key_ranges END AS key_ranges, d.skipped
-FROM quorum.difference d JOIN quorum.replicated_table r USING (table_id)
+FROM quorum.difference d JOIN (
+	SELECT table_id, relid FROM quorum.replicated_table
+	UNION ALL SELECT 0, 'pg_catalog.pg_largeobject'::regclass::oid) r USING (table_id)
 WHERE r.relid IS NOT NULL;
 COMMENT ON VIEW quorum.differences IS
 	'tables of members that differ from the majority''s, until verify() finds them equal';
-COMMENT ON COLUMN quorum.differences.rel IS 'the table';
+COMMENT ON COLUMN quorum.differences.rel IS 'the table, or pg_largeobject for all large objects';
 COMMENT ON COLUMN quorum.differences.node_name IS 'the member on which it differs';
 COMMENT ON COLUMN quorum.differences.node_id IS 'number of that member';
 COMMENT ON COLUMN quorum.differences.log_index IS 'the entry at which it differed';

@@ -39,7 +39,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 		SELECT ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL) AS names
 		FROM quorum.replicated_database, quorum._version
 	), holder AS MATERIALIZED (
-		SELECT names FROM member WHERE EXISTS (
+		SELECT names FROM member WHERE EXISTS (SELECT FROM quorum.difference WHERE table_id = 0) OR EXISTS (
 			SELECT FROM quorum._ask_members(names, 'SELECT 1 FROM pg_largeobject_metadata LIMIT 1', false) WHERE answer IS NOT NULL)
 	), vote AS (
 		SELECT a.*, CASE WHEN answer IS NOT NULL THEN 2 * count(*) OVER (PARTITION BY answer) > count(answer) OVER () END AS same

@@ -42,6 +42,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "rows/internal_entry.h"
+#include "rows/large_object.h"
 #include "rows/tables.h"
 #include "membership/schema_check.h"
 #include "membership/verify.h"
@@ -803,26 +804,46 @@ put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
 	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 
-static void
-verify_large_objects(ReturnSetInfo *result)
+/* Marks them like a table. The index of that entry, or 0. */
+static uint64
+verify_large_objects(ReturnSetInfo *result, bool marked)
 {
+	Subject		subject = {.table_id = LARGE_OBJECTS_TABLE_ID};
+	MemoryContext caller = CurrentMemoryContext;
 	SavedRole	saved;
 
 	if (!catalog_version_at_least(PGQ_V1_1))
-		return;
+		return 0;
 	internal_sql_begin(&saved);
-	internal_sql_execute("SELECT * FROM quorum._compare_large_objects()");
+	internal_sql_execute("SELECT c.*, m.node_id FROM quorum._compare_large_objects() c JOIN quorum._members() m USING (node_name) ORDER BY 2");
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
-		const char *same = internal_sql_text(i, 3);
+		Datum		values[9];
+		bool		nulls[lengthof(values)];
+		MemoryContext old;
+		Have	   *have;
 
-		tuplestore_puttuple(result->setResult, SPI_tuptable->vals[i]);
-		if (same != NULL && same[0] == 'f')
+		heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, values, nulls);
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		if (nulls[2])
+			continue;
+		old = MemoryContextSwitchTo(caller);
+		have = palloc0_object(Have);
+		have->node_name = TextDatumGetCString(values[1]);
+		have->node_id = (uint32) DatumGetInt64(values[8]);
+		have->ranges = &have->total;
+		have->differs = !DatumGetBool(values[2]);
+		subject.have = lappend(subject.have, have);
+		subject.index = (uint64) DatumGetInt64(values[3]);
+		MemoryContextSwitchTo(old);
+		marked |= have->differs;
+		if (have->differs)
 			ereport(WARNING,
-					(errmsg("the large objects of member \"%s\" are not those of the majority", internal_sql_text(i, 2)),
+					(errmsg("the large objects of member \"%s\" are not those of the majority", have->node_name),
 					 errhint("Call quorum.resync_large_objects() on a member that has the right ones.")));
 	}
 	internal_sql_end(&saved);
+	return marked ? mark_table(&subject) : 0;
 }
 
 /*
@@ -868,7 +889,9 @@ quorum_verify(PG_FUNCTION_ARGS)
 	}
 	if (!OidIsValid(only))
 	{
-		verify_large_objects((ReturnSetInfo *) fcinfo->resultinfo);
+		uint64		index = verify_large_objects((ReturnSetInfo *) fcinfo->resultinfo, marked);
+
+		last = Max(last, index);
 		schema_check_verify((ReturnSetInfo *) fcinfo->resultinfo);
 	}
 	/* so that the caller sees the marks; they are in the log in any case */

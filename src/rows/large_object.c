@@ -13,9 +13,14 @@
  * counted. The snapshot index can be read that late, since an entry that changes
  * the same page waits for us here, and so aborts us.
  *
+ * A transaction that repeats an idempotency key must have no effect, but nothing
+ * keeps PostgreSQL's functions from running. So it may fill objects of its own,
+ * which are dropped at COMMIT. A change of any other is an error.
+ *
  * Keys: one for each object, exclusive; one for each role that a definition
  * names, exclusive for statements that dispose of the role's objects; and one
- * for all objects, exclusive when they are replaced.
+ * for all objects, exclusive when they are replaced, or when their own keys would
+ * exceed quorum.max_entry_size.
  *
  *-------------------------------------------------------------------------
  */
@@ -43,6 +48,7 @@
 #include "rows/store/apply.h"
 #include "compat.h"
 #include "ddl/schema_commands.h"
+#include "feature.h"
 #include "lib/internal_sql.h"
 #include "node/version.h"
 #include "pg/oid_counter.h"
@@ -61,8 +67,13 @@ typedef struct PageSearch
 	TupleTableSlot *slot;
 	int64		left;			/* tuples to be found */
 	bool		whole_objects;	/* pages may have been cut off */
-	HTAB	   *objects;		/* those found so far */
+	HTAB	   *objects;		/* then, those found so far */
+	Oid			last_object;
 } PageSearch;
+
+/* Objects that a duplicate has created, in writeset_context() while that has this serial. */
+static List *transient_objects = NIL;
+static uint64 transient_serial = 0;
 
 /* Do this session's changes of large objects go into the log? Raises an error if they should and cannot. */
 static bool
@@ -77,6 +88,69 @@ is_replicated(void)
 	return true;
 }
 
+/* ---------- duplicates ---------- */
+
+/* Must precede the first record, as it may use the idempotency key. */
+static bool
+is_duplicate(void)
+{
+	return features_skip_schema(true);
+}
+
+static void
+note_transient(Oid object)
+{
+	MemoryContext old = MemoryContextSwitchTo(writeset_context());
+
+	transient_objects = lappend_oid(transient_serial == writeset_serial() ? transient_objects : NIL, object);
+	transient_serial = writeset_serial();
+	MemoryContextSwitchTo(old);
+}
+
+/* Has this transaction made the object's current definition? */
+static bool
+is_own_object(Oid object)
+{
+	Relation	catalog = table_open(LargeObjectMetadataRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		own;
+
+	ScanKeyInit(&key, Anum_pg_largeobject_metadata_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(catalog, LargeObjectMetadataOidIndexId, true, NULL, 1, &key);
+	tuple = systable_getnext(scan);
+	own = HeapTupleIsValid(tuple) && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data));
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return own;
+}
+
+static void
+drop_transient_objects(void)
+{
+	List	   *objects = transient_serial == writeset_serial() && is_duplicate() ? transient_objects : NIL;
+	ListCell   *lc;
+
+	transient_objects = NIL;
+	foreach(lc, objects)
+	{
+		if (is_own_object(lfirst_oid(lc)))
+			large_object_drop(lfirst_oid(lc));
+		CommandCounterIncrement();
+	}
+}
+
+static void
+refuse_repeated_change(Oid object)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("large object %u cannot be changed again", object),
+			 errdetail("The transaction repeats an idempotency key, so it must have no effect."),
+			 errhint("Do not retry: the first transaction with this key is committed.")));
+}
+
 /* ---------- keys and records ---------- */
 
 static void
@@ -88,9 +162,12 @@ add_key_of_all(bool exclusive)
 static void
 add_key_of_object(Oid object)
 {
-	add_key_of_all(false);
-	writeset_add_key(keys_mix(keys_seed(0, 'o'), object), true, node_snapshot_index(),
-					 writeset_origin(object, LargeObjectRelationId, KEY_OBJECT));
+	bool		too_many = (Size) writeset_key_count() * WS_KEY_SIZE > (Size) quorum_max_entry_size_kb * 1024;
+
+	add_key_of_all(too_many);
+	if (!too_many)
+		writeset_add_key(keys_mix(keys_seed(0, 'o'), object), true, node_snapshot_index(),
+						 writeset_origin(object, LargeObjectRelationId, KEY_OBJECT));
 }
 
 static void
@@ -200,6 +277,14 @@ large_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 		oid_counter_enter_range(node_id());
 	if (class_id != LargeObjectRelationId || (access != OAT_POST_CREATE && access != OAT_DROP) || !is_replicated())
 		return;
+	if (is_duplicate())
+	{
+		if (access == OAT_POST_CREATE)
+			note_transient(object_id);
+		else if (!is_own_object(object_id))
+			refuse_repeated_change(object_id);
+		return;
+	}
 	add_key_of_object(object_id);
 	if (access == OAT_DROP)
 		put_record(LO_DROP, object_id, 0, "", 0);
@@ -245,6 +330,8 @@ large_object_run_utility(const Utility *u)
 		add_keys_of_disposed_roles(u->pstmt->utilityStmt);
 	if (objects == NIL || !is_replicated())
 		return false;
+	if (is_duplicate())
+		return true;
 
 	/* The keys first: a definition has parts that the statement does not lock. */
 	foreach(lc, objects)
@@ -273,13 +360,17 @@ note_own_tuple(PageSearch *search)
 {
 	HeapTuple	tuple = ExecFetchSlotHeapTuple(search->slot, false, NULL);
 	Oid			object = ((Form_pg_largeobject) GETSTRUCT(tuple))->loid;
-	bool		found;
+	bool		found = object == search->last_object;
 
 	if (!table_tuple_satisfies_snapshot(search->catalog, search->slot, SnapshotSelf))
 		return;
-	(void) hash_search(search->objects, &object, HASH_ENTER, &found);
+	if (search->whole_objects)
+		(void) hash_search(search->objects, &object, HASH_ENTER, &found);
+	search->last_object = object;
 	if (!found)
 	{
+		if (is_duplicate())
+			refuse_repeated_change(object);
 		add_key_of_object(object);
 		if (!LargeObjectExists(object))
 			ereport(ERROR,
@@ -350,6 +441,8 @@ large_object_before_commit(void)
 	PageSearch	search = {0};
 	LOCKTAG		tag;
 
+	if (transient_objects != NIL)
+		drop_transient_objects();
 	SET_LOCKTAG_RELATION(tag, MyDatabaseId, LargeObjectRelationId);
 	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()) || !compat_lock_held_by_me(&tag, RowExclusiveLock))
 		return;
@@ -368,7 +461,7 @@ static void
 replace_elsewhere(void)
 {
 	add_key_of_all(true);
-	(void) internal_sql_get_result("DELETE FROM quorum._own_large_object");
+	large_object_forget_differences();
 	put_record(LO_DROP_ALL, InvalidOid, 0, "", 0);
 	put_rows(LargeObjectMetadataRelationId, InvalidOid);
 	put_rows(LargeObjectRelationId, InvalidOid);
@@ -402,6 +495,7 @@ quorum_resync_large_objects(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("large objects are not replicated in this database"),
 				 errhint("Use quorum.add_database.")));
-	replace_elsewhere();
+	if (!is_duplicate())
+		replace_elsewhere();
 	PG_RETURN_VOID();
 }

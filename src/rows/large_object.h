@@ -30,6 +30,9 @@ typedef enum LargeObjectAction
 	LO_DROP_ALL
 } LargeObjectAction;
 
+/* What stands for them in quorum.difference. */
+#define LARGE_OBJECTS_TABLE_ID	0
+
 /* ---------- at the origin (large_object.c) ---------- */
 
 extern void large_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
@@ -48,8 +51,12 @@ extern void large_object_database_added(void);
 /* privileges and comment may be empty. */
 extern void large_object_define(Oid object, const char *owner, const char *privileges, const char *comment);
 extern void large_object_store_page(Oid object, int32 page, const char *data, Size len);
+extern void large_object_drop(Oid object);
 
-/* With spare_own, those of quorum._own_large_object stay. Otherwise that list is emptied. */
+/* All members are about to have the same objects. */
+extern void large_object_forget_differences(void);
+
+/* With spare_own, those of quorum._own_large_object stay. Otherwise differences are forgotten. */
 extern void large_object_drop_all(bool spare_own);
 extern void large_object_apply(const WsRecord *record);
 

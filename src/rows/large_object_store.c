@@ -118,8 +118,8 @@ empty_object(Oid object)
 	table_close(catalog, NoLock);
 }
 
-static void
-drop_object(Oid object)
+void
+large_object_drop(Oid object)
 {
 	ObjectAddress address;
 
@@ -131,6 +131,13 @@ drop_object(Oid object)
 }
 
 void
+large_object_forget_differences(void)
+{
+	(void) internal_sql_get_result("DELETE FROM quorum._own_large_object");
+	(void) internal_sql_get_result("DELETE FROM quorum.difference WHERE table_id = " CppAsString2(LARGE_OBJECTS_TABLE_ID));
+}
+
+void
 large_object_drop_all(bool spare_own)
 {
 	SavedRole	saved;
@@ -138,7 +145,7 @@ large_object_drop_all(bool spare_own)
 	uint64		found;
 
 	if (!spare_own)
-		(void) internal_sql_get_result("DELETE FROM quorum._own_large_object");
+		large_object_forget_differences();
 	do
 	{
 		internal_sql_begin(&saved);
@@ -146,7 +153,7 @@ large_object_drop_all(bool spare_own)
 									  "AND NOT EXISTS (SELECT FROM quorum._own_large_object WHERE object = m.oid) ORDER BY 1 LIMIT 1000", last));
 		found = SPI_processed;
 		for (uint64 i = 0; i < found; i++)
-			drop_object(last = atooid(internal_sql_text(i, 1)));
+			large_object_drop(last = atooid(internal_sql_text(i, 1)));
 		internal_sql_end(&saved);
 	} while (found > 0);
 }
@@ -189,7 +196,7 @@ large_object_apply(const WsRecord *record)
 			break;
 		case LO_DROP:
 			if (LargeObjectExists(record->object_id))
-				drop_object(record->object_id);
+				large_object_drop(record->object_id);
 			break;
 		case LO_DROP_ALL:
 			large_object_drop_all(false);

@@ -15,6 +15,7 @@ my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_entry_size = '64kB'\n
 my ($one, $two, $three) = $c->nodes;
 my $ALL = q(SELECT oid, lomowner::regrole, lomacl, obj_description(oid, 'pg_largeobject'), md5(lo_get(oid)),
 	(SELECT count(*) FROM pg_shdepend WHERE classid = 'pg_largeobject'::regclass AND objid = m.oid) FROM pg_largeobject_metadata m ORDER BY 1);
+my $CRITICAL = q(SELECT node_name, hint ~ 'resync_large_objects' FROM quorum.health WHERE detail ~ 'pg_largeobject');
 my $dir = PostgreSQL::Test::Utils::tempdir();
 
 sub are_equal
@@ -81,13 +82,35 @@ for my $case ([ "SELECT lo_put(10, 0, 'x')", "SELECT lo_put(10, 0, 'y')" ], [ "S
 	$two->safe_psql($db, $case->[1]);
 	is($c->state_of_error($first, 'COMMIT'), '40001', "$case->[0] conflicts with $case->[1]");
 }
+
+# More keys than an entry should have are replaced by one for all objects.
+$c->error_of($first, 'BEGIN; SELECT count(lo_create(g)) FROM generate_series(100001, 106000) g') eq '' or die 'lo_create failed';
+$two->safe_psql($db, 'SELECT lo_create(33)');
+is($c->state_of_error($first, 'COMMIT'), '40001', 'a transaction with very many objects conflicts with all');
 $_->quit for $first, $second;
 are_equal($one, 'after conflicts');
 
 is(verified(), 'true true true', 'verify() compares them');
 $three->safe_psql($db, "SET quorum.mixed_transactions = allow; SET allow_system_table_mods = on; DELETE FROM pg_largeobject WHERE loid = 20");
 is(verified(), 'true true false', 'and finds a difference');
+$c->settle;
+is($c->ask($_, $CRITICAL), 'n3|t', 'quorum.health shows it on ' . $_->name) for $one, $three;
 replicates($two, 'SELECT quorum.resync_large_objects()', 'which a repair removes');
+is(join('', map { $c->ask($_, $CRITICAL) } $c->nodes), '', 'from quorum.health too');
+
+# As JDBC's setBlob does: the object comes before the row that refers to it.
+$c->ddl('CREATE TABLE document (body oid)');
+my $upload = q(BEGIN; SET LOCAL quorum.idempotency_key = 'upload'; SELECT lo_creat(-1) AS made \gset
+	SELECT lowrite(lo_open(:made, 131072), 'once'); GRANT SELECT ON LARGE OBJECT :made TO carol;
+	INSERT INTO document VALUES (:made); COMMIT);
+replicates($one, $upload, 'a transaction with an idempotency key creates an object');
+my $uploaded = $c->ask($one, $ALL);
+replicates($_, $upload, 'its duplicate succeeds on ' . $_->name) for $one, $two;
+is($c->ask($two, $ALL), $uploaded, 'and leaves no second one');
+my $append = q(SET quorum.idempotency_key = 'append'; SELECT lo_put(1, length(lo_get(1)), 'more'));
+replicates($one, $append, 'one that appends to an object');
+$c->fails_with($two, $_, '0A000', qr/large object 1 cannot be changed again/, "a duplicate is refused: $_")
+  for $append, q(SET quorum.idempotency_key = 'append'; SELECT lo_unlink(1));
 
 $c->leave_behind($three, sub {
 	$one->safe_psql($db, "SELECT lo_unlink(30), lo_from_bytea(40, 'missed'); REASSIGN OWNED BY alice TO carol; ALTER LARGE OBJECT 1 OWNER TO carol; DROP ROLE alice");
