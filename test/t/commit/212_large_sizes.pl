@@ -1,8 +1,18 @@
 # COPY, UPDATE, DELETE and pg_restore of LARGE_MEGABYTES each, with the default settings:
-# "make check-large". Memory, shared memory and the commits of others are watched meanwhile.
-# The time of those commits means something only on a machine that is otherwise idle.
+# "make check-large". Memory and the commits of others are watched meanwhile. All three servers
+# share a /dev/shm of 64 MB, in a mount namespace. The time of those commits means something only
+# on a machine that is otherwise idle.
+#
+#	LARGE_ROW_BYTES=n	100 by default
+#	LARGE_STEPS=pattern	only these; UPDATE and DELETE include COPY; "other" runs further statements
 use strict;
 use warnings;
+
+BEGIN
+{
+	exec qw(unshare --user --map-current-user --keep-caps --mount sh -c), 'mount -t tmpfs -o size=64m tmpfs /dev/shm && exec "$@"', 'sh', $^X, $0
+	  if $ENV{LARGE_MEGABYTES} && !$ENV{LARGE_IN_NAMESPACE}++;
+}
 
 use IPC::Run;
 use List::Util qw(max sum0);
@@ -15,9 +25,13 @@ my $megabytes = $ENV{LARGE_MEGABYTES} or plan skip_all => 'make check-large runs
 my $row_bytes = $ENV{LARGE_ROW_BYTES} // 100;
 my $rows = int($megabytes * 2**20 / $row_bytes);
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3);
+my $steps = $ENV{LARGE_STEPS} // '^(COPY|UPDATE|DELETE|pg_restore)';
+
+# Without fsync, the kernel collects gigabytes of unwritten pages, behind which the log's flushes then wait.
+my $c = QuorumCluster->new(nodes => 3, conf => "fsync = on\nshared_buffers = 128MB\n");
 
 $QuorumCluster::PATIENCE_S = 600 + $megabytes;
+like(`df -k /dev/shm`, qr/ 65536 /, '/dev/shm has 64 MB');
 $c->found;
 my $leader = $c->wait_for_leader;
 my @followers = $c->others($leader);
@@ -45,11 +59,21 @@ sub memory_of
 	return ($private, $name, sum0(values %segments) / 2**20);
 }
 
+# Seconds of CPU time that a server's apply worker has used. Commits wait for all of it, though not at once.
+sub apply_time
+{
+	my $pid = $c->ask($_[0], q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'));
+
+	return (split ' ', proc_file("$pid/schedstat"))[0] / 1e9;
+}
+
 # Runs the client, and small commits on all members until it has ended and its chunks are gone.
 sub watch
 {
 	my ($what, @command) = @_;
 	my ($private, $process, $shared, $slowest, $failed, $took) = (0, '', 0, 0, 0);
+	my $slowest_at = 0;
+	my %applying = map { $_->name => apply_time($_) } $c->nodes;
 	my $begun = time;
 	my $client = IPC::Run::start(\@command, '<', \undef, '>&', \my $output);
 
@@ -58,7 +82,7 @@ sub watch
 		{
 			my $before = time;
 			$failed++ if $c->ask($node, 'INSERT INTO small DEFAULT VALUES RETURNING 1') ne '1';
-			$slowest = max($slowest, time - $before);
+			($slowest, $slowest_at) = (time - $before, $before - $begun) if time - $before > $slowest;
 
 			my ($mb, $name, $shm) = memory_of($node);
 			($private, $process) = ($mb, $name) if $mb > $private;
@@ -70,8 +94,8 @@ sub watch
 		return $c->ask($leader, 'SELECT EXISTS (TABLE quorum.staged_rows)') eq 'f';
 	}, 10 * $QuorumCluster::PATIENCE_S, 100_000) or die "$what does not end";
 	ok($client->finish, "$what commits") or diag $output;
-	diag sprintf '%s of %d MB: %.0f s; private memory %.0f MB (%s); /dev/shm %.0f MB; slowest other commit %.2f s',
-	  $what, $megabytes, $took, $private, $process, $shared, $slowest;
+	diag sprintf '%s of %d MB: %.0f s; private memory %.0f MB (%s); /dev/shm %.0f MB; slowest other commit %.2f s, after %.0f s; apply worker %.1f s',
+	  $what, $megabytes, $took, $private, $process, $shared, $slowest, $slowest_at, max(map { apply_time($_) - $applying{ $_->name } } $c->nodes);
 	cmp_ok($private, '<', 300, "$what: private memory");
 	cmp_ok($shared, '<', 64, "$what: shared memory");
 	is($failed, 0, "$what: others commit");
@@ -93,16 +117,58 @@ sub has_rows
 
 my $dump = PostgreSQL::Test::Utils::tempdir() . '/dump';
 my $width = max($row_bytes - 16, 1);
+my $source = qq(PROGRAM 'seq -f "%.0f,@{[ 'x' x $width ]}" $rows' (FORMAT csv));
 
-watch('COPY', psql($followers[0], qq(\\copy large FROM PROGRAM 'seq -f "%.0f,@{[ 'x' x $width ]}" $rows' (FORMAT csv))));
-has_rows($rows, 'COPY');
-watch('UPDATE', psql($leader, q(UPDATE large SET body = upper(body))));
-has_rows($rows, 'UPDATE');
-run_log([ 'pg_dump', '-Fc', '-Z1', '-t', 'large', '-f', $dump, $leader->connstr($db) ]) or die 'pg_dump failed';
-watch('DELETE', psql($followers[1], 'DELETE FROM large'));
-has_rows(0, 'DELETE');
-$c->ddl('DROP TABLE large');
-watch('pg_restore', 'pg_restore', '--exit-on-error', '-d', $followers[0]->connstr($db), $dump);
-has_rows($rows, 'pg_restore');
+if (grep { /$steps/ } qw(COPY UPDATE DELETE))
+{
+	watch('COPY', psql($followers[0], "\\copy large FROM $source"));
+	has_rows($rows, 'COPY');
+}
+if ('UPDATE' =~ $steps)
+{
+	watch('UPDATE', psql($leader, q(UPDATE large SET body = upper(body))));
+	has_rows($rows, 'UPDATE');
+}
+if ('DELETE' =~ $steps)
+{
+	watch('DELETE', psql($followers[1], 'DELETE FROM large'));
+	has_rows(0, 'DELETE');
+}
+
+# Other ways to write as much: name, preparation, transaction. Each leaves table large with all rows.
+my $select = "SELECT g::bigint AS id, repeat('x', $width) AS body FROM generate_series(1, $rows) g";
+my $empty = 'CREATE TABLE large (id bigint PRIMARY KEY, body text)';
+for (
+	[ 'other: CREATE TABLE AS', '', "CREATE TABLE large AS $select" ],
+	[ 'other: a new table', '', "$empty; COPY large FROM $source" ],
+	[ 'other: after TRUNCATE', $empty, "TRUNCATE large; COPY large FROM $source" ],
+	[ 'other: rows changed twice', $empty, "INSERT INTO large $select; UPDATE large SET body = upper(body)" ],
+	[ 'other: a foreign key', 'CREATE TABLE large (id bigint PRIMARY KEY, body text, small int DEFAULT 0 REFERENCES small)',
+		"COPY large (id, body) FROM $source" ],
+	[ 'other: WITH', "$empty; INSERT INTO large $select", 'WITH gone AS (DELETE FROM large RETURNING *) INSERT INTO large SELECT -id, body FROM gone' ],
+	[ 'other: a volatile default', "$empty; INSERT INTO large $select", 'ALTER TABLE large ADD r float DEFAULT random()' ],
+	[ 'other: add_table', "$empty; SELECT quorum.remove_table('large'); INSERT INTO large $select", q(SELECT quorum.add_table('large')) ],
+	[ 'other: large objects', "$empty; INSERT INTO large SELECT id, '' FROM ($select) s",
+		"SELECT count(lo_from_bytea(0, (SELECT string_agg(sha512(int4send(i)), '') FROM generate_series(1, 16384) i))) FROM generate_series(1, $megabytes)" ])
+{
+	my ($what, $preparation, $sql) = @$_;
+
+	next if $what !~ $steps;
+	$c->ddl('DROP TABLE large; INSERT INTO small VALUES (0) ON CONFLICT DO NOTHING');
+	$followers[0]->safe_psql($db, $preparation);
+	$c->settle;
+	watch($what, psql($followers[0], $sql));
+	has_rows($rows, $what);
+}
+if ('pg_restore' =~ $steps)
+{
+	$c->ddl('DROP TABLE large');
+	$leader->safe_psql($db, 'CREATE DATABASE plain');
+	$leader->safe_psql('plain', "CREATE TABLE large (id bigint PRIMARY KEY, body text); COPY large FROM $source");
+	run_log([ 'pg_dump', '-Fc', '-Z1', '-f', $dump, $leader->connstr('plain') ]) or die 'pg_dump failed';
+	$leader->safe_psql($db, 'DROP DATABASE plain');
+	watch('pg_restore', 'pg_restore', '--exit-on-error', '-d', $followers[0]->connstr($db), $dump);
+	has_rows($rows, 'pg_restore');
+}
 
 done_testing();
