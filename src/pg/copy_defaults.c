@@ -20,3 +20,9 @@ copy_defaults_rewrite(CopyFromState copy, Node *(*rewrite) (Node *expression))
 		if (copy->defexprs[i])
 			copy->defexprs[i] = ExecInitExpr((Expr *) rewrite(copyObject((Node *) copy->defexprs[i]->expr)), NULL);
 }
+
+EState *
+copy_defaults_executor(CopyFromState copy)
+{
+	return copy->qualexpr->parent->state;
+}

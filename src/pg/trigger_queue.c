@@ -7,10 +7,22 @@
  */
 #include "postgres.h"
 
+#include "access/tableam.h"
 #include "commands/trigger.h"
 #include "executor/executor.h"
+#include "utils/snapmgr.h"
 
 #include "pg/trigger_queue.h"
+
+/* Stands in for a compiled WHEN clause. */
+typedef struct TriggerBypass
+{
+	ExprState	when;
+	Relation	rel;
+	Trigger    *trigger;
+	FmgrInfo	function;
+	TupleTableSlot *stored;
+} TriggerBypass;
 
 /* To trigger.c, one statement ends and another begins. */
 void
@@ -25,4 +37,53 @@ trigger_queue_fire(void)
 	ExecResetTupleTable(estate->es_tupleTable, false);
 	MemoryContextSwitchTo(old);
 	FreeExecutorState(estate);
+}
+
+/* The old row comes from the table. The new one is as it was before TOAST, so we fetch it. */
+static Datum
+fire_and_decline(ExprState *when, ExprContext *context, bool *isnull)
+{
+	LOCAL_FCINFO(fcinfo, 0);
+	TriggerBypass *bypass = (TriggerBypass *) when;
+	TupleTableSlot *old_row = context->ecxt_innertuple;
+	TupleTableSlot *new_row = context->ecxt_outertuple;
+	TriggerData data = {.type = T_TriggerData,.tg_relation = bypass->rel,.tg_trigger = bypass->trigger};
+
+	if (new_row != NULL && !table_tuple_fetch_row_version(bypass->rel, &new_row->tts_tid, SnapshotAny, bypass->stored))
+		elog(ERROR, "could not fetch a new row of table \"%s\"", RelationGetRelationName(bypass->rel));
+	data.tg_event = TRIGGER_EVENT_ROW | (old_row == NULL ? TRIGGER_EVENT_INSERT : new_row == NULL ? TRIGGER_EVENT_DELETE : TRIGGER_EVENT_UPDATE);
+	data.tg_trigslot = old_row != NULL ? old_row : bypass->stored;
+	data.tg_newslot = TRIGGER_FIRED_BY_UPDATE(data.tg_event) ? bypass->stored : NULL;
+	InitFunctionCallInfoData(*fcinfo, &bypass->function, 0, InvalidOid, (Node *) &data, NULL);
+	(void) FunctionCallInvoke(fcinfo);
+	ExecClearTuple(bypass->stored);
+	*isnull = false;
+	return BoolGetDatum(false);
+}
+
+/* The statement has a copy of the table's triggers. */
+void
+trigger_queue_bypass(EState *estate, ResultRelInfo *result, const char *trigger)
+{
+	TriggerDesc *triggers = result->ri_TrigDesc;
+	MemoryContext old = MemoryContextSwitchTo(estate->es_query_cxt);
+
+	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
+	{
+		TriggerBypass *bypass;
+
+		if (triggers->triggers[i].tgqual != NULL || strcmp(triggers->triggers[i].tgname, trigger) != 0)
+			continue;
+		bypass = palloc0(sizeof(TriggerBypass));
+		bypass->when.type = T_ExprState;
+		bypass->when.flags = EEO_FLAG_IS_QUAL;
+		bypass->when.evalfunc = fire_and_decline;
+		bypass->rel = result->ri_RelationDesc;
+		bypass->stored = table_slot_create(bypass->rel, &estate->es_tupleTable);
+		bypass->trigger = &triggers->triggers[i];
+		fmgr_info(bypass->trigger->tgfoid, &bypass->function);
+		bypass->trigger->tgqual = pstrdup("");
+		result->ri_TrigWhenExprs[i] = &bypass->when;
+	}
+	MemoryContextSwitchTo(old);
 }

@@ -121,6 +121,7 @@ large_xact_forget(void)
 	if (my_progress != NULL)
 		pg_atomic_write_u32(&my_progress->phase, LARGE_NONE);
 	my_progress = NULL;
+	long_statement_forget();
 }
 
 /* _transaction_progress() - pid, phase, bytes, bytes_staged, claimed_tables */

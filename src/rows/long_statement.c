@@ -5,8 +5,12 @@
  *
  * PostgreSQL keeps an event in memory for each row until the statement ends and
  * our trigger fires. So we fire the events every so many rows, provided that all
- * of them are ours. If the table has other AFTER triggers, PostgreSQL would keep
- * their events on a single server too.
+ * of them are ours. The others must wait for the end of the statement. Beside them
+ * the statement becomes "direct": our trigger then bypasses the queue.
+ *
+ * Rows that are in the queue by then are captured after later ones. That is
+ * correct, but members store them in that order too. So a query that is planned
+ * to be long is direct from its start.
  *
  * A query's rows are counted below its ModifyTable node. COPY has no plan, so it
  * gets a WHERE clause that is always true.
@@ -15,7 +19,6 @@
  */
 #include "postgres.h"
 
-#include "access/sysattr.h"
 #include "access/table.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_trigger.h"
@@ -23,12 +26,15 @@
 #include "executor/executor.h"
 #include "lib/ilist.h"
 #include "nodes/makefuncs.h"
+#include "tcop/utility.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
+#include "pg/copy_defaults.h"
 #include "pg/plan_wrapper.h"
 #include "pg/trigger_queue.h"
 #include "rows/large_xact.h"
+#include "rows/own_copy.h"
 #include "rows/tables.h"
 #include "settings.h"
 
@@ -42,6 +48,13 @@ PG_FUNCTION_INFO_V1(quorum_capture_copied_rows);
 
 #define ALL_EVENTS	(TRIGGER_TYPE_INSERT | TRIGGER_TYPE_UPDATE | TRIGGER_TYPE_DELETE)
 
+/* How many result relations of an executor are direct. It opens partitions as rows come. */
+typedef struct DirectTables
+{
+	int			opened;
+	int			routed;
+} DirectTables;
+
 /* Lives as long as its query. */
 typedef struct CountedInput
 {
@@ -50,30 +63,40 @@ typedef struct CountedInput
 	ModifyTableState *node;
 	ExecProcNodeMtd input;
 	int64		rows;
+	bool		shares_queue;	/* with other statements or nodes */
+	bool		is_direct;
+	DirectTables direct;
 } CountedInput;
 
-static dlist_head inputs = DLIST_STATIC_INIT(inputs);
+typedef struct CountedCopy
+{
+	Oid			relid;
+	int64		rows;
+	CopyFromState state;		/* if we run it ourselves */
+	DirectTables direct;
+} CountedCopy;
 
-/* Of the innermost COPY FROM. */
-static Oid	copy_relid = InvalidOid;
-static int64 copy_rows = 0;
+static dlist_head inputs = DLIST_STATIC_INIT(inputs);
+static CountedCopy *innermost_copy = NULL;
+
+/* The actions of a foreign key are many short statements, whose events join those of their cause. */
+static int64 action_rows = 0;
 
 static bool
-has_other_triggers(Relation rel, int events, bool ignore_foreign_keys)
+has_other_triggers(Relation rel, int events)
 {
 	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
 	{
 		const Trigger *trigger = &rel->trigdesc->triggers[i];
 
-		if (TRIGGER_FOR_AFTER(trigger->tgtype) && (trigger->tgtype & events) != 0 && strcmp(trigger->tgname, CAPTURE_TRIGGER) != 0 &&
-			!(ignore_foreign_keys && RI_FKey_trigger_type(trigger->tgfoid) != RI_TRIGGER_NONE))
+		if (TRIGGER_FOR_AFTER(trigger->tgtype) && (trigger->tgtype & events) != 0 && strcmp(trigger->tgname, CAPTURE_TRIGGER) != 0)
 			return true;
 	}
 	return false;
 }
 
-static void
-fire_if_all_ours(Oid relid, int events, bool ignore_foreign_keys)
+static bool
+tree_has_other_triggers(Oid relid, int events)
 {
 	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum long statement", ALLOCSET_SMALL_SIZES);
 	MemoryContext old = MemoryContextSwitchTo(scratch);
@@ -84,53 +107,88 @@ fire_if_all_ours(Oid relid, int events, bool ignore_foreign_keys)
 	{
 		Relation	rel = table_open(lfirst_oid(lc), NoLock);
 
-		others = others || has_other_triggers(rel, events, ignore_foreign_keys);
+		others = others || has_other_triggers(rel, events);
 		table_close(rel, NoLock);
 	}
 	MemoryContextSwitchTo(old);
 	MemoryContextDelete(scratch);
-	if (!others)
-		trigger_queue_fire();
+	return others;
+}
+
+static void
+bypass_new_tables(EState *estate, const List *results, int *done)
+{
+	for (; *done < list_length(results); (*done)++)
+	{
+		ResultRelInfo *result = list_nth(results, *done);
+
+		if (result->ri_RelationDesc->rd_rel->relkind == RELKIND_RELATION)
+			trigger_queue_bypass(estate, result, CAPTURE_TRIGGER);
+	}
+}
+
+static void
+make_direct(EState *estate, DirectTables *direct)
+{
+	bypass_new_tables(estate, estate->es_opened_result_relations, &direct->opened);
+	bypass_new_tables(estate, estate->es_tuple_routing_result_relations, &direct->routed);
+}
+
+bool
+long_statement_is_direct(void)
+{
+	if (!dlist_is_empty(&inputs))
+		return dlist_head_element(CountedInput, link, &inputs)->is_direct;
+	return innermost_copy != NULL && innermost_copy->direct.opened > 0;
+}
+
+void
+long_statement_forget(void)
+{
+	action_rows = 0;
 }
 
 /* ---------- queries ---------- */
 
-/* Could this UPDATE of a table without children change a column at either end of a foreign key? */
 static bool
-may_change_foreign_key(ModifyTableState *node)
+queue_is_ours(const CountedInput *counted)
 {
+	const ModifyTableState *node = counted->node;
 	Relation	rel = node->rootResultRelInfo->ri_RelationDesc;
-	Bitmapset  *updated = ExecGetAllUpdatedCols(node->rootResultRelInfo, node->ps.state);
-	ListCell   *lc;
-
-	if (rel->trigdesc == NULL || rel->trigdesc->trig_update_before_row ||
-		bms_overlap(updated, RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY)))
-		return true;
-	foreach(lc, RelationGetFKeyList(rel))
-	{
-		const ForeignKeyCacheInfo *key = lfirst(lc);
-
-		for (int i = 0; i < key->nkeys; i++)
-			if (bms_is_member(key->conkey[i] - FirstLowInvalidHeapAttributeNumber, updated))
-				return true;
-	}
-	return false;
-}
-
-static void
-fire_for_query(ModifyTableState *node)
-{
-	Relation	rel = node->rootResultRelInfo->ri_RelationDesc;
-	Oid			relid = RelationGetRelid(rel);
+	int			events = ALL_EVENTS;
 
 	if (node->operation == CMD_DELETE)
-		fire_if_all_ours(relid, TRIGGER_TYPE_DELETE, false);
+		events = TRIGGER_TYPE_DELETE;
 	else if (node->operation == CMD_INSERT && castNode(ModifyTable, node->ps.plan)->onConflictAction != ONCONFLICT_UPDATE)
-		fire_if_all_ours(relid, TRIGGER_TYPE_INSERT, false);
+		events = TRIGGER_TYPE_INSERT;
 	else if (node->operation == CMD_UPDATE && !rel->rd_rel->relhassubclass)
-		fire_if_all_ours(relid, TRIGGER_TYPE_UPDATE, !may_change_foreign_key(node));
-	else
-		fire_if_all_ours(relid, ALL_EVENTS, false);
+		events = TRIGGER_TYPE_UPDATE;
+	return !counted->shares_queue && !tree_has_other_triggers(RelationGetRelid(rel), events);
+}
+
+static bool
+is_action(const EState *estate)
+{
+	return (estate->es_top_eflags & EXEC_FLAG_SKIP_TRIGGERS) != 0;
+}
+
+static TupleTableSlot *
+count_row(CountedInput *counted, TupleTableSlot *row)
+{
+	EState	   *estate = counted->node->ps.state;
+
+	if (TupIsNull(row))
+		counted->is_direct = false;
+	else if (!counted->is_direct && ++*(is_action(estate) ? &action_rows : &counted->rows) > ROWS_AT_ONCE)
+	{
+		counted->rows = 1;
+		counted->is_direct = !queue_is_ours(counted);
+		if (!counted->is_direct)
+			trigger_queue_fire();
+	}
+	if (counted->is_direct)
+		make_direct(estate, &counted->direct);
+	return row;
 }
 
 static TupleTableSlot *
@@ -142,14 +200,8 @@ next_counted_row(PlanState *input)
 	{
 		CountedInput *counted = dlist_container(CountedInput, link, iter.cur);
 
-		if (outerPlanState(counted->node) != input)
-			continue;
-		if (++counted->rows > ROWS_AT_ONCE)
-		{
-			counted->rows = 1;
-			fire_for_query(counted->node);
-		}
-		return counted->input(input);
+		if (outerPlanState(counted->node) == input)
+			return count_row(counted, counted->input(input));
 	}
 	elog(ERROR, "input of a query is not counted");
 }
@@ -160,25 +212,36 @@ forget_input(void *counted)
 	dlist_delete(&((CountedInput *) counted)->link);
 }
 
-/* The events of a foreign key's action, and those of a WITH clause, share their queue with others. */
-void
-long_statement_watch(QueryDesc *query, int eflags)
+static void
+count_input(QueryDesc *query, ModifyTableState *node)
 {
-	PlanState  *input = outerPlanState(query->planstate);
+	PlanState  *input = outerPlanState(node);
 	CountedInput *counted;
 
-	if (!IsA(query->planstate, ModifyTableState) || query->plannedstmt->hasModifyingCTE ||
-		(eflags & (EXEC_FLAG_SKIP_TRIGGERS | EXEC_FLAG_EXPLAIN_ONLY)) != 0 ||
-		(IsA(input, ResultState) && outerPlanState(input) == NULL) ||
-		tables_id_of(((ModifyTableState *) query->planstate)->rootResultRelInfo->ri_RelationDesc) == 0)
+	if ((IsA(input, ResultState) && outerPlanState(input) == NULL) || tables_id_of(node->rootResultRelInfo->ri_RelationDesc) == 0)
 		return;
 	counted = MemoryContextAllocZero(query->estate->es_query_cxt, sizeof(CountedInput));
-	counted->node = (ModifyTableState *) query->planstate;
+	counted->node = node;
+	counted->shares_queue = query->plannedstmt->hasModifyingCTE || is_action(query->estate);
+	counted->is_direct = input->plan->plan_rows > (double) ROWS_AT_ONCE && !queue_is_ours(counted);
 	counted->input = plan_wrapper_put_on_node(input, next_counted_row);
 	counted->forget.func = forget_input;
 	counted->forget.arg = counted;
 	MemoryContextRegisterResetCallback(query->estate->es_query_cxt, &counted->forget);
 	dlist_push_head(&inputs, &counted->link);
+}
+
+void
+long_statement_watch(QueryDesc *query, int eflags)
+{
+	ListCell   *lc;
+
+	if ((eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+		return;
+	foreach(lc, query->estate->es_auxmodifytables)
+		count_input(query, lfirst_node(ModifyTableState, lc));
+	if (IsA(query->planstate, ModifyTableState) && !list_member_ptr(query->estate->es_auxmodifytables, query->planstate))
+		count_input(query, (ModifyTableState *) query->planstate);
 }
 
 /* ---------- COPY FROM ---------- */
@@ -191,11 +254,32 @@ may_call_counter(void)
 										 CStringGetTextDatum("EXECUTE")));
 }
 
+static void
+run_own_copy(PlannedStmt *pstmt, const char *query, bool read_only_tree, ProcessUtilityContext context,
+			 ParamListInfo params, QueryEnvironment *env, DestReceiver *dest, QueryCompletion *qc)
+{
+	if (!own_copy_run(pstmt, query, env, qc))
+		standard_ProcessUtility(pstmt, query, read_only_tree, context, params, env, dest, qc);
+}
+
+void
+long_statement_copy_begins(Relation rel, CopyFromState copy)
+{
+	if (innermost_copy != NULL && innermost_copy->relid == RelationGetRelid(rel))
+		innermost_copy->state = copy;
+}
+
+/* Only an own COPY can become direct, but we must not hide it from another extension's hook. */
 void
 long_statement_copy(Utility *u, Oid relid)
 {
-	const Oid	outer_relid = copy_relid;
+	CountedCopy *const outer = innermost_copy;
+	CountedCopy copy = {.relid = relid};
+	Relation	rel = table_open(relid, AccessShareLock);
 
+	if (has_other_triggers(rel, TRIGGER_TYPE_INSERT) && u->next_hook == standard_ProcessUtility)
+		u->next_hook = run_own_copy;
+	table_close(rel, NoLock);
 	if (may_call_counter())
 	{
 		Node	   *call = (Node *) makeFuncCall(list_make2(makeString("quorum"), makeString("capture_copied_rows")), NIL,
@@ -206,14 +290,14 @@ long_statement_copy(Utility *u, Oid relid)
 		stmt = castNode(CopyStmt, u->pstmt->utilityStmt);
 		stmt->whereClause = stmt->whereClause ? (Node *) makeBoolExpr(AND_EXPR, list_make2(stmt->whereClause, call), -1) : call;
 	}
-	copy_relid = relid;
+	innermost_copy = &copy;
 	PG_TRY();
 	{
 		utility_execute(u);
 	}
 	PG_FINALLY();
 	{
-		copy_relid = outer_relid;
+		innermost_copy = outer;
 	}
 	PG_END_TRY();
 }
@@ -223,11 +307,19 @@ Datum
 quorum_capture_copied_rows(PG_FUNCTION_ARGS)
 {
 	const Node *call = fcinfo->flinfo->fn_expr;
+	CountedCopy *copy = innermost_copy;
 
-	if (call != NULL && IsA(call, FuncExpr) && ((const FuncExpr *) call)->location == OUR_CALL_LOCATION && ++copy_rows > ROWS_AT_ONCE)
+	if (copy == NULL || call == NULL || !IsA(call, FuncExpr) || ((const FuncExpr *) call)->location != OUR_CALL_LOCATION)
+		PG_RETURN_BOOL(true);
+	if (copy->direct.opened > 0)
+		make_direct(copy_defaults_executor(copy->state), &copy->direct);
+	else if (++copy->rows > ROWS_AT_ONCE)
 	{
-		copy_rows = 0;
-		fire_if_all_ours(copy_relid, TRIGGER_TYPE_INSERT, false);
+		copy->rows = 0;
+		if (!tree_has_other_triggers(copy->relid, TRIGGER_TYPE_INSERT))
+			trigger_queue_fire();
+		else if (copy->state != NULL)
+			make_direct(copy_defaults_executor(copy->state), &copy->direct);
 	}
 	PG_RETURN_BOOL(true);
 }

@@ -25,6 +25,7 @@
 #include "compat.h"
 #include "lib/replace_calls.h"
 #include "pg/copy_defaults.h"
+#include "rows/large_xact.h"
 #include "rows/own_copy.h"
 
 bool		own_copy_is_beginning = false;
@@ -82,6 +83,7 @@ copy_rows(ParseState *pstate, Relation rel, const CopyStmt *stmt)
 	copy = BeginCopyFrom(pstate, rel, where, stmt->filename, stmt->is_program, NULL, stmt->attlist, stmt->options);
 	own_copy_is_beginning = false;
 	copy_defaults_rewrite(copy, replace_calls_in_expression);
+	long_statement_copy_begins(rel, copy);
 	rows = CopyFrom(copy);
 	EndCopyFrom(copy);
 	return rows;
@@ -108,5 +110,6 @@ own_copy_run(PlannedStmt *pstmt, const char *query, QueryEnvironment *env, Query
 	table_close(rel, NoLock);
 	if (qc)
 		SetQueryCompletion(qc, CMDTAG_COPY, rows);
+	CommandCounterIncrement();
 	return true;
 }

@@ -4,7 +4,8 @@
  *		COPY FROM, run by us in place of DoCopy().
  *
  * No hook sees the expressions or the executor of a COPY. Here, calls in defaults
- * are replaced as in a query (lib/replace_calls.h).
+ * are replaced as in a query (lib/replace_calls.h), and long_statement.c gets at
+ * the executor.
  *
  *-------------------------------------------------------------------------
  */

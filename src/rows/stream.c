@@ -34,6 +34,7 @@
 #include "lib/bytes.h"
 #include "node/node.h"
 #include "rows/delivery.h"
+#include "rows/large_xact.h"
 #include "rows/session.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
@@ -85,7 +86,7 @@ stream_row_captured(void)
 		return;
 
 	/* Within a user's trigger, rows that sort earlier are yet to be captured. */
-	if (DatumGetInt32(pg_trigger_depth(NULL)) > 1)
+	if (DatumGetInt32(pg_trigger_depth(NULL)) > (long_statement_is_direct() ? 0 : 1))
 		return;
 
 	writeset_take_piece(&records, &nrecords);

@@ -113,12 +113,48 @@ $c->ddl(q(
 commits('COPY is captured while it runs', "COPY long (id) FROM PROGRAM 'seq 9000' WHERE id <= 8000", 'SELECT count(*), sum(n) FROM long', '8000|1');
 commits('so is INSERT', 'DELETE FROM long; INSERT INTO long SELECT generate_series(1, 8000)', 'SELECT sum(n) FROM long', '1');
 $c->ddl('ALTER TABLE long ADD FOREIGN KEY (parent) REFERENCES long');
-commits('and an UPDATE that leaves foreign keys alone', 'UPDATE long SET n = 2 * captured(id)', 'SELECT sum(n) FROM long', '2');
+commits('and an UPDATE beside the triggers of a foreign key', 'UPDATE long SET n = 2 * captured(id)', 'SELECT sum(n) FROM long', '2');
 commits('a foreign key is still checked at the end of the statement',
-	'DELETE FROM long; INSERT INTO long SELECT g, 0, 8000 FROM generate_series(1, 8000) g', 'SELECT count(*), sum(n) FROM long', '8000|0');
+	'DELETE FROM long; INSERT INTO long SELECT g, 0, 8000 FROM generate_series(1, 8000) g', 'SELECT count(*), sum(n) FROM long', '8000|1');
+commits('also in COPY', "DELETE FROM long; COPY long (id, parent) FROM PROGRAM 'seq -f %.0f,8000 8000' CSV", 'SELECT count(*), sum(n) FROM long', '8000|1');
+$c->fails_with($origin, "COPY long (id, parent) FROM PROGRAM 'seq -f %.0f,-1 8001 12000' CSV", '23503', undef, 'where it can fail');
+
+# The memory of trigger events, when the first or last trigger of a statement fires. Each event takes 12 or 16 bytes.
+$c->ddl(q(
+	CREATE TABLE head (id int PRIMARY KEY);
+	CREATE TABLE line (id int, head int REFERENCES head ON DELETE CASCADE) PARTITION BY HASH (id);
+	CREATE TABLE line_0 PARTITION OF line FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+	CREATE TABLE line_1 PARTITION OF line FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+	CREATE INDEX ON line (head);
+	CREATE TABLE moved (LIKE line);
+	INSERT INTO head SELECT generate_series(0, 99);
+	CREATE FUNCTION note_events() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+		PERFORM set_config('test.events', greatest(sum(total_bytes), current_setting('test.events')::int)::text, false)
+		FROM pg_backend_memory_contexts WHERE name = 'AfterTriggerEvents'; RETURN NULL; END $$;
+	CREATE TRIGGER note_events AFTER INSERT OR DELETE ON line EXECUTE FUNCTION note_events()));
+for (
+	[ 'INSERT with a foreign key', 'INSERT INTO line SELECT g, g % 100 FROM generate_series(1, 20000) g', 1, '20000|0' ],
+	[ 'WITH', 'WITH gone AS (DELETE FROM line RETURNING *) INSERT INTO moved TABLE gone', 0, '0|20000' ],
+	[ 'COPY with a foreign key', "COPY line FROM PROGRAM 'seq -f %.0f,1 20000' CSV", 1, '20000|20000' ],
+	[ 'the action of a foreign key', 'UPDATE line SET head = id % 100; DELETE FROM head', 0, '0|20000' ])
+{
+	my ($what, $sql, $events_per_row, $wanted) = @$_;
+
+	commits($what, "SET test.events = 0; $sql", 'SELECT (SELECT count(*) FROM line), count(*) FROM moved', $wanted);
+	cmp_ok($session->query('SHOW test.events'), '<', 20000 * 12 * ($events_per_row + 0.5), "$what: the queue has PostgreSQL's own events only");
+}
+
+# A follower takes a combo command id for each pair of ids under which rows are made and changed.
+for my $ahead ("'16kB'", -1)
+{
+	commits("rows that are changed twice, apply_ahead_size $ahead",
+		"BEGIN; SET LOCAL quorum.apply_ahead_size = $ahead; DELETE FROM keyless; @{[ rows('keyless') ]}; UPDATE keyless SET id = -id; COMMIT",
+		'SELECT count(*), count(DISTINCT cmin::text) < 4 FROM keyless WHERE id < 0', '8000|t');
+}
 
 # ---------- settings ----------
 
+is($origin->safe_psql($db, 'SHOW quorum.max_transaction_size'), '2147483647kB', 'by default there is no cap, and none is shown');
 $c->fails_with($origin, "SET quorum.max_transaction_size = '100kB'; " . rows(), '54000', qr/exceeds quorum.max_transaction_size/, 'a cap holds');
 $c->fails_with($origin, "SET ROLE plain; SET quorum.max_entry_size = '100MB'", '42501', undef, 'the size of entries is for superusers');
 $c->fails_with($origin, "SET quorum.max_entry_size = '1kB'", '22023', undef, 'and has a lower bound');
@@ -180,7 +216,7 @@ $c->release_at($origin, 'apply-row');
 is_everywhere('SELECT n FROM t WHERE id = 10000', '5', 'the large one');
 
 in_doubt($one_row, 'a small transaction');
-start($session, $all_rows);
+start($session, "BEGIN; $one_row; $all_rows; COMMIT");
 $c->wait_until('the claim waits to be applied', sub { $c->ask($origin, "SELECT 1 FROM quorum.waits WHERE query LIKE '%< 18000%'") });
 $c->release_at($origin, 'apply-row');
 is(finish($session), '40001', 'a large one that changes the same row is refused');
