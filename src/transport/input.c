@@ -379,7 +379,9 @@ tp_input_read(void *owner, ssize_t nread)
 	if (conn->peer != NULL && !conn->peer->blocked_in)
 	{
 		conn->peer->stats.bytes_in += (uint64_t) nread;
-		conn->peer->stats.last_contact_us = tp_now_us();
+		/* Before that, it may be the refusal of another server at its address. */
+		if (conn->state == CONN_UP)
+			conn->peer->stats.last_contact_us = tp_now_us();
 	}
 	parse_input(conn);
 }

@@ -10,6 +10,10 @@
  * same list. Silence never counts: a member that is down, halted or cut off
  * keeps wiped servers from founding a second cluster.
  *
+ * A server takes the place of a member with its name or address only when nobody
+ * has heard that one for quorum.lease_timeout. Otherwise a second server with the
+ * same configuration would oust a member that merely restarts.
+ *
  * Each peer is asked again shortly after it has answered or failed to. An answer
  * counts only while it is fresh.
  *
@@ -55,11 +59,41 @@ own_standing(Worker *w)
 	return formation_founding() == FOUNDING_OPEN ? STANDING_FOUNDING : STANDING_MEMBER;
 }
 
+/* The setting is the lock service's, which the kernel does not know. */
+static int64
+twin_silence_us(void)
+{
+	return strtol(GetConfigOption("quorum.lease_timeout", false, false), NULL, 10) * INT64CONST(1000);
+}
+
+/* Silence counts only from when we could have heard it. */
+static bool
+hears_twin(Worker *w, const WireJoin *question)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+
+	for (uint32 i = 0; i < conf->nmembers; i++)
+	{
+		const RaftMember *m = &conf->members[i];
+		TpPeerStats stats;
+
+		if ((strcmp(m->name, question->name) != 0 && pg_strcasecmp(m->address, question->address) != 0) ||
+			memcmp(m->instance, question->instance, RAFT_INSTANCE_LEN) == 0)
+			continue;
+		if (m->id == w->id || !tp_peer_stats(w->tp, m->id, &stats) ||
+			w->now_us - Max(stats.last_contact_us, w->listening_us) < twin_silence_us())
+			return true;
+	}
+	return false;
+}
+
 void
-discover_answer(Worker *w, WireJoinReply *reply)
+discover_answer(Worker *w, const WireJoin *question, WireJoinReply *reply)
 {
 	reply->sqlstate = 0;
 	reply->standing = own_standing(w);
+	if ((reply->standing == STANDING_MEMBER || reply->standing == STANDING_FOUNDING) && hears_twin(w, question))
+		reply->standing = STANDING_HEARS_TWIN;
 	reply->list_checksum = quorum_peers.checksum;
 	memcpy(reply->cluster_id, w->cluster_id, sizeof(reply->cluster_id));
 }
@@ -91,6 +125,8 @@ ask(Worker *w, int peer)
 	uint8		fields[WIRE_MAX_FIELDS];
 
 	strlcpy(question.name, quorum_node_name, sizeof(question.name));
+	strlcpy(question.address, quorum_address, sizeof(question.address));
+	memcpy(question.instance, w->instance, sizeof(question.instance));
 	answers[peer].is_asked = tp_request(w->tp, quorum_peers.addresses[peer], WIRE_JOIN, fields,
 										wire_encode(WIRE_JOIN, &question, fields), ASK_TIMEOUT_MS, on_answer, &answers[peer]);
 }
@@ -136,16 +172,16 @@ must_wait(Worker *w, char *reason)
 			worst = i;
 	}
 	if (worst >= 0)
-		snprintf(reason, NODE_DETAIL_LEN, "waiting for a cluster: %.60s %s%s%.130s%s%.40s%s", quorum_peers.addresses[worst], objection_of(w, worst),
-				 answers[worst].is_valid || answers[worst].at_us == 0 ? "" : ": ", answers[worst].is_valid ? "" : answers[worst].error,
-				 quorum_peers.own < 0 ? "; quorum.address " : "", quorum_peers.own < 0 ? quorum_address : "",
-				 quorum_peers.own < 0 ? " is not in quorum.peers" : "");
+		snprintf(reason, NODE_DETAIL_LEN, "waiting for a cluster: %.60s %s%s%.130s", quorum_peers.addresses[worst], objection_of(w, worst),
+				 answers[worst].is_valid || answers[worst].at_us == 0 ? "" : ": ", answers[worst].is_valid ? "" : answers[worst].error);
 	else if (quorum_cluster_id != NULL)
 		strlcpy(reason, "waiting for a cluster: no peer is a member, and quorum.cluster_id forbids founding a new one", NODE_DETAIL_LEN);
 	else if (quorum_peers.own != 0)
 		snprintf(reason, NODE_DETAIL_LEN, "waiting for a cluster: %.100s is to found it", quorum_peers.addresses[0]);
 	else
 		return false;
+	if (quorum_peers.own < 0)
+		snprintf(reason + strlen(reason), NODE_DETAIL_LEN - strlen(reason), "; quorum.address %.60s is not in quorum.peers", quorum_address);
 	return true;
 }
 
@@ -154,6 +190,18 @@ decide(Worker *w)
 {
 	char		detail[NODE_DETAIL_LEN];
 	int			first = (int) (worker_entropy(w) % (uint64) quorum_peers.count);
+
+	for (int i = 0; i < quorum_peers.count; i++)
+	{
+		if (says(w, i, STANDING_HEARS_TWIN))
+		{
+			formation_decide(FORMATION_WAIT, 0);
+			snprintf(detail, sizeof(detail), "the cluster has a member with this server's name or address, %.64s or %.64s; "
+					 "it is replaced when it has been silent for quorum.lease_timeout", quorum_node_name, quorum_address);
+			worker_set_detail(w, detail);
+			return;
+		}
+	}
 
 	/* Any member will do; if one fails us, the next attempt may take another. */
 	for (int i = 0; i < quorum_peers.count; i++)

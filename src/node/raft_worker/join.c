@@ -578,7 +578,7 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 	memset(&reply, 0, sizeof(reply));
 	reply.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
 	if (join->probe == WIRE_PROBE_STANDING)
-		discover_answer(w, &reply);
+		discover_answer(w, join, &reply);
 	else if (w->raft == NULL || w->leaving)
 		strlcpy(reply.message, "the contacted server takes no part in a cluster now",
 				sizeof(reply.message));

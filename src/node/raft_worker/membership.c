@@ -221,6 +221,15 @@ by_name(const RaftConf *conf, const char *name)
 	return NULL;
 }
 
+static RaftMember *
+by_address(const RaftConf *conf, const char *address)
+{
+	for (uint32 i = 0; i < conf->nmembers; i++)
+		if (pg_strcasecmp(conf->members[i].address, address) == 0)
+			return (RaftMember *) &conf->members[i];
+	return NULL;
+}
+
 static int
 count_voters(const RaftConf *conf)
 {
@@ -352,6 +361,9 @@ lead_add(Worker *w, AdminOp *op)
 			admin_finish(w, op, 0, "%s", "");
 		return;
 	}
+	/* A server that has lost its data may have lost its name, too. */
+	if (m == NULL && op->replace)
+		m = by_address(&target, op->address);
 	if (m != NULL && !op->replace)
 	{
 		admin_finish(w, op, ERRCODE_DUPLICATE_OBJECT,

@@ -21,9 +21,11 @@
 
 #include "common/file_perm.h"
 #include "miscadmin.h"
+#include "postmaster/postmaster.h"
 #include "node/timeouts.h"
 
 #include "compat.h"
+#include "node/own_address.h"
 #include "node/raft_worker/worker.h"
 
 #define LISTEN_RETRY_US		INT64CONST(1000000)
@@ -80,6 +82,7 @@ open_listened(void *user, TpListenStatus status, const char *error)
 		if (w->listen_logged)
 			worker_set_detail(w, "");
 		w->listening = true;
+		w->listening_us = w->now_us;
 		w->listen_logged = false;
 		return;
 	}
@@ -91,6 +94,9 @@ open_listened(void *user, TpListenStatus status, const char *error)
 
 		snprintf(detail, sizeof(detail), "could not listen on %s \"%s\": %.120s",
 				 strcmp(quorum_listen_address, quorum_address) == 0 ? "quorum.address" : "address", quorum_listen_address, error);
+		if (status == TP_LISTEN_IN_USE && atoi(strrchr(quorum_listen_address, ':') + 1) == PostPortNumber)
+			snprintf(detail, sizeof(detail), "could not listen on \"%s\": that is the port for SQL, and members need another, such as %d",
+					 quorum_listen_address, DEFAULT_PEER_PORT);
 		ereport(LOG,
 				(errmsg("%s", detail),
 				 errdetail("This member cannot be reached by the others; it keeps retrying.")));

@@ -266,7 +266,9 @@ typedef enum WireStanding
 	STANDING_NO_QUORUM = 2,		/* a member that cannot admit another */
 	STANDING_FORMER = 3,		/* it has the tables of a cluster, and no log */
 	STANDING_NEVER = 4,
-	STANDING_BUSY = 5			/* ask again */
+	STANDING_BUSY = 5,			/* ask again */
+	STANDING_HEARS_TWIN = 6		/* a member that has lately heard one of the
+								 * asker's name or address */
 } WireStanding;
 
 /* %s: the name */
@@ -582,6 +584,7 @@ struct Worker
 	bool		listening;
 	int64		listen_retry_us;
 	bool		listen_logged;
+	int64		listening_us;	/* since when */
 
 	/* log I/O */
 	IoBatch		batch;			/* being collected */
@@ -804,7 +807,7 @@ extern void join_run(Worker *w);
 /* discover.c */
 extern void discover_run(Worker *w);
 extern void discover_configure(void);
-extern void discover_answer(Worker *w, WireJoinReply *reply);
+extern void discover_answer(Worker *w, const WireJoin *question, WireJoinReply *reply);
 extern void join_request(Worker *w, uint64 request, const char *name, const WireJoin *join);
 
 /* other_version.c; reason has NODE_DETAIL_LEN bytes */
