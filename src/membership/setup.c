@@ -3,18 +3,17 @@
  * setup.c
  *		The set-up workers of a server with quorum.peers; see node/formation.h.
  *
- * One creates quorum.database, since a process cannot change its database. The
- * other creates the extension there, and makes the calls that the Raft worker
- * decides on. Each step can be repeated after a crash. Both end when the server
- * is a member of a cluster that has been founded, and do nothing on a server that
- * has ever had a log: a removed member or a restored backup needs a person.
+ * One creates quorum.database (setup_database.c). The other creates the extension
+ * there, and makes the calls that the Raft worker decides on. Each step can be
+ * repeated after a crash. Both end when the server is a member of a cluster that
+ * has been founded, and do nothing on a server that has ever had a log: a removed
+ * member or a restored backup needs a person.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "utils/builtins.h"
@@ -33,7 +32,6 @@
 #define RETRY_MS		1000
 #define FOUNDER_ID		1
 
-PGDLLEXPORT void setup_database_main(Datum arg);
 PGDLLEXPORT void setup_member_main(Datum arg);
 
 void
@@ -43,29 +41,9 @@ setup_register_workers(void)
 
 	if (quorum_peers.count == 0)
 		return;
-	jobworker_describe(&worker, "pg_quorum database set-up", "setup_database_main", 1);
-	RegisterBackgroundWorker(&worker);
+	setup_database_register();
 	jobworker_describe(&worker, "pg_quorum member set-up", "setup_member_main", 1);
 	RegisterBackgroundWorker(&worker);
-}
-
-void
-setup_database_main(Datum arg)
-{
-	CreatedbStmt stmt = {.type = T_CreatedbStmt,.dbname = quorum_database};
-
-	/* Not in template1 for longer than it takes, since that keeps others from copying it. */
-	BackgroundWorkerUnblockSignals();
-	frame_require();
-	BackgroundWorkerInitializeConnection("template1", NULL, 0);
-	jobworker_start_xact();
-	if (!OidIsValid(get_database_oid(quorum_database, true)) && node_has_no_cluster())
-	{
-		(void) createdb(make_parsestate(NULL), &stmt);
-		ereport(LOG, (errmsg("pg_quorum: created database \"%s\"", quorum_database)));
-	}
-	jobworker_commit_xact();
-	proc_exit(0);
 }
 
 static int
@@ -88,6 +66,8 @@ become_member(void)
 
 	if (action == FORMATION_WAIT)
 		return;
+	if (action != FORMATION_CREATE)
+		setup_database_match(quorum_peers.addresses[peer]);
 	formation_set_founding(action == FORMATION_JOIN ? FOUNDING_OVER : FOUNDING_CLOSED);
 
 	/* The leader lets us replace a member of our name only if that is silent. */
@@ -98,12 +78,15 @@ become_member(void)
 static void
 finish_founding(void)
 {
-	if (!node_is_member() || !node_apply_is_ready())
+	int			nmembers = node_status()->nmembers;
+
+	/* After a start, the Raft worker publishes the members some time after it has opened the log. */
+	if (!node_is_member() || !node_apply_is_ready() || nmembers == 0)
 		return;
 	if (formation_founding() == FOUNDING_CLOSED)
 	{
 		/* Others join only after this, so it is still to do only if we are alone. */
-		if (node_id() == FOUNDER_ID && node_status()->nmembers == 1)
+		if (node_id() == FOUNDER_ID && nmembers == 1)
 			(void) jobworker_execute("SELECT quorum.add_database()");
 		formation_set_founding(FOUNDING_OPEN);
 	}
@@ -118,12 +101,13 @@ report_failure(const ErrorData *edata)
 	static char last[NODE_DETAIL_LEN];
 	char		reason[NODE_DETAIL_LEN];
 
-	snprintf(reason, sizeof(reason), "the set-up by quorum.peers failed: %s", edata->message);
+	snprintf(reason, sizeof(reason), "the set-up by quorum.peers failed: %s%s%s", edata->message,
+			 edata->detail ? ": " : "", edata->detail ? edata->detail : "");
 	if (strcmp(reason, last) != 0)
 		ereport(LOG,
 				(errcode(edata->sqlerrcode),
 				 errmsg("pg_quorum: %s", reason),
-				 edata->detail ? errdetail_internal("%s", edata->detail) : 0,
+				 edata->detail && strlen(reason) == sizeof(reason) - 1 ? errdetail_internal("%s", edata->detail) : 0,
 				 edata->hint ? errhint("%s", edata->hint) : 0));
 	strlcpy(last, reason, sizeof(last));
 	if (!node_is_member() || formation_founding() == FOUNDING_CLOSED)

@@ -12,4 +12,12 @@
 
 extern void setup_register_workers(void);
 
+extern void setup_database_register(void);
+
+/*
+ * Before joining through that member, outside a transaction. If this database is
+ * made again, the calling process is terminated with it.
+ */
+extern void setup_database_match(const char *address);
+
 #endif							/* PGQ_SETUP_H */

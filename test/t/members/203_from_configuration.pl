@@ -6,6 +6,7 @@
 # Set-up: quorum.peers, quorum.secret_file, quorum.database, quorum.cluster_id, which are the subject.
 # Set-up: no add_database(), since the servers call it.
 # Set-up: quorum.http_address, to ask for readiness.
+# Set-up: quorum.lease_timeout, so that a lost member is replaced soon.
 # Set-up: quorum.copy_conninfo, to keep servers from joining.
 use strict;
 use warnings;
@@ -40,7 +41,7 @@ sub empty_server
 	$node->init;
 	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'pg_quorum'\nquorum.database = 'shop'\n"
 		  . "quorum.peers = '@{[ join ', ', @addresses[0 .. 2] ]}'\nquorum.secret_file = '$secret'\nquorum.address = '$addresses[$entry]'\n"
-		  . "restart_after_crash = on\nlog_statement = none\n" . ($more // ''));
+		  . "quorum.lease_timeout = 2s\nrestart_after_crash = on\nlog_statement = none\n" . ($more // ''));
 	$node->{_name} = $addresses[$entry];	# as it will call itself
 	push @{ $c->{nodes} }, $node;
 	return $node;
@@ -96,7 +97,15 @@ for my $round (1 .. $ENV{ROUNDS} // 1)
 
 # --- founding, step by step ---
 
-my $first = empty_server(0, "quorum.http_address = '127.0.0.1:$http'\n");
+my $first = empty_server(0, "quorum.http_address = '127.0.0.1:$http'\nquorum.peers = ''\n");
+
+# The founder brings a database, which is not like the one that the others make.
+$c->restart($first);
+$first->safe_psql('postgres', q(CREATE DATABASE shop TEMPLATE template0 ENCODING LATIN1 LOCALE 'C'));
+$first->safe_psql($db, 'CREATE TABLE brought AS SELECT 1 AS id');
+$first->stop;
+$first->append_conf('postgresql.conf', "quorum.peers = '@{[ join ',', @addresses[0 .. 2] ]}'\n");
+
 my $cannot_copy = "quorum.copy_conninfo = 'host=$secret'\n";
 my $second = empty_server(1, "quorum.peers = '$addresses[0], $addresses[1]'\n$cannot_copy");
 my $third = empty_server(2, $cannot_copy);
@@ -124,6 +133,7 @@ for my $node ($second, $third)
 }
 all_vote('then they form it', $first, $second, $third);
 is(readiness(), 200, '... and it is ready');
+is($c->ask($third, 'SELECT id, getdatabaseencoding() FROM brought'), '1|LATIN1', "... with the founder's rows and encoding");
 is($c->ask($third, 'SELECT node_name, detail FROM quorum.status'), "$addresses[2]|", 'servers of one host are named after their addresses');
 $c->comes_to_be($first, q(SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ 'set-up'), 0, 'the set-up workers end');
 my $cluster = cluster_of($first);
@@ -142,6 +152,20 @@ $c->wait_until('it votes', sub {
 all_vote('the wiped first member replaces itself under load', $first, $second, $third);
 $c->settle;
 cmp_ok($c->ask($first, 'SELECT count(*) FROM t'), '>=', $acknowledged, '... and has all rows');
+
+my $twin = empty_server(3, "quorum.node_name = '$addresses[2]'\n");
+my $third_id = $c->ask($third, 'SELECT node_id FROM quorum.status');
+$twin->{_name} = 'twin';
+$_->safe_psql($db, q(ALTER SYSTEM SET quorum.lease_timeout = '1h'; SELECT pg_reload_conf())) for $first, $second, $third;
+$c->restart($twin);
+says($twin, qr/has a member with this server's name/, 'a second server of one name waits');
+$third->stop;
+$c->comes_to_be($_, "SELECT reachable FROM quorum.members WHERE node_id = $third_id", 'f', '... also while the first one is missed') for $first, $second;
+$c->restart($third);
+all_vote('... which returns', $first, $second, $third);
+is($c->ask($first, "SELECT node_id FROM quorum.members WHERE node_name = '$addresses[2]'"), $third_id, '... as the member that it was');
+wipe($twin);
+$_->safe_psql($db, 'ALTER SYSTEM RESET ALL; SELECT pg_reload_conf()') for $first, $second, $third;
 
 my $fourth = empty_server(3);
 $c->restart($fourth);
