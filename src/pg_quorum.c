@@ -41,8 +41,8 @@ _PG_init(void)
 	settings_define();
 	FEATURES_CALL(define_settings);
 	old_settings_define();
-	MarkGUCPrefixReserved("quorum");
 	settings_settle();
+	MarkGUCPrefixReserved("quorum");
 
 	hooks_install_invalidation();
 

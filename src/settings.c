@@ -17,12 +17,14 @@
 #include "libpq-fe.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/formatting.h"
 #include "utils/guc.h"
 #include "utils/uuid.h"
 
 #include "compat.h"
 #include "lib/code_limit.h"
 #include "node/own_address.h"
+#include "pg/built_in_settings.h"
 #include "node/version.h"
 #include "node/node.h"
 #include "rows/serializable/serializable.h"
@@ -84,6 +86,8 @@ static const struct config_enum_entry ssl_options[] = {
 	{"yes", QUORUM_SSL_REQUIRE, true},
 	{"1", QUORUM_SSL_REQUIRE, true},
 	{"required", QUORUM_SSL_REQUIRE, true},
+	{"verify-ca", QUORUM_SSL_REQUIRE, true},
+	{"verify-full", QUORUM_SSL_REQUIRE, true},
 	{"false", QUORUM_SSL_OFF, true},
 	{"no", QUORUM_SSL_OFF, true},
 	{"0", QUORUM_SSL_OFF, true},
@@ -278,7 +282,7 @@ define_member(void)
 	DefineCustomStringVariable("quorum.address",
 							   "host:port on which this member listens and is reached by the others.",
 							   "With quorum.peers, the default is the entry that has this host's name.",
-							   &address_setting, "127.0.0.1:7432",
+							   &address_setting, DEFAULT_ADDRESS,
 							   at_start, 0, check_address, NULL, NULL);
 	DefineCustomStringVariable("quorum.listen_address",
 							   "Where this member listens, if that is not quorum.address.",
@@ -289,7 +293,7 @@ define_member(void)
 							   "The addresses of the founding members, in the same order on all servers.",
 							   "A server without a cluster then creates or joins theirs by itself.",
 							   &peers_setting, "",
-							   at_start, 0, address_check_list, NULL, NULL);
+							   at_start, GUC_LIST_INPUT, address_check_list, NULL, NULL);
 	DefineCustomStringVariable("quorum.cluster_id",
 							   "The only cluster that quorum.peers may lead to.",
 							   "If it is set, no new cluster is founded, even if all servers are empty.",
@@ -574,16 +578,37 @@ settings_note_given(void)
 	}
 }
 
+/* It also only warns of a name that we do not know, such as quorum.sslmode or quorum.listen_addresses. */
+static void
+reject_unknown_names(void)
+{
+	static const char *const words[] = {"ssl", "tls", "cert", "secret", "addr", "listen", "peer", "cluster_id", ".host", ".port"};
+	ListCell   *lc;
+
+	foreach(lc, undefined_settings("quorum."))
+	{
+		char	   *name = asc_tolower(lfirst(lc), strlen(lfirst(lc)));
+
+		for (int i = 0; i < lengthof(words); i++)
+		{
+			if (strstr(name, words[i]) != NULL)
+				snprintf(rejected, sizeof(rejected), "there is no setting %.100s: correct or remove it, and restart the server", name);
+		}
+	}
+}
+
 void
 settings_settle(void)
 {
+	if (process_shared_preload_libraries_in_progress)
+		reject_unknown_names();
 	for (int i = 0; i < lengthof(vital) && process_shared_preload_libraries_in_progress; i++)
 	{
 		if (vital[i].given != NULL &&
 			set_config_option(vital[i].name, vital[i].given, PGC_POSTMASTER, PGC_S_TEST, GUC_ACTION_SET, false, DEBUG5, false) == 0)
 			snprintf(rejected, sizeof(rejected), "the value of %s was rejected, see the server log: correct it, and restart the server", vital[i].name);
 	}
-	own_address_settle(host_name, vital[0].given != NULL, vital[1].given != NULL);
+	own_address_settle(host_name, vital[0].given != NULL && address_setting[0] != '\0', vital[1].given != NULL);
 }
 
 const char *

@@ -218,16 +218,16 @@ normal_address(const char *given)
 	return address;
 }
 
-/* Without what copying and pasting adds: a byte order mark, and white space, also where a line was wrapped. */
+/* Without what copying and pasting adds: quotes, white space of any kind, also where a line was wrapped, and a byte order mark. */
 static char *
 clean_token(const char *given)
 {
 	char	   *token = palloc0(strlen(given) + 1);
 	int			len = 0;
 
-	for (const char *c = given + (strncmp(given, "\xef\xbb\xbf", 3) == 0 ? 3 : 0); *c != '\0'; c++)
+	for (const char *c = given; *c != '\0'; c++)
 	{
-		if (!scanner_isspace(*c))
+		if (!scanner_isspace(*c) && !IS_HIGHBIT_SET(*c) && strchr("'\"`", *c) == NULL)
 			token[len++] = *c;
 	}
 	return token;
@@ -284,7 +284,9 @@ join_request(NodeRequestKind kind, const char *address, const char *token, bool 
 	if (token != NULL && !parse_token(token, &hex, &ticket))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("this is not a token from quorum.join_token()")));
+				 errmsg("this is not a token from quorum.join_token()"),
+				 errdetail("A token is \"%s\" followed by pairs of hexadecimal digits.", NODE_TOKEN_PREFIX),
+				 errhint("Copy the whole result of that function on a member, and nothing else.")));
 	message = palloc(len + strlen(hex) / 2);
 	message[0] = replace ? 1 : 0;
 	memcpy(message + 1, &ticket, sizeof(ticket));

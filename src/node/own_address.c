@@ -5,11 +5,15 @@
  *
  * A server announces quorum.address. If that is not set, or names no host, it
  * announces the entry of quorum.peers that has its host name. It listens on
- * what it announces, unless a setting says otherwise.
+ * what it announces, unless a setting says otherwise. Debian and many cloud images
+ * map a machine's own name to a loopback address, where no peer would reach it;
+ * then it listens on all addresses.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
+
+#include <arpa/inet.h>
 
 #include "miscadmin.h"
 #include "port/pg_crc32c.h"
@@ -41,16 +45,29 @@ split(const char *address)
 	return parts;
 }
 
+/* In any spelling that the resolver takes, such as 0 and ::0. */
 static bool
 is_any_host(const char *host)
 {
-	return strcmp(host, ANY_HOST) == 0 || strcmp(host, "::") == 0 || strcmp(host, "*") == 0;
+	struct in_addr v4;
+	struct in6_addr v6;
+
+	return strcmp(host, "*") == 0 || (inet_aton(host, &v4) != 0 && v4.s_addr == INADDR_ANY) ||
+		(inet_pton(AF_INET6, host, &v6) == 1 && IN6_IS_ADDR_UNSPECIFIED(&v6));
 }
 
 static bool
 format_address(const char *host, int port, char *address)
 {
 	return snprintf(address, NODE_ADDRESS_LEN, strchr(host, ':') != NULL ? "[%s]:%d" : "%s:%d", host, port) < NODE_ADDRESS_LEN;
+}
+
+/* Not a URL, a list, a variable that was not expanded, or text with invisible characters. */
+static bool
+is_plausible_host(const char *host)
+{
+	return strcmp(host, "*") == 0 ||
+		strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS ".-_:%") == strlen(host);
 }
 
 bool
@@ -75,7 +92,7 @@ address_normalize(const char *text, int default_port, char *address)
 		snprintf(full, sizeof(full), "[%s]:%d", word, default_port);
 	else
 		strlcpy(full, word, sizeof(full));
-	return node_parse_address(full, parts.host, sizeof(parts.host), &parts.port) && strpbrk(parts.host, "/,;='\"") == NULL &&
+	return node_parse_address(full, parts.host, sizeof(parts.host), &parts.port) && is_plausible_host(parts.host) &&
 		format_address(parts.host, parts.port, address);
 }
 
@@ -85,6 +102,8 @@ address_check_setting(char **value, int default_port)
 	char		address[NODE_ADDRESS_LEN];
 	char	   *copy;
 
+	if (*value == NULL || **value == '\0')
+		return true;
 	if (!address_normalize(*value, default_port, address))
 	{
 		GUC_check_errdetail("An address has the form host:port, with a port from 1 to 65535.");
@@ -202,7 +221,7 @@ own_address_settle(const char *host_name, bool has_address, bool has_name)
 	static char announced[NODE_ADDRESS_LEN];
 	static char bound[NODE_ADDRESS_LEN];
 	const char *listen_setting = GetConfigOption("quorum.listen_address", false, false);
-	HostPort	given = split(GetConfigOption("quorum.address", false, false));
+	HostPort	given = split(has_address ? GetConfigOption("quorum.address", false, false) : DEFAULT_ADDRESS);
 	bool		is_any = is_any_host(given.host);
 
 	(void) parse_list(GetConfigOption("quorum.peers", false, false), &quorum_peers);
@@ -221,6 +240,8 @@ own_address_settle(const char *host_name, bool has_address, bool has_name)
 		given = split(announced);
 	(void) format_address(strcmp(given.host, "*") == 0 ? ANY_HOST : given.host, given.port, bound);
 	quorum_listen_address = bound;
+	quorum_peers.is_own_host_name = quorum_peers.count > 1 && listen_setting[0] == '\0' && !node_is_loopback(given.host) &&
+		is_same_host(given.host, host_name) && (quorum_peers.own < 0 || only_entry_of(given.host) >= 0);
 
 	if (quorum_peers.count == 0 || !process_shared_preload_libraries_in_progress)
 		return;

@@ -17,6 +17,7 @@
 #include "node/node.h"
 
 #define DEFAULT_PEER_PORT	7432
+#define DEFAULT_ADDRESS		"127.0.0.1:7432"
 #define ANY_HOST			"0.0.0.0"
 
 /* quorum.peers */
@@ -24,6 +25,8 @@ typedef struct PeerList
 {
 	int			count;
 	int			own;			/* this server's entry, or -1 */
+	bool		is_own_host_name;	/* it listens on its host name, and the
+									 * other entries name other hosts */
 	uint32		checksum;
 	char		addresses[NODE_MAX_MEMBERS][NODE_ADDRESS_LEN];
 } PeerList;
@@ -36,7 +39,7 @@ extern PeerList quorum_peers;
  */
 extern bool address_normalize(const char *text, int default_port, char *address);
 
-/* For check hooks. The first replaces *value by its normal form. */
+/* For check hooks. The first replaces *value, unless it is empty, by its normal form. */
 extern bool address_check_setting(char **value, int default_port);
 extern bool address_check_list(char **value, void **extra, GucSource source);
 

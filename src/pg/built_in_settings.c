@@ -52,3 +52,18 @@ built_in_settings(void)
 	}
 	return result;
 }
+
+List *
+undefined_settings(const char *prefix)
+{
+	int			nsettings;
+	struct config_generic **settings = compat_get_guc_variables(&nsettings);
+	List	   *names = NIL;
+
+	for (int i = 0; i < nsettings; i++)
+	{
+		if ((settings[i]->flags & GUC_CUSTOM_PLACEHOLDER) != 0 && pg_strncasecmp(settings[i]->name, prefix, strlen(prefix)) == 0)
+			names = lappend(names, pstrdup(settings[i]->name));
+	}
+	return names;
+}

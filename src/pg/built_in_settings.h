@@ -27,4 +27,7 @@ typedef struct BuiltInSetting
  */
 extern List *built_in_settings(void);
 
+/* The names with that prefix which have a value, and no definition. */
+extern List *undefined_settings(const char *prefix);
+
 #endif							/* PGQ_PG_BUILT_IN_SETTINGS_H */

@@ -45,6 +45,14 @@ listener_closed_cb(uv_handle_t *handle)
 	tp_unref(tp);
 }
 
+static int
+port_of(const struct sockaddr_storage *addr)
+{
+	return ntohs(addr->ss_family == AF_INET6 ?
+				 ((const struct sockaddr_in6 *) addr)->sin6_port :
+				 ((const struct sockaddr_in *) addr)->sin_port);
+}
+
 /* Bind and listen. Zero, or a libuv error. */
 static int
 open_listener(Transport *tp, const struct sockaddr_storage *addr)
@@ -78,9 +86,7 @@ open_listener(Transport *tp, const struct sockaddr_storage *addr)
 		return status;
 	}
 	tp->listener = listener;
-	tp->listen_port = ntohs(bound.ss_family == AF_INET6 ?
-							((struct sockaddr_in6 *) &bound)->sin6_port :
-							((struct sockaddr_in *) &bound)->sin_port);
+	tp->listen_port = port_of(&bound);
 	return 0;
 }
 
@@ -125,7 +131,12 @@ listen_resolved(void *arg, const char *error, const Addresses *addresses)
 	tp->listen_done = NULL;
 	if (error == NULL)
 	{
-		listen_on(tp, addresses, done);
+		Addresses	chosen = *addresses;
+		const struct sockaddr_storage *addr = &addresses->addr[0];
+
+		if (tp->config.widens_loopback && tp_address_is_loopback(addr))
+			(void) tp_address_numeric(addr->ss_family == AF_INET6 ? "::" : "0.0.0.0", port_of(addr), &chosen);
+		listen_on(tp, &chosen, done);
 		return;
 	}
 	snprintf(buf, sizeof(buf), "could not look up the address to listen on: %s", error);

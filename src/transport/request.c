@@ -128,7 +128,10 @@ request_resolved(void *arg, const char *error, const Addresses *addresses)
 	request->resolve = NULL;
 	if (error != NULL)
 	{
-		request_finish(request, TP_REFUSED_INTERNAL, error, NULL);
+		char		why[TP_TEXT_LEN];
+
+		snprintf(why, sizeof(why), "could not look up the host name: %s", error);
+		request_finish(request, TP_REFUSED_INTERNAL, why, NULL);
 		return;
 	}
 	request->addresses = *addresses;

@@ -220,6 +220,9 @@ typedef struct TpConfig
 	int			max_requests;	/* join requests being served, default 16 */
 	bool		listens_alone;	/* without a cluster, too: for requests of
 								 * others that have none. Default false */
+	bool		widens_loopback;	/* if the name to listen on stands for a
+									 * loopback address, listen on all. Default
+									 * false */
 } TpConfig;
 
 extern void tp_config_default(TpConfig *config);

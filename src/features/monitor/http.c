@@ -56,7 +56,17 @@ static char *http_address = NULL;
 static bool
 http_check_address(char **newval, void **extra, GucSource source)
 {
-	return *newval == NULL || **newval == '\0' || address_check_setting(newval, DEFAULT_HTTP_PORT);
+	bool		is_on;
+
+	/* These would pass for host names. */
+	if (*newval != NULL && strlen(*newval) > 1 && parse_bool(*newval, &is_on))
+	{
+		GUC_check_errdetail("Give a port, such as %d, or host:port.", DEFAULT_HTTP_PORT);
+		if (!is_on)
+			**newval = '\0';
+		return !is_on;
+	}
+	return address_check_setting(newval, DEFAULT_HTTP_PORT);
 }
 
 void

@@ -165,10 +165,28 @@ use_secrets(Worker *w, const Secret *current, const Secret *old)
 	tp_set_old_secret(w->tp, old_secret.bytes, old_secret.len);
 }
 
+/* ASCII in UTF-16, as Windows PowerShell writes it. True if it was that. */
+static bool
+narrow_secret(Secret *given)
+{
+	if (given->len < 2 + 2 * TP_SECRET_MIN_BYTES || given->len % 2 != 0 || memcmp(given->bytes, "\xff\xfe", 2) != 0)
+		return false;
+	for (size_t i = 3; i < given->len; i += 2)
+	{
+		if (given->bytes[i] != 0)
+			return false;
+	}
+	given->len = given->len / 2 - 1;
+	for (size_t i = 0; i < given->len; i++)
+		given->bytes[i] = given->bytes[2 + 2 * i];
+	return true;
+}
+
 /* Drop what editors add: a byte order mark, and white space around it. True if there was any. */
 static bool
 trim_secret(Secret *given)
 {
+	bool		was_wide = narrow_secret(given);
 	size_t		from = given->len >= 3 && memcmp(given->bytes, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
 	size_t		to = given->len;
 
@@ -177,7 +195,7 @@ trim_secret(Secret *given)
 	while (from < to && given->bytes[to - 1] != '\0' && strchr(BLANKS, given->bytes[to - 1]) != NULL)
 		to--;
 	if (to - from == given->len || to - from < TP_SECRET_MIN_BYTES)
-		return false;
+		return was_wide;
 	memmove(given->bytes, given->bytes + from, to - from);
 	given->len = to - from;
 	return true;

@@ -605,6 +605,7 @@ peer_create_transport(Worker *w)
 	tp_config_default(&config);
 	config.max_message_bytes = NODE_MAX_PAYLOAD + 64 * 1024;
 	config.listens_alone = quorum_peers.count > 0;
+	config.widens_loopback = quorum_peers.is_own_host_name;
 	w->tp = tp_create(&w->loop, &config, &callbacks, w);
 	return w->tp != NULL;
 }
