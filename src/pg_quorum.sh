@@ -25,25 +25,38 @@ usage()
 	  upgrade                   after a new version was installed: restarts this server without
 	                            a leader being missed, and updates the extension
 	                            (--restart COMMAND: instead of pg_ctlcluster or pg_ctl).
-	                            Converts a stopped server of the first release (-D DIR: its
-	                            data directory, by default $PGDATA or Debian's cluster)
+	                            Converts a stopped server of the first release (by default
+	                            that of $PGDATA, or Debian's cluster)
 
 	MEMBER is a connection string: 'host=10.0.0.1 user=postgres dbname=shop'.
 
 	  -h HOST, -p PORT, -U USER, -d DATABASE    this server, as for psql; PGHOST ... count as well.
 	                                            Also --host, --port, --username, --dbname, -W and
 	                                            --no-password. The default database is quorum.database
-	  --cluster VERSION/NAME                    that cluster of Debian's; by default PGCLUSTER or the only one
+	  --cluster VERSION/NAME                    or that cluster of Debian's; by default the one that psql takes
+	  -D DIR                                    or the server of that data directory
 	  -o json                                   members and checks as JSON
-	  -q                                        does not print what it runs
+	  -q, --quiet                               does not print what it runs
 	  -V, --version                             the version of this command
 	TEXT
 }
 
-# In connection strings and URIs.
+# A filter: in connection strings, also if the quotes were forgotten, in URIs and in assignments to PGPASSWORD.
+without_passwords()
+{
+	sed -uE "s/(password *= *)('([^'\\]|\\\\.)*'|([^ \\]|\\\\.)*)(( +[^ =]+)+( |$))?/\\1...\\7/gI; s|(://[^:/@ ]*):[^ ]*@|\\1:...@|g
+		s/(missing \"=\" after )\".*\"( in connection)/\\1a word\\2/"
+}
+
 hide_passwords()
 {
-	sed -E "s/(password *= *)('([^'\\]|\\\\.)*'|([^ \\]|\\\\.)*)/\\1.../g; s|(://[^:/@ ]*):[^/ ]*@|\\1:...@|g" <<<"$*"
+	without_passwords <<<"$*"
+}
+
+# PostgreSQL's programs quote a connection string that they cannot parse.
+filtering_errors()
+{
+	{ "$@" 2>&1 >&3 3>&- | without_passwords >&2 3>&-; } 3>&1
 }
 
 die()
@@ -52,69 +65,138 @@ die()
 	exit 64
 }
 
-output=table quiet='' watch='' name='' address='' restart='' directory='' replace=false cluster=${PGCLUSTER:-}
-server=() database=() words=()
+# As getopt_long() does, takes any beginning that fits one option.
+long_option()
+{
+	local option found=()
+
+	for option in address cluster dbname help host name no-password password port quiet replace restart username version; do
+		[[ --$option != "$1"* ]] || found+=("--$option")
+	done
+	[ ${#found[@]} = 1 ] || die "unknown option $1; see pg_quorum --help"
+	echo "${found[0]}"
+}
+
+output=table quiet='' watch='' name='' address='' restart='' directory='' replace=false cluster=''
+host='' port='' user='' server=() database=() words=()
 while [ $# -gt 0 ]; do
-	case $1 in
-		--*=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
-		-[hpUdoD]?*) set -- "${1:0:2}" "${1:2}" "${@:2}" ;;
+	option=$1 attached=()
+	shift
+	case $option in
+		--) words+=("$@"); break ;;
+		--*=*) attached=("${option#*=}"); option=$(long_option "${option%%=*}") ;;
+		--*) option=$(long_option "$option") ;;
+		-[hpUdoD]?*) attached=("${option:2}"); option=${option:0:2} ;;
+		-W[!qwhpUdoD]*) attached=(x); option=-W ;;
+		-[qwW]?*) set -- "-${option:2}" "$@"; option=${option:0:2} ;;
 	esac
-	case $1 in
-		-h | --host) server+=(-h "${2:?needs a value}"); shift ;;
-		-p | --port) server+=(-p "${2:?needs a value}"); shift ;;
-		-U | --username) server+=(-U "${2:?needs a value}"); shift ;;
+	if [[ $option =~ ^(-[hpUdoD]|--(address|cluster|dbname|host|name|port|restart|username))$ ]]; then
+		set -- "${attached[@]}" "$@"
+		[ -n "${1:-}" ] || die "option $option needs a value"
+		value=$1
+		shift
+	elif [ ${#attached[@]} != 0 ]; then
+		die "option $option takes no value"
+	fi
+	case $option in
+		-h | --host) host=$value ;;
+		-p | --port) port=$value ;;
+		-U | --username) user=$value ;;
 		-W | --password) read -rsp 'Password: ' PGPASSWORD; echo >&2; export PGPASSWORD ;;
-		--no-password) server+=(--no-password) ;;
-		--cluster) cluster=${2:?needs a value}; shift ;;
+		--no-password) server=(--no-password) ;;
+		--cluster) cluster=$value ;;
 		--replace) replace=true ;;
 		-V | --version) echo 'pg_quorum @VERSION@'; exit 0 ;;
-		-d | --dbname) database=(-d "${2:?needs a value}"); shift ;;
-		-o) [ "${2:-}" = json ] || [ "${2:-}" = table ] || die "-o json or -o table"; output=$2; shift ;;
-		-D) directory=${2:?needs a value}; shift ;;
-		--name) name=${2:?}; shift ;;
-		--address) address=${2:?}; shift ;;
-		--restart) restart=${2:?}; shift ;;
-		-q) quiet=1 ;;
+		-d | --dbname) database=(-d "$value") ;;
+		-o) [[ $value =~ ^(json|table)$ ]] || die "-o json or -o table"; output=$value ;;
+		-D) directory=$value ;;
+		--name) name=$value ;;
+		--address) address=$value ;;
+		--restart) restart=$value ;;
+		-q | --quiet) quiet=1 ;;
 		-w) watch=1 ;;
 		--help | -\?) usage; exit 0 ;;
-		-*) die "unknown option $1; see pg_quorum --help" ;;
-		*) words+=("$1") ;;
+		-*) die "unknown option ${option:0:2}; see pg_quorum --help" ;;
+		*) words+=("$option") ;;
 	esac
-	shift
 done
 
+# is_connection_string [TEXT]: by default the value of -d
 is_connection_string()
 {
-	[[ ${database[1]:-} == *=* || ${database[1]:-} =~ ^postgres(ql)?:// ]]
+	[[ ${1:-${database[1]:-}} =~ =|^postgres(ql)?:// ]]
+}
+
+is_local_host()
+{
+	[[ $1 =~ ^(|[/@].*|localhost|127\.[0-9.]*|::1)$ || $1 == "$HOSTNAME" ]]
 }
 
 # As Debian's wrapper does for psql, which is not used here.
 choose_debian_cluster()
 {
-	local port=''
+	local found=() wanted=${cluster:-${PGCLUSTER:-}}
 
 	if [ -z "$cluster" ]; then
-		[[ " ${server[*]}" != *' -'[hp]' '* && -z ${PGHOST:-}${PGPORT:-}${PGSERVICE:-}${PGDATA:-}$directory ]] || return 0
-		! is_connection_string || return 0
+		[ -z "$host${PGHOST:-}${PGSERVICE:-}$directory" ] && ! is_connection_string || return 0
+		[ -n "$wanted" ] || [ -z "$port${PGPORT:-}${PGDATA:-}" ] || return 0
 	fi
-	if command -v pg_lsclusters >/dev/null; then
-		port=$(pg_lsclusters -h | awk -v name="$cluster" '{ only = $3 } $1 "/" $2 == name { found = $3 }
-			END { print name ? found : NR == 1 ? only : "" }')
+	if [[ $wanted =~ ^[0-9]+/(.+):([0-9]*)$ ]]; then
+		host=${BASH_REMATCH[1]} port=${port:-${BASH_REMATCH[2]}}
+		return
 	fi
-	[ -n "$port" ] || [ -z "$cluster" ] || die "there is no cluster $cluster; see pg_lsclusters"
-	[ -z "$port" ] || server=(-p "$port" "${server[@]}")
+	mapfile -t found < <(perl -MPgCommon -le '@c = $ARGV[0] ? split "/", $ARGV[0], 2 : (user_cluster_map())[0, 1];
+		print for $c[1] && cluster_exists(@c) ? (@c, get_cluster_socketdir(@c), get_cluster_port(@c)) : ()' "$wanted" 2>/dev/null)
+	if [ ${#found[@]} != 4 ]; then
+		[ -z "$wanted" ] || die "there is no cluster $wanted; see pg_lsclusters"
+		return
+	fi
+	host=${found[2]%%,*} port=${port:-${found[3]}}
+	export PGCLUSTER=${found[0]}/${found[1]}
+	unset PGDATA
+	[[ $PATH != /usr/lib/postgresql/* ]] || PATH=/usr/lib/postgresql/${found[0]}/bin:$PATH
 }
 
-# in_database NAME: the value for -d that leads to this database of the same server
+# The server that runs in that data directory.
+choose_by_directory()
+{
+	local pid_file
+
+	[ -r "$1/postmaster.pid" ] || die "no server runs in $1, or its files cannot be read"
+	mapfile -t pid_file <"$1/postmaster.pid"
+	server+=(-h "${pid_file[4]:-localhost}" -p "${pid_file[3]}")
+}
+
+# Turns all that says which server is meant into options of psql.
+choose_server()
+{
+	local ways=${directory:+1}${cluster:+1}
+
+	[ -z "$host" ] && ! is_connection_string || ways+=1
+	[ ${#ways} -lt 2 ] && [ -z "${directory:+$port}" ] || die 'name the server in one way: by -D, by --cluster, or as for psql'
+	choose_debian_cluster
+	server+=(${host:+-h "$host"} ${port:+-p "$port"} ${user:+-U "$user"})
+	[ -z "$directory" ] || [ "$command" = upgrade ] || choose_by_directory "$directory"
+	[ -z "$watch" ] || [ "$command" = status ] || server+=(--no-password)
+}
+
+# in_database NAME [CONNECTION]: the value for -d that leads to this database of the same server
 in_database()
 {
-	if ! is_connection_string; then
+	local connection=${2:-${database[1]:-}}
+
+	if ! is_connection_string "$connection"; then
 		echo "$1"
-	elif [[ ${database[1]} =~ ^postgres(ql)?:// ]]; then
-		[[ ${database[1]} == *\?* ]] && echo "${database[1]}&dbname=$1" || echo "${database[1]}?dbname=$1"
+	elif [[ $connection =~ ^postgres(ql)?:// ]]; then
+		[[ $connection == *\?* ]] && echo "$connection&dbname=$1" || echo "$connection?dbname=$1"
 	else
-		echo "${database[1]} dbname='$1'"
+		echo "$connection dbname='$1'"
 	fi
+}
+
+names_database()
+{
+	[[ $1 =~ (dbname|service)\ *=|^postgres(ql)?://[^/?]*/[^?] ]]
 }
 
 # The programs of the installation that this file belongs to go before others.
@@ -135,14 +217,17 @@ run()
 		shown+=$(printf '%q ' "$(hide_passwords "$word")")
 	done
 	[ -n "$quiet" ] || echo "+ $shown" >&2
-	"$@"
+	case $1 in
+		pg_basebackup | pg_restore) filtering_errors "$@" ;;
+		*) "$@" ;;
+	esac
 }
 
 # run_psql STATEMENT [psql's options]. With an empty search_path no name finds another role's
 # object. It is set by a statement because a connection string or service can replace PGOPTIONS.
 run_psql()
 {
-	psql -X -q -v ON_ERROR_STOP=1 "${@:2}" <<<"SET search_path = ''; $1;"
+	filtering_errors psql -X -q -v ON_ERROR_STOP=1 "${@:2}" <<<"SET search_path = ''; $1;"
 }
 
 # sql FORMAT STATEMENT [psql's options]: FORMAT is table or plain
@@ -174,12 +259,20 @@ choose_database()
 
 	[ -z "${PGDATABASE:-}" ] || return 0
 	if [ ${#database[@]} != 0 ]; then
-		is_connection_string && ! [[ ${database[1]} =~ (dbname|service)\ *=|://[^/]*/[^?] ]] || return 0
+		is_connection_string && ! names_database "${database[1]}" || return 0
 	fi
 	# if this fails, the command that follows reports why
 	if name=$(ask 'SHOW quorum.database' -d "$(in_database postgres)" 2>/dev/null); then
 		database=(-d "$(in_database "$name")")
 	fi
+}
+
+require_extension()
+{
+	local missing
+
+	missing=$(ask "SELECT current_database() WHERE to_regclass('quorum.status') IS NULL")
+	[ -z "$missing" ] || die "run CREATE EXTENSION pg_quorum in database $missing first"
 }
 
 status()
@@ -191,15 +284,15 @@ status()
 	sql table "SELECT node_name AS member, CASE WHEN reachable THEN role ELSE 'not reached' END AS role, address,
   applied_index AS applied, round(lag_seconds::numeric, 1) || ' s' AS lag, coalesce(stopped_reason, '') AS trouble
 FROM quorum.members ORDER BY 1"
-	ask "SELECT 'This server: ' || concat_ws(': ', role, detail) FROM quorum.status WHERE NOT has_quorum"
+	ask "SELECT 'This server: ' || concat_ws(': ', CASE WHEN cluster_id IS NULL THEN 'in no cluster' ELSE role END, detail)
+		FROM quorum.status WHERE NOT has_quorum"
 }
 
 check()
 {
-	local worst missing view=quorum.health
+	local worst view=quorum.health
 
-	missing=$(ask "SELECT current_database() WHERE to_regclass('quorum.status') IS NULL")
-	[ -z "$missing" ] || die "run CREATE EXTENSION pg_quorum in database $missing first"
+	require_extension
 	[ "$(ask 'SELECT cluster_id IS NULL FROM quorum.status')" = f ] || view='quorum.check_database()'
 	if [ "$output" = json ]; then
 		sql plain "SELECT coalesce(jsonb_pretty(jsonb_agg(h)), '[]') FROM $view h"
@@ -229,8 +322,9 @@ create_database()
 
 join()
 {
-	local member=${1:?usage: pg_quorum join MEMBER} token there
+	local member=$1 token there
 
+	names_database "$member" || member=$(in_database "$(ask_member "$(in_database postgres "$member")" 'SHOW quorum.database')" "$member")
 	there=$(ask_member "$member" "SELECT address FROM quorum.members WHERE node_name = current_setting('quorum.node_name')")
 	token=$(ask_member "$member" 'SELECT quorum.join_token()')
 	[ -n "$there" ] || die "there is no member at $member"
@@ -245,8 +339,9 @@ join()
 
 clone()
 {
-	local member=${1:?usage: pg_quorum clone MEMBER DIR --name NAME --address HOST:PORT} dir=${2:?no directory}
+	local member=$1 dir=$2
 
+	is_local_host "$host" && ! is_connection_string || die "clone writes into a directory of this machine; run it on the new server"
 	[ -n "$name" ] && [ -n "$address" ] || die 'clone needs --name and --address of the new member'
 	case $name$address in *"'"*) die 'no quotes in names' ;; esac
 	run pg_basebackup -d "$member" -D "$dir" -X stream -c fast
@@ -267,9 +362,15 @@ switchover()
 
 backup()
 {
-	local dir=${1:?usage: pg_quorum backup DIR}
+	local dir=$1
 
-	is_connection_string || database=()
+	if is_connection_string; then
+		# For psql the string overrides these options; for pg_basebackup they would override the string.
+		[ -z "$host$port$user" ] || export ${host:+PGHOST="$host"} ${port:+PGPORT="$port"} ${user:+PGUSER="$user"}
+		[[ " ${server[*]} " == *' --no-password '* ]] && server=(--no-password) || server=()
+	else
+		database=()
+	fi
 	run pg_basebackup "${server[@]}" "${database[@]}" -D "$dir" -X stream -c fast
 	run pg_verifybackup "$dir"
 }
@@ -297,7 +398,7 @@ restore_without_extension()
 
 restore()
 {
-	local dump=${1:?usage: pg_quorum restore DUMP} has_extension
+	local dump=$1 has_extension
 
 	[ ${#database[@]} != 0 ] || database=(-d "$(ask 'SELECT current_database()')")
 	has_extension=$(ask "SELECT to_regclass('quorum.status') IS NOT NULL")
@@ -311,13 +412,15 @@ restore()
 	sql plain 'SELECT quorum.finish_restore()' >/dev/null
 }
 
+# Containers that start together have the same process ids, directories and ports.
 require_local_server()
 {
-	local dir
+	local dir there
 
 	dir=$(ask 'SHOW data_directory')
-	[ "$(head -n 4 "$dir/postmaster.pid" 2>/dev/null)" = "$(ask "SELECT pg_read_file('postmaster.pid')" | sed -n 1,4p)" ] ||
-		die "run this command on the server's machine, as the owner of $dir; or give --restart COMMAND"
+	there=$(ask "SELECT pg_read_file('/proc/sys/kernel/hostname') || pg_read_file('postmaster.pid')" | sed -n 1,5p)
+	[ "$(cat /proc/sys/kernel/hostname "$dir/postmaster.pid" 2>/dev/null | sed -n 1,5p)" = "$there" ] ||
+		die "run this command on the server's machine, as the owner of $dir${1:-}"
 }
 
 restart_server()
@@ -351,7 +454,7 @@ upgrade()
 {
 	local attempt safe started
 
-	[ -n "$restart" ] || require_local_server
+	[ -n "$restart" ] || require_local_server '; or give --restart COMMAND'
 	started=$(ask 'SELECT pg_postmaster_start_time()')
 	# with one or two voters no restart is without a pause
 	safe=$(ask "SELECT count(*) < 3 OR count(*) / 2 < count(*) FILTER (WHERE reachable AND node_name <> current_setting('quorum.node_name'))
@@ -380,8 +483,30 @@ upgrade()
 
 # The Makefile inserts src/first_release/convert.sh here.
 
-choose_debian_cluster
+# takes FORM LEAST [MOST]: the command has so many arguments. One more might have been meant to name a server.
+takes()
+{
+	local count=$((${#words[@]} - 1))
+
+	[ "$count" -ge "$2" ] && [ "$count" -le "${3:-$2}" ] ||
+		die "usage: pg_quorum [-h HOST] [-p PORT] [-d DATABASE] $command${1:+ $1}"
+	[[ $1 != MEMBER* ]] || is_connection_string "${words[1]:-none}" ||
+		die "MEMBER is a connection string to a member's SQL port, such as 'host=10.0.0.1 user=postgres'"
+}
+
 command=${words[0]:-}
+case $command in
+	status | check | upgrade) takes '' 0 ;;
+	join) takes MEMBER 1 ;;
+	clone) takes 'MEMBER DIR --name NAME --address HOST:PORT' 2 ;;
+	switchover) takes '[NAME]' 0 1 ;;
+	backup) takes DIR 1 ;;
+	restore) takes DUMP 1 ;;
+	help) usage; exit 0 ;;
+	'') usage; exit 64 ;;
+	*) die "unknown command $command; see pg_quorum --help" ;;
+esac
+[ "$command" = clone ] || choose_server
 case $command in
 	status)
 		choose_database
@@ -391,11 +516,10 @@ case $command in
 			printf '\033[H\033[2J%s\n' "$shown"
 			sleep 1
 		done
+		require_extension
 		status
 		;;
 	upgrade) upgrade_first_release; choose_database; upgrade ;;
-	check | join | switchover | restore) choose_database; "$command" "${words[@]:1}" ;;
 	clone | backup) "$command" "${words[@]:1}" ;;
-	'') usage; exit 64 ;;
-	*) die "unknown command $command; see pg_quorum --help" ;;
+	*) choose_database; "$command" "${words[@]:1}" ;;
 esac

@@ -26,14 +26,10 @@ answers()
 # running server is meant.
 find_directory()
 {
-	local host=${PGHOST:-} port=${PGPORT:-} i
+	local host=${host:-${PGHOST:-}} port=${port:-${PGPORT:-}}
 
-	for i in "${!server[@]}"; do
-		[ "${server[i]}" != -h ] || host=${server[i + 1]}
-		[ "${server[i]}" != -p ] || port=${server[i + 1]}
-	done
 	! is_connection_string && [ -z "${PGSERVICE:-}${PGHOSTADDR:-}" ] || return 0
-	[[ $host =~ ^(|/.*|localhost|127\..*|::1)$ ]] || return 0
+	is_local_host "$host" || return 0
 	if answers && { [ -n "$host$port" ] || [ -z "${PGDATA:-}" ] || [ -e "$PGDATA/postmaster.pid" ]; }; then
 		return 0
 	fi
@@ -138,9 +134,7 @@ convert_running_server()
 
 	directory=$(ask 'SHOW data_directory')
 	config_file=$(ask 'SHOW config_file')
-	if [ "$(head -n 1 "$directory/postmaster.pid" 2>/dev/null)" != "$(ask "SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)")" ]; then
-		die "run this command on the server's machine, as the owner of $directory"
-	fi
+	require_local_server
 	find_configuration
 	log=$(readlink "/proc/$(head -n 1 "$directory/postmaster.pid")/fd/2") && [ -f "$log" ] || log=/dev/null
 	say "pg_ctl -D $directory -m fast stop"
@@ -160,7 +154,7 @@ convert_running_server()
 # Returns if the server runs and is not the first release's; otherwise does all that is to be done.
 upgrade_first_release()
 {
-	local config_file='' configuration=() pid_file
+	local config_file='' configuration=()
 
 	[ -n "$directory" ] || find_directory
 	if [ -n "$directory" ]; then
@@ -172,9 +166,8 @@ upgrade_first_release()
 				echo 'There is nothing to convert. Start the server; pg_quorum upgrade then updates the extension.'
 			fi
 			exit 0
-		elif [ ${#server[@]} = 0 ]; then
-			mapfile -t pid_file <"$directory/postmaster.pid"
-			server=(-h "${pid_file[4]:-localhost}" -p "${pid_file[3]}")
+		elif [ -z "$host$port" ]; then
+			choose_by_directory "$directory"
 		fi
 	elif ! answers; then
 		die 'the server does not answer; if it is stopped, name its data directory with -D'

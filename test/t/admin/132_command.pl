@@ -40,7 +40,7 @@ like($err, qr/^\+ SELECT \* FROM quorum.check_database\(\)$/m, 'before there is 
 $n1->safe_psql($db, 'CREATE TABLE t (id int PRIMARY KEY); SELECT quorum.create_cluster()');
 $c->wait_until('n1 leads', sub { $c->ask($n1, 'SELECT role FROM quorum.status') eq 'leader' });
 
-($code, $out, $err) = command($n2, 'join', member($n1));
+($code, $out, $err) = command($n2, 'join', member($n1) =~ s/ dbname.*//r);
 is($code, 0, 'a server joins') or diag($err);
 is($n2->safe_psql($db, 'SHOW server_encoding'), 'LATIN1', 'the database was created like the original');
 like($out, qr/n2 +\| follower/, 'and is in the table of members');
@@ -86,11 +86,36 @@ $c->comes_to_be($n2, 'SELECT count(*) FROM quorum.members WHERE reachable', 3, '
 # Only the words say which server is meant.
 sub bare_command { delete local @ENV{qw(PGHOST PGPORT PGDATABASE)}; return join '', run_command([ 'pg_quorum', @_ ]); }
 like(bare_command(@$_, 'status'), qr/n1 +\| follower/, "options as for psql: @{[ map { s/[\/\d].*//r } @$_ ]}")
-  for [ '-h' . $n1->host, '-p' . $n1->port ], [ '--host=' . $n1->host, '--port', $n1->port, '--no-password' ], [ '--dbname=' . member($n1) =~ s/ dbname.*//r ];
+  for [ '-h' . $n1->host, '-p' . $n1->port ], [ '--host=' . $n1->host, '--port', $n1->port, '--no-password' ], [ '--dbname=' . member($n1) =~ s/ dbname.*//r ],
+  [ '-qh', $n1->host, '--po=' . $n1->port, '--user', scalar getpwuid $<, '--' ];
+like(bare_command('-D', $n2->data_dir, '-U', scalar getpwuid $<, qw(-o json status)), qr/"node_name": "n2"/, '-D names a server');
+like(bare_command(@{ $_->[0] }), $_->[1], "refused: @{[ map { s/[\/=].*//r } @{ $_->[0] } ]}")
+  for [ [qw(upgrade madrid)], qr/^pg_quorum: usage/ ], [ [ 'status', member($n1) ], qr/^pg_quorum: usage/ ], [ [qw(status -h)], qr/-h needs a value/ ],
+  [ [ '-h', "$dir-far", '-D', $n2->data_dir, 'upgrade' ], qr/in one way/ ], [ [qw(join berlin)], qr/MEMBER is a connection string/ ],
+  [ [ '-h', 'madrid', 'clone', member($n1), "$dir-4", qw(--name x --address x) ], qr/run it on the new server/ ];
+
+SKIP:
+{
+	skip 'this is not Debian', 4 unless eval { require PgCommon };
+	my $major = $n1->pg_version->major;
+	local $ENV{PG_CLUSTER_CONF_ROOT} = PostgreSQL::Test::Utils::tempdir;
+
+	mkdir "$ENV{PG_CLUSTER_CONF_ROOT}/$major";
+	symlink $n2->data_dir, "$ENV{PG_CLUSTER_CONF_ROOT}/$major/second" or die $!;
+	like(bare_command('check'), qr/quorum.health/, "Debian's only cluster is found, on any port and socket");
+	symlink $n1->data_dir, "$ENV{PG_CLUSTER_CONF_ROOT}/$major/first" or die $!;
+	local $ENV{PGCLUSTER} = "$major/first";
+	bare_command('--cluster', "$major/second", 'backup', "$dir-5");
+	like(slurp_file("$dir-5/postgresql.conf"), qr/node_name = 'n2'/, '--cluster goes before PGCLUSTER');
+	like(bare_command('status'), qr/n1 +\| follower/, 'PGCLUSTER');
+	like(bare_command('--cluster', "$major/third", 'status'), qr/no cluster $major.third/, 'a cluster that does not exist');
+}
 is(bare_command('--version'), 'pg_quorum ' . $c->ask($n1, 'SHOW quorum.version'), '--version');
-$out = bare_command('-d', member($n2) . " password='open sesame'", 'backup', "$dir-2");
+$out = bare_command('-p', $n1->port, '-d', member($n2) . " password='open sesame'", 'backup', "$dir-2");
 like(slurp_file("$dir-2/postgresql.conf"), qr/node_name = 'n2'/, 'a backup is of the server that a connection string names');
 unlike($out . bare_command('clone', "postgres://kim:sesame\@/shop?host=$dir", "$dir-3", qw(--name x --address x)), qr/sesame/, 'no password is printed');
+unlike(bare_command(@$_), qr/sesame/, "... nor by a mistake: $_->[0]" =~ s/sesame//r)
+  for [qw(--password=sesame status)], [qw(-Wsesame status)], [ 'join', 'postgres://kim:sesame@[/shop' ], [ '-d', 'password=open sesame', 'backup', "$dir-3" ];
 like((command($n3, 'upgrade', '--restart', 'true'))[2], qr/has not restarted this server/, 'upgrade notices if another server is restarted');
 rename $n3->data_dir, $n3->data_dir . '.far' or die $!;
 like((command($n3, 'upgrade'))[2], qr/on the server's machine/, '... and refuses one whose directory is not here');
@@ -106,4 +131,11 @@ $n3->stop;
 $c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE reachable', 2, 'a member is down');
 like((command($n1, 'upgrade'))[2], qr/would lose its majority/, 'so another one is not restarted');
 is((command($n1, 'check'))[0], 2, 'and check is critical');
+
+my $again = $c->add_node(name => 'n3_again', conf => "quorum.node_name = 'n3'\n");
+$again->start;
+like((command($again, 'join', member($n1)))[2], qr/already has a member named "n3"/, 'the name of a lost member is taken');
+($code, $out, $err) = command($again, 'join', '--replace', member($n1));
+is($code, 0, 'join --replace') or diag($err);
+$c->comes_to_be($n1, 'SELECT count(*), count(*) FILTER (WHERE reachable AND is_voter) FROM quorum.members', '3|3', '... takes its place');
 done_testing();
