@@ -20,6 +20,8 @@
 #	make check-company [MB=350]	a company's database from joining to DROP EXTENSION
 #	make check-monitoring	alert rules and board against Prometheus
 #	make check-deb, check-vpath, check-pgxn	build, install and use HEAD that way
+#	make check-forming [ROUNDS=50]	clusters form by quorum.peers while their servers are killed
+#	make check-containers	contrib/container in network namespaces; as root
 #	make check-postgres [SUITE=regress|isolation] [FILES=...]	PostgreSQL's own suites, all tables replicated
 #	make check-clients [CLIENTS="django knex"] [DEAL=1]	third-party clients, on a plain server and on a cluster
 #	make check-random SECONDS=600 [SEED=n]	random schemas and transactions, all members compared
@@ -46,7 +48,7 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
 OWN_SETUP += check-power check-soak check-limits check-large
-OWN_SETUP += check-forming check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
+OWN_SETUP += check-containers check-forming check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
 .PHONY: $(OWN_SETUP)
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
@@ -129,6 +131,9 @@ check-model:
 
 check-forming:
 	@ROUNDS=$(or $(ROUNDS),50) test/tools/run.sh tap test/t/members/203_from_configuration.pl
+
+check-containers:
+	@test/admin/containers.sh
 
 check-many-tables:
 	@MANY_TABLES=$(or $(TABLES),20000) test/tools/run.sh tap test/t/members/187_catch_up_many_tables.pl test/t/members/188_many_tables.pl

@@ -1,0 +1,43 @@
+# Three members on one machine, on its ports 5432 to 5434. In this folder:
+#
+#	mkdir -m 0700 secrets
+#	openssl rand -hex 16 >secrets/quorum
+#	openssl rand -hex 16 >secrets/postgres_password
+#	docker compose up --build --wait
+name: pg_quorum
+
+x-member: &member
+  image: pg_quorum
+  pull_policy: never
+  command: [-c, quorum.database=shop, -c, 'quorum.peers=db-0,db-1,db-2']
+  secrets: [quorum, postgres_password]
+  restart: unless-stopped
+  shm_size: 256mb
+  stop_grace_period: 1m
+
+services:
+  db-0:
+    <<: *member
+    build: { context: ../.., dockerfile: contrib/container/Dockerfile }
+    hostname: db-0
+    ports: ['127.0.0.1:5432:5432']
+    volumes: ['db-0:/var/lib/postgresql']
+  db-1:
+    <<: *member
+    hostname: db-1
+    ports: ['127.0.0.1:5433:5432']
+    volumes: ['db-1:/var/lib/postgresql']
+  db-2:
+    <<: *member
+    hostname: db-2
+    ports: ['127.0.0.1:5434:5432']
+    volumes: ['db-2:/var/lib/postgresql']
+
+volumes:
+  db-0:
+  db-1:
+  db-2:
+
+secrets:
+  quorum: { file: secrets/quorum }
+  postgres_password: { file: secrets/postgres_password }
