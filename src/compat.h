@@ -48,8 +48,8 @@
 #include "varatt.h"
 #endif
 
-#if PG_VERSION_NUM < 150000
-#error "pg_quorum needs PostgreSQL 15 or later"
+#if PG_VERSION_NUM < 150002		/* XACT_FLAGS_PIPELINING */
+#error "pg_quorum needs PostgreSQL 15.2 or later"
 #endif
 
 /* What the library was built for: the minor version of the server may be newer. */

@@ -5,46 +5,19 @@
 # Commands and configuration are read from the page. A machine is a network
 # namespace with its own host name and PostgreSQL directories.
 set -euo pipefail
-. "$(dirname "$0")/../tools/lib.sh"
+. "$(dirname "$0")/machines.sh" installation
 
-work=$(PGQ_TMP=/tmp new_work_dir installation)	# each machine has its own /dev/shm
-net=${work##*/}
 members=(berlin madrid warsaw)
 declare -A address=([berlin]=10.0.0.1 [madrid]=10.0.0.2 [warsaw]=10.0.0.3 [lisbon]=10.0.0.4 [proxy]=10.0.0.9)
 private_dirs='/etc/postgresql /var/lib/postgresql /var/log/postgresql /run/postgresql /dev/shm'
 conf=/etc/postgresql/15/main
-passed=0
-cd "$work"
-
-power_off()
-{
-	local pids
-
-	while pids=$(ip netns pids "$net-$1") && [ -n "$pids" ]; do
-		kill -9 $pids 2>/dev/null || true
-	done
-}
-
-clean_up()
-{
-	local failed=$(($? != 0)) host
-
-	for host in "${!address[@]}"; do
-		power_off "$host"
-		ip netns delete "$net-$host" || true
-	done
-	echo "installation: $passed passed, $failed failed"
-	[ $failed = 0 ] && rm -rf "$work" || say "installation: everything is kept in $work"
-}
-trap clean_up EXIT
-trap 'exit 130' INT TERM
 
 # on HOST COMMANDS. The machine's systemd, if any, is hidden: it manages other servers.
 on()
 {
 	ip netns exec "$net-$1" unshare --uts bash -ec "hostname $1
 		mount -t tmpfs none /run
-		mount --bind $work/hosts /etc/hosts
+		mount --bind $work/$1.hosts /etc/hosts
 		for dir in $private_dirs; do mkdir -p \$dir; mount --bind $work/$1\$dir \$dir; done
 		$2"
 }
@@ -67,60 +40,49 @@ application()
 	on proxy "PGPASSWORD='change me' psql -XAtq -v ON_ERROR_STOP=1 -h ${address[proxy]} -p ${2:-5000} -U app shop" <<<"$1"
 }
 
-# eventually WHAT PATTERN COMMAND...: polls until the output matches
-eventually()
-{
-	local what=$1 pattern=$2 end=$((SECONDS + 90)) output
-
-	shift 2
-	until output=$("$@" 2>&1); [[ $output =~ $pattern ]]; do
-		[ $SECONDS -lt $end ] || die "not ok - $what: $output"
-		sleep 0.2
-	done
-	passed=$((passed + 1))
-	say "ok - $what"
-}
-
-echo "127.0.0.1 localhost" >hosts
 for host in proxy "${members[@]}" lisbon; do
-	echo "${address[$host]} $host" >>hosts
+	add_machine "$host" "${address[$host]}"
+	echo "127.0.1.1 $host" >>"$host.hosts"	# as Debian's installer writes it
+	for other in "${!address[@]}"; do
+		[ "$other" = "$host" ] || echo "${address[$other]} $other" >>"$host.hosts"
+	done
 	for dir in $private_dirs; do
 		install -d -o postgres -g postgres "$work/$host$dir"
 	done
-	ip netns add "$net-$host"
-	if [ $host = proxy ]; then
-		ip -n "$net-proxy" link add name eth0 type bridge
-	else
-		ip -n "$net-proxy" link add name "$host" type veth peer name eth0 netns "$net-$host"
-		ip -n "$net-proxy" link set dev "$host" master eth0 up
-	fi
-	on $host "ip address add ${address[$host]}/24 dev eth0; ip link set eth0 up; ip link set lo up"
 done
 
 # --- the page ---
 
+on proxy "$(block 'openssl rand')"
 for host in "${members[@]}" lisbon; do
 	on "$host" 'pg_createcluster --locale C.UTF-8 --start 15 main -- --no-sync' >/dev/null	# as the server's package does
-	{ block shared_preload_libraries; block quorum.http_address | grep -v quorum.ssl; } |
-		sed "s/10.0.0.1/${address[$host]}/" >"$host$conf/conf.d/quorum.conf"
-	on "$host" "$(block createdb)" >/dev/null
-	[ "$host" != berlin ] ||
-		eventually 'check_database misses the line in pg_hba.conf' 'error.pg_hba.conf' sql berlin 'SELECT * FROM quorum.check_database()'
-	block quorum_member >>"$host$conf/pg_hba.conf"
-	on "$host" 'pg_ctlcluster 15 main reload'
+	{ block shared_preload_libraries; block quorum.http_address | grep -v quorum.ssl; } >"$host$conf/conf.d/quorum.conf"
 done
+on berlin "$(block 'install -o')"
+eventually 'check_database misses the line in pg_hba.conf' 'error.pg_hba.conf' sql berlin 'SELECT * FROM quorum.check_database()'
+for host in "${members[@]}" lisbon; do
+	block quorum_member >>"$host$conf/pg_hba.conf"
+done
+on berlin 'pg_ctlcluster 15 main reload'
 eventually 'and then only TLS' '^quorum.ssl$' sql berlin 'SELECT object FROM quorum.check_database()'
-sql lisbon "ALTER SYSTEM SET listen_addresses = localhost" >/dev/null
-on lisbon 'pg_ctlcluster 15 main restart'
-eventually 'pg_quorum check reports other obstacles at once' 'listen_addresses' on lisbon 'sudo -u postgres pg_quorum check'
+sql berlin "ALTER SYSTEM SET listen_addresses = localhost" >/dev/null
+on berlin 'pg_ctlcluster 15 main restart'
+eventually 'pg_quorum check reports other obstacles at once' 'listen_addresses' on berlin 'sudo -u postgres pg_quorum check'
+sql berlin "ALTER SYSTEM RESET listen_addresses" >/dev/null
 
-token=
+for host in warsaw berlin madrid; do
+	on "$host" "$(block 'install -o')"
+done
+eventually 'the three form a cluster' '^3$' sql berlin 'SELECT count(*) FROM quorum.members WHERE is_voter'
+eventually 'which takes writes' '^off$' sql berlin 'SHOW transaction_read_only'
 while read -r line; do
-	statement=${line#*=# }
-	output=$(sql "${line%%=#*}" "${statement/pgq1-5f2c.../$token}")
-	[[ $output != pgq1-* ]] || token=$output
-done < <(block create_cluster; block 'CREATE ROLE app')
+	sql "${line%%=#*}" "${line#*=# }" >/dev/null
+done < <(block 'CREATE ROLE app')
 eventually 'pg_quorum is in the PATH, and shows three members' 'berlin.*madrid.*warsaw' on madrid 'sudo -u postgres pg_quorum status'
+on madrid 'pg_createcluster --start 15 other -- --no-sync' >/dev/null
+eventually 'beside another cluster it takes the one that psql takes' 'berlin.*madrid.*warsaw' on madrid 'sudo -u postgres pg_quorum status'
+eventually 'or the one that it is told' 'run CREATE EXTENSION' on madrid 'sudo -u postgres pg_quorum --cluster 15/other check'
+on madrid 'pg_dropcluster --stop 15 other'
 
 { cat /etc/haproxy/haproxy.cfg; block 'listen writes'; } >haproxy.cfg
 on proxy "mkdir /run/haproxy; haproxy -q -D -f $work/haproxy.cfg"
@@ -158,6 +120,7 @@ sql berlin "CREATE ROLE dba LOGIN SUPERUSER PASSWORD 'dba'"
 echo 'host all,replication dba samenet scram-sha-256' >>"berlin$conf/pg_hba.conf"
 on berlin 'pg_ctlcluster 15 main reload'
 echo '*:*:*:dba:dba' | install -o postgres -m 0600 /dev/stdin lisbon/var/lib/postgresql/.pgpass
+on lisbon "$(block 'install -o' | grep -v restart)"
 on lisbon "$(block 'pg_quorum clone')" >/dev/null
 eventually 'a clone becomes the fourth voter' '^4$' sql madrid 'SELECT count(*) FROM quorum.members WHERE is_voter'
 

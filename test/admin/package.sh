@@ -4,15 +4,14 @@
 #
 #	pgxn	with the PGXN client, into a stage
 #	vpath	in a separate build directory, into a stage
-#	deb		as Debian packages, into the system and out again. Needs root.
+#	deb		as Debian packages, checked by lintian, into an overlay of the system. Needs root.
 set -euo pipefail
 . "$(dirname "$0")/../tools/lib.sh"
 
 ensure_packages
 pg_config=$(find_pg_config)
 work=$(new_work_dir package)
-package=
-trap '[ -z "$package" ] || dpkg --purge "$package" >&2; rm -rf "$work"' EXIT
+trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
 
 quietly()
@@ -44,6 +43,26 @@ test_in_stage()
 	"$repo/test/tools/run.sh" tap test/t/admin/132_command.pl
 }
 
+# In a mount namespace of its own, so that nothing else on this machine sees the package.
+test_package()
+{
+	local dir
+
+	mkdir "$work/overlay"
+	mount -t tmpfs none "$work/overlay"
+	for dir in /usr /etc /var; do
+		mkdir -p "$work/overlay$dir/"{upper,work}
+		mount -t overlay none -o "lowerdir=$dir,upperdir=$work/overlay$dir/upper,workdir=$work/overlay$dir/work" "$dir"
+	done
+	mount -t tmpfs none /run
+	# container images tend to exclude documentation
+	quietly dpkg --path-include='/usr/share/doc/*' -i "$work"/postgresql-15-quorum_*.deb
+	check_installed ''
+	"$repo/test/admin/installation.sh"
+	quietly dpkg --purge postgresql-15-quorum
+	[ ! -L /usr/bin/pg_quorum ] || die "the package left /usr/bin/pg_quorum behind"
+}
+
 require_packages unzip
 quietly make -C "$repo" dist DIST_DIR="$work"
 unzip -q "$work"/*.zip -d "$work"
@@ -67,19 +86,12 @@ case ${1:-} in
 		;;
 	deb)
 		[ "$(id -u)" = 0 ] || die "installing a package needs root"
-		! dpkg -s postgresql-15-quorum >/dev/null 2>&1 || die "postgresql-15-quorum is installed; this test would remove it"
-		require_packages build-essential debhelper postgresql-server-dev-all iproute2 sudo
+		require_packages build-essential debhelper postgresql-server-dev-all lintian iproute2 sudo
 		export PG_SUPPORTED_VERSIONS=installed
 		quietly pg_buildext updatecontrol
-		quietly dpkg-buildpackage -us -uc -b
-		package=postgresql-15-quorum
-		# container images tend to exclude documentation
-		quietly dpkg --path-include='/usr/share/doc/*' -i "$work/$package"_*.deb
-		check_installed ''
-		"$repo/test/admin/installation.sh"
-		quietly dpkg --purge "$package"
-		package=
-		[ ! -L /usr/bin/pg_quorum ] || die "the package left /usr/bin/pg_quorum behind"
+		quietly dpkg-buildpackage -us -uc
+		quietly lintian --fail-on error,warning "$work"/*.changes
+		unshare --mount bash -euo pipefail -c "$(declare -p repo work pg_config; declare -f); test_package" "$0"
 		;;
 	*)
 		die "usage: package.sh pgxn|vpath|deb"

@@ -11,7 +11,7 @@
 # A statement on another member runs when that has applied what was committed before,
 # as it would for a reader who types it. A block that two pages share runs once.
 #
-# Set-up: no add_database(), since the README forms the cluster itself.
+# Set-up: no add_database(), since the manual forms the cluster itself.
 # Set-up: quorum.node_name, as the examples have it.
 # Set-up: replicate_ddl = off, as the example of a failed trial has it.
 # Set-up: wal_level, for the example of a feed.
@@ -171,8 +171,8 @@ sub restore_dump
 	$c->comes_to_be($server{warsaw}, 'SELECT count(*) FROM dumped', 2, 'and reach the others');
 }
 
-# The first two pages make the cluster and its role, and the last one ends it.
-my @first = ('README.md', 'doc/operating/installation.md');
+# The first pages make the cluster and its role, and the last one ends it.
+my @first = ('doc/operating/forming.md', 'README.md', 'doc/operating/installation.md');
 my $last = 'doc/operating/members.md';
 my %is_placed = map { $_ => 1 } @first, $last;
 my @pages = (@first, grep { !$is_placed{$_} } map { substr $_, length "$root/" } glob "'$root'/doc/{,*/}*.md");
