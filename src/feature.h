@@ -49,6 +49,9 @@ typedef struct Utility
 	/* for utility_execute() */
 	ProcessUtility_hook_type next_hook;
 	int			next_feature;
+
+	bool		lacks_text;		/* an extension's tree, which "query" does not
+								 * express */
 } Utility;
 
 typedef enum TableEvent

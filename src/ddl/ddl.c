@@ -212,6 +212,12 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 		return;
 	if (plan->route > DDL_LOCAL)
 		node_require_member();
+	if (plan->route > DDL_LOCAL && plan->lacks_text)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("an extension has changed or built this %s, and it cannot be replicated", plan->tag),
+				 errdetail("The other members run the text of a statement. This one differs from its text in more than names."),
+				 errhint("If the extension changes statements in a hook, list it before pg_quorum in shared_preload_libraries.")));
 	DDL_STEP(plan, check);
 	if (plan->route > DDL_LOCAL && plan->ops->make_plain != NULL)
 		make_plain(plan, is_top_level);

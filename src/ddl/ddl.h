@@ -125,6 +125,12 @@ extern void truncate_forget(void);
 extern bool truncate_is_running(void);
 extern void truncate_note_done(void);	/* before an AFTER trigger */
 
+/*
+ * changed_tree.c: makes the text of a schema statement agree with its parse tree, or sets
+ * u->lacks_text. after_other_hook: another extension's hook has had it before ours.
+ */
+extern void ddl_reconcile_text(struct Utility *u, bool after_other_hook);
+
 /* own_extension.c */
 extern PlannedStmt *ddl_place_own_extension(PlannedStmt *pstmt);
 

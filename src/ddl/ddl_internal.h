@@ -169,6 +169,11 @@ extern char *indexjob_settle(const DdlOps *ops, Node *stmt, const char *query);
 extern char *indexjob_settle_at_origin(const DdlPlan *plan);
 extern void indexjob_follow(const char *objects);
 
+/* ---------- statements/names.c ---------- */
+
+/* Of a raw parse tree, in a fixed order. Each name is a list of String nodes, qualifiers first. */
+extern List *ddl_names_in(Node *node);
+
 /* ---------- statements/shared.c ---------- */
 
 extern void ddl_adapt_tablespace(char **name);

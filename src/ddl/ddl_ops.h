@@ -51,6 +51,7 @@ typedef struct DdlPlan
 	PlannedStmt *pstmt;
 	Node	   *stmt;			/* that of pstmt */
 	const char *query;
+	bool		lacks_text;		/* the query says something else */
 	struct DdlPlan *outer;		/* the statement that runs this one */
 	struct DdlIssuer *issuer;	/* role and settings before it ran */
 	int			depth;			/* ddl_utility_depth while it runs */

@@ -29,6 +29,7 @@
 #include "utils/snapmgr.h"
 
 #include "rows/capture.h"
+#include "rows/citus.h"
 #include "rows/tables.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
@@ -84,7 +85,8 @@ is_due(Relation rel)
 {
 	return (rel->rd_rel->relkind == RELKIND_RELATION || rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE) &&
 		rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT && !rel->rd_rel->relispartition &&
-		tables_id_of(rel) == 0 && (schema_is_replicated(RelationGetNamespace(rel)) || has_replicated_parent(rel)) &&
+		tables_id_of(rel) == 0 &&
+		(schema_is_replicated(RelationGetNamespace(rel)) || has_replicated_parent(rel) || citus_needs_replicated(RelationGetRelid(rel))) &&
 		!extension_keeps_local(RelationGetRelid(rel));
 }
 

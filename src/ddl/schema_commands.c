@@ -43,6 +43,7 @@
 #include "node/version.h"
 #include "rows/large_object.h"
 #include "rows/capture.h"
+#include "rows/citus.h"
 #include "ddl/ddl.h"
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
@@ -223,7 +224,7 @@ quorum_add_database(PG_FUNCTION_ARGS)
 {
 	Datum		except = PG_GETARG_DATUM(0);
 	bool		was_whole = schema_is_whole_database();
-	List	   *tables = NIL;
+	List	   *tables = citus_tables_to_add();
 	ListCell   *lc;
 
 	table_command_check_here("schemas");

@@ -21,6 +21,7 @@
 #include "node/node.h"
 #include "node/starting.h"
 #include "rows/capture.h"
+#include "rows/citus.h"
 #include "rows/delivery.h"
 #include "rows/tables.h"
 
@@ -149,6 +150,7 @@ run_applied_statement(const DdlOps *ops, Utility *u)
 	if (ops->adapt != NULL && !ops->adapt(stmt))
 		return;
 
+	citus_before_applying();
 	ddl_depth++;
 	if (from_log)
 		job_objects = indexjob_settle(ops, stmt, u->query);
@@ -214,6 +216,7 @@ run_statement(Utility *u)
 		return;
 	}
 	plan = ddl_plan(u->pstmt, u->query);
+	plan.lacks_text = u->lacks_text;
 	if (plan.route == DDL_UNKNOWN)
 		run_unknown_statement(u);
 	else if (plan.route == DDL_ROWS)

@@ -46,6 +46,7 @@
 #include "node/node.h"
 #include "node/starting.h"
 #include "rows/capture.h"
+#include "rows/citus.h"
 #include "rows/session.h"
 #include "rows/keys_internal.h"
 #include "rows/tables.h"
@@ -145,7 +146,8 @@ mixed_found_change(Oid relid)
 {
 	Relation	rel;
 
-	if (other_level != 0)
+	citus_check_change(relid);
+	if (other_level != 0 || citus_keeps_local(relid))
 		return;
 	rel = relation_open(relid, AccessShareLock);
 	PushActiveSnapshot(GetTransactionSnapshot());
@@ -183,6 +185,9 @@ mixed_check_target(Oid relid, RelKind kind)
 	switch (kind)
 	{
 		case REL_ORDINARY:
+			/* A script is in the log with its statement, or that has counted as local. */
+			if ((creating_extension && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE) || citus_keeps_local(relid))
+				break;
 			ordinary_change(relid);
 			if (!newtables_will_be_replicated(relid))
 				report_left_out(relid);

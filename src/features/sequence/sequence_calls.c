@@ -245,7 +245,10 @@ sequences_copy(PlannedStmt *pstmt, const char *query, QueryEnvironment *env, Que
 
 	if (!stmt->is_from || !sequences_session())
 		return false;
-	rel = table_openrv(stmt->relation, RowExclusiveLock);
+	/* To a later hook the name may mean something else: Citus sends intermediate results so. */
+	rel = table_openrv_extended(stmt->relation, RowExclusiveLock, true);
+	if (rel == NULL)
+		return false;
 	needed = needs_sequence(rel, stmt);
 	table_close(rel, NoLock);
 	return needed && own_copy_run(pstmt, query, env, qc);

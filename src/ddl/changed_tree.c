@@ -1,0 +1,249 @@
+/*-------------------------------------------------------------------------
+ *
+ * changed_tree.c
+ *		Schema statements whose parse tree does not match their text.
+ *
+ * The text is what the other members run. An extension can pass PostgreSQL a
+ * tree that it has built or changed, with any text: Citus parses a statement
+ * about a table, and puts the name of a shard into the tree. So we parse the
+ * text of every schema statement again, and compare.
+ *
+ * PostgreSQL cannot print a utility statement. If the trees differ in names, we
+ * replace those in the text. Most names have no location, so the parser says
+ * which token to replace: we try each one that is spelled like the old name.
+ * The result is used only if it parses to an equal tree. A name that is missing
+ * from statements/names.c can therefore cause a refusal, but never a wrong text.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "commands/defrem.h"
+#include "commands/extension.h"
+#include "parser/parser.h"
+#include "parser/scanner.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/varlena.h"
+
+#include "ddl/ddl_internal.h"
+#include "feature.h"
+#include "lib/backend_util.h"
+#include "node/starting.h"
+#include "rows/store/apply.h"
+
+/* ---------- the text ---------- */
+
+/* NULL unless the text is exactly one statement. The parser holds no resources, so its errors need no subtransaction. */
+static Node *
+parse_one(const char *text)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *volatile parsed = NIL;
+
+	PG_TRY();
+	{
+		parsed = raw_parser(text, RAW_PARSE_DEFAULT);
+	}
+	PG_CATCH();
+	{
+		int			category = ERRCODE_TO_CATEGORY(geterrcode());
+
+		if (category != ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION && category != ERRCODE_FEATURE_NOT_SUPPORTED &&
+			category != ERRCODE_DATA_EXCEPTION)
+			PG_RE_THROW();
+		MemoryContextSwitchTo(caller);
+		FlushErrorState();
+	}
+	PG_END_TRY();
+	return list_length(parsed) == 1 ? linitial_node(RawStmt, parsed)->stmt : NULL;
+}
+
+static bool
+token_spells(const char *token, const char *identifier)
+{
+	List	   *parts;
+
+	return SplitIdentifierString(pstrdup(token), '.', &parts) && list_length(parts) == 1 &&
+		strcmp(linitial(parts), identifier) == 0;
+}
+
+/* The text with one token "old" replaced, such that the name at this place of ddl_names_in() is "result". Or NULL. */
+static char *
+replace_token(const char *text, const char *old, const char *replacement, int place, List *result)
+{
+	core_yy_extra_type extra;
+	core_yyscan_t scanner = scanner_init(text, &extra, &ScanKeywords, ScanKeywordTokens);
+	core_YYSTYPE value;
+	YYLTYPE		at = 0;
+	char	   *found = NULL;
+
+	while (found == NULL && core_yylex(&value, &at, scanner) != 0)
+	{
+		const char *token = extra.scanbuf + at; /* the scanner has terminated it */
+		char	   *candidate;
+		List	   *names;
+
+		if (!token_spells(token, old))
+			continue;
+		candidate = psprintf("%s %s %s", pnstrdup(text, at), replacement, &text[at + strlen(token)]);
+		names = ddl_names_in(parse_one(candidate));
+		if (place < list_length(names) && equal(list_nth(names, place), result))
+			found = candidate;
+	}
+	scanner_finish(scanner);
+	return found;
+}
+
+/* Part by part, since those of a trigger's name are not adjacent. The first gets the new qualifiers. NULL: impossible. */
+static char *
+replace_name(char *text, int place, List *old, List *new)
+{
+	int			added = list_length(new) - list_length(old);
+
+	if (added < 0)
+		return NULL;
+	for (int i = list_length(old) - 1; i >= 0 && text != NULL; i--)
+	{
+		List	   *parts = list_copy_tail(list_truncate(list_copy(new), added + i + 1), i > 0 ? added + i : 0);
+		List	   *result = list_concat(list_truncate(list_copy(old), i), list_copy_tail(new, i > 0 ? added + i : 0));
+
+		if (!equal(parts, list_make1(list_nth(old, i))))
+			text = replace_token(text, strVal(list_nth(old, i)), NameListToQuotedString(parts), place, result);
+	}
+	return text;
+}
+
+/* The query of a materialized view has been analyzed, so it cannot be compared. */
+static bool
+says_the_same(Node *parsed, Node *stmt)
+{
+	if (parsed != NULL && IsA(parsed, CreateTableAsStmt) && IsA(stmt, CreateTableAsStmt))
+		return equal(ddl_names_in(parsed), ddl_names_in(stmt));
+	return equal(parsed, stmt);
+}
+
+/* Its expressions are beyond the raw walker. */
+static bool
+is_transformed_index(Node *stmt)
+{
+	return IsA(stmt, IndexStmt) && castNode(IndexStmt, stmt)->transformed;
+}
+
+/* Citus builds this statement, to give each worker a range of values. Only options that take a number come out right. */
+static char *
+sequence_text(const AlterSeqStmt *stmt)
+{
+	char	   *text = psprintf("ALTER SEQUENCE %s", quote_qualified_identifier(stmt->sequence->schemaname, stmt->sequence->relname));
+	ListCell   *lc;
+
+	foreach(lc, stmt->options)
+	{
+		DefElem    *option = lfirst(lc);
+
+		text = psprintf("%s %s %s", text, option->defname, option->arg != NULL ? defGetString(option) : "");
+	}
+	return text;
+}
+
+/* The text of another tree, with the names of this one. NULL: they do not correspond. */
+static char *
+text_with_names_of(Node *stmt, char *text, Node *parsed)
+{
+	List	   *old = ddl_names_in(parsed);
+	List	   *new;
+
+	if (parsed == NULL || is_transformed_index(stmt))
+		return NULL;
+	new = ddl_names_in(stmt);
+	if (list_length(old) != list_length(new))
+		return NULL;
+	for (int i = 0; i < list_length(old) && text != NULL; i++)
+		text = replace_name(text, i, list_nth(old, i), list_nth(new, i));
+	return text;
+}
+
+/* ---------- the statement ---------- */
+
+/* Those that are left out are sent as the catalogs describe their result, or as part of another statement. */
+static bool
+is_sent_as_text(const Utility *u)
+{
+	Node	   *stmt = u->pstmt->utilityStmt;
+
+	if (IsA(stmt, CreateExtensionStmt) || (IsA(stmt, CreateTableAsStmt) && castNode(CreateTableAsStmt, stmt)->objtype == OBJECT_TABLE))
+		return false;
+	return ddl_ops(stmt)->route == DDL_REPLICATED && u->context != PROCESS_UTILITY_SUBCOMMAND && !creating_extension;
+}
+
+/* An extension's location need not lie within its text. */
+static char *
+text_of(const Utility *u)
+{
+	int			start = Max(u->pstmt->stmt_location, 0);
+	const char *from = u->query + strnlen(u->query, start);
+
+	return u->pstmt->stmt_location >= 0 && u->pstmt->stmt_len > 0 ? pnstrdup(from, u->pstmt->stmt_len) : pstrdup(from);
+}
+
+/* Locations in the tree refer to the text, so both are replaced. */
+static void
+use_text(Utility *u, const char *text)
+{
+	u->pstmt = copyObject(u->pstmt);
+	u->pstmt->stmt_location = u->pstmt->stmt_len = 0;
+	u->query = text;
+	if (!IsA(u->pstmt->utilityStmt, CreateTableAsStmt))
+		u->pstmt->utilityStmt = parse_one(text);
+}
+
+/*
+ * A statement of the log says what its origin has done, after all hooks. So what a hook before
+ * ours has changed again is taken back. Index jobs pass a transformed tree.
+ */
+static void
+take_tree_from_text(Utility *u, char *text, Node *parsed)
+{
+	Node	   *stmt = u->pstmt->utilityStmt;
+
+	if (parsed == NULL || is_transformed_index(stmt))
+		return;
+	use_text(u, text);
+	if (IsA(stmt, CreateTableAsStmt))
+		castNode(CreateTableAsStmt, u->pstmt->utilityStmt)->into->rel = castNode(CreateTableAsStmt, parsed)->into->rel;
+}
+
+static void
+take_text_from_tree(Utility *u, char *text, Node *parsed)
+{
+	Node	   *stmt = u->pstmt->utilityStmt;
+
+	if (parsed == NULL && IsA(stmt, AlterSeqStmt))
+		text = sequence_text(castNode(AlterSeqStmt, stmt));
+	else
+		text = text_with_names_of(stmt, text, parsed);
+	u->lacks_text = text == NULL || !says_the_same(parse_one(text), stmt);
+	if (!u->lacks_text)
+		use_text(u, text);
+}
+
+void
+ddl_reconcile_text(Utility *u, bool after_other_hook)
+{
+	int			nest_level;
+	char	   *text;
+	Node	   *parsed;
+
+	if (!is_sent_as_text(u) || !node_in_cluster() || (replication_is_applying() && (!after_other_hook || ddl_depth > 0)))
+		return;
+
+	/* The client has had the parser's notices. A newer major may have more keywords. */
+	nest_level = NewGUCNestLevel();
+	set_nested_option("client_min_messages", "error");
+	set_nested_option("quote_all_identifiers", "on");
+	text = text_of(u);
+	parsed = parse_one(text);
+	if (!says_the_same(parsed, u->pstmt->utilityStmt))
+		(replication_is_applying() ? take_tree_from_text : take_text_from_tree) (u, text, parsed);
+	AtEOXact_GUC(true, nest_level);
+}
