@@ -15,7 +15,7 @@ use List::Util qw(max shuffle sum0);
 use Time::HiRes qw(sleep time);
 
 our @EXPORT = qw(run sql poll median read_file write_file quorum_server make_quorum make_native make_plain make_logical make_galera stop_cluster
-  catch_up start_load finish_loads take_turns load galera_load);
+  catch_up cpu_time start_load finish_loads take_turns load galera_load);
 
 my $dir = getcwd();
 $ENV{PGHOST} = $dir;
@@ -253,6 +253,21 @@ sub sample
 	my %calls = (calls => 0, fdatasyncs => 0);    # of the whole machine, if run.sh runs perf
 	/,(\d+),,(raw_)?syscalls/ and $calls{ $2 ? 'calls' : 'fdatasyncs' } += $1 for split /\n/, read_file('calls');
 	return { %calls, threads => \%threads, time => time, flushes => sum0(map { (split ' ', read_file($_))[15] // 0 } glob '/sys/block/*/stat') };
+}
+
+# A server's CPU time in seconds, of its processes that run and of those that have ended.
+sub cpu_time
+{
+	my ($postmaster) = read_file("$_[0]{data}/postmaster.pid") =~ /(\d+)/;
+	my $ended = sub { sum0((split ' ', read_file("/proc/$postmaster/stat") =~ s/.*\) //sr)[ 13, 14 ]) };
+	my ($before, $running);
+
+	do
+	{
+		$before = $ended->();
+		$running = sum0(map { $_->[1] } values %{ sample([ $_[0] ])->{threads} });
+	} while $ended->() != $before;
+	return $before / 100 + $running / 1e6;
 }
 
 # script: SQL for pgbench, or the name of a built-in one.

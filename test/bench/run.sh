@@ -7,11 +7,12 @@
 #	ROUNDS		measurements of each side (3; full and failover: 5)
 #	SYNC_MB, SYNC_TABLES	the database of part sync (100, full: 1000; 200)
 #	SHAPES		a pattern for the rows of part shapes
+#	ROUND_TRIP_MS	between the servers of part distance (60)
 #	CONF		more settings for the members
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='small cost larger members orders apply shapes reads sync failover locks'
+parts='small cost larger members orders apply shapes reads sync failover distance schema locks'
 [ "${BENCH:-}" != full ] || parts+=' replay limits async galera scaling calls'
 parts=${PARTS:-$parts}
 parts=${parts/goals/small}	# its name in 1.0
@@ -25,7 +26,7 @@ esac
 bench_begin bench bench.pl
 install -m 644 "$repo"/test/bench/order-entry/*.sql .
 {
-	as_server env PATH="$bin:$PATH" PARTS="$(sed 's/locks//; s/calls//; s/failover//; s/shapes//' <<<"$parts")" perl bench.pl
+	as_server env PATH="$bin:$PATH" PARTS="$(sed 's/locks//; s/calls//; s/failover//; s/distance//; s/schema//; s/shapes//' <<<"$parts")" perl bench.pl
 	# by itself: counting slows every system call down
 	if [[ $parts == *calls* && $EUID = 0 ]]; then
 		command -v perf >/dev/null || install_packages linux-perf >&2
@@ -33,12 +34,15 @@ install -m 644 "$repo"/test/bench/order-entry/*.sql .
 		as_server env PATH="$bin:$PATH" PARTS=calls perl bench.pl
 		kill $!
 	fi
-	if [[ $parts == *failover* ]]; then
-		install -m 644 "$repo/test/bench/failover.pl" .
+	if [[ $parts == *failover* || $parts == *distance* ]]; then
 		gcc -O1 "$repo/test/fault/links.c" -o links
 		gcc -O1 -shared -fPIC "$repo/test/tools/faults.c" -o faults.so -ldl
-		as_server env PATH="$bin:$PATH" perl failover.pl
 	fi
+	for part in failover distance schema; do
+		[[ $parts == *$part* ]] || continue
+		install -m 644 "$repo/test/bench/$part.pl" .
+		as_server env PATH="$bin:$PATH" perl "$part.pl"
+	done
 	if [[ $parts == *locks* ]]; then
 		[ "${BENCH:-}" = full ] || export KINDS=${KINDS:-quorum quorum-leader redlock} SECONDS_EACH=${SECONDS_EACH:-1}
 		"$repo/test/bench/locks.sh"

@@ -9,28 +9,13 @@ use warnings;
 use lib '.';
 use ApplyShapes;
 use Bench;
-use List::Util qw(max sum0);
+use List::Util qw(max);
 
 my $LIMIT = 1.5;
 my $GROWTH = 0.3;    # more than the runs of one size differ; a quadratic cost adds several times the ratio
 my $rounds = $ENV{ROUNDS} // (($ENV{BENCH} // '') eq 'full' ? 3 : 1);
 my $cluster = make_quorum(3, "autovacuum = off\nmax_locks_per_transaction = 256\n" . ($ENV{CONF} // ''));
 my ($origin, @followers) = @$cluster;
-
-# In seconds, of its processes that run and of those that have ended.
-sub cpu_time
-{
-	my ($postmaster) = Bench::read_file("$_[0]{data}/postmaster.pid") =~ /(\d+)/;
-	my $ended = sub { sum0((split ' ', Bench::read_file("/proc/$postmaster/stat") =~ s/.*\) //sr)[ 13, 14 ]) };
-	my ($before, $running);
-
-	do
-	{
-		$before = $ended->();
-		$running = sum0(map { $_->[1] } values %{ Bench::sample([ $_[0] ])->{threads} });
-	} while $ended->() != $before;
-	return $before / 100 + $running / 1e6;
-}
 
 sub hold_apply { sql($_, "ALTER SYSTEM SET quorum.debug_apply_hold = $_[0]", 'SELECT pg_reload_conf()') for @followers; }
 
