@@ -184,6 +184,23 @@ follower_contradicts(const Raft *r, const RaftMsg *m)
 	return false;
 }
 
+/*
+ * What the leader has offered is committed once it is durable here. As on the
+ * leader, only entries of the current term are counted (P-05).
+ */
+void
+raft_commit_early(Raft *r)
+{
+	uint64_t	index = r->offer < r->log.stable ? r->offer : r->log.stable;
+
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
+	RAFT_ASSERT(r->offer_term <= r->hard.term);
+
+	if (r->offer_term == r->hard.term && index > r->hard.commit && !r->foreign &&
+		raft_term_at(r, index) == r->hard.term)
+		raft_set_commit(r, index);
+}
+
 RaftStatus
 raft_recv_append(Raft *r, RaftMsg *m)
 {
@@ -227,6 +244,12 @@ raft_recv_append(Raft *r, RaftMsg *m)
 	/* the logs meet: no snapshot is needed */
 	r->install = false;
 	raft_set_commit(r, m->commit < match ? m->commit : match);
+	if (m->hint <= match && (m->hint > r->offer || r->offer_term != m->term))
+	{
+		r->offer = m->hint;
+		r->offer_term = m->term;
+		raft_commit_early(r);
+	}
 	if (m->context == 0 || m->nentries > 0)
 		follower_acknowledge(r, m->from, match);
 	raft_log_evict(&r->log, r->cfg.cache_bytes, r->log.stable);

@@ -50,10 +50,22 @@ raft_propose(Raft *r, uint8_t type, RaftTimestamp timestamp, RaftXactId xact_id,
 		return status;
 	if (type == RAFT_ENTRY_DATA)
 		r->uncommitted_bytes += len;
+	if (xact_id.node != RAFT_NONE && xact_id.node != r->cfg.id)
+		r->awaited_index = e.index;
 	if (index != NULL)
 		*index = e.index;
 	RAFT_ASSERT(e.index > r->term_start && e.index > r->hard.commit);
 	return RAFT_OK;
+}
+
+void
+raft_await_everywhere(Raft *r)
+{
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->awaited_index <= r->log.last_index);
+
+	r->awaited_index = r->log.last_index;
+	r->dirty = true;
 }
 
 /* ---------- role ---------- */
@@ -78,6 +90,7 @@ raft_become_leader(Raft *r)
 	r->hurry_until_us = 0;
 	r->npeers = 0;
 	r->uncommitted_bytes = 0;
+	r->awaited_index = r->offer = 0;
 	r->transferee = RAFT_NONE;
 	r->order_lost = false;
 	r->confirmed_round = r->round;
@@ -132,6 +145,8 @@ raft_advance_commit(Raft *r)
 		/* may put another configuration into force: count again */
 		raft_conf_committed_here(r);
 	}
+	if (r->waits.n > 0)
+		raft_rounds_acked(r);
 	RAFT_ASSERT(r->role == RAFT_LEADER);
 }
 

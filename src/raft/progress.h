@@ -38,6 +38,7 @@ typedef struct Progress
 	uint64_t	next;
 	uint64_t	sent_commit;	/* newest commit index that the peer should
 								 * know */
+	uint64_t	sent_offer;		/* newest offer of an early commit */
 	uint64_t	sent_round;		/* newest heartbeat round sent to it */
 	uint64_t	acked_round;	/* newest one it answered */
 	int64_t		silent_since_us;	/* sent_round > acked_round: since when it

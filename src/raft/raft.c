@@ -446,7 +446,12 @@ raft_append_done(Raft *r, uint64_t term, uint64_t index, int64_t now_us)
 	if (r->role == RAFT_CANDIDATE && !r->self_vote)
 		raft_own_vote_durable(r);
 	else if (r->role == RAFT_LEADER)
+	{
 		raft_advance_commit(r);
+		r->dirty |= r->awaited_index > r->hard.commit;	/* more to offer */
+	}
+	else if (r->role == RAFT_FOLLOWER)
+		raft_commit_early(r);
 }
 
 void

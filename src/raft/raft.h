@@ -180,7 +180,9 @@ typedef struct RaftMsg
 								 * index; SNAPSHOT: last compacted */
 	uint64_t	log_term;		/* term of index; rejections: hint's term */
 	uint64_t	commit;
-	uint64_t	hint;			/* rejections: where to try next */
+	uint64_t	hint;			/* rejections: where to try next; APPEND: the
+								 * offer of an early commit; READ_INDEX_RESP:
+								 * 1 if index is only offered so far */
 	uint64_t	context;		/* read round / read id; APPEND: 1 if success
 								 * needs no answer */
 	RaftTimestamp timestamp;
@@ -228,6 +230,8 @@ typedef struct RaftConfig
 								 * restart waits a lease out) */
 	int64_t		lease_drift_us; /* taken off the lease: how far clock rates
 								 * may differ over it */
+	bool		early_commit;	/* as leader, offer early commits (README);
+								 * every member must understand them */
 } RaftConfig;
 
 extern void raft_config_default(RaftConfig *config);
@@ -385,6 +389,12 @@ extern RaftStatus raft_recv(Raft *r, RaftMsg *msg, int64_t now_us);
 /* Leader only. Payload references are taken over when RAFT_OK. */
 extern RaftStatus raft_propose(Raft *r, uint8_t type, RaftTimestamp timestamp, RaftXactId xact_id,
 							   RaftBuf *data, uint64_t *index);
+
+/*
+ * Leader only: the others are to commit the last entry early, if they can. For
+ * an entry that another member has proposed this goes without saying.
+ */
+extern void raft_await_everywhere(Raft *r);
 
 /*
  * Leader only: change to the voters and learners of *target. If more than one

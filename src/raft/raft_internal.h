@@ -45,7 +45,8 @@ typedef struct RaftReadWait
 								 * driver */
 	uint64_t	round;			/* leader: 0 none yet; else: context sent, 0
 								 * not sent */
-	uint64_t	index;
+	uint64_t	index;			/* to be committed here before the read ends;
+								 * 0: not known yet */
 	int64_t		since_us;
 } RaftReadWait;
 
@@ -107,6 +108,13 @@ struct Raft
 		bool		granted;
 	}			ballots[RAFT_MAX_MEMBERS];
 
+	/*
+	 * Early commit (README). Follower: the highest offer of the leader of
+	 * offer_term, which matches our log. Leader: the highest one it has made.
+	 */
+	uint64_t	offer;
+	uint64_t	offer_term;
+
 	/* snapshot wanted (follower) */
 	bool		install;
 	uint32_t	install_from;
@@ -122,6 +130,8 @@ struct Raft
 	RaftInflight *rings;		/* RAFT_MAX_MEMBERS windows of ring_cap each */
 	uint32_t	ring_cap;
 	uint64_t	term_start;		/* index of our no-op */
+	uint64_t	awaited_index;	/* newest entry whose commit is awaited on
+								 * another member */
 	uint64_t	uncommitted_bytes;
 	int64_t		heartbeat_deadline_us;
 	bool		dirty;			/* something may have become sendable */
@@ -172,6 +182,7 @@ extern void raft_tick_follower(Raft *r);
 
 /* ---------- follower.c ---------- */
 extern RaftStatus raft_recv_append(Raft *r, RaftMsg *m);
+extern void raft_commit_early(Raft *r);
 extern RaftStatus raft_recv_heartbeat(Raft *r, const RaftMsg *m);
 extern RaftStatus raft_recv_snapshot(Raft *r, const RaftMsg *m);
 
@@ -220,6 +231,7 @@ extern void raft_abort_transfer(Raft *r);
 extern uint64_t raft_random(Raft *r);
 extern bool raft_stalled(const Raft *r);	/* own writes are out for too long */
 extern bool raft_other_voters(const Raft *r);
+extern bool raft_is_quorum_with(const Raft *r, uint32_t other);
 extern void raft_set_commit(Raft *r, uint64_t commit);
 
 /* outbox.c */

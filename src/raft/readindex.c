@@ -24,6 +24,11 @@
  * with a failure when the leader changes or does not answer within an election
  * timeout (P-40).
  *
+ * A follower may have committed early what the leader has not yet (README). So
+ * the read index is the leader's highest offer, if that is above its commit
+ * index. The read then ends when that entry is committed: were it lost with
+ * the leader, a reader would wait for an index that may never be reached.
+ *
  * Leases: a follower that answers round R, begun at time t by the leader's
  * clock, has promised not to vote for another member for an election timeout
  * that began after t. So with a quorum of such answers the leader may serve
@@ -79,8 +84,9 @@ readindex_finish(Raft *r, const RaftReadWait *w, bool ok, uint64_t index)
 
 	RAFT_ASSERT(w->from != RAFT_NONE);
 	RAFT_ASSERT(!ok || w->from == r->cfg.id || r->role == RAFT_LEADER);
-	/* a leader's read index is a committed entry of its own term (P-37) */
-	RAFT_ASSERT(!ok || r->role != RAFT_LEADER || (index >= r->term_start && index <= r->hard.commit));
+	/* a leader's read index is an entry of its own term (P-37) */
+	RAFT_ASSERT(!ok || r->role != RAFT_LEADER || index >= r->term_start);
+	RAFT_ASSERT(!ok || r->role != RAFT_LEADER || index <= r->hard.commit || w->from != r->cfg.id);
 
 	if (w->from == r->cfg.id)
 	{
@@ -90,6 +96,7 @@ readindex_finish(Raft *r, const RaftReadWait *w, bool ok, uint64_t index)
 	m.type = RAFT_MSG_READ_INDEX_RESP;
 	m.reject = !ok;
 	m.index = ok ? index : 0;
+	m.hint = m.index > r->hard.commit;
 	m.context = w->id;
 	raft_send(r, w->from, &m, false);
 }
@@ -110,27 +117,33 @@ raft_read_index(Raft *r, uint64_t id, int64_t now_us)
 
 /* ---------- leader ---------- */
 
-typedef struct Pair
+/* No member has committed more than this in our term. */
+static uint64_t
+read_index_now(const Raft *r)
 {
-	uint32_t	one;
-	uint32_t	other;
-} Pair;
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(r->offer <= r->log.stable);
 
-static int
-is_of_pair(const void *arg, uint32_t id)
+	return r->offer > r->hard.commit ? r->offer : r->hard.commit;
+}
+
+/* May this member's request be answered at once? It must be about to commit the index. */
+static bool
+needs_no_round(const Raft *r, uint32_t from)
 {
-	const Pair *pair = arg;
+	const Progress *p = raft_peer_const(r, from);
 
-	RAFT_ASSERT(pair->one != pair->other);
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(from != r->cfg.id);
 
-	return id == pair->one || id == pair->other;
+	return r->hard.commit >= r->term_start && raft_is_quorum_with(r, from) &&
+		(r->offer <= r->hard.commit || (p != NULL && p->state == PROGRESS_REPLICATE));
 }
 
 void
 raft_recv_read_index(Raft *r, const RaftMsg *m)
 {
 	RaftReadWait w = {0};
-	Pair		both = {r->cfg.id, m->from};
 
 	RAFT_ASSERT(m->type == RAFT_MSG_READ_INDEX);
 	RAFT_ASSERT(m->term == r->hard.term);
@@ -138,9 +151,8 @@ raft_recv_read_index(Raft *r, const RaftMsg *m)
 	w.id = m->context;
 	w.from = m->from;
 	w.since_us = r->now_us;
-	if (r->role == RAFT_LEADER && r->hard.commit >= r->term_start &&
-		raft_quorum_vote(raft_active(r), is_of_pair, &both) == RAFT_VOTE_WON)
-		readindex_finish(r, &w, true, r->hard.commit);
+	if (r->role == RAFT_LEADER && needs_no_round(r, m->from))
+		readindex_finish(r, &w, true, read_index_now(r));
 	else if (r->role != RAFT_LEADER || !push_wait(r, &w))
 		readindex_finish(r, &w, false, 0);
 }
@@ -160,7 +172,7 @@ round_of(const void *arg, uint32_t id)
 	return p != NULL ? p->acked_round : 0;
 }
 
-/* Rounds may be confirmed now: answer the reads that waited for them. */
+/* Rounds may be confirmed now, or entries committed: answer the reads that waited for them. */
 void
 raft_rounds_acked(Raft *r)
 {
@@ -175,7 +187,7 @@ raft_rounds_acked(Raft *r)
 	if (confirmed > r->confirmed_round)
 		r->confirmed_round = confirmed;
 	while (n < r->waits.n && r->waits.waits[n].round != 0 &&
-		   r->waits.waits[n].round <= confirmed)
+		   r->waits.waits[n].round <= confirmed && r->waits.waits[n].index <= r->hard.commit)
 	{
 		readindex_finish(r, &r->waits.waits[n], true, r->waits.waits[n].index);
 		n++;
@@ -194,7 +206,7 @@ raft_lease_until(const Raft *r)
 
 	if (!r->cfg.lease_reads || r->role != RAFT_LEADER || r->hard.commit < r->term_start)
 		return 0;
-	if (r->order_lost)
+	if (r->order_lost || r->offer > r->hard.commit)
 		return 0;
 	for (uint32_t i = 0; i < r->npeers; i++)
 		if (raft_order_open(&r->peers[i]))
@@ -320,7 +332,8 @@ raft_narrow_deadline(const Raft *r)
 	RAFT_ASSERT(r->role == RAFT_LEADER);
 	RAFT_ASSERT(r->wide_round <= r->round);
 
-	if (r->waits.n == 0 || r->waits.waits[0].round <= r->wide_round)
+	if (r->waits.n == 0 || r->waits.waits[0].round <= r->wide_round ||
+		(r->waits.waits[0].round <= r->confirmed_round && r->waits.waits[0].index > r->hard.commit))
 		return INT64_MAX;
 	for (uint32_t i = 0; i < r->npeers; i++)
 	{
@@ -365,7 +378,7 @@ flush_leader_reads(Raft *r)
 		/* the round began after the read arrived (P-39) */
 		RAFT_ASSERT(r->waits.waits[i].since_us <= r->round_start_us[r->round % RAFT_ROUNDS]);
 		r->waits.waits[i].round = r->round;
-		r->waits.waits[i].index = r->hard.commit;
+		r->waits.waits[i].index = read_index_now(r);
 	}
 	raft_rounds_acked(r);
 }
@@ -418,8 +431,31 @@ raft_recv_read_index_resp(Raft *r, const RaftMsg *m)
 		RaftReadWait *w = &r->waits.waits[i];
 
 		/* the index goes to the reader, never into our commit index (P-12) */
-		if (w->round == m->context)
+		if (w->round == m->context && !m->reject && m->hint != 0)
+			w->index = m->index;
+		if (w->round == m->context && w->index == 0)
 			readindex_finish(r, w, !m->reject, m->reject ? 0 : m->index);
+		else
+			r->waits.waits[kept++] = *w;
+	}
+	r->waits.n = kept;
+}
+
+/* Ends the reads whose index was only offered, and is committed now. */
+static void
+finish_committed_reads(Raft *r)
+{
+	size_t		kept = 0;
+
+	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
+
+	for (size_t i = 0; i < r->waits.n; i++)
+	{
+		const RaftReadWait *w = &r->waits.waits[i];
+
+		RAFT_ASSERT(w->index == 0 || w->round != 0);
+		if (w->index != 0 && w->index <= r->hard.commit)
+			readindex_finish(r, w, true, w->index);
 		else
 			r->waits.waits[kept++] = *w;
 	}
@@ -438,7 +474,10 @@ raft_flush_reads(Raft *r)
 	if (r->role == RAFT_LEADER)
 		flush_leader_reads(r);
 	else
+	{
+		finish_committed_reads(r);
 		forward_reads(r);
+	}
 }
 
 /* The leader is another one or none: all that wait have to ask again. */

@@ -51,6 +51,27 @@ note_commit_sent(Raft *r, Progress *p, uint64_t upto)
 }
 
 /*
+ * How far this peer may commit by itself, once it has the entries up to upto
+ * on its disk; 0: no offer. Only while an entry is awaited there.
+ * Never with leases, under which the leader must know all that is committed.
+ */
+static uint64_t
+offer_for(const Raft *r, const Progress *p, uint64_t upto)
+{
+	uint64_t	offer = r->log.stable < upto ? r->log.stable : upto;
+
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(upto <= r->log.last_index);
+
+	if (!r->cfg.early_commit || r->cfg.lease_reads || r->awaited_index <= r->hard.commit ||
+		offer <= r->hard.commit || offer < r->term_start || p->state != PROGRESS_REPLICATE)
+		return 0;
+	if (raft_active(r)->index > r->hard.commit || !raft_is_quorum_with(r, p->id))
+		return 0;
+	return offer;
+}
+
+/*
  * One append with n of these entries (references are taken), behind p->next - 1.
  */
 static bool
@@ -68,6 +89,7 @@ send_append(Raft *r, Progress *p, const RaftEntry *entries, size_t n, uint64_t b
 	m.type = RAFT_MSG_APPEND;
 	m.index = p->next - 1;
 	m.commit = r->hard.commit;
+	m.hint = offer_for(r, p, m.index + n);
 	m.context = quiet ? 1 : 0;
 	if (!raft_log_term(&r->log, m.index, &m.log_term))
 		return false;
@@ -85,6 +107,10 @@ send_append(Raft *r, Progress *p, const RaftEntry *entries, size_t n, uint64_t b
 		}
 		m.nentries = (uint32_t) n;
 	}
+	if (p->sent_offer < m.hint)
+		p->sent_offer = m.hint;
+	if (r->offer < m.hint)
+		r->offer = m.hint;
 	raft_send(r, p->id, &m, false);
 
 	if (p->state == PROGRESS_PROBE)
@@ -218,11 +244,13 @@ flush_peer(Raft *r, Progress *p)
 		;
 
 	/*
-	 * A new commit index is reported at once: sessions wait for it. Nothing
-	 * but it to say, so nothing to answer.
+	 * A new offer or commit index is reported at once: sessions wait for it.
+	 * Nothing but it to say, so nothing to answer. An offer saves the report
+	 * of its commit.
 	 */
-	if (p->state == PROGRESS_REPLICATE && p->sent_commit < r->hard.commit &&
-		p->sent_commit < p->next - 1)
+	if (offer_for(r, p, p->next - 1) > p->sent_offer ||
+		(p->state == PROGRESS_REPLICATE && p->sent_commit < r->hard.commit &&
+		 p->sent_commit < p->next - 1 && p->sent_offer < r->hard.commit))
 		(void) send_append(r, p, NULL, 0, 0, true);
 	RAFT_ASSERT(p->state == PROGRESS_REPLICATE || p->count == 0);
 }

@@ -37,6 +37,33 @@ raft_other_voters(const Raft *r)
 	return false;
 }
 
+typedef struct Pair
+{
+	uint32_t	one;
+	uint32_t	other;
+} Pair;
+
+static int
+is_of_pair(const void *arg, uint32_t id)
+{
+	const Pair *pair = arg;
+
+	RAFT_ASSERT(pair->one != pair->other);
+
+	return id == pair->one || id == pair->other;
+}
+
+/* Are this member and that one a quorum by themselves? */
+bool
+raft_is_quorum_with(const Raft *r, uint32_t other)
+{
+	Pair		both = {r->cfg.id, other};
+
+	RAFT_ASSERT(other != RAFT_NONE);
+
+	return raft_quorum_vote(raft_active(r), is_of_pair, &both) == RAFT_VOTE_WON;
+}
+
 void
 raft_set_commit(Raft *r, uint64_t commit)
 {

@@ -285,8 +285,9 @@ sub settle
 {
 	my ($self, @among) = @_;
 	my @nodes = @among ? @among : $self->alive;
-	my $leader = $self->wait_for_leader(@nodes);
-	my $index = $self->ask($leader, 'SELECT commit_index FROM quorum.status');
+	$self->wait_for_leader(@nodes);
+	# a follower may know of a commit before the leader does
+	my ($index) = sort { $b <=> $a } map { $self->ask($_, 'SELECT commit_index FROM quorum.status') || 0 } @nodes;
 
 	for my $node (@nodes)
 	{

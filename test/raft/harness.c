@@ -755,14 +755,14 @@ elect(uint32_t id)
 }
 
 RaftStatus
-try_propose(uint32_t id, const char *data, uint64_t *index)
+try_forward(uint32_t origin, uint32_t id, const char *data, uint64_t *index)
 {
 	RaftBuf    *buf = raft_buf_new(data, strlen(data));
 	RaftTimestamp timestamp = {now_us, 0, id};
 	uint64_t	at = 0;
 	RaftStatus	status;
 
-	status = raft_propose(core(id), RAFT_ENTRY_DATA, timestamp, next_token(id), buf, &at);
+	status = raft_propose(core(id), RAFT_ENTRY_DATA, timestamp, next_token(origin), buf, &at);
 	trace("propose %u \"%.20s\": status %d, index %llu", id, data, status,
 		  (unsigned long long) at);
 	if (status != RAFT_OK)
@@ -771,6 +771,12 @@ try_propose(uint32_t id, const char *data, uint64_t *index)
 		*index = at;
 	drain(id);
 	return status;
+}
+
+RaftStatus
+try_propose(uint32_t id, const char *data, uint64_t *index)
+{
+	return try_forward(id, id, data, index);
 }
 
 uint64_t

@@ -176,6 +176,7 @@ extern void campaign(uint32_t id);
 extern void elect(uint32_t id);	/* now, whoever led; settles */
 extern uint64_t propose(uint32_t id, const char *data);
 extern RaftStatus try_propose(uint32_t id, const char *data, uint64_t *index);
+extern RaftStatus try_forward(uint32_t origin, uint32_t id, const char *data, uint64_t *index);
 extern RaftStatus try_change(uint32_t id, Ids voters, Ids learners, uint64_t *index);
 extern RaftStatus try_change_explicit(uint32_t id, Ids voters, Ids learners, uint64_t *index);
 extern uint64_t change(uint32_t id, Ids voters, Ids learners);
@@ -286,6 +287,7 @@ extern const Test tests_commit[];
 extern const Test tests_membership[];
 extern const Test tests_joint[];
 extern const Test tests_reads[];
+extern const Test tests_early_commit[];
 extern const Test tests_transfer[];
 extern const Test tests_flow[];
 extern const Test tests_snapshot[];

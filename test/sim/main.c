@@ -185,8 +185,8 @@ report(double began)
 	printf("leaders %lu, crashes %lu (%lu between two effects), restarts %lu, replaced %lu, "
 		   "impostors %lu\n", U(s->elections), U(s->crashes), U(s->effect_crashes),
 		   U(s->restarts), U(s->replaced), U(s->impostors));
-	printf("committed %lu, acknowledged %lu, reads %lu (%lu refused), configurations %lu, "
-		   "transfers %lu\n", U(s->committed), U(s->acknowledged), U(s->reads_ok),
+	printf("committed %lu (%lu times early), acknowledged %lu, reads %lu (%lu refused), configurations %lu, "
+		   "transfers %lu\n", U(s->committed), U(s->early_commits), U(s->acknowledged), U(s->reads_ok),
 		   U(s->reads_failed), U(s->conf_changes), U(s->transfers));
 	printf("compactions %lu, images %lu, loads %lu\n", U(s->compactions), U(s->images),
 		   U(s->loads));

@@ -189,6 +189,7 @@ typedef struct SimOptions
 	bool		membership;		/* the operator changes the configuration */
 	bool		compaction;
 	bool		lease_reads;
+	bool		early_commit;
 } SimOptions;
 
 enum
@@ -383,7 +384,6 @@ typedef struct SimOracle
 	SimSeen    *seen;			/* open hash table */
 	size_t		nseen;
 	size_t		seen_capacity;
-	uint64_t	acknowledged;	/* newest index told to a client */
 	uint64_t	checks;
 } SimOracle;
 
@@ -406,7 +406,7 @@ typedef struct SimRead
 	uint64_t	id;
 	int			machine;
 	uint64_t	incarnation;
-	uint64_t	floor;			/* acknowledged when it was asked */
+	uint64_t	floor;			/* committed when it was asked */
 	int64_t		request_us;
 } SimRead;
 
@@ -432,6 +432,7 @@ typedef struct SimStats
 	uint64_t	salvaged;
 	uint64_t	trusted;
 	uint64_t	committed;
+	uint64_t	early_commits;
 	uint64_t	acknowledged;
 	uint64_t	reads_ok;
 	uint64_t	reads_failed;

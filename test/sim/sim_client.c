@@ -187,7 +187,7 @@ start_read(SimWorld *world)
 		*read = (SimRead)
 		{
 			.used = true, .id = ++world->next_read, .machine = node->machine,
-				.incarnation = node->incarnation, .floor = world->oracle.acknowledged,
+				.incarnation = node->incarnation, .floor = world->oracle.ncommitted,
 				.request_us = world->now_us,
 		};
 		raft_read_index(node->raft, read->id, sim_node_now(node));

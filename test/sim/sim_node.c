@@ -80,6 +80,7 @@ core_config(const SimNode *node)
 	config.cache_bytes = o->cache_bytes;
 	config.max_apply_entries = o->max_apply_entries;
 	config.lease_reads = o->lease_reads;
+	config.early_commit = o->early_commit;
 	return config;
 }
 

@@ -106,6 +106,7 @@ sim_options_draw(SimOptions *o, SimRand *rand)
 	o->operator_gap_us = o->election_timeout_us * (int64_t) BETWEEN(1, ONE_IN(2) ? 4 : 20) / 2;
 	o->membership = !ONE_IN(3);
 	o->lease_reads = ONE_IN(3);
+	o->early_commit = o->client_gap_us % 4 != 0;	/* a draw would change all runs */
 	/* within a lease's slack of a tenth of it; see raft.h */
 	o->drift_ppm = ONE_IN(2) ? (int32_t) BETWEEN(0, 20000) : 0;
 }
@@ -116,7 +117,7 @@ sim_options_print(const SimOptions *o, FILE *out)
 	fprintf(out, "voters %d machines %d election %ld ms heartbeat %ld ms delay %ld..%ld us "
 			"disk %ld..%ld us\nloss %u dup %u flip %u ppm%s faults %05x every %ld ms, "
 			"effect crash %u ppm\nsegment %lu message %u inflight %u/%lu uncommitted %lu cache "
-			"%lu apply %u keep %lu\nclients %d every %ld us payload %u operator %ld ms%s%s%s "
+			"%lu apply %u keep %lu\nclients %d every %ld us payload %u operator %ld ms%s%s%s%s "
 			"drift %d ppm\n",
 			o->voters, o->machines, (long) (o->election_timeout_us / SIM_MS),
 			(long) (o->heartbeat_interval_us / SIM_MS), (long) o->delay_min_us,
@@ -129,5 +130,5 @@ sim_options_print(const SimOptions *o, FILE *out)
 			(unsigned long) o->keep_entries, o->clients, (long) o->client_gap_us,
 			o->payload_max, (long) (o->operator_gap_us / SIM_MS),
 			o->membership ? " membership" : "", o->compaction ? " compaction" : "",
-			o->lease_reads ? " leases" : "", o->drift_ppm);
+			o->lease_reads ? " leases" : "", o->early_commit ? " early commit" : "", o->drift_ppm);
 }

@@ -19,12 +19,12 @@
  *	state-machine		all apply the same entries in the same order
  *	commit-durable		a committed entry is durable on a quorum
  *	commit-back			the commit index of a process never goes back
- *	old-term-commit		a leader commits by counting only in its own term
+ *	old-term-commit		a member commits by counting only in its current term
  *	early-ack			what a member acknowledges is durable on it
  *	early-vote			a vote is durable before it is told
  *	match				0 <= match < next; what a leader believes matched is there
  *	forgotten			a restart finds what was acknowledged, nothing else
- *	stale-read			a read sees what was acknowledged before it began
+ *	stale-read			a read sees what any member had committed before it began
  *	lost-ack			what was acknowledged stays committed
  *	core				the core's own invariants
  *	leak				at rest nothing is in flight or uncommitted
@@ -412,6 +412,24 @@ check_counted(SimWorld *world, SimNode *node, uint64_t commit)
 			  U(commit), U(term));
 }
 
+/* A follower is the first to commit. An entry that it has since may change the quorum. */
+static void
+check_early(SimWorld *world, SimNode *node, uint64_t commit)
+{
+	uint64_t	term = sim_shadow_term(&node->appended, commit);
+	RaftConf	conf;
+
+	sim_oracle_conf(world, commit, &conf);
+	SIM_CHECK(world, term == raft_term(node->raft),
+			  "old-term-commit: n%u follows in term %lu and commits %lu of term %lu", node->id,
+			  U(raft_term(node->raft)), U(commit), U(term));
+	SIM_CHECK(world, majority_has(world, &conf, false, commit, term) &&
+			  majority_has(world, &conf, true, commit, term),
+			  "commit-durable: n%u commits %lu/%lu early, which no quorum has on disk", node->id,
+			  U(commit), U(term));
+	world->stats.early_commits++;
+}
+
 static void
 check_peers(SimWorld *world, SimNode *node)
 {
@@ -491,11 +509,13 @@ sim_oracle_stepped(SimWorld *world, SimNode *node)
 			  node->id, U(node->seen_commit), U(commit));
 	if (commit > node->seen_commit && in_step(node))
 	{
-		bool		counted = role == RAFT_LEADER && commit > world->oracle.ncommitted;
+		bool		counted = commit > world->oracle.ncommitted;
 
 		learn_committed(world, node, commit);
-		if (counted)
+		if (counted && role == RAFT_LEADER)
 			check_counted(world, node, commit);
+		else if (counted)
+			check_early(world, node, commit);
 	}
 	if (role == RAFT_LEADER)
 		check_peers(world, node);
@@ -549,8 +569,6 @@ sim_oracle_acknowledged(SimWorld *world, SimNode *node, RaftXactId xact_id, uint
 	SIM_CHECK(world, index <= oracle->ncommitted &&
 			  raft_xact_id_equal(oracle->committed[index - 1].xact_id, xact_id),
 			  "lost-ack: n%u acknowledges %lu, which is not that entry", node->id, U(index));
-	if (index > oracle->acknowledged)
-		oracle->acknowledged = index;
 	world->stats.acknowledged++;
 	world->hash = sim_mix(world->hash, index);
 }
@@ -559,7 +577,7 @@ void
 sim_oracle_read(SimWorld *world, SimNode *node, const SimRead *read, uint64_t index)
 {
 	SIM_CHECK(world, index >= read->floor,
-			  "stale-read: n%u reads at %lu, %lu was acknowledged before the read began",
+			  "stale-read: n%u reads at %lu, %lu was committed before the read began",
 			  node->id, U(index), U(read->floor));
 	SIM_CHECK(world, index <= world->oracle.ncommitted,
 			  "stale-read: n%u reads at %lu, committed is %lu", node->id, U(index),

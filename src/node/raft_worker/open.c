@@ -27,6 +27,7 @@
 #include "compat.h"
 #include "node/own_address.h"
 #include "node/raft_worker/worker.h"
+#include "node/version.h"
 
 #define LISTEN_RETRY_US		INT64CONST(1000000)
 
@@ -40,13 +41,36 @@ core_config(RaftConfig *config)
 	config->election_timeout_us =
 		election_timeout_us();
 	config->lease_reads = quorum_leader_lease;
+	config->early_commit = published_cluster_version() >= PGQ_V1_1;
+}
+
+static void
+configure_core(Worker *w)
+{
+	RaftConfig	config;
+
+	core_config(&config);
+	config.id = w->id;
+	memcpy(config.instance, w->instance, sizeof(config.instance));
+	raft_set_config(w->raft, &config);
+}
+
+/* What the core may do depends on the cluster's version. */
+void
+worker_follow_version(Worker *w)
+{
+	static uint32 version = 0;
+
+	if (version == published_cluster_version())
+		return;
+	version = published_cluster_version();
+	configure_core(w);
 }
 
 /* The configuration files were read again. */
 void
 worker_configure(Worker *w)
 {
-	RaftConfig	config;
 	char		error[TP_TEXT_LEN];
 
 	discover_configure();
@@ -62,10 +86,7 @@ worker_configure(Worker *w)
 		worker_halt(w, "stopped", 0, "%s", error);
 		return;
 	}
-	core_config(&config);
-	config.id = w->id;
-	memcpy(config.instance, w->instance, sizeof(config.instance));
-	raft_set_config(w->raft, &config);
+	configure_core(w);
 }
 
 /* ---------- listening ---------- */

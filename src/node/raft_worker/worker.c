@@ -262,6 +262,7 @@ worker_iterate(Worker *w)
 		mailbox_collect(w);
 	if (w->state == WORKER_RUNNING)
 	{
+		worker_follow_version(w);
 		/* before any message about this iteration's input leaves */
 		read_publish_lease(w);
 		pacing_begin(w);

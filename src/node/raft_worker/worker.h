@@ -76,6 +76,8 @@ typedef enum WireType
 								 * index */
 	WIRE_APPLIED,				/* WireApplied */
 	WIRE_WITHDRAW,				/* WireWithdraw: withdraw a proposal */
+	WIRE_TRIAL = 18,			/* WireTrial (trials.h), and a request */
+	WIRE_TRIAL_ANSWER,			/* WireTrial, and its answer if it has one */
 	/* 20 to 63: of kinds of log entries (EntryKind.message_type) */
 	WIRE_JOIN = 64,				/* requests */
 	WIRE_JOIN_REPLY
@@ -438,6 +440,8 @@ typedef struct PeerInfo
 	Backlog		backlog;
 	int64		lead_us;		/* how far we were behind it at our last ping */
 	uint64		lead_index;		/* its applied index then */
+	int64		slow_since_us;	/* since when all pings were slow; 0: no */
+	bool		is_distant;		/* see distance.c */
 
 	/* why entries are not sent to it at the moment */
 	bool		full;			/* the transport's queue is full */
@@ -699,6 +703,7 @@ extern void worker_open(Worker *w);
 extern void worker_set_identity(Worker *w);
 extern void worker_listen(Worker *w);
 extern void worker_configure(Worker *w);
+extern void worker_follow_version(Worker *w);
 extern RlogStatus worker_save_conf(Worker *w);
 
 /* readmission.c */
@@ -863,6 +868,7 @@ extern void xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size l
 
 /* applied.c */
 extern void applied_begin(Worker *w, int procno, RaftXactId slot_xact_id, const char *data, Size len);
+extern void applied_expect(Worker *w, int procno, RaftXactId xact_id);
 extern void applied_run(Worker *w);
 extern void applied_drop(Worker *w, const char *why);
 extern void applied_peer_changed(PeerInfo *peer);
