@@ -14,9 +14,20 @@
 
 #include "miscadmin.h"
 
+#include "compat.h"
 #include "node/shared_state.h"
 
 #define GRACE_US	INT64CONST(2000000)
+
+void
+node_will_wait_elsewhere(RaftXactId xact_id)
+{
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
+
+	SpinLockAcquire(&slot->mutex);
+	slot->awaited_counter = xact_id.counter;
+	SpinLockRelease(&slot->mutex);
+}
 
 NodeApplied
 node_wait_applied_elsewhere(uint64 index, NodeVoters voters, int64 deadline_us,

@@ -143,6 +143,7 @@ extern void node_note_client(void); /* mark this member as having active
 									 * clients */
 extern bool node_is_leader(void);
 extern bool node_has_quorum(void);
+extern bool node_is_distant(void);	/* the network costs each entry milliseconds */
 extern bool node_is_alone(void);	/* no other member is known */
 extern int	node_member_major(const char *name);	/* its major version; ours
 													 * if unknown */
@@ -286,6 +287,9 @@ typedef enum NodeApplied
 
 extern NodeApplied node_wait_applied_elsewhere(uint64 index, NodeVoters voters, int64 deadline_us,
 											   char message[NODE_DETAIL_LEN]);
+
+/* Before the proposal of a transaction that this will be called for. It saves a round trip. */
+extern void node_will_wait_elsewhere(RaftXactId xact_id);
 
 /*
  * Wait until applied_index == index - 1. Returns false if must_abort returns

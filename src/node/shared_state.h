@@ -118,6 +118,8 @@ typedef struct NodeSlot
 	RaftXactId	xact_id;
 	uint64		open_counter;	/* id of the session's open transaction; 0
 								 * none. Session, under mutex */
+	uint64		awaited_counter;	/* id of a transaction after which it will
+									 * wait for other members; likewise */
 	char		open_role[NAMEDATALEN]; /* role that owns that transaction */
 	Size		len;
 	Oid			role;			/* login role, for the quota */
@@ -233,6 +235,7 @@ typedef struct NodeShared
 	pg_atomic_uint64 gather_index;	/* last entry while gathering a batch,
 									 * else 0 */
 	pg_atomic_uint32 has_quorum;
+	pg_atomic_uint32 is_distant;	/* see node_is_distant() */
 	pg_atomic_uint64 quorum_lost_us;	/* monotonic; 0: never had one */
 	pg_atomic_uint32 peers_stopped; /* other members that have stopped
 									 * applying: a hash of ids and indexes; 0

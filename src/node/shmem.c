@@ -122,6 +122,7 @@ node_shmem_init(void)
 	pg_atomic_init_u64(&node_shared->gathered, 0);
 	pg_atomic_init_u64(&node_shared->gather_index, 0);
 	pg_atomic_init_u32(&node_shared->has_quorum, 0);
+	pg_atomic_init_u32(&node_shared->is_distant, 0);
 	pg_atomic_init_u64(&node_shared->quorum_lost_us, 0);
 	pg_atomic_init_u32(&node_shared->peers_stopped, 0);
 	pg_atomic_init_u64(&node_shared->stopped_index, 0);
@@ -639,6 +640,12 @@ node_tablesync_wanted(uint64 *least)
 	pg_read_barrier();
 	*least = pg_atomic_read_u64(&node_shared->tablesync_least);
 	return true;
+}
+
+bool
+node_is_distant(void)
+{
+	return pg_atomic_read_u32(&node_shared->is_distant) != 0;
 }
 
 bool

@@ -97,6 +97,7 @@ const Feature consistency_feature = {
 	.execute_utility = execute_utility,
 	.relation_invalidated = token_key_relation_invalidated,
 	.before_seal = token_before_propose,
+	.before_proposal = write_before_proposal,
 	.decided = decided,
 	.subtransaction_end = subtransaction_end,
 	.transaction_end = transaction_end,

@@ -37,6 +37,7 @@
 #include "features/consistency/read.h"
 #include "features/consistency/write.h"
 #include "node/node.h"
+#include "rows/session.h"
 #include "rows/writeset_build.h"
 
 #define SCHEMA_CHANGE_WAIT_US	INT64CONST(2000000)
@@ -79,10 +80,23 @@ write_define_settings(void)
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 }
 
+static bool
+waits_for_schema_change(void)
+{
+	return writeset_contents.statements && quorum_read_consistency != READ_EVENTUAL;
+}
+
+void
+write_before_proposal(void)
+{
+	if (write_consistency != WRITE_QUORUM || waits_for_schema_change())
+		node_will_wait_elsewhere(commit_xact_id());
+}
+
 void
 write_level_committed(uint64 index)
 {
-	if (writeset_contents.statements && quorum_read_consistency != READ_EVENTUAL)
+	if (waits_for_schema_change())
 		pending_schema_index = index;
 	if (write_consistency == WRITE_QUORUM)
 		return;

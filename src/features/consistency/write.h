@@ -13,6 +13,7 @@
 extern void write_define_settings(void);
 
 /* At XACT_EVENT_COMMIT: entry `index` is committed here and visible. */
+extern void write_before_proposal(void);
 extern void write_level_committed(uint64 index);
 
 /* Then, when its locks are released: waits for other members if the level requires it. */

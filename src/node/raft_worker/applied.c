@@ -191,7 +191,8 @@ applied_answer(int procno, RaftXactId xact_id, NodeApplied xact_status, const ch
 static void
 applied_finish(AppliedOp *op, NodeApplied xact_status, const char *message)
 {
-	applied_answer(op->procno, op->slot_xact_id, xact_status, message);
+	if (op->procno >= 0)
+		applied_answer(op->procno, op->slot_xact_id, xact_status, message);
 	dlist_delete(&op->link);
 	free(op);
 }
@@ -221,6 +222,27 @@ applied_begin(Worker *w, int procno, RaftXactId slot_xact_id, const char *data, 
 	op->procno = procno;
 	op->slot_xact_id = slot_xact_id;
 	memcpy(&op->request, data, len);
+	dlist_push_tail(&w->applied, &op->link);
+}
+
+/*
+ * The leader has just appended this proposal of its own. If the session is going
+ * to wait, our request travels with the entry, and the reports with its
+ * acknowledgements.
+ */
+void
+applied_expect(Worker *w, int procno, RaftXactId xact_id)
+{
+	AppliedOp  *op;
+
+	if (procno < 0 || node_shared->slots[procno].awaited_counter != xact_id.counter ||
+		(op = calloc(1, sizeof(AppliedOp))) == NULL)
+		return;
+	raft_await_everywhere(w->raft);
+	op->procno = -1;
+	op->request.index = raft_last_index(w->raft);
+	op->request.voters = NODE_VOTERS_CONNECTED;
+	op->request.deadline_us = w->now_us + ASK_AGAIN_US;
 	dlist_push_tail(&w->applied, &op->link);
 }
 

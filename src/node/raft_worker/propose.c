@@ -170,6 +170,8 @@ certify_own(Worker *w)
 					answer.verdict = NODE_UNKNOWN;
 					answer_pending(w, p, &answer);
 				}
+				else
+					applied_expect(w, p->procno, p->xact_id);
 				break;
 			case VERDICT_REFUSED:
 				answer_pending(w, p, &answer);
