@@ -10,6 +10,9 @@
  * member, and a busy one rarely waits. A member never wastes more values than
  * it has just used.
  *
+ * Where members are far apart, waiting costs more than gaps do. Blocks then
+ * begin at a size that is claimed ahead of time, and grow faster.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -32,6 +35,9 @@
 #define AHEAD_COUNT		8		/* smaller blocks are not claimed ahead of
 								 * time */
 
+#define DISTANT_COUNT	32
+#define DISTANT_GROWTH	16
+
 typedef struct Place
 {
 	SequenceBlock block;		/* what is left of it; seq 0: free */
@@ -52,6 +58,7 @@ typedef struct SharedBlocks
 	pg_atomic_uint32 ahead_seq; /* the last claim ahead of time; a hint, any
 								 * session writes */
 	pg_atomic_uint64 ahead_sent_us;
+	pg_atomic_uint64 ahead_moves;
 	pg_atomic_uint64 moves;
 	pg_atomic_uint64 last_move[MOVE_MARKS];
 	Bucket		buckets[BUCKETS];
@@ -77,6 +84,7 @@ sequence_blocks_shmem_init(void)
 	pg_atomic_init_u64(&shared->wait_us, 0);
 	pg_atomic_init_u32(&shared->ahead_seq, InvalidOid);
 	pg_atomic_init_u64(&shared->ahead_sent_us, 0);
+	pg_atomic_init_u64(&shared->ahead_moves, 0);
 	pg_atomic_init_u64(&shared->moves, 0);
 	for (int i = 0; i < MOVE_MARKS; i++)
 		pg_atomic_init_u64(&shared->last_move[i], 0);
@@ -126,9 +134,10 @@ uint32
 sequence_blocks_next_count(Oid seq)
 {
 	int64		now_us = node_monotonic_us();
+	bool		is_distant = node_is_distant();
 	Bucket	   *bucket;
 	Place	   *place = lock_place(seq, &bucket);
-	int64		count = 1;
+	int64		count = 0;
 
 	if (place)
 	{
@@ -137,10 +146,10 @@ sequence_blocks_next_count(Oid seq)
 		if (place->claimed >= BUSY_COUNT)
 			lasts_us = Max(lasts_us, BUSY_US);
 		count = (int64) place->claimed * lasts_us / Max(now_us - place->claimed_us, 1);
-		count = Max(Min(count, (int64) place->claimed * 2), 1);
+		count = Min(count, (int64) place->claimed * (is_distant ? DISTANT_GROWTH : 2));
 	}
 	SpinLockRelease(&bucket->mutex);
-	return (uint32) Min(count, MAX_COUNT);
+	return (uint32) Min(Max(count, is_distant ? DISTANT_COUNT : 1), MAX_COUNT);
 }
 
 bool
@@ -155,8 +164,9 @@ sequence_blocks_added_since(Oid seq, int64 since_us)
 }
 
 void
-sequence_blocks_note_ahead(Oid seq)
+sequence_blocks_note_ahead(Oid seq, uint64 moves)
 {
+	pg_atomic_write_u64(&shared->ahead_moves, moves);
 	pg_atomic_write_u32(&shared->ahead_seq, seq);
 	pg_atomic_write_u64(&shared->ahead_sent_us, (uint64) node_monotonic_us());
 }
@@ -166,6 +176,13 @@ sequence_blocks_last_ahead(int64 *sent_us)
 {
 	*sent_us = (int64) pg_atomic_read_u64(&shared->ahead_sent_us);
 	return pg_atomic_read_u32(&shared->ahead_seq);
+}
+
+bool
+sequence_blocks_ahead_is_open(Oid seq)
+{
+	return pg_atomic_read_u32(&shared->ahead_seq) == seq &&
+		!sequence_blocks_moved_since(seq, pg_atomic_read_u64(&shared->ahead_moves));
 }
 
 void

@@ -41,8 +41,11 @@ extern uint32 sequence_blocks_next_count(Oid seq);
 extern bool sequence_blocks_added_since(Oid seq, int64 since_us);
 
 /* This server's last claim ahead of time; InvalidOid: none. */
-extern void sequence_blocks_note_ahead(Oid seq);
+extern void sequence_blocks_note_ahead(Oid seq, uint64 moves);
 extern Oid	sequence_blocks_last_ahead(int64 *sent_us);
+
+/* Was it for this sequence, which neither it nor a rival has moved since? */
+extern bool sequence_blocks_ahead_is_open(Oid seq);
 
 /* How long a session has waited for a claim. */
 extern void sequence_blocks_note_wait(int64 wait_us);

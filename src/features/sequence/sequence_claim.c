@@ -224,6 +224,7 @@ static bool
 sequence_claim_one(Relation rel, bool wait, uint64 *index, bool *disturbed)
 {
 	FormData_pg_sequence form = definition_of(RelationGetRelid(rel));
+	uint64		moves = sequence_blocks_moves();
 	uint64		snapshot_index = node_applied_index();	/* before the relation
 														 * is read */
 	char	   *name = committed_name_of(rel);
@@ -244,9 +245,21 @@ sequence_claim_one(Relation rel, bool wait, uint64 *index, bool *disturbed)
 							block.first, block.increment, block.count);
 	if (wait)
 		return logentry_submit_certified(statement, key_of(name), former_key_of(name, snapshot_index), snapshot_index, index);
-	sequence_blocks_note_ahead(RelationGetRelid(rel));
+	sequence_blocks_note_ahead(RelationGetRelid(rel), moves);
 	logentry_send_certified(statement, key_of(name), former_key_of(name, snapshot_index), snapshot_index);
 	return false;
+}
+
+/* A second claim would only conflict with the one that is under way. False: none is. */
+static bool
+await_open_claim(Oid seq)
+{
+	uint64		index = node_applied_index();	/* before the marks */
+	int64		sent_us;
+
+	(void) sequence_blocks_last_ahead(&sent_us);
+	return sequence_blocks_ahead_is_open(seq) && node_monotonic_us() < sent_us + AHEAD_WAIT_US &&
+		node_wait_applied(index + 1, sent_us + AHEAD_WAIT_US);
 }
 
 void
@@ -255,16 +268,16 @@ sequence_claim(Relation rel)
 	bool		granted;
 	bool		disturbed;
 	int64		begun_us = node_monotonic_us();
+	uint64		index = 0;
 
-	do
-	{
-		uint64		index = 0;
-
+	node_require_applying();
+	if (await_open_claim(RelationGetRelid(rel)))
+		return;
+	granted = sequence_claim_one(rel, true, &index, &disturbed);
+	while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
 		node_require_applying();
-		granted = sequence_claim_one(rel, true, &index, &disturbed);
-		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
-			node_require_applying();
-	} while (!granted);
+	if (!granted)
+		return;
 	if (!disturbed)
 		sequence_direct_covered(RelationGetRelid(rel));
 	sequence_blocks_note_wait(node_monotonic_us() - begun_us);

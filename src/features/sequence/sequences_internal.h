@@ -50,7 +50,7 @@ extern List *sequences_take_noted(void);
 
 /* ---------- sequence_claim.c ---------- */
 
-/* Waits until the log has given this member a block, and it can be used. */
+/* One attempt to get a block. The caller then looks for one, which may be from an earlier claim. */
 extern void sequence_claim(Relation rel);
 
 /* The same in the background. */

@@ -24,6 +24,7 @@
 #include "postmaster/postmaster.h"
 
 #include "node/own_address.h"
+#include "node/raft_worker/distance.h"
 #include "node/raft_worker/worker.h"
 
 #define KEEP_MIN_BYTES	(Size) (256 * 1024) /* larger messages are not copied */
@@ -250,6 +251,7 @@ on_pong(Worker *w, uint32 from, const WirePong *message)
 	{
 		peer->lead_us = message->lead_us;
 		peer->lead_index = message->applied_index;
+		distance_note(w, peer, node_monotonic_us() - message->sent_us);
 	}
 	remote.physical_us = message->wall_us;
 	remote.node = from;

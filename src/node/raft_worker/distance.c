@@ -1,0 +1,54 @@
+/*-------------------------------------------------------------------------
+ *
+ * distance.c
+ *		Is this member far from those that must take its entries?
+ *
+ * The round trips of pings tell. A busy machine delays some of them, distance
+ * delays all: so a peer is distant after some seconds without a fast one.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "node/raft_worker/distance.h"
+#include "node/timeouts.h"
+
+#define SLOW_US			INT64CONST(5000)
+#define SLOW_FOR_US		(7 * WORKER_PING_US / 2)
+
+static bool
+member_is_distant(Worker *w, uint32 id)
+{
+	const PeerInfo *peer = peer_find(w, id);
+
+	return peer != NULL && peer->is_distant;
+}
+
+/* Does every majority include a distant voter? */
+static bool
+majority_is_distant(Worker *w)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+	int			voters = 0;
+	int			near = 0;
+
+	for (uint32 i = 0; i < conf->nmembers; i++)
+	{
+		voters += conf->members[i].voter;
+		near += conf->members[i].voter && !member_is_distant(w, conf->members[i].id);
+	}
+	return 2 * near <= voters;
+}
+
+void
+distance_note(Worker *w, PeerInfo *peer, int64 round_trip_us)
+{
+	int64		now_us = node_monotonic_us();
+
+	if (round_trip_us < SLOW_US)
+		peer->slow_since_us = 0;
+	else if (peer->slow_since_us == 0)
+		peer->slow_since_us = now_us;
+	peer->is_distant = peer->slow_since_us != 0 && now_us - peer->slow_since_us >= SLOW_FOR_US;
+	pg_atomic_write_u32(&node_shared->is_distant, member_is_distant(w, raft_leader(w->raft)) || majority_is_distant(w));
+}
