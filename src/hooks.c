@@ -62,6 +62,7 @@
 #include "pg/client_socket.h"
 #include "node/flow_control.h"
 #include "node/node.h"
+#include "node/trial_relay.h"
 #include "rows/delivery.h"
 #include "rows/row_window.h"
 #include "rows/session.h"
@@ -106,6 +107,7 @@ static const struct
 	{large_xact_shmem_size, large_xact_shmem_init},
 	{claim_shmem_size, claim_shmem_init},
 	{apply_shmem_size, apply_shmem_init},
+	{trial_relay_shmem_size, trial_relay_shmem_init},
 	{handover_shmem_size, handover_shmem_init},
 	{ddl_lock_shmem_size, ddl_lock_shmem_init},
 	{tablesync_shmem_size, tablesync_shmem_init},

@@ -380,7 +380,7 @@ apply_statement(WsRecord *rec)
 			run_if_possible(statement);
 		else if (own)
 			run_command(statement);
-		else if (MyProcPort == NULL)
+		else if (MyProcPort == NULL && !replication_in_trial())
 			run_decided(statement);
 		else
 			apply_ddl_run(statement);

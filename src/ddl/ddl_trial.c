@@ -9,8 +9,9 @@
  * runs them by the code of the apply worker, as the same role and with the
  * same settings, in a subtransaction that it rolls back. The first error that
  * the statement causes (an "objection") is reported to the client. The trial
- * sessions share no state with the origin's session, so what depends on its
- * temporary objects or settings fails there, too.
+ * shares no state with the origin's session, so what depends on its temporary
+ * objects or settings fails there, too. It runs in the member's trial worker
+ * (trial_worker.c), or else in a session that the origin opens.
  *
  * The trial begins when the member has applied what the origin had applied,
  * since the transaction may rely on it. Whatever is decided between trial and
@@ -72,6 +73,7 @@
 #include "node/remote/sql_probe.h"
 #include "node/flow_control.h"
 #include "node/node.h"
+#include "node/trial_relay.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
 
@@ -80,7 +82,6 @@ PG_FUNCTION_INFO_V1(quorum_try_statements);
 #define LOCK_TIMEOUT		"500ms"
 #define STATEMENT_TIMEOUT_MS 5000
 #define APPLY_WAIT_US		INT64CONST(2000000)
-#define ANSWER_TIMEOUT_MS	10000
 
 /* ---------- origin ---------- */
 
@@ -167,27 +168,37 @@ require_oldest_major(const MemberAnswer *answers, int nanswers)
 	}
 }
 
-static void
-try_elsewhere(const StringInfoData *records)
+/* In a session on each of these members. Returns the number of answers. */
+static int
+try_in_sessions(const StringInfoData *records, List *members, MemberAnswer *to)
 {
 	StringInfoData sql;
 	MemberAnswer *answers;
 	int			nanswers;
 
+	if (members == NIL)
+		return 0;
 	initStringInfo(&sql);
-
-	/*
-	 * the first call joins the lock group, which counts for locks that are
-	 * acquired later
-	 */
 	appendStringInfo(&sql, "BEGIN; SELECT quorum._try_statements(0, ''); COMMIT; "
 					 "SELECT quorum._try_statements(" UINT64_FORMAT ", '\\x", node_applied_index());
 	enlargeStringInfo(&sql, records->len * 2 + 8);
 	sql.len += (int) hex_encode(records->data, records->len, sql.data + sql.len);
 	appendStringInfoString(&sql, "')");
 
-	answers = member_query_all_as("pg_quorum trial", NIL, sql.data, ANSWER_TIMEOUT_MS, &nanswers);
+	answers = member_query_all_as("pg_quorum trial", members, sql.data, TRIAL_TIMEOUT_MS, &nanswers);
 	sql_probe_note(answers, nanswers);
+	memcpy(to, answers, nanswers * sizeof(MemberAnswer));
+	return nanswers;
+}
+
+static void
+try_elsewhere(const StringInfoData *records)
+{
+	MemberAnswer *answers = palloc0_array(MemberAnswer, NODE_MAX_MEMBERS);
+	List	   *others;
+	int			nanswers = trial_workers_ask(records, answers, &others);
+
+	nanswers += try_in_sessions(records, others, answers + nanswers);
 	for (int i = 0; i < nanswers; i++)
 	{
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))
@@ -236,13 +247,15 @@ ddltrial_before_job(const char *statement)
 
 /*
  * For the rest of this process, which serves trials only. A new apply worker has
- * another group: the origin connects again.
+ * another group, and gets another process. Only locks acquired later are the group's.
  */
-static void
-join_apply_worker(void)
+void
+ddltrial_prepare_process(void)
 {
-	LockGroupResult result = lock_group_join(node_apply_pid());
+	LockGroupResult result;
 
+	node_require_member();
+	result = lock_group_join(node_apply_pid());
 	if (result == LOCK_GROUP_IN_ANOTHER)
 		ereport(FATAL,
 				(errcode(ERRCODE_ADMIN_SHUTDOWN),
@@ -254,9 +267,9 @@ join_apply_worker(void)
 }
 
 static void
-run_statements(const bytea *statements)
+run_statements(const void *records, Size len)
 {
-	WsReader	rd = {.data = (const uint8_t *) VARDATA_ANY(statements),.len = VARSIZE_ANY_EXHDR(statements),
+	WsReader	rd = {.data = records,.len = len,
 	.kind = WS_KIND_TRANSACTION,.nrecords = PG_UINT32_MAX};
 	WsRecord   *record = apply_make_record();
 
@@ -290,21 +303,10 @@ set_limits(void)
 								 GUC_ACTION_SAVE, true, 0, false);
 }
 
-/*
- * _try_statements(applied_index, statements) - ERROR unless this member could apply
- * them. Nothing is changed. Without statements: prepares this process for it.
- */
-Datum
-quorum_try_statements(PG_FUNCTION_ARGS)
+void
+ddltrial_run(uint64 index, const void *records, Size len)
 {
-	uint64		index = (uint64) PG_GETARG_INT64(0);
-	bytea	   *statements = PG_GETARG_BYTEA_PP(1);
 	Subxact		subxact;
-
-	node_require_member();
-	join_apply_worker();
-	if (VARSIZE_ANY_EXHDR(statements) == 0)
-		PG_RETURN_VOID();
 
 	/* A member that has stopped or is behind would hold up every schema statement of the cluster. */
 	if (!node_wait_applied(index, node_monotonic_us() + (node_stopped_index() != 0 || node_is_behind() ? 0 : APPLY_WAIT_US)))
@@ -318,7 +320,7 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 	enable_timeout_after(STATEMENT_TIMEOUT, STATEMENT_TIMEOUT_MS);
 	PG_TRY();
 	{
-		run_statements(statements);
+		run_statements(records, len);
 	}
 	PG_FINALLY();
 	{
@@ -329,5 +331,19 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 	Assert(ddl_depth == 0);
 	subxact_end(&subxact, false);
 	tables_forget_caches();
+}
+
+/*
+ * _try_statements(applied_index, statements) - ERROR unless this member could apply
+ * them. Nothing is changed. Without statements: prepares this process for it.
+ */
+Datum
+quorum_try_statements(PG_FUNCTION_ARGS)
+{
+	bytea	   *statements = PG_GETARG_BYTEA_PP(1);
+
+	ddltrial_prepare_process();
+	if (VARSIZE_ANY_EXHDR(statements) > 0)
+		ddltrial_run((uint64) PG_GETARG_INT64(0), VARDATA_ANY(statements), VARSIZE_ANY_EXHDR(statements));
 	PG_RETURN_VOID();
 }

@@ -30,4 +30,16 @@ extern void ddltrial_report_objection(const MemberAnswer *answer);
 /* Before a statement that each member runs by itself later: ERROR as above. */
 extern void ddltrial_before_job(const char *statement);
 
+/* ---------- the member that tries ---------- */
+
+/* Before the transaction of a process's first trial, in one of its own. */
+extern void ddltrial_prepare_process(void);
+
+/* ERROR unless this member could apply these records, once it has applied that entry. */
+extern void ddltrial_run(uint64 index, const void *records, Size len);
+
+/* trial_worker.c. The first returns the answers of those members whose trial worker gave one. */
+extern int	trial_workers_ask(const StringInfoData *records, MemberAnswer *answers, List **others);
+extern PGDLLEXPORT void trial_worker_main(Datum arg);
+
 #endif							/* PGQ_DDL_TRIAL_H */

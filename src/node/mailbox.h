@@ -31,6 +31,7 @@ typedef enum NodeRequestKind
 								 * being loaded */
 	NODE_REQ_TABLESYNC_DONE,	/* receiver: it is in the tables, durably */
 	NODE_REQ_TABLESYNC_REQUIRE, /* receiver: only a table sync can follow */
+	NODE_REQ_TRIAL = 19,		/* see node/trial_relay.c */
 	NODE_REQ_LEASE_RENEW = 20	/* payload: lease id; answer.index:
 								 * microseconds left */
 } NodeRequestKind;

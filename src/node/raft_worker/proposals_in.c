@@ -19,6 +19,7 @@
 #include "storage/proc.h"
 
 #include "compat.h"
+#include "node/raft_worker/trials.h"
 #include "node/raft_worker/worker.h"
 
 #define TAKE_WHOLE_BYTES	(Size) (1024 * 1024)	/* copied in one step */
@@ -188,6 +189,9 @@ take_request(Worker *w, int procno)
 			}
 		case NODE_REQ_APPLIED:
 			applied_begin(w, procno, xact_id, (const char *) buf->data, buf->len);
+			break;
+		case NODE_REQ_TRIAL:
+			trials_begin(w, procno, xact_id, buf->data, buf->len);
 			break;
 		case NODE_REQ_FORCE:
 			force_begin(w, procno, xact_id);

@@ -25,6 +25,7 @@
 
 #include "node/own_address.h"
 #include "node/raft_worker/distance.h"
+#include "node/raft_worker/trials.h"
 #include "node/raft_worker/worker.h"
 
 #define KEEP_MIN_BYTES	(Size) (256 * 1024) /* larger messages are not copied */
@@ -572,6 +573,12 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 			break;
 		case WIRE_WITHDRAW:
 			remote_withdraw(w, from, message.bytes, format->size);
+			break;
+		case WIRE_TRIAL:
+			trials_asked(w, from, (const WireTrial *) message.bytes, rest, msg->data + msg->len - rest);
+			break;
+		case WIRE_TRIAL_ANSWER:
+			trials_answered(from, (const WireTrial *) message.bytes, rest, msg->data + msg->len - rest);
 			break;
 		default:
 			kinds_message(w, msg->type, from, message.bytes, rest, msg->data + msg->len - rest);

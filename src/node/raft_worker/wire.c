@@ -11,6 +11,7 @@
  */
 #include "postgres.h"
 
+#include "node/raft_worker/trials.h"
 #include "node/raft_worker/worker.h"
 
 static const MessageField forward_fields[] = {
@@ -129,6 +130,10 @@ static const MessageField applied_fields[] = {
 	INT_FIELD(WireApplied, index),
 };
 
+static const MessageField trial_fields[] = {
+	XACT_ID_FIELDS(WireTrial, id),
+};
+
 static const MessageField join_fields[] = {
 	INT_FIELD(WireJoin, version),
 	INT_FIELD(WireJoin, probe),
@@ -173,6 +178,8 @@ static const MessageFormat formats[] = {
 	[WIRE_APPLIED_ASK] = MESSAGE_FORMAT(WireAppliedAsk, applied_ask_fields),
 	[WIRE_APPLIED] = MESSAGE_FORMAT(WireApplied, applied_fields),
 	[WIRE_WITHDRAW] = MESSAGE_FORMAT(WireWithdraw, withdraw_fields),
+	[WIRE_TRIAL] = MESSAGE_FORMAT(WireTrial, trial_fields),
+	[WIRE_TRIAL_ANSWER] = MESSAGE_FORMAT(WireTrial, trial_fields),
 	[WIRE_JOIN] = MESSAGE_FORMAT(WireJoin, join_fields),
 	[WIRE_JOIN_REPLY] = MESSAGE_FORMAT(WireJoinReply, join_reply_fields),
 };

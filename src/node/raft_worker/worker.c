@@ -31,6 +31,7 @@
 #include "compat.h"
 #include "node/formation.h"
 #include "node/node.h"
+#include "node/raft_worker/trials.h"
 #include "node/raft_worker/worker.h"
 #include "node/readindex.h"
 
@@ -294,6 +295,7 @@ worker_iterate(Worker *w)
 	}
 	if (w->join != NULL)
 		join_run(w);
+	trials_run(w);
 	if (w->state == WORKER_RUNNING)
 	{
 		tablesync_run(w);

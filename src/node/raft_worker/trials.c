@@ -1,0 +1,266 @@
+/*-------------------------------------------------------------------------
+ *
+ * trials.c
+ *		The Raft worker's side of node/trial_relay.h.
+ *
+ * At the origin we send a session's request to the members that it names, and
+ * collect their replies. There, requests pass through the inbox one at a time,
+ * and the trial worker is started if there is none. One that has not begun
+ * after PATIENCE_US is sent back without an answer, so that a slow trial keeps
+ * no other from being made.
+ *
+ * No deadline is set: the loop comes by often enough for these time-outs.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "lib/background_job.h"
+#include "node/raft_worker/trials.h"
+#include "node/trial_inbox.h"
+
+#define PATIENCE_US		INT64CONST(500000)
+#define MAX_WAITING		64
+
+/* The request of one of our sessions. */
+typedef struct OwnTrial
+{
+	dlist_node	link;
+	int			procno;
+	RaftXactId	slot_xact_id;
+	RaftXactId	id;
+	int64		deadline_us;
+	int			nsilent;
+	uint32		silent[NODE_MAX_MEMBERS];
+	Size		len;
+	char		replies[NODE_INLINE_SIZE];
+} OwnTrial;
+
+/* The request of another member, until the inbox is empty. */
+typedef struct WaitingTrial
+{
+	dlist_node	link;
+	uint32		from;
+	RaftXactId	id;
+	int64		arrived_us;
+	Size		len;
+	uint8		data[FLEXIBLE_ARRAY_MEMBER];
+} WaitingTrial;
+
+static dlist_head own = DLIST_STATIC_INIT(own);
+static dlist_head waiting = DLIST_STATIC_INIT(waiting);
+static int	nwaiting = 0;
+static bool worker_started = false; /* for the request in the inbox */
+
+static bool
+trials_send(Worker *w, uint32 to, WireType type, RaftXactId id, const void *data, Size len)
+{
+	WireTrial	trial = {id};
+	uint8		fields[WIRE_MAX_FIELDS];
+	TpPart		parts[2] = {{fields, wire_encode(type, &trial, fields)}, {data, len}};
+
+	return w->state == WORKER_RUNNING &&
+		tp_send(w->tp, to, type, TP_URGENT, parts, len > 0 ? 2 : 1, NULL, NULL) == TP_SEND_OK;
+}
+
+/* ---------- the origin ---------- */
+
+void
+trials_begin(Worker *w, int procno, RaftXactId slot_xact_id, const uint8 *data, Size len)
+{
+	OwnTrial   *trial = calloc(1, sizeof(OwnTrial));
+	uint32		count;
+	Size		start;
+
+	if (trial == NULL)
+	{
+		answer_request(w, procno, slot_xact_id, ERRCODE_OUT_OF_MEMORY, "out of memory");
+		return;
+	}
+	memcpy(&count, data, sizeof(count));
+	start = (1 + count) * sizeof(uint32);
+	NODE_ASSERT(count <= NODE_MAX_MEMBERS && start <= len);
+	trial->procno = procno;
+	trial->slot_xact_id = trial->id = slot_xact_id;
+	trial->id.incarnation = pg_atomic_read_u32(&node_shared->incarnation);
+	trial->deadline_us = w->now_us + TRIAL_TIMEOUT_MS * INT64CONST(1000);
+	for (uint32 i = 1; i <= count; i++)
+	{
+		uint32		member;
+
+		memcpy(&member, data + i * sizeof(uint32), sizeof(member));
+		if (trials_send(w, member, WIRE_TRIAL, trial->id, data + start, len - start))
+			trial->silent[trial->nsilent++] = member;
+	}
+	dlist_push_tail(&own, &trial->link);
+}
+
+static void
+add_reply(OwnTrial *trial, uint32 member, const void *answer, Size len)
+{
+	TrialReplyHead head = {member, (uint32) len};
+
+	if (trial->len + sizeof(head) + len > sizeof(trial->replies))
+		return;
+	memcpy(trial->replies + trial->len, &head, sizeof(head));
+	memcpy(trial->replies + trial->len + sizeof(head), answer, len);
+	trial->len += sizeof(head) + len;
+}
+
+void
+trials_answered(uint32 from, const WireTrial *wire, const uint8 *answer, Size len)
+{
+	dlist_iter	iter;
+
+	dlist_foreach(iter, &own)
+	{
+		OwnTrial   *trial = dlist_container(OwnTrial, link, iter.cur);
+
+		for (int i = 0; i < trial->nsilent && raft_xact_id_equal(trial->id, wire->id); i++)
+		{
+			if (trial->silent[i] != from)
+				continue;
+			trial->silent[i] = trial->silent[--trial->nsilent];
+			if (len > 0)
+				add_reply(trial, from, answer, len);
+			return;
+		}
+	}
+}
+
+/* Is there a member left to wait for? */
+static bool
+still_waits(Worker *w, OwnTrial *trial)
+{
+	for (int i = trial->nsilent - 1; i >= 0; i--)
+	{
+		const PeerInfo *peer = w->state == WORKER_RUNNING ? peer_find(w, trial->silent[i]) : NULL;
+		bool		is_up = peer != NULL && peer->up;
+
+		if (is_up && w->now_us < trial->deadline_us)
+			continue;
+		if (is_up)
+			add_reply(trial, trial->silent[i], "", 0);
+		trial->silent[i] = trial->silent[--trial->nsilent];
+	}
+	return trial->nsilent > 0;
+}
+
+static void
+finish_own(OwnTrial *trial)
+{
+	NodeSlot   *slot = &node_shared->slots[trial->procno];
+	NodeAnswer	answer = {.verdict = NODE_COMMITTED,.index = trial->len};
+
+	SpinLockAcquire(&slot->mutex);
+	if (slot->state == SLOT_TAKEN && raft_xact_id_equal(slot->xact_id, trial->slot_xact_id))
+		memcpy(slot->small, trial->replies, trial->len);
+	SpinLockRelease(&slot->mutex);
+	node_answer_slot(trial->procno, trial->slot_xact_id, &answer, 0);
+	dlist_delete(&trial->link);
+	free(trial);
+}
+
+/* ---------- the member that tries ---------- */
+
+void
+trials_asked(Worker *w, uint32 from, const WireTrial *wire, const uint8 *request, Size len)
+{
+	WaitingTrial *trial = len <= TRIAL_MAX_BYTES && nwaiting < MAX_WAITING ? malloc(sizeof(WaitingTrial) + len) : NULL;
+
+	if (trial == NULL)
+	{
+		(void) trials_send(w, from, WIRE_TRIAL_ANSWER, wire->id, NULL, 0);
+		return;
+	}
+	trial->from = from;
+	trial->id = wire->id;
+	trial->arrived_us = node_monotonic_us();
+	trial->len = len;
+	memcpy(trial->data, request, len);
+	dlist_push_tail(&waiting, &trial->link);
+	nwaiting++;
+}
+
+/* False: there is none, and no slot for one. */
+static bool
+have_trial_worker(void)
+{
+	BackgroundWorker worker;
+
+	if (worker_started || pg_atomic_read_u32(&trial_inbox->worker_proc) != 0)
+		return true;
+	jobworker_describe(&worker, "pg_quorum trial worker", "trial_worker_main", BGW_NEVER_RESTART);
+	worker_started = RegisterDynamicBackgroundWorker(&worker, NULL);
+	return worker_started;
+}
+
+/* Sends the answer, or gives the request up. True if the inbox is empty now. */
+static bool
+tend_inbox(Worker *w)
+{
+	uint32		state = pg_atomic_read_u32(&trial_inbox->state);
+
+	if (state == INBOX_EMPTY || state == INBOX_RUNNING)
+		return state == INBOX_EMPTY;
+	pg_read_barrier();
+	if (state == INBOX_REQUEST && w->now_us < trial_inbox->arrived_us + PATIENCE_US && have_trial_worker())
+		return false;
+	if (!pg_atomic_compare_exchange_u32(&trial_inbox->state, &state, INBOX_EMPTY))
+		return false;			/* the trial worker has taken it just now */
+	(void) trials_send(w, trial_inbox->from, WIRE_TRIAL_ANSWER, trial_inbox->id, trial_inbox->data,
+					   state == INBOX_ANSWER ? trial_inbox->len : 0);
+	return true;
+}
+
+static void
+fill_inbox(const WaitingTrial *trial)
+{
+	trial_inbox->from = trial->from;
+	trial_inbox->id = trial->id;
+	trial_inbox->arrived_us = trial->arrived_us;
+	trial_inbox->len = trial->len;
+	memcpy(trial_inbox->data, trial->data, trial->len);
+	worker_started = false;
+	(void) pg_atomic_exchange_u32(&trial_inbox->state, INBOX_REQUEST);
+	node_wake_proc(pg_atomic_read_u32(&trial_inbox->worker_proc));
+}
+
+static void
+serve_waiting(Worker *w)
+{
+	for (;;)
+	{
+		bool		is_empty = tend_inbox(w);
+		WaitingTrial *trial;
+
+		if (dlist_is_empty(&waiting))
+			return;
+		trial = dlist_head_element(WaitingTrial, link, &waiting);
+		if (is_empty)
+			fill_inbox(trial);
+		else if (w->now_us < trial->arrived_us + PATIENCE_US)
+			return;
+		else
+			(void) trials_send(w, trial->from, WIRE_TRIAL_ANSWER, trial->id, NULL, 0);
+		dlist_delete(&trial->link);
+		nwaiting--;
+		free(trial);
+	}
+}
+
+/* In every loop iteration and state. */
+void
+trials_run(Worker *w)
+{
+	dlist_mutable_iter iter;
+
+	serve_waiting(w);
+	dlist_foreach_modify(iter, &own)
+	{
+		OwnTrial   *trial = dlist_container(OwnTrial, link, iter.cur);
+
+		if (!still_waits(w, trial))
+			finish_own(trial);
+	}
+}
