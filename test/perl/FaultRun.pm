@@ -16,6 +16,7 @@ use IO::Handle;
 use IO::Select;
 use IPC::Open2;
 use IPC::Run;
+use Links;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -84,7 +85,7 @@ sub new
 		conf => $CONF . ($args{conf} // '') . "\n");
 
 	$self->{cluster} = $c;
-	$self->start_links;
+	$self->{links} = Links->new($c);
 	$c->found;
 	$c->ddl($SCHEMA);
 	$c->node(1)->safe_psql($DB,
@@ -95,57 +96,8 @@ sub new
 	return $self;
 }
 
-# --- links between the members (test/fault/links.c) ---
-
-sub start_links
-{
-	my ($self) = @_;
-	my $c = $self->{cluster};
-	my %via;
-
-	$self->{links_pid} = open2($self->{links_out}, $self->{links_in}, "$self->{tools}/links",
-		map { $_->name . '=' . $c->raft_port($_) } $c->nodes);
-	while (my $line = readline $self->{links_out})
-	{
-		last if $line eq "ready\n";
-		my ($from, $to, $port) = $line =~ /^link (\S+) (\S+) (\d+)$/ or croak "links: $line";
-		my ($target) = grep { $_->name eq $to } $c->nodes;
-		push @{ $via{$from} }, $c->raft_port($target) . "=$port";
-	}
-	$c->{links} = { map { $_ => join ',', @{ $via{$_} } } keys %via };
-}
-
-sub link_command
-{
-	my ($self, $verb, $from, $to, @more) = @_;
-
-	syswrite $self->{links_in}, join(' ', $verb, $from->name, $to->name, @more) . "\n";
-	my $answer = readline $self->{links_out};
-	croak 'links: ' . ($answer // 'gone') unless ($answer // '') eq "ok\n";
-}
-
-# All pairs for which the code holds.
-sub links_where
-{
-	my ($self, $verb, $which, @more) = @_;
-	my @nodes = $self->{cluster}->nodes;
-
-	for my $from (@nodes)
-	{
-		for my $to (@nodes)
-		{
-			next if $from == $to || !$which->($from, $to);
-			$self->link_command($verb, $from, $to, @more);
-		}
-	}
-}
-
-sub mend
-{
-	my ($self) = @_;
-
-	$self->links_where('mend', sub { 1 });
-}
+sub links_where { my $self = shift; $self->{links}->where(@_); }
+sub mend { $_[0]{links}->mend; }
 
 # --- faults: each does it, and returns what undoes it ---
 
@@ -864,8 +816,7 @@ sub finish
 {
 	my ($self) = @_;
 
-	close $self->{links_in};
-	waitpid $self->{links_pid}, 0;
+	$self->{links}->stop;
 }
 
 1;
