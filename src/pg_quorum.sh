@@ -138,7 +138,7 @@ choose_debian_cluster()
 	local found=() wanted=${cluster:-${PGCLUSTER:-}}
 
 	if [ -z "$cluster" ]; then
-		[ -z "$host${PGHOST:-}${PGSERVICE:-}$directory" ] && ! is_connection_string || return 0
+		[ -z "$host${PGHOST:-}${PGHOSTADDR:-}${PGSERVICE:-}$directory" ] && ! is_connection_string || return 0
 		[ -n "$wanted" ] || [ -z "$port${PGPORT:-}${PGDATA:-}" ] || return 0
 	fi
 	if [[ $wanted =~ ^[0-9]+/(.+):([0-9]*)$ ]]; then

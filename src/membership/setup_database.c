@@ -98,14 +98,18 @@ create_if_missing(void)
 	ereport(LOG, (errmsg("pg_quorum: created database \"%s\"", quorum_database)));
 }
 
-/* The new database is not noted as ours, so that it is made again only once. */
+/* Tried once for each wish. The new database is not noted as ours, so it stays. */
 static void
 create_again(void)
 {
 	MadeDatabase made;
+	MadeDatabase taken = {0};
 
-	if (!small_file_get(MADE_FILE, MADE_MAGIC, &made, sizeof(made)) || made.oid != get_database_oid(quorum_database, true))
+	if (!small_file_get(MADE_FILE, MADE_MAGIC, &made, sizeof(made)) || made.options[0] == '\0' ||
+		made.oid != get_database_oid(quorum_database, true))
 		return;
+	taken.oid = made.oid;
+	save(&taken);
 	if (OidIsValid(get_database_oid(NEXT_DATABASE, true)))
 		dropdb(NEXT_DATABASE, false, false);
 	next_transaction();
@@ -115,6 +119,7 @@ create_again(void)
 	next_transaction();
 	(void) RenameDatabase(NEXT_DATABASE, quorum_database);
 	ereport(LOG, (errmsg("pg_quorum: created database \"%s\" again, like the cluster's: %s", quorum_database, made.options)));
+	next_transaction();
 }
 
 void
@@ -126,7 +131,7 @@ setup_database_main(Datum again)
 	jobworker_start_xact();
 	if (node_has_no_cluster() && DatumGetBool(again))
 		create_again();
-	else if (node_has_no_cluster())
+	if (node_has_no_cluster())
 		create_if_missing();
 	jobworker_commit_xact();
 	proc_exit(0);
@@ -194,7 +199,7 @@ setup_database_match(const char *address)
 	PG_END_TRY();
 	jobworker_commit_xact();
 
-	jobworker_describe(&worker, WORKER_NAME, "setup_database_main", BGW_NEVER_RESTART);
+	jobworker_describe(&worker, WORKER_NAME, "setup_database_main", 1);
 	worker.bgw_main_arg = BoolGetDatum(true);
 	worker.bgw_notify_pid = MyProcPid;
 	if (is_wished && jobworker_start(&worker, &handle))

@@ -244,9 +244,15 @@ for member in "${members[@]}"; do
 	eventually "the stop signal shuts $member down cleanly" 'database system is shut down' tail -n 1 "$member.log"
 done
 
-# --- certificates instead of the secret ---
+# --- certificates instead of the secret, and IPv6 ---
 
 wipe "${members[@]}"
+for machine in "${machines[@]}"; do
+	address[$machine]=fd00::${address[$machine]##*.}
+	set_address "$machine" "${address[$machine]}"
+done
+publish_names "${members[@]}"
+arguments+=(-c quorum.listen_address=:: -c 'quorum.http_address=[::]:8008')
 rm "$secrets/quorum"
 key=(-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes)
 openssl req -x509 "${key[@]}" -subj /CN=authority -keyout ca.key -out "$secrets/ca.crt" 2>/dev/null
@@ -259,7 +265,8 @@ chmod "$mode" "$secrets"/*.key
 arguments+=(-c quorum.ssl=on -c ssl=on -c ssl_ca_file=/run/secrets/ca.crt -c ssl_cert_file=/run/secrets/MACHINE.crt -c ssl_key_file=/run/secrets/MACHINE.key)
 cluster=''
 start "${members[@]}"
-all_vote 'pods with certificates and no secret form a cluster'
+all_vote 'pods with certificates and no secret form a cluster, over IPv6'
 eventually 'in which TLS is on' '^require$' sql db-1 'SHOW quorum.ssl'
+eventually 'and pods are ready' '^200$' from_client curl -s --noproxy '*' -o /dev/null -w '%{http_code}' "http://[${address[db-1]}]:$ready"
 
 eventually 'no server has crashed' '^$' grep -hE '^TRAP: |assertion failed|terminated by signal' db-0.log db-1.log db-2.log twin.log

@@ -36,7 +36,10 @@ add_machine()
 set_address()
 {
 	ip -n "$net-$1" -4 address flush dev eth0
-	ip -n "$net-$1" address add "$2/24" dev eth0
+	case $2 in
+		*:*) ip -n "$net-$1" address add "$2/64" dev eth0 nodad ;;
+		*) ip -n "$net-$1" address add "$2/24" dev eth0 ;;
+	esac
 }
 
 # set_cable NAME up|down
