@@ -1,6 +1,7 @@
 # pg_quorum, the shell command, does what an administrator does with it.
 #
 # Set-up: quorum.database, since the command has to find it, and to create it.
+# Set-up: quorum.node_name, for a server that replaces another.
 use strict;
 use warnings;
 

@@ -1,6 +1,6 @@
 # A running cluster of version 1.0 gets quorum.peers with its upgrade, and from then on heals itself.
 #
-# Set-up: quorum.peers, quorum.secret_file, which are the subject.
+# Set-up: quorum.peers, quorum.secret_file, quorum.address, quorum.node_name, which are the subject.
 # Set-up: quorum.lease_timeout, so that a lost member is replaced soon.
 use strict;
 use warnings;
