@@ -592,7 +592,7 @@ reject_unknown_names(void)
 		for (int i = 0; i < lengthof(words); i++)
 		{
 			if (strstr(name, words[i]) != NULL)
-				snprintf(rejected, sizeof(rejected), "there is no setting %.100s: correct or remove it, and restart the server", name);
+				snprintf(rejected, sizeof(rejected), "there is no setting %s: correct or remove it, and restart the server", name);
 		}
 	}
 }

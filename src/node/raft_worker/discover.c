@@ -10,7 +10,7 @@
  * same list. Silence never counts: a member that is down, halted or cut off
  * keeps wiped servers from founding a second cluster.
  *
- * A server takes the place of a member with its name or address only when nobody
+ * A server takes the place of a member with its name or address only when no member
  * has heard that one for quorum.lease_timeout. Otherwise a second server with the
  * same configuration would oust a member that merely restarts.
  *
