@@ -207,8 +207,11 @@ replay_before_start(const PlannedStmt *stmt)
 void
 replay_before_run(uint64 count)
 {
-	if (MyBackendType == B_BACKEND)
-		recording_statement(NULL, count);
+	if (MyBackendType != B_BACKEND)
+		return;
+	recording_statement(NULL, count);
+	if (recording.postponed != NULL)
+		ReThrowError(recording.postponed);
 }
 
 static bool

@@ -151,6 +151,27 @@ recording_statement(Node *utility, uint64 count)
 		recording.forbidden = true;
 }
 
+bool
+replay_postpones_error(void)
+{
+	MemoryContext old;
+
+	if (MyBackendType != B_BACKEND || replay_phase != REPLAY_RECORDING || in_statement ||
+		recording.forbidden || recording.is_block || !mode_allows_replay())
+		return false;
+	old = MemoryContextSwitchTo(recording_context);
+	recording.postponed = CopyErrorData();
+	MemoryContextSwitchTo(old);
+	FlushErrorState();
+	return true;
+}
+
+bool
+replay_is_running(void)
+{
+	return replay_phase == REPLAY_RUNNING;
+}
+
 /* The client's statement has failed, or its replay has ended. */
 void
 recording_interrupted(void)

@@ -215,6 +215,7 @@ begin_attempt(void)
 
 	count(REPLAY_ATTEMPTS);
 	recording.attempts++;
+	recording.postponed = NULL;
 	recording.differs = recording.is_block = rerun_is_ahead_of_client = false;
 	output_rewind();
 	effects_rewind();

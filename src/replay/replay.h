@@ -34,6 +34,16 @@ extern void replay_transaction_end(bool is_commit);
 /* While an ERROR is emitted. True: the client will not get it. */
 extern bool replay_absorbs_error(void);
 
+/* ---------- read levels ---------- */
+
+/*
+ * In PG_CATCH, for an error of conflict_errcode() in ExecutorStart. A SELECT starts
+ * before it can be recorded. True: the error is dismissed, and ExecutorRun raises it.
+ */
+extern bool replay_postpones_error(void);
+
+extern bool replay_is_running(void);
+
 /* ---------- sequences ---------- */
 
 /* nextval(): a value that an earlier attempt has drawn, if there is one left. Otherwise note the new one. */

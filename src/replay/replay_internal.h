@@ -65,6 +65,7 @@ typedef struct Recording
 	bool		is_block;		/* it has had BEGIN */
 	bool		committing;		/* since its last step */
 	bool		left_open;		/* by a replay in a pipeline: we commit it at Sync */
+	ErrorData  *postponed;		/* replay_postpones_error() */
 	int			attempts;
 	List	   *notices;		/* output.c */
 	List	   *values;			/* effects.c */

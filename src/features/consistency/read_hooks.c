@@ -10,10 +10,10 @@
  *
  * Under REPEATABLE READ and SERIALIZABLE we must wait before the transaction's
  * snapshot is taken: at BEGIN, and again if a setting changes before the first
- * query. A query that finds that the snapshot was taken too early fails with
- * 40001. Stable functions likewise use their caller's snapshot, so we remember
- * per snapshot which level it reached. Foreign key checks count as part of
- * their statement.
+ * query. A query that finds that the snapshot was taken too early, as always
+ * without BEGIN, waits and is then replayed, or fails with 40001. Stable
+ * functions likewise use their caller's snapshot, so we remember per snapshot
+ * which level it reached. Foreign key checks count as part of their statement.
  *
  * With eventual consistency the cost is one comparison per query.
  *
@@ -40,6 +40,7 @@
 #include "node/node.h"
 #include "node/snapshot_index.h"
 #include "node/starting.h"
+#include "replay/replay.h"
 #include "rows/capture.h"
 #include "lib/process_frame.h"
 #include "rows/tables.h"
@@ -64,6 +65,10 @@ static Snapshot exempt_snapshot = NULL;
 /* The transaction's snapshot: what was reached before it was taken. */
 static ReadReached transaction_reached;
 static uint32 transaction_lxid = 0; /* of which transaction that is; 0 none */
+
+/* What a transaction with too early a snapshot has waited for, and its now(), which a replay keeps. */
+static ReadReached missed;
+static TimestampTz missed_by = 0;
 
 /* Even an eventual read waits for what this member had before its start (node/starting.h). */
 static bool
@@ -127,6 +132,22 @@ note_transaction_seen(Snapshot snapshot)
 	noted_lxid = compat_proc_lxid(MyProc);
 }
 
+/* A replay asks for no later read index, which its snapshot could miss again. */
+static void
+reach_for_transaction(Snapshot snapshot, ReadLevel level, ReadReached *reached)
+{
+	if (replay_is_running() && missed_by == GetCurrentTransactionStartTimestamp() && missed.level == level &&
+		read_still_good(level, &missed, snapshot))
+		*reached = missed;
+	else
+		read_reach(level, reached);
+	if (read_snapshot_holds(snapshot, reached->index))
+		return;
+	missed = *reached;
+	missed_by = GetCurrentTransactionStartTimestamp();
+	read_report_too_old(level, reached->index);
+}
+
 /* The transaction's snapshot exists, or this query has just had it taken. */
 static void
 serve_in_transaction(Snapshot snapshot, ReadLevel level)
@@ -142,9 +163,7 @@ serve_in_transaction(Snapshot snapshot, ReadLevel level)
 	}
 	else
 	{
-		read_reach(level, &reached);
-		if (!read_snapshot_holds(snapshot, reached.index))
-			read_report_too_old(level, reached.index);
+		reach_for_transaction(snapshot, level, &reached);
 		transaction_reached = reached;
 		transaction_lxid = compat_proc_lxid(MyProc);
 	}
@@ -197,6 +216,24 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 		token_saw(node_snapshot_index());
 }
 
+static void
+serve_or_replay(QueryDesc *query, ReadLevel level)
+{
+	MemoryContext context = CurrentMemoryContext;
+
+	PG_TRY();
+	{
+		read_hooks_serve(query, level);
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		if (geterrcode() != ERRCODE_T_R_SERIALIZATION_FAILURE || !IsolationUsesXactSnapshot() || !replay_postpones_error())
+			PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
 void
 read_before_query(QueryDesc *query, int eflags)
 {
@@ -220,7 +257,7 @@ read_before_query(QueryDesc *query, int eflags)
 	if (snapshot == exempt_snapshot && read_sees_only_catalogs(query->plannedstmt))
 		return;
 	if (quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(query->plannedstmt))
-		read_hooks_serve(query, (ReadLevel) quorum_read_consistency);
+		serve_or_replay(query, (ReadLevel) quorum_read_consistency);
 }
 
 /* ---------- utility commands ---------- */

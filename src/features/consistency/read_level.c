@@ -300,7 +300,7 @@ void
 read_report_too_old(ReadLevel level, uint64 index)
 {
 	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			(IsolationUsesXactSnapshot() ? conflict_errcode() : errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("the snapshot is older than read consistency \"%s\" requires",
 					read_level_name(level)),
 			 errdetail("It was taken before entry " UINT64_FORMAT " of the log was applied here, and has to be kept.",

@@ -178,8 +178,8 @@ sub expected_let_go
 	# a stable function reads with its caller's snapshot, which may be older than 1 ms by then
 	return qr/^(?:fresh|40001)$/ if $level eq 'bounded_staleness' && $way{$way} =~ /stable/;
 	return qr/^fresh$/ if $iso eq 'READ COMMITTED';
-	# the snapshot is taken before anything can be done: autocommit, or a chain
-	return qr/^(?:fresh|40001)$/ if $way{$way} !~ /BEGIN :iso/ || $way =~ /CHAIN|late/;
+	# the snapshot is taken before anything can be done, and there is no replay
+	return qr/^(?:fresh|40001)$/ if $way =~ /COPY|CHAIN|late/;
 	return qr/^fresh$/;
 }
 

@@ -35,7 +35,7 @@ sub load
 
 	unlink "$dir/script";
 	append_to_file("$dir/script", "$script\n");
-	local $ENV{PGOPTIONS} = join ' ', map { "-c quorum.$_" } @{ $how{set} // [] };
+	local $ENV{PGOPTIONS} = join ' ', $how{options} // (), map { "-c quorum.$_" } @{ $how{set} // [] };
 	my @runs = map {
 		my $run = { out => '' };
 
@@ -72,6 +72,10 @@ none_fails('a pipeline through TLS', 3, $BATCH, tls => 1);
 none_fails("a block, $_", 1, $BLOCK, protocol => $_, set => ['replay=transaction']) for qw(simple prepared);
 is($c->ask($c->node(1), 'SELECT count(*), sum(n) FROM seen'), join('|', (12 * $EACH) x 2), 'the ids that clients got are those of their rows');
 cmp_ok(total('SELECT succeeded FROM quorum.stat_replay'), '>', 0, 'there were conflicts');
+
+# Its snapshot is taken before it can wait for its read level.
+none_fails("a strong read under SERIALIZABLE, $_", 0, "BEGIN ISOLATION LEVEL READ COMMITTED;\nINSERT INTO seen (n) VALUES (0);\nCOMMIT;\nSELECT n FROM counter;",
+	protocol => $_, set => ['read_consistency=strong'], options => '-c default_transaction_isolation=serializable') for qw(simple prepared);
 
 # The first conflicts make the row hot.
 my @adaptive = (set => [ 'row_locks=adaptive', 'hot_row_time=1h' ]);

@@ -181,6 +181,23 @@ sub duplicate_is_refused
 	is((KeyCases::unseen($c, $commit, $second, qq(INSERT INTO "Login" VALUES (0, '$name'))))[0], '40001', $what);
 }
 
+# Each adds a row if there is none. Returns the SQLSTATE of the second COMMIT.
+sub write_skew
+{
+	my ($key, @nodes) = @_;
+
+	$c->settle;
+	my @sessions = map { $c->session($_) } @nodes;
+
+	$sessions[$_]->query_safe(qq(BEGIN ISOLATION LEVEL SERIALIZABLE;
+		INSERT INTO event (what) SELECT '$key' WHERE NOT EXISTS (SELECT FROM event WHERE what = '$key'))) for 0, 1;
+	$sessions[0]->query_safe('COMMIT');
+	my $state = $c->state_of_error($sessions[1], 'COMMIT');
+
+	$_->quit for @sessions;
+	return $state;
+}
+
 # Keeps the member away until the others have cut their logs.
 sub force_table_sync
 {
@@ -262,6 +279,7 @@ sub rolling_upgrade
 
 		duplicate_is_refused(sub { $first->safe_psql($db, qq(INSERT INTO "Login" (name) VALUES ('${\ $first->name}'))) },
 			$second, $first->name, 'the keys of both versions meet on ' . $second->name);
+		is(write_skew('skew ' . $first->name, $first, $second), '', 'SERIALIZABLE is local on ' . $second->name);
 	}
 	my $spanning = $c->session($one);
 	$spanning->query_safe(q(BEGIN; INSERT INTO "Login" (name) VALUES ('before')));
@@ -277,6 +295,7 @@ sub rolling_upgrade
 	duplicate_is_refused(sub { is($c->error_of($spanning, 'COMMIT'), '', 'a transaction from before that commits') },
 		$two, 'before', 'and its keys meet those that are made now');
 	$spanning->quit;
+	is(write_skew('skew', $one, $three), '40001', 'SERIALIZABLE now holds across members');
 
 	$c->kill9($_) for $c->nodes;
 	$c->restart($c->nodes);
