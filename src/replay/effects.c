@@ -64,6 +64,9 @@ static const char *const harmless_libraries[] = {
 	"plpgsql", "uuid-ossp", "pgcrypto", "moddatetime", "insert_username", "tsm_system_*", NULL
 };
 
+/* Functions that are not built in and were found harmless, each in the place of its OID's remainder. */
+static Oid	harmless_functions[64];
+
 static bool
 is_watching(void)
 {
@@ -95,7 +98,7 @@ attribute_of(HeapTuple function, AttrNumber attnum)
 }
 
 static bool
-volatile_code_is_harmless(HeapTuple function, bool built_in)
+volatile_code_is_harmless(HeapTuple function, bool built_in, bool in_block)
 {
 	char	   *symbol = attribute_of(function, Anum_pg_proc_prosrc);
 	char	   *path = attribute_of(function, Anum_pg_proc_probin);
@@ -106,7 +109,7 @@ volatile_code_is_harmless(HeapTuple function, bool built_in)
 	if (built_in)
 		harmless = is_listed(symbol, harmless_built_in);
 	else if (strcmp(library, "pg_quorum") == 0)
-		harmless = is_listed(symbol, harmless_own) || (!recording.is_block && is_listed(symbol, transaction_locks));
+		harmless = is_listed(symbol, harmless_own) || (!in_block && is_listed(symbol, transaction_locks));
 	else
 		harmless = is_listed(library, harmless_libraries);
 	pfree(symbol);
@@ -128,7 +131,7 @@ is_plpgsql(Oid language)
 }
 
 static bool
-function_is_harmless(Oid function)
+function_is_harmless(Oid function, bool in_block)
 {
 	HeapTuple	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
 	Form_pg_proc form;
@@ -139,7 +142,7 @@ function_is_harmless(Oid function)
 	form = (Form_pg_proc) GETSTRUCT(tuple);
 	if (form->prolang == INTERNALlanguageId || form->prolang == ClanguageId)
 		harmless = form->provolatile != PROVOLATILE_VOLATILE || form->prokind == PROKIND_AGGREGATE ||
-			volatile_code_is_harmless(tuple, form->prolang == INTERNALlanguageId);
+			volatile_code_is_harmless(tuple, form->prolang == INTERNALlanguageId, in_block);
 	else
 		harmless = form->prolang == SQLlanguageId || is_plpgsql(form->prolang);
 	ReleaseSysCache(tuple);
@@ -158,13 +161,23 @@ replay_note_function(Oid function)
 {
 	static bool known_harmless[FirstGenbkiObjectId];
 	bool		built_in = function < FirstGenbkiObjectId;
+	Oid		   *place = &harmless_functions[function % lengthof(harmless_functions)];
 
-	if (!is_watching() || (built_in && known_harmless[function]) || !IsTransactionState() || runs_internal_sql())
+	if ((built_in ? known_harmless[function] : *place == function) || !is_watching() || !IsTransactionState() ||
+		runs_internal_sql())
 		return;
-	if (!function_is_harmless(function))
-		recording.forbidden = true;
+	if (!function_is_harmless(function, true))
+		recording.forbidden |= recording.is_block || !function_is_harmless(function, false);
 	else if (built_in)
 		known_harmless[function] = true;
+	else
+		*place = function;
+}
+
+void
+replay_function_invalidated(Datum arg, int cache, uint32 hash)
+{
+	memset(harmless_functions, 0, sizeof(harmless_functions));
 }
 
 /* ---------- statements ---------- */

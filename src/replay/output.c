@@ -68,6 +68,22 @@ append(StringInfo buffer, const void *data, size_t len)
 }
 
 static void
+hold(const HeldMessage *message, const char *data)
+{
+	Size		size = sizeof(*message) + message->len;
+
+	if (unlikely(held.len + size >= (Size) held.maxlen))
+	{
+		append(&held, NULL, 0);
+		enlargeStringInfo(&held, (int) size);
+	}
+	memcpy(held.data + held.len, message, sizeof(*message));
+	if (message->len > 0)
+		memcpy(held.data + held.len + sizeof(*message), data, message->len);
+	held.len += (int) size;
+}
+
+static void
 empty(StringInfo buffer)
 {
 	if (buffer->maxlen > KEPT_BUFFER)
@@ -144,6 +160,8 @@ output_release(void)
 	int			result = 0;
 	HeldMessage message;
 
+	if (end == 0 && saved.len == 0)
+		return 0;
 	held.len = 0;				/* a FATAL error on the way is sent by itself */
 	for (int at = 0, size; at < end && result == 0; at += size)
 	{
@@ -255,6 +273,8 @@ output_put(char type, const char *data, size_t len)
 		case 't':
 		case 'n':
 		case 'I':
+			if (held.len == 0 && replay_phase == REPLAY_RECORDING)
+				return client_messages_put(type, data, len);	/* no result precedes it */
 			break;
 		case 'A':
 		case 'S':
@@ -275,8 +295,7 @@ output_put(char type, const char *data, size_t len)
 	message.step = step != NULL ? step->number : list_length(recording.steps);
 	if (held.len + len > room())
 		return overflow(&message, data);
-	append(&held, &message, sizeof(message));
-	append(&held, data, len);
+	hold(&message, data);
 	return 0;
 }
 

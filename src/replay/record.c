@@ -13,11 +13,14 @@
  */
 #include "postgres.h"
 
+#include "access/transam.h"
 #include "access/xact.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
+#include "utils/datum.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
 #include "node/apply_conflict.h"
@@ -72,18 +75,77 @@ has_room(Size size)
 	return MemoryContextMemAllocated(recording_context, false) + size <= (Size) quorum_max_replay_size_kb * 1024;
 }
 
-static void
-copy_binding(ReplayStep *step, Portal portal, uint64 count)
+/* Most parameters are of a few built-in types, and a lookup in the catalog cache would cost more than the copy. */
+static Datum
+copy_value(Datum value, Oid type)
 {
-	step->portal_name = pstrdup(portal->name);
-	step->params = copyParamList(portal->portalParams);
-	step->shape = recording_shape(portal->tupDesc);
-	step->max_rows = portal->strategy == PORTAL_ONE_SELECT ? count : 0;
-	if (portal->tupDesc == NULL || portal->formats == NULL)
-		return;
-	step->nformats = portal->tupDesc->natts;
-	step->formats = palloc_array(int16, step->nformats);
-	memcpy(step->formats, portal->formats, step->nformats * sizeof(int16));
+	static struct
+	{
+		Oid			type;
+		int16		len;
+		bool		by_value;
+	}			known[32];
+	int			i = (int) (type % lengthof(known));
+
+	if (known[i].type != type)
+	{
+		known[i].type = InvalidOid;
+		get_typlenbyval(type, &known[i].len, &known[i].by_value);
+		known[i].type = type < FirstGenbkiObjectId ? type : InvalidOid;
+	}
+	return known[i].by_value ? value : datumCopy(value, false, known[i].len);
+}
+
+static Size
+params_size(const ParamListInfoData *params)
+{
+	return params == NULL ? 0 : offsetof(ParamListInfoData, params) + params->numParams * sizeof(ParamExternData);
+}
+
+/* Copies to *room, and advances that. */
+static void *
+place(char **room, const void *data, Size size)
+{
+	void	   *copy = *room;
+
+	*room += size;
+	return memcpy(copy, data, size);
+}
+
+/* One allocation, with its parts in the order of their alignment. source: NULL for the portal's. */
+static ReplayStep *
+make_step(Portal portal, const char *source, uint64 count)
+{
+	ParamListInfo params = is_simple ? NULL : portal->portalParams;
+	int			nformats = is_simple || portal->tupDesc == NULL || portal->formats == NULL ? 0 : portal->tupDesc->natts;
+	Size		source_size = source != NULL ? 0 : strlen(portal->sourceText) + 1;
+	Size		name_size = portal->name[0] == '\0' ? 0 : strlen(portal->name) + 1;
+	Size		size = sizeof(ReplayStep) + params_size(params) + nformats * sizeof(int16) + source_size + name_size;
+	ReplayStep *step = has_room(size) ? palloc(size) : NULL;
+	char	   *room;
+
+	if (step == NULL)
+		return NULL;
+	room = (char *) (step + 1);
+	*step = (ReplayStep) {.ordinal = is_simple ? next_ordinal : -1,.nformats = nformats};
+	if (params != NULL)
+	{
+		Assert(params->paramFetch == NULL); /* they are those of a Bind message */
+		step->params = place(&room, params, params_size(params));
+		for (ParamExternData *param = step->params->params; param < step->params->params + params->numParams; param++)
+			if (!param->isnull && OidIsValid(param->ptype))
+				param->value = copy_value(param->value, param->ptype);
+	}
+	if (nformats > 0)
+		step->formats = place(&room, portal->formats, nformats * sizeof(int16));
+	step->source = source != NULL ? source : place(&room, portal->sourceText, source_size);
+	step->portal_name = name_size == 0 ? "" : place(&room, portal->name, name_size);
+	if (!is_simple)
+	{
+		step->shape = recording_shape(portal->tupDesc);
+		step->max_rows = portal->strategy == PORTAL_ONE_SELECT ? count : 0;
+	}
+	return step;
 }
 
 static bool
@@ -91,24 +153,19 @@ add_step(Portal portal, uint64 count)
 {
 	const ReplayStep *last = recording.steps != NIL ? llast(recording.steps) : NULL;
 	bool		same_query = is_simple && last != NULL && next_ordinal > 0 && last->ordinal == next_ordinal - 1;
-	MemoryContext old;
-	ReplayStep *step;
+	MemoryContext old = MemoryContextSwitchTo(recording_context);
+	ReplayStep *step = make_step(portal, same_query ? last->source : NULL, count);
 
-	if (!same_query && !has_room(strlen(portal->sourceText)))
-		return false;
-	old = MemoryContextSwitchTo(recording_context);
-	step = palloc0(sizeof(ReplayStep));
-	step->number = list_length(recording.steps);
-	step->source = same_query ? last->source : pstrdup(portal->sourceText);
-	step->started = GetCurrentStatementStartTimestamp();
-	step->ordinal = is_simple ? next_ordinal : -1;
-	if (!is_simple)
-		copy_binding(step, portal, count);
-	recording.began = GetCurrentTransactionStartTimestamp();
-	recording.steps = lappend(recording.steps, step);
-	recording.current = step;
+	if (step != NULL)
+	{
+		step->number = list_length(recording.steps);
+		step->started = GetCurrentStatementStartTimestamp();
+		recording.began = GetCurrentTransactionStartTimestamp();
+		recording.steps = lappend(recording.steps, step);
+		recording.current = step;
+	}
 	MemoryContextSwitchTo(old);
-	return has_room(0);
+	return step != NULL && has_room(0);
 }
 
 static bool

@@ -28,6 +28,7 @@ extern void replay_before_utility(Node *stmt);
 
 /* The function may be called in this transaction. */
 extern void replay_note_function(Oid function);
+extern void replay_function_invalidated(Datum arg, int cache, uint32 hash);
 extern void replay_pre_commit(void);
 extern void replay_transaction_end(bool is_commit);
 

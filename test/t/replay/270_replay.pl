@@ -187,6 +187,11 @@ foreach my $call ('outside()', 'quorum.current_xact_id()', "setval('plain', 5)",
 	start();
 	like(canceled(simple("SELECT $call; $SLOW")), qr/SELECT_1 error:40001 ready:I$/, "no replay after $call");
 }
+$c->ddl(q(CREATE FUNCTION turns() RETURNS void LANGUAGE plpgsql AS 'BEGIN END'));
+start();
+like(canceled(simple("SELECT turns(); $SLOW")), qr/SELECT_1 ready:I$/, 'a harmless function');
+$c->ddl(q(CREATE OR REPLACE FUNCTION turns() RETURNS void LANGUAGE internal AS 'pg_stat_reset'));
+like(canceled(simple("SELECT turns(); $SLOW")), qr/SELECT_1 error:40001 ready:I$/, 'is judged again when it is replaced');
 $c->ddl('CREATE EXTENSION file_fdw; CREATE SERVER files FOREIGN DATA WRAPPER file_fdw');
 start();
 $client->run(q(CREATE FOREIGN TABLE program (line text) SERVER files OPTIONS (program 'echo')));
