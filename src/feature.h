@@ -160,6 +160,8 @@ typedef struct Feature
 
 	/* ---------- a session's transaction, in the order of events ---------- */
 
+	/* From here to locks_released, none is called for the commit of a plain read (lib/plain_read.h). */
+
 	/* May add records. True: it needs an entry even if it has none. */
 	bool		(*before_commit) (void);
 
@@ -182,7 +184,7 @@ typedef struct Feature
 	/* Its entry, if index is not 0, is visible and counted as applied. */
 	void		(*committed) (uint64 index);
 
-	/* May wait. Called more than once for a transaction. */
+	/* May wait. */
 	void		(*locks_released) (bool is_commit);
 
 	/* ---------- the member ---------- */

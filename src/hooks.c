@@ -15,7 +15,8 @@
  *
  * These hooks run for every statement, so the path for statements that touch
  * no replicated table is kept short: a plan without result relations and row
- * marks needs no work, and any other costs one hash lookup per relation.
+ * marks needs no work, and any other costs one hash lookup per relation. The
+ * commit of a plain read (lib/plain_read.h) calls no module but src/replay.
  *
  *-------------------------------------------------------------------------
  */
@@ -73,6 +74,7 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "hooks.h"
+#include "lib/plain_read.h"
 #include "lib/process_frame.h"
 #include "lib/replace_calls.h"
 #include "lib/user_code.h"
@@ -91,6 +93,9 @@ static ExecutorRun_hook_type prev_executor_run = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
 static object_access_hook_type prev_object_access = NULL;
 static emit_log_hook_type prev_emit_log = NULL;
+
+/* A transaction has ended, and resources_released() has yet to do its part. */
+static bool release_is_due = false;
 
 /* ---------- shared memory ---------- */
 
@@ -202,6 +207,7 @@ plan_query(Query *parse, const char *query_string, int cursor_options, ParamList
 static bool
 needs_fmgr(Oid function)
 {
+	plain_read_ends();			/* built-in functions do not come here */
 	version_check_function(function);
 	replay_note_function(function);	/* triggers pass no other hook */
 	return (prev_needs_fmgr && prev_needs_fmgr(function)) || statement_triggers_watch(function) ||
@@ -225,6 +231,7 @@ executor_start(QueryDesc *query, int eflags)
 	const PlannedStmt *stmt = query->plannedstmt;
 	bool		no_effect;
 
+	plain_read_note_query(stmt, ddl_utility_depth > 0);
 	replay_before_start(stmt);
 	node_note_client();
 	no_effect = stmt->resultRelations != NIL && (eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
@@ -345,6 +352,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	Node	   *stmt = pstmt->utilityStmt;
 	const int	nesting = ddl_utility_depth;
 
+	plain_read_ends();
 	if (nesting == 0)
 		origin_forget();
 	replay_before_utility(stmt);
@@ -379,6 +387,8 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 {
 	if (prev_object_access)
 		prev_object_access(access, class_id, object_id, sub_id, arg);
+	if (access == OAT_NAMESPACE_SEARCH || (access == OAT_FUNCTION_EXECUTE && plain_read_note_function(object_id)))
+		return;
 	if (access == OAT_FUNCTION_EXECUTE)
 		replay_note_function(object_id);
 	user_code_object_access(access, class_id, object_id, sub_id);
@@ -448,6 +458,7 @@ pre_commit(void)
 static void
 forget_transaction(void)
 {
+	plain_read_forget();
 	writeset_reset();
 	key_history_release();
 	serializable_forget();
@@ -499,8 +510,25 @@ after_abort(void)
 }
 
 static void
+end_plain_read(void)
+{
+	Assert(!writeset_has_records() && !writeset_has_keys());
+	plain_read_forget();
+	replay_transaction_end(true);
+	conflict_watch_errors();
+}
+
+static void
 xact_event(XactEvent event, void *arg)
 {
+	if ((event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_COMMIT) && plain_read_so_far())
+	{
+		if (event == XACT_EVENT_COMMIT)
+			end_plain_read();
+		return;
+	}
+	plain_read_ends();
+	release_is_due = true;
 	switch (event)
 	{
 		case XACT_EVENT_PRE_COMMIT:
@@ -562,14 +590,16 @@ subxact_event(SubXactEvent event, SubTransactionId mine, SubTransactionId parent
 /*
  * Resource release callback. It is called for every resource owner, children
  * first. The first call after the top-level transaction has released its locks
- * does the deferred work; the functions below must be idempotent.
+ * does the deferred work.
  */
 static void
 resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level, void *arg)
 {
-	member_owner_released(phase, is_commit, is_top_level);
-	if (phase != RESOURCE_RELEASE_AFTER_LOCKS || !is_top_level)
+	if (phase == RESOURCE_RELEASE_BEFORE_LOCKS)
+		member_owner_released(is_commit, is_top_level);
+	if (!release_is_due || phase != RESOURCE_RELEASE_AFTER_LOCKS || !is_top_level)
 		return;
+	release_is_due = false;
 	handover_unregister();
 
 	/*
@@ -618,6 +648,7 @@ hooks_install_invalidation(void)
 {
 	CacheRegisterRelcacheCallback(relation_invalidated, (Datum) 0);
 	CacheRegisterSyscacheCallback(SEQRELID, sequence_invalidated, (Datum) 0);
+	CacheRegisterSyscacheCallback(PROCOID, replay_function_invalidated, (Datum) 0);
 	CacheRegisterSyscacheCallback(REPLORIGNAME, ordercommit_origin_invalidated, (Datum) 0);
 }
 

@@ -35,6 +35,7 @@
 #include "features/consistency/token.h"
 #include "pg/client_socket.h"
 #include "lib/format.h"
+#include "lib/plain_read.h"
 #include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_current_token);
@@ -233,6 +234,7 @@ token_saw(uint64 index)
 	seen = index;
 	seen_timestamp = timestamp;
 	(void) token_key_load();
+	plain_read_ends();
 	if (IsTransactionBlock() && !IsInParallelMode())
 		token_session_report();
 	else

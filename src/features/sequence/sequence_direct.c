@@ -23,10 +23,12 @@
 #include "catalog/pg_sequence.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
 #include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "compat.h"
 #include "features/sequence/sequence_blocks.h"
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
@@ -42,7 +44,7 @@ typedef struct CurrentValue
 
 /* sequence_blocks_moves() at some time before this transaction's first draw. */
 static uint64 moves_before = 0;
-static bool in_transaction = false;
+static LocalTransactionId noted_for = InvalidLocalTransactionId;
 
 /* A later value, for one sequence. */
 static Oid	covered_seq = InvalidOid;
@@ -52,16 +54,15 @@ static uint64 covered_moves;
 void
 sequence_direct_statement(void)
 {
-	if (!in_transaction && MyProcPort != NULL)
+	if (noted_for != compat_proc_lxid(MyProc) && MyProcPort != NULL)
 		moves_before = sequence_blocks_moves();
-	in_transaction = true;
+	noted_for = compat_proc_lxid(MyProc);
 }
 
 void
 sequence_direct_transaction_end(void)
 {
 	moves_before = sequence_blocks_moves();
-	in_transaction = false;
 	covered_seq = InvalidOid;
 }
 

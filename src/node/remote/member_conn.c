@@ -90,10 +90,10 @@ connection_close(Connection *c)
 
 /* Resource release callback: close the connections of the current owner. */
 void
-member_owner_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level)
+member_owner_released(bool is_commit, bool is_top_level)
 {
-	if (phase != RESOURCE_RELEASE_BEFORE_LOCKS)
-		return;
+	if (!exit_registered)
+		return;					/* this process has never had one */
 	for (int i = 0; i < MAX_CONNECTIONS; i++)
 	{
 		Connection *c = &connections[i];

@@ -168,7 +168,7 @@ extern PGresult *member_result(PGconn *conn);	/* of a COPY that has ended */
 extern bool member_is_connected(PGconn *conn);	/* check an idle connection */
 
 /* For hooks.c: close the connections of the current resource owner. */
-extern void member_owner_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level);
+extern void member_owner_released(bool is_commit, bool is_top_level);
 
 /* Throws the result's error, and clears it. */
 extern _Noreturn void member_remote_error(PGconn *conn, PGresult *result, const char *what);
