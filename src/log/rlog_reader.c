@@ -34,7 +34,7 @@
 #define KEEP_PAYLOAD_BYTES	(4 * 1024 * 1024)
 #define FIND_ATTEMPTS 5			/* segments may be recycled under our eyes */
 #define FOUND_NEWER		(-1000001)	/* in place of an errno */
-#define ENTRY_GUESS_BYTES 512	/* read ahead for each entry up to the limit */
+#define ENTRY_GUESS_BYTES 2048	/* read ahead for each entry up to the limit */
 
 struct RlogReader
 {

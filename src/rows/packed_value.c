@@ -69,8 +69,8 @@ value_is_nan(Datum value, int16 typlen)
 	return typlen == sizeof(float4) ? isnan(DatumGetFloat4(value)) : isnan(DatumGetFloat8(value));
 }
 
-ValueForm
-value_form(Oid type)
+static ValueForm
+look_up_form(Oid type)
 {
 	Oid			element;
 	char		typtype;
@@ -85,6 +85,19 @@ value_form(Oid type)
 	if (type < FirstGenbkiObjectId)
 		return value_is_object_name(type) || typtype == TYPTYPE_PSEUDO ? VALUE_TEXT : VALUE_IN_MEMORY;
 	return typtype == TYPTYPE_RANGE || typtype == TYPTYPE_MULTIRANGE ? VALUE_PACKED : VALUE_TEXT;
+}
+
+/* The apply worker asks for each column in each of its transactions. */
+ValueForm
+value_form(Oid type)
+{
+	static uint8 built_in[FirstGenbkiObjectId]; /* the form plus 1 */
+
+	if (type >= FirstGenbkiObjectId)
+		return look_up_form(type);
+	if (built_in[type] == 0)
+		built_in[type] = look_up_form(type) + 1;
+	return (ValueForm) (built_in[type] - 1);
 }
 
 static int

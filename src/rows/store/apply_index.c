@@ -224,8 +224,7 @@ apply_index_open(ApplyRel *rel)
 		opening = relid;
 	foreach(lc, indexes)
 		unfolded_index_prepare(lfirst_oid(lc));
-	/* true: with the operators by which rows of other sessions are found */
-	ExecOpenIndices(rel->info, true);
+	ExecOpenIndices(rel->info, false);
 	opening = InvalidOid;
 }
 
@@ -309,9 +308,18 @@ search_duplicates(ApplyRel *rel, int i, ScanKey keys, Snapshot shown)
 static bool
 duplicate_scan_keys(Relation index, IndexInfo *info, const Datum *values, const bool *isnull, ScanKey keys)
 {
-	Oid		   *procs = info->ii_ExclusionOps ? info->ii_ExclusionProcs : info->ii_UniqueProcs;
-	uint16	   *strategies = info->ii_ExclusionOps ? info->ii_ExclusionStrats : info->ii_UniqueStrats;
+	Oid		   *procs;
+	uint16	   *strategies;
 
+	if (info->ii_ExclusionOps == NULL && info->ii_UniqueProcs == NULL)
+	{
+		MemoryContext old = MemoryContextSwitchTo(info->ii_Context);
+
+		BuildSpeculativeIndexInfo(index, info);
+		MemoryContextSwitchTo(old);
+	}
+	procs = info->ii_ExclusionOps ? info->ii_ExclusionProcs : info->ii_UniqueProcs;
+	strategies = info->ii_ExclusionOps ? info->ii_ExclusionStrats : info->ii_UniqueStrats;
 	for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(index); i++)
 	{
 		if (isnull[i] && !info->ii_NullsNotDistinct)

@@ -20,6 +20,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/toast_internals.h"
+#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
@@ -90,7 +91,7 @@ describe_columns(ApplyRel *r, Relation root)
 		column->typlen = att->attlen;
 		column->typbyval = att->attbyval;
 		column->typmod = att->atttypmod;
-		column->type = getBaseTypeAndTypmod(att->atttypid, &column->typmod);
+		column->type = att->atttypid < FirstGenbkiObjectId ? att->atttypid : getBaseTypeAndTypmod(att->atttypid, &column->typmod);
 		column->form = value_form(column->type);
 	}
 	if (map)
@@ -104,7 +105,7 @@ open_indexes(ApplyRel *r)
 {
 	r->estate = CreateExecutorState();
 	r->info = makeNode(ResultRelInfo);
-	InitResultRelInfo(r->info, r->rel, 0, NULL, 0);
+	r->info->ri_RelationDesc = r->rel;	/* as CatalogOpenIndexes(): no copy of the triggers */
 	apply_index_open(r);
 }
 
