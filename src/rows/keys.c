@@ -51,6 +51,7 @@
 #include "common/hashfn.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
+#include "utils/builtins.h"
 #include "utils/datum.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
@@ -277,26 +278,27 @@ keys_row_name(RelPlan *plan, TupleTableSlot *row, char name[KEYS_ROW_NAME_LEN])
 	/* Where the two names of a row miss each other, certification does not. */
 	if (former != NULL)
 		plan = former;
+	name += pg_ulltoa_n(plan->table_id, name);
+	*name = '\0';
 	if (plan->coarse || plan->keyless)
-	{
-		snprintf(name, KEYS_ROW_NAME_LEN, "%u", plan->table_id);
 		return;
-	}
+	*name++ = '/';
 	if (column > 0)
 		value = slot_getattr(row, column, &isnull);
 	switch (isnull ? InvalidOid : TupleDescAttr(row->tts_tupleDescriptor, column - 1)->atttypid)
 	{
 		case INT2OID:
-			snprintf(name, KEYS_ROW_NAME_LEN, "%u/%d", plan->table_id, DatumGetInt16(value));
+			(void) pg_lltoa(DatumGetInt16(value), name);
 			break;
 		case INT4OID:
-			snprintf(name, KEYS_ROW_NAME_LEN, "%u/%d", plan->table_id, DatumGetInt32(value));
+			(void) pg_lltoa(DatumGetInt32(value), name);
 			break;
 		case INT8OID:
-			snprintf(name, KEYS_ROW_NAME_LEN, "%u/" INT64_FORMAT, plan->table_id, DatumGetInt64(value));
+			(void) pg_lltoa(DatumGetInt64(value), name);
 			break;
 		default:
-			snprintf(name, KEYS_ROW_NAME_LEN, "%u/#" UINT64_FORMAT, plan->table_id, identity_hash(plan, row));
+			*name++ = '#';
+			name[pg_ulltoa_n(identity_hash(plan, row), name)] = '\0';
 			break;
 	}
 }

@@ -68,6 +68,7 @@ struct RowWindow
 	int			at;				/* next to be returned */
 	int			tried;			/* earlier candidates are locked or skipped */
 	int			count;
+	int			nused;			/* further candidates are not initialized */
 	Candidate  *adding;			/* while rows_of runs */
 	Candidate	candidates[MAX_ROWS];
 };
@@ -87,8 +88,9 @@ row_window_create(PlanState *input, ExecProcNodeMtd next, void *node, RowsOfCand
 				  LockWaitPolicy policy, bool single, LimitState *limit)
 {
 	MemoryContext old = MemoryContextSwitchTo(input->state->es_query_cxt);
-	RowWindow  *w = palloc0(sizeof(RowWindow));
+	RowWindow  *w = palloc(sizeof(RowWindow));
 
+	memset(w, 0, offsetof(RowWindow, candidates));
 	w->input = input;
 	w->next = next;
 	w->node = node;
@@ -240,6 +242,8 @@ read_ahead(RowWindow *w, int size)
 			w->ended = true;
 			break;
 		}
+		if (w->count == w->nused)
+			w->candidates[w->nused++].slot = NULL;
 		slot = keep_slot(w, c, slot);
 		c->has_row = false;
 		c->taken = true;

@@ -182,6 +182,7 @@ make_window(LockRowsState *node, ExecProcNodeMtd input, LimitState *limit)
 	Index		table = 0;		/* a partitioned one has a mark for each
 								 * partition */
 	bool		single = true;
+	bool		only_keys = true;	/* as in the check of a foreign key */
 	LockWaitPolicy policy = LockWaitBlock;
 	ListCell   *lc;
 
@@ -192,9 +193,12 @@ make_window(LockRowsState *node, ExecProcNodeMtd input, LimitState *limit)
 		ExecRowMark *mark = ((ExecAuxRowMark *) lfirst(lc))->rowmark;
 
 		single &= table == 0 || table == mark->prti;
+		only_keys &= mark->markType == ROW_MARK_KEYSHARE;
 		table = mark->prti;
 		policy = mark->waitPolicy;
 	}
+	if (only_keys)
+		return NULL;
 	return row_window_create(outerPlanState(&node->ps), input, node, rows_to_lock, policy, single, limit);
 }
 

@@ -42,6 +42,7 @@
 
 static Oid	catalog_oid = InvalidOid;
 static Oid	namespace_oid = InvalidOid;
+static Oid	capture_oid = InvalidOid;	/* the trigger function */
 
 /* The extension's own replicated tables, by number from TABLES_FIRST_OWN_ID on. */
 static const char *const own_names[] = {"idempotency", "saga", "saga_step", "register_config", "staged_rows", "_feed",
@@ -71,6 +72,7 @@ tables_relation_invalidated(Oid relid)
 	drop_numbers();
 	catalog_oid = InvalidOid;
 	namespace_oid = InvalidOid;
+	capture_oid = InvalidOid;
 	memset(own_oids, 0, sizeof(own_oids));
 }
 
@@ -119,13 +121,14 @@ tables_forget_caches(void)
 static bool
 is_capture_function(Oid function)
 {
-	char	   *name = get_func_name(function);
-	bool		ours = name != NULL && strcmp(name, "capture") == 0 &&
-		tables_is_own_namespace(get_func_namespace(function));
+	char	   *name = function != capture_oid ? get_func_name(function) : NULL;
 
-	if (name)
-		pfree(name);
-	return ours;
+	if (name == NULL)
+		return function == capture_oid;
+	if (strcmp(name, "capture") == 0 && tables_is_own_namespace(get_func_namespace(function)))
+		capture_oid = function;
+	pfree(name);
+	return function == capture_oid;
 }
 
 /* Is the number registered for this table or for its partition root? */

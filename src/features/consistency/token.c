@@ -98,23 +98,22 @@ void
 token_encode(const CausalToken *token, const uint8 *key, char *buf)
 {
 	uint8		bytes[TOKEN_LEN + 2] = {0};
-	uint32		bits = 0;
-	int			nbits = 0;
-	int			n = 0;
+	char		text[TOKEN_TEXT_LEN + 3];
+	char	   *to = text;
 
 	signed_bytes(token, bytes);
 	make_mac(bytes, key, bytes + TOKEN_SIGNED_LEN);
-	for (int i = 0; n < TOKEN_TEXT_LEN; i++)
+	for (const uint8 *from = bytes; from < bytes + TOKEN_LEN; from += 3)
 	{
-		bits = bits << 8 | bytes[i];
-		nbits += 8;
-		while (nbits >= 6 && n < TOKEN_TEXT_LEN)
-		{
-			nbits -= 6;
-			buf[n++] = digits[(bits >> nbits) & 63];
-		}
+		uint32		bits = (uint32) from[0] << 16 | (uint32) from[1] << 8 | from[2];
+
+		*to++ = digits[bits >> 18];
+		*to++ = digits[bits >> 12 & 63];
+		*to++ = digits[bits >> 6 & 63];
+		*to++ = digits[bits & 63];
 	}
-	buf[n] = '\0';
+	memcpy(buf, text, TOKEN_TEXT_LEN);
+	buf[TOKEN_TEXT_LEN] = '\0';
 }
 
 bool
