@@ -15,7 +15,7 @@ use List::Util qw(max shuffle sum0);
 use Time::HiRes qw(sleep time);
 
 our @EXPORT = qw(run sql poll median read_file write_file quorum_server make_quorum make_native make_plain make_logical make_galera stop_cluster
-  catch_up cpu_time start_load finish_loads take_turns load galera_load);
+  catch_up cpu_time restart_counting instructions start_load finish_loads take_turns load galera_load);
 
 my $dir = getcwd();
 $ENV{PGHOST} = $dir;
@@ -393,6 +393,32 @@ sub load
 	my ($cluster, @args) = @_;
 
 	return { %{ finish_loads($cluster, start_load($cluster->[0], @args)) }, lag => catch_up($cluster) };
+}
+
+# --- instructions, which do not depend on the machine's load ---
+
+# Under callgrind, where two functions that no load calls begin and end a count.
+sub restart_counting
+{
+	my ($server) = @_;
+
+	run(qw(pg_ctl -m fast stop -D), $server->{data});
+	system("setsid valgrind -q --tool=callgrind --callgrind-out-file=$server->{data}.counted.%p --zero-before=pg_conf_load_time "
+		  . "--dump-before=pg_postmaster_start_time postgres -D $server->{data} >>$server->{data}.log 2>&1 &");
+	poll('it has started', sub { eval { sql($server, $server->{position}); 1 } });
+}
+
+# Of the session, for each run of the script. The counts by function stay in file $name.callgrind.
+sub instructions
+{
+	my ($server, $name, $script, $runs, @options) = @_;
+	my $WARM_UP = 30;
+
+	write_file("$name.sql", join "\n", '\set run :run + 1', "\\if :run = $WARM_UP", 'SELECT pg_conf_load_time();', '\endif', "$script;",
+		"\\if :run = $WARM_UP + $runs - 1", 'SELECT pg_postmaster_start_time();', "\\endif\n");
+	run(qw(pgbench -n -M prepared -D run=0 --random-seed=1 -f), "$name.sql", '-t', $WARM_UP + $runs - 1, @options, '-p', $server->{port}, 'postgres');
+	rename((glob "$server->{data}.counted.*.1")[0], "$name.callgrind") or die "callgrind has written no counts\n";
+	return (read_file("$name.callgrind") =~ /^totals: (\d+)/m)[0] / $runs;
 }
 
 # The statement has one parameter, a random id.

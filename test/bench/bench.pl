@@ -204,10 +204,49 @@ $parts{larger} = sub {
 	row_of_both('... seconds until all servers have them', 'lag', @copy);
 };
 
-# An application in the shape of TPC-C (order-entry/), whose 12 clients do not retry.
+# An application in the shape of TPC-C (order-entry/).
+my $ORDER_ENTRY = join "\n", '\set wlo 1', '\set whi 12', '\set kind random(1, 100)', '\if :kind <= 45', read_file('order.sql'),
+  '\elif :kind <= 88', read_file('pay.sql'), '\else', read_file('look.sql'), "\\endif\n";
+
+# Rows a second, until all servers have them.
+sub bulk_rate
+{
+	my ($cluster, $rows, @sql) = @_;
+
+	catch_up($cluster);
+	return $rows / timed(sub { sql($cluster->[0], @sql); catch_up($cluster) })->{seconds};
+}
+
+# Makes its tables anew. Returns the rates of loading them, and of changing the largest.
+sub order_entry_tables
+{
+	my ($cluster, $with_update) = @_;
+	my @lines = split /\n/, read_file('schema.sql');
+
+	sql($cluster->[0], 'DROP TABLE IF EXISTS ' . join(', ', map { /^CREATE TABLE (\w+)/ } @lines), join "\n", grep { /^CREATE/ } @lines);
+	my $result = { load => bulk_rate($cluster, 166_132, grep { /^INSERT/ } @lines) };
+
+	sql($_, 'VACUUM ANALYZE') for $cluster == quorum() ? @$cluster : $cluster->[0];
+	$result->{update} = bulk_rate($cluster, 120_000, 'UPDATE stock SET quantity = quantity + 1') if $with_update;
+	catch_up($cluster);
+	return $result;
+}
+
+$parts{application} = sub {
+	header('', 'pg_quorum', 'native', 'ratio');
+	my @bulk = compare(map { my $cluster = $_; sub { order_entry_tables($cluster, 1) } } quorum(), native());
+
+	for my $clients (1, 12, 48)
+	{
+		row_of_both('order entry, ' . clients($clients) . ', commits/s', 'tps', both($ORDER_ENTRY, $clients));
+		row_of_both('... CPU us per commit', 'cpu', both($ORDER_ENTRY, $clients));
+	}
+	row_of_both('loading 166,000 rows with foreign keys, rows/s', 'load', @bulk);
+	row_of_both('one UPDATE of 120,000 rows, rows/s', 'update', @bulk);
+};
+
+# The same on all members, with 12 clients that do not retry.
 $parts{orders} = sub {
-	my $script = join "\n", '\set wlo 1', '\set whi 12', '\set kind random(1, 100)', '\if :kind <= 45', read_file('order.sql'),
-	  '\elif :kind <= 88', read_file('pay.sql'), '\else', read_file('look.sql'), "\\endif\n";
 	my @sides = (
 		[ 'native replication', native(), 1 ],
 		[ 'one member', quorum(), 1 ],
@@ -218,18 +257,13 @@ $parts{orders} = sub {
 	my (%failed, %count);
 
 	local $Bench::TRIES = 1;
-	for my $cluster (quorum(), native())
-	{
-		sql($cluster->[0], '\i schema.sql', 'ANALYZE');
-		catch_up($cluster);
-		sql($_, 'ANALYZE') for $cluster == quorum() ? @$cluster : ();
-	}
+	order_entry_tables($_) for quorum(), native();
 	my @results = compare(map {
 		my ($what, $cluster, $servers, @settings) = @$_;
 
 		sub {
 			local $ENV{PGOPTIONS} = join ' ', map { "-c quorum.$_" } @settings;
-			my $result = finish_loads($cluster, map { start_load($_, $script, 12 / $servers, 3 * $seconds) } @$cluster[ 0 .. $servers - 1 ]);
+			my $result = finish_loads($cluster, map { start_load($_, $ORDER_ENTRY, 12 / $servers, 3 * $seconds) } @$cluster[ 0 .. $servers - 1 ]);
 
 			catch_up($cluster);
 			$failed{$what} += $result->{failed} // 0;
@@ -247,17 +281,47 @@ $parts{orders} = sub {
 	}
 };
 
-$parts{replay} = sub {
-	my $block = "${ID}BEGIN;\nSELECT v FROM hot WHERE id = :id;\nUPDATE hot SET v = v + 1 WHERE id = :id;\nCOMMIT";
+sub block { return "${ID}BEGIN;\nSELECT v FROM $_[0] WHERE id = :id;\nUPDATE $_[0] SET v = v + 1 WHERE id = :id;\nCOMMIT"; }
 
+$parts{replay} = sub {
 	header('without conflicts, 16 clients', 'commits/s', 'ratio to `replay = off`', 'ratio of CPU per commit');
-	for my $case ([ 'SELECT', $READ, 'statement' ], [ 'UPDATE', update('hot'), 'statement' ], [ 'a block of both', $block, 'transaction' ])
+	for my $case ([ 'SELECT', $READ, 'statement' ], [ 'UPDATE', update('hot'), 'statement' ], [ 'a block of both', block('hot'), 'transaction' ])
 	{
 		my ($what, $script, $mode) = @$case;
 		my @sides = turns(map { +{ %{ on_leader(quorum(), $script, 16) }, options => "-c quorum.replay=$_" } } $mode, 'off');
 
 		row("$what, `replay = $mode`", $sides[0]{tps}, map { ratio($_, @sides) } qw(tps cpu));
 	}
+};
+
+# Each count has a table of its own, since old row versions cost instructions.
+$parts{instructions} = sub {
+	my @cases = (
+		[ 'SELECT by key', 'statement', sub { $READ =~ s/hot/$_[0]/r } ],
+		[ 'UPDATE by key', 'statement', \&update ],
+		[ 'a block of both', 'transaction', \&block ]);
+	my ($plain, $member) = map { $_->[0] } make_plain('autovacuum = off'), make_quorum(1, 'autovacuum = off');
+	my $count = sub {
+		my ($server, $table, $script, $replay) = @_;
+		local $ENV{PGOPTIONS} = $replay ? "-c quorum.replay=$replay" : '';
+
+		sql($server, "SELECT pg_prewarm('$table'), pg_prewarm('${table}_pkey')");
+		return instructions($server, $table, $script->($table), 200);
+	};
+
+	sql($plain, 'CREATE EXTENSION pg_prewarm', (map { hot_table("plain_$_") } 0 .. $#cases), 'VACUUM ANALYZE');
+	sql($member, 'CREATE EXTENSION pg_prewarm', (map { hot_table("off_$_"), hot_table("on_$_") } 0 .. $#cases), 'VACUUM ANALYZE');
+	restart_counting($_) for $plain, $member;
+	header("a session's instructions", 'without the extension', 'with it', 'ratio', 'ratio with `replay = off`', 'cost of replay, %');
+	for my $i (0 .. $#cases)
+	{
+		my ($what, $replay, $script) = @{ $cases[$i] };
+		my ($base, $off, $on) = map { $count->(@$_) }
+		  [ $plain, "plain_$i", $script ], [ $member, "off_$i", $script, 'off' ], [ $member, "on_$i", $script, $replay ];
+
+		row("$what, `replay = $replay`", $base, $on, $on / $base, $off / $base, 100 * ($on / $off - 1));
+	}
+	stop_cluster([$_]) for $plain, $member;
 };
 
 $parts{members} = sub {

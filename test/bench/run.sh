@@ -12,13 +12,14 @@
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='small cost larger members orders apply shapes reads sync failover distance schema locks'
-[ "${BENCH:-}" != full ] || parts+=' replay limits async galera scaling calls'
+parts='small cost larger application members orders apply shapes reads sync failover distance schema locks'
+[ "${BENCH:-}" != full ] || parts+=' replay instructions limits async galera scaling calls'
 parts=${PARTS:-$parts}
 parts=${parts/goals/small}	# its name in 1.0
 
 case "${BENCH:-} $parts" in
 	tmpfs*) export PGQ_TMP=/dev/shm ;;&
+	*instructions*) require_packages valgrind ;;&
 	*galera*)
 		[ -x /usr/sbin/mariadbd ] && command -v sysbench >/dev/null ||
 			install_packages mariadb-server galera-4 sysbench rsync lsof ;;
