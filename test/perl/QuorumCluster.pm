@@ -39,6 +39,22 @@ our $PATIENCE_S = 60;
 	*Test::Builder::BAIL_OUT = sub { croak $_[1] };
 }
 
+# Most calls need no psql, whose start would take a fifth of the tests' time.
+{
+	my $by_psql = \&PostgreSQL::Test::Cluster::safe_psql;
+
+	no warnings 'redefine';
+	*PostgreSQL::Test::Cluster::safe_psql = sub {
+		my ($node, $db, $sql, @more) = @_;
+		my ($status, $out, $err) = @more ? () : PlainQuery::run($node, $db, $sql);
+
+		return $by_psql->(@_) unless defined $status;
+		croak "error running SQL: '$err'\nwhile running '$sql' on " . $node->name if $status != 0;
+		print "$err\n" if $err ne '';
+		return $out;
+	};
+}
+
 # Of what PostgreSQL::Test::Cluster sets, logging stays, and fsync = off: no test
 # cuts the power, and the log of pg_quorum is synced regardless.
 my $BASE_CONF = q(
@@ -241,10 +257,9 @@ sub ask
 	my ($self, $node, $sql) = @_;
 
 	return '' unless defined $node;
-	my $rows = PlainQuery::rows($node, $DB, $sql, 15);
-	return $rows if defined $rows;
-	my ($status, $out) = $node->psql($DB, $sql, timeout => 15, timed_out => \my $late);
+	my ($status, $out) = PlainQuery::run($node, $DB, $sql, 15);
 
+	($status, $out) = $node->psql($DB, $sql, timeout => 15, timed_out => \my $late) unless defined $status;
 	return (defined $status && $status == 0 && defined $out) ? $out : '';
 }
 
@@ -423,8 +438,10 @@ sub schemas_equal
 sub try_sql
 {
 	my ($self, $node, $sql, %more) = @_;
-	my ($status, $out, $err) =
-	  $node->psql($DB, "\\set VERBOSITY verbose\n$sql", timeout => 60, %more);
+	my $is_plain = ($more{on_error_stop} // 1) && !grep { $_ ne 'on_error_stop' } keys %more;
+	my ($status, $out, $err) = $is_plain ? PlainQuery::run($node, $DB, $sql, 60) : ();
+
+	($status, $out, $err) = $node->psql($DB, "\\set VERBOSITY verbose\n$sql", timeout => 60, %more) if ($status // -1) < 0;
 	my ($state) = $err =~ /(?:ERROR|FATAL|PANIC):\s+([0-9A-Z]{5}):/;
 
 	$state = $status ? 'XX' . ($status // '') : '' unless defined $state;
