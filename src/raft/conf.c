@@ -15,11 +15,17 @@
  *	then for each member
  *		0	4		id
  *		4	4		0; anything else marks the format before 1.0
- *		8	1		flags: 1 voter, 2 voter_outgoing, 4 learner
+ *		8	1		flags: 1 voter, 2 voter_outgoing, 4 learner, 128 traits
  *		9	1		length of name
  *		10	2		length of address
  *		12	16		instance
  *		28			name, address
+ *	and its traits, unless they are all zero, so that version 1.0 can read
+ *	whatever it could have written
+ *		0	1		kind
+ *		1	1		length of zone
+ *		2	4		priority
+ *		6			zone
  *
  *-------------------------------------------------------------------------
  */
@@ -32,6 +38,8 @@
 
 #define CONF_HEAD	20
 #define CONF_MEMBER 28
+#define CONF_TRAITS 6
+#define HAS_TRAITS	128
 
 static const uint8_t conf_magic[4] = {'P', 'Q', 'C', 1};
 
@@ -54,6 +62,37 @@ raft_conf_is_voter(const RaftConf *conf, uint32_t id)
 	return m != NULL && (m->voter || m->voter_outgoing);
 }
 
+uint64_t
+raft_member_rank(const RaftMember *m)
+{
+	return m == NULL || m->kind != RAFT_KIND_DATA ? 0 : (uint64_t) m->priority + 1;
+}
+
+uint64_t
+raft_witness_may_drop(const RaftConf *conf, const uint64_t *applied)
+{
+	uint64_t	first = 0;
+	uint64_t	second = 0;
+	uint32_t	n = 0;
+
+	RAFT_ASSERT(conf->nmembers <= RAFT_MAX_MEMBERS);
+
+	for (uint32_t i = 0; i < conf->nmembers; i++)
+	{
+		if (conf->members[i].kind != RAFT_KIND_DATA)
+			continue;
+		n++;
+		if (applied[i] > second)
+			second = applied[i] < first ? applied[i] : first;
+		if (applied[i] > first)
+			first = applied[i];
+	}
+	RAFT_ASSERT(second <= first);
+
+	/* Without a second data member there is nobody to keep entries for. */
+	return n > 1 ? second : first;
+}
+
 bool
 raft_conf_valid(const RaftConf *conf)
 {
@@ -74,7 +113,10 @@ raft_conf_valid(const RaftConf *conf)
 		if (!m->voter && !m->learner && !m->voter_outgoing)
 			return false;
 		if (memchr(m->name, 0, RAFT_NAME_LEN) == NULL ||
-			memchr(m->address, 0, RAFT_ADDRESS_LEN) == NULL)
+			memchr(m->address, 0, RAFT_ADDRESS_LEN) == NULL ||
+			memchr(m->zone, 0, RAFT_ZONE_LEN) == NULL)
+			return false;
+		if (m->kind > RAFT_KIND_READ_ONLY || (m->kind == RAFT_KIND_READ_ONLY && m->voter))
 			return false;
 		last = m->id;
 		voters += m->voter;
@@ -88,6 +130,14 @@ raft_conf_valid(const RaftConf *conf)
 	return true;
 }
 
+static size_t
+traits_size(const RaftMember *m)
+{
+	if (m->kind == RAFT_KIND_DATA && m->priority == 0 && m->zone[0] == '\0')
+		return 0;
+	return CONF_TRAITS + strlen(m->zone);
+}
+
 RaftBuf *
 raft_conf_encode(const RaftConf *conf)
 {
@@ -98,7 +148,8 @@ raft_conf_encode(const RaftConf *conf)
 	if (!raft_conf_valid(conf))
 		return NULL;
 	for (uint32_t i = 0; i < conf->nmembers; i++)
-		len += CONF_MEMBER + strlen(conf->members[i].name) + strlen(conf->members[i].address);
+		len += CONF_MEMBER + strlen(conf->members[i].name) + strlen(conf->members[i].address) +
+			traits_size(&conf->members[i]);
 
 	buf = raft_buf_new(NULL, len);
 	if (buf == NULL)
@@ -116,21 +167,51 @@ raft_conf_encode(const RaftConf *conf)
 		const RaftMember *m = &conf->members[i];
 		size_t		nlen = strlen(m->name);
 		size_t		alen = strlen(m->address);
+		size_t		tlen = traits_size(m);
 
 		RAFT_ASSERT(nlen < RAFT_NAME_LEN);
 		RAFT_ASSERT(alen < RAFT_ADDRESS_LEN);
 		put_u32(p, m->id);
 		put_u32(p + 4, 0);
-		p[8] = (uint8_t) ((m->voter ? 1 : 0) | (m->voter_outgoing ? 2 : 0) | (m->learner ? 4 : 0));
+		p[8] = (uint8_t) ((m->voter ? 1 : 0) | (m->voter_outgoing ? 2 : 0) | (m->learner ? 4 : 0) |
+						  (tlen > 0 ? HAS_TRAITS : 0));
 		p[9] = (uint8_t) nlen;
 		put_u16(p + 10, (uint16_t) alen);
 		memcpy(p + 12, m->instance, RAFT_INSTANCE_LEN);
 		memcpy(p + CONF_MEMBER, m->name, nlen);
 		memcpy(p + CONF_MEMBER + nlen, m->address, alen);
 		p += CONF_MEMBER + nlen + alen;
+		if (tlen == 0)
+			continue;
+		p[0] = m->kind;
+		p[1] = (uint8_t) (tlen - CONF_TRAITS);
+		put_u32(p + 2, m->priority);
+		memcpy(p + CONF_TRAITS, m->zone, tlen - CONF_TRAITS);
+		p += tlen;
 	}
 	RAFT_ASSERT(p == buf->data + len);
 	return buf;
+}
+
+static FormatVerdict
+decode_traits(const uint8_t **pos, const uint8_t *end, RaftMember *m)
+{
+	const uint8_t *p = *pos;
+
+	RAFT_ASSERT(p <= end);
+
+	if (end - p < CONF_TRAITS)
+		return FORMAT_DAMAGED;
+	if (p[0] > RAFT_KIND_READ_ONLY)
+		return FORMAT_NEWER;
+	if (p[1] >= RAFT_ZONE_LEN || end - p - CONF_TRAITS < p[1] || memchr(p + CONF_TRAITS, 0, p[1]) != NULL)
+		return FORMAT_DAMAGED;
+	m->kind = p[0];
+	m->priority = get_u32(p + 2);
+	memcpy(m->zone, p + CONF_TRAITS, p[1]);
+	*pos = p + CONF_TRAITS + p[1];
+	RAFT_ASSERT(m->zone[p[1]] == '\0');
+	return traits_size(m) > 0 ? FORMAT_OK : FORMAT_DAMAGED;
 }
 
 static FormatVerdict
@@ -139,19 +220,21 @@ decode_member(const uint8_t **pos, const uint8_t *end, RaftMember *m)
 	const uint8_t *p = *pos;
 	size_t		nlen,
 				alen;
+	bool		has_traits;
 
 	RAFT_ASSERT(p <= end);
 
 	if (end - p < CONF_MEMBER)
 		return FORMAT_DAMAGED;
 	m->id = get_u32(p);
-	if (p[8] & ~7)
+	if (p[8] & ~(7 | HAS_TRAITS))
 		return FORMAT_NEWER;
 	if (get_u32(p + 4) != 0)
 		return FORMAT_EARLIER;
 	m->voter = (p[8] & 1) != 0;
 	m->voter_outgoing = (p[8] & 2) != 0;
 	m->learner = (p[8] & 4) != 0;
+	has_traits = (p[8] & HAS_TRAITS) != 0;
 	nlen = p[9];
 	alen = get_u16(p + 10);
 	memcpy(m->instance, p + 12, RAFT_INSTANCE_LEN);
@@ -167,7 +250,7 @@ decode_member(const uint8_t **pos, const uint8_t *end, RaftMember *m)
 	/* the caller has zeroed *m */
 	RAFT_ASSERT(m->name[nlen] == '\0');
 	RAFT_ASSERT(m->address[alen] == '\0');
-	return FORMAT_OK;
+	return has_traits ? decode_traits(pos, end, m) : FORMAT_OK;
 }
 
 static FormatVerdict
@@ -235,7 +318,7 @@ check_target(const RaftConf *target)
 		if (m->id <= last || m->voter == m->learner)
 			return RAFT_INVALID;
 		last = m->id;
-		voters += m->voter;
+		voters += m->voter && m->kind == RAFT_KIND_DATA;
 	}
 	return voters > 0 ? RAFT_OK : RAFT_INVALID;
 }
@@ -299,6 +382,9 @@ raft_conf_change(const RaftConf *now, const RaftConf *target, RaftConf *next)
 			if (memcmp(old->instance, none, RAFT_INSTANCE_LEN) != 0)
 				return RAFT_INVALID;
 		}
+		/* a witness cannot get the state that it lacks from its log */
+		if (old != NULL && (old->kind == RAFT_KIND_WITNESS) != (m->kind == RAFT_KIND_WITNESS))
+			return RAFT_INVALID;
 		changes += m->voter != (old != NULL && old->voter);
 	}
 	for (uint32_t i = 0; i < now->nmembers; i++)

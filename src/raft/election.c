@@ -314,6 +314,8 @@ election_outranks(const Raft *r, const RaftMsg *m)
 		return last_term > m->log_term;
 	if (r->log.last_index != m->index)
 		return r->log.last_index > m->index;
+	if (raft_rank_of(r, r->cfg.id) != raft_rank_of(r, m->from))
+		return raft_rank_of(r, r->cfg.id) > raft_rank_of(r, m->from);
 	return r->cfg.id < m->from;
 }
 
@@ -351,6 +353,22 @@ raft_recv_prevote(Raft *r, const RaftMsg *m)
 	resp.type = RAFT_MSG_PREVOTE_RESP;
 	resp.term = m->term;
 	raft_send(r, m->from, &resp, true);
+}
+
+/*
+ * After a pre-vote was answered. A witness that has refused it for a shorter log
+ * may be the only one left with the last commits. The asking member can get them
+ * from a leader alone, so the witness campaigns at once.
+ */
+void
+raft_step_in(Raft *r, const RaftMsg *m)
+{
+	RAFT_ASSERT(m->type == RAFT_MSG_PREVOTE);
+	RAFT_ASSERT(m->from != r->cfg.id);
+
+	if (raft_is_witness(r) && (r->role == RAFT_FOLLOWER || r->role == RAFT_PRECANDIDATE) &&
+		raft_is_promotable(r) && !raft_leader_is_alive(r) && !up_to_date(r, m))
+		raft_start_prevote(r);
 }
 
 void

@@ -232,10 +232,12 @@ raft_recv_heartbeat_resp(Raft *r, const RaftMsg *m)
 
 /* ---------- time ---------- */
 
-/* A voter with the whole log, RAFT_NONE if there is none. */
+/* The voter of highest rank that has the whole log, RAFT_NONE if there is none. */
 static uint32_t
 best_successor(const Raft *r)
 {
+	uint32_t	best = RAFT_NONE;
+
 	RAFT_ASSERT(r->role == RAFT_LEADER);
 
 	for (uint32_t i = 0; i < r->npeers; i++)
@@ -244,10 +246,11 @@ best_successor(const Raft *r)
 		const RaftMember *m = raft_conf_find(raft_active(r), p->id);
 
 		if (m != NULL && m->voter && p->match == r->log.last_index &&
-			r->now_us - p->last_contact_us < r->cfg.election_timeout_us)
-			return p->id;
+			r->now_us - p->last_contact_us < r->cfg.election_timeout_us &&
+			(best == RAFT_NONE || raft_member_rank(m) > raft_rank_of(r, best)))
+			best = p->id;
 	}
-	return RAFT_NONE;
+	return best;
 }
 
 /* Give up leadership, to a member that is ready for it where there is one. */

@@ -209,7 +209,8 @@ raft_retire(Raft *r)
 	RAFT_ASSERT(raft_active(r) == raft_committed_conf(r));
 	for (uint32_t i = 0; i < r->npeers; i++)
 		if (r->peers[i].match == r->log.last_index &&
-			raft_conf_is_voter(raft_active(r), r->peers[i].id))
+			raft_conf_is_voter(raft_active(r), r->peers[i].id) &&
+			(to == RAFT_NONE || raft_rank_of(r, r->peers[i].id) >= raft_rank_of(r, to)))
 			to = r->peers[i].id;
 	if (to != RAFT_NONE)
 		raft_send_timeout_now(r, to);

@@ -22,6 +22,8 @@ progress_init(Progress *p, uint32_t id, uint64_t next, int64_t now_us,
 	p->id = id;
 	p->next = next;
 	p->last_contact_us = now_us;
+	p->ready_since_us = now_us;
+	p->offer_after_us = now_us;
 	p->ring = ring;
 	p->cap = cap;
 }

@@ -64,6 +64,12 @@ typedef struct Progress
 	 */
 	uint64_t	order_index;
 
+	/* as a better leader (preference.c) */
+	bool		unfit;			/* says the driver */
+	int64_t		ready_since_us; /* since when it keeps up and is fit */
+	int64_t		offer_after_us; /* no transfer to it before then */
+	uint32_t	offers;			/* transfers that it has not taken up */
+
 	/* removed member that has not learned it yet */
 	bool		departing;
 	uint64_t	departing_index;

@@ -27,6 +27,7 @@ raft_config_default(RaftConfig *config)
 	config->cache_bytes = 32 * 1024 * 1024;
 	config->max_apply_entries = 4096;
 	config->lease_drift_us = 0;
+	config->settle_us = 10000000;
 }
 
 /* What makes no sense is moved to the nearest thing that does. */
@@ -239,6 +240,8 @@ raft_tick(Raft *r, int64_t now_us, uint64_t entropy)
 		raft_tick_leader(r);
 	else
 		raft_tick_follower(r);
+	if (r->role == RAFT_LEADER)
+		raft_offer_lead(r);
 	RAFT_ASSERT(raft_reads_deadline(r) > r->now_us);
 }
 
@@ -417,7 +420,11 @@ raft_recv(Raft *r, RaftMsg *msg, int64_t now_us)
 							msg->type == RAFT_MSG_TIMEOUT_NOW))
 		status = RAFT_WRONG_INSTANCE;
 	else
+	{
 		status = raft_dispatch(r, msg);
+		if (msg->type == RAFT_MSG_PREVOTE)
+			raft_step_in(r, msg);
+	}
 	raft_msg_free(msg);
 	RAFT_ASSERT(status != RAFT_FENCED || r->fenced);
 	RAFT_ASSERT(r->hard.commit <= r->log.last_index);

@@ -40,6 +40,7 @@
 #define RAFT_MAX_MEMBERS	64
 #define RAFT_NAME_LEN		64
 #define RAFT_ADDRESS_LEN	256
+#define RAFT_ZONE_LEN		64
 #define RAFT_INSTANCE_LEN	16
 
 /* ---------- words ---------- */
@@ -107,6 +108,14 @@ typedef struct RaftEntry
 
 /* ---------- membership ---------- */
 
+/* The numbers are part of the formats. */
+typedef enum RaftMemberKind
+{
+	RAFT_KIND_DATA = 0,
+	RAFT_KIND_WITNESS = 1,		/* has the log, but no state to give to others */
+	RAFT_KIND_READ_ONLY = 2		/* never becomes a voter */
+} RaftMemberKind;
+
 typedef struct RaftMember
 {
 	uint32_t	id;
@@ -117,6 +126,9 @@ typedef struct RaftMember
 	char		name[RAFT_NAME_LEN];
 	char		address[RAFT_ADDRESS_LEN];
 	uint8_t		instance[RAFT_INSTANCE_LEN];
+	uint8_t		kind;			/* RaftMemberKind */
+	uint32_t	priority;		/* for leading; see preference.c */
+	char		zone[RAFT_ZONE_LEN];	/* means nothing to the core */
 } RaftMember;
 
 /*
@@ -144,6 +156,16 @@ extern FormatVerdict raft_conf_examine(const void *data, size_t len);
 extern const RaftMember *raft_conf_find(const RaftConf *conf, uint32_t id);
 extern bool raft_conf_valid(const RaftConf *conf);	/* sorted, flags and sizes
 													 * make sense */
+
+/* Of two members, the one of higher rank is to lead. A witness has the lowest. */
+extern uint64_t raft_member_rank(const RaftMember *m);
+
+/*
+ * Up to which entry a witness may drop its log, given how far each member of
+ * conf, in its order, has applied it. That is what two data members have: an
+ * entry that only one has would be lost with that one's disk.
+ */
+extern uint64_t raft_witness_may_drop(const RaftConf *conf, const uint64_t *applied);
 
 /* ---------- messages ---------- */
 
@@ -232,6 +254,8 @@ typedef struct RaftConfig
 								 * may differ over it */
 	bool		early_commit;	/* as leader, offer early commits (README);
 								 * every member must understand them */
+	int64_t		settle_us;		/* how long a voter of higher priority must
+								 * have kept up before it is given the lead */
 } RaftConfig;
 
 extern void raft_config_default(RaftConfig *config);
@@ -428,6 +452,9 @@ extern void raft_peer_up(Raft *r, uint32_t peer, int64_t now_us);
 
 /* Queue to this peer is full, or drained: stop and resume sending entries. */
 extern void raft_peer_paused(Raft *r, uint32_t peer, bool paused);
+
+/* Leader: this peer could not serve as leader now, whatever its rank; or can again. */
+extern void raft_peer_unfit(Raft *r, uint32_t peer, bool unfit);
 
 /*
  * Entries that a RaftLoad requested; n = 0: they are gone (compacted). References

@@ -179,6 +179,10 @@ extern void raft_refuse_vote(Raft *r, const RaftMsg *m);
 extern void raft_recv_timeout_now(Raft *r, const RaftMsg *m);
 extern void raft_own_vote_durable(Raft *r);
 extern void raft_tick_follower(Raft *r);
+extern void raft_step_in(Raft *r, const RaftMsg *m);
+
+/* ---------- preference.c ---------- */
+extern void raft_offer_lead(Raft *r);
 
 /* ---------- follower.c ---------- */
 extern RaftStatus raft_recv_append(Raft *r, RaftMsg *m);
@@ -232,6 +236,8 @@ extern uint64_t raft_random(Raft *r);
 extern bool raft_stalled(const Raft *r);	/* own writes are out for too long */
 extern bool raft_other_voters(const Raft *r);
 extern bool raft_is_quorum_with(const Raft *r, uint32_t other);
+extern bool raft_is_witness(const Raft *r);
+extern uint64_t raft_rank_of(const Raft *r, uint32_t id);
 extern void raft_set_commit(Raft *r, uint64_t commit);
 
 /* outbox.c */

@@ -64,6 +64,22 @@ raft_is_quorum_with(const Raft *r, uint32_t other)
 	return raft_quorum_vote(raft_active(r), is_of_pair, &both) == RAFT_VOTE_WON;
 }
 
+bool
+raft_is_witness(const Raft *r)
+{
+	const RaftMember *self = raft_conf_find(raft_active(r), r->cfg.id);
+
+	return self != NULL && self->kind == RAFT_KIND_WITNESS;
+}
+
+uint64_t
+raft_rank_of(const Raft *r, uint32_t id)
+{
+	RAFT_ASSERT(id != RAFT_NONE);
+
+	return raft_member_rank(raft_conf_find(raft_active(r), id));
+}
+
 void
 raft_set_commit(Raft *r, uint64_t commit)
 {

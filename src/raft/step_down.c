@@ -8,14 +8,35 @@
 #include "raft/raft_assert.h"
 #include "raft/raft_internal.h"
 
+/*
+ * Campaigns begin after [T, 2T). Where the ranks of the voters differ, the
+ * highest has the first half of that, and the others have the second. The
+ * leader does not count, since it is its loss that the timer waits for.
+ */
 void
 raft_reset_election_timer(Raft *r)
 {
+	const RaftConf *conf = raft_active(r);
 	int64_t		t = r->cfg.election_timeout_us;
+	uint64_t	own = raft_rank_of(r, r->cfg.id);
+	bool		has_higher = false;
+	bool		has_lower = false;
+	int64_t		extra;
 
 	RAFT_ASSERT(t > 0);
 
-	r->election_deadline_us = r->now_us + t + (int64_t) (raft_random(r) % (uint64_t) t);
+	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+	{
+		if (!m->voter || m->id == r->leader)
+			continue;
+		has_higher |= raft_member_rank(m) > own;
+		has_lower |= raft_member_rank(m) < own;
+	}
+	extra = (int64_t) (raft_random(r) % (uint64_t) t);
+	if (has_higher || has_lower)
+		extra = extra / 2 + (has_higher ? t / 2 : 0);
+	RAFT_ASSERT(extra < t);
+	r->election_deadline_us = r->now_us + t + extra;
 }
 
 /* Called while the role still is RAFT_LEADER. */

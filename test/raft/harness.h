@@ -289,6 +289,7 @@ extern const Test tests_joint[];
 extern const Test tests_reads[];
 extern const Test tests_early_commit[];
 extern const Test tests_transfer[];
+extern const Test tests_kinds[];
 extern const Test tests_flow[];
 extern const Test tests_snapshot[];
 extern const Test tests_identity[];

@@ -32,6 +32,7 @@
 #define SIM_MAX_IDS			64	/* member ids ever given out in one run */
 #define SIM_MAX_CLIENTS		8
 #define SIM_MAX_READS		32	/* outstanding */
+#define SIM_SETTLE_TIMEOUTS	3	/* RaftConfig.settle_us */
 #define SIM_LOG_DIR			"log"
 
 #define SIM_MS				INT64_C(1000)
@@ -190,6 +191,7 @@ typedef struct SimOptions
 	bool		compaction;
 	bool		lease_reads;
 	bool		early_commit;
+	bool		kinds;			/* witnesses, read-only members, priorities */
 } SimOptions;
 
 enum
@@ -308,6 +310,7 @@ struct SimNode
 	RaftHardState durable_hard;
 	RaftHardState hard;			/* last handed to the log */
 	SimDamage	damage;
+	bool		is_witness;		/* its row stands for no tables: it gives no image */
 	bool		lost;			/* cannot go on; waits to be removed and replaced */
 	bool		recovering;		/* lost acknowledged entries, gets them again; may not vote */
 	bool		salvaged;		/* at any time: what it says of its loss may still be under way */
@@ -567,6 +570,7 @@ extern bool sim_client_idle(SimWorld *world);
 /* sim_operator.c */
 extern void sim_operator_start(SimWorld *world);
 extern void sim_operator_event(SimWorld *world);
+extern void sim_operator_draw_kind(SimWorld *world, RaftConf *conf, RaftMember *m);
 /* nothing is lost or being replaced, and all agree on the configuration */
 extern bool sim_operator_calm(SimWorld *world);
 

@@ -109,6 +109,23 @@ sim_db_crash(SimNode *node)
 
 /* ---------- shortening the log ---------- */
 
+/* Pings tell a witness how far the others have applied the log. */
+static uint64_t
+witness_may_drop(SimNode *node)
+{
+	const RaftConf *conf = raft_conf(node->raft);
+	uint64_t	applied[RAFT_MAX_MEMBERS] = {0};
+
+	for (uint32_t i = 0; i < conf->nmembers; i++)
+	{
+		const SimNode *other = sim_node_of(node->world, conf->members[i].id);
+
+		if (other != NULL && other->id == conf->members[i].id)
+			applied[i] = other->applied.index;
+	}
+	return raft_witness_may_drop(conf, applied);
+}
+
 /*
  * Never beyond what the database has on disk, nor beyond a configuration that
  * is not saved: the log is where it would be found again.
@@ -125,6 +142,8 @@ sim_db_compact(SimNode *node)
 
 	if (conf > node->conf_saved && upto >= conf)
 		upto = conf - 1;
+	if (node->is_witness && upto > witness_may_drop(node))
+		upto = witness_may_drop(node);
 	if (node->installing || upto <= keep || upto - keep < rlog_first_index(node->log))
 		return;
 	if (rlog_truncate_prefix(node->log, upto - keep + 1) != RLOG_OK)
@@ -248,7 +267,7 @@ sim_db_image_arrived(SimNode *node)
 	{
 		SimNode    *other = &world->nodes[(start + i) % world->nnodes];
 
-		if (other == node || !other->up || other->raft == NULL || other->lost ||
+		if (other == node || !other->up || other->raft == NULL || other->lost || other->is_witness ||
 			world->links[other->machine][node->machine].blocked ||
 			other->applied.index < node->install_index ||
 			other->applied.index < raft_commit_index(node->raft))

@@ -106,6 +106,20 @@ choose(SimWorld *world)
 
 /* ---------- is it over? ---------- */
 
+static bool
+is_outranked(SimWorld *world, const SimNode *leader)
+{
+	const RaftConf *conf = raft_conf(leader->raft);
+
+	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+	{
+		if (m->voter && !world->excluded[world->machine_of[m->id]] &&
+			raft_member_rank(m) > raft_member_rank(raft_conf_find(conf, leader->id)))
+			return true;
+	}
+	return false;
+}
+
 static const char *
 unfinished(SimWorld *world)
 {
@@ -128,6 +142,8 @@ unfinished(SimWorld *world)
 		if (world->machine_of[raft_conf(leader->raft)->members[i].id] < 0)
 			return "a member has not been made yet";
 	}
+	if (is_outranked(world, leader))
+		return "a voter of higher rank does not lead";
 	for (int i = 0; i < world->nnodes; i++)
 	{
 		SimNode    *node = &world->nodes[i];

@@ -81,6 +81,7 @@ core_config(const SimNode *node)
 	config.max_apply_entries = o->max_apply_entries;
 	config.lease_reads = o->lease_reads;
 	config.early_commit = o->early_commit;
+	config.settle_us = SIM_SETTLE_TIMEOUTS * o->election_timeout_us;
 	return config;
 }
 
@@ -112,6 +113,7 @@ sim_node_create(SimNode *node, uint32_t id, const RaftConf *conf)
 	assert(!node->up);
 	sim_disk_wipe(&node->disk);
 	node->id = id;
+	node->is_witness = raft_conf_find(conf, id)->kind == RAFT_KIND_WITNESS;
 	node->damage = SIM_SOUND;
 	node->lost = node->recovering = node->salvaged = false;
 	node->crash_after = -1;

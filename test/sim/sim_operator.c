@@ -40,6 +40,36 @@ voters_of(const RaftConf *conf)
 	return n;
 }
 
+static uint32_t
+voters_of_kind(const RaftConf *conf, RaftMemberKind kind)
+{
+	uint32_t	n = 0;
+
+	for (uint32_t i = 0; i < conf->nmembers; i++)
+		n += conf->members[i].voter && conf->members[i].kind == kind;
+	return n;
+}
+
+/* Does every majority have a data member, even after one was lost? */
+static bool
+has_enough_data(const RaftConf *conf)
+{
+	return voters_of_kind(conf, RAFT_KIND_DATA) > voters_of_kind(conf, RAFT_KIND_WITNESS);
+}
+
+/* For a member of conf that is yet to be made. */
+void
+sim_operator_draw_kind(SimWorld *world, RaftConf *conf, RaftMember *m)
+{
+	if (!world->options.kinds)
+		return;
+	m->priority = (uint32_t) sim_below(&world->rand, 3);
+	if (sim_chance(&world->rand, SIM_PPM / 2))
+		m->kind = m->voter || sim_chance(&world->rand, SIM_PPM / 2) ? RAFT_KIND_WITNESS : RAFT_KIND_READ_ONLY;
+	if (!has_enough_data(conf))
+		m->kind = RAFT_KIND_DATA;
+}
+
 static void
 drop(RaftConf *conf, uint32_t id)
 {
@@ -132,6 +162,7 @@ add_member(SimWorld *world, RaftConf *target, SimNode **machine)
 	snprintf(m->address, sizeof(m->address), "machine%d:1", node->machine);
 	for (int i = 0; i < RAFT_INSTANCE_LEN; i++)
 		m->instance[i] = (uint8_t) sim_below(&world->rand, 256);
+	sim_operator_draw_kind(world, target, m);
 	*machine = node;
 	return true;
 }
@@ -191,10 +222,17 @@ draw_change(SimWorld *world, SimNode *leader, RaftConf *target)
 		/* whoever was added in this very change has no process yet */
 		if (world->machine_of[m->id] < 0)
 			continue;
-		if (what == 0)
+		if (world->options.kinds && sim_chance(&world->rand, SIM_PPM / 4))
+		{
+			m->priority = (uint32_t) sim_below(&world->rand, 3);
+			if (m->learner && m->kind != RAFT_KIND_WITNESS)
+				m->kind = m->kind == RAFT_KIND_DATA ? RAFT_KIND_READ_ONLY : RAFT_KIND_DATA;
+			any = true;
+		}
+		else if (what == 0)
 			any |= target->nmembers < (uint32_t) world->nnodes &&
 				add_member(world, target, &machine);
-		else if (m->learner && what <= 2 && raft_caught_up(leader->raft, m->id))
+		else if (m->learner && m->kind != RAFT_KIND_READ_ONLY && what <= 2 && raft_caught_up(leader->raft, m->id))
 		{
 			m->learner = false;
 			m->voter = true;
@@ -213,7 +251,7 @@ draw_change(SimWorld *world, SimNode *leader, RaftConf *target)
 		}
 	}
 	target->explicit_leave = any && sim_chance(&world->rand, SIM_PPM / 6);
-	return any && voters_of(target) > 0;
+	return any && has_enough_data(target);
 }
 
 void
@@ -244,7 +282,8 @@ sim_operator_event(SimWorld *world)
 		if (raft_conf_find(&target, lost->id) != NULL && voters_of(&target) > 1)
 		{
 			drop(&target, lost->id);
-			propose(world, leader, &target);
+			if (voters_of_kind(&target, RAFT_KIND_DATA) > 0)
+				propose(world, leader, &target);
 		}
 		return;
 	}

@@ -117,7 +117,7 @@ sim_options_print(const SimOptions *o, FILE *out)
 	fprintf(out, "voters %d machines %d election %ld ms heartbeat %ld ms delay %ld..%ld us "
 			"disk %ld..%ld us\nloss %u dup %u flip %u ppm%s faults %05x every %ld ms, "
 			"effect crash %u ppm\nsegment %lu message %u inflight %u/%lu uncommitted %lu cache "
-			"%lu apply %u keep %lu\nclients %d every %ld us payload %u operator %ld ms%s%s%s%s "
+			"%lu apply %u keep %lu\nclients %d every %ld us payload %u operator %ld ms%s%s%s%s%s "
 			"drift %d ppm\n",
 			o->voters, o->machines, (long) (o->election_timeout_us / SIM_MS),
 			(long) (o->heartbeat_interval_us / SIM_MS), (long) o->delay_min_us,
@@ -130,5 +130,6 @@ sim_options_print(const SimOptions *o, FILE *out)
 			(unsigned long) o->keep_entries, o->clients, (long) o->client_gap_us,
 			o->payload_max, (long) (o->operator_gap_us / SIM_MS),
 			o->membership ? " membership" : "", o->compaction ? " compaction" : "",
-			o->lease_reads ? " leases" : "", o->early_commit ? " early commit" : "", o->drift_ppm);
+			o->lease_reads ? " leases" : "", o->early_commit ? " early commit" : "",
+			o->kinds ? " kinds" : "", o->drift_ppm);
 }

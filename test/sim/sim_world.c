@@ -181,6 +181,8 @@ first_members(SimWorld *world)
 			m->instance[b] = (uint8_t) sim_below(&world->rand, 256);
 	}
 	for (uint32_t i = 0; i < conf->nmembers; i++)
+		sim_operator_draw_kind(world, conf, &conf->members[i]);
+	for (uint32_t i = 0; i < conf->nmembers; i++)
 	{
 		sim_node_create(&world->nodes[i], i + 1, conf);
 		sim_node_start(&world->nodes[i]);
@@ -217,6 +219,8 @@ sim_world_run(SimWorld *world, uint64_t seed, uint64_t steps, FILE *trace)
 	world->hash = 1;
 	sim_rand_seed(&world->rand, seed);
 	sim_options_draw(&world->options, &world->rand);
+	/* not drawn, so that the other seeds lead to the runs that they always did */
+	world->options.kinds = seed % 4 == 3;
 	if (trace != NULL)
 		sim_options_print(&world->options, trace);
 	for (int i = 0; i < SIM_MAX_IDS; i++)
