@@ -151,6 +151,8 @@ client_authentication(Port *port, int status)
 {
 	if (prev_client_authentication)
 		prev_client_authentication(port, status);
+	if (strcmp(port->user_name, MEMBER_ROLE) != 0)
+		node_explain_login(port, status);
 	if (status != STATUS_OK)
 		return;
 	frame_client_authenticated(port, MEMBER_ROLE);
@@ -618,6 +620,7 @@ emit_log(ErrorData *edata)
 {
 	/* Must come first: another hook may write the message elsewhere. */
 	log_secrets_hide(edata, replication_is_applying());
+	node_explain_error(edata);
 	if (edata->elevel == ERROR && edata->output_to_client && replay_absorbs_error())
 		edata->output_to_server = false;
 	else if (prev_emit_log)

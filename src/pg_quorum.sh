@@ -14,7 +14,8 @@ usage()
 	                            exit code 0 ok, 1 warning, 2 critical
 	  join MEMBER               makes this server a member of MEMBER's cluster; creates the
 	                            database and the extension if they are missing
-	                            (--replace: in place of a lost member of its name)
+	                            (--replace: in place of a lost member of its name;
+	                            --kind: data, witness or read_only)
 	  clone MEMBER DIR          copies MEMBER's data directory into DIR, for a new member
 	                            (--name and --address: its own)
 	  switchover [NAME]         another member, or that one, leads
@@ -70,14 +71,14 @@ long_option()
 {
 	local option found=()
 
-	for option in address cluster dbname help host name no-password password port quiet replace restart username version; do
+	for option in address cluster dbname help host kind name no-password password port quiet replace restart username version; do
 		[[ --$option != "$1"* ]] || found+=("--$option")
 	done
 	[ ${#found[@]} = 1 ] || die "unknown option $1; see pg_quorum --help"
 	echo "${found[0]}"
 }
 
-output=table quiet='' watch='' name='' address='' restart='' directory='' replace=false cluster=''
+output=table quiet='' watch='' name='' address='' restart='' directory='' replace=false kind='' cluster=''
 host='' port='' user='' server=() database=() words=()
 while [ $# -gt 0 ]; do
 	option=$1 attached=()
@@ -90,7 +91,7 @@ while [ $# -gt 0 ]; do
 		-W[!qwhpUdoD]*) attached=(x); option=-W ;;
 		-[qwW]?*) set -- "-${option:2}" "$@"; option=${option:0:2} ;;
 	esac
-	if [[ $option =~ ^(-[hpUdoD]|--(address|cluster|dbname|host|name|port|restart|username))$ ]]; then
+	if [[ $option =~ ^(-[hpUdoD]|--(address|cluster|dbname|host|kind|name|port|restart|username))$ ]]; then
 		set -- "${attached[@]}" "$@"
 		[ -n "${1:-}" ] || die "option $option needs a value"
 		value=$1
@@ -106,6 +107,7 @@ while [ $# -gt 0 ]; do
 		--no-password) server=(--no-password) ;;
 		--cluster) cluster=$value ;;
 		--replace) replace=true ;;
+		--kind) [[ $value =~ ^(data|witness|read[_-]only)$ ]] || die '--kind data, witness or read_only'; kind=", kind => '${value/-/_}'" ;;
 		-V | --version) echo 'pg_quorum @VERSION@'; exit 0 ;;
 		-d | --dbname) database=(-d "$value") ;;
 		-o) [[ $value =~ ^(json|table)$ ]] || die "-o json or -o table"; output=$value ;;
@@ -281,7 +283,8 @@ status()
 		sql plain 'SELECT jsonb_pretty(quorum._cluster())'
 		return
 	fi
-	sql table "SELECT node_name AS member, CASE WHEN reachable THEN role ELSE 'not reached' END AS role, address,
+	sql table "SELECT node_name AS member, CASE WHEN reachable THEN role ELSE 'not reached' END
+  || coalesce(' (' || nullif(to_jsonb(members)->>'kind', 'data') || ')', '') AS role, address,
   applied_index AS applied, round(lag_seconds::numeric, 1) || ' s' AS lag, coalesce(stopped_reason, '') AS trouble
 FROM quorum.members ORDER BY 1"
 	ask "SELECT 'This server: ' || concat_ws(': ', CASE WHEN cluster_id IS NULL THEN 'in no cluster' ELSE role END, detail)
@@ -331,9 +334,9 @@ join()
 	create_database "$member"
 	# A copy has the extension, and refuses schema statements until it has joined.
 	[ "$(ask "SELECT to_regclass('quorum.status') IS NULL")" = f ] || sql plain 'CREATE EXTENSION IF NOT EXISTS pg_quorum'
-	say "SELECT quorum.join_cluster('$there', quorum.join_token() of that member, $replace)"
+	say "SELECT quorum.join_cluster('$there', quorum.join_token() of that member, $replace$kind)"
 	# on standard input: the token is a secret
-	ask "SELECT quorum.join_cluster('$there', '$token', $replace)" >/dev/null
+	ask "SELECT quorum.join_cluster('$there', '$token', $replace$kind)" >/dev/null
 	status
 }
 
@@ -364,6 +367,8 @@ backup()
 {
 	local dir=$1
 
+	[ "$(ask "SELECT to_jsonb(m)->>'kind' FROM quorum.members m JOIN quorum.status USING (node_id)" 2>/dev/null)" != witness ] ||
+		die 'this member is a witness, and has no tables: back up another one'
 	if is_connection_string; then
 		# For psql the string overrides these options; for pg_basebackup they would override the string.
 		[ -z "$host$port$user" ] || export ${host:+PGHOST="$host"} ${port:+PGPORT="$port"} ${user:+PGUSER="$user"}

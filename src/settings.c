@@ -34,6 +34,7 @@ char	   *quorum_node_name = NULL;
 const char *quorum_address = NULL;
 const char *quorum_listen_address = NULL;
 const uint8 *quorum_cluster_id = NULL;
+int			quorum_member_kind = MEMBER_KIND_AUTO;
 char	   *quorum_secret_file = NULL;
 int			quorum_ssl = QUORUM_SSL_OFF;
 char	   *quorum_ssl_cert_file = NULL;
@@ -77,6 +78,15 @@ static char *address_setting;
 static char *listen_setting;
 static char *peers_setting;
 static char *cluster_id_setting;
+
+static const struct config_enum_entry member_kind_options[] = {
+	{"auto", MEMBER_KIND_AUTO, false},
+	{"data", RAFT_KIND_DATA, false},
+	{"witness", RAFT_KIND_WITNESS, false},
+	{"read_only", RAFT_KIND_READ_ONLY, false},
+	{"read-only", RAFT_KIND_READ_ONLY, true},
+	{NULL, 0, false}
+};
 
 static const struct config_enum_entry ssl_options[] = {
 	{"off", QUORUM_SSL_OFF, false},
@@ -305,6 +315,11 @@ define_member(void)
 							   "Empty: pg_quorum/secret in the data directory, which quorum.create_cluster makes.",
 							   &quorum_secret_file, "",
 							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, NULL, NULL, NULL);
+	DefineCustomEnumVariable("quorum.member_kind",
+							 "The kind of member as which this server joins a cluster.",
+							 "With auto, that of the member it replaces, or else data. It has no effect once the server is a member.",
+							 &quorum_member_kind, MEMBER_KIND_AUTO, member_kind_options,
+							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.ssl",
 							 "Whether members talk to each other over TLS.",
 							 "The same on all members. Each shows a certificate and checks the others'.",
@@ -562,7 +577,7 @@ static struct
 	char	   *given;
 }			vital[] = {
 	{"quorum.address"}, {"quorum.node_name"}, {"quorum.listen_address"}, {"quorum.peers"}, {"quorum.cluster_id"},
-	{"quorum.ssl"}, {"quorum.copy_conninfo"}, {"quorum.http_address"}
+	{"quorum.ssl"}, {"quorum.member_kind"}, {"quorum.copy_conninfo"}, {"quorum.http_address"}
 };
 
 static char rejected[NODE_DETAIL_LEN];

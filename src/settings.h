@@ -14,8 +14,12 @@
 #define TRANSACTION_SIZE_UNLIMITED_KB	PG_INT32_MAX
 #define TRANSACTION_SIZE_V1_0_KB		(128 * 1024)
 
+/* A value of quorum.member_kind. */
+#define MEMBER_KIND_AUTO	(-1)
+
 extern char *quorum_database;
 extern char *quorum_node_name;
+extern int	quorum_member_kind; /* RaftMemberKind, or MEMBER_KIND_AUTO */
 extern const char *quorum_address;	/* as announced (node/own_address.h) */
 extern const char *quorum_listen_address;
 extern const uint8 *quorum_cluster_id;	/* NULL: any */

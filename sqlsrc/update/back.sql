@@ -19,6 +19,9 @@ DELETE FROM quorum._local_table WHERE rel = 'quorum._catch_up'::regclass;
 DELETE FROM quorum._local_table WHERE rel = 'quorum._own_large_object'::regclass;
 DELETE FROM quorum._local_table WHERE rel IN ('quorum._object_origin'::regclass, 'quorum._schema_difference'::regclass);
 
+-- 24_verify.sql
+DROP VIEW quorum.members, quorum.clock_status;
+
 -- 90_old_names.sql
 DROP VIEW quorum.stat_replication, quorum.join_progress;
 CREATE OR REPLACE VIEW quorum.locks AS

@@ -269,6 +269,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	WsReader	whole;
 	WsReader	chunk = {0};
 	bool		has_statements = false;
+	bool		is_witness = node_is_witness();
 	RaftXactId	xact_id;
 
 	Assert(replication_is_applying());
@@ -297,7 +298,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	whole = rd;
 	limit_evaluation(0);
 	apply_rows_entry(&rd);
-	while (staged_read_record(&rd, &chunk, record))
+	while (is_witness ? witness_read_record(&rd, record) : staged_read_record(&rd, &chunk, record))
 	{
 		switch (record->type)
 		{
@@ -359,7 +360,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	}
 	if (rd.error)
 		report_unreadable_entry(entry->index, rd.error, rd.newer);
-	if (has_statements)
+	if (has_statements && !is_witness)
 		schema_log_note(whole, xact_id.node);
 	apply_rows_entry_done();
 	ddl_lock_entry_applied(xact_id);
@@ -406,7 +407,7 @@ apply_entry(uint64 index, Batch *batch)
 		indexjob_recheck();
 		return;
 	}
-	if (failures == 0 && parallel_is_wanted(&entry) && !repair_covers_any(index))
+	if (failures == 0 && parallel_is_wanted(&entry) && !node_is_witness() && !repair_covers_any(index))
 	{
 		if (index != batch->first)
 		{

@@ -67,4 +67,7 @@ extern void apply_pause_ms(int64 duration_ms);
 /* the apply worker's entry point */
 extern PGDLLEXPORT void replication_apply_main(Datum arg);
 
+/* witness.c */
+extern bool witness_read_record(WsReader *rd, WsRecord *rec);
+
 #endif							/* PGQ_APPLY_WORKER_H */

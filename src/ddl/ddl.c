@@ -211,7 +211,10 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 	if (plan->route == DDL_NONE)
 		return;
 	if (plan->route > DDL_LOCAL)
+	{
 		node_require_member();
+		node_require_data_member();
+	}
 	if (plan->route > DDL_LOCAL && plan->lacks_text)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

@@ -339,6 +339,7 @@ void
 table_command_check_here(const char *objects)
 {
 	node_require_member();
+	node_require_data_member();
 	if (!session_in_quorum_database())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

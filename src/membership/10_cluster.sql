@@ -22,6 +22,14 @@ CREATE FUNCTION quorum.remove_member(name text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_remove_member' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.remove_member(text) IS 'removes a member, running or not; returns when that is committed';
 
+CREATE FUNCTION quorum.alter_member(name text, priority integer DEFAULT NULL, zone text DEFAULT NULL, kind text DEFAULT NULL) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_alter_member' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.alter_member(text, integer, text, text) IS
+	'changes what is given of a member, running or not; returns when that is committed. An empty zone is none. '
+	'kind: data or read_only';
+REVOKE ALL ON FUNCTION quorum.alter_member(text, integer, text, text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.alter_member(text, integer, text, text) TO quorum_admin;
+
 CREATE FUNCTION quorum.leave_cluster() RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_leave_cluster' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.leave_cluster() IS
@@ -80,13 +88,19 @@ RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_members' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED
 ROWS 5;	-- the default of 1000 would have joins of it compiled by JIT
 
+CREATE FUNCTION quorum._member_traits(OUT node_id bigint, OUT kind text, OUT priority integer, OUT zone text) RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'quorum_member_traits' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
+
+CREATE FUNCTION quorum._refuse_on_witness() RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_refuse_on_witness' LANGUAGE C VOLATILE PARALLEL RESTRICTED;
+
 CREATE VIEW quorum.members AS SELECT * FROM quorum._members();
 COMMENT ON VIEW quorum.members IS 'the members, as this one sees them';
 COMMENT ON COLUMN quorum.members.node_name IS 'name of the member';
 COMMENT ON COLUMN quorum.members.node_id IS 'its number, which is never reused';
 COMMENT ON COLUMN quorum.members.address IS 'its quorum.address';
 COMMENT ON COLUMN quorum.members.role IS 'its role in Raft';
-COMMENT ON COLUMN quorum.members.is_voter IS 'false for a learner';
+COMMENT ON COLUMN quorum.members.is_voter IS 'false for a learner, which a read-only member always is';
 COMMENT ON COLUMN quorum.members.reachable IS 'whether this member is in contact with it';
 COMMENT ON COLUMN quorum.members.last_contact IS 'when it was last heard from';
 COMMENT ON COLUMN quorum.members.match_index IS 'newest entry that is known to be in its log; on the leader only';

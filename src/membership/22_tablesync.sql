@@ -1,14 +1,14 @@
 -- Table sync: copying all replicated tables at one log index, for a server that joins or has
 -- fallen behind
 
-CREATE FUNCTION quorum.join_cluster(address text, token text DEFAULT NULL, replace boolean DEFAULT false) RETURNS void
-AS 'MODULE_PATHNAME', 'quorum_join_cluster' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION quorum.join_cluster(text, text, boolean) IS
+CREATE OR REPLACE FUNCTION quorum.join_cluster(address text, token text DEFAULT NULL, replace boolean DEFAULT false, kind text DEFAULT NULL)
+RETURNS void AS 'MODULE_PATHNAME', 'quorum_join_cluster' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.join_cluster(text, text, boolean, text) IS
 	'on the new server: joins the cluster of the member at that address, copies schema and rows, and returns when '
-	'this server votes. No token is needed where quorum.secret_file or a certificate admits it. replace: take the '
-	'place of an unreachable member of the same name';
-REVOKE ALL ON FUNCTION quorum.join_cluster(text, text, boolean) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean) TO quorum_admin;
+	'this server has caught up. No token is needed where quorum.secret_file or a certificate admits it. replace: take the '
+	'place of an unreachable member of the same name. kind: data, witness or read_only; by default quorum.member_kind';
+REVOKE ALL ON FUNCTION quorum.join_cluster(text, text, boolean, text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean, text) TO quorum_admin;
 
 -- Besides the replicated tables, a table sync copies all tables of this schema, which only log
 -- entries change. The exceptions are unlogged tables and the server-local ones named here.

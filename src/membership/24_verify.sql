@@ -42,8 +42,11 @@ GRANT SELECT ON quorum.differences TO PUBLIC;
 
 -- A marked member shows it where administrators look first.
 CREATE OR REPLACE VIEW quorum.members AS
-SELECT m.*, EXISTS (SELECT FROM quorum.differences d WHERE d.node_id = m.node_id) AS differs
-FROM quorum._members() m;
+SELECT m.*, EXISTS (SELECT FROM quorum.differences d WHERE d.node_id = m.node_id) AS differs, t.kind, t.priority, t.zone
+FROM quorum._members() m LEFT JOIN quorum._member_traits() t USING (node_id);
+COMMENT ON COLUMN quorum.members.kind IS 'data, witness or read_only';
+COMMENT ON COLUMN quorum.members.priority IS 'the voter of highest priority that keeps up is made the leader';
+COMMENT ON COLUMN quorum.members.zone IS 'the place that it would fail with, as given to alter_member()';
 COMMENT ON COLUMN quorum.members.differs IS 'whether quorum.differences has a table of this member';
 
 CREATE OR REPLACE VIEW quorum.status AS

@@ -38,9 +38,11 @@
 #define REGISTERS_PATIENCE_US	INT64CONST(20000000)
 #define REGISTERS_MIN_ATTEMPTS	4	/* one step can outlast that patience */
 #define REGISTERS_STEP_MS		600000
+#define CATCH_UP_US				INT64CONST(2000000)
 
 PG_FUNCTION_INFO_V1(quorum_create_cluster);
 PG_FUNCTION_INFO_V1(quorum_remove_member);
+PG_FUNCTION_INFO_V1(quorum_alter_member);
 PG_FUNCTION_INFO_V1(quorum_transfer_leadership);
 PG_FUNCTION_INFO_V1(quorum_force_new_cluster);
 
@@ -191,6 +193,12 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 	require_quorum_database();
 	if (node_has_no_cluster())
 	{
+		if (quorum_member_kind == RAFT_KIND_WITNESS || quorum_member_kind == RAFT_KIND_READ_ONLY)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the first member of a cluster must be a data member"),
+					 errdetail("quorum.member_kind is %s here.", member_kind_name(quorum_member_kind)),
+					 errhint("Create the cluster on another server, and let this one join it.")));
 		origin_note_existing("founder");
 		save_applied_index();
 	}
@@ -260,11 +268,11 @@ parse_token(const char *token, char **secret, NodeTicket *ticket)
 }
 
 /*
- * Build a join request: the replace flag (one byte), the join token's ticket,
+ * Build a join request: the replace flag and the kind (a byte each), the join token's ticket,
  * the NUL-terminated address, and the token's secret.
  */
 static void
-join_request(NodeRequestKind kind, const char *address, const char *token, bool replace,
+join_request(NodeRequestKind kind, const char *address, const char *token, bool replace, int member_kind,
 			 NodeAnswer *answer)
 {
 	NodeTicket	ticket = {0};
@@ -273,7 +281,7 @@ join_request(NodeRequestKind kind, const char *address, const char *token, bool 
 	Size		len;
 
 	address = normal_address(address);
-	len = 1 + sizeof(ticket) + strlen(address) + 1;
+	len = 2 + sizeof(ticket) + strlen(address) + 1;
 	if (token != NULL)
 		token = clean_token(token);
 	if (token != NULL && is_newer_token(token))
@@ -289,8 +297,9 @@ join_request(NodeRequestKind kind, const char *address, const char *token, bool 
 				 errhint("Copy the whole result of that function on a member, and nothing else.")));
 	message = palloc(len + strlen(hex) / 2);
 	message[0] = replace ? 1 : 0;
-	memcpy(message + 1, &ticket, sizeof(ticket));
-	memcpy(message + 1 + sizeof(ticket), address, strlen(address) + 1);
+	message[1] = (char) member_kind;
+	memcpy(message + 2, &ticket, sizeof(ticket));
+	memcpy(message + 2 + sizeof(ticket), address, strlen(address) + 1);
 	len += hex_decode(hex, strlen(hex), message + len);
 	cluster_request(kind, message, len, answer);
 	explicit_bzero(message, len);
@@ -298,22 +307,33 @@ join_request(NodeRequestKind kind, const char *address, const char *token, bool 
 }
 
 /* See node.h. */
-void
-node_join_probe(const char *address, const char *token, bool replace, NodeSqlAddress *sql)
+RaftMemberKind
+node_join_probe(const char *address, const char *token, bool replace, int kind, NodeSqlAddress *sql)
 {
 	NodeAnswer	answer;
 
 	require_quorum_database();
-	join_request(NODE_REQ_PROBE, address, token, replace, &answer);
+	join_request(NODE_REQ_PROBE, address, token, replace, kind, &answer);
 	node_get_probed(sql);
+	return (RaftMemberKind) answer.index;
 }
 
 void
-node_join(const char *address, const char *token, bool replace)
+node_join(const char *address, const char *token, bool replace, RaftMemberKind kind)
 {
 	NodeAnswer	answer;
 
-	join_request(NODE_REQ_JOIN, address, token, replace, &answer);
+	join_request(NODE_REQ_JOIN, address, token, replace, kind, &answer);
+}
+
+/* Wait a little until all that is committed now is applied here. */
+static bool
+catch_up_briefly(void)
+{
+	int64		deadline_us = node_monotonic_us() + CATCH_UP_US;
+	uint64		index;
+
+	return node_is_member() && node_read_index(deadline_us, &index) && node_wait_applied(index, deadline_us);
 }
 
 bool
@@ -332,7 +352,9 @@ node_joined(char *detail)
 	 * the leader may promote us before the Raft worker has ended the table
 	 * sync
 	 */
-	return voter && !node_tablesync_wanted(&least);
+	if (node_tablesync_wanted(&least))
+		return false;
+	return node_member_kind() == RAFT_KIND_READ_ONLY ? catch_up_briefly() : voter;
 }
 
 /* See tablesync.h. */
@@ -386,6 +408,64 @@ quorum_remove_member(PG_FUNCTION_ARGS)
 {
 	node_require_member();
 	request_removal(text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	PG_RETURN_VOID();
+}
+
+/* Of the arguments of quorum.alter_member(); null leaves a value as it is. */
+static MemberChange
+read_change(FunctionCallInfo fcinfo)
+{
+	MemberChange change = {0};
+
+	if (!PG_ARGISNULL(1))
+	{
+		if (PG_GETARG_INT32(1) < 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					 errmsg("priority must not be negative"),
+					 errhint("Members begin with 0. Raise the priority of those that are to lead.")));
+		change.what |= ALTERS_PRIORITY;
+		change.priority = PG_GETARG_INT32(1);
+	}
+	if (!PG_ARGISNULL(2))
+	{
+		if (strlcpy(change.zone, text_to_cstring(PG_GETARG_TEXT_PP(2)), RAFT_ZONE_LEN) >= RAFT_ZONE_LEN)
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					 errmsg("name of zone is too long"),
+					 errdetail("It can have %d bytes at most.", RAFT_ZONE_LEN - 1)));
+		change.what |= ALTERS_ZONE;
+	}
+	if (!PG_ARGISNULL(3))
+	{
+		change.what |= ALTERS_KIND;
+		change.kind = member_kind_parse(text_to_cstring(PG_GETARG_TEXT_PP(3)));
+	}
+	return change;
+}
+
+/* quorum.alter_member(name, priority, zone, kind) */
+Datum
+quorum_alter_member(PG_FUNCTION_ARGS)
+{
+	NodeAlterRequest request = {.change = read_change(fcinfo)};
+	NodeAnswer	answer;
+
+	require_quorum_database();
+	node_require_member();
+	cluster_version_require(PGQ_V1_1, "quorum.alter_member");
+	if (PG_ARGISNULL(0))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("name of member must not be null")));
+	if (strlcpy(request.name, text_to_cstring(PG_GETARG_TEXT_PP(0)), sizeof(request.name)) >= sizeof(request.name))
+		ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT), errmsg("there is no member of that name")));
+
+	/* To registers, it is like a removal. */
+	if (request.change.kind == RAFT_KIND_READ_ONLY && node_has_quorum())
+		registers_follow_voters(WARNING);
+	cluster_request(NODE_REQ_ALTER, &request, sizeof(request), &answer);
+
+	/* This member need not be in the majority that has the change; the caller expects to see it. */
+	(void) catch_up_briefly();
 	PG_RETURN_VOID();
 }
 
@@ -468,6 +548,12 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 	require_quorum_database();
 	if (node_has_no_cluster())
 		wait_for_status(status_knows_applied_index, "the apply worker has started");
+	if (node_is_witness())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a witness cannot begin a new cluster"),
+				 errdetail("It has no tables."),
+				 errhint("Call quorum.force_new_cluster on a member that has them, or on a restored backup.")));
 	if (node_has_no_cluster() && node_applied_index() != 0)
 		return quorum_create_cluster(fcinfo);
 	if (!node_has_former_tables())

@@ -620,7 +620,8 @@ find_members(uint32 table_id)
 		party->applied = strtoull(internal_sql_text(i, 4), NULL, 10);
 		party->marked = internal_sql_text(i, 5)[0] == 't';
 		party->stopped = internal_sql_text(i, 6)[0] == 't';
-		parties = lappend(parties, party);
+		if (!node_names_witness(party->name))
+			parties = lappend(parties, party);
 		MemoryContextSwitchTo(old);
 	}
 	internal_sql_end(&saved);
@@ -639,7 +640,8 @@ member_named(List *parties, const char *name)
 	}
 	ereport(ERROR,
 			(errcode(ERRCODE_UNDEFINED_OBJECT),
-			 errmsg("there is no member named \"%s\"", name)));
+			 errmsg("there is no member named \"%s\"", name),
+			 node_names_witness(name) ? errdetail("A witness does not count, since it has no tables.") : 0));
 }
 
 /*

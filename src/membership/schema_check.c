@@ -79,7 +79,7 @@ has_our_version(const char *name)
 }
 
 /*
- * _ask_members(node_names, query, at_one_index) - leaves out those of another version, whose
+ * _ask_members(node_names, query, at_one_index) - leaves out witnesses, and those of another version, whose
  * digests mean something else. A single member is not asked.
  */
 Datum
@@ -98,7 +98,7 @@ quorum_ask_members(PG_FUNCTION_ARGS)
 	node_require_member();
 	InitMaterializedSRF(fcinfo, 0);
 	while (array_iterate(iterator, &name, &isnull))
-		if (!isnull && has_our_version(TextDatumGetCString(name)))
+		if (!isnull && has_our_version(TextDatumGetCString(name)) && !node_names_witness(TextDatumGetCString(name)))
 			names = lappend(names, TextDatumGetCString(name));
 	if (list_length(names) < 2)
 		return (Datum) 0;
@@ -180,7 +180,7 @@ schema_check_due(void)
 	began_us = node_monotonic_us();
 	if (regular.ended_us == 0)
 		regular.ended_us = recheck.ended_us = began_us;
-	if (interval_us == 0 || !catalog_version_at_least(PGQ_V1_1))
+	if (interval_us == 0 || node_is_witness() || !catalog_version_at_least(PGQ_V1_1))
 		return NULL;
 	if (node_is_leader() && is_due(&regular, interval_us, REST_FACTOR))
 	{

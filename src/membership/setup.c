@@ -46,6 +46,7 @@ setup_register_workers(void)
 	RegisterBackgroundWorker(&worker);
 }
 
+/* A read-only member counts once it has its tables. */
 static int
 count_voters(void)
 {
@@ -53,7 +54,9 @@ count_voters(void)
 	int			voters = 0;
 
 	for (int i = 0; i < status->nmembers; i++)
-		voters += !status->members[i].is_learner;
+		voters += !status->members[i].is_learner ||
+			(status->members[i].kind == RAFT_KIND_READ_ONLY &&
+			 (status->members[i].id == node_id() ? node_applied_index() : status->members[i].applied_index) != 0);
 	pfree(status);
 	return voters;
 }

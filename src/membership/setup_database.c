@@ -167,7 +167,7 @@ note_wish(const char *address)
 
 	if (!small_file_get(MADE_FILE, MADE_MAGIC, &made, sizeof(made)) || made.oid != MyDatabaseId || !is_empty())
 		return false;
-	node_join_probe(address, NULL, true, &sql);
+	(void) node_join_probe(address, NULL, true, quorum_member_kind, &sql);
 	conn = member_connect_to(member_conninfo(&sql), sql.name, sql.password);
 	options = member_value(member_query(conn, options_query), 0, 0);
 	if (strcmp(options, internal_sql_get_result(options_query)) == 0 || strlen(options) >= sizeof(made.options))

@@ -297,6 +297,20 @@ load_fresh(TablesyncSource *source)
 	tablesync_commit(source);
 }
 
+/* ---------- a witness, new or behind ---------- */
+
+static void
+load_witness(TablesyncSource *source)
+{
+	tablesync_show_phase(TABLESYNC_DATA);
+	node_apply_busy(source->point.index);
+	tablesync_begin();
+	tablesync_load_state(source);
+	member_disconnect(source->conn);
+	source->conn = NULL;
+	tablesync_commit(source);
+}
+
 /* ---------- choosing, trying, failing ---------- */
 
 void
@@ -370,7 +384,9 @@ tablesync_load(const NodeSqlAddress *sql, uint64 least)
 	ereport(LOG,
 			(errmsg("pg_quorum: starting table sync at entry " UINT64_FORMAT " from member \"%s\"",
 					source.point.index, sql->name)));
-	if (node_applied_index() == 0)
+	if (node_is_witness())
+		load_witness(&source);
+	else if (node_applied_index() == 0)
 		load_fresh(&source);
 	else
 		tablesync_catch_up(&source, failures > 0 && last_sqlstate == ERRCODE_OUT_OF_MEMORY);

@@ -41,12 +41,15 @@ PG_FUNCTION_INFO_V1(quorum_join_cluster);
 /* ---------- joining ---------- */
 
 static pg_noinline void
-tablesync_join_check(const NodeSqlAddress *sql)
+tablesync_join_check(const NodeSqlAddress *sql, RaftMemberKind kind)
 {
 	TablesyncSource source;
 
-	tablesync_check_programs();
+	if (kind != RAFT_KIND_WITNESS)
+		tablesync_check_programs();
 	tablesync_source_open(&source, sql);
+	if (kind == RAFT_KIND_WITNESS)
+		return;
 	tablesync_source_relations(&source);
 	tablesync_check(&source);
 }
@@ -57,14 +60,14 @@ tablesync_join_check(const NodeSqlAddress *sql)
  * we are about to wait for.
  */
 static void
-check_first(const NodeSqlAddress *sql)
+check_first(const NodeSqlAddress *sql, RaftMemberKind kind)
 {
 	Subxact		subxact;
 
 	subxact_begin(&subxact);
 	PG_TRY();
 	{
-		tablesync_join_check(sql);
+		tablesync_join_check(sql, kind);
 	}
 	PG_FINALLY();
 	{
@@ -177,13 +180,14 @@ hide_statement(void *arg)
 	errhidestmt(true);
 }
 
-/* quorum.join_cluster(address, token, replace): returns once we are a voter. */
+/* quorum.join_cluster(address, token, replace, kind): returns once we have caught up. Version 1.0 has no kind. */
 Datum
 quorum_join_cluster(PG_FUNCTION_ARGS)
 {
 	char	   *address = PG_ARGISNULL(0) ? pstrdup("") : text_to_cstring(PG_GETARG_TEXT_PP(0));
 	char	   *token = PG_ARGISNULL(1) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(1));
 	bool		replace = !PG_ARGISNULL(2) && PG_GETARG_BOOL(2);
+	int			kind = quorum_member_kind;
 	NodeSqlAddress sql;
 	ErrorContextCallback hider = {.previous = error_context_stack,.callback = hide_statement};
 
@@ -192,6 +196,8 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 		token = NULL;
 	if (token != NULL)
 		error_context_stack = &hider;
+	if (PG_NARGS() > 3 && !PG_ARGISNULL(3))
+		kind = member_kind_parse(text_to_cstring(PG_GETARG_TEXT_PP(3)));
 
 	/* As in pg_restore: the copy takes as long as it takes, and this limit would end the session. */
 	if (GetConfigOption("transaction_timeout", true, false) != NULL)
@@ -201,10 +207,10 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 		replorigin_advance(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), 0, InvalidXLogRecPtr, true, true);
 		node_forget_progress();
 	}
-	node_join_probe(address, token, replace, &sql);
+	kind = node_join_probe(address, token, replace, kind, &sql);
 	if (!node_has_former_tables())
-		check_first(&sql);
-	node_join(address, token, replace);
+		check_first(&sql, kind);
+	node_join(address, token, replace, kind);
 	wait_until_voter();
 	registers_follow_voters(ERROR);
 	error_context_stack = hider.previous;

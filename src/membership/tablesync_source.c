@@ -261,6 +261,11 @@ tablesync_source_describe(TablesyncSource *source)
 	source->status_tail = member_value(member_query(source->conn,
 													psprintf("SELECT ARRAY(SELECT quorum._xact_status_tail(" UINT64_FORMAT "))",
 															 source->point.index)), 0, 0);
+	if (node_is_witness())
+	{
+		source->sequences = palloc0_object(MemberRows);
+		return;
+	}
 
 	/* The rollback releases the locks on nearly all catalogs, and leaves the room to pg_dump. */
 	(void) member_query(source->conn, "SAVEPOINT describe");

@@ -24,6 +24,23 @@
 #include "membership/tablesync_internal.h"
 #include "rows/tables.h"
 
+/* What a witness keeps up to date (apply/witness.c). */
+static const char *const witness_tables[] = {
+	"_retired_tag", "_token_base", "_version", "lock_grant", "lock_lease", "lock_loss", "lock_memory",
+	"register_config", "xact_status_log"
+};
+
+static bool
+is_kept_here(const char *table)
+{
+	for (int i = 0; i < lengthof(witness_tables); i++)
+	{
+		if (strcmp(table, witness_tables[i]) == 0)
+			return true;
+	}
+	return !node_is_witness();
+}
+
 /* Few rows, with names of relations in them. */
 static void
 load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_columns)
@@ -101,6 +118,8 @@ tablesync_load_state(const TablesyncSource *source)
 
 		if (source->skips_jobs && strcmp(member_value(tables, i, 3), "index_job") == 0)
 			continue;
+		if (!is_kept_here(member_value(tables, i, 3)))
+			continue;
 		if (!OidIsValid(relid) || !has_columns(relid, columns))
 			report_other_version(psprintf("table %s of the source was " WRITTEN_BY_NEWER, table), NULL);
 		(void) internal_sql_get_result(psprintf("DELETE FROM %s", table));
@@ -118,5 +137,6 @@ tablesync_load_state(const TablesyncSource *source)
 											quote_literal_cstr(source->status_tail)));
 	tables_forget_caches();
 	CommandCounterIncrement();
-	tablesync_load_large_objects(conn);
+	if (!node_is_witness())
+		tablesync_load_large_objects(conn);
 }

@@ -860,6 +860,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 	uint64		last = 0;
 
 	node_require_member();
+	node_refuse_on_witness();
 	if (!session_in_quorum_database())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

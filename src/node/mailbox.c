@@ -183,6 +183,7 @@ node_answered(const NodeSlot *slot)
 void
 node_require_joined(void)
 {
+	node_refuse_on_witness();
 	if (pg_atomic_read_u32(&node_shared->tablesync_wanted) != 2)
 		return;
 	ereport(ERROR,

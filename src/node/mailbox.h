@@ -31,10 +31,30 @@ typedef enum NodeRequestKind
 								 * being loaded */
 	NODE_REQ_TABLESYNC_DONE,	/* receiver: it is in the tables, durably */
 	NODE_REQ_TABLESYNC_REQUIRE, /* receiver: only a table sync can follow */
+	NODE_REQ_ALTER,				/* NodeAlterRequest */
 	NODE_REQ_TRIAL = 19,		/* see node/trial_relay.c */
 	NODE_REQ_LEASE_RENEW = 20	/* payload: lease id; answer.index:
 								 * microseconds left */
 } NodeRequestKind;
+
+#define ALTERS_KIND		1
+#define ALTERS_PRIORITY 2
+#define ALTERS_ZONE		4
+
+/* Also sent to the leader. */
+typedef struct MemberChange
+{
+	uint32		what;			/* ALTERS_... */
+	uint32		kind;
+	uint32		priority;
+	char		zone[RAFT_ZONE_LEN];
+} MemberChange;
+
+typedef struct NodeAlterRequest
+{
+	char		name[NODE_NAME_LEN];
+	MemberChange change;
+} NodeAlterRequest;
 
 /* Post a request and wait for its answer. *sqlstate is 0 on success. */
 extern NodeVerdict node_request(NodeRequestKind kind, const void *data, Size len,

@@ -41,6 +41,8 @@
 #include "raft/raft.h"
 #include "settings.h"
 
+struct Port;
+
 #define NODE_COMMIT_ORDER_RING		16384	/* max. entries published but not
 											 * applied */
 #define NODE_MAX_MEMBERS	64
@@ -100,7 +102,7 @@ extern bool node_has_no_cluster(void);
 extern _Noreturn void node_report_no_quorum(const char *detail, const char *otherwise);
 
 /*
- * Raise 55000 during the initial table sync. Proposals check this themselves.
+ * Raise 55000 during the initial table sync, and on a witness. Proposals check this themselves.
  */
 extern void node_require_joined(void);
 
@@ -159,6 +161,27 @@ extern bool node_cluster_id(pg_uuid_t *id); /* false: none, or not known yet */
  * that was queued behind it on the same row would be refused needlessly.
  */
 extern uint64 node_snapshot_index(void);
+
+/* ---------- kinds of members (member_kind.c) ---------- */
+
+/* Data, if there is no cluster. A witness stays one when it is removed. */
+extern RaftMemberKind node_member_kind(void);
+extern bool node_is_witness(void);
+extern bool node_names_witness(const char *name);	/* of any member */
+
+extern const char *member_kind_name(RaftMemberKind kind);
+extern RaftMemberKind member_kind_parse(const char *name);	/* raises 22023 */
+
+/*
+ * For clients; the extension's own processes pass. The first raises 25006 unless
+ * this is a data member, the second 55000 on a witness.
+ */
+extern void node_require_data_member(void);
+extern void node_refuse_on_witness(void);
+
+/* For hooks.c: tell a client that has come to a witness why it gets nowhere. */
+extern void node_explain_login(const struct Port *port, int status);
+extern void node_explain_error(ErrorData *edata);
 
 /* ---------- proposals (mailbox.c) ---------- */
 
@@ -466,8 +489,12 @@ typedef struct NodeSqlAddress
 	NodeSqlCertificate certificate;
 } NodeSqlAddress;
 
-/* All other members, palloc'ed; port 0 where it is not known or the member not reachable. */
+/*
+ * The other members that have tables, palloc'ed; port 0 where it is not known or the
+ * member not reachable. The second has all members, witnesses too.
+ */
 extern NodeSqlAddress *node_sql_addresses(bool with_self, int *count);
+extern NodeSqlAddress *node_all_sql_addresses(int *count);
 
 typedef struct NodeTablesyncSource
 {
@@ -535,12 +562,13 @@ extern bool node_tablesync_was_loaded(NodeTablesyncPoint *point);
 
 /*
  * Joining, from a session. node_join_probe() identifies the server at an
- * address; node_join() returns once this server is a learner; node_joined() is
- * true once it is a voter.
+ * address, and returns the kind to join as (kind may be MEMBER_KIND_AUTO);
+ * node_join() returns once this server is a learner; node_joined() is true once
+ * it is a voter, or a read-only member that has caught up.
  */
-extern void node_join_probe(const char *address, const char *token, bool replace,
-							NodeSqlAddress *sql);
-extern void node_join(const char *address, const char *token, bool replace);
+extern RaftMemberKind node_join_probe(const char *address, const char *token, bool replace, int kind,
+									  NodeSqlAddress *sql);
+extern void node_join(const char *address, const char *token, bool replace, RaftMemberKind kind);
 
 /*
  * Reset progress after dissolving the cluster: the next cluster's log starts

@@ -182,6 +182,7 @@ typedef struct NodeShared
 	/* identity: Raft worker writes, anyone reads */
 	pg_atomic_uint32 membership;	/* NodeMembership */
 	pg_atomic_uint32 id;
+	pg_atomic_uint32 kind;		/* RaftMemberKind */
 	pg_atomic_uint32 is_leader;
 	pg_atomic_uint32 incarnation;	/* 0 until the worker has incremented it */
 	pg_atomic_uint64 xact_id_counter;
@@ -365,6 +366,11 @@ extern bool node_answered(const NodeSlot *slot);
 extern NodeVerdict node_request_held(NodeRequestKind kind, const void *data, Size len,
 									 int64 deadline_us, bool *interrupted,
 									 NodeAnswer *answer);
+
+/* member_kind.c. The last two are for the Raft worker; false: errno says why. */
+extern void node_kind_init(void);
+extern bool node_kind_store(RaftMemberKind kind);
+extern void node_kind_publish(const RaftMember *self);
 
 /* Payload of NODE_REQ_XACT_STATUS. */
 typedef struct NodeXactStatusRequest

@@ -107,6 +107,7 @@ node_shmem_init(void)
 		pg_atomic_init_u64(&node_shared->commits[i].xid, 0);
 	}
 	pg_atomic_init_u64(&node_shared->applied_wanted, PG_UINT64_MAX);
+	node_kind_init();
 	pg_atomic_init_u32(&node_shared->tablesync_wanted, 0);
 	pg_atomic_init_u64(&node_shared->tablesync_least, 0);
 	pg_atomic_init_u64(&node_shared->tablesync_hold, 0);
@@ -313,6 +314,7 @@ node_require_applying(void)
 	char		reason[NODE_DETAIL_LEN];
 	uint64		index = node_stopped_index();
 
+	node_require_data_member();
 	formation_require_over();
 	if (index == 0)
 	{
@@ -345,7 +347,7 @@ node_takes_writes(void)
 		case NODE_MEMBER:
 			break;
 	}
-	if (formation_founding() != FOUNDING_OVER)
+	if (node_member_kind() != RAFT_KIND_DATA || formation_founding() != FOUNDING_OVER)
 		return false;
 	if (node_stopped_index() != 0 || node_is_behind() || pg_atomic_read_u32(&node_shared->tablesync_wanted) == 2)
 		return false;

@@ -19,6 +19,9 @@ typedef struct NodeMemberStatus
 	char		address[NODE_ADDRESS_LEN];
 	char		version[32];
 	uint32		id;
+	RaftMemberKind kind;
+	uint32		priority;
+	char		zone[RAFT_ZONE_LEN];
 	bool		is_learner;
 	bool		is_leader;
 	bool		reachable;

@@ -181,8 +181,8 @@ node_tablesync_sources(int *count)
 	{
 		const NodeMemberStatus *m = &node_shared->status.members[i];
 
-		if (m->id == node_id() || m->is_learner || !m->reachable || !m->has_applied ||
-			m->sql.port == 0)
+		if (m->id == node_id() || m->is_learner || m->kind == RAFT_KIND_WITNESS || !m->reachable ||
+			!m->has_applied || m->sql.port == 0)
 			continue;
 		sources[n].sql = m->sql;
 		sources[n].id = m->id;
@@ -196,8 +196,8 @@ node_tablesync_sources(int *count)
 	return sources;
 }
 
-NodeSqlAddress *
-node_sql_addresses(bool with_self, int *count)
+static NodeSqlAddress *
+sql_addresses(bool with_self, bool with_witnesses, int *count)
 {
 	NodeSqlAddress *all = palloc(sizeof(NodeSqlAddress) * NODE_MAX_MEMBERS);
 	int			n = 0;
@@ -207,7 +207,7 @@ node_sql_addresses(bool with_self, int *count)
 	{
 		const NodeMemberStatus *m = &node_shared->status.members[i];
 
-		if (m->id == node_id() && !with_self)
+		if (m->id == node_id() ? !with_self : m->kind == RAFT_KIND_WITNESS && !with_witnesses)
 			continue;
 		all[n] = m->sql;
 		all[n].id = m->id;
@@ -219,6 +219,18 @@ node_sql_addresses(bool with_self, int *count)
 	LWLockRelease(node_shared->status_lock);
 	*count = n;
 	return all;
+}
+
+NodeSqlAddress *
+node_sql_addresses(bool with_self, int *count)
+{
+	return sql_addresses(with_self, false, count);
+}
+
+NodeSqlAddress *
+node_all_sql_addresses(int *count)
+{
+	return sql_addresses(true, true, count);
 }
 
 /* ---------- the source ---------- */

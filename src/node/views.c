@@ -27,6 +27,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_status);
 PG_FUNCTION_INFO_V1(quorum_members);
+PG_FUNCTION_INFO_V1(quorum_member_traits);
 PG_FUNCTION_INFO_V1(quorum_write_sets);
 
 static NodeStatus *
@@ -164,6 +165,29 @@ quorum_members(PG_FUNCTION_ARGS)
 		values[14] = Int64GetDatum((int64) m->lag_bytes);
 		values[15] = Float8GetDatum((double) m->lag_us / 1e6);
 		nulls[14] = nulls[15] = !(self || m->has_applied);
+		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+	}
+	return (Datum) 0;
+}
+
+Datum
+quorum_member_traits(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
+	NodeStatus *status;
+
+	node_require_loaded();
+	InitMaterializedSRF(fcinfo, 0);
+	status = node_status();
+	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+	{
+		Datum		values[4];
+		bool		nulls[4] = {false, false, false, m->zone[0] == '\0'};
+
+		values[0] = Int64GetDatum((int64) m->id);
+		values[1] = CStringGetTextDatum(member_kind_name(m->kind));
+		values[2] = Int32GetDatum((int32) m->priority);
+		values[3] = CStringGetTextDatum(m->zone);
 		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
 	}
 	return (Datum) 0;

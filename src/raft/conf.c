@@ -89,7 +89,7 @@ raft_witness_may_drop(const RaftConf *conf, const uint64_t *applied)
 	}
 	RAFT_ASSERT(second <= first);
 
-	/* Without a second data member there is nobody to keep entries for. */
+	/* With a single data member, no other could use the entries. */
 	return n > 1 ? second : first;
 }
 

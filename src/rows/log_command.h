@@ -23,6 +23,7 @@ typedef struct LogCommandInfo
 								 * visible */
 	bool		untried;		/* left out of the trial of a schema change:
 								 * it reads rows, or cannot be rolled back */
+	bool		for_witness;	/* a witness runs it too (apply/witness.c) */
 } LogCommandInfo;
 
 typedef enum LogCommand

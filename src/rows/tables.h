@@ -30,6 +30,7 @@
  * quorum.add_table never assigns numbers this high.
  */
 #define TABLES_FIRST_OWN_ID		4000000001U
+#define TABLES_REGISTER_CONFIG_ID	(TABLES_FIRST_OWN_ID + 3)
 #define TABLES_STAGED_ROWS_ID	(TABLES_FIRST_OWN_ID + 4)
 
 /* The table's number; that of its root for a partition. 0: not replicated. */

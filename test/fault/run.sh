@@ -6,6 +6,7 @@
 # partitions, clocks, all, ...).
 #	RUNS	how often, with seeds that follow
 #	NODES, CLIENTS, LEVELS	of the cluster, in all, of reads
+#	WITNESS	1: the last member is a witness, and the second has the highest priority
 #	CONF	settings of the servers
 set -euo pipefail
 
@@ -15,6 +16,7 @@ export FAULT_WORKLOADS=${1:-append,serial,row,set,bank,pair,lock,register,saga,t
 [ -z "${4:-}" ] || export PGQ_SEED=$4
 [ -z "${RUNS:-}" ] || export FAULT_RUNS=$RUNS
 [ -z "${NODES:-}" ] || export FAULT_NODES=$NODES
+[ -z "${WITNESS:-}" ] || export FAULT_WITNESS=$WITNESS
 [ -z "${CLIENTS:-}" ] || export FAULT_CLIENTS=$CLIENTS
 [ -z "${LEVELS:-}" ] || export FAULT_LEVELS=$LEVELS
 [ -z "${CONF:-}" ] || export FAULT_CONF=$CONF

@@ -2,6 +2,7 @@
 # the checkers make of the history (test/fault, doc/internals/testing.md).
 #
 #	my $f = FaultRun->new(nodes => 3);
+#	my $f = FaultRun->new(nodes => 3, witness => 1);	# the last is one, and n2 is preferred
 #	$f->run(workload => 'append', faults => [ 'kill', 'partition' ], seconds => 20, seed => 7);
 #
 # run() is one test: nothing wrong in the history, everything goes on after the
@@ -85,8 +86,11 @@ sub new
 		conf => $CONF . ($args{conf} // '') . "\n");
 
 	$self->{cluster} = $c;
+	$self->{witness} = ($c->nodes)[-1] if $args{witness};
+	$self->{witness}->append_conf('postgresql.conf', "quorum.member_kind = witness\n") if $args{witness};
 	$self->{links} = Links->new($c);
 	$c->found;
+	$c->ddl("SELECT quorum.alter_member('n2', priority => 1)") if $args{witness};
 	$c->ddl($SCHEMA);
 	$c->node(1)->safe_psql($DB,
 		"INSERT INTO fault_bank SELECT g, 100 FROM generate_series(0, $ACCOUNTS - 1) g;
@@ -94,6 +98,14 @@ sub new
 		SELECT quorum.fence_table('fault_job', 'resource', 'token')");
 	$c->settle;
 	return $self;
+}
+
+# Clients go to these. Faults hit a witness like any other member.
+sub data_nodes
+{
+	my ($self) = @_;
+
+	return $self->{witness} ? $self->{cluster}->others($self->{witness}) : $self->{cluster}->nodes;
 }
 
 sub links_where { my $self = shift; $self->{links}->where(@_); }
@@ -218,7 +230,7 @@ sub leave_behind
 	my ($self) = @_;
 	my $c = $self->{cluster};
 	my $victim = pick($c->nodes);
-	my $near = pick($c->others($victim));
+	my $near = pick(grep { $_ != $victim } $self->data_nodes);
 	my $undo = rand() < 0.5 ? $self->kill_some($victim) : $self->cut_off('refuse', $victim);
 
 	for (1 .. 26)
@@ -558,7 +570,7 @@ sub run
 	$_->safe_psql($DB, 'DELETE FROM quorum.register') for $c->alive;
 	$c->settle;
 	# a server that is killed may show for a while what it showed before
-	my @served = $c->nodes;
+	my @served = $self->data_nodes;
 	for (1 .. $args{idle} // 0)
 	{
 		my $leader = $c->wait_for_leader;
@@ -619,7 +631,8 @@ sub run
 	ok(!@wrong, "$what: nothing wrong (seed $seed)")
 	  or diag(join "\n", @wrong[ 0 .. ($#wrong > 80 ? 80 : $#wrong) ], "the history: $file");
 	$c->settle;
-	$c->tables_equal([ @TABLES, @OWN_TABLES ], "$what: all servers agree");
+	$c->tables_equal([ @TABLES, @OWN_TABLES ], "$what: all servers agree", $self->data_nodes);
+	$c->tables_equal([ grep { /^quorum\.lock_/ } @OWN_TABLES ], "$what: the witness has the locks") if $self->{witness};
 	return !@wrong;
 }
 
@@ -700,8 +713,8 @@ my %SCRIPTS = (
 		client => qq(BEGIN; CALL fault_write((random() * 19)::int); CALL fault_write((20 + random() * 19)::int); COMMIT; SELECT pg_sleep(0.03);\n) x 5,
 		rising => 'SELECT array_agg(n ORDER BY id) FROM fault_cart WHERE id < 20',
 		gather => sub {
-			my ($c) = @_;
-			my $rows = join '', map { "$_\n" } grep { length } map { $_->safe_psql($DB, 'COPY fault_written TO STDOUT') } $c->nodes;
+			my ($c, @nodes) = @_;
+			my $rows = join '', map { "$_\n" } grep { length } map { $_->safe_psql($DB, 'COPY fault_written TO STDOUT') } @nodes;
 
 			$c->merged;
 			$c->node(1)->safe_psql($DB, "DELETE FROM fault_history; COPY fault_history FROM STDIN;\n$rows\\.\n");
@@ -763,8 +776,8 @@ sub run_script
 	append_to_file($file, $workload->{client}) unless -e $file;
 	append_to_file("$file.running", '');
 	my @clients = map { IPC::Run::start([ 'sh', '-c', 'while [ -e "$2.running" ]; do psql -XqAt -d "$1" -f "$2" || sleep 0.1; done', 'sh',
-		$_->connstr($DB), $file ], '>', '/dev/null', '2>>', "$file.err") } ($c->nodes) x 2;
-	my @watched = $workload->{rising} ? $c->nodes : ();
+		$_->connstr($DB), $file ], '>', '/dev/null', '2>>', "$file.err") } ($self->data_nodes) x 2;
+	my @watched = $workload->{rising} ? $self->data_nodes : ();
 	push @clients, map { start_reader($_, $workload->{rising}, $file) } @watched;
 	$args{faults} = $workload->{faults} if $workload->{faults} && "@{ $args{faults} }" eq 'all';
 	$self->torment(QuorumCluster::now() + $args{seconds}, $self->faults_named(@{ $args{faults} }));
@@ -774,12 +787,12 @@ sub run_script
 	unlink "$file.running";
 	$_->finish for @clients;
 	$c->settle;
-	$workload->{gather}->($c) if $workload->{gather};
+	$workload->{gather}->($c, $self->data_nodes) if $workload->{gather};
 	$c->comes_to_be($c->node(1), $workload->{ended}, 't', "$what: everything ends");
 	my $good = is($c->node(1)->safe_psql($DB, $workload->{wrong}), '', "$what: nothing wrong");
 	$good = is(read_that_fell($_, $file), '', "$what: the reads of ${\ $_->name} never go back") && $good for @watched;
 	$c->settle;
-	$good = $c->tables_equal($workload->{tables}, "$what: all servers agree") && $good;
+	$good = $c->tables_equal($workload->{tables}, "$what: all servers agree", $self->data_nodes) && $good;
 	for my $node (@{ $self->{joined} })
 	{
 		$node->safe_psql($DB, 'SELECT quorum.leave_cluster()');

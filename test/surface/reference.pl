@@ -21,7 +21,7 @@ my @undescribed;
 
 # Title, page, and the names of settings and functions that belong there. The first match counts.
 my @SUBJECTS = (
-	[ 'Members', 'operating/members', qr/^(address|database|node_name|copy_.*|election_timeout|heartbeat_interval|max_(schema_)?log_size|(create|join|leave|force_new)_(cluster|token)|remove_member|transfer_leadership|skip_entry|check_database)$/ ],
+	[ 'Members', 'operating/members', qr/^(address|database|node_name|copy_.*|election_timeout|heartbeat_interval|max_(schema_)?log_size|(create|join|leave|force_new)_(cluster|token)|(alter|remove)_member|member_kind|transfer_leadership|skip_entry|check_database)$/ ],
 	[ 'Tables', 'using/tables', qr/^((add|remove)_(table|schema|database)|mixed_transactions)$/ ],
 	[ 'Schema changes', 'using/schema-changes', qr/ddl|^apply_ahead_size$/ ],
 	[ 'Read levels', 'using/consistency', qr/^(read_.*|max_staleness|leader_lease|(causal|current)_token|wait_for)$/ ],

@@ -298,7 +298,7 @@ BEGIN
 		RETURN;
 	END IF;
 	-- Not too often under load: updating a row's timestamps is cheaper than inserting them again.
-	SELECT least(min(coalesce(seen, 0)), progress.changed) INTO horizon FROM members LEFT JOIN async_member USING (node_id);
+	SELECT least(min(coalesce(seen, 0)), progress.changed) INTO horizon FROM members LEFT JOIN async_member USING (node_id) WHERE kind <> 'witness';
 	IF horizon > progress.forgotten AND (horizon = progress.changed OR progress.forgotten_at < now() - interval '20 s') THEN
 		PERFORM _async_put_command(0, json_build_object('forget', horizon)::text);
 	END IF;

@@ -91,6 +91,7 @@ async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, C
 
 	if (!node_is_member())
 		node_require_member();
+	node_require_data_member();
 
 	/* Rows are merged by key, so a key change is a delete plus an insert. */
 	if (old_row && (new_row == NULL || strcmp(old_key, new_key) != 0))

@@ -78,6 +78,7 @@ DECLARE
 	caller pg_roles := (SELECT r FROM pg_roles r WHERE rolname = coalesce(nullif(current_setting('role'), 'none'), session_user));
 	restricted text := nullif(current_setting('restrict_nonsystem_relation_kind', true), '');
 BEGIN
+	PERFORM quorum._refuse_on_witness();	-- its dump would pass for that of an empty database
 	-- pg_dump forbids views, which it could be made to read by other roles. Ours cannot be replaced.
 	PERFORM set_config('restrict_nonsystem_relation_kind', '', true) WHERE restricted IS NOT NULL;
 	RETURN QUERY SELECT * FROM quorum._dumped_state() s

@@ -230,7 +230,7 @@ scheduler_main(Datum arg)
 	for (;;)
 	{
 		uint64		index = node_applied_index();
-		bool		leads = node_is_leader() && node_apply_is_ready();
+		bool		leads = node_is_leader() && node_apply_is_ready() && !node_is_witness();
 		bool		merges_wait;
 
 		MemoryContextSwitchTo(context);
@@ -250,7 +250,7 @@ scheduler_main(Datum arg)
 			job_slots_set_due(&saga_jobs, NIL);
 			schedule.saga_index = 0;
 		}
-		merges_wait = node_is_member() && node_apply_is_ready() && !merge_worker_iteration(index);
+		merges_wait = node_is_member() && node_apply_is_ready() && !node_is_witness() && !merge_worker_iteration(index);
 		jobworker_wait(job_slots_assign(merges_wait) || leads ? POLL_MS : IDLE_MS);
 		MemoryContextReset(context);
 	}

@@ -48,6 +48,17 @@ WITH s AS MATERIALIZED (
 			ELSE 'The next failure stops writes: bring the missing members back, or remove and replace them.' END AS hint
 	FROM s, v
 	UNION ALL
+	(SELECT 1, 'zones', NULL, CASE WHEN 2 * count(*) >= voters THEN 'warning' ELSE 'ok' END,
+		CASE WHEN 2 * count(*) >= voters THEN format('zone %s has %s of %s voting members: its loss stops writes', zone, count(*), voters)
+			ELSE 'the loss of any one zone leaves a majority' END,
+		'Spread the voting members over three zones or more. A witness will do for the third.'
+	FROM v, m JOIN quorum._member_traits() USING (node_id) WHERE is_voter AND zone IS NOT NULL
+	GROUP BY zone, voters ORDER BY count(*) DESC, zone LIMIT 1)
+	UNION ALL
+	SELECT 1, 'witnesses', NULL, 'warning', 'only one voting member has tables', 'A witness cannot take its place. Let another data member join.'
+	FROM m JOIN quorum._member_traits() USING (node_id) WHERE is_voter
+	HAVING count(*) FILTER (WHERE kind = 'data') = 1 AND count(*) > 1
+	UNION ALL
 	SELECT 2, 'contact', node_name,
 		CASE WHEN is_out OR NOT reachable THEN 'critical' WHEN missed_by IS NOT NULL OR detail IS NOT NULL THEN 'warning' ELSE 'ok' END,
 		CASE WHEN is_out THEN 'takes no part in the cluster'

@@ -100,9 +100,9 @@ send_text(struct MHD_Connection *connection, unsigned int status, const char *bo
 	return send_response(connection, status, make_response(HTTP_PLAIN_TEXT, body));
 }
 
-/* Why this member cannot serve reads and writes, or NULL if it can. */
+/* Why this member cannot serve reads, and writes if they are wanted, or NULL if it can. */
 static const char *
-why_not_ready(void)
+why_not_ready(bool for_writes)
 {
 	uint64		least;
 
@@ -110,6 +110,10 @@ why_not_ready(void)
 		return "this server is a standby\n";
 	if (!node_is_member())
 		return "this server is not a member of a cluster\n";
+	if (node_is_witness())
+		return "this member is a witness\n";
+	if (for_writes && node_member_kind() == RAFT_KIND_READ_ONLY)
+		return "this member is read-only\n";
 	if (!node_apply_is_ready() || node_tablesync_wanted(&least))
 		return "this member's tables are not up to date yet\n";
 	if (node_stopped_index() != 0)
@@ -124,9 +128,10 @@ why_not_ready(void)
 }
 
 static enum MHD_Result
-send_readiness(struct MHD_Connection *connection, bool leader)
+send_readiness(struct MHD_Connection *connection, const char *path)
 {
-	const char *why = why_not_ready();
+	bool		leader = strcmp(path, "/leader") == 0;
+	const char *why = why_not_ready(strcmp(path, "/readable") != 0);
 
 	if (why == NULL && leader && !node_is_leader())
 		why = "this member does not lead\n";
@@ -225,8 +230,8 @@ on_request(void *arg, struct MHD_Connection *connection, const char *path, const
 	/* OPTIONS is what HAProxy sends by default */
 	if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0 && strcmp(method, "OPTIONS") != 0)
 		return send_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET\n");
-	if (strcmp(path, "/ready") == 0 || strcmp(path, "/leader") == 0)
-		return send_readiness(connection, strcmp(path, "/leader") == 0);
+	if (strcmp(path, "/ready") == 0 || strcmp(path, "/readable") == 0 || strcmp(path, "/leader") == 0)
+		return send_readiness(connection, path);
 	return queue_request(client, path);
 }
 

@@ -178,6 +178,9 @@ register_operate(FunctionCallInfo fcinfo, RegisterAction action, int expected, i
 	SavedRole	saved;
 
 	node_require_member();
+	node_refuse_on_witness();
+	if (action != REGISTER_READ)
+		node_require_data_member();
 	namestrcpy(&caller, role_tag(GetUserNameFromId(GetUserId(), false)));
 	for (int i = 0; i < lengthof(from); i++)
 	{

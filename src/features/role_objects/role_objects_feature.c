@@ -31,7 +31,7 @@ schema_event(SchemaEvent event, Node *stmt)
 		role_objects_check_local(stmt);
 }
 
-const LogCommandInfo pass_tags_command = {"_pass_tags"};
+const LogCommandInfo pass_tags_command = {"_pass_tags",.for_witness = true};
 
 static const LogCommandInfo *const log_commands[] = {&pass_tags_command, NULL};
 

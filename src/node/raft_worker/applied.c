@@ -17,7 +17,8 @@
  * between. So no wakeup is lost, and without waiters a commit pays one read.
  *
  * We wait for the voters of the latest configuration: a member removed
- * meanwhile no longer counts, and a learner does not count yet.
+ * meanwhile no longer counts, and a learner does not count yet. A witness shows
+ * no rows, so it counts only toward a majority.
  *
  * A report is valid only for the connection it arrived on, since a peer that
  * crashed may have to apply its last entries again. Requests are repeated
@@ -145,6 +146,7 @@ is_reached(Worker *w, const NodeAppliedRequest *request)
 		PeerInfo   *peer = peer_find(w, conf->members[i].id);
 
 		if (!conf->members[i].voter ||
+			(request->voters != NODE_VOTERS_MAJORITY && conf->members[i].kind == RAFT_KIND_WITNESS) ||
 			(request->voters == NODE_VOTERS_CONNECTED && (peer == NULL || !peer->up || peer->backlog.is_behind)))
 			continue;
 		voters++;

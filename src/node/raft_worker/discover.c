@@ -5,7 +5,7 @@
  *
  * A server without a cluster listens, too, and all servers answer one
  * authenticated question: what is your standing, and what is your list? If one
- * is a member, we join through it. Only the first of the list creates a cluster,
+ * is a member, we join through it. Only the first data member of the list creates a cluster,
  * and only if all others say that they have never been in one, and have the
  * same list. Silence never counts: a member that is down, halted or cut off
  * keeps wiped servers from founding a second cluster.
@@ -37,6 +37,7 @@ typedef struct Answer
 	bool		is_valid;		/* else `error` says why */
 	WireStanding standing;
 	uint32		list_checksum;
+	uint32		kind;
 	uint8		cluster_id[16];
 	char		error[TP_TEXT_LEN];
 } Answer;
@@ -87,6 +88,12 @@ hears_twin(Worker *w, const WireJoin *question)
 	return false;
 }
 
+static RaftMemberKind
+wanted_kind(void)
+{
+	return quorum_member_kind == MEMBER_KIND_AUTO ? RAFT_KIND_DATA : quorum_member_kind;
+}
+
 void
 discover_answer(Worker *w, const WireJoin *question, WireJoinReply *reply)
 {
@@ -95,6 +102,7 @@ discover_answer(Worker *w, const WireJoin *question, WireJoinReply *reply)
 	if ((reply->standing == STANDING_MEMBER || reply->standing == STANDING_FOUNDING) && hears_twin(w, question))
 		reply->standing = STANDING_HEARS_TWIN;
 	reply->list_checksum = quorum_peers.checksum;
+	reply->kind = wanted_kind();
 	memcpy(reply->cluster_id, w->cluster_id, sizeof(reply->cluster_id));
 }
 
@@ -115,6 +123,7 @@ on_answer(void *arg, TpRefusal status, const char *error, TpMessage *msg)
 		return;
 	answer->standing = (WireStanding) reply.standing;
 	answer->list_checksum = reply.list_checksum;
+	answer->kind = reply.kind;
 	memcpy(answer->cluster_id, reply.cluster_id, sizeof(answer->cluster_id));
 }
 
@@ -160,6 +169,18 @@ objection_of(const Worker *w, int peer)
 	return answers[peer].is_valid || answers[peer].at_us == 0 ? "is not ready" : "does not answer";
 }
 
+/* When all have answered. -1: none of them is to have tables and vote. */
+static int
+find_founder(void)
+{
+	for (int i = 0; i < quorum_peers.count; i++)
+	{
+		if ((i == quorum_peers.own ? wanted_kind() : answers[i].kind) == RAFT_KIND_DATA)
+			return i;
+	}
+	return -1;
+}
+
 /* Why no cluster can be founded here now; false if one can. A peer that has been in a cluster matters most. */
 static bool
 must_wait(Worker *w, char *reason)
@@ -176,8 +197,10 @@ must_wait(Worker *w, char *reason)
 				 answers[worst].is_valid || answers[worst].at_us == 0 ? "" : ": ", answers[worst].is_valid ? "" : answers[worst].error);
 	else if (quorum_cluster_id != NULL)
 		strlcpy(reason, "waiting for a cluster: no peer is a member, and quorum.cluster_id forbids founding a new one", NODE_DETAIL_LEN);
-	else if (quorum_peers.own != 0)
-		snprintf(reason, NODE_DETAIL_LEN, "waiting for a cluster: %.100s is to found it", quorum_peers.addresses[0]);
+	else if (find_founder() < 0)
+		strlcpy(reason, "waiting for a cluster: by their quorum.member_kind, none of the peers can found it", NODE_DETAIL_LEN);
+	else if (quorum_peers.own != find_founder())
+		snprintf(reason, NODE_DETAIL_LEN, "waiting for a cluster: %.100s is to found it", quorum_peers.addresses[find_founder()]);
 	else
 		return false;
 	if (quorum_peers.own < 0)

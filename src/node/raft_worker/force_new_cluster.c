@@ -67,7 +67,7 @@ majority_is_up(Worker *w)
 
 /*
  * Make a configuration with this member as sole voter, under its current name
- * and address.
+ * and address. A read-only member becomes a data member.
  */
 static RaftBuf *
 make_conf(const Worker *w, const Rlog *log)
@@ -78,12 +78,21 @@ make_conf(const Worker *w, const Rlog *log)
 	const void *saved = rlog_conf(log, &len, &index);
 	RaftConf	old;
 	RaftConf	conf;
+	const RaftMember *self = NULL;
 
 	memset(&conf, 0, sizeof(conf));
 	conf.next_id = w->id + 1;
 	/* Each configuration after the saved one may have assigned a member id. */
 	if (saved != NULL && raft_conf_decode(saved, len, &old))
+	{
 		conf.next_id = Max(conf.next_id, old.next_id + rlog_watched(log, &later));
+		self = raft_conf_find(&old, w->id);
+	}
+	if (self != NULL && strcmp(self->name, quorum_node_name) == 0)
+	{
+		conf.members[0].priority = self->priority;
+		strlcpy(conf.members[0].zone, self->zone, sizeof(conf.members[0].zone));
+	}
 	conf.nmembers = 1;
 	conf.members[0].id = w->id;
 	conf.members[0].voter = true;

@@ -38,6 +38,8 @@
 #include "node/raft_worker/worker.h"
 
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
+#define KIND_NOT_STORED		"could not record the kind of this member: %s"
+#define KIND_NEEDS_VERSION	"a witness or read-only member requires version 1.1 of pg_quorum on all members"
 #define RETRY_US			INT64CONST(200000)
 
 typedef struct JoinOp
@@ -45,6 +47,7 @@ typedef struct JoinOp
 	int			procno;
 	RaftXactId	xact_id;
 	bool		replace;
+	int			kind;			/* may be MEMBER_KIND_AUTO in a probe */
 	bool		probe;			/* only identify the server */
 	bool		was_member;		/* was a member, or is a copy of one: its
 								 * cluster */
@@ -189,6 +192,11 @@ join_create_cluster(Worker *w, int procno, RaftXactId xact_id)
 	}
 	if (!join_ready(w, procno, xact_id))
 		return;
+	if (!node_kind_store(RAFT_KIND_DATA))	/* after a failed attempt to join */
+	{
+		answer_request(w, procno, xact_id, ERRCODE_IO_ERROR, KIND_NOT_STORED, strerror(errno));
+		return;
+	}
 	if (!credentials_create(w, error))
 	{
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, "%s", error);
@@ -267,6 +275,7 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	readmission_forget();
 	node_tablesync_mark_remove();
 	former_member_forget();
+	(void) node_kind_store(RAFT_KIND_DATA);
 	for (int i = 0; i < lengthof(files); i++)
 		(void) unlink(psprintf(SMALL_FILE_DIRECTORY "/%s", files[i]));
 	w->may_join_again = false;
@@ -298,12 +307,12 @@ join_end(Worker *w)
 		worker_open(w);
 }
 
-/* data: replace flag (one byte), ticket, NUL-terminated address, optional secret. */
+/* data: replace flag and kind (a byte each), ticket, NUL-terminated address, optional secret. */
 static void
 join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len, bool probe)
 {
 	JoinOp	   *op;
-	const Size	head = 1 + sizeof(NodeTicket);
+	const Size	head = 2 + sizeof(NodeTicket);
 	Size		address_len = len > head ? strnlen(data + head, len - head) : 0;
 	FormerMember former;
 	char		error[TP_TEXT_LEN];
@@ -336,7 +345,10 @@ join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size
 	op->xact_id = xact_id;
 	op->probe = probe;
 	op->replace = data[0] != 0;
-	memcpy(&op->ticket, data + 1, sizeof(op->ticket));
+	op->kind = data[1] == (char) MEMBER_KIND_AUTO ? MEMBER_KIND_AUTO : (uint8) data[1];
+	if (op->kind == MEMBER_KIND_AUTO && node_is_witness())
+		op->kind = RAFT_KIND_WITNESS;
+	memcpy(&op->ticket, data + 2, sizeof(op->ticket));
 	memcpy(op->seed, data + head, address_len);
 	strlcpy(op->address, op->seed, sizeof(op->address));
 	op->deadline_us = w->now_us + ADMIN_PATIENCE_US;
@@ -394,6 +406,8 @@ join_ask(Worker *w, JoinOp *op)
 	join.version = WIRE_JOIN_VERSION;
 	join.catalog_version = published_catalog_version();
 	join.replace = op->replace;
+	join.has_kind = op->kind != MEMBER_KIND_AUTO;
+	join.kind = join.has_kind ? op->kind : RAFT_KIND_DATA;
 	join.probe = op->probe;
 	join.former_id = op->former_id;
 	join.has_left = readmission_has_left(op->former_id);
@@ -440,6 +454,8 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 			 raft_conf_find(&conf, reply->id) == NULL)
 		answer_request(w, op->procno, op->xact_id, ERRCODE_PROTOCOL_VIOLATION,
 					   "the answer of the cluster cannot be understood");
+	else if (!node_kind_store(raft_conf_find(&conf, reply->id)->kind))
+		answer_request(w, op->procno, op->xact_id, ERRCODE_IO_ERROR, KIND_NOT_STORED, strerror(errno));
 	else
 	{
 		NodeTablesyncPoint wanted = {.index = reply->conf_index};
@@ -456,18 +472,40 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 	join_end(w);
 }
 
+/* May this server join as the kind that the cluster has named? If not, sends the session an error. */
+static bool
+kind_fits(Worker *w, JoinOp *op, uint32 kind)
+{
+	/* A member of version 1.0 overlooks the kind that was asked for. */
+	if (kind > RAFT_KIND_READ_ONLY || (op->kind != MEMBER_KIND_AUTO && kind != op->kind))
+		answer_request(w, op->procno, op->xact_id, ERRCODE_FEATURE_NOT_SUPPORTED, KIND_NEEDS_VERSION);
+	else if (node_applied_index() != 0 && node_is_witness() != (kind == RAFT_KIND_WITNESS))
+		answer_request(w, op->procno, op->xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					   "this server %s; to join as a member of kind %s it needs a new data directory",
+					   node_is_witness() ? "was a witness" : "has the cluster's tables", member_kind_name(kind));
+	else
+		return true;
+	return false;
+}
+
 static void
 join_probed(Worker *w, JoinOp *op, const WireJoinReply *reply)
 {
+	NodeAnswer	answer = {.verdict = NODE_COMMITTED,.index = reply->kind};
 	NodeSqlAddress sql;
 
+	if (!kind_fits(w, op, reply->kind))
+	{
+		join_end(w);
+		return;
+	}
 	memset(&sql, 0, sizeof(sql));
 	strlcpy(sql.name, reply->name, sizeof(sql.name));
 	tablesync_sql_address(op->address, reply->socket_dir, reply->sql_port, &reply->sql_login, &sql);
 	LWLockAcquire(node_shared->status_lock, LW_EXCLUSIVE);
 	node_shared->probed = sql;
 	LWLockRelease(node_shared->status_lock);
-	answer_request(w, op->procno, op->xact_id, 0, "%s", "");
+	node_answer_slot(op->procno, op->xact_id, &answer, 0);
 	join_end(w);
 }
 
@@ -568,6 +606,25 @@ is_taken(const Worker *w, const WireJoin *join)
 	return false;
 }
 
+/* Unless it has asked for one, a server takes the kind of the member that it replaces. */
+static RaftMemberKind
+kind_of_joiner(const Worker *w, const WireJoin *join)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+	RaftMemberKind kind = join->kind;
+
+	for (uint32 i = 0; i < conf->nmembers && !join->has_kind; i++)
+	{
+		const RaftMember *m = &conf->members[i];
+
+		if (strcmp(m->name, join->name) == 0)
+			return m->kind;
+		if (join->replace && pg_strcasecmp(m->address, join->address) == 0)
+			kind = m->kind;
+	}
+	return kind;
+}
+
 /* Handle a join request. The peer's certificate was checked against `name`. */
 void
 join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
@@ -593,6 +650,13 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 				 "the cluster has a newer version of pg_quorum, " VERSION_FORMAT ": install that on this server, "
 				 "restart it, and run ALTER EXTENSION pg_quorum UPDATE", VERSION_ARGS(published_cluster_version()));
 	}
+	else if (join->kind > RAFT_KIND_READ_ONLY)
+		strlcpy(reply.message, "the request to join was " WRITTEN_BY_NEWER, sizeof(reply.message));
+	else if (join->kind != RAFT_KIND_DATA && published_cluster_version() < PGQ_V1_1)
+	{
+		reply.sqlstate = ERRCODE_FEATURE_NOT_SUPPORTED;
+		strlcpy(reply.message, KIND_NEEDS_VERSION, sizeof(reply.message));
+	}
 	else if (strcmp(join->name, name) != 0)
 	{
 		reply.sqlstate = ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION;
@@ -617,6 +681,7 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 		 * works.
 		 */
 		reply.sqlstate = node_sql_role_ready() ? 0 : -1;
+		reply.kind = kind_of_joiner(w, join);
 		join_introduce(w, &reply);
 	}
 	else if (join->name[0] == '\0' || !tp_address_valid(join->address))

@@ -26,6 +26,7 @@
 
 #define ADMIN_TRY_AGAIN		(-1)
 #define ANNOUNCE_US			INT64CONST(1000000)
+#define TOO_MANY_WITNESSES	"the cluster cannot have more witnesses than data members"
 #define PROMOTE_MAX_LAG		1000	/* entries not yet in the learner's tables */
 #define PROMOTE_MAX_LAG_US	INT64CONST(200000)
 
@@ -145,6 +146,7 @@ void
 admin_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kind,
 			  const char *data, Size len)
 {
+	NodeAlterRequest alter = {0};
 	AdminOp    *op;
 
 	if (w->state != WORKER_RUNNING)
@@ -154,7 +156,14 @@ admin_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kind,
 					   w->detail[0] ? ": " : "", w->detail);
 		return;
 	}
-	op = new_op(w, kind == NODE_REQ_REMOVE ? ADMIN_REMOVE : ADMIN_TRANSFER, ADMIN_FROM_SESSION);
+	if (kind == NODE_REQ_ALTER)
+	{
+		memcpy(&alter, data, sizeof(alter));
+		data = alter.name;
+		len = strlen(alter.name);
+	}
+	op = new_op(w, kind == NODE_REQ_REMOVE ? ADMIN_REMOVE : kind == NODE_REQ_ALTER ? ADMIN_ALTER : ADMIN_TRANSFER,
+				ADMIN_FROM_SESSION);
 	if (op == NULL || len >= sizeof(op->name))
 	{
 		if (op != NULL)
@@ -166,6 +175,7 @@ admin_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kind,
 	op->procno = procno;
 	op->slot_xact_id = xact_id;
 	memcpy(op->name, data, len);
+	op->change = alter.change;
 }
 
 void
@@ -179,9 +189,10 @@ admin_message(Worker *w, uint32 from, const uint8 *data, Size len)
 		return;
 	memcpy(&wire, data, sizeof(wire));
 	wire.name[sizeof(wire.name) - 1] = wire.address[sizeof(wire.address) - 1] = '\0';
-	if (wire.kind > ADMIN_PROMOTE)
+	if (wire.kind > ADMIN_ALTER)
 		other_version_heard(w, from);
-	if (wire.kind != ADMIN_REMOVE && wire.kind != ADMIN_TRANSFER && wire.kind != ADMIN_ADDRESS)
+	if (wire.kind != ADMIN_REMOVE && wire.kind != ADMIN_TRANSFER && wire.kind != ADMIN_ADDRESS &&
+		(wire.kind != ADMIN_ALTER || wire.change.kind > RAFT_KIND_READ_ONLY))
 		return;
 	self = raft_conf_find(raft_conf(w->raft), from);
 	if (wire.kind == ADMIN_ADDRESS && (self == NULL || strcmp(self->name, wire.name) != 0 ||
@@ -192,6 +203,7 @@ admin_message(Worker *w, uint32 from, const uint8 *data, Size len)
 		return;
 	op->member = from;
 	op->member_op = wire.id;
+	op->change = wire.change;
 	strlcpy(op->name, wire.name, sizeof(op->name));
 	strlcpy(op->address, wire.address, sizeof(op->address));
 }
@@ -205,6 +217,7 @@ admin_add(Worker *w, uint64 request, const WireJoin *join)
 		return;
 	op->request = request;
 	op->replace = join->replace != 0;
+	op->change.kind = join->kind;
 	memcpy(op->instance, join->instance, sizeof(op->instance));
 	strlcpy(op->name, join->name, sizeof(op->name));
 	strlcpy(op->address, join->address, sizeof(op->address));
@@ -238,6 +251,27 @@ count_voters(const RaftConf *conf)
 	for (uint32 i = 0; i < conf->nmembers; i++)
 		n += conf->members[i].voter;
 	return n;
+}
+
+/* Every majority must have a member with tables. */
+static bool
+has_data_member_to_spare(const RaftConf *conf)
+{
+	int			spare = 0;
+
+	for (uint32 i = 0; i < conf->nmembers; i++)
+		spare += (conf->members[i].kind == RAFT_KIND_DATA) - (conf->members[i].kind == RAFT_KIND_WITNESS);
+	return spare > 0;
+}
+
+/* Would only witnesses vote without it? */
+static bool
+is_last_data_voter(const RaftConf *conf, const RaftMember *m)
+{
+	for (const RaftMember *other = conf->members; other < conf->members + conf->nmembers; other++)
+		if (other != m && other->voter && other->kind == RAFT_KIND_DATA)
+			return false;
+	return true;
 }
 
 static void
@@ -315,10 +349,11 @@ lead_remove(Worker *w, AdminOp *op)
 			admin_finish(w, op, ERRCODE_UNDEFINED_OBJECT, "there is no member named \"%s\"", op->name);
 		return;
 	}
-	if (m->voter && count_voters(&target) == 1)
+	if (is_last_data_voter(&target, m))
 	{
 		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					 "the last voting member cannot be removed");
+					 count_voters(&target) == 1 ? "the last voting member cannot be removed" :
+					 "the last voting member that has tables cannot be removed");
 		return;
 	}
 	drop_member(&target, m->id);
@@ -349,6 +384,7 @@ static void
 lead_add(Worker *w, AdminOp *op)
 {
 	RaftConf	target = *raft_conf(w->raft);
+	RaftMember	replaced = {0};
 	RaftMember *m;
 
 	if (change_in_progress(w, op))
@@ -357,7 +393,10 @@ lead_add(Worker *w, AdminOp *op)
 	if (m != NULL && memcmp(m->instance, op->instance, RAFT_INSTANCE_LEN) == 0)
 	{
 		/* a retry: the first reply was lost */
-		if (raft_conf(w->raft)->index <= raft_commit_index(w->raft))
+		if (m->kind != op->change.kind)
+			admin_finish(w, op, ERRCODE_DUPLICATE_OBJECT, "an earlier call has added \"%s\" as a member of kind %s",
+						 op->name, member_kind_name(m->kind));
+		else if (raft_conf(w->raft)->index <= raft_commit_index(w->raft))
 			admin_finish(w, op, 0, "%s", "");
 		return;
 	}
@@ -370,17 +409,25 @@ lead_add(Worker *w, AdminOp *op)
 					 JOIN_NAME_IS_TAKEN, op->name);
 		return;
 	}
-	if (m != NULL && (m->id == w->id || (m->voter && count_voters(&target) == 1)))
+	if (m != NULL && (m->id == w->id || is_last_data_voter(&target, m)))
 	{
 		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					 m->id == w->id ? "member \"%s\" cannot be replaced now: it leads the cluster" :
-					 "member \"%s\" cannot be replaced: it is the last voting member", op->name);
+					 "member \"%s\" cannot be replaced: it is the last voting member with tables", op->name);
 		return;
 	}
 	if (m != NULL && !is_gone(w, op, m->id))
 		return;
 	if (m != NULL)
+	{
+		replaced = *m;
 		drop_member(&target, m->id);
+	}
+	if (op->change.kind == RAFT_KIND_WITNESS && !has_data_member_to_spare(&target))
+	{
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, TOO_MANY_WITNESSES);
+		return;
+	}
 	if (target.nmembers >= NODE_MAX_MEMBERS)
 	{
 		admin_finish(w, op, ERRCODE_PROGRAM_LIMIT_EXCEEDED,
@@ -393,6 +440,9 @@ lead_add(Worker *w, AdminOp *op)
 	memset(m, 0, sizeof(*m));
 	m->id = target.next_id++;
 	m->learner = true;
+	m->kind = (uint8) op->change.kind;
+	m->priority = m->kind == RAFT_KIND_WITNESS ? 0 : replaced.priority;
+	strlcpy(m->zone, replaced.zone, sizeof(m->zone));
 	memcpy(m->instance, op->instance, RAFT_INSTANCE_LEN);
 	strlcpy(m->name, op->name, sizeof(m->name));
 	strlcpy(m->address, op->address, sizeof(m->address));
@@ -413,6 +463,59 @@ lead_address(Worker *w, AdminOp *op)
 		return;
 	}
 	strlcpy(m->address, op->address, sizeof(m->address));
+	(void) propose_conf(w, op, &target);
+}
+
+/* Why m cannot be changed so, or NULL. */
+static const char *
+objection_to_change(const RaftConf *conf, const RaftMember *m, const MemberChange *change)
+{
+	if (m->kind == RAFT_KIND_WITNESS && (change->what & ALTERS_PRIORITY) != 0 && change->priority != 0)
+		return "a witness has no priority, since it leads only until a data member can";
+	if ((change->what & ALTERS_KIND) == 0 || change->kind == m->kind)
+		return NULL;
+	if (m->kind == RAFT_KIND_WITNESS || change->kind == RAFT_KIND_WITNESS)
+		return "to become a witness or cease to be one, it has to join again with a new data directory";
+	if (is_last_data_voter(conf, m))
+		return "it is the last voting member with tables";
+	if (m->kind == RAFT_KIND_DATA && !has_data_member_to_spare(conf))
+		return TOO_MANY_WITNESSES;
+	return NULL;
+}
+
+static void
+lead_alter(Worker *w, AdminOp *op)
+{
+	RaftConf	target = *raft_conf(w->raft);
+	RaftMember *m = by_name(&target, op->name);
+	const char *objection;
+
+	if (change_in_progress(w, op))
+		return;
+	if (m == NULL)
+	{
+		admin_finish(w, op, ERRCODE_UNDEFINED_OBJECT, "there is no member named \"%s\"", op->name);
+		return;
+	}
+	objection = objection_to_change(&target, m, &op->change);
+	if (objection != NULL)
+	{
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, "member \"%s\" cannot be altered: %s", op->name, objection);
+		return;
+	}
+	if ((op->change.what & ALTERS_PRIORITY) != 0)
+		m->priority = op->change.priority;
+	if ((op->change.what & ALTERS_ZONE) != 0)
+		strlcpy(m->zone, op->change.zone, sizeof(m->zone));
+	if ((op->change.what & ALTERS_KIND) != 0)
+		m->kind = (uint8) op->change.kind;
+
+	/* The way back is that of any learner: promote_learners(). */
+	if (m->kind == RAFT_KIND_READ_ONLY)
+	{
+		m->voter = false;
+		m->learner = true;
+	}
 	(void) propose_conf(w, op, &target);
 }
 
@@ -438,6 +541,12 @@ lead_transfer(Worker *w, AdminOp *op)
 			admin_finish(w, op, ERRCODE_UNDEFINED_OBJECT, "there is no member named \"%s\"", op->name);
 			return;
 		}
+		if (m->kind != RAFT_KIND_DATA)
+		{
+			admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						 "member \"%s\" cannot be given the lead: it is of kind %s", m->name, member_kind_name(m->kind));
+			return;
+		}
 		if (m->id == w->id)
 		{
 			admin_finish(w, op, 0, "%s", "");
@@ -449,7 +558,8 @@ lead_transfer(Worker *w, AdminOp *op)
 		{
 			RaftPeerStatus peer;
 
-			if (conf->members[i].voter && !peer_is_unfit(w, conf->members[i].id) &&
+			if (conf->members[i].voter && conf->members[i].kind == RAFT_KIND_DATA &&
+				!peer_is_unfit(w, conf->members[i].id) &&
 				raft_peer_status(w->raft, conf->members[i].id, &peer) &&
 				peer.recent_active && (m == NULL || peer.match > best_match))
 			{
@@ -498,7 +608,7 @@ has_nearly_all(const Worker *w, const PeerInfo *peer)
 
 /*
  * Promote learners whose log and tables have both caught up. One that cannot
- * apply the log remains a learner.
+ * apply the log remains a learner, and so does a read-only member.
  */
 static void
 promote_learners(Worker *w)
@@ -513,7 +623,7 @@ promote_learners(Worker *w)
 		PeerInfo   *peer;
 		RaftConf	target;
 
-		if (!m->learner || !raft_caught_up(w->raft, m->id))
+		if (!m->learner || m->kind == RAFT_KIND_READ_ONLY || !raft_caught_up(w->raft, m->id))
 			continue;
 		peer = peer_find(w, m->id);
 		if (peer == NULL || !peer->has_applied || peer->applied_index < conf->index || peer->backlog.is_behind ||
@@ -639,6 +749,7 @@ ask_leader(Worker *w, AdminOp *op)
 	memset(&wire, 0, sizeof(wire));
 	wire.id = op->id;
 	wire.kind = op->kind;
+	wire.change = op->change;
 	strlcpy(wire.name, op->name, sizeof(wire.name));
 	strlcpy(wire.address, op->address, sizeof(wire.address));
 	if (peer_send(w, leader, WIRE_ADMIN, &wire, sizeof(wire)))
@@ -690,6 +801,9 @@ admin_step(Worker *w, AdminOp *op)
 				break;
 			case ADMIN_TRANSFER:
 				lead_transfer(w, op);
+				break;
+			case ADMIN_ALTER:
+				lead_alter(w, op);
 				break;
 			case ADMIN_PROMOTE:
 				break;

@@ -441,6 +441,7 @@ worker_open(Worker *w)
 						quorum_address),
 				 errhint("Set quorum.ssl to require on all members.")));
 	former_member_write(w);
+	node_kind_publish(raft_conf_find(raft_conf(w->raft), w->id));
 	w->deadline_us = w->now_us;
 	w->nonvoting_until = 0;
 	w->nonvoting_until_us = 0;

@@ -180,6 +180,15 @@ peer_is_unfit(Worker *w, uint32 id)
 	return peer != NULL && (peer->stopped_index != 0 || peer->backlog.is_behind);
 }
 
+/* On the leader, before the core looks for a member of higher rank. */
+void
+peers_report_fitness(Worker *w)
+{
+	for (const PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
+		raft_peer_unfit(w->raft, peer->id, peer_is_unfit(w, peer->id) || !peer->heard ||
+						peer->tablesync_index != 0 || peer->report.clock_fenced);
+}
+
 /* ---------- the set of peers ---------- */
 
 static void
@@ -242,7 +251,8 @@ peer_sync(Worker *w)
 }
 
 /*
- * Transfer leadership to the most up-to-date member other than the given one.
+ * Transfer leadership to a member other than the given one: the highest in rank of
+ * those that keep up, or else the most up-to-date.
  */
 void
 worker_hand_over(Worker *w, uint32 except)
@@ -250,17 +260,20 @@ worker_hand_over(Worker *w, uint32 except)
 	const RaftConf *conf = raft_conf(w->raft);
 	uint32		best = RAFT_NONE;
 	uint64		best_match = 0;
+	uint64		best_rank = 0;
 
 	for (int i = 0; i < conf->nmembers; i++)
 	{
 		const RaftMember *m = &conf->members[i];
+		uint64		rank = raft_caught_up(w->raft, m->id) ? raft_member_rank(m) + 1 : 0;
 		RaftPeerStatus peer;
 
 		if (m->voter && m->id != w->id && m->id != except && !peer_is_unfit(w, m->id) && raft_peer_status(w->raft, m->id, &peer) &&
-			peer.recent_active && peer.replicating && peer.match >= best_match)
+			peer.recent_active && peer.replicating && (rank > best_rank || (rank == best_rank && peer.match >= best_match)))
 		{
 			best = m->id;
 			best_match = peer.match;
+			best_rank = rank;
 		}
 	}
 	if (best != RAFT_NONE)

@@ -177,6 +177,7 @@ take_request(Worker *w, int procno)
 			break;
 		case NODE_REQ_REMOVE:
 		case NODE_REQ_TRANSFER:
+		case NODE_REQ_ALTER:
 			admin_request(w, procno, xact_id, kind, (const char *) buf->data, buf->len);
 			break;
 		case NODE_REQ_XACT_STATUS:

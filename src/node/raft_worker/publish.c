@@ -177,6 +177,23 @@ needed_for_tablesync(const Worker *w)
 	return keep;
 }
 
+/* The lowest entry that a witness has to keep, whatever the log's size. */
+static uint64
+needed_of_witness(Worker *w)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+	uint64_t	applied[RAFT_MAX_MEMBERS] = {0};
+
+	for (uint32 i = 0; i < conf->nmembers; i++)
+	{
+		const PeerInfo *peer = peer_find(w, conf->members[i].id);
+
+		if (peer != NULL)
+			applied[i] = peer->applied_index;
+	}
+	return raft_witness_may_drop(conf, applied) + 1;
+}
+
 /*
  * Truncate entries that are flushed to our tables and that every member has.
  * We keep enough to rebuild recent transaction ids and keys at startup. Beyond
@@ -200,6 +217,8 @@ truncate_log(Worker *w)
 	keep = Min(keep, w->committed + 1);
 	keep = Min(keep, pg_atomic_read_u64(&node_shared->commit_index) + 1);
 	keep = Min(keep, needed_for_tablesync(w));
+	if (node_is_witness())
+		keep = Min(keep, needed_of_witness(w));
 	if (!large)
 	{
 		const RaftConf *conf = raft_conf(w->raft);

@@ -257,6 +257,7 @@ static void
 conf_changed(Worker *w)
 {
 	w->conf_dirty = true;
+	node_kind_publish(raft_conf_find(raft_conf(w->raft), w->id));
 	force_review(w);
 	w->status_dirty = true;
 	w->status_us = 0;

@@ -132,7 +132,8 @@ peer_ping(Worker *w)
 	status_report(w);
 	self = raft_conf_find(raft_conf(w->raft), w->id);
 	/* the leader waits for a learner's tables */
-	w->ping_us = w->now_us + (self == NULL || self->learner ? WORKER_PING_US / 10 : WORKER_PING_US);
+	w->ping_us = w->now_us +
+		(self == NULL || (self->learner && self->kind != RAFT_KIND_READ_ONLY) ? WORKER_PING_US / 10 : WORKER_PING_US);
 	for (int i = 0; i < w->npeers; i++)
 	{
 		PeerInfo   *peer = &w->peers[i];

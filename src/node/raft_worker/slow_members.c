@@ -143,6 +143,9 @@ slow_members_lead_over(const Worker *w, uint64 applied_index)
 	int64		its_us;
 	int64		ours_us;
 
+	/* One that serves no writes must not put the last one that does out of service. */
+	if (node_member_kind() != RAFT_KIND_DATA)
+		return 0;
 	lag_of(w, applied_index, w->now_us, &bytes, &its_us);
 	lag_of(w, node_applied_index(), w->now_us, &bytes, &ours_us);
 	return Max(its_us - ours_us, 0);
@@ -210,7 +213,7 @@ is_applying(const Worker *w, const PeerInfo *peer)
 		!(peer->backlog.is_behind && peer->backlog.ns_per_byte == 0);
 }
 
-/* The slowest member of the fastest majority, or of all that apply if those are fewer. */
+/* The slowest member of the fastest majority, or of all that apply rows if those are fewer. */
 static Applying
 needed_member(Worker *w, int *voters)
 {
@@ -224,7 +227,7 @@ needed_member(Worker *w, int *voters)
 		const PeerInfo *peer = peer_find(w, m->id);
 
 		*voters += m->voter;
-		if (!m->voter || (m->id != w->id && !is_applying(w, peer)))
+		if (!m->voter || m->kind == RAFT_KIND_WITNESS || (m->id != w->id && !is_applying(w, peer)))
 			continue;
 		members[n].backlog = m->id == w->id ? w->slow.own : peer->backlog;
 		members[n++].applied_index = m->id == w->id ? node_applied_index() : peer->applied_index;

@@ -136,6 +136,9 @@ fill_member(Worker *w, const RaftMember *m, NodeMemberStatus *to)
 	strlcpy(to->name, m->name, sizeof(to->name));
 	strlcpy(to->address, m->address, sizeof(to->address));
 	to->id = m->id;
+	to->kind = m->kind;
+	to->priority = m->priority;
+	strlcpy(to->zone, m->zone, sizeof(to->zone));
 	to->is_learner = !m->voter;
 	to->is_leader = raft_leader(w->raft) == m->id;
 	if (m->id == w->id)

@@ -98,6 +98,10 @@ static const MessageField admin_fields[] = {
 	INT_FIELD(WireAdmin, kind),
 	TEXT_FIELD(WireAdmin, name),
 	TEXT_FIELD(WireAdmin, address),
+	INT_FIELD(WireAdmin, change.what),
+	INT_FIELD(WireAdmin, change.kind),
+	INT_FIELD(WireAdmin, change.priority),
+	TEXT_FIELD(WireAdmin, change.zone),
 };
 
 static const MessageField admin_reply_fields[] = {
@@ -146,6 +150,8 @@ static const MessageField join_fields[] = {
 	INT_FIELD(WireJoin, ticket.removals),
 	BYTES_FIELD(WireJoin, ticket.random),
 	INT_FIELD(WireJoin, has_left),
+	INT_FIELD(WireJoin, has_kind),
+	INT_FIELD(WireJoin, kind),
 };
 
 static const MessageField join_reply_fields[] = {
@@ -164,6 +170,7 @@ static const MessageField join_reply_fields[] = {
 	INT_FIELD(WireJoinReply, sql_login.certificate),
 	INT_FIELD(WireJoinReply, standing),
 	INT_FIELD(WireJoinReply, list_checksum),
+	INT_FIELD(WireJoinReply, kind),
 };
 
 static const MessageFormat formats[] = {

@@ -268,7 +268,10 @@ worker_iterate(Worker *w)
 		read_publish_lease(w);
 		pacing_begin(w);
 		if (w->now_us >= worker_tick_us(w) && (worker_leads(w) || worker_may_campaign(w)))
+		{
+			peers_report_fitness(w);
 			raft_tick(w->raft, w->now_us, worker_entropy(w));
+		}
 		propose_run(w);
 		kinds_after(w);
 		w->late_us = 0;

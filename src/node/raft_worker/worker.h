@@ -34,6 +34,7 @@
 #include "lib/message.h"
 #include "transport/transport.h"
 #include "node/raft_worker/entry_kind.h"
+#include "node/raft_worker/former_member.h"
 
 #define INCARNATION_FILE		"boot"
 #define INCARNATION_MAGIC		"PGQSTART"
@@ -185,7 +186,8 @@ typedef enum AdminKind
 	ADMIN_REMOVE,
 	ADMIN_TRANSFER,
 	ADMIN_ADDRESS,
-	ADMIN_PROMOTE
+	ADMIN_PROMOTE,
+	ADMIN_ALTER
 } AdminKind;
 
 typedef struct WireAdmin
@@ -194,6 +196,7 @@ typedef struct WireAdmin
 	uint32		kind;			/* AdminKind */
 	char		name[NODE_NAME_LEN];
 	char		address[NODE_ADDRESS_LEN];
+	MemberChange change;		/* ADMIN_ALTER */
 } WireAdmin;
 
 typedef struct WireAdminReply
@@ -255,6 +258,8 @@ typedef struct WireJoin
 	uint32		former_id;		/* if its data directory was a member's */
 	uint32		has_left;		/* by leave_cluster() */
 	NodeTicket	ticket;			/* from the token */
+	uint32		has_kind;		/* else the cluster chooses it */
+	uint32		kind;			/* RaftMemberKind */
 } WireJoin;
 
 #define WIRE_JOIN_VERSION 3
@@ -295,6 +300,8 @@ typedef struct WireJoinReply
 	char		socket_dir[WIRE_SOCKET_DIR_LEN];
 	uint32		standing;		/* a WireStanding */
 	uint32		list_checksum;	/* of its quorum.peers */
+	uint32		kind;			/* to a probe, that of the new member; with
+								 * the standing, its own quorum.member_kind */
 	/* sqlstate 0: an encoded RaftConf follows */
 } WireJoinReply;
 
@@ -352,6 +359,7 @@ typedef struct AdminOp
 	char		address[NODE_ADDRESS_LEN];
 	uint8		instance[RAFT_INSTANCE_LEN];
 	bool		replace;
+	MemberChange change;		/* ADMIN_ALTER; ADMIN_ADD: its kind */
 
 	uint64		id;				/* ours, for the reply to a forwarded one */
 	uint64		request_term;	/* forwarded to the leader of this term */
@@ -789,6 +797,7 @@ extern bool worker_is_nonvoting(const Worker *w);
 extern bool worker_may_campaign(const Worker *w);
 extern int64 worker_tick_us(const Worker *w);
 extern bool peer_is_unfit(Worker *w, uint32 id);
+extern void peers_report_fitness(Worker *w);
 
 /* membership.c */
 extern void join_introduce(const Worker *w, WireJoinReply *reply);
@@ -818,34 +827,6 @@ extern void join_request(Worker *w, uint64 request, const char *name, const Wire
 /* other_version.c; reason has NODE_DETAIL_LEN bytes */
 extern bool other_version_has_file(char *reason);
 extern void other_version_maintain(Worker *w);
-
-/* former_member.c */
-#define MEMBER_FILE			"member"
-#define MEMBER_MAGIC		"PGQMEMBR"
-
-typedef struct FormerMember
-{
-	uint32		id;
-	uint8		cluster_id[16];
-	char		name[NODE_NAME_LEN];
-	uint32		is_copy;		/* a backup or a standby: the log does not go
-								 * with the tables */
-} FormerMember;
-
-extern void former_member_finish(void); /* complete a swap interrupted by a
-										 * crash */
-extern bool former_member_note_copy(void);
-extern bool former_member_read(FormerMember *member);
-extern void former_member_write(const Worker *w);
-extern void former_member_forget(void);
-
-/* This data directory's id, as the log knows it, made at the first use; the next one's. */
-#define INSTANCE_FILE		"instance"
-#define INSTANCE_NEW_FILE	"instance.new"
-#define INSTANCE_MAGIC		"PGQINSTA"
-
-extern bool instance_get(const char *name, uint8 *instance, char *error);
-extern bool former_member_swap(void);
 
 /* force_new_cluster.c */
 #define FORCED_FILE		"forced"

@@ -871,7 +871,7 @@ MemberAnswer *
 member_query_until(const char *sql, int timeout_ms, MemberEnough enough, void *arg, int *nanswers)
 {
 	int			nmembers;
-	NodeSqlAddress *members = node_sql_addresses(true, &nmembers);
+	NodeSqlAddress *members = node_all_sql_addresses(&nmembers);
 	Until		until = {.enough = enough,.arg = arg};
 
 	return query_members("pg_quorum query", members, nmembers, NIL, sql, NULL, timeout_ms, &until, nanswers);

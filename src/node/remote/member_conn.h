@@ -135,7 +135,7 @@ extern bool member_stream_end(MemberStream *stream, List **failed);
 extern PGconn *member_connect_self(void);
 
 /*
- * Query all reachable members, including this one, until the callback accepts
+ * Query all reachable members, including this one and witnesses, until the callback accepts
  * the answers received so far. Later answers are discarded.
  */
 typedef bool (*MemberEnough) (const MemberAnswer *answers, int nanswers, void *arg);

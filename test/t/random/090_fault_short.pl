@@ -5,6 +5,7 @@
 #	FAULT_WORKLOADS, FAULT_FAULTS	names, separated by commas
 #	FAULT_SECONDS, PGQ_SEED			of one run
 #	FAULT_NODES, FAULT_CLIENTS, FAULT_LEVELS, FAULT_CONF
+#	FAULT_WITNESS					the last member is a witness
 #	FAULT_LIE						reads are eventual, whatever they are called: must fail
 #	FAULT_RUNS						how often, with seeds that follow
 # (make check-fault; doc/internals/testing.md)
@@ -17,7 +18,7 @@ use Test::More;
 my @faults = split /,/, $ENV{FAULT_FAULTS} || 'all';
 my $seconds = $ENV{FAULT_SECONDS} || 6;
 my $seed = $ENV{PGQ_SEED} // int(rand(2**31));
-my $f = FaultRun->new(nodes => $ENV{FAULT_NODES} || 3, conf => $ENV{FAULT_CONF});
+my $f = FaultRun->new(nodes => $ENV{FAULT_NODES} || 3, conf => $ENV{FAULT_CONF}, witness => $ENV{FAULT_WITNESS});
 my @workloads = $ENV{FAULT_WORKLOADS} ? split /,/, $ENV{FAULT_WORKLOADS} : $f->workloads;
 
 for my $i (1 .. $ENV{FAULT_RUNS} || 1)
@@ -35,7 +36,7 @@ for my $i (1 .. $ENV{FAULT_RUNS} || 1)
 	last unless Test::More->builder->is_passing;
 }
 $f->run_busy(workload => 'append', faults => \@faults, seconds => $seconds, seed => $seed)
-  if Test::More->builder->is_passing && !$ENV{FAULT_LIE} && $f->{cluster}->nodes >= 3;
+  if Test::More->builder->is_passing && !$ENV{FAULT_LIE} && $f->data_nodes >= 3;
 $f->finish;
 
 done_testing();

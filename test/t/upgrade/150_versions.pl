@@ -76,7 +76,15 @@ $node->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.0'; SELECT quorum.
 	CREATE TABLE t (id int PRIMARY KEY, at quorum.hlc DEFAULT quorum.hlc_now()); INSERT INTO t VALUES (1); CREATE ROLE kim));
 like($c->ask($node, 'SELECT detail FROM quorum.status'), qr/still 1\.0: run ALTER EXTENSION pg_quorum UPDATE/,
 	'the library runs on the catalog of 1.0, and asks for the update');
-$node->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE');
+my $witness = $c->add_node(conf => "quorum.http_address = ''\n");
+$witness->start;
+$c->fails_with($witness, 'CREATE EXTENSION pg_quorum;' . $c->join_sql($node) =~ s/\)$/, kind => 'witness')/r, '0A000', qr/requires version 1\.1/,
+	'a cluster of version 1.0 takes no witness');
+$witness->stop;
+$c->remove_node($witness);
+$node->safe_psql($db, 'GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean) TO kim; ALTER EXTENSION pg_quorum UPDATE');
+is($c->ask($node, q(SELECT has_function_privilege('kim', 'quorum.join_cluster(text, text, boolean, text)', 'EXECUTE'))), 't',
+	'a function that gains an argument keeps its privileges');
 $c->comes_to_be($node, 'SET ROLE kim; SELECT quorum.cluster_version()', $current, "the cluster's version follows");
 $c->comes_to_be($node, q(SELECT count(*) FROM quorum.health WHERE state <> 'ok' AND check_name <> 'disk'), 0, 'and all is well');
 $c->fails_with($node, q(ALTER EXTENSION pg_quorum UPDATE TO '1.0'), '55000', qr/version has risen/, 'there is no way back then');

@@ -240,6 +240,8 @@ sub rolling_upgrade
 	is($c->ask($one, 'SELECT quorum.cluster_version()'), $version, "the cluster's version stays");
 	$c->fails_with($one, "SELECT quorum.require_version('$current', 'something new')", '0A000',
 		qr/something new requires.*Member "${\ $two->name}" has version \Q$version\E/s, 'what is new names the members behind');
+	$c->fails_with($one, "SELECT quorum.alter_member('${\ $one->name}', priority => 1)", '0A000', qr/requires version 1.1/,
+		'a priority, which would change the format of the configuration, is refused') if $version eq '1.0';
 	run_program($_, $kept) for $one, $two;
 
 	$one->safe_psql($db, "ALTER EXTENSION pg_quorum UPDATE TO '$version'");

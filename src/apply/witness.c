@@ -1,0 +1,50 @@
+/*-------------------------------------------------------------------------
+ *
+ * witness.c
+ *		What a witness applies of a transaction.
+ *
+ * A witness has no schema. It keeps only the state that it needs to lead (locks,
+ * whose entries are of their own kind, and the cluster's version) and to be an
+ * acceptor of registers. membership/tablesync_state.c lists the tables. All other
+ * records are skipped; they stay in its log for the data members.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "apply/apply_worker.h"
+#include "rows/log_command.h"
+#include "rows/tables.h"
+
+static bool
+is_for_witness(const WsRecord *rec)
+{
+	const LogCommandInfo *command;
+
+	switch (rec->type)
+	{
+		case 'M':
+			return true;
+		case 'I':
+		case 'U':
+		case 'D':
+			return rec->table_id == TABLES_REGISTER_CONFIG_ID;
+		case 'X':
+			command = rec->role.len == 0 ? log_command_find(rec->statement.data, rec->statement.len) : NULL;
+			return command != NULL && command->for_witness;
+		default:
+			return false;
+	}
+}
+
+/* Like ws_read_record(). */
+bool
+witness_read_record(WsReader *rd, WsRecord *rec)
+{
+	while (ws_read_record(rd, rec))
+	{
+		if (is_for_witness(rec))
+			return true;
+	}
+	return false;
+}
