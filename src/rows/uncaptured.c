@@ -16,7 +16,7 @@
  *
  * INSERT ... ON CONFLICT that loses a race counts an insertion and a deletion,
  * and leaves no tuple. Searching a large table for them would be too slow, so
- * deletions during such a statement excuse as many pairs.
+ * there deletions during such a statement excuse as many pairs, if it is the target.
  *
  *-------------------------------------------------------------------------
  */
@@ -29,9 +29,11 @@
 #include "access/visibilitymap.h"
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
+#include "parser/parsetree.h"
 #include "storage/bufmgr.h"
 #include "storage/smgr.h"
 #include "utils/lsyscache.h"
@@ -47,6 +49,9 @@
 #include "rows/tables.h"
 #include "rows/tally.h"
 #include "rows/uncaptured.h"
+
+/* A table of so many pages is searched in any case. */
+#define SMALL_TABLE_BLOCKS	128
 
 /* Within one command they are captured in this order, which suits unique indexes. */
 typedef enum ChangeKind
@@ -75,7 +80,7 @@ typedef struct HeapSearch
 } HeapSearch;
 
 static bool allowed = false;
-static bool has_upserted = false;
+static List *upserted = NIL;	/* OIDs, in TopTransactionContext */
 static int64 deleted_in_upserts = 0;
 
 /* As the last schema statement ended. */
@@ -253,6 +258,20 @@ are_lost_races(const TupleCounts *missing, int64 at_most)
 	return missing->updated == 0 && missing->inserted == missing->deleted && missing->deleted >= 0 && missing->deleted <= at_most;
 }
 
+static bool
+was_upserted(Relation rel)
+{
+	Oid			relid = RelationGetRelid(rel);
+	ListCell   *lc;
+
+	foreach(lc, lcons_oid(relid, rel->rd_rel->relispartition ? get_partition_ancestors(relid) : NIL))
+	{
+		if (list_member_oid(upserted, lfirst_oid(lc)))
+			return true;
+	}
+	return false;
+}
+
 static void
 collect_rows(Relation rel, Tally *tally, const TupleCounts *counts)
 {
@@ -261,12 +280,12 @@ collect_rows(Relation rel, Tally *tally, const TupleCounts *counts)
 	search.missing.inserted = counts->inserted - tally->state.counts.inserted;
 	search.missing.updated = counts->updated - tally->state.counts.updated;
 	search.missing.deleted = counts->deleted - tally->state.counts.deleted;
-	if (are_lost_races(&search.missing, deleted_in_upserts))
+	if (are_lost_races(&search.missing, was_upserted(rel) && RelationGetNumberOfBlocks(rel) > SMALL_TABLE_BLOCKS ? deleted_in_upserts : 0))
 		return;
 	if (rel->rd_tableam != GetHeapamTableAmRoutine())
 	{
 		/* It need not count at all. */
-		if (total(&search.missing) > 0)
+		if (total(&search.missing) > 0 && !(was_upserted(rel) && are_lost_races(&search.missing, deleted_in_upserts)))
 			refuse_changes(rel, "Such changes can be found only in a heap.", "Change the table with SQL statements.");
 		return;
 	}
@@ -278,7 +297,7 @@ collect_rows(Relation rel, Tally *tally, const TupleCounts *counts)
 		qsort(tally->commands, tally->ncommands, sizeof(CommandId), compare_commands);
 	search.found = palloc_array(HeapChange, search.size);
 	search_heap(&search, rel);
-	if (!are_lost_races(&search.missing, has_upserted ? PG_INT64_MAX : 0))
+	if (!are_lost_races(&search.missing, was_upserted(rel) ? PG_INT64_MAX : 0))
 		refuse_changes(rel, "The changed rows cannot be distinguished from others that the same statement has changed.",
 					   "Call the function that writes the table in a statement of its own.");
 	if (search.nfound > 0 && features_skip_table(RelationGetRelid(rel)))
@@ -546,15 +565,28 @@ count_deletions(void)
 	return deleted;
 }
 
+static bool
+note_upsert(const PlannedStmt *stmt, const Plan *plan)
+{
+	const ModifyTable *modify = (const ModifyTable *) plan;
+	MemoryContext old;
+
+	if (plan == NULL || !IsA(plan, ModifyTable) || modify->onConflictAction == ONCONFLICT_NONE)
+		return false;
+	old = MemoryContextSwitchTo(TopTransactionContext);
+	upserted = list_append_unique_oid(upserted, rt_fetch(modify->nominalRelation, stmt->rtable)->relid);
+	MemoryContextSwitchTo(old);
+	return true;
+}
+
 int64
 uncaptured_before_run(const PlannedStmt *stmt)
 {
-	bool		upserts = IsA(stmt->planTree, ModifyTable) && castNode(ModifyTable, stmt->planTree)->onConflictAction != ONCONFLICT_NONE;
+	bool		upserts = note_upsert(stmt, stmt->planTree);
 	ListCell   *lc;
 
 	foreach(lc, stmt->hasModifyingCTE ? stmt->subplans : NIL)
-		upserts |= lfirst(lc) != NULL && IsA(lfirst(lc), ModifyTable) && lfirst_node(ModifyTable, lc)->onConflictAction != ONCONFLICT_NONE;
-	has_upserted |= upserts;
+		upserts |= note_upsert(stmt, lfirst(lc));
 	return upserts ? count_deletions() : -1;
 }
 
@@ -569,7 +601,8 @@ void
 uncaptured_forget(void)
 {
 	tally_forget();
-	allowed = has_upserted = false;
+	allowed = false;
+	upserted = NIL;
 	deleted_in_upserts = 0;
 	statement_wal_end = InvalidXLogRecPtr;
 	statement_end = FirstCommandId;

@@ -21,6 +21,7 @@ our $FUNCTIONS = q(
 	CREATE FUNCTION c_invalidations(regclass) RETURNS int AS 'neighbor', 'neighbor_invalidations' LANGUAGE c;
 	CREATE FUNCTION c_nextval(regclass) RETURNS bigint AS 'nextval_oid' LANGUAGE internal;
 	CREATE FUNCTION c_setval(regclass, bigint) RETURNS bigint AS 'setval_oid' LANGUAGE internal;
+	CREATE FUNCTION c_setval(regclass, bigint, boolean) RETURNS bigint AS 'setval3_oid' LANGUAGE internal;
 );
 
 1;

@@ -66,13 +66,6 @@ PG_FUNCTION_INFO_V1(quorum_do_set_sequence);
 #define AHEAD_WAIT_US	INT64CONST(2000000) /* a claim that has not arrived by
 											 * then was refused */
 
-typedef struct Position
-{
-	int64		last_value;
-	bool		is_called;
-	bool		maybe_set;		/* by setval(); nextval() leaves it so once in 33 calls */
-} Position;
-
 /* In place of the incarnation: the claim gives no block, its last value is in use already. */
 #define CLAIM_OF_DRAWN	(-1)
 #define CLAIM_OF_SET	(-2)
@@ -82,8 +75,8 @@ static List *applied = NIL;
 
 /* ---------- where a sequence stands ---------- */
 
-static void
-read_position(Relation rel, Position *at)
+void
+sequence_read_position(Relation rel, SequencePosition *at)
 {
 	TupleTableSlot *slot = table_slot_create(rel, NULL);
 	TableScanDesc scan = table_beginscan(rel, SnapshotAny, 0, NULL);
@@ -122,7 +115,7 @@ definition_of(Oid seq)
  * does not cycle. Differences are unsigned: the range may be that of all integers.
  */
 static bool
-next_values(const FormData_pg_sequence *form, const Position *at, uint32 count, SequenceBlock *block)
+next_values(const FormData_pg_sequence *form, const SequencePosition *at, uint32 count, SequenceBlock *block)
 {
 	bool		up = form->seqincrement > 0;
 	uint64		step = up ? (uint64) form->seqincrement : -(uint64) form->seqincrement;
@@ -228,12 +221,12 @@ sequence_claim_one(Relation rel, bool wait, uint64 *index, bool *disturbed)
 	uint64		snapshot_index = node_applied_index();	/* before the relation
 														 * is read */
 	char	   *name = committed_name_of(rel);
-	Position	at;
+	SequencePosition at;
 	SequenceBlock block;
 	char	   *statement;
 
 	*disturbed = sequence_direct_is_disturbed(RelationGetRelid(rel));
-	read_position(rel, &at);
+	sequence_read_position(rel, &at);
 	if (!next_values(&form, &at, sequence_blocks_next_count(RelationGetRelid(rel)), &block))
 	{
 		if (wait)
@@ -293,8 +286,15 @@ report_concurrent_use(Relation rel)
 			 errhint("The transaction might succeed if retried.")));
 }
 
+static char *
+set_statement(const char *name, int64 value, bool is_called)
+{
+	return log_command_call(&set_sequence_command, "%s, " INT64_FORMAT ", %s",
+					   quote_literal_cstr(name), value, is_called ? "true" : "false");
+}
+
 void
-sequence_claim_drawn(Relation rel)
+sequence_claim_drawn(Relation rel, bool has_drawn)
 {
 	Oid			seq = RelationGetRelid(rel);
 	char	   *name = committed_name_of(rel);
@@ -304,16 +304,19 @@ sequence_claim_drawn(Relation rel)
 	{
 		uint64		snapshot_index = node_applied_index();	/* before the rest is read */
 		uint64		index = 0;
-		Position	at;
+		SequencePosition at;
 
-		if (sequence_direct_is_disturbed(seq))
+		if (has_drawn && sequence_direct_is_disturbed(seq))
 			report_concurrent_use(rel);
 		if (CheckRelationLockedByMe(rel, ShareLock, true))
 			return;				/* the caller publishes it */
 		node_require_applying();
-		read_position(rel, &at);
-		granted = logentry_submit_certified(log_command_call(&claim_sequence_command, "%s, %u, %d, " INT64_FORMAT ", 1, 1", quote_literal_cstr(name),
-														node_id(), at.maybe_set ? CLAIM_OF_SET : CLAIM_OF_DRAWN, at.last_value),
+		sequence_read_position(rel, &at);
+		if (!has_drawn && at.is_called && sequence_direct_is_disturbed(seq))
+			return;				/* that entry came later */
+		granted = logentry_submit_certified(!at.is_called ? set_statement(name, at.last_value, false) :
+											log_command_call(&claim_sequence_command, "%s, %u, %d, " INT64_FORMAT ", 1, 1", quote_literal_cstr(name),
+															 node_id(), at.maybe_set ? CLAIM_OF_SET : CLAIM_OF_DRAWN, at.last_value),
 											key_of(name), former_key_of(name, snapshot_index), snapshot_index, &index);
 		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
 			node_require_applying();
@@ -347,13 +350,6 @@ sequence_await_claim_ahead(void)
 	}
 }
 
-static char *
-set_statement(const char *name, int64 value, bool is_called)
-{
-	return log_command_call(&set_sequence_command, "%s, " INT64_FORMAT ", %s",
-					   quote_literal_cstr(name), value, is_called ? "true" : "false");
-}
-
 void
 sequence_set(Relation rel, int64 value, bool is_called)
 {
@@ -369,10 +365,10 @@ sequence_set(Relation rel, int64 value, bool is_called)
 void
 sequence_renew_storage(Relation rel)
 {
-	Position	at;
+	SequencePosition at;
 	SavedRole	saved;
 
-	read_position(rel, &at);
+	sequence_read_position(rel, &at);
 	ResetSequence(RelationGetRelid(rel));
 	CommandCounterIncrement();
 	internal_sql_begin(&saved); /* nextval() needs fewer privileges than
@@ -401,10 +397,10 @@ sequence_add_key(Relation rel)
 void
 sequence_publish(Relation rel)
 {
-	Position	at;
+	SequencePosition at;
 
 	sequence_add_key(rel);
-	read_position(rel, &at);
+	sequence_read_position(rel, &at);
 	/* otherwise CREATE has said it */
 	if (rel->rd_createSubid == InvalidSubTransactionId || at.is_called ||
 		at.last_value != definition_of(RelationGetRelid(rel)).seqstart)
@@ -457,9 +453,9 @@ is_past(Oid seq, int64 value)
 {
 	FormData_pg_sequence form = definition_of(seq);
 	Relation	rel = relation_open(seq, RowExclusiveLock);
-	Position	at;
+	SequencePosition at;
 
-	read_position(rel, &at);
+	sequence_read_position(rel, &at);
 	relation_close(rel, NoLock);
 	if (at.last_value == value)
 		return at.is_called;

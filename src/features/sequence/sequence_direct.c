@@ -9,6 +9,10 @@
  * those values, by an entry of its own. If another entry has moved the sequence
  * during the transaction, they may have been given out twice, and it is refused.
  *
+ * setval() need not change currval(). It is known by the LSN of the sequence's
+ * page. That may be another process's as well, and then the entry only repeats
+ * where the sequence stands.
+ *
  * All state is process-local.
  *
  *-------------------------------------------------------------------------
@@ -18,10 +22,12 @@
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_sequence.h"
 #include "miscadmin.h"
+#include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "utils/fmgrprotos.h"
@@ -35,6 +41,7 @@
 #include "lib/subxact.h"
 #include "node/node.h"
 #include "pg/held_locks.h"
+#include "rows/store/apply.h"
 
 typedef struct CurrentValue
 {
@@ -42,27 +49,48 @@ typedef struct CurrentValue
 	int64		value;
 } CurrentValue;
 
-/* sequence_blocks_moves() at some time before this transaction's first draw. */
+/* sequence_blocks_moves(), and the end of the WAL, at some time before this transaction's first draw. */
 static uint64 moves_before = 0;
+static XLogRecPtr wal_before = InvalidXLogRecPtr;
 static LocalTransactionId noted_for = InvalidLocalTransactionId;
+
+/* That transaction has tried statements of another member. Their locks on sequences outlast the rollback. */
+static LocalTransactionId tried_in = InvalidLocalTransactionId;
 
 /* A later value, for one sequence. */
 static Oid	covered_seq = InvalidOid;
 static uint64 covered_moves;
+
+/* Reading the end of the WAL takes a lock. Without a new entry, no sequence has been written since the last time. */
+static void
+note_beginning(void)
+{
+	static uint64 noted_index = 0;
+	uint64		index = node_applied_index();
+
+	moves_before = sequence_blocks_moves();
+	if (index != noted_index)
+	{
+		noted_index = index;
+		wal_before = GetXLogInsertRecPtr();
+	}
+}
 
 /* A worker may draw before its first statement; a client cannot. */
 void
 sequence_direct_statement(void)
 {
 	if (noted_for != compat_proc_lxid(MyProc) && MyProcPort != NULL)
-		moves_before = sequence_blocks_moves();
+		note_beginning();
 	noted_for = compat_proc_lxid(MyProc);
+	if (replication_in_trial())
+		tried_in = noted_for;
 }
 
 void
 sequence_direct_transaction_end(void)
 {
-	moves_before = sequence_blocks_moves();
+	note_beginning();
 	covered_seq = InvalidOid;
 }
 
@@ -109,24 +137,46 @@ refuse_if_cached(Relation rel)
 				 errhint("Use ALTER SEQUENCE ... CACHE 1.")));
 }
 
+/* current is NULL if this session has no currval(). */
+static bool
+may_have_set(Relation rel, const int64 *current)
+{
+	Buffer		buffer = ReadBuffer(rel, 0);
+	XLogRecPtr	written;
+	SequencePosition at;
+
+	LockBuffer(buffer, BUFFER_LOCK_SHARE);
+	written = PageGetLSN(BufferGetPage(buffer));
+	UnlockReleaseBuffer(buffer);
+	if (written <= wal_before || written > XactLastRecEnd)
+		return false;
+	sequence_read_position(rel, &at);
+	return !at.is_called || (current != NULL && *current == at.last_value);
+}
+
 static void
 collect_sequence(Relation rel)
 {
 	CurrentValue current = {.seq = RelationGetRelid(rel)};
+	bool		has_value = subxact_try(get_current_value, &current) == NULL;
+	bool		has_drawn = has_value && !sequences_is_known_value(current.seq, current.value);
 
+	if (has_drawn)
+		(void) sequences_know_value(current.seq, current.value);
 	if (sequences_is_new(rel))
+	{
 		sequences_note(current.seq);
-	if (subxact_try(get_current_value, &current) != NULL || sequences_is_known_value(current.seq, current.value))
-		return;					/* it was only read, as by pg_sequences */
-	(void) sequences_know_value(current.seq, current.value);
-	if (sequences_is_new(rel))
 		return;
-	refuse_if_cached(rel);
+	}
+	if (has_drawn)
+		refuse_if_cached(rel);
+	else if (!may_have_set(rel, has_value ? &current.value : NULL))
+		return;					/* it was only read, as by pg_sequences */
 	node_require_member();
 
 	/* Sessions of this member claim one at a time, as they do for a block. */
 	LockDatabaseObject(RelationRelationId, current.seq, 1, ExclusiveLock);
-	sequence_claim_drawn(rel);
+	sequence_claim_drawn(rel, has_drawn);
 	UnlockDatabaseObject(RelationRelationId, current.seq, 1, ExclusiveLock);
 	if (CheckRelationLockedByMe(rel, ShareLock, true))
 		sequence_publish(rel);
@@ -137,7 +187,7 @@ sequence_direct_collect(void)
 {
 	ListCell   *lc;
 
-	foreach(lc, held_locks_row_exclusive())
+	foreach(lc, tried_in == compat_proc_lxid(MyProc) ? NIL : held_locks_row_exclusive())
 	{
 		Relation	rel;
 

@@ -50,6 +50,15 @@ extern List *sequences_take_noted(void);
 
 /* ---------- sequence_claim.c ---------- */
 
+typedef struct SequencePosition
+{
+	int64		last_value;
+	bool		is_called;
+	bool		maybe_set;		/* by setval(); nextval() leaves it so once in 33 calls */
+} SequencePosition;
+
+extern void sequence_read_position(Relation rel, SequencePosition *at);
+
 /* One attempt to get a block. The caller then looks for one, which may be from an earlier claim. */
 extern void sequence_claim(Relation rel);
 
@@ -57,10 +66,10 @@ extern void sequence_claim(Relation rel);
 extern void sequence_claim_ahead(Relation rel);
 
 /*
- * Claims the values up to where it stands, which PostgreSQL's own nextval() has given out.
- * Raises 40001 if they may have been given out twice.
+ * Claims the values up to where it stands, which PostgreSQL's own nextval() has given out, and raises
+ * 40001 if they may have been given out twice. Without has_drawn, passes on where its setval() has left it.
  */
-extern void sequence_claim_drawn(Relation rel);
+extern void sequence_claim_drawn(Relation rel, bool has_drawn);
 
 /*
  * Waits until this server's last such claim is applied. It would otherwise conflict with

@@ -99,6 +99,8 @@ $holder->query_safe(q(INSERT INTO raced VALUES (1, 'early'), (2, 'b'); SELECT pg
 is($s1->query(q(SELECT pg_stat_get_xact_tuples_deleted('raced'::regclass))), 1, 'an upsert that loses a race counts a deletion');
 leaves(q(SELECT c_delete('raced', 2); COMMIT), 'raced', '1both', 'which is not taken for one from C');
 $holder->quit;
+leaves(q(INSERT INTO t SELECT 1, 'no' FROM c_delete('fresh', 1), c_insert('fresh', 0, 'c') ON CONFLICT DO NOTHING), 'fresh', '0c 2z 3z 4z',
+	'nor is a row that is replaced from C during an upsert');
 
 # --- what is refused ---
 
@@ -130,6 +132,14 @@ $n1->safe_psql($db, q(SELECT c_nextval('s')));
 is($c->state_of_error($s1, 'COMMIT'), '', 'sessions of one member do not conflict');
 draw($s1, q(SELECT c_setval('s', 3)));
 is(draw($s2, q(SELECT nextval('s'))), 4, 'setval() from C');
+draw($s1, q(SELECT c_setval('s', 3)));
+is(draw($s2, q(SELECT nextval('s'))), 4, 'again, to the value that currval() has');
+draw($s1, q(SELECT c_setval('s', 500, false)));
+is(draw($s2, q(SELECT nextval('s'))), 500, 'forward, without is_called');
+draw($s1, q(SELECT c_nextval('s'), c_setval('s', 20, false)));
+is(draw($s2, q(SELECT nextval('s'))), 20, 'back, after a draw');
+draw($s1, q(BEGIN; SELECT c_setval('s', 30, false); ALTER SEQUENCE s OWNED BY t.id; COMMIT));
+is(draw($s2, q(SELECT nextval('s'))), 30, 'beside a statement that locks the sequence');
 draw($s1, q(BEGIN; CREATE SEQUENCE new_s; SELECT c_nextval('new_s'); COMMIT));
 is(draw($s2, q(SELECT nextval('new_s'))), 2, 'a sequence of the same transaction');
 $c->fails_with($n1, q(CREATE SEQUENCE cached CACHE 5; SELECT c_nextval('cached')), '0A000', qr/HINT: .*CACHE 1/, 'a sequence with a cache');
