@@ -434,7 +434,7 @@ search_pages(PageSearch *search)
 	ExecDropSingleTupleTableSlot(search->slot);
 }
 
-/* Readers take the same lock as writers. Without counts, one that has an xid passes for a writer. */
+/* Readers take the same lock as writers. */
 void
 large_object_before_commit(void)
 {

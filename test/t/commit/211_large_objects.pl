@@ -59,7 +59,8 @@ ok(slurp_file("$dir/copy") eq slurp_file("$dir/file"), 'another member exports i
 
 replicates($three, "SELECT lo_put($imported, 5000, 'changed'), lo_put(1, 100000, 'behind a hole')", 'writes to existing objects');
 replicates($one, "SELECT lo_truncate(lo_open($imported, 131072), 3000), lo_put($imported, 9000, 'more')", 'truncation');
-replicates($one, "SET track_counts = off; SELECT lo_put(1, 0, 'uncounted')", 'without statistics');
+like(($c->try_sql($one, "SET track_counts = off; SELECT lo_put(1, 0, 'counted')"))[2], qr/track_counts stays on/, 'the counts that find pages cannot be turned off');
+are_equal($one, 'so such a session is replicated, too');
 replicates($two, q(BEGIN; SELECT lo_from_bytea(10, 'a'); SAVEPOINT s; SELECT lo_put(10, 0, 'b'), lo_create(11), lo_unlink(1); ROLLBACK TO s;
 	SELECT lo_unlink(10), lo_from_bytea(10, 'again'); COMMIT), 'savepoints, and an OID that is used again');
 is($c->ask($one, q(SELECT encode(lo_get(10), 'escape'), count(*) FROM pg_largeobject_metadata)), 'again|3', 'with the result that one server has');
