@@ -7,12 +7,14 @@
  * timeline, so its WAL segments have the same names and other contents. A copy
  * that does get a timeline and becomes another member would archive a history
  * file, which recovery of the source then follows. Both have their source's
- * system identifier and archive_command, so an archive cannot tell them apart.
+ * archive_command.
  *
- * Each server therefore notes its command in a file. A copy that starts with the
- * command that it finds there runs with archive_mode off, until it is restarted
- * with another. Archive recovery under the source's name succeeds the source,
- * and keeps its archive.
+ * The first kind gets a system identifier of its own, so that standbys, pg_rewind
+ * and backup tools tell it from its source. A plain command looks at none, so
+ * each server also notes its command in a file. A copy that starts with the command
+ * that it finds there runs with archive_mode off, until it is restarted with
+ * another. Archive recovery under the source's name succeeds the source, and
+ * keeps its archive.
  *
  *-------------------------------------------------------------------------
  */
@@ -22,6 +24,7 @@
 
 #include "access/xlog.h"
 #include "fmgr.h"
+#include "miscadmin.h"
 #include "port/pg_crc32c.h"
 #include "utils/guc.h"
 
@@ -29,6 +32,7 @@
 #include "lib/small_file.h"
 #include "node/node.h"
 #include "node/status.h"
+#include "pg/system_identifier.h"
 #include "settings.h"
 
 #define ARCHIVE_FILE	"archive"
@@ -76,6 +80,20 @@ file_exists(const char *path)
 	return access(path, F_OK) == 0;
 }
 
+static bool
+forks_timeline(void)
+{
+	return file_exists(BACKUP_LABEL_FILE) && !file_exists(STANDBY_SIGNAL_FILE) && !file_exists(RECOVERY_SIGNAL_FILE);
+}
+
+void
+own_archive_identify(void)
+{
+	if (!IsUnderPostmaster && forks_timeline() && file_exists(SMALL_FILE_DIRECTORY) && system_identifier_renew())
+		ereport(LOG,
+				(errmsg("pg_quorum: this copy of a member has the new system identifier " UINT64_FORMAT, GetSystemIdentifier())));
+}
+
 void
 own_archive_check(void)
 {
@@ -87,7 +105,7 @@ own_archive_check(void)
 	if (!small_file_get(ARCHIVE_FILE, ARCHIVE_MAGIC, &found, sizeof(found)) ||
 		(is_standby && XLogArchiveMode == ARCHIVE_MODE_ALWAYS))
 		return;
-	if (!found.is_inherited && file_exists(BACKUP_LABEL_FILE) && !is_standby && !file_exists(RECOVERY_SIGNAL_FILE))
+	if (!found.is_inherited && forks_timeline())
 	{
 		found.is_inherited = true;
 		if (!small_file_write(ARCHIVE_FILE, ARCHIVE_MAGIC, &found, sizeof(found)))

@@ -16,7 +16,8 @@
 extern void sync_standby_committed(uint64 index);
 extern void sync_standby_wait(bool is_commit);
 
-/* own_archive.c: in the postmaster before it starts any process; in the maintenance worker; in the Raft worker */
+/* own_archive.c: two in the postmaster before it starts any process; in the maintenance worker; in the Raft worker */
+extern void own_archive_identify(void);
 extern void own_archive_check(void);
 extern void own_archive_note(void);
 extern void own_archive_report(NodeReport *report);

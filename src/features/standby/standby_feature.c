@@ -11,6 +11,7 @@
 #include "features/standby/standby.h"
 
 const Feature standby_feature = {
+	.shmem_init = own_archive_identify,	/* the control file is there by then */
 	.register_workers = own_archive_check,	/* the archiver, in effect */
 	.committed = sync_standby_committed,
 	.locks_released = sync_standby_wait,

@@ -90,11 +90,14 @@ my $clone = $c->adopt_node(copy_of_one('clone'), PostgreSQL::Test::Cluster::get_
 $c->restart($clone);
 is($c->ask($clone, 'SHOW archive_mode'), 'off', 'a clone with its source\'s archive_command does not archive');
 ok($c->log_matches($clone, qr/WARNING:  WAL is not archived.*HINT:  Give this server an archive of its own/s), '... and says so');
+my $identifier = 'SELECT system_identifier FROM pg_control_system()';
+my ($of_source, $of_clone) = map { $_->safe_psql($db, $identifier) } $one, $clone;
+isnt($of_clone, $of_source, '... has a system identifier of its own');
 $c->join_node($clone, $one);
 $c->comes_to_be($two, $warned, 'clone|warning', '... in every member\'s health, too');
-$clone->stop;
+$clone->stop('immediate');
 $c->restart($clone);
-is($c->ask($clone, 'SHOW archive_mode'), 'off', '... nor after a restart');
+is($c->ask($clone, "$identifier WHERE current_setting('archive_mode') = 'off'"), $of_clone, '... and stays so after a crash');
 $clone->stop;
 $clone->append_conf('postgresql.conf', archive_in('clone'));
 $c->restart($clone);
