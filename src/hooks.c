@@ -44,6 +44,7 @@
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/object_origin.h"
+#include "ddl/other_extensions.h"
 #include "feature.h"
 #include "membership/leave_cluster.h"
 #include "membership/log_secrets.h"
@@ -401,6 +402,7 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 	FEATURES_CALL(object_access, access, class_id, object_id);
 	serializable_object_access(access, class_id, object_id);
 	origin_object_access(access, class_id, object_id, sub_id);
+	script_settings_object_access(access, class_id, object_id);
 	tablesync_object_access(access, class_id, object_id, sub_id, arg);
 }
 

@@ -42,6 +42,9 @@ $$;
 
 ALTER TABLE quorum.index_job DISABLE ROW LEVEL SECURITY;
 
+-- 24_script_settings.sql, 81_subscription.sql
+DELETE FROM quorum._local_table WHERE rel IN ('quorum._script_settings'::regclass, 'quorum._subscription_home'::regclass);
+
 -- 82_feed.sql, 98_publications.sql
 DELETE FROM quorum._local_table WHERE rel IN ('quorum._feed_slot'::regclass, 'quorum._sent_row'::regclass);
 DO $$

@@ -29,6 +29,7 @@
  */
 extern void ddl_put_statement(const char *text, bool may_fail);
 extern void ddl_put_script_statement(const char *text, bool may_fail);	/* with more settings */
+extern List *ddl_sent_settings(void);	/* the names of those that any statement has */
 extern void ddl_put_own_statement(const char *text);
 extern void ddl_put_own_statement_at(const char *text, CommandId command);
 

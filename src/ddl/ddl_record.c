@@ -65,6 +65,17 @@ struct DdlIssuer
 													 * version */
 };
 
+List *
+ddl_sent_settings(void)
+{
+	List	   *names = NIL;
+
+	for (int i = 0; i < lengthof(sent_settings); i++)
+		if (GetConfigOption(sent_settings[i], true, false) != NULL)
+			names = lappend(names, pstrdup(sent_settings[i]));
+	return names;
+}
+
 DdlIssuer *
 ddl_issuer_now(void)
 {

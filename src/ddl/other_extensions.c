@@ -6,15 +6,18 @@
  * Each member runs an extension's script itself, and a script can read any
  * setting. Besides those of every statement (ddl_record.c) it gets the ones that
  * cannot keep a member from applying it, and what RESET search_path would give:
- * that is how scripts add their schema to the database's path.
+ * that is how scripts add their schema to the database's path. They are kept in
+ * quorum._script_settings, since a server that joins runs the script much later.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_extension.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "commands/extension.h"
@@ -25,15 +28,18 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "ddl/ddl.h"
 #include "ddl/other_extensions.h"
 #include "lib/internal_sql.h"
 #include "node/version.h"
 #include "pg/session_settings.h"
+#include "rows/session.h"
 #include "rows/tables.h"
 
 /* ---------- the settings of a script ---------- */
 
-static bool settings_are_set = false;
+/* Between script_settings_begin() and script_settings_end(). */
+static const char *settings_in_force = NULL;
 
 /* The list is of strings in the form LENGTH:TEXT. The path comes first, then names and values. */
 static void
@@ -66,7 +72,7 @@ script_settings_pack(void)
 		return NULL;
 	initStringInfo(&packed);
 	pack_string(&packed, GetConfigOptionResetString("search_path"));
-	foreach(lc, session_settings_changed())
+	foreach(lc, list_concat(session_settings_changed(), ddl_sent_settings()))
 	{
 		const char *name = lfirst(lc);
 
@@ -78,13 +84,37 @@ script_settings_pack(void)
 	return packed.data;
 }
 
+void
+script_settings_keep(const char *extension, const char *packed)
+{
+	if (packed != NULL && catalog_version_at_least(PGQ_V1_1))
+		(void) internal_sql_value("INSERT INTO quorum._script_settings VALUES ($1, $2) ON CONFLICT (extension) DO UPDATE SET settings = $2",
+								  SQL_TEXT(extension), SQL_TEXT(packed));
+}
+
+/* The script has not run yet, so it has changed no setting. */
+void
+script_settings_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	if (access != OAT_POST_CREATE || class_id != ExtensionRelationId || !session_in_quorum_database() ||
+		!OidIsValid(tables_catalog_oid()))
+		return;
+	CommandCounterIncrement();
+	script_settings_keep(get_extension_name(object_id), settings_in_force != NULL ? settings_in_force : script_settings_pack());
+}
+
 char *
-script_settings_substitute(void)
+script_settings_substitute(const Node *stmt)
 {
 	StringInfoData packed;
+	char	   *kept;
 
-	if (settings_are_set)
+	if (settings_in_force != NULL)
 		return NULL;
+	if (IsA(stmt, CreateExtensionStmt) && catalog_version_at_least(PGQ_V1_1) &&
+		(kept = internal_sql_value("SELECT settings FROM quorum._script_settings WHERE extension = $1",
+								   SQL_TEXT(((const CreateExtensionStmt *) stmt)->extname))) != NULL)
+		return kept;
 	initStringInfo(&packed);
 	pack_string(&packed, internal_sql_value("SELECT concat_ws(', ', '\"$user\", public', string_agg(DISTINCT quote_ident(nspname), ', ')) "
 											"FROM pg_extension JOIN pg_namespace n ON n.oid = extnamespace "
@@ -100,8 +130,9 @@ set_default_search_path(const char *path)
 }
 
 char *
-script_settings_begin(const char *packed)
+script_settings_begin(const char *settings)
 {
+	const char *packed = settings;
 	char	   *own_search_path = pstrdup(GetConfigOptionResetString("search_path"));
 	char	   *search_path = unpack_string(&packed);
 
@@ -114,14 +145,14 @@ script_settings_begin(const char *packed)
 		(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG1, false);
 	}
 	set_default_search_path(search_path);
-	settings_are_set = true;
+	settings_in_force = settings;
 	return own_search_path;
 }
 
 void
 script_settings_end(const char *own_search_path)
 {
-	settings_are_set = false;
+	settings_in_force = NULL;
 	set_default_search_path(own_search_path);
 }
 

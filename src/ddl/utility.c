@@ -113,7 +113,7 @@ run_repair_statement(Utility *u)
 static void
 run_applied_script(Utility *u)
 {
-	char	   *settings = script_settings_substitute();
+	char	   *settings = script_settings_substitute(u->pstmt->utilityStmt);
 	char	   *volatile own_search_path = settings != NULL ? script_settings_begin(settings) : NULL;
 
 	PG_TRY();

@@ -26,8 +26,11 @@
 
 #include "access/relation.h"
 #include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_default_acl.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -184,10 +187,40 @@ undo_attempt(uint64 index)
 	node_apply_busy(0);
 }
 
+static void
+drop_default_privileges(const char *condition)
+{
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_column(psprintf("SELECT oid FROM pg_default_acl WHERE %s", condition)))
+	{
+		ObjectAddress object = {DefaultAclRelationId, atooid(lfirst(lc)), 0};
+
+		performDeletion(&object, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
+	}
+	CommandCounterIncrement();
+}
+
+/*
+ * The condition for the default privileges that would count for objects of the cluster. This server's
+ * would give them other privileges here. The scripts of extensions may run as the bootstrap superuser.
+ */
+static char *
+shared_default_privileges(const TablesyncSource *source)
+{
+	MemberRows *names = member_query(source->conn, "SELECT quote_literal(ARRAY(SELECT rolname FROM pg_roles)), "
+									 "quote_literal(ARRAY(SELECT nspname FROM pg_namespace))");
+
+	return psprintf("(defaclrole = %u OR pg_get_userbyid(defaclrole) = ANY (%s)) AND "
+					"(defaclnamespace = 0 OR defaclnamespace IN (SELECT oid FROM pg_namespace WHERE nspname = ANY (%s)))",
+					BOOTSTRAP_SUPERUSERID, member_value(names, 0, 0), member_value(names, 0, 1));
+}
+
 /*
  * A dump assumes that new objects get PostgreSQL's standard privileges. So this
  * server's own default privileges get an unknown kind of object meanwhile, which
- * no other transaction sees. Those of the cluster are postponed.
+ * no other transaction sees. Those of the cluster are postponed, and include
+ * any that the script of an extension has added.
  */
 static void
 create_objects(List *statements, bool has_rows, const TablesyncSource *source)
@@ -198,6 +231,7 @@ create_objects(List *statements, bool has_rows, const TablesyncSource *source)
 	(void) internal_sql_get_result(recode);
 	CommandCounterIncrement();
 	tablesync_run_statements(statements, has_rows, source);
+	drop_default_privileges("defaclobjtype > '9'");
 	(void) internal_sql_get_result(recode);
 	CommandCounterIncrement();
 }
@@ -255,6 +289,7 @@ load_fresh(TablesyncSource *source)
 	List	   *before;
 	List	   *after;
 	List	   *jobs;
+	char	   *own_defaults = shared_default_privileges(source);
 
 	undo_attempt(source->point.index);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
@@ -289,6 +324,7 @@ load_fresh(TablesyncSource *source)
 	tablesync_begin();
 	tablesync_note_replacing(); /* Older snapshots could see a partial state. */
 	tablesync_guard_tables(source, false);
+	drop_default_privileges(own_defaults);
 	run_postponed(source, list_concat(list_concat(roles, before), after));
 	for (int i = 0; i < list_length(jobs); i++)
 		(void) internal_sql_get_result(list_nth(jobs, i));

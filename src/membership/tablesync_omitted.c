@@ -3,7 +3,7 @@
  * tablesync_omitted.c
  *		What pg_dump leaves out.
  *
- * For an extension it writes CREATE EXTENSION without version and owner, and nothing
+ * For an extension it writes CREATE EXTENSION without version, owner and settings, and nothing
  * of the definitions of its tables. But those can be replicated like any
  * others. Their rows then replace what the extension's script has inserted,
  * and they need the triggers, indexes and constraints that were added to them,
@@ -27,6 +27,7 @@
 #include "commands/matview.h"
 #include "utils/builtins.h"
 
+#include "ddl/other_extensions.h"
 #include "ddl/statement_summary.h"
 #include "lib/backend_util.h"
 #include "membership/tablesync_internal.h"
@@ -145,6 +146,18 @@ add_version(const TablesyncSource *source, TablesyncStatement *statement)
 }
 
 static void
+keep_script_settings(const TablesyncSource *source)
+{
+	MemberRows *rows;
+
+	if (member_query(source->conn, "SELECT WHERE to_regclass('quorum._script_settings') IS NOT NULL")->n == 0)
+		return;					/* version 1.0 */
+	rows = member_query(source->conn, "SELECT extension, settings FROM quorum._script_settings");
+	for (int i = 0; i < rows->n; i++)
+		script_settings_keep(member_value(rows, i, 0), member_value(rows, i, 1));
+}
+
+static void
 keep_column_order(const MemberRows *reordered, TablesyncStatement *statement)
 {
 	static const char clause[] = "\nINHERITS (";
@@ -175,6 +188,7 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 	MemberRows *reordered = member_query(source->conn, reordered_tables);
 	ListCell   *lc;
 
+	keep_script_settings(source);
 	foreach(lc, *before)
 	{
 		TablesyncStatement *statement = lfirst(lc);

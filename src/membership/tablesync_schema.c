@@ -349,6 +349,13 @@ run_dumped_statement(const Script *script, const TablesyncStatement *statement)
 		return;
 	}
 
+	/* The table of an extension may be published, and have no replica identity. */
+	if (IsA(stmt, DeleteStmt))
+	{
+		(void) internal_sql_delete_rows(RangeVarGetRelid(statement->target, RowExclusiveLock, false), NoLock);
+		return;
+	}
+
 	/* The time limit for users' functions would not hold in parallel workers. */
 	nest_level = NewGUCNestLevel();
 	if (ddl_summarize(statement->stmt).index_computes)

@@ -124,17 +124,19 @@ clear_state(void)
 static void
 empty_reused_tables(void)
 {
-	char	   *filled = internal_sql_get_result("SELECT string_agg(c.oid::regclass::text, ', ') "
-												 "FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid");
+	static const char from[] = "FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid";
+	char	   *filled = internal_sql_get_result(psprintf("SELECT string_agg(c.oid::regclass::text, ', ') %s", from));
 	ErrorData  *edata = filled ? tablesync_run_statement(psprintf("TRUNCATE %s", filled)) : NULL;
+	ListCell   *lc;
+
+	if (edata == NULL)
+		return;
+	if (edata->sqlerrcode != ERRCODE_FEATURE_NOT_SUPPORTED)
+		ReThrowError(edata);
 
 	/* A local table refers to one of them. */
-	if (edata && edata->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED)
-		edata = tablesync_run_statement("DO $$ DECLARE t regclass; BEGIN "
-										"FOR t IN SELECT relid FROM quorum._tablesync_table JOIN pg_class ON oid = relid LOOP "
-										"EXECUTE format('DELETE FROM %s', t); END LOOP; END $$");
-	if (edata)
-		ReThrowError(edata);
+	foreach(lc, internal_sql_column(psprintf("SELECT c.oid %s", from)))
+		(void) internal_sql_delete_rows(atooid(lfirst(lc)), RowExclusiveLock);
 }
 
 /*

@@ -26,11 +26,13 @@ $c->fails_with($n1, 'CREATE EXTENSION pgq_neighbor CASCADE', '0A000', qr/extensi
 # --- scripts ---
 
 $c->leave_behind($n3, sub {
-	$n1->safe_psql($db, q(SET application.region = 'north: 1'; SET enable_hashjoin = off; SET work_mem = '5MB'; CREATE EXTENSION neighbor));
+	$n1->safe_psql($db, q(SET application.region = 'north: 1'; SET enable_hashjoin = off; SET work_mem = '5MB'; SET TimeZone = 'Asia/Tokyo';
+		CREATE EXTENSION neighbor));
 });
 $c->restart($n3);
 $c->settle;
-is($c->ask($_, 'SELECT neighbor.seen()'), "$path|north: 1|off|5MB", 'the script has seen the settings of its origin on ' . $_->name) for $c->nodes;
+my $seen = "$path|north: 1|off|5MB|Asia/Tokyo";
+is($c->ask($_, 'SELECT neighbor.seen()'), $seen, 'the script has seen the settings of its origin on ' . $_->name) for $c->nodes;
 
 $c->ddl(q(INSERT INTO neighbor.job VALUES (1, 'a'), (2, 'b')));
 $c->ddl(q(BEGIN; SELECT c_delete('neighbor.job', 2); ALTER EXTENSION neighbor UPDATE TO '2'; SELECT c_insert('neighbor.job', 3, 'c'); COMMIT));
@@ -47,12 +49,28 @@ $reader->quit;
 
 # --- a new member ---
 
+# It publishes all tables, and has two of the cluster's. Its first attempt fails when they are filled, and
+# they cannot be truncated then.
+my $reused = 'CREATE TABLE keyless (v int); CREATE TABLE parent (id int PRIMARY KEY); CREATE PUBLICATION everything FOR ALL TABLES;';
 my $n4 = $c->add_node;
+$c->ddl("$reused INSERT INTO keyless VALUES (1)");
 $n4->start;
-$n4->safe_psql($db, 'CREATE EXTENSION pg_quorum');
-$c->join_node($n4);
+$n4->safe_psql($db, $reused . q(
+	CREATE EXTENSION pg_quorum;
+	CREATE TABLE child (parent int REFERENCES parent);
+	CREATE SCHEMA mine;
+	ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO PUBLIC;
+	ALTER DEFAULT PRIVILEGES IN SCHEMA mine GRANT INSERT ON TABLES TO PUBLIC;
+	CREATE FUNCTION obstruct() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+		IF (SELECT attempts = 1 FROM quorum.join_progress) THEN RAISE 'obstructed'; END IF; END $$;
+	CREATE EVENT TRIGGER obstruct ON ddl_command_end WHEN TAG IN ('CREATE TRIGGER') EXECUTE FUNCTION obstruct();
+	ALTER EVENT TRIGGER obstruct ENABLE ALWAYS));
+like(join('|', $c->try_sql($n4, $c->join_sql($n3))), qr/^\|.*begins again: [^\n]*obstructed/s, 'a join succeeds at its second attempt');
 $c->settle;
-like($c->ask($n4, 'SELECT neighbor.seen()'), qr/^"\$user", public\b/, 'a script has an ordinary default path in a join');
+is($c->ask($n4, 'SELECT count(*) FROM keyless, neighbor.note'), 1, 'tables without a key were emptied, although they are published');
+is($c->ask($n4, 'SELECT neighbor.seen()'), $seen, 'the script has seen the settings of its origin in a join');
+is($c->ask($n4, q(SELECT string_agg(concat(defaclnamespace::regnamespace, ' ', defaclobjtype), ', ' ORDER BY oid) FROM pg_default_acl)),
+	'mine r, neighbor r', "the default privileges are the cluster's, except in a schema of its own");
 is($c->ask($_, 'SHOW search_path'), "$path, neighbor", "the database's path on " . $_->name) for $c->nodes;
 is($c->ask($n1, 'SELECT count(*) FROM quorum.verify() WHERE same IS NOT TRUE'), 0, 'the members are equal');
 

@@ -235,8 +235,7 @@ $three->start;
 $three->safe_psql($db, 'DELETE FROM obstacle');
 $c->wait_until('it joins once the cause is gone', sub { $c->ask($three, 'SELECT role FROM quorum.status') eq 'follower' }, 180);
 unlike(slurp_file($three->logfile), qr/out of shared memory/, '500 tables fit a small lock table');
-$c->only_on($three, 'DROP EVENT TRIGGER obstruct; DROP FUNCTION obstruct; DROP TABLE obstacle;'
-	  . 'ALTER DEFAULT PRIVILEGES REVOKE USAGE ON TYPES FROM pg_monitor');
+$c->only_on($three, 'DROP EVENT TRIGGER obstruct; DROP FUNCTION obstruct; DROP TABLE obstacle');
 $c->settle;
 $c->tables_equal([ @tables, 'many_500' ], 'all rows have come');
 $c->schemas_equal('and the schema of the last attempt');
