@@ -10,14 +10,28 @@ REVOKE ALL ON quorum._subscription_progress FROM PUBLIC;
 SELECT quorum._replicate_own_table('quorum._subscription_progress', 7);
 INSERT INTO quorum._added_table VALUES ('quorum._subscription_progress', '1.1');
 
+-- The member under whose id a subscription keeps its progress. A physical copy of that member has
+-- the subscription and this row as well, so that the two cannot both apply a transaction.
+CREATE TABLE quorum._subscription_home (subscription bigint PRIMARY KEY, node_id bigint NOT NULL);
+REVOKE ALL ON quorum._subscription_home FROM PUBLIC;
+INSERT INTO quorum._local_table VALUES ('quorum._subscription_home');
+
+CREATE FUNCTION quorum._subscription_node(own_node bigint, sub bigint) RETURNS bigint
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce((SELECT node_id FROM quorum._subscription_home WHERE subscription = sub), own_node)
+$$;
+
 -- A worker starts: returns its progress. The row is written even if it stays the same.
-CREATE FUNCTION quorum._subscription_start(node bigint, sub bigint, tab bigint) RETURNS pg_lsn
+CREATE FUNCTION quorum._subscription_start(own_node bigint, sub bigint, tab bigint) RETURNS pg_lsn
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+	node bigint := quorum._subscription_node(own_node, sub);
 	progress pg_lsn;
 BEGIN
 	IF tab = 0 THEN
-		DELETE FROM quorum._subscription_progress p WHERE node_id = node AND CASE WHEN copied_table = 0
+		DELETE FROM quorum._subscription_home WHERE subscription NOT IN (SELECT oid::bigint FROM pg_subscription);
+		INSERT INTO quorum._subscription_home VALUES (sub, node) ON CONFLICT DO NOTHING;
+		DELETE FROM quorum._subscription_progress p WHERE node_id = own_node AND CASE WHEN copied_table = 0
 			THEN subscription NOT IN (SELECT oid::bigint FROM pg_subscription)
 			ELSE subscription = sub AND copied_table NOT IN (SELECT srrelid::bigint FROM pg_subscription_rel WHERE srsubid = sub::oid AND srsubstate <> 'r') END;
 	END IF;
@@ -33,4 +47,4 @@ BEGIN
 	RETURN progress;
 END
 $$;
-REVOKE ALL ON FUNCTION quorum._subscription_start(bigint, bigint, bigint) FROM PUBLIC;
+REVOKE ALL ON FUNCTION quorum._subscription_node(bigint, bigint), quorum._subscription_start(bigint, bigint, bigint) FROM PUBLIC;

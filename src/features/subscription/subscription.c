@@ -49,6 +49,7 @@
 
 static bool has_started = false;
 static bool must_flush = true;
+static int64 home_node = 0;		/* see quorum._subscription_home */
 
 /* From the proposal until the next commit. */
 static RepOriginId detached_origin = InvalidRepOriginId;
@@ -58,11 +59,11 @@ static XLogRecPtr proposed_lsn = InvalidXLogRecPtr;
 
 /* The parameters are node, subscription, table and lsn. Returns the LSN in the result, if any. */
 static XLogRecPtr
-run_on_progress(const char *sql, int expected, XLogRecPtr lsn)
+run_on_progress(const char *sql, int expected, int64 node, XLogRecPtr lsn)
 {
 	Oid			types[] = {INT8OID, INT8OID, INT8OID, PG_LSNOID};
 	Datum		values[] = {
-		Int64GetDatum(node_id()), Int64GetDatum(MyLogicalRepWorker->subid), Int64GetDatum(MyLogicalRepWorker->relid), LSNGetDatum(lsn)
+		Int64GetDatum(node), Int64GetDatum(MyLogicalRepWorker->subid), Int64GetDatum(MyLogicalRepWorker->relid), LSNGetDatum(lsn)
 	};
 	SavedRole	saved;
 	bool		isnull = true;
@@ -98,7 +99,7 @@ restore_progress(void)
 {
 	Oid			subid = MyLogicalRepWorker->subid;
 	Oid			relid = MyLogicalRepWorker->relid;
-	XLogRecPtr	lsn = run_on_progress("SELECT quorum._subscription_start($1, $2, $3)", SPI_OK_SELECT, InvalidXLogRecPtr);
+	XLogRecPtr	lsn = run_on_progress("SELECT quorum._subscription_start($1, $2, $3)", SPI_OK_SELECT, node_id(), InvalidXLogRecPtr);
 	RepOriginId origin;
 
 	if (XLogRecPtrIsInvalid(lsn))
@@ -132,13 +133,15 @@ store_progress(void)
 	bool		is_copy = XLogRecPtrIsInvalid(replorigin_session_origin_lsn);
 
 	cluster_version_require(PGQ_V1_1, FEATURE_NAME);
+	if (home_node == 0)
+		home_node = strtoi64(internal_sql_get_result(psprintf("SELECT quorum._subscription_node(%u, %u)", node_id(), MyLogicalRepWorker->subid)), NULL, 10);
 	proposed_lsn = is_copy ? replorigin_session_get_progress(false) : replorigin_session_origin_lsn;
 	if (XLogRecPtrIsInvalid(run_on_progress(is_copy ?
 											"INSERT INTO quorum._subscription_progress AS p VALUES ($1, $2, $3, $4) "
 											"ON CONFLICT (node_id, subscription, copied_table) DO UPDATE SET lsn = $4 WHERE p.lsn IS NULL RETURNING lsn" :
 											"INSERT INTO quorum._subscription_progress AS p VALUES ($1, $2, $3, $4) "
 											"ON CONFLICT (node_id, subscription, copied_table) DO UPDATE SET lsn = $4 WHERE (p.lsn >= $4) IS NOT TRUE RETURNING lsn",
-											SPI_OK_INSERT_RETURNING, proposed_lsn)))
+											SPI_OK_INSERT_RETURNING, home_node, proposed_lsn)))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("this transaction of subscription \"%s\" is in the log already", MySubscription->name),

@@ -4,6 +4,7 @@
 #
 # Set-up: wal_retrieve_retry_interval, so that a worker that has failed starts again soon.
 # Set-up: max_worker_processes, for the workers of the subscription.
+# Set-up: quorum.max_entry_size, so that a copy and a transaction are sent in chunks.
 use strict;
 use warnings;
 
@@ -14,7 +15,8 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "wal_retrieve_retry_interval = '200ms'\nmax_worker_processes = 16\n")->found;
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "wal_retrieve_retry_interval = '200ms'\nmax_worker_processes = 16\n"
+	  . "quorum.max_entry_size = '64kB'\n")->found;
 my ($n1, $n2, $n3) = $c->nodes;
 my $source = PostgreSQL::Test::Cluster->new('source');
 
@@ -27,11 +29,12 @@ $source->safe_psql($db, q(
 	CREATE TABLE p (id int PRIMARY KEY, v text) PARTITION BY RANGE (id);
 	CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (0) TO (10);
 	CREATE TABLE p2 PARTITION OF p FOR VALUES FROM (10) TO (20);
+	CREATE TABLE bulk AS SELECT g AS id, md5(g::text) AS v FROM generate_series(1, 20000) g;
 	INSERT INTO account SELECT generate_series(1, 2000);
 	INSERT INTO pgbench_history (account, delta) VALUES (1, 0);
 	INSERT INTO p VALUES (1, 'a'), (11, 'k');
 	CREATE PUBLICATION moving FOR ALL TABLES));
-my @tables = qw(account pgbench_history p);
+my @tables = qw(account pgbench_history p bulk);
 my $script = PostgreSQL::Test::Utils::tempdir() . '/transfer.sql';
 append_to_file($script, q(\set id random(1, 2000)
 \set delta random(1, 99)
@@ -101,6 +104,22 @@ for my $whom (qw(subscriber leader))
 	$c->restart($victim);
 }
 
+# --- larger than an entry ---
+
+$source->safe_psql($db, q(ALTER SYSTEM SET logical_decoding_work_mem = '64kB'; SELECT pg_reload_conf()));
+$n2->safe_psql($db, 'ALTER SUBSCRIPTION moving SET (streaming = on)');
+same_as_source('a copy in chunks', 'bulk');
+$source->safe_psql($db, q(BEGIN; INSERT INTO bulk SELECT * FROM bulk LIMIT 5000; SAVEPOINT s; INSERT INTO bulk SELECT * FROM bulk LIMIT 5000;
+	ROLLBACK TO s; COMMIT));
+same_as_source('a transaction that the source streams', 'bulk');
+$source->safe_psql($db, 'CREATE TABLE bulk2 AS TABLE bulk');
+$c->ddl('CREATE TABLE bulk2 (LIKE bulk)');
+$c->hold_at($n2, 'subscription-decided', '*: bulk2');
+$n2->safe_psql($db, 'ALTER SUBSCRIPTION moving REFRESH PUBLICATION');
+kill_after_decision();
+same_as_source('a copy in chunks, through kill -9', 'bulk2');
+$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.staged_rows', 0, 'no chunk is left');
+
 # --- TRUNCATE ---
 
 $source->safe_psql($db, 'TRUNCATE p1');
@@ -129,6 +148,26 @@ $source->safe_psql($db, q(INSERT INTO p VALUES (5, 'there')));
 $c->comes_to_be($n2, $health, 'warning|subscription moving is enabled, but its workers fail', 'until the subscription is stuck');
 $c->ddl('DELETE FROM p WHERE id = 5');
 caught_up();
+
+# --- a clone of the member has the subscription, and goes on with it ---
+
+$n2->backup('clone');
+my $clone = PostgreSQL::Test::Cluster->new('clone');
+$clone->init_from_backup($n2, 'clone');
+chmod 0600, $clone->data_dir . '/pg_quorum/secret';
+$c->adopt_node($clone, PostgreSQL::Test::Cluster::get_free_port());
+$c->restart($clone);
+$c->join_node($clone);
+
+# The source has not been told of this transaction, and sends it again.
+$c->hold_at($n2, 'subscription-decided', '*: main');
+$c->wait_held_at($n2, 'subscription-decided');
+$c->kill9($n2);
+$c->release_at($n2, 'subscription-decided');
+my $at_death = history($n3);
+$c->wait_until('rows arrive through the clone', sub { history($n3) > $at_death + 5 });
+$clone->safe_psql($db, 'ALTER SUBSCRIPTION moving DISABLE; ALTER SUBSCRIPTION moving SET (slot_name = NONE); DROP SUBSCRIPTION moving');
+$c->restart($n2);
 
 # --- the cut-over ---
 
