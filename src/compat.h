@@ -455,6 +455,20 @@ compat_set_guc_source(struct config_generic *setting, GucSource source)
 #define compat_slot_acquire(name) ReplicationSlotAcquire(name, false)
 #endif
 
+/* 16: a standby can decode. Declares the xids up to `horizon` removed from the catalogs of this database. */
+#if PG_VERSION_NUM >= 160000
+#define compat_log_catalog_conflict(horizon) \
+	do { \
+		xl_btree_reuse_page record_ = {.locator = {.spcOid = MyDatabaseTableSpace,.dbOid = MyDatabaseId}, \
+			.snapshotConflictHorizon = (horizon),.isCatalogRel = true}; \
+		XLogBeginInsert(); \
+		XLogRegisterData((char *) &record_, SizeOfBtreeReusePage); \
+		(void) XLogInsert(RM_BTREE_ID, XLOG_BTREE_REUSE_PAGE); \
+	} while (0)
+#else
+#define compat_log_catalog_conflict(horizon) ((void) 0)
+#endif
+
 /* 17: a decoded change has plain HeapTuples, without ReorderBufferTupleBuf */
 #if PG_VERSION_NUM >= 170000
 #define compat_change_new_tuple(change) ((change)->data.tp.newtuple)

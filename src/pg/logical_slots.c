@@ -9,7 +9,9 @@
 
 #include <signal.h>
 
+#include "access/nbtxlog.h"
 #include "access/xlog.h"
+#include "access/xloginsert.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
 
@@ -127,6 +129,8 @@ void
 logical_slots_invalidate(const char *reason)
 {
 	Assert(MyReplicationSlot == NULL);
+	if (XLogLogicalInfoActive())
+		compat_log_catalog_conflict(GetTopFullTransactionId());
 	for (int i = 0; i < max_replication_slots; i++)
 		if (take_slot(&ReplicationSlotCtl->replication_slots[i]))
 			invalidate_my_slot(reason);

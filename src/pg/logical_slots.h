@@ -8,6 +8,10 @@
  * shows as "lost", as if its WAL had been removed. Dropping it would not do: some
  * consumers create a missing slot again, and go on.
  *
+ * A standby invalidates its own slots when it replays the removal of catalog rows
+ * that they need. The record for the reuse of a B-tree page says just that, and
+ * changes no page, so we write one.
+ *
  *-------------------------------------------------------------------------
  */
 #ifndef PGQ_PG_LOGICAL_SLOTS_H
@@ -24,7 +28,10 @@ extern bool logical_slots_in_use(void);
 /* Does any database have a slot whose name begins so, valid or not? */
 extern bool logical_slots_have_prefix(const char *prefix);
 
-/* Durable at once. Terminates the processes that use them; the reason goes into the server log. */
+/*
+ * Durable at once. Terminates the processes that use them; the reason goes into the server log.
+ * On standbys it is a recovery conflict, also for the queries that are running.
+ */
 extern void logical_slots_invalidate(const char *reason);
 
 #endif							/* PGQ_PG_LOGICAL_SLOTS_H */

@@ -49,6 +49,12 @@ SELECT slot_name, restart_lsn, confirmed_flush_lsn FROM pg_replication_slots
 WHERE slot_name ^@ 'pg_quorum_feed_' AND database = current_database() AND wal_status <> 'lost' AND confirmed_flush_lsn IS NOT NULL;
 REVOKE ALL ON quorum._usable_feed_slot FROM PUBLIC;
 
+-- Its rows may lack the changes of an entry, and so would the unchanged columns of later ones.
+CREATE FUNCTION quorum._has_skipped() RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (SELECT FROM quorum.difference WHERE skipped IS NOT NULL AND node_name = current_setting('quorum.node_name'))
+$$;
+
 -- Returns the index after which this member has the changes. The member that asks has applied
 -- `applied`, and with that the publication.
 CREATE FUNCTION quorum._open_feed(slot name, applied bigint) RETURNS bigint
@@ -65,7 +71,8 @@ BEGIN
 	END IF;
 	-- A repair has now committed, or will delete this row. It may leave its table ahead of the log.
 	LOCK quorum._feed_slot IN ROW EXCLUSIVE MODE;
-	since := greatest(quorum._committing_index(), (SELECT max(ahead_until) FROM quorum.resync_state));
+	-- After a skipped entry, the one that marks the tables is committed, and may not be applied yet.
+	since := greatest(quorum._committing_index(), (SELECT max(ahead_until) FROM quorum.resync_state), (SELECT commit_index FROM quorum.status));
 	INSERT INTO quorum._feed_slot SELECT slot_name, since, confirmed_flush_lsn FROM quorum._usable_feed_slot WHERE slot_name = $1;
 	RETURN since;
 END
@@ -207,13 +214,13 @@ BEGIN
 			HINT = 'Continue there, or copy the tables again.';
 	END IF;
 	SELECT s.lsn INTO lsn FROM quorum._feed_slot s JOIN quorum._usable_feed_slot ON slot_name = s.slot
-	WHERE s.slot = feed.slot AND since <= after AND (confirmed_flush_lsn <= s.lsn OR NOT is_held);
+	WHERE s.slot = feed.slot AND since <= after AND (confirmed_flush_lsn <= s.lsn OR NOT is_held) AND NOT quorum._has_skipped();
 	IF NOT FOUND THEN
 		SELECT string_agg(node_name, ', ' ORDER BY node_name) INTO others
 		FROM quorum._feed_ask(format('SELECT available_after FROM quorum.feeds WHERE name = %L', name), 2000)
 		WHERE answer::bigint <= after AND node_name <> current_setting('quorum.node_name');
 		RAISE SQLSTATE 'Q0010' USING MESSAGE = format('this member does not have the changes of feed "%s" after entry %s', name, after),
-			DETAIL = 'It has joined, caught up by a table sync, been repaired or lost its replication slot since.',
+			DETAIL = 'It has joined, caught up by a table sync, skipped an entry, been repaired or lost its replication slot since.',
 			HINT = coalesce('Read them on one of these members: ' || others || '.',
 				'No member that answers has them. Wait for the others, or copy the tables again.');
 	END IF;
@@ -233,7 +240,7 @@ BEGIN
 END
 $$;
 
-REVOKE ALL ON FUNCTION quorum._open_feed(name, bigint), quorum._drop_feed_slots(), quorum._advance_feeds(), quorum._feed_named(text),
+REVOKE ALL ON FUNCTION quorum._has_skipped(), quorum._open_feed(name, bigint), quorum._drop_feed_slots(), quorum._advance_feeds(), quorum._feed_named(text),
 	quorum._create_feed(text, name), quorum._drop_feed(text), quorum._confirm_feed(text, bigint),
 	quorum._feed_start(text, bigint, boolean), quorum._check_feeds() FROM PUBLIC;
 

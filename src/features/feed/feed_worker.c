@@ -78,9 +78,10 @@ static void
 tend_slots(void)
 {
 	(void) try_step("SELECT quorum._drop_feed_slots()");
-	(void) try_step("DELETE FROM quorum._feed_slot WHERE NOT EXISTS ("
+	(void) try_step("DELETE FROM quorum._feed_slot WHERE quorum._has_skipped() OR NOT EXISTS ("
 					"SELECT FROM quorum._usable_feed_slot WHERE slot_name = slot AND confirmed_flush_lsn <= lsn)");
-	while (try_step("SELECT quorum._open_feed(slot, 0) FROM quorum._feed WHERE slot NOT IN (SELECT slot FROM quorum._feed_slot) LIMIT 1"))
+	while (try_step("SELECT quorum._open_feed(slot, 0) FROM quorum._feed WHERE slot NOT IN (SELECT slot FROM quorum._feed_slot) "
+					"AND NOT quorum._has_skipped() LIMIT 1"))
 		CHECK_FOR_INTERRUPTS();
 
 	/* Each reader decodes from the last such record that its slot has passed. */

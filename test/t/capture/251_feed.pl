@@ -4,6 +4,7 @@
 # Set-up: wal_level, for logical decoding.
 # Set-up: max_wal_size, so that a feed holds more than that.
 # Set-up: quorum.max_entry_size, so that a small transaction is sent in chunks.
+# Set-up: quorum.debug_apply_fails, for an entry to skip.
 # Set-up: quorum.max_log_size, so that the log is cut.
 use strict;
 use warnings;
@@ -168,6 +169,20 @@ sub has_gap
 
 $n1->safe_psql($db, q(SELECT quorum.resync_table('shop.t', source => 'n1', target => 'n3')));
 has_gap($n3, $confirmed, 'n1, n2', 'after a repair');
+
+$before = index_now();
+$n3->safe_psql($db, q(ALTER SYSTEM SET quorum.debug_apply_fails = 't'; SELECT pg_reload_conf()));
+$c->comes_to_be($n3, 'SHOW quorum.debug_apply_fails', 't', 'a member cannot apply');
+$n1->safe_psql($db, q(UPDATE shop.t SET j = '2'));
+my $stopped = $c->wait_until('it has stopped', sub { $c->ask($n3, 'SELECT max(stopped_index) FROM quorum.members') });
+$n3->safe_psql($db, "SELECT quorum.skip_entry($stopped, 'test'); ALTER SYSTEM RESET quorum.debug_apply_fails; SELECT pg_reload_conf()");
+$c->settle;
+like(changes($n2, "'all', $before"), qr/^update t .*"j": "2"/, 'the others deliver an entry that one has skipped');
+$c->fails_with($n3, "SELECT quorum.feed_changes('all', $before)", 'Q0010', qr/one of these members: n1, n2\./, 'that one does not');
+$n3->safe_psql($db, q(SELECT quorum.create_feed('stale', 'shop')));
+$c->fails_with($n3, q(SELECT quorum.feed_changes('stale')), 'Q0010', qr/skipped an entry/, 'nor later changes, while its rows may differ');
+$n1->safe_psql($db, q(SELECT quorum.drop_feed('stale'); SELECT quorum.resync_table('shop.t')));
+has_gap($n3, $before, 'n1, n2', 'after a skipped entry was made up for');
 
 $before = index_now();
 $c->leave_behind($n3, sub { $n1->safe_psql($db, 'INSERT INTO shop.t VALUES (11)') });
