@@ -47,6 +47,13 @@ CREATE TABLE quorum._restored (kind text NOT NULL, data jsonb NOT NULL);
 REVOKE ALL ON quorum._restored FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._restored');
 
+-- Any owner of a table can give a trigger that name. These are as fence_table() makes them.
+CREATE VIEW quorum._fence_trigger AS
+SELECT oid, tgrelid FROM pg_trigger
+WHERE tgname = 'quorum_fence' AND tgparentid = 0 AND tgfoid = 'quorum.fence_row'::regproc AND tgqual IS NULL
+	AND encode(tgargs, 'escape') ~ '^\d{1,9}\\000';
+REVOKE ALL ON quorum._fence_trigger FROM PUBLIC;
+
 CREATE FUNCTION quorum._dumped_state(OUT kind text, OUT data jsonb) RETURNS SETOF record
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 'tokens', jsonb_build_object('last', last) FROM quorum._last_token() last WHERE last > 0
@@ -61,7 +68,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	FROM quorum.replicated_table r LEFT JOIN quorum.async_table a ON a.table_id = r.table_id AND asynchronous WHERE relid IS NOT NULL
 	UNION ALL
 	SELECT 'fence', jsonb_build_object('table', tgrelid::regclass, 'memory', memory)
-	FROM pg_trigger, quorum._fence_memory(tgrelid) memory WHERE tgname = 'quorum_fence' AND tgparentid = 0 AND memory IS NOT NULL
+	FROM (SELECT tgrelid FROM quorum._fence_trigger OFFSET 0) t, quorum._fence_memory(tgrelid) memory WHERE memory IS NOT NULL
 	UNION ALL
 	SELECT 'register', * FROM quorum._dumped_registers()
 	UNION ALL
@@ -71,7 +78,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	TABLE quorum._restored
 $$;
 
--- Any role may dump, and gets the sagas that the policy of quorum.saga would show it.
+-- Any role may dump, and gets the sagas that the policy of quorum.saga would show it, and the registers if it may read them.
 CREATE FUNCTION quorum.dumped_state(OUT kind text, OUT data jsonb) RETURNS SETOF record
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -82,8 +89,12 @@ BEGIN
 	-- pg_dump forbids views, which it could be made to read by other roles. Ours cannot be replaced.
 	PERFORM set_config('restrict_nonsystem_relation_kind', '', true) WHERE restricted IS NOT NULL;
 	RETURN QUERY SELECT * FROM quorum._dumped_state() s
-	WHERE s.kind <> 'saga' OR caller.rolbypassrls OR EXISTS (
-		SELECT FROM pg_roles WHERE rolname IN (s.data->>'owner', 'quorum_admin') AND pg_has_role(caller.oid, oid, 'MEMBER'))
+	WHERE CASE s.kind
+		WHEN 'saga' THEN caller.rolbypassrls OR EXISTS (
+			SELECT FROM pg_roles WHERE rolname IN (s.data->>'owner', 'quorum_admin') AND pg_has_role(caller.oid, oid, 'MEMBER'))
+		WHEN 'register' THEN has_function_privilege(caller.oid, 'quorum.register_get(text)', 'EXECUTE')
+			OR has_table_privilege(caller.oid, 'quorum.register', 'SELECT')
+		ELSE true END
 	ORDER BY 1, 2;
 	PERFORM set_config('restrict_nonsystem_relation_kind', restricted, true) WHERE restricted IS NOT NULL;
 END
@@ -160,21 +171,16 @@ BEGIN ATOMIC
 	SELECT set_config('search_path', 'pg_catalog, pg_temp', true);
 END;
 
--- Rows can have tokens from elsewhere. One that would leave no room above it is ignored.
-CREATE FUNCTION quorum._highest_token(memory regclass, OUT highest bigint)
-LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-	EXECUTE format('SELECT max(token) FROM ONLY %s WHERE token < (1::bigint << 62)', memory) INTO highest;
-END
-$$;
+CREATE FUNCTION quorum._highest_token(memory regclass) RETURNS bigint
+AS 'MODULE_PATHNAME', 'quorum_highest_token' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 -- The restored trigger has the number that its memory had in the other cluster.
 CREATE FUNCTION quorum._restore_fence(rel regclass, memory regclass) RETURNS void
 LANGUAGE sql STRICT SET search_path = pg_catalog, pg_temp AS $$
 	SELECT quorum.execute_ddl(regexp_replace(regexp_replace(pg_get_triggerdef(oid), '^CREATE', 'CREATE OR REPLACE'),
 		' quorum\.fence_row\(''\d+''', format(' quorum.fence_row(%L', table_id)))
-	FROM pg_trigger, quorum.replicated_table
-	WHERE tgrelid = rel AND tgname = 'quorum_fence' AND relid = memory AND quorum._fence_memory(rel) IS DISTINCT FROM memory
+	FROM quorum._fence_trigger, quorum.replicated_table
+	WHERE tgrelid = rel AND relid = memory AND quorum._fence_memory(rel) IS DISTINCT FROM memory
 $$;
 
 -- One round of Paxos, so that the register keeps its version. One that this cluster has stays as it is.

@@ -43,6 +43,11 @@ command_ok([ 'pg_dump', server($o), '-Fc', '-f', "$dir/dump" ], 'pg_dump');
 my ($text, $complaint) = run_command([ 'pg_dump', server($o), '-U', 'backup' ]);
 is($complaint, '', 'a role that only reads can dump');
 ok($text =~ /^register\t/m && $text !~ /a secret/, 'and gets no saga of another role');
+my $kinds = q(SET ROLE app; SELECT string_agg(DISTINCT kind, ' ') FROM quorum.dumped_state() WHERE kind IN ('fence', 'register'); ROLLBACK);
+is($o->safe_psql($db, "BEGIN; REVOKE EXECUTE ON FUNCTION quorum.register_get FROM PUBLIC; $kinds"), 'fence', 'nor registers that it may not read');
+is($o->safe_psql($db, qq(BEGIN; SET ROLE app; CREATE TEMP TABLE own ();
+	CREATE TRIGGER quorum_fence BEFORE UPDATE ON own EXECUTE FUNCTION suppress_redundant_updates_trigger('x'); $kinds)), 'fence register',
+	'a trigger that is only named like a fence is no obstacle');
 $old->fails_with($o, "SET ROLE app; $_", '42501', undef, "for superusers: $_") for 'SELECT quorum.finish_restore()', q(INSERT INTO quorum.dump VALUES ('saga', '{}'));
 
 # --- without the extension ---
@@ -117,7 +122,14 @@ $l->safe_psql($db, 'SELECT quorum.create_cluster()');
 my $warns = q(SELECT count(*) FROM quorum.health WHERE check_name = 'restore');
 is($l->safe_psql($db, $warns), '1', 'health warns meanwhile');
 $later->fails_with($l, q(BEGIN; INSERT INTO quorum.dump VALUES ('unheard of', '{}'); SELECT quorum.finish_restore()), '0A000', qr/newer version/, 'unknown state is refused');
-$l->safe_psql($db, 'SELECT quorum.finish_restore(); SELECT quorum.finish_restore()');
+
+# The planner evaluates the predicate of an index, as the role that reads the table.
+$l->safe_psql($db, q(ALTER TABLE job_fence OWNER TO app; GRANT CREATE ON SCHEMA public TO app; SET ROLE app;
+	CREATE FUNCTION who() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RAISE WARNING ''run by %'', current_user; RETURN 0; END';
+	CREATE INDEX ON job_fence (token) WHERE token > who()));
+my ($failure, undef, $messages) = $later->try_sql($l, 'SELECT quorum.finish_restore(); SELECT quorum.finish_restore()');
+my %ran_as = map { $_ => 1 } $messages =~ /run by (\w+)/g;
+is(join(' ', $failure, sort keys %ran_as), ' app', 'finish_restore() runs the code of a role with its rights');
 is($l->safe_psql($db, "$warns; SELECT quorum.advisory_lock('k') > $last; SELECT count(*) FROM quorum.tables WHERE is_asynchronous"),
 	"0\nt\n1", 'tokens go on a second time');
 
