@@ -8,7 +8,8 @@ use warnings;
 
 use Dealer;
 use FindBin;
-use MemberDiff;
+use lib $FindBin::Bin;
+use Members;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -73,31 +74,15 @@ sub on_cluster
 	my $result;
 
 	$c->add_node(init => \@init) for 1 .. 4;
-	my $late = $c->node(4);
 	$c->found;
-	$c->leave_behind($late, sub {
+	Members::catches_up($c, $client, $c->node(4), sub {
 		$c->ddl('DROP TABLE log_filler');	# clients expect an empty database
 		local $dealer = $ENV{DEAL} && Dealer->new($c);
 		$result = run_client($client, 'cluster', reverse $c->alive);
 		$c->ddl('CREATE TABLE log_filler (body text); ALTER TABLE log_filler ALTER body SET STORAGE EXTERNAL');
 	});
-	$c->restart($late);
-	$c->settle;
-	like(slurp_file($late->logfile), qr/completed table sync.*completed table sync/s, "$client: a member catches up by a table sync");
 	(do $more or die "$more: $@$!")->($c) if -e $more;
-
-	my $new = $c->add_node(init => \@init);
-	$new->start;
-	$new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
-	$c->join_node($new);
-
-	my $diff = MemberDiff->new($c);
-	my @differences;
-	$c->settle;
-	# polled: indexes are built in the background
-	QuorumCluster::poll(sub { !(@differences = ($diff->rows, $diff->objects)) });
-	is(join("\n", @differences), '', "$client: the members are equal");
-	is($c->node(1)->safe_psql($db, 'SELECT * FROM quorum.verify() WHERE same IS NOT TRUE'), '', "$client: and verify() says so");
+	Members::equal_after_join($c, $client, init => \@init);
 	$_->stop('immediate') for $c->nodes;
 	return $result;
 }

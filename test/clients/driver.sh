@@ -1,7 +1,8 @@
 #!/bin/bash
 # driver.sh CLIENT install_client|run_client|server_settings - calls that function of CLIENT/client.sh.
 #
-# install_client runs in $cache, outside the repository, and is idempotent.
+# install_client runs in $cache, outside the repository, and is idempotent. The servers
+# get the control files and scripts that it puts into $cache/extension.
 # run_client runs as the servers' user in an empty directory. libpq's variables name an
 # empty database; CLIENT_PORTS has the ports of all three members (of a plain server:
 # its port three times). It prints "ok NAME" or "not ok NAME # reason" for each test,
@@ -31,6 +32,13 @@ need_files_of()
 	for package; do
 		[ -d "$package" ] || { apt-get -qq download "$package" && dpkg -x "$package"_*.deb "$package"; }
 	done
+}
+
+# The same for a server, whose package would set up and start a service. Installs its libraries and Ruby modules.
+need_program()
+{
+	need_files_of "$1"
+	require_packages $(dpkg-deb -f "$1"_*.deb Depends | tr , '\n' | grep -v '|' | grep -oE '^ ?(lib|ruby-)[a-z0-9.+-]*')
 }
 
 need_modules()
@@ -65,6 +73,37 @@ returns()
 	diff <(echo "$1") <(sql -c "$2")
 }
 
+free_port()
+{
+	perl -MIO::Socket::INET -e 'print IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1")->sockport'
+}
+
+# start_server DIRECTORY PORT [OPTION...]: a further server, until the driver exits.
+start_server()
+{
+	pg_ctl -s -w -D "$1" -l "$1.log" -o "-p $2 -k $PGHOST -c listen_addresses= ${*:3}" start >/dev/null
+}
+
+stop_servers()
+{
+	local file
+
+	for file in */postmaster.pid; do
+		[ ! -e "$file" ] || pg_ctl -s -D "${file%/*}" -m immediate stop
+	done
+}
+
+# eventually COMMAND...: tries for two minutes.
+eventually()
+{
+	local end=$((SECONDS + 120))
+
+	until "$@" >/dev/null 2>&1 || [ $SECONDS -gt $end ]; do
+		sleep 0.3
+	done
+	[ $SECONDS -le $end ] || "$@"
+}
+
 server_settings()
 {
 	:
@@ -75,5 +114,7 @@ if [ "$2" = install_client ]; then
 	umask 022
 	mkdir -p "$cache"
 	cd "$cache"
+elif [ "$2" = run_client ]; then
+	trap stop_servers EXIT
 fi
 "${@:2}"

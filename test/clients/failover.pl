@@ -1,10 +1,13 @@
 # The connection strings and the configurations of HAProxy and PgBouncer, read from
 # the manual with only the addresses changed: writes go to one member, move to the
-# next when it is killed, and return with it. No acknowledged write is lost.
+# next when it is killed, and return with it. No acknowledged write is lost, also on
+# a member that catches up and on one that joins.
 use strict;
 use warnings;
 
 use FindBin;
+use lib $FindBin::Bin;
+use Members;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -13,7 +16,7 @@ my $db = $QuorumCluster::DB;
 my $dir = PostgreSQL::Test::Utils::tempdir_short();
 my $user = getpwuid($<);
 my %port = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } qw(5000 5001 pgbouncer http1 http2 http3);
-my $c = QuorumCluster->new(nodes => 0, conf => "listen_addresses = '127.0.0.1'\n");
+my $c = QuorumCluster->new(nodes => 0, conf => "listen_addresses = '127.0.0.1'\nquorum.max_log_size = '16MB'\n");
 
 $c->add_node(conf => "quorum.http_address = '127.0.0.1:$port{\"http$_\"}'\n") for 1 .. 3;
 $c->found;
@@ -84,11 +87,12 @@ writes_go_to('n2', 'n1 is killed');
 ok(QuorumCluster::poll(sub { query(psql_to("postgresql://127.0.0.1:$port{pgbouncer}/shop_read"), 'SELECT count(*) FROM t') }), 'reads go on');
 $c->restart($c->node(1));
 writes_go_to('n1', 'n1 is back');
-$c->settle;
+Members::catches_up($c, 'failover', $c->node(3), sub { writes_go_to('n1', 'n3 is down') });
+Members::equal_after_join($c, 'failover');
 is($_->safe_psql($db, 'SELECT count(*) FROM t WHERE id IN (' . join(',', @acknowledged) . ')'), scalar @acknowledged,
 	$_->name . ' has every acknowledged write') for $c->nodes;
 
-$c->kill9($c->node(2), $c->node(3));
+$c->kill9($c->others($c->node(1)));
 for my $name (qw(libpq JDBC HAProxy))
 {
 	ok(QuorumCluster::poll(sub { query($writer{$name}, 'SELECT 1') eq '' }), "$name does not choose a member without a majority");

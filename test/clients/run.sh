@@ -9,7 +9,7 @@ cd "$repo/test/clients"
 all="$(dirname -- */client.sh | xargs) failover replay cost"
 files=()
 [ -z "${DEAL:-}" ] || require_packages haproxy
-export CLIENTS= CLIENT_CACHE=$(cache_dir)/clients VERBOSE=${VERBOSE-1}
+export CLIENTS= PGQ_EXTENSIONS= CLIENT_CACHE=$(cache_dir)/clients VERBOSE=${VERBOSE-1}
 for name in ${*:-$all}; do
 	case $name in
 		replay)
@@ -27,6 +27,7 @@ for name in ${*:-$all}; do
 			[ -e "$name/client.sh" ] || die "unknown client \"$name\"; there are: $all"
 			./driver.sh "$name" install_client >&2
 			CLIENTS+=" $name"
+			[ ! -d "$CLIENT_CACHE/$name/extension" ] || PGQ_EXTENSIONS+=" $CLIENT_CACHE/$name/extension"
 			;;
 	esac
 done

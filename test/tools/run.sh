@@ -12,6 +12,7 @@
 # in any server's log fails the run. Sockets, ports, data and logs are private to the
 # run, so that any number of them can go on side by side.
 #	PGQ_STAGE	use this stage, made before by stage.sh
+#	PGQ_EXTENSIONS	folders with control files and scripts for the servers of layer tap
 #	PGQ_KEEP=1	keep the work directory of a run that passed, too
 #	PGQ_RESULTS	append "LAYER PASSED FAILED" to this file
 #	TAP_JOBS	so many files of layer tap at a time
@@ -221,7 +222,7 @@ run_tap()
 	set -- $(tap_files "$@")
 	cd "$work/run/test"
 	(make_part tools tools && cp "$built"/* .)
-	cp tools/extensions/* "$("$bin/pg_config" --sharedir)/extension"
+	find tools/extensions ${PGQ_EXTENSIONS:-} -type f -exec cp --remove-destination -t "$("$bin/pg_config" --sharedir)/extension" {} +
 	(make_part fault tools && cp -r "$built" fault-tools)
 	if grep -qs PGQ_RELEASES "$@"; then
 		PGQ_RELEASES=$("$repo/test/tools/release.sh" "$stage/releases")

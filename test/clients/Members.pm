@@ -1,0 +1,43 @@
+# Members - what follows each client: a catch-up, a join, and the comparison of all members.
+package Members;
+
+use strict;
+use warnings;
+
+use MemberDiff;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+# The member is down while the code runs. The cluster needs a small quorum.max_log_size.
+sub catches_up
+{
+	my ($c, $client, $late, $code) = @_;
+	my $logged = -s $late->logfile;
+
+	$c->leave_behind($late, $code);
+	$c->restart($late);
+	$c->settle;
+	like(slurp_file($late->logfile, $logged), qr/completed table sync/, "$client: a member catches up by a table sync");
+}
+
+# The further arguments are those of add_node().
+sub equal_after_join
+{
+	my ($c, $client, @how) = @_;
+	my $new = $c->add_node(@how);
+	my @differences;
+
+	$new->start;
+	$new->safe_psql($QuorumCluster::DB, 'CREATE EXTENSION pg_quorum');
+	$c->join_node($new);
+	$c->settle;
+
+	# polled: indexes are built in the background
+	my $diff = MemberDiff->new($c);
+	QuorumCluster::poll(sub { !(@differences = ($diff->rows, $diff->objects)) });
+	is(join("\n", @differences), '', "$client: the members are equal");
+	is($c->node(1)->safe_psql($QuorumCluster::DB, 'SELECT * FROM quorum.verify() WHERE same IS NOT TRUE'), '', "$client: and verify() says so");
+}
+
+1;

@@ -1,0 +1,58 @@
+# pgBackRest: archive and backups of one member, recovery to a point in time, and a synchronous standby.
+install_client()
+{
+	require_packages pgbackrest
+}
+
+server_settings()
+{
+	printf '%s\n' 'archive_mode = on' 'wal_level = replica' 'max_wal_senders = 10' "archive_command = 'true'"
+}
+
+# restored DIRECTORY OPTION...: starts it on port $copy
+restored()
+{
+	local directory=$PWD/$1
+
+	shift
+	$backrest restore --pg1-path="$directory" --archive-mode=off "$@" && start_server "$directory" "$copy" -c "quorum.address=127.0.0.1:$(free_port)"
+}
+
+on_copy()
+{
+	PGPORT=$copy PGOPTIONS= "$@"
+}
+
+run_client()
+{
+	local ports
+
+	read -ra ports <<<"$CLIENT_PORTS"
+	export PGOPTIONS='-c quorum.read_consistency=strong'
+	backrest="pgbackrest --config=$PWD/pgbackrest.conf --stanza=shop"
+	printf '%s\n' '[global]' "repo1-path=$PWD/repo" "lock-path=$PWD" "log-path=$PWD" start-fast=y compress-type=lz4 '[shop]' \
+		"pg1-path=$(sql -c 'SHOW data_directory')" "pg1-socket-path=$PGHOST" "pg1-port=$PGPORT" >pgbackrest.conf
+	step 'stanza-create' $backrest stanza-create
+	step 'archive_command' sql -c "ALTER SYSTEM SET archive_command = '$backrest archive-push %p'" -c 'SELECT pg_reload_conf()' \
+		-c 'CREATE TABLE item (id int PRIMARY KEY)' -c 'INSERT INTO item VALUES (1)'
+	step 'a full backup' $backrest backup --type=full
+	step 'a write on another member' sql -p "${ports[1]}" -c 'INSERT INTO item VALUES (2)'
+	step 'an incremental backup' $backrest backup --type=incr
+	step 'a write on a third' sql -p "${ports[2]}" -c 'INSERT INTO item VALUES (3)'
+	step 'a mistake' sql -c 'TABLE item' -c "SELECT pg_create_restore_point('before')" -c 'DELETE FROM item'
+	step 'check' $backrest check
+
+	copy=$(free_port)
+	step 'recovery to before the mistake' restored past --type=name --target=before --target-action=promote
+	step 'it has the rows' eventually on_copy returns '6|f' 'SELECT sum(id), pg_is_in_recovery() FROM item'
+	[ "${ports[0]}" = "${ports[1]}" ] || step 'it begins a new cluster' on_copy sql -c 'SELECT quorum.force_new_cluster()'
+	step 'and takes writes' eventually on_copy sql -c 'INSERT INTO item VALUES (4)'
+	pg_ctl -s -D past -m immediate stop
+
+	step 'a standby' restored standby --type=standby --recovery-option="primary_conninfo=host=$PGHOST port=$PGPORT"
+	step 'synchronous_standby_names' sql -c "ALTER SYSTEM SET synchronous_standby_names = '*'" -c 'SELECT pg_reload_conf()'
+	step 'it is synchronous' eventually returns sync 'SELECT sync_state FROM pg_stat_replication'
+	step 'remote_apply' sql -c 'SET synchronous_commit = remote_apply' -c 'INSERT INTO item VALUES (5)'
+	step 'it has the row' on_copy returns 5 'TABLE item'
+	sql -c 'ALTER SYSTEM RESET ALL' -c 'SELECT pg_reload_conf()' >/dev/null
+}

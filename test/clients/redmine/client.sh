@@ -1,0 +1,27 @@
+# Redmine: all of its migrations, its default data, and then work on issues from each member in turn (steps.rb).
+install_client()
+{
+	need_program redmine
+	require_packages ruby-pg
+}
+
+# The package's tree, without its links into /etc and /var.
+set_up()
+{
+	cp -r "$cache/redmine/usr/share/redmine" .
+	cd redmine
+	rm Gemfile.lock config/database.yml instances
+	mkdir -p instances/default/config
+	printf 'production:\n  adapter: postgresql\n  database: %s\n' "$PGDATABASE" | tee config/database.yml >instances/default/config/database.yml
+	echo 'gem "pg"' >Gemfile.local
+	export RAILS_ENV=production REDMINE_LANG=en SECRET_KEY_BASE=test SCHEMA=/dev/null BUNDLE_WITHOUT=test
+	bundle install --local --quiet
+}
+
+run_client()
+{
+	export PGOPTIONS='-c quorum.read_consistency=strong'
+	set_up
+	step 'migrations and default data' bundle exec rake db:migrate redmine:load_default_data
+	bundle exec rails runner "$here/steps.rb"
+}
