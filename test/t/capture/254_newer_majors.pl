@@ -2,6 +2,7 @@
 #
 # Set-up: wal_level, for logical decoding.
 # Set-up: quorum.max_log_size, so that the log is cut.
+# Set-up: shared_preload_libraries, for a server without the extension.
 use strict;
 use warnings;
 
