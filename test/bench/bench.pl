@@ -312,14 +312,14 @@ $parts{instructions} = sub {
 	sql($plain, 'CREATE EXTENSION pg_prewarm', (map { hot_table("plain_$_") } 0 .. $#cases), 'VACUUM ANALYZE');
 	sql($member, 'CREATE EXTENSION pg_prewarm', (map { hot_table("off_$_"), hot_table("on_$_") } 0 .. $#cases), 'VACUUM ANALYZE');
 	restart_counting($_) for $plain, $member;
-	header("a session's instructions", 'without the extension', 'with it', 'ratio', 'ratio with `replay = off`', 'cost of replay, %');
+	header("a session's instructions", 'without the extension', 'with it', 'more, %', 'more with `replay = off`, %', 'cost of replay, %');
 	for my $i (0 .. $#cases)
 	{
 		my ($what, $replay, $script) = @{ $cases[$i] };
 		my ($base, $off, $on) = map { $count->(@$_) }
 		  [ $plain, "plain_$i", $script ], [ $member, "off_$i", $script, 'off' ], [ $member, "on_$i", $script, $replay ];
 
-		row("$what, `replay = $replay`", $base, $on, $on / $base, $off / $base, 100 * ($on / $off - 1));
+		row("$what, `replay = $replay`", $base, $on, map { 100 * ($_ - 1) } $on / $base, $off / $base, $on / $off);
 	}
 	stop_cluster([$_]) for $plain, $member;
 };
