@@ -283,7 +283,8 @@ static void
 executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXECUTE_ONCE_PARAM)
 {
 	const uint64 outer_count = row_window_fetch_count;
-	const int64 deletions = uncaptured_before_run(query->plannedstmt);
+	const bool	only_reads = query->operation == CMD_SELECT && !query->plannedstmt->hasModifyingCTE;
+	const int64 deletions = only_reads ? -1 : uncaptured_before_run(query->plannedstmt);
 
 	replay_before_run(count);
 	row_window_fetch_count = count;
@@ -307,7 +308,8 @@ executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXEC
 	}
 	PG_END_TRY();
 	row_window_fetch_count = outer_count;
-	uncaptured_after_run(deletions);
+	if (deletions >= 0)
+		uncaptured_after_run(deletions);
 	tablesync_query_has_run(query, count);
 }
 

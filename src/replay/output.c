@@ -251,9 +251,8 @@ overflow(const HeldMessage *message, const char *data)
 	return result != 0 ? result : send_message(message, data);
 }
 
-/* Any message but an error and ReadyForQuery. */
-int
-output_put(char type, const char *data, size_t len)
+static pg_noinline int
+hold_or_send(char type, const char *data, size_t len)
 {
 	ReplayStep *step = recording.current;
 	HeldMessage message = {.len = (uint32) len,.type = type};
@@ -273,8 +272,6 @@ output_put(char type, const char *data, size_t len)
 		case 't':
 		case 'n':
 		case 'I':
-			if (held.len == 0 && replay_phase == REPLAY_RECORDING)
-				return client_messages_put(type, data, len);	/* no result precedes it */
 			break;
 		case 'A':
 		case 'S':
@@ -297,6 +294,18 @@ output_put(char type, const char *data, size_t len)
 		return overflow(&message, data);
 	hold(&message, data);
 	return 0;
+}
+
+/* Any message but an error and ReadyForQuery. */
+int
+output_put(char type, const char *data, size_t len)
+{
+	bool		is_reply = type == '1' || type == '2' || type == 'n' || (type == 'T' && recording.current == NULL);
+
+	/* A replay does not produce these again, so they need to wait only behind results. */
+	if (held.len == 0 && replay_phase == REPLAY_RECORDING && (is_reply || recording.forbidden))
+		return client_messages_put(type, data, len);
+	return hold_or_send(type, data, len);
 }
 
 /* ---------- replays ---------- */

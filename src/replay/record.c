@@ -148,7 +148,7 @@ make_step(Portal portal, const char *source, uint64 count)
 	return step;
 }
 
-static bool
+static pg_noinline bool
 add_step(Portal portal, uint64 count)
 {
 	const ReplayStep *last = recording.steps != NIL ? llast(recording.steps) : NULL;

@@ -351,7 +351,7 @@ while_not_idle(void (*work) (void))
 		enable_timeout_after(IDLE_SESSION_TIMEOUT, IdleSessionTimeout);
 }
 
-static int
+static pg_noinline int
 ready_for_query(void)
 {
 	char		status;
@@ -375,7 +375,7 @@ ready_for_query(void)
 	return output_release() != 0 ? EOF : client_messages_put('Z', &status, 1);
 }
 
-static int
+static pg_noinline int
 put_error(const char *data, size_t len)
 {
 	if (replay_absorbs_error())
