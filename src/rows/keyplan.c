@@ -682,17 +682,25 @@ keyplan_enter(Oid relid)
 	return plan;
 }
 
+/* A row with foreign keys asks for several tables in turn. */
+static inline RelPlan *
+find_plan(Oid relid)
+{
+	static RelPlan *recent[61]; /* entries are never removed */
+	RelPlan   **place = &recent[relid % lengthof(recent)];
+
+	if (plans && (*place == NULL || (*place)->relid != relid))
+		*place = hash_search(plans, &relid, HASH_FIND, NULL);
+	return *place;
+}
+
 RelPlan *
 keys_plan(Relation rel)
 {
-	static RelPlan *recent = NULL;	/* entries are never removed */
 	Oid			relid = RelationGetRelid(rel);
-	RelPlan    *plan;
+	RelPlan    *plan = find_plan(relid);
 	RelPlan		made;
 
-	if (plans && (recent == NULL || recent->relid != relid))
-		recent = hash_search(plans, &relid, HASH_FIND, NULL);
-	plan = recent;
 	if (plan && keys_plan_is_valid(plan))
 		return plan;
 
@@ -769,7 +777,7 @@ keys_forget_plan_of_new(RelPlan *plan)
 static RelKind
 rel_kind(Oid relid, LOCKMODE lock)
 {
-	RelPlan    *plan = plans ? hash_search(plans, &relid, HASH_FIND, NULL) : NULL;
+	RelPlan    *plan = find_plan(relid);
 	Relation	rel;
 	RelKind		kind;
 
