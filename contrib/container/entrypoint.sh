@@ -50,6 +50,7 @@ make_data_directory()
 	echo 'host all,replication all all scram-sha-256' >>"$new/pg_hba.conf"
 	cat >>"$new/postgresql.conf" <<-END
 		shared_preload_libraries = 'pg_quorum'
+		max_worker_processes = 16
 		listen_addresses = '*'
 		quorum.listen_address = '*'
 		quorum.http_address = '8008'
