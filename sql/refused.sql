@@ -76,11 +76,6 @@ SET quorum.mixed_transactions = perhaps;
 SELECT * FROM plain ORDER BY id;
 SELECT * FROM ordinary ORDER BY id;
 
--- prepared transactions
-BEGIN; INSERT INTO plain VALUES (7, 7); PREPARE TRANSACTION 'p';
-BEGIN; SELECT * FROM plain WHERE id = 6 FOR UPDATE; PREPARE TRANSACTION 'p';
-BEGIN; SELECT * FROM plain WHERE id = 6; PREPARE TRANSACTION 'p';
-
 -- schema statements that cannot travel
 ALTER TABLE plain DISABLE TRIGGER "!pg_quorum_capture";
 DROP TRIGGER "!pg_quorum_capture" ON plain;

@@ -34,6 +34,7 @@
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 #include "tcop/utility.h"
+#include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/resowner.h"
 #include "utils/syscache.h"
@@ -55,7 +56,9 @@
 #include "node/remote/member_role.h"
 #include "node/starting.h"
 #include "node/stats.h"
+#include "node/prepared_state.h"
 #include "pg/idle_client.h"
+#include "prepared/prepared.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
 #include "rows/key_history.h"
@@ -118,6 +121,7 @@ static const struct
 	{ddl_lock_shmem_size, ddl_lock_shmem_init},
 	{tablesync_shmem_size, tablesync_shmem_init},
 	{clock_shmem_size, clock_shmem_init},
+	{prepared_shmem_size, prepared_shmem_init},
 	{replay_shmem_size, replay_shmem_init},
 };
 
@@ -323,11 +327,27 @@ begins_transaction(Node *stmt)
 		 castNode(TransactionStmt, stmt)->kind == TRANS_STMT_START);
 }
 
+/* True: it was COMMIT or ROLLBACK PREPARED of one of the cluster's transactions. */
+static bool
+run_two_phase_statement(const Utility *u)
+{
+	TransactionStmt *stmt = (TransactionStmt *) u->pstmt->utilityStmt;
+
+	if (!IsA(stmt, TransactionStmt) || stmt->gid == NULL || !is_replicating_session())
+		return false;
+	if (stmt->kind != TRANS_STMT_PREPARE)
+		return prepared_finish(stmt->gid, stmt->kind == TRANS_STMT_COMMIT_PREPARED, u->context == PROCESS_UTILITY_TOPLEVEL);
+	prepare_note_gid(stmt->gid);
+	return false;
+}
+
 static void
 run_utility(Utility *u)
 {
 	Node	   *stmt = u->pstmt->utilityStmt;
 
+	if (run_two_phase_statement(u))
+		return;
 	ddl_check_server_statement(stmt);
 	if (IsolationIsSerializable() && is_replicating_session())
 		serializable_before_utility(stmt);
@@ -396,6 +416,8 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 		return;
 	if (access == OAT_FUNCTION_EXECUTE)
 		replay_note_function(object_id);
+	if (access == OAT_FUNCTION_EXECUTE && object_id == F_PG_PREPARED_XACT && is_replicating_session())
+		prepared_before_listing();
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
 	large_object_access(access, class_id, object_id);
@@ -410,26 +432,12 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 
 /* ---------- transactions ---------- */
 
-/*
- * Propose the transaction to the cluster and wait for the verdict.
- *
- * This runs after deferred constraints and triggers, at the last point where
- * an error still aborts cleanly. Once the proposal is posted, the transaction
- * may commit in the log regardless of what happens to this backend.
- */
-static void
-pre_commit(void)
+/* Add what has left no record or key so far. True: a feature needs an entry even without records. */
+static bool
+complete_write_set(void)
 {
-	NodePart	parts[WRITESET_PARTS];
-	int			nparts;
-	NodeAnswer	answer;
 	bool		needs_entry;
 
-	replay_pre_commit();
-	readonly_pre_commit();
-	ahead_pre_commit();
-	if (replication_is_applying())
-		return;
 	large_object_before_commit();
 	uncaptured_collect();		/* before tables are added or sent whole */
 	ddlrows_before_commit();
@@ -443,22 +451,82 @@ pre_commit(void)
 	if (delivery_has(FACT_OBJECT_NAME))
 		keys_add_names(false);
 	notify_before_proposal();	/* must add the last records */
-	large_xact_before_commit();
-	if (!commit_has_to_propose(needs_entry))
-		return;
+	return needs_entry;
+}
+
+/*
+ * Propose the transaction to the cluster and wait for the verdict. Once the
+ * proposal is posted, it may get into the log regardless of what happens to this
+ * backend.
+ */
+static void
+propose_write_set(bool prepares, NodeAnswer *answer)
+{
+	NodePart	parts[WRITESET_PARTS + 1];
+	int			nparts;
 
 	FEATURES_CALL(before_seal);
 	serializable_before_seal();
 	nparts = commit_seal(parts);
 	ddltrial_before_proposal(parts);
-	ahead_before_proposal(parts, nparts);
+
+	/* An ahead session can check a transaction that is to be prepared, but not keep it. */
+	if (!prepares || delivery_choose(0) >= DELIVERY_CHECK_STATEMENTS)
+		ahead_before_proposal(parts, nparts);
 	claim_before_proposal(parts);
+	if (prepares)
+		nparts = prepare_seal(parts);
 	FEATURES_CALL(before_proposal);
-	commit_propose(parts, nparts, &answer);
-	FEATURES_CALL(decided, &answer);
-	FEATURES_CALL(report_verdict, &answer);
+	commit_propose(parts, nparts, prepares, answer);
+	FEATURES_CALL(decided, answer);
+	FEATURES_CALL(report_verdict, answer);
+}
+
+/* After deferred constraints and triggers, at the last point where an error still aborts cleanly. */
+static void
+pre_commit(void)
+{
+	NodeAnswer	answer;
+	bool		needs_entry;
+
+	replay_pre_commit();
+	readonly_pre_commit();
+	ahead_pre_commit();
+	if (replication_is_applying())
+		return;
+	needs_entry = complete_write_set();
+	large_xact_before_commit();
+	if (!commit_has_to_propose(needs_entry))
+		return;
+	propose_write_set(false, &answer);
 	commit_report_verdict(&answer);
 	commit_decided(&answer);
+}
+
+/* The same point of PREPARE TRANSACTION. */
+static void
+pre_prepare(void)
+{
+	NodeAnswer	answer;
+	bool		has_fences = false;
+
+	if (replication_is_applying())
+		return;
+	commit_pre_prepare();
+	if (prepare_begin())
+		has_fences = complete_write_set();
+	else
+	{
+		large_object_before_commit();
+		uncaptured_collect();
+	}
+	FEATURES_CALL(before_prepare);
+	if (!prepare_needs_entry(has_fences))
+		return;
+	large_xact_before_commit();
+	(void) commit_has_to_propose(true);
+	propose_write_set(true, &answer);
+	prepare_decided(&answer);
 }
 
 static void
@@ -478,6 +546,7 @@ forget_transaction(void)
 	ddlrows_forget();
 	newtables_forget();
 	commit_forget();
+	(void) prepare_forget();
 	user_code_transaction_end();
 }
 
@@ -495,7 +564,7 @@ after_commit(void)
 	claim_transaction_end(index);
 	ddl_lock_transaction_end(index != 0);
 	refused_often_note(index != 0, false);
-	features_committed(index);
+	features_committed(index != 0 ? index : prepared_take_decision());
 	replay_transaction_end(true);
 	forget_transaction();
 	conflict_watch_errors();
@@ -541,10 +610,7 @@ xact_event(XactEvent event, void *arg)
 			pre_commit();
 			break;
 		case XACT_EVENT_PRE_PREPARE:
-			large_object_before_commit();
-			uncaptured_collect();
-			commit_pre_prepare();
-			FEATURES_CALL(before_prepare);
+			pre_prepare();
 			break;
 		case XACT_EVENT_COMMIT:
 			after_commit();
@@ -555,7 +621,7 @@ xact_event(XactEvent event, void *arg)
 		case XACT_EVENT_PREPARE:
 			replay_transaction_end(true);
 			claim_transaction_end(0);
-			ddl_lock_transaction_end(false);
+			ddl_lock_transaction_end(prepare_forget());
 			FEATURES_CALL(transaction_end, false);
 			forget_transaction();
 			break;
@@ -607,6 +673,7 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 		return;
 	release_is_due = false;
 	handover_unregister();
+	prepare_locks_released();
 
 	/*
 	 * This may wait briefly, so it must run after the NOTIFY queue lock is

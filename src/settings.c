@@ -69,6 +69,7 @@ char	   *quorum_debug_apply_fails = "";
 bool		quorum_debug_fail_decided = false;
 int			quorum_max_clock_offset_ms = 500;
 int			quorum_max_apply_delay_ms = 30000;
+static int	quorum_prepared_warning_age_s = 60; /* read in SQL */
 char	   *quorum_copy_conninfo = NULL;
 int			quorum_copy_workers = 2;
 int			quorum_schema_check_interval_s = 60;
@@ -399,6 +400,11 @@ define_times(void)
 							"Less while a session of this server waits for the entry.",
 							&quorum_max_apply_delay_ms, 30000, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.prepared_warning_age",
+							"Age of a prepared transaction from which quorum.health warns of it.",
+							NULL,
+							&quorum_prepared_warning_age_s, 60, 0, INT_MAX,
+							PGC_USERSET, GUC_UNIT_S, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.schema_check_interval",
 							"Time between two comparisons of the members' schemas.",
 							"The leader's value counts. Comparisons that take long are made less often; 0 turns them off.",

@@ -261,6 +261,15 @@ without_repaired(WsRecord *truncate, uint64 index)
 	return truncate;
 }
 
+static bool
+is_prepared_entry(const RlogRecord *entry)
+{
+	WsReader	rd;
+	WsPrepared	prepared;
+
+	return ws_read_prepared(&rd, entry->data, entry->len, &prepared);
+}
+
 /* The caller checked the type. */
 static void
 apply_data(const RlogRecord *entry, Batch *batch)
@@ -277,6 +286,15 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
 	memcpy(&batch->timestamp, entry->timestamp, sizeof(batch->timestamp));
 	replication_note_entry(xact_id.node);
+	if (entry->index != PG_UINT64_MAX && is_prepared_entry(entry))
+	{
+		batch->has_effect = batch->closed = true;
+		if (!prepared_apply_entry(entry, entry->index == skipped_index))
+		{
+			ddl_lock_entry_applied(xact_id);
+			return;
+		}
+	}
 	if (entry->index == skipped_index)
 	{
 		/* The other members have run its statements, and so must one that catches up from here. */
@@ -305,6 +323,8 @@ apply_data(const RlogRecord *entry, Batch *batch)
 			case 'M':
 			case 'P':
 				apply_rows_record(record);
+				continue;
+			case 'R':
 				continue;
 			case 'T':
 				apply_rows_end();
@@ -373,8 +393,11 @@ hand_over_entry(const RlogRecord *entry, RaftXactId xact_id)
 {
 	bool		commit = failures == 0 && !repair_covers_any(entry->index);
 	RaftTimestamp timestamp;
+	RlogRecord	whole;
 
 	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
+	read_entry(entry->index, &whole, true);
+	commit = commit && !is_prepared_entry(&whole);	/* the session has only checked it */
 	while (handover_decide(xact_id, commit, entry->index, (TimestampTz) timestamp.physical_us))
 		node_pause(ddl_lock_hand_over() ? 1 : PAUSE_POLL_MS);
 }
@@ -607,7 +630,7 @@ apply_from(uint64 first)
 		ErrorData  *edata = apply_clean_up_after_error();
 
 		node_apply_busy(0);
-		if (!apply_index_has_failed(edata->sqlerrcode))
+		if (!prepared_must_yield() && !apply_index_has_failed(edata->sqlerrcode))
 			report_failure(node_applied_index() + 1, edata);
 		FreeErrorData(edata);
 		good = false;
@@ -635,7 +658,7 @@ apply_from(uint64 first)
 /* ---------- what else there is to do ---------- */
 
 void
-apply_missed_statements(uint64 index, uint32 origin_node, TimestampTz committed, const void *data, Size len)
+apply_stored_write_set(uint64 index, uint32 origin_node, TimestampTz committed, const void *data, Size len)
 {
 	RlogRecord	entry = {.index = index,.data = data,.len = len};
 	RaftXactId	xact_id = {.node = origin_node};
@@ -737,21 +760,24 @@ main_loop(void)
 		uint64		least;
 		int64		now_us;
 		long		wait;
-		long		version_wait;
+		long		other_wait;
 
 		CHECK_FOR_INTERRUPTS();
 		(void) jobworker_reload_config();	/* a backlog leaves no time to wait */
 		member_role_work();
 		wait = ddl_lock_work();
 		wait = Min(wait, FLUSH_INTERVAL_MS);
-		version_wait = cluster_version_work();
-		wait = Min(wait, version_wait);
+		other_wait = cluster_version_work();
+		wait = Min(wait, other_wait);
+		other_wait = prepared_work();
+		wait = Min(wait, other_wait);
 		if (repair_wanted_here())
 			serve_repair_request();
 		if (tablesync_iteration())
 		{
 			close_reader();		/* the log may be another one */
 			kinds_forget();		/* a table sync brings tables of its own */
+			prepared_tables_replaced();
 			indexjob_recheck();
 			(void) cluster_version_read();
 			if (!node_tablesync_wanted(&least))

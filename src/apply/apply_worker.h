@@ -39,6 +39,18 @@ extern void parallel_plan(uint64 first, WsRecord *scratch);
 extern bool parallel_read_entry(uint64 index, RlogRecord *entry);
 extern void parallel_close_reader(void);
 
+/* ---------- apply_prepared.c ---------- */
+
+/* For an entry with WS_FLAG_PREPARED, first in its transaction. True: its other records are to be applied. */
+extern bool prepared_apply_entry(const RlogRecord *entry, bool is_skipped);
+
+/* Outside a transaction, and before each attempt at a table sync. Returns when to call again, in ms. */
+extern long prepared_work(void);
+extern void prepared_tables_replaced(void);
+
+/* After an error: was it the cancel that asks prepared_work() to remove a blocker? */
+extern bool prepared_must_yield(void);
+
 /* ---------- apply_start.c ---------- */
 
 extern bool apply_extension_exists(void);
@@ -57,8 +69,8 @@ extern long cluster_version_work(void);
 extern void apply_undecided(RaftXactId xact_id, const void *data, Size len, bool more_follows);
 extern void apply_undecided_commit(uint64 index, TimestampTz commit_time);
 
-/* A row of quorum._schema_log, in the current transaction of a table sync. */
-extern void apply_missed_statements(uint64 index, uint32 origin_node, TimestampTz committed, const void *data, Size len);
+/* A row of quorum._schema_log, or with index PG_UINT64_MAX one of quorum._prepared, in the current transaction. */
+extern void apply_stored_write_set(uint64 index, uint32 origin_node, TimestampTz committed, const void *data, Size len);
 
 /* For a table sync, which runs in the apply worker. The first belongs in a PG_CATCH block. */
 extern ErrorData *apply_clean_up_after_error(void);

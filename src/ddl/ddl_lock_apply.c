@@ -34,6 +34,7 @@
  */
 #include "postgres.h"
 
+#include "access/twophase.h"
 #include "access/xact.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
@@ -112,6 +113,31 @@ table_lock_tree(uint32 table_id, LOCKMODE mode)
 		find_all_inheritors(relid, mode, NULL) : list_make1_oid(relid);
 }
 
+/* Does a prepared transaction have a lock on the table that conflicts with this mode? */
+static bool
+prepared_blocks(Oid relid, LOCKMODE mode)
+{
+	LockData   *all;
+	List	   *relids;
+
+	if (max_prepared_xacts == 0 || !OidIsValid(relid))
+		return false;
+	relids = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid);
+	all = GetLockStatusData();
+	for (int i = 0; i < all->nelements; i++)
+	{
+		const LockInstanceData *lock = &all->locks[i];
+
+		if (lock->pid != 0 || lock->locktag.locktag_type != LOCKTAG_RELATION || lock->locktag.locktag_field1 != MyDatabaseId ||
+			!list_member_oid(relids, lock->locktag.locktag_field2))
+			continue;
+		for (LOCKMODE held = AccessShareLock; held <= AccessExclusiveLock; held++)
+			if ((lock->holdMask & LOCKBIT_ON(held)) != 0 && DoLockModesConflict(held, mode))
+				return true;
+	}
+	return false;
+}
+
 static void
 table_lock(DdlLock *lock)
 {
@@ -119,6 +145,10 @@ table_lock(DdlLock *lock)
 	MemoryContext old;
 
 	if (lock->owner.node == node_id() || lock->mode == NoLock)
+		return;
+
+	/* The statement waits for it at its origin. ddl_lock_begin() tries again. */
+	if (prepared_blocks(tables_oid_of(lock->table_id), lock->mode))
 		return;
 	conflict_spare_writers(lock->asynchronous);
 	foreach(lc, table_lock_tree(lock->table_id, lock->mode))

@@ -47,6 +47,10 @@
  *			change those tables and hold no 'C', 'T' or 'X' (rows/large_xact.c)
  *		'L' u8 action, varint OID, varint page, varint length, bytes: a change of a
  *			large object (features/large_object/large_object.h)
+ *		'R' u8 action, u8 has_local_part, u64 index of the prepare entry (0 in that
+ *			entry), varint limit, string gid, string owner: the first record of an entry
+ *			with WS_FLAG_PREPARED. A COMMIT repeats the keys and records of the
+ *			prepare entry; a ROLLBACK has none (1.1)
  *		string: varint length, bytes
  *		tuple:	varint natts (live columns in attnum order), then for each
  *				'n' null | 'u' unchanged, not sent | 'b' varint len, bytes
@@ -88,6 +92,7 @@
 #define WS_FLAG_PIECE			4	/* continues earlier pieces; never in the
 									 * log (rows/stream.c) */
 #define WS_FLAG_LARGE			8	/* has 'C' records, or has claimed tables */
+#define WS_FLAG_PREPARED		16	/* prepares or decides a transaction */
 #define WS_FLAG_BARRIER			128 /* conflicts with every key whose snapshot
 									 * index is below the entry */
 #define WS_HEADER_SIZE			24
@@ -150,10 +155,28 @@ typedef struct WsTuple
 	WsColumn   *cols;			/* caller-owned array of WS_MAX_COLUMNS */
 } WsTuple;
 
+typedef enum WsPreparedAction
+{
+	WS_PREPARE = 1,
+	WS_COMMIT_PREPARED,
+	WS_ROLLBACK_PREPARED
+} WsPreparedAction;
+
+/* An 'R' record. */
+typedef struct WsPrepared
+{
+	uint8_t		action;
+	bool		has_local_part; /* the origin has changed what is not replicated */
+	uint64_t	prepare_index;
+	uint32_t	limit;			/* of prepared transactions, this one included */
+	WsString	gid;
+	WsString	owner;
+} WsPrepared;
+
 typedef struct WsRecord
 {
 	char		type;			/* 'M', 'P', 'I', 'U', 'D', 'T', 'X', 'G',
-								 * 'N', 'B', 'C', 'L' */
+								 * 'N', 'B', 'C', 'L', 'R' */
 	uint32_t	table_id;
 	uint32_t	leaf;
 	uint32_t	command;		/* 'M'; 'U', 'D': see own */
@@ -211,5 +234,8 @@ extern bool ws_keys_conflict(const WsReader *a, const WsReader *b, uint64_t inde
 
 /* Next record; false at the end (error NULL) or when malformed (error set). */
 extern bool ws_read_record(WsReader *rd, WsRecord *rec);
+
+/* False unless the entry has WS_FLAG_PREPARED and is well-formed so far. Leaves *rd behind the record. */
+extern bool ws_read_prepared(WsReader *rd, const void *data, size_t len, WsPrepared *record);
 
 #endif							/* PGQ_WRITESET_H */

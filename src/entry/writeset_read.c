@@ -36,7 +36,7 @@ ws_read_open(WsReader *rd, const void *data, size_t len)
 		return FAIL(rd, "write set has no version or no kind");
 	if (p[1] > WS_KIND_LOCK)
 		return UNKNOWN(rd, "write set is of an unknown kind");
-	if ((p[2] & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS | WS_FLAG_PIECE | WS_FLAG_LARGE | WS_FLAG_BARRIER)) != 0 ||
+	if ((p[2] & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS | WS_FLAG_PIECE | WS_FLAG_LARGE | WS_FLAG_PREPARED | WS_FLAG_BARRIER)) != 0 ||
 		p[3] != 0 || get_u32(p + 12) != 0)
 		return UNKNOWN(rd, "write set has unknown flags");
 	rd->kind = p[1];
@@ -326,6 +326,33 @@ read_large_object(WsReader *rd, WsRecord *rec)
 }
 
 static bool
+read_prepared(WsReader *rd, WsPrepared *record)
+{
+	if (!read_u8(rd, &record->action) || !read_flag(rd, &record->has_local_part))
+		return false;
+	if (record->action < WS_PREPARE || record->action > WS_ROLLBACK_PREPARED)
+		return UNKNOWN(rd, "write set has an unknown action for a prepared transaction");
+	if (rd->len - rd->pos < 8)
+		return FAIL(rd, "write set ends inside a record");
+	record->prepare_index = get_u64(rd->data + rd->pos);
+	rd->pos += 8;
+	return read_varint(rd, &record->limit) && read_string(rd, &record->gid) && read_string(rd, &record->owner);
+}
+
+bool
+ws_read_prepared(WsReader *rd, const void *data, size_t len, WsPrepared *record)
+{
+	const uint8_t *p = data;
+	uint8_t		type;
+
+	if (len < WS_HEADER_SIZE || p[1] != WS_KIND_TRANSACTION || (p[2] & WS_FLAG_PREPARED) == 0 ||
+		!ws_read_open(rd, data, len) || rd->nrecords == 0 || !read_u8(rd, &type) || type != 'R')
+		return false;
+	rd->records_read++;
+	return read_prepared(rd, record);
+}
+
+static bool
 read_row_place(WsReader *rd, WsRecord *rec)
 {
 	return read_varint(rd, &rec->table_id) && read_varint(rd, &rec->leaf);
@@ -383,6 +410,7 @@ bool
 ws_read_record(WsReader *rd, WsRecord *rec)
 {
 	uint8_t		type;
+	WsPrepared	prepared;
 
 	if (rd->error)
 		return false;
@@ -447,6 +475,12 @@ ws_read_record(WsReader *rd, WsRecord *rec)
 			break;
 		case 'L':
 			if (!read_large_object(rd, rec))
+				return false;
+			break;
+		case 'R':
+			if (rd->records_read != 0 || (rd->flags & WS_FLAG_PREPARED) == 0)
+				return FAIL(rd, "write set has a misplaced record of a prepared transaction");
+			if (!read_prepared(rd, &prepared))
 				return false;
 			break;
 		case 'N':

@@ -21,7 +21,8 @@ typedef enum CommitQueueKind
 	QUEUE_OF_TABLE_ID,
 	QUEUE_OF_RELATION,
 	QUEUE_OF_INDEX_VALUES,
-	QUEUE_OF_CLAIMS				/* rows/claim.c takes this lock itself */
+	QUEUE_OF_CLAIMS,			/* rows/claim.c takes this lock itself */
+	QUEUE_OF_PREPARE			/* so does src/prepared */
 } CommitQueueKind;
 
 /* The lock is held until the transaction ends. False after the timeout (0: none); go on without it then. */

@@ -46,6 +46,7 @@ static const TableShape shapes[] = {
 	JSONBOID, JSONBOID, JSONBOID, HLC_COLUMN, HLC_COLUMN, TEXTOID}},
 	{"replicated_table", false, {INT4OID, OIDOID}},
 	{"_schema_log", true, {INT8OID, TIMESTAMPTZOID, INT8OID, BYTEAOID}},
+	{"_prepared", true, {TEXTOID, INT8OID, TEXTOID, TIMESTAMPTZOID, INT8OID, INT8OID, BYTEAOID}},
 	{"_own_commit", true, {INT8OID, TIMESTAMPTZOID}},
 	{"_sent_row", true, {OIDOID, BYTEAOID}},
 	{"_token_base", false, {INT8OID}},

@@ -24,6 +24,7 @@
 #include "utils/builtins.h"
 
 #include "membership/leave_cluster.h"
+#include "prepared/prepared_table.h"
 #include "rows/tables.h"
 #include "ddl/ddl.h"
 #include "ddl/table_commands.h"
@@ -118,6 +119,11 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 	if (!has_left)
 		(void) node_wait_applied(node_known_commit_index(), 0); /* the log is about to
 																 * go */
+	if (!has_left && prepared_rows() != NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("the last member cannot leave while the cluster has prepared transactions"),
+				 errhint("Finish them with COMMIT PREPARED or ROLLBACK PREPARED.")));
 	release_tables();
 	clear_cluster_state();
 	if (!has_left)

@@ -61,6 +61,7 @@
 #include "lib/background_job.h"
 #include "lib/subxact.h"
 #include "node/node.h"
+#include "node/prepared_state.h"
 #include "membership/tablesync_internal.h"
 #include "lib/internal_sql.h"
 #include "membership/repair.h"
@@ -380,6 +381,8 @@ try_repair(uint32 table_id, uint32 node, uint64 index, bool may_sync, char *mess
 		if (ProcDiePending)
 			PG_RE_THROW();
 		edata = subxact_catch(&subxact);
+		if (pg_atomic_read_u32(&prepared_state->must_yield) != 0)
+			ReThrowError(edata);	/* to be repeated without the prepared transaction */
 		member_disconnect_all();
 		QueryCancelPending = false;
 		snprintf(message, MESSAGE_LEN, "%s%s%s", edata->message, edata->detail ? ": " : "",

@@ -64,6 +64,7 @@
 #include "lib/background_job.h"
 #include "node/node.h"
 #include "node/apply_conflict.h"
+#include "node/prepared_state.h"
 #include "node/stats.h"
 #include "pg/lock_queue.h"
 #include "settings.h"
@@ -332,14 +333,20 @@ conflict_lock_sparing(Oid relid, LOCKMODE mode)
 	conflict_spare_writers(false);
 }
 
-/* _spare_transaction() - see is_spared(). */
-Datum
-quorum_spare_transaction(PG_FUNCTION_ARGS)
+void
+conflict_spare_transaction(void)
 {
 	ConflictSlot *slot = my_slot();
 
 	if (slot != NULL)
 		pg_atomic_write_u64(&slot->spared, compat_proc_vxid(MyProc));
+}
+
+/* _spare_transaction() - see is_spared(). */
+Datum
+quorum_spare_transaction(PG_FUNCTION_ARGS)
+{
+	conflict_spare_transaction();
 	PG_RETURN_VOID();
 }
 
@@ -551,7 +558,11 @@ resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int
 
 	if (pid == 0)
 	{
-		log_prepared_blocker(index, now_us);
+		/* Only the apply worker can roll back those of the cluster (src/prepared). */
+		if (pg_atomic_read_u32(&prepared_state->can_yield) == 0)
+			log_prepared_blocker(index, now_us);
+		else if (pg_atomic_exchange_u32(&prepared_state->must_yield, 1) == 0)
+			(void) kill(node_apply_pid(), SIGINT);
 		return;
 	}
 	proc = BackendPidGetProc(pid);

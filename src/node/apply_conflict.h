@@ -73,6 +73,9 @@ extern void conflict_maintenance_ends(void);
 extern void conflict_allow_cancel(void);
 extern void conflict_forbid_cancel(void);
 
+/* The current transaction is about to end: the apply worker waits a moment for its locks. */
+extern void conflict_spare_transaction(void);
+
 /* Our entry was just decided: forget an earlier order to abort. */
 extern void conflict_clear_victim(void);
 

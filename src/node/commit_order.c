@@ -285,10 +285,12 @@ node_start_index(void)
 }
 
 void
-node_commit_order_committing(uint64 index, TransactionId xid)
+node_commit_order_committing(uint64 index, TransactionId xid, FullTransactionId completing_xid)
 {
 	NODE_ASSERT(is_unapplied(index));
-	record_commit(index, GetTopFullTransactionIdIfAny());
+	if (announced_index == index)
+		return;
+	record_commit(index, completing_xid);
 	pg_atomic_write_u32(&node_shared->committing_xid, xid);
 	pg_write_barrier();
 	announced_index = index;

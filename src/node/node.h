@@ -326,9 +326,10 @@ extern bool node_commit_order_wait(uint64 index, bool (*must_abort) (void));
  * These bracket the commit record. node_commit_order_committing(), the last
  * step of PRE_COMMIT, announces which xid is about to become visible for which
  * index (see node_snapshot_index). node_commit_order_done() is called at
- * XACT_EVENT_COMMIT.
+ * XACT_EVENT_COMMIT. COMMIT PREPARED takes two commits: the first announcement
+ * counts, and a snapshot that sees completing_xid has all of the entry.
  */
-extern void node_commit_order_committing(uint64 index, TransactionId xid);
+extern void node_commit_order_committing(uint64 index, TransactionId xid, FullTransactionId completing_xid);
 extern void node_commit_order_done(uint64 index);
 extern void node_commit_order_passed(uint64 first, uint64 last);	/* for no-op entries,
 																	 * which need no commit */

@@ -37,6 +37,8 @@ typedef struct NodeReport
 	uint64		conflicts;		/* refused, or aborted by an apply conflict */
 	uint32		worker_shortage_s;	/* for how long jobs have lacked a slot */
 	uint32		lacks_archive;	/* it does not archive, since it is a copy */
+	uint32		max_prepared;	/* max_prepared_transactions */
+	uint32		failed_prepares;	/* missing in its pg_prepared_xacts */
 	uint64		copied_bytes;	/* progress of a running table sync */
 	uint64		copy_total;
 	char		copy_phase[16]; /* empty if no table sync is running */

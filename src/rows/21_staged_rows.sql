@@ -28,8 +28,9 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 			SELECT staging_id, chunk, attempt FROM (
 				SELECT *, sum(bytes) OVER (ORDER BY staging_id, chunk, attempt) - bytes AS bytes_before FROM (
 					SELECT staging_id, chunk, attempt, length(records) AS bytes FROM quorum.staged_rows
-					WHERE node_id = this_node AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_xid = xid)
-						OR node_id NOT IN (SELECT m.node_id FROM quorum._members() m)
+					WHERE (node_id = this_node AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_xid = xid)
+							OR node_id NOT IN (SELECT m.node_id FROM quorum._members() m))
+						AND NOT EXISTS (SELECT FROM quorum._prepared WHERE position(convert_to(staging_id, 'UTF8') IN payload) > 0)
 					ORDER BY 1, 2, 3 LIMIT 32) ended) counted
 			WHERE bytes_before < 1024 * 1024)
 		RETURNING 1)

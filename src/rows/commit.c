@@ -35,6 +35,7 @@
 #include "catalog/pg_index.h"
 #include "commands/tablecmds.h"
 #include "fmgr.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/lock.h"
@@ -46,6 +47,7 @@
 #include "utils/timestamp.h"
 
 #include "rows/store/apply.h"
+#include "entry/held.h"
 #include "node/apply_conflict.h"
 #include "node/clock/clock_shmem.h"
 #include "node/node.h"
@@ -122,6 +124,15 @@ columns_of(Oid indexid)
 	return pg_get_indexdef_columns(indexid, false);
 }
 
+/* The message may end within a character. */
+static char *
+held_gid(const NodeAnswer *answer)
+{
+	const char *gid = held_holder(answer->message);
+
+	return pnstrdup(gid, pg_encoding_verifymbstr(GetDatabaseEncoding(), gid, (int) strlen(gid)));
+}
+
 /* "Key (id) of table "t" ...", or NULL when it is not known. */
 static char *
 name_conflict(const NodeAnswer *answer)
@@ -173,6 +184,8 @@ name_conflict(const NodeAnswer *answer)
 								columns_of(indexid), name ? name : "?");
 			break;
 	}
+	if (held_holder(answer->message) != NULL)
+		return psprintf("%s is held by prepared transaction \"%s\".", what, held_gid(answer));
 	initStringInfo(&text);
 	appendStringInfo(&text, "%s was %s by log entry " UINT64_FORMAT, what, kind == KEY_READ ? "changed" : "used",
 					 answer->conflict_index);
@@ -317,7 +330,7 @@ refusal_is_lifted(const NodePart *head, NodeAnswer *answer, int *nrechecks)
  * commit_decided().
  */
 void
-commit_propose(const NodePart *parts, int nparts, NodeAnswer *answer)
+commit_propose(const NodePart *parts, int nparts, bool prepares, NodeAnswer *answer)
 {
 	RaftXactId	xact_id = commit_xact_id();
 	int64		begun = now_us();
@@ -333,7 +346,7 @@ commit_propose(const NodePart *parts, int nparts, NodeAnswer *answer)
 		has_last_xact_id = true;
 	}
 	do
-		(void) node_propose(xact_id, parts, nparts, conflict_is_victim, answer);
+		(void) (prepares ? node_submit : node_propose) (xact_id, parts, nparts, conflict_is_victim, answer);
 	while (refusal_is_lifted(&parts[0], answer, &nrechecks));
 	stats_add(STAT_PROPOSED_BYTES, bytes);
 	stats_add(STAT_VERDICT_WAIT_US, now_us() - begun);
@@ -455,44 +468,15 @@ commit_has_to_propose(bool has_fences)
 	return true;
 }
 
-/* Do we hold any lock on a replicated table, even just from reading it? */
-static bool
-locks_replicated_table(void)
-{
-	LockData   *all = GetLockStatusData();
-
-	for (int i = 0; i < all->nelements; i++)
-	{
-		const LockInstanceData *lock = &all->locks[i];
-
-		if (lock->pid == MyProcPid && lock->holdMask != 0 &&
-			lock->locktag.locktag_type == LOCKTAG_RELATION && lock->locktag.locktag_field1 == MyDatabaseId &&
-			keys_rel_kind(lock->locktag.locktag_field2) == REL_REPLICATED)
-			return true;
-	}
-	return false;
-}
-
 void
 commit_pre_prepare(void)
 {
-	if (writeset_has_records() || writeset_has_keys() ||
-		(session_in_quorum_database() && OidIsValid(tables_catalog_oid()) && locks_replicated_table()))
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot PREPARE a transaction that holds locks of replicated tables"),
-				 errdetail("A prepared transaction keeps its locks, those from reading as well, and the apply worker could not abort it when it needs them."),
-				 errhint("Use COMMIT: the cluster itself makes the transaction atomic on all of its servers.")));
-
-	/*
-	 * Other servers look the id up in the log, which prepared transactions
-	 * bypass.
-	 */
+	/* Other servers look the id up in the log, which has no entry for a decision under it. */
 	if (id_given_out)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot PREPARE a transaction whose id was requested"),
-				 errdetail("quorum.execute_on, quorum.prepare_gid and quorum.current_xact_id do that. Its status would be \"aborted\"."),
+				 errdetail("quorum.execute_on, quorum.prepare_gid and quorum.current_xact_id do that. Its status would not tell whether it has committed."),
 				 errhint("Use COMMIT.")));
 }
 

@@ -25,7 +25,7 @@ extern bool commit_has_to_propose(bool has_fences);
 extern int	commit_seal(NodePart *parts);
 
 /* Waits for the verdict, which commit_report_verdict() throws unless it is "committed". */
-extern void commit_propose(const NodePart *parts, int nparts, NodeAnswer *answer);
+extern void commit_propose(const NodePart *parts, int nparts, bool prepares, NodeAnswer *answer);
 extern void commit_report_verdict(const NodeAnswer *answer);
 
 /* Waits for the entry's place in commit order; the local commit carries its index. */

@@ -12,5 +12,6 @@ main(void)
 {
 	test_wsread();
 	test_certify();
+	test_held();
 	return report_cases();
 }

@@ -41,5 +41,6 @@ extern void random_seed(uint64_t seed);
 
 extern void test_wsread(void);
 extern void test_certify(void);
+extern void test_held(void);
 
 #endif							/* PGQ_TEST_PAYLOAD_H */

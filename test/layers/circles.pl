@@ -27,7 +27,7 @@ my %may_be_called_from_below = map { $_ => 1 } (
 	qw(leave_before_drop leave_drops_extension),
 
 	# A table sync runs in the apply worker.
-	qw(apply_clean_up_after_error apply_missed_statements apply_pause_ms));
+	qw(apply_clean_up_after_error apply_stored_write_set apply_pause_ms));
 my %rank = map { $replication[$_] => $_ } 0 .. $#replication;
 my %upward;
 

@@ -24,16 +24,16 @@ sub below_src { return map { substr $_, length "$src/" } glob "$src/$_[0]"; }
 # The files at the top of src call the whole kernel. Features come in the order of their list.
 my @listed = slurp('features/features.c') =~ /^\t&(\w+)_feature,/gm;
 my %is_listed = map { ("features/$_" => 1) } @listed;
-my @layers = (qw(pg lib raft log entry transport node), 'rows ddl membership apply', 'replay', '.',
+my @layers = (qw(pg lib raft log entry transport node), 'rows ddl prepared membership apply', 'replay', '.',
 	(map { "features/$_" } @listed), (grep { !$is_listed{$_} && -d "$src/$_" } below_src('features/*')),
 	'features', 'first_release');
 my %level = map { my $level = $_; map { $_ => $level } split ' ', $layers[$level] } 0 .. $#layers;
 
 # What other folders may include, besides FOLDER/FOLDER.h and all of pg and lib. The rest is private.
 my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), qw(
-  log/rlog.h entry/certify.h entry/recheck.h entry/writeset.h
+  log/rlog.h entry/certify.h entry/held.h entry/recheck.h entry/writeset.h
   node/apply_conflict.h node/flow_control.h node/formation.h node/mailbox.h node/own_address.h
-  node/report.h node/snapshot_index.h node/starting.h node/stats.h node/status.h
+  node/prepared_state.h node/report.h node/snapshot_index.h node/starting.h node/stats.h node/status.h
   node/timeouts.h node/trial_relay.h node/version.h node/clock/clock_shmem.h node/clock/hlc_type.h node/raft_worker/entry_kind.h
   node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
   rows/capture.h rows/citus.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/row_window.h
@@ -41,6 +41,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), q
   rows/store/apply_handover.h rows/store/apply.h rows/store/apply_bulk.h rows/serializable/serializable.h apply/apply_worker.h ddl/forced_index.h rows/store/own_commit.h
   ddl/concurrent_index.h ddl/ddl_lock.h ddl/ddl_trial.h ddl/object_origin.h ddl/other_extensions.h ddl/schema_commands.h ddl/statement_summary.h ddl/table_commands.h
   rows/cluster_query.h membership/leave_cluster.h membership/log_secrets.h membership/repair.h membership/skip_entry.h
+  prepared/prepared_table.h
   membership/schema_check.h membership/setup.h membership/tablesync.h membership/tablesync_guard.h membership/tablesync_stale.h
   features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h);
 

@@ -21,6 +21,10 @@ AS 'MODULE_PATHNAME', 'quorum_sql_failure' LANGUAGE C VOLATILE STRICT PARALLEL R
 CREATE FUNCTION quorum._is_behind(node_id bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_is_behind' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
+-- How many of the cluster's prepared transactions that member could not prepare itself.
+CREATE FUNCTION quorum._failed_prepares(node_id bigint) RETURNS bigint
+AS 'MODULE_PATHNAME', 'quorum_failed_prepares' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
 CREATE VIEW quorum.health AS
 WITH s AS MATERIALIZED (
 	SELECT *, role IN ('stopped', 'fenced', 'removed') AS is_out FROM quorum._status()
@@ -165,6 +169,16 @@ WITH s AS MATERIALIZED (
 	WHERE subenabled AND EXISTS (SELECT FROM pg_subscription_rel r WHERE srsubid = u.oid AND
 		CASE WHEN srsubstate = 'r' THEN apply_error_count ELSE apply_error_count + sync_error_count END > 0 AND
 		NOT EXISTS (SELECT FROM pg_stat_subscription w WHERE w.subid = u.oid AND w.pid IS NOT NULL AND (srsubstate = 'r' OR w.relid IS NOT NULL)))
+	UNION ALL
+	SELECT 10, 'prepared', NULL, 'warning',
+		format('%s prepared for more than %s; the oldest is "%s" of role %I, since %s', count(*), current_setting('quorum.prepared_warning_age', true),
+			(array_agg(gid COLLATE "default" ORDER BY entry))[1], (array_agg(owner ORDER BY entry))[1], date_trunc('second', min(prepared))),
+		'They hold their locks, and keep VACUUM from removing rows. If their transaction manager is gone, use COMMIT PREPARED or ROLLBACK PREPARED on any member.'
+	FROM quorum._prepared WHERE prepared < clock_timestamp() - current_setting('quorum.prepared_warning_age', true)::interval HAVING count(*) > 0
+	UNION ALL
+	SELECT 10, 'prepared', node_name, 'warning', format('its pg_prepared_xacts lacks %s of the cluster''s prepared transactions', failed),
+		'Its server log says why. Most likely its max_prepared_transactions is too low: raise that, and restart it.'
+	FROM m, quorum._failed_prepares(node_id) failed WHERE reachable AND failed > 0
 	UNION ALL
 	SELECT 10, 'workers', node_name, 'warning', format('background jobs have lacked a worker slot for %s s', seconds),
 		'Raise max_worker_processes there, and restart it; quorum.check_database() says how many are needed.'

@@ -25,6 +25,7 @@ PG_FUNCTION_INFO_V1(quorum_reports);
 PG_FUNCTION_INFO_V1(quorum_worker_shortage);
 PG_FUNCTION_INFO_V1(quorum_sql_failure);
 PG_FUNCTION_INFO_V1(quorum_is_behind);
+PG_FUNCTION_INFO_V1(quorum_failed_prepares);
 
 /* In the Raft worker (node/report.h). */
 void
@@ -125,4 +126,11 @@ Datum
 quorum_is_behind(PG_FUNCTION_ARGS)
 {
 	PG_RETURN_BOOL(member_status(PG_GETARG_INT64(0))->is_behind);
+}
+
+/* _failed_prepares(node_id) - as that member reports it */
+Datum
+quorum_failed_prepares(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_INT64(member_status(PG_GETARG_INT64(0))->report.failed_prepares);
 }

@@ -219,7 +219,7 @@ before_utility(PlannedStmt *pstmt)
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("a subscription to replicated tables cannot use two_phase"),
-					 errdetail("A transaction that has written them cannot be prepared."),
+					 errdetail("Only the statement PREPARE TRANSACTION is replicated."),
 					 errhint("Leave the option out: the publisher's prepared transactions then arrive when they commit.")));
 	}
 	return pstmt;

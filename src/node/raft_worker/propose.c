@@ -27,6 +27,7 @@
 #include "node/timeouts.h"
 
 #include "compat.h"
+#include "entry/held.h"
 #include "entry/recheck.h"
 #include "node/raft_worker/worker.h"
 
@@ -531,13 +532,14 @@ remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len)
  * A refused transaction may be proposed again, with later snapshot indexes
  * (rows/commit.c), while a resent copy of the first attempt may still get a
  * verdict. If that names an entry above those indexes, it holds for this attempt too.
+ * So does one about a held key, which no snapshot index escapes.
  */
 static bool
 is_for_earlier_attempt(const Pending *p, const WireVerdict *v)
 {
 	WsReader	keys;
 
-	return v->conflict_index != 0 && ws_read_open(&keys, p->data->data, p->data->len) &&
+	return v->conflict_index != 0 && held_holder(v->message) == NULL && ws_read_open(&keys, p->data->data, p->data->len) &&
 		keys.kind == WS_KIND_TRANSACTION && keys.nkeys > 0 &&
 		v->conflict_index <= (v->conflict_key != 0 ? recheck_snapshot_of(&keys, v->conflict_key) : recheck_lowest_snapshot(&keys));
 }

@@ -11,6 +11,7 @@
  */
 #include "postgres.h"
 
+#include "access/twophase.h"
 #include <sys/statvfs.h>
 
 #include "miscadmin.h"
@@ -21,6 +22,7 @@
 #include "compat.h"
 #include "feature.h"
 #include "lib/small_file.h"
+#include "node/prepared_state.h"
 #include "node/raft_worker/worker.h"
 
 /* The directories that a member writes to, apart from tablespaces. */
@@ -110,6 +112,8 @@ status_report(Worker *w)
 	report->certificate_expires = w->certificate_expires;
 	report->clock_fenced = clock_is_fenced(NULL, 0);
 	report->clock_offset_us = clock_offset_us();
+	report->max_prepared = (uint32) max_prepared_xacts;
+	report->failed_prepares = pg_atomic_read_u32(&prepared_state->nfailed);
 	report_disk(report);
 	FEATURES_CALL(fill_report, report);
 	for (int i = 0; i < conf->nmembers && len < sizeof(report->not_reached) - 1; i++)

@@ -9,11 +9,16 @@
  * of all kinds: a lock grant has a key, so that a stale fencing token is a
  * conflict, and the ids of all recent entries are looked up here.
  *
+ * The keys that prepared transactions hold (entry/held.h) are rebuilt from the
+ * same tail. The apply worker supplies those of older entries, from the tables.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "entry/entry.h"
+#include "entry/held.h"
+#include "node/prepared_state.h"
 #include "node/raft_worker/worker.h"
 
 /*
@@ -30,6 +35,7 @@
 #define ITERATION_READ_BYTES	(1024 * 1024)
 
 static CertMap *map = NULL;
+static HeldSet held;
 
 static void
 transaction_kind_start(Worker *w)
@@ -42,9 +48,39 @@ transaction_kind_start(Worker *w)
 				 errdetail("The certification map could not be made.")));
 }
 
+/* Complete the held keys, or ask the apply worker for what they lack. */
+static void
+restore_held_keys(void)
+{
+	dsa_pointer pointer = pg_atomic_exchange_u64(&prepared_state->image, InvalidDsaPointer);
+
+	if (DsaPointerIsValid(pointer))
+	{
+		const PreparedImage *image = dsa_get_address(node_dsa(), pointer);
+		const char *at = (const char *) (image + 1);
+		bool		is_complete = image->applied_index + 1 >= held.lacks_below;
+
+		for (uint64 i = 0; is_complete && i < image->count; i++)
+		{
+			const PreparedImageItem *item = (const PreparedImageItem *) at;
+
+			is_complete = held_restore(&held, item->index, item + 1, item->len);
+			at += sizeof(*item) + MAXALIGN(item->len);
+		}
+		dsa_free(node_dsa(), pointer);
+		if (is_complete)
+			held.lacks_below = 0;
+	}
+	if (held.lacks_below != 0 && pg_atomic_exchange_u64(&prepared_state->image_wanted, held.lacks_below - 1) == 0)
+		node_wake_apply();
+}
+
 bool
 transactions_begin_iteration(Worker *w)
 {
+	if (held.lacks_below != 0)
+		restore_held_keys();
+	held_committed(&held, w->committed);
 	return cert_begin_iteration(map, ITERATION_KEYS);
 }
 
@@ -52,31 +88,39 @@ static ProposalVerdict
 transaction_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *payload, int64 age_us,
 						 uint64 *waits_for, NodeAnswer *answer)
 {
-	CertConflict conflict;
+	HeldConflict refusal = {0};
+	CertConflict *conflict = &refusal.cause;
+	CertVerdict verdict = CERT_PASSED;
+	bool		is_about_gid = false;
 
 	/* Avoid recertifying a large proposal in every iteration while it waits. */
 	if (*waits_for > raft_commit_index(w->raft) && *waits_for <= raft_last_index(w->raft))
 		return VERDICT_WAITS;
-	switch (cert_check_some(map, xact_id, payload->data, payload->len, &conflict))
+	if (!held_is_decision(payload->data, payload->len))
+		verdict = cert_check_some(map, xact_id, payload->data, payload->len, conflict);
+	if (verdict == CERT_UNFINISHED)
+		return VERDICT_UNFINISHED;
+	if (verdict == CERT_PASSED)
 	{
-		case CERT_PASSED:
-			return propose_append(w, xact_id, payload);
-		case CERT_UNFINISHED:
-			return VERDICT_UNFINISHED;
-		case CERT_REFUSED:
-			break;
+		verdict = held_check(&held, payload->data, payload->len, &refusal);
+		is_about_gid = conflict->key == 0;
 	}
-	answer->conflict_key = conflict.key;
-	answer->conflict_index = conflict.index;
-	answer->conflict_node = cert_xact_id_at(map, conflict.index).node;
-	strlcpy(answer->message, conflict.reason, sizeof(answer->message));
+	if (verdict != CERT_REFUSED)
+		return verdict == CERT_PASSED ? propose_append(w, xact_id, payload) : VERDICT_WAITS;
+	answer->conflict_key = conflict->key;
+	answer->conflict_index = is_about_gid ? 0 : conflict->index;	/* else it would read as too old */
+	answer->conflict_node = cert_xact_id_at(map, conflict->index).node;
+	if (refusal.gid.data != NULL)
+		snprintf(answer->message, sizeof(answer->message), "%s%.*s", conflict->reason, (int) refusal.gid.len, refusal.gid.data);
+	else
+		strlcpy(answer->message, conflict->reason, sizeof(answer->message));
 
 	/*
 	 * Refuse only once the winner is committed. Without a majority, advising
 	 * a retry would be wrong.
 	 */
 	if (*waits_for == 0)
-		*waits_for = conflict.index;
+		*waits_for = conflict->index;
 	return *waits_for > raft_commit_index(w->raft) ? VERDICT_WAITS : VERDICT_REFUSED;
 }
 
@@ -84,6 +128,7 @@ static uint64
 transaction_kind_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 						  const void *payload, Size len, RaftBuf *buf)
 {
+	held_appended(&held, index, payload, len);
 	if (buf != NULL)
 		cert_appended_some(map, index, xact_id, buf);
 	else
@@ -96,12 +141,14 @@ transaction_kind_restarted(Worker *w, uint64 first)
 {
 	cert_truncated(map, 1);
 	cert_set_floor(map, first);
+	held_restart(&held, first);
 }
 
 static void
 transaction_kind_truncated(Worker *w, uint64 from)
 {
 	cert_truncated(map, from);
+	held_truncated(&held, from);
 }
 
 /*

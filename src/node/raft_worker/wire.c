@@ -83,6 +83,8 @@ static const MessageField ping_fields[] = {
 	INT_FIELD(WirePing, backlog.ns_per_byte),
 	INT_FIELD(WirePing, backlog.is_behind),
 	INT_FIELD(WirePing, backlog.log_is_full),
+	INT_FIELD(WirePing, report.max_prepared),
+	INT_FIELD(WirePing, report.failed_prepares),
 };
 
 static const MessageField pong_fields[] = {

@@ -169,5 +169,5 @@ ordercommit_arm(uint64 index, TimestampTz timestamp)
 	replorigin_session_origin_lsn = index;
 	replorigin_session_origin_timestamp = timestamp;
 	replorigin_session_origin = index_is_in_table ? InvalidRepOriginId : origin;
-	node_commit_order_committing(index, xid);
+	node_commit_order_committing(index, xid, GetTopFullTransactionId());
 }

@@ -15,6 +15,7 @@
 # Set-up: quorum.node_name, as the examples have it.
 # Set-up: replicate_ddl = off, as the example of a failed trial has it.
 # Set-up: wal_level, for the example of a feed.
+# Set-up: max_prepared_transactions, for the example of one.
 use strict;
 use warnings;
 
@@ -24,7 +25,7 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $root = "$ENV{PGQ_TEST_DIR}/..";
-my $c = QuorumCluster->new(nodes => 0, conf => "wal_level = logical\n");
+my $c = QuorumCluster->new(nodes => 0, conf => "wal_level = logical\nmax_prepared_transactions = 2\n");
 my (%server, %session, %placeholder, %was_run);
 my $previous = 'berlin';
 

@@ -235,7 +235,7 @@ $c->tables_equal(\@tables, 'refused statements change nothing');
 
 # Refused for now, with a hint
 $c->fails_with($c->node(2), q(BEGIN; INSERT INTO plain VALUES (77, 0, 'x'); PREPARE TRANSACTION 'p';),
-	'0A000', qr/HINT/, 'PREPARE TRANSACTION is refused');
+	'55000', qr/HINT.*max_prepared_transactions/, 'PREPARE TRANSACTION needs max_prepared_transactions');
 $c->ddl(q(CREATE TABLE ordinary (id int); SELECT quorum.remove_table('ordinary')));
 $c->fails_with($c->node(2), q(BEGIN; INSERT INTO ordinary VALUES (1); INSERT INTO plain VALUES (78, 0, 'x'); COMMIT;),
 	'0A000', qr/HINT/, 'a transaction that writes replicated and ordinary tables is refused');

@@ -140,7 +140,7 @@ is($crm->safe_psql('postgres', $prepared), '0', 'nothing stays prepared');
 my ($near, $far) = split ' ', amounts();
 is($near + $far, 980 + 1021, 'canceled at COMMIT: both halves or none');
 
-# another cluster: its ordinary and asynchronous tables can take part, its other replicated ones cannot
+# another cluster: its ordinary, asynchronous and replicated tables take part
 my $other = QuorumCluster->new(nodes => 1, prefix => 'other', conf => "max_prepared_transactions = 5\n")->found;
 $other->node(1)->safe_psql($db, q(CREATE TABLE inbox (order_id int PRIMARY KEY, item text); CREATE TABLE shipment (order_id int PRIMARY KEY, item text);
 	SELECT quorum.remove_table('inbox'); CREATE TABLE stock (item text PRIMARY KEY, n int); SELECT quorum.add_table('stock', asynchronous => true); INSERT INTO stock VALUES ('lamp', 5)));
@@ -150,10 +150,8 @@ $one->safe_psql($db, q(BEGIN; UPDATE account SET amount = amount WHERE id = 1; S
 is($other->node(1)->safe_psql($db, 'INSERT INTO shipment SELECT * FROM inbox ON CONFLICT DO NOTHING RETURNING item'), 'lamp', "another cluster's ordinary table");
 $one->safe_psql($db, q(BEGIN; UPDATE account SET amount = amount WHERE id = 1; SELECT quorum.execute_on('warehouse', 'UPDATE stock SET n = n - 1'); COMMIT));
 is($other->node(1)->safe_psql($db, q(SELECT quorum.wait_sent('30s'); SELECT n FROM stock)), "t\n4", 'an asynchronous one, which tells the other members');
-$c->fails_with($one, q(BEGIN; UPDATE account SET amount = 0; SELECT quorum.execute_on('warehouse', 'DELETE FROM shipment'); COMMIT),
-	'0A000', qr/cannot PREPARE/, "another cluster's replicated table");
-($near, $far) = split ' ', amounts();
-is($near + $far, 980 + 1021, 'is refused for both');
+$one->safe_psql($db, q(BEGIN; UPDATE account SET amount = amount WHERE id = 1; SELECT quorum.execute_on('warehouse', 'DELETE FROM shipment'); COMMIT));
+is($other->node(1)->safe_psql($db, "SELECT count(*), ($prepared) FROM shipment"), '0|0', "another cluster's replicated table");
 $other->node(1)->stop('fast');
 
 # coordinators that die at any moment: the sum stays

@@ -242,6 +242,8 @@ sub rolling_upgrade
 		qr/something new requires.*Member "${\ $two->name}" has version \Q$version\E/s, 'what is new names the members behind');
 	$c->fails_with($one, "SELECT quorum.alter_member('${\ $one->name}', priority => 1)", '0A000', qr/requires version 1.1/,
 		'a priority, which would change the format of the configuration, is refused') if $version eq '1.0';
+	$c->fails_with($one, q(BEGIN; INSERT INTO filler VALUES ('x'); PREPARE TRANSACTION 'early'), '0A000', qr/PREPARE TRANSACTION.*requires version 1\.1/,
+		'PREPARE TRANSACTION waits for version 1.1') if $version eq '1.0';
 	run_program($_, $kept) for $one, $two;
 
 	$one->safe_psql($db, "ALTER EXTENSION pg_quorum UPDATE TO '$version'");

@@ -1,0 +1,439 @@
+/*-------------------------------------------------------------------------
+ *
+ * apply_prepared.c
+ *		Prepared transactions in the apply worker.
+ *
+ * A prepare entry only inserts its row. The native transaction is made from the
+ * row a moment later, unless the decision has come by then: that saves most
+ * transactions two flushes of WAL on each member but the origin.
+ *
+ * Nothing depends on the native transaction, since a COMMIT PREPARED entry has
+ * all records again. So one that cannot be made is left out, and those that block
+ * the apply worker are rolled back and made again afterwards.
+ *
+ * Committing a native transaction takes two local commits: its own, which deletes
+ * the row, and then the entry's. A decision without a row has had the first.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/twophase.h"
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
+#include "miscadmin.h"
+#include "utils/acl.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "apply/apply_worker.h"
+#include "ddl/concurrent_index.h"
+#include "lib/background_job.h"
+#include "lib/wait_point.h"
+#include "membership/repair.h"
+#include "node/mailbox.h"
+#include "node/prepared_state.h"
+#include "pg/logical_slots.h"
+#include "prepared/prepared_table.h"
+#include "rows/schema_log.h"
+#include "rows/store/apply.h"
+
+#define DELAY_US		INT64CONST(20000)
+#define RETRY_US		INT64CONST(2000000)
+#define QUIET_FAILURES	2		/* the abort may have released what was in the way */
+
+/* A transaction that may have no native one yet. */
+typedef struct Unprepared
+{
+	int64		due_us;
+	int			failures;
+	char		gid[GIDSIZE];
+} Unprepared;
+
+static List *unprepared = NIL;	/* in TopMemoryContext */
+static bool must_read_table = true; /* the list is incomplete */
+static uint64 resume_index = 0; /* no native transaction is made before this entry is applied */
+
+static void
+publish_unprepared(void)
+{
+	uint32		nfailed = 0;
+	ListCell   *lc;
+
+	foreach(lc, unprepared)
+		nfailed += ((Unprepared *) lfirst(lc))->failures >= QUIET_FAILURES ? 1 : 0;
+	pg_atomic_write_u32(&prepared_state->nfailed, nfailed);
+	pg_atomic_write_u32(&prepared_state->is_complete, !must_read_table && list_length(unprepared) == (int) nfailed);
+}
+
+static void
+unprepared_remove(const char *gid)
+{
+	ListCell   *lc;
+
+	foreach(lc, unprepared)
+	{
+		if (strcmp(((Unprepared *) lfirst(lc))->gid, gid) != 0)
+			continue;
+		pfree(lfirst(lc));
+		unprepared = foreach_delete_current(unprepared, lc);
+	}
+}
+
+static void
+unprepared_add(const char *gid, int64 delay_us)
+{
+	MemoryContext old;
+	Unprepared *item;
+
+	if (node_is_witness())
+		return;					/* it keeps the row only to hold the keys */
+	old = MemoryContextSwitchTo(TopMemoryContext);
+	item = palloc0_object(Unprepared);
+	item->due_us = node_monotonic_us() + delay_us;
+	strlcpy(item->gid, gid, sizeof(item->gid));
+	unprepared_remove(gid);
+	unprepared = lappend(unprepared, item);
+	MemoryContextSwitchTo(old);
+	pg_atomic_write_u32(&prepared_state->can_yield, 1);
+}
+
+/* ---------- native transactions ---------- */
+
+/* The row as it is when its origin's session has left it. NULL: that is still at work, or there is no row. */
+static PreparedRow *
+settled_row(const char *gid, bool *is_busy)
+{
+	PreparedRow *row = prepared_row_find(gid);
+	LOCKTAG		tag;
+
+	*is_busy = false;
+	if (row == NULL)
+		return NULL;
+	tag = prepared_preparer_tag(row->preparer);
+	*is_busy = LockAcquire(&tag, ShareLock, false, true) == LOCKACQUIRE_NOT_AVAIL;
+	if (*is_busy)
+		return NULL;
+	(void) LockRelease(&tag, ShareLock, false);
+	return prepared_row_find(gid);
+}
+
+/* The session waits for nothing but an entry that is applied. */
+static PreparedRow *
+await_settled_row(const char *gid)
+{
+	PreparedRow *row;
+	bool		is_busy;
+
+	while ((row = settled_row(gid, &is_busy)) == NULL && is_busy)
+		node_pause(1);
+	return row;
+}
+
+static bool
+has_local_part(const PreparedRow *row)
+{
+	return row->local_node == node_id();
+}
+
+/* Ends the current transaction. */
+static void
+prepare_natively(const PreparedRow *row)
+{
+	Oid			owner = get_role_oid(row->owner, true);
+	Oid			saved_user;
+	int			saved_context;
+
+	if (max_prepared_xacts == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("max_prepared_transactions is 0")));
+	prepared_row_delete(row);
+	apply_stored_write_set(PG_UINT64_MAX, 0, row->prepared, row->payload.data, row->payload.len);
+	PopActiveSnapshot();
+
+	BeginTransactionBlock();
+	CommitTransactionCommand();
+	GetUserIdAndSecContext(&saved_user, &saved_context);
+	SetUserIdAndSecContext(OidIsValid(owner) ? owner : BOOTSTRAP_SUPERUSERID, saved_context);
+	(void) PrepareTransactionBlock(row->gid);
+	CommitTransactionCommand();
+	SetUserIdAndSecContext(saved_user, saved_context);
+}
+
+static void
+note_failure(Unprepared *item, const ErrorData *edata)
+{
+	/* It would only take the place of the transaction that it has met. */
+	pg_atomic_write_u32(&prepared_state->must_yield, 0);
+	if (++item->failures == QUIET_FAILURES)
+		ereport(WARNING,
+				(errcode(edata->sqlerrcode),
+				 errmsg("pg_quorum: transaction \"%s\" is not in pg_prepared_xacts of this member: %s", item->gid, edata->message),
+				 errdetail("It is prepared in the cluster regardless, and can be finished on any member.")));
+	item->due_us = node_monotonic_us() + (item->failures < QUIET_FAILURES ? 0 : RETRY_US);
+}
+
+/* True: there is nothing more to do for it. */
+static bool
+try_to_prepare(Unprepared *item)
+{
+	volatile bool is_done = false;
+
+	PG_TRY();
+	{
+		PreparedRow *row;
+		bool		is_busy;
+
+		jobworker_start_xact();
+		row = settled_row(item->gid, &is_busy);
+		if (row != NULL && !TransactionIdIsValid(row->native_xid))
+		{
+			node_apply_busy(row->index);	/* sessions that are in the way cannot commit */
+			prepare_natively(row);
+		}
+		else
+			jobworker_commit_xact();
+		item->due_us = node_monotonic_us() + DELAY_US;
+		is_done = !is_busy;
+	}
+	PG_CATCH();
+	{
+		ErrorData  *edata = apply_clean_up_after_error();
+
+		note_failure(item, edata);
+		FreeErrorData(edata);
+	}
+	PG_END_TRY();
+	node_apply_busy(0);
+	return is_done;
+}
+
+static void
+roll_back_natives(bool with_local_parts)
+{
+	ListCell   *lc;
+
+	must_read_table = true;
+	publish_unprepared();
+	jobworker_start_xact();
+	foreach(lc, prepared_rows())
+	{
+		PreparedRow *row = await_settled_row(((PreparedRow *) lfirst(lc))->gid);
+
+		if (row == NULL || !TransactionIdIsValid(row->native_xid) || (has_local_part(row) && !with_local_parts))
+			continue;
+		FinishPreparedTransaction(row->gid, false);
+		if (has_local_part(row))
+			ereport(WARNING,
+					(errmsg("pg_quorum: prepared transaction \"%s\" has lost its changes of tables that are not replicated", row->gid),
+					 errdetail("This member needs a table sync, or has left its cluster.")));
+	}
+	jobworker_commit_xact();
+	pg_atomic_write_u32(&prepared_state->can_yield, 0);
+}
+
+void
+prepared_tables_replaced(void)
+{
+	must_read_table = true;
+	publish_unprepared();
+}
+
+bool
+prepared_must_yield(void)
+{
+	return pg_atomic_read_u32(&prepared_state->must_yield) != 0;
+}
+
+/* ---------- entries ---------- */
+
+static void
+apply_prepare(const RlogRecord *entry, const WsPrepared *record, char *gid)
+{
+	RaftXactId	xact_id;
+	RaftTimestamp timestamp;
+	PreparedRow row = {.gid = gid,.index = entry->index,.payload = {entry->data, entry->len}};
+
+	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
+	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
+	row.owner = pnstrdup(record->owner.data, record->owner.len);
+	row.prepared = (TimestampTz) timestamp.physical_us;
+	row.preparer = prepared_preparer_of(xact_id);
+	row.local_node = record->has_local_part ? xact_id.node : 0;
+	prepared_row_insert(&row);
+
+	/* The DDL locks of a schema change end with this entry. */
+	unprepared_add(gid, prepared_has_statements(entry->data, entry->len) ? 0 : DELAY_US);
+	publish_unprepared();
+}
+
+static void
+commit_natively(const PreparedRow *row, uint64 index)
+{
+	FullTransactionId own = GetTopFullTransactionId();
+	bool		has_statements = prepared_has_statements(row->payload.data, row->payload.len);
+	int32		age = (int32) (XidFromFullTransactionId(own) - row->native_xid);
+
+	/* Statements leave a row in quorum._schema_log, with the second commit. */
+	node_commit_order_committing(index, row->native_xid,
+								 has_statements ? own : FullTransactionIdFromU64(U64FromFullTransactionId(own) - age));
+	FinishPreparedTransaction(row->gid, true);
+	WAIT_POINT("prepared-committed");
+}
+
+/*
+ * Logical decoding needs the entry's index in the commit of its rows, and a
+ * repaired table may have them already.
+ */
+static bool
+may_commit_natively(const PreparedRow *row, uint64 index)
+{
+	return has_local_part(row) || (!logical_slots_in_use() && !repair_covers_any(index));
+}
+
+bool
+prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
+{
+	WsReader	rd;
+	WsPrepared	record;
+	RaftXactId	xact_id;
+	PreparedRow *row;
+	bool		commit;
+	char	   *gid;
+
+	(void) ws_read_prepared(&rd, entry->data, entry->len, &record);
+	gid = pnstrdup(record.gid.data, record.gid.len);
+	if (record.action == WS_PREPARE)
+	{
+		apply_prepare(entry, &record, gid);
+		return false;
+	}
+	commit = record.action == WS_COMMIT_PREPARED;
+	row = await_settled_row(gid);
+	unprepared_remove(gid);
+	publish_unprepared();
+	if (row != NULL && TransactionIdIsValid(row->native_xid))
+	{
+		if (commit && !is_skipped && may_commit_natively(row, entry->index))
+		{
+			commit_natively(row, entry->index);
+			row = NULL;
+		}
+		else
+			FinishPreparedTransaction(gid, false);
+	}
+	if (row != NULL)
+	{
+		prepared_row_delete(row);
+		return commit;
+	}
+	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
+	schema_log_note(rd, xact_id.node);
+	if (prepared_has_statements(entry->data, entry->len))
+		indexjob_recheck();
+	return false;
+}
+
+/* ---------- between entries ---------- */
+
+/* For the Raft worker, which holds their keys. */
+static void
+send_image(void)
+{
+	PreparedImage image = {.applied_index = node_applied_index()};
+	StringInfoData bytes;
+	dsa_pointer pointer;
+	ListCell   *lc;
+
+	jobworker_start_xact();
+	initStringInfo(&bytes);
+	appendStringInfoSpaces(&bytes, sizeof(image));
+	foreach(lc, prepared_rows())
+	{
+		PreparedRow *row = lfirst(lc);
+		PreparedImageItem item = {.index = row->index};
+		WsPrepared	record;
+		WsReader	rd;
+
+		if (!ws_read_prepared(&rd, row->payload.data, row->payload.len, &record))
+			continue;
+		item.len = rd.pos;
+		appendBinaryStringInfo(&bytes, (char *) &item, sizeof(item));
+		appendBinaryStringInfo(&bytes, row->payload.data, (int) item.len);
+		appendStringInfoSpaces(&bytes, (int) (MAXALIGN(item.len) - item.len));
+		image.count++;
+	}
+	memcpy(bytes.data, &image, sizeof(image));
+	pointer = dsa_allocate(node_dsa(), bytes.len);
+	memcpy(dsa_get_address(node_dsa(), pointer), bytes.data, bytes.len);
+	jobworker_commit_xact();
+
+	pointer = pg_atomic_exchange_u64(&prepared_state->image, pointer);
+	if (DsaPointerIsValid(pointer))
+		dsa_free(node_dsa(), pointer);
+	pg_atomic_write_u64(&prepared_state->image_wanted, 0);
+	node_wake_raft();
+}
+
+static void
+read_table(void)
+{
+	ListCell   *lc;
+
+	jobworker_start_xact();
+	foreach(lc, prepared_rows())
+		unprepared_add(((PreparedRow *) lfirst(lc))->gid, 0);
+	jobworker_commit_xact();
+	must_read_table = false;
+}
+
+long
+prepared_work(void)
+{
+	uint64		wanted = pg_atomic_read_u64(&prepared_state->image_wanted);
+	uint64		listing = pg_atomic_read_u64(&prepared_state->listings_wanted);
+	bool		is_listed = listing > pg_atomic_read_u64(&prepared_state->listings_ready);
+	int64		next_us = PG_INT64_MAX;
+	uint64		least;
+	ListCell   *lc;
+
+	if (wanted != 0 && node_applied_index() >= wanted)
+		send_image();
+	if (node_tablesync_wanted(&least) || node_has_former_tables())
+	{
+		/* No native transaction may outlast the tables' rows, or wait for a decision that will not arrive. */
+		roll_back_natives(true);
+		pg_atomic_write_u32(&prepared_state->must_yield, 0);
+		return RETRY_US / 1000;
+	}
+	if (prepared_must_yield() || repair_wanted_here())
+	{
+		roll_back_natives(false);
+		resume_index = Min(node_applied_index() + 1, node_commit_index());
+		pg_atomic_write_u32(&prepared_state->must_yield, 0);
+	}
+	if (!must_read_table && unprepared == NIL && !is_listed)
+		return LONG_MAX;
+	if (node_applied_index() < resume_index || !node_is_member() || repair_wanted_here() ||
+		repair_covers_any(node_applied_index() + 1))
+		return RETRY_US / 1000;
+	if (must_read_table)
+		read_table();
+	foreach(lc, unprepared)
+	{
+		Unprepared *item = lfirst(lc);
+
+		if ((item->due_us <= node_monotonic_us() || (is_listed && item->failures < QUIET_FAILURES)) &&
+			(try_to_prepare(item) || (item->failures == 1 && try_to_prepare(item))))
+		{
+			pfree(item);
+			unprepared = foreach_delete_current(unprepared, lc);
+		}
+		else
+			next_us = Min(next_us, item->due_us);
+	}
+	publish_unprepared();
+	pg_atomic_write_u64(&prepared_state->listings_ready, listing);
+	return next_us == PG_INT64_MAX ? LONG_MAX : (long) (Max(next_us - node_monotonic_us(), 0) / 1000 + 1);
+}

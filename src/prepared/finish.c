@@ -1,0 +1,138 @@
+/*-------------------------------------------------------------------------
+ *
+ * finish.c
+ *		COMMIT PREPARED and ROLLBACK PREPARED in a session, on any member.
+ *
+ * The decision is an entry that names the prepare entry. The leader appends only
+ * the first one (entry/held.h), and the apply worker carries it out.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "miscadmin.h"
+
+#include "feature.h"
+#include "lib/bytes.h"
+#include "node/starting.h"
+#include "prepared/listing.h"
+#include "prepared/prepared.h"
+#include "prepared/prepared_table.h"
+#include "rows/internal_entry.h"
+#include "rows/writeset_build.h"
+#include "rows/writeset_put.h"
+
+static uint64 decision_index = 0;
+
+/* The native transaction follows its owner through a change of name. */
+static void
+check_may_finish(const PreparedRow *row)
+{
+	if (superuser() || strcmp(row->owner, GetUserNameFromId(GetUserId(), false)) == 0 ||
+		(TransactionIdIsValid(row->native_xid) && native_owner(row->gid) == GetUserId()))
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+			 errmsg("permission denied to finish prepared transaction"),
+			 errhint("Must be superuser or the user that prepared the transaction.")));
+}
+
+/* False: another decision came first. */
+static bool
+propose_decision(const PreparedRow *row, bool commit, NodeAnswer *answer)
+{
+	const char *payload = row->payload.data;
+	uint8		empty_head[WS_HEADER_SIZE];
+	NodePart	parts[3] = {{empty_head, sizeof(empty_head)}};
+	WsReader	rd;
+	WsPrepared	record;
+
+	if (!ws_read_prepared(&rd, payload, row->payload.len, &record))
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("the write set of prepared transaction \"%s\" is damaged on this member", row->gid),
+				 errhint("Use another member.")));
+	record.action = commit ? WS_COMMIT_PREPARED : WS_ROLLBACK_PREPARED;
+	record.prepare_index = row->index;
+	parts[1] = prepared_encode_record(&record);
+	if (commit)
+	{
+		parts[0].data = payload;
+		parts[0].len = WS_HEADER_SIZE + (Size) rd.nkeys * WS_KEY_SIZE;
+		parts[2].data = payload + rd.pos;
+		parts[2].len = rd.len - rd.pos;
+	}
+	else
+		ws_encode_header(empty_head, WS_FLAG_PREPARED | WS_FLAG_ALONE, 0, 1, 0);
+	node_require_applying();
+	return propose(node_next_xact_id(), parts, commit ? 3 : 2, VERDICT(NODE_REFUSED), answer) == NODE_COMMITTED;
+}
+
+/* The decision stands, so a cancel must not be reported as a failure. */
+static void
+await_decision(uint64 index)
+{
+	int64		deadline_us = prepared_deadline_us();
+
+	HOLD_CANCEL_INTERRUPTS();
+	while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC / 10))
+	{
+		if (!QueryCancelPending && (deadline_us == 0 || node_monotonic_us() < deadline_us))
+			continue;
+		QueryCancelPending = false;
+		ereport(WARNING,
+				(errmsg("the transaction is finished in the cluster, but this member has not applied that yet")));
+		break;
+	}
+	QueryCancelPending = false;
+	RESUME_CANCEL_INTERRUPTS();
+}
+
+bool
+prepared_finish(const char *gid, bool commit, bool is_top_level)
+{
+	bool		is_current = false;
+	uint64		refused_index = 0;
+	PreparedRow *row;
+	NodeAnswer	answer;
+
+	if (!prepared_are_replicated())
+		return false;
+	PreventInTransactionBlock(is_top_level, commit ? "COMMIT PREPARED" : "ROLLBACK PREPARED");
+	for (;;)
+	{
+		/* A native transaction of the cluster appears after its row, hence the second look. */
+		if ((row = prepared_row_find(gid)) == NULL && OidIsValid(native_owner(gid)) && (row = prepared_row_find(gid)) == NULL)
+			return false;
+		if (row == NULL ? is_current : row->index == refused_index)
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_OBJECT),
+					 errmsg("prepared transaction with identifier \"%s\" does not exist", gid)));
+		if (row != NULL)
+		{
+			node_require_data_member();
+			check_may_finish(row);
+			if (propose_decision(row, commit, &answer))
+				break;
+			refused_index = row->index;
+		}
+		prepared_catch_up();
+		is_current = true;
+	}
+	FEATURES_CALL(decided, &answer);
+	await_decision(answer.index);
+	writeset_contents.statements = commit && prepared_has_statements(row->payload.data, row->payload.len);
+	decision_index = answer.index;
+	return true;
+}
+
+uint64
+prepared_take_decision(void)
+{
+	uint64		index = decision_index;
+
+	decision_index = 0;
+	return index;
+}

@@ -1,0 +1,130 @@
+/*-------------------------------------------------------------------------
+ *
+ * listing.c
+ *		Reading pg_prepared_xacts.
+ *
+ * A transaction manager that does not find a gid there concludes that the
+ * transaction is finished, and forgets its decision. So whatever the read level,
+ * the view waits until it has all that was prepared anywhere.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/twophase.h"
+#include "access/xlog.h"
+#include "miscadmin.h"
+#include "utils/snapmgr.h"
+
+#include "lib/internal_sql.h"
+#include "node/node.h"
+#include "node/prepared_state.h"
+#include "node/starting.h"
+#include "node/version.h"
+#include "prepared/listing.h"
+#include "prepared/prepared.h"
+#include "settings.h"
+
+/* Our own queries do not wait. */
+static bool is_own_query = false;
+
+bool
+prepared_are_replicated(void)
+{
+	return !RecoveryInProgress() && node_in_cluster() && cluster_version_at_least(PGQ_V1_1);
+}
+
+int64
+prepared_deadline_us(void)
+{
+	return quorum_commit_timeout_ms == 0 ? 0 : node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000);
+}
+
+static _Noreturn void
+report_not_current(const char *detail)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("could not determine which transactions are prepared in the cluster"),
+			 errdetail("%s", detail),
+			 errhint("Retry, or use another member. In other databases, pg_prepared_xacts shows what this server has.")));
+}
+
+void
+prepared_catch_up(void)
+{
+	int64		deadline_us = prepared_deadline_us();
+	uint64		index;
+
+	node_require_member();
+	if ((!node_takes_writes() && !node_has_quorum()) || !node_read_index(deadline_us, &index))
+		report_not_current("This member does not reach a majority, or does not apply the log.");
+	if (!node_wait_applied(index, deadline_us))
+		report_not_current("This member has not applied the log in time.");
+}
+
+static void
+await_native_transactions(void)
+{
+	int64		deadline_us = prepared_deadline_us();
+	uint64		ticket = pg_atomic_add_fetch_u64(&prepared_state->listings_wanted, 1);
+
+	node_wake_apply();
+	while (pg_atomic_read_u64(&prepared_state->listings_ready) < ticket)
+	{
+		if (deadline_us != 0 && node_monotonic_us() > deadline_us)
+			report_not_current("This member has not prepared them in time.");
+		node_pause(1);
+	}
+}
+
+void
+prepared_before_listing(void)
+{
+	uint32		nfailed;
+
+	if (is_own_query || max_prepared_xacts == 0 || !prepared_are_replicated() || node_has_former_tables() || node_is_witness())
+		return;
+	prepared_catch_up();
+	if (pg_atomic_read_u32(&prepared_state->is_complete) == 0)
+		await_native_transactions();
+	nfailed = pg_atomic_read_u32(&prepared_state->nfailed);
+	if (nfailed > 0)
+		ereport(WARNING,
+				(errmsg("pg_prepared_xacts of this member lacks %u of the cluster's prepared transactions", nfailed),
+				 errhint("The server log says why. COMMIT PREPARED and ROLLBACK PREPARED work here regardless.")));
+}
+
+static char *
+query_natives(const char *sql, const char *gid)
+{
+	char	   *volatile value = NULL;
+
+	PushActiveSnapshot(GetLatestSnapshot());	/* transaction statements have none */
+	is_own_query = true;
+	PG_TRY();
+	{
+		value = internal_sql_value(sql, SQL_TEXT(gid));
+	}
+	PG_FINALLY();
+	{
+		is_own_query = false;
+	}
+	PG_END_TRY();
+	PopActiveSnapshot();
+	return value;
+}
+
+Oid
+native_owner(const char *gid)
+{
+	const char *owner = query_natives("SELECT ownerid FROM pg_prepared_xact() WHERE gid = $1", gid);
+
+	return owner != NULL ? atooid(owner) : InvalidOid;
+}
+
+int
+native_count(void)
+{
+	return pg_strtoint32(query_natives("SELECT count(*) FROM pg_prepared_xact() WHERE $1 = ''", ""));
+}

@@ -1,0 +1,49 @@
+/*-------------------------------------------------------------------------
+ *
+ * prepared.h
+ *		The public header of src/prepared: PREPARE TRANSACTION on replicated
+ *		tables. See README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_PREPARED_H
+#define PGQ_PREPARED_H
+
+#include "postgres.h"
+
+#include "node/node.h"
+
+/* ---------- prepare.c, in the order in which hooks.c calls it ---------- */
+
+extern void prepare_note_gid(const char *gid);
+
+/* At XACT_EVENT_PRE_PREPARE: what PostgreSQL itself would refuse later. False: no statement has asked for it. */
+extern bool prepare_begin(void);
+
+/* With the write set complete. False: it is prepared on this server alone. */
+extern bool prepare_needs_entry(bool has_fences);
+
+/* Puts the 'R' record among the sealed parts, which have room for it, and returns their number. */
+extern int	prepare_seal(NodePart *parts);
+
+/* Throws unless the entry is committed, and then waits until PostgreSQL may prepare the transaction. */
+extern void prepare_decided(const NodeAnswer *answer);
+
+/* At the end of the transaction. True: it has an entry. */
+extern bool prepare_forget(void);
+extern void prepare_locks_released(void);
+
+/* ---------- finish.c ---------- */
+
+/* COMMIT or ROLLBACK PREPARED. False: the transaction is this server's own, and left to PostgreSQL. */
+extern bool prepared_finish(const char *gid, bool commit, bool is_top_level);
+
+/* The entry that this transaction has decided another one with, or 0. Returns it only once. */
+extern uint64 prepared_take_decision(void);
+
+/* ---------- listing.c ---------- */
+
+/* A query is about to read pg_prepared_xacts. */
+extern void prepared_before_listing(void);
+
+#endif							/* PGQ_PREPARED_H */

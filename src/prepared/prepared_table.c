@@ -1,0 +1,204 @@
+/*-------------------------------------------------------------------------
+ *
+ * prepared_table.c
+ *		See prepared_table.h.
+ *
+ * The executor is not used: a session comes here from within its PREPARE, and
+ * must not take predicate locks.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/heapam.h"
+#include "access/table.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_extension.h"
+#include "common/hashfn.h"
+#include "storage/procarray.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "lib/backend_util.h"
+#include "lib/commit_queue.h"
+#include "lib/own_table.h"
+#include "prepared/prepared_table.h"
+#include "rows/store/apply.h"
+#include "rows/writeset_put.h"
+
+enum
+{
+	COLUMN_GID, COLUMN_ENTRY, COLUMN_OWNER, COLUMN_PREPARED, COLUMN_PREPARER, COLUMN_LOCAL_NODE, COLUMN_PAYLOAD, NCOLUMNS
+};
+
+/* NULL if there is none. The snapshot is for TOAST. */
+static Relation
+prepared_table_open(LOCKMODE mode)
+{
+	Oid			relid = relid_by_name("quorum", "_prepared");
+	Relation	rel;
+
+	if (!OidIsValid(relid))
+		return NULL;
+	rel = own_table_check(table_open(relid, mode));
+	PushActiveSnapshot(GetLatestSnapshot());
+	return rel;
+}
+
+static void
+prepared_table_close(Relation rel, LOCKMODE release)
+{
+	PopActiveSnapshot();
+	table_close(rel, release);
+}
+
+static PreparedRow *
+prepared_row_of(Relation rel, HeapTuple tuple)
+{
+	PreparedRow *row = palloc0_object(PreparedRow);
+	Datum		values[MaxHeapAttributeNumber];
+	bool		nulls[MaxHeapAttributeNumber];
+	TransactionId deleter = HeapTupleHeaderGetRawXmax(tuple->t_data);
+	bytea	   *payload;
+
+	heap_deform_tuple(tuple, RelationGetDescr(rel), values, nulls);
+	row->gid = TextDatumGetCString(values[COLUMN_GID]);
+	row->index = (uint64) DatumGetInt64(values[COLUMN_ENTRY]);
+	row->owner = TextDatumGetCString(values[COLUMN_OWNER]);
+	row->prepared = DatumGetTimestampTz(values[COLUMN_PREPARED]);
+	row->preparer = (uint32) DatumGetInt64(values[COLUMN_PREPARER]);
+	row->local_node = (uint32) DatumGetInt64(values[COLUMN_LOCAL_NODE]);
+	payload = DatumGetByteaPCopy(values[COLUMN_PAYLOAD]);
+	row->payload.data = VARDATA(payload);
+	row->payload.len = VARSIZE(payload) - VARHDRSZ;
+	row->tid = tuple->t_self;
+	if ((tuple->t_data->t_infomask & (HEAP_XMAX_INVALID | HEAP_XMAX_LOCK_ONLY)) == 0 && TransactionIdIsInProgress(deleter))
+		row->native_xid = deleter;
+	return row;
+}
+
+/* gid NULL: all. */
+static List *
+prepared_table_scan(const char *gid)
+{
+	Relation	rel = prepared_table_open(AccessShareLock);
+	List	   *rows = NIL;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	if (rel == NULL)
+		return NIL;
+	if (gid != NULL)
+		ScanKeyInit(&key, COLUMN_GID + 1, BTEqualStrategyNumber, F_TEXTEQ, CStringGetTextDatum(gid));
+	scan = systable_beginscan(rel, relid_by_name("quorum", "_prepared_pkey"), gid != NULL, SnapshotSelf, gid != NULL ? 1 : 0, &key);
+	while ((tuple = systable_getnext(scan)) != NULL)
+		rows = lappend(rows, prepared_row_of(rel, tuple));
+	systable_endscan(scan);
+	prepared_table_close(rel, AccessShareLock);
+	return rows;
+}
+
+PreparedRow *
+prepared_row_find(const char *gid)
+{
+	List	   *rows = prepared_table_scan(gid);
+
+	return rows != NIL ? llast(rows) : NULL;
+}
+
+List *
+prepared_rows(void)
+{
+	return prepared_table_scan(NULL);
+}
+
+void
+prepared_row_insert(const PreparedRow *row)
+{
+	Relation	rel = prepared_table_open(RowExclusiveLock);
+	Datum		values[NCOLUMNS] = {
+		[COLUMN_GID] = CStringGetTextDatum(row->gid),
+		[COLUMN_ENTRY] = Int64GetDatum((int64) row->index),
+		[COLUMN_OWNER] = CStringGetTextDatum(row->owner),
+		[COLUMN_PREPARED] = TimestampTzGetDatum(row->prepared),
+		[COLUMN_PREPARER] = Int64GetDatum(row->preparer),
+		[COLUMN_LOCAL_NODE] = Int64GetDatum(row->local_node),
+		[COLUMN_PAYLOAD] = PointerGetDatum(cstring_to_text_with_len(row->payload.data, (int) row->payload.len))
+	};
+	bool		nulls[NCOLUMNS] = {false};
+
+	if (rel == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("table quorum._prepared does not exist")));
+	CatalogTupleInsert(rel, own_table_form_tuple(rel, NCOLUMNS, values, nulls));
+	prepared_table_close(rel, NoLock);
+}
+
+void
+prepared_row_delete(const PreparedRow *row)
+{
+	Relation	rel = prepared_table_open(RowExclusiveLock);
+	ItemPointerData tid = row->tid;
+
+	simple_heap_delete(rel, &tid);
+	prepared_table_close(rel, NoLock);
+}
+
+bool
+prepared_has_statements(const void *payload, Size len)
+{
+	WsReader	rd;
+	WsRecord   *record = apply_make_record();
+	bool		has = false;
+
+	(void) ws_read_open(&rd, payload, len);
+	while (!has && ws_read_record(&rd, record))
+		has = record->type == 'X' || record->type == 'T';
+	return has;
+}
+
+uint32
+prepared_preparer_of(RaftXactId xact_id)
+{
+	return hash_combine(murmurhash32(xact_id.node), xact_id.incarnation * 0x9e3779b1U) + (uint32) xact_id.counter;
+}
+
+LOCKTAG
+prepared_preparer_tag(uint32 preparer)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, ExtensionRelationId, preparer, QUEUE_OF_PREPARE);
+	return tag;
+}
+
+static void
+put_ws_string(StringInfo to, WsString string)
+{
+	ws_put_varint(to, string.len);
+	appendBinaryStringInfo(to, string.data, (int) string.len);
+}
+
+NodePart
+prepared_encode_record(const WsPrepared *record)
+{
+	StringInfoData to;
+	NodePart	part;
+
+	initStringInfo(&to);
+	appendStringInfoChar(&to, 'R');
+	ws_put_fixed(&to, record->action, 1);
+	ws_put_fixed(&to, record->has_local_part, 1);
+	ws_put_fixed(&to, record->prepare_index, 8);
+	ws_put_varint(&to, record->limit);
+	put_ws_string(&to, record->gid);
+	put_ws_string(&to, record->owner);
+	part.data = to.data;
+	part.len = to.len;
+	return part;
+}

@@ -1,0 +1,57 @@
+/*-------------------------------------------------------------------------
+ *
+ * prepared_table.h
+ *		Table quorum._prepared, and the 'R' records that change it.
+ *
+ * Rows are read as they are now, whatever the isolation level. A native prepared
+ * transaction has deleted its row, which therefore names it and goes with its commit.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_PREPARED_TABLE_H
+#define PGQ_PREPARED_TABLE_H
+
+#include "postgres.h"
+
+#include "datatype/timestamp.h"
+#include "lib/stringinfo.h"
+#include "nodes/pg_list.h"
+#include "storage/itemptr.h"
+#include "storage/lock.h"
+
+#include "entry/entry.h"
+#include "node/node.h"
+
+typedef struct PreparedRow
+{
+	char	   *gid;
+	uint64		index;			/* of the prepare entry */
+	char	   *owner;
+	TimestampTz prepared;
+	uint32		preparer;		/* see prepared_preparer_tag() */
+	uint32		local_node;		/* whose native transaction has changes that are
+								 * not in the log; 0: none */
+	NodePart	payload;		/* of the entry */
+
+	/* only in rows that were read */
+	ItemPointerData tid;
+	TransactionId native_xid;	/* the running transaction that has deleted it, if any */
+} PreparedRow;
+
+/* In the current memory context. NULL and NIL also if the extension is too old for the table. */
+extern PreparedRow *prepared_row_find(const char *gid);
+extern List *prepared_rows(void);
+
+extern void prepared_row_insert(const PreparedRow *row);
+extern void prepared_row_delete(const PreparedRow *row);
+
+/* Does it change the schema, or truncate? */
+extern bool prepared_has_statements(const void *payload, Size len);
+
+/* The session that proposes a prepare entry holds this lock until its own PREPARE has ended. */
+extern uint32 prepared_preparer_of(RaftXactId xact_id);
+extern LOCKTAG prepared_preparer_tag(uint32 preparer);
+
+extern NodePart prepared_encode_record(const WsPrepared *record);
+
+#endif							/* PGQ_PREPARED_TABLE_H */
