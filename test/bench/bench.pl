@@ -226,7 +226,7 @@ sub order_entry_tables
 	sql($cluster->[0], 'DROP TABLE IF EXISTS ' . join(', ', map { /^CREATE TABLE (\w+)/ } @lines), join "\n", grep { /^CREATE/ } @lines);
 	my $result = { load => bulk_rate($cluster, 166_132, grep { /^INSERT/ } @lines) };
 
-	sql($_, 'VACUUM ANALYZE') for $cluster == quorum() ? @$cluster : $cluster->[0];
+	sql($_, 'ANALYZE') for $cluster == quorum() ? @$cluster : $cluster->[0];
 	$result->{update} = bulk_rate($cluster, 120_000, 'UPDATE stock SET quantity = quantity + 1') if $with_update;
 	catch_up($cluster);
 	return $result;
@@ -236,6 +236,7 @@ $parts{application} = sub {
 	header('', 'pg_quorum', 'native', 'ratio');
 	my @bulk = compare(map { my $cluster = $_; sub { order_entry_tables($cluster, 1) } } quorum(), native());
 
+	order_entry_tables($_) for quorum(), native();    # without the UPDATE's dead rows
 	for my $clients (1, 12, 48)
 	{
 		row_of_both('order entry, ' . clients($clients) . ', commits/s', 'tps', both($ORDER_ENTRY, $clients));
