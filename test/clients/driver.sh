@@ -37,8 +37,11 @@ need_files_of()
 # The same for a server, whose package would set up and start a service. Installs its libraries and Ruby modules.
 need_program()
 {
+	local packages
+
 	need_files_of "$1"
-	require_packages $(dpkg-deb -f "$1"_*.deb Depends | tr , '\n' | grep -v '|' | grep -oE '^ ?(lib|ruby-)[a-z0-9.+-]*')
+	mapfile -t packages < <(dpkg-deb -f "$1"_*.deb Depends | tr -d ' ' | tr , '\n' | grep -v '|' | grep -oE '^(lib|ruby-)[a-z0-9.+-]*')
+	require_packages "${packages[@]}"
 }
 
 need_modules()

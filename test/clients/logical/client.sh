@@ -11,7 +11,7 @@ server_settings()
 
 on_plain()
 {
-	PGPORT=$plain PGOPTIONS= "$@"
+	PGPORT=$plain PGOPTIONS='' "$@"
 }
 
 received()

@@ -15,12 +15,12 @@ restored()
 	local directory=$PWD/$1
 
 	shift
-	$backrest restore --pg1-path="$directory" --archive-mode=off "$@" && start_server "$directory" "$copy" -c "quorum.address=127.0.0.1:$(free_port)"
+	pgbackrest restore --pg1-path="$directory" --archive-mode=off "$@" && start_server "$directory" "$copy" -c "quorum.address=127.0.0.1:$(free_port)"
 }
 
 on_copy()
 {
-	PGPORT=$copy PGOPTIONS= "$@"
+	PGPORT=$copy PGOPTIONS='' "$@"
 }
 
 run_client()
@@ -29,18 +29,18 @@ run_client()
 
 	read -ra ports <<<"$CLIENT_PORTS"
 	export PGOPTIONS='-c quorum.read_consistency=strong'
-	backrest="pgbackrest --config=$PWD/pgbackrest.conf --stanza=shop"
+	export PGBACKREST_CONFIG=$PWD/pgbackrest.conf PGBACKREST_STANZA=shop
 	printf '%s\n' '[global]' "repo1-path=$PWD/repo" "lock-path=$PWD" "log-path=$PWD" start-fast=y compress-type=lz4 '[shop]' \
 		"pg1-path=$(sql -c 'SHOW data_directory')" "pg1-socket-path=$PGHOST" "pg1-port=$PGPORT" >pgbackrest.conf
-	step 'stanza-create' $backrest stanza-create
-	step 'archive_command' sql -c "ALTER SYSTEM SET archive_command = '$backrest archive-push %p'" -c 'SELECT pg_reload_conf()' \
+	step 'stanza-create' pgbackrest stanza-create
+	step 'archive_command' sql -c "ALTER SYSTEM SET archive_command = 'pgbackrest --config=$PGBACKREST_CONFIG --stanza=shop archive-push %p'" -c 'SELECT pg_reload_conf()' \
 		-c 'CREATE TABLE item (id int PRIMARY KEY)' -c 'INSERT INTO item VALUES (1)'
-	step 'a full backup' $backrest backup --type=full
+	step 'a full backup' pgbackrest backup --type=full
 	step 'a write on another member' sql -p "${ports[1]}" -c 'INSERT INTO item VALUES (2)'
-	step 'an incremental backup' $backrest backup --type=incr
+	step 'an incremental backup' pgbackrest backup --type=incr
 	step 'a write on a third' sql -p "${ports[2]}" -c 'INSERT INTO item VALUES (3)'
 	step 'a mistake' sql -c 'TABLE item' -c "SELECT pg_create_restore_point('before')" -c 'DELETE FROM item'
-	step 'check' $backrest check
+	step 'check' pgbackrest check
 
 	copy=$(free_port)
 	step 'recovery to before the mistake' restored past --type=name --target=before --target-action=promote

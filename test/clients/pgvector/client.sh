@@ -1,3 +1,4 @@
+# shellcheck disable=SC2154 # driver.sh sets $cache and $here
 # pgvector: both kinds of index, with rows from all members. Debian 12 has no package.
 install_client()
 {
@@ -36,6 +37,7 @@ run_client()
 	step 'a value in the TOAST table' sql -p "${ports[2]}" -c 'CREATE TABLE wide (id int PRIMARY KEY, embedding vector(1536))' \
 		-c 'INSERT INTO wide SELECT 1, array_agg(random()) FROM generate_series(1, 1536)' -c 'UPDATE wide SET id = 2'
 	for PGPORT in "${ports[@]}"; do
+		export PGPORT
 		step 'nearest by hnsw' eventually nearest '<->' graph 7
 		step 'nearest by ivfflat' eventually nearest '<#>' lists 299
 	done

@@ -1,3 +1,4 @@
+# shellcheck disable=SC2154 # driver.sh sets $cache and $here
 # Redmine: all of its migrations, its default data, and then work on issues from each member in turn (steps.rb).
 install_client()
 {
@@ -9,7 +10,7 @@ install_client()
 set_up()
 {
 	cp -r "$cache/redmine/usr/share/redmine" .
-	cd redmine
+	cd redmine || exit
 	rm Gemfile.lock config/database.yml instances
 	mkdir -p instances/default/config
 	printf 'production:\n  adapter: postgresql\n  database: %s\n' "$PGDATABASE" | tee config/database.yml >instances/default/config/database.yml

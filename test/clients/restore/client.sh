@@ -25,6 +25,7 @@ run_client()
 	step 'dropping the tables' sql -c 'DROP TABLE sale, item'
 	step 'and back' pg_quorum restore archive -d "$PGDATABASE"
 	for PGPORT in $CLIENT_PORTS; do
+		export PGPORT
 		step 'each member has the rows' rows
 	done
 	step 'the sequence goes on' returns t 'INSERT INTO item DEFAULT VALUES RETURNING id > 2'

@@ -1,3 +1,4 @@
+# shellcheck disable=SC2154 # driver.sh sets $cache and $here
 # Zabbix: its server runs on each member in turn, stores values and raises a problem.
 # It polls nothing: the one host that is monitored sends its values.
 install_client()
