@@ -76,9 +76,10 @@ returns()
 	diff <(echo "$1") <(sql -c "$2")
 }
 
+# Below those of the test's servers. Zabbix takes none above 32767.
 free_port()
 {
-	perl -MIO::Socket::INET -e 'print IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1")->sockport'
+	perl -MIO::Socket::INET -e 'do { $port = 8000 + int rand 2000 } until IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1:$port"); print $port'
 }
 
 # start_server DIRECTORY PORT [OPTION...]: a further server, until the driver exits.
@@ -96,10 +97,10 @@ stop_servers()
 	done
 }
 
-# eventually COMMAND...: tries for two minutes.
+# eventually COMMAND...: tries for a minute.
 eventually()
 {
-	local end=$((SECONDS + 120))
+	local end=$((SECONDS + 60))
 
 	until "$@" >/dev/null 2>&1 || [ $SECONDS -gt $end ]; do
 		sleep 0.3
