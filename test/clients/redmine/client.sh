@@ -21,8 +21,7 @@ set_up()
 
 run_client()
 {
-	export PGOPTIONS='-c quorum.read_consistency=strong'
 	set_up
 	step 'migrations and default data' bundle exec rake db:migrate redmine:load_default_data
-	bundle exec rails runner "$here/steps.rb"
+	PGOPTIONS='-c quorum.read_consistency=strong' bundle exec rails runner "$here/steps.rb"
 }

@@ -9,7 +9,7 @@ install_client()
 
 load()
 {
-	zcat "$cache"/zabbix-server-pgsql/usr/share/zabbix-server-pgsql/{schema,images,data}.sql.gz | sql -1
+	zcat "$cache"/zabbix-server-pgsql/usr/share/zabbix-server-pgsql/{schema,images,data}.sql.gz | sql
 }
 
 add_host()
@@ -31,8 +31,8 @@ run_client()
 {
 	local port n=0 server
 
-	export PGOPTIONS='-c quorum.read_consistency=strong'
 	step 'schema and data' load
+	export PGOPTIONS='-c quorum.read_consistency=strong'
 	step 'a host' add_host
 	for port in $CLIENT_PORTS; do
 		n=$((n + 1))
