@@ -1,20 +1,22 @@
 #!/bin/bash
-# run.sh [CLIENT|failover|replay|cost]... - third-party clients against a plain server and against
+# run.sh [CLIENT|failover|replay|two-phase|cost]... - third-party clients against a plain server and against
 # a cluster; all by default. DEAL=1: with connections to all members in turn.
 # See doc/internals/testing.md.
 set -euo pipefail
 . "$(dirname "$0")/../tools/lib.sh"
 
 cd "$repo/test/clients"
-all="$(dirname -- */client.sh | xargs) failover replay cost"
+all="$(dirname -- */client.sh | xargs) failover replay two-phase cost"
 files=()
 [ -z "${DEAL:-}" ] || require_packages haproxy
 export CLIENTS= PGQ_EXTENSIONS= CLIENT_CACHE=$(cache_dir)/clients VERBOSE=${VERBOSE-1}
 for name in ${*:-$all}; do
 	case $name in
 		replay)
-			require_packages python3-psycopg
 			./driver.sh pg install_client >&2
+			;&
+		two-phase)
+			require_packages python3-psycopg
 			;&
 		failover)
 			require_packages pgbouncer libpostgresql-jdbc-java

@@ -82,7 +82,7 @@ sub new
 {
 	my ($class, %args) = @_;
 	my $self = bless { tools => $ENV{PGQ_FAULT_TOOLS} // croak('PGQ_FAULT_TOOLS is not set') }, $class;
-	my $c = QuorumCluster->new(nodes => $args{nodes} // 3, faults => 1,
+	my $c = QuorumCluster->new(nodes => $args{nodes} // 3, prefix => $args{prefix}, faults => 1,
 		conf => $CONF . ($args{conf} // '') . "\n");
 
 	$self->{cluster} = $c;
@@ -416,6 +416,7 @@ sub note_fault
 
 # Random faults until the time is over; all is whole again in the end. Often two
 # at once: then one of them is of the network, and the other one of any kind.
+# Where the workload has a second cluster, each fault strikes one of the two.
 sub torment
 {
 	my ($self, $until, @names) = @_;
@@ -433,7 +434,7 @@ sub torment
 		$self->note_fault("@now begins");
 		for my $name (@now)
 		{
-			unshift @undo, $FAULTS{$name}->($self);
+			unshift @undo, $FAULTS{$name}->($self->{far} && rand() < 0.6 ? $self->{far} : $self);
 			usleep(int(rand(400_000))) if @now > 1;
 		}
 		usleep(int(rand() < 0.3 ? rand(4_000_000) : rand(1_500_000)));
@@ -638,7 +639,7 @@ sub run
 
 # Workloads that are SQL scripts: clients on all nodes run theirs again and again, under
 # faults, and a query finds what must not be. begin: what it needs, once; client => SQL of
-# one round; gather: collects the history; ended: true when everything has come to rest; wrong: rows are defects.
+# one round; far: the settings of a second cluster; gather: collects the history; ended: true when everything has come to rest; wrong: rows are defects.
 my %SCRIPTS = (
 	saga => {
 		begin => sub {
@@ -663,29 +664,42 @@ my %SCRIPTS = (
 				OR s.state = 'done' AND t.state <> 'done' OR s.state = 'compensated' AND t.state = 'done'),
 		tables => [qw(fault_effect quorum.saga quorum.saga_step)],
 	},
+	# Money goes from this cluster to a second one, and to a plain server.
 	'two-phase' => {
+		far => "max_prepared_transactions = 50\n",
 		begin => sub {
-			my ($c) = @_;
-			my $far = PostgreSQL::Test::Cluster->new('far');
-			$far->init;
-			$far->append_conf('postgresql.conf', "max_prepared_transactions = 50\n");
-			$far->start;
-			$far->safe_psql('postgres', 'CREATE TABLE far (id int PRIMARY KEY, amount int); INSERT INTO far SELECT g, 0 FROM generate_series(0, 9) g');
-			$c->ddl(sprintf q(CREATE TABLE fault_near (id int PRIMARY KEY, amount int); CREATE EXTENSION postgres_fdw;
-				CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname 'postgres');
-				CREATE USER MAPPING FOR CURRENT_USER SERVER far; CREATE USER MAPPING FOR quorum_admin SERVER far;
-				CREATE FOREIGN TABLE fault_far (id int, amount int) SERVER far OPTIONS (table_name 'far')), $far->host, $far->port);
-			$c->node(1)->safe_psql($DB, 'INSERT INTO fault_near SELECT g, 0 FROM generate_series(0, 9) g');
+			my ($c, $far) = @_;
+			my $table = 'CREATE TABLE fault_account (id int PRIMARY KEY, amount int); INSERT INTO fault_account SELECT generate_series(0, 9), 0';
+			my $plain = PostgreSQL::Test::Cluster->new('plain');
+			my %servers = (far => [ $far->nodes ], plain => [$plain]);
+
+			$plain->init;
+			$plain->append_conf('postgresql.conf', "max_prepared_transactions = 50\n");
+			$plain->start;
+			$plain->safe_psql($DB, $table);
+			$far->ddl($table);
+			$c->ddl("$table; CREATE EXTENSION postgres_fdw");
+			for my $name (sort keys %servers)
+			{
+				my @nodes = @{ $servers{$name} };
+
+				$c->ddl(sprintf qq(CREATE SERVER $name FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname '$DB', connect_timeout '2');
+					CREATE USER MAPPING FOR CURRENT_USER SERVER $name; CREATE USER MAPPING FOR quorum_admin SERVER $name;
+					CREATE FOREIGN TABLE fault_$name (id int, amount int) SERVER $name OPTIONS (table_name 'fault_account')),
+					join(',', map { $_->host } @nodes), join(',', map { $_->port } @nodes));
+			}
 		},
-		client => q(SELECT (random() * 9)::int AS id, (random() * 9)::int AS there \gset
+		client => q(SELECT (random() * 9)::int AS id, (random() * 9)::int AS there, CASE WHEN random() < 0.8 THEN 'far' ELSE 'plain' END AS server \gset
 			BEGIN;
-			UPDATE fault_near SET amount = amount - 1 WHERE id = :id;
-			SELECT quorum.execute_on('far', format('SET lock_timeout = ''2s''; UPDATE far SET amount = amount + 1 WHERE id = %s', :there));
+			UPDATE fault_account SET amount = amount - 1 WHERE id = :id;
+			SELECT quorum.execute_on(:'server', format('SET lock_timeout = ''2s''; UPDATE fault_account SET amount = amount + 1 WHERE id = %s', :there));
 			COMMIT;),
 		ended => q(SELECT NOT EXISTS (SELECT FROM quorum.prepared_xacts)),
-		wrong => q(SELECT near, far FROM (SELECT sum(amount) AS near FROM fault_near) n, (SELECT sum(amount) AS far FROM fault_far) f
-			WHERE near + far <> 0 OR far = 0),
-		tables => ['fault_near'],
+		wrong => q(SELECT * FROM (SELECT sum(amount) AS near FROM fault_account) n, (SELECT sum(amount) AS far FROM fault_far) f,
+			(SELECT sum(amount) AS plain FROM fault_plain) p WHERE near + far + plain <> 0 OR far = 0),
+		faults => [qw(all tablesync)],
+		altered => 'fault_account',
+		tables => ['fault_account'],
 	},
 	# Each transaction notes what it did in an ordinary table of its member, so that the
 	# history is exactly what was committed there. Rows from 20 on are deleted at times.
@@ -770,8 +784,11 @@ sub run_script
 	return undef unless $workload;
 	local $self->{altered} = $workload->{altered};
 	local $self->{joined} = [];
+	local $self->{far} = $workload->{far} && ($self->{second} //= FaultRun->new(prefix => 'far', conf => $workload->{far}));
+	my $far = $self->{far} && $self->{far}{cluster};
+	$self->{far}{altered} = $workload->{altered} if $far;
 	srand($args{seed});
-	$workload->{begin}->($c) unless $workload->{begun}++;
+	$workload->{begin}->($c, $far) unless $workload->{begun}++;
 	$c->settle;
 	append_to_file($file, $workload->{client}) unless -e $file;
 	append_to_file("$file.running", '');
@@ -781,7 +798,7 @@ sub run_script
 	push @clients, map { start_reader($_, $workload->{rising}, $file) } @watched;
 	$args{faults} = $workload->{faults} if $workload->{faults} && "@{ $args{faults} }" eq 'all';
 	$self->torment(QuorumCluster::now() + $args{seconds}, $self->faults_named(@{ $args{faults} }));
-	$self->mend;
+	$_->mend for $self, $self->{far} || ();
 	push @{ $c->{nodes} }, @{ $self->{joined} };
 	$c->wait_for_leader;
 	unlink "$file.running";
@@ -789,6 +806,12 @@ sub run_script
 	$c->settle;
 	$workload->{gather}->($c, $self->data_nodes) if $workload->{gather};
 	$c->comes_to_be($c->node(1), $workload->{ended}, 't', "$what: everything ends");
+	if ($far)
+	{
+		$far->comes_to_be($_, 'SELECT count(*) FROM pg_prepared_xacts', 0, "$what: nothing stays prepared on " . $_->name) for $far->nodes;
+		$far->settle;
+		$far->tables_equal($workload->{tables}, "$what: all servers of the second cluster agree");
+	}
 	my $good = is($c->node(1)->safe_psql($DB, $workload->{wrong}), '', "$what: nothing wrong");
 	$good = is(read_that_fell($_, $file), '', "$what: the reads of ${\ $_->name} never go back") && $good for @watched;
 	$c->settle;
@@ -829,6 +852,7 @@ sub finish
 {
 	my ($self) = @_;
 
+	$self->{second}->finish if $self->{second};
 	$self->{links}->stop;
 }
 

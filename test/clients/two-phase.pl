@@ -1,0 +1,58 @@
+# A cluster as a participant of a transaction manager, through psycopg's tpc_*() and JDBC's XAResource.
+#
+# A program in two-phase/ takes a command, the name of an account, which is also that of the transaction,
+# and a port. It prints the SQLSTATE of an error.
+#	whole, one-phase	adds 1 and commits, in two phases or in one
+#	prepare				adds 1, prepares, and disconnects
+#	lose				as "whole", but a session on a second port adds 1 before it prepares
+#	recover				prints the names of what is prepared
+#	commit, rollback	decides
+use strict;
+use warnings;
+
+use FindBin;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $dir = PostgreSQL::Test::Utils::tempdir_short();
+my $driver = '/usr/share/java/postgresql.jar';
+my $c = QuorumCluster->new(nodes => 3, conf => "listen_addresses = '127.0.0.1'\nmax_prepared_transactions = 10\n")->found;
+my ($n1, $n2, $n3) = $c->nodes;
+
+system_or_bail('javac', '-cp', $driver, '-d', $dir, "$FindBin::Bin/two-phase/Participant.java");
+my %programs = (
+	psycopg => [ '/usr/bin/python3', "$FindBin::Bin/two-phase/participant.py" ],
+	JDBC => [ 'java', '-cp', "$driver:$dir", 'Participant' ]);
+
+sub call
+{
+	my ($program, $command, $name, @nodes) = @_;
+	local @ENV{qw(PGHOST PGUSER PGDATABASE)} = ('127.0.0.1', scalar getpwuid($<), $QuorumCluster::DB);
+
+	return join '', run_command([ @{ $programs{$program} }, $command, $name, map { $_->port } @nodes ]);
+}
+
+$c->ddl('CREATE TABLE account (name text PRIMARY KEY, amount int NOT NULL DEFAULT 0)');
+foreach my $program (sort keys %programs)
+{
+	$c->ddl(q(DELETE FROM account; INSERT INTO account VALUES ('contested'), ('dropped'), ('kept'), ('plain')));
+	is(call($program, $_, 'plain', $n2), '', "$program: $_") for qw(whole one-phase);
+	is(call($program, 'lose', 'contested', $n1, $n2), '40001', "$program: a conflict ends the first phase");
+
+	is(call($program, 'prepare', $_, $n1), '', "$program: prepares \"$_\"") for qw(kept dropped);
+	$c->kill9($n1);
+	$c->wait_for_leader;
+	is(call($program, 'recover', '', $n2), 'dropped kept', "$program: another member lists them when theirs is dead");
+	is(call($program, 'commit', 'kept', $n2), '', "$program: commits there");
+	is(call($program, 'rollback', 'dropped', $n3), '', "$program: rolls back on the third");
+	is(call($program, 'rollback', 'kept', $n3), '42704', "$program: the first decision counts");
+
+	$c->restart($n1);
+	$c->settle;
+	is(call($program, 'recover', '', $n1), '', "$program: nothing is prepared on the member that returns");
+	is($c->ask($_, q(SELECT string_agg(name || ' ' || amount, ', ' ORDER BY name) FROM account)),
+		'contested 1, dropped 0, kept 1, plain 2', "$program: the accounts on " . $_->name) for $c->nodes;
+}
+
+done_testing();
