@@ -24,6 +24,7 @@
 #	make check-containers	contrib/container in network namespaces; as root
 #	make check-postgres [SUITE=regress|isolation] [FILES=...]	PostgreSQL's own suites, all tables replicated
 #	make check-clients [CLIENTS="django knex"] [DEAL=1]	third-party clients, on a plain server and on a cluster
+#	make check-citus [SECONDS=20]	clusters as workers of the Citus that PG_CONFIG has
 #	make check-random SECONDS=600 [SEED=n]	random schemas and transactions, all members compared
 #	make check-model [SECONDS=600] [SEED=n] [MAJORS=...]	members that join, fall behind and are repaired, against a plain server
 #	make check-many-tables [TABLES=20000]	a table sync with the default lock table
@@ -47,7 +48,7 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-power check-soak check-limits check-large
+OWN_SETUP += check-power check-soak check-limits check-large check-citus
 OWN_SETUP += check-containers check-forming check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
 .PHONY: $(OWN_SETUP)
 
@@ -122,6 +123,9 @@ check-postgres:
 check-clients:
 	@test/clients/run.sh $(CLIENTS)
 
+check-citus:
+	@CITUS_SECONDS=$(or $(SECONDS),20) test/citus/run.sh
+
 check-random:
 	@RANDOM_SECONDS=$(or $(SECONDS),600) RANDOM_SHRINK=$(or $(SHRINK),120) $(if $(SEED),PGQ_SEED=$(SEED)) VERBOSE=1 \
 		test/tools/run.sh tap test/t/random/095_random.pl
@@ -171,7 +175,7 @@ OBJS = $(patsubst %.c,%.o,$(call ours,src/*.c src/*/*.c src/*/*/*.c src/*/*/*/*.
 $(shell mkdir -p $(sort $(dir $(OBJS))))
 DATA = $(call ours,sqlsrc/released/* src/first_release/*.sql)
 ifneq ($(wildcard $(here)README.md),)	# the tests build without
-DOCS = $(call ours,README.md CHANGELOG.md contrib/monitoring/*)
+DOCS = $(call ours,README.md CHANGELOG.md contrib/citus/* contrib/monitoring/*)
 MANUAL = $(call ours,doc/*.md doc/*/*)
 endif
 LAST_RELEASE := $(shell ls $(here)sqlsrc/released | sed -n 's/^pg_quorum--\([0-9.]*\)\.sql$$/\1/p' | sort -V | tail -n 1)

@@ -12,7 +12,7 @@
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='small cost larger application members orders apply shapes reads sync failover distance schema locks'
+parts='small cost larger application members orders apply shapes prepared citus reads sync failover distance schema locks'
 [ "${BENCH:-}" != full ] || parts+=' replay instructions limits async galera scaling calls'
 parts=${PARTS:-$parts}
 parts=${parts/goals/small}	# its name in 1.0
@@ -27,7 +27,7 @@ esac
 bench_begin bench bench.pl
 install -m 644 "$repo"/test/bench/order-entry/*.sql .
 {
-	as_server env PATH="$bin:$PATH" PARTS="$(sed 's/locks//; s/calls//; s/failover//; s/distance//; s/schema//; s/shapes//' <<<"$parts")" perl bench.pl
+	as_server env PATH="$bin:$PATH" PARTS="$(sed 's/locks//; s/calls//; s/failover//; s/distance//; s/schema//; s/shapes//; s/prepared//; s/citus//' <<<"$parts")" perl bench.pl
 	# by itself: counting slows every system call down
 	if [[ $parts == *calls* && $EUID = 0 ]]; then
 		command -v perf >/dev/null || install_packages linux-perf >&2
@@ -48,7 +48,12 @@ install -m 644 "$repo"/test/bench/order-entry/*.sql .
 		[ "${BENCH:-}" = full ] || export KINDS=${KINDS:-quorum quorum-leader redlock} SECONDS_EACH=${SECONDS_EACH:-1}
 		"$repo/test/bench/locks.sh"
 	fi
-	# last, since it fails if a ratio is too high
+	# last, since they fail if a ratio is too high
+	for part in citus prepared; do
+		[[ $parts == *$part* ]] || continue
+		install -m 644 "$repo/test/bench/$part.pl" "$repo/contrib/citus/clusters.sql" .
+		as_server env PATH="$bin:$PATH" perl $part.pl
+	done
 	if [[ $parts == *shapes* ]]; then
 		install -m 644 "$repo/test/bench/shapes.pl" "$repo/test/perl/ApplyShapes.pm" .
 		as_server env PATH="$bin:$PATH" perl shapes.pl

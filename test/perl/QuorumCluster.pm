@@ -75,7 +75,8 @@ log_statement = none
 
 # nodes => how many; conf => text for all; prefix => of the names; faults => 1
 # for servers whose disk and clock can be made to fail (fault, no_fault); wait_points => 1
-# for servers whose processes can be held (hold_at)
+# for servers whose processes can be held (hold_at); one_port => 1 for servers that have the same
+# port, each on a host of its own
 sub new
 {
 	my ($class, %args) = @_;
@@ -84,6 +85,7 @@ sub new
 		conf => $args{conf} // '',
 		faults => $args{faults},
 		wait_points => $args{wait_points},
+		address => [ $args{one_port} ? (own_host => 1, port => PostgreSQL::Test::Cluster::get_free_port()) : () ],
 		nodes => [],
 		raft_port => {},
 		dead => {},
@@ -99,7 +101,7 @@ sub add_node
 {
 	my ($self, %args) = @_;
 	my $name = $args{name} // $self->{prefix} . (@{ $self->{nodes} } + 1);
-	my $node = PostgreSQL::Test::Cluster->new($name, install_path => $args{install_path});
+	my $node = PostgreSQL::Test::Cluster->new($name, install_path => $args{install_path}, @{ $self->{address} });
 	my $port = PostgreSQL::Test::Cluster::get_free_port();
 
 	$node->init(@{ $args{init} // [] });
