@@ -386,7 +386,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	PG_TRY();
 	{
 		/* Must come before we change the tree ourselves. */
-		if (extension_is_active())
+		if (!ddl_ignores(stmt) && extension_is_active())
 			ddl_reconcile_text(&u, ProcessUtility_hook != process_utility);
 		u.pstmt = features_before_utility(replace_calls_in_arguments(ddl_place_own_extension(u.pstmt)));
 		ddl_utility_depth = nesting + 1;
