@@ -359,9 +359,9 @@ my $reader = begin($follower, 'reader',
 	"\\set VERBOSITY verbose\nSET quorum.read_consistency = strong; BEGIN; SELECT pg_sleep(0); SELECT v FROM r WHERE id = 1; COMMIT;\n");
 $leader->safe_psql($db, 'ALTER TABLE r ADD COLUMN more int');
 my $second = begin($follower, 'second',
-	"\\set VERBOSITY verbose\nSET quorum.read_consistency = eventual; BEGIN; SELECT count(*) FROM r; SET quorum.read_consistency = strong; SELECT v FROM r WHERE id = 1; COMMIT;\n");
+	"\\set VERBOSITY verbose\nSET quorum.read_consistency = eventual; BEGIN; SELECT count(*) FROM r; SET quorum.read_consistency = strong; SELECT v AS second FROM r WHERE id = 1; COMMIT;\n");
 $c->wait_until('the second waits', sub {
-	return $c->ask($follower, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'cell' AND wait_event_type = 'Extension')) >= 1; });
+	return $c->ask($follower, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'cell' AND query ~ 'second' AND wait_event_type = 'Extension')) >= 1; });
 hold($follower, 'off');
 is(verdict($second), '40001', 'a reader that holds a lock that the applier needs is aborted');
 like($second->{err}, qr/in favour of/, 'and told why');
