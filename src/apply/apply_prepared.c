@@ -28,6 +28,7 @@
 
 #include "apply/apply_worker.h"
 #include "ddl/concurrent_index.h"
+#include "feature.h"
 #include "lib/background_job.h"
 #include "lib/wait_point.h"
 #include "membership/repair.h"
@@ -280,6 +281,8 @@ commit_natively(const PreparedRow *row, uint64 index)
 								 has_statements ? own : FullTransactionIdFromU64(U64FromFullTransactionId(own) - age));
 	FinishPreparedTransaction(row->gid, true);
 	WAIT_POINT("prepared-committed");
+	if (logical_slots_in_use())		/* a feed cannot tell which entry that was */
+		FEATURES_CALL(table_event, TABLES_MISS_ENTRY, InvalidOid);
 }
 
 /*

@@ -123,8 +123,9 @@ native_owner(const char *gid)
 	return owner != NULL ? atooid(owner) : InvalidOid;
 }
 
-int
-native_count(void)
+bool
+native_is_possible(const char *gid)
 {
-	return pg_strtoint32(query_natives("SELECT count(*) FROM pg_prepared_xact() WHERE $1 = ''", ""));
+	return pg_strtoint32(query_natives("SELECT CASE WHEN bool_or(gid = $1) THEN 2147483647 ELSE count(*) END FROM pg_prepared_xact()",
+									   gid)) < max_prepared_xacts;
 }

@@ -21,6 +21,6 @@ extern void prepared_catch_up(void);
 
 /* These read this server's pg_prepared_xacts as it is. InvalidOid: there is no such transaction. */
 extern Oid	native_owner(const char *gid);
-extern int	native_count(void);
+extern bool native_is_possible(const char *gid);	/* the name and a slot are free */
 
 #endif							/* PGQ_LISTING_H */

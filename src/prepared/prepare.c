@@ -144,12 +144,12 @@ find_limit(void)
 static void
 require_native_slot(void)
 {
-	if (native_count() < max_prepared_xacts && !OidIsValid(native_owner(current.gid)))
+	if (native_is_possible(current.gid))
 		return;
 	prepared_catch_up();		/* it may be decided by now */
 	if (OidIsValid(native_owner(current.gid)))
 		report_gid_in_use();
-	if (native_count() >= max_prepared_xacts)
+	if (!native_is_possible(current.gid))
 		report_too_many(quorum_node_name, max_prepared_xacts);
 }
 

@@ -5,6 +5,7 @@
 use strict;
 use warnings;
 
+use IPC::Run;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -184,6 +185,21 @@ finish($n3, 'COMMIT', 'rows');
 $alter->query('SELECT 1');
 is($alter->{stderr}, '', 'which succeeds after the decision');
 $alter->quit;
+
+# All members at once, on few rows
+
+my $script = PostgreSQL::Test::Utils::tempdir . '/transfer';
+my $total = $c->ask($n2, 'SELECT sum(amount) FROM account');
+append_to_file($script, q(\set a random(1, 4)
+BEGIN;
+UPDATE account SET amount = amount - 1 WHERE id = :a;
+UPDATE account SET amount = amount + 1 WHERE id = :a + 4;
+PREPARE TRANSACTION 'load :member';
+COMMIT PREPARED 'load :member';
+));
+my @loads = map { IPC::Run::start([ qw(pgbench -n -t 40 --max-tries=1000 -D), "member=$_", '-f', $script, $c->node($_)->connstr($db) ], '>&', \my $output) } 1 .. 3;
+is(scalar(grep { $_->finish } @loads), 3, 'conflicts are reported at PREPARE only');
+everywhere('SELECT sum(amount) FROM account', $total, 'and the sum stays');
 
 $c->settle;
 $c->tables_equal($_, $_) for qw(account note shard1);
