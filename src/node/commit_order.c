@@ -370,10 +370,7 @@ node_commit_order_abandon(void)
 	SpinLockRelease(&slot->mutex);
 
 	if (DsaPointerIsValid(large))
-	{
-		dsa_free(node_dsa(), large);
-		pg_atomic_fetch_sub_u64(&node_shared->payload_bytes, len);
-	}
+		node_payload_free(large, len);
 	if (index != 0)
 	{
 		pg_atomic_write_u32(owner_of(index), 0);

@@ -94,16 +94,13 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	uint32		procno = compat_my_procno();
 	NodeSlot   *slot = &node_shared->slots[procno];
 	dsa_pointer large = InvalidDsaPointer;
+	dsm_segment *mapping = NULL;
 	char	   *dest = slot->small;
 	int64		posted_us = node_monotonic_us();
 
 	Assert(slot->state == SLOT_FREE);
 	if (len > NODE_INLINE_SIZE)
-	{
-		large = dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE);
-		pg_atomic_fetch_add_u64(&node_shared->payload_bytes, len);
-		dest = dsa_get_address(node_dsa(), large);
-	}
+		dest = node_payload_allocate(len, &large, &mapping);
 	for (int i = 0; i < nparts; i++)
 	{
 		if (parts[i].len > 0)
@@ -111,6 +108,7 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 		dest += parts[i].len;
 	}
 	NODE_ASSERT(len > NODE_INLINE_SIZE || dest == slot->small + len);
+	node_payload_unmap(mapping);
 
 	SpinLockAcquire(&slot->mutex);
 	slot->kind = kind;
@@ -162,8 +160,7 @@ release_payload(NodeSlot *slot)
 	if (DsaPointerIsValid(large))
 	{
 		slot->large = InvalidDsaPointer;
-		dsa_free(node_dsa(), large);
-		pg_atomic_fetch_sub_u64(&node_shared->payload_bytes, slot->len);
+		node_payload_free(large, slot->len);
 	}
 }
 

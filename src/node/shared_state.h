@@ -417,4 +417,10 @@ node_round_is_due(void)
 		pg_atomic_read_u64(&node_shared->applied_index) + gathered / 2 >= pg_atomic_read_u64(&node_shared->gather_index);
 }
 
+/* payload.c. A caller that gets an address passes *mapping to node_payload_unmap() when it is done. */
+extern char *node_payload_allocate(Size len, dsa_pointer *payload, dsm_segment **mapping);
+extern const uint8 *node_payload_map(dsa_pointer payload, Size len, dsm_segment **mapping);
+extern void node_payload_unmap(dsm_segment *mapping);
+extern void node_payload_free(dsa_pointer payload, Size len);
+
 #endif							/* PGQ_SHARED_STATE_H */

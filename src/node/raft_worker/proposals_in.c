@@ -46,6 +46,7 @@ mailbox_take(int procno, NodeRequestKind *kind, RaftXactId *xact_id, bool again,
 	RaftBuf    *buf = NULL;
 	dsa_pointer large = InvalidDsaPointer;
 	Size		len = 0;
+	dsm_segment *mapping = NULL;
 	bool		mine;
 
 	SpinLockAcquire(&slot->mutex);
@@ -68,7 +69,8 @@ mailbox_take(int procno, NodeRequestKind *kind, RaftXactId *xact_id, bool again,
 	buf = raft_buf_new(NULL, len);
 	if (buf != NULL)
 		memcpy(buf->data,
-			   DsaPointerIsValid(large) ? dsa_get_address(node_dsa(), large) : slot->small, len);
+			   DsaPointerIsValid(large) ? node_payload_map(large, len, &mapping) : (const uint8 *) slot->small, len);
+	node_payload_unmap(mapping);
 	SpinLockAcquire(&slot->mutex);
 	slot->state = buf != NULL || again ? SLOT_TAKEN : SLOT_POSTED;
 	SpinLockRelease(&slot->mutex);
@@ -122,7 +124,7 @@ begin_large(Worker *w, int procno)
 		return false;
 	}
 	taking->procno = procno;
-	taking->from = dsa_get_address(node_dsa(), from);
+	taking->from = node_payload_map(from, len, &taking->mapping);
 	taking->done = 0;
 	return true;
 }
@@ -143,6 +145,7 @@ mailbox_copy_some(Worker *w)
 	taking->done += n;
 	if (taking->done < buf->len)
 		return;
+	node_payload_unmap(taking->mapping);
 	slot = &node_shared->slots[taking->procno];
 	SpinLockAcquire(&slot->mutex);
 	slot->state = SLOT_TAKEN;

@@ -319,6 +319,7 @@ typedef struct LargeTake
 	int			procno;
 	RaftXactId	xact_id;
 	const uint8 *from;
+	dsm_segment *mapping;
 } LargeTake;
 
 /* A proposal that another member forwarded to us. */

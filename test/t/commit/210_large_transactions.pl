@@ -152,6 +152,14 @@ for my $ahead ("'16kB'", -1)
 		'SELECT count(*), count(DISTINCT cmin::text) < 4 FROM keyless WHERE id < 0', '8000|t');
 }
 
+# ---------- shared memory ----------
+
+my $raft_worker = $c->ask($origin, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum raft worker'));
+commits('entries of rising sizes', "DELETE FROM keyless; SET quorum.max_entry_size = '16MB'; SET quorum.apply_ahead_size = -1;"
+	  . join('', map { "INSERT INTO keyless SELECT 1, repeat('x', $_ << 20);" } 3 .. 5) . 'RESET quorum.max_entry_size; RESET quorum.apply_ahead_size',
+	'SELECT sum(length(body)) >> 20 FROM keyless', '12');
+is_deeply([ grep { ((-s $_) // 0) > 3 << 20 } PostgreSQL::Test::Utils::slurp_file("/proc/$raft_worker/maps") =~ m{(/dev/shm/\S+)}g ], [], 'leave no segments in /dev/shm');
+
 # ---------- settings ----------
 
 is($origin->safe_psql($db, 'SHOW quorum.max_transaction_size'), '2147483647kB', 'by default there is no cap, and none is shown');
