@@ -14,7 +14,9 @@ use List::Util qw(max);
 my $LIMIT = 1.5;
 my $GROWTH = 0.3;    # more than the runs of one size differ; a quadratic cost adds several times the ratio
 my $rounds = $ENV{ROUNDS} // (($ENV{BENCH} // '') eq 'full' ? 3 : 1);
-my $cluster = make_quorum(3, "autovacuum = off\nmax_locks_per_transaction = 256\n" . ($ENV{CONF} // ''));
+
+# A comparison of schemas costs a follower as much as a small shape, and would fall into one at random.
+my $cluster = make_quorum(3, "autovacuum = off\nquorum.schema_check_interval = 0\nmax_locks_per_transaction = 256\n" . ($ENV{CONF} // ''));
 my ($origin, @followers) = @$cluster;
 
 sub hold_apply { sql($_, "ALTER SYSTEM SET quorum.debug_apply_hold = $_[0]", 'SELECT pg_reload_conf()') for @followers; }

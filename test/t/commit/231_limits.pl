@@ -41,6 +41,30 @@ for (
 	is_deeply([ map { ($c->try_sql($n2, sprintf $sql, $_))[0] } $limit, $limit + 1 ], [ '', $sqlstate ], "$limit $what");
 }
 
+$c->ddl('CREATE ROLE counting');
+is_deeply([ map { ($c->try_sql($n2, "SET ROLE counting; SELECT count(quorum.lamport_tick('c' || g)) FROM generate_series(1, $_) g"))[0] } 128, 129 ],
+	[ '', '54000' ], '128 Lamport counters of a role');
+
+# --- PostgreSQL's own limits ---
+
+$c->ddl('CREATE TABLE widest (' . join('', map { "c$_ int2 DEFAULT $_, " } 1 .. 1600) . 'PRIMARY KEY (' . join(', ', map { "c$_" } 1 .. 32) . '));
+	INSERT INTO widest (c32) VALUES (1), (2)');
+$n2->safe_psql($db, 'UPDATE widest SET c32 = 3, c1600 = 0 WHERE c32 = 1; DELETE FROM widest WHERE c32 = 2');
+$c->settle;
+is($c->ask($n1, 'SELECT c32, c1599, c1600 FROM widest'), '3|1599|0', '1600 columns, 32 of them in the key');
+
+# --- more sequences than a member keeps blocks for ---
+
+if ($large)
+{
+	$n1->safe_psql($db, q(DO $$ BEGIN FOR i IN 1 .. 4200 LOOP EXECUTE format('CREATE SEQUENCE s%s', i);
+		IF i % 200 = 0 THEN COMMIT; END IF; END LOOP; END $$), timeout => 600);
+	$c->settle;
+	my %drawn;
+	$drawn{$_}++ for map { split /\n/, $_->safe_psql($db, q(SELECT g, nextval('s' || g) FROM generate_series(1, 4200) g), timeout => 600) } $n1, $n1, $n2;
+	is(scalar keys %drawn, 3 * 4200, '4200 sequences in use give no value twice');
+}
+
 # --- many tables ---
 
 my $tables = $large ? 4100 : 70;
@@ -68,6 +92,22 @@ is($c->error_of($migration, 'COMMIT'), '', 'which therefore commits');
 $migration->quit;
 $writer->finish;
 is($errors, '', 'and so does the writer');
+
+# --- more open schema changes than a member has DDL locks for ---
+
+my $waiting = PostgreSQL::Test::Utils::tempdir() . '/alter.sql';
+append_to_file($waiting, q(\set table :client_id + 1
+	BEGIN;
+	ALTER TABLE m:table ADD w int;
+	DO $$ BEGIN WHILE pg_stat_file('go', true) IS NULL LOOP PERFORM pg_sleep(0.5); END LOOP; END $$;
+	COMMIT;
+));
+my $changes = IPC::Run::start([ qw(pgbench -n -c 65 -t 1 -f), $waiting, $n1->connstr($db) ], '>&', \my $report);
+$c->comes_to_be($n1, q(SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'DO'), '65', '65 schema changes are open');
+append_to_file($n1->data_dir . '/go', '');
+$changes->finish;
+$c->settle;
+is($c->ask($n2, q(SELECT count(*) FROM pg_attribute WHERE attname = 'w')), '65', 'and all commit') or diag $report;
 
 # --- a long backlog behind an entry that cannot be applied ---
 
