@@ -40,8 +40,8 @@
 
 PG_FUNCTION_INFO_V1(quorum_capture_copied_rows);
 
-/* An event has at most 16 bytes, so they take a quarter of quorum.max_entry_size. */
-#define ROWS_AT_ONCE		((int64) quorum_max_entry_size_kb * 1024 / 64)
+/* 16 for each kB: at up to 16 bytes an event, they take a quarter of quorum.max_entry_size. */
+#define ROWS_AT_ONCE		((int64) quorum_max_entry_size_kb * 16)
 
 /* No call that a user writes has this position in its statement. */
 #define OUR_CALL_LOCATION	(-2)
