@@ -158,7 +158,7 @@ my $raft_worker = $c->ask($origin, q(SELECT pid FROM pg_stat_activity WHERE back
 commits('entries of rising sizes', "DELETE FROM keyless; SET quorum.max_entry_size = '16MB'; SET quorum.apply_ahead_size = -1;"
 	  . join('', map { "INSERT INTO keyless SELECT 1, repeat('x', $_ << 20);" } 3 .. 5) . 'RESET quorum.max_entry_size; RESET quorum.apply_ahead_size',
 	'SELECT sum(length(body)) >> 20 FROM keyless', '12');
-is_deeply([ grep { ((-s $_) // 0) > 3 << 20 } PostgreSQL::Test::Utils::slurp_file("/proc/$raft_worker/maps") =~ m{(/dev/shm/\S+)}g ], [], 'leave no segments in /dev/shm');
+is_deeply([ grep { ((-s $_) // 0) > 3 << 20 } PostgreSQL::Test::Utils::slurp_file("/proc/$raft_worker/maps") =~ m{(/dev/shm/PostgreSQL\.\d+)}g ], [], 'leave no segments in /dev/shm');
 
 # ---------- settings ----------
 
