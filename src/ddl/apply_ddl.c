@@ -218,9 +218,13 @@ static void
 set_for_statement(const char *name, const char *value)
 {
 	bool		may_miss = strncmp(name, "lc_", 3) == 0 || strcmp(name, "timezone_abbreviations") == 0;
+	const char *current = GetConfigOption(name, true, false);
 
-	/* of a newer major version, where it is not set either */
-	if (value[0] == '\0' && GetConfigOption(name, true, false) == NULL)
+	/*
+	 * Some settings read a file, even for the value that they have. One of a
+	 * newer major version is ignored if it is not set there either.
+	 */
+	if (strcmp(value, current != NULL ? current : "") == 0)
 		return;
 	(void) set_config_option(name, value, PGC_SUSET, PGC_S_SESSION,
 							 GUC_ACTION_SAVE, true, may_miss ? DEBUG1 : 0, false);

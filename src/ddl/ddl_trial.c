@@ -330,7 +330,7 @@ ddltrial_run(uint64 index, const void *records, Size len)
 	disable_timeout(STATEMENT_TIMEOUT, false);
 	Assert(ddl_depth == 0);
 	subxact_end(&subxact, false);
-	tables_forget_caches();
+	tables_relation_invalidated(InvalidOid);	/* in this process only */
 }
 
 /*

@@ -47,9 +47,12 @@ END
 $$;
 
 -- What all members must agree on: columns, constraints, unique indexes.
+-- Every new table needs it, so its plan is kept, and must suit catalogs that have grown since.
 CREATE FUNCTION quorum._table_definition(rel regclass) RETURNS text
-LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp SET jit = off AS $$
-	SELECT string_agg(part, ', ' ORDER BY kind, rank, part COLLATE "C") FROM (
+LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off AS $$
+BEGIN
+	RETURN string_agg(part, ', ' ORDER BY kind, rank, part COLLATE "C") FROM (
 		SELECT 1 AS kind, attnum::int AS rank,
 			quote_ident(attname) || ' ' || format_type(atttypid, atttypmod)
 			|| CASE WHEN attcollation <> typcollation THEN ' collate ' || attcollation::regcollation ELSE '' END
@@ -64,13 +67,14 @@ LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp SET jit = off A
 		SELECT 3, 0, regexp_replace(pg_get_indexdef(indexrelid), '^CREATE UNIQUE INDEX .* ON (ONLY )?.* USING ', 'unique index ')
 		FROM pg_index i
 		WHERE indrelid = rel AND indisunique AND NOT EXISTS
-			(SELECT FROM pg_constraint c WHERE c.conindid = i.indexrelid AND c.contype IN ('p', 'u', 'x'))
+			(SELECT FROM pg_constraint c WHERE c.conrelid = rel AND c.conindid = i.indexrelid AND c.contype IN ('p', 'u', 'x'))
 		UNION ALL
 		SELECT 4, 0, 'partition by ' || pg_get_partkeydef(rel) WHERE pg_get_partkeydef(rel) IS NOT NULL
 		UNION ALL
 		SELECT 5, 0, 'partition ' || quote_ident(c.relname) || ' ' || pg_get_expr(c.relpartbound, c.oid)
 		FROM pg_partition_tree(rel) p JOIN pg_class c ON c.oid = p.relid WHERE p.level > 0
-	) parts
+	) parts;
+END
 $$;
 
 CREATE FUNCTION quorum.add_table(rel regclass) RETURNS void

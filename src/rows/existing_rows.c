@@ -72,8 +72,8 @@ static uint64
 table_bytes(Oid relid)
 {
 	/* an ordinary table has no partition tree */
-	return strtou64(internal_sql_get_result(psprintf("SELECT coalesce(sum(pg_table_size(relid)), pg_table_size(%u::oid)) "
-													 "FROM pg_partition_tree(%u::oid)", relid, relid)), NULL, 10);
+	return strtou64(internal_sql_value("SELECT coalesce(sum(pg_table_size(relid)), pg_table_size($1)) FROM pg_partition_tree($1)",
+									   SQL_OID(relid)), NULL, 10);
 }
 
 bool
