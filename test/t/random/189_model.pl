@@ -75,6 +75,8 @@ sub wait_for_members
 	my $ask = sub { $c->ask($_[0], "SELECT $_[1] FROM quorum.status WHERE role IN ('leader', 'follower') AND has_quorum") };
 
 	$c->wait_until('there is a leader', sub { ($index) = grep { $_ ne '' } map { $ask->($_, q(CASE role WHEN 'leader' THEN commit_index END)) } @members; $index });
+	# a follower may know of a commit before the leader does
+	($index) = sort { $b <=> $a } $index, map { $ask->($_, 'commit_index') || 0 } @members;
 	for my $node (@members)
 	{
 		$c->wait_until($node->name . " serves entry $index",
