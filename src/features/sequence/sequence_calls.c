@@ -29,6 +29,7 @@
 #include "optimizer/optimizer.h"
 #include "replication/logicalworker.h"
 #include "rewrite/rewriteHandler.h"
+#include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -92,12 +93,14 @@ sequences_utility_failed(void)
 void
 sequences_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
-	if (access == OAT_DROP && class_id == RelationRelationId && get_rel_relkind(object_id) == RELKIND_SEQUENCE &&
-		get_rel_persistence(object_id) == RELPERSISTENCE_PERMANENT && sequences_session())
+	if ((access == OAT_DROP || access == OAT_POST_ALTER) && class_id == RelationRelationId &&
+		get_rel_relkind(object_id) == RELKIND_SEQUENCE && get_rel_persistence(object_id) == RELPERSISTENCE_PERMANENT &&
+		sequences_session())
 	{
-		Relation	rel = relation_open(object_id, NoLock);
+		Relation	rel = relation_open(object_id, AccessShareLock);
 
-		sequence_add_key(rel);
+		if (CheckRelationLockedByMe(rel, ShareLock, true))
+			sequence_add_key(rel);
 		relation_close(rel, NoLock);
 	}
 	if (access != OAT_FUNCTION_EXECUTE || IsLogicalWorker())	/* its defaults are left to sequence_direct.c */

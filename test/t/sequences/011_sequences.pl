@@ -112,6 +112,30 @@ $c->settle;
 is(($c->try_sql($two, join '', map { qq(CREATE SEQUENCE z$_;
 	DO 'BEGIN PERFORM nextval(''z$_'') FROM generate_series(1, $_); ALTER SEQUENCE z$_ RESTART; END';) } 12 .. 15, 26 .. 30))[0],
 	'', 'a session does not conflict with its own claim of the next block');
+
+# A statement that only locks a sequence keeps a claim from being applied, so it must conflict with it.
+sub hold_apply
+{
+	my ($value) = @_;
+
+	$one->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $value");
+	$one->reload;
+	$c->wait_until('it is set', sub { $c->ask($one, 'SHOW quorum.debug_apply_hold') eq $value });
+}
+
+$c->ddl('CREATE SEQUENCE locked');
+for my $change ('OWNED BY NONE', 'RENAME TO unlocked')
+{
+	my $altering = $c->session($one);
+
+	$altering->query("BEGIN; ALTER SEQUENCE locked $change");
+	hold_apply('on');
+	value_of($two, q(SELECT setval('locked', 7)));
+	is($c->state_of_error($altering, 'COMMIT'), '40001', "$change conflicts with setval() on another member");
+	hold_apply('off');
+	$altering->quit;
+	$c->settle;
+}
 $c->fails_with($one, q(BEGIN READ ONLY; SELECT nextval('down')), '25006', qr/nextval\(\)/, 'in a read-only transaction');
 
 is(value_of($two, q(CREATE TABLE g (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, k int, d int GENERATED ALWAYS AS (k * 2) STORED);
