@@ -48,17 +48,18 @@ install -m 644 "$repo"/test/bench/order-entry/*.sql .
 		[ "${BENCH:-}" = full ] || export KINDS=${KINDS:-quorum quorum-leader redlock} SECONDS_EACH=${SECONDS_EACH:-1}
 		"$repo/test/bench/locks.sh"
 	fi
-	# last, since they fail if a ratio is too high
+	# These fail if a ratio is too high. The other parts are still measured and written.
 	for part in citus prepared; do
 		[[ $parts == *$part* ]] || continue
 		install -m 644 "$repo/test/bench/$part.pl" "$repo/contrib/citus/clusters.sql" .
-		as_server env PATH="$bin:$PATH" perl $part.pl
+		as_server env PATH="$bin:$PATH" perl "$part.pl" || echo "$part" >>failed
 	done
 	if [[ $parts == *shapes* ]]; then
 		install -m 644 "$repo/test/bench/shapes.pl" "$repo/test/perl/ApplyShapes.pm" .
-		as_server env PATH="$bin:$PATH" perl shapes.pl
+		as_server env PATH="$bin:$PATH" perl shapes.pl || echo shapes >>failed
 	fi
 } | tee results | grep --line-buffered -v '^<!--'
 [ "${BENCH:-}" != full ] ||
 	perl -0pi -e 'BEGIN { %new = `cat results` =~ /<!-- (\w+) -->(.*?)<!-- end -->/gs }
 		s{(<!-- (\w+) -->)(.*?)(<!-- end -->)}{$1 . ($new{$2} // $3) . $4}gse' "$repo/doc/operating/performance.md"
+[ ! -e failed ] || die "failed parts: $(xargs <failed)"
