@@ -92,15 +92,32 @@ script_settings_keep(const char *extension, const char *packed)
 								  SQL_TEXT(extension), SQL_TEXT(packed));
 }
 
-/* The script has not run yet, so it has changed no setting. */
+/*
+ * The script has not run yet, so it has changed no setting. Nor has it created the tables that the
+ * extension's hooks look for when they see our query: they must know that it is being created.
+ */
 void
 script_settings_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
+	const bool	was_creating = creating_extension;
+	const Oid	outer_extension = CurrentExtensionObject;
+
 	if (access != OAT_POST_CREATE || class_id != ExtensionRelationId || !session_in_quorum_database() ||
 		!OidIsValid(tables_catalog_oid()))
 		return;
 	CommandCounterIncrement();
-	script_settings_keep(get_extension_name(object_id), settings_in_force != NULL ? settings_in_force : script_settings_pack());
+	creating_extension = true;
+	CurrentExtensionObject = object_id;
+	PG_TRY();
+	{
+		script_settings_keep(get_extension_name(object_id), settings_in_force != NULL ? settings_in_force : script_settings_pack());
+	}
+	PG_FINALLY();
+	{
+		creating_extension = was_creating;
+		CurrentExtensionObject = outer_extension;
+	}
+	PG_END_TRY();
 }
 
 char *

@@ -11,10 +11,14 @@
 #include <postgres.h>
 
 #include <catalog/pg_class.h>
+#include <catalog/pg_namespace.h>
+#include <commands/extension.h>
+#include <executor/executor.h>
 #include <fmgr.h>
 #include <tcop/tcopprot.h>
 #include <tcop/utility.h>
 #include <utils/builtins.h>
+#include <utils/lsyscache.h>
 
 PG_MODULE_MAGIC;
 
@@ -23,6 +27,7 @@ PG_FUNCTION_INFO_V1(sharder_run);
 PGDLLEXPORT void _PG_init(void);
 
 static ProcessUtility_hook_type next_hook;
+static ExecutorStart_hook_type next_executor_start;
 
 static Node *
 parse(const char *sql)
@@ -67,9 +72,21 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree, Proc
 	(next_hook ? next_hook : standard_ProcessUtility) (pstmt, query, read_only_tree, context, params, env, dest, qc);
 }
 
+/* Once the extension exists, every query relies on its catalogs. */
+static void
+executor_start(QueryDesc *query, int eflags)
+{
+	if (!creating_extension && OidIsValid(get_extension_oid("sharder", true)) &&
+		!OidIsValid(get_relname_relid("pg_dist_node", PG_CATALOG_NAMESPACE)))
+		elog(ERROR, "a query runs before the script of sharder");
+	(next_executor_start ? next_executor_start : standard_ExecutorStart) (query, eflags);
+}
+
 void
 _PG_init(void)
 {
+	next_executor_start = ExecutorStart_hook;
+	ExecutorStart_hook = executor_start;
 	next_hook = ProcessUtility_hook;
 	ProcessUtility_hook = process_utility;
 }
