@@ -6,6 +6,7 @@
 # Set-up: quorum.max_log_size, so that the log is cut.
 # Set-up: quorum.http_address, to ask for readiness.
 # Set-up: quorum.node_name, for a server that replaces another.
+# Set-up: replicate_ddl = off, for a role on the witness.
 use strict;
 use warnings;
 
@@ -30,6 +31,15 @@ sub http
 	my $answer = HTTP::Tiny->new(no_proxy => '127.0.0.1')->get("http://$http{ $node->name }$path");
 
 	return "$answer->{status} " . $answer->{content} =~ s/\n//r;
+}
+
+# From a server's last start until it led, by its log.
+sub seconds_to_lead
+{
+	my ($started) = slurp_file($_[0]->logfile) =~ /.*^([^\n]*of the cluster starts.*)/ms;
+	my ($from, $to) = map { /^\S+ (\d+):(\d+):([\d.]+)/ && ($1 * 60 + $2) * 60 + $3 } grep { /cluster starts|this member leads/ } split /\n/, $started;
+
+	return sprintf '%.1f', $to - $from;
 }
 
 sub segments { return glob $_[0]->data_dir . '/pg_quorum/log/log-*'; }
@@ -84,6 +94,8 @@ command_fails_like([ 'pg_dump', '-d', $w->connstr($db) ], qr/is a witness/, 'a d
 like(($w->psql($db, 'SELECT', extra_params => [ '-U', 'app' ]))[2], qr/this member is a witness/, 'a role of the cluster learns why it cannot log in');
 is((run_command([ 'psql', '-XAt', '-c', 'SHOW quorum.node_name', '-d', sprintf 'host=%s port=%d,%d dbname=%s user=app',
 	$w->host . ',' . $west->host, $w->port, $west->port, $db ]))[0], 'west', 'and libpq goes on to the next host');
+is($w->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE; SET quorum.replicate_ddl = off; CREATE ROLE watcher LOGIN')
+	  . $w->safe_psql($db, 'SELECT count(*) FROM quorum.members', extra_params => [ '-U', 'watcher' ]), '5', 'a role of its own can watch it');
 is(http($w, $_), '503 this member is a witness', "$_ of the witness") for '/ready', '/readable';
 like(http($w, '/health'), qr/^200 /, 'it is healthy');
 
@@ -95,7 +107,9 @@ is(http($r1, '/ready') . ', ' . http($r1, '/readable'), '503 this member is read
 is($c->ask($r1, "SELECT version FROM quorum.register_get('k')"), '0', 'it reads registers');
 my $token = $east->safe_psql($db, "INSERT INTO item (note) VALUES ('second'); SELECT quorum.current_token()");
 is($r1->safe_psql($db, "SET quorum.read_consistency = $_; SET quorum.causal_token = '$token'; SELECT count(*) FROM item"), '2', "it reads at level $_")
-  for qw(causal strong bounded_staleness eventual);
+  for qw(causal strong bounded_staleness read_your_writes eventual);
+is($r1->safe_psql($db, 'BEGIN ISOLATION LEVEL SERIALIZABLE; CREATE TEMP TABLE mine AS TABLE item; COMMIT; VACUUM ANALYZE item; SELECT count(*) FROM mine'),
+	'2', 'temporary tables and maintenance work there');
 
 # --- what asks all members leaves the witness out ---
 
@@ -121,7 +135,11 @@ $c->fails_with($west, "SET ROLE app; SELECT quorum.alter_member('west', 1)", '42
 
 # --- a commit that only the witness still has ---
 
-$_->stop for $r1, $r2, $west;
+$_->stop for $r1, $r2;
+is(($c->try_sql($west, "SET quorum.write_consistency = applied_all; ALTER TABLE item DROP more; UPDATE item SET note = note"))[2], '',
+	'nothing waits for read-only members that are down');
+is($c->ask($west, "SELECT state FROM quorum.health WHERE check_name = 'quorum'"), 'ok', 'and the majority is not in danger');
+$west->stop;
 $c->comes_to_be($east, $LEADER, 'east', 'one data member and the witness are a majority');
 my $lease = $east->safe_psql($db, "SELECT quorum.lease_open('1 hour')");
 $east->safe_psql($db, "SELECT quorum.register_set('k', '7'); SELECT quorum.advisory_lock('held', '$lease'::uuid)");
@@ -134,6 +152,7 @@ $w->restart;
 my $offset = -s $w->logfile;
 $west->start;
 $c->comes_to_be($west, $LEADER, 'west', 'the other data member comes back, and leads');
+note('it led after ' . seconds_to_lead($west) . ' s');
 ok($w->log_contains('this member leads the cluster', $offset), 'after the witness has');
 $c->comes_to_be($west, "SELECT count(*) FROM item WHERE note = 'late'", '101', 'it has all that was acknowledged');
 is($c->ask($west, "SELECT value, quorum.try_advisory_lock('held') IS NULL FROM quorum.register_get('k')"), '7|t', 'also registers and locks');
@@ -144,6 +163,7 @@ $west->safe_psql($db, "SELECT quorum.alter_member('east', priority => 10)");
 my $load = $c->start_load(nodes => [$west], clients => 1, mode => 'insert');
 $c->restart($east);
 $c->comes_to_be($west, $LEADER, 'east', 'the preferred member leads after its return');
+note('it led after ' . seconds_to_lead($east) . ' s');
 my $done = $c->acknowledged($load);
 $c->wait_until('the client goes on', sub { $c->acknowledged($load) > $done });
 is(join(' ', map { $_->{state} } grep { $_->{verdict} ne 'A' } values %{ $c->stop_load($load) }), '', 'without an error for the client');
