@@ -7,6 +7,7 @@
 # Set-up: quorum.http_address, to ask for readiness.
 # Set-up: quorum.node_name, for a server that replaces another.
 # Set-up: replicate_ddl = off, for a role on the witness.
+# Set-up: max_prepared_transactions, for a transaction that passes through the witness.
 use strict;
 use warnings;
 
@@ -18,7 +19,7 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $secret = PostgreSQL::Test::Utils::tempdir . '/secret';
-my $c = QuorumCluster->new(nodes => 0, conf => "quorum.secret_file = '$secret'\nquorum.max_log_size = '16MB'\n");
+my $c = QuorumCluster->new(nodes => 0, conf => "quorum.secret_file = '$secret'\nquorum.max_log_size = '16MB'\nmax_prepared_transactions = 2\n");
 my %http = map { $_ => '127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port() } qw(w r1);
 my ($w, $east, $west, $r1, $r2) =
   map { $c->add_node(name => $_, conf => $http{$_} && "quorum.http_address = '$http{$_}'\n") } qw(w east west r1 r2);
@@ -146,6 +147,7 @@ $east->safe_psql($db, "SELECT quorum.register_set('k', '7'); SELECT quorum.advis
 my @kept = segments($w);
 outgrow_log($east);
 $east->safe_psql($db, "INSERT INTO item (note) SELECT 'late' FROM generate_series(1, 101)");
+$east->safe_psql($db, "BEGIN; UPDATE item SET note = 'prepared' WHERE note = 'first'; PREPARE TRANSACTION 'open'");
 is(scalar(grep { !-e } @kept), 0, 'the witness keeps what only one data member has, beyond quorum.max_log_size');
 $c->kill9($east);
 $w->restart;
@@ -156,6 +158,8 @@ note('it led after ' . seconds_to_lead($west) . ' s');
 ok($w->log_contains('this member leads the cluster', $offset), 'after the witness has');
 $c->comes_to_be($west, "SELECT count(*) FROM item WHERE note = 'late'", '101', 'it has all that was acknowledged');
 is($c->ask($west, "SELECT value, quorum.try_advisory_lock('held') IS NULL FROM quorum.register_get('k')"), '7|t', 'also registers and locks');
+$c->comes_to_be($w, 'SELECT count(*) FROM quorum._prepared', '1', 'the witness knows which rows a prepared transaction holds');
+is($west->safe_psql($db, "COMMIT PREPARED 'open'; SELECT count(*) FROM item WHERE note = 'prepared'"), '1', 'and that can be committed');
 
 # --- priority ---
 
