@@ -146,11 +146,15 @@ may_lose(SimWorld *world, const SimNode *node)
 {
 	RaftConf	conf;
 	uint32_t	voters = 0;
+	bool		other_has_data = false;
 
 	sim_oracle_conf(world, UINT64_MAX, &conf);
-	for (uint32_t i = 0; i < conf.nmembers; i++)
-		voters += conf.members[i].voter;
-	return voters >= 3 && raft_conf_find(&conf, node->id) != NULL && sim_operator_calm(world);
+	for (const RaftMember *m = conf.members; m < conf.members + conf.nmembers; m++)
+	{
+		voters += m->voter;
+		other_has_data |= m->voter && m->kind == RAFT_KIND_DATA && m->id != node->id;
+	}
+	return voters >= 3 && other_has_data && raft_conf_find(&conf, node->id) != NULL && sim_operator_calm(world);
 }
 
 static void

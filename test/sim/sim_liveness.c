@@ -18,12 +18,13 @@
 
 /* ---------- who may stay away ---------- */
 
-/* Is there a majority of both halves among those who are here? */
+/* Is there a majority of both halves among those who are here, and a database? */
 static bool
 majority_here(SimWorld *world, const RaftConf *conf)
 {
 	uint32_t	voters[2] = {0};
 	uint32_t	here[2] = {0};
+	bool		has_data = false;
 
 	for (uint32_t i = 0; i < conf->nmembers; i++)
 	{
@@ -36,8 +37,9 @@ majority_here(SimWorld *world, const RaftConf *conf)
 		here[0] += m->voter && present;
 		voters[1] += m->voter_outgoing;
 		here[1] += m->voter_outgoing && present;
+		has_data |= present && m->kind == RAFT_KIND_DATA && (m->voter || m->voter_outgoing);
 	}
-	return (voters[0] == 0 || here[0] > voters[0] / 2) &&
+	return has_data && (voters[0] == 0 || here[0] > voters[0] / 2) &&
 		(voters[1] == 0 || here[1] > voters[1] / 2);
 }
 
