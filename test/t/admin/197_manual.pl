@@ -182,7 +182,8 @@ is(join(' ', grep { slurp_file("$root/$_") =~ s/^```sql\n.*?^```//msgr =~ /^(   
 	'', 'all SQL examples are in blocks of language sql');
 
 start_server($c, $_)->safe_psql($db, 'CREATE EXTENSION pg_quorum') for qw(berlin madrid warsaw);
-run_page($_) for @pages;
+# That page needs Citus. make check-citus runs such statements, with its own hosts.
+run_page($_) for grep { $_ ne 'doc/operating/citus.md' } @pages;
 restore_dump();
 run_page($last);
 is(join(', ', sort keys %before), '', 'each preparation had its example');
