@@ -22,6 +22,7 @@ set_up()
 run_client()
 {
 	set_up
-	step 'migrations and default data' bundle exec rake db:migrate redmine:load_default_data
+	step 'migrations' bundle exec rake db:migrate
+	step 'default data' bundle exec rake redmine:load_default_data
 	PGOPTIONS='-c quorum.read_consistency=strong' bundle exec rails runner "$here/steps.rb"
 }
