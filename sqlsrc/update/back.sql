@@ -19,8 +19,22 @@ DELETE FROM quorum._local_table WHERE rel = 'quorum._catch_up'::regclass;
 DELETE FROM quorum._local_table WHERE rel = 'quorum._own_large_object'::regclass;
 DELETE FROM quorum._local_table WHERE rel IN ('quorum._object_origin'::regclass, 'quorum._schema_difference'::regclass);
 
--- 24_verify.sql
-DROP VIEW quorum.members, quorum.clock_status;
+-- 24_verify.sql. Users' views depend on quorum.members, so it must stay, and no command takes
+-- columns from a view. Its query is replaced further down.
+DO $$
+DECLARE
+	members CONSTANT regclass := 'quorum.members';
+	kept CONSTANT integer := 17;
+BEGIN
+	IF EXISTS (SELECT FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND refobjid = members AND refobjsubid > kept) THEN
+		RAISE dependent_objects_still_exist USING MESSAGE = 'other objects depend on columns kind, priority or zone of quorum.members',
+			HINT = 'Drop them first: version 1.0 does not have these columns.';
+	END IF;
+	DELETE FROM pg_description WHERE classoid = 'pg_class'::regclass AND objoid = members AND objsubid > kept;
+	WITH columns AS (DELETE FROM pg_attribute WHERE attrelid = members AND attnum > kept)
+	UPDATE pg_class SET relnatts = kept WHERE oid = members;
+END
+$$;
 
 -- 90_old_names.sql
 DROP VIEW quorum.stat_replication, quorum.join_progress;

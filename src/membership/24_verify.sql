@@ -44,9 +44,14 @@ GRANT SELECT ON quorum.differences TO PUBLIC;
 CREATE OR REPLACE VIEW quorum.members AS
 SELECT m.*, EXISTS (SELECT FROM quorum.differences d WHERE d.node_id = m.node_id) AS differs, t.kind, t.priority, t.zone
 FROM quorum._members() m LEFT JOIN quorum._member_traits() t USING (node_id);
-COMMENT ON COLUMN quorum.members.kind IS 'data, witness or read_only';
-COMMENT ON COLUMN quorum.members.priority IS 'the voter of highest priority that keeps up is made the leader';
-COMMENT ON COLUMN quorum.members.zone IS 'the place that it would fail with, as given to alter_member()';
+-- In a block, or the script that leads back to 1.0 would name these columns after it has removed them.
+DO $$
+BEGIN
+	COMMENT ON COLUMN quorum.members.kind IS 'data, witness or read_only';
+	COMMENT ON COLUMN quorum.members.priority IS 'the voter of highest priority that keeps up is made the leader';
+	COMMENT ON COLUMN quorum.members.zone IS 'the place that it would fail with, as given to alter_member()';
+END
+$$;
 COMMENT ON COLUMN quorum.members.differs IS 'whether quorum.differences has a table of this member';
 
 CREATE OR REPLACE VIEW quorum.status AS
