@@ -53,7 +53,7 @@ sub race
 
 my @clients = map { WireClient->new($_) } $f->{cluster}->nodes;
 $f->{cluster}->ddl('INSERT INTO fault_register VALUES (-1, 0)');
-$f->links_where('delay', sub { 1 }, 30);
+$f->links_where('slow', sub { 1 }, 30);
 race(6, @clients);
 my @shares = race(45, @clients);
 is(scalar(grep { $_ >= 45 / 5 } @shares), 3, 'at a round trip of 60 ms, each member gets a fifth of the commits of a hot row')
