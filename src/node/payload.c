@@ -4,7 +4,7 @@
  *		Shared memory for a request that does not fit into its mailbox slot.
  *
  * The DSA keeps every segment that it has made for a large allocation. Write
- * sets of rising sizes would fill a small /dev/shm for good. So a large payload
+ * sets of rising sizes would fill a small /dev/shm permanently. So a large payload
  * gets a segment of its own, and the DSA has only its handle. The segment is
  * pinned, like the rest of the area, so that it is freed in the same places.
  *

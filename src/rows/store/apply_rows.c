@@ -289,7 +289,7 @@ apply_rows_record(WsRecord *rec)
 			elog(ERROR, "record of type %d is not a row change", rec->type);
 		user_code_end(&saved);
 
-		/* Rows with the same key have to be told apart by their command ids (apply_find.c). */
+		/* Rows with the same key are distinguished by their command ids (apply_find.c). */
 		if (!rel->is_heap || apply_index_has_doubts())
 			CommandCounterIncrement();
 		ExecClearTuple(rel->new_slot);
