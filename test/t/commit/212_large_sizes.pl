@@ -5,6 +5,9 @@
 #
 #	LARGE_ROW_BYTES=n	100 by default
 #	LARGE_STEPS=pattern	only these; UPDATE and DELETE include COPY; "other" runs further statements
+#
+# Set-up: fsync, since the disk is what large transactions can fill.
+# Set-up: shared_buffers, to have the default of PostgreSQL.
 use strict;
 use warnings;
 
