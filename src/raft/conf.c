@@ -65,7 +65,12 @@ raft_conf_is_voter(const RaftConf *conf, uint32_t id)
 uint64_t
 raft_member_rank(const RaftMember *m)
 {
-	return m == NULL || m->kind != RAFT_KIND_DATA ? 0 : (uint64_t) m->priority + 1;
+	if (m == NULL)
+		return 0;
+	RAFT_ASSERT(m->kind <= RAFT_KIND_READ_ONLY);
+	RAFT_ASSERT(m->kind != RAFT_KIND_READ_ONLY || !m->voter);
+
+	return m->kind == RAFT_KIND_DATA ? (uint64_t) m->priority + 1 : 0;
 }
 
 uint64_t
@@ -133,6 +138,9 @@ raft_conf_valid(const RaftConf *conf)
 static size_t
 traits_size(const RaftMember *m)
 {
+	RAFT_ASSERT(m->kind <= RAFT_KIND_READ_ONLY);
+	RAFT_ASSERT(memchr(m->zone, 0, RAFT_ZONE_LEN) != NULL);
+
 	if (m->kind == RAFT_KIND_DATA && m->priority == 0 && m->zone[0] == '\0')
 		return 0;
 	return CONF_TRAITS + strlen(m->zone);

@@ -25,6 +25,9 @@ raft_peer_unfit(Raft *r, uint32_t peer, bool unfit)
 {
 	Progress   *p = r->role == RAFT_LEADER ? raft_peer(r, peer) : NULL;
 
+	RAFT_ASSERT(peer != RAFT_NONE);
+	RAFT_ASSERT(p == NULL || p->id != r->cfg.id);
+
 	if (p != NULL)
 		p->unfit = unfit;
 }

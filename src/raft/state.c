@@ -60,6 +60,7 @@ raft_is_quorum_with(const Raft *r, uint32_t other)
 	Pair		both = {r->cfg.id, other};
 
 	RAFT_ASSERT(other != RAFT_NONE);
+	RAFT_ASSERT(other != r->cfg.id);
 
 	return raft_quorum_vote(raft_active(r), is_of_pair, &both) == RAFT_VOTE_WON;
 }
