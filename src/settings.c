@@ -13,6 +13,7 @@
 #include <limits.h>
 #include <unistd.h>
 
+#include "catalog/pg_authid.h"
 #include "commands/dbcommands.h"
 #include "libpq-fe.h"
 #include "miscadmin.h"
@@ -626,7 +627,8 @@ settings_settle(void)
 	for (int i = 0; i < lengthof(vital) && process_shared_preload_libraries_in_progress; i++)
 	{
 		if (vital[i].given != NULL &&
-			set_config_option(vital[i].name, vital[i].given, PGC_POSTMASTER, PGC_S_TEST, GUC_ACTION_SET, false, DEBUG5, false) == 0)
+			set_config_option_ext(vital[i].name, vital[i].given, PGC_POSTMASTER, PGC_S_TEST, BOOTSTRAP_SUPERUSERID,
+								  GUC_ACTION_SET, false, DEBUG5, false) == 0)
 			snprintf(rejected, sizeof(rejected), "the value of %s was rejected, see the server log: correct it, and restart the server", vital[i].name);
 	}
 	own_address_settle(host_name, vital[0].given != NULL && address_setting[0] != '\0', vital[1].given != NULL);
