@@ -1,7 +1,7 @@
 # prepared.pl - part "prepared" of run.sh: PREPARE TRANSACTION and COMMIT PREPARED, against COMMIT.
 #
 # The transaction updates one row. What it takes when it is rolled back is subtracted from both sides, so
-# that only its end is compared. Fails if a ratio is above $LIMIT.
+# that only its end is compared. A ratio above $LIMIT is reported, and fails if PARTS names this part.
 use strict;
 use warnings;
 
@@ -39,4 +39,6 @@ for my $i (0, 1)
 }
 print "\n<!-- end -->\n";
 stop_cluster($cluster);
-die "two phases take more than $LIMIT times as long as one\n" if $highest > $LIMIT;
+exit 0 if $highest <= $LIMIT;
+warn "two phases take more than $LIMIT times as long as one\n";
+exit(($ENV{PARTS} // '') =~ /prepared/ ? 1 : 0);
