@@ -47,6 +47,7 @@ typedef struct CurrentValue
 {
 	Oid			seq;
 	int64		value;
+	bool		exists;
 } CurrentValue;
 
 /* sequence_blocks_moves(), and the end of the WAL, at some time before this transaction's first draw. */
@@ -121,6 +122,13 @@ get_current_value(void *arg)
 	SetUserIdAndSecContext(user, context);
 }
 
+/* Runs in a subtransaction itself: PostgreSQL asserts that none is rolled back directly within a COMMIT. */
+static void
+try_current_value(void *arg)
+{
+	((CurrentValue *) arg)->exists = subxact_try(get_current_value, arg) == NULL;
+}
+
 /* The session would keep values that were never claimed if this transaction failed. */
 static void
 refuse_if_cached(Relation rel)
@@ -158,7 +166,7 @@ static void
 collect_sequence(Relation rel)
 {
 	CurrentValue current = {.seq = RelationGetRelid(rel)};
-	bool		has_value = subxact_try(get_current_value, &current) == NULL;
+	bool		has_value = subxact_try(try_current_value, &current) == NULL && current.exists;
 	bool		has_drawn = has_value && !sequences_is_known_value(current.seq, current.value);
 
 	if (has_drawn)
