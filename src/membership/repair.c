@@ -729,6 +729,26 @@ put_in_log(uint32 table_id, const RepairMember *target, const RepairMember *sour
 							   keys_seed(table_id, 'T'));
 }
 
+/* A member that has just been started shows as reachable a moment later. */
+static List *
+await_members(uint32 table_id)
+{
+	int64		deadline_us = node_monotonic_us() + USECS_PER_SEC;
+
+	for (;;)
+	{
+		List	   *parties = find_members(table_id);
+		bool		all_reachable = true;
+		ListCell   *lc;
+
+		foreach(lc, parties)
+			all_reachable &= ((RepairMember *) lfirst(lc))->reachable;
+		if (all_reachable || node_monotonic_us() > deadline_us)
+			return parties;
+		node_pause(SOURCE_PAUSE_MS);
+	}
+}
+
 static char *
 optional_text(FunctionCallInfo fcinfo, int n)
 {
@@ -768,7 +788,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 				 errmsg("asynchronous table \"%s\" cannot be replaced by another member's", get_rel_name(relid)),
 				 errdetail("What this member has written and not sent yet would be lost."),
 				 errhint("Rejoin the member to the cluster.")));
-	parties = find_members(table_id);
+	parties = await_members(table_id);
 	source = choose_source(parties, from, member);
 	targets = choose_targets(parties, member, source);
 
