@@ -110,7 +110,9 @@ ok(QuorumCluster::poll(sub { first_block() == 1 }), 'nearby, the first block has
 $links->where('slow', sub { 1 }, 30);
 ok(QuorumCluster::poll(sub { first_block() == 32 }, 60, 500_000), 'at a distance it has 32');
 is(entries_of("SELECT nextval('s$sequences') FROM generate_series(1, 20)"), 0, 'so the next values need no entry');
-is(entries_of("SELECT nextval('s$sequences') FROM generate_series(1, 4)"), 1, 'and the next block is claimed before they are used up');
+my $unclaimed = $c->settle;
+$follower->safe_psql($db, "SELECT nextval('s$sequences') FROM generate_series(1, 4)");
+is(QuorumCluster::poll(sub { $c->settle - $unclaimed }), 1, 'and the next block is claimed before they are used up');
 
 my $bulk = new_sequence();
 cmp_ok(entries_of("SELECT nextval('$bulk') FROM generate_series(1, 5000)"), '<=', 5, '5,000 values take a few claims');
