@@ -68,6 +68,7 @@ typedef struct DdlLock
 	bool		asynchronous;
 	LOCKMODE	mode;
 	List	   *locked;			/* relations, in TopMemoryContext */
+	bool		passed_over;	/* a prepared transaction was in the way */
 } DdlLock;
 
 static DdlLock locks[DDL_LOCK_MAX_TABLES];
@@ -113,9 +114,9 @@ table_lock_tree(uint32 table_id, LOCKMODE mode)
 		find_all_inheritors(relid, mode, NULL) : list_make1_oid(relid);
 }
 
-/* Does a prepared transaction have a lock on the table that conflicts with this mode? */
+/* Does a prepared transaction, or else any other process, have a lock on the table that conflicts with this mode? */
 static bool
-prepared_blocks(Oid relid, LOCKMODE mode)
+is_blocked(Oid relid, LOCKMODE mode, bool only_by_prepared)
 {
 	LockData   *all;
 	List	   *relids;
@@ -128,7 +129,8 @@ prepared_blocks(Oid relid, LOCKMODE mode)
 	{
 		const LockInstanceData *lock = &all->locks[i];
 
-		if (lock->pid != 0 || lock->locktag.locktag_type != LOCKTAG_RELATION || lock->locktag.locktag_field1 != MyDatabaseId ||
+		if (lock->pid == MyProcPid || (only_by_prepared && lock->pid != 0) ||
+			lock->locktag.locktag_type != LOCKTAG_RELATION || lock->locktag.locktag_field1 != MyDatabaseId ||
 			!list_member_oid(relids, lock->locktag.locktag_field2))
 			continue;
 		for (LOCKMODE held = AccessShareLock; held <= AccessExclusiveLock; held++)
@@ -147,8 +149,12 @@ table_lock(DdlLock *lock)
 	if (lock->owner.node == node_id() || lock->mode == NoLock)
 		return;
 
-	/* The statement waits for it at its origin. ddl_lock_begin() tries again. */
-	if (prepared_blocks(tables_oid_of(lock->table_id), lock->mode))
+	/*
+	 * The statement waits for it at its origin. ddl_lock_begin() tries again, but
+	 * waits for no writer then: one that began meanwhile may be in the log already.
+	 */
+	lock->passed_over = is_blocked(tables_oid_of(lock->table_id), lock->mode, !lock->passed_over);
+	if (lock->passed_over)
 		return;
 	conflict_spare_writers(lock->asynchronous);
 	foreach(lc, table_lock_tree(lock->table_id, lock->mode))

@@ -197,6 +197,8 @@ UPDATE account SET amount = amount + 1 WHERE id = :a + 4;
 PREPARE TRANSACTION 'load :member';
 COMMIT PREPARED 'load :member';
 ));
+# A transaction that is left prepared is to fail the test, and not to make it hang.
+local $ENV{PGOPTIONS} = '-c lock_timeout=120s';
 my @loads = map { IPC::Run::start([ qw(pgbench -n -t 40 --max-tries=1000 -D), "member=$_", '-f', $script, $c->node($_)->connstr($db) ], '>&', \my $output) } 1 .. 3;
 is(scalar(grep { $_->finish } @loads), 3, 'conflicts are reported at PREPARE only');
 everywhere('SELECT sum(amount) FROM account', $total, 'and the sum stays');
