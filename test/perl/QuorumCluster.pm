@@ -615,6 +615,16 @@ sub restart
 	}
 }
 
+# The files that hold these members' logs. One that has had no entry since a table sync has none, so we wait.
+sub log_segments
+{
+	my ($self, @nodes) = @_;
+	my $segments = sub { my @files = glob $_[0]->data_dir . '/pg_quorum/log/log-*'; @files };
+
+	$self->wait_until('each has a log', sub { !grep { !$segments->($_) } @nodes });
+	return map { $segments->($_) } @nodes;
+}
+
 # Stops the member, runs the code, and has the others truncate their logs behind
 # that. The cluster needs a small quorum.max_log_size.
 sub leave_behind
@@ -625,7 +635,8 @@ sub leave_behind
 	$self->ddl('CREATE TABLE IF NOT EXISTS log_filler (body text); ALTER TABLE log_filler ALTER body SET STORAGE EXTERNAL');
 	$late->stop;
 	$self->wait_for_leader;
-	my @missed = map { glob $_->data_dir . '/pg_quorum/log/log-*' } @others;
+	$others[0]->safe_psql($DB, 'INSERT INTO log_filler VALUES (NULL); DELETE FROM log_filler');
+	my @missed = $self->log_segments(@others);
 	$code->();
 	$self->wait_until('the log is cut', sub {
 		$others[0]->safe_psql($DB, q(INSERT INTO log_filler SELECT repeat('x', 1000000); DELETE FROM log_filler;) x 4);

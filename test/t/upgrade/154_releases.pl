@@ -203,10 +203,13 @@ sub force_table_sync
 {
 	my ($late, $what, $missed_sql, $on_return) = @_;
 	my ($writer) = $c->others($late);
-	my @missed = map { glob $_->data_dir . '/pg_quorum/log/log-*' } $c->others($late);
 	my $offset = -s $late->logfile;
 
 	$late->stop;
+	$c->wait_for_leader;
+	$writer->safe_psql($db, 'INSERT INTO filler VALUES (1)');
+	my @missed = $c->log_segments($c->others($late));
+
 	$writer->safe_psql($db, $missed_sql) if $missed_sql;
 	$writer->safe_psql($db, "INSERT INTO filler SELECT repeat('x', 1000000); DELETE FROM filler;\n" x 12 . 'INSERT INTO filler VALUES (1)');
 	$c->wait_until('the log is cut', sub {
