@@ -30,17 +30,18 @@
 #include "node/remote/remote.h"
 #include "node/remote/member_conn.h"
 #include "node/remote/member_role.h"
+#include "node/remote/member_task.h"
 
 #define OWN_LOGIN_PATIENCE_US	INT64CONST(10000000)
 #define MAX_CONNECTIONS		(NODE_MAX_MEMBERS + 4)
 #define WHAT_MEMBER_SAYS	"another member reports"
 
-typedef struct Connection
+struct Connection
 {
 	Remote	   *remote;			/* NULL if the entry is free */
 	ResourceOwner owner;		/* closes it on release; may be NULL */
 	bool		released;		/* reusable, though a result may be unread */
-} Connection;
+};
 
 static Connection connections[MAX_CONNECTIONS];
 static bool exit_registered = false;
@@ -79,7 +80,7 @@ member_conninfo(const NodeSqlAddress *sql)
 
 /* ---------- which are open ---------- */
 
-static void
+void
 connection_close(Connection *c)
 {
 	Remote	   *remote = c->remote;
@@ -353,33 +354,6 @@ member_query(PGconn *conn, const char *sql)
 
 /* ---------- several connections at a time ---------- */
 
-typedef enum TaskStep
-{
-	TASK_CONNECTING,
-	TASK_PROVING,				/* the peer is proving its membership */
-	TASK_UPLOADING,
-	TASK_STREAMING,				/* sending COPY data */
-	TASK_RUNNING,
-	TASK_DONE
-} TaskStep;
-
-typedef struct Task
-{
-	Connection *c;
-	TaskStep	step;
-	PGresult   *result;			/* latest result */
-	const char *password;		/* the peer's password; NULL skips the proof */
-	char		nonce[33];
-	const MemberUpload *upload; /* NULL except in member_start_all() */
-	int			part;			/* next part of the upload to send */
-	Size		offset;
-	bool		last;			/* STREAMING: the data ends with this upload */
-	bool		timed_out;
-	bool		unsent;			/* libpq has unflushed output */
-	bool		notified;		/* TASK_DONE, but the query is still running */
-	MemberAnswer *answer;
-} Task;
-
 static bool
 is_refusal(const char *message)
 {
@@ -520,8 +494,7 @@ task_receive(Task *task)
 	}
 }
 
-/* Send COPY data until the socket is full. libpq reports the query's errors only after the last. */
-static void
+void
 task_stream(Task *task)
 {
 	PGconn	   *pg = task->c->remote->pg;
@@ -627,18 +600,7 @@ tasks_done(const Task *tasks, int ntasks)
 	return true;
 }
 
-/* Condition for stopping before all members have answered. */
-typedef struct Until
-{
-	MemberEnough enough;
-	void	   *arg;
-	const MemberAnswer *answers;
-} Until;
-
-/*
- * Complete pending connections and run sql on each. sql and until may be NULL.
- */
-static void
+void
 member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until *until)
 {
 	volatile bool enough = false;
@@ -783,8 +745,7 @@ is_wanted(List *node_names, const char *name)
 	return node_names == NIL || list_member_cstring(node_names, name);
 }
 
-/* Begin a task for each wanted member. Both arrays are zeroed and have room for all. */
-static int
+int
 tasks_begin(Task *tasks, MemberAnswer *answers, const char *application_name, NodeSqlAddress *members,
 			int nmembers, List *node_names, const char *sql, const MemberUpload *upload, ResourceOwner owner)
 {
@@ -875,68 +836,4 @@ member_query_until(const char *sql, int timeout_ms, MemberEnough enough, void *a
 	Until		until = {.enough = enough,.arg = arg};
 
 	return query_members("pg_quorum query", members, nmembers, NIL, sql, NULL, timeout_ms, &until, nanswers);
-}
-
-/* ---------- streams ---------- */
-
-/* A member is still part of the stream as long as its answer has rows. */
-struct MemberStream
-{
-	MemberUpload upload;
-	int			ntasks;
-	Task		tasks[NODE_MAX_MEMBERS];
-	MemberAnswer answers[NODE_MAX_MEMBERS];
-};
-
-MemberStream *
-member_stream_begin(const char *application_name, const char *sql, int timeout_ms)
-{
-	MemberStream *stream = palloc0_object(MemberStream);
-	int			nmembers;
-	NodeSqlAddress *members = node_sql_addresses(false, &nmembers);
-
-	stream->ntasks = tasks_begin(stream->tasks, stream->answers, application_name, members, nmembers, NIL,
-								 sql, &stream->upload, TopTransactionResourceOwner);
-	member_run(stream->tasks, stream->ntasks, sql, timeout_ms, NULL);
-	return stream;
-}
-
-void
-member_stream_send(MemberStream *stream, const NodePart *parts, int nparts, bool last, int timeout_ms)
-{
-	stream->upload.parts = parts;
-	stream->upload.nparts = nparts;
-	for (int i = 0; i < stream->ntasks; i++)
-	{
-		Task	   *task = &stream->tasks[i];
-
-		if (task->answer->rows == NULL)
-			continue;
-		task->step = TASK_STREAMING;
-		task->part = 0;
-		task->last = last;
-		task_stream(task);
-	}
-	member_run(stream->tasks, stream->ntasks, NULL, timeout_ms, NULL);
-}
-
-bool
-member_stream_end(MemberStream *stream, List **failed)
-{
-	bool		any = false;
-
-	*failed = NIL;
-	for (int i = 0; i < stream->ntasks; i++)
-	{
-		Task	   *task = &stream->tasks[i];
-
-		any |= task->notified;
-		if (!task->notified && task->c != NULL)
-			connection_close(task->c);
-		if (!task->notified && !task->timed_out)
-			*failed = lappend(*failed, task->answer->node_name);
-	}
-	if (!any)
-		*failed = NIL;
-	return any;
 }
