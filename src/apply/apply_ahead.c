@@ -100,6 +100,7 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	List	   *members;
 	int64		took_ms;
 	int			timeout_ms;
+	MemberGrace *grace;
 
 	for (int i = 0; i < nparts; i++)
 		bytes += parts[i].len;
@@ -109,14 +110,15 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 
 	took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());
 	timeout_ms = (int) Min(PATIENCE_MS + 3 * took_ms, INT_MAX);
-	if (stream_finish(parts, timeout_ms, &members))
+	grace = delivery == DELIVERY_AHEAD ? stream_grace() : NULL; /* else any member may object */
+	if (stream_finish(parts, timeout_ms, grace, &members))
 		return;
 	xact_id = commit_xact_id();
 	answers = member_start_all(AHEAD_APPLICATION_NAME, members,
 							   psprintf("SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT ", %s)",
 										xact_id.node, xact_id.incarnation, xact_id.counter, node_snapshot_index(),
 										delivery == DELIVERY_CHECK_ROWS ? "true" : "false"),
-							   &upload, timeout_ms, &nanswers);
+							   &upload, timeout_ms, grace, &nanswers);
 	for (int i = 0; delivery >= DELIVERY_CHECK_STATEMENTS && i < nanswers; i++)
 	{
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))

@@ -35,11 +35,14 @@ extern void capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *n
 
 extern void stream_row_captured(void);
 
+/* What the transaction may still spend on waiting for a slow minority. */
+extern struct MemberGrace *stream_grace(void);
+
 /*
  * Send the rest of the sealed write set. Returns true if no member needs it
  * again. Otherwise *remaining names those that do; NIL means all.
  */
-extern bool stream_finish(const NodePart *parts, int timeout_ms, List **remaining);
+extern bool stream_finish(const NodePart *parts, int timeout_ms, struct MemberGrace *slower, List **remaining);
 extern void stream_forget(void);
 
 /* existing_rows.c */

@@ -49,7 +49,7 @@ staging_begin(Staging *staging, Relation rel, uint64 bytes_total)
 
 /*
  * A member's commits wait behind its backlog of chunks, which flow control would
- * let grow to a second or more. One that is slower than our patience falls behind.
+ * let grow to a second or more. Beyond the majority, we wait little.
  */
 void
 staging_await_members(uint64 index, int64 begun_us)
@@ -57,7 +57,9 @@ staging_await_members(uint64 index, int64 begun_us)
 	int64		now_us = node_monotonic_us();
 	char		missing[NODE_DETAIL_LEN];
 
-	(void) node_wait_applied_elsewhere(index, NODE_VOTERS_CONNECTED, now_us + PATIENCE_FACTOR * (now_us - begun_us), missing);
+	(void) node_wait_applied_elsewhere(index, NODE_VOTERS_MAJORITY, now_us + PATIENCE_FACTOR * (now_us - begun_us), missing);
+	now_us = node_monotonic_us();
+	(void) node_wait_applied_elsewhere(index, NODE_VOTERS_CONNECTED, now_us + (now_us - begun_us) / 4, missing);
 	CHECK_FOR_INTERRUPTS();
 }
 

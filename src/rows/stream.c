@@ -44,9 +44,11 @@
 
 #define PATIENCE_MS		5000	/* for a member to connect, or to accept a
 								 * piece */
+#define GRACE_US		INT64CONST(2000000)
 
 static MemberStream *stream = NULL; /* in writeset_context() */
 static int64 waited_us = 0;
+static MemberGrace grace;
 
 static int64
 transaction_age_ms(void)
@@ -54,9 +56,18 @@ transaction_age_ms(void)
 	return TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());
 }
 
+/* Equal members differ by chance. Beyond that, a slow minority slows no writer. */
+MemberGrace *
+stream_grace(void)
+{
+	grace.allowed_us = GRACE_US + (transaction_age_ms() * 1000 - grace.used_us) / 4;
+	return &grace;
+}
+
 /* Send records as one piece. Keys are optional, and in their final encoding. */
 static void
-stream_send(NodePart keys, NodePart records, uint32 nrecords, uint64 max_snapshot_index, bool last, int timeout_ms)
+stream_send(NodePart keys, NodePart records, uint32 nrecords, uint64 max_snapshot_index, bool last, int timeout_ms,
+			MemberGrace *slower)
 {
 	uint8		prefix[STREAM_PREFIX_SIZE];
 	uint8		header[WS_HEADER_SIZE];
@@ -66,7 +77,7 @@ stream_send(NodePart keys, NodePart records, uint32 nrecords, uint64 max_snapsho
 	*put_u64(put_u64(prefix, node_snapshot_index()), sizeof(header) + keys.len + records.len) = last;
 	ws_encode_header(header, WS_FLAG_PIECE | (last && writeset_contents.large ? WS_FLAG_LARGE : 0),
 					 keys.len / WS_KEY_SIZE, nrecords, max_snapshot_index);
-	member_stream_send(stream, parts, lengthof(parts), last, timeout_ms);
+	member_stream_send(stream, parts, lengthof(parts), last, timeout_ms, slower);
 	MemoryContextSwitchTo(old);
 }
 
@@ -99,18 +110,18 @@ stream_row_captured(void)
 		stream = member_stream_begin(AHEAD_APPLICATION_NAME,
 									 psprintf("CALL quorum._apply_ahead_stream(%u, %u, " UINT64_FORMAT ")",
 											  xact_id.node, xact_id.incarnation, xact_id.counter),
-									 PATIENCE_MS);
+									 PATIENCE_MS, stream_grace());
 		MemoryContextSwitchTo(old);
 	}
 
-	/* A slow member may delay us by three times our own time, as at COMMIT. */
+	/* The members that a majority needs may delay us by three times our own time, as at COMMIT. */
 	allowed_ms = PATIENCE_MS + 3 * (transaction_age_ms() - waited_us / 1000) - waited_us / 1000;
-	stream_send(no_keys, records, nrecords, 0, false, (int) Max(Min(allowed_ms, PATIENCE_MS), 1));
+	stream_send(no_keys, records, nrecords, 0, false, (int) Max(Min(allowed_ms, PATIENCE_MS), 1), stream_grace());
 	waited_us += node_monotonic_us() - begun_us;
 }
 
 bool
-stream_finish(const NodePart *parts, int timeout_ms, List **remaining)
+stream_finish(const NodePart *parts, int timeout_ms, MemberGrace *slower, List **remaining)
 {
 	const uint8 *header = parts[0].data;
 	NodePart	keys = {header + WS_HEADER_SIZE, 0};
@@ -125,7 +136,7 @@ stream_finish(const NodePart *parts, int timeout_ms, List **remaining)
 	if (writeset_contents.statements)
 		keys.len = parts[0].len - WS_HEADER_SIZE;
 	if (writeset_last_piece(&records, &nrecords))
-		stream_send(keys, records, nrecords, get_u64(header + 16), true, timeout_ms);
+		stream_send(keys, records, nrecords, get_u64(header + 16), true, timeout_ms, slower);
 	return member_stream_end(stream, remaining) && *remaining == NIL;
 }
 
@@ -134,5 +145,5 @@ void
 stream_forget(void)
 {
 	stream = NULL;
-	waited_us = 0;
+	waited_us = grace.used_us = 0;
 }

@@ -12,7 +12,7 @@ use warnings;
 my $src = shift or die "usage: pointers.pl SRC\n";
 
 # Lower these when you can.
-my %allowed = (DdlOps => 1, EntryApplySide => 5, EntryKind => 11, Feature => 20);
+my %allowed = (DdlOps => 1, EntryApplySide => 5, EntryKind => 11, Feature => 16);
 
 my (%code, %single);
 

@@ -591,7 +591,7 @@ tasks_wait(Task *tasks, int ntasks, const char *sql, int64 deadline_us)
 	CHECK_FOR_INTERRUPTS();
 }
 
-static bool
+bool
 tasks_done(const Task *tasks, int ntasks)
 {
 	for (int i = 0; i < ntasks; i++)
@@ -600,11 +600,23 @@ tasks_done(const Task *tasks, int ntasks)
 	return true;
 }
 
+/* With this member, they are a majority. */
+static bool
+faster_half_has_succeeded(const Task *tasks, int ntasks)
+{
+	int			n = 0;
+
+	for (int i = 0; i < ntasks; i++)
+		n += tasks[i].step == TASK_DONE && tasks[i].answer->rows != NULL;
+	return 2 * n >= ntasks;
+}
+
 void
 member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until *until)
 {
 	volatile bool enough = false;
-
+	volatile int64 grace_begun_us = 0;
+	MemberGrace *grace = until ? until->grace : NULL;
 	int64		begun_us = node_monotonic_us();
 
 	PG_TRY();
@@ -613,10 +625,15 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 
 		while (!tasks_done(tasks, ntasks))
 		{
-			int64		left_us = deadline_us - node_monotonic_us();
+			int64		now_us = node_monotonic_us();
 
-			enough = until && until->enough(until->answers, ntasks, until->arg);
-			if (left_us <= 0 || enough)
+			if (grace != NULL && grace_begun_us == 0 && faster_half_has_succeeded(tasks, ntasks))
+			{
+				grace_begun_us = now_us;
+				deadline_us = until->leave_slow ? now_us : Min(deadline_us, now_us + grace->allowed_us - grace->used_us);
+			}
+			enough = until && until->enough && until->enough(until->answers, ntasks, until->arg);
+			if (now_us >= deadline_us || enough)
 				break;
 			tasks_wait(tasks, ntasks, sql, deadline_us);
 			for (int i = 0; i < ntasks; i++)
@@ -633,6 +650,10 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 		}
 	}
 	PG_END_TRY();
+	if (grace_begun_us != 0 && until->leave_slow)
+		return;
+	if (grace_begun_us != 0)
+		grace->used_us += node_monotonic_us() - grace_begun_us;
 	for (int i = 0; i < ntasks; i++)
 	{
 		Task	   *task = &tasks[i];
@@ -810,12 +831,13 @@ member_query_all_as(const char *application_name, List *node_names, const char *
 
 MemberAnswer *
 member_start_all(const char *application_name, List *node_names, const char *sql, const MemberUpload *upload,
-				 int timeout_ms, int *nanswers)
+				 int timeout_ms, MemberGrace *grace, int *nanswers)
 {
 	int			nmembers;
 	NodeSqlAddress *members = node_sql_addresses(false, &nmembers);
+	Until		until = {.grace = grace};
 
-	return query_members(application_name, members, nmembers, node_names, sql, upload, timeout_ms, NULL, nanswers);
+	return query_members(application_name, members, nmembers, node_names, sql, upload, timeout_ms, &until, nanswers);
 }
 
 MemberAnswer *

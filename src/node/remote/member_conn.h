@@ -106,13 +106,21 @@ typedef struct MemberUpload
 	int			nparts;
 } MemberUpload;
 
+/* How long we wait for slower members once the faster half is ready, over any number of calls. */
+typedef struct MemberGrace
+{
+	int64		allowed_us;
+	int64		used_us;
+} MemberGrace;
+
 /*
  * Uploads data to the named members (NIL: all others), and starts a query there. An INFO with SQLSTATE 03000
  * counts as a member's answer, and its query continues. Slower members get twice the time of the
- * fastest, and a few seconds. The connections are closed when the transaction ends.
+ * fastest and a few seconds, or the grace if there is one and it is less.
+ * The connections are closed when the transaction ends.
  */
 extern MemberAnswer *member_start_all(const char *application_name, List *node_names, const char *sql,
-									  const MemberUpload *upload, int timeout_ms, int *nanswers);
+									  const MemberUpload *upload, int timeout_ms, MemberGrace *grace, int *nanswers);
 
 /*
  * Like member_start_all(), for a query that reads its data as COPY FROM STDIN
@@ -122,8 +130,9 @@ extern MemberAnswer *member_start_all(const char *application_name, List *node_n
  */
 typedef struct MemberStream MemberStream;
 
-extern MemberStream *member_stream_begin(const char *application_name, const char *sql, int timeout_ms);
-extern void member_stream_send(MemberStream *stream, const NodePart *parts, int nparts, bool last, int timeout_ms);
+extern MemberStream *member_stream_begin(const char *application_name, const char *sql, int timeout_ms, MemberGrace *grace);
+extern void member_stream_send(MemberStream *stream, const NodePart *parts, int nparts, bool last, int timeout_ms,
+							   MemberGrace *grace);
 
 /*
  * Disconnect the members that have not answered. If any has, returns true and

@@ -45,6 +45,8 @@ typedef struct Until
 	MemberEnough enough;
 	void	   *arg;
 	const MemberAnswer *answers;
+	MemberGrace *grace;			/* instead of the above */
+	bool		leave_slow;		/* with grace: the slower half is left at work */
 } Until;
 
 /* Begin a task for each wanted member. Both arrays are zeroed and have room for all. */
@@ -57,6 +59,7 @@ extern void task_stream(Task *task);
 /* Complete pending connections and run sql on each. sql and until may be NULL. */
 extern void member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until *until);
 
+extern bool tasks_done(const Task *tasks, int ntasks);
 extern void connection_close(Connection *c);
 
 #endif							/* PGQ_MEMBER_TASK_H */

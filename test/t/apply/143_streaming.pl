@@ -20,6 +20,7 @@ my $AHEAD = q(FROM pg_stat_activity WHERE application_name = 'pg_quorum apply ah
 $c->found;
 $origin->safe_psql($db, q(
 	CREATE TABLE t (id serial PRIMARY KEY, n int);
+	CREATE TABLE wide (body text);
 	CREATE TABLE replaced (id int PRIMARY KEY, n int);
 	CREATE FUNCTION make_room() RETURNS trigger LANGUAGE plpgsql AS
 		'BEGIN DELETE FROM replaced WHERE id = NEW.id; RETURN NEW; END';
@@ -99,6 +100,18 @@ scenario('its table is altered', rows(), 'ALTER TABLE t ALTER n TYPE bigint', 'a
 scenario('an ambiguous key', rows('replaced'), "INSERT INTO replaced VALUES ($next, -1)", 'aborted');
 scenario('a session is terminated', rows(), sub { $other->safe_psql($db, "SELECT pg_terminate_backend(pid) $AHEAD") }, 'aborted');
 scenario('a member crashes', rows(), sub { $c->kill9($others[1]); $session->query(rows()); $c->restart($others[1]) }, 'committed');
+scenario('a member pauses', rows(), sub {
+	my $pid = $c->ask($other, "SELECT pid $AHEAD");
+
+	# More than the sockets hold. Had the origin waited for it, it would have given up on it.
+	kill 'STOP', $pid;
+	is($c->error_of($session, q(INSERT INTO wide SELECT repeat(md5(g::text), 30) FROM generate_series(1, 15000) g)), '', 'the origin does not wait');
+	kill 'CONT', $pid;
+	$c->wait_until('it gets the rest', sub {
+		$session->query_safe(rows());
+		return $c->ask($other, q(SELECT pg_relation_size('wide') > 15000 * 1000)) eq 't';
+	});
+}, 'committed');
 scenario('a member hangs', rows(), sub {
 	my $pid = $c->ask($other, "SELECT pid $AHEAD");
 
