@@ -44,7 +44,8 @@
  *			asynchronous tables (features/async/async_entry.c)
  *		'C' string staging id, varint first, varint last, varint n, n x varint table_id:
  *			stands for the records in these chunks of quorum.staged_rows, which
- *			change those tables and hold no 'C', 'T' or 'X' (rows/large_xact.c)
+ *			change those tables and hold no 'C', 'T' or 'X' (rows/large_xact.c). A
+ *			chunk may be compressed (rows/chunk_compression.h), so there is no record 'Z'
  *		'L' u8 action, varint OID, varint page, varint length, bytes: a change of a
  *			large object (features/large_object/large_object.h)
  *		'R' u8 action, u8 has_local_part, u64 index of the prepare entry (0 in that

@@ -38,6 +38,7 @@ typedef struct NodeReport
 	uint32		worker_shortage_s;	/* for how long jobs have lacked a slot */
 	uint32		lacks_archive;	/* it does not archive, since it is a copy */
 	uint32		max_prepared;	/* max_prepared_transactions */
+	uint32		has_lz4;		/* its server was built with it */
 	uint32		failed_prepares;	/* missing in its pg_prepared_xacts */
 	uint64		copied_bytes;	/* progress of a running table sync */
 	uint64		copy_total;

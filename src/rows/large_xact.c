@@ -24,6 +24,7 @@
 #include "compat.h"
 #include "lib/wait_point.h"
 #include "node/version.h"
+#include "rows/chunk_compression.h"
 #include "rows/large_xact.h"
 #include "rows/record_scan.h"
 #include "rows/staged_rows.h"
@@ -60,6 +61,8 @@ typedef struct Reduction
 	StringInfoData chunk;		/* records that are not stored yet */
 	uint32		chunk_records;
 	List	   *chunk_tables;
+	bool		compresses;
+	StringInfoData compressed;
 	StringInfoData entry;		/* what remains */
 	uint32		entry_records;
 } Reduction;
@@ -171,7 +174,10 @@ reduction_store(Reduction *r)
 		len = r->chunk.len - done;
 		if (len > 2 * large_chunk_bytes())
 			len = large_chunk_bytes();
-		staging_store(&r->staging, r->chunk.data + done, len, done == 0 ? r->chunk_records : 0);
+		if (done == 0 && r->compresses && chunk_compress(r->chunk.data, len, &r->compressed))
+			staging_store(&r->staging, r->compressed.data, r->compressed.len, r->chunk_records);
+		else
+			staging_store(&r->staging, r->chunk.data + done, len, done == 0 ? r->chunk_records : 0);
 		pg_atomic_fetch_add_u64(&large_progress()->bytes_staged, (int64) len);
 		WAIT_POINT_FOR("chunk-staged", "%d", r->staging.chunks);
 	}
@@ -239,6 +245,8 @@ large_xact_before_commit(void)
 	staging_begin(&r.staging, NULL, total);
 	initStringInfo(&r.chunk);
 	initStringInfo(&r.entry);
+	initStringInfo(&r.compressed);
+	r.compresses = chunk_compression_is_possible();
 
 	scan = writeset_scan_records();
 	writeset_divert();

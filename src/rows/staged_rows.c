@@ -23,6 +23,7 @@
 #include "node/apply_conflict.h"
 #include "node/flow_control.h"
 #include "node/node.h"
+#include "rows/chunk_compression.h"
 #include "rows/internal_entry.h"
 #include "rows/large_xact.h"
 #include "rows/row_encode.h"
@@ -200,8 +201,11 @@ staging_fetch(Datum id, int chunk, StringInfo to)
 				 errmsg("chunk %d of a transaction is missing in quorum.staged_rows", chunk),
 				 errhint("Rejoin this server to the cluster.")));
 	records = DatumGetByteaPP(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
-	appendBinaryStringInfo(to, VARDATA_ANY(records), (int) VARSIZE_ANY_EXHDR(records));
 	nrecords = pg_strtoint32(internal_sql_text(0, 2));
+	if (nrecords > 0)
+		chunk_expand(VARDATA_ANY(records), VARSIZE_ANY_EXHDR(records), to);
+	else
+		appendBinaryStringInfo(to, VARDATA_ANY(records), (int) VARSIZE_ANY_EXHDR(records));
 	internal_sql_end(&saved);
 	return nrecords;
 }

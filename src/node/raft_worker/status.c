@@ -113,6 +113,9 @@ status_report(Worker *w)
 	report->clock_fenced = clock_is_fenced(NULL, 0);
 	report->clock_offset_us = clock_offset_us();
 	report->max_prepared = (uint32) max_prepared_xacts;
+#ifdef USE_LZ4
+	report->has_lz4 = true;
+#endif
 	report->failed_prepares = pg_atomic_read_u32(&prepared_state->nfailed);
 	report_disk(report);
 	FEATURES_CALL(fill_report, report);

@@ -77,6 +77,9 @@ is($origin->safe_psql($db, 'SELECT count(*) FROM quorum.transaction_progress', c
 start($session, 'COMMIT');
 $c->wait_held_at($origin, 'chunk-staged');
 is(progress('phase, bytes_staged BETWEEN 32768 AND bytes - 1'), 'staging|t', 'and while its rows are staged');
+is(progress('(SELECT sum(length(records)) FROM quorum.staged_rows) < bytes_staged * 0.9'),
+	$c->ask($origin, q(SELECT 'lz4' = ANY (enumvals) FROM pg_settings WHERE name = 'default_toast_compression')),
+	'compressed, if the servers can');
 is($c->ask($origin, 'SELECT count(*) FROM quorum.add_table_progress'), '0', 'it is no table that is being added');
 my $streamed = $c->ask($other, "SELECT backend_xid $AHEAD");
 $_->safe_psql($db, 'INSERT INTO small VALUES (' . $_->port . ')') for $c->nodes;

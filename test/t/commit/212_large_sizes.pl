@@ -70,6 +70,17 @@ sub apply_time
 	return (split ' ', proc_file("$pid/schedstat"))[0] / 1e9;
 }
 
+# A process that flushes a small file of its own ten times a second. The result ends it, and returns the longest time that took.
+sub watch_disk
+{
+	my $probe = q(open my $file, '>', shift or die $!; my $longest = 0; $SIG{TERM} = sub { print $longest; exit };
+		for (;;) { my $begun = time; sysseek $file, 0, 0; syswrite $file, 'x'; $file->sync; $longest = max($longest, time - $begun); sleep 0.1 });
+	my $process = IPC::Run::start([ $^X, '-MIO::File', '-MList::Util=max', '-MTime::HiRes=time,sleep', '-e', $probe, $leader->basedir . '/probe' ],
+		'>', \my $longest);
+
+	return sub { $process->signal('TERM'); $process->finish; $longest };
+}
+
 # Runs the client, and small commits on all members until it has ended and its chunks are gone.
 sub watch
 {
@@ -77,6 +88,7 @@ sub watch
 	my ($private, $process, $shared, $slowest, $failed, $took) = (0, '', 0, 0, 0);
 	my $slowest_at = 0;
 	my %applying = map { $_->name => apply_time($_) } $c->nodes;
+	my $slowest_flush = watch_disk();
 	my $begun = time;
 	my $client = IPC::Run::start(\@command, '<', \undef, '>&', \my $output);
 
@@ -97,8 +109,9 @@ sub watch
 		return $c->ask($leader, 'SELECT EXISTS (TABLE quorum.staged_rows)') eq 'f';
 	}, 10 * $QuorumCluster::PATIENCE_S, 100_000) or die "$what does not end";
 	ok($client->finish, "$what commits") or diag $output;
-	diag sprintf '%s of %d MB: %.0f s; private memory %.0f MB (%s); /dev/shm %.0f MB; slowest other commit %.2f s, after %.0f s; apply worker %.1f s',
-	  $what, $megabytes, $took, $private, $process, $shared, $slowest, $slowest_at, max(map { apply_time($_) - $applying{ $_->name } } $c->nodes);
+	diag sprintf '%s of %d MB: %.0f s; private memory %.0f MB (%s); /dev/shm %.0f MB; slowest other commit %.2f s, after %.0f s; slowest flush of the disk %.2f s; apply worker %.1f s',
+	  $what, $megabytes, $took, $private, $process, $shared, $slowest, $slowest_at, $slowest_flush->(),
+	  max(map { apply_time($_) - $applying{ $_->name } } $c->nodes);
 	cmp_ok($private, '<', 300, "$what: private memory");
 	cmp_ok($shared, '<', 64, "$what: shared memory");
 	is($failed, 0, "$what: others commit");
@@ -120,7 +133,13 @@ sub has_rows
 
 my $dump = PostgreSQL::Test::Utils::tempdir() . '/dump';
 my $width = max($row_bytes - 16, 1);
-my $source = qq(PROGRAM 'seq -f "%.0f,@{[ 'x' x $width ]}" $rows' (FORMAT csv));
+
+# A third of each row is random, so it compresses about as well as real ones.
+my $program = PostgreSQL::Test::Utils::tempdir() . '/rows.awk';
+my $random = int($width / 3 / 9);
+append_to_file($program, sprintf 'BEGIN { for (i = 1; i <= %d; i++) { printf "%%d,", i; for (k = 0; k < %d; k++) printf "%%09d", rand() * 1e9; print "%s" } }',
+	$rows, $random, 'x' x ($width - 9 * $random));
+my $source = qq(PROGRAM 'awk -f $program' (FORMAT csv));
 
 if (grep { /$steps/ } qw(COPY UPDATE DELETE))
 {
