@@ -87,6 +87,7 @@ extern void ddl_reach_owned(DdlPlan *plan, List *roles, bool drops, DropBehavior
 extern void ddl_reach_extension(DdlPlan *plan, const char *name);
 extern void ddl_reach_foreign_key(DdlPlan *plan, Oid constraint);
 extern void ddl_reach_foreign_keys(DdlPlan *plan, Oid relid, AttrNumber attnum);
+extern bool ddl_may_look_at(const DdlPlan *plan, Oid relid);
 extern void ddl_reach_locked(DdlPlan *plan, Oid relid, bool children);
 
 /* ---------- ddl_exprs.c ---------- */

@@ -43,12 +43,25 @@
 #include "ddl/ddl_internal.h"
 #include "rows/tables.h"
 
+/* Even to see whether a table is replicated, we need a lock. PostgreSQL will refuse or skip one that is not free. */
+bool
+ddl_may_look_at(const DdlPlan *plan, Oid relid)
+{
+	if (!plan->nowait)
+		return true;
+	if (!ConditionalLockRelationOid(relid, AccessShareLock))
+		return false;
+	UnlockRelationOid(relid, AccessShareLock);
+	return true;
+}
+
 void
 ddl_reach_table(DdlPlan *plan, Oid relid)
 {
 	char		kind = get_rel_relkind(relid);
 
-	if ((kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE) && tables_id_of_oid(relid) != 0)
+	if ((kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE) && ddl_may_look_at(plan, relid) &&
+		tables_id_of_oid(relid) != 0)
 		plan->reached = list_append_unique_oid(plan->reached, relid);
 }
 

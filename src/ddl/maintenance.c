@@ -116,7 +116,7 @@ apply_worker_can_wait_for(Oid relid)
 }
 
 static List *
-tables_to_close(List *names, bool may_hold_up)
+tables_to_close(const DdlPlan *plan, List *names, bool may_hold_up)
 {
 	List	   *relids = NIL;
 	ListCell   *lc;
@@ -127,8 +127,8 @@ tables_to_close(List *names, bool may_hold_up)
 
 		if (get_rel_relkind(relid) == RELKIND_INDEX || get_rel_relkind(relid) == RELKIND_PARTITIONED_INDEX)
 			relid = IndexGetRelation(relid, true);
-		if (OidIsValid(relid) && tables_id_of_oid(relid) != 0 && compat_owns_relation(relid, GetUserId()) &&
-			!(may_hold_up && apply_worker_can_wait_for(relid)))
+		if (OidIsValid(relid) && compat_owns_relation(relid, GetUserId()) && ddl_may_look_at(plan, relid) &&
+			tables_id_of_oid(relid) != 0 && !(may_hold_up && apply_worker_can_wait_for(relid)))
 			relids = lappend_oid(relids, relid);
 	}
 	return relids;
@@ -167,7 +167,7 @@ begin_maintenance(DdlPlan *plan, bool is_top_level)
 	bool		may_hold_up = may_hold_up_server();
 
 	if (is_long && can_take_ddl_locks())
-		ddl_lock_maintenance(plan, tables_to_close(names, may_hold_up), !IsInTransactionBlock(is_top_level));
+		ddl_lock_maintenance(plan, tables_to_close(plan, names, may_hold_up), !IsInTransactionBlock(is_top_level));
 	conflict_maintenance_begins(is_long && may_hold_up);
 }
 

@@ -42,8 +42,7 @@
 /* A piece fits into a socket's buffer, so that we need not wait for the reader. */
 #define PIECE_BYTES		(Size) (64 * 1024)
 
-#define PATIENCE_MS		5000	/* for a member to connect, or to accept a
-								 * piece */
+#define PATIENCE_MS		5000	/* for a member to connect */
 #define GRACE_US		INT64CONST(2000000)
 
 static MemberStream *stream = NULL; /* in writeset_context() */
@@ -116,7 +115,7 @@ stream_row_captured(void)
 
 	/* The members that a majority needs may delay us by three times our own time, as at COMMIT. */
 	allowed_ms = PATIENCE_MS + 3 * (transaction_age_ms() - waited_us / 1000) - waited_us / 1000;
-	stream_send(no_keys, records, nrecords, 0, false, (int) Max(Min(allowed_ms, PATIENCE_MS), 1), stream_grace());
+	stream_send(no_keys, records, nrecords, 0, false, (int) Max(Min(allowed_ms, INT_MAX), 1), stream_grace());
 	waited_us += node_monotonic_us() - begun_us;
 }
 

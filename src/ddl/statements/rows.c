@@ -130,7 +130,7 @@ lock_table_run(DdlPlan *plan, Utility *u)
 	{
 		Oid			relid = ddl_relid(lfirst(lc));
 
-		if (OidIsValid(relid))
+		if (OidIsValid(relid) && ddl_may_look_at(plan, relid))
 			plan->relids = lappend_oid(plan->relids, relid);
 		ddl_reach_locked(plan, relid, lfirst_node(RangeVar, lc)->inh);
 	}

@@ -112,6 +112,16 @@ $c->comes_to_be($here, 'SELECT applied_index >= ' . $c->ask($other, 'SELECT appl
 	't', 'the apply worker passes a statement that waits for its lock');
 is($c->error_of($local, 'COMMIT;') . outcome($session), '', 'both succeed');
 
+$local->query_safe('BEGIN; LOCK TABLE owned, part');
+for my $table (qw(owned part))
+{
+	like(($c->try_sql($here, "SET lock_timeout = '1min'; BEGIN; LOCK TABLE $table IN SHARE MODE NOWAIT"))[2],
+		qr/could not obtain lock on relation "$table"/, "LOCK TABLE $table NOWAIT does not wait for ACCESS EXCLUSIVE");
+	like(($c->try_sql($here, "SET lock_timeout = '1min';\nVACUUM (FULL, SKIP_LOCKED) $table"))[2],
+		qr/skipping vacuum of "$table"/, 'nor does SKIP_LOCKED');
+}
+$local->query_safe('COMMIT');
+
 my $load = $c->start_load(mode => 'insert', clients => 6);
 $c->wait_until('the load runs', sub { $c->acknowledged($load) > 20 });
 $here->safe_psql($db, 'CLUSTER load USING load_pkey');
