@@ -39,7 +39,7 @@
 #include "rows/staged_rows.h"
 #include "rows/writeset_build.h"
 
-#define MAX_ENTRY_BYTES		((Size) Min(writeset_limit_kb(), 1000 * 1024) * 1024)
+#define MAX_ENTRY_BYTES		writeset_entry_limit()
 #define CHUNK_BYTES			Min(MAX_ENTRY_BYTES / 4, STAGED_CHUNK_BYTES)
 #define SMALL_BYTES			Max(MAX_ENTRY_BYTES / 64, 2 * BLCKSZ)	/* compressed values
 																	 * grow */

@@ -235,6 +235,12 @@ writeset_limit_kb(void)
 	return quorum_max_transaction_size_kb != TRANSACTION_SIZE_UNLIMITED_KB ? quorum_max_transaction_size_kb : TRANSACTION_SIZE_V1_0_KB;
 }
 
+Size
+writeset_entry_limit(void)
+{
+	return (Size) Min(writeset_limit_kb(), 1000 * 1024) * 1024;
+}
+
 static void
 check_size(void)
 {

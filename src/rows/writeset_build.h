@@ -72,6 +72,9 @@ extern uint64 writeset_record_bytes(void);
 extern bool writeset_exceeds_limit(uint64 bytes);
 extern int	writeset_limit_kb(void);
 
+/* The most bytes of what has to go into one entry. */
+extern Size writeset_entry_limit(void);
+
 /* In their final order (record_scan.h). None may be added until the scan ends. */
 extern struct RecordScan *writeset_scan_records(void);
 

@@ -198,11 +198,13 @@ check_limits(Size change_size)
 {
 	static Size unchecked = CHECK_SIZE_BYTES;
 
-	if (writeset_exceeds_limit(change_size))
+	/* Unlike a transaction, it cannot be spread over several entries. */
+	if (change_size > writeset_entry_limit())
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("row of an asynchronous table is too large for a log entry"),
-				 errhint("The limit is quorum.max_transaction_size.")));
+				 errdetail("The limit is %zu kB.", writeset_entry_limit() / 1024),
+				 errhint("A superuser can change it with quorum.max_transaction_size, up to 1000 MB.")));
 	unchecked += change_size;
 	if (unchecked < CHECK_SIZE_BYTES)
 		return;

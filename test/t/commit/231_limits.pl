@@ -45,6 +45,21 @@ $c->ddl('CREATE ROLE counting');
 is_deeply([ map { ($c->try_sql($n2, "SET ROLE counting; SELECT count(quorum.lamport_tick('c' || g)) FROM generate_series(1, $_) g"))[0] } 128, 129 ],
 	[ '', '54000' ], '128 Lamport counters of a role');
 
+# --- large rows ---
+
+$c->ddl(q(CREATE TABLE tall (a text, b text);
+	CREATE TABLE loose (id int PRIMARY KEY, a text); SELECT quorum.add_table('loose', asynchronous => true)));
+$c->fails_with($n2, q(INSERT INTO loose VALUES (1, repeat('x', 128 << 20))), '54000', qr/too large/, 'an asynchronous row of 128 MB');
+if ($large)
+{
+	is(($c->try_sql($n2, q(INSERT INTO loose VALUES (1, repeat('x', 127 << 20))), timeout => 600))[0], '', 'one of 127 MB');
+	$c->fails_with($n2, q(INSERT INTO tall SELECT s, s FROM repeat('x', 513 << 20) s), '54000', undef, 'a row of more than 1 GB');
+	is(($c->try_sql($n2, q(INSERT INTO tall SELECT s, s FROM repeat('x', 500 << 20) s), timeout => 600))[0], '', 'one of 1000 MB');
+	$c->merged;
+	$c->settle;
+	is($c->ask($n1, 'SELECT octet_length(b) >> 20, (SELECT octet_length(a) >> 20 FROM loose) FROM tall'), '500|127', 'both arrive');
+}
+
 # --- PostgreSQL's own limits ---
 
 $c->ddl('CREATE TABLE widest (' . join('', map { "c$_ int2 DEFAULT $_, " } 1 .. 1600) . 'PRIMARY KEY (' . join(', ', map { "c$_" } 1 .. 32) . '));
