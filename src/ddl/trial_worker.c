@@ -156,6 +156,7 @@ trial_worker_main(Datum arg)
 	if (!trial_relay_attach())
 		return;
 	SetConfigOption("application_name", "pg_quorum trial", PGC_USERSET, PGC_S_OVERRIDE);
+	SetConfigOption("synchronous_commit", "off", PGC_USERSET, PGC_S_OVERRIDE);	/* a trial leaves nothing */
 	while (node_monotonic_us() < used_us + IDLE_MS * INT64CONST(1000))
 	{
 		Size		len;

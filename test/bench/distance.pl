@@ -9,6 +9,7 @@ use lib '.';
 use Bench;
 use Cwd;
 use IPC::Open2;
+use List::Util qw(sum0);
 
 my $round_trip_ms = $ENV{ROUND_TRIP_MS} // 60;
 my $times = 2 * ($ENV{ROUNDS} // 3) - 1;
@@ -34,7 +35,7 @@ sub move_apart
 		my $links = join ',', map { "$_=$via{$_}" } map { @$_{qw(port raft)} } grep { $_ != $server } @$cluster;
 		local @ENV{qw(LD_PRELOAD PGQ_FAULTS PGQ_LINKS)} = (getcwd() . '/faults.so', getcwd(), $links);
 
-		run('pg_ctl', '-D', $server->{data}, '-l', "$server->{data}.log", 'restart');
+		run('pg_ctl', '-D', $server->{data}, '-l', "$server->{data}.log", '-o', '-c max_prepared_transactions=2', 'restart');
 	}
 	return $cluster;
 }
@@ -53,6 +54,12 @@ sub later { return splice @{ [ timed(@_) ] }, 1; }
 # Each takes a server and a prefix for the names of its tables, and returns milliseconds.
 my @rows = (
 	[ 'COMMIT', sub { later($_[0], ("UPDATE $_[1]_counter SET n = n + 1") x ($times + 1)) } ],
+	[ 'PREPARE and COMMIT PREPARED', sub {
+		my @commands = ('BEGIN', "UPDATE $_[1]_counter SET n = n + 1", "PREPARE TRANSACTION 'far'", "COMMIT PREPARED 'far'");
+		my @ms = timed($_[0], (@commands) x ($times + 1));
+
+		map { sum0(@ms[ 4 * $_ .. 4 * $_ + 3 ]) } 1 .. $times;
+	} ],
 	[ 'a strong read', sub { later($_[0], 'SET quorum.read_consistency = strong', ("TABLE $_[1]_counter") x $times) } ],
 	[ 'an INSERT with a serial, one in 2 s', sub { later($_[0], ('\! sleep 2', "INSERT INTO $_[1]_0 DEFAULT VALUES") x ($times + 1)) } ],
 	[ 'the first 5,000 serial rows', sub { timed($_[0], map { "INSERT INTO $_[1]_$_ SELECT FROM generate_series(1, 5000)" } 1 .. $times) } ],
