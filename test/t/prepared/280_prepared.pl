@@ -186,6 +186,15 @@ $alter->query('SELECT 1');
 is($alter->{stderr}, '', 'which succeeds after the decision');
 $alter->quit;
 
+# A dump
+
+prepare($n1, 'undumped', q(INSERT INTO note (body) VALUES ('in doubt')));
+$c->ask($n2, $listed);
+my ($dump, $complaints) = run_command([ 'pg_dump', '-d', $n2->connstr($db) ]);
+like($dump, qr/^COPY public.note /m, 'pg_dump does not wait for prepared rows') or diag $complaints;
+unlike($dump, qr/in doubt|undumped/, 'and has nothing of them');
+finish($n3, 'ROLLBACK', 'undumped');
+
 # All members at once, on few rows
 
 my $script = PostgreSQL::Test::Utils::tempdir . '/transfer';

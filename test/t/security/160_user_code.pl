@@ -3,6 +3,7 @@
 # run as its owner, and find nothing of an earlier call.
 #
 # Set-up: quorum.max_log_size, so that a member needs a table sync to catch up.
+# Set-up: max_prepared_transactions, for one of the paths.
 # Set-up: autovacuum off, since it would call the function too.
 # Set-up: quorum.debug_apply_hold, to build up a backlog for parallel workers.
 use strict;
@@ -14,7 +15,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_log_size = '16MB'\nautovacuum = off\n")->found;
+my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_log_size = '16MB'\nautovacuum = off\nmax_prepared_transactions = 1\n")->found;
 my ($n1, $n2, $n3) = $c->nodes;
 
 # The function does nothing in a session of this name, where PostgreSQL itself chooses its rights.
@@ -200,6 +201,12 @@ path('apply', qr/apply worker/, sub {
 		INSERT INTO lair.by_domain VALUES (1);
 		UPDATE lair.t SET v = 2, id = 41 WHERE id = 40;
 		DELETE FROM lair.t WHERE id = 39));
+});
+
+path('a prepared transaction', qr/apply worker/, sub {
+	as_mallory($n1, q(BEGIN; INSERT INTO lair.t (id) VALUES (100); INSERT INTO lair.by_domain VALUES (2); PREPARE TRANSACTION 'lair'));
+	$c->comes_to_be($_, 'SELECT owner FROM pg_prepared_xacts', 'mallory', 'it is prepared on ' . $_->name) for $n2, $n3;
+	as_mallory($n2, q(ROLLBACK PREPARED 'lair'));
 });
 
 path('a generated column is added', qr/apply worker|apply ahead/, sub {
