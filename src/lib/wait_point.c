@@ -17,14 +17,18 @@
 #include <fnmatch.h>
 #include <unistd.h>
 
+#include "fmgr.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/pmsignal.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
 
 #include "lib/sleep.h"
 #include "lib/wait_point.h"
+
+PG_FUNCTION_INFO_V1(wait_point_in_sql);
 
 #define DIRECTORY	"wait_points"
 #define POLL_US		10000
@@ -96,6 +100,16 @@ wait_point_wait(const char *name, const char *format,...)
 		unlink(mark);
 	}
 	PG_END_TRY();
+}
+
+/* For a wait point within a test's own SQL. The test declares it; it returns 1. */
+Datum
+wait_point_in_sql(PG_FUNCTION_ARGS)
+{
+	const char *name = text_to_cstring(PG_GETARG_TEXT_PP(0));
+
+	WAIT_POINT(name);
+	PG_RETURN_INT32(1);
 }
 
 #endif							/* PGQ_WAIT_POINTS */

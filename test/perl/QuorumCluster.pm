@@ -687,6 +687,12 @@ sub hold_at
 	rename "$file-new", $file or croak "$file: $!";
 }
 
+# Creates wait_point(name), by which a test's own SQL has one.
+sub declare_wait_point
+{
+	return $_[0]->ddl(q(CREATE FUNCTION public.wait_point(text) RETURNS int LANGUAGE c STRICT AS 'pg_quorum', 'wait_point_in_sql'));
+}
+
 # The pids that wait there now.
 sub held_at
 {

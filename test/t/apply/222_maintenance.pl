@@ -8,16 +8,14 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3)->found;
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1)->found;
 my ($other, $here, $third) = $c->nodes;
-my $gate = $here->data_dir . '/gate';
 
+$c->declare_wait_point;
 $c->ddl($QuorumCluster::LOAD_SCHEMA . q(
-	CREATE FUNCTION held(n int) RETURNS int IMMUTABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+	CREATE FUNCTION held(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
 	BEGIN
-		WHILE n = 1 AND (pg_catalog.pg_stat_file('gate', true)).size IS NOT NULL LOOP
-			PERFORM pg_catalog.pg_sleep(0.02);
-		END LOOP;
+		PERFORM public.wait_point('indexing') WHERE n = 1;
 		RETURN n;
 	END $$;
 	CREATE ROLE app;
@@ -45,9 +43,9 @@ sub outcome { $_[0]->query('SELECT 1;'); return $_[0]{stderr}; }
 
 sub begin_held
 {
-	append_to_file($gate, '');
+	$c->hold_at($here, 'indexing');
 	send_off($session, $_[0]);
-	$c->wait_until('the statement is held up', sub { $c->ask($here, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep')) });
+	$c->wait_held_at($here, 'indexing');
 }
 
 sub set_delay
@@ -68,7 +66,7 @@ for ([ 'VACUUM FULL small', 'small' ], [ 'CLUSTER small', 'small' ], [ 'REINDEX 
 	$table //= $c->ask($here, q(SELECT relid::regclass FROM pg_stat_progress_create_index));
 	$other->safe_psql($db, "INSERT INTO $table VALUES (2)");
 	$c->wait_until('the apply worker waits', sub { $c->ask($here, $APPLY_WAITS) });
-	unlink $gate;
+	$c->release_at($here, 'indexing');
 	is(outcome($session), '', "$sql: the apply worker waits for it");
 	$c->settle;
 }
@@ -84,7 +82,7 @@ for ([ 'VACUUM FULL large', 'large' ], [ 'VACUUM FULL beside, large', 'large' ],
 	send_off($writer, "INSERT INTO $table VALUES (2)");
 	$c->wait_until('the writer waits', sub { $c->ask($other, 'SELECT count(*) FROM pg_locks WHERE NOT granted') });
 	$_->safe_psql($db, 'INSERT INTO beside VALUES (1)') for $third, $here;
-	unlink $gate;
+	$c->release_at($here, 'indexing');
 	is(outcome($session) . outcome($writer), '', "$sql: it and the writer succeed, and other tables were written meanwhile");
 	$c->settle;
 }
@@ -96,7 +94,7 @@ $c->wait_until('it has ended', sub {
 $c->comes_to_be($other, $CLOSED, 0, 'the table is opened when the session is terminated');
 eval { $session->quit };
 $session = $c->session($here);
-unlink $gate;
+$c->release_at($here, 'indexing');
 
 $writer->query_safe('BEGIN; INSERT INTO large VALUES (3);');
 $c->fails_with($here, 'SET ROLE app; REINDEX TABLE large', '42501', undef, 'a role without rights is refused');
@@ -134,7 +132,7 @@ set_delay('100ms');
 begin_held('REINDEX TABLE small');
 $other->safe_psql($db, 'INSERT INTO small VALUES (5)');
 like(outcome($session), qr/40001.*HINT:.*quorum.max_apply_delay/s, 'after quorum.max_apply_delay it is canceled');
-unlink $gate;
+$c->release_at($here, 'indexing');
 $c->settle;
 $c->tables_equal([qw(small owned large parts beside load)], 'the members agree');
 

@@ -11,7 +11,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_log_size = 16MB\n")->found;
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "quorum.max_log_size = 16MB\n")->found;
 my ($origin, $rival, $third) = $c->nodes;
 
 $c->ddl(q(
@@ -23,14 +23,8 @@ $c->ddl(q(
 	CREATE TABLE big (id int PRIMARY KEY, body text);
 	CREATE TABLE altered (id int PRIMARY KEY);
 	CREATE TABLE filler (body text); ALTER TABLE filler ALTER body SET STORAGE EXTERNAL;
-	CREATE SCHEMA first; CREATE SCHEMA second; CREATE TABLE second.hidden (id int);
-	CREATE FUNCTION gate() RETURNS int LANGUAGE plpgsql AS $$
-	BEGIN
-		WHILE (pg_stat_file('gate', true)).size IS NOT NULL LOOP
-			PERFORM pg_sleep(0.05);
-		END LOOP;
-		RETURN 1;
-	END $$));
+	CREATE SCHEMA first; CREATE SCHEMA second; CREATE TABLE second.hidden (id int)));
+$c->declare_wait_point;
 
 my $note = q(INSERT INTO note VALUES ('x'));
 
@@ -105,10 +99,10 @@ my $then_locked = begin('UPDATE t SET v = 1 WHERE id = 32', 'a row that it chang
 my $at_leader = begin('UPDATE t SET v = 1 WHERE id = 34', 'at the leader');
 
 # A schema statement gets most of its keys when it ends, with the index of its start.
-append_to_file($origin->data_dir . '/gate', '');
+$c->hold_at($origin, 'slow-statement');
 my $slow = $c->session($origin);
-$slow->query_until(qr/sent/, "\\echo sent\nCREATE TABLE slow AS SELECT gate();\n");
-$c->wait_until('the statement runs', sub { $c->ask($origin, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep')) });
+$slow->query_until(qr/sent/, "\\echo sent\nCREATE TABLE slow AS SELECT wait_point('slow-statement');\n");
+$c->wait_held_at($origin, 'slow-statement');
 
 $rival->safe_psql($db, join ";\n", (map { $_->[2] } @cases), 'UPDATE t SET v = 2 WHERE id = 33');
 forget($third);
@@ -129,7 +123,7 @@ $c->settle;
 like($c->error_of($late, 'COMMIT;'), qr/40001.*row with key \(id\) of table "t" was used by log entry \d+ of node 2/s,
 	'a conflict that the log still has: refused');
 is($c->error_of($then_locked, 'UPDATE t SET v = v + 1 WHERE id = 33; COMMIT;'), '', 'a row that it changes after its rival: committed');
-unlink $origin->data_dir . '/gate';
+$c->release_at($origin, 'slow-statement');
 is($c->error_of($slow, 'SELECT 1;'), '', 'a slow schema statement: committed');
 
 $_->quit for $late, $then_locked, $slow;

@@ -13,7 +13,7 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $large = $ENV{LARGE};
-my $c = QuorumCluster->new(nodes => 2, conf => $large ? "max_locks_per_transaction = 512\n" : '');
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => $large ? "max_locks_per_transaction = 512\n" : '');
 my ($n1, $n2) = $c->nodes;
 
 $c->found;
@@ -114,12 +114,14 @@ my $waiting = PostgreSQL::Test::Utils::tempdir() . '/alter.sql';
 append_to_file($waiting, q(\set table :client_id + 1
 	BEGIN;
 	ALTER TABLE m:table ADD w int;
-	DO $$ BEGIN WHILE pg_stat_file('go', true) IS NULL LOOP PERFORM pg_sleep(0.5); END LOOP; END $$;
+	SELECT wait_point('altered');
 	COMMIT;
 ));
+$c->declare_wait_point;
+$c->hold_at($n1, 'altered');
 my $changes = IPC::Run::start([ qw(pgbench -n -c 65 -t 1 -f), $waiting, $n1->connstr($db) ], '>&', \my $report);
-$c->comes_to_be($n1, q(SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'DO'), '65', '65 schema changes are open');
-append_to_file($n1->data_dir . '/go', '');
+$c->comes_to_be($n1, q(SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'SELECT wait_point'), '65', '65 schema changes are open');
+$c->release_at($n1, 'altered');
 $changes->finish;
 $c->settle;
 is($c->ask($n2, q(SELECT count(*) FROM pg_attribute WHERE attname = 'w')), '65', 'and all commit') or diag $report;
