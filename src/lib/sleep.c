@@ -7,7 +7,11 @@
  */
 #include "postgres.h"
 
+#include <unistd.h>
+
+#include "access/xact.h"
 #include "miscadmin.h"
+#include "storage/ipc.h"
 #include "storage/proc.h"
 #include "utils/wait_event.h"
 
@@ -21,10 +25,19 @@ node_wake_proc(uint32 procno_plus_one)
 		SetLatch(&ProcGlobal->allProcs[procno_plus_one - 1].procLatch);
 }
 
+/* We also sleep within a commit or an abort. The callbacks of proc_exit() would abort that transaction again. */
+static _Noreturn void
+exit_without_postmaster(void)
+{
+	if (!IsTransactionState() && IsTransactionOrTransactionBlock() && InterruptHoldoffCount > 0)
+		_exit(1);
+	proc_exit(1);
+}
+
 bool
 node_sleep_until(int64 deadline_us, QuorumWait why)
 {
-	int			events = WL_LATCH_SET | WL_EXIT_ON_PM_DEATH;
+	int			events = WL_LATCH_SET | WL_POSTMASTER_DEATH;
 	long		timeout_ms = -1;
 
 	if (deadline_us != 0)
@@ -36,7 +49,8 @@ node_sleep_until(int64 deadline_us, QuorumWait why)
 		events |= WL_TIMEOUT;
 		timeout_ms = (long) Min((left_us + 999) / 1000, INT_MAX);
 	}
-	(void) WaitLatch(MyLatch, events, timeout_ms, node_wait_event(why));
+	if ((WaitLatch(MyLatch, events, timeout_ms, node_wait_event(why)) & WL_POSTMASTER_DEATH) != 0)
+		exit_without_postmaster();
 	ResetLatch(MyLatch);
 	return true;
 }

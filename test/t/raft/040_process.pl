@@ -47,6 +47,22 @@ for my $round (1 .. 3)
 	$c->settle;
 }
 
+# A session that waits within its commit when the postmaster dies must not abort the transaction.
+my ($origin, $frozen) = ($c->wait_for_leader, $c->others($c->wait_for_leader));
+my $committer = $c->session($origin);
+my $applier = worker_pid($frozen, 'apply');
+
+kill 'STOP', $applier;
+$committer->query_until(qr/sent/, "SET quorum.write_consistency = applied_all;\n\\echo sent\nINSERT INTO t VALUES (0);\n");
+$c->comes_to_be($origin, 'SELECT count(*) FROM t WHERE id = 0', 1, 'a session has committed, and waits for a member');
+$c->kill9_postmaster($origin);
+$c->wait_until('its processes have ended', sub { $c->no_process_left($origin, 10) });
+kill 'CONT', $applier;
+$committer->{run}->kill_kill;
+unlike(slurp_file($origin->logfile), qr/AbortTransaction while|PANIC/, 'it ends with its postmaster, and aborts nothing');
+$c->restart($origin);
+$c->settle;
+
 # P-46: workers that are stopped while they start leave nothing behind that the
 # next ones stumble over
 my $node = $c->node(2);
