@@ -538,9 +538,9 @@ failure_hint(const ErrorData *edata)
 	return edata->hint;
 }
 
-/* Report a failure in quorum.status, and in the server log if it is new. */
+/* Report a failure in quorum.status, and in the server log if it is new. in_batch: a later entry may be to blame. */
 static void
-report_failure(uint64 index, const ErrorData *edata)
+report_failure(uint64 index, bool in_batch, const ErrorData *edata)
 {
 	char		reason[NODE_DETAIL_LEN];
 	int64		now_us = node_monotonic_us();
@@ -549,7 +549,7 @@ report_failure(uint64 index, const ErrorData *edata)
 	repair_note_stopped(true);
 	if (temp_conflict_resolve(edata) && failures <= QUIET_TEMP_CONFLICTS)
 		return;
-	if (failures == 1 && (is_transient_error(edata->sqlerrcode) || is_row_clash(edata->sqlerrcode)))
+	if (failures == 1 && (in_batch || is_transient_error(edata->sqlerrcode) || is_row_clash(edata->sqlerrcode)))
 		return;
 	snprintf(reason, sizeof(reason), "stopped at entry " UINT64_FORMAT ": %s",
 			 index, failure_message(edata));
@@ -631,7 +631,7 @@ apply_from(uint64 first)
 
 		node_apply_busy(0);
 		if (!prepared_must_yield() && !apply_index_has_failed(edata->sqlerrcode))
-			report_failure(node_applied_index() + 1, edata);
+			report_failure(node_applied_index() + 1, last > first, edata);
 		FreeErrorData(edata);
 		good = false;
 	}
@@ -734,7 +734,7 @@ hand_over_state(uint64 applied_index)
 		{
 			ErrorData  *edata = apply_clean_up_after_error();
 
-			report_failure(applied_index + 1, edata);
+			report_failure(applied_index + 1, false, edata);
 			FreeErrorData(edata);
 			failed = true;
 		}

@@ -55,13 +55,19 @@ is($old->query('SHOW transaction_read_only;'), 'off', 'as its sessions say');
 
 $n1->safe_psql($db, q(SELECT quorum.transfer_leadership('n3')));
 fails_on('t', $n3);
-$n1->safe_psql($db, 'UPDATE t SET v = 1 WHERE id = 1');
+
+# So that one batch has harmless entries before the one that fails.
+my $applier = $c->ask($n3, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'));
+kill 'STOP', $applier;
+$n1->safe_psql($db, "INSERT INTO other VALUES (-1); DELETE FROM other WHERE id = -1; UPDATE t SET v = 1 WHERE id = 1");
+kill 'CONT', $applier;
 $c->comes_to_be($n1, $stopped, 'n3', 'another member shows who stands still');
 $c->comes_to_be($n3, $stopped, 'n3', 'and so does that one');
 like($n1->safe_psql($db, 'SELECT stopped_reason FROM quorum.members WHERE stopped_index IS NOT NULL'),
 	qr/stopped at entry \d+: changes of table "t" cannot be applied/, 'with the reason');
 ok($c->log_matches($n1, qr/WARNING: .*member "n3" cannot apply entry \d+/), 'so does the log of the others');
 ok($c->log_matches($n3, qr/WARNING: .*could not apply entry \d+/), 'and its own');
+unlike(slurp_file($n3->logfile), qr/could not apply entry (\d+):.*could not apply entry (?!\1:)/s, 'which blames no other entry');
 $c->wait_until('another leader', sub { $c->ask($n1, 'SELECT leader FROM quorum.status') =~ /^n[12]$/ });
 pass('it does not lead any more');
 like(($c->try_sql($n1, 'UPDATE t SET v = 2 WHERE id = 1'))[2], qr/WARNING.*does not apply the log/, 'clients elsewhere are warned');
