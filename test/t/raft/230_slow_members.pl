@@ -142,8 +142,12 @@ $c->settle;
 set('quorum.flow_control_lag', '10s', $n1);
 set('quorum.max_member_lag', '1min', $n1, $n2);
 $c->wait_until('n3 leads', sub { ($c->try_sql($n1, q(SELECT quorum.transfer_leadership('n3'))))[0] eq '' });
+$c->wait_until('the pauses have ended', sub {
+	$before = paused_seconds();
+	commit_many(1, q(INSERT INTO t (body) VALUES (repeat('x', 100000))));
+	return paused_seconds() == $before;
+});
 slow_down(1, $n3);
-$before = paused_seconds();
 commit_many(400, 'INSERT INTO t (n) VALUES (i)');
 ok(QuorumCluster::poll(sub { is_behind($n3) }), 'a member that is too far behind is not ready');
 $c->comes_to_be($n1, q(SELECT leader IN ('n1', 'n2') FROM quorum.status), 't', 'gives the lead away');

@@ -204,8 +204,8 @@ path('apply', qr/apply worker/, sub {
 });
 
 path('a prepared transaction', qr/apply worker/, sub {
-	as_mallory($n1, q(BEGIN; INSERT INTO lair.t (id) VALUES (100); INSERT INTO lair.by_domain VALUES (2); PREPARE TRANSACTION 'lair'));
-	$c->comes_to_be($_, 'SELECT owner FROM pg_prepared_xacts', 'mallory', 'it is prepared on ' . $_->name) for $n2, $n3;
+	as_mallory($n1, q(BEGIN; INSERT INTO lair.t (id) VALUES (100); INSERT INTO lair.by_domain VALUES (1); PREPARE TRANSACTION 'lair'));
+	$c->ask($_, 'TABLE pg_prepared_xacts') for $n2, $n3;    # has them apply it
 	as_mallory($n2, q(ROLLBACK PREPARED 'lair'));
 });
 

@@ -309,6 +309,7 @@ sub rolling_upgrade
 	$c->wait_for_leader;
 	check_everything($two, $kept, 'everything is there after kill -9 of all members');
 	run_program($three, $kept);
+	$c->merged;
 
 	# The old library on a member, now that it is too late.
 	$three->stop;
