@@ -26,12 +26,17 @@ node_wake_proc(uint32 procno_plus_one)
 }
 
 /* We also sleep within a commit or an abort. The callbacks of proc_exit() would abort that transaction again. */
-static _Noreturn void
-exit_without_postmaster(void)
+static int
+after_wait(int occurred)
 {
-	if (!IsTransactionState() && IsTransactionOrTransactionBlock() && InterruptHoldoffCount > 0)
-		_exit(1);
-	proc_exit(1);
+	if ((occurred & WL_POSTMASTER_DEATH) != 0)
+	{
+		if (!IsTransactionState() && IsTransactionOrTransactionBlock() && InterruptHoldoffCount > 0)
+			_exit(1);
+		proc_exit(1);
+	}
+	ResetLatch(MyLatch);
+	return occurred;
 }
 
 bool
@@ -49,9 +54,7 @@ node_sleep_until(int64 deadline_us, QuorumWait why)
 		events |= WL_TIMEOUT;
 		timeout_ms = (long) Min((left_us + 999) / 1000, INT_MAX);
 	}
-	if ((WaitLatch(MyLatch, events, timeout_ms, node_wait_event(why)) & WL_POSTMASTER_DEATH) != 0)
-		exit_without_postmaster();
-	ResetLatch(MyLatch);
+	(void) after_wait(WaitLatch(MyLatch, events, timeout_ms, node_wait_event(why)));
 	return true;
 }
 
@@ -65,11 +68,8 @@ node_pause(long ms)
 int
 node_sleep_on_socket(pgsocket sock, int events, long ms, uint32 wait_event)
 {
-	int			occurred = WaitLatchOrSocket(MyLatch, events | WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (ms >= 0 ? WL_TIMEOUT : 0),
-											 sock, ms, wait_event);
-
-	ResetLatch(MyLatch);
-	return occurred;
+	events |= WL_LATCH_SET | WL_POSTMASTER_DEATH | (ms >= 0 ? WL_TIMEOUT : 0);
+	return after_wait(WaitLatchOrSocket(MyLatch, events, sock, ms, wait_event));
 }
 
 void
