@@ -8,13 +8,13 @@
 #include "postgres.h"
 
 #include "access/toast_compression.h"
-#include "access/toast_internals.h"
 #include "utils/builtins.h"
 
 #include "compat.h"
 #include "lib/bytes.h"
 #include "node/status.h"
 #include "rows/chunk_compression.h"
+#include "rows/packed_value.h"
 
 #define MARK		'Z'
 #define HEAD_SIZE	5
@@ -67,11 +67,7 @@ chunk_expand(const char *data, Size len, StringInfo to)
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("a chunk in quorum.staged_rows is damaged"),
 				 errhint("Rejoin this server to the cluster.")));
-	len -= HEAD_SIZE;
-	compressed = palloc(VARHDRSZ_COMPRESSED + len);
-	SET_VARSIZE_COMPRESSED(compressed, VARHDRSZ_COMPRESSED + len);
-	TOAST_COMPRESS_SET_SIZE_AND_COMPRESS_METHOD(compressed, plain_len, TOAST_LZ4_COMPRESSION_ID);
-	memcpy((char *) compressed + VARHDRSZ_COMPRESSED, data + HEAD_SIZE, len);
+	compressed = value_from_compressed(data + HEAD_SIZE, len - HEAD_SIZE, plain_len, TOAST_LZ4_COMPRESSION_ID);
 	plain = lz4_decompress_datum(compressed);
 	appendBinaryStringInfo(to, VARDATA(plain), (int) (VARSIZE(plain) - VARHDRSZ));
 	pfree(plain);

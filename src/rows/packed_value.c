@@ -26,6 +26,7 @@
 #include <math.h>
 
 #include "access/htup_details.h"
+#include "access/toast_internals.h"
 #include "access/transam.h"
 #include "catalog/pg_type.h"
 #include "funcapi.h"
@@ -229,6 +230,17 @@ value_pack(StringInfo to, Oid type, Datum value)
 }
 
 /* ---------- on the other members ---------- */
+
+struct varlena *
+value_from_compressed(const void *bytes, Size len, uint32 expanded, ToastCompressionId method)
+{
+	struct varlena *value = palloc(VARHDRSZ_COMPRESSED + len);
+
+	SET_VARSIZE_COMPRESSED(value, VARHDRSZ_COMPRESSED + len);
+	TOAST_COMPRESS_SET_SIZE_AND_COMPRESS_METHOD(value, expanded, method);
+	memcpy((char *) value + VARHDRSZ_COMPRESSED, bytes, len);
+	return value;
+}
 
 static void
 unpack_require(bool condition, Oid type)

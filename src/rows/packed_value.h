@@ -10,6 +10,7 @@
 
 #include "postgres.h"
 
+#include "access/toast_compression.h"
 #include "access/tupmacs.h"
 #include "lib/stringinfo.h"
 
@@ -36,6 +37,9 @@ extern bool value_is_nan(Datum value, int16 typlen);
 /* Any type. The second: ERROR if the bytes do not suit it. */
 extern void value_pack(StringInfo to, Oid type, Datum value);
 extern Datum value_unpack(StringInfo from, Oid type);
+
+/* A varlena as PostgreSQL compresses it, from a copy of the compressed bytes. */
+extern struct varlena *value_from_compressed(const void *bytes, Size len, uint32 expanded, ToastCompressionId method);
 
 /* The in-memory form of a detoasted value, without a varlena header. It may lie in *scratch. */
 static inline const char *

@@ -19,7 +19,6 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
-#include "access/toast_internals.h"
 #include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
@@ -425,15 +424,10 @@ compressed_value(ApplyRel *rel, const ApplyColumn *column, const WsColumn *from)
 {
 	uint32		expanded = from->len > sizeof(uint32) ? get_u32(from->data) : 0;
 	Size		len = from->len - sizeof(uint32);
-	struct varlena *value;
 
 	if (column->typlen != -1 || expanded == 0 || expanded > MaxAllocSize - VARHDRSZ || len > expanded)
 		bad_column(rel, column, "It is not a compressed value of the column's type.");
-	value = palloc(VARHDRSZ_COMPRESSED + len);
-	SET_VARSIZE_COMPRESSED(value, VARHDRSZ_COMPRESSED + len);
-	TOAST_COMPRESS_SET_SIZE_AND_COMPRESS_METHOD(value, expanded, TOAST_PGLZ_COMPRESSION_ID);
-	memcpy((char *) value + VARHDRSZ_COMPRESSED, from->data + sizeof(uint32), len);
-	return PointerGetDatum(value);
+	return PointerGetDatum(value_from_compressed(from->data + sizeof(uint32), len, expanded, TOAST_PGLZ_COMPRESSION_ID));
 }
 
 static Datum
