@@ -84,8 +84,8 @@ static const MessageField ping_fields[] = {
 	INT_FIELD(WirePing, backlog.is_behind),
 	INT_FIELD(WirePing, backlog.log_is_full),
 	INT_FIELD(WirePing, report.max_prepared),
-	INT_FIELD(WirePing, report.has_lz4),
 	INT_FIELD(WirePing, report.failed_prepares),
+	INT_FIELD(WirePing, report.has_lz4),
 };
 
 static const MessageField pong_fields[] = {
