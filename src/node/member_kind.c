@@ -17,7 +17,6 @@
 #include <unistd.h>
 
 #include "fmgr.h"
-#include "libpq/libpq-be.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "utils/acl.h"
@@ -25,6 +24,7 @@
 #include "lib/process_frame.h"
 #include "lib/small_file.h"
 #include "node/shared_state.h"
+#include "pg/client_socket.h"
 
 #define WITNESS_FILE	"witness"
 #define WITNESS_PATH	SMALL_FILE_DIRECTORY "/" WITNESS_FILE

@@ -70,6 +70,7 @@ my @one_place = (
 	[qr/\bwriteset_contents\.facts\b/, qr{^rows/delivery\.c}, 'only src/rows/delivery.c concludes how a transaction reaches the others'],
 	[qr/\b(?:(?:T_)?AlterTable(?:Stmt|Cmd)|AT_[A-Z][a-z]\w*)\b/, qr{^(?:ddl/statements/|ddl/ddl_ops\.c|compat\.h)},
 		'only src/ddl/statements takes ALTER TABLE apart; see ddl/statement_summary.h'],
+	[qr{^#include "libpq/(?:libpq|libpq-be|auth)\.h"}, qr{^pg/client_socket\.h}, 'it needs the headers of Kerberos; include pg/client_socket.h'],
 	[qr/\bnode_shared\b/, qr{^node/}, 'the layout of shared memory is private to src/node'],
 	[qr/^\t.*\b(?:WaitLatch\w*|pg_usleep)\(/, qr{^(?:lib/sleep\.c|pg/)}, 'wait by lib/sleep.h'],
 	[qr/\bDefineCustom\w+\("/, qr{^(?:settings\.c|old_settings\.c|features/)}, "the kernel's settings are in src/settings.c"]);

@@ -206,7 +206,7 @@ run_prove()
 	read -r passed failed < <(count_tap_cases)
 	[ "$status" = 0 ] || [ "$failed" -gt 0 ] || failed=1
 	[ "$failed" = 0 ] || sed -n '/^Test Summary Report/,$p' "$log" >&2
-	[ "$failed" = 0 ] || grep -B1 -A12 '^not ok' "$log" | head -n 120 >&2 || true
+	[ "$failed" = 0 ] || grep -B1 -A12 '^ *not ok' "$log" | head -n 120 >&2 || true
 }
 
 run_tap()

@@ -35,8 +35,13 @@ is(run($one, "$bob SELECT applied, version FROM quorum.register_cas('a', 0, '2')
 is(run($one, "$bob SELECT quorum.register_delete('a', op => 'y'); SELECT quorum.register_set('a', '3');
 	SELECT quorum.register_delete('a', op => 'y'); SELECT value FROM quorum.register_get('a')"), "t\n1\nt\n3",
 	'a deletion that is repeated counts once');
-run($one, q(SELECT quorum.register_set('missed', '2')));
-$c->comes_to_be($three, q(SELECT version FROM quorum.registers WHERE name = 'missed'), 2, 'the third member has a value');
+
+# A write has to reach only a majority.
+ok(QuorumCluster::poll(sub {
+	my $version = run($one, q(SELECT quorum.register_set('missed', '2')));
+
+	return run($three, q(SELECT version FROM quorum.registers WHERE name = 'missed')) eq $version;
+}), 'the third member has a value');
 $three->stop;
 $c->wait_for_leader;
 is(run($one, "$ann SELECT quorum.register_delete('missed'), quorum.register_delete('It''s A-b')"), 't|t', 'a majority deletes');
