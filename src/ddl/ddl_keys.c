@@ -76,6 +76,7 @@
 #include "lib/commit_queue.h"
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
+#include "pg/held_locks.h"
 #include "rows/writeset_build.h"
 
 /*
@@ -569,31 +570,26 @@ ddlkeys_note_utility(void)
 void
 ddlkeys_add_locked_tables(bool wrote_ordinary)
 {
-	LockData   *all;
+	ListCell   *lc;
 
 	if (!wrote_ordinary && ran_utility != compat_proc_lxid(MyProc))
 		return;
-	all = GetLockStatusData();
-	for (int i = 0; i < all->nelements; i++)
+	foreach(lc, held_locks(LOCK_MODES_FROM(RowExclusiveLock)))
 	{
-		const LockInstanceData *lock = &all->locks[i];
-		Oid			relid = lock->locktag.locktag_field2;
+		const HeldLock *lock = lfirst(lc);
+		Oid			relid = lock->relid;
+		RelKind		kind = keys_rel_kind(relid);
 		ObjectAddress object;
-		RelKind		kind;
 
-		if (lock->pid != MyProcPid || lock->holdMask < LOCKBIT_ON(RowExclusiveLock) ||
-			lock->locktag.locktag_type != LOCKTAG_RELATION || lock->locktag.locktag_field1 != MyDatabaseId)
-			continue;
-		kind = keys_rel_kind(relid);
 		ObjectAddressSet(object, RelationRelationId, relid);
 		if (kind == REL_ORDINARY)
 			add_object(&object, false, node_snapshot_index());
-		else if (kind == REL_REPLICATED && lock->holdMask >= LOCKBIT_ON(ShareLock))
+		else if (kind == REL_REPLICATED && lock->modes >= LOCKBIT_ON(ShareLock))
 			keys_add_table_as_locked(tables_id_of_oid(relid), relid);
-		else if (kind == REL_REPLICATED && lock->holdMask >= LOCKBIT_ON(ShareUpdateExclusiveLock))
+		else if (kind == REL_REPLICATED && lock->modes >= LOCKBIT_ON(ShareUpdateExclusiveLock))
 			keys_add_table_light(tables_id_of_oid(relid), relid);
 		/* this one also blocks statements that only refer to the table */
-		if (kind == REL_REPLICATED && lock->holdMask >= LOCKBIT_ON(AccessExclusiveLock))
+		if (kind == REL_REPLICATED && lock->modes >= LOCKBIT_ON(AccessExclusiveLock))
 			add_object(&object, true, node_snapshot_index());
 	}
 }

@@ -20,32 +20,40 @@
 
 /* As in lock.c: three bits for each slot, of which the first is AccessShareLock. */
 #define SLOTS_PER_GROUP		16
-#define ROW_EXCLUSIVE_BIT(slot) (UINT64CONST(1) << (3 * (slot) + RowExclusiveLock - 1))
+#define BITS_PER_SLOT		3
 
 static List *
-in_fast_path(void)
+held_add(List *held, Oid relid, LOCKMASK modes)
 {
-	List	   *relids = NIL;
+	HeldLock   *lock;
+
+	if (relid < FirstNormalObjectId || modes == 0)
+		return held;
+	lock = palloc(sizeof(HeldLock));
+	lock->relid = relid;
+	lock->modes = modes;
+	return lappend(held, lock);
+}
+
+static List *
+in_fast_path(LOCKMASK wanted)
+{
+	List	   *held = NIL;
 
 	for (int group = 0; group < compat_fast_path_groups(); group++)
 	{
 		uint64		bits = ((volatile uint64 *) compat_fast_path_bits(MyProc))[group];
 
-		for (int slot = 0; bits >= ROW_EXCLUSIVE_BIT(slot); slot++)
-		{
-			Oid			relid = MyProc->fpRelId[group * SLOTS_PER_GROUP + slot];
-
-			if ((bits & ROW_EXCLUSIVE_BIT(slot)) != 0 && relid >= FirstNormalObjectId)
-				relids = lappend_oid(relids, relid);
-		}
+		for (int slot = group * SLOTS_PER_GROUP; bits != 0; slot++, bits >>= BITS_PER_SLOT)
+			held = held_add(held, MyProc->fpRelId[slot], (LOCKMASK) (bits % (1 << BITS_PER_SLOT) << AccessShareLock) & wanted);
 	}
-	return relids;
+	return held;
 }
 
 List *
-held_locks_row_exclusive(void)
+held_locks(LOCKMASK wanted)
 {
-	List	   *relids = in_fast_path();
+	List	   *held = in_fast_path(wanted);
 
 	pg_read_barrier();
 	for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++)
@@ -59,16 +67,15 @@ held_locks_row_exclusive(void)
 		LWLockAcquire(LockHashPartitionLockByIndex(partition), LW_SHARED);
 		dlist_foreach(iter, list)
 		{
-			const PROCLOCK *held = (PROCLOCK *) ((char *) iter.cur - offsetof(PROCLOCK, procLink));
-			const LOCKTAG *tag = &held->tag.myLock->tag;
+			const PROCLOCK *lock = (PROCLOCK *) ((char *) iter.cur - offsetof(PROCLOCK, procLink));
+			const LOCKTAG *tag = &lock->tag.myLock->tag;
 
-			if (tag->locktag_type == LOCKTAG_RELATION && tag->locktag_field2 >= FirstNormalObjectId &&
-				(held->holdMask & LOCKBIT_ON(RowExclusiveLock)) != 0)
-				relids = lappend_oid(relids, tag->locktag_field2);
+			if (tag->locktag_type == LOCKTAG_RELATION)
+				held = held_add(held, tag->locktag_field2, lock->holdMask & wanted);
 		}
 		LWLockRelease(LockHashPartitionLockByIndex(partition));
 	}
-	return relids;
+	return held;
 }
 
 int64

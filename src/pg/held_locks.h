@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * held_locks.h
- *		The relations on which this process holds RowExclusiveLock.
+ *		The locks that this process holds on relations.
  *
  * GetLockStatusData() would copy the locks of all processes, under the locks
  * of all partitions. This is cheap enough for every commit.
@@ -14,11 +14,20 @@
 #include "postgres.h"
 
 #include "nodes/pg_list.h"
+#include "storage/lock.h"
 
-/* OIDs, without those of system catalogs. One may occur twice. */
-extern List *held_locks_row_exclusive(void);
+typedef struct HeldLock
+{
+	Oid			relid;
+	LOCKMASK	modes;
+} HeldLock;
 
-/* How often this process has acquired that lock, which it holds. */
+#define LOCK_MODES_FROM(mode)	(-LOCKBIT_ON(mode))
+
+/* Those of the wanted modes, without system catalogs. A relation may occur twice. */
+extern List *held_locks(LOCKMASK wanted);
+
+/* How often this process has acquired RowExclusiveLock, which it holds. */
 extern int64 held_locks_times_acquired(Oid relid);
 
 #endif							/* PGQ_HELD_LOCKS_H */

@@ -195,14 +195,14 @@ sequence_direct_collect(void)
 {
 	ListCell   *lc;
 
-	foreach(lc, tried_in == compat_proc_lxid(MyProc) ? NIL : held_locks_row_exclusive())
+	foreach(lc, tried_in == compat_proc_lxid(MyProc) ? NIL : held_locks(LOCKBIT_ON(RowExclusiveLock)))
 	{
+		Oid			relid = ((HeldLock *) lfirst(lc))->relid;
 		Relation	rel;
 
-		if (get_rel_relkind(lfirst_oid(lc)) != RELKIND_SEQUENCE || !sequences_session() ||
-			!sequences_locked_by_other_code(lfirst_oid(lc)))
+		if (get_rel_relkind(relid) != RELKIND_SEQUENCE || !sequences_session() || !sequences_locked_by_other_code(relid))
 			continue;
-		rel = relation_open(lfirst_oid(lc), NoLock);
+		rel = relation_open(relid, NoLock);
 		if (sequences_is_shared(rel))
 			collect_sequence(rel);
 		relation_close(rel, NoLock);
