@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * feature.c
- *		Calls of features whose results have to be combined (feature.h).
+ *		Which features have a member, and calls whose results have to be combined (feature.h).
  *
  *-------------------------------------------------------------------------
  */
@@ -10,25 +10,43 @@
 #include "entry/entry.h"
 #include "miscadmin.h"
 #include "storage/lwlock.h"
+#include "utils/memutils.h"
 
 #include "feature.h"
+
+const Feature *const *features_with[sizeof(Feature) / sizeof(void *)];
+
+/* Few features have any one member, and most members are called for each statement. */
+void
+features_index(void)
+{
+	static const char absent[sizeof(void *)];
+	const Feature **next;
+	int			nfeatures = 0;
+
+	while (features[nfeatures] != NULL)
+		nfeatures++;
+	next = MemoryContextAlloc(TopMemoryContext, lengthof(features_with) * (nfeatures + 1) * sizeof(void *));
+	for (int place = 0; place < lengthof(features_with); place++)
+	{
+		features_with[place] = next;
+		for (int i = 0; i < nfeatures; i++)
+			if (memcmp((const char *) features[i] + place * sizeof(absent), absent, sizeof(absent)) != 0)
+				*next++ = features[i];
+		*next++ = NULL;
+	}
+}
 
 void
 utility_execute(const Utility *u)
 {
 	Utility		rest = *u;
+	const Feature *feature = FEATURES_WITH(execute_utility)[rest.next_feature++];
 
-	while (features[rest.next_feature] != NULL)
-	{
-		const Feature *feature = features[rest.next_feature++];
-
-		if (feature->execute_utility != NULL)
-		{
-			feature->execute_utility(&rest);
-			return;
-		}
-	}
-	u->next_hook(u->pstmt, u->query, u->read_only_tree, u->context, u->params, u->env, u->dest, u->qc);
+	if (feature != NULL)
+		feature->execute_utility(&rest);
+	else
+		u->next_hook(u->pstmt, u->query, u->read_only_tree, u->context, u->params, u->env, u->dest, u->qc);
 }
 
 /* False if no feature has records of this type. */

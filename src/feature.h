@@ -203,10 +203,17 @@ typedef struct Feature
 /* The list (features/features.c). It ends with NULL. */
 extern const Feature *const features[];
 
+/* For each member of Feature, by its place: the features that have it, and NULL. */
+extern const Feature *const *features_with[sizeof(Feature) / sizeof(void *)];
+
+/* Fills that, before any other use of features. */
+extern void features_index(void);
+
+#define FEATURES_WITH(member) features_with[offsetof(Feature, member) / sizeof(void *)]
+
 /* Each feature that has this member, in the order of the list. */
 #define foreach_feature(feature, member) \
-	for (const Feature *const *at_ = features, *feature; ((feature) = *at_) != NULL; at_++) /* NOLINT(bugprone-macro-parentheses): a declarator */ \
-		if ((feature)->member != NULL)
+	for (const Feature *const *at_ = FEATURES_WITH(member), *feature; ((feature) = *at_) != NULL; at_++)	/* NOLINT(bugprone-macro-parentheses): a declarator */
 
 #define FEATURES_CALL(member, ...) \
 	do { \

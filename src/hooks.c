@@ -57,7 +57,6 @@
 #include "node/starting.h"
 #include "node/stats.h"
 #include "node/prepared_state.h"
-#include "pg/idle_client.h"
 #include "prepared/prepared.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
@@ -232,38 +231,26 @@ function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 		user_code_guard(function);
 }
 
-static void
-executor_start(QueryDesc *query, int eflags)
+/* Before a query with result relations starts. True: it is to change nothing. */
+static pg_noinline bool
+before_changes(const PlannedStmt *stmt, int eflags)
 {
-	const PlannedStmt *stmt = query->plannedstmt;
 	bool		no_effect;
 
-	plain_read_note_query(stmt, ddl_utility_depth > 0);
-	replay_before_start(stmt);
-	node_note_client();
-	no_effect = stmt->resultRelations != NIL && (eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
-		is_replicating_session() && skipped_query(stmt);
-	if (!replication_is_applying())
-		tablesync_guard_check_query(stmt, eflags);
+	if ((eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+		return false;
+	no_effect = is_replicating_session() && skipped_query(stmt);
+	refused_often_statement(stmt);
+	return no_effect;
+}
 
-	if (stmt->resultRelations != NIL && (eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
-		refused_often_statement(stmt);
+/* A query has started that changes or locks rows, or is SERIALIZABLE. */
+static pg_noinline void
+watch_query(QueryDesc *query, int eflags, bool no_effect)
+{
+	const PlannedStmt *stmt = query->plannedstmt;
 
-	/* Must come last: it may wait, and then takes a new snapshot. */
-	FEATURES_CALL(before_query, query, eflags);
-
-	if (prev_executor_start)
-		prev_executor_start(query, eflags);
-	else
-		standard_ExecutorStart(query, eflags);
-
-	/* Check again, since the snapshot may have been replaced. */
-	if (!replication_is_applying())
-	{
-		tablesync_guard_check_query(stmt, eflags);
-		tablesync_check_query(stmt, query->snapshot);
-	}
-	if ((stmt->resultRelations == NIL && stmt->rowMarks == NIL && !IsolationIsSerializable()) || !is_replicating_session())
+	if (!is_replicating_session())
 		return;
 	if ((eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 		claim_await_query(stmt);
@@ -284,7 +271,34 @@ executor_start(QueryDesc *query, int eflags)
 }
 
 static void
-executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXECUTE_ONCE_PARAM)
+executor_start(QueryDesc *query, int eflags)
+{
+	const PlannedStmt *stmt = query->plannedstmt;
+	bool		no_effect;
+
+	plain_read_note_query(stmt, ddl_utility_depth > 0);
+	replay_before_start(stmt);
+	node_note_client();
+	tablesync_guard_check_query(stmt, eflags);
+	no_effect = stmt->resultRelations != NIL && before_changes(stmt, eflags);
+
+	/* Must come last: it may wait, and then takes a new snapshot. */
+	FEATURES_CALL(before_query, query, eflags);
+
+	if (prev_executor_start)
+		prev_executor_start(query, eflags);
+	else
+		standard_ExecutorStart(query, eflags);
+
+	/* Check again, since the snapshot may have been replaced. */
+	tablesync_guard_check_query(stmt, eflags);
+	tablesync_check_query(stmt, query->snapshot);
+	if (stmt->resultRelations != NIL || stmt->rowMarks != NIL || IsolationIsSerializable())
+		watch_query(query, eflags, no_effect);
+}
+
+static void
+run_query(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXECUTE_ONCE_PARAM)
 {
 	const uint64 outer_count = row_window_fetch_count;
 	const bool	only_reads = query->operation == CMD_SELECT && !query->plannedstmt->hasModifyingCTE;
@@ -298,10 +312,8 @@ executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXEC
 		conflict_before_run();
 		if (apply_skips_query(query->sourceText))
 			standard_ExecutorRun(query, NoMovementScanDirection, count COMPAT_EXECUTE_ONCE_ARG);
-		else if (prev_executor_run)
-			prev_executor_run(query, direction, count COMPAT_EXECUTE_ONCE_ARG);
 		else
-			standard_ExecutorRun(query, direction, count COMPAT_EXECUTE_ONCE_ARG);
+			prev_executor_run(query, direction, count COMPAT_EXECUTE_ONCE_ARG);
 		conflict_statement_ends();
 	}
 	PG_CATCH();
@@ -315,6 +327,20 @@ executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXEC
 	if (deletions >= 0)
 		uncaptured_after_run(deletions);
 	tablesync_query_has_run(query, count);
+}
+
+/* A lone read needs no PG_TRY: no exception block can catch its error, so after_abort() follows. */
+static void
+executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXECUTE_ONCE_PARAM)
+{
+	if (count == 0 && query->dest->mydest == DestRemoteExecute && plain_read_so_far() && replay_begins_lone_read())
+	{
+		conflict_allow_cancel();
+		prev_executor_run(query, direction, count COMPAT_EXECUTE_ONCE_ARG);
+		conflict_forbid_cancel();
+	}
+	else
+		run_query(query, direction, count COMPAT_EXECUTE_ONCE_ARG);
 }
 
 /* ---------- utility statements ---------- */
@@ -407,15 +433,16 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	conflict_after_utility(stmt);
 }
 
-static void
-object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg)
+static pg_noinline void
+note_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg)
 {
 	if (prev_object_access)
 		prev_object_access(access, class_id, object_id, sub_id, arg);
-	if (access == OAT_NAMESPACE_SEARCH || (access == OAT_FUNCTION_EXECUTE && plain_read_note_function(object_id)))
-		return;
 	if (access == OAT_FUNCTION_EXECUTE)
+	{
+		plain_read_note_function(object_id);
 		replay_note_function(object_id);
+	}
 	if (access == OAT_FUNCTION_EXECUTE && object_id == F_PG_PREPARED_XACT && is_replicating_session())
 		prepared_before_listing();
 	user_code_object_access(access, class_id, object_id, sub_id);
@@ -428,6 +455,15 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 	origin_object_access(access, class_id, object_id, sub_id);
 	script_settings_object_access(access, class_id, object_id);
 	tablesync_object_access(access, class_id, object_id, sub_id, arg);
+}
+
+static void
+object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg)
+{
+	if (access == OAT_FUNCTION_EXECUTE ? frame_active || !plain_read_ignores_function(object_id) : access != OAT_NAMESPACE_SEARCH)
+		note_object_access(access, class_id, object_id, sub_id, arg);
+	else if (prev_object_access)
+		prev_object_access(access, class_id, object_id, sub_id, arg);
 }
 
 /* ---------- transactions ---------- */
@@ -575,6 +611,7 @@ after_abort(void)
 {
 	/* Must come first: the apply worker may be waiting for our entry. */
 	ordercommit_aborted();
+	conflict_transaction_aborted();
 	FEATURES_CALL(transaction_end, false);
 	refused_often_note(false, commit_lost_conflict());
 	replay_transaction_end(false);
@@ -589,19 +626,12 @@ end_plain_read(void)
 {
 	Assert(!writeset_has_records() && !writeset_has_keys());
 	plain_read_forget();
-	replay_transaction_end(true);
-	conflict_watch_errors();
+	replay_plain_read_ends();
 }
 
-static void
-xact_event(XactEvent event, void *arg)
+static pg_noinline void
+transaction_ends(XactEvent event)
 {
-	if ((event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_COMMIT) && plain_read_so_far())
-	{
-		if (event == XACT_EVENT_COMMIT)
-			end_plain_read();
-		return;
-	}
 	plain_read_ends();
 	release_is_due = true;
 	switch (event)
@@ -628,6 +658,15 @@ xact_event(XactEvent event, void *arg)
 		default:
 			break;				/* parallel workers change nothing */
 	}
+}
+
+static void
+xact_event(XactEvent event, void *arg)
+{
+	if ((event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_COMMIT) || !plain_read_so_far())
+		transaction_ends(event);
+	else if (event == XACT_EVENT_COMMIT)
+		end_plain_read();
 }
 
 static void
@@ -731,7 +770,6 @@ hooks_install_invalidation(void)
 void
 hooks_install(void)
 {
-	idle_client_install(conflict_idle_wakeup);
 	replay_install();
 	INSTALL(shmem_request_hook, prev_shmem_request, shmem_request);
 	INSTALL(shmem_startup_hook, prev_shmem_startup, shmem_startup);
@@ -741,6 +779,8 @@ hooks_install(void)
 	INSTALL(fmgr_hook, prev_fmgr, function_event);
 	INSTALL(ExecutorStart_hook, prev_executor_start, executor_start);
 	INSTALL(ExecutorRun_hook, prev_executor_run, executor_run);
+	if (prev_executor_run == NULL)
+		prev_executor_run = standard_ExecutorRun;
 	INSTALL(ProcessUtility_hook, prev_process_utility, process_utility);
 	INSTALL(object_access_hook, prev_object_access, object_access);
 	INSTALL(emit_log_hook, prev_emit_log, emit_log);

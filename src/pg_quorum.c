@@ -35,6 +35,7 @@ void		_PG_init(void);
 void
 _PG_init(void)
 {
+	features_index();
 	settings_note_given();
 	frame_define_settings();
 	user_code_define_settings();

@@ -7,9 +7,7 @@
  */
 #include "postgres.h"
 
-#include "access/transam.h"
 #include "access/xact.h"
-#include "catalog/pg_proc.h"
 #include "miscadmin.h"
 #include "tcop/pquery.h"
 #include "utils/lsyscache.h"
@@ -17,48 +15,29 @@
 #include "lib/plain_read.h"
 #include "lib/process_frame.h"
 
-static bool has_read = false;
-static bool has_done_more = false;
+PlainReadState plain_read_state = PLAIN_READ_NOT_BEGUN;
+char		plain_read_volatility[FirstGenbkiObjectId];
 
 void
 plain_read_note_query(const PlannedStmt *stmt, bool in_utility)
 {
-	has_read = true;
 	if (stmt->commandType != CMD_SELECT || stmt->hasModifyingCTE || stmt->rowMarks != NIL ||
 		in_utility || ActivePortal == NULL || MyBackendType != B_BACKEND || frame_active || IsolationIsSerializable())
-		has_done_more = true;
+		plain_read_ends();
+	else if (plain_read_state == PLAIN_READ_NOT_BEGUN)
+		plain_read_state = PLAIN_READ_SO_FAR;
 }
 
-bool
+void
 plain_read_note_function(Oid function)
 {
-	static char volatility[FirstGenbkiObjectId];
-
 	if (function >= FirstGenbkiObjectId || frame_active)
 	{
-		has_done_more = true;
-		return false;
+		plain_read_ends();
+		return;
 	}
-	if (unlikely(volatility[function] == '\0'))
-		volatility[function] = func_volatile(function);
-	has_done_more |= volatility[function] == PROVOLATILE_VOLATILE;
-	return volatility[function] == PROVOLATILE_IMMUTABLE;
-}
-
-void
-plain_read_ends(void)
-{
-	has_done_more = true;
-}
-
-bool
-plain_read_so_far(void)
-{
-	return has_read && !has_done_more && !TransactionIdIsValid(GetTopTransactionIdIfAny());
-}
-
-void
-plain_read_forget(void)
-{
-	has_read = has_done_more = false;
+	if (plain_read_volatility[function] == '\0')
+		plain_read_volatility[function] = func_volatile(function);
+	if (plain_read_volatility[function] == PROVOLATILE_VOLATILE)
+		plain_read_ends();
 }

@@ -19,18 +19,52 @@
 
 #include "postgres.h"
 
+#include "access/transam.h"
+#include "catalog/pg_proc.h"
 #include "nodes/plannodes.h"
+#include "storage/proc.h"
+
+typedef enum PlainReadState
+{
+	PLAIN_READ_NOT_BEGUN,
+	PLAIN_READ_SO_FAR,
+	PLAIN_READ_ENDED
+} PlainReadState;
+
+/* For the inline functions below. A built-in function's volatility is 0 until it is noted. */
+extern PlainReadState plain_read_state;
+extern char plain_read_volatility[FirstGenbkiObjectId];
 
 /* A utility statement may span several transactions. */
 extern void plain_read_note_query(const PlannedStmt *stmt, bool in_utility);
 
-/* The function may be called. True: it is built in and immutable, and so concerns no module. */
-extern bool plain_read_note_function(Oid function);
+/* The function may be called. */
+extern void plain_read_note_function(Oid function);
 
-extern void plain_read_ends(void);
-extern bool plain_read_so_far(void);
+/* True: it is built in and immutable, and so concerns no module. */
+static inline bool
+plain_read_ignores_function(Oid function)
+{
+	return function < FirstGenbkiObjectId && plain_read_volatility[function] == PROVOLATILE_IMMUTABLE;
+}
+
+static inline void
+plain_read_ends(void)
+{
+	plain_read_state = PLAIN_READ_ENDED;
+}
+
+static inline bool
+plain_read_so_far(void)
+{
+	return plain_read_state == PLAIN_READ_SO_FAR && !TransactionIdIsValid(MyProc->xid);
+}
 
 /* At the end of each transaction. */
-extern void plain_read_forget(void);
+static inline void
+plain_read_forget(void)
+{
+	plain_read_state = PLAIN_READ_NOT_BEGUN;
+}
 
 #endif							/* PGQ_PLAIN_READ_H */

@@ -142,13 +142,12 @@ quorum_loading(PG_FUNCTION_ARGS)
 
 /* ---------- where statements meet it ---------- */
 
-/* Around ExecutorStart: the tables are locked. */
-void
-tablesync_guard_check_query(const PlannedStmt *plan, int eflags)
+static pg_noinline void
+check_tables_of_query(const PlannedStmt *plan, int eflags)
 {
 	ListCell   *lc;
 
-	if (!may_be_any() || IsParallelWorker() || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+	if (replication_is_applying() || IsParallelWorker() || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
 		return;
 	foreach(lc, plan->rtable)
 	{
@@ -157,6 +156,14 @@ tablesync_guard_check_query(const PlannedStmt *plan, int eflags)
 		if (rte->rtekind == RTE_RELATION && is_unusable(rte->relid))
 			tablesync_guard_refuse(get_rel_name(rte->relid), "used");
 	}
+}
+
+/* Around ExecutorStart: the tables are locked. */
+void
+tablesync_guard_check_query(const PlannedStmt *plan, int eflags)
+{
+	if (may_be_any())
+		check_tables_of_query(plan, eflags);
 }
 
 /*

@@ -27,6 +27,7 @@
 #include "membership/tablesync_internal.h"
 #include "membership/tablesync_stale.h"
 #include "node/apply_conflict.h"
+#include "rows/store/apply.h"
 #include "rows/tables.h"
 
 #define FORGET_AFTER_XIDS	(UINT64CONST(1) << 30)	/* no snapshot lives that
@@ -40,10 +41,17 @@ tablesync_note_replacing(void)
 	/* the locks that follow are a barrier */
 }
 
+/* 0: no table was replaced since the server's start. */
+static uint64
+replaced_xid(void)
+{
+	return tablesync_shared ? pg_atomic_read_u64(&tablesync_shared->replaced_xid) : 0;
+}
+
 static bool
 is_from_before(Snapshot snapshot)
 {
-	uint64		full = tablesync_shared ? pg_atomic_read_u64(&tablesync_shared->replaced_xid) : 0;
+	uint64		full = replaced_xid();
 	TransactionId xid = XidFromFullTransactionId(FullTransactionIdFromU64(full));
 
 	if (full == 0 || snapshot == NULL || snapshot->snapshot_type != SNAPSHOT_MVCC ||
@@ -70,7 +78,7 @@ tablesync_check_query(const PlannedStmt *plan, Snapshot snapshot)
 {
 	ListCell   *lc;
 
-	if (!is_from_before(snapshot))
+	if (replaced_xid() == 0 || !is_from_before(snapshot) || replication_is_applying())
 		return;
 	foreach(lc, plan->rtable)
 	{

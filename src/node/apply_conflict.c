@@ -166,9 +166,13 @@ conflict_shmem_init(void)
 static inline ConflictSlot *
 my_slot(void)
 {
-	if (shared == NULL || MyProc == NULL || compat_my_procno() >= MaxBackends)
+	static ConflictSlot *slot = NULL;
+
+	if (unlikely(MyProc == NULL))
 		return NULL;
-	return &shared->slots[compat_my_procno()];
+	if (unlikely(slot == NULL) && shared != NULL && compat_my_procno() < MaxBackends)
+		slot = &shared->slots[compat_my_procno()];
+	return slot;
 }
 
 /* Does this mark name the transaction that this process is in? */
@@ -241,6 +245,15 @@ conflict_allow_cancel(void)
 		pg_atomic_write_u32(&slot->in_statement, 1);
 }
 
+static pg_noinline void
+discard_cancel(ConflictSlot *slot)
+{
+	while (pg_atomic_read_u32(&slot->signalling) != 0)
+		node_nap(10);
+	if (QueryCancelPending && conflict_cancelled_us())
+		QueryCancelPending = false;
+}
+
 void
 conflict_forbid_cancel(void)
 {
@@ -250,10 +263,8 @@ conflict_forbid_cancel(void)
 		return;
 	pg_atomic_write_u32(&slot->in_statement, 0);
 	pg_memory_barrier();
-	while (pg_atomic_read_u32(&slot->signalling) != 0)
-		node_nap(10);
-	if (QueryCancelPending && conflict_cancelled_us())
-		QueryCancelPending = false;
+	if (pg_atomic_read_u32(&slot->signalling) != 0 || QueryCancelPending)
+		discard_cancel(slot);
 }
 
 /* Did the Raft worker send the pending cancel? It may outlive its victim. */

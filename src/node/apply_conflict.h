@@ -104,6 +104,7 @@ extern void conflict_statement_begins(void);
 extern void conflict_statement_ends(void);
 extern void conflict_statement_fails(void); /* in PG_CATCH; may throw another
 											 * error */
+extern void conflict_transaction_aborted(void);
 extern void conflict_before_utility(Node *stmt);
 extern void conflict_after_utility(Node *stmt);
 extern void conflict_before_run(void);	/* inside the statement; throws if it

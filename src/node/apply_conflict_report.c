@@ -6,10 +6,10 @@
  * During execution, the SIGINT raises 57014, which WHEN OTHERS does not catch.
  * We convert it to 40001 at the end of the statement, outside all exception
  * blocks. Errors raised outside statements (planning, FATAL, a statement in a
- * failed transaction) are converted by an error context callback at the bottom
- * of the stack. Unlike emit_log_hook, that runs regardless of
+ * failed transaction) or in a lone read are converted by an error context callback
+ * at the bottom of the stack. Unlike emit_log_hook, that runs regardless of
  * log_min_messages. The main loop clears the stack after each error, so we
- * reinstall the callback at end of transaction and before planning.
+ * reinstall the callback at end of transaction, at ReadyForQuery and before planning.
  *
  * A session that is idle in a transaction rolls back while waiting for its
  * client, and starts an empty transaction in its place. Its locks are released
@@ -103,6 +103,13 @@ conflict_statement_fails(void)
 	}
 }
 
+void
+conflict_transaction_aborted(void)
+{
+	if (nesting == 0)
+		conflict_forbid_cancel();
+}
+
 /* ---------- deferred report ---------- */
 
 static bool
@@ -167,6 +174,7 @@ convert_error(void *arg)
 	{
 		index = conflict_winner();
 		table = conflict_table();
+		stats_add(STAT_ABORTED_BY_APPLY, code == ERRCODE_QUERY_CANCELED);
 	}
 	else
 		return;

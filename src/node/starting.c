@@ -16,6 +16,8 @@
 #define ADMIT_PATIENCE_US	(2 * USECS_PER_SEC)
 #define POLL_MS				5
 
+bool		node_replay_is_over = false;
+
 static NodeMembership
 membership(void)
 {
@@ -63,19 +65,18 @@ replay_end(void)
 bool
 node_is_replaying(void)
 {
-	static bool is_over = false;
 	uint64		least;
 
-	if (likely(is_over) || node_shared == NULL)
+	if (likely(node_replay_is_over) || node_shared == NULL)
 		return false;
 	if (membership() == NODE_STARTING)
 		return !RecoveryInProgress();
 	pg_read_barrier();
 
 	/* A member that says that it cannot apply the log serves what it has. */
-	is_over = membership() != NODE_MEMBER || node_stopped_index() != 0 || node_tablesync_wanted(&least) ||
+	node_replay_is_over = membership() != NODE_MEMBER || node_stopped_index() != 0 || node_tablesync_wanted(&least) ||
 		node_applied_index() >= replay_end();
-	return !is_over;
+	return !node_replay_is_over;
 }
 
 bool

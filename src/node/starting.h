@@ -35,6 +35,7 @@ extern bool node_in_cluster(void);
 
 /* May the tables lack what they had before the server's start? */
 extern bool node_is_replaying(void);
+extern bool node_replay_is_over;	/* it has said no, which is final */
 
 /* Waits until they do not. False if deadline_us (0 for none) passes first. */
 extern bool node_await_replay(int64 deadline_us);

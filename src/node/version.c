@@ -54,7 +54,11 @@ library_version_text(void)
 uint32
 library_version(void)
 {
-	return version_parse(PGQ_VERSION);
+	static uint32 version = 0;
+
+	if (version == 0)
+		version = version_parse(PGQ_VERSION);
+	return version;
 }
 
 uint32

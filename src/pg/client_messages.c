@@ -45,18 +45,22 @@ client_messages_flush(void)
 }
 
 int
-client_messages_peek(bool wait)
+client_messages_peek(void)
 {
 	int			type;
 
-	if (!wait && !pq_buffer_has_data())
-		return 0;
 	HOLD_CANCEL_INTERRUPTS();
 	pq_startmsgread();
 	type = pq_peekbyte();
 	pq_endmsgread();
 	RESUME_CANCEL_INTERRUPTS();
 	return type;
+}
+
+bool
+client_messages_sync_is_next(void)
+{
+	return pq_buffer_has_data() && client_messages_peek() == 'S';
 }
 
 /* Fill the empty receive buffer with these bytes. They are decrypted already. */
@@ -123,7 +127,7 @@ client_messages_skip_to_sync(void)
 
 	initStringInfo(&message);
 	HOLD_CANCEL_INTERRUPTS();
-	while ((type = client_messages_peek(true)) != EOF && type != 'S' && type != 'X')
+	while ((type = client_messages_peek()) != EOF && type != 'S' && type != 'X')
 	{
 		pq_startmsgread();
 		(void) pq_getbyte();

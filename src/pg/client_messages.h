@@ -22,8 +22,11 @@ extern void client_messages_install(int (*put) (char type, const char *data, siz
 extern int	client_messages_put(char type, const char *data, size_t len);
 extern int	client_messages_flush(void);
 
-/* The type of the client's next message, or EOF. Unless `wait`: 0 if it has not been received. */
-extern int	client_messages_peek(bool wait);
+/* The type of the client's next message, or EOF. Waits for it. */
+extern int	client_messages_peek(void);
+
+/* False also if no message has been received. */
+extern bool client_messages_sync_is_next(void);
 
 /* Make Sync the next message, before all that the client has sent. False: that is not possible now. */
 extern bool client_messages_insert_sync(void);

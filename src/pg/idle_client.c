@@ -17,12 +17,6 @@
 #include "pg/client_socket.h"
 #include "pg/idle_client.h"
 
-static const PQcommMethods *prev_methods = NULL;
-static void (*on_wakeup) (void) = NULL;
-
-/* The last message was ReadyForQuery in a transaction block, and is not flushed yet. */
-static bool becomes_idle_in_transaction = false;
-
 /* Could there be input that polling the socket does not show? GSSAPI's buffer cannot be inspected. */
 static bool
 client_input_may_be_buffered(void)
@@ -41,8 +35,8 @@ client_input_may_be_buffered(void)
  * Interrupts are served as in ProcessClientReadInterrupt(). A cancel stays pending, and the main
  * loop discards it. Recovery conflicts of a standby need the main loop's own wait.
  */
-static void
-wait_for_client(void)
+void
+idle_client_wait(void (*on_wakeup) (void))
 {
 	WaitEvent	event;
 
@@ -70,37 +64,4 @@ wait_for_client(void)
 		on_wakeup();
 	}
 	RESUME_CANCEL_INTERRUPTS();
-}
-
-static int
-client_putmessage(char type, const char *data, size_t len)
-{
-	becomes_idle_in_transaction = type == 'Z' && data[0] != 'I';
-	return prev_methods->putmessage(type, data, len);
-}
-
-static int
-client_flush(void)
-{
-	bool		idle = becomes_idle_in_transaction;
-	int			result;
-
-	becomes_idle_in_transaction = false;
-	result = prev_methods->flush();
-	if (idle && result == 0)
-		wait_for_client();
-	return result;
-}
-
-void
-idle_client_install(void (*callback) (void))
-{
-	static PQcommMethods methods;
-
-	on_wakeup = callback;
-	prev_methods = PqCommMethods;
-	methods = *PqCommMethods;
-	methods.putmessage = client_putmessage;
-	methods.flush = client_flush;
-	PqCommMethods = &methods;
 }

@@ -3,8 +3,8 @@
  * idle_client.h
  *		Running code in a session that is idle in a transaction block.
  *
- * PostgreSQL has no hook while it waits for its client. We replace the methods
- * that send messages, and wait inside the flush that follows ReadyForQuery.
+ * PostgreSQL has no hook while it waits for its client. So we wait ourselves,
+ * inside the flush that follows ReadyForQuery (client_messages.h).
  *
  *-------------------------------------------------------------------------
  */
@@ -14,10 +14,10 @@
 #include "postgres.h"
 
 /*
- * In the postmaster. The callback runs whenever the latch of such a session is
- * set, and may end the transaction. It is not called on a standby, nor if the
- * connection is encrypted with GSSAPI.
+ * Returns when the client has sent something. Meanwhile the callback runs whenever
+ * the latch is set, and may end the transaction. Returns at once on a standby, and
+ * if the connection is encrypted with GSSAPI.
  */
-extern void idle_client_install(void (*callback) (void));
+extern void idle_client_wait(void (*on_wakeup) (void));
 
 #endif							/* PGQ_PG_IDLE_CLIENT_H */

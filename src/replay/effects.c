@@ -27,6 +27,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "lib/plain_read.h"
 #include "replay/replay_internal.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
@@ -182,8 +183,8 @@ replay_function_invalidated(Datum arg, int cache, uint32 hash)
 
 /* ---------- statements ---------- */
 
-static bool
-may_reach_foreign_table(const PlannedStmt *stmt)
+static inline bool
+names_foreign_table(const PlannedStmt *stmt)
 {
 	ListCell   *lc;
 
@@ -194,8 +195,15 @@ may_reach_foreign_table(const PlannedStmt *stmt)
 		if (rte->rtekind == RTE_RELATION && rte->relkind == RELKIND_FOREIGN_TABLE)
 			return true;
 	}
+	return false;
+}
 
-	/* The plan does not name the partitions that rows are routed to. */
+/* The plan does not name the partitions that rows are routed to. */
+static pg_noinline bool
+may_reach_foreign_table(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
 	foreach(lc, stmt->resultRelations)
 	{
 		const RangeTblEntry *rte = rt_fetch(lfirst_int(lc), stmt->rtable);
@@ -204,12 +212,14 @@ may_reach_foreign_table(const PlannedStmt *stmt)
 			(!session_in_quorum_database() || !OidIsValid(tables_catalog_oid()) || tables_id_of_oid(rte->relid) == 0))
 			return true;
 	}
-	return false;
+	return names_foreign_table(stmt);
 }
 
 void
 replay_before_start(const PlannedStmt *stmt)
 {
+	if (recording_is_at_rest && plain_read_so_far() && !names_foreign_table(stmt))
+		return;					/* it may become a lone read */
 	if (MyBackendType != B_BACKEND)
 		return;
 	recording_statement(NULL, 0);

@@ -67,7 +67,7 @@ append(StringInfo buffer, const void *data, size_t len)
 		appendBinaryStringInfo(buffer, data, (int) len);
 }
 
-static void
+static inline void
 hold(const HeldMessage *message, const char *data)
 {
 	Size		size = sizeof(*message) + message->len;
@@ -153,15 +153,13 @@ send_message(const HeldMessage *message, const char *data)
 	return client_messages_put(message->type, data, message->len);
 }
 
-int
-output_release(void)
+static pg_noinline int
+release_held(void)
 {
 	int			end = held.len;
 	int			result = 0;
 	HeldMessage message;
 
-	if (end == 0 && saved.len == 0)
-		return 0;
 	held.len = 0;				/* a FATAL error on the way is sent by itself */
 	for (int at = 0, size; at < end && result == 0; at += size)
 	{
@@ -176,6 +174,12 @@ output_release(void)
 	empty(&held);
 	empty(&saved);
 	return result;
+}
+
+int
+output_release(void)
+{
+	return held.len == 0 && saved.len == 0 ? 0 : release_held();
 }
 
 /* The transaction is over: what is held stays as it is. Sends nothing, and does not throw. */
@@ -300,12 +304,45 @@ hold_or_send(char type, const char *data, size_t len)
 int
 output_put(char type, const char *data, size_t len)
 {
-	bool		is_reply = type == '1' || type == '2' || type == 'n' || (type == 'T' && recording.current == NULL);
+	if (replay_phase != REPLAY_RECORDING)
+		return hold_or_send(type, data, len);
 
 	/* A replay does not produce these again, so they need to wait only behind results. */
-	if (held.len == 0 && replay_phase == REPLAY_RECORDING && (is_reply || recording.forbidden))
+	if (held.len == 0 && (recording.forbidden || type == '1' || type == '2' || type == 'n' || (type == 'T' && recording.current == NULL)))
 		return client_messages_put(type, data, len);
+	if (recording.forbidden)
+		return release_held() != 0 ? EOF : client_messages_put(type, data, len);
 	return hold_or_send(type, data, len);
+}
+
+/* A row of a lone read. False: there is no room for it. */
+bool
+output_hold_row(const char *data, size_t len)
+{
+	HeldMessage message = {.len = (uint32) len,.type = 'D',.of_step = true};
+
+	if (held.len + len > READER_BUFFER)
+		return false;
+	hold(&message, data);
+	return true;
+}
+
+/* Of a lone read that will not be replayed. Nothing else is held. */
+int
+output_release_rows(void)
+{
+	const char *at = held.data;
+	const char *end = at + held.len;
+	HeldMessage message;
+
+	held.len = 0;
+	for (; at < end; at += sizeof(message) + message.len)
+	{
+		memcpy(&message, at, sizeof(message));
+		if (client_messages_put('D', at + sizeof(message), message.len) != 0)
+			return EOF;
+	}
+	return 0;
 }
 
 /* ---------- replays ---------- */

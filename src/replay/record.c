@@ -9,6 +9,9 @@
  * statement that ends without having begun, a second Execute of one portal, a
  * procedure that commits, an error that the client has seen.
  *
+ * Most transactions are a lone read: one prepared SELECT. Its portal has all that a step
+ * needs, so we make the step only if the statement fails or the transaction goes on.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -28,6 +31,14 @@
 #include "rows/capture.h"
 #include "settings.h"
 
+typedef struct KnownType
+{
+	Oid			type;
+	int16		len;
+	bool		by_value;
+} KnownType;
+
+bool		recording_is_at_rest = false;
 Recording	recording;
 ReplayPhase replay_phase = REPLAY_RECORDING;
 MemoryContext recording_context = NULL;
@@ -76,24 +87,26 @@ has_room(Size size)
 }
 
 /* Most parameters are of a few built-in types, and a lookup in the catalog cache would cost more than the copy. */
+static KnownType *
+place_of_type(Oid type)
+{
+	static KnownType known[32];
+
+	return &known[type % lengthof(known)];
+}
+
 static Datum
 copy_value(Datum value, Oid type)
 {
-	static struct
-	{
-		Oid			type;
-		int16		len;
-		bool		by_value;
-	}			known[32];
-	int			i = (int) (type % lengthof(known));
+	KnownType  *known = place_of_type(type);
 
-	if (known[i].type != type)
+	if (known->type != type)
 	{
-		known[i].type = InvalidOid;
-		get_typlenbyval(type, &known[i].len, &known[i].by_value);
-		known[i].type = type < FirstGenbkiObjectId ? type : InvalidOid;
+		known->type = InvalidOid;
+		get_typlenbyval(type, &known->len, &known->by_value);
+		known->type = type < FirstGenbkiObjectId ? type : InvalidOid;
 	}
-	return known[i].by_value ? value : datumCopy(value, false, known[i].len);
+	return known->by_value ? value : datumCopy(value, false, known->len);
 }
 
 static Size
@@ -180,12 +193,42 @@ can_record(Portal portal, Node *utility)
 	return mode_allows_replay() || (recording.is_block && utility != NULL && IsA(utility, VariableSetStmt));
 }
 
+bool
+replay_begins_lone_read(void)
+{
+	Portal		portal = ActivePortal;
+	const ParamListInfoData *params = portal->portalParams;
+
+	if (!recording_is_at_rest || recording.forbidden || portal->strategy != PORTAL_ONE_SELECT || portal->cplan == NULL)
+		return false;
+
+	/* The step may have to be made while an error is reported, where the catalogs cannot be read. */
+	for (int i = 0; params != NULL && i < params->numParams; i++)
+		if (place_of_type(params->params[i].ptype)->type != params->params[i].ptype)
+			return false;
+	recording_is_at_rest = is_simple = false;
+	in_statement = true;
+	recording.stepless = portal;
+	return true;
+}
+
+void
+recording_make_step(void)
+{
+	Portal		portal = recording.stepless;
+
+	recording.stepless = NULL;
+	if (portal != NULL && !recording.forbidden && !add_step(portal, 0))
+		recording.forbidden = true;
+}
+
 /* Called for all queries and utility statements, of which the outermost one in the client's portal counts. */
 void
 recording_statement(Node *utility, uint64 count)
 {
 	Portal		portal = ActivePortal;
 
+	recording_is_at_rest = false;
 	if (replay_phase != REPLAY_RECORDING)
 		return;
 	if (in_statement)
@@ -204,8 +247,7 @@ recording_statement(Node *utility, uint64 count)
 	in_statement = true;
 	is_simple = portal->cplan == NULL;
 	recording.committing = false;
-	if (!can_record(portal, utility) || !add_step(portal, count))
-		recording.forbidden = true;
+	recording.forbidden = !can_record(portal, utility) || !add_step(portal, count);
 }
 
 bool
@@ -218,6 +260,7 @@ replay_postpones_error(void)
 		return false;
 	old = MemoryContextSwitchTo(recording_context);
 	recording.postponed = CopyErrorData();
+	recording_is_at_rest = false;
 	MemoryContextSwitchTo(old);
 	FlushErrorState();
 	return true;
@@ -235,6 +278,7 @@ recording_interrupted(void)
 {
 	in_statement = outlasts_transaction = false;
 	recording.current = NULL;
+	recording.stepless = NULL;
 }
 
 void
@@ -291,6 +335,7 @@ recording_ready(char status)
 	next_ordinal = 0;
 	chains = false;
 	recording.committing = false;
+	recording_is_at_rest = status == 'I';
 	if (status == 'I')
 		recording_clear();
 	else if (recording.steps == NIL)

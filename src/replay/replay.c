@@ -38,9 +38,11 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
+#include "lib/plain_read.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "pg/client_messages.h"
+#include "pg/idle_client.h"
 #include "replay/replay_internal.h"
 #include "settings.h"
 
@@ -72,6 +74,7 @@ static pg_atomic_uint64 *counters = NULL;
 static ReplayFailure failure;
 static MemoryContext error_context = NULL;
 static bool skips_flush = false;
+static bool ready_in_block = false; /* ReadyForQuery has said so, and is not flushed yet */
 
 Size
 replay_shmem_size(void)
@@ -134,7 +137,7 @@ can_resume(void)
 
 	if (step == NULL)
 		return recording.committing && !recording.is_block;
-	if (step->ordinal >= 0 || client_messages_peek(false) == 'S')
+	if (step->ordinal >= 0 || client_messages_sync_is_next())
 		return true;
 	failure.own_sync = client_messages_insert_sync();
 	return failure.own_sync;
@@ -151,6 +154,7 @@ replay_absorbs_error(void)
 		replay_phase != REPLAY_RECORDING)
 		return false;
 	error = copy_error();
+	recording_make_step();
 	if (error->elevel != ERROR || !recording_is_replayable() || !can_resume())
 	{
 		count(REPLAY_NOT_POSSIBLE);
@@ -189,6 +193,13 @@ replay_transaction_end(bool is_commit)
 	}
 	else
 		recording_transaction_end();
+}
+
+void
+replay_plain_read_ends(void)
+{
+	if (!recording_is_at_rest)
+		replay_transaction_end(true);
 }
 
 /* ---------- attempts ---------- */
@@ -371,7 +382,9 @@ ready_for_query(void)
 	ReportChangedGUCOptions();
 	status = TransactionBlockStatusCode();
 	(void) conflict_was_raised();
+	conflict_watch_errors();
 	recording_ready(status);
+	ready_in_block = status != 'I';
 	return output_release() != 0 ? EOF : client_messages_put('Z', &status, 1);
 }
 
@@ -395,25 +408,57 @@ put_error(const char *data, size_t len)
 	return output_release() != 0 ? EOF : client_messages_put('E', data, len);
 }
 
-static int
-put_message(char type, const char *data, size_t len)
+static pg_noinline int
+put_recorded(char type, const char *data, size_t len)
 {
 	int			result;
 
+	recording_is_at_rest = false;
 	if (MyBackendType != B_BACKEND)
 		return client_messages_put(type, data, len);
 	if (type == 'Z')
 		return ready_for_query();
 	if (type == 'E')
 		return put_error(data, len);
+	if (recording.stepless != NULL)
+		recording_make_step();
 	result = output_put(type, data, len);
 	if (type == 'C' || type == 's')
 		recording_statement_done(type == 's');
 	return result;
 }
 
+static pg_noinline int
+put_lone_row(const char *data, size_t len)
+{
+	return output_hold_row(data, len) ? 0 : put_recorded('D', data, len);
+}
+
+/* At its CommandComplete. If Sync follows, nothing can fail any more. */
+static pg_noinline int
+end_lone_read(const char *data, size_t len)
+{
+	if (!plain_read_so_far() || !client_messages_sync_is_next())
+		return put_recorded('C', data, len);
+	recording_interrupted();
+	recording_is_at_rest = true;
+	return output_release_rows() != 0 ? EOF : client_messages_put('C', data, len);
+}
+
 static int
-flush(void)
+put_message(char type, const char *data, size_t len)
+{
+	if (recording_is_at_rest && (type == '2' || type == 'T' || type == 'Z' || type == '1'))
+		return client_messages_put(type, data, len);
+	if (recording.stepless != NULL && type == 'C')
+		return end_lone_read(data, len);
+	if (recording.stepless != NULL && type == 'D')
+		return put_lone_row(data, len);
+	return put_recorded(type, data, len);
+}
+
+static pg_noinline int
+flush_recorded(void)
 {
 	int			result;
 
@@ -422,14 +467,19 @@ flush(void)
 		skips_flush = false;
 		return 0;
 	}
+	if (recording.stepless != NULL)
+		recording_make_step();
 	if (output_release() != 0)
 		return EOF;
-
-	/* In a transaction block, this returns when the client has sent something. */
 	result = client_messages_flush();
+	if (!ready_in_block)
+		return result;
+	ready_in_block = false;
+	if (result == 0)
+		idle_client_wait(conflict_idle_wakeup);
 	if (replay_phase == REPLAY_FAILED)
 	{
-		int			next = client_messages_peek(true);
+		int			next = client_messages_peek();
 
 		if (next != EOF && next != 'X')
 			while_not_idle(replay);
@@ -437,6 +487,12 @@ flush(void)
 			replay_phase = REPLAY_RECORDING;
 	}
 	return result;
+}
+
+static int
+flush(void)
+{
+	return recording_is_at_rest ? client_messages_flush() : flush_recorded();
 }
 
 void

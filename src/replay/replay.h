@@ -17,8 +17,6 @@
 
 extern Size replay_shmem_size(void);
 extern void replay_shmem_init(void);
-
-/* After idle_client_install(): what we send passes through its methods. */
 extern void replay_install(void);
 
 /* Before anything of a query can fail, at any depth. count: ExecutorRun's. */
@@ -26,11 +24,18 @@ extern void replay_before_start(const PlannedStmt *stmt);
 extern void replay_before_run(uint64 count);
 extern void replay_before_utility(Node *stmt);
 
+/*
+ * The client executes a plain read (lib/plain_read.h) without a row limit. True: it is
+ * a lone read, the first statement since the session was idle, and needs no replay_before_run().
+ */
+extern bool replay_begins_lone_read(void);
+
 /* The function may be called in this transaction. */
 extern void replay_note_function(Oid function);
 extern void replay_function_invalidated(Datum arg, int cache, uint32 hash);
 extern void replay_pre_commit(void);
 extern void replay_transaction_end(bool is_commit);
+extern void replay_plain_read_ends(void);	/* in place of both */
 
 /* While an ERROR is emitted. True: the client will not get it. */
 extern bool replay_absorbs_error(void);

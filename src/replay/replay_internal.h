@@ -14,6 +14,7 @@
 #include "datatype/timestamp.h"
 #include "nodes/params.h"
 #include "nodes/pg_list.h"
+#include "utils/portal.h"
 
 #include "replay/replay.h"
 
@@ -61,6 +62,7 @@ typedef struct Recording
 	List	   *steps;
 	TimestampTz began;			/* now() */
 	ReplayStep *current;		/* the one that is being executed, or NULL */
+	Portal		stepless;		/* in place of `current`: recording_make_step() */
 	bool		forbidden;		/* it cannot be replayed; steps are incomplete */
 	bool		is_block;		/* it has had BEGIN */
 	bool		committing;		/* since its last step */
@@ -78,6 +80,12 @@ typedef struct Recording
 	bool		has_rest;		/* a simple query goes on after the last step */
 } Recording;
 
+/*
+ * The session was idle at its last ReadyForQuery, and has since done no more than bind
+ * and finish a lone read. Nothing is recorded or held, so messages pass unseen.
+ */
+extern bool recording_is_at_rest;
+
 extern Recording recording;
 extern ReplayPhase replay_phase;
 extern MemoryContext recording_context;
@@ -86,6 +94,7 @@ extern MemoryContext recording_context;
 
 extern void recording_clear(void);
 extern void recording_statement(Node *utility, uint64 count);
+extern void recording_make_step(void);
 extern void recording_statement_done(bool suspended);
 extern void recording_interrupted(void);
 extern void recording_resume_at(int ordinal);
@@ -102,6 +111,8 @@ extern void effects_rewind(void);
 /* ---------- output.c ---------- */
 
 extern int	output_put(char type, const char *data, size_t len);
+extern bool output_hold_row(const char *data, size_t len);
+extern int	output_release_rows(void);
 extern int	output_release(void);
 extern void output_detach(void);
 extern void output_save(void);

@@ -234,8 +234,8 @@ serve_or_replay(QueryDesc *query, ReadLevel level)
 	PG_END_TRY();
 }
 
-void
-read_before_query(QueryDesc *query, int eflags)
+static pg_noinline void
+examine_query(QueryDesc *query, int eflags)
 {
 	Snapshot	snapshot = query->snapshot;
 
@@ -258,6 +258,13 @@ read_before_query(QueryDesc *query, int eflags)
 		return;
 	if (quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(query->plannedstmt))
 		serve_or_replay(query, (ReadLevel) quorum_read_consistency);
+}
+
+void
+read_before_query(QueryDesc *query, int eflags)
+{
+	if (nknown > 0 || exempt_snapshot != NULL || quorum_read_consistency != READ_EVENTUAL || !node_replay_is_over)
+		examine_query(query, eflags);
 }
 
 /* ---------- utility commands ---------- */

@@ -145,6 +145,44 @@ is(rows(), '201 0 0', 'which changes nothing');
 start("default_transaction_isolation = serializable");
 is(refused(simple($SHOW)), 'T [101] UPDATE_1 ready:I', 'SERIALIZABLE');
 
+# --- a transaction that begins with a prepared SELECT, which is recorded late ---
+
+my $READ = 'SELECT v + $1, $2::text FROM t WHERE id = 1';
+my $RAISE = 'SELECT loud(v) FROM t WHERE id = $1 + 1';
+
+start();
+is($client->post(bound($READ, 5, 'x'), SYNC)->replies, '1 2 T [5|x] SELECT_1 ready:I', 'a read by itself');
+is(refused(bound($READ, 5, 'x') . bound($SHOW) . SYNC), '1 2 T [105|x] SELECT_1 1 2 T [101] UPDATE_1 ready:I', 'a read is replayed with what follows it');
+is(refused(bound($READ, 5, 'x') . FLUSH . bound($SHOW) . SYNC), '1 2 T [106|x] SELECT_1 1 2 T [102] UPDATE_1 error:40001 ready:I',
+	'unless the client has seen another result');
+is(refused(bound($RAISE, 1) . bound($SHOW) . SYNC), '1 2 T notice:0 [1] SELECT_1 1 2 T [302] UPDATE_1 ready:I', 'a read with a notice');
+$c->ddl(q(CREATE FUNCTION add(n int) RETURNS int LANGUAGE sql AS 'UPDATE t SET v = v + n WHERE id = 1 RETURNING v'));
+is(refused(bound('SELECT add($1)', 7) . SYNC), '1 2 T [409] SELECT_1 ready:I', 'a SELECT that writes');
+is(canceled(bound('SELECT add($1) UNION ALL SELECT (SELECT id FROM gate FOR UPDATE)', 7) . SYNC), '1 2 T [516] [1] SELECT_2 ready:I',
+	'and is canceled after its first row');
+is(rows(), '516 0 0', 'each was done once');
+
+# A lone read that has produced a row, and would run for hours if a truncation did not cancel it.
+sub truncated
+{
+	$winner->run('UPDATE span SET n = 1e12');
+	$c->settle;
+	$client->post(bind_to('long', 0), execute(), SYNC);
+	$c->wait_until('it runs', sub {
+		$c->ask($here, q(SELECT state = 'active' AND query_start > xact_start FROM pg_stat_activity WHERE pid = ) . $client->pid) eq 't' });
+	$winner->run('TRUNCATE span; INSERT INTO span VALUES (3)');
+	$keeper->run('SET LOCAL quorum.read_consistency = strong; TABLE gate');    # ends its grace period
+	return $client->replies;
+}
+
+$c->ddl('CREATE TABLE span AS SELECT 0::bigint AS n');
+start();
+$client->post(parse('SELECT n FROM span UNION ALL SELECT count(*) FROM (SELECT generate_series(1, n) FROM span) s', 'long'), SYNC)->replies;
+is(truncated(), '2 [3] [3] SELECT_2 ready:I', 'a lone read that is canceled shows only the rows of its replay');
+start('quorum.replay = off');
+$client->post($_, SYNC)->replies for bind_to('long', 0) . execute(), bind_to('missing', 0);
+like(truncated(), qr/ error:40001 ready:I$/, 'without replays it gets 40001, also after an error outside a transaction');
+
 # --- what the replay finds ---
 
 start();
