@@ -493,6 +493,8 @@ ask_for_release(PGPROC *proc, const LOCKTAG *wanted)
  *
  * An update of the extension that locks one of our replicated tables asks for
  * the short period. It could never commit under a steady load otherwise.
+ *
+ * On a member that has stopped, a writer is probably repairing it, and counts as a reader.
  */
 static bool
 is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
@@ -508,7 +510,7 @@ is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
 		return true;
 	if (since_us != 0 && now_us - since_us < (node_anyone_waits() ? Min(limit_us, SPARED_GRACE_US) : limit_us))
 		return true;
-	if (TransactionIdIsValid(proc->xid) || node_anyone_waits() || busy_us >= limit_us)
+	if ((TransactionIdIsValid(proc->xid) && node_stopped_index() == 0) || node_anyone_waits() || busy_us >= limit_us)
 		return false;
 
 	/* A writer may wait for its first row, and that for the apply worker's own transaction. */

@@ -235,20 +235,13 @@ sub join_sql
 	  $via->safe_psql($DB, 'SELECT quorum.join_token()'), $more{replace} ? ', replace => true' : '';
 }
 
-# SQL on one server alone: its schema statements do not travel. On a member that has
-# stopped, the next attempt at the entry can abort them; they are then repeated.
+# SQL on one server alone: its schema statements do not travel.
 sub only_on
 {
 	my ($self, $node, $sql) = @_;
 	local $ENV{PGOPTIONS} = ($ENV{PGOPTIONS} // '') . ' -c quorum.replicate_ddl=off';
-	my $out;
 
-	$self->wait_until('it passes the apply worker', sub {
-		return 1 if eval { $out = $node->safe_psql($DB, $sql); 1 };
-		die $@ if $@ !~ /was aborted in favour/ || $self->ask($node, 'SELECT detail FROM quorum.status') !~ /stopped at entry/;
-		return 0;
-	});
-	return $out;
+	return $node->safe_psql($DB, $sql);
 }
 
 sub add_tables

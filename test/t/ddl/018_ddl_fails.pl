@@ -63,7 +63,15 @@ fails_on_one('an extension that is missing', { others => 'CREATE EXTENSION pg_tr
 	qr/gin_trgm_ops" does not exist/, 'CREATE EXTENSION pg_trgm');
 is($odd->safe_psql($db, 'SELECT sum(n) FROM t WHERE id <= 20'), '230', 'the rows of the transaction came with it, once');
 fails_on_one('a type that is missing', { others => q(CREATE TYPE color AS ENUM ('red')) },
-	q(ALTER TABLE t ADD COLUMN c color DEFAULT 'red'), qr/type "color" does not exist/, q(CREATE TYPE color AS ENUM ('red')));
+	q(ALTER TABLE t ADD COLUMN c color DEFAULT 'red'), qr/type "color" does not exist/, sub {
+		my $admin = $c->session($odd);
+
+		$admin->query(q(SET quorum.replicate_ddl = off; BEGIN; CREATE TYPE color AS ENUM ('red'); SELECT FROM t));
+		$c->comes_to_be($odd, q(SELECT count(*) FROM pg_locks WHERE relation = 't'::regclass AND waitstart < now() - interval '0.2 s'), 1,
+			'the next attempt waits for the repair');
+		is($c->error_of($admin, 'COMMIT'), '', 'which commits');
+		$admin->quit;
+	});
 fails_on_one('a name that is taken', { odd => 'CREATE VIEW t_taken AS SELECT 1' },
 	'CREATE INDEX t_taken ON t (n)', qr/relation "t_taken" already exists/, 'DROP VIEW t_taken');
 fails_on_one('a function that is missing', { others => 'CREATE FUNCTION plus(int) RETURNS int IMMUTABLE LANGUAGE sql AS $$ SELECT $1 + 1 $$' },
