@@ -5,8 +5,8 @@
  *		sequence_blocks.h.
  *
  * Block sizes adapt to demand. The first claim is for one value. Each later
- * one is sized to last WAITS times the duration of a claim (BUSY_US for large
- * blocks), but at most doubles. A rarely used sequence thus has no gaps on any
+ * one is sized to last WAITS times the duration of a claim (BUSY_US under steady
+ * use), but at most doubles. A rarely used sequence thus has no gaps on any
  * member, and a busy one rarely waits. A member never wastes more values than
  * it has just used.
  *
@@ -30,7 +30,7 @@
 #define MOVE_MARKS		4093
 #define MAX_COUNT		65536
 #define WAITS			20
-#define BUSY_COUNT		32		/* from this size on, a block is to last ... */
+#define BUSY_COUNT		32		/* after so many values without a pause, a block is to last ... */
 #define BUSY_US			INT64CONST(1000000) /* ... at least so long */
 #define AHEAD_COUNT		8		/* smaller blocks are not claimed ahead of
 								 * time */
@@ -44,6 +44,7 @@ typedef struct Place
 	SequenceBlock next;			/* count 0: none */
 	uint32		claimed;		/* values of the newest claim */
 	int64		claimed_us;
+	uint64		streak;			/* values of all claims since the last pause */
 } Place;
 
 typedef struct Bucket
@@ -143,7 +144,7 @@ sequence_blocks_next_count(Oid seq)
 	{
 		int64		lasts_us = WAITS * (int64) pg_atomic_read_u64(&shared->wait_us);
 
-		if (place->claimed >= BUSY_COUNT)
+		if (place->streak >= BUSY_COUNT)
 			lasts_us = Max(lasts_us, BUSY_US);
 		count = (int64) place->claimed * lasts_us / Max(now_us - place->claimed_us, 1);
 		count = Min(count, (int64) place->claimed * (is_distant ? DISTANT_GROWTH : 2));
@@ -205,6 +206,7 @@ sequence_blocks_add(const SequenceBlock *block)
 			if (bucket->places[i].block.seq == InvalidOid || bucket->places[i].claimed_us < place->claimed_us)
 				place = &bucket->places[i];
 		place->block.count = place->next.count = 0;
+		place->streak = 0;
 	}
 	if (place->block.count > 0 && place->block.storage == block->storage)
 		place->next = *block;
@@ -213,6 +215,7 @@ sequence_blocks_add(const SequenceBlock *block)
 		place->block = *block;
 		place->next.count = 0;
 	}
+	place->streak = block->count + (now_us - place->claimed_us < 2 * BUSY_US ? place->streak : 0);
 	place->claimed = block->count;
 	place->claimed_us = now_us;
 	SpinLockRelease(&bucket->mutex);

@@ -213,6 +213,12 @@ $c->settle;
 cmp_ok(value_of($heir, q(SELECT nextval('down'))), '<', -2, 'a new member knows sequences without an owner');
 draw($heir, 'a new member');
 
+# --- steady use at a low rate needs few claims ---
+
+$c->ddl('CREATE SEQUENCE steady');
+cmp_ok(value_of($one, q(SELECT count(DISTINCT claimed) FROM (SELECT nextval('steady'), pg_sleep(0.03), pg_sequence_last_value('steady') AS claimed
+	FROM generate_series(1, 130)) s)), '<', 45, '130 values, one in 30 ms');
+
 # --- without a quorum a block lasts as long as it lasts ---
 
 $one->safe_psql($db, q(SELECT count(nextval('s_id_seq')) FROM generate_series(1, 100)));
