@@ -35,6 +35,9 @@ extern void capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *n
 
 extern void stream_row_captured(void);
 
+/* A statement has changed this share of the rows that it was planned for. */
+extern void stream_note_progress(double share);
+
 /* What the transaction may still spend on waiting for a slow minority. */
 extern struct MemberGrace *stream_grace(void);
 

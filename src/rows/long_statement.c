@@ -12,6 +12,9 @@
  * correct, but members store them in that order too. So a query that is planned
  * to be long is direct from its start.
  *
+ * Other members can apply only what has been captured (stream.c). So all this begins
+ * much sooner where that keeps the order of the rows, and locks no further tables.
+ *
  * A query's rows are counted below its ModifyTable node. COPY has no plan, so it
  * gets a WHERE clause that is always true.
  *
@@ -33,6 +36,7 @@
 #include "pg/copy_defaults.h"
 #include "pg/plan_wrapper.h"
 #include "pg/trigger_queue.h"
+#include "rows/capture.h"
 #include "rows/large_xact.h"
 #include "rows/own_copy.h"
 #include "rows/tables.h"
@@ -42,6 +46,8 @@ PG_FUNCTION_INFO_V1(quorum_capture_copied_rows);
 
 /* 16 for each kB: at up to 16 bytes an event, they take a quarter of quorum.max_entry_size. */
 #define ROWS_AT_ONCE		((int64) quorum_max_entry_size_kb * 16)
+
+#define EARLY_ROWS			4096
 
 /* No call that a user writes has this position in its statement. */
 #define OUR_CALL_LOCATION	(-2)
@@ -62,7 +68,8 @@ typedef struct CountedInput
 	MemoryContextCallback forget;
 	ModifyTableState *node;
 	ExecProcNodeMtd input;
-	int64		rows;
+	int64		rows;			/* since the queue was last looked at */
+	int64		all_rows;
 	bool		shares_queue;	/* with other statements or nodes */
 	bool		is_direct;
 	DirectTables direct;
@@ -72,6 +79,7 @@ typedef struct CountedCopy
 {
 	Oid			relid;
 	int64		rows;
+	bool		fires_early;
 	CopyFromState state;		/* if we run it ourselves */
 	DirectTables direct;
 } CountedCopy;
@@ -115,6 +123,12 @@ tree_has_other_triggers(Oid relid, int events)
 	return others;
 }
 
+static bool
+is_only_ours(Relation rel, int events)
+{
+	return !rel->rd_rel->relhassubclass && !has_other_triggers(rel, events);
+}
+
 static void
 bypass_new_tables(EState *estate, const List *results, int *done)
 {
@@ -150,26 +164,39 @@ long_statement_forget(void)
 
 /* ---------- queries ---------- */
 
+static int
+events_of(const ModifyTableState *node)
+{
+	if (node->operation == CMD_DELETE)
+		return TRIGGER_TYPE_DELETE;
+	if (node->operation == CMD_INSERT && castNode(ModifyTable, node->ps.plan)->onConflictAction != ONCONFLICT_UPDATE)
+		return TRIGGER_TYPE_INSERT;
+	if (node->operation == CMD_UPDATE && !node->rootResultRelInfo->ri_RelationDesc->rd_rel->relhassubclass)
+		return TRIGGER_TYPE_UPDATE;
+	return ALL_EVENTS;
+}
+
 static bool
 queue_is_ours(const CountedInput *counted)
 {
-	const ModifyTableState *node = counted->node;
-	Relation	rel = node->rootResultRelInfo->ri_RelationDesc;
-	int			events = ALL_EVENTS;
-
-	if (node->operation == CMD_DELETE)
-		events = TRIGGER_TYPE_DELETE;
-	else if (node->operation == CMD_INSERT && castNode(ModifyTable, node->ps.plan)->onConflictAction != ONCONFLICT_UPDATE)
-		events = TRIGGER_TYPE_INSERT;
-	else if (node->operation == CMD_UPDATE && !rel->rd_rel->relhassubclass)
-		events = TRIGGER_TYPE_UPDATE;
-	return !counted->shares_queue && !tree_has_other_triggers(RelationGetRelid(rel), events);
+	return !counted->shares_queue &&
+		!tree_has_other_triggers(RelationGetRelid(counted->node->rootResultRelInfo->ri_RelationDesc), events_of(counted->node));
 }
 
 static bool
 is_action(const EState *estate)
 {
 	return (estate->es_top_eflags & EXEC_FLAG_SKIP_TRIGGERS) != 0;
+}
+
+static void
+capture_early(const CountedInput *counted)
+{
+	const ModifyTableState *node = counted->node;
+
+	if (!counted->is_direct && is_only_ours(node->rootResultRelInfo->ri_RelationDesc, events_of(node)))
+		trigger_queue_fire();
+	stream_note_progress((double) counted->all_rows / Max(outerPlanState(node)->plan->plan_rows, 1));
 }
 
 static TupleTableSlot *
@@ -186,6 +213,8 @@ count_row(CountedInput *counted, TupleTableSlot *row)
 		if (!counted->is_direct)
 			trigger_queue_fire();
 	}
+	else if (++counted->all_rows % EARLY_ROWS == 0 && !counted->shares_queue)
+		capture_early(counted);
 	if (counted->is_direct)
 		make_direct(estate, &counted->direct);
 	return row;
@@ -216,14 +245,18 @@ static void
 count_input(QueryDesc *query, ModifyTableState *node)
 {
 	PlanState  *input = outerPlanState(node);
+	Relation	rel = node->rootResultRelInfo->ri_RelationDesc;
 	CountedInput *counted;
+	int64		long_from = ROWS_AT_ONCE;
 
-	if ((IsA(input, ResultState) && outerPlanState(input) == NULL) || tables_id_of(node->rootResultRelInfo->ri_RelationDesc) == 0)
+	if ((IsA(input, ResultState) && outerPlanState(input) == NULL) || tables_id_of(rel) == 0)
 		return;
 	counted = MemoryContextAllocZero(query->estate->es_query_cxt, sizeof(CountedInput));
 	counted->node = node;
 	counted->shares_queue = query->plannedstmt->hasModifyingCTE || is_action(query->estate);
-	counted->is_direct = input->plan->plan_rows > (double) ROWS_AT_ONCE && !queue_is_ours(counted);
+	if (!counted->shares_queue && !rel->rd_rel->relhassubclass)
+		long_from = Min(long_from, EARLY_ROWS);
+	counted->is_direct = input->plan->plan_rows > (double) long_from && !queue_is_ours(counted);
 	counted->input = plan_wrapper_put_on_node(input, next_counted_row);
 	counted->forget.func = forget_input;
 	counted->forget.arg = counted;
@@ -279,6 +312,7 @@ long_statement_copy(Utility *u, Oid relid)
 
 	if (has_other_triggers(rel, TRIGGER_TYPE_INSERT) && u->next_hook == standard_ProcessUtility)
 		u->next_hook = run_own_copy;
+	copy.fires_early = is_only_ours(rel, TRIGGER_TYPE_INSERT);
 	table_close(rel, NoLock);
 	if (may_call_counter())
 	{
@@ -321,5 +355,7 @@ quorum_capture_copied_rows(PG_FUNCTION_ARGS)
 		else if (copy->state != NULL)
 			make_direct(copy_defaults_executor(copy->state), &copy->direct);
 	}
+	else if (copy->fires_early && copy->rows % EARLY_ROWS == 0)
+		trigger_queue_fire();
 	PG_RETURN_BOOL(true);
 }

@@ -7,8 +7,9 @@
  * A large transaction is applied on the other members before it is proposed
  * (apply/apply_ahead.c). If that began at COMMIT, they would be idle
  * while the origin works, and the origin while they do. So the ahead sessions
- * start as soon as the write set reaches quorum.apply_ahead_size, and receive
- * it in pieces. Each piece is a write set of its own, with WS_FLAG_PIECE.
+ * start as soon as the write set reaches quorum.apply_ahead_size, or is on the way
+ * there, and receive it in pieces. Each piece is a write set of its own, with
+ * WS_FLAG_PIECE.
  *
  * The stream is only an optimization. A member on which it fails for any
  * reason receives the whole write set at COMMIT. So do all members if the
@@ -46,6 +47,7 @@
 #define GRACE_US		INT64CONST(2000000)
 
 static MemberStream *stream = NULL; /* in writeset_context() */
+static bool will_be_large = false;
 static int64 waited_us = 0;
 static MemberGrace grace;
 
@@ -81,6 +83,13 @@ stream_send(NodePart keys, NodePart records, uint32 nrecords, uint64 max_snapsho
 }
 
 void
+stream_note_progress(double share)
+{
+	if (quorum_apply_ahead_size_kb >= 0 && share < 1)
+		will_be_large |= writeset_has_piece((Size) (quorum_apply_ahead_size_kb * 1024.0 * share));
+}
+
+void
 stream_row_captured(void)
 {
 	Size		threshold = (Size) quorum_apply_ahead_size_kb * 1024;
@@ -90,7 +99,7 @@ stream_row_captured(void)
 	int64		begun_us;
 	int64		allowed_ms;
 
-	if (quorum_apply_ahead_size_kb < 0 || !writeset_has_piece(stream ? Min(threshold, PIECE_BYTES) : threshold))
+	if (quorum_apply_ahead_size_kb < 0 || !writeset_has_piece(stream || will_be_large ? Min(threshold, PIECE_BYTES) : threshold))
 		return;
 	if (!delivery_may_stream())
 		return;
@@ -106,6 +115,7 @@ stream_row_captured(void)
 		RaftXactId	xact_id = commit_xact_id();
 		MemoryContext old = MemoryContextSwitchTo(writeset_context());
 
+		delivery_note(FACT_SLOW);
 		stream = member_stream_begin(AHEAD_APPLICATION_NAME,
 									 psprintf("CALL quorum._apply_ahead_stream(%u, %u, " UINT64_FORMAT ")",
 											  xact_id.node, xact_id.incarnation, xact_id.counter),
@@ -144,5 +154,6 @@ void
 stream_forget(void)
 {
 	stream = NULL;
+	will_be_large = false;
 	waited_us = grace.used_us = 0;
 }

@@ -12,7 +12,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.apply_ahead_size = '16kB'\n");
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "quorum.apply_ahead_size = '16kB'\n");
 my ($origin, @others) = $c->nodes;
 my $other = $others[0];
 my $AHEAD = q(FROM pg_stat_activity WHERE application_name = 'pg_quorum apply ahead');
@@ -156,6 +156,23 @@ while_copying($_) for 't (n)', 'parted (id)';
 # Rows may refer to later ones.
 $origin->safe_psql($db, 'CREATE TABLE chain (id int PRIMARY KEY, next int GENERATED ALWAYS AS (least(id + 1, 3050000)) STORED REFERENCES chain)');
 while_copying('chain (id)');
+
+# A statement that is going to be large is streamed long before it is, with and without other triggers.
+$c->declare_wait_point;
+$c->ddl('CREATE TABLE early (id int, n int); CREATE TABLE referring (id int, n int REFERENCES t)');
+for my $table (qw(early referring))
+{
+	$c->hold_at($origin, 'midway');
+	my $insert = IPC::Run::start([ 'psql', '-Xq', '-c', q(SET quorum.apply_ahead_size = '256kB'), '-c',
+		"INSERT INTO $table SELECT g + CASE g WHEN 14000 THEN 0 * wait_point('midway') ELSE 0 END FROM generate_series(1, 40000) g", $origin->connstr($db) ]);
+
+	$c->wait_held_at($origin, 'midway');
+	my $xid = streamed();
+	$c->release_at($origin, 'midway');
+	$insert->finish;
+	ends_as($xid, 'committed', "a third of the rows of $table");
+	is($other->safe_psql($db, "SELECT array(SELECT id FROM $table) = array(SELECT generate_series(1, 40000))"), 't', "$table has the origin's order");
+}
 
 # The leader forgets the keys of the time when the COPY began.
 $session->query('BEGIN; INSERT INTO t VALUES (3)');
