@@ -246,6 +246,20 @@ compat_table_tuple_update(Relation rel, TupleTableSlot *old, TupleTableSlot *row
 	DefineIndex(relid, stmt, InvalidOid, InvalidOid, InvalidOid, false, true, true, true, false)
 #endif
 
+/* Has a row the new one's value in any of these indexes? 18: one row can be exempt */
+static inline bool
+compat_find_duplicate(ResultRelInfo *result, TupleTableSlot *row, EState *estate, List *indexes, ItemPointer found)
+{
+#if PG_VERSION_NUM >= 180000
+	ItemPointerData none;
+
+	ItemPointerSetInvalid(&none);
+	return !ExecCheckIndexConstraints(result, row, estate, found, &none, indexes);
+#else
+	return !ExecCheckIndexConstraints(result, row, estate, found, indexes);
+#endif
+}
+
 /* Releases what an index keeps from one insertion to the next. 17: BRIN keeps buffers pinned (c1ec02be1d) */
 #if PG_VERSION_NUM >= 170000
 #define compat_index_insert_cleanup(index, info) index_insert_cleanup(index, info)

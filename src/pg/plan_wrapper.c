@@ -25,22 +25,28 @@ plan_wrapper_is_on_node(const PlanState *node, ExecProcNodeMtd wrapper)
 	return node->ExecProcNodeReal == wrapper;
 }
 
-ExprStateEvalFunc
-plan_wrapper_put_on_expression(ExprState *expression, ExprStateEvalFunc wrapper)
+static bool
+is_slot_of_conflicts(const ResultRelInfo *result, const TupleTableSlot *slot)
 {
-	ExprStateEvalFunc wrapped = expression->evalfunc;
-
-	expression->evalfunc = wrapper;
-	return wrapped;
+	return result->ri_onConflict != NULL && result->ri_onConflict->oc_Existing == slot;
 }
 
-/* The first evaluation replaces evalfunc. */
-Datum
-plan_wrapper_evaluate(ExprState *expression, ExprStateEvalFunc *wrapped, ExprContext *context, bool *isnull)
+/* The row was the scan tuple of the node's expressions. Clearing its slot has left `tupdata` alone. */
+ResultRelInfo *
+plan_wrapper_conflicting_row(const ModifyTableState *node, ItemPointer tid)
 {
-	ExprStateEvalFunc wrapper = plan_wrapper_put_on_expression(expression, *wrapped);
-	Datum		result = expression->evalfunc(expression, context, isnull);
+	const TupleTableSlot *slot = node->ps.ps_ExprContext->ecxt_scantuple;
+	ListCell   *lc;
 
-	*wrapped = plan_wrapper_put_on_expression(expression, wrapper);
-	return result;
+	if (slot == NULL || !TTS_IS_BUFFERTUPLE(slot))
+		return NULL;
+	*tid = ((const BufferHeapTupleTableSlot *) slot)->base.tupdata.t_self;
+	if (is_slot_of_conflicts(node->resultRelInfo, slot))
+		return node->resultRelInfo;
+	foreach(lc, node->ps.state->es_tuple_routing_result_relations)
+	{
+		if (is_slot_of_conflicts(lfirst(lc), slot))
+			return lfirst(lc);
+	}
+	return NULL;
 }

@@ -4,7 +4,7 @@
  *		Seeing the rows that pass between the nodes of a running plan.
  *
  * The executor has no hook below ExecutorRun. After ExecutorStart we replace the
- * function of a node or of an expression by one that calls it.
+ * function of a node by one that calls it.
  *
  *-------------------------------------------------------------------------
  */
@@ -19,8 +19,7 @@
 extern ExecProcNodeMtd plan_wrapper_put_on_node(PlanState *node, ExecProcNodeMtd wrapper);
 extern bool plan_wrapper_is_on_node(const PlanState *node, ExecProcNodeMtd wrapper);
 
-/* Likewise, but the wrapper calls it through plan_wrapper_evaluate(), which may change it. */
-extern ExprStateEvalFunc plan_wrapper_put_on_expression(ExprState *expression, ExprStateEvalFunc wrapper);
-extern Datum plan_wrapper_evaluate(ExprState *expression, ExprStateEvalFunc *wrapped, ExprContext *context, bool *isnull);
+/* Between two rows of its input: the table and row that ON CONFLICT DO UPDATE has locked last. NULL: none. */
+extern ResultRelInfo *plan_wrapper_conflicting_row(const ModifyTableState *node, ItemPointer tid);
 
 #endif							/* PGQ_PG_PLAN_WRAPPER_H */

@@ -464,6 +464,25 @@ forget_expressions(RelPlan *plan)
 		ResetPerTupleExprContext(plan->estate);
 }
 
+bool
+keys_value_name(RelPlan *plan, Oid indexid, TupleTableSlot *row, char name[KEYS_ROW_NAME_LEN])
+{
+	UniqueValue key = {0};
+	bool		found = false;
+
+	if (indexid == plan->identity_index && !plan->keyless)
+	{
+		keys_row_name(plan, row, name);
+		return true;
+	}
+	enter_transaction(plan);
+	for (int i = 0; i < plan->nuniques && !found; i++)
+		found = plan->uniques[i].indexid == indexid && unique_hash(plan, &plan->uniques[i], row, &key);
+	forget_expressions(plan);
+	snprintf(name, KEYS_ROW_NAME_LEN, "%u/#" UINT64_FORMAT, plan->table_id, key.hash);
+	return found && !key.inexact;
+}
+
 /* Add keys for unique values that appear or disappear. */
 static void
 add_unique_keys(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, uint64 snapshot_index)

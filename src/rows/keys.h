@@ -170,6 +170,9 @@ extern void keys_add_lock(RelPlan *plan, TupleTableSlot *slot, LockTupleMode mod
 #define KEYS_ROW_NAME_LEN 40
 extern void keys_row_name(RelPlan *plan, TupleTableSlot *row, char name[KEYS_ROW_NAME_LEN]);
 
+/* The lock name of the row's value in a unique index. False: it collides with no other, or has no exact name. */
+extern bool keys_value_name(RelPlan *plan, Oid indexid, TupleTableSlot *row, char name[KEYS_ROW_NAME_LEN]);
+
 extern void keys_add_insert(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index);
 extern void keys_add_delete(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index);
 

@@ -133,26 +133,30 @@ lock_by_itself(RowWindow *w, Relation rel, const char *name, bool shared, LockWa
 		refuse_nowait(rel);
 }
 
+bool
+row_window_name(Relation rel, ItemPointer tid, char *name)
+{
+	TupleTableSlot *row = table_slot_create(rel, NULL);
+	bool		found = table_tuple_fetch_row_version(rel, tid, SnapshotAny, row);
+
+	if (found)
+		keys_row_name(keys_plan(rel), row, name);
+	ExecDropSingleTupleTableSlot(row);
+	return found;
+}
+
 void
 row_window_add(RowWindow *w, Relation rel, ItemPointer tid, bool shared, LockWaitPolicy policy)
 {
-	RelPlan    *plan = keys_plan(rel);
 	Candidate  *c = w->adding;
-	TupleTableSlot *row;
 
-	if (plan->kind != REL_REPLICATED)
+	if (keys_plan(rel)->kind != REL_REPLICATED || !row_window_name(rel, tid, c->name))
 		return;
-	row = table_slot_create(rel, NULL);
-	if (table_tuple_fetch_row_version(rel, tid, SnapshotAny, row))
-	{
-		keys_row_name(plan, row, c->name);
-		w->shared = shared;
-		if (w->single)
-			c->has_row = true;
-		else
-			lock_by_itself(w, rel, c->name, shared, policy);
-	}
-	ExecDropSingleTupleTableSlot(row);
+	w->shared = shared;
+	if (w->single)
+		c->has_row = true;
+	else
+		lock_by_itself(w, rel, c->name, shared, policy);
 }
 
 /* How many more rows the query can return, at most MAX_ROWS. */

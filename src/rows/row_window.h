@@ -38,6 +38,9 @@ extern TupleTableSlot *row_window_next(RowWindow *window);
 
 extern void row_window_add(RowWindow *window, Relation rel, ItemPointer tid, bool shared, LockWaitPolicy policy);
 
+/* keys_row_name() of a replicated table's row. False: it is gone. */
+extern bool row_window_name(Relation rel, ItemPointer tid, char *name);
+
 /* ExecutorRun's row count, 0: all; hooks.c keeps it while queries nest. */
 extern uint64 row_window_fetch_count;
 

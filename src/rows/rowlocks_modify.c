@@ -13,18 +13,16 @@
  * not increased when the next row is fetched, the previous row was not
  * changed; we look up its latest version and add keys if this transaction has
  * locked it. Changed rows thus cost one comparison. Nodes in a WITH clause do
- * not count rows, so there every row is looked up. ON CONFLICT exposes the
- * conflicting row only to its own expressions, so we wrap one of those too.
+ * not count rows, so there every row is looked up.
  *
- * With quorum.row_locks = cluster, candidates come through a RowWindow, except
- * for INSERT.
+ * With quorum.row_locks = cluster, candidates come through a RowWindow. For
+ * INSERT, see insert_locks.c.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "access/tableam.h"
 #include "access/transam.h"
 #include "access/xact.h"
@@ -40,6 +38,7 @@
 #include "pg/plan_wrapper.h"
 #include "node/node.h"
 #include "rows/capture.h"
+#include "rows/insert_locks.h"
 #include "rows/keys.h"
 #include "rows/row_window.h"
 
@@ -50,14 +49,9 @@ typedef struct Modified
 	ModifyTableState *node;
 	ExecProcNodeMtd input;		/* of its outer plan */
 	RowWindow  *window;			/* or NULL */
+	List	   *locked_indexes; /* insert_locks_choose() */
 	TupleTableSlot *candidate;	/* what the input returned last, or NULL */
 	uint64		processed;		/* by the query, before that */
-
-	/* ON CONFLICT DO UPDATE: the expression, and the row it saw since then */
-	ExprState  *expression;
-	ExprStateEvalFunc evaluate;
-	Oid			existing_relid;
-	ItemPointerData existing;
 	MemoryContextCallback at_end;
 } Modified;
 
@@ -127,6 +121,12 @@ lock_mode(ModifyTableState *node, ResultRelInfo *result)
 		LockTupleExclusive : ExecUpdateLockMode(node->ps.state, result);
 }
 
+static bool
+is_upsert(const ModifyTableState *node)
+{
+	return castNode(ModifyTable, node->ps.plan)->onConflictAction == ONCONFLICT_UPDATE;
+}
+
 /* The table and row that a candidate names; NULL: none. */
 static ResultRelInfo *
 row_of(ModifyTableState *node, TupleTableSlot *candidate, ItemPointer tid)
@@ -135,6 +135,8 @@ row_of(ModifyTableState *node, TupleTableSlot *candidate, ItemPointer tid)
 	Datum		value;
 	bool		isnull;
 
+	if (node->operation == CMD_INSERT)
+		return is_upsert(node) ? plan_wrapper_conflicting_row(node, tid) : NULL;
 	if (AttributeNumberIsValid(node->mt_resultOidAttno))
 	{
 		value = ExecGetJunkAttribute(candidate, node->mt_resultOidAttno, &isnull);
@@ -171,15 +173,6 @@ row_to_lock(RowWindow *window, void *node, TupleTableSlot *candidate)
 		row_window_add(window, result->ri_RelationDesc, &tid, false, LockWaitBlock);
 }
 
-static void
-note_existing(Modified *watch)
-{
-	Relation	rel = table_open(watch->existing_relid, NoLock);
-
-	note_locked(rel, &watch->existing, ExecUpdateLockMode(watch->node->ps.state, watch->node->resultRelInfo));
-	table_close(rel, NoLock);
-}
-
 static TupleTableSlot *
 next_candidate(PlanState *state)
 {
@@ -190,30 +183,14 @@ next_candidate(PlanState *state)
 		watch = watch->next;
 	if (watch->candidate != NULL &&
 		(estate->es_processed == watch->processed || !watch->node->canSetTag))
-	{
-		if (watch->node->operation != CMD_INSERT)
-			note_candidate(watch);
-		else if (OidIsValid(watch->existing_relid))
-			note_existing(watch);
-	}
-	watch->existing_relid = InvalidOid;
+		note_candidate(watch);
 	watch->candidate = watch->window ? row_window_next(watch->window) : watch->input(state);
 	if (TupIsNull(watch->candidate))
 		watch->candidate = NULL;
+	else if (watch->locked_indexes != NIL)
+		insert_locks_take(watch->node, watch->locked_indexes, watch->candidate);
 	watch->processed = estate->es_processed;
 	return watch->candidate;
-}
-
-static Datum
-evaluate_and_note(ExprState *expression, ExprContext *context, bool *isnull)
-{
-	Modified   *watch = modified;
-
-	while (watch->expression != expression)
-		watch = watch->next;
-	watch->existing_relid = context->ecxt_scantuple->tts_tableOid;
-	watch->existing = context->ecxt_scantuple->tts_tid;
-	return plan_wrapper_evaluate(expression, &watch->evaluate, context, isnull);
 }
 
 static void
@@ -221,23 +198,17 @@ watch_node(ModifyTableState *node)
 {
 	MemoryContext context = node->ps.state->es_query_cxt;
 	PlanState  *input = outerPlanState(&node->ps);
-	OnConflictSetState *conflict = node->resultRelInfo->ri_onConflict;
+	List	   *locked_indexes = node->operation == CMD_INSERT ? insert_locks_choose(node) : NIL;
 	Modified   *watch;
 
-	if (node->operation == CMD_INSERT &&
-		((ModifyTable *) node->ps.plan)->onConflictAction != ONCONFLICT_UPDATE)
+	if (node->operation == CMD_INSERT && !is_upsert(node) && locked_indexes == NIL)
 		return;
 	watch = MemoryContextAllocZero(context, sizeof(Modified));
 	watch->node = node;
+	watch->locked_indexes = locked_indexes;
 	watch->input = plan_wrapper_put_on_node(input, next_candidate);
 	if (node->operation != CMD_INSERT && row_window_is_wanted())
 		watch->window = row_window_create(input, watch->input, node, row_to_lock, LockWaitBlock, true, NULL);
-	if (node->operation == CMD_INSERT)
-	{
-		watch->expression = conflict->oc_WhereClause ? conflict->oc_WhereClause :
-			&conflict->oc_ProjInfo->pi_state;
-		watch->evaluate = plan_wrapper_put_on_expression(watch->expression, evaluate_and_note);
-	}
 	watch->next = modified;
 	watch->at_end.func = rowlocks_modify_unwatch;
 	watch->at_end.arg = watch;

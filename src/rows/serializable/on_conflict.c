@@ -36,6 +36,7 @@ typedef struct Upsert
 	ExecProcNodeMtd input;		/* of its outer plan */
 	TupleTableSlot *candidate;	/* what the input returned last, or NULL */
 	uint64		processed;		/* by the query, before that */
+	UsedTable  *undoable;		/* the table, for DO UPDATE in a savepoint */
 	List	   *arbiters;		/* of Arbiter */
 	MemoryContextCallback at_end;
 } Upsert;
@@ -86,10 +87,11 @@ arbiter_values(const Upsert *upsert, const ResultRelInfo *target, Relation index
 }
 
 static void
-note_target(Upsert *upsert, const ResultRelInfo *target, bool has_read)
+note_target(Upsert *upsert, const ResultRelInfo *target, bool maybe_skipped)
 {
 	Relation	rel = target->ri_RelationDesc;
 	const ModifyTable *plan = (const ModifyTable *) upsert->node->ps.plan;
+	bool		has_read = upsert->undoable != NULL || (maybe_skipped && plan->onConflictAction == ONCONFLICT_NOTHING);
 
 	if (rel->rd_rel->relkind != RELKIND_RELATION || reads_table_id(rel) == 0)
 		return;
@@ -113,20 +115,28 @@ note_candidate(Upsert *upsert)
 	ModifyTableState *node = upsert->node;
 	EState	   *estate = node->ps.state;
 	MemoryContext old = MemoryContextSwitchTo(GetPerTupleMemoryContext(estate));
-	bool		has_read;
+	bool		maybe_skipped = !node->canSetTag || estate->es_processed == upsert->processed;
 	ListCell   *lc;
 
-	if (((ModifyTable *) node->ps.plan)->onConflictAction == ONCONFLICT_NOTHING)
-		has_read = !node->canSetTag || estate->es_processed == upsert->processed;
-	else
-		has_read = IsSubTransaction();
-	note_target(upsert, node->rootResultRelInfo, has_read);
+	note_target(upsert, node->rootResultRelInfo, maybe_skipped);
 	foreach(lc, estate->es_tuple_routing_result_relations)
 	{
 		if (((ResultRelInfo *) lfirst(lc))->ri_RootResultRelInfo == node->rootResultRelInfo)
-			note_target(upsert, lfirst(lc), has_read);
+			note_target(upsert, lfirst(lc), maybe_skipped);
 	}
+	if (upsert->undoable != NULL)
+		upsert->undoable->running--;
 	MemoryContextSwitchTo(old);
+}
+
+static UsedTable *
+undoable_table(const ModifyTableState *node)
+{
+	uint32		table_id = 0;
+
+	if (((ModifyTable *) node->ps.plan)->onConflictAction != ONCONFLICT_NOTHING && IsSubTransaction())
+		table_id = reads_table_id(node->rootResultRelInfo->ri_RelationDesc);
+	return table_id != 0 ? reads_table(table_id) : NULL;
 }
 
 static TupleTableSlot *
@@ -140,6 +150,11 @@ next_to_insert(PlanState *input)
 		note_candidate(upsert);
 	upsert->candidate = upsert->input(input);
 	upsert->processed = input->state->es_processed;
+
+	/* An error, which the savepoint may catch, tells of the existing row as well. */
+	upsert->undoable = TupIsNull(upsert->candidate) ? NULL : undoable_table(upsert->node);
+	if (upsert->undoable != NULL)
+		upsert->undoable->running++;
 	return upsert->candidate;
 }
 

@@ -5,7 +5,7 @@
  *
  * A range is the rows of a table that have given values in
  *
- * - the first k columns of the row's identity, mostly the primary key; with
+ * - the first k columns of the row's identity, if that is a constraint; with
  *   k = 0 it is the whole table; or
  * - any one other column.
  *
@@ -27,6 +27,7 @@
 
 #include "access/genam.h"
 #include "access/htup_details.h"
+#include "catalog/dependency.h"
 #include "catalog/pg_statistic.h"
 #include "catalog/pg_type.h"
 #include "nodes/nodeFuncs.h"
@@ -124,6 +125,7 @@ range_plan(Relation rel)
 	RelPlan    *rel_plan = keys_plan(rel);
 	int			natts = RelationGetNumberOfAttributes(rel);
 	struct RangePlan *plan = rel_plan->ranges;
+	bool		has_constraint;
 
 	if (plan != NULL)
 		return plan;
@@ -141,7 +143,10 @@ range_plan(Relation rel)
 		column->family = keys_equality_family(column->type);
 		column->distinct = distinct_values(rel, att);
 	}
-	for (int k = 0; !rel_plan->keyless && k < rel_plan->nidentity; k++)
+
+	/* A plain unique index may be the identity on some members only. */
+	has_constraint = !rel_plan->keyless && OidIsValid(get_index_constraint(rel_plan->identity_index));
+	for (int k = 0; has_constraint && k < rel_plan->nidentity; k++)
 	{
 		if (!OidIsValid(plan->columns[rel_plan->identity[k].attnum - 1].family))
 			break;

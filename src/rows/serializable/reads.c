@@ -258,7 +258,19 @@ columns_all(Relation rel)
 	return columns;
 }
 
-/* A row's place is no part of it, but xmin and the like change with any column. */
+static Bitmapset *
+columns_add_identity(Bitmapset *columns, Relation rel)
+{
+	const RelPlan *plan = keys_plan(rel);
+
+	if (plan->keyless)
+		return columns_all(rel);
+	for (int i = 0; i < plan->nidentity; i++)
+		columns = bms_add_member(columns, plan->identity[i].attnum);
+	return columns;
+}
+
+/* A row's place tells which row it is; xmin and the like change with any column. */
 Bitmapset *
 columns_add_expression(Bitmapset *columns, Relation rel, Node *expression, int varno)
 {
@@ -272,7 +284,9 @@ columns_add_expression(Bitmapset *columns, Relation rel, Node *expression, int v
 
 		if (attnum > 0)
 			columns = bms_add_member(columns, attnum);
-		else if (attnum != SelfItemPointerAttributeNumber && attnum != TableOidAttributeNumber)
+		else if (attnum == SelfItemPointerAttributeNumber)
+			columns = columns_add_identity(columns, rel);
+		else if (attnum != TableOidAttributeNumber)
 			return columns_all(rel);
 	}
 	return columns;

@@ -19,6 +19,7 @@
 #include "executor/execdesc.h"
 #include "nodes/bitmapset.h"
 #include "nodes/primnodes.h"
+#include "pgtime.h"
 #include "utils/rel.h"
 
 typedef struct KeyArray
@@ -71,12 +72,19 @@ typedef struct NotedScan
 	Oid			indexid;		/* or InvalidOid */
 	ScanDirection direction;
 	List	   *index_conditions;	/* as IndexScan.indexqual */
+	const pg_tz *time_zone;		/* on which they depend, or NULL */
 	List	   *filter;
 	Bitmapset  *columns;		/* attribute numbers of those that it uses */
 	int			depends_on;		/* ROWS_... */
 	List	   *order;			/* of SortColumn, if a Sort gets its rows */
 	List	   *passes;			/* of ScanPass */
 } NotedScan;
+
+static inline bool
+time_zone_has_changed(const NotedScan *scan)
+{
+	return scan->time_zone != NULL && scan->time_zone != session_timezone;
+}
 
 /* One execution of a scan. It has read all its rows, unless one of the last three is set. */
 typedef struct ScanPass

@@ -32,6 +32,7 @@
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "utils/datum.h"
+#include "utils/fmgroids.h"
 #include "utils/hsearch.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -232,7 +233,7 @@ pass_is_the_same(Repetition *r, Relation index)
 	r->balances = NULL;
 	if (depends_on == 0)
 		return true;
-	if (index != NULL && list_length(conditions) == list_length(r->scan->index_conditions))
+	if (index != NULL && list_length(conditions) == list_length(r->scan->index_conditions) && !time_zone_has_changed(r->scan))
 		repeat_in_index(r, index, conditions);
 	else
 		repeat_in_heap(r);
@@ -277,27 +278,28 @@ scan_is_the_same(Repetition *r, MemoryContext pass_context)
 	return same;
 }
 
-/* Our locks have kept out all schema changes that matter, except ATTACH PARTITION and new children. */
+/*
+ * Our locks have kept out all schema changes that matter, except ATTACH PARTITION and new children.
+ * The caches may not know of these yet: a commit is visible before it sends its invalidations.
+ */
 static bool
 children_are_the_same(const Repetition *r, Oid relid)
 {
-	List	   *family;
-	Relation	catalog;
-	TupleTableSlot *row;
-	TableScanDesc scan;
+	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
 	bool		same = true;
+	ListCell   *lc;
 
-	if (!has_subclass(relid))
-		return true;
-	family = find_all_inheritors(relid, NoLock, NULL);
-	catalog = table_open(InheritsRelationId, AccessShareLock);
-	row = table_slot_create(catalog, NULL);
-	scan = table_beginscan(catalog, SnapshotAny, 0, NULL);
-	while (same && table_scan_getnextslot(scan, ForwardScanDirection, row))
-		same = change_of(r, catalog, row) == 0 ||
-			!list_member_oid(family, DatumGetObjectId(column_value(row, Anum_pg_inherits_inhparent)->constvalue));
-	table_endscan(scan);
-	ExecDropSingleTupleTableSlot(row);
+	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	{
+		ScanKeyData key;
+		SysScanDesc scan;
+
+		ScanKeyInit(&key, Anum_pg_inherits_inhparent, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(lfirst_oid(lc)));
+		scan = systable_beginscan(catalog, InheritsParentIndexId, true, SnapshotAny, 1, &key);
+		while (same && HeapTupleIsValid(systable_getnext(scan)))
+			same = change_of(r, catalog, scan->slot) == 0;
+		systable_endscan(scan);
+	}
 	table_close(catalog, AccessShareLock);
 	return same;
 }

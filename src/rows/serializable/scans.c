@@ -19,9 +19,11 @@
 #include "access/genam.h"
 #include "access/relation.h"
 #include "access/relscan.h"
+#include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/pg_am.h"
 #include "executor/executor.h"
+#include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
@@ -30,6 +32,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "lib/user_code.h"
 #include "pg/plan_wrapper.h"
 #include "pg/rescan_count.h"
 #include "rows/keys.h"
@@ -213,7 +216,7 @@ is_sorted(const Watch *watch)
 
 /*
  * Under SKIP LOCKED each row is either locked, and cannot vanish, or is ignored
- * as if it had.
+ * as if it had. FOR KEY SHARE is too weak for that: it admits updates.
  */
 static bool
 skips_locked_rows(const Watch *watch)
@@ -225,7 +228,16 @@ skips_locked_rows(const Watch *watch)
 	if (above == NULL || !IsA(above, LockRowsState) || outerPlanState(above) != input)
 		return false;
 	marks = ((LockRows *) above->plan)->rowMarks;
-	return list_length(marks) == 1 && linitial_node(PlanRowMark, marks)->waitPolicy == LockWaitSkip;
+	return list_length(marks) == 1 && linitial_node(PlanRowMark, marks)->waitPolicy == LockWaitSkip &&
+		linitial_node(PlanRowMark, marks)->markType != ROW_MARK_KEYSHARE;
+}
+
+/* Such a lock ends with the savepoint in which a cursor fetches the row. */
+static void
+note_lock_owner(const NotedScan *scan)
+{
+	if (scan != NULL && scan->depends_on == ROWS_APPEAR)
+		(void) reads_use_table(scan->table->table_id);
 }
 
 /* The leading keys of the Sort above that are plain columns. */
@@ -281,6 +293,15 @@ describe_scan(Watch *watch)
 
 		if (condition != NULL)
 			conditions = lappend(conditions, condition);
+	}
+
+	/* The stable operators of PostgreSQL's own B-trees depend on the time zone, others on any setting. */
+	if (index != NULL && contain_mutable_functions((Node *) index_conditions))
+	{
+		if (index->rd_rel->relam == BTREE_AM_OID && !user_code_is_called(index_conditions))
+			scan->time_zone = session_timezone;
+		else
+			index = NULL;
 	}
 
 	MemoryContextSwitchTo(reads_context());
@@ -405,23 +426,36 @@ note_position(Watch *watch, const TupleTableSlot *row)
 		watch->pass->last_row = index_scan->xs_heaptid;
 }
 
-/* Like PostgreSQL, we take a scan by ctid to read the rows that it finds, and no gap. */
+/*
+ * Like PostgreSQL, we take a scan by ctid to read the rows that it finds, and no gap.
+ * We fetch them ourselves: under a RowWindow the node has moved on from the row that it returns.
+ */
 static bool
-note_row_by_place(Watch *watch, const TupleTableSlot *row)
+note_rows_by_place(Watch *watch)
 {
+	const TidScanState *node = (const TidScanState *) watch->node;
 	Relation	rel = scanned_relation(watch);
 	Oid			indexid = IsA(watch->node, TidScanState) ? keys_plan(rel)->identity_index : InvalidOid;
-	List	   *values = NIL;
+	TupleTableSlot *row;
 	Relation	index;
 
-	if (!OidIsValid(indexid) || watch->node->qual != NULL)
+	if (!OidIsValid(indexid))
 		return false;
-	if (TupIsNull(row))
-		return true;
 	index = index_open(indexid, AccessShareLock);
-	for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(index); i++)
-		values = lappend(values, column_value(((ScanState *) watch->node)->ss_ScanTupleSlot, index->rd_index->indkey.values[i]));
-	reads_add_lookup(&watch->scan, rel, index, values, watch->columns, ROWS_ANY_CHANGE);
+	row = table_slot_create(rel, NULL);
+	for (int n = 0; n < node->tss_NumTids; n++)
+	{
+		List	   *values = NIL;
+
+		CHECK_FOR_INTERRUPTS();
+		if (!table_tuple_fetch_row_version(rel, &node->tss_TidList[n], watch->node->state->es_snapshot, row))
+			continue;
+		for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(index); i++)
+			values = lappend(values, column_value(row, index->rd_index->indkey.values[i]));
+		reads_add_lookup(&watch->scan, rel, index, values, watch->columns, ROWS_ANY_CHANGE);
+		list_free_deep(values);
+	}
+	ExecDropSingleTupleTableSlot(row);
 	index_close(index, NoLock);
 	return true;
 }
@@ -447,12 +481,15 @@ scan_and_note(PlanState *node)
 		watch->columns = scanned_columns(watch);
 		MemoryContextSwitchTo(node->ps_ExprContext->ecxt_per_tuple_memory);
 	}
-	if ((begins || IsA(node, TidScanState)) && !note_row_by_place(watch, row) && begins)
+	if (begins && !note_rows_by_place(watch))
 		begin_pass(watch, TupIsNull(row) ? AVAILABLE_WITH_SCAN : AVAILABLE_WITH_ROW);
 	if (watch->pass != NULL)
 		note_position(watch, row);
 	MemoryContextSwitchTo(old);
 	watch->table->running--;
+	note_lock_owner(watch->scan);
+	if (watch->scan != NULL && time_zone_has_changed(watch->scan))
+		watch->table->repeatable = false;
 
 	/* The checks of foreign keys look at rows that are newer than the snapshot. */
 	if (node->state->es_crosscheck_snapshot != InvalidSnapshot && node->state->es_plannedstmt->commandType == CMD_SELECT &&
@@ -471,6 +508,7 @@ sort_and_note(PlanState *node)
 	const ScanPass *before = input->last_pass;
 	TupleTableSlot *row = watch->wrapped(node);
 
+	note_lock_owner(input->scan);
 	if (input->last_pass != before)
 	{
 		watch->pass = input->last_pass;

@@ -2,7 +2,7 @@
 # changes something and commits, and then the reader commits a write of its own. It must be refused if
 # its read would now give something else, and should not be otherwise.
 #
-# Set-up: replicate_ddl = off, for an index that the rival's member lacks.
+# Set-up: replicate_ddl = off, for indexes that one member lacks.
 use strict;
 use warnings;
 
@@ -10,10 +10,10 @@ use PlainSession;
 use QuorumCluster;
 use Test::More;
 
-my $c = QuorumCluster->new(nodes => 3)->found;
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1)->found;
 
 $c->ddl(<<'SQL');
-	CREATE EXTENSION citext; CREATE EXTENSION tablefunc;
+	CREATE EXTENSION citext; CREATE EXTENSION tablefunc; CREATE EXTENSION pg_trgm;
 	CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
 	CREATE TYPE mood AS ENUM ('sad', 'glad');
 	CREATE DOMAIN code AS varchar(10);
@@ -26,14 +26,17 @@ $c->ddl(<<'SQL');
 	CREATE INDEX ON t (grp, v);
 	CREATE INDEX ON t ((v % 100)) WHERE grp = 3;
 	CREATE TABLE typed (id int8 PRIMARY KEY, txt text, blurred text COLLATE nocase, ci citext, ch char(5), c code, n numeric,
-		f float4, d date, m mood, tags int[], r int4range, h int);
+		f float4, d date, m mood, tags int[], r int4range, h int, due date, word text);
+	CREATE INDEX ON typed (due); CREATE INDEX ON typed USING gist (word gist_trgm_ops);
 	CREATE INDEX ON typed (txt); CREATE INDEX ON typed (blurred); CREATE INDEX ON typed (ci);
 	CREATE INDEX ON typed USING gin (tags); CREATE INDEX ON typed USING gist (r);
 	CREATE INDEX ON typed USING hash (h); CREATE INDEX ON typed USING brin (d);
 	CREATE TABLE heap (a int, b int); CREATE INDEX ON heap (b, a);
+	CREATE TABLE early (a int NOT NULL); CREATE UNIQUE INDEX ON early (a); CREATE TABLE late (LIKE early INCLUDING INDEXES);
 	CREATE TABLE part (k int, id int, v int, PRIMARY KEY (k, id)) PARTITION BY LIST (k);
 	CREATE TABLE part1 PARTITION OF part FOR VALUES IN (1);
 	CREATE TABLE part2 (v int, id int NOT NULL, k int NOT NULL); ALTER TABLE part ATTACH PARTITION part2 FOR VALUES IN (2);
+	CREATE TABLE bare (k int) PARTITION BY LIST (k);
 	CREATE TABLE elder (id int, v int); CREATE TABLE younger () INHERITS (elder);
 	CREATE TABLE child (id int PRIMARY KEY, w int, parent int, FOREIGN KEY (w, parent) REFERENCES t);
 	CREATE TABLE mail (address text); CREATE UNIQUE INDEX ON mail (lower(address));
@@ -60,7 +63,9 @@ $c->ddl(<<'SQL');
 		INSERT INTO queue SELECT g, 1, 5 FROM generate_series(10, 13) g;
 	$$;
 SQL
-$c->only_on($c->node(2), q(UPDATE pg_index SET indisvalid = false, indisready = false, indislive = false WHERE indrelid = 'heap'::regclass));
+my %lacks_index = (heap => 2, early => 2, late => 1);
+$c->only_on($c->node($lacks_index{$_}), "UPDATE pg_index SET indisvalid = false, indisready = false, indislive = false WHERE indrelid = '$_'::regclass")
+  for sort keys %lacks_index;
 
 my ($reader, $rival, $third) = map { PlainSession->new($_) } $c->nodes;
 
@@ -149,6 +154,11 @@ my @with_any_plan = (
 	[ 'timestamp with date', q(SELECT FROM typed WHERE d = '2022-01-01'::timestamp), add_typed('d', q('2022-01-01')) ],
 	[ 'a time zone', q(SET LOCAL TimeZone = 'Etc/GMT-9'; SELECT FROM typed WHERE d = '2021-12-31 15:00+0'::timestamptz; RESET TimeZone),
 		add_typed('d', q('2022-01-01')) ],
+	[ 'a time zone in an index condition', "$plans{index}; SET LOCAL TimeZone = 'Etc/GMT-9';
+		SELECT FROM typed WHERE due = '2021-12-31 15:00+0'::timestamptz; SET LOCAL TimeZone = 'UTC'", add_typed('due', q('2022-01-01')) ],
+	[ 'one that stays', "$plans{index}; SELECT FROM typed WHERE due < now()", add_typed('due', q('2000-01-01')), undef, add_typed('due', q('infinity')) ],
+	[ 'another setting in an index condition', "$plans{index}; SET LOCAL pg_trgm.similarity_threshold = 0.1;
+		SELECT FROM typed WHERE word % 'hello'; SET LOCAL pg_trgm.similarity_threshold = 0.9", add_typed('word', q('help')) ],
 	[ 'the scale of a numeric', 'SELECT FROM typed WHERE n = 2', add_typed('n', '2.000'), add_typed('n', '2.001') ],
 	[ 'blanks', q(SELECT FROM typed WHERE ch = 'b '), add_typed('ch', q('b')), add_typed('ch', q('c')) ],
 	[ 'a domain', q(SELECT FROM typed WHERE c IN ('b', 'c')), add_typed('c', q('c')), add_typed('c', q('d')) ],
@@ -162,6 +172,8 @@ my @with_any_plan = (
 	[ 'a value that must not be computed', generic('SELECT FROM t WHERE $1 = 0 OR v = 1 / $1', 0), 'INSERT INTO t VALUES (3, 1)' ],
 	[ 'a setting that changes under a cursor', q(SET LOCAL app.grp = 1; DECLARE c CURSOR FOR SELECT v FROM t WHERE other + id = current_setting('app.grp')::int;
 		FETCH 1 c; SET LOCAL app.grp = 2; FETCH ALL c), set_v(2) ],
+	[ 'a unique index that the rival lacks', 'SELECT FROM early WHERE a = 1', 'INSERT INTO early VALUES (1)' ],
+	[ 'one that the reader lacks', 'SELECT FROM late WHERE a = 1', 'INSERT INTO late VALUES (1)' ],
 	[ 'a nested loop', "$loops; $plans{index}; SET LOCAL enable_material = off; SELECT v FROM heap LEFT JOIN t ON w = 1 AND id = b + 3", 'INSERT INTO t VALUES (1, 5)', 'INSERT INTO t VALUES (1, 6)' ],
 	[ 'a subquery in an index condition', "$loops; $plans{index};
 		SELECT FROM heap o JOIN queue ON id = (SELECT o.a + 30)", 'INSERT INTO queue VALUES (32)', 'INSERT INTO queue VALUES (33)' ],
@@ -171,6 +183,10 @@ my @with_any_plan = (
 	[ 'a subquery in VALUES', "VALUES (($point)), (2)", set_v(1), set_v(2) ],
 	[ 'TABLESAMPLE', 'SELECT v FROM t TABLESAMPLE SYSTEM (100)', set_v(1) ],
 	[ 'ctid', 'SET LOCAL enable_seqscan = off; SELECT v FROM t WHERE ctid = (SELECT ctid FROM t WHERE w = 1 AND id = 1)', set_v(1), set_v(2) ],
+	[ 'the ctid of rows that swap values', 'SET LOCAL enable_seqscan = off; SELECT id FROM t WHERE ctid = (SELECT ctid FROM t WHERE grp = 1 AND w + 0 = 1)',
+		'UPDATE t SET grp = 3 - grp, v = 30 - v WHERE id < 3' ],
+	[ 'ctid with rows that are read ahead', 'SET LOCAL quorum.row_locks = adaptive; SET LOCAL enable_seqscan = off; SAVEPOINT s;
+		DELETE FROM t WHERE ctid = ANY (ARRAY(SELECT ctid FROM t WHERE w = 1 AND id < 3)) RETURNING v; ROLLBACK TO s', set_v(1), set_v(3) ],
 	[ 'an interval of ctid', q(SET LOCAL enable_seqscan = off; SELECT v FROM t WHERE ctid > '(0,0)'), set_v(1) ],
 	[ 'COPY of a table', 'SELECT FROM heap WHERE a = 9; COPY heap TO STDOUT', 'UPDATE heap SET b = 0', set_v(1) ],
 	[ 'COPY of a query', "COPY ($point) TO STDOUT", set_v(1), set_v(2) ],
@@ -179,6 +195,9 @@ my @with_any_plan = (
 	[ 'a function in C', q(SELECT * FROM crosstab('SELECT w::text, id, v FROM t WHERE w = 1') AS (w text, v int)), set_v(1) ],
 	[ 'a trigger', 'INSERT INTO watched VALUES (0)', set_v(1), set_v(2) ],
 	[ 'a foreign key', 'INSERT INTO child VALUES (1, 1, 1)', undef, set_v(1) ],
+	[ 'SKIP LOCKED with a lock that admits updates', 'SELECT FROM t WHERE v = 10 FOR KEY SHARE SKIP LOCKED', set_v(1) ],
+	(map { [ "SKIP LOCKED with a lock that is rolled back, $_", "$plans{$_}; DECLARE c CURSOR FOR SELECT FROM queue ORDER BY id FOR UPDATE SKIP LOCKED;
+		FETCH c; SAVEPOINT s; FETCH c; ROLLBACK TO s", 'DELETE FROM queue WHERE id = 11' ] } qw(index sequential)),
 	[ 'UPDATE of no row', 'UPDATE t SET v = 0 WHERE w = 7', 'INSERT INTO t VALUES (7, 1)', 'INSERT INTO t VALUES (8, 1)' ],
 	[ 'MERGE', 'MERGE INTO heap USING (VALUES (7)) s(n) ON a = n WHEN NOT MATCHED THEN INSERT VALUES (n)', 'INSERT INTO heap VALUES (7)' ],
 	[ 'a condition of MERGE', 'MERGE INTO t USING (VALUES (1)) s(n) ON w = n AND id = n WHEN MATCHED AND other = 1 THEN DELETE', 'UPDATE t SET other = 1' ],
@@ -188,6 +207,8 @@ my @with_any_plan = (
 	[ 'DO NOTHING by an expression', q(INSERT INTO mail VALUES ('KIM') ON CONFLICT DO NOTHING), q(DELETE FROM mail WHERE address = 'Kim'), q(INSERT INTO mail VALUES ('Jo')) ],
 	[ 'DO UPDATE', 'INSERT INTO t VALUES (1, 1) ON CONFLICT (w, id) DO UPDATE SET v = t.v + 1', undef, set_v(2) ],
 	[ 'DO UPDATE that is rolled back', 'SAVEPOINT s; INSERT INTO t VALUES (1, 1) ON CONFLICT (w, id) DO UPDATE SET other = 1 RETURNING v; ROLLBACK TO s', set_v(1), set_v(2) ],
+	[ 'DO UPDATE that fails', [ 'SAVEPOINT s; INSERT INTO t VALUES (1, 9), (1, 1) ON CONFLICT (w, id) DO UPDATE SET other = 1 / (t.v - 10)', 'ROLLBACK TO s' ],
+		set_v(1) ],
 	[ 'a read that is rolled back', "SAVEPOINT s; $point; ROLLBACK TO s", set_v(1), set_v(2) ],
 	[ 'an UPDATE that is rolled back', 'SAVEPOINT s; UPDATE t SET other = 1 WHERE w = 1 AND id = 1 RETURNING v; ROLLBACK TO s', set_v(1), set_v(2) ],
 	[ 'an error that is caught', [ 'SAVEPOINT s; SELECT 1 / (v - 10) FROM t WHERE w = 1 AND id = 1', 'ROLLBACK TO s' ], set_v(1) ],
@@ -203,6 +224,7 @@ my @with_any_plan = (
 	[ 'a schema change beside it', $point, undef, undef, q(COMMENT ON TABLE t IS 'rows') ],
 	[ 'a new partition', 'SELECT FROM part WHERE k = 3', 'BEGIN ISOLATION LEVEL READ COMMITTED; CREATE TABLE part3 (LIKE part);
 		ALTER TABLE part ATTACH PARTITION part3 FOR VALUES IN (3); COMMIT; INSERT INTO part VALUES (3, 1)' ],
+	[ 'a first partition', 'SELECT FROM bare', 'CREATE TABLE bare1 (k int); INSERT INTO bare1 VALUES (1); ALTER TABLE bare ATTACH PARTITION bare1 DEFAULT' ],
 	[ 'a new child', 'SELECT FROM younger', 'BEGIN ISOLATION LEVEL READ COMMITTED; CREATE TABLE youngest () INHERITS (younger); COMMIT;
 		INSERT INTO youngest VALUES (1)' ]);
 
@@ -268,6 +290,17 @@ is($neighbour->must("BEGIN ISOLATION LEVEL SERIALIZABLE; DELETE FROM queue WHERE
 $reader->must('ROLLBACK');
 $rival->must('DELETE FROM queue WHERE id = 10');
 is($neighbour->run('COMMIT')->{error}, '', 'and commits although the first is gone');
+
+# The leader has to refuse it: the rival's change has not met the row's lock yet.
+$reader->must(q(BEGIN; INSERT INTO part VALUES (2, 1) ON CONFLICT (k, id) DO UPDATE SET v = 0 WHERE part.v > 1; INSERT INTO note VALUES ('x')));
+$c->hold_at($c->node(1), 'apply-row');
+$rival->must('BEGIN; SET LOCAL quorum.write_consistency TO DEFAULT; UPDATE part SET v = 2; COMMIT');
+my $proposed = $neighbour->must('SELECT proposed_bytes FROM quorum.stat_replication');
+$reader->post('COMMIT');
+$c->node(1)->poll_query_until($neighbour->must('SELECT current_database()'), "SELECT proposed_bytes > $proposed FROM quorum.stat_replication")
+  or die 'nothing was proposed';
+$c->release_at($c->node(1), 'apply-row');
+is($reader->result($QuorumCluster::PATIENCE_S)->{state}, '40001', 'DO UPDATE has read the row that its condition leaves alone');
 
 for my $statement ('ALTER TABLE t ADD CHECK (v >= 0)', 'ALTER TABLE heap ADD FOREIGN KEY (a, b) REFERENCES t NOT VALID',
 	'ALTER TABLE heap VALIDATE CONSTRAINT heap_a_b_fkey', 'ALTER TABLE t ADD luck float8 DEFAULT random()')

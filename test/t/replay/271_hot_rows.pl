@@ -14,6 +14,11 @@ $c->ddl(q(
 	CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL DEFAULT 0);
 	CREATE TABLE part (id text PRIMARY KEY, v int NOT NULL DEFAULT 0) PARTITION BY LIST (id);
 	CREATE TABLE part_all PARTITION OF part DEFAULT;
+	CREATE TABLE tag (id serial PRIMARY KEY, gone int, name text UNIQUE, mail text, later int UNIQUE DEFERRABLE, n int DEFAULT 1);
+	ALTER TABLE tag DROP gone;
+	CREATE UNIQUE INDEX ON tag (lower(mail)) WHERE n > 0;
+	CREATE ROLE clerk;
+	GRANT ALL ON tag, tag_id_seq TO clerk;
 	INSERT INTO t SELECT generate_series(1, 20);
 	INSERT INTO part VALUES ('1');
 	ALTER DATABASE postgres SET quorum.row_locks = adaptive;
@@ -143,6 +148,58 @@ kill 'CONT', $two->pid;
 is($two->replies, 'COMMIT ready:I', 'and commits');
 $c->comes_to_be($n2, 'SELECT count(*) FROM quorum.locks', 0, 'no lock is left');
 $_->run('RESET quorum.row_locks') for $two, $three;
+
+# --- INSERT ---
+
+sub tag { return "INSERT INTO tag (name) VALUES ('$_[0]')"; }
+sub count_up { return tag($_[0]) . ' ON CONFLICT (name) DO UPDATE SET n = tag.n + 1 RETURNING n'; }
+
+# What the second of two blocks gets, which waits until the first has ended.
+sub second
+{
+	my ($first, $second, $end) = @_;
+
+	$c->settle;
+	$two->run("BEGIN; $first");
+	$three->run('BEGIN');
+	waits($n3, $three, $second // $first);
+	$two->run($end // 'COMMIT');
+	return $three->replies . ' ' . $three->run('COMMIT');
+}
+
+sub locks_of
+{
+	my $count = $two->run("BEGIN; $_[0]") =~ /ready:T/ && $c->settle && $c->ask($n2, 'SELECT count(*) FROM quorum.locks');
+
+	$two->run('ROLLBACK');
+	return $count;
+}
+
+my $DUPLICATE = 'error:23505 ready:E ROLLBACK ready:I';
+my $COMMITTED = 'ready:T COMMIT ready:I';
+
+$_->run('SET quorum.row_locks = cluster') for $two, $three;
+is(second('INSERT INTO t VALUES (21)'), $DUPLICATE, 'the second INSERT of a key waits, and gets a unique violation');
+$_->run('SET ROLE clerk') for $two, $three;
+is(second(tag('a')), $DUPLICATE, 'so does that of another unique value');
+is(second(map { "INSERT INTO tag (mail) VALUES ('$_')" } 'Ada', 'ADA'), $DUPLICATE, 'or of a computed one');
+is(second(tag('b'), undef, 'ROLLBACK'), "INSERT_0_1 $COMMITTED", 'it succeeds after a rollback');
+is(second(tag('c') . ' ON CONFLICT (name) DO NOTHING'), "INSERT_0_0 $COMMITTED", 'DO NOTHING finds the row');
+is(second(count_up('d')), "T [2] INSERT_0_1 $COMMITTED", 'DO UPDATE finds a new row');
+is(second(q(UPDATE tag SET n = 10 WHERE name = 'd'), count_up('d')), "T [11] INSERT_0_1 $COMMITTED", 'and waits for an old one');
+is(locks_of(tag('d') . ' ON CONFLICT (name) DO NOTHING'), 0, 'a value that exists is not locked');
+is(locks_of('INSERT INTO tag (later) VALUES (1)'), 0, 'nor one that is drawn, NULL or checked later');
+is(locks_of('INSERT INTO tag (name) SELECT generate_series(1, 9)'), 0, 'nor many rows');
+is(locks_of(join ';', map { tag($_) } 1 .. 40), 32, 'a long transaction locks only its first values');
+$_->run('RESET ROLE; RESET quorum.row_locks') for $two, $three;
+
+my $hot = hot($n3);
+$c->settle;
+$two->run('BEGIN; ' . count_up('d'));
+$one->run(count_up('d'));
+is($two->run('COMMIT'), 'error:40001 ready:I', 'adaptive: DO UPDATE loses a cold row');
+$c->wait_until('it is hot', sub { !grep { hot($_) <= $hot } $c->nodes });
+is(second(count_up('d')), "T [14] INSERT_0_1 $COMMITTED", 'and waits for a hot one');
 
 # --- failures ---
 

@@ -262,7 +262,7 @@ hot_rows_note_verdict(const NodeAnswer *answer)
 	KeyKind		kind;
 
 	if (nused > 0 && answer->verdict == NODE_REFUSED && writeset_find_key(answer->conflict_key, &relid, &indexid, &kind) &&
-		(kind == KEY_ROW || kind == KEY_IDENTITY))
+		(kind == KEY_ROW || kind == KEY_IDENTITY || kind == KEY_UNIQUE))
 		refused_for = hash_name(get_rel_name(relid));
 }
 
