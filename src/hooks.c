@@ -404,6 +404,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	const int	nesting = ddl_utility_depth;
 
 	plain_read_ends();
+	node_note_client();
 	if (nesting == 0)
 		origin_forget();
 	replay_before_utility(stmt);
@@ -504,7 +505,7 @@ propose_write_set(bool prepares, NodeAnswer *answer)
 	FEATURES_CALL(before_seal);
 	serializable_before_seal();
 	nparts = commit_seal(parts);
-	ddltrial_before_proposal(parts);
+	ddltrial_before_proposal(parts, prepares);
 
 	/* An ahead session can check a transaction that is to be prepared, but not keep it. */
 	if (!prepares || delivery_choose(0) >= DELIVERY_CHECK_STATEMENTS)
@@ -711,6 +712,7 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 	if (!release_is_due || phase != RESOURCE_RELEASE_AFTER_LOCKS || !is_top_level)
 		return;
 	release_is_due = false;
+	ordercommit_publish();		/* before the apply worker finds our slot free */
 	handover_unregister();
 	prepare_locks_released();
 

@@ -402,6 +402,17 @@ hand_over_entry(const RlogRecord *entry, RaftXactId xact_id)
 		node_pause(ddl_lock_hand_over() ? 1 : PAUSE_POLL_MS);
 }
 
+/* False: it has to wait for the end of a kept trial, in the next transaction. */
+static bool
+displace_trial(const RlogRecord *entry, const Batch *batch)
+{
+	if (ws_is_ddl_lock(entry->data, entry->len) || !handover_cancel_trial() || !apply_has_statements(entry->data, entry->len))
+		return true;
+	if (batch->entries == 0)
+		handover_end_trial();
+	return batch->entries == 0;
+}
+
 static void
 apply_entry(uint64 index, Batch *batch)
 {
@@ -440,8 +451,9 @@ apply_entry(uint64 index, Batch *batch)
 		parallel_plan(index, record);
 	}
 	read_entry(index, &entry, true);
-	if (batch->entries > 0 && entry.type == RAFT_ENTRY_DATA &&
-		ws_stands_alone(entry.data, entry.len))
+	if (entry.type == RAFT_ENTRY_DATA &&
+		((batch->entries > 0 && ws_stands_alone(entry.data, entry.len)) ||
+		 !displace_trial(&entry, batch)))
 	{
 		batch->closed = true;	/* in the next transaction */
 		return;
@@ -694,6 +706,7 @@ publish_flushed(void)
 static void
 serve_repair_request(void)
 {
+	handover_end_trial();
 	node_apply_busy(node_applied_index() + 1);
 	PG_TRY();
 	{
@@ -786,6 +799,7 @@ main_loop(void)
 		}
 		if (kinds_want_hand_over())
 			hand_over_state(node_applied_index());
+		handover_admit_trial();
 		indexjob_work();
 		if (!quorum_debug_apply_hold && node_apply_next(&first))
 			apply_from(first);
@@ -886,7 +900,7 @@ replication_apply_main(Datum arg)
 	main_loop();
 }
 
-/* ---------- in an ahead session or a parallel worker ---------- */
+/* ---------- in an ahead session, a parallel worker or the trial worker ---------- */
 
 /* Statistics of a transaction, which may come in several pieces. */
 static Batch undecided;

@@ -63,9 +63,13 @@ extern uint64 apply_find_start(RepOriginId *origin_id);
 extern VersionVerdict cluster_version_read(void);
 extern long cluster_version_work(void);
 
+/* ---------- trial_worker.c ---------- */
+
+extern PGDLLEXPORT void trial_worker_main(Datum arg);
+
 /* ---------- apply_worker.c ---------- */
 
-/* For apply_ahead.c: a write set that has no entry yet, in the current transaction; its commit. */
+/* A write set that has no entry yet, in the current transaction; its commit. */
 extern void apply_undecided(RaftXactId xact_id, const void *data, Size len, bool more_follows);
 extern void apply_undecided_commit(uint64 index, TimestampTz commit_time);
 

@@ -36,6 +36,7 @@
 #include "utils/varlena.h"
 
 #include "rows/store/apply.h"
+#include "rows/store/apply_handover.h"
 #include "ddl/forced_index.h"
 #include "compat.h"
 #include "lib/subxact.h"
@@ -336,6 +337,7 @@ void
 apply_statement(WsRecord *rec)
 {
 	bool		own = rec->role.len == 0;
+	bool		is_tried = replication_in_trial() || handover_is_trial();
 	Oid			role = own ? GetUserId() : get_role_oid(zero_terminated(rec->role), false);
 	Oid			saved_session_user = GetSessionUserId();
 	Oid			session_user = saved_session_user;
@@ -380,11 +382,11 @@ apply_statement(WsRecord *rec)
 			SetSessionAuthorization(session_user, superuser_arg(session_user));
 		SetUserIdAndSecContext(role, saved.sec_context | SECURITY_LOCAL_USERID_CHANGE |
 							   (superuser_arg(role) ? 0 : SECURITY_RESTRICTED_OPERATION));
-		if (rec->may_fail && !replication_in_trial())
+		if (rec->may_fail && !is_tried)
 			run_if_possible(statement);
 		else if (own)
 			run_command(statement);
-		else if (MyProcPort == NULL && !replication_in_trial())
+		else if (MyProcPort == NULL && !is_tried)
 			run_decided(statement);
 		else
 			apply_ddl_run(statement);

@@ -34,9 +34,9 @@
 
 /* ---------- the text ---------- */
 
-/* NULL unless the text is exactly one statement. The parser holds no resources, so its errors need no subtransaction. */
-static Node *
-parse_one(const char *text)
+/* The parser holds no resources, so its errors need no subtransaction. */
+Node *
+ddl_parse_one(const char *text)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *volatile parsed = NIL;
@@ -87,7 +87,7 @@ replace_token(const char *text, const char *old, const char *replacement, int pl
 		if (!token_spells(token, old))
 			continue;
 		candidate = psprintf("%s %s %s", pnstrdup(text, at), replacement, &text[at + strlen(token)]);
-		names = ddl_names_in(parse_one(candidate));
+		names = ddl_names_in(ddl_parse_one(candidate));
 		if (place < list_length(names) && equal(list_nth(names, place), result))
 			found = candidate;
 	}
@@ -194,7 +194,7 @@ use_text(Utility *u, const char *text)
 	u->pstmt->stmt_location = u->pstmt->stmt_len = 0;
 	u->query = text;
 	if (!IsA(u->pstmt->utilityStmt, CreateTableAsStmt))
-		u->pstmt->utilityStmt = parse_one(text);
+		u->pstmt->utilityStmt = ddl_parse_one(text);
 }
 
 /*
@@ -222,7 +222,7 @@ take_text_from_tree(Utility *u, char *text, Node *parsed)
 		text = sequence_text(castNode(AlterSeqStmt, stmt));
 	else
 		text = text_with_names_of(stmt, text, parsed);
-	u->lacks_text = text == NULL || !says_the_same(parse_one(text), stmt);
+	u->lacks_text = text == NULL || !says_the_same(ddl_parse_one(text), stmt);
 	if (!u->lacks_text)
 		use_text(u, text);
 }
@@ -242,7 +242,7 @@ ddl_reconcile_text(Utility *u, bool after_other_hook)
 	set_nested_option("client_min_messages", "error");
 	set_nested_option("quote_all_identifiers", "on");
 	text = text_of(u);
-	parsed = parse_one(text);
+	parsed = ddl_parse_one(text);
 	if (!says_the_same(parsed, u->pstmt->utilityStmt))
 		(replication_is_applying() ? take_tree_from_text : take_text_from_tree) (u, text, parsed);
 	AtEOXact_GUC(true, nest_level);

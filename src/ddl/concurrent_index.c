@@ -77,6 +77,7 @@
 #include "rows/capture.h"
 #include "lib/internal_sql.h"
 #include "lib/user_text.h"
+#include "lib/wait_point.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
 
@@ -227,7 +228,12 @@ indexjob_after(Node *stmt, IndexJob *job)
 static bool
 is_waiting(void)
 {
-	return jobworker_execute("SELECT 1 FROM quorum.index_job LIMIT 1");
+	bool		found;
+
+	jobworker_start_xact();
+	found = indexjob_any();
+	jobworker_commit_xact();
+	return found;
 }
 
 static JobWorker job_worker = {
@@ -591,6 +597,7 @@ indexjob_main(Datum arg)
 	user_code_act_for(BOOTSTRAP_SUPERUSERID);
 
 	before_shmem_exit(at_exit, (Datum) 0);
+	WAIT_POINT("index-worker");
 	for (bool more = true; more;)
 	{
 		Job			job;

@@ -30,6 +30,11 @@ extern void ddl_note_catalog(Node *stmt);
 /* The record of a statement that has done its work, and its keys. Idempotent. */
 extern void ddl_send(DdlPlan *plan);
 
+/* ---------- changed_tree.c ---------- */
+
+/* NULL unless the text is exactly one statement. */
+extern Node *ddl_parse_one(const char *text);
+
 /* ---------- ddl_record.c ---------- */
 
 extern void ddl_put_truncate(List *numbers, bool restart_identity, CommandId command);
@@ -67,6 +72,9 @@ extern bool ddl_is_permitted(const DdlPlan *plan);
 
 /* If so, ddl_lock_acquire() for those and for the tables that it reaches. Idempotent. */
 extern void ddl_lock_statement(DdlPlan *plan);
+
+/* Would this transaction have to acquire a DDL lock for the table? */
+extern bool ddl_lock_is_missing(Oid relid);
 
 /*
  * For a statement that proposes nothing. One that commits by itself keeps the locks until
@@ -169,6 +177,9 @@ extern bool indexjob_is_invalid_index(const char *schema, const char *name);
 extern char *indexjob_settle(const DdlOps *ops, Node *stmt, const char *query);
 extern char *indexjob_settle_at_origin(const DdlPlan *plan);
 extern void indexjob_follow(const char *objects);
+
+/* Is any job waiting? */
+extern bool indexjob_any(void);
 
 /* ---------- statements/names.c ---------- */
 

@@ -201,6 +201,12 @@ tables_to_lock(List *relids)
 	return ids;
 }
 
+bool
+ddl_lock_is_missing(Oid relid)
+{
+	return !node_is_alone() && tables_to_lock(list_make1_oid(relid)) != NIL;
+}
+
 /* ---------- the owner's slot ---------- */
 
 /* A superuser's bound on what every role may set. */
@@ -493,14 +499,17 @@ static bool
 is_lone_partition(Oid relid, List *relids)
 {
 	ListCell   *lc;
-	uint32		id = tables_id_of_oid(relid);
+	uint32		id;
 
+	if (!get_rel_relispartition(relid))
+		return false;
+	id = tables_id_of_oid(relid);
 	foreach(lc, relids)
 	{
 		if (!get_rel_relispartition(lfirst_oid(lc)) && tables_id_of_oid(lfirst_oid(lc)) == id)
 			return false;
 	}
-	return get_rel_relispartition(relid);
+	return true;
 }
 
 /*

@@ -194,6 +194,7 @@ ddl_lock_take_over(RaftXactId owner)
 bool
 ddl_lock_hand_over(void)
 {
+	RaftXactId	not_locking = {0};
 	bool		wanted = false;
 
 	for (int i = 0; i < nlocks; i++)
@@ -201,8 +202,13 @@ ddl_lock_hand_over(void)
 		PGPROC	   *proc = NULL;
 		ListCell   *lc;
 
-		if (locks[i].mode == NoLock || handover_find(locks[i].owner, &proc) != HANDOVER_LOCKING)
+		if (locks[i].mode == NoLock || raft_xact_id_equal(locks[i].owner, not_locking))
 			continue;
+		if (handover_find(locks[i].owner, &proc) != HANDOVER_LOCKING)
+		{
+			not_locking = locks[i].owner;
+			continue;
+		}
 		wanted = true;
 		foreach(lc, locks[i].locked)
 		{
@@ -226,9 +232,17 @@ static void end_lock(int i);
 static void
 end_own(void)
 {
+	RaftXactId	running = {0};	/* one transaction may have thousands */
+
 	for (int i = nlocks - 1; i >= 0; i--)
-		if (!locks[i].remote && !is_own(locks[i].owner))
+	{
+		if (locks[i].remote || raft_xact_id_equal(locks[i].owner, running))
+			continue;
+		if (is_own(locks[i].owner))
+			running = locks[i].owner;
+		else
 			end_lock(i);
+	}
 }
 
 static void
@@ -303,7 +317,7 @@ apply_acquire(uint32 table_id, RaftXactId owner, DdlLockAction action)
 	lock->owner = owner;
 	lock->until_us = node_monotonic_us() + DDL_LOCK_LEASE_US;
 	lock->remote = !is_own(owner);
-	lock->asynchronous = owner.node != node_id() && tables_is_asynchronous_oid(tables_oid_of(table_id));
+	lock->asynchronous = owner.node != node_id() && tables_is_asynchronous_id(table_id);
 	lock->mode = lock->asynchronous && action == DDL_LOCK_ACQUIRE_ACCESS ? AccessExclusiveLock : TABLE_LOCK;
 	table_lock(lock);
 	/* the table lock may have taken long */

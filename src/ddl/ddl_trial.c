@@ -11,7 +11,11 @@
  * the statement causes (an "objection") is reported to the client. The trial
  * shares no state with the origin's session, so what depends on its temporary
  * objects or settings fails there, too. It runs in the member's trial worker
- * (trial_worker.c), or else in a session that the origin opens.
+ * (apply/trial_worker.c), or else in a session that the origin opens.
+ *
+ * Where the statements take no long time on the real rows, the trial worker runs
+ * them on those instead, and commits when the entry arrives. What follows is
+ * about the trial that is rolled back.
  *
  * The trial begins when the member has applied what the origin had applied,
  * since the transaction may rely on it. Whatever is decided between trial and
@@ -60,6 +64,7 @@
 #include "rows/store/apply.h"
 #include "lib/subxact.h"
 #include "lib/unreadable.h"
+#include "lib/wait_point.h"
 #include "pg/lock_group.h"
 #include "rows/delivery.h"
 #include "rows/log_command.h"
@@ -83,15 +88,24 @@ PG_FUNCTION_INFO_V1(quorum_try_statements);
 #define STATEMENT_TIMEOUT_MS 5000
 #define APPLY_WAIT_US		INT64CONST(2000000)
 
+static bool
+is_untried(const WsRecord *record)
+{
+	const LogCommandInfo *command = record->role.len == 0 ? log_command_find(record->statement.data, record->statement.len) : NULL;
+
+	return command != NULL && command->untried;
+}
+
 /* ---------- origin ---------- */
 
-/* The records of statements, as they are in the write set. */
-static void
+/* The records of statements, as they are in the write set. True: a trial would run all of it. */
+static bool
 copy_statements(const NodePart *records, uint32 nrecords, StringInfo to)
 {
 	WsReader	rd = {.data = records->data,.len = records->len,
 	.kind = WS_KIND_TRANSACTION,.nrecords = nrecords};
 	WsRecord   *record = apply_make_record();
+	bool		is_all = true;
 
 	for (;;)
 	{
@@ -101,9 +115,11 @@ copy_statements(const NodePart *records, uint32 nrecords, StringInfo to)
 			break;
 		if (record->type == 'X')
 			appendBinaryStringInfo(to, (const char *) rd.data + start, (int) (rd.pos - start));
+		is_all = is_all && (record->type == 'M' || (record->type == 'X' && !is_untried(record)));
 	}
 	if (rd.error)
 		elog(ERROR, "could not read the write set: %s", rd.error);
+	return is_all;
 }
 
 bool
@@ -192,11 +208,11 @@ try_in_sessions(const StringInfoData *records, List *members, MemberAnswer *to)
 }
 
 static void
-try_elsewhere(const StringInfoData *records)
+try_elsewhere(const StringInfoData *records, const NodePart *to_keep)
 {
 	MemberAnswer *answers = palloc0_array(MemberAnswer, NODE_MAX_MEMBERS);
 	List	   *others;
-	int			nanswers = trial_workers_ask(records, answers, &others);
+	int			nanswers = trial_workers_ask(records, to_keep, answers, &others);
 
 	nanswers += try_in_sessions(records, others, answers + nanswers);
 	for (int i = 0; i < nanswers; i++)
@@ -216,19 +232,22 @@ try_elsewhere(const StringInfoData *records)
 }
 
 void
-ddltrial_before_proposal(const NodePart *parts)
+ddltrial_before_proposal(const NodePart *parts, bool prepares)
 {
 	StringInfoData statements;
 	const uint8 *header = parts[0].data;
 	uint32		nrecords = get_u32(header + 8);
+	bool		may_keep;
 
 	Assert(!replication_is_applying());
 	if (!writeset_contents.statements || node_is_alone())
 		return;
 	initStringInfo(&statements);
-	copy_statements(&parts[1], nrecords, &statements);
+	may_keep = copy_statements(&parts[1], nrecords, &statements) && !prepares &&
+		delivery_may_keep_trial(parts[0].len + parts[1].len);
 	if (statements.len > 0)
-		try_elsewhere(&statements);
+		try_elsewhere(&statements, may_keep ? parts : NULL);
+	WAIT_POINT("tried");
 }
 
 void
@@ -240,7 +259,7 @@ ddltrial_before_job(const char *statement)
 		return;
 	initStringInfo(&record);
 	ws_put_statement(&record, GetUserNameFromId(GetUserId(), false), namespace_search_path, statement);
-	try_elsewhere(&record);
+	try_elsewhere(&record, NULL);
 }
 
 /* ---------- the member that tries ---------- */
@@ -275,12 +294,11 @@ run_statements(const void *records, Size len)
 
 	while (rd.pos < rd.len && ws_read_record(&rd, record))
 	{
-		const LogCommandInfo *command;
-
+		if (record->type == 'M')
+			continue;
 		if (record->type != 'X')
 			elog(ERROR, "record of type \"%c\" cannot be tried", record->type);
-		command = record->role.len == 0 ? log_command_find(record->statement.data, record->statement.len) : NULL;
-		if (command == NULL || !command->untried)
+		if (!is_untried(record))
 			apply_statement(record);
 		CommandCounterIncrement();
 	}
@@ -288,12 +306,12 @@ run_statements(const void *records, Size len)
 		report_unreadable("a schema change of another member", rd.error, rd.newer);
 }
 
-/* Go with the subtransaction. No parallel workers: they would need a lock group of their own. */
-static void
-set_limits(void)
+/* No parallel workers: they would need a lock group of their own. */
+void
+ddltrial_set_limits(const char *lock_timeout)
 {
-	static const char *const settings[][2] = {
-		{"lock_timeout", LOCK_TIMEOUT},
+	const char *const settings[][2] = {
+		{"lock_timeout", lock_timeout},
 		{"max_parallel_workers_per_gather", "0"},
 		{"max_parallel_maintenance_workers", "0"},
 	};
@@ -301,30 +319,34 @@ set_limits(void)
 	for (int i = 0; i < lengthof(settings); i++)
 		(void) set_config_option(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_SESSION,
 								 GUC_ACTION_SAVE, true, 0, false);
+	enable_timeout_after(STATEMENT_TIMEOUT, STATEMENT_TIMEOUT_MS);
 }
 
+/* A member that has stopped or is behind would hold up every schema statement of the cluster. */
 void
-ddltrial_run(uint64 index, const void *records, Size len)
+ddltrial_await(uint64 index)
 {
-	Subxact		subxact;
-
-	/* A member that has stopped or is behind would hold up every schema statement of the cluster. */
 	if (!node_wait_applied(index, node_monotonic_us() + (node_stopped_index() != 0 || node_is_behind() ? 0 : APPLY_WAIT_US)))
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("this member has not applied the log in time")));
+}
+
+void
+ddltrial_run(const void *records, Size len)
+{
+	Subxact		subxact;
 
 	subxact_begin(&subxact);
 	replication_begin_trial();
-	set_limits();
-	enable_timeout_after(STATEMENT_TIMEOUT, STATEMENT_TIMEOUT_MS);
+	ddltrial_set_limits(LOCK_TIMEOUT);
 	PG_TRY();
 	{
 		run_statements(records, len);
 	}
 	PG_FINALLY();
 	{
-		replication_end_trial();
+		replication_end_applying();
 	}
 	PG_END_TRY();
 	disable_timeout(STATEMENT_TIMEOUT, false);
@@ -344,6 +366,9 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 
 	ddltrial_prepare_process();
 	if (VARSIZE_ANY_EXHDR(statements) > 0)
-		ddltrial_run((uint64) PG_GETARG_INT64(0), VARDATA_ANY(statements), VARSIZE_ANY_EXHDR(statements));
+	{
+		ddltrial_await((uint64) PG_GETARG_INT64(0));
+		ddltrial_run(VARDATA_ANY(statements), VARSIZE_ANY_EXHDR(statements));
+	}
 	PG_RETURN_VOID();
 }

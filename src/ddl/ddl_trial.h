@@ -18,7 +18,7 @@
  * In PRE_COMMIT, with the sealed write set: ERROR with the first objection of a
  * member. Nothing to do where the transaction has no statements.
  */
-extern void ddltrial_before_proposal(const NodePart *parts);
+extern void ddltrial_before_proposal(const NodePart *parts, bool prepares);
 
 /*
  * Is this error caused by the statement, rather than by a transient local
@@ -35,11 +35,28 @@ extern void ddltrial_before_job(const char *statement);
 /* Before the transaction of a process's first trial, in one of its own. */
 extern void ddltrial_prepare_process(void);
 
-/* ERROR unless this member could apply these records, once it has applied that entry. */
-extern void ddltrial_run(uint64 index, const void *records, Size len);
+/* ERROR unless this member applies that entry soon. */
+extern void ddltrial_await(uint64 index);
 
-/* trial_worker.c. The first returns the answers of those members whose trial worker gave one. */
-extern int	trial_workers_ask(const StringInfoData *records, MemberAnswer *answers, List **others);
-extern PGDLLEXPORT void trial_worker_main(Datum arg);
+/* The time that a trial may take, and that it may wait for one lock. For the current (sub)transaction. */
+extern void ddltrial_set_limits(const char *lock_timeout);
+
+/* ERROR unless this member could apply these records. */
+extern void ddltrial_run(const void *records, Size len);
+
+/* ---------- trial_request.c ---------- */
+
+typedef struct TrialRequest
+{
+	uint64		applied_index;	/* at the origin */
+	RaftXactId	xact_id;
+	NodePart	records;
+	NodePart	write_set;		/* len 0: the trial is not to be kept */
+} TrialRequest;
+
+/* Returns the answers of those members whose trial worker gave one. to_keep: the write set, or NULL. */
+extern int	trial_workers_ask(const StringInfoData *records, const NodePart *to_keep, MemberAnswer *answers, List **others);
+
+extern TrialRequest trial_request_read(const char *data, Size len);
 
 #endif							/* PGQ_DDL_TRIAL_H */

@@ -38,6 +38,7 @@
 #include "utils/snapmgr.h"
 
 #include "rows/store/apply.h"
+#include "rows/store/apply_handover.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "ddl/concurrent_index.h"
@@ -194,6 +195,12 @@ finish_jobs(const char *ids, Node *stmt)
 	SPITupleTable *jobs;
 
 	Assert(ddl_depth > 0);		/* or their statements would become jobs again */
+
+	/* The origin would wait for the build. The trial that is rolled back follows. */
+	if (handover_is_trial())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the statement needs an index that this member has yet to build")));
 	internal_sql_begin(&saved);
 	/* the index worker is cancelled, and waits until this transaction is over */
 	run_utility("LOCK TABLE quorum.index_job IN EXCLUSIVE MODE");
@@ -262,8 +269,8 @@ indexjob_finish_table(Oid relid)
 													 relid, BOOTSTRAP_SUPERUSERID)));
 }
 
-static bool
-has_jobs(void)
+bool
+indexjob_any(void)
 {
 	Oid			jobs = get_relname_relid("index_job", get_namespace_oid("quorum", true));
 	bool		found;
@@ -279,7 +286,7 @@ has_jobs(void)
 static char *
 objects_of_jobs(void)
 {
-	if (!has_jobs())
+	if (!indexjob_any())
 		return NULL;
 	return internal_sql_get_result("SELECT jsonb_agg(d) FROM (SELECT job_id, o.* "
 								   "FROM quorum.index_job, quorum._index_job_objects(depends_on) o) d");
@@ -290,7 +297,7 @@ indexjob_settle_at_origin(const DdlPlan *plan)
 {
 	IndexJobNeeds needs = {0};
 
-	if (!has_jobs())
+	if (!indexjob_any())
 		return NULL;
 	if (plan->ops->jobs != NULL)
 		plan->ops->jobs(plan->stmt, &needs);
@@ -343,7 +350,7 @@ indexjob_settle(const DdlOps *ops, Node *stmt, const char *query)
 	Assert(replication_is_applying());
 	if (ops->jobs != NULL)
 		ops->jobs(stmt, &needs);
-	if (has_jobs() && (ids = jobs_before(&needs, query, BOOTSTRAP_SUPERUSERID)) != NULL)
+	if (indexjob_any() && (ids = jobs_before(&needs, query, BOOTSTRAP_SUPERUSERID)) != NULL)
 		finish_jobs(ids, stmt);
 	if (needs.rebuilt != NULL && !replication_in_trial())
 		defer_invalid_indexes(needs.rebuilt);
@@ -364,6 +371,6 @@ indexjob_settle(const DdlOps *ops, Node *stmt, const char *query)
 void
 indexjob_follow(const char *objects)
 {
-	if (objects != NULL && has_jobs())
+	if (objects != NULL && indexjob_any())
 		(void) internal_sql_get_result(psprintf("SELECT quorum._index_jobs_follow(%s)", quote_literal_cstr(objects)));
 }

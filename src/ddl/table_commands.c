@@ -30,16 +30,20 @@
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
 #include "catalog/partition.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
 #include "catalog/dependency.h"
+#include "commands/tablecmds.h"
 #include "commands/trigger.h"
 #include "common/pg_prng.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "nodes/makefuncs.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -131,13 +135,13 @@ qualified_name(Relation rel)
 }
 
 static void
-execute_own(Oid relid, const char *sql)
+execute_own(Oid relid, Oid role, const char *sql)
 {
 	SavedRole	door;
 	SavedRole	saved;
 
 	user_code_begin_for(&door, user_code_owner_of(relid));
-	internal_sql_begin(&saved);
+	internal_sql_begin_as(&saved, role);
 
 	/*
 	 * Keep the application's event triggers from firing; internal_sql_end()
@@ -160,52 +164,94 @@ execute_own(Oid relid, const char *sql)
 	user_code_end(&door);
 }
 
-/*
- * ALTER TABLE and DROP TRIGGER insist that nothing in this session has the
- * relation open: it is closed meanwhile, and opened again with its triggers.
- */
-static Relation
-run_on_closed(Relation rel, int nstatements, char **statements)
+/* Not by a statement: keeping event triggers from firing would discard all cached plans of the session. */
+static void
+make_trigger(Relation rel, char *name, const char *function, int16 events, List *args)
 {
-	Oid			relid = RelationGetRelid(rel);
+	CreateTrigStmt *stmt = makeNode(CreateTrigStmt);
 
-	relation_close(rel, NoLock);
-	for (int i = 0; i < nstatements; i++)
-		execute_own(relid, statements[i]);
+	stmt->replace = true;
+	stmt->trigname = name;
+	stmt->relation = makeRangeVar(get_namespace_name(RelationGetNamespace(rel)), pstrdup(RelationGetRelationName(rel)), -1);
+	stmt->funcname = list_make2(makeString("quorum"), makeString(pstrdup(function)));
+	stmt->args = args;
+	stmt->row = events != TRIGGER_TYPE_TRUNCATE;
+	stmt->timing = TRIGGER_TYPE_AFTER;
+	stmt->events = events;
+	(void) CreateTriggerFiringOn(stmt, "", RelationGetRelid(rel), InvalidOid, InvalidOid, InvalidOid, InvalidOid,
+								 InvalidOid, NULL, false, false, TRIGGER_FIRES_ALWAYS);
 	CommandCounterIncrement();
-	return relation_open(relid, NoLock);
 }
 
-Relation
+/*
+ * Reading a partition key calls its functions. We read those of the tree as their
+ * owners; PostgreSQL keeps them for as long as these relations are open.
+ */
+static pg_noinline List *
+open_with_partition_keys(Relation root)
+{
+	List	   *opened = NIL;
+	ListCell   *lc;
+
+	if (root->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
+		return NIL;
+	foreach(lc, find_all_inheritors(RelationGetRelid(root), ShareRowExclusiveLock, NULL))
+	{
+		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
+		SavedRole	saved;
+
+		user_code_begin(&saved, rel->rd_rel->relowner);
+		(void) RelationGetPartitionKey(rel);
+		user_code_end(&saved);
+		opened = lappend(opened, rel);
+	}
+	return opened;
+}
+
+void
 table_command_make_triggers(uint32 table_id, Relation rel, bool asynchronous)
 {
-	char	   *name = qualified_name(rel);
-	char	   *statements[] = {
-		psprintf("CREATE OR REPLACE TRIGGER \"%s\" AFTER INSERT OR UPDATE OR DELETE ON %s "
-				 "FOR EACH ROW EXECUTE FUNCTION quorum.capture('%u'%s)",
-				 CAPTURE_TRIGGER, name, table_id, asynchronous ? ", 'asynchronous'" : ""),
-		psprintf("CREATE OR REPLACE TRIGGER \"%s\" AFTER TRUNCATE ON %s "
-				 "FOR EACH STATEMENT EXECUTE FUNCTION quorum.capture_truncate()",
-				 CAPTURE_TRUNCATE_TRIGGER, name),
-		psprintf("ALTER TABLE %s ENABLE ALWAYS TRIGGER \"%s\", ENABLE ALWAYS TRIGGER \"%s\"",
-				 name, CAPTURE_TRIGGER, CAPTURE_TRUNCATE_TRIGGER)
-	};
+	List	   *args = list_make1(makeString(psprintf("%u", table_id)));
+	List	   *opened;
+	ListCell   *lc;
+	SavedRole	saved;
 
-	return run_on_closed(rel, lengthof(statements), statements);
+	/* A running statement would go on without them. */
+	CheckTableNotInUse(rel, "ALTER TABLE");
+	if (asynchronous)
+		args = lappend(args, makeString("asynchronous"));
+	opened = open_with_partition_keys(rel);
+	internal_sql_begin(&saved);
+	ddl_depth++;
+	PG_TRY();
+	{
+		make_trigger(rel, CAPTURE_TRIGGER, "capture", TRIGGER_TYPE_INSERT | TRIGGER_TYPE_UPDATE | TRIGGER_TYPE_DELETE, args);
+		make_trigger(rel, CAPTURE_TRUNCATE_TRIGGER, "capture_truncate", TRIGGER_TYPE_TRUNCATE, NIL);
+	}
+	PG_FINALLY();
+	{
+		ddl_depth--;
+	}
+	PG_END_TRY();
+	internal_sql_end(&saved);
+	foreach(lc, opened)
+		relation_close(lfirst(lc), NoLock);
 }
 
+/* DROP TRIGGER insists that nothing in this session has the relation open. Returns it opened again. */
 static Relation
 drop_triggers(Relation rel)
 {
-	char	   *name = qualified_name(rel);
 	static const char *const ours[] = {CAPTURE_TRIGGER, CAPTURE_TRUNCATE_TRIGGER};
-	char	   *statements[lengthof(ours)];
-	int			n = 0;
+	char	   *name = qualified_name(rel);
+	Oid			relid = RelationGetRelid(rel);
 
+	relation_close(rel, NoLock);
 	for (int i = 0; i < lengthof(ours); i++)
-		if (OidIsValid(get_trigger_oid(RelationGetRelid(rel), ours[i], true)))
-			statements[n++] = psprintf("DROP TRIGGER \"%s\" ON %s", ours[i], name);
-	return run_on_closed(rel, n, statements);
+		if (OidIsValid(get_trigger_oid(relid, ours[i], true)))
+			execute_own(relid, BOOTSTRAP_SUPERUSERID, psprintf("DROP TRIGGER \"%s\" ON %s", ours[i], name));
+	CommandCounterIncrement();
+	return relation_open(relid, NoLock);
 }
 
 /* A restored dump brings triggers along that mean nothing here (tables.h). */
@@ -215,13 +261,13 @@ drop_leftover_triggers(Relation rel)
 	return tables_has_triggers(rel) ? drop_triggers(rel) : rel;
 }
 
-/* After a statement that has enabled or disabled all of the table's. */
+/* After a statement that has enabled or disabled all of the table's. As its issuer, since partition keys are read. */
 void
 table_command_enable_triggers(Oid relid)
 {
 	if (!OidIsValid(relid) || tables_id_of_oid(relid) == 0)
 		return;
-	execute_own(relid,
+	execute_own(relid, GetUserId(),
 				psprintf("ALTER TABLE %s ENABLE ALWAYS TRIGGER \"%s\"%s",
 						 quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)),
 						 CAPTURE_TRIGGER,
@@ -518,7 +564,8 @@ add_checked_table(Oid relid, AddedRows where)
 	LockRelationOid(relid, ShareRowExclusiveLock);
 
 	table_id = next_table_id();
-	rel = table_command_make_triggers(table_id, drop_leftover_triggers(rel), false);
+	rel = drop_leftover_triggers(rel);
+	table_command_make_triggers(table_id, rel, false);
 	register_table(table_id, rel);
 	FEATURES_CALL(table_event, TABLE_ADDED, relid);
 
@@ -703,7 +750,7 @@ quorum_do_add_table(PG_FUNCTION_ARGS)
 		check_empty(rel);
 	rel = drop_leftover_triggers(rel);
 	register_table(table_id, rel);
-	rel = table_command_make_triggers(table_id, rel, false);	/* a feed goes by them */
+	table_command_make_triggers(table_id, rel, false);	/* a feed goes by them */
 	if (staged && !schema_log_is_replaying())
 		staged_rows_apply(PG_GETARG_DATUM(4), PG_GETARG_INT32(5), table_id);
 	relation_close(rel, NoLock);

@@ -53,8 +53,8 @@ extern void table_command_check_admin(const char *owned);
 /* ERROR where the table's partitioning means something else on each server. */
 extern void table_command_check_partitions(Oid relid);
 
-/* Replace the table's triggers. Closes rel, and returns it reopened. */
-extern Relation table_command_make_triggers(uint32 table_id, Relation rel, bool asynchronous);
+/* Replace the table's triggers. */
+extern void table_command_make_triggers(uint32 table_id, Relation rel, bool asynchronous);
 
 /* After ALTER TABLE ... DISABLE TRIGGER ALL or similar, on every member. */
 extern void table_command_enable_triggers(Oid relid);

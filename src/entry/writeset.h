@@ -225,6 +225,9 @@ extern bool ws_read_open(WsReader *rd, const void *data, size_t len);
 
 /* Must all before it be committed when it is applied? Looks at the header only. */
 extern bool ws_stands_alone(const void *data, size_t len);
+
+/* Is its only record that of a DDL lock? */
+extern bool ws_is_ddl_lock(const void *data, size_t len);
 extern WsKey ws_read_key(const WsReader *rd, uint32_t i);
 
 /*

@@ -72,6 +72,15 @@ ws_read_open(WsReader *rd, const void *data, size_t len)
 }
 
 bool
+ws_is_ddl_lock(const void *data, size_t len)
+{
+	WsReader	rd;
+
+	return ws_read_open(&rd, data, len) && rd.kind == WS_KIND_TRANSACTION && rd.nrecords == 1 &&
+		rd.pos < len && rd.data[rd.pos] == 'G';
+}
+
+bool
 ws_stands_alone(const void *data, size_t len)
 {
 	const uint8_t *p = data;

@@ -52,6 +52,7 @@
 #include "membership/tablesync.h"
 #include "membership/tablesync_internal.h"
 #include "membership/tablesync_stale.h"
+#include "rows/store/apply_handover.h"
 #include "rows/tables.h"
 #include "ddl/ddl.h"
 #include "lib/subxact.h"
@@ -503,6 +504,7 @@ tablesync_iteration(void)
 		set_stuck(NULL);
 		return false;
 	}
+	handover_end_trial();
 	if (tablesync_context == NULL)
 		tablesync_context = AllocSetContextCreate(TopMemoryContext, "tablesync", ALLOCSET_DEFAULT_SIZES);
 	MemoryContextSwitchTo(tablesync_context);

@@ -99,6 +99,7 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	int64		posted_us = node_monotonic_us();
 
 	Assert(slot->state == SLOT_FREE);
+	node_note_client();			/* its statement may have begun long ago */
 	if (len > NODE_INLINE_SIZE)
 		dest = node_payload_allocate(len, &large, &mapping);
 	for (int i = 0; i < nparts; i++)

@@ -513,7 +513,7 @@ node_snapshot_index(void)
 				return applied;
 			continue;
 		}
-		/* Visible but not yet counted; this lasts only a few instructions. */
+		/* Visible but not yet counted; the committing process waits for nothing. */
 		if (spins < 100)
 			pg_spin_delay();
 		else
@@ -664,7 +664,7 @@ node_status(void)
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	*status = node_shared->status;
+	memcpy(status, &node_shared->status, offsetof(NodeStatus, members) + node_shared->status.nmembers * sizeof(NodeMemberStatus));
 	LWLockRelease(node_shared->status_lock);
 	return status;
 }

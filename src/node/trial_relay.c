@@ -112,6 +112,12 @@ trial_relay_attach(void)
 	return true;
 }
 
+bool
+trial_relay_is_asked(void)
+{
+	return pg_atomic_read_u32(&trial_inbox->state) == INBOX_REQUEST;
+}
+
 const char *
 trial_relay_take(Size *len)
 {

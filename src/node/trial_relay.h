@@ -18,7 +18,7 @@
 
 #include "lib/stringinfo.h"
 
-#define TRIAL_MAX_BYTES		(64 * 1024)
+#define TRIAL_MAX_BYTES		(1024 * 1024)
 #define TRIAL_TIMEOUT_MS	10000
 
 extern Size trial_relay_shmem_size(void);
@@ -40,6 +40,8 @@ extern void trial_relay_ask(const StringInfoData *request, TrialReply *replies, 
 
 /* False: there is one already. */
 extern bool trial_relay_attach(void);
+
+extern bool trial_relay_is_asked(void);
 
 /* The next request, which is valid until it is answered. NULL: none; the latch will be set. */
 extern const char *trial_relay_take(Size *len);

@@ -76,6 +76,13 @@ delivery_choose(Size bytes)
 	return DELIVERY_LOG;
 }
 
+/* An ordinary table may be much larger there. */
+bool
+delivery_may_keep_trial(Size bytes)
+{
+	return can_apply_ahead() && delivery_choose(bytes) == DELIVERY_LOG && !delivery_has(FACT_ORDINARY_SCAN);
+}
+
 bool
 delivery_may_stream(void)
 {

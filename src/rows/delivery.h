@@ -37,7 +37,7 @@ typedef enum DeliveryFact
 
 	/* delivery_choose() finds these itself */
 	FACT_REPLICATED_CHANGE = 1 << 7,
-	FACT_SLOW = 1 << 8
+	FACT_SLOW = 1 << 8			/* or its rows are being sent already */
 } DeliveryFact;
 
 /* For the rest of the transaction; a rolled-back savepoint takes nothing back. */
@@ -46,6 +46,9 @@ extern bool delivery_has(DeliveryFact fact);
 
 /* For a write set of that size. */
 extern Delivery delivery_choose(Size bytes);
+
+/* May trial workers run its statements on the real tables, and commit that (apply/trial_worker.c)? */
+extern bool delivery_may_keep_trial(Size bytes);
 
 /* May its rows be applied ahead while it is still running (stream.c)? */
 extern bool delivery_may_stream(void);

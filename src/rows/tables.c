@@ -39,6 +39,7 @@
 /* Columns of quorum.replicated_table (src/rows/20_tables.sql). */
 #define Anum_table_id	1
 #define Anum_relid		2
+#define Anum_asynchronous 6
 
 static Oid	catalog_oid = InvalidOid;
 static Oid	namespace_oid = InvalidOid;
@@ -378,4 +379,32 @@ uint32
 tables_registered_id(Oid relid)
 {
 	return look_up(Anum_relid, ObjectIdGetDatum(relid), Anum_table_id);
+}
+
+bool
+tables_is_asynchronous_id(uint32 table_id)
+{
+	return look_up(Anum_table_id, UInt32GetDatum(table_id), Anum_asynchronous) != 0;
+}
+
+List *
+tables_asynchronous_ids(void)
+{
+	Relation	catalog = own_table_check(table_open(tables_catalog_oid(), AccessShareLock));
+	List	   *ids = NIL;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		isnull;
+
+	ScanKeyInit(&key, Anum_asynchronous, BTEqualStrategyNumber, F_BOOLEQ, BoolGetDatum(true));
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 1, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		if (!heap_attisnull(tuple, Anum_relid, RelationGetDescr(catalog)))
+			ids = lappend_int(ids, DatumGetInt32(heap_getattr(tuple, Anum_table_id, RelationGetDescr(catalog), &isnull)));
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return ids;
 }

@@ -73,6 +73,10 @@ extern PlannedStmt *tables_redirect_to_storage(PlannedStmt *pstmt);
 /* The inverse, whatever triggers the relation has; 0: none. Takes linear time. */
 extern uint32 tables_registered_id(Oid relid);
 
+/* Without opening the table. */
+extern bool tables_is_asynchronous_id(uint32 table_id);
+extern List *tables_asynchronous_ids(void);
+
 /*
  * The index whose columns are the row's identity, in keys and when rows are
  * looked up: the primary key, the index of REPLICA IDENTITY USING INDEX, or a

@@ -626,15 +626,14 @@ sub log_segments
 }
 
 # Stops the member, runs the code, and has the others truncate their logs behind
-# that. The cluster needs a small quorum.max_log_size.
+# that. The cluster needs a small quorum.max_log_size. $how: instead of stopping it.
 sub leave_behind
 {
-	my ($self, $late, $code) = @_;
+	my ($self, $late, $code, $how) = @_;
 	my @others = $self->others($late);
 
 	$self->ddl('CREATE TABLE IF NOT EXISTS log_filler (body text); ALTER TABLE log_filler ALTER body SET STORAGE EXTERNAL');
-	$late->stop;
-	$self->wait_for_leader;
+	($how // sub { $late->stop; $self->wait_for_leader })->();
 	$others[0]->safe_psql($DB, 'INSERT INTO log_filler VALUES (NULL); DELETE FROM log_filler');
 	my @missed = $self->log_segments(@others);
 	$code->();

@@ -849,8 +849,12 @@ alter_table_permits(Node *stmt, Oid relid)
 void
 alter_table_reach(DdlPlan *plan)
 {
-	if (OidIsValid(ddl_owned_relid(castNode(AlterTableStmt, plan->stmt)->relation)))
-		RUN_STEPS(reach, plan, plan->stmt, NULL);
+	Oid			relid = ddl_owned_relid(castNode(AlterTableStmt, plan->stmt)->relation);
+
+	if (!OidIsValid(relid))
+		return;
+	RUN_STEPS(reach, plan, plan->stmt, NULL);
+	trigger_switches_reach(plan, relid);
 }
 
 void

@@ -45,6 +45,7 @@
 #include "compat.h"
 #include "features/async/async_tables.h"
 #include "ddl/ddl_lock.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
 
@@ -266,7 +267,8 @@ async_tables_rename_column(const RangeVar *table, const char *name, const char *
 List *
 async_tables_of_entry(const WsReader *rd)
 {
-	List	   *table_ids = query_ids("SELECT table_id FROM quorum.replicated_table WHERE asynchronous AND relid IS NOT NULL", 0);
+	/* Most databases have never had one, and are spared a scan of all their tables. */
+	List	   *table_ids = internal_sql_has_rows(relid_by_name("quorum", "async_table")) ? tables_asynchronous_ids() : NIL;
 	ListCell   *lc;
 
 	foreach(lc, table_ids)

@@ -55,7 +55,7 @@ set_here(uint32 table_id, bool asynchronous, const char *since)
 	rel = relation_open(tables_oid_of(table_id), ShareRowExclusiveLock);
 	result = internal_sql_value("SELECT quorum._async_set_kind($1::int, $2, nullif($3, '')::quorum.hlc)",
 								SQL_INT8(table_id), SQL_BOOL(asynchronous), SQL_TEXT(since ? since : ""));
-	rel = table_command_make_triggers(table_id, rel, asynchronous);
+	table_command_make_triggers(table_id, rel, asynchronous);
 	relation_close(rel, NoLock);
 	tables_forget_caches();
 	CommandCounterIncrement();

@@ -37,6 +37,7 @@
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "tcop/utility.h"
+#include "utils/inval.h"
 #include "utils/timeout.h"
 
 #include "features/lock/lock.h"
@@ -297,6 +298,7 @@ await_rows(const LockAnswer *answer)
 	if (answer->index > GRANT_LAG_MAX)
 		index = Max(index, answer->index - GRANT_LAG_MAX);
 	(void) node_wait_applied(index, 0);
+	AcceptInvalidationMessages();	/* the previous holder may have changed the schema */
 }
 
 /* Likewise, but release the lock on failure. */

@@ -21,6 +21,7 @@
 
 #define PATIENCE_US		INT64CONST(500000)
 #define MAX_WAITING		64
+#define MAX_URGENT		(Size) (64 * 1024)	/* a longer request would delay heartbeats */
 
 /* The request of one of our sessions. */
 typedef struct OwnTrial
@@ -60,7 +61,7 @@ trials_send(Worker *w, uint32 to, WireType type, RaftXactId id, const void *data
 	TpPart		parts[2] = {{fields, wire_encode(type, &trial, fields)}, {data, len}};
 
 	return w->state == WORKER_RUNNING &&
-		tp_send(w->tp, to, type, TP_URGENT, parts, len > 0 ? 2 : 1, NULL, NULL) == TP_SEND_OK;
+		tp_send(w->tp, to, type, len <= MAX_URGENT ? TP_URGENT : TP_BULK, parts, len > 0 ? 2 : 1, NULL, NULL) == TP_SEND_OK;
 }
 
 /* ---------- the origin ---------- */
@@ -173,6 +174,7 @@ trials_asked(Worker *w, uint32 from, const WireTrial *wire, const uint8 *request
 		(void) trials_send(w, from, WIRE_TRIAL_ANSWER, wire->id, NULL, 0);
 		return;
 	}
+	w->pacing.client_us = w->now_us;	/* it needs what the origin has applied, now */
 	trial->from = from;
 	trial->id = wire->id;
 	trial->arrived_us = node_monotonic_us();

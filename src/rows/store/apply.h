@@ -45,8 +45,10 @@ extern void replication_begin_applying(void);
  * rolls back (ddl/ddl_trial.c).
  */
 extern void replication_begin_trial(void);
-extern void replication_end_trial(void);
 extern bool replication_in_trial(void);
+
+/* Ends either. */
+extern void replication_end_applying(void);
 
 /*
  * Is the apply worker applying an entry that this member proposed? That
@@ -63,6 +65,9 @@ extern void replication_note_entry(uint32 node);	/* the apply worker,
 /* At XACT_EVENT_COMMIT and XACT_EVENT_ABORT (hooks.c). */
 extern void ordercommit_committed(void);
 extern void ordercommit_aborted(void);
+
+/* After the commit's invalidations: the entry counts as applied, if it does not yet. */
+extern void ordercommit_publish(void);
 
 /* The origin's id; InvalidRepOriginId when there is none. Needs a transaction. */
 extern RepOriginId ordercommit_origin(void);
@@ -108,5 +113,8 @@ extern bool apply_index_has_failed(int sqlstate);
 
 /* A record with the arrays that ws_read_record() needs (applying.c). */
 extern WsRecord *apply_make_record(void);
+
+/* Does this entry change the schema, or truncate? */
+extern bool apply_has_statements(const void *payload, Size len);
 
 #endif							/* PGQ_APPLY_H */

@@ -16,6 +16,10 @@
  * worker moves it from IDLE to APPLYING, for an entry that it has not reached
  * yet.
  *
+ * The trial worker's slot begins with APPLYING. Its locks do not keep the apply
+ * worker away, which therefore cancels it before any change of its own, and
+ * admits no other trial until that has ended.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -27,7 +31,8 @@
 #include "rows/store/apply.h"
 #include "rows/store/apply_handover.h"
 
-#define HANDOVER_SLOTS 32
+#define HANDOVER_SLOTS	32
+#define POLL_MS			100
 
 typedef struct HandoverSlot
 {
@@ -41,6 +46,8 @@ typedef struct HandoverSlot
 typedef struct HandoverShared
 {
 	slock_t		mutex;
+	bool		admits_trial;	/* the apply worker writes it */
+	HandoverSlot *trial;		/* the trial worker writes it */
 	HandoverSlot slots[HANDOVER_SLOTS];
 } HandoverShared;
 
@@ -120,6 +127,8 @@ handover_set_state(HandoverState state)
 {
 	SpinLockAcquire(&shared->mutex);
 	my_slot->state = state;
+	if (shared->trial == my_slot)
+		shared->trial = NULL;
 	SpinLockRelease(&shared->mutex);
 	node_wake_apply();
 }
@@ -155,6 +164,30 @@ handover_unregister(void)
 	if (my_slot != NULL)
 		handover_set_state(my_slot == worker_slot ? HANDOVER_IDLE : HANDOVER_FREE);
 	my_slot = NULL;
+}
+
+/* ---------- the trial worker ---------- */
+
+bool
+handover_register_trial(RaftXactId xact_id)
+{
+	Assert(my_slot == NULL);
+	SpinLockAcquire(&shared->mutex);
+	if (shared->admits_trial && handover_slot_of(xact_id) == NULL)
+		shared->trial = my_slot = handover_slot_in(HANDOVER_FREE);
+	if (my_slot != NULL)
+		*my_slot = (HandoverSlot)
+	{
+		.state = HANDOVER_APPLYING,.xact_id = xact_id,.proc = MyProc
+	};
+	SpinLockRelease(&shared->mutex);
+	return my_slot != NULL;
+}
+
+bool
+handover_is_trial(void)
+{
+	return my_slot != NULL && my_slot == shared->trial;
 }
 
 /* ---------- a parallel worker ---------- */
@@ -199,6 +232,40 @@ handover_take(RaftXactId *xact_id, uint64 *index)
 }
 
 /* ---------- the apply worker ---------- */
+
+bool
+handover_cancel_trial(void)
+{
+	PGPROC	   *proc = NULL;
+
+	SpinLockAcquire(&shared->mutex);
+	shared->admits_trial = false;
+	if (shared->trial != NULL)
+	{
+		if (shared->trial->state == HANDOVER_APPLYING)
+			shared->trial->state = HANDOVER_CANCELED;
+		proc = shared->trial->proc;
+	}
+	SpinLockRelease(&shared->mutex);
+	if (proc != NULL)
+		SetLatch(&proc->procLatch);
+	return proc != NULL;
+}
+
+void
+handover_end_trial(void)
+{
+	while (handover_cancel_trial())
+		node_pause(POLL_MS);
+}
+
+void
+handover_admit_trial(void)
+{
+	SpinLockAcquire(&shared->mutex);
+	shared->admits_trial = true;
+	SpinLockRelease(&shared->mutex);
+}
 
 bool
 handover_assign(RaftXactId xact_id, uint64 index)

@@ -81,7 +81,7 @@ replication_begin_trial(void)
 }
 
 void
-replication_end_trial(void)
+replication_end_applying(void)
 {
 	applying = in_trial = false;
 }
@@ -133,4 +133,18 @@ apply_make_record(void)
 	record->new_tuple.cols = palloc_array(WsColumn, WS_MAX_COLUMNS);
 	record->table_ids = palloc_array(uint32_t, WS_MAX_TRUNCATE);
 	return record;
+}
+
+bool
+apply_has_statements(const void *payload, Size len)
+{
+	WsReader	rd;
+	WsRecord   *record = apply_make_record();
+	bool		has = false;
+
+	if (!ws_read_open(&rd, payload, len) || rd.kind != WS_KIND_TRANSACTION)
+		return false;
+	while (!has && ws_read_record(&rd, record))
+		has = record->type == 'X' || record->type == 'T';
+	return has;
 }

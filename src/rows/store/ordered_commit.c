@@ -12,6 +12,10 @@
  * acquires it just before writing its commit record, and releases it before
  * the following entry may commit.
  *
+ * PostgreSQL invalidates other processes' caches only after the commit callbacks.
+ * Another member's schema change counts as applied after that, or a session that
+ * has waited for it could still miss it.
+ *
  * Since PostgreSQL 16, aborting with an origin set also advances the origin,
  * which would lose the entry permanently. An error context callback, the
  * "guard", runs before the abort and resets the origin. It must ignore
@@ -26,11 +30,13 @@
 #include "miscadmin.h"
 #include "replication/origin.h"
 #include "storage/ipc.h"
+#include "storage/sinval.h"
 #include "utils/memutils.h"
 
 #include "rows/store/apply.h"
 #include "rows/store/own_commit.h"
 #include "compat.h"
+#include "lib/wait_point.h"
 #include "rows/schema_log.h"
 #include "pg/walwriter.h"
 #include "node/node.h"
@@ -38,6 +44,8 @@
 static RepOriginId cached_origin = InvalidRepOriginId;
 static uint64 armed_index = 0;
 static bool index_is_in_table;	/* not in the commit record: own_commit.c */
+static bool applies_catalogs;
+static uint64 unpublished_index = 0;
 static int	saved_synchronous_commit;
 static ErrorContextCallback guard;
 static bool exit_registered = false;
@@ -117,7 +125,28 @@ ordercommit_committed(void)
 		replorigin_session_advance(index, XactLastCommitEnd);
 	ordered_commit_disarm();
 	RESUME_INTERRUPTS();
-	node_commit_order_done(index);
+	unpublished_index = index;
+	if (applies_catalogs)
+		WAIT_POINT("catalogs-committed");
+	else
+		ordercommit_publish();
+}
+
+void
+ordercommit_publish(void)
+{
+	if (unpublished_index != 0)
+		node_commit_order_done(unpublished_index);
+	unpublished_index = 0;
+}
+
+static bool
+has_invalidations(void)
+{
+	SharedInvalidationMessage *messages;
+	bool		of_init_file;
+
+	return xactGetCommittedInvalidationMessages(&messages, &of_init_file) > 0;
 }
 
 void
@@ -154,6 +183,7 @@ ordercommit_arm(uint64 index, TimestampTz timestamp)
 	/* without a transaction id there would be no commit record */
 	xid = GetTopTransactionId();
 	index_is_in_table = own_commit_store(index, timestamp);
+	applies_catalogs = replication_is_applying() && has_invalidations();
 	compat_replorigin_session_setup(origin);
 
 	/* nothing from here to the commit record waits or is interrupted */

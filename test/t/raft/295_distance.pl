@@ -59,7 +59,7 @@ my $TAKEN = 'CREATE VIEW taken AS SELECT 1';
 
 $c->only_on($third, $TAKEN);
 $c->fails_with($follower, $TAKEN, '42P07', qr/"taken" already exists.*Member "${\ $third->name}" cannot execute/s, 'a member objects');
-$c->fails_with($follower, "$TAKEN, '${\ ('x' x 70_000)}'::text", '42P07', qr/already exists/, 'also to a statement that is too long for its trial worker');
+$c->fails_with($follower, "$TAKEN, '${\ ('x' x 1_100_000)}'::text", '42P07', qr/already exists/, 'also to a statement that is too long for its trial worker');
 $c->ask($third, "SELECT pg_terminate_backend(pid, 60000) $TRIAL_WORKER");
 $c->fails_with($follower, $TAKEN, '42P07', qr/already exists/, 'and after that worker was ended');
 

@@ -165,6 +165,19 @@ SQL
 
 path('trial of schema statements', qr/pg_quorum trial/, sub { as_mallory($n1, "$FUNCTIONS $OBJECTS") });
 
+# Giving the partitions our triggers reads their keys again. The session is not an own one: the origin counts, too.
+path('a new table with partitions of partitions', qr/trial worker/, sub {
+	$n1->safe_psql($db, q(SET SESSION AUTHORIZATION mallory; BEGIN;
+		CREATE TABLE lair.tree (id int) PARTITION BY RANGE (id);
+		CREATE TABLE lair.branch PARTITION OF lair.tree DEFAULT PARTITION BY RANGE ((id + lair.take('a key of a partition', 0)));
+		CREATE TABLE lair.leaf PARTITION OF lair.branch DEFAULT;
+		COMMIT;
+		ALTER TABLE lair.tree DISABLE TRIGGER USER;
+		SELECT quorum.remove_table('lair.tree');
+		SELECT quorum.add_table('lair.tree')));
+	as_mallory($n1, 'DROP TABLE lair.tree');
+});
+
 # A superuser's table, which uses the role's functions and types.
 path("a superuser's schema statements", qr/apply worker/, sub {
 	own_session($n1, 'NONE', q(
@@ -289,8 +302,11 @@ path('event trigger', qr/apply worker/, sub {
 		ALTER FUNCTION lair.watch OWNER TO mallory;
 		CREATE EVENT TRIGGER watch ON ddl_command_end WHEN TAG IN ('CREATE TABLE AS', 'DROP TABLE', 'DROP TRIGGER') EXECUTE FUNCTION lair.watch();
 		ALTER EVENT TRIGGER watch ENABLE ALWAYS;
-		DROP TABLE wide));
+		BEGIN; DROP TABLE wide; INSERT INTO filler DEFAULT VALUES; COMMIT));
 });
+
+# Without rows, the trial is all that runs.
+path('event trigger in a trial', qr/trial worker/, sub { own_session($n1, 'NONE', 'CREATE TABLE brief (); DROP TABLE brief') });
 
 path('verify', qr/pg_quorum cluster query/, sub {
 	$c->behind_the_back($n3, q(SET LOCAL application_name = 'own session'; SET LOCAL session_replication_role = replica;
