@@ -23,6 +23,7 @@
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
+#include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
@@ -38,9 +39,12 @@
 #include "prepared/prepared_table.h"
 #include "rows/schema_log.h"
 #include "rows/store/apply.h"
+#include "rows/store/apply_handover.h"
 
 #define DELAY_US		INT64CONST(20000)
 #define RETRY_US		INT64CONST(2000000)
+#define FIRST_WAIT_MS	20		/* for a lock; doubled each time */
+#define LIMITED_WAITS	6
 #define QUIET_FAILURES	2		/* the abort may have released what was in the way */
 
 /* A transaction that may have no native one yet. */
@@ -48,6 +52,9 @@ typedef struct Unprepared
 {
 	int64		due_us;
 	int			failures;
+	int			timeouts;
+	uint32		preparer;		/* of its row */
+	bool		is_only_row;	/* certainly no session or native transaction here, and no statements */
 	char		gid[GIDSIZE];
 } Unprepared;
 
@@ -67,22 +74,32 @@ publish_unprepared(void)
 	pg_atomic_write_u32(&prepared_state->is_complete, !must_read_table && list_length(unprepared) == (int) nfailed);
 }
 
-static void
-unprepared_remove(const char *gid)
+static Unprepared *
+unprepared_find(const char *gid)
 {
 	ListCell   *lc;
 
 	foreach(lc, unprepared)
 	{
-		if (strcmp(((Unprepared *) lfirst(lc))->gid, gid) != 0)
-			continue;
-		pfree(lfirst(lc));
-		unprepared = foreach_delete_current(unprepared, lc);
+		if (strcmp(((Unprepared *) lfirst(lc))->gid, gid) == 0)
+			return lfirst(lc);
 	}
+	return NULL;
 }
 
 static void
-unprepared_add(const char *gid, int64 delay_us)
+unprepared_remove(const char *gid)
+{
+	Unprepared *item = unprepared_find(gid);
+
+	if (item == NULL)
+		return;
+	unprepared = list_delete_ptr(unprepared, item);
+	pfree(item);
+}
+
+static void
+unprepared_add(const PreparedRow *row, int64 delay_us, bool is_only_row)
 {
 	MemoryContext old;
 	Unprepared *item;
@@ -92,31 +109,56 @@ unprepared_add(const char *gid, int64 delay_us)
 	old = MemoryContextSwitchTo(TopMemoryContext);
 	item = palloc0_object(Unprepared);
 	item->due_us = node_monotonic_us() + delay_us;
-	strlcpy(item->gid, gid, sizeof(item->gid));
-	unprepared_remove(gid);
+	item->preparer = row->preparer;
+	item->is_only_row = is_only_row;
+	strlcpy(item->gid, row->gid, sizeof(item->gid));
+	unprepared_remove(row->gid);
 	unprepared = lappend(unprepared, item);
 	MemoryContextSwitchTo(old);
 	pg_atomic_write_u32(&prepared_state->can_yield, 1);
 }
 
+/* What is in the way counts as an apply conflict, as for an entry. */
+static void
+begin_between_entries(void)
+{
+	jobworker_start_xact();
+	node_apply_busy(node_applied_index() + 1);
+}
+
+static void
+commit_between_entries(void)
+{
+	jobworker_commit_xact();
+	node_apply_busy(0);
+}
+
 /* ---------- native transactions ---------- */
+
+static bool
+is_at_work(uint32 preparer)
+{
+	LOCKTAG		tag = prepared_preparer_tag(preparer);
+
+	if (LockAcquire(&tag, ShareLock, false, true) == LOCKACQUIRE_NOT_AVAIL)
+		return true;
+	(void) LockRelease(&tag, ShareLock, false);
+	return false;
+}
 
 /* The row as it is when its origin's session has left it. NULL: that is still at work, or there is no row. */
 static PreparedRow *
 settled_row(const char *gid, bool *is_busy)
 {
+	const Unprepared *item = unprepared_find(gid);
+	bool		has_left = item != NULL && (item->is_only_row || !is_at_work(item->preparer));
 	PreparedRow *row = prepared_row_find(gid);
-	LOCKTAG		tag;
 
 	*is_busy = false;
-	if (row == NULL)
-		return NULL;
-	tag = prepared_preparer_tag(row->preparer);
-	*is_busy = LockAcquire(&tag, ShareLock, false, true) == LOCKACQUIRE_NOT_AVAIL;
-	if (*is_busy)
-		return NULL;
-	(void) LockRelease(&tag, ShareLock, false);
-	return prepared_row_find(gid);
+	if (row == NULL || (has_left && row->preparer == item->preparer))
+		return row;
+	*is_busy = is_at_work(row->preparer);
+	return *is_busy ? NULL : prepared_row_find(gid);
 }
 
 /* The session waits for nothing but an entry that is applied. */
@@ -162,11 +204,29 @@ prepare_natively(const PreparedRow *row)
 	SetUserIdAndSecContext(saved_user, saved_context);
 }
 
+/*
+ * The log may have its ROLLBACK PREPARED by now, and behind that the entry of a
+ * session that has one of its rows and waits for us. So look at the log again soon.
+ */
+static void
+limit_lock_waits(const Unprepared *item)
+{
+	if (item->timeouts < LIMITED_WAITS)
+		(void) set_config_option("lock_timeout", psprintf("%d", FIRST_WAIT_MS << item->timeouts), PGC_SUSET, PGC_S_SESSION,
+								 GUC_ACTION_LOCAL, true, 0, false);
+}
+
 static void
 note_failure(Unprepared *item, const ErrorData *edata)
 {
 	/* It would only take the place of the transaction that it has met. */
 	pg_atomic_write_u32(&prepared_state->must_yield, 0);
+	if (edata->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE && item->timeouts < LIMITED_WAITS)
+	{
+		item->timeouts++;
+		resume_index = node_commit_index();
+		return;
+	}
 	if (++item->failures == QUIET_FAILURES)
 		ereport(WARNING,
 				(errcode(edata->sqlerrcode),
@@ -186,15 +246,17 @@ try_to_prepare(Unprepared *item)
 		PreparedRow *row;
 		bool		is_busy;
 
-		jobworker_start_xact();
+		handover_end_trial();
+		begin_between_entries();
 		row = settled_row(item->gid, &is_busy);
 		if (row != NULL && !TransactionIdIsValid(row->native_xid))
 		{
-			node_apply_busy(row->index);	/* sessions that are in the way cannot commit */
+			node_apply_busy(row->index);
+			limit_lock_waits(item);
 			prepare_natively(row);
 		}
 		else
-			jobworker_commit_xact();
+			commit_between_entries();
 		item->due_us = node_monotonic_us() + DELAY_US;
 		is_done = !is_busy;
 	}
@@ -217,7 +279,7 @@ roll_back_natives(bool with_local_parts)
 
 	must_read_table = true;
 	publish_unprepared();
-	jobworker_start_xact();
+	begin_between_entries();
 	foreach(lc, prepared_rows())
 	{
 		PreparedRow *row = await_settled_row(((PreparedRow *) lfirst(lc))->gid);
@@ -230,7 +292,7 @@ roll_back_natives(bool with_local_parts)
 					(errmsg("pg_quorum: prepared transaction \"%s\" has lost its changes of tables that are not replicated", row->gid),
 					 errdetail("This member needs a table sync, or has left its cluster.")));
 	}
-	jobworker_commit_xact();
+	commit_between_entries();
 	pg_atomic_write_u32(&prepared_state->can_yield, 0);
 }
 
@@ -255,6 +317,7 @@ apply_prepare(const RlogRecord *entry, const WsPrepared *record, char *gid)
 	RaftXactId	xact_id;
 	RaftTimestamp timestamp;
 	PreparedRow row = {.gid = gid,.index = entry->index,.payload = {entry->data, entry->len}};
+	bool		has_statements = apply_has_statements(entry->data, entry->len);
 
 	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
 	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
@@ -263,9 +326,10 @@ apply_prepare(const RlogRecord *entry, const WsPrepared *record, char *gid)
 	row.preparer = prepared_preparer_of(xact_id);
 	row.local_node = record->has_local_part ? xact_id.node : 0;
 	prepared_row_insert(&row);
+	CommandCounterIncrement();	/* the decision may be in this batch */
 
 	/* The DDL locks of a schema change end with this entry. */
-	unprepared_add(gid, prepared_has_statements(entry->data, entry->len) ? 0 : DELAY_US);
+	unprepared_add(&row, has_statements ? 0 : DELAY_US, !has_statements && xact_id.node != node_id());
 	publish_unprepared();
 }
 
@@ -273,7 +337,7 @@ static void
 commit_natively(const PreparedRow *row, uint64 index)
 {
 	FullTransactionId own = GetTopFullTransactionId();
-	bool		has_statements = prepared_has_statements(row->payload.data, row->payload.len);
+	bool		has_statements = apply_has_statements(row->payload.data, row->payload.len);
 	int32		age = (int32) (XidFromFullTransactionId(own) - row->native_xid);
 
 	/* Statements leave a row in quorum._schema_log, with the second commit. */
@@ -293,6 +357,24 @@ static bool
 may_commit_natively(const PreparedRow *row, uint64 index)
 {
 	return has_local_part(row) || (!logical_slots_in_use() && !repair_covers_any(index));
+}
+
+/* A session waits for the commit of its row, and the end of a native transaction cannot be rolled back with a batch. */
+bool
+prepared_fits_batch(const RlogRecord *entry)
+{
+	WsReader	rd;
+	WsPrepared	record;
+	RaftXactId	xact_id;
+	const Unprepared *item;
+
+	if (must_read_table || !ws_read_prepared(&rd, entry->data, entry->len, &record))
+		return false;
+	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
+	if (record.action == WS_PREPARE)
+		return xact_id.node != node_id() && !apply_has_statements(entry->data, entry->len);
+	item = unprepared_find(pnstrdup(record.gid.data, record.gid.len));
+	return item != NULL && item->is_only_row;
 }
 
 bool
@@ -333,7 +415,7 @@ prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
 	}
 	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
 	schema_log_note(rd, xact_id.node);
-	if (prepared_has_statements(entry->data, entry->len))
+	if (apply_has_statements(entry->data, entry->len))
 		indexjob_recheck();
 	return false;
 }
@@ -349,7 +431,7 @@ send_image(void)
 	dsa_pointer pointer;
 	ListCell   *lc;
 
-	jobworker_start_xact();
+	begin_between_entries();
 	initStringInfo(&bytes);
 	appendStringInfoSpaces(&bytes, sizeof(image));
 	foreach(lc, prepared_rows())
@@ -370,7 +452,7 @@ send_image(void)
 	memcpy(bytes.data, &image, sizeof(image));
 	pointer = dsa_allocate(node_dsa(), bytes.len);
 	memcpy(dsa_get_address(node_dsa(), pointer), bytes.data, bytes.len);
-	jobworker_commit_xact();
+	commit_between_entries();
 
 	pointer = pg_atomic_exchange_u64(&prepared_state->image, pointer);
 	if (DsaPointerIsValid(pointer))
@@ -384,10 +466,10 @@ read_table(void)
 {
 	ListCell   *lc;
 
-	jobworker_start_xact();
+	begin_between_entries();
 	foreach(lc, prepared_rows())
-		unprepared_add(((PreparedRow *) lfirst(lc))->gid, 0);
-	jobworker_commit_xact();
+		unprepared_add(lfirst(lc), 0, false);
+	commit_between_entries();
 	must_read_table = false;
 }
 
@@ -410,7 +492,7 @@ prepared_work(void)
 		pg_atomic_write_u32(&prepared_state->must_yield, 0);
 		return RETRY_US / 1000;
 	}
-	if (prepared_must_yield() || repair_wanted_here())
+	if (pg_atomic_exchange_u32(&prepared_state->yield_wanted, 0) != 0 || prepared_must_yield() || repair_wanted_here())
 	{
 		roll_back_natives(false);
 		resume_index = Min(node_applied_index() + 1, node_commit_index());
@@ -418,14 +500,16 @@ prepared_work(void)
 	}
 	if (!must_read_table && unprepared == NIL && !is_listed)
 		return LONG_MAX;
-	if (node_applied_index() < resume_index || !node_is_member() || repair_wanted_here() ||
-		repair_covers_any(node_applied_index() + 1))
+	if (!node_is_member() || repair_wanted_here() || repair_covers_any(node_applied_index() + 1))
 		return RETRY_US / 1000;
+	if (node_applied_index() < resume_index)
+		return DELAY_US / 1000; /* a session that commits that entry does not wake us */
 	if (must_read_table)
 		read_table();
 	foreach(lc, unprepared)
 	{
 		Unprepared *item = lfirst(lc);
+		int			timeouts = item->timeouts;
 
 		if ((item->due_us <= node_monotonic_us() || (is_listed && item->failures < QUIET_FAILURES)) &&
 			(try_to_prepare(item) || (item->failures == 1 && try_to_prepare(item))))
@@ -433,6 +517,8 @@ prepared_work(void)
 			pfree(item);
 			unprepared = foreach_delete_current(unprepared, lc);
 		}
+		else if (item->timeouts > timeouts)
+			return 0;			/* a listing has to wait on */
 		else
 			next_us = Min(next_us, item->due_us);
 	}

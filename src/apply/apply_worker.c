@@ -75,6 +75,7 @@
 #include "rows/schema_log.h"
 
 #define BATCH_ENTRIES		256
+#define BATCH_PREPARED		16	/* each lookup of a reused gid passes its earlier rows in the batch */
 #define BATCH_BYTES			(Size) (1024 * 1024)
 #define BATCH_US			INT64CONST(200000)
 #define FLUSH_INTERVAL_MS	2000
@@ -288,7 +289,9 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	replication_note_entry(xact_id.node);
 	if (entry->index != PG_UINT64_MAX && is_prepared_entry(entry))
 	{
-		batch->has_effect = batch->closed = true;
+		batch->has_effect = true;
+		if (batch->entries + 1 >= BATCH_PREPARED || !prepared_fits_batch(entry))
+			batch->closed = true;
 		if (!prepared_apply_entry(entry, entry->index == skipped_index))
 		{
 			ddl_lock_entry_applied(xact_id);
@@ -452,7 +455,7 @@ apply_entry(uint64 index, Batch *batch)
 	}
 	read_entry(index, &entry, true);
 	if (entry.type == RAFT_ENTRY_DATA &&
-		((batch->entries > 0 && ws_stands_alone(entry.data, entry.len)) ||
+		((batch->entries > 0 && ws_stands_alone(entry.data, entry.len) && !prepared_fits_batch(&entry)) ||
 		 !displace_trial(&entry, batch)))
 	{
 		batch->closed = true;	/* in the next transaction */

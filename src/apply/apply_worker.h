@@ -41,7 +41,10 @@ extern void parallel_close_reader(void);
 
 /* ---------- apply_prepared.c ---------- */
 
-/* For an entry with WS_FLAG_PREPARED, first in its transaction. True: its other records are to be applied. */
+/* Has it WS_FLAG_PREPARED, and may it share a transaction with other entries in spite of WS_FLAG_ALONE? */
+extern bool prepared_fits_batch(const RlogRecord *entry);
+
+/* For an entry with WS_FLAG_PREPARED. True: its other records are to be applied. */
 extern bool prepared_apply_entry(const RlogRecord *entry, bool is_skipped);
 
 /* Outside a transaction, and before each attempt at a table sync. Returns when to call again, in ms. */

@@ -45,6 +45,7 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_cast.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_collation.h"
 #include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_foreign_table.h"
@@ -63,6 +64,7 @@
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -122,19 +124,17 @@ add_identity(Oid class_id, const char *identity, bool exclusive, uint64 snapshot
 		writeset_add_key(key_of(class_id, identity), exclusive, snapshot_index, origin);
 }
 
-static void
+/* Returns its identity; NULL if the statement has created and dropped it. */
+static char *
 add_object(const ObjectAddress *object, bool exclusive, uint64 snapshot_index)
 {
 	char	   *identity = identity_of(object);
 
-	if (identity == NULL)
-		return;					/* created and dropped by the statement */
 	/* named by OIDs, which are each member's own; the table has a key */
-	if (strncmp(identity, "pg_toast.", 9) == 0)
-		return;
-	add_identity(object->classId, identity, exclusive, snapshot_index,
-				 writeset_origin(object->objectId, object->classId, KEY_OBJECT));
-	pfree(identity);
+	if (identity != NULL && strncmp(identity, "pg_toast.", 9) != 0)
+		add_identity(object->classId, identity, exclusive, snapshot_index,
+					 writeset_origin(object->objectId, object->classId, KEY_OBJECT));
+	return identity;
 }
 
 /* ---------- objects that must not have appeared ---------- */
@@ -190,10 +190,8 @@ missing_schemas(void)
 
 /* Objects of the same name that come earlier in the search path. */
 static void
-add_hiding_objects(Oid class_id, Oid object_id, uint64 start_index)
+add_hiding_objects(Oid class_id, const char *identity, uint64 start_index)
 {
-	ObjectAddress hidden = {class_id, object_id, 0};
-	char	   *identity = identity_of(&hidden);
 	List	   *prefixes = identity ? search_path_prefixes() : NIL;
 
 	for (int i = 0; i < list_length(prefixes); i++)
@@ -234,6 +232,22 @@ ddlkeys_add_granted_schemas(List *schemas, uint64 start_index)
 		add_schema_contents(strVal(lfirst(lc)), false, start_index);
 }
 
+/* Roles that the statement names, and the hook does not report. */
+void
+ddlkeys_add_roles(List *roles, bool exclusive, uint64 start_index)
+{
+	ListCell   *lc;
+
+	foreach(lc, roles)
+	{
+		const RoleSpec *name = lfirst_node(RoleSpec, lc);
+		ObjectAddress role = {AuthIdRelationId, name->roletype == ROLESPEC_PUBLIC ? InvalidOid : get_rolespec_oid(name, true), 0};
+
+		if (OidIsValid(role.objectId))
+			add_object(&role, exclusive, start_index);
+	}
+}
+
 /* An object with privileges, which may be new in its schema. */
 static void
 add_grantable(const ObjectAddress *object, uint64 start_index)
@@ -268,8 +282,7 @@ ddlkeys_add_copied(const DdlPlan *plan, Oid relid)
 {
 	ObjectAddress source = {RelationRelationId, relid, 0};
 
-	add_object(&source, false, node_snapshot_index());
-	add_hiding_objects(RelationRelationId, relid, plan->start_index);
+	add_hiding_objects(RelationRelationId, add_object(&source, false, node_snapshot_index()), plan->start_index);
 }
 
 /* ---------- temporary objects ---------- */
@@ -354,8 +367,29 @@ ddlkeys_begin(DdlPlan *plan)
 	key_history_hold(plan->start_index);
 	plan->missing_schemas = missing_schemas();
 	foreach(lc, list_concat_copy(plan->relids, plan->named))
-		add_hiding_objects(RelationRelationId, lfirst_oid(lc), plan->start_index);
+	{
+		ObjectAddress named = {RelationRelationId, lfirst_oid(lc), 0};
+
+		add_hiding_objects(RelationRelationId, identity_of(&named), plan->start_index);
+	}
 	DDL_STEP(plan, keys);
+}
+
+/* Can a statement name it without depending on it, as in USING or IN ROLE? Not what is dropped with every table. */
+static bool
+can_be_mentioned(Oid class_id, Oid object_id)
+{
+	if (class_id == TypeRelationId)
+		return !type_is_array(object_id) && get_typtype(object_id) != TYPTYPE_COMPOSITE;
+	return class_id == AuthIdRelationId || class_id == ProcedureRelationId || class_id == OperatorRelationId ||
+		class_id == CastRelationId || class_id == CollationRelationId;
+}
+
+void
+ddlkeys_add_mentioned(bool changes)
+{
+	writeset_add_key(keys_seed(0, 'm'), changes, node_snapshot_index() + (changes ? KEYS_ABOVE_ALL : 0),
+					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
 }
 
 /* From the object access hook, while the statement runs. */
@@ -373,9 +407,10 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 	plan->has_keys = true;
 	if (access != OAT_POST_CREATE && !is_temporary(class_id, object_id))
 	{
-		add_object(&address, true, node_snapshot_index());
-		add_hiding_objects(class_id, object_id, plan->start_index);
+		add_hiding_objects(class_id, add_object(&address, true, node_snapshot_index()), plan->start_index);
 		plan->had_permanent = true;
+		if (can_be_mentioned(class_id, object_id))
+			ddlkeys_add_mentioned(true);
 	}
 	if (access == OAT_DROP)
 		return;
@@ -427,8 +462,8 @@ add_referenced(Oid class_id, Oid object_id, bool exclusive, uint64 start_index)
 	ObjectAddress address;
 
 	ObjectAddressSet(address, class_id, object_id);
-	add_object(&address, exclusive, class_id == RelationRelationId ? node_snapshot_index() : start_index);
-	add_hiding_objects(class_id, object_id, start_index);
+	add_hiding_objects(class_id, add_object(&address, exclusive, class_id == RelationRelationId ? node_snapshot_index() : start_index),
+					   start_index);
 }
 
 /*

@@ -123,8 +123,8 @@ static const DdlOps statements[] = {
 		DDL_REPLICATED,.route_of = role_setting_route,
 		.text = role_setting_text,.unrestricted = always,
 	},
-	[T_DropOwnedStmt] = {DDL_REPLICATED,.jobs = may_drop_anything,.reach = drop_owned_reach},
-	[T_ReassignOwnedStmt] = {DDL_REPLICATED,.reach = reassign_owned_reach},
+	[T_DropOwnedStmt] = {DDL_REPLICATED,.jobs = may_drop_anything,.reach = drop_owned_reach,.keys = owned_keys},
+	[T_ReassignOwnedStmt] = {DDL_REPLICATED,.reach = reassign_owned_reach,.keys = owned_keys},
 	[T_GrantRoleStmt] = {DDL_REPLICATED},
 	[T_DropRoleStmt] = {DDL_REPLICATED},
 
@@ -137,6 +137,7 @@ static const DdlOps statements[] = {
 	[T_CreateFunctionStmt] = {
 		DDL_REPLICATED,
 		.check = create_function_check,.text = create_function_text,.unrestricted = create_function_unrestricted,
+		.keys = create_function_keys,
 	},
 	[T_AlterFunctionStmt] = {DDL_REPLICATED,.text = alter_function_text,.unrestricted = always},
 	[T_DefineStmt] = {DDL_REPLICATED},

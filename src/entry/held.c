@@ -218,7 +218,7 @@ is_exempt(const WsReader *rd)
 }
 
 CertVerdict
-held_check(const HeldSet *set, const void *payload, size_t len, HeldConflict *conflict)
+held_check(const HeldSet *set, uint64_t index, const void *payload, size_t len, HeldConflict *conflict)
 {
 	WsReader	rd;
 	WsPrepared	record;
@@ -239,10 +239,13 @@ held_check(const HeldSet *set, const void *payload, size_t len, HeldConflict *co
 	/*
 	 * As if the holder were certified behind this entry. So its marks are not
 	 * held, but this entry's marks count: a reader comes before the decision.
+	 * Two prepared transactions can commit in either order, so both must pass.
 	 */
 	for (const HeldXact *xact = set->newest; xact != NULL; xact = xact->older)
 	{
-		if (is_undecided(xact) && recheck_conflicts(&xact->keys, &rd, xact->index, &conflict->cause.key))
+		if (is_undecided(xact) &&
+			(recheck_conflicts(&xact->keys, &rd, xact->index, &conflict->cause.key) ||
+			 (has_record && recheck_conflicts(&rd, &xact->keys, index, &conflict->cause.key))))
 		{
 			conflict->gid = xact->gid;
 			return held_refuse(conflict, xact->index, HELD_KEY_IS_HELD);

@@ -45,8 +45,8 @@ extern const char *held_holder(const char *reason);
 /* Is this a COMMIT or ROLLBACK PREPARED? Its keys need no certification: they were held. */
 extern bool held_is_decision(const void *payload, size_t len);
 
-/* May the payload be appended? CERT_UNFINISHED: the set is incomplete. */
-extern CertVerdict held_check(const HeldSet *set, const void *payload, size_t len, HeldConflict *conflict);
+/* May the payload be appended, as entry `index`? CERT_UNFINISHED: the set is incomplete. */
+extern CertVerdict held_check(const HeldSet *set, uint64_t index, const void *payload, size_t len, HeldConflict *conflict);
 
 extern void held_appended(HeldSet *set, uint64_t index, const void *payload, size_t len);
 extern void held_truncated(HeldSet *set, uint64_t from);

@@ -46,6 +46,9 @@ typedef struct PreparedState
 
 	/* The Raft worker has canceled the apply worker for that purpose. */
 	pg_atomic_uint32 must_yield;
+
+	/* A session asks for the same, since it cannot lock quorum._prepared. The apply worker resets it. */
+	pg_atomic_uint32 yield_wanted;
 } PreparedState;
 
 extern PreparedState *prepared_state;

@@ -21,6 +21,7 @@
 #include "prepared/prepared.h"
 #include "prepared/prepared_table.h"
 #include "rows/internal_entry.h"
+#include "rows/store/apply.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
 
@@ -30,8 +31,12 @@ static uint64 decision_index = 0;
 static void
 check_may_finish(const PreparedRow *row)
 {
-	if (superuser() || strcmp(row->owner, GetUserNameFromId(GetUserId(), false)) == 0 ||
-		(TransactionIdIsValid(row->native_xid) && native_owner(row->gid) == GetUserId()))
+	Oid			owner;
+
+	if (superuser())
+		return;
+	owner = TransactionIdIsValid(row->native_xid) ? native_owner(row->gid) : InvalidOid;
+	if (OidIsValid(owner) ? owner == GetUserId() : strcmp(row->owner, GetUserNameFromId(GetUserId(), false)) == 0)
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
@@ -123,7 +128,7 @@ prepared_finish(const char *gid, bool commit, bool is_top_level)
 	}
 	FEATURES_CALL(decided, &answer);
 	await_decision(answer.index);
-	writeset_contents.statements = commit && prepared_has_statements(row->payload.data, row->payload.len);
+	writeset_contents.statements = commit && apply_has_statements(row->payload.data, row->payload.len);
 	decision_index = answer.index;
 	return true;
 }

@@ -13,10 +13,11 @@
 
 #include "access/twophase.h"
 #include "access/xlog.h"
+#include "executor/executor.h"
 #include "miscadmin.h"
-#include "utils/snapmgr.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
 
-#include "lib/internal_sql.h"
 #include "node/node.h"
 #include "node/prepared_state.h"
 #include "node/starting.h"
@@ -24,9 +25,6 @@
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
 #include "settings.h"
-
-/* Our own queries do not wait. */
-static bool is_own_query = false;
 
 bool
 prepared_are_replicated(void)
@@ -83,7 +81,7 @@ prepared_before_listing(void)
 {
 	uint32		nfailed;
 
-	if (is_own_query || max_prepared_xacts == 0 || !prepared_are_replicated() || node_has_former_tables() || node_is_witness())
+	if (max_prepared_xacts == 0 || !prepared_are_replicated() || node_has_former_tables() || node_is_witness())
 		return;
 	prepared_catch_up();
 	if (pg_atomic_read_u32(&prepared_state->is_complete) == 0)
@@ -95,37 +93,45 @@ prepared_before_listing(void)
 				 errhint("The server log says why. COMMIT PREPARED and ROLLBACK PREPARED work here regardless.")));
 }
 
-static char *
-query_natives(const char *sql, const char *gid)
+/* Returns their number. Not by a query, which would cost each PREPARE a tenth of its time, and wait as above. */
+static int
+scan_natives(const char *gid, Oid *owner)
 {
-	char	   *volatile value = NULL;
+	ReturnSetInfo result = {.type = T_ReturnSetInfo,.econtext = CreateStandaloneExprContext(),.allowedModes = SFRM_ValuePerCall};
+	FmgrInfo	function;
+	bool		isnull;
 
-	PushActiveSnapshot(GetLatestSnapshot());	/* transaction statements have none */
-	is_own_query = true;
-	PG_TRY();
+	LOCAL_FCINFO(fcinfo, 0);
+	fmgr_info(F_PG_PREPARED_XACT, &function);
+	InitFunctionCallInfoData(*fcinfo, &function, 0, InvalidOid, NULL, (Node *) &result);
+	*owner = InvalidOid;
+	for (int count = 0;; count++)
 	{
-		value = internal_sql_value(sql, SQL_TEXT(gid));
+		Datum		row = FunctionCallInvoke(fcinfo);
+
+		if (result.isDone == ExprEndResult)
+		{
+			FreeExprContext(result.econtext, true);
+			return count;
+		}
+		if (strcmp(TextDatumGetCString(GetAttributeByName(DatumGetHeapTupleHeader(row), "gid", &isnull)), gid) == 0)
+			*owner = DatumGetObjectId(GetAttributeByName(DatumGetHeapTupleHeader(row), "ownerid", &isnull));
 	}
-	PG_FINALLY();
-	{
-		is_own_query = false;
-	}
-	PG_END_TRY();
-	PopActiveSnapshot();
-	return value;
 }
 
 Oid
 native_owner(const char *gid)
 {
-	const char *owner = query_natives("SELECT ownerid FROM pg_prepared_xact() WHERE gid = $1", gid);
+	Oid			owner;
 
-	return owner != NULL ? atooid(owner) : InvalidOid;
+	(void) scan_natives(gid, &owner);
+	return owner;
 }
 
 bool
 native_is_possible(const char *gid)
 {
-	return pg_strtoint32(query_natives("SELECT CASE WHEN bool_or(gid = $1) THEN 2147483647 ELSE count(*) END FROM pg_prepared_xact()",
-									   gid)) < max_prepared_xacts;
+	Oid			owner;
+
+	return scan_natives(gid, &owner) < max_prepared_xacts && !OidIsValid(owner);
 }

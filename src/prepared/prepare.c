@@ -28,6 +28,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "ddl/ddl.h"
 #include "entry/held.h"
 #include "lib/bytes.h"
 #include "lib/wait_point.h"
@@ -35,6 +36,7 @@
 #include "node/starting.h"
 #include "node/status.h"
 #include "node/version.h"
+#include "pg/held_locks.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
 #include "prepared/prepared_table.h"
@@ -157,21 +159,18 @@ require_native_slot(void)
 static List *
 examine_locks(void)
 {
-	LockData   *all = GetLockStatusData();
 	List	   *relids = NIL;
+	ListCell   *lc;
 
 	current.has_local_part = mixed_has_ordinary_change();
-	for (int i = 0; i < all->nelements; i++)
+	foreach(lc, held_locks(LOCK_MODES_FROM(AccessShareLock)))
 	{
-		const LockInstanceData *lock = &all->locks[i];
-		Oid			relid = lock->locktag.locktag_field2;
+		const HeldLock *lock = lfirst(lc);
+		Oid			relid = lock->relid;
 
-		if (lock->pid != MyProcPid || lock->holdMask == 0 || relid < FirstNormalObjectId ||
-			lock->locktag.locktag_type != LOCKTAG_RELATION || lock->locktag.locktag_field1 != MyDatabaseId)
-			continue;
 		if (keys_rel_kind(relid) == REL_REPLICATED)
 			relids = lappend_oid(relids, relid);
-		else if ((lock->holdMask & LOCKBIT_ON(RowExclusiveLock)) != 0 && get_rel_relkind(relid) == RELKIND_RELATION &&
+		else if ((lock->modes & LOCKBIT_ON(RowExclusiveLock)) != 0 && get_rel_relkind(relid) == RELKIND_RELATION &&
 				 get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
 			current.has_local_part = true;
 	}
@@ -238,6 +237,11 @@ prepare_needs_entry(bool has_fences)
 		return false;
 	}
 	check_replicable(has_fences);
+	prepared_table_lock();		/* not later, when the apply worker may wait for us */
+
+	/* Its statements may run again at the decision, long after their trial. */
+	if (writeset_contents.statements)
+		ddlkeys_add_mentioned(false);
 
 	/* Reading leaves no key, but a lock that lasts until the decision. */
 	foreach(lc, relids)
@@ -315,8 +319,8 @@ prepare_decided(const NodeAnswer *answer)
 	error_context_stack = &in_doubt;
 
 	/* A later entry that needs our locks can have them from the prepared transaction. */
-	conflict_clear_victim();
 	conflict_spare_transaction();
+	conflict_clear_victim();
 	WAIT_POINT("prepare-decided");
 	await_own_row(answer->index);
 	row = prepared_row_find(current.gid);

@@ -16,23 +16,65 @@
 #include "catalog/indexing.h"
 #include "catalog/pg_extension.h"
 #include "common/hashfn.h"
+#include "storage/lmgr.h"
 #include "storage/procarray.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/commit_queue.h"
 #include "lib/own_table.h"
+#include "node/prepared_state.h"
 #include "prepared/prepared_table.h"
 #include "rows/store/apply.h"
 #include "rows/writeset_put.h"
+
+#define LOCK_POLL_MS		10
+#define POLLS_BEFORE_YIELD	20
 
 enum
 {
 	COLUMN_GID, COLUMN_ENTRY, COLUMN_OWNER, COLUMN_PREPARED, COLUMN_PREPARER, COLUMN_LOCAL_NODE, COLUMN_PAYLOAD, NCOLUMNS
 };
+
+/*
+ * VACUUM FULL and REINDEX of the table wait for native transactions, which wait
+ * for a session to finish them. So a session does not join the queue, but has them
+ * rolled back for the moment. A lock holder and the apply worker pass the queue.
+ */
+static void
+lock_outside_queue(Oid relid, LOCKMODE mode)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	if (replication_is_applying() || compat_lock_held_by_me(&tag, RowExclusiveLock))
+	{
+		LockRelationOid(relid, mode);
+		return;
+	}
+	for (int polls = 1; !ConditionalLockRelationOid(relid, mode); polls++)
+	{
+		if (polls % POLLS_BEFORE_YIELD == 0)
+		{
+			pg_atomic_write_u32(&prepared_state->yield_wanted, 1);
+			node_wake_apply();
+		}
+		node_pause(LOCK_POLL_MS);
+	}
+}
+
+void
+prepared_table_lock(void)
+{
+	Oid			relid = relid_by_name("quorum", "_prepared");
+
+	if (OidIsValid(relid))
+		lock_outside_queue(relid, RowExclusiveLock);
+}
 
 /* NULL if there is none. The snapshot is for TOAST. */
 static Relation
@@ -43,7 +85,8 @@ prepared_table_open(LOCKMODE mode)
 
 	if (!OidIsValid(relid))
 		return NULL;
-	rel = own_table_check(table_open(relid, mode));
+	lock_outside_queue(relid, mode);
+	rel = own_table_check(table_open(relid, NoLock));
 	PushActiveSnapshot(GetLatestSnapshot());
 	return rel;
 }
@@ -98,7 +141,7 @@ prepared_table_scan(const char *gid)
 	while ((tuple = systable_getnext(scan)) != NULL)
 		rows = lappend(rows, prepared_row_of(rel, tuple));
 	systable_endscan(scan);
-	prepared_table_close(rel, AccessShareLock);
+	prepared_table_close(rel, replication_is_applying() ? NoLock : AccessShareLock);
 	return rows;
 }
 
@@ -147,19 +190,6 @@ prepared_row_delete(const PreparedRow *row)
 
 	simple_heap_delete(rel, &tid);
 	prepared_table_close(rel, NoLock);
-}
-
-bool
-prepared_has_statements(const void *payload, Size len)
-{
-	WsReader	rd;
-	WsRecord   *record = apply_make_record();
-	bool		has = false;
-
-	(void) ws_read_open(&rd, payload, len);
-	while (!has && ws_read_record(&rd, record))
-		has = record->type == 'X' || record->type == 'T';
-	return has;
 }
 
 uint32

@@ -42,11 +42,11 @@ typedef struct PreparedRow
 extern PreparedRow *prepared_row_find(const char *gid);
 extern List *prepared_rows(void);
 
+/* Before a session reads a row to delete it, so that the row stays in its place. The apply worker's reads keep their lock. */
+extern void prepared_table_lock(void);
+
 extern void prepared_row_insert(const PreparedRow *row);
 extern void prepared_row_delete(const PreparedRow *row);
-
-/* Does it change the schema, or truncate? */
-extern bool prepared_has_statements(const void *payload, Size len);
 
 /* The session that proposes a prepare entry holds this lock until its own PREPARE has ended. */
 extern uint32 prepared_preparer_of(RaftXactId xact_id);

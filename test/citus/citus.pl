@@ -22,6 +22,7 @@ sub new_cluster
 		shared_preload_libraries = 'citus, pg_quorum'
 		max_prepared_transactions = 100
 		quorum.read_consistency = strong
+		quorum.max_log_size = '16MB'
 	))->found;
 
 	$c->ddl('CREATE EXTENSION citus');
@@ -203,6 +204,22 @@ is(join(' ', grep { !$stored{$_} } @acknowledged), '', 'nothing that was acknowl
 gives(q(WITH flow AS MATERIALIZED (SELECT payer AS id, -1 AS amount FROM transfer UNION ALL SELECT payee, 1 FROM transfer UNION ALL SELECT id, -balance FROM account)
 	SELECT id FROM flow GROUP BY id HAVING sum(amount) <> 0), '', 'each transfer is there wholly or not at all');
 members_agree('after the kills', @clusters);
+
+# --- a member that has missed shard commands catches up by a table sync ---
+
+my $late = $west->node(3);
+$west->leave_behind($late, sub {
+	gives(q(ALTER TABLE account ADD note text; UPDATE account SET note = 'seen';
+		CREATE TABLE missed (id int PRIMARY KEY); SELECT create_distributed_table('missed', 'id', colocate_with => 'account');
+		INSERT INTO missed SELECT id FROM account), '', 'changes while a member is down');
+});
+$west->restart($late);
+$west->comes_to_be($late, 'SELECT phase FROM quorum.join_progress', 'done', 'it catches up');
+members_agree('a catch-up', $west);
+$west->node(1)->stop;
+gives(q(UPDATE account SET note = NULL FROM missed WHERE missed.id = account.id; SELECT count(*), count(note) FROM account), '1000|0',
+	'and is needed for the next commit');
+$west->restart($west->node(1));
 
 # --- growing ---
 

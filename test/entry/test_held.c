@@ -48,7 +48,7 @@ static const char *
 verdict_on(const Payload *p)
 {
 	HeldConflict conflict;
-	CertVerdict verdict = held_check(&set, p->data, p->len, &conflict);
+	CertVerdict verdict = held_check(&set, 2000, p->data, p->len, &conflict);
 
 	return verdict == CERT_PASSED ? "passed" : verdict == CERT_UNFINISHED ? "waits" : conflict.cause.reason;
 }

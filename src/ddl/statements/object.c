@@ -263,6 +263,7 @@ grant_keys(DdlPlan *plan)
 {
 	const GrantStmt *stmt = castNode(GrantStmt, plan->stmt);
 
+	ddlkeys_add_roles(stmt->grantees, false, plan->start_index);
 	if (stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA || (stmt->objtype == OBJECT_SCHEMA && !stmt->is_grant))
 		ddlkeys_add_granted_schemas(stmt->objects, plan->start_index);
 }

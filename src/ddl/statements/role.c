@@ -115,6 +115,14 @@ reassign_owned_reach(DdlPlan *plan)
 	ddl_reach_owned(plan, castNode(ReassignOwnedStmt, plan->stmt)->roles, false, DROP_RESTRICT);
 }
 
+/* Other members would also act on what the roles have got meanwhile. */
+void
+owned_keys(DdlPlan *plan)
+{
+	ddlkeys_add_roles(IsA(plan->stmt, DropOwnedStmt) ? castNode(DropOwnedStmt, plan->stmt)->roles :
+					  castNode(ReassignOwnedStmt, plan->stmt)->roles, true, plan->start_index);
+}
+
 /* ---------- ALTER ROLE ... SET, ALTER DATABASE ---------- */
 
 DdlRoute

@@ -144,6 +144,29 @@ create_function_check(DdlPlan *plan)
 		check_type_reference(lfirst_node(FunctionParameter, lc)->argType);
 }
 
+static void
+add_type_reference(const DdlPlan *plan, const TypeName *type)
+{
+	Oid			relid;
+
+	if (type == NULL || !type->pct_type || list_length(type->names) < 2)
+		return;
+	relid = ddl_relid(makeRangeVarFromNameList(list_copy_head(type->names, list_length(type->names) - 1)));
+	if (OidIsValid(relid))
+		ddlkeys_add_copied(plan, relid);
+}
+
+void
+create_function_keys(DdlPlan *plan)
+{
+	const CreateFunctionStmt *stmt = castNode(CreateFunctionStmt, plan->stmt);
+	ListCell   *lc;
+
+	add_type_reference(plan, stmt->returnType);
+	foreach(lc, stmt->parameters)
+		add_type_reference(plan, lfirst_node(FunctionParameter, lc)->argType);
+}
+
 static char *
 with_current_values(const DdlPlan *plan, List *options)
 {

@@ -102,7 +102,7 @@ transaction_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *pa
 		return VERDICT_UNFINISHED;
 	if (verdict == CERT_PASSED)
 	{
-		verdict = held_check(&held, payload->data, payload->len, &refusal);
+		verdict = held_check(&held, raft_last_index(w->raft) + 1, payload->data, payload->len, &refusal);
 		is_about_gid = conflict->key == 0;
 	}
 	if (verdict != CERT_REFUSED)

@@ -46,6 +46,8 @@ everywhere("SELECT sum(amount), ($listed) FROM account", '813|', 'and everywhere
 $c->fails_with($n3, q(ROLLBACK PREPARED 'a'), '42704', qr/does not exist/, 'the first decision counts');
 $c->fails_with($n3, q(BEGIN; COMMIT PREPARED 'a'), '25001', undef, 'no decision within a transaction');
 
+is($c->ask($n1, q(SELECT count(*) FROM quorum.check_database() c WHERE c::text ~ 'max_prepared')), 0, 'check_database() does not advise against it');
+
 prepare($n2, 'a', 'DELETE FROM account');
 finish($n3, 'ROLLBACK', 'a');
 everywhere("SELECT count(*), ($listed) FROM account", '10|', 'rolled back on another member');
@@ -82,6 +84,20 @@ $c->release_at($n3, 'apply-row');
 is($late->query('SELECT amount FROM account WHERE id = 4') . $late->{stderr}, 4, 'a decision waits until the member knows the transaction');
 $late->quit;
 
+# A member is about to prepare what has been rolled back meanwhile
+
+$c->hold_at($n3, 'apply-row');
+prepare($n1, 'gone', 'UPDATE account SET amount = 0 WHERE id = 4');
+$c->wait_held_at($n3, 'apply-row');
+finish($n1, 'ROLLBACK', 'gone');
+my $rollback = $c->state_of($n1)->{commit};
+my $next = $c->session($n3);
+$next->query_until(qr/sent/, "\\echo sent\nUPDATE account SET amount = 44 WHERE id = 4;\n");
+$c->wait_until('it is in the log', sub { $c->state_of($n3)->{commit} > $rollback });
+$c->release_at($n3, 'apply-row');
+is($next->query('SELECT amount FROM account WHERE id = 4') . $next->{stderr}, 44, 'the next writer of its row commits');
+$next->quit;
+
 # Keys without a lock on the other members
 
 prepare($n1, 'locks', 'SELECT FROM account WHERE id = 5 FOR UPDATE; SELECT FROM note');
@@ -92,6 +108,9 @@ finish($n2, 'COMMIT', 'locks');
 prepare($n1, 'reads', 'SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; SELECT FROM account WHERE id = 20; INSERT INTO account VALUES (21, 0)');
 $c->fails_with($n2, 'BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT FROM account WHERE id = 21; INSERT INTO account VALUES (20, 0); COMMIT',
 	'40001', undef, 'no write skew with a prepared transaction');
+$c->fails_with($n2, q(BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT FROM account WHERE id > 20; INSERT INTO note (body) VALUES ('none above 20');
+	PREPARE TRANSACTION 'stale'), '40001', qr/held by prepared/, 'what has read past its rows is not prepared, since it could commit second');
+$c->try_sql($n2, q(ROLLBACK PREPARED 'stale'));
 finish($n2, 'ROLLBACK', 'reads');
 
 prepare($n1, 'cluster', 'SET LOCAL quorum.row_locks = cluster; UPDATE account SET amount = 5 WHERE id = 5');
@@ -112,7 +131,9 @@ everywhere('SELECT amount FROM account WHERE id = 6', 6, 'and the transaction co
 prepare($n1, 'ann', 'SET LOCAL ROLE ann; UPDATE account SET amount = 7 WHERE id = 7');
 everywhere('SELECT owner FROM pg_prepared_xacts', 'ann', 'its owner');
 $c->fails_with($n2, q(SET ROLE bob; ROLLBACK PREPARED 'ann'), '42501', qr/permission denied to finish/, 'another role cannot finish it');
-is(($c->try_sql($n2, q(SET ROLE ann; COMMIT PREPARED 'ann')))[0], '', 'its owner can');
+$c->ddl('ALTER ROLE ann RENAME TO anna; CREATE ROLE ann');
+$c->fails_with($n2, q(SET ROLE ann; ROLLBACK PREPARED 'ann'), '42501', undef, 'nor can one that has taken over the name');
+is(($c->try_sql($n2, q(SET ROLE anna; COMMIT PREPARED 'ann')))[0], '', 'its owner can');
 
 my $write = 'UPDATE account SET amount = 0 WHERE id = 8';
 for my $case ([ 'NOTIFY x', qr/NOTIFY/ ], [ 'LISTEN x', qr/LISTEN/ ], [ 'CREATE TEMP TABLE t ()', qr/temporary/ ],
@@ -175,6 +196,18 @@ for my $how (qw(ROLLBACK COMMIT))
 }
 $n3->safe_psql($db, q(INSERT INTO shard1 (v, w) VALUES ('d', 1)));
 
+$c->ddl('CREATE FUNCTION twice(float) RETURNS float IMMUTABLE RETURN 2 * $1; CREATE SCHEMA AUTHORIZATION carl');
+for my $case ([ 'DROP ROLE bob', 'REVOKE ALL ON note FROM bob' ],
+	[ 'CREATE ROLE dora IN ROLE bob', 'ALTER ROLE bob RENAME TO rob' ], [ 'ALTER TABLE shard1 ALTER w TYPE numeric USING twice(w)', 'DROP FUNCTION twice' ],
+	[ 'CREATE FUNCTION typed(shard1.v%TYPE) RETURNS int RETURN 1', 'ALTER TABLE shard1 DROP v' ],
+	[ 'DROP OWNED BY carl', 'ALTER TABLE note OWNER TO carl' ])
+{
+	prepare($n1, 'names', $case->[0]);
+	like(($c->try_sql($n2, "$impatient $case->[1]"))[0], qr/^(40001|55P03)$/, "no $case->[1] beside a prepared $case->[0]");
+	finish($n3, 'ROLLBACK', 'names');
+	$c->settle;
+}
+
 my $alter = $c->session($n2);
 prepare($n1, 'rows', $write);
 $c->ask($_, $listed) for $n2, $n3;
@@ -185,6 +218,25 @@ finish($n3, 'COMMIT', 'rows');
 $alter->query('SELECT 1');
 is($alter->{stderr}, '', 'which succeeds after the decision');
 $alter->quit;
+
+# VACUUM FULL and REINDEX of the database get to the extension's table
+
+for my $case ([ 'VACUUM FULL', $n1, '' ], [ 'VACUUM FULL', $n2, "$listed;" ], [ 'REINDEX TABLE', $n1, q(BEGIN; PREPARE TRANSACTION 'own'; COMMIT PREPARED 'own';) ])
+{
+	my ($statement, $node, $first) = @$case;
+	my $maintenance = $c->session($node);
+
+	prepare($n1, 'early', $write);
+	$c->ask($node, $listed);
+	$maintenance->query_until(qr/sent/, "\\echo sent\n$statement quorum._prepared;\n");
+	$c->wait_until('it waits', sub { $c->ask($node, 'SELECT count(*) > 0 FROM pg_locks WHERE NOT granted') eq 't' });
+	prepare($n3, 'late', '');
+	is(($c->try_sql($node, "SET statement_timeout = '20s'; $first COMMIT PREPARED 'early'; COMMIT PREPARED 'late'"))[2], '',
+		"two phases go on while $statement waits on " . $node->name);
+	$maintenance->query('SELECT 1');
+	is($maintenance->{stderr}, '', 'which succeeds');
+	$maintenance->quit;
+}
 
 # A dump
 
