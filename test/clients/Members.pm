@@ -17,6 +17,7 @@ sub catches_up
 
 	$c->leave_behind($late, $code);
 	$c->restart($late);
+	local $QuorumCluster::PATIENCE_S = 900;    # a suite leaves tens of thousands of statements to run
 	$c->settle;
 	like(slurp_file($late->logfile, $logged), qr/completed table sync/, "$client: a member catches up by a table sync");
 }

@@ -87,6 +87,14 @@ sub on_cluster
 	return $result;
 }
 
+sub needs_one_member
+{
+	my ($client, $test) = @_;
+	my $list = "$FindBin::Bin/$client/one_member.list";
+
+	return -e $list && slurp_file($list) =~ /^\Q$test\E$/m;
+}
+
 sub column
 {
 	my ($result) = @_;
@@ -102,6 +110,7 @@ for my $client (split ' ', $ENV{CLIENTS})
 	my @worse = (grep({ !exists $plain->{failed}{$_} } keys %{ $cluster->{failed} }),
 		grep { !$cluster->{passed}{$_} && !exists $cluster->{failed}{$_} } keys %{ $plain->{passed} });
 
+	@worse = grep { !needs_one_member($client, $_) } @worse if $ENV{DEAL};
 	cmp_ok(scalar keys %{ $plain->{passed} }, '>', 20 * keys %{ $plain->{failed} }, "$client works on a plain server");
 	diag("plain: $_: $plain->{failed}{$_}") for sort keys %{ $plain->{failed} };
 	is(scalar @worse, 0, "$client: no test fails on the cluster alone");

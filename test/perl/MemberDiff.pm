@@ -55,7 +55,7 @@ SELECT 'schema', nspname, nspowner::regrole, nspacl FROM pg_namespace WHERE nspn
 SELECT 'role', rolname, rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication, rolbypassrls, rolconnlimit, rolpassword, rolvaliduntil FROM pg_authid
 	WHERE rolname <> 'quorum_member';
 SELECT 'member', roleid::regrole, member::regrole, admin_option FROM pg_auth_members;
-SELECT 'setting', (SELECT datname FROM pg_database d WHERE d.oid = setdatabase), setrole::regrole, setconfig FROM pg_db_role_setting;
+SELECT 'setting', (SELECT datname FROM pg_database d WHERE d.oid = setdatabase), setrole::regrole, unnest(setconfig) FROM pg_db_role_setting;
 SELECT 'policy', polrelid::regclass, polname, polcmd, polpermissive, polroles::regrole[], pg_get_expr(polqual, polrelid), pg_get_expr(polwithcheck, polrelid) FROM pg_policy;
 SQL
 my $MARK = 'that was all';
@@ -105,7 +105,15 @@ sub objects
 {
 	my ($self) = @_;
 
-	return $self->differences(map { [ sort @$_ ] } $self->ask_all($OBJECTS));
+	return $self->differences(map { [ sort map { as_restored($_) } @$_ ] } $self->ask_all($OBJECTS));
+}
+
+# When PostgreSQL reads what it has printed for "v IN ('a', 'b')", the cast moves into the array.
+sub as_restored
+{
+	my $element = qr/'[^']*'::character varying/;
+
+	return $_[0] =~ s/\((ARRAY\[$element(?:, $element)*\])\)::text\[\]/$1 =~ s{($element)}{($1)::text}gr/ger;
 }
 
 sub schema

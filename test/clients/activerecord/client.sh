@@ -9,7 +9,10 @@ run_client()
 {
 	local rails=$cache/source
 
-	createdb other
+	# Some tests expect a second connection to wait for a row that has had no conflict yet.
+	[ -z "${DEAL:-}" ] || export PGOPTIONS='-c quorum.row_locks=cluster'
+	# This database is not replicated, so its connections are not dealt.
+	createdb -p "${CLIENT_PORTS%% *}" other
 	cp -r "$rails/activerecord/test" .
 	cd test/cases
 	ARCONFIG=$here/config.yml ruby -I.. -I"$rails"/active{record,model,support,job}/lib "$here/run.rb" \

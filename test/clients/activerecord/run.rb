@@ -15,5 +15,9 @@ Minitest.extensions << "lines"
 
 $stdout.sync = true
 ARGV.each { |file| require File.expand_path(file) }
+if ENV["DEAL"]
+  # Each member has OIDs of its own, and this version keeps them when it connects again.
+  ActiveRecord::ConnectionAdapters::PostgreSQLAdapter.prepend(Module.new { def reconnect! = super.tap { reload_type_map } })
+end
 Minitest.run(%w[--seed 1])
 exit!(0)

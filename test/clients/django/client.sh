@@ -7,6 +7,8 @@ install_client()
 
 run_client()
 {
+	# Some tests expect a second connection to wait for a row that has had no conflict yet.
+	[ -z "${DEAL:-}" ] || export PGOPTIONS='-c quorum.row_locks=cluster'
 	# --keepdb: in the database that is replicated
 	PYTHONPATH=$cache/source:$here /usr/bin/python3 "$cache/source/tests/runtests.py" \
 		--settings=client_settings --keepdb --noinput --parallel=1 ${TESTS:-backends basic bulk_create \

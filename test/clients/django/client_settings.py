@@ -9,7 +9,11 @@ def database(name):
     return {"ENGINE": "django.db.backends.postgresql", "NAME": name, "TEST": {"NAME": name}}
 
 
-DATABASES = {"default": database(os.environ["PGDATABASE"]), "other": database("other")}
+# The second one is not replicated, so its connections are not dealt.
+DATABASES = {
+    "default": database(os.environ["PGDATABASE"]),
+    "other": {**database("other"), "PORT": os.environ["CLIENT_PORTS"].split()[0]},
+}
 SECRET_KEY = "test"
 DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
 TEST_RUNNER = "client_settings.Runner"

@@ -26,6 +26,7 @@ run_client()
 
 	read -ra ports <<<"$CLIENT_PORTS"
 	export PGOPTIONS='-c quorum.read_consistency=strong'
+	export PGPORT=${ports[0]}	# subscriptions and slots belong to one member
 	plain=$(free_port)
 	initdb -A trust -N -D plain >/dev/null
 	start_server plain "$plain" -c wal_level=logical

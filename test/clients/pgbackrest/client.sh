@@ -29,6 +29,7 @@ run_client()
 
 	read -ra ports <<<"$CLIENT_PORTS"
 	export PGOPTIONS='-c quorum.read_consistency=strong'
+	export PGPORT=${ports[0]}	# it backs up one member
 	export PGBACKREST_CONFIG=$PWD/pgbackrest.conf PGBACKREST_STANZA=shop
 	printf '%s\n' '[global]' "repo1-path=$PWD/repo" "lock-path=$PWD" "log-path=$PWD" start-fast=y compress-type=lz4 '[shop]' \
 		"pg1-path=$(sql -c 'SHOW data_directory')" "pg1-socket-path=$PGHOST" "pg1-port=$PGPORT" >pgbackrest.conf

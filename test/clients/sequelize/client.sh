@@ -6,5 +6,6 @@ install_client()
 
 run_client()
 {
+	[ -z "${DEAL:-}" ] || export PGOPTIONS='-c quorum.row_locks=cluster'
 	node "$here/steps.js"
 }
