@@ -11,11 +11,12 @@ use warnings;
 use Cwd;
 use Exporter 'import';
 use IO::Socket::INET;
-use List::Util qw(max shuffle sum0);
+use IPC::Open2;
+use List::Util qw(max shuffle sum0 uniq);
 use Time::HiRes qw(sleep time);
 
 our @EXPORT = qw(run sql poll median read_file write_file quorum_server make_quorum make_native make_plain make_logical make_galera stop_cluster
-  catch_up cpu_time restart_counting instructions start_load finish_loads take_turns load galera_load);
+  catch_up cpu_time own_share restart_counting instructions start_load finish_loads take_turns load galera_load);
 
 my $dir = getcwd();
 $ENV{PGHOST} = $dir;
@@ -268,6 +269,30 @@ sub cpu_time
 		$running = sum0(map { $_->[1] } values %{ sample([ $_[0] ])->{threads} });
 	} while $ended->() != $before;
 	return $before / 100 + $running / 1e6;
+}
+
+# How much of the cluster's CPU time during this work is spent in the extension's library itself, by perf's samples.
+sub own_share
+{
+	my ($cluster, $work) = @_;
+	my $cpu = sub { sum0(map { cpu_time($_) } @$cluster) };
+	my ($perf, $in);
+
+	# It fails if one of the processes has just ended.
+	for my $left (reverse 0 .. 9)
+	{
+		my $pids = join ',', uniq(map { m{^/proc/(\d+)} } keys %{ sample($cluster)->{threads} });
+
+		$perf = open2(my $out, $in, qw(perf record -q -N -e cpu-clock:u -c 1000000 -o samples -p), $pids, qw(-- sh -c), 'echo; cat');
+		last if defined readline $out;
+		$left or die "perf cannot take samples; see kernel.perf_event_paranoid\n";
+	}
+	my $before = $cpu->();
+	$work->();
+	my $ms = 1000 * ($cpu->() - $before);
+	close $in;
+	waitpid $perf, 0;
+	return (() = run(qw(perf script -i samples -F), 'ip,dso') =~ /pg_quorum\.so/g) / $ms;
 }
 
 # script: SQL for pgbench, or the name of a built-in one.

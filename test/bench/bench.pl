@@ -205,8 +205,15 @@ $parts{larger} = sub {
 };
 
 # An application in the shape of TPC-C (order-entry/).
-my $ORDER_ENTRY = join "\n", '\set wlo 1', '\set whi 12', '\set kind random(1, 100)', '\if :kind <= 45', read_file('order.sql'),
-  '\elif :kind <= 88', read_file('pay.sql'), '\else', read_file('look.sql'), "\\endif\n";
+sub order_entry
+{
+	my ($first_warehouse, $last_warehouse) = @_;
+
+	return join "\n", "\\set wlo $first_warehouse", "\\set whi $last_warehouse", '\set kind random(1, 100)', '\if :kind <= 45', read_file('order.sql'),
+	  '\elif :kind <= 88', read_file('pay.sql'), '\else', read_file('look.sql'), "\\endif\n";
+}
+my $ORDER_ENTRY = order_entry(1, 12);
+my $BULK_UPDATE = 'UPDATE stock SET quantity = quantity + 1';
 
 # Rows a second, until all servers have them.
 sub bulk_rate
@@ -227,16 +234,26 @@ sub order_entry_tables
 	my $result = { load => bulk_rate($cluster, 166_132, grep { /^INSERT/ } @lines) };
 
 	sql($_, 'ANALYZE') for $cluster == quorum() ? @$cluster : $cluster->[0];
-	$result->{update} = bulk_rate($cluster, 120_000, 'UPDATE stock SET quantity = quantity + 1') if $with_update;
+	$result->{update} = bulk_rate($cluster, 120_000, $BULK_UPDATE) if $with_update;
 	catch_up($cluster);
 	return $result;
+}
+
+# Plans that are made while there are no orders scan them, until autovacuum happens to come by.
+sub with_orders
+{
+	my ($cluster) = @_;
+
+	order_entry_tables($cluster);
+	load($cluster, $ORDER_ENTRY, 12, 3);
+	sql($_, 'ANALYZE') for $cluster == quorum() ? @$cluster : $cluster->[0];
 }
 
 $parts{application} = sub {
 	header('', 'pg_quorum', 'native', 'ratio');
 	my @bulk = compare(map { my $cluster = $_; sub { order_entry_tables($cluster, 1) } } quorum(), native());
 
-	order_entry_tables($_) for quorum(), native();    # without the UPDATE's dead rows
+	with_orders($_) for quorum(), native();    # without the UPDATE's dead rows
 	for my $clients (1, 12, 48)
 	{
 		row_of_both('order entry, ' . clients($clients) . ', commits/s', 'tps', both($ORDER_ENTRY, $clients));
@@ -246,40 +263,65 @@ $parts{application} = sub {
 	row_of_both('one UPDATE of 120,000 rows, rows/s', 'update', @bulk);
 };
 
-# The same on all members, with 12 clients that do not retry.
+# The same on all members, with 12 clients that do not retry. The last two sides have no conflicts, and so bound the others.
 $parts{orders} = sub {
+	my $separate = [ map { @{ make_plain() } } 1 .. 3 ];
+	my @shared = ($ORDER_ENTRY) x 3;
+	my @own = map { order_entry(4 * $_ + 1, 4 * $_ + 4) } 0 .. 2;
 	my @sides = (
-		[ 'native replication', native(), 1 ],
-		[ 'one member', quorum(), 1 ],
-		[ 'three members', quorum(), 3 ],
-		[ '... `replay = transaction`', quorum(), 3, 'replay=transaction' ],
-		[ '... `row_locks = cluster`', quorum(), 3, 'row_locks=cluster' ],
-		[ '... `replay = transaction`, `row_locks = adaptive`', quorum(), 3, 'replay=transaction', 'row_locks=adaptive' ]);
+		[ 'native replication', native(), [$ORDER_ENTRY] ],
+		[ 'one member', quorum(), [$ORDER_ENTRY] ],
+		[ 'three members', quorum(), \@shared ],
+		[ '... `replay = transaction`', quorum(), \@shared, 'replay=transaction' ],
+		[ '... `row_locks = cluster`', quorum(), \@shared, 'row_locks=cluster' ],
+		[ '... `replay = transaction`, `row_locks = adaptive`', quorum(), \@shared, 'replay=transaction', 'row_locks=adaptive' ],
+		[ '... each with four warehouses of its own', quorum(), \@own ],
+		[ 'three servers that replicate nothing', $separate, \@shared ]);
 	my (%failed, %count);
 
 	local $Bench::TRIES = 1;
-	order_entry_tables($_) for quorum(), native();
+	with_orders($_) for quorum(), native(), map { [$_] } @$separate;
 	my @results = compare(map {
-		my ($what, $cluster, $servers, @settings) = @$_;
+		my ($what, $cluster, $scripts, @settings) = @$_;
 
 		sub {
 			local $ENV{PGOPTIONS} = join ' ', map { "-c quorum.$_" } @settings;
-			my $result = finish_loads($cluster, map { start_load($_, $ORDER_ENTRY, 12 / $servers, 3 * $seconds) } @$cluster[ 0 .. $servers - 1 ]);
+			my $result = finish_loads($cluster, map { start_load($cluster->[$_], $scripts->[$_], 12 / @$scripts, 3 * $seconds) } 0 .. $#$scripts);
 
-			catch_up($cluster);
+			catch_up($cluster) if $cluster != $separate;
 			$failed{$what} += $result->{failed} // 0;
 			$count{$what} += $result->{count} + ($result->{failed} // 0);
 			return $result;
 		}
 	} @sides);
 
-	header('order entry, 12 clients', 'commits/s', 'ratio to native', 'refused, %', 'CPU us per commit');
+	stop_cluster($separate);
+	header('order entry, 12 clients', 'commits/s', 'ratio to native', 'refused, %', 'CPU us per commit', 'sessions', 'replication', 'apply');
 	for my $i (0 .. $#sides)
 	{
 		my $what = $sides[$i][0];
 
-		row($what, $results[$i]{tps}, ratio('tps', @results[ $i, 0 ]), 100 * $failed{$what} / $count{$what}, $results[$i]{cpu});
+		row($what, $results[$i]{tps}, ratio('tps', @results[ $i, 0 ]), 100 * $failed{$what} / $count{$what},
+			map { $results[$i]{$_} // 0 } 'cpu', 'cpu sessions', 'cpu replication', 'cpu apply');
 	}
+};
+
+# What faster code of ours could gain at most, where CPU time limits the rate.
+$parts{own} = sub {
+	my $row = sub { my $share = own_share(quorum(), $_[1]); row($_[0], 100 * $share, 1 / (1 - $share)) };
+
+	header('', "CPU time in the extension's code, %", 'the rate without it, times');
+	$row->('UPDATE, 16 clients', sub { load($quorum, update('hot'), 16, 3 * $seconds) });
+	$row->('loading and analyzing the tables of order entry', sub { order_entry_tables($quorum) });
+	$row->('one UPDATE of 120,000 rows', sub { bulk_rate($quorum, 120_000, $BULK_UPDATE) });
+	with_orders($quorum);
+	for my $clients (1, 12, 48)
+	{
+		$row->('order entry, ' . clients($clients), sub { load($quorum, $ORDER_ENTRY, $clients, 3 * $seconds) });
+	}
+	local $ENV{PGOPTIONS} = '-c quorum.replay=transaction -c quorum.row_locks=adaptive';
+	$row->('... 12 on three members, with replay and adaptive locks',
+		sub { finish_loads($quorum, map { start_load($_, $ORDER_ENTRY, 4, 3 * $seconds) } @$quorum) });
 };
 
 sub block { return "${ID}BEGIN;\nSELECT v FROM $_[0] WHERE id = :id;\nUPDATE $_[0] SET v = v + 1 WHERE id = :id;\nCOMMIT"; }

@@ -6,6 +6,7 @@
 #	SECONDS_EACH	length of one measurement (2)
 #	ROUNDS		measurements of each side (3; full and failover: 5)
 #	SYNC_MB, SYNC_TABLES	the database of part sync (100, full: 1000; 200)
+#	SCHEMA_TABLES, SCHEMA_FILES	see schema.pl
 #	SHAPES		a pattern for the rows of part shapes
 #	ROUND_TRIP_MS	between the servers of part distance (60)
 #	CONF		more settings for the members
@@ -13,13 +14,14 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 parts='small cost larger application members orders apply shapes prepared citus reads sync failover distance schema locks'
-[ "${BENCH:-}" != full ] || parts+=' replay instructions limits async galera scaling calls'
+[ "${BENCH:-}" != full ] || parts+=' replay instructions own limits async galera scaling calls'
 parts=${PARTS:-$parts}
 parts=${parts/goals/small}	# its name in 1.0
 
 case "${BENCH:-} $parts" in
 	tmpfs*) export PGQ_TMP=/dev/shm ;;&
 	*instructions*) require_packages valgrind ;;&
+	*own*) command -v perf >/dev/null || install_packages linux-perf ;;&
 	*galera*)
 		[ -x /usr/sbin/mariadbd ] && command -v sysbench >/dev/null ||
 			install_packages mariadb-server galera-4 sysbench rsync lsof ;;

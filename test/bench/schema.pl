@@ -1,8 +1,9 @@
-# schema.pl - part "schema" of run.sh: what schema statements cost, each in a transaction of its own.
+# schema.pl - part "schema" of run.sh: what schema statements cost.
 #
-# Two generated scripts: a migration of small statements, and the schema of a large application in the order
-# of pg_dump. The clock runs until all servers have the last statement. CPU time is that of all their processes.
+# Generated scripts: a migration of small statements, a test suite's fixtures, and the schema of a large application in
+# the order of pg_dump. The clock runs until all servers have the last statement. CPU time is that of all their processes.
 #	SCHEMA_TABLES	of the application (300)
+#	SCHEMA_FILES	paths of further scripts, such as real applications' schemas from pg_dump
 use strict;
 use warnings;
 
@@ -50,36 +51,86 @@ sub application
 	return @before, @defaults, @keys, @indexes, @after;
 }
 
+# What Rails does around the loading of a test's fixtures.
+sub fixtures
+{
+	my ($separator) = @_;
+
+	return map { my $switch = $_; 'BEGIN', join($separator, map { "ALTER TABLE m$_ $switch TRIGGER ALL" } 1 .. 100), 'COMMIT' } (qw(DISABLE ENABLE)) x 5;
+}
+
+sub by_psql { run(qw(psql -Xq -v ON_ERROR_STOP=1 -d postgres -f), $_[1], '-p', $_[0]{port}); }
+sub by_pg_restore { run(qw(pg_restore -j4 --exit-on-error -d postgres), $_[1], '-p', $_[0]{port}); }
+
+sub script_of
+{
+	my ($file, @statements) = @_;
+
+	write_file($file, join '', map { "$_;\n" } @statements);
+	return $file;
+}
+
+sub dump_of
+{
+	my ($script) = @_;
+	my $plain = make_plain();
+
+	by_psql($plain->[0], $script);
+	run(qw(pg_dump -Fc -s -f schema.dump -p), $plain->[0]{port}, 'postgres');
+	stop_cluster($plain);
+	return 'schema.dump';
+}
+
+sub members
+{
+	my $cluster = make_quorum(3, $ENV{CONF});
+
+	sql($cluster->[0], 'SELECT quorum.add_database()');
+	return $cluster;
+}
+
+# With a script that sets it up, the work is a follower's.
 sub measure
 {
-	my ($make) = @_;
+	my ($make, $run, $file, $set_up) = @_;
 	my $cluster = $make->();
+	my $origin = $cluster->[ $set_up && $make == \&members ? 1 : 0 ];
+
+	by_psql($cluster->[0], $set_up), catch_up($cluster) if $set_up;
 	my @before = map { cpu_time($_) } @$cluster;
 	my $begun = time;
 
-	run(qw(psql -Xq -v ON_ERROR_STOP=1 -d postgres -f statements.sql -p), $cluster->[0]{port});
-	catch_up($cluster);
+	$run->($origin, $file);
+	catch_up([ $origin, grep { $_ != $origin } @$cluster ]);
 	my $seconds = time - $begun;
 	my @cpu = map { cpu_time($cluster->[$_]) - $before[$_] } 0 .. $#$cluster;
 
 	stop_cluster($cluster);
-	return { seconds => $seconds, cpu => sum0(@cpu), origin => $cpu[0] };
+	return { seconds => $seconds, cpu => sum0(@cpu), origin => $cpu[ $origin == $cluster->[0] ? 0 : 1 ] };
 }
 
-$| = 1;
-print "<!-- schema -->\n| | statements/s | native | ratio | CPU of three members / of a plain server | of that, the origin |\n", '| --- ' x 6, "|\n";
-for my $case ([ 'a migration', migration() ], [ "an application with $tables tables", application() ])
+sub row
 {
-	my ($what, @statements) = @$case;
-
-	write_file('statements.sql', join '', map { "$_;\n" } @statements);
-	my @runs = map { [ map { measure($_) } sub { make_quorum(3, $ENV{CONF}) }, \&make_native, sub { make_plain() } ] } 1 .. $rounds;
+	my ($what, @work) = @_;
+	my @runs = map { [ map { measure($_, @work) } \&members, \&make_native, sub { make_plain() } ] } 1 .. $rounds;
 	my ($ours, $native, $plain) = map {
 		my $side = $_;
 		+{ map { my $key = $_; $key => median(map { $_->[$side]{$key} } @runs) } qw(seconds cpu origin) };
 	} 0 .. 2;
 
-	printf "| %s, %d statements | %.0f | %.0f | %.2f | %.1f | %.1f |\n", $what, scalar @statements, (map { @statements / $_->{seconds} } $ours, $native),
+	printf "| %s | %.2f | %.2f | %.2f | %.1f | %.1f |\n", $what, $ours->{seconds}, $native->{seconds},
 	  $native->{seconds} / $ours->{seconds}, map { $ours->{$_} / $plain->{cpu} } qw(cpu origin);
+}
+
+$| = 1;
+print "<!-- schema -->\n| | seconds | native | ratio of rates | CPU of three members / of a plain server | of that, the origin |\n", '| --- ' x 6, "|\n";
+row('a migration, ' . @{ [ migration() ] } . ' statements', \&by_psql, script_of('migration.sql', migration()));
+row('on a follower: 10 transactions that switch the triggers of 100 tables', \&by_psql, script_of('fixtures.sql', fixtures(";\n")), 'migration.sql');
+row('... each in one query string', \&by_psql, script_of('fixtures.sql', fixtures('\;')), 'migration.sql');
+for my $case ([ "an application with $tables tables, " . @{ [ application() ] } . ' statements', script_of('application.sql', application()) ],
+	map { [ s{.*/|\.sql$}{}gr, $_ ] } split ' ', $ENV{SCHEMA_FILES} // '')
+{
+	row($case->[0], \&by_psql, $case->[1]);
+	row('... by `pg_restore -j4`', \&by_pg_restore, dump_of($case->[1]));
 }
 print "\n<!-- end -->\n";
