@@ -23,6 +23,7 @@ use strict;
 use warnings;
 
 use Carp;
+use List::Util qw(max min);
 use PlainQuery;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
@@ -145,17 +146,19 @@ sub others { my ($self, $not) = @_; return grep { $_->name ne $not->name } $self
 sub now { return clock_gettime(CLOCK_MONOTONIC); }
 
 # Calls the code until it returns true; that value, or undef past the bound.
+# Most calls start a server process, so they get rarer in a long wait.
 sub poll
 {
 	my ($code, $bound_s, $step_us) = @_;
-	my $end = now() + ($bound_s // $PATIENCE_S);
+	my $start = now();
+	my $end = $start + ($bound_s // $PATIENCE_S);
 
 	while (1)
 	{
 		my $value = $code->();
 		return $value if $value;
 		return undef if now() > $end;
-		usleep($step_us // 60_000);
+		usleep($step_us // min(max(60_000, (now() - $start) * 100_000), 400_000));
 	}
 }
 
@@ -276,18 +279,24 @@ sub state_of
 	return defined $state{applied} ? \%state : undef;
 }
 
+sub leader_by_states
+{
+	my ($nodes, @states) = @_;
+
+	return undef if grep { !defined } @states;
+	my ($at) = grep { $states[$_]{role} eq 'leader' } 0 .. $#$nodes;
+	return undef unless defined $at;
+	return undef if grep { $_->{leader} ne $nodes->[$at]->name } @states;
+	return $nodes->[$at];
+}
+
 # The node that calls itself leader and whom all live ones name as such.
 sub leader
 {
 	my ($self, @among) = @_;
 	my @nodes = @among ? @among : $self->alive;
-	my @states = map { $self->state_of($_) } @nodes;
 
-	return undef if grep { !defined } @states;
-	my ($at) = grep { $states[$_]{role} eq 'leader' } 0 .. $#nodes;
-	return undef unless defined $at;
-	return undef if grep { $_->{leader} ne $nodes[$at]->name } @states;
-	return $nodes[$at];
+	return leader_by_states(\@nodes, map { $self->state_of($_) } @nodes);
 }
 
 sub wait_for_leader
@@ -302,11 +311,13 @@ sub settle
 {
 	my ($self, @among) = @_;
 	my @nodes = @among ? @among : $self->alive;
-	$self->wait_for_leader(@nodes);
-	# a follower may know of a commit before the leader does
-	my ($index) = sort { $b <=> $a } map { $self->ask($_, 'SELECT commit_index FROM quorum.status') || 0 } @nodes;
+	my @states;
 
-	for my $node (@nodes)
+	$self->wait_until('there is a leader', sub { leader_by_states(\@nodes, @states = map { $self->state_of($_) } @nodes) });
+	# a follower may know of a commit before the leader does
+	my $index = max map { $_->{commit} || 0 } @states;
+
+	for my $node (@nodes[ grep { ($states[$_]{applied} || -1) < $index } 0 .. $#nodes ])
 	{
 		$self->wait_until($node->name . " has applied entry $index",
 			sub {

@@ -82,10 +82,11 @@ install_packages()
 	command -v apt-get >/dev/null || die "missing: $* (and this is not a Debian system)"
 	say "installing: $*"
 	{
-		$sudo env DEBIAN_FRONTEND=noninteractive apt-get -q update &&
+		flock 9	# apt-get does not wait for another one
+		$sudo env DEBIAN_FRONTEND=noninteractive apt-get -q update 9<&- &&
 			$sudo env DEBIAN_FRONTEND=noninteractive apt-get -q -y \
-				--no-install-recommends install "$@"
-	} >&2 || die "apt-get could not install: $*"
+				--no-install-recommends install "$@" 9<&-
+	} 9<"$repo/test/tools/lib.sh" >&2 || die "apt-get could not install: $*"
 }
 
 # The first Debian archive this machine knows, from either format of entry.
