@@ -20,9 +20,14 @@
 #include "postgres.h"
 
 #include "access/transam.h"
+#include "access/xact.h"
 #include "catalog/pg_proc.h"
+#include "miscadmin.h"
 #include "nodes/plannodes.h"
 #include "storage/proc.h"
+#include "tcop/pquery.h"
+
+#include "lib/process_frame.h"
 
 typedef enum PlainReadState
 {
@@ -34,9 +39,6 @@ typedef enum PlainReadState
 /* For the inline functions below. A built-in function's volatility is 0 until it is noted. */
 extern PlainReadState plain_read_state;
 extern char plain_read_volatility[FirstGenbkiObjectId];
-
-/* A utility statement may span several transactions. */
-extern void plain_read_note_query(const PlannedStmt *stmt, bool in_utility);
 
 /* The function may be called. */
 extern void plain_read_note_function(Oid function);
@@ -52,6 +54,17 @@ static inline void
 plain_read_ends(void)
 {
 	plain_read_state = PLAIN_READ_ENDED;
+}
+
+/* A utility statement may span several transactions. */
+static inline void
+plain_read_note_query(const PlannedStmt *stmt, bool in_utility)
+{
+	if (stmt->commandType != CMD_SELECT || stmt->hasModifyingCTE || stmt->rowMarks != NIL ||
+		in_utility || ActivePortal == NULL || MyBackendType != B_BACKEND || frame_active || IsolationIsSerializable())
+		plain_read_ends();
+	else if (plain_read_state == PLAIN_READ_NOT_BEGUN)
+		plain_read_state = PLAIN_READ_SO_FAR;
 }
 
 static inline bool

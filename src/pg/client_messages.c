@@ -18,30 +18,20 @@
 
 #define RECEIVE_BUFFER_SIZE 8192	/* PQ_RECV_BUFFER_SIZE of pqcomm.c */
 
-static const PQcommMethods *prev_methods = NULL;
+ClientPut	client_messages_put = NULL;
+ClientFlush client_messages_flush = NULL;
 
 void
-client_messages_install(int (*put) (char type, const char *data, size_t len), int (*flush) (void))
+client_messages_install(ClientPut put, ClientFlush flush)
 {
 	static PQcommMethods methods;
 
-	prev_methods = PqCommMethods;
+	client_messages_put = PqCommMethods->putmessage;
+	client_messages_flush = PqCommMethods->flush;
 	methods = *PqCommMethods;
 	methods.putmessage = put;
 	methods.flush = flush;
 	PqCommMethods = &methods;
-}
-
-int
-client_messages_put(char type, const char *data, size_t len)
-{
-	return prev_methods->putmessage(type, data, len);
-}
-
-int
-client_messages_flush(void)
-{
-	return prev_methods->flush();
 }
 
 int
@@ -60,7 +50,14 @@ client_messages_peek(void)
 bool
 client_messages_sync_is_next(void)
 {
-	return pq_buffer_has_data() && client_messages_peek() == 'S';
+	int			type;
+
+	if (!pq_buffer_has_data())
+		return false;
+	pq_startmsgread();
+	type = pq_peekbyte();		/* does not wait */
+	pq_endmsgread();
+	return type == 'S';
 }
 
 /* Fill the empty receive buffer with these bytes. They are decrypted already. */

@@ -15,12 +15,15 @@
 
 #include "postgres.h"
 
+typedef int (*ClientPut) (char type, const char *data, size_t len);
+typedef int (*ClientFlush) (void);
+
 /* In the postmaster. These are called in place of pq_putmessage() and pq_flush(). */
-extern void client_messages_install(int (*put) (char type, const char *data, size_t len), int (*flush) (void));
+extern void client_messages_install(ClientPut put, ClientFlush flush);
 
 /* What they replace. */
-extern int	client_messages_put(char type, const char *data, size_t len);
-extern int	client_messages_flush(void);
+extern ClientPut client_messages_put;
+extern ClientFlush client_messages_flush;
 
 /* The type of the client's next message, or EOF. Waits for it. */
 extern int	client_messages_peek(void);

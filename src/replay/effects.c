@@ -215,16 +215,21 @@ may_reach_foreign_table(const PlannedStmt *stmt)
 	return names_foreign_table(stmt);
 }
 
+static pg_noinline void
+record_start(const PlannedStmt *stmt)
+{
+	recording_statement(NULL, 0);
+	if (is_watching() && may_reach_foreign_table(stmt))
+		recording.forbidden = true;
+}
+
 void
 replay_before_start(const PlannedStmt *stmt)
 {
 	if (recording_is_at_rest && plain_read_so_far() && !names_foreign_table(stmt))
 		return;					/* it may become a lone read */
-	if (MyBackendType != B_BACKEND)
-		return;
-	recording_statement(NULL, 0);
-	if (is_watching() && may_reach_foreign_table(stmt))
-		recording.forbidden = true;
+	if (MyBackendType == B_BACKEND)
+		record_start(stmt);
 }
 
 void

@@ -67,20 +67,32 @@ append(StringInfo buffer, const void *data, size_t len)
 		appendBinaryStringInfo(buffer, data, (int) len);
 }
 
+static inline bool
+fits_held(Size len)
+{
+	return held.len + sizeof(HeldMessage) + len < (Size) held.maxlen;
+}
+
 static inline void
+hold_fitting(const HeldMessage *message, const char *data)
+{
+	char	   *at = held.data + held.len;
+
+	held.len += (int) (sizeof(*message) + message->len);
+	memcpy(at, message, sizeof(*message));
+	if (message->len > 0)
+		memcpy(at + sizeof(*message), data, message->len);
+}
+
+static void
 hold(const HeldMessage *message, const char *data)
 {
-	Size		size = sizeof(*message) + message->len;
-
-	if (unlikely(held.len + size >= (Size) held.maxlen))
+	if (!fits_held(message->len))
 	{
 		append(&held, NULL, 0);
-		enlargeStringInfo(&held, (int) size);
+		enlargeStringInfo(&held, (int) (sizeof(*message) + message->len));
 	}
-	memcpy(held.data + held.len, message, sizeof(*message));
-	if (message->len > 0)
-		memcpy(held.data + held.len + sizeof(*message), data, message->len);
-	held.len += (int) size;
+	hold_fitting(message, data);
 }
 
 static void
@@ -315,16 +327,14 @@ output_put(char type, const char *data, size_t len)
 	return hold_or_send(type, data, len);
 }
 
-/* A row of a lone read. False: there is no room for it. */
-bool
-output_hold_row(const char *data, size_t len)
+/* A row of a lone read. If the buffer has no room for it yet, it goes the usual way. */
+int
+output_hold_row(const char *data, size_t len, ClientPut usual)
 {
-	HeldMessage message = {.len = (uint32) len,.type = 'D',.of_step = true};
-
-	if (held.len + len > READER_BUFFER)
-		return false;
-	hold(&message, data);
-	return true;
+	if (held.len + len > READER_BUFFER || !fits_held(len))
+		return usual('D', data, len);
+	hold_fitting(&(HeldMessage) {.len = (uint32) len,.type = 'D',.of_step = true}, data);
+	return 0;
 }
 
 /* Of a lone read that will not be replayed. Nothing else is held. */
@@ -336,10 +346,11 @@ output_release_rows(void)
 	HeldMessage message;
 
 	held.len = 0;
-	for (; at < end; at += sizeof(message) + message.len)
+	while (at < end)
 	{
 		memcpy(&message, at, sizeof(message));
-		if (client_messages_put('D', at + sizeof(message), message.len) != 0)
+		at += sizeof(message) + message.len;
+		if (client_messages_put('D', at - message.len, message.len) != 0)
 			return EOF;
 	}
 	return 0;

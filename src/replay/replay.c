@@ -428,12 +428,6 @@ put_recorded(char type, const char *data, size_t len)
 	return result;
 }
 
-static pg_noinline int
-put_lone_row(const char *data, size_t len)
-{
-	return output_hold_row(data, len) ? 0 : put_recorded('D', data, len);
-}
-
 /* At its CommandComplete. If Sync follows, nothing can fail any more. */
 static pg_noinline int
 end_lone_read(const char *data, size_t len)
@@ -453,7 +447,7 @@ put_message(char type, const char *data, size_t len)
 	if (recording.stepless != NULL && type == 'C')
 		return end_lone_read(data, len);
 	if (recording.stepless != NULL && type == 'D')
-		return put_lone_row(data, len);
+		return output_hold_row(data, len, put_recorded);
 	return put_recorded(type, data, len);
 }
 

@@ -16,6 +16,7 @@
 #include "nodes/pg_list.h"
 #include "utils/portal.h"
 
+#include "pg/client_messages.h"
 #include "replay/replay.h"
 
 /* The first `count` result messages of a statement. */
@@ -111,7 +112,7 @@ extern void effects_rewind(void);
 /* ---------- output.c ---------- */
 
 extern int	output_put(char type, const char *data, size_t len);
-extern bool output_hold_row(const char *data, size_t len);
+extern int	output_hold_row(const char *data, size_t len, ClientPut usual);
 extern int	output_release_rows(void);
 extern int	output_release(void);
 extern void output_detach(void);

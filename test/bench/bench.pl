@@ -86,7 +86,7 @@ sub sustained
 	return compare(map { my $cluster = $_; sub { load($cluster, @load, $seconds) } } quorum(), native());
 }
 
-sub row { print '| ', join(' | ', map { !/^[\d.]+(e-\d+)?$/ ? $_ : sprintf $_ >= 20 || $_ == int ? '%.0f' : '%.2f', $_ } @_), " |\n"; }
+sub row { print '| ', join(' | ', map { !/^-?[\d.]+(e-\d+)?$/ ? $_ : sprintf $_ >= 20 || $_ == int ? '%.0f' : '%.2f', $_ } @_), " |\n"; }
 sub header { row(@_); row(('---') x @_); }
 
 sub ratio

@@ -11,6 +11,7 @@
 #include "features/sequence/sequence_blocks.h"
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
+#include "lib/plain_read.h"
 #include "rows/log_command.h"
 
 static void
@@ -51,10 +52,20 @@ const LogCommandInfo set_sequence_command = {"_set_sequence",.stands_alone = tru
 
 static const LogCommandInfo *const log_commands[] = {&claim_sequence_command, &set_sequence_command, NULL};
 
+/* A plain read draws nothing, until it meets a function that ends it. */
 static void
 before_query(QueryDesc *query, int eflags)
 {
-	sequence_direct_statement();
+	if (plain_read_state != PLAIN_READ_SO_FAR)
+		sequence_direct_statement();
+}
+
+static void
+object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	if (access == OAT_FUNCTION_EXECUTE && plain_read_state == PLAIN_READ_ENDED)
+		sequence_direct_statement();
+	sequences_object_access(access, class_id, object_id);
 }
 
 static PlannedStmt *
@@ -79,7 +90,7 @@ const Feature sequence_feature = {
 	.before_utility = before_utility,
 	.after_utility = after_utility,
 	.execute_utility = execute_utility,
-	.object_access = sequences_object_access,
+	.object_access = object_access,
 	.table_event = table_event,
 	.relation_invalidated = sequences_relation_invalidated,
 	.before_commit = before_commit,
