@@ -75,7 +75,6 @@
 #include "rows/schema_log.h"
 
 #define BATCH_ENTRIES		256
-#define BATCH_PREPARED		16	/* each lookup of a reused gid passes its earlier rows in the batch */
 #define BATCH_BYTES			(Size) (1024 * 1024)
 #define BATCH_US			INT64CONST(200000)
 #define FLUSH_INTERVAL_MS	2000
@@ -290,7 +289,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	if (entry->index != PG_UINT64_MAX && is_prepared_entry(entry))
 	{
 		batch->has_effect = true;
-		if (batch->entries + 1 >= BATCH_PREPARED || !prepared_fits_batch(entry))
+		if (!prepared_fits_batch(entry))
 			batch->closed = true;
 		if (!prepared_apply_entry(entry, entry->index == skipped_index))
 		{
@@ -501,6 +500,7 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 			batch->closed = true;
 	}
 	kinds_flush();
+	prepared_flush();
 	apply_rows_end();
 	PopActiveSnapshot();
 	if (batch->has_effect)
@@ -608,6 +608,7 @@ apply_clean_up_after_error(void)
 	conflict_spare_writers(false);
 	apply_rows_forget();
 	kinds_forget();
+	prepared_forget();
 	apply_in_user_statement = false;
 	ddl_depth = 0;
 	RESUME_INTERRUPTS();

@@ -141,6 +141,7 @@ extern char *node_describe_stopped_peers(void); /* palloc'ed; names, entries
 extern uint32 node_id(void);	/* 0 before there is a cluster */
 extern uint32 node_incarnation(void);	/* number of server starts; 0 if not
 										 * yet known */
+extern int64 node_pacing_delay_us(void);	/* how long the leader, and then we, may hold an entry back now */
 extern void node_note_client(void); /* mark this member as having active
 									 * clients */
 extern bool node_is_leader(void);

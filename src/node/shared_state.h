@@ -232,6 +232,7 @@ typedef struct NodeShared
 	pg_atomic_uint64 raft_last;
 	pg_atomic_uint32 client_seen;	/* set by sessions, cleared by the Raft
 									 * worker (pacing.c) */
+	pg_atomic_uint32 is_paced;	/* idle under load; the Raft worker writes */
 	pg_atomic_uint64 gathered;	/* proposals since the last round; likewise */
 	pg_atomic_uint64 gather_index;	/* last entry while gathering a batch,
 									 * else 0 */

@@ -7,11 +7,14 @@
  */
 #include "postgres.h"
 
+#include <sys/socket.h>
+
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
 #include "storage/sinval.h"
 #include "utils/backend_status.h"
+#include "utils/timestamp.h"
 
 #include "compat.h"
 #include "pg/client_socket.h"
@@ -64,4 +67,38 @@ idle_client_wait(void (*on_wakeup) (void))
 		on_wakeup();
 	}
 	RESUME_CANCEL_INTERRUPTS();
+}
+
+/* The socket does not block. A failure shows again when PostgreSQL reads. */
+static int
+peek_input(char *buffer, int size)
+{
+#ifdef USE_OPENSSL
+	if (MyProcPort->ssl_in_use)
+		return SSL_peek(MyProcPort->ssl, buffer, size);
+#endif
+	return (int) recv(MyProcPort->sock, buffer, size, MSG_PEEK);
+}
+
+int
+idle_client_peek(char *buffer, int size, long timeout_ms, bool (*is_over) (void))
+{
+	TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), timeout_ms);
+	WaitEvent	event;
+	int			len;
+
+	if (client_input_may_be_buffered())
+		return 0;
+	ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, NULL);
+	for (;;)
+	{
+		if (InterruptPending || is_over() || WaitEventSetWait(FeBeWaitSet, timeout_ms, &event, 1, WAIT_EVENT_CLIENT_READ) == 0)
+			return 0;
+		if ((event.events & WL_LATCH_SET) == 0)
+			break;
+		ResetLatch(MyLatch);
+		timeout_ms = Min(timeout_ms, TimestampDifferenceMilliseconds(GetCurrentTimestamp(), deadline));
+	}
+	len = peek_input(buffer, size);
+	return Max(len, 0);
 }

@@ -43,6 +43,7 @@
 #include "node/node.h"
 #include "pg/client_messages.h"
 #include "pg/idle_client.h"
+#include "prepared/prepared.h"
 #include "replay/replay_internal.h"
 #include "settings.h"
 
@@ -379,12 +380,16 @@ ready_for_query(void)
 		skips_flush = true;
 		return 0;
 	}
+	if (defer_has_failed())
+		while_not_idle(defer_end_failed_block);
 	ReportChangedGUCOptions();
 	status = TransactionBlockStatusCode();
 	(void) conflict_was_raised();
 	conflict_watch_errors();
 	recording_ready(status);
 	ready_in_block = status != 'I';
+	if (defer_is_active())
+		status = 'I';
 	return output_release() != 0 ? EOF : client_messages_put('Z', &status, 1);
 }
 
@@ -469,7 +474,9 @@ flush_recorded(void)
 	if (!ready_in_block)
 		return result;
 	ready_in_block = false;
-	if (result == 0)
+	if (defer_is_active())
+		while_not_idle(defer_await_commit);
+	else if (result == 0)
 		idle_client_wait(conflict_idle_wakeup);
 	if (replay_phase == REPLAY_FAILED)
 	{

@@ -1,7 +1,7 @@
 # prepared.pl - part "prepared" of run.sh: PREPARE TRANSACTION and COMMIT PREPARED, against COMMIT.
 #
 # The transaction updates one row. What it takes when it is rolled back is subtracted from both sides, so
-# that only its end is compared. The same is measured on a plain server, whose two flushes the origin has too.
+# that only its end is compared. The same is measured on a plain server, which flushes twice.
 # A ratio above $LIMIT is reported, and fails if PARTS names this part.
 use strict;
 use warnings;
@@ -30,7 +30,7 @@ $| = 1;
 sql($_->[0], 'CREATE TABLE hot (id int PRIMARY KEY, v int NOT NULL)', 'INSERT INTO hot SELECT generate_series(0, ' . @ends * $ROWS . '), 0')
   for $cluster, $plain;
 catch_up($cluster);
-print "<!-- prepared -->\n| one client, ms | COMMIT | PREPARE and COMMIT PREPARED | ratio | both on a plain server | ratio without that |\n", '| --- ' x 6, "|\n";
+print "<!-- prepared -->\n| one client, ms | COMMIT | PREPARE and COMMIT PREPARED | ratio | both on a plain server |\n", '| --- ' x 5, "|\n";
 my $highest = 0;
 for my $i (0, 1)
 {
@@ -38,8 +38,7 @@ for my $i (0, 1)
 	  take_turns($seconds, (map { side($cluster, $cluster->[$i], $_) } 0 .. $#ends), map { side($plain, $plain->[0], $_) } 0, $#ends);
 	my ($ordinary, $prepared, $native) = ($ms[1] - $ms[0], $ms[2] - $ms[0], $ms[4] - $ms[3]);
 
-	printf "| on %s | %.2f | %.2f | %.2f | %.2f | %.2f |\n", $i ? 'a follower' : 'the leader', $ordinary, $prepared, $prepared / $ordinary,
-	  $native, ($prepared - $native) / $ordinary;
+	printf "| on %s | %.2f | %.2f | %.2f | %.2f |\n", $i ? 'a follower' : 'the leader', $ordinary, $prepared, $prepared / $ordinary, $native;
 	$highest = max($highest, $prepared / $ordinary);
 }
 print "\n<!-- end -->\n";

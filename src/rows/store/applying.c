@@ -16,6 +16,7 @@
 
 #include "miscadmin.h"
 #include "storage/shmem.h"
+#include "utils/memutils.h"
 
 #include "rows/store/apply.h"
 #include "lib/process_frame.h"
@@ -138,10 +139,17 @@ apply_make_record(void)
 bool
 apply_has_statements(const void *payload, Size len)
 {
+	static WsRecord *record = NULL; /* it is too large to be made for each entry */
 	WsReader	rd;
-	WsRecord   *record = apply_make_record();
 	bool		has = false;
 
+	if (record == NULL)
+	{
+		MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
+
+		record = apply_make_record();
+		MemoryContextSwitchTo(old);
+	}
 	if (!ws_read_open(&rd, payload, len) || rd.kind != WS_KIND_TRANSACTION)
 		return false;
 	while (!has && ws_read_record(&rd, record))
