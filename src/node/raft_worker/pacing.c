@@ -99,6 +99,12 @@ pacing_begin(Worker *w)
 		pacing->release_us = w->now_us + quorum_idle_member_delay_ms * INT64CONST(1000);
 }
 
+bool
+pacing_holds_commits(const Worker *w)
+{
+	return w->pacing.holding && w->pacing.idle;
+}
+
 /*
  * Lock requests are answered when their entries are published. The tables behind them can
  * follow in batches, as long as no process waits for those.

@@ -321,6 +321,9 @@ ready_process(Worker *w)
 			worker_halt_removed(w);
 			return;
 		}
+		/* The flush may run inline, and sessions need not wait for later entries. */
+		if (out.commit_first != 0 && w->batch.writes && !pacing_holds_commits(w))
+			publish_commits(w);
 		if (io_start(w))
 			again = true;
 		if (w->raft == NULL)

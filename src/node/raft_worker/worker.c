@@ -302,7 +302,7 @@ worker_iterate(Worker *w)
 	if (w->state == WORKER_RUNNING)
 	{
 		tablesync_run(w);
-		if (!w->pacing.holding || !w->pacing.idle)
+		if (!pacing_holds_commits(w))
 			publish_commits(w);
 		applied_run(w);
 		peer_ping(w);

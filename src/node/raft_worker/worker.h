@@ -944,6 +944,7 @@ extern PGDLLEXPORT void node_raft_main(Datum arg);
 /* pacing.c */
 extern bool pacing_round_is_due(Worker *w);
 extern int64 pacing_deadline(const Worker *w);
+extern bool pacing_holds_commits(const Worker *w);
 extern bool pacing_apply_can_wait(const Worker *w);
 extern void pacing_begin(Worker *w);
 extern void pacing_pause_peers(Worker *w);
