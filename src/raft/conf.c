@@ -73,29 +73,48 @@ raft_member_rank(const RaftMember *m)
 	return m->kind == RAFT_KIND_DATA ? (uint64_t) m->priority + 1 : 0;
 }
 
-uint64_t
-raft_witness_may_drop(const RaftConf *conf, const uint64_t *applied)
+/* The highest entry that some data member of every majority of one half has applied. */
+static uint64_t
+applied_in_every_majority(const RaftConf *conf, const uint64_t *applied, bool outgoing)
 {
-	uint64_t	first = 0;
-	uint64_t	second = 0;
-	uint32_t	n = 0;
+	uint64_t	sorted[RAFT_MAX_MEMBERS];	/* of data members, descending */
+	uint32_t	ndata = 0;
+	uint32_t	voters = 0;
+	uint32_t	may_fail;
 
 	RAFT_ASSERT(conf->nmembers <= RAFT_MAX_MEMBERS);
+	RAFT_ASSERT(conf->joint || !outgoing);
 
 	for (uint32_t i = 0; i < conf->nmembers; i++)
 	{
+		uint32_t	at;
+
+		if (!(outgoing ? conf->members[i].voter_outgoing : conf->members[i].voter))
+			continue;
+		voters++;
 		if (conf->members[i].kind != RAFT_KIND_DATA)
 			continue;
-		n++;
-		if (applied[i] > second)
-			second = applied[i] < first ? applied[i] : first;
-		if (applied[i] > first)
-			first = applied[i];
+		for (at = ndata++; at > 0 && sorted[at - 1] < applied[i]; at--)
+			sorted[at] = sorted[at - 1];
+		sorted[at] = applied[i];
 	}
-	RAFT_ASSERT(second <= first);
+	RAFT_ASSERT(ndata <= voters);
+	if (ndata == 0)
+		return 0;
+	RAFT_ASSERT(sorted[0] >= sorted[ndata - 1]);
+	may_fail = (voters - 1) / 2;
 
-	/* With a single data member, no other could use the entries. */
-	return n > 1 ? second : first;
+	/* With too few data members, no other could use the entries. */
+	return sorted[may_fail < ndata ? may_fail : ndata - 1];
+}
+
+uint64_t
+raft_witness_may_drop(const RaftConf *conf, const uint64_t *applied)
+{
+	uint64_t	incoming = applied_in_every_majority(conf, applied, false);
+	uint64_t	outgoing = conf->joint ? applied_in_every_majority(conf, applied, true) : incoming;
+
+	return incoming < outgoing ? incoming : outgoing;
 }
 
 bool

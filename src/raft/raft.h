@@ -162,8 +162,8 @@ extern uint64_t raft_member_rank(const RaftMember *m);
 
 /*
  * Up to which entry a witness may drop its log, given how far each member of
- * conf, in its order, has applied it. That is what two data members have: an
- * entry that only one has would be lost with that one's disk.
+ * conf, in its order, has applied it. More data members must have an entry
+ * than voters may fail, or it would be lost with a minority's disks.
  */
 extern uint64_t raft_witness_may_drop(const RaftConf *conf, const uint64_t *applied);
 

@@ -152,14 +152,38 @@ kinds_witness_keeps_what_one_data_member_has(void)
 {
 	RaftConf	conf = {.nmembers = 4};
 
+	conf.members[0].voter = conf.members[1].voter = conf.members[2].voter = true;
 	conf.members[2].kind = RAFT_KIND_WITNESS;
 	conf.members[3].kind = RAFT_KIND_READ_ONLY;
 	CHECK_EQ(raft_witness_may_drop(&conf, (const uint64_t[]) {90, 20, 99, 99}), 20);
 	CHECK_EQ(raft_witness_may_drop(&conf, (const uint64_t[]) {20, 90, 99, 99}), 20);
 	conf.members[3].kind = RAFT_KIND_DATA;
+	CHECK_EQ(raft_witness_may_drop(&conf, (const uint64_t[]) {20, 90, 99, 50}), 20);
+	conf.members[3].voter = true;
 	CHECK_EQ(raft_witness_may_drop(&conf, (const uint64_t[]) {20, 90, 99, 50}), 50);
 	conf.members[0].kind = conf.members[3].kind = RAFT_KIND_READ_ONLY;
+	conf.members[0].voter = conf.members[3].voter = false;
 	CHECK_EQ(raft_witness_may_drop(&conf, (const uint64_t[]) {20, 90, 99, 50}), 90);
+}
+
+static void
+kinds_witness_keeps_what_a_minority_has(void)
+{
+	const uint64_t applied[] = {99, 99, 70, 20, 90, 50, 10};
+	RaftConf	conf = {.nmembers = 7};
+
+	conf.members[0].kind = conf.members[1].kind = RAFT_KIND_WITNESS;
+	for (int i = 0; i < 5; i++)
+		conf.members[i].voter = true;
+	CHECK_EQ(raft_witness_may_drop(&conf, applied), 20);
+	conf.members[5].voter = true;
+	CHECK_EQ(raft_witness_may_drop(&conf, applied), 50);
+	conf.members[6].voter = true;
+	CHECK_EQ(raft_witness_may_drop(&conf, applied), 20);
+
+	conf.joint = true;
+	conf.members[0].voter_outgoing = conf.members[4].voter_outgoing = conf.members[6].voter_outgoing = true;
+	CHECK_EQ(raft_witness_may_drop(&conf, applied), 10);
 }
 
 static void
@@ -224,6 +248,7 @@ const Test	tests_kinds[] = {
 	TEST(kinds_witness_passes_on_what_only_it_has),
 	TEST(kinds_witness_does_not_disturb_a_leader),
 	TEST(kinds_witness_keeps_what_one_data_member_has),
+	TEST(kinds_witness_keeps_what_a_minority_has),
 	TEST(kinds_impossible_changes_are_refused),
 	TEST(kinds_traits_are_encoded_only_where_set),
 	{NULL, NULL}

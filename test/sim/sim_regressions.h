@@ -25,6 +25,7 @@ static const struct
 	{"what a failed sync left in the page cache is written again", 25, 0},
 	{"a cut record is not read where a write was lost", 402149, 0},
 	{"a wiped member does not lead while its removal is uncommitted", 1406, 0},
+	{"a witness keeps what only a minority has applied", 1798410087416171, 0},
 };
 
 #endif							/* SIM_REGRESSIONS_H */
