@@ -2,6 +2,7 @@
 # No client may notice. The wait point makes sessions wait for that statement without a limit.
 #
 # Set-up: max_prepared_transactions, which is the subject.
+# Set-up: ssl, ssl_cert_file, ssl_key_file and listen_addresses, since the session looks at input that was decrypted.
 use strict;
 use warnings;
 
@@ -246,8 +247,10 @@ prepare('a');
 $n2->safe_psql('template1', "BEGIN; PREPARE TRANSACTION 'a'");
 is($client->run('SELECT 1'), 'T [1] SELECT_1 ready:I', 'a failure to prepare natively is not blamed on the next statement');
 like(slurp_file($n2->logfile), qr/session could not prepare transaction "a"/, '... but logged');
+my $name_is_taken = qr/transaction "a" is not in pg_prepared_xacts of this member: transaction identifier "a" is already in use/;
+ok(QuorumCluster::poll(sub { slurp_file($n2->logfile) =~ $name_is_taken }), '... and the apply worker warns while the name is taken');
 $n2->safe_psql('template1', "ROLLBACK PREPARED 'a'");
-is($c->ask($n2, $listed), "a:$me", '... and the apply worker takes over');
+$c->comes_to_be($n2, $listed, "a:$me", '... and then takes over');
 $client->run("COMMIT PREPARED 'a'");
 is_committed('... with all changes');
 
@@ -277,6 +280,6 @@ $client->run("COMMIT PREPARED 'a'");
 is_committed('... and commits later');
 
 $c->tables_equal('account', 'the members agree');
-unlike(slurp_file($_->logfile), qr/could not apply|not in pg_prepared_xacts|Please report/, $_->name . ' has never stopped') for $c->nodes;
+unlike(slurp_file($_->logfile) =~ s/$name_is_taken//r, qr/could not apply|not in pg_prepared_xacts|Please report/, $_->name . ' has never stopped') for $c->nodes;
 
 done_testing();
