@@ -242,6 +242,15 @@ defer_row(void)
 	return current.is_deferred ? &current.row : NULL;
 }
 
+/* Called before each sleep. The row is usually there at the first, and then costs no time after the verdict. */
+static bool
+while_awaiting_verdict(void)
+{
+	if (node_applied_index() >= current.row.index)
+		prepare_take_row();
+	return is_hurried();
+}
+
 /* An earlier entry, such as a DDL lock, can pass a native transaction, but not a session. */
 static bool
 must_give_way(void)
@@ -268,7 +277,7 @@ defer_commit(RaftXactId xact_id, const NodePart *parts, int nparts, NodeAnswer *
 
 	HOLD_CANCEL_INTERRUPTS();
 	ConditionVariablePrepareToSleep(&prepared_state->hurried);
-	is_ours = node_propose(xact_id, parts, nparts, is_hurried, answer) == NODE_COMMITTED &&
+	is_ours = node_propose(xact_id, parts, nparts, while_awaiting_verdict, answer) == NODE_COMMITTED &&
 		node_commit_order_wait(answer->index, must_give_way);
 	ConditionVariableCancelSleep();
 	conflict_clear_victim();

@@ -62,6 +62,7 @@ static struct
 	int			limit;			/* the lowest max_prepared_transactions */
 	char		limiting_member[NODE_NAME_LEN];
 	uint64		index;			/* of its entry; 0: none */
+	bool		has_taken_row;
 }			current;
 
 static ErrorContextCallback in_doubt;
@@ -197,7 +198,8 @@ prepare_is_only_rows(void)
 	if (!writeset_has_records() || writeset_contents.statements || writeset_contents.large ||
 		writeset_record_bytes() + (uint64) writeset_key_count() * WS_KEY_SIZE > SMALL_BYTES)
 		return false;
-	list_free(examine_locks());
+	if (current.index == 0)		/* else prepare_needs_entry() has just done that */
+		list_free(examine_locks());
 	return !current.has_local_part && !current.has_foreign_table;
 }
 
@@ -360,6 +362,8 @@ prepare_take_row(void)
 	PreparedRow *row;
 
 	watch_errors();
+	if (current.has_taken_row)
+		return;
 	await_own_row(current.index);
 	row = prepared_row_find(current.gid);
 	if (row == NULL || row->index != current.index)
@@ -367,6 +371,7 @@ prepare_take_row(void)
 				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 				 errmsg("the tables of this member were replaced during PREPARE TRANSACTION")));
 	prepared_row_delete(row);
+	current.has_taken_row = true;
 }
 
 bool
@@ -377,7 +382,7 @@ prepare_forget(void)
 	if (error_context_stack == &in_doubt)
 		error_context_stack = in_doubt.previous;
 	current.gid = NULL;
-	current.is_empty = false;
+	current.is_empty = current.has_taken_row = false;
 	current.index = 0;
 	return had_entry;
 }

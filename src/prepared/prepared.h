@@ -32,7 +32,7 @@ extern int	prepare_seal(NodePart *parts);
 /* Throws unless the entry is committed. */
 extern void prepare_decided(const NodeAnswer *answer);
 
-/* Waits for the entry's row and deletes it. Then PostgreSQL may prepare the transaction. */
+/* Waits for the entry's row and deletes it, unless that is done. Then PostgreSQL may prepare the transaction. */
 extern void prepare_take_row(void);
 
 /* At the end of the transaction. True: it has an entry. */
