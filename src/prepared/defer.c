@@ -38,7 +38,7 @@
 #include "pg/local_settings.h"
 #include "pg/logical_slots.h"
 #include "prepared/defer.h"
-#include "prepared/next_statement.h"
+#include "lib/next_statement.h"
 #include "prepared/prepared.h"
 #include "rows/store/apply.h"
 

@@ -11,7 +11,7 @@
 #include "common/string.h"
 #include "port/pg_bswap.h"
 
-#include "prepared/next_statement.h"
+#include "lib/next_statement.h"
 
 #define HEADER_SIZE 5			/* type and length */
 #define SPACE		" \t\r\n"

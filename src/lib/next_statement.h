@@ -8,8 +8,8 @@
  *
  *-------------------------------------------------------------------------
  */
-#ifndef PGQ_PREPARED_NEXT_STATEMENT_H
-#define PGQ_PREPARED_NEXT_STATEMENT_H
+#ifndef PGQ_NEXT_STATEMENT_H
+#define PGQ_NEXT_STATEMENT_H
 
 #include "postgres.h"
 
@@ -19,4 +19,4 @@ extern bool next_statement_commits(const char *input, int len, const char *gid);
 /* Has this rest of a query string only white space and semicolons? */
 extern bool next_statement_is_blank(const char *text);
 
-#endif							/* PGQ_PREPARED_NEXT_STATEMENT_H */
+#endif							/* PGQ_NEXT_STATEMENT_H */
