@@ -116,3 +116,19 @@ next_statement_commits(const char *input, int len, const char *gid)
 		return false;
 	return take_message(&rest, 'E', &body) && is_same_name(take_string(&body), portal);
 }
+
+bool
+next_statement_is_not_run(const char *input, int len)
+{
+	Unread		rest = {input, (Size) len};
+	Unread		body;
+
+	while (!take_message(&rest, 'S', &body))
+	{
+		if (take_message(&rest, 'P', &body))
+			continue;
+		if (!(take_message(&rest, 'D', &body) || take_message(&rest, 'C', &body)) || body.len == 0 || body.data[0] != 'S')
+			return false;
+	}
+	return true;
+}

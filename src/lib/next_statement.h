@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * next_statement.h
- *		Recognizing COMMIT PREPARED in messages that the session has not read yet.
+ *		Recognizing requests in messages that the session has not read yet.
  *
- * Only the spelling of drivers is known here. A statement that is not recognized
- * takes longer, but one that is mistaken would run in a prepared transaction.
+ * Only the spelling of drivers is known here. A request that is not recognized
+ * takes longer, but one that is mistaken would run in the wrong transaction.
  *
  *-------------------------------------------------------------------------
  */
@@ -15,6 +15,9 @@
 
 /* Do these bytes begin with all messages that execute COMMIT PREPARED of this transaction, and with no others? */
 extern bool next_statement_commits(const char *input, int len, const char *gid);
+
+/* Do they reach a Sync, and before that only prepare, describe or close statements? */
+extern bool next_statement_is_not_run(const char *input, int len);
 
 /* Has this rest of a query string only white space and semicolons? */
 extern bool next_statement_is_blank(const char *text);

@@ -92,7 +92,7 @@ idle_client_peek(char *buffer, int size, long timeout_ms, bool (*is_over) (void)
 	ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, NULL);
 	for (;;)
 	{
-		if (InterruptPending || is_over() || WaitEventSetWait(FeBeWaitSet, timeout_ms, &event, 1, WAIT_EVENT_CLIENT_READ) == 0)
+		if (InterruptPending || (is_over && is_over()) || WaitEventSetWait(FeBeWaitSet, timeout_ms, &event, 1, WAIT_EVENT_CLIENT_READ) == 0)
 			return 0;
 		if ((event.events & WL_LATCH_SET) == 0)
 			break;

@@ -22,8 +22,8 @@ extern void idle_client_wait(void (*on_wakeup) (void));
 
 /*
  * Copies the beginning of the client's next input, and leaves it unread. Returns its
- * length, or 0: after the timeout, for an interrupt, if is_over() says so at a wakeup,
- * or if there may be input that we cannot see.
+ * length, or 0: after the timeout, for an interrupt, if the optional is_over() says so
+ * at a wakeup, or if there may be input that we cannot see.
  */
 extern int	idle_client_peek(char *buffer, int size, long timeout_ms, bool (*is_over) (void));
 

@@ -30,6 +30,7 @@
 #include "utils/memutils.h"
 #include "utils/portal.h"
 
+#include "lib/next_statement.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/prepared_state.h"
@@ -38,7 +39,6 @@
 #include "pg/local_settings.h"
 #include "pg/logical_slots.h"
 #include "prepared/defer.h"
-#include "lib/next_statement.h"
 #include "prepared/prepared.h"
 #include "rows/store/apply.h"
 

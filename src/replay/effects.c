@@ -24,6 +24,7 @@
 #include "miscadmin.h"
 #include "parser/parsetree.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -164,6 +165,7 @@ replay_note_function(Oid function)
 	bool		built_in = function < FirstGenbkiObjectId;
 	Oid		   *place = &harmless_functions[function % lengthof(harmless_functions)];
 
+	recording.changes_settings |= function == F_SET_CONFIG;
 	if ((built_in ? known_harmless[function] : *place == function) || !is_watching() || !IsTransactionState() ||
 		runs_internal_sql())
 		return;
@@ -269,6 +271,7 @@ replay_before_utility(Node *stmt)
 	if (MyBackendType != B_BACKEND)
 		return;
 	recording_statement(stmt, 0);
+	recording.changes_settings |= IsA(stmt, VariableSetStmt);
 	if (!utility_is_harmless(stmt))
 		recording.forbidden = true;
 	else if (IsA(stmt, TransactionStmt))

@@ -14,7 +14,9 @@
  *
  * A transaction that was rolled back while idle (node/apply_conflict_report.c) is
  * replayed when the client's next message has arrived, before it is read: that
- * message may depend on the transaction's settings.
+ * message may depend on the transaction's settings. If there are none, a request
+ * that runs no statement goes first. It never waits for a row on one server, so
+ * clients may hold up their other connections meanwhile, as pgbench does.
  *
  * Nothing is done twice, because we only replay what is certain to be in no log.
  *
@@ -38,6 +40,7 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
+#include "lib/next_statement.h"
 #include "lib/plain_read.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
@@ -49,6 +52,8 @@
 
 /* How long a victim leaves its rows to the apply worker. */
 #define WINNER_WAIT_US	INT64CONST(1000000)
+
+#define PEEK_SIZE		16384
 
 PG_FUNCTION_INFO_V1(quorum_stat_replay);
 
@@ -69,6 +74,7 @@ typedef struct ReplayFailure
 	TimestampTz deadline;		/* of statement_timeout; 0: none */
 	bool		message_due;	/* the error is yet to come as a message */
 	bool		own_sync;		/* the next ReadyForQuery is for our Sync */
+	bool		is_put_off;		/* until after the current request */
 } ReplayFailure;
 
 static pg_atomic_uint64 *counters = NULL;
@@ -406,6 +412,7 @@ put_error(const char *data, size_t len)
 	if (replay_phase != REPLAY_RECORDING)
 	{
 		replay_phase = REPLAY_RECORDING;
+		failure.is_put_off = false;
 		recording_clear();
 	}
 	recording.forbidden = true;
@@ -421,10 +428,15 @@ put_recorded(char type, const char *data, size_t len)
 	recording_is_at_rest = false;
 	if (MyBackendType != B_BACKEND)
 		return client_messages_put(type, data, len);
-	if (type == 'Z')
-		return ready_for_query();
 	if (type == 'E')
 		return put_error(data, len);
+	if (failure.is_put_off)
+	{
+		ready_in_block = type == 'Z';
+		return client_messages_put(type, data, len);
+	}
+	if (type == 'Z')
+		return ready_for_query();
 	if (recording.stepless != NULL)
 		recording_make_step();
 	result = output_put(type, data, len);
@@ -456,12 +468,30 @@ put_message(char type, const char *data, size_t len)
 	return put_recorded(type, data, len);
 }
 
+/* The transaction was rolled back while idle, and the client has sent something. */
+static pg_noinline void
+before_request(void)
+{
+	char		input[PEEK_SIZE];
+	int			next;
+
+	failure.is_put_off = !recording.changes_settings &&
+		next_statement_is_not_run(input, idle_client_peek(input, sizeof(input), 0, NULL));
+	if (failure.is_put_off)
+		return;
+	next = client_messages_peek();
+	if (next != EOF && next != 'X')
+		while_not_idle(replay);
+	else
+		replay_phase = REPLAY_RECORDING;
+}
+
 static pg_noinline int
 flush_recorded(void)
 {
 	int			result;
 
-	if (skips_flush || replay_phase != REPLAY_RECORDING)
+	if (skips_flush || (replay_phase != REPLAY_RECORDING && !failure.is_put_off))
 	{
 		skips_flush = false;
 		return 0;
@@ -479,14 +509,7 @@ flush_recorded(void)
 	else if (result == 0)
 		idle_client_wait(conflict_idle_wakeup);
 	if (replay_phase == REPLAY_FAILED)
-	{
-		int			next = client_messages_peek();
-
-		if (next != EOF && next != 'X')
-			while_not_idle(replay);
-		else
-			replay_phase = REPLAY_RECORDING;
-	}
+		before_request();
 	return result;
 }
 

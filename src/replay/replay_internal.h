@@ -66,6 +66,7 @@ typedef struct Recording
 	Portal		stepless;		/* in place of `current`: recording_make_step() */
 	bool		forbidden;		/* it cannot be replayed; steps are incomplete */
 	bool		is_block;		/* it has had BEGIN */
+	bool		changes_settings;	/* by SET or set_config() */
 	bool		committing;		/* since its last step */
 	bool		left_open;		/* by a replay in a pipeline: we commit it at Sync */
 	ErrorData  *postponed;		/* replay_postpones_error() */

@@ -12,13 +12,16 @@ use Exporter 'import';
 use IO::Socket::UNIX;
 use PlainQuery;
 
-our @EXPORT = qw(simple bound parse bind_to execute SYNC FLUSH);
+our @EXPORT = qw(simple bound parse about bind_to execute SYNC FLUSH);
 
 sub simple { return PlainQuery::message('Q', "$_[0]\0"); }
 sub parse { return PlainQuery::message('P', pack 'Z*Z*n', $_[1] // '', $_[0], 0); }
 sub execute { return PlainQuery::message('E', pack 'Z*N', '', $_[0] // 0); }
 sub SYNC { return PlainQuery::message('S', ''); }
 sub FLUSH { return PlainQuery::message('H', ''); }
+
+# Describe (D) or Close (C) of a statement.
+sub about { return PlainQuery::message($_[0], "S$_[1]\0"); }
 
 # The unnamed portal of this statement. binary: the format of the results.
 sub bind_to

@@ -261,6 +261,30 @@ is($client->run('ROLLBACK TO s; COMMIT'), 'ROLLBACK COMMIT ready:I', 'and its sa
 is(rows(), '101 0 0', 'it is done once');
 is('[' . $c->ask($there, 'SELECT id, at FROM entry') . ']', ($before =~ /(\[.*\])/)[0], 'with the id and time that it had returned');
 
+# pgbench prepares a statement while its other connections stand still, and one of those may have the row by then.
+start($BLOCKS);
+overtaken($ADD);
+$keeper->run("BEGIN; $ADD");
+is($client->post(parse('SELECT v FROM t WHERE id = 1', 'later'), SYNC)->replies, '1 ready:T', 'preparing a statement does not wait for the rows of a replay');
+is($client->post(parse($SHOW), about('D', 'later'), about('C', ''), SYNC)->replies, '1 t T 3 ready:T', 'nor does describing or closing one');
+$keeper->run('COMMIT');
+is($client->post(bind_to('later', 0), execute(), SYNC)->replies, '2 [102] SELECT_1 ready:T', 'running it does');
+is($client->run('COMMIT') . ' ' . rows(), 'COMMIT ready:I 102 0 0', 'and the block is done once');
+
+start($BLOCKS);
+overtaken($ADD);
+is($client->post(parse('SELEKT'), SYNC)->replies, 'error:42601 ready:E', 'an error in such a request fails the block');
+$client->run('ROLLBACK');
+is($client->run($SHOW) . ' ' . rows(), 'T [101] UPDATE_1 ready:I 101 0 0', 'which leaves nothing');
+
+foreach my $setting ('SET LOCAL search_path = other, public', "SELECT set_config('search_path', 'other, public', true)")
+{
+	start($BLOCKS);
+	overtaken($setting, $ADD);
+	is($client->post(parse('TABLE hidden'), SYNC)->replies, '1 ready:T', "a statement is prepared under $setting");
+	$client->run('ROLLBACK');
+}
+
 start($BLOCKS);
 $client->run('BEGIN');
 is(canceled(simple($SLOW)), 'T [101|1] SELECT_1 ready:T', 'a block that is canceled');
