@@ -346,14 +346,37 @@ queue_for_relations(List *table_ids, List *others)
 {
 	ListCell   *lc;
 
-	table_ids = list_copy(table_ids);
-	others = list_copy(others);
 	list_sort(table_ids, list_int_cmp);
 	list_sort(others, list_oid_cmp);
 	foreach(lc, list_truncate(table_ids, MAX_QUEUES))
 		(void) commit_queue_enter(QUEUE_OF_TABLE_ID, (uint32) lfirst_int(lc), LockTimeout);
 	foreach(lc, list_truncate(others, MAX_QUEUES))
 		(void) commit_queue_enter(QUEUE_OF_RELATION, lfirst_oid(lc), LockTimeout);
+}
+
+/* Also for the relations that it has locked without naming them, unless no other session can use those. */
+static void
+queue_for_statement(const DdlPlan *plan)
+{
+	List	   *table_ids = list_copy(plan->table_ids);
+	List	   *others = list_copy(plan->named);
+	ListCell   *lc;
+
+	foreach(lc, held_locks(LOCK_MODES_FROM(AccessShareLock)))
+	{
+		const HeldLock *lock = lfirst(lc);
+		char		kind = get_rel_relkind(lock->relid);
+		uint32		table_id;
+
+		if (lock->modes >= LOCKBIT_ON(AccessExclusiveLock) || kind == '\0' || kind == RELKIND_INDEX ||
+			kind == RELKIND_TOASTVALUE || tables_is_own_namespace(get_rel_namespace(lock->relid)))
+			continue;
+		if ((table_id = tables_id_of_oid(lock->relid)) != 0)
+			table_ids = list_append_unique_int(table_ids, (int) table_id);
+		else
+			others = list_append_unique_oid(others, lock->relid);
+	}
+	queue_for_relations(table_ids, others);
 }
 
 /* ---------- before and during the statement ---------- */
@@ -536,7 +559,7 @@ ddlkeys_end(DdlPlan *plan)
 
 	Assert(plan->sent);
 	if (plan->commits_next)
-		queue_for_relations(plan->table_ids, plan->named);
+		queue_for_statement(plan);
 	foreach(lc, plan->named)
 	{
 		ObjectAddress object;
