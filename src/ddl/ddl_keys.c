@@ -555,11 +555,18 @@ ddlkeys_end(DdlPlan *plan)
 {
 	ObjectAddress user = {AuthIdRelationId, GetUserId(), 0};
 	ObjectAddress session_role = {AuthIdRelationId, GetSessionUserId(), 0};
+	bool		excludes_all;
 	ListCell   *lc;
 
 	Assert(plan->sent);
+	if (plan->relids == NIL)
+		DDL_STEP(plan, unreported);
+	excludes_all = !plan->has_keys && plan->named == NIL && plan->relids == NIL;
 	if (plan->commits_next)
+	{
+		commit_queue_enter_briefly(QUEUE_OF_CATALOG, excludes_all);
 		queue_for_statement(plan);
+	}
 	foreach(lc, plan->named)
 	{
 		ObjectAddress object;
@@ -577,9 +584,7 @@ ddlkeys_end(DdlPlan *plan)
 	add_object(&session_role, false, plan->start_index);
 	if (plan->had_permanent)
 		keys_add_names(true);
-	if (plan->relids == NIL)
-		DDL_STEP(plan, unreported);
-	keys_add_catalog(!plan->has_keys && plan->named == NIL && plan->relids == NIL);
+	keys_add_catalog(excludes_all);
 	foreach(lc, plan->changed)
 	{
 		ObjectAddress *object = lfirst(lc);

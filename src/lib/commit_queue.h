@@ -22,10 +22,14 @@ typedef enum CommitQueueKind
 	QUEUE_OF_RELATION,
 	QUEUE_OF_INDEX_VALUES,
 	QUEUE_OF_CLAIMS,			/* rows/claim.c takes this lock itself */
-	QUEUE_OF_PREPARE			/* so does src/prepared */
+	QUEUE_OF_PREPARE,			/* so does src/prepared */
+	QUEUE_OF_CATALOG
 } CommitQueueKind;
 
 /* The lock is held until the transaction ends. False after the timeout (0: none); go on without it then. */
 extern bool commit_queue_enter(CommitQueueKind kind, uint32 id, int timeout_ms);
+
+/* For a queue of the whole database, whose holders may go on for any time. */
+extern void commit_queue_enter_briefly(CommitQueueKind kind, bool exclusive);
 
 #endif							/* PGQ_COMMIT_QUEUE_H */

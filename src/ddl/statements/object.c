@@ -8,14 +8,11 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "storage/proc.h"
 
 #include "ddl/schema_commands.h"
 #include "ddl/statements/statements.h"
 #include "feature.h"
 #include "lib/commit_queue.h"
-
-#define GRANT_QUEUE_MS		5000	/* the holder may go on for any time */
 
 /* name: looked at for databases only. */
 static DdlRoute
@@ -255,7 +252,7 @@ void
 grant_prepare(DdlPlan *plan)
 {
 	if (begins_short_transaction())
-		(void) commit_queue_enter(QUEUE_OF_GRANTS, 0, LockTimeout > 0 ? Min(LockTimeout, GRANT_QUEUE_MS) : GRANT_QUEUE_MS);
+		commit_queue_enter_briefly(QUEUE_OF_GRANTS, true);
 }
 
 void

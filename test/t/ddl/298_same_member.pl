@@ -54,6 +54,13 @@ side_by_side('t', $publishing, $_) for $naming[0], $not_naming[0];
 side_by_side('t', 'ALTER PUBLICATION p ADD TABLE T', $not_naming[2]);
 side_by_side('t', $naming[0], $publishing);
 
+# These exclude all other statements.
+for my $excluding ("COMMENT ON PUBLICATION p IS '#'", 'REVOKE ALL ON LANGUAGE sql FROM reader')
+{
+	side_by_side('t', $excluding, 'CREATE INDEX i# ON T (v)');
+	side_by_side('t', 'CREATE INDEX i# ON T (v)', $excluding);
+}
+
 $c->settle;
 is(join("\n", MemberDiff->new($c)->objects), '', 'the members are equal');
 done_testing();
