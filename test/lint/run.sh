@@ -3,6 +3,7 @@
 #
 # Without arguments: every such file of the work tree, committed or not, but those
 # of version 1.0. They are listed in exempt.list, so that no history is needed.
+# A C file that has passed is checked again when it, a header of its or the linter changes.
 # Ends with "lint: N passed, N failed", counting files, and with a status to match.
 set -euo pipefail
 # shellcheck source=test/tools/lib.sh
@@ -45,6 +46,17 @@ new_sources()
 	done < <(sources)
 }
 
+# tidy FILE FLAG...
+tidy()
+{
+	local inputs sum
+
+	inputs=$(gcc -M -MT '' "${@:2}" "$1" | tr -d ':\\') || inputs=
+	sum=$({ echo "$tidy_version $*"; xargs cat .clang-tidy <<<"$inputs"; } | sha256sum)
+	[ -n "$inputs" ] && [ -e "$passed_before/${sum%% *}" ] || clang-tidy --quiet "$1" -- "${@:2}" || return 1
+	touch "$passed_before/${sum%% *}"
+}
+
 # Assertions are on, since they tell the analyzer what cannot happen.
 check_file()
 {
@@ -52,8 +64,8 @@ check_file()
 		-Isrc -Itest -Itest/raft -Itest/sim -isystem "$server_headers" -isystem "$client_headers")
 
 	case $1 in
-		src/*.h) clang-tidy --quiet "$1" -- "${flags[@]}" -include postgres.h ;;
-		*.[ch]) clang-tidy --quiet "$1" -- "${flags[@]}" ;;
+		src/*.h) tidy "$1" "${flags[@]}" -include postgres.h ;;
+		*.[ch]) tidy "$1" "${flags[@]}" ;;
 		*) shellcheck --external-sources --source-path="SCRIPTDIR:$repo:$repo/test/tools" --shell="$(shell_of "$1")" "$1" ;;
 	esac
 }
@@ -82,8 +94,12 @@ command -v clang-tidy >/dev/null || install_packages clang-tidy
 command -v shellcheck >/dev/null || install_packages shellcheck
 server_headers=$("$(find_pg_config)" --includedir-server)
 client_headers=$("$(find_pg_config)" --includedir)
-export repo server_headers client_headers
-export -f judge check_file shell_of say
+tidy_version=$(clang-tidy --version)
+passed_before=$(build_dir)/lint
+mkdir -p "$passed_before"
+find "$passed_before" -type f -mtime +30 -delete
+export repo server_headers client_headers tidy_version passed_before
+export -f judge tidy check_file shell_of say
 
 # shellcheck disable=SC2016	# $1 is for the shell that xargs starts
 verdicts=$(if [ $# -gt 0 ]; then printf '%s\n' "$@"; else new_sources; fi |
