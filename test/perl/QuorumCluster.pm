@@ -341,8 +341,7 @@ sub digests
 	my ($self, $node, @tables) = @_;
 
 	return split /\n/, $node->safe_psql($DB, join ";\n", map { qq(
-		SELECT count(*) || ':' || coalesce(md5(string_agg(t::text, E'\\n'
-			ORDER BY t::text COLLATE "C")), '') FROM $_ t) } @tables);
+		SELECT count(*) || ':' || coalesce(sum(hashtextextended(t::text COLLATE "C", 0))::text, '') FROM $_ t) } @tables);
 }
 
 sub tables_equal

@@ -42,6 +42,9 @@ sub rows
 	return "INSERT INTO @{[ $_[0] // 't' ]} SELECT g, g FROM generate_series($next, $next + 2999) g";
 }
 
+# Inserts so many rows of about a kilobyte.
+sub kilobytes { return "INSERT INTO wide SELECT repeat(md5(g::text), 30) FROM generate_series(1, $_[0]) g"; }
+
 # Waits until the other members have applied rows; returns the transaction id on one of them.
 sub streamed
 {
@@ -84,8 +87,8 @@ scenario('statements', rows(), "SELECT setval('t_id_seq', 9000000); CREATE TABLE
 scenario('a small savepoint', rows() . '; INSERT INTO t VALUES (1)', 'SAVEPOINT s; INSERT INTO t VALUES (2); ROLLBACK TO s', 'committed');
 scenario('begun in a savepoint', 'SAVEPOINT s; ' . rows(), 'RELEASE s; ' . rows(), 'committed');
 scenario('rows out of order', rows(), "INSERT INTO t VALUES (insert_many(1000000))", 'aborted');
-scenario('a spilled write set', rows(), "CREATE TEMP TABLE unused (); INSERT INTO parted SELECT generate_series(2000000, 2600000)", 'committed');
-$origin->safe_psql($db, 'TRUNCATE parted');
+scenario('a spilled write set', rows(), join('; ', 'CREATE TEMP TABLE unused ()', rows('parted'), kilobytes(10000), rows('parted')), 'committed');
+$origin->safe_psql($db, 'TRUNCATE parted, wide');
 scenario('the schema changes', rows(), sub {
 	$other->safe_psql($db, 'ALTER TABLE parted ADD added int DEFAULT 1');
 	$c->settle;
@@ -105,7 +108,7 @@ scenario('a member pauses', rows(), sub {
 
 	# More than the sockets hold. Had the origin waited for it, it would have given up on it.
 	kill 'STOP', $pid;
-	is($c->error_of($session, q(INSERT INTO wide SELECT repeat(md5(g::text), 30) FROM generate_series(1, 15000) g)), '', 'the origin does not wait');
+	is($c->error_of($session, kilobytes(15000)), '', 'the origin does not wait');
 	kill 'CONT', $pid;
 	$c->wait_until('it gets the rest', sub {
 		$session->query_safe(rows());
@@ -116,10 +119,10 @@ scenario('a member hangs', rows(), sub {
 	my $pid = $c->ask($other, "SELECT pid $AHEAD");
 
 	kill 'STOP', $pid;
-	is($c->error_of($session, 'INSERT INTO later SELECT generate_series(1, 1500000); COMMIT; BEGIN'), '', 'the origin goes on');
+	is($c->error_of($session, kilobytes(25000) . '; COMMIT; BEGIN'), '', 'the origin goes on');
 	kill 'CONT', $pid;
 }, 'aborted');
-$origin->safe_psql($db, 'DROP TABLE later');
+$origin->safe_psql($db, 'DROP TABLE later, wide');
 
 # An undecided transaction keeps nobody waiting on other members.
 scenario('a conflict', rows(), sub { $other->safe_psql($db, "INSERT INTO t VALUES ($next)"); $c->settle }, 'aborted', '40001');
@@ -177,8 +180,8 @@ for my $table (qw(early referring))
 # The leader forgets the keys of the time when the COPY began.
 $session->query('BEGIN; INSERT INTO t VALUES (3)');
 while_copying('t (id)', sub {
-	$origin->safe_psql($db, 'CREATE TABLE many (id int PRIMARY KEY); '
-		  . join('', map { "INSERT INTO many SELECT $_ * 360000 + generate_series(1, 360000);" } 1 .. 5) . 'DROP TABLE many');
+	$origin->safe_psql($db, 'CREATE TABLE many (id int PRIMARY KEY' . join('', map { ", u$_ int UNIQUE" } 1 .. 8) . '); '
+		  . join('', map { 'INSERT INTO many SELECT g' . ', g' x 8 . " FROM generate_series($_ * 40000, $_ * 40000 + 39999) g;" } 1 .. 5) . 'DROP TABLE many');
 });
 is($c->error_of($session, 'COMMIT'), '', 'and so does an INSERT of that time');
 

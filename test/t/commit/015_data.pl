@@ -149,6 +149,9 @@ is($c->node(3)->safe_psql($db, 'SELECT count(*), max(id) FROM copied'), "$rows|$
 is($c->ask($c->node(1), 'SELECT term FROM quorum.status'), $term, 'and nobody missed a heartbeat');
 step('an UPDATE of many rows', q(UPDATE copied SET b = b + 1 WHERE id % 10 = 0; DELETE FROM copied WHERE id % 10 = 1));
 
+# Each later step would read them again.
+step('the large tables are emptied', q(TRUNCATE copied, toasted));
+
 # --- wide tables, all types ---
 
 step('1201 columns', 'INSERT INTO wide (id, ' . join(', ', map { "c$_" } 1 .. 1200) . ') SELECT g, ' . join(', ', map { "g + $_" } 1 .. 1200) . ' FROM generate_series(1, 20) g;' .
