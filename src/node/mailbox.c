@@ -133,6 +133,8 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	pg_memory_barrier();
 	push_on_stack(procno);
 	node_gather(can_wait);
+	if (can_wait)
+		node_end_reservation();
 	if (node_round_is_due())
 		node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
 }

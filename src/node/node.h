@@ -316,7 +316,8 @@ extern NodeApplied node_wait_applied_elsewhere(uint64 index, NodeVoters voters, 
 extern void node_will_wait_elsewhere(RaftXactId xact_id);
 
 /*
- * Wait until applied_index == index - 1. Returns false if must_abort returns
+ * Wait until applied_index == index - 1, or index - 2 for a decision that has got
+ * its reserved prepare entry (commit_order.c). Returns false if must_abort returns
  * true, on termination or query cancel, or after quorum.commit_timeout. The
  * caller must then abort with 40003: its entry remains committed in the log,
  * and node_commit_order_abandon() passes it to the apply worker.

@@ -242,7 +242,7 @@ defer_row(void)
 	return current.is_deferred ? &current.row : NULL;
 }
 
-/* Called before each sleep. The row is usually there at the first, and then costs no time after the verdict. */
+/* Called before each sleep. A row that is there by then costs no time after the verdict. */
 static bool
 while_awaiting_verdict(void)
 {
@@ -258,11 +258,13 @@ must_give_way(void)
 	return is_hurried() || OidIsValid(conflict_take_release_request());
 }
 
-/* The entry is ours, and its turn has come. */
+/* The entry is ours, and its turn has come. If the prepare entry is ours as well, there is no row. */
 static void
 commit_as(const NodeAnswer *answer)
 {
-	prepare_take_row();
+	prepare_watch_errors();
+	if (node_applied_index() >= current.row.index)
+		prepare_take_row();
 	current.is_decided = true;
 	(void) EndTransactionBlock(false);
 	ordercommit_arm(answer->index, (TimestampTz) answer->timestamp.physical_us);

@@ -312,8 +312,8 @@ error_after_entry(void *arg)
 	errhint("Finish it with COMMIT PREPARED or ROLLBACK PREPARED, on any member.");
 }
 
-static void
-watch_errors(void)
+void
+prepare_watch_errors(void)
 {
 	if (error_context_stack == &in_doubt)
 		return;
@@ -348,7 +348,7 @@ prepare_decided(const NodeAnswer *answer)
 	commit_report_verdict(answer);
 
 	current.index = answer->index;
-	watch_errors();
+	prepare_watch_errors();
 
 	/* A later entry that needs our locks can have them from the prepared transaction. */
 	conflict_spare_transaction();
@@ -361,7 +361,7 @@ prepare_take_row(void)
 {
 	PreparedRow *row;
 
-	watch_errors();
+	prepare_watch_errors();
 	if (current.has_taken_row)
 		return;
 	await_own_row(current.index);

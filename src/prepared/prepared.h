@@ -32,6 +32,9 @@ extern int	prepare_seal(NodePart *parts);
 /* Throws unless the entry is committed. */
 extern void prepare_decided(const NodeAnswer *answer);
 
+/* Until the end of the statement, errors say that the transaction is prepared in the log. */
+extern void prepare_watch_errors(void);
+
 /* Waits for the entry's row and deletes it, unless that is done. Then PostgreSQL may prepare the transaction. */
 extern void prepare_take_row(void);
 

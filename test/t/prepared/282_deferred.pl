@@ -103,6 +103,50 @@ is($waiter->replies, 'UPDATE_1 ready:I', 'a writer that has waited commits');
 $commits++;
 is_committed('on top of the prepared change');
 
+# --- both entries in one commit; the second wait point keeps the first entry reserved without a limit ---
+
+sub unapplied { return $c->ask($n2, 'SELECT commit_index - applied_index FROM quorum.status'); }
+sub apply_commits { return $c->ask($n2, 'SELECT apply_commits FROM quorum.stat_replication'); }
+
+$c->hold_at($n2, 'prepare-reserved');
+my $apply_commits = apply_commits();
+prepare('a');
+is(unapplied(), 1, 'a prepare entry at the end of the log is reserved');
+is($client->run("COMMIT PREPARED 'a'"), 'COMMIT_PREPARED ready:I', '... for its decision');
+is(unapplied() . ' ' . apply_commits(), "0 $apply_commits", '... and the session commits both');
+is_committed('... as the other members do');
+
+for my $case ([ 'a commit of its member', $n2, 'UPDATE account SET amount = 1 WHERE id = 20' ],
+	[ 'an entry of another member', $n1, 'UPDATE account SET amount = 2 WHERE id = 20' ],
+	[ 'a strong read', $n2, 'SET quorum.read_consistency = strong; TABLE account' ])
+{
+	my ($what, $node, $sql) = @$case;
+
+	prepare('a');
+	$node->safe_psql($db, $sql);
+	$c->comes_to_be($n2, 'SELECT count(*) FROM quorum._prepared', 1, "$what ends the reservation");
+	$client->run("COMMIT PREPARED 'a'");
+	is_committed("... and the transaction commits after $what");
+}
+
+prepare('a');
+$client->run("COMMIT PREPARED 'a'");
+$commits++;
+prepare('a');
+$c->kill9($n2);
+$c->restart($n2);
+$client = WireClient->new($n2);
+$client->post(parse("COMMIT PREPARED 'a';", 'finish'), SYNC)->replies;
+$c->comes_to_be($n2, $listed, "a:$me", 'after a crash, a transaction whose entry was reserved is prepared');
+$client->run("COMMIT PREPARED 'a'");
+is_committed('... and the one before it counts once');
+
+prepare('a');
+$c->release_at($n2, 'prepare-reserved');
+$c->comes_to_be($n2, 'SELECT count(*) FROM quorum._prepared', 1, 'a reservation ends by itself');
+$client->run("COMMIT PREPARED 'a'");
+is_committed('... and the transaction commits with its row');
+
 # --- something else comes next ---
 
 for my $case (
