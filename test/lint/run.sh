@@ -51,7 +51,7 @@ tidy()
 {
 	local inputs sum
 
-	inputs=$(gcc -M -MT '' "${@:2}" "$1" | tr -d ':\\') || inputs=
+	inputs=$(gcc -M -MT '' "${@:2}" "$1" | tr -d ":\\") || inputs=
 	sum=$({ echo "$tidy_version $*"; xargs cat .clang-tidy <<<"$inputs"; } | sha256sum)
 	[ -n "$inputs" ] && [ -e "$passed_before/${sum%% *}" ] || clang-tidy --quiet "$1" -- "${@:2}" || return 1
 	touch "$passed_before/${sum%% *}"
