@@ -12,6 +12,7 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
+#include "utils/inval.h"
 
 #include "lib/commit_queue.h"
 #include "lib/subxact.h"
@@ -28,7 +29,10 @@ queue_acquire(CommitQueueKind kind, uint32 id, LOCKMODE mode, int timeout_ms)
 
 	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, ExtensionRelationId, id, kind);
 	if (LockAcquire(&tag, mode, false, true) != LOCKACQUIRE_NOT_AVAIL)
+	{
+		AcceptInvalidationMessages();	/* the previous holder may have just committed */
 		return true;
+	}
 	subxact_begin(&subxact);
 	LockTimeout = timeout_ms;
 	PG_TRY();
