@@ -45,6 +45,7 @@
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/object_origin.h"
+#include "ddl/optimistic.h"
 #include "ddl/other_extensions.h"
 #include "feature.h"
 #include "membership/leave_cluster.h"
@@ -421,7 +422,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	node_note_client();
 	if (nesting == 0)
 		origin_forget();
-	replay_before_utility(stmt);
+	replay_before_utility(stmt, context);
 	conflict_before_utility(stmt);
 	conflict_statement_begins();
 	PG_TRY();
@@ -526,6 +527,7 @@ propose_write_set(bool prepares, NodePart *parts, NodeAnswer *answer)
 	claim_before_proposal(parts);
 	if (prepares)
 		nparts = prepare_seal(parts);
+	optimistic_before_proposal();
 	FEATURES_CALL(before_proposal);
 	commit_propose(parts, nparts, prepares, answer);
 	FEATURES_CALL(decided, answer);
@@ -611,6 +613,7 @@ forget_transaction(void)
 	ddlguard_forget();
 	ddlrows_forget();
 	newtables_forget();
+	optimistic_forget();
 	commit_forget();
 	(void) prepare_forget();
 	defer_forget();

@@ -61,6 +61,7 @@
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_lock_internal.h"
+#include "ddl/optimistic.h"
 #include "rows/internal_entry.h"
 #include "rows/session.h"
 #include "rows/tables.h"
@@ -116,6 +117,12 @@ compare_keys(const void *a, const void *b)
 	return left < right ? -1 : left > right;
 }
 
+uint64
+ddl_lock_key(uint32 table_id)
+{
+	return keys_seed(table_id, 'G');
+}
+
 NodePart
 ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, uint64 snapshot_index)
 {
@@ -135,7 +142,7 @@ ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, 
 		{
 			keys_of_member(keys_seed((uint32) lfirst_int(lc), 'T'), members[i]), 0
 		};
-		keys[n].key = keys_seed((uint32) lfirst_int(lc), 'G');
+		keys[n].key = ddl_lock_key((uint32) lfirst_int(lc));
 		keys[n++].delta = KEYS_ABOVE_ALL;
 	}
 	qsort(keys, nkeys, sizeof(LockKey), compare_keys);
@@ -442,6 +449,9 @@ lock_other_members(DdlLockAction action, const DdlPlan *plan, List *relids)
 		return;
 	ids = list_truncate(tables_to_lock(relids), DDL_LOCK_MAX_TABLES - list_length(locked_ids));
 	if (ids == NIL || (plan != NULL && !wait_for_local_writers(plan, relids)))
+		return;
+	if (plan != NULL && plan->route == DDL_REPLICATED && !plan->ops->runs_script && locked_ids == NIL &&
+		optimistic_begin(ids, IsA(plan->stmt, IndexStmt)))
 		return;
 
 	xact_id = commit_xact_id();

@@ -73,6 +73,7 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
+#include "ddl/optimistic.h"
 #include "entry/entry.h"
 #include "lib/bytes.h"
 #include "node/remote/sql_probe.h"
@@ -217,6 +218,9 @@ try_elsewhere(const StringInfoData *records, const NodePart *to_keep)
 	nanswers += try_in_sessions(records, others, answers + nanswers);
 	for (int i = 0; i < nanswers; i++)
 	{
+		/* A DDL lock would have aborted the writer that is in the way. */
+		if (answers[i].sqlstate == ERRCODE_LOCK_NOT_AVAILABLE)
+			optimistic_give_up();
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))
 			continue;
 
@@ -226,6 +230,7 @@ try_elsewhere(const StringInfoData *records, const NodePart *to_keep)
 		 */
 		if (answers[i].sqlstate != ERRCODE_CHECK_VIOLATION && answers[i].sqlstate != ERRCODE_NOT_NULL_VIOLATION)
 			ddltrial_report_objection(&answers[i]);
+		optimistic_give_up();
 		delivery_note(FACT_ROW_WORK);
 	}
 	require_oldest_major(answers, nanswers);
@@ -242,6 +247,8 @@ ddltrial_before_proposal(const NodePart *parts, bool prepares)
 	Assert(!replication_is_applying());
 	if (!writeset_contents.statements || node_is_alone())
 		return;
+	if (delivery_choose(parts[0].len + parts[1].len) != DELIVERY_LOG)
+		optimistic_give_up();	/* ahead sessions take the DDL locks over */
 	initStringInfo(&statements);
 	may_keep = copy_statements(&parts[1], nrecords, &statements) && !prepares &&
 		delivery_may_keep_trial(parts[0].len + parts[1].len);
@@ -328,7 +335,7 @@ ddltrial_await(uint64 index)
 {
 	if (!node_wait_applied(index, node_monotonic_us() + (node_stopped_index() != 0 || node_is_behind() ? 0 : APPLY_WAIT_US)))
 		ereport(ERROR,
-				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 				 errmsg("this member has not applied the log in time")));
 }
 

@@ -28,6 +28,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "ddl/optimistic.h"
 #include "lib/plain_read.h"
 #include "replay/replay_internal.h"
 #include "rows/capture.h"
@@ -73,6 +74,14 @@ static bool
 is_watching(void)
 {
 	return MyBackendType == B_BACKEND && replay_phase != REPLAY_FAILED && !recording.forbidden;
+}
+
+/* Before it happens: an optimistic run must stay replayable. */
+static void
+note_effect(void)
+{
+	optimistic_give_up();
+	recording.forbidden = true;
 }
 
 /* ---------- functions ---------- */
@@ -170,7 +179,10 @@ replay_note_function(Oid function)
 		runs_internal_sql())
 		return;
 	if (!function_is_harmless(function, true))
-		recording.forbidden |= recording.is_block || !function_is_harmless(function, false);
+	{
+		if (recording.is_block || !function_is_harmless(function, false))
+			note_effect();
+	}
 	else if (built_in)
 		known_harmless[function] = true;
 	else
@@ -222,7 +234,7 @@ record_start(const PlannedStmt *stmt)
 {
 	recording_statement(NULL, 0);
 	if (is_watching() && may_reach_foreign_table(stmt))
-		recording.forbidden = true;
+		note_effect();
 }
 
 void
@@ -266,14 +278,22 @@ utility_is_harmless(Node *stmt)
 }
 
 void
-replay_before_utility(Node *stmt)
+replay_before_utility(Node *stmt, ProcessUtilityContext context)
 {
 	if (MyBackendType != B_BACKEND)
 		return;
+	if (optimistic_is_running() && (context == PROCESS_UTILITY_SUBCOMMAND || runs_internal_sql()))
+		return;
 	recording_statement(stmt, 0);
 	recording.changes_settings |= IsA(stmt, VariableSetStmt);
-	if (!utility_is_harmless(stmt))
-		recording.forbidden = true;
+	if (context == PROCESS_UTILITY_TOPLEVEL && GetCommandLogLevel(stmt) == LOGSTMT_DDL && !utility_is_harmless(stmt) &&
+		recording_is_replayable() && recording_is_whole_transaction())
+	{
+		recording.is_schema_statement = true;
+		optimistic_allow();
+	}
+	else if (!utility_is_harmless(stmt))
+		note_effect();
 	else if (IsA(stmt, TransactionStmt))
 	{
 		const TransactionStmt *command = castNode(TransactionStmt, stmt);

@@ -40,6 +40,7 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
+#include "ddl/optimistic.h"
 #include "lib/next_statement.h"
 #include "lib/plain_read.h"
 #include "node/apply_conflict.h"
@@ -136,6 +137,12 @@ copy_error(void)
 	return error;
 }
 
+static bool
+is_conflict(void)
+{
+	return conflict_was_raised() && geterrcode() == ERRCODE_T_R_SERIALIZATION_FAILURE;
+}
+
 /* A message that has failed before its execution is lost to us. */
 static bool
 can_resume(void)
@@ -157,8 +164,7 @@ replay_absorbs_error(void)
 
 	if (failure.message_due)
 		return true;
-	if (MyBackendType != B_BACKEND || !conflict_was_raised() || geterrcode() != ERRCODE_T_R_SERIALIZATION_FAILURE ||
-		replay_phase != REPLAY_RECORDING)
+	if (MyBackendType != B_BACKEND || !(is_conflict() || optimistic_doubts_error()) || replay_phase != REPLAY_RECORDING)
 		return false;
 	error = copy_error();
 	recording_make_step();
@@ -249,9 +255,10 @@ static ReplayCounter
 attempt_failed(void)
 {
 	int			code = geterrcode();
-	bool		refused = conflict_was_raised() && code == ERRCODE_T_R_SERIALIZATION_FAILURE;
+	bool		refused = is_conflict();
 
-	if (failure.error != NULL && (recording.committed || (rerun_is_ahead_of_client && !refused)))
+	if (failure.error != NULL &&
+		(recording.committed || recording.is_schema_statement || (rerun_is_ahead_of_client && !refused)))
 	{
 		replay_phase = REPLAY_RECORDING;
 		recording.forbidden = true;
@@ -486,12 +493,19 @@ before_request(void)
 		replay_phase = REPLAY_RECORDING;
 }
 
+/* Those of an optimistic run may be wrong. An error that ends it has forbidden a replay. */
+static bool
+holds_notices(void)
+{
+	return optimistic_is_running() && !recording.forbidden;
+}
+
 static pg_noinline int
 flush_recorded(void)
 {
 	int			result;
 
-	if (skips_flush || (replay_phase != REPLAY_RECORDING && !failure.is_put_off))
+	if (skips_flush || (replay_phase != REPLAY_RECORDING && !failure.is_put_off) || holds_notices())
 	{
 		skips_flush = false;
 		return 0;

@@ -12,6 +12,7 @@
 #include "postgres.h"
 
 #include "nodes/plannodes.h"
+#include "tcop/utility.h"
 
 /* ---------- hooks.c ---------- */
 
@@ -22,7 +23,7 @@ extern void replay_install(void);
 /* Before anything of a query can fail, at any depth. count: ExecutorRun's. */
 extern void replay_before_start(const PlannedStmt *stmt);
 extern void replay_before_run(uint64 count);
-extern void replay_before_utility(Node *stmt);
+extern void replay_before_utility(Node *stmt, ProcessUtilityContext context);
 
 /*
  * The client executes a plain read (lib/plain_read.h) without a row limit. True: it is
