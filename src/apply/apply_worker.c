@@ -440,7 +440,8 @@ apply_entry(uint64 index, Batch *batch)
 		Assert(batch->entries == 0);
 		batch->closed = batch->handed_over = true;
 		ddl_lock_entry_applied(xact_id);
-		indexjob_recheck();
+		if (pg_atomic_exchange_u32(&apply_shared->has_new_jobs, 0) != 0)
+			indexjob_recheck();
 		return;
 	}
 	if (failures == 0 && parallel_is_wanted(&entry) && !node_is_witness() && !repair_covers_any(index))
@@ -941,5 +942,7 @@ apply_undecided_commit(uint64 index, TimestampTz commit_time)
 	Assert(undecided.has_effect);
 	Assert(index == node_applied_index() + 1);
 	count_batch(&undecided);
+	if (indexjob_were_added())
+		pg_atomic_write_u32(&apply_shared->has_new_jobs, 1);
 	ordercommit_arm(index, commit_time);
 }

@@ -294,6 +294,15 @@ indexjob_recheck(void)
 	job_worker.due = true;
 }
 
+bool
+indexjob_were_added(void)
+{
+	bool		added = job_worker.due;
+
+	job_worker.due = false;
+	return added;
+}
+
 void
 indexjob_work(void)
 {

@@ -50,6 +50,9 @@ extern void indexjob_execute(const char *statement, ProcessUtilityContext contex
 extern void indexjob_work(void);
 extern void indexjob_recheck(void); /* rows came with a table sync */
 
+/* Another process, before it commits an entry: may it have added jobs since the last call? */
+extern bool indexjob_were_added(void);
+
 extern PGDLLEXPORT void indexjob_main(Datum arg);
 
 #endif							/* PGQ_INDEXJOB_H */

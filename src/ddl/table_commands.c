@@ -95,7 +95,7 @@ next_table_id(void)
 	{
 		id = 1 + pg_prng_uint32(&pg_global_prng_state) % (range - 1);
 		range = Min(range + (range >> 4), 1 << 30);
-	} while (internal_sql_value("SELECT 1 FROM quorum.replicated_table WHERE table_id = $1", SQL_INT8(id)) != NULL);
+	} while (tables_id_is_taken(id));
 	return id;
 }
 
@@ -554,7 +554,9 @@ add_checked_table(Oid relid, AddedRows where)
 	int			chunks = 0;
 	char	   *statement;
 
-	if (where != ROWS_EVERYWHERE && staged_rows_needed(relid))
+	/* No other transaction can be filling a new table. */
+	if (where != ROWS_EVERYWHERE && (rel->rd_createSubid == InvalidSubTransactionId || internal_sql_has_rows(relid)) &&
+		staged_rows_needed(relid))
 	{
 		staged = staged_rows_capture(rel, &chunks);
 		delivery_note(FACT_ROW_WORK);

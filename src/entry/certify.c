@@ -9,7 +9,8 @@
  * are thus never moved or deleted individually, and most lookups take one
  * probe. An entry with more than half a share of keys gets a generation of its
  * own that does not count toward the limit, so that it does not evict what
- * running transactions need.
+ * running transactions need. The very first generation is a small one: a few
+ * thousand keys would touch all pages of a whole share.
  *
  * The tables use open addressing with linear probing. A slot is empty if both
  * its indexes are zero, so any 64-bit key can be stored. We prefetch an
@@ -38,6 +39,7 @@
 #define MAX_ENTRY_KEYS	(16 * 1024 * 1024)	/* a quarter of a gigabyte to half
 											 * of one */
 #define GENERATIONS		8		/* two, and those of entries that are large */
+#define FIRST_KEYS		40000	/* of the very first generation */
 #define LARGE_SHARES	8		/* keys in these, beside the largest one */
 
 typedef struct Slot
@@ -53,6 +55,7 @@ typedef struct Generation
 	uint32_t	mask;			/* slots - 1 */
 	uint32_t	shift;
 	uint32_t	count;
+	uint32_t	capacity;
 	bool		large;			/* made for one entry with more keys than half
 								 * a share */
 	uint64_t	first;			/* covers the entries from here on */
@@ -345,7 +348,7 @@ make_room(CertMap *map, const WsReader *rd, uint64_t index)
 
 	if (rd->nkeys > MAX_ENTRY_KEYS)
 		return false;
-	if (large || gen->large || (uint64_t) gen->count + rd->nkeys > map->share)
+	if (large || gen->large || (uint64_t) gen->count + rd->nkeys > gen->capacity)
 	{
 		if (gen->slots != NULL)
 			next_generation(map, index);
@@ -353,8 +356,11 @@ make_room(CertMap *map, const WsReader *rd, uint64_t index)
 	}
 	if (gen->slots == NULL)
 	{
-		uint32_t	slots = large ? rd->nkeys : power_of_two(map->share + map->share / 2);
+		bool		is_small = map->ngens == 1 && rd->nkeys <= FIRST_KEYS && FIRST_KEYS < map->share / 2;
+		uint32_t	capacity = is_small ? FIRST_KEYS : map->share;
+		uint32_t	slots = large ? rd->nkeys : power_of_two(capacity + capacity / 2);
 
+		gen->capacity = capacity;
 		gen->mask = slots - 1;
 		gen->shift = 64 - (uint32_t) __builtin_ctz(slots);
 		gen->slots = calloc(slots, sizeof(Slot));

@@ -92,9 +92,10 @@ schema_log_note(WsReader reader, uint32 origin)
  * not, and all earlier entries are committed by now.
  */
 static bool
-is_kept_by_all(void)
+is_kept_by_all(uint64 index)
 {
-	return catalog_version_at_least(PGQ_V1_1) && internal_sql_has_rows(relid_by_name("quorum", "_version"));
+	return cluster_had_version_at(PGQ_V1_1, index - 1) ||
+		(catalog_version_at_least(PGQ_V1_1) && internal_sql_has_rows(relid_by_name("quorum", "_version")));
 }
 
 /* Without the executor: in a session, the transaction is decided already. */
@@ -105,7 +106,7 @@ schema_log_store(uint64 index, TimestampTz committed)
 	bool		nulls[lengthof(values)] = {false};
 	Relation	rel;
 
-	if (noted == NULL || noted->nrecords == 0 || !is_kept_by_all())
+	if (noted == NULL || noted->nrecords == 0 || !is_kept_by_all(index))
 		return;
 	SET_VARSIZE(noted->value.data, noted->value.len);
 	ws_encode_header((uint8 *) VARDATA(noted->value.data), 0, 0, noted->nrecords, 0);

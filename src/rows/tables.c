@@ -382,6 +382,12 @@ tables_registered_id(Oid relid)
 }
 
 bool
+tables_id_is_taken(uint32 table_id)
+{
+	return look_up(Anum_table_id, UInt32GetDatum(table_id), Anum_table_id) != 0;
+}
+
+bool
 tables_is_asynchronous_id(uint32 table_id)
 {
 	return look_up(Anum_table_id, UInt32GetDatum(table_id), Anum_asynchronous) != 0;

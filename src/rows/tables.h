@@ -73,6 +73,9 @@ extern PlannedStmt *tables_redirect_to_storage(PlannedStmt *pstmt);
 /* The inverse, whatever triggers the relation has; 0: none. Takes linear time. */
 extern uint32 tables_registered_id(Oid relid);
 
+/* Has any table had this number? */
+extern bool tables_id_is_taken(uint32 table_id);
+
 /* Without opening the table. */
 extern bool tables_is_asynchronous_id(uint32 table_id);
 extern List *tables_asynchronous_ids(void);

@@ -353,6 +353,30 @@ test_huge_entry(void)
 	cert_free(map);
 }
 
+/* A large map begins with a small generation, which ends without any key being forgotten. */
+static void
+test_first_generation(void)
+{
+	CertMap    *map = cert_create(1024 * 1024, 16);
+	CertConflict conflict;
+	WsKey		keys[200];
+	const uint64_t entries = 1000;
+
+	for (uint64_t i = 1; i <= entries; i++)
+	{
+		for (uint64_t k = 0; k < 200; k++)
+			keys[k] = (WsKey) {i * 1000 + k, 0, true};
+		map_append(map, i, token_of(i), keys, 200);
+	}
+	CHECK(cert_floor(map) == 0);
+	for (uint64_t i = 1; i <= entries; i++)
+	{
+		keys[0] = (WsKey) {i * 1000 + i % 200, 0, true};
+		CHECK(!map_check(map, keys, 1, &conflict) && conflict.index == i);
+	}
+	cert_free(map);
+}
+
 /*
  * A hot row in a suffix that is cut off: the row must be writable at once, not
  * only when the log is as long as it was.
@@ -636,6 +660,7 @@ test_certify(void)
 	CASE(test_rules());
 	CASE(test_floor());
 	CASE(test_huge_entry());
+	CASE(test_first_generation());
 	CASE(test_hot_row_after_truncation());
 	CASE(test_token_ring());
 	begin("against the model");

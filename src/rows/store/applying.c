@@ -40,9 +40,12 @@ fix_settings(void)
 		{"datestyle", "ISO, YMD"},
 		{"extra_float_digits", "3"},
 	};
+	static bool are_fixed = false;	/* as defaults, which no rollback takes back */
 
 	frame_require();
-	frame_fix_settings(settings, lengthof(settings));
+	if (!are_fixed)
+		frame_fix_settings(settings, lengthof(settings));
+	are_fixed = true;
 }
 
 bool
@@ -123,6 +126,7 @@ apply_shmem_init(void)
 		return;
 	pg_atomic_init_u32(&apply_shared->announced, 0);
 	pg_atomic_init_u32(&apply_shared->failed_starts, 0);
+	pg_atomic_init_u32(&apply_shared->has_new_jobs, 0);
 	for (int i = 0; i < lengthof(apply_shared->changed_us); i++)
 		pg_atomic_init_u64(&apply_shared->changed_us[i], (uint64) PG_INT64_MIN);
 }
