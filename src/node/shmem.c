@@ -248,6 +248,9 @@ node_has_no_cluster(void)
 void
 node_report_no_quorum(const char *detail, const char *otherwise)
 {
+	/* A session that is being terminated has withdrawn its request itself. */
+	if (ProcDiePending)
+		CHECK_FOR_INTERRUPTS();
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("the cluster has no quorum"),

@@ -7,6 +7,7 @@ use List::Util qw(min max);
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use WireClient;
 
 my $db = $QuorumCluster::DB;
 my $rounds = $ENV{FAILOVER_ROUNDS} // 10;
@@ -74,5 +75,22 @@ $c->resume($origin);
 like($session->query('\echo :result'), qr/00000/, 'remove_member() succeeds across a change of leader');
 $session->quit;
 ok($c->log_matches($successor, qr/knows of no leader, in term \d+/), 'the loss of a leader is logged');
+
+# A commit that the Raft worker has not taken yet is withdrawn, and says why.
+$c->wait_for_leader;
+$origin->safe_psql('postgres', 'CREATE TABLE withdrawn (id int)');
+my $raft_worker = $origin->safe_psql('postgres', "SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum raft worker'");
+my $client = WireClient->new($origin);
+kill 'STOP', $raft_worker;
+for my $case ([ 'cancel', 'error:57014 ready:I' ], [ 'terminate', 'error:57P01' ])
+{
+	$client->post(simple('INSERT INTO withdrawn VALUES (1)'));
+	$c->comes_to_be($origin, "SELECT pg_$case->[0]_backend(pid) FROM pg_stat_activity WHERE wait_event_type = 'Extension' AND pid = " . $client->pid,
+		't', "the commit waits, for a $case->[0]");
+	is($client->replies, $case->[1], "... which is its only error");
+}
+kill 'CONT', $raft_worker;
+$c->settle;
+is($origin->safe_psql('postgres', 'SELECT count(*) FROM withdrawn'), 0, 'neither has committed');
 
 done_testing();
