@@ -16,7 +16,7 @@ use List::Util qw(max shuffle sum0 uniq);
 use Time::HiRes qw(sleep time);
 
 our @EXPORT = qw(run sql poll median read_file write_file quorum_server make_quorum make_native make_plain make_logical make_galera stop_cluster
-  catch_up cpu_time own_share restart_counting instructions start_load finish_loads take_turns load galera_load);
+  catch_up cpu_time replication_time own_share restart_counting instructions start_load finish_loads take_turns load galera_load);
 
 my $dir = getcwd();
 $ENV{PGHOST} = $dir;
@@ -270,6 +270,9 @@ sub cpu_time
 	} while $ended->() != $before;
 	return $before / 100 + $running / 1e6;
 }
+
+# That of the cluster's Raft workers, or WAL senders and receivers.
+sub replication_time { return sum0(map { $_->[0] eq 'replication' ? $_->[1] / 1e6 : 0 } values %{ sample($_[0])->{threads} }); }
 
 # How much of the cluster's CPU time during this work is spent in the extension's library itself, by perf's samples.
 sub own_share

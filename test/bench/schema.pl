@@ -98,15 +98,17 @@ sub measure
 
 	by_psql($cluster->[0], $set_up), catch_up($cluster) if $set_up;
 	my @before = map { cpu_time($_) } @$cluster;
+	my $log_before = replication_time($cluster);
 	my $begun = time;
 
 	$run->($origin, $file);
 	catch_up([ $origin, grep { $_ != $origin } @$cluster ]);
 	my $seconds = time - $begun;
 	my @cpu = map { cpu_time($cluster->[$_]) - $before[$_] } 0 .. $#$cluster;
+	my $log = replication_time($cluster) - $log_before;
 
 	stop_cluster($cluster);
-	return { seconds => $seconds, cpu => sum0(@cpu), origin => $cpu[ $origin == $cluster->[0] ? 0 : 1 ] };
+	return { seconds => $seconds, cpu => sum0(@cpu), origin => $cpu[ $origin == $cluster->[0] ? 0 : 1 ], log => $log };
 }
 
 sub row
@@ -115,15 +117,16 @@ sub row
 	my @runs = map { [ map { measure($_, @work) } \&members, \&make_native, sub { make_plain() } ] } 1 .. $rounds;
 	my ($ours, $native, $plain) = map {
 		my $side = $_;
-		+{ map { my $key = $_; $key => median(map { $_->[$side]{$key} } @runs) } qw(seconds cpu origin) };
+		+{ map { my $key = $_; $key => median(map { $_->[$side]{$key} } @runs) } qw(seconds cpu origin log) };
 	} 0 .. 2;
 
-	printf "| %s | %.2f | %.2f | %.2f | %.1f | %.1f |\n", $what, $ours->{seconds}, $native->{seconds},
-	  $native->{seconds} / $ours->{seconds}, map { $ours->{$_} / $plain->{cpu} } qw(cpu origin);
+	printf "| %s | %.2f | %.2f | %.2f | %.1f | %.1f | %.1f | %.1f |\n", $what, $ours->{seconds}, $native->{seconds},
+	  $native->{seconds} / $ours->{seconds}, map { $_ / $plain->{cpu} } @$ours{qw(cpu origin log)}, $native->{log};
 }
 
 $| = 1;
-print "<!-- schema -->\n| | seconds | native | ratio of rates | CPU of three members / of a plain server | of that, the origin |\n", '| --- ' x 6, "|\n";
+print "<!-- schema -->\n| | seconds | native | ratio of rates | CPU of three members / of a plain server | of that, the origin | the Raft workers | native's senders and receivers |\n",
+  '| --- ' x 8, "|\n";
 row('a migration, ' . @{ [ migration() ] } . ' statements', \&by_psql, script_of('migration.sql', migration()));
 row('on a follower: 10 transactions that switch the triggers of 100 tables', \&by_psql, script_of('fixtures.sql', fixtures(";\n")), 'migration.sql');
 row('... each in one query string', \&by_psql, script_of('fixtures.sql', fixtures('\;')), 'migration.sql');
