@@ -408,7 +408,9 @@ hand_over_entry(const RlogRecord *entry, RaftXactId xact_id)
 static bool
 displace_trial(const RlogRecord *entry, const Batch *batch)
 {
-	if (ws_is_ddl_lock(entry->data, entry->len) || !handover_cancel_trial() || !apply_has_statements(entry->data, entry->len))
+	/* After an optimistic trial, a DDL lock most likely means that its statement has started over. */
+	if ((ws_is_ddl_lock(entry->data, entry->len) && !handover_has_optimistic_trial()) ||
+		!handover_cancel_trial() || !apply_has_statements(entry->data, entry->len))
 		return true;
 	if (batch->entries == 0)
 		handover_end_trial();

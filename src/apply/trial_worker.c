@@ -45,7 +45,6 @@
 #define ADMISSION_US	INT64CONST(5000)	/* for the apply worker to end its transaction */
 #define KEEP_US			INT64CONST(500000)	/* for the entry; readers may be waiting */
 #define TURN_US			INT64CONST(50000)	/* the same, once another trial waits */
-#define KEPT_LOCK_TIMEOUT "20ms"
 
 static void
 put_text(StringInfo to, const char *string)
@@ -72,11 +71,11 @@ clean_up(MemoryContext context)
 /* ---------- a trial that is kept ---------- */
 
 static bool
-is_admitted(RaftXactId xact_id)
+is_admitted(const TrialRequest *request)
 {
 	int64		deadline_us = node_monotonic_us() + ADMISSION_US;
 
-	while (!handover_register_trial(xact_id))
+	while (!handover_register_trial(request->xact_id, request->is_optimistic))
 	{
 		if (node_monotonic_us() > deadline_us)
 			return false;
@@ -117,7 +116,7 @@ make_kept_trial(const TrialRequest *request, StringInfo answer)
 	MemoryContext context = CurrentMemoryContext;
 	volatile bool is_answered = false;
 
-	if (request->write_set.len == 0 || !is_admitted(request->xact_id))
+	if (request->write_set.len == 0 || !is_admitted(request))
 		return false;
 	PG_TRY();
 	{
@@ -125,7 +124,7 @@ make_kept_trial(const TrialRequest *request, StringInfo answer)
 		StartTransactionCommand();
 		replication_begin_applying();
 		(void) GetTopTransactionId();
-		ddltrial_set_limits(KEPT_LOCK_TIMEOUT);
+		ddltrial_set_limits(true);
 		apply_undecided(request->xact_id, request->write_set.data, request->write_set.len, false);
 		disable_timeout(STATEMENT_TIMEOUT, false);
 		ws_put_fixed(answer, 0, 4);
@@ -166,7 +165,7 @@ make_trial(TrialRequest request)
 		if (!is_answered)
 		{
 			jobworker_start_xact();
-			ddltrial_run(request.records.data, request.records.len);
+			ddltrial_run(request.records.data, request.records.len, request.is_optimistic);
 			jobworker_commit_xact();
 			ws_put_fixed(&answer, 0, 4);
 		}

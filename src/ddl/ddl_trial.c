@@ -86,6 +86,7 @@
 PG_FUNCTION_INFO_V1(quorum_try_statements);
 
 #define LOCK_TIMEOUT		"500ms"
+#define BRIEF_LOCK_TIMEOUT	"20ms"	/* where another attempt follows */
 #define STATEMENT_TIMEOUT_MS 5000
 #define APPLY_WAIT_US		INT64CONST(2000000)
 
@@ -315,10 +316,10 @@ run_statements(const void *records, Size len)
 
 /* No parallel workers: they would need a lock group of their own. */
 void
-ddltrial_set_limits(const char *lock_timeout)
+ddltrial_set_limits(bool waits_briefly)
 {
 	const char *const settings[][2] = {
-		{"lock_timeout", lock_timeout},
+		{"lock_timeout", waits_briefly ? BRIEF_LOCK_TIMEOUT : LOCK_TIMEOUT},
 		{"max_parallel_workers_per_gather", "0"},
 		{"max_parallel_maintenance_workers", "0"},
 	};
@@ -340,13 +341,13 @@ ddltrial_await(uint64 index)
 }
 
 void
-ddltrial_run(const void *records, Size len)
+ddltrial_run(const void *records, Size len, bool waits_briefly)
 {
 	Subxact		subxact;
 
 	subxact_begin(&subxact);
 	replication_begin_trial();
-	ddltrial_set_limits(LOCK_TIMEOUT);
+	ddltrial_set_limits(waits_briefly);
 	PG_TRY();
 	{
 		run_statements(records, len);
@@ -375,7 +376,7 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 	if (VARSIZE_ANY_EXHDR(statements) > 0)
 	{
 		ddltrial_await((uint64) PG_GETARG_INT64(0));
-		ddltrial_run(VARDATA_ANY(statements), VARSIZE_ANY_EXHDR(statements));
+		ddltrial_run(VARDATA_ANY(statements), VARSIZE_ANY_EXHDR(statements), false);
 	}
 	PG_RETURN_VOID();
 }

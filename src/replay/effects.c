@@ -286,7 +286,7 @@ replay_before_utility(Node *stmt, ProcessUtilityContext context)
 		return;
 	recording_statement(stmt, 0);
 	recording.changes_settings |= IsA(stmt, VariableSetStmt);
-	if (context == PROCESS_UTILITY_TOPLEVEL && GetCommandLogLevel(stmt) == LOGSTMT_DDL && !utility_is_harmless(stmt) &&
+	if (!utility_is_harmless(stmt) && context == PROCESS_UTILITY_TOPLEVEL && GetCommandLogLevel(stmt) == LOGSTMT_DDL &&
 		recording_is_replayable() && recording_is_whole_transaction())
 	{
 		recording.is_schema_statement = true;
@@ -342,7 +342,8 @@ replay_note_value(Oid seq, int64 value)
 	MemoryContext old;
 	DrawnValue *drawn;
 
-	recording.forbidden |= recording.reads_old_value;
+	if (recording.reads_old_value)
+		note_effect();
 	if (!is_watching() || list_length(recording.values) >= MAX_VALUES)
 		return;
 	old = MemoryContextSwitchTo(recording_context);

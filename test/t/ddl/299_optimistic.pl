@@ -150,8 +150,16 @@ $c->wait_until('the statement starts over, and waits', sub { $c->ask($origin, 'S
 is($neighbor->run('COMMIT'), 'COMMIT ready:I', '... and is not refused');
 is($client->replies, 'CREATE_INDEX ready:I', '... nor is the statement');
 
-$_->[0]->post(simple("ALTER TABLE e ADD $_->[1] int")) for [ $client, 'x' ], [ $remote, 'y' ];
-is($client->replies . ', ' . $remote->replies, "$DONE, $DONE", 'two members change one table at the same time');
+my @rivals = ($client, $neighbor, $remote, WireClient->new($c->node(3)));
+my @changes = ('ALTER TABLE e ADD IF NOT EXISTS x int', 'CREATE INDEX IF NOT EXISTS rival ON e (a)', 'ALTER TABLE e DROP IF EXISTS x',
+	'ALTER TABLE e ALTER b SET DEFAULT 1', 'ALTER TABLE e ADD CHECK (a > 0)');
+my @failed;
+for my $round (1 .. 15)
+{
+	$rivals[$_]->post(simple($changes[ ($round + $_) % @changes ])) for 0 .. $#rivals;
+	push @failed, map { $_->replies =~ /error/ ? $_->{error} : () } @rivals;
+}
+is_deeply(\@failed, [], 'four sessions on three members change one table at the same time');
 $c->settle;
 $c->schemas_equal('in the end');
 
