@@ -66,8 +66,10 @@ pages_of(Oid relid)
 	if (!ConditionalLockRelationOid(relid, AccessShareLock))
 		return MaxBlockNumber;
 	rel = try_relation_open(relid, NoLock);
-	if (rel != NULL && rel->rd_rel->relkind == RELKIND_RELATION)
+	if (rel != NULL && RELKIND_HAS_TABLE_AM(rel->rd_rel->relkind))
 		pages = RelationGetNumberOfBlocks(rel);
+	if (pages > 0 && OidIsValid(rel->rd_rel->reltoastrelid))
+		pages += pages_of(rel->rd_rel->reltoastrelid);
 	if (rel != NULL)
 		relation_close(rel, NoLock);
 	UnlockRelationOid(relid, AccessShareLock);

@@ -19,12 +19,14 @@ my $DONE = 'ALTER_TABLE ready:I';
 $c->ddl(q{
 	CREATE TABLE t (id int PRIMARY KEY, v int);
 	CREATE TABLE filled (id int PRIMARY KEY);
+	CREATE TABLE wide (v text);
 	CREATE TABLE small (id int PRIMARY KEY);
 	CREATE TABLE parts (id int) PARTITION BY LIST (id);
 	CREATE TABLE part PARTITION OF parts FOR VALUES IN (1);
 	CREATE ROLE stranger});
 $client->run('SET application_name = client');
 $client->run('INSERT INTO small VALUES (1); INSERT INTO filled SELECT generate_series(1, 5000)');
+$client->run(q(INSERT INTO wide SELECT string_agg(md5(g::text), '') FROM generate_series(1, 5000) g));
 
 # ---------- which statements go without ----------
 
@@ -47,7 +49,7 @@ is(entries(bound('ALTER TABLE t DROP b'), SYNC), 'one entry', 'without a lock: i
 $client->run('INSERT INTO parts SELECT 1 FROM generate_series(1, 5000)');
 is(entries(simple($_)), 'more', "with it: $_")
   for 'ALTER TABLE filled ADD a int', 'ALTER TABLE t ADD f int REFERENCES filled', 'ALTER TABLE part2 ADD CHECK (id > 0)',
-  'CREATE INDEX ON small (a)', 'ALTER TABLE small ADD UNIQUE (a)',
+  'ALTER TABLE wide ADD a int', 'CREATE INDEX ON small (a)', 'ALTER TABLE small ADD UNIQUE (a)',
   'BEGIN; ALTER TABLE t DROP f; COMMIT', 'ALTER TABLE t ADD c int; ALTER TABLE t DROP c';
 is(entries(bound('ALTER TABLE t ADD c int'), bound('ALTER TABLE t DROP c'), SYNC), 'more', 'with it: in a pipeline');
 is($client->post(bound('ALTER TABLE t ADD c int'), FLUSH)->replies('C'), '1 2 n ALTER_TABLE', 'a result that is asked for before Sync arrives');
