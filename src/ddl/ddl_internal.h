@@ -86,6 +86,9 @@ extern void ddl_lock_statement_end(void);
 /* maintenance.c: in place of utility_execute(), for VACUUM, ANALYZE, CLUSTER and REINDEX. */
 extern void maintenance_execute(DdlPlan *plan, struct Utility *u);
 
+/* How many blocks a rewrite of this table, its partitions and its indexes reads. Keeps no lock. */
+extern uint64 maintenance_blocks(Oid relid);
+
 /* ---------- ddl_reach.c: these add to plan->reached ---------- */
 
 extern void ddl_reach_table(DdlPlan *plan, Oid relid);

@@ -12,6 +12,7 @@
 #include "postgres.h"
 
 #include "storage/condition_variable.h"
+#include "storage/lock.h"
 #include "storage/spin.h"
 
 #include "node/node.h"

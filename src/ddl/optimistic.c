@@ -20,13 +20,9 @@
  */
 #include "postgres.h"
 
-#include "access/relation.h"
-#include "catalog/pg_inherits.h"
-#include "storage/bufmgr.h"
-#include "storage/lmgr.h"
 #include "utils/evtcache.h"
-#include "utils/lsyscache.h"
 
+#include "ddl/ddl_internal.h"
 #include "ddl/ddl_lock_internal.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/optimistic.h"
@@ -36,7 +32,7 @@
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
 
-#define MAX_PAGES	8
+#define MAX_BLOCKS	(128 * 1024 / BLCKSZ)
 #define QUIET_US	INT64CONST(10000000)
 
 typedef enum OptimisticState
@@ -54,41 +50,6 @@ void
 optimistic_allow(void)
 {
 	state = OPTIMISTIC_ALLOWED;
-}
-
-/* Our lock ends at once, so that the statement's own is no upgrade. */
-static uint64
-pages_of(Oid relid)
-{
-	Relation	rel;
-	uint64		pages = 0;
-
-	if (!ConditionalLockRelationOid(relid, AccessShareLock))
-		return MaxBlockNumber;
-	rel = try_relation_open(relid, NoLock);
-	if (rel != NULL && RELKIND_HAS_TABLE_AM(rel->rd_rel->relkind))
-		pages = RelationGetNumberOfBlocks(rel);
-	if (pages > 0 && OidIsValid(rel->rd_rel->reltoastrelid))
-		pages += pages_of(rel->rd_rel->reltoastrelid);
-	if (rel != NULL)
-		relation_close(rel, NoLock);
-	UnlockRelationOid(relid, AccessShareLock);
-	return pages;
-}
-
-static bool
-is_small(Oid root, uint64 max_pages)
-{
-	uint64		pages = 0;
-	ListCell   *lc;
-
-	foreach(lc, get_rel_relkind(root) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(root, NoLock, NULL) : list_make1_oid(root))
-	{
-		pages += pages_of(lfirst_oid(lc));
-		if (pages > max_pages)
-			return false;
-	}
-	return true;
 }
 
 /* What they log or send would be repeated. */
@@ -113,7 +74,8 @@ optimistic_begin(const List *table_ids, bool builds_index)
 	{
 		uint32		id = (uint32) lfirst_int(lc);
 
-		if (node_monotonic_us() < apply_table_changed_us(id) + QUIET_US || !is_small(tables_oid_of(id), builds_index ? 0 : MAX_PAGES))
+		if (node_monotonic_us() < apply_table_changed_us(id) + QUIET_US ||
+			maintenance_blocks(tables_oid_of(id)) > (builds_index ? 0 : MAX_BLOCKS))
 			return false;
 	}
 

@@ -554,9 +554,7 @@ add_checked_table(Oid relid, AddedRows where)
 	int			chunks = 0;
 	char	   *statement;
 
-	/* No other transaction can be filling a new table. */
-	if (where != ROWS_EVERYWHERE && (rel->rd_createSubid == InvalidSubTransactionId || internal_sql_has_rows(relid)) &&
-		staged_rows_needed(relid))
+	if (where != ROWS_EVERYWHERE && staged_rows_needed(relid))
 	{
 		staged = staged_rows_capture(rel, &chunks);
 		delivery_note(FACT_ROW_WORK);

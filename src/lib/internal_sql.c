@@ -11,7 +11,6 @@
 
 #include "access/table.h"
 #include "access/tableam.h"
-#include "catalog/pg_am.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
@@ -20,7 +19,6 @@
 #include "executor/spi.h"
 #include "jit/jit.h"
 #include "miscadmin.h"
-#include "storage/bufmgr.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -82,23 +80,20 @@ internal_sql_end(const SavedRole *saved)
 	user_code_end(saved);
 }
 
-/* Every schema statement asks about some of our tables, which most databases have never used. */
 static bool
-has_row(Oid relid)
+has_row(Oid relid, Snapshot snapshot)
 {
 	Relation	rel = table_open(relid, AccessShareLock);
 	bool		found = false;
 
-	if (RELKIND_HAS_TABLE_AM(rel->rd_rel->relkind) && (rel->rd_rel->relam != HEAP_TABLE_AM_OID || RelationGetNumberOfBlocks(rel) > 0))
+	if (RELKIND_HAS_TABLE_AM(rel->rd_rel->relkind))
 	{
-		Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 		TupleTableSlot *slot = table_slot_create(rel, NULL);
 		TableScanDesc scan = table_beginscan(rel, snapshot, 0, NULL);
 
 		found = table_scan_getnextslot(scan, ForwardScanDirection, slot);
 		table_endscan(scan);
 		ExecDropSingleTupleTableSlot(slot);
-		UnregisterSnapshot(snapshot);
 	}
 	table_close(rel, NoLock);
 	return found;
@@ -109,11 +104,13 @@ internal_sql_has_rows(Oid relid)
 {
 	List	   *relids = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
 		find_all_inheritors(relid, AccessShareLock, NULL) : list_make1_oid(relid);
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	bool		found = false;
 	ListCell   *lc;
 
 	foreach(lc, relids)
-		found = found || has_row(lfirst_oid(lc));
+		found = found || has_row(lfirst_oid(lc), snapshot);
+	UnregisterSnapshot(snapshot);
 	return found;
 }
 

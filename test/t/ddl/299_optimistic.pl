@@ -162,7 +162,18 @@ for my $round (1 .. 15)
 	push @failed, map { $_->replies =~ /error/ ? $_->{error} : () } @rivals;
 }
 is_deeply(\@failed, [], 'four sessions on three members change one table at the same time');
+
+# ---------- members that have missed the trial ----------
+
+my ($absent) = grep { $_ != $origin && $_ != $c->wait_for_leader } reverse $c->nodes;
+$c->kill9($absent);
+is(entries(simple('ALTER TABLE e ADD missed int DEFAULT 5')), 'one entry', 'without a lock: while a member is down');
+$c->restart($absent);
+my $new = $c->add_node;
+$new->start;
+$new->safe_psql('postgres', 'CREATE EXTENSION pg_quorum');
+$c->join_node($new, $origin);
 $c->settle;
-$c->schemas_equal('in the end');
+$c->schemas_equal('after a restart and a join');
 
 done_testing();
