@@ -165,7 +165,7 @@ dist:
 	git archive --format=zip --prefix=pg_quorum-$(PGQ_VERSION).0/ -o $(or $(DIST_DIR),.)/pg_quorum-$(PGQ_VERSION).0.zip HEAD
 
 next-version:
-	@sqlsrc/update/next-version.sh $(VERSION)
+	@src/sqlsrc/update/next-version.sh $(VERSION)
 
 else
 
@@ -173,12 +173,12 @@ EXTENSION = pg_quorum
 MODULE_big = pg_quorum
 OBJS = $(patsubst %.c,%.o,$(call ours,src/*.c src/*/*.c src/*/*/*.c src/*/*/*/*.c))
 $(shell mkdir -p $(sort $(dir $(OBJS))))
-DATA = $(call ours,sqlsrc/released/* src/first_release/*.sql)
+DATA = $(call ours,src/sqlsrc/released/* src/first_release/*.sql)
 ifneq ($(wildcard $(here)README.md),)	# the tests build without
 DOCS = $(call ours,README.md CHANGELOG.md contrib/citus/* contrib/monitoring/*)
 MANUAL = $(call ours,doc/*.md doc/*/*)
 endif
-LAST_RELEASE := $(shell ls $(here)sqlsrc/released | sed -n 's/^pg_quorum--\([0-9.]*\)\.sql$$/\1/p' | sort -V | tail -n 1)
+LAST_RELEASE := $(shell ls $(here)src/sqlsrc/released | sed -n 's/^pg_quorum--\([0-9.]*\)\.sql$$/\1/p' | sort -V | tail -n 1)
 INSTALL_SQL = pg_quorum--$(PGQ_VERSION).sql
 UPDATE_SQL = pg_quorum--$(LAST_RELEASE)--$(PGQ_VERSION).sql
 BACK_SQL = pg_quorum--$(PGQ_VERSION)--$(LAST_RELEASE).sql
@@ -242,17 +242,17 @@ src/node/version.o: $(here)pg_quorum.control
 scripts: $(DATA_built)
 
 # Each folder has its part of the script; the numbers in the names give the order.
-SQL_PARTS := $(wildcard $(addprefix $(here),$(addsuffix /[0-9][0-9]_*.sql,sqlsrc src/* src/*/* src/*/*/*)))
+SQL_PARTS := $(wildcard $(addprefix $(here),$(addsuffix /[0-9][0-9]_*.sql,src/* src/*/* src/*/*/*)))
 
 $(INSTALL_SQL): $(foreach name,$(sort $(notdir $(SQL_PARTS))),$(filter %/$(name),$(SQL_PARTS)))
 	cat $^ > $@
 
-RELEASED_SQL = $(here)sqlsrc/released/pg_quorum--$(LAST_RELEASE).sql
+RELEASED_SQL = $(here)src/sqlsrc/released/pg_quorum--$(LAST_RELEASE).sql
 
-$(UPDATE_SQL): $(here)sqlsrc/update/script.pl $(RELEASED_SQL) $(INSTALL_SQL) $(here)sqlsrc/update/before.sql
+$(UPDATE_SQL): $(here)src/sqlsrc/update/script.pl $(RELEASED_SQL) $(INSTALL_SQL) $(here)src/sqlsrc/update/before.sql
 	perl $^ > $@
 
-$(BACK_SQL): $(here)sqlsrc/update/script.pl $(INSTALL_SQL) $(RELEASED_SQL) $(here)sqlsrc/update/back.sql
+$(BACK_SQL): $(here)src/sqlsrc/update/script.pl $(INSTALL_SQL) $(RELEASED_SQL) $(here)src/sqlsrc/update/back.sql
 	perl $^ > $@
 
 # the shell command

@@ -22,7 +22,7 @@
 #include "lib/process_frame.h"
 #include "lib/user_code.h"
 #include "node/node.h"
-#include "membership/tablesync.h"
+#include "membership/tablesync/tablesync.h"
 #include "node/raft_worker/entry_kind.h"
 #include "rows/capture.h"
 #include "hooks.h"

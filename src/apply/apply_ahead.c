@@ -27,7 +27,7 @@
  * So does an error in a row whose values name objects that the member lacks.
  *
  * The rows of a large transaction arrive earlier, in pieces, while it is still
- * running (rows/stream.c). The argument above holds for each piece. The
+ * running (rows/large/stream.c). The argument above holds for each piece. The
  * origin may then take arbitrarily long, and may itself be waiting for a
  * session of this member, which no deadlock detector would see. So until the
  * last piece, we give up as soon as anyone waits for one of our locks.

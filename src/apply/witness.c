@@ -5,7 +5,7 @@
  *
  * A witness has no schema. It keeps only the state that it needs to lead (locks,
  * whose entries are of their own kind, prepared transactions, and the cluster's version) and to be an
- * acceptor of registers. membership/tablesync_state.c lists the tables. All other
+ * acceptor of registers. membership/tablesync/tablesync_state.c lists the tables. All other
  * records are skipped; they stay in its log for the data members.
  *
  *-------------------------------------------------------------------------

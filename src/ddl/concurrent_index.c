@@ -68,7 +68,7 @@
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
-#include "membership/tablesync_guard.h"
+#include "membership/tablesync/tablesync_guard.h"
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/concurrent_index.h"

@@ -28,7 +28,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "membership/tablesync_guard.h"
+#include "membership/tablesync/tablesync_guard.h"
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/schema_commands.h"
@@ -132,7 +132,7 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 	if (!node_is_loaded() || !IsTransactionState() || !session_in_quorum_database())
 		return;
 	if (class_id == LargeObjectRelationId)
-		return;					/* rows/large_object.c */
+		return;					/* rows/large/large_object.c */
 	if (ddl_running != NULL)
 		note_change(access, class_id, object_id, sub_id);
 	else if (access == OAT_POST_CREATE && class_id == RelationRelationId && sub_id == 0 && ddl_depth == 0 &&

@@ -39,7 +39,7 @@ extern void ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode);
 extern bool ddl_lock_is_held(const List *table_ids);
 
 /*
- * Claims (rows/claim.c) last as long as their transaction, and one member's do not
+ * Claims (rows/large/claim.c) last as long as their transaction, and one member's do not
  * exclude each other. Returns the index of the claim, applied here; 0: try again.
  */
 extern uint64 ddl_lock_try_claim(const List *table_ids);

@@ -33,7 +33,7 @@ typedef enum DdlLockAction
 	DDL_LOCK_RELEASE,
 	DDL_LOCK_ACQUIRE_ACCESS,	/* also excludes readers of asynchronous
 								 * tables */
-	DDL_LOCK_CLAIM				/* without a table lock (rows/claim.c) */
+	DDL_LOCK_CLAIM				/* without a table lock (rows/large/claim.c) */
 } DdlLockAction;
 
 /* A transaction of this server that holds DDL locks. */

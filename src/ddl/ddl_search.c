@@ -31,7 +31,7 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/schema_commands.h"
 #include "ddl/statement_summary.h"
-#include "membership/tablesync_guard.h"
+#include "membership/tablesync/tablesync_guard.h"
 #include "rows/tables.h"
 
 /* The table that an index, a sequence or a table itself belongs to. */

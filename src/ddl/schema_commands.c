@@ -41,7 +41,7 @@
 #include "node/node.h"
 #include "node/starting.h"
 #include "node/version.h"
-#include "rows/large_object.h"
+#include "rows/large/large_object.h"
 #include "rows/capture.h"
 #include "rows/citus.h"
 #include "ddl/ddl.h"

@@ -44,8 +44,8 @@
  *			asynchronous tables (features/async/async_entry.c)
  *		'C' string staging id, varint first, varint last, varint n, n x varint table_id:
  *			stands for the records in these chunks of quorum.staged_rows, which
- *			change those tables and hold no 'C', 'T' or 'X' (rows/large_xact.c). A
- *			chunk may be compressed (rows/chunk_compression.h), so there is no record 'Z'
+ *			change those tables and hold no 'C', 'T' or 'X' (rows/large/large_xact.c). A
+ *			chunk may be compressed (rows/large/chunk_compression.h), so there is no record 'Z'
  *		'L' u8 action, varint OID, varint page, varint length, bytes: a change of a
  *			large object (features/large_object/large_object.h)
  *		'R' u8 action, u8 has_local_part, u64 index of the prepare entry (0 in that
@@ -91,7 +91,7 @@
 									 * all before is visible */
 #define WS_FLAG_NO_OWN_ROWS	2	/* a hint: no record has WS_ROW_OWN */
 #define WS_FLAG_PIECE			4	/* continues earlier pieces; never in the
-									 * log (rows/stream.c) */
+									 * log (rows/large/stream.c) */
 #define WS_FLAG_LARGE			8	/* has 'C' records, or has claimed tables */
 #define WS_FLAG_PREPARED		16	/* prepares or decides a transaction */
 #define WS_FLAG_BARRIER			128 /* conflicts with every key whose snapshot

@@ -21,7 +21,7 @@ typedef enum CommitQueueKind
 	QUEUE_OF_TABLE_ID,
 	QUEUE_OF_RELATION,
 	QUEUE_OF_INDEX_VALUES,
-	QUEUE_OF_CLAIMS,			/* rows/claim.c takes this lock itself */
+	QUEUE_OF_CLAIMS,			/* rows/large/claim.c takes this lock itself */
 	QUEUE_OF_PREPARE,			/* so does src/prepared */
 	QUEUE_OF_CATALOG
 } CommitQueueKind;

@@ -1,4 +1,4 @@
--- What a member needs to catch up behind a truncated log (src/membership/tablesync_catchup.c)
+-- What a member needs to catch up behind a truncated log (src/membership/tablesync/tablesync_catchup.c)
 
 -- The entries that had schema statements (src/rows/schema_log.c, which knows the columns). These
 -- contain the verifiers of passwords: only who may read pg_authid can read them.

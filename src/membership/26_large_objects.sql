@@ -1,4 +1,4 @@
--- Large objects (src/rows/large_object.h): comparing and copying them
+-- Large objects (src/rows/large/large_object.h): comparing and copying them
 
 -- Those that this server had before they were replicated. A table sync leaves them alone. Server-local.
 CREATE TABLE quorum._own_large_object (object oid PRIMARY KEY);

@@ -5,7 +5,7 @@
  *
  * Each posts a request to the Raft worker and waits for it to take effect.
  * quorum.join_cluster also needs a table sync, so it is in
- * membership/tablesync_join.c.
+ * membership/tablesync/tablesync_join.c.
  *
  *-------------------------------------------------------------------------
  */
@@ -30,7 +30,7 @@
 #include "lib/backend_util.h"
 #include "lib/format.h"
 #include "lib/internal_sql.h"
-#include "membership/tablesync.h"
+#include "membership/tablesync/tablesync.h"
 #include "node/node.h"
 #include "node/own_address.h"
 #include "node/version.h"

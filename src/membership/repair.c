@@ -62,7 +62,7 @@
 #include "lib/subxact.h"
 #include "node/node.h"
 #include "node/prepared_state.h"
-#include "membership/tablesync_internal.h"
+#include "membership/tablesync/tablesync_internal.h"
 #include "lib/internal_sql.h"
 #include "membership/repair.h"
 #include "rows/internal_entry.h"

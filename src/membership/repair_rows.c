@@ -32,7 +32,7 @@
 #include "rows/store/apply_bulk.h"
 #include "rows/tables.h"
 #include "lib/internal_sql.h"
-#include "membership/tablesync_internal.h"
+#include "membership/tablesync/tablesync_internal.h"
 
 #define STAGE		"pg_quorum_resync"
 #define FETCH_ROWS	1000

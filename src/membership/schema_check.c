@@ -29,7 +29,7 @@
 #include "rows/cluster_query.h"
 #include "membership/schema_check.h"
 #include "node/remote/sql_probe.h"
-#include "membership/tablesync_internal.h"
+#include "membership/tablesync/tablesync_internal.h"
 #include "node/status.h"
 #include "node/version.h"
 

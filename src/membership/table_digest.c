@@ -46,7 +46,7 @@
 #include "rows/capture.h"
 #include "lib/backend_util.h"
 #include "membership/table_digest.h"
-#include "membership/tablesync_guard.h"
+#include "membership/tablesync/tablesync_guard.h"
 #include "rows/tables.h"
 #include "lib/internal_sql.h"
 

@@ -42,7 +42,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "rows/internal_entry.h"
-#include "rows/large_object.h"
+#include "rows/large/large_object.h"
 #include "rows/tables.h"
 #include "membership/schema_check.h"
 #include "membership/verify.h"

@@ -25,7 +25,7 @@ CREATE FUNCTION quorum.capture() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_capture' LANGUAGE C;
 COMMENT ON FUNCTION quorum.capture() IS 'trigger that records changed rows of a replicated table';
 
--- Always true. COPY FROM calls it for each row (src/rows/long_statement.c).
+-- Always true. COPY FROM calls it for each row (src/rows/large/long_statement.c).
 CREATE FUNCTION quorum.capture_copied_rows() RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_capture_copied_rows' LANGUAGE C STABLE PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.capture_copied_rows() IS 'part of the capture of COPY FROM; not for calls by users';

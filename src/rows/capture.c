@@ -35,7 +35,7 @@
 #include "node/node.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
-#include "rows/large_xact.h"
+#include "rows/large/large_xact.h"
 #include "rows/row_encode.h"
 #include "rows/session.h"
 #include "rows/tables.h"

@@ -36,7 +36,7 @@
 #include "lib/unreadable.h"
 #include "node/node.h"
 #include "rows/row_encode.h"
-#include "rows/staged_rows.h"
+#include "rows/large/staged_rows.h"
 #include "rows/writeset_build.h"
 
 #define MAX_ENTRY_BYTES		writeset_entry_limit()

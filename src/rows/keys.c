@@ -62,7 +62,7 @@
 #include "node/node.h"
 #include "rows/keys.h"
 #include "rows/keys_internal.h"
-#include "rows/large_xact.h"
+#include "rows/large/large_xact.h"
 #include "rows/writeset_build.h"
 #include "lib/commit_queue.h"
 #include "lib/monotonic.h"

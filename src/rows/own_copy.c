@@ -25,7 +25,7 @@
 #include "compat.h"
 #include "lib/replace_calls.h"
 #include "pg/copy_defaults.h"
-#include "rows/large_xact.h"
+#include "rows/large/large_xact.h"
 #include "rows/own_copy.h"
 
 bool		own_copy_is_beginning = false;

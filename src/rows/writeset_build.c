@@ -43,7 +43,7 @@
 #include "lib/bytes.h"
 #include "node/version.h"
 #include "rows/key_history.h"
-#include "rows/large_xact.h"
+#include "rows/large/large_xact.h"
 #include "rows/record_scan.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"

@@ -18,7 +18,7 @@ find(sub {
 		push @commands, $1 if $line =~ /(?:^\t\[LOG_\w+\]|\bLogCommandInfo \w+) = \{"(\w+)"/;
 		$created{$1} = 1 if $line =~ /^CREATE FUNCTION quorum\.(\w+)/;
 	}
-}, $src, "$src/../sqlsrc");
+}, $src);
 @commands or die "found no table of commands\n";
 
 my @missing = grep { !$created{$_} } @commands;

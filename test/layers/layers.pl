@@ -36,13 +36,13 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), q
   node/prepared_state.h node/report.h node/snapshot_index.h node/starting.h node/stats.h node/status.h
   node/timeouts.h node/trial_relay.h node/version.h node/clock/clock_shmem.h node/clock/hlc_type.h node/raft_worker/entry_kind.h
   node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
-  rows/capture.h rows/citus.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/row_window.h
-  rows/large_object.h rows/large_xact.h rows/own_copy.h rows/schema_log.h rows/session.h rows/staged_rows.h rows/tables.h rows/tally.h rows/uncaptured.h rows/writeset_build.h rows/writeset_put.h
+  rows/capture.h rows/citus.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/locks/row_window.h
+  rows/large/large_object.h rows/large/large_xact.h rows/own_copy.h rows/schema_log.h rows/session.h rows/large/staged_rows.h rows/tables.h rows/tally.h rows/uncaptured.h rows/writeset_build.h rows/writeset_put.h
   rows/store/apply_handover.h rows/store/apply.h rows/store/apply_bulk.h rows/serializable/serializable.h apply/apply_worker.h ddl/forced_index.h rows/store/own_commit.h
   ddl/concurrent_index.h ddl/ddl_lock.h ddl/ddl_trial.h ddl/object_origin.h ddl/optimistic.h ddl/other_extensions.h ddl/schema_commands.h ddl/statement_summary.h ddl/table_commands.h
   rows/cluster_query.h membership/leave_cluster.h membership/log_secrets.h membership/repair.h membership/skip_entry.h
   prepared/prepared_table.h
-  membership/schema_check.h membership/setup.h membership/tablesync.h membership/tablesync_guard.h membership/tablesync_stale.h
+  membership/schema_check.h membership/setup.h membership/tablesync/tablesync.h membership/tablesync/tablesync_guard.h membership/tablesync/tablesync_stale.h
   features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h);
 
 # These are of no layer.
@@ -58,7 +58,7 @@ my $plain_c = qr{^(?:raft|log|entry|features/lock/machine)/};
 my %runs_others_sql = map { $_ => 1 } (
 	'lib/internal_sql.c',
 	'ddl/ddl.c', 'ddl/apply_ddl.c',				# statements of users, as those users
-	'membership/tablesync_schema.c',			# another member's dump, which sets roles itself
+	'membership/tablesync/tablesync_schema.c',			# another member's dump, which sets roles itself
 	'membership/repair_rows.c',					# cursors, between internal_sql_switch_role() and internal_sql_restore_role()
 	'features/jobs/scheduler.c',				# connected as the role whose saga it is
 );

@@ -11,7 +11,7 @@ use File::Find;
 
 chdir(shift // '') or die "usage: manual.pl ROOT\n";
 my @files = grep { -f } glob '*';
-find({ no_chdir => 1, wanted => sub { push @files, $_ if -f && -T && !m{^sqlsrc/released/|\.[od]$} } }, qw(contrib doc sql sqlsrc src test));
+find({ no_chdir => 1, wanted => sub { push @files, $_ if -f && -T && !m{^src/sqlsrc/released/|\.[od]$} } }, qw(contrib doc sql src test));
 my @pages = grep { /\.md$/ } @files;
 my @manual = ('README.md', grep { m{^doc/} } @pages);
 my ($passed, $failed) = (0, 0);
@@ -61,7 +61,7 @@ sub bad_matches
 }
 
 # With adjacent C strings joined, and quotes as a user sees them.
-my $source = join "\n", map { slurp($_) =~ s/"\s*\n\s*"//gr =~ s/\\"/"/gr =~ s/\b''\b/'/gr } grep { m{^(sql)?src/.*\.(c|h|sql)$} } @files;
+my $source = join "\n", map { slurp($_) =~ s/"\s*\n\s*"//gr =~ s/\\"/"/gr =~ s/\b''\b/'/gr } grep { m{^src/.*\.(c|h|sql)$} } @files;
 
 # Three dots stand for a conversion such as %s.
 sub is_message
@@ -78,7 +78,7 @@ die "doc/operating/troubleshooting.md quotes no messages\n" unless @messages;
 
 check('broken link', bad_matches(qr/\]\((?!https?:)([^)\s]+)\)/, \&leads_somewhere, @pages));
 check('no such page', bad_matches(qr{(?<![\w/.])(doc/[\w/-]+\.md)}, sub { -e $_[1] }, @files));
-check('no such file', bad_matches(qr{`((?:src|sqlsrc|test)/[\w/.-]+)`}, sub { -e $_[1] }, @manual),
+check('no such file', bad_matches(qr{`((?:src|test)/[\w/.-]+)`}, sub { -e $_[1] }, @manual),
 	bad_matches(qr{`(\w+/[\w/]+\.[ch])`}, sub { -e $_[1] || -e "src/$_[1]" }, 'doc/internals/formats.md'));
 check('not in doc/README.md', grep { m{^doc/(.*)} && $1 ne 'README.md' && index($index, "]($1)") < 0 } @manual);
 check('no such object or setting', bad_matches(qr/\b(quorum\.\w++)(?![*\/])/, sub { $_[1] eq 'quorum.conf' || $source =~ /\Q$_[1]\E\b/ }, @manual));

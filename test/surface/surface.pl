@@ -42,7 +42,7 @@ sub read_catalog
 # Those that are raised, not those that are only caught.
 sub read_sqlstates
 {
-	my ($c, $sql) = (source('src/{,*/,*/*/,*/*/*/}*.[ch]'), source('{sqlsrc,src/*,src/*/*,src/*/*/*}/[0-9]*.sql'));
+	my ($c, $sql) = (source('src/{,*/,*/*/,*/*/*/}*.[ch]'), source('{src/*,src/*/*,src/*/*/*}/[0-9]*.sql'));
 	my %code;
 
 	for (split /\n/, slurp($errcodes))
@@ -58,7 +58,7 @@ sub read_sqlstates
 
 sub read_http
 {
-	my $sql = source('{sqlsrc,src/*,src/*/*,src/*/*/*}/[0-9]*.sql');
+	my $sql = source('{src/*,src/*/*,src/*/*/*}/[0-9]*.sql');
 
 	public map { "route $_" } $sql =~ m{\bpath = '(/[\w/]*)'}g, source('src/features/monitor/*.c') =~ m{\bstrcmp\(\w+, "(/[\w/]*)"}g;
 	while ($sql =~ /SELECT '(\w+)', '(gauge|counter|histogram|summary)', (?:NULL|'(?:[^']|'')*'),\s+(?:'([^']*)'|(label)\b)?/g)

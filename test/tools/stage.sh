@@ -39,7 +39,9 @@ build+=${PGQ_REV:+-$(git -C "$repo" rev-parse --short "$PGQ_REV")}
 
 [ "$checks" = none ] || COPT+=' -DPGQ_WAIT_POINTS'
 
-parts=(Makefile pg_quorum.control sqlsrc src)
+parts=(Makefile pg_quorum.control src)
+# Up to 1.1 the frame of the SQL script is a folder beside src.
+[ -z "${PGQ_REV:-}" ] || parts+=($(git -C "$repo" ls-tree --name-only "$PGQ_REV" sqlsrc))
 next_format=next_format.so
 [ -z "${PGQ_REV:-}" ] || next_format=
 
@@ -68,10 +70,10 @@ build_extension()
 		mkdir -p "$from"
 		git -C "$repo" archive "$PGQ_REV" "${parts[@]}" | tar -x -C "$from"
 	fi
-	mkdir -p "$build/tree/src" "$build/tree/sqlsrc"
+	mkdir -p "$build/tree/src"
 	sync_tree "$from" "$build/tree"
 	# A file that went away leaves no newer prerequisite behind.
-	(cd "$build/tree" && find src sqlsrc -name '*.c' -o -name '*.sql' | sort) >"$build/files.new"
+	(cd "$build/tree" && find "${parts[@]}" -name '*.c' -o -name '*.sql' | sort) >"$build/files.new"
 	if ! cmp -s "$build/files.new" "$build/files"; then
 		rm -f "$build/tree"/*.so "$build/tree"/pg_quorum--*.sql
 		mv "$build/files.new" "$build/files"

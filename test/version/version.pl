@@ -33,7 +33,7 @@ my $scratch = tempdir(CLEANUP => 1);
 
 delete @ENV{qw(MAKEFLAGS MAKELEVEL MFLAGS)};
 mkdir "$scratch/tree";
-system('cp', '-r', qw(Makefile META.json CHANGELOG.md debian sqlsrc src), glob('*.control'), "$scratch/tree") == 0 or die;
+system('cp', '-r', qw(Makefile META.json CHANGELOG.md debian src), glob('*.control'), "$scratch/tree") == 0 or die;
 system('install', '-D', 'test/releases', "$scratch/tree/test/releases") == 0 or die;
 chdir "$scratch/tree" or die;
 run('git init && git add . && git -c user.name=test -c user.email=test@localhost commit -m release && make scripts') or die slurp('../output');
@@ -44,10 +44,10 @@ ok(run('make next-version'), 'the next version is begun') or diag slurp('../outp
 my $next = agrees('the next version');
 
 is($next, $version =~ s/(\d+)$/$1 + 1/er, 'it is the next minor one');
-is(join(' ', grep { slurp("sqlsrc/released/$_") eq $built{$_} } sort keys %built), join(' ', sort keys %built), 'the scripts are frozen');
+is(join(' ', grep { slurp("src/sqlsrc/released/$_") eq $built{$_} } sort keys %built), join(' ', sort keys %built), 'the scripts are frozen');
 like(slurp('test/releases'), qr/^[0-9a-f]+\t\Q$version\E\trolling\n\z/m, 'the commit is among the releases');
 
-run(q(echo 'CREATE VIEW quorum.added AS SELECT 1;' >sqlsrc/89_added.sql && make scripts)) or die slurp('../output');
+run(q(echo 'CREATE VIEW quorum.added AS SELECT 1;' >src/sqlsrc/89_added.sql && make scripts)) or die slurp('../output');
 my ($update, $back) = map { slurp("pg_quorum--$_.sql") } "$version--$next", "$next--$version";
 
 is(join(' ', $update =~ /^((?:CREATE|ALTER|DROP) (?:VIEW|TABLE) .*)/mg), 'CREATE VIEW quorum.added AS SELECT 1;', 'the update script has what is new');

@@ -12,9 +12,9 @@
 
 #include "ddl/statements/statements.h"
 #include "feature.h"
-#include "membership/tablesync.h"
+#include "membership/tablesync/tablesync.h"
 #include "rows/capture.h"
-#include "rows/large_xact.h"
+#include "rows/large/large_xact.h"
 
 /*
  * Check a table that a utility statement changes. We keep no lock on it: the

@@ -18,7 +18,7 @@
 #include "utils/syscache.h"
 
 #include "ddl/statements/statements.h"
-#include "membership/tablesync_guard.h"
+#include "membership/tablesync/tablesync_guard.h"
 
 /* ---------- names ---------- */
 

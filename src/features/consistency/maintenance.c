@@ -36,12 +36,12 @@
 #include "features/consistency/xact_status_sql.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
-#include "membership/tablesync.h"
+#include "membership/tablesync/tablesync.h"
 #include "node/remote/sql_probe.h"
 #include "node/node.h"
 #include "node/version.h"
 #include "rows/key_history.h"
-#include "rows/staged_rows.h"
+#include "rows/large/staged_rows.h"
 
 #define BATCH_ENTRIES	65536
 #define BATCH_KEYS		1000

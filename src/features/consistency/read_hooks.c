@@ -44,7 +44,7 @@
 #include "rows/capture.h"
 #include "lib/process_frame.h"
 #include "rows/tables.h"
-#include "membership/tablesync.h"
+#include "membership/tablesync/tablesync.h"
 
 #define KNOWN_MAX	8
 

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * lock_rows.c
- *		Cluster-wide row locks (quorum.row_locks; see rows/row_window.c).
+ *		Cluster-wide row locks (quorum.row_locks; see rows/locks/row_window.c).
  *
  * These are transaction-level locks. One that is already held is neither
  * requested again nor verified: if it was lost with the server lease,

@@ -15,7 +15,7 @@
 #include "node/node.h"
 #include "features/monitor/monitor.h"
 #include "node/remote/sql_probe.h"
-#include "membership/tablesync.h"
+#include "membership/tablesync/tablesync.h"
 #include "node/stats.h"
 #include "node/status.h"
 

@@ -36,7 +36,7 @@
 #include "pg/plan_wrapper.h"
 #include "pg/rescan_count.h"
 #include "rows/keys.h"
-#include "rows/row_window.h"
+#include "rows/locks/row_window.h"
 #include "rows/serializable/reads.h"
 
 /* A Sort that is read further counts as read to its end. */

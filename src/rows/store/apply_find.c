@@ -13,7 +13,7 @@
  * make room for a new one runs in a later command than the INSERT that fired
  * it. The record therefore says whether its row was inserted by this entry,
  * and by which command. That cannot be resolved in a piece of a transaction
- * (rows/stream.c), so such a piece fails.
+ * (rows/large/stream.c), so such a piece fails.
  *
  *-------------------------------------------------------------------------
  */

@@ -1,5 +1,5 @@
 # The rows of a large transaction are applied on the other members while it is still running
-# (src/rows/stream.c). Whatever happens to the stream, the members end up equal.
+# (src/rows/large/stream.c). Whatever happens to the stream, the members end up equal.
 #
 # Set-up: quorum.apply_ahead_size, so that some thousand rows are streamed.
 use strict;

@@ -1,5 +1,5 @@
 # Transactions that exceed an entry: their rows are staged in chunks, and their keys are replaced
-# by claims (src/rows/large_xact.c, claim.c). 212 has the real sizes.
+# by claims (src/rows/large/large_xact.c, claim.c). 212 has the real sizes.
 #
 # Set-up: quorum.max_entry_size and quorum.apply_ahead_size, so that some thousand rows are many.
 # Set-up: quorum.replay, so that a statement that is refused says so.

@@ -1,0 +1,553 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync.c
+ *		Table sync: copying all replicated tables from another member at one
+ *		log index.
+ *
+ * This runs in the apply worker. A joining server loads the schema, then the
+ * rows, several tables in parallel, and then indexes, constraints and
+ * triggers. That takes many transactions. Until the last one commits, the
+ * applied index is 0 and the marker file (node/tablesync_state.c) exists,
+ * so the loaded data is invalid; after a crash or error we start over with a
+ * new snapshot, once what the attempt created is gone (tablesync_undo.c).
+ *
+ * The last transaction sets the replication origin to the sync's index, like
+ * any entry's commit. The Raft worker then continues the log from there and
+ * removes the marker.
+ *
+ * For a member that has tables already, see tablesync_catchup.c.
+ *
+ * We retry until the sync succeeds or is no longer needed, each time with the
+ * next suitable source. quorum.status shows the last failure.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_default_acl.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "replication/origin.h"
+#include "storage/latch.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
+
+#include "apply/apply_worker.h"
+#include "ddl/object_origin.h"
+#include "node/clock/clock_shmem.h"
+#include "compat.h"
+#include "ddl/ddl.h"
+#include "membership/tablesync/tablesync.h"
+#include "membership/tablesync/tablesync_internal.h"
+#include "membership/tablesync/tablesync_stale.h"
+#include "rows/store/apply_handover.h"
+#include "rows/tables.h"
+#include "ddl/ddl.h"
+#include "lib/subxact.h"
+
+#define SOURCE_WAIT_MS		100
+#define RETRY_FIRST_MS		200
+#define RETRY_LAST_MS		10000
+#define PATIENCE_FAILURES	8	/* some 25 s */
+#define DONE_RETRY_MS		100
+#define STATEMENTS_PER_XACT	16
+
+static int	failures = 0;		/* in a row */
+static int	last_sqlstate = 0;
+static uint32 preferred_source = 0; /* of a repair */
+
+/* ---------- the last transaction ---------- */
+
+static void
+notify_raft_worker(const NodeTablesyncPoint *point)
+{
+	/* Flush the tables' commit before the log changes. */
+	(void) replorigin_get_progress(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), true);
+	node_tablesync_done(point);
+}
+
+/*
+ * At startup, finish an interrupted table sync. If the marker says that it
+ * reached its last transaction and the origin shows that this committed, only
+ * the Raft worker's part remains. Otherwise the marker causes a new sync.
+ */
+void
+tablesync_resume(void)
+{
+	NodeTablesyncPoint point;
+
+	if (!node_tablesync_was_loaded(&point))
+		return;
+	if (point.index != node_applied_index())
+	{
+		free(point.conf);
+		return;
+	}
+	for (bool done = false; !done;)
+	{
+		volatile bool good = true;
+
+		PG_TRY();
+		{
+			StartTransactionCommand();
+			notify_raft_worker(&point);
+			CommitTransactionCommand();
+		}
+		PG_CATCH();
+		{
+			/* it is not running yet */
+			FreeErrorData(apply_clean_up_after_error());
+			good = false;
+		}
+		PG_END_TRY();
+		done = good;
+		if (!good)
+			apply_pause_ms(DONE_RETRY_MS);
+	}
+	free(point.conf);
+	tablesync_guard_over();
+}
+
+/* ---------- a server that has nothing yet ---------- */
+
+static bool
+was_here(const TablesyncSource *source, const TablesyncUnit *unit)
+{
+	const TablesyncRelation *r = tablesync_source_relation(source, unit->schema, unit->name);
+
+	return r != NULL && r->here;
+}
+
+static char *
+array_literal(List *names)
+{
+	StringInfoData text;
+	ListCell   *lc;
+
+	initStringInfo(&text);
+	appendStringInfoString(&text, "ARRAY[");
+	foreach(lc, names)
+		appendStringInfo(&text, "%s%s", foreach_current_index(lc) > 0 ? ", " : "",
+						 quote_literal_cstr(lfirst(lc)));
+	appendStringInfoString(&text, "]::text[]");
+	return text.data;
+}
+
+static void
+note_units(TablesyncSource *source)
+{
+	ListCell   *lc;
+
+	foreach(lc, source->units)
+	{
+		TablesyncUnit *unit = lfirst(lc);
+
+		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
+												UINT64_FORMAT ", %s)",
+												foreach_current_index(lc),
+												quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)),
+												quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name),
+												array_literal(unit->columns), unit->binary ? "true" : "false",
+												unit->bytes, was_here(source, unit) ? "false" : "true"));
+	}
+}
+
+static void
+show_totals(const TablesyncSource *source)
+{
+	uint64		bytes = 0;
+	ListCell   *lc;
+
+	foreach(lc, source->units)
+		bytes += ((TablesyncUnit *) lfirst(lc))->bytes;
+	SpinLockAcquire(&tablesync_shared->mutex);
+	tablesync_shared->entry = source->point.index;
+	tablesync_shared->tables_total = list_length(source->units);
+	tablesync_shared->bytes_total = bytes;
+	SpinLockRelease(&tablesync_shared->mutex);
+}
+
+/* Cancels sessions that block us (apply_conflict.c). */
+static void
+undo_attempt(uint64 index)
+{
+	node_apply_busy(index);
+	tablesync_undo();
+	node_apply_busy(0);
+}
+
+static void
+drop_default_privileges(const char *condition)
+{
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_column(psprintf("SELECT oid FROM pg_default_acl WHERE %s", condition)))
+	{
+		ObjectAddress object = {DefaultAclRelationId, atooid(lfirst(lc)), 0};
+
+		performDeletion(&object, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
+	}
+	CommandCounterIncrement();
+}
+
+/*
+ * The condition for the default privileges that would count for objects of the cluster. This server's
+ * would give them other privileges here. The scripts of extensions may run as the bootstrap superuser.
+ */
+static char *
+shared_default_privileges(const TablesyncSource *source)
+{
+	MemberRows *names = member_query(source->conn, "SELECT quote_literal(ARRAY(SELECT rolname FROM pg_roles)), "
+									 "quote_literal(ARRAY(SELECT nspname FROM pg_namespace))");
+
+	return psprintf("(defaclrole = %u OR pg_get_userbyid(defaclrole) = ANY (%s)) AND "
+					"(defaclnamespace = 0 OR defaclnamespace IN (SELECT oid FROM pg_namespace WHERE nspname = ANY (%s)))",
+					BOOTSTRAP_SUPERUSERID, member_value(names, 0, 0), member_value(names, 0, 1));
+}
+
+/*
+ * A dump assumes that new objects get PostgreSQL's standard privileges. So this
+ * server's own default privileges get an unknown kind of object meanwhile, which
+ * no other transaction sees. Those of the cluster are postponed, and include
+ * any that the script of an extension has added.
+ */
+static void
+create_objects(List *statements, bool has_rows, const TablesyncSource *source)
+{
+	static const char recode[] = "UPDATE pg_default_acl SET defaclobjtype = "
+		"translate(defaclobjtype::text, 'rSfTnL123456', '123456rSfTnL')::\"char\"";
+
+	(void) internal_sql_get_result(recode);
+	CommandCounterIncrement();
+	tablesync_run_statements(statements, has_rows, source);
+	drop_default_privileges("defaclobjtype > '9'");
+	(void) internal_sql_get_result(recode);
+	CommandCounterIncrement();
+}
+
+/*
+ * Indexes, constraints and triggers, in transactions that fit the lock table.
+ * An object is committed only with the owner that it is to have.
+ */
+static void
+complete_tables(TablesyncSource *source, List *statements)
+{
+	List	   *batch = NIL;
+	ListCell   *lc;
+
+	foreach(lc, statements)
+	{
+		ListCell   *next = lnext(statements, lc);
+
+		batch = lappend(batch, lfirst(lc));
+		if (next != NULL &&
+			(list_length(batch) < STATEMENTS_PER_XACT || ((TablesyncStatement *) lfirst(next))->target == NULL))
+			continue;
+		tablesync_begin();
+		create_objects(batch, true, source);
+		tablesync_created_list();
+		tablesync_end();
+		batch = NIL;
+	}
+}
+
+/* In the last transaction. */
+static void
+run_postponed(TablesyncSource *source, List *statements)
+{
+	List	   *postponed = NIL;
+	ListCell   *lc;
+
+	foreach(lc, statements)
+	{
+		TablesyncStatement *statement = lfirst(lc);
+
+		if (!statement->postponed)
+			continue;
+		statement->is_due = true;
+		postponed = lappend(postponed, statement);
+	}
+	tablesync_run_statements(postponed, true, source);
+}
+
+static void
+load_fresh(TablesyncSource *source)
+{
+	char	   *scripts[2];
+	List	   *roles;
+	List	   *before;
+	List	   *after;
+	List	   *jobs;
+	char	   *own_defaults = shared_default_privileges(source);
+
+	undo_attempt(source->point.index);
+	tablesync_show_phase(TABLESYNC_SCHEMA);
+	tablesync_dump(source, &scripts[0], &scripts[1]);
+	before = tablesync_parse(scripts[0]);
+	after = tablesync_parse(scripts[1]);
+	tablesync_begin();
+	tablesync_check(source);
+	tablesync_note_own_large_objects();
+	origin_note_existing("local");
+	tablesync_created_begin();
+	tablesync_add_omitted(source, &before, &after);
+	roles = tablesync_copy_roles(source);
+	create_objects(before, false, source);
+	note_units(source);
+	tablesync_created_list();
+	tablesync_guard_tables(source, true);
+	tablesync_end();
+
+	tablesync_show_phase(TABLESYNC_DATA);
+	jobs = tablesync_copy_views(source);
+	tablesync_copy_all(source->conn, source->conninfo, source->snapshot);
+	tablesync_begin();
+	tablesync_load_state(source);
+	tablesync_end();
+	member_disconnect(source->conn);
+	source->conn = NULL;
+
+	tablesync_show_phase(TABLESYNC_INDEXES);
+	node_apply_busy(source->point.index);
+	complete_tables(source, after);
+	tablesync_begin();
+	tablesync_note_replacing(); /* Older snapshots could see a partial state. */
+	tablesync_guard_tables(source, false);
+	drop_default_privileges(own_defaults);
+	run_postponed(source, list_concat(list_concat(roles, before), after));
+	for (int i = 0; i < list_length(jobs); i++)
+		(void) internal_sql_get_result(list_nth(jobs, i));
+	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
+	schema_check_sync(source);
+	tablesync_commit(source);
+}
+
+/* ---------- a witness, new or behind ---------- */
+
+static void
+load_witness(TablesyncSource *source)
+{
+	tablesync_show_phase(TABLESYNC_DATA);
+	node_apply_busy(source->point.index);
+	tablesync_begin();
+	tablesync_load_state(source);
+	member_disconnect(source->conn);
+	source->conn = NULL;
+	tablesync_commit(source);
+}
+
+/* ---------- choosing, trying, failing ---------- */
+
+void
+tablesync_order(const TablesyncSource *source, uint32 node)
+{
+	Assert(source->point.index > node_applied_index());
+	node_tablesync_require(&source->point);
+	preferred_source = node;
+}
+
+/* The next member, round-robin, that has applied enough. False: none now. */
+static bool
+choose_source(uint64 least, NodeSqlAddress *sql)
+{
+	int			n;
+	NodeTablesyncSource *sources = node_tablesync_sources(&n);
+	int			good = 0;
+
+	for (int i = 0; i < n; i++)
+		if (sources[i].applied_index >= least)
+			sources[good++] = sources[i];
+	if (good > 0)
+		*sql = sources[failures % good].sql;
+	for (int i = 0; i < good; i++)
+		if (sources[i].id == preferred_source)
+			*sql = sources[i].sql;
+	pfree(sources);
+	return good > 0;
+}
+
+/* For a while after a repair (repair.c), a member's tables are not all at one entry. */
+static void
+check_no_table_ahead(const TablesyncSource *source)
+{
+	if (member_query(source->conn, psprintf("SELECT FROM quorum.resync_state WHERE ahead_until > " UINT64_FORMAT,
+											source->point.index))->n > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("member \"%s\" has a repaired table that is still ahead of its others", source->sql.name)));
+}
+
+static void
+tablesync_load(const NodeSqlAddress *sql, uint64 least)
+{
+	TablesyncSource source;
+
+	SpinLockAcquire(&tablesync_shared->mutex);
+	tablesync_shared->attempts++;
+	tablesync_shared->begun_us = node_monotonic_us();
+	strlcpy(tablesync_shared->source, sql->name, sizeof(tablesync_shared->source));
+	SpinLockRelease(&tablesync_shared->mutex);
+	tablesync_show_phase(TABLESYNC_CONNECT);
+
+	tablesync_begin();			/* for the name of this server's superuser */
+	tablesync_source_open(&source, sql);
+	tablesync_end();
+	if (preferred_source == 0 && tablesync_adopt(&source))
+	{
+		member_disconnect(source.conn);
+		tablesync_guard_over();
+		tablesync_show_phase(TABLESYNC_LOG);
+		return;
+	}
+	tablesync_source_begin(&source, least);
+	check_no_table_ahead(&source);
+	tablesync_begin();
+	tablesync_source_describe(&source);
+	tablesync_end();
+	show_totals(&source);
+	node_tablesync_begun(&source.point);
+	ereport(LOG,
+			(errmsg("pg_quorum: starting table sync at entry " UINT64_FORMAT " from member \"%s\"",
+					source.point.index, sql->name)));
+	if (node_is_witness())
+		load_witness(&source);
+	else if (node_applied_index() == 0)
+		load_fresh(&source);
+	else
+		tablesync_catch_up(&source, failures > 0 && last_sqlstate == ERRCODE_OUT_OF_MEMORY);
+	tablesync_created_end();
+	tablesync_guard_over();
+	tablesync_show_phase(TABLESYNC_LOG);
+}
+
+/* A member that cannot catch up is stopped, as one that cannot apply an entry, and does not serve. */
+static void
+set_stuck(const char *reason)
+{
+	if (pg_atomic_exchange_u32(&tablesync_shared->is_stuck, reason != NULL) != 0 || reason != NULL)
+		node_apply_stopped(reason != NULL ? node_applied_index() + 1 : 0, reason);
+}
+
+static bool
+may_pass(int sqlstate)
+{
+	return failures < PATIENCE_FAILURES &&
+		(error_is_transient(sqlstate) || ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_CONNECTION_EXCEPTION);
+}
+
+static void
+report_failure(const ErrorData *edata)
+{
+	static char last[NODE_DETAIL_LEN];
+	char		reason[NODE_DETAIL_LEN];
+
+	failures++;
+	last_sqlstate = edata->sqlerrcode;
+	snprintf(reason, sizeof(reason), TABLESYNC_FAILED "%s%s%s", edata->message,
+			 edata->detail ? ". " : "", edata->detail ? edata->detail : "");
+	node_apply_detail(reason);
+	if (node_applied_index() != 0 && !may_pass(edata->sqlerrcode))
+		set_stuck(reason);
+	if (failures > 1 && strcmp(reason, last) == 0)
+		return;
+	strlcpy(last, reason, sizeof(last));
+	ereport(LOG,
+			(errcode(edata->sqlerrcode),
+			 errmsg("pg_quorum: table sync failed: %s", edata->message),
+			 edata->detail ? errdetail_internal("%s", edata->detail) : 0,
+			 edata->hint ? errhint("%s", edata->hint) : 0,
+			 edata->context ? errcontext("%s", edata->context) : 0));
+}
+
+/* If this fails as well, the next attempt begins with it, and reports why. */
+static void
+clean_up_after_failure(void)
+{
+	uint64		least;
+
+	if (node_applied_index() != 0 || !node_tablesync_wanted(&least))
+		return;
+	PG_TRY();
+	{
+		undo_attempt(Max(least, 1));
+	}
+	PG_CATCH();
+	{
+		FreeErrorData(apply_clean_up_after_error());
+		node_apply_busy(0);
+	}
+	PG_END_TRY();
+}
+
+bool
+tablesync_iteration(void)
+{
+	uint64		least;
+	NodeSqlAddress sql;
+	volatile bool good = true;
+
+	if (!node_tablesync_wanted(&least))
+	{
+		failures = 0;
+		set_stuck(NULL);
+		return false;
+	}
+	handover_end_trial();
+	if (tablesync_context == NULL)
+		tablesync_context = AllocSetContextCreate(TopMemoryContext, "tablesync", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(tablesync_context);
+	if (!choose_source(least, &sql))
+	{
+		node_apply_detail(TABLESYNC_NO_SOURCE);
+		apply_pause_ms(SOURCE_WAIT_MS);
+		return true;
+	}
+	pgstat_report_activity(STATE_RUNNING, "table sync");
+	if (node_stopped_index() == 0)
+		node_apply_detail(failures == 0 ? "table sync is in progress" : NULL);
+	PG_TRY();
+	{
+		tablesync_load(&sql, least);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *edata = apply_clean_up_after_error();
+
+		node_apply_busy(0);
+		tablesync_created_end();
+		tablesync_copy_stop();
+		member_disconnect_all();
+		node_tablesync_over();
+		(void) temp_conflict_resolve(edata);
+		report_failure(edata);
+		FreeErrorData(edata);
+		good = false;
+	}
+	PG_END_TRY();
+	if (!good)
+		clean_up_after_failure();
+	MemoryContextSwitchTo(TopMemoryContext);
+	MemoryContextReset(tablesync_context);
+	if (good)
+	{
+		failures = 0;
+		preferred_source = 0;
+		set_stuck(NULL);
+		node_apply_detail(NULL);
+	}
+	else
+		apply_pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 10), RETRY_LAST_MS));
+	return true;
+}

@@ -1,0 +1,68 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync.h
+ *		What the apply worker, the hooks and monitoring need of a table sync.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_TABLESYNC_H
+#define PGQ_TABLESYNC_H
+
+#include "postgres.h"
+
+#include "catalog/objectaccess.h"
+#include "executor/execdesc.h"
+#include "optimizer/planner.h"
+#include "utils/snapshot.h"
+
+#include "rows/cluster_query.h"
+#include "membership/repair.h"
+#include "membership/skip_entry.h"
+#include "membership/tablesync/tablesync_guard.h"
+#include "membership/tablesync/tablesync_stale.h"
+
+/* ---------- tablesync_progress.c ---------- */
+
+extern Size tablesync_shmem_size(void);
+extern void tablesync_shmem_init(void);
+
+/* For the member's report; an empty phase: no tables are being copied. Does not throw. */
+extern void tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes, uint64 *bytes_total);
+
+/* ---------- cluster.c ---------- */
+
+/* Returns once registers count the current voters only; reports at elevel if they cannot. */
+extern void registers_follow_voters(int elevel);
+
+/* ---------- tablesync_serve.c ---------- */
+
+extern bool tablesync_skips_lock(const LockStmt *stmt);
+extern void tablesync_query_has_run(const QueryDesc *query, uint64 count);
+extern PlannedStmt *tablesync_plan(planner_hook_type next, Query *query, const char *query_string, int cursor_options,
+								   ParamListInfo params);
+
+/* ---------- tablesync_copy.c ---------- */
+
+extern void tablesync_copy_abandon(void);
+
+/* ---------- tablesync_schema.c ---------- */
+
+/* Run in a subtransaction and return its error, or NULL. */
+extern ErrorData *tablesync_run_statement(const char *text);
+
+/* ---------- tablesync_created.c ---------- */
+
+extern void tablesync_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg);
+
+/* ---------- tablesync.c ---------- */
+
+/*
+ * In the apply worker: run a table sync if one is needed, else return false.
+ * Throws only FATAL.
+ */
+extern bool tablesync_iteration(void);
+
+/* At its start: a table sync that was loaded just before a crash. */
+extern void tablesync_resume(void);
+
+#endif							/* PGQ_TABLESYNC_H */

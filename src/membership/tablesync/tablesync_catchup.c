@@ -1,0 +1,321 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_catchup.c
+ *		Table sync for a member that has tables: it has fallen behind the other
+ *		members' logs, or is being repaired.
+ *
+ * We replay the schema statements that it has missed (tablesync_replay.c), and
+ * compare the schema with the source's. Then we load each table's rows into a
+ * new heap and swap that in, as CLUSTER does.
+ *
+ * Without missed statements all of that is one transaction, if it fits the lock
+ * table. Readers then see the old state or the new, and a crash leaves the old.
+ *
+ * Otherwise we first close the tables (tablesync_guard.c), since the states in
+ * between are none that the log has had. The marker file is written before
+ * that commits. After a crash or error the member thus stays closed and applies
+ * nothing, until an attempt has reached its last transaction.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_index.h"
+#include "commands/cluster.h"
+#include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "ddl/ddl.h"
+#include "feature.h"
+#include "feature.h"
+#include "membership/repair.h"
+#include "membership/tablesync/tablesync_stale.h"
+#include "node/apply_conflict.h"
+#include "node/version.h"
+#include "rows/capture.h"
+#include "compat.h"
+#include "rows/store/apply.h"
+#include "lib/backend_util.h"
+#include "lib/user_code.h"
+#include "lib/wait_point.h"
+#include "membership/tablesync/tablesync_internal.h"
+#include "rows/tables.h"
+
+#define LOCKS_PER_TABLE		8	/* two heaps with TOAST and types; without indexes */
+#define TABLES_PER_XACT		8	/* when closed */
+
+/* Up to this size, adding to indexes is cheaper than creating a heap and rebuilding them. */
+#define LOAD_IN_PLACE_BYTES	(256 * 1024)
+
+typedef struct Swap
+{
+	Oid			old_heap;
+	Oid			new_heap;
+} Swap;
+
+/* ---------- when the missed statements are not to be had ---------- */
+
+static void
+require_statements(const TablesyncSource *source, TablesyncMissed missed)
+{
+	if (missed == MISSED_NEVER_KEPT)
+		tablesync_require_unchanged(source);
+	else if (missed == MISSED_PRUNED || missed == MISSED_DIVERGED)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 missed == MISSED_PRUNED ?
+				 errmsg("this member has missed more schema changes than quorum.max_schema_log_size keeps") :
+				 errmsg("this member has had schema changes that member \"%s\" has not", source->sql.name),
+				 errdetail("It has to be replaced."),
+				 errhint("Give this server a new data directory, and let it join with replace => true.")));
+}
+
+/* ---------- closing ---------- */
+
+/* Half of it: sessions go on meanwhile. */
+static bool
+fits_lock_table(const TablesyncSource *source)
+{
+	int64		indexes = strtoi64(internal_sql_get_result(psprintf("SELECT count(*) FROM pg_index WHERE indrelid >= %u",
+																	FirstNormalObjectId)), NULL, 10);
+
+	return (int64) list_length(source->units) * LOCKS_PER_TABLE + indexes < (int64) max_locks_per_xact * MaxBackends / 2;
+}
+
+/* Ends the transaction. */
+static void
+close_tables(const TablesyncSource *source)
+{
+	node_tablesync_require(&source->point);
+	Assert(node_tablesync_is_marked());
+	FEATURES_CALL(table_event, TABLES_CLOSED, InvalidOid);
+	tablesync_guard_close();
+	tablesync_end();
+}
+
+/* ---------- rows ---------- */
+
+/* quorum._sequence_positions() leaves out those of a table that is not replicated. */
+static void
+copy_owned_sequences(const TablesyncSource *source, const char *table)
+{
+	MemberRows *rows = member_query(source->conn,
+									psprintf("SELECT objid::regclass, pg_sequence_last_value(objid) "
+											 "FROM pg_depend JOIN pg_sequence ON seqrelid = objid WHERE deptype IN ('a', 'i') "
+											 "AND (classid, refclassid, refobjid) = ('pg_class'::regclass, 'pg_class'::regclass, %s::regclass)",
+											 quote_literal_cstr(table)));
+
+	for (int i = 0; i < rows->n; i++)
+	{
+		if (member_value(rows, i, 1) != NULL)
+			(void) internal_sql_get_result(psprintf("SELECT setval(to_regclass(%s), %s)",
+													quote_literal_cstr(member_value(rows, i, 0)), member_value(rows, i, 1)));
+	}
+}
+
+/*
+ * A table that was removed or detached meanwhile keeps the rows that it had at
+ * that time. We never had those; the source's are the nearest thing.
+ */
+static List *
+released_units(TablesyncSource *source)
+{
+	List	   *units = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tablesync_text_array(internal_sql_get_result("SELECT ARRAY(SELECT relid FROM quorum._catch_up "
+															 "JOIN pg_class ON oid = relid WHERE relkind = 'r')")))
+	{
+		Oid			relid = atooid(lfirst(lc));
+		TablesyncUnit *unit = palloc0_object(TablesyncUnit);
+		char	   *name;
+
+		if (tables_id_of_oid(relid) != 0)
+			continue;
+		unit->schema = get_namespace_name(get_rel_namespace(relid));
+		unit->name = get_rel_name(relid);
+		unit->bytes = PG_INT64_MAX;
+		unit->columns = tablesync_text_array(internal_sql_get_result(psprintf("SELECT ARRAY(SELECT attname FROM pg_attribute "
+																			  "WHERE attrelid = %u AND attnum > 0 AND NOT attisdropped "
+																			  "AND attgenerated <> 'v' ORDER BY attnum)", relid)));
+		name = quote_qualified_identifier(unit->schema, unit->name);
+		if (member_query(source->conn, psprintf("SELECT WHERE to_regclass(%s) IS NOT NULL", quote_literal_cstr(name)))->n == 0)
+			continue;			/* dropped on the source alone */
+		units = lappend(units, unit);
+		copy_owned_sequences(source, name);
+	}
+	return units;
+}
+
+/* An index that calls functions may fail, which only tablesync_swap_heap() can deal with. */
+static bool
+can_load_in_place(Relation rel, const TablesyncUnit *unit)
+{
+	bool		can = unit->bytes <= LOAD_IN_PLACE_BYTES && RelationGetNumberOfBlocks(rel) == 0;
+	ListCell   *lc;
+
+	foreach(lc, RelationGetIndexList(rel))
+	{
+		HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(lfirst_oid(lc)));
+
+		if (!HeapTupleIsValid(tuple))
+			return false;
+		can = can && heap_attisnull(tuple, Anum_pg_index_indexprs, NULL) && heap_attisnull(tuple, Anum_pg_index_indpred, NULL);
+		ReleaseSysCache(tuple);
+	}
+	return can;
+}
+
+/* Returns the list, with the swap that is still to be done. */
+static List *
+load_unit(const TablesyncSource *source, const TablesyncUnit *unit, bool closed, List *swaps)
+{
+	Oid			relid = relid_by_name(unit->schema, unit->name);
+	Oid			into = relid;
+	Relation	rel;
+
+	if (get_rel_relkind(relid) != RELKIND_RELATION || tables_id_of_oid(relid) != unit->table_id)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("replicated table %s is missing on this member", quote_qualified_identifier(unit->schema, unit->name))));
+	tablesync_show_table(unit->schema, unit->name);
+	rel = table_open(relid, AccessShareLock);
+	if (!closed || !can_load_in_place(rel, unit))
+	{
+		Swap	   *swap = palloc_object(Swap);
+
+		swap->old_heap = relid;
+		swap->new_heap = into = make_new_heap(relid, rel->rd_rel->reltablespace, rel->rd_rel->relam,
+											  rel->rd_rel->relpersistence, AccessShareLock);
+		swaps = lappend(swaps, swap);
+	}
+	table_close(rel, NoLock);
+	CommandCounterIncrement();
+	tablesync_copy_rows(source->conn, unit, into);
+	if (unit->table_id != 0)
+		pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
+	return swaps;
+}
+
+static void
+swap_heaps(List *swaps)
+{
+	ListCell   *lc;
+
+	foreach(lc, swaps)
+	{
+		Swap	   *swap = lfirst(lc);
+		SavedRole	saved;
+
+		conflict_note_table(get_rel_name(swap->old_heap));
+		LockRelationOid(swap->old_heap, AccessExclusiveLock);
+		LockRelationOid(swap->new_heap, AccessExclusiveLock);
+		user_code_begin_for(&saved, user_code_owner_of(swap->old_heap));
+		tablesync_swap_heap(swap->old_heap, swap->new_heap);
+		user_code_end(&saved);
+		CommandCounterIncrement();
+	}
+}
+
+/* In a transaction; another one may be open afterwards. Returns its swaps. */
+static List *
+load_units(TablesyncSource *source, bool closed)
+{
+	List	   *swaps = NIL;
+	ListCell   *lc;
+
+	foreach(lc, closed ? list_concat_copy(source->units, released_units(source)) : source->units)
+	{
+		swaps = load_unit(source, lfirst(lc), closed, swaps);
+		if (!closed || (foreach_current_index(lc) + 1) % TABLES_PER_XACT != 0)
+			continue;
+		swap_heaps(swaps);
+		swaps = NIL;
+		tablesync_end_unflushed();
+		tablesync_begin();
+		Assert(tablesync_is_closed());
+	}
+	return swaps;
+}
+
+/* ---------- all of it ---------- */
+
+/*
+ * Asynchronous tables are being written. A writer that waited for quorum.async_change while
+ * it holds its table would be aborted when that is swapped, so it has to wait for the table.
+ */
+static void
+lock_asynchronous_tables(List *swaps)
+{
+	ListCell   *lc;
+
+	foreach(lc, swaps)
+	{
+		Oid			relid = ((Swap *) lfirst(lc))->old_heap;
+
+		if (tables_is_asynchronous_oid(relid))
+			conflict_lock_sparing(relid, AccessExclusiveLock);
+	}
+}
+
+/* The last transaction. */
+static void
+finish_catch_up(TablesyncSource *source, List *swaps, bool closed)
+{
+	tablesync_note_replacing();
+	lock_asynchronous_tables(swaps);
+	WAIT_POINT_FOR("catch-up-loaded", "attempt %d", (int) tablesync_shared->attempts);
+	FEATURES_CALL(table_event, TABLES_REPLACING, InvalidOid);
+	tablesync_load_state(source);
+	member_disconnect(source->conn);
+	source->conn = NULL;
+
+	tablesync_show_phase(TABLESYNC_INDEXES);
+	swap_heaps(swaps);
+	/* No table is ahead of the others now (repair.c). */
+	(void) internal_sql_get_result("UPDATE quorum.resync_state SET ahead_until = 0");
+	if (closed)
+		(void) internal_sql_get_result("DELETE FROM quorum._catch_up");
+	tablesync_commit(source);
+	repair_load();
+}
+
+void
+tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
+{
+	TablesyncMissed missed;
+	List	   *swaps;
+	bool		closed;
+
+	Assert(node_applied_index() != 0);
+	tablesync_show_phase(TABLESYNC_SCHEMA);
+	tablesync_begin();
+	tablesync_note_own_large_objects();
+	missed = tablesync_find_missed(source);
+	require_statements(source, missed);
+	source->skips_jobs = missed != MISSED_NEVER_KEPT;
+	closed = missed == MISSED_SOME || tablesync_is_closed() ||
+		(catalog_version_at_least(PGQ_V1_1) && (lacked_locks || !fits_lock_table(source)));
+	if (closed)
+	{
+		/* Cancel sessions that block us (apply_conflict.c). */
+		node_apply_busy(source->point.index);
+		close_tables(source);
+		if (missed == MISSED_SOME)
+			tablesync_replay(source);
+		tablesync_begin();
+	}
+	schema_check_sync(source);
+	tablesync_show_phase(TABLESYNC_DATA);
+	swaps = load_units(source, closed);
+	node_apply_busy(source->point.index);
+	finish_catch_up(source, swaps, closed);
+}

@@ -1,0 +1,508 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_copy.c
+ *		Copying the rows of a table sync, with parallel workers.
+ *
+ * quorum._tablesync_table has one row per table or partition to copy. A worker
+ * claims one with FOR UPDATE SKIP LOCKED, copies it and marks it done in the
+ * same transaction, so each table is loaded entirely or not at all. A worker
+ * that loses its connection reconnects and continues, as long as the source's
+ * exported snapshot exists. The apply worker monitors the workers and the
+ * connection that holds that snapshot.
+ *
+ * We use COPY on both sides, one row at a time: binary unless a column's
+ * binary form contains OIDs. The tables have no indexes or triggers yet.
+ *
+ * A worker exits when TablesyncShared.attempt no longer matches its own.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/pg_type.h"
+#include "commands/copy.h"
+#include "executor/spi.h"
+#include "libpq-fe.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "parser/parse_node.h"
+#include "pgstat.h"
+#include "postmaster/bgworker.h"
+#include "storage/latch.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+#include "utils/wait_event.h"
+
+#include "rows/store/apply.h"
+#include "rows/store/apply_bulk.h"
+#include "compat.h"
+#include "lib/internal_sql.h"
+#include "lib/sleep.h"
+#include "lib/wait_point.h"
+#include "membership/tablesync/tablesync.h"
+#include "membership/tablesync/tablesync_internal.h"
+#include "lib/background_job.h"
+#include "pg/unchecked_input.h"
+
+#define MAX_WORKERS			16
+#define RECONNECTS			20	/* in a row, without a table in between */
+#define RECONNECT_PAUSE_MS	500
+#define WATCH_MS			200
+
+/* ---------- names ---------- */
+
+List *
+tablesync_text_array(const char *literal)
+{
+	Datum		array = OidInputFunctionCall(F_ARRAY_IN, pstrdup(literal), TEXTOID, -1);
+	Datum	   *items;
+	int			n;
+	List	   *list = NIL;
+
+	deconstruct_array(DatumGetArrayTypeP(array), TEXTOID, -1, false, TYPALIGN_INT, &items, NULL, &n);
+	for (int i = 0; i < n; i++)
+		list = lappend(list, TextDatumGetCString(items[i]));
+	return list;
+}
+
+char *
+tablesync_column_list(List *columns)
+{
+	StringInfoData text;
+	ListCell   *lc;
+
+	initStringInfo(&text);
+	foreach(lc, columns)
+		appendStringInfo(&text, "%s%s", text.len > 0 ? ", " : "", quote_identifier(lfirst(lc)));
+	return text.data;
+}
+
+/* ---------- one COPY ---------- */
+
+static PGconn *copy_conn = NULL;
+static char *copy_row = NULL;	/* libpq's */
+static int	copy_row_len = 0;
+static int	copy_row_pos = 0;
+static uint64 copy_messages = 0;
+static bool copy_ended = false;
+
+static void
+copy_forget_row(void)
+{
+	if (copy_row != NULL)
+		PQfreemem(copy_row);
+	copy_row = NULL;
+	copy_row_len = copy_row_pos = 0;
+}
+
+/* The next row into copy_row; false: there are no more. */
+static bool
+copy_next_row(void)
+{
+	copy_forget_row();
+	while (!copy_ended)
+	{
+		int			len = PQgetCopyData(copy_conn, &copy_row, 1);
+
+		if (len > 0)
+		{
+			copy_row_len = len;
+			copy_messages++;
+			pg_atomic_fetch_add_u64(&tablesync_shared->bytes, len);
+			pg_atomic_fetch_add_u64(&tablesync_shared->rows, 1);
+			return true;
+		}
+		if (len == -1)
+		{
+			copy_ended = true;
+			break;
+		}
+		if (len < -1 || !member_receive(copy_conn))
+			member_remote_error(copy_conn, NULL, "could not receive rows");
+	}
+	return false;
+}
+
+static int
+copy_source(void *to, int least, int most)
+{
+	int			have = 0;
+
+	while (have < least)
+	{
+		int			take;
+
+		if (copy_row_pos == copy_row_len && !copy_next_row())
+			break;
+		take = Min(copy_row_len - copy_row_pos, most - have);
+		memcpy((char *) to + have, copy_row + copy_row_pos, take);
+		copy_row_pos += take;
+		have += take;
+	}
+	if (copy_row_pos == copy_row_len)
+		copy_forget_row();		/* it may be a large one, and more is made of
+								 * it now */
+	CHECK_FOR_INTERRUPTS();
+	return have;
+}
+
+static bool
+copy_read_row(CopyFromState state, ApplyBulk *bulk)
+{
+	MemoryContext values;
+	TupleTableSlot *row = apply_bulk_row(bulk, &values);
+	MemoryContext old = MemoryContextSwitchTo(values);
+	bool		found;
+
+	apply_bulk_ignore_domains(bulk);
+	found = NextCopyFrom(state, NULL, row->tts_values, row->tts_isnull);
+	MemoryContextSwitchTo(old);
+	return found;
+}
+
+/*
+ * A rewritten table looks empty to an older snapshot, and the source's table is
+ * not locked before its turn. So compare the storage that the snapshot knows
+ * with the present one, while the copy's lock is still held.
+ */
+bool
+tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit)
+{
+	return member_query(conn, psprintf("SELECT FROM pg_class WHERE oid = %s::regclass AND relfilenode = coalesce(pg_relation_filenode(oid), 0)",
+									   quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name))))->n == 0;
+}
+
+void
+tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
+{
+	Relation	rel = table_open(into, RowExclusiveLock);
+	List	   *options = unit->binary ?
+		list_make1(makeDefElem("format", (Node *) makeString("binary"), -1)) : NIL;
+	List	   *names = NIL;
+	CopyFromState state;
+	ApplyBulk  *bulk;
+	PGresult   *result;
+	ListCell   *lc;
+	SavedRole	saved;
+	uint64		rows;
+
+	foreach(lc, unit->columns)
+		names = lappend(names, makeString(lfirst(lc)));
+
+	/* The rollback releases the locks there, which would add up over all tables. */
+	(void) member_query(conn, "SAVEPOINT copy");
+	/* COPY of a table rejects generated columns, so use a query. */
+	result = member_exec(conn, psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT%s",
+										tablesync_column_list(unit->columns),
+										quote_qualified_identifier(unit->schema, unit->name),
+										unit->binary ? " (FORMAT binary)" : ""));
+	if (PQresultStatus(result) != PGRES_COPY_OUT)
+		member_remote_error(conn, result, "could not copy rows");
+	PQclear(result);
+
+	copy_forget_row();
+	copy_conn = conn;
+	copy_messages = 0;
+	copy_ended = false;
+
+	/*
+	 * Use COPY only as a parser; the source has checked and computed
+	 * everything.
+	 */
+	user_code_begin(&saved, rel->rd_rel->relowner);
+	state = BeginCopyFrom(make_parsestate(NULL), unchecked_input_relation(rel), NULL, NULL, false,
+						  copy_source, names, options);
+	bulk = apply_bulk_begin(rel);
+	while (copy_read_row(state, bulk))
+		apply_bulk_store(bulk);
+	rows = apply_bulk_end(bulk);
+	EndCopyFrom(state);
+	user_code_end(&saved);
+
+	/* what COPY leaves unread behind its end mark, and how it ended there */
+	while (copy_next_row())
+		;
+	result = member_result(conn);
+	if (PQresultStatus(result) != PGRES_COMMAND_OK)
+		member_remote_error(conn, result, "could not copy rows");
+	PQclear(result);
+	if (tablesync_was_rewritten(conn, unit))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("table %s was rewritten at the source after the table sync began",
+						quote_qualified_identifier(unit->schema, unit->name))));
+	(void) member_query(conn, "ROLLBACK TO copy; RELEASE copy");
+	/* messages are rows, but for the ends of the binary form */
+	pg_atomic_fetch_add_u64(&tablesync_shared->rows, rows - copy_messages);
+	table_close(rel, NoLock);
+}
+
+/* ---------- one table ---------- */
+
+/* One table in one transaction, the next after unit *last. False: none is left. */
+static bool
+copy_one_table(PGconn *conn, int32 *last)
+{
+	Oid			type = INT4OID;
+	Datum		after = Int32GetDatum(*last);
+	SavedRole	saved;
+	bool		found;
+
+	jobworker_start_xact();
+	internal_sql_begin(&saved);
+	internal_sql_run("UPDATE quorum._tablesync_table SET done = true WHERE unit = (SELECT unit FROM quorum._tablesync_table "
+					 "WHERE unit > $1 AND NOT done ORDER BY unit LIMIT 1 FOR UPDATE SKIP LOCKED) "
+					 "RETURNING relid, schema_name, table_name, columns, is_binary, unit",
+					 1, &type, &after, NULL, SPI_OK_UPDATE_RETURNING);
+	found = SPI_processed > 0;
+	if (found)
+	{
+		TablesyncUnit unit = {
+			.schema = internal_sql_text(0, 2),
+			.name = internal_sql_text(0, 3),
+			.columns = tablesync_text_array(internal_sql_text(0, 4)),
+			.binary = internal_sql_text(0, 5)[0] == 't',
+		};
+
+		*last = pg_strtoint32(internal_sql_text(0, 6));
+		WAIT_POINT_FOR("join-table", "%s", unit.name);
+		tablesync_show_table(unit.schema, unit.name);
+		pgstat_report_activity(STATE_RUNNING, psprintf("copying rows of %s.%s", unit.schema, unit.name));
+		tablesync_copy_rows(conn, &unit, atooid(internal_sql_text(0, 1)));
+	}
+	internal_sql_end(&saved);
+	jobworker_commit_xact();
+	if (found)
+		pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
+	return found;
+}
+
+/* ---------- a worker ---------- */
+
+void
+tablesync_import_snapshot(PGconn *conn, const char *snapshot)
+{
+	(void) member_query(conn, psprintf("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT %s",
+									   quote_literal_cstr(snapshot)));
+}
+
+static bool
+is_connection_error(int sqlstate)
+{
+	return ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_CONNECTION_EXCEPTION ||
+		sqlstate == ERRCODE_ADMIN_SHUTDOWN || sqlstate == ERRCODE_CRASH_SHUTDOWN ||
+		sqlstate == ERRCODE_CANNOT_CONNECT_NOW;
+}
+
+static void
+leave_error(const ErrorData *edata)
+{
+	SpinLockAcquire(&tablesync_shared->mutex);
+	if (tablesync_shared->error_sqlstate == 0)
+	{
+		tablesync_shared->error_sqlstate = edata->sqlerrcode;
+		strlcpy(tablesync_shared->error, edata->message, sizeof(tablesync_shared->error));
+	}
+	SpinLockRelease(&tablesync_shared->mutex);
+}
+
+/* Copy tables over one connection. Returns false if it broke. */
+static bool
+copy_tables(uint32 attempt, const char *conninfo, const char *snapshot, const char *member,
+			int *reconnects)
+{
+	volatile bool good = true;
+	PGconn	   *volatile conn = NULL;
+
+	PG_TRY();
+	{
+		int32		last = -1;
+
+		conn = member_connect_to(conninfo, member, NULL);
+		tablesync_import_snapshot(conn, snapshot);
+		while (pg_atomic_read_u32(&tablesync_shared->attempt) == attempt && copy_one_table(conn, &last))
+			*reconnects = 0;
+	}
+	PG_CATCH();
+	{
+		ErrorData  *edata = jobworker_catch(TopMemoryContext);
+
+		apply_rows_forget();
+		copy_forget_row();
+		good = !is_connection_error(edata->sqlerrcode) || ++*reconnects > RECONNECTS;
+		if (good)
+			leave_error(edata);
+		else
+			ereport(LOG,
+					(errmsg("copying rows from member \"%s\" is being retried: %s",
+							member, edata->message)));
+		FreeErrorData(edata);
+	}
+	PG_END_TRY();
+	/* the apply worker, if it copies by itself, has the snapshot's, too */
+	if (conn != NULL)
+		member_disconnect(conn);
+	return good;
+}
+
+/* Runs until no table is left, an error cannot be overcome, or it is over. */
+static void
+copy_until_done(uint32 attempt)
+{
+	char	   *conninfo = palloc(TABLESYNC_CONNINFO_LEN);
+	char		snapshot[sizeof(tablesync_shared->snapshot)];
+	char		member[NODE_NAME_LEN];
+	int			reconnects = 0;
+
+	SpinLockAcquire(&tablesync_shared->mutex);
+	memcpy(conninfo, tablesync_shared->conninfo, TABLESYNC_CONNINFO_LEN);
+	memcpy(snapshot, tablesync_shared->snapshot, sizeof(snapshot));
+	memcpy(member, tablesync_shared->source, sizeof(member));
+	SpinLockRelease(&tablesync_shared->mutex);
+	while (pg_atomic_read_u32(&tablesync_shared->attempt) == attempt &&
+		   !copy_tables(attempt, conninfo, snapshot, member, &reconnects))
+	{
+		node_pause(RECONNECT_PAUSE_MS);
+	}
+}
+
+void
+tablesync_copy_main(Datum arg)
+{
+	jobworker_begin();
+	replication_begin_applying();
+	copy_until_done(DatumGetUInt32(arg));
+}
+
+/* ---------- the apply worker: all tables ---------- */
+
+static BackgroundWorkerHandle *handles[MAX_WORKERS];
+static int	nhandles = 0;
+
+static void
+start_workers(uint32 attempt, int wanted)
+{
+	BackgroundWorker worker;
+	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
+
+	jobworker_describe(&worker, "pg_quorum copy worker", "tablesync_copy_main", BGW_NEVER_RESTART);
+	worker.bgw_main_arg = UInt32GetDatum(attempt);
+	worker.bgw_notify_pid = MyProcPid;
+	while (nhandles < wanted && nhandles < MAX_WORKERS &&
+		   RegisterDynamicBackgroundWorker(&worker, &handles[nhandles]))
+		nhandles++;
+	MemoryContextSwitchTo(old);
+}
+
+/* How many of them still run. */
+static int
+running_workers(void)
+{
+	int			running = 0;
+
+	for (int i = 0; i < nhandles; i++)
+	{
+		pid_t		pid;
+		BgwHandleStatus status = GetBackgroundWorkerPid(handles[i], &pid);
+
+		running += status == BGWH_STARTED || status == BGWH_NOT_YET_STARTED;
+	}
+	return running;
+}
+
+/* This process ends: so do its copy workers. */
+void
+tablesync_copy_abandon(void)
+{
+	if (nhandles == 0)
+		return;
+	pg_atomic_write_u32(&tablesync_shared->attempt, 0);
+	for (int i = 0; i < nhandles; i++)
+		TerminateBackgroundWorker(handles[i]);
+}
+
+/* End all copy workers, and wait until they have. Never throws. */
+void
+tablesync_copy_stop(void)
+{
+	pg_atomic_write_u32(&tablesync_shared->attempt, 0);
+	copy_forget_row();
+	for (int i = 0; i < nhandles; i++)
+		TerminateBackgroundWorker(handles[i]);
+	while (running_workers() > 0)
+	{
+		(void) node_sleep_until(node_monotonic_us() + 10000, QUORUM_WAIT_OTHER);
+	}
+	for (int i = 0; i < nhandles; i++)
+		pfree(handles[i]);
+	nhandles = 0;
+}
+
+static int64
+count_undone(void)
+{
+	int64		n;
+
+	tablesync_begin();
+	n = strtoi64(internal_sql_get_result("SELECT count(*) FROM quorum._tablesync_table WHERE NOT done"), NULL, 10);
+	tablesync_end();
+	return n;
+}
+
+static void
+raise_workers_error(void)
+{
+	char		message[NODE_DETAIL_LEN];
+	int			sqlstate;
+
+	SpinLockAcquire(&tablesync_shared->mutex);
+	sqlstate = tablesync_shared->error_sqlstate;
+	memcpy(message, tablesync_shared->error, sizeof(message));
+	SpinLockRelease(&tablesync_shared->mutex);
+	if (sqlstate != 0)
+		ereport(ERROR, (errcode(sqlstate), errmsg("%s", message)));
+}
+
+/* Outside a transaction. */
+void
+tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot)
+{
+	int64		undone = count_undone();
+	uint32		attempt = tablesync_shared->attempts;
+
+	if (undone == 0)
+		return;
+	if (strlen(conninfo) >= TABLESYNC_CONNINFO_LEN || strlen(snapshot) >= sizeof(tablesync_shared->snapshot))
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("quorum.copy_conninfo is too long")));
+	SpinLockAcquire(&tablesync_shared->mutex);
+	strlcpy(tablesync_shared->conninfo, conninfo, sizeof(tablesync_shared->conninfo));
+	strlcpy(tablesync_shared->snapshot, snapshot, sizeof(tablesync_shared->snapshot));
+	tablesync_shared->error_sqlstate = 0;
+	SpinLockRelease(&tablesync_shared->mutex);
+	pg_atomic_write_u32(&tablesync_shared->attempt, attempt);
+	start_workers(attempt, (int) Min(undone, quorum_copy_workers));
+	if (nhandles == 0)
+		copy_until_done(attempt);	/* no slot of max_worker_processes is free */
+
+	while (running_workers() > 0)
+	{
+		(void) node_sleep_on_socket(PQsocket(holder), WL_SOCKET_READABLE, WATCH_MS, PG_WAIT_EXTENSION);
+		CHECK_FOR_INTERRUPTS();
+		if (!member_is_connected(holder))
+			member_remote_error(holder, NULL, "the connection to the source member was lost");
+		raise_workers_error();
+	}
+	tablesync_copy_stop();
+	raise_workers_error();
+	if (count_undone() > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INTERNAL_ERROR),
+				 errmsg("copy workers exited before all rows were copied")));
+}

@@ -1,0 +1,292 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_dump.c
+ *		Running pg_dump and pg_dumpall against the source of a table sync.
+ *
+ * They are this server's programs, and child processes that we read through a
+ * nonblocking pipe. pg_dump runs once, into an archive; pg_restore turns that
+ * into the scripts for before and after the rows.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <fcntl.h>
+#include <signal.h>
+#include <unistd.h>
+
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "utils/wait_event.h"
+
+#include "lib/sleep.h"
+#include "membership/tablesync/tablesync_internal.h"
+#include "node/remote/remote.h"
+
+#define DUMP_FILE			NODE_DIRECTORY "/dump"
+#define DUMP_ERROR_FILE		NODE_DIRECTORY "/dump.err"
+#define DUMP_PROBE_MS	10000
+
+static void
+append_argument(StringInfo command, const char *argument)
+{
+	appendStringInfoString(command, " '");
+	for (const char *c = argument; *c; c++)
+	{
+		if (*c == '\'')
+			appendStringInfoString(command, "'\\''");
+		else
+			appendStringInfoChar(command, *c);
+	}
+	appendStringInfoChar(command, '\'');
+}
+
+static char *
+program_path(const char *program)
+{
+	char	   *path = pstrdup(my_exec_path);
+	char	   *slash = strrchr(path, '/');
+
+	if (slash == NULL)
+		elog(ERROR, "the server does not know where its binaries are");
+	*slash = '\0';
+	path = psprintf("%s/%s", path, program);
+	if (access(path, X_OK) != 0)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not execute \"%s\": %m", path),
+				 errdetail("pg_dump, pg_restore and pg_dumpall are needed to copy the schema and roles."),
+				 errhint("Install the client programs of this PostgreSQL version beside the server.")));
+	return path;
+}
+
+void
+tablesync_check_programs(void)
+{
+	(void) program_path("pg_dump");
+	(void) program_path("pg_restore");
+	(void) program_path("pg_dumpall");
+}
+
+static char *
+first_error_line(void)
+{
+	char		buf[NODE_DETAIL_LEN * 2];
+	int			fd = open(DUMP_ERROR_FILE, O_RDONLY);
+	ssize_t		len = fd >= 0 ? read(fd, buf, sizeof(buf) - 1) : 0;
+
+	if (fd >= 0)
+		close(fd);
+	(void) unlink(DUMP_ERROR_FILE);
+	buf[Max(len, 0)] = '\0';
+
+	while (len > 0 && buf[len - 1] == '\n')
+		buf[--len] = '\0';
+
+	return pstrdup(buf);
+}
+
+/* pg_dump has no limit for a source that has stopped responding. */
+static char *
+read_all(FILE *stream, const char *conninfo)
+{
+	StringInfoData text;
+	int			fd = fileno(stream);
+	int64		probed_us = node_monotonic_us();
+
+	initStringInfo(&text);
+	if (fcntl(fd, F_SETFL, O_NONBLOCK) < 0)
+		elog(ERROR, "could not set pipe to nonblocking mode: %m");
+	for (;;)
+	{
+		ssize_t		len;
+
+		enlargeStringInfo(&text, 65536);
+		len = read(fd, text.data + text.len, 65536);
+		if (len > 0)
+		{
+			text.		len += len;
+			text.		data[text.len] = '\0';
+
+			continue;
+		}
+		if (len == 0)
+			return text.data;
+
+		if (errno != EAGAIN && errno != EINTR)
+			ereport(ERROR, (errcode_for_file_access(), errmsg("could not read from pg_dump: %m")));
+		(void) node_sleep_on_socket(fd, WL_SOCKET_READABLE, DUMP_PROBE_MS, PG_WAIT_EXTENSION);
+		CHECK_FOR_INTERRUPTS();
+		if (node_monotonic_us() - probed_us < DUMP_PROBE_MS * INT64CONST(1000))
+			continue;
+		if (!remote_is_alive(conninfo))
+			ereport(ERROR,
+					(errcode(ERRCODE_CONNECTION_FAILURE),
+					 errmsg("pg_dump could not read the schema of the source member"),
+					 errdetail("That server has stopped responding.")));
+		probed_us = node_monotonic_us();
+	}
+}
+
+/* The first line of the output, read past the stream's buffer. 0 if there is none. */
+static pg_noinline pid_t
+read_pid(FILE *stream)
+{
+	pid_t		pid = 0;
+	char		digit;
+
+	while (read(fileno(stream), &digit, 1) == 1 && digit != '\n')
+		pid = pid * 10 + (digit - '0');
+	return pid;
+}
+
+/* Closing the pipe waits for the program, and cannot be canceled. */
+static void
+end_pg_dump(int code, Datum pid)
+{
+	if (DatumGetInt32(pid) > 0)
+		(void) kill(DatumGetInt32(pid), SIGKILL);
+}
+
+static char *
+run_pg_dump(const char *command, const char *conninfo, const char *password)
+{
+	FILE	   *stream;
+	pid_t		pid;
+	char	   *volatile text;
+	int			status;
+
+	/* Other users can see a process's arguments, but not its environment. */
+	if (password != NULL)
+		setenv("PGPASSWORD", password, 1);
+	stream = OpenPipeStream(psprintf("echo $$; exec %s 2>" DUMP_ERROR_FILE, command), "r");
+	unsetenv("PGPASSWORD");
+	if (stream == NULL)
+		ereport(ERROR, (errcode_for_file_access(), errmsg("could not run pg_dump: %m")));
+	pid = read_pid(stream);
+	PG_ENSURE_ERROR_CLEANUP(end_pg_dump, Int32GetDatum(pid));
+	{
+		text = read_all(stream, conninfo);
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(end_pg_dump, Int32GetDatum(pid));
+
+	status = ClosePipeStream(stream);
+	if (status != 0)
+	{
+		char	   *complaint = first_error_line();
+
+		ereport(ERROR,
+				(errcode(strstr(complaint, "onnection") != NULL ? ERRCODE_CONNECTION_FAILURE :
+						 ERRCODE_EXTERNAL_ROUTINE_EXCEPTION),
+				 errmsg("pg_dump could not read the schema of the source member"),
+				 errdetail_internal("%s", complaint[0] ? complaint : wait_result_to_str(status))));
+	}
+	(void) unlink(DUMP_ERROR_FILE);
+	return text;
+}
+
+/* With data, pg_dump 18 would lock all sequences in one query. */
+static void
+write_archive(const TablesyncSource *source)
+{
+	char	   *password;
+	char	   *shown = member_conninfo_public(source->conninfo, &password);
+	StringInfoData command;
+
+	initStringInfo(&command);
+	append_argument(&command, program_path("pg_dump"));
+	append_argument(&command, psprintf("--dbname=%s application_name='" TABLESYNC_DUMP_NAME "'", shown));
+	append_argument(&command, psprintf("--snapshot=%s", source->snapshot));
+	appendStringInfoString(&command, " --schema-only --no-password --no-subscriptions --exclude-schema=quorum"
+						   " --lock-wait-timeout=60000 --format=custom --compress=0 --no-sync --file=" DUMP_FILE);
+	(void) run_pg_dump(command.data, source->conninfo, password);
+}
+
+static char *
+read_archive(const TablesyncSource *source, const char *options)
+{
+	StringInfoData command;
+
+	initStringInfo(&command);
+	append_argument(&command, program_path("pg_restore"));
+	appendStringInfo(&command, " %s --no-tablespaces --file=- " DUMP_FILE, options);
+	return run_pg_dump(command.data, source->conninfo, NULL);
+}
+
+/*
+ * pg_get_indexdef() and related functions read the present catalog, not the snapshot's. So
+ * all that they print must still exist under its name. A new connection has nothing cached.
+ */
+static void
+check_not_changed(const TablesyncSource *source)
+{
+	PGconn	   *conn = member_connect_to(source->conninfo, source->sql.name, NULL);
+	MemberRows *changed;
+
+	tablesync_import_snapshot(conn, source->snapshot);
+	changed = member_query(conn,
+						   "SELECT o.name FROM ("
+						   "SELECT xmax, tableoid, oid, 0, relnamespace, relname FROM pg_class "
+						   "UNION ALL SELECT a.xmax, c.tableoid, c.oid, attnum, relnamespace, attname "
+						   "FROM pg_attribute a JOIN pg_class c ON c.oid = attrelid WHERE attnum > 0 AND NOT attisdropped "
+						   "UNION ALL SELECT t.xmax, t.tableoid, t.oid, 0, relnamespace, tgname "
+						   "FROM pg_trigger t JOIN pg_class c ON c.oid = tgrelid "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, oid, nspname FROM pg_namespace "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, typnamespace, typname FROM pg_type WHERE typelem = 0 "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, pronamespace, proname FROM pg_proc "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, collnamespace, collname FROM pg_collation "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, opcnamespace, opcname FROM pg_opclass "
+						   "UNION ALL SELECT xmax, tableoid, oid, 0, stxnamespace, stxname FROM pg_statistic_ext"
+						   ") o(deleter, class, id, sub, schema, name) JOIN pg_namespace n ON n.oid = o.schema, "
+						   "pg_identify_object_as_address(class, id, sub) present "
+						   "WHERE deleter <> 0 AND id >= 16384 AND nspname !~ '^pg_' "
+						   "AND (present.object_names @> ARRAY[nspname, o.name]::text[] OR "
+						   "present.object_names = ARRAY[format('%I.%I', nspname, o.name)]) IS NOT TRUE LIMIT 1");
+	member_disconnect(conn);
+	if (changed->n > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("\"%s\" was renamed or dropped at the source after the table sync began", member_value(changed, 0, 0))));
+}
+
+void
+tablesync_dump(const TablesyncSource *source, char **before, char **after)
+{
+	PG_TRY();
+	{
+		write_archive(source);
+		check_not_changed(source);
+		*before = read_archive(source, "--section=pre-data --create");
+		*after = read_archive(source, "--section=post-data");
+	}
+	PG_FINALLY();
+	{
+		(void) unlink(DUMP_FILE);
+	}
+	PG_END_TRY();
+}
+
+/* pg_dumpall leaves out the memberships among predefined roles. */
+char *
+tablesync_dump_roles(const TablesyncSource *source)
+{
+	char	   *password;
+	char	   *shown = member_conninfo_public(source->conninfo, &password);
+	MemberRows *may = member_query(source->conn, "SELECT has_table_privilege('pg_authid', 'SELECT')");
+	MemberRows *grants = member_query(source->conn,
+									  "SELECT string_agg(format('GRANT %s TO %s%s;', roleid::regrole, member::regrole, "
+									  "CASE WHEN admin_option THEN ' WITH ADMIN OPTION' END), '') "
+									  "FROM pg_auth_members WHERE roleid::regrole::text ~ '^pg_' AND member::regrole::text ~ '^pg_'");
+	StringInfoData command;
+
+	initStringInfo(&command);
+	append_argument(&command, program_path("pg_dumpall"));
+	append_argument(&command, psprintf("--dbname=%s", shown));
+	append_argument(&command, psprintf("--database=%s", quorum_database));
+	appendStringInfo(&command, " --roles-only --no-password%s",
+					 member_value(may, 0, 0)[0] == 't' ? "" : " --no-role-passwords");
+	return psprintf("%s%s", run_pg_dump(command.data, source->conninfo, password),
+					member_value(grants, 0, 0) ? member_value(grants, 0, 0) : "");
+}

@@ -1,0 +1,253 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_guard.c
+ *		Denying access to tables that a table sync is still loading.
+ *
+ * On a joining server each such table has a guard trigger, from the transaction
+ * that creates or adopts it to the one that completes the sync. A catch-up closes
+ * all replicated tables at once, by a row in quorum._catch_up. The state is thus
+ * in the database, and survives crashes and the end of membership.
+ *
+ * The trigger itself rejects writes. Reads are rejected at statement start:
+ * queries in ExecutorStart, COPY and schema statements in the utility hook,
+ * and cascaded drops in the object access hook. Snapshots taken before the
+ * sync completed are handled by tablesync_stale.c.
+ *
+ * TablesyncShared.guarded says whether any such table may exist, so that other
+ * servers pay only one comparison per statement. The apply worker sets it
+ * before creating the first trigger and clears it after dropping the last. At
+ * startup it is initialized from the marker file, which outlives the triggers.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/parallel.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "commands/trigger.h"
+#include "executor/executor.h"
+#include "fmgr.h"
+#include "utils/builtins.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "rows/store/apply.h"
+#include "node/node.h"
+#include "membership/tablesync/tablesync_guard.h"
+#include "membership/tablesync/tablesync_internal.h"
+#include "lib/backend_util.h"
+#include "rows/tables.h"
+
+#define GUARD_TRIGGER	"!pg_quorum_loading"
+
+PG_FUNCTION_INFO_V1(quorum_loading);
+
+/* ---------- is a table being loaded? ---------- */
+
+static bool
+may_be_any(void)
+{
+	return tablesync_shared != NULL &&
+		(pg_atomic_read_u32(&tablesync_shared->guarded) != 0 || pg_atomic_read_u32(&tablesync_shared->is_stuck) != 0);
+}
+
+static bool
+carries_guard(Relation rel)
+{
+	if (rel->trigdesc == NULL)
+		return false;
+	for (int i = 0; i < rel->trigdesc->numtriggers; i++)
+		if (strcmp(rel->trigdesc->triggers[i].tgname, GUARD_TRIGGER) == 0)
+			return true;
+	return false;
+}
+
+bool
+tablesync_guard_active(Oid relid)
+{
+	Relation	rel;
+	bool		stands;
+
+	if (!may_be_any())
+		return false;
+
+	/* Acquiring a lock that we already hold processes no invalidations. */
+	AcceptInvalidationMessages();
+	rel = RelationIdGetRelation(relid);
+	if (!RelationIsValid(rel))
+		return false;
+	stands = carries_guard(rel);
+	RelationClose(rel);
+	return stands;
+}
+
+bool
+tablesync_is_closed(void)
+{
+	Oid			relid = relid_by_name("quorum", "_catch_up");
+
+	return OidIsValid(relid) && internal_sql_has_rows(relid);
+}
+
+/* The extension's own tables change only in the last transaction, and show what is going on. */
+static bool
+is_unusable(Oid relid)
+{
+	uint32		table_id;
+
+	if (!may_be_any())
+		return false;
+	if (tablesync_guard_active(relid))
+		return true;
+	table_id = tables_id_of_oid(relid);
+	return table_id != 0 && table_id < TABLES_FIRST_OWN_ID &&
+		(pg_atomic_read_u32(&tablesync_shared->is_stuck) != 0 || tablesync_is_closed());
+}
+
+/* ---------- errors ---------- */
+
+static _Noreturn void
+tablesync_guard_refuse(const char *table, const char *what)
+{
+	char	   *progress = tablesync_progress_text();
+
+	if (pg_atomic_read_u32(&tablesync_shared->is_stuck) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("table \"%s\" cannot be %s, because this member cannot catch up with the cluster", table, what),
+				 errhint("Use another member; quorum.health says why.")));
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("table \"%s\" is being loaded with the cluster's rows", table),
+			 progress ? errdetail_internal("%s", progress) : 0,
+			 node_is_member() ?
+			 errhint("It can be %s once the table sync is complete; see quorum.join_progress.", what) :
+			 errhint("Call quorum.join_cluster to have it loaded, or drop it; see quorum.status.")));
+}
+
+/* The trigger of tables that are being loaded. */
+Datum
+quorum_loading(PG_FUNCTION_ARGS)
+{
+	if (!CALLED_AS_TRIGGER(fcinfo))
+		ereport(ERROR,
+				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
+				 errmsg("quorum._loading() is the trigger of tables that are being loaded")));
+	if (!replication_is_applying())
+		tablesync_guard_refuse(RelationGetRelationName(((TriggerData *) fcinfo->context)->tg_relation), "written");
+	return PointerGetDatum(NULL);
+}
+
+/* ---------- where statements meet it ---------- */
+
+static pg_noinline void
+check_tables_of_query(const PlannedStmt *plan, int eflags)
+{
+	ListCell   *lc;
+
+	if (replication_is_applying() || IsParallelWorker() || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+		return;
+	foreach(lc, plan->rtable)
+	{
+		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
+
+		if (rte->rtekind == RTE_RELATION && is_unusable(rte->relid))
+			tablesync_guard_refuse(get_rel_name(rte->relid), "used");
+	}
+}
+
+/* Around ExecutorStart: the tables are locked. */
+void
+tablesync_guard_check_query(const PlannedStmt *plan, int eflags)
+{
+	if (may_be_any())
+		check_tables_of_query(plan, eflags);
+}
+
+/*
+ * Check before COPY of a table. It already has its snapshot, so if the guard
+ * is installed only now, it cannot see any loaded rows.
+ */
+void
+tablesync_guard_check_copy(const RangeVar *name)
+{
+	Oid			relid = may_be_any() ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
+
+	if (OidIsValid(relid) && is_unusable(relid))
+		tablesync_guard_refuse(get_rel_name(relid), "used");
+}
+
+/*
+ * Schema statements: the table is to become what it is in the cluster. On a
+ * former member it will never be loaded, so it can be dropped.
+ */
+void
+tablesync_guard_check_schema(Oid relid)
+{
+	if (may_be_any() && node_is_member() && !replication_is_applying() && tablesync_guard_active(relid))
+		tablesync_guard_refuse(get_rel_name(relid), "changed");
+}
+
+/* Before a function of ours that scans the table. */
+void
+tablesync_guard_check_read(Oid relid)
+{
+	if (is_unusable(relid))
+		tablesync_guard_refuse(get_rel_name(relid), "used");
+}
+
+/* ---------- the apply worker ---------- */
+
+/*
+ * Install or remove the guard. Call in a transaction; the table lock ensures
+ * that later users see the change.
+ */
+void
+tablesync_guard_tables(const TablesyncSource *source, bool on)
+{
+	ListCell   *lc;
+
+	if (on)
+		(void) pg_atomic_exchange_u32(&tablesync_shared->guarded, 1);	/* a barrier */
+	foreach(lc, source->relations)
+	{
+		const TablesyncRelation *r = lfirst(lc);
+		char	   *name = quote_qualified_identifier(r->schema, r->name);
+
+		if (r->relkind != RELKIND_RELATION && r->relkind != RELKIND_PARTITIONED_TABLE)
+			continue;
+		if (on)
+			(void) internal_sql_get_result(psprintf("CREATE TRIGGER \"" GUARD_TRIGGER "\" BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON %s "
+													"EXECUTE FUNCTION quorum._loading(); "
+													"ALTER TABLE ONLY %s ENABLE ALWAYS TRIGGER \"" GUARD_TRIGGER "\"", name, name));
+		else
+			(void) internal_sql_get_result(psprintf("DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s", name));
+		tablesync_unlock_created();
+	}
+}
+
+void
+tablesync_guard_close(void)
+{
+	(void) pg_atomic_exchange_u32(&tablesync_shared->guarded, 1);	/* a barrier */
+	(void) internal_sql_get_result("INSERT INTO quorum._catch_up VALUES (0) ON CONFLICT DO NOTHING");
+}
+
+/* What is left of a former attempt. */
+void
+tablesync_guard_drop_all(void)
+{
+	(void) internal_sql_get_result("DO $$ DECLARE t regclass; BEGIN "
+								   "FOR t IN SELECT tgrelid FROM pg_trigger WHERE tgname = '" GUARD_TRIGGER "' "
+								   "AND tgfoid = 'quorum._loading()'::regprocedure LOOP "
+								   "EXECUTE format('DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s', t); END LOOP; END $$");
+}
+
+/* A table sync is complete, and committed. */
+void
+tablesync_guard_over(void)
+{
+	pg_atomic_write_u32(&tablesync_shared->guarded, 0);
+}

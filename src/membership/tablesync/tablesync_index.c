@@ -1,0 +1,113 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_index.c
+ *		Indexes that cannot be built from the copied rows; see ddl/forced_index.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/multixact.h"
+#include "access/table.h"
+#include "access/toast_internals.h"
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_constraint.h"
+#include "commands/cluster.h"
+#include "commands/defrem.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "ddl/forced_index.h"
+#include "compat.h"
+#include "ddl/statement_summary.h"
+#include "lib/subxact.h"
+#include "membership/tablesync/tablesync_internal.h"
+
+/* ---------- statements about such an index ---------- */
+
+/*
+ * After ATTACH PARTITION of an index has failed, which evaluates its expressions, or
+ * CLUSTER ON, which refuses an invalid index. False for other statements.
+ */
+bool
+tablesync_force_on_index(const TablesyncStatement *statement)
+{
+	StatementSummary summary = ddl_summarize(statement->stmt);
+	Oid			target = summary.altered ? RangeVarGetRelid(summary.altered, NoLock, true) : InvalidOid;
+	Oid			index;
+	Relation	rel;
+
+	if (OidIsValid(target) && summary.clusters_on != NULL)
+		return internal_sql_get_result(psprintf("UPDATE pg_index SET indisclustered = true WHERE indexrelid = %u RETURNING 1",
+												get_relname_relid(summary.clusters_on, get_rel_namespace(target)))) != NULL;
+	if (!OidIsValid(target) || summary.attached_index == NULL)
+		return false;
+	index = RangeVarGetRelid(summary.attached_index, AccessExclusiveLock, true);
+	if (!OidIsValid(index) || get_rel_relispartition(index))
+		return false;
+	rel = index_open(index, NoLock);
+	IndexSetParentIndex(rel, target);
+	if (OidIsValid(get_index_constraint(target)))
+		ConstraintSetParentConstraint(get_index_constraint(index), get_index_constraint(target), rel->rd_index->indrelid);
+	index_close(rel, NoLock);
+	CommandCounterIncrement();
+	return true;
+}
+
+/* ---------- the indexes of a new heap ---------- */
+
+static void
+swap(void *arg)
+{
+	const Oid  *heaps = arg;
+	Relation	new_heap = table_open(heaps[1], NoLock);
+
+	/* finish_heap_swap() expects the TOAST table and its index to be locked. */
+	if (OidIsValid(new_heap->rd_rel->reltoastrelid))
+		(void) toast_get_valid_index(new_heap->rd_rel->reltoastrelid, AccessExclusiveLock);
+	table_close(new_heap, NoLock);
+	finish_heap_swap(heaps[0], heaps[1], false, false, false, true,
+					 RecentXmin, ReadNextMultiXactId(), get_rel_persistence(heaps[0]));
+}
+
+/* Only an index that is live is rebuilt with its table. */
+static void
+set_live(Oid table, const char *index, bool live)
+{
+	(void) internal_sql_get_result(psprintf("UPDATE pg_index SET indislive = %s WHERE indexrelid = %s",
+											live ? "true" : "false", index));
+	CacheInvalidateRelcacheByRelid(table);
+	CommandCounterIncrement();
+}
+
+/* If the usual way fails, the indexes that call functions are built one by one. */
+void
+tablesync_swap_heap(Oid relid, Oid new_heap)
+{
+	Oid			heaps[] = {relid, new_heap};
+	char	   *array;
+	List	   *indexes;
+	ListCell   *lc;
+
+	if (subxact_try(swap, heaps) == NULL)
+		return;
+	array = internal_sql_get_result(psprintf("SELECT ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = %u "
+											 "AND indislive AND (indexprs IS NOT NULL OR indpred IS NOT NULL))", relid));
+	indexes = tablesync_text_array(array);
+	foreach(lc, indexes)
+		set_live(relid, lfirst(lc), false);
+	swap(heaps);
+	CommandCounterIncrement();
+	foreach(lc, indexes)
+	{
+		set_live(relid, lfirst(lc), true);
+		forced_index_rebuild(relid, atooid(lfirst(lc)));
+	}
+}

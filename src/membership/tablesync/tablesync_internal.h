@@ -1,0 +1,356 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_internal.h
+ *		Declarations shared by the files of src/membership.
+ *
+ *	tablesync.c		main loop of a sync, in the apply worker
+ *	tablesync_source.c	SQL functions that the source member runs
+ *	tablesync_serve.c	the sessions that serve it there
+ *	tablesync_dump.c	running pg_dump
+ *	tablesync_schema.c	pg_dump's statements: parse, filter, run
+ *	tablesync_omitted.c	what pg_dump leaves out
+ *	tablesync_index.c	indexes that cannot be built from the rows
+ *	tablesync_created.c	what an attempt has created
+ *	tablesync_postpone.c	statements that could not be undone
+ *	tablesync_undo.c	removing that after a failure
+ *	tablesync_copy.c	rows, table by table, in several workers
+ *	tablesync_catchup.c	a member that has tables
+ *	tablesync_replay.c	the schema statements that it has missed
+ *	tablesync_unchanged.c	making do without them under version 1.0
+ *	tablesync_guard.c	denying access to tables that are being loaded
+ *	tablesync_stale.c	rejecting snapshots from before a sync
+ *	tablesync_adopt.c	a server that joins with tables of the cluster
+ *	tablesync_state.c	the extension's own tables, and sequences
+ *	tablesync_check.c	obstacles, reported before anything is done
+ *	tablesync_join.c	quorum.join_cluster
+ *	tablesync_progress.c	shared memory, quorum.join_progress
+ *	tablesync_xact.c	local transactions
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_TABLESYNC_INTERNAL_H
+#define PGQ_TABLESYNC_INTERNAL_H
+
+#include "postgres.h"
+
+#include "nodes/parsenodes.h"
+#include "nodes/pg_list.h"
+#include "port/atomics.h"
+#include "storage/s_lock.h"
+#include "utils/rel.h"
+
+#include "lib/internal_sql.h"
+#include "node/node.h"
+#include "membership/tablesync/tablesync.h"
+#include "node/remote/member_conn.h"
+
+#define TABLESYNC_CONNINFO_LEN	(2 * MAX_COPY_CONNINFO_LEN)
+#define TABLESYNC_NAME_LEN		(2 * NAMEDATALEN + 8)
+
+/* application_name of pg_dump */
+#define TABLESYNC_DUMP_NAME		"pg_quorum dump"
+
+/* ---------- shared memory (tablesync_progress.c) ---------- */
+
+typedef enum TablesyncPhaseShown
+{
+	TABLESYNC_IDLE = 0,			/* none since this server started */
+	TABLESYNC_CONNECT,
+	TABLESYNC_SCHEMA,
+	TABLESYNC_DATA,
+	TABLESYNC_INDEXES,
+	TABLESYNC_LOG				/* in the tables; the log follows */
+} TablesyncPhaseShown;
+
+/*
+ * Zero at the server's start. The apply worker writes, its copy workers add to
+ * the counters and leave their error; sessions read. The counters are atomic,
+ * the rest is under the mutex. A crash starts with nothing: the tables and the
+ * mark (node/tablesync_state.c) say how far it had come.
+ */
+typedef struct TablesyncShared
+{
+	slock_t		mutex;
+	TablesyncPhaseShown phase;
+	uint64		entry;
+	uint32		attempts;
+	int64		begun_us;
+	int64		copy_begun_us;
+	int64		copy_ended_us;
+	uint32		tables_total;
+	uint64		bytes_total;
+	char		source[NODE_NAME_LEN];
+	char		table[TABLESYNC_NAME_LEN];
+	pg_atomic_uint32 tables_done;
+	pg_atomic_uint64 bytes;
+	pg_atomic_uint64 rows;
+	pg_atomic_uint32 guarded;	/* tablesync_guard.c */
+	pg_atomic_uint32 is_stuck;	/* a catch-up keeps failing */
+	pg_atomic_uint64 replaced_xid;	/* tablesync_stale.c; 0: none since server
+									 * start */
+
+	/* for copy workers, of this attempt only */
+	pg_atomic_uint32 attempt;	/* 0: stop */
+	char		conninfo[TABLESYNC_CONNINFO_LEN];
+	char		snapshot[64];
+	int			error_sqlstate; /* 0 none: the first that a worker met */
+	char		error[NODE_DETAIL_LEN];
+} TablesyncShared;
+
+extern TablesyncShared *tablesync_shared;
+
+/* How quorum.status.detail begins while an attempt has failed. */
+#define TABLESYNC_FAILED	"table sync failed: "
+#define TABLESYNC_NO_SOURCE	"no source for a table sync is reachable now"
+
+extern void tablesync_show_phase(TablesyncPhaseShown phase);
+extern void tablesync_show_table(const char *schema, const char *name);
+
+typedef struct TablesyncProgress
+{
+	TablesyncPhaseShown phase;
+	const char *phase_name;
+	char		source[NODE_NAME_LEN];
+	char		table[TABLESYNC_NAME_LEN];
+	uint64		entry;
+	uint32		attempts;
+	uint32		tables_done;
+	uint32		tables_total;
+	uint64		bytes;
+	uint64		bytes_total;
+	uint64		rows;
+	int64		elapsed_us;
+	uint64		rate;			/* bytes a second; 0 not known */
+	int64		remaining_us;	/* of the copying; -1 not known */
+} TablesyncProgress;
+
+extern void tablesync_get_progress(TablesyncProgress *p);
+
+/* How far it is, as a sentence; NULL: none has been begun. */
+extern char *tablesync_progress_text(void);
+
+/* ---------- tablesync_copy.c ---------- */
+
+/* A table or partition that holds rows, as the source has it. */
+typedef struct TablesyncUnit
+{
+	uint32		table_id;
+	char	   *schema;
+	char	   *name;
+	List	   *columns;		/* of char *; the stored ones */
+	bool		binary;
+	uint64		bytes;
+} TablesyncUnit;
+
+/*
+ * Copy the rows visible to the connection's snapshot into relation `into`.
+ * Initial sync, catch-up and repair all use this, and differ only in the
+ * target (README.md).
+ */
+extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
+extern bool tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit);
+extern List *tablesync_text_array(const char *literal); /* of char * */
+extern char *tablesync_column_list(List *columns);
+
+/* Rows of quorum._tablesync_table, all of them; `holder` must stay alive meanwhile. */
+extern void tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot);
+extern void tablesync_copy_stop(void);
+extern void tablesync_import_snapshot(PGconn *conn, const char *snapshot);
+
+extern PGDLLEXPORT void tablesync_copy_main(Datum arg);
+
+/* ---------- tablesync_dump.c ---------- */
+
+typedef struct TablesyncSource TablesyncSource;
+
+extern void tablesync_check_programs(void);
+
+/* The scripts for before and after the rows. The first has the settings of the database. */
+extern void tablesync_dump(const TablesyncSource *source, char **before, char **after);
+extern char *tablesync_dump_roles(const TablesyncSource *source);
+
+/* ---------- tablesync_schema.c ---------- */
+
+typedef struct TablesyncStatement
+{
+	char	   *text;
+	Node	   *stmt;
+	RangeVar   *target;			/* the relation that it is about, or NULL */
+	const RoleSpec *next_owner; /* of the next OWNER TO in the script, or NULL */
+	bool		may_exist;		/* what it creates, and that is no error */
+	bool		postponed;		/* see tablesync_postpone.c */
+	bool		is_due;			/* not to be postponed again */
+} TablesyncStatement;
+
+/* The statements of a script that are to be run. Changes the text. */
+extern List *tablesync_parse(char *script);
+
+/*
+ * Creates missing roles as on the source: attributes, passwords, settings, memberships.
+ * Returns the statements that are postponed.
+ */
+extern List *tablesync_copy_roles(TablesyncSource *source);
+
+/* Errors are fatal only for the source's replicated tables that were not here before; source may be NULL. */
+extern void tablesync_run_statements(List *statements, bool has_rows, const TablesyncSource *source);
+
+/* ---------- tablesync_postpone.c ---------- */
+
+extern bool tablesync_must_postpone(const TablesyncStatement *statement);
+
+/* ---------- tablesync_omitted.c ---------- */
+
+extern void tablesync_add_omitted(const TablesyncSource *source, List **before, List **after);
+extern List *tablesync_copy_views(const TablesyncSource *source);
+
+/* ---------- tablesync_index.c ---------- */
+
+extern bool tablesync_force_on_index(const TablesyncStatement *statement);
+extern void tablesync_swap_heap(Oid relid, Oid new_heap);
+
+/* ---------- tablesync_created.c ---------- */
+
+/* Between these, objects that this process creates are noted. */
+extern void tablesync_created_begin(void);
+extern void tablesync_created_end(void);
+
+extern bool tablesync_was_here(Oid class_id, Oid object_id);
+extern void tablesync_created_list(void);
+extern void tablesync_unlock_created(void);
+extern void tablesync_unlock_created_now(void);
+
+/* ---------- tablesync_undo.c ---------- */
+
+extern void tablesync_undo(void);
+
+/* ---------- tablesync_source.c: queries to the source ---------- */
+
+typedef struct TablesyncRelation
+{
+	uint32		table_id;
+	char	   *schema;
+	char	   *name;
+	char		relkind;
+	bool		is_root;
+	/* roots */
+	bool		here;			/* in this server, before anything is done
+								 * (tablesync_check) */
+	char	   *owner_table;	/* of a sequence, or NULL */
+} TablesyncRelation;
+
+struct TablesyncSource
+{
+	NodeSqlAddress sql;
+	char	   *conninfo;
+	PGconn	   *conn;			/* in its transaction, if begun */
+	char	   *snapshot;
+	NodeTablesyncPoint point;
+	List	   *relations;		/* of TablesyncRelation */
+	TablesyncRelation **by_name;	/* the same, sorted */
+	List	   *units;			/* of TablesyncUnit, largest first */
+	bool		skips_jobs;		/* our index jobs come from the statements that we replay */
+	MemberRows *sequences;		/* name, last_value, is_called */
+	char	   *schema;			/* quorum._schema_listing(), or NULL */
+	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up
+								 * to point */
+};
+
+extern void tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql);
+
+/* Take the snapshot that all further queries see, at entry `least` or later. */
+extern void tablesync_source_begin(TablesyncSource *source, uint64 least);
+
+/* table_id: of which replicated table; 0: of all. */
+extern List *tablesync_source_units(const TablesyncSource *source, uint32 table_id);
+extern void tablesync_source_relations(TablesyncSource *source);
+extern void tablesync_source_describe(TablesyncSource *source);
+extern char *tablesync_query_here(const char *query);
+extern char *tablesync_describe_here(const char *function, Oid relid);
+extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name);
+
+/* ---------- tablesync.c ---------- */
+
+/* Have this member catch up to that source's entry at least, from that node if possible. */
+extern void tablesync_order(const TablesyncSource *source, uint32 node);
+
+/* ---------- tablesync_check.c ---------- */
+
+/* ERROR when the source's tables cannot come into this server, which is joining. */
+extern void tablesync_check(TablesyncSource *source);
+
+/* ---------- schema_check.c ---------- */
+
+extern char *schema_check_fetch(const TablesyncSource *source);
+
+/* In the last transaction: ERROR, naming the objects, unless this server has those of the source. */
+extern void schema_check_sync(const TablesyncSource *source);
+
+/* ---------- tablesync_guard.c ---------- */
+
+extern void tablesync_guard_tables(const TablesyncSource *source, bool on);
+extern void tablesync_guard_drop_all(void);
+extern void tablesync_guard_over(void);
+
+/* All replicated tables at once, from this transaction's commit until quorum._catch_up is emptied. */
+extern void tablesync_guard_close(void);
+extern bool tablesync_is_closed(void);
+
+/* ---------- tablesync_state.c ---------- */
+
+extern void tablesync_load_state(const TablesyncSource *source);
+
+/* ---------- tablesync_adopt.c ---------- */
+
+extern bool tablesync_adopt(TablesyncSource *source);
+
+/* ---------- tablesync_catchup.c ---------- */
+
+/* lacked_locks: the last attempt has found the lock table full. */
+extern void tablesync_catch_up(TablesyncSource *source, bool lacked_locks);
+
+/* ---------- tablesync_replay.c ---------- */
+
+/* The schema statements between this member's state and the source's. */
+typedef enum TablesyncMissed
+{
+	MISSED_NONE,
+	MISSED_SOME,				/* and the source has them */
+	MISSED_PRUNED,
+	MISSED_NEVER_KEPT,			/* our state is one of version 1.0 */
+	MISSED_DIVERGED				/* the source has not had our last one */
+} TablesyncMissed;
+
+extern TablesyncMissed tablesync_find_missed(const TablesyncSource *source);
+extern void tablesync_replay(const TablesyncSource *source);
+
+/* ---------- tablesync_unchanged.c ---------- */
+
+extern void tablesync_require_unchanged(const TablesyncSource *source);
+
+/* ---------- tablesync_xact.c ---------- */
+
+extern MemoryContext tablesync_context; /* reset after each attempt */
+
+/* A transaction of the apply worker's, with a snapshot, in the table sync's memory. */
+extern void tablesync_begin(void);
+extern void tablesync_end(void);
+extern void tablesync_end_unflushed(void);	/* a crash may take it back */
+
+/* The last transaction: its commit sets the applied index to that entry. */
+extern void tablesync_commit(const TablesyncSource *source);
+
+/* ---------- repair_rows.c ---------- */
+
+/* The table's rows become those that the source's snapshot shows; with SPI connected. */
+extern void repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *inserted);
+
+/* ---------- tablesync_large_objects.c; all in a transaction ---------- */
+
+/* Before anything is changed. */
+extern void tablesync_note_own_large_objects(void);
+extern void tablesync_drop_large_objects(void);
+
+/* After the extension's own tables. */
+extern void tablesync_load_large_objects(PGconn *conn);
+
+#endif							/* PGQ_TABLESYNC_INTERNAL_H */

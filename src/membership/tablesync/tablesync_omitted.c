@@ -1,0 +1,271 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_omitted.c
+ *		What pg_dump leaves out.
+ *
+ * For an extension it writes CREATE EXTENSION without version, owner and settings, and nothing
+ * of the definitions of its tables. But those can be replicated like any
+ * others. Their rows then replace what the extension's script has inserted,
+ * and they need the triggers, indexes and constraints that were added to them,
+ * ours among them.
+ *
+ * It omits invalid indexes, although the other members may well have them valid.
+ *
+ * A table that inherits would get its parents' columns first, even those that
+ * they have gained later.
+ *
+ * Materialized views get the source's rows. Running their queries would give
+ * other rows, and may fail or never end.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_class.h"
+#include "commands/matview.h"
+#include "utils/builtins.h"
+
+#include "ddl/other_extensions.h"
+#include "ddl/statement_summary.h"
+#include "lib/backend_util.h"
+#include "membership/tablesync/tablesync_internal.h"
+
+/* The replicated tables that belong to an extension. */
+#define WITH_OWNED \
+	"WITH owned AS (SELECT r.relid, r.relkind, format('%I.%I', r.schema_name, r.relation_name) AS name " \
+	"FROM quorum._tablesync_relation r JOIN pg_depend d ON d.classid = 'pg_class'::regclass " \
+	"AND d.objid = r.relid AND d.deptype = 'e' WHERE r.relkind IN ('r', 'p')) "
+
+static const char *const before_rows =
+WITH_OWNED "SELECT 'DELETE FROM ONLY ' || name FROM owned WHERE relkind = 'r'";
+
+/* Partitions get from their parents what these have. */
+static const char *const after_rows =
+WITH_OWNED "SELECT statement FROM ("
+"SELECT 1, replace(pg_get_indexdef(indexrelid), ' ON ONLY ' || name, ' ON ' || name) "
+"FROM owned JOIN pg_index ON indrelid = relid JOIN pg_class i ON i.oid = indexrelid "
+"WHERE indisvalid AND NOT i.relispartition "
+"AND NOT EXISTS (SELECT FROM pg_constraint WHERE conindid = indexrelid AND contype <> 'f') "
+"UNION ALL SELECT CASE contype WHEN 'f' THEN 3 ELSE 2 END, "
+"format('ALTER TABLE %s ADD CONSTRAINT %I %s', name, conname, pg_get_constraintdef(c.oid)) "
+"FROM owned JOIN pg_constraint c ON conrelid = relid WHERE contype IN ('p', 'u', 'x', 'c', 'f') AND conislocal AND conparentid = 0 "
+"UNION ALL SELECT 4, pg_get_triggerdef(t.oid) "
+"FROM owned JOIN pg_trigger t ON tgrelid = relid WHERE NOT tgisinternal AND tgparentid = 0 "
+"UNION ALL SELECT 5, format('ALTER TABLE %s %s TRIGGER %I', name, "
+"CASE tgenabled WHEN 'A' THEN 'ENABLE ALWAYS' WHEN 'R' THEN 'ENABLE REPLICA' ELSE 'DISABLE' END, tgname) "
+"FROM owned JOIN pg_trigger ON tgrelid = relid WHERE NOT tgisinternal AND tgenabled <> 'O'"
+") s(step, statement) ORDER BY step";
+
+/* There is no ALTER EXTENSION ... OWNER TO. The bootstrap superuser has no entries in pg_shdepend. */
+static const char *const extension_owners =
+"SELECT format('WITH e AS (UPDATE pg_extension SET extowner = r.oid FROM pg_authid r "
+"WHERE extname = %L AND rolname = %L AND extowner = 10 AND r.oid <> 10 RETURNING pg_extension.tableoid, pg_extension.oid, r.tableoid, r.oid) "
+"INSERT INTO pg_shdepend SELECT d.oid, class, id, 0, role_class, role_id, ''o'' "
+"FROM e e(class, id, role_class, role_id), pg_database d WHERE datname = current_database()', extname, pg_get_userbyid(extowner)) "
+"FROM pg_extension WHERE extowner <> 10 AND extname <> 'pg_quorum'";
+
+/* ALTER ROLE ALL SET, in the stored form, whose lists need no quoting. Ours stay if we have any. */
+static const char *const settings_of_all_roles =
+"SELECT format('INSERT INTO pg_db_role_setting SELECT 0, 0, %L "
+"WHERE NOT EXISTS (SELECT FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole = 0)', setconfig) "
+"FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole = 0";
+
+/*
+ * Not the remains of a failed CREATE INDEX CONCURRENTLY or REINDEX, which are the source's
+ * own, nor those of its index worker, whose jobs are copied.
+ */
+static const char *const invalid_indexes =
+"SELECT concat_ws(';', "
+"CASE WHEN k.oid IS NULL THEN pg_get_indexdef(c.oid) "
+"ELSE format('ALTER TABLE ONLY %s ADD CONSTRAINT %I %s', indrelid::regclass, conname, pg_get_constraintdef(k.oid)) END, "
+"(SELECT format('ALTER INDEX %s ATTACH PARTITION %s', inhparent::regclass, c.oid::regclass) FROM pg_inherits WHERE inhrelid = c.oid), "
+"(SELECT string_agg(format('ALTER INDEX %s ALTER %s SET STATISTICS %s', c.oid::regclass, attnum, attstattarget), ';') "
+"FROM pg_attribute WHERE attrelid = c.oid AND attstattarget >= 0), "
+"CASE WHEN indisclustered THEN format('ALTER TABLE %s CLUSTER ON %I', indrelid::regclass, relname) END, "
+"'COMMENT ON INDEX ' || c.oid::regclass || ' IS ' || quote_literal(obj_description(c.oid, 'pg_class')), "
+"format('COMMENT ON CONSTRAINT %I ON %s IS ', relname, indrelid::regclass) || quote_literal(obj_description(k.oid, 'pg_constraint'))) "
+"FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_namespace n ON n.oid = relnamespace "
+"LEFT JOIN pg_constraint k ON conrelid = indrelid AND conindid = c.oid AND contype <> 'f' "
+"WHERE indisready AND NOT indisvalid AND relkind = 'i' AND nspname !~ '^pg_' AND nspname <> 'quorum' "
+"AND relname !~ '_cc(new|old)[0-9]*$' "
+"AND NOT EXISTS (SELECT FROM quorum.index_job WHERE schema_name = nspname AND index_name = relname) ORDER BY c.oid";
+
+/* A partitioned index that has all of its parts stays valid when one of them becomes invalid. */
+static const char *const complete_indexes =
+"UPDATE pg_index SET indisvalid = true WHERE CASE WHEN NOT indisvalid THEN "
+"(SELECT count(*) FROM pg_partition_tree(indexrelid) HAVING count(*) > 1) = "
+"(SELECT count(*) FROM pg_partition_tree(indrelid) JOIN pg_class c ON c.oid = relid WHERE relkind <> 'f') END";
+
+/*
+ * The tables whose columns are in another order than INHERITS gives them. For each a statement that
+ * creates a table with the right order, to be its first parent for a moment. Parents must agree on
+ * a column's storage, and on whether it is generated; so those that are come last.
+ */
+#define TEMPLATE_NAME	"\"!pg_quorum_columns\""
+static const char *const reordered_tables =
+"SELECT nspname, relname, format('CREATE TABLE %I." TEMPLATE_NAME " (%s);', nspname, "
+"string_agg(format('%I %s', a.attname, format_type(a.atttypid, a.atttypmod)) || "
+"coalesce(' COLLATE ' || nullif(a.attcollation, 0)::regcollation, ''), ', ' ORDER BY a.attnum) FILTER (WHERE a.attgenerated = '')) || "
+"coalesce(string_agg(format('ALTER TABLE %I." TEMPLATE_NAME " ALTER %I SET STORAGE %s;', nspname, a.attname, "
+"CASE p.attstorage WHEN 'p' THEN 'PLAIN' WHEN 'e' THEN 'EXTERNAL' WHEN 'm' THEN 'MAIN' ELSE 'EXTENDED' END), '') "
+"FILTER (WHERE a.attgenerated = '' AND p.attstorage IS NOT NULL), '') "
+"FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute a ON a.attrelid = c.oid "
+"LEFT JOIN LATERAL (SELECT inhseqno, attnum, attstorage FROM pg_inherits JOIN pg_attribute ON attrelid = inhparent "
+"WHERE inhrelid = c.oid AND attname = a.attname ORDER BY 1 LIMIT 1) p ON true "
+"WHERE c.oid IN (SELECT inhrelid FROM pg_inherits) AND NOT relispartition AND a.attnum > 0 AND NOT a.attisdropped GROUP BY 1, 2 "
+"HAVING array_agg(a.attnum ORDER BY a.attnum) <> array_agg(a.attnum ORDER BY p.inhseqno, p.attnum, a.attnum)";
+
+static List *
+statements_from(const TablesyncSource *source, const char *query)
+{
+	MemberRows *rows = member_query(source->conn, query);
+	List	   *statements = NIL;
+	ListCell   *lc;
+
+	for (int i = 0; i < rows->n; i++)
+		statements = list_concat(statements, tablesync_parse(member_value(rows, i, 0)));
+	foreach(lc, statements)
+		((TablesyncStatement *) lfirst(lc))->may_exist = true;
+	return statements;
+}
+
+/* A server of a newer major may have only a newer version, and then takes that. */
+static void
+add_version(const TablesyncSource *source, TablesyncStatement *statement)
+{
+	char	   *name = quote_literal_cstr(castNode(CreateExtensionStmt, statement->stmt)->extname);
+	MemberRows *rows = member_query(source->conn,
+									psprintf("SELECT quote_literal(extversion) FROM pg_extension WHERE extname = %s", name));
+	const char *version = member_value(rows, 0, 0);
+
+	if (internal_sql_get_result(psprintf("SELECT 1 FROM pg_available_extension_versions WHERE name = %s AND version = %s",
+										 name, version)) != NULL)
+		statement->text = psprintf("%s VERSION %s", statement->text, version);
+}
+
+static void
+keep_script_settings(const TablesyncSource *source)
+{
+	MemberRows *rows;
+
+	if (member_query(source->conn, "SELECT WHERE to_regclass('quorum._script_settings') IS NOT NULL")->n == 0)
+		return;					/* version 1.0 */
+	rows = member_query(source->conn, "SELECT extension, settings FROM quorum._script_settings");
+	for (int i = 0; i < rows->n; i++)
+		script_settings_keep(member_value(rows, i, 0), member_value(rows, i, 1));
+}
+
+static void
+keep_column_order(const MemberRows *reordered, TablesyncStatement *statement)
+{
+	static const char clause[] = "\nINHERITS (";
+	const RangeVar *table = statement->target;
+	const char *schema = quote_identifier(table->schemaname);
+	const char *parents = NULL;
+
+	/* The last one: a literal may look like it. */
+	for (const char *found = statement->text; (found = strstr(found, clause)) != NULL;)
+		parents = found += strlen(clause);
+	for (int i = 0; parents != NULL && i < reordered->n; i++)
+	{
+		if (strcmp(member_value(reordered, i, 0), table->schemaname) != 0 ||
+			strcmp(member_value(reordered, i, 1), table->relname) != 0)
+			continue;
+		statement->text = psprintf("%s %s%s." TEMPLATE_NAME ", %s; ALTER TABLE %s.%s NO INHERIT %s." TEMPLATE_NAME "; "
+								   "DROP TABLE %s." TEMPLATE_NAME,
+								   member_value(reordered, i, 2), pnstrdup(statement->text, parents - statement->text),
+								   schema, parents, schema, quote_identifier(table->relname), schema, schema);
+		return;
+	}
+}
+
+/* Complete the two sections of a dump. In a transaction. */
+void
+tablesync_add_omitted(const TablesyncSource *source, List **before, List **after)
+{
+	MemberRows *reordered = member_query(source->conn, reordered_tables);
+	ListCell   *lc;
+
+	keep_script_settings(source);
+	foreach(lc, *before)
+	{
+		TablesyncStatement *statement = lfirst(lc);
+
+		if (IsA(statement->stmt, CreateExtensionStmt))
+			add_version(source, statement);
+		if ((IsA(statement->stmt, CreateStmt) || IsA(statement->stmt, CreateForeignTableStmt)) &&
+			((CreateStmt *) statement->stmt)->inhRelations != NIL)
+			keep_column_order(reordered, statement);
+	}
+	*before = list_concat(*before, statements_from(source, before_rows));
+
+	/*
+	 * Foreign keys may lead to and from these tables, and need the other
+	 * one's index. The dump has its own after all of its indexes.
+	 */
+	foreach(lc, statements_from(source, after_rows))
+	{
+		TablesyncStatement *statement = lfirst(lc);
+
+		*after = ddl_summarize(statement->stmt).builds_index ? lcons(statement, *after) : lappend(*after, statement);
+	}
+	*after = list_concat(*after, statements_from(source, extension_owners));
+	*after = list_concat(*after, statements_from(source, settings_of_all_roles));
+	*after = list_concat(*after, statements_from(source, invalid_indexes));
+	*after = list_concat(*after, tablesync_parse(pstrdup(complete_indexes)));
+}
+
+/* ---------- materialized views ---------- */
+
+static void
+copy_view(const TablesyncSource *source, const TablesyncUnit *unit, Oid relid)
+{
+	Relation	view;
+
+	/* If it was refreshed since, so will ours be, by the log. */
+	if (tablesync_was_rewritten(source->conn, unit))
+		return;
+	tablesync_copy_rows(source->conn, unit, relid);
+	view = table_open(relid, AccessExclusiveLock);
+	SetMatViewPopulatedState(view, true);
+	table_close(view, NoLock);
+}
+
+/*
+ * After the first section, outside a transaction. Returns statements for the end: a view
+ * that was here before, or is created only after a primary key, is left to the index worker.
+ */
+List *
+tablesync_copy_views(const TablesyncSource *source)
+{
+	MemberRows *views = member_query(source->conn,
+									 "SELECT nspname, relname, "
+									 "ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 ORDER BY attnum) "
+									 "FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace "
+									 "WHERE relkind = 'm' AND relispopulated ORDER BY c.oid");
+	List	   *jobs = NIL;
+
+	for (int i = 0; i < views->n; i++)
+	{
+		TablesyncUnit unit = {.schema = member_value(views, i, 0),.name = member_value(views, i, 1)};
+		char	   *name = quote_qualified_identifier(unit.schema, unit.name);
+		Oid			relid;
+
+		tablesync_begin();
+		unit.columns = tablesync_text_array(member_value(views, i, 2));
+		relid = relid_by_name(unit.schema, unit.name);
+		if (OidIsValid(relid) && !tablesync_was_here(RelationRelationId, relid) &&
+			!OidIsValid(getExtensionOfObject(RelationRelationId, relid)))
+			copy_view(source, &unit, relid);
+		else
+			jobs = lappend(jobs, psprintf("SELECT quorum._index_job(%s, %s, %s, quorum._index_job_dependencies(oid)) "
+										  "FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'm'",
+										  quote_literal_cstr(unit.schema), quote_literal_cstr(unit.name),
+										  quote_literal_cstr(psprintf("REFRESH MATERIALIZED VIEW %s", name)),
+										  quote_literal_cstr(name)));
+		tablesync_end();
+	}
+	return jobs;
+}

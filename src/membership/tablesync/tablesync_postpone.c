@@ -1,0 +1,99 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_postpone.c
+ *		Statements of a dump that have to wait for the last transaction.
+ *
+ * An initial table sync that fails drops what it has created. That does not undo
+ * changes of what was here before: owners, privileges, comments and settings of
+ * the database, of schema public, of existing roles and tables. So these take
+ * effect together with the sync, or not at all.
+ *
+ * Only an existing function is replaced at once, since an index may call it.
+ * tablesync_created.c keeps its former definition.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
+#include "nodes/makefuncs.h"
+#include "utils/acl.h"
+
+#include "ddl/statement_summary.h"
+#include "membership/tablesync/tablesync_internal.h"
+
+/* For an existing table, is this about an object of its own, or about the rows? */
+static bool
+adds_to_table(const TablesyncStatement *statement)
+{
+	Node	   *stmt = statement->stmt;
+	StatementSummary summary = ddl_summarize(stmt);
+
+	return summary.enables_trigger_always || summary.builds_index || IsA(stmt, CreateTrigStmt) ||
+		IsA(stmt, CreateStatsStmt) || IsA(stmt, DeleteStmt);
+}
+
+static bool
+object_was_here(ObjectType type, Node *name)
+{
+	Relation	rel = NULL;
+	ObjectAddress object;
+
+	if (type == OBJECT_PARAMETER_ACL)
+		return true;
+
+	/* GRANT and OWNER TO name a type differently than COMMENT does. */
+	if ((type == OBJECT_TYPE || type == OBJECT_DOMAIN) && IsA(name, List))
+		name = (Node *) makeTypeNameFromNameList((List *) name);
+	object = get_object_address(type == OBJECT_DOMAIN ? OBJECT_TYPE : type, name, &rel, AccessShareLock, true);
+	if (rel != NULL)
+		relation_close(rel, NoLock);
+	return tablesync_was_here(object.classId, object.objectId);
+}
+
+/* A membership is dropped with either of its roles. pg_dumpall grants one at a time. */
+static bool
+both_were_here(const GrantRoleStmt *stmt)
+{
+	const char *role = linitial_node(AccessPriv, stmt->granted_roles)->priv_name;
+
+	return tablesync_was_here(AuthIdRelationId, get_role_oid(role, true)) &&
+		tablesync_was_here(AuthIdRelationId, get_rolespec_oid(linitial(stmt->grantee_roles), true));
+}
+
+/* Call when it is the statement's turn. */
+bool
+tablesync_must_postpone(const TablesyncStatement *statement)
+{
+	Node	   *stmt = statement->stmt;
+
+	if (statement->target != NULL)
+		return tablesync_was_here(RelationRelationId, RangeVarGetRelid(statement->target, NoLock, true)) &&
+			!adds_to_table(statement);
+	switch (nodeTag(stmt))
+	{
+		case T_AlterDatabaseStmt:
+		case T_AlterDatabaseSetStmt:
+		case T_AlterDefaultPrivilegesStmt:
+		case T_AlterEventTrigStmt:
+		case T_AlterRoleSetStmt:
+		case T_InsertStmt:		/* into a catalog (tablesync_omitted.c) */
+			return true;
+		case T_AlterOwnerStmt:
+			return object_was_here(((AlterOwnerStmt *) stmt)->objectType, ((AlterOwnerStmt *) stmt)->object);
+		case T_CommentStmt:
+			return object_was_here(((CommentStmt *) stmt)->objtype, ((CommentStmt *) stmt)->object);
+		case T_SecLabelStmt:
+			return object_was_here(((SecLabelStmt *) stmt)->objtype, ((SecLabelStmt *) stmt)->object);
+		case T_GrantStmt:
+			return object_was_here(((GrantStmt *) stmt)->objtype, linitial(((GrantStmt *) stmt)->objects));
+		case T_GrantRoleStmt:
+			return both_were_here((GrantRoleStmt *) stmt);
+		default:
+			return false;
+	}
+}

@@ -1,0 +1,103 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_serve.c
+ *		What is different in the sessions that a table sync opens on its source.
+ *
+ * pg_dump keeps a lock on every table until it ends, and the default lock table
+ * has room for some thousands. Here it keeps none. The receiver checks afterwards
+ * that nothing was changed under it (tablesync_dump.c).
+ *
+ * Planning a query evaluates the calls with constant arguments in the table's
+ * indexes and statistics. Those are the owner's code, which may fail or never
+ * return, and a plain scan has no use for them.
+ *
+ * Any role can open such a session, so neither may harm other sessions.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "optimizer/cost.h"
+#include "storage/lock.h"
+#include "tcop/pquery.h"
+#include "utils/guc.h"
+
+#include "lib/process_frame.h"
+#include "membership/tablesync/tablesync_internal.h"
+#include "pg/hidden_indexes.h"
+
+/* ---------- locks of pg_dump ---------- */
+
+static bool
+is_dumping(void)
+{
+	return frame_active && XactReadOnly && strcmp(application_name, TABLESYNC_DUMP_NAME) == 0 &&
+		!TransactionIdIsValid(GetTopTransactionIdIfAny());
+}
+
+bool
+tablesync_skips_lock(const LockStmt *stmt)
+{
+	return stmt->mode == AccessShareLock && is_dumping();
+}
+
+/* pg_get_viewdef() and related functions lock the tables that a definition names. */
+void
+tablesync_query_has_run(const QueryDesc *query, uint64 count)
+{
+	if (is_dumping() && count == 0 && ActivePortal != NULL && ActivePortal->queryDesc == query &&
+		ActivePortal->name[0] == '\0')
+		LockReleaseCurrentOwner(NULL, 0);
+}
+
+/* ---------- plain scans ---------- */
+
+/*
+ * The user's table, if the query is SELECT of columns FROM ONLY that table; or InvalidOid.
+ * It must have no expression, which could write to the table while that seems to have no index.
+ */
+static Oid
+scanned_table(const Query *query)
+{
+	const RangeTblEntry *entry = list_length(query->rtable) == 1 ? linitial(query->rtable) : NULL;
+	ListCell   *lc;
+
+	if (query->commandType != CMD_SELECT || entry == NULL || entry->rtekind != RTE_RELATION ||
+		(entry->relkind != RELKIND_RELATION && entry->relkind != RELKIND_MATVIEW) ||
+		entry->relid < FirstNormalObjectId || entry->inh)
+		return InvalidOid;
+	if (entry->tablesample || entry->securityQuals || query->jointree->quals || query->havingQual || query->cteList ||
+		query->windowClause || query->sortClause || query->limitCount || query->limitOffset)
+		return InvalidOid;
+	foreach(lc, query->targetList)
+	{
+		if (!IsA(lfirst_node(TargetEntry, lc)->expr, Var))
+			return InvalidOid;
+	}
+	return constraint_exclusion == CONSTRAINT_EXCLUSION_ON ? InvalidOid : entry->relid;
+}
+
+PlannedStmt *
+tablesync_plan(planner_hook_type next, Query *query, const char *query_string, int cursor_options, ParamListInfo params)
+{
+	Oid			relid = frame_active && frame_kind == FRAME_OWN ? scanned_table(query) : InvalidOid;
+	PlannedStmt *volatile plan = NULL;
+	HiddenIndexes hidden;
+
+	if (!OidIsValid(relid))
+		return next(query, query_string, cursor_options, params);
+	hidden_indexes_begin(&hidden, relid);
+	PG_TRY();
+	{
+		plan = next(query, query_string, cursor_options, params);
+	}
+	PG_FINALLY();
+	{
+		hidden_indexes_end(&hidden);
+	}
+	PG_END_TRY();
+	return plan;
+}

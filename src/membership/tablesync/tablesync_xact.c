@@ -1,0 +1,131 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_xact.c
+ *		The local transactions of a table sync; the last one sets the applied
+ *		index.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "miscadmin.h"
+#include "replication/origin.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+#include "utils/varlena.h"
+
+#include "rows/store/apply.h"
+#include "compat.h"
+#include "feature.h"
+#include "lib/background_job.h"
+#include "rows/tables.h"
+#include "membership/tablesync/tablesync_internal.h"
+
+MemoryContext tablesync_context = NULL;
+
+void
+tablesync_begin(void)
+{
+	jobworker_start_xact();
+	MemoryContextSwitchTo(tablesync_context);
+}
+
+void
+tablesync_end(void)
+{
+	jobworker_commit_xact();
+	MemoryContextSwitchTo(tablesync_context);
+}
+
+void
+tablesync_end_unflushed(void)
+{
+	(void) set_config_option("synchronous_commit", "off", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+	tablesync_end();
+}
+
+/*
+ * Check that every table has its trigger and its quorum.replicated_table row.
+ */
+static void
+tablesync_check_complete(const TablesyncSource *source)
+{
+	ListCell   *lc;
+
+	foreach(lc, source->relations)
+	{
+		const TablesyncRelation *r = lfirst(lc);
+		Oid			relid;
+		Relation	rel;
+		uint32		id;
+
+		if (!r->is_root)
+			continue;
+		relid = get_relname_relid(r->name, get_namespace_oid(r->schema, false));
+		rel = relation_open(relid, AccessShareLock);
+		id = tables_id_of(rel);
+		relation_close(rel, AccessShareLock);
+		if (id != r->table_id || tables_oid_of(r->table_id) != relid)
+			ereport(ERROR,
+					(errcode(ERRCODE_INTERNAL_ERROR),
+					 errmsg("table \"%s.%s\" did not become replicated table number %u",
+							r->schema, r->name, r->table_id)));
+	}
+}
+
+static bool
+holds_row_exclusive(Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	return compat_lock_held_by_me(&tag, RowExclusiveLock);
+}
+
+/* Set sequences to the source's values; later entries advance them. */
+static void
+tablesync_set_sequences(const TablesyncSource *source)
+{
+	for (int i = 0; i < source->sequences->n; i++)
+	{
+		List	   *name = textToQualifiedNameList(cstring_to_text(member_value(source->sequences, i, 0)));
+		Oid			relid = RangeVarGetRelid(makeRangeVarFromNameList(name), RowExclusiveLock, true);
+
+		(void) internal_sql_get_result(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
+												member_value(source->sequences, i, 1),
+												member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
+												quote_literal_cstr(member_value(source->sequences, i, 0))));
+
+		/* Ours and that of setval(), which is not transactional. All of them may not fit the lock table. */
+		while (OidIsValid(relid) && holds_row_exclusive(relid))
+			UnlockRelationOid(relid, RowExclusiveLock);
+	}
+	FEATURES_CALL(table_event, TABLES_SYNCED, InvalidOid);
+}
+
+void
+tablesync_commit(const TablesyncSource *source)
+{
+	const NodeTablesyncPoint *point = &source->point;
+	RepOriginId origin = ordercommit_origin();
+
+	tablesync_set_sequences(source);
+	tablesync_check_complete(source);
+	tables_forget_caches();
+	Assert(!tablesync_is_closed());
+	node_tablesync_loaded(point);
+	ordercommit_arm(point->index, GetCurrentTimestamp());
+	jobworker_commit_xact();
+	MemoryContextSwitchTo(tablesync_context);
+	(void) replorigin_get_progress(origin, true);
+	Assert(replorigin_get_progress(origin, false) >= point->index);
+	node_tablesync_done(point);
+	Assert(node_applied_index() >= point->index);
+	node_apply_busy(0);
+}

@@ -1,0 +1,449 @@
+/*-------------------------------------------------------------------------
+ *
+ * claim.c
+ *		A transaction with too many keys claims its largest tables.
+ *
+ * A claim is a DDL lock without a table lock (ddl/ddl_lock.c). Once it is in the
+ * log, the keys that the table's rows have so far are certified and dropped, and
+ * further rows get none. In their place the transaction takes each member's key
+ * of the table exclusive (keys.c), with the claim's index as snapshot index. So
+ * certification alone still decides: the transaction conflicts with whatever
+ * else has changed or locked rows of the table in the meantime.
+ *
+ * Two things keep that from happening.
+ *
+ * Sessions of other members wait for the claim to end, before they lock a row.
+ * They do not wait for a table lock, which would exclude the transaction's own
+ * ahead sessions.
+ *
+ * Sessions of this member go on, and may claim the table too. PostgreSQL's locks
+ * order them, so the snapshot indexes of members' keys may skip this member's
+ * entries. That does not hold for a transaction that released its locks before
+ * its entry was applied, having failed after its proposal. The apply worker
+ * applies such an entry, and no snapshot index is moved past it.
+ *
+ * While a claim exists, this member's proposals queue for a lock that claimants
+ * take exclusive, and all others shared. Otherwise an entry would get between
+ * the skipping and the proposal.
+ *
+ * Shared state is three atomics, zero after a crash, which also ends all
+ * transactions that they could concern.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/pg_extension.h"
+#include "parser/parsetree.h"
+#include "storage/lmgr.h"
+#include "storage/shmem.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "compat.h"
+#include "ddl/ddl_lock.h"
+#include "entry/recheck.h"
+#include "lib/commit_queue.h"
+#include "lib/wait_point.h"
+#include "node/version.h"
+#include "rows/capture.h"
+#include "rows/key_history.h"
+#include "rows/large/large_xact.h"
+#include "rows/session.h"
+#include "rows/tables.h"
+#include "rows/writeset_build.h"
+#include "settings.h"
+
+#define MAX_CLAIMS_AT_ONCE	1024
+
+/* Node ids are consecutive. These cover members that join while the proposal is on its way. */
+#define FUTURE_MEMBERS		16
+
+typedef struct ClaimShared
+{
+	pg_atomic_uint32 claimants; /* open transactions that have claims */
+	pg_atomic_uint64 last_index;	/* their last claim or commit; written
+									 * under that lock */
+	pg_atomic_uint64 doubt_index;	/* no own transaction above it was applied
+									 * by the apply worker, which writes it */
+} ClaimShared;
+
+typedef struct Claim
+{
+	uint32		table_id;
+	uint32		nkeys;			/* of its rows, when it was claimed */
+	uint32		origin;			/* for the members' keys */
+	uint64		index;
+} Claim;
+
+static ClaimShared *shared = NULL;
+
+/* Of the current transaction, in writeset_context(). */
+static List *claims = NIL;
+static Bitmapset *claimed = NULL;	/* their table ids */
+static bool is_claimant = false;
+static uint32 highest_member = 0;
+static uint32 keys_left = 0;	/* by the last attempt to drop some */
+
+Size
+claim_shmem_size(void)
+{
+	return MAXALIGN(sizeof(ClaimShared));
+}
+
+void
+claim_shmem_init(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum claims", claim_shmem_size(), &found);
+	if (found)
+		return;
+	pg_atomic_init_u32(&shared->claimants, 0);
+	pg_atomic_init_u64(&shared->last_index, 0);
+	pg_atomic_init_u64(&shared->doubt_index, 0);
+}
+
+static void
+queue_for_proposal(void)
+{
+	LockDatabaseObject(ExtensionRelationId, 0, QUEUE_OF_CLAIMS, is_claimant ? ExclusiveLock : ShareLock);
+}
+
+static void
+note_highest_member(void)
+{
+	uint32		ids[NODE_MAX_MEMBERS];
+
+	highest_member = Max(highest_member, node_id());
+	for (int n = node_other_members(ids); n > 0; n--)
+		highest_member = Max(highest_member, ids[n - 1]);
+}
+
+/* ---------- claims of other members ---------- */
+
+static void
+refuse_if_claimed(uint32 table_id)
+{
+	if (ddl_lock_is_claimed(table_id))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("transaction conflicts with a large transaction of another member"),
+				 errdetail("That one has claimed table \"%s\".", get_rel_name(tables_oid_of(table_id))),
+				 errhint("The transaction might succeed if retried.")));
+}
+
+void
+claim_await(Oid relid)
+{
+	uint32		table_id = ddl_lock_has_claims() && OidIsValid(relid) ? tables_id_of_oid(relid) : 0;
+	Oid			found;
+	KeyKind		kind;
+
+	if (table_id == 0 || !ddl_lock_is_claimed(table_id))
+		return;
+
+	/* Having used the table we would be refused in the end, and our locks are in the claimant's way. */
+	if (!writeset_find_key(keys_of_member(keys_seed(table_id, 'T'), node_id()), &found, &found, &kind))
+		ddl_lock_await_claim(table_id);
+	refuse_if_claimed(table_id);
+}
+
+void
+claim_await_query(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	if (!ddl_lock_has_claims())
+		return;
+	foreach(lc, stmt->resultRelations)
+		claim_await(rt_fetch(lfirst_int(lc), stmt->rtable)->relid);
+	foreach(lc, stmt->rowMarks)
+	{
+		const PlanRowMark *mark = lfirst_node(PlanRowMark, lc);
+
+		if (RowMarkRequiresRowShareLock(mark->markType))
+			claim_await(rt_fetch(mark->rti, stmt->rtable)->relid);
+	}
+}
+
+/* ---------- claiming ---------- */
+
+bool
+claim_covers(uint32 table_id)
+{
+	return claimed != NULL && table_id < TABLES_FIRST_OWN_ID && bms_is_member((int) table_id, claimed);
+}
+
+static bool
+is_key_of_row(KeyKind kind)
+{
+	return kind == KEY_ROW || kind == KEY_IDENTITY || kind == KEY_UNIQUE || kind == KEY_INEXACT;
+}
+
+static int
+compare_by_table(const ListCell *a, const ListCell *b)
+{
+	return (int) ((const Claim *) lfirst(a))->table_id - (int) ((const Claim *) lfirst(b))->table_id;
+}
+
+static int
+compare_by_keys(const ListCell *a, const ListCell *b)
+{
+	return (int) ((const Claim *) lfirst(b))->nkeys - (int) ((const Claim *) lfirst(a))->nkeys;
+}
+
+/* The tables with the most keys of rows, until no more than `wanted` such keys are left. */
+static List *
+choose_tables(const KeyOrigin *origins, uint32 norigins, uint32 wanted)
+{
+	uint32	   *counts = writeset_count_keys();
+	List	   *parts = NIL;
+	List	   *tables = NIL;
+	uint32		left = 0;
+	int			n = 0;
+	ListCell   *lc;
+
+	for (uint32 i = 0; i < norigins; i++)
+	{
+		Claim		part = {.nkeys = counts[i]};
+
+		if (part.nkeys > 0 && is_key_of_row(origins[i].kind) && (part.table_id = tables_id_of_oid(origins[i].relid)) != 0)
+			parts = lappend(parts, memcpy(palloc_object(Claim), &part, sizeof(part)));
+	}
+	list_sort(parts, compare_by_table);
+	foreach(lc, parts)
+	{
+		Claim	   *part = lfirst(lc);
+		Claim	   *last = tables != NIL ? llast(tables) : NULL;
+
+		left += part->nkeys;
+		if (last != NULL && last->table_id == part->table_id)
+			last->nkeys += part->nkeys;
+		else
+			tables = lappend(tables, part);
+	}
+	list_sort(tables, compare_by_keys);
+	while (left > wanted && n < MAX_CLAIMS_AT_ONCE)
+		left -= ((Claim *) list_nth(tables, n++))->nkeys;
+	return list_truncate(tables, n);
+}
+
+/* Returns the index of the claim, which is applied here. */
+static uint64
+claim_in_log(const List *table_ids)
+{
+	uint64		index;
+	const ListCell *lc;
+
+	if (!is_claimant)
+		pg_atomic_fetch_add_u32(&shared->claimants, 1);
+	is_claimant = true;
+	note_highest_member();
+	queue_for_proposal();
+	do
+	{
+		foreach(lc, table_ids)
+			refuse_if_claimed((uint32) lfirst_int(lc));
+	} while ((index = ddl_lock_try_claim(table_ids)) == 0);
+	pg_atomic_write_u64(&shared->last_index, index);
+	UnlockDatabaseObject(ExtensionRelationId, 0, QUEUE_OF_CLAIMS, ExclusiveLock);
+	key_history_hold(index);
+	return index;
+}
+
+/*
+ * Certify the keys of these tables' rows up to the claim, and mark their
+ * origins. Inexact keys need no check: the claim is applied here, so the index
+ * itself has seen all values before it (keys.c).
+ */
+static void
+certify_rows(const List *table_ids, uint64 index, bool *chosen)
+{
+	uint32		norigins;
+	const KeyOrigin *origins = writeset_origins(&norigins);
+	bool	   *exact = palloc0_array(bool, norigins);
+	NodeAnswer	answer;
+	NodePart	head;
+
+	for (uint32 i = 0; i < norigins; i++)
+	{
+		chosen[i] = is_key_of_row(origins[i].kind) && list_member_int(table_ids, (int) tables_id_of_oid(origins[i].relid));
+		exact[i] = chosen[i] && origins[i].kind != KEY_INEXACT;
+	}
+	head = writeset_head_of(exact);
+	if (!key_history_recheck(unconstify(void *, head.data), head.len, index, &answer))
+		commit_report_verdict(&answer);
+}
+
+static void
+remember_claims(const List *tables, uint64 index)
+{
+	MemoryContext old = MemoryContextSwitchTo(writeset_context());
+	const ListCell *lc;
+
+	foreach(lc, tables)
+	{
+		Claim	   *claim = memcpy(palloc_object(Claim), lfirst(lc), sizeof(Claim));
+
+		claim->index = index;
+		claim->origin = writeset_origin(tables_oid_of(claim->table_id), InvalidOid, KEY_MEMBER);
+		claims = lappend(claims, claim);
+		claimed = bms_add_member(claimed, (int) claim->table_id);
+	}
+	MemoryContextSwitchTo(old);
+	writeset_contents.large = true;
+	large_xact_report_claims(list_length(claims));
+}
+
+void
+claim_if_needed(void)
+{
+	uint32		limit = (uint32) ((Size) quorum_max_entry_size_kb * 1024 / WS_KEY_SIZE);
+	MemoryContext scratch;
+	MemoryContext old;
+	const KeyOrigin *origins;
+	uint32		norigins;
+	List	   *tables;
+	List	   *table_ids = NIL;
+	bool	   *dropped;
+	ListCell   *lc;
+
+	if (likely(writeset_key_count() < Max(limit, keys_left + keys_left / 2)) || !cluster_version_at_least(PGQ_V1_1))
+		return;
+	scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum claim", ALLOCSET_DEFAULT_SIZES);
+	old = MemoryContextSwitchTo(scratch);
+	origins = writeset_origins(&norigins);
+	tables = choose_tables(origins, norigins, limit / 2);
+	dropped = palloc0_array(bool, norigins + list_length(tables));
+	foreach(lc, tables)
+		table_ids = lappend_int(table_ids, (int) ((Claim *) lfirst(lc))->table_id);
+	if (tables != NIL)
+	{
+		uint64		index = claim_in_log(table_ids);
+
+		certify_rows(table_ids, index, dropped);
+		remember_claims(tables, index);
+	}
+	writeset_drop_keys(dropped);
+	keys_left = writeset_key_count();
+	MemoryContextSwitchTo(old);
+	MemoryContextDelete(scratch);
+}
+
+/* ---------- the proposal ---------- */
+
+void
+claim_note_own_record(const WsReader *rd, const WsRecord *record)
+{
+	if ((rd->flags & WS_FLAG_LARGE) != 0 || (record->table_id != 0 && record->table_id != TABLES_STAGED_ROWS_ID))
+		pg_atomic_write_u64(&shared->doubt_index, node_commit_index());
+}
+
+/*
+ * Advance the members' keys past this member's entries up to `last`, which is
+ * applied here. Stops at any other entry that conflicts, for which the leader
+ * will refuse us. False: nothing has changed.
+ */
+static bool
+skip_own_entries(uint64 last)
+{
+	uint64		lowest = last != 0 ? writeset_lowest_snapshot(KEY_MEMBER) : 0;
+	uint32		norigins;
+	const KeyOrigin *origins = writeset_origins(&norigins);
+	bool	   *chosen;
+	NodeAnswer	answer;
+	NodePart	head;
+	WsReader	keys;
+
+	pg_read_barrier();
+	if (lowest >= last || pg_atomic_read_u64(&shared->doubt_index) > lowest)
+		return false;
+	chosen = palloc_array(bool, norigins);
+	for (uint32 i = 0; i < norigins; i++)
+		chosen[i] = origins[i].kind == KEY_MEMBER;
+	head = writeset_head_of(chosen);
+	while (!key_history_recheck(unconstify(void *, head.data), head.len, last, &answer) &&
+		   answer.conflict_key != 0 && answer.conflict_node == node_id() && answer.conflict_index <= last)
+		recheck_advance(unconstify(void *, head.data), answer.conflict_index);
+	if (!ws_read_open(&keys, head.data, head.len))
+		elog(ERROR, "could not read the write set: %s", keys.error);
+	writeset_advance_keys(KEY_MEMBER, recheck_lowest_snapshot(&keys));
+	return true;
+}
+
+static void
+add_member_key(const Claim *claim, uint32 member, uint64 snapshot_index)
+{
+	writeset_add_key(keys_of_member(keys_seed(claim->table_id, 'T'), member), true, snapshot_index, claim->origin);
+}
+
+static void
+add_keys_of_claims(void)
+{
+	uint64		applied;
+	ListCell   *lc;
+
+	note_highest_member();
+	foreach(lc, claims)
+	{
+		const Claim *claim = lfirst(lc);
+
+		for (uint32 member = 1; member <= highest_member + FUTURE_MEMBERS; member++)
+			if (member != node_id())
+				add_member_key(claim, member, claim->index);
+	}
+
+	/* The first round may read much of the log, so it comes before the lock. */
+	(void) skip_own_entries(node_applied_index());
+	queue_for_proposal();
+	applied = node_snapshot_index();
+	(void) skip_own_entries(applied);
+	foreach(lc, claims)
+	{
+		const Claim *claim = lfirst(lc);
+
+		add_member_key(claim, node_id(), pg_atomic_read_u64(&shared->doubt_index) > claim->index ? claim->index : applied);
+	}
+}
+
+void
+claim_before_proposal(NodePart *parts)
+{
+	bool		changed = claims != NIL;
+	uint32		norigins;
+	const KeyOrigin *origins = writeset_origins(&norigins);
+
+	/* A statement that was running when the claim arrived must not make its transaction lose. */
+	for (uint32 i = 0; ddl_lock_has_claims() && i < norigins; i++)
+		if (origins[i].kind == KEY_MEMBER)
+			refuse_if_claimed(tables_id_of_oid(origins[i].relid));
+
+	if (claims != NIL)
+	{
+		WAIT_POINT("claimant-proposes");
+		add_keys_of_claims();
+	}
+	else
+	{
+		if (pg_atomic_read_u32(&shared->claimants) > 0)
+			queue_for_proposal();
+		pg_read_barrier();
+		changed = skip_own_entries(pg_atomic_read_u64(&shared->last_index));
+	}
+	if (changed)
+		parts[0] = writeset_seal_keys();
+}
+
+void
+claim_transaction_end(uint64 index)
+{
+	if (claims != NIL && index != 0)
+		pg_atomic_write_u64(&shared->last_index, index);
+	if (is_claimant)
+		pg_atomic_fetch_sub_u32(&shared->claimants, 1);
+	is_claimant = false;
+	claims = NIL;
+	claimed = NULL;
+	keys_left = 0;
+}

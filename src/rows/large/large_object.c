@@ -1,0 +1,501 @@
+/*-------------------------------------------------------------------------
+ *
+ * large_object.c
+ *		Captures the changes of large objects. See large_object.h.
+ *
+ * The object access hook reports creation and removal. Statements that change
+ * owner, privileges or comment are sent as their result: their text would fail
+ * in a trial or a replay, where the object need not exist.
+ *
+ * Nothing reports writes, so at COMMIT we look for our own tuples in
+ * pg_largeobject. We go backwards from the block that we last inserted into,
+ * skip all-visible ones, and stop when we have as many as PostgreSQL has
+ * counted. The snapshot index can be read that late, since an entry that changes
+ * the same page waits for us here, and so aborts us.
+ *
+ * A transaction that repeats an idempotency key must have no effect, but nothing
+ * keeps PostgreSQL's functions from running. So it may fill objects of its own,
+ * which are dropped at COMMIT. A change of any other is an error.
+ *
+ * Keys: one for each object, exclusive; one for each role that a definition
+ * names, exclusive for statements that dispose of the role's objects; and one
+ * for all objects, exclusive when they are replaced, or when their own keys would
+ * exceed quorum.max_entry_size.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/visibilitymap.h"
+#include "access/xact.h"
+#include "catalog/pg_largeobject.h"
+#include "catalog/pg_largeobject_metadata.h"
+#include "commands/comment.h"
+#include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "storage/smgr.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/hsearch.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "rows/store/apply.h"
+#include "compat.h"
+#include "ddl/schema_commands.h"
+#include "feature.h"
+#include "lib/internal_sql.h"
+#include "node/version.h"
+#include "pg/oid_counter.h"
+#include "pg/tuple_counts.h"
+#include "rows/capture.h"
+#include "rows/delivery.h"
+#include "rows/large/large_object.h"
+#include "rows/writeset_build.h"
+
+PG_FUNCTION_INFO_V1(quorum_resync_large_objects);
+
+/* The search for the pages that this transaction has written. */
+typedef struct PageSearch
+{
+	Relation	catalog;
+	TupleTableSlot *slot;
+	int64		left;			/* tuples to be found */
+	bool		whole_objects;	/* pages may have been cut off */
+	HTAB	   *objects;		/* then, those found so far */
+	Oid			last_object;
+} PageSearch;
+
+/* Objects that a duplicate has created, in writeset_context() while that has this serial. */
+static List *transient_objects = NIL;
+static uint64 transient_serial = 0;
+
+/* Do this session's changes of large objects go into the log? Raises an error if they should and cannot. */
+static bool
+is_replicated(void)
+{
+	if (!node_is_loaded() || !session_in_quorum_database() || replication_is_applying() || !schema_is_whole_database())
+		return false;
+	cluster_version_require(PGQ_V1_1, "changing a large object");
+	node_require_member();
+	node_require_applying();
+	mixed_replicated_change();
+	return true;
+}
+
+/* ---------- duplicates ---------- */
+
+/* Must precede the first record, as it may use the idempotency key. */
+static bool
+is_duplicate(void)
+{
+	return features_skip_schema(true);
+}
+
+static void
+note_transient(Oid object)
+{
+	MemoryContext old = MemoryContextSwitchTo(writeset_context());
+
+	transient_objects = lappend_oid(transient_serial == writeset_serial() ? transient_objects : NIL, object);
+	transient_serial = writeset_serial();
+	MemoryContextSwitchTo(old);
+}
+
+/* Has this transaction made the object's current definition? */
+static bool
+is_own_object(Oid object)
+{
+	Relation	catalog = table_open(LargeObjectMetadataRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		own;
+
+	ScanKeyInit(&key, Anum_pg_largeobject_metadata_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(catalog, LargeObjectMetadataOidIndexId, true, NULL, 1, &key);
+	tuple = systable_getnext(scan);
+	own = HeapTupleIsValid(tuple) && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data));
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return own;
+}
+
+static void
+drop_transient_objects(void)
+{
+	List	   *objects = transient_serial == writeset_serial() && is_duplicate() ? transient_objects : NIL;
+	ListCell   *lc;
+
+	transient_objects = NIL;
+	foreach(lc, objects)
+	{
+		if (is_own_object(lfirst_oid(lc)))
+			large_object_drop(lfirst_oid(lc));
+		CommandCounterIncrement();
+	}
+}
+
+static void
+refuse_repeated_change(Oid object)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("large object %u cannot be changed again", object),
+			 errdetail("The transaction repeats an idempotency key, so it must have no effect."),
+			 errhint("Do not retry: the first transaction with this key is committed.")));
+}
+
+/* ---------- keys and records ---------- */
+
+static void
+add_key_of_all(bool exclusive)
+{
+	writeset_add_key(keys_seed(0, 'l'), exclusive, node_snapshot_index(), 0);
+}
+
+static void
+add_key_of_object(Oid object)
+{
+	bool		too_many = (Size) writeset_key_count() * WS_KEY_SIZE > (Size) quorum_max_entry_size_kb * 1024;
+
+	add_key_of_all(too_many);
+	if (!too_many)
+		writeset_add_key(keys_mix(keys_seed(0, 'o'), object), true, node_snapshot_index(),
+						 writeset_origin(object, LargeObjectRelationId, KEY_OBJECT));
+}
+
+static void
+add_key_of_role(Oid role, bool exclusive)
+{
+	if (OidIsValid(role))
+		writeset_add_key(keys_hash_name(GetUserNameFromId(role, false), keys_seed(0, 'r')), exclusive, node_snapshot_index(), 0);
+}
+
+static void
+put_record(LargeObjectAction action, Oid object, int32 page, const char *data, Size len)
+{
+	writeset_begin(GetCurrentCommandId(false));
+	writeset_put_byte('L');
+	writeset_put_byte(action);
+	writeset_put_varint(object);
+	writeset_put_varint(page);
+	writeset_put_varint(len);
+	writeset_put_bytes(data, len);
+	writeset_end();
+}
+
+static void
+put_definition_of(HeapTuple tuple, TupleDesc desc)
+{
+	Form_pg_largeobject_metadata form = (Form_pg_largeobject_metadata) GETSTRUCT(tuple);
+	bool		isnull;
+	Datum		acl = heap_getattr(tuple, Anum_pg_largeobject_metadata_lomacl, desc, &isnull);
+	const char *comment = GetComment(form->oid, LargeObjectRelationId, 0);
+	const char *fields[] = {GetUserNameFromId(form->lomowner, false), isnull ? "" : OidOutputFunctionCall(F_ARRAY_OUT, acl),
+	comment != NULL ? comment : ""};
+	StringInfoData bytes;
+	Oid		   *grantees;
+
+	add_key_of_role(form->lomowner, false);
+	for (int n = isnull ? 0 : aclmembers(DatumGetAclP(acl), &grantees); n > 0; n--)
+	{
+		add_key_of_role(grantees[n - 1], false);
+		delivery_note(FACT_OBJECT_NAME);
+	}
+	initStringInfo(&bytes);
+	for (int i = 0; i < lengthof(fields); i++)
+		appendBinaryStringInfo(&bytes, fields[i], (int) strlen(fields[i]) + 1);
+	put_record(LO_DEFINE, form->oid, 0, bytes.data, bytes.len);
+	pfree(bytes.data);
+}
+
+static void
+put_page(HeapTuple tuple, TupleDesc desc)
+{
+	Form_pg_largeobject form = (Form_pg_largeobject) GETSTRUCT(tuple);
+	bool		isnull;
+	Datum		value = heap_getattr(tuple, Anum_pg_largeobject_data, desc, &isnull);
+	bytea	   *data = DatumGetByteaPP(value);
+
+	put_record(LO_PAGE, form->loid, form->pageno, VARDATA_ANY(data), VARSIZE_ANY_EXHDR(data));
+	if (PointerGetDatum(data) != value)
+		pfree(data);
+}
+
+/* The rows of one of the two catalogs as they are now: those of an object, or all for InvalidOid. */
+static void
+put_rows(Oid relid, Oid object)
+{
+	Relation	catalog = table_open(relid, AccessShareLock);
+	bool		pages = relid == LargeObjectRelationId;
+	MemoryContext per_row = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum large object", ALLOCSET_DEFAULT_SIZES);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	/* The OID is the first column of both. SnapshotSelf shows an object that is just being created. */
+	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(catalog, pages ? LargeObjectLOidPNIndexId : LargeObjectMetadataOidIndexId, true, SnapshotSelf,
+							  OidIsValid(object) ? 1 : 0, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		MemoryContext old = MemoryContextSwitchTo(per_row);
+
+		CHECK_FOR_INTERRUPTS();
+		if (pages)
+			put_page(tuple, RelationGetDescr(catalog));
+		else
+			put_definition_of(tuple, RelationGetDescr(catalog));
+		MemoryContextSwitchTo(old);
+		MemoryContextReset(per_row);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	MemoryContextDelete(per_row);
+}
+
+/* ---------- creation, removal, statements ---------- */
+
+static bool
+creates_object(Oid function)
+{
+	return function == F_LO_CREAT || function == F_LO_CREATE || function == F_LO_FROM_BYTEA ||
+		function == F_LO_IMPORT_TEXT || function == F_LO_IMPORT_TEXT_OID;
+}
+
+void
+large_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	/* Members that drew from the same numbers would keep choosing the same OID. */
+	if (access == OAT_FUNCTION_EXECUTE && creates_object(object_id) && node_is_loaded() && node_is_member())
+		oid_counter_enter_range(node_id());
+	if (class_id != LargeObjectRelationId || (access != OAT_POST_CREATE && access != OAT_DROP) || !is_replicated())
+		return;
+	if (is_duplicate())
+	{
+		if (access == OAT_POST_CREATE)
+			note_transient(object_id);
+		else if (!is_own_object(object_id))
+			refuse_repeated_change(object_id);
+		return;
+	}
+	add_key_of_object(object_id);
+	if (access == OAT_DROP)
+		put_record(LO_DROP, object_id, 0, "", 0);
+	else
+		put_rows(LargeObjectMetadataRelationId, object_id);
+}
+
+static List *
+objects_of_statement(Node *stmt)
+{
+	if (IsA(stmt, GrantStmt) && castNode(GrantStmt, stmt)->objtype == OBJECT_LARGEOBJECT)
+		return castNode(GrantStmt, stmt)->objects;
+	if (IsA(stmt, AlterOwnerStmt) && castNode(AlterOwnerStmt, stmt)->objectType == OBJECT_LARGEOBJECT)
+		return list_make1(castNode(AlterOwnerStmt, stmt)->object);
+	if (IsA(stmt, CommentStmt) && castNode(CommentStmt, stmt)->objtype == OBJECT_LARGEOBJECT)
+		return list_make1(castNode(CommentStmt, stmt)->object);
+	return NIL;
+}
+
+/* The statement is repeated on the other members, where it must find the same objects of its roles. */
+static void
+add_keys_of_disposed_roles(Node *stmt)
+{
+	List	   *roles = IsA(stmt, DropRoleStmt) ? castNode(DropRoleStmt, stmt)->roles :
+		IsA(stmt, DropOwnedStmt) ? castNode(DropOwnedStmt, stmt)->roles :
+		IsA(stmt, ReassignOwnedStmt) ? castNode(ReassignOwnedStmt, stmt)->roles : NIL;
+	ListCell   *lc;
+
+	foreach(lc, roles)
+		if (lfirst_node(RoleSpec, lc)->roletype != ROLESPEC_PUBLIC)
+			add_key_of_role(get_rolespec_oid(lfirst_node(RoleSpec, lc), true), true);
+	if (IsA(stmt, RenameStmt) && castNode(RenameStmt, stmt)->renameType == OBJECT_ROLE)
+		add_key_of_role(get_role_oid(castNode(RenameStmt, stmt)->subname, true), true);
+}
+
+bool
+large_object_run_utility(const Utility *u)
+{
+	List	   *objects = objects_of_statement(u->pstmt->utilityStmt);
+	ListCell   *lc;
+
+	if (published_cluster_version() >= PGQ_V1_1)
+		add_keys_of_disposed_roles(u->pstmt->utilityStmt);
+	if (objects == NIL || !is_replicated())
+		return false;
+	if (is_duplicate())
+		return true;
+
+	/* The keys first: a definition has parts that the statement does not lock. */
+	foreach(lc, objects)
+		add_key_of_object(oidparse(lfirst(lc)));
+	utility_execute(u);
+	CommandCounterIncrement();
+	foreach(lc, objects)
+		put_rows(LargeObjectMetadataRelationId, oidparse(lfirst(lc)));
+	return true;
+}
+
+/* ---------- written pages ---------- */
+
+static void
+count_written(PageSearch *search)
+{
+	TupleCounts counts = tuple_counts_of(search->catalog);
+
+	search->left = counts.inserted + counts.updated;
+	search->whole_objects = counts.deleted > 0;
+}
+
+/* lo_truncate() always writes the last page, so its object is found as well. */
+static void
+note_own_tuple(PageSearch *search)
+{
+	HeapTuple	tuple = ExecFetchSlotHeapTuple(search->slot, false, NULL);
+	Oid			object = ((Form_pg_largeobject) GETSTRUCT(tuple))->loid;
+	bool		found = object == search->last_object;
+
+	if (!table_tuple_satisfies_snapshot(search->catalog, search->slot, SnapshotSelf))
+		return;
+	if (search->whole_objects)
+		(void) hash_search(search->objects, &object, HASH_ENTER, &found);
+	search->last_object = object;
+	if (!found)
+	{
+		if (is_duplicate())
+			refuse_repeated_change(object);
+		add_key_of_object(object);
+		if (!LargeObjectExists(object))
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					 errmsg("large object %u was removed by another transaction", object)));
+	}
+	if (!search->whole_objects)
+		put_page(tuple, RelationGetDescr(search->catalog));
+	else if (!found)
+	{
+		put_record(LO_EMPTY, object, 0, "", 0);
+		put_rows(LargeObjectRelationId, object);
+	}
+}
+
+static void
+search_block(PageSearch *search, BlockNumber block)
+{
+	Buffer		buffer = ReadBuffer(search->catalog, block);
+	Page		page = BufferGetPage(buffer);
+	ItemPointerData own[MaxHeapTuplesPerPage];
+	int			n = 0;
+
+	LockBuffer(buffer, BUFFER_LOCK_SHARE);
+	for (int offset = PageGetMaxOffsetNumber(page); offset >= FirstOffsetNumber; offset--)
+	{
+		ItemId		item = PageGetItemId(page, offset);
+
+		if (!ItemIdIsNormal(item) ||
+			!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin((HeapTupleHeader) PageGetItem(page, item))))
+			continue;
+		ItemPointerSet(&own[n], block, offset);
+		n++;
+	}
+	UnlockReleaseBuffer(buffer);
+	search->left -= n;
+	while (n-- > 0)
+		if (table_tuple_fetch_row_version(search->catalog, &own[n], SnapshotAny, search->slot))
+			note_own_tuple(search);
+}
+
+static void
+search_pages(PageSearch *search)
+{
+	HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(Oid),.hcxt = CurrentMemoryContext};
+	BlockNumber nblocks = RelationGetNumberOfBlocks(search->catalog);
+	BlockNumber block = Min(RelationGetTargetBlock(search->catalog), nblocks - 1);
+	Buffer		map = InvalidBuffer;
+
+	search->objects = hash_create("pg_quorum large objects", 16, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	search->slot = table_slot_create(search->catalog, NULL);
+	for (BlockNumber i = 0; i < nblocks && search->left != 0; i++)
+	{
+		CHECK_FOR_INTERRUPTS();
+		if (!VM_ALL_VISIBLE(search->catalog, block, &map))
+			search_block(search, block);
+		block = (block > 0 ? block : nblocks) - 1;
+	}
+	if (BufferIsValid(map))
+		ReleaseBuffer(map);
+	ExecDropSingleTupleTableSlot(search->slot);
+}
+
+/* Readers take the same lock as writers. */
+void
+large_object_before_commit(void)
+{
+	PageSearch	search = {0};
+	LOCKTAG		tag;
+
+	if (transient_objects != NIL)
+		drop_transient_objects();
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, LargeObjectRelationId);
+	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()) || !compat_lock_held_by_me(&tag, RowExclusiveLock))
+		return;
+	search.catalog = table_open(LargeObjectRelationId, NoLock);
+	count_written(&search);
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (search.left != 0 && is_replicated())
+		search_pages(&search);
+	PopActiveSnapshot();
+	table_close(search.catalog, NoLock);
+}
+
+/* ---------- all objects ---------- */
+
+static void
+replace_elsewhere(void)
+{
+	add_key_of_all(true);
+	large_object_forget_differences();
+	put_record(LO_DROP_ALL, InvalidOid, 0, "", 0);
+	put_rows(LargeObjectMetadataRelationId, InvalidOid);
+	put_rows(LargeObjectRelationId, InvalidOid);
+	delivery_note(FACT_SLOW);
+}
+
+void
+large_object_database_added(void)
+{
+	bool		any = internal_sql_has_rows(LargeObjectMetadataRelationId);
+
+	if (cluster_version_at_least(PGQ_V1_1))
+	{
+		(void) internal_sql_get_result("SELECT quorum._check_large_objects()");
+		if (any)
+			replace_elsewhere();
+	}
+	else if (any)
+		ereport(WARNING,
+				(errmsg("large objects of this database are not replicated"),
+				 errhint("Call quorum.resync_large_objects() here when all members have version 1.1.")));
+}
+
+/* resync_large_objects() - all other members get this one's in place of theirs. */
+Datum
+quorum_resync_large_objects(PG_FUNCTION_ARGS)
+{
+	node_require_member();
+	if (!is_replicated())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("large objects are not replicated in this database"),
+				 errhint("Use quorum.add_database.")));
+	if (!is_duplicate())
+		replace_elsewhere();
+	PG_RETURN_VOID();
+}

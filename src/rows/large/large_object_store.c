@@ -1,0 +1,209 @@
+/*-------------------------------------------------------------------------
+ *
+ * large_object_store.c
+ *		Stores large objects that come from the log or from a table sync.
+ *
+ * We write the catalogs directly. PostgreSQL's functions would check privileges,
+ * and take a lock for each object that they drop.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_largeobject.h"
+#include "catalog/pg_largeobject_metadata.h"
+#include "catalog/pg_type.h"
+#include "commands/comment.h"
+#include "commands/seclabel.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "storage/large_object.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "compat.h"
+#include "lib/internal_sql.h"
+#include "lib/unreadable.h"
+#include "node/apply_conflict.h"
+#include "rows/large/large_object.h"
+
+/* Replaces or inserts the row that has the keys, and closes the catalog. */
+static void
+store_row(Relation catalog, Oid index, ScanKey keys, int nkeys, Datum *values, bool *nulls)
+{
+	SysScanDesc scan = systable_beginscan(catalog, index, true, NULL, nkeys, keys);
+	HeapTuple	old = systable_getnext(scan);
+	HeapTuple	tuple = heap_form_tuple(RelationGetDescr(catalog), values, nulls);
+
+	if (HeapTupleIsValid(old))
+		CatalogTupleUpdate(catalog, &old->t_self, tuple);
+	else
+		CatalogTupleInsert(catalog, tuple);
+	systable_endscan(scan);
+	table_close(catalog, NoLock);
+}
+
+/* An owner that is not a role here must not stop the member; quorum.verify() reports the difference. */
+void
+large_object_define(Oid object, const char *owner, const char *privileges, const char *comment)
+{
+	Oid			role = get_role_oid(owner, true);
+	Datum		values[Natts_pg_largeobject_metadata] = {0};
+	bool		nulls[Natts_pg_largeobject_metadata] = {false};
+	Oid		   *grantees = NULL;
+	int			ngrantees = 0;
+	ScanKeyData key;
+
+	if (!OidIsValid(role))
+		role = BOOTSTRAP_SUPERUSERID;
+	values[Anum_pg_largeobject_metadata_oid - 1] = ObjectIdGetDatum(object);
+	values[Anum_pg_largeobject_metadata_lomowner - 1] = ObjectIdGetDatum(role);
+	nulls[Anum_pg_largeobject_metadata_lomacl - 1] = privileges[0] == '\0';
+	if (privileges[0] != '\0')
+	{
+		Datum		acl = OidInputFunctionCall(F_ARRAY_IN, pstrdup(privileges), ACLITEMOID, -1);
+
+		values[Anum_pg_largeobject_metadata_lomacl - 1] = acl;
+		ngrantees = aclmembers(DatumGetAclP(acl), &grantees);
+	}
+	ScanKeyInit(&key, Anum_pg_largeobject_metadata_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	store_row(table_open(LargeObjectMetadataRelationId, RowExclusiveLock), LargeObjectMetadataOidIndexId, &key, 1, values, nulls);
+	deleteSharedDependencyRecordsFor(LargeObjectRelationId, object, 0);
+	recordDependencyOnOwner(LargeObjectRelationId, object, role);
+	updateAclDependencies(LargeObjectRelationId, object, 0, role, 0, NULL, ngrantees, grantees);
+	CreateComments(object, LargeObjectRelationId, 0, comment);
+	CommandCounterIncrement();
+}
+
+void
+large_object_store_page(Oid object, int32 page, const char *data, Size len)
+{
+	Datum		values[Natts_pg_largeobject];
+	bool		nulls[Natts_pg_largeobject] = {false};
+	ScanKeyData keys[2];
+
+	if (page < 0 || len > LOBLKSIZE)
+		report_unreadable("a page of a large object", "it is out of bounds", false);
+	values[Anum_pg_largeobject_loid - 1] = ObjectIdGetDatum(object);
+	values[Anum_pg_largeobject_pageno - 1] = Int32GetDatum(page);
+	values[Anum_pg_largeobject_data - 1] = PointerGetDatum(cstring_to_text_with_len(data, (int) len));
+	ScanKeyInit(&keys[0], Anum_pg_largeobject_loid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	ScanKeyInit(&keys[1], Anum_pg_largeobject_pageno, BTEqualStrategyNumber, F_INT4EQ, Int32GetDatum(page));
+	store_row(table_open(LargeObjectRelationId, RowExclusiveLock), LargeObjectLOidPNIndexId, keys, 2, values, nulls);
+}
+
+static void
+empty_object(Oid object)
+{
+	Relation	catalog = table_open(LargeObjectRelationId, RowExclusiveLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, Anum_pg_largeobject_loid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(catalog, LargeObjectLOidPNIndexId, true, NULL, 1, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		CatalogTupleDelete(catalog, &tuple->t_self);
+	systable_endscan(scan);
+	table_close(catalog, NoLock);
+}
+
+void
+large_object_drop(Oid object)
+{
+	ObjectAddress address;
+
+	ObjectAddressSet(address, LargeObjectRelationId, object);
+	LargeObjectDrop(object);
+	deleteSharedDependencyRecordsFor(LargeObjectRelationId, object, 0);
+	DeleteComments(object, LargeObjectRelationId, 0);
+	DeleteSecurityLabel(&address);
+}
+
+void
+large_object_forget_differences(void)
+{
+	(void) internal_sql_get_result("DELETE FROM quorum._own_large_object");
+	(void) internal_sql_get_result("DELETE FROM quorum.difference WHERE table_id = " CppAsString2(LARGE_OBJECTS_TABLE_ID));
+}
+
+void
+large_object_drop_all(bool spare_own)
+{
+	SavedRole	saved;
+	Oid			last = InvalidOid;
+	uint64		found;
+
+	if (!spare_own)
+		large_object_forget_differences();
+	do
+	{
+		internal_sql_begin(&saved);
+		internal_sql_execute(psprintf("SELECT oid FROM pg_largeobject_metadata m WHERE oid > '%u' "
+									  "AND NOT EXISTS (SELECT FROM quorum._own_large_object WHERE object = m.oid) ORDER BY 1 LIMIT 1000", last));
+		found = SPI_processed;
+		for (uint64 i = 0; i < found; i++)
+			large_object_drop(last = atooid(internal_sql_text(i, 1)));
+		internal_sql_end(&saved);
+	} while (found > 0);
+}
+
+static void
+apply_define(const WsRecord *record)
+{
+	const char *fields[3];
+	const char *at = record->chunk.data;
+	const char *end = at + record->chunk.len;
+
+	for (int i = 0; i < lengthof(fields); i++)
+	{
+		fields[i] = at;
+		at += strnlen(at, end - at);
+		if (at++ == end)
+			report_unreadable("a large object in the log", "its definition is incomplete", false);
+	}
+	large_object_define(record->object_id, fields[0], fields[1], fields[2]);
+}
+
+void
+large_object_apply(const WsRecord *record)
+{
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum large object", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext old = MemoryContextSwitchTo(scratch);
+
+	conflict_note_table("pg_largeobject");
+	switch (record->object_action)
+	{
+		case LO_DEFINE:
+			apply_define(record);
+			break;
+		case LO_PAGE:
+			if (LargeObjectExists(record->object_id))
+				large_object_store_page(record->object_id, (int32) record->object_page, record->chunk.data, record->chunk.len);
+			break;
+		case LO_EMPTY:
+			empty_object(record->object_id);
+			break;
+		case LO_DROP:
+			if (LargeObjectExists(record->object_id))
+				large_object_drop(record->object_id);
+			break;
+		case LO_DROP_ALL:
+			large_object_drop_all(false);
+			break;
+		default:
+			report_unreadable("a large object in the log", "action is unknown", true);
+	}
+	MemoryContextSwitchTo(old);
+	MemoryContextDelete(scratch);
+}

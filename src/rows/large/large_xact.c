@@ -1,0 +1,273 @@
+/*-------------------------------------------------------------------------
+ *
+ * large_xact.c
+ *		Stages the records of a large transaction, and shows its progress.
+ *
+ * This happens at COMMIT, when savepoints have had their effect and the order
+ * of the records is known. Each stretch of rows becomes a chunk (staged_rows.h),
+ * and a 'C' record takes its place. Statements stay in the entry, where the
+ * trial and the schema log look for them. What remains is an ordinary write set.
+ *
+ * Shared state is one slot per process, which that process writes. Readers take
+ * no lock: the numbers need not agree with each other.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "storage/shmem.h"
+#include "utils/builtins.h"
+
+#include "compat.h"
+#include "lib/wait_point.h"
+#include "node/version.h"
+#include "rows/large/chunk_compression.h"
+#include "rows/large/large_xact.h"
+#include "rows/record_scan.h"
+#include "rows/large/staged_rows.h"
+#include "rows/writeset_build.h"
+#include "rows/writeset_put.h"
+#include "settings.h"
+
+PG_FUNCTION_INFO_V1(quorum_transaction_progress);
+
+/* Fewer bytes between two statements are not worth an entry of their own. */
+#define MIN_CHUNK_BYTES		1024
+#define MAX_CHUNK_TABLES	64
+
+typedef enum LargePhase
+{
+	LARGE_NONE = 0,
+	LARGE_WRITING,
+	LARGE_STAGING,
+	LARGE_COMMITTING
+} LargePhase;
+
+typedef struct LargeProgress
+{
+	pg_atomic_uint32 phase;
+	pg_atomic_uint32 claimed_tables;
+	pg_atomic_uint64 bytes;
+	pg_atomic_uint64 bytes_staged;
+} LargeProgress;
+
+/* The write set's records, while they are replaced. */
+typedef struct Reduction
+{
+	Staging		staging;
+	StringInfoData chunk;		/* records that are not stored yet */
+	uint32		chunk_records;
+	List	   *chunk_tables;
+	bool		compresses;
+	StringInfoData compressed;
+	StringInfoData entry;		/* what remains */
+	uint32		entry_records;
+} Reduction;
+
+static LargeProgress *slots = NULL;
+static LargeProgress *my_progress = NULL;	/* once this transaction is shown */
+
+/* ---------- progress ---------- */
+
+Size
+large_xact_shmem_size(void)
+{
+	return mul_size(MaxBackends, sizeof(LargeProgress));
+}
+
+void
+large_xact_shmem_init(void)
+{
+	bool		found;
+
+	slots = ShmemInitStruct("pg_quorum large transactions", large_xact_shmem_size(), &found);
+	for (int i = 0; !found && i < MaxBackends; i++)
+	{
+		pg_atomic_init_u32(&slots[i].phase, LARGE_NONE);
+		pg_atomic_init_u32(&slots[i].claimed_tables, 0);
+		pg_atomic_init_u64(&slots[i].bytes, 0);
+		pg_atomic_init_u64(&slots[i].bytes_staged, 0);
+	}
+}
+
+static LargeProgress *
+large_progress(void)
+{
+	if (my_progress != NULL)
+		return my_progress;
+	my_progress = &slots[compat_my_procno()];
+	pg_atomic_write_u32(&my_progress->claimed_tables, 0);
+	pg_atomic_write_u64(&my_progress->bytes, 0);
+	pg_atomic_write_u64(&my_progress->bytes_staged, 0);
+	pg_atomic_write_u32(&my_progress->phase, LARGE_WRITING);
+	return my_progress;
+}
+
+void
+large_xact_report_size(uint64 bytes)
+{
+	pg_atomic_write_u64(&large_progress()->bytes, bytes);
+}
+
+void
+large_xact_report_claims(int tables)
+{
+	pg_atomic_write_u32(&large_progress()->claimed_tables, tables);
+}
+
+void
+large_xact_forget(void)
+{
+	if (my_progress != NULL)
+		pg_atomic_write_u32(&my_progress->phase, LARGE_NONE);
+	my_progress = NULL;
+	long_statement_forget();
+}
+
+/* _transaction_progress() - pid, phase, bytes, bytes_staged, claimed_tables */
+Datum
+quorum_transaction_progress(PG_FUNCTION_ARGS)
+{
+	static const char *const phases[] = {[LARGE_WRITING] = "writing",[LARGE_STAGING] = "staging",[LARGE_COMMITTING] = "committing"};
+	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
+
+	node_require_loaded();
+	InitMaterializedSRF(fcinfo, 0);
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		LargePhase	phase = pg_atomic_read_u32(&slots[i].phase);
+		Datum		values[5];
+		bool		nulls[lengthof(values)] = {false};
+
+		if (phase == LARGE_NONE)
+			continue;
+		values[0] = Int32GetDatum(GetPGProcByNumber(i)->pid);
+		values[1] = CStringGetTextDatum(phases[phase]);
+		values[2] = UInt64GetDatum(pg_atomic_read_u64(&slots[i].bytes));
+		values[3] = UInt64GetDatum(pg_atomic_read_u64(&slots[i].bytes_staged));
+		values[4] = UInt32GetDatum(pg_atomic_read_u32(&slots[i].claimed_tables));
+		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+	}
+	return (Datum) 0;
+}
+
+/* ---------- staging ---------- */
+
+static Size
+large_chunk_bytes(void)
+{
+	return Min(STAGED_CHUNK_BYTES, (Size) quorum_max_entry_size_kb * 1024 / 4);
+}
+
+/* A row may be larger than any entry should be, so it may span several chunks. */
+static void
+reduction_store(Reduction *r)
+{
+	int			first = r->staging.chunks + 1;
+	ListCell   *lc;
+
+	for (Size done = 0, len; done < (Size) r->chunk.len; done += len)
+	{
+		len = r->chunk.len - done;
+		if (len > 2 * large_chunk_bytes())
+			len = large_chunk_bytes();
+		if (done == 0 && r->compresses && chunk_compress(r->chunk.data, len, &r->compressed))
+			staging_store(&r->staging, r->compressed.data, r->compressed.len, r->chunk_records);
+		else
+			staging_store(&r->staging, r->chunk.data + done, len, done == 0 ? r->chunk_records : 0);
+		pg_atomic_fetch_add_u64(&large_progress()->bytes_staged, (int64) len);
+		WAIT_POINT_FOR("chunk-staged", "%d", r->staging.chunks);
+	}
+	appendStringInfoChar(&r->entry, 'C');
+	ws_put_string(&r->entry, r->staging.id);
+	ws_put_varint(&r->entry, first);
+	ws_put_varint(&r->entry, r->staging.chunks);
+	ws_put_varint(&r->entry, list_length(r->chunk_tables));
+	foreach(lc, r->chunk_tables)
+		ws_put_varint(&r->entry, (uint32) lfirst_int(lc));
+	r->entry_records++;
+}
+
+static void
+reduction_flush(Reduction *r)
+{
+	if (r->chunk.len >= MIN_CHUNK_BYTES)
+		reduction_store(r);
+	else
+	{
+		appendBinaryStringInfo(&r->entry, r->chunk.data, r->chunk.len);
+		r->entry_records += r->chunk_records;
+	}
+	resetStringInfo(&r->chunk);
+	r->chunk_records = 0;
+	list_free(r->chunk_tables);
+	r->chunk_tables = NIL;
+}
+
+static void
+reduction_add(Reduction *r, const WsRecord *record, NodePart bytes)
+{
+	if (record->type == 'X' || record->type == 'T')
+	{
+		reduction_flush(r);
+		appendBinaryStringInfo(&r->entry, bytes.data, (int) bytes.len);
+		r->entry_records++;
+		return;
+	}
+	appendBinaryStringInfo(&r->chunk, bytes.data, (int) bytes.len);
+	r->chunk_records++;
+	if (record->table_id != 0)
+		r->chunk_tables = list_append_unique_int(r->chunk_tables, (int) record->table_id);
+	if ((Size) r->chunk.len >= large_chunk_bytes() || list_length(r->chunk_tables) == MAX_CHUNK_TABLES)
+		reduction_flush(r);
+}
+
+void
+large_xact_before_commit(void)
+{
+	uint64		total = writeset_record_bytes();
+	Reduction	r = {0};
+	RecordScan *scan;
+	const WsRecord *record;
+	NodePart	bytes;
+	uint64		offset = 0;
+	Size		taken_bytes = 0;
+	uint32		taken_records = 0;
+
+	if (total <= (uint64) quorum_max_entry_size_kb * 1024 || !cluster_version_at_least(PGQ_V1_1))
+		return;
+	node_require_applying();
+	large_xact_report_size(total);
+	pg_atomic_write_u32(&large_progress()->phase, LARGE_STAGING);
+	staging_begin(&r.staging, NULL, total);
+	initStringInfo(&r.chunk);
+	initStringInfo(&r.entry);
+	initStringInfo(&r.compressed);
+	r.compresses = chunk_compression_is_possible();
+
+	scan = writeset_scan_records();
+	writeset_divert();
+	while ((record = record_scan_next(scan, &bytes)) != NULL)
+	{
+		reduction_add(&r, record, bytes);
+		offset += bytes.len;
+
+		/* The last piece of the stream (stream.c) must begin with a record of the entry. */
+		if (offset != writeset_taken_bytes())
+			continue;
+		reduction_flush(&r);
+		taken_bytes = r.entry.len;
+		taken_records = r.entry_records;
+	}
+	reduction_flush(&r);
+	writeset_divert_end();
+	record_scan_end(scan);
+
+	writeset_replace_records(&r.entry, r.entry_records, taken_bytes, taken_records);
+	staging_protect(&r.staging);
+	writeset_contents.large = true;
+	pg_atomic_write_u32(&large_progress()->phase, LARGE_COMMITTING);
+}

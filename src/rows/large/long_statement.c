@@ -1,0 +1,361 @@
+/*-------------------------------------------------------------------------
+ *
+ * long_statement.c
+ *		Captures the rows of a long statement while it runs.
+ *
+ * PostgreSQL keeps an event in memory for each row until the statement ends and
+ * our trigger fires. So we fire the events every so many rows, provided that all
+ * of them are ours. The others must wait for the end of the statement. Beside them
+ * the statement becomes "direct": our trigger then bypasses the queue.
+ *
+ * Rows that are in the queue by then are captured after later ones. That is
+ * correct, but members store them in that order too. So a query that is planned
+ * to be long is direct from its start.
+ *
+ * Other members can apply only what has been captured (stream.c). So all this begins
+ * much sooner where that keeps the order of the rows, and locks no further tables.
+ *
+ * A query's rows are counted below its ModifyTable node. COPY has no plan, so it
+ * gets a WHERE clause that is always true.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_trigger.h"
+#include "commands/trigger.h"
+#include "executor/executor.h"
+#include "lib/ilist.h"
+#include "nodes/makefuncs.h"
+#include "tcop/utility.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+
+#include "pg/copy_defaults.h"
+#include "pg/plan_wrapper.h"
+#include "pg/trigger_queue.h"
+#include "rows/capture.h"
+#include "rows/large/large_xact.h"
+#include "rows/own_copy.h"
+#include "rows/tables.h"
+#include "settings.h"
+
+PG_FUNCTION_INFO_V1(quorum_capture_copied_rows);
+
+/* 16 for each kB: at up to 16 bytes an event, they take a quarter of quorum.max_entry_size. */
+#define ROWS_AT_ONCE		((int64) quorum_max_entry_size_kb * 16)
+
+#define EARLY_ROWS			4096
+
+/* No call that a user writes has this position in its statement. */
+#define OUR_CALL_LOCATION	(-2)
+
+#define ALL_EVENTS	(TRIGGER_TYPE_INSERT | TRIGGER_TYPE_UPDATE | TRIGGER_TYPE_DELETE)
+
+/* How many result relations of an executor are direct. It opens partitions as rows come. */
+typedef struct DirectTables
+{
+	int			opened;
+	int			routed;
+} DirectTables;
+
+/* Lives as long as its query. */
+typedef struct CountedInput
+{
+	dlist_node	link;
+	MemoryContextCallback forget;
+	ModifyTableState *node;
+	ExecProcNodeMtd input;
+	int64		rows;			/* since the queue was last looked at */
+	int64		all_rows;
+	bool		shares_queue;	/* with other statements or nodes */
+	bool		is_direct;
+	DirectTables direct;
+} CountedInput;
+
+typedef struct CountedCopy
+{
+	Oid			relid;
+	int64		rows;
+	bool		fires_early;
+	CopyFromState state;		/* if we run it ourselves */
+	DirectTables direct;
+} CountedCopy;
+
+static dlist_head inputs = DLIST_STATIC_INIT(inputs);
+static CountedCopy *innermost_copy = NULL;
+
+/* The actions of a foreign key are many short statements, whose events join those of their cause. */
+static int64 action_rows = 0;
+
+static bool
+has_other_triggers(Relation rel, int events)
+{
+	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
+	{
+		const Trigger *trigger = &rel->trigdesc->triggers[i];
+
+		if (TRIGGER_FOR_AFTER(trigger->tgtype) && (trigger->tgtype & events) != 0 && strcmp(trigger->tgname, CAPTURE_TRIGGER) != 0)
+			return true;
+	}
+	return false;
+}
+
+static bool
+tree_has_other_triggers(Oid relid, int events)
+{
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum long statement", ALLOCSET_SMALL_SIZES);
+	MemoryContext old = MemoryContextSwitchTo(scratch);
+	bool		others = false;
+	ListCell   *lc;
+
+	foreach(lc, find_all_inheritors(relid, AccessShareLock, NULL))
+	{
+		Relation	rel = table_open(lfirst_oid(lc), NoLock);
+
+		others = others || has_other_triggers(rel, events);
+		table_close(rel, NoLock);
+	}
+	MemoryContextSwitchTo(old);
+	MemoryContextDelete(scratch);
+	return others;
+}
+
+static bool
+is_only_ours(Relation rel, int events)
+{
+	return !rel->rd_rel->relhassubclass && !has_other_triggers(rel, events);
+}
+
+static void
+bypass_new_tables(EState *estate, const List *results, int *done)
+{
+	for (; *done < list_length(results); (*done)++)
+	{
+		ResultRelInfo *result = list_nth(results, *done);
+
+		if (result->ri_RelationDesc->rd_rel->relkind == RELKIND_RELATION)
+			trigger_queue_bypass(estate, result, CAPTURE_TRIGGER);
+	}
+}
+
+static void
+make_direct(EState *estate, DirectTables *direct)
+{
+	bypass_new_tables(estate, estate->es_opened_result_relations, &direct->opened);
+	bypass_new_tables(estate, estate->es_tuple_routing_result_relations, &direct->routed);
+}
+
+bool
+long_statement_is_direct(void)
+{
+	if (!dlist_is_empty(&inputs))
+		return dlist_head_element(CountedInput, link, &inputs)->is_direct;
+	return innermost_copy != NULL && innermost_copy->direct.opened > 0;
+}
+
+void
+long_statement_forget(void)
+{
+	action_rows = 0;
+}
+
+/* ---------- queries ---------- */
+
+static int
+events_of(const ModifyTableState *node)
+{
+	if (node->operation == CMD_DELETE)
+		return TRIGGER_TYPE_DELETE;
+	if (node->operation == CMD_INSERT && castNode(ModifyTable, node->ps.plan)->onConflictAction != ONCONFLICT_UPDATE)
+		return TRIGGER_TYPE_INSERT;
+	if (node->operation == CMD_UPDATE && !node->rootResultRelInfo->ri_RelationDesc->rd_rel->relhassubclass)
+		return TRIGGER_TYPE_UPDATE;
+	return ALL_EVENTS;
+}
+
+static bool
+queue_is_ours(const CountedInput *counted)
+{
+	return !counted->shares_queue &&
+		!tree_has_other_triggers(RelationGetRelid(counted->node->rootResultRelInfo->ri_RelationDesc), events_of(counted->node));
+}
+
+static bool
+is_action(const EState *estate)
+{
+	return (estate->es_top_eflags & EXEC_FLAG_SKIP_TRIGGERS) != 0;
+}
+
+static void
+capture_early(const CountedInput *counted)
+{
+	const ModifyTableState *node = counted->node;
+
+	if (!counted->is_direct && is_only_ours(node->rootResultRelInfo->ri_RelationDesc, events_of(node)))
+		trigger_queue_fire();
+	stream_note_progress((double) counted->all_rows / Max(outerPlanState(node)->plan->plan_rows, 1));
+}
+
+static TupleTableSlot *
+count_row(CountedInput *counted, TupleTableSlot *row)
+{
+	EState	   *estate = counted->node->ps.state;
+
+	if (TupIsNull(row))
+		counted->is_direct = false;
+	else if (!counted->is_direct && ++*(is_action(estate) ? &action_rows : &counted->rows) > ROWS_AT_ONCE)
+	{
+		counted->rows = 1;
+		counted->is_direct = !queue_is_ours(counted);
+		if (!counted->is_direct)
+			trigger_queue_fire();
+	}
+	else if (++counted->all_rows % EARLY_ROWS == 0 && !counted->shares_queue)
+		capture_early(counted);
+	if (counted->is_direct)
+		make_direct(estate, &counted->direct);
+	return row;
+}
+
+static TupleTableSlot *
+next_counted_row(PlanState *input)
+{
+	dlist_iter	iter;
+
+	dlist_foreach(iter, &inputs)
+	{
+		CountedInput *counted = dlist_container(CountedInput, link, iter.cur);
+
+		if (outerPlanState(counted->node) == input)
+			return count_row(counted, counted->input(input));
+	}
+	elog(ERROR, "input of a query is not counted");
+}
+
+static void
+forget_input(void *counted)
+{
+	dlist_delete(&((CountedInput *) counted)->link);
+}
+
+static void
+count_input(QueryDesc *query, ModifyTableState *node)
+{
+	PlanState  *input = outerPlanState(node);
+	Relation	rel = node->rootResultRelInfo->ri_RelationDesc;
+	CountedInput *counted;
+	int64		long_from = ROWS_AT_ONCE;
+
+	if ((IsA(input, ResultState) && outerPlanState(input) == NULL) || tables_id_of(rel) == 0)
+		return;
+	counted = MemoryContextAllocZero(query->estate->es_query_cxt, sizeof(CountedInput));
+	counted->node = node;
+	counted->shares_queue = query->plannedstmt->hasModifyingCTE || is_action(query->estate);
+	if (!counted->shares_queue && !rel->rd_rel->relhassubclass)
+		long_from = Min(long_from, EARLY_ROWS);
+	counted->is_direct = input->plan->plan_rows > (double) long_from && !queue_is_ours(counted);
+	counted->input = plan_wrapper_put_on_node(input, next_counted_row);
+	counted->forget.func = forget_input;
+	counted->forget.arg = counted;
+	MemoryContextRegisterResetCallback(query->estate->es_query_cxt, &counted->forget);
+	dlist_push_head(&inputs, &counted->link);
+}
+
+void
+long_statement_watch(QueryDesc *query, int eflags)
+{
+	ListCell   *lc;
+
+	if ((eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+		return;
+	foreach(lc, query->estate->es_auxmodifytables)
+		count_input(query, lfirst_node(ModifyTableState, lc));
+	if (IsA(query->planstate, ModifyTableState) && !list_member_ptr(query->estate->es_auxmodifytables, query->planstate))
+		count_input(query, (ModifyTableState *) query->planstate);
+}
+
+/* ---------- COPY FROM ---------- */
+
+static bool
+may_call_counter(void)
+{
+	return DatumGetBool(DirectFunctionCall2(has_schema_privilege_name, CStringGetTextDatum("quorum"), CStringGetTextDatum("USAGE"))) &&
+		DatumGetBool(DirectFunctionCall2(has_function_privilege_name, CStringGetTextDatum("quorum.capture_copied_rows()"),
+										 CStringGetTextDatum("EXECUTE")));
+}
+
+static void
+run_own_copy(PlannedStmt *pstmt, const char *query, bool read_only_tree, ProcessUtilityContext context,
+			 ParamListInfo params, QueryEnvironment *env, DestReceiver *dest, QueryCompletion *qc)
+{
+	if (!own_copy_run(pstmt, query, env, qc))
+		standard_ProcessUtility(pstmt, query, read_only_tree, context, params, env, dest, qc);
+}
+
+void
+long_statement_copy_begins(Relation rel, CopyFromState copy)
+{
+	if (innermost_copy != NULL && innermost_copy->relid == RelationGetRelid(rel))
+		innermost_copy->state = copy;
+}
+
+/* Only an own COPY can become direct, but we must not hide it from another extension's hook. */
+void
+long_statement_copy(Utility *u, Oid relid)
+{
+	CountedCopy *const outer = innermost_copy;
+	CountedCopy copy = {.relid = relid};
+	Relation	rel = table_open(relid, AccessShareLock);
+
+	if (has_other_triggers(rel, TRIGGER_TYPE_INSERT) && u->next_hook == standard_ProcessUtility)
+		u->next_hook = run_own_copy;
+	copy.fires_early = is_only_ours(rel, TRIGGER_TYPE_INSERT);
+	table_close(rel, NoLock);
+	if (may_call_counter())
+	{
+		Node	   *call = (Node *) makeFuncCall(list_make2(makeString("quorum"), makeString("capture_copied_rows")), NIL,
+												 COERCE_EXPLICIT_CALL, OUR_CALL_LOCATION);
+		CopyStmt   *stmt;
+
+		u->pstmt = copyObject(u->pstmt);
+		stmt = castNode(CopyStmt, u->pstmt->utilityStmt);
+		stmt->whereClause = stmt->whereClause ? (Node *) makeBoolExpr(AND_EXPR, list_make2(stmt->whereClause, call), -1) : call;
+	}
+	innermost_copy = &copy;
+	PG_TRY();
+	{
+		utility_execute(u);
+	}
+	PG_FINALLY();
+	{
+		innermost_copy = outer;
+	}
+	PG_END_TRY();
+}
+
+/* capture_copied_rows() - true */
+Datum
+quorum_capture_copied_rows(PG_FUNCTION_ARGS)
+{
+	const Node *call = fcinfo->flinfo->fn_expr;
+	CountedCopy *copy = innermost_copy;
+
+	if (copy == NULL || call == NULL || !IsA(call, FuncExpr) || ((const FuncExpr *) call)->location != OUR_CALL_LOCATION)
+		PG_RETURN_BOOL(true);
+	if (copy->direct.opened > 0)
+		make_direct(copy_defaults_executor(copy->state), &copy->direct);
+	else if (++copy->rows > ROWS_AT_ONCE)
+	{
+		copy->rows = 0;
+		if (!tree_has_other_triggers(copy->relid, TRIGGER_TYPE_INSERT))
+			trigger_queue_fire();
+		else if (copy->state != NULL)
+			make_direct(copy_defaults_executor(copy->state), &copy->direct);
+	}
+	else if (copy->fires_early && copy->rows % EARLY_ROWS == 0)
+		trigger_queue_fire();
+	PG_RETURN_BOOL(true);
+}

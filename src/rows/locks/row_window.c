@@ -1,0 +1,286 @@
+/*-------------------------------------------------------------------------
+ *
+ * row_window.c
+ *		Cluster-wide row locks for a plan node; see row_window.h.
+ *
+ * The cluster-wide lock is taken first. Once it is granted, everything that
+ * the previous holder committed has been applied here. PostgreSQL's own row
+ * lock, taken next, therefore finds the latest row version and rechecks it
+ * (EvalPlanQual), just as after waiting for a local session. A queue job that
+ * another member has completed meanwhile is skipped, and certification has
+ * nothing to refuse.
+ *
+ * Each lock request is a log entry, so we read candidates ahead and lock them
+ * in one request: as many as the query can still return (LIMIT, FETCH count),
+ * up to MAX_ROWS. With SKIP LOCKED we read more, and the leader grants the
+ * first free ones. Further candidates are requested on demand, since a locked
+ * candidate may fail the recheck.
+ *
+ * A rescanned node must not return rows that were read ahead earlier.
+ *
+ * Locks are held until end of transaction. FOR KEY SHARE, as used by foreign
+ * keys, is left to certification. With quorum.row_locks = adaptive, so are the
+ * rows that the lock service finds cold.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/tableam.h"
+#include "executor/executor.h"
+#include "miscadmin.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "rows/store/apply.h"
+#include "feature.h"
+#include "pg/rescan_count.h"
+#include "node/starting.h"
+#include "node/version.h"
+#include "rows/keys.h"
+#include "rows/locks/row_window.h"
+#include "rows/session.h"
+#include "node/node.h"
+
+#define MAX_ROWS		ROW_LOCKS_AT_ONCE
+#define SKIP_AHEAD		32		/* candidates for the first free row */
+
+typedef struct Candidate
+{
+	TupleTableSlot *slot;
+	bool		has_row;		/* to be locked */
+	bool		taken;
+	char		name[KEYS_ROW_NAME_LEN];
+} Candidate;
+
+struct RowWindow
+{
+	PlanState  *input;
+	ExecProcNodeMtd next;
+	void	   *node;
+	RowsOfCandidate rows_of;
+	LockWaitPolicy policy;		/* of all rows, if single */
+	bool		single;
+	bool		shared;			/* the last row that was added */
+	LimitState *limit;
+	double		loops;			/* of the input, when it was read last */
+	bool		ended;
+	int			at;				/* next to be returned */
+	int			tried;			/* earlier candidates are locked or skipped */
+	int			count;
+	int			nused;			/* further candidates are not initialized */
+	Candidate  *adding;			/* while rows_of runs */
+	Candidate	candidates[MAX_ROWS];
+};
+
+uint64		row_window_fetch_count = 0;
+
+bool
+row_window_is_wanted(void)
+{
+	if (quorum_row_locks == QUORUM_ROW_LOCKS_CERTIFIED || replication_is_applying() || !node_in_cluster())
+		return false;
+	return quorum_row_locks == QUORUM_ROW_LOCKS_CLUSTER || cluster_version_at_least(PGQ_V1_1);
+}
+
+RowWindow *
+row_window_create(PlanState *input, ExecProcNodeMtd next, void *node, RowsOfCandidate rows_of,
+				  LockWaitPolicy policy, bool single, LimitState *limit)
+{
+	MemoryContext old = MemoryContextSwitchTo(input->state->es_query_cxt);
+	RowWindow  *w = palloc(sizeof(RowWindow));
+
+	memset(w, 0, offsetof(RowWindow, candidates));
+	w->input = input;
+	w->next = next;
+	w->node = node;
+	w->rows_of = rows_of;
+	w->policy = policy;
+	w->single = single;
+	w->limit = limit;
+	rescan_count_begin(input);
+	MemoryContextSwitchTo(old);
+	return w;
+}
+
+/* ---------- locks ---------- */
+
+static void
+refuse_nowait(Relation rel)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+			 rel ? errmsg("could not obtain lock on row in relation \"%s\"", RelationGetRelationName(rel)) :
+			 errmsg("could not obtain lock on row"),
+			 errdetail("A transaction of the cluster holds it; see quorum.locks.")));
+}
+
+/* For queries that lock rows of several tables: lock each row immediately. */
+static void
+lock_by_itself(RowWindow *w, Relation rel, const char *name, bool shared, LockWaitPolicy policy)
+{
+	bool		taken;
+
+	if (policy == LockWaitSkip)
+	{
+		if (w->adding->taken)
+		{
+			(void) features_lock_free_rows(&name, 1, 1, shared, &taken);
+			w->adding->taken = taken;
+		}
+	}
+	else if (!features_lock_rows(&name, 1, shared, policy == LockWaitError))
+		refuse_nowait(rel);
+}
+
+bool
+row_window_name(Relation rel, ItemPointer tid, char *name)
+{
+	TupleTableSlot *row = table_slot_create(rel, NULL);
+	bool		found = table_tuple_fetch_row_version(rel, tid, SnapshotAny, row);
+
+	if (found)
+		keys_row_name(keys_plan(rel), row, name);
+	ExecDropSingleTupleTableSlot(row);
+	return found;
+}
+
+void
+row_window_add(RowWindow *w, Relation rel, ItemPointer tid, bool shared, LockWaitPolicy policy)
+{
+	Candidate  *c = w->adding;
+
+	if (keys_plan(rel)->kind != REL_REPLICATED || !row_window_name(rel, tid, c->name))
+		return;
+	w->shared = shared;
+	if (w->single)
+		c->has_row = true;
+	else
+		lock_by_itself(w, rel, c->name, shared, policy);
+}
+
+/* How many more rows the query can return, at most MAX_ROWS. */
+static int
+rows_wanted(const RowWindow *w)
+{
+	int64		wanted = MAX_ROWS;
+
+	if (w->limit != NULL && !w->limit->noCount)
+		wanted = Min(wanted, w->limit->offset + w->limit->count - w->limit->position);
+	if (row_window_fetch_count != 0)
+		wanted = Min(wanted, (int64) Min(row_window_fetch_count, MAX_ROWS));
+	return (int) Max(wanted, 1);
+}
+
+/* Locks the candidates from `tried` on, or a part of them. */
+static void
+lock_candidates(RowWindow *w, int wanted)
+{
+	const char *names[MAX_ROWS];
+	int			places[MAX_ROWS];
+	bool		taken[MAX_ROWS];
+	int			n = 0;
+	int			done;
+
+	for (int i = w->tried; i < w->count; i++)
+	{
+		if (!w->candidates[i].has_row)
+			continue;
+		names[n] = w->candidates[i].name;
+		places[n++] = i;
+	}
+	done = n;
+	if (n > 0 && w->policy == LockWaitSkip)
+	{
+		done = features_lock_free_rows(names, n, wanted, w->shared, taken);
+		for (int i = 0; i < done; i++)
+			w->candidates[places[i]].taken = taken[i];
+	}
+	else if (n > 0 && !features_lock_rows(names, n, w->shared, w->policy == LockWaitError))
+		refuse_nowait(NULL);
+	w->tried = done < n ? places[done] : w->count;
+}
+
+/* ---------- candidates ---------- */
+
+/* The same kind of slot as the input's: expressions above may be compiled for it. */
+static TupleTableSlot *
+keep_slot(RowWindow *w, Candidate *c, TupleTableSlot *slot)
+{
+	if (c->slot == NULL)
+	{
+		bool		fixed;
+		const TupleTableSlotOps *ops = ExecGetResultSlotOps(w->input, &fixed);
+		MemoryContext old = MemoryContextSwitchTo(w->input->state->es_query_cxt);
+
+		c->slot = ExecAllocTableSlot(&w->input->state->es_tupleTable, slot->tts_tupleDescriptor,
+									 fixed ? ops : &TTSOpsMinimalTuple);
+		MemoryContextSwitchTo(old);
+	}
+	return ExecCopySlot(c->slot, slot);
+}
+
+/* Discard the candidates already returned, and read more. */
+static void
+read_ahead(RowWindow *w, int size)
+{
+	Candidate	kept[MAX_ROWS];
+	int			left = w->count - w->at;
+
+	if (w->at > 0)
+	{
+		memcpy(kept, w->candidates, w->at * sizeof(Candidate));
+		memmove(w->candidates, w->candidates + w->at, left * sizeof(Candidate));
+		memcpy(w->candidates + left, kept, w->at * sizeof(Candidate));	/* for their slots */
+		w->count = left;
+		w->tried -= w->at;
+		w->at = 0;
+	}
+	while (w->count < size && !w->ended)
+	{
+		TupleTableSlot *slot = w->next(w->input);
+		Candidate  *c = &w->candidates[w->count];
+
+		if (TupIsNull(slot))
+		{
+			w->ended = true;
+			break;
+		}
+		if (w->count == w->nused)
+			w->candidates[w->nused++].slot = NULL;
+		slot = keep_slot(w, c, slot);
+		c->has_row = false;
+		c->taken = true;
+		w->adding = c;
+		w->rows_of(w, w->node, slot);
+		w->count++;
+	}
+}
+
+TupleTableSlot *
+row_window_next(RowWindow *w)
+{
+	if (w->loops != rescan_count(w->input))
+	{
+		w->loops = rescan_count(w->input);
+		w->at = w->tried = w->count = 0;
+		w->ended = false;
+	}
+	for (;;)
+	{
+		int			wanted;
+
+		while (w->at < w->tried)
+		{
+			Candidate  *c = &w->candidates[w->at++];
+
+			if (c->taken)
+				return c->slot;
+		}
+		wanted = w->single ? rows_wanted(w) : 1;
+		read_ahead(w, w->single && w->policy == LockWaitSkip ? Min(Max(2 * wanted, SKIP_AHEAD), MAX_ROWS) : wanted);
+		if (w->count == 0)
+			return NULL;
+		lock_candidates(w, wanted);
+	}
+}

@@ -1,0 +1,358 @@
+/*-------------------------------------------------------------------------
+ *
+ * rowlocks.c
+ *		Certification keys for row locks and LOCK TABLE.
+ *
+ * SELECT ... FOR UPDATE and the other locking clauses run through LockRows
+ * plan nodes, as do foreign key checks (FOR KEY SHARE). For replicated tables
+ * we wrap the node's ExecProcNode. After the node has locked a row, we compute
+ * the key from its EvalPlanQual slot, which holds the latest version even
+ * after a concurrent update.
+ *
+ * A row that fails the recheck stays locked but is not returned. To see those
+ * rows we also wrap the node's input: when the next candidate is fetched, the
+ * slots still hold the previous one. This is not done for SKIP LOCKED, which
+ * leaves rows in the slots that it did not lock.
+ *
+ * A transaction that only locks rows proposes nothing (commit.c). With
+ * quorum.row_locks = cluster, the input comes through a RowWindow.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/table.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_inherits.h"
+#include "executor/executor.h"
+#include "miscadmin.h"
+#include "nodes/execnodes.h"
+#include "nodes/nodeFuncs.h"
+#include "nodes/plannodes.h"
+#include "parser/parsetree.h"
+#include "rewrite/rewriteHandler.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "pg/plan_wrapper.h"
+#include "node/node.h"
+#include "rows/capture.h"
+#include "rows/keys.h"
+#include "rows/large/large_xact.h"
+#include "rows/locks/row_window.h"
+
+/* The static ExecLockRows, the same for all nodes. */
+static ExecProcNodeMtd lock_rows = NULL;
+
+static LockTupleMode
+lock_mode(RowMarkType type)
+{
+	switch (type)
+	{
+		case ROW_MARK_EXCLUSIVE:
+			return LockTupleExclusive;
+		case ROW_MARK_NOKEYEXCLUSIVE:
+			return LockTupleNoKeyExclusive;
+		case ROW_MARK_SHARE:
+			return LockTupleShare;
+		default:
+			return LockTupleKeyShare;
+	}
+}
+
+/* A LockRows node that is wrapped; in the query's memory. */
+typedef struct Watched
+{
+	struct Watched *next;
+	LockRowsState *node;
+	ExecProcNodeMtd input;		/* of its outer plan */
+	RowWindow  *window;			/* or NULL */
+	bool		noted;			/* keys were added for the slots' contents */
+	MemoryContextCallback at_end;
+} Watched;
+
+static Watched *watched = NULL;
+
+static void
+rowlocks_unwatch(void *arg)
+{
+	for (Watched **at = &watched; *at; at = &(*at)->next)
+	{
+		if (*at == arg)
+		{
+			*at = (*at)->next;
+			return;
+		}
+	}
+}
+
+/* The newest queries are at the front. */
+static Watched *
+find_watched(PlanState *input)
+{
+	Watched    *at = watched;
+
+	while (outerPlanState(&at->node->ps) != input)
+		at = at->next;
+	return at;
+}
+
+static void
+note_locked(LockRowsState *node, bool returned)
+{
+	uint64		snapshot_index = node_snapshot_index();
+	ListCell   *lc;
+
+	foreach(lc, node->lr_arowMarks)
+	{
+		ExecRowMark *mark = ((ExecAuxRowMark *) lfirst(lc))->rowmark;
+		TupleTableSlot *slot;
+		RelPlan    *plan;
+
+		if (!mark->ermActive || mark->relation == NULL ||
+			(!returned && mark->waitPolicy != LockWaitBlock))
+			continue;
+		plan = keys_plan(mark->relation);
+		if (plan->kind != REL_REPLICATED)
+			continue;
+		slot = EvalPlanQualSlot(&node->lr_epqstate, mark->relation, mark->rti);
+		if (!TupIsNull(slot))
+			keys_add_lock(plan, slot, lock_mode(mark->markType), snapshot_index);
+	}
+	claim_if_needed();
+}
+
+static TupleTableSlot *
+next_candidate(PlanState *state)
+{
+	Watched    *watch = find_watched(state);
+
+	if (!watch->noted)
+		note_locked(watch->node, false);
+	watch->noted = false;
+	return watch->window ? row_window_next(watch->window) : watch->input(state);
+}
+
+static TupleTableSlot *
+lock_rows_and_note(PlanState *state)
+{
+	TupleTableSlot *result = lock_rows(state);
+
+	if (!TupIsNull(result))
+	{
+		note_locked((LockRowsState *) state, true);
+		find_watched(outerPlanState(state))->noted = true;
+	}
+	return result;
+}
+
+/* As LockRows itself finds them. */
+static void
+rows_to_lock(RowWindow *window, void *node, TupleTableSlot *candidate)
+{
+	ListCell   *lc;
+
+	foreach(lc, ((LockRowsState *) node)->lr_arowMarks)
+	{
+		ExecAuxRowMark *aux = lfirst(lc);
+		ExecRowMark *mark = aux->rowmark;
+		Datum		datum;
+		bool		isnull;
+
+		if (mark->relation == NULL || mark->markType == ROW_MARK_KEYSHARE ||
+			mark->relation->rd_rel->relkind != RELKIND_RELATION)
+			continue;
+		if (mark->rti != mark->prti)
+		{
+			datum = ExecGetJunkAttribute(candidate, aux->toidAttNo, &isnull);
+			if (isnull || DatumGetObjectId(datum) != mark->relid)
+				continue;
+		}
+		datum = ExecGetJunkAttribute(candidate, aux->ctidAttNo, &isnull);
+		if (!isnull)
+			row_window_add(window, mark->relation, (ItemPointer) DatumGetPointer(datum),
+						   mark->markType == ROW_MARK_SHARE, mark->waitPolicy);
+	}
+}
+
+static RowWindow *
+make_window(LockRowsState *node, ExecProcNodeMtd input, LimitState *limit)
+{
+	Index		table = 0;		/* a partitioned one has a mark for each
+								 * partition */
+	bool		single = true;
+	bool		only_keys = true;	/* as in the check of a foreign key */
+	LockWaitPolicy policy = LockWaitBlock;
+	ListCell   *lc;
+
+	if (!row_window_is_wanted())
+		return NULL;
+	foreach(lc, node->lr_arowMarks)
+	{
+		ExecRowMark *mark = ((ExecAuxRowMark *) lfirst(lc))->rowmark;
+
+		single &= table == 0 || table == mark->prti;
+		only_keys &= mark->markType == ROW_MARK_KEYSHARE;
+		table = mark->prti;
+		policy = mark->waitPolicy;
+	}
+	if (only_keys)
+		return NULL;
+	return row_window_create(outerPlanState(&node->ps), input, node, rows_to_lock, policy, single, limit);
+}
+
+static void
+watch_node(LockRowsState *node, LimitState *limit)
+{
+	MemoryContext context = node->ps.state->es_query_cxt;
+	PlanState  *input = outerPlanState(&node->ps);
+	Watched    *watch = MemoryContextAllocZero(context, sizeof(Watched));
+
+	watch->node = node;
+	watch->input = plan_wrapper_put_on_node(input, next_candidate);
+	watch->window = make_window(node, watch->input, limit);
+	watch->noted = true;		/* nothing in the slots yet */
+	watch->next = watched;
+	watch->at_end.func = rowlocks_unwatch;
+	watch->at_end.arg = watch;
+	MemoryContextRegisterResetCallback(context, &watch->at_end);
+	watched = watch;
+	lock_rows = plan_wrapper_put_on_node(&node->ps, lock_rows_and_note);
+}
+
+static bool
+rowlocks_wrap(PlanState *state, void *context)
+{
+	if (state == NULL)
+		return false;
+	if (IsA(state, LimitState) && IsA(outerPlanState(state), LockRowsState) &&
+		!plan_wrapper_is_on_node(outerPlanState(state), lock_rows_and_note))
+		watch_node((LockRowsState *) outerPlanState(state), (LimitState *) state);
+	if (IsA(state, LockRowsState) && !plan_wrapper_is_on_node(state, lock_rows_and_note))
+		watch_node((LockRowsState *) state, NULL);
+	return planstate_tree_walker(state, rowlocks_wrap, context);
+}
+
+/* After ExecutorStart. */
+void
+rowlocks_watch(QueryDesc *query)
+{
+	ListCell   *lc;
+
+	foreach(lc, query->plannedstmt->rowMarks)
+	{
+		PlanRowMark *mark = lfirst_node(PlanRowMark, lc);
+		RangeTblEntry *rte = rt_fetch(mark->rti, query->plannedstmt->rtable);
+
+		/* a parent's children have marks of their own */
+		if (rte->rtekind == RTE_RELATION && RowMarkRequiresRowShareLock(mark->markType) &&
+			keys_rel_kind(rte->relid) == REL_REPLICATED)
+		{
+			(void) rowlocks_wrap(query->planstate, NULL);
+			return;
+		}
+	}
+}
+
+/* ---------- LOCK TABLE ---------- */
+
+static void
+lock_one(Oid relid)
+{
+	Relation	rel = try_table_open(relid, NoLock);
+
+	if (rel == NULL)
+		return;
+	if (keys_rel_kind(relid) == REL_REPLICATED)
+	{
+		RelPlan    *plan = keys_plan(rel);
+
+		capture_prepare(plan);
+		keys_add_table_as_locked(plan->table_id, relid);
+	}
+	table_close(rel, NoLock);
+}
+
+static bool find_own_table(Node *node, void *views);
+
+/* Would LOCK TABLE on this relation reach one of the extension's tables? views: those seen so far. */
+static bool
+reaches_own_table(Oid relid, List **views)
+{
+	Relation	view;
+	bool		found;
+
+	if (get_rel_relkind(relid) != RELKIND_VIEW)
+		return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_namespace(relid) == get_namespace_oid("quorum", true);
+	if (list_member_oid(*views, relid) || (view = try_relation_open(relid, AccessShareLock)) == NULL)
+		return false;
+	*views = lappend_oid(*views, relid);
+	found = find_own_table((Node *) get_view_query(view), views);
+	relation_close(view, AccessShareLock);
+	return found;
+}
+
+static bool
+find_own_table(Node *node, void *views)
+{
+	if (node == NULL)
+		return false;
+	if (IsA(node, RangeTblEntry))
+		return ((RangeTblEntry *) node)->rtekind == RTE_RELATION && reaches_own_table(((RangeTblEntry *) node)->relid, views);
+	if (IsA(node, Query))
+		return query_tree_walker((Query *) node, find_own_table, views, QTW_EXAMINE_RTES_BEFORE);
+	return expression_tree_walker(node, find_own_table, views);
+}
+
+/*
+ * The right to delete one's own rows of quorum.saga would include that to lock
+ * the table against all other roles, directly or through a view.
+ */
+void
+rowlocks_protect_own_tables(const LockStmt *stmt)
+{
+	List	   *views = NIL;
+	ListCell   *lc;
+
+	if (stmt->mode <= RowExclusiveLock || superuser())
+		return;
+	foreach(lc, stmt->relations)
+	{
+		RangeVar   *name = lfirst_node(RangeVar, lc);
+
+		if (reaches_own_table(RangeVarGetRelid(name, NoLock, true), &views))
+			ereport(ERROR,
+					(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+					 errmsg("permission denied to lock \"%s\" in this mode", name->relname),
+					 errdetail("The tables of pg_quorum are shared by all roles."),
+					 errhint("Lock your own rows with SELECT ... FOR UPDATE.")));
+	}
+}
+
+/* After LOCK TABLE has got its locks. */
+void
+rowlocks_lock_table(const LockStmt *stmt)
+{
+	ListCell   *lc;
+
+	rowlocks_protect_own_tables(stmt);	/* a view may have changed meanwhile */
+
+	/* Weaker modes do not block writers. */
+	if (stmt->mode < ShareLock)
+		return;
+	foreach(lc, stmt->relations)
+	{
+		RangeVar   *name = lfirst_node(RangeVar, lc);
+		Oid			relid = RangeVarGetRelid(name, NoLock, true);
+		ListCell   *child;
+
+		if (!OidIsValid(relid))
+			continue;
+		if (!name->inh)
+			lock_one(relid);
+		else
+			foreach(child, find_all_inheritors(relid, NoLock, NULL))
+				lock_one(lfirst_oid(child));
+	}
+}
