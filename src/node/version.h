@@ -30,6 +30,7 @@
 /* Version MAJOR.MINOR as the number 100 * MAJOR + MINOR; 0 if unknown. */
 #define PGQ_V1_0	100
 #define PGQ_V1_1	101
+#define PGQ_V1_2	102
 
 #define VERSION_FORMAT			"%u.%u"
 #define VERSION_ARGS(version)	(uint32) (version) / 100, (uint32) (version) % 100
