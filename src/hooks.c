@@ -45,7 +45,6 @@
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/object_origin.h"
-#include "ddl/optimistic.h"
 #include "ddl/other_extensions.h"
 #include "feature.h"
 #include "membership/leave_cluster.h"
@@ -354,29 +353,18 @@ begins_transaction(Node *stmt)
 		 castNode(TransactionStmt, stmt)->kind == TRANS_STMT_START);
 }
 
-static int	propose_prepared(NodePart *parts, NodeAnswer *answer);
-
-/* True: there is nothing left for PostgreSQL to do. */
+/* True: it was COMMIT or ROLLBACK PREPARED of one of the cluster's transactions. */
 static bool
 run_two_phase_statement(const Utility *u)
 {
 	TransactionStmt *stmt = (TransactionStmt *) u->pstmt->utilityStmt;
-	NodePart	parts[WRITESET_PARTS + 1];
-	NodeAnswer	answer;
-	int			nparts;
 
 	if (!IsA(stmt, TransactionStmt) || stmt->gid == NULL || !is_replicating_session())
 		return false;
 	if (stmt->kind != TRANS_STMT_PREPARE)
 		return prepared_finish(stmt->gid, stmt->kind == TRANS_STMT_COMMIT_PREPARED, u->context == PROCESS_UTILITY_TOPLEVEL);
 	prepare_note_gid(stmt->gid);
-	if (!defer_begin(u->pstmt, u->query, u->dest->mydest))
-		return false;
-	nparts = propose_prepared(parts, &answer);
-	if (nparts == 0)
-		elog(ERROR, "transaction with records has no prepare entry");
-	defer_prepare(parts, nparts, answer.index);
-	return true;
+	return false;
 }
 
 static void
@@ -395,10 +383,7 @@ run_utility(Utility *u)
 		if (IsA(stmt, NotifyStmt))
 			notify_issued(castNode(NotifyStmt, stmt)->conditionname, castNode(NotifyStmt, stmt)->payload);
 		if (begins_transaction(stmt))
-		{
 			refused_often_begin();
-			defer_note_begin();
-		}
 		FEATURES_CALL(schema_event, SCHEMA_CHANGE_LOCAL, stmt);
 	}
 	else if (replication_is_applying() || !large_object_run_utility(u))
@@ -422,7 +407,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	node_note_client();
 	if (nesting == 0)
 		origin_forget();
-	replay_before_utility(stmt, context);
+	replay_before_utility(stmt);
 	conflict_before_utility(stmt);
 	conflict_statement_begins();
 	PG_TRY();
@@ -509,11 +494,12 @@ complete_write_set(void)
 /*
  * Propose the transaction to the cluster and wait for the verdict. Once the
  * proposal is posted, it may get into the log regardless of what happens to this
- * backend. Returns the number of its parts.
+ * backend.
  */
-static int
-propose_write_set(bool prepares, NodePart *parts, NodeAnswer *answer)
+static void
+propose_write_set(bool prepares, NodeAnswer *answer)
 {
+	NodePart	parts[WRITESET_PARTS + 1];
 	int			nparts;
 
 	FEATURES_CALL(before_seal);
@@ -527,24 +513,19 @@ propose_write_set(bool prepares, NodePart *parts, NodeAnswer *answer)
 	claim_before_proposal(parts);
 	if (prepares)
 		nparts = prepare_seal(parts);
-	optimistic_before_proposal();
 	FEATURES_CALL(before_proposal);
 	commit_propose(parts, nparts, prepares, answer);
 	FEATURES_CALL(decided, answer);
 	FEATURES_CALL(report_verdict, answer);
-	return nparts;
 }
 
 /* After deferred constraints and triggers, at the last point where an error still aborts cleanly. */
 static void
 pre_commit(void)
 {
-	NodePart	parts[WRITESET_PARTS];
 	NodeAnswer	answer;
 	bool		needs_entry;
 
-	if (defer_pre_commit())
-		return;
 	replay_pre_commit();
 	readonly_pre_commit();
 	ahead_pre_commit();
@@ -554,18 +535,20 @@ pre_commit(void)
 	large_xact_before_commit();
 	if (!commit_has_to_propose(needs_entry))
 		return;
-	(void) propose_write_set(false, parts, &answer);
+	propose_write_set(false, &answer);
 	commit_report_verdict(&answer);
 	commit_decided(&answer);
 }
 
-/* Returns the number of the entry's parts, with cancels held off; 0: the transaction is this server's own. */
-static int
-propose_prepared(NodePart *parts, NodeAnswer *answer)
+/* The same point of PREPARE TRANSACTION. */
+static void
+pre_prepare(void)
 {
+	NodeAnswer	answer;
 	bool		has_fences = false;
-	int			nparts;
 
+	if (replication_is_applying())
+		return;
 	commit_pre_prepare();
 	if (prepare_begin())
 		has_fences = complete_write_set();
@@ -576,25 +559,11 @@ propose_prepared(NodePart *parts, NodeAnswer *answer)
 	}
 	FEATURES_CALL(before_prepare);
 	if (!prepare_needs_entry(has_fences))
-		return 0;
+		return;
 	large_xact_before_commit();
 	(void) commit_has_to_propose(true);
-	nparts = propose_write_set(true, parts, answer);
-	prepare_decided(answer);
-	return nparts;
-}
-
-/* The point of pre_commit() in PREPARE TRANSACTION. */
-static void
-pre_prepare(void)
-{
-	NodePart	parts[WRITESET_PARTS + 1];
-	NodeAnswer	answer;
-
-	if (replication_is_applying() || defer_is_active() || propose_prepared(parts, &answer) == 0)
-		return;
-	prepare_take_row();
-	RESUME_CANCEL_INTERRUPTS();
+	propose_write_set(true, &answer);
+	prepare_decided(&answer);
 }
 
 static void
@@ -613,36 +582,15 @@ forget_transaction(void)
 	ddlguard_forget();
 	ddlrows_forget();
 	newtables_forget();
-	optimistic_forget();
 	commit_forget();
 	(void) prepare_forget();
-	defer_forget();
 	user_code_transaction_end();
-}
-
-static void
-after_prepare(void)
-{
-	replay_transaction_end(true);
-	claim_transaction_end(0);
-	ddl_lock_transaction_end(prepare_forget());
-	FEATURES_CALL(transaction_end, false);
-	defer_block_has_ended();
-	forget_transaction();
 }
 
 static void
 after_commit(void)
 {
 	uint64		index;
-
-	/* Modules learn of the decision in the next transaction, as from any COMMIT PREPARED. */
-	if (defer_is_active())
-	{
-		ordercommit_committed();
-		after_prepare();
-		return;
-	}
 
 	/* Must precede the wakeup of sessions waiting for these entries. */
 	FEATURES_CALL(transaction_end, true);
@@ -702,7 +650,11 @@ transaction_ends(XactEvent event)
 			after_abort();
 			break;
 		case XACT_EVENT_PREPARE:
-			after_prepare();
+			replay_transaction_end(true);
+			claim_transaction_end(0);
+			ddl_lock_transaction_end(prepare_forget());
+			FEATURES_CALL(transaction_end, false);
+			forget_transaction();
 			break;
 		default:
 			break;				/* parallel workers change nothing */

@@ -5,8 +5,7 @@
  *
  * A prepare entry only inserts its row. The native transaction is made from the
  * row a moment later, unless the decision has come by then: that saves most
- * transactions two flushes of WAL. If the decision is in the same batch, there is
- * not even a row.
+ * transactions two flushes of WAL on each member but the origin.
  *
  * Nothing depends on the native transaction, since a COMMIT PREPARED entry has
  * all records again. So one that cannot be made is left out, and those that block
@@ -42,8 +41,8 @@
 #include "rows/store/apply.h"
 #include "rows/store/apply_handover.h"
 
+#define DELAY_US		INT64CONST(20000)
 #define RETRY_US		INT64CONST(2000000)
-#define KEPT_PAYLOAD	65536	/* a larger one is inserted at once, without a copy */
 #define FIRST_WAIT_MS	20		/* for a lock; doubled each time */
 #define LIMITED_WAITS	6
 #define QUIET_FAILURES	2		/* the abort may have released what was in the way */
@@ -55,14 +54,11 @@ typedef struct Unprepared
 	int			failures;
 	int			timeouts;
 	uint32		preparer;		/* of its row */
-	uint64		listing;		/* later ones have to show it */
-	bool		is_busy;		/* its session had not left it at the last try */
 	bool		is_only_row;	/* certainly no session or native transaction here, and no statements */
 	char		gid[GIDSIZE];
 } Unprepared;
 
 static List *unprepared = NIL;	/* in TopMemoryContext */
-static List *new_rows = NIL;	/* to be inserted at the end of the batch; in TopTransactionContext */
 static bool must_read_table = true; /* the list is incomplete */
 static uint64 resume_index = 0; /* no native transaction is made before this entry is applied */
 
@@ -114,7 +110,6 @@ unprepared_add(const PreparedRow *row, int64 delay_us, bool is_only_row)
 	item = palloc0_object(Unprepared);
 	item->due_us = node_monotonic_us() + delay_us;
 	item->preparer = row->preparer;
-	item->listing = must_read_table ? 0 : pg_atomic_read_u64(&prepared_state->listings_wanted);
 	item->is_only_row = is_only_row;
 	strlcpy(item->gid, row->gid, sizeof(item->gid));
 	unprepared_remove(row->gid);
@@ -166,7 +161,7 @@ settled_row(const char *gid, bool *is_busy)
 	return *is_busy ? NULL : prepared_row_find(gid);
 }
 
-/* Once it is hurried, the session waits for nothing but an entry that is applied, or a verdict. */
+/* The session waits for nothing but an entry that is applied. */
 static PreparedRow *
 await_settled_row(const char *gid)
 {
@@ -174,10 +169,7 @@ await_settled_row(const char *gid)
 	bool		is_busy;
 
 	while ((row = settled_row(gid, &is_busy)) == NULL && is_busy)
-	{
-		prepared_hurry_sessions();
 		node_pause(1);
-	}
 	return row;
 }
 
@@ -249,14 +241,14 @@ try_to_prepare(Unprepared *item)
 {
 	volatile bool is_done = false;
 
-	item->is_busy = false;
 	PG_TRY();
 	{
 		PreparedRow *row;
+		bool		is_busy;
 
 		handover_end_trial();
 		begin_between_entries();
-		row = settled_row(item->gid, &item->is_busy);
+		row = settled_row(item->gid, &is_busy);
 		if (row != NULL && !TransactionIdIsValid(row->native_xid))
 		{
 			node_apply_busy(row->index);
@@ -265,8 +257,8 @@ try_to_prepare(Unprepared *item)
 		}
 		else
 			commit_between_entries();
-		item->due_us = node_monotonic_us() + PREPARED_DELAY_US;
-		is_done = !item->is_busy;
+		item->due_us = node_monotonic_us() + DELAY_US;
+		is_done = !is_busy;
 	}
 	PG_CATCH();
 	{
@@ -320,70 +312,25 @@ prepared_must_yield(void)
 /* ---------- entries ---------- */
 
 static void
-apply_prepare(const RlogRecord *entry, const WsPrepared *record)
+apply_prepare(const RlogRecord *entry, const WsPrepared *record, char *gid)
 {
-	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-	PreparedRow *row = palloc0_object(PreparedRow);
-	bool		has_statements = apply_has_statements(entry->data, entry->len);
 	RaftXactId	xact_id;
 	RaftTimestamp timestamp;
+	PreparedRow row = {.gid = gid,.index = entry->index,.payload = {entry->data, entry->len}};
+	bool		has_statements = apply_has_statements(entry->data, entry->len);
 
 	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
 	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
-	row->gid = pnstrdup(record->gid.data, record->gid.len);
-	row->index = entry->index;
-	row->owner = pnstrdup(record->owner.data, record->owner.len);
-	row->prepared = (TimestampTz) timestamp.physical_us;
-	row->preparer = prepared_preparer_of(xact_id);
-	row->local_node = record->has_local_part ? xact_id.node : 0;
-	row->payload = (NodePart) {entry->data, entry->len};
-	if (prepared_fits_batch(entry) && entry->len <= KEPT_PAYLOAD)
-	{
-		row->payload.data = memcpy(palloc(entry->len), entry->data, entry->len);
-		new_rows = lappend(new_rows, row);
-	}
-	else
-	{
-		prepared_row_insert(row);
-		CommandCounterIncrement();	/* the decision may be in this batch */
-	}
-	MemoryContextSwitchTo(old);
+	row.owner = pnstrdup(record->owner.data, record->owner.len);
+	row.prepared = (TimestampTz) timestamp.physical_us;
+	row.preparer = prepared_preparer_of(xact_id);
+	row.local_node = record->has_local_part ? xact_id.node : 0;
+	prepared_row_insert(&row);
+	CommandCounterIncrement();	/* the decision may be in this batch */
 
 	/* The DDL locks of a schema change end with this entry. */
-	unprepared_add(row, has_statements ? 0 : PREPARED_DELAY_US, !has_statements && xact_id.node != node_id());
+	unprepared_add(&row, has_statements ? 0 : DELAY_US, !has_statements && xact_id.node != node_id());
 	publish_unprepared();
-}
-
-/* False: it is not among them. */
-static bool
-drop_new_row(const char *gid)
-{
-	ListCell   *lc;
-
-	foreach(lc, new_rows)
-	{
-		if (strcmp(((PreparedRow *) lfirst(lc))->gid, gid) != 0)
-			continue;
-		new_rows = foreach_delete_current(new_rows, lc);
-		return true;
-	}
-	return false;
-}
-
-void
-prepared_flush(void)
-{
-	ListCell   *lc;
-
-	foreach(lc, new_rows)
-		prepared_row_insert(lfirst(lc));
-	new_rows = NIL;
-}
-
-void
-prepared_forget(void)
-{
-	new_rows = NIL;
 }
 
 static void
@@ -438,23 +385,19 @@ prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
 	RaftXactId	xact_id;
 	PreparedRow *row;
 	bool		commit;
-	bool		is_new;
 	char	   *gid;
 
 	(void) ws_read_prepared(&rd, entry->data, entry->len, &record);
+	gid = pnstrdup(record.gid.data, record.gid.len);
 	if (record.action == WS_PREPARE)
 	{
-		apply_prepare(entry, &record);
+		apply_prepare(entry, &record, gid);
 		return false;
 	}
-	gid = pnstrdup(record.gid.data, record.gid.len);
 	commit = record.action == WS_COMMIT_PREPARED;
-	is_new = drop_new_row(gid);
-	row = is_new ? NULL : await_settled_row(gid);
+	row = await_settled_row(gid);
 	unprepared_remove(gid);
 	publish_unprepared();
-	if (is_new)
-		return commit;
 	if (row != NULL && TransactionIdIsValid(row->native_xid))
 	{
 		if (commit && !is_skipped && may_commit_natively(row, entry->index))
@@ -560,16 +503,15 @@ prepared_work(void)
 	if (!node_is_member() || repair_wanted_here() || repair_covers_any(node_applied_index() + 1))
 		return RETRY_US / 1000;
 	if (node_applied_index() < resume_index)
-		return PREPARED_DELAY_US / 1000; /* a session that commits that entry does not wake us */
+		return DELAY_US / 1000; /* a session that commits that entry does not wake us */
 	if (must_read_table)
 		read_table();
 	foreach(lc, unprepared)
 	{
 		Unprepared *item = lfirst(lc);
 		int			timeouts = item->timeouts;
-		int64		late_us = item->is_only_row ? node_pacing_delay_us() : 0;	/* the decision may be held back */
 
-		if ((item->due_us + late_us <= node_monotonic_us() || (is_listed && item->failures < QUIET_FAILURES)) &&
+		if ((item->due_us <= node_monotonic_us() || (is_listed && item->failures < QUIET_FAILURES)) &&
 			(try_to_prepare(item) || (item->failures == 1 && try_to_prepare(item))))
 		{
 			pfree(item);
@@ -577,17 +519,10 @@ prepared_work(void)
 		}
 		else if (item->timeouts > timeouts)
 			return 0;			/* a listing has to wait on */
-		else if (is_listed && item->is_busy && item->listing < listing)
-		{
-			prepared_hurry_sessions();
-			listing = item->listing;
-			next_us = 0;
-		}
 		else
-			next_us = Min(next_us, item->due_us + late_us);
+			next_us = Min(next_us, item->due_us);
 	}
 	publish_unprepared();
-	if (listing > pg_atomic_read_u64(&prepared_state->listings_ready))
-		pg_atomic_write_u64(&prepared_state->listings_ready, listing);
+	pg_atomic_write_u64(&prepared_state->listings_ready, listing);
 	return next_us == PG_INT64_MAX ? LONG_MAX : (long) (Max(next_us - node_monotonic_us(), 0) / 1000 + 1);
 }

@@ -75,6 +75,7 @@
 #include "rows/schema_log.h"
 
 #define BATCH_ENTRIES		256
+#define BATCH_PREPARED		16	/* each lookup of a reused gid passes its earlier rows in the batch */
 #define BATCH_BYTES			(Size) (1024 * 1024)
 #define BATCH_US			INT64CONST(200000)
 #define FLUSH_INTERVAL_MS	2000
@@ -289,7 +290,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	if (entry->index != PG_UINT64_MAX && is_prepared_entry(entry))
 	{
 		batch->has_effect = true;
-		if (!prepared_fits_batch(entry))
+		if (batch->entries + 1 >= BATCH_PREPARED || !prepared_fits_batch(entry))
 			batch->closed = true;
 		if (!prepared_apply_entry(entry, entry->index == skipped_index))
 		{
@@ -408,9 +409,7 @@ hand_over_entry(const RlogRecord *entry, RaftXactId xact_id)
 static bool
 displace_trial(const RlogRecord *entry, const Batch *batch)
 {
-	/* After an optimistic trial, a DDL lock most likely means that its statement has started over. */
-	if ((ws_is_ddl_lock(entry->data, entry->len) && !handover_has_optimistic_trial()) ||
-		!handover_cancel_trial() || !apply_has_statements(entry->data, entry->len))
+	if (ws_is_ddl_lock(entry->data, entry->len) || !handover_cancel_trial() || !apply_has_statements(entry->data, entry->len))
 		return true;
 	if (batch->entries == 0)
 		handover_end_trial();
@@ -503,7 +502,6 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 			batch->closed = true;
 	}
 	kinds_flush();
-	prepared_flush();
 	apply_rows_end();
 	PopActiveSnapshot();
 	if (batch->has_effect)
@@ -611,7 +609,6 @@ apply_clean_up_after_error(void)
 	conflict_spare_writers(false);
 	apply_rows_forget();
 	kinds_forget();
-	prepared_forget();
 	apply_in_user_statement = false;
 	ddl_depth = 0;
 	RESUME_INTERRUPTS();

@@ -47,10 +47,6 @@ extern bool prepared_fits_batch(const RlogRecord *entry);
 /* For an entry with WS_FLAG_PREPARED. True: its other records are to be applied. */
 extern bool prepared_apply_entry(const RlogRecord *entry, bool is_skipped);
 
-/* Before the commit of a batch, and after its abort. */
-extern void prepared_flush(void);
-extern void prepared_forget(void);
-
 /* Outside a transaction, and before each attempt at a table sync. Returns when to call again, in ms. */
 extern long prepared_work(void);
 extern void prepared_tables_replaced(void);

@@ -45,6 +45,7 @@
 #define ADMISSION_US	INT64CONST(5000)	/* for the apply worker to end its transaction */
 #define KEEP_US			INT64CONST(500000)	/* for the entry; readers may be waiting */
 #define TURN_US			INT64CONST(50000)	/* the same, once another trial waits */
+#define KEPT_LOCK_TIMEOUT "20ms"
 
 static void
 put_text(StringInfo to, const char *string)
@@ -71,11 +72,11 @@ clean_up(MemoryContext context)
 /* ---------- a trial that is kept ---------- */
 
 static bool
-is_admitted(const TrialRequest *request)
+is_admitted(RaftXactId xact_id)
 {
 	int64		deadline_us = node_monotonic_us() + ADMISSION_US;
 
-	while (!handover_register_trial(request->xact_id, request->is_optimistic))
+	while (!handover_register_trial(xact_id))
 	{
 		if (node_monotonic_us() > deadline_us)
 			return false;
@@ -116,7 +117,7 @@ make_kept_trial(const TrialRequest *request, StringInfo answer)
 	MemoryContext context = CurrentMemoryContext;
 	volatile bool is_answered = false;
 
-	if (request->write_set.len == 0 || !is_admitted(request))
+	if (request->write_set.len == 0 || !is_admitted(request->xact_id))
 		return false;
 	PG_TRY();
 	{
@@ -124,7 +125,7 @@ make_kept_trial(const TrialRequest *request, StringInfo answer)
 		StartTransactionCommand();
 		replication_begin_applying();
 		(void) GetTopTransactionId();
-		ddltrial_set_limits(true);
+		ddltrial_set_limits(KEPT_LOCK_TIMEOUT);
 		apply_undecided(request->xact_id, request->write_set.data, request->write_set.len, false);
 		disable_timeout(STATEMENT_TIMEOUT, false);
 		ws_put_fixed(answer, 0, 4);
@@ -165,7 +166,7 @@ make_trial(TrialRequest request)
 		if (!is_answered)
 		{
 			jobworker_start_xact();
-			ddltrial_run(request.records.data, request.records.len, request.is_optimistic);
+			ddltrial_run(request.records.data, request.records.len);
 			jobworker_commit_xact();
 			ws_put_fixed(&answer, 0, 4);
 		}

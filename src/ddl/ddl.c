@@ -52,7 +52,6 @@
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/concurrent_index.h"
-#include "ddl/optimistic.h"
 #include "rows/tables.h"
 #include "rows/uncaptured.h"
 
@@ -312,8 +311,6 @@ ddl_done(DdlPlan *plan)
 	if (plan->route == DDL_REPLICATED)
 	{
 		ddl_send(plan);
-		if (!plan->sent)
-			optimistic_give_up();
 		indexjob_follow(plan->job_objects);
 		FEATURES_CALL(schema_event, SCHEMA_CHANGE_SENT, plan->stmt);
 	}

@@ -32,9 +32,6 @@ extern void ddl_send(DdlPlan *plan);
 
 /* ---------- changed_tree.c ---------- */
 
-/* NULL unless the text is exactly one statement. */
-extern Node *ddl_parse_one(const char *text);
-
 /* ---------- ddl_record.c ---------- */
 
 extern void ddl_put_truncate(List *numbers, bool restart_identity, CommandId command);
@@ -73,9 +70,6 @@ extern bool ddl_is_permitted(const DdlPlan *plan);
 /* If so, ddl_lock_acquire() for those and for the tables that it reaches. Idempotent. */
 extern void ddl_lock_statement(DdlPlan *plan);
 
-/* Would this transaction have to acquire a DDL lock for the table? */
-extern bool ddl_lock_is_missing(Oid relid);
-
 /*
  * For a statement that proposes nothing. One that commits by itself keeps the locks until
  * ddl_lock_statement_end(), which does not throw.
@@ -85,9 +79,6 @@ extern void ddl_lock_statement_end(void);
 
 /* maintenance.c: in place of utility_execute(), for VACUUM, ANALYZE, CLUSTER and REINDEX. */
 extern void maintenance_execute(DdlPlan *plan, struct Utility *u);
-
-/* How many blocks a rewrite of this table, its partitions and its indexes reads. Keeps no lock. */
-extern uint64 maintenance_blocks(Oid relid);
 
 /* ---------- ddl_reach.c: these add to plan->reached ---------- */
 

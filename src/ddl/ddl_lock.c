@@ -61,7 +61,6 @@
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_lock_internal.h"
-#include "ddl/optimistic.h"
 #include "rows/internal_entry.h"
 #include "rows/session.h"
 #include "rows/tables.h"
@@ -117,12 +116,6 @@ compare_keys(const void *a, const void *b)
 	return left < right ? -1 : left > right;
 }
 
-uint64
-ddl_lock_key(uint32 table_id)
-{
-	return keys_seed(table_id, 'G');
-}
-
 NodePart
 ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, uint64 snapshot_index)
 {
@@ -142,7 +135,7 @@ ddl_lock_payload(DdlLockAction action, RaftXactId owner, const List *table_ids, 
 		{
 			keys_of_member(keys_seed((uint32) lfirst_int(lc), 'T'), members[i]), 0
 		};
-		keys[n].key = ddl_lock_key((uint32) lfirst_int(lc));
+		keys[n].key = keys_seed((uint32) lfirst_int(lc), 'G');
 		keys[n++].delta = KEYS_ABOVE_ALL;
 	}
 	qsort(keys, nkeys, sizeof(LockKey), compare_keys);
@@ -206,12 +199,6 @@ tables_to_lock(List *relids)
 			ids = list_append_unique_int(ids, (int) id);
 	}
 	return ids;
-}
-
-bool
-ddl_lock_is_missing(Oid relid)
-{
-	return !node_is_alone() && tables_to_lock(list_make1_oid(relid)) != NIL;
 }
 
 /* ---------- the owner's slot ---------- */
@@ -449,9 +436,6 @@ lock_other_members(DdlLockAction action, const DdlPlan *plan, List *relids)
 		return;
 	ids = list_truncate(tables_to_lock(relids), DDL_LOCK_MAX_TABLES - list_length(locked_ids));
 	if (ids == NIL || (plan != NULL && !wait_for_local_writers(plan, relids)))
-		return;
-	if (plan != NULL && plan->route == DDL_REPLICATED && !plan->ops->runs_script && locked_ids == NIL &&
-		optimistic_begin(ids, IsA(plan->stmt, IndexStmt)))
 		return;
 
 	xact_id = commit_xact_id();

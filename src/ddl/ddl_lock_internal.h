@@ -75,9 +75,6 @@ typedef struct DdlLockShared
 
 extern DdlLockShared *ddl_lock_shared;
 
-/* The key that stands for the lock itself. */
-extern uint64 ddl_lock_key(uint32 table_id);
-
 /* Payload of an entry; palloc'ed. Keys only where it acquires. */
 extern NodePart ddl_lock_payload(DdlLockAction action, RaftXactId owner,
 								 const List *table_ids, uint64 snapshot_index);

@@ -73,7 +73,6 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
-#include "ddl/optimistic.h"
 #include "entry/entry.h"
 #include "lib/bytes.h"
 #include "node/remote/sql_probe.h"
@@ -86,7 +85,6 @@
 PG_FUNCTION_INFO_V1(quorum_try_statements);
 
 #define LOCK_TIMEOUT		"500ms"
-#define BRIEF_LOCK_TIMEOUT	"20ms"	/* where another attempt follows */
 #define STATEMENT_TIMEOUT_MS 5000
 #define APPLY_WAIT_US		INT64CONST(2000000)
 
@@ -219,9 +217,6 @@ try_elsewhere(const StringInfoData *records, const NodePart *to_keep)
 	nanswers += try_in_sessions(records, others, answers + nanswers);
 	for (int i = 0; i < nanswers; i++)
 	{
-		/* A DDL lock would have aborted the writer that is in the way. */
-		if (answers[i].sqlstate == ERRCODE_LOCK_NOT_AVAILABLE)
-			optimistic_give_up();
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))
 			continue;
 
@@ -231,7 +226,6 @@ try_elsewhere(const StringInfoData *records, const NodePart *to_keep)
 		 */
 		if (answers[i].sqlstate != ERRCODE_CHECK_VIOLATION && answers[i].sqlstate != ERRCODE_NOT_NULL_VIOLATION)
 			ddltrial_report_objection(&answers[i]);
-		optimistic_give_up();
 		delivery_note(FACT_ROW_WORK);
 	}
 	require_oldest_major(answers, nanswers);
@@ -248,8 +242,6 @@ ddltrial_before_proposal(const NodePart *parts, bool prepares)
 	Assert(!replication_is_applying());
 	if (!writeset_contents.statements || node_is_alone())
 		return;
-	if (delivery_choose(parts[0].len + parts[1].len) != DELIVERY_LOG)
-		optimistic_give_up();	/* ahead sessions take the DDL locks over */
 	initStringInfo(&statements);
 	may_keep = copy_statements(&parts[1], nrecords, &statements) && !prepares &&
 		delivery_may_keep_trial(parts[0].len + parts[1].len);
@@ -316,10 +308,10 @@ run_statements(const void *records, Size len)
 
 /* No parallel workers: they would need a lock group of their own. */
 void
-ddltrial_set_limits(bool waits_briefly)
+ddltrial_set_limits(const char *lock_timeout)
 {
 	const char *const settings[][2] = {
-		{"lock_timeout", waits_briefly ? BRIEF_LOCK_TIMEOUT : LOCK_TIMEOUT},
+		{"lock_timeout", lock_timeout},
 		{"max_parallel_workers_per_gather", "0"},
 		{"max_parallel_maintenance_workers", "0"},
 	};
@@ -341,13 +333,13 @@ ddltrial_await(uint64 index)
 }
 
 void
-ddltrial_run(const void *records, Size len, bool waits_briefly)
+ddltrial_run(const void *records, Size len)
 {
 	Subxact		subxact;
 
 	subxact_begin(&subxact);
 	replication_begin_trial();
-	ddltrial_set_limits(waits_briefly);
+	ddltrial_set_limits(LOCK_TIMEOUT);
 	PG_TRY();
 	{
 		run_statements(records, len);
@@ -376,7 +368,7 @@ quorum_try_statements(PG_FUNCTION_ARGS)
 	if (VARSIZE_ANY_EXHDR(statements) > 0)
 	{
 		ddltrial_await((uint64) PG_GETARG_INT64(0));
-		ddltrial_run(VARDATA_ANY(statements), VARSIZE_ANY_EXHDR(statements), false);
+		ddltrial_run(VARDATA_ANY(statements), VARSIZE_ANY_EXHDR(statements));
 	}
 	PG_RETURN_VOID();
 }

@@ -39,10 +39,10 @@ extern void ddltrial_prepare_process(void);
 extern void ddltrial_await(uint64 index);
 
 /* The time that a trial may take, and that it may wait for one lock. For the current (sub)transaction. */
-extern void ddltrial_set_limits(bool waits_briefly);
+extern void ddltrial_set_limits(const char *lock_timeout);
 
 /* ERROR unless this member could apply these records. */
-extern void ddltrial_run(const void *records, Size len, bool waits_briefly);
+extern void ddltrial_run(const void *records, Size len);
 
 /* ---------- trial_request.c ---------- */
 
@@ -50,7 +50,6 @@ typedef struct TrialRequest
 {
 	uint64		applied_index;	/* at the origin */
 	RaftXactId	xact_id;
-	bool		is_optimistic;	/* without DDL locks (optimistic.h) */
 	NodePart	records;
 	NodePart	write_set;		/* len 0: the trial is not to be kept */
 } TrialRequest;

@@ -101,22 +101,18 @@ blocks_to_process(Oid relid)
 	return blocks;
 }
 
-uint64
-maintenance_blocks(Oid relid)
-{
-	uint64		blocks = 0;
-	ListCell   *lc;
-
-	foreach(lc, get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
-		blocks += blocks_to_process(lfirst_oid(lc));
-	return blocks;
-}
-
 /* A DDL lock closes all partitions, while the one that is named is often not written any more. */
 static bool
 apply_worker_can_wait_for(Oid relid)
 {
-	return get_rel_relispartition(relid) || maintenance_blocks(relid) < SMALL_BLOCKS;
+	uint64		blocks = 0;
+	ListCell   *lc;
+
+	if (get_rel_relispartition(relid))
+		return true;
+	foreach(lc, get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+		blocks += blocks_to_process(lfirst_oid(lc));
+	return blocks < SMALL_BLOCKS;
 }
 
 static List *

@@ -4,7 +4,7 @@
  *		How a session asks the other members' trial workers (apply/trial_worker.c).
  *
  * A request is the origin's applied index (8 bytes), a transaction id (16),
- * whether the run is optimistic (1), and the records of the statements. If the id is
+ * a byte that only version 1.1 uses, and the records of the statements. If the id is
  * not zero, the worker may keep what it has done, and gets the whole write set instead.
  *
  * An answer is a SQLSTATE (4 bytes), 0 for success; else message, detail and
@@ -15,7 +15,6 @@
 #include "postgres.h"
 
 #include "ddl/ddl_trial.h"
-#include "ddl/optimistic.h"
 #include "entry/entry.h"
 #include "lib/bytes.h"
 #include "node/trial_relay.h"
@@ -68,7 +67,7 @@ put_request(StringInfo to, const StringInfoData *records, const NodePart *to_kee
 	ws_put_fixed(to, xact_id.node, 4);
 	ws_put_fixed(to, xact_id.incarnation, 4);
 	ws_put_fixed(to, xact_id.counter, 8);
-	ws_put_fixed(to, optimistic_is_running(), 1);
+	ws_put_fixed(to, 0, 1);
 	for (int i = 0; keeps && i < WRITESET_PARTS; i++)
 		appendBinaryStringInfo(to, to_keep[i].data, (int) to_keep[i].len);
 	if (!keeps)
@@ -88,7 +87,6 @@ trial_request_read(const char *data, Size len)
 	request.xact_id.node = get_u32(head + 8);
 	request.xact_id.incarnation = get_u32(head + 12);
 	request.xact_id.counter = get_u64(head + 16);
-	request.is_optimistic = head[24] != 0;
 	request.records.data = data + HEAD_SIZE;
 	request.records.len = len - HEAD_SIZE;
 	if (request.xact_id.node != 0 && ws_read_open(&rd, request.records.data, request.records.len))

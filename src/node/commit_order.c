@@ -10,11 +10,6 @@
  * full barrier in between, so at least one sees the other and no wakeup is
  * lost.
  *
- * A session's prepare entry at the end of the log is "reserved": it has no owner
- * yet. If the session's COMMIT PREPARED is the next entry, it gets both and commits
- * them at once, so the transaction needs no row (src/prepared). A process that could be
- * held up ends the reservation, and so does the Raft worker after a moment (publish.c).
- *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -38,21 +33,7 @@ wake_owner(uint64 index)
 {
 	uint32		owner = pg_atomic_read_u32(owner_of(index));
 
-	if (owner != NODE_OWNER_RESERVED)
-		node_wake_proc(owner ? owner : pg_atomic_read_u32(&node_shared->apply_proc));
-}
-
-static bool
-change_owner(uint64 index, uint32 from, uint32 to)
-{
-	return pg_atomic_read_u32(owner_of(index)) == from && pg_atomic_compare_exchange_u32(owner_of(index), &from, to);
-}
-
-void
-node_end_reservation(void)
-{
-	if (change_owner(pg_atomic_read_u64(&node_shared->applied_index) + 1, NODE_OWNER_RESERVED, 0))
-		node_wake_apply();
+	node_wake_proc(owner ? owner : pg_atomic_read_u32(&node_shared->apply_proc));
 }
 
 /* ---------- the Raft worker's side ---------- */
@@ -61,11 +42,11 @@ node_end_reservation(void)
  * Entry `index` is committed. If the session that posted xact_id is still
  * waiting in its slot, make it the owner, unless it asked for the apply worker
  * to commit it. detail becomes NodeAnswer.conflict_index, a lock's fencing
- * token. decides_previous: the entry before it is its prepare entry.
+ * token.
  */
 bool
 node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows_index, RaftTimestamp timestamp,
-					   uint64 detail, bool decides_previous, bool *there)
+					   uint64 detail, bool *there)
 {
 	NodeSlot   *slot = &node_shared->slots[procno];
 	bool		taken = false;
@@ -91,8 +72,6 @@ node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows
 		}
 		else
 		{
-			if (decides_previous)
-				(void) change_owner(index - 1, NODE_OWNER_RESERVED, procno + 1);
 			slot->state = SLOT_DECIDED;
 			pg_atomic_write_u32(owner_of(index), procno + 1);
 			taken = true;
@@ -191,9 +170,7 @@ node_commit_order_wait(uint64 index, bool (*must_abort) (void))
 
 	for (;;)
 	{
-		uint64		applied = pg_atomic_read_u64(&node_shared->applied_index);
-
-		if (applied == index - 1 || (applied == index - 2 && pg_atomic_read_u32(owner_of(index - 1)) == compat_my_procno() + 1))
+		if (pg_atomic_read_u64(&node_shared->applied_index) == index - 1)
 			return true;
 		if (ProcDiePending || (must_abort && must_abort()) || QueryCancelPending)
 			return false;
@@ -397,9 +374,8 @@ node_commit_order_abandon(void)
 	if (index != 0)
 	{
 		pg_atomic_write_u32(owner_of(index), 0);
-		(void) change_owner(index - 1, compat_my_procno() + 1, 0);
 		pg_memory_barrier();
-		if (pg_atomic_read_u64(&node_shared->applied_index) + 2 >= index)
+		if (pg_atomic_read_u64(&node_shared->applied_index) == index - 1)
 			node_wake_proc(pg_atomic_read_u32(&node_shared->apply_proc));
 	}
 }

@@ -18,7 +18,6 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
-#include "entry/held.h"
 #include "node/flow_control.h"
 #include "node/shared_state.h"
 
@@ -98,7 +97,6 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 	dsm_segment *mapping = NULL;
 	char	   *dest = slot->small;
 	int64		posted_us = node_monotonic_us();
-	bool		can_wait;
 
 	Assert(slot->state == SLOT_FREE);
 	node_note_client();			/* its statement may have begun long ago */
@@ -111,9 +109,6 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 		dest += parts[i].len;
 	}
 	NODE_ASSERT(len > NODE_INLINE_SIZE || dest == slot->small + len);
-
-	/* Only proposals that commit in order are batched. A decision would wait for its own prepare entry. */
-	can_wait = kind == NODE_REQ_PROPOSE && !apply_worker_commits && !held_is_decision((const uint8 *) dest - len, len);
 	node_payload_unmap(mapping);
 
 	SpinLockAcquire(&slot->mutex);
@@ -132,9 +127,12 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 
 	pg_memory_barrier();
 	push_on_stack(procno);
-	node_gather(can_wait);
-	if (can_wait)
-		node_end_reservation();
+
+	/*
+	 * Only proposals that commit in order are batched; others are due at
+	 * once.
+	 */
+	node_gather(kind == NODE_REQ_PROPOSE && !apply_worker_commits);
 	if (node_round_is_due())
 		node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
 }

@@ -141,7 +141,6 @@ extern char *node_describe_stopped_peers(void); /* palloc'ed; names, entries
 extern uint32 node_id(void);	/* 0 before there is a cluster */
 extern uint32 node_incarnation(void);	/* number of server starts; 0 if not
 										 * yet known */
-extern int64 node_pacing_delay_us(void);	/* how long the leader, and then we, may hold an entry back now */
 extern void node_note_client(void); /* mark this member as having active
 									 * clients */
 extern bool node_is_leader(void);
@@ -316,8 +315,7 @@ extern NodeApplied node_wait_applied_elsewhere(uint64 index, NodeVoters voters, 
 extern void node_will_wait_elsewhere(RaftXactId xact_id);
 
 /*
- * Wait until applied_index == index - 1, or index - 2 for a decision that has got
- * its reserved prepare entry (commit_order.c). Returns false if must_abort returns
+ * Wait until applied_index == index - 1. Returns false if must_abort returns
  * true, on termination or query cancel, or after quorum.commit_timeout. The
  * caller must then abort with 40003: its entry remains committed in the log,
  * and node_commit_order_abandon() passes it to the apply worker.

@@ -37,13 +37,4 @@ prepared_shmem_init(void)
 	pg_atomic_init_u32(&prepared_state->can_yield, 0);
 	pg_atomic_init_u32(&prepared_state->must_yield, 0);
 	pg_atomic_init_u32(&prepared_state->yield_wanted, 0);
-	pg_atomic_init_u64(&prepared_state->hurries, 0);
-	ConditionVariableInit(&prepared_state->hurried);
-}
-
-void
-prepared_hurry_sessions(void)
-{
-	(void) pg_atomic_fetch_add_u64(&prepared_state->hurries, 1);
-	ConditionVariableBroadcast(&prepared_state->hurried);
 }

@@ -4,7 +4,7 @@
  *		What the processes of a member share about prepared transactions
  *		(src/prepared/README.md).
  *
- * No field needs a lock. A crash zeroes them, and the apply worker starts again
+ * All fields are atomics. A crash zeroes them, and the apply worker starts again
  * from quorum._prepared.
  *
  *-------------------------------------------------------------------------
@@ -15,10 +15,6 @@
 #include "postgres.h"
 
 #include "port/atomics.h"
-#include "storage/condition_variable.h"
-
-/* So long a transaction waits for its decision before it is prepared natively. */
-#define PREPARED_DELAY_US	INT64CONST(20000)
 
 /* For the Raft worker, in node_dsa(): this, then for each transaction a PreparedImageItem and its bytes. */
 typedef struct PreparedImage
@@ -53,18 +49,11 @@ typedef struct PreparedState
 
 	/* A session asks for the same, since it cannot lock quorum._prepared. The apply worker resets it. */
 	pg_atomic_uint32 yield_wanted;
-
-	/* The apply worker counts up and broadcasts; sessions read (prepared/defer.c). */
-	pg_atomic_uint64 hurries;
-	ConditionVariable hurried;
 } PreparedState;
 
 extern PreparedState *prepared_state;
 
 extern Size prepared_shmem_size(void);
 extern void prepared_shmem_init(void);
-
-/* Sessions that have proposed a prepare entry are not to wait for its decision. */
-extern void prepared_hurry_sessions(void);
 
 #endif							/* PGQ_PREPARED_STATE_H */

@@ -15,8 +15,7 @@
  *								that entry here (procno + 1), or 0 for the apply
  *								worker. Written by the Raft worker before it
  *								publishes commit_index, changed to 0 by a session
- *								that gives its entry up; see also
- *								NODE_OWNER_RESERVED. The ring is never lapped:
+ *								that gives its entry up. The ring is never lapped:
  *								commit_index <= applied_index + NODE_COMMIT_ORDER_RING.
  *	NodeShared.commits[]		ring indexed by log index: which transaction commits
  *								that entry here. Written by the next committer,
@@ -233,7 +232,6 @@ typedef struct NodeShared
 	pg_atomic_uint64 raft_last;
 	pg_atomic_uint32 client_seen;	/* set by sessions, cleared by the Raft
 									 * worker (pacing.c) */
-	pg_atomic_uint32 is_paced;	/* idle under load; the Raft worker writes */
 	pg_atomic_uint64 gathered;	/* proposals since the last round; likewise */
 	pg_atomic_uint64 gather_index;	/* last entry while gathering a batch,
 									 * else 0 */
@@ -397,12 +395,7 @@ typedef struct NodeAppliedRequest
 extern void node_publish_commit(uint64 first, uint64 last);
 extern void node_wake_next_owner(uint64 first);
 extern bool node_commit_order_give(int procno, RaftXactId xact_id, uint64 index, uint64 rows_index, RaftTimestamp timestamp,
-								   uint64 detail, bool decides_previous, bool *there);
-
-/* In owner[]: see commit_order.c. Any process may hand such an entry to the apply worker. */
-#define NODE_OWNER_RESERVED PG_UINT32_MAX
-
-extern void node_end_reservation(void);
+								   uint64 detail, bool *there);
 
 /*
  * Count a proposal for the next round, which becomes due at once unless the

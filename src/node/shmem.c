@@ -120,7 +120,6 @@ node_shmem_init(void)
 	pg_atomic_init_u64(&node_shared->raft_commit, 0);
 	pg_atomic_init_u64(&node_shared->raft_last, 0);
 	pg_atomic_init_u32(&node_shared->client_seen, 0);
-	pg_atomic_init_u32(&node_shared->is_paced, 0);
 	pg_atomic_init_u64(&node_shared->gathered, 0);
 	pg_atomic_init_u64(&node_shared->gather_index, 0);
 	pg_atomic_init_u32(&node_shared->has_quorum, 0);
@@ -401,12 +400,6 @@ node_note_client(void)
 {
 	if (MyBackendType == B_BACKEND && pg_atomic_read_u32(&node_shared->client_seen) == 0)
 		pg_atomic_write_u32(&node_shared->client_seen, 1);
-}
-
-int64
-node_pacing_delay_us(void)
-{
-	return pg_atomic_read_u32(&node_shared->is_paced) != 0 ? 2 * INT64CONST(1000) * quorum_idle_member_delay_ms : 0;
 }
 
 bool

@@ -106,7 +106,6 @@ node_wait_applied(uint64 index, int64 deadline_us)
 		exit_registered = true;
 	}
 	wait_enter(index);
-	node_end_reservation();
 	/* The Raft worker may have deferred this wakeup (node/raft_worker/pacing.c). */
 	if (node_commit_index() > node_applied_index() &&
 		pg_atomic_read_u32(&node_shared->owner[(node_applied_index() + 1) % NODE_COMMIT_ORDER_RING]) == 0)

@@ -14,7 +14,6 @@
 #include "miscadmin.h"
 #include "storage/sinval.h"
 #include "utils/backend_status.h"
-#include "utils/timestamp.h"
 
 #include "compat.h"
 #include "pg/client_socket.h"
@@ -81,24 +80,9 @@ peek_input(char *buffer, int size)
 }
 
 int
-idle_client_peek(char *buffer, int size, long timeout_ms, bool (*is_over) (void))
+idle_client_peek(char *buffer, int size)
 {
-	TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), timeout_ms);
-	WaitEvent	event;
-	int			len;
+	int			len = client_input_may_be_buffered() ? 0 : peek_input(buffer, size);
 
-	if (client_input_may_be_buffered())
-		return 0;
-	ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, NULL);
-	for (;;)
-	{
-		if (InterruptPending || (is_over && is_over()) || WaitEventSetWait(FeBeWaitSet, timeout_ms, &event, 1, WAIT_EVENT_CLIENT_READ) == 0)
-			return 0;
-		if ((event.events & WL_LATCH_SET) == 0)
-			break;
-		ResetLatch(MyLatch);
-		timeout_ms = Min(timeout_ms, TimestampDifferenceMilliseconds(GetCurrentTimestamp(), deadline));
-	}
-	len = peek_input(buffer, size);
 	return Max(len, 0);
 }

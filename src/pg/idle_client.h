@@ -21,10 +21,9 @@
 extern void idle_client_wait(void (*on_wakeup) (void));
 
 /*
- * Copies the beginning of the client's next input, and leaves it unread. Returns its
- * length, or 0: after the timeout, for an interrupt, if the optional is_over() says so
- * at a wakeup, or if there may be input that we cannot see.
+ * Copies the beginning of the input that has arrived, and leaves it unread. Returns
+ * its length; 0 also if there may be input that we cannot see.
  */
-extern int	idle_client_peek(char *buffer, int size, long timeout_ms, bool (*is_over) (void));
+extern int	idle_client_peek(char *buffer, int size);
 
 #endif							/* PGQ_PG_IDLE_CLIENT_H */

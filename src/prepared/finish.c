@@ -4,8 +4,7 @@
  *		COMMIT PREPARED and ROLLBACK PREPARED in a session, on any member.
  *
  * The decision is an entry that names the prepare entry. The leader appends only
- * the first one (entry/held.h), and the apply worker carries it out, unless the
- * session still has the transaction open (defer.c).
+ * the first one (entry/held.h), and the apply worker carries it out.
  *
  *-------------------------------------------------------------------------
  */
@@ -18,7 +17,6 @@
 #include "feature.h"
 #include "lib/bytes.h"
 #include "node/starting.h"
-#include "prepared/defer.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
 #include "prepared/prepared_table.h"
@@ -44,20 +42,6 @@ check_may_finish(const PreparedRow *row)
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 			 errmsg("permission denied to finish prepared transaction"),
 			 errhint("Must be superuser or the user that prepared the transaction.")));
-}
-
-/* The row goes with the session's transaction. False: it is prepared natively now, and undecided for all we know. */
-static bool
-propose_for_deferred(const NodePart *parts, int nparts, NodeAnswer *answer)
-{
-	RaftXactId	xact_id = node_next_xact_id();
-	NodeVerdict verdict = defer_commit(xact_id, parts, nparts, answer);
-
-	if (verdict == NODE_REFUSED || verdict == NODE_APPLY_CONFLICT)
-		return false;
-	if (verdict != NODE_COMMITTED)
-		propose_report_failure(xact_id, answer);
-	return true;
 }
 
 /* False: another decision came first. */
@@ -88,8 +72,6 @@ propose_decision(const PreparedRow *row, bool commit, NodeAnswer *answer)
 	else
 		ws_encode_header(empty_head, WS_FLAG_PREPARED | WS_FLAG_ALONE, 0, 1, 0);
 	node_require_applying();
-	if (row == defer_row())
-		return propose_for_deferred(parts, lengthof(parts), answer);
 	return propose(node_next_xact_id(), parts, commit ? 3 : 2, VERDICT(NODE_REFUSED), answer) == NODE_COMMITTED;
 }
 
@@ -113,14 +95,6 @@ await_decision(uint64 index)
 	RESUME_CANCEL_INTERRUPTS();
 }
 
-static void
-decision_stands(const NodeAnswer *answer)
-{
-	FEATURES_CALL(decided, answer);
-	await_decision(answer->index);
-	decision_index = answer->index;
-}
-
 bool
 prepared_finish(const char *gid, bool commit, bool is_top_level)
 {
@@ -131,16 +105,6 @@ prepared_finish(const char *gid, bool commit, bool is_top_level)
 
 	if (!prepared_are_replicated())
 		return false;
-	if (defer_row() != NULL)
-	{
-		if (!commit || strcmp(gid, defer_row()->gid) != 0)
-			elog(ERROR, "unexpected statement in a prepared transaction");
-		if (propose_decision(defer_row(), commit, &answer))
-		{
-			decision_stands(&answer);
-			return true;
-		}
-	}
 	PreventInTransactionBlock(is_top_level, commit ? "COMMIT PREPARED" : "ROLLBACK PREPARED");
 	for (;;)
 	{
@@ -162,8 +126,10 @@ prepared_finish(const char *gid, bool commit, bool is_top_level)
 		prepared_catch_up();
 		is_current = true;
 	}
-	decision_stands(&answer);
+	FEATURES_CALL(decided, &answer);
+	await_decision(answer.index);
 	writeset_contents.statements = commit && apply_has_statements(row->payload.data, row->payload.len);
+	decision_index = answer.index;
 	return true;
 }
 

@@ -6,8 +6,7 @@
  * At XACT_EVENT_PRE_PREPARE the write set is proposed as for a commit, behind an
  * 'R' record. The apply worker stores the entry in quorum._prepared, on this
  * member too. Only then does PostgreSQL prepare the session's transaction, which
- * has no place in commit order: it makes nothing visible. That step is often put
- * off (defer.c), and the proposal is then made within the statement.
+ * has no place in commit order: it makes nothing visible.
  *
  * The entry cannot be taken back, so everything that PostgreSQL would refuse is
  * checked before the proposal. If the session fails afterwards all the same, the
@@ -38,7 +37,6 @@
 #include "node/status.h"
 #include "node/version.h"
 #include "pg/held_locks.h"
-#include "prepared/defer.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
 #include "prepared/prepared_table.h"
@@ -50,7 +48,6 @@
 #include "settings.h"
 
 #define POLL_US		INT64CONST(100000)
-#define SMALL_BYTES	65536
 
 /* Of the current transaction. */
 static struct
@@ -58,11 +55,9 @@ static struct
 	char	   *gid;			/* in TopTransactionContext */
 	bool		is_empty;		/* has written nothing at all */
 	bool		has_local_part; /* has changed what is not replicated */
-	bool		has_foreign_table;
 	int			limit;			/* the lowest max_prepared_transactions */
 	char		limiting_member[NODE_NAME_LEN];
-	uint64		index;			/* of its entry; 0: none */
-	bool		has_taken_row;
+	bool		has_entry;
 }			current;
 
 static ErrorContextCallback in_doubt;
@@ -76,12 +71,6 @@ prepare_note_gid(const char *gid)
 {
 	current.gid = MemoryContextStrdup(TopTransactionContext, gid);
 	current.is_empty = !TransactionIdIsValid(GetTopTransactionIdIfAny());
-}
-
-char *
-prepare_gid(void)
-{
-	return current.gid;
 }
 
 /* ---------- before the proposal ---------- */
@@ -166,7 +155,7 @@ require_native_slot(void)
 		report_too_many(quorum_node_name, max_prepared_xacts);
 }
 
-/* Returns the replicated tables that the transaction has locked, and sets has_local_part and has_foreign_table. */
+/* Returns the replicated tables that the transaction has locked, and sets has_local_part. */
 static List *
 examine_locks(void)
 {
@@ -174,7 +163,6 @@ examine_locks(void)
 	ListCell   *lc;
 
 	current.has_local_part = mixed_has_ordinary_change();
-	current.has_foreign_table = false;
 	foreach(lc, held_locks(LOCK_MODES_FROM(AccessShareLock)))
 	{
 		const HeldLock *lock = lfirst(lc);
@@ -185,22 +173,8 @@ examine_locks(void)
 		else if ((lock->modes & LOCKBIT_ON(RowExclusiveLock)) != 0 && get_rel_relkind(relid) == RELKIND_RELATION &&
 				 get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
 			current.has_local_part = true;
-		else if (get_rel_relkind(relid) == RELKIND_FOREIGN_TABLE)
-			current.has_foreign_table = true;
 	}
 	return relids;
-}
-
-/* A foreign-data wrapper may refuse PREPARE, and is asked only by the native one. */
-bool
-prepare_is_only_rows(void)
-{
-	if (!writeset_has_records() || writeset_contents.statements || writeset_contents.large ||
-		writeset_record_bytes() + (uint64) writeset_key_count() * WS_KEY_SIZE > SMALL_BYTES)
-		return false;
-	if (current.index == 0)		/* else prepare_needs_entry() has just done that */
-		list_free(examine_locks());
-	return !current.has_local_part && !current.has_foreign_table;
 }
 
 /*
@@ -312,16 +286,6 @@ error_after_entry(void *arg)
 	errhint("Finish it with COMMIT PREPARED or ROLLBACK PREPARED, on any member.");
 }
 
-void
-prepare_watch_errors(void)
-{
-	if (error_context_stack == &in_doubt)
-		return;
-	in_doubt.callback = error_after_entry;
-	in_doubt.previous = error_context_stack;
-	error_context_stack = &in_doubt;
-}
-
 static void
 await_own_row(uint64 index)
 {
@@ -341,49 +305,42 @@ await_own_row(uint64 index)
 void
 prepare_decided(const NodeAnswer *answer)
 {
+	PreparedRow *row;
+
 	if (answer->verdict == NODE_REFUSED && strcmp(answer->message, HELD_GID_IN_USE) == 0)
 		report_gid_in_use();
 	if (answer->verdict == NODE_REFUSED && strcmp(answer->message, HELD_TOO_MANY) == 0)
 		report_too_many(current.limiting_member, current.limit);
 	commit_report_verdict(answer);
 
-	current.index = answer->index;
-	prepare_watch_errors();
+	current.has_entry = true;
+	in_doubt.callback = error_after_entry;
+	in_doubt.previous = error_context_stack;
+	error_context_stack = &in_doubt;
 
 	/* A later entry that needs our locks can have them from the prepared transaction. */
 	conflict_spare_transaction();
 	conflict_clear_victim();
 	WAIT_POINT("prepare-decided");
-}
-
-void
-prepare_take_row(void)
-{
-	PreparedRow *row;
-
-	prepare_watch_errors();
-	if (current.has_taken_row)
-		return;
-	await_own_row(current.index);
+	await_own_row(answer->index);
 	row = prepared_row_find(current.gid);
-	if (row == NULL || row->index != current.index)
+	if (row == NULL || row->index != answer->index)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 				 errmsg("the tables of this member were replaced during PREPARE TRANSACTION")));
 	prepared_row_delete(row);
-	current.has_taken_row = true;
+	RESUME_CANCEL_INTERRUPTS();
 }
 
 bool
 prepare_forget(void)
 {
-	bool		had_entry = current.index != 0;
+	bool		had_entry = current.has_entry;
 
 	if (error_context_stack == &in_doubt)
 		error_context_stack = in_doubt.previous;
 	current.gid = NULL;
-	current.is_empty = current.has_taken_row = false;
-	current.index = 0;
+	current.is_empty = current.has_entry = false;
 	return had_entry;
 }
 

@@ -28,7 +28,6 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
-#include "ddl/optimistic.h"
 #include "lib/plain_read.h"
 #include "replay/replay_internal.h"
 #include "rows/capture.h"
@@ -74,14 +73,6 @@ static bool
 is_watching(void)
 {
 	return MyBackendType == B_BACKEND && replay_phase != REPLAY_FAILED && !recording.forbidden;
-}
-
-/* Before it happens: an optimistic run must stay replayable. */
-static void
-note_effect(void)
-{
-	optimistic_give_up();
-	recording.forbidden = true;
 }
 
 /* ---------- functions ---------- */
@@ -179,10 +170,7 @@ replay_note_function(Oid function)
 		runs_internal_sql())
 		return;
 	if (!function_is_harmless(function, true))
-	{
-		if (recording.is_block || !function_is_harmless(function, false))
-			note_effect();
-	}
+		recording.forbidden |= recording.is_block || !function_is_harmless(function, false);
 	else if (built_in)
 		known_harmless[function] = true;
 	else
@@ -234,7 +222,7 @@ record_start(const PlannedStmt *stmt)
 {
 	recording_statement(NULL, 0);
 	if (is_watching() && may_reach_foreign_table(stmt))
-		note_effect();
+		recording.forbidden = true;
 }
 
 void
@@ -278,22 +266,14 @@ utility_is_harmless(Node *stmt)
 }
 
 void
-replay_before_utility(Node *stmt, ProcessUtilityContext context)
+replay_before_utility(Node *stmt)
 {
 	if (MyBackendType != B_BACKEND)
 		return;
-	if (optimistic_is_running() && (context == PROCESS_UTILITY_SUBCOMMAND || runs_internal_sql()))
-		return;
 	recording_statement(stmt, 0);
 	recording.changes_settings |= IsA(stmt, VariableSetStmt);
-	if (!utility_is_harmless(stmt) && context == PROCESS_UTILITY_TOPLEVEL && GetCommandLogLevel(stmt) == LOGSTMT_DDL &&
-		recording_is_replayable() && recording_is_whole_transaction())
-	{
-		recording.is_schema_statement = true;
-		optimistic_allow();
-	}
-	else if (!utility_is_harmless(stmt))
-		note_effect();
+	if (!utility_is_harmless(stmt))
+		recording.forbidden = true;
 	else if (IsA(stmt, TransactionStmt))
 	{
 		const TransactionStmt *command = castNode(TransactionStmt, stmt);
@@ -342,8 +322,7 @@ replay_note_value(Oid seq, int64 value)
 	MemoryContext old;
 	DrawnValue *drawn;
 
-	if (recording.reads_old_value)
-		note_effect();
+	recording.forbidden |= recording.reads_old_value;
 	if (!is_watching() || list_length(recording.values) >= MAX_VALUES)
 		return;
 	old = MemoryContextSwitchTo(recording_context);

@@ -26,7 +26,6 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "ddl/optimistic.h"
 #include "node/apply_conflict.h"
 #include "replay/replay_internal.h"
 #include "rows/capture.h"
@@ -68,16 +67,7 @@ mode_allows_replay(void)
 bool
 recording_is_replayable(void)
 {
-	return !recording.forbidden && recording.steps != NIL && mode_allows_replay() &&
-		(!recording.is_schema_statement || optimistic_is_running());
-}
-
-/* Is the statement that begins its transaction's first, and will the commit follow at once? */
-bool
-recording_is_whole_transaction(void)
-{
-	return replay_phase == REPLAY_RECORDING && recording.current != NULL && list_length(recording.steps) == 1 &&
-		!IsTransactionBlock() && (is_simple || client_messages_sync_is_next());
+	return !recording.forbidden && recording.steps != NIL && mode_allows_replay();
 }
 
 uint32

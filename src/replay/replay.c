@@ -40,14 +40,12 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
-#include "ddl/optimistic.h"
 #include "lib/next_statement.h"
 #include "lib/plain_read.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "pg/client_messages.h"
 #include "pg/idle_client.h"
-#include "prepared/prepared.h"
 #include "replay/replay_internal.h"
 #include "settings.h"
 
@@ -137,12 +135,6 @@ copy_error(void)
 	return error;
 }
 
-static bool
-is_conflict(void)
-{
-	return conflict_was_raised() && geterrcode() == ERRCODE_T_R_SERIALIZATION_FAILURE;
-}
-
 /* A message that has failed before its execution is lost to us. */
 static bool
 can_resume(void)
@@ -164,7 +156,8 @@ replay_absorbs_error(void)
 
 	if (failure.message_due)
 		return true;
-	if (MyBackendType != B_BACKEND || !(is_conflict() || optimistic_doubts_error()) || replay_phase != REPLAY_RECORDING)
+	if (MyBackendType != B_BACKEND || !conflict_was_raised() || geterrcode() != ERRCODE_T_R_SERIALIZATION_FAILURE ||
+		replay_phase != REPLAY_RECORDING)
 		return false;
 	error = copy_error();
 	recording_make_step();
@@ -255,10 +248,9 @@ static ReplayCounter
 attempt_failed(void)
 {
 	int			code = geterrcode();
-	bool		refused = is_conflict();
+	bool		refused = conflict_was_raised() && code == ERRCODE_T_R_SERIALIZATION_FAILURE;
 
-	if (failure.error != NULL &&
-		(recording.committed || recording.is_schema_statement || (rerun_is_ahead_of_client && !refused)))
+	if (failure.error != NULL && (recording.committed || (rerun_is_ahead_of_client && !refused)))
 	{
 		replay_phase = REPLAY_RECORDING;
 		recording.forbidden = true;
@@ -393,16 +385,12 @@ ready_for_query(void)
 		skips_flush = true;
 		return 0;
 	}
-	if (defer_has_failed())
-		while_not_idle(defer_end_failed_block);
 	ReportChangedGUCOptions();
 	status = TransactionBlockStatusCode();
 	(void) conflict_was_raised();
 	conflict_watch_errors();
 	recording_ready(status);
 	ready_in_block = status != 'I';
-	if (defer_is_active())
-		status = 'I';
 	return output_release() != 0 ? EOF : client_messages_put('Z', &status, 1);
 }
 
@@ -483,7 +471,7 @@ before_request(void)
 	int			next;
 
 	failure.is_put_off = !recording.changes_settings &&
-		next_statement_is_not_run(input, idle_client_peek(input, sizeof(input), 0, NULL));
+		next_statement_is_not_run(input, idle_client_peek(input, sizeof(input)));
 	if (failure.is_put_off)
 		return;
 	next = client_messages_peek();
@@ -493,19 +481,12 @@ before_request(void)
 		replay_phase = REPLAY_RECORDING;
 }
 
-/* Those of an optimistic run may be wrong. An error that ends it has forbidden a replay. */
-static bool
-holds_notices(void)
-{
-	return optimistic_is_running() && !recording.forbidden;
-}
-
 static pg_noinline int
 flush_recorded(void)
 {
 	int			result;
 
-	if (skips_flush || (replay_phase != REPLAY_RECORDING && !failure.is_put_off) || holds_notices())
+	if (skips_flush || (replay_phase != REPLAY_RECORDING && !failure.is_put_off))
 	{
 		skips_flush = false;
 		return 0;
@@ -518,9 +499,7 @@ flush_recorded(void)
 	if (!ready_in_block)
 		return result;
 	ready_in_block = false;
-	if (defer_is_active())
-		while_not_idle(defer_await_commit);
-	else if (result == 0)
+	if (result == 0)
 		idle_client_wait(conflict_idle_wakeup);
 	if (replay_phase == REPLAY_FAILED)
 		before_request();

@@ -12,7 +12,6 @@
 #include "postgres.h"
 
 #include "nodes/plannodes.h"
-#include "tcop/utility.h"
 
 /* ---------- hooks.c ---------- */
 
@@ -23,7 +22,7 @@ extern void replay_install(void);
 /* Before anything of a query can fail, at any depth. count: ExecutorRun's. */
 extern void replay_before_start(const PlannedStmt *stmt);
 extern void replay_before_run(uint64 count);
-extern void replay_before_utility(Node *stmt, ProcessUtilityContext context);
+extern void replay_before_utility(Node *stmt);
 
 /*
  * The client executes a plain read (lib/plain_read.h) without a row limit. True: it is

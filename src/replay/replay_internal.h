@@ -66,7 +66,6 @@ typedef struct Recording
 	Portal		stepless;		/* in place of `current`: recording_make_step() */
 	bool		forbidden;		/* it cannot be replayed; steps are incomplete */
 	bool		is_block;		/* it has had BEGIN */
-	bool		is_schema_statement;	/* replayed only after an optimistic run */
 	bool		changes_settings;	/* by SET or set_config() */
 	bool		committing;		/* since its last step */
 	bool		left_open;		/* by a replay in a pipeline: we commit it at Sync */
@@ -105,7 +104,6 @@ extern void recording_transaction_end(void);
 extern void recording_chain(void);
 extern void recording_ready(char status);
 extern bool recording_is_replayable(void);
-extern bool recording_is_whole_transaction(void);
 extern uint32 recording_shape(TupleDesc desc);
 
 /* ---------- effects.c ---------- */

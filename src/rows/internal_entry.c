@@ -47,15 +47,9 @@ propose(RaftXactId xact_id, const NodePart *parts, int nparts, uint32 handled, N
 {
 	NodeVerdict verdict = node_submit(xact_id, parts, nparts, conflict_is_victim, answer);
 
-	if (verdict != NODE_COMMITTED && (handled & VERDICT(verdict)) == 0)
-		propose_report_failure(xact_id, answer);
-	return verdict;
-}
-
-void
-propose_report_failure(RaftXactId xact_id, const NodeAnswer *answer)
-{
-	switch (answer->verdict)
+	if (verdict == NODE_COMMITTED || (handled & VERDICT(verdict)))
+		return verdict;
+	switch (verdict)
 	{
 		case NODE_APPLY_CONFLICT:
 			conflict_raise_if_victim();

@@ -25,9 +25,6 @@
 extern NodeVerdict propose(RaftXactId xact_id, const NodePart *parts, int nparts, uint32 handled,
 						   NodeAnswer *answer);
 
-/* That error alone. */
-extern void propose_report_failure(RaftXactId xact_id, const NodeAnswer *answer);
-
 /* Likewise for a statement of log_command(), without a key. */
 extern NodeVerdict logentry_propose(RaftXactId xact_id, const char *statement, uint32 handled, NodeAnswer *answer);
 

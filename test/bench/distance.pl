@@ -67,8 +67,7 @@ my @rows = (
 		sub { later($_[0], 'SET quorum.row_locks = cluster', ("UPDATE $_[1]_counter SET n = n + 1 WHERE id = 1") x $times) } ],
 	[ 'CREATE TABLE', sub { later($_[0], map { "CREATE TABLE $_[1]_new_$_ (id serial PRIMARY KEY, v text)" } 0 .. $times) } ],
 	[ 'ALTER TABLE', sub { later($_[0], map { "ALTER TABLE $_[1]_counter ADD c$_ int" } 0 .. $times) } ],
-	[ "... as a session's first statement", sub { map { timed($_[0], "ALTER TABLE $_[1]_counter ADD d$_ int") } 1 .. $times } ],
-	[ '... of a table with 5,000 rows', sub { later($_[0], map { "ALTER TABLE $_[1]_1 ADD c$_ int" } 0 .. $times) } ]);
+	[ "... as a session's first statement", sub { map { timed($_[0], "ALTER TABLE $_[1]_counter ADD d$_ int") } 1 .. $times } ]);
 
 my ($quorum, $native) = (make_quorum(3, $ENV{CONF}), make_native());
 

@@ -2,7 +2,6 @@
 #
 # The transaction updates one row. What it takes when it is rolled back is subtracted from both sides, so
 # that only its end is compared. The same is measured on a plain server, which flushes twice.
-# A ratio above $LIMIT is reported, and fails if PARTS names this part.
 use strict;
 use warnings;
 
@@ -10,7 +9,6 @@ use lib '.';
 use Bench;
 use List::Util qw(max);
 
-my $LIMIT = 2.2;
 my $ROWS = 10_000;
 my $seconds = ($ENV{SECONDS_EACH} // 2) * max(1, 2 * ($ENV{ROUNDS} // (($ENV{BENCH} // '') eq 'full' ? 5 : 3)) - 4);
 my $cluster = make_quorum(3, "max_prepared_transactions = 10\n" . ($ENV{CONF} // ''));
@@ -31,7 +29,6 @@ sql($_->[0], 'CREATE TABLE hot (id int PRIMARY KEY, v int NOT NULL)', 'INSERT IN
   for $cluster, $plain;
 catch_up($cluster);
 print "<!-- prepared -->\n| one client, ms | COMMIT | PREPARE and COMMIT PREPARED | ratio | both on a plain server |\n", '| --- ' x 5, "|\n";
-my $highest = 0;
 for my $i (0, 1)
 {
 	my @ms = map { 1000 / $_->{tps} }
@@ -39,10 +36,6 @@ for my $i (0, 1)
 	my ($ordinary, $prepared, $native) = ($ms[1] - $ms[0], $ms[2] - $ms[0], $ms[4] - $ms[3]);
 
 	printf "| on %s | %.2f | %.2f | %.2f | %.2f |\n", $i ? 'a follower' : 'the leader', $ordinary, $prepared, $prepared / $ordinary, $native;
-	$highest = max($highest, $prepared / $ordinary);
 }
 print "\n<!-- end -->\n";
 stop_cluster($_) for $cluster, $plain;
-exit 0 if $highest <= $LIMIT;
-warn "two phases take more than $LIMIT times as long as one\n";
-exit(($ENV{PARTS} // '') =~ /prepared/ ? 1 : 0);

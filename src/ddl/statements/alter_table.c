@@ -849,12 +849,8 @@ alter_table_permits(Node *stmt, Oid relid)
 void
 alter_table_reach(DdlPlan *plan)
 {
-	Oid			relid = ddl_owned_relid(castNode(AlterTableStmt, plan->stmt)->relation);
-
-	if (!OidIsValid(relid))
-		return;
-	RUN_STEPS(reach, plan, plan->stmt, NULL);
-	trigger_switches_reach(plan, relid);
+	if (OidIsValid(ddl_owned_relid(castNode(AlterTableStmt, plan->stmt)->relation)))
+		RUN_STEPS(reach, plan, plan->stmt, NULL);
 }
 
 void

@@ -180,9 +180,4 @@ extern char *create_extension_text(const DdlPlan *plan);
 extern DdlRoute alter_extension_route(Node *stmt);
 extern void alter_extension_reach(DdlPlan *plan);
 
-/* ---------- trigger_switches.c ---------- */
-
-/* If the statement on this table begins such a run, the tables of the others. */
-extern void trigger_switches_reach(DdlPlan *plan, Oid relid);
-
 #endif							/* PGQ_DDL_STATEMENTS_H */

@@ -92,7 +92,6 @@ pacing_begin(Worker *w)
 	if (idle != pacing->reported_idle && pacing->busy)
 		w->ping_us = w->now_us;
 	pacing->idle = idle;
-	pg_atomic_write_u32(&node_shared->is_paced, idle && pacing->busy);
 
 	pacing->holding = pacing->busy && w->now_us < pacing->release_us;
 	if (!pacing->holding)

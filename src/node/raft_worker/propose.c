@@ -294,7 +294,7 @@ remote_forward(Worker *w, uint32 from, const WireForward *forward, const uint8 *
 	w->remote_bytes += len;
 	w->nremote++;
 	dlist_push_tail(&w->remote, &rp->link);
-	(void) node_gather(!kind_of(rp->data->data, len)->changes_no_rows && !held_is_decision(rp->data->data, len));
+	(void) node_gather(!kind_of(rp->data->data, len)->changes_no_rows);
 }
 
 static void

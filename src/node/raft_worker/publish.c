@@ -10,8 +10,6 @@
 
 #include "miscadmin.h"
 
-#include "entry/entry.h"
-#include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/raft_worker/worker.h"
 
@@ -21,27 +19,6 @@
 #define KEEP_BYTES			UINT64CONST(67108864)	/* log retained even if
 													 * not needed */
 #define WATCH_SHORT_FOR_US	INT64CONST(100000)
-
-/* Returns the owner of this member's entry, if it is no session: 0 or NODE_OWNER_RESERVED. Frees p. */
-static uint32
-give_own_entry(Worker *w, Pending *p, uint64 applied, bool *given)
-{
-	WsReader	rd;
-	WsPrepared	record;
-	uint64		index = p->index;
-	bool		is_two_phase = p->data != NULL && ws_read_prepared(&rd, p->data->data, p->data->len, &record);
-	bool		there = false;
-
-	if (p->procno >= 0)
-		*given = node_commit_order_give(p->procno, p->xact_id, index, p->rows_index, p->timestamp, p->result,
-										is_two_phase && record.action == WS_COMMIT_PREPARED && record.prepare_index == index - 1,
-										&there);
-	if (!there)
-		pending_notify(w, p, PROPOSAL_COMMITTED, index);
-	pending_free(w, p);
-	return there && is_two_phase && record.action == WS_PREPARE && index == applied + 1 && index == rlog_last_index(w->log) ?
-		NODE_OWNER_RESERVED : 0;
-}
 
 /*
  * Record the owner of each committed entry, then publish. Bounded by the ring;
@@ -53,8 +30,6 @@ publish_owners(Worker *w)
 	uint64		published,
 				applied,
 				limit;
-	uint32		owner = 0;
-	bool		was_reserved;
 
 	w->ring_limited = false;
 	if (pg_atomic_read_u32(&node_shared->apply_ready) == 0 || w->needs_tablesync)
@@ -68,7 +43,6 @@ publish_owners(Worker *w)
 	w->ring_limited = limit < w->committed;
 	if (limit <= published)
 		return;
-	was_reserved = pg_atomic_read_u32(&node_shared->owner[published % NODE_COMMIT_ORDER_RING]) == NODE_OWNER_RESERVED;
 
 	for (uint64 i = published + 1; i <= limit; i++)
 	{
@@ -85,21 +59,26 @@ publish_owners(Worker *w)
 			p = dlist_is_empty(&w->appended) ? NULL :
 				dlist_head_element(Pending, link, &w->appended);
 		}
-		owner = p != NULL && p->index == i ? give_own_entry(w, p, applied, &given) : 0;
+		if (p != NULL && p->index == i)
+		{
+			bool		there = false;
+
+			if (p->procno >= 0)
+				given = node_commit_order_give(p->procno, p->xact_id, i, p->rows_index, p->timestamp,
+											   p->result, &there);
+			if (!there)
+				pending_notify(w, p, PROPOSAL_COMMITTED, i);
+			pending_free(w, p);
+		}
 		if (!given)
 		{
-			pg_atomic_write_u32(&node_shared->owner[i % NODE_COMMIT_ORDER_RING], owner);
+			pg_atomic_write_u32(&node_shared->owner[i % NODE_COMMIT_ORDER_RING], 0);
 			w->watched_index = i;
 		}
 	}
 	node_publish_commit(published + 1, limit);
-
-	/* A process that began to wait before the barrier above may have missed the new reservation. */
-	if (owner != NODE_OWNER_RESERVED || pg_atomic_read_u64(&node_shared->wait_least) != PG_UINT64_MAX ||
-		pg_atomic_read_u64(&node_shared->gathered) > 0)
-		node_end_reservation();
 	if (w->unwoken_index == 0)
-		w->unwoken_index = was_reserved ? published : published + 1;
+		w->unwoken_index = published + 1;
 }
 
 void
@@ -160,8 +139,6 @@ watch_apply(Worker *w)
 	}
 	if (w->lag_since_us == 0)
 		w->lag_since_us = w->now_us;
-	if (w->now_us - w->lag_since_us >= WATCH_US && !WAIT_POINT_IS_SET("prepare-reserved"))
-		node_end_reservation();
 	if (busy != 0)
 	{
 		pg_read_barrier();

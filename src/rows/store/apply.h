@@ -24,9 +24,6 @@ typedef struct ApplyShared
 								 * start */
 	pg_atomic_uint32 failed_starts; /* consecutive; determines the backoff */
 	pg_atomic_uint32 has_new_jobs;	/* set by a process that commits an entry in the apply worker's place */
-
-	/* Hints, by table id: monotonic time, written by any process that applies rows. */
-	pg_atomic_uint64 changed_us[1024];
 } ApplyShared;
 
 /* ---------- applying.c ---------- */
@@ -34,10 +31,6 @@ typedef struct ApplyShared
 extern ApplyShared *apply_shared;
 extern Size apply_shmem_size(void);
 extern void apply_shmem_init(void);
-
-/* When rows from the log were last applied to this table, or to one that shares its place. */
-extern void apply_table_changes(uint32 table_id);
-extern int64 apply_table_changed_us(uint32 table_id);
 
 /* True in the apply worker while it applies: capture does nothing. */
 extern bool replication_is_applying(void);

@@ -48,7 +48,6 @@ typedef struct HandoverShared
 	slock_t		mutex;
 	bool		admits_trial;	/* the apply worker writes it */
 	HandoverSlot *trial;		/* the trial worker writes it */
-	bool		trial_is_optimistic;	/* likewise */
 	HandoverSlot slots[HANDOVER_SLOTS];
 } HandoverShared;
 
@@ -170,11 +169,10 @@ handover_unregister(void)
 /* ---------- the trial worker ---------- */
 
 bool
-handover_register_trial(RaftXactId xact_id, bool is_optimistic)
+handover_register_trial(RaftXactId xact_id)
 {
 	Assert(my_slot == NULL);
 	SpinLockAcquire(&shared->mutex);
-	shared->trial_is_optimistic = is_optimistic;
 	if (shared->admits_trial && handover_slot_of(xact_id) == NULL)
 		shared->trial = my_slot = handover_slot_in(HANDOVER_FREE);
 	if (my_slot != NULL)
@@ -234,17 +232,6 @@ handover_take(RaftXactId *xact_id, uint64 *index)
 }
 
 /* ---------- the apply worker ---------- */
-
-bool
-handover_has_optimistic_trial(void)
-{
-	bool		has;
-
-	SpinLockAcquire(&shared->mutex);
-	has = shared->trial != NULL && shared->trial_is_optimistic;
-	SpinLockRelease(&shared->mutex);
-	return has;
-}
 
 bool
 handover_cancel_trial(void)

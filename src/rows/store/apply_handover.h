@@ -42,7 +42,7 @@ extern HandoverState handover_state(uint64 *index, TimestampTz *commit_time);
 extern void handover_unregister(void);
 
 /* The trial worker, in place of handover_register() and handover_locked(). False: not at the moment. */
-extern bool handover_register_trial(RaftXactId xact_id, bool is_optimistic);
+extern bool handover_register_trial(RaftXactId xact_id);
 extern bool handover_is_trial(void);
 
 /*
@@ -53,7 +53,6 @@ extern bool handover_is_trial(void);
 extern bool handover_cancel_trial(void);
 extern void handover_end_trial(void);
 extern void handover_admit_trial(void);
-extern bool handover_has_optimistic_trial(void);	/* ddl/optimistic.h */
 
 /* A parallel worker: takes a slot until it exits, and from there the next entry. False: there is none. */
 extern bool handover_offer(void);

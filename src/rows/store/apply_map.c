@@ -195,7 +195,6 @@ open_rel(Oid relid, uint32 table_id, Oid root_id)
 	conflict_note_table(get_rel_name(relid));
 	rel = open_table(relid);
 	extension_table_changes(rel);
-	apply_table_changes(table_id);
 	root = relid == root_id ? rel : table_open(root_id, AccessShareLock);
 	if (map_context == NULL)
 		map_context = AllocSetContextCreate(TopTransactionContext,

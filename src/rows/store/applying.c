@@ -127,20 +127,6 @@ apply_shmem_init(void)
 	pg_atomic_init_u32(&apply_shared->announced, 0);
 	pg_atomic_init_u32(&apply_shared->failed_starts, 0);
 	pg_atomic_init_u32(&apply_shared->has_new_jobs, 0);
-	for (int i = 0; i < lengthof(apply_shared->changed_us); i++)
-		pg_atomic_init_u64(&apply_shared->changed_us[i], (uint64) PG_INT64_MIN);
-}
-
-void
-apply_table_changes(uint32 table_id)
-{
-	pg_atomic_write_u64(&apply_shared->changed_us[table_id % lengthof(apply_shared->changed_us)], (uint64) node_monotonic_us());
-}
-
-int64
-apply_table_changed_us(uint32 table_id)
-{
-	return (int64) pg_atomic_read_u64(&apply_shared->changed_us[table_id % lengthof(apply_shared->changed_us)]);
 }
 
 WsRecord *

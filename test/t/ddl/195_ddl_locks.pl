@@ -126,26 +126,7 @@ locks('DROP SCHEMA own CASCADE', 'own.child target');
 locks('DROP OWNED BY keeper, reader', 'own.child target with_policy');
 locks('REASSIGN OWNED BY keeper TO reader', 'own.child');
 
-# The first statement of the string fails, and its DDL locks outlast the savepoint.
-sub locks_ahead
-{
-	my ($following, $tables, $what, $role) = @_;
-
-	$session->query_safe("BEGIN; SET LOCAL ROLE @{[ $role // 'NONE' ]}; DO \$\$ BEGIN EXECUTE 'ALTER TABLE own.child DISABLE TRIGGER absent; $following';
-		EXCEPTION WHEN undefined_object THEN END \$\$");
-	$c->settle;
-	is(locked_by($other, 'pg_quorum apply worker'), $tables, "a run of trigger switches $what");
-	$session->query_safe('ROLLBACK');
-	$c->wait_until('the locks are released', sub { locked_by($other, 'pg_quorum apply worker') eq '' });
-}
-
-my ($OFF, $ON) = ('DISABLE TRIGGER ALL', 'ENABLE TRIGGER USER');
-locks_ahead("ALTER TABLE parent $OFF;\nALTER TABLE ONLY child $ON", 'child own.child parent', 'is locked at once');
-locks_ahead("ALTER TABLE parent $OFF; ALTER TABLE child $OFF, ADD x int; ALTER TABLE base $OFF", 'own.child parent', 'ends at another subcommand');
-locks_ahead("SELECT 1; ALTER TABLE parent $OFF", 'own.child', 'ends at another statement');
-locks_ahead(qq(ALTER TABLE "a;b" $OFF; ALTER TABLE parent $OFF), 'own.child', 'ends at a semicolon in a name');
-locks_ahead("ALTER TABLE part1 $OFF; ALTER TABLE parent $OFF;", 'own.child parent', 'leaves partitions to their statements');
-locks_ahead("ALTER TABLE parent $OFF", 'own.child', "ends at another role's table", 'keeper');
+my $OFF = 'DISABLE TRIGGER ALL';
 locks("ALTER TABLE parent $OFF \\; ALTER TABLE child $OFF \\; ALTER TABLE part1 $OFF", 'child parent parted');
 
 # A DDL lock would outlast the savepoint.

@@ -1,5 +1,4 @@
-# A schema statement on small tables that no other member writes, in a transaction of its own,
-# first runs without its DDL lock. That saves a log entry, and the client cannot tell.
+# A schema statement in a transaction of its own: on a member that lags, beside other sessions, and while a member is down.
 #
 # Set-up: replicate_ddl = off, for a type that one member lacks.
 # Set-up: quorum.debug_apply_hold, so that a member lags.
@@ -18,49 +17,12 @@ my $DONE = 'ALTER_TABLE ready:I';
 
 $c->ddl(q{
 	CREATE TABLE t (id int PRIMARY KEY, v int);
-	CREATE TABLE filled (id int PRIMARY KEY);
-	CREATE TABLE wide (v text);
-	CREATE TABLE small (id int PRIMARY KEY);
-	CREATE TABLE parts (id int) PARTITION BY LIST (id);
-	CREATE TABLE part PARTITION OF parts FOR VALUES IN (1);
 	CREATE ROLE stranger});
 $client->run('SET application_name = client');
-$client->run('INSERT INTO small VALUES (1); INSERT INTO filled SELECT generate_series(1, 5000)');
-$client->run(q(INSERT INTO wide SELECT string_agg(md5(g::text), '') FROM generate_series(1, 5000) g));
 
-# ---------- which statements go without ----------
-
-# How many entries these messages add to the log; the replies if they fail.
-sub entries
-{
-	my $count = sub { $c->settle; $origin->safe_psql('postgres', 'SELECT applied_index FROM quorum.status') };
-	my $before = $count->();
-	my $replies = $client->post(@_)->replies;
-
-	return $replies =~ /error/ ? $replies : $count->() - $before == 1 ? 'one entry' : 'more';
-}
-
-is(entries(simple($_)), 'one entry', "without a lock: $_")
-  for 'ALTER TABLE t ADD a int', 'CREATE INDEX ON t (a)', 'CREATE TABLE child (id serial PRIMARY KEY, t int REFERENCES t)',
-  'ALTER TABLE t DISABLE TRIGGER ALL', 'ALTER TABLE t ENABLE TRIGGER ALL', 'ALTER TABLE t RENAME a TO b',
-  'ALTER TABLE small ADD a int', 'DROP TABLE child', 'CREATE TABLE part2 PARTITION OF parts FOR VALUES IN (2)';
-is(entries(bound('ALTER TABLE t DROP b'), SYNC), 'one entry', 'without a lock: in the extended protocol');
-
-$client->run('INSERT INTO parts SELECT 1 FROM generate_series(1, 5000)');
-is(entries(simple($_)), 'more', "with it: $_")
-  for 'ALTER TABLE filled ADD a int', 'ALTER TABLE t ADD f int REFERENCES filled', 'ALTER TABLE part2 ADD CHECK (id > 0)',
-  'ALTER TABLE wide ADD a int', 'CREATE INDEX ON small (a)', 'ALTER TABLE small ADD UNIQUE (a)',
-  'BEGIN; ALTER TABLE t DROP f; COMMIT', 'ALTER TABLE t ADD c int; ALTER TABLE t DROP c';
-is(entries(bound('ALTER TABLE t ADD c int'), bound('ALTER TABLE t DROP c'), SYNC), 'more', 'with it: in a pipeline');
 is($client->post(bound('ALTER TABLE t ADD c int'), FLUSH)->replies('C'), '1 2 n ALTER_TABLE', 'a result that is asked for before Sync arrives');
 is($client->post(SYNC)->replies, 'ready:I', '... and Sync commits');
-$client->run('SET quorum.replay = off');
-is(entries(simple('ALTER TABLE t DROP c')), 'more', 'with it: under replay = off');
-$client->run('RESET quorum.replay');
-$c->wait_until('a table that another member has just written is locked', sub {
-	$remote->run('UPDATE small SET id = id + 1');
-	return entries(simple('ALTER TABLE small ALTER a SET DEFAULT 1')) eq 'more';
-});
+$client->run('ALTER TABLE t DROP c');
 
 # ---------- on a member that lags ----------
 
@@ -79,13 +41,12 @@ sub replays { return $origin->safe_psql('postgres', 'SELECT attempts FROM quorum
 sub after_unseen
 {
 	my ($unseen, @messages) = @_;
-	my $before = replays();
 
 	$c->settle;
 	hold_applying('on');
 	$remote->run("BEGIN; $unseen; COMMIT") =~ /COMMIT ready:I$/ or die $remote->{error};
 	$client->post(@messages);
-	$c->wait_until('the statement has run once, and waits', sub { replays() > $before && is_waiting($client) });
+	$c->wait_until('the statement waits', sub { is_waiting($client) });
 	hold_applying('off');
 	return $client->replies;
 }
@@ -146,11 +107,11 @@ $c->ddl('CREATE TABLE e (a int, b int)');
 $c->hold_at($origin, 'tried', 'client: *');
 $client->post(simple('CREATE INDEX ON e (a)'));
 $c->wait_held_at($origin, 'tried');
-is($neighbor->run('BEGIN; CREATE INDEX ON e (b)'), 'BEGIN CREATE_INDEX ready:T', 'a block acquires the DDL lock meanwhile');
+$neighbor->post(simple('BEGIN; CREATE INDEX ON e (b); COMMIT'));
+$c->wait_until('a block waits for the DDL lock', sub { is_waiting($neighbor) });
 $c->release_at($origin, 'tried');
-$c->wait_until('the statement starts over, and waits', sub { $c->ask($origin, 'SELECT wait_event FROM pg_stat_activity WHERE pid = ' . $client->pid) eq 'virtualxid' });
-is($neighbor->run('COMMIT'), 'COMMIT ready:I', '... and is not refused');
-is($client->replies, 'CREATE_INDEX ready:I', '... nor is the statement');
+is($client->replies, 'CREATE_INDEX ready:I', 'a statement is not refused for a block on the same table');
+is($neighbor->replies, 'BEGIN CREATE_INDEX COMMIT ready:I', '... nor is the block');
 
 my @rivals = ($client, $neighbor, $remote, WireClient->new($c->node(3)));
 my @changes = ('ALTER TABLE e ADD IF NOT EXISTS x int', 'CREATE INDEX IF NOT EXISTS rival ON e (a)', 'ALTER TABLE e DROP IF EXISTS x',
@@ -167,7 +128,7 @@ is_deeply(\@failed, [], 'four sessions on three members change one table at the 
 
 my ($absent) = grep { $_ != $origin && $_ != $c->wait_for_leader } reverse $c->nodes;
 $c->kill9($absent);
-is(entries(simple('ALTER TABLE e ADD missed int DEFAULT 5')), 'one entry', 'without a lock: while a member is down');
+is($client->run('ALTER TABLE e ADD missed int DEFAULT 5'), $DONE, 'while a member is down');
 $c->restart($absent);
 my $new = $c->add_node;
 $new->start;

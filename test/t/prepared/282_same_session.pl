@@ -1,8 +1,6 @@
-# A session keeps its transaction open after PREPARE TRANSACTION, in case COMMIT PREPARED follows (src/prepared/defer.c).
-# No client may notice. The wait point makes sessions wait for that statement without a limit.
+# What a session may do after its PREPARE TRANSACTION, in both protocols, and what may happen to it.
 #
 # Set-up: max_prepared_transactions, which is the subject.
-# Set-up: ssl, ssl_cert_file, ssl_key_file and listen_addresses, since the session looks at input that was decrypted.
 use strict;
 use warnings;
 
@@ -12,10 +10,7 @@ use Test::More;
 use WireClient;
 
 my $db = $QuorumCluster::DB;
-my $pem = PostgreSQL::Test::Utils::tempdir() . '/server';
-system_or_bail(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test), '-keyout', "$pem.key", '-out', "$pem.crt");
-my $c = QuorumCluster->new(nodes => 3, wait_points => 1,
-	conf => "max_prepared_transactions = 10\nlisten_addresses = '127.0.0.1'\nssl = on\nssl_cert_file = '$pem.crt'\nssl_key_file = '$pem.key'\n")->found;
+my $c = QuorumCluster->new(nodes => 3, conf => 'max_prepared_transactions = 10')->found;
 my ($n1, $n2, $n3) = $c->nodes;
 my $listed = q(SELECT coalesce(string_agg(gid || ':' || owner, ',' ORDER BY gid), '') FROM pg_prepared_xacts);
 my $me = $n1->safe_psql($db, 'SELECT current_user');
@@ -26,11 +21,8 @@ $c->ddl(q(CREATE TABLE account (id int PRIMARY KEY, amount int); INSERT INTO acc
 	CREATE TABLE child (id int PRIMARY KEY, account int REFERENCES account DEFERRABLE INITIALLY DEFERRED);
 	CREATE ROLE ann; CREATE ROLE bob; GRANT ann TO bob; ALTER ROLE bob NOINHERIT; GRANT ALL ON account TO ann;
 	CREATE EXTENSION postgres_fdw));
-$c->hold_at($_, 'prepare-deferred') for $c->nodes;
 
-sub is_open { return $c->ask($n2, 'SELECT backend_xid IS NOT NULL FROM pg_stat_activity WHERE pid = ' . ($_[0] // $client)->pid) eq 't'; }
-
-# In another database, the view neither waits nor makes sessions prepare.
+# In another database, the view does not wait.
 sub natives { return $n2->safe_psql('template1', 'SELECT count(*) FROM pg_prepared_xacts'); }
 
 sub prepare
@@ -51,18 +43,6 @@ sub is_committed
 		join(' ', ("$commits||0") x 3), $what);
 }
 
-# The records of native prepared transactions that the code makes n2 write.
-sub native_records
-{
-	my ($code) = @_;
-	my $from = $n2->safe_psql($db, 'SELECT pg_current_wal_insert_lsn()');
-
-	$code->();
-	$n2->safe_psql($db, 'CHECKPOINT');
-	my ($out) = run_command([ 'pg_waldump', '-p', $n2->data_dir, '-s', $from, '-r', 'Transaction' ]);
-	return join ' ', $out =~ /desc: (\w*PREPARE\w*)/g;
-}
-
 # --- COMMIT PREPARED comes next ---
 
 $client->post(parse("COMMIT PREPARED 'a';", 'finish'), SYNC)->replies;
@@ -71,27 +51,13 @@ for my $case ([ 'a query', simple("COMMIT PREPARED 'a'"), '' ], [ 'lower case', 
 {
 	my ($what, $messages, $before) = @$case;
 
-	is(native_records(sub {
-		is(prepare('a'), 'PREPARE_TRANSACTION ready:I', "$what: the client is told that it is idle");
-		is($client->post($messages)->replies, "${before}COMMIT_PREPARED ready:I", "$what: COMMIT PREPARED");
-	}), '', "$what: there is no native transaction");
+	is(prepare('a'), 'PREPARE_TRANSACTION ready:I', "$what: the client is told that it is idle");
+	is($client->post($messages)->replies, "${before}COMMIT_PREPARED ready:I", "$what: COMMIT PREPARED");
 	is_committed("$what: all members have it");
-}
-
-for my $case ([ '', '' ], [ 'SELECT 1;', 'PREPARE COMMIT_PREPARED' ])
-{
-	my ($between, $records) = @$case;
-
-	is(native_records(sub {
-		$n2->safe_psql($db, "BEGIN; UPDATE account SET amount = amount + 1 WHERE id = 1; PREPARE TRANSACTION 'a'; $between COMMIT PREPARED 'a'",
-			connstr => "host=127.0.0.1 port=@{[ $n2->port ]} dbname=$db sslmode=require");
-	}), $records, "over TLS, with '$between' in between");
-	is_committed("over TLS, all members have it after '$between'");
 }
 
 $client->run('BEGIN; UPDATE account SET amount = amount + 1 WHERE id = 1');
 is($client->post(bound("PREPARE TRANSACTION 'a'"), SYNC)->replies, '1 2 n PREPARE_TRANSACTION ready:I', 'PREPARE by the extended protocol');
-ok(is_open(), '... is deferred too');
 $c->fails_with($n2, q(SET lock_timeout = '50ms'; UPDATE account SET amount = 0 WHERE id = 1), '55P03', undef, 'a writer waits for it');
 is($c->ask($n2, 'SELECT amount FROM account WHERE id = 1'), $commits, 'a reader does not see it');
 my $waiter = WireClient->new($n2);
@@ -102,50 +68,6 @@ $client->run("COMMIT PREPARED 'a'");
 is($waiter->replies, 'UPDATE_1 ready:I', 'a writer that has waited commits');
 $commits++;
 is_committed('on top of the prepared change');
-
-# --- both entries in one commit; the second wait point keeps the first entry reserved without a limit ---
-
-sub unapplied { return $c->ask($n2, 'SELECT commit_index - applied_index FROM quorum.status'); }
-sub apply_commits { return $c->ask($n2, 'SELECT apply_commits FROM quorum.stat_replication'); }
-
-$c->hold_at($n2, 'prepare-reserved');
-my $apply_commits = apply_commits();
-prepare('a');
-is(unapplied(), 1, 'a prepare entry at the end of the log is reserved');
-is($client->run("COMMIT PREPARED 'a'"), 'COMMIT_PREPARED ready:I', '... for its decision');
-is(unapplied() . ' ' . apply_commits(), "0 $apply_commits", '... and the session commits both');
-is_committed('... as the other members do');
-
-for my $case ([ 'a commit of its member', $n2, 'UPDATE account SET amount = 1 WHERE id = 20' ],
-	[ 'an entry of another member', $n1, 'UPDATE account SET amount = 2 WHERE id = 20' ],
-	[ 'a strong read', $n2, 'SET quorum.read_consistency = strong; TABLE account' ])
-{
-	my ($what, $node, $sql) = @$case;
-
-	prepare('a');
-	$node->safe_psql($db, $sql);
-	$c->comes_to_be($n2, 'SELECT count(*) FROM quorum._prepared', 1, "$what ends the reservation");
-	$client->run("COMMIT PREPARED 'a'");
-	is_committed("... and the transaction commits after $what");
-}
-
-prepare('a');
-$client->run("COMMIT PREPARED 'a'");
-$commits++;
-prepare('a');
-$c->kill9($n2);
-$c->restart($n2);
-$client = WireClient->new($n2);
-$client->post(parse("COMMIT PREPARED 'a';", 'finish'), SYNC)->replies;
-$c->comes_to_be($n2, $listed, "a:$me", 'after a crash, a transaction whose entry was reserved is prepared');
-$client->run("COMMIT PREPARED 'a'");
-is_committed('... and the one before it counts once');
-
-prepare('a');
-$c->release_at($n2, 'prepare-reserved');
-$c->comes_to_be($n2, 'SELECT count(*) FROM quorum._prepared', 1, 'a reservation ends by itself');
-$client->run("COMMIT PREPARED 'a'");
-is_committed('... and the transaction commits with its row');
 
 # --- something else comes next ---
 
@@ -182,7 +104,6 @@ is_committed('... and complete');
 
 prepare('a');
 is($c->ask($n2, $listed), "a:$me", 'pg_prepared_xacts shows it');
-ok(!is_open(), '... since the session has prepared it');
 $client->run("COMMIT PREPARED 'a'");
 is_committed('... and commits it as usual');
 
@@ -208,11 +129,11 @@ $c->settle;
 hold_apply('on');
 $n3->safe_psql($db, "ROLLBACK PREPARED 'a'");
 $client->post(simple("COMMIT PREPARED 'a'"));
-$c->wait_until('it has given way', sub { !is_open() });
+$c->wait_until('it waits', sub { $c->ask($n2, 'SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $client->pid) eq 'Extension' });
 hold_apply('off');
 is($client->replies, 'error:42704 ready:I', 'a decision that comes second is refused');
 
-# A DDL lock lies between the two entries, and the apply worker waits for the session's lock.
+# A DDL lock lies between the two entries.
 prepare('a');
 $c->settle;
 hold_apply('on');
@@ -223,7 +144,7 @@ $c->wait_until('the DDL lock is in the log', sub { $c->state_of($n3)->{commit} >
 $client->post(simple("COMMIT PREPARED 'a'"));
 $c->wait_until('the decision is in the log', sub { $c->state_of($n3)->{commit} > $before + 1 });
 hold_apply('off');
-is($client->replies, 'COMMIT_PREPARED ready:I', 'a decision gives way to an earlier DDL lock');
+is($client->replies, 'COMMIT_PREPARED ready:I', 'a decision follows an earlier DDL lock');
 is($changer->replies, 'ALTER_TABLE ready:I', '... whose statement follows');
 is_committed('... and all members have it');
 
@@ -286,18 +207,6 @@ $client->run('RESET SESSION AUTHORIZATION');
 $client->run("COMMIT PREPARED 'a'");
 is_committed('a superuser can');
 
-# Another database of the server takes the name meanwhile.
-prepare('a');
-$n2->safe_psql('template1', "BEGIN; PREPARE TRANSACTION 'a'");
-is($client->run('SELECT 1'), 'T [1] SELECT_1 ready:I', 'a failure to prepare natively is not blamed on the next statement');
-like(slurp_file($n2->logfile), qr/session could not prepare transaction "a"/, '... but logged');
-my $name_is_taken = qr/transaction "a" is not in pg_prepared_xacts of this member: transaction identifier "a" is already in use/;
-ok(QuorumCluster::poll(sub { slurp_file($n2->logfile) =~ $name_is_taken }), '... and the apply worker warns while the name is taken');
-$n2->safe_psql('template1', "ROLLBACK PREPARED 'a'");
-$c->comes_to_be($n2, $listed, "a:$me", '... and then takes over');
-$client->run("COMMIT PREPARED 'a'");
-is_committed('... with all changes');
-
 # --- a member gets both entries in one batch ---
 
 $n3->safe_psql($db, 'ALTER SYSTEM SET quorum.debug_apply_hold = on; SELECT pg_reload_conf()');
@@ -314,16 +223,7 @@ is($c->ask($n3, $listed), "a:$me", 'of a name that a batch uses four times, the 
 $n3->safe_psql($db, "COMMIT PREPARED 'a'");
 is_committed('... and the decided ones count');
 
-# --- without the wait point ---
-
-$c->release_at($n2, 'prepare-deferred');
-prepare('a');
-ok(QuorumCluster::poll(sub { natives() == 1 }), 'a session prepares natively if its client is silent');
-$c->comes_to_be($n2, 'SELECT state FROM pg_stat_activity WHERE pid = ' . $client->pid, 'idle', '... and is idle');
-$client->run("COMMIT PREPARED 'a'");
-is_committed('... and commits later');
-
 $c->tables_equal('account', 'the members agree');
-unlike(slurp_file($_->logfile) =~ s/$name_is_taken//r, qr/could not apply|not in pg_prepared_xacts|Please report/, $_->name . ' has never stopped') for $c->nodes;
+unlike(slurp_file($_->logfile), qr/could not apply|not in pg_prepared_xacts|Please report/, $_->name . ' has never stopped') for $c->nodes;
 
 done_testing();
