@@ -8,7 +8,7 @@
  * order matters, a comment says why. A module of the kernel that needs an event
  * adds a call to that function, and a feature sets a member of its Feature.
  * Neither installs a hook of its own, because the order would then depend on
- * the order of registration.
+ * the order of registration. The steps that end a transaction are in src/xact.
  *
  * The exception is before_shmem_exit callbacks, which stay with the state they
  * clean up.
@@ -39,11 +39,10 @@
 #include "utils/resowner.h"
 #include "utils/syscache.h"
 
+#include "node/version.h"
 #include "rows/store/apply_handover.h"
-#include "apply/apply_worker.h"
 #include "rows/store/apply.h"
 #include "ddl/ddl_lock.h"
-#include "ddl/ddl_trial.h"
 #include "ddl/object_origin.h"
 #include "ddl/other_extensions.h"
 #include "feature.h"
@@ -64,10 +63,8 @@
 #include "rows/large/large_object.h"
 #include "rows/large/large_xact.h"
 #include "pg/client_socket.h"
-#include "node/flow_control.h"
 #include "node/node.h"
 #include "node/trial_relay.h"
-#include "rows/delivery.h"
 #include "rows/locks/row_window.h"
 #include "rows/session.h"
 #include "rows/tables.h"
@@ -82,8 +79,8 @@
 #include "lib/replace_calls.h"
 #include "lib/user_code.h"
 #include "membership/tablesync/tablesync.h"
-#include "rows/writeset_build.h"
 #include "rows/serializable/serializable.h"
+#include "xact/xact.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
@@ -96,9 +93,6 @@ static ExecutorRun_hook_type prev_executor_run = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
 static object_access_hook_type prev_object_access = NULL;
 static emit_log_hook_type prev_emit_log = NULL;
-
-/* A transaction has ended, and resources_released() has yet to do its part. */
-static bool release_is_due = false;
 
 /* ---------- shared memory ---------- */
 
@@ -329,12 +323,13 @@ run_query(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXECUTE
 	tablesync_query_has_run(query, count);
 }
 
-/* A lone read needs no PG_TRY: no exception block can catch its error, so after_abort() follows. */
+/* A lone read needs no PG_TRY: no exception block can catch its error, so xact_end() follows. */
 static void
 executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXECUTE_ONCE_PARAM)
 {
-	if (count == 0 && query->dest->mydest == DestRemoteExecute && plain_read_so_far() && replay_begins_lone_read())
+	if (count == 0 && query->dest->mydest == DestRemoteExecute && xact.state == XACT_PLAIN_READ && replay_begins_lone_read())
 	{
+		xact_enter(XACT_LONE_READ);
 		conflict_allow_cancel();
 		prev_executor_run(query, direction, count COMPAT_EXECUTE_ONCE_ARG);
 		conflict_forbid_cancel();
@@ -390,6 +385,8 @@ run_utility(Utility *u)
 		ddl_run_utility(u);
 	ddl_server_statement_done(stmt);
 	serializable_after_utility(stmt);
+	if (IsA(stmt, DiscardStmt) && castNode(DiscardStmt, stmt)->target == DISCARD_ALL)
+		xact_discard_session();
 }
 
 /* ProcessUtility hook. Utility statements nest. */
@@ -469,234 +466,32 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 
 /* ---------- transactions ---------- */
 
-/* Add what has left no record or key so far. True: a feature needs an entry even without records. */
-static bool
-complete_write_set(void)
-{
-	bool		needs_entry;
-
-	large_object_before_commit();
-	uncaptured_collect();		/* before tables are added or sent whole */
-	ddlrows_before_commit();
-	newtables_before_commit();
-	needs_entry = features_before_commit(); /* after new tables were added */
-	if (writeset_has_records())
-	{
-		ddlkeys_add_locked_tables(mixed_has_ordinary_change());
-		keys_before_commit();	/* last of what waits for locks */
-	}
-	if (delivery_has(FACT_OBJECT_NAME))
-		keys_add_names(false);
-	notify_before_proposal();	/* must add the last records */
-	return needs_entry;
-}
-
-/*
- * Propose the transaction to the cluster and wait for the verdict. Once the
- * proposal is posted, it may get into the log regardless of what happens to this
- * backend.
- */
-static void
-propose_write_set(bool prepares, NodeAnswer *answer)
-{
-	NodePart	parts[WRITESET_PARTS + 1];
-	int			nparts;
-
-	FEATURES_CALL(before_seal);
-	serializable_before_seal();
-	nparts = commit_seal(parts);
-	ddltrial_before_proposal(parts, prepares);
-
-	/* An ahead session can check a transaction that is to be prepared, but not keep it. */
-	if (!prepares || delivery_choose(0) >= DELIVERY_CHECK_STATEMENTS)
-		ahead_before_proposal(parts, nparts);
-	claim_before_proposal(parts);
-	if (prepares)
-		nparts = prepare_seal(parts);
-	FEATURES_CALL(before_proposal);
-	commit_propose(parts, nparts, prepares, answer);
-	FEATURES_CALL(decided, answer);
-	FEATURES_CALL(report_verdict, answer);
-}
-
-/* After deferred constraints and triggers, at the last point where an error still aborts cleanly. */
-static void
-pre_commit(void)
-{
-	NodeAnswer	answer;
-	bool		needs_entry;
-
-	replay_pre_commit();
-	readonly_pre_commit();
-	ahead_pre_commit();
-	if (replication_is_applying())
-		return;
-	needs_entry = complete_write_set();
-	large_xact_before_commit();
-	if (!commit_has_to_propose(needs_entry))
-		return;
-	propose_write_set(false, &answer);
-	commit_report_verdict(&answer);
-	commit_decided(&answer);
-}
-
-/* The same point of PREPARE TRANSACTION. */
-static void
-pre_prepare(void)
-{
-	NodeAnswer	answer;
-	bool		has_fences = false;
-
-	if (replication_is_applying())
-		return;
-	commit_pre_prepare();
-	if (prepare_begin())
-		has_fences = complete_write_set();
-	else
-	{
-		large_object_before_commit();
-		uncaptured_collect();
-	}
-	FEATURES_CALL(before_prepare);
-	if (!prepare_needs_entry(has_fences))
-		return;
-	large_xact_before_commit();
-	(void) commit_has_to_propose(true);
-	propose_write_set(true, &answer);
-	prepare_decided(&answer);
-}
-
-static void
-forget_transaction(void)
-{
-	plain_read_forget();
-	writeset_reset();
-	key_history_release();
-	serializable_forget();
-	large_xact_forget();
-	stream_forget();
-	mixed_reset();
-	uncaptured_forget();
-	notify_forget();
-	truncate_forget();
-	ddlguard_forget();
-	ddlrows_forget();
-	newtables_forget();
-	commit_forget();
-	(void) prepare_forget();
-	user_code_transaction_end();
-}
-
-static void
-after_commit(void)
-{
-	uint64		index;
-
-	/* Must precede the wakeup of sessions waiting for these entries. */
-	FEATURES_CALL(transaction_end, true);
-
-	/* As early as possible: the owner of the next entry is waiting. */
-	ordercommit_committed();
-	index = commit_committed();
-	claim_transaction_end(index);
-	ddl_lock_transaction_end(index != 0);
-	refused_often_note(index != 0, false);
-	features_committed(index != 0 ? index : prepared_take_decision());
-	replay_transaction_end(true);
-	forget_transaction();
-	conflict_watch_errors();
-}
-
-static void
-after_abort(void)
-{
-	/* Must come first: the apply worker may be waiting for our entry. */
-	ordercommit_aborted();
-	conflict_transaction_aborted();
-	FEATURES_CALL(transaction_end, false);
-	refused_often_note(false, commit_lost_conflict());
-	replay_transaction_end(false);
-	claim_transaction_end(0);
-	ddl_lock_transaction_end(false);
-	forget_transaction();
-	conflict_watch_errors();
-}
-
-static void
-end_plain_read(void)
-{
-	Assert(!writeset_has_records() && !writeset_has_keys());
-	plain_read_forget();
-	replay_plain_read_ends();
-}
-
-static pg_noinline void
-transaction_ends(XactEvent event)
-{
-	plain_read_ends();
-	release_is_due = true;
-	switch (event)
-	{
-		case XACT_EVENT_PRE_COMMIT:
-			pre_commit();
-			break;
-		case XACT_EVENT_PRE_PREPARE:
-			pre_prepare();
-			break;
-		case XACT_EVENT_COMMIT:
-			after_commit();
-			break;
-		case XACT_EVENT_ABORT:
-			after_abort();
-			break;
-		case XACT_EVENT_PREPARE:
-			replay_transaction_end(true);
-			claim_transaction_end(0);
-			ddl_lock_transaction_end(prepare_forget());
-			FEATURES_CALL(transaction_end, false);
-			forget_transaction();
-			break;
-		default:
-			break;				/* parallel workers change nothing */
-	}
-}
-
+/* Parallel workers change nothing, so their events are left out. */
 static void
 xact_event(XactEvent event, void *arg)
 {
-	if ((event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_COMMIT) || !plain_read_so_far())
-		transaction_ends(event);
+	if (event == XACT_EVENT_PRE_COMMIT)
+	{
+		if (!plain_read_so_far())
+			xact_pre_commit();
+	}
 	else if (event == XACT_EVENT_COMMIT)
-		end_plain_read();
+		xact_end(XACT_COMMITTED);
+	else if (event == XACT_EVENT_ABORT)
+		xact_end(XACT_ABORTED);
+	else if (event == XACT_EVENT_PRE_PREPARE)
+		xact_pre_prepare();
+	else if (event == XACT_EVENT_PREPARE)
+		xact_end(XACT_PREPARED);
 }
 
 static void
 subxact_event(SubXactEvent event, SubTransactionId mine, SubTransactionId parent, void *arg)
 {
-	int			level = GetCurrentTransactionNestLevel();
-
-	switch (event)
-	{
-		case SUBXACT_EVENT_COMMIT_SUB:
-			writeset_subcommit(level);
-			mixed_subcommit(level);
-			tally_subcommit(level);
-			notify_subcommit(level);
-			FEATURES_CALL(subtransaction_end, level, true);
-			break;
-		case SUBXACT_EVENT_ABORT_SUB:
-			writeset_subabort(level);
-			mixed_subabort(level);
-			tally_subabort(level);
-			notify_subabort(level);
-			truncate_subabort(level);
-			serializable_subabort(mine);
-			ddlguard_forget();
-			FEATURES_CALL(subtransaction_end, level, false);
-			break;
-		default:
-			break;
-	}
+	if (event == SUBXACT_EVENT_COMMIT_SUB)
+		xact_subcommit();
+	else if (event == SUBXACT_EVENT_ABORT_SUB)
+		xact_subabort(mine);
 }
 
 /*
@@ -709,20 +504,8 @@ resources_released(ResourceReleasePhase phase, bool is_commit, bool is_top_level
 {
 	if (phase == RESOURCE_RELEASE_BEFORE_LOCKS)
 		member_owner_released(is_commit, is_top_level);
-	if (!release_is_due || phase != RESOURCE_RELEASE_AFTER_LOCKS || !is_top_level)
-		return;
-	release_is_due = false;
-	ordercommit_publish();		/* before the apply worker finds our slot free */
-	handover_unregister();
-	prepare_locks_released();
-
-	/*
-	 * This may wait briefly, so it must run after the NOTIFY queue lock is
-	 * released (see rows/notify.c).
-	 */
-	features_locks_released(is_commit);
-	commit_locks_released(is_commit);
-	flow_control_locks_released(is_commit);
+	else if (xact.state >= XACT_COMMITTED && phase == RESOURCE_RELEASE_AFTER_LOCKS && is_top_level)
+		xact_locks_released();
 }
 
 /* ---------- the server log ---------- */

@@ -7,8 +7,8 @@
  * Entries commit in log order. An entry that takes seconds to apply would
  * delay every later commit of the member, however many workers apply in
  * parallel. So the work is done before the transaction has a place in the log:
- * the origin sends its write set to an "ahead session" on each other member,
- * and proposes when these have applied it, each in a transaction that stays
+ * the origin sends its write set to an "ahead session" on each other member
+ * (xact/send_ahead.c), and proposes when these have applied it, each in a transaction that stays
  * open. When the apply worker reaches the entry it lets that session commit
  * (apply_handover.c).
  *
@@ -57,7 +57,6 @@
 #include "rows/store/apply.h"
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
-#include "node/remote/member_conn.h"
 #include "pg/copy_in.h"
 #include "node/apply_conflict.h"
 #include "node/stats.h"
@@ -70,8 +69,6 @@
 #include "lib/subxact.h"
 #include "node/flow_control.h"
 #include "node/node.h"
-#include "rows/delivery.h"
-#include "rows/session.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
 PG_FUNCTION_INFO_V1(quorum_apply_ahead_receive);
@@ -79,64 +76,10 @@ PG_FUNCTION_INFO_V1(quorum_apply_ahead_stream);
 
 #define CATCH_UP_US		INT64CONST(2000000) /* to catch up with the origin */
 #define READ_INDEX_US	INT64CONST(1000000)
-#define PATIENCE_MS		30000	/* each side's timeout, in addition to the
-								 * work */
 #define POLL_MS			20
 #define WAITERS_POLL_MS	100
 #define WORKER_WAIT_US	INT64CONST(5000000) /* of a parallel worker, for an
 											 * entry or for its commit */
-
-/* ---------- origin ---------- */
-
-void
-ahead_before_proposal(const NodePart *parts, int nparts)
-{
-	MemberUpload upload = {"SELECT quorum._apply_ahead_receive($1)", parts, nparts};
-	Size		bytes = 0;
-	Delivery	delivery;
-	RaftXactId	xact_id;
-	MemberAnswer *answers;
-	int			nanswers;
-	List	   *members;
-	int64		took_ms;
-	int			timeout_ms;
-	MemberGrace *grace;
-
-	for (int i = 0; i < nparts; i++)
-		bytes += parts[i].len;
-	delivery = delivery_choose(bytes);
-	if (delivery == DELIVERY_LOG)
-		return;
-
-	took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());
-	timeout_ms = (int) Min(PATIENCE_MS + 3 * took_ms, INT_MAX);
-	grace = delivery == DELIVERY_AHEAD ? stream_grace() : NULL; /* else any member may object */
-	if (stream_finish(parts, timeout_ms, grace, &members))
-		return;
-	xact_id = commit_xact_id();
-	answers = member_start_all(AHEAD_APPLICATION_NAME, members,
-							   psprintf("SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT ", %s)",
-										xact_id.node, xact_id.incarnation, xact_id.counter, node_snapshot_index(),
-										delivery == DELIVERY_CHECK_ROWS ? "true" : "false"),
-							   &upload, timeout_ms, grace, &nanswers);
-	for (int i = 0; delivery >= DELIVERY_CHECK_STATEMENTS && i < nanswers; i++)
-	{
-		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))
-			continue;
-
-		/*
-		 * A missing or duplicate row most likely means a conflicting earlier
-		 * entry.
-		 */
-		if (delivery == DELIVERY_CHECK_ROWS &&
-			(answers[i].sqlstate == ERRCODE_DATA_CORRUPTED || answers[i].sqlstate == ERRCODE_UNIQUE_VIOLATION))
-		{
-			answers[i].sqlstate = ERRCODE_T_R_SERIALIZATION_FAILURE;
-			answers[i].hint = "The transaction might succeed if retried, unless the row's key names a dropped object.";
-		}
-		ddltrial_report_objection(&answers[i]);
-	}
-}
 
 /* ---------- the ahead session ---------- */
 
@@ -368,7 +311,7 @@ ahead_pre_commit(void)
 	if (!handover_is_registered() || MyProcPort == NULL)
 		return;
 	/* the origin may wait as long again for slower members */
-	deadline_us = 2 * node_monotonic_us() - begun_us + PATIENCE_MS * INT64CONST(1000);
+	deadline_us = 2 * node_monotonic_us() - begun_us + AHEAD_PATIENCE_MS * INT64CONST(1000);
 	client_connection_check_interval = 0;
 	ereport(INFO,
 			(errcode(ERRCODE_SQL_STATEMENT_NOT_YET_COMPLETE),

@@ -19,8 +19,8 @@
 
 /* ---------- apply_ahead.c ---------- */
 
-/* At the origin, with the sealed write set. ERROR if a member objects to a statement. */
-extern void ahead_before_proposal(const NodePart *parts, int nparts);
+/* How long the origin and an ahead session wait for each other, in addition to the work. */
+#define AHEAD_PATIENCE_MS	30000
 
 /* In an ahead session: waits for the entry's place in commit order, or throws. */
 extern void ahead_pre_commit(void);

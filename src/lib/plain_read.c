@@ -11,7 +11,6 @@
 
 #include "lib/plain_read.h"
 
-PlainReadState plain_read_state = PLAIN_READ_NOT_BEGUN;
 char		plain_read_volatility[FirstGenbkiObjectId];
 
 void

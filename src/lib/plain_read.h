@@ -10,8 +10,6 @@
  * code of ours has run but hooks. A hook that leaves something for the end of
  * such a transaction calls plain_read_ends().
  *
- * The state is process-local.
- *
  *-------------------------------------------------------------------------
  */
 #ifndef PGQ_PLAIN_READ_H
@@ -28,16 +26,9 @@
 #include "tcop/pquery.h"
 
 #include "lib/process_frame.h"
-
-typedef enum PlainReadState
-{
-	PLAIN_READ_NOT_BEGUN,
-	PLAIN_READ_SO_FAR,
-	PLAIN_READ_ENDED
-} PlainReadState;
+#include "xact/state.h"
 
 /* For the inline functions below. A built-in function's volatility is 0 until it is noted. */
-extern PlainReadState plain_read_state;
 extern char plain_read_volatility[FirstGenbkiObjectId];
 
 /* The function may be called. */
@@ -53,7 +44,8 @@ plain_read_ignores_function(Oid function)
 static inline void
 plain_read_ends(void)
 {
-	plain_read_state = PLAIN_READ_ENDED;
+	if (xact.state < XACT_ACTIVE)
+		xact_enter(XACT_ACTIVE);
 }
 
 /* A utility statement may span several transactions. */
@@ -63,21 +55,14 @@ plain_read_note_query(const PlannedStmt *stmt, bool in_utility)
 	if (stmt->commandType != CMD_SELECT || stmt->hasModifyingCTE || stmt->rowMarks != NIL ||
 		in_utility || ActivePortal == NULL || MyBackendType != B_BACKEND || frame_active || IsolationIsSerializable())
 		plain_read_ends();
-	else if (plain_read_state == PLAIN_READ_NOT_BEGUN)
-		plain_read_state = PLAIN_READ_SO_FAR;
+	else if (xact.state == XACT_NEW || xact.state == XACT_LONE_READ)
+		xact_enter(XACT_PLAIN_READ);
 }
 
 static inline bool
 plain_read_so_far(void)
 {
-	return plain_read_state == PLAIN_READ_SO_FAR && !TransactionIdIsValid(MyProc->xid);
-}
-
-/* At the end of each transaction. */
-static inline void
-plain_read_forget(void)
-{
-	plain_read_state = PLAIN_READ_NOT_BEGUN;
+	return (xact.state == XACT_PLAIN_READ || xact.state == XACT_LONE_READ) && !TransactionIdIsValid(MyProc->xid);
 }
 
 #endif							/* PGQ_PLAIN_READ_H */

@@ -37,6 +37,7 @@
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "node/stats.h"
+#include "xact/state.h"
 
 static int	nesting = 0;
 
@@ -51,6 +52,7 @@ int
 conflict_errcode(void)
 {
 	raised = true;
+	xact_lose();
 	return errcode(ERRCODE_T_R_SERIALIZATION_FAILURE);
 }
 

@@ -426,6 +426,12 @@ node_request_held(NodeRequestKind kind, const void *data, Size len, int64 deadli
 /* ---------- for those who wait by themselves (mailbox.h) ---------- */
 
 bool
+node_has_post(void)
+{
+	return node_shared->slots[compat_my_procno()].state != SLOT_FREE;
+}
+
+bool
 node_post_withdraw(void)
 {
 	return node_withdraw_post(&node_shared->slots[compat_my_procno()]);

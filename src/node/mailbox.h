@@ -66,6 +66,7 @@ extern NodeVerdict node_request(NodeRequestKind kind, const void *data, Size len
  */
 extern void node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int nparts,
 					  Size len, bool apply_worker_commits);
+extern bool node_has_post(void);
 extern bool node_post_withdraw(void);	/* false: the worker has taken it */
 extern bool node_post_is_parked(void);	/* queued on the leader */
 extern const NodeAnswer *node_post_answer(void);	/* NULL: none yet */

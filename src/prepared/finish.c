@@ -20,12 +20,10 @@
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
 #include "prepared/prepared_table.h"
-#include "rows/internal_entry.h"
+#include "rows/session.h"
 #include "rows/store/apply.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
-
-static uint64 decision_index = 0;
 
 /* The native transaction follows its owner through a change of name. */
 static void
@@ -72,7 +70,17 @@ propose_decision(const PreparedRow *row, bool commit, NodeAnswer *answer)
 	else
 		ws_encode_header(empty_head, WS_FLAG_PREPARED | WS_FLAG_ALONE, 0, 1, 0);
 	node_require_applying();
-	return propose(node_next_xact_id(), parts, commit ? 3 : 2, VERDICT(NODE_REFUSED), answer) == NODE_COMMITTED;
+	if (!commit)
+		(void) commit_xact_id();	/* for quorum.last_xact_id(), whose status must be "aborted" */
+	xact_enter(XACT_SEALED);
+	commit_propose(commit ? XACT_FOR_COMMIT_PREPARED : XACT_FOR_ROLLBACK_PREPARED, node_next_xact_id(), parts, commit ? 3 : 2, answer);
+	if (answer->verdict == NODE_REFUSED)
+	{
+		xact_enter(XACT_ACTIVE);
+		return false;
+	}
+	commit_report_verdict(answer);
+	return true;
 }
 
 /* The decision stands, so a cancel must not be reported as a failure. */
@@ -129,15 +137,7 @@ prepared_finish(const char *gid, bool commit, bool is_top_level)
 	FEATURES_CALL(decided, &answer);
 	await_decision(answer.index);
 	writeset_contents.statements = commit && apply_has_statements(row->payload.data, row->payload.len);
-	decision_index = answer.index;
+	commit_unwatch_errors();
+	xact_enter(XACT_ACTIVE);
 	return true;
-}
-
-uint64
-prepared_take_decision(void)
-{
-	uint64		index = decision_index;
-
-	decision_index = 0;
-	return index;
 }

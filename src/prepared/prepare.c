@@ -49,28 +49,11 @@
 
 #define POLL_US		INT64CONST(100000)
 
-/* Of the current transaction. */
-static struct
-{
-	char	   *gid;			/* in TopTransactionContext */
-	bool		is_empty;		/* has written nothing at all */
-	bool		has_local_part; /* has changed what is not replicated */
-	int			limit;			/* the lowest max_prepared_transactions */
-	char		limiting_member[NODE_NAME_LEN];
-	bool		has_entry;
-}			current;
-
-static ErrorContextCallback in_doubt;
-
-/* A session lock, since the transaction's own would pass to the prepared one. */
-static LOCKTAG preparer_lock;
-static bool holds_preparer_lock = false;
-
 void
 prepare_note_gid(const char *gid)
 {
-	current.gid = MemoryContextStrdup(TopTransactionContext, gid);
-	current.is_empty = !TransactionIdIsValid(GetTopTransactionIdIfAny());
+	xact.prepare.gid = MemoryContextStrdup(TopTransactionContext, gid);
+	xact.prepare.is_empty = !TransactionIdIsValid(GetTopTransactionIdIfAny());
 }
 
 /* ---------- before the proposal ---------- */
@@ -78,7 +61,7 @@ prepare_note_gid(const char *gid)
 bool
 prepare_begin(void)
 {
-	if (current.gid == NULL)
+	if (xact.prepare.gid == NULL)
 		return false;
 	if ((MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) != 0)
 		ereport(ERROR,
@@ -88,10 +71,10 @@ prepare_begin(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot PREPARE a transaction that has exported snapshots")));
-	if (strlen(current.gid) >= GIDSIZE)
+	if (strlen(xact.prepare.gid) >= GIDSIZE)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("transaction identifier \"%s\" is too long", current.gid)));
+				 errmsg("transaction identifier \"%s\" is too long", xact.prepare.gid)));
 	AtPrepare_Notify();			/* these two only check */
 	AtPrepare_RelationMap();
 	return true;
@@ -102,7 +85,7 @@ report_gid_in_use(void)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_DUPLICATE_OBJECT),
-			 errmsg("transaction identifier \"%s\" is already in use", current.gid)));
+			 errmsg("transaction identifier \"%s\" is already in use", xact.prepare.gid)));
 }
 
 static _Noreturn void
@@ -127,17 +110,17 @@ find_limit(void)
 {
 	NodeStatus *status = node_status();
 
-	current.limit = max_prepared_xacts;
-	strlcpy(current.limiting_member, quorum_node_name, NODE_NAME_LEN);
+	xact.prepare.limit = max_prepared_xacts;
+	strlcpy(xact.prepare.limiting_member, quorum_node_name, NODE_NAME_LEN);
 	for (int i = 0; i < status->nmembers; i++)
 	{
 		const NodeMemberStatus *member = &status->members[i];
 
 		if (member->kind == RAFT_KIND_WITNESS || member->report.server_version == 0 ||
-			(int) member->report.max_prepared >= current.limit)
+			(int) member->report.max_prepared >= xact.prepare.limit)
 			continue;
-		current.limit = (int) member->report.max_prepared;
-		strlcpy(current.limiting_member, member->name, NODE_NAME_LEN);
+		xact.prepare.limit = (int) member->report.max_prepared;
+		strlcpy(xact.prepare.limiting_member, member->name, NODE_NAME_LEN);
 	}
 	pfree(status);
 }
@@ -146,12 +129,12 @@ find_limit(void)
 static void
 require_native_slot(void)
 {
-	if (native_is_possible(current.gid))
+	if (native_is_possible(xact.prepare.gid))
 		return;
 	prepared_catch_up();		/* it may be decided by now */
-	if (OidIsValid(native_owner(current.gid)))
+	if (OidIsValid(native_owner(xact.prepare.gid)))
 		report_gid_in_use();
-	if (!native_is_possible(current.gid))
+	if (!native_is_possible(xact.prepare.gid))
 		report_too_many(quorum_node_name, max_prepared_xacts);
 }
 
@@ -162,7 +145,7 @@ examine_locks(void)
 	List	   *relids = NIL;
 	ListCell   *lc;
 
-	current.has_local_part = mixed_has_ordinary_change();
+	xact.prepare.has_local_part = mixed_has_ordinary_change();
 	foreach(lc, held_locks(LOCK_MODES_FROM(AccessShareLock)))
 	{
 		const HeldLock *lock = lfirst(lc);
@@ -172,7 +155,7 @@ examine_locks(void)
 			relids = lappend_oid(relids, relid);
 		else if ((lock->modes & LOCKBIT_ON(RowExclusiveLock)) != 0 && get_rel_relkind(relid) == RELKIND_RELATION &&
 				 get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
-			current.has_local_part = true;
+			xact.prepare.has_local_part = true;
 	}
 	return relids;
 }
@@ -184,17 +167,17 @@ examine_locks(void)
 static bool
 is_replicated_although_empty(void)
 {
-	if (!current.is_empty || !prepared_are_replicated() || !node_is_member() || !node_takes_writes() ||
+	if (!xact.prepare.is_empty || !prepared_are_replicated() || !node_is_member() || !node_takes_writes() ||
 		node_member_kind() != RAFT_KIND_DATA)
 		return false;
 	find_limit();
-	return current.limit > 0;
+	return xact.prepare.limit > 0;
 }
 
 static void
 check_replicable(bool has_fences)
 {
-	if (current.gid == NULL)
+	if (xact.prepare.gid == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot PREPARE a transaction that holds locks of replicated tables"),
@@ -215,8 +198,8 @@ check_replicable(bool has_fences)
 				 errdetail("A table sync of this member would lose the changes that are not replicated."),
 				 errhint("Use two transactions, or set quorum.mixed_transactions to \"allow\".")));
 	find_limit();
-	if (current.limit == 0)
-		report_too_many(current.limiting_member, 0);
+	if (xact.prepare.limit == 0)
+		report_too_many(xact.prepare.limiting_member, 0);
 	require_native_slot();
 }
 
@@ -231,7 +214,7 @@ prepare_needs_entry(bool has_fences)
 	relids = examine_locks();
 	if (relids == NIL && !writeset_has_records() && !writeset_has_keys() && !is_replicated_although_empty())
 	{
-		if (current.gid != NULL && prepared_row_find(current.gid) != NULL)
+		if (xact.prepare.gid != NULL && prepared_row_find(xact.prepare.gid) != NULL)
 			report_gid_in_use();
 		writeset_close_file();
 		return false;
@@ -255,9 +238,10 @@ prepare_seal(NodePart *parts)
 {
 	const char *owner = GetUserNameFromId(GetUserId(), false);
 	uint8	   *head = unconstify(void *, parts[0].data);
+	LOCKTAG		preparer_lock = prepared_preparer_tag(prepared_preparer_of(commit_xact_id()));
 	WsPrepared	record = {
-		.action = WS_PREPARE,.has_local_part = current.has_local_part,.limit = (uint32) current.limit,
-		.gid = {current.gid, (uint32) strlen(current.gid)},.owner = {owner, (uint32) strlen(owner)}
+		.action = WS_PREPARE,.has_local_part = xact.prepare.has_local_part,.limit = (uint32) xact.prepare.limit,
+		.gid = {xact.prepare.gid, (uint32) strlen(xact.prepare.gid)},.owner = {owner, (uint32) strlen(owner)}
 	};
 
 	head[2] |= WS_FLAG_PREPARED | WS_FLAG_ALONE;
@@ -265,26 +249,13 @@ prepare_seal(NodePart *parts)
 	parts[2] = parts[1];
 	parts[1] = prepared_encode_record(&record);
 
-	preparer_lock = prepared_preparer_tag(prepared_preparer_of(commit_xact_id()));
+	/* A session lock, since the transaction's own would pass to the prepared one. */
 	(void) LockAcquire(&preparer_lock, ExclusiveLock, true, false);
-	holds_preparer_lock = true;
+	xact.prepare.holds_preparer_lock = true;
 	return WRITESET_PARTS + 1;
 }
 
 /* ---------- after the proposal ---------- */
-
-/* Runs inside errfinish(). No error may look to the client like a rollback. */
-static void
-error_after_entry(void *arg)
-{
-	int			category = ERRCODE_TO_CATEGORY(geterrcode());
-
-	if (category == ERRCODE_SUCCESSFUL_COMPLETION || category == ERRCODE_WARNING)
-		return;
-	errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
-	errdetail("The transaction is prepared in the log of the cluster.");
-	errhint("Finish it with COMMIT PREPARED or ROLLBACK PREPARED, on any member.");
-}
 
 static void
 await_own_row(uint64 index)
@@ -310,45 +281,28 @@ prepare_decided(const NodeAnswer *answer)
 	if (answer->verdict == NODE_REFUSED && strcmp(answer->message, HELD_GID_IN_USE) == 0)
 		report_gid_in_use();
 	if (answer->verdict == NODE_REFUSED && strcmp(answer->message, HELD_TOO_MANY) == 0)
-		report_too_many(current.limiting_member, current.limit);
+		report_too_many(xact.prepare.limiting_member, xact.prepare.limit);
 	commit_report_verdict(answer);
-
-	current.has_entry = true;
-	in_doubt.callback = error_after_entry;
-	in_doubt.previous = error_context_stack;
-	error_context_stack = &in_doubt;
 
 	/* A later entry that needs our locks can have them from the prepared transaction. */
 	conflict_spare_transaction();
 	conflict_clear_victim();
 	WAIT_POINT("prepare-decided");
 	await_own_row(answer->index);
-	row = prepared_row_find(current.gid);
+	row = prepared_row_find(xact.prepare.gid);
 	if (row == NULL || row->index != answer->index)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 				 errmsg("the tables of this member were replaced during PREPARE TRANSACTION")));
 	prepared_row_delete(row);
-	RESUME_CANCEL_INTERRUPTS();
-}
-
-bool
-prepare_forget(void)
-{
-	bool		had_entry = current.has_entry;
-
-	if (error_context_stack == &in_doubt)
-		error_context_stack = in_doubt.previous;
-	current.gid = NULL;
-	current.is_empty = current.has_entry = false;
-	return had_entry;
 }
 
 void
 prepare_locks_released(void)
 {
+	LOCKTAG		preparer_lock = prepared_preparer_tag(prepared_preparer_of(xact.id));
+
 	/* An abort has released it. */
-	if (holds_preparer_lock && compat_lock_held_by_me(&preparer_lock, ExclusiveLock))
+	if (compat_lock_held_by_me(&preparer_lock, ExclusiveLock))
 		(void) LockRelease(&preparer_lock, ExclusiveLock, true);
-	holds_preparer_lock = false;
 }

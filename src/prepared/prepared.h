@@ -13,7 +13,7 @@
 
 #include "node/node.h"
 
-/* ---------- prepare.c, in the order in which hooks.c calls it ---------- */
+/* ---------- prepare.c, in the order of the calls ---------- */
 
 extern void prepare_note_gid(const char *gid);
 
@@ -29,17 +29,13 @@ extern int	prepare_seal(NodePart *parts);
 /* Throws unless the entry is committed, and then waits until PostgreSQL may prepare the transaction. */
 extern void prepare_decided(const NodeAnswer *answer);
 
-/* At the end of the transaction. True: it has an entry. */
-extern bool prepare_forget(void);
+/* After a transaction that has reached prepare_seal(). */
 extern void prepare_locks_released(void);
 
 /* ---------- finish.c ---------- */
 
 /* COMMIT or ROLLBACK PREPARED. False: the transaction is this server's own, and left to PostgreSQL. */
 extern bool prepared_finish(const char *gid, bool commit, bool is_top_level);
-
-/* The entry that this transaction has decided another one with, or 0. Returns it only once. */
-extern uint64 prepared_take_decision(void);
 
 /* ---------- listing.c ---------- */
 

@@ -1,119 +1,55 @@
 /*-------------------------------------------------------------------------
  *
  * commit.c
- *		Committing a replicated transaction: proposal, verdict, commit order.
+ *		A transaction's id, the proposal of its entry, and the errors that can follow.
  *
- * We propose at XACT_EVENT_PRE_COMMIT, after deferred constraints and
- * triggers, while an error still aborts cleanly. PostgreSQL runs two more
- * steps afterwards that can fail: ON COMMIT actions of temporary tables and
- * the serializability check. A decided entry cannot be taken back, so we run
- * both before proposing; they are idempotent.
- *
- * Once the entry is decided, the session waits for its place in commit order
- * and commits with the entry's index in its commit record (ordered_commit.c).
- * If it fails after the decision, the apply worker applies the entry, just as
- * on other members.
- *
- * Parallel workers change nothing and the apply worker captures nothing. Every
- * other process that changes replicated tables proposes, including other
- * extensions' background workers.
+ * src/xact has the steps before and after.
  *
  * A transaction id is assigned at the proposal, or earlier by
  * quorum.current_xact_id(). Once an id has been exposed, the transaction goes
  * through the log even if it changed nothing; otherwise its status would read
  * "aborted" although its COMMIT succeeded.
  *
- * All state is process-local.
- *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
-#include "access/xact.h"
 #include "catalog/objectaddress.h"
-#include "catalog/pg_index.h"
-#include "commands/tablecmds.h"
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
-#include "storage/ipc.h"
-#include "storage/lock.h"
-#include "storage/predicate.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
-#include "utils/resowner.h"
 #include "utils/ruleutils.h"
-#include "utils/timestamp.h"
 
-#include "rows/store/apply.h"
 #include "entry/held.h"
 #include "node/apply_conflict.h"
-#include "node/clock/clock_shmem.h"
-#include "node/node.h"
+#include "node/mailbox.h"
 #include "node/stats.h"
-#include "rows/capture.h"
-#include "rows/key_history.h"
-#include "rows/keys.h"
 #include "rows/session.h"
-#include "rows/tables.h"
 #include "rows/writeset_build.h"
-#include "lib/bytes.h"
-#include "rows/schema_log.h"
-#include "rows/serializable/serializable.h"
-
-/*
- * How long a refused transaction waits for the conflicting entry to be
- * applied.
- */
-#define RETRY_WAIT_US	INT64CONST(500000)
-
-#define MAX_RECHECKS	10
 
 PG_FUNCTION_INFO_V1(quorum_current_xact_id);
 PG_FUNCTION_INFO_V1(quorum_current_xact_id_if_assigned);
 PG_FUNCTION_INFO_V1(quorum_last_xact_id);
 
-static RaftXactId current_xact_id;
-static bool has_xact_id = false;
-static bool id_given_out = false;	/* by current_xact_id() */
-static bool repeats = false;	/* last_xact_id is that of the original */
-static RaftXactId last_xact_id;
-static bool has_last_xact_id = false;
-static HlcTimestamp decided_timestamp;
-static uint64 decided_index;
-static bool decided = false;
 static ErrorContextCallback in_doubt;
-static uint64 conflicting_index = 0;	/* the entry we conflicted with */
-static bool was_replicated = false; /* the transaction that commits now */
-static uint32 warned_of_peers = 0;	/* node_peers_stopped() at our last
-									 * warning */
-
-static int64
-now_us(void)
-{
-	return node_monotonic_us();
-}
 
 RaftXactId
 commit_xact_id(void)
 {
-	if (!has_xact_id)
+	if (xact.id.counter == 0)
 	{
-		current_xact_id = node_next_xact_id();
-		has_xact_id = true;
-		node_set_open(current_xact_id.counter, "");
+		xact.id = node_next_xact_id();
+		node_set_open(xact.id.counter, "");
 	}
-	return current_xact_id;
+	return xact.id;
 }
 
-/* The current transaction is a duplicate of the one with this transaction id. */
 void
 commit_duplicate_of(RaftXactId xact_id)
 {
-	last_xact_id = xact_id;
-	has_last_xact_id = true;
-	repeats = true;
+	xact.original_id = xact_session.last_id = xact_id;
 }
 
 /* ---------- verdicts ---------- */
@@ -210,7 +146,7 @@ report_refused(const NodeAnswer *answer)
 	if (answer->conflict_key == 0)
 		stats_add(STAT_REFUSED_TOO_OLD, 1);
 	else
-		conflicting_index = answer->conflict_index;
+		xact.conflict_index = answer->conflict_index;
 	ereport(ERROR,
 			(conflict_errcode(),
 			 errmsg("transaction conflicts with one that was ordered before it in the cluster"),
@@ -218,16 +154,16 @@ report_refused(const NodeAnswer *answer)
 			 errhint("The transaction might succeed if retried.")));
 }
 
-static void
-report_unknown(const char *detail)
+/* error_in_doubt() adds the rest. */
+void
+commit_report_unknown(const char *detail)
 {
+	Assert(xact.state == XACT_IN_DOUBT || xact.state == XACT_DECIDED);
 	stats_add(STAT_UNKNOWN, 1);
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 			 errmsg("status of the transaction is unknown"),
-			 detail && detail[0] ? errdetail("%s", detail) : 0,
-			 errhint("Check it later with SELECT quorum.xact_status('%s').",
-					 node_xact_id_out(current_xact_id))));
+			 detail[0] ? errdetail("%s", detail) : 0));
 }
 
 void
@@ -253,7 +189,7 @@ commit_report_verdict(const NodeAnswer *answer)
 					 errdetail("The transaction had not been handed to the cluster yet; nothing was changed.")));
 			break;
 		case NODE_UNKNOWN:
-			report_unknown(answer->message);
+			commit_report_unknown(answer->message);
 			break;
 		case NODE_TOO_LARGE:
 			ereport(ERROR,
@@ -284,279 +220,85 @@ commit_report_verdict(const NodeAnswer *answer)
 	}
 }
 
-/* ---------- pre-commit ---------- */
-
-static const char decided_detail[] =
-"The transaction is committed in the log, and applied here by the apply worker.";
-
-/* Finish the write set. May throw. */
-int
-commit_seal(NodePart *parts)
-{
-	int			nparts = writeset_seal(parts);
-
-	if (writeset_contents.statements)
-	{
-		WsReader	records = {.data = parts[1].data,.len = parts[1].len,.kind = WS_KIND_TRANSACTION};
-
-		records.nrecords = get_u32((const uint8 *) parts[0].data + 8);
-		schema_log_note(records, node_id());
-	}
-	return nparts;
-}
-
-/* Refused only because the leader has forgotten the entries since a snapshot index? */
-static bool
-is_too_old(const NodeAnswer *answer)
-{
-	return answer->verdict == NODE_REFUSED && answer->conflict_key == 0 && answer->conflict_index != 0;
-}
-
-/* Can it be proposed again, with later snapshot indexes? Otherwise *answer is final. */
-static bool
-refusal_is_lifted(const NodePart *head, NodeAnswer *answer, int *nrechecks)
-{
-	uint8	   *keys = unconstify(void *, head->data);
-
-	/* More than once only if this member lags by all that the leader remembers. */
-	if (is_too_old(answer) && (*nrechecks)++ < MAX_RECHECKS && key_history_recheck(keys, head->len, answer->conflict_index, answer))
-		return true;
-	return answer->verdict == NODE_REFUSED && serializable_recheck(keys, answer);
-}
+/* ---------- the proposal ---------- */
 
 /*
- * Propose, holding off query cancel: only node_propose() can tell whether
- * reporting a cancel would be truthful. The hold ends at an error or in
- * commit_decided().
- */
-void
-commit_propose(const NodePart *parts, int nparts, bool prepares, NodeAnswer *answer)
-{
-	RaftXactId	xact_id = commit_xact_id();
-	int64		begun = now_us();
-	Size		bytes = 0;
-	int			nrechecks = 0;
-
-	for (int i = 0; i < nparts; i++)
-		bytes += parts[i].len;
-	HOLD_CANCEL_INTERRUPTS();
-	if (!repeats)
-	{
-		last_xact_id = xact_id;
-		has_last_xact_id = true;
-	}
-	do
-		(void) (prepares ? node_submit : node_propose) (xact_id, parts, nparts, conflict_is_victim, answer);
-	while (refusal_is_lifted(&parts[0], answer, &nrechecks));
-	stats_add(STAT_PROPOSED_BYTES, bytes);
-	stats_add(STAT_VERDICT_WAIT_US, now_us() - begun);
-}
-
-/*
- * Report that we cannot commit our decided entry. Interrupts are held because
- * errfinish() checks them after a non-error message, and the cancel sent with
- * an apply conflict would replace our error. The error ends the hold.
- */
-static void
-report_place_lost(uint64 index)
-{
-	uint64		least;
-
-	HOLD_INTERRUPTS();
-	if (!ProcDiePending)
-		QueryCancelPending = false;
-	/* Certification should prevent this, except during a table sync. */
-	if (conflict_is_victim() && !ProcDiePending && !node_tablesync_wanted(&least))
-	{
-		stats_add(STAT_DEFECTS, 1);
-		ereport(LOG,
-				(errmsg("session was aborted in favour of an earlier entry although its own entry " UINT64_FORMAT " is decided",
-						index),
-				 errdetail("The apply worker applies it. Please report this: certification should have refused one of the two.")));
-	}
-	report_unknown(decided_detail);
-}
-
-static void
-wait_for_commit_order(uint64 index)
-{
-	int64		begun;
-	bool		mine;
-
-	conflict_clear_victim();
-	if (node_applied_index() == index - 1)
-		return;
-	begun = now_us();
-	mine = node_commit_order_wait(index, conflict_decided_must_abort);
-	stats_add(STAT_ORDER_WAITS, 1);
-	stats_add(STAT_ORDER_WAIT_US, now_us() - begun);
-	if (!mine)
-		report_place_lost(index);
-}
-
-/*
- * Error context callback, active from the decision until the commit record.
- * The entry is committed in the log, so no error may look to the client like a
- * plain rollback. Runs inside errfinish() for messages of all levels.
+ * Runs inside errfinish() for messages of all levels. While the entry is in the
+ * log or may get there, no error may look to the client like a plain rollback.
  */
 static void
 error_in_doubt(void *arg)
 {
-	int			code = geterrcode();
+	const XactPurpose purpose = xact.entry.purpose;
+	const int	category = ERRCODE_TO_CATEGORY(geterrcode());
 
-	if (ERRCODE_TO_CATEGORY(code) == ERRCODE_SUCCESSFUL_COMPLETION ||
-		ERRCODE_TO_CATEGORY(code) == ERRCODE_WARNING ||
-		code == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
+	if (category == ERRCODE_SUCCESSFUL_COMPLETION || category == ERRCODE_WARNING ||
+		(xact.state == XACT_PROPOSED && !node_has_post()))
 		return;
 	errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
-	errdetail("%s", decided_detail);
-	errhint("Check it later with SELECT quorum.xact_status('%s').",
-			node_xact_id_out(current_xact_id));
+	if (xact.state == XACT_DECIDED)
+		errdetail("%s", purpose == XACT_FOR_PREPARE ? "The transaction is prepared in the log of the cluster." :
+				  purpose == XACT_FOR_ROLLBACK_PREPARED ? "The transaction is rolled back in the log of the cluster." :
+				  "The transaction is committed in the log, and applied here by the apply worker.");
+	HOLD_INTERRUPTS();			/* the id's text needs the catalogs */
+	if (purpose == XACT_FOR_COMMIT || purpose == XACT_FOR_COMMIT_PREPARED)
+		errhint("Check it later with SELECT quorum.xact_status('%s').", node_xact_id_out(xact.entry.id));
+	else
+		errhint("If pg_prepared_xacts shows it, finish it with COMMIT PREPARED or ROLLBACK PREPARED, on any member.");
+	RESUME_INTERRUPTS();
 }
 
-/*
- * The entry is decided: wait for its place in commit order, then arm the local
- * commit. The error context callback stays until XACT_EVENT_COMMIT; after an
- * error, whatever catches it resets the stack.
- */
+/* After an error, whatever has caught it has reset the stack. */
 void
-commit_decided(const NodeAnswer *answer)
+commit_unwatch_errors(void)
 {
-	int			synchronous;
+	if (error_context_stack == &in_doubt)
+		error_context_stack = in_doubt.previous;
+}
 
+void
+commit_propose(XactPurpose purpose, RaftXactId xact_id, const NodePart *parts, int nparts, NodeAnswer *answer)
+{
+	xact_enter(XACT_PROPOSED);
+	xact.entry.purpose = purpose;
+	xact.entry.id = xact_id;
+	xact.entry.index = 0;
 	in_doubt.callback = error_in_doubt;
-	in_doubt.arg = NULL;
 	in_doubt.previous = error_context_stack;
 	error_context_stack = &in_doubt;
 
-	wait_for_commit_order(answer->index);
-	decided = true;
-	decided_index = answer->index;
-	decided_timestamp.physical_us = answer->timestamp.physical_us;
-	decided_timestamp.logical = answer->timestamp.logical;
-	decided_timestamp.node = answer->timestamp.node;
-	synchronous = synchronous_commit;
-	ordercommit_arm(answer->index, (TimestampTz) answer->timestamp.physical_us);
-	if (quorum_debug_fail_decided)
-		elog(ERROR, "quorum.debug_fail_decided is on");
-
-	/*
-	 * Changes to ordinary tables, fenced or not, exist only in our local WAL.
-	 * Later entries wait for us, so we must not wait for a standby here.
-	 */
-	if (!writeset_has_records() || mixed_has_ordinary_change())
-		synchronous_commit = Min(synchronous, SYNCHRONOUS_COMMIT_LOCAL_FLUSH);
-	RESUME_CANCEL_INTERRUPTS();
-}
-
-bool
-commit_has_to_propose(bool has_fences)
-{
-	if (!writeset_has_records() && !has_fences && !id_given_out)
+	switch ((purpose == XACT_FOR_COMMIT ? node_propose : node_submit) (xact_id, parts, nparts, conflict_is_victim, answer))
 	{
-		writeset_close_file();
-		return false;
+		case NODE_COMMITTED:
+			xact_enter(XACT_DECIDED);
+			xact.entry.index = answer->index;
+			xact.entry.timestamp.physical_us = answer->timestamp.physical_us;
+			xact.entry.timestamp.logical = answer->timestamp.logical;
+			xact.entry.timestamp.node = answer->timestamp.node;
+			break;
+		case NODE_UNKNOWN:
+			xact_enter(XACT_IN_DOUBT);
+			break;
+		default:
+			xact_enter(XACT_SEALED);
+			commit_unwatch_errors();
+			break;
 	}
-	PreCommit_on_commit_actions();
-	PreCommit_CheckForSerializationFailure();
-	if (conflict_is_victim())
-	{
-		stats_add(STAT_ABORTED_BY_APPLY, 1);
-		conflict_raise_if_victim();
-	}
-	node_require_applying();
-	return true;
 }
 
-void
-commit_pre_prepare(void)
-{
-	/* Other servers look the id up in the log, which has no entry for a decision under it. */
-	if (id_given_out)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot PREPARE a transaction whose id was requested"),
-				 errdetail("quorum.execute_on, quorum.prepare_gid and quorum.current_xact_id do that. Its status would not tell whether it has committed."),
-				 errhint("Use COMMIT.")));
-}
-
-uint64
-commit_committed(void)
-{
-	if (!decided)
-		return 0;
-	if (error_context_stack == &in_doubt)
-		error_context_stack = in_doubt.previous;
-	clock_set_transaction_timestamp(decided_timestamp);
-	was_replicated = true;
-	stats_add(STAT_COMMITS, 1);
-	return decided_index;
-}
-
-void
-commit_forget(void)
-{
-	if (has_xact_id)
-		node_set_open(0, NULL);
-	has_xact_id = false;
-	id_given_out = false;
-	repeats = false;
-	decided = false;
-}
-
-/* At abort: was the cause an apply conflict or a refusal? */
-bool
-commit_lost_conflict(void)
-{
-	return conflict_was_victim() || conflicting_index != 0;
-}
-
-/*
- * Warn, once per session and incident, that some members have stopped
- * applying.
- */
-static void
-warn_of_stopped_peers(void)
-{
-	warned_of_peers = node_peers_stopped();
-	if (warned_of_peers == 0 || ProcDiePending)
-		return;
-	ereport(WARNING,
-			(errmsg("a member of the cluster does not apply the log any more"),
-			 errdetail("%s.", node_describe_stopped_peers()),
-			 errhint("The transaction is committed. See quorum.members, and quorum.skip_entry.")));
-}
-
-/*
- * After a refusal, wait briefly for the conflicting entry to be applied.
- * Clients retry at once, and would be refused again until it is. We wait only
- * now, after releasing locks that the entry may need. Interrupts are held.
- */
-void
-commit_locks_released(bool is_commit)
-{
-	uint64		index = conflicting_index;
-
-	if (was_replicated && is_commit && node_peers_stopped() != warned_of_peers)
-		warn_of_stopped_peers();
-	was_replicated = false;
-	if (index == 0)
-		return;
-	conflicting_index = 0;
-	if (!is_commit && !ProcDiePending && !proc_exit_inprogress)
-		(void) node_wait_applied(index, node_monotonic_us() + RETRY_WAIT_US);
-}
+/* ---------- SQL ---------- */
 
 /* Text of the current transaction's id, which other sessions may query from now on. */
 static Datum
 assign_xact_id(void)
 {
-	RaftXactId	xact_id = repeats ? last_xact_id : commit_xact_id();
+	bool		repeats = xact.original_id.counter != 0;
+	RaftXactId	xact_id = repeats ? xact.original_id : commit_xact_id();
 
-	if (!repeats && !id_given_out)
+	if (!repeats && !xact.id_is_given_out)
 	{
 		node_set_open(xact_id.counter, GetUserNameFromId(GetOuterUserId(), false));
-		id_given_out = true;
+		xact.id_is_given_out = true;
 	}
 	return CStringGetTextDatum(node_xact_id_out(xact_id));
 }
@@ -577,7 +319,7 @@ Datum
 quorum_current_xact_id_if_assigned(PG_FUNCTION_ARGS)
 {
 	node_require_loaded();
-	if (!has_xact_id && !repeats && !writeset_has_records())
+	if (xact.id.counter == 0 && xact.original_id.counter == 0 && !writeset_has_records())
 		PG_RETURN_NULL();
 	PG_RETURN_DATUM(assign_xact_id());
 }
@@ -587,7 +329,7 @@ Datum
 quorum_last_xact_id(PG_FUNCTION_ARGS)
 {
 	node_require_loaded();
-	if (!has_last_xact_id)
+	if (xact_session.last_id.counter == 0)
 		PG_RETURN_NULL();
-	PG_RETURN_TEXT_P(cstring_to_text(node_xact_id_out(last_xact_id)));
+	PG_RETURN_TEXT_P(cstring_to_text(node_xact_id_out(xact_session.last_id)));
 }

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * session.h
- *		The commit path of a session, as called from hooks.c.
+ *		A session's proposal and its transaction id.
  *
  *-------------------------------------------------------------------------
  */
@@ -12,31 +12,21 @@
 
 #include "raft/raft.h"
 #include "node/node.h"
+#include "xact/state.h"
 
-/* ---------- commit.c, in the order in which hooks.c calls it ---------- */
+/* ---------- commit.c ---------- */
 
 /*
- * Does the transaction need a log entry? A fence alone requires one. May
- * throw.
+ * Proposes the entry of a sealed transaction, and enters the state of the verdict.
+ * Unless that is XACT_SEALED again, every error has SQLSTATE 40003 until
+ * commit_unwatch_errors().
  */
-extern bool commit_has_to_propose(bool has_fences);
+extern void commit_propose(XactPurpose purpose, RaftXactId xact_id, const NodePart *parts, int nparts, NodeAnswer *answer);
+extern void commit_unwatch_errors(void);
 
-/* The write set, as WRITESET_PARTS parts. May throw. */
-extern int	commit_seal(NodePart *parts);
-
-/* Waits for the verdict, which commit_report_verdict() throws unless it is "committed". */
-extern void commit_propose(const NodePart *parts, int nparts, bool prepares, NodeAnswer *answer);
+/* Throws unless the verdict is "committed". */
 extern void commit_report_verdict(const NodeAnswer *answer);
-
-/* Waits for the entry's place in commit order; the local commit carries its index. */
-extern void commit_decided(const NodeAnswer *answer);
-extern void commit_pre_prepare(void);
-
-/* At XACT_EVENT_COMMIT: the entry that is visible now; 0: the transaction had none. */
-extern uint64 commit_committed(void);
-extern void commit_forget(void);
-extern bool commit_lost_conflict(void);
-extern void commit_locks_released(bool is_commit);
+extern _Noreturn void commit_report_unknown(const char *detail);
 
 /* read_only.c */
 extern void readonly_install(void);

@@ -24,7 +24,7 @@ sub below_src { return map { substr $_, length "$src/" } glob "$src/$_[0]"; }
 # The files at the top of src call the whole kernel. Features come in the order of their list.
 my @listed = slurp('features/features.c') =~ /^\t&(\w+)_feature,/gm;
 my %is_listed = map { ("features/$_" => 1) } @listed;
-my @layers = (qw(pg lib raft log entry transport node), 'rows ddl prepared membership apply', 'replay', '.',
+my @layers = (qw(pg lib raft log entry transport node), 'rows ddl prepared membership apply', 'replay', 'xact', '.',
 	(map { "features/$_" } @listed), (grep { !$is_listed{$_} && -d "$src/$_" } below_src('features/*')),
 	'features', 'first_release');
 my %level = map { my $level = $_; map { $_ => $level } split ' ', $layers[$level] } 0 .. $#layers;
@@ -46,7 +46,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), q
   features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h);
 
 # These are of no layer.
-my %for_all = map { $_ => 1 } qw(compat.h feature.h settings.h);
+my %for_all = map { $_ => 1 } qw(compat.h feature.h settings.h xact/state.h);
 
 # What plain C may use of lib.
 my %plain_lib = map { $_ => 1 } qw(lib/bytes.h lib/crc32c.h lib/format.h lib/hlc.h lib/splitmix.h);

@@ -73,7 +73,6 @@ static Claim claim = CLAIM_NONE;
 static int	claim_level = 0;	/* nesting level in which it was made */
 static uint64 repeated_upto = 0;	/* the first one's entry is not above this */
 static bool claiming = false;	/* our own statements are running */
-static bool last_was_duplicate = false;
 
 
 /* ---------- setting ---------- */
@@ -237,7 +236,7 @@ idempotency_committed(bool with_entry)
 {
 	if (claim == CLAIM_REPEATED)
 	{
-		last_was_duplicate = true;
+		xact_session.last_was_duplicate = true;
 
 		/*
 		 * Give the original transaction the write consistency that we
@@ -247,7 +246,7 @@ idempotency_committed(bool with_entry)
 		token_repeated(repeated_upto);
 	}
 	else if (with_entry)
-		last_was_duplicate = false;
+		xact_session.last_was_duplicate = false;
 }
 
 void
@@ -280,5 +279,5 @@ quorum_transaction_was_duplicate(PG_FUNCTION_ARGS)
 {
 	if (claim != CLAIM_NONE)
 		PG_RETURN_BOOL(claim == CLAIM_REPEATED);
-	PG_RETURN_BOOL(last_was_duplicate);
+	PG_RETURN_BOOL(xact_session.last_was_duplicate);
 }

@@ -11,8 +11,8 @@
 #include "features/sequence/sequence_blocks.h"
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
-#include "lib/plain_read.h"
 #include "rows/log_command.h"
+#include "xact/state.h"
 
 static void
 after_utility(Node *stmt, bool failed)
@@ -56,14 +56,14 @@ static const LogCommandInfo *const log_commands[] = {&claim_sequence_command, &s
 static void
 before_query(QueryDesc *query, int eflags)
 {
-	if (plain_read_state != PLAIN_READ_SO_FAR)
+	if (xact.state != XACT_PLAIN_READ)
 		sequence_direct_statement();
 }
 
 static void
 object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
-	if (access == OAT_FUNCTION_EXECUTE && plain_read_state == PLAIN_READ_ENDED)
+	if (access == OAT_FUNCTION_EXECUTE && xact.state >= XACT_ACTIVE)
 		sequence_direct_statement();
 	sequences_object_access(access, class_id, object_id);
 }

@@ -126,9 +126,6 @@ extern int64 clock_offset_us(void);
 
 /* ---------- transactions (replication layer) ---------- */
 
-/* Remember the leader's timestamp of this session's commit: transaction_hlc(). */
-extern void clock_set_transaction_timestamp(HlcTimestamp timestamp);
-
 /* ERROR 55000 with a HINT unless the shared clock exists. */
 extern void clock_require_loaded(void);
 

@@ -14,21 +14,13 @@
 #include "lib/backend_util.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
+#include "xact/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_hlc_now);
 PG_FUNCTION_INFO_V1(quorum_hlc_observe);
 PG_FUNCTION_INFO_V1(quorum_transaction_hlc);
 PG_FUNCTION_INFO_V1(quorum_clock_state);
 PG_FUNCTION_INFO_V1(quorum_clock_peers);
-
-/* of this session's last replicated commit; zero = none yet */
-static HlcTimestamp transaction_hlc;
-
-void
-clock_set_transaction_timestamp(HlcTimestamp timestamp)
-{
-	transaction_hlc = timestamp;
-}
 
 HlcTimestamp
 clock_next(void)
@@ -73,10 +65,10 @@ quorum_transaction_hlc(PG_FUNCTION_ARGS)
 {
 	HlcTimestamp *timestamp;
 
-	if (hlc_is_zero(transaction_hlc))
+	if (hlc_is_zero(xact_session.last_timestamp))
 		PG_RETURN_NULL();
 	timestamp = palloc(sizeof(HlcTimestamp));
-	*timestamp = transaction_hlc;
+	*timestamp = xact_session.last_timestamp;
 	PG_RETURN_HLC_P(timestamp);
 }
 

@@ -1,0 +1,316 @@
+/*-------------------------------------------------------------------------
+ *
+ * commit.c
+ *		The steps of COMMIT and PREPARE TRANSACTION, in their order.
+ *
+ * We propose at XACT_EVENT_PRE_COMMIT, after deferred constraints and
+ * triggers, while an error still aborts cleanly. PostgreSQL runs two more
+ * steps afterwards that can fail: ON COMMIT actions of temporary tables and
+ * the serializability check. A decided entry cannot be taken back, so we run
+ * both before proposing; they are idempotent.
+ *
+ * Once the entry is decided, the session waits for its place in commit order
+ * and commits with the entry's index in its commit record (ordered_commit.c).
+ * If it fails after the decision, the apply worker applies the entry, just as
+ * on other members.
+ *
+ * Parallel workers change nothing and the apply worker captures nothing. Every
+ * other process that changes replicated tables proposes, including other
+ * extensions' background workers.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "commands/tablecmds.h"
+#include "miscadmin.h"
+#include "storage/lock.h"
+#include "storage/predicate.h"
+
+#include "apply/apply_worker.h"
+#include "ddl/ddl.h"
+#include "ddl/ddl_trial.h"
+#include "feature.h"
+#include "lib/bytes.h"
+#include "lib/plain_read.h"
+#include "node/apply_conflict.h"
+#include "node/stats.h"
+#include "prepared/prepared.h"
+#include "replay/replay.h"
+#include "rows/capture.h"
+#include "rows/delivery.h"
+#include "rows/key_history.h"
+#include "rows/large/large_object.h"
+#include "rows/large/large_xact.h"
+#include "rows/schema_log.h"
+#include "rows/serializable/serializable.h"
+#include "rows/session.h"
+#include "rows/store/apply.h"
+#include "rows/uncaptured.h"
+#include "rows/writeset_build.h"
+#include "xact/xact.h"
+
+#define MAX_RECHECKS	10
+
+/* ---------- up to the verdict ---------- */
+
+/* An exception block or a savepoint has caught the conflict's error, and with it may have dropped a change. */
+static void
+refuse_if_lost(void)
+{
+	if (likely(xact.state != XACT_LOST))
+		return;
+	if (conflict_is_victim())
+		conflict_raise_if_victim();
+	ereport(ERROR,
+			(conflict_errcode(),
+			 errmsg("transaction conflicts with one that was ordered before it in the cluster"),
+			 errdetail("The conflict was reported earlier, and that error was caught."),
+			 errhint("%s", CONFLICT_HINT)));
+}
+
+/* Add what has left no record or key so far. True: a feature needs an entry even without records. */
+static bool
+complete_write_set(void)
+{
+	bool		needs_entry;
+
+	large_object_before_commit();
+	uncaptured_collect();		/* before tables are added or sent whole */
+	ddlrows_before_commit();
+	newtables_before_commit();
+	needs_entry = features_before_commit(); /* after new tables were added */
+	if (writeset_has_records())
+	{
+		ddlkeys_add_locked_tables(mixed_has_ordinary_change());
+		keys_before_commit();	/* last of what waits for locks */
+	}
+	if (delivery_has(FACT_OBJECT_NAME))
+		keys_add_names(false);
+	notify_before_proposal();	/* must add the last records */
+	return needs_entry;
+}
+
+/* Finish the write set. May throw. */
+static int
+seal_write_set(NodePart *parts)
+{
+	int			nparts = writeset_seal(parts);
+
+	if (writeset_contents.statements)
+	{
+		WsReader	records = {.data = parts[1].data,.len = parts[1].len,.kind = WS_KIND_TRANSACTION};
+
+		records.nrecords = get_u32((const uint8 *) parts[0].data + 8);
+		schema_log_note(records, node_id());
+	}
+	return nparts;
+}
+
+/* Refused only because the leader has forgotten the entries since a snapshot index? */
+static bool
+is_too_old(const NodeAnswer *answer)
+{
+	return answer->verdict == NODE_REFUSED && answer->conflict_key == 0 && answer->conflict_index != 0;
+}
+
+/* Can it be proposed again, with later snapshot indexes? Otherwise *answer is final. */
+static bool
+refusal_is_lifted(const NodePart *head, NodeAnswer *answer, int *nrechecks)
+{
+	uint8	   *keys = unconstify(void *, head->data);
+
+	/* More than once only if this member lags by all that the leader remembers. */
+	if (is_too_old(answer) && (*nrechecks)++ < MAX_RECHECKS && key_history_recheck(keys, head->len, answer->conflict_index, answer))
+		return true;
+	return answer->verdict == NODE_REFUSED && serializable_recheck(keys, answer);
+}
+
+/*
+ * We hold off query cancel: only the mailbox can tell whether reporting one
+ * would be truthful. The hold ends at an error, or when the local commit is ready.
+ */
+static void
+await_verdict(XactPurpose purpose, const NodePart *parts, int nparts, NodeAnswer *answer)
+{
+	int64		begun = node_monotonic_us();
+	Size		bytes = 0;
+	int			nrechecks = 0;
+
+	for (int i = 0; i < nparts; i++)
+		bytes += parts[i].len;
+	refuse_if_lost();
+	xact_enter(XACT_SEALED);
+	HOLD_CANCEL_INTERRUPTS();
+	do
+		commit_propose(purpose, commit_xact_id(), parts, nparts, answer);
+	while (refusal_is_lifted(&parts[0], answer, &nrechecks) && xact.state == XACT_SEALED);
+	stats_add(STAT_PROPOSED_BYTES, bytes);
+	stats_add(STAT_VERDICT_WAIT_US, node_monotonic_us() - begun);
+}
+
+/*
+ * Propose the transaction to the cluster and wait for the verdict. Once the
+ * proposal is posted, it may get into the log regardless of what happens to this
+ * backend.
+ */
+static void
+propose_write_set(bool prepares, NodeAnswer *answer)
+{
+	NodePart	parts[WRITESET_PARTS + 1];
+	int			nparts;
+
+	PreCommit_on_commit_actions();
+	PreCommit_CheckForSerializationFailure();
+	if (conflict_is_victim())
+	{
+		stats_add(STAT_ABORTED_BY_APPLY, 1);
+		conflict_raise_if_victim();
+	}
+	node_require_applying();
+	FEATURES_CALL(before_seal);
+	serializable_before_seal();
+	nparts = seal_write_set(parts);
+	ddltrial_before_proposal(parts, prepares);
+
+	/* An ahead session can check a transaction that is to be prepared, but not keep it. */
+	if (!prepares || delivery_choose(0) >= DELIVERY_CHECK_STATEMENTS)
+		ahead_before_proposal(parts, nparts);
+	claim_before_proposal(parts);
+	if (prepares)
+		nparts = prepare_seal(parts);
+	FEATURES_CALL(before_proposal);
+	await_verdict(prepares ? XACT_FOR_PREPARE : XACT_FOR_COMMIT, parts, nparts, answer);
+	FEATURES_CALL(decided, answer);
+	FEATURES_CALL(report_verdict, answer);
+}
+
+/* ---------- COMMIT ---------- */
+
+/*
+ * Report that we cannot commit our decided entry. Interrupts are held because
+ * errfinish() checks them after a non-error message, and the cancel sent with
+ * an apply conflict would replace our error. The error ends the hold.
+ */
+static void
+report_place_lost(uint64 index)
+{
+	uint64		least;
+
+	HOLD_INTERRUPTS();
+	if (!ProcDiePending)
+		QueryCancelPending = false;
+	/* Certification should prevent this, except during a table sync. */
+	if (conflict_is_victim() && !ProcDiePending && !node_tablesync_wanted(&least))
+	{
+		stats_add(STAT_DEFECTS, 1);
+		ereport(LOG,
+				(errmsg("session was aborted in favour of an earlier entry although its own entry " UINT64_FORMAT " is decided",
+						index),
+				 errdetail("The apply worker applies it. Please report this: certification should have refused one of the two.")));
+	}
+	commit_report_unknown("");
+}
+
+static void
+wait_for_commit_order(uint64 index)
+{
+	int64		begun;
+	bool		mine;
+
+	conflict_clear_victim();
+	if (node_applied_index() == index - 1)
+		return;
+	begun = node_monotonic_us();
+	mine = node_commit_order_wait(index, conflict_decided_must_abort);
+	stats_add(STAT_ORDER_WAITS, 1);
+	stats_add(STAT_ORDER_WAIT_US, node_monotonic_us() - begun);
+	if (!mine)
+		report_place_lost(index);
+}
+
+static void
+arm_local_commit(void)
+{
+	int			synchronous = synchronous_commit;
+
+	Assert(xact.state == XACT_DECIDED);
+	ordercommit_arm(xact.entry.index, (TimestampTz) xact.entry.timestamp.physical_us);
+	if (quorum_debug_fail_decided)
+		elog(ERROR, "quorum.debug_fail_decided is on");
+
+	/*
+	 * Changes to ordinary tables, fenced or not, exist only in our local WAL.
+	 * Later entries wait for us, so we must not wait for a standby here.
+	 */
+	if (!writeset_has_records() || mixed_has_ordinary_change())
+		synchronous_commit = Min(synchronous, SYNCHRONOUS_COMMIT_LOCAL_FLUSH);
+}
+
+void
+xact_pre_commit(void)
+{
+	NodeAnswer	answer;
+	bool		has_fences;
+
+	plain_read_ends();
+	replay_pre_commit();
+	readonly_pre_commit();
+	refuse_if_lost();
+	ahead_pre_commit();
+	if (replication_is_applying())
+		return;
+	has_fences = complete_write_set();
+	large_xact_before_commit();
+	if (!writeset_has_records() && !has_fences && !xact.id_is_given_out)
+	{
+		writeset_close_file();
+		return;
+	}
+	propose_write_set(false, &answer);
+	commit_report_verdict(&answer);
+	wait_for_commit_order(answer.index);
+	arm_local_commit();
+	RESUME_CANCEL_INTERRUPTS();
+}
+
+/* ---------- PREPARE TRANSACTION ---------- */
+
+static void
+refuse_prepare_with_id(void)
+{
+	/* Other servers look the id up in the log, which has no entry for a decision under it. */
+	if (xact.id_is_given_out)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot PREPARE a transaction whose id was requested"),
+				 errdetail("quorum.execute_on, quorum.prepare_gid and quorum.current_xact_id do that. Its status would not tell whether it has committed."),
+				 errhint("Use COMMIT.")));
+}
+
+void
+xact_pre_prepare(void)
+{
+	NodeAnswer	answer;
+	bool		has_fences = false;
+
+	plain_read_ends();
+	refuse_if_lost();
+	if (replication_is_applying())
+		return;
+	refuse_prepare_with_id();
+	if (prepare_begin())
+		has_fences = complete_write_set();
+	else
+	{
+		large_object_before_commit();
+		uncaptured_collect();
+	}
+	FEATURES_CALL(before_prepare);
+	if (!prepare_needs_entry(has_fences))
+		return;
+	large_xact_before_commit();
+	propose_write_set(true, &answer);
+	prepare_decided(&answer);
+	RESUME_CANCEL_INTERRUPTS();
+}

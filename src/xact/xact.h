@@ -1,0 +1,43 @@
+/*-------------------------------------------------------------------------
+ *
+ * xact.h
+ *		The end of a transaction, as hooks.c reports it. See README.md.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_XACT_H
+#define PGQ_XACT_H
+
+#include "postgres.h"
+
+#include "access/xact.h"
+
+#include "node/node.h"
+#include "xact/state.h"
+
+/* ---------- commit.c ---------- */
+
+/* After deferred constraints and triggers, at the last point where an error still aborts cleanly. */
+extern void xact_pre_commit(void);
+extern void xact_pre_prepare(void);
+
+/* ---------- end.c: these must not throw ---------- */
+
+/* Every transaction passes here. The outcome is XACT_COMMITTED, XACT_PREPARED or XACT_ABORTED. */
+extern void xact_end(XactState outcome);
+
+/* Follows if xact_end() has left the transaction in the state of its outcome. May wait. */
+extern void xact_locks_released(void);
+
+extern void xact_subcommit(void);
+extern void xact_subabort(SubTransactionId subxact);
+
+/* After DISCARD ALL. */
+extern void xact_discard_session(void);
+
+/* ---------- send_ahead.c ---------- */
+
+/* At the origin, with the sealed write set. ERROR if a member objects to a statement. */
+extern void ahead_before_proposal(const NodePart *parts, int nparts);
+
+#endif							/* PGQ_XACT_H */
