@@ -1,6 +1,13 @@
 -- complain if the script is sourced in psql rather than by CREATE EXTENSION
 \echo Use "CREATE EXTENSION pg_quorum" to load this file. \quit
 
+-- ALTER DEFAULT PRIVILEGES is meant for an application's objects. It is set aside until the end of the script.
+DO $$
+BEGIN
+	UPDATE pg_catalog.pg_default_acl SET defaclrole = 0 WHERE pg_catalog.pg_get_userbyid(defaclrole) OPERATOR(pg_catalog.=) current_user;
+END
+$$;
+
 -- Created here so that it belongs to the extension, and a restored dump does not try to create
 -- it again.
 CREATE SCHEMA quorum;

@@ -20,3 +20,28 @@ BEGIN
 	END LOOP;
 END
 $$;
+
+-- A GRANT or REVOKE in an update records all privileges of the object as initial ones, which dumps
+-- leave out. Those of roles that this script does not name are an administrator's.
+DO $$
+BEGIN
+	WITH initial AS (
+		SELECT classoid, objoid, objsubid, ARRAY(SELECT item FROM unnest(initprivs) item WHERE EXISTS (
+			SELECT FROM aclexplode(ARRAY[item]) WHERE grantee < 16384 OR grantee IN (grantor, 'quorum_admin'::regrole))) AS acl
+		FROM pg_init_privs WHERE privtype = 'e' AND (pg_identify_object(classoid, objoid, 0)).schema = 'quorum'
+	), changed AS (
+		UPDATE pg_init_privs p SET initprivs = acl FROM initial i
+		WHERE (p.classoid, p.objoid, p.objsubid) = (i.classoid, i.objoid, i.objsubid) AND initprivs <> acl AND acl <> '{}' RETURNING i.*
+	)
+	DELETE FROM pg_shdepend s USING changed c, pg_database d
+	WHERE (dbid, classid, objid, s.objsubid, deptype) = (d.oid, classoid, objoid, c.objsubid, 'i') AND datname = current_database()
+		AND refobjid NOT IN (SELECT grantee FROM aclexplode(acl));
+END
+$$;
+
+-- The default privileges that the beginning of the script has set aside.
+DO $$
+BEGIN
+	UPDATE pg_default_acl SET defaclrole = r.oid FROM pg_roles r WHERE defaclrole = 0 AND rolname = current_user;
+END
+$$;

@@ -123,6 +123,12 @@ WITH s AS MATERIALIZED (
 			ELSE 'Replace the file and reload that server: pg_reload_conf().' END
 	FROM m WHERE reachable AND server_version IS NOT NULL
 	UNION ALL
+	SELECT 7, 'privileges', s.node_name, 'warning',
+		array_to_string((array_agg(privilege ORDER BY privilege ~ 'quorum[.]_', privilege))[:5], '; ') ||
+			CASE WHEN count(*) > 5 THEN format('; and %s more', count(*) - 5) ELSE '' END,
+		'That amounts to a superuser''s access on all members. REVOKE it; an administrator needs only membership in quorum_admin.'
+	FROM s, quorum._risky_privileges() privilege GROUP BY s.node_name
+	UNION ALL
 	SELECT 8, 'versions', NULL,
 		CASE WHEN count(DISTINCT version) > 1 OR count(DISTINCT server_version / 10000) > 1 OR min(version) <> min(cluster) THEN 'warning' ELSE 'ok' END,
 		string_agg(DISTINCT 'pg_quorum ' || version, ', ') || '; ' ||

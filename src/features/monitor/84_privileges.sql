@@ -1,0 +1,30 @@
+-- Privileges on the extension's objects that amount to a superuser's access, for quorum.health
+
+-- Those are: admitting a server, calling what is internal and privileged, and changing the cluster's state.
+CREATE FUNCTION quorum._risky_privileges() RETURNS SETOF text
+LANGUAGE plpgsql STABLE ROWS 1 SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+BEGIN
+	RETURN QUERY
+	WITH own AS MATERIALIZED (
+		SELECT classid, objid FROM pg_depend JOIN pg_extension e ON (refclassid, refobjid) = (e.tableoid, e.oid)
+		WHERE extname = 'pg_quorum' AND deptype = 'e'
+	), risky AS (
+		SELECT own.*, 0 AS subid, a.*
+		FROM own JOIN pg_proc p ON (p.tableoid, p.oid) = (classid, objid) JOIN pg_init_privs ON (classoid, objoid) = (classid, objid), aclexplode(proacl) a
+		WHERE CASE WHEN proname IN ('join_token', 'join_cluster', '_member_proof') THEN grantee <> 'quorum_admin'::regrole
+			ELSE proname ^@ '_' AND (prosecdef OR probin IS NOT NULL) AND NOT EXISTS (SELECT FROM aclexplode(initprivs) i WHERE i.grantee <> i.grantor) END
+		UNION ALL
+		SELECT own.*, 0, a.* FROM own JOIN pg_class c ON (c.tableoid, c.oid) = (classid, objid), aclexplode(relacl) a
+		WHERE privilege_type = 'TRIGGER' OR privilege_type IN ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE')
+			AND relname !~ '^_?idempotency$' AND NOT (relname ^@ 'saga' AND privilege_type = 'DELETE')
+		UNION ALL
+		SELECT own.*, attnum, a.* FROM own JOIN pg_attribute ON (classid, objid) = ('pg_class'::regclass, attrelid), aclexplode(attacl) a
+		WHERE attacl IS NOT NULL AND privilege_type IN ('INSERT', 'UPDATE') AND privilege_type NOT IN (
+			SELECT i.privilege_type FROM pg_init_privs, aclexplode(initprivs) i WHERE (classoid, objoid, objsubid) = (classid, objid, attnum))
+		UNION ALL
+		SELECT tableoid, oid, 0, a.* FROM pg_namespace, aclexplode(nspacl) a WHERE nspname = 'quorum' AND privilege_type = 'CREATE'
+	)
+	SELECT format('%s has %s on %s', coalesce('role ' || quote_ident(rolname), 'PUBLIC'), privilege_type, pg_describe_object(classid, objid, subid))
+	FROM risky LEFT JOIN pg_roles r ON r.oid = grantee WHERE rolsuper IS NOT TRUE;
+END
+$$;
