@@ -33,6 +33,7 @@
 #define MEMBER_PREFIX	"pg_quorum "
 
 bool		frame_active = false;
+bool		frame_is_trusted = false;
 ProcessFrame frame_kind = FRAME_OWN;
 
 static const char *const inherited[] = {
@@ -172,6 +173,7 @@ void
 frame_connect(const char *role, ProcessFrame kind)
 {
 	frame_begin(kind);
+	frame_is_trusted = true;
 	BackgroundWorkerInitializeConnection(GetConfigOption("quorum.database", false, false), role, 0);
 
 	/* Binary input and COPY convert from it, although there is no client. */
@@ -197,6 +199,7 @@ frame_require(void)
 {
 	if (!frame_active)
 		frame_begin(FRAME_OWN);
+	frame_is_trusted = true;
 }
 
 void

@@ -36,6 +36,13 @@ typedef enum ProcessFrame
 extern bool frame_active;
 extern ProcessFrame frame_kind;
 
+/*
+ * Any client can have its session framed, by its application_name. So whatever
+ * exempts a process from a rule asks this instead: it is a worker of ours, or a
+ * session that has called a function which only members may call.
+ */
+extern bool frame_is_trusted;
+
 extern void frame_define_settings(void);
 
 /* In a background worker. A NULL role is the bootstrap superuser. */
@@ -44,7 +51,7 @@ extern void frame_connect(const char *role, ProcessFrame kind);
 /* After authentication: frames the session if it is another member's. */
 extern void frame_client_authenticated(const struct Port *port, const char *member_role);
 
-/* Frames this session for the rest of its life, unless it is already. */
+/* Frames and trusts this session for the rest of its life. */
 extern void frame_require(void);
 
 /* Settings that only this kind of process has, as pairs of name and value. */

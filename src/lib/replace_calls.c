@@ -10,7 +10,6 @@
 #include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_collation.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
@@ -141,7 +140,15 @@ replace_in(Node *node, void *identity_found)
 	return expression_tree_walker(node, replace_in, identity_found);
 }
 
-/* See quorum_nextval() for the collation. */
+/* The parser gives that form only to calls of some functions in pg_catalog. */
+bool
+replace_calls_is_identity(FunctionCallInfo fcinfo)
+{
+	const FuncExpr *call = (FuncExpr *) fcinfo->flinfo->fn_expr;
+
+	return call != NULL && IsA(call, FuncExpr) && call->funcid == fcinfo->flinfo->fn_oid && call->funcformat == COERCE_SQL_SYNTAX;
+}
+
 static Node *
 identity_value(const NextValueExpr *next)
 {
@@ -151,7 +158,7 @@ identity_value(const NextValueExpr *next)
 
 	if (!OidIsValid(nextval))
 		return (Node *) copyObject(next);
-	call = makeFuncExpr(nextval, INT8OID, list_make1(seq), InvalidOid, C_COLLATION_OID, COERCE_EXPLICIT_CALL);
+	call = makeFuncExpr(nextval, INT8OID, list_make1(seq), InvalidOid, InvalidOid, COERCE_SQL_SYNTAX);
 	if (next->typeId == INT8OID)
 		return (Node *) call;
 	return (Node *) makeFuncExpr(next->typeId == INT2OID ? F_INT2_INT8 : F_INT4_INT8, next->typeId,

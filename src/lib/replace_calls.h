@@ -45,6 +45,9 @@ extern Oid	replace_calls_of(Oid function);
  */
 extern void replace_calls_check_privilege(FunctionCallInfo fcinfo);
 
+/* Does this call of nextval() stand for the default of an identity column? */
+extern bool replace_calls_is_identity(FunctionCallInfo fcinfo);
+
 /*
  * True if this SQL function must not be inlined, because that would hide calls
  * in its body from replace_calls(). Its body is then planned separately.

@@ -74,7 +74,7 @@ formation_set_founding(Founding founding)
 void
 formation_require_over(void)
 {
-	if (likely(quorum_peers.count == 0) || formation_founding() == FOUNDING_OVER || frame_active)
+	if (likely(quorum_peers.count == 0) || formation_founding() == FOUNDING_OVER || frame_is_trusted)
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),

@@ -131,7 +131,7 @@ node_require_data_member(void)
 {
 	RaftMemberKind kind = node_member_kind();
 
-	if (likely(kind == RAFT_KIND_DATA) || frame_active)
+	if (likely(kind == RAFT_KIND_DATA) || frame_is_trusted)
 		return;
 	if (kind == RAFT_KIND_WITNESS)
 		report_witness(ERRCODE_READ_ONLY_SQL_TRANSACTION);
@@ -145,7 +145,7 @@ node_require_data_member(void)
 void
 node_refuse_on_witness(void)
 {
-	if (unlikely(node_is_witness()) && !frame_active)
+	if (unlikely(node_is_witness()) && !frame_is_trusted)
 		report_witness(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
 }
 

@@ -171,7 +171,7 @@ catalog_change(Oid relid)
 	if (relid == TriggerRelationId && quorum_replicate_ddl == QUORUM_DDL_OFF)
 		uncaptured_allow();
 	if (creating_extension || quorum_replicate_ddl == QUORUM_DDL_OFF || !node_in_cluster() || node_is_alone() ||
-		relid == StatisticRelationId || relid == StatisticExtDataRelationId || (frame_active && !stops_members))
+		relid == StatisticRelationId || relid == StatisticExtDataRelationId || (frame_is_trusted && !stops_members))
 		return;
 	ereport(stops_members ? ERROR : WARNING,
 			(errcode(stops_members ? ERRCODE_FEATURE_NOT_SUPPORTED : ERRCODE_WARNING),

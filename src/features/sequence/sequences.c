@@ -27,7 +27,6 @@
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_collation.h"
 #include "catalog/pg_sequence.h"
 #include "commands/sequence.h"
 #include "fmgr.h"
@@ -290,15 +289,12 @@ sequences_remember(Oid seq, int64 value)
 	s->value = value;
 }
 
-/*
- * Identity columns need no privilege on their sequence. The planner hook marks
- * such calls with a collation, which a user's call on regclass cannot have.
- */
+/* Identity columns need no privilege on their sequence. */
 Datum
 quorum_nextval(PG_FUNCTION_ARGS)
 {
 	Oid			seq = PG_GETARG_OID(0);
-	bool		needs_privileges = PG_GET_COLLATION() != C_COLLATION_OID;
+	bool		needs_privileges = !replace_calls_is_identity(fcinfo);
 	int64		value;
 
 	if (needs_privileges)

@@ -75,7 +75,11 @@ member_proof(const char *password, const char *nonce)
 	return proof;
 }
 
-/* _member_proof(nonce) - proves to a client that this server is a member. */
+/*
+ * _member_proof(nonce) - proves to a client that this server is a member.
+ * Members of all versions begin with this call, and the privilege for it tells
+ * them from a client that only has their application_name.
+ */
 Datum
 quorum_member_proof(PG_FUNCTION_ARGS)
 {
@@ -83,6 +87,7 @@ quorum_member_proof(PG_FUNCTION_ARGS)
 	char		password[NODE_SQL_PASSWORD_LEN];
 
 	node_require_loaded();
+	frame_is_trusted = frame_active;
 	node_sql_own_password(password);
 	PG_RETURN_TEXT_P(cstring_to_text(member_proof(password, nonce)));
 }
