@@ -25,20 +25,55 @@
 
 #define PASSWORD	"password"
 
+/* What may stand between the pieces of a token: all that clean_token() ignores, and the ways of SQL and psql to write that. */
+static char *
+skip_gap(char *str)
+{
+	for (;;)
+	{
+		if ((str[0] == '\\' && str[1] != '\0') || (str[0] == 'E' && str[1] == '\''))
+			str += 2;
+		else if (*str != '\0' && (IS_HIGHBIT_SET(*str) || strchr(" \t\r\n\f\v'\"`|+.", *str) != NULL))
+			str++;
+		else
+			return str;
+	}
+}
+
+/* NULL if no token begins here. */
+static char *
+skip_prefix(char *str)
+{
+	for (const char *c = NODE_TOKEN_PREFIX; *c != '\0'; c++)
+	{
+		if (pg_ascii_tolower(*str) != *c)
+			return NULL;
+		str = skip_gap(str + 1);
+	}
+	return str;
+}
+
 /* In place. True if there was one. */
 static bool
 hide_tokens(char *str)
 {
 	bool		found = false;
 
-	while ((str = strstr(str, NODE_TOKEN_PREFIX)) != NULL)
+	for (; *str != '\0'; str++)
 	{
-		Size		len;
+		char	   *piece = skip_prefix(str);
 
-		str += strlen(NODE_TOKEN_PREFIX);
-		len = strspn(str, "0123456789abcdef-");
-		memset(str, '*', len);
-		found |= len > 0;
+		while (piece != NULL)
+		{
+			Size		len = strspn(piece, "0123456789abcdefABCDEF-");
+
+			/* A word may follow that begins with such letters, as DEFAULT does. */
+			if (len == 0 || (len <= strlen("defa") && !IS_HIGHBIT_SET(piece[len]) && isalpha((unsigned char) piece[len])))
+				break;
+			memset(piece, '*', len);
+			found = true;
+			piece = skip_gap(piece + len);
+		}
 	}
 	return found;
 }
