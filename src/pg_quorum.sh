@@ -23,6 +23,7 @@ usage()
 	  restore DUMP              restores an archive of pg_dump. On a member, with the sagas, registers,
 	                            fences and kinds of tables in it; in a database without the
 	                            extension, as ordinary tables and in one transaction
+	                            (--clean: drops the dump's objects first, in the same transaction)
 	  upgrade                   after a new version was installed: restarts this server without
 	                            a leader being missed, and updates the extension
 	                            (--restart COMMAND: instead of pg_ctlcluster or pg_ctl).
@@ -45,7 +46,7 @@ usage()
 # A filter: in connection strings, also if the quotes were forgotten, in URIs and in assignments to PGPASSWORD.
 without_passwords()
 {
-	sed -uE "s/(password *= *)('([^'\\]|\\\\.)*'|([^ \\]|\\\\.)*)(( +[^ =]+)+( |$))?/\\1...\\7/gI; s|(://[^:/@ ]*):[^ ]*@|\\1:...@|g
+	LC_ALL=C sed -uE "s/(password *= *)('([^'\\]|\\\\.)*'|([^ \\]|\\\\.)*)(( +[^ =]+)+( |$))?/\\1...\\7/gI; s|(://[^:/@ ]*):[^ ]*@|\\1:...@|g
 		s/(missing \"=\" after )\".*\"( in connection)/\\1a word\\2/"
 }
 
@@ -71,15 +72,16 @@ long_option()
 {
 	local option found=()
 
-	for option in address cluster dbname help host kind name no-password password port quiet replace restart username version; do
+	for option in address cluster clean dbname help host kind name no-password password port quiet replace restart username version; do
 		[[ --$option != "$1"* ]] || found+=("--$option")
 	done
+	[ "${found[*]}" != '--cluster --clean' ] || found=(--cluster)	# the older of the two
 	[ ${#found[@]} = 1 ] || die "unknown option $1; see pg_quorum --help"
 	echo "${found[0]}"
 }
 
-output=table quiet='' watch='' name='' address='' restart='' directory='' replace=false kind='' cluster=''
-host='' port='' user='' server=() database=() words=()
+output=table quiet='' watch='' name='' address='' restart='' directory='' replace=false kind='' cluster='' clean=''
+encoding='' host='' port='' user='' server=() database=() words=()
 while [ $# -gt 0 ]; do
 	option=$1 attached=()
 	shift
@@ -106,6 +108,7 @@ while [ $# -gt 0 ]; do
 		-W | --password) read -rsp 'Password: ' PGPASSWORD; echo >&2; export PGPASSWORD ;;
 		--no-password) server=(--no-password) ;;
 		--cluster) cluster=$value ;;
+		--clean) clean=1 ;;
 		--replace) replace=true ;;
 		--kind) [[ $value =~ ^(data|witness|read[_-]only)$ ]] || die '--kind data, witness or read_only'; kind=", kind => '${value/-/_}'" ;;
 		-V | --version) echo 'pg_quorum @VERSION@'; exit 0 ;;
@@ -185,14 +188,17 @@ choose_server()
 # in_database NAME [CONNECTION]: the value for -d that leads to this database of the same server
 in_database()
 {
-	local connection=${2:-${database[1]:-}}
+	local connection=${2:-${database[1]:-}} escaped
 
-	if ! is_connection_string "$connection"; then
-		echo "$1"
-	elif [[ $connection =~ ^postgres(ql)?:// ]]; then
-		[[ $connection == *\?* ]] && echo "$connection&dbname=$1" || echo "$connection?dbname=$1"
+	is_connection_string "$connection" || connection=''
+	if [[ $connection =~ ^postgres(ql)?:// ]]; then
+		escaped=$1
+		[[ $1 != *[!a-z0-9_]* ]] || escaped=$(printf %s "$1" | od -An -v -tx1 | tr -d '\n' | tr ' ' %)
+		[[ $connection == *\?* ]] && echo "$connection&dbname=$escaped" || echo "$connection?dbname=$escaped"
+	elif [ -n "$connection" ] || is_connection_string "$1"; then
+		echo "$connection dbname='$(LC_ALL=C sed "s/['\\]/\\\\&/g" <<<"$1")'"
 	else
-		echo "$connection dbname='$1'"
+		echo "$1"
 	fi
 }
 
@@ -229,7 +235,8 @@ run()
 # object. It is set by a statement because a connection string or service can replace PGOPTIONS.
 run_psql()
 {
-	filtering_errors psql -X -q -v ON_ERROR_STOP=1 "${@:2}" <<<"SET search_path = ''; $1;"
+	# By default without conversion: the name of a database has to reach the next connection as it is.
+	PGCLIENTENCODING=${encoding:-SQL_ASCII} filtering_errors psql -X -q -v ON_ERROR_STOP=1 "${@:2}" <<<"SET search_path = ''; $1;"
 }
 
 # sql FORMAT STATEMENT [psql's options]: FORMAT is table or plain
@@ -241,6 +248,16 @@ sql()
 	say "${statement}"
 	[ "$format" = table ] || set -- -A -t "$@"
 	run_psql "$statement" -P footer=off "${server[@]}" "${database[@]}" "$@"
+}
+
+# show FORMAT STATEMENT: for a result that may have names from the database, in UTF-8 where that is expected
+show()
+{
+	if [[ $output = json || $(locale charmap 2>/dev/null) = UTF-8 ]] && [ "$(ask 'SHOW server_encoding' 2>/dev/null)" != SQL_ASCII ]; then
+		encoding=UTF8 sql "$@"
+	else
+		sql "$@"
+	fi
 }
 
 # quietly, for what decides how to go on
@@ -280,7 +297,7 @@ require_extension()
 status()
 {
 	if [ "$output" = json ]; then
-		sql plain 'SELECT jsonb_pretty(quorum._cluster())'
+		show plain 'SELECT jsonb_pretty(quorum._cluster())'
 		return
 	fi
 	sql table "SELECT node_name AS member, CASE WHEN reachable THEN role ELSE 'not reached' END
@@ -298,9 +315,9 @@ check()
 	require_extension
 	[ "$(ask 'SELECT cluster_id IS NULL FROM quorum.status')" = f ] || view='quorum.check_database()'
 	if [ "$output" = json ]; then
-		sql plain "SELECT coalesce(jsonb_pretty(jsonb_agg(h)), '[]') FROM $view h"
+		show plain "SELECT coalesce(jsonb_pretty(jsonb_agg(h)), '[]') FROM $view h"
 	else
-		sql table "SELECT * FROM $view"
+		show table "SELECT * FROM $view"
 	fi
 	worst=$(ask "SELECT coalesce(max(CASE coalesce(to_jsonb(h)->>'state', to_jsonb(h)->>'severity')
 		WHEN 'warning' THEN 1 WHEN 'critical' THEN 2 WHEN 'error' THEN 2 ELSE 0 END), 0) FROM $view h")
@@ -388,24 +405,57 @@ CREATE SEQUENCE quorum.id_counter MINVALUE 0 MAXVALUE 4194303 CYCLE; GRANT USAGE
 CREATE FUNCTION quorum.next_id() RETURNS bigint
 RETURN (extract(epoch FROM clock_timestamp() - '2025-01-01 00:00+00') * 1000)::bigint << 22 | nextval('quorum.id_counter')"
 
+# entries_without PATTERN: a filter for the output of pg_restore -l, which is in the dump's encoding
+entries_without()
+{
+	LC_ALL=C grep -aEv "^[0-9]+; [0-9]+ [0-9]+ ($1) "
+}
+
+extension_entries='(EXTENSION -|COMMENT - EXTENSION) pg_quorum'
+
+# drop_script DUMP LIST: BEGIN, and what pg_restore --clean does before its first entry. Keys and indexes
+# go with their tables, since those of partitions and asynchronous tables cannot be dropped by themselves.
+drop_script()
+{
+	pg_restore --clean --if-exists -1 -f - -L <(entries_without 'CONSTRAINT|INDEX|TABLE DATA|BLOBS' <<<"$2") "$1" | LC_ALL=C awk '
+		!in_name && /^-- ([A-Za-z]+ for )?Name: / { ended = 1 }
+		!ended { print; in_name = (in_name + gsub(/"/, "")) % 2 }
+		ended && /^\\unrestrict / { last = $0 }
+		END { print last }'
+}
+
+# restore_over DUMP LIST. The only COMMIT is at the end of the second script. Restored tables may be ordinary ones until finish_restore().
+restore_over()
+{
+	say "pg_restore --clean --if-exists -1 -f - $1 | psql, leaving out the extension"
+	{ drop_script "$@" && echo 'SET LOCAL quorum.mixed_transactions = allow;' &&
+		pg_restore -1 -f - -L <(echo "$2") "$1" | LC_ALL=C sed '1,/^BEGIN;$/{/^BEGIN;$/d}'; } |
+		filtering_errors psql -X -q -v ON_ERROR_STOP=1 -o /dev/null "${server[@]}" "${database[@]}"
+}
+
 restore_without_extension()
 {
 	local dump=$1 list schema
 
-	list=$(pg_restore -l "$dump" | grep -Ev ' (EXTENSION( -)? pg_quorum|!pg_quorum_[a-z]+|quorum_fence|(DATA|ACL|SCHEMA) quorum) ')
+	list=$(pg_restore -l "$dump" |
+		entries_without "$extension_entries"'|TRIGGER .* (!pg_quorum_[a-z]+|quorum_fence)|(TABLE DATA|(DEFAULT )?ACL|ACL - SCHEMA) quorum')
 	schema=$(pg_restore -s -f - -L <(echo "$list") "$dump")
-	if grep -Eq '\bquorum\.(counter|amount|tags|hlc|lamport|vclock|next_id)\b' <<<"$schema" &&
+	if LC_ALL=C grep -aEq '\bquorum\.(counter|amount|tags|hlc|lamport|vclock|next_id)\b' <<<"$schema" &&
 		[ "$(ask "SELECT to_regnamespace('quorum') IS NULL")" = t ]; then
 		sql plain "$stand_ins" -1 -f -
 	fi
-	run pg_restore "${server[@]}" "${database[@]}" -1 -L <(echo "$list") "$dump"
+	if [ -n "$clean" ]; then
+		restore_over "$dump" "$list"
+	else
+		run pg_restore "${server[@]}" "${database[@]}" -1 -L <(echo "$list") "$dump"
+	fi
 }
 
 restore()
 {
-	local dump=$1 has_extension
+	local dump=$1 has_extension list
 
-	[ ${#database[@]} != 0 ] || database=(-d "$(ask 'SELECT current_database()')")
+	[ ${#database[@]} != 0 ] || database=(-d "$(in_database "$(ask 'SELECT current_database()')")")
 	has_extension=$(ask "SELECT to_regclass('quorum.status') IS NOT NULL")
 	if [ "$has_extension" = f ]; then
 		restore_without_extension "$dump"
@@ -413,7 +463,12 @@ restore()
 	fi
 	[ "$(ask "SELECT cluster_id IS NOT NULL AND current_database() = current_setting('quorum.database') FROM quorum.status")" = t ] ||
 		die 'this database has the extension, but no cluster; call quorum.create_cluster() first, or use pg_restore'
-	run pg_restore "${server[@]}" "${database[@]}" -e "$dump"
+	if [ -n "$clean" ]; then
+		list=$(pg_restore -l "$dump" | entries_without "$extension_entries")
+		restore_over "$dump" "$list"
+	else
+		run pg_restore "${server[@]}" "${database[@]}" -e "$dump"
+	fi
 	sql plain 'SELECT quorum.finish_restore()' >/dev/null
 }
 

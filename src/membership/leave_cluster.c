@@ -22,6 +22,7 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 
 #include "membership/leave_cluster.h"
 #include "prepared/prepared_table.h"
@@ -68,6 +69,7 @@ clear_cluster_state(void)
 	tables_forget_caches();
 }
 
+/* A restore turns check_function_bodies off. */
 static void
 refuse_drop_on_member(void)
 {
@@ -75,7 +77,8 @@ refuse_drop_on_member(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("cannot drop extension pg_quorum while this server is a member of a cluster"),
-				 errhint("Call quorum.leave_cluster first.")));
+				 check_function_bodies ? errhint("Call quorum.leave_cluster first.") :
+				 errhint("To restore a dump over this database, use \"pg_quorum restore --clean\".")));
 }
 
 bool

@@ -22,6 +22,7 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
@@ -106,6 +107,32 @@ http_plain(unsigned int status, const char *body)
 
 /* ---------- answers from SQL ---------- */
 
+/*
+ * The body is in the database's encoding, but for what comes from configuration
+ * files and messages that were cut short. A byte that makes no sense becomes "?".
+ */
+static char *
+http_to_utf8(char *body)
+{
+	int			encoding = GetDatabaseEncoding();
+	Oid			conversion = FindDefaultConversionProc(encoding, PG_UTF8);
+	int			len = (int) strlen(body);
+	int			size = len * MAX_CONVERSION_GROWTH + 1;
+	char	   *converted = palloc0(size);
+
+	if (pg_encoding_max_length(encoding) == 1 && pg_encoding_verifymbstr(PG_UTF8, body, len) == len)
+		return body;
+	for (;;)
+	{
+		int			good = !OidIsValid(conversion) ? pg_encoding_verifymbstr(PG_UTF8, body, len) :
+			pg_do_encoding_conversion_buf(conversion, encoding, PG_UTF8, (unsigned char *) body, len, (unsigned char *) converted, size, true);
+
+		if (good == len)
+			return OidIsValid(conversion) ? converted : body;
+		body[good] = '?';
+	}
+}
+
 static void
 http_query(const char *path, HttpAnswer *answer, MemoryContext result)
 {
@@ -125,7 +152,7 @@ http_query(const char *path, HttpAnswer *answer, MemoryContext result)
 	{
 		answer->status = (unsigned int) atoi(internal_sql_text(0, 1));
 		answer->type = MemoryContextStrdup(result, internal_sql_text(0, 2));
-		answer->body = MemoryContextStrdup(result, internal_sql_text(0, 3));
+		answer->body = MemoryContextStrdup(result, http_to_utf8(internal_sql_text(0, 3)));
 	}
 	internal_sql_end(&saved);
 }
