@@ -43,3 +43,19 @@ RESET ROLE;
 DROP ROLE check_nobody;
 SET client_min_messages = warning;
 DROP SCHEMA checked CASCADE;
+
+-- Stored transaction ids, and login triggers that write. The catalog is edited since PostgreSQL 15 has no such event.
+BEGIN;
+SET LOCAL quorum.replicate_ddl = off;
+CREATE DOMAIN ids AS xid8[];
+CREATE TYPE wrapped AS (ids ids);
+CREATE TABLE outbox (id int PRIMARY KEY, a xid, b wrapped, c bigint DEFAULT txid_current(), d text DEFAULT pg_current_xact_id(), e pg_snapshot);
+CREATE FUNCTION mark() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.c := txid_current(); RETURN NEW; END $$;
+CREATE FUNCTION note() RETURNS void LANGUAGE sql AS $$ UPDATE outbox SET c = 0 $$;
+CREATE FUNCTION writes() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM note(); END $$;
+CREATE FUNCTION greets() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN RAISE NOTICE 'hello'; END $$;
+CREATE EVENT TRIGGER writes ON table_rewrite EXECUTE FUNCTION writes();
+CREATE EVENT TRIGGER greets ON table_rewrite EXECUTE FUNCTION greets();
+UPDATE pg_event_trigger SET evtevent = 'login' WHERE evtname IN ('writes', 'greets');
+SELECT severity, object FROM quorum.check_database() WHERE problem ~ 'transaction ids|at login' ORDER BY object;
+ROLLBACK;

@@ -29,14 +29,30 @@ $$;
 REVOKE ALL ON FUNCTION quorum._check_extension(name) FROM PUBLIC;
 
 CREATE FUNCTION quorum._check_tables() RETURNS TABLE (severity text, object text, problem text, fix text)
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	WITH relation AS (
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+	WITH RECURSIVE relation AS (
 		SELECT c.*, c.oid::regclass::text AS name
 		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 		WHERE n.nspname !~ '^pg_' AND n.nspname NOT IN ('information_schema', 'quorum') AND c.relpersistence <> 't'
 			AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e')
 	), replicable AS (
 		SELECT * FROM relation WHERE relkind IN ('r', 'p') AND NOT relispartition AND relpersistence = 'p'
+	), xid_type(oid) AS (
+		SELECT unnest('{xid,xid8,pg_snapshot,txid_snapshot}'::regtype[])::oid
+		UNION
+		SELECT whole FROM xid_type x JOIN (
+			SELECT oid, greatest(typbasetype, typelem) FROM pg_type
+			UNION ALL SELECT reltype, atttypid FROM relation r JOIN pg_attribute ON attrelid = r.oid WHERE relkind = 'c') t(whole, part) ON part = x.oid
+	), pattern(gets_xid, writes) AS (
+		VALUES ('\m(txid_current|pg_current_xact_id|pg_current_snapshot)\w*"?\s*\(',
+			'\m(insert\s+into|merge\s+into|delete\s+from|update\M[^;]*\mset|truncate|nextval|setval)\M')
+	), routine AS (
+		SELECT p.oid, proname, prorettype, coalesce(pg_get_function_sqlbody(p.oid), prosrc) AS body FROM pg_proc p
+		WHERE p.oid >= 16384 AND pronamespace <> 'quorum'::regnamespace AND probin IS NULL
+	), at_login(evtname, body) AS (
+		SELECT evtname, body FROM pg_event_trigger JOIN routine r ON r.oid = evtfoid WHERE evtevent = 'login' AND evtenabled IN ('O', 'A')
+		UNION
+		SELECT evtname, r.body FROM at_login l, regexp_matches(lower(l.body), '(\w+)"?\s*\(', 'g') called JOIN routine r ON lower(proname) = called[1]
 	)
 	SELECT 'warning', 'table ' || name,
 		'has no primary key: UPDATE and DELETE look for rows by all columns, on each member, which is slow without an index',
@@ -82,6 +98,23 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		format('ALTER TABLE %s ENABLE TRIGGER %I', r.name, t.tgname)
 	FROM pg_trigger t JOIN relation r ON r.oid = t.tgrelid WHERE NOT t.tgisinternal AND t.tgenabled IN ('A', 'R')
 		AND t.tgfoid NOT IN (SELECT oid FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace)
+	UNION ALL
+	SELECT 'warning', format('column %s.%I', name, attname),
+		'stores transaction ids: each member counts its own, so they repeat, and mean nothing on the others',
+		'-- store quorum.current_xact_id() to identify a transaction, and use a feed to read changes in order'
+	FROM pattern, replicable r JOIN pg_attribute ON attrelid = r.oid JOIN pg_type t ON t.oid = atttypid
+	LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)
+	WHERE attnum > 0 AND (atttypid IN (TABLE xid_type) OR coalesce(pg_get_expr(adbin, adrelid), typdefault) ~* gets_xid)
+	UNION ALL
+	SELECT 'warning', 'function ' || oid::regprocedure,
+		'may store transaction ids: each member counts its own, so they repeat, and mean nothing on the others',
+		'-- store quorum.current_xact_id() to identify a transaction, and use a feed to read changes in order'
+	FROM pattern, routine WHERE body ~* gets_xid AND (prorettype = 'trigger'::regtype OR body ~* writes)
+	UNION ALL
+	SELECT DISTINCT 'warning', 'event trigger ' || quote_ident(evtname),
+		'writes at login: logins then fail on a read-only member, without a majority, and when they conflict',
+		format('ALTER EVENT TRIGGER %I DISABLE -- or let it write only tables that are not replicated', evtname)
+	FROM pattern, at_login WHERE body ~* writes
 	UNION ALL
 	SELECT 'info', 'foreign table ' || name, 'is read from its source by each server for itself', NULL
 	FROM relation WHERE relkind = 'f'
