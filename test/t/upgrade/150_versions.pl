@@ -85,6 +85,8 @@ $c->remove_node($witness);
 $node->safe_psql($db, 'GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean) TO kim; ALTER EXTENSION pg_quorum UPDATE');
 is($c->ask($node, q(SELECT has_function_privilege('kim', 'quorum.join_cluster(text, text, boolean, text)', 'EXECUTE'))), 't',
 	'a function that gains an argument keeps its privileges');
+like($c->ask($node, q(SELECT detail FROM quorum.health WHERE check_name = 'privileges')), qr/kim has EXECUTE/, 'health names that one');
+$node->safe_psql($db, 'REVOKE EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean, text) FROM kim');
 $c->comes_to_be($node, 'SET ROLE kim; SELECT quorum.cluster_version()', $current, "the cluster's version follows");
 $c->comes_to_be($node, q(SELECT count(*) FROM quorum.health WHERE state <> 'ok' AND check_name <> 'disk'), 0, 'and all is well');
 $c->fails_with($node, q(ALTER EXTENSION pg_quorum UPDATE TO '1.0'), '55000', qr/version has risen/, 'there is no way back then');
