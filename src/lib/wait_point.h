@@ -22,7 +22,11 @@ extern void wait_point_wait(const char *name, const char *format,...) pg_attribu
 
 /* The other arguments, as for printf(), say what the process works on. A test can select by that. */
 #define WAIT_POINT_FOR(name, ...) (wait_point_is_set(name) ? wait_point_wait(name, __VA_ARGS__) : (void) 0)
+
+/* For a process that does something other than wait there. */
+#define WAIT_POINT_IS_SET(name) wait_point_is_set(name)
 #else
+#define WAIT_POINT_IS_SET(name) false
 #define WAIT_POINT_FOR(name, ...) ((void) 0)
 #endif
 

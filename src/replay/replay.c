@@ -42,6 +42,7 @@
 
 #include "lib/next_statement.h"
 #include "lib/plain_read.h"
+#include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "pg/client_messages.h"
@@ -179,6 +180,8 @@ void
 replay_pre_commit(void)
 {
 	recording.committing = true;
+	if (WAIT_POINT_IS_SET("lose-once") && replay_phase == REPLAY_RECORDING && recording.attempts == 0 && recording_is_replayable())
+		ereport(ERROR, (conflict_errcode(), errmsg("transaction loses its first attempt, for a test")));
 }
 
 void
