@@ -11,10 +11,14 @@
  * nothing to refuse.
  *
  * Each lock request is a log entry, so we read candidates ahead and lock them
- * in one request: as many as the query can still return (LIMIT, FETCH count),
- * up to MAX_ROWS. With SKIP LOCKED we read more, and the leader grants the
- * first free ones. Further candidates are requested on demand, since a locked
- * candidate may fail the recheck.
+ * in one request: as many as are certain to be asked for, up to MAX_ROWS. With
+ * SKIP LOCKED we read more, and the leader grants the first free ones. Further
+ * candidates are requested on demand, since a locked candidate may fail the
+ * recheck.
+ *
+ * The client must not be able to tell (read_ahead.c). If an error is the only
+ * risk, as in SET n = n + 1, we read no row that the node might not reach, and
+ * keep an error back until it has dealt with the rows before.
  *
  * A rescanned node must not return rows that were read ahead earlier.
  *
@@ -29,6 +33,7 @@
 #include "access/tableam.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
+#include "storage/lwlock.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
@@ -38,6 +43,7 @@
 #include "node/starting.h"
 #include "node/version.h"
 #include "rows/keys.h"
+#include "rows/locks/read_ahead.h"
 #include "rows/locks/row_window.h"
 #include "rows/session.h"
 #include "node/node.h"
@@ -63,6 +69,8 @@ struct RowWindow
 	bool		single;
 	bool		shared;			/* the last row that was added */
 	LimitState *limit;
+	RowDemand	demand;			/* on the limit, or else on the node */
+	ErrorData  *error;			/* of the row behind the last candidate */
 	double		loops;			/* of the input, when it was read last */
 	bool		ended;
 	int			at;				/* next to be returned */
@@ -85,7 +93,7 @@ row_window_is_wanted(void)
 
 RowWindow *
 row_window_create(PlanState *input, ExecProcNodeMtd next, void *node, RowsOfCandidate rows_of,
-				  LockWaitPolicy policy, bool single, LimitState *limit)
+				  LockWaitPolicy policy, bool single, LimitState *limit, PlanState *top)
 {
 	MemoryContext old = MemoryContextSwitchTo(input->state->es_query_cxt);
 	RowWindow  *w = palloc(sizeof(RowWindow));
@@ -98,6 +106,7 @@ row_window_create(PlanState *input, ExecProcNodeMtd next, void *node, RowsOfCand
 	w->policy = policy;
 	w->single = single;
 	w->limit = limit;
+	w->demand = top ? read_ahead_demand(top, limit ? &limit->ps : node) : DEMAND_ALL;
 	rescan_count_begin(input);
 	MemoryContextSwitchTo(old);
 	return w;
@@ -159,16 +168,18 @@ row_window_add(RowWindow *w, Relation rel, ItemPointer tid, bool shared, LockWai
 		lock_by_itself(w, rel, c->name, shared, policy);
 }
 
-/* How many more rows the query can return, at most MAX_ROWS. */
+/* How many more rows the node is certain to be asked for, at most MAX_ROWS. */
 static int
 rows_wanted(const RowWindow *w)
 {
 	int64		wanted = MAX_ROWS;
 
+	if (!w->single || w->demand == DEMAND_ONE || (w->demand == DEMAND_WITH_QUERY && row_window_fetch_count != 0))
+		return 1;
 	if (w->limit != NULL && !w->limit->noCount)
 		wanted = Min(wanted, w->limit->offset + w->limit->count - w->limit->position);
-	if (row_window_fetch_count != 0)
-		wanted = Min(wanted, (int64) Min(row_window_fetch_count, MAX_ROWS));
+	if (w->demand == DEMAND_FETCHED && row_window_fetch_count != 0)
+		wanted = Min(wanted, (int64) Min(row_window_fetch_count - w->input->state->es_processed, MAX_ROWS));
 	return (int) Max(wanted, 1);
 }
 
@@ -220,9 +231,8 @@ keep_slot(RowWindow *w, Candidate *c, TupleTableSlot *slot)
 	return ExecCopySlot(c->slot, slot);
 }
 
-/* Discard the candidates already returned, and read more. */
 static void
-read_ahead(RowWindow *w, int size)
+discard_returned(RowWindow *w)
 {
 	Candidate	kept[MAX_ROWS];
 	int			left = w->count - w->at;
@@ -236,9 +246,52 @@ read_ahead(RowWindow *w, int size)
 		w->tried -= w->at;
 		w->at = 0;
 	}
+}
+
+static bool
+is_error_of_value(int code)
+{
+	int			category = ERRCODE_TO_CATEGORY(code);
+
+	return category == ERRCODE_DATA_EXCEPTION || category == ERRCODE_FEATURE_NOT_SUPPORTED ||
+		category == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION || category == ERRCODE_PROGRAM_LIMIT_EXCEEDED;
+}
+
+/*
+ * Returns NULL after an error, and keeps that. No subtransaction is needed: the
+ * input runs no query of its own, is not called again, and the statement is going
+ * to fail. But an index may have been comparing values on a locked page.
+ */
+static TupleTableSlot *
+next_or_error(RowWindow *w)
+{
+	MemoryContext context = CurrentMemoryContext;
+	TupleTableSlot *volatile slot = NULL;
+
+	PG_TRY();
+	{
+		slot = w->next(w->input);
+	}
+	PG_CATCH();
+	{
+		if (!is_error_of_value(geterrcode()))
+			PG_RE_THROW();
+		LWLockReleaseAll();
+		MemoryContextSwitchTo(w->input->state->es_query_cxt);
+		w->error = CopyErrorData();
+		FlushErrorState();
+		MemoryContextSwitchTo(context);
+	}
+	PG_END_TRY();
+	return slot;
+}
+
+static void
+read_candidates(RowWindow *w, int size, bool keeps_error)
+{
 	while (w->count < size && !w->ended)
 	{
-		TupleTableSlot *slot = w->next(w->input);
+		TupleTableSlot *slot = keeps_error ? next_or_error(w) : w->next(w->input);
 		Candidate  *c = &w->candidates[w->count];
 
 		if (TupIsNull(slot))
@@ -257,11 +310,28 @@ read_ahead(RowWindow *w, int size)
 	}
 }
 
+/* Behind the candidate that the node is asking for. */
+static void
+read_ahead(RowWindow *w, int wanted)
+{
+	int			size = w->single && w->policy == LockWaitSkip ? Min(Max(2 * wanted, SKIP_AHEAD), MAX_ROWS) : wanted;
+	ReadAheadRisk risk;
+
+	if (w->ended || w->count >= size)
+		return;
+	risk = read_ahead_risk(w->input);
+	if (risk == READ_AHEAD_SAFE)
+		read_candidates(w, size, false);
+	else if (risk == READ_AHEAD_MAY_FAIL)
+		read_candidates(w, wanted, true);
+}
+
 TupleTableSlot *
 row_window_next(RowWindow *w)
 {
 	if (w->loops != rescan_count(w->input))
 	{
+		Assert(w->error == NULL);
 		w->loops = rescan_count(w->input);
 		w->at = w->tried = w->count = 0;
 		w->ended = false;
@@ -277,10 +347,14 @@ row_window_next(RowWindow *w)
 			if (c->taken)
 				return c->slot;
 		}
-		wanted = w->single ? rows_wanted(w) : 1;
-		read_ahead(w, w->single && w->policy == LockWaitSkip ? Min(Max(2 * wanted, SKIP_AHEAD), MAX_ROWS) : wanted);
+		discard_returned(w);
+		read_candidates(w, 1, false);
+		if (w->count == 0 && w->error != NULL)
+			ReThrowError(w->error);
 		if (w->count == 0)
 			return NULL;
+		wanted = rows_wanted(w);
+		read_ahead(w, wanted);
 		lock_candidates(w, wanted);
 	}
 }

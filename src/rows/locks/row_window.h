@@ -30,10 +30,11 @@ extern bool row_window_is_wanted(void);
 /*
  * In the query's memory. input: the outer plan of node; next: how it is executed.
  * single: at most one row of a candidate is locked. limit: above the node, or NULL.
+ * top: of the query's plan; NULL if the node reads all of its input in any case.
  */
 extern RowWindow *row_window_create(PlanState *input, ExecProcNodeMtd next, void *node,
 									RowsOfCandidate rows_of, LockWaitPolicy policy, bool single,
-									LimitState *limit);
+									LimitState *limit, PlanState *top);
 extern TupleTableSlot *row_window_next(RowWindow *window);
 
 extern void row_window_add(RowWindow *window, Relation rel, ItemPointer tid, bool shared, LockWaitPolicy policy);

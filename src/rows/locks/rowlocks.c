@@ -177,7 +177,7 @@ rows_to_lock(RowWindow *window, void *node, TupleTableSlot *candidate)
 }
 
 static RowWindow *
-make_window(LockRowsState *node, ExecProcNodeMtd input, LimitState *limit)
+make_window(LockRowsState *node, ExecProcNodeMtd input, LimitState *limit, PlanState *top)
 {
 	Index		table = 0;		/* a partitioned one has a mark for each
 								 * partition */
@@ -199,11 +199,11 @@ make_window(LockRowsState *node, ExecProcNodeMtd input, LimitState *limit)
 	}
 	if (only_keys)
 		return NULL;
-	return row_window_create(outerPlanState(&node->ps), input, node, rows_to_lock, policy, single, limit);
+	return row_window_create(outerPlanState(&node->ps), input, node, rows_to_lock, policy, single, limit, top);
 }
 
 static void
-watch_node(LockRowsState *node, LimitState *limit)
+watch_node(LockRowsState *node, LimitState *limit, PlanState *top)
 {
 	MemoryContext context = node->ps.state->es_query_cxt;
 	PlanState  *input = outerPlanState(&node->ps);
@@ -211,7 +211,7 @@ watch_node(LockRowsState *node, LimitState *limit)
 
 	watch->node = node;
 	watch->input = plan_wrapper_put_on_node(input, next_candidate);
-	watch->window = make_window(node, watch->input, limit);
+	watch->window = make_window(node, watch->input, limit, top);
 	watch->noted = true;		/* nothing in the slots yet */
 	watch->next = watched;
 	watch->at_end.func = rowlocks_unwatch;
@@ -222,16 +222,16 @@ watch_node(LockRowsState *node, LimitState *limit)
 }
 
 static bool
-rowlocks_wrap(PlanState *state, void *context)
+rowlocks_wrap(PlanState *state, void *top)
 {
 	if (state == NULL)
 		return false;
 	if (IsA(state, LimitState) && IsA(outerPlanState(state), LockRowsState) &&
 		!plan_wrapper_is_on_node(outerPlanState(state), lock_rows_and_note))
-		watch_node((LockRowsState *) outerPlanState(state), (LimitState *) state);
+		watch_node((LockRowsState *) outerPlanState(state), (LimitState *) state, top);
 	if (IsA(state, LockRowsState) && !plan_wrapper_is_on_node(state, lock_rows_and_note))
-		watch_node((LockRowsState *) state, NULL);
-	return planstate_tree_walker(state, rowlocks_wrap, context);
+		watch_node((LockRowsState *) state, NULL, top);
+	return planstate_tree_walker(state, rowlocks_wrap, top);
 }
 
 /* After ExecutorStart. */
@@ -249,7 +249,7 @@ rowlocks_watch(QueryDesc *query)
 		if (rte->rtekind == RTE_RELATION && RowMarkRequiresRowShareLock(mark->markType) &&
 			keys_rel_kind(rte->relid) == REL_REPLICATED)
 		{
-			(void) rowlocks_wrap(query->planstate, NULL);
+			(void) rowlocks_wrap(query->planstate, query->planstate);
 			return;
 		}
 	}

@@ -208,7 +208,7 @@ watch_node(ModifyTableState *node)
 	watch->locked_indexes = locked_indexes;
 	watch->input = plan_wrapper_put_on_node(input, next_candidate);
 	if (node->operation != CMD_INSERT && row_window_is_wanted())
-		watch->window = row_window_create(input, watch->input, node, row_to_lock, LockWaitBlock, true, NULL);
+		watch->window = row_window_create(input, watch->input, node, row_to_lock, LockWaitBlock, true, NULL, NULL);
 	watch->next = modified;
 	watch->at_end.func = rowlocks_modify_unwatch;
 	watch->at_end.arg = watch;
