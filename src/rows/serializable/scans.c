@@ -262,9 +262,11 @@ sort_order(const Watch *watch)
 	return order;
 }
 
+/* watch->values point into the conditions, so these are built in the query's memory. */
 static void
 describe_scan(Watch *watch)
 {
+	MemoryContext old = MemoryContextSwitchTo(watch->node->state->es_query_cxt);
 	Plan	   *plan = watch->node->plan;
 	List	   *index_quals = NIL;
 	ScanDirection direction;
@@ -274,7 +276,6 @@ describe_scan(Watch *watch)
 									  skips_locked_rows(watch) ? ROWS_APPEAR : ROWS_ANY_CHANGE);
 	List	   *index_conditions = NIL;
 	List	   *conditions = NIL;
-	MemoryContext old;
 	ListCell   *lc;
 
 	/* The planner has removed what the predicate implies. */
@@ -283,7 +284,6 @@ describe_scan(Watch *watch)
 	else if (IsA(plan, BitmapHeapScan))
 		filter = list_concat_copy(((BitmapHeapScan *) plan)->bitmapqualorig, filter);
 
-	old = MemoryContextSwitchTo(watch->node->state->es_query_cxt);
 	foreach(lc, index ? index_quals : NIL)
 		index_conditions = lappend(index_conditions,
 								   conditions_for_index(lfirst(lc), &watch->values, &scan_keys(watch->node)[foreach_current_index(lc)]));
