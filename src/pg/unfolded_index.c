@@ -35,12 +35,12 @@ cache_unfolded(Relation index, AttrNumber column, List **cached)
 	MemoryContextSwitchTo(old);
 }
 
-void
-unfolded_index_prepare(Oid index_oid)
+Relation
+unfolded_index_open(Oid index_oid)
 {
 	Relation	index = index_open(index_oid, RowExclusiveLock);
 
 	cache_unfolded(index, Anum_pg_index_indexprs, &index->rd_indexprs);
 	cache_unfolded(index, Anum_pg_index_indpred, &index->rd_indpred);
-	index_close(index, NoLock);
+	return index;
 }

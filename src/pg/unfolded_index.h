@@ -13,7 +13,9 @@
 
 #include "postgres.h"
 
-/* Takes a RowExclusiveLock. The effect lasts until the cache entry is rebuilt. */
-extern void unfolded_index_prepare(Oid index_oid);
+#include "utils/relcache.h"
+
+/* Takes a RowExclusiveLock. Once the index is closed, an invalidation ends the effect. */
+extern Relation unfolded_index_open(Oid index_oid);
 
 #endif							/* PGQ_PG_UNFOLDED_INDEX_H */

@@ -675,8 +675,10 @@ keyplan_enter(Oid relid)
 							HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 	}
 	plan = hash_search(plans, &relid, HASH_ENTER, &found);
+
+	/* A caller may be using its parts: an index's function can query the table. */
 	if (found && plan->context)
-		MemoryContextDelete(plan->context);
+		MemoryContextSetParent(plan->context, TopTransactionContext);
 	memset(plan, 0, sizeof(*plan));
 	plan->relid = relid;
 	return plan;

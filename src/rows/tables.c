@@ -6,7 +6,8 @@
  * Each process caches the number-to-OID map and the OIDs of our own catalog
  * objects. Both caches are reset by a relcache invalidation of
  * quorum.replicated_table. Changing its rows does not send one, so
- * table_commands.c does so explicitly.
+ * table_commands.c does so explicitly. Any catalog lookup can process an
+ * invalidation, which also frees the trigger descriptor of an open relation.
  *
  *-------------------------------------------------------------------------
  */
@@ -42,6 +43,7 @@
 #define Anum_asynchronous 6
 
 static Oid	catalog_oid = InvalidOid;
+static Oid	last_catalog_oid = InvalidOid;	/* for what is cached while that is reset */
 static Oid	namespace_oid = InvalidOid;
 static Oid	capture_oid = InvalidOid;	/* the trigger function */
 
@@ -68,7 +70,7 @@ drop_numbers(void)
 void
 tables_relation_invalidated(Oid relid)
 {
-	if (OidIsValid(relid) && relid != catalog_oid)
+	if (OidIsValid(relid) && relid != last_catalog_oid)
 		return;
 	drop_numbers();
 	catalog_oid = InvalidOid;
@@ -80,7 +82,7 @@ tables_relation_invalidated(Oid relid)
 Oid
 tables_catalog_oid_cached(void)
 {
-	return catalog_oid;
+	return last_catalog_oid;
 }
 
 Oid
@@ -88,9 +90,11 @@ tables_catalog_oid(void)
 {
 	if (!OidIsValid(catalog_oid))
 	{
-		namespace_oid = get_namespace_oid("quorum", true);
-		if (OidIsValid(namespace_oid))
-			catalog_oid = get_relname_relid("replicated_table", namespace_oid);
+		Oid			namespace_id = get_namespace_oid("quorum", true);
+
+		if (OidIsValid(namespace_id))
+			catalog_oid = last_catalog_oid = get_relname_relid("replicated_table", namespace_id);
+		namespace_oid = namespace_id;
 	}
 	return catalog_oid;
 }
@@ -176,12 +180,11 @@ tables_id_of(Relation rel)
 		const Trigger *trigger = &triggers->triggers[i];
 
 		/* names are sorted, and ours comes early */
-		if (strcmp(trigger->tgname, CAPTURE_TRIGGER) == 0 && trigger->tgnargs >= 1 &&
-			is_capture_function(trigger->tgfoid))
+		if (strcmp(trigger->tgname, CAPTURE_TRIGGER) == 0 && trigger->tgnargs >= 1)
 		{
 			uint32		table_id = (uint32) strtoul(trigger->tgargs[0], NULL, 10);
 
-			return is_registered(table_id, rel) ? table_id : 0;
+			return is_capture_function(trigger->tgfoid) && is_registered(table_id, rel) ? table_id : 0;
 		}
 	}
 	return 0;

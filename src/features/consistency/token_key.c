@@ -46,6 +46,7 @@ PG_FUNCTION_INFO_V1(quorum_set_token_key);
 
 static uint8 key[TOKEN_KEY_LEN];
 static bool known = false;
+static bool is_current = false; /* no invalidation has come since it was read */
 static Oid	table_oid = InvalidOid;
 
 void
@@ -53,7 +54,7 @@ token_key_relation_invalidated(Oid relid)
 {
 	if (OidIsValid(relid) && relid != table_oid)
 		return;
-	known = false;
+	is_current = false;
 	table_oid = InvalidOid;
 }
 
@@ -70,6 +71,7 @@ find_table(void)
 	return table_oid;
 }
 
+/* It outlasts an invalidation: a commit needs it for its token when no table can be read any more. */
 const uint8 *
 token_key_cached(void)
 {
@@ -112,14 +114,12 @@ token_key_load(void)
 {
 	pg_uuid_t	cluster;
 
-	if (known)
-		return key;
-	if (!IsTransactionState() || !node_cluster_id(&cluster) || !OidIsValid(find_table()))
-		return NULL;
-	if (!read_table())
-		return NULL;
-	known = true;
-	return key;
+	if (!is_current && IsTransactionState())
+	{
+		known = node_cluster_id(&cluster) && OidIsValid(find_table()) && read_table();
+		is_current = known && OidIsValid(table_oid);
+	}
+	return token_key_cached();
 }
 
 /* ---------- making it ---------- */

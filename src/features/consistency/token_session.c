@@ -246,7 +246,7 @@ token_saw(uint64 index)
 void
 token_before_propose(void)
 {
-	if (token_key_cached() == NULL && session_in_quorum_database())
+	if (session_in_quorum_database())
 		(void) token_key_make();
 }
 

@@ -67,11 +67,12 @@ is_wanted(uint64 index)
 static bool
 is_in_feed(Relation rel)
 {
-	const TriggerDesc *triggers = rel->trigdesc;
+	const TriggerDesc *triggers;
 
 	if ((decoder->index != 0 && !is_wanted(decoder->index)) || OidIsValid(rel->rd_rel->relrewrite) ||
 		tables_is_own_namespace(RelationGetNamespace(rel)))
 		return false;
+	triggers = rel->trigdesc;	/* a catalog lookup may replace it */
 	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
 		if (strcmp(triggers->triggers[i].tgname, CAPTURE_TRIGGER) == 0)
 			return triggers->triggers[i].tgnargs == 1;

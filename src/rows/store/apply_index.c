@@ -216,6 +216,7 @@ apply_index_open(ApplyRel *rel)
 {
 	Oid			relid = RelationGetRelid(rel->rel);
 	List	   *indexes = NIL;
+	List	   *unfolded = NIL;
 	ListCell   *lc;
 
 	if (unfolded_tables != NIL && list_member_oid(unfolded_tables, relid))
@@ -223,8 +224,10 @@ apply_index_open(ApplyRel *rel)
 	else
 		opening = relid;
 	foreach(lc, indexes)
-		unfolded_index_prepare(lfirst_oid(lc));
+		unfolded = lappend(unfolded, unfolded_index_open(lfirst_oid(lc)));
 	ExecOpenIndices(rel->info, false);
+	foreach(lc, unfolded)
+		index_close(lfirst(lc), NoLock);
 	opening = InvalidOid;
 }
 
