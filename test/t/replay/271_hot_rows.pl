@@ -167,8 +167,11 @@ sub second
 	return $three->replies . ' ' . $three->run('COMMIT');
 }
 
+# COMMIT does not wait for the entry that releases its row locks.
 sub locks_of
 {
+	$c->settle;
+	$c->wait_until('earlier locks are released', sub { $c->ask($n2, 'SELECT count(*) FROM quorum.locks') eq '0' });
 	my $count = $two->run("BEGIN; $_[0]") =~ /ready:T/ && $c->settle && $c->ask($n2, 'SELECT count(*) FROM quorum.locks');
 
 	$two->run('ROLLBACK');
