@@ -1,6 +1,6 @@
 # PlainSession - a connection that stays, without psql, for tests with many sessions or statements.
 #
-#	my $s = PlainSession->new($node);
+#	my $s = PlainSession->new($node);	# a second argument is like PGOPTIONS
 #	my $r = $s->run('BEGIN; SELECT 1');	# { rows, tag, state, error, notices, in_transaction }
 #	$s->must('COMMIT');					# the rows; dies on an error
 #	$s->post($sql); $s->result($timeout_s);	# undef while the answer is not complete
@@ -16,11 +16,11 @@ use QuorumCluster;
 
 sub new
 {
-	my ($class, $node) = @_;
+	my ($class, $node, $options) = @_;
 	my $socket = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or croak "cannot connect: $!";
 	my $self = bless { socket => $socket, buffer => '' }, $class;
 
-	$self->write_message('', pack('nn(Z*)*', 3, 0, user => scalar getpwuid $>, database => $QuorumCluster::DB, ''));
+	$self->write_message('', pack('nn(Z*)*', 3, 0, user => scalar getpwuid $>, database => $QuorumCluster::DB, options => $options // '', ''));
 	$self->result($QuorumCluster::PATIENCE_S) or croak 'the server does not answer';
 	return $self;
 }

@@ -1,5 +1,5 @@
 # Random schemas and transactions from all members, alone and side by side
-# (RandomSql.pm). After each step the members are compared.
+# (RandomSql.pm, RandomQueries.pm), under drawn settings (Settings.pm). After each step the members are compared.
 #
 #	RANDOM_SECONDS	how long; a schema lasts for 60 steps
 #	PGQ_SEED		the same statements again; new ones where only the time is given
@@ -14,14 +14,16 @@ use warnings;
 
 use MemberDiff;
 use QuorumCluster;
+use RandomQueries;
 use RandomSql;
+use Settings;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $seconds = $ENV{RANDOM_SECONDS} || 15;
 my $seed = $ENV{PGQ_SEED} // ($ENV{RANDOM_SECONDS} ? int(rand(2**31)) : 200);
 my $steps = 60;
-my $c = QuorumCluster->new(nodes => 3);
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1);
 my $saved = "$PostgreSQL::Test::Utils::tmp_check/saved";
 my %count;
 
@@ -31,7 +33,7 @@ $c->save($saved) if $ENV{RANDOM_SHRINK} || $ENV{RANDOM_GO_ON};
 my $diff = MemberDiff->new($c);
 
 # Each script on a member of its own, all at once. What psql said to each.
-sub perform
+sub run_scripts
 {
 	my ($step) = @_;
 	my @running;
@@ -46,6 +48,23 @@ sub perform
 		push @running, $diff->run_client($c->node($at), "psql -XAtq -v VERBOSITY=verbose -f $file");
 	}
 	return map { my $out = $_; join '', <$out> } @running;
+}
+
+# If one script is to lose its first attempts, all do.
+sub perform
+{
+	my ($step) = @_;
+
+	return Settings->new((grep { $_->[1] =~ /^-- .*lose$/m } @$step) ? 'lose' : '')->during($c, sub { run_scripts($step) });
+}
+
+sub script
+{
+	my ($sql, $ddl_share) = @_;
+	my $settings = Settings->draw;
+	my @queries = rand() < 0.3 ? (RandomQueries::planner(), map { "$_;\n" } RandomQueries::transaction()) : ();
+
+	return join '', '-- ' . $settings->name . "\n", $settings->sql, @queries, $sql->transaction($ddl_share);
 }
 
 # A failure, as lines, or nothing.
@@ -112,7 +131,7 @@ sub round
 	my ($round_seed, $until) = @_;
 	srand($round_seed);
 	my $sql = RandomSql->new;
-	my @done = [ [ 1, "DROP SCHEMA public CASCADE; CREATE SCHEMA public;\n" . $sql->begin_schema ] ];
+	my @done = [ [ 1, "DROP SCHEMA public CASCADE; CREATE SCHEMA public;\n" . $sql->begin_schema . RandomQueries::schema() ] ];
 	my @outputs = perform($done[0]);
 
 	for my $n (1 .. $steps)
@@ -120,7 +139,7 @@ sub round
 		last if QuorumCluster::now() > $until;
 		$sql->learn(join "\n", @{ ($diff->ask_all("SET search_path = public;\n$RandomSql::CATALOG;\nSET search_path = '';"))[0] }) if $n == 1 || $sql->{changed};
 		my $changed = 0;
-		my $step = [ map { my $script = $sql->transaction($n < 12 ? 0.8 : 0.12); $changed ||= $sql->{changed}; [ $_, $script ] }
+		my $step = [ map { my $script = script($sql, $n < 12 ? 0.8 : 0.12); $changed ||= $sql->{changed}; [ $_, $script ] }
 			  rand() < 0.7 ? 1 + int(rand(3)) : (1 .. 2 + int(rand(2))) ];
 		$sql->{changed} = $changed;
 		push @done, $step;

@@ -1,0 +1,131 @@
+# Settings do not change answers. A member and a plain server run the same statements (RandomQueries.pm),
+# the member under drawn settings (Settings.pm). Rows, notices and errors must be the same, and the tables afterwards.
+#
+#	RANDOM_SECONDS	how long; else one schema
+#	PGQ_SEED		the same statements again; new ones where only the time is given
+# (make check-random)
+use strict;
+use warnings;
+
+use PlainSession;
+use QuorumCluster;
+use RandomQueries;
+use Settings;
+use Test::More;
+
+my $seed = $ENV{PGQ_SEED} // ($ENV{RANDOM_SECONDS} ? int(rand(2**31)) : 1);
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1)->found;
+my $plain_node = PostgreSQL::Test::Cluster->new('plain');
+
+$plain_node->init;
+$plain_node->start;
+my ($member, $plain) = map { PlainSession->new($_) } $c->node(1), $plain_node;
+
+sub replays { return $member->must('SELECT succeeded FROM quorum.stat_replay'); }
+
+sub answers
+{
+	my ($session, @statements) = @_;
+
+	return join "\n", map { grep { $_ } @{ $session->run($_) }{qw(rows notices tag state error)} } @statements;
+}
+
+sub contents { return answers($_[0], map { "SELECT md5(array_agg(t ORDER BY id)::text) FROM $_ t" } @RandomQueries::TABLES); }
+
+sub new_schema
+{
+	my $schema = RandomQueries::schema();
+
+	$_->must("DROP SCHEMA public CASCADE; CREATE SCHEMA public; $schema") for $member, $plain;
+}
+
+sub answers_alike
+{
+	my ($settings, $planner, @statements) = @_;
+	my $replays = replays();
+
+	note(join ";\n", '-- ' . $settings->name, @statements);
+	$member->must($settings->sql . $planner);
+	$plain->must($settings->plain->sql . $planner);
+	my ($got) = $settings->during($c, sub { answers($member, @statements) });
+
+	# The dead rows of a lost attempt bear on plans, and so on the order of rows.
+	answers($plain, 'BEGIN', (grep { !/^(BEGIN|COMMIT)/ } @statements), 'ROLLBACK') if replays() > $replays;
+	my $wanted = answers($plain, @statements);
+
+	$_->must('RESET ALL') for $member, $plain;
+	$got .= "\n" . contents($member);
+	$wanted .= "\n" . contents($plain);
+	$_->must($RandomQueries::ROWS) for grep(/\bSET\b|DELETE|INSERT/, @statements) ? ($member, $plain) : ();
+	return 1 if $got eq $wanted;
+	diag(join "\n", $settings->name, $planner =~ tr/\n/ /r, @statements, map { tr/\n/ /r } "member: $got", "plain:  $wanted");
+	return 0;
+}
+
+# --- drawn statements ---
+
+my $until = QuorumCluster::now() + ($ENV{RANDOM_SECONDS} // 0);
+do
+{
+	srand($seed);
+	new_schema();
+	my $differ = grep { !answers_alike(Settings->draw, RandomQueries::planner(), RandomQueries::transaction()) } 1 .. 60;
+	is($differ, 0, 'seed ' . $seed++ . ': all answers are those of a plain server');
+} while (QuorumCluster::now() < $until);
+cmp_ok(replays(), '>', 0, 'some were replayed');
+
+# --- rows are read ahead only where that cannot be observed ---
+
+srand(1);
+new_schema();
+for my $case (
+	[ 'a condition that sees deleted rows', 'DELETE FROM orders WHERE has_twin(id, c)' ],
+	[ 'a value that sees updated rows', 'UPDATE orders SET amount = total(c)' ],
+	[ 'a stable function and a trigger', 'UPDATE parted SET amount = calls()' ],
+	[ 'the order of notices', 'DELETE FROM parted WHERE said(id) > 0' ],
+	[ 'the first of two errors', 'UPDATE orders SET amount = 200 / (5 - id)' ],
+	[ 'triggers before an error', 'UPDATE parted SET amount = 1 / (5 - id)' ],
+	[ 'rows before an error', 'SELECT 1 / (5 - id) FROM orders FOR UPDATE' ],
+	[ 'an error behind LIMIT', 'SELECT 1 / (5 - id) FROM orders LIMIT 1 FOR UPDATE SKIP LOCKED' ],
+	[ 'an error behind an outer LIMIT', 'SELECT * FROM (SELECT 1 / (5 - id) FROM orders FOR UPDATE) s LIMIT 2' ],
+	[ 'an error behind EXISTS', 'SELECT EXISTS (SELECT FROM orders WHERE 1 / (5 - id) = 0 FOR SHARE)' ],
+	[ 'an error behind FETCH', 'BEGIN', 'DECLARE cur CURSOR FOR SELECT 1 / (75 - id) FROM orders FOR UPDATE', 'FETCH 70 FROM cur', 'COMMIT' ],
+	[ 'a subquery that skips deleted rows', 'DELETE FROM orders o WHERE EXISTS (SELECT FROM orders WHERE c = o.c AND id <> o.id FOR UPDATE)' ])
+{
+	my ($name, @statements) = @$case;
+
+	ok(answers_alike(Settings->new("row_locks=$_"), '', @statements), "$name, $_") for qw(cluster adaptive);
+}
+
+# How many rows a statement locks in the cluster, and by how many entries.
+for my $case (
+	[ '80|2', 'UPDATE orders SET amount = amount + 1' ],
+	[ '30|1', 'DELETE FROM parted p USING orders o WHERE o.id = p.id' ],
+	[ '80|2', 'SELECT count(*) FROM (SELECT FROM orders FOR UPDATE) s' ],
+	[ '5|1', 'SELECT FROM orders ORDER BY total(c) LIMIT 5 FOR UPDATE' ],
+	[ '5|1', 'WITH s AS (SELECT id FROM orders LIMIT 5 FOR UPDATE SKIP LOCKED) UPDATE orders o SET c = 0 FROM s WHERE s.id = o.id' ],
+	[ '5|1', 'DELETE FROM orders WHERE id = ANY (ARRAY(SELECT id FROM orders LIMIT 5 FOR UPDATE SKIP LOCKED))' ],
+	[ '70|2', 'DECLARE cur CURSOR FOR SELECT FROM orders FOR UPDATE; MOVE 70 IN cur' ],
+	[ '2|2', 'SELECT FROM (SELECT FROM orders FOR UPDATE) s LIMIT 2' ],
+	[ '1|1', 'SELECT EXISTS (SELECT FROM orders FOR UPDATE)' ])
+{
+	$c->wait_until('no row is locked', sub { $member->must('SELECT count(*) FROM quorum.locks') == 0 });
+	$member->must("BEGIN; SET LOCAL quorum.row_locks = cluster; $case->[1]");
+	is($member->must('SELECT count(*), count(DISTINCT token) FROM quorum.locks'), $case->[0], "locks of $case->[1]");
+	$member->must('ROLLBACK');
+}
+
+# --- SERIALIZABLE notes a scan that runs several times ---
+
+$_->must(q(CREATE INDEX ON parted (c) INCLUDE (amount))) for $member, $plain;
+for my $case ([ 'a partial index', q(orders WHERE state = 'open' AND) ], [ 'a covering index', 'parted WHERE' ])
+{
+	ok(answers_alike(Settings->new('serializable'), "SET jit = off; SET enable_seqscan = off; SET enable_$_ = off",
+			"SELECT (SELECT count(*) FROM $case->[1] c = g AND amount + 1 > 2) FROM generate_series(1, 3) g"), "$case->[0], without $_")
+	  for qw(bitmapscan indexscan);
+}
+
+$c->settle;
+$c->tables_equal(\@RandomQueries::TABLES, 'the members are equal');
+
+done_testing();
