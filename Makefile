@@ -13,7 +13,12 @@
 #	make check-soak [HOURS=3] [MINUTES=n]	steady load; memory, files and tables must not grow
 #	make check-limits	sizes that take minutes: thousands of tables in one statement, a long backlog
 #	make check-fault, check-fault-hour	histories under faults (doc/internals/testing.md)
-#	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers
+#	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers; and the next two
+#	make check-caches, check-valgrind	every hook and worker with debug_discard_caches, and under Valgrind
+#	make check-settings [SETTINGS=...] [FILES=...]	PostgreSQL's regression suite under each setting, beside a plain server
+#	make check-settings-slice [SEED=n]	some files of it, under drawn settings
+#	make coverage [FILES=...] [OUT=folder]	which lines the tests reach
+#	make check-deep [TARGETS=...]	all the long targets, one after the other
 #	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18, and check-upgrade
 #	make check-page		the status page in headless Chromium
 #	make check-upgrade	15 to 18 in one cluster, and pg_upgrade
@@ -50,6 +55,7 @@ OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
 OWN_SETUP += check-power check-soak check-limits check-large check-citus
 OWN_SETUP += check-containers check-forming check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
+OWN_SETUP += check-caches check-valgrind check-settings check-settings-slice coverage check-deep
 .PHONY: $(OWN_SETUP)
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
@@ -91,11 +97,19 @@ check-fault-hour:
 	@RUNS=24 test/fault/run.sh '$(WORKLOAD)' '$(FAULT)' 25 $(SEED)
 
 # PG_CONFIG: of a server of your own, instead of the one that is built into the cache.
-check-assert:
-	@pg_config=$(or $(PG_CONFIG),$$(test/tools/assert-server.sh)) || exit; \
+ON_ASSERT_SERVER = pg_config=$(or $(PG_CONFIG),$$(test/tools/assert-server.sh)) || exit; \
 	$$pg_config --configure | grep -q enable-cassert || \
 		{ echo "$$pg_config is not that of a PostgreSQL configured with --enable-cassert" >&2; exit 1; }; \
-	PG_CONFIG=$$pg_config PGQ_CHECKS=sanitize COPT=$${COPT:--O1} test/check $(or $(FILES),regress isolation pgtap tap)
+	PG_CONFIG=$$pg_config COPT=$${COPT:--O1}
+
+check-assert: $(if $(FILES),,check-caches check-valgrind)
+	@$(ON_ASSERT_SERVER) PGQ_CHECKS=sanitize test/check $(or $(FILES),regress isolation pgtap tap)
+
+check-caches:
+	@$(ON_ASSERT_SERVER) PGQ_DISCARD_CACHES=1 test/check 301_caches.pl
+
+check-valgrind:
+	@$(ON_ASSERT_SERVER) PGQ_CHECKS=valgrind PGQ_VALGRIND=1 test/check $(or $(FILES),301_caches.pl)
 
 check-majors:
 	@test/tools/majors.sh all $(FILES)
@@ -120,6 +134,24 @@ check-deb check-vpath check-pgxn:
 check-postgres:
 	@SUITE='$(SUITE)' test/postgres/run.sh $(FILES)
 
+check-settings:
+	@SETTINGS='$(or $(SETTINGS),each)' test/postgres/run.sh $(FILES)
+
+check-settings-slice:
+	@PGQ_SEED=$(or $(SEED),1) test/postgres/run.sh
+
+coverage:
+	@test/tools/coverage.sh $(FILES)
+
+# Not check-citus, which needs a server with Citus.
+DEEP = check-assert check-postgres check-settings check-random check-model check-majors check-clients check-crash \
+	check-fault-hour check-sim check-mutants check-limits check-large check-many-tables check-forming check-company \
+	check-monitoring check-page check-vpath check-pgxn check-soak coverage
+DEEP_AS_ROOT = check-power check-containers check-deb
+
+check-deep:
+	@test/tools/deep.sh $(or $(TARGETS),$(DEEP) $(if $(filter 0,$(shell id -u)),$(DEEP_AS_ROOT)))
+
 check-clients:
 	@test/clients/run.sh $(CLIENTS)
 
@@ -128,7 +160,7 @@ check-citus:
 
 check-random:
 	@RANDOM_SECONDS=$(or $(SECONDS),600) RANDOM_SHRINK=$(or $(SHRINK),120) $(if $(SEED),PGQ_SEED=$(SEED)) VERBOSE=1 \
-		test/tools/run.sh tap test/t/random/095_random.pl
+		test/tools/run.sh tap test/t/random/095_random.pl test/t/random/300_answers.pl
 
 check-model:
 	@MODEL_SECONDS=$(or $(SECONDS),600) $(if $(SEED),PGQ_SEED=$(SEED)) test/tools/majors.sh model

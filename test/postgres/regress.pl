@@ -6,16 +6,19 @@
 #	PGQ_PLAIN		where results of the plain server are kept
 #	PGQ_SUITE		regress or isolation
 #	PGQ_FILES		only these files of it, separated by blanks
+#	PGQ_SETTINGS	a list for Settings.pm
+#	PGQ_SEED		draws the files and the settings, where these are not given
 #	PGQ_OUT			where outputs and differences of files that differ are put
 #
 # Set-up: max_worker_processes, since select_parallel needs four slots besides ours.
 use strict;
 use warnings;
 
-use File::Basename;
+use List::Util qw(shuffle);
 use MemberDiff;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
+use Settings;
 use Test::More;
 
 $QuorumCluster::DB = 'regression';
@@ -25,6 +28,11 @@ my $suite = $ENV{PGQ_SUITE} || 'regress';
 my $inputs = "$ENV{PGQ_PG_TESTS}/$suite";
 my $out = $ENV{PGQ_OUT};
 my $bound_s = 900;
+my $seed = $ENV{PGQ_SEED};
+my $DRAWN_FILES = 30;
+
+srand($seed) if defined $seed;
+my $settings = defined $seed && !$ENV{PGQ_SETTINGS} ? Settings->draw : Settings->new($ENV{PGQ_SETTINGS});
 
 # A step that waits where a plain server does not is canceled.
 $ENV{PGISOLATIONTIMEOUT} = 40;
@@ -40,7 +48,8 @@ my @BASE = $suite eq 'regress' ? qw(test_setup boolean char name varchar text in
 my $SETTINGS = join '', map { "ALTER DATABASE $db SET $_;\n" }
   q(lc_messages TO 'C'), q(lc_monetary TO 'C'), q(lc_numeric TO 'C'), q(lc_time TO 'C'), q(bytea_output TO 'hex'),
   q(timezone_abbreviations TO 'Default');
-my $CONF = "shared_buffers = '128MB'\nmax_prepared_transactions = 2\nmax_worker_processes = 16\n";
+my $CONF = "shared_buffers = '128MB'\nmax_prepared_transactions = 2\nmax_worker_processes = 16\n"
+  . "log_line_prefix = '%m [%p] %b %a %e '\nlog_statement = none\n";
 
 sub scheduled
 {
@@ -50,12 +59,35 @@ sub scheduled
 	return (@BASE, grep { !$base{$_} } map { /^test:\s*(.*)/ ? split(' ', $1) : () } split /\n/, slurp_file($file));
 }
 
-# One file on one server: (1 if the output is an expected one, seconds, path of the output).
+# A later line replaces an earlier one.
+my %known;
+for (split /\n/, slurp_file("$ENV{PGQ_TEST_DIR}/postgres/differences"))
+{
+	my ($in, $file, $lines, $under) = split ' ';
+	$known{$file} = $lines if ($in // '') eq $suite && (!$under || $settings->has($under));
+}
+
+# Files with known differences are not drawn: how many lines differ depends on the files before them.
+sub chosen
+{
+	my @names = split ' ', $ENV{PGQ_FILES} // '';
+	my %wanted = map { $_ => 1 } @BASE;
+
+	@names = (shuffle grep { !$wanted{$_} && !$known{$_} } scheduled())[ 1 .. $DRAWN_FILES ] if defined $seed && !@names;
+	$wanted{$_} = 1 for @names;
+	return grep { !@names || $wanted{$_} } scheduled();
+}
+
+my @files = chosen();
+
+# One file on one server: (1 if the output is an expected one, seconds, path of the output, internal errors).
 sub run_file
 {
-	my ($node, $file, $dir) = @_;
+	my ($node, $file, $dir, $under) = @_;
+	my $log_size = -s $node->logfile;
 	my $start = QuorumCluster::now();
 	my $runner = $ENV{PG_REGRESS};
+	local $ENV{PGOPTIONS} = $under->options;
 
 	$runner =~ s{regress/pg_regress$}{isolation/pg_isolation_regress} if $suite eq 'isolation';
 	mkdir $dir;
@@ -63,7 +95,8 @@ sub run_file
 	my $status = system 'timeout', $bound_s, $runner, '--use-existing', "--dbname=$db", '--user=postgres',
 	  '--host=' . $node->host, '--port=' . $node->port, "--inputdir=$inputs", "--outputdir=$dir",
 	  "--dlpath=$ENV{PGQ_PG_TESTS}/regress/lib", '--bindir=', $file;
-	return ($status == 0, QuorumCluster::now() - $start, "$dir/results/$file.out");
+	return ($status == 0, QuorumCluster::now() - $start, "$dir/results/$file.out",
+		map { s/\d+/N/gr } slurp_file($node->logfile, $log_size) =~ / (XX\w{3} (?:ERROR|FATAL|PANIC): .*)/g);
 }
 
 # Creates the database before the extension's workers look for it.
@@ -80,22 +113,26 @@ sub create_database
 
 # --- a plain server: its output is as good as the one in expected/ ---
 
+# It runs the same files. The results of a whole suite are kept.
+my $plain_dir = (@files == (() = scheduled()) ? $ENV{PGQ_PLAIN} : $PostgreSQL::Test::Utils::tmp_check) . "/$suite-" . $settings->plain->name;
+
 sub run_plain
 {
-	return if -e "$ENV{PGQ_PLAIN}/$suite/done";
+	return if -e "$plain_dir/done";
 	my $node = PostgreSQL::Test::Cluster->new('plain');
 	$node->init;
 	$node->append_conf('postgresql.conf', "${CONF}max_connections = 80\n");
 	create_database($node);
 	$node->start;
-	for my $file (scheduled())
+	for my $file (@files)
 	{
-		my ($same, $took_s, $result) = run_file($node, $file, "$ENV{PGQ_PLAIN}/$suite");
+		my ($same, $took_s, $result, @internal) = run_file($node, $file, $plain_dir, $settings->plain);
+		append_to_file("$plain_dir/$file.internal", join "\n", @internal, '');
 		note(sprintf '%s on a plain server: %s, %.1f s', $file, $same ? 'as expected' : 'differs', $took_s);
 		unlink $result if $same;
 	}
 	$node->stop('fast');
-	append_to_file("$ENV{PGQ_PLAIN}/$suite/done", '');
+	append_to_file("$plain_dir/done", '');
 }
 
 # --- the cluster ---
@@ -111,7 +148,7 @@ sub found_cluster
 	# The cluster refuses some transactions that one server commits; serializable.pl has those specs.
 	my $scope = $suite eq 'isolation' ? 'local' : 'cluster';
 
-	$c = QuorumCluster->new(nodes => 3, conf => "${CONF}quorum.serializable = $scope\nquorum.database = '$db'\nquorum.cluster_advisory_locks = $advisory\n");
+	$c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "${CONF}quorum.serializable = $scope\nquorum.database = '$db'\nquorum.cluster_advisory_locks = $advisory\n");
 	for my $node ($c->nodes)
 	{
 		create_database($node);
@@ -169,7 +206,7 @@ sub difference
 
 	unlink $own;
 	append_to_file($own, without_own_lines(-e $result ? slurp_file($result) : ''));
-	for my $expected (grep { m{/\Q$file\E(?:_\d)?\.out$} } glob "$inputs/expected/$file*.out")
+	for my $expected (grep { m{/\Q$file\E(?:_\d)?\.out$} } glob "$inputs/expected/$file*.out $plain_dir/results/$file*.out")
 	{
 		my $diff = `diff -U2 $expected $own`;
 		$best = $diff if !defined $best || length $diff < length $best;
@@ -177,20 +214,18 @@ sub difference
 	return $best // "no output is expected\n";
 }
 
-my %known;
-for (split /\n/, slurp_file("$ENV{PGQ_TEST_DIR}/postgres/differences"))
-{
-	my ($in, $file, $lines) = split ' ';
-	$known{$file} = $lines if ($in // '') eq $suite;
-}
+# Comparing the members takes most of the time, so runs that are about settings do it after every 20th file.
+my $is_variant = defined $seed || $ENV{PGQ_SETTINGS};
 
-# What the file left behind that must not be: (cause, lines).
+# What file number $i left behind that must not be: (cause, lines).
 sub harm
 {
-	my ($full) = @_;
+	my ($i) = @_;
+	my $full = $i == $#files || ($i % 20 == 19 && !$is_variant);
 	my $why = $diff->standstill;
 
 	return ("stops $why->{node}", $why->{detail}) if $why;
+	return () if $is_variant && !$full && $i % 20 != 19;
 	my @lines = ($full ? $diff->schema : $diff->objects, $diff->rows);
 	return @lines ? ('members differ', @lines) : ();
 }
@@ -200,37 +235,38 @@ sub keep_output
 	my ($file, $diff, @lines) = @_;
 
 	return unless $out;
+	$file .= '.' . $settings->name if $is_variant;
 	append_to_file("$out/$file.diff", $diff) if $diff;
 	append_to_file("$out/$file.members", join "\n", @lines, '') if @lines;
 }
 
+diag((defined $seed ? "seed $seed, " : '') . 'settings: ' . $settings->name);
 run_plain();
-system 'cp', $_, "$inputs/expected/" . basename($_, '.out') . '_9.out' for glob "$ENV{PGQ_PLAIN}/$suite/results/*.out";
 found_cluster();
 my $dir = "$PostgreSQL::Test::Utils::tmp_check/out";
-my @files = scheduled();
-my %wanted = map { $_ => 1 } split ' ', $ENV{PGQ_FILES} // '';
-my %base = map { $_ => 1 } @BASE;
 
 $c->save($saved) if !@BASE;
 for my $i (0 .. $#files)
 {
 	my $file = $files[$i];
-	next if %wanted && !$wanted{$file} && !$base{$file};
 	next if ($known{$file} // '') eq 'skip';	# it would wait for ever
-	my ($same, $took_s, $result) = run_file($c->node(1), $file, $dir);
-	my ($cause, @lines) = harm($i % 20 == 19 || $i == $#files);
+	my ($same, $took_s, $result, @internal) = $settings->during($c, sub { run_file($c->node(1), $file, $dir, $settings) });
+	my %of_plain = map { $_ => 1 } split /\n/, slurp_file("$plain_dir/$file.internal");
+	my ($cause, @lines) = harm($i);
+	push @lines, grep { !$of_plain{$_} } @internal;
 	my $diff = $same ? '' : difference($file, $result);
 	my $differ = () = $diff =~ /^(?!\+\+\+ |--- )[+-]/mg;
 	my $known = $known{$file} // 0;
-	my $good = !$cause && ($known eq 'varies' || $differ == $known);
-	my $verdict = $cause // ($good ? 'good' : 'output differs') . ($differ || $known ? ", $differ lines, $known known" : '');
-	keep_output($file, $diff, @lines) if $cause || $diff;
+	my $good = !@lines && ($known eq 'varies' || $differ == $known);
+	my $verdict = $cause // ($good ? 'good' : @lines ? 'internal error' : 'output differs') . ($differ || $known ? ", $differ lines, $known known" : '');
+	keep_output($file, $diff, @lines) if @lines || $diff;
+	push @lines, split /\n/, $diff;
 	ok($good, sprintf '%s: %s (%.1f s)', $file, $verdict, $took_s) or
-	  diag(join "\n", map { substr $_, 0, 300 } @lines > 10 ? @lines[ 0 .. 9 ] : @lines);
+	  diag(join "\n", map { substr $_, 0, 300 } @lines > 30 ? @lines[ 0 .. 29 ] : @lines);
 	-e $saved ? $c->restore($saved) : replace_members() if $cause;
-	$c->save($saved) if @BASE && $i == $#BASE;
+	$c->save($saved) if $i == $#BASE && $i < $#files;
 }
+cmp_ok($c->ask($c->node(1), 'SELECT succeeded FROM quorum.stat_replay'), '>', 0, 'statements were replayed') if $settings->has('lose');
 $_->stop('fast') for $c->nodes;
 
 done_testing();

@@ -2,11 +2,15 @@
 # run.sh [FILE...] - PostgreSQL's own suites with every table replicated on three
 # members (regress.pl), or some files of them.
 #	SUITE	regress, isolation, serializable (serializable.pl); all when it is not set
+#	SETTINGS	a run of the regression suite for each word, which is a list for test/perl/Settings.pm; or "each"
+#	PGQ_SEED	draw settings and some files of the regression suite
 #	OUT		keep outputs and differences of files that differ there
 #	PG_CONFIG, PGQ_STAGE, ...	as for test/tools/run.sh
 set -euo pipefail
 . "$(dirname "$0")/../tools/lib.sh"
 
+ensure_packages
+require_packages bzip2
 pg_config=$(find_pg_config)
 version=$("$pg_config" --version | sed 's/^PostgreSQL //; s/[^0-9.].*//')
 tests=$("$repo/test/postgres/fetch.sh" "${version%%.*}")
@@ -27,10 +31,16 @@ chown -R "$server_user" "$work" "$PGQ_PLAIN"
 [ -z "${OUT:-}" ] || { mkdir -p "$OUT"; chmod 0777 "$OUT"; }
 
 export PGQ_PG_TESTS=$work PGQ_OUT=${OUT:-} PGQ_FILES="$*" VERBOSE=${VERBOSE-1}
+export PGQ_RESULTS=$work/results
+[ "${SETTINGS:-}" != each ] || SETTINGS=$(perl -I"$repo/test/perl" -MSettings -e 'print join " ", Settings::all()')
+[ -z "${SETTINGS:-}${PGQ_SEED:-}" ] || SUITE=regress
 status=0
 for suite in ${SUITE:-regress isolation serializable}; do
 	script=regress.pl
 	[ "$suite" != serializable ] || script=serializable.pl
-	PGQ_SUITE=$suite "$repo/test/tools/run.sh" tap "test/postgres/$script" || status=1
+	for settings in ${SETTINGS:-""}; do
+		PGQ_SUITE=$suite PGQ_SETTINGS=$settings "$repo/test/tools/run.sh" tap "test/postgres/$script" || status=1
+	done
 done
+awk '{ p += $2; f += $3 } END { printf "%d passed, %d failed\n", p, f }' "$PGQ_RESULTS"
 exit $status

@@ -169,7 +169,7 @@ check_server_logs()
 	local report='^TRAP: |assertion failed at |[Aa]ssertion [`"].* failed|terminated by signal 11'
 	local files
 
-	report+='|ERROR: AddressSanitizer|: runtime error: |write past chunk end|problem in alloc set'
+	report+='|ERROR: AddressSanitizer|: runtime error: |write past chunk end|problem in alloc set|VALGRINDERROR-BEGIN'
 	files=$(grep -rlsE --include='*.log' "$report" "$work/run") || [ -n "$files" ] || return 0
 	say "reports in these logs:" $files
 	# the first with its backtrace, then one for each place

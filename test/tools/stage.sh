@@ -13,6 +13,8 @@
 #	PG_CONFIG	to build for another server
 #	PGQ_CHECKS	assert: with our assertions, whatever the server, and wait points (the default)
 #				sanitize: also with AddressSanitizer and UBSan
+#				valgrind: as assert; a server that starts with PGQ_VALGRIND=1 runs under Valgrind
+#				coverage: as assert, with the counters of gcov
 #				none: as users build it (always so with PGQ_REV)
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
@@ -25,12 +27,13 @@ werror=-Werror
 case $checks in
 	none) flags= ;;
 	# A server without assertions has ExceptionalCondition() for this very purpose.
-	assert) flags=-DUSE_ASSERT_CHECKING ;;
+	assert | valgrind) flags=-DUSE_ASSERT_CHECKING ;;
+	coverage) flags='-DUSE_ASSERT_CHECKING --coverage -O0' werror= ;;
 	sanitize)
 		flags='-DUSE_ASSERT_CHECKING -fsanitize=address,undefined'
 		werror=	# gcc warns falsely about instrumented code
 		;;
-	*) die "PGQ_CHECKS is assert, sanitize or none, not $checks" ;;
+	*) die "PGQ_CHECKS is assert, sanitize, valgrind, coverage or none, not $checks" ;;
 esac
 export COPT="${COPT:-} $flags"
 build=$(build_dir)/$("$pg_config" --version | tr -c 'A-Za-z0-9.\n' _)
@@ -128,6 +131,23 @@ preload_sanitizer()
 	chmod 0755 "$bin/postgres"
 }
 
+# Only a postmaster begins with -D. assert-server.sh keeps PostgreSQL's suppressions; VALGRIND_OPTS can name others.
+wrap_in_valgrind()
+{
+	local suppressions
+
+	[ ! -e "$bin/postgres.real" ] || return 0
+	require_packages valgrind
+	suppressions=$(find "$("$pg_config" --bindir)/.." -maxdepth 1 -name valgrind.supp -printf '--suppressions=%p')
+	mv "$bin/postgres" "$bin/postgres.real"
+	cat >"$bin/postgres" <<-END
+		#!/bin/bash
+		[ -n "\$PGQ_VALGRIND" ] && [ "\$1" = -D ] || exec -a "\$0" "\$0.real" "\$@"
+		exec valgrind --quiet --leak-check=no --vgdb=no --error-markers=VALGRINDERROR-BEGIN,VALGRINDERROR-END $suppressions "\$0.real" "\$@"
+	END
+	chmod 0755 "$bin/postgres"
+}
+
 mkdir -p "$build" "$stage"
 stage=$(cd "$stage" && pwd)
 exec 9>"$build/.lock"
@@ -135,6 +155,7 @@ flock 9
 build_extension
 stage_server
 [ "$checks" != sanitize ] || preload_sanitizer
+[ "$checks" != valgrind ] || wrap_in_valgrind
 make -s WERROR=$werror -C "$build/tree" PG_CONFIG="$pg_config" DESTDIR="$stage" install >"$build/log" 2>&1 ||
 	{ cat "$build/log" >&2; die "make install into the stage failed"; }
 [ -z "$next_format" ] ||

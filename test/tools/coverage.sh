@@ -1,0 +1,31 @@
+#!/bin/bash
+# coverage.sh [WHAT...] - run tests as test/check does, and report which lines and functions of
+# the library their servers have reached. A process that is killed leaves no counts.
+#	OUT		the folder for the report; by default it is kept with the builds
+set -euo pipefail
+# shellcheck source=test/tools/lib.sh
+. "$(dirname "$0")/lib.sh"
+
+ensure_packages
+require_packages lcov
+out=${OUT:-$(build_dir)/coverage}
+counts=$(new_work_dir coverage)
+trap 'rm -rf "$counts"' EXIT
+[ $# -gt 0 ] || set -- regress isolation pgtap tap
+
+# The servers' user cannot write where the library is built, so its counts go to that path below GCOV_PREFIX.
+status=0
+GCOV_PREFIX=$counts PGQ_CHECKS=coverage "$repo/test/check" "$@" || status=$?
+tree=$(find "$counts" -type d -name tree -printf '/%P' -quit)
+[ -n "$tree" ] || die "no server has left counts"
+find "$counts" -name '*.next.gcda' -delete
+(cd "$tree" && find src -name '*.gcno' -exec cp --parents -t "$counts$tree" {} +)
+
+mkdir -p "$out"
+lcov --quiet --capture --directory "$counts$tree" --base-directory "$tree" --no-external --output-file "$out/lcov.info"
+genhtml --quiet --prefix "$tree" --output-directory "$out" "$out/lcov.info"
+awk -F '[:,]' -v tree="$tree/" '$1 == "SF" { file = substr($2, length(tree) + 1) } $1 == "FNDA" { calls[file " " $3] += $2 }
+	END { for (name in calls) if (calls[name] == 0) print name }' "$out/lcov.info" | sort >"$out/unreached"
+lcov --summary "$out/lcov.info" 2>&1 | grep -E 'lines|functions'
+say "The report is $out/index.html. Functions that were never called are listed in $out/unreached."
+exit $status
