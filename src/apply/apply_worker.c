@@ -64,12 +64,14 @@
 #include "ddl/ddl.h"
 #include "node/remote/member_role.h"
 #include "node/stats.h"
+#include "pg/decoding.h"
 #include "pg/lock_group.h"
 #include "pg/logical_slots.h"
 #include "rows/capture.h"
 #include "membership/tablesync/tablesync.h"
 #include "rows/large/large_object.h"
 #include "rows/large/staged_rows.h"
+#include "rows/log_command.h"
 #include "rows/tables.h"
 #include "log/rlog.h"
 #include "rows/schema_log.h"
@@ -271,6 +273,13 @@ is_prepared_entry(const RlogRecord *entry)
 	return ws_read_prepared(&rd, entry->data, entry->len, &prepared);
 }
 
+static bool
+is_truncation(const WsRecord *rec)
+{
+	return rec->type == 'T' ||
+		(rec->type == 'X' && log_command_of(rec->statement.data, rec->statement.len, NULL) == LOG_TRUNCATE_PARTITION);
+}
+
 /* The caller checked the type. */
 static void
 apply_data(const RlogRecord *entry, Batch *batch)
@@ -279,6 +288,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	WsReader	whole;
 	WsReader	chunk = {0};
 	bool		has_statements = false;
+	bool		in_truncate = false;
 	bool		is_witness = node_is_witness();
 	RaftXactId	xact_id;
 
@@ -321,6 +331,9 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	apply_rows_entry(&rd);
 	while (is_witness ? witness_read_record(&rd, record) : staged_read_record(&rd, &chunk, record))
 	{
+		if (in_truncate && !is_truncation(record))
+			decoding_end_truncate();
+		in_truncate = is_truncation(record);
 		switch (record->type)
 		{
 			case 'M':
@@ -383,6 +396,8 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	}
 	if (rd.error)
 		report_unreadable_entry(entry->index, rd.error, rd.newer);
+	if (in_truncate)
+		decoding_end_truncate();
 	if (has_statements && !is_witness)
 		schema_log_note(whole, xact_id.node);
 	apply_rows_entry_done();

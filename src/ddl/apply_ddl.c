@@ -46,6 +46,7 @@
 #include "ddl/ddl_trial.h"
 #include "ddl/statement_summary.h"
 #include "node/apply_conflict.h"
+#include "pg/decoding.h"
 #include "pg/hidden_triggers.h"
 #include "pg/start_time.h"
 #include "rows/capture.h"
@@ -64,7 +65,6 @@ typedef struct TruncateList
 {
 	List	   *rels;
 	List	   *relids;
-	List	   *logged;
 } TruncateList;
 
 static void
@@ -82,8 +82,7 @@ add_relation(TruncateList *list, Oid relid, LOCKMODE lockmode)
 		return;
 	}
 	list->relids = lappend_oid(list->relids, relid);
-	if (RelationIsLogicallyLogged(rel))
-		list->logged = lappend_oid(list->logged, relid);
+	decoding_note_truncated(rel);
 
 	/*
 	 * has no rows itself, and PostgreSQL would look at the foreign keys that
@@ -155,7 +154,7 @@ truncate_listed(TruncateList *list, bool restart_identity)
 	ddl_depth++;
 	PG_TRY();
 	{
-		compat_truncate(list->rels, list->relids, list->logged, false);
+		compat_truncate(list->rels, list->relids, NIL, false);
 	}
 	PG_FINALLY();
 	{
@@ -188,6 +187,7 @@ apply_truncate(WsRecord *rec)
 	}
 
 	truncate_listed(&list, rec->restart_identity);
+	decoding_note_options(rec->restart_identity, rec->cascade);
 }
 
 /* _truncate_partition(name, restart_identity): of the log, for partitions have no numbers */
@@ -200,6 +200,7 @@ quorum_truncate_partition(PG_FUNCTION_ARGS)
 	logentry_require_applying("_truncate_partition");
 	add_tree(&list, RangeVarGetRelid(name, AccessExclusiveLock, false));
 	truncate_listed(&list, PG_GETARG_BOOL(1));
+	decoding_note_options(PG_GETARG_BOOL(1), false);
 	PG_RETURN_VOID();
 }
 

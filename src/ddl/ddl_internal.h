@@ -34,7 +34,7 @@ extern void ddl_send(DdlPlan *plan);
 
 /* ---------- ddl_record.c ---------- */
 
-extern void ddl_put_truncate(List *numbers, bool restart_identity, CommandId command);
+extern void ddl_put_truncate(List *numbers, uint8 flags, CommandId command);
 
 /* The role and the settings of a statement. Functions that it calls, and its event triggers, may have others. */
 typedef struct DdlIssuer DdlIssuer;
@@ -149,6 +149,8 @@ extern void ddlkeys_add_index_table(Oid relid);
 
 extern bool ddlrows_note_script(Oid relid);
 extern void ddlrows_copy_at_commit(uint32 table_id);
+extern void ddlrows_hide(void);
+extern void ddlrows_show(Oid relid, bool emptied);
 extern void ddlrows_empty(DdlPlan *plan);
 extern void ddlrows_fill(DdlPlan *plan);
 extern void ddlrows_note_scan(const DdlPlan *plan);

@@ -184,10 +184,10 @@ ddl_put_own_statement(const char *text)
 }
 
 void
-ddl_put_truncate(List *numbers, bool restart_identity, CommandId command)
+ddl_put_truncate(List *numbers, uint8 flags, CommandId command)
 {
 	/* Other members check no foreign keys, so the tables may be spread over several records. */
-	for (int first = 0; first < list_length(numbers); first += WS_MAX_TRUNCATE)
+	for (int first = 0; first == 0 || first < list_length(numbers); first += WS_MAX_TRUNCATE)
 	{
 		int			count = Min(list_length(numbers) - first, WS_MAX_TRUNCATE);
 
@@ -196,7 +196,7 @@ ddl_put_truncate(List *numbers, bool restart_identity, CommandId command)
 		writeset_put_varint(count);
 		for (int i = first; i < first + count; i++)
 			writeset_put_varint((uint32) list_nth_int(numbers, i));
-		writeset_put_byte(restart_identity ? 1 : 0);
+		writeset_put_byte(flags);
 		writeset_end();
 	}
 	delivery_note(FACT_TRUNCATION);

@@ -40,10 +40,56 @@
 #include "rows/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
+#include "node/version.h"
+#include "pg/decoding.h"
+#include "rows/internal_entry.h"
+#include "rows/log_command.h"
 #include "rows/uncaptured.h"
+
+PG_FUNCTION_INFO_V1(quorum_hide_rows);
+PG_FUNCTION_INFO_V1(quorum_show_rows);
 
 /* Numbers of the tables that are sent at the commit, in TopTransactionContext. Savepoints leave them. */
 static List *copied_at_commit = NIL;
+
+/* ---------- what slots do not see ---------- */
+
+/*
+ * PostgreSQL does not decode a rewrite, so neither are the records between these two
+ * calls: a subscriber would lose its own rows. Feeds get them by the event, as at the origin.
+ */
+void
+ddlrows_hide(void)
+{
+	if (cluster_version_at_least(PGQ_V1_2))
+		ddl_put_own_statement(log_command(LOG_HIDE_ROWS, "%s", ""));
+}
+
+void
+ddlrows_show(Oid relid, bool emptied)
+{
+	if (cluster_version_at_least(PGQ_V1_2))
+		ddl_put_own_statement(log_command(LOG_SHOW_ROWS, "%u, %s", tables_id_of_oid(relid), emptied ? "true" : "false"));
+}
+
+Datum
+quorum_hide_rows(PG_FUNCTION_ARGS)
+{
+	logentry_require_applying("_hide_rows");
+	decoding_hide(true);
+	PG_RETURN_VOID();
+}
+
+/* _show_rows(table_id, emptied) */
+Datum
+quorum_show_rows(PG_FUNCTION_ARGS)
+{
+	logentry_require_applying("_show_rows");
+	if (decoding_is_hidden())
+		FEATURES_CALL(table_event, PG_GETARG_BOOL(1) ? TABLE_EMPTIED_ELSEWHERE : TABLE_ROWS_SENT, tables_oid_of(PG_GETARG_UINT32(0)));
+	decoding_hide(false);
+	PG_RETURN_VOID();
+}
 
 /* ---------- whole tables ---------- */
 
@@ -63,15 +109,18 @@ replicated_roots(List *relids)
 }
 
 static void
-empty_elsewhere(List *roots)
+empty_elsewhere(List *roots, bool hide)
 {
-	List	   *numbers = NIL;
 	ListCell   *lc;
 
 	foreach(lc, roots)
-		numbers = lappend_int(numbers, (int) tables_id_of_oid(lfirst_oid(lc)));
-	if (numbers != NIL)
-		ddl_put_truncate(numbers, false, GetCurrentCommandId(false));
+	{
+		if (hide)
+			ddlrows_hide();
+		ddl_put_truncate(list_make1_int((int) tables_id_of_oid(lfirst_oid(lc))), 0, GetCurrentCommandId(false));
+		if (hide)
+			ddlrows_show(lfirst_oid(lc), true);
+	}
 	/* a large table is added again, with staged rows */
 	foreach(lc, roots)
 	{
@@ -82,7 +131,7 @@ empty_elsewhere(List *roots)
 }
 
 static void
-fill_elsewhere(List *roots)
+fill_elsewhere(List *roots, bool hide)
 {
 	ListCell   *lc;
 
@@ -90,6 +139,8 @@ fill_elsewhere(List *roots)
 	{
 		Relation	rel = relation_open(lfirst_oid(lc), AccessShareLock);
 
+		if (hide)
+			ddlrows_hide();
 		if (tables_id_of(rel) != 0)
 		{
 			capture_existing_rows(rel);
@@ -98,11 +149,13 @@ fill_elsewhere(List *roots)
 		relation_close(rel, NoLock);
 		if (tables_id_of_oid(lfirst_oid(lc)) == 0)
 			table_command_add(lfirst_oid(lc), ROWS_HERE_ONLY);
+		if (hide)
+			ddlrows_show(lfirst_oid(lc), false);
 	}
 }
 
 static void
-replace_elsewhere(List *roots)
+replace_elsewhere(List *roots, bool hide)
 {
 	ListCell   *lc;
 
@@ -112,8 +165,8 @@ replace_elsewhere(List *roots)
 		(void) find_all_inheritors(lfirst_oid(lc), ExclusiveLock, NULL);
 		keys_add_table_id(tables_id_of_oid(lfirst_oid(lc)), lfirst_oid(lc));
 	}
-	empty_elsewhere(roots);
-	fill_elsewhere(roots);
+	empty_elsewhere(roots, hide);
+	fill_elsewhere(roots, hide);
 }
 
 /* Its rows or columns are changed. True: by a script that the other members run, too. */
@@ -165,7 +218,7 @@ ddlrows_before_commit(void)
 		if (OidIsValid(tables_oid_of((uint32) lfirst_int(lc))))
 			relids = lappend_oid(relids, tables_oid_of((uint32) lfirst_int(lc)));
 	}
-	replace_elsewhere(relids);
+	replace_elsewhere(relids, false);	/* their changes have no other records */
 	PopActiveSnapshot();
 }
 
@@ -195,15 +248,15 @@ ddlrows_empty(DdlPlan *plan)
 	Assert(plan->computed == NIL);
 	if (plan->ops->computed != NULL)
 		plan->computed = replicated_roots(plan->ops->computed(plan));
-	empty_elsewhere(plan->computed);
+	empty_elsewhere(plan->computed, true);
 }
 
 /* After its record. */
 void
 ddlrows_fill(DdlPlan *plan)
 {
-	fill_elsewhere(plan->computed);
-	replace_elsewhere(plan->scripted);
+	fill_elsewhere(plan->computed, true);
+	replace_elsewhere(plan->scripted, true);
 	if (plan->scripted != NIL)
 		delivery_note(FACT_ROW_WORK);
 }

@@ -578,10 +578,15 @@ add_checked_table(Oid relid, AddedRows where)
 	keys_add_catalog(false);
 	keys_add_table_id(table_id, relid);
 	if (where == ROWS_REPLACED)
+	{
+		ddlrows_hide();
 		ddl_put_own_statement(log_command(LOG_TRUNCATE_PARTITION, "%s, false", quote_literal_cstr(qualified_name(rel))));
+	}
 	ddl_put_own_statement(statement);
 	if (!staged && where != ROWS_EVERYWHERE)
 		capture_existing_rows(rel);
+	if (where == ROWS_REPLACED)
+		ddlrows_show(relid, false);
 	if (where != ROWS_EVERYWHERE)
 		FEATURES_CALL(table_event, TABLE_ROWS_SENT, relid);
 	relation_close(rel, NoLock);

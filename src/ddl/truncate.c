@@ -26,6 +26,7 @@
 #include "rows/store/apply.h"
 #include "feature.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
@@ -166,6 +167,13 @@ ancestor_is_in_use(Oid relid)
 	return in_use;
 }
 
+static uint8
+truncate_flags(const TruncateStmt *stmt)
+{
+	return (stmt->restart_seqs ? WS_TRUNCATE_RESTART : 0) |
+		(stmt->behavior == DROP_CASCADE && cluster_version_at_least(PGQ_V1_2) ? WS_TRUNCATE_CASCADE : 0);
+}
+
 /* TRUNCATE names a partition of a replicated table itself. */
 static void
 put_partition(TruncateScope *scope, Oid relid)
@@ -178,6 +186,8 @@ put_partition(TruncateScope *scope, Oid relid)
 		if (ancestor_is_in_use(relid))
 			ddlrows_copy_at_commit(plan->table_id);
 		truncate_send_relation(rel, scope->stmt->restart_seqs, scope->done_at);
+		if ((truncate_flags(scope->stmt) & WS_TRUNCATE_CASCADE) != 0)
+			ddl_put_truncate(NIL, WS_TRUNCATE_CASCADE, scope->done_at); /* the command cannot say so */
 	}
 	table_close(rel, NoLock);
 }
@@ -190,7 +200,7 @@ truncate_end(TruncateScope *scope)
 
 	truncate_note_done();
 	if (scope->numbers != NIL)
-		ddl_put_truncate(scope->numbers, scope->stmt->restart_seqs, scope->done_at);
+		ddl_put_truncate(scope->numbers, truncate_flags(scope->stmt), scope->done_at);
 	foreach(lc, scope->numbers)
 		tally_truncation_sent(tables_oid_of((uint32) lfirst_int(lc)));
 	if (scope->stmt->restart_seqs)

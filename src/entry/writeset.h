@@ -32,7 +32,7 @@
  *			position of a key column, whose value has not changed
  *		flags:	1 see key, 2 the old row was made by this transaction, by the command
  *			that follows
- *		'T' varint n, n x varint table_id, u8 restart_identity
+ *		'T' varint n, n x varint table_id, u8 flags: 1 RESTART IDENTITY, 2 CASCADE (1.2; only for decoding)
  *		'X' u8 may_fail, string role, string search_path, varint nsettings,
  *			nsettings x (string name, string value), string statement
  *			an empty role is the apply worker's own: statements of ours only;
@@ -40,6 +40,7 @@
  *		'G' u8 action, transaction id of the owner (u32 node, u32 incarnation, u64 counter),
  *			varint n, n x varint table_id: a DDL lock (ddl_lock.c)
  *		'N' string channel, string payload: a notification
+ *		'E' string prefix, u8 is_text, varint length, bytes: a message for logical decoding (1.2)
  *		'B' u8 late, u64 number, u64 seen, varint length, bytes: a batch of changes of
  *			asynchronous tables (features/async/async_entry.c)
  *		'C' string staging id, varint first, varint last, varint n, n x varint table_id:
@@ -101,6 +102,8 @@
 #define WS_MAX_DELTA			0x7fffffffu
 #define WS_ROW_HAS_OLD			1
 #define WS_ROW_OWN				2
+#define WS_TRUNCATE_RESTART		1
+#define WS_TRUNCATE_CASCADE		2
 
 /* ---------- reading: plain C, no postgres.h (writeset_read.c) ---------- */
 
@@ -177,7 +180,7 @@ typedef struct WsPrepared
 typedef struct WsRecord
 {
 	char		type;			/* 'M', 'P', 'I', 'U', 'D', 'T', 'X', 'G',
-								 * 'N', 'B', 'C', 'L', 'R' */
+								 * 'N', 'E', 'B', 'C', 'L', 'R' */
 	uint32_t	table_id;
 	uint32_t	leaf;
 	uint32_t	command;		/* 'M'; 'U', 'D': see own */
@@ -192,6 +195,7 @@ typedef struct WsRecord
 	uint32_t	ntables;
 	uint32_t   *table_ids;		/* caller-owned array of WS_MAX_TRUNCATE */
 	bool		restart_identity;
+	bool		cascade;
 	/* 'X' */
 	bool		may_fail;
 	WsString	role;
@@ -206,6 +210,8 @@ typedef struct WsRecord
 	/* 'N' */
 	WsString	channel;
 	WsString	payload;
+	/* 'E'; channel is the prefix, chunk has the bytes */
+	bool		is_text;
 	/* 'B' */
 	WsString	chunk;			/* its changes; bytes of any value */
 	bool		batch_late;

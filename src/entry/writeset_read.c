@@ -260,7 +260,26 @@ read_tables(WsReader *rd, WsRecord *rec)
 static bool
 read_truncate(WsReader *rd, WsRecord *rec)
 {
-	return read_tables(rd, rec) && read_flag(rd, &rec->restart_identity);
+	uint8_t		flags;
+
+	if (!read_tables(rd, rec) || !read_u8(rd, &flags))
+		return false;
+	if ((flags & ~(WS_TRUNCATE_RESTART | WS_TRUNCATE_CASCADE)) != 0)
+		return UNKNOWN(rd, "write set has a truncation with unknown flags");
+	rec->restart_identity = (flags & WS_TRUNCATE_RESTART) != 0;
+	rec->cascade = (flags & WS_TRUNCATE_CASCADE) != 0;
+	return true;
+}
+
+static bool
+read_message(WsReader *rd, WsRecord *rec)
+{
+	const uint8_t *data;
+
+	if (!read_string(rd, &rec->channel) || !read_flag(rd, &rec->is_text) || !read_bytes(rd, &data, &rec->chunk.len))
+		return false;
+	rec->chunk.data = (const char *) data;
+	return true;
 }
 
 static bool
@@ -490,6 +509,10 @@ ws_read_record(WsReader *rd, WsRecord *rec)
 			if (rd->records_read != 0 || (rd->flags & WS_FLAG_PREPARED) == 0)
 				return FAIL(rd, "write set has a misplaced record of a prepared transaction");
 			if (!read_prepared(rd, &prepared))
+				return false;
+			break;
+		case 'E':
+			if (!read_message(rd, rec))
 				return false;
 			break;
 		case 'N':

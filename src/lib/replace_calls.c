@@ -16,6 +16,7 @@
 #include "catalog/pg_type.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
+#include "optimizer/optimizer.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -27,7 +28,7 @@
 
 /* Substrings that indicate such a call in the source of an SQL function. */
 static const char *const words[] = {"nextval", "setval", "currval", "lastval", "pg_notify", "pg_advisory", "pg_try_advisory",
-"pg_get_publication_tables"};
+"pg_get_publication_tables", "pg_logical_emit_message"};
 
 static const Oid replaced[] = {
 	F_NEXTVAL,
@@ -36,6 +37,8 @@ static const Oid replaced[] = {
 	F_CURRVAL,
 	F_LASTVAL,
 	F_PG_NOTIFY,
+	F_EMIT_MESSAGE_TEXT,
+	F_EMIT_MESSAGE_BYTEA,
 	F_PG_GET_PUBLICATION_TABLES,
 	F_PG_ADVISORY_LOCK_INT8,
 	F_PG_ADVISORY_LOCK_SHARED_INT8,
@@ -108,6 +111,17 @@ replace_calls_check_privilege(FunctionCallInfo fcinfo)
 	fcinfo->flinfo->fn_extra = fcinfo->flinfo;	/* anything but NULL */
 }
 
+/* Defaults and names of arguments are those of the original. */
+static void
+redirect_call(FuncExpr *call, Oid ours)
+{
+	HeapTuple	original = SearchSysCache1(PROCOID, ObjectIdGetDatum(call->funcid));
+
+	call->args = expand_function_arguments(call->args, false, call->funcresulttype, original);
+	call->funcid = ours;
+	ReleaseSysCache(original);
+}
+
 /*
  * Replace calls in place. Also reports identity column expressions, whose
  * replacements do not fit in place.
@@ -123,7 +137,7 @@ replace_in(Node *node, void *identity_found)
 	{
 		ours = replace_calls_of(((FuncExpr *) node)->funcid);
 		if (OidIsValid(ours))
-			((FuncExpr *) node)->funcid = ours;
+			redirect_call((FuncExpr *) node, ours);
 	}
 	else if (IsA(node, OpExpr))
 	{
@@ -208,7 +222,7 @@ replace_names(Node *node, void *context)
 		if (list_length(call->funcname) == 1 ||
 			(list_length(call->funcname) == 2 && strcmp(strVal(linitial(call->funcname)), "pg_catalog") == 0))
 			for (int i = 0; i < lengthof(replaced); i++)
-				if (strcmp(name, get_func_name(replaced[i])) == 0)
+				if (strcmp(name, get_func_name(replaced[i])) == 0 && OidIsValid(replace_calls_of(replaced[i])))
 				{
 					call->funcname = list_make2(makeString("quorum"), makeString(pstrdup(name)));
 					break;

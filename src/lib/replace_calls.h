@@ -24,6 +24,10 @@
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 
+/* pg_logical_emit_message(); its names in fmgroids.h differ between majors. */
+#define F_EMIT_MESSAGE_TEXT		3577
+#define F_EMIT_MESSAGE_BYTEA	3578
+
 /* Before the query is planned, in the replicated database. */
 extern Query *replace_calls(Query *parse);
 

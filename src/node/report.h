@@ -19,6 +19,7 @@
 
 #define REPORT_TEXT_LEN		160
 #define REPORT_FAILURE_LEN	320
+#define REPORT_SLOTS_LEN	1024
 
 typedef struct NodeReport
 {
@@ -47,6 +48,7 @@ typedef struct NodeReport
 	char		detail[REPORT_TEXT_LEN];	/* quorum.status.detail */
 	char		sql_failure[REPORT_FAILURE_LEN];	/* why it cannot connect to a
 													 * member's SQL port */
+	char		slots[REPORT_SLOTS_LEN];	/* names of its logical slots */
 } NodeReport;
 
 #endif							/* PGQ_REPORT_H */

@@ -67,6 +67,25 @@ logical_slots_have_prefix(const char *prefix)
 	return found;
 }
 
+void
+logical_slots_list(Oid database, const char *prefix, char *names, Size size)
+{
+	Size		len = 0;
+
+	names[0] = '\0';
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	for (int i = 0; i < max_replication_slots; i++)
+	{
+		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+		const char *name = NameStr(slot->data.name);
+
+		if (slot->in_use && slot->data.database == database && slot->data.persistency == RS_PERSISTENT &&
+			strncmp(name, prefix, strlen(prefix)) != 0 && len + strlen(name) + 1 < size)
+			len += snprintf(names + len, size - len, "%s ", name);
+	}
+	LWLockRelease(ReplicationSlotControlLock);
+}
+
 /* False if it is not to be invalidated, or has gone meanwhile. */
 static bool
 take_slot(ReplicationSlot *slot)

@@ -28,6 +28,9 @@ extern bool logical_slots_in_use(void);
 /* Does any database have a slot whose name begins so, valid or not? */
 extern bool logical_slots_have_prefix(const char *prefix);
 
+/* The names of a database's permanent slots without that prefix, each followed by a space, as far as they fit. */
+extern void logical_slots_list(Oid database, const char *prefix, char *names, Size size);
+
 /*
  * Durable at once. Terminates the processes that use them; the reason goes into the server log.
  * On standbys it is a recovery conflict, also for the queries that are running.

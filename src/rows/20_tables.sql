@@ -112,6 +112,12 @@ AS 'MODULE_PATHNAME', 'quorum_do_set_asynchronous' LANGUAGE C VOLATILE STRICT PA
 CREATE FUNCTION quorum._truncate_partition(name text, restart_identity boolean) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_truncate_partition' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
+-- part of the log: around the records that stand for a rewrite (src/ddl/ddl_rows.c)
+CREATE FUNCTION quorum._hide_rows() RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_hide_rows' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+CREATE FUNCTION quorum._show_rows(table_id integer, emptied boolean) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_show_rows' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+
 -- Names of the settings that are replicated with a schema statement.
 CREATE FUNCTION quorum._statement_settings() RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_statement_settings' LANGUAGE C STABLE STRICT PARALLEL SAFE;

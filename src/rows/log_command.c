@@ -22,9 +22,11 @@ const LogCommandInfo kernel_commands[LOG_NO_COMMAND] = {
 	[LOG_ADD_SCHEMA] = {"_add_schema"},
 	[LOG_ADD_TABLE] = {"_add_table"},
 	[LOG_ADD_TABLE_STAGED] = {"_add_table_staged",.untried = true},
+	[LOG_HIDE_ROWS] = {"_hide_rows",.untried = true},
 	[LOG_INDEX_JOB] = {"_index_job",.untried = true},
 	[LOG_REMOVE_SCHEMA] = {"_remove_schema"},
 	[LOG_REMOVE_TABLE] = {"_remove_table"},
+	[LOG_SHOW_ROWS] = {"_show_rows",.untried = true},
 	[LOG_TRUNCATE_PARTITION] = {"_truncate_partition",.untried = true},
 
 	/* as entries of their own */

@@ -274,6 +274,24 @@ CREATE FUNCTION quorum.snapshot_index() RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_snapshot_index' LANGUAGE C STABLE STRICT PARALLEL RESTRICTED;
 COMMENT ON FUNCTION quorum.snapshot_index() IS 'log index of the current snapshot, which sees exactly the entries up to there';
 
+-- See src/features/feed/logical_messages.c. The last argument is of PostgreSQL 17 and later.
+CREATE FUNCTION quorum.pg_logical_emit_message(transactional boolean, prefix text, message text) RETURNS pg_lsn
+AS 'MODULE_PATHNAME', 'quorum_emit_message_text' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_logical_emit_message(boolean, text, text) IS
+	'replaces pg_logical_emit_message(): a transactional message reaches the slots and feeds of all members';
+CREATE FUNCTION quorum.pg_logical_emit_message(transactional boolean, prefix text, message bytea) RETURNS pg_lsn
+AS 'MODULE_PATHNAME', 'quorum_emit_message_bytea' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_logical_emit_message(boolean, text, bytea) IS
+	'replaces pg_logical_emit_message(): a transactional message reaches the slots and feeds of all members';
+CREATE FUNCTION quorum.pg_logical_emit_message(transactional boolean, prefix text, message text, flush boolean) RETURNS pg_lsn
+AS 'MODULE_PATHNAME', 'quorum_emit_message_text' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_logical_emit_message(boolean, text, text, boolean) IS
+	'replaces pg_logical_emit_message(): a transactional message reaches the slots and feeds of all members';
+CREATE FUNCTION quorum.pg_logical_emit_message(transactional boolean, prefix text, message bytea, flush boolean) RETURNS pg_lsn
+AS 'MODULE_PATHNAME', 'quorum_emit_message_bytea' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_logical_emit_message(boolean, text, bytea, boolean) IS
+	'replaces pg_logical_emit_message(): a transactional message reaches the slots and feeds of all members';
+
 CREATE VIEW quorum.feeds AS
 SELECT name, publication, confirmed AS confirmed_index,
 	CASE WHEN slot_name IS NOT NULL THEN greatest(since, confirmed) END AS available_after,

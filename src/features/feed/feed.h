@@ -16,6 +16,8 @@
 #include "utils/hsearch.h"
 #include "utils/tuplestore.h"
 
+#include "entry/entry.h"
+
 /* How the names of the feeds' slots begin. */
 #define FEED_SLOT_PREFIX	"pg_quorum_feed_"
 
@@ -70,14 +72,23 @@ extern HTAB *feed_message_relations(void);
  */
 extern int	feed_message_store(StringInfo message, HTAB *relations, Tuplestorestate *to, TupleDesc desc);
 
+/* The same for a message of pg_logical_emit_message(), as the jsonb that the first makes of it. */
+extern Datum feed_message_object(const char *prefix, const bytea *content, bool is_text);
+extern int	feed_message_store_object(Datum object, Tuplestorestate *to, TupleDesc desc);
+
 /* ---------- feed_sent_rows.c ---------- */
 
-/* At the origin, for a table with its partitions: the other members empty it, or get all of its rows. */
+/* For a table with its partitions: the entry empties it, or has all of its rows, and the WAL does not show that. */
 extern void feed_note_sent(Oid relid, bool emptied);
+extern void feed_note_message(const char *prefix, const bytea *content, bool is_text);
 
 /* ---------- feed_worker.c ---------- */
 
 extern void feed_maintain(void);
+
+/* ---------- logical_messages.c ---------- */
+
+extern void logical_message_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp);
 
 /* ---------- publications.c ---------- */
 

@@ -89,8 +89,14 @@ decode_sent_row(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation fro
 	bool		is_truncate;
 	Oid			relid = DatumGetObjectId(heap_getattr(tuple, Anum_sent_row_relid, RelationGetDescr(from), &is_truncate));
 	Datum		data = heap_getattr(tuple, Anum_sent_row_data, RelationGetDescr(from), &is_truncate);
-	Relation	rel = RelationIdGetRelation(relid);
+	Relation	rel;
 
+	if (!OidIsValid(relid))
+	{
+		decoder->npending += feed_message_store_object(PointerGetDatum(PG_DETOAST_DATUM(data)), decoder->pending, decoder->read->desc);
+		return;
+	}
+	rel = RelationIdGetRelation(relid);
 	if (rel == NULL)
 		elog(ERROR, "could not open relation with OID %u", relid);
 	change.txn = txn;

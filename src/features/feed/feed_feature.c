@@ -10,6 +10,8 @@
 
 #include "access/table.h"
 #include "catalog/pg_inherits.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
 #include "utils/rel.h"
 
 #include "feature.h"
@@ -72,8 +74,21 @@ table_event(TableEvent event, Oid relid)
 	}
 }
 
+/* The Raft worker has no database of its own. */
+static void
+report_slots(NodeReport *report)
+{
+	const PGPROC *apply_worker = XLogLogicalInfoActive() ? BackendPidGetProc(node_apply_pid()) : NULL;
+
+	if (apply_worker != NULL && OidIsValid(apply_worker->databaseId))
+		logical_slots_list(apply_worker->databaseId, FEED_SLOT_PREFIX, report->slots, sizeof(report->slots));
+}
+
 const Feature feed_feature = {
+	.record_type = 'E',
+	.apply_record = logical_message_apply,
 	.after_utility = publications_after_utility,
 	.table_event = table_event,
+	.fill_report = report_slots,
 	.maintain = feed_maintain,
 };

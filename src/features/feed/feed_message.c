@@ -150,3 +150,47 @@ feed_message_store(StringInfo message, HTAB *relations, Tuplestorestate *to, Tup
 	}
 	return list_length(change.relids);
 }
+
+static void
+push_pair(JsonbParseState **state, char *key, char *string)
+{
+	JsonbValue	name = string_value(key);
+	JsonbValue	value = string_value(string);
+
+	(void) pushJsonbValue(state, WJB_KEY, &name);
+	(void) pushJsonbValue(state, WJB_VALUE, &value);
+}
+
+/* Whatever bytea_output is on this member. */
+static char *
+hex_form(const bytea *bytes)
+{
+	char	   *digits = palloc0(2 * VARSIZE_ANY_EXHDR(bytes) + 1);
+
+	(void) hex_encode(VARDATA_ANY(bytes), VARSIZE_ANY_EXHDR(bytes), digits);
+	return psprintf("\\x%s", digits);
+}
+
+Datum
+feed_message_object(const char *prefix, const bytea *content, bool is_text)
+{
+	JsonbParseState *state = NULL;
+
+	(void) pushJsonbValue(&state, WJB_BEGIN_OBJECT, NULL);
+	push_pair(&state, "prefix", pstrdup(prefix));
+	push_pair(&state, "content", is_text ? text_to_cstring(content) : hex_form(content));
+	return JsonbPGetDatum(JsonbValueToJsonb(pushJsonbValue(&state, WJB_END_OBJECT, NULL)));
+}
+
+int
+feed_message_store_object(Datum object, Tuplestorestate *to, TupleDesc desc)
+{
+	Datum		values[FEED_COLUMNS] = {[FEED_OPERATION] = CStringGetTextDatum("message"),[FEED_NEW_ROW] = object};
+	bool		nulls[FEED_COLUMNS];
+
+	for (int i = 0; i < FEED_COLUMNS; i++)
+		nulls[i] = i != FEED_OPERATION && i != FEED_NEW_ROW;
+	if (to != NULL)
+		tuplestore_putvalues(to, desc, values, nulls);
+	return 1;
+}

@@ -1,13 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * feed_sent_rows.c
- *		Rows that the origin sends without having written them.
+ *		What a feed has of an entry, although a slot does not.
  *
- * When a table with rows becomes replicated, or a schema statement computes its
- * rows, the other members insert them, after a TRUNCATE in the second case. The
- * origin's WAL has neither. A feed must be the same on all members, so the origin
- * writes them to quorum._sent_row, where feed_decode.c finds them. They are deleted
- * at once. Logical messages would not do, since any role can forge them.
+ * When a table with rows becomes replicated, the origin sends them without having
+ * written them. When a schema statement computes the rows of a table, no member's WAL
+ * shows them (ddl/ddl_rows.c). They are written to quorum._sent_row, where feed_decode.c
+ * finds them, and deleted at once. Logical messages would not do, since any role can
+ * forge them.
  *
  *-------------------------------------------------------------------------
  */
@@ -29,15 +29,36 @@
 #include "lib/own_table.h"
 #include "pg/logical_slots.h"
 
-/* A null row stands for TRUNCATE. */
-static void
-write_row(Relation to, Relation rel, TupleTableSlot *row)
+/* NULL: there is no feed. */
+static Relation
+begin_writing(void)
 {
-	Datum		values[] = {ObjectIdGetDatum(RelationGetRelid(rel)), row != NULL ? ExecFetchSlotHeapTupleDatum(row) : (Datum) 0};
-	bool		nulls[] = {false, row == NULL};
+	/* A slot that is created later waits for this transaction. */
+	(void) GetTopTransactionId();
+	if (!logical_slots_have_prefix(FEED_SLOT_PREFIX) || !OidIsValid(relid_by_name("quorum", SENT_ROW_TABLE)))
+		return NULL;
+	CommandCounterIncrement();
+	PushActiveSnapshot(GetLatestSnapshot());
+	return own_table_check(table_open(relid_by_name("quorum", SENT_ROW_TABLE), RowExclusiveLock));
+}
+
+static void
+end_writing(Relation to)
+{
+	table_close(to, NoLock);
+	PopActiveSnapshot();
+}
+
+/* No data stands for TRUNCATE, and no relation for a message. */
+static ItemPointer
+write_row(Relation to, Oid relid, Datum data)
+{
+	Datum		values[] = {ObjectIdGetDatum(relid), data};
+	bool		nulls[] = {false, data == (Datum) 0};
 	HeapTuple	tuple = own_table_form_tuple(to, lengthof(values), values, nulls);
 
 	simple_heap_insert(to, tuple);
+	return &tuple->t_self;
 }
 
 static void
@@ -51,7 +72,7 @@ write_rows(Relation to, Relation rel)
 	{
 		MemoryContext old = MemoryContextSwitchTo(per_row);
 
-		write_row(to, rel, row);
+		(void) write_row(to, RelationGetRelid(rel), ExecFetchSlotHeapTupleDatum(row));
 		MemoryContextSwitchTo(old);
 		MemoryContextReset(per_row);
 		CHECK_FOR_INTERRUPTS();
@@ -64,16 +85,11 @@ write_rows(Relation to, Relation rel)
 void
 feed_note_sent(Oid relid, bool emptied)
 {
-	Relation	to;
+	Relation	to = begin_writing();
 	ListCell   *lc;
 
-	/* A slot that is created later waits for this transaction. */
-	(void) GetTopTransactionId();
-	if (!logical_slots_have_prefix(FEED_SLOT_PREFIX) || !OidIsValid(relid_by_name("quorum", SENT_ROW_TABLE)))
+	if (to == NULL)
 		return;
-	CommandCounterIncrement();
-	PushActiveSnapshot(GetLatestSnapshot());
-	to = own_table_check(table_open(relid_by_name("quorum", SENT_ROW_TABLE), RowExclusiveLock));
 	foreach(lc, get_rel_relkind(relid) == RELKIND_RELATION ? list_make1_oid(relid) : find_all_inheritors(relid, AccessShareLock, NULL))
 	{
 		Relation	rel = table_open(lfirst_oid(lc), AccessShareLock);
@@ -81,13 +97,26 @@ feed_note_sent(Oid relid, bool emptied)
 
 		RelationBuildPublicationDesc(rel, &published);
 		if (emptied && published.pubactions.pubtruncate)
-			write_row(to, rel, NULL);
+			(void) write_row(to, RelationGetRelid(rel), (Datum) 0);
 		else if (!emptied && published.pubactions.pubinsert && rel->rd_rel->relkind == RELKIND_RELATION)
 			write_rows(to, rel);
 		table_close(rel, NoLock);
 	}
 	CommandCounterIncrement();
 	(void) internal_sql_delete_rows(RelationGetRelid(to), RowExclusiveLock);
-	table_close(to, NoLock);
-	PopActiveSnapshot();
+	end_writing(to);
+}
+
+void
+feed_note_message(const char *prefix, const bytea *content, bool is_text)
+{
+	Relation	to = begin_writing();
+	ItemPointer row;
+
+	if (to == NULL)
+		return;
+	row = write_row(to, InvalidOid, feed_message_object(prefix, content, is_text));
+	CommandCounterIncrement();
+	simple_heap_delete(to, row);
+	end_writing(to);
 }

@@ -17,6 +17,10 @@ AS 'MODULE_PATHNAME', 'quorum_worker_shortage' LANGUAGE C VOLATILE STRICT PARALL
 CREATE FUNCTION quorum._sql_failure(node_id bigint) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_sql_failure' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
+-- That member's logical replication slots, other than those of feeds, each followed by a space.
+CREATE FUNCTION quorum._slot_names(node_id bigint) RETURNS text
+AS 'MODULE_PATHNAME', 'quorum_slot_names' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
 -- Is that member out of service because of quorum.max_member_lag?
 CREATE FUNCTION quorum._is_behind(node_id bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_is_behind' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
@@ -198,6 +202,10 @@ WITH s AS MATERIALIZED (
 		'Its consumer does not confirm: see quorum.feeds. Start the consumer, or use quorum.drop_feed().'
 	FROM s, quorum._usable_feed_slot, LATERAL (SELECT CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn() - restart_lsn END) r(bytes)
 	WHERE bytes > pg_size_bytes(current_setting('max_wal_size'))
+	UNION ALL
+	SELECT 11, 'slots', NULL, 'warning', format('members %s each have a replication slot "%s"', string_agg(node_name, ', ' ORDER BY node_name), slot),
+		'Their positions are unrelated, so a consumer that moves between them loses changes without an error. Connect it to one member and drop the other slots, or use a feed.'
+	FROM m, string_to_table(rtrim(quorum._slot_names(node_id)), ' ') slot GROUP BY slot HAVING count(*) > 1
 	UNION ALL
 	SELECT 11, 'restore', s.node_name, 'warning', 'the sagas, registers, fences and kinds of tables of a restored dump are not in effect',
 		'Call quorum.finish_restore() on that member.'

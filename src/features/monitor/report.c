@@ -24,6 +24,7 @@
 PG_FUNCTION_INFO_V1(quorum_reports);
 PG_FUNCTION_INFO_V1(quorum_worker_shortage);
 PG_FUNCTION_INFO_V1(quorum_sql_failure);
+PG_FUNCTION_INFO_V1(quorum_slot_names);
 PG_FUNCTION_INFO_V1(quorum_is_behind);
 PG_FUNCTION_INFO_V1(quorum_failed_prepares);
 
@@ -119,6 +120,13 @@ Datum
 quorum_sql_failure(PG_FUNCTION_ARGS)
 {
 	return text_or_null(member_status(PG_GETARG_INT64(0))->report.sql_failure, &fcinfo->isnull);
+}
+
+/* _slot_names(node_id) - as that member reports them, or NULL */
+Datum
+quorum_slot_names(PG_FUNCTION_ARGS)
+{
+	return text_or_null(member_status(PG_GETARG_INT64(0))->report.slots, &fcinfo->isnull);
 }
 
 /* _is_behind(node_id) - is that member out of service for its lag? */

@@ -86,6 +86,7 @@ static const MessageField ping_fields[] = {
 	INT_FIELD(WirePing, report.max_prepared),
 	INT_FIELD(WirePing, report.failed_prepares),
 	INT_FIELD(WirePing, report.has_lz4),
+	TEXT_FIELD(WirePing, report.slots),
 };
 
 static const MessageField pong_fields[] = {

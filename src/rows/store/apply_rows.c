@@ -37,6 +37,7 @@
 #include "rows/store/apply_bulk.h"
 #include "rows/store/apply_map.h"
 #include "lib/user_code.h"
+#include "pg/decoding.h"
 
 #define BULK_AFTER_ROWS 16
 #define MAX_REVISITS	32
@@ -221,7 +222,7 @@ apply_insert(ApplyRel *rel, const WsRecord *rec)
 {
 	apply_map_row(rel, &rec->new_tuple, rel->new_slot, NULL);
 	apply_check_row(rel, rel->new_slot);
-	table_tuple_insert(rel->rel, rel->new_slot, GetCurrentCommandId(true), 0, NULL);
+	table_tuple_insert(rel->rel, rel->new_slot, GetCurrentCommandId(true), decoding_is_hidden() ? TABLE_INSERT_NO_LOGICAL : 0, NULL);
 	apply_index_row(rel, rel->new_slot, NULL, false);
 	apply_search_note_row(rel, rel->new_slot);
 }
@@ -277,7 +278,7 @@ apply_rows_record(WsRecord *rec)
 			end_insert_run();
 		run_rel = rel;
 		user_code_begin(&saved, rel->rel->rd_rel->relowner);
-		if (rec->type == 'I' && bulk_allowed && ++run_rows > BULK_AFTER_ROWS)
+		if (rec->type == 'I' && bulk_allowed && ++run_rows > BULK_AFTER_ROWS && !decoding_is_hidden())
 			insert_in_bulk(rel, rec);
 		else if (rec->type == 'I')
 			apply_insert(rel, rec);
