@@ -479,10 +479,14 @@ check_others(Relation rel)
 	MemberAnswer *answers;
 	int			nanswers;
 	uint64		index;
+	int			nest_level;
 
 	if (rel->rd_createSubid != InvalidSubTransactionId || node_is_alone())
 		return;
+	nest_level = NewGUCNestLevel();
+	cluster_query_fix_settings();
 	definition = table_command_definition(RelationGetRelid(rel));
+	AtEOXact_GUC(true, nest_level);
 	answers = cluster_query(psprintf("SELECT quorum._table_state(%u, %s, %s)", node_id(),
 									 quote_literal_cstr(get_namespace_name(RelationGetNamespace(rel))),
 									 quote_literal_cstr(RelationGetRelationName(rel))),

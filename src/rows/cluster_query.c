@@ -40,6 +40,7 @@
 #include "rows/tables.h"
 #include "compat.h"
 #include "rows/capture.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
 #include "rows/cluster_query.h"
@@ -287,4 +288,17 @@ cluster_query_among(List *node_names, const char *query, List *table_ids, int ti
 	}
 	PG_END_TRY();
 	return answers;
+}
+
+void
+cluster_query_fix_settings(void)
+{
+	set_nested_option("DateStyle", "ISO, YMD");
+	set_nested_option("IntervalStyle", "postgres");
+	set_nested_option("TimeZone", "UTC");
+	set_nested_option("extra_float_digits", "3");
+	set_nested_option("bytea_output", "hex");
+	set_nested_option("lc_monetary", "C");
+	set_nested_option("quote_all_identifiers", "off");
+	set_nested_option("standard_conforming_strings", "on");
 }

@@ -32,4 +32,7 @@ extern MemberAnswer *cluster_query_among(List *node_names, const char *query, Li
 extern bool cluster_query_locked(uint32 table_id);
 extern uint64 cluster_query_index(void);
 
+/* Until the end of the GUC nesting level, print constants as a member's connection does. */
+extern void cluster_query_fix_settings(void);
+
 #endif							/* PGQ_CLUSTER_QUERY_H */

@@ -36,6 +36,16 @@ sub is_refused
 $c->found(add_database => 0);
 $c->ddl($QuorumCluster::LOAD_SCHEMA);
 $c->add_tables('load', 'load_counter');
+
+$c->ddl(q(CREATE TABLE dated (at timestamptz CHECK (at > '2020-02-01 10:00+00'), day date CHECK (day > '2020-02-01'),
+		span interval CHECK (span < '1 day 2 hours'), raw bytea CHECK (raw <> '\x00ff'), note text CHECK (note <> 'a\b'),
+		ratio float8 CHECK (ratio > '0.1234567890123456'::float8)) PARTITION BY RANGE (at);
+	CREATE TABLE dated_1 PARTITION OF dated FOR VALUES FROM ('2020-02-01 00:00+00') TO (MAXVALUE)));
+is(($c->try_sql($c->node(1), q(SET TimeZone = 'Asia/Tokyo'; SET DateStyle = German; SET IntervalStyle = iso_8601; SET bytea_output = escape;
+	SET extra_float_digits = -3; SET standard_conforming_strings = off; SET quote_all_identifiers = on; SELECT quorum.add_table('dated'))))[2],
+	'', "the caller's settings do not make equal tables differ");
+$c->settle;
+
 my $load = $c->start_load(clients => 3, mode => 'insert');
 $c->wait_until('the load runs', sub { $c->acknowledged($load) > 20 });
 
