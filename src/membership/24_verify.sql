@@ -14,6 +14,12 @@ CREATE TABLE quorum.difference (
 COMMENT ON TABLE quorum.difference IS 'internal: the marks behind quorum.differences';
 REVOKE ALL ON quorum.difference FROM PUBLIC;
 
+-- Tables of this server that may be copies of damaged ones (unverified.h). A table sync passes the list on with them.
+CREATE TABLE quorum._unverified (table_id integer PRIMARY KEY);
+REVOKE ALL ON quorum._unverified FROM PUBLIC;
+GRANT SELECT ON quorum._unverified TO PUBLIC;
+INSERT INTO quorum._added_table VALUES ('quorum._unverified', '1.2');
+
 -- Could the current role SELECT every value of the table? Only then may a view show it any.
 CREATE FUNCTION quorum._may_read(rel oid) RETURNS boolean
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
@@ -28,7 +34,7 @@ SELECT r.relid::regclass AS rel, d.node_name, d.node_id, d.log_index,
 FROM quorum.difference d JOIN (
 	SELECT table_id, relid FROM quorum.replicated_table
 	UNION ALL SELECT 0, 'pg_catalog.pg_largeobject'::regclass::oid) r USING (table_id)
-WHERE r.relid IS NOT NULL;
+WHERE r.relid IS NOT NULL AND d.node_id IN (SELECT node_id FROM quorum._members() UNION ALL SELECT node_id FROM quorum._status());
 COMMENT ON VIEW quorum.differences IS
 	'tables of members that differ from the majority''s, until verify() finds them equal';
 COMMENT ON COLUMN quorum.differences.rel IS 'the table, or pg_largeobject for all large objects';
@@ -97,6 +103,27 @@ REVOKE ALL ON FUNCTION quorum.verify(regclass) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._range_digests(regclass, text[]) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._verify_table(integer, text[]) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.verify(regclass) TO quorum_admin;
+
+-- For the maintenance worker. A table stays in the list until an entry of the log has the result.
+CREATE FUNCTION quorum._verify_copies() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	listed record;
+	incomparable integer[];
+BEGIN
+	FOR listed IN
+		SELECT table_id, CASE table_id WHEN 0 THEN 'pg_largeobject'::regclass::oid ELSE relid END AS relid, asynchronous
+		FROM quorum._unverified LEFT JOIN quorum.replicated_table USING (table_id)
+	LOOP
+		IF listed.relid IS NULL OR listed.asynchronous OR (SELECT count(*) FROM quorum.members WHERE kind <> 'witness') = 1 THEN
+			incomparable := incomparable || listed.table_id;
+		ELSIF (SELECT has_quorum FROM quorum.status) THEN
+			PERFORM quorum.verify(listed.relid);
+		END IF;
+	END LOOP;
+	DELETE FROM quorum._unverified WHERE table_id = ANY (incomparable);
+END
+$$;
 
 -- The last resort if an entry cannot be applied (src/membership/skip_entry.c)
 CREATE FUNCTION quorum.skip_entry(index bigint, reason text, everywhere boolean DEFAULT false) RETURNS void

@@ -31,7 +31,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 $$;
 REVOKE ALL ON FUNCTION quorum._large_object_digest() FROM PUBLIC;
 
--- Rows of quorum.verify(); none where no member has a large object.
+-- The members' answers for quorum.verify(), which decides `same`; none where no member has a large object.
 CREATE FUNCTION quorum._compare_large_objects(OUT table_name text, OUT node_name text, OUT same boolean, OUT log_index bigint,
 	OUT row_count bigint, OUT digest text, OUT key_ranges text[], OUT detail text) RETURNS SETOF record
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -39,15 +39,13 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 		SELECT ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL) AS names
 		FROM quorum.replicated_database, quorum._version
 	), holder AS MATERIALIZED (
-		SELECT names FROM member WHERE EXISTS (SELECT FROM quorum.difference WHERE table_id = 0) OR EXISTS (
+		SELECT names FROM member WHERE 0 IN (SELECT table_id FROM quorum.difference UNION ALL TABLE quorum._unverified) OR EXISTS (
 			SELECT FROM quorum._ask_members(names, 'SELECT 1 FROM pg_largeobject_metadata LIMIT 1', false) WHERE answer IS NOT NULL)
-	), vote AS (
-		SELECT a.*, CASE WHEN answer IS NOT NULL THEN 2 * count(*) OVER (PARTITION BY answer) > count(answer) OVER () END AS same
-		FROM holder, quorum._ask_members(names, 'SELECT quorum._large_object_digest()', true) a
 	)
-	SELECT 'large objects', node_name, same, log_index, split_part(answer, ' ', 1)::bigint, split_part(answer, ' ', 2), NULL::text[],
-		CASE WHEN NOT same THEN 'quorum.resync_large_objects() on a member that has the right ones repairs them' ELSE failure END
-	FROM vote ORDER BY 2
+	SELECT 'large objects', node_name, NULL::boolean, log_index, split_part(answer, ' ', 1)::bigint, split_part(answer, ' ', 2), NULL::text[],
+		coalesce(failure, split_part(answer, ' ', 3))
+	FROM holder, quorum._ask_members(names, $q$SELECT concat_ws(' ', quorum._large_object_digest(),
+		(SELECT 'unverified' FROM quorum._unverified WHERE table_id = 0))$q$, true) ORDER BY 2
 $$;
 REVOKE ALL ON FUNCTION quorum._compare_large_objects() FROM PUBLIC;
 

@@ -811,7 +811,8 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 	{
 		const RepairMember *target = lfirst(lc);
 
-		verify_repaired(relid, put_in_log(table_id, target, source), target->node_id, target->name);
+		verify_repaired(relid, put_in_log(table_id, target, source), target->node_id, target->name,
+						from != NULL ? source->node_id : 0);
 	}
 	if (catalog_version_at_least(PGQ_V1_1))
 		(void) internal_sql_get_result("SELECT count(*) FROM quorum._compare_schemas()");

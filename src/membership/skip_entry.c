@@ -33,10 +33,14 @@
 #include "node/node.h"
 #include "entry/entry.h"
 #include "lib/internal_sql.h"
+#include "lib/subxact.h"
 #include "log/rlog.h"
 #include "membership/skip_entry.h"
 #include "membership/log_search.h"
+#include "membership/unverified.h"
 #include "rows/internal_entry.h"
+#include "rows/large/large_object.h"
+#include "rows/large/staged_rows.h"
 
 PG_FUNCTION_INFO_V1(quorum_skip_entry);
 PG_FUNCTION_INFO_V1(quorum_do_skip_entry);
@@ -126,12 +130,49 @@ tables_of_statement(const WsReader *rd, List *ids)
 	return ids;
 }
 
+static bool
+has_large_object(WsReader rd)
+{
+	WsRecord   *record = log_search_record();
+	WsReader	chunk = {0};
+
+	while (staged_read_record(&rd, &chunk, record))
+		if (record->type == 'L')
+			return true;
+	return false;
+}
+
+/* A chunk that cannot be read may be the very reason for skipping. */
+static bool
+may_change_large_objects(const WsReader *rd)
+{
+	Subxact		subxact;
+	volatile bool may;
+
+	subxact_begin(&subxact);
+	PG_TRY();
+	{
+		may = has_large_object(*rd);
+		subxact_end(&subxact, true);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *edata = subxact_catch(&subxact);
+
+		if (ERRCODE_TO_CATEGORY(edata->sqlerrcode) == ERRCODE_OPERATOR_INTERVENTION)
+			ReThrowError(edata);
+		may = internal_sql_value("SELECT 1 FROM quorum.replicated_database") != NULL;
+	}
+	PG_END_TRY();
+	return may;
+}
+
 /* The numbers of the tables that it changes, as an array's elements. */
 static char *
 tables_of(WsReader *rd)
 {
 	WsRecord   *record = log_search_record();
-	List	   *ids = NIL;
+	List	   *ids = may_change_large_objects(rd) ? list_make1_int(LARGE_OBJECTS_TABLE_ID) : NIL;
 	StringInfoData text;
 	ListCell   *lc;
 
@@ -227,13 +268,17 @@ members_without(uint64 index, bool everywhere, StringInfo ids, StringInfo names)
 	SavedRole	saved;
 
 	internal_sql_begin(&saved);
-	internal_sql_read_latest(psprintf("SELECT node_id, quote_literal(node_name) FROM quorum._members() WHERE node_id = %u OR "
+	internal_sql_read_latest(psprintf("SELECT node_id, node_name FROM quorum._members() WHERE node_id = %u OR "
 									  "(%s AND coalesce(applied_index, 0) < " UINT64_FORMAT ")",
 									  node_id(), everywhere ? "true" : "false", index), 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
-		appendStringInfo(ids, "%s%s", i > 0 ? ", " : "", internal_sql_text(i, 1));
-		appendStringInfo(names, "%s%s", i > 0 ? ", " : "", internal_sql_text(i, 2));
+		const char *comma = ids->len > 0 ? ", " : "";
+
+		if (node_names_witness(internal_sql_text(i, 2)))
+			continue;			/* no comparison would clear its marks */
+		appendStringInfo(ids, "%s%s", comma, internal_sql_text(i, 1));
+		appendStringInfo(names, "%s%s", comma, quote_literal_cstr(internal_sql_text(i, 2)));
 	}
 	internal_sql_end(&saved);
 }
@@ -306,6 +351,7 @@ quorum_do_skip_entry(PG_FUNCTION_ARGS)
 							 1, types, values, NULL, SPI_OK_UPDATE);
 	}
 	internal_sql_end(&saved);
+	unverified_note_marks(PG_GETARG_DATUM(3));
 	ereport(LOG,
 			(errmsg("pg_quorum: entry " UINT64_FORMAT " of the log was skipped by an administrator: %s",
 					(uint64) PG_GETARG_INT64(0), TextDatumGetCString(PG_GETARG_DATUM(2))),

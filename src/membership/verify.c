@@ -10,6 +10,10 @@
  * compared again with finer bounds, at a later index, until they are small or
  * stop shrinking.
  *
+ * A member that is marked for the table has no vote, nor has one that may have copied
+ * it from such a member (unverified.h): their agreement proves nothing. If no member with
+ * a vote answers, all members have to, and only unanimity clears them.
+ *
  * The findings are written to the log (quorum._mark), so that every member
  * shows them in quorum.differences and the affected member logs them.
  *
@@ -20,6 +24,7 @@
 #include "access/genam.h"
 #include "access/relation.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_largeobject.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "fmgr.h"
@@ -45,6 +50,7 @@
 #include "rows/large/large_object.h"
 #include "rows/tables.h"
 #include "membership/schema_check.h"
+#include "membership/unverified.h"
 #include "membership/verify.h"
 
 PG_FUNCTION_INFO_V1(quorum_verify);
@@ -66,9 +72,11 @@ typedef struct Have
 	uint32		node_id;
 	Digest	   *ranges;			/* NULL: no digest, see problem */
 	Digest		total;
+	char	   *hash;			/* of large objects, beside their number */
 	char	   *problem;		/* why there is none */
 	bool		missing;		/* the table does not exist there */
-	bool		skipped;		/* it skipped entries, so it has no vote */
+	bool		unverified;
+	bool		suspect;		/* that, or marked: it has no vote */
 	bool		differs;
 	List	   *different;		/* of ranges, by number */
 	char	   *repair_result;	/* of its last repair, if requested */
@@ -89,6 +97,8 @@ typedef struct Subject
 	bool		busy;
 	bool		refine;
 	bool		split;			/* no majority */
+	bool		undecided;		/* a member that could decide has not answered */
+	uint32		trusted;		/* has a vote in any case; or 0 */
 	List	   *have;
 } Subject;
 
@@ -375,6 +385,8 @@ make_query(List *subjects, bool repair_result, List **table_ids)
 		*table_ids = lappend_int(*table_ids, (int) subject->table_id);
 	}
 	appendStringInfoString(&sql, ") AS v (id, bounds)");
+	if (cluster_version_at_least(PGQ_V1_2))
+		appendStringInfoString(&sql, " UNION ALL SELECT table_id || ' unverified' FROM quorum._unverified");
 	if (repair_result)
 		appendStringInfo(&sql, " UNION ALL SELECT 'resync ' || CASE WHEN good THEN 'good ' ELSE 'failed ' END || message "
 						 "FROM quorum.resync_state WHERE table_id = %u",
@@ -431,8 +443,13 @@ take_answer(Subject *subject, MemberAnswer *answer)
 			have->repair_result = row + 7;
 		if (row == NULL || strncmp(row, prefix, strlen(prefix)) != 0)
 			continue;
-		have->problem = NULL;
 		rest = pstrdup(row + strlen(prefix));
+		if (strcmp(rest, "unverified") == 0)
+		{
+			have->unverified = true;
+			continue;
+		}
+		have->problem = NULL;
 		if (strcmp(rest, "busy") == 0)
 		{
 			have->problem = "its definition was being changed";
@@ -453,6 +470,8 @@ take_answer(Subject *subject, MemberAnswer *answer)
 static bool
 verify_agree(const Have *a, const Have *b)
 {
+	if (a->hash != NULL && b->hash != NULL && strcmp(a->hash, b->hash) != 0)
+		return false;
 	return a->missing == b->missing && (a->missing || same_digest(&a->total, &b->total));
 }
 
@@ -465,76 +484,80 @@ verify_counts(const Have *have)
 static bool
 has_vote(const Have *have)
 {
-	return verify_counts(have) && !have->skipped;
-}
-
-/* If every member has skipped entries, they all get a vote. */
-static bool
-forget_skips(Subject *subject)
-{
-	bool		any = false;
-	ListCell   *lc;
-
-	foreach(lc, subject->have)
-	{
-		any |= ((Have *) lfirst(lc))->skipped;
-		((Have *) lfirst(lc))->skipped = false;
-	}
-	return any;
+	return verify_counts(have) && !have->suspect;
 }
 
 static void
-look_for_skips(Subject *subject)
+find_suspects(Subject *subject)
 {
 	SavedRole	saved;
 	ListCell   *lc;
 
 	internal_sql_begin(&saved);
-	internal_sql_read_latest(psprintf("SELECT node_id FROM quorum.difference WHERE table_id = %u AND skipped IS NOT NULL",
-									  subject->table_id), 0, NULL, NULL);
-	for (uint64 i = 0; i < SPI_processed; i++)
+	internal_sql_read_latest(psprintf("SELECT node_id FROM quorum.difference WHERE table_id = %u", subject->table_id), 0, NULL, NULL);
+	foreach(lc, subject->have)
 	{
-		foreach(lc, subject->have)
-		{
-			if (((Have *) lfirst(lc))->node_id == (uint32) strtoul(internal_sql_text(i, 1), NULL, 10))
-				((Have *) lfirst(lc))->skipped = true;
-		}
+		Have	   *have = lfirst(lc);
+
+		have->suspect = have->unverified;
+		for (uint64 i = 0; i < SPI_processed; i++)
+			have->suspect |= have->node_id == (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
+		have->suspect &= have->node_id != subject->trusted;
 	}
 	internal_sql_end(&saved);
+}
+
+/* A member that has the right rows, or NULL. */
+static const Have *
+find_right(Subject *subject)
+{
+	int			members;
+	int			answers = 0;
+	int			votes = 0;
+	ListCell   *lc;
+	ListCell   *lc2;
+
+	pfree(node_sql_addresses(true, &members));
+	find_suspects(subject);
+	foreach(lc, subject->have)
+	{
+		answers += verify_counts(lfirst(lc));
+		votes += has_vote(lfirst(lc));
+	}
+	subject->undecided = votes == 0 && answers < members;
+	foreach(lc, subject->have)
+	{
+		int			equal = 0;
+		int			equal_votes = 0;
+
+		foreach(lc2, subject->have)
+		{
+			if (!verify_counts(lfirst(lc)) || !verify_counts(lfirst(lc2)) || !verify_agree(lfirst(lc), lfirst(lc2)))
+				continue;
+			equal++;
+			equal_votes += has_vote(lfirst(lc2));
+		}
+		if (2 * equal_votes > votes || (equal > 0 && equal == answers))
+			return lfirst(lc);
+	}
+	return NULL;
 }
 
 static void
 find_majority(Subject *subject)
 {
-	Have	   *right = NULL;
-	int			answered = 0;
+	const Have *right = find_right(subject);
 	ListCell   *lc;
 	ListCell   *lc2;
 
-	foreach(lc, subject->have)
-		answered += has_vote(lfirst(lc));
-	foreach(lc, subject->have)
-	{
-		int			n = 0;
-
-		foreach(lc2, subject->have)
-			n += has_vote(lfirst(lc)) && has_vote(lfirst(lc2)) && verify_agree(lfirst(lc), lfirst(lc2));
-		if (2 * n > answered)
-			right = lfirst(lc);
-	}
-	if (answered == 0 && forget_skips(subject))
-	{
-		find_majority(subject);
-		return;
-	}
-	subject->split = right == NULL && answered > 0;
+	subject->split = right == NULL;
 	subject->refine = false;
 	foreach(lc, subject->have)
 	{
 		Have	   *have = lfirst(lc);
 
-		have->differs = verify_counts(have) && (right == NULL || !verify_agree(have, right));
-		for (int i = 0; have->differs && i <= subject->nbounds; i++)
+		have->differs = verify_counts(have) && !subject->undecided && (right == NULL || !verify_agree(have, right));
+		for (int i = 0; have->differs && have->hash == NULL && i <= subject->nbounds; i++)
 		{
 			uint64		rows = 0;
 			bool		different = false;
@@ -623,7 +646,8 @@ has_marks(void)
 	bool		any;
 
 	internal_sql_begin(&saved);
-	internal_sql_read_latest("SELECT 1 FROM quorum.difference LIMIT 1", 0, NULL, NULL);
+	internal_sql_read_latest(psprintf("SELECT table_id FROM quorum.difference %s LIMIT 1",
+									  catalog_version_at_least(PGQ_V1_2) ? "UNION ALL TABLE quorum._unverified" : ""), 0, NULL, NULL);
 	any = SPI_processed > 0;
 	internal_sql_end(&saved);
 	return any;
@@ -659,8 +683,12 @@ mark_table(const Subject *subject)
 						 quote_literal_cstr(array_literal(describe_all(subject, have->different))));
 		l.n++;
 	}
-	if (targets.len == 0)
+	if (targets.len == 0 || subject->undecided)
 		return 0;
+
+	/* The marks of former members go as well. */
+	foreach(lc, internal_sql_column("SELECT node_id FROM quorum.difference EXCEPT SELECT node_id FROM quorum._members()"))
+		appendStringInfo(&targets, ", %s", (char *) lfirst(lc));
 	return logentry_submit(log_command(LOG_MARK, UINT64_FORMAT ", ARRAY[%u], ARRAY[%s]::bigint[], "
 									   "ARRAY[%s]::int[], ARRAY[%s]::bigint[], ARRAY[%s]::text[], ARRAY[%s]::text[]",
 									   subject->index, subject->table_id, targets.data, l.tables.data,
@@ -714,6 +742,8 @@ quorum_do_mark(PG_FUNCTION_ARGS)
 	CommandCounterIncrement();
 	report_here((uint64) PG_GETARG_INT64(0), values[1]);
 	internal_sql_end(&saved);
+	unverified_note_marks(values[3]);
+	unverified_note_compared(values[1], values[2]);
 	PG_RETURN_VOID();
 }
 
@@ -739,7 +769,6 @@ query_digests(List *subjects, bool repair_result)
 		subject->have = NIL;
 		for (int i = 0; i < nanswers; i++)
 			take_answer(subject, &answers[i]);
-		look_for_skips(subject);
 		find_majority(subject);
 	}
 }
@@ -788,15 +817,19 @@ put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
 	values[0] = CStringGetTextDatum(subject->name);
 	values[1] = CStringGetTextDatum(have->node_name);
 	values[2] = BoolGetDatum(!have->differs);
-	nulls[2] = !verify_counts(have);
+	nulls[2] = !verify_counts(have) || subject->undecided;
 	values[3] = Int64GetDatum((int64) subject->index);
 	values[4] = Int64GetDatum((int64) have->total.rows);
-	values[5] = CStringGetTextDatum(digest_out(&have->total));
+	values[5] = CStringGetTextDatum(have->hash != NULL ? have->hash : digest_out(&have->total));
 	nulls[4] = nulls[5] = have->ranges == NULL;
 	values[6] = PointerGetDatum(construct_array(texts, n, TEXTOID, -1, false, TYPALIGN_INT));
 	nulls[6] = n == 0 || !may_read_table(subject->relid);
 	if (have->problem)
 		values[7] = CStringGetTextDatum(have->problem);
+	else if (subject->undecided)
+		values[7] = CStringGetTextDatum("only members that are known or suspected to differ have answered");
+	else if (have->differs && have->hash != NULL)
+		values[7] = CStringGetTextDatum("quorum.resync_large_objects() on a member that has the right ones repairs them");
 	else if (have->differs && subject->split)
 		values[7] = CStringGetTextDatum("no majority of the members has the same");
 	else
@@ -804,45 +837,60 @@ put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
 	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 
+static void
+query_large_objects(Subject *subject)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	SavedRole	saved;
+
+	internal_sql_begin(&saved);
+	internal_sql_execute("SELECT node_name, m.node_id, c.log_index, c.row_count, c.digest, concat(c.detail) "
+						 "FROM quorum._compare_large_objects() c JOIN quorum._members() m USING (node_name) ORDER BY 1");
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		MemoryContext old = MemoryContextSwitchTo(caller);
+		Have	   *have = palloc0_object(Have);
+
+		have->node_name = pstrdup(internal_sql_text(i, 1));
+		have->node_id = (uint32) strtoul(internal_sql_text(i, 2), NULL, 10);
+		if (internal_sql_text(i, 5) == NULL)
+			have->problem = pstrdup(internal_sql_text(i, 6));
+		else
+		{
+			subject->index = strtou64(internal_sql_text(i, 3), NULL, 10);
+			have->total.rows = strtou64(internal_sql_text(i, 4), NULL, 10);
+			have->ranges = &have->total;
+			have->hash = pstrdup(internal_sql_text(i, 5));
+			have->unverified = strcmp(internal_sql_text(i, 6), "unverified") == 0;
+		}
+		subject->have = lappend(subject->have, have);
+		MemoryContextSwitchTo(old);
+	}
+	internal_sql_end(&saved);
+}
+
 /* Marks them like a table. The index of that entry, or 0. */
 static uint64
 verify_large_objects(ReturnSetInfo *result, bool marked)
 {
-	Subject		subject = {.table_id = LARGE_OBJECTS_TABLE_ID};
-	MemoryContext caller = CurrentMemoryContext;
-	SavedRole	saved;
+	Subject		subject = {.table_id = LARGE_OBJECTS_TABLE_ID,.name = "large objects"};
+	ListCell   *lc;
 
 	if (!catalog_version_at_least(PGQ_V1_1))
 		return 0;
-	internal_sql_begin(&saved);
-	internal_sql_execute("SELECT c.*, m.node_id FROM quorum._compare_large_objects() c JOIN quorum._members() m USING (node_name) ORDER BY 2");
-	for (uint64 i = 0; i < SPI_processed; i++)
+	query_large_objects(&subject);
+	find_majority(&subject);
+	foreach(lc, subject.have)
 	{
-		Datum		values[9];
-		bool		nulls[lengthof(values)];
-		MemoryContext old;
-		Have	   *have;
+		const Have *have = lfirst(lc);
 
-		heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, values, nulls);
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
-		if (nulls[2])
-			continue;
-		old = MemoryContextSwitchTo(caller);
-		have = palloc0_object(Have);
-		have->node_name = TextDatumGetCString(values[1]);
-		have->node_id = (uint32) DatumGetInt64(values[8]);
-		have->ranges = &have->total;
-		have->differs = !DatumGetBool(values[2]);
-		subject.have = lappend(subject.have, have);
-		subject.index = (uint64) DatumGetInt64(values[3]);
-		MemoryContextSwitchTo(old);
+		put_result(result, &subject, have);
 		marked |= have->differs;
 		if (have->differs)
 			ereport(WARNING,
 					(errmsg("the large objects of member \"%s\" are not those of the majority", have->node_name),
 					 errhint("Call quorum.resync_large_objects() on a member that has the right ones.")));
 	}
-	internal_sql_end(&saved);
 	return marked ? mark_table(&subject) : 0;
 }
 
@@ -866,7 +914,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
 	InitMaterializedSRF(fcinfo, 0);
-	subjects = find_subjects(only);
+	subjects = only == LargeObjectRelationId ? NIL : find_subjects(only);
 	foreach(lc, subjects)
 		set_bounds(lfirst(lc), verify_sample(lfirst(lc), NULL, RANGES));
 	verify_compare(subjects, false);
@@ -886,15 +934,20 @@ quorum_verify(PG_FUNCTION_ARGS)
 					(errmsg("table %s is not the same on all members", subject->name),
 					 errhint("See quorum.differences; quorum.resync_table repairs a member's table.")));
 		if (differs || marked)
-			last = Max(last, mark_table(subject));
+		{
+			uint64		index = mark_table(subject);
+
+			last = Max(last, index);
+		}
 	}
-	if (!OidIsValid(only))
+	if (!OidIsValid(only) || only == LargeObjectRelationId)
 	{
 		uint64		index = verify_large_objects((ReturnSetInfo *) fcinfo->resultinfo, marked);
 
 		last = Max(last, index);
-		schema_check_verify((ReturnSetInfo *) fcinfo->resultinfo);
 	}
+	if (!OidIsValid(only))
+		schema_check_verify((ReturnSetInfo *) fcinfo->resultinfo);
 	/* so that the caller sees the marks; they are in the log in any case */
 	(void) node_wait_applied(last, node_monotonic_us() + MARK_WAIT_US);
 	return (Datum) 0;
@@ -952,12 +1005,13 @@ report_repair(const Have *have)
 }
 
 void
-verify_repaired(Oid relid, uint64 index, uint32 node, const char *name)
+verify_repaired(Oid relid, uint64 index, uint32 node, const char *name, uint32 source)
 {
 	Subject    *subject = make_subject(verify_table_id(relid), relid);
 	uint64		marked = 0;
 	ListCell   *lc;
 
+	subject->trusted = source;
 	wait_for_member(node, name, index);
 	set_bounds(subject, verify_sample(subject, NULL, RANGES));
 	verify_compare(list_make1(subject), true);

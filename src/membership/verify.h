@@ -16,8 +16,8 @@ extern uint32 verify_table_id(Oid relid);
 /*
  * A repair of the table on that member is entry `index`: wait until it has taken
  * place, compare all members, mark them. NOTICE with what was done; ERROR when it
- * failed there.
+ * failed there. source: a member that the administrator has named as right, or 0.
  */
-extern void verify_repaired(Oid relid, uint64 index, uint32 node, const char *name);
+extern void verify_repaired(Oid relid, uint64 index, uint32 node, const char *name, uint32 source);
 
 #endif							/* PGQ_VERIFY_H */

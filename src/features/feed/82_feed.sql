@@ -52,7 +52,8 @@ REVOKE ALL ON quorum._usable_feed_slot FROM PUBLIC;
 -- Its rows may lack the changes of an entry, and so would the unchanged columns of later ones.
 CREATE FUNCTION quorum._has_skipped() RETURNS boolean
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT EXISTS (SELECT FROM quorum.difference WHERE skipped IS NOT NULL AND node_name = current_setting('quorum.node_name'))
+	SELECT EXISTS (SELECT FROM quorum.differences JOIN quorum._status() USING (node_id)
+		WHERE skipped IS NOT NULL AND rel <> 'pg_largeobject'::regclass)
 $$;
 
 -- Returns the index after which this member has the changes. The member that asks has applied

@@ -161,6 +161,10 @@ WITH s AS MATERIALIZED (
 	FROM m LEFT JOIN quorum.differences d ON d.node_id = m.node_id
 	GROUP BY m.node_name
 	UNION ALL
+	SELECT 9, 'copies', node_name, 'warning', 'it has copied tables that differ on some member, and these are not compared yet',
+		'It compares them by itself, once a member that is not marked in quorum.differences answers.'
+	FROM s WHERE EXISTS (TABLE quorum._unverified)
+	UNION ALL
 	SELECT 9, 'schema', node_name, 'critical',
 		array_to_string((array_agg(object || ' ' || problem ORDER BY object))[:10], ', ') ||
 			CASE WHEN count(*) > 10 THEN format(', and %s more', count(*) - 10) ELSE '' END,

@@ -112,8 +112,10 @@ is($c->node(3)->safe_psql($db, 'SELECT detail IS NULL FROM quorum.status'), 't',
 # --- members that are not there ---
 
 $c->node(3)->stop('immediate');
-like(verify($c->node(1), 't'), qr/^public\.t\|n1\|f\|.*\|no majority.*\npublic\.t\|n2\|f\|.*\|no majority.*\npublic\.t\|n3\|\|\|\|could not connect.*cannot be reached now$/,
-	'one of three is down: no answer, and no majority for the others');
+like(verify($c->node(1), 't'), qr/^public\.t\|n1\|t\|.*\npublic\.t\|n2\|f\|/, 'one of three is down: the one that is marked stays the one that differs');
+$c->behind_the_back($c->node(2), q(UPDATE cut SET v = 0 WHERE id = 150));
+like(verify($c->node(1), 'cut'), qr/^public\.cut\|n1\|f\|.*\|no majority.*\npublic\.cut\|n2\|f\|.*\|no majority.*\npublic\.cut\|n3\|\|\|\|could not connect.*cannot be reached now$/,
+	'for a new difference: no answer, and no majority for the others');
 $c->restart($c->node(3));
 
 # --- who may, and what ---

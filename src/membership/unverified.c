@@ -1,0 +1,50 @@
+/*-------------------------------------------------------------------------
+ *
+ * unverified.c
+ *		See unverified.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "lib/internal_sql.h"
+#include "membership/unverified.h"
+#include "node/node.h"
+#include "node/version.h"
+
+/* How far the others were when the copy was complete. */
+static int64 copied_at = 0;
+
+static bool
+keeps_list(void)
+{
+	return catalog_version_at_least(PGQ_V1_2) && !node_is_witness();
+}
+
+void
+unverified_note_copy(void)
+{
+	if (!keeps_list())
+		return;
+	(void) internal_sql_value("INSERT INTO quorum._unverified SELECT table_id FROM quorum.difference ON CONFLICT DO NOTHING");
+	copied_at = strtoi64(internal_sql_value("SELECT coalesce(max(applied_index), 0) FROM quorum._members()"), NULL, 10);
+}
+
+/* Until it has caught up, the damage may be older than its copy. */
+void
+unverified_note_marks(Datum table_ids)
+{
+	if (keeps_list())
+		(void) internal_sql_value("INSERT INTO quorum._unverified SELECT unnest($1) "
+								  "WHERE NOT EXISTS (SELECT FROM quorum._members() WHERE node_id = $2 AND is_voter) "
+								  "OR $3 ON CONFLICT DO NOTHING",
+								  SQL_ARG(INT4ARRAYOID, table_ids), SQL_INT8(node_id()), SQL_BOOL((int64) node_applied_index() < copied_at));
+}
+
+void
+unverified_note_compared(Datum table_ids, Datum node_ids)
+{
+	if (keeps_list())
+		(void) internal_sql_value("DELETE FROM quorum._unverified WHERE table_id = ANY ($1) AND $3 = ANY ($2)",
+								  SQL_ARG(INT4ARRAYOID, table_ids), SQL_ARG(INT8ARRAYOID, node_ids), SQL_INT8(node_id()));
+}

@@ -1,0 +1,25 @@
+/*-------------------------------------------------------------------------
+ *
+ * unverified.h
+ *		Copies of tables that may be damaged.
+ *
+ * A mark names a member, but the damage is in its rows, and goes wherever they go:
+ * into a table sync, a clone, a backup. So a server that has just got its tables lists
+ * in quorum._unverified those that are marked on any member. It has no vote on them,
+ * and has them compared. That marks them under its own id, or clears them.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_UNVERIFIED_H
+#define PGQ_UNVERIFIED_H
+
+#include "postgres.h"
+
+/* In the apply worker: it has got its tables, or has applied marks of these (an integer[]). */
+extern void unverified_note_copy(void);
+extern void unverified_note_marks(Datum table_ids);
+
+/* Those tables were compared on those members (a bigint[]). */
+extern void unverified_note_compared(Datum table_ids, Datum node_ids);
+
+#endif							/* PGQ_UNVERIFIED_H */
