@@ -33,6 +33,7 @@
 #include "lib/background_job.h"
 #include "lib/wait_point.h"
 #include "membership/repair.h"
+#include "membership/tablesync/tablesync.h"
 #include "node/mailbox.h"
 #include "node/prepared_state.h"
 #include "pg/logical_slots.h"
@@ -492,7 +493,8 @@ prepared_work(void)
 		pg_atomic_write_u32(&prepared_state->must_yield, 0);
 		return RETRY_US / 1000;
 	}
-	if (pg_atomic_exchange_u32(&prepared_state->yield_wanted, 0) != 0 || prepared_must_yield() || repair_wanted_here())
+	if (pg_atomic_exchange_u32(&prepared_state->yield_wanted, 0) != 0 || prepared_must_yield() || repair_wanted_here() ||
+		(pg_atomic_read_u32(&prepared_state->can_yield) != 0 && tablesync_is_blocked()))
 	{
 		roll_back_natives(false);
 		resume_index = Min(node_applied_index() + 1, node_commit_index());
@@ -502,7 +504,7 @@ prepared_work(void)
 		return LONG_MAX;
 	if (!node_is_member() || repair_wanted_here() || repair_covers_any(node_applied_index() + 1))
 		return RETRY_US / 1000;
-	if (node_applied_index() < resume_index)
+	if (tablesync_is_passing() || node_applied_index() < resume_index)
 		return DELAY_US / 1000; /* a session that commits that entry does not wake us */
 	if (must_read_table)
 		read_table();

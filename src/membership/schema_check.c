@@ -52,6 +52,7 @@ typedef struct CheckSchedule
 /* In the maintenance worker. */
 static CheckSchedule regular;
 static CheckSchedule recheck;
+static CheckSchedule copies;	/* unverified.h */
 static CheckSchedule *running = NULL;
 static int64 began_us = 0;
 
@@ -180,6 +181,11 @@ schema_check_due(void)
 	began_us = node_monotonic_us();
 	if (regular.ended_us == 0)
 		regular.ended_us = recheck.ended_us = began_us;
+	if (catalog_version_at_least(PGQ_V1_2) && began_us >= copies.ended_us + Max(RECHECK_US, RECHECK_REST_FACTOR * copies.took_us))
+	{
+		running = &copies;
+		return "SELECT count(*) FROM quorum._verify_copies() WHERE EXISTS (TABLE quorum._unverified)";
+	}
 	if (interval_us == 0 || node_is_witness() || !catalog_version_at_least(PGQ_V1_1))
 		return NULL;
 	if (node_is_leader() && is_due(&regular, interval_us, REST_FACTOR))
@@ -208,9 +214,9 @@ char *
 schema_check_fetch(const TablesyncSource *source)
 {
 	if (!catalog_version_at_least(PGQ_V1_1) ||
-		member_value(member_query(source->conn, "SELECT to_regproc('quorum._schema_listing')"), 0, 0) == NULL)
+		member_value(tablesync_query(source->conn, "SELECT to_regproc('quorum._schema_listing')"), 0, 0) == NULL)
 		return NULL;
-	return member_value(member_query(source->conn, "SELECT quorum._schema_listing()"), 0, 0);
+	return member_value(tablesync_query(source->conn, "SELECT quorum._schema_listing()"), 0, 0);
 }
 
 void

@@ -645,7 +645,7 @@ sub leave_behind
 	$self->ddl('CREATE TABLE IF NOT EXISTS log_filler (body text); ALTER TABLE log_filler ALTER body SET STORAGE EXTERNAL');
 	($how // sub { $late->stop; $self->wait_for_leader })->();
 	$others[0]->safe_psql($DB, 'INSERT INTO log_filler VALUES (NULL); DELETE FROM log_filler');
-	my @missed = $self->log_segments(@others);
+	my @missed = $self->log_segments(grep { !-e $_->data_dir . '/pg_quorum/witness' } @others);
 	$code->();
 	$self->wait_until('the log is cut', sub {
 		$others[0]->safe_psql($DB, q(INSERT INTO log_filler SELECT repeat('x', 1000000); DELETE FROM log_filler;) x 4);

@@ -58,15 +58,19 @@
 #include "lib/subxact.h"
 
 #define SOURCE_WAIT_MS		100
+#define OBJECTION_WAIT_MS	1000
+#define COPY_REST_FACTOR	3	/* times as long as a failed copy took */
 #define RETRY_FIRST_MS		200
 #define RETRY_LAST_MS		10000
 #define PATIENCE_FAILURES	8	/* some 25 s */
 #define DONE_RETRY_MS		100
 #define STATEMENTS_PER_XACT	16
 
+static bool is_unfinished = false;
 static int	failures = 0;		/* in a row */
 static int	last_sqlstate = 0;
 static uint32 preferred_source = 0; /* of a repair */
+static int64 next_copy_us = 0;	/* before that, a saved copy is not replaced */
 
 /* ---------- the last transaction ---------- */
 
@@ -88,6 +92,7 @@ tablesync_resume(void)
 {
 	NodeTablesyncPoint point;
 
+	saved_copy_tidy();
 	if (!node_tablesync_was_loaded(&point))
 		return;
 	if (point.index != node_applied_index())
@@ -117,6 +122,7 @@ tablesync_resume(void)
 			apply_pause_ms(DONE_RETRY_MS);
 	}
 	free(point.conf);
+	saved_copy_tidy();
 	tablesync_guard_over();
 }
 
@@ -283,9 +289,55 @@ run_postponed(TablesyncSource *source, List *statements)
 }
 
 static void
-load_fresh(TablesyncSource *source)
+fetch_schema(const TablesyncSource *source, List **before, List **after)
 {
 	char	   *scripts[2];
+
+	tablesync_dump(source, &scripts[0], &scripts[1]);
+	*before = tablesync_parse(scripts[0]);
+	*after = tablesync_parse(scripts[1]);
+}
+
+/* Those that are done are near the beginning. */
+static List *
+without_statements(List *statements, List *done)
+{
+	ListCell   *one;
+	ListCell   *other;
+
+	foreach(one, done)
+	{
+		foreach(other, statements)
+		{
+			if (strcmp(((TablesyncStatement *) lfirst(one))->text, ((TablesyncStatement *) lfirst(other))->text) != 0)
+				continue;
+			statements = foreach_delete_current(statements, other);
+			break;
+		}
+	}
+	return statements;
+}
+
+/* Runs the first section of the dump. Both sections are replaced if the extensions show that they lack something. */
+static void
+create_schema(TablesyncSource *source, List **before, List **after)
+{
+	List	   *extensions = tablesync_extension_part(*before);
+
+	create_objects(extensions, false, source);
+	if (extensions != NIL && tablesync_compare_extensions(source))
+	{
+		fetch_schema(source, before, after);
+		tablesync_add_omitted(source, before, after);
+	}
+	*before = without_statements(*before, extensions);
+	create_objects(*before, false, source);
+	*before = list_concat(extensions, *before);
+}
+
+static void
+load_fresh(TablesyncSource *source)
+{
 	List	   *roles;
 	List	   *before;
 	List	   *after;
@@ -294,9 +346,7 @@ load_fresh(TablesyncSource *source)
 
 	undo_attempt(source->point.index);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
-	tablesync_dump(source, &scripts[0], &scripts[1]);
-	before = tablesync_parse(scripts[0]);
-	after = tablesync_parse(scripts[1]);
+	fetch_schema(source, &before, &after);
 	tablesync_begin();
 	tablesync_check(source);
 	tablesync_note_own_large_objects();
@@ -304,7 +354,7 @@ load_fresh(TablesyncSource *source)
 	tablesync_created_begin();
 	tablesync_add_omitted(source, &before, &after);
 	roles = tablesync_copy_roles(source);
-	create_objects(before, false, source);
+	create_schema(source, &before, &after);
 	note_units(source);
 	tablesync_created_list();
 	tablesync_guard_tables(source, true);
@@ -327,6 +377,7 @@ load_fresh(TablesyncSource *source)
 	tablesync_guard_tables(source, false);
 	drop_default_privileges(own_defaults);
 	run_postponed(source, list_concat(list_concat(roles, before), after));
+	tablesync_complete_extensions(source);
 	for (int i = 0; i < list_length(jobs); i++)
 		(void) internal_sql_get_result(list_nth(jobs, i));
 	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
@@ -358,26 +409,6 @@ tablesync_order(const TablesyncSource *source, uint32 node)
 	preferred_source = node;
 }
 
-/* The next member, round-robin, that has applied enough. False: none now. */
-static bool
-choose_source(uint64 least, NodeSqlAddress *sql)
-{
-	int			n;
-	NodeTablesyncSource *sources = node_tablesync_sources(&n);
-	int			good = 0;
-
-	for (int i = 0; i < n; i++)
-		if (sources[i].applied_index >= least)
-			sources[good++] = sources[i];
-	if (good > 0)
-		*sql = sources[failures % good].sql;
-	for (int i = 0; i < good; i++)
-		if (sources[i].id == preferred_source)
-			*sql = sources[i].sql;
-	pfree(sources);
-	return good > 0;
-}
-
 /* For a while after a repair (repair.c), a member's tables are not all at one entry. */
 static void
 check_no_table_ahead(const TablesyncSource *source)
@@ -390,46 +421,115 @@ check_no_table_ahead(const TablesyncSource *source)
 }
 
 static void
-tablesync_load(const NodeSqlAddress *sql, uint64 least)
+count_attempt(void)
 {
-	TablesyncSource source;
-
 	SpinLockAcquire(&tablesync_shared->mutex);
 	tablesync_shared->attempts++;
 	tablesync_shared->begun_us = node_monotonic_us();
-	strlcpy(tablesync_shared->source, sql->name, sizeof(tablesync_shared->source));
 	SpinLockRelease(&tablesync_shared->mutex);
 	tablesync_show_phase(TABLESYNC_CONNECT);
+}
 
-	tablesync_begin();			/* for the name of this server's superuser */
-	tablesync_source_open(&source, sql);
-	tablesync_end();
-	if (preferred_source == 0 && tablesync_adopt(&source))
-	{
-		member_disconnect(source.conn);
-		tablesync_guard_over();
-		tablesync_show_phase(TABLESYNC_LOG);
-		return;
-	}
-	tablesync_source_begin(&source, least);
-	check_no_table_ahead(&source);
+static void
+show_source(const char *name)
+{
+	SpinLockAcquire(&tablesync_shared->mutex);
+	strlcpy(tablesync_shared->source, name, sizeof(tablesync_shared->source));
+	SpinLockRelease(&tablesync_shared->mutex);
+}
+
+static void
+describe_source(TablesyncSource *source)
+{
 	tablesync_begin();
-	tablesync_source_describe(&source);
+	tablesync_source_describe(source);
 	tablesync_end();
-	show_totals(&source);
-	node_tablesync_begun(&source.point);
+	show_totals(source);
+}
+
+static void
+load_saved_copy(void)
+{
+	TablesyncSource source;
+
+	tablesync_open_saved(&source);
+	show_source(source.sql.name);
+	describe_source(&source);
+	ereport(LOG,
+			(errmsg("pg_quorum: continuing table sync at entry " UINT64_FORMAT " from the saved copy", source.point.index)));
+	tablesync_load_saved(&source);
+}
+
+static void
+load_from(TablesyncSource *source, uint64 least)
+{
+	bool		catches_up = node_applied_index() != 0 && !node_is_witness();
+
+	if (node_stopped_index() == 0 && failures == 0)
+		node_apply_detail("table sync is in progress");
+	tablesync_source_begin(source, least);
+	check_no_table_ahead(source);
+	if (catches_up)
+		saved_copy_begin();
+	describe_source(source);
+
+	/* A learner's log would begin behind the copy that it has. */
+	if (!saved_copy_is_pending())
+		node_tablesync_begun(&source->point);
 	ereport(LOG,
 			(errmsg("pg_quorum: starting table sync at entry " UINT64_FORMAT " from member \"%s\"",
-					source.point.index, sql->name)));
-	if (node_is_witness())
-		load_witness(&source);
-	else if (node_applied_index() == 0)
-		load_fresh(&source);
+					source->point.index, source->sql.name)));
+	if (catches_up)
+		tablesync_catch_up(source, failures > 0 && last_sqlstate == ERRCODE_OUT_OF_MEMORY);
+	else if (node_is_witness())
+		load_witness(source);
 	else
-		tablesync_catch_up(&source, failures > 0 && last_sqlstate == ERRCODE_OUT_OF_MEMORY);
+		load_fresh(source);
 	tablesync_created_end();
-	tablesync_guard_over();
-	tablesync_show_phase(TABLESYNC_LOG);
+}
+
+/* Without candidates, from the saved copy. False: there is no source to be trusted now. */
+static bool
+tablesync_load(List *candidates, uint64 least)
+{
+	TablesyncSource source;
+	char	   *objection;
+
+	count_attempt();
+	if (candidates == NIL)
+	{
+		load_saved_copy();
+		return true;
+	}
+	objection = tablesync_choose(&source, candidates, preferred_source);
+	show_source(source.sql.name);
+	if (preferred_source == 0 && tablesync_adopt(&source))
+		member_disconnect(source.conn);
+	else if (objection == NULL)
+		load_from(&source, least);
+	else
+	{
+		member_disconnect(source.conn);
+		if (!saved_copy_is_pending())
+		{
+			node_apply_detail(psprintf(TABLESYNC_NO_SOURCE ": %s", objection));
+			return false;
+		}
+		load_saved_copy();
+	}
+	return true;
+}
+
+/*
+ * A saved copy is tried first. If it fails, the cause may lie in it. So every other
+ * attempt makes a new one, as long as that does not keep the source busy.
+ */
+static List *
+next_candidates(uint64 least)
+{
+	if (!saved_copy_is_pending())
+		return tablesync_candidates(least, failures);
+	return failures % 2 == 0 || node_monotonic_us() < next_copy_us ? NIL : tablesync_candidates(least, failures / 2);
 }
 
 /* A member that cannot catch up is stopped, as one that cannot apply an entry, and does not serve. */
@@ -491,35 +591,53 @@ clean_up_after_failure(void)
 	PG_END_TRY();
 }
 
+static void
+forget_attempts(void)
+{
+	is_unfinished = false;
+	failures = 0;
+	set_stuck(NULL);
+	node_apply_detail(NULL);
+}
+
 bool
 tablesync_iteration(void)
 {
 	uint64		least;
-	NodeSqlAddress sql;
+	List	   *candidates;
 	volatile bool good = true;
+	volatile bool is_loaded = false;
 
 	if (!node_tablesync_wanted(&least))
 	{
-		failures = 0;
-		set_stuck(NULL);
+		if (is_unfinished)
+		{
+			/* The log has come after all: from a witness, say. */
+			tablesync_show_phase(TABLESYNC_IDLE);
+			forget_attempts();
+		}
 		return false;
 	}
+	is_unfinished = true;
 	handover_end_trial();
 	if (tablesync_context == NULL)
 		tablesync_context = AllocSetContextCreate(TopMemoryContext, "tablesync", ALLOCSET_DEFAULT_SIZES);
 	MemoryContextSwitchTo(tablesync_context);
-	if (!choose_source(least, &sql))
+	candidates = next_candidates(least);
+	if (candidates == NIL && !saved_copy_is_pending())
 	{
+		MemoryContextSwitchTo(TopMemoryContext);
+		MemoryContextReset(tablesync_context);
 		node_apply_detail(TABLESYNC_NO_SOURCE);
 		apply_pause_ms(SOURCE_WAIT_MS);
 		return true;
 	}
 	pgstat_report_activity(STATE_RUNNING, "table sync");
-	if (node_stopped_index() == 0)
-		node_apply_detail(failures == 0 ? "table sync is in progress" : NULL);
+	if (node_stopped_index() == 0 && failures > 0)
+		node_apply_detail(NULL);
 	PG_TRY();
 	{
-		tablesync_load(&sql, least);
+		is_loaded = tablesync_load(candidates, least);
 	}
 	PG_CATCH();
 	{
@@ -536,17 +654,22 @@ tablesync_iteration(void)
 		good = false;
 	}
 	PG_END_TRY();
+	saved_copy_tidy();
+	if (candidates != NIL)
+		next_copy_us = node_monotonic_us() + COPY_REST_FACTOR * (node_monotonic_us() - tablesync_shared->begun_us);
 	if (!good)
 		clean_up_after_failure();
 	MemoryContextSwitchTo(TopMemoryContext);
 	MemoryContextReset(tablesync_context);
-	if (good)
+	if (is_loaded)
 	{
-		failures = 0;
+		tablesync_guard_over();
+		tablesync_show_phase(TABLESYNC_LOG);
 		preferred_source = 0;
-		set_stuck(NULL);
-		node_apply_detail(NULL);
+		forget_attempts();
 	}
+	else if (good)
+		apply_pause_ms(OBJECTION_WAIT_MS);
 	else
 		apply_pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 10), RETRY_LAST_MS));
 	return true;

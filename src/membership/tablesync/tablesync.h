@@ -41,6 +41,12 @@ extern void tablesync_query_has_run(const QueryDesc *query, uint64 count);
 extern PlannedStmt *tablesync_plan(planner_hook_type next, Query *query, const char *query_string, int cursor_options,
 								   ParamListInfo params);
 
+/* ---------- tablesync_yield.c ---------- */
+
+/* Does a table sync wait here for a native prepared transaction? And does it still need the table afterwards? */
+extern bool tablesync_is_blocked(void);
+extern bool tablesync_is_passing(void);
+
 /* ---------- tablesync_copy.c ---------- */
 
 extern void tablesync_copy_abandon(void);

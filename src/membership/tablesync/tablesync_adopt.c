@@ -16,6 +16,7 @@
 
 #include "node/node.h"
 #include "membership/tablesync/tablesync_internal.h"
+#include "membership/unverified.h"
 
 PG_FUNCTION_INFO_V1(quorum_tablesync_term);
 
@@ -59,6 +60,9 @@ tablesync_adopt(TablesyncSource *source)
 	ereport(LOG,
 			(errmsg("pg_quorum: this server's tables are at entry " UINT64_FORMAT ", and member \"%s\" still has the log from there; nothing is copied",
 					point.index, source->sql.name)));
+	tablesync_begin();
+	unverified_note_copy();
+	tablesync_end();
 	node_tablesync_adopted();
 	node_tablesync_loaded(&point);
 	node_tablesync_done(&point);

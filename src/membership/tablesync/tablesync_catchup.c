@@ -16,6 +16,9 @@
  * that commits. After a crash or error the member thus stays closed and applies
  * nothing, until an attempt has reached its last transaction.
  *
+ * Our old rows are lost on that way, and the source may be lost at any time. So before
+ * closing we save all that we need of it (tablesync_saved.c), and load from there.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -35,10 +38,10 @@
 
 #include "ddl/ddl.h"
 #include "feature.h"
-#include "feature.h"
 #include "membership/repair.h"
 #include "membership/tablesync/tablesync_stale.h"
 #include "node/apply_conflict.h"
+#include "node/status.h"
 #include "node/version.h"
 #include "rows/capture.h"
 #include "compat.h"
@@ -60,6 +63,16 @@ typedef struct Swap
 	Oid			old_heap;
 	Oid			new_heap;
 } Swap;
+
+/* In the saved copy; the configuration follows. */
+typedef struct SavedPoint
+{
+	uint64		index;
+	uint64		term;
+	uint64		conf_index;
+	TablesyncMissed missed;
+	char		source[NODE_NAME_LEN];
+} SavedPoint;
 
 /* ---------- when the missed statements are not to be had ---------- */
 
@@ -102,58 +115,6 @@ close_tables(const TablesyncSource *source)
 }
 
 /* ---------- rows ---------- */
-
-/* quorum._sequence_positions() leaves out those of a table that is not replicated. */
-static void
-copy_owned_sequences(const TablesyncSource *source, const char *table)
-{
-	MemberRows *rows = member_query(source->conn,
-									psprintf("SELECT objid::regclass, pg_sequence_last_value(objid) "
-											 "FROM pg_depend JOIN pg_sequence ON seqrelid = objid WHERE deptype IN ('a', 'i') "
-											 "AND (classid, refclassid, refobjid) = ('pg_class'::regclass, 'pg_class'::regclass, %s::regclass)",
-											 quote_literal_cstr(table)));
-
-	for (int i = 0; i < rows->n; i++)
-	{
-		if (member_value(rows, i, 1) != NULL)
-			(void) internal_sql_get_result(psprintf("SELECT setval(to_regclass(%s), %s)",
-													quote_literal_cstr(member_value(rows, i, 0)), member_value(rows, i, 1)));
-	}
-}
-
-/*
- * A table that was removed or detached meanwhile keeps the rows that it had at
- * that time. We never had those; the source's are the nearest thing.
- */
-static List *
-released_units(TablesyncSource *source)
-{
-	List	   *units = NIL;
-	ListCell   *lc;
-
-	foreach(lc, tablesync_text_array(internal_sql_get_result("SELECT ARRAY(SELECT relid FROM quorum._catch_up "
-															 "JOIN pg_class ON oid = relid WHERE relkind = 'r')")))
-	{
-		Oid			relid = atooid(lfirst(lc));
-		TablesyncUnit *unit = palloc0_object(TablesyncUnit);
-		char	   *name;
-
-		if (tables_id_of_oid(relid) != 0)
-			continue;
-		unit->schema = get_namespace_name(get_rel_namespace(relid));
-		unit->name = get_rel_name(relid);
-		unit->bytes = PG_INT64_MAX;
-		unit->columns = tablesync_text_array(internal_sql_get_result(psprintf("SELECT ARRAY(SELECT attname FROM pg_attribute "
-																			  "WHERE attrelid = %u AND attnum > 0 AND NOT attisdropped "
-																			  "AND attgenerated <> 'v' ORDER BY attnum)", relid)));
-		name = quote_qualified_identifier(unit->schema, unit->name);
-		if (member_query(source->conn, psprintf("SELECT WHERE to_regclass(%s) IS NOT NULL", quote_literal_cstr(name)))->n == 0)
-			continue;			/* dropped on the source alone */
-		units = lappend(units, unit);
-		copy_owned_sequences(source, name);
-	}
-	return units;
-}
 
 /* An index that calls functions may fail, which only tablesync_swap_heap() can deal with. */
 static bool
@@ -199,7 +160,7 @@ load_unit(const TablesyncSource *source, const TablesyncUnit *unit, bool closed,
 	}
 	table_close(rel, NoLock);
 	CommandCounterIncrement();
-	tablesync_copy_rows(source->conn, unit, into);
+	tablesync_copy_rows(closed && tablesync_has_saved_rows(unit) ? NULL : source->conn, unit, into);
 	if (unit->table_id != 0)
 		pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
 	return swaps;
@@ -232,7 +193,7 @@ load_units(TablesyncSource *source, bool closed)
 	List	   *swaps = NIL;
 	ListCell   *lc;
 
-	foreach(lc, closed ? list_concat_copy(source->units, released_units(source)) : source->units)
+	foreach(lc, closed ? list_concat_copy(source->units, tablesync_released_units(source->conn)) : source->units)
 	{
 		swaps = load_unit(source, lfirst(lc), closed, swaps);
 		if (!closed || (foreach_current_index(lc) + 1) % TABLES_PER_XACT != 0)
@@ -266,6 +227,14 @@ lock_asynchronous_tables(List *swaps)
 	}
 }
 
+static void
+leave_source(TablesyncSource *source)
+{
+	if (source->conn != NULL)
+		member_disconnect(source->conn);
+	source->conn = NULL;
+}
+
 /* The last transaction. */
 static void
 finish_catch_up(TablesyncSource *source, List *swaps, bool closed)
@@ -275,8 +244,7 @@ finish_catch_up(TablesyncSource *source, List *swaps, bool closed)
 	WAIT_POINT_FOR("catch-up-loaded", "attempt %d", (int) tablesync_shared->attempts);
 	FEATURES_CALL(table_event, TABLES_REPLACING, InvalidOid);
 	tablesync_load_state(source);
-	member_disconnect(source->conn);
-	source->conn = NULL;
+	leave_source(source);
 
 	tablesync_show_phase(TABLESYNC_INDEXES);
 	swap_heaps(swaps);
@@ -288,34 +256,117 @@ finish_catch_up(TablesyncSource *source, List *swaps, bool closed)
 	repair_load();
 }
 
+/* A copy is of use only to the member that has saved it. */
+static char *
+point_key(void)
+{
+	pg_uuid_t	cluster = node_status()->cluster_id;
+
+	return psprintf("format 1, for member %u of cluster %s", node_id(),
+					DatumGetCString(DirectFunctionCall1(uuid_out, UUIDPGetDatum(&cluster))));
+}
+
+/* The source's description is in the file already. In a transaction. */
+static void
+save_copy(const TablesyncSource *source)
+{
+	SavedPoint	saved = {source->point.index, source->point.term, source->point.conf_index, source->missed};
+	ListCell   *lc;
+
+	tablesync_show_phase(TABLESYNC_DATA);
+	strlcpy(saved.source, source->sql.name, sizeof(saved.source));
+	saved_copy_put_key(point_key());
+	saved_copy_put(&saved, sizeof(saved));
+	saved_copy_put(source->point.conf, source->point.conf_len);
+	if (source->missed == MISSED_SOME)
+		tablesync_save_missed(source->conn);
+	if (source->missed == MISSED_SOME || (source->missed == MISSED_NONE && tablesync_is_closed()))
+		tablesync_save_released(source->conn);
+	foreach(lc, source->units)
+	{
+		const TablesyncUnit *unit = lfirst(lc);
+
+		tablesync_show_table(unit->schema, unit->name);
+		tablesync_save_rows(source->conn, unit);
+		WAIT_POINT("catch-up-saving");
+	}
+	tablesync_save_state(source->conn);
+	saved_copy_finish();
+}
+
+void
+tablesync_open_saved(TablesyncSource *source)
+{
+	const SavedPoint *saved;
+	int			len;
+
+	memset(source, 0, sizeof(*source));
+	saved_copy_open();
+	(void) saved_copy_seek(point_key(), false);
+	saved = (const SavedPoint *) saved_copy_get(&len);
+	if (saved->index < node_applied_index() || saved->index + 1 < node_log_first_index())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the saved copy of entry " UINT64_FORMAT " is too old for this member", saved->index)));
+	strlcpy(source->sql.name, saved->source, sizeof(source->sql.name));
+	source->missed = saved->missed;
+	source->skips_jobs = saved->missed != MISSED_NEVER_KEPT;
+	source->point.index = saved->index;
+	source->point.term = saved->term;
+	source->point.conf_index = saved->conf_index;
+	source->point.conf = saved_copy_get(&len);
+	source->point.conf_len = len;
+}
+
+/* The source's connection, if there is one, serves only tablesync_released.c. */
+void
+tablesync_load_saved(TablesyncSource *source)
+{
+	List	   *swaps;
+
+	node_tablesync_begun(&source->point);
+	tablesync_show_phase(TABLESYNC_SCHEMA);
+	tablesync_begin();
+
+	/* Cancel sessions that block us (apply_conflict.c). */
+	node_apply_busy(source->point.index);
+	close_tables(source);
+	if (source->missed == MISSED_SOME)
+		tablesync_replay();
+	tablesync_begin();
+	schema_check_sync(source);
+	tablesync_show_phase(TABLESYNC_DATA);
+	swaps = load_units(source, true);
+	leave_source(source);
+	node_apply_busy(source->point.index);
+	finish_catch_up(source, swaps, true);
+}
+
 void
 tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 {
-	TablesyncMissed missed;
 	List	   *swaps;
-	bool		closed;
 
 	Assert(node_applied_index() != 0);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
 	tablesync_begin();
 	tablesync_note_own_large_objects();
-	missed = tablesync_find_missed(source);
-	require_statements(source, missed);
-	source->skips_jobs = missed != MISSED_NEVER_KEPT;
-	closed = missed == MISSED_SOME || tablesync_is_closed() ||
-		(catalog_version_at_least(PGQ_V1_1) && (lacked_locks || !fits_lock_table(source)));
-	if (closed)
+	source->missed = tablesync_find_missed(source);
+	require_statements(source, source->missed);
+	source->skips_jobs = source->missed != MISSED_NEVER_KEPT;
+	if (source->missed == MISSED_SOME || tablesync_is_closed() || saved_copy_is_pending() ||
+		(catalog_version_at_least(PGQ_V1_1) && (lacked_locks || !fits_lock_table(source))))
 	{
-		/* Cancel sessions that block us (apply_conflict.c). */
-		node_apply_busy(source->point.index);
-		close_tables(source);
-		if (missed == MISSED_SOME)
-			tablesync_replay(source);
-		tablesync_begin();
+		save_copy(source);
+		tablesync_end();
+		saved_copy_open();
+		tablesync_load_saved(source);
+		return;
 	}
+	saved_copy_close();
 	schema_check_sync(source);
 	tablesync_show_phase(TABLESYNC_DATA);
-	swaps = load_units(source, closed);
+	swaps = load_units(source, false);
 	node_apply_busy(source->point.index);
-	finish_catch_up(source, swaps, closed);
+	finish_catch_up(source, swaps, false);
 }

@@ -84,8 +84,8 @@ tablesync_column_list(List *columns)
 
 /* ---------- one COPY ---------- */
 
-static PGconn *copy_conn = NULL;
-static char *copy_row = NULL;	/* libpq's */
+static PGconn *copy_conn = NULL;	/* NULL: from the saved copy */
+static char *copy_row = NULL;	/* libpq's, or in tablesync_context */
 static int	copy_row_len = 0;
 static int	copy_row_pos = 0;
 static uint64 copy_messages = 0;
@@ -94,10 +94,25 @@ static bool copy_ended = false;
 static void
 copy_forget_row(void)
 {
-	if (copy_row != NULL)
+	if (copy_row != NULL && copy_conn != NULL)
 		PQfreemem(copy_row);
+	else if (copy_row != NULL)
+		pfree(copy_row);
 	copy_row = NULL;
 	copy_row_len = copy_row_pos = 0;
+}
+
+static bool
+copy_next_saved_row(void)
+{
+	MemoryContext old = MemoryContextSwitchTo(tablesync_context);
+
+	copy_row = saved_copy_get(&copy_row_len);
+	MemoryContextSwitchTo(old);
+	copy_ended = copy_row == NULL;
+	if (copy_ended)
+		copy_row_len = 0;
+	return !copy_ended;
 }
 
 /* The next row into copy_row; false: there are no more. */
@@ -105,6 +120,8 @@ static bool
 copy_next_row(void)
 {
 	copy_forget_row();
+	if (copy_conn == NULL)
+		return !copy_ended && copy_next_saved_row();
 	while (!copy_ended)
 	{
 		int			len = PQgetCopyData(copy_conn, &copy_row, 1);
@@ -177,6 +194,74 @@ tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit)
 									   quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name))))->n == 0;
 }
 
+/* COPY of a table rejects generated columns, so use a query. */
+static char *
+copy_statement(const TablesyncUnit *unit)
+{
+	return psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT%s", tablesync_column_list(unit->columns),
+					quote_qualified_identifier(unit->schema, unit->name), unit->binary ? " (FORMAT binary)" : "");
+}
+
+static void
+copy_begin(PGconn *conn, const TablesyncUnit *unit)
+{
+	PGresult   *result;
+
+	copy_forget_row();
+	copy_conn = conn;
+	copy_messages = 0;
+	copy_ended = false;
+	if (conn == NULL)
+	{
+		(void) saved_copy_seek(copy_statement(unit), false);
+		return;
+	}
+
+	/* The rollback releases the locks there, which would add up over all tables. */
+	(void) member_query(conn, "SAVEPOINT copy");
+	result = member_exec(conn, copy_statement(unit));
+	if (PQresultStatus(result) != PGRES_COPY_OUT)
+		member_remote_error(conn, result, "could not copy rows");
+	PQclear(result);
+}
+
+static void
+copy_end(PGconn *conn, const TablesyncUnit *unit, uint64 rows)
+{
+	PGresult   *result = member_result(conn);
+
+	if (PQresultStatus(result) != PGRES_COMMAND_OK)
+		member_remote_error(conn, result, "could not copy rows");
+	PQclear(result);
+	if (tablesync_was_rewritten(conn, unit))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("table %s was rewritten at the source after the table sync began",
+						quote_qualified_identifier(unit->schema, unit->name))));
+	(void) member_query(conn, "ROLLBACK TO copy; RELEASE copy");
+	/* messages are rows, but for the ends of the binary form */
+	pg_atomic_fetch_add_u64(&tablesync_shared->rows, rows - copy_messages);
+}
+
+void
+tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit)
+{
+	copy_begin(conn, unit);
+	saved_copy_put_key(copy_statement(unit));
+	while (copy_next_row())
+	{
+		CHECK_FOR_INTERRUPTS();
+		saved_copy_put(copy_row, copy_row_len);
+	}
+	copy_end(conn, unit, copy_messages - (unit->binary ? 1 : 0));
+}
+
+bool
+tablesync_has_saved_rows(const TablesyncUnit *unit)
+{
+	return saved_copy_seek(copy_statement(unit), true);
+}
+
 void
 tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 {
@@ -186,7 +271,6 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	List	   *names = NIL;
 	CopyFromState state;
 	ApplyBulk  *bulk;
-	PGresult   *result;
 	ListCell   *lc;
 	SavedRole	saved;
 	uint64		rows;
@@ -194,21 +278,7 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	foreach(lc, unit->columns)
 		names = lappend(names, makeString(lfirst(lc)));
 
-	/* The rollback releases the locks there, which would add up over all tables. */
-	(void) member_query(conn, "SAVEPOINT copy");
-	/* COPY of a table rejects generated columns, so use a query. */
-	result = member_exec(conn, psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT%s",
-										tablesync_column_list(unit->columns),
-										quote_qualified_identifier(unit->schema, unit->name),
-										unit->binary ? " (FORMAT binary)" : ""));
-	if (PQresultStatus(result) != PGRES_COPY_OUT)
-		member_remote_error(conn, result, "could not copy rows");
-	PQclear(result);
-
-	copy_forget_row();
-	copy_conn = conn;
-	copy_messages = 0;
-	copy_ended = false;
+	copy_begin(conn, unit);
 
 	/*
 	 * Use COPY only as a parser; the source has checked and computed
@@ -227,18 +297,8 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	/* what COPY leaves unread behind its end mark, and how it ended there */
 	while (copy_next_row())
 		;
-	result = member_result(conn);
-	if (PQresultStatus(result) != PGRES_COMMAND_OK)
-		member_remote_error(conn, result, "could not copy rows");
-	PQclear(result);
-	if (tablesync_was_rewritten(conn, unit))
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("table %s was rewritten at the source after the table sync began",
-						quote_qualified_identifier(unit->schema, unit->name))));
-	(void) member_query(conn, "ROLLBACK TO copy; RELEASE copy");
-	/* messages are rows, but for the ends of the binary form */
-	pg_atomic_fetch_add_u64(&tablesync_shared->rows, rows - copy_messages);
+	if (conn != NULL)
+		copy_end(conn, unit, rows);
 	table_close(rel, NoLock);
 }
 

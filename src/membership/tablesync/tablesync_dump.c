@@ -187,6 +187,20 @@ run_pg_dump(const char *command, const char *conninfo, const char *password)
 	return text;
 }
 
+/* The connection string, with one more setting among its options. */
+static char *
+with_added_members(const char *conninfo, const TablesyncSource *source)
+{
+	StringInfoData text;
+
+	initStringInfo(&text);
+	appendStringInfo(&text, "%s options='", conninfo);
+	for (const char *c = PQoptions(source->conn); *c; c++)
+		appendStringInfo(&text, "%s%c", *c == '\'' || *c == '\\' ? "\\" : "", *c);
+	appendStringInfo(&text, " -c " TABLESYNC_ADDED_MEMBERS "=%s'", source->added_members);
+	return text.data;
+}
+
 /* With data, pg_dump 18 would lock all sequences in one query. */
 static void
 write_archive(const TablesyncSource *source)
@@ -195,6 +209,8 @@ write_archive(const TablesyncSource *source)
 	char	   *shown = member_conninfo_public(source->conninfo, &password);
 	StringInfoData command;
 
+	if (source->added_members != NULL)
+		shown = with_added_members(shown, source);
 	initStringInfo(&command);
 	append_argument(&command, program_path("pg_dump"));
 	append_argument(&command, psprintf("--dbname=%s application_name='" TABLESYNC_DUMP_NAME "'", shown));

@@ -4,17 +4,22 @@
  *		Declarations shared by the files of src/membership.
  *
  *	tablesync.c		main loop of a sync, in the apply worker
+ *	tablesync_choose.c	which member is the source
  *	tablesync_source.c	SQL functions that the source member runs
  *	tablesync_serve.c	the sessions that serve it there
+ *	tablesync_yield.c	prepared transactions that block those
  *	tablesync_dump.c	running pg_dump
  *	tablesync_schema.c	pg_dump's statements: parse, filter, run
  *	tablesync_omitted.c	what pg_dump leaves out
+ *	tablesync_extensions.c	objects that were added to an extension
  *	tablesync_index.c	indexes that cannot be built from the rows
  *	tablesync_created.c	what an attempt has created
  *	tablesync_postpone.c	statements that could not be undone
  *	tablesync_undo.c	removing that after a failure
  *	tablesync_copy.c	rows, table by table, in several workers
  *	tablesync_catchup.c	a member that has tables
+ *	tablesync_saved.c	the copy that it keeps in a file
+ *	tablesync_released.c	its tables that have ceased to be replicated
  *	tablesync_replay.c	the schema statements that it has missed
  *	tablesync_unchanged.c	making do without them under version 1.0
  *	tablesync_guard.c	denying access to tables that are being loaded
@@ -49,6 +54,9 @@
 
 /* application_name of pg_dump */
 #define TABLESYNC_DUMP_NAME		"pg_quorum dump"
+
+/* In its session: TablesyncSource.added_members */
+#define TABLESYNC_ADDED_MEMBERS	"pg_quorum_dump.added_members"
 
 /* ---------- shared memory (tablesync_progress.c) ---------- */
 
@@ -129,6 +137,25 @@ extern void tablesync_get_progress(TablesyncProgress *p);
 /* How far it is, as a sentence; NULL: none has been begun. */
 extern char *tablesync_progress_text(void);
 
+/* ---------- tablesync_saved.c ---------- */
+
+extern void saved_copy_begin(void);
+extern void saved_copy_put_key(const char *key);
+extern void saved_copy_put(const void *data, Size len);
+extern void saved_copy_finish(void);
+extern bool saved_copy_is_pending(void);
+extern void saved_copy_open(void);
+extern bool saved_copy_seek(const char *key, bool missing_ok);
+extern char *saved_copy_get(int *len);
+extern void saved_copy_close(void);
+extern void saved_copy_tidy(void);	/* also removes one that is not pending */
+
+/* Like member_query(). Here and in tablesync_copy_rows(), a conn of NULL stands for the saved copy. */
+extern MemberRows *tablesync_query(PGconn *conn, const char *sql);
+
+typedef void (*TablesyncVisitor) (const MemberRows *rows, int row);
+extern void tablesync_scan(PGconn *conn, const char *cursor, const char *sql, int batch_rows, TablesyncVisitor visit);
+
 /* ---------- tablesync_copy.c ---------- */
 
 /* A table or partition that holds rows, as the source has it. */
@@ -148,6 +175,8 @@ typedef struct TablesyncUnit
  * target (README.md).
  */
 extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
+extern void tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit);
+extern bool tablesync_has_saved_rows(const TablesyncUnit *unit);
 extern bool tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit);
 extern List *tablesync_text_array(const char *literal); /* of char * */
 extern char *tablesync_column_list(List *columns);
@@ -203,6 +232,12 @@ extern bool tablesync_must_postpone(const TablesyncStatement *statement);
 extern void tablesync_add_omitted(const TablesyncSource *source, List **before, List **after);
 extern List *tablesync_copy_views(const TablesyncSource *source);
 
+/* ---------- tablesync_extensions.c ---------- */
+
+extern List *tablesync_extension_part(List *statements);
+extern bool tablesync_compare_extensions(TablesyncSource *source);
+extern void tablesync_complete_extensions(const TablesyncSource *source);
+
 /* ---------- tablesync_index.c ---------- */
 
 extern bool tablesync_force_on_index(const TablesyncStatement *statement);
@@ -238,6 +273,16 @@ typedef struct TablesyncRelation
 	char	   *owner_table;	/* of a sequence, or NULL */
 } TablesyncRelation;
 
+/* The schema statements between this member's state and the source's. */
+typedef enum TablesyncMissed
+{
+	MISSED_NONE,
+	MISSED_SOME,				/* and the source has them */
+	MISSED_PRUNED,
+	MISSED_NEVER_KEPT,			/* our state is one of version 1.0 */
+	MISSED_DIVERGED				/* the source has not had our last one */
+} TablesyncMissed;
+
 struct TablesyncSource
 {
 	NodeSqlAddress sql;
@@ -248,11 +293,14 @@ struct TablesyncSource
 	List	   *relations;		/* of TablesyncRelation */
 	TablesyncRelation **by_name;	/* the same, sorted */
 	List	   *units;			/* of TablesyncUnit, largest first */
+	TablesyncMissed missed;		/* in a catch-up */
 	bool		skips_jobs;		/* our index jobs come from the statements that we replay */
 	MemberRows *sequences;		/* name, last_value, is_called */
 	char	   *schema;			/* quorum._schema_listing(), or NULL */
 	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up
 								 * to point */
+	char	   *added_members;	/* ranges of OIDs of what was added to extensions, or NULL */
+	List	   *add_commands;	/* that add those here */
 };
 
 extern void tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql);
@@ -267,6 +315,11 @@ extern void tablesync_source_describe(TablesyncSource *source);
 extern char *tablesync_query_here(const char *query);
 extern char *tablesync_describe_here(const char *function, Oid relid);
 extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name);
+
+/* ---------- tablesync_choose.c ---------- */
+
+extern List *tablesync_candidates(uint64 least, int attempt);
+extern char *tablesync_choose(TablesyncSource *source, List *candidates, uint32 named);
 
 /* ---------- tablesync.c ---------- */
 
@@ -297,6 +350,7 @@ extern bool tablesync_is_closed(void);
 
 /* ---------- tablesync_state.c ---------- */
 
+extern void tablesync_save_state(PGconn *conn);
 extern void tablesync_load_state(const TablesyncSource *source);
 
 /* ---------- tablesync_adopt.c ---------- */
@@ -308,20 +362,20 @@ extern bool tablesync_adopt(TablesyncSource *source);
 /* lacked_locks: the last attempt has found the lock table full. */
 extern void tablesync_catch_up(TablesyncSource *source, bool lacked_locks);
 
+/* Without a source: the first describes the saved copy, and the second loads it. */
+extern void tablesync_open_saved(TablesyncSource *source);
+extern void tablesync_load_saved(TablesyncSource *source);
+
+/* ---------- tablesync_released.c ---------- */
+
+extern void tablesync_save_released(PGconn *conn);
+extern List *tablesync_released_units(PGconn *conn);
+
 /* ---------- tablesync_replay.c ---------- */
 
-/* The schema statements between this member's state and the source's. */
-typedef enum TablesyncMissed
-{
-	MISSED_NONE,
-	MISSED_SOME,				/* and the source has them */
-	MISSED_PRUNED,
-	MISSED_NEVER_KEPT,			/* our state is one of version 1.0 */
-	MISSED_DIVERGED				/* the source has not had our last one */
-} TablesyncMissed;
-
 extern TablesyncMissed tablesync_find_missed(const TablesyncSource *source);
-extern void tablesync_replay(const TablesyncSource *source);
+extern void tablesync_save_missed(PGconn *conn);
+extern void tablesync_replay(void);
 
 /* ---------- tablesync_unchanged.c ---------- */
 
@@ -348,6 +402,7 @@ extern void repair_rows(TablesyncSource *source, uint32 table_id, uint64 *delete
 
 /* Before anything is changed. */
 extern void tablesync_note_own_large_objects(void);
+extern void tablesync_save_large_objects(PGconn *conn);
 extern void tablesync_drop_large_objects(void);
 
 /* After the extension's own tables. */

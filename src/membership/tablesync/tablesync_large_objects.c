@@ -12,9 +12,8 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "miscadmin.h"
+#include "catalog/pg_largeobject.h"
 #include "utils/builtins.h"
-#include "utils/memutils.h"
 
 #include "membership/tablesync/tablesync_internal.h"
 #include "node/version.h"
@@ -46,55 +45,50 @@ tablesync_drop_large_objects(void)
 }
 
 static void
-store_fetched(const MemberRows *rows, int i, bool is_page)
+store_object(const MemberRows *rows, int i)
 {
 	Oid			object = atooid(member_value(rows, i, 0));
-	char	   *data = member_value(rows, i, 2);
 
-	if (is_page)
-		large_object_store_page(object, pg_strtoint32(member_value(rows, i, 1)), data, hex_decode(data, strlen(data), data));
-	else
-		large_object_define(object, member_value(rows, i, 1), data, member_value(rows, i, 3));
+	if (LargeObjectExists(object))
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("large object %u exists both on this server and in the cluster", object),
+				 errdetail("Large objects of two servers are never merged."),
+				 errhint("Remove it here with lo_unlink().")));
+	large_object_define(object, member_value(rows, i, 1), member_value(rows, i, 2), member_value(rows, i, 3));
 }
 
 static void
-copy_large_object_rows(PGconn *conn, const char *query, bool pages)
+store_page(const MemberRows *rows, int i)
 {
-	MemoryContext fetched = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum large objects", ALLOCSET_DEFAULT_SIZES);
-	MemoryContext old = MemoryContextSwitchTo(fetched);
+	char	   *data = member_value(rows, i, 2);
 
-	(void) member_query(conn, psprintf("DECLARE large_objects NO SCROLL CURSOR FOR %s", query));
-	for (int n = ROWS_PER_FETCH; n == ROWS_PER_FETCH; MemoryContextReset(fetched))
-	{
-		MemberRows *rows = member_query(conn, "FETCH " CppAsString2(ROWS_PER_FETCH) " FROM large_objects");
+	large_object_store_page(atooid(member_value(rows, i, 0)), pg_strtoint32(member_value(rows, i, 1)),
+							data, hex_decode(data, strlen(data), data));
+}
 
-		n = rows->n;
-		for (int i = 0; i < n; i++)
-			store_fetched(rows, i, pages);
-	}
-	(void) member_query(conn, "CLOSE large_objects");
-	MemoryContextSwitchTo(old);
-	MemoryContextDelete(fetched);
+static void
+scan_large_objects(PGconn *conn, bool store)
+{
+	tablesync_scan(conn, "large_objects", "TABLE quorum._large_object", ROWS_PER_FETCH, store ? store_object : NULL);
+	tablesync_scan(conn, "pages", "SELECT loid, pageno, encode(data, 'hex') FROM pg_largeobject JOIN quorum._large_object ON oid = loid",
+				   ROWS_PER_FETCH, store ? store_page : NULL);
+}
+
+void
+tablesync_save_large_objects(PGconn *conn)
+{
+	if (member_query(conn, "SELECT FROM quorum.replicated_database WHERE to_regclass('quorum._large_object') IS NOT NULL")->n > 0)
+		scan_large_objects(conn, false);
 }
 
 void
 tablesync_load_large_objects(PGconn *conn)
 {
-	MemberRows *both;
-
 	if (!are_replicated())
 		return;
 	tablesync_drop_large_objects();
-	both = member_query(conn, psprintf("SELECT oid FROM quorum._large_object WHERE oid = ANY ('%s') LIMIT 1",
-									   internal_sql_get_result("SELECT ARRAY(SELECT oid FROM pg_largeobject_metadata)")));
-	if (both->n > 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_DUPLICATE_OBJECT),
-				 errmsg("large object %s exists both on this server and in the cluster", member_value(both, 0, 0)),
-				 errdetail("Large objects of two servers are never merged."),
-				 errhint("Remove it here with lo_unlink().")));
 	(void) internal_sql_get_result("DELETE FROM quorum._own_large_object WHERE object NOT IN (SELECT oid FROM pg_largeobject_metadata)");
-	copy_large_object_rows(conn, "TABLE quorum._large_object", false);
-	copy_large_object_rows(conn, "SELECT loid, pageno, encode(data, 'hex') FROM pg_largeobject JOIN quorum._large_object ON oid = loid", true);
+	scan_large_objects(conn, true);
 	CommandCounterIncrement();
 }

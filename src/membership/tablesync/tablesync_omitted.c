@@ -32,11 +32,12 @@
 #include "lib/backend_util.h"
 #include "membership/tablesync/tablesync_internal.h"
 
-/* The replicated tables that belong to an extension. */
+/* The replicated tables that the script of an extension creates. */
 #define WITH_OWNED \
 	"WITH owned AS (SELECT r.relid, r.relkind, format('%I.%I', r.schema_name, r.relation_name) AS name " \
 	"FROM quorum._tablesync_relation r JOIN pg_depend d ON d.classid = 'pg_class'::regclass " \
-	"AND d.objid = r.relid AND d.deptype = 'e' WHERE r.relkind IN ('r', 'p')) "
+	"AND d.objid = r.relid AND d.deptype = 'e' WHERE r.relkind IN ('r', 'p') " \
+	"AND NOT r.relid::bigint <@ current_setting('" TABLESYNC_ADDED_MEMBERS "')::int8multirange) "
 
 static const char *const before_rows =
 WITH_OWNED "SELECT 'DELETE FROM ONLY ' || name FROM owned WHERE relkind = 'r'";
@@ -188,6 +189,8 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 	MemberRows *reordered = member_query(source->conn, reordered_tables);
 	ListCell   *lc;
 
+	(void) member_query(source->conn, psprintf("SET " TABLESYNC_ADDED_MEMBERS " = '%s'",
+											   source->added_members != NULL ? source->added_members : "{}"));
 	keep_script_settings(source);
 	foreach(lc, *before)
 	{

@@ -59,7 +59,7 @@ tablesync_show_phase(TablesyncPhaseShown phase)
 		tablesync_shared->entry = tablesync_shared->tables_total = tablesync_shared->bytes_total =
 			tablesync_shared->copy_begun_us = tablesync_shared->copy_ended_us = 0;
 	else if (phase == TABLESYNC_DATA)
-		tablesync_shared->copy_begun_us = now_us;
+		tablesync_shared->copy_begun_us = tablesync_shared->copy_begun_us ? tablesync_shared->copy_begun_us : now_us;
 	else if (phase == TABLESYNC_INDEXES || phase == TABLESYNC_LOG)
 		tablesync_shared->copy_ended_us = tablesync_shared->copy_ended_us ? tablesync_shared->copy_ended_us : now_us;
 	SpinLockRelease(&tablesync_shared->mutex);

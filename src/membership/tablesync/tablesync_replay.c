@@ -9,7 +9,8 @@
  * member that was never away.
  *
  * Our replicated tables lack the row changes between the statements, and a
- * statement could fail on what they have. So they are emptied first.
+ * statement could fail on what they have. So they are emptied first, once the saved
+ * copy has all that is to replace them.
  *
  * Our own quorum._schema_log grows with each of these commits. Its last row is
  * where the next attempt continues.
@@ -18,6 +19,7 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
@@ -103,7 +105,11 @@ replay_entry(const MemberRows *rows, int i)
 	tablesync_begin();
 	MemoryContextSwitchTo(CurTransactionContext);
 	Assert(tablesync_is_closed());
-	Assert(index > last_entry_here());
+	if (index <= last_entry_here())
+	{
+		tablesync_end();		/* an earlier attempt has run it */
+		return;
+	}
 	error_context_stack = &context;
 	schema_log_begin_replay();
 	if (len > 0)
@@ -115,34 +121,21 @@ replay_entry(const MemberRows *rows, int i)
 	tablesync_end_unflushed();
 }
 
-/* After MISSED_SOME, with the tables closed. Outside a transaction. */
+/* In a transaction. */
 void
-tablesync_replay(const TablesyncSource *source)
+tablesync_save_missed(PGconn *conn)
 {
-	MemoryContext fetched = AllocSetContextCreate(tablesync_context, "missed statements", ALLOCSET_DEFAULT_SIZES);
-	uint64		last;
+	/* The copy will lack the statements that we have run, so no crash may take them back. */
+	XLogFlush(XactLastCommitEnd);
+	tablesync_scan(conn, "statements",
+				   psprintf("SELECT entry, " COMMITTED_US ", origin, encode(statements, 'hex') FROM quorum._schema_log "
+							"WHERE entry > " UINT64_FORMAT " ORDER BY entry", last_entry_here()), ENTRIES_PER_FETCH, NULL);
+}
 
+/* From the saved copy, with the tables closed. Outside a transaction. */
+void
+tablesync_replay(void)
+{
 	empty_tables();
-	tablesync_begin();
-	last = last_entry_here();
-	tablesync_end();
-	for (int n = ENTRIES_PER_FETCH; n == ENTRIES_PER_FETCH;)
-	{
-		MemberRows *rows;
-
-		MemoryContextReset(fetched);
-		MemoryContextSwitchTo(fetched);
-		rows = member_query(source->conn,
-							psprintf("SELECT entry, " COMMITTED_US ", origin, encode(statements, 'hex') FROM quorum._schema_log "
-									 "WHERE entry > " UINT64_FORMAT " ORDER BY entry LIMIT %d", last, ENTRIES_PER_FETCH));
-		n = rows->n;
-		for (int i = 0; i < n; i++)
-		{
-			last = strtou64(member_value(rows, i, 0), NULL, 10);
-			Assert(last <= source->point.index);
-			replay_entry(rows, i);
-		}
-	}
-	MemoryContextSwitchTo(tablesync_context);
-	MemoryContextDelete(fetched);
+	tablesync_scan(NULL, "statements", NULL, ENTRIES_PER_FETCH, replay_entry);
 }

@@ -11,7 +11,9 @@
  * indexes and statistics. Those are the owner's code, which may fail or never
  * return, and a plain scan has no use for them.
  *
- * Any role can open such a session, so neither may harm other sessions.
+ * pg_dump is not to see that objects were added to an extension (tablesync_extensions.c).
+ *
+ * Any role can open such a session, so none of this may harm other sessions.
  *
  *-------------------------------------------------------------------------
  */
@@ -20,9 +22,15 @@
 #include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_init_privs.h"
 #include "optimizer/cost.h"
+#include "parser/analyze.h"
+#include "parser/parser.h"
+#include "rewrite/rewriteManip.h"
 #include "storage/lock.h"
 #include "tcop/pquery.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
 
 #include "lib/process_frame.h"
@@ -51,6 +59,41 @@ tablesync_query_has_run(const QueryDesc *query, uint64 count)
 	if (is_dumping() && count == 0 && ActivePortal != NULL && ActivePortal->queryDesc == query &&
 		ActivePortal->name[0] == '\0')
 		LockReleaseCurrentOwner(NULL, 0);
+}
+
+/* ---------- members of extensions ---------- */
+
+/* Gives the query's scans of that catalog the WHERE clause of `filter`, as a policy would. */
+static void
+filter_catalog(Query *query, Oid catalog, const char *filter)
+{
+	ListCell   *lc;
+
+	foreach(lc, query->rtable)
+	{
+		RangeTblEntry *entry = lfirst(lc);
+		Node	   *condition;
+
+		if (entry->rtekind != RTE_RELATION || entry->relid != catalog)
+			continue;
+		condition = parse_analyze_fixedparams(linitial(raw_parser(filter, RAW_PARSE_DEFAULT)), filter, NULL, 0, NULL)->jointree->quals;
+		ChangeVarNodes(condition, 1, foreach_current_index(lc) + 1, 0);
+		entry->securityQuals = lappend(entry->securityQuals, condition);
+	}
+}
+
+static void
+hide_added_members(Query *query)
+{
+	const char *oids = GetConfigOption(TABLESYNC_ADDED_MEMBERS, true, false);
+	char	   *is_added;
+
+	if (oids == NULL)
+		return;
+	is_added = psprintf("OPERATOR(pg_catalog.<@) %s::pg_catalog.int8multirange", quote_literal_cstr(oids));
+	filter_catalog(query, DependRelationId,
+				   psprintf("SELECT FROM pg_catalog.pg_depend WHERE NOT (deptype OPERATOR(pg_catalog.=) 'e' AND objid::bigint %s)", is_added));
+	filter_catalog(query, InitPrivsRelationId, psprintf("SELECT FROM pg_catalog.pg_init_privs WHERE NOT objoid::bigint %s", is_added));
 }
 
 /* ---------- plain scans ---------- */
@@ -87,6 +130,8 @@ tablesync_plan(planner_hook_type next, Query *query, const char *query_string, i
 	PlannedStmt *volatile plan = NULL;
 	HiddenIndexes hidden;
 
+	if (is_dumping())
+		hide_added_members(query);
 	if (!OidIsValid(relid))
 		return next(query, query_string, cursor_options, params);
 	hidden_indexes_begin(&hidden, relid);

@@ -28,7 +28,6 @@
 #include "lib/backend_util.h"
 #include "node/node.h"
 #include "node/snapshot_index.h"
-#include "membership/table_digest.h"
 #include "membership/tablesync/tablesync.h"
 #include "membership/tablesync/tablesync_internal.h"
 #include "node/status.h"
@@ -195,10 +194,10 @@ compare_relations(const void *a, const void *b)
 void
 tablesync_source_relations(TablesyncSource *source)
 {
-	MemberRows *rows = member_query(source->conn,
-									"SELECT r.table_id, r.schema_name, r.relation_name, r.relkind, r.relid = r.root, o.relname "
-									"FROM quorum._tablesync_relation r LEFT JOIN pg_class o ON o.oid = r.owner_relid "
-									"ORDER BY r.table_id, r.relid <> r.root, r.relid");
+	MemberRows *rows = tablesync_query(source->conn,
+									   "SELECT r.table_id, r.schema_name, r.relation_name, r.relkind, r.relid = r.root, o.relname "
+									   "FROM quorum._tablesync_relation r LEFT JOIN pg_class o ON o.oid = r.owner_relid "
+									   "ORDER BY r.table_id, r.relid <> r.root, r.relid");
 
 	source->by_name = palloc_array(TablesyncRelation *, rows->n);
 	for (int i = 0; i < rows->n; i++)
@@ -232,10 +231,10 @@ tablesync_source_relation(const TablesyncSource *source, const char *schema, con
 List *
 tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 {
-	MemberRows *rows = member_query(source->conn,
-									psprintf("SELECT table_id, schema_name, table_name, columns, is_binary, bytes "
-											 "FROM quorum._tablesync_unit WHERE %u IN (0, table_id) ORDER BY bytes DESC, relid",
-											 table_id));
+	MemberRows *rows = tablesync_query(source->conn,
+									   psprintf("SELECT table_id, schema_name, table_name, columns, is_binary, bytes "
+												"FROM quorum._tablesync_unit WHERE %u IN (0, table_id) ORDER BY bytes DESC, relid",
+												table_id));
 	List	   *units = NIL;
 
 	for (int i = 0; i < rows->n; i++)
@@ -258,9 +257,9 @@ void
 tablesync_source_describe(TablesyncSource *source)
 {
 	/* first, before the source can truncate these entries */
-	source->status_tail = member_value(member_query(source->conn,
-													psprintf("SELECT ARRAY(SELECT quorum._xact_status_tail(" UINT64_FORMAT "))",
-															 source->point.index)), 0, 0);
+	source->status_tail = member_value(tablesync_query(source->conn,
+													   psprintf("SELECT ARRAY(SELECT quorum._xact_status_tail(" UINT64_FORMAT "))",
+																source->point.index)), 0, 0);
 	if (node_is_witness())
 	{
 		source->sequences = palloc0_object(MemberRows);
@@ -268,12 +267,12 @@ tablesync_source_describe(TablesyncSource *source)
 	}
 
 	/* The rollback releases the locks on nearly all catalogs, and leaves the room to pg_dump. */
-	(void) member_query(source->conn, "SAVEPOINT describe");
+	(void) tablesync_query(source->conn, "SAVEPOINT describe");
 	source->schema = schema_check_fetch(source);
-	(void) member_query(source->conn, "ROLLBACK TO describe; RELEASE describe");
+	(void) tablesync_query(source->conn, "ROLLBACK TO describe; RELEASE describe");
 	tablesync_source_relations(source);
 	source->units = tablesync_source_units(source, 0);
-	source->sequences = member_query(source->conn, "SELECT * FROM quorum._sequence_positions()");
+	source->sequences = tablesync_query(source->conn, "SELECT * FROM quorum._sequence_positions()");
 }
 
 /*
@@ -286,10 +285,7 @@ tablesync_query_here(const char *query)
 	int			nest_level = NewGUCNestLevel();
 	char	   *description;
 
-	digest_fix_settings();
-	set_nested_option("lc_monetary", "C");
-	set_nested_option("quote_all_identifiers", "off");
-	set_nested_option("standard_conforming_strings", "on");
+	cluster_query_fix_settings();
 	description = internal_sql_get_result(query);
 	AtEOXact_GUC(true, nest_level);
 	return description;

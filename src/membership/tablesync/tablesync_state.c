@@ -22,6 +22,7 @@
 #include "lib/backend_util.h"
 #include "lib/unreadable.h"
 #include "membership/tablesync/tablesync_internal.h"
+#include "membership/unverified.h"
 #include "rows/tables.h"
 
 /* What a witness keeps up to date (apply/witness.c). */
@@ -42,11 +43,10 @@ is_kept_here(const char *table)
 }
 
 /* Few rows, with names of relations in them. */
-static void
-load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_columns)
+static MemberRows *
+fetch_with_relations(PGconn *conn, const char *table, List *columns, List *relid_columns)
 {
 	StringInfoData query;
-	MemberRows *rows;
 	ListCell   *lc;
 
 	initStringInfo(&query);
@@ -63,8 +63,17 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 			appendStringInfo(&query, "t.%s::text", column);
 	}
 	appendStringInfo(&query, " FROM %s t", table);
-	rows = member_query(conn, query.data);
+	return tablesync_query(conn, query.data);
+}
 
+static void
+load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_columns)
+{
+	MemberRows *rows = fetch_with_relations(conn, table, columns, relid_columns);
+	StringInfoData query;
+	ListCell   *lc;
+
+	initStringInfo(&query);
 	for (int i = 0; i < rows->n; i++)
 	{
 		resetStringInfo(&query);
@@ -100,14 +109,38 @@ has_columns(Oid relid, List *columns)
 	return true;
 }
 
+static MemberRows *
+state_tables(PGconn *conn)
+{
+	return tablesync_query(conn, "SELECT rel::text, relid_columns, columns, relname "
+						   "FROM quorum._state_table JOIN pg_class ON oid = rel ORDER BY 1");
+}
+
+void
+tablesync_save_state(PGconn *conn)
+{
+	MemberRows *tables = state_tables(conn);
+
+	for (int i = 0; i < tables->n; i++)
+	{
+		List	   *relid_columns = tablesync_text_array(member_value(tables, i, 1));
+		TablesyncUnit unit = {.schema = "quorum",.name = member_value(tables, i, 3)};
+
+		unit.columns = tablesync_text_array(member_value(tables, i, 2));
+		if (relid_columns != NIL)
+			(void) fetch_with_relations(conn, member_value(tables, i, 0), unit.columns, relid_columns);
+		else
+			tablesync_save_rows(conn, &unit);
+	}
+	tablesync_save_large_objects(conn);
+}
+
 /* Replaces what is here. In a transaction. */
 void
 tablesync_load_state(const TablesyncSource *source)
 {
 	PGconn	   *conn = source->conn;
-	MemberRows *tables = member_query(conn,
-									  "SELECT rel::text, relid_columns, columns, relname "
-									  "FROM quorum._state_table JOIN pg_class ON oid = rel ORDER BY 1");
+	MemberRows *tables = state_tables(conn);
 
 	for (int i = 0; i < tables->n; i++)
 	{
@@ -139,4 +172,5 @@ tablesync_load_state(const TablesyncSource *source)
 	CommandCounterIncrement();
 	if (!node_is_witness())
 		tablesync_load_large_objects(conn);
+	unverified_note_copy();
 }

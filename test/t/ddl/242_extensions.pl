@@ -47,6 +47,17 @@ $c->ddl(q(INSERT INTO neighbor.job VALUES (4, 'd')));
 is($reader->query_safe(q(SELECT c_invalidations('neighbor.job') > 0)), 't', 'an applied row invalidates the caches of its extension');
 $reader->quit;
 
+# --- objects that are added to an extension, as pgmq does with each queue, or taken from it ---
+
+$c->ddl(q(BEGIN; CREATE EXTENSION tablefunc; CREATE SCHEMA mq; CREATE TYPE mq.state AS ENUM ('new');
+	CREATE TABLE mq.queue (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, state mq.state DEFAULT 'new'); CREATE INDEX ON mq.queue (state);
+	CREATE UNLOGGED TABLE mq.fast (id int); CREATE VIEW mq.depth AS SELECT count(*) FROM mq.queue; CREATE FUNCTION mq.one() RETURNS int RETURN 1;
+	CREATE ROLE consumer; GRANT SELECT, UPDATE (state) ON mq.queue TO consumer;)
+	  . join('', map { "ALTER EXTENSION tablefunc ADD $_;" }
+		'SCHEMA mq', 'TYPE mq.state', 'TABLE mq.queue', 'SEQUENCE mq.queue_id_seq', 'TABLE mq.fast', 'VIEW mq.depth', 'FUNCTION mq.one')
+	  . q(COMMIT; GRANT DELETE ON mq.queue TO consumer; INSERT INTO mq.queue DEFAULT VALUES;
+	ALTER EXTENSION tablefunc DROP FUNCTION normal_rand; DROP FUNCTION normal_rand; ALTER EXTENSION neighbor DROP TABLE neighbor.job));
+
 # --- a new member ---
 
 # It publishes all tables, and has two of the cluster's. Its first attempt fails when they are filled, and
@@ -71,6 +82,13 @@ is($c->ask($n4, 'SELECT count(*) FROM keyless, neighbor.note'), 1, 'tables witho
 is($c->ask($n4, 'SELECT neighbor.seen()'), $seen, 'the script has seen the settings of its origin in a join');
 is($c->ask($n4, q(SELECT string_agg(concat(defaclnamespace::regnamespace, ' ', defaclobjtype), ', ' ORDER BY oid) FROM pg_default_acl)),
 	'mine r, neighbor r', "the default privileges are the cluster's, except in a schema of its own");
+is($c->ask($n4, q(SELECT (TABLE mq.depth), (TABLE mq.fast), mq.one(), to_regproc('normal_rand'), count(*) FROM neighbor.job)), '1||1||3',
+	'it has what was added to an extension, or taken from it');
+is($c->ask($n4, q(SELECT has_table_privilege('consumer', 'mq.queue', 'SELECT'), has_column_privilege('consumer', 'mq.queue', 'state', 'UPDATE'))),
+	't|t', 'with its privileges');
+my $contents = q(SELECT extname, pg_describe_object(classid, objid, 0) FROM pg_depend JOIN pg_extension e ON e.oid = refobjid
+	WHERE deptype = 'e' AND extname <> 'pg_quorum' ORDER BY 1, 2);
+is($n4->safe_psql($db, $contents), $n1->safe_psql($db, $contents), 'and its extensions have the same contents');
 is($c->ask($_, 'SHOW search_path'), "$path, neighbor", "the database's path on " . $_->name) for $c->nodes;
 is($c->ask($n1, 'SELECT count(*) FROM quorum.verify() WHERE same IS NOT TRUE'), 0, 'the members are equal');
 

@@ -101,7 +101,7 @@ is($c->ask($late, 'TABLE cache'), '1|3', 'but for its own tables');
 $c->kill9($late);
 $_->stop for $one, $two;
 $c->restart($late);
-$c->fails_with($late, $_, '55000', qr/is being loaded/, "nor after a crash, without a source: $_")
+$c->fails_with($late, $_, '55000', qr/is being loaded|cannot catch up/, "nor after a crash, without a source: $_")
   for 'TABLE own_view', 'COPY account TO STDOUT', 'INSERT INTO tally VALUES (2, 2)';
 is($c->ask($late, 'SHOW transaction_read_only'), 'on', 'drivers pass it over');
 $c->restart($one, $two);

@@ -1,0 +1,94 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_choose.c
+ *		Choosing the source of a table sync.
+ *
+ * Any member that has applied enough will do, unless it is known to differ. Only
+ * the member itself can say so: our own quorum.difference is old, or empty.
+ *
+ * If all differ, a server without tables takes one of them, and has its copy
+ * compared afterwards (quorum._unverified). A member does not give up a table
+ * that may be good for one that is known to differ. It waits.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "membership/tablesync/tablesync_internal.h"
+
+/* The members that have applied enough, of NodeTablesyncSource. Each attempt begins with another one. */
+List *
+tablesync_candidates(uint64 least, int attempt)
+{
+	int			n;
+	NodeTablesyncSource *sources = node_tablesync_sources(&n);
+	List	   *candidates = NIL;
+	int			good = 0;
+
+	for (int i = 0; i < n; i++)
+		if (sources[i].applied_index >= least)
+			sources[good++] = sources[i];
+	for (int i = 0; i < good; i++)
+		candidates = lappend(candidates, &sources[(attempt + i) % good]);
+	return candidates;
+}
+
+static bool
+has_schema_difference(PGconn *conn, uint32 node)
+{
+	return member_query(conn, "SELECT WHERE to_regclass('quorum._schema_difference') IS NOT NULL")->n > 0 &&
+		member_query(conn, psprintf("SELECT FROM quorum._schema_difference WHERE node_id = %u LIMIT 1", node))->n > 0;
+}
+
+/* The tables that are marked on that member, and whether they are on this one too. Those that are not come first. */
+static MemberRows *
+marked_tables(PGconn *conn, uint32 node)
+{
+	return member_query(conn, psprintf("SELECT rel, rel IN (SELECT rel FROM quorum.differences WHERE node_id = %u) "
+									   "FROM quorum.differences WHERE node_id = %u ORDER BY 2, 1", node_id(), node));
+}
+
+static void
+open_candidate(TablesyncSource *source, const NodeTablesyncSource *candidate)
+{
+	tablesync_begin();			/* for the name of this server's superuser */
+	tablesync_source_open(source, &candidate->sql);
+	tablesync_end();
+}
+
+/*
+ * Opens the best of the candidates, which is member `named` if an administrator has named one.
+ * Returns why its tables must not replace ours, or NULL.
+ */
+char *
+tablesync_choose(TablesyncSource *source, List *candidates, uint32 named)
+{
+	const NodeTablesyncSource *second_best = NULL;
+	char	   *objection = NULL;
+	ListCell   *lc;
+
+	foreach(lc, candidates)
+	{
+		if (((NodeTablesyncSource *) lfirst(lc))->id != named && !node_is_witness())
+			continue;
+		open_candidate(source, lfirst(lc));
+		return NULL;
+	}
+	foreach(lc, candidates)
+	{
+		const NodeTablesyncSource *candidate = lfirst(lc);
+		MemberRows *marked;
+
+		open_candidate(source, candidate);
+		marked = marked_tables(source->conn, candidate->id);
+		if (marked->n == 0 && !has_schema_difference(source->conn, candidate->id))
+			return NULL;
+		member_disconnect(source->conn);
+		if (marked->n > 0 && member_value(marked, 0, 1)[0] == 'f' && node_applied_index() != 0)
+			objection = psprintf("table %s is known to differ on member \"%s\"", member_value(marked, 0, 0), candidate->sql.name);
+		else if (second_best == NULL)
+			second_best = candidate;
+	}
+	open_candidate(source, second_best != NULL ? second_best : linitial(candidates));
+	return second_best != NULL ? NULL : objection;
+}

@@ -1,0 +1,125 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_extensions.c
+ *		Extensions whose contents were changed by ALTER EXTENSION ADD or DROP.
+ *
+ * pg_dump takes an extension's members for what its script creates, and no catalog
+ * says otherwise. So a joining server runs the scripts, and compares the members
+ * with the source's. Those that it lacks come from a second dump, for which the source
+ * hides that they are members (tablesync_serve.c). Those that only it has are dropped;
+ * if they exist at the source, they are in the dump.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/pg_extension.h"
+#include "utils/builtins.h"
+
+#include "membership/tablesync/tablesync_internal.h"
+
+/*
+ * Row types and array types follow their objects. `name` is the same in all majors. Scripts
+ * can be expected to create the same only if they have the same `script`.
+ */
+#define MEMBERS \
+	"SELECT e.oid AS extension, extname, extversion || ' ' || current_setting('server_version_num')::int / 10000 AS script, " \
+	"classid, objid, translate(replace(type, ' object', ''), '-', ' ') AS type, identity, " \
+	"regexp_replace(identity, '\"|pg_catalog[.]', '', 'g') AS name " \
+	"FROM pg_depend d JOIN pg_extension e ON e.oid = refobjid, pg_identify_object(classid, objid, 0) " \
+	"WHERE deptype = 'e' AND NOT EXISTS (SELECT FROM pg_depend i " \
+	"WHERE (i.classid, i.objid, i.deptype) = (d.classid, d.objid, 'i') AND i.classid <> 'pg_class'::regclass)"
+
+#define WITH_BOTH \
+	"WITH here AS MATERIALIZED (" MEMBERS "), there AS MATERIALIZED (SELECT * FROM json_to_recordset($1::json) " \
+	"m(extname name, script text, objid bigint, type text, name text)) "
+
+/* Each range reaches to the next member, so that neighbors merge: the result has to fit into a startup packet. */
+static const char *const added_members =
+WITH_BOTH "SELECT range_agg(int8range(objid, next)) FROM (SELECT *, lead(objid) OVER (ORDER BY objid) AS next FROM there) t "
+"WHERE (extname, type, name) NOT IN (SELECT extname, type, name FROM here) AND extname IN (SELECT extname FROM pg_extension) "
+"AND extname <> 'pg_quorum' AND (type IN ('table', 'sequence') OR extname NOT IN (SELECT extname FROM here) "
+"OR (extname, split_part(script, ' ', 1)) IN (SELECT extname, split_part(script, ' ', 1) FROM here))";
+
+static const char *const drop_extra_members =
+WITH_BOTH "SELECT format(command, extname, type, identity) "
+"FROM here, (VALUES (1, 'ALTER EXTENSION %I DROP %s %s'), (2, 'DROP %2$s IF EXISTS %3$s')) c(step, command) "
+"WHERE extension = ANY ($2::oid[]) AND (extname, script) IN (SELECT extname, script FROM there) "
+"AND (type, name) NOT IN (SELECT type, name FROM there) ORDER BY step, objid DESC";
+
+/* ADD takes the present privileges for the initial ones, which a dump leaves out. */
+static const char *const add_members =
+"SELECT format('ALTER EXTENSION %I ADD %s %s; ', extname, m.type, identity) || "
+"format('DELETE FROM pg_init_privs p USING %s a WHERE (classoid, objoid, p.objsubid) = (classid, objid, 0); ', address) || "
+"coalesce((SELECT format('INSERT INTO pg_init_privs SELECT objid, classid, 0, ''e'', %L FROM %s', initprivs, address) "
+"FROM pg_init_privs WHERE (classoid, objoid, objsubid) = (classid, objid, 0) AND initprivs::text !~ '[{,/][0-9]+[=,}]'), '') "
+"FROM (" MEMBERS ") m, pg_identify_object_as_address(classid, objid, 0) a, "
+"format('pg_get_object_address(%L, %L, %L)', a.type, object_names, object_args) address WHERE objid::bigint <@ ";
+
+static char *
+new_extensions(void)
+{
+	StringInfoData array;
+	ListCell   *lc;
+
+	initStringInfo(&array);
+	foreach(lc, internal_sql_column("SELECT oid FROM pg_extension"))
+	{
+		if (!tablesync_was_here(ExtensionRelationId, atooid(lfirst(lc))))
+			appendStringInfo(&array, ",%s", (char *) lfirst(lc));
+	}
+	return psprintf("{0%s}", array.data);
+}
+
+/* What depends on a failed one fails by itself, as does the comparison of the schemas. */
+static void
+run_commands(List *commands)
+{
+	ListCell   *lc;
+
+	foreach(lc, commands)
+	{
+		ErrorData  *edata = tablesync_run_statement(lfirst(lc));
+
+		if (edata != NULL)
+			ereport(LOG,
+					(errcode(edata->sqlerrcode),
+					 errmsg("pg_quorum: could not give an extension the contents that it has in the cluster: %s", edata->message),
+					 errdetail_internal("%s", (char *) lfirst(lc))));
+	}
+}
+
+/* The first statements of a dump, up to its last CREATE EXTENSION. */
+List *
+tablesync_extension_part(List *statements)
+{
+	int			length = list_length(statements);
+
+	while (length > 0 && !IsA(((TablesyncStatement *) list_nth(statements, length - 1))->stmt, CreateExtensionStmt))
+		length--;
+	return list_truncate(list_copy(statements), length);
+}
+
+/* When those have run. True: source->added_members is set, and the dump has to be repeated. */
+bool
+tablesync_compare_extensions(TablesyncSource *source)
+{
+	char	   *there = member_value(member_query(source->conn, "SELECT json_agg(m) FROM (" MEMBERS ") m"), 0, 0);
+	MemberRows *commands;
+
+	run_commands(internal_sql_column(drop_extra_members, SQL_TEXT(there), SQL_TEXT(new_extensions())));
+	source->added_members = internal_sql_value(added_members, SQL_TEXT(there));
+	if (source->added_members == NULL)
+		return false;
+	commands = member_query(source->conn, psprintf("%s'%s'::int8multirange", add_members, source->added_members));
+	for (int i = 0; i < commands->n; i++)
+		source->add_commands = lappend(source->add_commands, member_value(commands, i, 0));
+	return true;
+}
+
+/* In the last transaction: a failed attempt could not drop a member. */
+void
+tablesync_complete_extensions(const TablesyncSource *source)
+{
+	run_commands(source->add_commands);
+}

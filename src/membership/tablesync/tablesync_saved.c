@@ -1,0 +1,328 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_saved.c
+ *		The saved copy: a source's answers in a file, so that a catch-up can be
+ *		completed without that member.
+ *
+ * While the file is being written, the answers to tablesync_query() and the rows
+ * of tablesync_save_rows() go into it, each under the text of its query. Called
+ * without a connection, tablesync_query() and tablesync_copy_rows() read them.
+ *
+ * The file is a sequence of items: a 32-bit length in network byte order, and that
+ * many bytes. A negative length is one of the marks below. Only the apply worker
+ * uses the file. It gets its name when it is complete and flushed, and replaces
+ * an earlier one at that moment.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "port/pg_bswap.h"
+#include "port/pg_crc32c.h"
+#include "storage/fd.h"
+#include "utils/hsearch.h"
+#include "utils/memutils.h"
+
+#include "compat.h"
+#include "membership/tablesync/tablesync_internal.h"
+
+#define SAVED_FILE		NODE_DIRECTORY "/saved_copy"
+#define UNFINISHED_FILE	NODE_DIRECTORY "/saved_copy.new"
+
+#define MARK_NULL		(-1)
+#define MARK_KEY		(-2)	/* the next item is a key, and its answer follows */
+#define MARK_END		(-3)	/* the CRC-32C of all before it follows */
+
+typedef struct SavedAnswer
+{
+	uint64		key_hash;
+	off_t		offset;
+} SavedAnswer;
+
+/* It stays open over transactions, which rules out AllocateFile(). */
+static FILE *file = NULL;
+static bool is_writing = false;
+static pg_crc32c checksum;
+static HTAB *answers = NULL;	/* when reading; in tablesync_context */
+
+static void
+open_file(bool for_writing)
+{
+	const char *path = for_writing ? UNFINISHED_FILE : SAVED_FILE;
+
+	Assert(file == NULL);
+	file = fopen(path, for_writing ? PG_BINARY_W : PG_BINARY_R);
+	if (file == NULL)
+		ereport(ERROR, (errcode_for_file_access(), errmsg("could not open file \"%s\": %m", path)));
+	is_writing = for_writing;
+	INIT_CRC32C(checksum);
+}
+
+/* Discards a file that is still being written. Does not throw. */
+void
+saved_copy_close(void)
+{
+	if (file != NULL)
+		(void) fclose(file);
+	(void) unlink(UNFINISHED_FILE);
+	file = NULL;
+	answers = NULL;
+	is_writing = false;
+}
+
+/* Without the marker file, the catch-up has not begun to load it, or is over. */
+bool
+saved_copy_is_pending(void)
+{
+	return node_tablesync_is_marked() && access(SAVED_FILE, F_OK) == 0;
+}
+
+void
+saved_copy_tidy(void)
+{
+	saved_copy_close();
+	if (!saved_copy_is_pending())
+		(void) unlink(SAVED_FILE);
+}
+
+/* ---------- writing ---------- */
+
+static _Noreturn void
+report_write_error(void)
+{
+	ereport(ERROR,
+			(errcode_for_file_access(),
+			 errmsg("could not write file \"%s\": %m", UNFINISHED_FILE),
+			 errdetail("This member keeps its rows until it has stored all those of the source."),
+			 errhint("Make room for one more copy of the rows, or replace the member.")));
+}
+
+static void
+write_bytes(const void *data, Size len)
+{
+	if (fwrite(data, 1, len, file) != len)
+		report_write_error();
+	COMP_CRC32C(checksum, data, len);
+}
+
+static void
+write_int32(int32 value)
+{
+	uint32		stored = pg_hton32((uint32) value);
+
+	write_bytes(&stored, sizeof(stored));
+}
+
+void
+saved_copy_begin(void)
+{
+	open_file(true);
+}
+
+void
+saved_copy_put(const void *data, Size len)
+{
+	Assert(is_writing);
+	write_int32((int32) len);
+	write_bytes(data, len);
+}
+
+void
+saved_copy_put_key(const char *key)
+{
+	write_int32(MARK_KEY);
+	saved_copy_put(key, strlen(key));
+}
+
+void
+saved_copy_finish(void)
+{
+	write_int32(MARK_END);
+	FIN_CRC32C(checksum);
+	write_int32((int32) checksum);
+	if (fflush(file) != 0)
+		report_write_error();
+	(void) durable_rename(UNFINISHED_FILE, SAVED_FILE, ERROR);
+	saved_copy_close();
+}
+
+/* ---------- reading ---------- */
+
+static _Noreturn void
+report_damage(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_DATA_CORRUPTED),
+			 errmsg("file \"%s\" is damaged", SAVED_FILE),
+			 errdetail("The rows have to be copied again.")));
+}
+
+static void
+read_bytes(void *data, Size len)
+{
+	if (fread(data, 1, len, file) != len)
+	{
+		if (ferror(file))
+			ereport(ERROR, (errcode_for_file_access(), errmsg("could not read file \"%s\": %m", SAVED_FILE)));
+		report_damage();
+	}
+	COMP_CRC32C(checksum, data, len);
+}
+
+static int32
+read_int32(void)
+{
+	uint32		stored;
+
+	read_bytes(&stored, sizeof(stored));
+	return (int32) pg_ntoh32(stored);
+}
+
+/* The next item, with a zero byte behind it. NULL at a mark, and thus at the end of an answer. */
+char *
+saved_copy_get(int *len)
+{
+	char	   *data;
+
+	CHECK_FOR_INTERRUPTS();
+	*len = read_int32();
+	if (*len < 0)
+		return NULL;
+	data = MemoryContextAllocHuge(CurrentMemoryContext, (Size) *len + 1);
+	read_bytes(data, *len);
+	data[*len] = '\0';
+	return data;
+}
+
+static uint64
+hash_of_key(const char *key)
+{
+	return hash_bytes_extended((const unsigned char *) key, (int) strlen(key), 0);
+}
+
+/* Reads the whole file, to check it and to find the answers. */
+void
+saved_copy_open(void)
+{
+	HASHCTL		control = {.keysize = sizeof(uint64),.entrysize = sizeof(SavedAnswer),.hcxt = tablesync_context};
+	pg_crc32c	computed;
+
+	open_file(false);
+	answers = hash_create("pg_quorum saved copy", 256, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	for (int len = 0; len != MARK_END;)
+	{
+		bool		is_key = len == MARK_KEY;
+		char	   *item = saved_copy_get(&len);
+
+		if (item == NULL)
+			continue;
+		if (is_key)
+		{
+			uint64		hash = hash_of_key(item);
+
+			((SavedAnswer *) hash_search(answers, &hash, HASH_ENTER, NULL))->offset = ftello(file);
+		}
+		pfree(item);
+	}
+	computed = checksum;
+	FIN_CRC32C(computed);
+	if (!EQ_CRC32C(computed, (pg_crc32c) read_int32()))
+		report_damage();
+}
+
+/* Goes to the first item of that answer. */
+bool
+saved_copy_seek(const char *key, bool missing_ok)
+{
+	uint64		hash = hash_of_key(key);
+	const SavedAnswer *answer = hash_search(answers, &hash, HASH_FIND, NULL);
+
+	if (answer == NULL && !missing_ok)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("file \"%s\" is of another member, or of another version of pg_quorum", SAVED_FILE),
+				 errdetail("It lacks \"%s\".", key)));
+	if (answer != NULL && fseeko(file, answer->offset, SEEK_SET) != 0)
+		ereport(ERROR, (errcode_for_file_access(), errmsg("could not seek in file \"%s\": %m", SAVED_FILE)));
+	return answer != NULL;
+}
+
+/* ---------- queries: the numbers of rows and columns, then the values ---------- */
+
+static void
+write_rows(const char *sql, const MemberRows *rows)
+{
+	int			shape[] = {rows->n, rows->ncols};
+
+	saved_copy_put_key(sql);
+	saved_copy_put(shape, sizeof(shape));
+	for (int i = 0; i < rows->n * rows->ncols; i++)
+	{
+		if (rows->values[i] != NULL)
+			saved_copy_put(rows->values[i], strlen(rows->values[i]));
+		else
+			write_int32(MARK_NULL);
+	}
+}
+
+static MemberRows *
+read_rows(const char *sql)
+{
+	MemberRows *rows = palloc_object(MemberRows);
+	int			shape[2];
+	int			len;
+
+	(void) saved_copy_seek(sql, false);
+	if (read_int32() != sizeof(shape))
+		report_damage();
+	read_bytes(shape, sizeof(shape));
+	rows->n = shape[0];
+	rows->ncols = shape[1];
+	rows->values = palloc_array(char *, (Size) rows->n * rows->ncols);
+	for (int i = 0; i < rows->n * rows->ncols; i++)
+		rows->values[i] = saved_copy_get(&len);
+	return rows;
+}
+
+MemberRows *
+tablesync_query(PGconn *conn, const char *sql)
+{
+	MemberRows *rows = conn != NULL ? member_query(conn, sql) : read_rows(sql);
+
+	if (is_writing)
+		write_rows(sql, rows);
+	return rows;
+}
+
+/*
+ * Calls `visit`, unless that is NULL, for each row of a result that may not fit into memory.
+ * It is saved under the cursor's name.
+ */
+void
+tablesync_scan(PGconn *conn, const char *cursor, const char *sql, int batch_rows, TablesyncVisitor visit)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	MemoryContext fetched = AllocSetContextCreate(caller, "pg_quorum fetched rows", ALLOCSET_DEFAULT_SIZES);
+
+	if (conn != NULL)
+		(void) member_query(conn, psprintf("DECLARE %s NO SCROLL CURSOR FOR %s", cursor, sql));
+	for (int batch = 0, n = batch_rows; n == batch_rows; batch++)
+	{
+		MemberRows *rows;
+
+		MemoryContextReset(fetched);
+		MemoryContextSwitchTo(fetched);
+		rows = tablesync_query(conn, psprintf("FETCH %d FROM %s -- batch %d", batch_rows, cursor, batch));
+		n = rows->n;
+		for (int i = 0; visit != NULL && i < n; i++)
+			visit(rows, i);
+	}
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(fetched);
+	if (conn != NULL)
+		(void) member_query(conn, psprintf("CLOSE %s", cursor));
+}

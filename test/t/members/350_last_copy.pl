@@ -1,0 +1,95 @@
+# Two data members and a witness. The one that catches up is needed for a majority, or its
+# source is lost on the way: it always has a whole copy, and gets going by itself.
+#
+# Set-up: quorum.member_kind, for the witness.
+# Set-up: quorum.max_log_size, so that a member falls behind the log.
+# Set-up: max_prepared_transactions, for one that holds a table at the source.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => "quorum.max_log_size = '16MB'\nmax_prepared_transactions = 2\n");
+my $witness = $c->add_node(conf => "quorum.member_kind = witness\n");
+my ($source, $late) = $c->found->nodes;
+my $saved = $late->data_dir . '/pg_quorum/saved_copy';
+
+sub miss
+{
+	my ($sql) = @_;
+
+	$c->leave_behind($late, sub { $source->safe_psql($db, $sql) });
+	$c->wait_until('the source leads', sub { $c->wait_for_leader == $source });
+}
+
+sub lose_source_at
+{
+	my ($point, $pattern) = @_;
+
+	$c->hold_at($late, $point, $pattern);
+	$c->restart($late);
+	$c->wait_held_at($late, $point);
+	$c->kill9($source);
+}
+
+sub takes_writes
+{
+	my ($what) = @_;
+
+	$c->comes_to_be($late, q(UPDATE item SET note = 'new' WHERE id = 1 RETURNING note), 'new', "$what: it takes writes") or die;
+}
+
+$c->ddl(q(CREATE TABLE item (id serial PRIMARY KEY, note text); INSERT INTO item (note) SELECT 'old' FROM generate_series(1, 100);
+	CREATE TABLE month (n int PRIMARY KEY) PARTITION BY LIST (n); CREATE TABLE month_1 PARTITION OF month FOR VALUES IN (1);
+	INSERT INTO month VALUES (1); SELECT lo_from_bytea(4711, 'large')));
+
+# --- the source is lost when the tables have been emptied, and the member crashes ---
+
+miss(q(CREATE TABLE first AS SELECT 1 AS id; ALTER TABLE month DETACH PARTITION month_1; ALTER TABLE month_1 RENAME TO january;
+	COMMENT ON TABLE first IS 'last'; DELETE FROM item WHERE id = 100));
+lose_source_at('statement-applied', '*COMMENT*');
+$c->kill9($late);
+$c->release_at($late, 'statement-applied');
+$c->restart($late);
+takes_writes('after the copy');
+is($c->ask($late, q(SELECT count(*), (TABLE first), (TABLE january), encode(lo_get(4711), 'escape'), nextval('item_id_seq') > 100 FROM item)),
+	'99|1|1|large|t', 'it has rows, a detached partition, large objects and sequences');
+ok(!-e $saved, 'the saved copy is removed');
+$c->restart($source);
+
+# --- the source is lost during the copy ---
+
+miss('CREATE TABLE second AS SELECT 2 AS id; DELETE FROM item WHERE id = 99');
+lose_source_at('catch-up-saving');
+is($c->ask($late, 'SET quorum.read_consistency = eventual; SELECT count(*) FROM item'), 99, 'the old rows are there during the copy');
+$c->release_at($late, 'catch-up-saving');
+takes_writes('during the copy');
+is($c->ask($late, 'SELECT count(*), (TABLE second) FROM item'), '98|2', "it has the rest from the witness's log");
+$c->restart($source);
+
+# --- a prepared transaction holds a table, and its end needs this member ---
+
+miss(q(DROP TABLE second; BEGIN; ALTER TABLE item ADD more int DEFAULT 7; TRUNCATE first; PREPARE TRANSACTION 'open'));
+$witness->stop;
+$c->hold_at($late, 'statement-applied');
+$c->restart($late);
+$c->wait_held_at($late, 'statement-applied');
+
+# Its saved copy is damaged, too.
+$c->kill9($late);
+my $bytes = slurp_file($saved);
+ok($bytes =~ s/\x00\x03old/\x00\x03odd/, 'the copy was made past the prepared transaction');
+unlink $saved;
+append_to_file($saved, $bytes);
+$c->release_at($late, 'statement-applied');
+$c->restart($late);
+$c->comes_to_be($_, 'SELECT gid FROM pg_prepared_xacts', 'open', 'it is prepared on ' . $_->name) for $late, $source;
+$late->safe_psql($db, q(COMMIT PREPARED 'open'));
+$c->settle;
+is($c->ask($_, q(SELECT min(more), max(note), (TABLE first) FROM item)), '7|old|', 'and is committed on ' . $_->name) for $late, $source;
+$c->tables_equal('item', 'a damaged copy is not loaded');
+
+done_testing();
