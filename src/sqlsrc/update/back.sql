@@ -12,3 +12,5 @@ BEGIN
 	END IF;
 END
 $$;
+
+DELETE FROM quorum._added_table WHERE version = '1.2';
