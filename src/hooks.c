@@ -153,6 +153,7 @@ client_authentication(Port *port, int status)
 		node_explain_login(port, status);
 	if (status != STATUS_OK)
 		return;
+	conflict_install_handlers();
 	frame_client_authenticated(port, MEMBER_ROLE);
 	if (!frame_active)
 		node_admit_client(port->database_name);

@@ -9,10 +9,10 @@
  * every 2 ms (conflict_apply_watch). It marks each blocker's transaction as a
  * victim and then wakes it:
  *
- * - With SIGINT, if it is executing a statement or waiting for a lock. The
+ * - With a cancel, if it is executing a statement or waiting for a lock. The
  *   resulting 57014 is converted to 40001 only when the statement ends
  *   (apply_conflict_report.c), so that exception blocks do not catch it. We
- *   send no SIGINT between statements: an error while parsing COMMIT would
+ *   send no cancel between statements: an error while parsing COMMIT would
  *   leave the transaction open, but drivers assume that a failed COMMIT ends
  *   it.
  * - With its latch, if it is idle in a transaction. It rolls back while
@@ -37,11 +37,15 @@
  * the victim's full virtual transaction id, so it cannot affect a later
  * transaction or another process that reuses the PGPROC.
  *
- * A SIGINT must not arrive after its statement has ended. The Raft worker sets
+ * A cancel must not arrive after its statement has ended. The Raft worker sets
  * `signalling`, checks in_statement, and signals. The process clears
  * in_statement, waits for `signalling` to clear, and discards the cancel. A
  * full barrier between each side's store and load ensures that one sees the
  * other.
+ *
+ * Our cancel may lead to a replay, and a user's must not. Two SIGINTs can merge
+ * into one, so a client's session gets ours as it would get a recovery conflict:
+ * by SIGUSR1, with the reason in its slot. SIGINT then is always another's.
  *
  *-------------------------------------------------------------------------
  */
@@ -49,6 +53,7 @@
 
 #include <signal.h>
 
+#include "access/xact.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
@@ -56,8 +61,11 @@
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
+#include "storage/procsignal.h"
 #include "storage/shmem.h"
+#include "tcop/tcopprot.h"
 #include "utils/memutils.h"
+#include "utils/timeout.h"
 
 #include "node/clock/clock_shmem.h"
 #include "compat.h"
@@ -79,8 +87,6 @@
 												 * between statements */
 #define SPARED_GRACE_US		INT64CONST(2000000) /* see is_spared() */
 #define TERMINATE_AFTER_US	INT64CONST(2000000)
-#define CANCEL_GRACE_US		INT64CONST(1000000) /* how late a SIGINT of ours
-												 * may be */
 #define PREPARED_LOG_US		INT64CONST(60000000)
 
 #define EVERY_TRANSACTION	PG_UINT64_MAX
@@ -96,7 +102,13 @@ typedef struct ConflictSlot
 	pg_atomic_uint64 victim_since_us;
 	pg_atomic_uint64 signalled_us;
 	pg_atomic_uint32 in_statement;	/* a cancel would fail a running statement */
-	pg_atomic_uint32 signalling;	/* the Raft worker is about to send SIGINT */
+	pg_atomic_uint32 signalling;	/* the Raft worker is about to cancel */
+
+	/* These hold the pid, so that they mean nothing to the slot's next owner. */
+	pg_atomic_uint32 has_handlers;	/* conflict_install_handlers() */
+	pg_atomic_uint32 canceled;	/* until the statement or transaction ends */
+	pg_atomic_uint32 terminated;
+
 	pg_atomic_uint64 spared;	/* its transaction has asked for time; the
 								 * process writes it */
 	pg_atomic_uint64 maintains; /* likewise; or EVERY_TRANSACTION */
@@ -119,8 +131,8 @@ PG_FUNCTION_INFO_V1(quorum_spare_transaction);
 
 static ConflictShared *shared = NULL;
 
-/* the victim's own: a signalled_us that no cancel stands for any more */
-static uint64 forgotten_us = 0;
+/* The client's message during which SIGINT last came, identified by its statement_timestamp(). */
+static volatile TimestampTz interrupted_message = 0;
 
 /* the Raft worker's own */
 static MemoryContext watch_context = NULL;
@@ -152,6 +164,9 @@ conflict_shmem_init(void)
 		pg_atomic_init_u64(&shared->slots[i].signalled_us, 0);
 		pg_atomic_init_u32(&shared->slots[i].in_statement, 0);
 		pg_atomic_init_u32(&shared->slots[i].signalling, 0);
+		pg_atomic_init_u32(&shared->slots[i].has_handlers, 0);
+		pg_atomic_init_u32(&shared->slots[i].canceled, 0);
+		pg_atomic_init_u32(&shared->slots[i].terminated, 0);
 		pg_atomic_init_u64(&shared->slots[i].spared, 0);
 		pg_atomic_init_u64(&shared->slots[i].maintains, 0);
 		pg_atomic_init_u32(&shared->slots[i].holds_up, 0);
@@ -212,7 +227,7 @@ conflict_was_victim(void)
 /*
  * Our entry is decided, although we may have been marked just before we posted
  * it. Aborting now would report 40003, so we release locks on request instead.
- * The Raft worker also delivered the verdict, so its mark and its SIGINT
+ * The Raft worker also delivered the verdict, so its mark and its cancel
  * precede this call. It marks us again if we keep blocking.
  */
 void
@@ -221,6 +236,7 @@ conflict_clear_victim(void)
 	if (!conflict_is_victim())
 		return;
 	pg_atomic_write_u64(&my_slot()->victim, 0);
+	pg_atomic_write_u32(&my_slot()->canceled, 0);
 	QueryCancelPending = false;
 }
 
@@ -248,10 +264,14 @@ conflict_allow_cancel(void)
 static pg_noinline void
 discard_cancel(ConflictSlot *slot)
 {
-	while (pg_atomic_read_u32(&slot->signalling) != 0)
-		node_nap(10);
-	if (QueryCancelPending && conflict_cancelled_us())
-		QueryCancelPending = false;
+	do
+		node_nap(10);			/* which also delivers the signal */
+	while (pg_atomic_read_u32(&slot->signalling) != 0);
+	if (pg_atomic_exchange_u32(&slot->canceled, 0) != (uint32) MyProcPid || !QueryCancelPending)
+		return;
+	QueryCancelPending = false;
+	if (conflict_user_has_canceled())
+		QueryCancelPending = true;
 }
 
 void
@@ -263,47 +283,59 @@ conflict_forbid_cancel(void)
 		return;
 	pg_atomic_write_u32(&slot->in_statement, 0);
 	pg_memory_barrier();
-	if (pg_atomic_read_u32(&slot->signalling) != 0 || QueryCancelPending)
+	if (pg_atomic_read_u32(&slot->signalling) != 0 || pg_atomic_read_u32(&slot->canceled) != 0)
 		discard_cancel(slot);
 }
 
-/* Did the Raft worker send the pending cancel? It may outlive its victim. */
+/* lock_timeout also sends SIGINT, but raises an error of its own, which a function may catch. */
+static void
+handle_sigint(SIGNAL_ARGS)
+{
+	if (!get_timeout_indicator(LOCK_TIMEOUT, false))
+		interrupted_message = GetCurrentStatementStartTimestamp();
+	StatementCancelHandler(postgres_signal_arg);
+}
+
+static void
+handle_sigusr1(SIGNAL_ARGS)
+{
+	if (conflict_is_victim() && pg_atomic_read_u32(&my_slot()->canceled) == (uint32) MyProcPid)
+		StatementCancelHandler(postgres_signal_arg);
+	procsignal_sigusr1_handler(postgres_signal_arg);
+}
+
+void
+conflict_install_handlers(void)
+{
+	if (MyBackendType != B_BACKEND || my_slot() == NULL)
+		return;
+	pqsignal(SIGINT, handle_sigint);
+	pqsignal(SIGUSR1, handle_sigusr1);
+	pg_atomic_write_u32(&my_slot()->has_handlers, MyProcPid);
+}
+
+bool
+conflict_user_has_canceled(void)
+{
+	return interrupted_message != 0 && interrupted_message == GetCurrentStatementStartTimestamp();
+}
+
+void
+conflict_forget_user_cancel(void)
+{
+	interrupted_message = 0;
+}
+
 bool
 conflict_cancelled_us(void)
 {
-	ConflictSlot *slot = my_slot();
-	uint64		sent;
-
-	if (slot == NULL)
-		return false;
-	if (conflict_is_victim())
-		return true;
-	sent = pg_atomic_read_u64(&slot->signalled_us);
-
-	/* Ignore a signal time left by the slot's previous owner. */
-	return sent != 0 && sent != forgotten_us &&
-		node_monotonic_us() - (int64) sent < Min(CANCEL_GRACE_US, GetCurrentTimestamp() - MyStartTimestamp);
+	return my_slot() != NULL && pg_atomic_read_u32(&my_slot()->canceled) == (uint32) MyProcPid && !conflict_user_has_canceled();
 }
 
-/*
- * The victim has ended, and its session goes on without its client knowing. From
- * now on a cancel is the client's: conflict_cancel() sends none for an ended
- * transaction.
- */
-uint64
-conflict_forget_signal(void)
+bool
+conflict_terminated_us(void)
 {
-	ConflictSlot *slot = my_slot();
-	uint64		sent;
-
-	if (slot == NULL)
-		return 0;
-	conflict_forbid_cancel();
-	sent = pg_atomic_read_u64(&slot->signalled_us);
-	if (sent == forgotten_us)
-		return 0;
-	forgotten_us = sent;
-	return pg_atomic_read_u64(&slot->index);
+	return my_slot() != NULL && pg_atomic_read_u32(&my_slot()->terminated) == (uint32) MyProcPid;
 }
 
 uint64
@@ -402,7 +434,7 @@ conflict_raise(uint64 index, const char *table)
 /* ---------- the Raft worker's side ---------- */
 
 /*
- * Send SIGINT, unless the victim is between statements and will notice by
+ * Cancel, unless the victim is between statements and will notice by
  * itself.
  */
 static void
@@ -412,7 +444,10 @@ conflict_cancel(PGPROC *proc, int pid, ConflictSlot *slot, int64 victim_for_us)
 	pg_memory_barrier();
 	if (compat_proc_vxid(proc) == pg_atomic_read_u64(&slot->victim) &&
 		(pg_atomic_read_u32(&slot->in_statement) != 0 || proc->waitLock != NULL || victim_for_us > PLANNING_GRACE_US))
-		(void) kill(pid, SIGINT);
+	{
+		pg_atomic_write_u32(&slot->canceled, pid);
+		(void) kill(pid, pg_atomic_read_u32(&slot->has_handlers) == (uint32) pid ? SIGUSR1 : SIGINT);
+	}
 	pg_memory_barrier();
 	pg_atomic_write_u32(&slot->signalling, 0);
 }
@@ -444,6 +479,7 @@ conflict_mark_victim(PGPROC *proc, int pid, uint64 index, int64 now_us)
 	victim_for_us = now_us - (int64) pg_atomic_read_u64(&slot->victim_since_us);
 	if (victim_for_us > TERMINATE_AFTER_US)
 	{
+		pg_atomic_write_u32(&slot->terminated, pid);
 		(void) kill(pid, SIGTERM);
 		return;
 	}

@@ -37,8 +37,9 @@ extern bool conflict_is_victim(void);
 extern bool conflict_blocks_anyone(void);
 extern _Noreturn void conflict_raise_if_victim(void);	/* ereport 40001 */
 
-/* Was the pending cancel or termination caused by an apply conflict? */
+/* Was the cancel or termination caused by an apply conflict, and by nothing else? */
 extern bool conflict_cancelled_us(void);
+extern bool conflict_terminated_us(void);
 
 /* Was the transaction that just ended a victim? Returns true only once. */
 extern bool conflict_was_victim(void);
@@ -93,13 +94,18 @@ extern bool conflict_was_raised(void);
 /* Was the transaction rolled back while idle, so that the current one only stands in for it? */
 extern bool conflict_is_rolled_back(void);
 extern void conflict_begin_stand_in(void);
+extern void conflict_roll_back_idle(void);	/* a victim, while it waits for its client */
 
-/* Outside a transaction: the last one's conflict is over. Returns the entry that it had blocked, or 0. */
-extern uint64 conflict_start_over(void);
-extern uint64 conflict_forget_signal(void);
+/* Outside a transaction: the last one's conflict is over. */
+extern void conflict_start_over(void);
+
+/* Has a user, or statement_timeout, canceled the client's current message? Another error may have come first. */
+extern bool conflict_user_has_canceled(void);
+extern void conflict_forget_user_cancel(void);
 
 /* ---------- hooks.c ---------- */
 
+extern void conflict_install_handlers(void);
 extern void conflict_statement_begins(void);
 extern void conflict_statement_ends(void);
 extern void conflict_statement_fails(void); /* in PG_CATCH; may throw another
@@ -110,7 +116,6 @@ extern void conflict_after_utility(Node *stmt);
 extern void conflict_before_run(void);	/* inside the statement; throws if it
 										 * must not continue */
 extern void conflict_watch_errors(void);	/* outside of PG_TRY blocks */
-extern void conflict_idle_wakeup(void); /* for pg/idle_client.h */
 
 extern _Noreturn void conflict_raise(uint64 index, const char *table);
 

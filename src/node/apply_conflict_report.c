@@ -3,7 +3,7 @@
  * apply_conflict_report.c
  *		Reporting an apply conflict to the victim's client.
  *
- * During execution, the SIGINT raises 57014, which WHEN OTHERS does not catch.
+ * During execution, the cancel raises 57014, which WHEN OTHERS does not catch.
  * We convert it to 40001 at the end of the statement, outside all exception
  * blocks. Errors raised outside statements (planning, FATAL, a statement in a
  * failed transaction) or in a lone read are converted by an error context callback
@@ -96,8 +96,10 @@ conflict_before_run(void)
 void
 conflict_statement_fails(void)
 {
+	bool		is_ours = geterrcode() == ERRCODE_QUERY_CANCELED && conflict_cancelled_us();
+
 	conflict_statement_ends();
-	if (nesting == 0 && geterrcode() == ERRCODE_QUERY_CANCELED && conflict_cancelled_us())
+	if (nesting == 0 && is_ours)
 	{
 		FlushErrorState();
 		stats_add(STAT_ABORTED_BY_APPLY, 1);
@@ -171,8 +173,8 @@ convert_error(void *arg)
 		index = rolled_back_for;
 		table = rolled_back_table;
 	}
-	else if ((code == ERRCODE_ADMIN_SHUTDOWN || (code == ERRCODE_QUERY_CANCELED && nesting == 0)) &&
-			 conflict_cancelled_us())
+	else if ((code == ERRCODE_ADMIN_SHUTDOWN && conflict_terminated_us()) ||
+			 (code == ERRCODE_QUERY_CANCELED && nesting == 0 && conflict_cancelled_us()))
 	{
 		index = conflict_winner();
 		table = conflict_table();
@@ -205,11 +207,10 @@ conflict_is_rolled_back(void)
 	return rolled_back_idle;
 }
 
-uint64
+void
 conflict_start_over(void)
 {
 	rolled_back_idle = false;
-	return conflict_forget_signal();
 }
 
 /* Roll back everything, including savepoints, and start an empty transaction. */
@@ -227,10 +228,8 @@ conflict_begin_stand_in(void)
 }
 
 void
-conflict_idle_wakeup(void)
+conflict_roll_back_idle(void)
 {
-	if (!conflict_is_victim())
-		return;
 	stats_add(STAT_ABORTED_BY_APPLY, 1);
 	conflict_begin_stand_in();
 	pgstat_report_activity(STATE_IDLEINTRANSACTION_ABORTED, NULL);

@@ -7,8 +7,6 @@
  */
 #include "postgres.h"
 
-#include <sys/socket.h>
-
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
@@ -66,23 +64,4 @@ idle_client_wait(void (*on_wakeup) (void))
 		on_wakeup();
 	}
 	RESUME_CANCEL_INTERRUPTS();
-}
-
-/* The socket does not block. A failure shows again when PostgreSQL reads. */
-static int
-peek_input(char *buffer, int size)
-{
-#ifdef USE_OPENSSL
-	if (MyProcPort->ssl_in_use)
-		return SSL_peek(MyProcPort->ssl, buffer, size);
-#endif
-	return (int) recv(MyProcPort->sock, buffer, size, MSG_PEEK);
-}
-
-int
-idle_client_peek(char *buffer, int size)
-{
-	int			len = client_input_may_be_buffered() ? 0 : peek_input(buffer, size);
-
-	return Max(len, 0);
 }

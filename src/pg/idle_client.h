@@ -20,10 +20,4 @@
  */
 extern void idle_client_wait(void (*on_wakeup) (void));
 
-/*
- * Copies the beginning of the input that has arrived, and leaves it unread. Returns
- * its length; 0 also if there may be input that we cannot see.
- */
-extern int	idle_client_peek(char *buffer, int size);
-
 #endif							/* PGQ_PG_IDLE_CLIENT_H */

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "common/hashfn.h"
 #include "nodes/value.h"
 #include "utils/memutils.h"
 #include "utils/portal.h"
@@ -26,19 +27,50 @@ top_portal_context(void)
 	return found;
 }
 
+/* The next named portal that is not being run; the first one after NULL. */
+static Portal
+next_portal(Portal after)
+{
+	MemoryContext child = after != NULL ? after->portalContext->nextchild : top_portal_context()->firstchild;
+
+	for (; child != NULL; child = child->nextchild)
+	{
+		Portal		portal = GetPortalByName(child->ident);
+
+		if (portal != NULL && portal->portalContext == child && portal->status == PORTAL_READY)
+			return portal;
+	}
+	return NULL;
+}
+
 List *
 open_cursors(void)
 {
 	List	   *names = NIL;
 
-	for (MemoryContext child = top_portal_context()->firstchild; child != NULL; child = child->nextchild)
-	{
-		Portal		portal = GetPortalByName(child->ident);
-
-		if (portal != NULL && portal->status == PORTAL_READY)
-			names = lappend(names, makeString(pstrdup(portal->name)));
-	}
+	for (Portal portal = NULL; (portal = next_portal(portal)) != NULL;)
+		names = lappend(names, makeString(pstrdup(portal->name)));
 	return names;
+}
+
+uint64
+open_cursors_held_state(void)
+{
+	uint64		state = 0;
+
+	for (Portal portal = NULL; (portal = next_portal(portal)) != NULL;)
+		if (portal->createSubid == InvalidSubTransactionId)
+			state = hash_bytes_extended((const unsigned char *) &portal->portalPos, sizeof(portal->portalPos), state + portal->atEnd);
+	return state;
+}
+
+bool
+open_cursors_any_waits(void)
+{
+	for (Portal portal = NULL; (portal = next_portal(portal)) != NULL;)
+		if (portal->createSubid != InvalidSubTransactionId && portal->atStart && !portal->atEnd && !portal->portalPinned)
+			return true;
+	return false;
 }
 
 void

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * open_cursors.h
- *		Closing the cursors that some code has opened, and no others.
+ *		Going through the session's portals.
  *
  * pg_cursor() is too slow to be called for each row. But each portal has a
  * memory context below TopPortalContext, whose identifier is the portal's name.
@@ -20,5 +20,11 @@ extern List *open_cursors(void);
 
 /* Closes all of them but those of an earlier list. */
 extern void open_cursors_close_others(const List *kept);
+
+/* Changes when a cursor of an earlier transaction is moved or closed. Does not throw. */
+extern uint64 open_cursors_held_state(void);
+
+/* Has the client bound a named portal, and not executed it? */
+extern bool open_cursors_any_waits(void);
 
 #endif							/* PGQ_PG_OPEN_CURSORS_H */

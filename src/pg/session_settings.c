@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "nodes/makefuncs.h"
 #include "utils/guc_tables.h"
 
 #include "compat.h"
@@ -32,4 +33,50 @@ session_settings_changed(void)
 			names = lappend(names, pstrdup(settings[i]->name));
 	}
 	return names;
+}
+
+int
+session_settings_placeholders(void)
+{
+	int			nsettings;
+	struct config_generic **settings = compat_get_guc_variables(&nsettings);
+	int			count = 0;
+
+	for (int i = 0; i < nsettings; i++)
+		count += (settings[i]->flags & GUC_CUSTOM_PLACEHOLDER) != 0;
+	return count;
+}
+
+/* In reverse alphabetical order: session_authorization resets role. */
+List *
+session_settings_of_transaction(void)
+{
+	int			nsettings;
+	struct config_generic **settings = compat_get_guc_variables(&nsettings);
+	List	   *result = NIL;
+
+	for (int i = nsettings - 1; i >= 0; i--)
+	{
+		const char *name = settings[i]->name;
+		const char *value = settings[i]->stack != NULL && settings[i]->context >= PGC_SUSET ? GetConfigOption(name, false, false) : NULL;
+
+		if (value != NULL)
+			result = lappend(result, makeDefElem(pstrdup(name), (Node *) makeString(pstrdup(value)), -1));
+	}
+	return result;
+}
+
+/* The session's right to each value was checked when it was first set. */
+void
+session_settings_set_local(const List *settings)
+{
+	const ListCell *lc;
+
+	foreach(lc, settings)
+	{
+		const DefElem *setting = lfirst(lc);
+		GucContext	context = (GetConfigOptionFlags(setting->defname, false) & GUC_CUSTOM_PLACEHOLDER) != 0 ? PGC_USERSET : PGC_SUSET;
+
+		(void) set_config_option(setting->defname, strVal(setting->arg), context, PGC_S_SESSION, GUC_ACTION_LOCAL, true, ERROR, false);
+	}
 }

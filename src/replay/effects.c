@@ -7,6 +7,9 @@
  * nothing but run statements and call functions, which we see in turn. A function
  * in C is taken at its word if it is not volatile.
  *
+ * Two things outlast a rollback without passing a hook: the positions of held cursors,
+ * and the existence of a setting such as "app.user". Those we compare.
+ *
  * Values of sequences are not rolled back either. A replay gets those of the
  * earlier attempts, so that it returns the ids that the client has seen.
  *
@@ -29,25 +32,37 @@
 #include "utils/syscache.h"
 
 #include "lib/plain_read.h"
+#include "pg/open_cursors.h"
+#include "pg/session_settings.h"
 #include "replay/replay_internal.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
 
-/* Further values are drawn again, which matters only if the client has seen them. */
-#define MAX_VALUES	10000
+#define MAX_RUNS	10000
 
-typedef struct DrawnValue
+/* Recording.settings_use */
+#define READS_SETTINGS		1
+#define CHANGES_SETTINGS	2
+
+/* Values of one sequence at equal distances. Unsigned, so that the arithmetic wraps. */
+typedef struct ValueRun
 {
 	Oid			seq;
-	bool		used;			/* by the current attempt */
-	int64		value;
-} DrawnValue;
+	uint64		first;
+	uint64		step;
+	uint64		count;
+	uint64		used;			/* by the current attempt */
+} ValueRun;
 
 /* By their symbols. A final * stands for any ending. */
 static const char *const harmless_built_in[] = {
-	"drandom*", "int4random", "int8random", "numeric_random", "array_shuffle", "array_sample",
 	"gen_random_uuid", "uuidv7*", "clock_timestamp", "timeofday", "pg_sleep", "set_config_by_name",
 	"pg_notify", "RI_FKey_*", "tsm_*", "current_query", NULL
+};
+
+/* Once a session has chosen a seed, it may count on each value. */
+static const char *const harmless_without_seed[] = {
+	"drandom*", "int4random", "int8random", "numeric_random", "array_shuffle", "array_sample", NULL
 };
 
 static const char *const harmless_own[] = {
@@ -68,11 +83,41 @@ static const char *const harmless_libraries[] = {
 
 /* Functions that are not built in and were found harmless, each in the place of its OID's remainder. */
 static Oid	harmless_functions[64];
+static bool known_harmless[FirstGenbkiObjectId];
+static bool has_seed = false;
 
 static bool
 is_watching(void)
 {
-	return MyBackendType == B_BACKEND && replay_phase != REPLAY_FAILED && !recording.forbidden;
+	return MyBackendType == B_BACKEND && replay_phase != REPLAY_LOST && !recording.forbidden;
+}
+
+/* ---------- the session ---------- */
+
+static void
+note_seed(void)
+{
+	has_seed = true;
+	memset(known_harmless, 0, sizeof(known_harmless));
+}
+
+/* Before it happens. current_setting() tells a name that was never set from one whose value was rolled back. */
+static void
+note_settings_use(int use)
+{
+	if ((recording.settings_use & use) != 0 || !is_watching())
+		return;
+	recording.settings_use |= use;
+	if (recording.settings_use == (READS_SETTINGS | CHANGES_SETTINGS))
+		recording.placeholders = session_settings_placeholders();
+}
+
+bool
+effects_are_undone(void)
+{
+	if (recording.settings_use == (READS_SETTINGS | CHANGES_SETTINGS) && recording.placeholders != session_settings_placeholders())
+		return false;
+	return !recording.forbidden && recording.held_cursors == open_cursors_held_state() && !open_cursors_any_waits();
 }
 
 /* ---------- functions ---------- */
@@ -109,7 +154,7 @@ volatile_code_is_harmless(HeapTuple function, bool built_in, bool in_block)
 	bool		harmless;
 
 	if (built_in)
-		harmless = is_listed(symbol, harmless_built_in);
+		harmless = is_listed(symbol, harmless_built_in) || (!has_seed && is_listed(symbol, harmless_without_seed));
 	else if (strcmp(library, "pg_quorum") == 0)
 		harmless = is_listed(symbol, harmless_own) || (!in_block && is_listed(symbol, transaction_locks));
 	else
@@ -161,11 +206,15 @@ runs_internal_sql(void)
 void
 replay_note_function(Oid function)
 {
-	static bool known_harmless[FirstGenbkiObjectId];
 	bool		built_in = function < FirstGenbkiObjectId;
 	Oid		   *place = &harmless_functions[function % lengthof(harmless_functions)];
 
-	recording.changes_settings |= function == F_SET_CONFIG;
+	if (function == F_SET_CONFIG)
+		note_settings_use(CHANGES_SETTINGS);
+	else if (function == F_CURRENT_SETTING_TEXT || function == F_CURRENT_SETTING_TEXT_BOOL)
+		note_settings_use(READS_SETTINGS);
+	else if (function == F_SETSEED)
+		note_seed();
 	if ((built_in ? known_harmless[function] : *place == function) || !is_watching() || !IsTransactionState() ||
 		runs_internal_sql())
 		return;
@@ -186,7 +235,7 @@ replay_function_invalidated(Datum arg, int cache, uint32 hash)
 /* ---------- statements ---------- */
 
 static inline bool
-names_foreign_table(const PlannedStmt *stmt)
+names_nontransactional(const PlannedStmt *stmt)
 {
 	ListCell   *lc;
 
@@ -194,7 +243,7 @@ names_foreign_table(const PlannedStmt *stmt)
 	{
 		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
 
-		if (rte->rtekind == RTE_RELATION && rte->relkind == RELKIND_FOREIGN_TABLE)
+		if (rte->rtekind == RTE_RELATION && (rte->relkind == RELKIND_FOREIGN_TABLE || rte->relkind == RELKIND_SEQUENCE))
 			return true;
 	}
 	return false;
@@ -202,7 +251,7 @@ names_foreign_table(const PlannedStmt *stmt)
 
 /* The plan does not name the partitions that rows are routed to. */
 static pg_noinline bool
-may_reach_foreign_table(const PlannedStmt *stmt)
+may_reach_nontransactional(const PlannedStmt *stmt)
 {
 	ListCell   *lc;
 
@@ -214,21 +263,21 @@ may_reach_foreign_table(const PlannedStmt *stmt)
 			(!session_in_quorum_database() || !OidIsValid(tables_catalog_oid()) || tables_id_of_oid(rte->relid) == 0))
 			return true;
 	}
-	return names_foreign_table(stmt);
+	return names_nontransactional(stmt);
 }
 
 static pg_noinline void
 record_start(const PlannedStmt *stmt)
 {
 	recording_statement(NULL, 0);
-	if (is_watching() && may_reach_foreign_table(stmt))
+	if (is_watching() && may_reach_nontransactional(stmt))
 		recording.forbidden = true;
 }
 
 void
 replay_before_start(const PlannedStmt *stmt)
 {
-	if (recording_is_at_rest && plain_read_so_far() && !names_foreign_table(stmt))
+	if (replay_phase == REPLAY_AT_REST && plain_read_so_far() && !names_nontransactional(stmt))
 		return;					/* it may become a lone read */
 	if (MyBackendType == B_BACKEND)
 		record_start(stmt);
@@ -271,9 +320,16 @@ replay_before_utility(Node *stmt)
 	if (MyBackendType != B_BACKEND)
 		return;
 	recording_statement(stmt, 0);
-	recording.changes_settings |= IsA(stmt, VariableSetStmt);
 	if (!utility_is_harmless(stmt))
 		recording.forbidden = true;
+	else if (IsA(stmt, VariableSetStmt))
+	{
+		const char *name = castNode(VariableSetStmt, stmt)->name;
+
+		note_settings_use(CHANGES_SETTINGS);
+		if (name != NULL && pg_strcasecmp(name, "seed") == 0)
+			note_seed();
+	}
 	else if (IsA(stmt, TransactionStmt))
 	{
 		const TransactionStmt *command = castNode(TransactionStmt, stmt);
@@ -292,25 +348,24 @@ effects_rewind(void)
 	ListCell   *lc;
 
 	foreach(lc, recording.values)
-		((DrawnValue *) lfirst(lc))->used = false;
+		((ValueRun *) lfirst(lc))->used = 0;
 	recording.values_used = 0;
 }
 
 bool
 replay_reuse_value(Oid seq, int64 *value)
 {
-	if (replay_phase != REPLAY_RUNNING || recording.committed)
+	if (replay_phase != REPLAY_BEHIND && replay_phase != REPLAY_AHEAD)
 		return false;
 	for (int i = recording.values_used; i < list_length(recording.values); i++)
 	{
-		DrawnValue *drawn = list_nth(recording.values, i);
+		ValueRun   *run = list_nth(recording.values, i);
 
-		if (drawn->used && i == recording.values_used)
+		if (run->used == run->count && i == recording.values_used)
 			recording.values_used++;
-		if (drawn->used || drawn->seq != seq)
+		if (run->used == run->count || run->seq != seq)
 			continue;
-		drawn->used = true;
-		*value = drawn->value;
+		*value = (int64) (run->first + run->used++ * run->step);
 		return true;
 	}
 	return false;
@@ -320,15 +375,28 @@ void
 replay_note_value(Oid seq, int64 value)
 {
 	MemoryContext old;
-	DrawnValue *drawn;
+	ValueRun   *run;
 
 	recording.forbidden |= recording.reads_old_value;
-	if (!is_watching() || list_length(recording.values) >= MAX_VALUES)
+	if (!is_watching())
 		return;
+	for (int i = list_length(recording.values) - 1; i >= 0; i--)
+	{
+		run = list_nth(recording.values, i);
+		if (run->seq != seq)
+			continue;
+		if (run->count == 1)
+			run->step = (uint64) value - run->first;
+		if ((uint64) value != run->first + run->count * run->step)
+			break;
+		run->used = ++run->count;
+		return;
+	}
 	old = MemoryContextSwitchTo(recording_context);
-	drawn = palloc(sizeof(DrawnValue));
-	*drawn = (DrawnValue) {.seq = seq,.used = true,.value = value};
-	recording.values = lappend(recording.values, drawn);
+	run = palloc_object(ValueRun);
+	*run = (ValueRun) {.seq = seq,.first = (uint64) value,.count = 1,.used = 1};
+	recording.values = lappend(recording.values, run);
+	recording.forbidden = list_length(recording.values) > MAX_RUNS;
 	MemoryContextSwitchTo(old);
 }
 
@@ -341,14 +409,14 @@ replay_note_currval(Oid seq)
 
 	foreach(lc, recording.values)
 	{
-		const DrawnValue *drawn = lfirst(lc);
+		const ValueRun *run = lfirst(lc);
 
-		if (OidIsValid(seq) && drawn->seq != seq)
+		if (OidIsValid(seq) && run->seq != seq)
 			continue;
-		if (drawn->used)
+		if (run->used > 0)
 			return;
 		overwritten = true;
 	}
-	recording.differs |= overwritten && replay_phase == REPLAY_RUNNING;
+	recording.differs |= overwritten && replay_is_running();
 	recording.reads_old_value = true;
 }

@@ -253,7 +253,7 @@ overflow(const HeldMessage *message, const char *data)
 {
 	int			result;
 
-	if (replay_phase == REPLAY_RUNNING && (recording.differs || !rerun_is_ahead_of_client))
+	if (replay_phase == REPLAY_BEHIND || (replay_phase > REPLAY_BEHIND && recording.differs))
 	{
 		recording.differs = true;	/* else we could not go back to the first attempt's replies */
 		return 0;
@@ -303,7 +303,7 @@ hold_or_send(char type, const char *data, size_t len)
 		return output_release() != 0 ? EOF : client_messages_put(type, data, len);
 	if (step != NULL && type == 'D')
 		step->rows++;
-	if (replay_phase == REPLAY_RUNNING && was_sent(step, type, data, len))
+	if (replay_phase >= REPLAY_BEHIND && was_sent(step, type, data, len))
 		return 0;
 	message.step = step != NULL ? step->number : list_length(recording.steps);
 	if (held.len + len > room())

@@ -20,6 +20,7 @@
 #include "access/xact.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
+#include "parser/parser.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "utils/datum.h"
@@ -27,6 +28,7 @@
 #include "utils/memutils.h"
 
 #include "node/apply_conflict.h"
+#include "pg/open_cursors.h"
 #include "replay/replay_internal.h"
 #include "rows/capture.h"
 #include "settings.h"
@@ -38,7 +40,6 @@ typedef struct KnownType
 	bool		by_value;
 } KnownType;
 
-bool		recording_is_at_rest = false;
 Recording	recording;
 ReplayPhase replay_phase = REPLAY_RECORDING;
 MemoryContext recording_context = NULL;
@@ -48,6 +49,7 @@ static bool in_statement = false;
 static bool outlasts_transaction = false;
 static bool is_simple = false;
 static int	next_ordinal = 0;	/* within a simple query; -1: not known */
+static bool conforming_strings; /* when its text was parsed */
 static bool chains = false;		/* the next transaction has no BEGIN */
 
 void
@@ -56,6 +58,7 @@ recording_clear(void)
 	output_detach();
 	memset(&recording, 0, sizeof(recording));
 	MemoryContextReset(recording_context);
+	recording.held_cursors = open_cursors_held_state();
 }
 
 static bool
@@ -133,7 +136,8 @@ make_step(Portal portal, const char *source, uint64 count)
 	int			nformats = is_simple || portal->tupDesc == NULL || portal->formats == NULL ? 0 : portal->tupDesc->natts;
 	Size		source_size = source != NULL ? 0 : strlen(portal->sourceText) + 1;
 	Size		name_size = portal->name[0] == '\0' ? 0 : strlen(portal->name) + 1;
-	Size		size = sizeof(ReplayStep) + params_size(params) + nformats * sizeof(int16) + source_size + name_size;
+	Size		statement_size = portal->prepStmtName == NULL ? 0 : strlen(portal->prepStmtName) + 1;
+	Size		size = sizeof(ReplayStep) + params_size(params) + nformats * sizeof(int16) + source_size + name_size + statement_size;
 	ReplayStep *step = has_room(size) ? palloc(size) : NULL;
 	char	   *room;
 
@@ -153,6 +157,8 @@ make_step(Portal portal, const char *source, uint64 count)
 		step->formats = place(&room, portal->formats, nformats * sizeof(int16));
 	step->source = source != NULL ? source : place(&room, portal->sourceText, source_size);
 	step->portal_name = name_size == 0 ? "" : place(&room, portal->name, name_size);
+	step->statement_name = statement_size == 0 ? NULL : place(&room, portal->prepStmtName, statement_size);
+	step->conforming_strings = is_simple ? conforming_strings : standard_conforming_strings;
 	if (!is_simple)
 	{
 		step->shape = recording_shape(portal->tupDesc);
@@ -184,7 +190,7 @@ add_step(Portal portal, uint64 count)
 static bool
 can_record(Portal portal, Node *utility)
 {
-	if (recording.forbidden || !portal->atStart || (is_simple && next_ordinal < 0) || conflict_is_rolled_back())
+	if (recording.forbidden || !portal->atStart || (is_simple && next_ordinal < 0))
 		return false;
 	if (recording.steps == NIL && (!session_in_quorum_database() || TransactionIdIsValid(GetTopTransactionIdIfAny())))
 		return false;
@@ -199,14 +205,15 @@ replay_begins_lone_read(void)
 	Portal		portal = ActivePortal;
 	const ParamListInfoData *params = portal->portalParams;
 
-	if (!recording_is_at_rest || recording.forbidden || portal->strategy != PORTAL_ONE_SELECT || portal->cplan == NULL)
+	if (replay_phase != REPLAY_AT_REST || recording.forbidden || portal->strategy != PORTAL_ONE_SELECT || portal->cplan == NULL)
 		return false;
 
 	/* The step may have to be made while an error is reported, where the catalogs cannot be read. */
 	for (int i = 0; params != NULL && i < params->numParams; i++)
 		if (place_of_type(params->params[i].ptype)->type != params->params[i].ptype)
 			return false;
-	recording_is_at_rest = is_simple = false;
+	replay_enter(REPLAY_RECORDING);
+	is_simple = false;
 	in_statement = true;
 	recording.stepless = portal;
 	return true;
@@ -228,7 +235,7 @@ recording_statement(Node *utility, uint64 count)
 {
 	Portal		portal = ActivePortal;
 
-	recording_is_at_rest = false;
+	replay_end_rest();
 	if (replay_phase != REPLAY_RECORDING)
 		return;
 	if (in_statement)
@@ -246,6 +253,8 @@ recording_statement(Node *utility, uint64 count)
 		return;
 	in_statement = true;
 	is_simple = portal->cplan == NULL;
+	if (next_ordinal == 0)
+		conforming_strings = standard_conforming_strings;
 	recording.committing = false;
 	recording.forbidden = !can_record(portal, utility) || !add_step(portal, count);
 }
@@ -255,12 +264,12 @@ replay_postpones_error(void)
 {
 	MemoryContext old;
 
+	replay_end_rest();
 	if (MyBackendType != B_BACKEND || replay_phase != REPLAY_RECORDING || in_statement ||
-		recording.forbidden || recording.is_block || !mode_allows_replay())
+		recording.forbidden || (recording.is_block && !conflict_is_rolled_back()) || !mode_allows_replay())
 		return false;
 	old = MemoryContextSwitchTo(recording_context);
 	recording.postponed = CopyErrorData();
-	recording_is_at_rest = false;
 	MemoryContextSwitchTo(old);
 	FlushErrorState();
 	return true;
@@ -269,7 +278,7 @@ replay_postpones_error(void)
 bool
 replay_is_running(void)
 {
-	return replay_phase == REPLAY_RUNNING;
+	return replay_phase >= REPLAY_BEHIND;
 }
 
 /* The client's statement has failed, or its replay has ended. */
@@ -335,9 +344,11 @@ recording_ready(char status)
 	next_ordinal = 0;
 	chains = false;
 	recording.committing = false;
-	recording_is_at_rest = status == 'I';
 	if (status == 'I')
+	{
 		recording_clear();
+		replay_enter(REPLAY_AT_REST);
+	}
 	else if (recording.steps == NIL)
 		recording.forbidden = true;
 }

@@ -12,11 +12,9 @@
  * rest of a pipeline, we put a Sync of our own in front of it, and keep its
  * ReadyForQuery from the client.
  *
- * A transaction that was rolled back while idle (node/apply_conflict_report.c) is
- * replayed when the client's next message has arrived, before it is read: that
- * message may depend on the transaction's settings. If there are none, a request
- * that runs no statement goes first. It never waits for a row on one server, so
- * clients may hold up their other connections meanwhile, as pgbench does.
+ * A block that was rolled back while idle (node/apply_conflict_report.c) takes the
+ * same way, when its next statement fails in the transaction that stands in for it.
+ * So ROLLBACK, and a request that only prepares statements, wait for no row.
  *
  * Nothing is done twice, because we only replay what is certain to be in no log.
  *
@@ -40,20 +38,19 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
-#include "lib/next_statement.h"
 #include "lib/plain_read.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "pg/client_messages.h"
 #include "pg/idle_client.h"
+#include "pg/session_settings.h"
+#include "pg/start_time.h"
 #include "replay/replay_internal.h"
 #include "settings.h"
 
 /* How long a victim leaves its rows to the apply worker. */
 #define WINNER_WAIT_US	INT64CONST(1000000)
-
-#define PEEK_SIZE		16384
 
 PG_FUNCTION_INFO_V1(quorum_stat_replay);
 
@@ -70,18 +67,23 @@ typedef enum ReplayCounter
 
 typedef struct ReplayFailure
 {
-	ErrorData  *error;			/* NULL: it was rolled back while idle */
+	ErrorData  *error;
 	TimestampTz deadline;		/* of statement_timeout; 0: none */
-	bool		message_due;	/* the error is yet to come as a message */
 	bool		own_sync;		/* the next ReadyForQuery is for our Sync */
-	bool		is_put_off;		/* until after the current request */
 } ReplayFailure;
+
+/* What ReadyForQuery leaves to the flush that follows it. */
+typedef enum NextFlush
+{
+	FLUSH_SENDS,
+	FLUSH_IS_SKIPPED,			/* the Sync was ours */
+	FLUSH_AWAITS_CLIENT			/* in a block */
+} NextFlush;
 
 static pg_atomic_uint64 *counters = NULL;
 static ReplayFailure failure;
 static MemoryContext error_context = NULL;
-static bool skips_flush = false;
-static bool ready_in_block = false; /* ReadyForQuery has said so, and is not flushed yet */
+static NextFlush next_flush = FLUSH_SENDS;
 
 Size
 replay_shmem_size(void)
@@ -155,14 +157,15 @@ replay_absorbs_error(void)
 {
 	ErrorData  *error;
 
-	if (failure.message_due)
+	replay_end_rest();
+	if (replay_phase == REPLAY_ABSORBING)
 		return true;
 	if (MyBackendType != B_BACKEND || !conflict_was_raised() || geterrcode() != ERRCODE_T_R_SERIALIZATION_FAILURE ||
 		replay_phase != REPLAY_RECORDING)
 		return false;
 	error = copy_error();
 	recording_make_step();
-	if (error->elevel != ERROR || !recording_is_replayable() || !can_resume())
+	if (error->elevel != ERROR || !recording_is_replayable() || !effects_are_undone() || !can_resume())
 	{
 		count(REPLAY_NOT_POSSIBLE);
 		return false;
@@ -170,9 +173,8 @@ replay_absorbs_error(void)
 	failure.error = error;
 	failure.deadline = StatementTimeout <= 0 ? 0 :
 		TimestampTzPlusMilliseconds(GetCurrentStatementStartTimestamp(), StatementTimeout);
-	failure.message_due = true;
 	recording_interrupted();
-	replay_phase = REPLAY_FAILED;
+	replay_enter(REPLAY_ABSORBING);
 	return true;
 }
 
@@ -187,27 +189,24 @@ replay_pre_commit(void)
 void
 replay_transaction_end(bool is_commit)
 {
-	if (MyBackendType != B_BACKEND || replay_phase == REPLAY_FAILED)
+	if (MyBackendType != B_BACKEND || replay_phase == REPLAY_LOST)
 		return;
-	if (replay_phase == REPLAY_RUNNING)
+	if (!replay_is_running())
 	{
-		/* The steps are still in use. A procedure may go on in another transaction. */
-		recording.committed |= is_commit;
-		recording.forbidden = true;
-	}
-	else if (!is_commit && conflict_is_rolled_back() && recording_is_replayable() && recording.current == NULL)
-	{
-		memset(&failure, 0, sizeof(failure));
-		replay_phase = REPLAY_FAILED;
-	}
-	else
 		recording_transaction_end();
+		return;
+	}
+
+	/* The steps are still in use. A procedure may go on in another transaction. */
+	recording.forbidden = true;
+	if (is_commit)
+		replay_enter(REPLAY_COMMITTED);
 }
 
 void
 replay_plain_read_ends(void)
 {
-	if (!recording_is_at_rest)
+	if (replay_phase != REPLAY_AT_REST)
 		replay_transaction_end(true);
 }
 
@@ -216,7 +215,7 @@ replay_plain_read_ends(void)
 static void
 roll_back(void)
 {
-	replay_phase = REPLAY_FAILED;
+	Assert(replay_phase == REPLAY_LOST);
 	HOLD_INTERRUPTS();
 	if (get_timeout_active(STATEMENT_TIMEOUT))
 		disable_timeout(STATEMENT_TIMEOUT, false);
@@ -231,16 +230,22 @@ roll_back(void)
 static void
 begin_attempt(void)
 {
-	uint64		winner = conflict_start_over();
+	conflict_start_over();
 
+	/* The main loop discards a pending cancel with any error. */
+	if (conflict_user_has_canceled())
+		QueryCancelPending = InterruptPending = true;
+	else
+		conflict_forget_user_cancel();	/* the steps get their first timestamps again */
 	count(REPLAY_ATTEMPTS);
 	recording.attempts++;
 	recording.postponed = NULL;
-	recording.differs = recording.is_block = rerun_is_ahead_of_client = false;
+	recording.differs = recording.is_block = false;
 	output_rewind();
 	effects_rewind();
-	replay_phase = REPLAY_RUNNING;
-	(void) node_wait_applied(winner, node_monotonic_us() + WINNER_WAIT_US);
+	replay_enter(REPLAY_BEHIND);
+	CHECK_FOR_INTERRUPTS();
+	(void) node_wait_applied(conflict_winner(), node_monotonic_us() + WINNER_WAIT_US);
 }
 
 /*
@@ -253,13 +258,13 @@ attempt_failed(void)
 	int			code = geterrcode();
 	bool		refused = conflict_was_raised() && code == ERRCODE_T_R_SERIALIZATION_FAILURE;
 
-	if (failure.error != NULL && (recording.committed || (rerun_is_ahead_of_client && !refused)))
+	if (replay_phase == REPLAY_COMMITTED || (replay_phase == REPLAY_AHEAD && !refused))
 	{
-		replay_phase = REPLAY_RECORDING;
+		replay_enter(REPLAY_RECORDING);
 		recording.forbidden = true;
 		PG_RE_THROW();
 	}
-	if (failure.error != NULL && code == ERRCODE_QUERY_CANCELED)
+	if (code == ERRCODE_QUERY_CANCELED)
 		failure.error = copy_error();
 	FlushErrorState();
 	return refused ? REPLAY_ATTEMPTS : code == ERRCODE_QUERY_CANCELED ? REPLAY_GIVEN_UP : REPLAY_DIFFERED;
@@ -267,15 +272,15 @@ attempt_failed(void)
 
 /* What became of it; REPLAY_ATTEMPTS if it calls for another. */
 static ReplayCounter
-attempt(void)
+attempt(bool synced)
 {
 	volatile ReplayCounter outcome;
 
 	PG_TRY();
 	{
 		begin_attempt();
-		outcome = rerun_steps(!failure.own_sync && !recording.has_rest, failure.deadline) ? REPLAY_SUCCEEDED : REPLAY_DIFFERED;
-		if (outcome != REPLAY_SUCCEEDED && recording.committed)
+		outcome = rerun_steps(synced, failure.deadline) ? REPLAY_SUCCEEDED : REPLAY_DIFFERED;
+		if (outcome != REPLAY_SUCCEEDED && replay_phase == REPLAY_COMMITTED)
 			ereport(ERROR,
 					(errcode(ERRCODE_INVALID_TRANSACTION_TERMINATION),
 					 errmsg("a procedure committed in a replay that gave other results"),
@@ -287,12 +292,15 @@ attempt(void)
 	}
 	PG_END_TRY();
 	if (outcome != REPLAY_SUCCEEDED)
+	{
+		replay_enter(REPLAY_LOST);
 		roll_back();
+	}
 	return outcome;
 }
 
 /* Leave the session as the first failure had left it. */
-static void
+static _Noreturn void
 give_up(ReplayCounter outcome, bool in_block)
 {
 	ErrorData  *error = failure.error;
@@ -303,9 +311,7 @@ give_up(ReplayCounter outcome, bool in_block)
 	output_restore();
 	recording_clear();
 	recording.forbidden = true;
-	replay_phase = REPLAY_RECORDING;
-	if (error == NULL)
-		return;
+	replay_enter(REPLAY_RECORDING);
 	if (error->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE)
 		error->detail = psprintf("%s%s%s", error->detail ? error->detail : "", error->detail ? "\n" : "",
 								 outcome == REPLAY_DIFFERED ? "A replay did not give the results that the client has seen." :
@@ -316,35 +322,32 @@ give_up(ReplayCounter outcome, bool in_block)
 static void
 replay(void)
 {
-	const ReplayStep *last = llast(recording.steps);
-	int			rest = last->ordinal >= 0 && failure.error != NULL ? last->ordinal + 1 : 0;
-	const char *source = rest > 0 ? MemoryContextStrdup(MessageContext, last->source) : NULL;
+	ReplayStep	last = *(ReplayStep *) llast(recording.steps);
+	bool		is_simple = last.ordinal >= 0;
 	bool		in_block = IsTransactionBlock();
 	ReplayCounter outcome = REPLAY_ATTEMPTS;
 
+	if (is_simple)
+		last.source = MemoryContextStrdup(MessageContext, last.source);
 	output_save();
 	roll_back();
-	recording.has_rest = rest > 0;
 	while (outcome == REPLAY_ATTEMPTS)
-		outcome = recording.forbidden || recording.attempts >= quorum_max_replays ? REPLAY_GIVEN_UP : attempt();
+		outcome = recording.attempts < quorum_max_replays && effects_are_undone() ? attempt(!failure.own_sync && !is_simple) : REPLAY_GIVEN_UP;
 	count(outcome);
 	if (outcome != REPLAY_SUCCEEDED)
-	{
 		give_up(outcome, in_block);
-		return;
-	}
-	replay_phase = REPLAY_RECORDING;
-	if (recording.committed)
+	if (replay_phase == REPLAY_COMMITTED)
 	{
 		recording_transaction_end();
 		recording.forbidden = IsTransactionOrTransactionBlock();
 		recording.left_open = recording.forbidden;
 	}
-	if (rest > 0)
+	replay_enter(REPLAY_RECORDING);
+	if (is_simple)
 	{
 		recording.left_open = false;
-		recording_resume_at(rest);
-		rerun_rest(source, rest);
+		recording_resume_at(last.ordinal + 1);
+		rerun_rest(&last);
 	}
 }
 
@@ -376,16 +379,17 @@ ready_for_query(void)
 {
 	char		status;
 
-	if (replay_phase == REPLAY_FAILED)
+	if (replay_phase == REPLAY_LOST)
 		while_not_idle(replay);
 	else if (failure.own_sync)
 		while_not_idle(client_messages_skip_to_sync);	/* the replay has ended in an error */
 	else if (recording.left_open)
 		while_not_idle(rerun_commit_left_open);
+	MemoryContextReset(rerun_context);
 	if (failure.own_sync)
 	{
 		failure.own_sync = false;
-		skips_flush = true;
+		next_flush = FLUSH_IS_SKIPPED;
 		return 0;
 	}
 	ReportChangedGUCOptions();
@@ -393,7 +397,7 @@ ready_for_query(void)
 	(void) conflict_was_raised();
 	conflict_watch_errors();
 	recording_ready(status);
-	ready_in_block = status != 'I';
+	next_flush = status != 'I' ? FLUSH_AWAITS_CLIENT : FLUSH_SENDS;
 	return output_release() != 0 ? EOF : client_messages_put('Z', &status, 1);
 }
 
@@ -402,15 +406,14 @@ put_error(const char *data, size_t len)
 {
 	if (replay_absorbs_error())
 	{
-		failure.message_due = false;
+		replay_enter(REPLAY_LOST);
 		return 0;
 	}
 
 	/* It is FATAL, or an interrupt between the failure and its replay. */
 	if (replay_phase != REPLAY_RECORDING)
 	{
-		replay_phase = REPLAY_RECORDING;
-		failure.is_put_off = false;
+		replay_enter(REPLAY_RECORDING);
 		recording_clear();
 	}
 	recording.forbidden = true;
@@ -423,16 +426,11 @@ put_recorded(char type, const char *data, size_t len)
 {
 	int			result;
 
-	recording_is_at_rest = false;
+	replay_end_rest();
 	if (MyBackendType != B_BACKEND)
 		return client_messages_put(type, data, len);
 	if (type == 'E')
 		return put_error(data, len);
-	if (failure.is_put_off)
-	{
-		ready_in_block = type == 'Z';
-		return client_messages_put(type, data, len);
-	}
 	if (type == 'Z')
 		return ready_for_query();
 	if (recording.stepless != NULL)
@@ -450,14 +448,14 @@ end_lone_read(const char *data, size_t len)
 	if (!plain_read_so_far() || !client_messages_sync_is_next())
 		return put_recorded('C', data, len);
 	recording_interrupted();
-	recording_is_at_rest = true;
+	replay_enter(REPLAY_AT_REST);
 	return output_release_rows() != 0 ? EOF : client_messages_put('C', data, len);
 }
 
 static int
 put_message(char type, const char *data, size_t len)
 {
-	if (recording_is_at_rest && (type == '2' || type == 'T' || type == 'Z' || type == '1'))
+	if (replay_phase == REPLAY_AT_REST && (type == '2' || type == 'T' || type == 'Z' || type == '1'))
 		return client_messages_put(type, data, len);
 	if (recording.stepless != NULL && type == 'C')
 		return end_lone_read(data, len);
@@ -466,59 +464,69 @@ put_message(char type, const char *data, size_t len)
 	return put_recorded(type, data, len);
 }
 
-/* The transaction was rolled back while idle, and the client has sent something. */
-static pg_noinline void
-before_request(void)
+/* The next statement is parsed, bound and timed in the stand-in, which therefore needs the block's settings. */
+static void
+idle_wakeup(void)
 {
-	char		input[PEEK_SIZE];
-	int			next;
+	List	   *settings;
 
-	failure.is_put_off = !recording.changes_settings &&
-		next_statement_is_not_run(input, idle_client_peek(input, sizeof(input)));
-	if (failure.is_put_off)
+	if (!conflict_is_victim())
 		return;
-	next = client_messages_peek();
-	if (next != EOF && next != 'X')
-		while_not_idle(replay);
-	else
-		replay_phase = REPLAY_RECORDING;
+	MemoryContextSwitchTo(MessageContext);
+	recording.forbidden = !recording_is_replayable() || !effects_are_undone();
+	settings = session_settings_of_transaction();
+	replay_enter(REPLAY_LOST);
+	conflict_roll_back_idle();
+	PG_TRY();
+	{
+		if (!recording.forbidden)
+		{
+			start_time_set(recording.began, GetCurrentStatementStartTimestamp());
+			session_settings_set_local(settings);
+		}
+	}
+	PG_CATCH();
+	{
+		/* An idle client must get no error. This one has ended idle_client_wait()'s hold. */
+		HOLD_CANCEL_INTERRUPTS();
+		FlushErrorState();
+		recording.forbidden = true;
+		conflict_begin_stand_in();
+	}
+	PG_END_TRY();
+	replay_enter(REPLAY_RECORDING);
 }
 
 static pg_noinline int
 flush_recorded(void)
 {
+	NextFlush	this_flush = next_flush;
 	int			result;
 
-	if (skips_flush || (replay_phase != REPLAY_RECORDING && !failure.is_put_off))
-	{
-		skips_flush = false;
+	next_flush = FLUSH_SENDS;
+	if (this_flush == FLUSH_IS_SKIPPED || replay_phase != REPLAY_RECORDING)
 		return 0;
-	}
 	if (recording.stepless != NULL)
 		recording_make_step();
 	if (output_release() != 0)
 		return EOF;
 	result = client_messages_flush();
-	if (!ready_in_block)
-		return result;
-	ready_in_block = false;
-	if (result == 0)
-		idle_client_wait(conflict_idle_wakeup);
-	if (replay_phase == REPLAY_FAILED)
-		before_request();
+	if (result == 0 && this_flush == FLUSH_AWAITS_CLIENT)
+		idle_client_wait(idle_wakeup);
 	return result;
 }
 
 static int
 flush(void)
 {
-	return recording_is_at_rest ? client_messages_flush() : flush_recorded();
+	return replay_phase == REPLAY_AT_REST ? client_messages_flush() : flush_recorded();
 }
 
 void
 replay_install(void)
 {
 	recording_context = AllocSetContextCreate(TopMemoryContext, "pg_quorum replay", ALLOCSET_DEFAULT_SIZES);
+	rerun_context = AllocSetContextCreate(TopMemoryContext, "pg_quorum rerun", ALLOCSET_DEFAULT_SIZES);
 	error_context = AllocSetContextCreate(TopMemoryContext, "pg_quorum replay error", ALLOCSET_SMALL_SIZES);
 	client_messages_install(put_message, flush);
 }

@@ -32,11 +32,13 @@ typedef struct ReplayStep
 	int			number;			/* its place in Recording.steps */
 	const char *source;
 	TimestampTz started;
+	bool		conforming_strings; /* the setting when source arrived */
 
 	/* Simple protocol: which statement of source it is. Extended protocol: -1. */
 	int			ordinal;
 
 	/* extended protocol only */
+	const char *statement_name; /* NULL: the unnamed one */
 	const char *portal_name;
 	ParamListInfo params;
 	int			nformats;
@@ -50,11 +52,19 @@ typedef struct ReplayStep
 	ResultDigest matched;		/* how much of that the replay has produced */
 } ReplayStep;
 
+/*
+ * The state of the transaction that the client believes in. Each attempt at it is a
+ * transaction of its own to PostgreSQL. replay_enter() has the transitions.
+ */
 typedef enum ReplayPhase
 {
+	REPLAY_AT_REST,				/* idle, or but for a lone read; messages pass unseen */
 	REPLAY_RECORDING,
-	REPLAY_FAILED,				/* the transaction is lost, and its recording is kept */
-	REPLAY_RUNNING
+	REPLAY_ABSORBING,			/* it has lost, and the error is yet to come as a message */
+	REPLAY_LOST,				/* it is rolled back, and its recording is kept */
+	REPLAY_BEHIND,				/* an attempt runs what the client takes for done */
+	REPLAY_AHEAD,				/* ... and now what the client waits for */
+	REPLAY_COMMITTED			/* the attempt cannot be taken back */
 } ReplayPhase;
 
 /* The current transaction. What it points to is in recording_context. */
@@ -66,31 +76,49 @@ typedef struct Recording
 	Portal		stepless;		/* in place of `current`: recording_make_step() */
 	bool		forbidden;		/* it cannot be replayed; steps are incomplete */
 	bool		is_block;		/* it has had BEGIN */
-	bool		changes_settings;	/* by SET or set_config() */
 	bool		committing;		/* since its last step */
 	bool		left_open;		/* by a replay in a pipeline: we commit it at Sync */
 	ErrorData  *postponed;		/* replay_postpones_error() */
 	int			attempts;
 	List	   *notices;		/* output.c */
-	List	   *values;			/* effects.c */
+	bool		differs;		/* the running attempt, from what the client has seen */
+
+	/* effects.c */
+	uint64		held_cursors;	/* their state before the transaction */
+	int			settings_use;
+	int			placeholders;	/* before it had both read and changed settings */
+	List	   *values;
 	int			values_used;	/* all before this one */
 	bool		reads_old_value;
-
-	/* of the running attempt */
-	bool		differs;		/* from what the client has seen */
-	bool		committed;
-	bool		has_rest;		/* a simple query goes on after the last step */
 } Recording;
-
-/*
- * The session was idle at its last ReadyForQuery, and has since done no more than bind
- * and finish a lone read. Nothing is recorded or held, so messages pass unseen.
- */
-extern bool recording_is_at_rest;
 
 extern Recording recording;
 extern ReplayPhase replay_phase;
 extern MemoryContext recording_context;
+
+static inline void
+replay_enter(ReplayPhase phase)
+{
+	static const uint8 comes_from[] PG_USED_FOR_ASSERTS_ONLY = {
+		[REPLAY_AT_REST] = 1 << REPLAY_RECORDING,
+		[REPLAY_RECORDING] = PG_UINT8_MAX,	/* an error for the client ends any phase */
+		[REPLAY_ABSORBING] = 1 << REPLAY_RECORDING,
+		[REPLAY_LOST] = 1 << REPLAY_RECORDING | 1 << REPLAY_ABSORBING | 1 << REPLAY_BEHIND | 1 << REPLAY_AHEAD,
+		[REPLAY_BEHIND] = 1 << REPLAY_LOST,
+		[REPLAY_AHEAD] = 1 << REPLAY_BEHIND,
+		[REPLAY_COMMITTED] = 1 << REPLAY_BEHIND | 1 << REPLAY_AHEAD | 1 << REPLAY_COMMITTED
+	};
+
+	Assert((comes_from[phase] & 1 << replay_phase) != 0);
+	replay_phase = phase;
+}
+
+static inline void
+replay_end_rest(void)
+{
+	if (replay_phase == REPLAY_AT_REST)
+		replay_enter(REPLAY_RECORDING);
+}
 
 /* ---------- record.c ---------- */
 
@@ -108,6 +136,8 @@ extern uint32 recording_shape(TupleDesc desc);
 
 /* ---------- effects.c ---------- */
 
+/* Would a rollback leave the session as the first run has found it? */
+extern bool effects_are_undone(void);
 extern void effects_rewind(void);
 
 /* ---------- output.c ---------- */
@@ -125,8 +155,8 @@ extern bool output_matches(const ReplayStep *step, bool finished);
 
 /* ---------- rerun.c ---------- */
 
-/* True: an error raised now would be news to the client. */
-extern bool rerun_is_ahead_of_client;
+/* What a step needs while it runs. It is never deleted: a (sub)transaction returns to the context that it began in. */
+extern MemoryContext rerun_context;
 
 /*
  * Run all steps in a new transaction; false if a result differs. It is committed if
@@ -135,8 +165,8 @@ extern bool rerun_is_ahead_of_client;
  */
 extern bool rerun_steps(bool synced, TimestampTz deadline);
 
-/* The statements of a simple query from this one on, as PostgreSQL would have run them. */
-extern void rerun_rest(const char *source, int ordinal);
+/* The statements of a simple query after this one, as PostgreSQL would have run them. */
+extern void rerun_rest(const ReplayStep *step);
 
 extern void rerun_commit_left_open(void);
 

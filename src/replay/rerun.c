@@ -4,8 +4,10 @@
  *		Executing recorded statements.
  *
  * This follows exec_simple_query() and exec_execute_message(), which are private
- * to postgres.c. Each statement is planned again from its text, with its
- * parameters. We are called at ReadyForQuery or in place of reading a message,
+ * to postgres.c. A statement that is still prepared is bound again, and any
+ * other is planned from its text.
+ *
+ * We are called at ReadyForQuery or in place of reading a message,
  * where PostgreSQL has no command open, and leave none open either.
  *
  *-------------------------------------------------------------------------
@@ -14,8 +16,10 @@
 
 #include "access/printtup.h"
 #include "access/xact.h"
+#include "commands/prepare.h"
 #include "miscadmin.h"
 #include "parser/analyze.h"
+#include "parser/parser.h"
 #include "pgstat.h"
 #include "storage/proc.h"
 #include "tcop/pquery.h"
@@ -29,7 +33,7 @@
 #include "pg/start_time.h"
 #include "replay/replay_internal.h"
 
-/* A query string, in MessageContext, where it outlasts the recording. */
+/* A query string, in rerun_context, where it outlasts the recording. */
 typedef struct ParsedQuery
 {
 	const char *recorded;
@@ -37,18 +41,18 @@ typedef struct ParsedQuery
 	List	   *statements;
 } ParsedQuery;
 
-bool		rerun_is_ahead_of_client = false;
+MemoryContext rerun_context = NULL;
 
 static bool command_started = false;
 
-/* A (sub)transaction returns to the memory context that it began in, so that must outlast a replay. */
 static void
 start_command(void)
 {
-	MemoryContextSwitchTo(MessageContext);
+	MemoryContextSwitchTo(rerun_context);
 	if (!command_started)
 		StartTransactionCommand();
 	command_started = true;
+	MemoryContextSwitchTo(rerun_context);
 }
 
 /* Commits, unless in a block. */
@@ -57,23 +61,49 @@ finish_command(void)
 {
 	if (get_timeout_active(STATEMENT_TIMEOUT))
 		disable_timeout(STATEMENT_TIMEOUT, false);
-	MemoryContextSwitchTo(MessageContext);
+	MemoryContextSwitchTo(rerun_context);
 	if (command_started)
 		CommitTransactionCommand();
 	command_started = false;
 }
 
+/* Earlier statements of the same string may have changed how it is read. */
 static void
-parse(ParsedQuery *query, const char *source, MemoryContext context)
+parse(ParsedQuery *query, const ReplayStep *step)
 {
-	if (query->recorded == source)
+	const bool	conforming_strings = standard_conforming_strings;
+
+	if (query->recorded == step->source)
 		return;
-	MemoryContextSwitchTo(context);
-	query->recorded = source;
-	query->source = pstrdup(source);
+	debug_query_string = NULL;
+	MemoryContextReset(rerun_context);
+	MemoryContextSwitchTo(rerun_context);
+	query->recorded = step->source;
+	query->source = pstrdup(step->source);
 	debug_query_string = query->source;
 	pgstat_report_activity(STATE_RUNNING, query->source);
-	query->statements = pg_parse_query(query->source);
+	standard_conforming_strings = step->conforming_strings;
+	PG_TRY();
+	{
+		query->statements = pg_parse_query(query->source);
+	}
+	PG_FINALLY();
+	{
+		standard_conforming_strings = conforming_strings;
+	}
+	PG_END_TRY();
+}
+
+/* Its constants were read under the settings of that time. NULL: the client has closed it. */
+static CachedPlanSource *
+still_prepared(const ReplayStep *step, const Oid *types, int nparams)
+{
+	PreparedStatement *found = step != NULL && step->statement_name != NULL ? FetchPreparedStatement(step->statement_name, false) : NULL;
+	CachedPlanSource *prepared = found != NULL ? found->plansource : NULL;
+
+	if (prepared == NULL || strcmp(prepared->query_string, step->source) != 0 || prepared->num_params != nparams)
+		return NULL;
+	return nparams == 0 || memcmp(prepared->param_types, types, nparams * sizeof(Oid)) == 0 ? prepared : NULL;
 }
 
 /* step: NULL for a simple query. */
@@ -86,20 +116,30 @@ make_portal(const char *name, const char *source, RawStmt *statement, const Repl
 	int			nparams = params != NULL ? params->numParams : 0;
 	Oid		   *types = palloc_array(Oid, nparams + 1);
 	bool		needs_snapshot = analyze_requires_snapshot(statement);
-	CommandTag	tag = CreateCommandTag(statement->stmt);
-	List	   *plans;
+	CachedPlanSource *prepared;
 
 	for (int i = 0; i < nparams; i++)
 		types[i] = params->params[i].ptype;
+	if (step != NULL)
+		source = pstrdup(source);	/* a suspended portal outlasts it */
 	if (needs_snapshot)
 		PushActiveSnapshot(GetTransactionSnapshot());
-	plans = pg_plan_queries(pg_analyze_and_rewrite_fixedparams(copyObject(statement), source, types, nparams, NULL),
-							source, CURSOR_OPT_PARALLEL_OK, params);
+	prepared = still_prepared(step, types, nparams);
+	if (prepared != NULL)
+	{
+		CachedPlan *plan = GetCachedPlan(prepared, params, NULL, NULL);
+
+		PortalDefineQuery(portal, NULL, source, prepared->commandTag, plan->stmt_list, plan);
+	}
+	else
+	{
+		CommandTag	tag = CreateCommandTag(statement->stmt);
+		List	   *queries = pg_analyze_and_rewrite_fixedparams(step != NULL ? copyObject(statement) : statement, source, types, nparams, NULL);
+
+		PortalDefineQuery(portal, NULL, source, tag, pg_plan_queries(queries, source, CURSOR_OPT_PARALLEL_OK, params), NULL);
+	}
 	if (needs_snapshot)
 		PopActiveSnapshot();
-
-	/* A suspended portal outlasts the source. */
-	PortalDefineQuery(portal, NULL, step != NULL ? pstrdup(source) : source, tag, plans, NULL);
 	portal->visible = step != NULL;
 	MemoryContextSwitchTo(old);
 	CHECK_FOR_INTERRUPTS();
@@ -189,7 +229,7 @@ run_extended(const ParsedQuery *query, const ReplayStep *step)
 }
 
 static bool
-run_step(ParsedQuery *query, ReplayStep *step, TimestampTz deadline, MemoryContext context)
+run_step(ParsedQuery *query, ReplayStep *step, TimestampTz deadline)
 {
 	bool		same;
 
@@ -202,10 +242,10 @@ run_step(ParsedQuery *query, ReplayStep *step, TimestampTz deadline, MemoryConte
 	if (deadline != 0)
 		enable_timeout_at(STATEMENT_TIMEOUT, deadline);
 	output_replies_before(step->number);
-	rerun_is_ahead_of_client = step == llast(recording.steps) && !step->seen_whole;
+	if (replay_phase == REPLAY_BEHIND && step == llast(recording.steps) && !step->seen_whole)
+		replay_enter(REPLAY_AHEAD);
 	recording.current = step;
-	parse(query, step->source, context);
-	MemoryContextSwitchTo(context);
+	parse(query, step);
 	same = step->ordinal >= 0 ? run_simple(query, step->ordinal, step) : run_extended(query, step);
 	recording.current = NULL;
 	return same && output_matches(step, true);
@@ -214,18 +254,18 @@ run_step(ParsedQuery *query, ReplayStep *step, TimestampTz deadline, MemoryConte
 bool
 rerun_steps(bool synced, TimestampTz deadline)
 {
-	MemoryContext context = AllocSetContextCreate(MessageContext, "pg_quorum rerun", ALLOCSET_DEFAULT_SIZES);
 	ParsedQuery query = {0};
 	ListCell   *lc;
 
 	command_started = false;
 	foreach(lc, recording.steps)
 	{
-		if (!run_step(&query, lfirst(lc), deadline, context))
+		if (!run_step(&query, lfirst(lc), deadline))
 			return false;
 	}
 	output_replies_before(INT_MAX);
-	rerun_is_ahead_of_client = true;
+	if (replay_phase == REPLAY_BEHIND)
+		replay_enter(REPLAY_AHEAD);
 
 	/* Only a block can stay open without PostgreSQL's main loop knowing. */
 	if (command_started && synced)
@@ -235,23 +275,21 @@ rerun_steps(bool synced, TimestampTz deadline)
 	recording.left_open = command_started && !synced;
 	finish_command();
 	debug_query_string = NULL;
-	MemoryContextDelete(context);
 	return true;
 }
 
 void
-rerun_rest(const char *source, int ordinal)
+rerun_rest(const ReplayStep *step)
 {
 	ParsedQuery query = {0};
 
 	command_started = false;
-	parse(&query, source, MessageContext);
-	for (; ordinal < list_length(query.statements); ordinal++)
+	parse(&query, step);
+	for (int ordinal = step->ordinal + 1; ordinal < list_length(query.statements); ordinal++)
 	{
 		start_command();
 		if (StatementTimeout > 0)
 			enable_timeout_after(STATEMENT_TIMEOUT, StatementTimeout);
-		MemoryContextSwitchTo(MessageContext);
 		(void) run_simple(&query, ordinal, NULL);
 	}
 	debug_query_string = NULL;

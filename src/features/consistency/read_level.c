@@ -263,7 +263,7 @@ read_reach(ReadLevel level, ReadReached *reached)
 	}
 	PG_CATCH();
 	{
-		if (geterrcode() == ERRCODE_QUERY_CANCELED && conflict_is_victim())
+		if (geterrcode() == ERRCODE_QUERY_CANCELED && conflict_cancelled_us())
 		{
 			FlushErrorState();
 			conflict_raise_if_victim();

@@ -324,6 +324,122 @@ is(canceled(simple($GATE)), 'T error:40001 ready:E', 'a replay that differs befo
 is($client->run('ROLLBACK TO s'), 'error:40001 ready:E', 'cannot be resumed from there');
 is($client->run('ROLLBACK') . ' ' . rows(), 'ROLLBACK ready:I 100 0 0', 'and leaves nothing');
 
+# Another session has the row by the time that the client goes on. Ends the block.
+sub behind_keeper
+{
+	my ($messages, @statements) = @_;
+
+	start($BLOCKS, "lock_timeout = '10s'");
+	overtaken($ADD, @statements);
+	$keeper->run("BEGIN; $ADD");
+	my $replies = $client->post($messages)->replies;
+	$_->run('ROLLBACK') for $keeper, $client;
+	return $replies;
+}
+
+$before = losses();
+is(behind_keeper(simple('/* done */ ABORT')), 'ROLLBACK ready:I', 'ROLLBACK of a lost block');
+is(behind_keeper(bound('ROLLBACK AND CHAIN') . SYNC, 'SET LOCAL work_mem = 100'), '1 2 n ROLLBACK ready:T', 'and of one with settings');
+is(losses(), $before, 'replays nothing');
+is(behind_keeper(simple('SELECT 1'), "SET LOCAL statement_timeout = '300ms'"), 'error:57014 ready:E', 'statement_timeout ends the replay of a block');
+is(behind_keeper(simple('COMMIT'), "SET statement_timeout = '300ms'") . ' ' . rows(), 'error:57014 ready:I 100 0 0', 'also at COMMIT');
+
+$c->ddl('CREATE ROLE clerk; GRANT ALL ON t TO clerk');
+start($BLOCKS);
+overtaken("SET LOCAL DateStyle = 'DMY'", 'SET LOCAL log_min_duration_statement = 99999', 'SET LOCAL ROLE clerk', $ADD);
+is($client->post(bound('SELECT $1::date, current_user', '01/02/2020'), SYNC)->replies, '1 2 T [2020-02-01|clerk] SELECT_1 ready:T',
+	'parameters are read under the settings of a lost block');
+is($client->run("COMMIT; SELECT '01/02/2020'::date, current_user = session_user"), 'COMMIT T [2020-01-02|t] SELECT_1 ready:I', 'which end with it');
+
+# --- whose cancel it is ---
+
+sub cancel_client { $keeper->run('SELECT pg_cancel_backend(' . $client->pid . ')'); }
+
+start("lock_timeout = '10s'");
+$keeper->run("BEGIN; $GATE");
+overtaken($ADD);
+$client->run('ROLLBACK');
+$client->post(simple('DELETE FROM gate'));
+wait_at_gate();
+cancel_client();
+is($client->replies, 'error:57014 ready:I', "a cancel right after a lost block is the client's");
+
+$client->post(simple($SLOW));
+wait_at_gate();
+my $VICTIMS = 'SELECT sessions_canceled FROM quorum.stat_replication';
+$before = $here->safe_psql('postgres', $VICTIMS);
+kill 'STOP', $client->pid;
+cancel_client();
+win();
+$c->wait_until('it is a victim', sub { $c->ask($here, $VICTIMS) > $before });
+kill 'CONT', $client->pid;
+is($client->replies, 'error:57014 ready:I', 'so is one that arrives together with that of a conflict');
+$keeper->run('ROLLBACK');
+is(rows(), '200 0 0', 'neither statement is done');
+
+my $ended = WireClient->new($here);
+$ended->run("BEGIN; $ADD");
+win();
+$c->settle;
+$ended->run('ROLLBACK');
+$keeper->run('SELECT pg_terminate_backend(' . $ended->pid . ')');
+is($ended->replies('E'), 'error:57P01', "a termination right after a lost block is the administrator's");
+
+start($BLOCKS);
+overtaken($ADD);
+cancel_client();
+is($client->run('COMMIT'), 'COMMIT ready:I', 'a cancel of an idle session does not reach its replay');
+
+# --- state of the session that a rollback does not restore, or that a replay reads again ---
+
+foreach my $use ('FETCH c INTO n', 'MOVE c', 'CLOSE c')
+{
+	start();
+	$client->run('CLOSE ALL; DECLARE held CURSOR WITH HOLD FOR SELECT generate_series(1, 9)');
+	is(refused(simple("DO \$\$ DECLARE c refcursor = 'held'; n int; BEGIN $use; $ADD; END \$\$")), 'error:40001 ready:I', "no replay after $use of a held cursor");
+}
+start();
+$client->run($_) for 'DECLARE held CURSOR WITH HOLD FOR SELECT generate_series(1, 9)', 'FETCH held';
+is(refused(simple($ADD)) . ' ' . $client->run('FETCH held; CLOSE held'), 'UPDATE_1 ready:I T [2] FETCH_1 CLOSE_CURSOR ready:I', 'one that is left alone is no obstacle');
+is(canceled(parse('SELECT 1') . PlainQuery::message('B', pack 'Z*Z*nnn', 'waiting', '', 0, 0, 0) . bound($SLOW)
+	  . PlainQuery::message('E', pack 'Z*N', 'waiting', 0) . SYNC), '1 2 1 2 T error:40001 ready:I', 'no replay while a portal waits to be executed');
+
+start();
+my $ONCE = "$ADD AND CASE WHEN current_setting('app.%s', true) IS NULL THEN set_config('app.%1\$s', 'x', true) = 'x' END";
+is(refused(simple(sprintf $ONCE, 'guard')), 'error:40001 ready:I', 'nor after testing and creating a setting');
+is(refused(simple("SELECT FROM set_config('app.tenant', '1', true); $ADD AND id = current_setting('app.tenant', true)::int")),
+	'T [] SELECT_1 UPDATE_1 ready:I', 'but after creating and then reading one');
+
+start();
+$client->run('CREATE TEMP SEQUENCE numbers');
+is(refused(simple("$ADD RETURNING (SELECT max(nextval('numbers')) FROM generate_series(1, 30000))")), 'T [30000] UPDATE_1 ready:I',
+	'a replay gets all values of a sequence again');
+like(refused(simple("$ADD RETURNING (SELECT last_value FROM numbers), nextval('numbers')")), qr/error:40001/, 'no replay after reading a sequence as a table');
+
+start();
+$client->post(parse("$ADD RETURNING date '01/02/2020'", 'dated'), SYNC)->replies;
+$client->run("SET DateStyle = 'DMY'");
+is(refused(bind_to('dated', 0) . execute() . SYNC), '2 [2020-01-02] UPDATE_1 ready:I', 'a prepared statement keeps the constants that it was prepared with');
+start('escape_string_warning = off');
+like(canceled(simple("SET standard_conforming_strings = off; $SLOW; SELECT length('\\n')")), qr/\[2\] SELECT_1 ready:I$/,
+	'a query string is read as it was when it arrived');
+
+start();
+is(refused(simple("$ADD AND random() < 2")), 'UPDATE_1 ready:I', 'random() is replayed');
+$client->run('SELECT setseed(0.5)');
+is(refused(simple("$ADD AND random() < 2")), 'error:40001 ready:I', 'unless the session has chosen a seed');
+
+sub peak_kb { return (PostgreSQL::Test::Utils::slurp_file('/proc/' . $client->pid . '/status') =~ /VmPeak:\s*(\d+)/)[0]; }
+
+my $UPSERT = 'INSERT INTO t SELECT * FROM (VALUES ' . join(',', map { "($_,1)" } 1 .. 28_000) . ') s (id) WHERE id = 1 ON CONFLICT (id) DO UPDATE SET v = 1';
+start();
+hold_apply('on');
+win();
+my @peaks = map { $client->run("SET quorum.max_replays = $_"); $client->run($UPSERT); peak_kb() } 1, 5;
+hold_apply('off');
+like($client->{error}, qr/refused as well: 5\./, 'a long statement keeps losing');
+cmp_ok($peaks[1] - $peaks[0], '<', 10_000, "and further attempts take no further memory (kB: @peaks)");
+
 is(counter('succeeded > 0 AND differed > 0 AND given_up > 0'), 't', 'quorum.stat_replay counts the outcomes');
 $c->tables_equal('t', 'at the end');
 done_testing();
