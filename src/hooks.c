@@ -230,13 +230,7 @@ function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 static pg_noinline bool
 before_changes(const PlannedStmt *stmt, int eflags)
 {
-	bool		no_effect;
-
-	if ((eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
-		return false;
-	no_effect = is_replicating_session() && skipped_query(stmt);
-	refused_often_statement(stmt);
-	return no_effect;
+	return (eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && is_replicating_session() && skipped_query(stmt);
 }
 
 /* A query has started that changes or locks rows, or is SERIALIZABLE. */
@@ -248,7 +242,7 @@ watch_query(QueryDesc *query, int eflags, bool no_effect)
 	if (!is_replicating_session())
 		return;
 	if ((eflags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
-		claim_await_query(stmt);
+		claim_before_query(query);
 	if (no_effect)
 		skipped_change_nothing(query);
 	else if (stmt->resultRelations != NIL)
@@ -341,14 +335,6 @@ executor_run(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXEC
 
 /* ---------- utility statements ---------- */
 
-static bool
-begins_transaction(Node *stmt)
-{
-	return IsA(stmt, TransactionStmt) &&
-		(castNode(TransactionStmt, stmt)->kind == TRANS_STMT_BEGIN ||
-		 castNode(TransactionStmt, stmt)->kind == TRANS_STMT_START);
-}
-
 /* True: it was COMMIT or ROLLBACK PREPARED of one of the cluster's transactions. */
 static bool
 run_two_phase_statement(const Utility *u)
@@ -378,8 +364,6 @@ run_utility(Utility *u)
 		utility_execute(u);
 		if (IsA(stmt, NotifyStmt))
 			notify_issued(castNode(NotifyStmt, stmt)->conditionname, castNode(NotifyStmt, stmt)->payload);
-		if (begins_transaction(stmt))
-			refused_often_begin();
 		FEATURES_CALL(schema_event, SCHEMA_CHANGE_LOCAL, stmt);
 	}
 	else if (replication_is_applying() || !large_object_run_utility(u))

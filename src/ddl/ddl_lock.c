@@ -619,7 +619,7 @@ ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode)
 /* ---------- claims ---------- */
 
 uint64
-ddl_lock_try_claim(const List *table_ids)
+ddl_lock_try_claim(const List *table_ids, bool times_out)
 {
 	RaftXactId	xact_id = commit_xact_id();
 	NodePart	part = ddl_lock_payload(DDL_LOCK_CLAIM, xact_id, table_ids, node_applied_index());
@@ -630,7 +630,7 @@ ddl_lock_try_claim(const List *table_ids)
 	has_claims = true;
 	(void) enter_owner(xact_id);
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	if ((owner = find_owner(xact_id)) != NULL)
+	if (!times_out && (owner = find_owner(xact_id)) != NULL)
 		owner->deadline_us = PG_INT64_MAX;
 	SpinLockRelease(&ddl_lock_shared->mutex);
 

@@ -39,10 +39,10 @@ extern void ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode);
 extern bool ddl_lock_is_held(const List *table_ids);
 
 /*
- * Claims (rows/large/claim.c) last as long as their transaction, and one member's do not
- * exclude each other. Returns the index of the claim, applied here; 0: try again.
+ * Claims (rows/large/claim.c) last as long as their transaction, or quorum.ddl_lock_timeout. One member's
+ * do not exclude each other. Returns the index of the claim, applied here; 0: try again.
  */
-extern uint64 ddl_lock_try_claim(const List *table_ids);
+extern uint64 ddl_lock_try_claim(const List *table_ids, bool times_out);
 
 /* These are about claims of other members. The wait may time out. */
 extern bool ddl_lock_has_claims(void);
@@ -76,13 +76,5 @@ extern void ddl_lock_exit(void);
 
 /* Outside a transaction: what is due. Returns when to call again, in ms. */
 extern long ddl_lock_work(void);
-
-/* ---------- refused_often.c ---------- */
-
-struct PlannedStmt;
-
-extern void refused_often_note(bool in_log, bool in_favour_of_another);
-extern void refused_often_begin(void);
-extern void refused_often_statement(const struct PlannedStmt *stmt);
 
 #endif							/* PGQ_DDL_LOCK_H */

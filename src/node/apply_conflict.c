@@ -76,6 +76,7 @@
 #include "node/stats.h"
 #include "pg/lock_queue.h"
 #include "settings.h"
+#include "xact/state.h"
 
 #define SIGNAL_INTERVAL_US		INT64CONST(20000)	/* between two wake-ups of
 													 * one victim */
@@ -99,6 +100,7 @@ typedef struct ConflictSlot
 	pg_atomic_uint64 index;		/* the entry that it blocks */
 	char		table[NAMEDATALEN]; /* table being applied; written before
 									 * victim */
+	uint32		table_id;		/* likewise */
 	pg_atomic_uint64 victim_since_us;
 	pg_atomic_uint64 signalled_us;
 	pg_atomic_uint32 in_statement;	/* a cancel would fail a running statement */
@@ -123,6 +125,7 @@ typedef struct ConflictShared
 {
 	/* apply worker writes, anyone reads; a torn name is harmless */
 	char		table[NAMEDATALEN];
+	uint32		table_id;		/* 0: it wants more than rows */
 	pg_atomic_uint64 sparing_since_us;	/* conflict_spare_writers; 0: not */
 	ConflictSlot slots[FLEXIBLE_ARRAY_MEMBER];	/* MaxBackends */
 } ConflictShared;
@@ -154,6 +157,7 @@ conflict_shmem_init(void)
 	if (found)
 		return;
 	memset(shared->table, 0, sizeof(shared->table));
+	shared->table_id = 0;
 	pg_atomic_init_u64(&shared->sparing_since_us, 0);
 	for (int i = 0; i < MaxBackends; i++)
 	{
@@ -207,21 +211,15 @@ conflict_is_victim(void)
 	return slot != NULL && is_mine(&slot->victim);
 }
 
-/*
- * Called at end of transaction, when our virtual id is already gone; a mark
- * that we have not seen before must be for that transaction.
- */
-bool
-conflict_was_victim(void)
+void
+conflict_note_loss(void)
 {
-	static uint64 seen = 0;
-	ConflictSlot *slot = my_slot();
-	uint64		mark = slot ? pg_atomic_read_u64(&slot->victim) : 0;
-
-	if (mark == 0 || mark == seen || (uint32) (mark >> 32) != (uint32) compat_proc_backend(MyProc))
-		return false;
-	seen = mark;
-	return true;
+	xact_lose();
+	if (xact.loss.index != 0 || !conflict_is_victim())
+		return;
+	pg_read_barrier();
+	xact.loss.index = conflict_winner();
+	xact.loss.table_id = my_slot()->table_id;
 }
 
 /*
@@ -355,10 +353,18 @@ conflict_table(void)
 }
 
 void
+conflict_note_rows(const char *name, uint32 table_id)
+{
+	if (MyProcPid != node_apply_pid())
+		return;
+	strlcpy(shared->table, name ? name : "", sizeof(shared->table));
+	shared->table_id = table_id;
+}
+
+void
 conflict_note_table(const char *name)
 {
-	if (MyProcPid == node_apply_pid())
-		strlcpy(shared->table, name ? name : "", sizeof(shared->table));
+	conflict_note_rows(name, 0);
 }
 
 void
@@ -465,6 +471,7 @@ conflict_mark_victim(PGPROC *proc, int pid, uint64 index, int64 now_us)
 	{
 		pg_atomic_write_u64(&slot->index, index);
 		strlcpy(slot->table, shared->table, sizeof(slot->table));
+		slot->table_id = shared->table_id;
 		pg_atomic_write_u64(&slot->victim_since_us, now_us);
 		pg_atomic_write_u64(&slot->signalled_us, 0);
 		pg_write_barrier();

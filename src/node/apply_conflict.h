@@ -41,8 +41,8 @@ extern _Noreturn void conflict_raise_if_victim(void);	/* ereport 40001 */
 extern bool conflict_cancelled_us(void);
 extern bool conflict_terminated_us(void);
 
-/* Was the transaction that just ended a victim? Returns true only once. */
-extern bool conflict_was_victim(void);
+/* xact_lose(), and xact.loss if the transaction is a victim. */
+extern void conflict_note_loss(void);
 
 /* The entry that this process blocked. */
 extern uint64 conflict_winner(void);
@@ -51,6 +51,7 @@ extern uint64 conflict_winner(void);
 extern const char *conflict_table(void);
 extern void conflict_note_table(const char *name);	/* before it locks; NULL:
 													 * a schema statement */
+extern void conflict_note_rows(const char *name, uint32 table_id);
 extern int	conflict_errdetail(uint64 index, const char *table);
 
 /*

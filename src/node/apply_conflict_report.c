@@ -37,7 +37,6 @@
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "node/stats.h"
-#include "xact/state.h"
 
 static int	nesting = 0;
 
@@ -52,7 +51,7 @@ int
 conflict_errcode(void)
 {
 	raised = true;
-	xact_lose();
+	conflict_note_loss();
 	return errcode(ERRCODE_T_R_SERIALIZATION_FAILURE);
 }
 
@@ -231,6 +230,7 @@ void
 conflict_roll_back_idle(void)
 {
 	stats_add(STAT_ABORTED_BY_APPLY, 1);
+	conflict_note_loss();
 	conflict_begin_stand_in();
 	pgstat_report_activity(STATE_IDLEINTRANSACTION_ABORTED, NULL);
 }

@@ -38,7 +38,6 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
-#include "lib/plain_read.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
@@ -48,9 +47,7 @@
 #include "pg/start_time.h"
 #include "replay/replay_internal.h"
 #include "settings.h"
-
-/* How long a victim leaves its rows to the apply worker. */
-#define WINNER_WAIT_US	INT64CONST(1000000)
+#include "xact/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_stat_replay);
 
@@ -182,7 +179,8 @@ void
 replay_pre_commit(void)
 {
 	recording.committing = true;
-	if (WAIT_POINT_IS_SET("lose-once") && replay_phase == REPLAY_RECORDING && recording.attempts == 0 && recording_is_replayable())
+	if (WAIT_POINT_IS_SET("lose-once") && replay_phase == REPLAY_RECORDING && recording.attempts == 0 &&
+		recording_is_replayable() && effects_are_undone())
 		ereport(ERROR, (conflict_errcode(), errmsg("transaction loses its first attempt, for a test")));
 }
 
@@ -245,7 +243,6 @@ begin_attempt(void)
 	effects_rewind();
 	replay_enter(REPLAY_BEHIND);
 	CHECK_FOR_INTERRUPTS();
-	(void) node_wait_applied(conflict_winner(), node_monotonic_us() + WINNER_WAIT_US);
 }
 
 /*
@@ -445,7 +442,7 @@ put_recorded(char type, const char *data, size_t len)
 static pg_noinline int
 end_lone_read(const char *data, size_t len)
 {
-	if (!plain_read_so_far() || !client_messages_sync_is_next())
+	if (xact.state != XACT_LONE_READ || TransactionIdIsValid(MyProc->xid) || !client_messages_sync_is_next())
 		return put_recorded('C', data, len);
 	recording_interrupted();
 	replay_enter(REPLAY_AT_REST);

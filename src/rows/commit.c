@@ -27,6 +27,7 @@
 #include "node/mailbox.h"
 #include "node/stats.h"
 #include "rows/session.h"
+#include "rows/tables.h"
 #include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_current_xact_id);
@@ -132,6 +133,19 @@ name_conflict(const NodeAnswer *answer)
 }
 
 static void
+note_loss(const NodeAnswer *answer)
+{
+	Oid			relid;
+	Oid			indexid;
+	KeyKind		kind;
+
+	xact.loss.index = answer->conflict_index;
+	if (writeset_find_key(answer->conflict_key, &relid, &indexid, &kind) &&
+		(kind == KEY_TABLE || kind == KEY_ROW || kind == KEY_IDENTITY || kind == KEY_UNIQUE || kind == KEY_INEXACT || kind == KEY_READ))
+		xact.loss.table_id = tables_id_of_oid(relid);
+}
+
+static void
 report_refused(const NodeAnswer *answer)
 {
 	char	   *detail = name_conflict(answer);
@@ -146,7 +160,7 @@ report_refused(const NodeAnswer *answer)
 	if (answer->conflict_key == 0)
 		stats_add(STAT_REFUSED_TOO_OLD, 1);
 	else
-		xact.conflict_index = answer->conflict_index;
+		note_loss(answer);
 	ereport(ERROR,
 			(conflict_errcode(),
 			 errmsg("transaction conflicts with one that was ordered before it in the cluster"),

@@ -10,7 +10,6 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "storage/ipc.h"
 
 #include "ddl/ddl.h"
 #include "ddl/ddl_lock.h"
@@ -32,9 +31,6 @@
 #include "rows/uncaptured.h"
 #include "rows/writeset_build.h"
 #include "xact/xact.h"
-
-/* How long a refused transaction waits for the conflicting entry to be applied. */
-#define RETRY_WAIT_US	INT64CONST(500000)
 
 /* ---------- what the session keeps ---------- */
 
@@ -120,6 +116,7 @@ notify_modules(bool in_doubt)
 	{
 		ordercommit_aborted();
 		conflict_transaction_aborted();
+		lost_protect_next_attempt();
 	}
 
 	/* Must precede the wakeup of sessions waiting for these entries. */
@@ -134,7 +131,6 @@ notify_modules(bool in_doubt)
 	update_session(in_doubt);
 	claim_transaction_end(index);
 	ddl_lock_transaction_end(!is_abort && xact.entry.index != 0);
-	refused_often_note(xact.entry.index != 0, is_abort && (conflict_was_victim() || xact.conflict_index != 0));
 	if (is_commit)
 		features_committed(xact.entry.index);
 	replay_transaction_end(!is_abort);
@@ -178,17 +174,6 @@ warn_of_stopped_peers(void)
 			 errhint("The transaction is committed. See quorum.members, and quorum.skip_entry.")));
 }
 
-/*
- * Clients retry at once, and would be refused again until the conflicting entry
- * is applied. That may have needed our locks. Interrupts are held.
- */
-static void
-await_conflicting_entry(void)
-{
-	if (!ProcDiePending && !proc_exit_inprogress)
-		(void) node_wait_applied(xact.conflict_index, node_monotonic_us() + RETRY_WAIT_US);
-}
-
 void
 xact_locks_released(void)
 {
@@ -203,8 +188,8 @@ xact_locks_released(void)
 	features_locks_released(!is_abort);
 	if (has_committed_entry() && node_peers_stopped() != xact_session.warned_of_peers)
 		warn_of_stopped_peers();
-	if (xact.conflict_index != 0)
-		await_conflicting_entry();
+	if (xact.loss.index != 0)
+		lost_await_winner();
 	flow_control_locks_released(!is_abort);
 	xact_enter(XACT_NEW);
 	memset(&xact, 0, sizeof(xact));

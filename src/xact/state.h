@@ -51,7 +51,15 @@ typedef struct Xact
 	RaftXactId	id;				/* see commit_xact_id() */
 	bool		id_is_given_out;	/* then it needs an entry, for its status to be true */
 	RaftXactId	original_id;	/* of the transaction whose idempotency key it repeats */
-	uint64		conflict_index; /* the entry for which it was refused */
+	uint64		rows;			/* changed or locked, as claim.c counts them */
+	uint32		large_query;	/* hash of the first text that was planned to be large */
+
+	/* The conflict that it has lost (lost.c). */
+	struct
+	{
+		uint64		index;		/* the winner's entry; 0: none */
+		uint32		table_id;	/* 0: it was not about rows */
+	}			loss;
 
 	/* What it has proposed last. */
 	struct

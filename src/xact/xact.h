@@ -35,6 +35,12 @@ extern void xact_subabort(SubTransactionId subxact);
 /* After DISCARD ALL. */
 extern void xact_discard_session(void);
 
+/* ---------- lost.c, for end.c ---------- */
+
+/* At the abort, and after the release of locks, which the winner may need. */
+extern void lost_protect_next_attempt(void);
+extern void lost_await_winner(void);
+
 /* ---------- send_ahead.c ---------- */
 
 /* At the origin, with the sealed write set. ERROR if a member objects to a statement. */

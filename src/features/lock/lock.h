@@ -257,7 +257,6 @@ extern void hot_rows_shmem_init(void);
 extern bool hot_rows_take_all(const char *const *names, int n, bool shared, bool nowait);
 extern int	hot_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken);
 extern void hot_rows_release_with_entry(uint64 session, uint64 last_token);
-extern void hot_rows_note_verdict(const NodeAnswer *answer);
 extern void hot_rows_subtransaction_end(int nest_level, bool is_commit);
 extern void hot_rows_transaction_end(bool has_entry);
 

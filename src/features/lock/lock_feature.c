@@ -106,13 +106,6 @@ lock_free_rows(const char *const *names, int n, int wanted, bool shared, bool *t
 }
 
 static void
-report_verdict(const NodeAnswer *answer)
-{
-	hot_rows_note_verdict(answer);
-	lock_fence_check_refused(answer);
-}
-
-static void
 transaction_end(bool is_commit)
 {
 	if (!is_commit)
@@ -153,7 +146,7 @@ const Feature lock_feature = {
 	.lock_free_rows = lock_free_rows,
 	.before_commit = lock_fence_is_used,
 	.before_seal = lock_rows_before_seal,
-	.report_verdict = report_verdict,
+	.report_verdict = lock_fence_check_refused,
 	.before_prepare = lock_pre_prepare,
 	.subtransaction_end = subtransaction_end,
 	.transaction_end = transaction_end,

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * claim.c
- *		A transaction with too many keys claims its largest tables.
+ *		A large transaction claims tables: its largest ones, and contested ones.
  *
  * A claim is a DDL lock without a table lock (ddl/ddl_lock.c). Once it is in the
  * log, the keys that the table's rows have so far are certified and dropped, and
@@ -26,7 +26,11 @@
  * take exclusive, and all others shared. Otherwise an entry would get between
  * the skipping and the proposal.
  *
- * Shared state is three atomics, zero after a crash, which also ends all
+ * Small transactions of other members would starve one of far fewer rows, too. So a
+ * table is contested once a large transaction has lost on it (xact/lost.c), and the
+ * next ones claim it. They keep their keys, so those claims may time out.
+ *
+ * Shared state is zero after a crash, which also ends all
  * transactions that they could concern.
  *
  *-------------------------------------------------------------------------
@@ -34,6 +38,7 @@
 #include "postgres.h"
 
 #include "catalog/pg_extension.h"
+#include "common/hashfn.h"
 #include "parser/parsetree.h"
 #include "storage/lmgr.h"
 #include "storage/shmem.h"
@@ -45,6 +50,7 @@
 #include "entry/recheck.h"
 #include "lib/commit_queue.h"
 #include "lib/wait_point.h"
+#include "node/apply_conflict.h"
 #include "node/version.h"
 #include "rows/capture.h"
 #include "rows/key_history.h"
@@ -53,11 +59,25 @@
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
 #include "settings.h"
+#include "xact/state.h"
 
 #define MAX_CLAIMS_AT_ONCE	1024
 
 /* Node ids are consecutive. These cover members that join while the proposal is on its way. */
 #define FUTURE_MEMBERS		16
+
+#define CONTESTS			256
+
+/* For so long, only the loser's own query ends a contest by committing. */
+#define CONTEST_US			INT64CONST(10000000)
+
+/* Sessions write it without a lock. A torn one costs a needless claim, or another loss. */
+typedef struct Contest
+{
+	uint32		table_id;		/* 0: none */
+	uint32		large_query;	/* of the loser (xact/state.h) */
+	int64		since_us;
+} Contest;
 
 typedef struct ClaimShared
 {
@@ -66,6 +86,7 @@ typedef struct ClaimShared
 									 * under that lock */
 	pg_atomic_uint64 doubt_index;	/* no own transaction above it was applied
 									 * by the apply worker, which writes it */
+	Contest		contests[CONTESTS]; /* by the remainder of the table id */
 } ClaimShared;
 
 typedef struct Claim
@@ -81,6 +102,7 @@ static ClaimShared *shared = NULL;
 /* Of the current transaction, in writeset_context(). */
 static List *claims = NIL;
 static Bitmapset *claimed = NULL;	/* their table ids */
+static Bitmapset *contested = NULL; /* claimed for that reason, with keys */
 static bool is_claimant = false;
 static uint32 highest_member = 0;
 static uint32 keys_left = 0;	/* by the last attempt to drop some */
@@ -99,6 +121,7 @@ claim_shmem_init(void)
 	shared = ShmemInitStruct("pg_quorum claims", claim_shmem_size(), &found);
 	if (found)
 		return;
+	memset(shared, 0, sizeof(*shared));
 	pg_atomic_init_u32(&shared->claimants, 0);
 	pg_atomic_init_u64(&shared->last_index, 0);
 	pg_atomic_init_u64(&shared->doubt_index, 0);
@@ -127,7 +150,7 @@ refuse_if_claimed(uint32 table_id)
 {
 	if (ddl_lock_is_claimed(table_id))
 		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				(conflict_errcode(),
 				 errmsg("transaction conflicts with a large transaction of another member"),
 				 errdetail("That one has claimed table \"%s\".", get_rel_name(tables_oid_of(table_id))),
 				 errhint("The transaction might succeed if retried.")));
@@ -147,24 +170,6 @@ claim_await(Oid relid)
 	if (!writeset_find_key(keys_of_member(keys_seed(table_id, 'T'), node_id()), &found, &found, &kind))
 		ddl_lock_await_claim(table_id);
 	refuse_if_claimed(table_id);
-}
-
-void
-claim_await_query(const PlannedStmt *stmt)
-{
-	ListCell   *lc;
-
-	if (!ddl_lock_has_claims())
-		return;
-	foreach(lc, stmt->resultRelations)
-		claim_await(rt_fetch(lfirst_int(lc), stmt->rtable)->relid);
-	foreach(lc, stmt->rowMarks)
-	{
-		const PlanRowMark *mark = lfirst_node(PlanRowMark, lc);
-
-		if (RowMarkRequiresRowShareLock(mark->markType))
-			claim_await(rt_fetch(mark->rti, stmt->rtable)->relid);
-	}
 }
 
 /* ---------- claiming ---------- */
@@ -231,7 +236,7 @@ choose_tables(const KeyOrigin *origins, uint32 norigins, uint32 wanted)
 
 /* Returns the index of the claim, which is applied here. */
 static uint64
-claim_in_log(const List *table_ids)
+claim_in_log(const List *table_ids, bool times_out)
 {
 	uint64		index;
 	const ListCell *lc;
@@ -245,7 +250,7 @@ claim_in_log(const List *table_ids)
 	{
 		foreach(lc, table_ids)
 			refuse_if_claimed((uint32) lfirst_int(lc));
-	} while ((index = ddl_lock_try_claim(table_ids)) == 0);
+	} while ((index = ddl_lock_try_claim(table_ids, times_out)) == 0);
 	pg_atomic_write_u64(&shared->last_index, index);
 	UnlockDatabaseObject(ExtensionRelationId, 0, QUEUE_OF_CLAIMS, ExclusiveLock);
 	key_history_hold(index);
@@ -296,8 +301,8 @@ remember_claims(const List *tables, uint64 index)
 	large_xact_report_claims(list_length(claims));
 }
 
-void
-claim_if_needed(void)
+static void
+claim_largest_tables(void)
 {
 	uint32		limit = (uint32) ((Size) quorum_max_entry_size_kb * 1024 / WS_KEY_SIZE);
 	MemoryContext scratch;
@@ -320,7 +325,7 @@ claim_if_needed(void)
 		table_ids = lappend_int(table_ids, (int) ((Claim *) lfirst(lc))->table_id);
 	if (tables != NIL)
 	{
-		uint64		index = claim_in_log(table_ids);
+		uint64		index = claim_in_log(table_ids, false);
 
 		certify_rows(table_ids, index, dropped);
 		remember_claims(tables, index);
@@ -329,6 +334,108 @@ claim_if_needed(void)
 	keys_left = writeset_key_count();
 	MemoryContextSwitchTo(old);
 	MemoryContextDelete(scratch);
+}
+
+/* ---------- contested tables ---------- */
+
+void
+claim_contest(uint32 table_id)
+{
+	shared->contests[table_id % CONTESTS] = (Contest) {table_id, xact.large_query, node_monotonic_us()};
+}
+
+/* An estimate does not make a transaction large. But the loser's query must not lose again over its first rows. */
+static void
+claim_if_contested(Oid relid)
+{
+	uint32		table_id = tables_id_of_oid(relid);
+	Contest		contest = shared->contests[table_id % CONTESTS];
+	MemoryContext old;
+
+	if (table_id == 0 || contest.table_id != table_id || (xact.rows < CLAIM_LARGE_ROWS && contest.large_query != xact.large_query))
+		return;
+	if (claim_covers(table_id) || bms_is_member((int) table_id, contested) || quorum_ddl_lock_timeout_ms == 0 ||
+		!cluster_version_at_least(PGQ_V1_1))
+		return;
+	(void) claim_in_log(list_make1_int((int) table_id), true);
+	old = MemoryContextSwitchTo(TopTransactionContext);
+	contested = bms_add_member(contested, (int) table_id);
+	MemoryContextSwitchTo(old);
+}
+
+static void
+become_large(void)
+{
+	uint32		norigins;
+	const KeyOrigin *origins = writeset_origins(&norigins);
+
+	xact.rows = CLAIM_LARGE_ROWS;
+	for (uint32 i = 0; i < norigins; i++)
+		if (origins[i].kind == KEY_MEMBER)
+			claim_if_contested(origins[i].relid);
+}
+
+static void
+end_contests(void)
+{
+	for (int table_id = -1; (table_id = bms_next_member(contested, table_id)) >= 0;)
+	{
+		Contest    *contest = &shared->contests[table_id % CONTESTS];
+
+		if (contest->table_id == (uint32) table_id &&
+			(contest->large_query == xact.large_query || node_monotonic_us() - contest->since_us > CONTEST_US))
+			contest->table_id = 0;
+	}
+}
+
+/* ---------- statements and rows ---------- */
+
+static void
+before_use(Oid relid, bool may_claim)
+{
+	claim_await(relid);
+	if (may_claim)
+		claim_if_contested(relid);
+}
+
+void
+claim_before_query(const QueryDesc *query)
+{
+	const PlannedStmt *stmt = query->plannedstmt;
+	const Plan *input = IsA(stmt->planTree, ModifyTable) ? outerPlan(stmt->planTree) : stmt->planTree;
+	bool		may_claim;
+	ListCell   *lc;
+
+	if (input->plan_rows >= CLAIM_LARGE_ROWS && xact.large_query == 0 && (stmt->resultRelations != NIL || stmt->rowMarks != NIL))
+		xact.large_query = hash_bytes((const unsigned char *) query->sourceText, (int) strlen(query->sourceText));
+	may_claim = xact.large_query != 0 || xact.rows >= CLAIM_LARGE_ROWS;
+	if (!may_claim && !ddl_lock_has_claims())
+		return;
+	foreach(lc, stmt->resultRelations)
+		before_use(rt_fetch(lfirst_int(lc), stmt->rtable)->relid, may_claim);
+	foreach(lc, stmt->rowMarks)
+	{
+		const PlanRowMark *mark = lfirst_node(PlanRowMark, lc);
+
+		if (RowMarkRequiresRowShareLock(mark->markType))
+			before_use(rt_fetch(mark->rti, stmt->rtable)->relid, may_claim && mark->markType != ROW_MARK_KEYSHARE);
+	}
+}
+
+void
+claim_statement_is_large(Oid relid)
+{
+	if (xact.rows < CLAIM_LARGE_ROWS)
+		become_large();
+	claim_if_contested(relid);
+}
+
+void
+claim_if_needed(void)
+{
+	if (++xact.rows == CLAIM_LARGE_ROWS)
+		become_large();
+	claim_largest_tables();
 }
 
 /* ---------- the proposal ---------- */
@@ -442,6 +549,9 @@ claim_transaction_end(uint64 index)
 		pg_atomic_write_u64(&shared->last_index, index);
 	if (is_claimant)
 		pg_atomic_fetch_sub_u32(&shared->claimants, 1);
+	if (contested != NULL && xact.state != XACT_ABORTED)
+		end_contests();
+	contested = NULL;
 	is_claimant = false;
 	claims = NIL;
 	claimed = NULL;

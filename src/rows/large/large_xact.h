@@ -54,15 +54,26 @@ extern void long_statement_forget(void);
 extern Size claim_shmem_size(void);
 extern void claim_shmem_init(void);
 
+/* From so many rows on, a transaction claims the contested tables that it uses. */
+#define CLAIM_LARGE_ROWS	500
+
+/* This transaction is large, and has lost a conflict over rows of the table. Does not throw. */
+extern void claim_contest(uint32 table_id);
+
+/* A statement has come to so many rows of this table, which may not have been captured yet. */
+extern void claim_statement_is_large(Oid relid);
+
 /* After keys of a row were added. May wait for the cluster, and may throw. */
 extern void claim_if_needed(void);
 
 /* Has this transaction claimed the table? Then its rows need no keys. */
 extern bool claim_covers(uint32 table_id);
 
-/* Wait while another member has claimed the table, or one that the query changes or locks. */
+/* Wait while another member has claimed the table. */
 extern void claim_await(Oid relid);
-extern void claim_await_query(const PlannedStmt *stmt);
+
+/* Likewise for the tables that it changes or locks, which it may then claim itself. */
+extern void claim_before_query(const QueryDesc *query);
 
 /* The last step before the proposal of any transaction. May replace parts[0]. */
 extern void claim_before_proposal(NodePart *parts);

@@ -215,6 +215,8 @@ count_row(CountedInput *counted, TupleTableSlot *row)
 	}
 	else if (++counted->all_rows % EARLY_ROWS == 0 && !counted->shares_queue)
 		capture_early(counted);
+	else if (counted->all_rows == CLAIM_LARGE_ROWS)
+		claim_statement_is_large(RelationGetRelid(counted->node->rootResultRelInfo->ri_RelationDesc));
 	if (counted->is_direct)
 		make_direct(estate, &counted->direct);
 	return row;

@@ -280,7 +280,7 @@ apply_map_relation(const WsRecord *rec)
 
 		recent = open_rel(relid, rec->table_id, relid);
 	}
-	conflict_note_table(RelationGetRelationName(recent->rel));
+	conflict_note_rows(RelationGetRelationName(recent->rel), rec->table_id);
 	recent_leaf = rec->leaf;
 	return recent;
 }

@@ -4,18 +4,16 @@
  *		The session's side of adaptive row locks (hot_rows.h).
  *
  * The session remembers the first rows that its transaction locks. A conflict
- * names only a table, so after a loss all those of that table become hot.
+ * names only a table, so after a loss (xact/lost.c) all those of that table become hot.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "catalog/pg_class.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
-#include "utils/lsyscache.h"
 #include "utils/timeout.h"
 
 #include "compat.h"
@@ -24,8 +22,7 @@
 #include "node/apply_conflict.h"
 #include "node/mailbox.h"
 #include "rows/session.h"
-#include "rows/tables.h"
-#include "rows/writeset_build.h"
+#include "xact/state.h"
 
 /* Ends a deadlock that passes through something that neither we nor the leader see. */
 #define LONGEST_WAIT_US		INT64CONST(60000000)
@@ -33,26 +30,11 @@
 /* The previous holder's entry may be lost with its leader. */
 #define LONGEST_APPLY_US	INT64CONST(10000000)
 
-typedef struct UsedRow
-{
-	HotRow		row;
-	uint32		table_name;		/* hashed */
-	bool		partitioned;	/* a conflict has the partition's name */
-} UsedRow;
-
 /* of the current transaction */
-static UsedRow used[HOT_MAX_ROWS];
+static HotRow used[HOT_MAX_ROWS];
 static int	nused = 0;
-static uint64 winner_before = 0;	/* conflict_winner() at its first row */
-static uint32 refused_for = 0;	/* a table's name, or 0 */
 static HotRequest request;
 static int	levels[HOT_MAX_ROWS];	/* of the subtransactions that hold request.rows */
-
-static uint32
-hash_name(const char *name)
-{
-	return name != NULL ? string_hash(name, NAMEDATALEN) : 0;
-}
 
 /* False for a table without a key, whose rows have one name. */
 static bool
@@ -68,23 +50,8 @@ row_of(const char *name, HotRow *row)
 static void
 note_used(const HotRow *row)
 {
-	UsedRow    *next = &used[nused];
-
-	if (nused == HOT_MAX_ROWS)
-		return;
-	if (nused == 0)
-		winner_before = conflict_winner();
-	if (nused > 0 && next[-1].row.table_id == row->table_id)
-		*next = next[-1];
-	else
-	{
-		Oid			relid = tables_oid_of(row->table_id);
-
-		next->table_name = hash_name(get_rel_name(relid));
-		next->partitioned = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE;
-	}
-	next->row = *row;
-	nused++;
+	if (nused < HOT_MAX_ROWS)
+		used[nused++] = *row;
 }
 
 /* ---------- requests ---------- */
@@ -254,32 +221,17 @@ hot_rows_release_with_entry(uint64 session, uint64 last_token)
 	post_request(false);
 }
 
-void
-hot_rows_note_verdict(const NodeAnswer *answer)
-{
-	Oid			relid;
-	Oid			indexid;
-	KeyKind		kind;
-
-	if (nused > 0 && answer->verdict == NODE_REFUSED && writeset_find_key(answer->conflict_key, &relid, &indexid, &kind) &&
-		(kind == KEY_ROW || kind == KEY_IDENTITY || kind == KEY_UNIQUE))
-		refused_for = hash_name(get_rel_name(relid));
-}
-
 static void
-report_loss(uint32 table_name)
+report_loss(uint32 table_id)
 {
 	HotSlot    *slot = my_slot();
-	bool		named = false;
 
-	for (int i = 0; i < nused; i++)
-		named |= used[i].table_name == table_name;
 	hot_slot_begin_change(slot);
 	slot->losses++;
 	slot->nlost = 0;
 	for (int i = 0; i < nused; i++)
-		if (named ? used[i].table_name == table_name : used[i].partitioned)
-			slot->lost[slot->nlost++] = used[i].row;
+		if (used[i].table_id == table_id)
+			slot->lost[slot->nlost++] = used[i];
 	hot_slot_end_change(slot, compat_my_procno());
 	node_wake_raft();
 }
@@ -287,10 +239,9 @@ report_loss(uint32 table_name)
 void
 hot_rows_transaction_end(bool has_entry)
 {
-	if (nused > 0 && !has_entry && (refused_for != 0 || conflict_winner() != winner_before))
-		report_loss(refused_for != 0 ? refused_for : hash_name(conflict_table()));
+	if (nused > 0 && xact.loss.table_id != 0)
+		report_loss(xact.loss.table_id);
 	nused = 0;
-	refused_for = 0;
 	if (request.nrows == 0 && request.xact_id.counter == 0)
 		return;
 	if (has_entry)

@@ -1,0 +1,51 @@
+/*-------------------------------------------------------------------------
+ *
+ * lost.c
+ *		What follows a lost conflict.
+ *
+ * A refusal and an apply conflict both leave xact.loss. It alone decides, with
+ * the size of the transaction. The session keeps nothing, because the next attempt
+ * may come on another connection, and its own next transaction may be unrelated.
+ *
+ * 1. The rows that it has locked in the table become hot, in Feature.transaction_end.
+ * 2. If it was large, the table becomes contested. Large transactions of this
+ *	  member then claim it (rows/large/claim.c); small ones never do.
+ * 3. The session waits until the winner is applied.
+ *
+ * The next attempt then is a replay, if src/replay has kept the error from the
+ * client, or else the client's own. The steps are the same for both.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/ipc.h"
+
+#include "lib/process_frame.h"
+#include "rows/large/large_xact.h"
+#include "rows/tables.h"
+#include "xact/xact.h"
+
+#define WINNER_WAIT_US	INT64CONST(500000)
+
+void
+lost_protect_next_attempt(void)
+{
+	uint32		table_id = xact.loss.table_id;
+
+	Assert(xact.state == XACT_ABORTED);
+	if (xact.rows >= CLAIM_LARGE_ROWS && table_id != 0 && table_id < TABLES_FIRST_OWN_ID)
+		claim_contest(table_id);
+}
+
+/* An attempt before that would lose again. Interrupts are held. */
+void
+lost_await_winner(void)
+{
+	/* The winner may be waiting for a process that applies on behalf of the apply worker. */
+	if (frame_active && xact.entry.id.counter == 0)
+		return;
+	if (!ProcDiePending && !proc_exit_inprogress)
+		(void) node_wait_applied(xact.loss.index, node_monotonic_us() + WINNER_WAIT_US);
+}
