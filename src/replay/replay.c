@@ -66,6 +66,7 @@ typedef struct ReplayFailure
 {
 	ErrorData  *error;
 	TimestampTz deadline;		/* of statement_timeout; 0: none */
+	XactSession session;		/* as the first run has found it */
 	bool		own_sync;		/* the next ReadyForQuery is for our Sync */
 } ReplayFailure;
 
@@ -168,6 +169,7 @@ replay_absorbs_error(void)
 		return false;
 	}
 	failure.error = error;
+	failure.session = xact_session;
 	failure.deadline = StatementTimeout <= 0 ? 0 :
 		TimestampTzPlusMilliseconds(GetCurrentStatementStartTimestamp(), StatementTimeout);
 	recording_interrupted();
@@ -241,6 +243,7 @@ begin_attempt(void)
 	recording.differs = recording.is_block = false;
 	output_rewind();
 	effects_rewind();
+	xact_session = failure.session;
 	replay_enter(REPLAY_BEHIND);
 	CHECK_FOR_INTERRUPTS();
 }
@@ -298,13 +301,14 @@ attempt(bool synced)
 
 /* Leave the session as the first failure had left it. */
 static _Noreturn void
-give_up(ReplayCounter outcome, bool in_block)
+give_up(ReplayCounter outcome, bool in_block, const XactSession *session)
 {
 	ErrorData  *error = failure.error;
 	int			attempts = recording.attempts;
 
 	if (in_block)
 		conflict_begin_stand_in();
+	xact_session = *session;
 	output_restore();
 	recording_clear();
 	recording.forbidden = true;
@@ -322,6 +326,7 @@ replay(void)
 	ReplayStep	last = *(ReplayStep *) llast(recording.steps);
 	bool		is_simple = last.ordinal >= 0;
 	bool		in_block = IsTransactionBlock();
+	XactSession after_failure = xact_session;
 	ReplayCounter outcome = REPLAY_ATTEMPTS;
 
 	if (is_simple)
@@ -332,7 +337,7 @@ replay(void)
 		outcome = recording.attempts < quorum_max_replays && effects_are_undone() ? attempt(!failure.own_sync && !is_simple) : REPLAY_GIVEN_UP;
 	count(outcome);
 	if (outcome != REPLAY_SUCCEEDED)
-		give_up(outcome, in_block);
+		give_up(outcome, in_block, &after_failure);
 	if (replay_phase == REPLAY_COMMITTED)
 	{
 		recording_transaction_end();

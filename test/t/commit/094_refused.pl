@@ -59,6 +59,17 @@ for my $wrap (0, 1)
 	stop_writers(@runs);
 }
 
+$c->ddl('CREATE TABLE parted (LIKE hot INCLUDING ALL) PARTITION BY RANGE (id);
+	CREATE TABLE low PARTITION OF parted FOR VALUES FROM (0) TO (15000); CREATE TABLE high PARTITION OF parted DEFAULT;
+	INSERT INTO parted SELECT generate_series(1, 30000), 0');
+my @small = start_writers("\\set id random(1, 30000)\nUPDATE parted SET v = v + 1 WHERE id = :id;\n\\sleep 100 ms\n", $n2);
+$c->wait_until('the small ones run', sub { $c->ask($n1, 'SELECT sum(v) > 0 FROM parted') eq 't' });
+my ($state, $connections) = ('40001', 0);
+($state) = $c->try_sql($n1, 'BEGIN; UPDATE parted SET v = v + 1; SELECT pg_sleep(0.3); COMMIT') while $state eq '40001' && $connections++ < 5;
+is($state, '', 'so does one on a partitioned table, with a new connection for each attempt');
+note("$connections tries");
+stop_writers(@small);
+
 # --- connections of a pool ---
 
 # What COMMIT says does not depend on what the server logs.
@@ -82,7 +93,7 @@ for my $run (@pooled)
 stop_writers(@runs);
 
 $c->settle;
-$c->tables_equal([ 'hot', 'pooled' ], 'all equal at the end');
+$c->tables_equal([ 'hot', 'parted', 'pooled' ], 'all equal at the end');
 $_->stop('fast') for $c->nodes;
 unlike(slurp_file($_->logfile), qr/PANIC|TRAP:|was terminated by signal/, $_->name . ' logged no crash')
   for $c->nodes;

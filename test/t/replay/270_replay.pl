@@ -425,6 +425,10 @@ like(canceled(simple("SET standard_conforming_strings = off; $SLOW; SELECT lengt
 	'a query string is read as it was when it arrived');
 
 start();
+is(refused(simple("$ADD AND v = 0")) . ' ' . $client->run('SELECT quorum.xact_status(quorum.last_xact_id())'),
+	'UPDATE_0 ready:I T [committed] SELECT_1 ready:I', 'the id of an attempt that has lost is forgotten');
+
+start();
 is(refused(simple("$ADD AND random() < 2")), 'UPDATE_1 ready:I', 'random() is replayed');
 $client->run('SELECT setseed(0.5)');
 is(refused(simple("$ADD AND random() < 2")), 'error:40001 ready:I', 'unless the session has chosen a seed');

@@ -73,6 +73,11 @@ none_fails("a block, $_", 1, $BLOCK, protocol => $_, set => ['replay=transaction
 is($c->ask($c->node(1), 'SELECT count(*), sum(n) FROM seen'), join('|', (12 * $EACH) x 2), 'the ids that clients got are those of their rows');
 cmp_ok(total('SELECT succeeded FROM quorum.stat_replay'), '>', 0, 'there were conflicts');
 
+# The blocks are not replayed, and each has a row of its own.
+$c->ddl("INSERT INTO counter SELECT port * 2 + client, 0 FROM unnest('{@{[ join ',', map { $_->port } $c->nodes ]}}'::int[]) port, generate_series(0, 1) client");
+none_fails('unshared rows beside the counter', 1,
+	"$ADD;\nBEGIN;\nUPDATE counter SET n = n + 1 WHERE id = current_setting('port')::int * 2 + :client_id;\nCOMMIT;");
+
 # Its snapshot is taken before it can wait for its read level.
 none_fails("a strong read under SERIALIZABLE, $_", 0, "BEGIN ISOLATION LEVEL READ COMMITTED;\nINSERT INTO seen (n) VALUES (0);\nCOMMIT;\nSELECT n FROM counter;",
 	protocol => $_, set => ['read_consistency=strong'], options => '-c default_transaction_isolation=serializable') for qw(simple prepared);
