@@ -155,6 +155,7 @@ extern RlogStatus rlog_salvage(const RlogEnv *env, const char *dir, const RlogOp
 
 /* 0: voting. Survives restarts until rlog_resume_voting() is durable. */
 extern uint64_t rlog_nonvoting_until(const Rlog *log);
+extern RlogStatus rlog_suspend_voting(Rlog *log, uint64_t until);
 extern RlogStatus rlog_resume_voting(Rlog *log);	/* queued, like the
 													 * changes below */
 

@@ -137,6 +137,19 @@ rlog_force(Rlog *log, const uint8_t *cluster_id, const void *conf, size_t len)
 }
 
 RlogStatus
+rlog_suspend_voting(Rlog *log, uint64_t until)
+{
+	RLOG_ASSERT(until > 0);
+
+	if (is_poisoned(log))
+		return RLOG_IO_ERROR;
+	if (log->meta.nonvoting_until >= until)
+		return RLOG_OK;
+	log->meta.nonvoting_until = until;
+	return rlog_queue_meta(log, false) ? RLOG_OK : out_of_memory(log);
+}
+
+RlogStatus
 rlog_resume_voting(Rlog *log)
 {
 	if (is_poisoned(log))

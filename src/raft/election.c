@@ -19,12 +19,20 @@
  * higher-ranking one. Refusing is always safe; the moment is bounded, so it
  * costs no liveness.
  *
+ * A member that has lost acknowledged entries cannot judge a candidate's log
+ * (P-32). Its vote counts only if all voters agree, for then none has a better
+ * log. It is sent as a refusal with hint 1, which earlier versions overlook.
+ *
  *-------------------------------------------------------------------------
  */
 #include <string.h>
 
+#include "raft/history.h"
 #include "raft/raft_assert.h"
 #include "raft/raft_internal.h"
+
+#define TERM_LEAD_MAX	60		/* over the floor, by quick elections alone */
+#define TERM_STEP_MAX	65536
 
 bool
 raft_leader_is_alive(const Raft *r)
@@ -42,42 +50,66 @@ raft_leader_is_alive(const Raft *r)
 
 /* ---------- counting ---------- */
 
-static int
-ballot_of(const void *arg, uint32_t id)
+static RaftBallot
+find_ballot(const Raft *r, uint32_t id)
 {
-	const Raft *r = arg;
-
 	RAFT_ASSERT(r->role == RAFT_PRECANDIDATE || r->role == RAFT_CANDIDATE);
 	RAFT_ASSERT_SLOW(raft_conf_is_voter(raft_active(r), id));
 
 	if (id == r->cfg.id)
-		return r->role == RAFT_PRECANDIDATE || r->self_vote ? 1 : -1;
+		return r->role == RAFT_PRECANDIDATE || r->self_vote ? BALLOT_GRANTED : BALLOT_MISSING;
 	for (uint32_t i = 0; i < r->nballots; i++)
 		if (r->ballots[i].id == id)
-			return r->ballots[i].granted;
-	return -1;
+			return r->ballots[i].ballot;
+	return BALLOT_MISSING;
+}
+
+static RaftBallot
+worst_ballot(const Raft *r)
+{
+	const RaftConf *conf = raft_active(r);
+	RaftBallot	worst = BALLOT_GRANTED;
+
+	RAFT_ASSERT(r->nballots > 0);
+	RAFT_ASSERT(r->nonvoting_until == 0);
+
+	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+		if ((m->voter || m->voter_outgoing) && find_ballot(r, m->id) < worst)
+			worst = find_ballot(r, m->id);
+	return worst;
+}
+
+static int
+ballot_of(const void *arg, uint32_t id)
+{
+	RaftBallot	ballot = find_ballot(arg, id);
+
+	if (ballot == BALLOT_IF_UNANIMOUS)
+		ballot = worst_ballot(arg);
+	return ballot == BALLOT_MISSING ? -1 : ballot != BALLOT_REFUSED;
 }
 
 /* The first answer of each member counts. */
 static void
-record_ballot(Raft *r, uint32_t id, bool granted)
+record_ballot(Raft *r, uint32_t id, RaftBallot ballot)
 {
 	RAFT_ASSERT(r->role == RAFT_PRECANDIDATE || r->role == RAFT_CANDIDATE);
 	RAFT_ASSERT(raft_conf_is_voter(raft_active(r), id));
 	RAFT_ASSERT(id != r->cfg.id);
+	RAFT_ASSERT(ballot != BALLOT_MISSING);
 
 	for (uint32_t i = 0; i < r->nballots; i++)
 		if (r->ballots[i].id == id)
 		{
 			/* a pre-vote may be requested again */
-			if (r->role == RAFT_PRECANDIDATE && granted)
-				r->ballots[i].granted = true;
+			if (r->role == RAFT_PRECANDIDATE && ballot > r->ballots[i].ballot)
+				r->ballots[i].ballot = ballot;
 			return;
 		}
 	if (r->nballots < RAFT_MAX_MEMBERS)
 	{
 		r->ballots[r->nballots].id = id;
-		r->ballots[r->nballots].granted = granted;
+		r->ballots[r->nballots].ballot = ballot;
 		r->nballots++;
 	}
 }
@@ -197,6 +229,31 @@ raft_start_prevote(Raft *r)
 }
 
 void
+raft_set_term_floor(Raft *r, uint64_t term)
+{
+	RAFT_ASSERT(term < RAFT_LIMIT);
+
+	r->term_floor = term;
+}
+
+/*
+ * After a clock has been far ahead, the floor stays below the terms. Then a
+ * random step keeps a forgotten term from being used again.
+ */
+static uint64_t
+next_term(Raft *r)
+{
+	uint64_t	term = r->hard.term + 1;
+
+	RAFT_ASSERT(term < RAFT_LIMIT);
+	RAFT_ASSERT(r->role != RAFT_LEADER);
+
+	if (r->term_floor != 0 && term > r->term_floor + TERM_LEAD_MAX && term < RAFT_LIMIT - TERM_STEP_MAX)
+		return term + raft_random(r) % TERM_STEP_MAX;
+	return term > r->term_floor ? term : r->term_floor;
+}
+
+void
 raft_start_vote(Raft *r, bool transfer)
 {
 	RAFT_ASSERT(r->role != RAFT_LEADER);
@@ -208,7 +265,7 @@ raft_start_vote(Raft *r, bool transfer)
 
 	if (r->hard.term >= RAFT_LIMIT - 1)
 		return;
-	raft_become_follower(r, r->hard.term + 1, RAFT_NONE);
+	raft_become_follower(r, next_term(r), RAFT_NONE);
 	r->role = RAFT_CANDIDATE;
 	r->hard.vote = r->cfg.id;
 	r->nballots = 0;
@@ -288,6 +345,32 @@ raft_refuse_vote(Raft *r, const RaftMsg *m)
 	raft_send(r, m->from, &resp, true);
 }
 
+static void
+grant_vote(Raft *r, const RaftMsg *m)
+{
+	RaftMsg		resp = {0};
+
+	RAFT_ASSERT(m->term >= r->hard.term);
+	RAFT_ASSERT(m->type == RAFT_MSG_PREVOTE || r->hard.vote == m->from);
+	RAFT_ASSERT(m->index >= r->nonvoting_until);
+	RAFT_ASSERT(m->log_term >= raft_log_last_term(&r->log));
+
+	resp.type = m->type == RAFT_MSG_PREVOTE ? RAFT_MSG_PREVOTE_RESP : RAFT_MSG_VOTE_RESP;
+	resp.reject = r->nonvoting_until != 0;
+	resp.hint = resp.reject ? 1 : 0;
+	resp.term = resp.reject ? r->hard.term : m->term;
+	raft_send(r, m->from, &resp, true);
+}
+
+void
+raft_set_vote_floor(Raft *r, uint64_t index, uint64_t term)
+{
+	RAFT_ASSERT(index != 0 || term == 0);
+
+	r->vote_floor_index = index;
+	r->vote_floor_term = term;
+}
+
 /* Is the sender's log at least as new as ours? (Raft 5.4.1) */
 static bool
 up_to_date(const Raft *r, const RaftMsg *m)
@@ -295,8 +378,10 @@ up_to_date(const Raft *r, const RaftMsg *m)
 	uint64_t	last_term = raft_log_last_term(&r->log);
 
 	RAFT_ASSERT(m->type == RAFT_MSG_PREVOTE || m->type == RAFT_MSG_VOTE);
-	RAFT_ASSERT(r->nonvoting_until == 0);
+	RAFT_ASSERT(m->log_term <= m->term);
 
+	if (m->index < r->nonvoting_until || m->index < r->vote_floor_index || m->log_term < r->vote_floor_term)
+		return false;
 	return m->log_term > last_term ||
 		(m->log_term == last_term && m->index >= r->log.last_index);
 }
@@ -322,16 +407,14 @@ election_outranks(const Raft *r, const RaftMsg *m)
 void
 raft_recv_prevote(Raft *r, const RaftMsg *m)
 {
-	RaftMsg		resp = {0};
-
 	RAFT_ASSERT(m->type == RAFT_MSG_PREVOTE);
 	RAFT_ASSERT(!r->fenced);
 	RAFT_ASSERT(!r->foreign);
 	RAFT_ASSERT(m->term >= r->hard.term);
 
 	/* nothing is promised by a pre-vote, so only the term and the log count */
-	if (r->nonvoting_until != 0 || (m->term <= r->hard.term &&
-									(r->leader != RAFT_NONE || (r->hard.vote != RAFT_NONE && r->hard.vote != m->from))) ||
+	if ((m->term <= r->hard.term &&
+		 (r->leader != RAFT_NONE || (r->hard.vote != RAFT_NONE && r->hard.vote != m->from))) ||
 		!up_to_date(r, m))
 	{
 		raft_refuse_vote(r, m);
@@ -350,9 +433,7 @@ raft_recv_prevote(Raft *r, const RaftMsg *m)
 		r->hurry_until_us = 0;
 		raft_become_follower(r, r->hard.term, RAFT_NONE);
 	}
-	resp.type = RAFT_MSG_PREVOTE_RESP;
-	resp.term = m->term;
-	raft_send(r, m->from, &resp, true);
+	grant_vote(r, m);
 }
 
 /*
@@ -374,18 +455,12 @@ raft_step_in(Raft *r, const RaftMsg *m)
 void
 raft_recv_vote(Raft *r, const RaftMsg *m)
 {
-	RaftMsg		resp = {0};
-
 	RAFT_ASSERT(m->term == r->hard.term);
 	RAFT_ASSERT(m->type == RAFT_MSG_VOTE);
 	RAFT_ASSERT(!r->fenced);
 	RAFT_ASSERT(!r->foreign);
 
-	/*
-	 * With acknowledged entries lost, our log is no measure of what may be
-	 * committed (P-32).
-	 */
-	if (r->nonvoting_until != 0 || (r->hard.vote != m->from && (r->hard.vote != RAFT_NONE || r->leader != RAFT_NONE)) ||
+	if ((r->hard.vote != m->from && (r->hard.vote != RAFT_NONE || r->leader != RAFT_NONE)) ||
 		!up_to_date(r, m))
 	{
 		raft_refuse_vote(r, m);
@@ -396,8 +471,7 @@ raft_recv_vote(Raft *r, const RaftMsg *m)
 	if (r->role == RAFT_PRECANDIDATE)
 		raft_become_follower(r, r->hard.term, RAFT_NONE);
 	raft_reset_election_timer(r);
-	resp.type = RAFT_MSG_VOTE_RESP;
-	raft_send(r, m->from, &resp, true);
+	grant_vote(r, m);
 	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
 }
 
@@ -420,6 +494,6 @@ raft_recv_vote_resp(Raft *r, const RaftMsg *m)
 	}
 	if (!raft_conf_is_voter(raft_active(r), m->from))
 		return;
-	record_ballot(r, m->from, !m->reject);
+	record_ballot(r, m->from, !m->reject ? BALLOT_GRANTED : m->hint == 1 ? BALLOT_IF_UNANIMOUS : BALLOT_REFUSED);
 	count_ballots(r);
 }

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft/history.h"
 #include "raft/raft_assert.h"
 #include "raft/raft_internal.h"
 
@@ -263,9 +264,16 @@ raft_recv_heartbeat(Raft *r, const RaftMsg *m)
 {
 	RaftMsg		resp = {0};
 
+	/*
+	 * On a disk that was set back, entries of earlier terms need not be those
+	 * that this member has acknowledged.
+	 */
+	uint64_t	certain = raft_log_last_term(&r->log) == m->term ? r->log.last_index : r->hard.commit;
+
 	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
 	RAFT_ASSERT(m->term == r->hard.term);
 	RAFT_ASSERT(m->type == RAFT_MSG_HEARTBEAT);
+	RAFT_ASSERT(certain >= r->hard.commit);
 	RAFT_ASSERT(m->from == r->leader);
 
 	/*
@@ -277,7 +285,7 @@ raft_recv_heartbeat(Raft *r, const RaftMsg *m)
 		raft_fence(r);
 		return RAFT_FENCED;
 	}
-	if (m->commit > r->log.last_index)
+	if (m->commit > certain && r->nonvoting_until != 0)
 	{
 		/* known to be lost: have it sent again */
 		RaftMsg		lost = {0};
@@ -285,11 +293,11 @@ raft_recv_heartbeat(Raft *r, const RaftMsg *m)
 		lost.type = RAFT_MSG_APPEND_RESP;
 		lost.reject = lost.transfer = true;
 		lost.index = m->commit;
-		lost.hint = r->log.last_index;
-		lost.log_term = raft_log_last_term(&r->log);
+		lost.hint = certain;
+		lost.log_term = raft_term_at(r, certain);
 		raft_send(r, m->from, &lost, true);
 	}
-	raft_set_commit(r, m->commit < r->log.last_index ? m->commit : r->log.last_index);
+	raft_set_commit(r, m->commit < certain ? m->commit : certain);
 
 	/* hint: for how long, from now, the leader relies on not being voted out */
 	if (m->hint > 0 && m->hint < (uint64_t) 3600 * 1000000 &&
@@ -300,6 +308,22 @@ raft_recv_heartbeat(Raft *r, const RaftMsg *m)
 	resp.context = m->context;
 	raft_send(r, m->from, &resp, false);
 	return RAFT_OK;
+}
+
+void
+raft_lost_entries(Raft *r, uint64_t index)
+{
+	RAFT_ASSERT(index > r->hard.commit);
+	RAFT_ASSERT(index <= RAFT_LIMIT);
+
+	if (r->role != RAFT_FOLLOWER)
+		raft_become_follower(r, r->hard.term, RAFT_NONE);
+	if (r->nonvoting_until < index)
+		r->nonvoting_until = index;
+	if (r->lost_commit < index)
+		r->lost_commit = index;
+	RAFT_ASSERT(r->lost_commit <= r->nonvoting_until);
+	RAFT_ASSERT(!raft_is_promotable(r));
 }
 
 RaftStatus

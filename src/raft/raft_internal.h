@@ -57,6 +57,15 @@ typedef struct RaftWaitQueue
 	size_t		cap;
 } RaftWaitQueue;
 
+/* A voter's answer to a campaign, from worst to best. */
+typedef enum RaftBallot
+{
+	BALLOT_MISSING,
+	BALLOT_REFUSED,
+	BALLOT_IF_UNANIMOUS,		/* of a member that has lost entries */
+	BALLOT_GRANTED
+} RaftBallot;
+
 /* One generation of outputs: the one being filled, the one handed out. */
 typedef struct RaftOutSet
 {
@@ -83,6 +92,7 @@ struct Raft
 	bool		fenced;
 	bool		foreign;		/* our id belongs to another instance */
 	uint64_t	nonvoting_until;	/* recovering what the disk lost; 0: no */
+	uint64_t	lost_commit;	/* of that, what is known to be committed */
 
 	RaftLog		log;
 	uint64_t	emitted;		/* committed and durable up to here was handed
@@ -101,11 +111,14 @@ struct Raft
 								 * election.c */
 	bool		transfer_campaign;
 	bool		self_vote;		/* our own vote is durable */
+	uint64_t	term_floor;		/* 0: terms are consecutive */
+	uint64_t	vote_floor_index;
+	uint64_t	vote_floor_term;
 	uint32_t	nballots;
 	struct
 	{
 		uint32_t	id;
-		bool		granted;
+		RaftBallot	ballot;
 	}			ballots[RAFT_MAX_MEMBERS];
 
 	/*

@@ -104,7 +104,7 @@ hand_out_commits(Raft *r, RaftReady *out)
 		out->conf_committed = true;
 		r->saved_conf = r->confs.confs[0]->index;
 	}
-	if (r->nonvoting_until != 0 && r->log.stable >= r->nonvoting_until && !r->reset_unsynced)
+	if (r->nonvoting_until != 0 && r->log.stable >= r->nonvoting_until && last >= r->lost_commit && !r->reset_unsynced)
 	{
 		r->nonvoting_until = 0;
 		out->recovered = true;

@@ -7,6 +7,7 @@
  *-------------------------------------------------------------------------
  */
 #include "harness.h"
+#include "raft/history.h"
 
 /* ---------- P-32 ---------- */
 
@@ -170,6 +171,93 @@ P32_leader_loses_its_tail(void)
 	check_converged();
 	CHECK(has_data(1, index, "a"));
 	CHECK(!raft_is_recovering(core(1)));
+}
+
+/* Three of five have lost an entry. While one is away, it may have more than the candidate. */
+static void
+P32_lossy_majority_elects_only_unanimously(void)
+{
+	uint64_t	index;
+
+	cluster(5);
+	elect(1);
+	index = propose(1, "a");
+	settle();
+	quorum_oracle = false;
+	crash(1);
+	for (uint32_t id = 3; id <= 5; id++)
+	{
+		lose_tail(id, 1);
+		restart(id);
+	}
+	run(10 * T_US);
+	CHECK_EQ(leader_now(), 0);
+	restart(1);
+	check_converged();
+	CHECK(has_data(5, index, "a"));
+}
+
+/* ---------- disks that were set back ---------- */
+
+static void
+terms_follow_the_floor_or_jump(void)
+{
+	cluster(3);
+	raft_set_term_floor(core(1), 5000);
+	elect(1);
+	CHECK_EQ(raft_term(core(3)), 5000);
+	raft_set_term_floor(core(2), 5000);
+	elect(2);
+	CHECK_EQ(raft_term(core(3)), 5001);
+	raft_set_term_floor(core(3), 100);	/* those clocks were far ahead */
+	elect(3);
+	CHECK(raft_term(core(3)) > 5002 && raft_term(core(3)) < 100000);
+}
+
+/* What the leader knows this member to have acknowledged is not what it has now. */
+static void
+heartbeat_commits_no_tail_of_a_snapshot(void)
+{
+	RaftMsg		heartbeat;
+
+	cluster_unstarted(IDS(1, 2, 3), 0);
+	seed_log(2, TERMS(1, 1, 1));
+	node(2)->hard.term = 1;
+	start_all();
+	heartbeat = message(RAFT_MSG_HEARTBEAT, 1, 2, 7);
+	heartbeat.commit = 3;
+	inject(2, heartbeat);
+	CHECK_EQ(commit_of(2), 0);
+}
+
+static void
+histories_split_where_terms_differ(void)
+{
+	static RaftHistory a, b, synced, copy;
+
+	raft_history_add(&a, 1, 20, 5);
+	raft_history_add(&b, 1, 10, 5);
+	CHECK_EQ(raft_history_split(&a, &b), 0);
+	raft_history_add(&b, 11, 100, 9);
+	CHECK_EQ(raft_history_split(&a, &b), 11);
+	CHECK_EQ(raft_history_split(&b, &a), 11);
+
+	/* After a table sync, a member learns the terms before it from another. */
+	raft_history_add(&synced, 1, 3, 5);
+	raft_history_add(&synced, 90, 90, 9);
+	CHECK_EQ(raft_history_term(&synced, 15), 0);
+	CHECK(!raft_history_adopt(&synced, &a));
+	CHECK(raft_history_adopt(&synced, &b));
+	CHECK_EQ(synced.last_index, 90);
+	CHECK_EQ(raft_history_split(&a, &synced), 11);
+
+	for (uint64_t i = 101; i <= 100 + RAFT_HISTORY_RUNS; i++)
+		raft_history_add(&b, i, i, i);
+	CHECK_EQ(raft_history_term(&b, 100), 0);
+	raft_history_decode(&copy, &b, raft_history_size(&b));
+	CHECK_EQ(raft_history_term(&copy, 101), 101);
+	raft_history_decode(&copy, &b, raft_history_size(&b) - 1);
+	CHECK_EQ(copy.nruns, 0);
 }
 
 /* ---------- P-34 ---------- */
@@ -479,6 +567,10 @@ const Test	tests_identity[] = {
 	TEST(P32_late_acknowledgement_of_lost_entries),
 	TEST(P32_applied_above_the_salvaged_log),
 	TEST(P32_leader_loses_its_tail),
+	TEST(P32_lossy_majority_elects_only_unanimously),
+	TEST(terms_follow_the_floor_or_jump),
+	TEST(heartbeat_commits_no_tail_of_a_snapshot),
+	TEST(histories_split_where_terms_differ),
 	TEST(P34_wiped_voter_that_knows_the_members),
 	TEST(P34_wiped_voter_that_knows_nothing),
 	TEST(P34_wiped_voter_does_not_commit),
