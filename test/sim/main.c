@@ -196,6 +196,7 @@ report(double began)
 		   "salvaged %lu, trusted again %lu\n",
 		   U(s->syncs), U(s->writes_lost), U(s->writes_torn), U(s->names_lost),
 		   U(s->damage_reported), U(s->salvaged), U(s->trusted));
+	printf("disks set back %lu, runs that ended with a split %lu\n", U(s->set_back), U(s->splits));
 	printf("faults:");
 	for (int i = 0; i < SIM_FAULT_BITS; i++)
 		printf(" %s %lu", sim_fault_name[i], U(s->faults[i]));

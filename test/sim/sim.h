@@ -23,6 +23,7 @@
 
 #include <stdio.h>
 
+#include "raft/history.h"
 #include "raft/raft.h"
 #include "sim_disk.h"
 #include "sim_rand.h"
@@ -125,7 +126,8 @@ typedef enum SimEventKind
 	SIM_EV_FORWARD,				/* bytes between drivers, not for the core */
 	SIM_EV_APPLY,				/* the database commits what is published */
 	SIM_EV_LOAD,				/* entries for a peer were read from the files */
-	SIM_EV_INSTALL				/* a table sync has arrived */
+	SIM_EV_INSTALL,				/* a table sync has arrived */
+	SIM_EV_SET_BACK				/* pings, and disk snapshots */
 } SimEventKind;
 
 typedef struct SimEvent
@@ -192,6 +194,7 @@ typedef struct SimOptions
 	bool		lease_reads;
 	bool		early_commit;
 	bool		kinds;			/* witnesses, read-only members, priorities */
+	bool		set_back;		/* disks are set back: sim_set_back.c */
 } SimOptions;
 
 enum
@@ -269,6 +272,14 @@ typedef enum SimDamage
 	SIM_MISDIRECTED				/* a write went astray: must not be acted upon */
 } SimDamage;
 
+/* A disk snapshot. */
+typedef struct SimSnapshot
+{
+	SimDisk		disk;
+	SimRow		flushed;
+	RaftHistory history;
+} SimSnapshot;
+
 struct SimNode
 {
 	SimWorld   *world;
@@ -323,6 +334,12 @@ struct SimNode
 	/* the database: committed up to applied, on its disk up to flushed */
 	SimRow		applied;
 	SimRow		flushed;
+
+	/* where disks are set back; by machine, what its last ping has shown */
+	SimSnapshot *snapshot;
+	RaftHistory history;		/* on its disk */
+	uint64_t	known_index[SIM_MAX_MACHINES];
+	uint64_t	split_index[SIM_MAX_MACHINES];
 
 	/* weather */
 	int64_t		paused_until_us;
@@ -434,6 +451,8 @@ typedef struct SimStats
 	uint64_t	damage_reported;
 	uint64_t	salvaged;
 	uint64_t	trusted;
+	uint64_t	set_back;
+	uint64_t	splits;			/* runs that ended so */
 	uint64_t	committed;
 	uint64_t	early_commits;
 	uint64_t	acknowledged;
@@ -555,6 +574,8 @@ extern void sim_oracle_read(SimWorld *world, SimNode *node, const SimRead *read,
 extern void sim_oracle_at_rest(SimWorld *world, SimNode *leader);
 /* the newest committed configuration at or below index */
 extern void sim_oracle_conf(const SimWorld *world, uint64_t index, RaftConf *conf);
+/* is that row's entry in the log that ends with this one's? */
+extern bool sim_oracle_precedes(SimWorld *world, const SimRow *earlier, const SimRow *later);
 extern void sim_oracle_free(SimOracle *oracle);
 
 /* sim_client.c */
@@ -589,6 +610,13 @@ extern void sim_world_free(SimWorld *world);
 extern SimNode *sim_world_leader(SimWorld *world);	/* of the highest term; or NULL */
 extern void sim_world_step(SimWorld *world, SimEvent *event);
 extern SimNode *sim_node_of(SimWorld *world, uint32_t id);	/* NULL: none */
+
+/* sim_set_back.c */
+extern void sim_set_back_options(SimOptions *options);
+extern void sim_set_back_event(SimWorld *world);
+extern bool sim_set_back_admits(SimNode *node, const RaftMsg *msg);
+extern bool sim_set_back_ping(SimNode *node, SimNode *from);	/* false: split */
+extern void sim_set_back_end(SimWorld *world);
 
 /* sim_liveness.c */
 extern void sim_liveness(SimWorld *world);

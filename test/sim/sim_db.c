@@ -92,7 +92,7 @@ sim_db_crash(SimNode *node)
 
 	if (kept == lag)
 		node->flushed = node->applied;
-	else if (kept > 0)
+	else if (kept > 0 && node->world->stats.set_back == 0)
 	{
 		const SimCommitted *c;
 		RaftConf	conf;
@@ -272,6 +272,8 @@ sim_db_image_arrived(SimNode *node)
 			other->applied.index < node->install_index ||
 			other->applied.index < raft_commit_index(node->raft))
 			continue;
+		if (world->options.set_back && !sim_set_back_ping(node, other))
+			continue;
 		if (source == NULL || other->id == raft_leader(node->raft))
 			source = other;
 	}
@@ -281,7 +283,11 @@ sim_db_image_arrived(SimNode *node)
 		return;					/* asked again with the next output */
 	}
 	sim_oracle_conf(world, source->applied.index, &conf);
+	SIM_CHECK(world, !world->options.set_back || sim_oracle_precedes(world, &node->applied, &source->applied),
+			  "erased: n%u takes an image that lacks its entry %lu", node->id, (unsigned long) node->applied.index);
 	node->applied = node->flushed = source->applied;
+	raft_history_add(&node->history, node->applied.index, node->applied.index, node->applied.term);
+	(void) raft_history_adopt(&node->history, &source->history);
 	sim_trace(world, "n%u has an image of n%u at %lu", node->id, source->id,
 			  (unsigned long) source->applied.index);
 	world->stats.images++;

@@ -425,7 +425,7 @@ accept_log(SimNode *node, Found *found)
 		sim_node_lose(node, "its last batch rotted, and a power cut took the mark");
 		return false;
 	}
-	if (!salvaged && node->damage != SIM_MISDIRECTED)
+	if (!salvaged && node->damage != SIM_MISDIRECTED && world->stats.set_back == 0)
 		sim_oracle_restarted(world, node, &found->log, found->hard);
 	node->damage = SIM_SOUND;
 	sim_changes_clear(&node->unsettled);
@@ -449,6 +449,8 @@ start_core(SimNode *node, const Found *found)
 		node->flushed.index > rlog_nonvoting_until(node->log);
 	RaftStatus	status;
 
+	if (world->options.set_back)
+		ahead = node->flushed.index > found->log.base_index && sim_shadow_term(&found->log, node->flushed.index) != node->flushed.term;
 	node->applied = node->flushed;
 	status = create_core(node, found, ahead ? 0 : node->flushed.index);
 	SIM_CHECK(world, status == RAFT_OK,
@@ -496,6 +498,7 @@ sim_node_start(SimNode *node)
 	node->seen_role = RAFT_FOLLOWER;
 	node->seen_term = node->seen_commit = 0;
 	memset(node->seen_match, 0, sizeof(node->seen_match));
+	memset(node->known_index, 0, sizeof(node->known_index));
 	world->stats.restarts++;
 
 	if (!open_files(node, &found) || !accept_log(node, &found) || !start_core(node, &found))
@@ -636,4 +639,7 @@ sim_node_free(SimNode *node)
 	sim_shadow_free(&node->ghost);
 	sim_changes_free(&node->unsettled);
 	sim_disk_free(&node->disk);
+	if (node->snapshot != NULL)
+		sim_disk_free(&node->snapshot->disk);
+	free(node->snapshot);
 }

@@ -168,6 +168,23 @@ sim_oracle_appended(SimWorld *world, SimNode *node, uint64_t index, const SimEnt
 			  U(seen->prev_term));
 }
 
+bool
+sim_oracle_precedes(SimWorld *world, const SimRow *earlier, const SimRow *later)
+{
+	uint64_t	term = later->term;
+
+	for (uint64_t i = later->index; i > earlier->index; i--)
+		term = world->oracle.seen[seen_slot(&world->oracle, i, term)].prev_term;
+	return earlier->index <= later->index && term == earlier->term;
+}
+
+/* Then sim_set_back.c says what is checked. */
+static bool
+has_no_single_log(const SimWorld *world)
+{
+	return world->stats.set_back > 0;
+}
+
 void
 sim_oracle_truncated(SimWorld *world, SimNode *node, uint64_t from)
 {
@@ -182,6 +199,10 @@ sim_oracle_truncated(SimWorld *world, SimNode *node, uint64_t from)
 	SIM_CHECK(world, from > node->seen_commit,
 			  "committed-cut: n%u cuts from %lu, its commit index is %lu", node->id, U(from),
 			  U(node->seen_commit));
+	SIM_CHECK(world, !world->options.set_back || from > node->applied.index,
+			  "erased: n%u cuts from %lu, and has applied that", node->id, U(from));
+	if (has_no_single_log(world))
+		return;
 	for (uint64_t i = from; i <= last && i <= oracle->ncommitted; i++)
 	{
 		const SimCommitted *c = &oracle->committed[i - 1];
@@ -321,6 +342,8 @@ check_candidate(SimWorld *world, SimNode *voter, SimNode *candidate, uint64_t te
 void
 sim_oracle_sent(SimWorld *world, SimNode *node, const RaftMsg *msg)
 {
+	if (has_no_single_log(world))
+		return;
 	if (msg->type == RAFT_MSG_VOTE_RESP && !msg->reject)
 	{
 		SIM_CHECK(world, !node->recovering, "distrust: n%u votes before it has got back what "
@@ -488,6 +511,8 @@ sim_oracle_stepped(SimWorld *world, SimNode *node)
 		return;
 	broken = raft_check_invariants(node->raft);
 	SIM_CHECK(world, broken == NULL, "core: n%u: %s", node->id, broken);
+	if (has_no_single_log(world))
+		return;
 	SIM_CHECK(world, !raft_is_fenced(node->raft) || node->impostor,
 			  "fenced: n%u thinks that it has forgotten something", node->id);
 
@@ -526,6 +551,8 @@ sim_oracle_applied(SimWorld *world, SimNode *node, const SimRow *row)
 {
 	SimOracle  *oracle = &world->oracle;
 
+	if (has_no_single_log(world))
+		return;
 	SIM_CHECK(world, row->index <= oracle->ncommitted &&
 			  oracle->committed[row->index - 1].chain == row->chain,
 			  "state-machine: n%u applies another entry at %lu than was committed", node->id,
@@ -566,6 +593,8 @@ sim_oracle_acknowledged(SimWorld *world, SimNode *node, RaftXactId xact_id, uint
 {
 	SimOracle  *oracle = &world->oracle;
 
+	if (has_no_single_log(world))
+		return;
 	SIM_CHECK(world, index <= oracle->ncommitted &&
 			  raft_xact_id_equal(oracle->committed[index - 1].xact_id, xact_id),
 			  "lost-ack: n%u acknowledges %lu, which is not that entry", node->id, U(index));
@@ -576,6 +605,8 @@ sim_oracle_acknowledged(SimWorld *world, SimNode *node, RaftXactId xact_id, uint
 void
 sim_oracle_read(SimWorld *world, SimNode *node, const SimRead *read, uint64_t index)
 {
+	if (has_no_single_log(world))
+		return;
 	SIM_CHECK(world, index >= read->floor,
 			  "stale-read: n%u reads at %lu, %lu was committed before the read began",
 			  node->id, U(index), U(read->floor));

@@ -400,6 +400,7 @@ take(SimNode *node)
 		for (uint64_t i = out.commit_first; i <= out.commit_last; i++)
 		{
 			node->published = i;
+			raft_history_add(&node->history, i, i, sim_shadow_term(&node->durable, i));
 			sim_client_committed(node, i, sim_shadow_at(&node->durable, i));
 		}
 		sim_db_plan(node);
@@ -462,6 +463,11 @@ deliver(SimNode *node, SimEvent *event)
 		sim_msg_print(text, sizeof(text), &msg);
 		sim_trace(node->world, "recv %s", text);
 	}
+	if (node->world->options.set_back && !sim_set_back_admits(node, &msg))
+	{
+		raft_msg_free(&msg);
+		return;
+	}
 	status = raft_recv(node->raft, &msg, sim_node_now(node));
 	SIM_CHECK(node->world, status != RAFT_INVALID && status != RAFT_NO_MEMORY,
 			  "refused: n%u: raft_recv says %d to a message of n%u", node->id, status,
@@ -487,6 +493,8 @@ sim_node_event(SimNode *node, SimEvent *event)
 	SimWorld   *world = node->world;
 	bool		batch_inputs;
 
+	if (world->options.set_back)
+		raft_set_term_floor(node->raft, (uint64_t) (world->now_us / SIM_MS));
 	switch (event->kind)
 	{
 		case SIM_EV_WAKE:

@@ -147,6 +147,8 @@ sim_world_step(SimWorld *world, SimEvent *event)
 		machine_event(world, event);
 	else if (event->kind == SIM_EV_CLIENT)
 		sim_client_event(world, event);
+	else if (event->kind == SIM_EV_SET_BACK)
+		sim_set_back_event(world);
 	else if (event->kind == SIM_EV_OPERATOR)
 		sim_operator_event(world);
 	else if (world->phase == SIM_PHASE_SAFETY)
@@ -221,6 +223,8 @@ sim_world_run(SimWorld *world, uint64_t seed, uint64_t steps, FILE *trace)
 	sim_options_draw(&world->options, &world->rand);
 	/* not drawn, so that the other seeds lead to the runs that they always did */
 	world->options.kinds = seed % 4 == 3;
+	if (seed % 16 == 13)
+		sim_set_back_options(&world->options);
 	if (trace != NULL)
 		sim_options_print(&world->options, trace);
 	for (int i = 0; i < SIM_MAX_IDS; i++)
@@ -233,6 +237,8 @@ sim_world_run(SimWorld *world, uint64_t seed, uint64_t steps, FILE *trace)
 	sim_client_start(world);
 	sim_operator_start(world);
 	sim_faults_start(world);
+	if (world->options.set_back)
+		sim_set_back_event(world);
 	while (steps-- > 0)
 	{
 		SimEvent	event;
@@ -241,7 +247,10 @@ sim_world_run(SimWorld *world, uint64_t seed, uint64_t steps, FILE *trace)
 			sim_fail(world, "queue: nothing is going to happen any more");
 		sim_world_step(world, &event);
 	}
-	sim_liveness(world);
+	if (world->options.set_back)
+		sim_set_back_end(world);
+	else
+		sim_liveness(world);
 	collect_stats(world);
 }
 
