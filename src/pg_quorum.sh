@@ -20,6 +20,8 @@ usage()
 	                            (--name and --address: its own)
 	  switchover [NAME]         another member, or that one, leads
 	  backup DIR                a base backup of this server, checked
+	  mark-copy DIR             marks a stopped data directory as a copy, which does not vote;
+	                            for one that was restored from a disk snapshot
 	  restore DUMP              restores an archive of pg_dump. On a member, with the sagas, registers,
 	                            fences and kinds of tables in it; in a database without the
 	                            extension, as ordinary tables and in one transaction
@@ -397,6 +399,20 @@ backup()
 	run pg_verifybackup "$dir"
 }
 
+mark_copy()
+{
+	local dir=$1 pid
+	[ -z "$host$port$cluster$directory" ] && ! is_connection_string || die 'mark-copy takes a directory of this machine, and no server'
+	[ -f "$dir/pg_quorum/member" ] || die "$dir is not the data directory of a member, or its files cannot be read"
+	# A snapshot has the postmaster.pid of a process that is gone.
+	if pid=$(head -n 1 "$dir/postmaster.pid" 2>/dev/null) && [ "/proc/${pid#-}/cwd" -ef "$dir" ]; then
+		die "a server runs in $dir; stop it first"
+	fi
+	run touch "$dir/pg_quorum/copy"
+	sync "$dir/pg_quorum/copy" "$dir/pg_quorum"
+	echo 'Start it, and: pg_quorum join --replace MEMBER; or, if the cluster is lost: SELECT quorum.force_new_cluster()'
+}
+
 # What tables may use of the extension, in plain SQL.
 stand_ins="CREATE SCHEMA quorum; GRANT USAGE ON SCHEMA quorum TO PUBLIC;
 CREATE DOMAIN quorum.counter AS bigint; CREATE DOMAIN quorum.amount AS numeric; CREATE DOMAIN quorum.tags AS text[];
@@ -560,13 +576,13 @@ case $command in
 	join) takes MEMBER 1 ;;
 	clone) takes 'MEMBER DIR --name NAME --address HOST:PORT' 2 ;;
 	switchover) takes '[NAME]' 0 1 ;;
-	backup) takes DIR 1 ;;
+	backup | mark-copy) takes DIR 1 ;;
 	restore) takes DUMP 1 ;;
 	help) usage; exit 0 ;;
 	'') usage; exit 64 ;;
 	*) die "unknown command $command; see pg_quorum --help" ;;
 esac
-[ "$command" = clone ] || choose_server
+[ "$command" = clone ] || [ "$command" = mark-copy ] || choose_server
 case $command in
 	status)
 		choose_database
@@ -580,6 +596,7 @@ case $command in
 		status
 		;;
 	upgrade) upgrade_first_release; choose_database; upgrade ;;
+	mark-copy) mark_copy "${words[1]}" ;;
 	clone | backup) "$command" "${words[@]:1}" ;;
 	*) choose_database; "$command" "${words[@]:1}" ;;
 esac

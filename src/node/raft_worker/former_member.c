@@ -36,6 +36,7 @@
 
 #define INSTANCE_PATH		SMALL_FILE_DIRECTORY "/" INSTANCE_FILE
 #define NEW_INSTANCE_PATH	SMALL_FILE_DIRECTORY "/" INSTANCE_NEW_FILE
+#define COPY_SIGNAL_FILE	NODE_DIRECTORY "/copy"	/* by pg_quorum mark-copy */
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
 #define OLD_LOG_DIRECTORY	NODE_DIRECTORY "/log.old"
 
@@ -57,15 +58,15 @@ former_member_read(FormerMember *member)
 }
 
 /*
- * Is this data directory a backup, a standby or rewound? Then its log was not
- * copied atomically with its tables, and the original may have voted since.
+ * Is this data directory a backup, a standby, rewound or marked? Then its log may
+ * not match its tables, and the original may have voted since.
  * The postmaster calls this before recovery removes the evidence; the result
  * is persisted.
  */
 bool
 former_member_note_copy(void)
 {
-	static const char *const signs[] = {BACKUP_LABEL_FILE, STANDBY_SIGNAL_FILE, RECOVERY_SIGNAL_FILE};
+	static const char *const signs[] = {BACKUP_LABEL_FILE, STANDBY_SIGNAL_FILE, RECOVERY_SIGNAL_FILE, COPY_SIGNAL_FILE};
 	FormerMember member;
 
 	if (small_file_check(MEMBER_FILE, MEMBER_MAGIC, sizeof(member)) == SMALL_FILE_NEWER)
@@ -79,6 +80,8 @@ former_member_note_copy(void)
 			if (!small_file_write(MEMBER_FILE, MEMBER_MAGIC, &member, sizeof(member)))
 				ereport(FATAL, (errmsg("could not note that this data directory is a copy of another member's")));
 		}
+	if (former_path_exists(COPY_SIGNAL_FILE))
+		(void) durable_unlink(COPY_SIGNAL_FILE, FATAL);
 	return member.is_copy;
 }
 
