@@ -22,6 +22,7 @@ extern const Feature sequence_feature;
 extern const Feature subscription_feature;
 extern const Feature two_phase_feature;
 extern const Feature standby_feature;
+extern const Feature register_feature;
 extern const Feature jobs_feature;
 extern const Feature feed_feature;
 extern const Feature monitor_feature;
@@ -36,6 +37,7 @@ const Feature *const features[] = {
 	&subscription_feature,		/* sees the records that sequence adds */
 	&two_phase_feature,			/* waits for other servers, after locks are released */
 	&standby_feature,			/* likewise, and without a time limit */
+	&register_feature,
 	&jobs_feature,
 	&feed_feature,
 	&monitor_feature,

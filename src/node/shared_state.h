@@ -236,6 +236,7 @@ typedef struct NodeShared
 	pg_atomic_uint64 gather_index;	/* last entry while gathering a batch,
 									 * else 0 */
 	pg_atomic_uint32 has_quorum;
+	pg_atomic_uint64 responsive_us; /* monotonic; see node_hangs() */
 	pg_atomic_uint32 is_distant;	/* see node_is_distant() */
 	pg_atomic_uint64 quorum_lost_us;	/* monotonic; 0: never had one */
 	pg_atomic_uint32 peers_stopped; /* other members that have stopped

@@ -32,6 +32,7 @@
 #include "node/readindex.h"
 
 #define NODE_TRANCHE "pg_quorum_node"
+#define HANG_US		INT64CONST(4000000)
 
 NodeShared *node_shared = NULL;
 
@@ -123,6 +124,7 @@ node_shmem_init(void)
 	pg_atomic_init_u64(&node_shared->gathered, 0);
 	pg_atomic_init_u64(&node_shared->gather_index, 0);
 	pg_atomic_init_u32(&node_shared->has_quorum, 0);
+	pg_atomic_init_u64(&node_shared->responsive_us, 0);
 	pg_atomic_init_u32(&node_shared->is_distant, 0);
 	pg_atomic_init_u64(&node_shared->quorum_lost_us, 0);
 	pg_atomic_init_u32(&node_shared->peers_stopped, 0);
@@ -350,7 +352,7 @@ node_takes_writes(void)
 		case NODE_MEMBER:
 			break;
 	}
-	if (node_member_kind() != RAFT_KIND_DATA || formation_founding() != FOUNDING_OVER)
+	if (node_member_kind() != RAFT_KIND_DATA || formation_founding() != FOUNDING_OVER || node_hangs())
 		return false;
 	if (node_stopped_index() != 0 || node_is_behind() || pg_atomic_read_u32(&node_shared->tablesync_wanted) == 2)
 		return false;
@@ -657,6 +659,14 @@ bool
 node_has_quorum(void)
 {
 	return pg_atomic_read_u32(&node_shared->has_quorum) != 0;
+}
+
+bool
+node_hangs(void)
+{
+	int64		now_us = node_monotonic_us();
+
+	return node_is_member() && now_us - (int64) pg_atomic_read_u64(&node_shared->responsive_us) > HANG_US;
 }
 
 /* ---------- status.h ---------- */

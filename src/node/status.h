@@ -37,6 +37,7 @@ typedef struct NodeMemberStatus
 	int64		lag_us;			/* since when */
 	NodeReport	report;
 	NodeSqlAddress sql;			/* port 0: not known */
+	char		ip[48];			/* of sql.host, if the Raft worker knows it */
 } NodeMemberStatus;
 
 typedef struct NodeStatus
@@ -51,6 +52,11 @@ typedef struct NodeStatus
 
 /* A copy, palloc'ed. */
 extern NodeStatus *node_status(void);
+
+/* Has the Raft worker, or its flush of the log, stood still for seconds? Takes no lock. */
+extern bool node_hangs(void);
+
+#define NODE_HANGS	"this member's disk or Raft worker hangs"
 
 /* Why the apply worker does not apply; may be empty. */
 extern void node_get_apply_detail(char detail[NODE_DETAIL_LEN]);

@@ -70,7 +70,7 @@ quorum_status(PG_FUNCTION_ARGS)
 	/* the workers, which know the details, start after recovery */
 	if (RecoveryInProgress())
 		strlcpy(status->role, "standby", sizeof(status->role));
-	appendStringInfoString(&detail, status->detail);
+	appendStringInfoString(&detail, node_hangs() ? NODE_HANGS : status->detail);
 	if (apply_detail[0] != '\0')
 		appendStringInfo(&detail, "%s%s", detail.len > 0 ? "; " : "", apply_detail);
 	if (version_advice()[0] != '\0')
@@ -89,7 +89,7 @@ quorum_status(PG_FUNCTION_ARGS)
 	values[6] = Int64GetDatum((int64) commit);
 	values[7] = Int64GetDatum((int64) applied);
 	values[8] = Int64GetDatum((int64) last);
-	values[9] = BoolGetDatum(pg_atomic_read_u32(&node_shared->has_quorum) != 0);
+	values[9] = BoolGetDatum(node_has_quorum() && !node_hangs());
 	if (detail.len == 0)
 		nulls[10] = true;
 	values[10] = CStringGetTextDatum(node_visible_detail(detail.data));

@@ -125,22 +125,24 @@ tp_address_is_loopback(const struct sockaddr_storage *addr)
 }
 
 void
+tp_address_ip(const struct sockaddr_storage *addr, char *ip, size_t size)
+{
+	if (addr->ss_family == AF_INET6)
+		uv_ip6_name((const struct sockaddr_in6 *) addr, ip, size);
+	else if (addr->ss_family == AF_INET)
+		uv_ip4_name((const struct sockaddr_in *) addr, ip, size);
+}
+
+void
 tp_address_format(const struct sockaddr_storage *addr, char *text)
 {
 	char		ip[INET6_ADDRSTRLEN] = "?";
 
+	tp_address_ip(addr, ip, sizeof(ip));
 	if (addr->ss_family == AF_INET6)
-	{
-		const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *) addr;
-
-		uv_ip6_name(in6, ip, sizeof(ip));
-		snprintf(text, TP_ADDRESS_LEN, "[%s]:%d", ip, ntohs(in6->sin6_port));
-		return;
-	}
-	if (addr->ss_family == AF_INET)
-		uv_ip4_name((const struct sockaddr_in *) addr, ip, sizeof(ip));
-	snprintf(text, TP_ADDRESS_LEN, "%s:%d", ip,
-			 ntohs(((const struct sockaddr_in *) addr)->sin_port));
+		snprintf(text, TP_ADDRESS_LEN, "[%s]:%d", ip, ntohs(((const struct sockaddr_in6 *) addr)->sin6_port));
+	else
+		snprintf(text, TP_ADDRESS_LEN, "%s:%d", ip, ntohs(((const struct sockaddr_in *) addr)->sin_port));
 }
 
 static void

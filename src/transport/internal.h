@@ -182,6 +182,7 @@ extern void tp_serve_message(Conn *conn, TpMessage *msg);
 
 /* ---------- addresses (address.c) ---------- */
 
+extern void tp_address_ip(const struct sockaddr_storage *addr, char *ip, size_t size);
 extern bool tp_address_parse(const char *address, char *host, int *port);
 extern bool tp_address_numeric(const char *host, int port, Addresses *addresses);
 extern bool tp_address_is_loopback(const struct sockaddr_storage *addr);

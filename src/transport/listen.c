@@ -204,3 +204,21 @@ tp_listen_port(const Transport *tp)
 {
 	return tp->listen_port;
 }
+
+/* A member's connection has the address even if we listen on all. */
+void
+tp_own_ip(const Transport *tp, char *ip, size_t size)
+{
+	const uv_tcp_t *tcp = tp->listener != NULL ? &tp->listener->tcp : NULL;
+	struct sockaddr_storage addr;
+	int			len = sizeof(addr);
+
+	for (const Peer *peer = tp->peers; peer != NULL; peer = peer->next)
+		if (peer->in != NULL)
+			tcp = &peer->in->stream.tcp;
+	ip[0] = '\0';
+	if (tcp != NULL && uv_tcp_getsockname(tcp, (struct sockaddr *) &addr, &len) == 0)
+		tp_address_ip(&addr, ip, size);
+	if (strcmp(ip, "0.0.0.0") == 0 || strcmp(ip, "::") == 0)
+		ip[0] = '\0';
+}

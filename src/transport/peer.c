@@ -433,6 +433,16 @@ tp_peer_stats(const Transport *tp, uint32_t member_id, TpPeerStats *stats)
 	return true;
 }
 
+void
+tp_peer_ip(const Transport *tp, uint32_t member_id, char *ip, size_t size)
+{
+	const Peer *peer = tp_peer_find(tp, member_id);
+
+	ip[0] = '\0';
+	if (peer != NULL && peer->state == TP_PEER_UP)
+		tp_address_ip(&peer->addresses.addr[peer->address_at - 1], ip, size);
+}
+
 int
 tp_peer_list(const Transport *tp, uint32_t *ids, int max)
 {

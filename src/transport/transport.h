@@ -114,6 +114,12 @@ typedef enum TpRefusal
 /* A message fragment: "the shared secrets differ". Never NULL. */
 extern const char *tp_refusal_text(TpRefusal why);
 
+static inline bool
+tp_is_authentication_failure(TpRefusal why)
+{
+	return why == TP_REFUSED_SECRET || why == TP_REFUSED_SECRET_MISSING || why == TP_REFUSED_CERTIFICATE;
+}
+
 typedef enum TpLane
 {
 	TP_URGENT = 0,				/* heartbeats, votes, acknowledgements */
@@ -374,6 +380,10 @@ typedef struct TpPeerStats
 } TpPeerStats;
 
 extern bool tp_peer_stats(const Transport *tp, uint32_t member_id, TpPeerStats *stats);
+
+/* The IP address at which we have reached that member, or are reached; empty if not known. */
+extern void tp_peer_ip(const Transport *tp, uint32_t member_id, char *ip, size_t size);
+extern void tp_own_ip(const Transport *tp, char *ip, size_t size);
 
 /* Member ids in ascending order; returns how many there are in all. */
 extern int	tp_peer_list(const Transport *tp, uint32_t *ids, int max);

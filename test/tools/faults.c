@@ -11,6 +11,7 @@
  *					indexes longer (paths with /base/ in them) fail with ENOSPC
  *		eio			if it exists, every write to and sync of such files fails with
  *					EIO
+ *		hung		while it exists, syncs of such files hang
  *		disk_free	percent of every file system that statvfs() reports as free
  *		clock		microseconds, decimal, signed, added to the wall clock
  *		silent		while it exists, lookups of names that end in ".test" hang; they
@@ -294,12 +295,20 @@ fallocate(int fd, int mode, off_t at, off_t len)
 	return real(fd, mode, at, len);
 }
 
+static int
+sync_fault(int fd)
+{
+	while (disk_fault(fd, "hung"))
+		usleep(20000);
+	return disk_fault(fd, "eio") ? EIO : 0;
+}
+
 int
 fdatasync(int fd)
 {
 	static int	(*real) (int) = NULL;
 
-	FAIL_IF(disk_fault(fd, "eio") ? EIO : 0);
+	FAIL_IF(sync_fault(fd));
 	if (!real)
 		real = NEXT(int (*) (int), "fdatasync");
 	return real(fd);
@@ -310,7 +319,7 @@ fsync(int fd)
 {
 	static int	(*real) (int) = NULL;
 
-	FAIL_IF(disk_fault(fd, "eio") ? EIO : 0);
+	FAIL_IF(sync_fault(fd));
 	if (!real)
 		real = NEXT(int (*) (int), "fsync");
 	return real(fd);

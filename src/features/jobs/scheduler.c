@@ -38,6 +38,7 @@
 #include "features/async/async.h"
 #include "node/node.h"
 #include "features/jobs/job_slots.h"
+#include "features/register/register.h"
 #include "lib/background_job.h"
 #include "lib/code_limit.h"
 #include "node/version.h"
@@ -232,6 +233,7 @@ scheduler_main(Datum arg)
 		uint64		index = node_applied_index();
 		bool		leads = node_is_leader() && node_apply_is_ready() && !node_is_witness();
 		bool		merges_wait;
+		bool		checks_registers;
 
 		MemoryContextSwitchTo(context);
 		if (job_slots_reap())
@@ -251,7 +253,9 @@ scheduler_main(Datum arg)
 			schedule.saga_index = 0;
 		}
 		merges_wait = node_is_member() && node_apply_is_ready() && !node_is_witness() && !merge_worker_iteration(index);
-		jobworker_wait(job_slots_assign(merges_wait) || leads ? POLL_MS : IDLE_MS);
+		MemoryContextSwitchTo(context);
+		checks_registers = register_check_iteration();
+		jobworker_wait(job_slots_assign(merges_wait) || leads || checks_registers ? POLL_MS : IDLE_MS);
 		MemoryContextReset(context);
 	}
 }

@@ -34,6 +34,9 @@ WITH s AS MATERIALIZED (
 	SELECT *, role IN ('stopped', 'fenced', 'removed') AS is_out FROM quorum._status()
 ), m AS MATERIALIZED (
 	SELECT m.*, r.*, m.node_id = s.node_id AS is_self, s.is_out AND m.node_id = s.node_id AS is_out,
+		-- the wording of NODE_HANGS; a Raft worker that hangs keeps its connections, but sends no report
+		CASE WHEN m.node_id = s.node_id THEN s.detail ELSE r.detail END LIKE '%Raft worker hangs%'
+			OR s.has_quorum AND max(m.last_contact) OVER () - m.last_contact > '5 s' AS hangs,
 		-- by the others that can be reached; from here, reachable says it
 		(SELECT string_agg(o.node_name, ', ' ORDER BY o.node_name) FROM quorum._members() o JOIN quorum._reports() r USING (node_id)
 			WHERE o.reachable AND m.node_name = ANY (string_to_array(r.not_reached, ', '))) AS missed_by
@@ -48,13 +51,19 @@ WITH s AS MATERIALIZED (
 			WHEN s.cluster_id IS NULL OR s.is_out OR NOT s.has_quorum THEN 'critical'
 			WHEN s.leader IS NULL OR (v.voters > 2 AND v.reached <= v.voters / 2 + 1) THEN 'warning' ELSE 'ok' END AS state,
 		CASE WHEN s.cluster_id IS NULL OR s.is_out OR s.role = 'standby' THEN coalesce(s.detail, 'this server is not part of a cluster')
-			ELSE format('%s of %s voting members reached, %s', v.reached, v.voters, coalesce(s.leader || ' leads', 'no leader')) END AS detail,
+			ELSE format('%s of %s voting members reached, %s', v.reached, v.voters, coalesce(s.leader || ' leads', 'no leader')) ||
+				CASE WHEN s.has_quorum THEN '' ELSE coalesce('; ' || s.detail, '') END END AS detail,
 		CASE WHEN s.cluster_id IS NULL THEN 'Call quorum.create_cluster() or quorum.join_cluster().'
 			WHEN s.is_out THEN 'Use another member meanwhile; see the server log of this one.'
 			WHEN NOT s.has_quorum THEN 'Nothing can be committed. Start the other members, or repair the network; quorum.force_new_cluster() if they are lost permanently.'
 			WHEN s.leader IS NULL THEN 'An election should end within seconds.'
 			ELSE 'The next failure stops writes: bring the missing members back, or remove and replace them.' END AS hint
 	FROM s, v
+	UNION ALL
+	-- the wording of src/node/raft_worker/history.c
+	(SELECT 1, 'history', coalesce(substring(detail, 'member "(.*?)" has commits'), node_name), 'critical', detail, NULL
+	FROM (SELECT 1, node_name, detail FROM s UNION ALL SELECT 2, node_name, detail FROM m WHERE reachable AND NOT is_self) d(place)
+	WHERE detail ^@ 'the history has split' ORDER BY place LIMIT 1)
 	UNION ALL
 	(SELECT 1, 'zones', NULL, CASE WHEN 2 * count(*) >= voters THEN 'warning' ELSE 'ok' END,
 		CASE WHEN 2 * count(*) >= voters THEN format('zone %s has %s of %s voting members: its loss stops writes', zone, count(*), voters)
@@ -68,9 +77,10 @@ WITH s AS MATERIALIZED (
 	HAVING count(*) FILTER (WHERE kind = 'data') = 1 AND count(*) > 1
 	UNION ALL
 	SELECT 2, 'contact', node_name,
-		CASE WHEN is_out OR NOT reachable THEN 'critical' WHEN missed_by IS NOT NULL OR detail IS NOT NULL THEN 'warning' ELSE 'ok' END,
+		CASE WHEN is_out OR NOT reachable OR hangs THEN 'critical' WHEN missed_by IS NOT NULL OR detail IS NOT NULL THEN 'warning' ELSE 'ok' END,
 		CASE WHEN is_out THEN 'takes no part in the cluster'
 			WHEN NOT reachable THEN 'not reached'
+			WHEN hangs THEN 'its disk or Raft worker hangs'
 			WHEN missed_by IS NOT NULL THEN 'not reached by ' || missed_by
 			ELSE coalesce(detail, 'reached') END,
 		CASE WHEN NOT is_out AND reachable AND missed_by IS NULL THEN 'See quorum.status on that member, and its server log.'
@@ -194,6 +204,10 @@ WITH s AS MATERIALIZED (
 		'Its server log says why. Most likely its max_prepared_transactions is too low: raise that, and restart it.'
 	FROM m, quorum._failed_prepares(node_id) failed WHERE reachable AND failed > 0
 	UNION ALL
+	SELECT 10, 'registers', node_name, 'warning', 'since its start, it has not compared its registers with those of all voting members',
+		'That takes seconds, if all are running and it can log in to their SQL ports. Otherwise see its server log.'
+	FROM m WHERE reachable AND quorum._registers_unchecked(node_id) AND EXISTS (TABLE quorum.register_config)
+	UNION ALL
 	SELECT 10, 'workers', node_name, 'warning', format('background jobs have lacked a worker slot for %s s', seconds),
 		'Raise max_worker_processes there, and restart it; quorum.check_database() says how many are needed.'
 	FROM m, quorum._worker_shortage(node_id) seconds WHERE reachable AND seconds >= 5
@@ -221,6 +235,12 @@ SELECT check_name, node_name, state, detail,
 		WHEN detail LIKE '%written by a newer version of pg_quorum%' THEN
 			'Install that version of pg_quorum or a later one on that server, restart it, and run ALTER EXTENSION pg_quorum UPDATE.'
 		WHEN detail LIKE '%written by an earlier version of pg_quorum%' THEN 'Stop all members and run "pg_quorum upgrade" on each.'
+		WHEN detail LIKE '%the history has split%' THEN
+			'A disk was set back, and each side has commits that the other lacks. Either dump the member that is named first, and replace it with a new data directory; '
+			'or dump another, call quorum.force_new_cluster() on the first, and replace the others.'
+		WHEN detail LIKE '%authentication with member %' THEN
+			'The servers run, but do not accept each other. Correct quorum.secret_file, or quorum.ssl and the certificates, on the one that differs, and reload it.'
+		WHEN detail LIKE '%Raft worker hangs%' THEN 'Check the storage of that server, and whether it is paused. It goes on by itself afterwards.'
 		ELSE hint END AS hint
 FROM checks ORDER BY rank, node_name;
 GRANT SELECT ON quorum.health TO PUBLIC;

@@ -27,6 +27,7 @@
 #include "node/flow_control.h"
 #include "node/formation.h"
 #include "node/node.h"
+#include "node/status.h"
 
 #ifdef HTTP_CAN_BE_BUILT
 
@@ -122,6 +123,8 @@ why_not_ready(bool for_writes)
 		return "this member is more than quorum.max_member_lag behind\n";
 	if (formation_founding() != FOUNDING_OVER)
 		return "the cluster is being founded\n";
+	if (node_hangs())
+		return NODE_HANGS "\n";
 	if (!node_has_quorum())
 		return "this member does not reach a majority\n";
 	return NULL;

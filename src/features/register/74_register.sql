@@ -421,6 +421,53 @@ BEGIN
 END
 $$;
 
+-- As that member reports it (register_check.c).
+CREATE FUNCTION quorum._registers_unchecked(node_id bigint) RETURNS boolean
+AS 'MODULE_PATHNAME', 'quorum_registers_unchecked' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
+-- Recovers what this acceptor may have forgotten: the registers on which the voters differ are
+-- accepted again. Returns how many voters have answered.
+CREATE FUNCTION quorum._register_check() RETURNS integer
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	config quorum.register_config := (SELECT c FROM quorum.register_config c);
+	states jsonb[];
+	r record;
+	purged text[];
+BEGIN
+	SELECT array_agg(s) INTO states
+	FROM quorum._ask_acceptors('SELECT true, node_id, jsonb_build_object(''node_id'', node_id, ''floor'', f.promised, ''accepted'',
+			(SELECT coalesce(jsonb_object_agg(name, jsonb_build_array(accepted, version)), ''{}'') FROM quorum.register r
+			WHERE r.node_id = s.node_id AND accepted IS NOT NULL))
+		FROM quorum.status s LEFT JOIN quorum.register_floor f USING (node_id)', quorum._register_everyone(), quorum._register_everyone()) a,
+		unnest(a.states) s
+	WHERE (s->'node_id')::bigint IN (SELECT node_id FROM quorum.members WHERE is_voter);
+	FOR r IN
+		WITH acceptor AS (SELECT (s->'node_id')::bigint AS id, (s->>'floor')::timestamptz AS floor FROM unnest(states) s),
+		disputed AS (
+			SELECT name, array_agg((s->'node_id')::bigint) AS holders, max(quorum.hlc_physical((a->>0)::quorum.hlc)) AS accepted
+			FROM unnest(states) s, jsonb_each(s->'accepted') e(name, a)
+			GROUP BY name HAVING bool_or(a->1 > '0') AND (count(*) < cardinality(states) OR count(DISTINCT a) > 1))
+		-- A majority has no row, and would not accept this one: it is from before _register_purge.
+		SELECT name, config.old_voters = config.new_voters AND cardinality(config.new_voters) < 2 *
+			(SELECT count(*) FROM acceptor WHERE id = ANY (config.new_voters) AND id <> ALL (holders) AND floor > accepted) AS is_purged
+		FROM disputed
+	LOOP
+		IF r.is_purged THEN
+			purged := purged || r.name;
+		ELSE
+			PERFORM quorum._register_operate(r.name, NULL, NULL, NULL, false, current_user, 'rewrite');
+		END IF;
+	END LOOP;
+	UPDATE quorum.register x SET value = NULL, version = 0, accepted = NULL, ops = '{}'
+	FROM quorum.status me, unnest(states) s
+	WHERE x.name = ANY (purged) AND x.node_id = me.node_id AND (s->'node_id')::bigint = me.node_id
+		AND s->'accepted'->x.name->0 = to_jsonb(x.accepted);
+	RETURN coalesce(cardinality(states), 0);
+END
+$$;
+REVOKE ALL ON FUNCTION quorum._register_check() FROM PUBLIC;
+
 -- Removes the rows of deleted registers, and promises that came to nothing. An older value must
 -- not come back, so every member has to confirm that it has none, and will accept none. The rows
 -- outlast the attempts of any operation, which finds itself in their ops. Called by the leader.
@@ -436,6 +483,10 @@ BEGIN
 	-- Rows that only other members have are rare, and looked for once a minute.
 	IF NOT quorum._version_at_least('1.1') OR extract(second FROM now()) > 5 AND
 			NOT EXISTS (SELECT FROM quorum.register WHERE version = 0 AND quorum._register_is_obsolete(promised, ops, before)) THEN
+		RETURN;
+	END IF;
+	-- To _register_check, a floor says that an acceptor has forgotten no value below it.
+	IF EXISTS (SELECT FROM quorum.members WHERE NOT reachable OR quorum._registers_unchecked(node_id)) THEN
 		RETURN;
 	END IF;
 	answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_raise_floor(%L)', before), everyone, everyone);

@@ -25,6 +25,7 @@
 #include "utils/jsonb.h"
 
 #include "ddl/ddl.h"
+#include "features/register/register.h"
 #include "features/role_objects/role_objects.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
@@ -44,6 +45,8 @@ PG_FUNCTION_INFO_V1(quorum_query_self);
 typedef struct Voters
 {
 	ArrayType  *sets[2];
+	const NodeStatus *status;
+	bool		only_checked;	/* count no others: see register_check.c */
 } Voters;
 
 /* Columns of an answer. */
@@ -56,8 +59,10 @@ enum
 
 /* An acceptor that knows no voters yet, or is no member any more, answers with NULLs. */
 static bool
-acceptor_agreed(const MemberAnswer *answer)
+acceptor_agreed(const MemberAnswer *answer, const Voters *voters)
 {
+	if (voters->only_checked && register_is_unchecked(voters->status, answer->node_id))
+		return false;
 	return answer->rows != NULL && answer->rows->n == 1 &&
 		member_value(answer->rows, 0, COLUMN_NODE_ID) != NULL && member_value(answer->rows, 0, COLUMN_OK) != NULL &&
 		strcmp(member_value(answer->rows, 0, COLUMN_OK), "t") == 0;
@@ -89,7 +94,7 @@ is_granted(const MemberAnswer *answers, int n, void *arg)
 		int			yes = 0;
 
 		for (int i = 0; i < n; i++)
-			if (acceptor_agreed(&answers[i]) &&
+			if (acceptor_agreed(&answers[i], voters) &&
 				is_in(voters->sets[s], strtoll(member_value(answers[i].rows, 0, COLUMN_NODE_ID), NULL, 10)))
 				yes++;
 		if (yes < (s == 0 ? (voting + 1) / 2 : voting / 2 + 1))
@@ -100,13 +105,13 @@ is_granted(const MemberAnswer *answers, int n, void *arg)
 
 /* Among the acceptors that agreed. */
 static Datum
-states_of(const MemberAnswer *answers, int n)
+states_of(const MemberAnswer *answers, int n, const Voters *voters)
 {
 	ArrayBuildState *states = initArrayResult(JSONBOID, CurrentMemoryContext, false);
 
 	for (int i = 0; i < n; i++)
 	{
-		char	   *state = acceptor_agreed(&answers[i]) ? member_value(answers[i].rows, 0, COLUMN_STATE) : NULL;
+		char	   *state = acceptor_agreed(&answers[i], voters) ? member_value(answers[i].rows, 0, COLUMN_STATE) : NULL;
 
 		if (state)
 			states = accumArrayResult(states, DirectFunctionCall1(jsonb_in, CStringGetDatum(state)),
@@ -119,7 +124,7 @@ Datum
 quorum_ask_acceptors(PG_FUNCTION_ARGS)
 {
 	char	   *question = text_to_cstring(PG_GETARG_TEXT_PP(0));
-	Voters		voters = {{PG_GETARG_ARRAYTYPE_P(1), PG_GETARG_ARRAYTYPE_P(2)}};
+	Voters		voters = {{PG_GETARG_ARRAYTYPE_P(1), PG_GETARG_ARRAYTYPE_P(2)}, node_status(), true};
 	Datum		values[2];
 	bool		nulls[2] = {false, false};
 	TupleDesc	desc;
@@ -130,8 +135,9 @@ quorum_ask_acceptors(PG_FUNCTION_ARGS)
 		elog(ERROR, "return type must be a row type");
 	answers = member_query_until(psprintf("SET synchronous_commit = local; %s", question),
 								 ROUND_TIMEOUT_MS, is_granted, &voters, &n);
+	voters.only_checked = is_granted(answers, n, &voters);
 	values[0] = BoolGetDatum(is_granted(answers, n, &voters));
-	values[1] = states_of(answers, n);
+	values[1] = states_of(answers, n, &voters);
 	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls)));
 }
 

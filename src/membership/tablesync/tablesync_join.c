@@ -30,6 +30,7 @@
 #include "lib/internal_sql.h"
 #include "membership/tablesync/tablesync.h"
 #include "membership/tablesync/tablesync_internal.h"
+#include "node/status.h"
 
 #define POLL_MS			20
 #define NOTICE_US		INT64CONST(2000000)
@@ -120,6 +121,20 @@ report_failure(int failures, const char *first, const char *latest)
 				 errhint("It continues in the background, and succeeds once that is corrected; see quorum.status and quorum.join_progress.")));
 }
 
+static void
+require_not_fenced(void)
+{
+	NodeStatus *status = node_status();
+
+	if (strcmp(status->role, "fenced") == 0 && strstr(status->detail, "the history has split") != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this server cannot join with its tables"),
+				 errdetail("%s", status->detail),
+				 errhint("Dump what you need of them, and join with a new data directory and replace => true.")));
+	pfree(status);
+}
+
 /* Wait until this server is a voter, as long as there is progress. */
 static void
 wait_until_voter(void)
@@ -138,6 +153,7 @@ wait_until_voter(void)
 		uint64		sum;
 		int64		now_us = node_monotonic_us();
 
+		require_not_fenced();
 		tablesync_get_progress(&p);
 		sum = p.bytes + p.rows + p.tables_done + p.phase + node_applied_index();
 		if (strncmp(detail, TABLESYNC_FAILED, strlen(TABLESYNC_FAILED)) == 0 && p.attempts != reported_attempts)

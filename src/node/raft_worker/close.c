@@ -135,7 +135,6 @@ worker_close(Worker *w)
 	w->committed = 0;
 	w->fed_from = w->fed_to = 0;
 	tablesync_close(w);
-	w->nonvoting_until = 0;
 	w->recovering = false;
 	w->default_detail[0] = '\0';
 	if (w->state == WORKER_RUNNING)

@@ -45,7 +45,7 @@ id_out(const uint8 *id, char *out)
 		out += sprintf(out, "%s%02x", i == 4 || i == 6 || i == 8 || i == 10 ? "-" : "", id[i]);
 }
 
-/* Do enough voters answer to make a majority with this member? */
+/* Do enough voters answer to make a majority? One that has lost entries does not vote. */
 static bool
 majority_is_up(Worker *w)
 {
@@ -60,7 +60,7 @@ majority_is_up(Worker *w)
 		if (!m->voter && !m->voter_outgoing)
 			continue;
 		voters++;
-		up += m->id == w->id || peer_is_up(w, m->id);
+		up += m->id == w->id ? !w->recovering : peer_is_up(w, m->id) && !peer_find(w, m->id)->recovering;
 	}
 	return 2 * up > voters;
 }

@@ -35,16 +35,24 @@ write_count(uint32 count)
 				 errmsg("could not write the incarnation number of this server")));
 }
 
+/* Also the floor of terms. The bounds leave room to count on, however wrong the clock is. */
+uint32
+seconds_since_2020(void)
+{
+	int64		seconds = (int64) time(NULL) - INCARNATION_EPOCH_S;
+
+	return (uint32) Min(Max(seconds, 1), PG_INT32_MAX);
+}
+
 uint32
 incarnation_start(void)
 {
 	uint32		count = 0;
-	uint32		now_s = (uint32) (time(NULL) - INCARNATION_EPOCH_S);
 	Size		len;
 
 	if (small_file_read(INCARNATION_FILE, INCARNATION_MAGIC, &count, sizeof(count), &len) == SMALL_FILE_DAMAGED)
 		count = 0;				/* fall back on the clock */
-	count = Max(count + 1, now_s);
+	count = Max(count + 1, seconds_since_2020());
 	write_count(count);
 	return count;
 }

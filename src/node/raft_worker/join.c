@@ -35,6 +35,7 @@
 #include "storage/fd.h"
 
 #include "lib/small_file.h"
+#include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
 
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
@@ -273,6 +274,7 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	(void) rmtree(NEW_LOG_DIRECTORY, true);
 	credentials_remove();
 	readmission_forget();
+	history_forget();
 	node_tablesync_mark_remove();
 	former_member_forget();
 	(void) node_kind_store(RAFT_KIND_DATA);
@@ -460,6 +462,9 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 	{
 		NodeTablesyncPoint wanted = {.index = reply->conf_index};
 
+		if (op->was_member)
+			history_save_former(op->former_cluster);
+
 		/* the log is empty: nothing of it is committed here yet */
 		conf.index = 0;
 		if (!credentials_keep(op->secret, op->secret_len, error) ||
@@ -509,13 +514,6 @@ join_probed(Worker *w, JoinOp *op, const WireJoinReply *reply)
 	join_end(w);
 }
 
-static bool
-is_authentication_failure(TpRefusal why)
-{
-	return why == TP_REFUSED_SECRET || why == TP_REFUSED_SECRET_MISSING ||
-		why == TP_REFUSED_CERTIFICATE;
-}
-
 static void
 check_answer(Worker *w, JoinOp *op)
 {
@@ -533,7 +531,7 @@ check_answer(Worker *w, JoinOp *op)
 	}
 	if (op->status != TP_ACCEPT)
 	{
-		answer_request(w, op->procno, op->xact_id, is_authentication_failure(op->status) ?
+		answer_request(w, op->procno, op->xact_id, tp_is_authentication_failure(op->status) ?
 					   ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION : ERRCODE_CONNECTION_FAILURE,
 					   "could not join the cluster at \"%s\": %s", op->address,
 					   op->error[0] ? op->error : tp_refusal_text(op->status));

@@ -9,6 +9,9 @@
  * relying on entries that we no longer have. This state is kept in the log's
  * metadata, so it survives a restart.
  *
+ * A log that was set back with its disk shows no damage. We learn of that loss
+ * from the other members (receive.c), and recover in the same way.
+ *
  * The tables may be ahead of such a log, since their changes are in local WAL.
  * The core hands out those entries again, but publish_commits() skips what was
  * already published or applied, so nothing is applied twice. We resume voting
@@ -73,12 +76,26 @@ log_recovery_begin(Worker *w)
 		if (conf->members[i].id != w->id && (conf->members[i].voter || conf->members[i].voter_outgoing))
 			alone = false;
 	snprintf(w->default_detail, sizeof(w->default_detail),
-			 "this member's log was damaged and ends before entry " UINT64_FORMAT
+			 "this member has forgotten entries: its log was damaged or set back, and ends before entry " UINT64_FORMAT
 			 "; it does not vote until it has everything up to entry " UINT64_FORMAT " again%s",
 			 (uint64) rlog_last_index(w->log) + 1, until,
 			 alone ? ", and there is no other member to get it from" : "");
 	ereport(LOG, (errmsg("%s", w->default_detail)));
 	worker_set_detail(w, "");
+}
+
+/* This peer knows that we once had the committed entries up to known_index. */
+void
+log_recovery_compare(Worker *w, const PeerInfo *peer, uint64 known_index)
+{
+	if (!raft_history_shows_loss(&peer->history, w->raft, known_index))
+		return;
+	raft_lost_entries(w->raft, known_index);
+	(void) rlog_suspend_voting(w->log, known_index);	/* the next round of I/O reports a failure */
+	w->batch.writes = true;
+	w->ping_us = 0;
+	if (!w->recovering)
+		log_recovery_begin(w);
 }
 
 /*
@@ -116,14 +133,12 @@ log_recovery_check(Worker *w)
 	if (!w->recovering || raft_is_recovering(w->raft) ||
 		pg_atomic_read_u32(&node_shared->apply_ready) == 0)
 		return;
-	if (durable < pg_atomic_read_u64(&node_shared->applied_index) ||
-		w->committed < w->nonvoting_until)
+	if (durable < pg_atomic_read_u64(&node_shared->applied_index))
 		return;
 	if (rlog_resume_voting(w->log) != RLOG_OK)
 		return;					/* the next round of I/O says why */
 	w->batch.writes = true;
 	w->recovering = false;
-	w->nonvoting_until = 0;
 	w->default_detail[0] = '\0';
 	ereport(LOG,
 			(errmsg("this member has recovered the entries that its damaged log had lost, and votes again"),

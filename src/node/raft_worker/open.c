@@ -26,6 +26,7 @@
 
 #include "compat.h"
 #include "node/own_address.h"
+#include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
 #include "node/version.h"
 
@@ -443,7 +444,7 @@ worker_open(Worker *w)
 	former_member_write(w);
 	node_kind_publish(raft_conf_find(raft_conf(w->raft), w->id));
 	w->deadline_us = w->now_us;
-	w->nonvoting_until = 0;
+	raft_set_term_floor(w->raft, seconds_since_2020());
 	w->nonvoting_until_us = 0;
 	for (int i = 0; i < raft_conf(w->raft)->nmembers; i++)
 		if (raft_conf(w->raft)->members[i].voter && raft_conf(w->raft)->members[i].id != w->id)
@@ -459,10 +460,12 @@ worker_open(Worker *w)
 	clock_set_node(w->id);
 	worker_set_identity(w);
 	readmission_load();
+	history_load(w);
 	peer_sync(w);
 	worker_listen(w);
 	status_progress(w);
 	node_log_opened(rlog_last_index(w->log));
+	pg_atomic_write_u64(&node_shared->responsive_us, node_monotonic_us());
 	pg_atomic_write_u32(&node_shared->membership, NODE_MEMBER);
 
 	/* alone: there is no session to wait for */

@@ -41,15 +41,9 @@ peer_is_up(Worker *w, uint32 id)
 /* ---------- non-voting until recovered ---------- */
 
 bool
-worker_is_nonvoting(const Worker *w)
-{
-	return w->nonvoting_until != 0 || w->nonvoting_until_us != 0 || w->recovering;
-}
-
-bool
 worker_may_campaign(const Worker *w)
 {
-	return !worker_is_nonvoting(w) && !w->clock_fenced;
+	return w->nonvoting_until_us == 0 && !w->recovering && !w->clock_fenced;
 }
 
 /*
@@ -208,7 +202,12 @@ keep_peer(Worker *w, const RaftMember *m)
 	}
 	peer->gone_us = 0;
 	peer->name_hash = readmission_name_hash(m->name);
-	if (!tp_peer_add(w->tp, m->id, m->address))
+	/* The transport may have a newer address than the configuration (new_address.c). */
+	if (strcmp(peer->listed_address, m->address) == 0)
+		return;
+	if (tp_peer_add(w->tp, m->id, m->address))
+		strlcpy(peer->listed_address, m->address, sizeof(peer->listed_address));
+	else
 		ereport(LOG, (errmsg("member %u has an address that cannot be used: \"%s\"",
 							 m->id, m->address)));
 }
@@ -247,6 +246,7 @@ peer_sync(Worker *w)
 		}
 	}
 	clock_set_peers(ids, nids);
+	readmission_note_returned(confs[1]);
 	readmission_renew_ticket(w);
 }
 

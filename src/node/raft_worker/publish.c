@@ -11,6 +11,7 @@
 #include "miscadmin.h"
 
 #include "node/apply_conflict.h"
+#include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
 
 #define WATCH_US			INT64CONST(2000)
@@ -254,6 +255,7 @@ truncate_log(Worker *w)
 	/* Appends wait while segments are removed, so a long stretch goes in several steps. */
 	while (!large && bytes - rlog_bytes_from(w->log, before + (keep - before) / 2) >= DROP_BYTES)
 		keep = before + (keep - before) / 2;
+	history_save(w);
 	(void) rlog_truncate_prefix(w->log, keep);
 	if (rlog_first_index(w->log) > before)
 	{

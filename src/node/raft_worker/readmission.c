@@ -104,6 +104,28 @@ readmission_note_removed(const RaftConf *conf, const PeerInfo *peer)
 		save_names();
 }
 
+/* Has a server of that name been admitted since the removal of this id? */
+static bool
+has_returned(const RaftConf *conf, uint32 id, uint32 name_hash)
+{
+	for (uint32 i = 0; i < conf->nmembers; i++)
+		if (conf->members[i].id > id && readmission_name_hash(conf->members[i].name) == name_hash)
+			return true;
+	return false;
+}
+
+/* Forget such names, or they would count as removed after quorum.force_new_cluster(). */
+void
+readmission_note_returned(const RaftConf *conf)
+{
+	for (int i = 0; i < WIRE_REMOVED_MAX; i++)
+		if (removed.ids[i] != 0 && has_returned(conf, removed.ids[i], removed.name_hashes[i]))
+		{
+			removed.ids[i] = 0;
+			save_names();
+		}
+}
+
 /* ---------- tickets ---------- */
 
 /* After the configuration has changed. */
@@ -130,13 +152,14 @@ readmission_fill_ping(WirePing *ping)
 }
 
 void
-readmission_take_ping(PeerInfo *peer, const WirePing *ping)
+readmission_take_ping(Worker *w, PeerInfo *peer, const WirePing *ping)
 {
 	bool		changed = false;
 
 	peer->ticket = ping->ticket;
 	for (int i = 0; i < WIRE_REMOVED_MAX; i++)
-		changed |= add_name(ping->removed.ids[i], ping->removed.name_hashes[i]);
+		if (!has_returned(raft_committed_conf(w->raft), ping->removed.ids[i], ping->removed.name_hashes[i]))
+			changed |= add_name(ping->removed.ids[i], ping->removed.name_hashes[i]);
 	if (changed)
 		save_names();
 }

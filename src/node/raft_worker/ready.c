@@ -337,7 +337,7 @@ ready_process(Worker *w)
 	if (raft_is_fenced(w->raft))
 	{
 		worker_halt(w, "fenced", 0,
-					"this member has forgotten entries that it had acknowledged (an old copy of the data directory?)");
+					"the history has split: this member has commits that the leader lacks");
 		return;
 	}
 	log_recovery_check(w);

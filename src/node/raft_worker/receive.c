@@ -25,6 +25,8 @@
 
 #include "node/own_address.h"
 #include "node/raft_worker/distance.h"
+#include "node/raft_worker/history.h"
+#include "node/raft_worker/new_address.h"
 #include "node/raft_worker/trials.h"
 #include "node/raft_worker/worker.h"
 
@@ -46,12 +48,6 @@ review_nonvoting(Worker *w)
 	const RaftConf *conf = raft_conf(w->raft);
 	bool		all = pg_atomic_read_u32(&node_shared->apply_ready) != 0;
 
-	if (w->nonvoting_until != 0 && w->committed >= w->nonvoting_until && !w->recovering)
-	{
-		ereport(LOG, (errmsg("this member has recovered the entries that it had forgotten, and votes again")));
-		w->nonvoting_until = 0;
-		worker_set_detail(w, "");
-	}
 	if (w->nonvoting_until_us == 0)
 		return;
 	for (int i = 0; i < conf->nmembers && all; i++)
@@ -66,31 +62,35 @@ review_nonvoting(Worker *w)
 		w->nonvoting_until_us = 0;
 }
 
+/*
+ * If all members have restarted, none knows what another once had. Even so,
+ * voters that were set back must not outvote one that has later commits.
+ */
 static void
-check_own_history(Worker *w, uint64 known_index)
+set_vote_floor(Worker *w)
 {
-	uint64		last = rlog_last_index(w->log);
-	char		detail[NODE_DETAIL_LEN];
+	uint64		index = 0;
+	uint64		term = 0;
 
-	if (known_index <= last || known_index <= w->nonvoting_until)
-		return;
-	if (w->nonvoting_until == 0 && !w->recovering)
+	for (const PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
 	{
-		snprintf(detail, sizeof(detail),
-				 "this member has forgotten entries up to " UINT64_FORMAT " that it had acknowledged; it does not vote until it has them again",
-				 known_index);
-		ereport(LOG,
-				(errmsg("%s", detail),
-				 errhint("Has the data directory been restored from an old copy?")));
-		worker_set_detail(w, detail);
+		const RaftMember *m = raft_conf_find(raft_conf(w->raft), peer->id);
+
+		if (peer->up && m != NULL && m->voter && peer->committed_index > index)
+		{
+			index = peer->committed_index;
+			term = raft_history_term(&peer->history, index);
+		}
 	}
-	w->nonvoting_until = known_index;
+	raft_set_vote_floor(w->raft, index, term);
 }
 
 static void
 send_ping(Worker *w, PeerInfo *peer)
 {
 	WirePing	ping;
+	const RaftHistory *history = history_current(w);
+	uint8		message[sizeof(WirePing) + sizeof(RaftHistory)];
 
 	memset(&ping, 0, sizeof(ping));
 	ping.sent_us = node_monotonic_us();
@@ -116,7 +116,10 @@ send_ping(Worker *w, PeerInfo *peer)
 	ping.report = w->report;
 	ping.backlog = w->slow.own;
 	ping.idle = w->pacing.reported_idle = w->pacing.idle;
-	(void) peer_send(w, peer->id, WIRE_PING, &ping, sizeof(ping));
+	strlcpy(ping.address, quorum_address, sizeof(ping.address));
+	memcpy(message, &ping, sizeof(ping));
+	memcpy(message + sizeof(ping), history, raft_history_size(history));
+	(void) peer_send(w, peer->id, WIRE_PING, message, sizeof(ping) + raft_history_size(history));
 }
 
 /* Ping all members periodically. */
@@ -142,7 +145,7 @@ peer_ping(Worker *w)
 		/* the leader knows at first hand what a peer has acknowledged */
 		if (raft_peer_status(w->raft, peer->id, &status))
 			peer->known_index = Max(peer->known_index, Min(status.match, w->committed));
-		if (peer->up)
+		if (peer->up || history_is_split_from(peer->id))
 			send_ping(w, peer);
 	}
 	w->status_dirty = true;		/* last_contact and the like */
@@ -167,7 +170,7 @@ peer_report_stopped(Worker *w, const PeerInfo *peer)
 }
 
 static void
-on_ping(Worker *w, uint32 from, const WirePing *message)
+on_ping(Worker *w, uint32 from, const WirePing *message, const uint8 *rest, Size rest_len)
 {
 	PeerInfo   *peer = peer_find(w, from);
 	RaftPeerStatus status;
@@ -176,6 +179,13 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 
 	if (peer == NULL)
 		return;
+	new_address_try(w, peer, ping.address);
+	raft_history_decode(&peer->history, rest, rest_len);
+	if (!history_compare(w, peer))
+		return;
+	peer->committed_index = Min(Max(ping.committed_index, peer->history.last_index), ping.last_index);
+	peer->recovering = ping.recovering != 0;
+
 	pong.sent_us = ping.sent_us;
 	pong.wall_us = clock_wall_us();
 	pong.clock_us = clock_reached_us();
@@ -198,7 +208,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 		w->status_dirty = true;
 	peer->sql_port = ping.sql_port;
 	peer->sql_login = ping.sql_login;
-	readmission_take_ping(peer, &ping);
+	readmission_take_ping(w, peer, &ping);
 	ping.socket_dir[sizeof(ping.socket_dir) - 1] = '\0';
 	strlcpy(peer->socket_dir, ping.socket_dir, sizeof(peer->socket_dir));
 	ping.stopped_reason[sizeof(ping.stopped_reason) - 1] = '\0';
@@ -220,10 +230,11 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 	 * The peer has less than it acknowledged to us, so it is an old copy. The
 	 * core's progress never goes back within a term (P-14 in
 	 * doc/internals/raft-pitfalls.md), so a new leader must catch it up. That is
-	 * unnecessary if the peer detected the loss itself, since its core has
-	 * then informed ours.
+	 * unnecessary if the peer's core informs ours, as it does after damage,
+	 * and always from version 1.2 on.
 	 */
-	if (worker_leads(w) && !ping.recovering && raft_peer_status(w->raft, from, &status) &&
+	if (worker_leads(w) && !ping.recovering && peer->library_version < PGQ_V1_2 &&
+		raft_peer_status(w->raft, from, &status) &&
 		ping.last_index < Min(status.match, w->committed) &&
 		raft_transferee(w->raft) == RAFT_NONE)
 	{
@@ -239,7 +250,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message)
 		/* send it what we know of it immediately */
 		send_ping(w, peer);
 	}
-	check_own_history(w, ping.known_index);
+	log_recovery_compare(w, peer, ping.known_index);
 	review_nonvoting(w);
 }
 
@@ -323,7 +334,8 @@ cb_peer_up(void *user, uint32_t id)
 
 	if (peer == NULL || w->raft == NULL)
 		return;
-	peer->up = true;
+	peer->up = !history_is_split_from(id);
+	peer->refusal[0] = '\0';
 	peer->full = peer->held = false;
 	peer->says_removed = false;
 	applied_peer_changed(peer);
@@ -348,7 +360,11 @@ cb_peer_down(void *user, uint32_t id, bool was_established, const char *why)
 	if (!tp_peer_stats(w->tp, id, &stats) || stats.state != TP_PEER_UP)
 		peer->up = false;
 	if (!was_established)
+	{
+		/* A failure of TLS comes before the handshake, and so is no TpRefusal. */
+		strlcpy(peer->refusal, strstr(why, "TLS") != NULL ? why : "", sizeof(peer->refusal));
 		return;
+	}
 	applied_peer_changed(peer);
 	w->status_dirty = true;
 	if (raft_leader(w->raft) == id)
@@ -363,6 +379,8 @@ cb_peer_refused(void *user, uint32_t id, TpRefusal why, bool by_us, const char *
 	Worker	   *w = user;
 	PeerInfo   *peer = peer_find(w, id);
 
+	if (peer != NULL)
+		strlcpy(peer->refusal, tp_is_authentication_failure(why) ? tp_refusal_text(why) : "", sizeof(peer->refusal));
 	if (peer != NULL && why == TP_REFUSED_REMOVED && !by_us)
 		peer->says_removed = true;
 	/* We speak the first protocol version, so the other side is the newer. */
@@ -427,7 +445,9 @@ decode_raft(TpMessage *tp_msg, RaftMsg *msg)
 static void
 on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 {
+	PeerInfo   *peer = peer_find(w, from);
 	RaftMsg		msg;
+	bool		asks_for_vote;
 
 	if (raft_msg_is_newer(tp_msg->data, tp_msg->len))
 	{
@@ -440,14 +460,16 @@ on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 		return;
 	}
 
+	asks_for_vote = msg.type == RAFT_MSG_VOTE || msg.type == RAFT_MSG_PREVOTE;
+
 	/*
 	 * A message's timestamp is at least that of any entry in it. Ignore
 	 * senders whose clock is out of bounds.
 	 */
-	if (msg.from != from ||
+	if (msg.from != from || peer == NULL || !history_admits(w, peer, &msg) ||
 		clock_observe(to_hlc(msg.timestamp), from, NULL) == CLOCK_TOO_FAR_AHEAD ||
 		(msg.type == RAFT_MSG_TIMEOUT_NOW && !worker_may_campaign(w)) ||
-		((msg.type == RAFT_MSG_VOTE || msg.type == RAFT_MSG_PREVOTE) && worker_is_nonvoting(w)))
+		(asks_for_vote && (w->nonvoting_until_us != 0 || (w->recovering && !raft_is_recovering(w->raft)))))
 	{
 		raft_msg_free(&msg);
 		return;
@@ -459,13 +481,10 @@ on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 	 * but committed entries can be fetched again, and it asks for them once
 	 * it knows of the loss.
 	 */
-	if (msg.type == RAFT_MSG_HEARTBEAT && msg.commit > raft_last_index(w->raft) &&
-		!raft_is_recovering(w->raft))
-	{
-		check_own_history(w, msg.commit);
-		raft_msg_free(&msg);
-		return;
-	}
+	if (msg.type == RAFT_MSG_HEARTBEAT)
+		log_recovery_compare(w, peer, msg.commit);
+	if (asks_for_vote)
+		set_vote_floor(w);
 	(void) raft_recv(w->raft, &msg, node_monotonic_us());
 }
 
@@ -523,7 +542,7 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 	}			message;
 	const uint8 *rest;
 
-	if (w->raft == NULL || (msg->type != WIRE_PING && is_outdated(w, from)))
+	if (w->raft == NULL || (msg->type != WIRE_PING && (is_outdated(w, from) || history_is_split_from(from))))
 		return;
 	if (msg->type == WIRE_RAFT)
 	{
@@ -549,7 +568,7 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 			propose_verdict(w, from, message.bytes, format->size);
 			break;
 		case WIRE_PING:
-			on_ping(w, from, (const WirePing *) message.bytes);
+			on_ping(w, from, (const WirePing *) message.bytes, rest, msg->data + msg->len - rest);
 			break;
 		case WIRE_PONG:
 			on_pong(w, from, (const WirePong *) message.bytes);
@@ -592,8 +611,10 @@ cb_request(void *user, uint64_t request, const TpIdentity *who, TpMessage *msg)
 {
 	WireJoin	join;
 
-	if (msg->type == WIRE_JOIN && message_decode(wire_format(WIRE_JOIN), msg->data, msg->len, &join) != NULL)
-		join_request(user, request, who->name, &join);
+	if (msg->type != WIRE_JOIN || message_decode(wire_format(WIRE_JOIN), msg->data, msg->len, &join) == NULL)
+		return;
+	new_address_announced(user, who, join.address);
+	join_request(user, request, who->name, &join);
 }
 
 bool

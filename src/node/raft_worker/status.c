@@ -23,6 +23,7 @@
 #include "feature.h"
 #include "lib/small_file.h"
 #include "node/prepared_state.h"
+#include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
 
 /* The directories that a member writes to, apart from tablespaces. */
@@ -60,6 +61,8 @@ role_name(const Worker *w)
 
 	if (w->state != WORKER_RUNNING)
 		return w->state == WORKER_HALTED ? w->halted_role : "stopped";
+	if (history_is_outvoted(w))
+		return "fenced";
 	switch (raft_role(w->raft))
 	{
 		case RAFT_LEADER:
@@ -72,6 +75,26 @@ role_name(const Worker *w)
 	}
 	self = raft_conf_find(raft_conf(w->raft), w->id);
 	return self == NULL || (!self->voter && !self->voter_outgoing) ? "learner" : "follower";
+}
+
+/* The gravest trouble, in NODE_DETAIL_LEN bytes. quorum.health knows the wordings. */
+static void
+describe_trouble(const Worker *w, char *detail)
+{
+	strlcpy(detail, w->detail, NODE_DETAIL_LEN);
+	if (w->state != WORKER_RUNNING || history_describe_split(w, detail))
+		return;
+	for (const PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
+	{
+		const RaftMember *m = raft_conf_find(raft_conf(w->raft), peer->id);
+		Size		len = strlen(detail);
+
+		if (m == NULL || peer->refusal[0] == '\0')
+			continue;
+		snprintf(detail + len, NODE_DETAIL_LEN - len, "%sauthentication with member \"%s\" fails: %s",
+				 len > 0 ? "; " : "", m->name, peer->refusal);
+		break;
+	}
 }
 
 /* Report the fullest file system. */
@@ -99,6 +122,7 @@ status_report(Worker *w)
 	const RaftConf *conf = raft_conf(w->raft);
 	NodeReport *report = &w->report;
 	const char *apply = node_shared->apply_detail;
+	char		detail[NODE_DETAIL_LEN] = NODE_HANGS;
 	Size		len = 0;
 
 	if (w->now_us < w->report_us)
@@ -123,9 +147,11 @@ status_report(Worker *w)
 		if (conf->members[i].id != w->id && !peer_is_up(w, conf->members[i].id))
 			len += snprintf(report->not_reached + len, sizeof(report->not_reached) - len, "%s%s",
 							len > 0 ? ", " : "", conf->members[i].name);
+	if (w->io == NULL || !node_hangs())
+		describe_trouble(w, detail);
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	snprintf(report->detail, sizeof(report->detail), "%s%s%s", w->detail,
-			 w->detail[0] != '\0' && apply[0] != '\0' ? "; " : "", apply);
+	snprintf(report->detail, sizeof(report->detail), "%s%s%s", detail,
+			 detail[0] != '\0' && apply[0] != '\0' ? "; " : "", apply);
 	LWLockRelease(node_shared->status_lock);
 	if (report->detail[0] == '\0')
 		strlcpy(report->detail, version_advice(), sizeof(report->detail));
@@ -162,11 +188,12 @@ fill_member(Worker *w, const RaftMember *m, NodeMemberStatus *to)
 		strlcpy(to->sql.name, m->name, sizeof(to->sql.name));
 		tablesync_sql_address(m->address, socket_dir, node_sql_role_ready() ? PostPortNumber : 0,
 							  &w->sql_login, &to->sql);
+		tp_own_ip(w->tp, to->ip, sizeof(to->ip));
 		return;
 	}
 	if (tp_peer_stats(w->tp, m->id, &stats))
 	{
-		to->reachable = stats.state == TP_PEER_UP && stats.incoming;
+		to->reachable = stats.state == TP_PEER_UP && stats.incoming && !history_is_split_from(m->id);
 		if (stats.last_contact_us != 0)
 			to->last_contact = GetCurrentTimestamp() -
 				(node_monotonic_us() - stats.last_contact_us);
@@ -193,6 +220,7 @@ fill_member(Worker *w, const RaftMember *m, NodeMemberStatus *to)
 		strlcpy(to->version, peer->version, sizeof(to->version));
 		strlcpy(to->sql.name, m->name, sizeof(to->sql.name));
 		tablesync_sql_address(m->address, peer->socket_dir, peer->sql_port, &peer->sql_login, &to->sql);
+		tp_peer_ip(w->tp, m->id, to->ip, sizeof(to->ip));
 	}
 }
 
@@ -207,7 +235,7 @@ status_publish(Worker *w)
 	LWLockAcquire(node_shared->status_lock, LW_EXCLUSIVE);
 	memcpy(&status->cluster_id, w->cluster_id, sizeof(status->cluster_id));
 	strlcpy(status->role, role_name(w), sizeof(status->role));
-	strlcpy(status->detail, w->detail, sizeof(status->detail));
+	describe_trouble(w, status->detail);
 	status->leader[0] = '\0';
 	if (w->state == WORKER_RUNNING)
 	{

@@ -87,6 +87,8 @@ static const MessageField ping_fields[] = {
 	INT_FIELD(WirePing, report.failed_prepares),
 	INT_FIELD(WirePing, report.has_lz4),
 	TEXT_FIELD(WirePing, report.slots),
+	TEXT_FIELD(WirePing, address),
+	INT_FIELD(WirePing, report.registers_unchecked),
 };
 
 static const MessageField pong_fields[] = {

@@ -31,6 +31,7 @@
 #include "compat.h"
 #include "node/formation.h"
 #include "node/node.h"
+#include "node/raft_worker/new_address.h"
 #include "node/raft_worker/trials.h"
 #include "node/raft_worker/worker.h"
 #include "node/readindex.h"
@@ -209,6 +210,8 @@ worker_maintain(Worker *w)
 			pg_atomic_write_u32(&node_shared->has_quorum, quorum);
 			w->status_dirty = true;
 		}
+		pg_atomic_write_u64(&node_shared->responsive_us, w->io != NULL ? w->io_since_us : w->now_us);
+		raft_set_term_floor(w->raft, seconds_since_2020());
 		peer_maintain(w);
 		check_apply_stopped(w);
 	}
@@ -221,6 +224,7 @@ worker_maintain(Worker *w)
 		if (w->health == RLOG_NO_SPACE && w->io == NULL)
 			w->batch.writes = true;
 		admin_announce_address(w);
+		new_address_announce(w);
 		if (!w->listening && w->now_us >= w->listen_retry_us)
 			worker_listen(w);
 

@@ -32,6 +32,7 @@
 #include "node/timeouts.h"
 #include "log/rlog.h"
 #include "lib/message.h"
+#include "raft/history.h"
 #include "transport/transport.h"
 #include "node/raft_worker/entry_kind.h"
 #include "node/raft_worker/former_member.h"
@@ -169,6 +170,8 @@ typedef struct WirePing
 	NodeTicket	ticket;
 	WireRemoved removed;
 	Backlog		backlog;
+	char		address[NODE_ADDRESS_LEN];	/* the sender's quorum.address */
+	/* from version 1.2 on, its RaftHistory follows */
 } WirePing;
 
 typedef struct WirePong
@@ -418,7 +421,12 @@ typedef struct AppliedOp
 typedef struct PeerInfo
 {
 	uint32		id;
-	bool		up;				/* tp_send works */
+	bool		up;				/* tp_send works, and it has our history */
+	char		listed_address[NODE_ADDRESS_LEN];	/* in the configuration */
+	char		refusal[NODE_REASON_LEN];	/* why authentication fails, if so */
+	RaftHistory history;		/* this and the next two: from its last ping */
+	uint64		committed_index;
+	bool		recovering;
 	bool		has_applied;
 	uint64		applied_index;
 	uint64		known_index;	/* committed, and durable there: final */
@@ -582,9 +590,7 @@ struct Worker
 	RaftXactId	tablesync_xact_id;
 	uint64		tablesync_index;
 	bool		conf_dirty;
-	uint64		nonvoting_until;	/* neither votes nor campaigns before this
-									 * is committed */
-	int64		nonvoting_until_us;
+	int64		nonvoting_until_us; /* at the start: see receive.c */
 	bool		recovering;		/* refetching lost entries (log_recovery.c) */
 	bool		log_failed;		/* a write or fsync failed; never reopen */
 	bool		clock_fenced;
@@ -704,6 +710,7 @@ from_hlc(HlcTimestamp timestamp)
 }
 
 /* incarnation.c */
+extern uint32 seconds_since_2020(void);
 extern uint32 incarnation_start(void);
 extern uint32 incarnation_raise(uint32 seen);
 
@@ -720,9 +727,10 @@ extern uint32 readmission_name_hash(const char *name);
 extern void readmission_load(void);
 extern void readmission_forget(void);
 extern void readmission_note_removed(const RaftConf *conf, const PeerInfo *peer);
+extern void readmission_note_returned(const RaftConf *conf);
 extern void readmission_renew_ticket(Worker *w);
 extern void readmission_fill_ping(WirePing *ping);
-extern void readmission_take_ping(PeerInfo *peer, const WirePing *ping);
+extern void readmission_take_ping(Worker *w, PeerInfo *peer, const WirePing *ping);
 extern bool readmission_has_left(uint32 former_id);
 extern bool readmission_allows(Worker *w, const WireJoin *join);
 
@@ -775,6 +783,7 @@ extern void tablesync_run(Worker *w);
 /* log_recovery.c */
 extern RlogStatus log_recovery_open(Worker *w, const RlogOptions *options, const char *error);
 extern void log_recovery_begin(Worker *w);
+extern void log_recovery_compare(Worker *w, const PeerInfo *peer, uint64 known_index);
 extern void log_recovery_check(Worker *w);
 extern void log_recovery_reopen(Worker *w, uint64 index, const char *error);
 
@@ -794,7 +803,6 @@ extern PeerInfo *peer_find(Worker *w, uint32 id);
 extern bool peer_is_up(Worker *w, uint32 id);
 
 extern void peer_send_raft(Worker *w, RaftMsg *msg);
-extern bool worker_is_nonvoting(const Worker *w);
 extern bool worker_may_campaign(const Worker *w);
 extern int64 worker_tick_us(const Worker *w);
 extern bool peer_is_unfit(Worker *w, uint32 id);

@@ -63,6 +63,41 @@ is_numeric_host(const char *host)
 	return inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1;
 }
 
+/* NULL if the Raft worker does not know it. */
+static char *
+ip_of_host(const char *host)
+{
+	const NodeStatus *status = &node_shared->status;
+	char	   *ip = NULL;
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers && ip == NULL; m++)
+		if (m->ip[0] != '\0' && strcmp(m->sql.host, host) == 0)
+			ip = pstrdup(m->ip);
+	LWLockRelease(node_shared->status_lock);
+	return ip;
+}
+
+/*
+ * First try the address that the Raft worker is connected to, which takes no
+ * name server. The name follows, since the SQL port may listen on another of
+ * its addresses.
+ */
+static void
+append_host(StringInfo to, const NodeSqlAddress *sql)
+{
+	static const char *const own_route[] = {"host", "hostaddr", "port", "service", NULL};
+	const char *ip = is_unixsock_path(sql->host) || is_numeric_host(sql->host) ? NULL : ip_of_host(sql->host);
+
+	if (ip == NULL || is_configured(own_route))
+	{
+		conninfo_append(to, "host", sql->host);
+		return;
+	}
+	conninfo_append(to, "host", psprintf("%s,%s", sql->host, sql->host));
+	conninfo_append(to, "hostaddr", psprintf("%s,", ip));
+}
+
 /*
  * Require TLS, and that the other end of it is this member, before a password
  * is sent. Its certificate shows that if the members' authority has signed it.
@@ -117,7 +152,7 @@ member_conninfo_with(const NodeSqlAddress *sql, const char *options)
 	StringInfoData text;
 
 	initStringInfo(&text);
-	conninfo_append(&text, "host", sql->host);
+	append_host(&text, sql);
 	appendStringInfo(&text, "port='%u' ", sql->port);
 	conninfo_append(&text, "dbname", quorum_database);
 	if (has_own_credentials() || by_socket)

@@ -5,6 +5,7 @@
 # Set-up: quorum.node_name and quorum.address, of the member that a wiped server has been.
 use strict;
 use warnings;
+use List::Util qw(uniq);
 
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -39,7 +40,9 @@ for my $round (1 .. 3)
 {
 	my $leader = $c->wait_for_leader;
 	my @rest = $c->others($leader);
+	my $offset = -s $rest[0]->logfile;
 	my $term = status($rest[0], 'term');
+	my $new_terms = sub { join ',', uniq grep { $_ != $term } slurp_file($rest[0]->logfile, $offset) =~ /\bin term (\d+)/g };
 	my $load = $c->start_load(clients => 9, mode => 'insert');
 
 	$c->wait_until('the load runs', sub { $c->acknowledged($load) > 100 });
@@ -47,10 +50,10 @@ for my $round (1 .. 3)
 	my $next = $c->wait_for_leader(@rest);
 	my $done = $c->acknowledged($load);
 	$c->wait_until('the load goes on', sub { $c->acknowledged($load) > $done + 50 });
-	is(status($rest[0], "term = $term + 1"), 't', "round $round: one change of term, to " . $next->name);
+	is($new_terms->(), status($rest[0], 'term'), "round $round: one change of term, to " . $next->name);
 	$c->restart($leader);
 	$c->wait_until('it is back', sub { status($leader, 'role') eq 'follower' });
-	is(status($rest[0], "term = $term + 1"), 't', "round $round: it does not disturb the new one");
+	is($new_terms->(), status($rest[0], 'term'), "round $round: it does not disturb the new one");
 	my $ops = $c->stop_load($load);
 	is_deeply(errors_on($ops, @rest), {}, "round $round: no error for clients of the others");
 	my ($longest) = sort { $b <=> $a } map { $_->{end} - $_->{start} }

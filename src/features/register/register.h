@@ -1,0 +1,19 @@
+/*-------------------------------------------------------------------------
+ *
+ * register.h
+ *		Checking the registers after a start (register_check.c).
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_REGISTER_H
+#define PGQ_REGISTER_H
+
+#include "node/status.h"
+
+/* May that member's acceptor have forgotten something? */
+extern bool register_is_unchecked(const NodeStatus *status, int64 member);
+
+/* In the scheduler, outside a transaction. True: call it again soon. */
+extern bool register_check_iteration(void);
+
+#endif							/* PGQ_REGISTER_H */

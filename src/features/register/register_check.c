@@ -1,0 +1,160 @@
+/*-------------------------------------------------------------------------
+ *
+ * register_check.c
+ *		Checking the registers after a start.
+ *
+ * An acceptor whose disk was set back has forgotten values. Registers leave no
+ * trace in the log, so nothing tells that from a restart. Therefore a member is
+ * "unchecked" after every start, until quorum._register_check() has had an answer
+ * from all voters. It takes part meanwhile, but proposers rely on it only after
+ * they have heard every acceptor that they reach (register.c).
+ *
+ * The flag is in shared memory, and in the member's reports. The scheduler or
+ * its worker clears it.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "fmgr.h"
+#include "storage/ipc.h"
+#include "storage/shmem.h"
+
+#include "feature.h"
+#include "features/register/register.h"
+#include "lib/background_job.h"
+#include "node/node.h"
+#include "node/version.h"
+
+#define RETRY_MIN_US	INT64CONST(1000000)
+#define RETRY_MAX_US	INT64CONST(60000000)
+
+PG_FUNCTION_INFO_V1(quorum_registers_unchecked);
+extern PGDLLEXPORT void register_check_main(Datum arg);
+
+static pg_atomic_uint32 *is_unchecked;
+
+bool
+register_is_unchecked(const NodeStatus *status, int64 member)
+{
+	for (int i = 0; i < status->nmembers; i++)
+		if (status->members[i].id == member)
+			return status->members[i].report.registers_unchecked != 0;
+	return false;
+}
+
+Datum
+quorum_registers_unchecked(PG_FUNCTION_ARGS)
+{
+	node_require_loaded();
+	PG_RETURN_BOOL(register_is_unchecked(node_status(), PG_GETARG_INT64(0)));
+}
+
+static void
+check_registers(void)
+{
+	if (jobworker_execute("SET LOCAL synchronous_commit = local; "
+						  "SELECT WHERE quorum._register_check() = (SELECT count(*) FROM quorum.members WHERE is_voter)"))
+		pg_atomic_write_u32(is_unchecked, 0);
+}
+
+void
+register_check_main(Datum arg)
+{
+	jobworker_begin();
+	check_registers();
+	proc_exit(0);
+}
+
+/* How many members we can ask; 0 until we have caught up, and so know whether there are registers. */
+static int
+count_askable(void)
+{
+	static uint64 goal = 0;
+	const NodeStatus *status;
+	uint64		highest = node_known_commit_index();
+	uint64		least;
+	int			count = 0;
+
+	if (!node_has_quorum() || !node_apply_is_ready() || node_tablesync_wanted(&least))
+		return 0;
+	status = node_status();
+	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+		if (m->reachable && m->sql.port != 0)
+		{
+			count++;
+			highest = Max(highest, m->applied_index);
+		}
+	if (goal == 0 && count >= Min(status->nmembers, 2))
+		goal = highest;
+	return goal != 0 && node_applied_index() >= goal ? count : 0;
+}
+
+bool
+register_check_iteration(void)
+{
+	static BackgroundWorkerHandle *handle = NULL;
+	static int	asked = 0;
+	static int64 pause_us = 0;
+	static int64 next_us = 0;
+	BackgroundWorker worker;
+	pid_t		pid;
+	int			askable;
+
+	if (pg_atomic_read_u32(is_unchecked) == 0)
+		return false;
+	if (handle != NULL)
+	{
+		if (GetBackgroundWorkerPid(handle, &pid) != BGWH_STOPPED)
+			return true;
+		pfree(handle);
+		handle = NULL;
+	}
+	askable = count_askable();
+	if (askable == 0 || (askable == asked && node_monotonic_us() < next_us))
+		return true;
+	if (!catalog_version_at_least(PGQ_V1_2) ||
+		!jobworker_execute("SELECT FROM quorum.register_config WHERE quorum._version_at_least('1.1')"))
+	{
+		pg_atomic_write_u32(is_unchecked, 0);
+		return false;
+	}
+	pause_us = askable == asked ? Min(2 * pause_us, RETRY_MAX_US) : RETRY_MIN_US;
+	next_us = node_monotonic_us() + pause_us;
+	asked = askable;
+	jobworker_describe(&worker, "pg_quorum register check", "register_check_main", BGW_NEVER_RESTART);
+	if (!jobworker_start(&worker, &handle))
+		check_registers();
+	return true;
+}
+
+static Size
+shmem_size(void)
+{
+	return sizeof(pg_atomic_uint32);
+}
+
+/* A server that has yet to join gets a new id, under which it has accepted nothing. */
+static void
+shmem_init(void)
+{
+	bool		found;
+
+	is_unchecked = ShmemInitStruct("pg_quorum registers", shmem_size(), &found);
+	if (!found)
+		pg_atomic_init_u32(is_unchecked, access(node_log_dir(), F_OK) == 0);
+}
+
+static void
+fill_report(NodeReport *report)
+{
+	report->registers_unchecked = pg_atomic_read_u32(is_unchecked);
+}
+
+const Feature register_feature = {
+	.shmem_size = shmem_size,
+	.shmem_init = shmem_init,
+	.fill_report = fill_report,
+};

@@ -1,0 +1,82 @@
+/*-------------------------------------------------------------------------
+ *
+ * new_address.c
+ *		Finding members that have changed their address.
+ *
+ * The configuration has each member's address, and changing it takes a leader
+ * (membership.c). If a majority has moved there is none. So a member that we do
+ * not reach is dialed at the address that it gives itself. It does so in its
+ * pings and, since those need our address, in a request to each of quorum.peers.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "node/own_address.h"
+#include "node/raft_worker/new_address.h"
+
+#define ANNOUNCE_TIMEOUT_MS 5000
+
+/* By position in quorum.peers. */
+static bool is_asked[NODE_MAX_MEMBERS];
+
+/* The address is empty from a member before version 1.2. */
+void
+new_address_try(Worker *w, const PeerInfo *peer, const char *address)
+{
+	if (!peer->up && address[0] != '\0')
+		(void) tp_peer_add(w->tp, peer->id, address);
+}
+
+/* Called for any request. The transport has authenticated `who`. */
+void
+new_address_announced(Worker *w, const TpIdentity *who, const char *address)
+{
+	const PeerInfo *peer = peer_find(w, who->member_id);
+	const RaftMember *m = w->raft != NULL ? raft_conf_find(raft_conf(w->raft), who->member_id) : NULL;
+
+	if (peer != NULL && m != NULL && strcmp(m->name, who->name) == 0 &&
+		memcmp(m->instance, who->instance_id, RAFT_INSTANCE_LEN) == 0)
+		new_address_try(w, peer, address);
+}
+
+static void
+on_answer(void *arg, TpRefusal status, const char *error, TpMessage *msg)
+{
+	*(bool *) arg = false;
+}
+
+/* The id of the member that has this address in the configuration, or RAFT_NONE. */
+static uint32
+member_at(const Worker *w, const char *address)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+
+	for (uint32 i = 0; i < conf->nmembers; i++)
+		if (pg_strcasecmp(conf->members[i].address, address) == 0)
+			return conf->members[i].id;
+	return RAFT_NONE;
+}
+
+/* Called periodically. Does nothing while the settings agree with the configuration. */
+void
+new_address_announce(Worker *w)
+{
+	static int64 next_us = 0;
+	WireJoin	request = {.version = WIRE_JOIN_VERSION,.probe = WIRE_PROBE_STANDING};
+	uint8		fields[WIRE_MAX_FIELDS];
+
+	if (!w->listening || w->now_us < next_us || raft_has_quorum(w->raft, w->now_us))
+		return;
+	next_us = w->now_us + WORKER_PING_US;
+	strlcpy(request.name, quorum_node_name, sizeof(request.name));
+	strlcpy(request.address, quorum_address, sizeof(request.address));
+	for (int i = 0; i < quorum_peers.count; i++)
+	{
+		const char *address = quorum_peers.addresses[i];
+
+		if (i != quorum_peers.own && !is_asked[i] && (member_at(w, quorum_address) != w->id || member_at(w, address) == RAFT_NONE))
+			is_asked[i] = tp_request(w->tp, address, WIRE_JOIN, fields, wire_encode(WIRE_JOIN, &request, fields),
+									 ANNOUNCE_TIMEOUT_MS, on_answer, &is_asked[i]);
+	}
+}
