@@ -32,12 +32,7 @@ failed=0
 # Everything that runs in our work directory, data directories included.
 processes_of_run()
 {
-	local pid cwd
-
-	for pid in $(cd /proc && echo [0-9]*); do
-		cwd=$(readlink "/proc/$pid/cwd" 2>/dev/null) || continue
-		case $cwd/ in "$work"/*) [ "$pid" = $$ ] || echo "$pid" ;; esac
-	done
+	find /proc/[0-9]*/cwd -maxdepth 0 \( -lname "$work" -o -lname "$work/*" \) 2>/dev/null | cut -d/ -f3 | grep -vx $$ || true
 }
 
 clean_up()
