@@ -269,9 +269,10 @@ sub rolling_upgrade
 	force_table_sync($three, 'a member of the old version catches up from the new');
 	check_everything($three, $kept, 'and has everything');
 
-	# Until the cluster's version has risen, nobody keeps the statements that a member misses.
+	# Until the cluster has version 1.1, nobody keeps the statements that a member misses.
 	my $revoke = 'REVOKE DELETE ON part FROM kim';
 	force_table_sync($two, 'a member of the new version catches up once its schema is the same', $revoke, sub {
+		return if $version ne '1.0';
 		$c->comes_to_be($one, q(SELECT node_name FROM quorum.health WHERE state = 'critical' AND detail ~ 'table public.part is not as on'),
 			$two->name, 'health names what a member has missed');
 		$c->fails_with($two, 'TABLE part', '55000', qr/cannot catch up/, 'and it does not serve');
@@ -286,7 +287,8 @@ sub rolling_upgrade
 
 		duplicate_is_refused(sub { $first->safe_psql($db, qq(INSERT INTO "Login" (name) VALUES ('${\ $first->name}'))) },
 			$second, $first->name, 'the keys of both versions meet on ' . $second->name);
-		is(write_skew('skew ' . $first->name, $first, $second), '', 'SERIALIZABLE is local on ' . $second->name);
+		is(write_skew('skew ' . $first->name, $first, $second), $version eq '1.0' ? '' : '40001',
+			"SERIALIZABLE is as in $version on " . $second->name);
 	}
 	my $spanning = $c->session($one);
 	$spanning->query_safe(q(BEGIN; INSERT INTO "Login" (name) VALUES ('before')));
