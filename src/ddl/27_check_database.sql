@@ -119,7 +119,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	SELECT 'info', 'foreign table ' || name, 'is read from its source by each server for itself', NULL
 	FROM relation WHERE relkind = 'f'
 	UNION ALL
-	SELECT 'info', 'materialized view ' || name, 'is refreshed in the background on the other servers, shortly after REFRESH returns', NULL
+	SELECT 'info', 'materialized view ' || name, 'sends all of its rows to the other servers at each REFRESH', NULL
 	FROM relation WHERE relkind = 'm'
 	UNION ALL
 	SELECT 'info', 'sequences', 'give unique values, but from a block per server: there are gaps, and a later row may get a smaller value', NULL

@@ -52,6 +52,7 @@
 #include "ddl/ddl_lock.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/concurrent_index.h"
+#include "ddl/view_rows.h"
 #include "rows/tables.h"
 #include "rows/uncaptured.h"
 
@@ -190,6 +191,24 @@ begin_replicated(DdlPlan *plan)
 	plan->wal_end = XactLastRecEnd;
 }
 
+/* Only the search tells whether the statement needs the cluster, and so has to wait. */
+static void
+search_current_catalog(DdlPlan *plan)
+{
+	DdlPlan		probe = *plan;
+
+	search(&probe);
+	if (choose_route(&probe) > DDL_LOCAL)
+	{
+		node_require_member();
+		node_require_data_member();
+		ddl_await_current_catalog();
+	}
+	if (node_in_cluster() && node_is_member() && !XactReadOnly)
+		plan->job_objects = indexjob_settle_at_origin(plan);
+	search(plan);
+}
+
 void
 ddl_examine(DdlPlan *plan, bool is_top_level)
 {
@@ -201,11 +220,7 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 	ddlkeys_note_utility();
 	uncaptured_before_statement();
 	if (plan->route != DDL_MAINTENANCE && plan->route != DDL_REFRESH)
-	{
-		if (node_in_cluster() && node_is_member() && !XactReadOnly)
-			plan->job_objects = indexjob_settle_at_origin(plan);
-		search(plan);
-	}
+		search_current_catalog(plan);
 
 	plan->route = choose_route(plan);
 	if (plan->route == DDL_NONE)
@@ -227,6 +242,8 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 
 	if (plan->route == DDL_MAINTENANCE)
 		DDL_STEP(plan, prepare);
+	else if (plan->route == DDL_REFRESH)
+		DDL_STEP(plan, before);
 	else if (plan->route == DDL_LOCAL)
 		mixed_local_ddl(plan->tag);
 	else if (plan->route == DDL_REPLICATED)
@@ -282,6 +299,8 @@ send_statement(DdlPlan *plan)
 	ddlguard_forget_dropped_tables();
 	ddl_note_catalog(plan->stmt);
 	ddlrows_fill(plan);
+	if (plan->ops->runs_script)
+		viewrows_send_scripted(plan->start_index);
 	if (plan->replicated && OidIsValid(plan->made))
 		table_command_check_partitions(plan->made);
 	DDL_STEP(plan, sent);
@@ -311,6 +330,8 @@ ddl_done(DdlPlan *plan)
 	if (plan->route == DDL_REPLICATED)
 	{
 		ddl_send(plan);
+		if (!plan->sent)
+			ddl_require_current_catalog(plan);
 		indexjob_follow(plan->job_objects);
 		FEATURES_CALL(schema_event, SCHEMA_CHANGE_SENT, plan->stmt);
 	}

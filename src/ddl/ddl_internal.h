@@ -144,6 +144,16 @@ extern void ddlkeys_add_granted_schemas(List *schemas, uint64 start_index); /* N
 extern void ddlkeys_add_roles(List *roles, bool exclusive, uint64 start_index);
 extern void ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names);
 extern void ddlkeys_add_index_table(Oid relid);
+extern void ddlkeys_add_filled_view(Oid relid, uint64 start_index);
+
+/* ---------- new_tables.c ---------- */
+
+extern bool newtables_is_in_replicated_place(Oid relid);
+
+/* ---------- current_catalog.c ---------- */
+
+extern void ddl_await_current_catalog(void);
+extern void ddl_require_current_catalog(const DdlPlan *plan);
 
 /* ---------- ddl_rows.c ---------- */
 

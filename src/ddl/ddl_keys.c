@@ -615,6 +615,42 @@ ddlkeys_add_index_table(Oid relid)
 	add_object(&table, true, node_snapshot_index());
 }
 
+/* The types that a relation or type is made of. Values are sent with their labels and parts. */
+static void
+add_stored_types(Oid class_id, Oid object_id, uint64 start_index)
+{
+	ListCell   *lc;
+
+	check_stack_depth();
+	foreach(lc, ddl_dependencies(class_id, object_id))
+	{
+		const FormData_pg_depend *dependency = lfirst(lc);
+		Oid			row;
+
+		if (dependency->refclassid != TypeRelationId || (class_id == RelationRelationId && dependency->objsubid == 0))
+			continue;
+		add_referenced(TypeRelationId, dependency->refobjid, false, start_index);
+		row = get_typ_typrelid(dependency->refobjid);
+		if (OidIsValid(row))
+		{
+			add_referenced(RelationRelationId, row, false, start_index);
+			add_stored_types(RelationRelationId, row, start_index);
+		}
+		else
+			add_stored_types(TypeRelationId, dependency->refobjid, start_index);
+	}
+}
+
+/* A materialized view whose rows are sent. */
+void
+ddlkeys_add_filled_view(Oid relid, uint64 start_index)
+{
+	key_history_hold(start_index);
+	add_referenced(RelationRelationId, relid, true, start_index);
+	add_referenced(NamespaceRelationId, get_rel_namespace(relid), false, start_index);
+	add_stored_types(RelationRelationId, relid, start_index);
+}
+
 /* ---------- no lock without a key ---------- */
 
 static LocalTransactionId ran_utility = InvalidLocalTransactionId;

@@ -203,7 +203,7 @@ static const DdlOps statements[] = {
 		DDL_MAINTENANCE,.route_of = cluster_route,
 		NAMES(ClusterStmt, relation),.text = cluster_text,
 	},
-	[T_RefreshMatViewStmt] = {DDL_REFRESH,.sent = refresh_sent},
+	[T_RefreshMatViewStmt] = {DDL_REFRESH,.before = refresh_before,.sent = refresh_sent},
 
 	/* rows */
 	[T_CopyStmt] = {DDL_ROWS,.run = copy_run},

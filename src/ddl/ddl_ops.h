@@ -28,7 +28,7 @@ typedef enum DdlRoute
 	DDL_ROWS,					/* as changes of rows, or as keys */
 	DDL_MAINTENANCE,			/* not at all: it changes no result */
 	DDL_LOCAL,					/* not at all: it is about this server */
-	DDL_REFRESH,				/* maintenance that each repeats in a job */
+	DDL_REFRESH,				/* as the rows of a materialized view */
 	DDL_CONCURRENTLY,			/* as an index job, after it has finished here */
 	DDL_REPLICATED				/* as text in the transaction's write set */
 } DdlRoute;

@@ -66,9 +66,8 @@ newtables_forget(void)
 }
 
 static bool
-has_replicated_parent(Relation rel)
+has_replicated_parent(Oid relid)
 {
-	Oid			relid = RelationGetRelid(rel);
 	ListCell   *lc;
 
 	foreach(lc, ddl_catalog_rows(InheritsRelationId, InheritsRelidSeqnoIndexId, Anum_pg_inherits_inhrelid, 1, &relid))
@@ -79,15 +78,20 @@ has_replicated_parent(Relation rel)
 	return false;
 }
 
+bool
+newtables_is_in_replicated_place(Oid relid)
+{
+	return (schema_is_replicated(get_rel_namespace(relid)) || has_replicated_parent(relid) || citus_needs_replicated(relid)) &&
+		!extension_keeps_local(relid);
+}
+
 /* Is it one that the commit adds? */
 static bool
 is_due(Relation rel)
 {
 	return (rel->rd_rel->relkind == RELKIND_RELATION || rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE) &&
 		rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT && !rel->rd_rel->relispartition &&
-		tables_id_of(rel) == 0 &&
-		(schema_is_replicated(RelationGetNamespace(rel)) || has_replicated_parent(rel) || citus_needs_replicated(RelationGetRelid(rel))) &&
-		!extension_keeps_local(RelationGetRelid(rel));
+		tables_id_of(rel) == 0 && newtables_is_in_replicated_place(RelationGetRelid(rel));
 }
 
 bool

@@ -257,7 +257,7 @@ internal_sql_delete_rows(Oid relid, LOCKMODE mode)
 	{
 		Relation	rel = table_open(lfirst_oid(lc), mode);
 
-		if (rel->rd_rel->relkind == RELKIND_RELATION)
+		if (RELKIND_HAS_TABLE_AM(rel->rd_rel->relkind))
 		{
 			Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 			TupleTableSlot *row = table_slot_create(rel, NULL);

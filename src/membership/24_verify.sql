@@ -33,11 +33,12 @@ SELECT r.relid::regclass AS rel, d.node_name, d.node_id, d.log_index,
 	CASE WHEN quorum._may_read(r.relid) THEN d.key_ranges END AS key_ranges, d.skipped
 FROM quorum.difference d JOIN (
 	SELECT table_id, relid FROM quorum.replicated_table
-	UNION ALL SELECT 0, 'pg_catalog.pg_largeobject'::regclass::oid) r USING (table_id)
+	UNION ALL SELECT 0, 'pg_catalog.pg_largeobject'::regclass::oid
+	UNION ALL SELECT 2147483647, 'pg_catalog.pg_matviews'::regclass::oid) r USING (table_id)
 WHERE r.relid IS NOT NULL AND d.node_id IN (SELECT node_id FROM quorum._members() UNION ALL SELECT node_id FROM quorum._status());
 COMMENT ON VIEW quorum.differences IS
 	'tables of members that differ from the majority''s, until verify() finds them equal';
-COMMENT ON COLUMN quorum.differences.rel IS 'the table, or pg_largeobject for all large objects';
+COMMENT ON COLUMN quorum.differences.rel IS 'the table; pg_largeobject for all large objects, pg_matviews for all materialized views';
 COMMENT ON COLUMN quorum.differences.node_name IS 'the member on which it differs';
 COMMENT ON COLUMN quorum.differences.node_id IS 'number of that member';
 COMMENT ON COLUMN quorum.differences.log_index IS 'the entry at which it differed';
@@ -97,7 +98,7 @@ CREATE FUNCTION quorum.verify(rel regclass DEFAULT NULL,
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_verify' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.verify(regclass) IS
-	'compares a replicated table, by default all of them and the schema, on all members at one log index, and marks what differs';
+	'compares a replicated table or materialized view, by default all of them and the schema, on all members at one log index, and marks what differs';
 
 REVOKE ALL ON FUNCTION quorum.verify(regclass) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._range_digests(regclass, text[]) FROM PUBLIC;

@@ -250,7 +250,7 @@ digest_table(Oid relid, ArrayType *bounds, int *ndigests)
 	AclResult	allowed;
 	SavedRole	saved;
 
-	if (root->rd_rel->relkind != RELKIND_RELATION &&
+	if (root->rd_rel->relkind != RELKIND_RELATION && root->rd_rel->relkind != RELKIND_MATVIEW &&
 		root->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),

@@ -851,6 +851,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 	ListCell   *lc;
 	ListCell   *lc2;
 	bool		marked;
+	bool		only_view = get_rel_relkind(only) == RELKIND_MATVIEW;
 	uint64		last = 0;
 
 	node_require_member();
@@ -860,7 +861,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
 	InitMaterializedSRF(fcinfo, 0);
-	subjects = only == LargeObjectRelationId ? NIL : find_subjects(only);
+	subjects = only == LargeObjectRelationId || only_view ? NIL : find_subjects(only);
 	foreach(lc, subjects)
 		set_bounds(lfirst(lc), verify_sample(lfirst(lc), NULL, RANGES));
 	verify_compare(subjects, false);
@@ -889,6 +890,12 @@ quorum_verify(PG_FUNCTION_ARGS)
 	if (!OidIsValid(only) || only == LargeObjectRelationId)
 	{
 		uint64		index = verify_large_objects((ReturnSetInfo *) fcinfo->resultinfo, marked);
+
+		last = Max(last, index);
+	}
+	if (!OidIsValid(only) || only_view)
+	{
+		uint64		index = verify_views((ReturnSetInfo *) fcinfo->resultinfo, only);
 
 		last = Max(last, index);
 	}

@@ -10,6 +10,8 @@
 
 #include "postgres.h"
 
+#include "nodes/execnodes.h"
+
 /* The number of a replicated table (no partition); ERROR otherwise. */
 extern uint32 verify_table_id(Oid relid);
 
@@ -19,5 +21,8 @@ extern uint32 verify_table_id(Oid relid);
  * failed there. source: a member that the administrator has named as right, or 0.
  */
 extern void verify_repaired(Oid relid, uint64 index, uint32 node, const char *name, uint32 source);
+
+/* verify_views.c: adds the rows for that view, or for all. Returns the index of the entry with their marks, or 0. */
+extern uint64 verify_views(ReturnSetInfo *result, Oid only);
 
 #endif							/* PGQ_VERIFY_H */

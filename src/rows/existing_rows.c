@@ -30,6 +30,7 @@
 #include "utils/timestamp.h"
 
 #include "rows/store/apply.h"
+#include "rows/store/apply_map.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "lib/internal_sql.h"
@@ -267,15 +268,30 @@ staged_rows_capture(Relation rel, int *chunks)
 	return staged.staging.id;
 }
 
+char *
+staged_rows_capture_view(Relation view, int *chunks)
+{
+	StagedRows	staged = {.rel = view,.next_notice_us = PG_INT64_MAX};
+
+	staging_begin(&staged.staging, NULL, 0);
+	(void) staged_rows_round(&staged);
+	UnregisterSnapshot(staged.snapshot);
+	staging_protect(&staged.staging);
+	*chunks = staged.staging.chunks;
+	return staged.staging.id;
+}
+
 /* ---------- on the other members ---------- */
 
 /* A chunk has insertions or deletions, never both, so it is one command. */
 static void
-chunk_apply(const StringInfoData *records, uint32 nrecords, uint32 table_id, WsRecord *record)
+chunk_apply(const StringInfoData *records, uint32 nrecords, uint32 table_id, Oid view, WsRecord *record)
 {
 	WsReader	rd = {.data = (const uint8_t *) records->data,.len = records->len,
 	.kind = WS_KIND_TRANSACTION,.nrecords = nrecords};
 
+	if (OidIsValid(view))
+		apply_map_unnumbered(view);
 	while (ws_read_record(&rd, record))
 	{
 		if (record->type != 'I' && record->type != 'D' && record->type != 'P')
@@ -290,8 +306,8 @@ chunk_apply(const StringInfoData *records, uint32 nrecords, uint32 table_id, WsR
 	CommandCounterIncrement();
 }
 
-void
-staged_rows_apply(Datum id, int chunks, uint32 table_id)
+static void
+chunks_apply(Datum id, int chunks, uint32 table_id, Oid view)
 {
 	WsRecord   *record = apply_make_record();
 	StringInfoData records;
@@ -300,7 +316,19 @@ staged_rows_apply(Datum id, int chunks, uint32 table_id)
 	for (int i = 1; i <= chunks; i++)
 	{
 		resetStringInfo(&records);
-		chunk_apply(&records, staging_fetch(id, i, &records), table_id, record);
+		chunk_apply(&records, staging_fetch(id, i, &records), table_id, view, record);
 	}
 	pfree(records.data);
+}
+
+void
+staged_rows_apply(Datum id, int chunks, uint32 table_id)
+{
+	chunks_apply(id, chunks, table_id, InvalidOid);
+}
+
+void
+staged_rows_apply_view(Datum id, int chunks, Oid view)
+{
+	chunks_apply(id, chunks, 0, view);
 }

@@ -16,6 +16,7 @@
 #include "node/remote/member_conn.h"
 #include "rows/capture.h"
 #include "rows/delivery.h"
+#include "rows/key_history.h"
 #include "rows/session.h"
 #include "xact/xact.h"
 
@@ -32,6 +33,7 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	int64		took_ms;
 	int			timeout_ms;
 	MemberGrace *grace;
+	NodeAnswer	verdict = {0};
 
 	for (int i = 0; i < nparts; i++)
 		bytes += parts[i].len;
@@ -54,6 +56,12 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	{
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))
 			continue;
+
+		/* If certification would refuse us, the conflict is the cause. */
+		if (delivery == DELIVERY_CHECK_ROWS &&
+			!key_history_recheck(unconstify(void *, parts[0].data), parts[0].len, node_commit_index(), &verdict) &&
+			verdict.verdict == NODE_REFUSED)
+			commit_report_verdict(&verdict);
 
 		/*
 		 * A missing or duplicate row most likely means a conflicting earlier

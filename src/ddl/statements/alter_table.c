@@ -31,6 +31,7 @@
 #include "ddl/schema_commands.h"
 #include "ddl/statements/statements.h"
 #include "ddl/table_commands.h"
+#include "ddl/unlogged_rows.h"
 #include "feature.h"
 #include "rows/capture.h"
 #include "rows/schema_log.h"
@@ -60,6 +61,7 @@ typedef struct Subcommand
 	AlterStep	check;
 	AlterStep	prepare;
 	AlterStep	reach;
+	AlterStep	ahead;			/* like before, for any table */
 	AlterStep	before;
 	AlterStep	computed;
 	AlterStep	sent;
@@ -493,6 +495,15 @@ stop_replicating(DdlPlan *plan, Oid relid)
 }
 
 static void
+set_logged_ahead(const Alter *alter, AlterTableCmd *command)
+{
+	Oid			relid = ddl_owned_relid(alter->stmt->relation);
+
+	if (OidIsValid(relid) && !get_rel_relispartition(relid) && newtables_is_in_replicated_place(relid))
+		unlogged_send_check(relid);
+}
+
+static void
 set_logged_sent(const Alter *alter, AlterTableCmd *command)
 {
 	if (OidIsValid(alter->relid))
@@ -517,6 +528,13 @@ set_unlogged_prepare(const Alter *alter, AlterTableCmd *command)
 	ereport(NOTICE,
 			(errmsg("table \"%s\" is not replicated any more, since it becomes unlogged", alter->stmt->relation->relname)));
 	stop_replicating(alter->plan, alter->relid);
+}
+
+static void
+set_unlogged_sent(const Alter *alter, AlterTableCmd *command)
+{
+	if (list_member_oid(alter->plan->relids, alter->relid))
+		unlogged_send_note(alter->relid);
 }
 
 static void
@@ -703,8 +721,8 @@ static const Subcommand subcommands[] = {
 	[AT_DetachPartitionFinalize] = {ALTER_LOCKING,.reach = partition_reach},
 
 	/* storage */
-	[AT_SetLogged] = {ALTER_LOCKING,.sent = set_logged_sent},
-	[AT_SetUnLogged] = {ALTER_LOCKING,.check = set_unlogged_check,.prepare = set_unlogged_prepare},
+	[AT_SetLogged] = {ALTER_LOCKING,.ahead = set_logged_ahead,.sent = set_logged_sent},
+	[AT_SetUnLogged] = {ALTER_LOCKING,.check = set_unlogged_check,.prepare = set_unlogged_prepare,.sent = set_unlogged_sent},
 	[AT_SetAccessMethod] = {ALTER_LOCKING,.jobs = rewrites_jobs},
 	[AT_SetTableSpace] = {ALTER_LOCKING,.adapt = set_tablespace_adapt},
 	[AT_SetRelOptions] = {ALTER_LIGHT},
@@ -856,6 +874,7 @@ alter_table_reach(DdlPlan *plan)
 void
 alter_table_before(DdlPlan *plan)
 {
+	RUN_STEPS(ahead, plan, plan->stmt, NULL);
 	if (plan->relids != NIL && OidIsValid(ddl_relid(castNode(AlterTableStmt, plan->stmt)->relation)))
 		RUN_STEPS(before, plan, plan->stmt, NULL);
 }
@@ -922,6 +941,8 @@ alter_table_done(Node *stmt)
 bool
 alter_table_adapt(Node *stmt)
 {
+	if (AlterTableGetLockLevel(castNode(AlterTableStmt, stmt)->cmds) == AccessExclusiveLock)
+		unlogged_before_rewrite(ddl_relid(castNode(AlterTableStmt, stmt)->relation));
 	RUN_STEPS(adapt, NULL, stmt, NULL);
 	return true;
 }

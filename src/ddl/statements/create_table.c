@@ -11,6 +11,7 @@
 
 #include "ddl/schema_commands.h"
 #include "ddl/statements/statements.h"
+#include "ddl/view_rows.h"
 #include "lib/internal_sql.h"
 #include "rows/capture.h"
 #include "rows/schema_log.h"
@@ -201,29 +202,14 @@ create_as_text(const DdlPlan *plan)
 	return ddl_text_as_written(plan);
 }
 
-/*
- * Have the other members refresh a materialized view from their own tables.
- * They use a background worker, since it may take long.
- */
-static void
-send_refresh(const RangeVar *name, bool concurrent, bool skip_data)
-{
-	Oid			view = ddl_relid(name);
-
-	if (!OidIsValid(view))
-		return;
-	keys_add_catalog(false);
-	ddl_put_own_statement(indexjob_refresh_call(view, concurrent, skip_data));
-}
-
 void
 create_as_sent(DdlPlan *plan)
 {
 	if (plan->fills_view)
-		send_refresh(castNode(CreateTableAsStmt, plan->stmt)->into->rel, false, false);
+		viewrows_send(plan->made, plan->start_index, false, false);
 }
 
-/* A materialized view is filled by a REFRESH of its own. */
+/* The rows of a materialized view follow. */
 bool
 create_as_adapt(Node *stmt)
 {
@@ -233,11 +219,20 @@ create_as_adapt(Node *stmt)
 }
 
 void
+refresh_before(DdlPlan *plan)
+{
+	node_require_applying();
+	ddl_await_current_catalog();
+	viewrows_lock(ddl_relid(castNode(RefreshMatViewStmt, plan->stmt)->relation));
+	plan->start_index = node_snapshot_index();
+}
+
+void
 refresh_sent(DdlPlan *plan)
 {
 	const RefreshMatViewStmt *stmt = castNode(RefreshMatViewStmt, plan->stmt);
 
-	send_refresh(stmt->relation, stmt->concurrent, stmt->skipData);
+	viewrows_send(ddl_relid(stmt->relation), plan->start_index, stmt->concurrent, stmt->skipData);
 }
 
 /* ---------- views, sequences, triggers ---------- */

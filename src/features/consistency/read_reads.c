@@ -151,7 +151,7 @@ read_may_see_replicated(const PlannedStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->relationOids)
-		if (tables_id_of_oid(lfirst_oid(lc)) != 0)
+		if (tables_id_of_oid(lfirst_oid(lc)) != 0 || get_rel_relkind(lfirst_oid(lc)) == RELKIND_MATVIEW)
 			return true;
 	return depends_on_functions(stmt);
 }

@@ -167,7 +167,9 @@ WITH s AS MATERIALIZED (
 		CASE WHEN count(d) > 0 THEN 'rows differ from the other members'': ' || string_agg(d.rel::text, ', ' ORDER BY d.rel::text)
 			ELSE 'none known' END,
 		'See quorum.differences; quorum.resync_table() repairs them.' ||
-			CASE WHEN bool_or(d.rel = 'pg_largeobject'::regclass) THEN ' For large objects, quorum.resync_large_objects() does.' ELSE '' END
+			CASE WHEN bool_or(d.rel = 'pg_largeobject'::regclass) THEN ' For large objects, quorum.resync_large_objects() does.' ELSE '' END ||
+			CASE WHEN bool_or(d.rel = 'pg_matviews'::regclass)
+				THEN ' For the views that quorum.verify() names, run REFRESH MATERIALIZED VIEW, and then verify again.' ELSE '' END
 	FROM m LEFT JOIN quorum.differences d ON d.node_id = m.node_id
 	GROUP BY m.node_name
 	UNION ALL

@@ -341,7 +341,7 @@ load_fresh(TablesyncSource *source)
 	List	   *roles;
 	List	   *before;
 	List	   *after;
-	List	   *jobs;
+	List	   *late_views;
 	char	   *own_defaults = shared_default_privileges(source);
 
 	undo_attempt(source->point.index);
@@ -361,13 +361,13 @@ load_fresh(TablesyncSource *source)
 	tablesync_end();
 
 	tablesync_show_phase(TABLESYNC_DATA);
-	jobs = tablesync_copy_views(source);
+	late_views = tablesync_copy_views(source);
 	tablesync_copy_all(source->conn, source->conninfo, source->snapshot);
 	tablesync_begin();
 	tablesync_load_state(source);
 	tablesync_end();
-	member_disconnect(source->conn);
-	source->conn = NULL;
+	if (late_views == NIL)
+		tablesync_source_leave(source);
 
 	tablesync_show_phase(TABLESYNC_INDEXES);
 	node_apply_busy(source->point.index);
@@ -378,10 +378,10 @@ load_fresh(TablesyncSource *source)
 	drop_default_privileges(own_defaults);
 	run_postponed(source, list_concat(list_concat(roles, before), after));
 	tablesync_complete_extensions(source);
-	for (int i = 0; i < list_length(jobs); i++)
-		(void) internal_sql_get_result(list_nth(jobs, i));
 	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
 	schema_check_sync(source);
+	tablesync_copy_late_views(source, late_views);
+	tablesync_source_leave(source);
 	tablesync_commit(source);
 }
 

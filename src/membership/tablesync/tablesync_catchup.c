@@ -227,14 +227,6 @@ lock_asynchronous_tables(List *swaps)
 	}
 }
 
-static void
-leave_source(TablesyncSource *source)
-{
-	if (source->conn != NULL)
-		member_disconnect(source->conn);
-	source->conn = NULL;
-}
-
 /* The last transaction. */
 static void
 finish_catch_up(TablesyncSource *source, List *swaps, bool closed)
@@ -244,7 +236,7 @@ finish_catch_up(TablesyncSource *source, List *swaps, bool closed)
 	WAIT_POINT_FOR("catch-up-loaded", "attempt %d", (int) tablesync_shared->attempts);
 	FEATURES_CALL(table_event, TABLES_REPLACING, InvalidOid);
 	tablesync_load_state(source);
-	leave_source(source);
+	tablesync_source_leave(source);
 
 	tablesync_show_phase(TABLESYNC_INDEXES);
 	swap_heaps(swaps);
@@ -290,6 +282,7 @@ save_copy(const TablesyncSource *source)
 		tablesync_save_rows(source->conn, unit);
 		WAIT_POINT("catch-up-saving");
 	}
+	tablesync_save_views(source->conn);
 	tablesync_save_state(source->conn);
 	saved_copy_finish();
 }
@@ -337,7 +330,8 @@ tablesync_load_saved(TablesyncSource *source)
 	schema_check_sync(source);
 	tablesync_show_phase(TABLESYNC_DATA);
 	swaps = load_units(source, true);
-	leave_source(source);
+	tablesync_load_views();
+	tablesync_source_leave(source);
 	node_apply_busy(source->point.index);
 	finish_catch_up(source, swaps, true);
 }

@@ -233,7 +233,7 @@ copy_end(PGconn *conn, const TablesyncUnit *unit, uint64 rows)
 	if (PQresultStatus(result) != PGRES_COMMAND_OK)
 		member_remote_error(conn, result, "could not copy rows");
 	PQclear(result);
-	if (tablesync_was_rewritten(conn, unit))
+	if (!unit->is_view && tablesync_was_rewritten(conn, unit))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("table %s was rewritten at the source after the table sync began",

@@ -11,6 +11,7 @@
  *	tablesync_dump.c	running pg_dump
  *	tablesync_schema.c	pg_dump's statements: parse, filter, run
  *	tablesync_omitted.c	what pg_dump leaves out
+ *	tablesync_views.c	materialized views
  *	tablesync_extensions.c	objects that were added to an extension
  *	tablesync_index.c	indexes that cannot be built from the rows
  *	tablesync_created.c	what an attempt has created
@@ -167,6 +168,7 @@ typedef struct TablesyncUnit
 	List	   *columns;		/* of char *; the stored ones */
 	bool		binary;
 	uint64		bytes;
+	bool		is_view;		/* may have been rewritten (tablesync_views.c) */
 } TablesyncUnit;
 
 /*
@@ -227,10 +229,16 @@ extern void tablesync_run_statements(List *statements, bool has_rows, const Tabl
 
 extern bool tablesync_must_postpone(const TablesyncStatement *statement);
 
+/* ---------- tablesync_views.c ---------- */
+
+extern List *tablesync_copy_views(const TablesyncSource *source);
+extern void tablesync_copy_late_views(const TablesyncSource *source, List *views);
+extern void tablesync_save_views(PGconn *conn);
+extern void tablesync_load_views(void);
+
 /* ---------- tablesync_omitted.c ---------- */
 
 extern void tablesync_add_omitted(const TablesyncSource *source, List **before, List **after);
-extern List *tablesync_copy_views(const TablesyncSource *source);
 
 /* ---------- tablesync_extensions.c ---------- */
 
@@ -311,6 +319,7 @@ extern void tablesync_source_begin(TablesyncSource *source, uint64 least);
 /* table_id: of which replicated table; 0: of all. */
 extern List *tablesync_source_units(const TablesyncSource *source, uint32 table_id);
 extern void tablesync_source_relations(TablesyncSource *source);
+extern void tablesync_source_leave(TablesyncSource *source);
 extern void tablesync_source_describe(TablesyncSource *source);
 extern char *tablesync_query_here(const char *query);
 extern char *tablesync_describe_here(const char *function, Oid relid);

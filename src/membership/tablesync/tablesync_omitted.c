@@ -14,17 +14,12 @@
  * A table that inherits would get its parents' columns first, even those that
  * they have gained later.
  *
- * Materialized views get the source's rows. Running their queries would give
- * other rows, and may fail or never end.
- *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
-#include "access/table.h"
 #include "catalog/dependency.h"
 #include "catalog/pg_class.h"
-#include "commands/matview.h"
 #include "utils/builtins.h"
 
 #include "ddl/other_extensions.h"
@@ -218,57 +213,4 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 	*after = list_concat(*after, statements_from(source, settings_of_all_roles));
 	*after = list_concat(*after, statements_from(source, invalid_indexes));
 	*after = list_concat(*after, tablesync_parse(pstrdup(complete_indexes)));
-}
-
-/* ---------- materialized views ---------- */
-
-static void
-copy_view(const TablesyncSource *source, const TablesyncUnit *unit, Oid relid)
-{
-	Relation	view;
-
-	/* If it was refreshed since, so will ours be, by the log. */
-	if (tablesync_was_rewritten(source->conn, unit))
-		return;
-	tablesync_copy_rows(source->conn, unit, relid);
-	view = table_open(relid, AccessExclusiveLock);
-	SetMatViewPopulatedState(view, true);
-	table_close(view, NoLock);
-}
-
-/*
- * After the first section, outside a transaction. Returns statements for the end: a view
- * that was here before, or is created only after a primary key, is left to the index worker.
- */
-List *
-tablesync_copy_views(const TablesyncSource *source)
-{
-	MemberRows *views = member_query(source->conn,
-									 "SELECT nspname, relname, "
-									 "ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 ORDER BY attnum) "
-									 "FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace "
-									 "WHERE relkind = 'm' AND relispopulated ORDER BY c.oid");
-	List	   *jobs = NIL;
-
-	for (int i = 0; i < views->n; i++)
-	{
-		TablesyncUnit unit = {.schema = member_value(views, i, 0),.name = member_value(views, i, 1)};
-		char	   *name = quote_qualified_identifier(unit.schema, unit.name);
-		Oid			relid;
-
-		tablesync_begin();
-		unit.columns = tablesync_text_array(member_value(views, i, 2));
-		relid = relid_by_name(unit.schema, unit.name);
-		if (OidIsValid(relid) && !tablesync_was_here(RelationRelationId, relid) &&
-			!OidIsValid(getExtensionOfObject(RelationRelationId, relid)))
-			copy_view(source, &unit, relid);
-		else
-			jobs = lappend(jobs, psprintf("SELECT quorum._index_job(%s, %s, %s, quorum._index_job_dependencies(oid)) "
-										  "FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'm'",
-										  quote_literal_cstr(unit.schema), quote_literal_cstr(unit.name),
-										  quote_literal_cstr(psprintf("REFRESH MATERIALIZED VIEW %s", name)),
-										  quote_literal_cstr(name)));
-		tablesync_end();
-	}
-	return jobs;
 }

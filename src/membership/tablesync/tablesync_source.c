@@ -296,3 +296,11 @@ tablesync_describe_here(const char *function, Oid relid)
 {
 	return tablesync_query_here(psprintf("SELECT coalesce(%s(%u), '')", function, relid));
 }
+
+void
+tablesync_source_leave(TablesyncSource *source)
+{
+	if (source->conn != NULL)
+		member_disconnect(source->conn);
+	source->conn = NULL;
+}

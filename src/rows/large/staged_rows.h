@@ -65,4 +65,10 @@ extern uint32 staging_fetch(Datum id, int chunk, StringInfo to);
  */
 extern bool staged_read_record(WsReader *rd, WsReader *chunk, WsRecord *record);
 
+/* ---------- all rows of a materialized view (rows/existing_rows.c) ---------- */
+
+/* The caller has locked it against refreshes. Returns the id of the staging. */
+extern char *staged_rows_capture_view(Relation view, int *chunks);
+extern void staged_rows_apply_view(Datum id, int chunks, Oid view);
+
 #endif							/* PGQ_STAGED_ROWS_H */

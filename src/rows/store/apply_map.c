@@ -292,6 +292,13 @@ apply_map_open(Oid relid)
 }
 
 void
+apply_map_unnumbered(Oid relid)
+{
+	recent = apply_map_open(relid);
+	recent_leaf = 0;
+}
+
+void
 apply_map_name_leaf(const WsRecord *rec)
 {
 	char	   *schema = pnstrdup(rec->leaf_schema.data, rec->leaf_schema.len);

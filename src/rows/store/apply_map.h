@@ -92,6 +92,9 @@ extern ApplyRel *apply_map_relation(const WsRecord *rec);
 /* Any table of this member, rows in its own order of columns. */
 extern ApplyRel *apply_map_open(Oid relid);
 
+/* Records of table number 0 are of this relation, until another one is used. */
+extern void apply_map_unnumbered(Oid relid);
+
 /* 'P': from now on rec->leaf stands for the partition of that name. */
 extern void apply_map_name_leaf(const WsRecord *rec);
 

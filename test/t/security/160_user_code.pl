@@ -6,6 +6,7 @@
 # Set-up: max_prepared_transactions, for one of the paths.
 # Set-up: autovacuum off, since it would call the function too.
 # Set-up: quorum.debug_apply_hold, to build up a backlog for parallel workers.
+# Set-up: replicate_ddl = off, for a materialized view that each member refreshes itself.
 use strict;
 use warnings;
 
@@ -261,10 +262,16 @@ path('index job that a later statement has to finish', qr/apply worker/, sub {
 	$reader->quit;
 });
 
-path('materialized view', qr/index worker/, sub {
+path("a server's own materialized view", qr/index worker/, sub {
+	$c->only_on($_, q(SET application_name = 'own session'; SET ROLE mallory;
+		CREATE MATERIALIZED VIEW lair.own AS SELECT lair.take('a view', 1) WITH NO DATA)) for $n1, $n2;
+	as_mallory($n1, 'REFRESH MATERIALIZED VIEW lair.own');
+});
+
+path('materialized view', qr/apply worker|apply ahead/, sub {
 	as_mallory($n1, q(
 		CREATE MATERIALIZED VIEW lair.stored AS SELECT lair.take('a view', id) AS id, '(1,1)'::lair.pair AS p FROM lair.t WHERE id < 3;
-		CREATE UNIQUE INDEX ON lair.stored (id);
+		CREATE UNIQUE INDEX ON lair.stored (id); CREATE INDEX ON lair.stored (lair.take('an index of a view', id));
 		REFRESH MATERIALIZED VIEW CONCURRENTLY lair.stored));
 });
 

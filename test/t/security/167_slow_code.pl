@@ -2,6 +2,7 @@
 # workers that all roles share: index expressions, statements, index jobs, merge functions.
 #
 # Set-up: quorum.max_evaluation_time, so that it is soon reached.
+# Set-up: replicate_ddl = off, for materialized views that each member refreshes itself.
 use strict;
 use warnings;
 
@@ -94,9 +95,9 @@ $c->fails_with($one, "$ann CREATE INDEX ON plain (act(v))", '38000', undef,
 
 # --- index jobs ---
 
-$c->ddl(qq($ann CREATE TABLE mode (v text PRIMARY KEY); INSERT INTO mode VALUES ('nothing');
-	CREATE MATERIALIZED VIEW stuck AS SELECT act(v) FROM mode; GRANT SELECT ON stuck TO bob;
-	$bob CREATE MATERIALIZED VIEW own AS SELECT count(*) FROM other; CREATE MATERIALIZED VIEW derived AS TABLE stuck));
+$c->ddl(qq($ann CREATE TABLE mode (v text PRIMARY KEY); INSERT INTO mode VALUES ('nothing')));
+$c->only_on($_, qq($ann CREATE MATERIALIZED VIEW stuck AS SELECT act(v) FROM mode; GRANT SELECT ON stuck TO bob;
+	$bob CREATE MATERIALIZED VIEW own AS SELECT count(*) FROM other; CREATE MATERIALIZED VIEW derived AS TABLE stuck)) for $one, $two;
 $c->wait_until('the views are filled', sub { run($two, 'SELECT count(*) FROM quorum.index_job') == 0 });
 run($one, "INSERT INTO other DEFAULT VALUES; UPDATE mode SET v = 'endless'; $ann REFRESH MATERIALIZED VIEW stuck;
 	$bob REFRESH MATERIALIZED VIEW derived; REFRESH MATERIALIZED VIEW own");

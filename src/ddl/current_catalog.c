@@ -1,0 +1,94 @@
+/*-------------------------------------------------------------------------
+ *
+ * current_catalog.c
+ *		A schema statement decides on the cluster's current catalog.
+ *
+ * Certification refuses a statement that has changed an outdated catalog. But one that
+ * finds nothing to do (IF EXISTS, IF NOT EXISTS), or fails, is never certified. So each
+ * first waits for a read index, as a strong read does.
+ *
+ * A member that cannot have one runs the statement all the same, since it may turn out to
+ * concern temporary objects only. It must not answer that there was nothing to do.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "utils/inval.h"
+
+#include "ddl/ddl_internal.h"
+#include "node/node.h"
+#include "settings.h"
+
+#define RECHECK_US	INT64CONST(500000)
+
+/* All that was acknowledged before the client's message of this time is applied here. */
+static TimestampTz current_for = 0;
+
+static bool
+is_current(void)
+{
+	return current_for == GetCurrentStatementStartTimestamp();
+}
+
+void
+ddl_await_current_catalog(void)
+{
+	int64		deadline_us = quorum_commit_timeout_ms == 0 ? PG_INT64_MAX : node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000);
+	uint64		index = 0;
+
+	if (is_current() || XactReadOnly)
+		return;
+	while ((node_has_quorum() || node_takes_writes()) && node_stopped_index() == 0 && node_monotonic_us() < deadline_us)
+	{
+		int64		until_us = Min(deadline_us, node_monotonic_us() + RECHECK_US);
+
+		/* Between distant members this takes long, and asking again would start it over. */
+		if (index == 0 && !node_read_index(Min(deadline_us, until_us + quorum_election_timeout_ms * INT64CONST(1000)), &index))
+			continue;
+		if (node_wait_applied(index, until_us))
+		{
+			current_for = GetCurrentStatementStartTimestamp();
+			AcceptInvalidationMessages();
+			return;
+		}
+		CHECK_FOR_INTERRUPTS();
+	}
+}
+
+/* DROP ... IF EXISTS often comes before CREATE TEMPORARY, which has to work without a majority. */
+static bool
+may_mean_temporary(Node *node)
+{
+	const DropStmt *stmt = (DropStmt *) node;
+	ListCell   *lc;
+
+	if (!IsA(node, DropStmt) || (stmt->removeType != OBJECT_TABLE && stmt->removeType != OBJECT_VIEW &&
+								 stmt->removeType != OBJECT_SEQUENCE && stmt->removeType != OBJECT_INDEX))
+		return false;
+	foreach(lc, stmt->objects)
+	{
+		if (list_length(lfirst(lc)) > 1 && strcmp(strVal(linitial(lfirst(lc))), "pg_temp") != 0)
+			return false;
+	}
+	return true;
+}
+
+/* After a statement that has changed nothing. */
+void
+ddl_require_current_catalog(const DdlPlan *plan)
+{
+	bool		passes = may_mean_temporary(plan->stmt);
+
+	if (is_current())
+		return;
+	if (!passes)
+		node_require_applying();
+	ereport(passes ? WARNING : ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("%s found nothing to do, but the schema of this member may be out of date", plan->tag),
+			 node_has_quorum() ? errdetail("It has not applied all of the log.") : errdetail("The cluster has no quorum."),
+			 errhint("Retry on a member for which quorum.health is ok.")));
+}

@@ -1,0 +1,173 @@
+/*-------------------------------------------------------------------------
+ *
+ * unlogged_rows.c
+ *		SET LOGGED must not destroy rows that only another member has.
+ *
+ * It replaces the other members' rows by the origin's. A member objects unless it
+ * has the same rows, or only the copy that SET UNLOGGED has left there: loading a
+ * table between the two statements is their usual purpose.
+ *
+ * SET UNLOGGED rewrites the table, so the rows of that copy are known by their xmin,
+ * which quorum._unlogged_copy keeps. A later ALTER TABLE may rewrite them again; its
+ * id is added if there were no other rows before it.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/sysattr.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+
+#include "ddl/ddl_internal.h"
+#include "ddl/unlogged_rows.h"
+#include "lib/backend_util.h"
+#include "lib/internal_sql.h"
+#include "node/version.h"
+#include "rows/delivery.h"
+#include "rows/internal_entry.h"
+#include "rows/store/apply.h"
+
+PG_FUNCTION_INFO_V1(quorum_note_unlogged_copy);
+PG_FUNCTION_INFO_V1(quorum_refuse_own_rows);
+
+static bool
+is_unlogged_table(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED;
+}
+
+/* Of the rows that are there now, whatever the isolation level. */
+static char *
+latest_digest(Oid relid)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	SavedRole	saved;
+	char	   *digest;
+
+	internal_sql_begin(&saved);
+	internal_sql_read_latest(psprintf("SELECT quorum.table_digest(%u::oid)", relid), 0, NULL, NULL);
+	digest = MemoryContextStrdup(caller, internal_sql_text(0, 1));
+	internal_sql_end(&saved);
+	return digest;
+}
+
+/* ---------- at the origin ---------- */
+
+static char *
+name_arguments(Oid relid)
+{
+	return psprintf("%s, %s", quote_literal_cstr(get_namespace_name(get_rel_namespace(relid))), quote_literal_cstr(get_rel_name(relid)));
+}
+
+void
+unlogged_send_note(Oid relid)
+{
+	if (cluster_version_at_least(PGQ_V1_2) && is_unlogged_table(relid))
+		ddl_put_own_statement(log_command(LOG_NOTE_UNLOGGED_COPY, "%s", name_arguments(relid)));
+}
+
+/* Applied ahead, the check keeps its lock until the commit. The trial alone would not. */
+void
+unlogged_send_check(Oid relid)
+{
+	if (!cluster_version_at_least(PGQ_V1_2) || !is_unlogged_table(relid))
+		return;
+	ddl_put_own_statement(log_command(LOG_REFUSE_OWN_ROWS, "%s, %s", name_arguments(relid), quote_literal_cstr(latest_digest(relid))));
+	delivery_note(FACT_ROW_WORK);
+}
+
+/* ---------- on the other members ---------- */
+
+static List *
+copy_xids(Oid relid)
+{
+	List	   *xids = NIL;
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_column("SELECT xid FROM quorum._unlogged_copy WHERE relid = $1", SQL_OID(relid)))
+		xids = lappend_oid(xids, atooid(lfirst(lc)));
+	return xids;
+}
+
+/* Keeps writers out from now on. */
+static bool
+has_own_rows(Oid relid, List *xids)
+{
+	Relation	rel = table_open(relid, AccessExclusiveLock);
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	TupleTableSlot *row = table_slot_create(rel, NULL);
+	TableScanDesc scan = table_beginscan(rel, snapshot, 0, NULL);
+	bool		found = false;
+	bool		isnull;
+
+	while (!found && table_scan_getnextslot(scan, ForwardScanDirection, row))
+	{
+		CHECK_FOR_INTERRUPTS();
+		found = !TTS_IS_BUFFERTUPLE(row) ||
+			!list_member_oid(xids, DatumGetTransactionId(slot_getsysattr(row, MinTransactionIdAttributeNumber, &isnull)));
+	}
+	table_endscan(scan);
+	ExecDropSingleTupleTableSlot(row);
+	UnregisterSnapshot(snapshot);
+	table_close(rel, NoLock);
+	return found;
+}
+
+static void
+note_copy(Oid relid)
+{
+	(void) internal_sql_value("INSERT INTO quorum._unlogged_copy VALUES ($1, $2)",
+							  SQL_OID(relid), SQL_ARG(XIDOID, TransactionIdGetDatum(GetCurrentTransactionId())));
+}
+
+void
+unlogged_before_rewrite(Oid relid)
+{
+	List	   *xids;
+
+	if (!is_unlogged_table(relid) || !catalog_version_at_least(PGQ_V1_2))
+		return;
+	xids = copy_xids(relid);
+	if (xids != NIL && !has_own_rows(relid, xids))
+		note_copy(relid);
+}
+
+static Oid
+table_argument(FunctionCallInfo fcinfo)
+{
+	return relid_by_name(text_to_cstring(PG_GETARG_TEXT_PP(0)), text_to_cstring(PG_GETARG_TEXT_PP(1)));
+}
+
+/* _note_unlogged_copy(schema, name) - part of the log, after SET UNLOGGED of a replicated table */
+Datum
+quorum_note_unlogged_copy(PG_FUNCTION_ARGS)
+{
+	logentry_require_applying("_note_unlogged_copy");
+	(void) internal_sql_value("DELETE FROM quorum._unlogged_copy WHERE ctid IN (SELECT ctid FROM quorum._unlogged_copy "
+							  "WHERE relid NOT IN (SELECT oid FROM pg_class WHERE relpersistence = 'u') FOR UPDATE SKIP LOCKED)");
+	note_copy(table_argument(fcinfo));
+	PG_RETURN_VOID();
+}
+
+/* _refuse_own_rows(schema, name, digest) - part of the log, before SET LOGGED */
+Datum
+quorum_refuse_own_rows(PG_FUNCTION_ARGS)
+{
+	Oid			relid = table_argument(fcinfo);
+
+	logentry_require_applying("_refuse_own_rows");
+	if (!replication_is_own_entry() && is_unlogged_table(relid) && has_own_rows(relid, copy_xids(relid)) &&
+		strcmp(latest_digest(relid), text_to_cstring(PG_GETARG_TEXT_PP(2))) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("unlogged table \"%s\" has rows that SET LOGGED on another member would destroy", get_rel_name(relid)),
+				 errdetail("All members get the rows of the one where the statement is issued."),
+				 errhint("Copy the rows that you need to that member, and TRUNCATE the table on the others.")));
+	PG_RETURN_VOID();
+}

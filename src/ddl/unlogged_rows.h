@@ -1,0 +1,20 @@
+/*-------------------------------------------------------------------------
+ *
+ * unlogged_rows.h
+ *		The rows that other members have in a table that becomes a logged one.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_UNLOGGED_ROWS_H
+#define PGQ_UNLOGGED_ROWS_H
+
+#include "postgres.h"
+
+/* At the origin: after SET UNLOGGED of a replicated table, and before a SET LOGGED that makes it one. */
+extern void unlogged_send_note(Oid relid);
+extern void unlogged_send_check(Oid relid);
+
+/* On the other members, before a statement that may rewrite this relation. */
+extern void unlogged_before_rewrite(Oid relid);
+
+#endif							/* PGQ_UNLOGGED_ROWS_H */

@@ -1,0 +1,167 @@
+/*-------------------------------------------------------------------------
+ *
+ * view_rows.c
+ *		The rows of a materialized view, which all members get from the one that
+ *		has run its query.
+ *
+ * After CREATE or REFRESH the origin stages all rows (rows/existing_rows.c), and
+ * the command _fill_view puts them in the place of the other members'. That does
+ * not rely on what a member had before, so REFRESH also repairs a view. Rows are
+ * deleted and inserted, so that readers there go on, and keep their snapshots.
+ *
+ * A view that was created on one server alone has no such rows. Members that have
+ * one of that name refresh it in an index job, as all views are before version 1.2.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "commands/matview.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+
+#include "ddl/ddl_internal.h"
+#include "ddl/view_rows.h"
+#include "feature.h"
+#include "lib/backend_util.h"
+#include "lib/internal_sql.h"
+#include "node/apply_conflict.h"
+#include "node/version.h"
+#include "rows/capture.h"
+#include "rows/delivery.h"
+#include "rows/internal_entry.h"
+#include "rows/large/staged_rows.h"
+#include "rows/schema_log.h"
+
+PG_FUNCTION_INFO_V1(quorum_fill_view);
+
+bool
+viewrows_are_shared(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_MATVIEW &&
+		internal_sql_value("SELECT 1 FROM quorum._own_relation WHERE relid = $1", SQL_OID(relid)) == NULL;
+}
+
+static bool
+is_copied(Oid relid)
+{
+	return cluster_version_at_least(PGQ_V1_2) && viewrows_are_shared(relid);
+}
+
+static char *
+column_types(Oid relid)
+{
+	return keys_without_quotes(internal_sql_value("SELECT coalesce(string_agg(format_type(atttypid, NULL), ', ' ORDER BY attnum), '') "
+												  "FROM pg_attribute WHERE attrelid = $1 AND attnum > 0", SQL_OID(relid)));
+}
+
+/* ---------- at the origin ---------- */
+
+/* Refreshes of one view follow one another, as on one server. No table has number 0. */
+void
+viewrows_lock(Oid relid)
+{
+	const char *name;
+
+	if (XactReadOnly || !is_copied(relid))
+		return;
+	name = psprintf("0/#" UINT64_FORMAT,
+					keys_hash_name(quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)), 0));
+	(void) features_lock_rows(&name, 1, false, false);
+}
+
+static void
+send_rows(Oid relid, uint64 start_index)
+{
+	Relation	view = table_open(relid, NoLock);
+	int			chunks;
+	char	   *staging_id;
+
+	ddlkeys_add_filled_view(relid, start_index);
+	staging_id = staged_rows_capture_view(view, &chunks);
+	if (staged_rows_needed(relid))
+		delivery_note(FACT_ROW_WORK);
+	ddl_put_own_statement(log_command(LOG_FILL_VIEW, "%s, %s, %s, %s, %s, %d",
+									  quote_literal_cstr(get_namespace_name(RelationGetNamespace(view))),
+									  quote_literal_cstr(RelationGetRelationName(view)), quote_literal_cstr(column_types(relid)),
+									  RelationIsPopulated(view) ? "true" : "false", quote_literal_cstr(staging_id), chunks));
+	table_close(view, NoLock);
+}
+
+void
+viewrows_send(Oid relid, uint64 start_index, bool concurrent, bool skip_data)
+{
+	if (!OidIsValid(relid))
+		return;
+	CommandCounterIncrement();
+	keys_add_catalog(false);
+	if (is_copied(relid))
+		send_rows(relid, start_index);
+	else
+		ddl_put_own_statement(indexjob_refresh_call(relid, concurrent, skip_data));
+}
+
+/* Creating and refreshing a view both write its row of pg_class. */
+void
+viewrows_send_scripted(uint64 start_index)
+{
+	ListCell   *lc;
+
+	if (!cluster_version_at_least(PGQ_V1_2))
+		return;
+	foreach(lc, internal_sql_column("SELECT oid FROM pg_class WHERE relkind = 'm' AND xmin = $1 EXCEPT TABLE quorum._own_relation",
+									SQL_ARG(XIDOID, TransactionIdGetDatum(GetCurrentTransactionId()))))
+	{
+		LockRelationOid(atooid(lfirst(lc)), ExclusiveLock);
+		send_rows(atooid(lfirst(lc)), start_index);
+	}
+}
+
+/* ---------- on the other members ---------- */
+
+void
+viewrows_reset(Oid relid, bool populated)
+{
+	Relation	view;
+
+	conflict_note_table(get_rel_name(relid));
+	view = table_open(relid, RowExclusiveLock);
+	(void) internal_sql_value("DELETE FROM quorum.index_job WHERE schema_name = $1 AND index_name = $2 AND statement ^@ 'REFRESH'",
+							  SQL_TEXT(get_namespace_name(RelationGetNamespace(view))), SQL_TEXT(RelationGetRelationName(view)));
+	if (RelationIsPopulated(view) != populated)
+	{
+		LockRelationOid(relid, AccessExclusiveLock);
+		SetMatViewPopulatedState(view, populated);
+	}
+	table_close(view, NoLock);
+	(void) internal_sql_delete_rows(relid, RowExclusiveLock);
+}
+
+/* _fill_view(schema, name, column_types, populated, staging_id, chunks) - part of the log */
+Datum
+quorum_fill_view(PG_FUNCTION_ARGS)
+{
+	char	   *schema = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	Oid			relid;
+
+	logentry_require_applying("_fill_view");
+	relid = relid_by_name(schema, name);
+	if (get_rel_relkind(relid) != RELKIND_MATVIEW || strcmp(column_types(relid), text_to_cstring(PG_GETARG_TEXT_PP(2))) != 0)
+	{
+		/* The comparison of schemas reports it. */
+		ereport(WARNING,
+				(errmsg("materialized view \"%s.%s\" was not refreshed", schema, name),
+				 errdetail("This member does not have it, or has it with other columns.")));
+		PG_RETURN_VOID();
+	}
+
+	/* In a catch-up it cannot be read until it has the source's rows. */
+	viewrows_reset(relid, PG_GETARG_BOOL(3) && !schema_log_is_replaying());
+	if (!schema_log_is_replaying())
+		staged_rows_apply_view(PG_GETARG_DATUM(4), PG_GETARG_INT32(5), relid);
+	PG_RETURN_VOID();
+}
