@@ -10,7 +10,7 @@
  * the origin sends its write set to an "ahead session" on each other member
  * (xact/send_ahead.c), and proposes when these have applied it, each in a transaction that stays
  * open. When the apply worker reaches the entry it lets that session commit
- * (apply_handover.c).
+ * or prepare (apply_handover.c).
  *
  * The result is the one that the apply worker would have had. The session
  * begins when its member has applied all that the origin had, and
@@ -216,6 +216,46 @@ ahead_register(RaftXactId xact_id, uint64 applied_index, const StringInfoData *d
 	return holds_ddl_locks;
 }
 
+/* Returns when the transaction is to be committed or prepared. */
+static void
+ahead_await_entry(RaftXactId xact_id)
+{
+	int64		deadline_us;
+	uint64		last_chance = 0;	/* read index after the origin has
+									 * disconnected */
+	uint64		index;
+	TimestampTz commit_time;
+	HandoverState state;
+
+	/* the origin may wait as long again for slower members */
+	deadline_us = 2 * node_monotonic_us() - begun_us + AHEAD_PATIENCE_MS * INT64CONST(1000);
+	client_connection_check_interval = 0;
+	ereport(INFO,
+			(errcode(ERRCODE_SQL_STATEMENT_NOT_YET_COMPLETE),
+			 errmsg_internal("waiting for the entry")));
+
+	while ((state = handover_state(&index, &commit_time)) == HANDOVER_APPLYING)
+	{
+		if (conflict_is_victim())
+			ahead_give_up("an earlier entry needs its locks");
+		if (node_monotonic_us() > deadline_us)
+			ahead_give_up("its entry has not arrived in time");
+		if (last_chance != 0 && node_applied_index() >= last_chance)
+			ahead_give_up("it has ended without an entry");
+		if (last_chance != 0 || pq_check_connection())
+			node_pause(POLL_MS);
+		else if (node_read_index(node_monotonic_us() + READ_INDEX_US, &index))
+			last_chance = index;
+	}
+	if (state == HANDOVER_CANCELED || !applied)
+		ahead_give_up("a table was locked, or is being repaired");
+	if (state == HANDOVER_PREPARE)
+		prepared_take_over(xact_id, index);
+
+	/* the origin does not wait for the answer: a broken pipe is expected */
+	log_min_messages = PANIC;
+}
+
 /* _apply_ahead(node, incarnation, counter, applied_index, try_rows); the last statement of its session */
 Datum
 quorum_apply_ahead(PG_FUNCTION_ARGS)
@@ -223,6 +263,7 @@ quorum_apply_ahead(PG_FUNCTION_ARGS)
 	RaftXactId	xact_id = ahead_begin(fcinfo);
 
 	ahead_apply(xact_id, PG_GETARG_BOOL(4), ahead_register(xact_id, (uint64) PG_GETARG_INT64(3), &write_set));
+	ahead_await_entry(xact_id);
 	PG_RETURN_VOID();
 }
 
@@ -295,47 +336,21 @@ quorum_apply_ahead_stream(PG_FUNCTION_ARGS)
 	}
 	MemoryContextSwitchTo(old);
 	applied = true;
+	ahead_await_entry(xact_id);
 	PG_RETURN_VOID();
 }
 
 void
 ahead_pre_commit(void)
 {
-	int64		deadline_us;
-	uint64		last_chance = 0;	/* read index after the origin has
-									 * disconnected */
 	uint64		index;
 	TimestampTz commit_time;
-	HandoverState state;
 
 	if (!handover_is_registered() || MyProcPort == NULL)
 		return;
-	/* the origin may wait as long again for slower members */
-	deadline_us = 2 * node_monotonic_us() - begun_us + AHEAD_PATIENCE_MS * INT64CONST(1000);
-	client_connection_check_interval = 0;
-	ereport(INFO,
-			(errcode(ERRCODE_SQL_STATEMENT_NOT_YET_COMPLETE),
-			 errmsg_internal("waiting for the entry")));
-
-	while ((state = handover_state(&index, &commit_time)) == HANDOVER_APPLYING)
-	{
-		if (conflict_is_victim())
-			ahead_give_up("an earlier entry needs its locks");
-		if (node_monotonic_us() > deadline_us)
-			ahead_give_up("its entry has not arrived in time");
-		if (last_chance != 0 && node_applied_index() >= last_chance)
-			ahead_give_up("it has ended without an entry");
-		if (last_chance != 0 || pq_check_connection())
-			node_pause(POLL_MS);
-		else if (node_read_index(node_monotonic_us() + READ_INDEX_US, &index))
-			last_chance = index;
-	}
-	if (state != HANDOVER_COMMIT || !applied)
-		ahead_give_up("a table was locked, or is being repaired");
+	if (handover_state(&index, &commit_time) != HANDOVER_COMMIT)
+		elog(ERROR, "ahead session commits without its entry");
 	apply_undecided_commit(index, commit_time);
-
-	/* the origin does not wait for the answer: a broken pipe is expected */
-	log_min_messages = PANIC;
 }
 
 /* ---------- the parallel apply worker (apply_parallel.c) ---------- */

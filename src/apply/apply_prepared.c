@@ -3,13 +3,14 @@
  * apply_prepared.c
  *		Prepared transactions in the apply worker.
  *
- * A prepare entry only inserts its row. The native transaction is made from the
- * row a moment later, unless the decision has come by then: that saves most
- * transactions two flushes of WAL on each member but the origin.
+ * A prepare entry only inserts its row. A session that has done the work already, the
+ * origin's or an ahead session, then becomes the native transaction. Otherwise we make
+ * that from the row a moment later, unless the decision has come by then: that saves
+ * most transactions two flushes of WAL.
  *
- * Nothing depends on the native transaction, since a COMMIT PREPARED entry has
- * all records again. So one that cannot be made is left out, and those that block
- * the apply worker are rolled back and made again afterwards.
+ * The decision commits the native transaction, or else applies the records, which it
+ * has again. So one that cannot be made is left out, and one that blocks the apply
+ * worker is rolled back and made again afterwards.
  *
  * Committing a native transaction takes two local commits: its own, which deletes
  * the row, and then the entry's. A decision without a row has had the first.
@@ -28,8 +29,8 @@
 #include "utils/snapmgr.h"
 
 #include "apply/apply_worker.h"
+#include "compat.h"
 #include "ddl/concurrent_index.h"
-#include "feature.h"
 #include "lib/background_job.h"
 #include "lib/wait_point.h"
 #include "membership/repair.h"
@@ -37,6 +38,7 @@
 #include "node/mailbox.h"
 #include "node/prepared_state.h"
 #include "pg/logical_slots.h"
+#include "prepared/prepared.h"
 #include "prepared/prepared_table.h"
 #include "rows/schema_log.h"
 #include "rows/store/apply.h"
@@ -54,8 +56,7 @@ typedef struct Unprepared
 	int64		due_us;
 	int			failures;
 	int			timeouts;
-	uint32		preparer;		/* of its row */
-	bool		is_only_row;	/* certainly no session or native transaction here, and no statements */
+	bool		is_foreign;		/* its client may know that it is prepared, even while a session here is at work */
 	char		gid[GIDSIZE];
 } Unprepared;
 
@@ -100,7 +101,7 @@ unprepared_remove(const char *gid)
 }
 
 static void
-unprepared_add(const PreparedRow *row, int64 delay_us, bool is_only_row)
+unprepared_add(const PreparedRow *row, int64 delay_us, bool is_foreign)
 {
 	MemoryContext old;
 	Unprepared *item;
@@ -110,8 +111,7 @@ unprepared_add(const PreparedRow *row, int64 delay_us, bool is_only_row)
 	old = MemoryContextSwitchTo(TopMemoryContext);
 	item = palloc0_object(Unprepared);
 	item->due_us = node_monotonic_us() + delay_us;
-	item->preparer = row->preparer;
-	item->is_only_row = is_only_row;
+	item->is_foreign = is_foreign;
 	strlcpy(item->gid, row->gid, sizeof(item->gid));
 	unprepared_remove(row->gid);
 	unprepared = lappend(unprepared, item);
@@ -147,18 +147,13 @@ is_at_work(uint32 preparer)
 	return false;
 }
 
-/* The row as it is when its origin's session has left it. NULL: that is still at work, or there is no row. */
+/* The row as it is when its session has left it. NULL: that is still at work, or there is no row. */
 static PreparedRow *
 settled_row(const char *gid, bool *is_busy)
 {
-	const Unprepared *item = unprepared_find(gid);
-	bool		has_left = item != NULL && (item->is_only_row || !is_at_work(item->preparer));
 	PreparedRow *row = prepared_row_find(gid);
 
-	*is_busy = false;
-	if (row == NULL || (has_left && row->preparer == item->preparer))
-		return row;
-	*is_busy = is_at_work(row->preparer);
+	*is_busy = row != NULL && is_at_work(row->preparer);
 	return *is_busy ? NULL : prepared_row_find(gid);
 }
 
@@ -180,11 +175,31 @@ has_local_part(const PreparedRow *row)
 	return row->local_node == node_id();
 }
 
+/* The next CommitTransactionCommand() prepares the current transaction, as the row's owner. */
+static void
+become_native(const PreparedRow *row)
+{
+	Oid			owner = get_role_oid(row->owner, true);
+
+	BeginTransactionBlock();
+	CommitTransactionCommand();
+	SetUserIdAndSecContext(OidIsValid(owner) ? owner : BOOTSTRAP_SUPERUSERID, 0);
+	(void) PrepareTransactionBlock(row->gid);
+}
+
+void
+prepared_take_over(RaftXactId xact_id, uint64 index)
+{
+	prepared_table_lock();
+	prepare_reserve_row(xact_id);
+	handover_unregister();		/* the apply worker goes on, and inserts it */
+	become_native(prepare_take_row(NULL, index));
+}
+
 /* Ends the current transaction. */
 static void
 prepare_natively(const PreparedRow *row)
 {
-	Oid			owner = get_role_oid(row->owner, true);
 	Oid			saved_user;
 	int			saved_context;
 
@@ -195,12 +210,8 @@ prepare_natively(const PreparedRow *row)
 	prepared_row_delete(row);
 	apply_stored_write_set(PG_UINT64_MAX, 0, row->prepared, row->payload.data, row->payload.len);
 	PopActiveSnapshot();
-
-	BeginTransactionBlock();
-	CommitTransactionCommand();
 	GetUserIdAndSecContext(&saved_user, &saved_context);
-	SetUserIdAndSecContext(OidIsValid(owner) ? owner : BOOTSTRAP_SUPERUSERID, saved_context);
-	(void) PrepareTransactionBlock(row->gid);
+	become_native(row);
 	CommitTransactionCommand();
 	SetUserIdAndSecContext(saved_user, saved_context);
 }
@@ -245,11 +256,11 @@ try_to_prepare(Unprepared *item)
 	PG_TRY();
 	{
 		PreparedRow *row;
-		bool		is_busy;
+		bool		is_busy = false;
 
 		handover_end_trial();
 		begin_between_entries();
-		row = settled_row(item->gid, &is_busy);
+		row = item->is_foreign ? await_settled_row(item->gid) : settled_row(item->gid, &is_busy);
 		if (row != NULL && !TransactionIdIsValid(row->native_xid))
 		{
 			node_apply_busy(row->index);
@@ -273,15 +284,26 @@ try_to_prepare(Unprepared *item)
 	return is_done;
 }
 
+/* All of them, unless the apply worker was blocked by one that can yield. */
 static void
-roll_back_natives(bool with_local_parts)
+roll_back_natives(bool with_local_parts, TransactionId blocker)
 {
+	List	   *rows;
 	ListCell   *lc;
 
 	must_read_table = true;
 	publish_unprepared();
 	begin_between_entries();
-	foreach(lc, prepared_rows())
+	rows = prepared_rows(NULL);
+	foreach(lc, TransactionIdIsValid(blocker) ? rows : NIL)
+	{
+		if (((PreparedRow *) lfirst(lc))->native_xid != blocker || has_local_part(lfirst(lc)))
+			continue;
+		FinishPreparedTransaction(await_settled_row(((PreparedRow *) lfirst(lc))->gid)->gid, false);
+		commit_between_entries();
+		return;
+	}
+	foreach(lc, rows)
 	{
 		PreparedRow *row = await_settled_row(((PreparedRow *) lfirst(lc))->gid);
 
@@ -327,55 +349,47 @@ apply_prepare(const RlogRecord *entry, const WsPrepared *record, char *gid)
 	row.preparer = prepared_preparer_of(xact_id);
 	row.local_node = record->has_local_part ? xact_id.node : 0;
 	prepared_row_insert(&row);
-	CommandCounterIncrement();	/* the decision may be in this batch */
 
-	/* The DDL locks of a schema change end with this entry. */
-	unprepared_add(&row, has_statements ? 0 : DELAY_US, !has_statements && xact_id.node != node_id());
+	/* The DDL locks of a schema change end with this entry, and a slot may decode the PREPARE. */
+	unprepared_add(&row, has_statements || logical_slots_in_use() ? 0 : DELAY_US, xact_id.node != node_id());
 	publish_unprepared();
 }
 
+/*
+ * As for any entry of another member, slots see our origin. The exception is for a slot
+ * that has got the PREPARE, which has none: its consumer must not filter out the commit.
+ */
 static void
-commit_natively(const PreparedRow *row, uint64 index)
+commit_natively(const PreparedRow *row, const RlogRecord *entry)
 {
 	FullTransactionId own = GetTopFullTransactionId();
 	bool		has_statements = apply_has_statements(row->payload.data, row->payload.len);
 	int32		age = (int32) (XidFromFullTransactionId(own) - row->native_xid);
+	RaftTimestamp timestamp;
 
-	/* Statements leave a row in quorum._schema_log, with the second commit. */
-	node_commit_order_committing(index, row->native_xid,
+	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
+
+	/* Statements leave a row in quorum._schema_log, so only the second commit completes them. */
+	node_commit_order_committing(entry->index, row->native_xid,
 								 has_statements ? own : FullTransactionIdFromU64(U64FromFullTransactionId(own) - age));
-	FinishPreparedTransaction(row->gid, true);
+	compat_replorigin_session_setup(ordercommit_origin());
+	HOLD_INTERRUPTS();			/* an exit would abort with the origin set (ordered_commit.c) */
+	PG_TRY();
+	{
+		if (!replication_is_own_entry() && !logical_slots_have_two_phase())
+			replorigin_session_origin = ordercommit_origin();
+		replorigin_session_origin_lsn = has_statements ? InvalidXLogRecPtr : entry->index;
+		replorigin_session_origin_timestamp = (TimestampTz) timestamp.physical_us;
+		FinishPreparedTransaction(row->gid, true);
+	}
+	PG_FINALLY();
+	{
+		replorigin_session_origin = InvalidRepOriginId;
+		replorigin_session_reset();
+	}
+	PG_END_TRY();
+	RESUME_INTERRUPTS();
 	WAIT_POINT("prepared-committed");
-	if (logical_slots_in_use())		/* a feed cannot tell which entry that was */
-		FEATURES_CALL(table_event, TABLES_MISS_ENTRY, InvalidOid);
-}
-
-/*
- * Logical decoding needs the entry's index in the commit of its rows, and a
- * repaired table may have them already.
- */
-static bool
-may_commit_natively(const PreparedRow *row, uint64 index)
-{
-	return has_local_part(row) || (!logical_slots_in_use() && !repair_covers_any(index));
-}
-
-/* A session waits for the commit of its row, and the end of a native transaction cannot be rolled back with a batch. */
-bool
-prepared_fits_batch(const RlogRecord *entry)
-{
-	WsReader	rd;
-	WsPrepared	record;
-	RaftXactId	xact_id;
-	const Unprepared *item;
-
-	if (must_read_table || !ws_read_prepared(&rd, entry->data, entry->len, &record))
-		return false;
-	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
-	if (record.action == WS_PREPARE)
-		return xact_id.node != node_id() && !apply_has_statements(entry->data, entry->len);
-	item = unprepared_find(pnstrdup(record.gid.data, record.gid.len));
-	return item != NULL && item->is_only_row;
 }
 
 bool
@@ -401,9 +415,10 @@ prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
 	publish_unprepared();
 	if (row != NULL && TransactionIdIsValid(row->native_xid))
 	{
-		if (commit && !is_skipped && may_commit_natively(row, entry->index))
+		/* A repaired table may have its rows already. */
+		if (commit && !is_skipped && (has_local_part(row) || !repair_covers_any(entry->index)))
 		{
-			commit_natively(row, entry->index);
+			commit_natively(row, entry);
 			row = NULL;
 		}
 		else
@@ -435,7 +450,7 @@ send_image(void)
 	begin_between_entries();
 	initStringInfo(&bytes);
 	appendStringInfoSpaces(&bytes, sizeof(image));
-	foreach(lc, prepared_rows())
+	foreach(lc, prepared_rows(NULL))
 	{
 		PreparedRow *row = lfirst(lc);
 		PreparedImageItem item = {.index = row->index};
@@ -468,7 +483,7 @@ read_table(void)
 	ListCell   *lc;
 
 	begin_between_entries();
-	foreach(lc, prepared_rows())
+	foreach(lc, prepared_rows(NULL))
 		unprepared_add(lfirst(lc), 0, false);
 	commit_between_entries();
 	must_read_table = false;
@@ -489,14 +504,14 @@ prepared_work(void)
 	if (node_tablesync_wanted(&least) || node_has_former_tables())
 	{
 		/* No native transaction may outlast the tables' rows, or wait for a decision that will not arrive. */
-		roll_back_natives(true);
+		roll_back_natives(true, InvalidTransactionId);
 		pg_atomic_write_u32(&prepared_state->must_yield, 0);
 		return RETRY_US / 1000;
 	}
 	if (pg_atomic_exchange_u32(&prepared_state->yield_wanted, 0) != 0 || prepared_must_yield() || repair_wanted_here() ||
 		(pg_atomic_read_u32(&prepared_state->can_yield) != 0 && tablesync_is_blocked()))
 	{
-		roll_back_natives(false);
+		roll_back_natives(false, repair_wanted_here() ? InvalidTransactionId : pg_atomic_read_u32(&prepared_state->must_yield));
 		resume_index = Min(node_applied_index() + 1, node_commit_index());
 		pg_atomic_write_u32(&prepared_state->must_yield, 0);
 	}

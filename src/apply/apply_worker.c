@@ -77,7 +77,6 @@
 #include "rows/schema_log.h"
 
 #define BATCH_ENTRIES		256
-#define BATCH_PREPARED		16	/* each lookup of a reused gid passes its earlier rows in the batch */
 #define BATCH_BYTES			(Size) (1024 * 1024)
 #define BATCH_US			INT64CONST(200000)
 #define FLUSH_INTERVAL_MS	2000
@@ -299,9 +298,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	replication_note_entry(xact_id.node);
 	if (entry->index != PG_UINT64_MAX && is_prepared_entry(entry))
 	{
-		batch->has_effect = true;
-		if (batch->entries + 1 >= BATCH_PREPARED || !prepared_fits_batch(entry))
-			batch->closed = true;
+		batch->has_effect = batch->closed = true;
 		if (!prepared_apply_entry(entry, entry->index == skipped_index))
 		{
 			ddl_lock_entry_applied(xact_id);
@@ -409,14 +406,15 @@ apply_data(const RlogRecord *entry, Batch *batch)
 static void
 hand_over_entry(const RlogRecord *entry, RaftXactId xact_id)
 {
-	bool		commit = failures == 0 && !repair_covers_any(entry->index);
+	HandoverState decision = HANDOVER_CANCELED;
 	RaftTimestamp timestamp;
 	RlogRecord	whole;
 
 	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
 	read_entry(entry->index, &whole, true);
-	commit = commit && !is_prepared_entry(&whole);	/* the session has only checked it */
-	while (handover_decide(xact_id, commit, entry->index, (TimestampTz) timestamp.physical_us))
+	if (failures == 0 && !repair_covers_any(entry->index))
+		decision = is_prepared_entry(&whole) ? HANDOVER_PREPARE : HANDOVER_COMMIT;
+	while (handover_decide(xact_id, decision, entry->index, (TimestampTz) timestamp.physical_us))
 		node_pause(ddl_lock_hand_over() ? 1 : PAUSE_POLL_MS);
 }
 
@@ -471,8 +469,7 @@ apply_entry(uint64 index, Batch *batch)
 	}
 	read_entry(index, &entry, true);
 	if (entry.type == RAFT_ENTRY_DATA &&
-		((batch->entries > 0 && ws_stands_alone(entry.data, entry.len) && !prepared_fits_batch(&entry)) ||
-		 !displace_trial(&entry, batch)))
+		((batch->entries > 0 && ws_stands_alone(entry.data, entry.len)) || !displace_trial(&entry, batch)))
 	{
 		batch->closed = true;	/* in the next transaction */
 		return;

@@ -22,7 +22,7 @@
 /* How long the origin and an ahead session wait for each other, in addition to the work. */
 #define AHEAD_PATIENCE_MS	30000
 
-/* In an ahead session: waits for the entry's place in commit order, or throws. */
+/* In an ahead session: makes this the commit of its entry. */
 extern void ahead_pre_commit(void);
 
 extern PGDLLEXPORT void parallel_apply_main(Datum arg);
@@ -41,8 +41,8 @@ extern void parallel_close_reader(void);
 
 /* ---------- apply_prepared.c ---------- */
 
-/* Has it WS_FLAG_PREPARED, and may it share a transaction with other entries in spite of WS_FLAG_ALONE? */
-extern bool prepared_fits_batch(const RlogRecord *entry);
+/* In an ahead session at HANDOVER_PREPARE: the end of its statement prepares it. */
+extern void prepared_take_over(RaftXactId xact_id, uint64 index);
 
 /* For an entry with WS_FLAG_PREPARED. True: its other records are to be applied. */
 extern bool prepared_apply_entry(const RlogRecord *entry, bool is_skipped);

@@ -4,7 +4,7 @@
  *		Applying TRUNCATE and schema statements from the log.
  *
  * A statement runs as the role that issued it, with the original search_path
- * and settings, and with only the privileges that the role has here.
+ * and settings, and with only the privileges that the role has here (but see lend_database()).
  *
  *-------------------------------------------------------------------------
  */
@@ -39,6 +39,7 @@
 #include "rows/store/apply_handover.h"
 #include "ddl/forced_index.h"
 #include "compat.h"
+#include "lib/internal_sql.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "ddl/ddl.h"
@@ -330,6 +331,21 @@ run_command(char *statement)
 }
 
 /*
+ * The database has got another owner since the statement was issued, which no key prevents. The role
+ * has it back for this statement, invisibly to other transactions. Returns the query that ends that.
+ */
+static char *
+lend_database(Oid role)
+{
+	char	   *restore = internal_sql_value("UPDATE pg_database d SET datdba = $1, datacl = NULL FROM pg_database o WHERE d.oid = $2 AND o.oid = $2 RETURNING format("
+											 "'UPDATE pg_database SET datdba = %s, datacl = %L WHERE oid = %s AND datdba = %s AND datacl IS NULL RETURNING 1', "
+											 "o.datdba, o.datacl, $2, $1)", SQL_OID(role), SQL_OID(MyDatabaseId));
+
+	CommandCounterIncrement();
+	return restore;
+}
+
+/*
  * Run a statement as the role that issued it, such that user code cannot gain
  * other privileges. Our own statements have no role, and open no door to users'
  * code. On error, transaction abort restores the settings.
@@ -350,6 +366,7 @@ apply_statement(WsRecord *rec)
 	TimestampTz statement_time = saved_statement_time;
 	char	   *volatile script_settings = NULL;
 	char	   *volatile own_search_path = NULL;
+	char	   *volatile restore_owner = NULL;
 
 	Assert(rec->type == 'X');
 	Assert(replication_is_applying());
@@ -364,6 +381,8 @@ apply_statement(WsRecord *rec)
 			transaction_time = strtoi64(value, NULL, 10);
 		else if (strcmp(name, WS_STATEMENT_TIME) == 0)
 			statement_time = strtoi64(value, NULL, 10);
+		else if (strcmp(name, OWNS_DATABASE) == 0)
+			restore_owner = has_privs_of_role(role, ROLE_PG_DATABASE_OWNER) ? NULL : lend_database(role);
 		else if (strcmp(name, SCRIPT_SETTINGS) == 0)
 			script_settings = value;
 		else if (strcmp(name, "session_authorization") != 0)
@@ -405,6 +424,8 @@ apply_statement(WsRecord *rec)
 	PG_END_TRY();
 	apply_in_user_statement = false;
 	user_code_end(&saved);
+	if (restore_owner != NULL && internal_sql_value(restore_owner) == NULL)
+		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_DATABASE, quorum_database);	/* it has changed the database itself */
 }
 
 /*

@@ -71,8 +71,8 @@ extern void ddlkeys_add_locked_tables(bool wrote_ordinary);
 /* This transaction runs a utility statement, which may take such locks. */
 extern void ddlkeys_note_utility(void);
 
-/* One key for all roles, functions and the like. Changes mark it; a prepared schema change shares it. */
-extern void ddlkeys_add_mentioned(bool changes);
+/* Adds the keys that only a prepared transaction needs, or refuses it. */
+extern void ddlkeys_before_prepare(bool has_local_part);
 
 /* ---------- ddl_rows.c ---------- */
 

@@ -34,6 +34,10 @@ extern void ddl_send(DdlPlan *plan);
 
 /* ---------- ddl_record.c ---------- */
 
+
+/* Among the settings of a statement: its role had the rights of the database's owner (1.2). */
+#define OWNS_DATABASE	"owns_database"
+
 extern void ddl_put_truncate(List *numbers, uint8 flags, CommandId command);
 
 /* The role and the settings of a statement. Functions that it calls, and its event triggers, may have others. */
@@ -143,6 +147,8 @@ extern void ddlkeys_add_copied(const DdlPlan *plan, Oid relid);
 extern void ddlkeys_add_granted_schemas(List *schemas, uint64 start_index); /* NIL: all */
 extern void ddlkeys_add_roles(List *roles, bool exclusive, uint64 start_index);
 extern void ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names);
+extern void ddlkeys_add_property(DdlPlan *plan, Oid class_id, const char *identity);
+extern void ddlkeys_add_words(const char *words, bool changes);
 extern void ddlkeys_add_index_table(Oid relid);
 extern void ddlkeys_add_filled_view(Oid relid, uint64 start_index);
 

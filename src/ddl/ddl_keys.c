@@ -16,9 +16,10 @@
  *	  exclusive: the log could not be applied here while that lock is held. See
  *	  excludes_relation() for the exception.
  *
- * Most statements that change catalogs without telling the object access hook
- * (REVOKE, COMMENT ON TYPE ...) exclude all others by the catalog's key, of
- * which the rest have a share.
+ * A comment, privilege or setting has an exclusive key of its own, and shares that of
+ * its object. All statements share the catalog's key. One that may withdraw a right marks
+ * it, which refuses those that come later in the log, and is not held while it is prepared.
+ * One of which nothing is known takes it exclusively, and cannot be prepared.
  *
  * What relies on an object that PostgreSQL does not lock (a type, a function)
  * must not have missed that it was dropped meanwhile: such keys have the
@@ -61,6 +62,7 @@
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
+#include "nodes/makefuncs.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
@@ -68,15 +70,20 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/varlena.h"
 
 #include "rows/capture.h"
+#include "rows/delivery.h"
 #include "rows/key_history.h"
+#include "rows/record_scan.h"
 #include "rows/tables.h"
 #include "compat.h"
 #include "lib/commit_queue.h"
+#include "lib/internal_sql.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "ddl/ddl_internal.h"
 #include "pg/held_locks.h"
 #include "rows/writeset_build.h"
@@ -226,6 +233,7 @@ ddlkeys_add_granted_schemas(List *schemas, uint64 start_index)
 {
 	ListCell   *lc;
 
+	delivery_note(FACT_UNBOUNDED);
 	if (schemas == NIL)
 		add_schema_contents("", false, start_index);
 	foreach(lc, schemas)
@@ -381,6 +389,10 @@ queue_for_statement(const DdlPlan *plan)
 
 /* ---------- before and during the statement ---------- */
 
+#define KEY_OF_ALL_NAMES	keys_seed(0, 'm')	/* version 1.1 has no finer ones */
+#define KEY_OF_ALL_CODE		keys_mix(KEY_OF_ALL_NAMES, 0)
+#define WORD_BYTES			32	/* PostgreSQL truncates names, too */
+
 void
 ddlkeys_begin(DdlPlan *plan)
 {
@@ -405,14 +417,52 @@ can_be_mentioned(Oid class_id, Oid object_id)
 	if (class_id == TypeRelationId)
 		return !type_is_array(object_id) && get_typtype(object_id) != TYPTYPE_COMPOSITE;
 	return class_id == AuthIdRelationId || class_id == ProcedureRelationId || class_id == OperatorRelationId ||
-		class_id == CastRelationId || class_id == CollationRelationId;
+		class_id == CastRelationId || class_id == CollationRelationId || class_id == NamespaceRelationId;
 }
 
-void
-ddlkeys_add_mentioned(bool changes)
+static void
+share_or_mark(uint64 key, bool changes)
 {
-	writeset_add_key(keys_seed(0, 'm'), changes, node_snapshot_index() + (changes ? KEYS_ABOVE_ALL : 0),
-					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+	writeset_add_key(key, changes, node_snapshot_index() + (changes ? KEYS_ABOVE_ALL : 0), writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+}
+
+/* A key for each word, so that a name meets every text that may contain it. A name without words meets all. */
+void
+ddlkeys_add_words(const char *words, bool changes)
+{
+	char		word[WORD_BYTES];
+	int			len = 0;
+	bool		has_words = false;
+
+	do
+	{
+		const unsigned char c = pg_ascii_tolower(*words);
+
+		if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_')
+		{
+			if (len < WORD_BYTES)
+				word[len++] = (char) c;
+		}
+		else if (len > 0)
+		{
+			share_or_mark(keys_mix(KEY_OF_ALL_NAMES, hash_bytes_extended((unsigned char *) word, len, 0)), changes);
+			has_words = true;
+			len = 0;
+		}
+	} while (*words++ != '\0');
+	if (!has_words || !changes)
+		share_or_mark(keys_mix(KEY_OF_ALL_NAMES, 1), changes);
+}
+
+static void
+mark_mentioned(Oid class_id, const char *identity)
+{
+	const char *dot = strrchr(identity, '.');
+
+	ddlkeys_add_words(dot != NULL ? dot : identity, true);
+	share_or_mark(KEY_OF_ALL_NAMES, true);
+	if (class_id != AuthIdRelationId && class_id != NamespaceRelationId)
+		share_or_mark(KEY_OF_ALL_CODE, true);
 }
 
 /* From the object access hook, while the statement runs. */
@@ -430,10 +480,12 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 	plan->has_keys = true;
 	if (access != OAT_POST_CREATE && !is_temporary(class_id, object_id))
 	{
-		add_hiding_objects(class_id, add_object(&address, true, node_snapshot_index()), plan->start_index);
+		const char *identity = add_object(&address, true, node_snapshot_index());
+
+		add_hiding_objects(class_id, identity, plan->start_index);
 		plan->had_permanent = true;
-		if (can_be_mentioned(class_id, object_id))
-			ddlkeys_add_mentioned(true);
+		if (identity != NULL && can_be_mentioned(class_id, object_id))
+			mark_mentioned(class_id, identity);
 	}
 	if (access == OAT_DROP)
 		return;
@@ -529,24 +581,33 @@ add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicate
 		add_referenced(((Form_pg_shdepend) lfirst(lc))->refclassid, ((Form_pg_shdepend) lfirst(lc))->refobjid, false, start_index);
 }
 
-/* Objects that the statement has changed without telling the hook. */
+void
+ddlkeys_add_property(DdlPlan *plan, Oid class_id, const char *identity)
+{
+	add_identity(class_id, psprintf("of %s", identity), true, node_snapshot_index(), writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+	plan->has_keys = true;
+}
+
+/* Objects whose comment, label or privileges the statement has changed, of which the hook does not learn. */
 void
 ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names)
 {
 	ListCell   *lc;
 
-	if (type != OBJECT_SCHEMA && type != OBJECT_FUNCTION && type != OBJECT_PROCEDURE && type != OBJECT_ROUTINE)
-		return;
 	foreach(lc, names)
 	{
+		bool		is_bare_type = (type == OBJECT_TYPE || type == OBJECT_DOMAIN) && IsA(lfirst(lc), List);
 		Relation	rel;
-		ObjectAddress object = get_object_address(type, lfirst(lc), &rel, AccessShareLock, false);
+		ObjectAddress object = get_object_address(type, is_bare_type ? (Node *) makeTypeNameFromNameList(lfirst(lc)) : lfirst(lc),
+												  &rel, AccessShareLock, false);
+		const char *identity = add_object(&object, false, plan->start_index);
 
-		add_object(&object, true, plan->start_index);
-		add_dependencies(&object, plan->start_index, false);	/* the grantees among
-																 * them */
+		if (rel != NULL)
+			relation_close(rel, NoLock);
+		add_hiding_objects(object.classId, identity, plan->start_index);
+		ddlkeys_add_property(plan, object.classId, identity);
+		add_dependencies(&object, plan->start_index, false);	/* the grantees among them */
 	}
-	plan->has_keys = true;
 }
 
 /* The statement is done, and its changes are visible. */
@@ -555,18 +616,17 @@ ddlkeys_end(DdlPlan *plan)
 {
 	ObjectAddress user = {AuthIdRelationId, GetUserId(), 0};
 	ObjectAddress session_role = {AuthIdRelationId, GetSessionUserId(), 0};
-	bool		excludes_all;
+	bool		is_unreported = !plan->has_keys && plan->named == NIL && plan->relids == NIL;
 	ListCell   *lc;
 
 	Assert(plan->sent);
-	if (plan->relids == NIL)
-		DDL_STEP(plan, unreported);
-	excludes_all = !plan->has_keys && plan->named == NIL && plan->relids == NIL;
 	if (plan->commits_next)
 	{
-		commit_queue_enter_briefly(QUEUE_OF_CATALOG, excludes_all);
+		commit_queue_enter_briefly(QUEUE_OF_CATALOG, is_unreported);
 		queue_for_statement(plan);
 	}
+	if (plan->relids == NIL && plan->named == NIL)
+		DDL_STEP(plan, unreported);
 	foreach(lc, plan->named)
 	{
 		ObjectAddress object;
@@ -584,7 +644,11 @@ ddlkeys_end(DdlPlan *plan)
 	add_object(&session_role, false, plan->start_index);
 	if (plan->had_permanent)
 		keys_add_names(true);
-	keys_add_catalog(excludes_all);
+	keys_add_catalog(is_unreported && !plan->has_keys);
+	if (plan->changes_rights)
+		share_or_mark(keys_seed(0, 'C'), true);
+	if (plan->calls_functions || plan->ops->runs_script || (plan->relids != NIL && !plan->light))
+		delivery_note(FACT_MAY_CALL_CODE);
 	foreach(lc, plan->changed)
 	{
 		ObjectAddress *object = lfirst(lc);
@@ -691,4 +755,56 @@ ddlkeys_add_locked_tables(bool wrote_ordinary)
 		if (kind == REL_REPLICATED && lock->modes >= LOCKBIT_ON(AccessExclusiveLock))
 			add_object(&object, true, node_snapshot_index());
 	}
+}
+
+/* ---------- prepared transactions ---------- */
+
+/* What the statement may name without depending on it, and the roles whose rights it had. */
+static void
+hold_for_statement(const WsRecord *record)
+{
+	const char *words = psprintf("%.*s %.*s", (int) record->search_path.len, record->search_path.data,
+								 (int) record->statement.len, record->statement.data);
+	ListCell   *lc;
+
+	ddlkeys_add_words(words, false);
+	if (!cluster_version_at_least(PGQ_V1_2) || strstr(words, "&\"") != NULL)	/* U&"..." can spell any name */
+		share_or_mark(KEY_OF_ALL_NAMES, false);
+	foreach(lc, internal_sql_column("SELECT g.oid FROM pg_authid r, pg_authid g WHERE r.rolname = $1 AND NOT r.rolsuper AND pg_has_role(r.oid, g.oid, 'MEMBER')",
+									SQL_TEXT(pnstrdup(record->role.data, record->role.len))))
+		add_referenced(AuthIdRelationId, atooid(lfirst(lc)), false, node_snapshot_index());
+}
+
+/* A member that has joined or caught up runs the statements long after their trial, and they must not fail then. */
+void
+ddlkeys_before_prepare(bool has_local_part)
+{
+	RecordScan *scan;
+	const WsRecord *record;
+	NodePart	bytes;
+	ListCell   *lc;
+
+	if (delivery_has(FACT_UNBOUNDED))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot PREPARE a transaction that would hold up unrelated schema statements"),
+				 errdetail("One of its statements concerns objects that do not exist yet."),
+				 errhint("Name each object in a statement of its own, or use COMMIT.")));
+
+	/* With a local part it cannot yield its locks to the apply worker. */
+	foreach(lc, has_local_part ? held_locks(LOCK_MODES_FROM(AccessShareLock)) : NIL)
+		add_referenced(RelationRelationId, ((HeldLock *) lfirst(lc))->relid, false, node_snapshot_index());
+	if (!writeset_contents.statements)
+		return;
+	if (delivery_has(FACT_MAY_CALL_CODE))
+		share_or_mark(KEY_OF_ALL_CODE, false);
+	PushActiveSnapshot(GetTransactionSnapshot());
+	scan = writeset_scan_records();
+	while ((record = record_scan_next(scan, &bytes)) != NULL)
+	{
+		if (record->type == 'X' && record->role.len > 0)
+			hold_for_statement(record);
+	}
+	record_scan_end(scan);
+	PopActiveSnapshot();
 }

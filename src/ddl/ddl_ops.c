@@ -108,7 +108,7 @@ static const DdlOps statements[] = {
 		DDL_REPLICATED,.route_of = comment_route,
 		.search = comment_search,.light = true,.unreported = comment_unreported,.skippable = comment_skippable,
 	},
-	[T_SecLabelStmt] = {DDL_REPLICATED,.route_of = label_route,.search = label_search,.light = true},
+	[T_SecLabelStmt] = {DDL_REPLICATED,.route_of = label_route,.search = label_search,.light = true,.unreported = label_unreported},
 
 	/* roles and privileges */
 	[T_GrantStmt] = {
@@ -117,15 +117,15 @@ static const DdlOps statements[] = {
 		.keys = grant_keys,.unreported = grant_unreported,.skippable = grant_skippable,
 	},
 	[T_AlterDefaultPrivilegesStmt] = {DDL_REPLICATED,.prepare = grant_prepare,.keys = default_privileges_keys},
-	[T_CreateRoleStmt] = {DDL_REPLICATED,.text = create_role_text},
-	[T_AlterRoleStmt] = {DDL_REPLICATED,.text = alter_role_text},
+	[T_CreateRoleStmt] = {DDL_REPLICATED,.text = create_role_text,.unreported = role_members_keys},
+	[T_AlterRoleStmt] = {DDL_REPLICATED,.text = alter_role_text,.unreported = role_members_keys},
 	[T_AlterRoleSetStmt] = {
 		DDL_REPLICATED,.route_of = role_setting_route,
-		.text = role_setting_text,.unrestricted = always,
+		.text = role_setting_text,.unreported = setting_keys,.unrestricted = always,
 	},
 	[T_DropOwnedStmt] = {DDL_REPLICATED,.jobs = may_drop_anything,.reach = drop_owned_reach,.keys = owned_keys},
 	[T_ReassignOwnedStmt] = {DDL_REPLICATED,.reach = reassign_owned_reach,.keys = owned_keys},
-	[T_GrantRoleStmt] = {DDL_REPLICATED},
+	[T_GrantRoleStmt] = {DDL_REPLICATED,.unreported = grant_role_keys},
 	[T_DropRoleStmt] = {DDL_REPLICATED},
 
 	/* types and functions */
@@ -183,7 +183,7 @@ static const DdlOps statements[] = {
 	[T_AlterDatabaseStmt] = {DDL_REPLICATED,.route_of = alter_database_route},
 	[T_AlterDatabaseSetStmt] = {
 		DDL_REPLICATED,.route_of = database_setting_route,
-		.text = database_setting_text,.unrestricted = always,
+		.text = database_setting_text,.unreported = setting_keys,.unrestricted = always,
 	},
 	[T_AlterDatabaseRefreshCollStmt] = {DDL_LOCAL},
 	[T_CreatedbStmt] = {DDL_LOCAL},

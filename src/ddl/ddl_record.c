@@ -17,7 +17,9 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "fmgr.h"
+#include "catalog/pg_authid.h"
 #include "miscadmin.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
@@ -25,6 +27,7 @@
 #include "ddl/ddl_internal.h"
 #include "entry/entry.h"
 #include "lib/backend_util.h"
+#include "node/version.h"
 #include "rows/delivery.h"
 #include "rows/writeset_build.h"
 #include "ddl/other_extensions.h"
@@ -54,7 +57,7 @@ static const char *const sent_settings[] = {
 	"xmloption",
 };
 
-StaticAssertDecl(lengthof(sent_settings) + 4 <= WS_MAX_SETTINGS, "the reader bounds the number of settings");
+StaticAssertDecl(lengthof(sent_settings) + 5 <= WS_MAX_SETTINGS, "the reader bounds the number of settings");
 
 struct DdlIssuer
 {
@@ -129,7 +132,9 @@ static void
 put_record(const char *role, const char *search_path, const char *text, bool may_fail, CommandId command,
 		   const char *script_settings)
 {
-	int			nsettings = script_settings != NULL ? 4 : 3;
+	bool		owns_database = role[0] != '\0' && !superuser() && has_privs_of_role(GetUserId(), ROLE_PG_DATABASE_OWNER) &&
+		cluster_version_at_least(PGQ_V1_2);
+	int			nsettings = 3 + (script_settings != NULL) + owns_database;
 
 	for (int i = 0; i < lengthof(sent_settings); i++)
 		if (GetConfigOption(sent_settings[i], true, false) != NULL)
@@ -151,6 +156,8 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 		if (value != NULL)		/* this version has it */
 			put_setting(sent_settings[i], value);
 	}
+	if (owns_database)
+		put_setting(OWNS_DATABASE, "");
 	if (script_settings != NULL)
 		put_setting(SCRIPT_SETTINGS, script_settings);
 	writeset_put_string(text);

@@ -41,7 +41,8 @@
  * statement, and a majority decides schema changes as it decides rows. A
  * member that missed the trial may fail when it applies the entry; it then
  * stops there and reports the reason. The exception is an older major version
- * (require_oldest_major).
+ * (require_oldest_major). A lock is an objection, too, if the apply worker could not get it
+ * either: that of a prepared transaction which is the member's own.
  *
  *-------------------------------------------------------------------------
  */
@@ -60,11 +61,14 @@
 #include "utils/guc.h"
 #include "utils/resowner.h"
 #include "utils/timeout.h"
+#include "utils/timestamp.h"
 
 #include "rows/store/apply.h"
+#include "lib/internal_sql.h"
 #include "lib/subxact.h"
 #include "lib/unreadable.h"
 #include "lib/wait_point.h"
+#include "pg/held_locks.h"
 #include "pg/lock_group.h"
 #include "rows/delivery.h"
 #include "rows/log_command.h"
@@ -79,12 +83,15 @@
 #include "node/flow_control.h"
 #include "node/node.h"
 #include "node/trial_relay.h"
+#include "node/version.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
 
 PG_FUNCTION_INFO_V1(quorum_try_statements);
 
 #define LOCK_TIMEOUT		"500ms"
+#define LOCK_SAMPLE_MS		100
+#define HELD_BY_PREPARED	"could not obtain a lock that a prepared transaction holds"
 #define STATEMENT_TIMEOUT_MS 5000
 #define APPLY_WAIT_US		INT64CONST(2000000)
 
@@ -142,7 +149,7 @@ ddltrial_is_objection(int sqlstate, const char *message)
 			return strcmp(message, "tuple concurrently updated") != 0 &&
 				strcmp(message, "tuple concurrently deleted") != 0;
 		default:
-			return sqlstate != ERRCODE_LOCK_NOT_AVAILABLE;
+			return sqlstate != ERRCODE_LOCK_NOT_AVAILABLE || strcmp(message, HELD_BY_PREPARED) == 0;
 	}
 }
 
@@ -332,20 +339,78 @@ ddltrial_await(uint64 index)
 				 errmsg("this member has not applied the log in time")));
 }
 
-void
-ddltrial_run(const void *records, Size len)
+static LOCKTAG awaited;
+
+/* In a timer's handler, since the error of a lock timeout does not name the lock. */
+static void
+sample_awaited_lock(void)
+{
+	const LOCK *lock = *(LOCK *volatile *) &MyProc->waitLock;
+
+	if (lock != NULL)
+		awaited = lock->tag;
+}
+
+static void
+object_if_held_by_prepared(void)
+{
+	TransactionId xid = awaited.locktag_lockmethodid == 0 ? InvalidTransactionId : held_locks_prepared_blocker(&awaited, MyProc->waitLockMode);
+	const char *gid;
+
+	if (!TransactionIdIsValid(xid) || !catalog_version_at_least(PGQ_V1_1))
+		return;
+	gid = internal_sql_value("SELECT gid FROM pg_prepared_xacts WHERE transaction = $1 AND gid NOT IN (SELECT gid FROM quorum._prepared)",
+							 SQL_ARG(XIDOID, TransactionIdGetDatum(xid)));
+	if (gid != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg_internal(HELD_BY_PREPARED),
+				 errdetail("Transaction \"%s\" is prepared on that member alone.", gid),
+				 errhint("Finish it there with COMMIT PREPARED or ROLLBACK PREPARED, and retry.")));
+}
+
+static void
+try_statements(const void *records, Size len)
 {
 	Subxact		subxact;
 
+	subxact_begin(&subxact);
+	PG_TRY();
+	{
+		run_statements(records, len);
+		subxact_end(&subxact, true);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *edata = subxact_catch(&subxact);
+
+		if (edata->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE)
+			object_if_held_by_prepared();
+		ReThrowError(edata);
+	}
+	PG_END_TRY();
+}
+
+void
+ddltrial_run(const void *records, Size len)
+{
+	static TimeoutId sampler = MAX_TIMEOUTS;
+	Subxact		subxact;
+
+	if (sampler == MAX_TIMEOUTS)
+		sampler = RegisterTimeout(USER_TIMEOUT, sample_awaited_lock);
+	memset(&awaited, 0, sizeof(awaited));
 	subxact_begin(&subxact);
 	replication_begin_trial();
 	ddltrial_set_limits(LOCK_TIMEOUT);
 	PG_TRY();
 	{
-		run_statements(records, len);
+		enable_timeout_every(sampler, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), LOCK_SAMPLE_MS), LOCK_SAMPLE_MS);
+		try_statements(records, len);
 	}
 	PG_FINALLY();
 	{
+		disable_timeout(sampler, false);
 		replication_end_applying();
 	}
 	PG_END_TRY();

@@ -122,7 +122,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 	if (!has_left)
 		(void) node_wait_applied(node_known_commit_index(), 0); /* the log is about to
 																 * go */
-	if (!has_left && prepared_rows() != NIL)
+	if (!has_left && prepared_rows(NULL) != NIL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("the last member cannot leave while the cluster has prepared transactions"),

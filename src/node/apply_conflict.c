@@ -74,6 +74,7 @@
 #include "node/apply_conflict.h"
 #include "node/prepared_state.h"
 #include "node/stats.h"
+#include "pg/held_locks.h"
 #include "pg/lock_queue.h"
 #include "settings.h"
 #include "xact/state.h"
@@ -614,10 +615,13 @@ resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int
 
 	if (pid == 0)
 	{
+		const PGPROC *waiter = BackendPidGetProc(node_apply_pid());
+		TransactionId xid = waiter != NULL ? held_locks_prepared_blocker(wanted, waiter->waitLockMode) : InvalidTransactionId;
+
 		/* Only the apply worker can roll back those of the cluster (src/prepared). */
 		if (pg_atomic_read_u32(&prepared_state->can_yield) == 0)
 			log_prepared_blocker(index, now_us);
-		else if (pg_atomic_exchange_u32(&prepared_state->must_yield, 1) == 0)
+		else if (TransactionIdIsValid(xid) && pg_atomic_exchange_u32(&prepared_state->must_yield, xid) == 0)
 			(void) kill(node_apply_pid(), SIGINT);
 		return;
 	}

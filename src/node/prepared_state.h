@@ -44,7 +44,7 @@ typedef struct PreparedState
 	pg_atomic_uint32 nfailed;	/* how many of them could not be */
 	pg_atomic_uint32 can_yield; /* there may be native ones that it could roll back */
 
-	/* The Raft worker has canceled the apply worker for that purpose. */
+	/* The Raft worker has canceled the apply worker for that purpose: the xid that blocked it, or 0. */
 	pg_atomic_uint32 must_yield;
 
 	/* A session asks for the same, since it cannot lock quorum._prepared. The apply worker resets it. */

@@ -11,6 +11,7 @@
 #include "postgres.h"
 
 #include "access/transam.h"
+#include "access/twophase.h"
 #include "lib/ilist.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
@@ -76,6 +77,31 @@ held_locks(LOCKMASK wanted)
 		LWLockRelease(LockHashPartitionLockByIndex(partition));
 	}
 	return held;
+}
+
+TransactionId
+held_locks_prepared_blocker(const LOCKTAG *tag, LOCKMODE mode)
+{
+	const uint32 partition = LockHashPartition(LockTagHashCode(tag));
+	TransactionId blocker = InvalidTransactionId;
+
+	LWLockAcquire(TwoPhaseStateLock, LW_SHARED);	/* a PREPARE initializes the lists under it */
+	LWLockAcquire(LockHashPartitionLockByIndex(partition), LW_SHARED);
+	for (int i = 0; i < max_prepared_xacts; i++)
+	{
+		dlist_iter	iter;
+
+		dlist_foreach(iter, (dlist_head *) &PreparedXactProcs[i].myProcLocks[partition])
+		{
+			const PROCLOCK *lock = (PROCLOCK *) ((char *) iter.cur - offsetof(PROCLOCK, procLink));
+
+			if (memcmp(&lock->tag.myLock->tag, tag, sizeof(*tag)) == 0 && (lock->holdMask & GetLockTagsMethodTable(tag)->conflictTab[mode]) != 0)
+				blocker = PreparedXactProcs[i].xid;
+		}
+	}
+	LWLockRelease(LockHashPartitionLockByIndex(partition));
+	LWLockRelease(TwoPhaseStateLock);
+	return blocker;
 }
 
 int64

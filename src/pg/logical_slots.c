@@ -27,8 +27,8 @@ decodes_this_database(const ReplicationSlot *slot)
 	return slot->in_use && slot->data.database == MyDatabaseId && !compat_slot_is_invalid(slot);
 }
 
-bool
-logical_slots_in_use(void)
+static bool
+find_slot(bool only_two_phase)
 {
 	bool		found = false;
 
@@ -39,7 +39,7 @@ logical_slots_in_use(void)
 	{
 		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
 
-		if (!slot->in_use)
+		if (!slot->in_use || (only_two_phase && !slot->data.two_phase))
 			continue;
 
 		/* A standby that decodes reports a catalog_xmin. */
@@ -49,6 +49,18 @@ logical_slots_in_use(void)
 	}
 	LWLockRelease(ReplicationSlotControlLock);
 	return found;
+}
+
+bool
+logical_slots_in_use(void)
+{
+	return find_slot(false);
+}
+
+bool
+logical_slots_have_two_phase(void)
+{
+	return find_slot(true);
 }
 
 bool

@@ -25,6 +25,8 @@
  */
 extern bool logical_slots_in_use(void);
 
+extern bool logical_slots_have_two_phase(void);
+
 /* Does any database have a slot whose name begins so, valid or not? */
 extern bool logical_slots_have_prefix(const char *prefix);
 

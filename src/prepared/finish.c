@@ -16,6 +16,7 @@
 
 #include "feature.h"
 #include "lib/bytes.h"
+#include "lib/internal_sql.h"
 #include "node/starting.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
@@ -24,6 +25,58 @@
 #include "rows/store/apply.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
+#include "settings.h"
+
+/* With quorum.xa_errors: the session's last COMMIT PREPARED whose outcome was unknown, and the ids of its attempts. */
+static char doubted_gid[GIDSIZE];
+static List *doubted_ids = NIL;
+
+/* ---------- transaction managers ---------- */
+
+/* Runs inside errfinish(). A driver takes any error outside class 08 to mean that the transaction is rolled back. */
+static void
+error_for_manager(void *arg)
+{
+	const int	code = geterrcode();
+
+	if (quorum_xa_errors && ERRCODE_TO_CATEGORY(code) != ERRCODE_SUCCESSFUL_COMPLETION && ERRCODE_TO_CATEGORY(code) != ERRCODE_WARNING &&
+		code != ERRCODE_UNDEFINED_OBJECT && code != ERRCODE_INSUFFICIENT_PRIVILEGE && code != ERRCODE_ACTIVE_SQL_TRANSACTION)
+		errcode(code == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN ? ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN : ERRCODE_CONNECTION_FAILURE);
+}
+
+static void
+note_doubt(const char *gid)
+{
+	const char *id = node_xact_id_out(xact.entry.id);
+	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
+
+	if (strcmp(gid, doubted_gid) != 0)
+	{
+		list_free_deep(doubted_ids);
+		doubted_ids = NIL;
+		strlcpy(doubted_gid, gid, sizeof(doubted_gid));
+	}
+	doubted_ids = lappend(doubted_ids, pstrdup(id));
+	MemoryContextSwitchTo(old);
+}
+
+/* On the connection that has prepared it, a driver takes even 42704 for a rollback. */
+static bool
+earlier_attempt_has_committed(const char *gid)
+{
+	ListCell   *lc;
+
+	foreach(lc, quorum_xa_errors && strcmp(gid, doubted_gid) == 0 ? doubted_ids : NIL)
+	{
+		if (strcmp(internal_sql_value("SELECT quorum.xact_status($1)", SQL_TEXT(lfirst(lc))), "committed") != 0)
+			continue;
+		doubted_gid[0] = '\0';
+		return true;
+	}
+	return false;
+}
+
+/* ---------- the decision ---------- */
 
 /* The native transaction follows its owner through a change of name. */
 static void
@@ -79,6 +132,8 @@ propose_decision(const PreparedRow *row, bool commit, NodeAnswer *answer)
 		xact_enter(XACT_ACTIVE);
 		return false;
 	}
+	if (answer->verdict == NODE_UNKNOWN && commit && quorum_xa_errors)
+		note_doubt(row->gid);
 	commit_report_verdict(answer);
 	return true;
 }
@@ -103,8 +158,8 @@ await_decision(uint64 index)
 	RESUME_CANCEL_INTERRUPTS();
 }
 
-bool
-prepared_finish(const char *gid, bool commit, bool is_top_level)
+static bool
+finish_in_cluster(const char *gid, bool commit, bool is_top_level)
 {
 	bool		is_current = false;
 	uint64		refused_index = 0;
@@ -119,6 +174,8 @@ prepared_finish(const char *gid, bool commit, bool is_top_level)
 		/* A native transaction of the cluster appears after its row, hence the second look. */
 		if ((row = prepared_row_find(gid)) == NULL && OidIsValid(native_owner(gid)) && (row = prepared_row_find(gid)) == NULL)
 			return false;
+		if (row == NULL && is_current && commit && earlier_attempt_has_committed(gid))
+			return true;
 		if (row == NULL ? is_current : row->index == refused_index)
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_OBJECT),
@@ -140,4 +197,16 @@ prepared_finish(const char *gid, bool commit, bool is_top_level)
 	commit_unwatch_errors();
 	xact_enter(XACT_ACTIVE);
 	return true;
+}
+
+bool
+prepared_finish(const char *gid, bool commit, bool is_top_level)
+{
+	ErrorContextCallback for_manager = {error_context_stack, error_for_manager};
+	bool		is_finished;
+
+	error_context_stack = &for_manager;
+	is_finished = finish_in_cluster(gid, commit, is_top_level);
+	error_context_stack = for_manager.previous;
+	return is_finished;
 }

@@ -88,9 +88,7 @@ prepared_before_listing(void)
 		await_native_transactions();
 	nfailed = pg_atomic_read_u32(&prepared_state->nfailed);
 	if (nfailed > 0)
-		ereport(WARNING,
-				(errmsg("pg_prepared_xacts of this member lacks %u of the cluster's prepared transactions", nfailed),
-				 errhint("The server log says why. COMMIT PREPARED and ROLLBACK PREPARED work here regardless.")));
+		report_not_current(psprintf("This member lacks %u of them, and its server log says why. It can finish them regardless.", nfailed));
 }
 
 /* Returns their number. Not by a query, which would cost each PREPARE a tenth of its time, and wait as above. */

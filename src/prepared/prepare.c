@@ -221,10 +221,7 @@ prepare_needs_entry(bool has_fences)
 	}
 	check_replicable(has_fences);
 	prepared_table_lock();		/* not later, when the apply worker may wait for us */
-
-	/* Its statements may run again at the decision, long after their trial. */
-	if (writeset_contents.statements)
-		ddlkeys_add_mentioned(false);
+	ddlkeys_before_prepare(xact.prepare.has_local_part);
 
 	/* Reading leaves no key, but a lock that lasts until the decision. */
 	foreach(lc, relids)
@@ -233,12 +230,22 @@ prepare_needs_entry(bool has_fences)
 	return true;
 }
 
+/* A session lock, since the transaction's own would pass to the prepared one. */
+void
+prepare_reserve_row(RaftXactId xact_id)
+{
+	LOCKTAG		preparer_lock = prepared_preparer_tag(prepared_preparer_of(xact_id));
+
+	(void) LockAcquire(&preparer_lock, ExclusiveLock, true, false);
+	xact.id = xact_id;
+	xact.prepare.holds_preparer_lock = true;
+}
+
 int
 prepare_seal(NodePart *parts)
 {
 	const char *owner = GetUserNameFromId(GetUserId(), false);
 	uint8	   *head = unconstify(void *, parts[0].data);
-	LOCKTAG		preparer_lock = prepared_preparer_tag(prepared_preparer_of(commit_xact_id()));
 	WsPrepared	record = {
 		.action = WS_PREPARE,.has_local_part = xact.prepare.has_local_part,.limit = (uint32) xact.prepare.limit,
 		.gid = {xact.prepare.gid, (uint32) strlen(xact.prepare.gid)},.owner = {owner, (uint32) strlen(owner)}
@@ -248,20 +255,22 @@ prepare_seal(NodePart *parts)
 	put_u32(head + 8, get_u32(head + 8) + 1);
 	parts[2] = parts[1];
 	parts[1] = prepared_encode_record(&record);
-
-	/* A session lock, since the transaction's own would pass to the prepared one. */
-	(void) LockAcquire(&preparer_lock, ExclusiveLock, true, false);
-	xact.prepare.holds_preparer_lock = true;
+	prepare_reserve_row(commit_xact_id());
 	return WRITESET_PARTS + 1;
 }
 
 /* ---------- after the proposal ---------- */
 
-static void
-await_own_row(uint64 index)
+PreparedRow *
+prepare_take_row(const char *gid, uint64 index)
 {
 	int64		deadline_us = prepared_deadline_us();
+	ListCell   *lc;
 
+	/* A later entry that needs our locks can have them from the prepared transaction. */
+	conflict_spare_transaction();
+	conflict_clear_victim();
+	WAIT_POINT("prepare-decided");
 	while (!node_wait_applied(index, node_monotonic_us() + POLL_US))
 	{
 		if (conflict_is_victim())
@@ -271,30 +280,27 @@ await_own_row(uint64 index)
 					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 					 errmsg("this member has not applied the log in time")));
 	}
+	foreach(lc, prepared_rows(gid))
+	{
+		if (((PreparedRow *) lfirst(lc))->index != index)
+			continue;
+		prepared_row_delete(lfirst(lc));
+		return lfirst(lc);
+	}
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+			 errmsg("the tables of this member were replaced during PREPARE TRANSACTION")));
 }
 
 void
 prepare_decided(const NodeAnswer *answer)
 {
-	PreparedRow *row;
-
 	if (answer->verdict == NODE_REFUSED && strcmp(answer->message, HELD_GID_IN_USE) == 0)
 		report_gid_in_use();
 	if (answer->verdict == NODE_REFUSED && strcmp(answer->message, HELD_TOO_MANY) == 0)
 		report_too_many(xact.prepare.limiting_member, xact.prepare.limit);
 	commit_report_verdict(answer);
-
-	/* A later entry that needs our locks can have them from the prepared transaction. */
-	conflict_spare_transaction();
-	conflict_clear_victim();
-	WAIT_POINT("prepare-decided");
-	await_own_row(answer->index);
-	row = prepared_row_find(xact.prepare.gid);
-	if (row == NULL || row->index != answer->index)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-				 errmsg("the tables of this member were replaced during PREPARE TRANSACTION")));
-	prepared_row_delete(row);
+	(void) prepare_take_row(xact.prepare.gid, answer->index);
 }
 
 void

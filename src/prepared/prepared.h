@@ -29,7 +29,14 @@ extern int	prepare_seal(NodePart *parts);
 /* Throws unless the entry is committed, and then waits until PostgreSQL may prepare the transaction. */
 extern void prepare_decided(const NodeAnswer *answer);
 
-/* After a transaction that has reached prepare_seal(). */
+/*
+ * The parts of the last two that an ahead session shares. The first keeps the apply worker
+ * away from the entry's row. The second waits for the row, and deletes it; gid may be NULL.
+ */
+extern void prepare_reserve_row(RaftXactId xact_id);
+extern struct PreparedRow *prepare_take_row(const char *gid, uint64 index);
+
+/* After a transaction that has reserved a row. */
 extern void prepare_locks_released(void);
 
 /* ---------- finish.c ---------- */

@@ -123,9 +123,8 @@ prepared_row_of(Relation rel, HeapTuple tuple)
 	return row;
 }
 
-/* gid NULL: all. */
-static List *
-prepared_table_scan(const char *gid)
+List *
+prepared_rows(const char *gid)
 {
 	Relation	rel = prepared_table_open(AccessShareLock);
 	List	   *rows = NIL;
@@ -148,15 +147,9 @@ prepared_table_scan(const char *gid)
 PreparedRow *
 prepared_row_find(const char *gid)
 {
-	List	   *rows = prepared_table_scan(gid);
+	List	   *rows = prepared_rows(gid);
 
 	return rows != NIL ? llast(rows) : NULL;
-}
-
-List *
-prepared_rows(void)
-{
-	return prepared_table_scan(NULL);
 }
 
 void

@@ -40,7 +40,7 @@ typedef struct PreparedRow
 
 /* In the current memory context. NULL and NIL also if the extension is too old for the table. */
 extern PreparedRow *prepared_row_find(const char *gid);
-extern List *prepared_rows(void);
+extern List *prepared_rows(const char *gid);	/* NULL: all */
 
 /* Before a session reads a row to delete it, so that the row stays in its place. The apply worker's reads keep their lock. */
 extern void prepared_table_lock(void);

@@ -34,6 +34,8 @@ typedef enum DeliveryFact
 	FACT_NESTED_STATEMENT = 1 << 4, /* issued while another one was running */
 	FACT_ROW_WORK = 1 << 5,		/* it reads or writes rows on each member */
 	FACT_ORDINARY_SCAN = 1 << 6,	/* rows that are each member's own */
+	FACT_MAY_CALL_CODE = 1 << 9,	/* users' functions, on each member */
+	FACT_UNBOUNDED = 1 << 10,	/* its keys exclude statements on other objects */
 
 	/* delivery_choose() finds these itself */
 	FACT_REPLICATED_CHANGE = 1 << 7,

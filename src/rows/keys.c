@@ -60,6 +60,7 @@
 #include "rows/capture.h"
 #include "compat.h"
 #include "node/node.h"
+#include "rows/delivery.h"
 #include "rows/keys.h"
 #include "rows/keys_internal.h"
 #include "rows/large/large_xact.h"
@@ -593,6 +594,8 @@ keys_add_update(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 void
 keys_add_catalog(bool exclusive)
 {
+	if (exclusive)
+		delivery_note(FACT_UNBOUNDED);
 	writeset_add_key(keys_seed(0, 'C'), exclusive, node_snapshot_index(),
 					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
 }

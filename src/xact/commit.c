@@ -172,10 +172,7 @@ propose_write_set(bool prepares, NodeAnswer *answer)
 	serializable_before_seal();
 	nparts = seal_write_set(parts);
 	ddltrial_before_proposal(parts, prepares);
-
-	/* An ahead session can check a transaction that is to be prepared, but not keep it. */
-	if (!prepares || delivery_choose(0) >= DELIVERY_CHECK_STATEMENTS)
-		ahead_before_proposal(parts, nparts);
+	ahead_before_proposal(parts, nparts);
 	claim_before_proposal(parts);
 	if (prepares)
 		nparts = prepare_seal(parts);

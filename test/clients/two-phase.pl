@@ -1,7 +1,7 @@
 # A cluster as a participant of a transaction manager, through psycopg's tpc_*() and JDBC's XAResource.
 #
 # A program in two-phase/ takes a command, the name of an account, which is also that of the transaction,
-# and a port. It prints the SQLSTATE of an error.
+# and a port. It prints the SQLSTATE of an error, with XA_CODES behind the code of the XAException.
 #	whole, one-phase	adds 1 and commits, in two phases or in one
 #	prepare				adds 1, prepares, and disconnects
 #	lose				as "whole", but a session on a second port adds 1 before it prepares
@@ -54,5 +54,26 @@ foreach my $program (sort keys %programs)
 	is($c->ask($_, q(SELECT string_agg(name || ' ' || amount, ', ' ORDER BY name) FROM account)),
 		'contested 1, dropped 0, kept 1, plain 2', "$program: the accounts on " . $_->name) for $c->nodes;
 }
+
+# Without a majority, only XAER_RMFAIL has a manager try again.
+my ($rmerr, $nota, $rmfail) = (-3, -4, -7);
+local $ENV{XA_CODES} = 1;
+
+call('JDBC', 'prepare', $_, $n1) for qw(kept dropped);
+$c->kill9($n2, $n3);
+$n1->safe_psql($QuorumCluster::DB, q(ALTER SYSTEM SET quorum.commit_timeout = '1s'; SELECT pg_reload_conf()));
+like(call('JDBC', 'commit', 'kept', $n1), qr/^$rmerr (40003|55000)$/, 'by default, a commit without a majority looks rolled back');
+$n1->safe_psql($QuorumCluster::DB, 'ALTER SYSTEM SET quorum.xa_errors = on; SELECT pg_reload_conf()');
+$c->comes_to_be($n1, 'SHOW quorum.xa_errors', 'on', 'with quorum.xa_errors');
+like(call('JDBC', @$_, $n1), qr/^$rmfail 0800[67]$/, "$_->[0] is to be repeated") for [qw(commit kept)], [qw(rollback dropped)];
+like(call('JDBC', 'recover', '', $n1), qr/^-\d 55000$/, 'recover fails, rather than list nothing');
+
+$c->restart($n2, $n3);
+$c->settle;
+is(call('JDBC', $_ eq 'kept' ? 'commit' : 'rollback', $_, $n2), '', "recovery decides \"$_\"") for split ' ', call('JDBC', 'recover', '', $n2);
+is(call('JDBC', 'commit', 'kept', $n2), "$nota 42704", 'a further commit finds it finished');
+$c->settle;
+is($c->ask($n3, q(SELECT string_agg(amount::text, ' ' ORDER BY name), (SELECT count(*) FROM pg_prepared_xacts) FROM account WHERE name IN ('dropped', 'kept'))),
+	'0 2|0', 'both have ended as the manager has decided');
 
 done_testing();

@@ -169,6 +169,15 @@ owner_permits(Node *stmt, Oid relid)
 
 /* ---------- COMMENT, SECURITY LABEL ---------- */
 
+/* The tables of a schema make this a replicated change, but are not changed themselves. */
+static void
+search_described(DdlPlan *plan, ObjectType type, Node *name)
+{
+	ddl_search_object(plan, type, name);
+	if (type == OBJECT_SCHEMA)
+		plan->relids = plan->table_ids = NIL;
+}
+
 DdlRoute
 comment_route(Node *stmt)
 {
@@ -178,7 +187,7 @@ comment_route(Node *stmt)
 void
 comment_search(DdlPlan *plan)
 {
-	ddl_search_object(plan, castNode(CommentStmt, plan->stmt)->objtype, castNode(CommentStmt, plan->stmt)->object);
+	search_described(plan, castNode(CommentStmt, plan->stmt)->objtype, castNode(CommentStmt, plan->stmt)->object);
 }
 
 void
@@ -202,7 +211,13 @@ label_route(Node *stmt)
 void
 label_search(DdlPlan *plan)
 {
-	ddl_search_object(plan, castNode(SecLabelStmt, plan->stmt)->objtype, castNode(SecLabelStmt, plan->stmt)->object);
+	search_described(plan, castNode(SecLabelStmt, plan->stmt)->objtype, castNode(SecLabelStmt, plan->stmt)->object);
+}
+
+void
+label_unreported(DdlPlan *plan)
+{
+	ddlkeys_add_unreported(plan, castNode(SecLabelStmt, plan->stmt)->objtype, list_make1(castNode(SecLabelStmt, plan->stmt)->object));
 }
 
 /* ---------- GRANT, REVOKE, ALTER DEFAULT PRIVILEGES ---------- */
@@ -229,6 +244,8 @@ grant_search(DdlPlan *plan)
 	else if (relations || stmt->objtype == OBJECT_SCHEMA)
 		foreach(lc, stmt->objects)
 			ddl_search_schema(plan, strVal(lfirst(lc)));
+	if (!relations)
+		plan->relids = plan->table_ids = NIL;	/* as in search_described() */
 }
 
 void
@@ -259,20 +276,31 @@ void
 grant_keys(DdlPlan *plan)
 {
 	const GrantStmt *stmt = castNode(GrantStmt, plan->stmt);
+	ListCell   *lc;
 
 	ddlkeys_add_roles(stmt->grantees, false, plan->start_index);
-	if (stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA || (stmt->objtype == OBJECT_SCHEMA && !stmt->is_grant))
+	if (stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA)
 		ddlkeys_add_granted_schemas(stmt->objects, plan->start_index);
+	foreach(lc, stmt->is_grant ? NIL : list_concat_copy(plan->relids, plan->named))
+	{
+		const char *name = get_rel_name(lfirst_oid(lc));
+
+		if (name != NULL)
+			ddlkeys_add_words(name, true);	/* LIKE and REFERENCES need a privilege */
+	}
 }
 
-/* Not of REVOKE: a concurrent statement may need the privilege without depending on the object. */
+/* A concurrent statement may need a revoked privilege without depending on the object. */
 void
 grant_unreported(DdlPlan *plan)
 {
 	const GrantStmt *stmt = castNode(GrantStmt, plan->stmt);
 
-	if (stmt->is_grant && stmt->targtype == ACL_TARGET_OBJECT)
+	if (stmt->objtype == OBJECT_PARAMETER_ACL)
+		ddlkeys_add_property(plan, InvalidOid, "parameters");
+	else if (stmt->targtype == ACL_TARGET_OBJECT && !IsA(linitial(stmt->objects), RangeVar))
 		ddlkeys_add_unreported(plan, stmt->objtype, stmt->objects);
+	plan->changes_rights = !stmt->is_grant;
 }
 
 bool

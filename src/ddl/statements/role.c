@@ -101,6 +101,40 @@ alter_role_text(const DdlPlan *plan)
 	return with_verifier(plan, get_rolespec_name(stmt->role), stmt->options);
 }
 
+/* ---------- memberships: one key for all, since they must form no circle ---------- */
+
+void
+role_members_keys(DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, IsA(plan->stmt, AlterRoleStmt) ? castNode(AlterRoleStmt, plan->stmt)->options : castNode(CreateRoleStmt, plan->stmt)->options)
+	{
+		if (strstr(lfirst_node(DefElem, lc)->defname, "members") != NULL)
+			ddlkeys_add_property(plan, InvalidOid, "memberships");
+	}
+}
+
+void
+grant_role_keys(DdlPlan *plan)
+{
+	const GrantRoleStmt *stmt = castNode(GrantRoleStmt, plan->stmt);
+	List	   *roles = stmt->grantor != NULL ? list_make1(stmt->grantor) : NIL;
+	ListCell   *lc;
+
+	foreach(lc, stmt->granted_roles)
+	{
+		RoleSpec   *role = makeNode(RoleSpec);
+
+		role->roletype = ROLESPEC_CSTRING;
+		role->rolename = lfirst_node(AccessPriv, lc)->priv_name;
+		roles = lappend(roles, role);
+	}
+	ddlkeys_add_roles(list_concat(roles, stmt->grantee_roles), false, plan->start_index);
+	ddlkeys_add_property(plan, InvalidOid, "memberships");
+	plan->changes_rights = true;
+}
+
 /* ---------- DROP OWNED, REASSIGN OWNED ---------- */
 
 void
@@ -129,6 +163,16 @@ DdlRoute
 role_setting_route(Node *stmt)
 {
 	return ddl_database_route(castNode(AlterRoleSetStmt, stmt)->database);
+}
+
+/* ALTER ROLE ALL IN DATABASE is ALTER DATABASE. */
+void
+setting_keys(DdlPlan *plan)
+{
+	RoleSpec   *role = IsA(plan->stmt, AlterRoleSetStmt) ? castNode(AlterRoleSetStmt, plan->stmt)->role : NULL;
+
+	ddlkeys_add_roles(role != NULL ? list_make1(role) : NIL, false, plan->start_index);
+	ddlkeys_add_property(plan, InvalidOid, psprintf("settings %s", role != NULL ? get_rolespec_name(role) : ""));
 }
 
 char *

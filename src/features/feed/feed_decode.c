@@ -8,7 +8,8 @@
  * a slot exists, and entries commit in log order. So the transactions of a slot are
  * the same on all members, and only their positions differ. The index is the
  * progress of our replication origin in the commit record, or else in a row of
- * quorum._own_commit (rows/store/own_commit.c). A transaction with neither is no entry.
+ * quorum._own_commit (rows/store/own_commit.c). A transaction with neither is no entry,
+ * unless it was prepared: then the next one with an index is the rest of its entry.
  *
  * The slots are pgoutput's, which knows what a publication means: column lists, row
  * filters, partitions. We wrap its callbacks to keep from it the tables whose changes
@@ -21,12 +22,14 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "access/xlogutils.h"
 #include "mb/pg_wchar.h"
 #include "nodes/makefuncs.h"
 #include "replication/decode.h"
 #include "replication/logical.h"
+#include "replication/snapbuild.h"
 #include "utils/builtins.h"
 #include "utils/inval.h"
 #include "utils/timestamp.h"
@@ -50,6 +53,7 @@ typedef struct FeedDecoder
 	TimestampTz committed;
 	Tuplestorestate *pending;	/* NULL: changes are only counted */
 	int64		npending;
+	XLogRecPtr	prepared_lsn;	/* they are of this earlier commit, if valid */
 } FeedDecoder;
 
 static OutputPluginCallbacks pgoutput;
@@ -188,6 +192,16 @@ on_commit(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr commit_
 	bool		delivers = is_wanted(decoder->index) && decoder->npending > 0;
 
 	pgoutput.commit_cb(ctx, txn, commit_lsn);
+	if (decoder->index == 0 && decoder->npending > 0 && decoder->prepared_lsn == InvalidXLogRecPtr &&
+		(XLogRecGetInfo(ctx->reader) & XLOG_XACT_OPMASK) == XLOG_XACT_COMMIT_PREPARED)
+		decoder->prepared_lsn = commit_lsn;
+	if (decoder->prepared_lsn != InvalidXLogRecPtr)
+	{
+		if (decoder->index == 0)
+			return;
+		commit_lsn = decoder->prepared_lsn;
+		decoder->prepared_lsn = InvalidXLogRecPtr;
+	}
 	if (read->changes == 0 && (delivers || decoder->index > read->upto))
 		read->quiet_until = commit_lsn;
 	if (delivers)
@@ -228,6 +242,17 @@ end_message(LogicalDecodingContext *ctx, XLogRecPtr lsn, TransactionId xid, bool
 	MemoryContextSwitchTo(old);
 }
 
+/* PostgreSQL skips a transaction without changes, but the rest of a prepared one's entry may be just that. */
+static void
+decode_record(LogicalDecodingContext *ctx)
+{
+	XLogReaderState *record = ctx->reader;
+
+	if (decoder->prepared_lsn != InvalidXLogRecPtr && XLogRecGetOrigin(record) == decoder->origin && TransactionIdIsValid(XLogRecGetXid(record)))
+		(void) SnapBuildProcessChange(ctx->snapshot_builder, XLogRecGetXid(record), record->ReadRecPtr);
+	LogicalDecodingProcessRecord(ctx, record);
+}
+
 /* As pg_logical_slot_get_changes() does it. */
 static void
 decode_wal(FeedRead *read)
@@ -252,11 +277,11 @@ decode_wal(FeedRead *read)
 		if (error != NULL)
 			elog(ERROR, "could not find record for logical decoding: %s", error);
 		if (record != NULL)
-			LogicalDecodingProcessRecord(ctx, ctx->reader);
+			decode_record(ctx);
 		CHECK_FOR_INTERRUPTS();
 	}
 	if (XLogRecPtrIsInvalid(read->quiet_until))
-		read->quiet_until = Max(ctx->reader->EndRecPtr, read->start);
+		read->quiet_until = decoder->prepared_lsn != InvalidXLogRecPtr ? decoder->prepared_lsn : Max(ctx->reader->EndRecPtr, read->start);
 	LogicalConfirmReceivedLocation(read->start);
 	ReplicationSlotMarkDirty();
 	FreeDecodingContext(ctx);

@@ -6,7 +6,7 @@
  *
  * One slot for each ahead session, all under one spinlock. The session takes
  * the slot, moves it from LOCKING to APPLYING, and frees it when its
- * transaction has ended. The apply worker moves it from APPLYING to COMMIT or
+ * transaction has ended. The apply worker moves it from APPLYING to COMMIT, PREPARE or
  * CANCELED, and does not touch the entry until the slot is free. The applied
  * index then shows whether the session has committed, also to an apply worker
  * that was restarted meanwhile. A crash frees all slots and rolls back their
@@ -153,7 +153,7 @@ handover_state(uint64 *index, TimestampTz *commit_time)
 	*index = my_slot->index;
 	*commit_time = my_slot->commit_time;
 	SpinLockRelease(&shared->mutex);
-	Assert(state == HANDOVER_APPLYING || state == HANDOVER_COMMIT || state == HANDOVER_CANCELED);
+	Assert(state >= HANDOVER_APPLYING);
 	Assert(state != HANDOVER_COMMIT || *index != 0);
 	return state;
 }
@@ -305,7 +305,7 @@ handover_find(RaftXactId xact_id, PGPROC **proc)
 }
 
 bool
-handover_decide(RaftXactId xact_id, bool commit, uint64 index, TimestampTz commit_time)
+handover_decide(RaftXactId xact_id, HandoverState decision, uint64 index, TimestampTz commit_time)
 {
 	HandoverSlot *slot;
 	PGPROC	   *proc = NULL;
@@ -316,7 +316,7 @@ handover_decide(RaftXactId xact_id, bool commit, uint64 index, TimestampTz commi
 	slot = handover_slot_of(xact_id);
 	if (slot != NULL && slot->state == HANDOVER_APPLYING)
 	{
-		slot->state = commit ? HANDOVER_COMMIT : HANDOVER_CANCELED;
+		slot->state = decision;
 		slot->index = index;
 		slot->commit_time = commit_time;
 		proc = slot->proc;

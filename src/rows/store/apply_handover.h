@@ -24,6 +24,7 @@ typedef enum HandoverState
 	HANDOVER_LOCKING,			/* taking over the table locks of DDL locks */
 	HANDOVER_APPLYING,			/* applying the write set, or done with it */
 	HANDOVER_COMMIT,			/* the entry is next in commit order */
+	HANDOVER_PREPARE,			/* likewise, and it is a prepare entry */
 	HANDOVER_CANCELED			/* the apply worker applies the entry itself */
 } HandoverState;
 
@@ -35,7 +36,7 @@ extern void handover_register(RaftXactId xact_id);
 extern bool handover_is_registered(void);
 extern void handover_locked(void);
 
-/* index and commit_time are valid in HANDOVER_COMMIT. */
+/* index and commit_time are valid in HANDOVER_COMMIT and HANDOVER_PREPARE. */
 extern HandoverState handover_state(uint64 *index, TimestampTz *commit_time);
 
 /* The transaction has ended and released its locks. */
@@ -64,7 +65,7 @@ extern bool handover_assign(RaftXactId xact_id, uint64 index);
 /* The apply worker: the state of this transaction's ahead session; proc may be NULL. */
 extern HandoverState handover_find(RaftXactId xact_id, PGPROC **proc);
 
-/* Lets that session commit, or cancels it. Idempotent; false once the session has ended. */
-extern bool handover_decide(RaftXactId xact_id, bool commit, uint64 index, TimestampTz commit_time);
+/* Lets that session commit or prepare, or cancels it. Idempotent; false once the session has ended. */
+extern bool handover_decide(RaftXactId xact_id, HandoverState decision, uint64 index, TimestampTz commit_time);
 
 #endif							/* PGQ_APPLY_HANDOVER_H */

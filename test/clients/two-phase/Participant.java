@@ -61,6 +61,8 @@ public class Participant {
         try {
             run(args[0], new Name(args[1]), Arrays.copyOfRange(args, 2, args.length));
         } catch (XAException error) {
+            if (System.getenv("XA_CODES") != null)
+                System.out.print(error.errorCode + " ");
             System.out.println(error.getCause() instanceof SQLException cause ? cause.getSQLState() : error.toString());
         }
     }

@@ -1,0 +1,148 @@
+# A prepared transaction is an ordinary one that waits: it can always commit, and holds up little meanwhile.
+#
+# Set-up: max_prepared_transactions, which is the subject.
+# Set-up: wal_level, for a feed and slots.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => "max_prepared_transactions = 4\nwal_level = logical\n")->found;
+my ($n1, $n2) = $c->nodes;
+my $natives = 'SELECT string_agg(gid || transaction, \' \' ORDER BY gid) FROM pg_prepared_xacts';
+
+sub prepare
+{
+	my ($node, $gid, $sql) = @_;
+
+	$node->safe_psql($db, "BEGIN; $sql; PREPARE TRANSACTION '$gid'");
+	$c->ask($_, $natives) for $c->nodes;
+}
+
+sub commit { $n1->safe_psql($db, "COMMIT PREPARED '$_'") for @_; $c->settle; }
+sub error_of { return ($c->try_sql($_[0], "SET lock_timeout = '5s'; $_[1]"))[2]; }
+sub on_all { return join ' ', map { $c->ask($_, $_[0]) } $c->nodes; }
+
+$c->ddl(qq(CREATE ROLE ann; CREATE ROLE bob; CREATE ROLE team ADMIN ann; CREATE ROLE stranger; ALTER DATABASE $db OWNER TO ann;
+	CREATE TABLE other (id int PRIMARY KEY); GRANT SELECT ON other TO team; CREATE UNLOGGED TABLE scratch (id int); CREATE VIEW seen AS SELECT 1 AS one;
+	CREATE FUNCTION unrelated() RETURNS int RETURN 0; CREATE PUBLICATION p FOR ALL TABLES WITH (publish = insert);
+	SET ROLE ann; CREATE TYPE mood AS ENUM ('ok'); CREATE FUNCTION own() RETURNS int RETURN 1;
+	CREATE FUNCTION slowly(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RAISE LOG ''indexing''; PERFORM pg_sleep(0.2); RETURN \$1; END';
+	CREATE TABLE slow (id int); CREATE INDEX ON slow (slowly(id))));
+$n1->safe_psql($db, q(SELECT quorum.create_feed('f', 'p')));
+
+# --- what it does not hold up ---
+
+my $unrelated = q(BEGIN; CREATE TABLE fresh (m mood); DROP TABLE fresh; ALTER TABLE other ALTER id SET DEFAULT 1; ALTER ROLE stranger LOGIN;
+	ALTER ROLE stranger SET work_mem = '5MB'; COMMENT ON ROLE stranger IS 'x'; CREATE OR REPLACE FUNCTION unrelated() RETURNS int RETURN 0; COMMIT);
+for my $statement (q(ALTER ROLE ann SET work_mem = '8MB'), "ALTER DATABASE $db SET work_mem = '8MB'", 'CREATE TABLE mine (id int PRIMARY KEY)',
+	(map { ("COMMENT ON $_ IS 'x'", "GRANT ALL ON $_ TO bob", "REVOKE ALL ON $_ FROM bob") } 'TYPE mood', 'SCHEMA public', 'FUNCTION own', "DATABASE $db"),
+	'GRANT team TO bob', 'REVOKE team FROM bob', 'DROP FUNCTION own')
+{
+	prepare($n1, 'a', "SET LOCAL ROLE ann; $statement");
+	is(error_of($n2, $unrelated), '', "others change the schema beside $statement");
+	commit('a');
+}
+for my $statement ('GRANT SELECT ON ALL TABLES IN SCHEMA public TO bob', 'ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO bob', 'DROP TYPE IF EXISTS mood, missing')
+{
+	$c->fails_with($n1, "BEGIN; $statement; PREPARE TRANSACTION 'a'", '0A000', qr/unrelated schema statements/, "not prepared: $statement");
+	$c->try_sql($n1, q(ROLLBACK PREPARED 'a'));
+}
+
+# --- slow rows are stored once, and not by the apply worker ---
+
+prepare($n1, 'slow', 'SET LOCAL ROLE ann; INSERT INTO slow VALUES (1)');
+is(on_all('SELECT owner FROM pg_prepared_xacts'), 'ann ann', 'a slow transaction is listed');
+prepare($n1, 'large', 'SET LOCAL quorum.apply_ahead_size = 1; INSERT INTO mine SELECT generate_series(1, 20000)');
+my $before = $c->ask($n2, $natives);
+prepare($n2, 'view', 'TABLE seen; INSERT INTO other VALUES (1)');
+$c->ddl('CREATE OR REPLACE VIEW seen AS SELECT 2 AS one');
+commit('view');
+is($c->ask($n2, $natives), $before, 'only a transaction that is in the way is prepared again');
+commit('slow', 'large');
+is(scalar(() = slurp_file($_->logfile) =~ /apply worker.*LOG:  indexing/g), 0, 'the apply worker has indexed nothing on ' . $_->name) for $c->nodes;
+is(on_all('SELECT count(*) FROM slow, mine'), '20000 20000', 'both are committed');
+
+# --- slots and feeds get the commit of the prepared transaction ---
+
+sub decoded
+{
+	return $_[0]->safe_psql($db, qq(SELECT string_agg(split_part(data, ':', 1), '; ') FROM pg_logical_slot_get_changes('s', NULL, NULL,
+		'include-xids', '0', 'skip-empty-xacts', '1', 'only-local', '1'); SELECT FROM pg_drop_replication_slot('s') LIMIT 1)) =~ s/\n//r;
+}
+
+for my $two_phase (0, 1)
+{
+	$_->safe_psql($db, "SELECT pg_create_logical_replication_slot('s', 'test_decoding', false, '$two_phase')") for $c->nodes;
+	prepare($n1, 'd', "INSERT INTO other VALUES (2 + $two_phase)");
+	commit('d');
+	is_deeply([ map { decoded($_) } $c->nodes ],
+		$two_phase ? [ (q(BEGIN; table public.other; PREPARE TRANSACTION 'd'; COMMIT PREPARED 'd')) x 2 ] : [ 'BEGIN; table public.other; COMMIT', '' ],
+		$two_phase ? 'a slot can decode both phases' : 'only-local leaves out that of another member');
+}
+
+prepare($n1, 'crash', 'CREATE TABLE made AS SELECT 1 AS id');
+$c->hold_at($n2, 'prepared-committed');
+$n1->safe_psql($db, q(COMMIT PREPARED 'crash'));
+$c->wait_held_at($n2, 'prepared-committed');
+$c->kill9($n2);
+$c->release_at($n2, 'prepared-committed');
+$c->restart($n2);
+$c->settle;
+my $fed = q(SELECT string_agg(c::text, ' ' ORDER BY log_index) FROM (SELECT table_name, log_index, commit_time, count(*)
+	FROM quorum.feed_changes('f', max_changes => 100000) GROUP BY 1, 2, 3) c);
+is(join(' ', $c->ask($n1, $fed) =~ /\((\w+)/g), 'other slow mine other other made', 'a feed has each at its decision');
+is($c->ask($n2, $fed), $c->ask($n1, $fed), 'on all members, also after a crash between the two commits');
+
+# --- locks on tables that are not replicated ---
+
+for my $case ([ 'local', '', '55P03' ], [ 'mixed', 'INSERT INTO other VALUES (9)', '40001' ])
+{
+	my ($gid, $more, $sqlstate) = @$case;
+
+	prepare($n2, $gid, "INSERT INTO scratch VALUES (1); TABLE seen; $more");
+	$c->fails_with($n1, $_, $sqlstate, qr/"$gid"/, "no $_ beside a $gid transaction") for 'ALTER TABLE scratch ADD v int', 'DROP VIEW seen';
+	is(error_of($n2, "INSERT INTO made VALUES (2); COMMIT PREPARED '$gid'"), '', "the member of the $gid one goes on");
+}
+is(error_of($n1, 'ALTER TABLE scratch ADD v int'), '', 'afterwards the table can be altered');
+
+# --- its statements keep their rights, also for a member that runs them later ---
+
+prepare($n1, 'rights', 'SET LOCAL ROLE ann; CREATE TABLE public.x (LIKE other); CREATE SCHEMA y');
+$c->fails_with($n2, $_, '40001', qr/"rights"/, "no $_") for 'REVOKE SELECT ON other FROM team', 'REVOKE team FROM ann', 'ALTER GROUP team DROP USER ann',
+  'DROP OWNED BY team', 'REVOKE CREATE ON SCHEMA public FROM pg_database_owner';
+commit('rights');
+prepare($n1, 'owner', 'SET LOCAL ROLE ann; CREATE TABLE public.z (); CREATE SCHEMA z');
+$c->ddl("ALTER DATABASE $db OWNER TO bob");
+my $database = "SELECT datdba::regrole, coalesce(datacl, acldefault('d', datdba)) FROM pg_database WHERE datname = '$db'";
+my $owned = $c->ask($n1, $database);
+my $n3 = $c->add_node;
+$n3->start;
+$n3->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+$c->join_node($n3);
+is($c->ask($n3, 'SELECT gid FROM pg_prepared_xacts'), 'owner', 'a member that joins prepares what the former owner of the database has');
+commit('owner');
+is(on_all(q(SELECT tableowner FROM pg_tables WHERE tablename = 'z')), 'ann ann ann', 'it commits');
+is(on_all($database), "$owned $owned $owned", 'and the database stays with its new owner');
+unlike(slurp_file($_->logfile), qr/could not apply|not in pg_prepared_xacts/, $_->name . ' has never stopped') for $c->nodes;
+
+# --- quorum.xa_errors ---
+
+my $manager = $c->session($n1);
+my $hurry = q(SET quorum.commit_timeout = '1s';);
+prepare($n1, $_, '') for qw(kept dropped);
+$c->wait_until('n1 leads', sub { $c->try_sql($n1, q(SELECT quorum.transfer_leadership('n1'))); ($c->leader // $n2) == $n1 });
+$manager->query("$hurry SET quorum.xa_errors = on");
+like($c->error_of($manager, q(COMMIT PREPARED 'never')), qr/42704/, 'xa_errors leaves the error for an unknown name');
+$c->kill9($n2, $n3);
+like($c->error_of($manager, $_), qr/0800[67]/, "without a majority, $_ gives class 08") for q(COMMIT PREPARED 'kept'), q(ROLLBACK PREPARED 'dropped'), q(COMMIT PREPARED 'never');
+like(($c->try_sql($n1, "$hurry ROLLBACK PREPARED 'dropped'"))[0], qr/^(40003|55000)$/, 'but not by default');
+$c->restart($n2);
+$c->settle;
+is($c->error_of($manager, q(RESET quorum.commit_timeout; COMMIT PREPARED 'kept')), '', 'the next attempt succeeds, whatever has become of the first');
+$manager->quit;
+
+done_testing();
