@@ -9,7 +9,8 @@
  *
  * 1. The rows that it has locked in the table become hot, in Feature.transaction_end.
  * 2. If it was large, the table becomes contested. Large transactions of this
- *	  member then claim it (rows/large/claim.c); small ones never do.
+ *	  member then claim it (rows/large/claim.c); small ones never do. A mere load
+ *	  cannot starve: its next attempt finds the winner's row.
  * 3. The session waits until the winner is applied.
  *
  * The next attempt then is a replay, if src/replay has kept the error from the
@@ -35,7 +36,7 @@ lost_protect_next_attempt(void)
 	uint32		table_id = xact.loss.table_id;
 
 	Assert(xact.state == XACT_ABORTED);
-	if (xact.rows >= CLAIM_LARGE_ROWS && table_id != 0 && table_id < TABLES_FIRST_OWN_ID)
+	if (xact.rows >= CLAIM_LARGE_ROWS && xact.uses_old_rows && table_id != 0 && table_id < TABLES_FIRST_OWN_ID)
 		claim_contest(table_id);
 }
 

@@ -52,6 +52,7 @@ typedef struct Xact
 	bool		id_is_given_out;	/* then it needs an entry, for its status to be true */
 	RaftXactId	original_id;	/* of the transaction whose idempotency key it repeats */
 	uint64		rows;			/* changed or locked, as claim.c counts them */
+	bool		uses_old_rows;	/* does more than insert, and check foreign keys */
 	uint32		large_query;	/* hash of the first text that was planned to be large */
 
 	/* The conflict that it has lost (lost.c). */

@@ -398,6 +398,16 @@ before_use(Oid relid, bool may_claim)
 		claim_if_contested(relid);
 }
 
+static bool
+uses_old_rows(const PlannedStmt *stmt)
+{
+	const ModifyTable *modify = (const ModifyTable *) stmt->planTree;
+
+	if (IsA(modify, ModifyTable) && (modify->operation != CMD_INSERT || modify->onConflictAction != ONCONFLICT_NONE))
+		return true;
+	return stmt->hasModifyingCTE || (stmt->rowMarks != NIL && linitial_node(PlanRowMark, stmt->rowMarks)->markType != ROW_MARK_KEYSHARE);
+}
+
 void
 claim_before_query(const QueryDesc *query)
 {
@@ -408,6 +418,7 @@ claim_before_query(const QueryDesc *query)
 
 	if (input->plan_rows >= CLAIM_LARGE_ROWS && xact.large_query == 0 && (stmt->resultRelations != NIL || stmt->rowMarks != NIL))
 		xact.large_query = hash_bytes((const unsigned char *) query->sourceText, (int) strlen(query->sourceText));
+	xact.uses_old_rows |= uses_old_rows(stmt);
 	may_claim = xact.large_query != 0 || xact.rows >= CLAIM_LARGE_ROWS;
 	if (!may_claim && !ddl_lock_has_claims())
 		return;

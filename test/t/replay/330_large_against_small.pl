@@ -49,8 +49,11 @@ my $ONE = 'UPDATE plain SET v = v + 1 WHERE id = 1';
 my $ALL = 'UPDATE plain SET v = v + 1 WHERE id > 0';
 
 is(scalar(grep { overtaken($client, 'plain', "$ONE; SELECT pg_sleep(0.1)") eq $LOST } 1 .. 10), 10, 'a small transaction does not take its table, however often it loses');
+$client->run('BEGIN; INSERT INTO plain SELECT generate_series(-600, -1)');
+$small->run('INSERT INTO plain VALUES (-1)');
+is($client->run('COMMIT'), $LOST, 'a load loses over a duplicate');
 $client->run("BEGIN; $ALL");
-is(writers_of('plain'), 'go on', 'nor does a large one, if none has lost');
+is(writers_of('plain'), 'go on', 'after neither does a large one take the table');
 $client->run('ROLLBACK');
 
 is(overtaken($client, 'plain', $ALL), $LOST, 'a large one loses');
