@@ -7,6 +7,7 @@
 --	founder	there before create_cluster(); the cluster's if its table, schema or database is replicated
 --	unknown	made under version 1.0
 --	cluster	a role that the log has made
+--	witness	a role of a witness that does not follow the cluster's role of its name
 --
 -- The OID follows a rename, the name a pg_upgrade.
 CREATE TABLE quorum._object_origin (

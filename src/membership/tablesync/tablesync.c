@@ -393,6 +393,8 @@ load_witness(TablesyncSource *source)
 	tablesync_show_phase(TABLESYNC_DATA);
 	node_apply_busy(source->point.index);
 	tablesync_begin();
+	if (node_applied_index() != 0)
+		tablesync_replay_roles(source);
 	tablesync_load_state(source);
 	member_disconnect(source->conn);
 	source->conn = NULL;

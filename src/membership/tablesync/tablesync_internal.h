@@ -385,6 +385,7 @@ extern List *tablesync_released_units(PGconn *conn);
 extern TablesyncMissed tablesync_find_missed(const TablesyncSource *source);
 extern void tablesync_save_missed(PGconn *conn);
 extern void tablesync_replay(void);
+extern void tablesync_replay_roles(const TablesyncSource *source);
 
 /* ---------- tablesync_unchanged.c ---------- */
 

@@ -139,3 +139,33 @@ tablesync_replay(void)
 	empty_tables();
 	tablesync_scan(NULL, "statements", NULL, ENTRIES_PER_FETCH, replay_entry);
 }
+
+/* A witness takes from the statements only what concerns its roles. In the transaction that then replaces its state. */
+void
+tablesync_replay_roles(const TablesyncSource *source)
+{
+	uint64		last = node_applied_index();
+	MemberRows *rows;
+
+	if (source_has(source, psprintf("entry > " UINT64_FORMAT " AND statements IS NULL", last)))
+	{
+		rows = member_query(source->conn, "SELECT json_agg(r) FROM (SELECT *, ARRAY(SELECT pg_get_userbyid(roleid) "
+							"FROM pg_auth_members WHERE member = a.oid) AS member_of FROM pg_authid a) r");
+		if (catalog_version_at_least(PGQ_V1_2))
+			(void) internal_sql_value("SELECT quorum._align_roles($1::json)", SQL_TEXT(member_value(rows, 0, 0)));
+		return;
+	}
+	do
+	{
+		rows = member_query(source->conn, psprintf("SELECT entry, encode(statements, 'hex') FROM quorum._schema_log WHERE entry > " UINT64_FORMAT
+												   " AND statements <> '' ORDER BY entry LIMIT %d", last, ENTRIES_PER_FETCH));
+		for (int i = 0; i < rows->n; i++)
+		{
+			char	   *data = member_value(rows, i, 1);
+
+			last = strtou64(member_value(rows, i, 0), NULL, 10);
+			apply_stored_write_set(last, 0, 0, data, hex_decode(data, strlen(data), data));
+			pfree(data);
+		}
+	} while (rows->n > 0);
+}
