@@ -320,6 +320,17 @@ compat_check_insert_rights(ParseState *pstate, ParseNamespaceItem *item, List *c
 #endif
 }
 
+/* 16: what a query needs of a relation is no part of its range table entry. For ExecutorCheckPerms_hook. */
+#if PG_VERSION_NUM >= 160000
+typedef struct RTEPermissionInfo CompatPermission;
+#define COMPAT_RANGE_TABLE_PARAM	List *range_table,
+#define COMPAT_RANGE_TABLE_ARG		range_table,
+#else
+typedef struct RangeTblEntry CompatPermission;
+#define COMPAT_RANGE_TABLE_PARAM
+#define COMPAT_RANGE_TABLE_ARG
+#endif
+
 /* 17: the statement as first argument (5bf748b86b) */
 #if PG_VERSION_NUM >= 170000
 #define compat_reindex_relation(relid, flags, params) reindex_relation(NULL, relid, flags, params)

@@ -67,6 +67,7 @@
 #include "node/trial_relay.h"
 #include "rows/locks/row_window.h"
 #include "rows/session.h"
+#include "rows/own_relations.h"
 #include "rows/tables.h"
 #include "rows/tally.h"
 #include "rows/uncaptured.h"
@@ -88,6 +89,7 @@ static ClientAuthentication_hook_type prev_client_authentication = NULL;
 static planner_hook_type prev_planner = NULL;
 static needs_fmgr_hook_type prev_needs_fmgr = NULL;
 static fmgr_hook_type prev_fmgr = NULL;
+static ExecutorCheckPerms_hook_type prev_check_permissions = NULL;
 static ExecutorStart_hook_type prev_executor_start = NULL;
 static ExecutorRun_hook_type prev_executor_run = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
@@ -178,6 +180,13 @@ is_replicating_session(void)
 	return extension_is_active() && !replication_is_applying();
 }
 
+/* A transaction manager also comes to a server that has yet to get the extension. */
+static bool
+may_be_manager(void)
+{
+	return !IsParallelWorker() && IsTransactionState() && session_in_quorum_database() && !replication_is_applying();
+}
+
 /*
  * Planner hook. Calls are replaced even before the server is a member, because
  * cached plans survive joining a cluster.
@@ -257,6 +266,16 @@ watch_query(QueryDesc *query, int eflags, bool no_effect)
 	}
 	if (IsolationIsSerializable())
 		serializable_query_started(query);
+}
+
+/* For queries and COPY, after PostgreSQL's own check. */
+static bool
+check_permissions(COMPAT_RANGE_TABLE_PARAM List *permissions, bool report)
+{
+	if (prev_check_permissions && !prev_check_permissions(COMPAT_RANGE_TABLE_ARG permissions, report))
+		return false;
+	known_state_check(permissions);
+	return own_rights_check(permissions, report);
 }
 
 static void
@@ -341,11 +360,12 @@ run_two_phase_statement(const Utility *u)
 {
 	TransactionStmt *stmt = (TransactionStmt *) u->pstmt->utilityStmt;
 
-	if (!IsA(stmt, TransactionStmt) || stmt->gid == NULL || !is_replicating_session())
+	if (!IsA(stmt, TransactionStmt) || stmt->gid == NULL || !may_be_manager())
 		return false;
 	if (stmt->kind != TRANS_STMT_PREPARE)
 		return prepared_finish(stmt->gid, stmt->kind == TRANS_STMT_COMMIT_PREPARED, u->context == PROCESS_UTILITY_TOPLEVEL);
-	prepare_note_gid(stmt->gid);
+	if (is_replicating_session())
+		prepare_note_gid(stmt->gid);
 	return false;
 }
 
@@ -354,9 +374,8 @@ run_utility(Utility *u)
 {
 	Node	   *stmt = u->pstmt->utilityStmt;
 
-	if (run_two_phase_statement(u))
+	if (run_two_phase_statement(u) || ddl_run_server_statement(u))
 		return;
-	ddl_check_server_statement(stmt);
 	if (IsolationIsSerializable() && is_replicating_session())
 		serializable_before_utility(stmt);
 	if (ddl_ignores(stmt) || !extension_is_active())
@@ -426,7 +445,7 @@ note_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub
 		plain_read_note_function(object_id);
 		replay_note_function(object_id);
 	}
-	if (access == OAT_FUNCTION_EXECUTE && object_id == F_PG_PREPARED_XACT && is_replicating_session())
+	if (access == OAT_FUNCTION_EXECUTE && object_id == F_PG_PREPARED_XACT && may_be_manager())
 		prepared_before_listing();
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
@@ -547,6 +566,7 @@ hooks_install(void)
 	INSTALL(planner_hook, prev_planner, plan_query);
 	INSTALL(needs_fmgr_hook, prev_needs_fmgr, needs_fmgr);
 	INSTALL(fmgr_hook, prev_fmgr, function_event);
+	INSTALL(ExecutorCheckPerms_hook, prev_check_permissions, check_permissions);
 	INSTALL(ExecutorStart_hook, prev_executor_start, executor_start);
 	INSTALL(ExecutorRun_hook, prev_executor_run, executor_run);
 	if (prev_executor_run == NULL)

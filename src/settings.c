@@ -29,6 +29,7 @@
 #include "node/version.h"
 #include "node/node.h"
 #include "rows/serializable/serializable.h"
+#include "rows/own_relations.h"
 
 char	   *quorum_database = NULL;
 char	   *quorum_node_name = NULL;
@@ -494,6 +495,11 @@ define_behavior(void)
 							 "Transactions that change replicated and ordinary permanent tables.",
 							 "Only the replicated half of such a transaction is guaranteed to survive a crash.",
 							 &quorum_mixed_transactions, QUORUM_MIXED_ERROR, mixed_values,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomBoolVariable("quorum.allow_stale_state",
+							 "Lets a server that lacks the cluster's state answer with what it has.",
+							 "Otherwise its views of that state, and pg_prepared_xacts, raise an error.",
+							 &quorum_allow_stale_state, false,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.row_locks",
 							 "Sets which sessions wait for row locks.",

@@ -37,8 +37,8 @@ extern void ddl_put_own_statement_at(const char *text, CommandId command);
 struct Utility;
 extern bool ddl_ignores(Node *stmt);
 
-/* Before and after each utility statement, in any database (other_database.c). */
-extern void ddl_check_server_statement(Node *stmt);
+/* Before and after each utility statement, in any database (other_database.c). True: it was forwarded. */
+extern bool ddl_run_server_statement(const struct Utility *u);
 extern void ddl_server_statement_done(Node *stmt);
 extern void ddl_run_utility(struct Utility *u);
 

@@ -5,8 +5,8 @@
  *
  * Roles and the replicated database itself can be changed from any database,
  * but only sessions of quorum.database can make log entries. Elsewhere such a
- * statement would count on one member alone, and is refused. Nothing here needs
- * the extension's catalog.
+ * statement would count on one member alone. It is forwarded if it is a transaction
+ * by itself, and otherwise refused. Nothing here needs the extension's catalog.
  *
  *-------------------------------------------------------------------------
  */
@@ -15,9 +15,12 @@
 #include "access/xact.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 
 #include "ddl/ddl.h"
-#include "ddl/ddl_ops.h"
+#include "ddl/ddl_internal.h"
+#include "ddl/forward.h"
+#include "feature.h"
 #include "lib/internal_sql.h"
 #include "node/starting.h"
 #include "settings.h"
@@ -85,23 +88,53 @@ takes_database_away(Node *stmt)
 	return IsA(stmt, DropdbStmt) && strcmp(castNode(DropdbStmt, stmt)->dbname, quorum_database) == 0;
 }
 
-void
-ddl_check_server_statement(Node *stmt)
+/* NULL if it would not mean the same in quorum.database. */
+static char *
+text_to_forward(const Utility *u)
 {
+	Node	   *stmt = u->pstmt->utilityStmt;
+	DdlPlan		plan = {.pstmt = u->pstmt,.query = u->query};
+	const VariableSetStmt *set = IsA(stmt, AlterRoleSetStmt) ? castNode(AlterRoleSetStmt, stmt)->setstmt :
+		IsA(stmt, AlterDatabaseSetStmt) ? castNode(AlterDatabaseSetStmt, stmt)->setstmt : NULL;
+
+	if (IsA(stmt, DropOwnedStmt) || IsA(stmt, ReassignOwnedStmt) || IsA(stmt, AlterDatabaseStmt))
+		return NULL;
+	if (IsA(stmt, GrantStmt) && castNode(GrantStmt, stmt)->objtype == OBJECT_DATABASE && list_length(castNode(GrantStmt, stmt)->objects) > 1)
+		return NULL;
+	if (set == NULL || set->kind != VAR_SET_CURRENT)
+		return ddl_text_as_written(&plan);
+	if ((GetConfigOptionFlags(set->name, true) & GUC_LIST_QUOTE) != 0)
+		return NULL;
+	return ddl_text_with_current_value(ddl_text_as_written(&plan), 0, set);
+}
+
+bool
+ddl_run_server_statement(const Utility *u)
+{
+	Node	   *stmt = u->pstmt->utilityStmt;
+	const char *statement;
+
 	if (takes_database_away(stmt) && node_in_cluster())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("database \"%s\" cannot be dropped or renamed while this server is a member of a cluster", quorum_database),
 				 errhint("Call quorum.leave_cluster() in that database first.")));
 	if (quorum_replicate_ddl != QUORUM_DDL_ALL || !IsTransactionState() || session_in_quorum_database())
-		return;
-	if (changes_shared_objects(stmt) && ddl_route(stmt) == DDL_REPLICATED && node_in_cluster())
+		return false;
+	if (!changes_shared_objects(stmt) || ddl_route(stmt) != DDL_REPLICATED || !node_in_cluster())
+		return false;
+	statement = IsInTransactionBlock(u->context == PROCESS_UTILITY_TOPLEVEL) ? NULL : text_to_forward(u);
+	if (statement == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("%s in this database would take effect on this member alone", GetCommandTagName(CreateCommandTag(stmt))),
 				 errdetail("Roles, and the properties of database \"%s\", are the same on all members.", quorum_database),
 				 errhint("Run it in database \"%s\", or SET quorum.replicate_ddl = off if it is meant for this server alone.",
 						 quorum_database)));
+	PreventCommandIfReadOnly(GetCommandTagName(CreateCommandTag(stmt)));
+	PreventInTransactionBlock(true, GetCommandTagName(CreateCommandTag(stmt)));	/* ends a pipeline's transaction */
+	ddl_forward(statement);
+	return true;
 }
 
 void

@@ -21,6 +21,7 @@
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
 #include "prepared/prepared_table.h"
+#include "rows/own_relations.h"
 #include "rows/session.h"
 #include "rows/store/apply.h"
 #include "rows/writeset_build.h"
@@ -166,6 +167,8 @@ finish_in_cluster(const char *gid, bool commit, bool is_top_level)
 	PreparedRow *row;
 	NodeAnswer	answer;
 
+	if (known_state_is_doubtful() && (!OidIsValid(native_owner(gid)) || prepared_row_find(gid) != NULL))
+		known_state_check_finish();
 	if (!prepared_are_replicated())
 		return false;
 	PreventInTransactionBlock(is_top_level, commit ? "COMMIT PREPARED" : "ROLLBACK PREPARED");

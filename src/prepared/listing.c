@@ -24,12 +24,14 @@
 #include "node/version.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
+#include "rows/own_relations.h"
+#include "rows/tables.h"
 #include "settings.h"
 
 bool
 prepared_are_replicated(void)
 {
-	return !RecoveryInProgress() && node_in_cluster() && cluster_version_at_least(PGQ_V1_1);
+	return !RecoveryInProgress() && node_in_cluster() && OidIsValid(tables_catalog_oid()) && cluster_version_at_least(PGQ_V1_1);
 }
 
 int64
@@ -81,6 +83,7 @@ prepared_before_listing(void)
 {
 	uint32		nfailed;
 
+	known_state_check_listing();
 	if (max_prepared_xacts == 0 || !prepared_are_replicated() || node_has_former_tables() || node_is_witness())
 		return;
 	prepared_catch_up();

@@ -80,12 +80,18 @@ $$;
 
 -- Any role may dump, and gets the sagas that the policy of quorum.saga would show it, and the registers if it may read them.
 CREATE FUNCTION quorum.dumped_state(OUT kind text, OUT data jsonb) RETURNS SETOF record
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET quorum.allow_stale_state = on AS $$
 DECLARE
 	caller pg_roles := (SELECT r FROM pg_roles r WHERE rolname = coalesce(nullif(current_setting('role'), 'none'), session_user));
 	restricted text := nullif(current_setting('restrict_nonsystem_relation_kind', true), '');
 BEGIN
 	PERFORM quorum._refuse_on_witness();	-- its dump would pass for that of an empty database
+	IF current_setting('quorum.peers', true) <> '' AND current_database() = current_setting('quorum.database', true)
+		AND NOT EXISTS (TABLE quorum._version) AND NOT EXISTS (TABLE quorum.replicated_table) AND NOT EXISTS (TABLE quorum.replicated_database)
+	THEN
+		RAISE object_not_in_prerequisite_state USING MESSAGE = 'this server has not joined its cluster yet',
+			DETAIL = 'A dump of it would lack the cluster''s tables.', HINT = 'Dump another member. To dump what this server has, use -N quorum.';
+	END IF;
 	-- pg_dump forbids views, which it could be made to read by other roles. Ours cannot be replaced.
 	PERFORM set_config('restrict_nonsystem_relation_kind', '', true) WHERE restricted IS NOT NULL;
 	RETURN QUERY SELECT * FROM quorum._dumped_state() s

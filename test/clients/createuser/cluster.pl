@@ -1,4 +1,4 @@
-# From another database, the tools change neither roles nor the replicated database.
+# From another database, the tools change roles in the cluster, and do not drop the replicated database.
 use strict;
 use warnings;
 
@@ -9,6 +9,7 @@ sub {
 	my ($c) = @_;
 	my $node = $c->node(1);
 
-	$node->command_fails_like([ 'psql', '-Xc', 'CREATE USER x', 'template1' ], qr/this member alone.*HINT/s, 'createuser: its statement is refused in another database');
+	$node->command_ok([ 'psql', '-Xc', 'CREATE USER x', 'template1' ], 'createuser: its statement is accepted in another database');
+	$c->comes_to_be($c->node(2), q(SELECT to_regrole('x')), 'x', 'createuser: and reaches the other members');
 	$node->command_fails_like([ 'dropdb', '--force', $QuorumCluster::DB ], qr/cannot be dropped.*HINT/s, 'dropdb: refused for the replicated database');
 };

@@ -1,4 +1,4 @@
-# Other databases of a member cannot change what the cluster shares.
+# What the cluster shares is changed from another database on all members, or not at all.
 #
 # Set-up: replicate_ddl = off, for a role of one server.
 use strict;
@@ -8,7 +8,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 1)->found;
+my $c = QuorumCluster->new(nodes => 2)->found;
 my $node = $c->node(1);
 
 sub in_other { return "\\connect other\n$_[0]"; }
@@ -25,8 +25,37 @@ for my $sql ('CREATE ROLE x', 'CREATE USER x', 'ALTER ROLE kim NOLOGIN', 'ALTER 
 	'DROP OWNED BY kim', 'DROP OWNED BY team', 'REASSIGN OWNED BY kim TO guest',
 	q(DO 'BEGIN CREATE ROLE x; END'), q(SET ROLE kim; ALTER ROLE CURRENT_USER PASSWORD 'x'))
 {
-	$c->fails_with($node, in_other($sql), '0A000', qr/this member alone.*HINT:  Run it in database "$db"/s, "refused: $sql");
+	$c->fails_with($node, in_other("BEGIN; $sql"), '0A000', qr/this member alone.*HINT:  Run it in database "$db"/s, "refused in a block: $sql");
 }
+$c->fails_with($node, in_other($_), '0A000', qr/this member alone/, "refused: $_")
+  for 'DROP OWNED BY kim', 'REASSIGN OWNED BY kim TO guest', q(DO 'BEGIN CREATE ROLE x; END'), 'CREATE ROLE x\; SELECT',
+  "REVOKE CONNECT ON DATABASE other, $db FROM PUBLIC", "ALTER DATABASE $db ALLOW_CONNECTIONS false", 'ALTER ROLE kim SET search_path FROM CURRENT';
+
+# --- lone statements ---
+
+is(($c->try_sql($node, in_other(qq(CREATE USER lee; SET password_encryption = md5; SET timezone = 'Asia/Tokyo'; SET work_mem = '3MB';
+	SET client_min_messages = error; ALTER ROLE lee RENAME TO leo; ALTER ROLE leo VALID UNTIL '2040-01-01'; GRANT team TO leo; COMMENT ON ROLE leo IS 'new';
+	GRANT CREATE ON DATABASE $db TO leo; CREATE ROLE brief; DROP ROLE brief;
+	SET ROLE leo; ALTER ROLE CURRENT_USER PASSWORD 'x'; ALTER ROLE leo SET work_mem FROM CURRENT))))[2], '', 'lone statements are accepted');
+$c->settle;
+is($c->ask($c->node(2), qq(SELECT rolpassword = 'md5' || md5('xleo'), rolvaliduntil AT TIME ZONE 'UTC', pg_has_role(oid, 'team', 'MEMBER'),
+	shobj_description(oid, 'pg_authid'), has_database_privilege(oid, '$db', 'CREATE'), setconfig, to_regrole('brief')
+	FROM pg_authid JOIN pg_db_role_setting ON setrole = oid WHERE rolname = 'leo')), 't|2039-12-31 15:00:00|t|new|t|{work_mem=3MB}|',
+	"and take effect on the other member, under the sender's settings");
+$c->fails_with($node, in_other($_), '42501', undef, "with the sender's rights: $_")
+  for 'SET ROLE kim; CREATE ROLE x', "\\connect other kim\nALTER ROLE kim SUPERUSER", 'SET SESSION AUTHORIZATION kim; GRANT team TO kim',
+  'SET ROLE kim; ALTER ROLE kim SET log_statement = none';
+$c->fails_with($node, in_other('CREATE ROLE kim'), '42710', qr/42710: role "kim" already exists/, 'errors are as usual');
+$c->fails_with($node, in_other('SET default_transaction_read_only = on; CREATE ROLE x'), '25006', undef, 'also in a read-only session');
+like(($c->try_sql($node, in_other('DROP ROLE IF EXISTS x')))[2], qr/NOTICE: .*skipping/, 'so are notices');
+
+my $holder = $c->session($node);
+$holder->query('BEGIN; LOCK pg_shdescription IN SHARE MODE');
+$c->fails_with($node, in_other(q(SET statement_timeout = '1s'; COMMENT ON ROLE leo IS 'late')), '57014', undef, 'a statement that waits can be canceled');
+$holder->quit;
+$c->comes_to_be($node, q(SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'COMMENT'; SELECT shobj_description('leo'::regrole, 'pg_authid')),
+	"0\nnew", 'and has no effect then');
+
 for my $sql ("DROP DATABASE $db", "DROP DATABASE IF EXISTS $db WITH (FORCE)", "ALTER DATABASE $db RENAME TO x",
 	"SET quorum.replicate_ddl = off; DROP DATABASE $db WITH (FORCE)")
 {
@@ -37,6 +66,9 @@ is(($c->try_sql($node, in_other($_)))[2], '', "allowed: $_")
   'CREATE TABLE t (); GRANT SELECT ON t TO kim; ALTER TABLE t OWNER TO guest; REASSIGN OWNED BY guest TO kim; DROP OWNED BY guest',
   'SET quorum.replicate_ddl = off; CREATE ROLE mine; ALTER ROLE mine LOGIN; DROP ROLE mine';
 
+$node->safe_psql($db, q(SELECT quorum.remove_member('n2')));
+$c->node(2)->stop('immediate');
+$c->comes_to_be($node, 'SELECT count(*) FROM quorum.members', 1, 'one member is left');
 $node->safe_psql($db, 'SELECT quorum.leave_cluster()');
 is(($c->try_sql($node, in_other("CREATE ROLE x; CREATE DATABASE third; DROP DATABASE $db WITH (FORCE)")))[2], '', 'outside a cluster all is allowed');
 

@@ -29,6 +29,7 @@ COMMENT ON FUNCTION quorum.election_channel(text) IS
 CREATE FUNCTION quorum.election_leader(name text,
 	OUT token bigint, OUT value text, OUT node_name text, OUT pid integer, OUT elected_at timestamptz)
 LANGUAGE sql VOLATILE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+	SELECT quorum._refuse_on_witness();	-- it has the lock, but not the value
 	SELECT l.token, v.value, l.node_name, l.pid, l.acquired_at
 	FROM quorum.locks l
 	LEFT JOIN quorum.election_value v ON v.name = l.key AND v.token = l.token

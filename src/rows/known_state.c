@@ -1,0 +1,193 @@
+/*-------------------------------------------------------------------------
+ *
+ * known_state.c
+ *		A server that lacks the cluster's state does not answer questions about it.
+ *
+ * An empty list of locks, sagas or prepared transactions tells a program that there
+ * are none. So a server that was or is to be a member raises 55000 instead.
+ *
+ * Each public relation of the extension counts as such a question, unless it is
+ * listed here. A member that merely lags answers as of its applied index, as it
+ * does for replicated tables.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/twophase.h"
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "commands/extension.h"
+#include "common/string.h"
+#include "miscadmin.h"
+#include "utils/acl.h"
+#include "utils/lsyscache.h"
+
+#include "compat.h"
+#include "lib/backend_util.h"
+#include "lib/internal_sql.h"
+#include "lib/process_frame.h"
+#include "node/formation.h"
+#include "node/node.h"
+#include "node/version.h"
+#include "rows/own_relations.h"
+#include "rows/tables.h"
+#include "settings.h"
+
+bool		quorum_allow_stale_state = false;
+
+/* Why a server may not know. A data member, and a server that has nothing to do with a cluster, have none of them. */
+#define ON_READ_ONLY	0x01
+#define ON_WITNESS		0x02
+#define ON_STANDBY		0x04
+#define ON_JOINING		0x08
+#define ON_FORMER		0x10
+#define ON_ANY			0x1f
+
+/* Where else a relation is right. Views named stat_* or *_progress are so anywhere. */
+static const struct
+{
+	const char *name;
+	int			states;
+}			exceptions[] = {
+	/* They describe this server. */
+	{"clock_status", ON_ANY},
+	{"dump", ON_ANY},
+	{"health", ON_ANY},
+	{"index_job", ON_ANY},
+	{"lamport_counters", ON_ANY},
+	{"members", ON_ANY},
+	{"metrics", ON_ANY},
+	{"status", ON_ANY},
+	{"waits", ON_ANY},
+	{"write_set_usage", ON_ANY},
+
+	/* They need the memory of a running member. */
+	{"async_status", ON_READ_ONLY},
+	{"feeds", ON_READ_ONLY},
+	{"leases", ON_READ_ONLY | ON_WITNESS},
+	{"lock_history", ON_READ_ONLY | ON_WITNESS},
+	{"locks", ON_READ_ONLY | ON_WITNESS},
+
+	/* It shows what a data member has accepted. */
+	{"registers", 0},
+};
+
+static int
+states_that_know(Oid relid)
+{
+	const char *name = get_rel_name(relid);
+
+	for (int i = 0; i < lengthof(exceptions); i++)
+	{
+		if (strcmp(name, exceptions[i].name) == 0)
+			return exceptions[i].states;
+	}
+	if (name[0] == '_' || strstr(name, "stat_") == name || pg_str_endswith(name, "_progress"))
+		return ON_ANY;
+	if (get_rel_relkind(relid) != RELKIND_VIEW && pg_class_aclcheck(relid, ACL_ID_PUBLIC, ACL_SELECT) != ACLCHECK_OK)
+		return ON_ANY;			/* internal */
+	return ON_READ_ONLY | ON_STANDBY;	/* they have the tables */
+}
+
+/* The last member clears these when it leaves. */
+static bool
+has_traces_of_cluster(void)
+{
+	Oid			version = relid_by_name("quorum", "_version");
+
+	return OidIsValid(tables_catalog_oid()) &&
+		(internal_sql_has_rows(tables_catalog_oid()) || (OidIsValid(version) && internal_sql_has_rows(version)));
+}
+
+/* One of ON_..., or 0. */
+static int
+server_state(void)
+{
+	uint64		least;
+
+	if (RecoveryInProgress())
+		return has_traces_of_cluster() ? ON_STANDBY : 0;
+	if (node_has_no_cluster())
+		return has_traces_of_cluster() ? ON_FORMER : formation_is_due() ? ON_JOINING : 0;
+	if (!node_is_member())
+		return ON_FORMER;
+	if (node_applied_index() == 0 && (node_tablesync_wanted(&least) || (node_apply_is_ready() && !node_is_leader())))
+		return ON_JOINING;
+	return node_is_witness() ? ON_WITNESS : node_member_kind() == RAFT_KIND_READ_ONLY ? ON_READ_ONLY : 0;
+}
+
+/* The extension's own SQL, which is security-restricted, knows what it reads. */
+bool
+known_state_is_doubtful(void)
+{
+	if (likely(node_is_member() && node_member_kind() == RAFT_KIND_DATA && node_applied_index() != 0))
+		return false;
+	return !quorum_allow_stale_state && !frame_is_trusted && !InSecurityRestrictedOperation() && !creating_extension &&
+		!IsInParallelMode() && session_in_quorum_database();
+}
+
+static void
+require_state(int states, const char *what)
+{
+	int			state = server_state();
+
+	if ((state & ~states) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this server does not know the cluster's state of %s", what),
+				 errdetail("%s", state == ON_READ_ONLY ? "This member is read-only." :
+						   state == ON_WITNESS ? "This member is a witness." :
+						   state == ON_STANDBY ? "This server is a standby." :
+						   state == ON_JOINING ? "It has not finished joining; see quorum.status." :
+						   "It takes no part in the cluster; see quorum.status."),
+				 errhint("Use a data member. To work with what this server has, SET quorum.allow_stale_state = on.")));
+}
+
+void
+known_state_check(List *permissions)
+{
+	bool		only_named = false;
+	List	   *own = NIL;
+	ListCell   *lc;
+
+	if (!known_state_is_doubtful())
+		return;
+	foreach(lc, permissions)
+	{
+		CompatPermission *wanted = lfirst(lc);
+
+		if ((wanted->requiredPerms & ACL_SELECT) == 0 || !tables_is_own_namespace(get_rel_namespace(wanted->relid)))
+			continue;
+		if (states_that_know(wanted->relid) != ON_ANY)
+			own = lappend(own, wanted);
+		else if (get_rel_relkind(wanted->relid) == RELKIND_VIEW)
+			only_named = true;	/* quorum.health may be made of any others */
+	}
+
+	/* Functions of earlier catalogs do not set quorum.allow_stale_state for themselves. */
+	if (own == NIL || !catalog_version_at_least(PGQ_V1_2))
+		return;
+	foreach(lc, own)
+	{
+		const CompatPermission *wanted = lfirst(lc);
+
+		if (!only_named || !OidIsValid(wanted->checkAsUser))
+			require_state(states_that_know(wanted->relid), psprintf("quorum.%s", get_rel_name(wanted->relid)));
+	}
+}
+
+/* A cluster prepares nothing while a member with tables has no room for it. */
+void
+known_state_check_listing(void)
+{
+	if ((max_prepared_xacts > 0 || node_is_witness()) && known_state_is_doubtful())
+		require_state(ON_READ_ONLY, "prepared transactions");
+}
+
+/* Members that take no writes, and standbys, refuse by themselves. */
+void
+known_state_check_finish(void)
+{
+	require_state(ON_READ_ONLY | ON_WITNESS | ON_STANDBY, "prepared transactions");
+}

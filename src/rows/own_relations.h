@@ -1,0 +1,28 @@
+/*-------------------------------------------------------------------------
+ *
+ * own_relations.h
+ *		Checks of statements that name the extension's relations, or prepared transactions.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_OWN_RELATIONS_H
+#define PGQ_OWN_RELATIONS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+extern bool quorum_allow_stale_state;
+
+/* These two take a list of CompatPermission that PostgreSQL has accepted. */
+extern bool own_rights_check(List *permissions, bool report);
+extern void known_state_check(List *permissions);
+
+/* False: no check below can fail. */
+extern bool known_state_is_doubtful(void);
+
+/* Before pg_prepared_xacts is read, and before finishing what may be the cluster's. */
+extern void known_state_check_listing(void);
+extern void known_state_check_finish(void);
+
+#endif							/* PGQ_OWN_RELATIONS_H */

@@ -1,0 +1,190 @@
+# Each question about the cluster, in each state of a server that is, was or is to be a member, gets
+# the cluster's answer or an error. Views are taken from the catalog. A witness follows changes of roles.
+#
+# Set-up: max_prepared_transactions, wal_level, for a prepared transaction and a feed.
+# Set-up: quorum.peers, quorum.secret_file, for a server that has yet to join.
+# Set-up: quorum.max_log_size, so that the log is cut.
+# Set-up: replicate_ddl = off, for roles on the witness.
+use strict;
+use warnings;
+
+use File::Path qw(rmtree);
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $secret = PostgreSQL::Test::Utils::tempdir . '/secret';
+
+append_to_file($secret, "correct horse battery staple\n");
+chmod 0600, $secret;
+my $c = QuorumCluster->new(nodes => 2,
+	conf => "max_prepared_transactions = 2\nwal_level = logical\nquorum.secret_file = '$secret'\nquorum.max_log_size = '16MB'\n")->found;
+my ($n1, $n2) = $c->nodes;
+
+$c->ddl(q(CREATE TABLE t (id int PRIMARY KEY); CREATE ROLE app LOGIN; GRANT ALL ON t TO app; CREATE PUBLICATION p FOR TABLE t;
+	SELECT quorum.create_feed('feed', 'p')));
+
+# Changes each answer, so that an old one does not pass.
+my ($round, $lease, $xact) = 0;
+sub go_on
+{
+	$n1->safe_psql($db, "ROLLBACK PREPARED 'g$round'; SELECT quorum.lease_close('$lease')") if $round;
+	$round++;
+	$lease = $n1->safe_psql($db, "SELECT quorum.lease_open('10 min', 'l$round')");
+	$xact = $n1->safe_psql($db, "SET quorum.idempotency_key = 'k$round'; INSERT INTO t VALUES (-$round); SELECT quorum.last_xact_id()");
+	$n1->safe_psql($db, "SELECT quorum.election_campaign('chief', 'v$round', lease => '$lease'); SELECT quorum.register_set('r$round', '1');
+		SELECT quorum.latch_create('l$round', 1); SELECT quorum.start_saga('s$round', '{NULL}'); CREATE TABLE t$round ();
+		BEGIN; INSERT INTO t VALUES ($round); PREPARE TRANSACTION 'g$round'");
+}
+
+# These describe the server that is asked, and have to answer in any state.
+my @own = qw(add_table_progress clock_status dump health index_job join_progress lamport_counters members metrics
+  status transaction_progress waits write_set_usage);
+my @relations = split /\n/, $n1->safe_psql($db, q(SELECT relname FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relname !~ '^_'
+	AND (relkind = 'v' OR has_table_privilege('public', oid, 'SELECT')) ORDER BY 1));
+push @own, grep { /^stat_/ } @relations;
+my %is_own = map { $_ => 1 } @own;
+
+sub questions
+{
+	return ((map { "SELECT count(*) FROM quorum.$_" } grep { !$is_own{$_} } @relations), 'SELECT gid FROM pg_prepared_xacts',
+		map { "SELECT $_" } "value FROM quorum.election_leader('chief')", "quorum.register_get('r$round')", "quorum.xact_status('$xact')",
+		"quorum.latch_await('l$round', '0')", "quorum.lease_renew('$lease') IS NULL");
+}
+
+sub answers
+{
+	return split /\n/, $_[0]->safe_psql($db, join '', map { qq(DO \$\$ DECLARE a text; BEGIN
+		BEGIN EXECUTE \$q\$$_\$q\$ INTO a; EXCEPTION WHEN OTHERS THEN a := SQLSTATE; END; PERFORM set_config('test.answer', 'is ' || coalesce(a, 'null'), false);
+		END \$\$; SHOW test.answer;) } questions());
+}
+
+# $refusal: what may come in place of the answer. A removed member has always had 25006 for requests.
+sub examine
+{
+	my ($node, $state, $refusal) = @_;
+	my @questions = questions();
+	my $wrong;
+
+	$refusal //= '55000';
+	QuorumCluster::poll(sub {
+		my ($right, $got) = map { [ answers($_) ] } $n1, $node;
+
+		$wrong = join '', map { "$questions[$_] $got->[$_], and in the cluster $right->[$_]\n" }
+		  grep { $right->[$_] =~ /^is \d\w{4}$/ || ($got->[$_] ne $right->[$_] && $got->[$_] !~ /^is ($refusal)$/) } 0 .. $#questions;
+		return $wrong eq '';
+	}, 15, 1_000_000);
+	is($wrong, '', "$state: no wrong answer");
+	is(($c->try_sql($node, join '', map { "SELECT count(x) FROM quorum.$_ x;" } @own, qw[check_database() _cluster() cluster_version()]))[2], '',
+		"$state: it describes itself");
+}
+
+sub cannot_finish { $c->fails_with($_[0], "$_ PREPARED 'g$round'", '55000', undef, "$_[1]: $_ PREPARED does not deny the transaction") for qw(COMMIT ROLLBACK); }
+sub join_as { $_[0]->safe_psql($db, sprintf "SELECT quorum.join_cluster('%s', kind => '%s')", $c->address($n1), $_[1]); }
+
+go_on();
+examine($n2, 'data member', 'none');
+
+# --- one server through its life ---
+
+# The other peer is a server of this test that has not started yet.
+my ($x, $w) = map { $c->add_node(name => $_) } qw(x w);
+$x->append_conf('postgresql.conf', sprintf "quorum.peers = '%s, %s'\n", $c->address($x), $c->address($w));
+$x->start;
+$c->fails_with($x, 'TABLE pg_prepared_xacts', '55000', qr/HINT/, 'wiped: no list of prepared transactions, from the start');
+$c->wait_until('it has the extension', sub { ($c->try_sql($x, 'CREATE EXTENSION IF NOT EXISTS pg_quorum; TABLE quorum.status'))[1] });
+examine($x, 'wiped');
+cannot_finish($x, 'wiped');
+command_fails_like([ 'pg_dump', '-d', $x->connstr($db) ], qr/has not joined/, 'wiped: it gives no dump of an empty database');
+
+# Its table sync waits for this lock.
+$x->append_conf('postgresql.conf', "quorum.peers = ''\n");
+$x->restart;
+my @holders = map { $c->session($_) } $n1, $n2;
+$_->query('BEGIN; LOCK quorum.resync_state') for @holders;
+my $joining = $c->session($x);
+$joining->query_until(qr/go/, sprintf "\\echo go\nSELECT quorum.join_cluster('%s', kind => 'read_only');\n", $c->address($n1));
+$c->wait_until('it loads', sub { $c->ask($x, 'SELECT count(source) FROM quorum.join_progress') });
+examine($x, 'joining');
+cannot_finish($x, 'joining');
+$_->quit for @holders;
+$joining->query('SELECT');
+$joining->quit;
+
+go_on();
+examine($x, 'read-only');
+{
+	local $ENV{PGAPPNAME} = 'pg_quorum x';
+	$c->fails_with($x, $_, '25006', qr/is read-only/, "read-only: a member's application_name does not allow $_")
+	  for 'SET ROLE app; INSERT INTO public.t VALUES (100)', 'CREATE TABLE public.u ()', q(SELECT quorum.register_set('x', '1'));
+}
+$c->fails_with($x, "\\connect template1\nCREATE ROLE kim", '25006', qr/is read-only/, 'read-only: nor does another database');
+
+$n1->safe_psql($db, q(SELECT quorum.remove_member('x')));
+$c->wait_until('it knows', sub { $c->ask($x, 'SELECT role FROM quorum.status') eq 'removed' });
+go_on();
+examine($x, 'removed', '55000|25006');
+cannot_finish($x, 'removed');
+is($c->ask($x, 'SET quorum.allow_stale_state = on; SELECT count(*) FROM quorum.sagas'), 2, 'removed: it shows what it has on request');
+command_ok([ 'pg_dump', '-f', '/dev/null', '-d', $x->connstr($db) ], 'removed: it can be dumped');
+
+$x->stop;
+rmtree($x->data_dir . '/pg_quorum');
+$x->start;
+examine($x, 'without its log');
+$x->stop('immediate');
+$c->remove_node($x);
+
+$n2->backup('copy');
+my $copy = PostgreSQL::Test::Cluster->new('copy');
+$copy->init_from_backup($n2, 'copy', has_streaming => 1);
+$c->adopt_node($copy, PostgreSQL::Test::Cluster::get_free_port());
+$c->remove_node($copy);
+$copy->start;
+examine($copy, 'standby', '55000|25006');
+$copy->promote;
+go_on();
+examine($copy, 'copy');
+cannot_finish($copy, 'copy');
+$copy->stop('immediate');
+
+# --- a witness ---
+
+my $roles = 'CREATE ROLE ops LOGIN SUPERUSER; CREATE ROLE steward LOGIN IN ROLE quorum_admin; CREATE ROLE leaver LOGIN';
+$c->ddl("$roles; CREATE ROLE hr CREATEROLE");
+$w->start;
+$c->only_on($w, "CREATE EXTENSION pg_quorum; $roles; CREATE ROLE keeper LOGIN SUPERUSER");
+join_as($w, 'witness');
+examine($w, 'witness');
+$n1->safe_psql($db, "ROLLBACK PREPARED 'g$round'");
+
+my $ROLES = q(SELECT rolname, rolsuper, rolcanlogin, rolpassword, rolvaliduntil, pg_has_role(oid, 'quorum_admin', 'MEMBER') FROM pg_authid
+	WHERE rolname !~ '^(pg_|quorum_|app|hr|keeper)' ORDER BY 1);
+sub follows { $c->settle; is($w->safe_psql($db, $ROLES), $n1->safe_psql($db, $ROLES), "the witness follows $_[0]"); }
+
+for my $sql (q(ALTER ROLE CURRENT_USER PASSWORD 'new'), q(SET ROLE steward; ALTER ROLE CURRENT_USER PASSWORD 'own'),
+	q(SET timezone = 'Asia/Tokyo'; ALTER ROLE ops NOSUPERUSER VALID UNTIL '2001-02-03'), 'GRANT quorum_admin, hr TO app, leaver',
+	'REVOKE quorum_admin FROM app, steward', 'ALTER GROUP quorum_admin DROP USER app, leaver', 'ALTER ROLE ops RENAME TO ops2',
+	q(BEGIN; ALTER ROLE ops2 NOLOGIN; PREPARE TRANSACTION 'r'; COMMIT PREPARED 'r'), 'CREATE ROLE brief; DROP ROLE brief, leaver')
+{
+	$n1->safe_psql($db, $sql);
+	follows($sql);
+}
+$c->ddl(q(SET ROLE hr; CREATE ROLE keeper; ALTER ROLE keeper PASSWORD 'mine'));
+is($c->ask($w, q(SELECT rolpassword IS NULL FROM pg_authid WHERE rolname = 'keeper')), 't', 'but its own role does not follow a later namesake');
+
+$c->leave_behind($w, sub { $n1->safe_psql($db, q(ALTER ROLE CURRENT_USER PASSWORD 'newer'; ALTER ROLE ops2 RENAME TO ops3; GRANT quorum_admin TO ops3; DROP ROLE steward)) });
+$w->start;
+follows('what it has missed');
+
+$c->leave_behind($w, sub {
+	$n1->safe_psql($db, q(ALTER ROLE CURRENT_USER PASSWORD 'newest'; ALTER ROLE ops3 LOGIN; REVOKE quorum_admin FROM ops3));
+	$c->settle;
+	$_->safe_psql($db, 'UPDATE quorum._schema_log SET statements = NULL') for $n1, $n2;
+});
+$w->start;
+follows('also when those statements were pruned');
+
+$_->stop('immediate') for $c->alive;
+done_testing();

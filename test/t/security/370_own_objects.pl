@@ -1,0 +1,136 @@
+# Neither default privileges nor a predefined role open an object of the extension: after its
+# creation, an update or a restore. Objects, roles and versions are taken from the catalog.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $dump = PostgreSQL::Test::Utils::tempdir . '/dump';
+my $c = QuorumCluster->new(nodes => 1)->found;
+my $node = $c->node(1);
+
+$c->ddl('CREATE ROLE app; CREATE ROLE trusted; CREATE ROLE writer IN ROLE pg_write_all_data, pg_read_all_data; GRANT CREATE ON SCHEMA public TO PUBLIC');
+
+# --- default privileges ---
+
+sub defaults { return join '', map { "ALTER DEFAULT PRIVILEGES GRANT ALL ON $_ TO $_[0];" } qw(FUNCTIONS TABLES SEQUENCES TYPES SCHEMAS); }
+
+# All that these roles may do with the extension's objects.
+sub rights
+{
+	return { map { $_ => 1 } split /\n/, $node->safe_psql($_[0], q(
+		SELECT rolname || ': ' || what FROM pg_roles r, LATERAL (
+			SELECT 'EXECUTE ' || oid::regprocedure FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND has_function_privilege(r.oid, oid, 'EXECUTE')
+			UNION ALL
+			SELECT privilege_type || ' ' || oid::regclass FROM pg_class, aclexplode(acldefault('r', relowner))
+			WHERE relnamespace = 'quorum'::regnamespace AND relkind <> 'i' AND has_table_privilege(r.oid, oid, privilege_type)
+			UNION ALL
+			SELECT p FROM unnest('{USAGE,CREATE}'::text[]) p WHERE has_schema_privilege(r.oid, 'quorum', p)) x(what)
+		WHERE rolname IN ('app', 'trusted', 'quorum_admin', 'pg_monitor'))) };
+}
+my $standard = rights($db);
+
+sub deviations
+{
+	my $found = rights($_[0]);
+
+	return join "\n", (map { "+ $_" } grep { !$standard->{$_} } sort keys %$found), (map { "- $_" } grep { !$found->{$_} } sort keys %$standard);
+}
+
+sub database
+{
+	$node->safe_psql($db, "CREATE DATABASE $_[0]");
+	$node->safe_psql(@_);
+}
+
+my $everything = defaults('app, quorum_admin, pg_monitor, PUBLIC') . 'ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;';
+database('created', "$everything CREATE EXTENSION pg_quorum");
+is(deviations('created'), '', 'default privileges neither add nor take away');
+is($node->safe_psql('created', q(CREATE TABLE t (); SELECT has_table_privilege('app', 't', 'DELETE'))), 't', 'and go on to hold for other objects');
+
+my $on_purpose = "+ trusted: EXECUTE quorum._leases()\n+ trusted: EXECUTE quorum.join_token()\n+ trusted: SELECT quorum.idempotency";
+for my $version (split /\n/, $node->safe_psql($db, q(SELECT version FROM pg_available_extension_versions WHERE name = 'pg_quorum' AND NOT installed)))
+{
+	my $name = "from_$version" =~ tr/./_/r;
+
+	database($name, defaults('app') . "CREATE EXTENSION pg_quorum VERSION '$version';
+		GRANT EXECUTE ON FUNCTION quorum.join_token, quorum._leases TO trusted; GRANT SELECT ON quorum.idempotency TO trusted;
+		ALTER EXTENSION pg_quorum UPDATE; REVOKE ALL ON quorum._idempotency FROM trusted");
+	is(deviations($name), $on_purpose, "after an update from $version only what was granted on purpose is left");
+	database("restored_$name", $everything);
+	system_or_bail('pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr($name));
+	system_or_bail('pg_restore', '-e', '-d', $node->connstr("restored_$name"), $dump);
+	is(deviations("restored_$name"), $on_purpose, "and after a restore of that ($version)");
+}
+
+# --- predefined roles ---
+
+# The changes that a role gets past the check of privileges.
+$c->ddl(q(CREATE FUNCTION allowed(who name) RETURNS SETOF text LANGUAGE plpgsql AS $$
+	DECLARE
+		statement text;
+	BEGIN
+		PERFORM set_config('role', who, true);
+		FOR statement IN
+			SELECT DISTINCT format(form, c.oid::regclass, attname) FROM pg_class c JOIN pg_attribute ON attrelid = c.oid, unnest(ARRAY[
+				'DELETE FROM %s WHERE false', 'UPDATE %s SET %I = DEFAULT WHERE false', 'INSERT INTO %s (%I) OVERRIDING SYSTEM VALUE SELECT NULL WHERE false',
+				'SELECT FROM %s WHERE false FOR UPDATE', 'TRUNCATE %s', 'LOCK %s']) form
+			WHERE relnamespace = 'quorum'::regnamespace AND attnum > 0 AND pg_column_is_updatable(c.oid, attnum, true)
+				AND (attnum = 1 OR has_any_column_privilege(c.oid, 'INSERT, UPDATE')) AND (relkind = 'r' OR form !~ 'TRUNCATE')
+			UNION ALL
+			SELECT format('SELECT setval(%L, 1)', oid::regclass) FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'S'
+		LOOP
+			BEGIN
+				EXECUTE statement;
+				RETURN NEXT statement;
+				RAISE insufficient_privilege;
+			EXCEPTION WHEN insufficient_privilege THEN
+			END;
+		END LOOP;
+	END $$));
+is($c->ask($node, q(SELECT string_agg(DISTINCT substring(s, 'quorum\.\w+'), ' ') FROM allowed('app') s)), 'quorum.saga quorum.saga_step', 'any role can write sagas only');
+is(join('', $c->try_sql($node, q(SELECT rolname, s FROM pg_roles, allowed(rolname) s
+	WHERE (rolname ^@ 'pg_' OR rolname IN ('writer', 'quorum_admin')) AND s NOT IN (SELECT allowed('app'))))), '', 'no predefined role can write more');
+is($node->safe_psql($db, q(SELECT rolname, p.oid::regproc FROM pg_roles r, pg_proc p WHERE rolname ^@ 'pg_' AND pronamespace = 'quorum'::regnamespace
+	AND has_function_privilege(r.oid, p.oid, 'EXECUTE') AND NOT has_function_privilege('app', p.oid, 'EXECUTE'))),
+	'pg_read_all_data|quorum._log_xact_ids', 'or call more than a function that reads');
+$c->fails_with($node, "BEGIN; SET ROLE writer; $_", '42501', qr/pg_write_all_data.*HINT/s, "refused: $_")
+  for 'DELETE FROM quorum.replicated_table', '\copy quorum.dump FROM /dev/null', 'WITH d AS (DELETE FROM quorum._version) SELECT',
+  'CREATE TEMP VIEW v AS TABLE quorum._version; DELETE FROM v', 'MERGE INTO quorum._version USING (SELECT) s ON true WHEN MATCHED THEN DELETE';
+is(($c->try_sql($node, 'CREATE TABLE t (); GRANT DELETE ON quorum.idempotency TO writer; SET ROLE writer; DELETE FROM t; DELETE FROM quorum.idempotency'))[2],
+	'', 'it writes other tables, and what it was granted');
+
+# --- health ---
+
+sub health_after { return $node->safe_psql($db, "BEGIN; GRANT $_[0]; SELECT state, detail FROM quorum.health WHERE check_name = 'privileges'; ROLLBACK"); }
+
+is(health_after($_), '', "health accepts GRANT $_")
+  for 'SELECT ON ALL TABLES IN SCHEMA quorum TO app', 'EXECUTE ON FUNCTION quorum.verify, quorum._leases, quorum.next_id TO app', 'quorum_admin TO app';
+like(health_after($_->[0]), qr/^warning\|.*$_->[1]/, "health names GRANT $_->[0]")
+  for [ 'EXECUTE ON FUNCTION quorum.join_token TO app', 'app has EXECUTE on .*join_token' ],
+  [ 'EXECUTE ON FUNCTION quorum._submit_statement TO PUBLIC', 'PUBLIC has EXECUTE on .*_submit_statement' ],
+  [ 'DELETE ON quorum.replicated_table TO app', 'DELETE on .*replicated_table' ], [ 'UPDATE (owner) ON quorum.saga TO app', 'UPDATE on .*owner' ],
+  [ 'CREATE ON SCHEMA quorum TO app', 'CREATE on schema quorum' ], [ 'ALL ON ALL FUNCTIONS IN SCHEMA quorum TO app', 'and \d+ more' ];
+
+# --- what a client can choose ---
+
+$c->fails_with($node, q(CREATE SEQUENCE closed; SET ROLE app;
+	CREATE FUNCTION pick(regclass, text) RETURNS regclass RETURN 'closed'::regclass;
+	CREATE AGGREGATE draw(text) (SFUNC = pick, STYPE = regclass, FINALFUNC = quorum.nextval);
+	SELECT draw('x' COLLATE "C")), '42501', qr/for sequence closed/, 'a collation lends no right to a sequence');
+
+my $token = $node->safe_psql($db, 'SELECT quorum.join_token()');
+my $offset = -s $node->logfile;
+for my $break ("\n", "\r\n  ", '\n', "'\n'", "' || E'", "\xc2\xa0", '"', "+\n ")
+{
+	$c->try_sql($node, sprintf "SET log_statement = 'all'; SELECT quorum.join_cluster('%s', E'%s')", $c->address($node), $token =~ s/^.{$_}\K/$break/r) for 2, 5, 20;
+}
+my $log = slurp_file($node->logfile, $offset);
+is(scalar(() = $log =~ /statement: +SELECT quorum.join_cluster/gi), 24, 'calls with a token in two pieces are logged');
+is(scalar(grep { index($log, $_) >= 0 } substr($token, 6, 12), substr($token, -12)), 0, 'without either piece');
+
+$node->stop('immediate');
+done_testing();
