@@ -41,6 +41,7 @@
 #include "rows/keys.h"
 #include "rows/large/large_xact.h"
 #include "rows/locks/row_window.h"
+#include "rows/tables.h"
 
 /* The static ExecLockRows, the same for all nodes. */
 static ExecProcNodeMtd lock_rows = NULL;
@@ -276,15 +277,17 @@ lock_one(Oid relid)
 
 static bool find_own_table(Node *node, void *views);
 
-/* Would LOCK TABLE on this relation reach one of the extension's tables? views: those seen so far. */
+/* Would LOCK TABLE on this relation reach one of the extension's? views: those seen so far. */
 static bool
 reaches_own_table(Oid relid, List **views)
 {
 	Relation	view;
 	bool		found;
 
+	if (tables_is_own_namespace(get_rel_namespace(relid)))
+		return true;
 	if (get_rel_relkind(relid) != RELKIND_VIEW)
-		return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_namespace(relid) == get_namespace_oid("quorum", true);
+		return false;
 	if (list_member_oid(*views, relid) || (view = try_relation_open(relid, AccessShareLock)) == NULL)
 		return false;
 	*views = lappend_oid(*views, relid);
