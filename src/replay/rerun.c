@@ -25,6 +25,7 @@
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
+#include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
@@ -67,11 +68,12 @@ finish_command(void)
 	command_started = false;
 }
 
-/* Earlier statements of the same string may have changed how it is read. */
+/* Earlier statements of the same string may have changed how it is read. The client has had the parser's notices. */
 static void
 parse(ParsedQuery *query, const ReplayStep *step)
 {
 	const bool	conforming_strings = standard_conforming_strings;
+	const int	min_messages = client_min_messages;
 
 	if (query->recorded == step->source)
 		return;
@@ -83,6 +85,7 @@ parse(ParsedQuery *query, const ReplayStep *step)
 	debug_query_string = query->source;
 	pgstat_report_activity(STATE_RUNNING, query->source);
 	standard_conforming_strings = step->conforming_strings;
+	client_min_messages = ERROR;
 	PG_TRY();
 	{
 		query->statements = pg_parse_query(query->source);
@@ -90,6 +93,7 @@ parse(ParsedQuery *query, const ReplayStep *step)
 	PG_FINALLY();
 	{
 		standard_conforming_strings = conforming_strings;
+		client_min_messages = min_messages;
 	}
 	PG_END_TRY();
 }

@@ -50,7 +50,7 @@ sub answers_alike
 	my ($got) = $settings->during($c, sub { answers($member, @statements) });
 
 	# The dead rows of a lost attempt bear on plans, and so on the order of rows.
-	answers($plain, 'BEGIN', (grep { !/^(BEGIN|COMMIT)/ } @statements), 'ROLLBACK') if replays() > $replays;
+	answers($plain, 'BEGIN', (grep { !/^(BEGIN|COMMIT)/ } @statements), 'ROLLBACK') if $settings->has('lose') && replays() > $replays;
 	my $wanted = answers($plain, @statements);
 
 	$_->must('RESET ALL') for $member, $plain;
@@ -73,6 +73,7 @@ do
 	is($differ, 0, 'seed ' . $seed++ . ': all answers are those of a plain server');
 } while (QuorumCluster::now() < $until);
 cmp_ok(replays(), '>', 0, 'some were replayed');
+ok(answers_alike(Settings->new('lose'), '', 'UPDATE orders ' . 'o' x 64 . ' SET c = 0'), 'a replay does not repeat a notice of the parser');
 
 # --- rows are read ahead only where that cannot be observed ---
 
