@@ -13,7 +13,7 @@
 #	make check-soak [HOURS=3] [MINUTES=n]	steady load; memory, files and tables must not grow
 #	make check-limits	sizes that take minutes: thousands of tables in one statement, a long backlog
 #	make check-fault, check-fault-hour	histories under faults (doc/internals/testing.md)
-#	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers; and the next two
+#	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers; then the next two
 #	make check-caches, check-valgrind	every hook and worker with debug_discard_caches, and under Valgrind
 #	make check-settings [SETTINGS=...] [FILES=...]	PostgreSQL's regression suite under each setting, beside a plain server
 #	make check-settings-slice [SEED=n]	some files of it, under drawn settings
@@ -102,8 +102,9 @@ ON_ASSERT_SERVER = pg_config=$(or $(PG_CONFIG),$$(test/tools/assert-server.sh)) 
 		{ echo "$$pg_config is not that of a PostgreSQL configured with --enable-cassert" >&2; exit 1; }; \
 	PG_CONFIG=$$pg_config COPT=$${COPT:--O1}
 
-check-assert: $(if $(FILES),,check-caches check-valgrind)
+check-assert:
 	@$(ON_ASSERT_SERVER) PGQ_CHECKS=sanitize test/check $(or $(FILES),regress isolation pgtap tap)
+	@$(if $(FILES),,test/tools/deep.sh check-caches check-valgrind)
 
 check-caches:
 	@$(ON_ASSERT_SERVER) PGQ_DISCARD_CACHES=1 test/check 301_caches.pl

@@ -35,13 +35,14 @@ sub new
 	return bless \@names, $class;
 }
 
-# Without replay nothing can be made to lose, and a snapshot that is too old for its read level is an error.
+# Without replay nothing can be made to lose. A SERIALIZABLE snapshot can be too old for its
+# read level, and then gets 40001 or not by the timing (doc/using/consistency.md).
 sub draw
 {
 	my ($class) = @_;
 	my $list = join ',', map { $_->[ int(rand(@$_ + 1)) ] // () } @CHOICES;
 
-	return $list =~ /replay=off.*lose|read_consistency.*replay=off,serializable/ ? $class->draw : $class->new($list);
+	return $list =~ /replay=off.*lose|read_consistency.*serializable/ ? $class->draw : $class->new($list);
 }
 
 sub name { return join(',', @{ $_[0] }) || 'default'; }

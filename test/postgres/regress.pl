@@ -7,14 +7,14 @@
 #	PGQ_SUITE		regress or isolation
 #	PGQ_FILES		only these files of it, separated by blanks
 #	PGQ_SETTINGS	a list for Settings.pm
-#	PGQ_SEED		draws the files and the settings, where these are not given
+#	PGQ_SEED		only the files of @SLICE, under settings that are drawn by it
 #	PGQ_OUT			where outputs and differences of files that differ are put
 #
 # Set-up: max_worker_processes, since select_parallel needs four slots besides ours.
+# Set-up: quorum.max_locks_per_role, since btree_index locks 80,000 rows with quorum.row_locks = cluster.
 use strict;
 use warnings;
 
-use List::Util qw(shuffle);
 use MemberDiff;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -29,7 +29,6 @@ my $inputs = "$ENV{PGQ_PG_TESTS}/$suite";
 my $out = $ENV{PGQ_OUT};
 my $bound_s = 900;
 my $seed = $ENV{PGQ_SEED};
-my $DRAWN_FILES = 30;
 
 srand($seed) if defined $seed;
 my $settings = defined $seed && !$ENV{PGQ_SETTINGS} ? Settings->draw : Settings->new($ENV{PGQ_SETTINGS});
@@ -43,6 +42,10 @@ my @BASE = $suite eq 'regress' ? qw(test_setup boolean char name varchar text in
   point lseg line box path polygon circle date time timetz timestamp timestamptz interval
   create_function_c create_misc create_operator create_procedure create_table create_type create_schema
   create_index create_index_spgist create_view create_aggregate create_am) : ();
+
+# Files that change and lock rows in many ways, take little time, and have no known difference.
+my @SLICE = qw(enum copyselect insert_conflict index_including constraints typed_table updatable_views select_into subselect
+  case transactions portals update delete identity generated plpgsql copy2 temp domain prepare rowtypes returning with);
 
 # Settings of the database that pg_regress makes when it creates one itself.
 my $SETTINGS = join '', map { "ALTER DATABASE $db SET $_;\n" }
@@ -64,16 +67,15 @@ my %known;
 for (split /\n/, slurp_file("$ENV{PGQ_TEST_DIR}/postgres/differences"))
 {
 	my ($in, $file, $lines, $under) = split ' ';
-	$known{$file} = $lines if ($in // '') eq $suite && (!$under || $settings->has($under));
+	$known{$file} = $lines if ($in // '') eq $suite && !grep { !$settings->has($_) } split /,/, $under // '';
 }
 
-# Files with known differences are not drawn: how many lines differ depends on the files before them.
 sub chosen
 {
 	my @names = split ' ', $ENV{PGQ_FILES} // '';
 	my %wanted = map { $_ => 1 } @BASE;
 
-	@names = (shuffle grep { !$wanted{$_} && !$known{$_} } scheduled())[ 1 .. $DRAWN_FILES ] if defined $seed && !@names;
+	@names = @SLICE if defined $seed && !@names;
 	$wanted{$_} = 1 for @names;
 	return grep { !@names || $wanted{$_} } scheduled();
 }
@@ -148,7 +150,7 @@ sub found_cluster
 	# The cluster refuses some transactions that one server commits; serializable.pl has those specs.
 	my $scope = $suite eq 'isolation' ? 'local' : 'cluster';
 
-	$c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "${CONF}quorum.serializable = $scope\nquorum.database = '$db'\nquorum.cluster_advisory_locks = $advisory\n");
+	$c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "${CONF}quorum.max_locks_per_role = 0\nquorum.serializable = $scope\nquorum.database = '$db'\nquorum.cluster_advisory_locks = $advisory\n");
 	for my $node ($c->nodes)
 	{
 		create_database($node);

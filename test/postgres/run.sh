@@ -3,7 +3,7 @@
 # members (regress.pl), or some files of them.
 #	SUITE	regress, isolation, serializable (serializable.pl); all when it is not set
 #	SETTINGS	a run of the regression suite for each word, which is a list for test/perl/Settings.pm; or "each"
-#	PGQ_SEED	draw settings and some files of the regression suite
+#	PGQ_SEED	a slice of the regression suite, under settings that are drawn by it
 #	OUT		keep outputs and differences of files that differ there
 #	PG_CONFIG, PGQ_STAGE, ...	as for test/tools/run.sh
 set -euo pipefail
