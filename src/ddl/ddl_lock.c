@@ -74,6 +74,7 @@ DdlLockShared *ddl_lock_shared = NULL;
 /* Of the current transaction, in TopTransactionContext. */
 static List *locked_ids = NIL;
 static bool has_claims = false;
+static uint64 first_index = 0;
 
 static bool is_locked(const List *ids, RaftXactId mine, VirtualTransactionId *holder);
 
@@ -264,6 +265,7 @@ ddl_lock_transaction_end(bool in_log)
 	if (locked_ids == NIL && !has_claims)
 		return;
 	has_claims = false;
+	first_index = 0;
 	locked_ids = NIL;			/* its memory goes with the transaction */
 	xact_id = commit_xact_id();
 	SpinLockAcquire(&ddl_lock_shared->mutex);
@@ -315,6 +317,12 @@ ddl_lock_is_held(const List *table_ids)
 	VirtualTransactionId holder;
 
 	return is_locked(table_ids, none, &holder);
+}
+
+uint64
+ddl_lock_first_index(void)
+{
+	return first_index;
 }
 
 static void
@@ -417,6 +425,8 @@ try_to_acquire(DdlLockAction action, const List *ids, RaftXactId xact_id, int64 
 	CHECK_FOR_INTERRUPTS();
 	if (answer.verdict != NODE_COMMITTED)
 		node_report_no_quorum(answer.message, "The table could not be locked against writers on other servers.");
+	if (first_index == 0 && locked_ids != NIL)
+		first_index = answer.index;
 	wait_applied(answer.index, *deadline_us);
 	return true;
 }

@@ -38,6 +38,9 @@ extern void ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode);
 /* On any of these tables, as far as the log is applied here? */
 extern bool ddl_lock_is_held(const List *table_ids);
 
+/* The entry by which this transaction has got its first DDL lock; 0: none. */
+extern uint64 ddl_lock_first_index(void);
+
 /*
  * Claims (rows/large/claim.c) last as long as their transaction, or quorum.ddl_lock_timeout. One member's
  * do not exclude each other. Returns the index of the claim, applied here; 0: try again.

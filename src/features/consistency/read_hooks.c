@@ -34,6 +34,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "ddl/ddl_lock.h"
 #include "features/consistency/read.h"
 #include "features/consistency/token.h"
 #include "pg/snapshot_swap.h"
@@ -141,6 +142,10 @@ reach_for_transaction(Snapshot snapshot, ReadLevel level, ReadReached *reached)
 		*reached = missed;
 	else
 		read_reach(level, reached);
+
+	/* No statement's snapshot shows its own DDL lock. What was acknowledged before it began is below that entry. */
+	if (level == READ_STRONG && !IsTransactionBlock() && ddl_lock_first_index() != 0)
+		reached->index = Min(reached->index, ddl_lock_first_index() - 1);
 	if (read_snapshot_holds(snapshot, reached->index))
 		return;
 	missed = *reached;

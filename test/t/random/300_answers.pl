@@ -126,6 +126,13 @@ for my $case ([ 'a partial index', q(orders WHERE state = 'open' AND) ], [ 'a co
 	  for qw(bitmapscan indexscan);
 }
 
+# --- a statement's own DDL lock does not make its snapshot too old ---
+
+$_->must(q(CREATE FUNCTION look() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM said(total(1)); RETURN NULL; END';
+	CREATE TRIGGER look BEFORE TRUNCATE ON parted EXECUTE FUNCTION look())) for $member, $plain;
+$c->settle;
+ok(answers_alike(Settings->new('read_consistency=strong,replay=off,serializable'), '', 'TRUNCATE parted'), 'a trigger of TRUNCATE reads at level strong');
+
 $c->settle;
 $c->tables_equal(\@RandomQueries::TABLES, 'the members are equal');
 
