@@ -52,6 +52,15 @@
 #error "pg_quorum needs PostgreSQL 15.2 or later"
 #endif
 
+/*
+ * That a new major compiles says little. 19 is reported to check foreign keys
+ * without a plan, so rowlocks.c would miss the lock on the referenced row, and
+ * another member could delete it.
+ */
+#if PG_VERSION_NUM >= 190000
+#error "pg_quorum needs PostgreSQL 18 or earlier: on a later one, foreign keys may not hold across members"
+#endif
+
 /* What the library was built for: the minor version of the server may be newer. */
 #define COMPAT_SERVER_VERSION PG_VERSION_NUM
 
@@ -79,13 +88,6 @@ typedef int ProcNumber;
 #define AT_SetExpression (AT_ReAddStatistics + 1)
 #elif PG_VERSION_NUM >= 180000
 #define AT_CheckNotNull (AT_ReAddStatistics + 1)
-#endif
-
-/* 17: orstronger argument */
-#if PG_VERSION_NUM >= 170000
-#define compat_lock_held_by_me(tag, mode) LockHeldByMe(tag, mode, false)
-#else
-#define compat_lock_held_by_me(tag, mode) LockHeldByMe(tag, mode)
 #endif
 
 /*
@@ -221,12 +223,35 @@ compat_table_tuple_update(Relation rel, TupleTableSlot *old, TupleTableSlot *row
 	index_beginscan(rel, index, snapshot, nkeys, 0)
 #endif
 
-/* 17: LOCK TABLE in any mode by MAINTAIN (ecb0fd3372) */
+/* 17: MAINTAIN allows VACUUM, CLUSTER, REINDEX, REFRESH, and LOCK TABLE in any mode (ecb0fd3372) */
 #ifdef ACL_MAINTAIN
 #define COMPAT_ACL_LOCK_TABLE (ACL_UPDATE | ACL_DELETE | ACL_TRUNCATE | ACL_MAINTAIN)
+#define compat_may_maintain(relid, role) (pg_class_aclcheck(relid, role, ACL_MAINTAIN) == ACLCHECK_OK)
 #else
 #define COMPAT_ACL_LOCK_TABLE (ACL_UPDATE | ACL_DELETE | ACL_TRUNCATE)
+#define compat_may_maintain(relid, role) compat_owns_relation(relid, role)
 #endif
+
+/* 18: attnotnull is also set by a constraint that is NOT VALID, and then old rows may have NULLs */
+#if PG_VERSION_NUM >= 180000
+#define compat_column_has_no_nulls(rel, attnum) \
+	(TupleDescCompactAttr(RelationGetDescr(rel), (attnum) - 1)->attnullability == ATTNULLABLE_VALID)
+#else
+#define compat_column_has_no_nulls(rel, attnum) (TupleDescAttr(RelationGetDescr(rel), (attnum) - 1)->attnotnull)
+#endif
+
+/* 18: NOT NULL of a table is in pg_constraint (14e87ffa5); 17 has that for domains */
+#if PG_VERSION_NUM < 170000
+#define CONSTRAINT_NOTNULL 'n'
+#endif
+
+/* 18: generated columns can be virtual (83ea6c540). A stored row has NULL in their place. */
+#if PG_VERSION_NUM < 180000
+#define ATTRIBUTE_GENERATED_VIRTUAL 'v'
+#endif
+
+/* 18: VACUUM processes inheritance children, unless it says ONLY (62ddf7ee9) */
+#define compat_vacuums_children(name) (PG_VERSION_NUM >= 180000 && (name)->inh)
 
 /* 16: run_as_table_owner argument (1e10d49b65) */
 #if PG_VERSION_NUM >= 160000
