@@ -527,6 +527,17 @@ plan_key_attnums(RelPlan *plan, Relation rel)
 	bms_free(columns);
 }
 
+/* Up to version 1.1, a NOT NULL that is NOT VALID makes a unique column fit for the identity. */
+static bool
+has_unvalidated_key(const RelPlan *plan, Relation rel)
+{
+	for (int i = 0; i < plan->nkey_attnums; i++)
+		if (TupleDescAttr(RelationGetDescr(rel), plan->key_attnums[i] - 1)->attnotnull &&
+			!compat_column_has_no_nulls(rel, plan->key_attnums[i]))
+			return true;
+	return false;
+}
+
 static void
 plan_indexes(RelPlan *plan, Relation rel)
 {
@@ -555,6 +566,7 @@ plan_indexes(RelPlan *plan, Relation rel)
 	if (plan->nidentity == 0)
 		plan_whole_row(plan, rel);
 	plan_key_attnums(plan, rel);
+	plan->differs_in_1_1 = !plan->has_primary_key && plan->nuniques > 0 && has_unvalidated_key(plan, rel);
 }
 
 /* The top of a partition tree. */

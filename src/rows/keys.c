@@ -60,6 +60,7 @@
 #include "rows/capture.h"
 #include "compat.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "rows/delivery.h"
 #include "rows/keys.h"
 #include "rows/keys_internal.h"
@@ -223,6 +224,8 @@ add_row_keys(RelPlan *plan, uint64 table_key, TupleTableSlot *slot, Use row, Use
 	uint64		hash;
 
 	add_table_key(plan, table_key, plan->coarse && (row == USE_EXCLUSIVE || identity == USE_EXCLUSIVE), snapshot_index);
+	if (plan->differs_in_1_1 && !cluster_had_version_at(PGQ_V1_2, snapshot_index))
+		add_table_key(plan, table_key, true, snapshot_index);
 	if (plan->coarse || claim_covers(plan->table_id))
 		return;
 	hash = identity_hash(plan, slot);

@@ -122,6 +122,7 @@ typedef struct RelPlan
 	bool		keyless;		/* no identity index: the whole row is the
 								 * identity */
 	bool		has_primary_key;	/* as its identity */
+	bool		differs_in_1_1; /* that version may choose another identity */
 	Oid			identity_index;
 	int			nidentity;
 	KeyColumn  *identity;

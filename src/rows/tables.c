@@ -240,8 +240,7 @@ identifies_rows(Relation rel, Relation index)
 		!heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL))
 		return false;
 	for (int i = 0; i < form->indnkeyatts; i++)
-		if (form->indkey.values[i] <= 0 ||
-			!TupleDescAttr(RelationGetDescr(rel), form->indkey.values[i] - 1)->attnotnull)
+		if (form->indkey.values[i] <= 0 || !compat_column_has_no_nulls(rel, form->indkey.values[i]))
 			return false;
 	return true;
 }
@@ -318,7 +317,14 @@ tables_identity_index(Relation rel)
 		return primary;
 	if (rel->rd_rel->relreplident == REPLICA_IDENTITY_INDEX &&
 		OidIsValid(RelationGetReplicaIndex(rel)))
-		return RelationGetReplicaIndex(rel);
+	{
+		Relation	index = index_open(RelationGetReplicaIndex(rel), AccessShareLock);
+		bool		identifies = identifies_rows(rel, index);	/* its NOT NULL may be NOT VALID */
+
+		index_close(index, AccessShareLock);
+		if (identifies)
+			return RelationGetReplicaIndex(rel);
+	}
 	return unique_identity(rel);
 }
 

@@ -20,6 +20,7 @@
 #include "utils/memutils.h"
 #include "utils/partcache.h"
 
+#include "compat.h"
 #include "rows/store/apply.h"
 #include "rows/store/apply_map.h"
 #include "lib/user_code.h"
@@ -30,12 +31,32 @@ typedef struct RowCheck
 	ExprState  *state;
 } RowCheck;
 
+static bool
+is_virtual(Relation rel, AttrNumber attnum)
+{
+	return TupleDescAttr(RelationGetDescr(rel), attnum - 1)->attgenerated == ATTRIBUTE_GENERATED_VIRTUAL;
+}
+
+static bool
+reads_virtual_column(Relation rel, List *quals)
+{
+	Bitmapset  *used = NULL;
+
+	pull_varattnos((Node *) quals, 1, &used);
+	for (AttrNumber i = 1; i <= RelationGetNumberOfAttributes(rel); i++)
+		if (is_virtual(rel, i) && (bms_is_member(i - FirstLowInvalidHeapAttributeNumber, used) ||
+								   bms_is_member(0 - FirstLowInvalidHeapAttributeNumber, used)))
+			return true;
+	return false;
+}
+
 static void
 add_check(ApplyRel *rel, const char *name, List *quals)
 {
 	RowCheck   *check;
 
-	if (quals == NIL || user_code_is_called(quals) || contain_mutable_functions((Node *) quals))
+	if (quals == NIL || user_code_is_called(quals) || contain_mutable_functions((Node *) quals) ||
+		reads_virtual_column(rel->rel, quals))
 		return;
 	check = palloc_object(RowCheck);
 	check->name = pstrdup(name);
@@ -93,7 +114,7 @@ apply_check_row(ApplyRel *rel, TupleTableSlot *row)
 				 RelationGetRelationName(rel->rel));
 	}
 	for (int i = 0; i < desc->natts; i++)
-		if (TupleDescAttr(desc, i)->attnotnull && slot_attisnull(row, i + 1))
+		if (compat_column_has_no_nulls(rel->rel, i + 1) && !is_virtual(rel->rel, i + 1) && slot_attisnull(row, i + 1))
 			elog(ERROR, "row of the log has a null value in column \"%s\" of table \"%s\"",
 				 NameStr(TupleDescAttr(desc, i)->attname), RelationGetRelationName(rel->rel));
 	ResetPerTupleExprContext(rel->estate);
