@@ -40,6 +40,7 @@
 #include "utils/memutils.h"
 #include "utils/rls.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "compat.h"
 #include "node/version.h"
@@ -65,12 +66,28 @@ typedef struct Ranges
 
 /* ---------- ranges ---------- */
 
+/* The index that orders a table's ranges, or InvalidOid. One WITHOUT OVERLAPS has no order. */
+Oid
+digest_range_index(Relation rel)
+{
+	Oid			identity = tables_identity_index(rel);
+
+	return GetSysCacheOid1(RELOID, Anum_pg_class_relam, ObjectIdGetDatum(identity)) == BTREE_AM_OID ? identity : InvalidOid;
+}
+
 static void
 range_columns(Ranges *ranges, Relation root)
 {
-	Relation	index = index_open(tables_identity_index(root), AccessShareLock);
-	int			nkeys = index->rd_index->indnkeyatts;
+	Oid			indexid = digest_range_index(root);
+	Relation	index;
+	int			nkeys;
 
+	if (!OidIsValid(indexid))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("table \"%s\" has no key that divides it into ranges", RelationGetRelationName(root))));
+	index = index_open(indexid, AccessShareLock);
+	nkeys = index->rd_index->indnkeyatts;
 	ranges->nkeys = nkeys;
 	ranges->attnums = palloc_array(AttrNumber, nkeys);
 	ranges->compare = palloc_array(FmgrInfo, nkeys);

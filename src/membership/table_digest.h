@@ -11,6 +11,7 @@
 #include "postgres.h"
 
 #include "utils/array.h"
+#include "utils/relcache.h"
 
 typedef struct Digest
 {
@@ -25,6 +26,7 @@ typedef struct Digest
  */
 extern Digest *digest_table(Oid relid, ArrayType *bounds, int *ndigests);
 
+extern Oid	digest_range_index(Relation rel);
 extern char *digest_out(const Digest *digest);
 extern bool digest_in(const char *text, Digest *digest);
 

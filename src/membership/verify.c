@@ -107,7 +107,7 @@ make_subject(uint32 table_id, Oid relid)
 {
 	Subject    *subject = palloc0_object(Subject);
 	Relation	rel = relation_open(relid, AccessShareLock);
-	Oid			identity = tables_identity_index(rel);
+	Oid			identity = digest_range_index(rel);
 	Relation	index;
 	StringInfoData order;
 	StringInfoData text;

@@ -130,11 +130,19 @@ apply_find_sent_keys(const ApplyRel *rel, Relation index)
 	return n;
 }
 
+/* WITHOUT OVERLAPS: the index finds the rows that overlap a key, and perhaps more. */
+static bool
+is_temporal(Relation index)
+{
+	return index->rd_index->indisunique && index->rd_index->indisexclusion;
+}
+
 /* Scans allocate as they go on, and outlive the record. */
 void
 apply_find_start_probe(ApplyRel *rel, int i, int nkeys, const Datum *values, const bool *isnull, Snapshot snapshot)
 {
 	Relation	index = rel->info->ri_IndexRelationDescs[i];
+	const IndexInfo *info = rel->info->ri_IndexRelationInfo[i];
 	ApplyProbe *probe = &rel->probes[i];
 	StrategyNumber equal = index->rd_rel->relam == HASH_AM_OID ? HTEqualStrategyNumber : BTEqualStrategyNumber;
 	MemoryContext old = MemoryContextSwitchTo(rel->estate->es_query_cxt);
@@ -150,7 +158,10 @@ apply_find_start_probe(ApplyRel *rel, int i, int nkeys, const Datum *values, con
 		probe->keys = palloc0_array(ScanKeyData, IndexRelationGetNumberOfKeyAttributes(index));
 	for (int k = 0; k < nkeys; k++)
 	{
-		if (probe->keys[k].sk_attno == 0)
+		if (probe->keys[k].sk_attno == 0 && is_temporal(index))
+			ScanKeyEntryInitialize(&probe->keys[k], 0, k + 1, info->ii_ExclusionStrats[k], InvalidOid,
+								   index->rd_indcollation[k], info->ii_ExclusionProcs[k], 0);
+		else if (probe->keys[k].sk_attno == 0)
 		{
 			Oid			type = index->rd_opcintype[k];
 			Oid			operator = get_opfamily_member(index->rd_opfamily[k], type, type, equal);
@@ -179,7 +190,7 @@ identifying_index(const ApplyRel *rel, Datum *values, bool *isnull)
 		Form_pg_index form = index->rd_index;
 		bool		has_null = false;
 
-		if (!form->indisunique || !form->indisvalid || index->rd_rel->relam != BTREE_AM_OID ||
+		if (!form->indisunique || !form->indisvalid || (index->rd_rel->relam != BTREE_AM_OID && !is_temporal(index)) ||
 			rel->info->ri_IndexRelationInfo[i]->ii_Predicate != NIL ||
 			form->indnkeyatts != rel->nsent || apply_find_sent_keys(rel, index) != rel->nsent)
 			continue;
@@ -211,7 +222,7 @@ next_by_index(ApplyRel *rel, IndexScanDesc scan, int *passed)
 }
 
 static bool
-find_by_index(ApplyRel *rel, IndexScanDesc scan, const ApplyVersion *version, Snapshot snapshot)
+find_by_index(ApplyRel *rel, IndexScanDesc scan, const WsTuple *tuple, const ApplyVersion *version, Snapshot snapshot)
 {
 	TupleTableSlot *row = rel->found_slot;
 	ItemPointerData chosen;
@@ -226,6 +237,8 @@ find_by_index(ApplyRel *rel, IndexScanDesc scan, const ApplyVersion *version, Sn
 
 		rel->found_is_hot = rel->is_heap && passed >= HOT_VERSIONS;
 		CHECK_FOR_INTERRUPTS();
+		if (is_temporal(scan->indexRelation) && !apply_find_is_row(rel, tuple, row))
+			continue;
 		if (version->unknown && ncandidates > 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_TRANSACTION_ROLLBACK),
@@ -316,7 +329,7 @@ apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version,
 		!(find_hot_row(rel, tuple, version, snapshot) || (rel->in_sequence && find_neighbor(rel, tuple, version, snapshot))))
 	{
 		apply_find_start_probe(rel, index, rel->nsent, values, isnull, snapshot);
-		if (!find_by_index(rel, rel->probes[index].scan, version, snapshot))
+		if (!find_by_index(rel, rel->probes[index].scan, tuple, version, snapshot))
 			return false;
 	}
 	note_found(rel, &rel->found_slot->tts_tid);
