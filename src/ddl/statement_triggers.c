@@ -21,18 +21,30 @@
 #include "catalog/pg_type.h"
 #include "commands/event_trigger.h"
 #include "commands/trigger.h"
+#include "miscadmin.h"
 #include "utils/lsyscache.h"
 
 #include "ddl/ddl_internal.h"
+#include "lib/process_frame.h"
 #include "pg/call_wrapper.h"
 
 static Datum call_trigger(PG_FUNCTION_ARGS);
 static CallWrapper wrapper = {call_trigger};
 
+/*
+ * Login triggers (from 17 on) are for users. One that refuses strangers or records visits would break
+ * trials, repairs and joins. A superuser could also pass them with event_triggers = off.
+ */
+static bool
+is_member_session(void)
+{
+	return frame_active && MyProcPort != NULL && superuser_arg(GetAuthenticatedUserId());
+}
+
 bool
 statement_triggers_watch(Oid function)
 {
-	return (ddl_running != NULL && get_func_rettype(function) == EVENT_TRIGGEROID) ||
+	return ((ddl_running != NULL || is_member_session()) && get_func_rettype(function) == EVENT_TRIGGEROID) ||
 		(truncate_is_running() && get_func_rettype(function) == TRIGGEROID);
 }
 
@@ -57,6 +69,8 @@ static Datum
 call_trigger(PG_FUNCTION_ARGS)
 {
 	call_wrapper_take_off(&wrapper, fcinfo);
+	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && strcmp(((EventTriggerData *) fcinfo->context)->event, "login") == 0 && is_member_session())
+		PG_RETURN_VOID();
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_running != NULL && ddl_running->depth == ddl_utility_depth)
 		return call_event_trigger(ddl_running, fcinfo);
 	if (CALLED_AS_TRIGGER(fcinfo) && TRIGGER_FIRED_BY_TRUNCATE(((TriggerData *) fcinfo->context)->tg_event) &&

@@ -308,7 +308,7 @@ has_superusers_rights(void)
 	return superuser() || (!InSecurityRestrictedOperation() && superuser_arg(GetAuthenticatedUserId()));
 }
 
-/* An event trigger is a superuser's choice, and fires for our own statements and at login too. */
+/* An event trigger is a superuser's choice, and fires for our own statements too. */
 static Oid
 role_to_run_as(FunctionCallInfo fcinfo)
 {
