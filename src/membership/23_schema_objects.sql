@@ -78,6 +78,13 @@ BEGIN ATOMIC
 	FROM unnest(options) u, replace(u, ', ', ',') o WHERE NOT u ^@ 'pg_attver=';
 END;
 
+-- A fact that members of version 1.1 leave out of their digests.
+CREATE FUNCTION quorum._since_1_2(fact text) RETURNS text
+LANGUAGE sql STABLE STRICT
+BEGIN ATOMIC
+	SELECT fact WHERE quorum._version_number((TABLE quorum._version)) >= '{1,2}';
+END;
+
 -- One row for each object that a schema statement can create, and for some that initdb has made.
 --
 --	rel		the relation that it is, or is a part of
@@ -97,6 +104,7 @@ BEGIN ATOMIC
 	SELECT c.tableoid, c.oid, relnamespace, c.oid, relowner, coalesce(relacl, acldefault('r', relowner)),
 		concat_ws('|', relkind, relpersistence, relrowsecurity, relforcerowsecurity, relreplident, nullif(reloftype, 0)::regtype,
 			quorum._options(reloptions), CASE WHEN relkind IN ('r', 'm') THEN (SELECT amname FROM pg_am WHERE oid = relam) END,
+			quorum._since_1_2((SELECT amname FROM pg_am WHERE oid = relam AND relkind = 'p')), quorum._since_1_2(n.weak_not_nulls),
 			p.parents, CASE relkind WHEN 'f' THEN (SELECT concat(quorum._object_name('pg_foreign_server'::regclass, ftserver),
 				quorum._options(ftoptions)) FROM pg_foreign_table WHERE ftrelid = c.oid) END,
 			(SELECT string_agg(concat_ws('|', attname, format_type(atttypid, atttypmod), nullif(attcollation, 0)::regcollation,
@@ -109,6 +117,9 @@ BEGIN ATOMIC
 			WHEN 'p' THEN quorum._print('partition key', c.oid) ELSE '' END || coalesce(pg_get_expr(relpartbound, 0), ''), ''
 	FROM pg_class c LEFT JOIN (SELECT inhrelid, string_agg(inhparent::regclass::text, ',' ORDER BY inhseqno) AS parents
 		FROM pg_inherits GROUP BY inhrelid) p ON inhrelid = c.oid
+	LEFT JOIN (SELECT conrelid, string_agg(concat(attname, convalidated, connoinherit), ',' ORDER BY attname) AS weak_not_nulls
+		FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = conkey[1]
+		WHERE contype = 'n' AND coninhcount = 0 AND (connoinherit OR NOT convalidated) GROUP BY conrelid) n ON conrelid = c.oid
 	WHERE relkind IN ('r', 'p', 'v', 'm', 'f') AND c.oid >= 16384
 	UNION ALL
 	SELECT c.tableoid, c.oid, relnamespace, coalesce(refobjid, c.oid), relowner, coalesce(relacl, acldefault('s', relowner)),
@@ -237,8 +248,9 @@ BEGIN ATOMIC
 	SELECT tableoid, oid, 0::oid, 0::oid, evtowner, NULL, concat_ws('|', evtevent, evtfoid::regproc, evtenabled, evttags), '', ''
 	FROM pg_event_trigger
 	UNION ALL
-	SELECT tableoid, oid, 0::oid, 0::oid, pubowner, NULL, concat(puballtables, pubinsert, pubupdate, pubdelete, pubtruncate, pubviaroot), '', ''
-	FROM pg_publication
+	SELECT tableoid, oid, 0::oid, 0::oid, pubowner, NULL, concat(puballtables, pubinsert, pubupdate, pubdelete, pubtruncate, pubviaroot,
+		quorum._since_1_2(nullif(to_jsonb(p) ->> 'pubgencols', 'n'))), '', ''
+	FROM pg_publication p
 	UNION ALL
 	SELECT p.tableoid, p.oid, relnamespace, prrelid, 0::oid, NULL,
 		ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = prrelid AND attnum = ANY (prattrs) ORDER BY 1)::text,

@@ -88,6 +88,17 @@ static const char *const invalid_indexes =
 "AND relname !~ '_cc(new|old)[0-9]*$' "
 "AND NOT EXISTS (SELECT FROM quorum.index_job WHERE schema_name = nspname AND index_name = relname) ORDER BY c.oid";
 
+/*
+ * From 18 on NOT NULL has a name, which a dump omits if it is the default. The restore chooses another
+ * if a copy of the table, made by LIKE, has that name by then. An inherited one cannot be renamed.
+ */
+static const char *const not_null_names =
+"SELECT format('UPDATE pg_constraint SET conname = %1$L FROM pg_attribute WHERE conrelid = to_regclass(%2$L) AND contype = ''n'' "
+"AND (attrelid, attnum, attname) = (conrelid, conkey[1], %3$L) AND conname <> %1$L', conname, conrelid::regclass, attname) "
+"FROM (SELECT conrelid, conname, conkey, contype, count(*) OVER (PARTITION BY connamespace, conname) AS namesakes "
+"FROM pg_constraint) c JOIN pg_attribute ON (attrelid, attnum) = (conrelid, conkey[1]) JOIN pg_class r ON r.oid = conrelid "
+"WHERE contype = 'n' AND namesakes > 1 AND relpersistence <> 't'";
+
 /* A partitioned index that has all of its parts stays valid when one of them becomes invalid. */
 static const char *const complete_indexes =
 "UPDATE pg_index SET indisvalid = true WHERE CASE WHEN NOT indisvalid THEN "
@@ -212,5 +223,6 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 	*after = list_concat(*after, statements_from(source, extension_owners));
 	*after = list_concat(*after, statements_from(source, settings_of_all_roles));
 	*after = list_concat(*after, statements_from(source, invalid_indexes));
+	*after = list_concat(*after, statements_from(source, not_null_names));
 	*after = list_concat(*after, tablesync_parse(pstrdup(complete_indexes)));
 }
